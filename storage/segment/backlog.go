@@ -1,25 +1,25 @@
 package segment
 
-// A chunk becomes backlog when its queue begins the next one: it is full, and some of its messages
-// still wait. Few consumers need such a chunk soon, so a Pager may keep less of them than its budget
-// allows. Other chunks are at the end of a queue or at a reader, where paging out would only cause a read.
-// The backlog has a ring of its own, so that choosing from it does not visit the tail of every queue.
+// A chunk becomes backlog when it is full, still has live messages, and its queue starts the next chunk. Few
+// consumers need such a chunk soon, so a Pager may keep less backlog than its budget allows. Other chunks are
+// at a queue's tail or at a reader, where paging out would only cause a read. The backlog has its own ring,
+// so that selecting from it does not visit the tail of every queue.
 
-// backlogChunks is how many full chunks of backlog stay in memory. Consumers that are this close
-// behind their publishers cause no second write of a body.
+// backlogChunks is the number of full backlog chunks that stay in memory. Consumers within that distance of
+// their publishers cause no second write of a body.
 const backlogChunks = 32
 
-// LimitBacklog makes the Pager page a backlog out even while it is within its budget. It must be called
-// after Tune, and before the Pager has a store.
+// LimitBacklog makes the Pager page out backlog even while it is within its budget. It must be called after
+// Tune, and before the Pager has a store.
 func (p *Pager) LimitBacklog() { p.backlogMax.Store(backlogChunks * p.chunkBytes) }
 
-// addToBacklog counts a chunk that has stopped being its queue's tail.
+// addToBacklog moves a chunk that is no longer its queue's tail to the backlog.
 func (s *Store) addToBacklog(c *chunk) {
 	if s.folder == nil || c.mem == nil || c.mem.loaded || c.mem.backlog {
 		return
 	}
 	if p := s.folder.pager; p.backlogMax.Load() > 0 {
-		c.sealed, c.mem.backlog = true, true // so it is not reset, which would lose the count
+		c.sealed, c.mem.backlog = true, true // sealing prevents a reset, which would lose the count
 		c.mem.unlink()
 		s.backlog.push(c.mem)
 		if p.backlog.Add(c.mem.memory()); p.backlogOver(1) {
@@ -28,7 +28,7 @@ func (s *Store) addToBacklog(c *chunk) {
 	}
 }
 
-// removeFromBacklog stops counting a chunk that a reader has reached.
+// removeFromBacklog moves a chunk that a reader has reached back to the main ring.
 func (s *Store) removeFromBacklog(h *resident) {
 	h.backlog = false
 	h.unlink()
@@ -41,7 +41,7 @@ func (p *Pager) backlogOver(factor float64) bool {
 	return float64(p.backlog.Load()) > factor*float64(p.backlogMax.Load())
 }
 
-// selectBacklogVictims is victims for the backlog alone. A chunk that a reader is about to use stays in memory.
+// selectBacklogVictims is selectVictims for the backlog only. It skips chunks that a reader is about to use.
 func (s *Store) selectBacklogVictims(bytes int64) (batch []victim) {
 	if s.closed {
 		return nil

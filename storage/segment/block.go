@@ -7,32 +7,32 @@ import (
 )
 
 const (
-	// blockBytesMax is the size that the blocks of a chunk grow to, from blockBytesMin.
+	// A chunk's blocks grow from blockBytesMin to blockBytesMax.
 	blockBytesMax = 256 << 10
 	blockBytesMin = 512
-	// blockBytesShort is what they grow to in a queue that holds less. A full chunk has
-	// fewer than blocksMax of them.
+	// blockBytesShort is the size limit of blocks in a queue that holds less than that. A full chunk has
+	// fewer than blocksMax such blocks.
 	blockBytesShort = 32 << 10
-	// blocksMax keeps block numbers within the bits of hot.own and hot.seen.
+	// blocksMax keeps block numbers within the bits of resident.owned and resident.escaped.
 	blocksMax = 64
-	// freeBlocksMax and freeBytesMax bound what a group keeps for reuse.
+	// freeBlocksMax and freeBytesMax limit the blocks that a group keeps for reuse.
 	freeBlocksMax = 64
 	freeBytesMax  = 512 << 10
 )
 
-// blockPool has the blocks that were freed last, for the next messages.
+// blockPool keeps recently freed blocks for reuse.
 type blockPool struct {
-	blocks [][]byte // the oldest first
+	blocks [][]byte // oldest first
 	bytes  int
-	shared *buffer.Pool // has those of blockBytesMax, if it is not nil
+	shared *buffer.Pool // if set, holds the blocks of size blockBytesMax
 }
 
-// ShareBlocks has the store take its largest blocks from a pool, and give them back to it.
+// ShareBlocks makes the store allocate its largest blocks from pool, and return them to it.
 func (s *Store) ShareBlocks(pool *buffer.Pool) { s.free.shared = pool }
 
-// get returns room for at least n bytes, of which the caller wants twice as many
-// or more. A new block is for as many bodies of that size as fit into what is wanted:
-// neighbours are alike, mostly, and what is left over would stay empty.
+// get returns a block for bodies of n bytes. wanted is the preferred size, at least 2*n. It is rounded down
+// to a multiple of n, because consecutive bodies tend to have the same size and the remainder would be
+// wasted.
 func (p *blockPool) get(n, wanted int) []byte {
 	size := blockBytesMax
 	if wanted < blockBytesMax {
@@ -47,10 +47,10 @@ func (p *blockPool) get(n, wanted int) []byte {
 		}
 	}
 	b := slices.Grow([]byte(nil), size)
-	return b[:cap(b)] // with what the allocator adds
+	return b[:cap(b)] // use the allocator's rounding
 }
 
-// put takes back what get returned.
+// put returns a block to the pool.
 func (p *blockPool) put(b []byte) {
 	if len(b) == blockBytesMax && p.shared != nil {
 		p.shared.Put(b)
@@ -68,10 +68,10 @@ func (p *blockPool) take(i int) []byte {
 	return b
 }
 
-// freeBlock takes a block from a chunk that needs nothing in it any more, and is not shared.
-// Only blocks that no Get has shown are written to again: a body that was handed out may still
-// be on its way to a client's socket, and only the garbage collector knows when it has gone. A
-// follower never reads, and a leader peeks at what it delivers: both recycle most of theirs.
+// freeBlock removes a block without live messages from an unshared chunk. The block is reused only if Get
+// never returned a body from it: such a body may still be queued for a client's socket, and only the garbage
+// collector knows when it is unused. Followers never read and leaders deliver with Peek, so both reuse most
+// blocks.
 func (s *Store) freeBlock(h *resident, i int) {
 	b := h.blocks[i]
 	if b == nil {
@@ -89,9 +89,9 @@ func (s *Store) freeBlock(h *resident, i int) {
 	s.account(h, -int64(len(b)))
 }
 
-// freeLeadingBlocks frees the blocks before that of a chunk's first live message. Bodies are copied into
-// one block after the other, so that all in these is dead. A shared body says nothing of that: the
-// block before it is still being filled.
+// freeLeadingBlocks frees the blocks before the one that holds the first live message. Blocks are filled in
+// order, so these hold only dead bodies. That does not follow if the message is in a share, because an
+// earlier block may still be being filled.
 func (c *chunk) freeLeadingBlocks(s *Store) {
 	h := c.mem
 	if h == nil || c.shared || c.live == 0 {

@@ -5,9 +5,8 @@ import (
 	"io"
 )
 
-// CheckFile says whether a file begins as a segment of that id does, and holds
-// as many bytes: for files that came from elsewhere, before they are relied on.
-// What is wrong behind the head shows when a message is read.
+// CheckFile verifies that f has the header of the segment with this id, and at least bytes bytes. It is for
+// files received from elsewhere. Corruption after the header is detected when a message is read.
 func CheckFile(f io.ReaderAt, bytes int64, id string) error {
 	var head [fileHead]byte
 	if n, err := f.ReadAt(head[:], 0); n < len(head) {

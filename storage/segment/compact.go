@@ -1,16 +1,14 @@
 package segment
 
 const (
-	// sparsePercent is the part of a file, in per cent, that must be in use for it
-	// to stay as it is.
+	// sparsePercent is the utilization below which a file is compacted.
 	sparsePercent = 35
-	// compactBytes is how much is written anew at once, every compactInterval.
+	// compactBytes limits how much is rewritten per compactInterval.
 	compactBytes = 128 << 20
 )
 
-// retireIfEmpty has the files go that are written to and hold nothing any more: a
-// group that was drained, and is not written to, would keep one for good. Runs on
-// the writer.
+// retireEmptyFiles releases current files that hold no live extent. A drained, idle group would otherwise
+// keep one forever. It runs on the writer goroutine.
 func (p *Pager) retireEmptyFiles() {
 	for _, s := range p.storesBySize() {
 		if s.folder == nil {
@@ -24,9 +22,8 @@ func (p *Pager) retireEmptyFiles() {
 	}
 }
 
-// compactOne looks for sparse files, and writes what is in use of one of them
-// to the current file of its folder. The file goes when the last who reads it
-// lets go of it.
+// compactOne moves the live extents of one sparse file to the current file of its folder. The sparse file is
+// removed when its last reference is released.
 func (p *Pager) compactOne() {
 	if p.failing && p.residentBytes.Load() > p.budget() {
 		return // any disk space that becomes free is for paging out
@@ -41,8 +38,8 @@ func (p *Pager) compactOne() {
 	}
 }
 
-// sparsestFile finds the file with the least part in use, if that is little. Runs
-// on the writer.
+// sparsestFile returns the file with the lowest utilization, or nil if none is sparse. It runs on the writer
+// goroutine.
 func (s *Store) sparsestFile() *file {
 	if s.folder == nil {
 		return nil
@@ -56,7 +53,7 @@ func (s *Store) sparsestFile() *file {
 	for _, qu := range s.queues {
 		for _, c := range qu.chunks {
 			if c.file != nil {
-				// Of what was written: that was little already if most had gone by then.
+				// Scale by the messages in the extent, which may be few of the chunk's slots.
 				used[c.file] += int64(c.size) * int64(c.live) / int64(max(1, c.stored))
 			}
 		}
@@ -64,7 +61,7 @@ func (s *Store) sparsestFile() *file {
 	s.owner.Unlock()
 	var found *file
 	for _, f := range files {
-		n, inUse := used[f] // not in use here: a view, or another store of the folder, has it
+		n, inUse := used[f] // if not, only a view or another store of the folder uses it
 		if f.growing.Load() || !inUse || n*100 >= f.size.Load()*sparsePercent {
 			continue
 		}
@@ -75,7 +72,7 @@ func (s *Store) sparsestFile() *file {
 	return found
 }
 
-// compact moves the chunks of a file.
+// compact rewrites the chunks that are stored in f.
 func (p *Pager) compact(s *Store, f *file) error {
 	s.owner.Lock()
 	var batch []victim
@@ -103,10 +100,10 @@ func (p *Pager) compact(s *Store, f *file) error {
 		if err == nil {
 			err = s.folder.pageWriter.write(v.queue.id, &v.view)
 		}
-		v.view.recs, v.view.blocks = nil, nil // not all of the batch at once in memory
+		v.view.recs, v.view.blocks = nil, nil // avoid holding the whole batch in memory
 		s.owner.Lock()
 		s.finishPageOut(v)
-		if readErr != nil && !v.chunk.released { // who does not say so tries for ever
+		if readErr != nil && !v.chunk.released { // otherwise compaction would retry forever
 			s.owner.Damaged(readErr)
 		}
 		s.owner.Unlock()
@@ -115,7 +112,7 @@ func (p *Pager) compact(s *Store, f *file) error {
 	return err
 }
 
-// reload reads a victim's messages from where they are now.
+// reload reads a victim's messages from their old extent.
 func (v *victim) reload(from chunkView) error {
 	l, err := from.load(v.queue.id)
 	if err != nil {

@@ -8,19 +8,18 @@ import (
 	"io"
 )
 
-// An extent is a chunk in a file: what lived of it when it was written. All
-// numbers are little endian.
+// An extent is a chunk in a file. It holds the messages that were live when it was written. Integers are
+// little endian.
 //
 //	 0 u32 magic     4 u32 CRC-32C of bytes 8 to 64
 //	 8 u64 queue    16 u64 first sequence number
 //	24 u32 messages 28 u32 CRC-32C of the index   32 u64 bytes of all bodies   40 to 64 zero
 //	64 index, for each message:
 //	   u32 bytes, u32 CRC-32C of the body, i64 expiryMs, u32 weight, u16 slot, u8 flags, u8 priority
-//	.. bodies, and zeros up to a multiple of 64
+//	.. bodies, zero-padded to a multiple of 64
 //
-// Slots are in ascending order. The queue and the first number are compared
-// with what the reader looks for, so that an extent in another's place is not
-// taken for the right one.
+// Slots are in ascending order. The reader verifies the queue and the first sequence number, to detect a
+// misplaced extent.
 const (
 	extentMagic = 0x54584551 // "QEXT"
 	extentAlign = 64
@@ -28,15 +27,15 @@ const (
 	entryBytes  = 24
 )
 
-// ioBytesMax is how much is read or written at once.
+// ioBytesMax limits the size of one read or write.
 const ioBytesMax = 1 << 20
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// ErrDamaged says that what is on disk is not what was written there.
+// ErrDamaged means that data on disk is corrupt.
 var ErrDamaged = errors.New("message on disk is damaged")
 
-// appendIndex appends the head and the index of c's extent.
+// appendIndex appends the header and index of c's extent.
 func (c *chunkView) appendIndex(dst []byte, q uint64, weigh func([]byte) uint32) (_ []byte, bodyBytes int64) {
 	at := len(dst)
 	dst = append(dst, make([]byte, extentHead)...)
@@ -83,7 +82,7 @@ func parseEntry(b []byte) entry {
 	}
 }
 
-// parseIndex reads an extent's index, and checks that it is that of c.
+// parseIndex verifies that b starts with the header and index of c's extent, and returns the index.
 func (c *chunkView) parseIndex(q uint64, b []byte) (entries []byte, bodyBytes int64, err error) {
 	bad := func(what string) ([]byte, int64, error) {
 		return nil, 0, fmt.Errorf("%w: %s at %d: %s", ErrDamaged, c.file.name, int64(c.extentAt)*extentAlign, what)
@@ -109,19 +108,19 @@ func (c *chunkView) parseIndex(q uint64, b []byte) (entries []byte, bodyBytes in
 	return entries, bodyBytes, nil
 }
 
-// indexBytes is how much to read of an extent to have all of its index.
+// indexBytes returns how much of the extent must be read to cover its index.
 func (c *chunkView) indexBytes() int {
 	return int(min(int64(c.size), extentHead+int64(c.slots)*entryBytes))
 }
 
-// loadedExtent is what an extent holds, as a chunk has it in memory.
+// loadedExtent is the in-memory form of an extent.
 type loadedExtent struct {
 	recs   []rec
 	blocks [][]byte
-	bytes  int64 // of memory
+	bytes  int64 // memory used
 }
 
-// load reads the extent of c and checks all of it.
+// load reads and verifies c's extent.
 func (c *chunkView) load(q uint64) (loadedExtent, error) {
 	b := make([]byte, c.size)
 	if err := c.read(b); err != nil {
@@ -159,7 +158,7 @@ func (c *chunkView) load(q uint64) (loadedExtent, error) {
 // read fills b from the beginning of the extent.
 func (c *chunkView) read(b []byte) error { return c.readAt(b, 0) }
 
-// readAt fills b from some place in the extent, a piece at a time.
+// readAt fills b from offset off of the extent, in reads of at most ioBytesMax.
 func (c *chunkView) readAt(b []byte, off int64) error {
 	off += int64(c.extentAt) * extentAlign
 	for len(b) > 0 {

@@ -5,8 +5,7 @@ import (
 	"hash/crc32"
 )
 
-// Away reports whether message seq of queue q is on disk only, and about how
-// long its body is.
+// PagedOutSize reports whether message seq of queue q is only on disk, and estimates the size of its body.
 func (s *Store) Away(q, seq uint64) (bodyBytes int, pagedOut bool) {
 	if !s.Paged(q) {
 		return 0, false
@@ -20,10 +19,9 @@ func (s *Store) Away(q, seq uint64) (bodyBytes int, pagedOut bool) {
 	return int(c.usage.bytes / int64(c.live)), true
 }
 
-// Fetch reads message seq of queue q, which is away, by itself: for whoever
-// takes one here and one there, and would have a chunk read for each. got is
-// called with the owner's lock held, also if the message was dropped
-// meanwhile. If it cannot be read, got is never called.
+// Fetch reads the single paged-out message seq of queue q, for scattered reads that should not load a whole
+// chunk each. onRead is called with the owner's lock held, even if the message was dropped meanwhile. It is
+// not called if the read fails.
 func (s *Store) Fetch(q, seq uint64, onRead func(Record)) {
 	qu := s.queue(q)
 	if qu == nil || s.closed {
@@ -35,7 +33,7 @@ func (s *Store) Fetch(q, seq uint64, onRead func(Record)) {
 	}
 }
 
-// serveFetch reads a message that was fetched.
+// serveFetch serves a request from Fetch.
 func (p *Pager) serveFetch(req *readRequest) {
 	r, err := req.view.readMessage(req.queue.id, req.seq, &p.indexBuf)
 	p.stats.bytesIn.Add(uint64(req.view.indexBytes() + len(r.Body)))
@@ -51,8 +49,7 @@ func (p *Pager) serveFetch(req *readRequest) {
 	}
 }
 
-// readMessage reads a message of an extent, and of the rest only the index, into
-// scratch.
+// readMessage reads the extent's index into scratch, and then only message seq.
 func (c *chunkView) readMessage(q, seq uint64, scratch *[]byte) (Record, error) {
 	n := c.indexBytes()
 	if cap(*scratch) < n {

@@ -17,43 +17,39 @@ import (
 )
 
 const (
-	// fileBytes is the size from which no more is written to a file.
+	// fileBytes is the size at which a file is full.
 	fileBytes = 128 << 20
-	// fileHead is the size of a file's head: magic, u32 version, u64 number in
-	// its folder, 16 random bytes that no other file has, zeros, and in the last
-	// four bytes their CRC-32C.
+	// fileHead is the size of a file's header: magic, u32 version, u64 number in its folder, a random 16-byte
+	// id, zeros, and a CRC-32C in the last four bytes.
 	fileHead    = 64
 	fileMagic   = "WRNSEG1\n"
 	fileVersion = 2
 	fileIDAt    = 20
 	fileIDBytes = 16
 	fileSuffix  = ".seg"
-	// snapshotFileBytes is the size from which the file that a snapshot has written to
-	// is not gone on with by the next one: most of what is in it may be tails,
-	// which the next snapshot writes anew.
+	// snapshotFileBytes is the size from which the next snapshot does not append to the previous one's file.
+	// Most of such a file may be tail chunks, which each snapshot rewrites.
 	snapshotFileBytes = 32 << 20
 )
 
-// file is a segment file: extents one after the other, written once. Nothing
-// below size ever changes, so that a snapshot may link the file while more is
-// appended. It stays while somebody holds it, and is then removed by the Pager;
-// snapshots that link it keep it under another name.
+// file is a segment file: an append-only sequence of extents. Bytes below size never change, so a snapshot
+// can link the file while it grows. The Pager removes it when its last reference is released; snapshots keep
+// it under their own links.
 type file struct {
 	folder *Folder
 	name   string
-	id     string // as its head has it, in hexadecimal
+	id     string // from the header, in hexadecimal
 	f      vfs.File
-	size   atomic.Int64 // of the extents that have been written
-	refs   atomic.Int32 // by extents in use, by views, and one while it is written to
+	size   atomic.Int64 // end of the last complete extent
+	refs   atomic.Int32 // from live extents, views and the writer
 
-	growing atomic.Bool  // somebody writes to it
-	frozen  atomic.Bool  // nobody may begin to write an extent to it any more
+	growing atomic.Bool  // it is a writer's current file
+	frozen  atomic.Bool  // no further extent may be started
 	synced  atomic.Int64 // bytes that are durable
-	// spoiled: a sync of it has failed, and nobody knows what of it is durable.
-	// It can be read, but no snapshot may rely on it.
+	// syncFailed means that the file's durability is unknown. It can be read, but no snapshot may rely on it.
 	syncFailed atomic.Bool
-	// syncMu is held while the operating system may say that, which it does
-	// once: whoever syncs the file must know if somebody else was told.
+	// syncMu serializes the calls that can report a writeback error. The kernel reports it only once, so a
+	// sync must see whether another call received it.
 	syncMu sync.Mutex
 }
 
@@ -92,8 +88,8 @@ func (f *file) syncUpTo(bytes int64) error {
 	return nil
 }
 
-// writeOut sends what is not durable to the disk, also of an extent that is being
-// written: the sync takes the file whole. It ends because a file does.
+// writeOut flushes all unsynced data, including a partly written extent, because the sync covers the whole
+// file. It terminates because the file's size is bounded.
 func (f *file) writeOut() error {
 	for done := f.synced.Load(); ; {
 		end, err := f.f.Size()
@@ -107,9 +103,8 @@ func (f *file) writeOut() error {
 	}
 }
 
-// flushRange sends a piece of a large body to the disk as soon as it is written.
-// Left to the operating system, 128 MiB would go at a moment of its choice, and
-// the log would wait behind them: 80 ms. An error is that of a sync.
+// flushRange flushes part of a large body right after it is written. Otherwise the kernel would flush 128 MiB
+// at once, and delay the log by 80 ms. An error counts as a failed sync.
 func (f *file) flushRange(from, to int64) error {
 	f.syncMu.Lock()
 	defer f.syncMu.Unlock()
@@ -120,25 +115,24 @@ func (f *file) flushRange(from, to int64) error {
 	return err
 }
 
-// Folder is where a group's messages are paged out to. The names in it are
-// worth nothing after the end of the process: what a snapshot refers to has a
-// name in the snapshot's folder as well, and is linked back when that is
-// restored. The log has the rest.
+// Folder is the directory to which a group's messages are paged out. Its contents need not survive the
+// process: a snapshot links the files that it needs into its own directory, Restore links them back, and the
+// log has the rest.
 type Folder struct {
 	pager      *Pager
 	dir        string
-	runID      string        // in the names of files: no other Folder of this name has the same
+	runID      string        // random part of file names, unique among Folders of the same directory
 	number     atomic.Uint64 // of the newest file
-	pageWriter writer        // the Pager's writer owns it
+	pageWriter writer        // owned by the Pager's writer goroutine
 
 	// Guarded by pager.mu.
 	files          []*file
-	snapshotWriter *writer // of snapshots, while none is being saved
-	waitsCanceled  bool    // nobody waits in Ease any more
+	snapshotWriter *writer // nil while borrowed
+	waitsCanceled  bool    // see CancelWaits
 	closed         bool
 }
 
-// Folder makes a folder ready, and empties it.
+// Folder creates or empties dir, and returns it as a Folder.
 func (p *Pager) Folder(dir string) (*Folder, error) {
 	if err := p.fs.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("open segments: %w", err)
@@ -157,8 +151,8 @@ func (p *Pager) Folder(dir string) (*Folder, error) {
 	return f, nil
 }
 
-// Hurry ends all waiting in Ease for this folder, for good: its group is about
-// to be closed, as Pager.Hurry has it of all groups.
+// CancelWaits makes all current and future calls of WaitForPageOut on this folder return, because its group
+// is about to close.
 func (f *Folder) Hurry() {
 	f.pager.mu.Lock()
 	f.waitsCanceled = true
@@ -166,11 +160,9 @@ func (f *Folder) Hurry() {
 	f.pager.mu.Unlock()
 }
 
-// Close ends the folder, whose stores are closed: nothing more is written to it.
-// A file of it is closed and removed when the last who reads it lets go, and
-// until then that one reads what was written there: also when there is another
-// Folder of this name by then, which has emptied it, and none of whose files
-// has the name of one of these.
+// Close ends writing to the folder, whose stores must be closed. Each file stays readable until its last
+// reference is released, even if a new Folder has emptied the directory: the file names of two Folders never
+// collide.
 func (f *Folder) Close() {
 	p := f.pager
 	p.mu.Lock()
@@ -191,13 +183,13 @@ func (f *Folder) isClosed() bool {
 	return f.closed
 }
 
-// newName is one that no file of the folder has.
+// newName returns an unused file name and its number.
 func (f *Folder) newName() (name string, number uint64) {
 	number = f.number.Add(1)
 	return fmt.Sprintf("%016x-%s%s", number, f.runID, fileSuffix), number
 }
 
-// add lists a file that is held once.
+// add registers a file, with one reference for the caller.
 func (f *Folder) add(x *file) {
 	x.ref()
 	f.pager.mu.Lock()
@@ -205,7 +197,7 @@ func (f *Folder) add(x *file) {
 	f.pager.mu.Unlock()
 }
 
-// Bytes is how much is in files of which some is in use.
+// Bytes returns the total size of the files that are at least partly in use.
 func (f *Folder) Bytes() (n int64) {
 	for _, x := range f.list() {
 		n += x.size.Load()
@@ -220,8 +212,8 @@ func (f *Folder) list() []*file {
 	return slices.Clone(f.files)
 }
 
-// borrowSnapshotWriter returns the writer for a snapshot: not the Pager's, so that
-// neither waits for the other's disk.
+// borrowSnapshotWriter returns a writer for a snapshot. It is separate from the Pager's, so that neither
+// waits for the other's I/O.
 func (f *Folder) borrowSnapshotWriter() *writer {
 	if w := f.takeSnapshotWriter(); w != nil {
 		return w
@@ -229,7 +221,7 @@ func (f *Folder) borrowSnapshotWriter() *writer {
 	return &writer{folder: f}
 }
 
-// takeSnapshotWriter returns that writer, nil if there is none or a snapshot has it.
+// takeSnapshotWriter returns the idle snapshot writer, or nil if there is none.
 func (f *Folder) takeSnapshotWriter() *writer {
 	f.pager.mu.Lock()
 	defer f.pager.mu.Unlock()
@@ -239,7 +231,7 @@ func (f *Folder) takeSnapshotWriter() *writer {
 }
 
 func (f *Folder) returnSnapshotWriter(w *writer) {
-	w.buf = nil // each group has such a writer, and seldom needs it
+	w.buf = nil // every group has such a writer, and rarely uses it
 	if w.current != nil && w.current.size.Load() >= snapshotFileBytes {
 		w.retire()
 	}
@@ -254,17 +246,15 @@ func (f *Folder) returnSnapshotWriter(w *writer) {
 	}
 }
 
-// writer appends extents to files of a folder. It belongs to one goroutine at
-// a time.
+// writer appends extents to the files of a folder. It is used by one goroutine at a time.
 type writer struct {
 	folder  *Folder
-	current *file // nil before the first and after an error
+	current *file // nil before the first write and after an error
 	buf     []byte
 }
 
-// write writes c as an extent and notes its place in c, which holds the file
-// then. After an error the file is not written to again: nobody knows what is
-// at its end.
+// write writes c as an extent, and stores its location and a file reference in c. After an error the file is
+// retired, because the state of its end is unknown.
 func (w *writer) write(q uint64, c *chunkView) error {
 	err := w.ensureFile()
 	if err == nil {
@@ -298,7 +288,7 @@ func (w *writer) append(q uint64, c *chunkView) error {
 			}
 			b = b[:0]
 		}
-		for len(body) > ioBytesMax { // without a copy
+		for len(body) > ioBytesMax { // write directly, without a copy
 			if err := flush(body[:ioBytesMax]); err != nil {
 				return err
 			}
@@ -322,7 +312,7 @@ func (w *writer) append(q uint64, c *chunkView) error {
 	return nil
 }
 
-// ensureFile sees to it that there is a file to write to.
+// ensureFile starts a new file unless the current one can take another extent.
 func (w *writer) ensureFile() error {
 	p := w.folder.pager
 	if w.current != nil && w.current.size.Load() < p.fileBytes && !w.current.syncFailed.Load() && !w.current.frozen.Load() {
@@ -360,8 +350,8 @@ func (w *writer) retire() {
 	}
 }
 
-// retireIfEmpty ends writing to the current file if only that holds it: nobody can
-// come to hold what no extent is in use of, but who writes to it.
+// retireIfEmpty retires the current file if the writer has the only reference. That cannot race: only the
+// writer can add a reference to a file without live extents.
 func (w *writer) retireIfEmpty() {
 	if w.current != nil && w.current.refs.Load() == 1 {
 		w.retire()
@@ -380,7 +370,7 @@ func appendHead(dst []byte, number uint64, id [fileIDBytes]byte) []byte {
 	return dst
 }
 
-// checkHead says whether a file begins with a head that has this id.
+// checkHead verifies a file header and its id.
 func checkHead(head []byte, id string) error {
 	switch {
 	case string(head[:len(fileMagic)]) != fileMagic || binary.LittleEndian.Uint32(head[len(fileMagic):]) != fileVersion ||

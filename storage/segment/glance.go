@@ -2,8 +2,8 @@ package segment
 
 import "unsafe"
 
-// Glance is Peek for a reader that is no consumer: it has no effect on which messages stay in
-// memory. The body is valid only while the owner's lock is held.
+// PeekNoTouch is like Peek, but does not affect which messages stay in memory. It is for readers other than
+// consumers. The body is valid only while the owner's lock is held.
 func (s *Store) Glance(q, seq uint64) (Record, bool) {
 	qu := s.queue(q)
 	if qu == nil {
@@ -17,8 +17,7 @@ func (s *Store) Glance(q, seq uint64) (Record, bool) {
 	return c.mem.record(int(seq-c.first), false), true
 }
 
-// Memory is how many bytes the store has allocated for queue q: its messages in memory, and
-// the index of those on disk.
+// Memory returns the bytes allocated for queue q: its resident messages, and the index of the others.
 func (s *Store) Memory(q uint64) (bytes int64) {
 	qu := s.queue(q)
 	if qu == nil {

@@ -2,51 +2,52 @@ package segment
 
 import "time"
 
-// rec is one message's place. It holds no pointer, so the collector does not
-// look at a chunk's records.
+// rec locates one message in a chunk's blocks. It holds no pointer, so the garbage collector does not scan a
+// chunk's records.
 type rec struct {
 	expiryMs    int64
 	off, bytes  uint32
 	flags, prio uint8
 	block       uint8
 	hole        bool   // the slot of a sequence number that was never put
-	weight      uint32 // as Sense.Weigh says
+	weight      uint32 // according to IndexOptions.Weigh
 }
 
 const (
 	// recBytes is the size of a rec.
 	recBytes = 24
-	// recsMin is for how many there is room at first.
+	// recsMin is the initial capacity of a chunk's records.
 	recsMin = 4
-	// recsFew are those of a short queue: up to here room grows by half only.
+	// Below recsFew records the capacity grows by half instead of doubling, for short queues.
 	recsFew = 32
 )
 
-// resident is the part of a chunk that is in memory. What was written is never
-// changed, only added to, so that a View needs no more than the lengths.
+// resident is the in-memory part of a chunk. Its data is append-only, so a View needs to capture only the
+// lengths.
 type resident struct {
 	recs   []rec
-	blocks [][]byte   // bodies; no block ever moves, or changes its length
-	refs   []shareRef // by block, of those that are in a share; it may end early
+	blocks [][]byte   // bodies; a block never moves or changes its length
+	refs   []shareRef // by block, for those in a share; may be shorter than blocks
 
-	putBytes int64 // of all bodies since the chunk began
+	putBytes int64 // size of all bodies ever put in the chunk
 	current  int   // the block being filled; -1 if there is none
-	used     int   // bytes of it
+	used     int   // bytes used in the current block
 
-	owned, escaped uint64 // bit i: block i was made here; a reader may have kept some of it
+	owned, escaped uint64 // bit i: the chunk allocated block i; a reader may have retained part of it
 
-	bytes      int64 // of its own memory, as the store has counted it
-	sharedPart int64 // of the shares' memory
+	bytes      int64 // its own memory, as counted by the store
+	sharedPart int64 // its part of the shares' memory
 	unwritten  int64 // its part of Pager.unwritten
-	// reservedUntil is, on the Pager's clock, until when it stays for the reader that waited for it; 0 once it is read.
+	// reservedUntil is when, on the Pager's clock, the reservation for a waiting reader ends. It is 0 after a
+	// read.
 	reservedUntil time.Duration
 
-	// Its place in one of the store's rings.
+	// Links in one of the store's rings.
 	prev, next *resident
 	chunk      *chunk
 	queue      *queue
-	aliased    bool // recs belong to a run
-	loaded     bool // it came back from disk, and is counted in Pager.loaded
+	aliased    bool // recs aliases the records of a run
+	loaded     bool // it was read from disk, and is counted in Pager.loaded
 	backlog    bool // it is in Store.backlog, and counted in Pager.backlog
 }
 
@@ -65,7 +66,7 @@ func (h *resident) addRec(s *Store, r rec) {
 	h.recs = append(h.recs, r)
 }
 
-// addBody copies a body and notes its place in r.
+// addBody copies a body into a block, and stores its location in r.
 func (h *resident) addBody(s *Store, r *rec, body []byte) {
 	r.bytes = uint32(len(body))
 	h.putBytes += int64(len(body))
@@ -81,13 +82,13 @@ func (h *resident) addBody(s *Store, r *rec, body []byte) {
 	h.used += copy(h.blocks[h.current][h.used:], body)
 }
 
-// usesShare reports whether some block was not made here.
+// usesShare reports whether the chunk has a block that it did not allocate.
 func (h *resident) usesShare() bool { return h.owned != 1<<len(h.blocks)-1 }
 
-// memory is what the chunk takes, with its part of the shares.
+// memory returns the chunk's memory, including its part of the shares.
 func (h *resident) memory() int64 { return h.bytes + h.sharedPart }
 
-// record shows a message to a reader, who may keep its body or not.
+// record returns the message in slot. keep means that the caller may retain the body.
 func (h *resident) record(slot int, keep bool) Record {
 	r := &h.recs[slot]
 	if keep {
@@ -101,8 +102,7 @@ func (r *rec) record(blocks [][]byte) Record {
 	return Record{Flags: r.flags, Priority: r.prio, ExpiryMs: r.expiryMs, Body: b}
 }
 
-// reset begins a chunk anew that no reader has seen. It keeps its newest
-// block, if that is one of ours.
+// reset reinitializes a chunk that no reader has retained. It keeps the block being filled, if any.
 func (c *chunk) reset(s *Store) {
 	h := c.mem
 	var keep []byte
@@ -133,7 +133,7 @@ func (c *chunk) reset(s *Store) {
 	}
 }
 
-// ring is a list of hot chunks in the order in which they were added.
+// ring is a circular list of resident chunks, in insertion order.
 type ring struct{ root resident }
 
 func (r *ring) init() { r.root.prev, r.root.next = &r.root, &r.root }

@@ -1,16 +1,14 @@
 package segment
 
-// Look is neighbouring messages of one queue as they were at one moment, to be read
-// without the owner's lock. What is on disk is read for the Look alone: it takes no
-// room in the store, and nothing is paged out for it.
+// UncachedRead is a point-in-time capture of consecutive messages of one queue, readable without the owner's
+// lock. Data that it reads from disk is not cached in the store, and evicts nothing.
 type Look struct {
 	queue uint64
 	chunk chunkView
 }
 
-// Look captures the messages around the first live one of queue q at or after seq,
-// or with back the last one at or before it. ok is false if there is none. It is to
-// be released.
+// UncachedRead captures the chunk with the first live message of queue q at or after seq, or, if back is set,
+// the last at or before it. ok is false if there is none. The caller must release the result.
 func (s *Store) Look(q, seq uint64, back bool) (l *Look, at uint64, ok bool) {
 	qu := s.queue(q)
 	if qu == nil || s.closed {
@@ -32,8 +30,8 @@ func (s *Store) Look(q, seq uint64, back bool) (l *Look, at uint64, ok bool) {
 	return nil, 0, false
 }
 
-// Look is the messages around the first one of the view that comes at or after seq of queue
-// q, in a later queue if need be. ok is false if there is none. It is to be released.
+// UncachedRead captures the chunk with the view's first message at or after seq of queue q, continuing with
+// later queues. ok is false if there is none. The caller must release the result.
 func (v *View) Look(q, seq uint64) (l *Look, at uint64, ok bool) {
 	for i := range v.queues {
 		vq := &v.queues[i]
@@ -56,7 +54,7 @@ func (v *View) Look(q, seq uint64) (l *Look, at uint64, ok bool) {
 	return nil, 0, false
 }
 
-// Forget lets go of what comes before seq of queue q: the view is read forwards.
+// ReleaseBefore releases the chunks before seq of queue q, for a caller that reads the view forwards.
 func (v *View) Forget(q, seq uint64) {
 	for ; len(v.queues) > 0 && v.queues[0].id <= q; v.queues = v.queues[1:] {
 		vq := &v.queues[0]
@@ -71,7 +69,7 @@ func (v *View) Forget(q, seq uint64) {
 	}
 }
 
-// nextLive is the first live message of the chunk at or after seq.
+// nextLive returns the first live message at or after seq.
 func (c *chunkView) nextLive(seq uint64) (uint64, bool) {
 	slot := c.prefix
 	if seq > c.first+uint64(slot) {
@@ -85,8 +83,7 @@ func (c *chunkView) nextLive(seq uint64) (uint64, bool) {
 	return 0, false
 }
 
-// nearestLive is the first live message of the chunk at or after seq, or with back the
-// last one at or before it.
+// nearestLive returns the first live message at or after seq, or, if back is set, the last at or before it.
 func (c *chunk) nearestLive(seq uint64, back bool) (uint64, bool) {
 	first, last, step := int(c.prefix), int(c.slots)-1, 1
 	if back {
@@ -101,21 +98,21 @@ func (c *chunk) nearestLive(seq uint64, back bool) (uint64, bool) {
 	return 0, false
 }
 
-// Queue is the one that the messages are in.
+// Queue returns the id of the messages' queue.
 func (l *Look) Queue() uint64 { return l.queue }
 
-// Span is which messages can be in the Look.
+// Span returns the range of sequence numbers that l covers.
 func (l *Look) Span() (first, last uint64) {
 	return l.chunk.first + uint64(l.chunk.prefix), l.chunk.first + uint64(l.chunk.slots) - 1
 }
 
-// Has reports whether message seq is in the Look.
+// Has reports whether l holds message seq.
 func (l *Look) Has(seq uint64) bool {
 	first, last := l.Span()
 	return seq >= first && seq <= last && !l.chunk.isDead(int(seq-l.chunk.first))
 }
 
-// Load reads what is on disk. ErrDamaged says that it is not what was written there.
+// Load reads the messages from disk if necessary. It returns ErrDamaged if they are corrupt.
 func (l *Look) Load() error {
 	if l.chunk.recs != nil {
 		return nil
@@ -127,10 +124,10 @@ func (l *Look) Load() error {
 	return err
 }
 
-// Record is message seq, which the Look has, once it is loaded.
+// Record returns message seq. Load must have succeeded, and Has must be true.
 func (l *Look) Record(seq uint64) Record {
 	return l.chunk.recs[seq-l.chunk.first].record(l.chunk.blocks)
 }
 
-// Release lets go of what is on disk. What was read of it stays valid.
+// Release releases the extent. Messages that were loaded stay valid.
 func (l *Look) Release() { l.chunk.releaseExtent() }

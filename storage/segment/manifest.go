@@ -11,31 +11,29 @@ import (
 	"warren/internal/fields"
 )
 
-// A manifest says where the messages of a View are:
+// A manifest records where the messages of a View are stored:
 //
 //	u8 version
-//	uvarint files,  each: string name | string id | uvarint bytes
+//	uvarint files, each: string name | string id | uvarint bytes
 //	uvarint queues, each: uvarint id | uvarint chunks, each:
-//	  uvarint sequence numbers passed over since the chunk before | uvarint slots | uvarint prefix
-//	  uvarint file | uvarint at | uvarint size | uvarint stored | uvarint weight of what lives
+//	  uvarint sequence numbers skipped since the previous chunk | uvarint slots | uvarint prefix
+//	  uvarint file | uvarint at | uvarint size | uvarint stored | uvarint weight of live messages
 //	  u8 bits | u8 flags | u8 priority
 //	  with manifestDead 16 x u64 little endian; with manifestAttrs 2 bytes for each slot
 //
-// A string has its length before it, as a uvarint. Queues and chunks are in
-// ascending order, and at is in units of extentAlign. A chunk takes about 25
-// bytes, so that 50 million messages are about a megabyte. The weight may be an
-// estimate: older builds have the messages' bytes there.
+// Strings have a uvarint length prefix. Queues and chunks are in ascending order, and at is in units of
+// extentAlign. A chunk takes about 25 bytes, so 50 million messages take about a megabyte. The weight may be
+// an estimate: older versions stored the messages' size there.
 const manifestVersion = 1
 
 // The bits of a chunk in a manifest.
 const (
 	manifestDead    = 1 // some slot above the prefix is dead
-	manifestAttrs   = 2 // messages have different marks
+	manifestAttrs   = 2 // the messages differ in flags or priority
 	manifestExpires = 4
 )
 
-// chunkWeightMax is more than the messages of a chunk can have, and little enough
-// for the sum over all chunks.
+// chunkWeightMax exceeds the weight of any chunk, and is small enough that the sum cannot overflow.
 const chunkWeightMax = 1 << 40
 
 var errManifest = errors.New("manifest of segments is malformed")
@@ -97,10 +95,10 @@ func (c *chunkView) appendTo(dst []byte, skipped, file uint64) []byte {
 	return dst
 }
 
-// manifestReader is what a reader has of one that is left to read.
+// manifestReader decodes a manifest.
 type manifestReader struct{ fields.Reader }
 
-// bytes is the next n, zeros after a fault.
+// bytes returns the next n bytes, or zeros after an error.
 func (m *manifestReader) bytes(n int) []byte {
 	if b := m.Take(uint64(n)); len(b) == n {
 		return b
@@ -132,7 +130,7 @@ func (m *manifestReader) readFiles() ([]restoredFile, error) {
 	return files, nil
 }
 
-// readChunk reads one that begins at next or later.
+// readChunk decodes a chunk that starts at or after next.
 func (m *manifestReader) readChunk(next uint64, files []restoredFile) (*chunk, error) {
 	c := &chunk{sealed: true, headMs: headUnknown}
 	c.first = next + m.UpTo(1<<62)
@@ -167,7 +165,6 @@ func (m *manifestReader) readChunk(next uint64, files []restoredFile) (*chunk, e
 	return c, nil
 }
 
-// countLive is how many slots are not dead.
 func (c *chunk) countLive() (live uint16) {
 	if c.dead == nil {
 		return c.slots - c.prefix

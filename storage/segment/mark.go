@@ -1,12 +1,12 @@
 package segment
 
-// msgAttrs is what can be told of a message at once, wherever it is.
+// msgAttrs are the attributes of a message that are available even while it is paged out.
 type msgAttrs struct{ flags, prio uint8 }
 
-// slotAttrs are those of a chunk whose messages differ, by slot: two bytes for each.
+// slotAttrs holds the attributes of a chunk whose messages differ, at two bytes per slot.
 type slotAttrs struct{ bySlot []msgAttrs }
 
-// computeAttrs works out the marks of a chunk that is in memory, of those flags.
+// computeAttrs sets the attributes of a resident chunk, keeping the flags in flagMask.
 func (c *chunkView) computeAttrs(flagMask uint8) {
 	first := true
 	c.attrs = nil
@@ -29,9 +29,8 @@ func (c *chunkView) computeAttrs(flagMask uint8) {
 	}
 }
 
-// Mark returns the priority of message seq of queue q, and those of its flags
-// that the Pager's Sense names, without asking for it. Without a Pager these
-// are all of its flags.
+// FlagsAndPriority returns the flags and priority of message seq of queue q without paging it in. With a
+// Pager, the flags are masked by IndexOptions.Flags.
 func (s *Store) Mark(q, seq uint64) (flags, prio uint8, ok bool) {
 	qu := s.queue(q)
 	if qu == nil {

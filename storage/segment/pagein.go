@@ -3,26 +3,25 @@ package segment
 import "maps"
 
 const (
-	// aheadChunks are read before a reader comes to them, if they are not
-	// bigger than aheadBytes.
+	// Up to aheadChunks chunks after a reader's position are prefetched, if each is at most aheadBytes.
 	aheadChunks = 2
 	aheadBytes  = 2 * chunkBytes
 )
 
-// readRequest is something for the reader to read: a chunk, with scan the index of
-// one, or with got one message of it.
+// readRequest is a job for the reader goroutine: a whole chunk, its index if scan is set, or one message if
+// onRead is set.
 type readRequest struct {
 	store  *Store
 	queue  *queue
 	chunk  *chunk
-	view   chunkView // holds the file
+	view   chunkView // holds a reference to the file
 	scan   *scan
 	ahead  bool
 	seq    uint64
 	onRead func(Record)
 }
 
-// Paged reports whether any message of queue q is on disk only.
+// Paged reports whether any message of queue q is only on disk.
 func (s *Store) Paged(q uint64) bool {
 	if s.paged == 0 {
 		return false
@@ -31,9 +30,9 @@ func (s *Store) Paged(q uint64) bool {
 	return qu != nil && qu.paged > 0
 }
 
-// Here reports whether message seq of queue q can be read at once, or is not
-// there at all. If it is on disk, it is asked for, and so are those after it:
-// the owner hears when it has arrived.
+// ResidentOrPrefetch reports whether message seq of queue q is in memory or does not exist. Otherwise it
+// requests the message, and Owner.Arrived is called when it is loaded. It also prefetches the following
+// chunks.
 func (s *Store) Here(q, seq uint64) bool {
 	if !s.Paged(q) {
 		return true
@@ -49,7 +48,7 @@ func (s *Store) Here(q, seq uint64) bool {
 		qu.hint, qu.reading = at, true
 	}
 	if s.folder.pager.residentBytes.Load() > s.folder.pager.budget() {
-		return inMemory // no room to read ahead
+		return inMemory // no memory for prefetching
 	}
 	for _, c := range qu.chunks[at+1 : min(at+1+aheadChunks, len(qu.chunks))] {
 		if c.size <= aheadBytes {
@@ -59,10 +58,9 @@ func (s *Store) Here(q, seq uint64) bool {
 	return inMemory
 }
 
-// Expiry returns the expiry of message seq of queue q. If that is not known,
-// because it is on disk, it is asked for like Here does. From then on it is known
-// wherever the message is: a caller that needs the expiry of several messages
-// gets them all, even if their chunks do not fit into memory together.
+// Expiry returns the expiry of message seq of queue q. If that is only on disk, it requests the chunk and
+// returns false. The expiry then stays known even after eviction, so a caller that needs several gets them
+// all, even if their chunks do not fit in memory together.
 func (s *Store) Expiry(q, seq uint64) (ms int64, known bool) {
 	qu := s.queue(q)
 	if qu == nil {
@@ -99,8 +97,7 @@ func (c *chunk) requestExpiry(slot uint16) {
 	c.expiries[slot] = headUnknown
 }
 
-// requestChunk has a chunk read that is paged out. One that is to be read ahead, and is
-// asked for now, comes with the others that are.
+// requestChunk queues a read of a paged-out chunk. A pending prefetch is queued again with higher priority.
 func (s *Store) requestChunk(qu *queue, c *chunk, state loadState) {
 	if c.mem != nil || c.loadState >= state || s.closed {
 		return
@@ -128,7 +125,7 @@ func (p *Pager) enqueueRead(req readRequest) {
 	}
 }
 
-// readLoop is the reader.
+// readLoop is the reader goroutine.
 func (p *Pager) readLoop() {
 	for {
 		p.mu.Lock()
@@ -149,8 +146,7 @@ func (p *Pager) readLoop() {
 	}
 }
 
-// readNext reads what was asked for first, or else what is to be read ahead;
-// false if there is nothing.
+// readNext serves the oldest request, or else a prefetch. It returns false if there is neither.
 func (p *Pager) readNext() bool {
 	req, ok := p.dequeueRead()
 	switch {
@@ -203,11 +199,11 @@ func (p *Pager) readChunk(req *readRequest) {
 	switch {
 	case s.closed || c.released || c.mem != nil || c.loadState == loadFailed:
 	case err != nil:
-		c.loadState = loadFailed // nobody asks for it again
+		c.loadState = loadFailed // prevents further requests
 		s.owner.Damaged(err)
 	case c.loadState < loadRequested:
-		// No reader waits for it. One that was woken would request its own chunk again if that has been
-		// evicted, and the next ones with it, so two stalled readers could evict each other without end.
+		// No reader waits for it. A woken reader would request its own chunk again if that was evicted, and
+		// the next ones with it, so two stalled readers could evict each other forever.
 		s.install(req.queue, c, l)
 	default:
 		s.install(req.queue, c, l)
@@ -215,7 +211,7 @@ func (p *Pager) readChunk(req *readRequest) {
 	}
 }
 
-// install puts a chunk back in memory.
+// install makes a loaded chunk resident.
 func (s *Store) install(qu *queue, c *chunk, l loadedExtent) {
 	h := &resident{recs: l.recs, blocks: l.blocks, current: -1, loaded: true}
 	if p := s.folder.pager; c.loadState == loadAwaited {
@@ -237,7 +233,7 @@ func (s *Store) install(qu *queue, c *chunk, l loadedExtent) {
 			live.add(usage{int64(h.recs[slot].bytes), int64(h.recs[slot].weight)})
 		}
 	}
-	s.total.sub(c.usage) // exact again
+	s.total.sub(c.usage) // replace the estimate
 	s.total.add(live)
 	qu.usage.sub(c.usage)
 	qu.usage.add(live)

@@ -1,18 +1,16 @@
 package segment
 
-// victim is a chunk that is to be paged out, and how it looked when it was
-// chosen.
+// victim is a chunk selected for paging out, with its state at that time.
 type victim struct {
 	queue *queue
 	chunk *chunk
 	view  chunkView
-	move  bool // it has an extent already, in a file that is to go
+	move  bool // compaction: it already has an extent, in a sparse file
 }
 
-// selectVictims chooses chunks of bytes of memory, the backlog and then the oldest first. It lets those go at
-// once that have an extent or hold no message; the others it returns, to be
-// written. The first time round it spares what a reader is at or comes to next,
-// and tails that may be written to; if there is nothing else, these go as well.
+// selectVictims selects about bytes of memory: backlog first, then the oldest chunks. It evicts chunks that
+// have an extent or are empty at once, and returns those that must be written. The first pass skips chunks
+// that will be needed soon; the second takes them if there is nothing else.
 func (s *Store) selectVictims(bytes int64) (batch []victim) {
 	if s.closed {
 		return nil
@@ -35,13 +33,14 @@ func (s *Store) selectVictims(bytes int64) (batch []victim) {
 	return batch
 }
 
-// pageOutCost is the memory that a chunk frees, or the bytes to be written if it shares them.
+// pageOutCost returns the memory that a chunk frees, or the bytes to write if that is more because of
+// sharing.
 func (h *resident) pageOutCost() int64 { return max(h.memory(), h.chunk.usage.bytes) }
 
-// evictOrBatch takes a chunk out of memory if it needs no write, and otherwise adds it to a batch.
+// evictOrBatch evicts a chunk that needs no write, and otherwise adds it to batch.
 func (s *Store) evictOrBatch(h *resident, batch []victim) []victim {
 	switch c, qu := h.chunk, h.queue; {
-	case c.live == 0: // a tail: others go with their last message
+	case c.live == 0: // a tail; other chunks are released with their last message
 		s.release(qu, c)
 		qu.chunks = qu.chunks[:len(qu.chunks)-1]
 	case c.file != nil:
@@ -56,8 +55,7 @@ func (s *Store) evictOrBatch(h *resident, batch []victim) []victim {
 	return batch
 }
 
-// needsSoon reports whether a chunk had better stay: it is a tail, or where a
-// reader is, or what comes after that.
+// needsSoon reports whether c is an open tail, the reader's chunk, or the one after that.
 func (q *queue) needsSoon(c *chunk) bool {
 	if c == q.tail() && !c.sealed {
 		return true
@@ -70,7 +68,7 @@ func (q *queue) needsSoon(c *chunk) bool {
 	return false
 }
 
-// evictChunk takes a chunk that has an extent out of memory.
+// evictChunk frees the memory of a chunk that has an extent.
 func (s *Store) evictChunk(qu *queue, c *chunk) {
 	c.sealed = true
 	if c.headMs = headUnknown; c.prefix < c.slots {
@@ -84,14 +82,13 @@ func (s *Store) evictChunk(qu *queue, c *chunk) {
 	s.paged++
 }
 
-// finishPageOut hears that a victim has its extent, or with no file in view that it
-// could not be written.
+// finishPageOut gives a victim's new extent to its chunk. The view has no file if the write failed.
 func (s *Store) finishPageOut(v *victim) {
 	c := v.chunk
 	c.writing = false
 	switch {
 	case v.view.file == nil: // stays in memory
-	case c.released || c.live == 0 || int(c.slots) != v.view.slots: // a tail that was moved is empty, or has more in it now
+	case c.released || c.live == 0 || int(c.slots) != v.view.slots: // released meanwhile, or a moved tail that is now empty or longer
 		v.view.releaseExtent()
 	default:
 		if c.file != nil { // moved
@@ -99,21 +96,21 @@ func (s *Store) finishPageOut(v *victim) {
 		}
 		c.file, c.extentAt, c.size, c.stored = v.view.file, v.view.extentAt, v.view.size, v.view.stored
 		s.clearUnwritten(c)
-		// A reader may have come to it meanwhile: then it stays, and can go any time.
+		// If a reader has reached it meanwhile, keep it. It can be evicted later without a write.
 		if c.mem != nil && !v.move && !v.queue.isReading(c) {
 			s.evictChunk(v.queue, c)
 		}
 	}
 }
 
-// clearUnwritten notes that a chunk has an extent now.
+// clearUnwritten removes a chunk that has an extent from Pager.unwritten.
 func (s *Store) clearUnwritten(c *chunk) {
 	if c.mem != nil {
 		s.addUnwritten(c.mem, -c.mem.unwritten)
 	}
 }
 
-// isReading reports whether a reader is in chunk c.
+// isReading reports whether the queue's reader is in chunk c.
 func (q *queue) isReading(c *chunk) bool {
 	return q.reading && q.hint < len(q.chunks) && q.chunks[q.hint] == c
 }

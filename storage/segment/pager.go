@@ -15,81 +15,78 @@ import (
 )
 
 const (
-	// pageOutBytes is how much is written before the stores are looked at anew.
+	// pageOutBytes is how much is paged out before the stores are compared again.
 	pageOutBytes = 4 << 20
-	// retryAfter is how soon a page-out that freed too little is tried again.
+	// retryAfter is the delay after a page-out that freed too little.
 	retryAfter = time.Second
-	// compactInterval is how often one sparse file is looked for, and written anew.
+	// compactInterval is how often one sparse file is compacted.
 	compactInterval = 5 * time.Second
 )
 
-// Pager keeps the bodies of a node's groups within a budget of memory. It has
-// one goroutine that writes, one that reads, and no lock while it does either.
-// Safe for concurrent use.
+// Pager keeps the bodies of a node's groups within a memory budget. It has a writer and a reader goroutine,
+// which hold neither its lock nor an owner's during I/O. It is safe for concurrent use.
 type Pager struct {
 	fs         vfs.FS
 	cache      int64           // see Limits
 	memory     *budget.Account // may be nil
-	maxBytes   int64           // that memory may come to while nothing can be written
-	fileBytes  int64           // from which no more is written to a file
-	chunkBytes int64           // of bodies that close a chunk
-	reserveFor time.Duration   // see room.go
+	maxBytes   int64           // see Limits
+	fileBytes  int64           // size at which a file is full
+	chunkBytes int64           // size at which a chunk is full
+	reserveFor time.Duration   // see evict.go
 	epoch      time.Time
 	indexOpts  Sense
 	log        *slog.Logger
 
-	residentBytes atomic.Int64 // bytes of memory of all stores
-	loaded        atomic.Int64 // those of them that came back from disk
+	residentBytes atomic.Int64 // memory of all stores
+	loaded        atomic.Int64 // the part of residentBytes that was read from disk
 	// unwritten is by how much the extents of the chunks in memory will exceed that memory, because they share bodies.
 	unwritten atomic.Int64
 
-	kick     chan struct{} // cap 1: for the writer
+	kick     chan struct{} // cap 1: wakes the writer goroutine
 	stopCh   chan struct{} // closed when stopped is set
 	stats    pagerCounters
-	failing  bool   // the last write was an error; the writer's
-	indexBuf []byte // the reader's, for one index
+	failing  bool   // the last write failed; owned by writeLoop
+	indexBuf []byte // owned by readLoop
 
-	compactDue <-chan time.Time // the writer's
+	compactDue <-chan time.Time // owned by writeLoop
 
-	backlog    atomic.Int64 // bytes of memory of the chunks that are backlog
-	backlogMax atomic.Int64 // 0 if only the budget limits them
+	backlog    atomic.Int64 // memory of the backlog chunks
+	backlogMax atomic.Int64 // 0 if only the budget limits the backlog
 
 	mu            sync.Mutex
-	changed       *sync.Cond // wants, passes or stopped
+	changed       *sync.Cond // signals a change to any of the following
 	stores        []*Store
 	reads         []readRequest // at most one for each chunk, and one for each Scan and Fetch
-	prefetches    []readRequest // at most two for each chunk: read while nothing else is to be read
+	prefetches    []readRequest // at most two for each chunk; served only while reads is empty
 	unusedFiles   []*file
-	closedFolders []*Folder // of which the writer has a file open still
-	passes        uint64    // of the writer
-	stuck         bool      // the last one could not free enough
-	writeFailed   bool      // because of an error
+	closedFolders []*Folder // their pageWriter may still have a file open
+	passes        uint64    // completed by the writer goroutine
+	stuck         bool      // the last pass could not free enough
+	writeFailed   bool      // stuck because of a write error
 	stopped       bool
-	waitsCanceled bool // nobody waits in Ease any more
+	waitsCanceled bool // see CancelWaits
 	wg            sync.WaitGroup
 }
 
 type pagerCounters struct{ out, in, bytesOut, bytesIn atomic.Uint64 }
 
-// PagerStats are figures of a Pager.
+// PagerStats holds the counters of a Pager.
 type PagerStats struct {
-	HotBytes, BudgetBytes int64  // memory that chunks take, and may take
-	ChunksOut, ChunksIn   uint64 // written, and read
+	HotBytes, BudgetBytes int64  // memory used by chunks, and its limit
+	ChunksOut, ChunksIn   uint64 // written and read
 	BytesOut, BytesIn     uint64
 }
 
-// Sense is what a Pager keeps at hand of messages that are paged out, in words
-// of those who put them.
+// IndexOptions defines what is known about a paged-out message without reading its body.
 type Sense struct {
-	// Weigh is what a body counts for, for Scan. It runs on the Pager's goroutine.
+	// Weigh returns the weight of a body, as reported by Scan. It is also called from the Pager's goroutine.
 	Weigh func(body []byte) uint32
-	// Flags are the bits of a message's flags that Mark tells.
+	// Flags is the mask of the flags that FlagsAndPriority returns.
 	Flags uint8
 }
 
-// NewPager returns a Pager that begins to page out when the bodies of its
-// stores take more than budget bytes, and that lets them take no more than most
-// while it cannot: see Ease.
+// NewPager returns a Pager that pages out when its stores use more than budget bytes. While it cannot write,
+// they may use up to maxBytes; see WaitForPageOut.
 func NewPager(fs vfs.FS, budget, maxBytes int64, indexOpts Sense, log *slog.Logger) *Pager {
 	return NewPagerWithin(fs, Limits{CacheBytes: budget, MostBytes: maxBytes}, indexOpts, log)
 }
@@ -98,28 +95,28 @@ func NewPager(fs vfs.FS, budget, maxBytes int64, indexOpts Sense, log *slog.Logg
 type Limits struct {
 	// Account counts the memory. It may be nil if CacheBytes is set.
 	Account *budget.Account
-	// CacheBytes is the memory from which bodies are paged out. With 0 it follows the Account's limit.
+	// CacheBytes is the memory above which bodies are paged out. If 0, it follows the Account's limit.
 	CacheBytes int64
-	// MostBytes is what the memory may come to while nothing can be written: see Ease.
+	// MaxBytes limits the memory while writes fail; see WaitForPageOut.
 	MostBytes int64
 }
 
-// LimitOfCache returns the memory at which Ease waits, for a cache of a size.
+// LimitOfCache returns the memory at which WaitForPageOut blocks, for a cache of the given size.
 func LimitOfCache(bytes int64) int64 { return bytes + bytes/2 }
 
 // CacheOfLimit is the inverse of LimitOfCache.
 func CacheOfLimit(bytes int64) int64 { return bytes / 3 * 2 }
 
-// NewPagerWithin is NewPager for a Pager that counts in an account.
+// NewPagerWithin is like NewPager, but takes Limits, which can name an account.
 func NewPagerWithin(fs vfs.FS, l Limits, indexOpts Sense, log *slog.Logger) *Pager {
 	p := newPager(fs, l.CacheBytes, indexOpts, log)
 	p.memory, p.maxBytes, p.reserveFor = l.Account, l.MostBytes, reserveFor
-	p.wg.Go(p.writeLoop) // these two end with Close
+	p.wg.Go(p.writeLoop) // Close stops both goroutines
 	p.wg.Go(p.readLoop)
 	return p
 }
 
-// newPager is a Pager whose work somebody else does.
+// newPager returns a Pager without starting its goroutines.
 func newPager(fs vfs.FS, budget int64, indexOpts Sense, log *slog.Logger) *Pager {
 	p := &Pager{
 		fs: fs, cache: budget, epoch: time.Now(), maxBytes: math.MaxInt64, fileBytes: fileBytes, chunkBytes: chunkBytes, indexOpts: indexOpts, log: log,
@@ -129,7 +126,7 @@ func newPager(fs vfs.FS, budget int64, indexOpts Sense, log *slog.Logger) *Pager
 	return p
 }
 
-// budget returns the memory from which bodies are paged out.
+// budget returns the memory above which bodies are paged out.
 func (p *Pager) budget() int64 {
 	if p.cache > 0 {
 		return p.cache
@@ -137,15 +134,14 @@ func (p *Pager) budget() int64 {
 	return CacheOfLimit(p.memory.Limit())
 }
 
-// Unwritten returns the disk space that the bodies in memory will need beyond their size there. A body that
-// several queues share is written once for each.
+// Unwritten returns how much more space the resident bodies will need on disk than in memory. A shared body
+// is written once for each queue.
 func (p *Pager) Unwritten() int64 { return p.unwritten.Load() }
 
 // Tune lowers the size of chunks. It must be called before the Pager has a store.
 func (p *Pager) Tune(l tuning.Limits) { p.chunkBytes = tuning.Lower(l.ChunkBytes, p.chunkBytes) }
 
-// Close stops the Pager. Stores go on in memory; what they have paged out is
-// not to be had any more.
+// Close stops the Pager. Its stores keep working in memory, but can no longer read paged-out messages.
 func (p *Pager) Close() {
 	p.mu.Lock()
 	if !p.stopped {
@@ -158,8 +154,8 @@ func (p *Pager) Close() {
 	p.wg.Wait()
 }
 
-// Hurry ends all waiting in Ease, for good: the groups are about to be closed,
-// which waits for who applies their entries, and a full disk may stay full.
+// CancelWaits makes all current and future calls of WaitForPageOut return. Closing a group waits for its
+// apply goroutine, which a full disk could otherwise block forever.
 func (p *Pager) Hurry() {
 	p.mu.Lock()
 	p.waitsCanceled = true
@@ -167,7 +163,7 @@ func (p *Pager) Hurry() {
 	p.mu.Unlock()
 }
 
-// Stats returns the figures.
+// Stats returns the Pager's counters.
 func (p *Pager) Stats() PagerStats {
 	return PagerStats{
 		HotBytes: p.residentBytes.Load(), BudgetBytes: p.budget(),
@@ -188,8 +184,8 @@ func (p *Pager) remove(s *Store) {
 	p.mu.Unlock()
 }
 
-// account counts memory. It runs on the way of every new block of bodies, under
-// a store's owner's lock, and must not wait.
+// account adjusts the memory count. It is called for every new block, under an owner's lock, and must not
+// block.
 func (p *Pager) account(bytes int64) {
 	adjust(p.memory, bytes)
 	if p.residentBytes.Add(bytes) > p.budget() && bytes > 0 {
@@ -204,7 +200,7 @@ func (p *Pager) wake() {
 	}
 }
 
-// discard has a file removed that nobody holds.
+// discard queues an unreferenced file for removal.
 func (p *Pager) discard(f *file) {
 	p.mu.Lock()
 	p.unusedFiles = append(p.unusedFiles, f)
@@ -212,21 +208,19 @@ func (p *Pager) discard(f *file) {
 	p.wake()
 }
 
-// Ease waits while memory is well over a limit and paging out helps. Whoever
-// fills a store calls it, without the owner's lock: it is what bounds memory
-// when more comes in than the disk takes.
+// WaitForPageOut blocks while memory is well over a limit and paging out makes progress. Code that fills a
+// store calls it without the owner's lock. It bounds memory when messages arrive faster than the disk takes
+// them.
 //
-// While nothing can be written, because the disk is full, it lets go on what
-// there is memory for: consumers need that, and it is not for here to keep
-// publishers out. At the most that memory may come to it waits for the disk all
-// the same. A node that starts with a deep queue and a full disk comes there,
-// and would be killed for its memory over and over.
+// While writes fail, as on a full disk, it does not block below Limits.MaxBytes: consumers must make
+// progress, and blocking publishers is not this package's job. Above that it waits for the disk. Otherwise a
+// node that starts with a deep queue and a full disk would repeatedly run out of memory.
 func (f *Folder) Ease() {
 	p := f.pager
 	for f.Full() {
 		p.mu.Lock()
 		if !p.writeFailed {
-			p.wake() // else it is tried again in a while
+			p.wake() // after a failure the retry timer wakes the writer
 		}
 		for pass := p.passes; p.passes == pass && !p.stopped && !p.waitsCanceled && !f.waitsCanceled && !p.mayExceedBudget(); {
 			p.changed.Wait()
@@ -239,26 +233,25 @@ func (f *Folder) Ease() {
 	}
 }
 
-// Full reports whether memory is so far over a limit that Ease may wait. It takes no lock.
+// OverLimit reports whether memory is so far over a limit that WaitForPageOut may block. It takes no lock.
 func (f *Folder) Full() bool {
 	return f.pager.residentBytes.Load() > LimitOfCache(f.pager.budget()) || f.pager.backlogOver(1.5)
 }
 
-// mayExceedBudget reports whether there is memory to go on with while nothing can be
-// written. Runs with mu held.
+// mayExceedBudget reports whether writes are failing and memory is still within the hard limit. The caller
+// holds p.mu.
 func (p *Pager) mayExceedBudget() bool {
 	return p.writeFailed && p.residentBytes.Load() <= max(p.maxBytes, LimitOfCache(p.budget()))
 }
 
-// writeLoop is the writer: it pages out when it is woken, removes files, and
-// writes sparse ones anew.
+// writeLoop is the writer goroutine. It pages out, removes unused files and compacts sparse ones.
 func (p *Pager) writeLoop() {
 	retry := time.NewTimer(0)
 	defer retry.Stop()
 	compact := time.NewTicker(compactInterval)
 	defer compact.Stop()
 	p.compactDue = compact.C
-	var pausedUntil time.Time // until then nothing is written, after an error
+	var pausedUntil time.Time // set after a write error
 	for {
 		select {
 		case <-p.kick:
@@ -283,7 +276,7 @@ func (p *Pager) writeLoop() {
 			return
 		}
 		if stuck && p.failing {
-			pausedUntil = time.Now().Add(retryAfter) // which is over when retry comes
+			pausedUntil = time.Now().Add(retryAfter) // no later than the retry timer
 		}
 		if stuck {
 			retry.Reset(retryAfter)
@@ -291,8 +284,7 @@ func (p *Pager) writeLoop() {
 	}
 }
 
-// shrink pages out until an eighth of each exceeded limit is free. It returns false if that
-// cannot be done now.
+// shrink pages out until an eighth of each exceeded limit is free. It returns false if it cannot.
 func (p *Pager) shrink() bool {
 	if p.residentBytes.Load() > p.budget() && !p.pageOutWhile(func() bool { return p.residentBytes.Load() > p.budget()-p.budget()/8 }, (*Store).selectVictims) {
 		return false
@@ -301,7 +293,7 @@ func (p *Pager) shrink() bool {
 	return !p.backlogOver(1) || p.pageOutWhile(func() bool { return p.backlogOver(7.0/8) && p.residentBytes.Load() <= p.budget() }, (*Store).selectBacklogVictims)
 }
 
-// selector chooses chunks of a store that take about so many bytes of memory.
+// selector selects chunks of a store that use about bytes of memory.
 type selector func(s *Store, bytes int64) []victim
 
 // pageOutWhile pages out while a condition holds. It returns false if it cannot continue.
@@ -310,7 +302,7 @@ func (p *Pager) pageOutWhile(over func() bool, victims selector) bool {
 		if p.isStopped() || !p.pageOut(victims) {
 			return !over()
 		}
-		p.mu.Lock() // who waits in Ease need not wait for all of it
+		p.mu.Lock() // let WaitForPageOut return before the loop ends
 		p.passes++
 		p.stuck, p.writeFailed = false, false
 		p.changed.Broadcast()
@@ -320,7 +312,7 @@ func (p *Pager) pageOutWhile(over func() bool, victims selector) bool {
 	return true
 }
 
-// reclaimDiskSpace does the writer's other work that is due.
+// reclaimDiskSpace compacts files if that is due, and removes unused ones.
 func (p *Pager) reclaimDiskSpace() {
 	select {
 	case <-p.compactDue:
@@ -330,7 +322,7 @@ func (p *Pager) reclaimDiskSpace() {
 	p.removeUnusedFiles()
 }
 
-// compactFiles gives up the files that are empty, and one that is sparse.
+// compactFiles releases the empty files, and compacts one sparse file.
 func (p *Pager) compactFiles() {
 	p.retireEmptyFiles()
 	p.compactOne()
@@ -342,7 +334,7 @@ func (p *Pager) isStopped() bool {
 	return p.stopped
 }
 
-// pageOut frees some memory of the store that has most of what can be freed.
+// pageOut frees some memory of the largest store that can free any, and reports whether it did.
 func (p *Pager) pageOut(victims selector) bool {
 	for _, s := range p.storesBySize() {
 		if p.pageOutStore(s, victims) {
@@ -352,12 +344,12 @@ func (p *Pager) pageOut(victims selector) bool {
 	return false
 }
 
-// storesBySize lists the stores, those with most in memory first.
+// storesBySize returns the stores in descending order of memory.
 func (p *Pager) storesBySize() []*Store {
 	p.mu.Lock()
 	stores := slices.Clone(p.stores)
 	p.mu.Unlock()
-	size := make(map[*Store]int64, len(stores)) // they change while they are sorted
+	size := make(map[*Store]int64, len(stores)) // copied, because the sizes change during the sort
 	for _, s := range stores {
 		size[s] = s.bytes.Load()
 	}
@@ -381,7 +373,7 @@ func (p *Pager) pageOutStore(s *Store, victims selector) bool {
 	return err == nil && (freed > 0 || len(batch) > 0)
 }
 
-// logWriteResult logs when writing begins to fail, and when it goes on.
+// logWriteResult logs when writes start to fail, and when they resume.
 func (p *Pager) logWriteResult(err error, count int) {
 	switch {
 	case err != nil && !p.failing:
@@ -406,7 +398,7 @@ func (p *Pager) writeAll(s *Store, batch []victim) error {
 	return nil
 }
 
-// removeUnusedFiles closes and removes the files that nobody holds. Runs on the writer.
+// removeUnusedFiles closes and removes the unreferenced files. It runs on the writer goroutine.
 func (p *Pager) removeUnusedFiles() {
 	p.mu.Lock()
 	closed := p.closedFolders

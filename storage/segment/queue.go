@@ -2,18 +2,18 @@ package segment
 
 import "slices"
 
-// queue is one queue's chunks, oldest first.
+// queue holds one queue's chunks, oldest first.
 type queue struct {
 	id            uint64
-	chunks        []*chunk // never without a live message, except the last
+	chunks        []*chunk // each has a live message, except possibly the last
 	last          uint64   // highest sequence number that was put
-	hasLast       bool     // something was put
-	inDrainedRing bool     // in the ring of drained queues
-	hint          int      // where find was successful last
-	usage         usage    // of what lives
-	paged         int      // chunks that are on disk only
-	reading       bool     // somebody has read, at hint
-	missed        uint8    // chunks in a row that were evicted before the reader that waited for them came
+	hasLast       bool     // last is valid
+	inDrainedRing bool
+	hint          int   // index of the chunk last found
+	usage         usage // of the live messages
+	paged         int   // number of chunks that are only on disk
+	reading       bool  // a reader is at hint
+	missed        uint8 // consecutive chunks that were evicted before their waiting reader used them
 }
 
 func (q *queue) tail() *chunk {
@@ -23,8 +23,8 @@ func (q *queue) tail() *chunk {
 	return q.chunks[len(q.chunks)-1]
 }
 
-// find returns the chunk that seq belongs in, if there is one. Reading goes
-// forward: it looks where it was last, and at the next.
+// find returns the chunk for seq, or nil. Reads are mostly sequential, so it first tries the last chunk found
+// and the next.
 func (q *queue) find(seq uint64) *chunk {
 	for at := q.hint; at < min(q.hint+2, len(q.chunks)); at++ {
 		c := q.chunks[at]
@@ -41,15 +41,15 @@ func (q *queue) find(seq uint64) *chunk {
 	return q.chunks[at]
 }
 
-// search returns the first chunk that does not end before seq.
+// search returns the index of the first chunk that does not end before seq.
 func (q *queue) search(seq uint64) int {
-	if len(q.chunks) > 0 { // settling is at the front, most of the time
+	if len(q.chunks) > 0 { // most settlements are at the front
 		if c := q.chunks[0]; seq < c.first+uint64(c.slots) {
 			return 0
 		}
 	}
 	at, _ := slices.BinarySearchFunc(q.chunks, seq, func(c *chunk, seq uint64) int {
-		if c.slots > 0 && c.first+uint64(c.slots) <= seq { // an empty one is the tail, and begun anew
+		if c.slots > 0 && c.first+uint64(c.slots) <= seq { // a chunk without slots is the tail, after a reset
 			return -1
 		}
 		return 1
@@ -58,7 +58,7 @@ func (q *queue) search(seq uint64) int {
 }
 
 func (q *queue) remove(at int) {
-	if at <= len(q.chunks)/2 { // moves the fewer: a chunk that stays at the front must not make a purge quadratic
+	if at <= len(q.chunks)/2 { // shift the shorter side, or a chunk that stays at the front makes a purge quadratic
 		copy(q.chunks[1:], q.chunks[:at])
 		q.chunks[0] = nil
 		q.chunks = q.chunks[1:]
@@ -73,15 +73,14 @@ func (q *queue) remove(at int) {
 // drainedMax is how many queues may keep the memory of a drained tail chunk.
 const drainedMax = 32
 
-// drainedRing remembers the queues that drained last. A busy queue is drained
-// every few messages and must not pay an allocation each time; a hundred
-// thousand idle ones must not keep a chunk each.
+// drainedRing tracks the most recently drained queues. A busy queue drains every few messages and must not
+// allocate each time, but a hundred thousand idle queues must not keep a chunk each.
 type drainedRing struct {
 	queues [drainedMax]*queue
 	next   int
 }
 
-// push remembers q and returns the queues that it forgot for it.
+// push adds q, and returns the queue that it displaces, if any.
 func (r *drainedRing) push(q *queue) (displaced []*queue) {
 	if q.inDrainedRing {
 		return nil

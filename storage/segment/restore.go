@@ -9,10 +9,8 @@ import (
 	"warren/internal/fields"
 )
 
-// Restore returns a store with the messages that a manifest lists, all of them
-// paged out. Its files are those of that name in the folder linked, which are
-// linked here, so that no body is read. Whatever is wrong with them is an error,
-// or shows when a message is read.
+// Restore returns a store with the messages of a manifest, all paged out. It hard-links their files from the
+// directory linked, and reads no bodies. Corruption is reported here or when a message is read.
 func (f *Folder) Restore(owner Owner, manifestBytes []byte, linked string) (*Store, error) {
 	m := manifestReader{fields.Read(manifestBytes)}
 	files, err := m.readFiles()
@@ -25,7 +23,7 @@ func (f *Folder) Restore(owner Owner, manifestBytes []byte, linked string) (*Sto
 	defer func() {
 		for i := range files {
 			if x := files[i].file; x != nil {
-				x.unref() // what holds a chunk stays
+				x.unref() // the chunks have their own references
 			}
 		}
 	}()
@@ -45,9 +43,8 @@ func (f *Folder) Restore(owner Owner, manifestBytes []byte, linked string) (*Sto
 	return s, nil
 }
 
-// freezeFiles has nothing more written to files that are to be restored: a peer may
-// have them from here. One that went on would be in the next snapshot twice, by
-// two names, and no peer takes that.
+// freezeFiles stops appends to local files that have the id of a restored file, which a peer may have
+// received from this node. Otherwise the next snapshot would have one id under two names, which peers reject.
 func (f *Folder) freezeFiles(files []restoredFile) {
 	for _, own := range f.list() {
 		if slices.ContainsFunc(files, func(x restoredFile) bool { return x.id == own.id }) {
@@ -56,8 +53,8 @@ func (f *Folder) freezeFiles(files []restoredFile) {
 	}
 }
 
-// linkFromSnapshot gives a file of a snapshot a name here. A new one: the name that it
-// had may be in use, or be about to be removed.
+// linkFromSnapshot links a snapshot's file into the folder. It uses a new name, because the old one may be in
+// use or about to be removed.
 func (f *Folder) linkFromSnapshot(x *restoredFile, linked string) error {
 	fs := f.pager.fs
 	name, _ := f.newName()
@@ -71,7 +68,7 @@ func (f *Folder) linkFromSnapshot(x *restoredFile, linked string) error {
 	}
 	x.file = &file{folder: f, name: name, id: x.id, f: in}
 	x.file.size.Store(x.bytes)
-	x.file.synced.Store(x.bytes) // before it was linked
+	x.file.synced.Store(x.bytes) // synced before the snapshot linked it
 	f.add(x.file)
 	size, err := in.Size()
 	if err == nil && size < x.bytes {
@@ -88,8 +85,8 @@ func (x *restoredFile) check() error {
 	return checkHead(head[:], x.id)
 }
 
-// restore makes the chunks that are left in a manifest. Nobody else knows the
-// store yet, but the Pager looks at it.
+// restore adds the queues in the rest of the manifest. It takes the owner's lock, because the Pager already
+// sees the store.
 func (s *Store) restore(m *manifestReader, files []restoredFile) error {
 	queues := m.Uint()
 	for i, last := uint64(0), uint64(0); i < queues; i++ {
@@ -116,7 +113,7 @@ func (s *Store) restore(m *manifestReader, files []restoredFile) error {
 	return nil
 }
 
-// readQueue reads a queue's chunks, up to the first that is wrong.
+// readQueue decodes a queue's chunks. On error it also returns the chunks decoded so far.
 func (m *manifestReader) readQueue(id, chunks uint64, files []restoredFile) (*queue, error) {
 	qu := &queue{id: id}
 	for next := uint64(0); chunks > 0; chunks-- {
@@ -134,8 +131,7 @@ func (m *manifestReader) readQueue(id, chunks uint64, files []restoredFile) (*qu
 	return qu, nil
 }
 
-// Live calls f for every queue with the ranges of its live messages, in order,
-// until f answers false.
+// Live calls f with each range of live messages, in order within each queue, until f returns false.
 func (s *Store) Live(f func(q, first, last uint64) bool) {
 	for id, qu := range s.queues {
 		for _, c := range qu.chunks {

@@ -2,34 +2,28 @@ package segment
 
 import "time"
 
-// What is read from disk counts against the budget like all else. Before it
-// reads, the reader sees to it that there is room: it lets chunks go that are
-// on disk as well. What only the writer can make room for it does not wait
-// for: a share of the budget is the reader's, and one chunk may always come,
-// so that whoever waits for a message gets it, whatever the rest is full of.
+// Chunks read from disk count against the budget. Before a read, the reader goroutine frees memory by
+// evicting chunks that were loaded earlier. It never waits for the writer goroutine: a share of the budget is
+// always available for reads, and so is at least one chunk, so every requested message arrives.
 //
-// A requester may be unable to take its message when the chunk arrives. The chunk
-// is therefore reserved until it is read, but only for a time: the requester may
-// not need it any more, and all other reads wait meanwhile. The time doubles
-// whenever a queue has come too late.
+// A requester may be unable to take its message when the chunk arrives. The chunk is therefore reserved until
+// it is read, but only for a time: the requester may not need it any more, and all other reads wait
+// meanwhile. The time doubles whenever a queue misses its reservation.
 
 const (
-	// readShare of the budget may be taken by what has come back, even if the
-	// rest is full.
+	// Loaded chunks may use 1/readShare of the budget even if the rest is full.
 	readShare = 4
-	// evictShare of the budget is made free at once, so that stores are not
-	// looked through for every chunk.
+	// An eviction frees 1/evictShare of the budget, to avoid scanning the stores for every chunk.
 	evictShare = 16
-	// evictRetry is how soon the reader looks again for room, while the chunks
-	// that it would evict are being written or reserved.
+	// evictRetry is the retry interval while the evictable chunks are being written or are reserved.
 	evictRetry = 10 * time.Millisecond
-	// reserveFor is how long a chunk is reserved at first, and missedMax how often that doubles.
+	// reserveFor is the initial duration of a reservation. It doubles up to missedMax times.
 	reserveFor = 25 * time.Millisecond
 	missedMax  = 6
 )
 
-// freeMemoryForRead reports whether there is room for what is to be read next, after it
-// has made some if that can be done. Runs on the reader.
+// freeMemoryForRead evicts chunks if necessary, and reports whether the next read fits in memory. It runs on
+// the reader goroutine.
 func (p *Pager) freeMemoryForRead() bool {
 	p.mu.Lock()
 	var req readRequest
@@ -37,7 +31,7 @@ func (p *Pager) freeMemoryForRead() bool {
 		req = p.reads[0]
 	}
 	p.mu.Unlock()
-	if req.chunk == nil || req.scan != nil || req.onRead != nil { // these take no room, and what is read ahead gets none made
+	if req.chunk == nil || req.scan != nil || req.onRead != nil { // scans and fetches cache nothing, and prefetches never evict
 		return true
 	}
 	bytes := req.memory()
@@ -51,13 +45,12 @@ func (p *Pager) freeMemoryForRead() bool {
 	return p.canLoad(bytes)
 }
 
-// canLoad reports whether a chunk of so many bytes may come.
+// canLoad reports whether a chunk of the given size may be loaded.
 func (p *Pager) canLoad(bytes int64) bool {
 	loaded := p.loaded.Load()
 	return loaded == 0 || p.residentBytes.Load()+bytes <= p.budget() || loaded+bytes <= p.budget()/readShare
 }
 
-// sleepBeforeRetry waits a moment.
 func (p *Pager) sleepBeforeRetry() {
 	select {
 	case <-time.After(evictRetry):
@@ -65,8 +58,7 @@ func (p *Pager) sleepBeforeRetry() {
 	}
 }
 
-// evict takes chunks out of memory that have come back from disk, bytes of
-// them if it can; with sparing none that a reader is at, or comes to next.
+// evict evicts up to about bytes of loaded chunks. skipNeeded protects those that readers need soon.
 func (p *Pager) evict(bytes int64, skipNeeded bool) {
 	for _, s := range p.storesBySize() {
 		if bytes <= 0 {
@@ -103,8 +95,8 @@ func (s *Store) isReserved(h *resident) bool {
 // now reads the Pager's clock.
 func (p *Pager) now() time.Duration { return time.Since(p.epoch) }
 
-// stillNeeded reports whether a chunk is to be read still. One that is to be read
-// ahead is not if there is no room: somebody may ask for it later.
+// stillNeeded reports whether the chunk should still be read. It cancels a prefetch that does not fit in the
+// budget; the chunk can be requested again.
 func (req *readRequest) stillNeeded() bool {
 	s, c := req.store, req.chunk
 	s.owner.Lock()
@@ -116,7 +108,7 @@ func (req *readRequest) stillNeeded() bool {
 		return true
 	}
 	if c.loadState != loadAhead {
-		return false // it has been asked for meanwhile
+		return false // superseded by a request with higher priority
 	}
 	if p := s.folder.pager; p.residentBytes.Load()+req.memory() > p.budget() {
 		c.loadState = loadNone
@@ -125,5 +117,5 @@ func (req *readRequest) stillNeeded() bool {
 	return true
 }
 
-// memory is what a chunk takes when it is here.
+// memory returns the memory that the chunk will use once loaded.
 func (req *readRequest) memory() int64 { return int64(req.view.size) + int64(req.view.slots)*recBytes }

@@ -1,41 +1,35 @@
 package segment
 
-// A snapshot does not copy bodies: Save writes what is in memory only, once,
-// and the Pager need not write it again; what was on disk stays as it is. The
-// snapshot then links the files, and AppendTo says what of them it refers to.
+// A snapshot does not copy bodies. Save writes the chunks that are only in memory, and the Pager reuses those
+// extents. The snapshot then links the files, and AppendTo records the extents that it refers to.
 //
-// This is safe to do with files that are appended to later, and that the Pager
-// removes or writes anew: no byte below a file's size is ever written again,
-// all that the manifest refers to is below what was synced before the link, and
-// a link keeps the bytes whatever happens to the other name. The folder itself
-// is never synced: its names need not survive.
+// This is safe although the files may later grow, or be compacted or removed: bytes below a file's size never
+// change, everything in the manifest is synced before the link, and a link keeps the data when the other name
+// is removed. The folder itself is never synced, because its names need not survive.
 
 const (
-	// saveBytes and saveChunks are about how much is written between two looks
-	// at the store, which hold the owner's lock for that long.
+	// saveBytes and saveChunks limit a batch, and so the time for which the owner's lock is held.
 	saveBytes  = 4 << 20
 	saveChunks = 64
 )
 
-// pendingSave is a chunk of a View that is not on disk yet, or on one that is not
-// to be trusted.
+// pendingSave is a chunk of a View that has no extent, or has one in a file whose sync failed.
 type pendingSave struct {
 	queue   uint64
 	view    *chunkView
-	claimed bool // the chunk will have the new extent
+	claimed bool // the chunk is to adopt the new extent
 }
 
 // SavedFile is a file that a saved View refers to.
 type SavedFile struct {
 	Name, Path string
-	ID         string // two files of the same id have the same bytes, as far as both go
-	Bytes      int64  // that are durable
+	ID         string // files with the same id are identical up to the shorter length
+	Bytes      int64  // durable length
 }
 
-// Save writes what the view has in memory, and makes all that it refers to
-// durable. It lets go of the memory on its way. To be called from one
-// goroutine, without the owner's lock. After an error, which is ErrDamaged if
-// something cannot be read any more, the view is good for Release only.
+// Save writes the view's in-memory chunks, releasing their memory as it goes, and makes all its extents
+// durable. Call it from one goroutine, without the owner's lock. It returns ErrDamaged if an extent is
+// unreadable. After an error the view can only be released.
 func (v *View) Save() error {
 	if err := v.Unload(); err != nil {
 		return err
@@ -43,12 +37,11 @@ func (v *View) Save() error {
 	return v.sync()
 }
 
-// Unload is Save that makes nothing durable: for who reads the view slowly, and is not to
-// hold on to memory meanwhile.
+// Unload is like Save, but does not sync. It lets a slow reader of the view avoid retaining memory.
 func (v *View) Unload() error {
 	f := v.store.folder
 	if f == nil {
-		return nil // there is no disk
+		return nil // the store does not page
 	}
 	w := f.borrowSnapshotWriter()
 	defer f.returnSnapshotWriter(w)
@@ -95,15 +88,14 @@ func (s *Store) save(w *writer, batch []pendingSave) error {
 	return err
 }
 
-// unchanged says that the chunk has the same messages as when it was captured.
+// unchanged reports whether the chunk spans the same messages as when it was captured.
 func (x *pendingSave) unchanged() bool {
 	c, v := x.view.chunk, x.view
 	return !c.released && c.first == v.first && int(c.slots) == v.slots
 }
 
-// claim takes the extent that the Pager has written since, or keeps the Pager
-// from writing one now. An extent that was written when some of what the view
-// has was gone already is of no use.
+// claim adopts an extent that the Pager has written since the capture, or else keeps the Pager from writing
+// one. An extent that may lack messages of the view is not adopted.
 func (x *pendingSave) claim() {
 	c, v := x.view.chunk, x.view
 	switch {
@@ -139,15 +131,15 @@ func (x *pendingSave) write(w *writer) error {
 	if err := w.write(x.queue, v); err != nil {
 		return err
 	}
-	v.recs, v.blocks = nil, nil // not all of the view at once in memory
+	v.recs, v.blocks = nil, nil // avoid holding the whole view in memory
 	if old != nil {
 		old.unref()
 	}
 	return nil
 }
 
-// finish gives the new extent to the chunk as well, if it is what it was. If nothing
-// lives in it any more, it is to keep no file.
+// finish gives the new extent to the chunk too, if that is unchanged. A chunk without live messages must not
+// retain a file.
 func (x *pendingSave) finish(s *Store) {
 	if !x.claimed {
 		return
@@ -166,7 +158,7 @@ func (x *pendingSave) finish(s *Store) {
 	s.clearUnwritten(c)
 }
 
-// savedFile is a file that a View refers to, and how much of it is durable.
+// savedFile is a file that a View refers to, with its durable length.
 type savedFile struct {
 	file  *file
 	bytes int64
@@ -196,7 +188,7 @@ func (v *View) sync() error {
 	return nil
 }
 
-// Files are the files that a saved view refers to, in the manifest's order.
+// Files returns the files that a saved view refers to, in manifest order.
 func (v *View) Files() []SavedFile {
 	out := make([]SavedFile, len(v.saved))
 	for i, x := range v.saved {

@@ -1,20 +1,19 @@
 package segment
 
-// scan walks a queue's messages, of those on disk by their indexes alone.
+// scan iterates over a queue's messages. For paged-out chunks it reads only the index.
 type scan struct {
 	store *Store
 	queue *queue
-	next  uint64 // goes on here
-	last  uint64 // and ends here
+	next  uint64 // next sequence number to visit
+	last  uint64 // last sequence number to visit
 	visit func(seq uint64, r Record)
 	done  func()
 }
 
-// Scan calls visit with every live message of queue q that is there now, in
-// order, and then done. If some are on disk, Scan returns early, and the rest
-// is called later with the owner's lock held: of what is dropped meanwhile,
-// visit may hear or not. Records of messages on disk have a Weight instead of
-// a Body. If the queue goes or cannot be read, done is never called.
+// Scan calls visit for each live message of queue q in order, and then done. At a paged-out chunk it returns,
+// and continues asynchronously with the owner's lock held; messages dropped meanwhile may or may not be
+// visited. Records of paged-out messages have a Weight instead of a Body. If the queue is dropped or a read
+// fails, done is never called.
 func (s *Store) Scan(q uint64, visit func(seq uint64, r Record), done func()) {
 	qu := s.queue(q)
 	if qu == nil {
@@ -25,7 +24,7 @@ func (s *Store) Scan(q uint64, visit func(seq uint64, r Record), done func()) {
 	sc.advance()
 }
 
-// advance visits what is in memory, up to the first chunk that is not.
+// advance visits resident chunks, and requests the index of the first paged-out one.
 func (sc *scan) advance() {
 	qu := sc.queue
 	for at := qu.search(sc.next); at < len(qu.chunks) && qu.chunks[at].first <= sc.last; at++ {
@@ -44,7 +43,7 @@ func (sc *scan) advance() {
 	sc.done()
 }
 
-// serveScan reads the index that a scan has come to, and goes on with it.
+// serveScan reads and visits the index of one chunk, and then advances the scan.
 func (p *Pager) serveScan(req *readRequest) {
 	b := make([]byte, req.view.indexBytes())
 	err := req.view.read(b)

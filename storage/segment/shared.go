@@ -6,17 +6,17 @@ import (
 	"warren/internal/buffer"
 )
 
-// A message for many queues is kept once. Its body lies in a share, which the queues' chunks refer to and
-// which is counted once. A share is either the memory of big bodies, or a run: the small bodies of
-// successive messages for the same set of queues. A chunk that holds nothing but a part of one long run
-// also uses the run's records, so that a message costs such a queue no memory at all.
+// A message for many queues is stored once. Its body is in a share, which the queues' chunks refer to and
+// which is counted once. A share is either the source memory of big bodies, or a run: the small bodies of
+// consecutive messages for the same set of queues. A chunk that holds only part of one long run also aliases
+// the run's records, so a message costs such a queue no memory.
 //
-// Only memory is shared. Each queue's chunk is paged out to an extent of its own.
+// Only memory is shared. Each queue's chunk is paged out to its own extent.
 const (
-	// A small body is shared from shareQueues queues on, if its copies would take shareBytes.
+	// A small body is shared if it has at least shareQueues queues and its copies would take shareBytes.
 	shareQueues = 4
 	shareBytes  = 2 << 10
-	// A run is long if it has room for longRunMessages messages or longRunBytes.
+	// A run is long if its capacity is at least longRunMessages messages or longRunBytes.
 	longRunMessages = 255
 	longRunBytes    = chunkBytes / 2
 	// copyBytes is the size below which a body is copied into a chunk that has used half of its blocks,
@@ -26,10 +26,10 @@ const (
 	refBytes = 56
 )
 
-// Source is the memory that a body lies in, with others.
+// Source describes the larger buffer that contains a body.
 type Source struct {
 	Bytes int
-	// Memory is set if it will be used again. The store holds it for as long as it keeps the body there.
+	// Memory is set if the buffer is pooled. The store holds a reference while it keeps the body there.
 	Memory *buffer.Shared
 	// ID identifies the source if Memory is nil; 0 means that it is new.
 	ID uint64
@@ -39,7 +39,7 @@ func (a Source) equal(b Source) bool {
 	return a.Memory == b.Memory && (a.Memory != nil || a.ID != 0 && a.ID == b.ID)
 }
 
-// Target is the place of a message in one queue.
+// Target is the position of a message in one queue.
 type Target struct{ Queue, Seq uint64 }
 
 // share is memory that chunks refer to.
@@ -47,23 +47,23 @@ type share struct {
 	bytes int64
 	refs  int
 
-	// Of big bodies.
+	// For big bodies.
 	source  Source
-	escaped bool // a reader may have kept some of it, so it is left to the garbage collector
+	escaped bool // a reader may have retained part of it, so it is left to the garbage collector
 
-	// Of a run. Both slices only grow, within their capacity.
+	// For a run. Both slices only grow, within their capacity.
 	setHash            uint64 // identifies its queues; never 0
 	data               []byte
-	recs               []rec // nil unless it is long
+	recs               []rec // nil unless the run is long
 	messages, capacity int
 }
 
 // shareRef is the use of a share by one block of a chunk.
 type shareRef struct {
 	share *share
-	bytes int64  // of the bodies that were put there
-	part  int64  // the same, divided among their queues
-	live  uint16 // messages
+	bytes int64  // size of the bodies in the block
+	part  int64  // bytes, divided by each body's number of queues
+	live  uint16 // number of live messages
 }
 
 // sharedMessage is a message whose body has been placed in a share.
@@ -98,8 +98,8 @@ func (s *Store) PutAll(from Source, targets []Target, m Record) {
 	s.releaseShare(x.share)
 }
 
-// placeBig leaves a body in its source, all of which is then counted. If that is much larger than the
-// body and messages wait, it copies the body instead.
+// placeBig leaves a body in its source, all of which is then counted. If the source is much larger than the
+// body and the store has a backlog, it copies the body instead.
 func (s *Store) placeBig(x *sharedMessage, from Source, body []byte) {
 	if s.source == nil || !s.source.source.equal(from) {
 		if max(s.total.bytes, s.sharedBytes) >= inPlaceBytes && from.Bytes > len(body)+len(body)/8 {
@@ -133,8 +133,8 @@ func (s *Store) placeInRun(x *sharedMessage, targets []Target, body []byte) {
 	x.share, x.block = run, run.data[:cap(run.data)]
 }
 
-// startRun begins a run with room for a body of a size. It is twice as large as the set's last run if that is
-// still in use, but one message must not keep much memory alive for queues that hold little.
+// startRun starts a run that fits a body of the given size. It is twice as large as the set's previous run if
+// that is still in use, but is capped so that one message does not retain much memory for short queues.
 func (s *Store) startRun(set uint64, targets []Target, size int) *share {
 	run, want := &share{setHash: set, capacity: 1}, int64(size)
 	if last := s.runs[set]; last != nil {
@@ -180,7 +180,7 @@ func (s *Store) releaseShare(sh *share) {
 	}
 }
 
-// putShared adds a message that lies in a share to one queue.
+// putShared adds a message that is in a share to one queue.
 func (s *Store) putShared(t Target, x *sharedMessage, m *Record) {
 	qu, c := s.chunkFor(t, len(m.Body))
 	if c == nil {
@@ -214,7 +214,7 @@ func (s *Store) putShared(t Target, x *sharedMessage, m *Record) {
 
 func (x *sharedMessage) startsLongRun() bool { return len(x.share.recs) == 1 }
 
-// endsWithSet reports whether the chunk's last message is in a run for a set of queues.
+// endsWithSet reports whether the chunk's last message is in a run for the given set of queues.
 func (h *resident) endsWithSet(set uint64) bool {
 	if len(h.recs) == 0 {
 		return false
@@ -223,7 +223,7 @@ func (h *resident) endsWithSet(set uint64) bool {
 	return use != nil && use.share.setHash == set
 }
 
-// refOf returns nil unless a block is in a share.
+// refOf returns a block's share reference, or nil if it is not in a share.
 func (h *resident) refOf(block int) *shareRef {
 	if block < len(h.refs) && h.refs[block].share != nil {
 		return &h.refs[block]
@@ -231,7 +231,7 @@ func (h *resident) refOf(block int) *shareRef {
 	return nil
 }
 
-// blockOf returns the block that is a run, or -1. A big body always gets a block of its own.
+// blockOf returns the block that refers to the run sh, or -1. A big body always gets its own block.
 func (h *resident) blockOf(sh *share) int {
 	for i := len(h.refs) - 1; i >= 0 && sh.setHash != 0; i-- {
 		if h.refs[i].share == sh {
@@ -252,17 +252,19 @@ func (h *resident) addRef(s *Store, x *sharedMessage) int {
 	return len(h.blocks) - 1
 }
 
-// aliasRec adds the last record of a run without a copy, if the chunk's records are those before it.
+// aliasRec extends the chunk's records by the run's last one without a copy, if they alias the preceding
+// ones.
 func (h *resident) aliasRec(run *share, block int) bool {
 	have, end := len(h.recs), len(run.recs)
 	if block != 0 || have >= end || cap(h.recs) > 0 && &h.recs[:max(have, 1)][0] != &run.recs[end-1-have] {
 		return false
 	}
-	h.recs, h.aliased = run.recs[end-1-have:end:end], true // without room, so addRec copies them
+	h.recs, h.aliased = run.recs[end-1-have:end:end], true // no spare capacity, so addRec copies
 	return true
 }
 
-// releaseRef ends the use of a share by a block, if there is one. escaped says that a reader may still have it.
+// releaseRef releases a block's share reference, if any. escaped means that a reader may have retained the
+// data.
 func (s *Store) releaseRef(h *resident, block int, escaped bool) {
 	use := h.refOf(block)
 	if use == nil {
@@ -275,14 +277,14 @@ func (s *Store) releaseRef(h *resident, block int, escaped bool) {
 	*use = shareRef{}
 }
 
-// addSharedPart changes how much of the shares' memory is attributed to a chunk.
+// addSharedPart adjusts the shared memory attributed to a chunk.
 func (s *Store) addSharedPart(h *resident, bytes int64) {
 	if h.sharedPart += bytes; h.backlog {
 		s.folder.pager.backlog.Add(bytes)
 	}
 }
 
-// addUnwritten changes by how much a chunk's extent will exceed its part of the memory.
+// addUnwritten adjusts the amount by which a chunk's extent will exceed its memory.
 func (s *Store) addUnwritten(h *resident, bytes int64) {
 	if s.folder != nil && bytes != 0 {
 		h.unwritten += bytes

@@ -1,9 +1,3 @@
-// Package segment keeps the message bodies of one group: chunks of neighbouring
-// messages per queue, copied once and freed as a whole. When the bodies of a
-// node's groups are more than a Pager's budget, it writes chunks to files and
-// lets their memory go; who wants such a message asks for it, and hears when it
-// is back. The package does not know what a body means, who may read it, or
-// that there is a log.
 package segment
 
 import (
@@ -13,53 +7,49 @@ import (
 	"warren/internal/budget"
 )
 
-// Record is a message as it was put.
+// Record is a stored message.
 type Record struct {
 	Flags, Priority uint8
 	ExpiryMs        int64
-	Body            []byte // shared and immutable; stays valid after a Drop, unless it is of Peek
-	// Weight is what Sense.Weigh says of Body. Only a Scan sets it, of
-	// messages that are paged out, whose Body is nil.
+	Body            []byte // shared and immutable; valid after Drop, unless returned by Peek
+	// Weight is IndexOptions.Weigh of the body. Only Scan sets it, for paged-out messages, whose Body is nil.
 	Weight uint32
 }
 
-// Owner is whose Store it is. Its lock is held by whoever calls the Store, and
-// by the Pager while it works on it.
+// Owner is the user of a Store. Its lock guards the Store, and is held by callers and by the Pager.
 type Owner interface {
 	sync.Locker
-	// Arrived says that messages of queue q that were asked for are in memory
-	// now. Called with the lock held; they may be evicted as soon as it is
-	// released. A reader that comes later and misses them uses Fetch.
+	// Arrived is called, with the lock held, when requested messages of queue q are in memory. They may be
+	// evicted as soon as the lock is released. A reader that misses them uses Fetch.
 	Arrived(q uint64)
-	// Damaged says that a message cannot be read any more: what is on disk is
-	// not what was written. Called with the lock held.
+	// Damaged is called, with the lock held, when a message on disk is corrupt or unreadable.
 	Damaged(err error)
 }
 
-// Store holds the bodies of one group. It is not safe for concurrent use; a
-// View taken from it is.
+// Store holds the bodies of one group. It is not safe for concurrent use, but a View of it can be used
+// concurrently with it.
 type Store struct {
 	queues map[uint64]*queue
-	total  usage // of what lives
+	total  usage // of the live messages
 	weigh  func(body []byte) uint32
 
-	chunkBytes int64 // of bodies that close a chunk
+	chunkBytes int64 // size at which a chunk is full
 
-	// What follows is for a Store that pages; without a folder all is in memory.
+	// Paging state. Without a folder, everything stays in memory.
 	folder  *Folder
 	owner   Owner
-	ring    ring         // hot chunks, except for the backlog
-	backlog ring         // hot chunks that are backlog
-	bytes   atomic.Int64 // of the memory of both, and of the shares; changed under the owner's lock
-	paged   int          // chunks that are on disk only
+	ring    ring         // resident chunks other than the backlog
+	backlog ring         // resident backlog chunks
+	bytes   atomic.Int64 // memory of both rings and the shares; changed under the owner's lock
+	paged   int          // number of chunks that are only on disk
 	closed  bool
 
-	// recent is the queue of the last call: messages come in runs.
+	// recent caches the queue last used, because calls come in runs.
 	recent *queue
 
 	runs        map[uint64]*share // the last run of each set of queues, while it is in use
 	source      *share            // of the last big body, while it is in use
-	sharedBytes int64             // of all shares
+	sharedBytes int64             // memory of all shares
 
 	memory *budget.Account // counts the memory of a store that does not page; may be nil
 
@@ -67,12 +57,12 @@ type Store struct {
 	drained drainedRing
 }
 
-// NewStore returns an empty store that keeps everything in memory. weigh is as in Sense.
+// NewStore returns an empty store that keeps everything in memory. weigh is as in IndexOptions.
 func NewStore(weigh func(body []byte) uint32) *Store {
 	return &Store{queues: make(map[uint64]*queue), runs: make(map[uint64]*share), weigh: weigh, chunkBytes: chunkBytes}
 }
 
-// CountIn has an empty store that does not page count its memory in an account, until it is closed.
+// SetAccount makes an empty store that does not page charge its memory to a, until it is closed.
 func (s *Store) CountIn(a *budget.Account) { s.memory = a }
 
 // NewStore returns an empty store that pages out to the folder.
@@ -85,7 +75,7 @@ func (f *Folder) NewStore(owner Owner) *Store {
 	return s
 }
 
-// Close lets go of everything. The store must not be used any more.
+// Close releases all messages. The store must not be used afterwards.
 func (s *Store) Close() {
 	s.closed = true
 	for id := range s.queues {
@@ -96,14 +86,13 @@ func (s *Store) Close() {
 	}
 }
 
-// Put keeps message seq of queue q. Sequence numbers of a queue only grow: one
-// at or below the highest that was put is known already, and ignored. Bodies
-// below bigBody are copied, bigger ones are kept as they are.
+// Put stores message seq of queue q. Sequence numbers must increase: one at or below the queue's highest is
+// ignored as a duplicate. Bodies smaller than bigBody are copied; larger ones are retained.
 func (s *Store) Put(q, seq uint64, flags, prio uint8, expiryMs int64, body []byte) {
 	s.PutFrom(Source{}, q, seq, flags, prio, expiryMs, body)
 }
 
-// PutFrom is Put for a body that lies in more memory than it takes.
+// PutFrom is Put for a body that is part of a larger buffer.
 func (s *Store) PutFrom(from Source, q, seq uint64, flags, prio uint8, expiryMs int64, body []byte) {
 	s.PutAll(from, []Target{{q, seq}}, Record{Flags: flags, Priority: prio, ExpiryMs: expiryMs, Body: body})
 }
@@ -121,7 +110,7 @@ func (s *Store) putCopy(t Target, m *Record) {
 	s.countMessage(qu, c, t.Seq, &r)
 }
 
-// chunkFor returns the chunk that takes a message of a size, or nil if the message is known already.
+// chunkFor returns the chunk for a new message of the given size, or nil if the message is a duplicate.
 func (s *Store) chunkFor(t Target, size int) (*queue, *chunk) {
 	qu := s.queue(t.Queue)
 	if qu == nil {
@@ -138,7 +127,7 @@ func (s *Store) chunkFor(t Target, size int) (*queue, *chunk) {
 	return qu, c
 }
 
-// countMessage counts the message whose record was added to a chunk last.
+// countMessage accounts for the message whose record was just added to c.
 func (s *Store) countMessage(qu *queue, c *chunk, seq uint64, r *rec) {
 	v := usage{int64(r.bytes), int64(r.weight)}
 	c.dropStaleExtent()
@@ -151,7 +140,7 @@ func (s *Store) countMessage(qu *queue, c *chunk, seq uint64, r *rec) {
 	s.total.add(v)
 }
 
-// startChunk begins a new tail chunk, and lets the old one go if nothing in it lives.
+// startChunk starts a new tail chunk, and releases the old one if it is empty.
 func (s *Store) startChunk(qu *queue, seq uint64) *chunk {
 	if old := qu.tail(); old != nil && old.live == 0 {
 		s.release(qu, old)
@@ -165,7 +154,7 @@ func (s *Store) startChunk(qu *queue, seq uint64) *chunk {
 	return c
 }
 
-// attachResident gives a chunk its part in memory.
+// attachResident gives a chunk its in-memory part.
 func (s *Store) attachResident(qu *queue, c *chunk, h *resident) {
 	h.chunk, h.queue = c, qu
 	c.mem = h
@@ -174,7 +163,7 @@ func (s *Store) attachResident(qu *queue, c *chunk, h *resident) {
 	}
 }
 
-// detachResident takes a chunk's part in memory away.
+// detachResident removes a chunk's in-memory part.
 func (s *Store) detachResident(c *chunk) {
 	h := c.mem
 	if h.loaded {
@@ -191,7 +180,7 @@ func (s *Store) detachResident(c *chunk) {
 	c.mem = nil
 }
 
-// account counts memory that a chunk takes or gives back.
+// account records memory that a chunk allocates or frees.
 func (s *Store) account(h *resident, bytes int64) {
 	h.bytes += bytes
 	s.countMemory(bytes)
@@ -200,7 +189,7 @@ func (s *Store) account(h *resident, bytes int64) {
 	}
 }
 
-// countMemory counts memory that the store takes or gives back.
+// countMemory records memory that the store allocates or frees.
 func (s *Store) countMemory(bytes int64) {
 	if s.folder == nil {
 		adjust(s.memory, bytes)
@@ -219,11 +208,11 @@ func adjust(a *budget.Account, bytes int64) {
 	}
 }
 
-// Get returns message seq of queue q, if it is there and in memory.
+// Get returns message seq of queue q, if it is live and in memory.
 func (s *Store) Get(q, seq uint64) (Record, bool) { return s.get(q, seq, true) }
 
-// Peek is Get for one who has done with the body before the message is dropped. Its memory
-// can then take later messages, and need not be left to the garbage collector.
+// Peek is like Get, but the body is valid only until the message is dropped. Its memory can then be reused
+// instead of being left to the garbage collector.
 func (s *Store) Peek(q, seq uint64) (Record, bool) { return s.get(q, seq, false) }
 
 func (s *Store) get(q, seq uint64, keep bool) (Record, bool) {
@@ -242,7 +231,7 @@ func (s *Store) get(q, seq uint64, keep bool) (Record, bool) {
 	return c.mem.record(int(seq-c.first), keep), true
 }
 
-// Drop forgets the messages first..last of queue q. Unknown ones are ignored.
+// Drop removes the messages first..last of queue q. Unknown ones are ignored.
 func (s *Store) Drop(q, first, last uint64) {
 	qu := s.queue(q)
 	if qu == nil || last < first {
@@ -267,10 +256,9 @@ func (s *Store) Drop(q, first, last uint64) {
 	}
 }
 
-// handleEmptyTail handles a tail chunk without live messages. If no reader has seen it,
-// it begins anew in place; otherwise it goes on, and the memory of its dead
-// bodies stays with it until it is full or until many other queues have drained.
-// With a share that would be too much: such a chunk goes.
+// handleEmptyTail handles a tail chunk without live messages. If no reader retained its data, it is reset in
+// place. Otherwise it keeps its dead bodies until it is full or many other queues have drained. A chunk that
+// uses a share would retain too much, and is released.
 func (s *Store) handleEmptyTail(qu *queue, c *chunk) {
 	switch {
 	case !c.shared && c.mem.escaped == 0:
@@ -280,7 +268,7 @@ func (s *Store) handleEmptyTail(qu *queue, c *chunk) {
 		qu.chunks = qu.chunks[:len(qu.chunks)-1]
 		return
 	}
-	c.dropStaleExtent() // it would keep a file of which nothing is needed
+	c.dropStaleExtent() // it would retain a file for no live data
 	for _, old := range s.drained.push(qu) {
 		if t := old.tail(); t != nil && t.live == 0 {
 			s.release(old, t)
@@ -289,7 +277,7 @@ func (s *Store) handleEmptyTail(qu *queue, c *chunk) {
 	}
 }
 
-// DropQueue forgets a queue and all that is in it.
+// DropQueue removes a queue and all its messages.
 func (s *Store) DropQueue(q uint64) {
 	qu := s.queue(q)
 	if qu == nil {
@@ -304,7 +292,7 @@ func (s *Store) DropQueue(q uint64) {
 	s.recent = nil
 }
 
-// Bytes is the size of the live bodies of queue q.
+// Bytes returns the size of the live bodies of queue q.
 func (s *Store) Bytes(q uint64) int64 {
 	if qu := s.queue(q); qu != nil {
 		return qu.usage.bytes
@@ -312,8 +300,8 @@ func (s *Store) Bytes(q uint64) int64 {
 	return 0
 }
 
-// Weight is what the live messages of queue q weigh, and how many of them are in memory
-// with what weight. Of some that are on disk it is an estimate.
+// Weight returns the weight of the live messages of queue q, and the weight and number of the resident ones.
+// The total may be an estimate if some are paged out.
 func (s *Store) Weight(q uint64) (all, inMemory int64, messages int) {
 	qu := s.queue(q)
 	if qu == nil {
@@ -328,7 +316,7 @@ func (s *Store) Weight(q uint64) (all, inMemory int64, messages int) {
 	return qu.usage.weight, inMemory, messages
 }
 
-// WeightOf is what message seq of queue q weighs, about so if it is on disk.
+// WeightOf returns the weight of message seq of queue q, or an estimate if it is paged out.
 func (s *Store) WeightOf(q, seq uint64) int64 {
 	qu := s.queue(q)
 	if qu == nil {
@@ -345,10 +333,10 @@ func (s *Store) WeightOf(q, seq uint64) int64 {
 	return int64(c.mem.recs[seq-c.first].weight)
 }
 
-// Total is the size of all live bodies.
+// Total returns the size of all live bodies.
 func (s *Store) Total() int64 { return s.total.bytes }
 
-// TotalWeight is what Weight says of all queues together.
+// TotalWeight returns the sum of Weight over all queues.
 func (s *Store) TotalWeight() int64 { return s.total.weight }
 
 func (s *Store) queue(q uint64) *queue {
@@ -362,7 +350,7 @@ func (s *Store) queue(q uint64) *queue {
 	return qu
 }
 
-// release gives the memory of a dead chunk back, and its extent.
+// release frees the memory and the extent of a dead chunk.
 func (s *Store) release(qu *queue, c *chunk) {
 	c.released = true
 	if h := c.mem; h != nil {

@@ -2,13 +2,13 @@ package segment
 
 import "slices"
 
-// View is the content of a store at one moment. It stays as it is while the
-// store goes on, and may be read from another goroutine.
+// View is a point-in-time capture of a store. It is unaffected by later changes, and may be read from another
+// goroutine.
 type View struct {
 	store  *Store
 	queues []queueView
 	bytes  int64
-	saved  []savedFile // what Save has synced, and AppendTo refers to
+	saved  []savedFile // set by Save, and used by AppendTo
 }
 
 type queueView struct {
@@ -16,19 +16,18 @@ type queueView struct {
 	chunks []chunkView
 }
 
-// chunkView shares a chunk's records and bodies: those are only added to,
-// beyond the lengths captured here. What is dropped later is told by prefix
-// and dead, which are copies. Of a chunk that is paged out it holds the extent.
+// chunkView shares a chunk's records and bodies, which only grow beyond the captured lengths. prefix and dead
+// are copies, so later drops do not affect it. For a paged-out chunk it holds a reference to the extent.
 type chunkView struct {
 	first         uint64
 	slots, prefix int
 	dead          *bitmap
-	live          uint16 // messages when it was captured
+	live          uint16 // number of live messages at the capture
 	usage         usage
 	expires       bool
 	commonAttrs   msgAttrs
 	attrs         *slotAttrs
-	chunk         *chunk // that it was captured from; for Save, under the owner's lock
+	chunk         *chunk // the original; Save uses it under the owner's lock
 
 	recs   []rec // nil if it is paged out
 	blocks [][]byte
@@ -60,10 +59,10 @@ func (s *Store) View() *View {
 	return v
 }
 
-// Bytes is the size of the live bodies in the view.
+// Bytes returns the size of the live bodies in the view.
 func (v *View) Bytes() int64 { return v.bytes }
 
-// InMemory is how much of the bodies the view holds in memory.
+// InMemory returns the size of the bodies that the view holds in memory.
 func (v *View) InMemory() (bytes int64) {
 	for _, q := range v.queues {
 		for i := range q.chunks {
@@ -75,9 +74,8 @@ func (v *View) InMemory() (bytes int64) {
 	return bytes
 }
 
-// Each calls f for every live message, by queue and sequence number, until f
-// answers an error. It reads what is paged out, and answers ErrDamaged if that
-// is not what was written.
+// Each calls f for every live message, ordered by queue and sequence number, until f returns an error. It
+// reads paged-out chunks, and returns ErrDamaged if one is corrupt.
 func (v *View) Each(f func(q, seq uint64, r Record) error) error {
 	for _, q := range v.queues {
 		for i := range q.chunks {
@@ -113,7 +111,6 @@ func (c *chunkView) isDead(slot int) bool {
 	return slot < c.prefix || c.dead != nil && c.dead.has(slot)
 }
 
-// releaseExtent lets go of the extent.
 func (c *chunkView) releaseExtent() {
 	if c.file != nil {
 		c.file.unref()
@@ -121,7 +118,7 @@ func (c *chunkView) releaseExtent() {
 	}
 }
 
-// Release lets go of what the view holds. The view is empty afterwards.
+// Release releases the view's extents, and leaves it empty.
 func (v *View) Release() {
 	for _, q := range v.queues {
 		for i := range q.chunks {
