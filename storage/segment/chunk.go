@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	// chunkSlots is the maximum number of sequence numbers that a chunk spans.
+	// chunkSlots is how many sequence numbers a chunk spans at most.
 	chunkSlots = 1024
-	// chunkBytes is the size of bodies at which a chunk is full. Its last body may exceed it.
+	// chunkBytes of bodies close a chunk; its last body may go beyond.
 	chunkBytes = 1 << 20
 	// bigBody is the size from which a body is kept in its log entry rather than copied.
 	bigBody = 64 << 10
-	// inPlaceBytes is the live size of a group from which a big body is copied out of a much larger entry.
+	// inPlaceBytes is how much may live in a group for that to be so.
 	inPlaceBytes = 8 << 20
 )
 
@@ -23,16 +23,16 @@ type bitmap [chunkSlots / 64]uint64
 func (b *bitmap) has(slot int) bool { return b[slot>>6]&(1<<(slot&63)) != 0 }
 func (b *bitmap) set(slot int)      { b[slot>>6] |= 1 << (slot & 63) }
 
-// usage is the total size of a set of messages.
+// usage is how much some messages are.
 type usage struct {
-	bytes  int64 // as stored
-	weight int64 // according to IndexOptions.Weigh
+	bytes  int64 // as they are kept
+	weight int64 // as Sense.Weigh says
 }
 
 func (v *usage) add(w usage) { v.bytes, v.weight = v.bytes+w.bytes, v.weight+w.weight }
 func (v *usage) sub(w usage) { v.bytes, v.weight = v.bytes-w.bytes, v.weight-w.weight }
 
-// fraction estimates the usage of n out of total messages, assuming equal sizes.
+// fraction is what some of a number of messages come to, if all are alike.
 func (v usage) fraction(n, total int64) usage {
 	return usage{v.bytes / total * n, v.weight / total * n}
 }
@@ -41,13 +41,13 @@ func (v usage) fraction(n, total int64) usage {
 // file, or both. These few words are all that stays of one that is paged out.
 type chunk struct {
 	first uint64     // slot i is message first+i
-	usage usage      // dead slots above prefix; nil if there are none
-	mem   *resident  // while paged out; nil if all messages have commonAttrs
+	usage usage      // of what lives; an estimate if some were dropped while paged out
+	mem   *resident  // nil while paged out
 	dead  *bitmap    // of the slots above prefix; nil if none of them is dead
-	attrs *slotAttrs // headMs is the expiry of the first live message while the chunk is paged out, or headUnknown if that message has been dropped since.
+	attrs *slotAttrs // of what is paged out; nil if all of it has that in alike
 
-	// expiries holds, by slot, the other expiry times that were requested while the chunk was paged out. They
-	// are headUnknown until it is read, and are kept when it is paged out again.
+	// headMs is, while the chunk is paged out, when its first live message
+	// expires, or headUnknown: those before it have gone since.
 	headMs int64
 	// expiries has, by slot, the other expiry times that were requested while the chunk was paged
 	// out. They are headUnknown until it is read, and stay when it is paged out again.
@@ -57,14 +57,14 @@ type chunk struct {
 	extentAt uint32 // of the extent in file, in units of extentAlign
 	size     uint32 // of the extent
 
-	slots  uint16 // number of live messages
-	prefix uint16 // number of messages in the extent
+	slots  uint16 // sequence numbers spanned so far
+	prefix uint16 // slots below are dead; dead says it of those above
 	live   uint16 // messages
-	stored uint16 // accepts no more messages
+	stored uint16 // messages in the extent
 
-	sealed   bool // the Pager or a snapshot is writing its extent
-	shared   bool // at least one message had an expiry
-	writing  bool
+	sealed   bool // nothing more is put here
+	shared   bool // somebody else reads its blocks: they must not change any more
+	writing  bool // its extent is being written, by the Pager or for a snapshot
 	expires  bool // some message that was put has an expiry
 	released bool // released
 
@@ -78,7 +78,7 @@ type loadState uint8
 const (
 	loadNone      loadState = iota
 	loadAhead               // nobody needs it yet
-	loadRequested           // the extent is corrupt
+	loadRequested           // somebody waits for it
 	loadAwaited             // a reader waits for a body
 	loadFailed              // it is damaged
 )
