@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	// chunkSlots is how many sequence numbers a chunk spans at most.
+	// chunkSlots is the maximum number of sequence numbers that a chunk spans.
 	chunkSlots = 1024
-	// chunkBytes of bodies close a chunk; its last body may go beyond.
+	// chunkBytes is the size of bodies at which a chunk is full. Its last body may exceed it.
 	chunkBytes = 1 << 20
 	// bigBody is the size from which a body is kept in its log entry rather than copied.
 	bigBody = 64 << 10
-	// inPlaceBytes is how much may live in a group for that to be so.
+	// inPlaceBytes is the live size of a group from which a big body is copied out of a much larger entry.
 	inPlaceBytes = 8 << 20
 )
 
@@ -23,70 +23,70 @@ type bitmap [chunkSlots / 64]uint64
 func (b *bitmap) has(slot int) bool { return b[slot>>6]&(1<<(slot&63)) != 0 }
 func (b *bitmap) set(slot int)      { b[slot>>6] |= 1 << (slot & 63) }
 
-// usage is how much some messages are.
+// usage is the total size of a set of messages.
 type usage struct {
-	bytes  int64 // as they are kept
-	weight int64 // as Sense.Weigh says
+	bytes  int64 // as stored
+	weight int64 // according to IndexOptions.Weigh
 }
 
 func (v *usage) add(w usage) { v.bytes, v.weight = v.bytes+w.bytes, v.weight+w.weight }
 func (v *usage) sub(w usage) { v.bytes, v.weight = v.bytes-w.bytes, v.weight-w.weight }
 
-// fraction is what some of a number of messages come to, if all are alike.
+// fraction estimates the usage of n out of total messages, assuming equal sizes.
 func (v usage) fraction(n, total int64) usage {
 	return usage{v.bytes / total * n, v.weight / total * n}
 }
 
-// chunk holds neighbouring messages of one queue: in memory, in an extent of a
-// file, or both. These few words are all that stays of one that is paged out.
+// chunk holds consecutive messages of one queue: in memory, in an extent of a file, or both. Only this struct
+// stays in memory for a paged-out chunk.
 type chunk struct {
 	first uint64     // slot i is message first+i
-	usage usage      // of what lives; an estimate if some were dropped while paged out
+	usage usage      // of the live messages; an estimate if some were dropped while paged out
 	mem   *resident  // nil while paged out
-	dead  *bitmap    // of the slots above prefix; nil if none of them is dead
-	attrs *slotAttrs // of what is paged out; nil if all of it has that in alike
+	dead  *bitmap    // dead slots above prefix; nil if there are none
+	attrs *slotAttrs // while paged out; nil if all messages have commonAttrs
 
-	// headMs is, while the chunk is paged out, when its first live message
-	// expires, or headUnknown: those before it have gone since.
+	// headMs is the expiry of the first live message while the chunk is paged out, or headUnknown if that
+	// message has been dropped since.
 	headMs int64
-	// expiries has, by slot, the other expiry times that were requested while the chunk was paged
-	// out. They are headUnknown until it is read, and stay when it is paged out again.
+	// expiries holds, by slot, the other expiry times that were requested while the chunk was paged out. They
+	// are headUnknown until it is read, and are kept when it is paged out again.
 	expiries map[uint16]int64
 
 	file     *file  // nil if it has no extent
-	extentAt uint32 // of the extent in file, in units of extentAlign
+	extentAt uint32 // offset in file, in units of extentAlign
 	size     uint32 // of the extent
 
 	slots  uint16 // sequence numbers spanned so far
-	prefix uint16 // slots below are dead; dead says it of those above
-	live   uint16 // messages
-	stored uint16 // messages in the extent
+	prefix uint16 // all slots below are dead
+	live   uint16 // number of live messages
+	stored uint16 // number of messages in the extent
 
-	sealed   bool // nothing more is put here
-	shared   bool // somebody else reads its blocks: they must not change any more
-	writing  bool // its extent is being written, by the Pager or for a snapshot
-	expires  bool // some message that was put has an expiry
-	released bool // released
+	sealed   bool // accepts no more messages
+	shared   bool // another goroutine may read its blocks, which must not change
+	writing  bool // the Pager or a snapshot is writing its extent
+	expires  bool // at least one message had an expiry
+	released bool
 
 	loadState   loadState
 	commonAttrs msgAttrs
 }
 
-// loadState is whether a chunk is to be read, and for whom.
+// loadState is the priority with which a paged-out chunk is requested.
 type loadState uint8
 
 const (
 	loadNone      loadState = iota
-	loadAhead               // nobody needs it yet
-	loadRequested           // somebody waits for it
+	loadAhead               // a prefetch
+	loadRequested           // a caller waits for an expiry time
 	loadAwaited             // a reader waits for a body
-	loadFailed              // it is damaged
+	loadFailed              // the extent is corrupt
 )
 
-// headUnknown is no time that a message expires at.
+// headUnknown marks an unknown expiry time.
 const headUnknown = math.MinInt64
 
-// canLoad reports whether message seq, of n bytes, belongs in this chunk, which most bytes close.
+// accepts reports whether message seq, of n bytes, fits in this chunk of at most maxBytes.
 func (c *chunk) accepts(seq uint64, n int, maxBytes int64) bool {
 	if c.sealed {
 		return false
@@ -103,15 +103,15 @@ func (c *chunk) skipTo(s *Store, seq uint64) {
 	if c.slots == 0 {
 		c.first = seq
 	}
-	for uint64(c.slots) < seq-c.first { // settled before the snapshot that this comes from
+	for uint64(c.slots) < seq-c.first { // settled before the snapshot being restored
 		c.markDead(int(c.slots))
 		c.mem.addRec(s, rec{hole: true})
 		c.slots++
 	}
 }
 
-// unshare leaves to its readers what they have captured of a chunk that is still being filled, so
-// that its blocks can be freed one by one again. None of those that they have is written to anew.
+// unshare detaches a chunk that is still being filled from its captures, so that its blocks can be freed
+// individually again. The captured blocks are never reused.
 func (c *chunk) unshare() {
 	if h := c.mem; c.shared && !c.sealed {
 		h.blocks, h.escaped = slices.Clone(h.blocks), h.escaped|(1<<len(h.blocks)-1)
@@ -119,8 +119,7 @@ func (c *chunk) unshare() {
 	}
 }
 
-// dropStaleExtent lets go of the extent that a snapshot wrote of a chunk in memory, which
-// is not what the chunk is any more.
+// dropStaleExtent releases the extent that a snapshot wrote for a resident chunk, which has changed since.
 func (c *chunk) dropStaleExtent() {
 	if c.file != nil {
 		c.file.unref()
@@ -142,7 +141,7 @@ func (c *chunk) isDead(slot int) bool {
 	return slot < int(c.prefix) || c.dead != nil && c.dead.has(slot)
 }
 
-// drop forgets what lives of first..last and returns how much that was.
+// drop removes the live messages in first..last, and returns their usage.
 func (c *chunk) drop(s *Store, first, last uint64) (freed usage) {
 	if c.slots == 0 {
 		return freed
@@ -155,7 +154,7 @@ func (c *chunk) drop(s *Store, first, last uint64) (freed usage) {
 		to = int(last - c.first)
 	}
 	c.unshare()
-	if from <= int(c.prefix) && to == int(c.slots)-1 { // all that is left
+	if from <= int(c.prefix) && to == int(c.slots)-1 { // all remaining messages
 		freed = c.usage
 		c.live, c.usage, c.prefix = 0, usage{}, c.slots
 		return freed
@@ -199,8 +198,8 @@ func (c *chunk) dropResident(s *Store, from, to int) (freed usage) {
 	return freed
 }
 
-// dropPaged drops messages whose sizes are on disk: it takes them for average
-// ones. What all of the chunk frees in the end is exact.
+// dropPaged drops messages whose sizes are only on disk, and estimates them by the average. The total over
+// the chunk's lifetime is exact.
 func (c *chunk) dropPaged(from, to int) (freed usage) {
 	before := int64(c.live)
 	for slot := max(from, int(c.prefix)); slot <= to; slot++ {
@@ -215,7 +214,6 @@ func (c *chunk) dropPaged(from, to int) (freed usage) {
 	return c.usage.fraction(before-int64(c.live), before)
 }
 
-// markDead marks a slot as dead.
 func (c *chunk) markDead(slot int) {
 	if slot == int(c.prefix) {
 		c.prefix++
@@ -228,8 +226,8 @@ func (c *chunk) markDead(slot int) {
 	c.dead.set(slot)
 }
 
-// capture is the chunk as it is now, for another goroutine. It is to be
-// released if it refers to a file.
+// capture returns the chunk's current state, for use by another goroutine. The caller must release it if it
+// refers to a file.
 func (c *chunk) capture() chunkView {
 	v := c.metadataView()
 	if c.mem != nil {
@@ -241,8 +239,7 @@ func (c *chunk) capture() chunkView {
 	return v
 }
 
-// captureForSnapshot is capture for a snapshot: what is on disk already need not be
-// written, and what is in memory only is remembered to be.
+// captureForSnapshot is like capture, but prefers an existing extent, and records the chunk for Save.
 func (c *chunk) captureForSnapshot() chunkView {
 	if c.file == nil {
 		v := c.capture()
@@ -255,7 +252,7 @@ func (c *chunk) captureForSnapshot() chunkView {
 	return v
 }
 
-// metadataView is what can be told of the chunk without its messages.
+// metadataView returns a view of the chunk without its messages.
 func (c *chunk) metadataView() chunkView {
 	v := chunkView{
 		first: c.first, slots: int(c.slots), prefix: int(c.prefix), live: c.live,
