@@ -12,9 +12,9 @@ import (
 
 const testChunkBytes = 4 << 10
 
-// newBacklogDesk returns a desk whose budget is never reached, with a backlog of a thousand chunks.
-func newBacklogDesk(t *testing.T, limited bool) *desk {
-	d := newDesk(t, vfs.NewMem(), 1<<30)
+// newBacklogFixture returns a desk whose budget is never reached, with a backlog of a thousand chunks.
+func newBacklogFixture(t *testing.T, limited bool) *fixture {
+	d := newFixture(t, vfs.NewMem(), 1<<30)
 	d.pager.chunkBytes, d.chunkBytes = testChunkBytes, testChunkBytes
 	if limited {
 		d.pager.LimitBacklog()
@@ -24,10 +24,10 @@ func newBacklogDesk(t *testing.T, limited bool) *desk {
 }
 
 func TestBacklogIsPagedOutWithinTheBudget(t *testing.T) {
-	d := newBacklogDesk(t, true)
+	d := newBacklogFixture(t, true)
 	d.pager.shrink()
-	if hot := d.pager.residentBytes.Load(); hot > (backlogChunks+2)*testChunkBytes {
-		t.Errorf("%d bytes are in memory", hot)
+	if used := d.pager.residentBytes.Load(); used > (backlogChunks+2)*testChunkBytes {
+		t.Errorf("%d bytes are in memory", used)
 	}
 	for seq := uint64(1); seq <= 4000; seq++ {
 		if r, _ := d.fetch(1, seq); !bytes.Equal(r.Body, body(1, seq, testChunkBytes/4)) {
@@ -37,20 +37,20 @@ func TestBacklogIsPagedOutWithinTheBudget(t *testing.T) {
 }
 
 func TestBacklogStaysInMemoryWithoutALimit(t *testing.T) {
-	d := newBacklogDesk(t, false)
+	d := newBacklogFixture(t, false)
 	if d.pager.shrink(); d.Paged(1) {
 		t.Error("messages are paged out within the budget")
 	}
 }
 
-func TestBacklogLimitSparesReadersAndShortQueues(t *testing.T) {
-	d := newBacklogDesk(t, true)
+func TestBacklogLimitSkipsReadersAndShortQueues(t *testing.T) {
+	d := newBacklogFixture(t, true)
 	for q := uint64(2); q < 200; q++ {
 		d.fill(q, 3, testChunkBytes/4)
 	}
 	d.Get(1, 1)
 	d.pager.shrink()
-	if _, here := d.Get(1, 5); !here {
+	if _, ok := d.Get(1, 5); !ok {
 		t.Error("the reader's next chunk is paged out")
 	}
 	for q := uint64(2); q < 200; q++ {
@@ -62,7 +62,7 @@ func TestBacklogLimitSparesReadersAndShortQueues(t *testing.T) {
 
 // selectBacklogVictims visits this ring under the owner's lock, so its length must not depend on the number of queues.
 func TestBacklogRingHasOnlyTheBacklog(t *testing.T) {
-	d := newBacklogDesk(t, true)
+	d := newBacklogFixture(t, true)
 	for q := uint64(2); q < 200; q++ {
 		d.fill(q, 1, 16)
 	}
@@ -80,15 +80,15 @@ func TestBacklogRingHasOnlyTheBacklog(t *testing.T) {
 }
 
 // A replica that applies faster than its disk writes never gets its backlog under the limit.
-func TestDiskSpaceIsFreedWhilePagingOutNeverEnds(t *testing.T) {
-	t.Run("consumed files", func(t *testing.T) { outrunTheDisk(t, 0, false) })
-	t.Run("sparse files", func(t *testing.T) { outrunTheDisk(t, 0, true) })
-	t.Run("sparse files over the budget", func(t *testing.T) { outrunTheDisk(t, 8<<20, true) })
+func TestDiskSpaceFreedDuringContinuousPageOut(t *testing.T) {
+	t.Run("consumed files", func(t *testing.T) { runWithSlowDisk(t, 0, false) })
+	t.Run("sparse files", func(t *testing.T) { runWithSlowDisk(t, 0, true) })
+	t.Run("sparse files over the budget", func(t *testing.T) { runWithSlowDisk(t, 8<<20, true) })
 }
 
-// outrunTheDisk passes messages through a queue of constant depth. With sparse, a second queue keeps
+// runWithSlowDisk passes messages through a queue of constant depth. With sparse, a second queue keeps
 // a few messages in every file.
-func outrunTheDisk(t *testing.T, budget int64, sparse bool) {
+func runWithSlowDisk(t *testing.T, budget int64, sparse bool) {
 	const messages, depth = 2560, 320 // 160 MiB and 20 MiB
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()
@@ -98,7 +98,7 @@ func outrunTheDisk(t *testing.T, budget int64, sparse bool) {
 			}
 			return nil
 		})
-		d := newDesk(t, fs, cmp.Or(budget, 1<<30))
+		d := newFixture(t, fs, cmp.Or(budget, 1<<30))
 		d.pager.chunkBytes, d.chunkBytes, d.pager.fileBytes = 256<<10, 256<<10, 8<<20
 		if budget == 0 { // none is configured
 			d.pager.LimitBacklog()
@@ -108,7 +108,7 @@ func outrunTheDisk(t *testing.T, budget int64, sparse bool) {
 		content, peak, queued := make([]byte, bigBody), int64(0), int64(0)
 		for seq := uint64(1); seq <= messages; seq++ {
 			d.folder.Ease()
-			d.ear.Lock()
+			d.fake.Lock()
 			d.Put(1, seq, 0, 0, 0, content)
 			if sparse && seq%16 == 0 {
 				d.Put(2, seq, 0, 0, 0, content)
@@ -117,7 +117,7 @@ func outrunTheDisk(t *testing.T, budget int64, sparse bool) {
 				d.Drop(1, seq-depth, seq-depth)
 			}
 			queued = d.Total()
-			d.ear.Unlock()
+			d.fake.Unlock()
 			peak = max(peak, d.folder.Bytes())
 		}
 		if peak > 2*queued {

@@ -10,8 +10,8 @@ import (
 	"warren/internal/buffer"
 )
 
-// held is the memory of the blocks of a queue.
-func held(s *Store, q uint64) (n int) {
+// blockMemory is the memory of the blocks of a queue.
+func blockMemory(s *Store, q uint64) (n int) {
 	for _, c := range s.queue(q).chunks {
 		for _, b := range c.mem.blocks {
 			n += len(b)
@@ -20,7 +20,7 @@ func held(s *Store, q uint64) (n int) {
 	return n
 }
 
-func TestAShortQueueThatIsNeverEmptyHoldsLittleMemory(t *testing.T) {
+func TestShortNonEmptyQueueUsesLittleMemory(t *testing.T) {
 	s := NewStore(weigh)
 	for seq := uint64(1); seq <= 3*chunkSlots; seq++ {
 		s.Put(1, seq, 0, 0, 0, body(1, seq, 1000))
@@ -28,7 +28,7 @@ func TestAShortQueueThatIsNeverEmptyHoldsLittleMemory(t *testing.T) {
 		if seq%500 == 0 { // a snapshot
 			s.View().Release()
 		}
-		if n := held(s, 1); n > 3*blockBytesShort {
+		if n := blockMemory(s, 1); n > 3*blockBytesShort {
 			t.Fatalf("16 messages hold %d bytes after %d", n, seq)
 		}
 	}
@@ -36,9 +36,9 @@ func TestAShortQueueThatIsNeverEmptyHoldsLittleMemory(t *testing.T) {
 
 // Whatever is dropped, and whichever block is used again: what lives is as it was put, and so is
 // what a Get or a View has shown.
-func TestNoBodyIsOverwrittenThatSomebodyMayRead(t *testing.T) {
+func TestBlockReusePreservesReadableBodies(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s, live, shown := NewStore(weigh), map[uint64][]byte{}, map[*[]byte][]byte{}
+		s, live, returned := NewStore(weigh), map[uint64][]byte{}, map[*[]byte][]byte{}
 		pool, views := new(buffer.Pool), map[*View]map[uint64][]byte{}
 		s.ShareBlocks(pool)
 		sizes := rapid.SampledFrom([]int{0, 300, 1000, 20_000, bigBody - 1, bigBody})
@@ -51,22 +51,22 @@ func TestNoBodyIsOverwrittenThatSomebodyMayRead(t *testing.T) {
 			if rapid.IntRange(0, 9).Draw(t, "snapshot") == 0 {
 				views[s.View()] = maps.Clone(live)
 			}
-			some := rapid.Uint64Range(1, seq).Draw(t, "some")
-			first := rapid.SampledFrom([]uint64{1, some, seq + 1}).Draw(t, "first")
-			if first > seq && live[some] != nil { // nothing is dropped
-				r, _ := s.Get(1, some)
-				shown[&r.Body] = live[some]
+			last := rapid.Uint64Range(1, seq).Draw(t, "some")
+			first := rapid.SampledFrom([]uint64{1, last, seq + 1}).Draw(t, "first")
+			if first > seq && live[last] != nil { // nothing is dropped
+				r, _ := s.Get(1, last)
+				returned[&r.Body] = live[last]
 			}
-			s.Drop(1, first, some)
+			s.Drop(1, first, last)
 			for n, want := range live {
-				if first <= n && n <= some {
+				if first <= n && n <= last {
 					delete(live, n)
 				} else if r, ok := s.Peek(1, n); !ok || !bytes.Equal(r.Body, want) {
 					t.Fatalf("message %d has changed after %d", n, seq)
 				}
 			}
 		}
-		for got, want := range shown {
+		for got, want := range returned {
 			if !bytes.Equal(*got, want) {
 				t.Fatal("a body has changed in the hands of a reader")
 			}
@@ -81,7 +81,7 @@ func TestNoBodyIsOverwrittenThatSomebodyMayRead(t *testing.T) {
 	})
 }
 
-func TestTheMemoryOfABigBodyIsReleasedWhenItIsDropped(t *testing.T) {
+func TestDropReleasesBigBodySource(t *testing.T) {
 	s, entry := NewStore(weigh), body(1, 1, bigBody)
 	memory := new(buffer.Pool).Share(entry)
 	s.PutFrom(Source{Memory: memory}, 1, 1, 0, 0, 0, entry)
@@ -95,7 +95,7 @@ func TestTheMemoryOfABigBodyIsReleasedWhenItIsDropped(t *testing.T) {
 	memory.Release()
 }
 
-func TestBigBodiesOfABacklogKeepNoEntriesAlive(t *testing.T) {
+func TestBigBodiesCopiedUnderBacklog(t *testing.T) {
 	s, inPlace := NewStore(weigh), 0
 	for seq := uint64(1); seq <= 3*inPlaceBytes/bigBody; seq++ {
 		b := body(1, seq, bigBody)
@@ -109,7 +109,7 @@ func TestBigBodiesOfABacklogKeepNoEntriesAlive(t *testing.T) {
 	}
 }
 
-func TestADrainedBacklogLeavesLittleForReuse(t *testing.T) {
+func TestBlockPoolBoundedAfterDrain(t *testing.T) {
 	s := NewStore(weigh)
 	for seq := uint64(1); seq <= 10*chunkSlots; seq++ {
 		s.Put(1, seq, 0, 0, 0, body(1, seq, 1000))

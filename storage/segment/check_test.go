@@ -8,26 +8,26 @@ import (
 	"testing"
 )
 
-func TestAFileFromElsewhereIsCheckedByItsHead(t *testing.T) {
+func TestCheckFile(t *testing.T) {
 	id := [fileIDBytes]byte{1, 2, 3}
 	good := append(appendHead(nil, 7, id), make([]byte, 100)...)
-	own, bytesAll := hex.EncodeToString(id[:]), int64(len(good))
+	hexID, size := hex.EncodeToString(id[:]), int64(len(good))
 	check := func(b []byte, n int64, id string) error { return CheckFile(bytes.NewReader(b), n, id) }
-	if err := check(good, bytesAll, own); err != nil {
+	if err := check(good, size, hexID); err != nil {
 		t.Error(err)
 	}
 	flipped := slices.Clone(good)
 	flipped[fileIDAt] ^= 1
-	for what, err := range map[string]error{
-		"another id":     check(good, bytesAll, hex.EncodeToString(make([]byte, fileIDBytes))),
-		"a flipped bit":  check(flipped, bytesAll, own),
-		"half a head":    check(good[:fileHead/2], fileHead/2, own),
-		"too few bytes":  check(good, bytesAll+1, own),
-		"nothing":        check(nil, 1, own),
-		"another format": check(make([]byte, 200), 200, own),
+	for name, err := range map[string]error{
+		"another id":     check(good, size, hex.EncodeToString(make([]byte, fileIDBytes))),
+		"a flipped bit":  check(flipped, size, hexID),
+		"half a head":    check(good[:fileHead/2], fileHead/2, hexID),
+		"too few bytes":  check(good, size+1, hexID),
+		"nothing":        check(nil, 1, hexID),
+		"another format": check(make([]byte, 200), 200, hexID),
 	} {
 		if !errors.Is(err, ErrDamaged) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// counting is a file system that counts what is open.
-type counting struct {
+// countingFS is a file system that counts what is open.
+type countingFS struct {
 	*vfs.Mem
 	open atomic.Int64
 }
@@ -19,7 +19,7 @@ type countedFile struct {
 	open *atomic.Int64
 }
 
-func (c *counting) count(f vfs.File, err error) (vfs.File, error) {
+func (c *countingFS) count(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -27,8 +27,8 @@ func (c *counting) count(f vfs.File, err error) (vfs.File, error) {
 	return countedFile{f, &c.open}, nil
 }
 
-func (c *counting) Create(name string) (vfs.File, error) { return c.count(c.Mem.Create(name)) }
-func (c *counting) Open(name string) (vfs.File, error)   { return c.count(c.Mem.Open(name)) }
+func (c *countingFS) Create(name string) (vfs.File, error) { return c.count(c.Mem.Create(name)) }
+func (c *countingFS) Open(name string) (vfs.File, error)   { return c.count(c.Mem.Open(name)) }
 
 func (f countedFile) Close() error {
 	f.open.Add(-1)
@@ -37,7 +37,7 @@ func (f countedFile) Close() error {
 
 // fillAndWrite puts messages, of which the Pager writes some and a snapshot the
 // rest, each to a file of its own.
-func (d *desk) fillAndWrite(t fataler, q uint64) *View {
+func (d *fixture) fillAndWrite(t fataler, q uint64) *View {
 	d.fill(q, 500, 100)
 	d.pageAllOut()
 	d.fill(q+1, 500, 100)
@@ -50,13 +50,13 @@ func (d *desk) fillAndWrite(t fataler, q uint64) *View {
 
 // A replica is closed and opened anew while the node goes on. What was asked for
 // of the old one comes to nothing, or is what it was; and no file of it stays.
-func TestAClosedFolderKeepsNoFileOpen(t *testing.T) {
-	fs := &counting{Mem: vfs.NewMem()}
-	d := newDesk(t, fs, 1<<20)
-	was := model{}
+func TestClosedFolderReleasesFiles(t *testing.T) {
+	fs := &countingFS{Mem: vfs.NewMem()}
+	d := newFixture(t, fs, 1<<20)
+	want := model{}
 	for q := range uint64(2) {
 		for seq := uint64(1); seq <= 500; seq++ {
-			was.put(q+1, seq, Record{Body: body(q+1, seq, 100)})
+			want.put(q+1, seq, Record{Body: body(q+1, seq, 100)})
 		}
 	}
 	v := d.fillAndWrite(t, 1)
@@ -71,15 +71,15 @@ func TestAClosedFolderKeepsNoFileOpen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := newEar()
-	next := &desk{Store: f.NewStore(e), ear: e, pager: d.pager, folder: f}
+	e := newFakeOwner()
+	next := &fixture{Store: f.NewStore(e), fake: e, pager: d.pager, folder: f}
 	next.fillAndWrite(t, 1).Release()
 	for d.pager.readNext() {
 	}
-	if len(d.ear.arrived) > 0 || d.ear.damaged != nil {
-		t.Errorf("the old owner hears of %v, %v", d.ear.arrived, d.ear.damaged)
+	if len(d.fake.arrived) > 0 || d.fake.damaged != nil {
+		t.Errorf("the old owner hears of %v, %v", d.fake.arrived, d.fake.damaged)
 	}
-	was.checkView(t, v)
+	want.checkView(t, v)
 	v.Release()
 	d.pager.removeUnusedFiles()
 	names, err := fs.List(pagedDir)
@@ -101,9 +101,9 @@ func TestAClosedFolderKeepsNoFileOpen(t *testing.T) {
 
 // Whoever writes to a folder when it is closed makes no file in what may be
 // another's by then.
-func TestNothingIsWrittenToAClosedFolder(t *testing.T) {
-	fs := &counting{Mem: vfs.NewMem()}
-	d := newDesk(t, fs, 1<<20)
+func TestClosedFolderRejectsWrites(t *testing.T) {
+	fs := &countingFS{Mem: vfs.NewMem()}
+	d := newFixture(t, fs, 1<<20)
 	d.fill(1, 10, 100)
 	v := d.View()
 	w := d.folder.borrowSnapshotWriter()

@@ -15,12 +15,12 @@ import (
 )
 
 // A log of puts and drops, and a machine that is a store and takes snapshots.
-type logged struct {
+type logOp struct {
 	put            bool
 	q, first, last uint64
 }
 
-func (l *logged) apply(s *Store) {
+func (l *logOp) apply(s *Store) {
 	if l.put {
 		s.Put(l.q, l.first, uint8(l.first), 0, int64(l.first), body(l.q, l.first, int(l.first*7%90)+20))
 	} else {
@@ -28,7 +28,7 @@ func (l *logged) apply(s *Store) {
 	}
 }
 
-func (l *logged) applyTo(m model) {
+func (l *logOp) applyTo(m model) {
 	if l.put {
 		m.put(l.q, l.first, Record{Flags: uint8(l.first), ExpiryMs: int64(l.first), Body: body(l.q, l.first, int(l.first*7%90)+20)})
 		return
@@ -38,20 +38,20 @@ func (l *logged) applyTo(m model) {
 	}
 }
 
-// someLog is a log with full chunks, tails, holes and queues that drain.
-func someLog() (log []logged) {
+// randomLog is a log with full chunks, tails, holes and queues that drain.
+func randomLog() (log []logOp) {
 	r := rand.New(rand.NewPCG(3, 4))
 	next := [4]uint64{1, 1, 1, 1}
 	for range 3500 {
 		q := r.Uint64N(3)
 		if q == 2 { // one that is drained again and again
-			log = append(log, logged{true, q, next[q], next[q]}, logged{false, q, 1, next[q]})
+			log = append(log, logOp{true, q, next[q], next[q]}, logOp{false, q, 1, next[q]})
 		} else {
-			log = append(log, logged{true, q, next[q], next[q]})
+			log = append(log, logOp{true, q, next[q], next[q]})
 		}
 		if next[q]++; r.IntN(3) == 0 {
 			at := 1 + r.Uint64N(next[0])
-			log = append(log, logged{false, 0, at, at + r.Uint64N(3)})
+			log = append(log, logOp{false, 0, at, at + r.Uint64N(3)})
 		}
 	}
 	return log
@@ -59,37 +59,37 @@ func someLog() (log []logged) {
 
 const snapshotsDir = "/groups/1/snapshots"
 
-var quiet = slog.New(slog.DiscardHandler)
+var discardLogger = slog.New(slog.DiscardHandler)
 
-// machine is a store over a folder, and its snapshots.
-type machine struct {
-	*desk
+// replica is a store over a folder, and its snapshots.
+type replica struct {
+	*fixture
 	snapshots *snapshot.Store
 	applied   int
 }
 
-func newMachine(fs vfs.FS) (*machine, error) {
-	m := &machine{}
+func newReplica(fs vfs.FS) (*replica, error) {
+	m := &replica{}
 	if err := errors.Join(fs.MkdirAll(path.Dir(snapshotsDir)), fs.SyncDir(path.Dir(path.Dir(snapshotsDir))), fs.SyncDir("/")); err != nil {
 		return nil, err
 	}
 	var err error
-	if m.snapshots, err = snapshot.Open(fs, snapshotsDir, 2, quiet); err != nil {
+	if m.snapshots, err = snapshot.Open(fs, snapshotsDir, 2, discardLogger); err != nil {
 		return nil, err
 	}
-	p := newPager(fs, 32<<10, sense, quiet)
+	p := newPager(fs, 32<<10, testIndexOpts, discardLogger)
 	p.fileBytes = 48 << 10
 	f, err := p.Folder(pagedDir)
 	if err != nil {
 		return nil, err
 	}
-	e := newEar()
-	m.desk = &desk{Store: f.NewStore(e), ear: e, pager: p, folder: f}
+	e := newFakeOwner()
+	m.fixture = &fixture{Store: f.NewStore(e), fake: e, pager: p, folder: f}
 	return m, nil
 }
 
 // restore brings the newest snapshot back.
-func (m *machine) restore() error {
+func (m *replica) restore() error {
 	list, err := m.snapshots.List()
 	if err != nil || len(list) == 0 {
 		return err
@@ -103,7 +103,7 @@ func (m *machine) restore() error {
 	if err != nil {
 		return err
 	}
-	s, err := m.folder.Restore(m.ear, b, r.Folder())
+	s, err := m.folder.Restore(m.fake, b, r.Folder())
 	if err != nil {
 		return err
 	}
@@ -113,14 +113,14 @@ func (m *machine) restore() error {
 }
 
 // snapshot takes one; meanwhile hears between the capture and the writing.
-func (m *machine) snapshot(meanwhile func()) error {
+func (m *replica) snapshot(afterCapture func()) error {
 	v := m.View()
 	defer v.Release()
 	k, err := m.snapshots.Create(1, uint64(m.applied), 1, new(snapshot.Reader).Meta().Configuration, 0, nil)
 	if err != nil {
 		return err
 	}
-	meanwhile()
+	afterCapture()
 	if err := v.Save(); err != nil {
 		return errors.Join(err, k.Cancel())
 	}
@@ -135,15 +135,15 @@ func (m *machine) snapshot(meanwhile func()) error {
 	return k.Close()
 }
 
-func (m *machine) applyUpTo(log []logged, upTo int) {
+func (m *replica) applyUpTo(log []logOp, upTo int) {
 	for ; m.applied < upTo; m.applied++ {
 		log[m.applied].apply(m.Store)
 	}
 }
 
-// play applies a log, and on its way pages out, compacts and takes snapshots.
+// runLog applies a log, and on its way pages out, compacts and takes snapshots.
 // It goes on after errors, which may come from any call.
-func (m *machine) play(log []logged) {
+func (m *replica) runLog(log []logOp) {
 	for step := 1; m.applied < len(log); step++ {
 		m.applyUpTo(log, min(len(log), m.applied+len(log)/9))
 		switch step % 3 {
@@ -163,8 +163,8 @@ func (m *machine) play(log []logged) {
 	}
 }
 
-// want compares all that is there.
-func (m *machine) want(t fataler, what string, log []logged) {
+// checkContents compares all that is there.
+func (m *replica) checkContents(t fataler, what string, log []logOp) {
 	all := model{}
 	for i := range log {
 		log[i].applyTo(all)
@@ -173,7 +173,7 @@ func (m *machine) want(t fataler, what string, log []logged) {
 		for seq, want := range msgs {
 			got, ok := m.fetch(q, seq)
 			if !ok || !bytes.Equal(got.Body, want.Body) || got.ExpiryMs != want.ExpiryMs || got.Flags != want.Flags {
-				t.Fatalf("%s: message %d of queue %d is there: %v, or it differs; damaged: %v", what, seq, q, ok, m.ear.damaged)
+				t.Fatalf("%s: message %d of queue %d is there: %v, or it differs; damaged: %v", what, seq, q, ok, m.fake.damaged)
 			}
 		}
 		if got := m.Bytes(q); len(msgs) == 0 && got != 0 {
@@ -192,9 +192,9 @@ func (m *machine) want(t fataler, what string, log []logged) {
 
 // wantAfterCrash starts a machine on what a crash has left, and compares it
 // with the log: nothing but the newest snapshot and the log after it counts.
-func wantAfterCrash(t *testing.T, what string, left *vfs.Mem, log []logged) *machine {
+func wantAfterCrash(t *testing.T, what string, crashed *vfs.Mem, log []logOp) *replica {
 	t.Helper()
-	m, err := newMachine(left)
+	m, err := newReplica(crashed)
 	if err == nil {
 		err = m.restore()
 	}
@@ -202,14 +202,14 @@ func wantAfterCrash(t *testing.T, what string, left *vfs.Mem, log []logged) *mac
 		t.Fatalf("%s: %v", what, err)
 	}
 	m.applyUpTo(log, len(log))
-	m.want(t, what, log)
+	m.checkContents(t, what, log)
 	return m
 }
 
-func TestACrashAtAnyCallLosesNothingThatWasLogged(t *testing.T) {
-	log, r := someLog(), rand.New(rand.NewPCG(1, 2))
+func TestCrashLosesNoLoggedMessage(t *testing.T) {
+	log, r := randomLog(), rand.New(rand.NewPCG(1, 2))
 	fs := vfs.NewMem()
-	m, err := newMachine(fs)
+	m, err := newReplica(fs)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -219,40 +219,40 @@ func TestACrashAtAnyCallLosesNothingThatWasLogged(t *testing.T) {
 			return nil // changes nothing
 		}
 		points++
-		for i, left := range []*vfs.Mem{fs.Crash(vfs.LoseAll), fs.Crash(vfs.LoseHalf), fs.Crash(vfs.LoseNothing), fs.CrashTorn(r)} {
+		for i, crashed := range []*vfs.Mem{fs.Crash(vfs.LoseAll), fs.Crash(vfs.LoseHalf), fs.Crash(vfs.LoseNothing), fs.CrashTorn(r)} {
 			if testing.Short() && points%16 != 4*i {
 				continue
 			}
 			what := fmt.Sprintf("crash %d before call %d, %s %s", i, points, op, name)
-			again := wantAfterCrash(t, what, left, log[:m.applied])
+			recovered := wantAfterCrash(t, what, crashed, log[:m.applied])
 			if points%8 != 0 {
 				continue
 			}
 			// and it works: one more snapshot, and one more crash
-			if err := again.snapshot(func() {}); err != nil {
+			if err := recovered.snapshot(func() {}); err != nil {
 				t.Fatalf("%s: snapshot: %v", what, err)
 			}
-			wantAfterCrash(t, what+", and again", left.Crash(vfs.LoseAll), log[:m.applied])
+			wantAfterCrash(t, what+", and again", crashed.Crash(vfs.LoseAll), log[:m.applied])
 		}
 		if list, _ := fs.List(snapshotsDir); op == vfs.OpRename {
 			snapshots = max(snapshots, len(list))
 		}
 		return nil
 	})
-	m.play(log)
+	m.runLog(log)
 	fs.Inject(nil)
-	m.want(t, "without a crash", log)
+	m.checkContents(t, "without a crash", log)
 	if points < 60 || snapshots < 2 {
 		t.Errorf("only %d points, %d snapshots", points, snapshots)
 	}
 }
 
-func TestAnErrorOfAnyCallLosesNothingThatWasLogged(t *testing.T) {
-	log := someLog()
+func TestIOErrorLosesNoLoggedMessage(t *testing.T) {
+	log := randomLog()
 	for at, hit := 0, true; hit; at++ {
 		hit = false
 		fs, calls, what := vfs.NewMem(), 0, ""
-		m, err := newMachine(fs)
+		m, err := newReplica(fs)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -263,10 +263,10 @@ func TestAnErrorOfAnyCallLosesNothingThatWasLogged(t *testing.T) {
 			hit, what = true, fmt.Sprintf("call %d, %s %s, failed", at, op, name)
 			return errors.New("broken " + string(op))
 		})
-		m.play(log)
+		m.runLog(log)
 		fs.Inject(nil)
-		if m.ear.damaged == nil { // or it is no use here, but still after a restart
-			m.want(t, what, log)
+		if m.fake.damaged == nil { // or it is no use here, but still after a restart
+			m.checkContents(t, what, log)
 			if err := m.snapshot(func() {}); err != nil { // the next one goes well
 				t.Fatalf("%s: snapshot: %v", what, err)
 			}
@@ -281,28 +281,28 @@ func TestAnErrorOfAnyCallLosesNothingThatWasLogged(t *testing.T) {
 
 // A restore changes nothing that a later one needs: not when the power goes in
 // the middle of it, nor when a call fails.
-func TestARestoreThatIsCutShortCanBeRepeated(t *testing.T) {
-	log, fs := someLog(), vfs.NewMem()
-	m, err := newMachine(fs)
+func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
+	log, fs := randomLog(), vfs.NewMem()
+	m, err := newReplica(fs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.play(log)
+	m.runLog(log)
 	for at, hit := 0, true; hit; at++ {
 		again, calls := fs.Crash(vfs.LoseAll), 0
 		hit = false
 		harmless := false // of what was read already, or is looked for once more
-		var left *vfs.Mem
+		var crashed *vfs.Mem
 		what := ""
 		again.Inject(func(op vfs.Op, name string) error {
 			if calls++; calls-1 != at {
 				return nil
 			}
-			hit, what, left = true, fmt.Sprintf("call %d, %s %s", at, op, name), again.Crash(vfs.LoseNothing)
+			hit, what, crashed = true, fmt.Sprintf("call %d, %s %s", at, op, name), again.Crash(vfs.LoseNothing)
 			harmless = op == vfs.OpClose || op == vfs.OpList || path.Base(name) == "meta.json"
 			return errors.New("broken " + string(op))
 		})
-		if m, err := newMachine(again); err == nil {
+		if m, err := newReplica(again); err == nil {
 			if err := m.restore(); err == nil && hit && !harmless {
 				t.Errorf("%s failed and nobody heard", what)
 			}
@@ -311,8 +311,8 @@ func TestARestoreThatIsCutShortCanBeRepeated(t *testing.T) {
 		}
 		again.Inject(nil)
 		wantAfterCrash(t, what, again, log)
-		if left != nil {
-			wantAfterCrash(t, what, left, log)
+		if crashed != nil {
+			wantAfterCrash(t, what, crashed, log)
 		}
 		if testing.Short() {
 			at += 6

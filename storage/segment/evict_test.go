@@ -13,16 +13,16 @@ import (
 
 // fillMany puts a backlog of some 50 KiB that expires into each of many queues,
 // and has it written.
-func (d *desk) fillMany(queues uint64) {
+func (d *fixture) fillMany(queues uint64) {
 	for q := uint64(1); q <= queues; q++ {
 		d.fill(q, 50, 1000)
 	}
 	d.pageAllOut()
 }
 
-func TestWhatManyQueuesAskForComesWithinTheBudget(t *testing.T) {
+func TestReadsForManyQueuesStayWithinBudget(t *testing.T) {
 	const budget, queues = 512 << 10, 100
-	d := newDesk(t, vfs.NewMem(), budget)
+	d := newFixture(t, vfs.NewMem(), budget)
 	d.fillMany(queues)
 	for q := uint64(1); q <= queues; q++ {
 		d.Here(q, 1)
@@ -39,13 +39,13 @@ func TestWhatManyQueuesAskForComesWithinTheBudget(t *testing.T) {
 			t.Fatalf("%d bytes in memory", got)
 		}
 	}
-	if len(d.ear.arrived) != queues {
-		t.Errorf("chunks of %d queues came", len(d.ear.arrived))
+	if len(d.fake.arrived) != queues {
+		t.Errorf("chunks of %d queues came", len(d.fake.arrived))
 	}
 }
 
-func TestWhatIsReadAheadGetsNoRoomMade(t *testing.T) {
-	d := newDesk(t, vfs.NewMem(), 2<<20)
+func TestPrefetchDoesNotEvict(t *testing.T) {
+	d := newFixture(t, vfs.NewMem(), 2<<20)
 	d.fill(1, 10_000, 1000)
 	d.pageAllOut()
 	d.Here(1, 1)
@@ -59,8 +59,8 @@ func TestWhatIsReadAheadGetsNoRoomMade(t *testing.T) {
 	}
 }
 
-func TestOneChunkComesThoughMemoryIsFullOfWhatIsNotWritten(t *testing.T) {
-	d := newDesk(t, vfs.NewMem(), 256<<10)
+func TestOneChunkLoadsDespiteUnwrittenData(t *testing.T) {
+	d := newFixture(t, vfs.NewMem(), 256<<10)
 	d.fill(1, 2000, 1000)
 	d.pageAllOut()
 	d.fill(2, 2000, 1000)
@@ -74,8 +74,8 @@ func TestOneChunkComesThoughMemoryIsFullOfWhatIsNotWritten(t *testing.T) {
 	}
 }
 
-func TestWhatWasReadAheadMakesRoomAtOnce(t *testing.T) {
-	d := newDesk(t, vfs.NewMem(), 1100<<10)
+func TestPrefetchedChunkIsEvictable(t *testing.T) {
+	d := newFixture(t, vfs.NewMem(), 1100<<10)
 	d.fill(1, 3000, 1000)
 	d.pageAllOut()
 	d.Here(1, 1)
@@ -92,8 +92,8 @@ func TestWhatWasReadAheadMakesRoomAtOnce(t *testing.T) {
 	}
 }
 
-func TestWhenTheFirstExpiresIsKnownOfWhatIsOnDisk(t *testing.T) {
-	d := newDesk(t, vfs.NewMem(), 1<<20)
+func TestHeadExpiryKnownWhilePagedOut(t *testing.T) {
+	d := newFixture(t, vfs.NewMem(), 1<<20)
 	d.fillMany(3)
 	d.Drop(2, 1, 4)
 	for q, want := range map[uint64]struct {
@@ -117,8 +117,8 @@ func TestWhenTheFirstExpiresIsKnownOfWhatIsOnDisk(t *testing.T) {
 }
 
 // A priority queue needs the expiry of the first message of each priority, after every read.
-func TestExpiriesBecomeKnownThoughTheirChunksDoNotFitIntoMemoryTogether(t *testing.T) {
-	d := newDesk(t, vfs.NewMem(), 1<<20)
+func TestRequestedExpiriesSurviveEviction(t *testing.T) {
+	d := newFixture(t, vfs.NewMem(), 1<<20)
 	d.fill(1, 3000, 1000)
 	d.pageAllOut()
 	heads := []uint64{5, 1500, 2500}
@@ -143,14 +143,14 @@ func TestExpiriesBecomeKnownThoughTheirChunksDoNotFitIntoMemoryTogether(t *testi
 // Every one of many queues is read from, and memory has room for a few chunks.
 func TestManyReadersShareLittleMemory(t *testing.T) {
 	const queues, count, budget = 60, 200, 512 << 10
-	p := NewPager(vfs.NewMem(), budget, 1<<30, sense, slog.New(slog.DiscardHandler))
+	p := NewPager(vfs.NewMem(), budget, 1<<30, testIndexOpts, slog.New(slog.DiscardHandler))
 	defer p.Close()
 	f, err := p.Folder(pagedDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &waitingEar{ear: newEar()}
-	e.more = sync.NewCond(&e.ear.Mutex)
+	e := &signalingOwner{fakeOwner: newFakeOwner()}
+	e.cond = sync.NewCond(&e.fakeOwner.Mutex)
 	s := f.NewStore(e)
 	for seq := uint64(1); seq <= count; seq++ {
 		for q := uint64(1); q <= queues; q++ {
@@ -160,14 +160,14 @@ func TestManyReadersShareLittleMemory(t *testing.T) {
 			f.Ease()
 		}
 	}
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for q := uint64(1); q <= queues; q++ {
-		all.Go(func() {
+		wg.Go(func() {
 			e.Lock()
 			defer e.Unlock()
 			for seq := uint64(1); seq <= count; seq++ {
 				for !s.Here(q, seq) {
-					e.more.Wait()
+					e.cond.Wait()
 				}
 				if r, ok := s.Get(q, seq); !ok || !bytes.Equal(r.Body, body(q, seq, 1000)) {
 					t.Errorf("queue %d: message %d is not there or differs: %v", q, seq, e.damaged)
@@ -177,33 +177,33 @@ func TestManyReadersShareLittleMemory(t *testing.T) {
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	if st := p.Stats(); st.ChunksIn == 0 {
 		t.Errorf("nothing was paged in: %+v", st)
 	}
 }
 
-func TestOneMessageIsFetchedWithoutItsChunk(t *testing.T) {
+func TestFetchDoesNotLoadChunk(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newDesk(t, fs, 1<<20)
+	d := newFixture(t, fs, 1<<20)
 	d.fill(1, 3000, 300)
 	d.pageAllOut()
 	for _, seq := range []uint64{2, 1, 1024, 1025, 3000, 1500} {
 		var got Record
-		bodyBytes, away := d.Away(1, seq)
+		bodyBytes, pagedOut := d.Away(1, seq)
 		d.Fetch(1, seq, func(r Record) { got = r })
 		d.Drop(1, 2, 2)
 		for d.pager.readNext() {
 		}
-		if !away || bodyBytes != 300 || !bytes.Equal(got.Body, body(1, seq, 300)) || got.ExpiryMs != int64(seq) || got.Priority != uint8(seq) || got.Flags != 3 {
-			t.Errorf("message %d: away %v, %d bytes, %+v", seq, away, bodyBytes, got)
+		if !pagedOut || bodyBytes != 300 || !bytes.Equal(got.Body, body(1, seq, 300)) || got.ExpiryMs != int64(seq) || got.Priority != uint8(seq) || got.Flags != 3 {
+			t.Errorf("message %d: away %v, %d bytes, %+v", seq, pagedOut, bodyBytes, got)
 		}
 	}
 	if d.pager.residentBytes.Load() != 0 {
 		t.Errorf("%d bytes stay in memory", d.pager.residentBytes.Load())
 	}
 	for _, seq := range []uint64{2, 3001} { // one has gone, one was never there
-		if _, away := d.Away(1, seq); away {
+		if _, pagedOut := d.Away(1, seq); pagedOut {
 			t.Errorf("message %d is away", seq)
 		}
 		d.Fetch(1, seq, func(Record) { t.Errorf("message %d came", seq) })
@@ -220,23 +220,23 @@ func TestOneMessageIsFetchedWithoutItsChunk(t *testing.T) {
 	}
 	for d.pager.readNext() {
 	}
-	if !errors.Is(d.ear.damaged, ErrDamaged) {
-		t.Errorf("damaged: %v", d.ear.damaged)
+	if !errors.Is(d.fake.damaged, ErrDamaged) {
+		t.Errorf("damaged: %v", d.fake.damaged)
 	}
 }
 
-// stalledEar is an Owner whose consumers cannot take the first message yet, so each dispatch requests it again.
-type stalledEar struct {
-	*ear
+// stalledOwner is an Owner whose consumers cannot take the first message yet, so each dispatch requests it again.
+type stalledOwner struct {
+	*fakeOwner
 	store *Store
 }
 
-func (e *stalledEar) Arrived(q uint64) { e.store.Here(q, 1) }
+func (e *stalledOwner) Arrived(q uint64) { e.store.Here(q, 1) }
 
 // The first chunks of the two queues do not fit into memory together.
-func TestReadingAheadDoesNotMakeTwoQueuesEvictEachOtherForEver(t *testing.T) {
-	d := newDesk(t, vfs.NewMem(), 7000)
-	d.owner = &stalledEar{d.ear, d.Store}
+func TestPrefetchDoesNotCauseEvictionLivelock(t *testing.T) {
+	d := newFixture(t, vfs.NewMem(), 7000)
+	d.owner = &stalledOwner{d.fake, d.Store}
 	for i, sizes := range [][2]int{{4000, 3000}, {3000, 4000}, {3000, 1000}} {
 		seq := uint64(i + 1)
 		d.Put(1, seq, 0, 0, 0, body(1, seq, sizes[0]))

@@ -12,7 +12,7 @@ import (
 
 // A full disk lets go on what there is memory for, and no more: what comes then
 // waits until something can be written.
-func TestAFullDiskBoundsMemory(t *testing.T) {
+func TestFullDiskBoundsMemory(t *testing.T) {
 	fs := vfs.NewMem()
 	var full, tried atomic.Bool
 	full.Store(true)
@@ -23,14 +23,14 @@ func TestAFullDiskBoundsMemory(t *testing.T) {
 		}
 		return nil
 	})
-	const budget, most = 4 << 20, 12 << 20
-	p := NewPager(fs, budget, most, sense, slog.New(slog.DiscardHandler))
+	const budget, maxBytes = 4 << 20, 12 << 20
+	p := NewPager(fs, budget, maxBytes, testIndexOpts, slog.New(slog.DiscardHandler))
 	defer p.Close()
 	f, err := p.Folder(pagedDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := newEar()
+	e := newFakeOwner()
 	s := f.NewStore(e)
 	var filled atomic.Int64 // bytes that Ease has let through
 	done := make(chan struct{})
@@ -54,24 +54,24 @@ func TestAFullDiskBoundsMemory(t *testing.T) {
 			<-time.After(time.Millisecond)
 		}
 	}
-	await("up to the most", func() bool { return p.residentBytes.Load() > most })
+	await("up to the most", func() bool { return p.residentBytes.Load() > maxBytes })
 	passes := func() uint64 { p.mu.Lock(); defer p.mu.Unlock(); return p.passes }
 	pass := passes()
 	await("a second try, with nothing let through", func() bool { return passes() > pass })
-	if hot := p.residentBytes.Load(); hot > most+slack || !tried.Load() {
-		t.Errorf("%d MiB are in memory, the most is %d", hot>>20, most>>20)
+	if used := p.residentBytes.Load(); used > maxBytes+slack || !tried.Load() {
+		t.Errorf("%d MiB are in memory, the most is %d", used>>20, maxBytes>>20)
 	}
 	full.Store(false)
 	<-done
 	await("after the disk has room", func() bool { return p.residentBytes.Load() <= budget+budget/2+slack })
 }
 
-func TestAFullDiskKeepsNoGroupFromClosing(t *testing.T) {
-	t.Run("with all others", func(t *testing.T) { closingOnAFullDisk(t, func(f *Folder) { f.pager.Hurry() }) })
-	t.Run("by itself", func(t *testing.T) { closingOnAFullDisk(t, (*Folder).Hurry) })
+func TestCancelWaitsOnFullDisk(t *testing.T) {
+	t.Run("with all others", func(t *testing.T) { testCancelWaits(t, func(f *Folder) { f.pager.Hurry() }) })
+	t.Run("by itself", func(t *testing.T) { testCancelWaits(t, (*Folder).Hurry) })
 }
 
-func closingOnAFullDisk(t *testing.T, hurry func(*Folder)) {
+func testCancelWaits(t *testing.T, cancel func(*Folder)) {
 	fs := vfs.NewMem()
 	fs.Inject(func(op vfs.Op, _ string) error {
 		if op == vfs.OpWrite {
@@ -80,13 +80,13 @@ func closingOnAFullDisk(t *testing.T, hurry func(*Folder)) {
 		return nil
 	})
 	const budget = 1 << 20
-	p := NewPager(fs, budget, budget, sense, slog.New(slog.DiscardHandler))
+	p := NewPager(fs, budget, budget, testIndexOpts, slog.New(slog.DiscardHandler))
 	defer p.Close()
 	f, err := p.Folder(pagedDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := newEar()
+	e := newFakeOwner()
 	s := f.NewStore(e)
 	e.Lock()
 	for seq := uint64(1); seq <= 1000; seq++ {
@@ -98,7 +98,7 @@ func closingOnAFullDisk(t *testing.T, hurry func(*Folder)) {
 		defer close(done)
 		f.Ease()
 	}()
-	hurry(f)
+	cancel(f)
 	select {
 	case <-done:
 	case <-time.After(time.Minute):

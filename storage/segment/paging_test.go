@@ -20,50 +20,50 @@ import (
 
 const pagedDir = "/groups/1/segments"
 
-// ear is an Owner that remembers what it heard.
-type ear struct {
+// fakeOwner is an Owner that remembers what it heard.
+type fakeOwner struct {
 	sync.Mutex
 	arrived map[uint64]int
 	damaged error
 }
 
-func newEar() *ear { return &ear{arrived: map[uint64]int{}} }
+func newFakeOwner() *fakeOwner { return &fakeOwner{arrived: map[uint64]int{}} }
 
-func (e *ear) Arrived(q uint64)  { e.arrived[q]++ }
-func (e *ear) Damaged(err error) { e.damaged = errors.Join(e.damaged, err) }
+func (e *fakeOwner) Arrived(q uint64)  { e.arrived[q]++ }
+func (e *fakeOwner) Damaged(err error) { e.damaged = errors.Join(e.damaged, err) }
 
 func weigh(body []byte) uint32 { return uint32(len(body)) + 1 }
 
-var sense = Sense{Weigh: weigh, Flags: 5}
+var testIndexOpts = Sense{Weigh: weigh, Flags: 5}
 
-// desk is a store whose Pager works only when it is told to.
-type desk struct {
+// fixture is a store whose Pager works only when it is told to.
+type fixture struct {
 	*Store
-	ear    *ear
+	fake   *fakeOwner
 	pager  *Pager
 	folder *Folder
 }
 
-func newDesk(t fataler, fs vfs.FS, budget int64) *desk {
-	p := newPager(fs, budget, sense, slog.New(slog.DiscardHandler))
+func newFixture(t fataler, fs vfs.FS, budget int64) *fixture {
+	p := newPager(fs, budget, testIndexOpts, slog.New(slog.DiscardHandler))
 	f, err := p.Folder(pagedDir)
 	if err != nil {
 		t.Fatalf("folder: %v", err)
 	}
-	e := newEar()
-	return &desk{Store: f.NewStore(e), ear: e, pager: p, folder: f}
+	e := newFakeOwner()
+	return &fixture{Store: f.NewStore(e), fake: e, pager: p, folder: f}
 }
 
 type fataler interface{ Fatalf(string, ...any) }
 
 // pageAllOut has everything written that is in memory.
-func (d *desk) pageAllOut() {
+func (d *fixture) pageAllOut() {
 	for d.pager.pageOutStore(d.Store, (*Store).selectVictims) {
 	}
 }
 
 // fetch gets a message, from disk if it must.
-func (d *desk) fetch(q, seq uint64) (Record, bool) {
+func (d *fixture) fetch(q, seq uint64) (Record, bool) {
 	if !d.Here(q, seq) {
 		for d.pager.readNext() {
 		}
@@ -71,23 +71,23 @@ func (d *desk) fetch(q, seq uint64) (Record, bool) {
 	return d.Get(q, seq)
 }
 
-func (d *desk) fill(q uint64, count, size int) {
+func (d *fixture) fill(q uint64, count, size int) {
 	for seq := uint64(1); seq <= uint64(count); seq++ {
 		d.Put(q, seq, 3, uint8(seq), int64(seq), body(q, seq, size))
 	}
 }
 
-func TestAPagingStoreDoesWhatAMapWould(t *testing.T) {
+func TestPagingStoreMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		fs := vfs.NewMem()
-		d, m, highest := newDesk(t, fs, 1<<20), model{}, map[uint64]uint64{}
+		d, m, highest := newFixture(t, fs, 1<<20), model{}, map[uint64]uint64{}
 		d.pager.fileBytes = 1 << 20
 		d.pager.backlogMax.Store(rapid.SampledFrom([]int64{0, 1, 300 << 10}).Draw(t, "backlog"))
-		type past struct {
+		type captured struct {
 			view *View
-			was  model
+			want model
 		}
-		var views []past
+		var views []captured
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			q := rapid.Uint64Range(1, shareQueues+1).Draw(t, "queue")
 			switch rapid.IntRange(0, 16).Draw(t, "step") {
@@ -96,7 +96,7 @@ func TestAPagingStoreDoesWhatAMapWould(t *testing.T) {
 			case 13:
 				if len(views) > 0 {
 					p := views[rapid.IntRange(0, len(views)-1).Draw(t, "view")]
-					d.checkSaved(t, fs, p.view, p.was)
+					d.checkSaved(t, fs, p.view, p.want)
 				}
 			case 0, 1, 2:
 				highest[q] = d.drawRun(t, m, q, highest[q])
@@ -114,13 +114,13 @@ func TestAPagingStoreDoesWhatAMapWould(t *testing.T) {
 			case 8:
 				d.pageAllOut()
 			case 9:
-				views = append(views, past{d.View(), m.clone()})
+				views = append(views, captured{d.View(), m.clone()})
 			case 10:
 				seq := rapid.Uint64Range(1, highest[q]+1).Draw(t, "get")
 				got, ok := d.fetch(q, seq)
 				ms, known := d.Expiry(q, seq)
-				if want, there := m[q][seq]; ok != there || !bytes.Equal(got.Body, want.Body) || !known || ms != want.ExpiryMs {
-					t.Fatalf("queue %d seq %d: there %v, want %v, or it differs", q, seq, ok, there)
+				if want, wantOK := m[q][seq]; ok != wantOK || !bytes.Equal(got.Body, want.Body) || !known || ms != want.ExpiryMs {
+					t.Fatalf("queue %d seq %d: there %v, want %v, or it differs", q, seq, ok, wantOK)
 				}
 			case 11:
 				d.pager.compactOne()
@@ -131,10 +131,10 @@ func TestAPagingStoreDoesWhatAMapWould(t *testing.T) {
 				highest[q] = 0
 			}
 		}
-		d.checkMarks(t, m)
+		d.checkAttrs(t, m)
 		d.checkScan(t, m)
 		for _, p := range views {
-			p.was.checkView(t, p.view)
+			p.want.checkView(t, p.view)
 			p.view.Release()
 		}
 		d.checkAll(t, m, highest)
@@ -143,7 +143,7 @@ func TestAPagingStoreDoesWhatAMapWould(t *testing.T) {
 }
 
 // drawRun puts a run of messages above last, and returns the new last one.
-func (d *desk) drawRun(t *rapid.T, m model, q, last uint64) uint64 {
+func (d *fixture) drawRun(t *rapid.T, m model, q, last uint64) uint64 {
 	n := rapid.IntRange(1, 700).Draw(t, "run")
 	size := rapid.SampledFrom([]int{0, 1, 30, 1000, 3000, bigBody, 3 * ioBytesMax}).Draw(t, "size")
 	if size >= bigBody {
@@ -160,11 +160,11 @@ func (d *desk) drawRun(t *rapid.T, m model, q, last uint64) uint64 {
 	return seq - 1
 }
 
-// checkMarks compares what is known at once of every message.
-func (d *desk) checkMarks(t fataler, m model) {
+// checkAttrs compares what is known at once of every message.
+func (d *fixture) checkAttrs(t fataler, m model) {
 	for q, msgs := range m {
 		for seq, want := range msgs {
-			if flags, prio, ok := d.Mark(q, seq); !ok || flags != want.Flags&sense.Flags || prio != want.Priority {
+			if flags, prio, ok := d.Mark(q, seq); !ok || flags != want.Flags&testIndexOpts.Flags || prio != want.Priority {
 				t.Fatalf("queue %d seq %d is marked %d %d (%v)", q, seq, flags, prio, ok)
 			}
 		}
@@ -172,7 +172,7 @@ func (d *desk) checkMarks(t fataler, m model) {
 }
 
 // checkScan compares what a Scan sees.
-func (d *desk) checkScan(t fataler, m model) {
+func (d *fixture) checkScan(t fataler, m model) {
 	for q, want := range m {
 		seen, done := map[uint64]bool{}, 0
 		d.Scan(q, func(seq uint64, r Record) {
@@ -195,23 +195,23 @@ func (d *desk) checkScan(t fataler, m model) {
 }
 
 // checkAll brings everything back, and compares.
-func (d *desk) checkAll(t fataler, m model, highest map[uint64]uint64) {
+func (d *fixture) checkAll(t fataler, m model, highest map[uint64]uint64) {
 	for q := range highest {
 		for seq := range m[q] {
 			if _, ok := d.fetch(q, seq); !ok {
-				t.Fatalf("queue %d seq %d cannot be read: %v", q, seq, d.ear.damaged)
+				t.Fatalf("queue %d seq %d cannot be read: %v", q, seq, d.fake.damaged)
 			}
 		}
 	}
 	m.check(t, d.Store, highest)
-	if d.ear.damaged != nil {
-		t.Fatalf("damaged: %v", d.ear.damaged)
+	if d.fake.damaged != nil {
+		t.Fatalf("damaged: %v", d.fake.damaged)
 	}
 	d.checkMemory(t)
 }
 
 // checkMemory compares what is counted with what is there.
-func (d *desk) checkMemory(t fataler) {
+func (d *fixture) checkMemory(t fataler) {
 	memory, shares := int64(0), map[*share]bool{nil: true}
 	for _, r := range []*ring{&d.ring, &d.backlog} {
 		for h := r.root.next; h != &r.root; h = h.next {
@@ -231,7 +231,7 @@ func (d *desk) checkMemory(t fataler) {
 
 // checkEmptied drops everything: nothing stays on disk but what is written to,
 // and no memory is counted.
-func (d *desk) checkEmptied(t fataler, fs vfs.FS, highest map[uint64]uint64) {
+func (d *fixture) checkEmptied(t fataler, fs vfs.FS, highest map[uint64]uint64) {
 	for q := range highest {
 		d.DropQueue(q)
 	}
@@ -251,8 +251,8 @@ func (d *desk) checkEmptied(t fataler, fs vfs.FS, highest map[uint64]uint64) {
 	}
 }
 
-func TestAPagedOutChunkTakesFewBytes(t *testing.T) {
-	d := newDesk(t, vfs.NewMem(), 1<<20)
+func TestPagedOutChunkRetainsNoMemory(t *testing.T) {
+	d := newFixture(t, vfs.NewMem(), 1<<20)
 	d.fill(1, 100_000, 100)
 	d.pageAllOut()
 	if got := d.pager.residentBytes.Load(); got != 0 {
@@ -271,7 +271,7 @@ func TestAPagedOutChunkTakesFewBytes(t *testing.T) {
 
 func TestMemoryStaysWithinTheBudget(t *testing.T) {
 	const budget = 4 << 20
-	d := newDesk(t, vfs.NewMem(), budget)
+	d := newFixture(t, vfs.NewMem(), budget)
 	for seq := uint64(1); seq <= 50_000; seq++ {
 		d.Put(seq%7, seq, 0, 0, 0, body(1, seq, 1000))
 		if d.pager.residentBytes.Load() > budget {
@@ -284,14 +284,14 @@ func TestMemoryStaysWithinTheBudget(t *testing.T) {
 	for seq := uint64(1); seq <= 50_000; seq++ {
 		r, ok := d.fetch(seq%7, seq)
 		if !ok || !bytes.Equal(r.Body, body(1, seq, 1000)) {
-			t.Fatalf("message %d is not there or differs: %v", seq, d.ear.damaged)
+			t.Fatalf("message %d is not there or differs: %v", seq, d.fake.damaged)
 		}
 		d.pager.shrink()
 	}
 }
 
-func TestWhatAReaderComesToIsReadAhead(t *testing.T) {
-	d := newDesk(t, vfs.NewMem(), 8<<20)
+func TestFollowingChunksArePrefetched(t *testing.T) {
+	d := newFixture(t, vfs.NewMem(), 8<<20)
 	d.fill(1, 10_000, 1000)
 	d.pageAllOut()
 	if d.Here(1, 1) {
@@ -299,8 +299,8 @@ func TestWhatAReaderComesToIsReadAhead(t *testing.T) {
 	}
 	for d.pager.readNext() {
 	}
-	if read := d.pager.stats.in.Load(); read != 1+aheadChunks || d.ear.arrived[1] != 1 {
-		t.Errorf("%d chunks were read, and the owner was told of %d", read, d.ear.arrived[1])
+	if read := d.pager.stats.in.Load(); read != 1+aheadChunks || d.fake.arrived[1] != 1 {
+		t.Errorf("%d chunks were read, and the owner was told of %d", read, d.fake.arrived[1])
 	}
 	for seq := uint64(1); seq <= 3000; seq++ {
 		if !d.Here(1, seq) {
@@ -309,8 +309,8 @@ func TestWhatAReaderComesToIsReadAhead(t *testing.T) {
 	}
 }
 
-func TestAReaderKeepsItsChunksAsLongAsOthersCanGo(t *testing.T) {
-	d := newDesk(t, vfs.NewMem(), 4<<20)
+func TestReaderChunksPagedOutLast(t *testing.T) {
+	d := newFixture(t, vfs.NewMem(), 4<<20)
 	d.fill(1, 20_000, 1000)
 	d.Get(1, 1)
 	d.pager.shrink()
@@ -328,9 +328,9 @@ func TestAReaderKeepsItsChunksAsLongAsOthersCanGo(t *testing.T) {
 }
 
 // Every byte of every extent is flipped once: no wrong message is ever served.
-func TestAFlippedBitIsNeverServed(t *testing.T) {
+func TestExtentBitFlipIsDetected(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newDesk(t, fs, 1<<20)
+	d := newFixture(t, fs, 1<<20)
 	d.fill(1, 5, 40)
 	d.pageAllOut()
 	name := filepath.Join(pagedDir, d.folder.pageWriter.current.name)
@@ -338,15 +338,15 @@ func TestAFlippedBitIsNeverServed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	whole := make([]byte, d.folder.pageWriter.current.size.Load())
-	if _, err := f.ReadAt(whole, 0); err != nil {
+	original := make([]byte, d.folder.pageWriter.current.size.Load())
+	if _, err := f.ReadAt(original, 0); err != nil {
 		t.Fatal(err)
 	}
 	c := d.queues[1].chunks[0]
-	refused, scratch := 0, []byte(nil)
-	for at := fileHead; at < len(whole); at++ {
-		flip := []byte{whole[at] ^ 0x10}
-		if _, err := f.WriteAt(flip, int64(at)); err != nil {
+	detected, scratch := 0, []byte(nil)
+	for at := fileHead; at < len(original); at++ {
+		flipped := []byte{original[at] ^ 0x10}
+		if _, err := f.WriteAt(flipped, int64(at)); err != nil {
 			t.Fatal(err)
 		}
 		v := c.capture()
@@ -357,7 +357,7 @@ func TestAFlippedBitIsNeverServed(t *testing.T) {
 					t.Fatalf("byte %d: a wrong message was served", at)
 				}
 			}
-		} else if refused++; !errors.Is(err, ErrDamaged) {
+		} else if detected++; !errors.Is(err, ErrDamaged) {
 			t.Fatalf("byte %d: %v", at, err)
 		}
 		for seq := uint64(1); seq <= 5; seq++ {
@@ -367,18 +367,18 @@ func TestAFlippedBitIsNeverServed(t *testing.T) {
 			}
 		}
 		v.releaseExtent()
-		if _, err := f.WriteAt(whole[at:at+1], int64(at)); err != nil {
+		if _, err := f.WriteAt(original[at:at+1], int64(at)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if used := extentHead + 5*(entryBytes+40); refused < used {
-		t.Errorf("%d of %d bytes were checked", refused, used)
+	if used := extentHead + 5*(entryBytes+40); detected < used {
+		t.Errorf("%d of %d bytes were checked", detected, used)
 	}
 }
 
-func TestDamageIsTold(t *testing.T) {
+func TestCorruptionIsReported(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newDesk(t, fs, 1<<20)
+	d := newFixture(t, fs, 1<<20)
 	d.fill(1, 5, 40)
 	d.pageAllOut()
 	f, err := fs.Edit(filepath.Join(pagedDir, d.folder.pageWriter.current.name))
@@ -388,8 +388,8 @@ func TestDamageIsTold(t *testing.T) {
 	if _, err := f.WriteAt([]byte("rubbish"), fileHead+extentHead+5*entryBytes); err != nil {
 		t.Fatal(err)
 	}
-	if _, ok := d.fetch(1, 1); ok || !errors.Is(d.ear.damaged, ErrDamaged) {
-		t.Errorf("got %v, %v", ok, d.ear.damaged)
+	if _, ok := d.fetch(1, 1); ok || !errors.Is(d.fake.damaged, ErrDamaged) {
+		t.Errorf("got %v, %v", ok, d.fake.damaged)
 	}
 	v := d.View()
 	defer v.Release()
@@ -400,11 +400,11 @@ func TestDamageIsTold(t *testing.T) {
 
 // Each call of the file system fails once. Nothing is lost: what could not be
 // written stays in memory, what could not be read is told as damaged.
-func TestAnErrorAnywhereLosesNothing(t *testing.T) {
+func TestPagingIOErrorLosesNoMessage(t *testing.T) {
 	for at, failed := 0, true; failed; at++ {
 		failed = false
 		fs, calls := vfs.NewMem(), 0
-		p := newPager(fs, 1<<20, sense, slog.New(slog.DiscardHandler))
+		p := newPager(fs, 1<<20, testIndexOpts, slog.New(slog.DiscardHandler))
 		fs.Inject(func(op vfs.Op, _ string) error {
 			if calls++; calls-1 != at {
 				return nil
@@ -416,8 +416,8 @@ func TestAnErrorAnywhereLosesNothing(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		e := newEar()
-		d := &desk{Store: folder.NewStore(e), ear: e, pager: p, folder: folder}
+		e := newFakeOwner()
+		d := &fixture{Store: folder.NewStore(e), fake: e, pager: p, folder: folder}
 		d.fill(1, 3000, 1000)
 		d.pageAllOut()
 		d.pageAllOut()
@@ -439,22 +439,22 @@ func TestAnErrorAnywhereLosesNothing(t *testing.T) {
 
 // A crash leaves rubbish of any kind in the folder: none of it survives the
 // next start, and none of it is taken for a message.
-func TestACrashLeavesNothingThatIsRead(t *testing.T) {
+func TestFolderEmptiedAfterCrash(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newDesk(t, fs, 1<<20)
+	d := newFixture(t, fs, 1<<20)
 	r := rand.New(rand.NewPCG(1, 2))
 	fs.Inject(func(op vfs.Op, _ string) error {
 		if op != vfs.OpWrite && op != vfs.OpRemove {
 			return nil
 		}
-		for _, left := range []*vfs.Mem{fs.Crash(vfs.LoseAll), fs.Crash(vfs.LoseHalf), fs.Crash(vfs.LoseNothing), fs.CrashTorn(r)} {
-			again := newDesk(t, left, 1<<20)
-			if names, err := left.List(pagedDir); err != nil || len(names) != 0 {
+		for _, crashed := range []*vfs.Mem{fs.Crash(vfs.LoseAll), fs.Crash(vfs.LoseHalf), fs.Crash(vfs.LoseNothing), fs.CrashTorn(r)} {
+			restarted := newFixture(t, crashed, 1<<20)
+			if names, err := crashed.List(pagedDir); err != nil || len(names) != 0 {
 				t.Fatalf("%v are left, %v", names, err)
 			}
-			again.fill(1, 10, 10)
-			again.pageAllOut()
-			if got, ok := again.fetch(1, 10); !ok || !bytes.Equal(got.Body, body(1, 10, 10)) {
+			restarted.fill(1, 10, 10)
+			restarted.pageAllOut()
+			if got, ok := restarted.fetch(1, 10); !ok || !bytes.Equal(got.Body, body(1, 10, 10)) {
 				t.Fatal("the store does not work")
 			}
 		}
@@ -466,9 +466,9 @@ func TestACrashLeavesNothingThatIsRead(t *testing.T) {
 	d.pager.removeUnusedFiles()
 }
 
-func TestSparseFilesAreWrittenAnew(t *testing.T) {
+func TestSparseFilesAreCompacted(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newDesk(t, fs, 1<<20)
+	d := newFixture(t, fs, 1<<20)
 	d.pager.fileBytes = 4 << 20
 	const count = 20_000
 	d.fill(1, count, 1000)
@@ -506,20 +506,20 @@ func TestSparseFilesAreWrittenAnew(t *testing.T) {
 	}
 	for seq := uint64(10); seq <= count; seq += 100 {
 		if r, ok := d.fetch(1, seq); !ok || !bytes.Equal(r.Body, body(1, seq, 1000)) {
-			t.Fatalf("message %d is lost: %v", seq, d.ear.damaged)
+			t.Fatalf("message %d is lost: %v", seq, d.fake.damaged)
 		}
 	}
 }
 
-func TestThePagerWorksByItself(t *testing.T) {
-	p := NewPager(vfs.NewMem(), 256<<10, 1<<30, sense, slog.New(slog.DiscardHandler))
+func TestPagerGoroutinesPageOutAndIn(t *testing.T) {
+	p := NewPager(vfs.NewMem(), 256<<10, 1<<30, testIndexOpts, slog.New(slog.DiscardHandler))
 	defer p.Close()
 	f, err := p.Folder(pagedDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &waitingEar{ear: newEar()}
-	e.more = sync.NewCond(&e.ear.Mutex)
+	e := &signalingOwner{fakeOwner: newFakeOwner()}
+	e.cond = sync.NewCond(&e.fakeOwner.Mutex)
 	s := f.NewStore(e)
 	const count = 20_000
 	for seq := uint64(1); seq <= count; seq++ {
@@ -532,7 +532,7 @@ func TestThePagerWorksByItself(t *testing.T) {
 	defer e.Unlock()
 	for seq := uint64(1); seq <= count; seq++ {
 		for !s.Here(1, seq) {
-			e.more.Wait()
+			e.cond.Wait()
 		}
 		r, ok := s.Get(1, seq)
 		if !ok || !bytes.Equal(r.Body, body(1, seq, 200)) {
@@ -545,23 +545,23 @@ func TestThePagerWorksByItself(t *testing.T) {
 	}
 }
 
-// waitingEar wakes who waits for an arrival.
-type waitingEar struct {
-	*ear
-	more *sync.Cond
+// signalingOwner wakes who waits for an arrival.
+type signalingOwner struct {
+	*fakeOwner
+	cond *sync.Cond
 }
 
-func (e *waitingEar) Arrived(q uint64) {
-	e.ear.Arrived(q)
-	e.more.Broadcast()
+func (e *signalingOwner) Arrived(q uint64) {
+	e.fakeOwner.Arrived(q)
+	e.cond.Broadcast()
 }
 
-func TestNamesOfTwoRunsDiffer(t *testing.T) {
+func TestFileNamesDifferAcrossFolders(t *testing.T) {
 	fs := vfs.NewMem()
-	a := newDesk(t, fs, 1<<20)
+	a := newFixture(t, fs, 1<<20)
 	a.fill(1, 10, 10)
 	a.pageAllOut()
-	b := newDesk(t, fs, 1<<20)
+	b := newFixture(t, fs, 1<<20)
 	b.fill(1, 10, 10)
 	b.pageAllOut()
 	if a.folder.pageWriter.current.name == b.folder.pageWriter.current.name || !strings.HasSuffix(a.folder.pageWriter.current.name, ".seg") {
@@ -571,8 +571,8 @@ func TestNamesOfTwoRunsDiffer(t *testing.T) {
 
 // What was mostly gone when it was written is not sparse because of that: to
 // write it anew would gain nothing, and be done again for ever.
-func TestCompactionComesToAnEnd(t *testing.T) {
-	d := newDesk(t, vfs.NewMem(), 1<<20)
+func TestCompactionTerminates(t *testing.T) {
+	d := newFixture(t, vfs.NewMem(), 1<<20)
 	d.pager.fileBytes = 1 << 20
 	const q = 1
 	for seq := uint64(1); seq <= 60*1024; seq++ {
@@ -590,17 +590,17 @@ func TestCompactionComesToAnEnd(t *testing.T) {
 		d.pager.compactOne()
 		d.pager.removeUnusedFiles()
 	}
-	if made := d.folder.number.Load() - before; made > 0 {
-		t.Errorf("%d files were made of what is in use as it is", made)
+	if created := d.folder.number.Load() - before; created > 0 {
+		t.Errorf("%d files were made of what is in use as it is", created)
 	}
 }
 
-// slowly is a file system whose writes take long.
-type slowly struct{ vfs.FS }
+// slowFS is a file system whose writes take long.
+type slowFS struct{ vfs.FS }
 
 type slowFile struct{ vfs.File }
 
-func (s slowly) Create(name string) (vfs.File, error) {
+func (s slowFS) Create(name string) (vfs.File, error) {
 	f, err := s.FS.Create(name)
 	return slowFile{f}, err
 }
@@ -610,15 +610,15 @@ func (f slowFile) WriteAt(b []byte, off int64) (int, error) {
 	return f.File.WriteAt(b, off)
 }
 
-func TestEaseWaitsForWhatIsTooMuchOnly(t *testing.T) {
+func TestWaitForPageOutReturnsAtLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // nothing is written while nothing waits for it
-		p := NewPager(slowly{vfs.NewMem()}, 32<<20, 1<<30, sense, slog.New(slog.DiscardHandler))
+		p := NewPager(slowFS{vfs.NewMem()}, 32<<20, 1<<30, testIndexOpts, slog.New(slog.DiscardHandler))
 		defer p.Close()
 		f, err := p.Folder(pagedDir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		e := newEar()
+		e := newFakeOwner()
 		s := f.NewStore(e)
 		e.Lock()
 		for seq := uint64(1); p.residentBytes.Load() < 52<<20; seq++ {
@@ -626,26 +626,26 @@ func TestEaseWaitsForWhatIsTooMuchOnly(t *testing.T) {
 		}
 		e.Unlock()
 		f.Ease()
-		if hot := p.residentBytes.Load(); hot > 48<<20 || hot < 36<<20 {
-			t.Errorf("%d MiB are in memory after the wait", hot>>20)
+		if used := p.residentBytes.Load(); used > 48<<20 || used < 36<<20 {
+			t.Errorf("%d MiB are in memory after the wait", used>>20)
 		}
 	})
 }
 
-func TestDamageThatCompactionMeetsIsTold(t *testing.T) {
+func TestCompactionReportsCorruption(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newDesk(t, fs, 1<<20)
+	d := newFixture(t, fs, 1<<20)
 	d.fill(1, 2000, 100)
 	d.pageAllOut()
 	c := d.queues[1].chunks[0]
-	flip(t, fs, filepath.Join(pagedDir, c.file.name), int64(c.extentAt)*extentAlign+int64(c.size)-extentAlign)
-	if err := d.pager.compact(d.Store, c.file); !errors.Is(err, ErrDamaged) || !errors.Is(d.ear.damaged, ErrDamaged) {
-		t.Errorf("compaction: %v, told: %v", err, d.ear.damaged)
+	flipBit(t, fs, filepath.Join(pagedDir, c.file.name), int64(c.extentAt)*extentAlign+int64(c.size)-extentAlign)
+	if err := d.pager.compact(d.Store, c.file); !errors.Is(err, ErrDamaged) || !errors.Is(d.fake.damaged, ErrDamaged) {
+		t.Errorf("compaction: %v, told: %v", err, d.fake.damaged)
 	}
 }
 
 // drawFanout puts a run of messages into several queues, with sets of queues that may alternate.
-func (d *desk) drawFanout(t *rapid.T, m model, highest map[uint64]uint64) {
+func (d *fixture) drawFanout(t *rapid.T, m model, highest map[uint64]uint64) {
 	n := rapid.IntRange(1, 1200).Draw(t, "run")
 	size := rapid.SampledFrom([]int{0, 600, 20_000, bigBody}).Draw(t, "size")
 	n = min(n, 2<<20/(size+1))

@@ -6,10 +6,10 @@ import (
 	"warren/internal/costtest"
 )
 
-func TestRemovingChunksBehindAHeldOneIsLinear(t *testing.T) {
+func TestRemoveAfterFirstChunkIsLinear(t *testing.T) {
 	costtest.Linear(t, 64_000, func(n int) func() {
-		held, other := new(chunk), new(chunk)
-		q := &queue{chunks: []*chunk{held}}
+		first, other := new(chunk), new(chunk)
+		q := &queue{chunks: []*chunk{first}}
 		for range n {
 			q.chunks = append(q.chunks, other)
 		}
@@ -17,7 +17,7 @@ func TestRemovingChunksBehindAHeldOneIsLinear(t *testing.T) {
 			for range n {
 				q.remove(1)
 			}
-			if len(q.chunks) != 1 || q.chunks[0] != held {
+			if len(q.chunks) != 1 || q.chunks[0] != first {
 				t.Fatalf("%d chunks are left, or not the held one", len(q.chunks))
 			}
 		}

@@ -13,8 +13,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// link makes a folder of the files of a saved view.
-func link(t fataler, fs vfs.FS, v *View) (folder string) {
+// linkFiles makes a folder of the files of a saved view.
+func linkFiles(t fataler, fs vfs.FS, v *View) (folder string) {
 	names, _ := fs.List("/linked")
 	folder = fmt.Sprintf("/linked/%d", len(names))
 	if err := fs.MkdirAll(folder); err != nil {
@@ -30,31 +30,31 @@ func link(t fataler, fs vfs.FS, v *View) (folder string) {
 
 // checkSaved saves a view, of a store that may have gone on, and compares what
 // is restored of it.
-func (d *desk) checkSaved(t fataler, fs vfs.FS, v *View, was model) {
+func (d *fixture) checkSaved(t fataler, fs vfs.FS, v *View, expected model) {
 	if err := v.Save(); err != nil {
 		t.Fatalf("save: %v", err)
 	}
-	b, folder := v.AppendTo(nil), link(t, fs, v)
-	e := newEar()
+	b, folder := v.AppendTo(nil), linkFiles(t, fs, v)
+	e := newFakeOwner()
 	s, err := d.folder.Restore(e, b, folder)
 	if err != nil {
 		t.Fatalf("restore: %v", err)
 	}
-	back := &desk{Store: s, ear: e, pager: d.pager, folder: d.folder}
-	back.checkMarks(t, was)
-	back.checkScan(t, was)
-	for q, msgs := range was { // nothing has been read yet
+	restored := &fixture{Store: s, fake: e, pager: d.pager, folder: d.folder}
+	restored.checkAttrs(t, expected)
+	restored.checkScan(t, expected)
+	for q, msgs := range expected { // nothing has been read yet
 		for seq, want := range msgs {
-			if ms, known := back.Expiry(q, seq); known && ms != want.ExpiryMs {
+			if ms, known := restored.Expiry(q, seq); known && ms != want.ExpiryMs {
 				t.Fatalf("queue %d seq %d, on disk: expires at %d, want %d", q, seq, ms, want.ExpiryMs)
 			}
 		}
 	}
 	count := 0
-	for q, msgs := range was {
+	for q, msgs := range expected {
 		for seq, want := range msgs {
-			got, ok := back.fetch(q, seq)
-			ms, known := back.Expiry(q, seq)
+			got, ok := restored.fetch(q, seq)
+			ms, known := restored.Expiry(q, seq)
 			if !ok || !bytes.Equal(got.Body, want.Body) || !known || ms != want.ExpiryMs {
 				t.Fatalf("queue %d seq %d: there %v, or it differs: %v", q, seq, ok, e.damaged)
 			}
@@ -71,9 +71,9 @@ func (d *desk) checkSaved(t fataler, fs vfs.FS, v *View, was model) {
 
 // Every byte of every segment that a snapshot links is flipped once: a message
 // is right or not there at all, and that it is not is told.
-func TestAFlippedBitInALinkedSegmentIsNeverServed(t *testing.T) {
+func TestLinkedSegmentBitFlipIsDetected(t *testing.T) {
 	fs := vfs.NewMem()
-	m, err := newMachine(fs)
+	m, err := newReplica(fs)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,40 +87,40 @@ func TestAFlippedBitInALinkedSegmentIsNeverServed(t *testing.T) {
 		t.Fatalf("files %v, %v", files, err)
 	}
 	name := path.Join(snapshotsDir, list[0].ID, files[0].Name)
-	refused := 0
+	detected := 0
 	for at := range files[0].Bytes {
-		flip(t, fs, name, at)
-		again, err := newMachine(fs)
+		flipBit(t, fs, name, at)
+		restarted, err := newReplica(fs)
 		if err == nil {
-			err = again.restore()
+			err = restarted.restore()
 		}
 		if err != nil {
-			if refused++; !errors.Is(err, ErrDamaged) {
+			if detected++; !errors.Is(err, ErrDamaged) {
 				t.Fatalf("byte %d: %v", at, err)
 			}
-			flip(t, fs, name, at)
+			flipBit(t, fs, name, at)
 			continue
 		}
 		for seq := uint64(1); seq <= 5; seq++ {
-			got, ok := again.fetch(1, seq)
+			got, ok := restarted.fetch(1, seq)
 			if ok && (!bytes.Equal(got.Body, body(1, seq, 40)) || got.ExpiryMs != int64(seq)) {
 				t.Fatalf("byte %d: a wrong message was served", at)
 			}
-			if !ok && !errors.Is(again.ear.damaged, ErrDamaged) {
+			if !ok && !errors.Is(restarted.fake.damaged, ErrDamaged) {
 				t.Fatalf("byte %d: message %d is not there, and nobody heard", at, seq)
 			}
 		}
-		if again.ear.damaged != nil {
-			refused++
+		if restarted.fake.damaged != nil {
+			detected++
 		}
-		flip(t, fs, name, at)
+		flipBit(t, fs, name, at)
 	}
-	if used := fileHead + extentHead + 5*(entryBytes+40); refused < used {
-		t.Errorf("%d of %d bytes were checked", refused, used)
+	if used := fileHead + extentHead + 5*(entryBytes+40); detected < used {
+		t.Errorf("%d of %d bytes were checked", detected, used)
 	}
 }
 
-func flip(t fataler, fs vfs.FS, name string, at int64) {
+func flipBit(t fataler, fs vfs.FS, name string, at int64) {
 	f, err := fs.Edit(name)
 	if err != nil {
 		t.Fatalf("flip: %v", err)
@@ -137,9 +137,9 @@ func flip(t fataler, fs vfs.FS, name string, at int64) {
 
 // The files that are written to next hold nothing once a store is drained, and
 // may not be written to again for long.
-func TestAnEmptyFileGoesAlthoughItIsWrittenTo(t *testing.T) {
+func TestEmptyCurrentFileIsRemoved(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newDesk(t, fs, 1<<20)
+	d := newFixture(t, fs, 1<<20)
 	files := func() int {
 		d.pager.retireEmptyFiles()
 		d.pager.removeUnusedFiles()
@@ -182,26 +182,26 @@ func TestAnEmptyFileGoesAlthoughItIsWrittenTo(t *testing.T) {
 	}
 }
 
-func TestASnapshotOutlivesCompaction(t *testing.T) {
+func TestSnapshotSurvivesCompaction(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newDesk(t, fs, 1<<20)
+	d := newFixture(t, fs, 1<<20)
 	d.pager.fileBytes = 4 << 20
 	const count = 20_000
 	d.fill(1, count, 1000)
 	d.pageAllOut()
-	was := model{}
+	want := model{}
 	for seq := uint64(1); seq <= count; seq++ {
 		if seq%10 != 0 {
 			d.Drop(1, seq, seq)
 		} else {
-			was.put(1, seq, Record{Flags: 3, Priority: uint8(seq), ExpiryMs: int64(seq), Body: body(1, seq, 1000)})
+			want.put(1, seq, Record{Flags: 3, Priority: uint8(seq), ExpiryMs: int64(seq), Body: body(1, seq, 1000)})
 		}
 	}
 	v := d.View()
 	if err := v.Save(); err != nil {
 		t.Fatal(err)
 	}
-	b, folder := v.AppendTo(nil), link(t, fs, v)
+	b, folder := v.AppendTo(nil), linkFiles(t, fs, v)
 	v.Release()
 	before := len(d.folder.list())
 	for range 2 * before {
@@ -211,15 +211,15 @@ func TestASnapshotOutlivesCompaction(t *testing.T) {
 	if after := len(d.folder.list()); after >= before {
 		t.Fatalf("%d files were %d before compaction", after, before)
 	}
-	e := newEar()
+	e := newFakeOwner()
 	s, err := d.folder.Restore(e, b, folder)
 	if err != nil {
 		t.Fatal(err)
 	}
-	back := &desk{Store: s, ear: e, pager: d.pager, folder: d.folder}
-	back.checkScan(t, was)
-	for seq := range was[1] {
-		if r, ok := back.fetch(1, seq); !ok || !bytes.Equal(r.Body, was[1][seq].Body) {
+	restored := &fixture{Store: s, fake: e, pager: d.pager, folder: d.folder}
+	restored.checkScan(t, want)
+	for seq := range want[1] {
+		if r, ok := restored.fetch(1, seq); !ok || !bytes.Equal(r.Body, want[1][seq].Body) {
 			t.Fatalf("message %d is lost: %v", seq, e.damaged)
 		}
 	}
@@ -227,14 +227,14 @@ func TestASnapshotOutlivesCompaction(t *testing.T) {
 
 // What is left of a chunk whose large messages went while it was on disk is
 // taken for more than it is, and written anew it may be less than half of that.
-func TestASnapshotOfAnOverestimatedChunkIsRestored(t *testing.T) {
+func TestRestoreOverestimatedChunk(t *testing.T) {
 	fs := vfs.NewMem()
-	d, was := newDesk(t, fs, 1<<20), model{}
+	d, want := newFixture(t, fs, 1<<20), model{}
 	sizes := []int{3000, 3000, 3000, 0}
 	for i, size := range sizes {
 		d.Put(1, uint64(i+1), 0, 0, 0, body(1, uint64(i+1), size))
 	}
-	was.put(1, 4, Record{Body: body(1, 4, 0)})
+	want.put(1, 4, Record{Body: body(1, 4, 0)})
 	d.pageAllOut()
 	d.Drop(1, 1, 3)
 	c := d.queues[1].chunks[0]
@@ -246,14 +246,14 @@ func TestASnapshotOfAnOverestimatedChunkIsRestored(t *testing.T) {
 	}
 	v := d.View()
 	defer v.Release()
-	d.checkSaved(t, fs, v, was)
+	d.checkSaved(t, fs, v, want)
 }
 
-// busy is a store that somebody fills and drains. What follows the ear is
+// loadDriver is a store that somebody fills and drains. What follows the ear is
 // guarded by it.
-type busy struct {
-	*ear
-	more        *sync.Cond
+type loadDriver struct {
+	*fakeOwner
+	cond        *sync.Cond
 	store       *Store
 	first, last uint64 // are live
 	limit       uint64 // of last
@@ -261,11 +261,11 @@ type busy struct {
 }
 
 // run puts and drops until stop.
-func (b *busy) run() {
+func (b *loadDriver) run() {
 	for {
 		b.Lock()
 		for b.last == b.limit && !b.stop {
-			b.more.Wait()
+			b.cond.Wait()
 		}
 		if b.stop {
 			b.Unlock()
@@ -278,7 +278,7 @@ func (b *busy) run() {
 			b.store.Drop(1, b.first, b.first)
 			b.first++
 		}
-		b.more.Broadcast()
+		b.cond.Broadcast()
 		b.Unlock()
 		b.store.folder.Ease()
 	}
@@ -286,48 +286,48 @@ func (b *busy) run() {
 
 // view captures the store when most of what it may have is there, and has it
 // go on meanwhile.
-func (b *busy) view() (v *View, first, last uint64) {
+func (b *loadDriver) view() (v *View, first, last uint64) {
 	b.Lock()
 	defer b.Unlock()
 	for b.last+500 < b.limit {
-		b.more.Wait()
+		b.cond.Wait()
 	}
 	b.limit += 1000
-	b.more.Broadcast()
+	b.cond.Broadcast()
 	return b.store.View(), b.first, b.last
 }
 
 // The race detector is one judge, what is restored of each snapshot the other.
-func TestSnapshotsAreSavedWhileEverythingGoesOn(t *testing.T) {
+func TestSaveConcurrentWithPaging(t *testing.T) {
 	fs := vfs.NewMem()
-	p := NewPager(fs, 128<<10, 1<<30, sense, quiet)
+	p := NewPager(fs, 128<<10, 1<<30, testIndexOpts, discardLogger)
 	defer p.Close()
 	f, err := p.Folder(pagedDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &busy{ear: newEar(), first: 1, limit: 1000}
-	s.store, s.more = f.NewStore(s.ear), sync.NewCond(s.ear)
-	var work sync.WaitGroup
-	work.Go(s.run) // ends with stop
+	s := &loadDriver{fakeOwner: newFakeOwner(), first: 1, limit: 1000}
+	s.store, s.cond = f.NewStore(s.fakeOwner), sync.NewCond(s.fakeOwner)
+	var wg sync.WaitGroup
+	wg.Go(s.run) // ends with stop
 	for range 20 {
 		v, from, to := s.view()
 		if err := v.Save(); err != nil {
 			t.Fatal(err)
 		}
-		b, folder := v.AppendTo(nil), link(t, fs, v)
+		b, folder := v.AppendTo(nil), linkFiles(t, fs, v)
 		v.Release()
-		back, err := f.Restore(s.ear, b, folder)
+		restored, err := f.Restore(s.fakeOwner, b, folder)
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.wantRun(t, back, from, to)
+		s.wantRun(t, restored, from, to)
 	}
 	s.Lock()
 	s.stop = true
-	s.more.Broadcast()
+	s.cond.Broadcast()
 	s.Unlock()
-	work.Wait()
+	wg.Wait()
 	if st := p.Stats(); s.damaged != nil || st.ChunksOut == 0 {
 		t.Errorf("damaged: %v; %d chunks were paged out meanwhile", s.damaged, st.ChunksOut)
 	}
@@ -335,7 +335,7 @@ func TestSnapshotsAreSavedWhileEverythingGoesOn(t *testing.T) {
 
 // wantRun checks that a restored store has the messages first to last, and
 // closes it.
-func (b *busy) wantRun(t *testing.T, restored *Store, first, last uint64) {
+func (b *loadDriver) wantRun(t *testing.T, restored *Store, first, last uint64) {
 	t.Helper()
 	b.Lock()
 	view, next := restored.View(), first
@@ -356,8 +356,8 @@ func (b *busy) wantRun(t *testing.T, restored *Store, first, last uint64) {
 	b.Unlock()
 }
 
-func TestWhatASnapshotHasWrittenIsNotWrittenAgain(t *testing.T) {
-	d := newDesk(t, vfs.NewMem(), 1<<20)
+func TestSavedChunksAreNotRewritten(t *testing.T) {
+	d := newFixture(t, vfs.NewMem(), 1<<20)
 	d.fill(1, 10_000, 100)
 	saved := func() int64 {
 		v := d.View()
@@ -391,23 +391,23 @@ func TestWhatASnapshotHasWrittenIsNotWrittenAgain(t *testing.T) {
 	}
 }
 
-func TestASegmentWhoseSyncFailedIsNotReliedUpon(t *testing.T) {
+func TestSegmentNotLinkedAfterSyncError(t *testing.T) {
 	for _, op := range []vfs.Op{vfs.OpSync, vfs.OpWriteOut} { // an error of one may not be said again by the other
-		t.Run(string(op), func(t *testing.T) { testNotReliedUpon(t, op) })
+		t.Run(string(op), func(t *testing.T) { testNotLinkedAfterError(t, op) })
 	}
 }
 
-func testNotReliedUpon(t *testing.T, fails vfs.Op) {
+func testNotLinkedAfterError(t *testing.T, failingOp vfs.Op) {
 	fs := vfs.NewMem()
-	d, was := newDesk(t, fs, 1<<20), model{}
+	d, want := newFixture(t, fs, 1<<20), model{}
 	d.fill(1, 3000, 100)
 	for seq := uint64(1); seq <= 3000; seq++ {
-		was.put(1, seq, Record{Flags: 3, Priority: uint8(seq), ExpiryMs: int64(seq), Body: body(1, seq, 100)})
+		want.put(1, seq, Record{Flags: 3, Priority: uint8(seq), ExpiryMs: int64(seq), Body: body(1, seq, 100)})
 	}
 	d.pageAllOut()
 	bad := d.folder.pageWriter.current.name
 	fs.Inject(func(op vfs.Op, name string) error {
-		if op == fails && path.Base(name) == bad {
+		if op == failingOp && path.Base(name) == bad {
 			return errors.New("no")
 		}
 		return nil
@@ -419,7 +419,7 @@ func testNotReliedUpon(t *testing.T, fails vfs.Op) {
 	v.Release()
 	fs.Inject(nil) // a second try of the same file would be told that all is well
 	v = d.View()
-	d.checkSaved(t, fs, v, was)
+	d.checkSaved(t, fs, v, want)
 	for _, f := range v.Files() {
 		if f.Name == bad {
 			t.Error("the file is linked all the same")
@@ -428,27 +428,27 @@ func testNotReliedUpon(t *testing.T, fails vfs.Op) {
 	v.Release()
 }
 
-func TestALargeBodyIsSentToTheDiskAsItIsWritten(t *testing.T) {
+func TestLargeBodyFlushedIncrementally(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newDesk(t, fs, 1<<20)
+	d := newFixture(t, fs, 1<<20)
 	d.Put(1, 1, 0, 0, 0, body(1, 1, 5*ioBytesMax))
 	d.fill(2, 3000, 100)
-	unsent, most, sent := 0, 0, 0
+	unflushed, maxUnflushed, flushes := 0, 0, 0
 	fs.Inject(func(op vfs.Op, name string) error {
 		switch op {
 		case vfs.OpWrite:
-			unsent++
-			most = max(most, unsent)
+			unflushed++
+			maxUnflushed = max(maxUnflushed, unflushed)
 		case vfs.OpWriteOut:
-			unsent, sent = 0, sent+1
+			unflushed, flushes = 0, flushes+1
 		case vfs.OpCreate:
-			unsent = -1 // its head is written next
+			unflushed = -1 // its head is written next
 		}
 		return nil
 	})
 	d.pageAllOut()
-	if sent < 4 || most > 4 { // what goes with the end of the body, and the other queue's chunks
-		t.Errorf("sent %d times; %d writes went unsent", sent, most)
+	if flushes < 4 || maxUnflushed > 4 { // what goes with the end of the body, and the other queue's chunks
+		t.Errorf("sent %d times; %d writes went unsent", flushes, maxUnflushed)
 	}
 	if r, ok := d.fetch(1, 1); !ok || !bytes.Equal(r.Body, body(1, 1, 5*ioBytesMax)) {
 		t.Error("the body is not there, or differs")
@@ -456,17 +456,17 @@ func TestALargeBodyIsSentToTheDiskAsItIsWritten(t *testing.T) {
 }
 
 // Whoever syncs the file later might not be told.
-func TestASegmentThatALargeBodyCouldNotBeSentToIsNotReliedUpon(t *testing.T) {
+func TestSegmentNotLinkedAfterFlushError(t *testing.T) {
 	fs := vfs.NewMem()
-	d, was := newDesk(t, fs, 1<<20), model{}
+	d, want := newFixture(t, fs, 1<<20), model{}
 	d.fill(1, 3000, 100)
 	for seq := uint64(1); seq <= 3000; seq++ {
-		was.put(1, seq, Record{Flags: 3, Priority: uint8(seq), ExpiryMs: int64(seq), Body: body(1, seq, 100)})
+		want.put(1, seq, Record{Flags: 3, Priority: uint8(seq), ExpiryMs: int64(seq), Body: body(1, seq, 100)})
 	}
 	d.pageAllOut()
 	bad := d.folder.pageWriter.current.name
 	d.Put(2, 1, 3, 1, 1, body(2, 1, 3*ioBytesMax))
-	was.put(2, 1, Record{Flags: 3, Priority: 1, ExpiryMs: 1, Body: body(2, 1, 3*ioBytesMax)})
+	want.put(2, 1, Record{Flags: 3, Priority: 1, ExpiryMs: 1, Body: body(2, 1, 3*ioBytesMax)})
 	failed := false
 	fs.Inject(func(op vfs.Op, name string) error {
 		if op != vfs.OpWriteOut || failed {
@@ -481,7 +481,7 @@ func TestASegmentThatALargeBodyCouldNotBeSentToIsNotReliedUpon(t *testing.T) {
 	}
 	v := d.View()
 	defer v.Release()
-	d.checkSaved(t, fs, v, was)
+	d.checkSaved(t, fs, v, want)
 	for _, f := range v.Files() {
 		if f.Name == bad {
 			t.Error("the file is linked all the same")
@@ -491,9 +491,9 @@ func TestASegmentThatALargeBodyCouldNotBeSentToIsNotReliedUpon(t *testing.T) {
 
 // The operating system says once that something was not written, and may have
 // said it to the Pager.
-func TestASegmentThatIsSpoiledWhileASnapshotSyncsItIsNotReliedUpon(t *testing.T) {
+func TestSaveFailsOnConcurrentFlushError(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newDesk(t, fs, 1<<20)
+	d := newFixture(t, fs, 1<<20)
 	d.fill(1, 3000, 100)
 	d.pageAllOut()
 	current := d.folder.pageWriter.current
@@ -510,24 +510,24 @@ func TestASegmentThatIsSpoiledWhileASnapshotSyncsItIsNotReliedUpon(t *testing.T)
 	}
 }
 
-func TestAManifestWithoutItsSegmentsIsRefused(t *testing.T) {
-	d := newDesk(t, vfs.NewMem(), 1<<20)
+func TestRestoreFailsWithoutSegments(t *testing.T) {
+	d := newFixture(t, vfs.NewMem(), 1<<20)
 	d.fill(1, 10, 100)
 	v := d.View()
 	defer v.Release()
 	if err := v.Save(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := d.folder.Restore(newEar(), v.AppendTo(nil), ""); !errors.Is(err, ErrDamaged) {
+	if _, err := d.folder.Restore(newFakeOwner(), v.AppendTo(nil), ""); !errors.Is(err, ErrDamaged) {
 		t.Errorf("restored from nowhere: %v", err)
 	}
 }
 
 // A manifest may come from a peer: whatever it says, it is refused or its
 // messages are.
-func TestAChangedManifestIsRefusedOrItsMessagesAre(t *testing.T) {
+func TestCorruptManifestYieldsNoWrongMessage(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newDesk(t, fs, 1<<20)
+	d := newFixture(t, fs, 1<<20)
 	for seq := uint64(1); seq <= 40; seq++ {
 		d.Put(seq%3, seq, uint8(seq), uint8(seq), int64(seq), body(seq%3, seq, 30))
 	}
@@ -536,17 +536,17 @@ func TestAChangedManifestIsRefusedOrItsMessagesAre(t *testing.T) {
 	if err := v.Save(); err != nil {
 		t.Fatal(err)
 	}
-	b, folder := v.AppendTo(nil), link(t, fs, v)
+	b, folder := v.AppendTo(nil), linkFiles(t, fs, v)
 	try := func(m []byte) {
-		e := newEar()
+		e := newFakeOwner()
 		s, err := d.folder.Restore(e, m, folder)
 		if err != nil {
 			return
 		}
-		back := &desk{Store: s, ear: e, pager: d.pager, folder: d.folder}
+		restored := &fixture{Store: s, fake: e, pager: d.pager, folder: d.folder}
 		s.Live(func(q, first, last uint64) bool {
 			for seq := first; seq <= last; seq++ {
-				if r, ok := back.fetch(q, seq); ok && !bytes.Equal(r.Body, body(q, seq, 30)) {
+				if r, ok := restored.fetch(q, seq); ok && !bytes.Equal(r.Body, body(q, seq, 30)) {
 					t.Errorf("a wrong message was served")
 				}
 			}
@@ -572,23 +572,23 @@ func TestAChangedManifestIsRefusedOrItsMessagesAre(t *testing.T) {
 	}
 }
 
-// busyEar is an ear whose owner does something the n-th time that its lock is
+// nthLockOwner is an ear whose owner does something the n-th time that its lock is
 // taken.
-type busyEar struct {
-	*ear
+type nthLockOwner struct {
+	*fakeOwner
 	n  int
 	do func()
 }
 
-func (e *busyEar) Lock() {
-	e.ear.Lock()
+func (e *nthLockOwner) Lock() {
+	e.fakeOwner.Lock()
 	if e.n--; e.n == 0 {
 		e.do()
 	}
 }
 
-func TestATailThatGrowsWhileItIsMovedKeepsAllOfIt(t *testing.T) {
-	d := newDesk(t, vfs.NewMem(), 1<<20)
+func TestPutDuringCompactionOfTail(t *testing.T) {
+	d := newFixture(t, vfs.NewMem(), 1<<20)
 	d.fill(1, 10, 1000)
 	v := d.View()
 	if err := v.Save(); err != nil {
@@ -596,19 +596,19 @@ func TestATailThatGrowsWhileItIsMovedKeepsAllOfIt(t *testing.T) {
 	}
 	v.Release()
 	saved := d.queues[1].tail().file
-	d.owner = &busyEar{ear: d.ear, n: 2, do: func() { d.Put(1, 11, 3, 0, 0, body(1, 11, 1000)) }}
+	d.owner = &nthLockOwner{fakeOwner: d.fake, n: 2, do: func() { d.Put(1, 11, 3, 0, 0, body(1, 11, 1000)) }}
 	if err := d.pager.compact(d.Store, saved); err != nil {
 		t.Fatalf("compact: %v", err)
 	}
 	d.pageAllOut()
-	if r, ok := d.fetch(1, 11); !ok || !bytes.Equal(r.Body, body(1, 11, 1000)) || d.ear.damaged != nil {
-		t.Errorf("the message that came meanwhile: %v, damaged: %v", ok, d.ear.damaged)
+	if r, ok := d.fetch(1, 11); !ok || !bytes.Equal(r.Body, body(1, 11, 1000)) || d.fake.damaged != nil {
+		t.Errorf("the message that came meanwhile: %v, damaged: %v", ok, d.fake.damaged)
 	}
 }
 
-func TestAFileThatCameBackFromAPeerIsNotGoneOnWith(t *testing.T) {
+func TestRestoredFileIsNotAppendedTo(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newDesk(t, fs, 1<<20)
+	d := newFixture(t, fs, 1<<20)
 	d.fill(1, 10, 1000)
 	d.pageAllOut() // one file is the Pager's
 	d.fill(2, 10, 1000)
@@ -616,17 +616,17 @@ func TestAFileThatCameBackFromAPeerIsNotGoneOnWith(t *testing.T) {
 	if err := v.Save(); err != nil { // and one the snapshot's
 		t.Fatalf("save: %v", err)
 	}
-	s, err := d.folder.Restore(d.ear, v.AppendTo(nil), link(t, fs, v))
+	s, err := d.folder.Restore(d.fake, v.AppendTo(nil), linkFiles(t, fs, v))
 	if err != nil {
 		t.Fatalf("restore: %v", err)
 	}
 	v.Release()
 	d.Close()
-	back := &desk{Store: s, ear: d.ear, pager: d.pager, folder: d.folder}
-	back.fill(3, 10, 1000)
-	back.pageAllOut()
-	back.fill(4, 10, 1000)
-	v = back.View()
+	restored := &fixture{Store: s, fake: d.fake, pager: d.pager, folder: d.folder}
+	restored.fill(3, 10, 1000)
+	restored.pageAllOut()
+	restored.fill(4, 10, 1000)
+	v = restored.View()
 	if err := v.Save(); err != nil {
 		t.Fatalf("save: %v", err)
 	}
@@ -640,9 +640,9 @@ func TestAFileThatCameBackFromAPeerIsNotGoneOnWith(t *testing.T) {
 	}
 }
 
-func TestAnUnloadedViewIsReadForwardsAndLetsGoOfWhatWasRead(t *testing.T) {
+func TestUnloadedViewReleasesFilesAsItIsRead(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newDesk(t, fs, 1<<20)
+	d := newFixture(t, fs, 1<<20)
 	const count = 2000
 	d.fill(1, count, 1000)
 	d.pageAllOut() // all but the newest
@@ -694,8 +694,8 @@ func TestAnUnloadedViewIsReadForwardsAndLetsGoOfWhatWasRead(t *testing.T) {
 }
 
 // Its newest chunk has nothing that lives any more, and nobody would look at the file.
-func TestAQueueThatIsDrainedWhileItIsSavedKeepsNoFile(t *testing.T) {
-	d := newDesk(t, vfs.NewMem(), 1<<30)
+func TestQueueDrainedDuringSaveRetainsNoFile(t *testing.T) {
+	d := newFixture(t, vfs.NewMem(), 1<<30)
 	d.pager.fileBytes = 1 << 20
 	const count = 4000
 	d.fill(2, count, 1000)
@@ -703,11 +703,11 @@ func TestAQueueThatIsDrainedWhileItIsSavedKeepsNoFile(t *testing.T) {
 	d.fill(1, 10, 1000)
 	d.fill(3, count/3, 1000)
 	v := d.View()
-	d.owner = &busyEar{ear: d.ear, n: 2, do: func() { d.Drop(1, 1, 10) }}
+	d.owner = &nthLockOwner{fakeOwner: d.fake, n: 2, do: func() { d.Drop(1, 1, 10) }}
 	if err := v.Save(); err != nil {
 		t.Fatal(err)
 	}
-	d.owner = d.ear
+	d.owner = d.fake
 	v.Release()
 	d.Drop(3, 1, count/3)
 	for seq := uint64(1); seq <= count; seq++ {
@@ -720,7 +720,7 @@ func TestAQueueThatIsDrainedWhileItIsSavedKeepsNoFile(t *testing.T) {
 		d.pager.compactOne()
 		d.pager.removeUnusedFiles()
 	}
-	if on, live := d.folder.Bytes(), d.Total(); on > 4*live {
-		t.Errorf("%d bytes are on disk for %d that live", on, live)
+	if onDisk, live := d.folder.Bytes(), d.Total(); onDisk > 4*live {
+		t.Errorf("%d bytes are on disk for %d that live", onDisk, live)
 	}
 }

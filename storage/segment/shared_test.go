@@ -23,7 +23,7 @@ func fanOut(s *Store, from Source, queues, seq uint64, body []byte) {
 	s.PutAll(from, targets, Record{Body: body})
 }
 
-func TestAFanoutKeepsEachBodyOnce(t *testing.T) {
+func TestFanoutStoresBodyOnce(t *testing.T) {
 	const queues = 100
 	for _, c := range []struct{ size, count int }{{100, 20_000}, {10_000, 300}, {bigBody, 50}, {4 << 20, 1}} {
 		t.Run(fmt.Sprint(c.size), func(t *testing.T) {
@@ -51,7 +51,7 @@ func TestAFanoutKeepsEachBodyOnce(t *testing.T) {
 	}
 }
 
-func TestAQueueKeepsNoMessagesOfOtherQueuesAlive(t *testing.T) {
+func TestQueueDoesNotRetainOtherQueuesMessages(t *testing.T) {
 	const slow = shareQueues + 1
 	s := NewStore(weigh)
 	for seq := uint64(1); seq <= 2000; seq++ {
@@ -69,7 +69,7 @@ func TestAQueueKeepsNoMessagesOfOtherQueuesAlive(t *testing.T) {
 	}
 }
 
-func TestASharedBigBodyStaysUntilItsLastQueueDropsIt(t *testing.T) {
+func TestSharedBigBodyReleasedByLastDrop(t *testing.T) {
 	pool, s := new(buffer.Pool), NewStore(weigh)
 	memory := pool.Share(body(0, 1, bigBody))
 	fanOut(s, Source{Memory: memory}, 2, 1, body(0, 1, bigBody))
@@ -82,8 +82,8 @@ func TestASharedBigBodyStaysUntilItsLastQueueDropsIt(t *testing.T) {
 	}
 }
 
-func TestSharedBodiesCountAsUnwrittenUntilTheyAreSaved(t *testing.T) {
-	d := newDesk(t, vfs.NewMem(), 1<<30)
+func TestSharedBodiesUnwrittenUntilSaved(t *testing.T) {
+	d := newFixture(t, vfs.NewMem(), 1<<30)
 	fanOut(d.Store, Source{}, 10, 1, body(0, 1, 10_000))
 	if got := d.pager.Unwritten(); got != 90_000 {
 		t.Errorf("Unwritten() = %d, want nine more copies", got)
@@ -95,17 +95,17 @@ func TestSharedBodiesCountAsUnwrittenUntilTheyAreSaved(t *testing.T) {
 	}
 }
 
-func TestTheCacheFollowsTheLimitOfItsAccount(t *testing.T) {
+func TestCacheFollowsAccountLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		memory := budget.NewAccount(30 << 20)
-		p := NewPagerWithin(vfs.NewMem(), Limits{Account: memory}, sense, slog.New(slog.DiscardHandler))
+		p := NewPagerWithin(vfs.NewMem(), Limits{Account: memory}, testIndexOpts, slog.New(slog.DiscardHandler))
 		defer p.Close()
 		f, err := p.Folder(pagedDir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		e := newEar()
-		d := desk{Store: f.NewStore(e)}
+		e := newFakeOwner()
+		d := fixture{Store: f.NewStore(e)}
 		e.Lock()
 		d.fill(1, 8000, 1000)
 		e.Unlock()
@@ -120,9 +120,9 @@ func TestTheCacheFollowsTheLimitOfItsAccount(t *testing.T) {
 }
 
 // Memory has room for one chunk, and the first queue's reader always comes after the second one has asked.
-func TestAChunkStaysForAReaderThatIsLate(t *testing.T) {
+func TestReservationGrowsForLateReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newDesk(t, vfs.NewMem(), 64<<10)
+		d := newFixture(t, vfs.NewMem(), 64<<10)
 		d.pager.reserveFor = reserveFor
 		d.fillMany(2)
 		for tries := 0; ; tries++ {

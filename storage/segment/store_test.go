@@ -94,14 +94,14 @@ func (m model) clone() model {
 	return c
 }
 
-func TestStoreDoesWhatAMapWould(t *testing.T) {
+func TestStoreMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s, m, highest := NewStore(weigh), model{}, map[uint64]uint64{}
-		type past struct {
+		type captured struct {
 			view *View
-			was  model
+			want model
 		}
-		var views []past
+		var views []captured
 		var kept []Record // bodies handed out earlier must not change
 		var keptWant [][]byte
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
@@ -131,7 +131,7 @@ func TestStoreDoesWhatAMapWould(t *testing.T) {
 					}
 				}
 			case 8:
-				views = append(views, past{s.View(), m.clone()})
+				views = append(views, captured{s.View(), m.clone()})
 			case 9:
 				if r, ok := s.Get(q, highest[q]); ok {
 					kept = append(kept, r)
@@ -144,7 +144,7 @@ func TestStoreDoesWhatAMapWould(t *testing.T) {
 			}
 		}
 		for _, p := range views {
-			p.was.checkView(t, p.view)
+			p.want.checkView(t, p.view)
 		}
 		for i, r := range kept {
 			if !bytes.Equal(r.Body, keptWant[i]) {
@@ -172,7 +172,7 @@ func TestPutIsIdempotent(t *testing.T) {
 	}
 }
 
-func TestADrainedTailHidesNothingBeforeIt(t *testing.T) {
+func TestGetBeforeDrainedTail(t *testing.T) {
 	for count := uint64(2); count < 12; count++ {
 		s := NewStore(weigh)
 		for seq := uint64(1); seq <= count; seq++ {
@@ -187,7 +187,7 @@ func TestADrainedTailHidesNothingBeforeIt(t *testing.T) {
 	}
 }
 
-func TestABodyThatWasReadIsNeverOverwritten(t *testing.T) {
+func TestBodyFromGetIsNeverOverwritten(t *testing.T) {
 	s := NewStore(weigh)
 	var read [][]byte
 	for seq := uint64(1); seq <= 20_000; seq++ {
@@ -203,7 +203,7 @@ func TestABodyThatWasReadIsNeverOverwritten(t *testing.T) {
 	}
 }
 
-func TestAReplicaThatNeverReadsRecyclesItsMemory(t *testing.T) {
+func TestUnreadBlocksAreReused(t *testing.T) {
 	s, b := NewStore(weigh), make([]byte, 1000)
 	var seq uint64
 	round := func() {
@@ -221,7 +221,7 @@ func TestAReplicaThatNeverReadsRecyclesItsMemory(t *testing.T) {
 	}
 }
 
-func TestMemoryThatWasOnlyPeekedAtTakesTheNextMessage(t *testing.T) {
+func TestPeekAllowsBlockReuse(t *testing.T) {
 	for name, tt := range map[string]struct {
 		read func(*Store, uint64, uint64) (Record, bool)
 		want string
@@ -240,7 +240,7 @@ func TestMemoryThatWasOnlyPeekedAtTakesTheNextMessage(t *testing.T) {
 	}
 }
 
-func TestManyDrainedQueuesKeepNoBuffers(t *testing.T) {
+func TestDrainedQueuesRetainBoundedChunks(t *testing.T) {
 	s := NewStore(weigh)
 	for q := uint64(1); q <= 1000; q++ {
 		for seq := uint64(1); seq <= 100; seq++ {
@@ -258,8 +258,8 @@ func TestManyDrainedQueuesKeepNoBuffers(t *testing.T) {
 	}
 }
 
-func TestADrainedQueueKeepsNoLargeBody(t *testing.T) {
-	for name, look := range map[string]func(s *Store){
+func TestDrainedQueueReleasesLargeBody(t *testing.T) {
+	for name, access := range map[string]func(s *Store){
 		"nobody looked at":      func(*Store) {},
 		"that was handed out":   func(s *Store) { s.Get(1, 2) },
 		"that a snapshot reads": func(s *Store) { s.View() },
@@ -268,7 +268,7 @@ func TestADrainedQueueKeepsNoLargeBody(t *testing.T) {
 			s := NewStore(weigh)
 			s.Put(1, 1, 0, 0, 0, body(1, 1, 100))
 			s.Put(1, 2, 0, 0, 0, make([]byte, 16<<20))
-			look(s)
+			access(s)
 			s.Drop(1, 1, 2)
 			kept := 0
 			for _, c := range s.queues[1].chunks {
@@ -283,7 +283,7 @@ func TestADrainedQueueKeepsNoLargeBody(t *testing.T) {
 	}
 }
 
-func TestAViewMayBeReadWhileTheStoreGoesOn(t *testing.T) {
+func TestViewReadConcurrentWithWrites(t *testing.T) {
 	s, m := NewStore(weigh), model{}
 	for seq := uint64(1); seq <= 5000; seq++ {
 		b := body(1, seq, 200)
@@ -373,7 +373,7 @@ func BenchmarkView(b *testing.B) {
 	}
 }
 
-func TestBlocksHaveLittleRoomThatStaysEmpty(t *testing.T) {
+func TestBlockSizeWastesLittleSpace(t *testing.T) {
 	s := NewStore(weigh)
 	for n := 1; n <= 1000; n++ {
 		b := s.free.get(n, max(blockBytesMin, 2*n))
@@ -383,16 +383,16 @@ func TestBlocksHaveLittleRoomThatStaysEmpty(t *testing.T) {
 	}
 }
 
-func TestAChunkHasLittleRoomForMoreRecords(t *testing.T) {
+func TestRecordCapacityIsBounded(t *testing.T) {
 	s := NewStore(weigh)
 	for seq := uint64(1); seq <= chunkSlots; seq++ {
 		s.Put(1, seq, 0, 0, 0, []byte("x"))
 		h := s.queue(1).chunks[0].mem
-		most := 2 * len(h.recs)
+		maxCap := 2 * len(h.recs)
 		if len(h.recs) < recsFew {
-			most = recsMin + len(h.recs)*3/2
+			maxCap = recsMin + len(h.recs)*3/2
 		}
-		if cap(h.recs) > min(most, chunkSlots) {
+		if cap(h.recs) > min(maxCap, chunkSlots) {
 			t.Errorf("%d records have room for %d", len(h.recs), cap(h.recs))
 		}
 	}

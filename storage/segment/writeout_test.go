@@ -7,19 +7,19 @@ import (
 )
 
 // The log's syncs wait for what the disk has been given before.
-func TestASnapshotOfLargeMessagesGivesTheDiskLittleAtOnce(t *testing.T) {
+func TestSaveFlushesLargeMessagesInSteps(t *testing.T) {
 	fs := &vfs.Lagging{Mem: vfs.NewMem()}
-	d, was := newDesk(t, fs, 1<<20), model{}
+	d, want := newFixture(t, fs, 1<<20), model{}
 	put := func(seq uint64, n int) {
 		d.Put(1, seq, 0, 0, 0, body(1, seq, n))
-		was.put(1, seq, Record{Body: body(1, seq, n)})
+		want.put(1, seq, Record{Body: body(1, seq, n)})
 	}
 	put(1, 5<<20)
 	put(2, 3<<20)
 	d.pageAllOut()
 	put(3, 4<<20) // the snapshot writes it itself
 	v := d.View()
-	d.checkSaved(t, fs, v, was)
+	d.checkSaved(t, fs, v, want)
 	v.Release()
 	switch {
 	case fs.Syncs == 0:
