@@ -12,7 +12,7 @@ import (
 
 const testChunkBytes = 4 << 10
 
-// newBacklogFixture returns a desk whose budget is never reached, with a backlog of a thousand chunks.
+// newBacklogFixture returns a fixture whose budget is never reached, with a backlog of a thousand chunks.
 func newBacklogFixture(t *testing.T, limited bool) *fixture {
 	d := newFixture(t, vfs.NewMem(), 1<<30)
 	d.pager.chunkBytes, d.chunkBytes = testChunkBytes, testChunkBytes
@@ -71,7 +71,7 @@ func TestBacklogRingHasOnlyTheBacklog(t *testing.T) {
 	var inRing int64
 	for h := d.backlog.root.next; h != &d.backlog.root; h = h.next {
 		if inRing += h.bytes; !h.backlog {
-			t.Fatalf("the ring has a chunk of queue %d that is no backlog", h.queue.id)
+			t.Fatalf("the ring has a chunk of queue %d that is not backlog", h.queue.id)
 		}
 	}
 	if counted := d.pager.backlog.Load(); inRing != counted || counted == 0 {
@@ -86,8 +86,8 @@ func TestDiskSpaceFreedDuringContinuousPageOut(t *testing.T) {
 	t.Run("sparse files over the budget", func(t *testing.T) { runWithSlowDisk(t, 8<<20, true) })
 }
 
-// runWithSlowDisk passes messages through a queue of constant depth. With sparse, a second queue keeps
-// a few messages in every file.
+// runWithSlowDisk passes messages through a queue of constant depth. If sparse is set, a second queue keeps a
+// few messages in every file.
 func runWithSlowDisk(t *testing.T, budget int64, sparse bool) {
 	const messages, depth = 2560, 320 // 160 MiB and 20 MiB
 	synctest.Test(t, func(t *testing.T) {
@@ -100,7 +100,7 @@ func runWithSlowDisk(t *testing.T, budget int64, sparse bool) {
 		})
 		d := newFixture(t, fs, cmp.Or(budget, 1<<30))
 		d.pager.chunkBytes, d.chunkBytes, d.pager.fileBytes = 256<<10, 256<<10, 8<<20
-		if budget == 0 { // none is configured
+		if budget == 0 { // no budget is configured
 			d.pager.LimitBacklog()
 		}
 		d.pager.wg.Go(d.pager.writeLoop)

@@ -10,7 +10,7 @@ import (
 	"warren/internal/buffer"
 )
 
-// blockMemory is the memory of the blocks of a queue.
+// blockMemory returns the size of a queue's blocks.
 func blockMemory(s *Store, q uint64) (n int) {
 	for _, c := range s.queue(q).chunks {
 		for _, b := range c.mem.blocks {
@@ -34,8 +34,7 @@ func TestShortNonEmptyQueueUsesLittleMemory(t *testing.T) {
 	}
 }
 
-// Whatever is dropped, and whichever block is used again: what lives is as it was put, and so is
-// what a Get or a View has shown.
+// Block reuse must not change a live body, or one that Get or a View has returned.
 func TestBlockReusePreservesReadableBodies(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s, live, returned := NewStore(weigh), map[uint64][]byte{}, map[*[]byte][]byte{}
@@ -68,7 +67,7 @@ func TestBlockReusePreservesReadableBodies(t *testing.T) {
 		}
 		for got, want := range returned {
 			if !bytes.Equal(*got, want) {
-				t.Fatal("a body has changed in the hands of a reader")
+				t.Fatal("a body changed after Get returned it")
 			}
 		}
 		for v, want := range views {
@@ -89,7 +88,7 @@ func TestDropReleasesBigBodySource(t *testing.T) {
 	s.Drop(1, 1, 1)
 	defer func() {
 		if recover() == nil {
-			t.Error("it is still held: it can be released once more")
+			t.Error("extra Release did not panic: the store still holds a reference")
 		}
 	}()
 	memory.Release()
@@ -104,8 +103,8 @@ func TestBigBodiesCopiedUnderBacklog(t *testing.T) {
 			inPlace += bigBody
 		}
 	}
-	if 2*inPlace != inPlaceBytes { // each keeps twice its size alive
-		t.Errorf("%d bytes are kept where they were", inPlace)
+	if 2*inPlace != inPlaceBytes { // each body retains twice its size
+		t.Errorf("%d bytes kept in place, want inPlaceBytes/2", inPlace)
 	}
 }
 
@@ -116,6 +115,6 @@ func TestBlockPoolBoundedAfterDrain(t *testing.T) {
 	}
 	s.DropQueue(1)
 	if n := s.free.bytes; n == 0 || n > freeBytesMax {
-		t.Errorf("%d bytes are kept", n)
+		t.Errorf("pool size = %d, want 1..freeBytesMax", n)
 	}
 }

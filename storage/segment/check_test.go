@@ -21,9 +21,9 @@ func TestCheckFile(t *testing.T) {
 	for name, err := range map[string]error{
 		"another id":     check(good, size, hex.EncodeToString(make([]byte, fileIDBytes))),
 		"a flipped bit":  check(flipped, size, hexID),
-		"half a head":    check(good[:fileHead/2], fileHead/2, hexID),
+		"half a header":  check(good[:fileHead/2], fileHead/2, hexID),
 		"too few bytes":  check(good, size+1, hexID),
-		"nothing":        check(nil, 1, hexID),
+		"empty file":     check(nil, 1, hexID),
 		"another format": check(make([]byte, 200), 200, hexID),
 	} {
 		if !errors.Is(err, ErrDamaged) {

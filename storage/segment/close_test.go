@@ -8,7 +8,7 @@ import (
 	"warren/storage/vfs"
 )
 
-// countingFS is a file system that counts what is open.
+// countingFS counts open files.
 type countingFS struct {
 	*vfs.Mem
 	open atomic.Int64
@@ -35,8 +35,7 @@ func (f countedFile) Close() error {
 	return f.File.Close()
 }
 
-// fillAndWrite puts messages, of which the Pager writes some and a snapshot the
-// rest, each to a file of its own.
+// fillAndWrite puts messages. The Pager writes half of them to one file, and a snapshot the rest to another.
 func (d *fixture) fillAndWrite(t fataler, q uint64) *View {
 	d.fill(q, 500, 100)
 	d.pageAllOut()
@@ -48,8 +47,8 @@ func (d *fixture) fillAndWrite(t fataler, q uint64) *View {
 	return v
 }
 
-// A replica is closed and opened anew while the node goes on. What was asked for
-// of the old one comes to nothing, or is what it was; and no file of it stays.
+// A replica is closed and reopened in a running node. Its pending reads are dropped, its views stay valid,
+// and its files are eventually removed.
 func TestClosedFolderReleasesFiles(t *testing.T) {
 	fs := &countingFS{Mem: vfs.NewMem()}
 	d := newFixture(t, fs, 1<<20)
@@ -64,7 +63,7 @@ func TestClosedFolderReleasesFiles(t *testing.T) {
 	if d.Here(1, 1) {
 		t.Fatal("nothing is paged out")
 	}
-	d.Fetch(1, 7, func(Record) { t.Error("a message of a closed store is handed out") })
+	d.Fetch(1, 7, func(Record) { t.Error("Fetch callback called after Close") })
 	d.Close()
 	d.folder.Close()
 	f, err := d.pager.Folder(pagedDir)
@@ -77,30 +76,29 @@ func TestClosedFolderReleasesFiles(t *testing.T) {
 	for d.pager.readNext() {
 	}
 	if len(d.fake.arrived) > 0 || d.fake.damaged != nil {
-		t.Errorf("the old owner hears of %v, %v", d.fake.arrived, d.fake.damaged)
+		t.Errorf("old owner was notified: arrived = %v, damaged = %v", d.fake.arrived, d.fake.damaged)
 	}
 	want.checkView(t, v)
 	v.Release()
 	d.pager.removeUnusedFiles()
 	names, err := fs.List(pagedDir)
 	if err != nil || len(names) != 2 || fs.open.Load() != 2 {
-		t.Errorf("%d files are open, and there are %v, %v: want the two of the new folder", fs.open.Load(), names, err)
+		t.Errorf("%d open files, List = %v, %v; want the two of the new folder", fs.open.Load(), names, err)
 	}
 	for _, name := range names {
 		if strings.Contains(name, d.folder.runID) {
-			t.Errorf("%s is the old folder's", name)
+			t.Errorf("%s belongs to the old folder", name)
 		}
 	}
 	next.Close()
 	next.folder.Close()
 	d.pager.removeUnusedFiles()
 	if names, err = fs.List(pagedDir); err != nil || len(names) != 0 || fs.open.Load() != 0 {
-		t.Errorf("in the end %d files are open, and there are %v, %v", fs.open.Load(), names, err)
+		t.Errorf("after Close: %d open files, List = %v, %v; want none", fs.open.Load(), names, err)
 	}
 }
 
-// Whoever writes to a folder when it is closed makes no file in what may be
-// another's by then.
+// A writer must not create a file in a closed folder, whose directory may belong to a new Folder.
 func TestClosedFolderRejectsWrites(t *testing.T) {
 	fs := &countingFS{Mem: vfs.NewMem()}
 	d := newFixture(t, fs, 1<<20)
@@ -115,6 +113,6 @@ func TestClosedFolderRejectsWrites(t *testing.T) {
 	v.Release()
 	d.pager.removeUnusedFiles()
 	if names, _ := fs.List(pagedDir); len(names) != 0 || fs.open.Load() != 0 {
-		t.Errorf("%d files are open, and there are %v", fs.open.Load(), names)
+		t.Errorf("%d open files, List = %v; want none", fs.open.Load(), names)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"warren/storage/vfs"
 )
 
-// A log of puts and drops, and a machine that is a store and takes snapshots.
+// logOp is a put or a drop in a simulated log.
 type logOp struct {
 	put            bool
 	q, first, last uint64
@@ -38,13 +38,13 @@ func (l *logOp) applyTo(m model) {
 	}
 }
 
-// randomLog is a log with full chunks, tails, holes and queues that drain.
+// randomLog returns a log that produces full chunks, tails, holes and drained queues.
 func randomLog() (log []logOp) {
 	r := rand.New(rand.NewPCG(3, 4))
 	next := [4]uint64{1, 1, 1, 1}
 	for range 3500 {
 		q := r.Uint64N(3)
-		if q == 2 { // one that is drained again and again
+		if q == 2 { // this queue drains repeatedly
 			log = append(log, logOp{true, q, next[q], next[q]}, logOp{false, q, 1, next[q]})
 		} else {
 			log = append(log, logOp{true, q, next[q], next[q]})
@@ -61,7 +61,7 @@ const snapshotsDir = "/groups/1/snapshots"
 
 var discardLogger = slog.New(slog.DiscardHandler)
 
-// replica is a store over a folder, and its snapshots.
+// replica is a paging store with its snapshots.
 type replica struct {
 	*fixture
 	snapshots *snapshot.Store
@@ -88,7 +88,7 @@ func newReplica(fs vfs.FS) (*replica, error) {
 	return m, nil
 }
 
-// restore brings the newest snapshot back.
+// restore restores the newest snapshot.
 func (m *replica) restore() error {
 	list, err := m.snapshots.List()
 	if err != nil || len(list) == 0 {
@@ -112,7 +112,7 @@ func (m *replica) restore() error {
 	return nil
 }
 
-// snapshot takes one; meanwhile hears between the capture and the writing.
+// snapshot takes a snapshot. It calls afterCapture between capturing the view and saving it.
 func (m *replica) snapshot(afterCapture func()) error {
 	v := m.View()
 	defer v.Release()
@@ -141,8 +141,8 @@ func (m *replica) applyUpTo(log []logOp, upTo int) {
 	}
 }
 
-// runLog applies a log, and on its way pages out, compacts and takes snapshots.
-// It goes on after errors, which may come from any call.
+// runLog applies a log while paging out, compacting and taking snapshots. It ignores errors, which may be
+// injected into any call.
 func (m *replica) runLog(log []logOp) {
 	for step := 1; m.applied < len(log); step++ {
 		m.applyUpTo(log, min(len(log), m.applied+len(log)/9))
@@ -163,7 +163,7 @@ func (m *replica) runLog(log []logOp) {
 	}
 }
 
-// checkContents compares all that is there.
+// checkContents compares the store with the result of log.
 func (m *replica) checkContents(t fataler, what string, log []logOp) {
 	all := model{}
 	for i := range log {
@@ -173,11 +173,11 @@ func (m *replica) checkContents(t fataler, what string, log []logOp) {
 		for seq, want := range msgs {
 			got, ok := m.fetch(q, seq)
 			if !ok || !bytes.Equal(got.Body, want.Body) || got.ExpiryMs != want.ExpiryMs || got.Flags != want.Flags {
-				t.Fatalf("%s: message %d of queue %d is there: %v, or it differs; damaged: %v", what, seq, q, ok, m.fake.damaged)
+				t.Fatalf("%s: message %d of queue %d is missing or differs (found = %v); damaged: %v", what, seq, q, ok, m.fake.damaged)
 			}
 		}
 		if got := m.Bytes(q); len(msgs) == 0 && got != 0 {
-			t.Fatalf("%s: queue %d has %d bytes of nothing", what, q, got)
+			t.Fatalf("%s: empty queue %d has %d bytes", what, q, got)
 		}
 	}
 	live := 0
@@ -190,8 +190,8 @@ func (m *replica) checkContents(t fataler, what string, log []logOp) {
 	}
 }
 
-// wantAfterCrash starts a machine on what a crash has left, and compares it
-// with the log: nothing but the newest snapshot and the log after it counts.
+// wantAfterCrash starts a replica on a crashed file system, replays the log after its newest snapshot, and
+// checks the contents.
 func wantAfterCrash(t *testing.T, what string, crashed *vfs.Mem, log []logOp) *replica {
 	t.Helper()
 	m, err := newReplica(crashed)
@@ -216,7 +216,7 @@ func TestCrashLosesNoLoggedMessage(t *testing.T) {
 	points, snapshots := 0, 0
 	fs.Inject(func(op vfs.Op, name string) error {
 		if op == vfs.OpRead || op == vfs.OpList || op == vfs.OpOpen {
-			return nil // changes nothing
+			return nil // read-only operations
 		}
 		points++
 		for i, crashed := range []*vfs.Mem{fs.Crash(vfs.LoseAll), fs.Crash(vfs.LoseHalf), fs.Crash(vfs.LoseNothing), fs.CrashTorn(r)} {
@@ -228,7 +228,7 @@ func TestCrashLosesNoLoggedMessage(t *testing.T) {
 			if points%8 != 0 {
 				continue
 			}
-			// and it works: one more snapshot, and one more crash
+			// The recovered replica must survive another snapshot and crash.
 			if err := recovered.snapshot(func() {}); err != nil {
 				t.Fatalf("%s: snapshot: %v", what, err)
 			}
@@ -265,9 +265,9 @@ func TestIOErrorLosesNoLoggedMessage(t *testing.T) {
 		})
 		m.runLog(log)
 		fs.Inject(nil)
-		if m.fake.damaged == nil { // or it is no use here, but still after a restart
+		if m.fake.damaged == nil { // a damaged store is usable only after a restart
 			m.checkContents(t, what, log)
-			if err := m.snapshot(func() {}); err != nil { // the next one goes well
+			if err := m.snapshot(func() {}); err != nil { // the next snapshot succeeds
 				t.Fatalf("%s: snapshot: %v", what, err)
 			}
 		}
@@ -279,8 +279,7 @@ func TestIOErrorLosesNoLoggedMessage(t *testing.T) {
 	}
 }
 
-// A restore changes nothing that a later one needs: not when the power goes in
-// the middle of it, nor when a call fails.
+// A restore that is interrupted by a crash or an error leaves the snapshot intact.
 func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
 	log, fs := randomLog(), vfs.NewMem()
 	m, err := newReplica(fs)
@@ -291,7 +290,7 @@ func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
 	for at, hit := 0, true; hit; at++ {
 		again, calls := fs.Crash(vfs.LoseAll), 0
 		hit = false
-		harmless := false // of what was read already, or is looked for once more
+		harmless := false // the failed call is retried, or its result is not needed
 		var crashed *vfs.Mem
 		what := ""
 		again.Inject(func(op vfs.Op, name string) error {
@@ -304,7 +303,7 @@ func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
 		})
 		if m, err := newReplica(again); err == nil {
 			if err := m.restore(); err == nil && hit && !harmless {
-				t.Errorf("%s failed and nobody heard", what)
+				t.Errorf("%s failed, but restore returned no error", what)
 			}
 			m.Store.Close()
 			m.pager.removeUnusedFiles()

@@ -11,8 +11,7 @@ import (
 	"warren/storage/vfs"
 )
 
-// fillMany puts a backlog of some 50 KiB that expires into each of many queues,
-// and has it written.
+// fillMany puts about 50 KiB of expiring messages into each queue, and pages them out.
 func (d *fixture) fillMany(queues uint64) {
 	for q := uint64(1); q <= queues; q++ {
 		d.fill(q, 50, 1000)
@@ -29,7 +28,7 @@ func TestReadsForManyQueuesStayWithinBudget(t *testing.T) {
 	}
 	for turns := 0; len(d.pager.reads) > 0; turns++ {
 		if turns > 2*queues {
-			t.Fatal("what was asked for does not come")
+			t.Fatal("requested chunks were not loaded")
 		}
 		if !d.pager.freeMemoryForRead() {
 			t.Fatal("a chunk that its requester has not read blocks other reads")
@@ -40,7 +39,7 @@ func TestReadsForManyQueuesStayWithinBudget(t *testing.T) {
 		}
 	}
 	if len(d.fake.arrived) != queues {
-		t.Errorf("chunks of %d queues came", len(d.fake.arrived))
+		t.Errorf("Arrived called for only %d queues", len(d.fake.arrived))
 	}
 }
 
@@ -52,10 +51,10 @@ func TestPrefetchDoesNotEvict(t *testing.T) {
 	for d.pager.freeMemoryForRead() && d.pager.readNext() {
 	}
 	if read := d.pager.stats.in.Load(); read != 1 || d.pager.residentBytes.Load() > 2<<20 {
-		t.Fatalf("%d chunks came, %d bytes", read, d.pager.residentBytes.Load())
+		t.Fatalf("loaded %d chunks (%d bytes), want 1", read, d.pager.residentBytes.Load())
 	}
 	if d.Here(1, 1025) || !d.pager.freeMemoryForRead() || !d.pager.readNext() || !d.Here(1, 1025) {
-		t.Error("what was not read ahead does not come when it is asked for")
+		t.Error("chunk not loaded on request after its prefetch was canceled")
 	}
 }
 
@@ -69,7 +68,7 @@ func TestOneChunkLoadsDespiteUnwrittenData(t *testing.T) {
 			continue
 		}
 		if !d.pager.freeMemoryForRead() || !d.pager.readNext() || !d.Here(1, seq) {
-			t.Fatalf("%d does not come", seq)
+			t.Fatalf("message %d was not loaded", seq)
 		}
 	}
 }
@@ -84,11 +83,11 @@ func TestPrefetchedChunkIsEvictable(t *testing.T) {
 	ahead.loadState = loadNone
 	d.requestChunk(d.queue(1), ahead, loadAhead)
 	if !d.pager.readNext() || ahead.mem == nil {
-		t.Fatal("it was not read ahead")
+		t.Fatal("chunk was not prefetched")
 	}
 	d.requestChunk(d.queue(1), d.queue(1).chunks[2], loadRequested)
 	if !d.pager.freeMemoryForRead() {
-		t.Error("it keeps its room")
+		t.Error("prefetched chunk was not evicted")
 	}
 }
 
@@ -109,10 +108,10 @@ func TestHeadExpiryKnownWhilePagedOut(t *testing.T) {
 		}
 	}
 	if len(d.pager.reads) != 1 {
-		t.Errorf("%d chunks were asked for", len(d.pager.reads))
+		t.Errorf("pending reads = %d, want 1", len(d.pager.reads))
 	}
 	if ms, known := d.Expiry(1, 2); known {
-		t.Errorf("the second expires at %d, but nobody has looked", ms)
+		t.Errorf("Expiry of the second message = %d, want unknown", ms)
 	}
 }
 
@@ -140,7 +139,7 @@ func TestRequestedExpiriesSurviveEviction(t *testing.T) {
 	}
 }
 
-// Every one of many queues is read from, and memory has room for a few chunks.
+// Many queues are read concurrently, with memory for only a few chunks.
 func TestManyReadersShareLittleMemory(t *testing.T) {
 	const queues, count, budget = 60, 200, 512 << 10
 	p := NewPager(vfs.NewMem(), budget, 1<<30, testIndexOpts, slog.New(slog.DiscardHandler))
@@ -170,7 +169,7 @@ func TestManyReadersShareLittleMemory(t *testing.T) {
 					e.cond.Wait()
 				}
 				if r, ok := s.Get(q, seq); !ok || !bytes.Equal(r.Body, body(q, seq, 1000)) {
-					t.Errorf("queue %d: message %d is not there or differs: %v", q, seq, e.damaged)
+					t.Errorf("queue %d: message %d is missing or differs: %v", q, seq, e.damaged)
 					return
 				}
 				s.Drop(q, seq, seq)
@@ -196,21 +195,21 @@ func TestFetchDoesNotLoadChunk(t *testing.T) {
 		for d.pager.readNext() {
 		}
 		if !pagedOut || bodyBytes != 300 || !bytes.Equal(got.Body, body(1, seq, 300)) || got.ExpiryMs != int64(seq) || got.Priority != uint8(seq) || got.Flags != 3 {
-			t.Errorf("message %d: away %v, %d bytes, %+v", seq, pagedOut, bodyBytes, got)
+			t.Errorf("message %d: paged out %v, %d bytes, %+v", seq, pagedOut, bodyBytes, got)
 		}
 	}
 	if d.pager.residentBytes.Load() != 0 {
 		t.Errorf("%d bytes stay in memory", d.pager.residentBytes.Load())
 	}
-	for _, seq := range []uint64{2, 3001} { // one has gone, one was never there
+	for _, seq := range []uint64{2, 3001} { // one was dropped, the other never put
 		if _, pagedOut := d.Away(1, seq); pagedOut {
-			t.Errorf("message %d is away", seq)
+			t.Errorf("missing message %d reported as paged out", seq)
 		}
-		d.Fetch(1, seq, func(Record) { t.Errorf("message %d came", seq) })
+		d.Fetch(1, seq, func(Record) { t.Errorf("Fetch returned missing message %d", seq) })
 	}
 	for d.pager.readNext() {
 	}
-	d.Fetch(1, 1, func(Record) { t.Error("a damaged message came") })
+	d.Fetch(1, 1, func(Record) { t.Error("Fetch returned a corrupt message") })
 	f, err := fs.Edit(filepath.Join(pagedDir, d.queues[1].chunks[0].file.name))
 	if err != nil {
 		t.Fatal(err)
@@ -225,7 +224,8 @@ func TestFetchDoesNotLoadChunk(t *testing.T) {
 	}
 }
 
-// stalledOwner is an Owner whose consumers cannot take the first message yet, so each dispatch requests it again.
+// stalledOwner is an Owner whose consumers cannot take the first message yet, so each dispatch requests it
+// again.
 type stalledOwner struct {
 	*fakeOwner
 	store *Store
@@ -241,7 +241,7 @@ func TestPrefetchDoesNotCauseEvictionLivelock(t *testing.T) {
 		seq := uint64(i + 1)
 		d.Put(1, seq, 0, 0, 0, body(1, seq, sizes[0]))
 		d.Put(2, seq, 0, 0, 0, body(2, seq, sizes[1]))
-		d.pageAllOut() // ends the chunks
+		d.pageAllOut() // seals the chunks
 	}
 	d.Here(1, 1)
 	d.Here(2, 1)

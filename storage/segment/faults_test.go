@@ -10,14 +10,14 @@ import (
 	"warren/storage/vfs"
 )
 
-// faultScenario is something that a machine does, one call of which fails.
+// faultScenario is a sequence of operations in which one file system call fails.
 type faultScenario struct {
 	name    string
 	prepare func(t *testing.T, log []logOp) *vfs.Mem
-	do      func(fs vfs.FS, log []logOp) *replica // nil if it did not come so far
+	do      func(fs vfs.FS, log []logOp) *replica // returns nil if the replica failed to start
 }
 
-// close ends a machine, and has its files removed.
+// close closes the replica and removes its files.
 func (m *replica) close() {
 	m.fake.Lock()
 	m.Store.Close()
@@ -29,7 +29,7 @@ func (m *replica) close() {
 }
 
 var faultScenarios = []faultScenario{{
-	name:    "messages come and go, and snapshots are taken",
+	name:    "put, drop and snapshot",
 	prepare: func(*testing.T, []logOp) *vfs.Mem { return vfs.NewMem() },
 	do: func(fs vfs.FS, log []logOp) *replica {
 		m, err := newReplica(fs)
@@ -39,7 +39,7 @@ var faultScenarios = []faultScenario{{
 		return m
 	},
 }, {
-	name: "a snapshot is restored",
+	name: "restore",
 	prepare: func(t *testing.T, log []logOp) *vfs.Mem {
 		fs := vfs.NewMem()
 		m, err := newReplica(fs)
@@ -64,9 +64,9 @@ var faultScenarios = []faultScenario{{
 	},
 }}
 
-// Each call fails once, also those of an end: nothing of it is done, half of it,
-// or all of it. All that was logged is there then, here and after a crash, or is
-// said to be damaged here; no file stays open, and none stays for good.
+// Each call fails once, including those of closing, with no, partial or full effect. The running store has
+// all logged messages or reports corruption. After a crash it has them all, and no descriptor or file is
+// leaked.
 func TestFaultInjectionLosesNoMessage(t *testing.T) {
 	stride := 1
 	if testing.Short() {
@@ -85,7 +85,7 @@ func TestFaultInjectionLosesNoMessage(t *testing.T) {
 	}
 }
 
-// runWithFault has one call fail; false if there are not so many.
+// runWithFault fails call number at, and reports whether that call was reached.
 func (run *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, log []logOp, at int, failure error) (hit bool) {
 	t.Helper()
 	calls, what := 0, ""
@@ -93,7 +93,7 @@ func (run *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, log []logOp, a
 		if calls++; calls-1 != at {
 			return nil
 		}
-		hit, what = true, fmt.Sprintf("call %d, %s %s, answers: %v", at, op, name, failure)
+		hit, what = true, fmt.Sprintf("call %d, %s %s, returns %v", at, op, name, failure)
 		return failure
 	}
 	fs.Inject(inject)
@@ -126,7 +126,7 @@ func (run *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, log []logOp, a
 		}
 		for _, name := range snapshotNames {
 			if strings.HasSuffix(name, ".tmp") {
-				t.Fatalf("%s: %s stays", what, name)
+				t.Fatalf("%s: %s was not removed", what, name)
 			}
 		}
 	}

@@ -10,8 +10,7 @@ import (
 	"warren/storage/vfs"
 )
 
-// A full disk lets go on what there is memory for, and no more: what comes then
-// waits until something can be written.
+// On a full disk, puts continue up to the hard memory limit, and then wait until writes succeed again.
 func TestFullDiskBoundsMemory(t *testing.T) {
 	fs := vfs.NewMem()
 	var full, tried atomic.Bool
@@ -32,7 +31,7 @@ func TestFullDiskBoundsMemory(t *testing.T) {
 	}
 	e := newFakeOwner()
 	s := f.NewStore(e)
-	var filled atomic.Int64 // bytes that Ease has let through
+	var filled atomic.Int64 // bytes put so far
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -44,31 +43,31 @@ func TestFullDiskBoundsMemory(t *testing.T) {
 			filled.Add(4000)
 		}
 	}()
-	const slack = 2 << 20 // of a block and a message
+	const slack = 2 << 20 // for one block and one message
 	await := func(what string, ok func() bool) {
 		t.Helper()
 		for end := time.Now().Add(time.Minute); !ok(); {
 			if time.Now().After(end) {
-				t.Fatalf("%s: %d MiB are in memory, %d were let through", what, p.residentBytes.Load()>>20, filled.Load()>>20)
+				t.Fatalf("%s: %d MiB are in memory, %d were put", what, p.residentBytes.Load()>>20, filled.Load()>>20)
 			}
 			<-time.After(time.Millisecond)
 		}
 	}
-	await("up to the most", func() bool { return p.residentBytes.Load() > maxBytes })
+	await("reaching the hard limit", func() bool { return p.residentBytes.Load() > maxBytes })
 	passes := func() uint64 { p.mu.Lock(); defer p.mu.Unlock(); return p.passes }
 	pass := passes()
-	await("a second try, with nothing let through", func() bool { return passes() > pass })
+	await("the next page-out attempt", func() bool { return passes() > pass })
 	if used := p.residentBytes.Load(); used > maxBytes+slack || !tried.Load() {
-		t.Errorf("%d MiB are in memory, the most is %d", used>>20, maxBytes>>20)
+		t.Errorf("%d MiB are in memory, the limit is %d", used>>20, maxBytes>>20)
 	}
 	full.Store(false)
 	<-done
-	await("after the disk has room", func() bool { return p.residentBytes.Load() <= budget+budget/2+slack })
+	await("after space was freed", func() bool { return p.residentBytes.Load() <= budget+budget/2+slack })
 }
 
 func TestCancelWaitsOnFullDisk(t *testing.T) {
-	t.Run("with all others", func(t *testing.T) { testCancelWaits(t, func(f *Folder) { f.pager.Hurry() }) })
-	t.Run("by itself", func(t *testing.T) { testCancelWaits(t, (*Folder).Hurry) })
+	t.Run("pager", func(t *testing.T) { testCancelWaits(t, func(f *Folder) { f.pager.Hurry() }) })
+	t.Run("folder", func(t *testing.T) { testCancelWaits(t, (*Folder).Hurry) })
 }
 
 func testCancelWaits(t *testing.T, cancel func(*Folder)) {
@@ -102,6 +101,6 @@ func testCancelWaits(t *testing.T, cancel func(*Folder)) {
 	select {
 	case <-done:
 	case <-time.After(time.Minute):
-		t.Error("who applies entries waits for the disk")
+		t.Error("still waiting for the disk after the waits were canceled")
 	}
 }

@@ -11,11 +11,9 @@ import (
 	"warren/storage/vfs"
 )
 
-// interleaver is a desk with a model of it, at which things happen while others
-// are at work: the Pager's writer and reader, and who saves a snapshot, let go
-// of the owner's lock at certain moments, and it is there that the rest of the
-// house comes in. All of it on one goroutine, so that what fails can be told
-// again.
+// interleaver runs random operations on a store and its model. It nests further operations at the points
+// where the Pager or a snapshot does not hold the owner's lock. Everything runs on one goroutine, so that
+// failures are reproducible.
 type interleaver struct {
 	*fixture
 	t          *rapid.T
@@ -24,13 +22,13 @@ type interleaver struct {
 	expected   model
 	last       map[uint64]uint64
 	views      []capturedView
-	writing    bool // the Pager's writer is at work
-	reading    bool // its reader is
-	depth      int  // what goes on within what
+	writing    bool // an operation of the writer goroutine is in progress
+	reading    bool // an operation of the reader goroutine is in progress
+	depth      int  // nesting depth
 	suspended  bool
-	failing    bool // calls of the file system fail now and then
-	corrupting bool // what is on disk is damaged now and then
-	corrupted  bool // it was
+	failing    bool // inject occasional I/O errors
+	corrupting bool // occasionally corrupt files
+	corrupted  bool // a file has been corrupted
 }
 
 type capturedView struct {
@@ -38,7 +36,7 @@ type capturedView struct {
 	expected model
 }
 
-// hookedOwner is the owner: who takes its lock may find that others were there.
+// hookedOwner calls do whenever its lock is taken, to simulate an earlier holder of the lock.
 type hookedOwner struct {
 	*fakeOwner
 	do func()
@@ -61,7 +59,7 @@ func newInterleaver(t *rapid.T) *interleaver {
 	x.fs.Inject(func(op vfs.Op, _ string) error {
 		if x.shouldInterleave(4) {
 			if op == vfs.OpSync || op == vfs.OpWriteOut {
-				x.nest(x.mutate) // who else syncs the file waits for this call
+				x.nest(x.mutate) // another sync of the file would block on this call
 			} else {
 				x.nest(x.randomOp)
 			}
@@ -84,7 +82,7 @@ func (x *interleaver) newOwner() Owner {
 
 var errInjected = errors.New("no")
 
-// shouldInterleave answers true once in so many times.
+// shouldInterleave returns true with probability 1/n, if nesting is allowed.
 func (x *interleaver) shouldInterleave(n int) bool {
 	return !x.suspended && x.depth > 0 && x.depth < 4 && x.rand.IntN(n) == 0
 }
@@ -95,7 +93,7 @@ func (x *interleaver) nest(f func()) {
 	x.depth--
 }
 
-// mutate is what happens with the owner's lock held.
+// mutate runs random operations that require the owner's lock.
 func (x *interleaver) mutate() {
 	for range 1 + x.rand.IntN(5) {
 		x.mutateOnce()
@@ -122,7 +120,7 @@ func (x *interleaver) mutateOnce() {
 			x.DropQueue(q)
 			delete(x.expected, q)
 		}
-	case 12: // a few that go at once
+	case 12: // put and drop at once
 		x.putRun(q)
 		x.drop(q, 0, x.last[q])
 	case 13:
@@ -136,7 +134,7 @@ func (x *interleaver) mutateOnce() {
 	}
 }
 
-// randomOp is something that happens without the owner's lock.
+// randomOp runs a random operation that starts without the owner's lock.
 func (x *interleaver) randomOp() {
 	switch x.rand.IntN(9) {
 	case 0, 1, 2:
@@ -166,7 +164,7 @@ func (x *interleaver) randomOp() {
 	}
 }
 
-// compactAny moves a file, sparse or not.
+// compactAny compacts a random file, sparse or not.
 func (x *interleaver) compactAny() {
 	if files := x.folder.list(); len(files) > 0 {
 		x.checkErr(x.pager.compact(x.Store, files[x.rand.IntN(len(files))]))
@@ -174,7 +172,7 @@ func (x *interleaver) compactAny() {
 	x.pager.removeUnusedFiles()
 }
 
-// maybeCorrupt changes a byte that is on disk.
+// maybeCorrupt occasionally corrupts a byte on disk.
 func (x *interleaver) maybeCorrupt() {
 	files := x.folder.list()
 	if !x.corrupting || len(files) == 0 || x.rand.IntN(8) != 0 {
@@ -185,9 +183,9 @@ func (x *interleaver) maybeCorrupt() {
 	f := files[x.rand.IntN(len(files))]
 	in, err := x.fs.Open(f.path())
 	if err != nil {
-		x.t.Fatalf("harm: %v", err)
+		x.t.Fatalf("corrupt: %v", err)
 	}
-	if size, _ := in.Size(); size > fileHead { // that it is to have may not be there yet
+	if size, _ := in.Size(); size > fileHead { // the first extent may not be written yet
 		flipBit(x.t, x.fs, f.path(), fileHead+x.rand.Int64N(size-fileHead))
 	}
 	x.suspended = suspended

@@ -20,7 +20,7 @@ import (
 
 const pagedDir = "/groups/1/segments"
 
-// fakeOwner is an Owner that remembers what it heard.
+// fakeOwner is an Owner that records its callbacks.
 type fakeOwner struct {
 	sync.Mutex
 	arrived map[uint64]int
@@ -36,7 +36,7 @@ func weigh(body []byte) uint32 { return uint32(len(body)) + 1 }
 
 var testIndexOpts = Sense{Weigh: weigh, Flags: 5}
 
-// fixture is a store whose Pager works only when it is told to.
+// fixture is a store whose Pager has no goroutines: the test drives it.
 type fixture struct {
 	*Store
 	fake   *fakeOwner
@@ -56,13 +56,13 @@ func newFixture(t fataler, fs vfs.FS, budget int64) *fixture {
 
 type fataler interface{ Fatalf(string, ...any) }
 
-// pageAllOut has everything written that is in memory.
+// pageAllOut pages out all resident chunks.
 func (d *fixture) pageAllOut() {
 	for d.pager.pageOutStore(d.Store, (*Store).selectVictims) {
 	}
 }
 
-// fetch gets a message, from disk if it must.
+// fetch returns a message, reading it from disk if necessary.
 func (d *fixture) fetch(q, seq uint64) (Record, bool) {
 	if !d.Here(q, seq) {
 		for d.pager.readNext() {
@@ -120,7 +120,7 @@ func TestPagingStoreMatchesModel(t *testing.T) {
 				got, ok := d.fetch(q, seq)
 				ms, known := d.Expiry(q, seq)
 				if want, wantOK := m[q][seq]; ok != wantOK || !bytes.Equal(got.Body, want.Body) || !known || ms != want.ExpiryMs {
-					t.Fatalf("queue %d seq %d: there %v, want %v, or it differs", q, seq, ok, wantOK)
+					t.Fatalf("queue %d seq %d: found = %v, want %v, or the message differs", q, seq, ok, wantOK)
 				}
 			case 11:
 				d.pager.compactOne()
@@ -160,18 +160,18 @@ func (d *fixture) drawRun(t *rapid.T, m model, q, last uint64) uint64 {
 	return seq - 1
 }
 
-// checkAttrs compares what is known at once of every message.
+// checkAttrs compares the flags and priority of every message with the model.
 func (d *fixture) checkAttrs(t fataler, m model) {
 	for q, msgs := range m {
 		for seq, want := range msgs {
 			if flags, prio, ok := d.Mark(q, seq); !ok || flags != want.Flags&testIndexOpts.Flags || prio != want.Priority {
-				t.Fatalf("queue %d seq %d is marked %d %d (%v)", q, seq, flags, prio, ok)
+				t.Fatalf("queue %d seq %d has flags %d, priority %d (found = %v)", q, seq, flags, prio, ok)
 			}
 		}
 	}
 }
 
-// checkScan compares what a Scan sees.
+// checkScan compares the results of Scan with the model.
 func (d *fixture) checkScan(t fataler, m model) {
 	for q, want := range m {
 		seen, done := map[uint64]bool{}, 0
@@ -194,7 +194,7 @@ func (d *fixture) checkScan(t fataler, m model) {
 	}
 }
 
-// checkAll brings everything back, and compares.
+// checkAll loads all messages and compares them with the model.
 func (d *fixture) checkAll(t fataler, m model, highest map[uint64]uint64) {
 	for q := range highest {
 		for seq := range m[q] {
@@ -210,7 +210,7 @@ func (d *fixture) checkAll(t fataler, m model, highest map[uint64]uint64) {
 	d.checkMemory(t)
 }
 
-// checkMemory compares what is counted with what is there.
+// checkMemory compares the memory counters with the chunks' actual memory.
 func (d *fixture) checkMemory(t fataler) {
 	memory, shares := int64(0), map[*share]bool{nil: true}
 	for _, r := range []*ring{&d.ring, &d.backlog} {
@@ -229,15 +229,15 @@ func (d *fixture) checkMemory(t fataler) {
 	}
 }
 
-// checkEmptied drops everything: nothing stays on disk but what is written to,
-// and no memory is counted.
+// checkEmptied drops all queues, and checks that only the writers' current files remain and no memory is
+// counted.
 func (d *fixture) checkEmptied(t fataler, fs vfs.FS, highest map[uint64]uint64) {
 	for q := range highest {
 		d.DropQueue(q)
 	}
 	d.pager.removeUnusedFiles()
 	names, err := fs.List(pagedDir)
-	if err != nil || len(names) > 2 { // the Pager's, and that of snapshots
+	if err != nil || len(names) > 2 { // one for the Pager, one for snapshots
 		t.Fatalf("%v are left, %v", names, err)
 	}
 	if d.pager.residentBytes.Load() != 0 || d.Total() != 0 {
@@ -261,11 +261,11 @@ func TestPagedOutChunkRetainsNoMemory(t *testing.T) {
 	q := d.queues[1]
 	for _, c := range q.chunks {
 		if c.mem != nil || c.dead != nil {
-			t.Fatalf("chunk at %d keeps something", c.first)
+			t.Fatalf("chunk at %d retains memory", c.first)
 		}
 	}
 	if got := testing.AllocsPerRun(100, func() { d.Here(1, 1) }); got != 0 {
-		t.Errorf("asking twice allocates %v times", got)
+		t.Errorf("a repeated request allocates %v times", got)
 	}
 }
 
@@ -295,16 +295,16 @@ func TestFollowingChunksArePrefetched(t *testing.T) {
 	d.fill(1, 10_000, 1000)
 	d.pageAllOut()
 	if d.Here(1, 1) {
-		t.Fatal("it is on disk")
+		t.Fatal("paged-out message reported as resident")
 	}
 	for d.pager.readNext() {
 	}
 	if read := d.pager.stats.in.Load(); read != 1+aheadChunks || d.fake.arrived[1] != 1 {
-		t.Errorf("%d chunks were read, and the owner was told of %d", read, d.fake.arrived[1])
+		t.Errorf("chunks read = %d, Arrived calls = %d", read, d.fake.arrived[1])
 	}
 	for seq := uint64(1); seq <= 3000; seq++ {
 		if !d.Here(1, seq) {
-			t.Fatalf("%d is not here", seq)
+			t.Fatalf("message %d is not resident", seq)
 		}
 	}
 }
@@ -319,15 +319,15 @@ func TestReaderChunksPagedOutLast(t *testing.T) {
 	}
 	for _, seq := range []uint64{1, 1500} {
 		if _, ok := d.Get(1, seq); !ok {
-			t.Errorf("%d, where the reader is, was paged out", seq)
+			t.Errorf("message %d, near the reader, was paged out", seq)
 		}
 	}
 	if _, ok := d.Get(1, 5000); ok {
-		t.Error("5000 stayed")
+		t.Error("message 5000 was not paged out")
 	}
 }
 
-// Every byte of every extent is flipped once: no wrong message is ever served.
+// Each byte of an extent is corrupted in turn, and no wrong message is ever returned.
 func TestExtentBitFlipIsDetected(t *testing.T) {
 	fs := vfs.NewMem()
 	d := newFixture(t, fs, 1<<20)
@@ -363,7 +363,7 @@ func TestExtentBitFlipIsDetected(t *testing.T) {
 		for seq := uint64(1); seq <= 5; seq++ {
 			r, err := v.readMessage(1, seq, &scratch)
 			if err == nil && (!bytes.Equal(r.Body, body(1, seq, 40)) || r.ExpiryMs != int64(seq)) || err != nil && !errors.Is(err, ErrDamaged) {
-				t.Fatalf("byte %d: message %d by itself: %v, or it differs", at, seq, err)
+				t.Fatalf("byte %d: readMessage(%d): wrong message or error %v", at, seq, err)
 			}
 		}
 		v.releaseExtent()
@@ -394,12 +394,12 @@ func TestCorruptionIsReported(t *testing.T) {
 	v := d.View()
 	defer v.Release()
 	if err := v.Each(func(uint64, uint64, Record) error { return nil }); !errors.Is(err, ErrDamaged) {
-		t.Errorf("a view answers %v", err)
+		t.Errorf("View.Each = %v, want ErrDamaged", err)
 	}
 }
 
-// Each call of the file system fails once. Nothing is lost: what could not be
-// written stays in memory, what could not be read is told as damaged.
+// Each file system call fails once. Chunks that cannot be written stay in memory, and read errors are
+// reported as corruption.
 func TestPagingIOErrorLosesNoMessage(t *testing.T) {
 	for at, failed := 0, true; failed; at++ {
 		failed = false
@@ -437,8 +437,7 @@ func TestPagingIOErrorLosesNoMessage(t *testing.T) {
 	}
 }
 
-// A crash leaves rubbish of any kind in the folder: none of it survives the
-// next start, and none of it is taken for a message.
+// A crash leaves arbitrary data in the folder. The next start removes all of it.
 func TestFolderEmptiedAfterCrash(t *testing.T) {
 	fs := vfs.NewMem()
 	d := newFixture(t, fs, 1<<20)
@@ -455,7 +454,7 @@ func TestFolderEmptiedAfterCrash(t *testing.T) {
 			restarted.fill(1, 10, 10)
 			restarted.pageAllOut()
 			if got, ok := restarted.fetch(1, 10); !ok || !bytes.Equal(got.Body, body(1, 10, 10)) {
-				t.Fatal("the store does not work")
+				t.Fatal("message missing or different after a restart")
 			}
 		}
 		return nil
@@ -485,7 +484,7 @@ func TestSparseFilesAreCompacted(t *testing.T) {
 	}
 	d.pager.removeUnusedFiles()
 	if names, _ := fs.List(pagedDir); len(names) < before {
-		t.Errorf("a file went that a view reads: %v", names)
+		t.Errorf("a file was removed while a view uses it: %v", names)
 	}
 	if err := view.Each(func(_, seq uint64, r Record) error {
 		if !bytes.Equal(r.Body, body(1, seq, 1000)) {
@@ -545,7 +544,7 @@ func TestPagerGoroutinesPageOutAndIn(t *testing.T) {
 	}
 }
 
-// signalingOwner wakes who waits for an arrival.
+// signalingOwner broadcasts on cond when messages arrive.
 type signalingOwner struct {
 	*fakeOwner
 	cond *sync.Cond
@@ -565,12 +564,12 @@ func TestFileNamesDifferAcrossFolders(t *testing.T) {
 	b.fill(1, 10, 10)
 	b.pageAllOut()
 	if a.folder.pageWriter.current.name == b.folder.pageWriter.current.name || !strings.HasSuffix(a.folder.pageWriter.current.name, ".seg") {
-		t.Errorf("%s and %s", a.folder.pageWriter.current.name, b.folder.pageWriter.current.name)
+		t.Errorf("names = %s and %s, want distinct .seg files", a.folder.pageWriter.current.name, b.folder.pageWriter.current.name)
 	}
 }
 
-// What was mostly gone when it was written is not sparse because of that: to
-// write it anew would gain nothing, and be done again for ever.
+// A file is not sparse just because most of its chunks' slots were dead when it was written. Compacting it
+// would gain nothing, and repeat forever.
 func TestCompactionTerminates(t *testing.T) {
 	d := newFixture(t, vfs.NewMem(), 1<<20)
 	d.pager.fileBytes = 1 << 20
@@ -591,11 +590,11 @@ func TestCompactionTerminates(t *testing.T) {
 		d.pager.removeUnusedFiles()
 	}
 	if created := d.folder.number.Load() - before; created > 0 {
-		t.Errorf("%d files were made of what is in use as it is", created)
+		t.Errorf("compaction created %d files, want 0", created)
 	}
 }
 
-// slowFS is a file system whose writes take long.
+// slowFS limits writes to 32 MiB/s.
 type slowFS struct{ vfs.FS }
 
 type slowFile struct{ vfs.File }
@@ -611,7 +610,7 @@ func (f slowFile) WriteAt(b []byte, off int64) (int, error) {
 }
 
 func TestWaitForPageOutReturnsAtLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // nothing is written while nothing waits for it
+	synctest.Test(t, func(t *testing.T) { // with fake time, writes progress only while the test waits
 		p := NewPager(slowFS{vfs.NewMem()}, 32<<20, 1<<30, testIndexOpts, slog.New(slog.DiscardHandler))
 		defer p.Close()
 		f, err := p.Folder(pagedDir)
@@ -640,7 +639,7 @@ func TestCompactionReportsCorruption(t *testing.T) {
 	c := d.queues[1].chunks[0]
 	flipBit(t, fs, filepath.Join(pagedDir, c.file.name), int64(c.extentAt)*extentAlign+int64(c.size)-extentAlign)
 	if err := d.pager.compact(d.Store, c.file); !errors.Is(err, ErrDamaged) || !errors.Is(d.fake.damaged, ErrDamaged) {
-		t.Errorf("compaction: %v, told: %v", err, d.fake.damaged)
+		t.Errorf("compaction: %v, reported: %v", err, d.fake.damaged)
 	}
 }
 
@@ -649,7 +648,7 @@ func (d *fixture) drawFanout(t *rapid.T, m model, highest map[uint64]uint64) {
 	n := rapid.IntRange(1, 1200).Draw(t, "run")
 	size := rapid.SampledFrom([]int{0, 600, 20_000, bigBody}).Draw(t, "size")
 	n = min(n, 2<<20/(size+1))
-	other := rapid.SampledFrom([]int{2, 500, 5000}).Draw(t, "every so many go to fewer queues")
+	other := rapid.SampledFrom([]int{2, 500, 5000}).Draw(t, "interval of smaller fanouts")
 	for i := 1; i <= n; i++ {
 		r := Record{Flags: uint8(i), Priority: uint8(i), ExpiryMs: int64(i % 2), Body: body(0, highest[1]+uint64(i), size)}
 		var targets []Target

@@ -18,7 +18,7 @@ func TestRemoveAfterFirstChunkIsLinear(t *testing.T) {
 				q.remove(1)
 			}
 			if len(q.chunks) != 1 || q.chunks[0] != first {
-				t.Fatalf("%d chunks are left, or not the held one", len(q.chunks))
+				t.Fatalf("%d chunks remain, want only the first", len(q.chunks))
 			}
 		}
 	})

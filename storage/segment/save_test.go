@@ -13,7 +13,7 @@ import (
 	"warren/storage/vfs"
 )
 
-// linkFiles makes a folder of the files of a saved view.
+// linkFiles links the files of a saved view into a new directory.
 func linkFiles(t fataler, fs vfs.FS, v *View) (folder string) {
 	names, _ := fs.List("/linked")
 	folder = fmt.Sprintf("/linked/%d", len(names))
@@ -28,8 +28,8 @@ func linkFiles(t fataler, fs vfs.FS, v *View) (folder string) {
 	return folder
 }
 
-// checkSaved saves a view, of a store that may have gone on, and compares what
-// is restored of it.
+// checkSaved saves and restores a view, and compares the result with the model. The store may have changed
+// since the capture.
 func (d *fixture) checkSaved(t fataler, fs vfs.FS, v *View, expected model) {
 	if err := v.Save(); err != nil {
 		t.Fatalf("save: %v", err)
@@ -56,7 +56,7 @@ func (d *fixture) checkSaved(t fataler, fs vfs.FS, v *View, expected model) {
 			got, ok := restored.fetch(q, seq)
 			ms, known := restored.Expiry(q, seq)
 			if !ok || !bytes.Equal(got.Body, want.Body) || !known || ms != want.ExpiryMs {
-				t.Fatalf("queue %d seq %d: there %v, or it differs: %v", q, seq, ok, e.damaged)
+				t.Fatalf("queue %d seq %d: missing or different (found = %v): %v", q, seq, ok, e.damaged)
 			}
 		}
 		count += len(msgs)
@@ -69,8 +69,8 @@ func (d *fixture) checkSaved(t fataler, fs vfs.FS, v *View, expected model) {
 	d.pager.removeUnusedFiles()
 }
 
-// Every byte of every segment that a snapshot links is flipped once: a message
-// is right or not there at all, and that it is not is told.
+// Each byte of a linked segment is corrupted in turn. Every message is either intact, or missing with
+// corruption reported.
 func TestLinkedSegmentBitFlipIsDetected(t *testing.T) {
 	fs := vfs.NewMem()
 	m, err := newReplica(fs)
@@ -107,7 +107,7 @@ func TestLinkedSegmentBitFlipIsDetected(t *testing.T) {
 				t.Fatalf("byte %d: a wrong message was served", at)
 			}
 			if !ok && !errors.Is(restarted.fake.damaged, ErrDamaged) {
-				t.Fatalf("byte %d: message %d is not there, and nobody heard", at, seq)
+				t.Fatalf("byte %d: message %d is missing, but no corruption was reported", at, seq)
 			}
 		}
 		if restarted.fake.damaged != nil {
@@ -135,8 +135,7 @@ func flipBit(t fataler, fs vfs.FS, name string, at int64) {
 	}
 }
 
-// The files that are written to next hold nothing once a store is drained, and
-// may not be written to again for long.
+// After a store is drained, the writers' current files are empty, and may stay unused for a long time.
 func TestEmptyCurrentFileIsRemoved(t *testing.T) {
 	fs := vfs.NewMem()
 	d := newFixture(t, fs, 1<<20)
@@ -162,23 +161,23 @@ func TestEmptyCurrentFileIsRemoved(t *testing.T) {
 	d.Drop(1, 1, 1999)
 	d.Drop(2, 1, 10)
 	if n := files(); n != 2 {
-		t.Errorf("%d files are left for a view", n)
+		t.Errorf("files = %d with an open view, want 2", n)
 	}
 	v.Release()
 	if n := files(); n != 1 {
-		t.Errorf("%d files are left for a message", n)
+		t.Errorf("files = %d with one message, want 1", n)
 	}
 	if r, ok := d.fetch(1, 2000); !ok || !bytes.Equal(r.Body, body(1, 2000, 1000)) {
-		t.Errorf("it is not there: %v", ok)
+		t.Errorf("last message is missing or differs (found = %v)", ok)
 	}
 	d.Drop(1, 2000, 2000)
 	if n := files(); n != 0 {
-		t.Errorf("%d files are left for nothing", n)
+		t.Errorf("files = %d without messages, want 0", n)
 	}
-	d.fill(3, 2000, 1000) // to other files
+	d.fill(3, 2000, 1000) // written to new files
 	d.pageAllOut()
 	if r, ok := d.fetch(3, 1); !ok || !bytes.Equal(r.Body, body(3, 1, 1000)) {
-		t.Errorf("what was written since is not there: %v", ok)
+		t.Errorf("new message is missing or differs (found = %v)", ok)
 	}
 }
 
@@ -209,7 +208,7 @@ func TestSnapshotSurvivesCompaction(t *testing.T) {
 		d.pager.removeUnusedFiles()
 	}
 	if after := len(d.folder.list()); after >= before {
-		t.Fatalf("%d files were %d before compaction", after, before)
+		t.Fatalf("files = %d after compaction, want fewer than %d", after, before)
 	}
 	e := newFakeOwner()
 	s, err := d.folder.Restore(e, b, folder)
@@ -225,8 +224,8 @@ func TestSnapshotSurvivesCompaction(t *testing.T) {
 	}
 }
 
-// What is left of a chunk whose large messages went while it was on disk is
-// taken for more than it is, and written anew it may be less than half of that.
+// If a chunk's large messages are dropped while it is paged out, its size is overestimated. After compaction
+// its extent may be less than half of the estimate.
 func TestRestoreOverestimatedChunk(t *testing.T) {
 	fs := vfs.NewMem()
 	d, want := newFixture(t, fs, 1<<20), model{}
@@ -242,25 +241,24 @@ func TestRestoreOverestimatedChunk(t *testing.T) {
 		t.Fatal(err)
 	}
 	if c.usage.weight <= int64(c.size) {
-		t.Fatalf("a weight of %d is expected in an extent of %d bytes", c.usage.weight, c.size)
+		t.Fatalf("estimated weight = %d, want more than the extent's %d bytes", c.usage.weight, c.size)
 	}
 	v := d.View()
 	defer v.Release()
 	d.checkSaved(t, fs, v, want)
 }
 
-// loadDriver is a store that somebody fills and drains. What follows the ear is
-// guarded by it.
+// loadDriver continuously fills and drains a store. The owner's lock guards its fields.
 type loadDriver struct {
 	*fakeOwner
 	cond        *sync.Cond
 	store       *Store
-	first, last uint64 // are live
-	limit       uint64 // of last
+	first, last uint64 // the live range
+	limit       uint64 // upper bound of last
 	stop        bool
 }
 
-// run puts and drops until stop.
+// run puts and drops messages until stop is set.
 func (b *loadDriver) run() {
 	for {
 		b.Lock()
@@ -284,8 +282,7 @@ func (b *loadDriver) run() {
 	}
 }
 
-// view captures the store when most of what it may have is there, and has it
-// go on meanwhile.
+// view waits until the store is close to its limit, raises the limit and captures a view.
 func (b *loadDriver) view() (v *View, first, last uint64) {
 	b.Lock()
 	defer b.Unlock()
@@ -297,7 +294,7 @@ func (b *loadDriver) view() (v *View, first, last uint64) {
 	return b.store.View(), b.first, b.last
 }
 
-// The race detector is one judge, what is restored of each snapshot the other.
+// The test checks each restored snapshot, and relies on the race detector.
 func TestSaveConcurrentWithPaging(t *testing.T) {
 	fs := vfs.NewMem()
 	p := NewPager(fs, 128<<10, 1<<30, testIndexOpts, discardLogger)
@@ -309,7 +306,7 @@ func TestSaveConcurrentWithPaging(t *testing.T) {
 	s := &loadDriver{fakeOwner: newFakeOwner(), first: 1, limit: 1000}
 	s.store, s.cond = f.NewStore(s.fakeOwner), sync.NewCond(s.fakeOwner)
 	var wg sync.WaitGroup
-	wg.Go(s.run) // ends with stop
+	wg.Go(s.run) // exits when stop is set
 	for range 20 {
 		v, from, to := s.view()
 		if err := v.Save(); err != nil {
@@ -373,17 +370,17 @@ func TestSavedChunksAreNotRewritten(t *testing.T) {
 	}
 	first := saved()
 	if again := saved(); again != first {
-		t.Errorf("%d bytes, and %d after a snapshot of nothing new", first, again)
+		t.Errorf("size grew from %d to %d bytes without new messages", first, again)
 	}
 	d.pageAllOut()
 	if got := d.pager.Stats().ChunksOut; got != 0 {
 		t.Errorf("%d chunks were written by the pager as well", got)
 	}
 	if d.pager.residentBytes.Load() != 0 {
-		t.Error("something stayed in memory")
+		t.Error("chunks are still in memory")
 	}
 	if r, ok := d.fetch(1, 10_000); !ok || !bytes.Equal(r.Body, body(1, 10_000, 100)) {
-		t.Error("the tail is not there, or differs")
+		t.Error("the tail is missing or differs")
 	}
 	d.Put(1, 10_001, 0, 0, 0, body(1, 10_001, 100))
 	if grown := saved() - first; grown > 1000 {
@@ -392,7 +389,7 @@ func TestSavedChunksAreNotRewritten(t *testing.T) {
 }
 
 func TestSegmentNotLinkedAfterSyncError(t *testing.T) {
-	for _, op := range []vfs.Op{vfs.OpSync, vfs.OpWriteOut} { // an error of one may not be said again by the other
+	for _, op := range []vfs.Op{vfs.OpSync, vfs.OpWriteOut} { // the error of one may not be reported again by the other
 		t.Run(string(op), func(t *testing.T) { testNotLinkedAfterError(t, op) })
 	}
 }
@@ -414,15 +411,15 @@ func testNotLinkedAfterError(t *testing.T, failingOp vfs.Op) {
 	})
 	v := d.View()
 	if err := v.Save(); err == nil {
-		t.Fatal("saved")
+		t.Fatal("Save succeeded, want an error")
 	}
 	v.Release()
-	fs.Inject(nil) // a second try of the same file would be told that all is well
+	fs.Inject(nil) // a second sync of the same file would succeed
 	v = d.View()
 	d.checkSaved(t, fs, v, want)
 	for _, f := range v.Files() {
 		if f.Name == bad {
-			t.Error("the file is linked all the same")
+			t.Error("the failed file was linked")
 		}
 	}
 	v.Release()
@@ -442,20 +439,20 @@ func TestLargeBodyFlushedIncrementally(t *testing.T) {
 		case vfs.OpWriteOut:
 			unflushed, flushes = 0, flushes+1
 		case vfs.OpCreate:
-			unflushed = -1 // its head is written next
+			unflushed = -1 // exclude the write of the header
 		}
 		return nil
 	})
 	d.pageAllOut()
-	if flushes < 4 || maxUnflushed > 4 { // what goes with the end of the body, and the other queue's chunks
-		t.Errorf("sent %d times; %d writes went unsent", flushes, maxUnflushed)
+	if flushes < 4 || maxUnflushed > 4 { // allow for the end of the body, and the other queue's chunks
+		t.Errorf("%d flushes, with up to %d writes in between", flushes, maxUnflushed)
 	}
 	if r, ok := d.fetch(1, 1); !ok || !bytes.Equal(r.Body, body(1, 1, 5*ioBytesMax)) {
-		t.Error("the body is not there, or differs")
+		t.Error("the body is missing or differs")
 	}
 }
 
-// Whoever syncs the file later might not be told.
+// A later sync of the file might not report the error.
 func TestSegmentNotLinkedAfterFlushError(t *testing.T) {
 	fs := vfs.NewMem()
 	d, want := newFixture(t, fs, 1<<20), model{}
@@ -477,20 +474,19 @@ func TestSegmentNotLinkedAfterFlushError(t *testing.T) {
 	})
 	d.pageAllOut()
 	if fs.Inject(nil); !failed {
-		t.Fatal("nothing was sent")
+		t.Fatal("WriteOut was not called")
 	}
 	v := d.View()
 	defer v.Release()
 	d.checkSaved(t, fs, v, want)
 	for _, f := range v.Files() {
 		if f.Name == bad {
-			t.Error("the file is linked all the same")
+			t.Error("the failed file was linked")
 		}
 	}
 }
 
-// The operating system says once that something was not written, and may have
-// said it to the Pager.
+// The kernel reports a writeback error only once, and the Pager may have received it.
 func TestSaveFailsOnConcurrentFlushError(t *testing.T) {
 	fs := vfs.NewMem()
 	d := newFixture(t, fs, 1<<20)
@@ -506,7 +502,7 @@ func TestSaveFailsOnConcurrentFlushError(t *testing.T) {
 		return nil
 	})
 	if err := v.Save(); !errors.Is(err, errSyncFailed) {
-		t.Errorf("saved: %v", err)
+		t.Errorf("Save = %v, want errSyncFailed", err)
 	}
 }
 
@@ -519,12 +515,11 @@ func TestRestoreFailsWithoutSegments(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := d.folder.Restore(newFakeOwner(), v.AppendTo(nil), ""); !errors.Is(err, ErrDamaged) {
-		t.Errorf("restored from nowhere: %v", err)
+		t.Errorf("Restore = %v, want ErrDamaged", err)
 	}
 }
 
-// A manifest may come from a peer: whatever it says, it is refused or its
-// messages are.
+// A manifest may come from a peer. However it is corrupted, no wrong message is returned.
 func TestCorruptManifestYieldsNoWrongMessage(t *testing.T) {
 	fs := vfs.NewMem()
 	d := newFixture(t, fs, 1<<20)
@@ -572,8 +567,7 @@ func TestCorruptManifestYieldsNoWrongMessage(t *testing.T) {
 	}
 }
 
-// nthLockOwner is an ear whose owner does something the n-th time that its lock is
-// taken.
+// nthLockOwner calls do when its lock is taken for the n-th time.
 type nthLockOwner struct {
 	*fakeOwner
 	n  int
@@ -602,7 +596,7 @@ func TestPutDuringCompactionOfTail(t *testing.T) {
 	}
 	d.pageAllOut()
 	if r, ok := d.fetch(1, 11); !ok || !bytes.Equal(r.Body, body(1, 11, 1000)) || d.fake.damaged != nil {
-		t.Errorf("the message that came meanwhile: %v, damaged: %v", ok, d.fake.damaged)
+		t.Errorf("message put during compaction: found = %v, damaged: %v", ok, d.fake.damaged)
 	}
 }
 
@@ -610,10 +604,10 @@ func TestRestoredFileIsNotAppendedTo(t *testing.T) {
 	fs := vfs.NewMem()
 	d := newFixture(t, fs, 1<<20)
 	d.fill(1, 10, 1000)
-	d.pageAllOut() // one file is the Pager's
+	d.pageAllOut() // writes the Pager's file
 	d.fill(2, 10, 1000)
 	v := d.View()
-	if err := v.Save(); err != nil { // and one the snapshot's
+	if err := v.Save(); err != nil { // writes the snapshot's file
 		t.Fatalf("save: %v", err)
 	}
 	s, err := d.folder.Restore(d.fake, v.AppendTo(nil), linkFiles(t, fs, v))
@@ -675,12 +669,12 @@ func TestUnloadedViewReleasesFilesAsItIsRead(t *testing.T) {
 		}
 		q, seq = l.Queue(), at+1
 		if r := l.Record(at); !l.Has(at) || !bytes.Equal(r.Body, body(q, at, 1000)) {
-			t.Fatalf("message %d of queue %d is another", at, q)
+			t.Fatalf("message %d of queue %d differs", at, q)
 		}
 		l.Release()
 		got = append(got, q*10_000+at)
 		if v.Forget(q, seq); files() == 0 && len(got) < count-1500+10 {
-			t.Fatal("the view let go of what was not read yet")
+			t.Fatal("the view released unread messages")
 		}
 	}
 	if len(got) != 1+count-1500+10 || got[0] != 10_006 || got[1] != 11_501 || !slices.IsSorted(got) {
@@ -688,12 +682,12 @@ func TestUnloadedViewReleasesFilesAsItIsRead(t *testing.T) {
 	}
 	v.Forget(3, 0)
 	if n := files(); n != 0 {
-		t.Errorf("%d files are left of a view that was read", n)
+		t.Errorf("files = %d after reading the view, want 0", n)
 	}
 	v.Release()
 }
 
-// Its newest chunk has nothing that lives any more, and nobody would look at the file.
+// An empty tail chunk must not adopt the extent, or its file would never be released.
 func TestQueueDrainedDuringSaveRetainsNoFile(t *testing.T) {
 	d := newFixture(t, vfs.NewMem(), 1<<30)
 	d.pager.fileBytes = 1 << 20
@@ -721,6 +715,6 @@ func TestQueueDrainedDuringSaveRetainsNoFile(t *testing.T) {
 		d.pager.removeUnusedFiles()
 	}
 	if onDisk, live := d.folder.Bytes(), d.Total(); onDisk > 4*live {
-		t.Errorf("%d bytes are on disk for %d that live", onDisk, live)
+		t.Errorf("%d bytes on disk for %d live bytes", onDisk, live)
 	}
 }

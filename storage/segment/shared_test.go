@@ -75,10 +75,10 @@ func TestSharedBigBodyReleasedByLastDrop(t *testing.T) {
 	fanOut(s, Source{Memory: memory}, 2, 1, body(0, 1, bigBody))
 	s.Drop(1, 1, 1)
 	if s.sharedBytes != bigBody {
-		t.Errorf("%d bytes are held for the second queue", s.sharedBytes)
+		t.Errorf("sharedBytes = %d after one drop, want bigBody", s.sharedBytes)
 	}
 	if s.Drop(2, 1, 1); s.sharedBytes != 0 {
-		t.Errorf("%d bytes are held for no queue", s.sharedBytes)
+		t.Errorf("sharedBytes = %d after both drops, want 0", s.sharedBytes)
 	}
 }
 
@@ -119,7 +119,7 @@ func TestCacheFollowsAccountLimit(t *testing.T) {
 	})
 }
 
-// Memory has room for one chunk, and the first queue's reader always comes after the second one has asked.
+// Only one chunk fits in memory, and the first queue's reader always reads after the second queue's request.
 func TestReservationGrowsForLateReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newFixture(t, vfs.NewMem(), 64<<10)
@@ -127,7 +127,7 @@ func TestReservationGrowsForLateReader(t *testing.T) {
 		d.fillMany(2)
 		for tries := 0; ; tries++ {
 			if tries > missedMax {
-				t.Fatal("the chunk is always evicted before its reader comes")
+				t.Fatal("the chunk is always evicted before it is read")
 			}
 			d.Here(1, 1)
 			d.pager.freeMemoryForRead()
@@ -141,7 +141,7 @@ func TestReservationGrowsForLateReader(t *testing.T) {
 			d.Get(2, 1)
 		}
 		if _, ok := d.Get(1, 1); !ok || !d.pager.freeMemoryForRead() {
-			t.Errorf("the message was there: %v; its chunk must give way once it is read", ok)
+			t.Errorf("found = %v; want the message resident, and its chunk evictable after the read", ok)
 		}
 	})
 }

@@ -19,7 +19,7 @@ func body(q, seq uint64, n int) []byte {
 	return b
 }
 
-// model is the slow and obvious store.
+// model is a reference implementation of the store.
 type model map[uint64]map[uint64]Record
 
 func (m model) put(q, seq uint64, r Record) {
@@ -67,7 +67,7 @@ func (m model) checkView(t interface{ Fatalf(string, ...any) }, v *View) {
 		lastQ, lastSeq = q, seq
 		want, ok := m[q][seq]
 		if !ok || !bytes.Equal(want.Body, r.Body) {
-			return fmt.Errorf("%d/%d: there %v, or body differs", q, seq, ok)
+			return fmt.Errorf("%d/%d: unexpected or different (in model = %v)", q, seq, ok)
 		}
 		seen++
 		return nil
@@ -102,7 +102,7 @@ func TestStoreMatchesModel(t *testing.T) {
 			want model
 		}
 		var views []captured
-		var kept []Record // bodies handed out earlier must not change
+		var kept []Record // bodies returned earlier must not change
 		var keptWant [][]byte
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			q := rapid.Uint64Range(1, 3).Draw(t, "queue")
@@ -148,7 +148,7 @@ func TestStoreMatchesModel(t *testing.T) {
 		}
 		for i, r := range kept {
 			if !bytes.Equal(r.Body, keptWant[i]) {
-				t.Fatalf("a body that was handed out has changed")
+				t.Fatalf("a body changed after Get returned it")
 			}
 		}
 		m.check(t, s, highest)
@@ -179,9 +179,9 @@ func TestGetBeforeDrainedTail(t *testing.T) {
 			s.Put(1, seq, 0, 0, 0, body(1, seq, chunkBytes))
 		}
 		s.Drop(1, count, count)
-		for seq := count - 1; seq > 0; seq-- { // not the way that hints help
+		for seq := count - 1; seq > 0; seq-- { // backwards, so that the hint does not help
 			if _, ok := s.Get(1, seq); !ok {
-				t.Errorf("%d messages, the last dropped: %d is not there", count, seq)
+				t.Errorf("%d messages, the last dropped: %d is missing", count, seq)
 			}
 		}
 	}
@@ -230,12 +230,12 @@ func TestPeekAllowsBlockReuse(t *testing.T) {
 		s.Put(1, 1, 0, 0, -1, []byte("first"))
 		r, _ := tt.read(s, 1, 1)
 		if string(r.Body) != "first" {
-			t.Fatalf("%s shows %q", name, r.Body)
+			t.Fatalf("%s returned %q", name, r.Body)
 		}
 		s.Drop(1, 1, 1)
 		s.Put(1, 2, 0, 0, -1, []byte("later"))
 		if string(r.Body) != tt.want {
-			t.Errorf("the memory that %s has shown holds %q, want %q", name, r.Body, tt.want)
+			t.Errorf("the memory that %s returned holds %q, want %q", name, r.Body, tt.want)
 		}
 	}
 }
@@ -260,9 +260,9 @@ func TestDrainedQueuesRetainBoundedChunks(t *testing.T) {
 
 func TestDrainedQueueReleasesLargeBody(t *testing.T) {
 	for name, access := range map[string]func(s *Store){
-		"nobody looked at":      func(*Store) {},
-		"that was handed out":   func(s *Store) { s.Get(1, 2) },
-		"that a snapshot reads": func(s *Store) { s.View() },
+		"unread":             func(*Store) {},
+		"returned by Get":    func(s *Store) { s.Get(1, 2) },
+		"captured by a view": func(s *Store) { s.View() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := NewStore(weigh)
@@ -294,7 +294,7 @@ func TestViewReadConcurrentWithWrites(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		m.checkView(t, v) // the race detector is the judge
+		m.checkView(t, v) // relies on the race detector
 		v.Release()
 	}()
 	for seq := uint64(5001); seq <= 9000; seq++ {
@@ -377,7 +377,7 @@ func TestBlockSizeWastesLittleSpace(t *testing.T) {
 	s := NewStore(weigh)
 	for n := 1; n <= 1000; n++ {
 		b := s.free.get(n, max(blockBytesMin, 2*n))
-		if len(b) < 2*n || len(b)%n > len(b)/6 { // that is what the allocator adds, at most
+		if len(b) < 2*n || len(b)%n > len(b)/6 { // allow for the allocator's rounding
 			t.Errorf("a block of %d bytes for bodies of %d", len(b), n)
 		}
 	}
@@ -393,7 +393,7 @@ func TestRecordCapacityIsBounded(t *testing.T) {
 			maxCap = recsMin + len(h.recs)*3/2
 		}
 		if cap(h.recs) > min(maxCap, chunkSlots) {
-			t.Errorf("%d records have room for %d", len(h.recs), cap(h.recs))
+			t.Errorf("%d records have a capacity of %d", len(h.recs), cap(h.recs))
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"warren/storage/vfs"
 )
 
-// The log's syncs wait for what the disk has been given before.
+// The log's syncs queue behind earlier writes to the same disk.
 func TestSaveFlushesLargeMessagesInSteps(t *testing.T) {
 	fs := &vfs.Lagging{Mem: vfs.NewMem()}
 	d, want := newFixture(t, fs, 1<<20), model{}
@@ -17,7 +17,7 @@ func TestSaveFlushesLargeMessagesInSteps(t *testing.T) {
 	put(1, 5<<20)
 	put(2, 3<<20)
 	d.pageAllOut()
-	put(3, 4<<20) // the snapshot writes it itself
+	put(3, 4<<20) // written by the snapshot
 	v := d.View()
 	d.checkSaved(t, fs, v, want)
 	v.Release()
@@ -25,8 +25,8 @@ func TestSaveFlushesLargeMessagesInSteps(t *testing.T) {
 	case fs.Syncs == 0:
 		t.Error("nothing was synced")
 	case fs.MostSynced > vfs.StepBytes:
-		t.Errorf("a sync found %d bytes to write", fs.MostSynced)
+		t.Errorf("a sync flushed %d bytes, want at most StepBytes", fs.MostSynced)
 	case fs.MostSent > vfs.StepBytes:
-		t.Errorf("%d bytes were sent to the disk at once", fs.MostSent)
+		t.Errorf("a WriteOut flushed %d bytes, want at most StepBytes", fs.MostSent)
 	}
 }
