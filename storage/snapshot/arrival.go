@@ -12,8 +12,8 @@ import (
 )
 
 var (
-	errArriving  = errors.New("another snapshot is arriving")
-	errWithdrawn = errors.New("this snapshot is not waited for any more")
+	errAlreadyReceiving = errors.New("another snapshot is arriving")
+	errReceiverClosed   = errors.New("this snapshot is not waited for any more")
 )
 
 // Lack is a file of an Arrival that is not here, or not all of it.
@@ -25,24 +25,24 @@ type Lack struct {
 
 // Arrival is a snapshot that is being received. One goroutine uses it.
 type Arrival struct {
-	store *Store
-	dir   string
-	files []File
-	lacks []Lack
-	here  int   // files that were
-	bytes int64 // that were, also of other files
+	store       *Store
+	dir         string
+	files       []File
+	missing     []Lack
+	reusedFiles int   // files that were
+	reusedBytes int64 // that were, also of other files
 
 	part  vfs.File // open for writing, nil if none is
 	index int      // its place in files
 	dirty int      // bytes written since a sync
 
 	reader  *stateReader // of the state, once it is offered
-	unsound bool         // nothing of it is to be used again
+	corrupt bool         // nothing of it is to be used again
 }
 
 // offer is an Arrival that waits for Raft to make its snapshot.
 type offer struct {
-	arrival     *Arrival
+	receiver    *Arrival
 	index, term uint64
 }
 
@@ -50,24 +50,24 @@ type offer struct {
 // here of them, from an earlier try or in a snapshot of this node's, is not
 // lacking. room hears how many bytes will be written for the files, before any
 // is, and may refuse them. Nothing else may be arriving; Close ends it.
-func (s *Store) Arrive(files []File, room func(bytes int64) error) (*Arrival, error) {
-	if err := refuse(files); err != nil {
+func (s *Store) Arrive(files []File, checkSpace func(bytes int64) error) (*Arrival, error) {
+	if err := validateFiles(files); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
-	busy := s.arriving
-	s.arriving = true
+	busy := s.receiving
+	s.receiving = true
 	s.mu.Unlock()
 	if busy {
-		return nil, errArriving
+		return nil, errAlreadyReceiving
 	}
-	a := &Arrival{store: s, dir: s.incoming(), files: files}
+	a := &Arrival{store: s, dir: s.stagingDir(), files: files}
 	err := s.fs.MkdirAll(a.dir)
 	if err == nil {
 		err = s.fs.SyncDir(filepath.Dir(a.dir))
 	}
 	if err == nil {
-		err = a.survey(room)
+		err = a.planTransfer(checkSpace)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("receive a snapshot: %w", err), a.Close(false))
@@ -76,11 +76,11 @@ func (s *Store) Arrive(files []File, room func(bytes int64) error) (*Arrival, er
 }
 
 // Lacks lists what has to be sent, in the order of the list.
-func (a *Arrival) Lacks() []Lack { return a.lacks }
+func (a *Arrival) Lacks() []Lack { return a.missing }
 
 // Here says how many of the files were here, and how many bytes, of the others,
 // too.
-func (a *Arrival) Here() (files int, bytes int64) { return a.here, a.bytes }
+func (a *Arrival) Here() (files int, bytes int64) { return a.reusedFiles, a.reusedBytes }
 
 // partSyncBytes are written to a file before it is synced, so that the log's
 // syncs on the same disk wait for no more than that.
@@ -108,7 +108,7 @@ func (a *Arrival) WriteAt(index int, b []byte, off int64) error {
 // dropPart removes the file that is being written: after a failed sync nobody
 // knows what is in it, and a later sync would not say.
 func (a *Arrival) dropPart() error {
-	return errors.Join(a.closePart(), a.store.fs.Remove(a.place(&a.files[a.index])+partSuffix))
+	return errors.Join(a.closePart(), a.store.fs.Remove(a.stagedPath(&a.files[a.index])+partSuffix))
 }
 
 func (a *Arrival) openPart(index int) error {
@@ -118,7 +118,7 @@ func (a *Arrival) openPart(index int) error {
 	if err := a.closePart(); err != nil {
 		return err
 	}
-	name := a.place(&a.files[index]) + partSuffix
+	name := a.stagedPath(&a.files[index]) + partSuffix
 	f, err := a.store.fs.Edit(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		f, err = a.store.fs.Create(name)
@@ -165,7 +165,7 @@ func (a *Arrival) finish(f *File) error {
 	if err := a.closePart(); err != nil {
 		return err
 	}
-	if err := a.store.fs.Rename(a.place(f)+partSuffix, a.complete(f)); err != nil {
+	if err := a.store.fs.Rename(a.stagedPath(f)+partSuffix, a.completePath(f)); err != nil {
 		return err
 	}
 	return a.store.fs.SyncDir(a.dir)
@@ -211,43 +211,43 @@ func (a *Arrival) Offer(index, term uint64) (io.Reader, error) {
 // Close ends the Arrival. landed says that Raft has the snapshot: what was
 // gathered for it can go. Else it stays for the next one, and Raft, should it
 // still read the state, gets an error.
-func (a *Arrival) Close(landed bool) error {
+func (a *Arrival) Close(installed bool) error {
 	err := a.closePart()
 	if a.reader != nil {
-		err = errors.Join(err, a.reader.end())
+		err = errors.Join(err, a.reader.close())
 	}
 	a.store.mu.Lock()
 	defer a.store.mu.Unlock()
-	waste := filepath.Join(a.dir, incomingState)
-	if landed || a.unsound {
-		waste = a.dir
+	obsolete := filepath.Join(a.dir, incomingState)
+	if installed || a.corrupt {
+		obsolete = a.dir
 	}
-	err = errors.Join(err, a.store.fs.Remove(waste))
-	a.store.offered, a.store.arriving = nil, false
+	err = errors.Join(err, a.store.fs.Remove(obsolete))
+	a.store.offered, a.store.receiving = nil, false
 	return err
 }
 
 // stateReader reads a state that arrived, until it is ended.
 type stateReader struct {
-	mu    sync.Mutex // Raft reads, and whoever ends it may not wait for Raft
-	file  vfs.File
-	ended bool
+	mu     sync.Mutex // Raft reads, and whoever ends it may not wait for Raft
+	file   vfs.File
+	closed bool
 }
 
 // Read implements io.Reader.
 func (r *stateReader) Read(b []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.ended {
-		return 0, errWithdrawn
+	if r.closed {
+		return 0, errReceiverClosed
 	}
 	return r.file.Read(b)
 }
 
-func (r *stateReader) end() error {
+func (r *stateReader) close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ended = true
+	r.closed = true
 	return r.file.Close()
 }
 
@@ -272,9 +272,9 @@ func (k *Sink) linkOffered() error {
 	if o == nil || o.index != k.meta.Index || o.term != k.meta.Term {
 		return nil
 	}
-	for i := range o.arrival.files {
-		f := &o.arrival.files[i]
-		if err := k.Link(f.Name, o.arrival.complete(f), f.Bytes, f.ID); err != nil {
+	for i := range o.receiver.files {
+		f := &o.receiver.files[i]
+		if err := k.Link(f.Name, o.receiver.completePath(f), f.Bytes, f.ID); err != nil {
 			return err
 		}
 	}

@@ -30,9 +30,9 @@ func (f *File) valid() bool {
 		f.ID != "" && len(f.ID) <= fileIDMax && f.Bytes > 0
 }
 
-// description is what meta.json holds. One from before files were linked has
+// metadata is what meta.json holds. One from before files were linked has
 // none.
-type description struct {
+type metadata struct {
 	raft.SnapshotMeta
 	Files []File `json:",omitempty"`
 }

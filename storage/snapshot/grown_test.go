@@ -9,19 +9,19 @@ import (
 
 // A stream's replica appends to the files of its snapshots. Those bytes are not synced, so a power cut
 // can leave anything there.
-func TestBytesAppendedToAGatheredFileAreNotTrusted(t *testing.T) {
-	s := open(t, newFS(t))
-	if _, err := receive(s, 10, 100, sent(1, 1000)); err != nil {
+func TestBytesAppendedToStagedFileAreIgnored(t *testing.T) {
+	s := openTestStore(t, newFS(t))
+	if _, err := receive(s, 10, 100, peerFile(1, 1000)); err != nil {
 		t.Fatal(err)
 	}
-	interrupted, err := s.Arrive([]File{sent(1, 1000)}, anyRoom) // links this node's own file
+	interrupted, err := s.Arrive([]File{peerFile(1, 1000)}, unlimitedSpace) // links this node's own file
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := interrupted.Close(false); err != nil {
 		t.Fatal(err)
 	}
-	own, err := s.fs.Edit(path.Join(s.incoming(), gathered(s)[0]))
+	own, err := s.fs.Edit(path.Join(s.stagingDir(), stagedFiles(s)[0]))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,16 +30,16 @@ func TestBytesAppendedToAGatheredFileAreNotTrusted(t *testing.T) {
 	}
 	own.Close()
 
-	if pulled, err := receive(s, 20, 100, sent(1, 2500)); err != nil || pulled != 1500 {
+	if pulled, err := receive(s, 20, 100, peerFile(1, 2500)); err != nil || pulled != 1500 {
 		t.Errorf("pulled %d bytes, want 1500; %v", pulled, err)
 	}
 	wantReceived(t, s, 100)
 }
 
 // Otherwise each attempt would copy the damage, and fail the check of the complete file.
-func TestADamagedBeginningIsDownloadedAgain(t *testing.T) {
+func TestCorruptPrefixIsDownloadedAgain(t *testing.T) {
 	fs := newFS(t)
-	s := open(t, fs)
+	s := openTestStore(t, fs)
 	s.VerifyFiles(Verifier{Check: func(f io.ReaderAt, n int64, id string) error {
 		b := make([]byte, n)
 		if _, err := f.ReadAt(b, 0); err != nil || !bytes.Equal(b, content(File{Bytes: n, ID: id})) {
@@ -47,12 +47,12 @@ func TestADamagedBeginningIsDownloadedAgain(t *testing.T) {
 		}
 		return nil
 	}})
-	if _, err := receive(s, 10, 100, sent(1, 1000)); err != nil {
+	if _, err := receive(s, 10, 100, peerFile(1, 1000)); err != nil {
 		t.Fatal(err)
 	}
 	metas, _ := s.List()
-	rewrite(t, fs, path.Join(dir, metas[0].ID, sent(1, 1000).Name), func(b []byte) []byte { b[7] ^= 1; return b })
-	if pulled, err := receive(s, 20, 100, sent(1, 2500)); err != nil || pulled != 2500 {
+	rewrite(t, fs, path.Join(dir, metas[0].ID, peerFile(1, 1000).Name), func(b []byte) []byte { b[7] ^= 1; return b })
+	if pulled, err := receive(s, 20, 100, peerFile(1, 2500)); err != nil || pulled != 2500 {
 		t.Errorf("pulled %d bytes, want 2500; %v", pulled, err)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// sent is a file of a peer's snapshot: the first bytes of what state says.
-func sent(number uint64, bytes int64) File {
+// peerFile is a file of a peer's snapshot: the first bytes of what state says.
+func peerFile(number uint64, bytes int64) File {
 	return File{Name: fmt.Sprintf("%016x-abcdefgh.seg", number), Bytes: bytes, ID: fmt.Sprintf("id-%d", number)}
 }
 
@@ -23,7 +23,7 @@ func sent(number uint64, bytes int64) File {
 func content(f File) []byte {
 	var number uint64
 	fmt.Sscanf(f.ID, "id-%d", &number)
-	return state(number, 1<<13)[:f.Bytes]
+	return stateData(number, 1<<13)[:f.Bytes]
 }
 
 // pull gets what an arrival lacks, in pieces.
@@ -59,16 +59,16 @@ func install(s *Store, index uint64, r io.Reader) error {
 
 // receive lets a whole snapshot arrive, and be restored.
 func receive(s *Store, index uint64, n int, files ...File) (pulled int64, err error) {
-	a, err := s.Arrive(files, anyRoom)
+	a, err := s.Arrive(files, unlimitedSpace)
 	if err != nil {
 		return 0, err
 	}
-	landed := false
-	defer func() { err = errors.Join(err, a.Close(landed)) }()
+	installed := false
+	defer func() { err = errors.Join(err, a.Close(installed)) }()
 	if pulled, err = pull(a); err != nil {
 		return pulled, err
 	}
-	if err := a.KeepState(bytes.NewReader(state(index, n)), int64(n)); err != nil {
+	if err := a.KeepState(bytes.NewReader(stateData(index, n)), int64(n)); err != nil {
 		return pulled, err
 	}
 	r, err := a.Offer(index, 3)
@@ -76,7 +76,7 @@ func receive(s *Store, index uint64, n int, files ...File) (pulled int64, err er
 		return pulled, err
 	}
 	err = install(s, index, r)
-	if landed = err == nil; landed {
+	if installed = err == nil; installed {
 		s.Restored()
 	}
 	return pulled, err
@@ -94,11 +94,11 @@ func wantReceived(t testing.TB, s *Store, n int) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if b, err := io.ReadAll(r); err != nil || !bytes.Equal(b, state(m.Index, n)) {
+		if b, err := io.ReadAll(r); err != nil || !bytes.Equal(b, stateData(m.Index, n)) {
 			t.Fatalf("snapshot %d: state of %d bytes, %v", m.Index, len(b), err)
 		}
 		for _, f := range r.Files() {
-			if got := whole(t, s.fs, path.Join(r.Folder(), f.Name)); !bytes.HasPrefix(got, content(f)) {
+			if got := readFile(t, s.fs, path.Join(r.Folder(), f.Name)); !bytes.HasPrefix(got, content(f)) {
 				t.Fatalf("snapshot %d: %s has other bytes", m.Index, f.Name)
 			}
 		}
@@ -108,47 +108,47 @@ func wantReceived(t testing.TB, s *Store, n int) {
 	}
 }
 
-// anyRoom is on a disk for whatever arrives.
-func anyRoom(int64) error { return nil }
+// unlimitedSpace is on a disk for whatever arrives.
+func unlimitedSpace(int64) error { return nil }
 
-func gathered(s *Store) []string {
-	names, _ := s.fs.List(s.incoming())
+func stagedFiles(s *Store) []string {
+	names, _ := s.fs.List(s.stagingDir())
 	return names
 }
 
-func TestOnlyWhatIsNotHereIsLacking(t *testing.T) {
-	s := open(t, newFS(t))
+func TestReceiveTransfersOnlyMissingData(t *testing.T) {
+	s := openTestStore(t, newFS(t))
 	for _, c := range []struct {
-		what   string
+		name   string
 		index  uint64
 		files  []File
 		pulled int64
 	}{
-		{"nothing is here", 10, []File{sent(1, 5000), sent(2, 3000)}, 8000},
-		{"one file is, under another name", 20, []File{{"x.seg", 5000, "id-1"}, sent(3, 700)}, 700},
-		{"one has grown", 30, []File{sent(1, 5000), sent(3, 1500)}, 800},
-		{"one was longer, and one is new", 40, []File{sent(3, 900), sent(4, 100)}, 100},
-		{"all are here", 50, []File{sent(3, 1500), sent(4, 100)}, 0},
+		{"nothing is here", 10, []File{peerFile(1, 5000), peerFile(2, 3000)}, 8000},
+		{"one file is, under another name", 20, []File{{"x.seg", 5000, "id-1"}, peerFile(3, 700)}, 700},
+		{"one has grown", 30, []File{peerFile(1, 5000), peerFile(3, 1500)}, 800},
+		{"one was longer, and one is new", 40, []File{peerFile(3, 900), peerFile(4, 100)}, 100},
+		{"all are here", 50, []File{peerFile(3, 1500), peerFile(4, 100)}, 0},
 	} {
 		got, err := receive(s, c.index, 100, c.files...)
 		if err != nil || got != c.pulled {
-			t.Fatalf("%s: pulled %d bytes, want %d; %v", c.what, got, c.pulled, err)
+			t.Fatalf("%s: pulled %d bytes, want %d; %v", c.name, got, c.pulled, err)
 		}
-		if left := gathered(s); len(left) != 0 {
-			t.Fatalf("%s: left behind %q", c.what, left)
+		if left := stagedFiles(s); len(left) != 0 {
+			t.Fatalf("%s: left behind %q", c.name, left)
 		}
 		if got := indexes(t, s); got[0] != c.index {
-			t.Fatalf("%s: snapshots %v", c.what, got)
+			t.Fatalf("%s: snapshots %v", c.name, got)
 		}
 		wantReceived(t, s, 100)
 	}
 }
 
-func TestALaterTryGoesOnWithWhatIsThere(t *testing.T) {
+func TestReceiveResumesEarlierAttempt(t *testing.T) {
 	fs := newFS(t)
-	s := open(t, fs)
-	begin := func(files []File, bytes ...int) { // the last file is not finished
-		a, err := s.Arrive(files, anyRoom)
+	s := openTestStore(t, fs)
+	receivePartly := func(files []File, bytes ...int) { // the last file is not finished
+		a, err := s.Arrive(files, unlimitedSpace)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -166,8 +166,8 @@ func TestALaterTryGoesOnWithWhatIsThere(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	lacks := func(files ...File) (lacks string) {
-		a, err := s.Arrive(files, anyRoom)
+	missing := func(files ...File) (lacks string) {
+		a, err := s.Arrive(files, unlimitedSpace)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -179,42 +179,42 @@ func TestALaterTryGoesOnWithWhatIsThere(t *testing.T) {
 		}
 		return lacks
 	}
-	files := []File{sent(1, 500), sent(2, 800)}
-	begin(files, 500, 300)
-	if got := lacks(files...); got != "id-2 from 300;" {
+	files := []File{peerFile(1, 500), peerFile(2, 800)}
+	receivePartly(files, 500, 300)
+	if got := missing(files...); got != "id-2 from 300;" {
 		t.Errorf("after a cut: %s", got)
 	}
-	if got := lacks(sent(1, 600), sent(2, 800), sent(3, 10)); got != "id-1 from 500;id-2 from 300;id-3 from 0;" {
+	if got := missing(peerFile(1, 600), peerFile(2, 800), peerFile(3, 10)); got != "id-1 from 500;id-2 from 300;id-3 from 0;" {
 		t.Errorf("with a later snapshot: %s", got)
 	}
-	if got := lacks(sent(1, 400), sent(2, 200)); got != "" {
+	if got := missing(peerFile(1, 400), peerFile(2, 200)); got != "" {
 		t.Errorf("with an earlier one: %s", got)
 	}
-	begin(files, 500, 300)
-	s = open(t, fs.Crash(vfs.LoseAll))
-	if got := lacks(files...); got != "id-2 from 0;" {
+	receivePartly(files, 500, 300)
+	s = openTestStore(t, fs.Crash(vfs.LoseAll))
+	if got := missing(files...); got != "id-2 from 0;" {
 		t.Errorf("after a crash: %s", got)
 	}
-	if got := lacks(sent(2, 800)); got != "id-2 from 0;" || len(gathered(s)) != 0 {
-		t.Errorf("what nobody asks for stays: %q", gathered(s))
+	if got := missing(peerFile(2, 800)); got != "id-2 from 0;" || len(stagedFiles(s)) != 0 {
+		t.Errorf("what nobody asks for stays: %q", stagedFiles(s))
 	}
-	begin(files, 500, 300)
+	receivePartly(files, 500, 300)
 	mustTake(t, s, 70, 10)
-	if left := gathered(s); len(left) != 0 {
+	if left := stagedFiles(s); len(left) != 0 {
 		t.Errorf("a later snapshot leaves %q", left)
 	}
 }
 
 // A file that has grown is begun with a copy of the shorter one: that has to
 // fit, too.
-func TestNothingIsWrittenOfASnapshotThatHasNoRoom(t *testing.T) {
+func TestReceiveWritesNothingWithoutSpace(t *testing.T) {
 	fs := newFS(t)
-	s := open(t, fs)
-	if _, err := receive(s, 10, 100, sent(1, 5000), sent(2, 100)); err != nil {
+	s := openTestStore(t, fs)
+	if _, err := receive(s, 10, 100, peerFile(1, 5000), peerFile(2, 100)); err != nil {
 		t.Fatal(err)
 	}
-	errRoom := errors.New("no room")
-	files := []File{sent(1, 6000), sent(2, 100), sent(3, 10)}
+	errNoSpace := errors.New("no room")
+	files := []File{peerFile(1, 6000), peerFile(2, 100), peerFile(3, 10)}
 	written := 0
 	fs.Inject(func(op vfs.Op, name string) error {
 		if op == vfs.OpWrite || op == vfs.OpCreate {
@@ -223,7 +223,7 @@ func TestNothingIsWrittenOfASnapshotThatHasNoRoom(t *testing.T) {
 		return nil
 	})
 	need := int64(0)
-	if _, err := s.Arrive(files, func(bytes int64) error { need = bytes; return errRoom }); !errors.Is(err, errRoom) {
+	if _, err := s.Arrive(files, func(bytes int64) error { need = bytes; return errNoSpace }); !errors.Is(err, errNoSpace) {
 		t.Errorf("it arrives: %v", err)
 	}
 	if written > 0 || need != 6010 {
@@ -236,13 +236,13 @@ func TestNothingIsWrittenOfASnapshotThatHasNoRoom(t *testing.T) {
 	wantReceived(t, s, 100)
 }
 
-func TestACrashWhileASnapshotArrivesLeavesNoneThatLacksAByte(t *testing.T) {
+func TestCrashDuringReceiveLeavesIntactSnapshots(t *testing.T) {
 	const n = 1000
-	files := []File{sent(2, 4000), sent(3, 2500), sent(4, 10)}
+	files := []File{peerFile(2, 4000), peerFile(3, 2500), peerFile(4, 10)}
 	for _, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseHalf, vfs.LoseNothing} {
 		fs := newFS(t)
-		s := open(t, fs)
-		if _, err := receive(s, 9, n, sent(1, 300), sent(2, 1500)); err != nil {
+		s := openTestStore(t, fs)
+		if _, err := receive(s, 9, n, peerFile(1, 300), peerFile(2, 1500)); err != nil {
 			t.Fatal(err)
 		}
 		var crashed []*vfs.Mem
@@ -255,7 +255,7 @@ func TestACrashWhileASnapshotArrivesLeavesNoneThatLacksAByte(t *testing.T) {
 		}
 		fs.Inject(nil)
 		for i, c := range append(crashed, fs.Crash(loss)) {
-			s := open(t, c)
+			s := openTestStore(t, c)
 			got := indexes(t, s)
 			if len(got) == 0 || got[0] != 9 && got[0] != 10 || i == len(crashed) && got[0] != 10 {
 				t.Fatalf("loss %d, before call %d: snapshots %v", loss, i, got)
@@ -269,13 +269,13 @@ func TestACrashWhileASnapshotArrivesLeavesNoneThatLacksAByte(t *testing.T) {
 	}
 }
 
-func TestAnErrorWhileASnapshotArrivesIsTriedAgain(t *testing.T) {
+func TestReceiveCanBeRetriedAfterIOError(t *testing.T) {
 	const n = 1000
-	files := []File{sent(2, 4000), sent(3, 2500)}
+	files := []File{peerFile(2, 4000), peerFile(3, 2500)}
 	for point := 0; ; point++ {
 		fs := newFS(t)
-		s := open(t, fs)
-		if _, err := receive(s, 9, n, sent(1, 300), sent(2, 1500)); err != nil {
+		s := openTestStore(t, fs)
+		if _, err := receive(s, 9, n, peerFile(1, 300), peerFile(2, 1500)); err != nil {
 			t.Fatal(err)
 		}
 		calls, hit := 0, vfs.Op("")
@@ -299,7 +299,7 @@ func TestAnErrorWhileASnapshotArrivesIsTriedAgain(t *testing.T) {
 			t.Fatalf("after %s failed: %v", hit, err)
 		}
 		wantReceived(t, s, n)
-		s = open(t, fs.Crash(vfs.LoseAll))
+		s = openTestStore(t, fs.Crash(vfs.LoseAll))
 		if got := indexes(t, s); len(got) == 0 || got[0] != 11 {
 			t.Fatalf("after %s failed, and a crash: %v", hit, got)
 		}
@@ -307,9 +307,9 @@ func TestAnErrorWhileASnapshotArrivesIsTriedAgain(t *testing.T) {
 	}
 }
 
-func TestAPeersFilesAreChecked(t *testing.T) {
+func TestReceiveRejectsInvalidFiles(t *testing.T) {
 	for _, c := range []struct {
-		what  string
+		name  string
 		files []File
 	}{
 		{"a path", []File{{"../../../etc/passwd.seg", 10, "a"}}},
@@ -331,24 +331,24 @@ func TestAPeersFilesAreChecked(t *testing.T) {
 		{"an identity twice", []File{{"a.seg", 10, "a"}, {"b.seg", 10, "a"}}},
 	} {
 		fs := newFS(t)
-		s := open(t, fs)
-		if _, err := s.Arrive(c.files, anyRoom); !errors.Is(err, ErrRefused) {
-			t.Errorf("%s: %v", c.what, err)
+		s := openTestStore(t, fs)
+		if _, err := s.Arrive(c.files, unlimitedSpace); !errors.Is(err, ErrRefused) {
+			t.Errorf("%s: %v", c.name, err)
 		}
 		if names, _ := fs.List("/data"); len(names) != 1 {
-			t.Errorf("%s: there is %q", c.what, names)
+			t.Errorf("%s: there is %q", c.name, names)
 		}
 	}
-	s := open(t, newFS(t)) // an identity is no path
+	s := openTestStore(t, newFS(t)) // an identity is no path
 	if _, err := receive(s, 10, 10, File{"a.seg", 10, "../../x"}); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestAStateHasAsManyBytesAsWereAnnounced(t *testing.T) {
-	s := open(t, newFS(t))
+func TestReceiveRejectsWrongStateSize(t *testing.T) {
+	s := openTestStore(t, newFS(t))
 	for _, bytesSent := range []int{0, 9, 11, 5000} {
-		a, err := s.Arrive(nil, anyRoom)
+		a, err := s.Arrive(nil, unlimitedSpace)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -361,19 +361,19 @@ func TestAStateHasAsManyBytesAsWereAnnounced(t *testing.T) {
 	}
 }
 
-func TestAnArrivalThatEndsTakesItsSnapshotWithIt(t *testing.T) {
-	s := open(t, newFS(t))
-	a, err := s.Arrive([]File{sent(1, 100)}, anyRoom)
+func TestClosedReceiverFailsInstall(t *testing.T) {
+	s := openTestStore(t, newFS(t))
+	a, err := s.Arrive([]File{peerFile(1, 100)}, unlimitedSpace)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Arrive(nil, anyRoom); !errors.Is(err, errArriving) {
+	if _, err := s.Arrive(nil, unlimitedSpace); !errors.Is(err, errAlreadyReceiving) {
 		t.Errorf("a second one: %v", err)
 	}
 	if _, err := pull(a); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.KeepState(bytes.NewReader(state(10, 100)), 100); err != nil {
+	if err := a.KeepState(bytes.NewReader(stateData(10, 100)), 100); err != nil {
 		t.Fatal(err)
 	}
 	r, err := a.Offer(10, 3)
@@ -389,7 +389,7 @@ func TestAnArrivalThatEndsTakesItsSnapshotWithIt(t *testing.T) {
 	if err := a.Close(false); err != nil {
 		t.Fatal(err)
 	}
-	if err := install(s, 10, r); !errors.Is(err, errWithdrawn) {
+	if err := install(s, 10, r); !errors.Is(err, errReceiverClosed) {
 		t.Errorf("Raft reads on: %v", err)
 	}
 	if got := len(indexes(t, s)); got != 1 {
@@ -397,14 +397,14 @@ func TestAnArrivalThatEndsTakesItsSnapshotWithIt(t *testing.T) {
 	}
 }
 
-func TestAShortFileOfASnapshotThatIsSentIsDamage(t *testing.T) {
+func TestTruncatedLinkedFileQuarantinesSnapshot(t *testing.T) {
 	fs := newFS(t)
-	s := open(t, fs)
-	if _, err := receive(s, 10, 10, sent(1, 100)); err != nil {
+	s := openTestStore(t, fs)
+	if _, err := receive(s, 10, 10, peerFile(1, 100)); err != nil {
 		t.Fatal(err)
 	}
 	metas, _ := s.List()
-	rewrite(t, fs, path.Join(dir, metas[0].ID, sent(1, 100).Name), func(b []byte) []byte { return b[:50] })
+	rewrite(t, fs, path.Join(dir, metas[0].ID, peerFile(1, 100).Name), func(b []byte) []byte { return b[:50] })
 	r, err := s.LocalOpen(metas[0].ID)
 	if err != nil {
 		t.Fatal(err)
@@ -423,9 +423,9 @@ func TestAShortFileOfASnapshotThatIsSentIsDamage(t *testing.T) {
 	}
 }
 
-func TestAFileThatIsNotWhatItsIdentityPromisesIsNotReliedOn(t *testing.T) {
+func TestFileNotMatchingIDIsRejected(t *testing.T) {
 	fs := newFS(t)
-	s := open(t, fs)
+	s := openTestStore(t, fs)
 	s.CheckFiles(func(f io.ReaderAt, n int64, id string) error {
 		b := make([]byte, n)
 		if _, err := f.ReadAt(b, 0); err != nil || !bytes.Equal(b, content(File{Bytes: n, ID: id})) {
@@ -433,7 +433,7 @@ func TestAFileThatIsNotWhatItsIdentityPromisesIsNotReliedOn(t *testing.T) {
 		}
 		return nil
 	})
-	a, err := s.Arrive([]File{sent(1, 100)}, anyRoom)
+	a, err := s.Arrive([]File{peerFile(1, 100)}, unlimitedSpace)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -441,15 +441,15 @@ func TestAFileThatIsNotWhatItsIdentityPromisesIsNotReliedOn(t *testing.T) {
 	if err := errors.Join(err, a.Finish(0)); !errors.Is(err, errInject) {
 		t.Errorf("another file: %v", err)
 	}
-	if err := a.Close(false); err != nil || len(gathered(s)) != 0 {
-		t.Errorf("it stays: %v, %q", err, gathered(s))
+	if err := a.Close(false); err != nil || len(stagedFiles(s)) != 0 {
+		t.Errorf("it stays: %v, %q", err, stagedFiles(s))
 	}
-	if _, err := receive(s, 10, 10, sent(1, 100), sent(2, 50)); err != nil {
+	if _, err := receive(s, 10, 10, peerFile(1, 100), peerFile(2, 50)); err != nil {
 		t.Fatal(err)
 	}
 	metas, _ := s.List()
-	rewrite(t, fs, path.Join(dir, metas[0].ID, sent(1, 100).Name), func(b []byte) []byte { b[7] ^= 1; return b })
-	if pulled, err := receive(s, 20, 10, sent(1, 100), sent(2, 50)); err != nil || pulled != 100 {
+	rewrite(t, fs, path.Join(dir, metas[0].ID, peerFile(1, 100).Name), func(b []byte) []byte { b[7] ^= 1; return b })
+	if pulled, err := receive(s, 20, 10, peerFile(1, 100), peerFile(2, 50)); err != nil || pulled != 100 {
 		t.Errorf("one of this node's own: pulled %d bytes, %v", pulled, err)
 	}
 	if got := indexes(t, s); got[0] != 20 {
@@ -457,11 +457,11 @@ func TestAFileThatIsNotWhatItsIdentityPromisesIsNotReliedOn(t *testing.T) {
 	}
 }
 
-func TestAPartWhoseSyncFailedIsBegunAnew(t *testing.T) {
+func TestPartialFileRestartsAfterSyncError(t *testing.T) {
 	fs := newFS(t)
-	s := open(t, fs)
+	s := openTestStore(t, fs)
 	big := File{Name: "a.seg", Bytes: 2 * partSyncBytes, ID: "big"}
-	a, err := s.Arrive([]File{big}, anyRoom)
+	a, err := s.Arrive([]File{big}, unlimitedSpace)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -478,7 +478,7 @@ func TestAPartWhoseSyncFailedIsBegunAnew(t *testing.T) {
 	if err := a.Close(false); err != nil {
 		t.Fatal(err)
 	}
-	a, err = s.Arrive([]File{big}, anyRoom)
+	a, err = s.Arrive([]File{big}, unlimitedSpace)
 	if err != nil || a.Lacks()[0].From != 0 {
 		t.Errorf("it goes on from %d, %v", a.Lacks()[0].From, err)
 	}

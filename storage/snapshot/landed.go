@@ -10,14 +10,14 @@ import (
 // tried to restore it. Until that is done nothing depends on it: the state, and
 // the log behind the snapshot before, are what they were.
 
-// land notes that a snapshot of a peer's is about to be in the list. One before
+// markUnrestored notes that a snapshot of a peer's is about to be in the list. One before
 // it that was not restored goes: there is one at most that nothing depends on.
-func (s *Store) land(id string) error {
+func (s *Store) markUnrestored(id string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	err := s.discardLanded()
+	err := s.discardUnrestoredLocked()
 	if err == nil {
-		s.landed = id
+		s.unrestored = id
 	}
 	return err
 }
@@ -25,7 +25,7 @@ func (s *Store) land(id string) error {
 // Restored says that the state is that of the newest snapshot that a peer sent.
 func (s *Store) Restored() {
 	s.mu.Lock()
-	s.landed = ""
+	s.unrestored = ""
 	s.mu.Unlock()
 }
 
@@ -33,22 +33,22 @@ func (s *Store) Restored() {
 // also if it was set aside: no later start is to miss what it stood for. With
 // sound what was gathered for it is good for the next try; else that gets all of
 // it anew.
-func (s *Store) Discard(sound bool) error {
+func (s *Store) Discard(keepStaged bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.offered != nil && !sound {
-		s.offered.arrival.unsound = true
+	if s.offered != nil && !keepStaged {
+		s.offered.receiver.corrupt = true
 	}
-	return s.discardLanded()
+	return s.discardUnrestoredLocked()
 }
 
-// discardLanded runs with mu held. That the snapshot has lost its name is durable
+// discardUnrestoredLocked runs with mu held. That the snapshot has lost its name is durable
 // before the first of its files goes, as with discard.
-func (s *Store) discardLanded() error {
-	if s.landed == "" {
+func (s *Store) discardUnrestoredLocked() error {
+	if s.unrestored == "" {
 		return nil
 	}
-	path := filepath.Join(s.dir, s.landed)
+	path := filepath.Join(s.dir, s.unrestored)
 	for _, name := range []string{path, path + damagedSuffix} {
 		if err := s.fs.Rename(name, path+tmpSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -57,6 +57,6 @@ func (s *Store) discardLanded() error {
 	if err := s.fs.SyncDir(s.dir); err != nil {
 		return err
 	}
-	s.landed = ""
+	s.unrestored = ""
 	return s.fs.Remove(path + tmpSuffix)
 }

@@ -16,15 +16,15 @@ import (
 
 const linkedBytesEach = 3000
 
-// origin makes a synced file of an owner, and bytes behind those that count.
-func origin(t testing.TB, fs vfs.FS, number uint64) string {
+// createSourceFile makes a synced file of an owner, and bytes behind those that count.
+func createSourceFile(t testing.TB, fs vfs.FS, number uint64) string {
 	t.Helper()
 	name := fmt.Sprintf("/data/origin-%d", number)
 	f, err := fs.Create(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.Write(append(state(number, linkedBytesEach), "and more"...)); err != nil {
+	if _, err := f.Write(append(stateData(number, linkedBytesEach), "and more"...)); err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(f.Sync(), f.Close(), fs.SyncDir("/data")); err != nil {
@@ -47,7 +47,7 @@ func takeLinked(s *Store, index uint64, n int) error {
 			return errors.Join(err, k.Cancel())
 		}
 	}
-	if _, err := k.Write(state(index, n)); err != nil {
+	if _, err := k.Write(stateData(index, n)); err != nil {
 		return errors.Join(err, k.Cancel())
 	}
 	return k.Close()
@@ -61,7 +61,7 @@ func wantLinked(t testing.TB, s *Store, n int) {
 		t.Fatal(err)
 	}
 	for _, m := range metas {
-		want := state(m.Index, n)
+		want := stateData(m.Index, n)
 		r, err := s.LocalOpen(m.ID)
 		if err != nil {
 			t.Fatal(err)
@@ -71,7 +71,7 @@ func wantLinked(t testing.TB, s *Store, n int) {
 		}
 		for i, f := range r.Files() {
 			number := m.Index - 1 + uint64(i)
-			if got := whole(t, s.fs, path.Join(r.Folder(), f.Name)); !bytes.HasPrefix(got, state(number, linkedBytesEach)) ||
+			if got := readFile(t, s.fs, path.Join(r.Folder(), f.Name)); !bytes.HasPrefix(got, stateData(number, linkedBytesEach)) ||
 				f != (File{fmt.Sprintf("%d.seg", number), linkedBytesEach, fmt.Sprintf("%d.seg", number)}) {
 				t.Fatalf("snapshot %d: file %+v has %d bytes", m.Index, f, len(got))
 			}
@@ -79,13 +79,13 @@ func wantLinked(t testing.TB, s *Store, n int) {
 		if err := r.Close(); err != nil || len(r.Files()) != 2 {
 			t.Fatalf("snapshot %d: %d files, %v", m.Index, len(r.Files()), err)
 		}
-		if got, err := read(s, m.ID); err != nil || !bytes.Equal(got, want) || m.Size != int64(len(want)) {
+		if got, err := readState(s, m.ID); err != nil || !bytes.Equal(got, want) || m.Size != int64(len(want)) {
 			t.Fatalf("snapshot %d: read %d bytes of %d, %v", m.Index, len(got), m.Size, err)
 		}
 	}
 }
 
-func whole(t testing.TB, fs vfs.FS, name string) []byte {
+func readFile(t testing.TB, fs vfs.FS, name string) []byte {
 	t.Helper()
 	f, err := fs.Open(name)
 	if err != nil {
@@ -100,9 +100,9 @@ func whole(t testing.TB, fs vfs.FS, name string) []byte {
 
 func TestLinkedFilesBelongToTheSnapshot(t *testing.T) {
 	fs := newFS(t)
-	s := open(t, fs)
+	s := openTestStore(t, fs)
 	for number := range uint64(11) {
-		origin(t, fs, number)
+		createSourceFile(t, fs, number)
 	}
 	for _, index := range []uint64{8, 9, 10} {
 		if err := takeLinked(s, index, 2*blockBytes+9); err != nil {
@@ -125,13 +125,13 @@ func TestLinkedFilesBelongToTheSnapshot(t *testing.T) {
 	}
 }
 
-func TestACrashAtAnyPointLeavesAWholeSnapshotWithItsFiles(t *testing.T) {
+func TestCrashLeavesLinkedFilesIntact(t *testing.T) {
 	const n = 1000
 	for _, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseHalf, vfs.LoseNothing} {
 		fs := newFS(t)
-		s := open(t, fs)
+		s := openTestStore(t, fs)
 		for number := range uint64(12) {
-			origin(t, fs, number)
+			createSourceFile(t, fs, number)
 		}
 		if err := errors.Join(takeLinked(s, 8, n), takeLinked(s, 9, n)); err != nil {
 			t.Fatal(err)
@@ -146,7 +146,7 @@ func TestACrashAtAnyPointLeavesAWholeSnapshotWithItsFiles(t *testing.T) {
 		}
 		fs.Inject(nil)
 		for i, c := range append(crashed, fs.Crash(loss)) {
-			s := open(t, c)
+			s := openTestStore(t, c)
 			got := indexes(t, s)
 			if len(got) == 0 || got[0] != 9 && got[0] != 10 || i == len(crashed) && got[0] != 10 {
 				t.Fatalf("loss %d, before call %d: snapshots %v", loss, i, got)
@@ -159,13 +159,13 @@ func TestACrashAtAnyPointLeavesAWholeSnapshotWithItsFiles(t *testing.T) {
 	}
 }
 
-func TestAnErrorAtAnyPointLeavesAWholeSnapshotWithItsFiles(t *testing.T) {
+func TestIOErrorLeavesLinkedFilesIntact(t *testing.T) {
 	const n = 1000
 	for point := 0; ; point++ {
 		fs := newFS(t)
-		s := open(t, fs)
+		s := openTestStore(t, fs)
 		for number := range uint64(12) {
-			origin(t, fs, number)
+			createSourceFile(t, fs, number)
 		}
 		if err := takeLinked(s, 9, n); err != nil {
 			t.Fatal(err)
@@ -187,7 +187,7 @@ func TestAnErrorAtAnyPointLeavesAWholeSnapshotWithItsFiles(t *testing.T) {
 			t.Errorf("%s failed and nobody heard", hit)
 		}
 		for _, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseNothing} {
-			s := open(t, fs.Crash(loss))
+			s := openTestStore(t, fs.Crash(loss))
 			if got := indexes(t, s); len(got) == 0 || err == nil && got[0] != 10 {
 				t.Fatalf("%s failed (%v): snapshots %v", hit, err, got)
 			}
@@ -196,10 +196,10 @@ func TestAnErrorAtAnyPointLeavesAWholeSnapshotWithItsFiles(t *testing.T) {
 	}
 }
 
-func TestALinkThatLeadsElsewhereIsRefused(t *testing.T) {
+func TestLinkRejectsInvalidFile(t *testing.T) {
 	fs := newFS(t)
-	s := open(t, fs)
-	from := origin(t, fs, 1)
+	s := openTestStore(t, fs)
+	from := createSourceFile(t, fs, 1)
 	k, err := s.Create(raft.SnapshotVersionMax, 5, 3, members, 1, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -217,8 +217,8 @@ func TestALinkThatLeadsElsewhereIsRefused(t *testing.T) {
 	}
 }
 
-func TestAnUnfinishedLinkSpoilsTheSnapshot(t *testing.T) {
-	s := open(t, newFS(t))
+func TestFailedLinkFailsSnapshot(t *testing.T) {
+	s := openTestStore(t, newFS(t))
 	k, err := s.Create(raft.SnapshotVersionMax, 5, 3, members, 1, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -231,11 +231,11 @@ func TestAnUnfinishedLinkSpoilsTheSnapshot(t *testing.T) {
 	}
 }
 
-func TestASnapshotThatIsReadStaysUntilItIsClosed(t *testing.T) {
+func TestOpenSnapshotIsRetainedUntilClose(t *testing.T) {
 	fs := newFS(t)
-	s := open(t, fs)
+	s := openTestStore(t, fs)
 	for number := range uint64(13) {
-		origin(t, fs, number)
+		createSourceFile(t, fs, number)
 	}
 	mustTakeLinked := func(index uint64) {
 		t.Helper()
@@ -273,11 +273,11 @@ func TestASnapshotThatIsReadStaysUntilItIsClosed(t *testing.T) {
 	}
 }
 
-func TestWhatOnlyOldSnapshotsLinkIsCountedAndTrimmed(t *testing.T) {
+func TestLinkedBytesBeforeAndAfterTrim(t *testing.T) {
 	fs := newFS(t)
-	s := open(t, fs)
+	s := openTestStore(t, fs)
 	for number := range uint64(4) {
-		origin(t, fs, number)
+		createSourceFile(t, fs, number)
 	}
 	for _, index := range []uint64{1, 2} { // of files 0 and 1, 1 and 2
 		if err := takeLinked(s, index, 10); err != nil {

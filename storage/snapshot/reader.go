@@ -18,7 +18,7 @@ import (
 // at which nobody looks here.
 type Reader struct {
 	store  *Store
-	about  description
+	meta   metadata
 	file   vfs.File
 	closed bool
 
@@ -30,18 +30,18 @@ type Reader struct {
 }
 
 // Meta describes the snapshot; its size is that of the state.
-func (r *Reader) Meta() raft.SnapshotMeta { return r.about.SnapshotMeta }
+func (r *Reader) Meta() raft.SnapshotMeta { return r.meta.SnapshotMeta }
 
 // Files are the linked files, in the order in which they were linked.
-func (r *Reader) Files() []File { return r.about.Files }
+func (r *Reader) Files() []File { return r.meta.Files }
 
 // Folder is where the linked files are, empty if there are none. It stays at
 // least until Close.
 func (r *Reader) Folder() string {
-	if len(r.about.Files) == 0 {
+	if len(r.meta.Files) == 0 {
 		return ""
 	}
-	return filepath.Join(r.store.dir, r.about.ID)
+	return filepath.Join(r.store.dir, r.meta.ID)
 }
 
 // Read is io.Reader's.
@@ -50,24 +50,24 @@ func (r *Reader) Read(b []byte) (int, error) {
 		if r.err != nil {
 			return 0, r.err
 		}
-		r.err = r.judge(r.next())
+		r.err = r.quarantineIfDamaged(r.readBlock())
 	}
 	n := copy(b, r.rest)
 	r.rest = r.rest[n:]
 	return n, nil
 }
 
-// judge takes a snapshot out of the list if err says that it is damaged.
-func (r *Reader) judge(err error) error {
+// quarantineIfDamaged takes a snapshot out of the list if err says that it is damaged.
+func (r *Reader) quarantineIfDamaged(err error) error {
 	if errors.Is(err, ErrDamaged) {
-		r.store.setAside(r.about.ID, err)
+		r.store.quarantine(r.meta.ID, err)
 	}
 	return err
 }
 
-// next reads a block of the state.
-func (r *Reader) next() error {
-	if r.read == r.about.Size {
+// readBlock reads a block of the state.
+func (r *Reader) readBlock() error {
+	if r.read == r.meta.Size {
 		return io.EOF
 	}
 	var head [blockHeader]byte
@@ -75,11 +75,11 @@ func (r *Reader) next() error {
 		return err
 	}
 	n := binary.LittleEndian.Uint32(head[:])
-	if n == 0 || n > blockBytes || r.read+int64(n) > r.about.Size {
+	if n == 0 || n > blockBytes || r.read+int64(n) > r.meta.Size {
 		return fmt.Errorf("%w: block %d says it has %d bytes", ErrDamaged, r.blocks, n)
 	}
 	if r.buf == nil {
-		r.buf = make([]byte, min(blockBytes, r.about.Size))
+		r.buf = make([]byte, min(blockBytes, r.meta.Size))
 	}
 	payload := r.buf[:n]
 	if err := r.fill(payload); err != nil {
@@ -97,10 +97,10 @@ func (r *Reader) next() error {
 func (r *Reader) fill(b []byte) error {
 	_, err := io.ReadFull(r.file, b)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("%w: it ends in block %d, after %d of %d bytes", ErrDamaged, r.blocks, r.read, r.about.Size)
+		return fmt.Errorf("%w: it ends in block %d, after %d of %d bytes", ErrDamaged, r.blocks, r.read, r.meta.Size)
 	}
 	if err != nil {
-		return fmt.Errorf("read snapshot %s: %w", r.about.ID, err)
+		return fmt.Errorf("read snapshot %s: %w", r.meta.ID, err)
 	}
 	return nil
 }
@@ -112,6 +112,6 @@ func (r *Reader) Close() error {
 	}
 	r.closed = true
 	err := r.file.Close()
-	r.store.unpin(r.about.ID)
+	r.store.unpin(r.meta.ID)
 	return err
 }

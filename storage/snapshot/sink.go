@@ -29,16 +29,16 @@ type Sink struct {
 	files []File
 	file  vfs.File
 
-	block  []byte // header's room, then payload
-	blocks uint64
-	bytes  int64 // of the file
-	out    int64 // of them that were sent to the disk: large messages may be in it
-	failed error // of a Write: the snapshot cannot be finished
+	block   []byte // header's room, then payload
+	blocks  uint64
+	bytes   int64 // of the file
+	flushed int64 // of them that were sent to the disk: large messages may be in it
+	failed  error // of a Write: the snapshot cannot be finished
 
 	received bool // a peer sent it
 
-	ended bool
-	err   error // what the first Close or Cancel answered
+	closed bool
+	err    error // what the first Close or Cancel answered
 }
 
 // ID is raft.SnapshotSink's.
@@ -46,7 +46,7 @@ func (k *Sink) ID() string { return k.meta.ID }
 
 // Write gathers state into blocks.
 func (k *Sink) Write(b []byte) (int, error) {
-	if k.ended {
+	if k.closed {
 		return 0, errors.Join(errors.New("write to an ended snapshot"), k.err)
 	}
 	written := 0
@@ -70,7 +70,7 @@ func (k *Sink) Write(b []byte) (int, error) {
 func (k *Sink) Link(name, path string, bytes int64, id string) error {
 	f := File{Name: name, Bytes: bytes, ID: id}
 	switch {
-	case k.ended:
+	case k.closed:
 		return errors.Join(errors.New("link into an ended snapshot"), k.err)
 	case !f.valid():
 		return fmt.Errorf("link %s into snapshot: bad name, id or length", name)
@@ -96,13 +96,13 @@ func (k *Sink) flush() error {
 	k.blocks++
 	k.bytes += int64(len(k.block))
 	k.block = k.block[:blockHeader]
-	if k.bytes-k.out < vfs.StepBytes {
+	if k.bytes-k.flushed < vfs.StepBytes {
 		return nil
 	}
-	if err := vfs.WriteOut(k.file, k.out, k.bytes); err != nil {
+	if err := vfs.WriteOut(k.file, k.flushed, k.bytes); err != nil {
 		return fmt.Errorf("write snapshot: %w", err)
 	}
-	k.out = k.bytes
+	k.flushed = k.bytes
 	return nil
 }
 
@@ -116,12 +116,12 @@ func blockSum(number uint64, payload []byte) uint32 {
 // Close makes the snapshot durable and the newest one. Raft may discard its
 // log up to here once this has answered nil.
 func (k *Sink) Close() error {
-	if k.ended {
+	if k.closed {
 		return k.err
 	}
-	k.ended = true
+	k.closed = true
 	if k.received { // before it has its name: nobody may take it for restored
-		k.failed = errors.Join(k.failed, k.store.land(k.meta.ID))
+		k.failed = errors.Join(k.failed, k.store.markUnrestored(k.meta.ID))
 	}
 	k.err = k.finish()
 	if k.err != nil {
@@ -150,7 +150,7 @@ func (k *Sink) finish() error {
 		return fmt.Errorf("finish snapshot: %w", err)
 	}
 	k.block = nil
-	if err := k.store.writeMeta(k.tmp, description{k.meta, k.files}); err != nil {
+	if err := k.store.writeMeta(k.tmp, metadata{k.meta, k.files}); err != nil {
 		return fmt.Errorf("finish snapshot: %w", err)
 	}
 	// The names of the linked files are durable with the folder, as those of
@@ -169,10 +169,10 @@ func (k *Sink) finish() error {
 
 // Cancel gives the snapshot up; after Close it does nothing.
 func (k *Sink) Cancel() error {
-	if k.ended {
+	if k.closed {
 		return nil
 	}
-	k.ended, k.err = true, errCancelled
+	k.closed, k.err = true, errCancelled
 	k.block = nil
 	return errors.Join(k.file.Close(), k.store.fs.Remove(k.tmp))
 }

@@ -58,25 +58,25 @@ type Store struct {
 	retain int
 	log    *slog.Logger
 
-	mu       sync.Mutex // guards moving and removing folders
-	pins     map[string]pin
-	check    FileCheck // of files that arrive; nil: none
-	verifier Verifier
-	arriving bool   // an Arrival is open
-	offered  *offer // the one that Raft is about to make a snapshot of; nil: none
-	landed   string // a peer's snapshot that is not restored yet; "": none
+	mu         sync.Mutex // guards moving and removing folders
+	pins       map[string]pin
+	check      FileCheck // of files that arrive; nil: none
+	verifier   Verifier
+	receiving  bool   // an Arrival is open
+	offered    *offer // the one that Raft is about to make a snapshot of; nil: none
+	unrestored string // a peer's snapshot that is not restored yet; "": none
 
-	lost chan struct{} // cap 1
+	quarantined chan struct{} // cap 1
 }
 
 // pin keeps the folder of a snapshot.
 type pin struct {
 	readers int
-	due     bool // to be removed when they have gone
+	expired bool // to be removed when they have gone
 }
 
 // Lost says that a snapshot was found to be damaged and set aside.
-func (s *Store) Lost() <-chan struct{} { return s.lost }
+func (s *Store) Lost() <-chan struct{} { return s.quarantined }
 
 // Open opens the snapshots in dir, makes the folder if need be, and removes
 // what an earlier process left unfinished. It keeps the newest retain ones.
@@ -90,7 +90,7 @@ func Open(fs vfs.FS, dir string, retain int, log *slog.Logger) (*Store, error) {
 	if err := fs.SyncDir(filepath.Dir(dir)); err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}
-	s := &Store{fs: fs, dir: dir, retain: retain, log: log, pins: map[string]pin{}, lost: make(chan struct{}, 1)}
+	s := &Store{fs: fs, dir: dir, retain: retain, log: log, pins: map[string]pin{}, quarantined: make(chan struct{}, 1)}
 	if err := s.cleanIncoming(); err != nil {
 		return nil, fmt.Errorf("remove a partially received snapshot: %w", err)
 	}
@@ -216,7 +216,7 @@ func (s *Store) LocalOpen(id string) (*Reader, error) {
 }
 
 func (s *Store) open(id string) (*Reader, error) {
-	about, err := s.readMeta(id)
+	meta, err := s.readMeta(id)
 	if err != nil {
 		return nil, err
 	}
@@ -224,7 +224,7 @@ func (s *Store) open(id string) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Reader{store: s, about: *about, file: f}, nil
+	return &Reader{store: s, meta: *meta, file: f}, nil
 }
 
 // unpin takes one Reader's pin away, and removes what has waited for that.
@@ -236,7 +236,7 @@ func (s *Store) unpin(id string) {
 		delete(s.pins, id)
 	}
 	s.mu.Unlock()
-	if p.readers == 0 && p.due {
+	if p.readers == 0 && p.expired {
 		s.reapOrWarn()
 	}
 }
@@ -251,7 +251,7 @@ func (s *Store) Files(id string) ([]File, error) {
 	return d.Files, nil
 }
 
-func (s *Store) readMeta(id string) (*description, error) {
+func (s *Store) readMeta(id string) (*metadata, error) {
 	f, err := s.fs.Open(filepath.Join(s.dir, id, metaFile))
 	if err != nil {
 		return nil, err
@@ -267,7 +267,7 @@ func (s *Store) readMeta(id string) (*description, error) {
 	if _, err := fmt.Sscanf(string(b[:8]), "%08x", &sum); err != nil || crc32.Checksum(b[9:], castagnoli) != sum {
 		return nil, fmt.Errorf("%w: description", ErrDamaged)
 	}
-	var d description
+	var d metadata
 	if err := json.Unmarshal(b[9:], &d); err != nil {
 		return nil, fmt.Errorf("%w: description: %w", ErrDamaged, err)
 	}
@@ -279,7 +279,7 @@ func (s *Store) readMeta(id string) (*description, error) {
 	return &d, nil
 }
 
-func (s *Store) writeMeta(dir string, d description) error {
+func (s *Store) writeMeta(dir string, d metadata) error {
 	b, err := json.Marshal(d)
 	if err != nil {
 		return err
@@ -341,19 +341,19 @@ func (s *Store) reapBeyond(retain int) error {
 	if err != nil {
 		return err
 	}
-	if s.landed != "" {
+	if s.unrestored != "" {
 		retain = max(retain, 2) // the log goes on from the one before
 	}
-	var due []string
+	var expired []string
 	for _, old := range list[min(retain, len(list)):] {
-		if p, read := s.pins[old.ID]; read {
-			p.due = true
+		if p, pinned := s.pins[old.ID]; pinned {
+			p.expired = true
 			s.pins[old.ID] = p
 			continue
 		}
-		due = append(due, old.ID)
+		expired = append(expired, old.ID)
 	}
-	if err := s.discard(due); err != nil {
+	if err := s.discard(expired); err != nil {
 		return fmt.Errorf("reap: %w", err)
 	}
 	return s.reapDamaged(list, retain)
@@ -386,47 +386,47 @@ func (s *Store) discard(ids []string) error {
 // reapDamaged removes what is damaged once retain whole ones stand for what it
 // stood for, and of those that were set aside all but the newest in any case: the
 // segments that it links take room. What Newest says is the same without them.
-func (s *Store) reapDamaged(whole []*raft.SnapshotMeta, retain int) error {
+func (s *Store) reapDamaged(intact []*raft.SnapshotMeta, retain int) error {
 	names, err := s.fs.List(s.dir)
 	if err != nil {
 		return fmt.Errorf("reap: %w", err)
 	}
 	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(indexOf(b), indexOf(a)), cmp.Compare(b, a)) })
-	aside := 0
-	var due []string
+	quarantined := 0
+	var expired []string
 	for _, name := range names {
 		newer, listed := 0, strings.HasSuffix(name, tmpSuffix)
-		for _, m := range whole {
+		for _, m := range intact {
 			listed = listed || m.ID == name
 			if m.Index >= indexOf(name) {
 				newer++
 			}
 		}
 		if strings.HasSuffix(name, damagedSuffix) {
-			aside++
+			quarantined++
 		} else if newer < retain {
 			continue // its description could not be read just now
 		}
-		if !listed && (newer >= retain || aside >= 2) {
-			due = append(due, name)
+		if !listed && (newer >= retain || quarantined >= 2) {
+			expired = append(expired, name)
 		}
 	}
-	if err := s.discard(due); err != nil {
+	if err := s.discard(expired); err != nil {
 		return fmt.Errorf("reap: %w", err)
 	}
 	return nil
 }
 
-// setAside takes a damaged snapshot out of the list, so that the one before it
+// quarantine takes a damaged snapshot out of the list, so that the one before it
 // counts, here and for those that we send snapshots to.
-func (s *Store) setAside(id string, why error) {
+func (s *Store) quarantine(id string, cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	path := filepath.Join(s.dir, id)
 	err := s.fs.Rename(path, path+damagedSuffix)
-	s.log.Error("snapshot is damaged and was quarantined", "snapshot", id, "err", errors.Join(why, err))
+	s.log.Error("snapshot is damaged and was quarantined", "snapshot", id, "err", errors.Join(cause, err))
 	select {
-	case s.lost <- struct{}{}:
+	case s.quarantined <- struct{}{}:
 	default:
 	}
 }

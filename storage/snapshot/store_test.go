@@ -19,9 +19,9 @@ import (
 const dir = "/data/snapshots"
 
 var (
-	quiet     = slog.New(slog.DiscardHandler)
-	errInject = errors.New("injected")
-	members   = raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b", Suffrage: raft.Nonvoter}}}
+	discardLogger = slog.New(slog.DiscardHandler)
+	errInject     = errors.New("injected")
+	members       = raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b", Suffrage: raft.Nonvoter}}}
 )
 
 func newFS(t testing.TB) *vfs.Mem {
@@ -32,28 +32,28 @@ func newFS(t testing.TB) *vfs.Mem {
 	return fs
 }
 
-func open(t testing.TB, fs vfs.FS) *Store {
+func openTestStore(t testing.TB, fs vfs.FS) *Store {
 	t.Helper()
-	s, err := Open(fs, dir, 2, quiet)
+	s, err := Open(fs, dir, 2, discardLogger)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
-func state(index uint64, n int) []byte {
+func stateData(index uint64, n int) []byte {
 	b := make([]byte, n)
 	rand.New(rand.NewSource(int64(index))).Read(b)
 	return b
 }
 
-// take writes a snapshot in uneven pieces.
-func take(s *Store, index uint64, n int) error {
+// takeSnapshot writes a snapshot in uneven pieces.
+func takeSnapshot(s *Store, index uint64, n int) error {
 	k, err := s.Create(raft.SnapshotVersionMax, index, 3, members, 1, nil)
 	if err != nil {
 		return err
 	}
-	for b := state(index, n); len(b) > 0; {
+	for b := stateData(index, n); len(b) > 0; {
 		piece := min(len(b), 1+n/7)
 		if _, err := k.Write(b[:piece]); err != nil {
 			return errors.Join(err, k.Cancel())
@@ -65,7 +65,7 @@ func take(s *Store, index uint64, n int) error {
 
 func mustTake(t testing.TB, s *Store, index uint64, n int) {
 	t.Helper()
-	if err := take(s, index, n); err != nil {
+	if err := takeSnapshot(s, index, n); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -82,7 +82,7 @@ func indexes(t testing.TB, s *Store) (list []uint64) {
 	return list
 }
 
-func read(s *Store, id string) ([]byte, error) {
+func readState(s *Store, id string) ([]byte, error) {
 	_, r, err := s.Open(id)
 	if err != nil {
 		return nil, err
@@ -91,16 +91,16 @@ func read(s *Store, id string) ([]byte, error) {
 	return b, errors.Join(err, r.Close())
 }
 
-// wantWhole checks that what the store lists can be read, and is what was written.
-func wantWhole(t testing.TB, s *Store, n int) {
+// wantIntact checks that what the store lists can be read, and is what was written.
+func wantIntact(t testing.TB, s *Store, n int) {
 	t.Helper()
 	metas, err := s.List()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, m := range metas {
-		b, err := read(s, m.ID)
-		if err != nil || !bytes.Equal(b, state(m.Index, n)) || m.Size != int64(n) {
+		b, err := readState(s, m.ID)
+		if err != nil || !bytes.Equal(b, stateData(m.Index, n)) || m.Size != int64(n) {
 			t.Fatalf("snapshot %d: %d bytes of %d, %v", m.Index, len(b), m.Size, err)
 		}
 		if len(m.Configuration.Servers) != 2 || m.ConfigurationIndex != 1 || m.Term != 3 {
@@ -109,17 +109,17 @@ func wantWhole(t testing.TB, s *Store, n int) {
 	}
 }
 
-func TestASnapshotReadsAsItWasWritten(t *testing.T) {
+func TestSnapshotRoundTrip(t *testing.T) {
 	for _, n := range []int{0, 1, 1000, blockBytes - 1, blockBytes, blockBytes + 1, 3*blockBytes + 17} {
-		s := open(t, newFS(t))
+		s := openTestStore(t, newFS(t))
 		mustTake(t, s, 10, n)
-		wantWhole(t, s, n)
+		wantIntact(t, s, n)
 	}
 }
 
-func TestTheNewestTwoAreKeptNewestFirst(t *testing.T) {
+func TestRetainsNewestTwoInOrder(t *testing.T) {
 	fs := newFS(t)
-	s := open(t, fs)
+	s := openTestStore(t, fs)
 	for _, index := range []uint64{10, 9, 300, 20} {
 		mustTake(t, s, index, 10)
 	}
@@ -131,8 +131,8 @@ func TestTheNewestTwoAreKeptNewestFirst(t *testing.T) {
 	}
 }
 
-func TestCloseAndCancelMayBeRepeated(t *testing.T) {
-	s := open(t, newFS(t))
+func TestCloseAndCancelAreIdempotent(t *testing.T) {
+	s := openTestStore(t, newFS(t))
 	k, err := s.Create(raft.SnapshotVersionMax, 5, 3, members, 1, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -165,13 +165,13 @@ func TestCloseAndCancelMayBeRepeated(t *testing.T) {
 	}
 }
 
-func TestAnUnfinishedSnapshotIsRemovedAtOpen(t *testing.T) {
+func TestOpenRemovesUnfinishedSnapshot(t *testing.T) {
 	fs := newFS(t)
-	s := open(t, fs)
+	s := openTestStore(t, fs)
 	if _, err := s.Create(raft.SnapshotVersionMax, 5, 3, members, 1, nil); err != nil {
 		t.Fatal(err)
 	}
-	s = open(t, fs)
+	s = openTestStore(t, fs)
 	if names, _ := fs.List(dir); len(names) != 0 || len(indexes(t, s)) != 0 {
 		t.Errorf("left over: %q", names)
 	}
@@ -179,11 +179,11 @@ func TestAnUnfinishedSnapshotIsRemovedAtOpen(t *testing.T) {
 
 // A crash before any call of the file system, with any loss, leaves the old
 // snapshot or the new one, whole; and the new one once Close has said so.
-func TestACrashAtAnyPointLeavesAWholeSnapshot(t *testing.T) {
+func TestCrashLeavesIntactSnapshot(t *testing.T) {
 	const n = blockBytes + 100
 	for _, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseHalf, vfs.LoseNothing} {
 		fs := newFS(t)
-		s := open(t, fs)
+		s := openTestStore(t, fs)
 		mustTake(t, s, 8, n)
 		mustTake(t, s, 9, n)
 		var crashed []*vfs.Mem
@@ -199,29 +199,29 @@ func TestACrashAtAnyPointLeavesAWholeSnapshot(t *testing.T) {
 			t.Fatalf("only %d points", len(crashed))
 		}
 		for i, c := range crashed {
-			s := open(t, c)
+			s := openTestStore(t, c)
 			got := indexes(t, s)
 			if len(got) == 0 || got[0] != 9 && got[0] != 10 {
 				t.Fatalf("loss %d, before call %d (%s): snapshots %v", loss, i, calls[i], got)
 			}
-			wantWhole(t, s, n)
+			wantIntact(t, s, n)
 			mustTake(t, s, 11, n) // and the store works
 		}
-		after := open(t, fs.Crash(loss))
+		after := openTestStore(t, fs.Crash(loss))
 		if got := indexes(t, after); len(got) == 0 || got[0] != 10 {
 			t.Fatalf("loss %d: after Close: snapshots %v", loss, got)
 		}
-		wantWhole(t, after, n)
+		wantIntact(t, after, n)
 	}
 }
 
 // An error of any call fails the snapshot or is harmless, and is never hidden
 // by a listed snapshot that cannot be read.
-func TestAnErrorAtAnyPointLeavesAWholeSnapshot(t *testing.T) {
+func TestIOErrorLeavesIntactSnapshot(t *testing.T) {
 	const n = blockBytes + 100
 	for point := 0; ; point++ {
 		fs := newFS(t)
-		s := open(t, fs)
+		s := openTestStore(t, fs)
 		mustTake(t, s, 9, n)
 		calls, hit := 0, ""
 		fs.Inject(func(op vfs.Op, name string) error {
@@ -232,7 +232,7 @@ func TestAnErrorAtAnyPointLeavesAWholeSnapshot(t *testing.T) {
 			}
 			return nil
 		})
-		err := take(s, 10, n)
+		err := takeSnapshot(s, 10, n)
 		fs.Inject(nil)
 		if hit == "" {
 			if point < 12 {
@@ -240,26 +240,26 @@ func TestAnErrorAtAnyPointLeavesAWholeSnapshot(t *testing.T) {
 			}
 			return
 		}
-		if durable := strings.HasPrefix(hit, "list") || strings.HasPrefix(hit, "open") || strings.HasPrefix(hit, "read") || strings.HasPrefix(hit, "close"); err == nil && !durable {
+		if harmless := strings.HasPrefix(hit, "list") || strings.HasPrefix(hit, "open") || strings.HasPrefix(hit, "read") || strings.HasPrefix(hit, "close"); err == nil && !harmless {
 			t.Errorf("%s failed and nobody heard", hit)
 		}
 		for _, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseNothing} {
-			s := open(t, fs.Crash(loss))
+			s := openTestStore(t, fs.Crash(loss))
 			got := indexes(t, s)
 			if len(got) == 0 || err == nil && got[0] != 10 {
 				t.Fatalf("%s failed (%v): snapshots %v", hit, err, got)
 			}
-			wantWhole(t, s, n)
+			wantIntact(t, s, n)
 		}
 	}
 }
 
-func TestDamageIsFoundBeforeAnyByteOfItIsHandedOut(t *testing.T) {
+func TestReaderReturnsNoCorruptData(t *testing.T) {
 	const n = 2*blockBytes + 100
 	for _, c := range []struct {
-		name   string
-		damage func(b []byte) []byte
-		whole  int // bytes that may be read before the error
+		name       string
+		damage     func(b []byte) []byte
+		validBytes int // bytes that may be read before the error
 	}{
 		{"a bit of the first block", func(b []byte) []byte { b[100] ^= 4; return b }, 0},
 		{"a bit of the last block", func(b []byte) []byte { b[len(b)-1] ^= 4; return b }, 2 * blockBytes},
@@ -273,17 +273,17 @@ func TestDamageIsFoundBeforeAnyByteOfItIsHandedOut(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fs := newFS(t)
-			s := open(t, fs)
+			s := openTestStore(t, fs)
 			mustTake(t, s, 9, n)
 			mustTake(t, s, 10, n)
 			metas, _ := s.List()
 			rewrite(t, fs, path.Join(dir, metas[0].ID, stateFile), c.damage)
-			got, err := read(s, metas[0].ID)
+			got, err := readState(s, metas[0].ID)
 			if !errors.Is(err, ErrDamaged) {
 				t.Fatalf("read: %v", err)
 			}
-			if len(got) > c.whole || !bytes.Equal(got, state(10, n)[:len(got)]) {
-				t.Errorf("%d bytes were handed out, %d are good", len(got), c.whole)
+			if len(got) > c.validBytes || !bytes.Equal(got, stateData(10, n)[:len(got)]) {
+				t.Errorf("%d bytes were handed out, %d are good", len(got), c.validBytes)
 			}
 			if got := fmt.Sprint(indexes(t, s)); got != "[9]" {
 				t.Errorf("listed after the damage was found: %s", got)
@@ -293,10 +293,10 @@ func TestDamageIsFoundBeforeAnyByteOfItIsHandedOut(t *testing.T) {
 }
 
 // What was set aside is there to be looked at, and must not fill the disk.
-func TestASnapshotThatWasSetAsideGoesWhenOthersStandForIt(t *testing.T) {
+func TestQuarantinedSnapshotRemovedWhenSuperseded(t *testing.T) {
 	const n = 1000
 	fs := newFS(t)
-	s := open(t, fs)
+	s := openTestStore(t, fs)
 	damage := func() {
 		t.Helper()
 		metas, err := s.List()
@@ -304,11 +304,11 @@ func TestASnapshotThatWasSetAsideGoesWhenOthersStandForIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		rewrite(t, fs, path.Join(dir, metas[0].ID, stateFile), func(b []byte) []byte { b[100] ^= 4; return b })
-		if _, err := read(s, metas[0].ID); !errors.Is(err, ErrDamaged) {
+		if _, err := readState(s, metas[0].ID); !errors.Is(err, ErrDamaged) {
 			t.Fatalf("read: %v", err)
 		}
 	}
-	aside := func() (list []uint64) {
+	quarantined := func() (list []uint64) {
 		names, _ := fs.List(dir)
 		for _, name := range names {
 			if strings.HasSuffix(name, damagedSuffix) {
@@ -320,8 +320,8 @@ func TestASnapshotThatWasSetAsideGoesWhenOthersStandForIt(t *testing.T) {
 	want := func(what, listed, damaged string, newest uint64) {
 		t.Helper()
 		at, err := s.Newest()
-		if got := fmt.Sprint(indexes(t, s)); got != listed || fmt.Sprint(aside()) != damaged || at != newest || err != nil {
-			t.Errorf("%s: there are %s, and %v set aside; the newest was at %d, %v", what, got, aside(), at, err)
+		if got := fmt.Sprint(indexes(t, s)); got != listed || fmt.Sprint(quarantined()) != damaged || at != newest || err != nil {
+			t.Errorf("%s: there are %s, and %v set aside; the newest was at %d, %v", what, got, quarantined(), at, err)
 		}
 	}
 	mustTake(t, s, 9, n)
@@ -349,9 +349,9 @@ func TestASnapshotThatWasSetAsideGoesWhenOthersStandForIt(t *testing.T) {
 	want("after a trim with one", "[40]", "[]", 40)
 }
 
-func TestADamagedDescriptionIsSkipped(t *testing.T) {
+func TestListSkipsCorruptMetadata(t *testing.T) {
 	fs := newFS(t)
-	s := open(t, fs)
+	s := openTestStore(t, fs)
 	mustTake(t, s, 9, 10)
 	mustTake(t, s, 10, 10)
 	metas, _ := s.List()
@@ -389,8 +389,8 @@ func rewrite(t *testing.T, fs vfs.FS, name string, change func([]byte) []byte) {
 	}
 }
 
-func TestTheRealFileSystemWorksToo(t *testing.T) {
-	s, err := Open(vfs.OS{}, t.TempDir()+"/snapshots", 2, quiet)
+func TestStoreOnRealFileSystem(t *testing.T) {
+	s, err := Open(vfs.OS{}, t.TempDir()+"/snapshots", 2, discardLogger)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -400,11 +400,11 @@ func TestTheRealFileSystemWorksToo(t *testing.T) {
 	if got := fmt.Sprint(indexes(t, s)); got != "[4 3]" {
 		t.Errorf("kept %s", got)
 	}
-	wantWhole(t, s, 3*blockBytes)
+	wantIntact(t, s, 3*blockBytes)
 }
 
 func BenchmarkWriteAndRead64MiB(b *testing.B) {
-	s, err := Open(vfs.OS{}, b.TempDir()+"/snapshots", 1, quiet)
+	s, err := Open(vfs.OS{}, b.TempDir()+"/snapshots", 1, discardLogger)
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -42,8 +42,8 @@ func (r *Reader) Verify(ctx context.Context, index int) error {
 	if err != nil {
 		return err
 	}
-	if err = v.Check(cancellable{ctx, f.file}, f.about.Bytes, f.about.ID); err != nil && ctx.Err() == nil {
-		err = fmt.Errorf("verify %s: %w", f.about.Name, err)
+	if err = v.Check(cancellable{ctx, f.file}, f.info.Bytes, f.info.ID); err != nil && ctx.Err() == nil {
+		err = fmt.Errorf("verify %s: %w", f.info.Name, err)
 		v.Damaged(err)
 	}
 	return errors.Join(err, f.Close())
