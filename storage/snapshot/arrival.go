@@ -16,40 +16,39 @@ var (
 	errReceiverClosed   = errors.New("this snapshot is not waited for any more")
 )
 
-// Lack is a file of an Arrival that is not here, or not all of it.
+// MissingFile is a file of an incoming snapshot that is absent or incomplete.
 type Lack struct {
 	File
-	Index int   // in the list
-	From  int64 // where it goes on
+	Index int   // position in the list of files
+	From  int64 // offset at which to resume
 }
 
-// Arrival is a snapshot that is being received. One goroutine uses it.
+// Receiver receives a snapshot from a peer. It is not safe for concurrent use.
 type Arrival struct {
 	store       *Store
 	dir         string
 	files       []File
 	missing     []Lack
-	reusedFiles int   // files that were
-	reusedBytes int64 // that were, also of other files
+	reusedFiles int   // files that were already complete
+	reusedBytes int64 // bytes already present, including partial files
 
-	part  vfs.File // open for writing, nil if none is
-	index int      // its place in files
-	dirty int      // bytes written since a sync
+	part  vfs.File // the file being written, or nil
+	index int      // its position in files
+	dirty int      // bytes written since the last sync
 
-	reader  *stateReader // of the state, once it is offered
-	corrupt bool         // nothing of it is to be used again
+	reader  *stateReader // set by Offer
+	corrupt bool         // the received files must not be reused
 }
 
-// offer is an Arrival that waits for Raft to make its snapshot.
+// offer is a Receiver that waits for Raft to create its snapshot.
 type offer struct {
 	receiver    *Arrival
 	index, term uint64
 }
 
-// Arrive begins to receive a snapshot with the files that a peer lists. What is
-// here of them, from an earlier try or in a snapshot of this node's, is not
-// lacking. room hears how many bytes will be written for the files, before any
-// is, and may refuse them. Nothing else may be arriving; Close ends it.
+// StartReceive starts receiving a snapshot with the files that a peer lists. It reuses data from earlier
+// attempts and from local snapshots. Before anything is written, checkSpace is called with the number of
+// bytes needed, and may reject them. Only one Receiver may be open at a time; the caller must close it.
 func (s *Store) Arrive(files []File, checkSpace func(bytes int64) error) (*Arrival, error) {
 	if err := validateFiles(files); err != nil {
 		return nil, err
@@ -75,19 +74,18 @@ func (s *Store) Arrive(files []File, checkSpace func(bytes int64) error) (*Arriv
 	return a, nil
 }
 
-// Lacks lists what has to be sent, in the order of the list.
+// Missing returns the files that the peer must send, in list order.
 func (a *Arrival) Lacks() []Lack { return a.missing }
 
-// Here says how many of the files were here, and how many bytes, of the others,
-// too.
+// Reused returns the number of files that were already complete, and the bytes present in all files.
 func (a *Arrival) Here() (files int, bytes int64) { return a.reusedFiles, a.reusedBytes }
 
-// partSyncBytes are written to a file before it is synced, so that the log's
-// syncs on the same disk wait for no more than that.
+// partSyncBytes is how much is written between syncs, which bounds the delay for the log's syncs on the same
+// disk.
 const partSyncBytes = 16 << 20
 
-// WriteAt adds to a file that is lacking: bytes follow each other, from
-// Lack.From to the file's end. Then comes Finish, and then another file.
+// WriteAt writes to a missing file. Writes must be sequential from MissingFile.From to the end, and be
+// followed by Finish before the next file.
 func (a *Arrival) WriteAt(index int, b []byte, off int64) error {
 	err := a.openPart(index)
 	if err == nil {
@@ -105,8 +103,8 @@ func (a *Arrival) WriteAt(index int, b []byte, off int64) error {
 	return nil
 }
 
-// dropPart removes the file that is being written: after a failed sync nobody
-// knows what is in it, and a later sync would not say.
+// dropPart removes the file being written. After a failed sync its content is unknown, and a later sync would
+// not report that.
 func (a *Arrival) dropPart() error {
 	return errors.Join(a.closePart(), a.store.fs.Remove(a.stagedPath(&a.files[a.index])+partSuffix))
 }
@@ -138,11 +136,9 @@ func (a *Arrival) closePart() error {
 	return f.Close()
 }
 
-// Finish says that all of a file was written. Its bytes are durable before it
-// gets the name from which it is linked into a snapshot, and a snapshot counts
-// only after that: after a crash none does that lacks a byte. That the name is
-// durable, too, only spares sending the file again. A file that is not what its
-// ID promises, or cannot be synced, is removed.
+// Finish completes a file. Its data is synced before it gets the name from which a snapshot links it, so no
+// snapshot is incomplete after a crash. Syncing the name only avoids a second transfer. A file that does not
+// match its ID, or cannot be synced, is removed.
 func (a *Arrival) Finish(index int) error {
 	err := a.openPart(index)
 	if err == nil {
@@ -171,8 +167,7 @@ func (a *Arrival) finish(f *File) error {
 	return a.store.fs.SyncDir(a.dir)
 }
 
-// KeepState takes the state, of exactly so many bytes. It is not synced: what
-// Raft makes of it is.
+// WriteState stores the state, which must be exactly bytes long. It is not synced, because Raft's copy is.
 func (a *Arrival) KeepState(r io.Reader, bytes int64) error {
 	f, err := a.store.fs.Create(filepath.Join(a.dir, incomingState))
 	if err != nil {
@@ -184,7 +179,7 @@ func (a *Arrival) KeepState(r io.Reader, bytes int64) error {
 		var k int
 		if k, err = io.ReadFull(r, more[:]); n != bytes || k != 0 {
 			err = fmt.Errorf("%w: %d bytes of state, %d were announced", ErrRefused, n+int64(k), bytes)
-		} else if err == io.EOF { // itself: a stream that was cut wraps it
+		} else if err == io.EOF { // not errors.Is: the error of a truncated stream wraps io.EOF
 			err = nil
 		}
 	}
@@ -194,8 +189,8 @@ func (a *Arrival) KeepState(r io.Reader, bytes int64) error {
 	return nil
 }
 
-// Offer has the files linked into the snapshot of that index and term which
-// Raft makes of what it reads from the reader: see Sink.ReadFrom.
+// Offer returns a reader of the state. When Raft copies it into a snapshot with this index and term, the
+// files are linked in too; see Sink.ReadFrom.
 func (a *Arrival) Offer(index, term uint64) (io.Reader, error) {
 	f, err := a.store.fs.Open(filepath.Join(a.dir, incomingState))
 	if err != nil {
@@ -208,9 +203,8 @@ func (a *Arrival) Offer(index, term uint64) (io.Reader, error) {
 	return a.reader, nil
 }
 
-// Close ends the Arrival. landed says that Raft has the snapshot: what was
-// gathered for it can go. Else it stays for the next one, and Raft, should it
-// still read the state, gets an error.
+// Close ends the transfer. If installed is set, Raft has the snapshot and the received files are removed.
+// Otherwise they are kept for the next attempt. Further reads of the state fail.
 func (a *Arrival) Close(installed bool) error {
 	err := a.closePart()
 	if a.reader != nil {
@@ -227,9 +221,9 @@ func (a *Arrival) Close(installed bool) error {
 	return err
 }
 
-// stateReader reads a state that arrived, until it is ended.
+// stateReader reads the received state until it is closed.
 type stateReader struct {
-	mu     sync.Mutex // Raft reads, and whoever ends it may not wait for Raft
+	mu     sync.Mutex // Raft may still be reading when close is called
 	file   vfs.File
 	closed bool
 }
@@ -251,12 +245,10 @@ func (r *stateReader) close() error {
 	return r.file.Close()
 }
 
-// ReadFrom takes the state of a snapshot that a peer sent, and links in the
-// files that arrived for it. Raft copies such a state into the sink, and
-// nothing else comes this way: who captures a state here calls Write and Link.
-// So a snapshot that this node takes at the same index and at the same time is
-// not mistaken for it. If the Arrival was closed meanwhile, the state ends with
-// an error, and there is no snapshot without its files.
+// ReadFrom copies the state of a peer's snapshot, and links in the files received for it. Only Raft's copy of
+// a peer's state uses ReadFrom. Local snapshots call Write and Link, so a concurrent one at the same index is
+// not mistaken for it. If the Receiver was closed meanwhile, reading the state fails, so no snapshot lacks
+// its files.
 func (k *Sink) ReadFrom(r io.Reader) (int64, error) {
 	k.received = true
 	if err := k.linkOffered(); err != nil {

@@ -14,21 +14,21 @@ import (
 	"warren/storage/vfs"
 )
 
-// failures are what a call answers once.
+// failures are the errors to inject.
 var failures = []error{errInject, &vfs.HalfDone{Err: errInject}, &vfs.Done{Err: errInject}}
 
-// faultScenario is something that a store does, one call of which fails.
+// faultScenario is a store operation in which one file system call fails.
 type faultScenario struct {
 	name    string
 	prepare func(t *testing.T, s *Store)
-	do      func(s *Store) error // as often as one likes
-	// want checks what is there after do has answered err, here or after a crash.
+	do      func(s *Store) error // must be repeatable
+	// want checks the store after do returned err, with or without a crash.
 	want func(t *testing.T, s *Store, err error)
 }
 
-const faultBytes = 700 // of each state
+const faultBytes = 700 // size of each state
 
-// takeTwoLinked takes two snapshots with files.
+// takeTwoLinked takes two snapshots with linked files.
 func takeTwoLinked(t *testing.T, s *Store) {
 	for number := range uint64(20) {
 		createSourceFile(t, s.fs, number)
@@ -38,17 +38,17 @@ func takeTwoLinked(t *testing.T, s *Store) {
 	}
 }
 
-// wantNewest checks that the newest snapshot is one of a few, and that all are whole.
+// wantNewest checks that the newest snapshot has an allowed index, and that all snapshots are intact.
 func wantNewest(t *testing.T, s *Store, allowed ...uint64) {
 	t.Helper()
 	if got := indexes(t, s); len(got) == 0 || !slices.Contains(allowed, got[0]) {
-		t.Fatalf("there are %v, the newest may be %v", got, allowed)
+		t.Fatalf("snapshots = %v, want the newest in %v", got, allowed)
 	}
 	wantLinked(t, s, faultBytes)
 }
 
 var faultScenarios = []faultScenario{{
-	name:    "a snapshot is taken",
+	name:    "take",
 	prepare: takeTwoLinked,
 	do:      func(s *Store) error { return takeLinked(s, 10, faultBytes) },
 	want: func(t *testing.T, s *Store, err error) {
@@ -57,7 +57,7 @@ var faultScenarios = []faultScenario{{
 		}
 	},
 }, {
-	name:    "a snapshot is given up",
+	name:    "cancel",
 	prepare: takeTwoLinked,
 	do: func(s *Store) error {
 		k, err := s.Create(1, 10, 3, members, 1, nil)
@@ -69,12 +69,12 @@ var faultScenarios = []faultScenario{{
 	},
 	want: func(t *testing.T, s *Store, _ error) { wantNewest(t, s, 9) },
 }, {
-	name:    "old ones are trimmed",
+	name:    "trim",
 	prepare: takeTwoLinked,
 	do:      (*Store).Trim,
 	want:    func(t *testing.T, s *Store, _ error) { wantNewest(t, s, 9) },
 }, {
-	name:    "one is read while the next but one is taken",
+	name:    "read the oldest while taking another",
 	prepare: takeTwoLinked,
 	do: func(s *Store) error {
 		list, err := s.List()
@@ -87,7 +87,7 @@ var faultScenarios = []faultScenario{{
 		}
 		err = takeLinked(s, list[0].Index+1, faultBytes)
 		if b, readErr := io.ReadAll(r); readErr == nil && !bytes.Equal(b, stateData(r.Meta().Index, faultBytes)) {
-			err = errors.Join(err, errors.New("what is read has other bytes"))
+			err = errors.Join(err, errors.New("state differs"))
 		} else {
 			err = errors.Join(err, readErr)
 		}
@@ -95,7 +95,7 @@ var faultScenarios = []faultScenario{{
 	},
 	want: func(t *testing.T, s *Store, _ error) { wantNewest(t, s, 9, 10, 11, 12, 13) },
 }, {
-	name: "a snapshot is received",
+	name: "receive",
 	prepare: func(t *testing.T, s *Store) {
 		if _, err := receive(s, 9, faultBytes, peerFile(1, 300), peerFile(2, 1500)); err != nil {
 			t.Fatal(err)
@@ -108,12 +108,12 @@ var faultScenarios = []faultScenario{{
 	want: func(t *testing.T, s *Store, err error) {
 		got := indexes(t, s)
 		if len(got) == 0 || got[0] != 9 && got[0] != 10 || err == nil && got[0] != 10 {
-			t.Fatalf("there are %v", got)
+			t.Fatalf("snapshots = %v", got)
 		}
 		wantReceived(t, s, faultBytes)
 	},
 }, {
-	name: "a damaged one is met",
+	name: "read a corrupt snapshot",
 	prepare: func(t *testing.T, s *Store) {
 		takeTwoLinked(t, s)
 		list, _ := s.List()
@@ -133,17 +133,17 @@ var faultScenarios = []faultScenario{{
 	},
 	want: func(t *testing.T, s *Store, _ error) {
 		if newest, err := s.Newest(); newest != 9 || err != nil {
-			t.Fatalf("the newest was at %d, %v", newest, err)
+			t.Fatalf("highest index = %d, %v; want 9", newest, err)
 		}
 		if got := indexes(t, s); len(got) == 2 {
 			if _, err := readState(s, mustList(t, s)[0]); !errors.Is(err, ErrDamaged) {
-				t.Fatalf("what is damaged reads as %v", err)
+				t.Fatalf("read = %v, want ErrDamaged", err)
 			}
 		}
 		wantNewest(t, s, 8)
 	},
 }, {
-	name: "a folder is opened",
+	name: "open",
 	prepare: func(t *testing.T, s *Store) {
 		takeTwoLinked(t, s)
 		k, err := s.Create(1, 10, 3, members, 1, nil)
@@ -165,7 +165,7 @@ var faultScenarios = []faultScenario{{
 	},
 	want: func(t *testing.T, s *Store, _ error) { wantNewest(t, s, 9) },
 }, {
-	name: "a folder is cleared",
+	name: "clear",
 	prepare: func(t *testing.T, s *Store) {
 		takeTwoLinked(t, s)
 		if a, err := s.Arrive([]File{peerFile(1, 500)}, unlimitedSpace); err != nil {
@@ -183,17 +183,15 @@ var faultScenarios = []faultScenario{{
 }}
 
 func indexesIgnoringError(s *Store) (list []uint64) {
-	metas, _ := s.List() // the folder may be gone
+	metas, _ := s.List() // the directory may be removed
 	for _, m := range metas {
 		list = append(list, m.Index)
 	}
 	return list
 }
 
-// Each call of all that a store does fails once: nothing of it is done, half of
-// it, or all of it. The store goes on, and then the power goes, before and after
-// it has. What is there is whole and has been promised, all of that is there, and
-// nothing is left behind.
+// Each call of each operation fails once, with no, partial or full effect. The power then fails before and
+// after a retry. All listed snapshots are intact, all acknowledged ones exist, and no file is leaked.
 func TestFaultInjectionLosesNoSnapshot(t *testing.T) {
 	stride, crashes := 1, []vfs.Loss{vfs.LoseAll, vfs.LoseHalf, vfs.LoseNothing, torn, torn, torn}
 	if testing.Short() {
@@ -209,10 +207,10 @@ func TestFaultInjectionLosesNoSnapshot(t *testing.T) {
 	}
 }
 
-// torn stands for CrashTorn, with the number of the call as its seed.
+// torn selects CrashTorn, seeded with the number of the call.
 const torn vfs.Loss = -1
 
-// runWithFault has one call fail; false if there are not so many.
+// runWithFault fails call number at, and reports whether that call was reached.
 func (run *faultScenario) runWithFault(t *testing.T, at int, failure error, crashes []vfs.Loss) (hit bool) {
 	t.Helper()
 	fs := newFS(t)
@@ -223,7 +221,7 @@ func (run *faultScenario) runWithFault(t *testing.T, at int, failure error, cras
 		if calls++; calls-1 != at {
 			return nil
 		}
-		hit, what = true, fmt.Sprintf("call %d, %s %s, answers: %v", at, op, name, failure)
+		hit, what = true, fmt.Sprintf("call %d, %s %s, returns %v", at, op, name, failure)
 		return failure
 	})
 	err := run.do(s)
@@ -231,11 +229,11 @@ func (run *faultScenario) runWithFault(t *testing.T, at int, failure error, cras
 	crash := "none"
 	defer func() {
 		if t.Failed() {
-			t.Logf("%s; it came to: %v; crash: %s", what, err, crash)
+			t.Logf("%s; result: %v; crash: %s", what, err, crash)
 		}
 	}()
 	if got := fs.Held(); got != openBefore {
-		t.Fatalf("%d files are open, %d were before", got, openBefore)
+		t.Fatalf("open files = %d, want %d", got, openBefore)
 	}
 	if !hit && err != nil {
 		t.Fatal(err)
@@ -247,7 +245,7 @@ func (run *faultScenario) runWithFault(t *testing.T, at int, failure error, cras
 			if loss != torn {
 				crashed = fs.Crash(loss)
 			}
-			crash = fmt.Sprintf("crash %d, again %d", i, attempt)
+			crash = fmt.Sprintf("crash %d, attempt %d", i, attempt)
 			run.checkAfterCrash(t, crashed, err)
 		}
 		crash = "none"
@@ -255,31 +253,31 @@ func (run *faultScenario) runWithFault(t *testing.T, at int, failure error, cras
 			break
 		}
 		if err = run.do(s); err != nil {
-			t.Fatalf("it does not go on: %v", err)
+			t.Fatalf("retry failed: %v", err)
 		}
 	}
 	return hit
 }
 
-// checkAfterCrash starts a store on what a crash has left.
+// checkAfterCrash opens a store on a crashed file system, and checks it before and after a retry.
 func (run *faultScenario) checkAfterCrash(t *testing.T, crashed *vfs.Mem, err error) {
 	t.Helper()
 	s := openTestStore(t, crashed)
 	run.want(t, s, err)
 	if err := run.do(s); err != nil {
-		t.Fatalf("it does not go on: %v", err)
+		t.Fatalf("retry failed: %v", err)
 	}
 	run.want(t, s, nil)
 	s = openTestStore(t, crashed.Crash(vfs.LoseNothing))
 	names, _ := s.fs.List(dir)
 	for _, name := range names {
 		if strings.HasSuffix(name, tmpSuffix) {
-			t.Fatalf("%s stays", name)
+			t.Fatalf("%s was not removed", name)
 		}
 	}
 	for _, name := range stagedFiles(s) {
 		if name == incomingState || strings.HasSuffix(name, partSuffix) {
-			t.Fatalf("%s stays", name)
+			t.Fatalf("%s was not removed", name)
 		}
 	}
 	if crashed.Held() != 0 {

@@ -12,17 +12,16 @@ const (
 	fileIDMax   = 100
 )
 
-// File is a file that is linked into a snapshot: its first Bytes bytes belong
-// to the snapshot, whatever was appended behind them since.
+// File is a file linked into a snapshot. Only its first Bytes bytes belong to the snapshot; more may have
+// been appended.
 type File struct {
-	Name  string // in the snapshot's folder
+	Name  string // within the snapshot's directory
 	Bytes int64
-	// ID is the same for two files only if the shorter of them, as long as Bytes
-	// says, is the beginning of the other.
+	// ID is equal for two files only if the shorter, up to Bytes, is a prefix of the other.
 	ID string
 }
 
-// valid says that a File can be one of a snapshot: its name leads nowhere else.
+// valid reports whether f may be part of a snapshot. Its name must not escape the directory.
 func (f *File) valid() bool {
 	return f.Name != "" && len(f.Name) <= fileNameMax && f.Name == filepath.Base(f.Name) &&
 		!strings.HasPrefix(f.Name, ".") && !strings.ContainsAny(f.Name, "/\\") &&
@@ -30,8 +29,7 @@ func (f *File) valid() bool {
 		f.ID != "" && len(f.ID) <= fileIDMax && f.Bytes > 0
 }
 
-// metadata is what meta.json holds. One from before files were linked has
-// none.
+// metadata is the content of meta.json. Snapshots of older versions have no Files.
 type metadata struct {
 	raft.SnapshotMeta
 	Files []File `json:",omitempty"`

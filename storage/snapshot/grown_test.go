@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// A stream's replica appends to the files of its snapshots. Those bytes are not synced, so a power cut
-// can leave anything there.
+// A stream's replica appends to the files of its snapshots without a sync, so a power failure can leave
+// arbitrary data there.
 func TestBytesAppendedToStagedFileAreIgnored(t *testing.T) {
 	s := openTestStore(t, newFS(t))
 	if _, err := receive(s, 10, 100, peerFile(1, 1000)); err != nil {
@@ -36,7 +36,7 @@ func TestBytesAppendedToStagedFileAreIgnored(t *testing.T) {
 	wantReceived(t, s, 100)
 }
 
-// Otherwise each attempt would copy the damage, and fail the check of the complete file.
+// Otherwise each attempt would copy the corruption, and fail the check of the complete file.
 func TestCorruptPrefixIsDownloadedAgain(t *testing.T) {
 	fs := newFS(t)
 	s := openTestStore(t, fs)

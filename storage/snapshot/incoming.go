@@ -14,41 +14,39 @@ import (
 	"warren/storage/vfs"
 )
 
-// What peers send of snapshots is gathered next to the folder of snapshots:
+// Snapshots from peers are staged next to the snapshot directory:
 //
-//	<dir>/../incoming/<hash of the ID>-<bytes>   a file whose first bytes are synced
-//	                 /<hash of the ID>.part      its beginning
-//	                 /state                      the state, not synced
+//	<dir>/../incoming/<hash of the ID>-<bytes>  a file whose first bytes are synced
+//	                 /<hash of the ID>.part     a partial file
+//	                 /state                     the state, not synced
 //
-// A file counts here once it has lost its ".part": it is synced, then renamed. Its
-// name states its length, because its size does not: once a snapshot links the file,
-// a stream's replica appends to it without a sync.
-// It is linked into a snapshot under the name that the sender gives it, and goes
-// from here once Raft has that snapshot, or a later one. Files survive the end
-// of the process; beginnings of files do not, since what a crash leaves of them
-// is anybody's guess. What a later snapshot does not list goes when that arrives.
+// A file is complete once it has been synced and renamed from ".part". Its name holds its length, because its
+// size is unreliable: once a snapshot links the file, a stream's replica appends to it without a sync. It is
+// linked into the snapshot under the sender's name, and removed from here once Raft has that snapshot or a
+// later one. Complete files survive a restart. Partial files do not, because a crash leaves them in an
+// unknown state. Files that a later incoming snapshot does not list are removed.
 const (
 	incomingDir   = "incoming"
 	partSuffix    = ".part"
 	incomingState = "state"
-	// fileBytesMax bounds what a peer may say that a file has.
+	// fileBytesMax limits the file size that a peer may announce.
 	fileBytesMax = 1 << 40
-	// copyBytes is how much is copied at a time.
+	// copyBytes is the size of the copy buffer.
 	copyBytes = 128 << 10
 )
 
-// ErrRefused says that what a peer sends makes no sense.
+// ErrRefused means that a peer sent an invalid snapshot.
 var ErrRefused = errors.New("invalid snapshot from a peer")
 
-// FileCheck says whether a file is the one that its ID promises, at least as
-// many bytes of it. It knows what files hold.
+// FileCheck verifies that f is the file with this id, and has at least bytes bytes. Unlike this package, it
+// knows the file format.
 type FileCheck func(f io.ReaderAt, bytes int64, id string) error
 
-// CheckFiles sets who checks files before they are linked into a snapshot that
-// arrives. To be called before anything does.
+// CheckFiles sets the check that files must pass before they are linked into an incoming snapshot. It must be
+// called before any transfer.
 func (s *Store) CheckFiles(check FileCheck) { s.check = check }
 
-// validateFiles checks a list of files from a peer.
+// validateFiles validates a list of files from a peer.
 func validateFiles(files []File) error {
 	names, ids := map[string]bool{}, map[string]bool{}
 	for i := range files {
@@ -66,24 +64,23 @@ func validateFiles(files []File) error {
 	return nil
 }
 
-// isSegmentName reports whether a name has the form of a segment's.
+// isSegmentName reports whether name is a valid name for a segment file.
 func isSegmentName(name string) bool {
 	base, ok := strings.CutSuffix(name, ".seg")
 	return ok && base != "" && strings.Trim(base, "0123456789abcdefghijklmnopqrstuvwxyz-") == ""
 }
 
-// Clear removes the snapshots in dir and what peers have sent of theirs: a file
-// of those may be a link to one of these, and so have its damage. No Store may
-// be open there.
+// Clear removes the snapshots in dir, and the staged files, which may be links to the same corrupt data. No
+// Store may be open on dir.
 func Clear(files vfs.FS, dir string) error {
 	parent := filepath.Dir(dir)
 	return errors.Join(files.Remove(dir), files.Remove(filepath.Join(parent, incomingDir)), files.SyncDir(parent))
 }
 
-// stagingDir is the folder of what peers send.
+// stagingDir returns the directory for incoming snapshots.
 func (s *Store) stagingDir() string { return filepath.Join(filepath.Dir(s.dir), incomingDir) }
 
-// cleanIncoming removes what does not survive the end of a process.
+// cleanIncoming removes the staged files that are invalid after a restart.
 func (s *Store) cleanIncoming() error {
 	names, err := s.fs.List(s.stagingDir())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -97,8 +94,8 @@ func (s *Store) cleanIncoming() error {
 	return err
 }
 
-// dropIncoming removes what came of snapshots that never landed, unless one is
-// arriving: there is a later one.
+// dropIncoming removes the staged files of failed transfers, which a newer snapshot has superseded. It does
+// nothing during a transfer.
 func (s *Store) dropIncoming() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -108,15 +105,14 @@ func (s *Store) dropIncoming() error {
 	return s.fs.Remove(s.stagingDir())
 }
 
-// stagedPath is where a file is gathered. A hash, because a peer's words are not for
-// paths; of the ID alone, because a longer file of the same ID goes on where
-// this one ends.
+// stagedPath returns the base path of a staged file. It uses a hash, because a peer's input is unsafe in a
+// path, and hashes only the ID, so that a longer file with the same ID can resume from this one.
 func (a *Arrival) stagedPath(f *File) string {
 	sum := sha256.Sum256([]byte(f.ID))
 	return filepath.Join(a.dir, hex.EncodeToString(sum[:16]))
 }
 
-// completePath is the name of a file that is here in full.
+// completePath returns the path of a completely received file.
 func (a *Arrival) completePath(f *File) string {
 	return a.stagedPath(f) + "-" + strconv.FormatInt(f.Bytes, 10)
 }
@@ -172,11 +168,11 @@ func (a *Arrival) planTransfer(checkSpace func(bytes int64) error) error {
 	return nil
 }
 
-// localData is what there is of a file that is not here as a whole.
+// the whole file is staged
 type localData struct {
-	complete bool      // or all of it is
-	part     int64     // bytes in the folder
-	shorter  localFile // the longest whole file of the same ID
+	complete bool      // the longest complete file with the same ID
+	part     int64     // a shorter staged file, to be removed
+	shorter  localFile // bytes still to be written
 	stale    string    // a shorter file in the folder, to be removed
 	need     int64     // bytes that are to be written
 }

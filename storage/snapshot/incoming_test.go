@@ -14,19 +14,19 @@ import (
 	"warren/storage/vfs"
 )
 
-// peerFile is a file of a peer's snapshot: the first bytes of what state says.
+// peerFile describes a file of a peer's snapshot. Its content is derived from number.
 func peerFile(number uint64, bytes int64) File {
 	return File{Name: fmt.Sprintf("%016x-abcdefgh.seg", number), Bytes: bytes, ID: fmt.Sprintf("id-%d", number)}
 }
 
-// content is what a sent file holds.
+// content returns the content of a file from peerFile.
 func content(f File) []byte {
 	var number uint64
 	fmt.Sscanf(f.ID, "id-%d", &number)
 	return stateData(number, 1<<13)[:f.Bytes]
 }
 
-// pull gets what an arrival lacks, in pieces.
+// pull writes the missing files of a Receiver, in small pieces.
 func pull(a *Arrival) (bytes int64, err error) {
 	for _, l := range a.Lacks() {
 		want := content(l.File)
@@ -45,7 +45,7 @@ func pull(a *Arrival) (bytes int64, err error) {
 	return bytes, nil
 }
 
-// install does with what a reader gives what Raft does with a peer's snapshot.
+// install copies r into a new snapshot, as Raft does with a peer's snapshot.
 func install(s *Store, index uint64, r io.Reader) error {
 	k, err := s.Create(raft.SnapshotVersionMax, index, 3, members, 1, nil)
 	if err != nil {
@@ -57,7 +57,7 @@ func install(s *Store, index uint64, r io.Reader) error {
 	return k.Close()
 }
 
-// receive lets a whole snapshot arrive, and be restored.
+// receive transfers, installs and restores a snapshot.
 func receive(s *Store, index uint64, n int, files ...File) (pulled int64, err error) {
 	a, err := s.Arrive(files, unlimitedSpace)
 	if err != nil {
@@ -108,7 +108,6 @@ func wantReceived(t testing.TB, s *Store, n int) {
 	}
 }
 
-// unlimitedSpace is on a disk for whatever arrives.
 func unlimitedSpace(int64) error { return nil }
 
 func stagedFiles(s *Store) []string {
@@ -124,11 +123,11 @@ func TestReceiveTransfersOnlyMissingData(t *testing.T) {
 		files  []File
 		pulled int64
 	}{
-		{"nothing is here", 10, []File{peerFile(1, 5000), peerFile(2, 3000)}, 8000},
-		{"one file is, under another name", 20, []File{{"x.seg", 5000, "id-1"}, peerFile(3, 700)}, 700},
-		{"one has grown", 30, []File{peerFile(1, 5000), peerFile(3, 1500)}, 800},
-		{"one was longer, and one is new", 40, []File{peerFile(3, 900), peerFile(4, 100)}, 100},
-		{"all are here", 50, []File{peerFile(3, 1500), peerFile(4, 100)}, 0},
+		{"no local files", 10, []File{peerFile(1, 5000), peerFile(2, 3000)}, 8000},
+		{"one local file with another name", 20, []File{{"x.seg", 5000, "id-1"}, peerFile(3, 700)}, 700},
+		{"one file has grown", 30, []File{peerFile(1, 5000), peerFile(3, 1500)}, 800},
+		{"one file was longer, and one is new", 40, []File{peerFile(3, 900), peerFile(4, 100)}, 100},
+		{"all files are local", 50, []File{peerFile(3, 1500), peerFile(4, 100)}, 0},
 	} {
 		got, err := receive(s, c.index, 100, c.files...)
 		if err != nil || got != c.pulled {
@@ -182,7 +181,7 @@ func TestReceiveResumesEarlierAttempt(t *testing.T) {
 	files := []File{peerFile(1, 500), peerFile(2, 800)}
 	receivePartly(files, 500, 300)
 	if got := missing(files...); got != "id-2 from 300;" {
-		t.Errorf("after a cut: %s", got)
+		t.Errorf("after an interruption: %s", got)
 	}
 	if got := missing(peerFile(1, 600), peerFile(2, 800), peerFile(3, 10)); got != "id-1 from 500;id-2 from 300;id-3 from 0;" {
 		t.Errorf("with a later snapshot: %s", got)
@@ -196,7 +195,7 @@ func TestReceiveResumesEarlierAttempt(t *testing.T) {
 		t.Errorf("after a crash: %s", got)
 	}
 	if got := missing(peerFile(2, 800)); got != "id-2 from 0;" || len(stagedFiles(s)) != 0 {
-		t.Errorf("what nobody asks for stays: %q", stagedFiles(s))
+		t.Errorf("unneeded staged files remain: %q", stagedFiles(s))
 	}
 	receivePartly(files, 500, 300)
 	mustTake(t, s, 70, 10)
@@ -205,8 +204,7 @@ func TestReceiveResumesEarlierAttempt(t *testing.T) {
 	}
 }
 
-// A file that has grown is begun with a copy of the shorter one: that has to
-// fit, too.
+// The space needed includes the copy of a grown file's shorter version.
 func TestReceiveWritesNothingWithoutSpace(t *testing.T) {
 	fs := newFS(t)
 	s := openTestStore(t, fs)
@@ -224,14 +222,14 @@ func TestReceiveWritesNothingWithoutSpace(t *testing.T) {
 	})
 	need := int64(0)
 	if _, err := s.Arrive(files, func(bytes int64) error { need = bytes; return errNoSpace }); !errors.Is(err, errNoSpace) {
-		t.Errorf("it arrives: %v", err)
+		t.Errorf("err = %v, want errNoSpace", err)
 	}
 	if written > 0 || need != 6010 {
-		t.Errorf("%d writes, and %d bytes were asked for", written, need)
+		t.Errorf("writes = %d, bytes requested = %d; want 0, 6010", written, need)
 	}
 	fs.Inject(nil)
 	if pulled, err := receive(s, 20, 100, files...); err != nil || pulled != 1010 {
-		t.Errorf("with room, %d bytes are pulled: %v", pulled, err)
+		t.Errorf("with enough space: pulled %d bytes, want 1010; %v", pulled, err)
 	}
 	wantReceived(t, s, 100)
 }
@@ -292,7 +290,7 @@ func TestReceiveCanBeRetriedAfterIOError(t *testing.T) {
 			return
 		}
 		if got := indexes(t, s); err == nil && got[0] != 10 {
-			t.Fatalf("%s failed, nobody heard, and there is %v", hit, got)
+			t.Fatalf("%s failed without an error; snapshots = %v", hit, got)
 		}
 		wantReceived(t, s, n)
 		if _, err := receive(s, 11, n, files...); err != nil {
@@ -317,7 +315,7 @@ func TestReceiveRejectsInvalidFiles(t *testing.T) {
 		{"the folder itself", []File{{".", 10, "a"}}},
 		{"a hidden file", []File{{".seg", 10, "a"}}},
 		{"the state's file", []File{{stateFile, 10, "a"}}},
-		{"the description's file", []File{{metaFile, 10, "a"}}},
+		{"the metadata file", []File{{metaFile, 10, "a"}}},
 		{"not a segment", []File{{"a.bin", 10, "a"}}},
 		{"control characters", []File{{"a\x00b.seg", 10, "a"}}},
 		{"no name", []File{{"", 10, "a"}}},
@@ -325,8 +323,8 @@ func TestReceiveRejectsInvalidFiles(t *testing.T) {
 		{"no identity", []File{{"a.seg", 10, ""}}},
 		{"a long identity", []File{{"a.seg", 10, strings.Repeat("a", 300)}}},
 		{"no bytes", []File{{"a.seg", 0, "a"}}},
-		{"fewer than none", []File{{"a.seg", -1, "a"}}},
-		{"more than there are", []File{{"a.seg", 1<<63 - 1, "a"}}},
+		{"negative size", []File{{"a.seg", -1, "a"}}},
+		{"excessive size", []File{{"a.seg", 1<<63 - 1, "a"}}},
 		{"a name twice", []File{{"a.seg", 10, "a"}, {"a.seg", 10, "b"}}},
 		{"an identity twice", []File{{"a.seg", 10, "a"}, {"b.seg", 10, "a"}}},
 	} {
@@ -336,10 +334,10 @@ func TestReceiveRejectsInvalidFiles(t *testing.T) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 		if names, _ := fs.List("/data"); len(names) != 1 {
-			t.Errorf("%s: there is %q", c.name, names)
+			t.Errorf("%s: directory contains %q", c.name, names)
 		}
 	}
-	s := openTestStore(t, newFS(t)) // an identity is no path
+	s := openTestStore(t, newFS(t)) // an ID is never used as a path
 	if _, err := receive(s, 10, 10, File{"a.seg", 10, "../../x"}); err != nil {
 		t.Error(err)
 	}
@@ -368,7 +366,7 @@ func TestClosedReceiverFailsInstall(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.Arrive(nil, unlimitedSpace); !errors.Is(err, errAlreadyReceiving) {
-		t.Errorf("a second one: %v", err)
+		t.Errorf("second receiver: %v", err)
 	}
 	if _, err := pull(a); err != nil {
 		t.Fatal(err)
@@ -380,7 +378,7 @@ func TestClosedReceiverFailsInstall(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mustTake(t, s, 10, 100) // this node's own, of the same index: without files
+	mustTake(t, s, 10, 100) // a local snapshot at the same index gets no files
 	if metas, _ := s.List(); len(metas) != 1 {
 		t.Fatal(metas)
 	} else if files, _ := s.Files(metas[0].ID); len(files) != 0 {
@@ -390,7 +388,7 @@ func TestClosedReceiverFailsInstall(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := install(s, 10, r); !errors.Is(err, errReceiverClosed) {
-		t.Errorf("Raft reads on: %v", err)
+		t.Errorf("install after Close = %v, want errReceiverClosed", err)
 	}
 	if got := len(indexes(t, s)); got != 1 {
 		t.Errorf("%d snapshots", got)
@@ -439,10 +437,10 @@ func TestFileNotMatchingIDIsRejected(t *testing.T) {
 	}
 	err = a.WriteAt(0, make([]byte, 100), 0)
 	if err := errors.Join(err, a.Finish(0)); !errors.Is(err, errInject) {
-		t.Errorf("another file: %v", err)
+		t.Errorf("file with wrong content: %v", err)
 	}
 	if err := a.Close(false); err != nil || len(stagedFiles(s)) != 0 {
-		t.Errorf("it stays: %v, %q", err, stagedFiles(s))
+		t.Errorf("Close = %v, staged files = %q; want none", err, stagedFiles(s))
 	}
 	if _, err := receive(s, 10, 10, peerFile(1, 100), peerFile(2, 50)); err != nil {
 		t.Fatal(err)
@@ -450,10 +448,10 @@ func TestFileNotMatchingIDIsRejected(t *testing.T) {
 	metas, _ := s.List()
 	rewrite(t, fs, path.Join(dir, metas[0].ID, peerFile(1, 100).Name), func(b []byte) []byte { b[7] ^= 1; return b })
 	if pulled, err := receive(s, 20, 10, peerFile(1, 100), peerFile(2, 50)); err != nil || pulled != 100 {
-		t.Errorf("one of this node's own: pulled %d bytes, %v", pulled, err)
+		t.Errorf("corrupt local file: pulled %d bytes, %v", pulled, err)
 	}
 	if got := indexes(t, s); got[0] != 20 {
-		t.Errorf("there is %v", got)
+		t.Errorf("snapshots = %v", got)
 	}
 }
 
@@ -480,6 +478,6 @@ func TestPartialFileRestartsAfterSyncError(t *testing.T) {
 	}
 	a, err = s.Arrive([]File{big}, unlimitedSpace)
 	if err != nil || a.Lacks()[0].From != 0 {
-		t.Errorf("it goes on from %d, %v", a.Lacks()[0].From, err)
+		t.Errorf("resume offset = %d, %v; want 0", a.Lacks()[0].From, err)
 	}
 }

@@ -6,12 +6,11 @@ import (
 	"path/filepath"
 )
 
-// A snapshot that a peer sent is on disk and in the list before anybody has
-// tried to restore it. Until that is done nothing depends on it: the state, and
-// the log behind the snapshot before, are what they were.
+// A peer's snapshot is on disk and listed before it is restored. Until then nothing depends on it: the state,
+// and the log after the previous snapshot, are unchanged.
 
-// markUnrestored notes that a snapshot of a peer's is about to be in the list. One before
-// it that was not restored goes: there is one at most that nothing depends on.
+// markUnrestored records a peer's snapshot that is about to be listed. It removes an earlier unrestored one,
+// so there is at most one.
 func (s *Store) markUnrestored(id string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -22,17 +21,16 @@ func (s *Store) markUnrestored(id string) error {
 	return err
 }
 
-// Restored says that the state is that of the newest snapshot that a peer sent.
+// MarkRestored records that the newest snapshot from a peer has been restored.
 func (s *Store) Restored() {
 	s.mu.Lock()
 	s.unrestored = ""
 	s.mu.Unlock()
 }
 
-// Discard removes the newest snapshot that a peer sent unless it was restored,
-// also if it was set aside: no later start is to miss what it stood for. With
-// sound what was gathered for it is good for the next try; else that gets all of
-// it anew.
+// DiscardUnrestored removes the newest snapshot from a peer unless it was restored. It does so even if the
+// snapshot is quarantined, so that a restart does not expect its entries. If keepStaged is set, the next
+// attempt reuses the received files; otherwise it downloads them again.
 func (s *Store) Discard(keepStaged bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -42,8 +40,7 @@ func (s *Store) Discard(keepStaged bool) error {
 	return s.discardUnrestoredLocked()
 }
 
-// discardUnrestoredLocked runs with mu held. That the snapshot has lost its name is durable
-// before the first of its files goes, as with discard.
+// discardUnrestoredLocked makes the rename durable before it removes any file, like discard.
 func (s *Store) discardUnrestoredLocked() error {
 	if s.unrestored == "" {
 		return nil

@@ -12,8 +12,7 @@ import (
 	"warren/storage/vfs"
 )
 
-// receiveAndInstall lets a snapshot arrive up to where Raft would have it restored, which
-// answers restored.
+// receiveAndInstall transfers and installs a snapshot, and calls restore where Raft would restore it.
 func receiveAndInstall(t *testing.T, s *Store, index uint64, restore func() error, files ...File) (pulled int64) {
 	t.Helper()
 	a, err := s.Arrive(files, unlimitedSpace)
@@ -49,7 +48,7 @@ func TestDiscardUnrestoredKeepsOrDropsStagedFiles(t *testing.T) {
 	}{{true, 8000}, {false, 0}, {true, 8000}, {true, 0}} {
 		pulled := receiveAndInstall(t, s, 20, func() error { return s.Discard(c.keepStaged) }, files...)
 		if newest, err := s.Newest(); err != nil || newest != 10 || !slices.Equal(indexes(t, s), []uint64{10}) {
-			t.Fatalf("the newest is of %d, in the list are %v; %v", newest, indexes(t, s), err)
+			t.Fatalf("highest index = %d, snapshots = %v; %v", newest, indexes(t, s), err)
 		}
 		if pulled != c.pulled {
 			t.Errorf("try %d pulled %d bytes, want %d", i, pulled, c.pulled)
@@ -66,7 +65,7 @@ func TestDiscardUnrestoredRemovesQuarantined(t *testing.T) {
 		return errors.Join(err, s.Discard(false))
 	}, peerFile(1, 500))
 	if newest, err := s.Newest(); err != nil || newest != 10 {
-		t.Errorf("the newest is of %d, %v", newest, err)
+		t.Errorf("highest index = %d, %v; want 10", newest, err)
 	}
 }
 
@@ -75,7 +74,7 @@ func TestDiscardUnrestoredKeepsRestoredAndLocal(t *testing.T) {
 	receiveAndInstall(t, s, 20, func() error { s.Restored(); return nil }, peerFile(1, 500))
 	mustTake(t, s, 30, 100)
 	if err := s.Discard(false); err != nil || !slices.Equal(indexes(t, s), []uint64{30, 20}) {
-		t.Errorf("in the list are %v; %v", indexes(t, s), err)
+		t.Errorf("snapshots = %v; %v", indexes(t, s), err)
 	}
 }
 
@@ -84,11 +83,11 @@ func TestTrimKeepsPreviousUntilRestore(t *testing.T) {
 	mustTake(t, s, 10, 100)
 	receiveAndInstall(t, s, 20, func() error { return nil }, peerFile(1, 500))
 	if err := s.Trim(); err != nil || !slices.Equal(indexes(t, s), []uint64{20, 10}) {
-		t.Errorf("in the list are %v; %v", indexes(t, s), err)
+		t.Errorf("snapshots = %v; %v", indexes(t, s), err)
 	}
 	s.Restored()
 	if err := s.Trim(); err != nil || !slices.Equal(indexes(t, s), []uint64{20}) {
-		t.Errorf("once it is restored, in the list are %v; %v", indexes(t, s), err)
+		t.Errorf("after the restore: snapshots = %v; %v", indexes(t, s), err)
 	}
 }
 
@@ -98,11 +97,11 @@ func TestOnlyNewestUnrestoredSnapshotIsKept(t *testing.T) {
 	receiveAndInstall(t, s, 20, func() error { return nil }, peerFile(1, 500))
 	receiveAndInstall(t, s, 30, func() error { return nil }, peerFile(1, 600))
 	if got := indexes(t, s); !slices.Equal(got, []uint64{30, 10}) {
-		t.Errorf("in the list are %v", got)
+		t.Errorf("snapshots = %v, want [30 10]", got)
 	}
 }
 
-// Its name may be durable all the same.
+// The rename may be durable although Close failed.
 func TestReceivedSnapshotNotListedAfterFailedClose(t *testing.T) {
 	for _, op := range []vfs.Op{vfs.OpRename, vfs.OpSyncDir} {
 		fs := newFS(t)
@@ -130,7 +129,7 @@ func TestReceivedSnapshotNotListedAfterFailedClose(t *testing.T) {
 		}
 		for _, fs := range []*vfs.Mem{fs, fs.Crash(vfs.LoseAll), fs.Crash(vfs.LoseNothing)} {
 			if got := indexes(t, openTestStore(t, fs)); !slices.Equal(got, []uint64{10}) {
-				t.Errorf("%s: in the list are %v", op, got)
+				t.Errorf("%s: snapshots = %v, want [10]", op, got)
 			}
 		}
 	}

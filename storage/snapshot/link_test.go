@@ -16,7 +16,7 @@ import (
 
 const linkedBytesEach = 3000
 
-// createSourceFile makes a synced file of an owner, and bytes behind those that count.
+// createSourceFile creates a synced file to be linked, with extra bytes after linkedBytesEach.
 func createSourceFile(t testing.TB, fs vfs.FS, number uint64) string {
 	t.Helper()
 	name := fmt.Sprintf("/data/origin-%d", number)
@@ -33,8 +33,7 @@ func createSourceFile(t testing.TB, fs vfs.FS, number uint64) string {
 	return name
 }
 
-// takeLinked makes a snapshot of n bytes of state, and of the files of index-1
-// and index.
+// takeLinked takes a snapshot with n bytes of state, and links the source files index-1 and index.
 func takeLinked(s *Store, index uint64, n int) error {
 	k, err := s.Create(raft.SnapshotVersionMax, index, 3, members, 1, nil)
 	if err != nil {
@@ -53,7 +52,7 @@ func takeLinked(s *Store, index uint64, n int) error {
 	return k.Close()
 }
 
-// wantLinked checks that what the store lists can be read to its last byte.
+// wantLinked checks the state and the linked files of every listed snapshot.
 func wantLinked(t testing.TB, s *Store, n int) {
 	t.Helper()
 	metas, err := s.List()
@@ -109,7 +108,7 @@ func TestLinkedFilesBelongToTheSnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for number := range uint64(11) { // their owner lets go of them
+	for number := range uint64(11) { // the owner removes the originals
 		if err := fs.Remove(fmt.Sprintf("/data/origin-%d", number)); err != nil {
 			t.Fatal(err)
 		}
@@ -184,7 +183,7 @@ func TestIOErrorLeavesLinkedFilesIntact(t *testing.T) {
 			return
 		}
 		if err == nil && hit != vfs.OpList && hit != vfs.OpOpen && hit != vfs.OpRead && hit != vfs.OpClose {
-			t.Errorf("%s failed and nobody heard", hit)
+			t.Errorf("%s failed, but no error was returned", hit)
 		}
 		for _, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseNothing} {
 			s := openTestStore(t, fs.Crash(loss))
@@ -213,7 +212,7 @@ func TestLinkRejectsInvalidFile(t *testing.T) {
 		t.Error("a file without length or identity was linked")
 	}
 	if err := k.Close(); err != nil {
-		t.Errorf("a refused link does harm: %v", err)
+		t.Errorf("Close after rejected links: %v", err)
 	}
 }
 
@@ -224,7 +223,7 @@ func TestFailedLinkFailsSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := k.(*Sink).Link("a", "/data/none", 10, "id"); err == nil {
-		t.Error("a file that is not there was linked")
+		t.Error("a missing file was linked")
 	}
 	if err := k.Close(); err == nil || len(indexes(t, s)) != 0 {
 		t.Errorf("closed with %v, listed %v", err, indexes(t, s))
@@ -279,7 +278,7 @@ func TestLinkedBytesBeforeAndAfterTrim(t *testing.T) {
 	for number := range uint64(4) {
 		createSourceFile(t, fs, number)
 	}
-	for _, index := range []uint64{1, 2} { // of files 0 and 1, 1 and 2
+	for _, index := range []uint64{1, 2} { // these link files 0 and 1, and 1 and 2
 		if err := takeLinked(s, index, 10); err != nil {
 			t.Fatal(err)
 		}

@@ -5,10 +5,10 @@ import (
 	"path/filepath"
 )
 
-// LinkInto durably gives the folder of another store on the same file system a snapshot of this one. It
-// copies no data, and the snapshot stays there when this store removes it.
+// LinkInto durably hard-links a snapshot into dir, the directory of another store on the same file system. It
+// copies no data, and the result is unaffected when this store removes the snapshot.
 func (s *Store) LinkInto(id, dir string) error {
-	r, err := s.LocalOpen(id) // which keeps it meanwhile
+	r, err := s.LocalOpen(id) // pins the snapshot
 	if err != nil {
 		return err
 	}

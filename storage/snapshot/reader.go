@@ -12,10 +12,9 @@ import (
 	"warren/storage/vfs"
 )
 
-// Reader reads a snapshot's state. It never hands out a byte of it whose block's
-// checksum is wrong, and says io.EOF only after all of it. The linked files are
-// in Folder, and go to others by OpenFile; they have their own checksums inside,
-// at which nobody looks here.
+// Reader reads a snapshot's state. It returns only data from blocks with a valid checksum, and io.EOF only
+// after the whole state. It does not verify the linked files, which have their own checksums; see Folder and
+// OpenFile.
 type Reader struct {
 	store  *Store
 	meta   metadata
@@ -23,20 +22,19 @@ type Reader struct {
 	closed bool
 
 	buf    []byte // one block's payload
-	rest   []byte // of buf, not handed out yet
+	rest   []byte // unread part of buf
 	blocks uint64
 	read   int64
 	err    error
 }
 
-// Meta describes the snapshot; its size is that of the state.
+// Meta returns the snapshot's metadata. Size covers only the state.
 func (r *Reader) Meta() raft.SnapshotMeta { return r.meta.SnapshotMeta }
 
-// Files are the linked files, in the order in which they were linked.
+// Files returns the linked files, in link order.
 func (r *Reader) Files() []File { return r.meta.Files }
 
-// Folder is where the linked files are, empty if there are none. It stays at
-// least until Close.
+// Folder returns the directory of the linked files, or "" if there are none. It exists at least until Close.
 func (r *Reader) Folder() string {
 	if len(r.meta.Files) == 0 {
 		return ""
@@ -44,7 +42,7 @@ func (r *Reader) Folder() string {
 	return filepath.Join(r.store.dir, r.meta.ID)
 }
 
-// Read is io.Reader's.
+// Read implements io.Reader.
 func (r *Reader) Read(b []byte) (int, error) {
 	for len(r.rest) == 0 {
 		if r.err != nil {
@@ -57,7 +55,7 @@ func (r *Reader) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// quarantineIfDamaged takes a snapshot out of the list if err says that it is damaged.
+// quarantineIfDamaged quarantines the snapshot if err is ErrDamaged, and returns err.
 func (r *Reader) quarantineIfDamaged(err error) error {
 	if errors.Is(err, ErrDamaged) {
 		r.store.quarantine(r.meta.ID, err)
@@ -65,7 +63,7 @@ func (r *Reader) quarantineIfDamaged(err error) error {
 	return err
 }
 
-// readBlock reads a block of the state.
+// readBlock reads and verifies the next block of the state.
 func (r *Reader) readBlock() error {
 	if r.read == r.meta.Size {
 		return io.EOF
@@ -105,7 +103,7 @@ func (r *Reader) fill(b []byte) error {
 	return nil
 }
 
-// Close closes the file, and lets the snapshot's folder go.
+// Close closes the file and unpins the snapshot.
 func (r *Reader) Close() error {
 	if r.closed {
 		return nil

@@ -13,15 +13,16 @@ import (
 )
 
 const (
-	// blockBytes of state are checked together.
+	// blockBytes is the amount of state covered by one checksum.
 	blockBytes = 256 << 10
-	// blockHeader is u32 payload bytes, u32 CRC-32C of the block's number and payload.
+	// blockHeader is the size of a block's header: u32 payload length, u32 CRC-32C of the block's number and
+	// payload.
 	blockHeader = 8
 )
 
 var errCancelled = errors.New("snapshot was cancelled")
 
-// Sink writes one snapshot. Raft closes it from one goroutine, twice.
+// Sink writes one snapshot. Raft calls Close twice, from the same goroutine.
 type Sink struct {
 	store *Store
 	tmp   string
@@ -29,22 +30,22 @@ type Sink struct {
 	files []File
 	file  vfs.File
 
-	block   []byte // header's room, then payload
+	block   []byte // space for the header, then the payload
 	blocks  uint64
-	bytes   int64 // of the file
-	flushed int64 // of them that were sent to the disk: large messages may be in it
-	failed  error // of a Write: the snapshot cannot be finished
+	bytes   int64 // size of the file
+	flushed int64 // bytes passed to WriteOut; the state may be large
+	failed  error // set by a failed Write or Link; the snapshot cannot be finished
 
-	received bool // a peer sent it
+	received bool // the snapshot is from a peer
 
 	closed bool
-	err    error // what the first Close or Cancel answered
+	err    error // result of the first Close, or errCancelled
 }
 
-// ID is raft.SnapshotSink's.
+// ID implements raft.SnapshotSink.
 func (k *Sink) ID() string { return k.meta.ID }
 
-// Write gathers state into blocks.
+// Write buffers state, and writes it in blocks.
 func (k *Sink) Write(b []byte) (int, error) {
 	if k.closed {
 		return 0, errors.Join(errors.New("write to an ended snapshot"), k.err)
@@ -63,10 +64,8 @@ func (k *Sink) Write(b []byte) (int, error) {
 	return written, k.failed
 }
 
-// Link makes the first bytes of the file at path part of the snapshot, under
-// name. No byte is copied: the file gets one more name. Whoever calls it has
-// synced those bytes, and sees to it that they never change any more; more may
-// be appended behind them. id is the File's.
+// Link adds the first bytes of the file at path to the snapshot, as a hard link called name. The caller must
+// have synced those bytes and must never change them, but may append more. For id, see File.
 func (k *Sink) Link(name, path string, bytes int64, id string) error {
 	f := File{Name: name, Bytes: bytes, ID: id}
 	switch {
@@ -106,32 +105,32 @@ func (k *Sink) flush() error {
 	return nil
 }
 
-// blockSum includes the block's number: one out of place is not a good one.
+// blockSum returns a block's checksum. It includes the block's number, to detect misplaced blocks.
 func blockSum(number uint64, payload []byte) uint32 {
 	var b [8]byte
 	binary.LittleEndian.PutUint64(b[:], number)
 	return crc32.Update(crc32.Checksum(b[:], castagnoli), castagnoli, payload)
 }
 
-// Close makes the snapshot durable and the newest one. Raft may discard its
-// log up to here once this has answered nil.
+// Close makes the snapshot durable and lists it. Once Close returns nil, Raft may discard its log up to the
+// snapshot's index.
 func (k *Sink) Close() error {
 	if k.closed {
 		return k.err
 	}
 	k.closed = true
-	if k.received { // before it has its name: nobody may take it for restored
+	if k.received { // before the rename, so that it is never mistaken for restored
 		k.failed = errors.Join(k.failed, k.store.markUnrestored(k.meta.ID))
 	}
 	k.err = k.finish()
 	if k.err != nil {
 		k.err = errors.Join(k.err, k.store.fs.Remove(k.tmp))
-		if k.received { // it may have its name already
+		if k.received { // the rename may have taken effect
 			k.err = errors.Join(k.err, k.store.Discard(true))
 		}
 		return k.err
 	}
-	k.store.reapOrWarn() // this one is good all the same
+	k.store.reapOrWarn() // a failure does not affect this snapshot
 	if err := k.store.dropIncoming(); err != nil {
 		k.store.log.Warn("failed to delete partially received snapshots", "err", err)
 	}
@@ -153,8 +152,8 @@ func (k *Sink) finish() error {
 	if err := k.store.writeMeta(k.tmp, metadata{k.meta, k.files}); err != nil {
 		return fmt.Errorf("finish snapshot: %w", err)
 	}
-	// The names of the linked files are durable with the folder, as those of
-	// state and description are; their bytes were before they were linked.
+	// This sync makes the names of the state, metadata and linked files durable. The contents of linked files
+	// were synced before Link.
 	if err := k.store.fs.SyncDir(k.tmp); err != nil {
 		return fmt.Errorf("finish snapshot: %w", err)
 	}
@@ -167,7 +166,7 @@ func (k *Sink) finish() error {
 	return nil
 }
 
-// Cancel gives the snapshot up; after Close it does nothing.
+// Cancel abandons the snapshot. After Close it does nothing.
 func (k *Sink) Cancel() error {
 	if k.closed {
 		return nil

@@ -1,20 +1,3 @@
-// Package snapshot is a raft.SnapshotStore: each snapshot is a folder with the
-// state in checked blocks, a small file that describes it, and any number of
-// files that are linked in: bytes that the state refers to and that were on
-// disk already. It does not know what state and files hold.
-//
-//	<dir>/<term %016x>-<index %016x>-<random>/state.bin   blocks: u32 bytes, u32 crc, payload
-//	                                         /meta.json   a line with its checksum, then JSON
-//	                                         /...         the linked files
-//
-// A snapshot counts once its folder has lost its ".tmp": state and description
-// are synced, then the folder, then it is renamed, then the parent is synced.
-// A linked file was synced before it was linked. It stays whole when its other
-// names are removed, and goes with the folder.
-//
-// One that is found to be damaged gets a ".damaged" to its name, for a human to
-// look at. The newest of these stays until as many whole ones that are no older
-// are here as are kept.
 package snapshot
 
 import (
@@ -37,49 +20,49 @@ import (
 )
 
 const (
-	tmpSuffix     = ".tmp"     // not finished, or being removed
-	damagedSuffix = ".damaged" // set aside after a checksum failure
+	tmpSuffix     = ".tmp"     // unfinished, or being removed
+	damagedSuffix = ".damaged" // quarantined after a checksum failure
 
 	stateFile = "state.bin"
 	metaFile  = "meta.json"
-	// metaBytesMax bounds what is read of a description.
+	// metaBytesMax limits the size of meta.json.
 	metaBytesMax = 64 << 20
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// ErrDamaged says that a snapshot's bytes are not those that were written.
+// ErrDamaged means that a snapshot is corrupt.
 var ErrDamaged = errors.New("snapshot is damaged")
 
-// Store is a folder of snapshots. Safe for concurrent use.
+// Store is a directory of snapshots. It is safe for concurrent use.
 type Store struct {
 	fs     vfs.FS
 	dir    string
 	retain int
 	log    *slog.Logger
 
-	mu         sync.Mutex // guards moving and removing folders
+	mu         sync.Mutex // also serializes renaming and removing snapshots
 	pins       map[string]pin
-	check      FileCheck // of files that arrive; nil: none
+	check      FileCheck // for incoming files; may be nil
 	verifier   Verifier
-	receiving  bool   // an Arrival is open
-	offered    *offer // the one that Raft is about to make a snapshot of; nil: none
-	unrestored string // a peer's snapshot that is not restored yet; "": none
+	receiving  bool   // a Receiver is open
+	offered    *offer // the transfer that Raft is about to install, or nil
+	unrestored string // ID of a peer's snapshot that is not restored yet, or ""
 
 	quarantined chan struct{} // cap 1
 }
 
-// pin keeps the folder of a snapshot.
+// pin keeps a snapshot from being removed while it is read.
 type pin struct {
 	readers int
-	expired bool // to be removed when they have gone
+	expired bool // remove it when the last reader closes
 }
 
-// Lost says that a snapshot was found to be damaged and set aside.
+// Quarantined is signaled when a corrupt snapshot has been quarantined.
 func (s *Store) Lost() <-chan struct{} { return s.quarantined }
 
-// Open opens the snapshots in dir, makes the folder if need be, and removes
-// what an earlier process left unfinished. It keeps the newest retain ones.
+// Open opens or creates the store in dir, and removes unfinished snapshots. The store keeps the newest retain
+// snapshots.
 func Open(fs vfs.FS, dir string, retain int, log *slog.Logger) (*Store, error) {
 	if retain < 1 {
 		return nil, fmt.Errorf("keep %d snapshots: must be at least 1", retain)
@@ -99,7 +82,7 @@ func Open(fs vfs.FS, dir string, retain int, log *slog.Logger) (*Store, error) {
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, tmpSuffix) })
-	if len(names) > 0 { // see discard: who gave one this name may have been killed before that was durable
+	if len(names) > 0 { // the rename to ".tmp" may not be durable yet; see discard
 		if err := fs.SyncDir(dir); err != nil {
 			return nil, fmt.Errorf("open snapshots: %w", err)
 		}
@@ -112,9 +95,8 @@ func Open(fs vfs.FS, dir string, retain int, log *slog.Logger) (*Store, error) {
 	return s, nil
 }
 
-// Newest is the highest index that any snapshot here was taken at, also one
-// that is damaged since: its name says it. All entries up to there were
-// committed, whatever is left of them.
+// HighestIndex returns the highest index of any snapshot, including corrupt ones, from their names. All
+// entries up to it were committed, even if they have been lost.
 func (s *Store) Newest() (index uint64, err error) {
 	names, err := s.fs.List(s.dir)
 	if err != nil {
@@ -128,7 +110,7 @@ func (s *Store) Newest() (index uint64, err error) {
 	return index, nil
 }
 
-// indexOf is where a snapshot was taken, by its name; 0 if that does not say it.
+// indexOf parses the index from a snapshot's name. It returns 0 for a malformed name.
 func indexOf(name string) uint64 {
 	var term, index uint64
 	if _, err := fmt.Sscanf(name, "%016x-%016x-", &term, &index); err != nil {
@@ -137,7 +119,7 @@ func indexOf(name string) uint64 {
 	return index
 }
 
-// Create begins a snapshot. It is raft.SnapshotStore's.
+// Create implements raft.SnapshotStore.
 func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, c raft.Configuration,
 	configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	if version != raft.SnapshotVersionMax {
@@ -161,8 +143,7 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, c raft.
 	}, nil
 }
 
-// List describes the snapshots, newest first. One whose description cannot be
-// read is left out, with an error in the log.
+// List returns the snapshots, newest first. It logs and skips those with unreadable metadata.
 func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	names, err := s.fs.List(s.dir)
 	if err != nil {
@@ -186,10 +167,8 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	return list, nil
 }
 
-// Open opens a snapshot to send it, or to restore it. It is
-// raft.SnapshotStore's; the reader is a Reader, and gives the state alone.
-// Nothing is read of that yet: each block is checked before any byte of it is
-// handed out.
+// Open implements raft.SnapshotStore. The reader is a *Reader, and returns only the state, verifying each
+// block as it is read.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	r, err := s.LocalOpen(id)
 	if err != nil {
@@ -199,11 +178,10 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return &meta, r, nil
 }
 
-// LocalOpen is Open for those who want our own Reader. The snapshot's folder
-// stays until it is closed.
+// LocalOpen is like Open, but returns the concrete Reader. The snapshot is pinned until the Reader is closed.
 func (s *Store) LocalOpen(id string) (*Reader, error) {
 	s.mu.Lock()
-	p := s.pins[id] // before anything is read: reap must not come between
+	p := s.pins[id] // pin before reading, so that reap cannot intervene
 	p.readers++
 	s.pins[id] = p
 	s.mu.Unlock()
@@ -227,7 +205,7 @@ func (s *Store) open(id string) (*Reader, error) {
 	return &Reader{store: s, meta: *meta, file: f}, nil
 }
 
-// unpin takes one Reader's pin away, and removes what has waited for that.
+// unpin releases one Reader's pin, and removes the snapshot if it has expired.
 func (s *Store) unpin(id string) {
 	s.mu.Lock()
 	p := s.pins[id]
@@ -241,8 +219,7 @@ func (s *Store) unpin(id string) {
 	}
 }
 
-// Files lists the files that are linked into a snapshot, in the order in which
-// they were.
+// Files returns a snapshot's linked files, in link order.
 func (s *Store) Files(id string) ([]File, error) {
 	d, err := s.readMeta(id)
 	if err != nil {
@@ -304,15 +281,14 @@ func (s *Store) reapOrWarn() {
 	}
 }
 
-// reap removes the snapshots beyond the newest retain ones. One that is read
-// just now stays until it is closed. What it cannot remove the next Open does.
+// reap removes all but the newest retain snapshots. A pinned one is removed when it is closed. The next Open
+// cleans up after a failed removal.
 func (s *Store) reap() error { return s.reapBeyond(s.retain) }
 
 // Trim removes all snapshots but the newest.
 func (s *Store) Trim() error { return s.reapBeyond(1) }
 
-// Linked is how many bytes of files the snapshots have linked; one that several
-// have counts once.
+// LinkedBytes returns the total size of the linked files, counting shared files once.
 func (s *Store) Linked() (bytes int64, err error) {
 	list, err := s.List()
 	if err != nil {
@@ -342,7 +318,7 @@ func (s *Store) reapBeyond(retain int) error {
 		return err
 	}
 	if s.unrestored != "" {
-		retain = max(retain, 2) // the log goes on from the one before
+		retain = max(retain, 2) // the log still continues from the previous snapshot
 	}
 	var expired []string
 	for _, old := range list[min(retain, len(list)):] {
@@ -359,9 +335,8 @@ func (s *Store) reapBeyond(retain int) error {
 	return s.reapDamaged(list, retain)
 }
 
-// discard removes snapshots. That they have lost their names is durable before
-// the first of their files goes: else a crash might bring the name back, and a
-// snapshot would be listed that lacks a file.
+// discard removes snapshots. It makes their rename to ".tmp" durable before it removes any file. Otherwise a
+// crash could restore the name of an incomplete snapshot.
 func (s *Store) discard(ids []string) error {
 	if len(ids) == 0 {
 		return nil
@@ -383,9 +358,8 @@ func (s *Store) discard(ids []string) error {
 	return nil
 }
 
-// reapDamaged removes what is damaged once retain whole ones stand for what it
-// stood for, and of those that were set aside all but the newest in any case: the
-// segments that it links take room. What Newest says is the same without them.
+// reapDamaged removes a corrupt snapshot once retain intact ones cover its index. It keeps at most the newest
+// quarantined one, because linked segments take space. Neither changes the result of HighestIndex.
 func (s *Store) reapDamaged(intact []*raft.SnapshotMeta, retain int) error {
 	names, err := s.fs.List(s.dir)
 	if err != nil {
@@ -405,7 +379,7 @@ func (s *Store) reapDamaged(intact []*raft.SnapshotMeta, retain int) error {
 		if strings.HasSuffix(name, damagedSuffix) {
 			quarantined++
 		} else if newer < retain {
-			continue // its description could not be read just now
+			continue // its metadata may be only temporarily unreadable
 		}
 		if !listed && (newer >= retain || quarantined >= 2) {
 			expired = append(expired, name)
@@ -417,8 +391,8 @@ func (s *Store) reapDamaged(intact []*raft.SnapshotMeta, retain int) error {
 	return nil
 }
 
-// quarantine takes a damaged snapshot out of the list, so that the one before it
-// counts, here and for those that we send snapshots to.
+// quarantine removes a corrupt snapshot from the list, so that the previous one is used for restores and
+// transfers.
 func (s *Store) quarantine(id string, cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -91,7 +91,7 @@ func readState(s *Store, id string) ([]byte, error) {
 	return b, errors.Join(err, r.Close())
 }
 
-// wantIntact checks that what the store lists can be read, and is what was written.
+// wantIntact checks the state and metadata of every listed snapshot.
 func wantIntact(t testing.TB, s *Store, n int) {
 	t.Helper()
 	metas, err := s.List()
@@ -104,7 +104,7 @@ func wantIntact(t testing.TB, s *Store, n int) {
 			t.Fatalf("snapshot %d: %d bytes of %d, %v", m.Index, len(b), m.Size, err)
 		}
 		if len(m.Configuration.Servers) != 2 || m.ConfigurationIndex != 1 || m.Term != 3 {
-			t.Fatalf("snapshot %d: description %+v", m.Index, m)
+			t.Fatalf("snapshot %d: metadata %+v", m.Index, m)
 		}
 	}
 }
@@ -146,7 +146,7 @@ func TestCloseAndCancelAreIdempotent(t *testing.T) {
 		t.Errorf("cancel after close: %v", err)
 	}
 	if got := indexes(t, s); len(got) != 1 {
-		t.Errorf("cancel after close took the snapshot away: %v", got)
+		t.Errorf("cancel after close removed the snapshot: %v", got)
 	}
 	k, err = s.Create(raft.SnapshotVersionMax, 6, 3, members, 1, nil)
 	if err != nil {
@@ -177,8 +177,8 @@ func TestOpenRemovesUnfinishedSnapshot(t *testing.T) {
 	}
 }
 
-// A crash before any call of the file system, with any loss, leaves the old
-// snapshot or the new one, whole; and the new one once Close has said so.
+// A crash before any file system call leaves the old or the new snapshot intact. After Close has returned, it
+// leaves the new one.
 func TestCrashLeavesIntactSnapshot(t *testing.T) {
 	const n = blockBytes + 100
 	for _, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseHalf, vfs.LoseNothing} {
@@ -205,7 +205,7 @@ func TestCrashLeavesIntactSnapshot(t *testing.T) {
 				t.Fatalf("loss %d, before call %d (%s): snapshots %v", loss, i, calls[i], got)
 			}
 			wantIntact(t, s, n)
-			mustTake(t, s, 11, n) // and the store works
+			mustTake(t, s, 11, n) // the store must still work
 		}
 		after := openTestStore(t, fs.Crash(loss))
 		if got := indexes(t, after); len(got) == 0 || got[0] != 10 {
@@ -215,8 +215,8 @@ func TestCrashLeavesIntactSnapshot(t *testing.T) {
 	}
 }
 
-// An error of any call fails the snapshot or is harmless, and is never hidden
-// by a listed snapshot that cannot be read.
+// An error in any call either fails the snapshot or is harmless. It never leaves a listed snapshot that is
+// unreadable.
 func TestIOErrorLeavesIntactSnapshot(t *testing.T) {
 	const n = blockBytes + 100
 	for point := 0; ; point++ {
@@ -241,7 +241,7 @@ func TestIOErrorLeavesIntactSnapshot(t *testing.T) {
 			return
 		}
 		if harmless := strings.HasPrefix(hit, "list") || strings.HasPrefix(hit, "open") || strings.HasPrefix(hit, "read") || strings.HasPrefix(hit, "close"); err == nil && !harmless {
-			t.Errorf("%s failed and nobody heard", hit)
+			t.Errorf("%s failed, but no error was returned", hit)
 		}
 		for _, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseNothing} {
 			s := openTestStore(t, fs.Crash(loss))
@@ -264,8 +264,8 @@ func TestReaderReturnsNoCorruptData(t *testing.T) {
 		{"a bit of the first block", func(b []byte) []byte { b[100] ^= 4; return b }, 0},
 		{"a bit of the last block", func(b []byte) []byte { b[len(b)-1] ^= 4; return b }, 2 * blockBytes},
 		{"a length", func(b []byte) []byte { b[2] ^= 0x80; return b }, 0},
-		{"a cut", func(b []byte) []byte { return b[:len(b)-50] }, 2 * blockBytes},
-		{"nothing left", func(b []byte) []byte { return nil }, 0},
+		{"truncated", func(b []byte) []byte { return b[:len(b)-50] }, 2 * blockBytes},
+		{"empty", func(b []byte) []byte { return nil }, 0},
 		{"two blocks swapped", func(b []byte) []byte {
 			const k = blockHeader + blockBytes
 			return append(append(bytes.Clone(b[k:2*k]), b[:k]...), b[2*k:]...)
@@ -283,7 +283,7 @@ func TestReaderReturnsNoCorruptData(t *testing.T) {
 				t.Fatalf("read: %v", err)
 			}
 			if len(got) > c.validBytes || !bytes.Equal(got, stateData(10, n)[:len(got)]) {
-				t.Errorf("%d bytes were handed out, %d are good", len(got), c.validBytes)
+				t.Errorf("read %d bytes, want at most %d valid ones", len(got), c.validBytes)
 			}
 			if got := fmt.Sprint(indexes(t, s)); got != "[9]" {
 				t.Errorf("listed after the damage was found: %s", got)
@@ -292,7 +292,7 @@ func TestReaderReturnsNoCorruptData(t *testing.T) {
 	}
 }
 
-// What was set aside is there to be looked at, and must not fill the disk.
+// Quarantined snapshots are kept for inspection, but must not fill the disk.
 func TestQuarantinedSnapshotRemovedWhenSuperseded(t *testing.T) {
 	const n = 1000
 	fs := newFS(t)
@@ -321,22 +321,22 @@ func TestQuarantinedSnapshotRemovedWhenSuperseded(t *testing.T) {
 		t.Helper()
 		at, err := s.Newest()
 		if got := fmt.Sprint(indexes(t, s)); got != listed || fmt.Sprint(quarantined()) != damaged || at != newest || err != nil {
-			t.Errorf("%s: there are %s, and %v set aside; the newest was at %d, %v", what, got, quarantined(), at, err)
+			t.Errorf("%s: listed %s, quarantined %v, highest index %d, %v", what, got, quarantined(), at, err)
 		}
 	}
 	mustTake(t, s, 9, n)
 	mustTake(t, s, 10, n)
 	damage()
 	want("after the damage", "[9]", "[10]", 10)
-	mustTake(t, s, 10, n) // nothing has happened since
-	want("with one that stands for it", "[10 9]", "[10]", 10)
+	mustTake(t, s, 10, n) // at the same index
+	want("superseded by one", "[10 9]", "[10]", 10)
 	damage()
 	damage()
 	want("with all of them damaged", "[]", "[9 10 10]", 10)
 	mustTake(t, s, 20, n)
-	want("of many", "[20]", "[10]", 20)
+	want("only the newest quarantined one is kept", "[20]", "[10]", 20)
 	mustTake(t, s, 30, n)
-	want("with two that stand for it", "[30 20]", "[]", 30)
+	want("superseded by two", "[30 20]", "[]", 30)
 	damage()
 	if err := s.Trim(); err != nil {
 		t.Fatal(err)
@@ -361,11 +361,11 @@ func TestListSkipsCorruptMetadata(t *testing.T) {
 	}
 	mustTake(t, s, 11, 10)
 	if names, _ := fs.List(dir); len(names) != 3 {
-		t.Errorf("with one that stands for it the folder holds %q", names)
+		t.Errorf("superseded by one: directory contains %q", names)
 	}
 	mustTake(t, s, 12, 10)
 	if names, _ := fs.List(dir); len(names) != 2 {
-		t.Errorf("with two that stand for it the folder holds %q", names)
+		t.Errorf("superseded by two: directory contains %q", names)
 	}
 }
 

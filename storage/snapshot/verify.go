@@ -9,16 +9,16 @@ import (
 
 // Verifier keeps a transfer from copying a damaged file to another node. The zero value checks nothing.
 type Verifier struct {
-	// Check reads all of a file. The receiver calls it for each file that it downloads or extends.
+	// Check verifies a whole file. The receiver calls it for each file that it downloads or extends.
 	Check FileCheck
-	// Damaged is called if a file of this node's own snapshot fails Reader.Verify.
+	// Damaged is called if a file of a local snapshot fails Reader.Verify.
 	Damaged func(error)
 }
 
 // VerifyFiles sets the Verifier. It must be called before any transfer.
 func (s *Store) VerifyFiles(v Verifier) { s.verifier = v }
 
-// checkAll is the check of a file whose bytes are about to become part of a new one.
+// checkAll runs both checks on a file whose bytes are about to become part of a new one.
 func (s *Store) checkAll(f io.ReaderAt, bytes int64, id string) error {
 	if s.check != nil {
 		if err := s.check(f, bytes, id); err != nil {
@@ -31,8 +31,8 @@ func (s *Store) checkAll(f io.ReaderAt, bytes int64, id string) error {
 	return s.verifier.Check(f, bytes, id)
 }
 
-// Verify checks a linked file that a receiver may have refused, by its place in Files. Without that, a
-// leader would send a damaged file for ever.
+// Verify checks the linked file at index in Files, which a receiver may have rejected. Without it a leader
+// would resend a corrupt file forever.
 func (r *Reader) Verify(ctx context.Context, index int) error {
 	v := r.store.verifier
 	if v.Check == nil {
@@ -49,7 +49,7 @@ func (r *Reader) Verify(ctx context.Context, index int) error {
 	return errors.Join(err, f.Close())
 }
 
-// cancellable ends a long check when its context ends.
+// cancellable is a ReaderAt that fails once its context is done, to abort a long check.
 type cancellable struct {
 	ctx  context.Context
 	file io.ReaderAt

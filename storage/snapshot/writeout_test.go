@@ -6,8 +6,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// The state has what has come of large messages. The log's syncs wait for what
-// the disk has been given before.
+// The state can contain parts of large messages, and the log's syncs queue behind earlier writes to the same
+// disk.
 func TestLargeStateFlushedInSteps(t *testing.T) {
 	const n = 10<<20 + 100
 	fs := &vfs.Lagging{Mem: newFS(t)}
@@ -15,9 +15,9 @@ func TestLargeStateFlushedInSteps(t *testing.T) {
 	mustTake(t, s, 9, n)
 	wantIntact(t, s, n)
 	if fs.MostSynced > vfs.StepBytes {
-		t.Errorf("a sync found %d bytes to write", fs.MostSynced)
+		t.Errorf("a sync flushed %d bytes, want at most StepBytes", fs.MostSynced)
 	}
 	if fs.MostSent > vfs.StepBytes {
-		t.Errorf("%d bytes were sent to the disk at once", fs.MostSent)
+		t.Errorf("a WriteOut flushed %d bytes, want at most StepBytes", fs.MostSent)
 	}
 }
