@@ -10,8 +10,8 @@ import (
 
 // Cache keeps a bounded number of files open for any number of Folders. It is safe for concurrent use.
 type Cache struct {
-	fs   vfs.FS
-	most int
+	fs      vfs.FS
+	maxOpen int
 
 	mu       sync.Mutex // never held during a read, a write or a sync
 	released sync.Cond  // on mu: a file has become idle, or was closed
@@ -28,8 +28,8 @@ type handle struct {
 }
 
 // NewCache returns a Cache that has at most so many files open, which must be positive.
-func NewCache(files vfs.FS, most int) *Cache {
-	c := &Cache{fs: files, most: most, byPath: map[string]*handle{}}
+func NewCache(files vfs.FS, maxOpen int) *Cache {
+	c := &Cache{fs: files, maxOpen: maxOpen, byPath: map[string]*handle{}}
 	c.released.L = &c.mu
 	return c
 }
@@ -41,9 +41,9 @@ func (c *Cache) FS() vfs.FS { return c.fs }
 func (c *Cache) acquire(path string) (*handle, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.byPath[path] == nil && c.open >= c.most {
+	for c.byPath[path] == nil && c.open >= c.maxOpen {
 		if oldest := c.idle.Front(); oldest != nil {
-			c.forgetLocked(oldest.Value.(*handle))
+			c.evictLocked(oldest.Value.(*handle))
 		} else {
 			c.released.Wait()
 		}
@@ -58,12 +58,12 @@ func (c *Cache) acquire(path string) (*handle, error) {
 		c.byPath[path] = h
 		c.open++
 	}
-	c.leaveIdleLocked(h)
+	c.removeFromIdleLocked(h)
 	h.users++
 	return h, nil
 }
 
-func (c *Cache) leaveIdleLocked(h *handle) {
+func (c *Cache) removeFromIdleLocked(h *handle) {
 	if h.idle != nil {
 		c.idle.Remove(h.idle)
 		h.idle = nil
@@ -84,29 +84,29 @@ func (c *Cache) release(h *handle) {
 	c.released.Broadcast()
 }
 
-// forget closes a file once it is not in use.
-func (c *Cache) forget(path string) {
+// evict closes a file once it is not in use.
+func (c *Cache) evict(path string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if h := c.byPath[path]; h != nil {
-		c.forgetLocked(h)
+		c.evictLocked(h)
 	}
 }
 
-// forgetFolder is forget for all files of a directory.
-func (c *Cache) forgetFolder(dir string) {
+// evictDir is forget for all files of a directory.
+func (c *Cache) evictDir(dir string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for path, h := range c.byPath {
 		if filepath.Dir(path) == filepath.Clean(dir) {
-			c.forgetLocked(h)
+			c.evictLocked(h)
 		}
 	}
 }
 
-func (c *Cache) forgetLocked(h *handle) {
+func (c *Cache) evictLocked(h *handle) {
 	delete(c.byPath, h.path)
-	if c.leaveIdleLocked(h); h.users == 0 {
+	if c.removeFromIdleLocked(h); h.users == 0 {
 		c.closeLocked(h)
 	}
 }

@@ -35,17 +35,17 @@ func (f countedFile) Close() error {
 	return f.File.Close()
 }
 
-func TestFoldersShareTheCachesBound(t *testing.T) {
-	const most, folders, filesEach = 3, 8, 10
+func TestFoldersShareCacheLimit(t *testing.T) {
+	const maxOpen, folders, filesEach = 3, 8, 10
 	files, dir := &countingFS{FS: vfs.OS{}}, t.TempDir()
-	cache := NewCache(files, most)
-	var users sync.WaitGroup
+	cache := NewCache(files, maxOpen)
+	var wg sync.WaitGroup
 	for i := range folders {
 		f, err := cache.Create(filepath.Join(dir, strconv.Itoa(i)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		users.Go(func() {
+		wg.Go(func() {
 			for n := range filesEach {
 				if err := f.WriteAt(strconv.Itoa(n), []byte{byte(i), byte(n)}, 0); err != nil {
 					t.Error(err)
@@ -62,8 +62,8 @@ func TestFoldersShareTheCachesBound(t *testing.T) {
 			}
 		})
 	}
-	users.Wait()
-	if peak, left := files.peak.Load(), files.open.Load(); peak > most || left != 0 {
+	wg.Wait()
+	if peak, left := files.peak.Load(), files.open.Load(); peak > maxOpen || left != 0 {
 		t.Errorf("%d files were open at once, and %d still are", peak, left)
 	}
 }

@@ -79,7 +79,7 @@ func (f *Folder) WriteAt(name string, b []byte, position int64) error {
 			return err
 		}
 	}
-	return f.use(name, func(file vfs.File) error {
+	return f.withFile(name, func(file vfs.File) error {
 		_, err := file.WriteAt(b, position)
 		return err
 	})
@@ -87,7 +87,7 @@ func (f *Folder) WriteAt(name string, b []byte, position int64) error {
 
 // ReadAt fills b. It returns io.ErrUnexpectedEOF if the file is too short.
 func (f *Folder) ReadAt(name string, b []byte, position int64) error {
-	return f.use(name, func(file vfs.File) error {
+	return f.withFile(name, func(file vfs.File) error {
 		n, err := file.ReadAt(b, position)
 		if n == len(b) {
 			return nil
@@ -114,7 +114,7 @@ func (f *Folder) Sync(file File) error {
 	if from >= file.Bytes {
 		return nil
 	}
-	return f.use(file.Name, func(h vfs.File) error {
+	return f.withFile(file.Name, func(h vfs.File) error {
 		err := vfs.WriteOut(h, from, file.Bytes)
 		if err == nil {
 			err = h.Sync()
@@ -144,8 +144,8 @@ func (f *Folder) checkSize(file File) error {
 	return errors.Join(err, h.Close())
 }
 
-// use calls do with an open file.
-func (f *Folder) use(name string, do func(vfs.File) error) error {
+// withFile calls do with an open file.
+func (f *Folder) withFile(name string, do func(vfs.File) error) error {
 	h, err := f.acquire(name)
 	if err != nil {
 		return err
@@ -171,27 +171,27 @@ func (f *Folder) Pin(names []string) (unpin func() error) {
 	for _, name := range names {
 		f.pinned[name]++
 	}
-	return func() error { return f.change(func() []string { return f.unpinLocked(names) }) }
+	return func() error { return f.updateAndRemove(func() []string { return f.unpinLocked(names) }) }
 }
 
-func (f *Folder) unpinLocked(names []string) (due []string) {
+func (f *Folder) unpinLocked(names []string) (toRemove []string) {
 	f.pins--
 	for _, name := range names {
 		if f.pinned[name]--; f.pinned[name] > 0 {
 			continue
 		}
 		if f.removed[name] {
-			due = append(due, name)
+			toRemove = append(toRemove, name)
 		}
 		delete(f.pinned, name)
 		delete(f.removed, name)
 	}
-	return due
+	return toRemove
 }
 
 // Remove removes a file.
 func (f *Folder) Remove(name string) error {
-	return f.change(func() []string {
+	return f.updateAndRemove(func() []string {
 		if f.pinned[name] == 0 {
 			return []string{name}
 		}
@@ -201,29 +201,31 @@ func (f *Folder) Remove(name string) error {
 }
 
 // Close removes the folder.
-func (f *Folder) Close() error { return f.change(func() []string { f.closed = true; return nil }) }
+func (f *Folder) Close() error {
+	return f.updateAndRemove(func() []string { f.closed = true; return nil })
+}
 
-// change calls do with the lock. It then removes the files that do returns, and a closed folder without pins.
-func (f *Folder) change(do func() (due []string)) (err error) {
+// updateAndRemove calls do with the lock. It then removes the files that do returns, and a closed folder without pins.
+func (f *Folder) updateAndRemove(do func() (due []string)) (err error) {
 	f.mu.Lock()
-	due := do()
+	toRemove := do()
 	closed := f.closed && f.pins == 0
 	f.mu.Unlock()
-	for _, name := range due {
-		f.forget(name) // some systems cannot remove an open file
+	for _, name := range toRemove {
+		f.evict(name) // some systems cannot remove an open file
 		err = errors.Join(err, f.fs.Remove(f.Path(name)))
-		f.forget(name) // a reader may have opened it again
+		f.evict(name) // a reader may have opened it again
 	}
 	if !closed {
 		return err
 	}
-	f.cache.forgetFolder(f.dir)
+	f.cache.evictDir(f.dir)
 	return errors.Join(err, f.fs.Remove(f.dir))
 }
 
-func (f *Folder) forget(name string) {
+func (f *Folder) evict(name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.cache.forget(f.Path(name))
+	f.cache.evict(f.Path(name))
 	delete(f.synced, name)
 }
