@@ -17,7 +17,7 @@ type Cache struct {
 	released sync.Cond  // on mu: a file has become idle, or was closed
 	byPath   map[string]*handle
 	idle     list.List // of *handle without users, the least recently used first
-	open     int       // includes forgotten files that are still in use
+	open     int       // includes evicted files that are still in use
 }
 
 type handle struct {
@@ -27,7 +27,7 @@ type handle struct {
 	idle  *list.Element // in Cache.idle, or nil
 }
 
-// NewCache returns a Cache that has at most so many files open, which must be positive.
+// NewCache returns a Cache that keeps at most maxOpen files open. maxOpen must be positive.
 func NewCache(files vfs.FS, maxOpen int) *Cache {
 	c := &Cache{fs: files, maxOpen: maxOpen, byPath: map[string]*handle{}}
 	c.released.L = &c.mu
@@ -76,7 +76,7 @@ func (c *Cache) release(h *handle) {
 	if h.users--; h.users > 0 {
 		return
 	}
-	if c.byPath[h.path] != h { // it was forgotten meanwhile
+	if c.byPath[h.path] != h { // it was evicted meanwhile
 		c.closeLocked(h)
 		return
 	}
@@ -84,7 +84,7 @@ func (c *Cache) release(h *handle) {
 	c.released.Broadcast()
 }
 
-// evict closes a file once it is not in use.
+// evict removes a file from the cache, and closes it once it is not in use.
 func (c *Cache) evict(path string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -93,7 +93,7 @@ func (c *Cache) evict(path string) {
 	}
 }
 
-// evictDir is forget for all files of a directory.
+// evictDir evicts all files of a directory.
 func (c *Cache) evictDir(dir string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,7 +1,10 @@
-// Package streamfile keeps the segment files of one replica of a stream group. It does not know their format.
+// Package streamfile stores the segment files of one replica of a stream group. It does not know their
+// format.
 //
-// The folder is not durable: a start empties it, links the files of the latest snapshot back, and
-// replays the log, which writes the same bytes again. Only a snapshot syncs a file.
+// The folder is not durable: on startup it is emptied, the files of the latest snapshot are linked back, and
+// replaying the log writes the same bytes again. Only a snapshot syncs a file.
+//
+// Lock order: Folder.mu, then Cache.mu.
 package streamfile
 
 import (
@@ -15,16 +18,16 @@ import (
 	"warren/storage/vfs"
 )
 
-// openMax is the size of the Cache that Create makes.
+// openMax is the size of the Cache that Create allocates.
 const openMax = 64
 
-// File is the first Bytes bytes of a file.
+// File identifies the first Bytes bytes of a file.
 type File struct {
 	Name  string
 	Bytes int64
 }
 
-// Folder is a directory of files that only grow. It is safe for concurrent use.
+// Folder is a directory of append-only files. It is safe for concurrent use.
 type Folder struct {
 	fs    vfs.FS
 	dir   string
@@ -34,11 +37,11 @@ type Folder struct {
 	synced  map[string]int64 // the durable length of each file
 	pins    int
 	pinned  map[string]int  // the number of pins of each file
-	removed map[string]bool // pinned files that go with their last pin
+	removed map[string]bool // pinned files to delete when their last pin is released
 	closed  bool
 }
 
-// Create is Cache.Create for a Folder with a Cache of its own.
+// Create is like Cache.Create, but gives the Folder its own Cache.
 func Create(files vfs.FS, dir string) (*Folder, error) { return NewCache(files, openMax).Create(dir) }
 
 // Create returns an empty Folder in dir, and discards the directory's former contents.
@@ -99,8 +102,8 @@ func (f *Folder) ReadAt(name string, b []byte, position int64) error {
 	})
 }
 
-// ErrLost means that a file lacks bytes that were written to it, or may after a failed sync. A later
-// sync would not report that again.
+// ErrLost means that a file has lost written data, or may have after a failed sync. A later sync would not
+// report that again.
 var ErrLost = errors.New("a stream's segment has lost data")
 
 // Sync makes the first bytes of a pinned file durable, and checks that the file still has that many.
@@ -129,7 +132,7 @@ func (f *Folder) Sync(file File) error {
 	})
 }
 
-// checkSize opens the file anew, because an open file outlives its name.
+// checkSize reopens the file, because a cached handle would hide that it was deleted.
 func (f *Folder) checkSize(file File) error {
 	h, err := f.fs.Open(f.Path(file.Name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -163,7 +166,7 @@ func (f *Folder) acquire(name string) (*handle, error) {
 	return f.cache.acquire(f.Path(name))
 }
 
-// Pin keeps some files, also beyond Remove and Close, until unpin is called. They need not exist yet.
+// Pin keeps the named files, even after Remove and Close, until unpin is called. They need not exist yet.
 func (f *Folder) Pin(names []string) (unpin func() error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
