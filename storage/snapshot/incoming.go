@@ -117,7 +117,7 @@ func (a *Arrival) completePath(f *File) string {
 	return a.stagedPath(f) + "-" + strconv.FormatInt(f.Bytes, 10)
 }
 
-// pruneStaged removes the files that are not needed any more, and returns the complete ones by their place.
+// pruneStaged removes the staged files that are not needed, and returns the complete ones by stagedPath.
 func (a *Arrival) pruneStaged() (map[string]localFile, error) {
 	wanted, complete := map[string]bool{}, map[string]localFile{}
 	for i := range a.files {
@@ -139,8 +139,8 @@ func (a *Arrival) pruneStaged() (map[string]localFile, error) {
 	return complete, err
 }
 
-// planTransfer finds out what is here, and removes what nobody asks for any more. It
-// writes nothing before room has said that all that is to be written fits.
+// planTransfer determines which data is present, and removes unneeded files. It writes no data until
+// checkSpace has accepted the total.
 func (a *Arrival) planTransfer(checkSpace func(bytes int64) error) error {
 	complete, err := a.pruneStaged()
 	if err != nil {
@@ -168,24 +168,24 @@ func (a *Arrival) planTransfer(checkSpace func(bytes int64) error) error {
 	return nil
 }
 
-// the whole file is staged
+// localData describes how much of an incoming file is present.
 type localData struct {
-	complete bool      // the longest complete file with the same ID
-	part     int64     // a shorter staged file, to be removed
-	shorter  localFile // bytes still to be written
-	stale    string    // a shorter file in the folder, to be removed
-	need     int64     // bytes that are to be written
+	complete bool      // the whole file is staged
+	part     int64     // size of the partial file
+	shorter  localFile // the longest complete file with the same ID
+	stale    string    // a shorter staged file, to be removed
+	need     int64     // bytes still to be written
 }
 
-// localFile is a file that this node has, and how much of it belongs to its ID.
+// localFile is a local file, with the length that is valid for its ID.
 type localFile struct {
 	path  string
 	bytes int64
 }
 
-// linkedByID finds the longest file of each ID in this node's snapshots. There
-// is no need to look elsewhere: what a peer can name was in a snapshot before
-// it was anywhere else on this node, and is in every later one that needs it.
+// linkedByID returns the longest file of each ID in the local snapshots. No other place needs searching: a
+// file that a peer can name was in a snapshot before it was anywhere else on this node, and is in every later
+// one that needs it.
 func (s *Store) linkedByID() map[string]localFile {
 	out := map[string]localFile{}
 	metas, err := s.List()
@@ -207,8 +207,8 @@ func (s *Store) linkedByID() map[string]localFile {
 	return out
 }
 
-// findLocalData finds out how much of a file is here: in the folder, or in a snapshot of
-// this node's, from which all of it is linked.
+// findLocalData determines how much of file i is present. It links a complete copy from a local snapshot, if
+// there is one.
 func (a *Arrival) findLocalData(i int, staged, linked localFile) (b localData, err error) {
 	f, base := &a.files[i], a.stagedPath(&a.files[i])
 	if staged.bytes > f.Bytes {
@@ -227,16 +227,16 @@ func (a *Arrival) findLocalData(i int, staged, linked localFile) (b localData, e
 		linked = localFile{} // the snapshot was removed meanwhile
 	}
 	b.shorter, b.stale = linked, staged.path
-	if staged.bytes > b.shorter.bytes { // of an earlier snapshot, when it was shorter
+	if staged.bytes > b.shorter.bytes { // staged for an earlier snapshot, when the file was shorter
 		b.shorter = staged
 	}
 	b.part, err = a.fileSize(base + partSuffix)
-	b.need = max(0, f.Bytes-b.part) // also if it is begun anew with a copy: that empties it
+	b.need = max(0, f.Bytes-b.part) // also correct if a copy replaces the partial file
 	return b, err
 }
 
-// checkLocalFile checks a file in a snapshot of this node's, if there is one. A file that is to be extended
-// is checked in full: its damage would make every download fail.
+// checkLocalFile checks a file of a local snapshot, if there is one. A file that is to be extended is checked
+// in full, because corruption in it would make every download fail.
 func (a *Arrival) checkLocalFile(local localFile, f *File) error {
 	check := a.store.check
 	if local.bytes < f.Bytes {
@@ -252,8 +252,8 @@ func (a *Arrival) checkLocalFile(local localFile, f *File) error {
 	return errors.Join(check(in, local.bytes, f.ID), in.Close())
 }
 
-// prepareFile notes what there is of a file: all of it, or its beginning, in the
-// folder or as the whole of a shorter one.
+// prepareFile records file i as complete or missing. A missing file resumes from its partial file, or from a
+// copy of a shorter complete one.
 func (a *Arrival) prepareFile(i int, b localData) (err error) {
 	f, base, from := &a.files[i], a.stagedPath(&a.files[i]), b.part
 	if from < b.shorter.bytes {
@@ -269,7 +269,7 @@ func (a *Arrival) prepareFile(i int, b localData) (err error) {
 		a.countReused(f.Bytes)
 		return nil
 	}
-	if from >= f.Bytes { // it was to become longer; what is behind f.Bytes does no harm
+	if from >= f.Bytes { // staged for a longer version; the extra bytes are harmless
 		a.countReused(f.Bytes)
 		return a.Finish(i)
 	}
@@ -283,7 +283,7 @@ func (a *Arrival) countReused(bytes int64) {
 	a.reusedBytes += bytes
 }
 
-// fileSize is that of a file in the folder, 0 if it is not there.
+// fileSize returns the size of a file, or 0 if it does not exist.
 func (a *Arrival) fileSize(name string) (int64, error) {
 	f, err := a.store.fs.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -296,8 +296,8 @@ func (a *Arrival) fileSize(name string) (int64, error) {
 	return n, errors.Join(err, f.Close())
 }
 
-// copyPrefix begins a file with a shorter one of the same ID. It is not
-// linked: a snapshot, or whoever wrote it, must not see what is written behind it.
+// copyPrefix starts a file with a copy of a shorter one with the same ID. A link would expose the appended
+// bytes to the snapshot or the writer of the original.
 func (a *Arrival) copyPrefix(from localFile, to string) (int64, error) {
 	in, err := a.store.fs.Open(from.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -314,20 +314,19 @@ func (a *Arrival) copyPrefix(from localFile, to string) (int64, error) {
 	return n, errors.Join(err, in.Close(), out.Close())
 }
 
-// copyTo copies with a buffer of its own, whatever the two ends offer.
+// copyTo copies through its own buffer, bypassing any ReadFrom or WriteTo method.
 func copyTo(w io.Writer, r io.Reader) (int64, error) {
 	return io.CopyBuffer(struct{ io.Writer }{w}, struct{ io.Reader }{r}, make([]byte, copyBytes))
 }
 
-// FileReader reads a linked file of a snapshot that is open.
+// FileReader reads a linked file of an open snapshot.
 type FileReader struct {
 	snapshot *Reader
 	info     File
 	file     vfs.File
 }
 
-// OpenFile opens a linked file, by its place in Files. To be closed before the
-// Reader is.
+// OpenFile opens the linked file at index in Files. Close it before the Reader.
 func (r *Reader) OpenFile(index int) (*FileReader, error) {
 	info := r.meta.Files[index]
 	f, err := r.store.fs.Open(filepath.Join(r.Folder(), info.Name))
@@ -337,8 +336,7 @@ func (r *Reader) OpenFile(index int) (*FileReader, error) {
 	return &FileReader{r, info, f}, nil
 }
 
-// ReadAt fills b. A file that ends too early is damaged, and with it the
-// snapshot: it is set aside.
+// ReadAt fills b. If the file is too short, the snapshot is corrupt and is quarantined.
 func (f *FileReader) ReadAt(b []byte, off int64) (int, error) {
 	n, err := f.file.ReadAt(b, off)
 	if n == len(b) {
