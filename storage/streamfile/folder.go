@@ -208,8 +208,9 @@ func (f *Folder) Close() error {
 	return f.updateAndRemove(func() []string { f.closed = true; return nil })
 }
 
-// updateAndRemove calls do with the lock. It then removes the files that do returns, and a closed folder without pins.
-func (f *Folder) updateAndRemove(do func() (due []string)) (err error) {
+// updateAndRemove calls do with the lock held. It then removes the files that do returns, and the folder if
+// it is closed and unpinned.
+func (f *Folder) updateAndRemove(do func() (toRemove []string)) (err error) {
 	f.mu.Lock()
 	toRemove := do()
 	closed := f.closed && f.pins == 0
