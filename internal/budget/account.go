@@ -49,7 +49,7 @@ func (a *Account) Limit() int64 {
 // SetLimit changes the limit, which must be positive.
 func (a *Account) SetLimit(limit int64) {
 	a.limit.Store(limit)
-	a.noteProgress()
+	a.recordProgress()
 	a.grant()
 	a.signalPressure()
 }
@@ -87,7 +87,7 @@ func (a *Account) Pressure() <-chan struct{} {
 
 func (a *Account) signalPressure() {
 	if a.UnderPressure() {
-		a.noteFull()
+		a.recordFull()
 		select {
 		case a.pressure <- struct{}{}:
 		default:
@@ -100,24 +100,24 @@ func (a *Account) Stalled() time.Duration {
 	if a.Used() < a.Limit() {
 		return 0
 	}
-	a.noteFull() // a Release may have raced with the reservation that filled the account
+	a.recordFull() // a Release may have raced with the reservation that filled the account
 	if since := a.fullSince.Load(); since != nil {
 		return time.Since(*since)
 	}
 	return 0
 }
 
-func (a *Account) noteFull() {
+func (a *Account) recordFull() {
 	if a.Used() >= a.Limit() && a.fullSince.Load() == nil {
 		a.fullSince.CompareAndSwap(nil, new(time.Now()))
 	}
 }
 
-// noteProgress restarts the time that Stalled reports. Below the limit it costs one load.
-func (a *Account) noteProgress() {
+// recordProgress restarts the time that Stalled reports. Below the limit it costs one load.
+func (a *Account) recordProgress() {
 	if a.fullSince.Load() != nil {
 		a.fullSince.Store(nil)
-		a.noteFull()
+		a.recordFull()
 	}
 }
 
@@ -136,7 +136,7 @@ func (a *Account) Release(bytes int64) {
 		return
 	}
 	used := a.used.Add(-bytes)
-	a.noteProgress()
+	a.recordProgress()
 	if used < a.limit.Load() && a.waiting.Load() > 0 {
 		a.grant()
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestSharesAddUpToTheBudget(t *testing.T) {
+func TestSharesSumTo100Percent(t *testing.T) {
 	var sum int64
 	for _, h := range holders {
 		sum += h.percent
@@ -87,7 +87,7 @@ func TestRaisedLimitAdmitsWaiters(t *testing.T) {
 	})
 }
 
-func TestMeterReturnsAllThatItReserved(t *testing.T) {
+func TestMeterReleasesAllReservations(t *testing.T) {
 	m := Meter{Account: NewAccount(1 << 20)}
 	for range 100 {
 		m.Add(333)
@@ -102,7 +102,7 @@ func TestMeterReturnsAllThatItReserved(t *testing.T) {
 	}
 }
 
-func TestStalledIsTheTimeAtTheLimitWithoutARelease(t *testing.T) {
+func TestStalledDuration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := NewAccount(100)
 		for _, step := range []struct {

@@ -11,53 +11,53 @@ import (
 )
 
 const (
-	// leastBits and mostBits bound the sizes that are kept: 256 bytes to 2 MiB.
-	leastBits, mostBits = 8, 21
-	// sizes are the powers of two, and those half way between them.
-	sizes = 2*(mostBits-leastBits) + 1
+	// minBits and maxBits bound the sizes that are kept: 256 bytes to 2 MiB.
+	minBits, maxBits = 8, 21
+	// numClasses are the powers of two, and those half way between them.
+	numClasses = 2*(maxBits-minBits) + 1
 )
 
 // Pool has memory that was given back. The garbage collector takes what nobody asks for. It is safe
 // for concurrent use. A nil Pool keeps nothing.
 type Pool struct {
-	free [sizes]sync.Pool // *byte: the first of bytesOf(i)
+	free [numClasses]sync.Pool // *byte: the first of classBytes(i)
 }
 
-// bytesOf is how long memory of a size is.
-func bytesOf(size int) int { return (2 + size%2) << (leastBits - 1 + size/2) }
+// classBytes is how long memory of a size is.
+func classBytes(class int) int { return (2 + class%2) << (minBits - 1 + class/2) }
 
-// sizeOf is the least size that has room for n bytes.
-func sizeOf(n int) int {
-	if n <= 1<<leastBits {
+// classFor is the least size that has room for n bytes.
+func classFor(n int) int {
+	if n <= 1<<minBits {
 		return 0
 	}
-	size := 2 * (bits.Len(uint(n-1)) - leastBits)
-	if n <= bytesOf(size-1) {
-		size--
+	class := 2 * (bits.Len(uint(n-1)) - minBits)
+	if n <= classBytes(class-1) {
+		class--
 	}
-	return size
+	return class
 }
 
 // Get returns an empty slice with room for n bytes at least. What is in that room means nothing.
 func (p *Pool) Get(n int) []byte {
-	if p == nil || n > 1<<mostBits {
+	if p == nil || n > 1<<maxBits {
 		return make([]byte, 0, n)
 	}
-	size := sizeOf(n)
-	if first, ok := p.free[size].Get().(*byte); ok {
-		return unsafe.Slice(first, bytesOf(size))[:0]
+	class := classFor(n)
+	if first, ok := p.free[class].Get().(*byte); ok {
+		return unsafe.Slice(first, classBytes(class))[:0]
 	}
-	return make([]byte, 0, bytesOf(size))
+	return make([]byte, 0, classBytes(class))
 }
 
 // Put takes all the room of b, which nobody may use any more. It need not be of Get.
 func (p *Pool) Put(b []byte) {
-	if p == nil || cap(b) > 1<<mostBits {
+	if p == nil || cap(b) > 1<<maxBits {
 		return
 	}
-	if size := sizeOf(cap(b)); cap(b) == bytesOf(size) {
+	if class := classFor(cap(b)); cap(b) == classBytes(class) {
 		spoil(b[:cap(b)])
-		p.free[size].Put(unsafe.SliceData(b))
+		p.free[class].Put(unsafe.SliceData(b))
 	}
 }
 

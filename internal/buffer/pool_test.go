@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-func TestMemoryHasTheRoomThatWasAskedForAndAtMostHalfAsMuchMore(t *testing.T) {
+func TestGetCapacityBounds(t *testing.T) {
 	var p Pool
-	for size := range sizes {
-		for _, n := range []int{bytesOf(size) - 1, bytesOf(size), bytesOf(size) + 1} {
+	for class := range numClasses {
+		for _, n := range []int{classBytes(class) - 1, classBytes(class), classBytes(class) + 1} {
 			b := p.Get(n)
 			if len(b) != 0 || cap(b) < n || cap(b) > n+n/2 {
 				t.Errorf("asked for %d bytes: length %d, room for %d", n, len(b), cap(b))
@@ -18,12 +18,12 @@ func TestMemoryHasTheRoomThatWasAskedForAndAtMostHalfAsMuchMore(t *testing.T) {
 	}
 }
 
-// comesBack reports whether memory that give has had is handed out again. With the race
+// isReused reports whether memory that give has had is handed out again. With the race
 // detector a pool forgets some of what it gets, so it tries often.
-func comesBack(p *Pool, bytes int, give func([]byte)) bool {
+func isReused(p *Pool, bytes int, release func([]byte)) bool {
 	for range 100 {
 		b := make([]byte, bytes)
-		give(b)
+		release(b)
 		if &p.Get(bytes)[:1][0] == &b[0] {
 			return true
 		}
@@ -31,26 +31,26 @@ func comesBack(p *Pool, bytes int, give func([]byte)) bool {
 	return false
 }
 
-func TestWhatIsPutIsUsedAgain(t *testing.T) {
+func TestPutBufferIsReused(t *testing.T) {
 	var p Pool
-	if !comesBack(&p, 4096, p.Put) {
+	if !isReused(&p, 4096, p.Put) {
 		t.Error("it is not")
 	}
 }
 
-func TestMemoryOfAnotherSizeIsNotKept(t *testing.T) {
+func TestPutIgnoresOtherSizes(t *testing.T) {
 	var p Pool
-	for _, bytes := range []int{1, 4000, 2 << mostBits} {
-		if comesBack(&p, bytes, p.Put) {
+	for _, bytes := range []int{1, 4000, 2 << maxBits} {
+		if isReused(&p, bytes, p.Put) {
 			t.Errorf("%d bytes are", bytes)
 		}
 	}
 }
 
-func TestSharedMemoryIsUsedAgainWhenAllHaveReleasedIt(t *testing.T) {
+func TestSharedReusedAfterLastRelease(t *testing.T) {
 	for releases, want := range []bool{false, false, true} {
 		var p Pool
-		got := comesBack(&p, 4096, func(b []byte) {
+		got := isReused(&p, 4096, func(b []byte) {
 			s := p.Share(b)
 			s.Hold()
 			for range releases {
@@ -63,7 +63,7 @@ func TestSharedMemoryIsUsedAgainWhenAllHaveReleasedIt(t *testing.T) {
 	}
 }
 
-func TestGrowingKeepsWhatIsThere(t *testing.T) {
+func TestGrowPreservesContent(t *testing.T) {
 	for _, p := range []*Pool{nil, new(Pool)} {
 		var got, want []byte
 		for i := range 300 {

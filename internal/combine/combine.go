@@ -38,7 +38,7 @@ func (c *Calls[Key, In, Out]) Do(ctx context.Context, l Limits, key Key, in []In
 	if first {
 		if shared.err = c.awaitTurn(ctx, shared); shared.err == nil {
 			shared.out, shared.err = run(shared.in)
-			c.pass()
+			c.passTurn()
 		}
 		close(shared.done)
 	}
@@ -85,8 +85,8 @@ func (c *Calls[Key, In, Out]) awaitTurn(ctx context.Context, w *call[Key, In, Ou
 	return ctx.Err()
 }
 
-// pass gives the turn of a finished call to the oldest waiting one.
-func (c *Calls[Key, In, Out]) pass() {
+// passTurn gives the turn of a finished call to the oldest waiting one.
+func (c *Calls[Key, In, Out]) passTurn() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.waiting) == 0 {

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 )
 
-func TestWaitingCallsMergeByKeyUpToTheWeight(t *testing.T) {
+func TestDoMergesByKeyUpToWeight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c Calls[string, int, string]
 		failure, release := errors.New("failed"), make(chan struct{})

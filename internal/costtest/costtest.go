@@ -36,7 +36,7 @@ func Linear(t testing.TB, n int, prepare func(n int) (work func())) {
 }
 
 func timed(work func()) time.Duration {
-	began := time.Now()
+	start := time.Now()
 	work()
-	return time.Since(began)
+	return time.Since(start)
 }

@@ -13,18 +13,18 @@ var (
 	multiplicative = regexp.MustCompile(`^(?:[*/]|div\b)`)
 )
 
-// sum reads a number, or computes one from arithmetic. Integers are returned in decimal.
-func (p *parser) sum(depth int) (string, error) {
-	return p.chain(additive, func() (string, error) {
-		return p.chain(multiplicative, func() (string, error) { return p.operand(depth) })
+// parseSum reads a number, or computes one from arithmetic. Integers are returned in decimal.
+func (p *parser) parseSum(depth int) (string, error) {
+	return p.parseChain(additive, func() (string, error) {
+		return p.parseChain(multiplicative, func() (string, error) { return p.parseOperand(depth) })
 	})
 }
 
-// chain reads operands with operators of one precedence between them.
-func (p *parser) chain(operators *regexp.Regexp, operand func() (string, error)) (string, error) {
+// parseChain reads operands with operators of one precedence between them.
+func (p *parser) parseChain(operators *regexp.Regexp, operand func() (string, error)) (string, error) {
 	result, err := operand()
 	for err == nil {
-		p.skip()
+		p.skipSpace()
 		operator := p.match(operators)
 		if operator == "" {
 			break
@@ -37,16 +37,16 @@ func (p *parser) chain(operators *regexp.Regexp, operand func() (string, error))
 	return result, err
 }
 
-// operand reads a number, or a sum in parentheses.
-func (p *parser) operand(depth int) (string, error) {
-	if depth > 0 && p.take("(") {
-		text, err := p.sum(depth - 1)
-		if err == nil && !p.take(")") {
+// parseOperand reads a number, or a sum in parentheses.
+func (p *parser) parseOperand(depth int) (string, error) {
+	if depth > 0 && p.accept("(") {
+		text, err := p.parseSum(depth - 1)
+		if err == nil && !p.accept(")") {
 			err = errors.New(`expected ")"`)
 		}
 		return text, err
 	}
-	p.skip()
+	p.skipSpace()
 	text := strings.ReplaceAll(strings.TrimPrefix(p.match(number), "+"), "_", "")
 	if text == "" {
 		return "", errors.New("expected a number")
@@ -67,13 +67,13 @@ func (p *parser) operand(depth int) (string, error) {
 func compute(left, operator, right string) (string, error) {
 	a, _ := strconv.ParseFloat(left, 64) // out of range, it is infinite
 	b, _ := strconv.ParseFloat(right, 64)
-	whole := operator != "/" && !strings.Contains(left+right, ".")
+	isInteger := operator != "/" && !strings.Contains(left+right, ".")
 	n := map[string]float64{"+": a + b, "-": a - b, "*": a * b, "/": a / b, "div": math.Trunc(a / b)}[operator]
-	if !(max(math.Abs(a), math.Abs(b), math.Abs(n)) < 1<<53) || operator == "div" && !whole {
+	if !(max(math.Abs(a), math.Abs(b), math.Abs(n)) < 1<<53) || operator == "div" && !isInteger {
 		return "", errors.New("invalid arithmetic: division by zero, div with a non-integer, or a number that is too large")
 	}
 	text := strconv.FormatFloat(n, 'f', -1, 64)
-	if !whole && !strings.Contains(text, ".") {
+	if !isInteger && !strings.Contains(text, ".") {
 		text += ".0"
 	}
 	return text, nil

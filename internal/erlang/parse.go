@@ -25,23 +25,23 @@ func (e *SyntaxError) Error() string { return e.Err.Error() }
 // *SyntaxError.
 func Parse(text string) (Term, error) {
 	p := &parser{text: text}
-	t, err := p.term(depthMax)
+	t, err := p.parseTerm(depthMax)
 	if err == nil {
-		if p.take("."); !p.ended() {
+		if p.accept("."); !p.atEnd() {
 			err = errors.New("unexpected text after the end of the term")
 		}
 	}
-	return t, p.explain(err)
+	return t, p.syntaxError(err)
 }
 
 // ParseAll reads terms with white space between them, as on a command line. A text of comments
 // alone has none.
 func ParseAll(text string) (all []Term, err error) {
 	p := &parser{text: text}
-	for !p.ended() {
-		t, err := p.term(depthMax)
+	for !p.atEnd() {
+		t, err := p.parseTerm(depthMax)
 		if err != nil {
-			return nil, p.explain(err)
+			return nil, p.syntaxError(err)
 		}
 		all = append(all, t)
 	}
@@ -50,39 +50,39 @@ func ParseAll(text string) (all []Term, err error) {
 
 type parser struct {
 	text string
-	at   int
+	pos  int
 
 	counted, breaks int // there are so many line breaks before the offset counted
 }
 
-func (p *parser) explain(err error) error {
+func (p *parser) syntaxError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &SyntaxError{p.line(), p.at, err}
+	return &SyntaxError{p.line(), p.pos, err}
 }
 
 func (p *parser) line() int {
-	p.breaks += strings.Count(p.text[p.counted:p.at], "\n")
-	p.counted = p.at
+	p.breaks += strings.Count(p.text[p.counted:p.pos], "\n")
+	p.counted = p.pos
 	return p.breaks + 1
 }
 
-func (p *parser) rest() string { return p.text[p.at:] }
+func (p *parser) rest() string { return p.text[p.pos:] }
 
-// skip passes white space and comments.
-func (p *parser) skip() {
-	for p.at < len(p.text) {
-		switch c := p.text[p.at]; {
+// skipSpace passes white space and comments.
+func (p *parser) skipSpace() {
+	for p.pos < len(p.text) {
+		switch c := p.text[p.pos]; {
 		case c <= ' ':
-			p.at++
+			p.pos++
 		case strings.HasPrefix(p.rest(), "\u00a0"): // white space in Erlang, and common in text from web pages
-			p.at += len("\u00a0")
+			p.pos += len("\u00a0")
 		case c == '%':
 			if end := strings.IndexByte(p.rest(), '\n'); end >= 0 {
-				p.at += end
+				p.pos += end
 			} else {
-				p.at = len(p.text)
+				p.pos = len(p.text)
 			}
 		default:
 			return
@@ -90,60 +90,60 @@ func (p *parser) skip() {
 	}
 }
 
-func (p *parser) ended() bool { p.skip(); return p.at == len(p.text) }
+func (p *parser) atEnd() bool { p.skipSpace(); return p.pos == len(p.text) }
 
-// take passes s, if that is next.
-func (p *parser) take(s string) bool {
-	if p.skip(); !strings.HasPrefix(p.rest(), s) {
+// accept passes s, if that is next.
+func (p *parser) accept(s string) bool {
+	if p.skipSpace(); !strings.HasPrefix(p.rest(), s) {
 		return false
 	}
-	p.at += len(s)
+	p.pos += len(s)
 	return true
 }
 
 // match passes and returns the text that an anchored expression matches next.
 func (p *parser) match(re *regexp.Regexp) string {
 	found := re.FindString(p.rest())
-	p.at += len(found)
+	p.pos += len(found)
 	return found
 }
 
-func (p *parser) term(depth int) (t Term, err error) {
-	p.skip()
+func (p *parser) parseTerm(depth int) (t Term, err error) {
+	p.skipSpace()
 	t.Line = p.line()
-	inner := func() (Term, error) { return p.term(depth - 1) }
+	inner := func() (Term, error) { return p.parseTerm(depth - 1) }
 	switch {
 	case depth == 0:
 		return t, fmt.Errorf("the term is nested more than %d levels deep", depthMax)
-	case p.take("{"):
+	case p.accept("{"):
 		t.Kind = Tuple
-		t.Parts, err = p.until("}", inner)
-	case p.take("["):
+		t.Parts, err = p.parseSequence("}", inner)
+	case p.accept("["):
 		t.Kind = List
-		t.Parts, err = p.until("]", inner)
-	case p.take("#{"):
+		t.Parts, err = p.parseSequence("]", inner)
+	case p.accept("#{"):
 		t.Kind = Map
-		t.Parts, err = p.until("}", func() (Term, error) { return p.association(depth - 1) })
-	case p.take("<<"):
+		t.Parts, err = p.parseSequence("}", func() (Term, error) { return p.parseMapEntry(depth - 1) })
+	case p.accept("<<"):
 		t.Kind = String
-		t.Text, err = p.binary()
-	case p.take(`"`), p.take(`~"`):
+		t.Text, err = p.parseBinary()
+	case p.accept(`"`), p.accept(`~"`):
 		t.Kind = String
-		t.Text, err = p.strings()
-	case p.take("'"):
-		t.Text, err = p.quoted('\'')
+		t.Text, err = p.parseStrings()
+	case p.accept("'"):
+		t.Text, err = p.parseQuoted('\'')
 	case strings.HasPrefix(p.rest(), "(") || number.MatchString(p.rest()):
 		t.Kind = Number
-		t.Text, err = p.sum(depth)
+		t.Text, err = p.parseSum(depth)
 	default:
-		t.Kind, t.Text, err = p.unquoted()
+		t.Kind, t.Text, err = p.parseUnquoted()
 	}
 	return t, err
 }
 
-// until reads elements with commas between them, and the closing bracket.
-func (p *parser) until(end string, element func() (Term, error)) (all []Term, err error) {
-	if p.take(end) {
+// parseSequence reads elements with commas between them, and the closing bracket.
+func (p *parser) parseSequence(end string, element func() (Term, error)) (all []Term, err error) {
+	if p.accept(end) {
 		return nil, nil
 	}
 	for {
@@ -152,71 +152,71 @@ func (p *parser) until(end string, element func() (Term, error)) (all []Term, er
 			return nil, err
 		}
 		all = append(all, t)
-		if p.take(end) {
+		if p.accept(end) {
 			return all, nil
 		}
-		if !p.take(",") {
+		if !p.accept(",") {
 			return nil, fmt.Errorf(`expected "," or %q`, end)
 		}
 	}
 }
 
-// association reads an entry of a map.
-func (p *parser) association(depth int) (Term, error) {
-	key, err := p.term(depth)
+// parseMapEntry reads an entry of a map.
+func (p *parser) parseMapEntry(depth int) (Term, error) {
+	key, err := p.parseTerm(depth)
 	if err != nil {
 		return key, err
 	}
-	if !p.take("=>") {
+	if !p.accept("=>") {
 		return key, errors.New(`expected "=>" after a map key`)
 	}
-	value, err := p.term(depth)
+	value, err := p.parseTerm(depth)
 	return Term{Kind: Tuple, Parts: []Term{key, value}, Line: key.Line}, err
 }
 
-// binary reads the rest of a binary that consists of strings and integers.
-func (p *parser) binary() (string, error) {
+// parseBinary reads the rest of a binary that consists of strings and integers.
+func (p *parser) parseBinary() (string, error) {
 	var out strings.Builder
-	_, err := p.until(">>", func() (Term, error) {
-		if p.take(`"`) {
-			text, err := p.strings()
+	_, err := p.parseSequence(">>", func() (Term, error) {
+		if p.accept(`"`) {
+			text, err := p.parseStrings()
 			out.WriteString(text)
-			p.take("/utf8")
+			p.accept("/utf8")
 			return Term{}, err
 		}
-		b, err := p.integerSegment()
+		b, err := p.parseIntegerSegment()
 		out.Write(b)
 		return Term{}, err
 	})
 	return out.String(), err
 }
 
-// integerSegment reads a byte, or a number with its size in bits and its byte order, as in 5000:32/little.
+// parseIntegerSegment reads a byte, or a number with its size in bits and its byte order, as in 5000:32/little.
 // The native order is taken to be little-endian.
-func (p *parser) integerSegment() ([]byte, error) {
+func (p *parser) parseIntegerSegment() ([]byte, error) {
 	digits, bits := p.match(number), 8
-	if p.take(":") {
+	if p.accept(":") {
 		bits, _ = strconv.Atoi(p.match(number)) // 0 is refused below
 	}
 	n, err := strconv.ParseUint(digits, 10, bits)
 	if err != nil || bits == 0 || bits%8 != 0 {
 		return nil, errors.New(`invalid binary: expected the form <<"text">>`)
 	}
-	if p.take("/native") || p.take("/little") {
+	if p.accept("/native") || p.accept("/little") {
 		return binary.LittleEndian.AppendUint64(nil, n)[:bits/8], nil
 	}
-	p.take("/big")
+	p.accept("/big")
 	return binary.BigEndian.AppendUint64(nil, n)[8-bits/8:], nil
 }
 
-// strings reads the rest of a string, and joins adjacent ones to it.
-func (p *parser) strings() (string, error) {
+// parseStrings reads the rest of a string, and joins adjacent ones to it.
+func (p *parser) parseStrings() (string, error) {
 	if strings.HasPrefix(p.rest(), `""`) {
 		return "", errors.New(`triple-quoted strings are not supported: use "text" with backslash escapes`)
 	}
 	var out strings.Builder
-	for more := true; more; more = p.take(`"`) {
-		text, err := p.quoted('"')
+	for more := true; more; more = p.accept(`"`) {
+		text, err := p.parseQuoted('"')
 		if err != nil {
 			return "", err
 		}
@@ -225,13 +225,13 @@ func (p *parser) strings() (string, error) {
 	return out.String(), nil
 }
 
-// quoted reads up to the closing quote.
-func (p *parser) quoted(end byte) (string, error) {
+// parseQuoted reads up to the closing quote.
+func (p *parser) parseQuoted(end byte) (string, error) {
 	var out strings.Builder
-	begin := p.at
-	for p.at < len(p.text) {
-		c := p.text[p.at]
-		p.at++
+	begin := p.pos
+	for p.pos < len(p.text) {
+		c := p.text[p.pos]
+		p.pos++
 		switch {
 		case c == end:
 			return out.String(), nil
@@ -241,7 +241,7 @@ func (p *parser) quoted(end byte) (string, error) {
 			out.WriteString(unescape(p.match(escape)))
 		}
 	}
-	p.at = begin
+	p.pos = begin
 	return "", errors.New("missing closing quote")
 }
 
@@ -272,8 +272,8 @@ func unescape(sequence string) string {
 	return string(rune(code))
 }
 
-// unquoted reads a reference to a function, or an atom.
-func (p *parser) unquoted() (Kind, string, error) {
+// parseUnquoted reads a reference to a function, or an atom.
+func (p *parser) parseUnquoted() (Kind, string, error) {
 	if text := p.match(function); text != "" {
 		return Function, strings.TrimSpace(text[len("fun"):]), nil
 	}

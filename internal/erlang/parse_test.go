@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestTermsAreRead(t *testing.T) {
+func TestParse(t *testing.T) {
 	for text, want := range map[string]string{
 		"[{a, 1}, % comment\r\n {'B c', -2.5e3}].":     `[{a, 1}, {'B c', -2.5e3}]`,
 		`{16#ff, 1_000, +7, 0.4}`:                      `{255, 1000, 7, 0.4}`,
@@ -26,7 +26,7 @@ func TestTermsAreRead(t *testing.T) {
 	}
 }
 
-func TestErrorsNameTheLineAndNoText(t *testing.T) {
+func TestSyntaxErrorHasLineButNoInputText(t *testing.T) {
 	for text, line := range map[string]int{
 		"[a,\n secret secret]": 2, "[\n\n\"secret\n\n": 3, "[a].\n[secret].": 2, "[secret,\n]": 2, "#{secret}": 1,
 		"<<secret>>": 1, "2#9": 1, "1 div 0": 1, "1.5 div 1": 1, "2 * secret": 1, "(1": 1, strings.Repeat("(", 100): 1, strings.Repeat("99999 * ", 9) + "1": 1, `"""secret"""`: 1, strings.Repeat("[", 100): 1, "": 1,

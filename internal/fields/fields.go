@@ -16,19 +16,19 @@ var ErrMalformed = errors.New("malformed or cut short")
 // and all further reads give zero values, so that Err or Done, at the end, is
 // all that has to be checked; a loop over a number of items is bounded by Count.
 type Reader struct {
-	b   []byte
-	bad bool
+	b      []byte
+	failed bool
 }
 
 // Read begins to read b, which must not change while what was read is in use.
 func Read(b []byte) Reader { return Reader{b: b} }
 
 // Fail makes this the first fault: what was read makes no sense.
-func (r *Reader) Fail() { r.b, r.bad = nil, true }
+func (r *Reader) Fail() { r.b, r.failed = nil, true }
 
 // Err is ErrMalformed after a fault.
 func (r *Reader) Err() error {
-	if r.bad {
+	if r.failed {
 		return ErrMalformed
 	}
 	return nil
@@ -36,7 +36,7 @@ func (r *Reader) Err() error {
 
 // Done is Err when there is nothing more to come: bytes left over are a fault.
 func (r *Reader) Done() error {
-	if r.bad || len(r.b) > 0 {
+	if r.failed || len(r.b) > 0 {
 		return ErrMalformed
 	}
 	return nil
@@ -74,9 +74,9 @@ func (r *Reader) Uint() uint64 {
 }
 
 // UpTo is Uint for a number that must not be more than most.
-func (r *Reader) UpTo(most uint64) uint64 {
+func (r *Reader) UpTo(limit uint64) uint64 {
 	n := r.Uint()
-	if n > most {
+	if n > limit {
 		r.Fail()
 		return 0
 	}

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestWhatIsWrittenIsRead(t *testing.T) {
+func TestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		u, i := rapid.Uint64().Draw(t, "uint"), rapid.Int64().Draw(t, "int")
 		b, s := rapid.SliceOf(rapid.Byte()).Draw(t, "bytes"), rapid.String().Draw(t, "text")
@@ -55,8 +55,8 @@ func TestWhatIsWrittenIsRead(t *testing.T) {
 	})
 }
 
-func TestAfterAFaultNothingIsRead(t *testing.T) {
-	for name, fault := range map[string]func(*Reader){
+func TestReadsReturnZeroAfterError(t *testing.T) {
+	for name, fail := range map[string]func(*Reader){
 		"own":                  (*Reader).Fail,
 		"number without end":   func(r *Reader) { r.Take(3); r.Uint() },
 		"more items than rest": func(r *Reader) { r.Count() },
@@ -64,7 +64,7 @@ func TestAfterAFaultNothingIsRead(t *testing.T) {
 		"more bytes than rest": func(r *Reader) { r.Take(math.MaxUint64) },
 	} {
 		r := Read([]byte{9, 1, 2, 0x80})
-		fault(&r)
+		fail(&r)
 		if r.Err() == nil || r.Done() == nil || r.More() || len(r.Rest()) > 0 {
 			t.Errorf("%s: fault %v, rest %x", name, r.Err(), r.Rest())
 		}
@@ -74,7 +74,7 @@ func TestAfterAFaultNothingIsRead(t *testing.T) {
 	}
 }
 
-func TestBytesHaveNoRoomToAppend(t *testing.T) {
+func TestBytesHasNoSpareCapacity(t *testing.T) {
 	all := AppendString(AppendString(nil, "one"), "two")
 	r := Read(all)
 	_ = append(r.Bytes(), 'X', 'X')

@@ -9,7 +9,7 @@ import (
 	"warren/internal/costtest"
 )
 
-func TestMapAgreesWithABuiltInMap(t *testing.T) {
+func TestMapMatchesBuiltinMap(t *testing.T) {
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		var m Map[int, int]
@@ -63,12 +63,12 @@ func TestAscendContinuesAfterDeletions(t *testing.T) {
 	if next != n {
 		t.Errorf("stopped before %d", next)
 	}
-	if most := 1 + 4*m.Len()/blockMax; len(m.blocks) > most {
-		t.Errorf("%d entries take %d blocks, want at most %d", m.Len(), len(m.blocks), most)
+	if maxBlocks := 1 + 4*m.Len()/blockMax; len(m.blocks) > maxBlocks {
+		t.Errorf("%d entries take %d blocks, want at most %d", m.Len(), len(m.blocks), maxBlocks)
 	}
 }
 
-func TestCostIsIndependentOfTheOrderOfKeys(t *testing.T) {
+func TestCostIndependentOfKeyOrder(t *testing.T) {
 	for name, key := range map[string]func(i int) int{
 		"rising":    func(i int) int { return i },
 		"falling":   func(i int) int { return -i },

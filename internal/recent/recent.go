@@ -7,57 +7,57 @@ import "time"
 // for twice as long at most. The zero Map is not ready for use. Its owner sees to it that one
 // goroutine uses it at a time.
 type Map[K comparable, V any] struct {
-	most int
-	ttl  time.Duration
+	maxEntries int
+	ttl        time.Duration
 	// What is put goes into young. When that has half of what there may be, or is ttl old, it
 	// becomes old, and what was old is forgotten: nothing has to be looked for.
-	young, old map[K]V
-	turn       time.Time // when young is ttl old
+	current, previous map[K]V
+	rotateAt          time.Time // when young is ttl old
 }
 
 // New returns a Map of at most so many things.
-func New[K comparable, V any](most int, ttl time.Duration) Map[K, V] {
-	return Map[K, V]{most: most, ttl: ttl, young: map[K]V{}}
+func New[K comparable, V any](maxEntries int, ttl time.Duration) Map[K, V] {
+	return Map[K, V]{maxEntries: maxEntries, ttl: ttl, current: map[K]V{}}
 }
 
 // Get returns what was put for k.
 func (m *Map[K, V]) Get(k K) (V, bool) {
-	m.age()
-	v, ok := m.young[k]
+	m.expire()
+	v, ok := m.current[k]
 	if !ok {
-		v, ok = m.old[k]
+		v, ok = m.previous[k]
 	}
 	return v, ok
 }
 
 // Put remembers v for k, in place of what was there.
 func (m *Map[K, V]) Put(k K, v V) {
-	m.age()
-	if len(m.young) >= m.most/2 {
-		m.next()
+	m.expire()
+	if len(m.current) >= m.maxEntries/2 {
+		m.rotate()
 	}
-	m.young[k] = v
+	m.current[k] = v
 }
 
 // Delete forgets what was put for k.
 func (m *Map[K, V]) Delete(k K) {
-	delete(m.young, k)
-	delete(m.old, k)
+	delete(m.current, k)
+	delete(m.previous, k)
 }
 
 // Len is how many things are remembered.
-func (m *Map[K, V]) Len() int { return len(m.young) + len(m.old) }
+func (m *Map[K, V]) Len() int { return len(m.current) + len(m.previous) }
 
-func (m *Map[K, V]) age() {
-	late := time.Since(m.turn)
+func (m *Map[K, V]) expire() {
+	late := time.Since(m.rotateAt)
 	if late <= 0 {
 		return
 	}
-	if m.next(); late > m.ttl {
-		m.old = nil
+	if m.rotate(); late > m.ttl {
+		m.previous = nil
 	}
 }
 
-func (m *Map[K, V]) next() {
-	m.old, m.young, m.turn = m.young, map[K]V{}, time.Now().Add(m.ttl)
+func (m *Map[K, V]) rotate() {
+	m.previous, m.current, m.rotateAt = m.current, map[K]V{}, time.Now().Add(m.ttl)
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestWhatWasPutOfLateIsThereAndLaterItIsNot(t *testing.T) {
+func TestEntriesExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := New[string, int](10, time.Minute)
 		m.Put("a", 1)
@@ -23,12 +23,12 @@ func TestWhatWasPutOfLateIsThereAndLaterItIsNot(t *testing.T) {
 		}
 		m.Put("b", 1)
 		if m.Delete("b"); m.Len() > 0 {
-			t.Errorf("there are %v and %v", m.young, m.old)
+			t.Errorf("there are %v and %v", m.current, m.previous)
 		}
 	})
 }
 
-func TestThereIsNeverMoreThanAllowedAndTheLatestStay(t *testing.T) {
+func TestSizeLimitKeepsNewestEntries(t *testing.T) {
 	m := New[int, int](10, time.Minute)
 	for i := range 1000 {
 		m.Put(i, i)

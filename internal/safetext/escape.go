@@ -20,7 +20,7 @@ func Escape(b []byte) []byte {
 		switch {
 		case r == utf8.RuneError && n == 1:
 			out, done = fmt.Appendf(append(out, b[done:i]...), `\x%02x`, b[i]), i+n
-		case unsafe(r):
+		case needsEscape(r):
 			out, done = fmt.Appendf(append(out, b[done:i]...), `\u%04x`, r), i+n
 		}
 		i += n
@@ -31,7 +31,7 @@ func Escape(b []byte) []byte {
 	return append(out, b[done:]...)
 }
 
-func unsafe(r rune) bool {
+func needsEscape(r rune) bool {
 	if unicode.IsControl(r) {
 		return r != '\t' && r != '\n'
 	}

@@ -22,7 +22,7 @@ func TestEscape(t *testing.T) {
 	}
 }
 
-func TestJSONSurvives(t *testing.T) {
+func TestEscapeAndRedactKeepJSONValid(t *testing.T) {
 	parts := []string{"\x1b", "\x7f", "\u009b", "\u202e", `\`, `"`, "a", " ", "amqp://", "u:", "@", "?password=", "&", "\n"}
 	rapid.Check(t, func(t *rapid.T) {
 		var in, out [2]string

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// piecesMax is how many pieces Linux takes in one write.
-	piecesMax = 1024
+	// iovecsMax is how many pieces Linux takes in one write.
+	iovecsMax = 1024
 	// callBytesMax bounds what one system call copies. Neither the garbage collector nor
 	// another goroutine gets its processor meanwhile.
 	callBytesMax = 512 << 10
@@ -22,29 +22,29 @@ const (
 type conn struct {
 	*net.TCPConn
 	raw syscall.RawConn
-	in  reading
-	out writing
+	in  readState
+	out writeState
 }
 
-// reading is the Read that goes on.
-type reading struct {
+// readState is the Read that goes on.
+type readState struct {
 	mu    sync.Mutex // held for all of it, as Go does
 	try   func(fd uintptr) (done bool)
-	into  []byte
+	buf   []byte
 	bytes int
 	errno syscall.Errno
 }
 
-// writing is the write that goes on.
-type writing struct {
-	mu     sync.Mutex // held for all of it, as Go does
-	try    func(fd uintptr) (done bool)
-	rest   net.Buffers
-	one    [1][]byte // of Write
-	pieces []syscall.Iovec
-	waits  bool // for room
-	bytes  int
-	errno  syscall.Errno
+// writeState is the write that goes on.
+type writeState struct {
+	mu       sync.Mutex // held for all of it, as Go does
+	try      func(fd uintptr) (done bool)
+	rest     net.Buffers
+	one      [1][]byte // of Write
+	iovecs   []syscall.Iovec
+	blocking bool // for room
+	bytes    int
+	errno    syscall.Errno
 }
 
 func quick(t *net.TCPConn) net.Conn {
@@ -65,21 +65,21 @@ func (c *conn) Read(b []byte) (int, error) {
 	r := &c.in
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.into, r.errno = b[:min(len(b), callBytesMax)], 0
+	r.buf, r.errno = b[:min(len(b), callBytesMax)], 0
 	err := c.raw.Read(r.try)
-	r.into = nil
+	r.buf = nil
 	switch {
 	case err != nil || r.errno != 0:
-		return 0, c.failure("read", err, r.errno)
+		return 0, c.opError("read", err, r.errno)
 	case r.bytes == 0:
 		return 0, io.EOF
 	}
 	return r.bytes, nil
 }
 
-func (r *reading) read(fd uintptr) (done bool) {
+func (r *readState) read(fd uintptr) (done bool) {
 	for {
-		n, errno := read(fd, r.into)
+		n, errno := read(fd, r.buf)
 		if errno == syscall.EAGAIN {
 			return false
 		}
@@ -120,27 +120,27 @@ func (c *conn) WriteNow(bufs net.Buffers) (rest net.Buffers) {
 }
 
 // send runs with out.mu held.
-func (c *conn) send(bufs net.Buffers, waits bool) (rest net.Buffers, err error) {
+func (c *conn) send(bufs net.Buffers, blocking bool) (rest net.Buffers, err error) {
 	w := &c.out
-	w.rest, w.waits, w.bytes, w.errno = after(bufs, 0), waits, 0, 0
+	w.rest, w.blocking, w.bytes, w.errno = consume(bufs, 0), blocking, 0, 0
 	if err = c.raw.Write(w.try); err != nil || w.errno != 0 {
-		err = c.failure("write", err, w.errno)
+		err = c.opError("write", err, w.errno)
 	}
 	rest, w.rest = w.rest, nil
 	return rest, err
 }
 
-func (w *writing) write(fd uintptr) (done bool) {
+func (w *writeState) write(fd uintptr) (done bool) {
 	for w.rest != nil {
-		w.pieces = appendPieces(w.pieces[:0], w.rest)
-		n, errno := writev(fd, w.pieces)
-		clear(w.pieces) // lets go of what was written
+		w.iovecs = appendIovecs(w.iovecs[:0], w.rest)
+		n, errno := writev(fd, w.iovecs)
+		clear(w.iovecs) // lets go of what was written
 		switch errno {
 		case 0:
-			w.rest, w.bytes = after(w.rest, n), w.bytes+n
+			w.rest, w.bytes = consume(w.rest, n), w.bytes+n
 		case syscall.EINTR:
 		case syscall.EAGAIN:
-			return !w.waits
+			return !w.blocking
 		default:
 			w.errno = errno
 			return true
@@ -149,22 +149,22 @@ func (w *writing) write(fd uintptr) (done bool) {
 	return true
 }
 
-// appendPieces appends as much of bufs as one system call is given.
-func appendPieces(dst []syscall.Iovec, bufs net.Buffers) []syscall.Iovec {
-	room := callBytesMax
-	for _, b := range bufs[:min(len(bufs), piecesMax)] {
-		piece := syscall.Iovec{Base: unsafe.SliceData(b)}
-		piece.SetLen(min(len(b), room))
-		dst = append(dst, piece)
-		if room -= len(b); room <= 0 {
+// appendIovecs appends as much of bufs as one system call is given.
+func appendIovecs(dst []syscall.Iovec, bufs net.Buffers) []syscall.Iovec {
+	remaining := callBytesMax
+	for _, b := range bufs[:min(len(bufs), iovecsMax)] {
+		iov := syscall.Iovec{Base: unsafe.SliceData(b)}
+		iov.SetLen(min(len(b), remaining))
+		dst = append(dst, iov)
+		if remaining -= len(b); remaining <= 0 {
 			break
 		}
 	}
 	return dst
 }
 
-// after is what is left of bufs after n bytes; nil: nothing.
-func after(bufs net.Buffers, n int) net.Buffers {
+// consume is what is left of bufs after n bytes; nil: nothing.
+func consume(bufs net.Buffers, n int) net.Buffers {
 	for len(bufs) > 0 && n >= len(bufs[0]) {
 		n -= len(bufs[0])
 		bufs = bufs[1:]
@@ -176,9 +176,9 @@ func after(bufs net.Buffers, n int) net.Buffers {
 	return bufs
 }
 
-// failure is the error that Go's own read or write would have: of the wait, or else of the call.
-func (c *conn) failure(op string, wait error, errno syscall.Errno) error {
-	err := errors.Unwrap(wait)
+// opError is the error that Go's own read or write would have: of the wait, or else of the call.
+func (c *conn) opError(op string, waitErr error, errno syscall.Errno) error {
+	err := errors.Unwrap(waitErr)
 	if err == nil {
 		err = os.NewSyscallError(op, errno)
 	}

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// pair is a connection of this machine with itself.
-func pair(t *testing.T) (near net.Conn, far *net.TCPConn) {
+// loopbackPair is a connection of this machine with itself.
+func loopbackPair(t *testing.T) (near net.Conn, far *net.TCPConn) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -33,15 +33,15 @@ func pair(t *testing.T) (near net.Conn, far *net.TCPConn) {
 	return near, other.(*net.TCPConn)
 }
 
-// pieces are more than one system call takes, and more than a connection holds. Some are empty.
-func pieces() (bufs net.Buffers) {
+// testBuffers are more than one system call takes, and more than a connection holds. Some are empty.
+func testBuffers() (bufs net.Buffers) {
 	for i := range 3000 {
 		bufs = append(bufs, bytes.Repeat([]byte{byte(i)}, i%7*i%9000))
 	}
 	return append(bufs, bytes.Repeat([]byte("long"), 4<<20), nil)
 }
 
-func TestBytesArriveWholeAndInOrderHoweverTheyAreWritten(t *testing.T) {
+func TestWriteMethodsPreserveData(t *testing.T) {
 	for name, write := range map[string]func(c net.Conn, bufs net.Buffers) error{
 		"Write": func(c net.Conn, bufs net.Buffers) error {
 			_, err := io.Copy(struct{ io.Writer }{c}, bytes.NewReader(slices.Concat(bufs...)))
@@ -53,68 +53,68 @@ func TestBytesArriveWholeAndInOrderHoweverTheyAreWritten(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			near, far := pair(t)
+			near, far := loopbackPair(t)
 			written := make(chan error, 1)
-			go func() { written <- errors.Join(write(Quick(near), pieces()), near.Close()) }()
+			go func() { written <- errors.Join(write(Quick(near), testBuffers()), near.Close()) }()
 			got, err := io.ReadAll(Quick(far))
-			if err := errors.Join(err, <-written); err != nil || !bytes.Equal(got, slices.Concat(pieces()...)) {
+			if err := errors.Join(err, <-written); err != nil || !bytes.Equal(got, slices.Concat(testBuffers()...)) {
 				t.Errorf("%d other bytes have arrived: %v", len(got), err)
 			}
 		})
 	}
 }
 
-func TestWriteNowDoesNotWaitForAPeerThatDoesNotRead(t *testing.T) {
-	near, _ := pair(t)
-	for c := Quick(near).(Gatherer); c.WriteNow(pieces()) == nil; {
+func TestWriteNowDoesNotBlock(t *testing.T) {
+	near, _ := loopbackPair(t)
+	for c := Quick(near).(Gatherer); c.WriteNow(testBuffers()) == nil; {
 		t.Log("the kernel has taken it all")
 	}
 }
 
-func TestErrorsAreThoseOfGosOwnConnections(t *testing.T) {
+func TestErrorsMatchNetPackage(t *testing.T) {
 	past := time.Unix(1, 0)
 	for _, c := range []struct {
-		what string
-		harm func(near net.Conn, far *net.TCPConn)
-		is   error // of a read; nil if that depends on the system
+		name        string
+		disrupt     func(near net.Conn, far *net.TCPConn)
+		wantReadErr error // of a read; nil if that depends on the system
 	}{
 		{"the peer has closed", func(_ net.Conn, far *net.TCPConn) { far.Close() }, io.EOF},
 		{"the peer has reset", func(_ net.Conn, far *net.TCPConn) { far.SetLinger(0); far.Close() }, nil},
 		{"it is closed", func(near net.Conn, _ *net.TCPConn) { near.Close() }, net.ErrClosed},
 		{"its time is over", func(near net.Conn, _ *net.TCPConn) { near.SetDeadline(past) }, os.ErrDeadlineExceeded},
 	} {
-		t.Run(c.what, func(t *testing.T) {
-			var said [2][2]string
+		t.Run(c.name, func(t *testing.T) {
+			var errs [2][2]string
 			for i, wrap := range []func(net.Conn) net.Conn{Quick, func(c net.Conn) net.Conn { return c }} {
-				near, far := pair(t)
+				near, far := loopbackPair(t)
 				conn := wrap(near)
-				go c.harm(near, far) // before the read, or while it waits
+				go c.disrupt(near, far) // before the read, or while it waits
 				_, err := conn.Read(make([]byte, 1))
-				if c.is != nil && !errors.Is(err, c.is) {
-					t.Errorf("a read: %v, want %v", err, c.is)
+				if c.wantReadErr != nil && !errors.Is(err, c.wantReadErr) {
+					t.Errorf("a read: %v, want %v", err, c.wantReadErr)
 				}
-				said[i][0] = kind(err)
+				errs[i][0] = errorText(err)
 				for err = nil; err == nil; runtime.Gosched() {
 					_, err = conn.Write([]byte("x"))
 				}
-				said[i][1] = kind(err)
+				errs[i][1] = errorText(err)
 			}
-			if said[0] != said[1] {
-				t.Errorf("a read and a write say %q, and Go's own %q", said[0], said[1])
+			if errs[0] != errs[1] {
+				t.Errorf("a read and a write say %q, and Go's own %q", errs[0], errs[1])
 			}
 		})
 	}
 }
 
-// kind is an error without the addresses in it.
-func kind(err error) string {
+// errorText is an error without the addresses in it.
+func errorText(err error) string {
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return op.Op + " " + op.Net + ": " + op.Err.Error()
 	}
 	return err.Error()
 }
 
-func TestOtherConnectionsStayAsTheyAre(t *testing.T) {
+func TestNonTCPConnectionIsNotWrapped(t *testing.T) {
 	near, far := net.Pipe()
 	defer near.Close()
 	defer far.Close()

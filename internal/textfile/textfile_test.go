@@ -7,10 +7,10 @@ import (
 	"unicode/utf16"
 )
 
-func TestAFileOfAnyUnicodeEncodingIsRead(t *testing.T) {
+func TestDecodeUnicodeEncodings(t *testing.T) {
 	const text = "{\"name\": \"Grüße \U0001f407\"}\r\n"
-	encode := func(mark string, order binary.AppendByteOrder) []byte {
-		b := []byte(mark)
+	encode := func(bom string, order binary.AppendByteOrder) []byte {
+		b := []byte(bom)
 		for _, u := range utf16.Encode([]rune(text)) {
 			b = order.AppendUint16(b, u)
 		}

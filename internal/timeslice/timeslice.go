@@ -6,15 +6,15 @@ package timeslice
 
 import "runtime"
 
-// turnBytes take about 0.1 ms to copy to a socket.
-const turnBytes = 128 << 10
+// sliceBytes take about 0.1 ms to copy to a socket.
+const sliceBytes = 128 << 10
 
 // Counter belongs to one goroutine. The zero value is ready for use.
 type Counter struct{ bytes int }
 
-// Add counts bytes that the goroutine has processed, and yields the processor after each turnBytes.
+// Add counts bytes that the goroutine has processed, and yields the processor after each sliceBytes.
 func (c *Counter) Add(bytes int) {
-	if c.bytes += bytes; c.bytes >= turnBytes {
+	if c.bytes += bytes; c.bytes >= sliceBytes {
 		c.bytes = 0
 		runtime.Gosched()
 	}

@@ -92,9 +92,9 @@ func Lower[T int | int64 | uint64](limit int, production T) T {
 
 // field is a field of Limits, its least legal value, and the largest value that Draw gives it.
 type field struct {
-	name         string
-	value        *int
-	least, small int
+	name               string
+	value              *int
+	minValue, maxDrawn int
 }
 
 func (l *Limits) fields() []field {
@@ -131,8 +131,8 @@ func (l *Limits) fields() []field {
 func (l Limits) Validate() error {
 	var errs []error
 	for _, f := range l.fields() {
-		if *f.value != 0 && *f.value < f.least {
-			errs = append(errs, fmt.Errorf("limit %s: %d, the least is %d", f.name, *f.value, f.least))
+		if *f.value != 0 && *f.value < f.minValue {
+			errs = append(errs, fmt.Errorf("limit %s: %d, the least is %d", f.name, *f.value, f.minValue))
 		}
 	}
 	return errors.Join(errs...)
@@ -143,8 +143,8 @@ func (l Limits) Validate() error {
 func Draw(rnd *rand.Rand) (l Limits) {
 	for _, f := range l.fields() {
 		if rnd.IntN(2) == 0 {
-			span := float64(f.small+1) / float64(f.least)
-			*f.value = min(int(float64(f.least)*math.Pow(span, rnd.Float64())), f.small)
+			span := float64(f.maxDrawn+1) / float64(f.minValue)
+			*f.value = min(int(float64(f.minValue)*math.Pow(span, rnd.Float64())), f.maxDrawn)
 		}
 	}
 	return l

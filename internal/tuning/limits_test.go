@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-func TestDrawReachesTheLeastAndTheProductionValueOfEveryField(t *testing.T) {
+func TestDrawCoversMinimumAndProductionValues(t *testing.T) {
 	const draws = 2000
 	rnd := rand.New(rand.NewPCG(1, 1))
-	production, least := map[string]int{}, map[string]int{}
+	production, minimum := map[string]int{}, map[string]int{}
 	for range draws {
 		l := Draw(rnd)
 		if err := l.Validate(); err != nil {
@@ -20,25 +20,25 @@ func TestDrawReachesTheLeastAndTheProductionValueOfEveryField(t *testing.T) {
 			switch reflect.ValueOf(l).FieldByName(f.name).Int() {
 			case 0:
 				production[f.name]++
-			case int64(f.least):
-				least[f.name]++
+			case int64(f.minValue):
+				minimum[f.name]++
 			}
 		}
 	}
 	for f := range reflect.TypeFor[Limits]().Fields() {
-		if n := production[f.Name]; n < draws*4/10 || n > draws*6/10 || least[f.Name] == 0 {
-			t.Errorf("%s: of %d draws %d are the production value and %d the least", f.Name, draws, n, least[f.Name])
+		if n := production[f.Name]; n < draws*4/10 || n > draws*6/10 || minimum[f.Name] == 0 {
+			t.Errorf("%s: of %d draws %d are the production value and %d the least", f.Name, draws, n, minimum[f.Name])
 		}
 	}
 }
 
-func TestValidateNamesALimitThatIsTooSmall(t *testing.T) {
+func TestValidateNamesInvalidField(t *testing.T) {
 	if err := (Limits{KeysRemembered: 7}).Validate(); err == nil || !strings.Contains(err.Error(), "KeysRemembered") {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestALimitNeverRaisesAValue(t *testing.T) {
+func TestLowerNeverRaises(t *testing.T) {
 	for limit, want := range map[int]int{0: 10, 3: 3, 11: 10} {
 		if got := Lower(limit, 10); got != want {
 			t.Errorf("Lower(%d, 10) = %d, want %d", limit, got, want)

@@ -12,8 +12,8 @@ import (
 // editsMax is the greatest distance between a mistyped name and the intended one.
 const editsMax = 3
 
-// aboutAccess matches the words of settings that concern logins, TLS or the addresses of listeners.
-var aboutAccess = regexp.MustCompile(`auth|login|user|guest|passw|secret|credential|token|session|permission|access|secur|restrict|` +
+// accessWords matches the words of settings that concern logins, TLS or the addresses of listeners.
+var accessWords = regexp.MustCompile(`auth|login|user|guest|passw|secret|credential|token|session|permission|access|secur|restrict|` +
 	`allow|deny|disable|require|only|definition|ssl|tls|cert|cipher|verify|trust|fips|` +
 	`listen|loopback|interface|address|ifaddr|netns|bind|host|proxy|(?:^|[^a-z])(?:ips?|acls?)(?:$|[^a-z])`)
 
@@ -21,22 +21,22 @@ var aboutAccess = regexp.MustCompile(`auth|login|user|guest|passw|secret|credent
 // access, or it is a few edits away from a known name.
 func MayRestrict(name string, known []string) bool {
 	name = strings.ToLower(name)
-	return aboutAccess.MatchString(name) || slices.ContainsFunc(known, func(k string) bool { return Edits(name, k) <= min(editsMax, len(k)/2) })
+	return accessWords.MatchString(name) || slices.ContainsFunc(known, func(k string) bool { return Edits(name, k) <= min(editsMax, len(k)/2) })
 }
 
 // Nearest returns the known name that an unknown one probably means, or "". If no name is a few edits
 // away, it returns the shortest one that contains the unknown name.
 func Nearest(unknown string, known []string) string {
-	plain := func(name string) string {
+	normalize := func(name string) string {
 		return strings.ToLower(strings.ReplaceAll(strings.TrimLeft(name, "-"), "-", "_"))
 	}
-	unknown = plain(unknown)
+	unknown = normalize(unknown)
 	nearest, containing, distance := "", "", min(editsMax, (len(unknown)+1)/3)+1
 	for _, name := range known {
-		if d := Edits(unknown, plain(name)); d < distance {
+		if d := Edits(unknown, normalize(name)); d < distance {
 			nearest, distance = name, d
 		}
-		if len(unknown) > editsMax && strings.Contains(plain(name), unknown) && (containing == "" || len(name) < len(containing)) {
+		if len(unknown) > editsMax && strings.Contains(normalize(name), unknown) && (containing == "" || len(name) < len(containing)) {
 			containing = name
 		}
 	}

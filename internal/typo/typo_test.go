@@ -2,7 +2,7 @@ package typo
 
 import "testing"
 
-func TestEditsCountInsertDeleteReplace(t *testing.T) {
+func TestEdits(t *testing.T) {
 	for _, tt := range []struct {
 		a, b string
 		want int
@@ -13,7 +13,7 @@ func TestEditsCountInsertDeleteReplace(t *testing.T) {
 	}
 }
 
-func TestNearestIsCloseOrContainsTheName(t *testing.T) {
+func TestNearest(t *testing.T) {
 	known := []string{"max-length-bytes", "max-length", "expires"}
 	for unknown, want := range map[string]string{"expirs": "expires", "MAX_LENGTH": "max-length", "length": "max-length", "max": "", "priority": "", "": ""} {
 		if got := Nearest(unknown, known); got != want {
