@@ -8,11 +8,11 @@ import (
 	"sync"
 )
 
-// TruncateBlocks is how many free blocks at the end of the file are worth a truncation.
+// TruncateBlocks is the number of free blocks at the end of the file that triggers a truncation.
 const TruncateBlocks = 256
 
-// File is one file whose blocks its users borrow, so that any number of them needs one descriptor.
-// It is never synced, and exists only while a block is in use. It is safe for concurrent use.
+// File is a file of fixed-size blocks, shared by any number of users through one descriptor. It is never
+// synced, and exists only while a block is in use. It is safe for concurrent use.
 type File struct {
 	path       string
 	blockBytes int

@@ -77,7 +77,7 @@ func (a *Account) Full() bool { return a.Used() >= a.Limit() || a.Waiting() > 0 
 // by itself begins then, so that the account seldom fills.
 func (a *Account) UnderPressure() bool { return a.Used() > a.Limit()/4*3 }
 
-// Pressure returns a channel for one receiver. It has a value after a reservation under pressure.
+// Pressure returns a channel, for one receiver, that is signaled by a reservation under pressure.
 func (a *Account) Pressure() <-chan struct{} {
 	if a == nil {
 		return nil
@@ -190,8 +190,9 @@ func (a *Account) Reserve(ctx context.Context, bytes int64) error {
 // add only a small amount before it waits again.
 func (a *Account) WaitForSpace(ctx context.Context) error { return a.Reserve(ctx, 0) }
 
-// WithSpace waits until the account has space, and calls produce, which adds about bytes to it. Unless they
-// are few and no wait is needed, they are reserved meanwhile, so that other callers continue to wait.
+// WithSpace waits until the account has space, and calls produce, which adds about bytes to it. The bytes are
+// reserved during the call so that other callers keep waiting, unless they are few and the account is not
+// full.
 func (a *Account) WithSpace(ctx context.Context, bytes int64, produce func()) error {
 	if bytes > unreservedBytesMax || a.Full() {
 		if err := a.Reserve(ctx, bytes); err != nil {

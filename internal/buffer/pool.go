@@ -1,7 +1,7 @@
-// Package buffer keeps memory for use after use. A frame with messages lives for a moment only. In
-// memory of its own it has to be cleared and collected, and it is in no cache of the processor.
+// Package buffer pools byte slices. Frames with messages are short-lived, and a new allocation for each would
+// have to be zeroed and collected, and would miss the CPU cache.
 //
-// Nobody has to give anything back: then the garbage collector takes it.
+// Returning a buffer is optional: the garbage collector frees the others.
 package buffer
 
 import (
@@ -11,22 +11,22 @@ import (
 )
 
 const (
-	// minBits and maxBits bound the sizes that are kept: 256 bytes to 2 MiB.
+	// minBits and maxBits bound the pooled capacities: 256 bytes to 2 MiB.
 	minBits, maxBits = 8, 21
-	// numClasses are the powers of two, and those half way between them.
+	// numClasses counts the size classes: the powers of two, and the midpoints between them.
 	numClasses = 2*(maxBits-minBits) + 1
 )
 
-// Pool has memory that was given back. The garbage collector takes what nobody asks for. It is safe
-// for concurrent use. A nil Pool keeps nothing.
+// Pool holds free buffers, until they are reused or garbage collected. It is safe for concurrent use. A nil
+// Pool allocates every buffer.
 type Pool struct {
-	free [numClasses]sync.Pool // *byte: the first of classBytes(i)
+	free [numClasses]sync.Pool // *byte, the start of a buffer of classBytes(i)
 }
 
-// classBytes is how long memory of a size is.
+// classBytes returns the capacity of a size class.
 func classBytes(class int) int { return (2 + class%2) << (minBits - 1 + class/2) }
 
-// classFor is the least size that has room for n bytes.
+// classFor returns the smallest size class that holds n bytes.
 func classFor(n int) int {
 	if n <= 1<<minBits {
 		return 0
@@ -38,7 +38,7 @@ func classFor(n int) int {
 	return class
 }
 
-// Get returns an empty slice with room for n bytes at least. What is in that room means nothing.
+// Get returns an empty slice with a capacity of at least n. The backing array is not zeroed.
 func (p *Pool) Get(n int) []byte {
 	if p == nil || n > 1<<maxBits {
 		return make([]byte, 0, n)
@@ -50,7 +50,7 @@ func (p *Pool) Get(n int) []byte {
 	return make([]byte, 0, classBytes(class))
 }
 
-// Put takes all the room of b, which nobody may use any more. It need not be of Get.
+// Put returns b's whole backing array to the pool. It must not be used afterwards. It need not be from Get.
 func (p *Pool) Put(b []byte) {
 	if p == nil || cap(b) > 1<<maxBits {
 		return
@@ -61,7 +61,7 @@ func (p *Pool) Put(b []byte) {
 	}
 }
 
-// Grow returns b with room for n more bytes. If that is other memory, it has put b.
+// Grow returns b with capacity for n more bytes. If it reallocates, it returns the old buffer to the pool.
 func (p *Pool) Grow(b []byte, n int) []byte {
 	if n <= cap(b)-len(b) {
 		return b

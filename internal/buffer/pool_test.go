@@ -11,15 +11,15 @@ func TestGetCapacityBounds(t *testing.T) {
 		for _, n := range []int{classBytes(class) - 1, classBytes(class), classBytes(class) + 1} {
 			b := p.Get(n)
 			if len(b) != 0 || cap(b) < n || cap(b) > n+n/2 {
-				t.Errorf("asked for %d bytes: length %d, room for %d", n, len(b), cap(b))
+				t.Errorf("Get(%d): len = %d, cap = %d", n, len(b), cap(b))
 			}
 			p.Put(b)
 		}
 	}
 }
 
-// isReused reports whether memory that give has had is handed out again. With the race
-// detector a pool forgets some of what it gets, so it tries often.
+// isReused reports whether Get returns a buffer that was passed to release. It retries, because sync.Pool
+// drops items at random under the race detector.
 func isReused(p *Pool, bytes int, release func([]byte)) bool {
 	for range 100 {
 		b := make([]byte, bytes)
@@ -34,7 +34,7 @@ func isReused(p *Pool, bytes int, release func([]byte)) bool {
 func TestPutBufferIsReused(t *testing.T) {
 	var p Pool
 	if !isReused(&p, 4096, p.Put) {
-		t.Error("it is not")
+		t.Error("buffer was not reused")
 	}
 }
 
@@ -42,7 +42,7 @@ func TestPutIgnoresOtherSizes(t *testing.T) {
 	var p Pool
 	for _, bytes := range []int{1, 4000, 2 << maxBits} {
 		if isReused(&p, bytes, p.Put) {
-			t.Errorf("%d bytes are", bytes)
+			t.Errorf("buffer of %d bytes was reused", bytes)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func TestSharedReusedAfterLastRelease(t *testing.T) {
 			}
 		})
 		if got != want {
-			t.Errorf("after %d releases of two holders it is used again: %v", releases, got)
+			t.Errorf("after %d of 2 releases: reused = %v", releases, got)
 		}
 	}
 }
@@ -71,7 +71,7 @@ func TestGrowPreservesContent(t *testing.T) {
 			got, want = append(p.Grow(got, len(more)), more...), append(want, more...)
 		}
 		if !bytes.Equal(got, want) {
-			t.Error("it has changed")
+			t.Error("Grow changed the content")
 		}
 	}
 }

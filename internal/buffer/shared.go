@@ -2,27 +2,27 @@ package buffer
 
 import "sync/atomic"
 
-// Shared is memory that several read. It goes to its pool when all of them have released it.
+// Shared is a reference-counted, read-only buffer. It returns to its pool on the last Release.
 type Shared struct {
 	pool  *Pool
 	bytes []byte
 	refs  atomic.Int32
 }
 
-// Share makes the caller the first holder of b.
+// Share wraps b, with one reference for the caller.
 func (p *Pool) Share(b []byte) *Shared {
 	s := &Shared{pool: p, bytes: b}
 	s.Hold()
 	return s
 }
 
-// Bytes is how much memory it is.
+// Bytes returns the capacity of the buffer.
 func (s *Shared) Bytes() int { return cap(s.bytes) }
 
-// Hold adds a holder. The caller is one.
+// Hold adds a reference. The caller must already have one.
 func (s *Shared) Hold() { s.refs.Add(1) }
 
-// Release says that one holder will read no more.
+// Release drops a reference.
 func (s *Shared) Release() {
 	switch left := s.refs.Add(-1); {
 	case left == 0:

@@ -2,8 +2,8 @@
 
 package buffer
 
-// spoil overwrites what is given back. So the race detector, or a test that looks at its messages,
-// finds whoever still reads it.
+// poison overwrites a buffer that returns to the pool, so that the race detector, or a test that checks its
+// messages, detects a use after Put.
 func spoil(b []byte) {
 	b[0] = 0xDB
 	for n := 1; n < len(b); n *= 2 {

@@ -10,7 +10,7 @@ import (
 // Limits must be the same in all uses of one Calls.
 type Limits struct {
 	Running int // the number of calls that run at once
-	Weight  int // a waiting call takes no more inputs once it has this weight
+	Weight  int // a waiting call accepts no more inputs once it has this weight
 }
 
 // Calls merges calls that have the same key and are cancelled together. Its zero value is ready for use.
@@ -22,7 +22,7 @@ type Calls[Key comparable, In, Out any] struct {
 
 type call[Key comparable, In, Out any] struct {
 	key        Key
-	cancelled  <-chan struct{} // of the context of all its callers
+	cancelled  <-chan struct{} // Done channel of the context that all its callers share
 	in         []In
 	weight     int
 	turn, done chan struct{}
@@ -30,9 +30,9 @@ type call[Key comparable, In, Out any] struct {
 	err        error
 }
 
-// Do returns the outputs for in. They come from run, or from that of a concurrent caller with the same key,
-// which then gets the inputs of both. run returns one output for each input, or an error for all.
-// The end of ctx ends the wait for a turn.
+// Do returns the outputs for in. Either it calls run, or a concurrent caller with the same key calls its run
+// with the inputs of both. run returns one output for each input, or an error for all. Cancelling ctx ends
+// the wait for a turn.
 func (c *Calls[Key, In, Out]) Do(ctx context.Context, l Limits, key Key, in []In, weight int, run func([]In) ([]Out, error)) ([]Out, error) {
 	shared, at, first := c.join(ctx, l, key, in, weight)
 	if first {
@@ -48,7 +48,8 @@ func (c *Calls[Key, In, Out]) Do(ctx context.Context, l Limits, key Key, in []In
 	return shared.out[at : at+len(in)], nil
 }
 
-// join adds inputs to a waiting call at the returned position, or is the first to add some to a new one.
+// join appends in to a waiting call, at the returned position. If none matches, it creates a call and sets
+// first.
 func (c *Calls[Key, In, Out]) join(ctx context.Context, l Limits, key Key, in []In, weight int) (_ *call[Key, In, Out], at int, first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -7,18 +7,18 @@ import (
 )
 
 const (
-	// parts is into how many small runs the large one is divided. Quadratic work takes this many
-	// times as long in one run.
+	// parts is the number of small runs that make up the large one. Quadratic work takes this many times
+	// longer in one run.
 	parts = 32
-	// ratioMax leaves room for caches and logarithms.
+	// ratioMax allows for cache effects and logarithmic factors.
 	ratioMax = 5
 	// attempts is how often the ratio must be exceeded for a failure.
 	attempts = 4
 )
 
-// Linear fails the test if work of size n takes much longer than the same amount in small runs.
-// prepare sets up a run of a size, and returns the work to be timed. Both sides take about as
-// long if the work is linear, so a busy machine slows them alike.
+// Linear fails the test if work of size n takes much longer than the same amount in small runs. prepare sets
+// up a run of the given size, and returns the work to be timed. For linear work both sides take about equally
+// long, so a busy machine slows them equally.
 func Linear(t testing.TB, n int, prepare func(n int) (work func())) {
 	t.Helper()
 	var small, large time.Duration

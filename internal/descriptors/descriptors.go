@@ -14,7 +14,7 @@ import (
 	"syscall"
 )
 
-// ErrReserved is the reason for which a connection is refused.
+// ErrReserved is the error for a connection that is refused to protect the reserve.
 var ErrReserved = errors.New("the node's remaining file descriptors are reserved for storage and cluster connections: raise the limit (LimitNOFILE, ulimit -n)")
 
 // streamFilesMax bounds the open stream files under a high limit.
@@ -35,7 +35,7 @@ func Current() Limit {
 // reserve is the number of descriptors that clients may not use.
 func (l Limit) reserve() uint64 { return uint64(max(l/16, min(l/4, 256), 32)) }
 
-// StreamFiles returns how many files of streams the node may keep open.
+// StreamFiles returns how many stream files the node may keep open.
 func (l Limit) StreamFiles() int { return int(min(l.reserve()/8, streamFilesMax)) }
 
 // HTTPConnections returns how many connections each HTTP port may have once the reserve is in use.
@@ -47,7 +47,7 @@ func (l Limit) refusesClient(fd uintptr) bool { return uint64(fd)+l.reserve() >=
 // RefusesLink reports whether a link's socket is beyond the first quarter of the reserve.
 func (l Limit) RefusesLink(fd uintptr) bool { return uint64(fd)+l.reserve()/4*3 >= uint64(l) }
 
-// InReserve reports whether the socket of a connection, below any layers, has a descriptor of the reserve.
+// InReserve reports whether the socket underlying c has a descriptor in the reserve.
 func InReserve(c net.Conn) (reserved bool) {
 	type layered interface{ NetConn() net.Conn }
 	for upper, ok := c.(layered); ok; upper, ok = c.(layered) {

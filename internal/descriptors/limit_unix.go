@@ -4,7 +4,7 @@ package descriptors
 
 import "syscall"
 
-// processLimit is how many descriptors the process may have open.
+// processLimit returns the maximum number of open descriptors.
 func processLimit() (limit uint64, limited bool) {
 	var l syscall.Rlimit
 	err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l)

@@ -13,14 +13,14 @@ var (
 	multiplicative = regexp.MustCompile(`^(?:[*/]|div\b)`)
 )
 
-// parseSum reads a number, or computes one from arithmetic. Integers are returned in decimal.
+// parseSum parses a number or an arithmetic expression. Integers are returned in decimal.
 func (p *parser) parseSum(depth int) (string, error) {
 	return p.parseChain(additive, func() (string, error) {
 		return p.parseChain(multiplicative, func() (string, error) { return p.parseOperand(depth) })
 	})
 }
 
-// parseChain reads operands with operators of one precedence between them.
+// parseChain parses and evaluates operands joined by operators of one precedence.
 func (p *parser) parseChain(operators *regexp.Regexp, operand func() (string, error)) (string, error) {
 	result, err := operand()
 	for err == nil {
@@ -37,7 +37,7 @@ func (p *parser) parseChain(operators *regexp.Regexp, operand func() (string, er
 	return result, err
 }
 
-// parseOperand reads a number, or a sum in parentheses.
+// parseOperand parses a number, or a sum in parentheses.
 func (p *parser) parseOperand(depth int) (string, error) {
 	if depth > 0 && p.accept("(") {
 		text, err := p.parseSum(depth - 1)
@@ -56,16 +56,16 @@ func (p *parser) parseOperand(depth int) (string, error) {
 		return text, nil
 	}
 	base, _ := strconv.Atoi(radix)
-	n, err := strconv.ParseInt(digits, max(base, 1), 64) // 1 is refused, but 0 would guess
+	n, err := strconv.ParseInt(digits, max(base, 1), 64) // base 1 is rejected, whereas 0 would auto-detect
 	if err != nil {
 		return "", errors.New("invalid number in BASE#DIGITS notation")
 	}
 	return strconv.FormatInt(n, 10), nil
 }
 
-// compute applies an operator. It refuses numbers that a float64 does not hold exactly.
+// compute applies an operator. It rejects numbers that a float64 cannot represent exactly.
 func compute(left, operator, right string) (string, error) {
-	a, _ := strconv.ParseFloat(left, 64) // out of range, it is infinite
+	a, _ := strconv.ParseFloat(left, 64) // infinite if out of range
 	b, _ := strconv.ParseFloat(right, 64)
 	isInteger := operator != "/" && !strings.Contains(left+right, ".")
 	n := map[string]float64{"+": a + b, "-": a - b, "*": a * b, "/": a / b, "div": math.Trunc(a / b)}[operator]

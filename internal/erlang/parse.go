@@ -9,20 +9,19 @@ import (
 	"strings"
 )
 
-// depthMax is how deep terms may nest.
+// depthMax is the maximum nesting depth of terms.
 const depthMax = 64
 
 // SyntaxError is an error in the text of a term. Its message quotes none of the text, which may
 // contain passwords.
 type SyntaxError struct {
-	Line, Offset int // from 1 on; in bytes from 0 on
+	Line, Offset int // Line is 1-based; Offset is 0-based, in bytes
 	Err          error
 }
 
 func (e *SyntaxError) Error() string { return e.Err.Error() }
 
-// Parse reads the single term of a text. The full stop after it is optional. An error is a
-// *SyntaxError.
+// Parse parses a single term, optionally followed by a period. Errors are of type *SyntaxError.
 func Parse(text string) (Term, error) {
 	p := &parser{text: text}
 	t, err := p.parseTerm(depthMax)
@@ -34,8 +33,8 @@ func Parse(text string) (Term, error) {
 	return t, p.syntaxError(err)
 }
 
-// ParseAll reads terms with white space between them, as on a command line. A text of comments
-// alone has none.
+// ParseAll parses terms separated by white space, as on a command line. It returns none for a text with only
+// comments.
 func ParseAll(text string) (all []Term, err error) {
 	p := &parser{text: text}
 	for !p.atEnd() {
@@ -52,7 +51,7 @@ type parser struct {
 	text string
 	pos  int
 
-	counted, breaks int // there are so many line breaks before the offset counted
+	counted, breaks int // text[:counted] contains breaks line breaks
 }
 
 func (p *parser) syntaxError(err error) error {
@@ -70,7 +69,7 @@ func (p *parser) line() int {
 
 func (p *parser) rest() string { return p.text[p.pos:] }
 
-// skipSpace passes white space and comments.
+// skipSpace skips white space and comments.
 func (p *parser) skipSpace() {
 	for p.pos < len(p.text) {
 		switch c := p.text[p.pos]; {
@@ -92,7 +91,7 @@ func (p *parser) skipSpace() {
 
 func (p *parser) atEnd() bool { p.skipSpace(); return p.pos == len(p.text) }
 
-// accept passes s, if that is next.
+// accept consumes s if it is the next token.
 func (p *parser) accept(s string) bool {
 	if p.skipSpace(); !strings.HasPrefix(p.rest(), s) {
 		return false
@@ -101,7 +100,7 @@ func (p *parser) accept(s string) bool {
 	return true
 }
 
-// match passes and returns the text that an anchored expression matches next.
+// match consumes and returns the text that the anchored expression re matches.
 func (p *parser) match(re *regexp.Regexp) string {
 	found := re.FindString(p.rest())
 	p.pos += len(found)
@@ -141,7 +140,7 @@ func (p *parser) parseTerm(depth int) (t Term, err error) {
 	return t, err
 }
 
-// parseSequence reads elements with commas between them, and the closing bracket.
+// parseSequence parses comma-separated elements, and the closing bracket.
 func (p *parser) parseSequence(end string, element func() (Term, error)) (all []Term, err error) {
 	if p.accept(end) {
 		return nil, nil
@@ -161,7 +160,7 @@ func (p *parser) parseSequence(end string, element func() (Term, error)) (all []
 	}
 }
 
-// parseMapEntry reads an entry of a map.
+// parseMapEntry parses an entry of a map.
 func (p *parser) parseMapEntry(depth int) (Term, error) {
 	key, err := p.parseTerm(depth)
 	if err != nil {
@@ -174,7 +173,7 @@ func (p *parser) parseMapEntry(depth int) (Term, error) {
 	return Term{Kind: Tuple, Parts: []Term{key, value}, Line: key.Line}, err
 }
 
-// parseBinary reads the rest of a binary that consists of strings and integers.
+// parseBinary parses the rest of a binary that consists of strings and integers.
 func (p *parser) parseBinary() (string, error) {
 	var out strings.Builder
 	_, err := p.parseSequence(">>", func() (Term, error) {
@@ -191,8 +190,8 @@ func (p *parser) parseBinary() (string, error) {
 	return out.String(), err
 }
 
-// parseIntegerSegment reads a byte, or a number with its size in bits and its byte order, as in 5000:32/little.
-// The native order is taken to be little-endian.
+// parseIntegerSegment parses a byte, or a number with its size in bits and byte order, as in 5000:32/little.
+// The native order is assumed to be little-endian.
 func (p *parser) parseIntegerSegment() ([]byte, error) {
 	digits, bits := p.match(number), 8
 	if p.accept(":") {
@@ -209,7 +208,7 @@ func (p *parser) parseIntegerSegment() ([]byte, error) {
 	return binary.BigEndian.AppendUint64(nil, n)[8-bits/8:], nil
 }
 
-// parseStrings reads the rest of a string, and joins adjacent ones to it.
+// parseStrings parses the rest of a string, and concatenates adjacent ones.
 func (p *parser) parseStrings() (string, error) {
 	if strings.HasPrefix(p.rest(), `""`) {
 		return "", errors.New(`triple-quoted strings are not supported: use "text" with backslash escapes`)
@@ -225,7 +224,7 @@ func (p *parser) parseStrings() (string, error) {
 	return out.String(), nil
 }
 
-// parseQuoted reads up to the closing quote.
+// parseQuoted parses up to the closing quote.
 func (p *parser) parseQuoted(end byte) (string, error) {
 	var out strings.Builder
 	begin := p.pos
@@ -272,7 +271,7 @@ func unescape(sequence string) string {
 	return string(rune(code))
 }
 
-// parseUnquoted reads a reference to a function, or an atom.
+// parseUnquoted parses a function reference or an atom.
 func (p *parser) parseUnquoted() (Kind, string, error) {
 	if text := p.match(function); text != "" {
 		return Function, strings.TrimSpace(text[len("fun"):]), nil

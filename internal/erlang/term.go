@@ -1,5 +1,5 @@
-// Package erlang reads Erlang terms, in which RabbitMQ's LDAP queries and its advanced
-// configuration are written. It does not know what a term means.
+// Package erlang parses Erlang terms, the syntax of RabbitMQ's LDAP queries and advanced configuration. It
+// does not interpret them.
 package erlang
 
 import (
@@ -12,7 +12,7 @@ type Term struct {
 	Kind  Kind
 	Text  string // of an atom, a string, a number or a function
 	Parts []Term // of a tuple or a list; a map has a tuple of key and value for each entry
-	Line  int    // on which the term begins, from 1 on
+	Line  int    // 1-based line on which the term starts
 }
 
 // Kind is the type of a term.

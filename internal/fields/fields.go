@@ -1,6 +1,5 @@
-// Package fields reads and writes the fields that frames between nodes, log
-// entries and snapshots are made of: numbers as varints
-// (encoding/binary) and bytes behind their length. It knows no message.
+// Package fields encodes and decodes the fields of frames between nodes, log entries and snapshots: varints
+// (see encoding/binary) and length-prefixed bytes. It defines no message formats.
 package fields
 
 import (
@@ -8,25 +7,23 @@ import (
 	"errors"
 )
 
-// ErrMalformed is what is wrong with bytes that do not hold the fields that
-// were read from them.
+// ErrMalformed means that the input is truncated or does not hold the expected fields.
 var ErrMalformed = errors.New("malformed or cut short")
 
-// Reader reads one field after another. After the first fault nothing is left
-// and all further reads give zero values, so that Err or Done, at the end, is
-// all that has to be checked; a loop over a number of items is bounded by Count.
+// Reader decodes fields in sequence. After the first error all reads return zero values, so the caller needs
+// to check Err or Done only at the end. Use Count to bound a loop over items.
 type Reader struct {
 	b      []byte
 	failed bool
 }
 
-// Read begins to read b, which must not change while what was read is in use.
+// Read returns a Reader of b. b must not change while the decoded values are in use.
 func Read(b []byte) Reader { return Reader{b: b} }
 
-// Fail makes this the first fault: what was read makes no sense.
+// Fail marks the input as malformed.
 func (r *Reader) Fail() { r.b, r.failed = nil, true }
 
-// Err is ErrMalformed after a fault.
+// Err returns ErrMalformed if a read has failed.
 func (r *Reader) Err() error {
 	if r.failed {
 		return ErrMalformed
@@ -34,7 +31,7 @@ func (r *Reader) Err() error {
 	return nil
 }
 
-// Done is Err when there is nothing more to come: bytes left over are a fault.
+// Done is like Err, but also fails if unread bytes remain.
 func (r *Reader) Done() error {
 	if r.failed || len(r.b) > 0 {
 		return ErrMalformed
@@ -42,10 +39,10 @@ func (r *Reader) Done() error {
 	return nil
 }
 
-// Rest is what has not been read.
+// Rest returns the unread bytes.
 func (r *Reader) Rest() []byte { return r.b }
 
-// More reports whether there is anything to be read.
+// More reports whether unread bytes remain.
 func (r *Reader) More() bool { return len(r.b) > 0 }
 
 // Byte reads one byte.
@@ -59,10 +56,10 @@ func (r *Reader) Byte() byte {
 	return c
 }
 
-// Bool reads what AppendBool wrote; every byte but 0 is true.
+// Bool decodes a value from AppendBool. Any nonzero byte is true.
 func (r *Reader) Bool() bool { return r.Byte() != 0 }
 
-// Uint reads what AppendUint wrote.
+// Uint decodes a value from AppendUint.
 func (r *Reader) Uint() uint64 {
 	v, n := binary.Uvarint(r.b)
 	if n <= 0 {
@@ -73,7 +70,7 @@ func (r *Reader) Uint() uint64 {
 	return v
 }
 
-// UpTo is Uint for a number that must not be more than most.
+// UpTo is like Uint, but fails if the value exceeds limit.
 func (r *Reader) UpTo(limit uint64) uint64 {
 	n := r.Uint()
 	if n > limit {
@@ -83,7 +80,7 @@ func (r *Reader) UpTo(limit uint64) uint64 {
 	return n
 }
 
-// Int reads what AppendInt wrote.
+// Int decodes a value from AppendInt.
 func (r *Reader) Int() int64 {
 	v, n := binary.Varint(r.b)
 	if n <= 0 {
@@ -94,11 +91,10 @@ func (r *Reader) Int() int64 {
 	return v
 }
 
-// Count reads how many items follow, each of which takes at least one byte.
+// Count decodes the number of following items, each of which takes at least one byte.
 func (r *Reader) Count() int { return int(r.UpTo(uint64(len(r.b)))) }
 
-// Take reads n bytes. They lie in what is read, with no room to append; none
-// are nil.
+// Take returns the next n bytes, or nil if n is 0. The result aliases the input, and has no spare capacity.
 func (r *Reader) Take(n uint64) []byte {
 	if n > uint64(len(r.b)) {
 		r.Fail()
@@ -112,31 +108,30 @@ func (r *Reader) Take(n uint64) []byte {
 	return v
 }
 
-// Skip leaves what is to be read at rest, the end of Rest: what something else
-// has not read of it.
+// Skip advances to rest, a suffix of Rest that another decoder has left unread.
 func (r *Reader) Skip(rest []byte) { r.b = rest }
 
-// Bytes reads what AppendBytes wrote, as Take does.
+// Bytes decodes a value from AppendBytes. As with Take, the result aliases the input.
 func (r *Reader) Bytes() []byte { return r.Take(r.Uint()) }
 
-// Text reads what AppendString wrote. (String would make a Reader print itself.)
+// Text decodes a value from AppendString. It is not called String, which fmt would call.
 func (r *Reader) Text() string { return string(r.Bytes()) }
 
-// AppendUint appends a number that Uint reads.
+// AppendUint appends v as an unsigned varint.
 func AppendUint(dst []byte, v uint64) []byte { return binary.AppendUvarint(dst, v) }
 
-// AppendInt appends a number that Int reads.
+// AppendInt appends v as a signed varint.
 func AppendInt(dst []byte, v int64) []byte { return binary.AppendVarint(dst, v) }
 
-// AppendBytes appends the length of v and v.
+// AppendBytes appends v with a length prefix.
 func AppendBytes(dst, v []byte) []byte { return append(AppendUint(dst, uint64(len(v))), v...) }
 
-// AppendString appends the length of s and s.
+// AppendString appends s with a length prefix.
 func AppendString(dst []byte, s string) []byte {
 	return append(AppendUint(dst, uint64(len(s))), s...)
 }
 
-// AppendBool appends a byte, 1 if v.
+// AppendBool appends 1 for true and 0 for false.
 func AppendBool(dst []byte, v bool) []byte {
 	if v {
 		return append(dst, 1)

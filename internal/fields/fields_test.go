@@ -37,12 +37,12 @@ func TestRoundTrip(t *testing.T) {
 			t.Fatalf("%v is read as %v", yes, got)
 		}
 		if r.Done() == nil || r.Err() != nil {
-			t.Fatalf("with %d bytes left it is done: %v, fault: %v", len(tail), r.Done(), r.Err())
+			t.Fatalf("with %d bytes left: Done = %v, Err = %v; want an error and nil", len(tail), r.Done(), r.Err())
 		}
 		if got := r.Take(uint64(len(tail))); !bytes.Equal(got, tail) || r.Done() != nil || r.More() {
 			t.Fatalf("the rest %x is read as %x, then: %v", tail, got, r.Done())
 		}
-		// Whatever is cut off, the end is a fault and nothing panics.
+		// Any truncation causes an error, and no panic.
 		r = Read(all[:rapid.IntRange(0, len(all)-len(tail)-1).Draw(t, "cut")])
 		r.Uint()
 		r.Int()
@@ -50,26 +50,26 @@ func TestRoundTrip(t *testing.T) {
 		r.Text()
 		r.Bool()
 		if r.Err() == nil || r.Done() == nil {
-			t.Fatal("what is cut short has no fault")
+			t.Fatal("truncated input caused no error")
 		}
 	})
 }
 
 func TestReadsReturnZeroAfterError(t *testing.T) {
 	for name, fail := range map[string]func(*Reader){
-		"own":                  (*Reader).Fail,
-		"number without end":   func(r *Reader) { r.Take(3); r.Uint() },
-		"more items than rest": func(r *Reader) { r.Count() },
-		"more than most":       func(r *Reader) { r.UpTo(8) },
-		"more bytes than rest": func(r *Reader) { r.Take(math.MaxUint64) },
+		"explicit Fail":        (*Reader).Fail,
+		"unterminated varint":  func(r *Reader) { r.Take(3); r.Uint() },
+		"count exceeds input":  func(r *Reader) { r.Count() },
+		"value exceeds limit":  func(r *Reader) { r.UpTo(8) },
+		"length exceeds input": func(r *Reader) { r.Take(math.MaxUint64) },
 	} {
 		r := Read([]byte{9, 1, 2, 0x80})
 		fail(&r)
 		if r.Err() == nil || r.Done() == nil || r.More() || len(r.Rest()) > 0 {
-			t.Errorf("%s: fault %v, rest %x", name, r.Err(), r.Rest())
+			t.Errorf("%s: Err = %v, Rest = %x", name, r.Err(), r.Rest())
 		}
 		if u, i, b, c := r.Uint(), r.Int(), r.Byte(), r.Count(); u != 0 || i != 0 || b != 0 || c != 0 || r.Bool() || r.Text() != "" || r.Bytes() != nil {
-			t.Errorf("%s: something is read after it", name)
+			t.Errorf("%s: nonzero value read after the error", name)
 		}
 	}
 }
@@ -79,6 +79,6 @@ func TestBytesHasNoSpareCapacity(t *testing.T) {
 	r := Read(all)
 	_ = append(r.Bytes(), 'X', 'X')
 	if got := r.Text(); got != "two" {
-		t.Errorf("what follows is %q", got)
+		t.Errorf("next field = %q, want two", got)
 	}
 }

@@ -1,4 +1,4 @@
-// Package ordered has a sorted map whose operations stay cheap in any order of keys.
+// Package ordered provides a sorted map whose operations are cheap for any order of keys.
 package ordered
 
 import (
@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// blockMax is how many entries a block holds, and so how many an insertion or a deletion moves.
+// blockMax is the capacity of a block, which bounds the entries that an insertion or deletion moves.
 const blockMax = 128
 
 // Map is a map that is sorted by key. Its memory is proportional to its length, and a small one does

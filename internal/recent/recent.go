@@ -1,26 +1,25 @@
-// Package recent remembers a bounded number of things for a while.
+// Package recent provides a size-bounded map whose entries expire.
 package recent
 
 import "time"
 
-// Map has what was put into it of late: for ttl at least, unless there is more than it may hold, and
-// for twice as long at most. The zero Map is not ready for use. Its owner sees to it that one
-// goroutine uses it at a time.
+// Map keeps each entry for at least ttl, unless it is full, and for at most twice that. Create it with New.
+// It is not safe for concurrent use.
 type Map[K comparable, V any] struct {
 	maxEntries int
 	ttl        time.Duration
-	// What is put goes into young. When that has half of what there may be, or is ttl old, it
-	// becomes old, and what was old is forgotten: nothing has to be looked for.
+	// Put writes to current. When that is half of maxEntries or ttl old, it replaces previous, so expiry
+	// needs no scan.
 	current, previous map[K]V
-	rotateAt          time.Time // when young is ttl old
+	rotateAt          time.Time // when current is ttl old
 }
 
-// New returns a Map of at most so many things.
+// New returns a Map of at most maxEntries entries.
 func New[K comparable, V any](maxEntries int, ttl time.Duration) Map[K, V] {
 	return Map[K, V]{maxEntries: maxEntries, ttl: ttl, current: map[K]V{}}
 }
 
-// Get returns what was put for k.
+// Get returns the value of k.
 func (m *Map[K, V]) Get(k K) (V, bool) {
 	m.expire()
 	v, ok := m.current[k]
@@ -30,7 +29,7 @@ func (m *Map[K, V]) Get(k K) (V, bool) {
 	return v, ok
 }
 
-// Put remembers v for k, in place of what was there.
+// Put sets the value of k.
 func (m *Map[K, V]) Put(k K, v V) {
 	m.expire()
 	if len(m.current) >= m.maxEntries/2 {
@@ -39,13 +38,13 @@ func (m *Map[K, V]) Put(k K, v V) {
 	m.current[k] = v
 }
 
-// Delete forgets what was put for k.
+// Delete removes k.
 func (m *Map[K, V]) Delete(k K) {
 	delete(m.current, k)
 	delete(m.previous, k)
 }
 
-// Len is how many things are remembered.
+// Len returns the number of entries.
 func (m *Map[K, V]) Len() int { return len(m.current) + len(m.previous) }
 
 func (m *Map[K, V]) expire() {

@@ -19,11 +19,11 @@ func TestEntriesExpire(t *testing.T) {
 		}
 		<-time.After(time.Minute + 2*time.Second)
 		if v, ok := m.Get("a"); ok {
-			t.Errorf("after two minutes there still is %d", v)
+			t.Errorf("Get = %d after two minutes, want no entry", v)
 		}
 		m.Put("b", 1)
 		if m.Delete("b"); m.Len() > 0 {
-			t.Errorf("there are %v and %v", m.current, m.previous)
+			t.Errorf("entries remain after Delete: %v, %v", m.current, m.previous)
 		}
 	})
 }
@@ -33,10 +33,10 @@ func TestSizeLimitKeepsNewestEntries(t *testing.T) {
 	for i := range 1000 {
 		m.Put(i, i)
 		if n := m.Len(); n > 10 {
-			t.Fatalf("%d of 10", n)
+			t.Fatalf("Len = %d, want at most 10", n)
 		}
 		if v, ok := m.Get(max(0, i-4)); v != max(0, i-4) || !ok {
-			t.Fatalf("%d has gone after 4 others", i-4)
+			t.Fatalf("key %d was evicted after only 4 more puts", i-4)
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"unsafe"
 )
 
-// The race detector knows only of package syscall's own calls which memory they touch, and that
-// what is read was written before.
+// Race builds use syscall.Read and syscall.Write, because only these tell the race detector which memory they
+// touch, and that a write happens before the matching read.
 
 func read(fd uintptr, b []byte) (int, syscall.Errno) {
 	n, err := syscall.Read(int(fd), b)

@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// iovecsMax is how many pieces Linux takes in one write.
+	// iovecsMax is the maximum number of buffers in one writev on Linux.
 	iovecsMax = 1024
-	// callBytesMax bounds what one system call copies. Neither the garbage collector nor
-	// another goroutine gets its processor meanwhile.
+	// callBytesMax limits what one system call copies, because a raw call blocks the garbage collector and
+	// other goroutines on its P.
 	callBytesMax = 512 << 10
 )
 
-// conn is a TCP connection whose system calls Go's scheduler does not hear of.
+// conn is a TCP connection whose system calls bypass Go's scheduler.
 type conn struct {
 	*net.TCPConn
 	raw syscall.RawConn
@@ -26,23 +26,23 @@ type conn struct {
 	out writeState
 }
 
-// readState is the Read that goes on.
+// readState is the state of the Read in progress.
 type readState struct {
-	mu    sync.Mutex // held for all of it, as Go does
+	mu    sync.Mutex // held for the whole read, as in package net
 	try   func(fd uintptr) (done bool)
 	buf   []byte
 	bytes int
 	errno syscall.Errno
 }
 
-// writeState is the write that goes on.
+// writeState is the state of the write in progress.
 type writeState struct {
-	mu       sync.Mutex // held for all of it, as Go does
+	mu       sync.Mutex // held for the whole write, as in package net
 	try      func(fd uintptr) (done bool)
 	rest     net.Buffers
-	one      [1][]byte // of Write
+	one      [1][]byte // avoids an allocation in Write
 	iovecs   []syscall.Iovec
-	blocking bool // for room
+	blocking bool // wait if the socket's buffer is full
 	bytes    int
 	errno    syscall.Errno
 }
@@ -50,10 +50,10 @@ type writeState struct {
 func quick(t *net.TCPConn) net.Conn {
 	raw, err := t.SyscallConn()
 	if err != nil {
-		return t // it is closed, and says so
+		return t // it is closed, and its own methods report that
 	}
 	c := &conn{TCPConn: t, raw: raw}
-	c.in.try, c.out.try = c.in.read, c.out.write // bound once: that allocates
+	c.in.try, c.out.try = c.in.read, c.out.write // bound once to avoid allocations
 	return c
 }
 
@@ -101,7 +101,7 @@ func (c *conn) Write(b []byte) (int, error) {
 	return w.bytes, err
 }
 
-// WriteAll is Gatherer's.
+// WriteAll implements VectorWriter.
 func (c *conn) WriteAll(bufs net.Buffers) error {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
@@ -109,7 +109,7 @@ func (c *conn) WriteAll(bufs net.Buffers) error {
 	return err
 }
 
-// WriteNow is Gatherer's.
+// WriteNow implements VectorWriter.
 func (c *conn) WriteNow(bufs net.Buffers) (rest net.Buffers) {
 	if !c.out.mu.TryLock() {
 		return bufs
@@ -119,7 +119,7 @@ func (c *conn) WriteNow(bufs net.Buffers) (rest net.Buffers) {
 	return rest
 }
 
-// send runs with out.mu held.
+// send writes bufs. The caller holds c.out.mu.
 func (c *conn) send(bufs net.Buffers, blocking bool) (rest net.Buffers, err error) {
 	w := &c.out
 	w.rest, w.blocking, w.bytes, w.errno = consume(bufs, 0), blocking, 0, 0
@@ -134,7 +134,7 @@ func (w *writeState) write(fd uintptr) (done bool) {
 	for w.rest != nil {
 		w.iovecs = appendIovecs(w.iovecs[:0], w.rest)
 		n, errno := writev(fd, w.iovecs)
-		clear(w.iovecs) // lets go of what was written
+		clear(w.iovecs) // do not retain the written buffers
 		switch errno {
 		case 0:
 			w.rest, w.bytes = consume(w.rest, n), w.bytes+n
@@ -149,7 +149,7 @@ func (w *writeState) write(fd uintptr) (done bool) {
 	return true
 }
 
-// appendIovecs appends as much of bufs as one system call is given.
+// appendIovecs appends as much of bufs as fits in one system call.
 func appendIovecs(dst []syscall.Iovec, bufs net.Buffers) []syscall.Iovec {
 	remaining := callBytesMax
 	for _, b := range bufs[:min(len(bufs), iovecsMax)] {
@@ -163,7 +163,7 @@ func appendIovecs(dst []syscall.Iovec, bufs net.Buffers) []syscall.Iovec {
 	return dst
 }
 
-// consume is what is left of bufs after n bytes; nil: nothing.
+// consume returns bufs without its first n bytes, or nil if nothing remains.
 func consume(bufs net.Buffers, n int) net.Buffers {
 	for len(bufs) > 0 && n >= len(bufs[0]) {
 		n -= len(bufs[0])
@@ -176,7 +176,7 @@ func consume(bufs net.Buffers, n int) net.Buffers {
 	return bufs
 }
 
-// opError is the error that Go's own read or write would have: of the wait, or else of the call.
+// opError returns the error that package net would: from the poller if waitErr is set, otherwise from errno.
 func (c *conn) opError(op string, waitErr error, errno syscall.Errno) error {
 	err := errors.Unwrap(waitErr)
 	if err == nil {

@@ -4,16 +4,17 @@ package socket
 
 import "net"
 
-// conn is Go's own connection, as a Gatherer.
+// conn adapts a standard connection to VectorWriter.
 type conn struct{ *net.TCPConn }
 
 func quick(t *net.TCPConn) net.Conn { return conn{t} }
 
-// WriteAll is Gatherer's.
+// WriteAll implements VectorWriter.
 func (c conn) WriteAll(bufs net.Buffers) error {
 	_, err := bufs.WriteTo(c.TCPConn)
 	return err
 }
 
-// WriteNow is Gatherer's. Go has no write here that does not wait.
+// WriteNow implements VectorWriter. It writes nothing, because there is no non-blocking write on this
+// platform.
 func (conn) WriteNow(bufs net.Buffers) net.Buffers { return bufs }

@@ -1,19 +1,18 @@
-// Package socket reads and writes TCP connections without waking Go's monitor thread. It does not
-// know what they carry.
+// Package socket reads and writes TCP connections without waking Go's sysmon thread.
 //
-// Go expects that any system call may block, and wakes a thread that watches it. That thread then
-// sleeps and wakes some more times until the process is idle again. At some thousand messages a
-// second this is a large part of a node's changes of threads. Go's sockets never block, so nobody
-// need watch these calls. Waiting, deadlines and Close are Go's as ever.
+// The runtime assumes that any system call may block, and wakes sysmon to watch it. sysmon then sleeps and
+// wakes several times until the process is idle again. At a few thousand messages per second that is a large
+// part of a node's context switches. Go's sockets are non-blocking, so raw system calls are safe. Waiting,
+// deadlines and Close still go through package net.
 //
-// The same thread interrupts a goroutine that computes for long. It begins to do so at the next
-// timer of the process, or at the next call that is not made here (sysmon in runtime/proc.go).
+// sysmon also preempts long-running goroutines. It resumes doing so at the process's next timer, or the next
+// system call from another package (see sysmon in runtime/proc.go).
 package socket
 
 import "net"
 
-// Quick is c with cheaper reads and writes if it is a TCP connection, and c itself otherwise. Both
-// stay one connection.
+// Wrap returns c with cheaper reads and writes if it is a TCP connection, and otherwise c itself. Both refer
+// to the same connection.
 func Quick(c net.Conn) net.Conn {
 	if t, ok := c.(*net.TCPConn); ok {
 		return quick(t)
@@ -21,11 +20,11 @@ func Quick(c net.Conn) net.Conn {
 	return c
 }
 
-// Gatherer is a connection that writes many pieces with one system call. Both methods use bufs up.
+// VectorWriter is a connection that writes many buffers with one system call. Both methods consume bufs.
 type Gatherer interface {
-	// WriteAll writes all of bufs, and waits for room as Write does.
+	// WriteAll writes all of bufs, blocking like Write.
 	WriteAll(bufs net.Buffers) error
-	// WriteNow writes as much of bufs as the connection takes at once, and returns the rest; nil:
-	// nothing is left. An error is left to the next write, which gets it, too.
+	// WriteNow writes as much of bufs as it can without blocking, and returns the rest, or nil. It reports no
+	// errors: the next write gets the same error.
 	WriteNow(bufs net.Buffers) (rest net.Buffers)
 }

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// loopbackPair is a connection of this machine with itself.
+// loopbackPair returns both ends of a loopback connection.
 func loopbackPair(t *testing.T) (near net.Conn, far *net.TCPConn) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -33,7 +33,8 @@ func loopbackPair(t *testing.T) (near net.Conn, far *net.TCPConn) {
 	return near, other.(*net.TCPConn)
 }
 
-// testBuffers are more than one system call takes, and more than a connection holds. Some are empty.
+// testBuffers returns more buffers than one system call takes, and more bytes than a socket holds. Some are
+// empty.
 func testBuffers() (bufs net.Buffers) {
 	for i := range 3000 {
 		bufs = append(bufs, bytes.Repeat([]byte{byte(i)}, i%7*i%9000))
@@ -58,7 +59,7 @@ func TestWriteMethodsPreserveData(t *testing.T) {
 			go func() { written <- errors.Join(write(Quick(near), testBuffers()), near.Close()) }()
 			got, err := io.ReadAll(Quick(far))
 			if err := errors.Join(err, <-written); err != nil || !bytes.Equal(got, slices.Concat(testBuffers()...)) {
-				t.Errorf("%d other bytes have arrived: %v", len(got), err)
+				t.Errorf("received data differs (%d bytes): %v", len(got), err)
 			}
 		})
 	}
@@ -67,7 +68,7 @@ func TestWriteMethodsPreserveData(t *testing.T) {
 func TestWriteNowDoesNotBlock(t *testing.T) {
 	near, _ := loopbackPair(t)
 	for c := Quick(near).(Gatherer); c.WriteNow(testBuffers()) == nil; {
-		t.Log("the kernel has taken it all")
+		t.Log("the kernel accepted all data; writing more")
 	}
 }
 
@@ -76,12 +77,12 @@ func TestErrorsMatchNetPackage(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		disrupt     func(near net.Conn, far *net.TCPConn)
-		wantReadErr error // of a read; nil if that depends on the system
+		wantReadErr error // nil if it depends on the system
 	}{
 		{"the peer has closed", func(_ net.Conn, far *net.TCPConn) { far.Close() }, io.EOF},
 		{"the peer has reset", func(_ net.Conn, far *net.TCPConn) { far.SetLinger(0); far.Close() }, nil},
-		{"it is closed", func(near net.Conn, _ *net.TCPConn) { near.Close() }, net.ErrClosed},
-		{"its time is over", func(near net.Conn, _ *net.TCPConn) { near.SetDeadline(past) }, os.ErrDeadlineExceeded},
+		{"closed locally", func(near net.Conn, _ *net.TCPConn) { near.Close() }, net.ErrClosed},
+		{"deadline exceeded", func(near net.Conn, _ *net.TCPConn) { near.SetDeadline(past) }, os.ErrDeadlineExceeded},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var errs [2][2]string
@@ -100,13 +101,13 @@ func TestErrorsMatchNetPackage(t *testing.T) {
 				errs[i][1] = errorText(err)
 			}
 			if errs[0] != errs[1] {
-				t.Errorf("a read and a write say %q, and Go's own %q", errs[0], errs[1])
+				t.Errorf("read and write errors = %q, want %q as from package net", errs[0], errs[1])
 			}
 		})
 	}
 }
 
-// errorText is an error without the addresses in it.
+// errorText returns the text of err without addresses.
 func errorText(err error) string {
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return op.Op + " " + op.Net + ": " + op.Err.Error()
@@ -119,6 +120,6 @@ func TestNonTCPConnectionIsNotWrapped(t *testing.T) {
 	defer near.Close()
 	defer far.Close()
 	if Quick(near) != near {
-		t.Error("a pipe was taken for a socket")
+		t.Error("a pipe was wrapped")
 	}
 }

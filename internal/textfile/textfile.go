@@ -1,5 +1,4 @@
-// Package textfile reads files that people write: of a bounded size, and in any Unicode
-// encoding that their editor gives. It does not know what is in them.
+// Package textfile reads hand-edited text files of bounded size, in UTF-8 or UTF-16.
 package textfile
 
 import (
@@ -11,7 +10,7 @@ import (
 	"unicode/utf8"
 )
 
-// Read reads a whole file of at most bytesMax.
+// Read reads a whole file. It fails if the file is larger than bytesMax.
 func Read(path string, bytesMax int64) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -23,8 +22,8 @@ func Read(path string, bytesMax int64) ([]byte, error) {
 	return os.ReadFile(path)
 }
 
-// Decode is a text file as UTF-8: without a mark at its beginning, and out of the
-// UTF-16 that Windows writes.
+// Decode returns the content of a text file as UTF-8. It removes a byte order mark, and converts UTF-16,
+// which Windows tools write.
 func Decode(b []byte) (string, error) {
 	var order binary.ByteOrder
 	switch {

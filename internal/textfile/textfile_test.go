@@ -17,9 +17,9 @@ func TestDecodeUnicodeEncodings(t *testing.T) {
 		return b
 	}
 	for name, b := range map[string][]byte{
-		"UTF-8": []byte(text), "UTF-8 with a mark": []byte("\xef\xbb\xbf" + text),
+		"UTF-8": []byte(text), "UTF-8 with BOM": []byte("\xef\xbb\xbf" + text),
 		"UTF-16 LE": encode("\xff\xfe", binary.LittleEndian), "UTF-16 BE": encode("\xfe\xff", binary.BigEndian),
-		"UTF-16 LE without a mark": encode("", binary.LittleEndian), "UTF-16 BE without a mark": encode("", binary.BigEndian),
+		"UTF-16 LE without BOM": encode("", binary.LittleEndian), "UTF-16 BE without BOM": encode("", binary.BigEndian),
 	} {
 		if got, err := Decode(b); got != text || err != nil {
 			t.Errorf("%s: %q, %v", name, got, err)

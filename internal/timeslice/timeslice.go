@@ -1,7 +1,7 @@
-// Package timeslice shortens the turns of goroutines that copy messages for one client.
+// Package timeslice makes goroutines that copy messages for one client yield early.
 //
-// Go lets a goroutine run for 10 ms before the next one. With a thousand busy clients, a goroutine that sends
-// the cluster's heartbeats would wait for seconds, and the other nodes would take this one for failed.
+// Go preempts a goroutine only after 10 ms. With a thousand busy clients, the goroutine that sends the
+// cluster's heartbeats would wait for seconds, and the other nodes would consider this one failed.
 package timeslice
 
 import "runtime"
@@ -12,7 +12,7 @@ const sliceBytes = 128 << 10
 // Counter belongs to one goroutine. The zero value is ready for use.
 type Counter struct{ bytes int }
 
-// Add counts bytes that the goroutine has processed, and yields the processor after each sliceBytes.
+// Add counts bytes that the goroutine has processed, and yields the processor after every sliceBytes.
 func (c *Counter) Add(bytes int) {
 	if c.bytes += bytes; c.bytes >= sliceBytes {
 		c.bytes = 0

@@ -7,12 +7,12 @@ import (
 	"math/rand/v2"
 )
 
-// Limits are sizes that a test makes small, so that little traffic reaches the code that handles
-// their overflow. A field that is 0, or above its production value, has the production value.
-// That value is a constant of the package that obeys the limit.
+// Limits are sizes that a test lowers, so that little traffic reaches the code that handles their overflow. A
+// field that is 0, or above its production value, has the production value, which is a constant in the
+// package that enforces the limit.
 //
-// All nodes of a cluster must have the same Limits, also after a restart: they shape the entries
-// of the replicated logs, and a leader relies on the windows of its predecessors.
+// All nodes of a cluster must have the same Limits, also after a restart: they shape the entries of the
+// replicated logs, and a leader relies on the windows of its predecessors.
 //
 // Only WithdrawnMax and RefusedMax change which messages reach which queues.
 type Limits struct {
@@ -58,7 +58,7 @@ type Limits struct {
 	// many are, reject-publish-dlx refuses without a dead letter. Blocked dead letters beyond it count
 	// towards the length limit of a queue that refuses publishes. Least: 1.
 	WithdrawnMax int
-	// RefusedMax is how many dead letters of one queue wait for room in a full queue, and 32 times
+	// RefusedMax is how many dead letters of one queue wait for space in a full queue, and 32 times
 	// as many of one group. Further ones are dropped unless the strategy is at-least-once. Least: 1.
 	RefusedMax int
 	// HandoversInFlight is how many handovers a group may have in flight. It is also bounded
@@ -90,7 +90,7 @@ func Lower[T int | int64 | uint64](limit int, production T) T {
 	return min(T(limit), production)
 }
 
-// field is a field of Limits, its least legal value, and the largest value that Draw gives it.
+// field describes a field of Limits: its minimum legal value, and the maximum that Draw assigns.
 type field struct {
 	name               string
 	value              *int
@@ -127,7 +127,7 @@ func (l *Limits) fields() []field {
 	}
 }
 
-// Validate reports the fields that are neither 0 nor at least their least legal value.
+// Validate returns an error for each nonzero field that is below its minimum.
 func (l Limits) Validate() error {
 	var errs []error
 	for _, f := range l.fields() {
@@ -138,8 +138,8 @@ func (l Limits) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Draw returns limits of which each has its production value half of the time. Otherwise it has
-// a small legal value, with each order of magnitude equally likely.
+// Draw returns random limits. Each has its production value half of the time, and otherwise a small legal
+// value, with each order of magnitude equally likely.
 func Draw(rnd *rand.Rand) (l Limits) {
 	for _, f := range l.fields() {
 		if rnd.IntN(2) == 0 {

@@ -27,7 +27,7 @@ func TestDrawCoversMinimumAndProductionValues(t *testing.T) {
 	}
 	for f := range reflect.TypeFor[Limits]().Fields() {
 		if n := production[f.Name]; n < draws*4/10 || n > draws*6/10 || minimum[f.Name] == 0 {
-			t.Errorf("%s: of %d draws %d are the production value and %d the least", f.Name, draws, n, minimum[f.Name])
+			t.Errorf("%s: of %d draws %d are the production value and %d the minimum", f.Name, draws, n, minimum[f.Name])
 		}
 	}
 }

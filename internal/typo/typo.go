@@ -1,5 +1,4 @@
 // Package typo compares an unknown name, such as that of a setting or a command, with known names.
-// It does not know what a name means.
 package typo
 
 import (
@@ -43,14 +42,13 @@ func Nearest(unknown string, known []string) string {
 	return cmp.Or(nearest, containing)
 }
 
-// keyBytesCompared bounds the work of Edits for a line that is no key at all.
+// keyBytesCompared bounds the work of Edits for long input that cannot be a name.
 const keyBytesCompared = 128
 
-// Edits is the number of bytes to insert, delete or replace to make b of a
-// (Levenshtein's distance).
+// Edits returns the Levenshtein distance between a and b, in bytes.
 func Edits(a, b string) int {
 	a, b = a[:min(len(a), keyBytesCompared)], b[:min(len(b), keyBytesCompared)]
-	row := make([]int, len(b)+1) // of a's prefix so far against every prefix of b
+	row := make([]int, len(b)+1) // distances from the current prefix of a to every prefix of b
 	for j := range row {
 		row[j] = j
 	}
