@@ -56,7 +56,7 @@ func (p *Pool) Put(b []byte) {
 		return
 	}
 	if class := classFor(cap(b)); cap(b) == classBytes(class) {
-		spoil(b[:cap(b)])
+		poison(b[:cap(b)])
 		p.free[class].Put(unsafe.SliceData(b))
 	}
 }

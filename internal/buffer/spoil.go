@@ -2,4 +2,4 @@
 
 package buffer
 
-func spoil([]byte) {}
+func poison([]byte) {}

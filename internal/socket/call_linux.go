@@ -12,7 +12,7 @@ func read(fd uintptr, b []byte) (int, syscall.Errno) {
 	return int(n), errno
 }
 
-func writev(fd uintptr, pieces []syscall.Iovec) (int, syscall.Errno) {
-	n, _, errno := syscall.RawSyscall(syscall.SYS_WRITEV, fd, uintptr(unsafe.Pointer(&pieces[0])), uintptr(len(pieces)))
+func writev(fd uintptr, iovecs []syscall.Iovec) (int, syscall.Errno) {
+	n, _, errno := syscall.RawSyscall(syscall.SYS_WRITEV, fd, uintptr(unsafe.Pointer(&iovecs[0])), uintptr(len(iovecs)))
 	return int(n), errno
 }

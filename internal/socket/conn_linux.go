@@ -47,7 +47,7 @@ type writeState struct {
 	errno    syscall.Errno
 }
 
-func quick(t *net.TCPConn) net.Conn {
+func wrapTCP(t *net.TCPConn) net.Conn {
 	raw, err := t.SyscallConn()
 	if err != nil {
 		return t // it is closed, and its own methods report that

@@ -7,7 +7,7 @@ import "net"
 // conn adapts a standard connection to VectorWriter.
 type conn struct{ *net.TCPConn }
 
-func quick(t *net.TCPConn) net.Conn { return conn{t} }
+func wrapTCP(t *net.TCPConn) net.Conn { return conn{t} }
 
 // WriteAll implements VectorWriter.
 func (c conn) WriteAll(bufs net.Buffers) error {

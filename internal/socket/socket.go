@@ -15,7 +15,7 @@ import "net"
 // to the same connection.
 func Quick(c net.Conn) net.Conn {
 	if t, ok := c.(*net.TCPConn); ok {
-		return quick(t)
+		return wrapTCP(t)
 	}
 	return c
 }

@@ -17,68 +17,68 @@ import (
 // Only WithdrawnMax and RefusedMax change which messages reach which queues.
 type Limits struct {
 	// MetaSnapshotEntries and QueueSnapshotEntries are how many applied entries cause a snapshot of
-	// the metadata and of a queue group. In production bytes and time decide. Least: 1.
+	// the metadata and of a queue group. In production bytes and time decide. Minimum: 1.
 	MetaSnapshotEntries, QueueSnapshotEntries int
 	// MetaTrailingEntries and QueueTrailingEntries are how many entries a snapshot leaves in the
-	// log. A follower that is further behind needs the snapshot. Least: 1.
+	// log. A follower that is further behind needs the snapshot. Minimum: 1.
 	MetaTrailingEntries, QueueTrailingEntries int
 
-	// BatchBytes is the size at which an outbox sends a batch although others are in flight. Least: 1.
+	// BatchBytes is the size at which an outbox sends a batch although others are in flight. Minimum: 1.
 	BatchBytes int
-	// BatchesInFlight is how many batches with messages an outbox may have unanswered. Least: 1.
+	// BatchesInFlight is how many batches with messages an outbox may have unanswered. Minimum: 1.
 	BatchesInFlight int
-	// OutboxBytes is how much an outbox may have unanswered before publishers wait. Least: 1.
+	// OutboxBytes is how much an outbox may have unanswered before publishers wait. Minimum: 1.
 	OutboxBytes int
-	// EntryBytes is the size up to which batches share an entry of a queue group. Least: 1.
+	// EntryBytes is the size up to which batches share an entry of a queue group. Minimum: 1.
 	EntryBytes int
-	// EntriesInFlight is how many entries of a queue group may be uncommitted. Least: 1.
+	// EntriesInFlight is how many entries of a queue group may be uncommitted. Minimum: 1.
 	EntriesInFlight int
 
 	// PartBytes is the size above which a message goes to its group in parts, and the size of
-	// a part. Least: 128.
+	// a part. Minimum: 128.
 	PartBytes int
 	// LendAboveBytes is the size above which the receiving node fetches the body of a delivery,
-	// a direct reply, a browsed page or a message of a backup. Least: 1.
+	// a direct reply, a browsed page or a message of a backup. Minimum: 1.
 	LendAboveBytes int
-	// PieceBytes is how much of such a body one request fetches. Least: 128.
+	// PieceBytes is how much of such a body one request fetches. Minimum: 128.
 	PieceBytes int
 
-	// BodyMemoryBytes is the memory for the bodies of a node's durable queues. Least: 1.
+	// BodyMemoryBytes is the memory for the bodies of a node's durable queues. Minimum: 1.
 	BodyMemoryBytes int
-	// ChunkBytes is how many bytes of bodies are paged out and in together. Least: 1.
+	// ChunkBytes is how many bytes of bodies are paged out and in together. Minimum: 1.
 	ChunkBytes int
 
-	// ReserveMessages is how far the delivered high-water mark is reserved ahead of dispatch. Least: 1.
+	// ReserveMessages is how far the delivered high-water mark is reserved ahead of dispatch. Minimum: 1.
 	ReserveMessages int
 	// LinkMessages is a consumer's link credit: how many deliveries may be on their way to its
-	// socket. Least: 1.
+	// socket. Minimum: 1.
 	LinkMessages int
 
 	// WithdrawnMax is how many messages may be leaving a queue by its leader's decision. While that
 	// many are, reject-publish-dlx refuses without a dead letter. Blocked dead letters beyond it count
-	// towards the length limit of a queue that refuses publishes. Least: 1.
+	// towards the length limit of a queue that refuses publishes. Minimum: 1.
 	WithdrawnMax int
 	// RefusedMax is how many dead letters of one queue wait for space in a full queue, and 32 times
-	// as many of one group. Further ones are dropped unless the strategy is at-least-once. Least: 1.
+	// as many of one group. Further ones are dropped unless the strategy is at-least-once. Minimum: 1.
 	RefusedMax int
 	// HandoversInFlight is how many handovers a group may have in flight. It is also bounded
-	// by a quarter of KeysRemembered. Least: 1.
+	// by a quarter of KeysRemembered. Minimum: 1.
 	HandoversInFlight int
 	// KeysRemembered is how many handovers without a ticket a queue remembers of one group: copies,
-	// and all handovers below feature level 9. Least: 8.
+	// and all handovers below feature level 9. Minimum: 8.
 	KeysRemembered int
 
-	// RegroupPageBytes is how much of a queue is copied to its new group at once. Least: 1.
+	// RegroupPageBytes is how much of a queue is copied to its new group at once. Minimum: 1.
 	RegroupPageBytes int
 	// MoveStepMessages is how many messages one step of a move takes. It is also bounded by an
-	// eighth of KeysRemembered. Least: 1.
+	// eighth of KeysRemembered. Minimum: 1.
 	MoveStepMessages int
-	// BackupPageBytes is how much of a backup one request reads. Least: 1.
+	// BackupPageBytes is how much of a backup one request reads. Minimum: 1.
 	BackupPageBytes int
-	// WindowBytes is how many bytes of deliveries may be on their way from one node to another. Least: 1.
+	// WindowBytes is how many bytes of deliveries may be on their way from one node to another. Minimum: 1.
 	WindowBytes int
 	// DeliveryMemoryBytes is the memory for the deliveries that wait for a node's sockets. Beyond it
-	// they are spooled to disk, and consumers get less link credit. Least: 1.
+	// they are spooled to disk, and consumers get less link credit. Minimum: 1.
 	DeliveryMemoryBytes int
 }
 
