@@ -218,8 +218,7 @@ func (x *interleaver) capture() {
 	x.views = append(x.views, capturedView{x.View(), x.expected.clone()})
 }
 
-// save saves one of the views, and has it restored. The store may then be the
-// one that was restored.
+// save saves and restores a random view. It may continue with the restored store.
 func (x *interleaver) save() {
 	if !x.suspended && x.rand.IntN(2) == 0 {
 		x.capture()
@@ -262,10 +261,10 @@ func (x *interleaver) save() {
 	x.suspended = suspended
 }
 
-// sizes are of bodies; the big ones are rare.
+// bodySizes are the sizes of bodies. The last three are used rarely.
 var bodySizes = [...]int{0, 1, 30, 30, 200, 200, 1000, 3000, bigBody - 1, bigBody, 3 * ioBytesMax}
 
-// gaps are of sequence numbers, now and then.
+// seqGaps are the occasional gaps between sequence numbers.
 var seqGaps = [...]uint64{2, 3, 63, 64, 65, 500, chunkSlots - 1, chunkSlots, chunkSlots + 1, 1 << 40}
 
 func (x *interleaver) putRun(q uint64) {
@@ -297,7 +296,7 @@ func (x *interleaver) putRun(q uint64) {
 	}
 }
 
-// randomSeq is a message that lives, or one near to it.
+// randomSeq returns a sequence number at or near a live message.
 func (x *interleaver) randomSeq(q uint64) uint64 {
 	qu := x.queues[q]
 	if qu == nil || len(qu.chunks) == 0 {
@@ -328,7 +327,7 @@ func (x *interleaver) drop(q, first, last uint64) {
 	}
 }
 
-// checkLive compares what is known without a look at the disk.
+// checkLive compares the in-memory state with the model.
 func (x *interleaver) checkLive() {
 	x.checkAttrs(x.t, x.expected)
 	count := 0
@@ -349,7 +348,7 @@ func (x *interleaver) checkLive() {
 	}
 }
 
-// checkBodies compares all messages, which it has read.
+// checkBodies reads all messages and compares them with the model.
 func (x *interleaver) checkBodies() {
 	if !x.corrupted {
 		x.checkScan(x.t, x.expected)
@@ -362,7 +361,7 @@ func (x *interleaver) checkBodies() {
 				continue
 			}
 			if ms, known := x.Expiry(q, seq); !ok || !bytes.Equal(got.Body, want.Body) || !known || ms != want.ExpiryMs {
-				x.t.Fatalf("queue %d seq %d: there %v, or it differs: %v", q, seq, ok, x.fake.damaged)
+				x.t.Fatalf("queue %d seq %d: missing or different (found = %v): %v", q, seq, ok, x.fake.damaged)
 			}
 			bytesOfQueue += int64(len(want.Body))
 		}
