@@ -42,7 +42,8 @@ func (c *Calls[Key, In, Out]) Do(ctx context.Context, l Limits, key Key, in []In
 		}
 		close(shared.done)
 	}
-	if <-shared.done; shared.err != nil {
+	<-shared.done
+	if shared.err != nil {
 		return nil, shared.err
 	}
 	return shared.out[at : at+len(in)], nil

@@ -26,7 +26,8 @@ func Parse(text string) (Term, error) {
 	p := &parser{text: text}
 	t, err := p.parseTerm(depthMax)
 	if err == nil {
-		if p.accept("."); !p.atEnd() {
+		p.accept(".")
+		if !p.atEnd() {
 			err = errors.New("unexpected text after the end of the term")
 		}
 	}
@@ -93,7 +94,8 @@ func (p *parser) atEnd() bool { p.skipSpace(); return p.pos == len(p.text) }
 
 // accept consumes s if it is the next token.
 func (p *parser) accept(s string) bool {
-	if p.skipSpace(); !strings.HasPrefix(p.rest(), s) {
+	p.skipSpace()
+	if !strings.HasPrefix(p.rest(), s) {
 		return false
 	}
 	p.pos += len(s)

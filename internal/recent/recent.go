@@ -52,7 +52,8 @@ func (m *Map[K, V]) expire() {
 	if late <= 0 {
 		return
 	}
-	if m.rotate(); late > m.ttl {
+	m.rotate()
+	if late > m.ttl {
 		m.previous = nil
 	}
 }

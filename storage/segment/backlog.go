@@ -22,7 +22,8 @@ func (s *Store) addToBacklog(c *chunk) {
 		c.sealed, c.mem.backlog = true, true // sealing prevents a reset, which would lose the count
 		c.mem.unlink()
 		s.backlog.push(c.mem)
-		if p.backlog.Add(c.mem.memory()); p.backlogOver(1) {
+		p.backlog.Add(c.mem.memory())
+		if p.backlogOver(1) {
 			p.wake()
 		}
 	}

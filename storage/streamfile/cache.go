@@ -106,7 +106,8 @@ func (c *Cache) evictDir(dir string) {
 
 func (c *Cache) evictLocked(h *handle) {
 	delete(c.byPath, h.path)
-	if c.removeFromIdleLocked(h); h.users == 0 {
+	c.removeFromIdleLocked(h)
+	if h.users == 0 {
 		c.closeLocked(h)
 	}
 }
