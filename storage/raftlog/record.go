@@ -13,7 +13,7 @@ import (
 //	header   0 magic  8 u32 version  12 u32 zero  16 u64 seq  24 u64 random
 //	        32 i64 created at (unix ns)  40 zeros  60 u32 crc of bytes 0..60
 //	record   0 u32 payload length  4 u32 crc of payload
-//	         8 u32 crc of bytes 0..8 and 12..48  12 u8 kind  13 u8 Raft's type
+//	         8 u32 crc of bytes 0..8 and 12..56  12 u8 kind  13 u8 Raft's type
 //	        14 u16 zero  16 u64 group  24 u64 index  32 u64 term
 //	        40 u32 length of extensions, at the end of payload  44 u32 zero
 //	        48 i64 appended at (unix ns)  56 payload, zero-padded to 8
