@@ -16,9 +16,9 @@ func read(fd uintptr, b []byte) (int, syscall.Errno) {
 	return n, errno
 }
 
-func writev(fd uintptr, testBuffers []syscall.Iovec) (int, syscall.Errno) {
+func writev(fd uintptr, iovecs []syscall.Iovec) (int, syscall.Errno) {
 	var all []byte
-	for _, p := range testBuffers {
+	for _, p := range iovecs {
 		all = append(all, unsafe.Slice(p.Base, p.Len)...)
 	}
 	n, err := syscall.Write(int(fd), all)
