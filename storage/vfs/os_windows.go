@@ -10,7 +10,7 @@ import (
 
 // open is like os.OpenFile, but allows the file to be renamed or removed while open. Windows requires
 // FILE_SHARE_DELETE on every handle for that.
-func open(keepName string, flag int, _ os.FileMode) (*os.File, error) {
+func open(name string, flag int, _ os.FileMode) (*os.File, error) {
 	access, how := uint32(windows.GENERIC_READ), uint32(windows.OPEN_EXISTING)
 	if flag&os.O_RDWR != 0 {
 		access |= windows.GENERIC_WRITE
@@ -18,32 +18,32 @@ func open(keepName string, flag int, _ os.FileMode) (*os.File, error) {
 	if flag&os.O_CREATE != 0 {
 		how = windows.CREATE_ALWAYS
 	}
-	return openHandle(keepName, access, how, windows.FILE_ATTRIBUTE_NORMAL)
+	return openHandle(name, access, how, windows.FILE_ATTRIBUTE_NORMAL)
 }
 
 // openDir opens a directory for syncing, which requires write access on Windows.
-func openDir(keepName string) (*os.File, error) {
-	return openHandle(keepName, windows.GENERIC_READ|windows.GENERIC_WRITE, windows.OPEN_EXISTING, windows.FILE_FLAG_BACKUP_SEMANTICS)
+func openDir(name string) (*os.File, error) {
+	return openHandle(name, windows.GENERIC_READ|windows.GENERIC_WRITE, windows.OPEN_EXISTING, windows.FILE_FLAG_BACKUP_SEMANTICS)
 }
 
-func openHandle(keepName string, access, how, attributes uint32) (*os.File, error) {
-	path, err := windows.UTF16PtrFromString(keepName)
+func openHandle(name string, access, how, attributes uint32) (*os.File, error) {
+	path, err := windows.UTF16PtrFromString(name)
 	if err == nil {
 		const share = windows.FILE_SHARE_READ | windows.FILE_SHARE_WRITE | windows.FILE_SHARE_DELETE
 		var h windows.Handle
 		if h, err = windows.CreateFile(path, access, share, nil, how, attributes, 0); err == nil {
-			return os.NewFile(uintptr(h), keepName), nil
+			return os.NewFile(uintptr(h), name), nil
 		}
 	}
-	return nil, &os.PathError{Op: "open", Path: keepName, Err: err}
+	return nil, &os.PathError{Op: "open", Path: name, Err: err}
 }
 
 // renameInfo is the fixed part of FILE_RENAME_INFO.
 type renameInfo struct {
-	flags    uint32
-	root     windows.Handle
-	length   uint32 // of name, in bytes
-	keepName [1]uint16
+	flags  uint32
+	root   windows.Handle
+	length uint32 // of name, in bytes
+	name   [1]uint16
 }
 
 // rename can replace an open file, unlike os.Rename. It falls back to os.Rename if the file system does not
@@ -68,7 +68,7 @@ func renameOpen(from, to string) error {
 	if err != nil {
 		return err
 	}
-	keepName, err := windows.UTF16FromString(full)
+	name, err := windows.UTF16FromString(full)
 	if err != nil {
 		return err
 	}
@@ -78,19 +78,19 @@ func renameOpen(from, to string) error {
 		return err
 	}
 	defer windows.CloseHandle(h)
-	size := unsafe.Offsetof(renameInfo{}.keepName) + uintptr(len(keepName))*2
+	size := unsafe.Offsetof(renameInfo{}.name) + uintptr(len(name))*2
 	b := make([]uint64, (size+7)/8) // aligned as renameInfo must be
 	info := (*renameInfo)(unsafe.Pointer(&b[0]))
 	info.flags = windows.FILE_RENAME_REPLACE_IF_EXISTS | windows.FILE_RENAME_POSIX_SEMANTICS
-	info.length = uint32(len(keepName)-1) * 2 // excludes the terminating NUL
-	copy(unsafe.Slice(&info.keepName[0], len(keepName)), keepName)
+	info.length = uint32(len(name)-1) * 2 // excludes the terminating NUL
+	copy(unsafe.Slice(&info.name[0], len(name)), name)
 	return windows.SetFileInformationByHandle(h, windows.FileRenameInfoEx, (*byte)(unsafe.Pointer(info)), uint32(size))
 }
 
 func lock(f *os.File) error {
 	// Lock a byte far beyond the end, so that other processes can still read the file.
-	offset := windows.Overlapped{OffsetHigh: 1 << 30}
-	err := windows.LockFileEx(windows.Handle(f.Fd()), windows.LOCKFILE_EXCLUSIVE_LOCK|windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, &offset)
+	at := windows.Overlapped{OffsetHigh: 1 << 30}
+	err := windows.LockFileEx(windows.Handle(f.Fd()), windows.LOCKFILE_EXCLUSIVE_LOCK|windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, &at)
 	if errors.Is(err, windows.ERROR_LOCK_VIOLATION) || errors.Is(err, windows.ERROR_IO_PENDING) {
 		return ErrLocked
 	}
