@@ -1,11 +1,14 @@
 package streamfile
 
 import (
+	"errors"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"warren/storage/vfs"
 )
@@ -65,5 +68,56 @@ func TestFoldersShareCacheLimit(t *testing.T) {
 	wg.Wait()
 	if peak, left := files.peak.Load(), files.open.Load(); peak > maxOpen || left != 0 {
 		t.Errorf("%d files were open at once, and %d still are", peak, left)
+	}
+}
+
+// syncHookFS calls a function in each Sync of a file that is open for editing.
+type syncHookFS struct {
+	vfs.FS
+	onSync func()
+}
+
+type syncHookFile struct {
+	vfs.File
+	onSync func()
+}
+
+func (s *syncHookFS) Edit(path string) (vfs.File, error) {
+	f, err := s.FS.Edit(path)
+	return syncHookFile{f, s.onSync}, err
+}
+
+func (f syncHookFile) Sync() error {
+	f.onSync()
+	return f.File.Sync()
+}
+
+func TestSyncReleasesLastHandleToWaitingReader(t *testing.T) {
+	var folder *Folder
+	results := make(chan error, 2)
+	files := &syncHookFS{FS: vfs.OS{}, onSync: func() {
+		go func() { results <- folder.ReadAt("read", make([]byte, 1), 0) }()
+		for folder.mu.TryLock() { // until the reader waits for the handle
+			folder.mu.Unlock()
+			runtime.Gosched()
+		}
+	}}
+	folder, err := NewCache(files, 1).Create(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(folder.WriteAt("read", []byte{1}, 0), folder.WriteAt("synced", []byte{2}, 0)); err != nil {
+		t.Fatal(err)
+	}
+	go func() { results <- folder.Sync(File{"synced", 1}) }()
+	for range 2 {
+		select {
+		case err := <-results:
+			if err != nil {
+				t.Error(err)
+			}
+		case <-time.After(10 * time.Second):
+			t.Fatal("the sync and the read wait for each other")
+		}
 	}
 }

@@ -4,7 +4,7 @@
 // The folder is not durable: on startup it is emptied, the files of the latest snapshot are linked back, and
 // replaying the log writes the same bytes again. Only a snapshot syncs a file.
 //
-// Lock order: Folder.mu, then Cache.mu.
+// Lock order: Folder.mu, then a handle of the Cache, then Cache.mu.
 package streamfile
 
 import (
@@ -117,7 +117,7 @@ func (f *Folder) Sync(file File) error {
 	if from >= file.Bytes {
 		return nil
 	}
-	return f.withFile(file.Name, func(h vfs.File) error {
+	err := f.withFile(file.Name, func(h vfs.File) error {
 		err := vfs.WriteOut(h, from, file.Bytes)
 		if err == nil {
 			err = h.Sync()
@@ -125,11 +125,15 @@ func (f *Folder) Sync(file File) error {
 		if err != nil {
 			return fmt.Errorf("%w: sync %s: %w", ErrLost, file.Name, err)
 		}
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		f.synced[file.Name] = max(file.Bytes, f.synced[file.Name])
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.synced[file.Name] = max(file.Bytes, f.synced[file.Name])
+	return nil
 }
 
 // checkSize reopens the file, because a cached handle would hide that it was deleted.
@@ -147,7 +151,7 @@ func (f *Folder) checkSize(file File) error {
 	return errors.Join(err, h.Close())
 }
 
-// withFile calls do with an open file.
+// withFile calls do with an open file. do must not lock f.mu, whose holder may be waiting for this handle.
 func (f *Folder) withFile(name string, do func(vfs.File) error) error {
 	h, err := f.acquire(name)
 	if err != nil {
