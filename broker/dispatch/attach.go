@@ -15,26 +15,26 @@ func (q *Queue) Attach(c Consumer) error {
 	if known && q.holders[i].attached {
 		others--
 	}
-	if others > 0 && (c.Exclusive || q.taken(c.Key)) {
+	if others > 0 && (c.Exclusive || q.otherIsExclusive(c.Key)) {
 		return ErrExclusive
 	}
-	i = q.holder(c.Key)
+	i = q.ensureHolder(c.Key)
 	h := &q.holders[i]
 	if h.queued {
 		q.dequeue(i)
 	}
 	if h.attached {
-		q.uncount(i)
+		q.removeFromTotals(i)
 	} else {
 		q.ages++
 		h.age, h.attached = q.ages, true
 		q.attached++
-		q.loose -= h.held
+		q.nDetached -= h.held
 	}
 	h.Consumer, h.messages, h.bytes = c, q.linkMessages, LinkBytes
-	q.count(i)
-	q.refresh(i)
-	q.elect()
+	q.addToTotals(i)
+	q.updateRing(i)
+	q.electActive()
 	return nil
 }
 
@@ -46,22 +46,22 @@ func (q *Queue) Resize(k Key, prefetch uint32) {
 		return
 	}
 	h := &q.holders[i]
-	q.wanted -= h.mayHold()
+	q.wanted -= h.maxHeld()
 	h.Prefetch = prefetch
-	q.wanted += h.mayHold()
-	q.refresh(i)
+	q.wanted += h.maxHeld()
+	q.updateRing(i)
 }
 
 // SetTimeout changes how long a consumer may hold a delivery, also those that it
 // holds. Nothing happens if k is no consumer and holds nothing.
-func (q *Queue) SetTimeout(k Key, patience uint32) {
+func (q *Queue) SetTimeout(k Key, timeout uint32) {
 	if i, ok := q.byKey[k]; ok {
-		q.holders[i].Timeout = patience
+		q.holders[i].Timeout = timeout
 	}
 }
 
-// taken reports whether a consumer other than k has the queue for itself.
-func (q *Queue) taken(k Key) bool {
+// otherIsExclusive reports whether a consumer other than k has the queue for itself.
+func (q *Queue) otherIsExclusive(k Key) bool {
 	return q.exclusive != noHolder && q.holders[q.exclusive].Key != k
 }
 
@@ -75,20 +75,20 @@ func (q *Queue) Detach(k Key, requeue bool) (existed bool) {
 		return false
 	}
 	existed = q.holders[i].attached
-	q.leave(i)
+	q.detachHolder(i)
 	if requeue {
-		q.eachOf(i, func(seq mq.Seq, s slot) {
+		q.forEachHeld(i, func(seq mq.Seq, s slot) {
 			if s&settling == 0 {
-				q.giveBack(seq, s)
+				q.requeueHeld(seq, s)
 			}
 		})
 	}
-	q.elect()
+	q.electActive()
 	return existed
 }
 
-// leave ends what holder i is as a consumer. What it holds stays with it.
-func (q *Queue) leave(i int32) {
+// detachHolder ends what holder i is as a consumer. What it holds stays with it.
+func (q *Queue) detachHolder(i int32) {
 	h := &q.holders[i]
 	if h.queued {
 		q.dequeue(i)
@@ -96,17 +96,17 @@ func (q *Queue) leave(i int32) {
 	if h.attached {
 		h.attached = false
 		q.attached--
-		q.loose += h.held
-		q.uncount(i)
+		q.nDetached += h.held
+		q.removeFromTotals(i)
 	}
 	h.NoAck = false // what it claims from now on is to be settled
-	q.release(i)
+	q.releaseIfUnused(i)
 }
 
-// count enters the settings of an attached consumer in the queue's sums and indexes.
-func (q *Queue) count(i int32) {
+// addToTotals enters the settings of an attached consumer in the queue's sums and indexes.
+func (q *Queue) addToTotals(i int32) {
 	h := &q.holders[i]
-	q.wanted += h.mayHold()
+	q.wanted += h.maxHeld()
 	if h.Exclusive {
 		q.exclusive = i
 	}
@@ -115,10 +115,10 @@ func (q *Queue) count(i int32) {
 	}
 }
 
-// uncount undoes count.
-func (q *Queue) uncount(i int32) {
+// removeFromTotals undoes count.
+func (q *Queue) removeFromTotals(i int32) {
 	h := &q.holders[i]
-	q.wanted -= h.mayHold()
+	q.wanted -= h.maxHeld()
 	if q.exclusive == i {
 		q.exclusive = noHolder
 	}
@@ -130,11 +130,11 @@ func (q *Queue) uncount(i int32) {
 func (q *Queue) DropIncarnation(s mq.IncarnationID) {
 	for _, k := range q.Keys(s) {
 		i := q.byKey[k]
-		q.leave(i)
-		q.eachOf(i, q.giveBack)
+		q.detachHolder(i)
+		q.forEachHeld(i, q.requeueHeld)
 	}
 	q.suspended = slices.DeleteFunc(q.suspended, func(x mq.IncarnationID) bool { return x == s })
-	q.elect()
+	q.electActive()
 }
 
 // Rename gives all that a run has to another one of the same node, which has nothing yet.
@@ -164,7 +164,7 @@ func (q *Queue) Suspend(s mq.IncarnationID, on bool) {
 	for i := range q.holders {
 		if h := &q.holders[i]; h.Incarnation == s {
 			h.suspended = on
-			q.refresh(int32(i))
+			q.updateRing(int32(i))
 		}
 	}
 }
@@ -177,7 +177,7 @@ func (q *Queue) Link(k Key, messages, bytes int) {
 		// Bounded on the way in: a peer's numbers must not overflow.
 		h.messages = min(q.linkMessages, h.messages+min(max(messages, 0), 1<<30))
 		h.bytes = min(LinkBytes, h.bytes+min(max(bytes, 0), 1<<30))
-		q.refresh(i)
+		q.updateRing(i)
 	}
 }
 
@@ -187,7 +187,7 @@ func (q *Queue) Unread(k Key, messages, bytes int) {
 	if i, ok := q.byKey[k]; ok {
 		q.holders[i].messages -= messages
 		q.holders[i].bytes -= bytes
-		q.refresh(i)
+		q.updateRing(i)
 	}
 }
 
@@ -198,7 +198,7 @@ func (q *Queue) Sent(k Key, bytes, linkBytes int) {
 	if i, ok := q.byKey[k]; ok {
 		q.holders[i].bytes -= bytes
 		q.holders[i].withheld = LinkBytes - linkBytes
-		q.refresh(i)
+		q.updateRing(i)
 	}
 }
 

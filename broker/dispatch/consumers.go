@@ -81,8 +81,8 @@ type holder struct {
 	prev, next int32
 }
 
-// able reports whether h may get a message.
-func (h *holder) able() bool { return !h.throttled && h.hasCredit() }
+// canReceive reports whether h may get a message.
+func (h *holder) canReceive() bool { return !h.throttled && h.hasCredit() }
 
 func (h *holder) hasCredit() bool {
 	return h.attached && !h.suspended && h.messages > 0 && h.bytes > h.withheld && h.Prefetch != mq.NoCredit &&
@@ -97,8 +97,8 @@ func (h *holder) credit() int {
 	return min(h.messages, int(h.Prefetch)-h.unsettled)
 }
 
-// mayHold is how many deliveries h may hold, for WantReserve.
-func (h *holder) mayHold() uint64 {
+// maxHeld is how many deliveries h may hold, for WantReserve.
+func (h *holder) maxHeld() uint64 {
 	switch {
 	case h.Prefetch == 0, h.NoAck:
 		return LinkMessages
@@ -125,11 +125,11 @@ func (q *Queue) findLevel(priority int32) (at int, found bool) {
 	return slices.BinarySearchFunc(q.levels, priority, func(l level, p int32) int { return cmp.Compare(p, l.priority) })
 }
 
-// refresh puts holder i into its ring, or out of it, as it is able. Whatever
+// updateRing puts holder i into its ring, or out of it, as it is able. Whatever
 // changes credit calls it.
-func (q *Queue) refresh(i int32) {
+func (q *Queue) updateRing(i int32) {
 	h := &q.holders[i]
-	if !h.able() {
+	if !h.canReceive() {
 		if h.queued {
 			q.dequeue(i)
 		}
@@ -165,8 +165,8 @@ func (q *Queue) dequeue(i int32) {
 	h.queued, h.counted = false, 0
 }
 
-// turn returns who gets the next message.
-func (q *Queue) turn() int32 {
+// nextHolder returns who gets the next message.
+func (q *Queue) nextHolder() int32 {
 	if len(q.levels) == 0 {
 		return noHolder
 	}
@@ -174,7 +174,7 @@ func (q *Queue) turn() int32 {
 		// Nobody gets anything while another consumer holds something: so a switch
 		// to a more urgent one waits until what the last active one holds is settled
 		// or returned. One that was cancelled is not waited for.
-		if a := q.active; a != noHolder && q.holders[a].queued && q.holders[a].held == q.held-q.loose {
+		if a := q.active; a != noHolder && q.holders[a].queued && q.holders[a].held == q.held-q.nDetached {
 			return a
 		}
 		return noHolder
@@ -182,9 +182,9 @@ func (q *Queue) turn() int32 {
 	return q.levels[0].first
 }
 
-// elect chooses the single active consumer: the one of highest priority, and
+// electActive chooses the single active consumer: the one of highest priority, and
 // of these the one that is already, or else the oldest.
-func (q *Queue) elect() {
+func (q *Queue) electActive() {
 	if !q.singleActive {
 		return
 	}
@@ -194,8 +194,8 @@ func (q *Queue) elect() {
 	}
 }
 
-// holder returns the place of k, made if need be.
-func (q *Queue) holder(k Key) int32 {
+// ensureHolder returns the place of k, made if need be.
+func (q *Queue) ensureHolder(k Key) int32 {
 	if i, ok := q.byKey[k]; ok {
 		return i
 	}
@@ -212,8 +212,8 @@ func (q *Queue) holder(k Key) int32 {
 	return i
 }
 
-// release frees the place of a holder that is not needed any more.
-func (q *Queue) release(i int32) {
+// releaseIfUnused frees the place of a holder that is not needed any more.
+func (q *Queue) releaseIfUnused(i int32) {
 	if h := &q.holders[i]; !h.attached && h.held == 0 {
 		delete(q.byKey, h.Key)
 		*h = holder{}
@@ -223,7 +223,7 @@ func (q *Queue) release(i int32) {
 
 // NextPriority returns the priority of the consumer that would get the next message, if any has credit.
 func (q *Queue) NextPriority() (priority int32, ok bool) {
-	if i := q.turn(); i != noHolder {
+	if i := q.nextHolder(); i != noHolder {
 		return q.holders[i].Priority, true
 	}
 	return 0, false

@@ -20,7 +20,7 @@ func (q *Queue) Time(now uint32) {
 	}
 	q.since = &outstanding{}
 	q.out.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
-		if s >= holders {
+		if s >= holderBase {
 			q.since.set(seq, slot(q.now))
 		}
 		return true
@@ -46,12 +46,12 @@ func (q *Queue) RequeueTimedOut(each func(Key, mq.Seq)) (next uint32, waits bool
 		due := uint64(q.since.get(seq)) + uint64(h.Timeout) + 1
 		switch {
 		case due > uint64(q.now):
-			next, waits = earlier(next, waits, due)
+			next, waits = minDeadline(next, waits, due)
 		case h.suspended:
-			next, waits = earlier(next, waits, uint64(q.now)+1)
+			next, waits = minDeadline(next, waits, uint64(q.now)+1)
 		default:
 			k := h.Key // with its last seq the holder itself may go
-			q.giveBack(seq, s)
+			q.requeueHeld(seq, s)
 			each(k, seq)
 		}
 		return true
@@ -59,23 +59,23 @@ func (q *Queue) RequeueTimedOut(each func(Key, mq.Seq)) (next uint32, waits bool
 	return next, waits
 }
 
-// earlier is the first of what was waited for, if anything was, and due.
-func earlier(next uint32, waits bool, due uint64) (uint32, bool) {
+// minDeadline is the first of what was waited for, if anything was, and due.
+func minDeadline(next uint32, waits bool, due uint64) (uint32, bool) {
 	if d := uint32(min(due, math.MaxUint32)); !waits || d < next {
 		return d, true
 	}
 	return next, true
 }
 
-// noteTime notes that seq is checked out.
-func (q *Queue) noteTime(seq mq.Seq) {
+// recordCheckoutTime notes that seq is checked out.
+func (q *Queue) recordCheckoutTime(seq mq.Seq) {
 	if q.since != nil {
 		q.since.set(seq, slot(q.now))
 	}
 }
 
-// forgetTime notes that seq is checked out no more.
-func (q *Queue) forgetTime(seq mq.Seq) {
+// clearCheckoutTime notes that seq is checked out no more.
+func (q *Queue) clearCheckoutTime(seq mq.Seq) {
 	if q.since != nil {
 		q.since.set(seq, none)
 	}

@@ -7,44 +7,44 @@ import (
 	"warren/mq"
 )
 
-func TestWhatIsHeldTooLongIsTakenBack(t *testing.T) {
+func TestRequeueTimedOut(t *testing.T) {
 	q, l := New(false), messages(4)
-	hasty, calm := key(1, 1), key(2, 1)
-	attach(t, q, Consumer{Key: hasty, Timeout: 10, Prefetch: 1}, Consumer{Key: calm, Prefetch: 2})
+	timed, untimed := key(1, 1), key(2, 1)
+	attach(t, q, Consumer{Key: timed, Timeout: 10, Prefetch: 1}, Consumer{Key: untimed, Prefetch: 2})
 	q.Time(1)
-	wantSeqs(t, "all that they may hold", drain(q, l, everything), 1, 2, 3)
-	takeBack := func(now uint32) (taken []mq.Seq, next uint32) {
+	wantSeqs(t, "all that they may hold", drain(q, l, noLimit), 1, 2, 3)
+	requeueAt := func(now uint32) (taken []mq.Seq, next uint32) {
 		q.Time(now)
 		next, _ = q.RequeueTimedOut(func(k Key, seq mq.Seq) {
-			if k != hasty {
+			if k != timed {
 				t.Errorf("%d was taken from %v", seq, k)
 			}
 			taken = append(taken, seq)
 		})
 		return taken, next
 	}
-	if taken, next := takeBack(11); taken != nil || next != 12 {
+	if taken, next := requeueAt(11); taken != nil || next != 12 {
 		t.Errorf("took %v back too early, next at %d", taken, next)
 	}
-	if taken, next := takeBack(12); !slices.Equal(taken, []mq.Seq{1}) || next != 0 {
+	if taken, next := requeueAt(12); !slices.Equal(taken, []mq.Seq{1}) || next != 0 {
 		t.Errorf("took back %v, next at %d", taken, next)
 	}
-	again := drain(q, l, everything)
+	again := drain(q, l, noLimit)
 	wantSeqs(t, "again", again, 1)
 	if !again[0].redelivered {
 		t.Error("it is not called redelivered")
 	}
 	q.Settling(1)
-	if taken, _ := takeBack(100); taken != nil {
+	if taken, _ := requeueAt(100); taken != nil {
 		t.Errorf("took %v back, whose settlement is on its way", taken)
 	}
 }
 
-func TestASuspendedSessionKeepsWhatIsOverdueUntilItIsBack(t *testing.T) {
+func TestTimeoutDeferredWhileSuspended(t *testing.T) {
 	q, l := New(false), messages(1)
 	attach(t, q, Consumer{Key: key(1, 1), Timeout: 1})
 	q.Time(1)
-	drain(q, l, everything)
+	drain(q, l, noLimit)
 	q.Suspend(1, true)
 	q.Time(50)
 	if next, waits := q.RequeueTimedOut(func(Key, mq.Seq) { t.Error("taken back, and nobody can be told") }); !waits || next != 51 {
@@ -58,10 +58,10 @@ func TestASuspendedSessionKeepsWhatIsOverdueUntilItIsBack(t *testing.T) {
 	}
 }
 
-func TestNoTimeIsNotedUntilSomebodyAsks(t *testing.T) {
+func TestNoCheckoutTimesBeforeSetTime(t *testing.T) {
 	q, l := New(false), messages(10)
 	attach(t, q, Consumer{Key: key(1, 1)})
-	drain(q, l, everything)
+	drain(q, l, noLimit)
 	if _, waits := q.RequeueTimedOut(func(Key, mq.Seq) { t.Error("taken back") }); waits || q.since != nil {
 		t.Error("times are noted")
 	}

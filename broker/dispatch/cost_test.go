@@ -31,7 +31,7 @@ func alternatingRanks(n int) *Queue {
 	return q
 }
 
-func TestPurgedRanksArePassedOnce(t *testing.T) {
+func TestPurgedRanksScannedOnce(t *testing.T) {
 	const n = 10_000
 	for _, later := range []mq.Seq{0, 1} {
 		q, live := alternatingRanks(n+int(later)), &countingLive{kept: 1, from: n + 1, last: n + later}
@@ -42,7 +42,7 @@ func TestPurgedRanksArePassedOnce(t *testing.T) {
 	}
 }
 
-func TestClaimedMessagesArePassedOnce(t *testing.T) {
+func TestClaimedMessagesScannedOnce(t *testing.T) {
 	const n = 1000
 	q, live := New(false), &countingLive{last: n}
 	attach(t, q, Consumer{Key: key(1, 1)})
@@ -51,28 +51,28 @@ func TestClaimedMessagesArePassedOnce(t *testing.T) {
 	}
 	live.steps = 0
 	for range 100 {
-		drain(q, live, everything)
+		drain(q, live, noLimit)
 	}
 	if live.steps > 2*n {
 		t.Errorf("%d steps beside %d claimed messages", live.steps, n)
 	}
 }
 
-func TestHoldingMessagesOfSeveralRanksIsLinear(t *testing.T) {
+func TestRankedTakeIsLinear(t *testing.T) {
 	costtest.Linear(t, 200_000, func(n int) func() {
-		q, live := alternatingRanks(n), &run{last: mq.Seq(n)}
+		q, live := alternatingRanks(n), &liveRange{last: mq.Seq(n)}
 		return func() {
 			for range n {
-				q.Take(live, everything, key(1, 1), false)
+				q.Take(live, noLimit, key(1, 1), false)
 			}
 		}
 	})
 }
 
 func TestOneHeldMessageDoesNotGrowTheRing(t *testing.T) {
-	q, live := New(false), &run{last: 100_000}
+	q, live := New(false), &liveRange{last: 100_000}
 	for range live.last {
-		if seq, _, _ := q.Take(live, everything, key(1, 1), false); seq > 1 {
+		if seq, _, _ := q.Take(live, noLimit, key(1, 1), false); seq > 1 {
 			q.Settled(seq, seq)
 		}
 	}
@@ -82,16 +82,16 @@ func TestOneHeldMessageDoesNotGrowTheRing(t *testing.T) {
 }
 
 // withConsumers returns a queue with n consumers, which hold each deliveries each.
-func withConsumers(t *testing.T, n, each int) *Queue {
+func withConsumers(t *testing.T, n, perConsumer int) *Queue {
 	q := New(false)
 	for i := range n {
-		attach(t, q, Consumer{Key: key(1, i), Prefetch: uint32(each)})
+		attach(t, q, Consumer{Key: key(1, i), Prefetch: uint32(perConsumer)})
 	}
-	drain(q, &run{last: mq.Seq(n * each)}, everything)
+	drain(q, &liveRange{last: mq.Seq(n * perConsumer)}, noLimit)
 	return q
 }
 
-func TestEndingConsumersThatHoldMessagesIsLinear(t *testing.T) {
+func TestRemovingHoldersIsLinear(t *testing.T) {
 	for name, end := range map[string]func(q *Queue, k Key){
 		"detach":      func(q *Queue, k Key) { q.Detach(k, true) },
 		"reconcile":   func(q *Queue, k Key) { q.Reconcile(k, nil) },
@@ -131,7 +131,7 @@ func TestAttachingAndDetachingIsLinear(t *testing.T) {
 	}
 }
 
-func TestDeliveriesDoNotSlowWithOtherConsumers(t *testing.T) {
+func TestDeliveryCostIndependentOfIdleConsumers(t *testing.T) {
 	for name, other := range map[string]func(i int) Consumer{
 		"of higher priorities without credit": func(i int) Consumer {
 			return Consumer{Key: key(2, i), Priority: int32(i + 1), Prefetch: mq.NoCredit}
@@ -140,14 +140,14 @@ func TestDeliveriesDoNotSlowWithOtherConsumers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			costtest.Linear(t, 3200, func(n int) func() {
-				q, live := New(false), &run{last: everything}
+				q, live := New(false), &liveRange{last: noLimit}
 				attach(t, q, Consumer{Key: key(1, 1), Prefetch: 1})
 				for i := range n {
 					attach(t, q, other(i))
 				}
 				return func() {
 					for range 10 * n {
-						seq, k, _, _, _ := q.Next(live, everything)
+						seq, k, _, _, _ := q.Next(live, noLimit)
 						q.Link(k, 1, 0)
 						q.Settled(seq, seq)
 						q.Credit()

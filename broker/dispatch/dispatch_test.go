@@ -34,7 +34,7 @@ func (l *liveSet) settle(q *Queue, seqs ...mq.Seq) {
 	}
 }
 
-const everything = mq.Seq(math.MaxUint64)
+const noLimit = mq.Seq(math.MaxUint64)
 
 func key(session, consumer int) Key { return Key{mq.IncarnationID(session), mq.ConsumerID(consumer)} }
 
@@ -53,42 +53,42 @@ func attach(t fataler, q *Queue, c ...Consumer) {
 	}
 }
 
-type got struct {
+type delivery struct {
 	seq         mq.Seq
 	k           Key
 	redelivered bool
 }
 
 // drain hands out until nobody gets anything.
-func drain(q *Queue, l Live, limit mq.Seq) (all []got) {
+func drain(q *Queue, l Live, limit mq.Seq) (all []delivery) {
 	for {
 		seq, k, _, redelivered, ok := q.Next(l, limit)
 		if !ok {
 			return all
 		}
-		all = append(all, got{seq, k, redelivered})
+		all = append(all, delivery{seq, k, redelivered})
 	}
 }
 
-func seqs(all []got) (s []mq.Seq) {
+func seqs(all []delivery) (s []mq.Seq) {
 	for _, g := range all {
 		s = append(s, g.seq)
 	}
 	return s
 }
 
-func wantSeqs(t *testing.T, claim string, all []got, want ...mq.Seq) {
+func wantSeqs(t *testing.T, step string, all []delivery, want ...mq.Seq) {
 	t.Helper()
 	if got := seqs(all); !slices.Equal(got, want) {
-		t.Errorf("%s: got %v, want %v", claim, got, want)
+		t.Errorf("%s: got %v, want %v", step, got, want)
 	}
 }
 
-func TestConsumersTakeTurns(t *testing.T) {
+func TestRoundRobin(t *testing.T) {
 	q, l := New(false), messages(7)
 	attach(t, q, Consumer{Key: key(1, 1)}, Consumer{Key: key(1, 2)}, Consumer{Key: key(2, 1)})
 	var order []Key
-	for _, g := range drain(q, l, everything) {
+	for _, g := range drain(q, l, noLimit) {
 		order = append(order, g.k)
 	}
 	a, b, c := key(1, 1), key(1, 2), key(2, 1)
@@ -97,24 +97,24 @@ func TestConsumersTakeTurns(t *testing.T) {
 	}
 }
 
-func TestPrefetchIsGivenBackOnce(t *testing.T) {
+func TestPrefetchCreditReturnedOnce(t *testing.T) {
 	q, l := New(false), messages(20)
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k, Prefetch: 3})
-	wantSeqs(t, "up to prefetch", drain(q, l, everything), 1, 2, 3)
+	wantSeqs(t, "up to prefetch", drain(q, l, noLimit), 1, 2, 3)
 	q.Settling(2)
 	q.Settling(2)
-	wantSeqs(t, "one settling makes room for one", drain(q, l, everything), 4)
+	wantSeqs(t, "one settling makes room for one", drain(q, l, noLimit), 4)
 	l.settle(q, 2)
-	wantSeqs(t, "committing it makes no more", drain(q, l, everything))
+	wantSeqs(t, "committing it makes no more", drain(q, l, noLimit))
 	l.settle(q, 1)
-	wantSeqs(t, "committed without notice makes room", drain(q, l, everything), 5)
+	wantSeqs(t, "committed without notice makes room", drain(q, l, noLimit), 5)
 	q.Settling(3)
 	q.Return(k, []mq.Seq{3})
-	wantSeqs(t, "a settlement that came to nothing", drain(q, l, everything), 3)
+	wantSeqs(t, "a settlement that came to nothing", drain(q, l, noLimit), 3)
 	q.Settling(999)
 	l.settle(q, 15, 16)
-	wantSeqs(t, "what it does not hold is no credit", drain(q, l, everything))
+	wantSeqs(t, "what it does not hold is no credit", drain(q, l, noLimit))
 	if q.Unacked() != 3 || !slices.Equal(q.HeldSeqs(), []mq.Seq{3, 4, 5}) {
 		t.Errorf("holds %v", q.HeldSeqs())
 	}
@@ -123,7 +123,7 @@ func TestPrefetchIsGivenBackOnce(t *testing.T) {
 func TestAutoAckHasNoPrefetch(t *testing.T) {
 	q, l := New(false), messages(5)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 1, NoAck: true})
-	wantSeqs(t, "all", drain(q, l, everything), 1, 2, 3, 4, 5)
+	wantSeqs(t, "all", drain(q, l, noLimit), 1, 2, 3, 4, 5)
 	if q.Unacked() != 5 {
 		t.Errorf("%d are checked out until the leader has settled them, want 5", q.Unacked())
 	}
@@ -133,11 +133,11 @@ func TestAutoAckHasNoPrefetch(t *testing.T) {
 	}
 }
 
-func TestReturnedGoFirstInTheirPlaceAndAreRedelivered(t *testing.T) {
+func TestReturnedRedeliveredInOrder(t *testing.T) {
 	q, l := New(false), messages(10)
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k, Prefetch: 5})
-	for _, g := range drain(q, l, everything) {
+	for _, g := range drain(q, l, noLimit) {
 		if g.redelivered {
 			t.Errorf("%d is called redelivered", g.seq)
 		}
@@ -146,18 +146,18 @@ func TestReturnedGoFirstInTheirPlaceAndAreRedelivered(t *testing.T) {
 	q.Return(k, []mq.Seq{5, 2, 4, 77})
 	l.settle(q, 4)
 	l.gone[5] = true // gone, and nobody has said so yet
-	again := drain(q, l, everything)
+	again := drain(q, l, noLimit)
 	wantSeqs(t, "returned and then fresh", again, 2, 6, 7)
 	if !again[0].redelivered || again[1].redelivered {
 		t.Errorf("got %v", again)
 	}
 }
 
-func TestRequeueGivesBackAllThatAConsumerHolds(t *testing.T) {
+func TestDetachRequeue(t *testing.T) {
 	q, l := New(false), messages(6)
 	a, b := key(1, 1), key(1, 2)
 	attach(t, q, Consumer{Key: a, Prefetch: 2}, Consumer{Key: b, Prefetch: 2})
-	drain(q, l, everything)
+	drain(q, l, noLimit)
 	if !q.Detach(a, false) || q.Detach(key(5, 5), true) {
 		t.Error("who existed is told wrongly")
 	}
@@ -176,10 +176,10 @@ func TestRequeueGivesBackAllThatAConsumerHolds(t *testing.T) {
 		t.Errorf("%d checked out, %d consumers, %d keys are left", q.Unacked(), q.Consumers(), len(q.byKey))
 	}
 	attach(t, q, Consumer{Key: key(2, 1)})
-	wantSeqs(t, "all that is left", drain(q, l, everything), 2, 3, 4, 5, 6)
+	wantSeqs(t, "all that is left", drain(q, l, noLimit), 2, 3, 4, 5, 6)
 }
 
-func TestNothingFreshAboveTheLimit(t *testing.T) {
+func TestNoFreshDeliveryAboveLimit(t *testing.T) {
 	q, l := New(false), messages(10)
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k})
@@ -219,30 +219,30 @@ func TestLinkCredit(t *testing.T) {
 	q, l := New(false), messages(3*LinkMessages)
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k})
-	if n := len(drain(q, l, everything)); n != LinkMessages {
+	if n := len(drain(q, l, noLimit)); n != LinkMessages {
 		t.Fatalf("got %d messages, want %d", n, LinkMessages)
 	}
 	q.Link(k, 2, 0)
-	wantSeqs(t, "two more", drain(q, l, everything), LinkMessages+1, LinkMessages+2)
+	wantSeqs(t, "two more", drain(q, l, noLimit), LinkMessages+1, LinkMessages+2)
 	q.Link(k, 5, 0)
 	q.Sent(k, LinkBytes+100, LinkBytes)
-	wantSeqs(t, "no bytes left", drain(q, l, everything))
+	wantSeqs(t, "no bytes left", drain(q, l, noLimit))
 	q.Link(k, 0, 100)
-	wantSeqs(t, "still none", drain(q, l, everything))
+	wantSeqs(t, "still none", drain(q, l, noLimit))
 	q.Link(k, 0, 1)
-	if n := len(drain(q, l, everything)); n != 5 {
+	if n := len(drain(q, l, noLimit)); n != 5 {
 		t.Errorf("got %d messages, want 5", n)
 	}
 	q.Link(k, math.MaxInt, math.MaxInt)
 	q.Link(k, math.MinInt, math.MinInt)
-	if n := len(drain(q, l, everything)); n != LinkMessages {
+	if n := len(drain(q, l, noLimit)); n != LinkMessages {
 		t.Errorf("got %d messages, want never more than %d", n, LinkMessages)
 	}
 	attach(t, q, Consumer{Key: k})
-	if n := len(drain(q, l, everything)); n != 3*LinkMessages-2*LinkMessages-7 {
+	if n := len(drain(q, l, noLimit)); n != 3*LinkMessages-2*LinkMessages-7 {
 		t.Errorf("got %d messages after a resume", n)
 	}
-	if _, _, ok := q.Take(messages(3*LinkMessages+1), everything, key(1, 0), false); !ok {
+	if _, _, ok := q.Take(messages(3*LinkMessages+1), noLimit, key(1, 0), false); !ok {
 		t.Error("basic.get needs no credit")
 	}
 }
@@ -285,21 +285,21 @@ func TestExclusive(t *testing.T) {
 	}
 }
 
-func TestSuspendedSessionsGetNothing(t *testing.T) {
+func TestSuspendStopsDeliveries(t *testing.T) {
 	q, l := New(false), messages(10)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 2})
 	wantSeqs(t, "before", drain(q, l, 1), 1)
 	q.Suspend(1, true)
 	q.Suspend(1, true)
 	attach(t, q, Consumer{Key: key(1, 2)})
-	wantSeqs(t, "suspended", drain(q, l, everything))
+	wantSeqs(t, "suspended", drain(q, l, noLimit))
 	if !q.Held(1) {
 		t.Error("what it holds stays its own")
 	}
 	attach(t, q, Consumer{Key: key(2, 1), Prefetch: 1})
-	wantSeqs(t, "others go on", drain(q, l, everything), 2)
+	wantSeqs(t, "others go on", drain(q, l, noLimit), 2)
 	q.Suspend(1, false)
-	if got := drain(q, l, everything); len(got) != 8 {
+	if got := drain(q, l, noLimit); len(got) != 8 {
 		t.Errorf("afterwards: %v", got)
 	}
 }
@@ -308,13 +308,13 @@ func TestSingleActiveConsumer(t *testing.T) {
 	q, l := New(true), messages(20)
 	a, b, c := key(1, 1), key(2, 1), key(2, 2)
 	attach(t, q, Consumer{Key: a, Prefetch: 2}, Consumer{Key: b, Prefetch: 2}, Consumer{Key: c, Prefetch: 2})
-	next := func(claim string, k Key, want ...mq.Seq) {
+	next := func(step string, k Key, want ...mq.Seq) {
 		t.Helper()
-		all := drain(q, l, everything)
-		wantSeqs(t, claim, all, want...)
+		all := drain(q, l, noLimit)
+		wantSeqs(t, step, all, want...)
 		for _, g := range all {
 			if g.k != k {
-				t.Errorf("%s: %v got %d", claim, g.k, g.seq)
+				t.Errorf("%s: %v got %d", step, g.k, g.seq)
 			}
 		}
 	}
@@ -343,25 +343,25 @@ func TestSingleActiveConsumer(t *testing.T) {
 	}
 }
 
-func TestSingleActiveGoesOnIfAMoreUrgentOneLeavesBeforeItsTurn(t *testing.T) {
+func TestSingleActiveResumesAfterAbortedSwitch(t *testing.T) {
 	q, l := New(true), messages(6)
 	a, b := key(1, 1), key(2, 1)
 	attach(t, q, Consumer{Key: a, Prefetch: 1})
-	wantSeqs(t, "the only one", drain(q, l, everything), 1)
+	wantSeqs(t, "the only one", drain(q, l, noLimit), 1)
 	attach(t, q, Consumer{Key: b, Priority: 1})
 	if k, _ := q.Active(); k != b {
 		t.Fatalf("active is %v, want the more urgent one", k)
 	}
 	l.settle(q, 1)
 	q.Detach(b, true)
-	for _, g := range drain(q, l, everything) {
+	for _, g := range drain(q, l, noLimit) {
 		if g.k != a || g.seq != 2 {
 			t.Errorf("%v got %d", g.k, g.seq)
 		}
 	}
 }
 
-func TestSingleActiveSurvivesANewLeader(t *testing.T) {
+func TestSingleActiveSurvivesLeaderChange(t *testing.T) {
 	q, l := New(true), messages(20)
 	a, b := key(1, 1), key(2, 1)
 	q.OpenAt(10)
@@ -377,7 +377,7 @@ func TestSingleActiveSurvivesANewLeader(t *testing.T) {
 	}
 }
 
-func TestClaimKeepsWhatIsHeldCheckedOut(t *testing.T) {
+func TestClaim(t *testing.T) {
 	q, l := New(false), messages(20)
 	l.gone[3] = true
 	q.OpenAt(12)
@@ -396,7 +396,7 @@ func TestClaimKeepsWhatIsHeldCheckedOut(t *testing.T) {
 	q.Return(b, []mq.Seq{6})
 	q.Detach(a, true)
 	attach(t, q, Consumer{Key: b})
-	for _, g := range drain(q, l, everything) {
+	for _, g := range drain(q, l, noLimit) {
 		if g.redelivered != (g.seq <= 12) {
 			t.Errorf("%d: redelivered is %v", g.seq, g.redelivered)
 		}
@@ -409,13 +409,13 @@ func TestClaimKeepsWhatIsHeldCheckedOut(t *testing.T) {
 	}
 }
 
-func TestAClaimedMessageThatComesBackIsRedelivered(t *testing.T) {
+func TestReturnedClaimIsRedelivered(t *testing.T) {
 	q, l := New(false), messages(5)
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k, Prefetch: 9})
 	q.Claim(k, []mq.Seq{4}, l)
 	q.Return(k, []mq.Seq{4})
-	all := drain(q, l, everything)
+	all := drain(q, l, noLimit)
 	wantSeqs(t, "each once, in its place", all, 1, 2, 3, 4, 5)
 	for _, g := range all {
 		if g.redelivered != (g.seq == 4) {
@@ -424,24 +424,24 @@ func TestAClaimedMessageThatComesBackIsRedelivered(t *testing.T) {
 	}
 }
 
-func TestAnAckBeforeTheChannelClosesCounts(t *testing.T) {
+func TestDetachKeepsSettlingMessages(t *testing.T) {
 	q, l := New(false), messages(3)
 	attach(t, q, Consumer{Key: key(1, 1)})
-	drain(q, l, everything)
+	drain(q, l, noLimit)
 	q.Settling(2)
 	q.Detach(key(1, 1), true)
 	attach(t, q, Consumer{Key: key(1, 2)})
-	wantSeqs(t, "what was not acked", drain(q, l, everything), 1, 3)
+	wantSeqs(t, "what was not acked", drain(q, l, noLimit), 1, 3)
 	q.DropIncarnation(1)
 	attach(t, q, Consumer{Key: key(2, 1)})
-	wantSeqs(t, "when its session ends the ack may be lost", drain(q, l, everything), 1, 2, 3)
+	wantSeqs(t, "when its session ends the ack may be lost", drain(q, l, noLimit), 1, 2, 3)
 }
 
-func TestManyReturnsThatAreSettledLeaveTheHeap(t *testing.T) {
+func TestReturnsHeapDropsSettled(t *testing.T) {
 	q, l := New(false), messages(2000)
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k})
-	all := seqs(drain(q, l, everything))
+	all := seqs(drain(q, l, noLimit))
 	q.Return(k, all)
 	q.Settled(1, 1990)
 	for seq := range mq.Seq(1990) {
@@ -453,35 +453,35 @@ func TestManyReturnsThatAreSettledLeaveTheHeap(t *testing.T) {
 		t.Errorf("the heap has %d", len(q.returns))
 	}
 	q.Link(k, 100, 0)
-	if got := len(drain(q, l, everything)); got != 10 {
+	if got := len(drain(q, l, noLimit)); got != 10 {
 		t.Errorf("got %d", got)
 	}
 }
 
-func TestReconcileReturnsWhatTheNodeDoesNotHave(t *testing.T) {
+func TestReconcileRequeuesLostDeliveries(t *testing.T) {
 	q, l := New(false), messages(6)
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k, Prefetch: 6})
-	drain(q, l, everything)
+	drain(q, l, noLimit)
 	q.Settling(2)
 	q.Reconcile(k, []mq.Seq{5, 3})
 	if got := q.HeldSeqs(); !slices.Equal(got, []mq.Seq{2, 3, 5}) {
 		t.Errorf("still checked out: %v", got)
 	}
-	wantSeqs(t, "the lost ones again", drain(q, l, everything), 1, 4, 6)
+	wantSeqs(t, "the lost ones again", drain(q, l, noLimit), 1, 4, 6)
 	q.Reconcile(k, nil)
-	wantSeqs(t, "and all", drain(q, l, everything), 1, 3, 4, 5, 6)
+	wantSeqs(t, "and all", drain(q, l, noLimit), 1, 3, 4, 5, 6)
 }
 
 func TestGetHoldsUnderItsKey(t *testing.T) {
 	q, l := New(false), messages(3)
 	k := key(1, 0)
 	for want := mq.Seq(1); want <= 3; want++ {
-		if seq, redelivered, ok := q.Take(l, everything, k, want == 2); !ok || seq != want || redelivered {
+		if seq, redelivered, ok := q.Take(l, noLimit, k, want == 2); !ok || seq != want || redelivered {
 			t.Errorf("got %d %v %v", seq, redelivered, ok)
 		}
 	}
-	if _, _, ok := q.Take(l, everything, k, false); ok || q.Consumers() != 0 || len(q.Keys(1)) != 1 {
+	if _, _, ok := q.Take(l, noLimit, k, false); ok || q.Consumers() != 0 || len(q.Keys(1)) != 1 {
 		t.Error("an empty queue has something")
 	}
 	l.settle(q, 1, 2, 3)
@@ -490,14 +490,14 @@ func TestGetHoldsUnderItsKey(t *testing.T) {
 	}
 }
 
-func TestAStragglerDoesNotKeepTheTableLarge(t *testing.T) {
+func TestOldUnackedDoesNotGrowTable(t *testing.T) {
 	q := New(false)
 	n := 3 * slotsMax
 	l := messages(n)
 	k := key(1, 1)
 	for seq := mq.Seq(1); seq <= mq.Seq(n); seq++ {
 		q.cursor = seq // the cursor is there already, but the test's Next is slow
-		if got, _, ok := q.Take(l, everything, k, false); !ok || got != seq {
+		if got, _, ok := q.Take(l, noLimit, k, false); !ok || got != seq {
 			t.Fatalf("got %d, want %d", got, seq)
 		}
 		if seq > 3 {
@@ -517,14 +517,14 @@ func TestAStragglerDoesNotKeepTheTableLarge(t *testing.T) {
 }
 
 // thisRun is a live set that is all live, as a busy queue's is.
-type run struct{ last mq.Seq }
+type liveRange struct{ last mq.Seq }
 
-func (r *run) Next(from mq.Seq) (mq.Seq, bool) { return from, from <= r.last }
+func (r *liveRange) Next(from mq.Seq) (mq.Seq, bool) { return from, from <= r.last }
 
 func TestNextDoesNotAllocate(t *testing.T) {
 	for _, consumers := range []int{1, 100} {
-		q, settled := busy(consumers)
-		step := func() { settled = turn(t, q, settled) }
+		q, settled := newBusyQueue(consumers)
+		step := func() { settled = deliverAndSettle(t, q, settled) }
 		for range 5000 {
 			step()
 		}
@@ -534,7 +534,7 @@ func TestNextDoesNotAllocate(t *testing.T) {
 	}
 }
 
-func busy(consumers int) (*Queue, mq.Seq) {
+func newBusyQueue(consumers int) (*Queue, mq.Seq) {
 	q := New(false)
 	for i := range consumers {
 		_ = q.Attach(Consumer{Key: key(i%3, i), Prefetch: 10})
@@ -542,12 +542,12 @@ func busy(consumers int) (*Queue, mq.Seq) {
 	return q, 0
 }
 
-var all = &run{math.MaxUint64}
+var allLive = &liveRange{math.MaxUint64}
 
-// turn hands out what it can and settles one, a little out of order.
-func turn(t testing.TB, q *Queue, settled mq.Seq) mq.Seq {
+// deliverAndSettle hands out what it can and settles one, a little out of order.
+func deliverAndSettle(t testing.TB, q *Queue, settled mq.Seq) mq.Seq {
 	for {
-		_, k, _, _, ok := q.Next(all, everything)
+		_, k, _, _, ok := q.Next(allLive, noLimit)
 		if !ok {
 			break
 		}
@@ -567,25 +567,25 @@ func BenchmarkDeliverAndSettle(b *testing.B) {
 		n    int
 	}{{"1consumer", 1}, {"1000consumers", 1000}} {
 		b.Run(c.name, func(b *testing.B) {
-			q, settled := busy(c.n)
+			q, settled := newBusyQueue(c.n)
 			b.ReportAllocs()
 			for b.Loop() {
-				settled = turn(b, q, settled)
+				settled = deliverAndSettle(b, q, settled)
 			}
 		})
 	}
 }
 
 func BenchmarkNextWithoutCredit(b *testing.B) {
-	q, _ := busy(10_000)
+	q, _ := newBusyQueue(10_000)
 	for {
-		if _, _, _, _, ok := q.Next(all, everything); !ok {
+		if _, _, _, _, ok := q.Next(allLive, noLimit); !ok {
 			break
 		}
 	}
 	b.ResetTimer()
 	for b.Loop() {
-		q.Next(all, everything)
+		q.Next(allLive, noLimit)
 	}
 }
 
@@ -601,7 +601,7 @@ func BenchmarkNext(b *testing.B) {
 			q.Settled(1, i)
 		}
 		i++
-		if _, _, _, _, ok := q.Next(all, everything); !ok {
+		if _, _, _, _, ok := q.Next(allLive, noLimit); !ok {
 			b.Fatal("nothing")
 		}
 	}

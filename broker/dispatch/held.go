@@ -31,24 +31,24 @@ func (l *heldList) checkIn(seq mq.Seq, held int) {
 	}
 }
 
-// listHeld records that seq was checked out to holder i.
-func (q *Queue) listHeld(i int32, seq mq.Seq) {
+// appendHeld records that seq was checked out to holder i.
+func (q *Queue) appendHeld(i int32, seq mq.Seq) {
 	l, held := &q.holders[i].list, q.holders[i].held
 	switch l.seqs = append(l.seqs, seq); {
 	case len(l.seqs) <= 2*held+heldSlack:
 	case len(l.seqs)-l.head == held:
 		l.seqs, l.head = append(l.seqs[:0], l.seqs[l.head:]...), 0
 	default:
-		q.packHeld(i)
+		q.compactHeld(i)
 	}
 }
 
-// packHeld reduces the list of holder i to the seqs that it holds, in ascending order.
-func (q *Queue) packHeld(i int32) {
+// compactHeld reduces the list of holder i to the seqs that it holds, in ascending order.
+func (q *Queue) compactHeld(i int32) {
 	l := &q.holders[i].list
 	held := l.seqs[:0]
 	for _, seq := range l.seqs[l.head:] {
-		if q.out.get(seq).of(i) {
+		if q.out.get(seq).isHeldBy(i) {
 			held = append(held, seq)
 		}
 	}
@@ -56,9 +56,9 @@ func (q *Queue) packHeld(i int32) {
 	l.seqs, l.head = slices.Compact(held), 0
 }
 
-// eachOf calls f with all that holder i holds, in ascending order. f may check its seq in.
-func (q *Queue) eachOf(i int32, f func(mq.Seq, slot)) {
-	q.packHeld(i)
+// forEachHeld calls f with all that holder i holds, in ascending order. f may check its seq in.
+func (q *Queue) forEachHeld(i int32, f func(mq.Seq, slot)) {
+	q.compactHeld(i)
 	for _, seq := range q.holders[i].list.seqs {
 		f(seq, q.out.get(seq))
 	}

@@ -20,7 +20,7 @@ type model struct {
 	rank      map[mq.Seq]uint8
 	opened    mq.Seq
 	held      map[mq.Seq]*modelHeld
-	told      map[mq.Seq]bool // as OnHold said
+	reported  map[mq.Seq]bool // as OnHold said
 	deferred  map[mq.Seq]bool
 	handed    map[mq.Seq]bool // handed out by this leader, or claimed
 	unsent    map[mq.Seq]bool // ready again, and nobody has had it
@@ -32,14 +32,14 @@ type model struct {
 	attaches  int
 	timed     bool // somebody has called Time
 	now       uint32
-	patience  map[Key]uint32 // of whoever is attached or holds something
+	timeouts  map[Key]uint32 // of whoever is attached or holds something
 }
 
 type modelHeld struct {
-	k        Key
-	settling bool
-	since    uint32
-	again    bool // somebody may have had it before
+	k              Key
+	settling       bool
+	since          uint32
+	maybeDelivered bool // somebody may have had it before
 }
 
 type modelConsumer struct {
@@ -47,39 +47,39 @@ type modelConsumer struct {
 	messages, bytes, age int
 }
 
-// modelUsual is the usual rank of a model with several.
-const modelUsual = 2
+// modelDefaultRank is the usual rank of a model with several.
+const modelDefaultRank = 2
 
 func newModel(single bool, ranks int) *model {
 	m := &model{
 		single: single, live: messages(0), ranks: ranks, rank: map[mq.Seq]uint8{},
 		held: map[mq.Seq]*modelHeld{}, deferred: map[mq.Seq]bool{}, handed: map[mq.Seq]bool{}, unsent: map[mq.Seq]bool{}, fresh: map[mq.Seq]bool{},
-		consumers: map[Key]*modelConsumer{}, suspended: map[mq.IncarnationID]bool{}, patience: map[Key]uint32{},
+		consumers: map[Key]*modelConsumer{}, suspended: map[mq.IncarnationID]bool{}, timeouts: map[Key]uint32{},
 	}
-	m.q = m.listen(m.begin())
+	m.q = m.trackHolds(m.newQueue())
 	return m
 }
 
-// listen keeps what the dispatcher says is checked out.
-func (m *model) listen(q *Queue) *Queue {
-	m.told = map[mq.Seq]bool{}
+// trackHolds keeps what the dispatcher says is checked out.
+func (m *model) trackHolds(q *Queue) *Queue {
+	m.reported = map[mq.Seq]bool{}
 	q.OnHold = func(seq mq.Seq, held bool) {
-		if m.told[seq] == held {
+		if m.reported[seq] == held {
 			panic("told twice")
 		}
-		if m.told[seq] = held; !held {
-			delete(m.told, seq)
+		if m.reported[seq] = held; !held {
+			delete(m.reported, seq)
 		}
 	}
 	return q
 }
 
-// begin makes the dispatcher of a leader that begins.
-func (m *model) begin() *Queue {
+// newQueue makes the dispatcher of a leader that begins.
+func (m *model) newQueue() *Queue {
 	if m.ranks == 1 {
 		return New(m.single)
 	}
-	q := NewRanked(m.single, Ranks{N: m.ranks, Usual: modelUsual, Of: func(seq mq.Seq) uint8 { return m.rank[seq] }})
+	q := NewRanked(m.single, Ranks{N: m.ranks, Usual: modelDefaultRank, Of: func(seq mq.Seq) uint8 { return m.rank[seq] }})
 	for seq := mq.Seq(1); seq <= m.live.last; seq++ {
 		if !m.live.gone[seq] {
 			q.Enqueued(seq, m.rank[seq])
@@ -91,7 +91,7 @@ func (m *model) begin() *Queue {
 // newLeader is another leader's beginning, which knows nothing but what is in
 // the queue and the delivered high-water mark.
 func (m *model) newLeader(mark mq.Seq) {
-	m.q, m.opened = m.listen(m.begin()), mark
+	m.q, m.opened = m.trackHolds(m.newQueue()), mark
 	m.q.OpenAt(mark)
 	clear(m.held)
 	clear(m.deferred)
@@ -99,11 +99,11 @@ func (m *model) newLeader(mark mq.Seq) {
 	clear(m.unsent)
 	clear(m.consumers)
 	clear(m.suspended)
-	clear(m.patience)
+	clear(m.timeouts)
 	m.turns, m.timed, m.now = nil, false, 0
 }
 
-func (m *model) able(k Key) bool {
+func (m *model) canReceive(k Key) bool {
 	c := m.consumers[k]
 	if c == nil || m.suspended[k.Incarnation] || c.messages <= 0 || c.bytes <= 0 {
 		return false
@@ -119,14 +119,14 @@ func (m *model) able(k Key) bool {
 
 // refresh keeps turns: who is able again goes to the end.
 func (m *model) refresh() {
-	m.turns = slices.DeleteFunc(m.turns, func(k Key) bool { return !m.able(k) })
+	m.turns = slices.DeleteFunc(m.turns, func(k Key) bool { return !m.canReceive(k) })
 	ks := slices.SortedFunc(maps.Keys(m.consumers), func(a, b Key) int { return m.consumers[a].age - m.consumers[b].age })
 	for _, k := range ks {
-		if m.able(k) && !slices.Contains(m.turns, k) {
+		if m.canReceive(k) && !slices.Contains(m.turns, k) {
 			m.turns = append(m.turns, k)
 		}
 	}
-	maps.DeleteFunc(m.patience, func(k Key, _ uint32) bool { return m.consumers[k] == nil && !m.holds(k) })
+	maps.DeleteFunc(m.timeouts, func(k Key, _ uint32) bool { return m.consumers[k] == nil && !m.holds(k) })
 }
 
 func (m *model) holds(k Key) bool {
@@ -139,13 +139,13 @@ func (m *model) holds(k Key) bool {
 }
 
 // requeueTimedOut says what RequeueTimedOut must do, and does it.
-func (m *model) takeBack() (taken []mq.Seq, next uint32, waits bool) {
+func (m *model) requeueTimedOut() (taken []mq.Seq, next uint32, waits bool) {
 	for _, seq := range slices.Sorted(maps.Keys(m.held)) {
 		h := m.held[seq]
-		if h.settling || m.patience[h.k] == 0 || !m.timed {
+		if h.settling || m.timeouts[h.k] == 0 || !m.timed {
 			continue
 		}
-		due := h.since + m.patience[h.k] + 1
+		due := h.since + m.timeouts[h.k] + 1
 		if due <= m.now && !m.suspended[h.k.Incarnation] {
 			taken = append(taken, seq)
 			delete(m.held, seq)
@@ -261,9 +261,9 @@ func (m *model) rename(from, to int) {
 			delete(m.consumers, old)
 			x.Key, m.consumers[next] = next, x
 		}
-		if p, ok := m.patience[old]; ok {
-			delete(m.patience, old)
-			m.patience[next] = p
+		if p, ok := m.timeouts[old]; ok {
+			delete(m.timeouts, old)
+			m.timeouts[next] = p
 		}
 		for _, h := range m.held {
 			if h.k == old {
@@ -292,7 +292,7 @@ func (m *model) check(t *rapid.T) {
 	if got := m.q.HeldSeqs(); !slices.Equal(got, want) || m.q.Unacked() != len(want) {
 		t.Fatalf("checked out: %v (%d), want %v", got, m.q.Unacked(), want)
 	}
-	if got := slices.Sorted(maps.Keys(m.told)); !slices.Equal(got, want) {
+	if got := slices.Sorted(maps.Keys(m.reported)); !slices.Equal(got, want) {
 		t.Fatalf("told of %v, want %v", got, want)
 	}
 	for seq := range m.live.last + 2 {
@@ -343,15 +343,15 @@ func (m *model) check(t *rapid.T) {
 	}
 }
 
-func TestQueueAgreesWithTheModel(t *testing.T) { agreesWithTheModel(t, 1) }
+func TestQueueMatchesModel(t *testing.T) { checkAgainstModel(t, 1) }
 
-func TestQueueOfSeveralRanksAgreesWithTheModel(t *testing.T) {
+func TestRankedQueueMatchesModel(t *testing.T) {
 	for _, ranks := range []int{3, 5, 70, RanksMax} {
-		agreesWithTheModel(t, ranks)
+		checkAgainstModel(t, ranks)
 	}
 }
 
-func agreesWithTheModel(t *testing.T, ranks int) {
+func checkAgainstModel(t *testing.T, ranks int) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newModel(rapid.Bool().Draw(t, "single active"), ranks)
 		m.opened = mq.Seq(rapid.IntRange(0, 20).Draw(t, "opened"))
@@ -365,7 +365,7 @@ func agreesWithTheModel(t *testing.T, ranks int) {
 		t.Repeat(map[string]func(*rapid.T){
 			"": m.check,
 			"publish": func(t *rapid.T) {
-				rank := rapid.SampledFrom([]int{modelUsual, modelUsual, 0, 1, m.ranks - 1})
+				rank := rapid.SampledFrom([]int{modelDefaultRank, modelDefaultRank, 0, 1, m.ranks - 1})
 				for range rapid.IntRange(1, 30).Draw(t, "n") {
 					m.live.last++
 					if m.ranks > 1 {
@@ -475,7 +475,7 @@ func agreesWithTheModel(t *testing.T, ranks int) {
 				}
 				m.attaches++
 				m.consumers[c.Key] = &modelConsumer{c, LinkMessages, LinkBytes, age}
-				m.patience[c.Key] = c.Timeout
+				m.timeouts[c.Key] = c.Timeout
 				m.refresh()
 			},
 			"resize": func(t *rapid.T) {
@@ -484,7 +484,7 @@ func agreesWithTheModel(t *testing.T, ranks int) {
 				if c := m.consumers[k]; c != nil {
 					c.Prefetch = prefetch
 				}
-				m.turns = slices.DeleteFunc(m.turns, func(k Key) bool { return !m.able(k) })
+				m.turns = slices.DeleteFunc(m.turns, func(k Key) bool { return !m.canReceive(k) })
 				m.refresh()
 			},
 			"detach": func(t *rapid.T) {
@@ -526,7 +526,7 @@ func agreesWithTheModel(t *testing.T, ranks int) {
 					}
 					got = append(got, seq)
 				})
-				want, wantNext, wantWaits := m.takeBack()
+				want, wantNext, wantWaits := m.requeueTimedOut()
 				if !slices.Equal(got, want) || next != wantNext || waits != wantWaits {
 					t.Fatalf("took back %v (next %d, %v), want %v (%d, %v)", got, next, waits, want, wantNext, wantWaits)
 				}
@@ -535,7 +535,7 @@ func agreesWithTheModel(t *testing.T, ranks int) {
 				s, on := mq.IncarnationID(rapid.IntRange(1, 2).Draw(t, "session")), rapid.Bool().Draw(t, "on")
 				m.q.Suspend(s, on)
 				m.suspended[s] = on
-				m.turns = slices.DeleteFunc(m.turns, func(k Key) bool { return !m.able(k) })
+				m.turns = slices.DeleteFunc(m.turns, func(k Key) bool { return !m.canReceive(k) })
 				m.refresh()
 			},
 			"link": func(t *rapid.T) {
@@ -552,7 +552,7 @@ func agreesWithTheModel(t *testing.T, ranks int) {
 				if c := m.consumers[k]; c != nil {
 					c.messages, c.bytes = c.messages-1, c.bytes-bytes
 				}
-				m.turns = slices.DeleteFunc(m.turns, func(k Key) bool { return !m.able(k) })
+				m.turns = slices.DeleteFunc(m.turns, func(k Key) bool { return !m.canReceive(k) })
 				m.refresh()
 			},
 			"settling": func(t *rapid.T) {
@@ -570,13 +570,13 @@ func agreesWithTheModel(t *testing.T, ranks int) {
 				if first > last {
 					return
 				}
-				told := rapid.IntRange(0, 9).Draw(t, "told") > 0
+				notified := rapid.IntRange(0, 9).Draw(t, "told") > 0
 				for seq := first; seq <= last; seq++ {
-					if told || m.held[seq] == nil { // what is not held may go before it is told
+					if notified || m.held[seq] == nil { // what is not held may go before it is told
 						m.live.gone[seq] = true
 					}
 				}
-				if told {
+				if notified {
 					m.q.Settled(first, last)
 					maps.DeleteFunc(m.held, func(seq mq.Seq, _ *modelHeld) bool { return seq >= first && seq <= last })
 					maps.DeleteFunc(m.deferred, func(seq mq.Seq, _ bool) bool { return seq >= first && seq <= last })
@@ -599,7 +599,7 @@ func agreesWithTheModel(t *testing.T, ranks int) {
 					m.q.Unsent(k, []mq.Seq{seq})
 					if h := m.held[seq]; h != nil && h.k == k {
 						delete(m.held, seq)
-						m.unsent[seq] = !h.again && !h.settling
+						m.unsent[seq] = !h.maybeDelivered && !h.settling
 					}
 					m.refresh()
 				}
@@ -643,7 +643,7 @@ func times(n int, f func()) {
 	}
 }
 
-func TestTurnsAreFair(t *testing.T) {
+func TestRoundRobinIsFair(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		consumers := rapid.IntRange(1, 9).Draw(t, "consumers")
 		n := rapid.IntRange(0, 200).Draw(t, "messages")
@@ -652,7 +652,7 @@ func TestTurnsAreFair(t *testing.T) {
 			attach(t, q, Consumer{Key: key(1+i%2, i)})
 		}
 		had := map[Key]int{}
-		for i, g := range drain(q, l, everything) {
+		for i, g := range drain(q, l, noLimit) {
 			if g.seq != mq.Seq(i+1) || g.redelivered {
 				t.Fatalf("message %d is %v", i, g)
 			}
@@ -669,7 +669,7 @@ func TestTurnsAreFair(t *testing.T) {
 	})
 }
 
-func TestOutstandingIsAMap(t *testing.T) {
+func TestOutstandingMatchesMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var o outstanding
 		want := map[mq.Seq]slot{}
@@ -683,7 +683,7 @@ func TestOutstandingIsAMap(t *testing.T) {
 		})
 		for range rapid.IntRange(0, 200).Draw(t, "steps") {
 			at := seq.Draw(t, "seq")
-			s := rapid.SampledFrom([]slot{none, none, returned, holders, holders + 1, holders | settling}).Draw(t, "slot")
+			s := rapid.SampledFrom([]slot{none, none, returned, holderBase, holderBase + 1, holderBase | settling}).Draw(t, "slot")
 			o.set(at, s)
 			want[at] = s
 			if s == none {

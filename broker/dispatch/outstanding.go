@@ -10,27 +10,27 @@ import (
 type slot uint32
 
 const (
-	none     slot = 0
-	returned slot = 1 // ready again; redelivered when handed out
-	unsent   slot = 2 // ready again, and nobody has had it: see Unsent
-	deferred slot = 3 // nobody's, and not ready: see Defer
-	holders  slot = 4 // holder h is slot holders+h
+	none       slot = 0
+	returned   slot = 1 // ready again; redelivered when handed out
+	unsent     slot = 2 // ready again, and nobody has had it: see Unsent
+	deferred   slot = 3 // nobody's, and not ready: see Defer
+	holderBase slot = 4 // holder h is slot holders+h
 
 	// What is with a holder can have two marks.
-	settling slot = 1 << 31
-	again    slot = 1 << 30 // somebody may have had it before
-	marks         = settling | again
+	settling       slot = 1 << 31
+	maybeDelivered slot = 1 << 30 // somebody may have had it before
+	slotFlags           = settling | maybeDelivered
 )
 
 // ready reports whether a seq that was handed out is ready again.
 func (s slot) ready() bool { return s == returned || s == unsent }
 
-// of reports whether holder i has the seq.
-func (s slot) of(i int32) bool { return s&^marks == holders+slot(i) }
+// isHeldBy reports whether holder i has the seq.
+func (s slot) isHeldBy(i int32) bool { return s&^slotFlags == holderBase+slot(i) }
 
 // held returns the holder.
 func (s slot) held() (holder int32, ok bool) {
-	return int32(s&^marks) - int32(holders), s&^marks >= holders
+	return int32(s&^slotFlags) - int32(holderBase), s&^slotFlags >= holderBase
 }
 
 // Limits of the ring: the table keeps up to slotsKept when nothing is
@@ -79,7 +79,7 @@ func (o *outstanding) set(seq mq.Seq, s slot) {
 		return
 	}
 	if seq-o.base >= mq.Seq(len(o.ring)) {
-		o.reach(seq)
+		o.extendTo(seq)
 	}
 	at := &o.ring[int(seq)&(len(o.ring)-1)]
 	if *at == none {
@@ -88,9 +88,9 @@ func (o *outstanding) set(seq mq.Seq, s slot) {
 	*at = s
 }
 
-// reach makes the ring cover seq: by moving on over what is free, by growing,
+// extendTo makes the ring cover seq: by moving on over what is free, by growing,
 // or by moving the oldest out.
-func (o *outstanding) reach(seq mq.Seq) {
+func (o *outstanding) extendTo(seq mq.Seq) {
 	for o.n > 0 && o.ring[int(o.base)&(len(o.ring)-1)] == none {
 		o.base++
 	}

@@ -43,17 +43,17 @@ type Queue struct {
 	nDeferred    int          // outstanding as deferred
 	held         int          // outstanding and checked out
 	nSettling    int          // of held: settling, or the leader's
-	loose        int          // of held: to no consumer that is attached
+	nDetached    int          // of held: to no consumer that is attached
 	since        *outstanding // when it was checked out; nil if nobody asks
 	now          uint32       // as Time said
 
 	byKey     map[Key]int32 // never ranged over
 	holders   []holder
-	free      []int32    // of holders
-	levels    []level    // highest priority first
-	credit    int        // of the consumers in rings
-	exclusive int32      // the consumer that has the queue for itself, or noHolder
-	standby   succession // empty unless singleActive
+	free      []int32     // of holders
+	levels    []level     // highest priority first
+	credit    int         // of the consumers in rings
+	exclusive int32       // the consumer that has the queue for itself, or noHolder
+	standby   standbyList // empty unless singleActive
 	attached  int
 	wanted    uint64 // sum of what the attached ones may hold
 	ages      uint64
@@ -61,7 +61,7 @@ type Queue struct {
 	fetched   mq.Seq // see latestOf
 	suspended []mq.IncarnationID
 	throttled []int32 // of holders
-	waiting   waiting
+	waiting   waitAverage
 }
 
 // New returns the dispatcher of a queue for a leader that begins, for messages
@@ -89,7 +89,7 @@ func (q *Queue) HandedOut(limit mq.Seq) mq.Seq { return min(limit, max(q.opened,
 // highest priority that has credit, in turn. It picks no fresh seq above limit, the delivered high-water
 // mark. redelivered=false is the promise that nobody has had it before.
 func (q *Queue) Next(live Live, limit mq.Seq) (seq mq.Seq, k Key, noAck, redelivered, ok bool) {
-	i := q.turn()
+	i := q.nextHolder()
 	if i == noHolder {
 		return 0, Key{}, false, false, false
 	}
@@ -99,7 +99,7 @@ func (q *Queue) Next(live Live, limit mq.Seq) (seq mq.Seq, k Key, noAck, redeliv
 	h := &q.holders[i]
 	h.messages--
 	h.served = true
-	redelivered = q.overtaken(i, seq) || redelivered
+	redelivered = q.recordDelivery(i, seq) || redelivered
 	q.checkOut(seq, i, h.NoAck, redelivered)
 	if h.queued { // still able: to the end of its ring
 		at, _ := q.findLevel(h.Priority)
@@ -114,15 +114,15 @@ func (q *Queue) Take(live Live, limit mq.Seq, k Key, noAck bool) (seq mq.Seq, re
 	if seq, redelivered, ok = q.pick(live, limit); !ok {
 		return 0, false, false
 	}
-	i := q.holder(k)
-	redelivered = q.overtaken(i, seq) || redelivered
+	i := q.ensureHolder(k)
+	redelivered = q.recordDelivery(i, seq) || redelivered
 	q.checkOut(seq, i, noAck, redelivered)
 	return seq, redelivered, true
 }
 
-// overtaken notes that holder i gets seq. It reports whether seq was away while the holder got a
+// recordDelivery notes that holder i gets seq. It reports whether seq was away while the holder got a
 // later one: only a redelivery may come out of order.
-func (q *Queue) overtaken(i int32, seq mq.Seq) bool {
+func (q *Queue) recordDelivery(i int32, seq mq.Seq) bool {
 	latest := q.latestOf(i)
 	*latest = max(*latest, seq)
 	return seq < *latest && q.out.get(seq) == unsent
@@ -146,7 +146,7 @@ func (q *Queue) pick(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool)
 	if len(q.returns) > 0 && q.returns[0] < q.cursor {
 		return q.pickReturned(&q.returns, limit)
 	}
-	fresh, any := q.fresh(live)
+	fresh, any := q.firstFresh(live)
 	if len(q.returns) > 0 && (!any || q.returns[0] < fresh) {
 		return q.pickReturned(&q.returns, limit)
 	}
@@ -157,9 +157,9 @@ func (q *Queue) pick(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool)
 	return fresh, fresh <= q.opened, true
 }
 
-// fresh finds the lowest ready seq that has not been outstanding, and moves the
+// firstFresh finds the lowest ready seq that has not been outstanding, and moves the
 // cursor there, so that WantReserve asks for enough.
-func (q *Queue) fresh(live Live) (seq mq.Seq, ok bool) {
+func (q *Queue) firstFresh(live Live) (seq mq.Seq, ok bool) {
 	seq, ok = live.Next(q.cursor)
 	for ok && q.out.get(seq) != none { // claimed or withdrawn before the cursor came by
 		q.cursor = seq + 1
@@ -204,11 +204,11 @@ func (q *Queue) trimReturns(h *returns, live Live) {
 // checkOut notes that holder i has seq. What it has without ack counts as
 // settling from the start: the leader settles it. before says that somebody may
 // have had it.
-func (q *Queue) checkOut(seq mq.Seq, i int32, noAck, before bool) {
+func (q *Queue) checkOut(seq mq.Seq, i int32, noAck, redelivered bool) {
 	h := &q.holders[i]
-	s := holders + slot(i)
-	if before {
-		s |= again
+	s := holderBase + slot(i)
+	if redelivered {
+		s |= maybeDelivered
 	}
 	if noAck {
 		s |= settling
@@ -217,20 +217,20 @@ func (q *Queue) checkOut(seq mq.Seq, i int32, noAck, before bool) {
 		h.unsettled++
 	}
 	if !h.attached {
-		q.loose++
+		q.nDetached++
 	}
 	if !h.isLeader() {
 		q.handed = max(q.handed, seq)
 	}
 	q.out.set(seq, s)
-	q.noteTime(seq)
+	q.recordCheckoutTime(seq)
 	q.held++
 	h.held++
-	q.listHeld(i, seq)
+	q.appendHeld(i, seq)
 	if q.OnHold != nil {
 		q.OnHold(seq, true)
 	}
-	q.refresh(i)
+	q.updateRing(i)
 }
 
 // checkIn undoes checkOut of a slot that is held; the caller sets the slot.
@@ -241,7 +241,7 @@ func (q *Queue) checkIn(seq mq.Seq, s slot) {
 	h.held--
 	h.list.checkIn(seq, h.held)
 	if !h.attached {
-		q.loose--
+		q.nDetached--
 	}
 	if s&settling == 0 {
 		h.unsettled--
@@ -251,14 +251,14 @@ func (q *Queue) checkIn(seq mq.Seq, s slot) {
 	if q.OnHold != nil {
 		q.OnHold(seq, false)
 	}
-	q.refresh(i)
-	q.release(i)
+	q.updateRing(i)
+	q.releaseIfUnused(i)
 }
 
-// giveBack makes a held seq ready again.
-func (q *Queue) giveBack(seq mq.Seq, s slot) {
+// requeueHeld makes a held seq ready again.
+func (q *Queue) requeueHeld(seq mq.Seq, s slot) {
 	q.checkIn(seq, s)
-	q.forgetTime(seq)
+	q.clearCheckoutTime(seq)
 	q.makeReady(seq, returned)
 }
 
@@ -267,15 +267,15 @@ func (q *Queue) makeReady(seq mq.Seq, as slot) {
 	q.out.set(seq, as)
 	q.nReturned++
 	if q.heaped > 64 && q.heaped > 2*q.nReturned {
-		q.packReturns()
+		q.rebuildReturns()
 		return
 	}
 	q.heapFor(seq).push(seq)
 	q.heaped++
 }
 
-// leaveOut counts a slot that nobody holds out, before it becomes another.
-func (q *Queue) leaveOut(s slot) {
+// uncountUnheld counts a slot that nobody holds out, before it becomes another.
+func (q *Queue) uncountUnheld(s slot) {
 	switch s {
 	case returned, unsent:
 		q.nReturned-- // the heap finds out by itself
@@ -284,10 +284,10 @@ func (q *Queue) leaveOut(s slot) {
 	}
 }
 
-// packReturns makes the heaps anew when most of them is not ready any more.
-func (q *Queue) packReturns() {
+// rebuildReturns makes the heaps anew when most of them is not ready any more.
+func (q *Queue) rebuildReturns() {
 	q.returns, q.heaped = q.returns[:0], 0
-	q.ranks.forgetReturns()
+	q.ranks.clearReturns()
 	q.out.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
 		if s.ready() {
 			h := q.heapFor(seq)
@@ -309,31 +309,31 @@ func (q *Queue) Settling(seq mq.Seq) {
 	q.out.set(seq, s|settling)
 	q.nSettling++
 	q.holders[i].unsettled--
-	q.refresh(i)
+	q.updateRing(i)
 }
 
 // Settled hears that first..last are gone for good, whether or not they were
 // ever handed out.
 func (q *Queue) Settled(first, last mq.Seq) {
 	if first == last {
-		q.settled(first, q.out.get(first))
+		q.removeSettled(first, q.out.get(first))
 		return
 	}
 	q.out.each(first, last, func(seq mq.Seq, s slot) bool {
-		q.settled(seq, s)
+		q.removeSettled(seq, s)
 		return true
 	})
 }
 
-func (q *Queue) settled(seq mq.Seq, s slot) {
+func (q *Queue) removeSettled(seq mq.Seq, s slot) {
 	switch {
 	case s == none:
 		return
-	case s < holders:
-		q.leaveOut(s)
+	case s < holderBase:
+		q.uncountUnheld(s)
 	default:
 		q.checkIn(seq, s)
-		q.forgetTime(seq)
+		q.clearCheckoutTime(seq)
 	}
 	q.out.set(seq, none)
 }
@@ -346,8 +346,8 @@ func (q *Queue) Return(k Key, seqs []mq.Seq) {
 	}
 	for _, seq := range seqs {
 		// Looked at anew each time: with its last seq the holder itself may go.
-		if s := q.out.get(seq); s.of(i) {
-			q.giveBack(seq, s)
+		if s := q.out.get(seq); s.isHeldBy(i) {
+			q.requeueHeld(seq, s)
 		}
 	}
 }
@@ -361,15 +361,15 @@ func (q *Queue) Unsent(k Key, seqs []mq.Seq) {
 	}
 	for _, seq := range seqs {
 		switch s := q.out.get(seq); {
-		case !s.of(i): // looked at anew each time, as in Return
-		case s&marks == 0:
+		case !s.isHeldBy(i): // looked at anew each time, as in Return
+		case s&slotFlags == 0:
 			latest := q.latestOf(i) // a client that has not got this one has got none after it
 			*latest = min(*latest, seq-1)
 			q.checkIn(seq, s)
-			q.forgetTime(seq)
+			q.clearCheckoutTime(seq)
 			q.makeReady(seq, unsent)
 		default:
-			q.giveBack(seq, s)
+			q.requeueHeld(seq, s)
 		}
 	}
 }
@@ -378,7 +378,7 @@ func (q *Queue) Unsent(k Key, seqs []mq.Seq) {
 // the connection was lost), except what is not live or somebody else holds. It
 // returns how many of seqs k holds now.
 func (q *Queue) Claim(k Key, seqs []mq.Seq, live Live) (n int) {
-	i := q.holder(k)
+	i := q.ensureHolder(k)
 	for _, seq := range seqs {
 		s := q.out.get(seq)
 		if by, ok := s.held(); ok {
@@ -390,14 +390,14 @@ func (q *Queue) Claim(k Key, seqs []mq.Seq, live Live) (n int) {
 		if at, ok := live.Next(seq); !ok || at != seq {
 			continue
 		}
-		q.leaveOut(s)
+		q.uncountUnheld(s)
 		q.checkOut(seq, i, q.holders[i].NoAck, true)
 		n++
 	}
 	if n > 0 {
-		q.wasActive(k)
+		q.restoreActive(k)
 	}
-	q.release(i)
+	q.releaseIfUnused(i)
 	return n
 }
 
@@ -410,14 +410,14 @@ func (q *Queue) WasServed(k Key, latest Latest) {
 	}
 	q.holders[i].earlier = latest
 	if !latest.Before(q.holders[q.active].earlier) {
-		q.wasActive(k)
+		q.restoreActive(k)
 	}
 }
 
-// wasActive makes k the single active consumer, as it was under the leader before, unless this
+// restoreActive makes k the single active consumer, as it was under the leader before, unless this
 // leader has served another one. A consumer that holds something is likely to have been the active one,
 // but a former one may still hold the messages that its successor has got as well.
-func (q *Queue) wasActive(k Key) {
+func (q *Queue) restoreActive(k Key) {
 	i, known := q.byKey[k]
 	if !known || q.active == noHolder {
 		return
@@ -443,9 +443,9 @@ func (q *Queue) Reconcile(k Key, held []mq.Seq) {
 	if !slices.IsSorted(held) {
 		held = slices.Sorted(slices.Values(held))
 	}
-	q.eachOf(i, func(seq mq.Seq, s slot) {
+	q.forEachHeld(i, func(seq mq.Seq, s slot) {
 		if _, listed := slices.BinarySearch(held, seq); !listed && s&settling == 0 {
-			q.giveBack(seq, s)
+			q.requeueHeld(seq, s)
 		}
 	})
 }
@@ -483,7 +483,7 @@ func (q *Queue) FirstHeld(n int) []mq.Seq {
 	}
 	seqs := make([]mq.Seq, 0, n)
 	q.out.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
-		if s >= holders {
+		if s >= holderBase {
 			seqs = append(seqs, seq)
 		}
 		return len(seqs) < n
@@ -494,7 +494,7 @@ func (q *Queue) FirstHeld(n int) []mq.Seq {
 // Standing is who has a live seq: nobody, a consumer, or with leaving one who is done
 // with it. before says whether who gets it next hears that it is redelivered, or who has
 // it has heard so.
-func (q *Queue) Standing(seq mq.Seq) (held, leaving, before bool) {
+func (q *Queue) Standing(seq mq.Seq) (held, leaving, redelivered bool) {
 	s := q.out.get(seq)
 	i, held := s.held()
 	switch {
@@ -503,5 +503,5 @@ func (q *Queue) Standing(seq mq.Seq) (held, leaving, before bool) {
 	case q.holders[i].isLeader():
 		return true, true, true
 	}
-	return true, s&settling != 0, s&again != 0
+	return true, s&settling != 0, s&maybeDelivered != 0
 }

@@ -28,22 +28,22 @@ type Ranks struct {
 // NewRanked is New for messages of several ranks, which Enqueued has to hear of.
 func NewRanked(singleActive bool, r Ranks) *Queue {
 	q := New(singleActive)
-	q.ranks = &ranks{usual: r.Usual, usualReturns: &q.returns, n: r.N, of: r.Of}
+	q.ranks = &ranks{defaultRank: r.Usual, defaultReturns: &q.returns, n: r.N, of: r.Of}
 	return q
 }
 
 // ranks sorts the ready messages of a priority queue by rank.
 type ranks struct {
-	usual  uint8
-	n      int
-	of     func(mq.Seq) uint8
-	last   mq.Seq // the last one that Enqueued has heard of
-	sorted bool
-	latest uint8                 // rank of the seq that was put into a span last
-	busy   [RanksMax / 64]uint64 // ranks that have something in by, which may be gone
-	by     []rank                // n of them, made when the queue is sorted for the first time
+	defaultRank uint8
+	n           int
+	of          func(mq.Seq) uint8
+	last        mq.Seq // the last one that Enqueued has heard of
+	sorted      bool
+	latest      uint8                 // rank of the seq that was put into a span last
+	busy        [RanksMax / 64]uint64 // ranks that have something in by, which may be gone
+	by          []rank                // n of them, made when the queue is sorted for the first time
 
-	usualReturns *returns // Queue.returns
+	defaultReturns *returns // Queue.returns
 }
 
 // Rank is what is ready of one rank while the queue is sorted. What came back
@@ -65,7 +65,7 @@ func (q *Queue) Enqueued(seq mq.Seq, rank uint8) {
 	}
 	before := r.last
 	r.last = seq
-	if !r.sorted && rank == r.usual {
+	if !r.sorted && rank == r.defaultRank {
 		return
 	}
 	r.sort(q.cursor, before)
@@ -80,10 +80,10 @@ func (r *ranks) sort(cursor, last mq.Seq) {
 	if r.by == nil {
 		r.by = make([]rank, r.n)
 	}
-	r.sorted, r.latest = true, r.usual
-	r.touch(r.usual)
+	r.sorted, r.latest = true, r.defaultRank
+	r.markBusy(r.defaultRank)
 	if cursor <= last {
-		r.put(r.usual, cursor, last)
+		r.put(r.defaultRank, cursor, last)
 	}
 }
 
@@ -97,10 +97,10 @@ func (r *ranks) put(rank uint8, first, last mq.Seq) {
 		fresh.push(span{first, last})
 	}
 	r.latest = rank
-	r.touch(rank)
+	r.markBusy(rank)
 }
 
-func (r *ranks) touch(rank uint8) { r.busy[rank/64] |= 1 << (rank % 64) }
+func (r *ranks) markBusy(rank uint8) { r.busy[rank/64] |= 1 << (rank % 64) }
 
 // next returns the first rank at or after from that may have something.
 func (r *ranks) next(from int) (rank int, ok bool) {
@@ -116,10 +116,10 @@ func (r *ranks) next(from int) (rank int, ok bool) {
 	return 0, false
 }
 
-// others reports whether another rank than the usual may have something.
-func (r *ranks) others() bool {
+// hasNonDefault reports whether another rank than the usual may have something.
+func (r *ranks) hasNonDefault() bool {
 	busy := r.busy
-	busy[r.usual/64] &^= 1 << (r.usual % 64)
+	busy[r.defaultRank/64] &^= 1 << (r.defaultRank % 64)
 	return busy != [len(busy)]uint64{}
 }
 
@@ -127,22 +127,22 @@ func (r *ranks) others() bool {
 // is ready of it and did not come back is at or after its first span, and
 // nothing of another rank is ready there.
 func (r *ranks) unsort(cursor *mq.Seq) {
-	if r.others() {
+	if r.hasNonDefault() {
 		return
 	}
 	*cursor = r.last + 1
-	usual := &r.by[r.usual]
-	if x := usual.fresh.first(); x != nil {
+	def := &r.by[r.defaultRank]
+	if x := def.fresh.first(); x != nil {
 		*cursor = x.first
 	}
-	usual.fresh.clear()
+	def.fresh.clear()
 	r.sorted, r.busy = false, [len(r.busy)]uint64{}
 }
 
 // heap returns the returned messages of a rank.
 func (r *ranks) heap(rank int) *returns {
-	if rank == int(r.usual) {
-		return r.usualReturns
+	if rank == int(r.defaultRank) {
+		return r.defaultReturns
 	}
 	return &r.by[rank].returns
 }
@@ -155,17 +155,17 @@ func (q *Queue) heapFor(seq mq.Seq) *returns {
 		return &q.returns
 	}
 	rank := r.of(seq)
-	if rank != r.usual {
+	if rank != r.defaultRank {
 		r.sort(q.cursor, r.last)
-		r.touch(rank)
+		r.markBusy(rank)
 	} else if r.sorted {
-		r.touch(rank)
+		r.markBusy(rank)
 	}
 	return q.ranks.heap(int(rank))
 }
 
-// forgetReturns empties the heaps of all ranks but the usual.
-func (r *ranks) forgetReturns() {
+// clearReturns empties the heaps of all ranks but the usual.
+func (r *ranks) clearReturns() {
 	if r == nil {
 		return
 	}
@@ -176,19 +176,19 @@ func (r *ranks) forgetReturns() {
 
 // head returns what comes next of one rank of a sorted queue, and whether it
 // came back. The first span begins with the fresh one, if there is any.
-func (q *Queue) head(rank int, live Live) (seq mq.Seq, back, ok bool) {
+func (q *Queue) head(rank int, live Live) (seq mq.Seq, requeued, ok bool) {
 	h := q.ranks.heap(rank)
 	q.trimReturns(h, live)
-	fresh, any := q.ranks.freshOf(rank, live, &q.out)
+	fresh, any := q.ranks.firstFresh(rank, live, &q.out)
 	if len(*h) > 0 && (!any || (*h)[0] < fresh) {
 		return (*h)[0], true, true
 	}
 	return fresh, false, any
 }
 
-// freshOf makes the first span of a rank begin with a seq that is fresh. What
+// firstFresh makes the first span of a rank begin with a seq that is fresh. What
 // it passes is gone, or outstanding: that does not become fresh again.
-func (r *ranks) freshOf(rank int, live Live, out *outstanding) (mq.Seq, bool) {
+func (r *ranks) firstFresh(rank int, live Live, out *outstanding) (mq.Seq, bool) {
 	fresh := &r.by[rank].fresh
 	var seq mq.Seq // the last that live has named: one search serves all the spans that it passed
 	for x := fresh.first(); x != nil; x = fresh.first() {
@@ -211,12 +211,12 @@ func (r *ranks) freshOf(rank int, live Live, out *outstanding) (mq.Seq, bool) {
 	return 0, false
 }
 
-// first finds the first rank at or after from that has something ready.
-func (q *Queue) first(from int, live Live) (seq mq.Seq, rank int, back, ok bool) {
+// firstReady finds the first rank at or after from that has something ready.
+func (q *Queue) firstReady(from int, live Live) (seq mq.Seq, rank int, requeued, ok bool) {
 	r := q.ranks
 	for rank, ok = r.next(from); ok; rank, ok = r.next(rank + 1) {
-		if seq, back, ok = q.head(rank, live); ok {
-			return seq, rank, back, true
+		if seq, requeued, ok = q.head(rank, live); ok {
+			return seq, rank, requeued, true
 		}
 		r.busy[rank/64] &^= 1 << (rank % 64)
 	}
@@ -226,10 +226,10 @@ func (q *Queue) first(from int, live Live) (seq mq.Seq, rank int, back, ok bool)
 // pickRanked is pick for a sorted queue. What comes first and may not be
 // handed out yet is waited for, as the mark is on its way.
 func (q *Queue) pickRanked(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
-	seq, rank, back, ok := q.first(0, live)
+	seq, rank, requeued, ok := q.firstReady(0, live)
 	switch {
 	case !ok:
-	case back:
+	case requeued:
 		seq, redelivered, ok = q.pickReturned(q.ranks.heap(rank), limit)
 	case seq > limit:
 		return 0, false, false
@@ -245,12 +245,12 @@ func (q *Queue) pickRanked(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok
 // rank. It stays ready.
 func (q *Queue) FirstFrom(live Live, from int) (seq mq.Seq, rank int, ok bool) {
 	if q.ranks.isSorted() {
-		seq, rank, _, ok = q.first(from, live)
+		seq, rank, _, ok = q.firstReady(from, live)
 		q.ranks.unsort(&q.cursor)
 		return seq, rank, ok
 	}
 	if q.ranks != nil {
-		rank = int(q.ranks.usual)
+		rank = int(q.ranks.defaultRank)
 	}
 	if from > rank {
 		return 0, 0, false

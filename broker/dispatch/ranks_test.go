@@ -36,7 +36,7 @@ func (r *ranked) publish(ranks ...uint8) {
 	}
 }
 
-func TestTheFirstRankComesFirstAndInItTheOldest(t *testing.T) {
+func TestOrderByRankThenSeq(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		ranks []uint8
@@ -51,7 +51,7 @@ func TestTheFirstRankComesFirstAndInItTheOldest(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRanked(c.ranks...)
 			attach(t, r.Queue, Consumer{Key: key(1, 1)})
-			all := drain(r.Queue, r.live, everything)
+			all := drain(r.Queue, r.live, noLimit)
 			wantSeqs(t, "order", all, c.want...)
 			for _, g := range all {
 				if g.redelivered {
@@ -65,47 +65,47 @@ func TestTheFirstRankComesFirstAndInItTheOldest(t *testing.T) {
 	}
 }
 
-func TestGetTakesTheFirstRankFirst(t *testing.T) {
+func TestTakeOrdersByRank(t *testing.T) {
 	r := newRanked(5, 6, 4)
 	for _, want := range []mq.Seq{3, 1, 2} {
-		if seq, redelivered, ok := r.Take(r.live, everything, key(1, 0), false); !ok || seq != want || redelivered {
+		if seq, redelivered, ok := r.Take(r.live, noLimit, key(1, 0), false); !ok || seq != want || redelivered {
 			t.Fatalf("got %d, %v, %v; want %d", seq, redelivered, ok, want)
 		}
 	}
 }
 
-func TestReturnedGoesBackToItsPlaceInItsRank(t *testing.T) {
+func TestReturnKeepsPositionInRank(t *testing.T) {
 	r := newRanked(5, 2, 5, 2, 5)
 	k := key(1, 1)
 	attach(t, r.Queue, Consumer{Key: k, Prefetch: 3})
-	wantSeqs(t, "the first three", drain(r.Queue, r.live, everything), 2, 4, 1)
+	wantSeqs(t, "the first three", drain(r.Queue, r.live, noLimit), 2, 4, 1)
 	r.publish(2, 1)
 	r.Return(k, []mq.Seq{1, 2, 4})
-	again := drain(r.Queue, r.live, everything)
+	again := drain(r.Queue, r.live, noLimit)
 	wantSeqs(t, "a more urgent one, and then those that came back", again, 7, 2, 4)
 	if again[0].redelivered || !again[1].redelivered || !again[2].redelivered {
 		t.Errorf("got %v", again)
 	}
 	r.live.settle(r.Queue, 7, 2, 4)
-	rest := drain(r.Queue, r.live, everything)
+	rest := drain(r.Queue, r.live, noLimit)
 	wantSeqs(t, "the rest", rest, 6, 1, 3)
 	if rest[0].redelivered || !rest[1].redelivered || rest[2].redelivered {
 		t.Errorf("got %v", rest)
 	}
 }
 
-func TestNewLeaderTellsAsRedeliveredUpToTheMark(t *testing.T) {
+func TestNewLeaderFlagsRedeliveredUpToMark(t *testing.T) {
 	r := newRanked(5, 1, 5, 1, 5)
 	r.OpenAt(3)
 	attach(t, r.Queue, Consumer{Key: key(1, 1)})
-	for _, g := range drain(r.Queue, r.live, everything) {
+	for _, g := range drain(r.Queue, r.live, noLimit) {
 		if g.redelivered != (g.seq <= 3) {
 			t.Errorf("%d: redelivered is %v", g.seq, g.redelivered)
 		}
 	}
 }
 
-func TestWhatComesFirstIsWaitedForUntilTheMarkIsThere(t *testing.T) {
+func TestRankedHeadWaitsForMark(t *testing.T) {
 	r := newRanked(5, 5, 1)
 	attach(t, r.Queue, Consumer{Key: key(1, 1), Prefetch: 10})
 	wantSeqs(t, "nothing, as 3 comes first and may not go", drain(r.Queue, r.live, 2))
@@ -115,23 +115,23 @@ func TestWhatComesFirstIsWaitedForUntilTheMarkIsThere(t *testing.T) {
 	wantSeqs(t, "all", drain(r.Queue, r.live, 3), 3, 1, 2)
 }
 
-func TestClaimedIsNotHandedOutAndKeepsItsRank(t *testing.T) {
+func TestClaimKeepsRank(t *testing.T) {
 	r := newRanked(5, 1, 5, 1, 8)
 	a, b := key(1, 1), key(2, 1)
 	attach(t, r.Queue, Consumer{Key: a}, Consumer{Key: b})
 	if n := r.Claim(a, []mq.Seq{4, 5, 1, 99}, r.live); n != 3 {
 		t.Fatalf("claimed %d", n)
 	}
-	wantSeqs(t, "the others", drain(r.Queue, r.live, everything), 2, 3)
+	wantSeqs(t, "the others", drain(r.Queue, r.live, noLimit), 2, 3)
 	r.Reconcile(a, []mq.Seq{5})
-	wantSeqs(t, "those that its node does not hold after all", drain(r.Queue, r.live, everything), 2, 4, 1)
+	wantSeqs(t, "those that its node does not hold after all", drain(r.Queue, r.live, noLimit), 2, 4, 1)
 	r.DropIncarnation(1)
 	r.DropIncarnation(2)
 	attach(t, r.Queue, Consumer{Key: key(3, 1)})
-	wantSeqs(t, "all", drain(r.Queue, r.live, everything), 2, 4, 1, 3, 5)
+	wantSeqs(t, "all", drain(r.Queue, r.live, noLimit), 2, 4, 1, 3, 5)
 }
 
-func TestEveryRankHasAHead(t *testing.T) {
+func TestFirstFrom(t *testing.T) {
 	r := newRanked(5, 1, 5, 8, 1)
 	heads := func() (all []mq.Seq) {
 		for from := 0; ; {
@@ -157,7 +157,7 @@ func TestEveryRankHasAHead(t *testing.T) {
 	}
 }
 
-func TestPurgedIsForgottenThoughNobodyTakes(t *testing.T) {
+func TestTrimDropsPurgedSpans(t *testing.T) {
 	r := newRanked()
 	for range 100 {
 		from := r.live.last + 1
@@ -180,7 +180,7 @@ func TestPurgedIsForgottenThoughNobodyTakes(t *testing.T) {
 	}
 }
 
-func TestAMessageCostsAtMostSixteenBytes(t *testing.T) {
+func TestSpanMemoryPerMessage(t *testing.T) {
 	if unsafe.Sizeof(span{}) != 16 {
 		t.Errorf("a span has %d bytes", unsafe.Sizeof(span{}))
 	}
@@ -189,18 +189,18 @@ func TestAMessageCostsAtMostSixteenBytes(t *testing.T) {
 	for i := range n {
 		r.publish(uint8(i % 3))
 	}
-	room := 0
+	capacity := 0
 	for i := range r.ranks.by {
 		for _, b := range r.ranks.by[i].fresh.blocks {
-			room += cap(b)
+			capacity += cap(b)
 		}
 	}
-	if room > n+3*blockSpans {
-		t.Errorf("room for %d spans, for %d messages", room, n)
+	if capacity > n+3*blockSpans {
+		t.Errorf("room for %d spans, for %d messages", capacity, n)
 	}
 }
 
-func TestUsualMessagesCostNothing(t *testing.T) {
+func TestDefaultRankAllocatesNoRanks(t *testing.T) {
 	r := newRanked()
 	r.publish(slices.Repeat([]uint8{5}, 1000)...)
 	if r.ranks.by != nil {
@@ -211,14 +211,14 @@ func TestUsualMessagesCostNothing(t *testing.T) {
 func TestRankedNextDoesNotAllocate(t *testing.T) {
 	q := NewRanked(false, Ranks{N: 10, Usual: 5, Of: func(seq mq.Seq) uint8 { return uint8(seq % 10) }})
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 10})
-	live := &run{}
+	live := &liveRange{}
 	step := func() {
 		for range 10 {
 			live.last++
 			q.Enqueued(live.last, uint8(live.last%10))
 		}
 		for range 10 {
-			seq, k, _, _, ok := q.Next(live, everything)
+			seq, k, _, _, ok := q.Next(live, noLimit)
 			if !ok {
 				t.Fatal("nothing")
 			}
@@ -234,11 +234,11 @@ func TestRankedNextDoesNotAllocate(t *testing.T) {
 	}
 }
 
-func TestNoMessageOfAnyRankIsLostOrHandedOutTwice(t *testing.T) {
+func TestRankedNoLossOrDuplicate(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := newRanked(rapid.SliceOfN(rapid.Uint8Range(0, 9), 0, 100).Draw(t, "ranks")...)
 		limit := mq.Seq(rapid.IntRange(0, 120).Draw(t, "limit"))
-		had := map[mq.Seq]int{}
+		consumed := map[mq.Seq]int{}
 		for i := range rapid.IntRange(1, 3).Draw(t, "consumers") {
 			attach(t, r.Queue, Consumer{Key: key(1, i), Prefetch: uint32(rapid.IntRange(0, 5).Draw(t, "prefetch"))})
 		}
@@ -248,7 +248,7 @@ func TestNoMessageOfAnyRankIsLostOrHandedOutTwice(t *testing.T) {
 				case 0:
 					r.Return(g.k, []mq.Seq{g.seq})
 				case 1:
-					had[g.seq]++
+					consumed[g.seq]++
 					r.live.settle(r.Queue, g.seq)
 				}
 			}
@@ -263,11 +263,11 @@ func TestNoMessageOfAnyRankIsLostOrHandedOutTwice(t *testing.T) {
 			t.Fatalf("out of order: %v", rest)
 		}
 		for _, seq := range rest {
-			had[seq]++
+			consumed[seq]++
 		}
 		for seq := mq.Seq(1); seq <= r.live.last; seq++ {
-			if had[seq] != 1 {
-				t.Fatalf("%d was had %d times", seq, had[seq])
+			if consumed[seq] != 1 {
+				t.Fatalf("%d was had %d times", seq, consumed[seq])
 			}
 		}
 	})
@@ -281,7 +281,7 @@ func BenchmarkRanked(b *testing.B) {
 	for b.Loop() {
 		i++
 		q.Enqueued(i, uint8(i%4))
-		if _, _, _, _, ok := q.Next(all, everything); !ok {
+		if _, _, _, _, ok := q.Next(allLive, noLimit); !ok {
 			b.Fatal("nothing")
 		}
 		q.Link(k, 1, 0)

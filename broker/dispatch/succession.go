@@ -2,13 +2,13 @@ package dispatch
 
 import "warren/internal/ordered"
 
-// succession orders the attached consumers of a queue with a single active consumer: by falling
+// standbyList orders the attached consumers of a queue with a single active consumer: by falling
 // priority, and then the oldest first.
-type succession struct {
+type standbyList struct {
 	levels ordered.Map[int32, *ordered.Map[uint64, int32]] // holders by inverted priority and age
 }
 
-func (s *succession) add(h *holder, i int32) {
+func (s *standbyList) add(h *holder, i int32) {
 	level, ok := s.levels.Get(^h.Priority)
 	if !ok {
 		level = new(ordered.Map[uint64, int32])
@@ -17,14 +17,14 @@ func (s *succession) add(h *holder, i int32) {
 	level.Set(h.age, i)
 }
 
-func (s *succession) remove(h *holder) {
+func (s *standbyList) remove(h *holder) {
 	if level, ok := s.levels.Get(^h.Priority); ok && level.Delete(h.age) && level.Len() == 0 {
 		s.levels.Delete(^h.Priority)
 	}
 }
 
 // first returns the holder that comes first, or noHolder.
-func (s *succession) first() int32 {
+func (s *standbyList) first() int32 {
 	_, level, ok := s.levels.First()
 	if !ok {
 		return noHolder

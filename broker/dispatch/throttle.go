@@ -5,7 +5,7 @@ package dispatch
 
 // NextConsumer returns the consumer that would get the next message.
 func (q *Queue) NextConsumer() (k Key, ok bool) {
-	if i := q.turn(); i != noHolder {
+	if i := q.nextHolder(); i != noHolder {
 		return q.holders[i].Key, true
 	}
 	return Key{}, false
@@ -16,7 +16,7 @@ func (q *Queue) Throttle(k Key) {
 	if i, ok := q.byKey[k]; ok && !q.holders[i].throttled {
 		q.holders[i].throttled = true
 		q.throttled = append(q.throttled, i)
-		q.refresh(i)
+		q.updateRing(i)
 	}
 }
 
@@ -25,7 +25,7 @@ func (q *Queue) Unthrottle() {
 	for _, i := range q.throttled {
 		if h := &q.holders[i]; h.throttled { // otherwise the consumer is gone
 			h.throttled = false
-			q.refresh(i)
+			q.updateRing(i)
 		}
 	}
 	q.throttled = q.throttled[:0]

@@ -5,16 +5,16 @@ import "math"
 // halfLifeMs is after how long a moment counts half in the utilisation.
 const halfLifeMs = 1000
 
-// waiting is a moving average of the time in which messages waited for a consumer with credit.
-type waiting struct {
-	now     bool
+// waitAverage is a moving average of the time in which messages waited for a consumer with credit.
+type waitAverage struct {
+	waiting bool
 	sinceMs int64   // when now last changed
 	share   float64 // the average at that time
 }
 
-func (w *waiting) at(nowMs int64) float64 {
+func (w *waitAverage) at(nowMs int64) float64 {
 	target := 0.0
-	if w.now {
+	if w.waiting {
 		target = 1
 	}
 	if nowMs <= w.sinceMs {
@@ -26,8 +26,8 @@ func (w *waiting) at(nowMs int64) float64 {
 // Dispatched hears that all that could be handed out has been, of count live messages.
 func (q *Queue) Dispatched(nowMs int64, count uint64) {
 	waits := count > uint64(q.held+q.nDeferred) && !q.Able()
-	if w := &q.waiting; waits != w.now {
-		*w = waiting{now: waits, sinceMs: nowMs, share: w.at(nowMs)}
+	if w := &q.waiting; waits != w.waiting {
+		*w = waitAverage{waiting: waits, sinceMs: nowMs, share: w.at(nowMs)}
 	}
 }
 

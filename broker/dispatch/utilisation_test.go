@@ -2,7 +2,7 @@ package dispatch
 
 import "testing"
 
-func TestUtilisationIsTheTimeWithoutWaitingMessages(t *testing.T) {
+func TestUtilisation(t *testing.T) {
 	q := New(false)
 	q.Dispatched(1000, 3)
 	if got := q.Utilisation(2000); got != 0 {

@@ -24,7 +24,7 @@ func (q *Queue) First(live Live) (seq mq.Seq, ok bool) {
 		return seq, ok
 	}
 	q.trimReturns(&q.returns, live)
-	fresh, any := q.fresh(live)
+	fresh, any := q.firstFresh(live)
 	if len(q.returns) > 0 && (!any || q.returns[0] < fresh) {
 		return q.returns[0], true
 	}
@@ -58,9 +58,9 @@ func (q *Queue) withdraw(seq mq.Seq, k Key) {
 		q.checkIn(seq, s)
 		before = true
 	} else {
-		q.leaveOut(s)
+		q.uncountUnheld(s)
 	}
-	q.checkOut(seq, q.holder(k), true, before)
+	q.checkOut(seq, q.ensureHolder(k), true, before)
 }
 
 // WithdrawFrom withdraws what k holds of seqs and has not settled, and calls
@@ -73,7 +73,7 @@ func (q *Queue) WithdrawFrom(k Key, seqs []mq.Seq, each func(mq.Seq)) {
 	for _, seq := range seqs {
 		// Without settling: what is on its way out needs no second decision.
 		// With its last seq the holder itself may go, and then nothing is its.
-		if s := q.out.get(seq); s.of(i) && s&settling == 0 {
+		if s := q.out.get(seq); s.isHeldBy(i) && s&settling == 0 {
 			q.Withdraw(seq)
 			each(seq)
 		}
@@ -88,7 +88,7 @@ func (q *Queue) WithdrawAll(k Key, each func(mq.Seq)) {
 		return
 	}
 	var seqs []mq.Seq
-	q.eachOf(i, func(seq mq.Seq, s slot) {
+	q.forEachHeld(i, func(seq mq.Seq, s slot) {
 		if s&settling == 0 {
 			seqs = append(seqs, seq)
 		}
@@ -104,7 +104,7 @@ func (q *Queue) Restore(seq mq.Seq) {
 		q.nDeferred--
 		q.makeReady(seq, returned)
 	} else if i, held := s.held(); held && q.holders[i].isLeader() {
-		q.giveBack(seq, s)
+		q.requeueHeld(seq, s)
 	}
 }
 
@@ -115,12 +115,12 @@ func (q *Queue) Keep(seq mq.Seq) {
 	i, held := s.held()
 	switch {
 	case !held || !q.holders[i].isLeader():
-	case s&again == 0:
+	case s&maybeDelivered == 0:
 		q.checkIn(seq, s)
-		q.forgetTime(seq)
+		q.clearCheckoutTime(seq)
 		q.makeReady(seq, unsent)
 	default:
-		q.giveBack(seq, s)
+		q.requeueHeld(seq, s)
 	}
 }
 
@@ -134,9 +134,9 @@ func (q *Queue) Defer(seq mq.Seq) {
 		return
 	case held:
 		q.checkIn(seq, s)
-		q.forgetTime(seq)
+		q.clearCheckoutTime(seq)
 	default:
-		q.leaveOut(s)
+		q.uncountUnheld(s)
 	}
 	q.out.set(seq, deferred)
 	q.nDeferred++
@@ -168,11 +168,11 @@ func (q *Queue) heldBy(k Key) int {
 }
 
 // Able reports whether there is a consumer that would get the next message.
-func (q *Queue) Able() bool { return q.turn() != noHolder }
+func (q *Queue) Able() bool { return q.nextHolder() != noHolder }
 
 // Credit is how many messages the consumers would take if they were ready.
 func (q *Queue) Credit() int {
-	if q.turn() == noHolder {
+	if q.nextHolder() == noHolder {
 		return 0
 	}
 	if q.singleActive {

@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-func TestFirstIsWhatComesNextAndStaysReady(t *testing.T) {
+func TestFirstPeeksHead(t *testing.T) {
 	q, l := New(false), messages(3)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 2})
 	for range 2 {
@@ -15,7 +15,7 @@ func TestFirstIsWhatComesNextAndStaysReady(t *testing.T) {
 			t.Fatalf("got %d, %v; want 1", seq, ok)
 		}
 	}
-	drain(q, l, everything)
+	drain(q, l, noLimit)
 	if seq, ok := q.First(l); seq != 3 || !ok {
 		t.Fatalf("got %d, %v; want 3: the others are checked out", seq, ok)
 	}
@@ -29,11 +29,11 @@ func TestFirstIsWhatComesNextAndStaysReady(t *testing.T) {
 	}
 }
 
-func TestWithdrawnGoesToNobody(t *testing.T) {
+func TestWithdrawnNotDelivered(t *testing.T) {
 	q, l := New(false), messages(4)
 	q.Withdraw(1) // fresh
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 2})
-	drain(q, l, everything) // 2 and 3
+	drain(q, l, noLimit) // 2 and 3
 	q.Return(key(1, 1), []mq.Seq{2})
 	q.Withdraw(2) // returned
 	var held []mq.Seq
@@ -44,7 +44,7 @@ func TestWithdrawnGoesToNobody(t *testing.T) {
 	q.DropIncarnation(1)
 	q.Claim(key(2, 1), []mq.Seq{1, 2, 3}, l)
 	attach(t, q, Consumer{Key: key(2, 1)})
-	if got := drain(q, l, everything); len(got) != 1 || got[0].seq != 4 {
+	if got := drain(q, l, noLimit); len(got) != 1 || got[0].seq != 4 {
 		t.Fatalf("handed out %v, want 4 alone", got)
 	}
 	l.settle(q, 1, 2, 3)
@@ -56,7 +56,7 @@ func TestWithdrawnGoesToNobody(t *testing.T) {
 func TestWithdrawingFreesPrefetch(t *testing.T) {
 	q, l := New(false), messages(3)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 1})
-	drain(q, l, everything)
+	drain(q, l, noLimit)
 	if q.Able() {
 		t.Fatal("able beyond its prefetch")
 	}
@@ -64,24 +64,24 @@ func TestWithdrawingFreesPrefetch(t *testing.T) {
 	if !q.Able() {
 		t.Fatal("not able, though it holds nothing")
 	}
-	if got := drain(q, l, everything); len(got) != 1 || got[0].seq != 2 {
+	if got := drain(q, l, noLimit); len(got) != 1 || got[0].seq != 2 {
 		t.Fatalf("got %v, want 2", got)
 	}
 }
 
-func TestSingleActiveConsumerDoesNotWaitForWhatIsWithdrawn(t *testing.T) {
+func TestSingleActiveIgnoresWithdrawn(t *testing.T) {
 	q, l := New(true), messages(3)
 	attach(t, q, Consumer{Key: key(1, 1)})
 	q.Withdraw(1)
-	if got := drain(q, l, everything); len(got) != 2 {
+	if got := drain(q, l, noLimit); len(got) != 2 {
 		t.Fatalf("got %v, want 2 and 3", got)
 	}
 }
 
-func TestRestoredIsReadyAtItsPlaceAgain(t *testing.T) {
+func TestRestoreKeepsPosition(t *testing.T) {
 	q, l := New(false), messages(4)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 3})
-	drain(q, l, everything) // 1 to 3
+	drain(q, l, noLimit) // 1 to 3
 	q.Settling(2)
 	var back []mq.Seq
 	q.WithdrawAll(key(1, 1), func(seq mq.Seq) { back = append(back, seq) })
@@ -95,12 +95,12 @@ func TestRestoredIsReadyAtItsPlaceAgain(t *testing.T) {
 	if seq, ok := q.First(l); seq != 1 || !ok || q.Withdrawn() != 0 || !q.Held(2) {
 		t.Fatalf("%d comes first, %d are withdrawn", seq, q.Withdrawn())
 	}
-	if got := drain(q, l, everything); len(got) != 3 || got[0].seq != 1 || !got[0].redelivered || got[1].seq != 3 {
+	if got := drain(q, l, noLimit); len(got) != 3 || got[0].seq != 1 || !got[0].redelivered || got[1].seq != 3 {
 		t.Errorf("got %v", got)
 	}
 }
 
-func TestCreditIsWhatConsumersWouldTakeAtOnce(t *testing.T) {
+func TestCredit(t *testing.T) {
 	for _, single := range []bool{false, true} {
 		q, l := New(single), messages(1000)
 		if got := q.Credit(); got != 0 {
@@ -110,7 +110,7 @@ func TestCreditIsWhatConsumersWouldTakeAtOnce(t *testing.T) {
 		q.Suspend(2, true)
 		q.Link(key(1, 1), -10, 0) // a peer cannot take any away
 		for got := q.Credit(); ; got = q.Credit() {
-			if _, _, _, _, ok := q.Next(l, everything); !ok {
+			if _, _, _, _, ok := q.Next(l, noLimit); !ok {
 				if got != 0 {
 					t.Errorf("single=%v: they do not take %d", single, got)
 				}
@@ -132,7 +132,7 @@ func TestDeferredIsNeitherReadyNorCheckedOut(t *testing.T) {
 	q, l := New(false), messages(3)
 	attach(t, q, Consumer{Key: key(1, 1)})
 	q.Defer(1)
-	if got := drain(q, l, everything); len(got) != 2 || got[0].seq != 2 || got[1].seq != 3 {
+	if got := drain(q, l, noLimit); len(got) != 2 || got[0].seq != 2 || got[1].seq != 3 {
 		t.Fatalf("handed out %v, want 2 and 3", got)
 	}
 	if held := q.HeldSeqs(); !slices.Equal(held, []mq.Seq{2, 3}) || q.Unacked() != 2 || q.Deferred() != 1 || q.Held(1) {
@@ -144,15 +144,15 @@ func TestDeferredIsNeitherReadyNorCheckedOut(t *testing.T) {
 	q.DropIncarnation(1)
 	q.Restore(1)
 	attach(t, q, Consumer{Key: key(2, 1)})
-	if got := drain(q, l, everything); len(got) != 3 || got[0].seq != 1 || !got[0].redelivered || q.Deferred() != 0 {
+	if got := drain(q, l, noLimit); len(got) != 3 || got[0].seq != 1 || !got[0].redelivered || q.Deferred() != 0 {
 		t.Fatalf("handed out %v, want 1 again, at its place", got)
 	}
 }
 
-func TestWhatSomebodyHoldsIsNotDeferred(t *testing.T) {
+func TestDeferSkipsHeldMessages(t *testing.T) {
 	q, l := New(false), messages(2)
 	attach(t, q, Consumer{Key: key(1, 1)})
-	drain(q, l, everything)
+	drain(q, l, noLimit)
 	q.Withdraw(2)
 	q.Defer(1)
 	q.Defer(2)
@@ -168,10 +168,10 @@ func TestWhatSomebodyHoldsIsNotDeferred(t *testing.T) {
 	}
 }
 
-func TestWhatIsKeptIsAsIfItHadNotBeenWithdrawn(t *testing.T) {
+func TestKeepUndoesWithdraw(t *testing.T) {
 	q, l := New(false), messages(4)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 1})
-	drain(q, l, everything) // 1
+	drain(q, l, noLimit) // 1
 	for seq := range mq.Seq(4) {
 		q.Withdraw(seq + 1)
 		if held, leaving, _ := q.Standing(seq + 1); !held || !leaving {
@@ -185,7 +185,7 @@ func TestWhatIsKeptIsAsIfItHadNotBeenWithdrawn(t *testing.T) {
 		t.Errorf("%d are withdrawn, and the first one had been handed out: %v", q.Withdrawn(), again)
 	}
 	attach(t, q, Consumer{Key: key(1, 2)})
-	got := drain(q, l, everything)
+	got := drain(q, l, noLimit)
 	if len(got) != 4 {
 		t.Fatalf("handed out %v", got)
 	}
