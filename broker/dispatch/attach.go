@@ -6,9 +6,8 @@ import (
 	"warren/mq"
 )
 
-// Attach adds a consumer. For a Key that is there already it changes what the
-// consumer asks for, keeps what it holds, and starts its link over: its node
-// has resumed on a new connection.
+// Attach adds a consumer. For a known Key it updates the settings, keeps the held messages and resets the
+// link credit, because the consumer's node has resumed on a new connection.
 func (q *Queue) Attach(c Consumer) error {
 	i, known := q.byKey[c.Key]
 	others := q.attached
@@ -38,8 +37,8 @@ func (q *Queue) Attach(c Consumer) error {
 	return nil
 }
 
-// Resize changes how many deliveries a consumer may hold unsettled. What it
-// holds stays, and so does its link. Nothing happens if k is no consumer.
+// SetPrefetch changes a consumer's prefetch limit. Its held messages and link credit are unchanged. It does
+// nothing if k is not attached.
 func (q *Queue) Resize(k Key, prefetch uint32) {
 	i, ok := q.byKey[k]
 	if !ok || !q.holders[i].attached {
@@ -52,23 +51,22 @@ func (q *Queue) Resize(k Key, prefetch uint32) {
 	q.updateRing(i)
 }
 
-// SetTimeout changes how long a consumer may hold a delivery, also those that it
-// holds. Nothing happens if k is no consumer and holds nothing.
+// SetTimeout changes how long k may hold a delivery, including those it already holds. It does nothing if k
+// is unknown.
 func (q *Queue) SetTimeout(k Key, timeout uint32) {
 	if i, ok := q.byKey[k]; ok {
 		q.holders[i].Timeout = timeout
 	}
 }
 
-// otherIsExclusive reports whether a consumer other than k has the queue for itself.
+// otherIsExclusive reports whether a consumer other than k has exclusive use of the queue.
 func (q *Queue) otherIsExclusive(k Key) bool {
 	return q.exclusive != noHolder && q.holders[q.exclusive].Key != k
 }
 
-// Detach ends a consumer, and says whether there was one. With requeue what k
-// holds is ready again, except what is settling: a client that acks and closes
-// its channel has acked. The rest, and without requeue all, stays checked out
-// to k until it is settled or returned.
+// Detach removes a consumer and reports whether it was attached. With requeue, its messages become ready,
+// except those that are settling: an ack sent before the channel closed must count. All other messages stay
+// checked out to k until they are settled or returned.
 func (q *Queue) Detach(k Key, requeue bool) (existed bool) {
 	i, ok := q.byKey[k]
 	if !ok {
@@ -87,7 +85,7 @@ func (q *Queue) Detach(k Key, requeue bool) (existed bool) {
 	return existed
 }
 
-// detachHolder ends what holder i is as a consumer. What it holds stays with it.
+// detachHolder stops deliveries to holder i, which keeps its messages.
 func (q *Queue) detachHolder(i int32) {
 	h := &q.holders[i]
 	if h.queued {
@@ -99,11 +97,11 @@ func (q *Queue) detachHolder(i int32) {
 		q.nDetached += h.held
 		q.removeFromTotals(i)
 	}
-	h.NoAck = false // what it claims from now on is to be settled
+	h.NoAck = false // messages that it claims later need a settlement
 	q.releaseIfUnused(i)
 }
 
-// addToTotals enters the settings of an attached consumer in the queue's sums and indexes.
+// addToTotals adds an attached consumer to the queue's sums and indexes.
 func (q *Queue) addToTotals(i int32) {
 	h := &q.holders[i]
 	q.wanted += h.maxHeld()
@@ -115,7 +113,7 @@ func (q *Queue) addToTotals(i int32) {
 	}
 }
 
-// removeFromTotals undoes count.
+// removeFromTotals undoes addToTotals.
 func (q *Queue) removeFromTotals(i int32) {
 	h := &q.holders[i]
 	q.wanted -= h.maxHeld()
@@ -125,8 +123,8 @@ func (q *Queue) removeFromTotals(i int32) {
 	q.standby.remove(h)
 }
 
-// DropIncarnation ends all that an incarnation of a node has here, for good; what it holds
-// is ready again, also what is settling: its settlements may never count now.
+// DropIncarnation removes all consumers of an incarnation and requeues their messages. This includes settling
+// messages, because their settlements may never commit.
 func (q *Queue) DropIncarnation(s mq.IncarnationID) {
 	for _, k := range q.Keys(s) {
 		i := q.byKey[k]
@@ -137,7 +135,8 @@ func (q *Queue) DropIncarnation(s mq.IncarnationID) {
 	q.electActive()
 }
 
-// Rename gives all that a run has to another one of the same node, which has nothing yet.
+// RenameIncarnation transfers all state of an incarnation to another one of the same node, which must have
+// none.
 func (q *Queue) Rename(from, to mq.IncarnationID) {
 	for _, k := range q.Keys(from) {
 		i := q.byKey[k]
@@ -150,8 +149,8 @@ func (q *Queue) Rename(from, to mq.IncarnationID) {
 	}
 }
 
-// Suspend stops deliveries to a run's consumers, also to those that attach
-// later, or lets them go on. What they hold stays theirs.
+// Suspend stops or resumes deliveries to an incarnation's consumers, including those that attach later. They
+// keep their messages.
 func (q *Queue) Suspend(s mq.IncarnationID, on bool) {
 	if on == slices.Contains(q.suspended, s) {
 		return
@@ -169,20 +168,19 @@ func (q *Queue) Suspend(s mq.IncarnationID, on bool) {
 	}
 }
 
-// Link gives link credit back to a consumer, at most up to what it started
-// with.
+// AddLinkCredit returns link credit to a consumer, up to its initial credit.
 func (q *Queue) Link(k Key, messages, bytes int) {
 	if i, ok := q.byKey[k]; ok {
 		h := &q.holders[i]
-		// Bounded on the way in: a peer's numbers must not overflow.
+		// Clamp the peer's values to prevent overflow.
 		h.messages = min(q.linkMessages, h.messages+min(max(messages, 0), 1<<30))
 		h.bytes = min(LinkBytes, h.bytes+min(max(bytes, 0), 1<<30))
 		q.updateRing(i)
 	}
 }
 
-// Unread takes off a consumer's link credit what its node still has for the client: the credit
-// for that comes back through Link. It may go below zero, since leaders of older builds give more.
+// DeductUnread reduces a consumer's link credit by what its node still buffers for the client. That credit
+// returns through AddLinkCredit. The result may be negative, because leaders of older builds grant more.
 func (q *Queue) Unread(k Key, messages, bytes int) {
 	if i, ok := q.byKey[k]; ok {
 		q.holders[i].messages -= messages
@@ -191,9 +189,9 @@ func (q *Queue) Unread(k Key, messages, bytes int) {
 	}
 }
 
-// Sent takes the size of a delivery off its consumer's link credit, which may
-// go below zero: the last message before it is used up may be of any size. The consumer
-// gets the next one when less than linkBytes, at most LinkBytes, is unread.
+// Sent deducts a delivery's size from the consumer's link credit. The credit may become negative, because the
+// last message can be of any size. The consumer gets the next message when fewer than linkBytes (at most
+// LinkBytes) are unread.
 func (q *Queue) Sent(k Key, bytes, linkBytes int) {
 	if i, ok := q.byKey[k]; ok {
 		q.holders[i].bytes -= bytes
@@ -202,11 +200,11 @@ func (q *Queue) Sent(k Key, bytes, linkBytes int) {
 	}
 }
 
-// Consumers is how many consumers are attached.
+// Consumers returns the number of attached consumers.
 func (q *Queue) Consumers() int { return q.attached }
 
-// Keys returns whoever of run s is attached or holds something, in no
-// particular order that means anything, but always the same one.
+// Keys returns the keys of incarnation s that are attached or hold messages, in an arbitrary but
+// deterministic order.
 func (q *Queue) Keys(s mq.IncarnationID) []Key {
 	var keys []Key
 	for i := range q.holders {
@@ -225,17 +223,16 @@ func (q *Queue) Active() (Key, bool) {
 	return q.holders[q.active].Key, true
 }
 
-// What WantReserve asks for ahead of the cursor. The more it is, the fewer
-// entries; the less, the fewer messages are wrongly told as redelivered after
-// a failure.
+// Bounds on how far WantReserve is ahead of the cursor. A larger reservation needs fewer log entries; a
+// smaller one wrongly flags fewer messages as redelivered after a failure.
 const (
 	reserveMin = 1024
 	reserveMax = 1 << 16
 )
 
-// WantReserve is the delivered high-water mark to reserve: four times what the
-// consumers may hold ahead of the cursor, within limits. What comes next of a
-// sorted queue may be any seq up to the last, so it is ahead of that.
+// WantReserve returns the delivered high-water mark to reserve: the cursor plus four times what the consumers
+// may hold, within bounds. A sorted queue can deliver any seq next, so its reservation starts after the last
+// seq.
 func (q *Queue) WantReserve() mq.Seq {
 	from := q.cursor
 	if q.ranks.isSorted() {

@@ -7,48 +7,47 @@ import (
 	"warren/mq"
 )
 
-// The link credit that a consumer starts with: how much may be on its way to
-// its home node, or wait there for the client's socket.
+// A consumer's initial link credit limits what is in transit to its home node or buffered there for the
+// client's socket.
 const (
 	LinkMessages = 2000
 	LinkBytes    = 8 << 20
 )
 
-// Key names whoever holds messages: a consumer, or what a session took with
-// basic.get.
+// Key identifies a holder of messages: a consumer, or a session that uses basic.get.
 type Key struct {
 	Incarnation mq.IncarnationID
 	Consumer    mq.ConsumerID
 }
 
-// Consumer is what a consumer asks for.
+// Consumer holds a consumer's settings.
 type Consumer struct {
 	Key
-	Prefetch  uint32 // deliveries that may be unsettled; 0 means any number, mq.NoCredit none
-	NoAck     bool   // no limit by Prefetch but mq.NoCredit: the leader settles what it sends
+	Prefetch  uint32 // limit of unsettled deliveries; 0 means unlimited, mq.NoCredit none
+	NoAck     bool   // the leader settles each delivery; Prefetch is ignored unless it is mq.NoCredit
 	Exclusive bool
 	Priority  int32
-	Timeout   uint32 // how long it may hold a delivery, in the unit of Queue.Time; 0 means for ever
+	Timeout   uint32 // how long it may hold a delivery, in the unit of Queue.SetTime; 0 means no limit
 }
 
-// Latest places a consumer's latest delivery among those of the queue's other consumers. The seq alone
-// cannot: requeued messages and priorities break its order.
+// Latest orders a consumer's latest delivery relative to those of other consumers. The seq alone is not
+// enough, because requeues and priorities reorder messages.
 type Latest struct {
-	Arrived uint64 // the metadata index at which the queue had come to its group
+	Arrived uint64 // metadata index at which the queue was placed in its group
 	Term    uint64 // of the leader that sent it
 	Seq     mq.Seq // the highest from that leader; 0 before the first delivery
-	// Lapsed says that the run of the consumer's node has ended since. Only then can one leader have
-	// served another consumer of the same priority after it, and possibly with the same messages.
+	// Lapsed is set if the incarnation of the consumer's node has ended since. Only then can the same leader
+	// have served another consumer of equal priority later, possibly with the same messages.
 	Lapsed bool
 }
 
-// Before reports whether l is taken to be earlier than other.
+// Before reports whether l is considered earlier than other.
 func (l Latest) Before(other Latest) bool {
 	return other.supersedes(l) || !l.supersedes(other) && l.Seq < other.Seq
 }
 
-// supersedes reports whether l is later than other, whatever their seqs are. A node of an older build
-// reports only the seq, so that is unknown for its consumers.
+// supersedes reports whether l is later than other regardless of their seqs. It returns false for consumers
+// on nodes of older builds, which report only the seq.
 func (l Latest) supersedes(other Latest) bool {
 	if l == (Latest{Seq: l.Seq}) || other == (Latest{Seq: other.Seq}) {
 		return false
@@ -57,22 +56,22 @@ func (l Latest) supersedes(other Latest) bool {
 	return c > 0 || c == 0 && !l.Lapsed && other.Lapsed
 }
 
-// holder is a consumer, or one that is gone (or was never there: basic.get)
-// and still holds something. It is free when it is neither.
+// holder is an attached consumer, or a detached consumer or basic.get session that still holds messages.
+// Otherwise its entry is free.
 type holder struct {
 	Consumer
 	attached  bool
 	suspended bool
 	throttled bool
-	served    bool   // got something from this leader
-	age       uint64 // order of attaching
+	served    bool   // has received a delivery from this leader
+	age       uint64 // attach order
 	latest    mq.Seq // see Queue.latestOf
 	earlier   Latest // see Queue.WasServed
-	held      int    // checked out to it
-	unsettled int    // of these, that use its prefetch
+	held      int    // number of messages checked out to it
+	unsettled int    // held messages that count against its prefetch
 	messages  int    // link credit
 	bytes     int
-	withheld  int // of bytes, that it may not use; see Queue.Sent
+	withheld  int // part of bytes that it may not use; see Queue.Sent
 
 	list    heldList
 	counted int // its part of Queue.credit
@@ -81,7 +80,6 @@ type holder struct {
 	prev, next int32
 }
 
-// canReceive reports whether h may get a message.
 func (h *holder) canReceive() bool { return !h.throttled && h.hasCredit() }
 
 func (h *holder) hasCredit() bool {
@@ -89,7 +87,7 @@ func (h *holder) hasCredit() bool {
 		(h.Prefetch == 0 || h.NoAck || h.unsettled < int(h.Prefetch))
 }
 
-// credit is how many messages h can take at once.
+// credit returns how many messages h can take at once.
 func (h *holder) credit() int {
 	if h.Prefetch == 0 || h.NoAck {
 		return h.messages
@@ -97,7 +95,7 @@ func (h *holder) credit() int {
 	return min(h.messages, int(h.Prefetch)-h.unsettled)
 }
 
-// maxHeld is how many deliveries h may hold, for WantReserve.
+// maxHeld returns how many deliveries h may hold, for WantReserve.
 func (h *holder) maxHeld() uint64 {
 	switch {
 	case h.Prefetch == 0, h.NoAck:
@@ -108,8 +106,8 @@ func (h *holder) maxHeld() uint64 {
 	return uint64(h.Prefetch)
 }
 
-// level is the ring of the able consumers of one priority, which exists while there are
-// any. first is whose turn it is.
+// level is the round-robin ring of the consumers of one priority that can receive. It exists only while it is
+// not empty. first gets the next message.
 type level struct {
 	priority int32
 	first    int32
@@ -117,7 +115,7 @@ type level struct {
 
 const noHolder = -1
 
-// findLevel returns the place of a priority in q.levels.
+// findLevel returns the index of a priority in q.levels.
 func (q *Queue) findLevel(priority int32) (at int, found bool) {
 	if len(q.levels) == 0 || q.levels[0].priority <= priority {
 		return 0, len(q.levels) > 0 && q.levels[0].priority == priority
@@ -125,8 +123,8 @@ func (q *Queue) findLevel(priority int32) (at int, found bool) {
 	return slices.BinarySearchFunc(q.levels, priority, func(l level, p int32) int { return cmp.Compare(p, l.priority) })
 }
 
-// updateRing puts holder i into its ring, or out of it, as it is able. Whatever
-// changes credit calls it.
+// updateRing adds holder i to its ring or removes it, depending on whether it can receive. It must be called
+// after every change of credit.
 func (q *Queue) updateRing(i int32) {
 	h := &q.holders[i]
 	if !h.canReceive() {
@@ -143,7 +141,7 @@ func (q *Queue) updateRing(i int32) {
 	if at, found := q.findLevel(h.Priority); !found {
 		h.prev, h.next = i, i
 		q.levels = slices.Insert(q.levels, at, level{h.Priority, i})
-	} else { // before the first: the last in turn
+	} else { // insert at the end of the ring
 		first := q.levels[at].first
 		h.next, h.prev = first, q.holders[first].prev
 		q.holders[h.prev].next, q.holders[h.next].prev = i, i
@@ -165,15 +163,15 @@ func (q *Queue) dequeue(i int32) {
 	h.queued, h.counted = false, 0
 }
 
-// nextHolder returns who gets the next message.
+// nextHolder returns the holder that gets the next message, or noHolder.
 func (q *Queue) nextHolder() int32 {
 	if len(q.levels) == 0 {
 		return noHolder
 	}
 	if q.singleActive {
-		// Nobody gets anything while another consumer holds something: so a switch
-		// to a more urgent one waits until what the last active one holds is settled
-		// or returned. One that was cancelled is not waited for.
+		// Deliver nothing while another attached consumer holds messages, so a switch to a higher priority
+		// waits until the previous consumer has settled or returned them. Cancelled consumers do not delay
+		// the switch.
 		if a := q.active; a != noHolder && q.holders[a].queued && q.holders[a].held == q.held-q.nDetached {
 			return a
 		}
@@ -182,8 +180,8 @@ func (q *Queue) nextHolder() int32 {
 	return q.levels[0].first
 }
 
-// electActive chooses the single active consumer: the one of highest priority, and
-// of these the one that is already, or else the oldest.
+// electActive chooses the single active consumer: the highest priority wins, then the current active
+// consumer, then the oldest.
 func (q *Queue) electActive() {
 	if !q.singleActive {
 		return
@@ -194,7 +192,7 @@ func (q *Queue) electActive() {
 	}
 }
 
-// ensureHolder returns the place of k, made if need be.
+// ensureHolder returns the index of k's holder, creating it if necessary.
 func (q *Queue) ensureHolder(k Key) int32 {
 	if i, ok := q.byKey[k]; ok {
 		return i
@@ -212,7 +210,7 @@ func (q *Queue) ensureHolder(k Key) int32 {
 	return i
 }
 
-// releaseIfUnused frees the place of a holder that is not needed any more.
+// releaseIfUnused frees holder i if it is detached and holds no messages.
 func (q *Queue) releaseIfUnused(i int32) {
 	if h := &q.holders[i]; !h.attached && h.held == 0 {
 		delete(q.byKey, h.Key)

@@ -6,13 +6,10 @@ import (
 	"warren/mq"
 )
 
-// Some consumers may hold a delivery only for so long. When each message was
-// checked out is noted beside the table of what is outstanding, at 4 bytes a
-// message, and only once such a consumer is there.
+// Checkout times are kept in a second table, at 4 bytes per message, and only once a consumer has a timeout.
 
-// Time says what time it is, in units of the caller's that count from 1 and do
-// not go back. From the first call on the queue notes when it checks out;
-// what is checked out already counts from now.
+// SetTime advances the clock. The caller chooses the unit; times start at 1 and never decrease. The first
+// call starts the recording of checkout times, and messages that are already checked out count from then.
 func (q *Queue) Time(now uint32) {
 	q.now = max(q.now, now)
 	if q.since != nil {
@@ -27,11 +24,9 @@ func (q *Queue) Time(now uint32) {
 	})
 }
 
-// RequeueTimedOut makes ready again what a consumer has held for longer than its
-// Patience, and calls each with it. What is settling is not waited for any
-// more, and a suspended run cannot be told: both are left alone. It
-// returns when it has to be called next, or false if there is nothing to wait
-// for.
+// RequeueTimedOut requeues messages held for longer than their consumer's Timeout and calls each for them. It
+// skips settling messages, and those of suspended incarnations, which cannot be notified. It returns the time
+// of the next call, or false if none is needed.
 func (q *Queue) RequeueTimedOut(each func(Key, mq.Seq)) (next uint32, waits bool) {
 	if q.since == nil {
 		return 0, false
@@ -42,7 +37,7 @@ func (q *Queue) RequeueTimedOut(each func(Key, mq.Seq)) (next uint32, waits bool
 			return true
 		}
 		h := &q.holders[i]
-		// One more, since it may have been checked out at the end of its unit.
+		// Add one, because the checkout may have been at the end of a time unit.
 		due := uint64(q.since.get(seq)) + uint64(h.Timeout) + 1
 		switch {
 		case due > uint64(q.now):
@@ -50,7 +45,7 @@ func (q *Queue) RequeueTimedOut(each func(Key, mq.Seq)) (next uint32, waits bool
 		case h.suspended:
 			next, waits = minDeadline(next, waits, uint64(q.now)+1)
 		default:
-			k := h.Key // with its last seq the holder itself may go
+			k := h.Key // requeueing its last seq may free the holder
 			q.requeueHeld(seq, s)
 			each(k, seq)
 		}
@@ -59,7 +54,7 @@ func (q *Queue) RequeueTimedOut(each func(Key, mq.Seq)) (next uint32, waits bool
 	return next, waits
 }
 
-// minDeadline is the first of what was waited for, if anything was, and due.
+// minDeadline returns the earlier of next and due. next is valid only if waits is set.
 func minDeadline(next uint32, waits bool, due uint64) (uint32, bool) {
 	if d := uint32(min(due, math.MaxUint32)); !waits || d < next {
 		return d, true
@@ -67,14 +62,12 @@ func minDeadline(next uint32, waits bool, due uint64) (uint32, bool) {
 	return next, true
 }
 
-// recordCheckoutTime notes that seq is checked out.
 func (q *Queue) recordCheckoutTime(seq mq.Seq) {
 	if q.since != nil {
 		q.since.set(seq, slot(q.now))
 	}
 }
 
-// clearCheckoutTime notes that seq is checked out no more.
 func (q *Queue) clearCheckoutTime(seq mq.Seq) {
 	if q.since != nil {
 		q.since.set(seq, none)

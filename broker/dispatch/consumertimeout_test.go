@@ -12,31 +12,31 @@ func TestRequeueTimedOut(t *testing.T) {
 	timed, untimed := key(1, 1), key(2, 1)
 	attach(t, q, Consumer{Key: timed, Timeout: 10, Prefetch: 1}, Consumer{Key: untimed, Prefetch: 2})
 	q.Time(1)
-	wantSeqs(t, "all that they may hold", drain(q, l, noLimit), 1, 2, 3)
+	wantSeqs(t, "up to prefetch", drain(q, l, noLimit), 1, 2, 3)
 	requeueAt := func(now uint32) (taken []mq.Seq, next uint32) {
 		q.Time(now)
 		next, _ = q.RequeueTimedOut(func(k Key, seq mq.Seq) {
 			if k != timed {
-				t.Errorf("%d was taken from %v", seq, k)
+				t.Errorf("requeued %d from %v, which has no timeout", seq, k)
 			}
 			taken = append(taken, seq)
 		})
 		return taken, next
 	}
 	if taken, next := requeueAt(11); taken != nil || next != 12 {
-		t.Errorf("took %v back too early, next at %d", taken, next)
+		t.Errorf("requeued %v, next = %d; want none, 12", taken, next)
 	}
 	if taken, next := requeueAt(12); !slices.Equal(taken, []mq.Seq{1}) || next != 0 {
-		t.Errorf("took back %v, next at %d", taken, next)
+		t.Errorf("requeued %v, next = %d; want [1], 0", taken, next)
 	}
 	again := drain(q, l, noLimit)
 	wantSeqs(t, "again", again, 1)
 	if !again[0].redelivered {
-		t.Error("it is not called redelivered")
+		t.Error("redelivered = false, want true")
 	}
 	q.Settling(1)
 	if taken, _ := requeueAt(100); taken != nil {
-		t.Errorf("took %v back, whose settlement is on its way", taken)
+		t.Errorf("requeued settling messages %v", taken)
 	}
 }
 
@@ -47,14 +47,14 @@ func TestTimeoutDeferredWhileSuspended(t *testing.T) {
 	drain(q, l, noLimit)
 	q.Suspend(1, true)
 	q.Time(50)
-	if next, waits := q.RequeueTimedOut(func(Key, mq.Seq) { t.Error("taken back, and nobody can be told") }); !waits || next != 51 {
+	if next, waits := q.RequeueTimedOut(func(Key, mq.Seq) { t.Error("requeued while suspended") }); !waits || next != 51 {
 		t.Errorf("next at %d, %v", next, waits)
 	}
 	q.Suspend(1, false)
 	n := 0
 	q.RequeueTimedOut(func(Key, mq.Seq) { n++ })
 	if n != 1 {
-		t.Errorf("%d taken back, want 1", n)
+		t.Errorf("%d requeued, want 1", n)
 	}
 }
 
@@ -62,7 +62,7 @@ func TestNoCheckoutTimesBeforeSetTime(t *testing.T) {
 	q, l := New(false), messages(10)
 	attach(t, q, Consumer{Key: key(1, 1)})
 	drain(q, l, noLimit)
-	if _, waits := q.RequeueTimedOut(func(Key, mq.Seq) { t.Error("taken back") }); waits || q.since != nil {
-		t.Error("times are noted")
+	if _, waits := q.RequeueTimedOut(func(Key, mq.Seq) { t.Error("unexpected requeue") }); waits || q.since != nil {
+		t.Error("checkout times recorded before SetTime")
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-// countingLive has the seqs 1..kept and from..last, and counts the seqs that it is asked about or passes.
+// countingLive contains the seqs 1..kept and from..last, and counts lookups and skipped seqs.
 type countingLive struct {
 	kept, from, last mq.Seq
 	steps            int
@@ -54,7 +54,7 @@ func TestClaimedMessagesScannedOnce(t *testing.T) {
 		drain(q, live, noLimit)
 	}
 	if live.steps > 2*n {
-		t.Errorf("%d steps beside %d claimed messages", live.steps, n)
+		t.Errorf("%d steps for %d claimed messages", live.steps, n)
 	}
 }
 
@@ -81,7 +81,7 @@ func TestOneHeldMessageDoesNotGrowTheRing(t *testing.T) {
 	}
 }
 
-// withConsumers returns a queue with n consumers, which hold each deliveries each.
+// withConsumers returns a queue with n consumers that each hold perConsumer deliveries.
 func withConsumers(t *testing.T, n, perConsumer int) *Queue {
 	q := New(false)
 	for i := range n {

@@ -38,7 +38,7 @@ const noLimit = mq.Seq(math.MaxUint64)
 
 func key(session, consumer int) Key { return Key{mq.IncarnationID(session), mq.ConsumerID(consumer)} }
 
-// fataler is what *testing.T and *rapid.T share.
+// fataler is the common subset of *testing.T and *rapid.T.
 type fataler interface {
 	Helper()
 	Fatal(args ...any)
@@ -59,7 +59,7 @@ type delivery struct {
 	redelivered bool
 }
 
-// drain hands out until nobody gets anything.
+// drain calls Next until it returns no delivery.
 func drain(q *Queue, l Live, limit mq.Seq) (all []delivery) {
 	for {
 		seq, k, _, redelivered, ok := q.Next(l, limit)
@@ -104,19 +104,19 @@ func TestPrefetchCreditReturnedOnce(t *testing.T) {
 	wantSeqs(t, "up to prefetch", drain(q, l, noLimit), 1, 2, 3)
 	q.Settling(2)
 	q.Settling(2)
-	wantSeqs(t, "one settling makes room for one", drain(q, l, noLimit), 4)
+	wantSeqs(t, "Settling frees one credit", drain(q, l, noLimit), 4)
 	l.settle(q, 2)
-	wantSeqs(t, "committing it makes no more", drain(q, l, noLimit))
+	wantSeqs(t, "its commit frees no more", drain(q, l, noLimit))
 	l.settle(q, 1)
-	wantSeqs(t, "committed without notice makes room", drain(q, l, noLimit), 5)
+	wantSeqs(t, "commit without Settling frees one credit", drain(q, l, noLimit), 5)
 	q.Settling(3)
 	q.Return(k, []mq.Seq{3})
-	wantSeqs(t, "a settlement that came to nothing", drain(q, l, noLimit), 3)
+	wantSeqs(t, "returned while settling", drain(q, l, noLimit), 3)
 	q.Settling(999)
 	l.settle(q, 15, 16)
-	wantSeqs(t, "what it does not hold is no credit", drain(q, l, noLimit))
+	wantSeqs(t, "settling unheld seqs frees no credit", drain(q, l, noLimit))
 	if q.Unacked() != 3 || !slices.Equal(q.HeldSeqs(), []mq.Seq{3, 4, 5}) {
-		t.Errorf("holds %v", q.HeldSeqs())
+		t.Errorf("held = %v, want [3 4 5]", q.HeldSeqs())
 	}
 }
 
@@ -129,7 +129,7 @@ func TestAutoAckHasNoPrefetch(t *testing.T) {
 	}
 	q.Settled(1, 5)
 	if q.Unacked() != 0 {
-		t.Errorf("%d are left", q.Unacked())
+		t.Errorf("unacked = %d, want 0", q.Unacked())
 	}
 }
 
@@ -139,13 +139,13 @@ func TestReturnedRedeliveredInOrder(t *testing.T) {
 	attach(t, q, Consumer{Key: k, Prefetch: 5})
 	for _, g := range drain(q, l, noLimit) {
 		if g.redelivered {
-			t.Errorf("%d is called redelivered", g.seq)
+			t.Errorf("%d is flagged as redelivered", g.seq)
 		}
 	}
 	q.Return(key(9, 9), []mq.Seq{1})
 	q.Return(k, []mq.Seq{5, 2, 4, 77})
 	l.settle(q, 4)
-	l.gone[5] = true // gone, and nobody has said so yet
+	l.gone[5] = true // removed without a call of Settled
 	again := drain(q, l, noLimit)
 	wantSeqs(t, "returned and then fresh", again, 2, 6, 7)
 	if !again[0].redelivered || again[1].redelivered {
@@ -159,14 +159,14 @@ func TestDetachRequeue(t *testing.T) {
 	attach(t, q, Consumer{Key: a, Prefetch: 2}, Consumer{Key: b, Prefetch: 2})
 	drain(q, l, noLimit)
 	if !q.Detach(a, false) || q.Detach(key(5, 5), true) {
-		t.Error("who existed is told wrongly")
+		t.Error("Detach returned the wrong result")
 	}
 	if !q.Held(1) || !q.Held(3) {
 		t.Error("a cancelled consumer's messages must stay checked out")
 	}
 	l.settle(q, 1)
 	if q.Detach(a, true) {
-		t.Error("it existed only once")
+		t.Error("second Detach = true, want false")
 	}
 	if q.Held(3) {
 		t.Error("3 must be ready again")
@@ -211,7 +211,7 @@ func TestReserveFollowsTheFirstFreshMessage(t *testing.T) {
 	}
 	q.DropIncarnation(1)
 	if got := q.WantReserve(); got != 90+1024 {
-		t.Errorf("with nobody: got %d", got)
+		t.Errorf("without consumers: got %d", got)
 	}
 }
 
@@ -260,11 +260,11 @@ func TestPriorities(t *testing.T) {
 	}
 	l.settle(q, 1)
 	if _, k, _, _, _ := q.Next(l, 4); k != high {
-		t.Errorf("%v comes before the one that has credit again", k)
+		t.Errorf("delivered to %v, want the high-priority consumer", k)
 	}
 	attach(t, q, Consumer{Key: low, Priority: 20})
 	if _, k, _, _, _ := q.Next(l, 5); k != low {
-		t.Errorf("%v comes before the one that was raised", k)
+		t.Errorf("delivered to %v, want the consumer with raised priority", k)
 	}
 }
 
@@ -273,12 +273,12 @@ func TestExclusive(t *testing.T) {
 	a, b := Consumer{Key: key(1, 1), Exclusive: true}, Consumer{Key: key(1, 2)}
 	attach(t, q, a, a)
 	if err := q.Attach(b); !errors.Is(err, ErrExclusive) {
-		t.Errorf("company for an exclusive one: %v", err)
+		t.Errorf("Attach after an exclusive consumer = %v, want ErrExclusive", err)
 	}
 	q.Detach(a.Key, true)
 	attach(t, q, b)
 	if err := q.Attach(a); !errors.Is(err, ErrExclusive) {
-		t.Errorf("exclusive with company: %v", err)
+		t.Errorf("exclusive Attach to a queue in use = %v, want ErrExclusive", err)
 	}
 	if q.Consumers() != 1 {
 		t.Errorf("%d consumers", q.Consumers())
@@ -294,10 +294,10 @@ func TestSuspendStopsDeliveries(t *testing.T) {
 	attach(t, q, Consumer{Key: key(1, 2)})
 	wantSeqs(t, "suspended", drain(q, l, noLimit))
 	if !q.Held(1) {
-		t.Error("what it holds stays its own")
+		t.Error("Suspend requeued a held message")
 	}
 	attach(t, q, Consumer{Key: key(2, 1), Prefetch: 1})
-	wantSeqs(t, "others go on", drain(q, l, noLimit), 2)
+	wantSeqs(t, "other incarnation", drain(q, l, noLimit), 2)
 	q.Suspend(1, false)
 	if got := drain(q, l, noLimit); len(got) != 8 {
 		t.Errorf("afterwards: %v", got)
@@ -318,28 +318,28 @@ func TestSingleActiveConsumer(t *testing.T) {
 			}
 		}
 	}
-	next("the oldest alone", a, 1, 2)
+	next("oldest consumer is active", a, 1, 2)
 	q.Detach(a, false)
-	next("the next does not wait for what a cancelled one holds", b, 3, 4)
+	next("successor does not wait for a cancelled consumer", b, 3, 4)
 	l.settle(q, 1)
 	l.settle(q, 3)
 	q.Return(a, []mq.Seq{2})
-	next("what that one gives back comes first", b, 2)
+	next("returned message comes first", b, 2)
 	l.settle(q, 4)
-	next("and then it goes on", b, 5)
+	next("fresh message follows", b, 5)
 	attach(t, q, Consumer{Key: key(3, 1), Prefetch: 1, Priority: 5})
 	l.settle(q, 2)
-	next("one of higher priority waits, and the old one gets no more", b)
+	next("no deliveries during a priority switch", b)
 	l.settle(q, 5)
-	next("it takes over", key(3, 1), 6)
+	next("higher priority takes over", key(3, 1), 6)
 	q.DropIncarnation(3)
 	if k, _ := q.Active(); k != b {
 		t.Errorf("active is %v, want the oldest that is left", k)
 	}
-	next("a dropped session's messages do not have to be waited for", b, 6, 7)
+	next("successor does not wait for a dropped incarnation", b, 6, 7)
 	q.DropIncarnation(2)
 	if _, ok := q.Active(); ok {
-		t.Error("somebody is active in an empty room")
+		t.Error("a queue without consumers has an active one")
 	}
 }
 
@@ -350,7 +350,7 @@ func TestSingleActiveResumesAfterAbortedSwitch(t *testing.T) {
 	wantSeqs(t, "the only one", drain(q, l, noLimit), 1)
 	attach(t, q, Consumer{Key: b, Priority: 1})
 	if k, _ := q.Active(); k != b {
-		t.Fatalf("active is %v, want the more urgent one", k)
+		t.Fatalf("active is %v, want the higher priority", k)
 	}
 	l.settle(q, 1)
 	q.Detach(b, true)
@@ -370,7 +370,7 @@ func TestSingleActiveSurvivesLeaderChange(t *testing.T) {
 		t.Fatalf("claimed %d", n)
 	}
 	if k, _ := q.Active(); k != a {
-		t.Fatalf("active is %v, want the one that was before", k)
+		t.Fatalf("active is %v, want the previously active consumer", k)
 	}
 	if seq, k, _, redelivered, ok := q.Next(l, 10); !ok || seq != 3 || k != a || !redelivered {
 		t.Errorf("got %d for %v", seq, k)
@@ -416,7 +416,7 @@ func TestReturnedClaimIsRedelivered(t *testing.T) {
 	q.Claim(k, []mq.Seq{4}, l)
 	q.Return(k, []mq.Seq{4})
 	all := drain(q, l, noLimit)
-	wantSeqs(t, "each once, in its place", all, 1, 2, 3, 4, 5)
+	wantSeqs(t, "each once, in order", all, 1, 2, 3, 4, 5)
 	for _, g := range all {
 		if g.redelivered != (g.seq == 4) {
 			t.Errorf("got %v", g)
@@ -431,7 +431,7 @@ func TestDetachKeepsSettlingMessages(t *testing.T) {
 	q.Settling(2)
 	q.Detach(key(1, 1), true)
 	attach(t, q, Consumer{Key: key(1, 2)})
-	wantSeqs(t, "what was not acked", drain(q, l, noLimit), 1, 3)
+	wantSeqs(t, "unacked only", drain(q, l, noLimit), 1, 3)
 	q.DropIncarnation(1)
 	attach(t, q, Consumer{Key: key(2, 1)})
 	wantSeqs(t, "when its session ends the ack may be lost", drain(q, l, noLimit), 1, 2, 3)
@@ -450,7 +450,7 @@ func TestReturnsHeapDropsSettled(t *testing.T) {
 	q.Claim(k, []mq.Seq{1995}, l)
 	q.Return(k, []mq.Seq{1995})
 	if len(q.returns) != 10 {
-		t.Errorf("the heap has %d", len(q.returns))
+		t.Errorf("heap length = %d, want 10", len(q.returns))
 	}
 	q.Link(k, 100, 0)
 	if got := len(drain(q, l, noLimit)); got != 10 {
@@ -468,9 +468,9 @@ func TestReconcileRequeuesLostDeliveries(t *testing.T) {
 	if got := q.HeldSeqs(); !slices.Equal(got, []mq.Seq{2, 3, 5}) {
 		t.Errorf("still checked out: %v", got)
 	}
-	wantSeqs(t, "the lost ones again", drain(q, l, noLimit), 1, 4, 6)
+	wantSeqs(t, "lost deliveries", drain(q, l, noLimit), 1, 4, 6)
 	q.Reconcile(k, nil)
-	wantSeqs(t, "and all", drain(q, l, noLimit), 1, 3, 4, 5, 6)
+	wantSeqs(t, "empty list", drain(q, l, noLimit), 1, 3, 4, 5, 6)
 }
 
 func TestGetHoldsUnderItsKey(t *testing.T) {
@@ -482,11 +482,11 @@ func TestGetHoldsUnderItsKey(t *testing.T) {
 		}
 	}
 	if _, _, ok := q.Take(l, noLimit, k, false); ok || q.Consumers() != 0 || len(q.Keys(1)) != 1 {
-		t.Error("an empty queue has something")
+		t.Error("want no message, no consumer and one key")
 	}
 	l.settle(q, 1, 2, 3)
 	if len(q.Keys(1)) != 0 || len(q.byKey) != 0 {
-		t.Error("the key is kept for nothing")
+		t.Error("key not released after its last settlement")
 	}
 }
 
@@ -508,7 +508,7 @@ func TestOldUnackedDoesNotGrowTable(t *testing.T) {
 		t.Errorf("ring %d, list %d", len(q.out.ring), q.out.old.Len())
 	}
 	if got := q.HeldSeqs(); !slices.Equal(got, []mq.Seq{1, 2, mq.Seq(n)}) {
-		t.Errorf("holds %v", got)
+		t.Errorf("held = %v, want the first two and the last", got)
 	}
 	q.Settled(1, mq.Seq(n))
 	if q.Unacked() != 0 || len(q.out.ring) > slotsKept {
@@ -516,7 +516,7 @@ func TestOldUnackedDoesNotGrowTable(t *testing.T) {
 	}
 }
 
-// thisRun is a live set that is all live, as a busy queue's is.
+// liveRange is a Live that contains every seq up to last.
 type liveRange struct{ last mq.Seq }
 
 func (r *liveRange) Next(from mq.Seq) (mq.Seq, bool) { return from, from <= r.last }
@@ -544,7 +544,7 @@ func newBusyQueue(consumers int) (*Queue, mq.Seq) {
 
 var allLive = &liveRange{math.MaxUint64}
 
-// deliverAndSettle hands out what it can and settles one, a little out of order.
+// deliverAndSettle delivers all it can and settles one message, slightly out of order.
 func deliverAndSettle(t testing.TB, q *Queue, settled mq.Seq) mq.Seq {
 	for {
 		_, k, _, _, ok := q.Next(allLive, noLimit)
@@ -602,7 +602,7 @@ func BenchmarkNext(b *testing.B) {
 		}
 		i++
 		if _, _, _, _, ok := q.Next(allLive, noLimit); !ok {
-			b.Fatal("nothing")
+			b.Fatal("no delivery")
 		}
 	}
 }

@@ -1,7 +1,13 @@
-// Package dispatch decides who gets which message of one queue next. A Queue
-// is the memory of the leader of that queue's group: it is made when the
-// leader begins and forgotten when it ends, and nothing of it is replicated.
+// Package dispatch decides which consumer gets which message of a queue.
 //
-// It is pure. It does not know the time, Raft, messages (only their seqs and
-// sizes), clients, or how a delivery travels.
+// A Queue is state of the group's leader. It is created when a term begins and discarded when it ends; none
+// of it is replicated. It has no locks: the caller serializes all calls. It has no clock, does no I/O, and
+// knows messages only by seq, rank and size.
+//
+// Invariants:
+//   - A live seq is ready, deferred, or checked out to exactly one Key.
+//   - A seq that was never delivered is not handed out above the delivered high-water mark, which the caller
+//     passes as limit.
+//   - A message that is not flagged as redelivered has reached no client before.
+//   - A requeued message returns to its original position within its rank.
 package dispatch

@@ -6,18 +6,18 @@ import (
 	"warren/mq"
 )
 
-// heldSlack is how many stale seqs a heldList may have, besides one for each that is held.
+// heldSlack is how many stale seqs a heldList may contain, in addition to one per held seq.
 const heldSlack = 32
 
-// heldList has the seqs that were checked out to one holder, so that finding them takes no scan of
-// the other holders' messages. It may have duplicates, and seqs that were checked in since.
+// heldList lists the seqs checked out to one holder, which avoids a scan of other holders' messages. It may
+// contain duplicates and seqs that have been checked in.
 type heldList struct {
 	seqs []mq.Seq
 	head int // the seqs before it were checked in
 }
 
-// checkIn notes that seq is not held any more, and how many others are. Most are checked in
-// oldest first, and then the list needs no packing.
+// checkIn records that seq was checked in and held others remain. Most seqs are checked in oldest first,
+// which needs no compaction.
 func (l *heldList) checkIn(seq mq.Seq, held int) {
 	switch {
 	case held > 0:
@@ -56,7 +56,7 @@ func (q *Queue) compactHeld(i int32) {
 	l.seqs, l.head = slices.Compact(held), 0
 }
 
-// forEachHeld calls f with all that holder i holds, in ascending order. f may check its seq in.
+// forEachHeld calls f for each seq of holder i, in ascending order. f may check its seq in.
 func (q *Queue) forEachHeld(i int32, f func(mq.Seq, slot)) {
 	q.compactHeld(i)
 	for _, seq := range q.holders[i].list.seqs {

@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-// model is the slow definition of a Queue, and drives one beside it.
+// model is a simple reference implementation of Queue. It applies each operation to a real Queue too.
 type model struct {
 	q         *Queue
 	single    bool
@@ -20,26 +20,26 @@ type model struct {
 	rank      map[mq.Seq]uint8
 	opened    mq.Seq
 	held      map[mq.Seq]*modelHeld
-	reported  map[mq.Seq]bool // as OnHold said
+	reported  map[mq.Seq]bool // as reported by OnHold
 	deferred  map[mq.Seq]bool
 	handed    map[mq.Seq]bool // handed out by this leader, or claimed
-	unsent    map[mq.Seq]bool // ready again, and nobody has had it
+	unsent    map[mq.Seq]bool // ready again, but never reached a client
 	fresh     map[mq.Seq]bool // handed out with redelivered=false
 	highest   mq.Seq          // of fresh
 	consumers map[Key]*modelConsumer
-	turns     []Key // able ones, in turn
+	turns     []Key // consumers that can receive, in round-robin order
 	suspended map[mq.IncarnationID]bool
 	attaches  int
-	timed     bool // somebody has called Time
+	timed     bool // SetTime has been called
 	now       uint32
-	timeouts  map[Key]uint32 // of whoever is attached or holds something
+	timeouts  map[Key]uint32 // of all holders
 }
 
 type modelHeld struct {
 	k              Key
 	settling       bool
 	since          uint32
-	maybeDelivered bool // somebody may have had it before
+	maybeDelivered bool // a client may have received it before
 }
 
 type modelConsumer struct {
@@ -47,7 +47,7 @@ type modelConsumer struct {
 	messages, bytes, age int
 }
 
-// modelDefaultRank is the usual rank of a model with several.
+// modelDefaultRank is the default rank of a ranked model.
 const modelDefaultRank = 2
 
 func newModel(single bool, ranks int) *model {
@@ -60,12 +60,12 @@ func newModel(single bool, ranks int) *model {
 	return m
 }
 
-// trackHolds keeps what the dispatcher says is checked out.
+// trackHolds records the calls of q.OnHold.
 func (m *model) trackHolds(q *Queue) *Queue {
 	m.reported = map[mq.Seq]bool{}
 	q.OnHold = func(seq mq.Seq, held bool) {
 		if m.reported[seq] == held {
-			panic("told twice")
+			panic("duplicate OnHold call")
 		}
 		if m.reported[seq] = held; !held {
 			delete(m.reported, seq)
@@ -74,7 +74,7 @@ func (m *model) trackHolds(q *Queue) *Queue {
 	return q
 }
 
-// newQueue makes the dispatcher of a leader that begins.
+// newQueue returns the Queue of a new leader.
 func (m *model) newQueue() *Queue {
 	if m.ranks == 1 {
 		return New(m.single)
@@ -88,8 +88,7 @@ func (m *model) newQueue() *Queue {
 	return q
 }
 
-// newLeader is another leader's beginning, which knows nothing but what is in
-// the queue and the delivered high-water mark.
+// newLeader simulates a leader change. Only the messages and the delivered high-water mark survive.
 func (m *model) newLeader(mark mq.Seq) {
 	m.q, m.opened = m.trackHolds(m.newQueue()), mark
 	m.q.OpenAt(mark)
@@ -117,7 +116,7 @@ func (m *model) canReceive(k Key) bool {
 	return c.Prefetch != mq.NoCredit && (c.NoAck || c.Prefetch == 0 || unsettled < int(c.Prefetch))
 }
 
-// refresh keeps turns: who is able again goes to the end.
+// refresh updates turns. A consumer that regains credit goes to the end.
 func (m *model) refresh() {
 	m.turns = slices.DeleteFunc(m.turns, func(k Key) bool { return !m.canReceive(k) })
 	ks := slices.SortedFunc(maps.Keys(m.consumers), func(a, b Key) int { return m.consumers[a].age - m.consumers[b].age })
@@ -138,7 +137,7 @@ func (m *model) holds(k Key) bool {
 	return false
 }
 
-// requeueTimedOut says what RequeueTimedOut must do, and does it.
+// requeueTimedOut models Queue.RequeueTimedOut.
 func (m *model) requeueTimedOut() (taken []mq.Seq, next uint32, waits bool) {
 	for _, seq := range slices.Sorted(maps.Keys(m.held)) {
 		h := m.held[seq]
@@ -162,7 +161,7 @@ func (m *model) requeueTimedOut() (taken []mq.Seq, next uint32, waits bool) {
 
 func (m *model) ready() (mq.Seq, bool) { return m.readyFrom(0) }
 
-// readyFrom is what comes first of the ranks at or after from.
+// readyFrom returns the first ready seq of the ranks at or after from.
 func (m *model) readyFrom(from int) (first mq.Seq, any bool) {
 	for seq := mq.Seq(1); seq <= m.live.last; seq++ {
 		if !m.live.gone[seq] && m.held[seq] == nil && !m.deferred[seq] && int(m.rank[seq]) >= from && (!any || m.rank[seq] < m.rank[first]) {
@@ -192,7 +191,7 @@ func (m *model) next(t *rapid.T, limit mq.Seq) {
 	any = any && len(may) > 0 && (m.handed[want] || want <= limit)
 	seq, k, noAck, redelivered, ok := m.q.Next(m.live, limit)
 	if ok != any {
-		t.Fatalf("Next says %v (%d to %v), want %v (%d)", ok, seq, k, any, want)
+		t.Fatalf("Next = %v (%d to %v), want %v (%d)", ok, seq, k, any, want)
 	}
 	if !ok {
 		return
@@ -248,7 +247,7 @@ func (m *model) drop(s int) {
 	m.refresh()
 }
 
-// rename gives what a session has to another one.
+// rename transfers a session's state to another session.
 func (m *model) rename(from, to int) {
 	m.q.Rename(mq.IncarnationID(from), mq.IncarnationID(to))
 	if m.suspended[mq.IncarnationID(from)] {
@@ -276,7 +275,7 @@ func (m *model) rename(from, to int) {
 	}
 }
 
-// check holds the queue against the model.
+// check compares the queue with the model.
 func (m *model) check(t *rapid.T) {
 	want := slices.Sorted(maps.Keys(m.held))
 	leaving := 0
@@ -293,7 +292,7 @@ func (m *model) check(t *rapid.T) {
 		t.Fatalf("checked out: %v (%d), want %v", got, m.q.Unacked(), want)
 	}
 	if got := slices.Sorted(maps.Keys(m.reported)); !slices.Equal(got, want) {
-		t.Fatalf("told of %v, want %v", got, want)
+		t.Fatalf("OnHold reported %v, want %v", got, want)
 	}
 	for seq := range m.live.last + 2 {
 		if m.q.Held(seq) != (m.held[seq] != nil) || m.q.IsDeferred(seq) != m.deferred[seq] {
@@ -324,7 +323,7 @@ func (m *model) check(t *rapid.T) {
 		}
 		for _, c := range m.consumers {
 			if c.Priority > m.consumers[a].Priority {
-				t.Fatalf("%v is active beside %v", a, c)
+				t.Fatalf("%v is active despite the higher priority of %v", a, c)
 			}
 		}
 	}
@@ -383,7 +382,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				any = any && (m.handed[want] || want <= limit)
 				seq, redelivered, ok := m.q.Take(m.live, limit, k, noAck)
 				if ok != any || ok && seq != want {
-					t.Fatalf("Take says %d %v, want %d %v", seq, ok, want, any)
+					t.Fatalf("Take = %d %v, want %d %v", seq, ok, want, any)
 				}
 				if ok {
 					m.checkOut(t, seq, k, noAck, redelivered)
@@ -394,7 +393,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				want, any := m.ready()
 				seq, ok := m.q.First(m.live)
 				if ok != any || ok && seq != want {
-					t.Fatalf("First says %d %v, want %d %v", seq, ok, want, any)
+					t.Fatalf("First = %d %v, want %d %v", seq, ok, want, any)
 				}
 				if ok && rapid.Bool().Draw(t, "withdraw") {
 					m.q.Withdraw(seq)
@@ -406,7 +405,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 					want, any := m.readyFrom(from)
 					seq, rank, ok := m.q.FirstFrom(m.live, from)
 					if ok != any || ok && (seq != want || rank != int(m.rank[seq])) {
-						t.Fatalf("from %d, FirstFrom says %d of rank %d %v, want %d %v", from, seq, rank, ok, want, any)
+						t.Fatalf("from %d, FirstFrom = %d of rank %d %v, want %d %v", from, seq, rank, ok, want, any)
 					}
 					if !ok {
 						break
@@ -420,7 +419,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				}
 			},
 			"trim":          func(*rapid.T) { m.q.Trim(m.live) },
-			"another leads": func(t *rapid.T) { m.newLeader(limit) },
+			"leader change": func(t *rapid.T) { m.newLeader(limit) },
 			"withdraw held": func(t *rapid.T) {
 				k, seqs := k.Draw(t, "key"), some.Draw(t, "seqs")
 				var got []mq.Seq
@@ -465,9 +464,9 @@ func checkAgainstModel(t *testing.T, ranks int) {
 			"attach": func(t *rapid.T) {
 				c := Consumer{Key: k.Draw(t, "key"), Prefetch: uint32(rapid.IntRange(0, 4).Draw(t, "prefetch")),
 					NoAck: rapid.Bool().Draw(t, "no ack"), Priority: int32(rapid.IntRange(-1, 1).Draw(t, "priority")),
-					Timeout: rapid.SampledFrom([]uint32{0, 1, 10}).Draw(t, "patience")}
+					Timeout: rapid.SampledFrom([]uint32{0, 1, 10}).Draw(t, "timeout")}
 				attach(t, m.q, c)
-				// Attaching again asks for a turn anew, too.
+				// Reattaching moves the consumer to the end of the ring.
 				m.turns = slices.DeleteFunc(m.turns, func(k Key) bool { return k == c.Key })
 				age := m.attaches
 				if old := m.consumers[c.Key]; old != nil {
@@ -490,7 +489,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 			"detach": func(t *rapid.T) {
 				k, requeue := k.Draw(t, "key"), rapid.Bool().Draw(t, "requeue")
 				if got, want := m.q.Detach(k, requeue), m.consumers[k] != nil; got != want {
-					t.Fatalf("Detach says %v", got)
+					t.Fatalf("Detach = %v", got)
 				}
 				delete(m.consumers, k)
 				if requeue {
@@ -514,7 +513,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 					}
 				}
 			},
-			"take back": func(t *rapid.T) {
+			"requeue timed out": func(t *rapid.T) {
 				var got []mq.Seq
 				holders := map[mq.Seq]Key{}
 				for seq, h := range m.held {
@@ -522,13 +521,13 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				}
 				next, waits := m.q.RequeueTimedOut(func(k Key, seq mq.Seq) {
 					if holders[seq] != k {
-						t.Fatalf("%d was taken back from %v", seq, k)
+						t.Fatalf("%d was requeued from %v", seq, k)
 					}
 					got = append(got, seq)
 				})
 				want, wantNext, wantWaits := m.requeueTimedOut()
 				if !slices.Equal(got, want) || next != wantNext || waits != wantWaits {
-					t.Fatalf("took back %v (next %d, %v), want %v (%d, %v)", got, next, waits, want, wantNext, wantWaits)
+					t.Fatalf("requeued %v (next %d, %v), want %v (%d, %v)", got, next, waits, want, wantNext, wantWaits)
 				}
 			},
 			"suspend": func(t *rapid.T) {
@@ -570,9 +569,9 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				if first > last {
 					return
 				}
-				notified := rapid.IntRange(0, 9).Draw(t, "told") > 0
+				notified := rapid.IntRange(0, 9).Draw(t, "notified") > 0
 				for seq := first; seq <= last; seq++ {
-					if notified || m.held[seq] == nil { // what is not held may go before it is told
+					if notified || m.held[seq] == nil { // a seq that is not held may be removed before Settled is called
 						m.live.gone[seq] = true
 					}
 				}
@@ -664,7 +663,7 @@ func TestRoundRobinIsFair(t *testing.T) {
 			least, most = min(least, c), max(most, c)
 		}
 		if most-least > 1 {
-			t.Fatalf("one had %d, another %d", most, least)
+			t.Fatalf("deliveries per consumer: max %d, min %d", most, least)
 		}
 	})
 }

@@ -5,37 +5,35 @@ import (
 	"warren/mq"
 )
 
-// slot says what is with a seq that was handed out: nothing (any more), ready
-// again, put off, or who holds it and whether its settlement is on the way.
+// slot is the state of a seq that was handed out: untracked, requeued, deferred, or checked out to a holder,
+// with flags.
 type slot uint32
 
 const (
 	none       slot = 0
 	returned   slot = 1 // ready again; redelivered when handed out
-	unsent     slot = 2 // ready again, and nobody has had it: see Unsent
-	deferred   slot = 3 // nobody's, and not ready: see Defer
-	holderBase slot = 4 // holder h is slot holders+h
+	unsent     slot = 2 // ready again, but never reached a client; see Unsent
+	deferred   slot = 3 // neither held nor ready; see Defer
+	holderBase slot = 4 // holder h is slot holderBase+h
 
-	// What is with a holder can have two marks.
+	// Flags of a held slot.
 	settling       slot = 1 << 31
-	maybeDelivered slot = 1 << 30 // somebody may have had it before
+	maybeDelivered slot = 1 << 30 // a client may have received it before
 	slotFlags           = settling | maybeDelivered
 )
 
 // ready reports whether a seq that was handed out is ready again.
 func (s slot) ready() bool { return s == returned || s == unsent }
 
-// isHeldBy reports whether holder i has the seq.
 func (s slot) isHeldBy(i int32) bool { return s&^slotFlags == holderBase+slot(i) }
 
-// held returns the holder.
+// held returns the holder's index, if the seq is checked out.
 func (s slot) held() (holder int32, ok bool) {
 	return int32(s&^slotFlags) - int32(holderBase), s&^slotFlags >= holderBase
 }
 
-// Limits of the ring: the table keeps up to slotsKept when nothing is
-// outstanding, and grows to slotsMax (256 KiB) before the oldest seqs move out.
-// Beyond slotsSparse it grows only while one slot in slotsPerSeq is in use.
+// Size limits of the ring. An empty ring keeps up to slotsKept slots. It grows to slotsMax (256 KiB) before
+// the oldest seqs are evicted, and beyond slotsSparse only while one slot in slotsPerSeq is in use.
 const (
 	slotsMin    = 16
 	slotsSparse = 256
@@ -44,11 +42,10 @@ const (
 	slotsMax    = 1 << 16
 )
 
-// outstanding is a table of slots by seq. The seqs in use are close together,
-// so they are in a ring, which does not allocate in steady state. A seq that
-// stays behind moves to a sorted map.
+// outstanding maps seqs to slots. The seqs in use are close together, so they are stored in a ring, which
+// does not allocate in steady state. Seqs that fall far behind move to a sorted map.
 type outstanding struct {
-	ring []slot // of the seqs base..base+len-1, at seq modulo len; a power of two
+	ring []slot // seqs base..base+len-1, indexed by seq modulo len; len is a power of two
 	base mq.Seq
 	n    int                       // slots in use in the ring
 	old  ordered.Map[mq.Seq, slot] // seqs below base
@@ -88,8 +85,7 @@ func (o *outstanding) set(seq mq.Seq, s slot) {
 	*at = s
 }
 
-// extendTo makes the ring cover seq: by moving on over what is free, by growing,
-// or by moving the oldest out.
+// extendTo makes the ring cover seq by skipping free slots, growing, or evicting the oldest seqs.
 func (o *outstanding) extendTo(seq mq.Seq) {
 	for o.n > 0 && o.ring[int(o.base)&(len(o.ring)-1)] == none {
 		o.base++
@@ -145,9 +141,8 @@ func (o *outstanding) remove(seq mq.Seq) {
 	}
 }
 
-// each calls f with every slot in use between first and last, in order of seq,
-// until f returns false. f may set the slot that it is called with to none or
-// to another value, and no other.
+// each calls f for every used slot from first to last, in order, until f returns false. f may change or
+// remove only the slot that it is called with.
 func (o *outstanding) each(first, last mq.Seq, f func(mq.Seq, slot) bool) {
 	more := true
 	o.old.Ascend(first, func(seq mq.Seq, s slot) bool {

@@ -9,63 +9,59 @@ import (
 	"warren/mq"
 )
 
-// ErrExclusive is what Attach answers when a consumer wants the queue for
-// itself and has company, or another one has it for itself.
+// ErrExclusive is returned by Attach if an exclusive consumer would share the queue with another consumer.
 var ErrExclusive = errors.New("queue is in exclusive use")
 
-// Live says what is in the queue: the first seq at or after from.
+// Live is the set of messages in the queue. Next returns the first seq at or after from.
 type Live interface {
 	Next(from mq.Seq) (mq.Seq, bool)
 }
 
-// Queue is who gets what next of one queue. A live seq is ready, or it is
-// checked out to exactly one Key. It belongs to one goroutine at a time.
+// Queue tracks the ready and checked-out messages of one queue. It is not safe for concurrent use.
 //
-// Ready are: what is at or after cursor and not outstanding, and what is
-// outstanding and ready again. While a queue with ranks is sorted, these have the
-// first of the two.
+// A seq is ready if it is at or after cursor and not outstanding, or outstanding and requeued. While a ranked
+// queue is sorted, the ranks track the first kind instead of the cursor.
 type Queue struct {
-	// OnHold hears of each seq that is checked out, and that it is not any more. nil: nobody asks.
+	// OnHold, if not nil, is called when a seq is checked out or checked in.
 	OnHold func(seq mq.Seq, held bool)
 
-	linkMessages int    // the link credit that a consumer starts with
-	reserveMax   uint64 // how far WantReserve is ahead at most
+	linkMessages int    // a consumer's initial link credit
+	reserveMax   uint64 // upper bound on how far WantReserve is ahead
 
 	singleActive bool
-	cursor       mq.Seq // nothing before it is fresh
-	opened       mq.Seq // an earlier leader may have handed out up to here
-	handed       mq.Seq // the highest that was checked out to a client
+	cursor       mq.Seq // all fresh (never handed out) seqs are at or after it
+	opened       mq.Seq // an earlier leader may have handed out seqs up to this one
+	handed       mq.Seq // highest seq checked out to a client
 	out          outstanding
-	returns      returns      // of the usual rank, if there are others
+	returns      returns      // for a ranked queue, only those of the default rank
 	ranks        *ranks       // nil if all messages are of one priority
-	heaped       int          // in all heaps of returns
+	heaped       int          // total length of the returns heaps
 	nReturned    int          // outstanding and ready again
 	nDeferred    int          // outstanding as deferred
 	held         int          // outstanding and checked out
-	nSettling    int          // of held: settling, or the leader's
-	nDetached    int          // of held: to no consumer that is attached
-	since        *outstanding // when it was checked out; nil if nobody asks
-	now          uint32       // as Time said
+	nSettling    int          // held seqs that are settling or withdrawn
+	nDetached    int          // held seqs whose holder is not an attached consumer
+	since        *outstanding // checkout times; nil until SetTime is called
+	now          uint32       // see SetTime
 
 	byKey     map[Key]int32 // never ranged over
 	holders   []holder
-	free      []int32     // of holders
+	free      []int32     // unused indexes in holders
 	levels    []level     // highest priority first
-	credit    int         // of the consumers in rings
-	exclusive int32       // the consumer that has the queue for itself, or noHolder
+	credit    int         // total credit of the consumers in rings
+	exclusive int32       // the exclusive consumer, or noHolder
 	standby   standbyList // empty unless singleActive
 	attached  int
-	wanted    uint64 // sum of what the attached ones may hold
+	wanted    uint64 // sum of maxHeld over the attached consumers
 	ages      uint64
 	active    int32
 	fetched   mq.Seq // see latestOf
 	suspended []mq.IncarnationID
-	throttled []int32 // of holders
+	throttled []int32 // indexes in holders
 	waiting   waitAverage
 }
 
-// New returns the dispatcher of a queue for a leader that begins, for messages
-// that are all of one priority.
+// New returns a new leader's Queue for messages without priorities.
 func New(singleActive bool) *Queue {
 	return &Queue{singleActive: singleActive, cursor: 1, active: noHolder, exclusive: noHolder, byKey: map[Key]int32{}, linkMessages: LinkMessages, reserveMax: reserveMax}
 }
@@ -76,18 +72,17 @@ func (q *Queue) Tune(l *tuning.Limits) {
 	q.reserveMax = tuning.Lower(l.ReserveMessages, q.reserveMax)
 }
 
-// OpenAt tells a new leader that every seq up to hw may have been handed out
-// before: these are redelivered.
+// OpenAt records that an earlier leader may have handed out every seq up to hw. These are flagged as
+// redelivered.
 func (q *Queue) OpenAt(hw mq.Seq) { q.opened = max(q.opened, hw) }
 
-// HandedOut is the highest seq that this leader or an earlier one may have handed out, and no more
-// than limit, the delivered high-water mark.
+// HandedOut returns the highest seq that this or an earlier leader may have handed out, capped at limit, the
+// delivered high-water mark.
 func (q *Queue) HandedOut(limit mq.Seq) mq.Seq { return min(limit, max(q.opened, q.handed)) }
 
-// Next picks the message that comes next and who gets it, and checks it out:
-// the lowest ready seq of the first rank that has any, to the consumers of the
-// highest priority that has credit, in turn. It picks no fresh seq above limit, the delivered high-water
-// mark. redelivered=false is the promise that nobody has had it before.
+// Next checks out the lowest ready seq of the first non-empty rank. Consumers of the highest priority with
+// credit are served round-robin. No fresh seq above limit, the delivered high-water mark, is picked. If
+// redelivered is false, no client has received the message before.
 func (q *Queue) Next(live Live, limit mq.Seq) (seq mq.Seq, k Key, noAck, redelivered, ok bool) {
 	i := q.nextHolder()
 	if i == noHolder {
@@ -101,15 +96,15 @@ func (q *Queue) Next(live Live, limit mq.Seq) (seq mq.Seq, k Key, noAck, redeliv
 	h.served = true
 	redelivered = q.recordDelivery(i, seq) || redelivered
 	q.checkOut(seq, i, h.NoAck, redelivered)
-	if h.queued { // still able: to the end of its ring
+	if h.queued { // it can still receive: move it to the end of its ring
 		at, _ := q.findLevel(h.Priority)
 		q.levels[at].first = h.next
 	}
 	return seq, h.Key, h.NoAck, redelivered, true
 }
 
-// Take picks like Next, for a basic.get of k: no credit is needed. With noAck
-// too it is checked out until the leader has settled it.
+// Take is like Next, for a basic.get by k, and needs no credit. Even with noAck the message stays checked out
+// until the leader settles it.
 func (q *Queue) Take(live Live, limit mq.Seq, k Key, noAck bool) (seq mq.Seq, redelivered, ok bool) {
 	if seq, redelivered, ok = q.pick(live, limit); !ok {
 		return 0, false, false
@@ -120,16 +115,16 @@ func (q *Queue) Take(live Live, limit mq.Seq, k Key, noAck bool) (seq mq.Seq, re
 	return seq, redelivered, true
 }
 
-// recordDelivery notes that holder i gets seq. It reports whether seq was away while the holder got a
-// later one: only a redelivery may come out of order.
+// recordDelivery records that holder i gets seq. It reports whether seq was returned unsent and the holder
+// got a later one meanwhile. It must then be flagged, because only a redelivery may be out of order.
 func (q *Queue) recordDelivery(i int32, seq mq.Seq) bool {
 	latest := q.latestOf(i)
 	*latest = max(*latest, seq)
 	return seq < *latest && q.out.get(seq) == unsent
 }
 
-// latestOf is the highest seq that the client of holder i has got. All of basic.get share one,
-// since their holders last only while they hold something.
+// latestOf returns the highest seq delivered to holder i. All basic.get holders share one value, because they
+// exist only while they hold messages.
 func (q *Queue) latestOf(i int32) *mq.Seq {
 	if h := &q.holders[i]; h.age > 0 {
 		return &h.latest
@@ -137,7 +132,7 @@ func (q *Queue) latestOf(i int32) *mq.Seq {
 	return &q.fetched
 }
 
-// pick finds the ready seq that comes first and takes it off what is ready.
+// pick removes the first ready seq from the ready set.
 func (q *Queue) pick(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
 	if q.ranks.isSorted() {
 		return q.pickRanked(live, limit)
@@ -157,11 +152,11 @@ func (q *Queue) pick(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool)
 	return fresh, fresh <= q.opened, true
 }
 
-// firstFresh finds the lowest ready seq that has not been outstanding, and moves the
-// cursor there, so that WantReserve asks for enough.
+// firstFresh returns the lowest ready seq that was never outstanding. It moves the cursor there, so that
+// WantReserve reserves enough.
 func (q *Queue) firstFresh(live Live) (seq mq.Seq, ok bool) {
 	seq, ok = live.Next(q.cursor)
-	for ok && q.out.get(seq) != none { // claimed or withdrawn before the cursor came by
+	for ok && q.out.get(seq) != none { // claimed or withdrawn ahead of the cursor
 		q.cursor = seq + 1
 		seq, ok = live.Next(q.cursor)
 	}
@@ -171,8 +166,8 @@ func (q *Queue) firstFresh(live Live) (seq mq.Seq, ok bool) {
 	return seq, ok
 }
 
-// pickReturned takes the first of a heap, which is ready. One that was withdrawn and kept may
-// never have been delivered, and waits for the mark as a fresh one does.
+// pickReturned pops the top of a heap, which must be ready. A seq that was withdrawn and kept may never have
+// been delivered, so it is subject to limit like a fresh one.
 func (q *Queue) pickReturned(h *returns, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
 	seq = (*h)[0]
 	if redelivered = q.out.get(seq) != unsent; !redelivered && seq > limit {
@@ -184,8 +179,7 @@ func (q *Queue) pickReturned(h *returns, limit mq.Seq) (seq mq.Seq, redelivered,
 	return seq, redelivered, true
 }
 
-// trimReturns takes seqs off the top of a heap that are not ready: settled or
-// purged meanwhile, or claimed.
+// trimReturns pops seqs that are no longer ready because they were settled, purged or claimed.
 func (q *Queue) trimReturns(h *returns, live Live) {
 	for len(*h) > 0 {
 		seq := (*h)[0]
@@ -201,9 +195,7 @@ func (q *Queue) trimReturns(h *returns, live Live) {
 	}
 }
 
-// checkOut notes that holder i has seq. What it has without ack counts as
-// settling from the start: the leader settles it. before says that somebody may
-// have had it.
+// checkOut assigns seq to holder i. With noAck it is settling from the start, because the leader settles it.
 func (q *Queue) checkOut(seq mq.Seq, i int32, noAck, redelivered bool) {
 	h := &q.holders[i]
 	s := holderBase + slot(i)
@@ -262,7 +254,7 @@ func (q *Queue) requeueHeld(seq mq.Seq, s slot) {
 	q.makeReady(seq, returned)
 }
 
-// makeReady makes a seq that nobody holds ready again, as returned or unsent.
+// makeReady queues a seq that is not held, in state returned or unsent.
 func (q *Queue) makeReady(seq mq.Seq, as slot) {
 	q.out.set(seq, as)
 	q.nReturned++
@@ -274,32 +266,32 @@ func (q *Queue) makeReady(seq mq.Seq, as slot) {
 	q.heaped++
 }
 
-// uncountUnheld counts a slot that nobody holds out, before it becomes another.
+// uncountUnheld removes a slot that is not held from the counters, before its state changes.
 func (q *Queue) uncountUnheld(s slot) {
 	switch s {
 	case returned, unsent:
-		q.nReturned-- // the heap finds out by itself
+		q.nReturned-- // the heap entry is removed lazily
 	case deferred:
 		q.nDeferred--
 	}
 }
 
-// rebuildReturns makes the heaps anew when most of them is not ready any more.
+// rebuildReturns rebuilds the heaps. It is called when most of their entries are stale.
 func (q *Queue) rebuildReturns() {
 	q.returns, q.heaped = q.returns[:0], 0
 	q.ranks.clearReturns()
 	q.out.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
 		if s.ready() {
 			h := q.heapFor(seq)
-			*h = append(*h, seq) // ascending: a heap as it is
+			*h = append(*h, seq) // an ascending slice is a valid heap
 			q.heaped++
 		}
 		return true
 	})
 }
 
-// Settling hears that the settlement of seq has come in and is not committed
-// yet: its holder's prefetch credit is free, but it stays checked out.
+// Settling records that a settlement of seq has arrived but is not committed. It frees the holder's prefetch
+// credit; seq stays checked out.
 func (q *Queue) Settling(seq mq.Seq) {
 	s := q.out.get(seq)
 	i, ok := s.held()
@@ -312,8 +304,7 @@ func (q *Queue) Settling(seq mq.Seq) {
 	q.updateRing(i)
 }
 
-// Settled hears that first..last are gone for good, whether or not they were
-// ever handed out.
+// Settled records that first..last were removed, whether or not they were handed out.
 func (q *Queue) Settled(first, last mq.Seq) {
 	if first == last {
 		q.removeSettled(first, q.out.get(first))
@@ -338,22 +329,22 @@ func (q *Queue) removeSettled(seq mq.Seq, s slot) {
 	q.out.set(seq, none)
 }
 
-// Return makes what k holds of seqs ready again, at its place and redelivered.
+// Return requeues those of seqs that k holds, at their original positions and flagged as redelivered.
 func (q *Queue) Return(k Key, seqs []mq.Seq) {
 	i, ok := q.byKey[k]
 	if !ok {
 		return
 	}
 	for _, seq := range seqs {
-		// Looked at anew each time: with its last seq the holder itself may go.
+		// Check the slot each time: requeueing its last seq may free the holder.
 		if s := q.out.get(seq); s.isHeldBy(i) {
 			q.requeueHeld(seq, s)
 		}
 	}
 }
 
-// Unsent is Return for what k's client never got: what nobody had before k is
-// as if it had not been handed out, except to a client that gets a later message first.
+// Unsent is like Return, for messages that never reached k's client. Those not delivered before are not
+// flagged as redelivered, except to a client that gets a later message first.
 func (q *Queue) Unsent(k Key, seqs []mq.Seq) {
 	i, ok := q.byKey[k]
 	if !ok {
@@ -361,9 +352,9 @@ func (q *Queue) Unsent(k Key, seqs []mq.Seq) {
 	}
 	for _, seq := range seqs {
 		switch s := q.out.get(seq); {
-		case !s.isHeldBy(i): // looked at anew each time, as in Return
+		case !s.isHeldBy(i): // checked each time, as in Return
 		case s&slotFlags == 0:
-			latest := q.latestOf(i) // a client that has not got this one has got none after it
+			latest := q.latestOf(i) // a client that missed this message also missed all later ones
 			*latest = min(*latest, seq-1)
 			q.checkIn(seq, s)
 			q.clearCheckoutTime(seq)
@@ -374,9 +365,8 @@ func (q *Queue) Unsent(k Key, seqs []mq.Seq) {
 	}
 }
 
-// Claim checks out to k what its node says that k holds (the leader is new, or
-// the connection was lost), except what is not live or somebody else holds. It
-// returns how many of seqs k holds now.
+// Claim checks out to k the seqs that its node reports after a leader change or a lost connection. It skips
+// seqs that are not live or have another holder, and returns how many of seqs k holds.
 func (q *Queue) Claim(k Key, seqs []mq.Seq, live Live) (n int) {
 	i := q.ensureHolder(k)
 	for _, seq := range seqs {
@@ -401,8 +391,8 @@ func (q *Queue) Claim(k Key, seqs []mq.Seq, live Live) (n int) {
 	return n
 }
 
-// WasServed hears that k has had deliveries up to latest. Of several such consumers, the one that
-// was served last is taken for the single active consumer.
+// WasServed records k's latest delivery. The consumer that was served last becomes the single active
+// consumer.
 func (q *Queue) WasServed(k Key, latest Latest) {
 	i, known := q.byKey[k]
 	if !known || q.active == noHolder {
@@ -414,9 +404,9 @@ func (q *Queue) WasServed(k Key, latest Latest) {
 	}
 }
 
-// restoreActive makes k the single active consumer, as it was under the leader before, unless this
-// leader has served another one. A consumer that holds something is likely to have been the active one,
-// but a former one may still hold the messages that its successor has got as well.
+// restoreActive makes k the single active consumer, as under the previous leader, unless this leader has
+// served another one. A consumer that holds messages was probably the active one, but a former one may still
+// hold messages that its successor also received.
 func (q *Queue) restoreActive(k Key) {
 	i, known := q.byKey[k]
 	if !known || q.active == noHolder {
@@ -431,10 +421,9 @@ func (q *Queue) restoreActive(k Key) {
 	}
 }
 
-// Reconcile makes ready again what k is said to hold here and does not list:
-// a delivery that was lost with a connection. What k has settled is left
-// alone, if the settlement has come in; a node lists what it has settled and
-// not sent yet.
+// Reconcile requeues the seqs that are checked out to k but missing from held: their deliveries were lost
+// with a connection. Settling seqs are skipped. A node includes in held the seqs whose settlements it has not
+// sent yet.
 func (q *Queue) Reconcile(k Key, held []mq.Seq) {
 	i, ok := q.byKey[k]
 	if !ok {
@@ -450,11 +439,11 @@ func (q *Queue) Reconcile(k Key, held []mq.Seq) {
 	})
 }
 
-// Unacked is how many seqs are checked out.
+// Unacked returns the number of checked-out seqs.
 func (q *Queue) Unacked() int { return q.held }
 
-// Leaving is how many of them are as good as gone: settled by their consumers,
-// or handed out without ack, and that is not committed yet.
+// Leaving returns the number of checked-out seqs whose removal awaits a commit: those settled by a consumer
+// or delivered without ack.
 func (q *Queue) Leaving() int { return q.nSettling - q.Withdrawn() }
 
 // Held reports whether seq is checked out.
@@ -472,10 +461,10 @@ func (q *Queue) Holder(seq mq.Seq) (k Key, held bool) {
 	return q.holders[i].Key, true
 }
 
-// HeldSeqs returns what is checked out, in ascending order.
+// HeldSeqs returns the checked-out seqs in ascending order.
 func (q *Queue) HeldSeqs() []mq.Seq { return q.FirstHeld(q.held) }
 
-// FirstHeld returns the first n of what is checked out, or all if that is less.
+// FirstHeld returns up to n of the lowest checked-out seqs.
 func (q *Queue) FirstHeld(n int) []mq.Seq {
 	n = min(n, q.held)
 	if n == 0 {
@@ -491,9 +480,8 @@ func (q *Queue) FirstHeld(n int) []mq.Seq {
 	return seqs
 }
 
-// Standing is who has a live seq: nobody, a consumer, or with leaving one who is done
-// with it. before says whether who gets it next hears that it is redelivered, or who has
-// it has heard so.
+// DeliveryState reports whether a live seq is checked out, whether it is settling or withdrawn (leaving), and
+// whether its current or next delivery is flagged as redelivered.
 func (q *Queue) Standing(seq mq.Seq) (held, leaving, redelivered bool) {
 	s := q.out.get(seq)
 	i, held := s.held()

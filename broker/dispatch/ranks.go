@@ -6,26 +6,24 @@ import (
 	"warren/mq"
 )
 
-// Messages of a priority queue are of different ranks: rank 0 comes first, and
-// within a rank the lower seq. What no consumer has had is in the spans of its
-// rank, what came back is in the heap of its rank.
+// Messages of a priority queue are ordered by rank (0 first), then by seq. Each rank keeps its fresh messages
+// in spans and its requeued messages in a heap.
 //
-// A queue pays for this only while it is sorted: while something else than
-// messages of the usual rank is ready. Before that, and again after it, the
-// cursor and one heap say what is ready, as in a queue without priorities.
+// These structures are used only while the queue is sorted, that is, while a message outside the default rank
+// is ready. Otherwise the cursor and one heap suffice, as in a queue without priorities.
 
-// RanksMax is how many ranks there can be.
+// RanksMax is the maximum number of ranks.
 const RanksMax = 256
 
-// Ranks says how the messages of a priority queue differ.
+// Ranks describes the ranks of a priority queue.
 type Ranks struct {
 	N     int   // ranks are 0..N-1; at most RanksMax
 	Usual uint8 // the rank that most messages are expected to have
-	// Of returns the rank of a live seq. It is asked for what comes back.
+	// Of returns the rank of a live seq. It is called for requeued messages.
 	Of func(mq.Seq) uint8
 }
 
-// NewRanked is New for messages of several ranks, which Enqueued has to hear of.
+// NewRanked is like New, for a priority queue. The caller must report messages with Enqueued.
 func NewRanked(singleActive bool, r Ranks) *Queue {
 	q := New(singleActive)
 	q.ranks = &ranks{defaultRank: r.Usual, defaultReturns: &q.returns, n: r.N, of: r.Of}
@@ -37,17 +35,17 @@ type ranks struct {
 	defaultRank uint8
 	n           int
 	of          func(mq.Seq) uint8
-	last        mq.Seq // the last one that Enqueued has heard of
+	last        mq.Seq // last seq passed to Enqueued
 	sorted      bool
-	latest      uint8                 // rank of the seq that was put into a span last
-	busy        [RanksMax / 64]uint64 // ranks that have something in by, which may be gone
-	by          []rank                // n of them, made when the queue is sorted for the first time
+	latest      uint8                 // rank of the seq most recently added to a span
+	busy        [RanksMax / 64]uint64 // bitmap of the ranks that may be non-empty
+	by          []rank                // n entries, allocated when the queue is first sorted
 
 	defaultReturns *returns // Queue.returns
 }
 
-// Rank is what is ready of one rank while the queue is sorted. What came back
-// of the usual rank is in Queue.returns instead.
+// rank holds the ready messages of one rank while the queue is sorted. Requeued messages of the default rank
+// are in Queue.returns instead.
 type rank struct {
 	fresh   spans // a live seq in it is ready if it is not outstanding
 	returns returns
@@ -55,9 +53,8 @@ type rank struct {
 
 func (r *ranks) isSorted() bool { return r != nil && r.sorted }
 
-// Enqueued hears that seq is in the queue, after all seqs before it. What is
-// not named before the first one of another rank is of the usual rank; after
-// it every live seq is named. A seq that is known already is ignored.
+// Enqueued records a new seq. Calls must be in ascending order; a known seq is ignored. Seqs of the default
+// rank may be omitted until the first seq of another rank; after that every live seq must be reported.
 func (q *Queue) Enqueued(seq mq.Seq, rank uint8) {
 	r := q.ranks
 	if r == nil || seq <= r.last {
@@ -72,7 +69,7 @@ func (q *Queue) Enqueued(seq mq.Seq, rank uint8) {
 	r.put(rank, seq, seq)
 }
 
-// sort makes the queue sorted: the fresh messages from cursor to last become a span of the usual rank.
+// sort makes the queue sorted: the fresh messages from cursor to last become a span of the default rank.
 func (r *ranks) sort(cursor, last mq.Seq) {
 	if r.sorted {
 		return
@@ -87,8 +84,8 @@ func (r *ranks) sort(cursor, last mq.Seq) {
 	}
 }
 
-// put adds fresh seqs to a rank. If the latest were of the same rank, those
-// between are gone, or were of it too: they need no span of their own.
+// put adds fresh seqs to a rank. If the previous seqs had the same rank, it extends their span: any seqs in
+// between are removed or also of that rank.
 func (r *ranks) put(rank uint8, first, last mq.Seq) {
 	fresh := &r.by[rank].fresh
 	if x := fresh.last(); x != nil && r.latest == rank {
@@ -102,7 +99,7 @@ func (r *ranks) put(rank uint8, first, last mq.Seq) {
 
 func (r *ranks) markBusy(rank uint8) { r.busy[rank/64] |= 1 << (rank % 64) }
 
-// next returns the first rank at or after from that may have something.
+// next returns the first rank at or after from that may be non-empty.
 func (r *ranks) next(from int) (rank int, ok bool) {
 	for w := from / 64; w < len(r.busy); w++ {
 		word := r.busy[w]
@@ -116,16 +113,15 @@ func (r *ranks) next(from int) (rank int, ok bool) {
 	return 0, false
 }
 
-// hasNonDefault reports whether another rank than the usual may have something.
+// hasNonDefault reports whether a rank other than the default may be non-empty.
 func (r *ranks) hasNonDefault() bool {
 	busy := r.busy
 	busy[r.defaultRank/64] &^= 1 << (r.defaultRank % 64)
 	return busy != [len(busy)]uint64{}
 }
 
-// unsort ends being sorted when nothing but the usual rank is left. All that
-// is ready of it and did not come back is at or after its first span, and
-// nothing of another rank is ready there.
+// unsort leaves the sorted state if only the default rank remains. The cursor moves to that rank's first
+// span: all its fresh seqs are at or after it, and no seq of another rank is ready there.
 func (r *ranks) unsort(cursor *mq.Seq) {
 	if r.hasNonDefault() {
 		return
@@ -147,8 +143,7 @@ func (r *ranks) heap(rank int) *returns {
 	return &r.by[rank].returns
 }
 
-// heapFor is where a seq goes that comes back. One of another rank than the
-// usual makes the queue sorted.
+// heapFor returns the heap for a requeued seq. A seq outside the default rank makes the queue sorted.
 func (q *Queue) heapFor(seq mq.Seq) *returns {
 	r := q.ranks
 	if r == nil {
@@ -164,7 +159,7 @@ func (q *Queue) heapFor(seq mq.Seq) *returns {
 	return q.ranks.heap(int(rank))
 }
 
-// clearReturns empties the heaps of all ranks but the usual.
+// clearReturns empties the heaps of all ranks except the default.
 func (r *ranks) clearReturns() {
 	if r == nil {
 		return
@@ -174,8 +169,8 @@ func (r *ranks) clearReturns() {
 	}
 }
 
-// head returns what comes next of one rank of a sorted queue, and whether it
-// came back. The first span begins with the fresh one, if there is any.
+// head returns the next seq of one rank of a sorted queue, and whether it was requeued. Afterwards the rank's
+// first span starts at its first fresh seq, if any.
 func (q *Queue) head(rank int, live Live) (seq mq.Seq, requeued, ok bool) {
 	h := q.ranks.heap(rank)
 	q.trimReturns(h, live)
@@ -186,11 +181,11 @@ func (q *Queue) head(rank int, live Live) (seq mq.Seq, requeued, ok bool) {
 	return fresh, false, any
 }
 
-// firstFresh makes the first span of a rank begin with a seq that is fresh. What
-// it passes is gone, or outstanding: that does not become fresh again.
+// firstFresh advances a rank's first span to a fresh seq and returns it. The skipped seqs are removed or
+// outstanding, and never become fresh again.
 func (r *ranks) firstFresh(rank int, live Live, out *outstanding) (mq.Seq, bool) {
 	fresh := &r.by[rank].fresh
-	var seq mq.Seq // the last that live has named: one search serves all the spans that it passed
+	var seq mq.Seq // last result of live.Next; one lookup covers all spans that it skips
 	for x := fresh.first(); x != nil; x = fresh.first() {
 		if seq < x.first {
 			var ok bool
@@ -211,7 +206,7 @@ func (r *ranks) firstFresh(rank int, live Live, out *outstanding) (mq.Seq, bool)
 	return 0, false
 }
 
-// firstReady finds the first rank at or after from that has something ready.
+// firstReady returns the head of the first non-empty rank at or after from.
 func (q *Queue) firstReady(from int, live Live) (seq mq.Seq, rank int, requeued, ok bool) {
 	r := q.ranks
 	for rank, ok = r.next(from); ok; rank, ok = r.next(rank + 1) {
@@ -223,8 +218,8 @@ func (q *Queue) firstReady(from int, live Live) (seq mq.Seq, rank int, requeued,
 	return 0, 0, false, false
 }
 
-// pickRanked is pick for a sorted queue. What comes first and may not be
-// handed out yet is waited for, as the mark is on its way.
+// pickRanked is pick for a sorted queue. If the first message is above limit it returns nothing, because the
+// high-water mark is about to be raised.
 func (q *Queue) pickRanked(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
 	seq, rank, requeued, ok := q.firstReady(0, live)
 	switch {
@@ -241,8 +236,7 @@ func (q *Queue) pickRanked(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok
 	return seq, redelivered, ok
 }
 
-// FirstFrom returns what comes first of the ranks at or after from, and its
-// rank. It stays ready.
+// FirstFrom returns the first ready seq of the ranks at or after from, and its rank. The seq stays ready.
 func (q *Queue) FirstFrom(live Live, from int) (seq mq.Seq, rank int, ok bool) {
 	if q.ranks.isSorted() {
 		seq, rank, _, ok = q.firstReady(from, live)
@@ -259,8 +253,8 @@ func (q *Queue) FirstFrom(live Live, from int) (seq mq.Seq, rank int, ok bool) {
 	return seq, rank, ok
 }
 
-// Trim lets go of what is at the front of the ranks and gone: a queue that
-// nobody takes from would remember all that was purged from it.
+// Trim drops removed seqs from the front of each rank. Without it, a queue without consumers would keep the
+// spans of all purged messages.
 func (q *Queue) Trim(live Live) {
 	for rank, ok := 0, q.ranks.isSorted(); ok; rank++ {
 		_, rank, ok = q.FirstFrom(live, rank)

@@ -19,8 +19,8 @@ type ranked struct {
 	rank []uint8 // by seq
 }
 
-// newRanked begins with messages of the given ranks, seq 1 first. There are
-// ten ranks, and 5 is the usual.
+// newRanked returns a queue with messages of the given ranks, starting at seq 1. It has ten ranks; 5 is the
+// default.
 func newRanked(ranks ...uint8) *ranked {
 	r := &ranked{live: messages(0), rank: []uint8{0}}
 	r.Queue = NewRanked(false, Ranks{N: 10, Usual: 5, Of: func(seq mq.Seq) uint8 { return r.rank[seq] }})
@@ -42,10 +42,10 @@ func TestOrderByRankThenSeq(t *testing.T) {
 		ranks []uint8
 		want  []mq.Seq
 	}{
-		{"usual alone", []uint8{5, 5, 5}, []mq.Seq{1, 2, 3}},
-		{"none of the usual", []uint8{9, 0, 9, 0}, []mq.Seq{2, 4, 1, 3}},
-		{"an urgent one", []uint8{5, 5, 1, 5}, []mq.Seq{3, 1, 2, 4}},
-		{"an idle one", []uint8{5, 7, 5, 5}, []mq.Seq{1, 3, 4, 2}},
+		{"default rank only", []uint8{5, 5, 5}, []mq.Seq{1, 2, 3}},
+		{"no default rank", []uint8{9, 0, 9, 0}, []mq.Seq{2, 4, 1, 3}},
+		{"one of high priority", []uint8{5, 5, 1, 5}, []mq.Seq{3, 1, 2, 4}},
+		{"one of low priority", []uint8{5, 7, 5, 5}, []mq.Seq{1, 3, 4, 2}},
 		{"all mixed", []uint8{3, 5, 2, 5, 2, 9}, []mq.Seq{3, 5, 1, 2, 4, 6}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -55,7 +55,7 @@ func TestOrderByRankThenSeq(t *testing.T) {
 			wantSeqs(t, "order", all, c.want...)
 			for _, g := range all {
 				if g.redelivered {
-					t.Errorf("%d is called redelivered", g.seq)
+					t.Errorf("%d is flagged as redelivered", g.seq)
 				}
 			}
 			if r.ranks.isSorted() {
@@ -82,7 +82,7 @@ func TestReturnKeepsPositionInRank(t *testing.T) {
 	r.publish(2, 1)
 	r.Return(k, []mq.Seq{1, 2, 4})
 	again := drain(r.Queue, r.live, noLimit)
-	wantSeqs(t, "a more urgent one, and then those that came back", again, 7, 2, 4)
+	wantSeqs(t, "higher priority, then returned", again, 7, 2, 4)
 	if again[0].redelivered || !again[1].redelivered || !again[2].redelivered {
 		t.Errorf("got %v", again)
 	}
@@ -108,9 +108,9 @@ func TestNewLeaderFlagsRedeliveredUpToMark(t *testing.T) {
 func TestRankedHeadWaitsForMark(t *testing.T) {
 	r := newRanked(5, 5, 1)
 	attach(t, r.Queue, Consumer{Key: key(1, 1), Prefetch: 10})
-	wantSeqs(t, "nothing, as 3 comes first and may not go", drain(r.Queue, r.live, 2))
+	wantSeqs(t, "head is above the limit", drain(r.Queue, r.live, 2))
 	if want := r.WantReserve(); want < 3 {
-		t.Errorf("the mark is wanted at %d", want)
+		t.Errorf("WantReserve = %d, want at least 3", want)
 	}
 	wantSeqs(t, "all", drain(r.Queue, r.live, 3), 3, 1, 2)
 }
@@ -124,7 +124,7 @@ func TestClaimKeepsRank(t *testing.T) {
 	}
 	wantSeqs(t, "the others", drain(r.Queue, r.live, noLimit), 2, 3)
 	r.Reconcile(a, []mq.Seq{5})
-	wantSeqs(t, "those that its node does not hold after all", drain(r.Queue, r.live, noLimit), 2, 4, 1)
+	wantSeqs(t, "after Reconcile", drain(r.Queue, r.live, noLimit), 2, 4, 1)
 	r.DropIncarnation(1)
 	r.DropIncarnation(2)
 	attach(t, r.Queue, Consumer{Key: key(3, 1)})
@@ -175,7 +175,7 @@ func TestTrimDropsPurgedSpans(t *testing.T) {
 	}
 	for i := range r.ranks.by {
 		if fresh := &r.ranks.by[i].fresh; fresh.first() != nil {
-			t.Errorf("rank %d remembers %v", i, *fresh.first())
+			t.Errorf("rank %d still has span %v", i, *fresh.first())
 		}
 	}
 }
@@ -196,7 +196,7 @@ func TestSpanMemoryPerMessage(t *testing.T) {
 		}
 	}
 	if capacity > n+3*blockSpans {
-		t.Errorf("room for %d spans, for %d messages", capacity, n)
+		t.Errorf("capacity of %d spans, for %d messages", capacity, n)
 	}
 }
 
@@ -204,7 +204,7 @@ func TestDefaultRankAllocatesNoRanks(t *testing.T) {
 	r := newRanked()
 	r.publish(slices.Repeat([]uint8{5}, 1000)...)
 	if r.ranks.by != nil {
-		t.Error("ranks were made for messages of the usual one alone")
+		t.Error("ranks allocated for default-rank messages")
 	}
 }
 
@@ -220,7 +220,7 @@ func TestRankedNextDoesNotAllocate(t *testing.T) {
 		for range 10 {
 			seq, k, _, _, ok := q.Next(live, noLimit)
 			if !ok {
-				t.Fatal("nothing")
+				t.Fatal("no delivery")
 			}
 			q.Link(k, 1, 0)
 			q.Settled(seq, seq)
@@ -244,7 +244,7 @@ func TestRankedNoLossOrDuplicate(t *testing.T) {
 		}
 		for range rapid.IntRange(0, 10).Draw(t, "rounds") {
 			for _, g := range drain(r.Queue, r.live, limit) {
-				switch rapid.IntRange(0, 2).Draw(t, "fate") {
+				switch rapid.IntRange(0, 2).Draw(t, "outcome") {
 				case 0:
 					r.Return(g.k, []mq.Seq{g.seq})
 				case 1:
@@ -267,7 +267,7 @@ func TestRankedNoLossOrDuplicate(t *testing.T) {
 		}
 		for seq := mq.Seq(1); seq <= r.live.last; seq++ {
 			if consumed[seq] != 1 {
-				t.Fatalf("%d was had %d times", seq, consumed[seq])
+				t.Fatalf("%d was consumed %d times", seq, consumed[seq])
 			}
 		}
 	})
@@ -282,7 +282,7 @@ func BenchmarkRanked(b *testing.B) {
 		i++
 		q.Enqueued(i, uint8(i%4))
 		if _, _, _, _, ok := q.Next(allLive, noLimit); !ok {
-			b.Fatal("nothing")
+			b.Fatal("no delivery")
 		}
 		q.Link(k, 1, 0)
 		q.Settled(i, i)

@@ -2,8 +2,7 @@ package dispatch
 
 import "warren/mq"
 
-// returns is a min-heap of seqs that went back. It may hold seqs that are not
-// ready any more: the table of what is outstanding says whether one is.
+// returns is a min-heap of requeued seqs. Entries may be stale; the outstanding table is authoritative.
 type returns []mq.Seq
 
 func (h *returns) push(seq mq.Seq) {

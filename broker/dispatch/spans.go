@@ -2,21 +2,21 @@ package dispatch
 
 import "warren/mq"
 
-// span stands for the seqs first..last, of which some may be gone.
+// span is the range first..last. Some of its seqs may have been removed.
 type span struct{ first, last mq.Seq }
 
 const (
-	// blockSpans is how many spans are kept together: 4 KiB.
+	// blockSpans is the number of spans in a block (4 KiB).
 	blockSpans = 256
-	// spansKept is how many an empty list keeps room for.
+	// spansKept is the capacity that an empty list retains.
 	spansKept = 16
 )
 
-// spans is a queue of spans in rising order, in blocks so that a long one is
-// neither copied when it grows nor kept when it shrinks. A span takes 16 bytes:
-// that is the most that a message costs, if no two neighbours are of one rank.
+// spans is a queue of ascending spans. It is stored in blocks, so growing copies nothing and shrinking frees
+// memory. A span takes 16 bytes, which is the worst-case cost per message, when adjacent messages always
+// differ in rank.
 type spans struct {
-	blocks [][]span // none is empty, but perhaps the only one
+	blocks [][]span // a block is empty only if it is the only one
 	head   int      // in the first block
 }
 
@@ -67,7 +67,7 @@ func (r *spans) pop() {
 	}
 }
 
-// clear removes all spans. A small block stays for the next ones.
+// clear removes all spans. It keeps a small block for reuse.
 func (r *spans) clear() {
 	if len(r.blocks) != 1 || cap(r.blocks[0]) > spansKept {
 		*r = spans{}

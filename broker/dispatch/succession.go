@@ -2,8 +2,8 @@ package dispatch
 
 import "warren/internal/ordered"
 
-// standbyList orders the attached consumers of a queue with a single active consumer: by falling
-// priority, and then the oldest first.
+// standbyList orders the attached consumers of a single-active-consumer queue by descending priority, then
+// oldest first.
 type standbyList struct {
 	levels ordered.Map[int32, *ordered.Map[uint64, int32]] // holders by inverted priority and age
 }

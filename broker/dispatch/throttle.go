@@ -1,7 +1,7 @@
 package dispatch
 
-// A consumer whose node takes no more deliveries for the moment is throttled: it keeps its credit, and the
-// messages go to other consumers or wait.
+// A consumer is throttled while its node accepts no more deliveries. It keeps its credit; messages go to
+// other consumers or wait.
 
 // NextConsumer returns the consumer that would get the next message.
 func (q *Queue) NextConsumer() (k Key, ok bool) {
@@ -20,7 +20,7 @@ func (q *Queue) Throttle(k Key) {
 	}
 }
 
-// Unthrottle lets all throttled consumers take their turns again, in the same order.
+// Unthrottle resumes deliveries to all throttled consumers, in their previous order.
 func (q *Queue) Unthrottle() {
 	for _, i := range q.throttled {
 		if h := &q.holders[i]; h.throttled { // otherwise the consumer is gone
@@ -31,7 +31,8 @@ func (q *Queue) Unthrottle() {
 	q.throttled = q.throttled[:0]
 }
 
-// ThrottledTakeAll reports whether throttled consumers have credit for all ready messages, of count live ones.
+// ThrottledTakeAll reports whether the throttled consumers have credit for all ready messages. count is the
+// number of live messages.
 func (q *Queue) ThrottledTakeAll(count uint64) bool {
 	credit := uint64(0)
 	for _, i := range q.throttled {

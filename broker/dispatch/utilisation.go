@@ -2,13 +2,14 @@ package dispatch
 
 import "math"
 
-// halfLifeMs is after how long a moment counts half in the utilisation.
+// halfLifeMs is the half-life of the utilisation average.
 const halfLifeMs = 1000
 
-// waitAverage is a moving average of the time in which messages waited for a consumer with credit.
+// waitAverage is a moving average of the fraction of time in which messages waited for a consumer with
+// credit.
 type waitAverage struct {
 	waiting bool
-	sinceMs int64   // when now last changed
+	sinceMs int64   // when waiting last changed
 	share   float64 // the average at that time
 }
 
@@ -23,7 +24,7 @@ func (w *waitAverage) at(nowMs int64) float64 {
 	return target + (w.share-target)*math.Exp2(float64(w.sinceMs-nowMs)/halfLifeMs)
 }
 
-// Dispatched hears that all that could be handed out has been, of count live messages.
+// Dispatched updates the utilisation after a dispatch round. count is the number of live messages.
 func (q *Queue) Dispatched(nowMs int64, count uint64) {
 	waits := count > uint64(q.held+q.nDeferred) && !q.Able()
 	if w := &q.waiting; waits != w.waiting {

@@ -2,22 +2,19 @@ package dispatch
 
 import "warren/mq"
 
-// What leaves a queue by the leader's own decision, because it has expired or
-// is one too many, or because it was rejected and goes to another queue first,
-// is withdrawn: checked out to the leader itself until it is settled. No
-// consumer gets it any more, and no run's end or resume brings it back.
+// A message that the leader removes (expired, over the length limit, or rejected and awaiting handover) is
+// withdrawn: it is checked out to the leader until it is settled. It is not delivered, and neither a resume
+// nor the end of an incarnation requeues it.
 
-// leaderKey is the leader itself. Runs count from 1, so nobody else has one of 0.
+// leaderKey is the key of withdrawn messages. Incarnations start at 1, so it matches no consumer.
 func leaderKey() Key { return Key{} }
 
-// expiredKey is the leader with what has expired and is still on its way to another
-// queue.
+// expiredKey is the leader's key for expired messages that await handover.
 func expiredKey() Key { return Key{Consumer: 1} }
 
 func (k Key) isLeader() bool { return k.Incarnation == leaderKey().Incarnation }
 
-// First returns the ready seq that comes first, the head of the queue. It
-// stays ready.
+// First returns the head of the queue, which stays ready.
 func (q *Queue) First(live Live) (seq mq.Seq, ok bool) {
 	if q.ranks.isSorted() {
 		seq, _, ok = q.FirstFrom(live, 0)
@@ -31,8 +28,8 @@ func (q *Queue) First(live Live) (seq mq.Seq, ok bool) {
 	return fresh, any
 }
 
-// NextIsBefore reports whether a message is ready that certainly comes before seq, which is not
-// ready. In a queue that has had several priorities, seqs do not tell the order, and none does.
+// NextIsBefore reports whether a ready message certainly precedes seq, which is not ready. It returns false
+// once the queue has had several priorities, because seqs then do not give the order.
 func (q *Queue) NextIsBefore(live Live, seq mq.Seq) bool {
 	if q.ranks != nil && q.ranks.by != nil {
 		return false
@@ -41,11 +38,10 @@ func (q *Queue) NextIsBefore(live Live, seq mq.Seq) bool {
 	return ok && first < seq
 }
 
-// Withdraw takes a live seq from whoever has it and checks it out to the
-// leader. If that was a consumer, its prefetch credit is free.
+// Withdraw checks a live seq out to the leader. If a consumer held it, its prefetch credit is freed.
 func (q *Queue) Withdraw(seq mq.Seq) { q.withdraw(seq, leaderKey()) }
 
-// Expire withdraws a live seq that has expired and stays until another queue has it.
+// Expire withdraws an expired seq that stays live until its handover completes.
 func (q *Queue) Expire(seq mq.Seq) { q.withdraw(seq, expiredKey()) }
 
 func (q *Queue) withdraw(seq mq.Seq, k Key) {
@@ -63,16 +59,15 @@ func (q *Queue) withdraw(seq mq.Seq, k Key) {
 	q.checkOut(seq, q.ensureHolder(k), true, before)
 }
 
-// WithdrawFrom withdraws what k holds of seqs and has not settled, and calls
-// each with it.
+// WithdrawFrom withdraws those of seqs that k holds and has not settled, and calls each for them.
 func (q *Queue) WithdrawFrom(k Key, seqs []mq.Seq, each func(mq.Seq)) {
 	i, ok := q.byKey[k]
 	if !ok {
 		return
 	}
 	for _, seq := range seqs {
-		// Without settling: what is on its way out needs no second decision.
-		// With its last seq the holder itself may go, and then nothing is its.
+		// Skip settling seqs, which are already being removed. Withdrawing its last seq may free the holder,
+		// after which no slot matches.
 		if s := q.out.get(seq); s.isHeldBy(i) && s&settling == 0 {
 			q.Withdraw(seq)
 			each(seq)
@@ -80,8 +75,7 @@ func (q *Queue) WithdrawFrom(k Key, seqs []mq.Seq, each func(mq.Seq)) {
 	}
 }
 
-// WithdrawAll withdraws all that k holds and has not settled, and calls each
-// with it.
+// WithdrawAll withdraws all seqs that k holds and has not settled, and calls each for them.
 func (q *Queue) WithdrawAll(k Key, each func(mq.Seq)) {
 	i, ok := q.byKey[k]
 	if !ok {
@@ -96,8 +90,7 @@ func (q *Queue) WithdrawAll(k Key, each func(mq.Seq)) {
 	q.WithdrawFrom(k, seqs, each)
 }
 
-// Restore makes what was withdrawn or deferred ready again, at its place and
-// redelivered.
+// Restore requeues a withdrawn or deferred seq at its original position, flagged as redelivered.
 func (q *Queue) Restore(seq mq.Seq) {
 	s := q.out.get(seq)
 	if s == deferred {
@@ -108,8 +101,7 @@ func (q *Queue) Restore(seq mq.Seq) {
 	}
 }
 
-// Keep is Restore for what was withdrawn when it was ready: it stays after all, as if
-// nothing had been.
+// Keep is like Restore, for a seq that was ready when it was withdrawn. Its redelivered flag is unchanged.
 func (q *Queue) Keep(seq mq.Seq) {
 	s := q.out.get(seq)
 	i, held := s.held()
@@ -124,8 +116,8 @@ func (q *Queue) Keep(seq mq.Seq) {
 	}
 }
 
-// Defer makes a live seq that is ready, or withdrawn, nobody's: it is not ready
-// and not checked out until Restore, or until somebody's claim to it.
+// Defer sets aside a live seq that is ready or withdrawn. It is neither ready nor checked out until Restore
+// or Claim.
 func (q *Queue) Defer(seq mq.Seq) {
 	s := q.out.get(seq)
 	i, held := s.held()
@@ -142,7 +134,7 @@ func (q *Queue) Defer(seq mq.Seq) {
 	q.nDeferred++
 }
 
-// Deferred is how many seqs are deferred.
+// Deferred returns the number of deferred seqs.
 func (q *Queue) Deferred() int { return q.nDeferred }
 
 // IsDeferred reports whether seq is deferred.
@@ -154,10 +146,10 @@ func (q *Queue) IsWithdrawn(seq mq.Seq) bool {
 	return held && q.holders[i].isLeader()
 }
 
-// Withdrawn is how many seqs are checked out to the leader itself.
+// Withdrawn returns the number of seqs checked out to the leader.
 func (q *Queue) Withdrawn() int { return q.heldBy(leaderKey()) + q.Expired() }
 
-// Expired is how many of them Expire withdrew.
+// Expired returns the number of seqs withdrawn by Expire.
 func (q *Queue) Expired() int { return q.heldBy(expiredKey()) }
 
 func (q *Queue) heldBy(k Key) int {
@@ -167,10 +159,10 @@ func (q *Queue) heldBy(k Key) int {
 	return 0
 }
 
-// Able reports whether there is a consumer that would get the next message.
+// CanDeliver reports whether a consumer can receive the next message.
 func (q *Queue) Able() bool { return q.nextHolder() != noHolder }
 
-// Credit is how many messages the consumers would take if they were ready.
+// Credit returns how many messages the consumers can receive at once.
 func (q *Queue) Credit() int {
 	if q.nextHolder() == noHolder {
 		return 0

@@ -21,7 +21,7 @@ func TestFirstPeeksHead(t *testing.T) {
 	}
 	q.Return(key(1, 1), []mq.Seq{2})
 	if seq, ok := q.First(l); seq != 2 || !ok {
-		t.Fatalf("got %d, %v; want 2: it came back", seq, ok)
+		t.Fatalf("got %d, %v; want 2: it was returned", seq, ok)
 	}
 	l.settle(q, 1, 2, 3)
 	if seq, ok := q.First(l); ok {
@@ -58,11 +58,11 @@ func TestWithdrawingFreesPrefetch(t *testing.T) {
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 1})
 	drain(q, l, noLimit)
 	if q.Able() {
-		t.Fatal("able beyond its prefetch")
+		t.Fatal("can deliver beyond the prefetch")
 	}
 	q.Withdraw(1)
 	if !q.Able() {
-		t.Fatal("not able, though it holds nothing")
+		t.Fatal("cannot deliver after Withdraw")
 	}
 	if got := drain(q, l, noLimit); len(got) != 1 || got[0].seq != 2 {
 		t.Fatalf("got %v, want 2", got)
@@ -85,7 +85,7 @@ func TestRestoreKeepsPosition(t *testing.T) {
 	q.Settling(2)
 	var back []mq.Seq
 	q.WithdrawAll(key(1, 1), func(seq mq.Seq) { back = append(back, seq) })
-	q.WithdrawAll(key(9, 9), func(mq.Seq) { t.Error("nobody holds anything") })
+	q.WithdrawAll(key(9, 9), func(mq.Seq) { t.Error("callback called for an unknown key") })
 	if !slices.Equal(back, []mq.Seq{1, 3}) || q.Withdrawn() != 2 {
 		t.Fatalf("withdrew %v: 2 is settled already", back)
 	}
@@ -104,15 +104,15 @@ func TestCredit(t *testing.T) {
 	for _, single := range []bool{false, true} {
 		q, l := New(single), messages(1000)
 		if got := q.Credit(); got != 0 {
-			t.Errorf("nobody takes %d", got)
+			t.Errorf("credit without consumers = %d, want 0", got)
 		}
 		attach(t, q, Consumer{Key: key(1, 1), Prefetch: 5}, Consumer{Key: key(1, 2), Prefetch: 9, Priority: -1}, Consumer{Key: key(2, 3), Prefetch: 3})
 		q.Suspend(2, true)
-		q.Link(key(1, 1), -10, 0) // a peer cannot take any away
+		q.Link(key(1, 1), -10, 0) // negative credit is ignored
 		for got := q.Credit(); ; got = q.Credit() {
 			if _, _, _, _, ok := q.Next(l, noLimit); !ok {
 				if got != 0 {
-					t.Errorf("single=%v: they do not take %d", single, got)
+					t.Errorf("single=%v: credit = %d, but Next delivers nothing", single, got)
 				}
 				break
 			}
@@ -124,7 +124,7 @@ func TestCredit(t *testing.T) {
 	q := New(false)
 	attach(t, q, Consumer{Key: key(1, 1), NoAck: true, Prefetch: 1})
 	if got := q.Credit(); got != LinkMessages {
-		t.Errorf("without ack it takes %d, want %d", got, LinkMessages)
+		t.Errorf("no-ack credit = %d, want %d", got, LinkMessages)
 	}
 }
 
@@ -145,7 +145,7 @@ func TestDeferredIsNeitherReadyNorCheckedOut(t *testing.T) {
 	q.Restore(1)
 	attach(t, q, Consumer{Key: key(2, 1)})
 	if got := drain(q, l, noLimit); len(got) != 3 || got[0].seq != 1 || !got[0].redelivered || q.Deferred() != 0 {
-		t.Fatalf("handed out %v, want 1 again, at its place", got)
+		t.Fatalf("handed out %v, want 1 redelivered first", got)
 	}
 }
 
@@ -160,11 +160,11 @@ func TestDeferSkipsHeldMessages(t *testing.T) {
 		t.Fatalf("%d deferred, %d checked out, %d to the leader", q.Deferred(), q.Unacked(), q.Withdrawn())
 	}
 	if q.Claim(key(1, 1), []mq.Seq{2}, l) != 1 || q.Deferred() != 0 {
-		t.Fatal("a claim is not heard")
+		t.Fatal("Claim did not take the deferred message")
 	}
 	l.settle(q, 1, 2)
 	if q.Unacked()+q.Deferred() != 0 {
-		t.Fatal("something is left")
+		t.Fatal("messages remain after settlement")
 	}
 }
 
@@ -191,7 +191,7 @@ func TestKeepUndoesWithdraw(t *testing.T) {
 	}
 	for i, d := range got {
 		if d.seq != mq.Seq(i+1) || d.redelivered != (i == 0) {
-			t.Errorf("at place %d: %+v", i, d)
+			t.Errorf("delivery %d: %+v", i, d)
 		}
 	}
 }
