@@ -46,8 +46,8 @@ func (c *Courier) newBundle(x *Letter) *Letter {
 	return b
 }
 
-// bundle appends a letter to b. Its source must not count the letter.
-func (c *Courier) bundle(b, x *Letter) {
+// addToBundle appends a letter to b. Its source must not count the letter.
+func (c *Courier) addToBundle(b, x *Letter) {
 	s := c.sources[x.Source]
 	b.seqs, b.Seq = append(b.seqs, x.Seq), x.Seq
 	if b.blocked {
@@ -89,7 +89,7 @@ func (c *Courier) isLive(id mq.QueueID, seq mq.Seq) bool {
 
 // unbundleFirst replaces the start of the bundle at the head of a list by letters.
 func (c *Courier) unbundleFirst(pq *pendingQueue) {
-	b := pq.letters[0]
+	b := pq.transfers[0]
 	var first []*Letter
 	for len(b.seqs) > 0 && len(first) < unbundleMax {
 		if x := c.unbundle(b); x != nil {
@@ -107,8 +107,8 @@ func (c *Courier) unbundleFirst(pq *pendingQueue) {
 
 // mergeBundles joins neighbouring bundles of a list, from position from on.
 func (c *Courier) mergeBundles(pq *pendingQueue, from int) {
-	kept := pq.letters[:max(from, 1)]
-	for _, x := range pq.letters[len(kept):] {
+	kept := pq.transfers[:max(from, 1)]
+	for _, x := range pq.transfers[len(kept):] {
 		if last := kept[len(kept)-1]; x.isBundle() && last.accepts(x) {
 			last.seqs, last.Seq = append(last.seqs, x.seqs...), x.Seq
 			delete(c.sources[x.Source].bundles, x)
@@ -116,6 +116,6 @@ func (c *Courier) mergeBundles(pq *pendingQueue, from int) {
 			kept = append(kept, x)
 		}
 	}
-	clear(pq.letters[len(kept):])
-	pq.letters = kept
+	clear(pq.transfers[len(kept):])
+	pq.transfers = kept
 }

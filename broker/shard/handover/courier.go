@@ -33,10 +33,10 @@ const (
 	inFlightBytesMax = 4 << 20
 	// batchMax is how many messages are fetched at once, under the Shard's lock.
 	batchMax = 64
-	// lettersMax is how many Letters a group has before it bundles new ones, and how many it parks
+	// transfersMax is how many Letters a group has before it bundles new ones, and how many it parks
 	// before it shelves new ones.
-	lettersMax = 4096
-	// inFlightCongested replaces the limit on letters in flight once twice lettersMax are parked.
+	transfersMax = 4096
+	// inFlightCongested replaces the limit on letters in flight once twice transfersMax are parked.
 	// Each full queue adds its letters in flight to those, before its first refusal is known.
 	inFlightCongested = 16
 )
@@ -46,7 +46,7 @@ type limits struct {
 	remembered   int // route.DeadLettersRemembered, or less
 	inFlight     int // letters
 	refused      int // RefusedMax, or less
-	letters      int // lettersMax, or less
+	transfers    int // transfersMax, or less
 	stalledBytes int // stalledBytesMax, or less
 }
 
@@ -56,7 +56,7 @@ func newLimits(l tuning.Limits) limits {
 		remembered:   remembered,
 		inFlight:     tuning.Lower(l.HandoversInFlight, remembered/4),
 		refused:      tuning.Lower(l.RefusedMax, RefusedMax),
-		letters:      tuning.Lower(l.WithdrawnMax, lettersMax),
+		transfers:    tuning.Lower(l.WithdrawnMax, transfersMax),
 		stalledBytes: tuning.Lower(l.OutboxBytes, stalledBytesMax),
 	}
 }
@@ -117,29 +117,29 @@ type Courier struct {
 	kick    chan struct{}      // cap 1: there is work
 	stop    context.CancelFunc // nil until the goroutine is needed
 
-	stopped  bool
-	added    uint64 // letters so far
-	sources  map[mq.QueueID]*source
-	pending  pending
-	ledger   *ledger
-	letters  int // in sources, apart from bundles
-	paused   []*pendingQueue
-	lots     map[string]*lot
-	refusing map[mq.QueueID]*lot // by a queue that its letters are owed to
-	parked   int                 // letters in lots that must not be dropped, apart from bundles
-	ready    []*Letter           // routed, and not sent yet
-	ended    int                 // letters whose outcome is not committed
-	lossy    int                 // letters that count towards RefusedOfGroupMax
+	stopped     bool
+	added       uint64 // letters so far
+	sources     map[mq.QueueID]*source
+	pending     pending
+	tickets     *ticketIndex
+	transfers   int // in sources, apart from bundles
+	paused      []*pendingQueue
+	retryQueues map[string]*retryQueue
+	refusing    map[mq.QueueID]*retryQueue // by a queue that its letters are owed to
+	parked      int                        // letters in lots that must not be dropped, apart from bundles
+	ready       []*Letter                  // routed, and not sent yet
+	ended       int                        // letters whose outcome is not committed
+	lossy       int                        // letters that count towards RefusedOfGroupMax
 
-	flying   map[uint64]*Letter // by tag
+	inFlight map[uint64]*Letter // by tag
 	bytes    int                // of flying
-	tags     uint64             // the last one
+	lastTag  uint64             // the last one
 	oldest   uint64             // no letter in flight has a lower tag
 	stalls   stalls
 	reserved reservation
 
 	mu      sync.Mutex
-	answers []answer // guarded by mu; one for each letter in flight at most
+	results []result // guarded by mu; one for each letter in flight at most
 }
 
 // New returns a Courier without letters.
@@ -149,9 +149,9 @@ func New(o Options) *Courier {
 	}
 	return &Courier{
 		group: o.Group, term: o.Term, state: o.State, bodies: o.Bodies, node: o.Node, shard: o.Shard, slog: o.Log, limits: newLimits(o.Limits),
-		kick: make(chan struct{}, 1), sources: map[mq.QueueID]*source{}, pending: pending{of: map[mq.QueueID]*pendingQueue{}},
-		ledger: newLedger(), lots: map[string]*lot{}, flying: map[uint64]*Letter{},
-		stalls: stalls{letters: map[uint64]stalled{}}, refusing: map[mq.QueueID]*lot{},
+		kick: make(chan struct{}, 1), sources: map[mq.QueueID]*source{}, pending: pending{lists: map[mq.QueueID]*pendingQueue{}},
+		tickets: newTicketIndex(), retryQueues: map[string]*retryQueue{}, inFlight: map[uint64]*Letter{},
+		stalls: stalls{transfers: map[uint64]stalled{}}, refusing: map[mq.QueueID]*retryQueue{},
 		transit: o.Transit, reserved: reservation{account: o.Transit.Account},
 	}
 }
@@ -163,14 +163,14 @@ func (c *Courier) Stop() {
 		c.stop()
 	}
 	c.reserved.close()
-	for tag := range c.stalls.letters {
+	for tag := range c.stalls.transfers {
 		c.unstall(tag)
 	}
 }
 
 // Backlog returns how many queues have pending letters, and how many letters have ended without
 // that being committed.
-func (c *Courier) Backlog() (queues, ended int) { return len(c.pending.of), c.ended }
+func (c *Courier) Backlog() (queues, ended int) { return len(c.pending.lists), c.ended }
 
 // wake runs with the Shard's lock held.
 func (c *Courier) wake() {
@@ -210,19 +210,19 @@ func (c *Courier) run(ctx context.Context) {
 		for {
 			c.sendReady()
 			var batch []job
-			if c.locked(func() { batch = c.take(); c.awaitBudget(ctx) }); len(batch) == 0 {
+			if c.locked(func() { batch = c.takeBatch(); c.awaitBudget(ctx) }); len(batch) == 0 {
 				break
 			}
-			if now, ok := c.current(ctx); ok {
+			if now, ok := c.awaitCurrent(ctx); ok {
 				c.route(now, batch)
 			}
 		}
 	}
 }
 
-// current waits for current metadata until the Courier stops. No letter can be routed before,
+// awaitCurrent waits for current metadata until the Courier stops. No letter can be routed before,
 // and one that was put back meanwhile would be overtaken.
-func (c *Courier) current(ctx context.Context) (meta.Current, bool) {
+func (c *Courier) awaitCurrent(ctx context.Context) (meta.Current, bool) {
 	for {
 		if now, err := c.node.Leased(ctx); err == nil {
 			return now, true
@@ -236,45 +236,45 @@ func (c *Courier) current(ctx context.Context) (meta.Current, bool) {
 	}
 }
 
-// room reports whether one more letter may be in flight.
+// hasCapacity reports whether one more letter may be in flight.
 //
 // A queue remembers only the last route.DeadLettersRemembered letters that have no ticket. So
 // those that a later leader may send again, in flight or ended, are a quarter of that at most,
 // and none stays in flight while half of it is sent after it.
-func (c *Courier) room() bool {
-	most := c.limits.inFlight
-	if c.parked >= 2*c.limits.letters {
-		most = min(most, inFlightCongested)
+func (c *Courier) hasCapacity() bool {
+	limit := c.limits.inFlight
+	if c.parked >= 2*c.limits.transfers {
+		limit = min(limit, inFlightCongested)
 	}
-	if len(c.flying)+c.ended >= most || c.bytes >= inFlightBytesMax {
+	if len(c.inFlight)+c.ended >= limit || c.bytes >= inFlightBytesMax {
 		return false
 	}
-	if c.tags-c.oldest < uint64(c.limits.remembered/2) {
+	if c.lastTag-c.oldest < uint64(c.limits.remembered/2) {
 		return true
 	}
-	c.oldest = c.tags
-	for tag, x := range c.flying {
+	c.oldest = c.lastTag
+	for tag, x := range c.inFlight {
 		if !x.Recorded {
 			c.oldest = min(c.oldest, tag)
 		}
 	}
-	return c.tags-c.oldest < uint64(c.limits.remembered/2)
+	return c.lastTag-c.oldest < uint64(c.limits.remembered/2)
 }
 
-// fly puts a letter in flight, with its message, for which the caller has reserved.
-func (c *Courier) fly(x *Letter, r segment.Record) job {
-	c.tags++
-	x.tag, x.sent, x.Flags, x.Priority, x.Content = c.tags, time.Time{}, r.Flags, r.Priority, r.Body
-	c.flying[x.tag] = x
+// markInFlight puts a letter in flight, with its message, for which the caller has reserved.
+func (c *Courier) markInFlight(x *Letter, r segment.Record) job {
+	c.lastTag++
+	x.tag, x.sent, x.Flags, x.Priority, x.Content = c.lastTag, time.Time{}, r.Flags, r.Priority, r.Body
+	c.inFlight[x.tag] = x
 	x.leavePending()
 	x.reserved = transitBytes(len(x.Content))
 	c.charge(x, x.reserved)
-	return job{letter: x, Handover: x.Handover, fixed: x.partial || len(x.unasked) > 0 && x.droppable()}
+	return job{transfer: x, Handover: x.Handover, fixed: x.partial || len(x.unconfirmed) > 0 && x.droppable()}
 }
 
-// land undoes fly.
-func (c *Courier) land(x *Letter) {
-	delete(c.flying, x.tag)
+// clearInFlight undoes fly.
+func (c *Courier) clearInFlight(x *Letter) {
+	delete(c.inFlight, x.tag)
 	c.unstall(x.tag)
 	c.charge(x, 0)
 	x.tag, x.Content, x.parcel = 0, nil, route.Parcel{}
@@ -282,7 +282,7 @@ func (c *Courier) land(x *Letter) {
 
 // job is a copy of what routing needs of a letter, which happens without the Shard's lock.
 type job struct {
-	letter *Letter
+	transfer *Letter
 	route.Handover
 	// fixed says that it is not routed again when its queues are deleted, because one of them has
 	// had it or may have. A deleted queue cannot tell, so a letter that must not be dropped risks a duplicate.
@@ -298,18 +298,18 @@ func (c *Courier) route(now meta.Current, batch []job) {
 	}
 	c.locked(func() {
 		var routes routes
-		var back returns
+		var postponed postponedLists
 		copied := 0
 		for i := range batch {
-			j, x := &batch[i], batch[i].letter
-			if x.gone || len(j.parcel.Targets) > 0 && c.postpone(j, &back, copied >= inFlightBytesMax) {
+			j, x := &batch[i], batch[i].transfer
+			if x.gone || len(j.parcel.Targets) > 0 && c.postpone(j, &postponed, copied >= inFlightBytesMax) {
 				continue
 			}
 			if j.Owed == nil {
-				c.owe(x, nil) // the queues of an earlier route are deleted
+				c.setRemaining(x, nil) // the queues of an earlier route are deleted
 			}
 			if len(j.parcel.Targets) == 0 {
-				c.unroutable(x, j.wait, now.View().Index())
+				c.handleUnroutable(x, j.wait, now.View().Index())
 				continue
 			}
 			more := copiedBytes(&j.parcel)
@@ -319,44 +319,44 @@ func (c *Courier) route(now meta.Current, batch []job) {
 				routes.add(x)
 				continue
 			}
-			if c.owe(x, x.parcel.Queues()); !x.Recorded {
+			if c.setRemaining(x, x.parcel.Queues()); !x.Recorded {
 				x.parcel.Windows = x.Window(now.View().Level(), c.term, c.limits.remembered)
 			}
 			c.ready = append(c.ready, x)
 		}
-		for _, r := range back {
-			c.putBack(r.letters, r.pause)
+		for _, r := range postponed {
+			c.putBack(r.transfers, r.pause)
 		}
 		routes.propose(c)
 		c.shard.Flush()
 	})
 }
 
-// returns are the letters of a batch that go back to their lists, by queue.
-type returns []returned
+// postponedLists are the letters of a batch that go back to their lists, by queue.
+type postponedLists []postponedList
 
-type returned struct {
-	letters []*Letter
-	pause   *pause
+type postponedList struct {
+	transfers []*Letter
+	pause     *pause
 }
 
 // postpone shelves a job that has targets, or adds it to rs, and reports whether it did either. It adds
 // the job in any case if the batch is full, or to keep it behind an earlier letter of its queue.
-func (c *Courier) postpone(j *job, rs *returns, full bool) bool {
-	x := j.letter
+func (c *Courier) postpone(j *job, rs *postponedLists, full bool) bool {
+	x := j.transfer
 	x.Shown = x.Shown || j.Owed == nil
-	if i := slices.IndexFunc(*rs, func(r returned) bool { return r.letters[0].Source == x.Source }); i >= 0 {
-		(*rs)[i].letters = append((*rs)[i].letters, x)
+	if i := slices.IndexFunc(*rs, func(r postponedList) bool { return r.transfers[0].Source == x.Source }); i >= 0 {
+		(*rs)[i].transfers = append((*rs)[i].transfers, x)
 		return true
 	}
-	if l := c.refusingLot(x, j.parcel.Targets); l != nil {
-		c.land(x)
-		c.leaveLot(x, l)
-		c.shelve(x, l)
+	if l := c.backlogFor(x, j.parcel.Targets); l != nil {
+		c.clearInFlight(x)
+		c.setRetryQueue(x, l)
+		c.addToBacklog(x, l)
 		return true
 	}
 	if p := c.pauseFor(j); p != nil || full {
-		*rs = append(*rs, returned{[]*Letter{x}, p})
+		*rs = append(*rs, postponedList{[]*Letter{x}, p})
 		return true
 	}
 	return false
@@ -364,18 +364,18 @@ func (c *Courier) postpone(j *job, rs *returns, full bool) bool {
 
 // pack finds the queues of a job.
 func (c *Courier) pack(now meta.Current, j *job) {
-	reaches := func() bool {
+	tryRoute := func() bool {
 		var err error
 		if j.parcel, err = c.node.Pack(now, &j.Handover); err != nil {
 			c.slog.Error("message cannot be routed to other queues", "vhost", j.VHost, "queue", j.Queue, "err", err)
 		}
 		return len(j.parcel.Targets) > 0
 	}
-	if reaches() || j.fixed {
+	if tryRoute() || j.fixed {
 		return
 	}
 	if j.Owed != nil { // all of its queues are deleted
-		if j.Owed = nil; reaches() {
+		if j.Owed = nil; tryRoute() {
 			return
 		}
 	}
@@ -386,14 +386,14 @@ func (c *Courier) pack(now meta.Current, j *job) {
 	// The one case in which a policy changes an address: the operator corrects one that leads nowhere.
 	if to := address.DeadLetter(q, j.Why); to != nil && (to.Exchange != j.Exchange || to.Key != j.Key || to.Rekey != j.Rekey) {
 		to.AtLeastOnce, j.Address = true, to
-		reaches()
+		tryRoute()
 	}
 }
 
-// owe sets the queues that a letter still has to reach.
-func (c *Courier) owe(x *Letter, queues []mq.QueueID) {
-	c.ledger.remove(x.Ticket, x.Owed)
-	c.ledger.add(x.Ticket, queues)
+// setRemaining sets the queues that a letter still has to reach.
+func (c *Courier) setRemaining(x *Letter, queues []mq.QueueID) {
+	c.tickets.remove(x.Ticket, x.Owed)
+	c.tickets.add(x.Ticket, queues)
 	x.Owed = queues
 }
 
@@ -421,10 +421,10 @@ func (rs routes) propose(c *Courier) {
 	}
 }
 
-// routed takes the commit of a letter's route.
-func (c *Courier) routed(x *Letter, t queue.Ticket) {
+// routeCommitted takes the commit of a letter's route.
+func (c *Courier) routeCommitted(x *Letter, t queue.Ticket) {
 	x.Ticket = t
-	c.owe(x, x.parcel.Queues())
+	c.setRemaining(x, x.parcel.Queues())
 	c.ready = append(c.ready, x)
 	c.wake()
 }
@@ -433,21 +433,21 @@ func (c *Courier) routed(x *Letter, t queue.Ticket) {
 func (c *Courier) sendReady() {
 	var parcels []route.Parcel
 	c.locked(func() {
-		c.takeAnswers()
+		c.processResults()
 		now := time.Now()
 		for _, x := range c.ready {
 			if !x.gone {
 				x.refusable = x.refusable || x.parcel.Refusable()
-				c.noteBurying(x)
+				c.markUnsureIfDeadLettered(x)
 				x.parcel.Tag, x.parcel.Receipt, x.sent = x.tag, c.receipt(x), now
 				parcels, x.parcel = append(parcels, x.parcel), route.Parcel{Targets: x.parcel.Targets}
-				if silent, _ := c.transit.silence(x.parcel.Targets); silent {
+				if unresponsive, _ := c.transit.stallStatus(x.parcel.Targets); unresponsive {
 					c.stall(x, false)
 				}
 			}
 		}
 		if c.ready = nil; len(parcels) > 0 {
-			c.watch()
+			c.watchStalls()
 			c.shard.Flush()
 		}
 	})
@@ -469,7 +469,7 @@ func (c *Courier) receipt(x *Letter) *queue.Receipt {
 	}
 	r := &queue.Receipt{Source: c.state.Source(), Ticket: x.Ticket, After: make(map[mq.QueueID]queue.Ticket, len(x.Owed))}
 	for _, id := range x.Owed {
-		r.After[id] = c.ledger.before(id, x.Ticket)
+		r.After[id] = c.tickets.before(id, x.Ticket)
 	}
 	return r
 }

@@ -37,19 +37,19 @@ type Letter struct {
 	// refusable says that some attempt went to a queue that could refuse it.
 	refusable bool
 
-	// unasked are the queues that may have it and have not responded: those of an earlier leader's route
+	// unconfirmed are the queues that may have it and have not responded: those of an earlier leader's route
 	// until they refuse it, and those that have ended with their node. The slice is shared, and never changed.
-	unasked []mq.QueueID
+	unconfirmed []mq.QueueID
 
 	seqs []mq.Seq // of the letters that it stands for, if it is a bundle; Seq is the last one
 
-	bytes, reserved int  // while in flight: its part of Courier.bytes, and of the account
-	unshelved       *lot // whose shelf it has left, while it is pending
+	bytes, reserved int         // while in flight: its part of Courier.bytes, and of the account
+	fromBacklog     *retryQueue // whose shelf it has left, while it is pending
 
-	lot    *lot         // that it was last released from
-	tag    uint64       // while in flight
-	sent   time.Time    // when it was last handed to the outboxes; zero while it waits for its route
-	parcel route.Parcel // while in flight; once it is sent, only its targets
+	retryQueue *retryQueue  // that it was last released from
+	tag        uint64       // while in flight
+	sent       time.Time    // when it was last handed to the outboxes; zero while it waits for its route
+	parcel     route.Parcel // while in flight; once it is sent, only its targets
 }
 
 // Blocked reports whether the Shard has been told that the letter waits for its destination.
@@ -70,7 +70,7 @@ const (
 
 // source are the letters of one queue, but for copies, which do not leave it.
 type source struct {
-	letters    map[mq.Seq]*Letter
+	transfers  map[mq.Seq]*Letter
 	bundles    map[*Letter]struct{}
 	unbegun    map[mq.Seq]struct{} // the bundled letters whose Begin is not committed
 	unrecorded int                 // whose Begin is proposed and not committed
@@ -98,20 +98,20 @@ func (c *Courier) Resend(id mq.QueueID, to *address.Address, seq mq.Seq) {
 // Inherit continues the handovers that earlier leaders have begun, in their order. It must come
 // before Send: the ledger is only right if it has every ticket.
 func (c *Courier) Inherit(state *queue.State) error {
-	type place struct { // smaller than a queue.Handover
+	type entry struct { // smaller than a queue.Handover
 		queue mq.QueueID
 		seq   mq.Seq
 		rank  uint64 // by ticket, and then those without one by turn
 	}
-	var all []place
+	var all []entry
 	for _, id := range state.Queues() {
 		for h := range state.Queue(id).Handovers() {
 			if h.Address != nil {
-				all = append(all, place{id, h.Seq, cmp.Or(uint64(h.Ticket), 1<<63|h.Turn)})
+				all = append(all, entry{id, h.Seq, cmp.Or(uint64(h.Ticket), 1<<63|h.Turn)})
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b place) int {
+	slices.SortFunc(all, func(a, b entry) int {
 		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.queue, b.queue), cmp.Compare(a.seq, b.seq))
 	})
 	var last Letter // neighbours mostly have the same address
@@ -125,10 +125,10 @@ func (c *Courier) Inherit(state *queue.State) error {
 			}
 			encoded = h.Address
 		}
-		c.ledger.add(h.Ticket, last.Owed)
+		c.tickets.add(h.Ticket, last.Owed)
 		c.add(&Letter{
 			Handover: route.Handover{Address: last.Address, Source: h.Queue, Seq: h.Seq, Owed: last.Owed},
-			Recorded: true, Ticket: h.Ticket, begun: true, unsure: h.Ticket != 0, unasked: last.Owed,
+			Recorded: true, Ticket: h.Ticket, begun: true, unsure: h.Ticket != 0, unconfirmed: last.Owed,
 		})
 	}
 	return nil
@@ -140,10 +140,10 @@ func (c *Courier) add(x *Letter) {
 	last := c.pending.lastOf(x.Source)
 	switch {
 	case last.accepts(x):
-		c.bundle(last, x)
-	case last != nil && x.canBundle() && c.letters >= c.limits.letters:
+		c.addToBundle(last, x)
+	case last != nil && x.canBundle() && c.transfers >= c.limits.transfers:
 		b := c.newBundle(x)
-		c.bundle(b, x)
+		c.addToBundle(b, x)
 		c.pending.add(b)
 	default:
 		c.register(x)
@@ -155,7 +155,7 @@ func (c *Courier) add(x *Letter) {
 func (c *Courier) ensureSource(id mq.QueueID) *source {
 	s := c.sources[id]
 	if s == nil {
-		s = &source{letters: map[mq.Seq]*Letter{}, bundles: map[*Letter]struct{}{}}
+		s = &source{transfers: map[mq.Seq]*Letter{}, bundles: map[*Letter]struct{}{}}
 		c.sources[id] = s
 	}
 	return s
@@ -165,9 +165,9 @@ func (c *Courier) ensureSource(id mq.QueueID) *source {
 func (c *Courier) register(x *Letter) {
 	if x.Why != address.Copied {
 		s := c.ensureSource(x.Source)
-		s.letters[x.Seq] = x
+		s.transfers[x.Seq] = x
 		s.count(x, 1)
-		c.letters++
+		c.transfers++
 	}
 }
 
@@ -175,13 +175,13 @@ func (c *Courier) register(x *Letter) {
 func (c *Courier) unregister(x *Letter) {
 	s := c.sources[x.Source]
 	s.count(x, -1)
-	delete(s.letters, x.Seq)
-	c.letters--
+	delete(s.transfers, x.Seq)
+	c.transfers--
 }
 
 // dropIfDrained forgets a source that has no letters.
 func (c *Courier) dropIfDrained(id mq.QueueID) {
-	if s := c.sources[id]; len(s.letters)+len(s.bundles) == 0 {
+	if s := c.sources[id]; len(s.transfers)+len(s.bundles) == 0 {
 		delete(c.sources, id)
 		c.shard.Drained(id)
 	}
@@ -223,10 +223,12 @@ func (c *Courier) update(x *Letter, change func()) {
 }
 
 // Letter returns the handover of a message, or nil if it has none or is bundled. Moves are never bundled.
-func (c *Courier) Letter(id mq.QueueID, seq mq.Seq) *Letter { return c.of(id).letters[seq] }
+func (c *Courier) Letter(id mq.QueueID, seq mq.Seq) *Letter { return c.sourceOf(id).transfers[seq] }
 
 // Letters iterates over the handovers of a queue that are not bundled, in no particular order.
-func (c *Courier) Letters(id mq.QueueID) iter.Seq[*Letter] { return maps.Values(c.of(id).letters) }
+func (c *Courier) Letters(id mq.QueueID) iter.Seq[*Letter] {
+	return maps.Values(c.sourceOf(id).transfers)
+}
 
 // Leaving iterates over all messages of a queue that have a handover, in no particular order.
 func (c *Courier) Leaving(id mq.QueueID) iter.Seq2[mq.Seq, address.Reason] {
@@ -236,7 +238,7 @@ func (c *Courier) Leaving(id mq.QueueID) iter.Seq2[mq.Seq, address.Reason] {
 				return
 			}
 		}
-		for b := range c.of(id).bundles {
+		for b := range c.sourceOf(id).bundles {
 			for _, seq := range b.seqs {
 				if c.isLive(id, seq) && !yield(seq, b.Why) {
 					return
@@ -247,17 +249,17 @@ func (c *Courier) Leaving(id mq.QueueID) iter.Seq2[mq.Seq, address.Reason] {
 }
 
 // Blocked is how many messages of a queue wait for a destination that does not take them.
-func (c *Courier) Blocked(id mq.QueueID) int { return c.of(id).blocked }
+func (c *Courier) Blocked(id mq.QueueID) int { return c.sourceOf(id).blocked }
 
 // Unrecorded reports whether the Begin of some handover of a queue is not committed yet.
 func (c *Courier) Unrecorded(id mq.QueueID) bool {
-	return c.of(id).unrecorded+len(c.of(id).unbegun) > 0
+	return c.sourceOf(id).unrecorded+len(c.sourceOf(id).unbegun) > 0
 }
 
 // Volatile reports whether a queue has handovers that are in this leader's memory only.
-func (c *Courier) Volatile(id mq.QueueID) bool { return c.of(id).volatile > 0 }
+func (c *Courier) Volatile(id mq.QueueID) bool { return c.sourceOf(id).volatile > 0 }
 
-func (c *Courier) of(id mq.QueueID) source {
+func (c *Courier) sourceOf(id mq.QueueID) source {
 	if s := c.sources[id]; s != nil {
 		return *s
 	}
@@ -275,16 +277,16 @@ func (c *Courier) Staged(h *queue.Staged) {
 	case h.Stage == queue.Begin:
 		c.update(x, func() { x.begun = true })
 	case h.Stage == queue.Route:
-		c.routed(x, h.Ticket)
+		c.routeCommitted(x, h.Ticket)
 	case h.Stage == queue.Abandon:
-		c.forget(x)
+		c.removeTransfer(x)
 	}
 }
 
 // Settled forgets the handovers of first..last of a queue: by a committed entry these messages
 // are gone, or stay for good.
 func (c *Courier) Settled(id mq.QueueID, first, last mq.Seq) {
-	if len(c.sources)+len(c.pending.of) == 0 {
+	if len(c.sources)+len(c.pending.lists) == 0 {
 		return
 	}
 	if c.pending.settled(id, first, last) {
@@ -292,7 +294,7 @@ func (c *Courier) Settled(id mq.QueueID, first, last mq.Seq) {
 	}
 	if s := c.sources[id]; s != nil {
 		eachInRange(s.unbegun, first, last, s.noteBegun)
-		eachInRange(s.letters, first, last, func(seq mq.Seq) { c.forget(s.letters[seq]) })
+		eachInRange(s.transfers, first, last, func(seq mq.Seq) { c.removeTransfer(s.transfers[seq]) })
 	}
 }
 
@@ -313,9 +315,9 @@ func eachInRange[V any](m map[mq.Seq]V, first, last mq.Seq, visit func(mq.Seq)) 
 	}
 }
 
-func (c *Courier) forget(x *Letter) {
+func (c *Courier) removeTransfer(x *Letter) {
 	x.gone = true
-	c.ledger.remove(x.Ticket, x.Owed)
+	c.tickets.remove(x.Ticket, x.Owed)
 	if x.ended {
 		c.ended--
 	}
@@ -323,12 +325,12 @@ func (c *Courier) forget(x *Letter) {
 		c.lossy--
 	}
 	if x.tag != 0 && x.sent.IsZero() { // no confirm will come
-		c.land(x)
+		c.clearInFlight(x)
 	}
 	x.leavePending()
 	c.unregister(x)
 	c.dropIfDrained(x.Source)
-	if len(c.pending.of) > 0 {
+	if len(c.pending.lists) > 0 {
 		c.wake()
 	}
 }

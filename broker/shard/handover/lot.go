@@ -20,63 +20,63 @@ const (
 	rerouteRate = 4096
 )
 
-type lot struct {
-	key     string
-	letters oldestFirst
-	shelf
-	owed []mq.QueueID  // the queues that its letters wait for
-	wait time.Duration // until the next probe
+type retryQueue struct {
+	key       string
+	transfers oldestFirst
+	backlog
+	targets []mq.QueueID  // the queues that its letters wait for
+	wait    time.Duration // until the next probe
 	// index is that of the metadata by which the letters reach no queue; 0 if they have queues.
 	index uint64
 }
 
-// parkOwed parks a letter with the others that are owed to the same queues.
-func (c *Courier) parkOwed(x *Letter) {
-	l := c.ensureLot(fmt.Sprint(x.Owed))
-	l.owed = x.Owed
-	for _, id := range l.owed {
+// parkForRetry parks a letter with the others that are owed to the same queues.
+func (c *Courier) parkForRetry(x *Letter) {
+	l := c.ensureRetryQueue(fmt.Sprint(x.Owed))
+	l.targets = x.Owed
+	for _, id := range l.targets {
 		c.refusing[id] = l
 	}
-	c.leaveLot(x, l)
+	c.setRetryQueue(x, l)
 	c.park(x, l)
 }
 
 // parkUnroutable parks a letter until the metadata are newer than index.
 func (c *Courier) parkUnroutable(x *Letter, index uint64) {
-	l := c.ensureLot(fmt.Sprint(x.Source))
+	l := c.ensureRetryQueue(fmt.Sprint(x.Source))
 	if l.size() == 0 || index < l.index {
 		l.index = index
 	}
-	if c.leaveLot(x, l); c.mustShelve(x, l) {
-		c.shelve(x, l)
+	if c.setRetryQueue(x, l); c.mustBacklog(x, l) {
+		c.addToBacklog(x, l)
 	} else {
 		c.park(x, l)
 	}
 }
 
-// ensureLot returns the lot of a key, with its timer set.
-func (c *Courier) ensureLot(key string) *lot {
-	l := c.lots[key]
+// ensureRetryQueue returns the lot of a key, with its timer set.
+func (c *Courier) ensureRetryQueue(key string) *retryQueue {
+	l := c.retryQueues[key]
 	if l == nil {
-		l = &lot{key: key, wait: retryMin}
-		c.lots[key] = l
-		c.arm(l)
+		l = &retryQueue{key: key, wait: retryMin}
+		c.retryQueues[key] = l
+		c.scheduleProbe(l)
 	}
 	return l
 }
 
-func (l *lot) size() int { return len(l.letters) + l.shelved }
+func (l *retryQueue) size() int { return len(l.transfers) + l.bundled }
 
-// leaveLot notes that a letter is about to wait in l.
-func (c *Courier) leaveLot(x *Letter, l *lot) {
-	if x.lot != nil && x.lot != l {
-		c.release(x.lot, 2) // it got past the destination that it waited for
+// setRetryQueue notes that a letter is about to wait in l.
+func (c *Courier) setRetryQueue(x *Letter, l *retryQueue) {
+	if x.retryQueue != nil && x.retryQueue != l {
+		c.release(x.retryQueue, 2) // it got past the destination that it waited for
 	}
-	x.lot = l
+	x.retryQueue = l
 }
 
-func (c *Courier) park(x *Letter, l *lot) {
-	heap.Push(&l.letters, x)
+func (c *Courier) park(x *Letter, l *retryQueue) {
+	heap.Push(&l.transfers, x)
 	c.countParked(x, 1)
 	c.block(x)
 }
@@ -94,7 +94,7 @@ func (c *Courier) block(x *Letter) {
 	}
 }
 
-func (c *Courier) arm(l *lot) {
+func (c *Courier) scheduleProbe(l *retryQueue) {
 	wait := l.wait
 	if l.index != 0 {
 		wait += time.Duration(l.size()) * time.Second / rerouteRate
@@ -103,12 +103,12 @@ func (c *Courier) arm(l *lot) {
 }
 
 // probe sends some letters of a lot again, and drops the lot when it is empty.
-func (c *Courier) probe(l *lot) {
+func (c *Courier) probe(l *retryQueue) {
 	l.wait = min(2*l.wait, retryMax)
 	switch {
 	case l.size() == 0:
-		delete(c.lots, l.key)
-		for _, id := range l.owed {
+		delete(c.retryQueues, l.key)
+		for _, id := range l.targets {
 			if c.refusing[id] == l {
 				delete(c.refusing, id)
 			}
@@ -116,35 +116,35 @@ func (c *Courier) probe(l *lot) {
 		return
 	case l.index == 0:
 		// A second letter, in case the first is too large for a limit in bytes.
-		if c.unpark(l, 1); len(l.letters) > 0 && l.wait == retryMax {
-			x := heap.Remove(&l.letters, rand.IntN(len(l.letters))).(*Letter)
+		if c.unpark(l, 1); len(l.transfers) > 0 && l.wait == retryMax {
+			x := heap.Remove(&l.transfers, rand.IntN(len(l.transfers))).(*Letter)
 			c.countParked(x, -1)
 			c.resume(x)
 		}
 	case l.index != c.node.View().Index():
-		c.unpark(l, len(l.letters))
-		c.unshelveAll(l)
+		c.unpark(l, len(l.transfers))
+		c.releaseWholeBacklog(l)
 	}
-	c.arm(l)
+	c.scheduleProbe(l)
 }
 
 // release sends n more letters of a lot whose destination has made progress.
-func (c *Courier) release(l *lot, n int) {
+func (c *Courier) release(l *retryQueue, n int) {
 	if l.index == 0 {
 		l.wait = retryMin
 		c.unpark(l, n)
 	}
 }
 
-func (c *Courier) unpark(l *lot, n int) {
-	for n > 0 && len(l.letters) > 0 {
-		x := heap.Pop(&l.letters).(*Letter)
+func (c *Courier) unpark(l *retryQueue, n int) {
+	for n > 0 && len(l.transfers) > 0 {
+		x := heap.Pop(&l.transfers).(*Letter)
 		if c.countParked(x, -1); !x.gone {
 			c.resume(x)
 			n--
 		}
 	}
-	c.unshelve(l, n)
+	c.releaseBacklog(l, n)
 }
 
 // resume makes a letter pending again.

@@ -20,65 +20,65 @@ const (
 	moveRefusals = 3
 )
 
-// answer is the outcome of a parcel; owed is set if some of its queues took it.
-type answer struct {
-	tag     uint64
-	outcome mq.Outcome
-	owed    []mq.QueueID
+// result is the outcome of a parcel; owed is set if some of its queues took it.
+type result struct {
+	tag       uint64
+	outcome   mq.Outcome
+	remaining []mq.QueueID
 }
 
 // Confirm implements route.ParcelConfirmer.
 func (c *Courier) Confirm(tag uint64, o mq.Outcome) { c.Owed(tag, o, nil) }
 
 // Owed implements route.ParcelConfirmer.
-func (c *Courier) Owed(tag uint64, o mq.Outcome, owed []mq.QueueID) {
+func (c *Courier) Owed(tag uint64, o mq.Outcome, remaining []mq.QueueID) {
 	c.mu.Lock()
-	c.answers = append(c.answers, answer{tag, o, owed})
+	c.results = append(c.results, result{tag, o, remaining})
 	c.mu.Unlock()
 	c.signal()
 }
 
-func (c *Courier) takeAnswers() {
+func (c *Courier) processResults() {
 	c.mu.Lock()
-	answers := c.answers
-	c.answers = nil
+	results := c.results
+	c.results = nil
 	c.mu.Unlock()
-	for _, a := range answers {
-		x := c.flying[a.tag]
+	for _, a := range results {
+		x := c.inFlight[a.tag]
 		if x == nil {
-			x = c.stalls.letters[a.tag].letter
+			x = c.stalls.transfers[a.tag].transfer
 		}
-		if c.land(x); !x.gone {
-			c.answered(x, a)
+		if c.clearInFlight(x); !x.gone {
+			c.handleResult(x, a)
 		}
 	}
-	if len(answers) > 0 {
+	if len(results) > 0 {
 		c.shard.Flush()
 	}
 }
 
-func (c *Courier) answered(x *Letter, a answer) {
-	if len(a.owed) > 0 {
+func (c *Courier) handleResult(x *Letter, a result) {
+	if len(a.remaining) > 0 {
 		x.partial = true
-		c.owe(x, a.owed)
+		c.setRemaining(x, a.remaining)
 	}
 	switch a.outcome {
 	case mq.Confirmed:
-		c.owe(x, nil)
+		c.setRemaining(x, nil)
 		c.end(x, Arrived)
 	case mq.Refused:
-		c.refused(x)
+		c.handleRefusal(x)
 	default: // a node has ended
-		x.unsure, x.unasked = true, slices.Concat(x.unasked, x.Owed)
-		c.parkOwed(x)
+		x.unsure, x.unconfirmed = true, slices.Concat(x.unconfirmed, x.Owed)
+		c.parkForRetry(x)
 	}
 }
 
-// refused handles a letter that a full queue has refused.
-func (c *Courier) refused(x *Letter) {
+// handleRefusal handles a letter that a full queue has refused.
+func (c *Courier) handleRefusal(x *Letter) {
 	x.refusals++
-	x.unasked = slices.DeleteFunc(slices.Clone(x.unasked), func(id mq.QueueID) bool { return slices.Contains(x.Owed, id) })
-	c.noteBurying(x)
+	x.unconfirmed = slices.DeleteFunc(slices.Clone(x.unconfirmed), func(id mq.QueueID) bool { return slices.Contains(x.Owed, id) })
+	c.markUnsureIfDeadLettered(x)
 	switch {
 	case x.To != nil && x.refusals < moveRefusals:
 		c.after(retryMin<<(x.refusals-1), func() { c.resume(x) })
@@ -89,32 +89,32 @@ func (c *Courier) refused(x *Letter) {
 		// that may be on its way does not go back to its place.
 		c.end(x, Refused)
 	case !x.droppable(), x.lossy:
-		c.parkOwed(x)
-	case (c.of(x.Source).lossy >= c.limits.refused || c.lossy >= refusingQueues*c.limits.refused) && c.shard.Lease(): // without it, the refusal may be for the term
+		c.parkForRetry(x)
+	case (c.sourceOf(x.Source).lossy >= c.limits.refused || c.lossy >= refusingQueues*c.limits.refused) && c.shard.Lease(): // without it, the refusal may be for the term
 		c.end(x, Refused)
 	default:
 		c.update(x, func() { x.lossy = true })
 		c.lossy++
-		c.parkOwed(x)
+		c.parkForRetry(x)
 	}
 }
 
-// noteBurying marks a move as unsure if one of its queues has reject-publish-dlx: a refusal may have
+// markUnsureIfDeadLettered marks a move as unsure if one of its queues has reject-publish-dlx: a refusal may have
 // dead-lettered the message, and only the next attempt tells. A policy can change during an attempt,
 // so this runs at its start and at its refusal.
-func (c *Courier) noteBurying(x *Letter) {
-	x.unsure = x.unsure || x.Why == address.Moved && slices.ContainsFunc(x.Owed, c.buries)
+func (c *Courier) markUnsureIfDeadLettered(x *Letter) {
+	x.unsure = x.unsure || x.Why == address.Moved && slices.ContainsFunc(x.Owed, c.deadLettersRefused)
 }
 
-// buries reports whether a queue dead-letters the messages that it refuses.
-func (c *Courier) buries(id mq.QueueID) bool {
+// deadLettersRefused reports whether a queue dead-letters the messages that it refuses.
+func (c *Courier) deadLettersRefused(id mq.QueueID) bool {
 	q := c.node.View().QueueByID(id)
 	return q != nil && arguments.RulesOf(q).Bury
 }
 
-// unroutable handles a letter that reaches no queue by the metadata at index.
-func (c *Courier) unroutable(x *Letter, wait bool, index uint64) {
-	c.land(x)
+// handleUnroutable handles a letter that reaches no queue by the metadata at index.
+func (c *Courier) handleUnroutable(x *Letter, wait bool, index uint64) {
+	c.clearInFlight(x)
 	switch {
 	case x.partial:
 		c.end(x, Arrived) // the queues that did not have it are deleted
@@ -130,8 +130,8 @@ func (c *Courier) end(x *Letter, how Outcome) {
 		x.ended = true
 		c.ended++
 	}
-	if x.lot != nil {
-		c.release(x.lot, 2)
+	if x.retryQueue != nil {
+		c.release(x.retryQueue, 2)
 	}
 	c.shard.Ended(x, how)
 }

@@ -33,7 +33,7 @@ func (c *Courier) pauseFor(j *job) *pause {
 }
 
 func (c *Courier) mustWait(p *pause) bool {
-	if silent, stalledBytes := c.transit.silence(p.targets); silent && stalledBytes >= c.stalledBytesMax() {
+	if silent, stalledBytes := c.transit.stallStatus(p.targets); silent && stalledBytes >= c.stalledBytesMax() {
 		return true
 	}
 	return slices.ContainsFunc(p.targets, func(to route.Target) bool {
@@ -54,16 +54,16 @@ func (c *Courier) hasMessages(id mq.QueueID) bool {
 
 // putBack returns letters of one queue, which are in flight and not sent, to the start of its list. It
 // pauses the list unless p is nil.
-func (c *Courier) putBack(letters []*Letter, p *pause) {
-	for _, x := range letters {
-		c.land(x)
+func (c *Courier) putBack(transfers []*Letter, p *pause) {
+	for _, x := range transfers {
+		c.clearInFlight(x)
 		x.awaited = false
 	}
-	pq := c.pending.ensure(letters[0].Source)
+	pq := c.pending.ensure(transfers[0].Source)
 	c.dropReads(pq)
-	c.pending.prepend(pq, letters)
+	c.pending.prepend(pq, transfers)
 	if pq.pause = p; p == nil {
-		c.pending.look(pq.id)
+		c.pending.schedule(pq.id)
 		return
 	}
 	if c.paused = append(c.paused, pq); len(c.paused) == 1 {
@@ -74,11 +74,11 @@ func (c *Courier) putBack(letters []*Letter, p *pause) {
 
 // blockPaused marks the new letters of a paused list as blocked, so that they do not throttle their queue.
 func (c *Courier) blockPaused(pq *pendingQueue) {
-	for _, x := range pq.letters[pq.pause.blocked:] {
+	for _, x := range pq.transfers[pq.pause.blocked:] {
 		c.block(x)
 	}
 	c.mergeBundles(pq, pq.pause.blocked)
-	pq.pause.blocked = len(pq.letters)
+	pq.pause.blocked = len(pq.transfers)
 }
 
 // resumePaused ends the pauses whose reason is over, or whose queues were deleted or have changed their group.
@@ -91,7 +91,7 @@ func (c *Courier) resumePaused() {
 		})
 	}
 	c.paused = slices.DeleteFunc(c.paused, func(pq *pendingQueue) bool {
-		if !pq.letters[0].gone && c.mustWait(pq.pause) && !slices.ContainsFunc(pq.pause.targets, outdated) {
+		if !pq.transfers[0].gone && c.mustWait(pq.pause) && !slices.ContainsFunc(pq.pause.targets, outdated) {
 			return false
 		}
 		pq.pause = nil

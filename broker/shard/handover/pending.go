@@ -26,7 +26,7 @@ const (
 
 // pending are the letters that wait for their turn.
 type pending struct {
-	of      map[mq.QueueID]*pendingQueue // none is empty
+	lists   map[mq.QueueID]*pendingQueue // none is empty
 	turns   []*pendingQueue              // to be looked at
 	starved []*pendingQueue              // wait for the account instead
 	bytes   int                          // about; of the messages that are read alone
@@ -36,11 +36,11 @@ type pending struct {
 // pendingQueue are the letters of one queue. It is looked at in turn, unless it waits for the
 // message of its first letter.
 type pendingQueue struct {
-	id      mq.QueueID
-	letters []*Letter
-	waiting bool   // in pending.turns or pending.starved
-	lacks   int    // the bytes that it could not reserve
-	pause   *pause // nil unless it is paused
+	id          mq.QueueID
+	transfers   []*Letter
+	scheduled   bool   // in pending.turns or pending.starved
+	neededBytes int    // the bytes that it could not reserve
+	pause       *pause // nil unless it is paused
 	// reads hold a part of the account, so a list drops them before it waits for the account or is paused.
 	reads map[mq.Seq]*messageRead
 }
@@ -48,7 +48,7 @@ type pendingQueue struct {
 // messageRead is a message that is read from disk alone.
 type messageRead struct {
 	record segment.Record
-	here   bool
+	loaded bool
 	bytes  int // as counted in pending.bytes and in the account
 }
 
@@ -58,8 +58,8 @@ func (ls *pending) add(x *Letter) {
 	pq := ls.ensure(x.Source)
 	x.near = before != nil && before != x && before.Source == x.Source && isNear(x.Seq, before.Seq)
 	x.awaited = false
-	if pq.letters, ls.last = append(pq.letters, x), x; len(pq.letters) == 1 || pq.pause != nil {
-		ls.look(pq.id)
+	if pq.transfers, ls.last = append(pq.transfers, x), x; len(pq.transfers) == 1 || pq.pause != nil {
+		ls.schedule(pq.id)
 	}
 }
 
@@ -67,29 +67,29 @@ func isNear(a, b mq.Seq) bool { return max(a, b)-min(a, b) <= nearSeqs }
 
 // ensure returns the list of a queue. The caller adds a letter.
 func (ls *pending) ensure(id mq.QueueID) *pendingQueue {
-	if ls.of[id] == nil {
-		ls.of[id] = &pendingQueue{id: id}
+	if ls.lists[id] == nil {
+		ls.lists[id] = &pendingQueue{id: id}
 	}
-	return ls.of[id]
+	return ls.lists[id]
 }
 
 // lastOf returns the last entry of a queue's list, or nil.
 func (ls *pending) lastOf(id mq.QueueID) *Letter {
-	if pq := ls.of[id]; pq != nil {
-		return pq.letters[len(pq.letters)-1]
+	if pq := ls.lists[id]; pq != nil {
+		return pq.transfers[len(pq.transfers)-1]
 	}
 	return nil
 }
 
 // prepend puts letters at the start of a list, which pop may have emptied.
-func (ls *pending) prepend(pq *pendingQueue, letters []*Letter) {
-	pq.letters, ls.of[pq.id] = slices.Concat(letters, pq.letters), pq
+func (ls *pending) prepend(pq *pendingQueue, transfers []*Letter) {
+	pq.transfers, ls.lists[pq.id] = slices.Concat(transfers, pq.transfers), pq
 }
 
-// look gives the list of a queue its turn, if there is one.
-func (ls *pending) look(id mq.QueueID) {
-	if pq := ls.of[id]; pq != nil && !pq.waiting {
-		pq.waiting = true
+// schedule gives the list of a queue its turn, if there is one.
+func (ls *pending) schedule(id mq.QueueID) {
+	if pq := ls.lists[id]; pq != nil && !pq.scheduled {
+		pq.scheduled = true
 		ls.turns = append(ls.turns, pq)
 	}
 }
@@ -97,11 +97,11 @@ func (ls *pending) look(id mq.QueueID) {
 // settled gives a list its turn if its first message is among first..last, which are gone: a read
 // of that message never ends. It reports whether it did.
 func (ls *pending) settled(id mq.QueueID, first, last mq.Seq) bool {
-	pq := ls.of[id]
-	if pq == nil || pq.waiting || pq.letters[0].Seq < first || pq.letters[0].Seq > last {
+	pq := ls.lists[id]
+	if pq == nil || pq.scheduled || pq.transfers[0].Seq < first || pq.transfers[0].Seq > last {
 		return false
 	}
-	ls.look(id)
+	ls.schedule(id)
 	return true
 }
 
@@ -115,30 +115,30 @@ func (ls *pending) next() *pendingQueue {
 	if ls.turns = ls.turns[1:]; len(ls.turns) == 0 {
 		ls.turns = nil
 	}
-	pq.waiting = false
+	pq.scheduled = false
 	return pq
 }
 
 // pop takes the first letter off a list.
 func (ls *pending) pop(pq *pendingQueue) {
-	pq.letters[0] = nil
-	if pq.letters = pq.letters[1:]; len(pq.letters) == 0 {
-		delete(ls.of, pq.id)
+	pq.transfers[0] = nil
+	if pq.transfers = pq.transfers[1:]; len(pq.transfers) == 0 {
+		delete(ls.lists, pq.id)
 	}
 }
 
 // Loaded tells that messages of a queue have been read from disk.
 func (c *Courier) Loaded(id mq.QueueID) {
-	if c.pending.of[id] != nil {
-		c.pending.look(id)
+	if c.pending.lists[id] != nil {
+		c.pending.schedule(id)
 		c.wake()
 	}
 }
 
-// take puts the next letters in flight.
-func (c *Courier) take() (batch []job) {
+// takeBatch puts the next letters in flight.
+func (c *Courier) takeBatch() (batch []job) {
 	blocked := false
-	for len(batch) < batchMax && c.room() {
+	for len(batch) < batchMax && c.hasCapacity() {
 		pq := c.pending.next()
 		if pq == nil {
 			break
@@ -158,12 +158,12 @@ func (c *Courier) take() (batch []job) {
 
 // takeFrom adds letters of one list to batch, until its turn is over.
 func (c *Courier) takeFrom(pq *pendingQueue, batch []job) []job {
-	for n := 0; len(pq.letters) > 0; n++ {
-		if n == turnMax || len(batch) == batchMax || !c.room() {
-			c.pending.look(pq.id)
+	for n := 0; len(pq.transfers) > 0; n++ {
+		if n == turnMax || len(batch) == batchMax || !c.hasCapacity() {
+			c.pending.schedule(pq.id)
 			return batch
 		}
-		x := pq.letters[0]
+		x := pq.transfers[0]
 		if x.isBundle() {
 			c.unbundleFirst(pq)
 			continue
@@ -173,19 +173,19 @@ func (c *Courier) takeFrom(pq *pendingQueue, batch []job) []job {
 			c.pending.pop(pq)
 			continue
 		}
-		pq.lacks = 0
+		pq.neededBytes = 0
 		r, ok, wait := c.messageOf(pq, x)
 		switch {
-		case pq.lacks > 0 && n > 0:
-			c.pending.look(pq.id) // so that it waits behind the others
-		case pq.lacks > 0:
-			pq.waiting, c.pending.starved = true, append(c.pending.starved, pq)
+		case pq.neededBytes > 0 && n > 0:
+			c.pending.schedule(pq.id) // so that it waits behind the others
+		case pq.neededBytes > 0:
+			pq.scheduled, c.pending.starved = true, append(c.pending.starved, pq)
 		}
 		if wait {
 			return batch // the list has another turn when the message is read
 		}
 		if c.pending.pop(pq); ok {
-			batch = append(batch, c.fly(x, r))
+			batch = append(batch, c.markInFlight(x, r))
 		} else if x.Why == address.Copied { // any other letter is gone with its message
 			c.end(x, Missing)
 		}
@@ -217,7 +217,7 @@ func (c *Courier) dropReads(pq *pendingQueue) {
 func (c *Courier) messageOf(pq *pendingQueue, x *Letter) (r segment.Record, ok, wait bool) {
 	id, seq := uint64(x.Source), uint64(x.Seq)
 	read := pq.reads[x.Seq]
-	if read != nil && read.here {
+	if read != nil && read.loaded {
 		r, ok = read.record, true
 	} else {
 		r, ok = c.bodies.Get(id, seq)
@@ -229,7 +229,7 @@ func (c *Courier) messageOf(pq *pendingQueue, x *Letter) (r segment.Record, ok, 
 		return r, true, false
 	case ok && !c.reserved.tryReserve(bytes):
 		c.dropReads(pq)
-		pq.lacks = bytes
+		pq.neededBytes = bytes
 		return r, false, true
 	case ok:
 		return r, true, false
@@ -250,8 +250,8 @@ func (c *Courier) messageOf(pq *pendingQueue, x *Letter) (r segment.Record, ok, 
 // readAhead requests the messages of the first letters in a list that have no neighbours there,
 // or whose chunk did not stay in memory. The very first is requested unless the account is full.
 func (c *Courier) readAhead(pq *pendingQueue) {
-	for i, x := range pq.letters[:min(len(pq.letters), readAheadMessages)] {
-		if i > 0 && (x.isBundle() || x.near && !pq.letters[0].awaited || c.pending.bytes >= readAheadBytes) {
+	for i, x := range pq.transfers[:min(len(pq.transfers), readAheadMessages)] {
+		if i > 0 && (x.isBundle() || x.near && !pq.transfers[0].awaited || c.pending.bytes >= readAheadBytes) {
 			return
 		}
 		bytes, away := c.bodies.Away(uint64(x.Source), uint64(x.Seq))
@@ -261,7 +261,7 @@ func (c *Courier) readAhead(pq *pendingQueue) {
 		if bytes = transitBytes(bytes); !c.reserved.tryReserve(bytes) {
 			if i == 0 {
 				c.dropReads(pq)
-				pq.lacks = bytes
+				pq.neededBytes = bytes
 			}
 			return
 		}
@@ -272,8 +272,8 @@ func (c *Courier) readAhead(pq *pendingQueue) {
 		pq.reads[x.Seq] = read
 		c.pending.bytes += bytes
 		c.bodies.Fetch(uint64(x.Source), uint64(x.Seq), func(r segment.Record) { // with the Shard's lock held
-			read.record, read.here = r, true
-			if len(pq.letters) > 0 && pq.reads[pq.letters[0].Seq] == read {
+			read.record, read.loaded = r, true
+			if len(pq.transfers) > 0 && pq.reads[pq.transfers[0].Seq] == read {
 				c.Loaded(pq.id)
 			}
 		})

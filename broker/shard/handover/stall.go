@@ -9,21 +9,21 @@ import "time"
 
 const (
 	// stallAfter is how long a letter is unanswered before it is stalled: longer than a failover takes.
-	stallAfter = 3 * time.Second
-	stallLook  = time.Second
+	stallAfter         = 3 * time.Second
+	stallCheckInterval = time.Second
 	// stalledBytesMax bounds the stalled letters of a node, unless its account is smaller.
 	stalledBytesMax = 64 << 20
 )
 
 // stalls are the letters that wait for a group that does not answer.
 type stalls struct {
-	letters map[uint64]stalled // by tag
-	watched bool               // a timer looks for more
+	transfers map[uint64]stalled // by tag
+	watched   bool               // a timer looks for more
 }
 
 type stalled struct {
-	letter *Letter
-	bytes  int
+	transfer *Letter
+	bytes    int
 	// overdue: it was unanswered for stallAfter. Others are stalled because they follow such a
 	// letter, and say nothing about their group: under steady load one is always unanswered.
 	overdue bool
@@ -40,9 +40,9 @@ func (c *Courier) stall(x *Letter, overdue bool) {
 		x.reserved = 0
 		return
 	}
-	delete(c.flying, x.tag)
-	c.stalls.letters[x.tag] = stalled{x, x.bytes, overdue}
-	c.transit.countStalled(c.stalls.letters[x.tag], 1)
+	delete(c.inFlight, x.tag)
+	c.stalls.transfers[x.tag] = stalled{x, x.bytes, overdue}
+	c.transit.countStalled(c.stalls.transfers[x.tag], 1)
 	c.charge(x, 0)
 	c.block(x)
 	c.wake()
@@ -50,34 +50,34 @@ func (c *Courier) stall(x *Letter, overdue bool) {
 
 // unstall forgets a stalled letter, if the tag has one.
 func (c *Courier) unstall(tag uint64) {
-	if x, ok := c.stalls.letters[tag]; ok {
-		delete(c.stalls.letters, tag)
+	if x, ok := c.stalls.transfers[tag]; ok {
+		delete(c.stalls.transfers, tag)
 		c.transit.countStalled(x, -1)
 	}
 }
 
-// watch looks for letters to stall, as long as any is in flight.
-func (c *Courier) watch() {
-	if c.stalls.watched || len(c.flying) == 0 {
+// watchStalls looks for letters to stall, as long as any is in flight.
+func (c *Courier) watchStalls() {
+	if c.stalls.watched || len(c.inFlight) == 0 {
 		return
 	}
 	c.stalls.watched = true
-	c.after(stallLook, func() {
+	c.after(stallCheckInterval, func() {
 		overdue := false
-		for _, x := range c.flying {
+		for _, x := range c.inFlight {
 			if !x.sent.IsZero() && time.Since(x.sent) >= stallAfter {
 				overdue = true
 				c.stall(x, true)
 			}
 		}
-		if overdue && !c.room() { // messages that were read ahead would keep the account
-			for id, pq := range c.pending.of {
+		if overdue && !c.hasCapacity() { // messages that were read ahead would keep the account
+			for id, pq := range c.pending.lists {
 				c.dropReads(pq)
-				c.pending.look(id)
+				c.pending.schedule(id)
 			}
 		}
 		c.stalls.watched = false
-		c.watch()
+		c.watchStalls()
 		c.shard.Flush()
 	})
 }

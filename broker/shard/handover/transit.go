@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// letterOverhead is about what a letter in transit takes beside its message.
-	letterOverhead = 512
+	// transferOverhead is about what a letter in transit takes beside its message.
+	transferOverhead = 512
 	// grantBytes is the least that a Courier waits for, so that small letters do not queue one by one.
 	grantBytes = 256 << 10
 )
@@ -25,7 +25,7 @@ type Transit struct {
 	LowOnMemory func(mq.GroupID) bool
 
 	mu           sync.Mutex
-	silent       map[mq.GroupID]int // how many targets of overdue letters are in each group
+	overdue      map[mq.GroupID]int // how many targets of overdue letters are in each group
 	stalledBytes int
 }
 
@@ -37,26 +37,26 @@ func (t *Transit) countStalled(x stalled, sign int) {
 	if !x.overdue {
 		return
 	}
-	if t.silent == nil {
-		t.silent = map[mq.GroupID]int{}
+	if t.overdue == nil {
+		t.overdue = map[mq.GroupID]int{}
 	}
-	for _, to := range x.letter.parcel.Targets {
-		if t.silent[to.Group] += sign; t.silent[to.Group] == 0 {
-			delete(t.silent, to.Group)
+	for _, to := range x.transfer.parcel.Targets {
+		if t.overdue[to.Group] += sign; t.overdue[to.Group] == 0 {
+			delete(t.overdue, to.Group)
 		}
 	}
 }
 
-// silence reports whether a target is in a group that overdue letters wait for, and the size of all
+// stallStatus reports whether a target is in a group that overdue letters wait for, and the size of all
 // stalled letters.
-func (t *Transit) silence(targets []route.Target) (silent bool, stalledBytes int) {
+func (t *Transit) stallStatus(targets []route.Target) (unresponsive bool, stalledBytes int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.silent) > 0 && slices.ContainsFunc(targets, func(to route.Target) bool { return t.silent[to.Group] > 0 }), t.stalledBytes
+	return len(t.overdue) > 0 && slices.ContainsFunc(targets, func(to route.Target) bool { return t.overdue[to.Group] > 0 }), t.stalledBytes
 }
 
 // transitBytes is the reservation for a message of a size.
-func transitBytes(contentBytes int) int { return contentBytes + letterOverhead }
+func transitBytes(contentBytes int) int { return contentBytes + transferOverhead }
 
 // reservation is one Courier's part of the account. The Shard's lock guards it.
 type reservation struct {
@@ -102,7 +102,7 @@ func (c *Courier) awaitBudget(ctx context.Context) {
 		return
 	}
 	r.waiting = true
-	account, bytes := r.account, max(grantBytes, c.pending.starved[0].lacks)
+	account, bytes := r.account, max(grantBytes, c.pending.starved[0].neededBytes)
 	go func() {
 		if account.Reserve(ctx, int64(bytes)) != nil {
 			return
