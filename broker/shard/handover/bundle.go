@@ -6,16 +6,16 @@ import (
 	"warren/mq"
 )
 
-// A Letter takes hundreds of bytes, and millions may wait. One that has no ticket yet is fully
-// described by its address and its sequence number, so many such letters are kept as a bundle: a
-// Letter that stands for a list of sequence numbers, in a pending list or in a lot.
+// A Transfer takes hundreds of bytes, and millions may wait. A transfer without a ticket is fully described
+// by its address and seq, so many of them are stored as a bundle: one Transfer that holds a list of seqs, in
+// a pending list or a retry queue.
 //
-// Settled does not search bundles. A message that has gone is skipped when it is unbundled.
+// Settled does not search bundles. Removed messages are skipped when they are unbundled.
 
-// unbundleMax is how many letters are taken out of a pending bundle at once.
+// unbundleMax is how many transfers are taken out of a pending bundle at once.
 const unbundleMax = 32
 
-// bundleKey is what the letters of a bundle have in common.
+// bundleKey holds the fields that the transfers of a bundle share.
 type bundleKey struct {
 	source         mq.QueueID
 	to             address.Address
@@ -28,7 +28,7 @@ func (x *Letter) bundleKey() bundleKey {
 
 func (x *Letter) isBundle() bool { return x.seqs != nil }
 
-// canBundle reports whether no queue can have the letter, and no request waits for it.
+// canBundle reports whether no destination can have the message yet and no request waits for it.
 func (x *Letter) canBundle() bool { return x.Recorded && x.Ticket == 0 && x.To == nil }
 
 // accepts reports whether b is a bundle that x may join.
@@ -36,7 +36,7 @@ func (b *Letter) accepts(x *Letter) bool {
 	return b != nil && b.isBundle() && x.canBundle() && b.bundleKey() == x.bundleKey()
 }
 
-// newBundle returns an empty bundle for letters like x.
+// newBundle returns an empty bundle for transfers like x.
 func (c *Courier) newBundle(x *Letter) *Letter {
 	b := &Letter{
 		Handover: route.Handover{Address: x.Address, Group: x.Group, Source: x.Source, Seq: x.Seq, Shown: x.Shown},
@@ -46,7 +46,7 @@ func (c *Courier) newBundle(x *Letter) *Letter {
 	return b
 }
 
-// addToBundle appends a letter to b. Its source must not count the letter.
+// addToBundle appends x to b. x must not be registered with its source.
 func (c *Courier) addToBundle(b, x *Letter) {
 	s := c.sources[x.Source]
 	b.seqs, b.Seq = append(b.seqs, x.Seq), x.Seq
@@ -61,7 +61,7 @@ func (c *Courier) addToBundle(b, x *Letter) {
 	}
 }
 
-// unbundle removes the first entry of a bundle, and returns its letter, or nil if the message is gone.
+// unbundle removes the first entry of a bundle and returns its transfer, or nil if the message was removed.
 func (c *Courier) unbundle(b *Letter) (x *Letter) {
 	s, seq := c.sources[b.Source], b.seqs[0]
 	if b.blocked {
@@ -87,7 +87,7 @@ func (c *Courier) isLive(id mq.QueueID, seq mq.Seq) bool {
 	return q != nil && q.Live(seq)
 }
 
-// unbundleFirst replaces the start of the bundle at the head of a list by letters.
+// unbundleFirst expands the start of the bundle at the head of a list into transfers.
 func (c *Courier) unbundleFirst(pq *pendingQueue) {
 	b := pq.transfers[0]
 	var first []*Letter
@@ -105,7 +105,7 @@ func (c *Courier) unbundleFirst(pq *pendingQueue) {
 	}
 }
 
-// mergeBundles joins neighbouring bundles of a list, from position from on.
+// mergeBundles merges adjacent bundles of a list, starting at index from.
 func (c *Courier) mergeBundles(pq *pendingQueue, from int) {
 	kept := pq.transfers[:max(from, 1)]
 	for _, x := range pq.transfers[len(kept):] {

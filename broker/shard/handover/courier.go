@@ -18,33 +18,32 @@ import (
 	"warren/storage/segment"
 )
 
-// A letter goes through these steps:
+// A transfer goes through these steps:
 //
-//  1. It waits in the pending list of its queue until its message is in memory and there is room.
-//  2. It is routed by current metadata. A recorded letter waits until the log has its queues.
-//  3. It is sent through the outboxes of this node, and waits for their confirms.
-//  4. The Shard removes the message, or the letter is parked and starts over for the queues that
-//     do not have it.
+// 1. It waits in its queue's pending list until its message is in memory and there is capacity.
+// 2. It is routed by current metadata. A recorded transfer waits until its route is committed.
+// 3. It is sent through this node's outboxes and waits for their confirms.
+// 4. The Shard removes the message, or the transfer is parked and retried for the remaining queues.
 //
-// In step 2 it may instead be shelved (shelf.go), or return to its list, which is paused (pause.go).
+// In step 2 it may instead go to a backlog (backlog.go), or back to its list, which is paused (pause.go).
 
-// Bounds of the letters in flight from one group: those in steps 2 and 3. See also Courier.room.
+// Limits on a group's transfers in flight (steps 2 and 3). See also Sender.hasCapacity.
 const (
 	inFlightBytesMax = 4 << 20
 	// batchMax is how many messages are fetched at once, under the Shard's lock.
 	batchMax = 64
-	// transfersMax is how many Letters a group has before it bundles new ones, and how many it parks
-	// before it shelves new ones.
+	// transfersMax is how many Transfers a group has before it bundles new ones, and how many it parks before
+	// it adds new ones to a backlog.
 	transfersMax = 4096
-	// inFlightCongested replaces the limit on letters in flight once twice transfersMax are parked.
-	// Each full queue adds its letters in flight to those, before its first refusal is known.
+	// inFlightCongested replaces the in-flight limit once twice transfersMax are parked. Each full queue adds
+	// its in-flight transfers to the parked ones before its first refusal is known.
 	inFlightCongested = 16
 )
 
-// limits are the bounds in effect for one Courier.
+// limits are the limits in effect for one Sender.
 type limits struct {
 	remembered   int // route.DeadLettersRemembered, or less
-	inFlight     int // letters
+	inFlight     int // number of transfers
 	refused      int // RefusedMax, or less
 	transfers    int // transfersMax, or less
 	stalledBytes int // stalledBytesMax, or less
@@ -61,36 +60,36 @@ func newLimits(l tuning.Limits) limits {
 	}
 }
 
-// Node is what a Courier needs of its node. It is called without the Shard's lock.
+// Node is the Sender's interface to its node. It is called without the Shard's lock.
 type Node interface {
 	View() *meta.View
 	// Leased blocks until it has current metadata and the node can send to groups.
 	Leased(ctx context.Context) (meta.Current, error)
 	// Pack routes a message; see route.Router.Pack.
 	Pack(c meta.Current, x *route.Handover) (route.Parcel, error)
-	// Forward sends parcels, and tells to the outcome of each. It must not block.
+	// Forward sends parcels and reports each outcome to the confirmer. It must not block.
 	Forward(parcels []route.Parcel, to route.ParcelConfirmer)
 }
 
-// Shard is the leader that a Courier works for. Its lock guards the Courier: it is held for every
-// call of the Courier's methods but Confirm and Owed, and for every call of the methods below.
+// Shard is the Sender's interface to its leader. Its lock guards the Sender: it is held during all Sender
+// methods except Confirm and Owed, and during the methods below.
 type Shard interface {
 	sync.Locker
 	// Propose appends operations to the group's log.
 	Propose(ops []byte)
 	// Lease reports whether it is certain that no other node leads.
 	Lease() bool
-	// Ended tells the outcome of a letter. The Shard removes the message, or abandons the handover.
+	// Ended is called with the outcome of a transfer. The Shard removes the message or abandons the handover.
 	Ended(x *Letter, how Outcome)
-	// Blocked tells that a letter waits, possibly for long, until its destination takes it.
+	// Blocked is called when a transfer has to wait, possibly for long, for its destination.
 	Blocked(x *Letter)
-	// Drained tells that a queue has no handovers any more.
+	// Drained is called when a queue has no handovers left.
 	Drained(id mq.QueueID)
-	// Flush follows calls of Ended and Blocked.
+	// Flush is called after a series of Ended and Blocked calls.
 	Flush()
 }
 
-// Options are what a Courier needs.
+// Options are the dependencies of a Sender.
 type Options struct {
 	Group   mq.GroupID
 	Term    uint64
@@ -103,7 +102,7 @@ type Options struct {
 	Transit *Transit // the node's; nil is unlimited
 }
 
-// Courier carries out the handovers of one group for its leader.
+// Sender performs the handovers of one group for its leader.
 type Courier struct {
 	group   mq.GroupID
 	term    uint64
@@ -118,31 +117,31 @@ type Courier struct {
 	stop    context.CancelFunc // nil until the goroutine is needed
 
 	stopped     bool
-	added       uint64 // letters so far
+	added       uint64 // number of transfers added so far
 	sources     map[mq.QueueID]*source
 	pending     pending
 	tickets     *ticketIndex
-	transfers   int // in sources, apart from bundles
+	transfers   int // number in sources, excluding bundles
 	paused      []*pendingQueue
 	retryQueues map[string]*retryQueue
-	refusing    map[mq.QueueID]*retryQueue // by a queue that its letters are owed to
-	parked      int                        // letters in lots that must not be dropped, apart from bundles
+	refusing    map[mq.QueueID]*retryQueue // by a destination that its transfers wait for
+	parked      int                        // transfers in retry queues that must not be dropped, excluding bundles
 	ready       []*Letter                  // routed, and not sent yet
-	ended       int                        // letters whose outcome is not committed
-	lossy       int                        // letters that count towards RefusedOfGroupMax
+	ended       int                        // transfers whose outcome is not committed
+	lossy       int                        // transfers that count towards RefusedOfGroupMax
 
 	inFlight map[uint64]*Letter // by tag
-	bytes    int                // of flying
-	lastTag  uint64             // the last one
-	oldest   uint64             // no letter in flight has a lower tag
+	bytes    int                // total size of inFlight
+	lastTag  uint64
+	oldest   uint64 // no transfer in flight has a lower tag
 	stalls   stalls
 	reserved reservation
 
 	mu      sync.Mutex
-	results []result // guarded by mu; one for each letter in flight at most
+	results []result // guarded by mu; at most one per transfer in flight
 }
 
-// New returns a Courier without letters.
+// New returns an idle Sender.
 func New(o Options) *Courier {
 	if o.Transit == nil {
 		o.Transit = &Transit{}
@@ -156,8 +155,8 @@ func New(o Options) *Courier {
 	}
 }
 
-// Stop ends the Courier with its leader's term. It calls no method of the Shard afterwards but
-// Lock and Unlock.
+// Stop is called when the leader's term ends. Afterwards the Sender calls no Shard method except Lock and
+// Unlock.
 func (c *Courier) Stop() {
 	if c.stopped = true; c.stop != nil {
 		c.stop()
@@ -168,11 +167,11 @@ func (c *Courier) Stop() {
 	}
 }
 
-// Backlog returns how many queues have pending letters, and how many letters have ended without
-// that being committed.
+// Backlog returns the number of queues with pending transfers, and of ended transfers whose outcome is not
+// committed.
 func (c *Courier) Backlog() (queues, ended int) { return len(c.pending.lists), c.ended }
 
-// wake runs with the Shard's lock held.
+// wake starts or signals the Sender's goroutine. The caller holds the Shard's lock.
 func (c *Courier) wake() {
 	if c.stop == nil && !c.stopped {
 		ctx, stop := context.WithCancel(context.Background())
@@ -189,7 +188,7 @@ func (c *Courier) signal() {
 	}
 }
 
-// locked runs f with the Shard's lock held, unless the Courier has stopped.
+// locked runs f with the Shard's lock held, unless the Sender has stopped.
 func (c *Courier) locked(f func()) {
 	c.shard.Lock()
 	defer c.shard.Unlock()
@@ -220,8 +219,8 @@ func (c *Courier) run(ctx context.Context) {
 	}
 }
 
-// awaitCurrent waits for current metadata until the Courier stops. No letter can be routed before,
-// and one that was put back meanwhile would be overtaken.
+// awaitCurrent waits for current metadata until the Sender stops. Nothing can be routed without it, and
+// putting the batch back would reorder its transfers.
 func (c *Courier) awaitCurrent(ctx context.Context) (meta.Current, bool) {
 	for {
 		if now, err := c.node.Leased(ctx); err == nil {
@@ -236,11 +235,11 @@ func (c *Courier) awaitCurrent(ctx context.Context) (meta.Current, bool) {
 	}
 }
 
-// hasCapacity reports whether one more letter may be in flight.
+// hasCapacity reports whether one more transfer may be in flight.
 //
-// A queue remembers only the last route.DeadLettersRemembered letters that have no ticket. So
-// those that a later leader may send again, in flight or ended, are a quarter of that at most,
-// and none stays in flight while half of it is sent after it.
+// A queue deduplicates only the last route.DeadLettersRemembered transfers that have no ticket. So those that
+// a later leader may resend (in flight or ended) are limited to a quarter of that, and none stays in flight
+// while half that many are sent after it.
 func (c *Courier) hasCapacity() bool {
 	limit := c.limits.inFlight
 	if c.parked >= 2*c.limits.transfers {
@@ -261,7 +260,7 @@ func (c *Courier) hasCapacity() bool {
 	return c.lastTag-c.oldest < uint64(c.limits.remembered/2)
 }
 
-// markInFlight puts a letter in flight, with its message, for which the caller has reserved.
+// markInFlight attaches a transfer's message and puts it in flight. The caller has reserved the memory.
 func (c *Courier) markInFlight(x *Letter, r segment.Record) job {
 	c.lastTag++
 	x.tag, x.sent, x.Flags, x.Priority, x.Content = c.lastTag, time.Time{}, r.Flags, r.Priority, r.Body
@@ -272,7 +271,7 @@ func (c *Courier) markInFlight(x *Letter, r segment.Record) job {
 	return job{transfer: x, Handover: x.Handover, fixed: x.partial || len(x.unconfirmed) > 0 && x.droppable()}
 }
 
-// clearInFlight undoes fly.
+// clearInFlight undoes markInFlight.
 func (c *Courier) clearInFlight(x *Letter) {
 	delete(c.inFlight, x.tag)
 	c.unstall(x.tag)
@@ -280,18 +279,19 @@ func (c *Courier) clearInFlight(x *Letter) {
 	x.tag, x.Content, x.parcel = 0, nil, route.Parcel{}
 }
 
-// job is a copy of what routing needs of a letter, which happens without the Shard's lock.
+// job is a copy of the fields that routing needs, because routing runs without the Shard's lock.
 type job struct {
 	transfer *Letter
 	route.Handover
-	// fixed says that it is not routed again when its queues are deleted, because one of them has
-	// had it or may have. A deleted queue cannot tell, so a letter that must not be dropped risks a duplicate.
+	// fixed prevents rerouting when the destinations are deleted, because one of them has or may have
+	// received the message. That is unknown for a deleted queue, so a transfer that must not be dropped risks
+	// a duplicate.
 	fixed  bool
 	parcel route.Parcel
-	wait   bool // it reaches no queue, and must not be dropped for that
+	wait   bool // it is unroutable and must not be dropped
 }
 
-// route routes a batch, and has the log record the new routes.
+// route routes a batch and proposes the new routes.
 func (c *Courier) route(now meta.Current, batch []job) {
 	for i := range batch {
 		c.pack(now, &batch[i])
@@ -332,7 +332,7 @@ func (c *Courier) route(now meta.Current, batch []job) {
 	})
 }
 
-// postponedLists are the letters of a batch that go back to their lists, by queue.
+// postponedLists are the transfers of a batch that go back to their pending lists, by source queue.
 type postponedLists []postponedList
 
 type postponedList struct {
@@ -340,8 +340,8 @@ type postponedList struct {
 	pause     *pause
 }
 
-// postpone shelves a job that has targets, or adds it to rs, and reports whether it did either. It adds
-// the job in any case if the batch is full, or to keep it behind an earlier letter of its queue.
+// postpone adds a routed job to a backlog or to rs, and reports whether it did either. The job always goes to
+// rs if the batch is full, or if it must stay behind an earlier transfer of its queue.
 func (c *Courier) postpone(j *job, rs *postponedLists, full bool) bool {
 	x := j.transfer
 	x.Shown = x.Shown || j.Owed == nil
@@ -362,7 +362,7 @@ func (c *Courier) postpone(j *job, rs *postponedLists, full bool) bool {
 	return false
 }
 
-// pack finds the queues of a job.
+// pack finds the destination queues of a job.
 func (c *Courier) pack(now meta.Current, j *job) {
 	tryRoute := func() bool {
 		var err error
@@ -383,21 +383,21 @@ func (c *Courier) pack(now meta.Current, j *job) {
 	if j.wait = j.AtLeastOnce && q != nil; !j.wait {
 		return
 	}
-	// The one case in which a policy changes an address: the operator corrects one that leads nowhere.
+	// This is the only case in which a policy changes an address: the operator corrects an unroutable one.
 	if to := address.DeadLetter(q, j.Why); to != nil && (to.Exchange != j.Exchange || to.Key != j.Key || to.Rekey != j.Rekey) {
 		to.AtLeastOnce, j.Address = true, to
 		tryRoute()
 	}
 }
 
-// setRemaining sets the queues that a letter still has to reach.
+// setRemaining sets the queues that a transfer has yet to reach.
 func (c *Courier) setRemaining(x *Letter, queues []mq.QueueID) {
 	c.tickets.remove(x.Ticket, x.Owed)
 	c.tickets.add(x.Ticket, queues)
 	x.Owed = queues
 }
 
-// routes are Route operations, in the order of their letters. Neighbours share one where they can.
+// routes are Route operations in transfer order. Adjacent transfers share an operation where possible.
 type routes []queue.HandoverOp
 
 func (rs *routes) add(x *Letter) {
@@ -415,13 +415,13 @@ func (rs *routes) add(x *Letter) {
 func (rs routes) propose(c *Courier) {
 	for i := range rs {
 		if rs[i].Source = c.state.Source(); rs[i].Source == 0 {
-			rs[i].Source = rand.Uint64() | 1 // the first that is applied counts
+			rs[i].Source = rand.Uint64() | 1 // the first value that is applied wins
 		}
 		c.shard.Propose(queue.AppendHandover(nil, &rs[i]))
 	}
 }
 
-// routeCommitted takes the commit of a letter's route.
+// routeCommitted makes a transfer ready to send.
 func (c *Courier) routeCommitted(x *Letter, t queue.Ticket) {
 	x.Ticket = t
 	c.setRemaining(x, x.parcel.Queues())
@@ -429,7 +429,7 @@ func (c *Courier) routeCommitted(x *Letter, t queue.Ticket) {
 	c.wake()
 }
 
-// sendReady handles the confirms that have come, and sends the letters that are routed.
+// sendReady processes the received confirms and sends the routed transfers.
 func (c *Courier) sendReady() {
 	var parcels []route.Parcel
 	c.locked(func() {
@@ -456,12 +456,12 @@ func (c *Courier) sendReady() {
 	}
 }
 
-// receipt is the identity of a letter for its queues.
+// receipt returns the identity by which destinations deduplicate a transfer.
 //
-// A group in a node's memory has no second leader, so it sends a letter again only to a queue that
-// has refused it. Such a queue may have dead-lettered it (reject-publish-dlx), and must not take it
-// again, even if it has lost its limit since. Other queues need not remember each run of each
-// node, and older builds read no receipts.
+// An in-memory group never has a second leader, so it resends only to a queue that refused the transfer. That
+// queue may have dead-lettered it (reject-publish-dlx) and must not accept it again, even if its limit has
+// been removed. Other queues need not track every incarnation of every node, and older builds do not read
+// receipts.
 func (c *Courier) receipt(x *Letter) *queue.Receipt {
 	_, local := c.group.Local()
 	if !x.Recorded || local && (!x.refusable || c.node.View().Level() < meta.LevelHandovers) {

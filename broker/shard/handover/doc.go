@@ -1,7 +1,15 @@
-// Package handover takes messages from the queues of one group to other queues: dead letters,
-// messages whose delay is over, and those that an operator moves or copies. A message stays in
-// its queue until its destinations have committed it, and enters each of them once.
+// Package handover transfers messages from the queues of one group to other queues: dead letters, delayed
+// messages that are due, and messages that an operator moves or copies.
 //
-// It does not decide that a message leaves, and does not know consumers, policies or whether the
-// source queue still exists. A Courier belongs to the leader of a group and lives for one term.
+// A Sender belongs to the leader of a group and lives for one term. It does not decide which messages leave,
+// and knows nothing of consumers or of whether the source queue still exists.
+//
+// The Shard's lock guards the Sender and its Transfers. Sender.mu guards only the confirms that the outboxes
+// deliver, and Transit.mu the counters shared by a node's Senders. Both may be taken with the Shard's lock
+// held, never the reverse. Routing and sending run on the Sender's goroutine without the Shard's lock.
+//
+// Invariants:
+//   - A message stays in its queue until its destinations have committed it.
+//   - It enters each destination once.
+//   - The transfers of one queue are first sent in the order in which they began.
 package handover

@@ -8,12 +8,12 @@ import (
 	"warren/mq"
 )
 
-// ticketIndex has, for each destination queue, the tickets that the queue may still have to take. It
-// yields queue.Identity.After, by which the queue marks the tickets in between as done.
+// ticketIndex holds, for each destination queue, the tickets that the queue may still receive. It provides
+// queue.Identity.After, by which the queue marks the tickets in between as done.
 //
-// That is safe because a ticket enters the ledger as its route is applied, before any later ticket
-// exists, and leaves it only when the queue has the message, the queue is deleted, or a committed
-// entry has ended the handover. No later leader can need the queue to take it after that.
+// That is safe because a ticket is added when its route is applied, before any later ticket exists. It is
+// removed only when the queue has the message, the queue is deleted, or a committed entry has ended the
+// handover. No later leader needs to deliver it after that.
 type ticketIndex struct {
 	open cow.Set[openTicket]
 	edit cow.Edit // the set is never copied

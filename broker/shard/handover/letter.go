@@ -13,74 +13,74 @@ import (
 	"warren/mq"
 )
 
-// Letter is one message on its way. Its fields are guarded by the Shard's lock.
+// Transfer is the handover of one message. Its fields are guarded by the Shard's lock.
 type Letter struct {
-	route.Handover // has Content only until the letter is routed
+	route.Handover // Content is set only until the transfer is routed
 
-	// Recorded says that the group's log has the handover (queue.Handover), so that a later leader
-	// finishes it. Below feature level 9 it is in this leader's memory only.
+	// Recorded is set if the handover is in the group's log (queue.Handover), so that a later leader finishes
+	// it. Below feature level 9 it exists only in this leader's memory.
 	Recorded bool
 	Ticket   queue.Ticket // 0 until its route is committed
 
-	order    uint64 // in which letters began
+	order    uint64 // start order
 	begun    bool   // its Begin is committed
-	near     bool   // the letter before it in its pending list is close to it in the queue
-	awaited  bool   // the chunk of its message has been requested since it entered that list
-	partial  bool   // some of its queues have it
-	unsure   bool   // its queues may have it without this leader knowing
+	near     bool   // its seq is close to that of its predecessor in the pending list
+	awaited  bool   // its message's chunk was requested since it entered that list
+	partial  bool   // some destinations have the message
+	unsure   bool   // destinations may have the message without this leader knowing
 	refusals int    // by full queues
 	blocked  bool   // it has been parked
 	lossy    bool   // it counts towards RefusedMax
-	ended    bool   // the Shard has been told its Outcome
-	gone     bool   // the message is no longer leaving, and every list skips the letter
+	ended    bool   // its Outcome was reported to the Shard
+	gone     bool   // the handover is over; all lists skip the transfer
 
-	// refusable says that some attempt went to a queue that could refuse it.
+	// refusable is set if any attempt went to a queue that could refuse it.
 	refusable bool
 
-	// unconfirmed are the queues that may have it and have not responded: those of an earlier leader's route
-	// until they refuse it, and those that have ended with their node. The slice is shared, and never changed.
+	// unconfirmed are the queues that may have the message and have not responded: those of an earlier
+	// leader's route until they refuse it, and those whose node has ended. The slice is shared and immutable.
 	unconfirmed []mq.QueueID
 
-	seqs []mq.Seq // of the letters that it stands for, if it is a bundle; Seq is the last one
+	seqs []mq.Seq // the bundled seqs, if this is a bundle; Seq is the last one
 
-	bytes, reserved int         // while in flight: its part of Courier.bytes, and of the account
-	fromBacklog     *retryQueue // whose shelf it has left, while it is pending
+	bytes, reserved int         // while in flight: its share of Sender.bytes and of the account
+	fromBacklog     *retryQueue // while pending: the retry queue whose backlog it came from
 
-	retryQueue *retryQueue  // that it was last released from
+	retryQueue *retryQueue  // the one that last released it
 	tag        uint64       // while in flight
-	sent       time.Time    // when it was last handed to the outboxes; zero while it waits for its route
+	sent       time.Time    // when it was last passed to the outboxes; zero while it waits for its route
 	parcel     route.Parcel // while in flight; once it is sent, only its targets
 }
 
-// Blocked reports whether the Shard has been told that the letter waits for its destination.
+// Blocked reports whether Shard.Blocked was called for the transfer.
 func (x *Letter) Blocked() bool { return x.blocked }
 
-// droppable reports whether it is a dead letter whose strategy is at-most-once.
+// droppable reports whether x is a dead letter with the at-most-once strategy.
 func (x *Letter) droppable() bool { return x.To == nil && x.Why != address.DelayOver && !x.AtLeastOnce }
 
 // Outcome is how a handover ends.
 type Outcome uint8
 
 const (
-	Arrived Outcome = iota // all of its queues that still exist have it
-	Nowhere                // it reaches no queue
-	Refused                // a full queue refused it, and it may not wait
+	Arrived Outcome = iota // all destinations that still exist have the message
+	Nowhere                // it is routed to no queue
+	Refused                // a full queue refused it, and it is not retried
 	Missing                // the message left its queue before it could be copied
 )
 
-// source are the letters of one queue, but for copies, which do not leave it.
+// source holds the transfers of one queue, except copies, whose messages stay.
 type source struct {
 	transfers  map[mq.Seq]*Letter
 	bundles    map[*Letter]struct{}
-	unbegun    map[mq.Seq]struct{} // the bundled letters whose Begin is not committed
-	unrecorded int                 // whose Begin is proposed and not committed
-	volatile   int                 // that are not Recorded
+	unbegun    map[mq.Seq]struct{} // bundled transfers whose Begin is not committed
+	unrecorded int                 // transfers whose Begin is proposed and not committed
+	volatile   int                 // transfers that are not Recorded
 	blocked    int
 	lossy      int
 }
 
-// Send begins the handover of messages of a queue, which are in ascending order and withdrawn
-// from consumers. With record it is written to the log.
+// Send begins the handover of seqs, which must be ascending and withdrawn from consumers. If record is set,
+// the handover is written to the log.
 func (c *Courier) Send(id mq.QueueID, to *address.Address, seqs []mq.Seq, record bool) {
 	if record {
 		c.shard.Propose(queue.AppendHandover(nil, &queue.HandoverOp{Stage: queue.Begin, Queue: id, Seqs: seqs, Address: to.Append(nil, nil)}))
@@ -95,13 +95,13 @@ func (c *Courier) Resend(id mq.QueueID, to *address.Address, seq mq.Seq) {
 	c.add(&Letter{Handover: route.Handover{Address: to, Source: id, Seq: seq}, unsure: true})
 }
 
-// Inherit continues the handovers that earlier leaders have begun, in their order. It must come
-// before Send: the ledger is only right if it has every ticket.
+// Inherit continues the handovers of earlier leaders, in order. It must be called before Send, because the
+// ticket index must contain every ticket.
 func (c *Courier) Inherit(state *queue.State) error {
 	type entry struct { // smaller than a queue.Handover
 		queue mq.QueueID
 		seq   mq.Seq
-		rank  uint64 // by ticket, and then those without one by turn
+		rank  uint64 // ticket order, followed by those without a ticket in Turn order
 	}
 	var all []entry
 	for _, id := range state.Queues() {
@@ -114,7 +114,7 @@ func (c *Courier) Inherit(state *queue.State) error {
 	slices.SortFunc(all, func(a, b entry) int {
 		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.queue, b.queue), cmp.Compare(a.seq, b.seq))
 	})
-	var last Letter // neighbours mostly have the same address
+	var last Letter // adjacent handovers usually share an address
 	var encoded []byte
 	for _, at := range all {
 		h, _ := state.Queue(at.queue).Handover(at.seq)
@@ -161,7 +161,7 @@ func (c *Courier) ensureSource(id mq.QueueID) *source {
 	return s
 }
 
-// register adds a letter to its source, unless it is a copy.
+// register adds a transfer to its source, unless it is a copy.
 func (c *Courier) register(x *Letter) {
 	if x.Why != address.Copied {
 		s := c.ensureSource(x.Source)
@@ -179,7 +179,7 @@ func (c *Courier) unregister(x *Letter) {
 	c.transfers--
 }
 
-// dropIfDrained forgets a source that has no letters.
+// dropIfDrained removes a source that has no transfers.
 func (c *Courier) dropIfDrained(id mq.QueueID) {
 	if s := c.sources[id]; len(s.transfers)+len(s.bundles) == 0 {
 		delete(c.sources, id)
@@ -187,14 +187,14 @@ func (c *Courier) dropIfDrained(id mq.QueueID) {
 	}
 }
 
-// noteBegun records that a bundled letter no longer waits for its Begin.
+// noteBegun records that a bundled transfer no longer waits for its Begin.
 func (s *source) noteBegun(seq mq.Seq) {
 	if delete(s.unbegun, seq); len(s.unbegun) == 0 {
 		s.unbegun = nil // a map keeps its largest size
 	}
 }
 
-// count adds a letter to the counters, or with -1 takes it out of them.
+// count adds x to the counters, or removes it if sign is -1.
 func (s *source) count(x *Letter, sign int) {
 	switch {
 	case !x.Recorded:
@@ -210,7 +210,7 @@ func (s *source) count(x *Letter, sign int) {
 	}
 }
 
-// update changes fields of a letter that its source counts.
+// update applies change to x and keeps its source's counters consistent.
 func (c *Courier) update(x *Letter, change func()) {
 	s := c.sources[x.Source]
 	if x.Why == address.Copied {
@@ -222,10 +222,10 @@ func (c *Courier) update(x *Letter, change func()) {
 	s.count(x, 1)
 }
 
-// Letter returns the handover of a message, or nil if it has none or is bundled. Moves are never bundled.
+// Lookup returns the transfer of a message, or nil if it has none or is bundled. Moves are never bundled.
 func (c *Courier) Letter(id mq.QueueID, seq mq.Seq) *Letter { return c.sourceOf(id).transfers[seq] }
 
-// Letters iterates over the handovers of a queue that are not bundled, in no particular order.
+// Transfers iterates over the unbundled transfers of a queue, in no particular order.
 func (c *Courier) Letters(id mq.QueueID) iter.Seq[*Letter] {
 	return maps.Values(c.sourceOf(id).transfers)
 }

@@ -9,14 +9,14 @@ import (
 	"warren/mq"
 )
 
-// Letters that their destination does not take are parked in a lot, one for each destination, so
-// that they delay no others and cost nothing while they wait. The oldest is sent now and then
-// as a probe, and each letter that gets through releases two more.
+// Transfers that a destination does not accept are parked in a retry queue, one per destination, so they
+// delay no others and cost nothing while they wait. The oldest is resent periodically as a probe, and each
+// success releases two more.
 
 const (
 	retryMin = 200 * time.Millisecond
 	retryMax = 5 * time.Second
-	// rerouteRate is how many unroutable letters are routed again in a second at most, on average.
+	// rerouteRate is the maximum average number of unroutable transfers rerouted per second.
 	rerouteRate = 4096
 )
 
@@ -24,13 +24,13 @@ type retryQueue struct {
 	key       string
 	transfers oldestFirst
 	backlog
-	targets []mq.QueueID  // the queues that its letters wait for
+	targets []mq.QueueID  // the queues that its transfers wait for
 	wait    time.Duration // until the next probe
-	// index is that of the metadata by which the letters reach no queue; 0 if they have queues.
+	// index is the metadata index at which the transfers were unroutable; 0 if they have targets.
 	index uint64
 }
 
-// parkForRetry parks a letter with the others that are owed to the same queues.
+// parkForRetry parks a transfer with others that have the same remaining queues.
 func (c *Courier) parkForRetry(x *Letter) {
 	l := c.ensureRetryQueue(fmt.Sprint(x.Owed))
 	l.targets = x.Owed
@@ -41,7 +41,7 @@ func (c *Courier) parkForRetry(x *Letter) {
 	c.park(x, l)
 }
 
-// parkUnroutable parks a letter until the metadata are newer than index.
+// parkUnroutable parks a transfer until the metadata are newer than index.
 func (c *Courier) parkUnroutable(x *Letter, index uint64) {
 	l := c.ensureRetryQueue(fmt.Sprint(x.Source))
 	if l.size() == 0 || index < l.index {
@@ -54,7 +54,7 @@ func (c *Courier) parkUnroutable(x *Letter, index uint64) {
 	}
 }
 
-// ensureRetryQueue returns the lot of a key, with its timer set.
+// ensureRetryQueue returns the retry queue for key, with its timer running.
 func (c *Courier) ensureRetryQueue(key string) *retryQueue {
 	l := c.retryQueues[key]
 	if l == nil {
@@ -67,10 +67,10 @@ func (c *Courier) ensureRetryQueue(key string) *retryQueue {
 
 func (l *retryQueue) size() int { return len(l.transfers) + l.bundled }
 
-// setRetryQueue notes that a letter is about to wait in l.
+// setRetryQueue records that x is about to wait in l.
 func (c *Courier) setRetryQueue(x *Letter, l *retryQueue) {
 	if x.retryQueue != nil && x.retryQueue != l {
-		c.release(x.retryQueue, 2) // it got past the destination that it waited for
+		c.release(x.retryQueue, 2) // its previous destination has accepted it
 	}
 	x.retryQueue = l
 }
@@ -102,7 +102,7 @@ func (c *Courier) scheduleProbe(l *retryQueue) {
 	c.after(wait, func() { c.probe(l) })
 }
 
-// probe sends some letters of a lot again, and drops the lot when it is empty.
+// probe resends some transfers of a retry queue, or deletes the queue if it is empty.
 func (c *Courier) probe(l *retryQueue) {
 	l.wait = min(2*l.wait, retryMax)
 	switch {
@@ -115,7 +115,7 @@ func (c *Courier) probe(l *retryQueue) {
 		}
 		return
 	case l.index == 0:
-		// A second letter, in case the first is too large for a limit in bytes.
+		// Also try a second transfer, in case the first is too large for a byte limit.
 		if c.unpark(l, 1); len(l.transfers) > 0 && l.wait == retryMax {
 			x := heap.Remove(&l.transfers, rand.IntN(len(l.transfers))).(*Letter)
 			c.countParked(x, -1)
@@ -128,7 +128,7 @@ func (c *Courier) probe(l *retryQueue) {
 	c.scheduleProbe(l)
 }
 
-// release sends n more letters of a lot whose destination has made progress.
+// release resends n more transfers after their destination has made progress.
 func (c *Courier) release(l *retryQueue, n int) {
 	if l.index == 0 {
 		l.wait = retryMin
@@ -147,13 +147,13 @@ func (c *Courier) unpark(l *retryQueue, n int) {
 	c.releaseBacklog(l, n)
 }
 
-// resume makes a letter pending again.
+// resume makes a transfer pending again.
 func (c *Courier) resume(x *Letter) {
 	c.pending.add(x)
 	c.wake()
 }
 
-// oldestFirst is a heap of letters by the order in which they began.
+// oldestFirst is a heap of transfers in start order.
 type oldestFirst []*Letter
 
 func (h oldestFirst) Len() int           { return len(h) }

@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	// RefusedMax is how many dead letters of one queue wait for room in a full queue. Further
-	// ones are dropped, as RabbitMQ drops all of them, unless the strategy is at-least-once.
+	// RefusedMax is how many dead letters of one queue may wait for a full destination. Further ones are
+	// dropped unless the strategy is at-least-once. RabbitMQ drops all of them.
 	RefusedMax = 512
-	// RefusedOfGroupMax is the same for all queues of a group. Dead letters outlive their queue, so
-	// short-lived queues would add to them for as long as the destination stays full.
+	// RefusedOfGroupMax is the same limit for a whole group. Dead letters outlive their queue, so short-lived
+	// queues would otherwise accumulate them while the destination stays full.
 	RefusedOfGroupMax = refusingQueues * RefusedMax
 	refusingQueues    = 32
-	// moveRefusals is how often a full queue refuses a message that is moved before it stays.
+	// moveRefusals is the number of refusals after which a move is given up.
 	moveRefusals = 3
 )
 
-// result is the outcome of a parcel; owed is set if some of its queues took it.
+// result is the outcome of a parcel. remaining is set if only some of its queues accepted it.
 type result struct {
 	tag       uint64
 	outcome   mq.Outcome
@@ -74,7 +74,7 @@ func (c *Courier) handleResult(x *Letter, a result) {
 	}
 }
 
-// handleRefusal handles a letter that a full queue has refused.
+// handleRefusal handles a transfer that a full queue has refused.
 func (c *Courier) handleRefusal(x *Letter) {
 	x.refusals++
 	x.unconfirmed = slices.DeleteFunc(slices.Clone(x.unconfirmed), func(id mq.QueueID) bool { return slices.Contains(x.Owed, id) })
@@ -83,14 +83,14 @@ func (c *Courier) handleRefusal(x *Letter) {
 	case x.To != nil && x.refusals < moveRefusals:
 		c.after(retryMin<<(x.refusals-1), func() { c.resume(x) })
 	case x.Why == address.Copied && x.partial:
-		c.end(x, Arrived) // as far as there was room
+		c.end(x, Arrived) // copied to the queues that had capacity
 	case x.Why == address.Copied, x.Why == address.Moved && !x.partial && !x.unsure:
-		// A parcel of a deposed leader can arrive as long as its node lives. So a message
-		// that may be on its way does not go back to its place.
+		// A deposed leader's parcel can arrive as long as its node lives, so a message that may still be in
+		// transit is not restored.
 		c.end(x, Refused)
 	case !x.droppable(), x.lossy:
 		c.parkForRetry(x)
-	case (c.sourceOf(x.Source).lossy >= c.limits.refused || c.lossy >= refusingQueues*c.limits.refused) && c.shard.Lease(): // without it, the refusal may be for the term
+	case (c.sourceOf(x.Source).lossy >= c.limits.refused || c.lossy >= refusingQueues*c.limits.refused) && c.shard.Lease(): // without the lease, the refusal may be due to a stale term
 		c.end(x, Refused)
 	default:
 		c.update(x, func() { x.lossy = true })
@@ -99,9 +99,9 @@ func (c *Courier) handleRefusal(x *Letter) {
 	}
 }
 
-// markUnsureIfDeadLettered marks a move as unsure if one of its queues has reject-publish-dlx: a refusal may have
-// dead-lettered the message, and only the next attempt tells. A policy can change during an attempt,
-// so this runs at its start and at its refusal.
+// markUnsureIfDeadLettered marks a move as unsure if a destination has reject-publish-dlx: a refusal may have
+// dead-lettered the message, which only the next attempt reveals. A policy can change during an attempt, so
+// this is called both at its start and at its refusal.
 func (c *Courier) markUnsureIfDeadLettered(x *Letter) {
 	x.unsure = x.unsure || x.Why == address.Moved && slices.ContainsFunc(x.Owed, c.deadLettersRefused)
 }
@@ -112,12 +112,12 @@ func (c *Courier) deadLettersRefused(id mq.QueueID) bool {
 	return q != nil && arguments.RulesOf(q).Bury
 }
 
-// handleUnroutable handles a letter that reaches no queue by the metadata at index.
+// handleUnroutable handles a transfer that has no destination in the metadata at index.
 func (c *Courier) handleUnroutable(x *Letter, wait bool, index uint64) {
 	c.clearInFlight(x)
 	switch {
 	case x.partial:
-		c.end(x, Arrived) // the queues that did not have it are deleted
+		c.end(x, Arrived) // the remaining queues were deleted
 	case wait:
 		c.parkUnroutable(x, index)
 	default:

@@ -7,12 +7,12 @@ import (
 	"warren/mq"
 )
 
-// A pending list is paused while its first letter cannot be sent without exceeding a bound on memory.
-// Its messages stay in their queue, and keep their order. The lists of other queues continue.
+// A pending list is paused while sending its first transfer would exceed a memory limit. Its messages stay in
+// their queue, in order. Other lists continue.
 
-// pause is the reason for which a list waits.
+// pause describes why a list is paused.
 type pause struct {
-	targets []route.Target // of its first letter
+	targets []route.Target // of its first transfer
 	grows   bool           // the copies of that message are much larger than the original
 	blocked int            // how many entries of the list are marked as blocked
 }
@@ -40,20 +40,20 @@ func (c *Courier) mustWait(p *pause) bool {
 		if _, inMemory := to.Group.Local(); !inMemory || c.transit.LowOnMemory == nil || !c.transit.LowOnMemory(to.Group) {
 			return false
 		}
-		// Within one node's memory, the waiting messages may be the cause of the alarm. They continue if that
-		// takes little more than it frees, or else whenever the consumers have emptied the destinations.
+		// Within one node's memory, the waiting messages may be the cause of the alarm. They proceed if that
+		// uses little more memory than it frees, or else once consumers have emptied the destinations.
 		return to.Group != c.group || p.grows && slices.ContainsFunc(to.Queues, c.hasMessages)
 	})
 }
 
-// hasMessages reports whether a queue of this group has messages other than blocked letters.
+// hasMessages reports whether a queue of this group has messages other than blocked transfers.
 func (c *Courier) hasMessages(id mq.QueueID) bool {
 	q := c.state.Queue(id)
 	return q != nil && q.Count() > uint64(c.Blocked(id))
 }
 
-// putBack returns letters of one queue, which are in flight and not sent, to the start of its list. It
-// pauses the list unless p is nil.
+// putBack returns unsent in-flight transfers of one queue to the front of its list. It pauses the list unless
+// p is nil.
 func (c *Courier) putBack(transfers []*Letter, p *pause) {
 	for _, x := range transfers {
 		c.clearInFlight(x)
@@ -72,7 +72,7 @@ func (c *Courier) putBack(transfers []*Letter, p *pause) {
 	c.blockPaused(pq)
 }
 
-// blockPaused marks the new letters of a paused list as blocked, so that they do not throttle their queue.
+// blockPaused marks the new transfers of a paused list as blocked, so that they do not throttle their queue.
 func (c *Courier) blockPaused(pq *pendingQueue) {
 	for _, x := range pq.transfers[pq.pause.blocked:] {
 		c.block(x)
@@ -81,7 +81,7 @@ func (c *Courier) blockPaused(pq *pendingQueue) {
 	pq.pause.blocked = len(pq.transfers)
 }
 
-// resumePaused ends the pauses whose reason is over, or whose queues were deleted or have changed their group.
+// resumePaused ends the pauses that are no longer needed, or whose targets were deleted or relocated.
 func (c *Courier) resumePaused() {
 	v := c.node.View()
 	outdated := func(to route.Target) bool {

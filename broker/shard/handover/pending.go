@@ -9,50 +9,50 @@ import (
 	"warren/storage/segment"
 )
 
-// Letters wait in a list for each source queue, so that those of one queue go in the order in
-// which they left it, and none waits for a message of another queue that is read from disk.
+// Each source queue has its own pending list. This keeps a queue's transfers in order, and prevents one
+// queue's disk reads from delaying the others.
 
 const (
-	// turnMax is how many letters of one list are taken before the next list has its turn.
+	// turnMax is how many transfers are taken from one list before the next list is served.
 	turnMax = 16
-	// nearSeqs is how close to the letter before it a letter is whose message is read together
-	// with its neighbours. Others are read alone.
+	// nearSeqs is the maximum seq distance between consecutive transfers whose messages are read as a chunk.
+	// Other messages are read individually.
 	nearSeqs = 64
-	// readAheadMessages is how many letters of a list may be read before their turn, while all
-	// that are read so have about readAheadBytes at most.
+	// readAheadMessages limits the read-ahead of one list, and readAheadBytes (approximately) that of all
+	// lists.
 	readAheadMessages = 64
 	readAheadBytes    = 2 << 20
 )
 
-// pending are the letters that wait for their turn.
+// pending holds the transfers that are waiting to be routed.
 type pending struct {
-	lists   map[mq.QueueID]*pendingQueue // none is empty
-	turns   []*pendingQueue              // to be looked at
-	starved []*pendingQueue              // wait for the account instead
-	bytes   int                          // about; of the messages that are read alone
-	last    *Letter                      // the one that was added last
+	lists   map[mq.QueueID]*pendingQueue // no list is empty
+	turns   []*pendingQueue              // lists to serve, in order
+	starved []*pendingQueue              // lists that wait for the account
+	bytes   int                          // approximate size of the individual reads
+	last    *Letter                      // most recently added
 }
 
-// pendingQueue are the letters of one queue. It is looked at in turn, unless it waits for the
-// message of its first letter.
+// pendingQueue is the pending list of one queue. Lists are served round-robin, except while their first
+// message is being read.
 type pendingQueue struct {
 	id          mq.QueueID
 	transfers   []*Letter
 	scheduled   bool   // in pending.turns or pending.starved
-	neededBytes int    // the bytes that it could not reserve
+	neededBytes int    // size of the reservation that failed
 	pause       *pause // nil unless it is paused
 	// reads hold a part of the account, so a list drops them before it waits for the account or is paused.
 	reads map[mq.Seq]*messageRead
 }
 
-// messageRead is a message that is read from disk alone.
+// messageRead is an individual read of a message from disk.
 type messageRead struct {
 	record segment.Record
 	loaded bool
 	bytes  int // as counted in pending.bytes and in the account
 }
 
-// add puts a letter at the end of its queue's list.
+// add appends a transfer to its queue's list.
 func (ls *pending) add(x *Letter) {
 	before := cmp.Or(ls.lastOf(x.Source), ls.last)
 	pq := ls.ensure(x.Source)
@@ -65,7 +65,7 @@ func (ls *pending) add(x *Letter) {
 
 func isNear(a, b mq.Seq) bool { return max(a, b)-min(a, b) <= nearSeqs }
 
-// ensure returns the list of a queue. The caller adds a letter.
+// ensure returns the list of a queue, creating it if necessary. The caller must add a transfer.
 func (ls *pending) ensure(id mq.QueueID) *pendingQueue {
 	if ls.lists[id] == nil {
 		ls.lists[id] = &pendingQueue{id: id}
@@ -81,12 +81,12 @@ func (ls *pending) lastOf(id mq.QueueID) *Letter {
 	return nil
 }
 
-// prepend puts letters at the start of a list, which pop may have emptied.
+// prepend inserts transfers at the front of a list, which pop may have emptied.
 func (ls *pending) prepend(pq *pendingQueue, transfers []*Letter) {
 	pq.transfers, ls.lists[pq.id] = slices.Concat(transfers, pq.transfers), pq
 }
 
-// schedule gives the list of a queue its turn, if there is one.
+// schedule queues a queue's list for service, if it exists.
 func (ls *pending) schedule(id mq.QueueID) {
 	if pq := ls.lists[id]; pq != nil && !pq.scheduled {
 		pq.scheduled = true
@@ -94,8 +94,8 @@ func (ls *pending) schedule(id mq.QueueID) {
 	}
 }
 
-// settled gives a list its turn if its first message is among first..last, which are gone: a read
-// of that message never ends. It reports whether it did.
+// settled schedules a list whose first message is among the removed first..last, because a read of that
+// message would never complete. It reports whether it did.
 func (ls *pending) settled(id mq.QueueID, first, last mq.Seq) bool {
 	pq := ls.lists[id]
 	if pq == nil || pq.scheduled || pq.transfers[0].Seq < first || pq.transfers[0].Seq > last {
@@ -105,7 +105,7 @@ func (ls *pending) settled(id mq.QueueID, first, last mq.Seq) bool {
 	return true
 }
 
-// next returns the list whose turn it is, or nil.
+// next returns the next list to serve, or nil.
 func (ls *pending) next() *pendingQueue {
 	if len(ls.turns) == 0 {
 		return nil
@@ -119,7 +119,7 @@ func (ls *pending) next() *pendingQueue {
 	return pq
 }
 
-// pop takes the first letter off a list.
+// pop removes the first transfer of a list.
 func (ls *pending) pop(pq *pendingQueue) {
 	pq.transfers[0] = nil
 	if pq.transfers = pq.transfers[1:]; len(pq.transfers) == 0 {
@@ -127,7 +127,7 @@ func (ls *pending) pop(pq *pendingQueue) {
 	}
 }
 
-// Loaded tells that messages of a queue have been read from disk.
+// Loaded is called when messages of a queue have been read from disk.
 func (c *Courier) Loaded(id mq.QueueID) {
 	if c.pending.lists[id] != nil {
 		c.pending.schedule(id)
@@ -135,7 +135,7 @@ func (c *Courier) Loaded(id mq.QueueID) {
 	}
 }
 
-// takeBatch puts the next letters in flight.
+// takeBatch puts the next transfers in flight.
 func (c *Courier) takeBatch() (batch []job) {
 	blocked := false
 	for len(batch) < batchMax && c.hasCapacity() {
@@ -156,7 +156,7 @@ func (c *Courier) takeBatch() (batch []job) {
 	return batch
 }
 
-// takeFrom adds letters of one list to batch, until its turn is over.
+// takeFrom adds transfers of one list to batch until the list's turn ends.
 func (c *Courier) takeFrom(pq *pendingQueue, batch []job) []job {
 	for n := 0; len(pq.transfers) > 0; n++ {
 		if n == turnMax || len(batch) == batchMax || !c.hasCapacity() {
@@ -182,11 +182,11 @@ func (c *Courier) takeFrom(pq *pendingQueue, batch []job) []job {
 			pq.scheduled, c.pending.starved = true, append(c.pending.starved, pq)
 		}
 		if wait {
-			return batch // the list has another turn when the message is read
+			return batch // the list is scheduled again when the message is loaded
 		}
 		if c.pending.pop(pq); ok {
 			batch = append(batch, c.markInFlight(x, r))
-		} else if x.Why == address.Copied { // any other letter is gone with its message
+		} else if x.Why == address.Copied { // other transfers are removed together with their messages
 			c.end(x, Missing)
 		}
 	}
@@ -208,12 +208,12 @@ func (c *Courier) dropReads(pq *pendingQueue) {
 	}
 }
 
-// messageOf returns the message of the first letter in a list, and whether it exists. If it is
-// on disk, it is requested together with the next ones, and wait is set. Its chunk is requested
-// once: if memory is so short that the chunk is evicted before the list's turn, the messages are
-// read alone, which always succeeds.
+// messageOf returns the message of a list's first transfer, and whether it exists. If it is on disk,
+// messageOf requests it with the following ones and sets wait. A chunk is requested only once: if it is
+// evicted before the list is served, the messages are read individually, which always succeeds.
 //
-// It reserves for a message that it returns. If the account is full, it sets wait and pq.lacks.
+// messageOf reserves memory for the message that it returns. If the account is full, it sets wait and
+// pq.neededBytes.
 func (c *Courier) messageOf(pq *pendingQueue, x *Letter) (r segment.Record, ok, wait bool) {
 	id, seq := uint64(x.Source), uint64(x.Seq)
 	read := pq.reads[x.Seq]
@@ -240,15 +240,15 @@ func (c *Courier) messageOf(pq *pendingQueue, x *Letter) (r segment.Record, ok, 
 	}
 	if x.near && !x.awaited && pq.reads[x.Seq] == nil {
 		x.awaited = true
-		c.bodies.Here(id, seq) // Loaded gives the list its turn
+		c.bodies.Here(id, seq) // Loaded schedules the list
 	} else {
 		c.readAhead(pq)
 	}
 	return r, false, true
 }
 
-// readAhead requests the messages of the first letters in a list that have no neighbours there,
-// or whose chunk did not stay in memory. The very first is requested unless the account is full.
+// readAhead starts individual reads for the first transfers of a list that have no near neighbours or whose
+// chunk was evicted. The first message is always requested unless the account is full.
 func (c *Courier) readAhead(pq *pendingQueue) {
 	for i, x := range pq.transfers[:min(len(pq.transfers), readAheadMessages)] {
 		if i > 0 && (x.isBundle() || x.near && !pq.transfers[0].awaited || c.pending.bytes >= readAheadBytes) {

@@ -7,36 +7,37 @@ import (
 	"warren/mq"
 )
 
-// A routed letter has a ticket and a place in the ledger, and so cannot be bundled. Once a group has many
-// parked letters, further ones for the same queues therefore get no route: they wait in bundles on the
-// lot's shelf, behind its parked letters, and are routed again when they are released. That also delays them
-// for their other queues, so a letter with other queues is shelved only when memory leaves no choice.
+// A routed transfer has a ticket and so cannot be bundled. Once a group has many parked transfers, further
+// ones for the same queues therefore get no route. They wait in bundles in the retry queue's backlog, behind
+// its parked transfers, and are routed again on release. That also delays them for their other destinations,
+// so a transfer with other destinations goes to a backlog only when memory requires it.
 
 const (
-	// backlogBundleMax is the size at which a bundle on a shelf is closed, so that sources take turns.
+	// backlogBundleMax is the size at which a backlog bundle is closed, so that sources are served fairly.
 	backlogBundleMax = 1024
-	// releasedMax bounds the letters of a lot that have left its shelf and are pending. If the
-	// destination fills again, each of them is parked.
+	// releasedMax limits the pending transfers released from one backlog. If the destination fills again,
+	// each of them is parked.
 	releasedMax = 512
-	// parkedMax is how many letters, about 20 MiB, a group parks before it shelves those that have other queues too.
+	// parkedMax is how many transfers (about 20 MiB) a group parks before it also backlogs those with other
+	// destinations.
 	parkedMax = 32768
 )
 
-// backlog is the part of a lot that is bundled.
+// backlog is the bundled part of a retry queue.
 type backlog struct {
 	bundles  []*Letter             // oldest first
-	open     map[bundleKey]*Letter // those that take more letters
-	bundled  int                   // letters in bundles
+	open     map[bundleKey]*Letter // bundles that accept more transfers
+	bundled  int                   // number of transfers in bundles
 	released int
 }
 
-// mustBacklog reports whether a letter for the destination of l has to wait on its shelf.
+// mustBacklog reports whether a transfer for l's destination must wait in l's backlog.
 func (c *Courier) mustBacklog(x *Letter, l *retryQueue) bool {
 	return l != nil && x.canBundle() && (l.bundled > 0 || c.parked >= c.limits.transfers)
 }
 
-// backlogFor returns the lot on whose shelf a letter has to wait for one of its queues, or nil. Letters that
-// may be dropped are bounded by RefusedMax instead.
+// backlogFor returns the retry queue in whose backlog x must wait, or nil. Droppable transfers are limited by
+// RefusedMax instead.
 func (c *Courier) backlogFor(x *Letter, targets []route.Target) *retryQueue {
 	if len(c.refusing) == 0 || x.droppable() {
 		return nil
@@ -51,14 +52,14 @@ func (c *Courier) backlogFor(x *Letter, targets []route.Target) *retryQueue {
 	return nil
 }
 
-// coversAll reports whether the lot waits for every queue of targets.
+// coversAll reports whether l waits for every queue in targets.
 func (l *retryQueue) coversAll(targets []route.Target) bool {
 	return !slices.ContainsFunc(targets, func(to route.Target) bool {
 		return slices.ContainsFunc(to.Queues, func(id mq.QueueID) bool { return !slices.Contains(l.targets, id) })
 	})
 }
 
-// addToBacklog moves a letter that is not in flight into a bundle of l.
+// addToBacklog moves a transfer that is not in flight into a bundle of l.
 func (c *Courier) addToBacklog(x *Letter, l *retryQueue) {
 	c.block(x)
 	key := x.bundleKey()
@@ -75,7 +76,7 @@ func (c *Courier) addToBacklog(x *Letter, l *retryQueue) {
 	l.bundled++
 }
 
-// releaseBacklog makes the first n letters of a shelf pending again.
+// releaseBacklog makes the first n transfers of a backlog pending again.
 func (c *Courier) releaseBacklog(l *retryQueue, n int) {
 	for n > 0 && l.bundled > 0 && l.released < releasedMax {
 		b := l.bundles[0]
@@ -95,7 +96,7 @@ func (c *Courier) releaseBacklog(l *retryQueue, n int) {
 	}
 }
 
-// releaseWholeBacklog makes all bundles of a shelf pending again.
+// releaseWholeBacklog makes all bundles of a backlog pending again.
 func (c *Courier) releaseWholeBacklog(l *retryQueue) {
 	for _, b := range l.bundles {
 		c.resume(b)
@@ -103,7 +104,7 @@ func (c *Courier) releaseWholeBacklog(l *retryQueue) {
 	l.bundles, l.open, l.bundled = nil, nil, 0
 }
 
-// leavePending tells a letter's lot that the letter is no longer pending.
+// leavePending removes x from the count of transfers released from its backlog.
 func (x *Letter) leavePending() {
 	if x.fromBacklog != nil {
 		x.fromBacklog.released--

@@ -2,30 +2,32 @@ package handover
 
 import "time"
 
-// Letters for a group without a leader wait in this node's outbox, which keeps their order. So that
-// they do not keep the room and the account from all other letters, they stop counting there, and
-// have a bound of their own for the whole node. Beyond it, their lists are paused. Letters without a
-// ticket keep counting as in flight: see Courier.room.
+// Transfers to a group without a leader wait in this node's outbox, which keeps their order. So that they do
+// not block all other transfers, they stop counting against the in-flight limit and the account, and have a
+// separate node-wide limit. Beyond it, their lists are paused. Transfers without a ticket still count as in
+// flight; see Sender.hasCapacity.
 
 const (
-	// stallAfter is how long a letter is unanswered before it is stalled: longer than a failover takes.
+	// stallAfter is how long a transfer may be unconfirmed before it is stalled. It exceeds the duration of a
+	// failover.
 	stallAfter         = 3 * time.Second
 	stallCheckInterval = time.Second
-	// stalledBytesMax bounds the stalled letters of a node, unless its account is smaller.
+	// stalledBytesMax limits the stalled transfers of a node, unless its account is smaller.
 	stalledBytesMax = 64 << 20
 )
 
-// stalls are the letters that wait for a group that does not answer.
+// stalls holds the transfers that wait for an unresponsive group.
 type stalls struct {
 	transfers map[uint64]stalled // by tag
-	watched   bool               // a timer looks for more
+	watched   bool               // the timer of watchStalls is running
 }
 
 type stalled struct {
 	transfer *Letter
 	bytes    int
-	// overdue: it was unanswered for stallAfter. Others are stalled because they follow such a
-	// letter, and say nothing about their group: under steady load one is always unanswered.
+	// overdue is set if the transfer was unconfirmed for stallAfter. Others are stalled only because they
+	// follow an overdue one. They do not mark their group as unresponsive, since under steady load one is
+	// always unconfirmed.
 	overdue bool
 }
 
@@ -33,7 +35,7 @@ func (c *Courier) stalledBytesMax() int {
 	return int(min(int64(c.limits.stalledBytes), c.transit.Account.Limit()))
 }
 
-// stall takes a letter that is sent out of the account and, if it has a ticket, out of those in flight.
+// stall removes a sent transfer from the account and, if it has a ticket, from the in-flight set.
 func (c *Courier) stall(x *Letter, overdue bool) {
 	if !x.Recorded {
 		c.reserved.adjust(-x.reserved)
@@ -48,7 +50,7 @@ func (c *Courier) stall(x *Letter, overdue bool) {
 	c.wake()
 }
 
-// unstall forgets a stalled letter, if the tag has one.
+// unstall removes the stalled transfer with this tag, if any.
 func (c *Courier) unstall(tag uint64) {
 	if x, ok := c.stalls.transfers[tag]; ok {
 		delete(c.stalls.transfers, tag)
@@ -56,7 +58,7 @@ func (c *Courier) unstall(tag uint64) {
 	}
 }
 
-// watchStalls looks for letters to stall, as long as any is in flight.
+// watchStalls periodically stalls overdue transfers while any are in flight.
 func (c *Courier) watchStalls() {
 	if c.stalls.watched || len(c.inFlight) == 0 {
 		return
@@ -70,7 +72,7 @@ func (c *Courier) watchStalls() {
 				c.stall(x, true)
 			}
 		}
-		if overdue && !c.hasCapacity() { // messages that were read ahead would keep the account
+		if overdue && !c.hasCapacity() { // read-ahead messages would keep the account full
 			for id, pq := range c.pending.lists {
 				c.dropReads(pq)
 				c.pending.schedule(id)

@@ -13,10 +13,10 @@ func TestGroupUnresponsiveOnlyWhileOverdue(t *testing.T) {
 	transit.countStalled(overdue, 1)
 	transit.countStalled(follower, 1)
 	if unresponsive, _ := transit.stallStatus(x.parcel.Targets); !unresponsive {
-		t.Error("the group is not silent while a letter is overdue")
+		t.Error("unresponsive = false with an overdue transfer, want true")
 	}
 	transit.countStalled(overdue, -1)
 	if unresponsive, _ := transit.stallStatus(x.parcel.Targets); unresponsive {
-		t.Error("the group is silent after it has answered")
+		t.Error("unresponsive = true without an overdue transfer, want false")
 	}
 }

@@ -11,25 +11,25 @@ import (
 )
 
 const (
-	// transferOverhead is about what a letter in transit takes beside its message.
+	// transferOverhead is the approximate memory of a transfer, excluding its message.
 	transferOverhead = 512
-	// grantBytes is the least that a Courier waits for, so that small letters do not queue one by one.
+	// grantBytes is the minimum that a Sender waits for, so that small transfers do not queue one by one.
 	grantBytes = 256 << 10
 )
 
-// Transit is what the Couriers of one node share. It is safe for concurrent use.
+// Transit is the state shared by the Senders of one node. It is safe for concurrent use.
 type Transit struct {
-	// Account has the messages that are read for a handover or in flight.
+	// Account limits the memory of messages that are loaded for a handover or in flight.
 	Account *budget.Account
 	// LowOnMemory reports whether the node that has a group has a memory alarm. It may be nil.
 	LowOnMemory func(mq.GroupID) bool
 
 	mu           sync.Mutex
-	overdue      map[mq.GroupID]int // how many targets of overdue letters are in each group
+	overdue      map[mq.GroupID]int // number of overdue transfers' targets in each group
 	stalledBytes int
 }
 
-// countStalled adds a stalled letter to the counts, or with -1 takes it out of them.
+// countStalled adds a stalled transfer to the counters, or removes it if sign is -1.
 func (t *Transit) countStalled(x stalled, sign int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -47,18 +47,18 @@ func (t *Transit) countStalled(x stalled, sign int) {
 	}
 }
 
-// stallStatus reports whether a target is in a group that overdue letters wait for, and the size of all
-// stalled letters.
+// stallStatus reports whether any target's group has overdue transfers, and returns the size of all stalled
+// transfers.
 func (t *Transit) stallStatus(targets []route.Target) (unresponsive bool, stalledBytes int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.overdue) > 0 && slices.ContainsFunc(targets, func(to route.Target) bool { return t.overdue[to.Group] > 0 }), t.stalledBytes
 }
 
-// transitBytes is the reservation for a message of a size.
+// transitBytes returns the memory to reserve for a message.
 func transitBytes(contentBytes int) int { return contentBytes + transferOverhead }
 
-// reservation is one Courier's part of the account. The Shard's lock guards it.
+// reservation is one Sender's share of the account. The Shard's lock guards it.
 type reservation struct {
 	account *budget.Account // nil after close
 	bytes   int             // reserved, including credit
@@ -93,8 +93,8 @@ func (r *reservation) close() {
 	r.account = nil
 }
 
-// awaitBudget returns unused credit, and waits in the background for the bytes that pending lists lack.
-// The Courier's own goroutine must not wait: it handles the confirms that free the account.
+// awaitBudget releases unused credit and waits in the background for the memory that starved lists need. The
+// Sender's goroutine must not wait, because it processes the confirms that free the account.
 func (c *Courier) awaitBudget(ctx context.Context) {
 	r := &c.reserved
 	r.adjust(-r.credit)
@@ -119,16 +119,15 @@ func (c *Courier) awaitBudget(ctx context.Context) {
 	}()
 }
 
-// charge sets the bytes that a letter in flight counts for, in the account and towards inFlightBytesMax.
+// charge sets an in-flight transfer's share of the account and of inFlightBytesMax.
 func (c *Courier) charge(x *Letter, bytes int) {
 	c.reserved.adjust(bytes - x.reserved)
 	c.bytes += bytes - x.bytes
 	x.bytes, x.reserved = bytes, bytes
 }
 
-// copiedBytes is about how much memory the copies of a parcel take, apart from the first. Each target
-// has a copy in an outbox, unless the message is so large that it is sent in parts. Each queue in a
-// node's memory keeps a copy.
+// copiedBytes estimates the memory of a parcel's copies, excluding the first. Each target has a copy in an
+// outbox, unless the message is sent in parts. Each in-memory queue keeps a copy.
 func copiedBytes(p *route.Parcel) (bytes int) {
 	const partBytes = 256 << 10
 	for i, to := range p.Targets {
