@@ -8,7 +8,7 @@ import (
 	"warren/storage/vfs"
 )
 
-func TestARestoredMessageWasEnqueuedAtOrBeforeTheRestore(t *testing.T) {
+func TestEnqueueTimeAfterRestoreIsUpperBound(t *testing.T) {
 	r := newBareShard(t, vfs.NewMem(), "/data/1")
 	ops := queue.AppendEnqueue(nil, []mq.QueueID{1}, 0, 0, 0, stored("m"))
 	r.apply(queue.AppendBatch(queue.AppendEntry(nil, 1, 1000), queue.Origin{Node: 1, Incarnation: 1, Seq: 1}, ops))

@@ -158,7 +158,7 @@ func (in *intake) beginSettlement(from mq.NodeID, op queue.Op, incarnation mq.In
 		}
 	}
 	if len(unknown) > 0 {
-		q.d.Claim(settlerOf(sender), unknown, st)
+		q.d.Claim(settledHolderKey(sender), unknown, st)
 		for _, seq := range unknown {
 			q.d.Settling(seq)
 		}
@@ -169,8 +169,8 @@ func (in *intake) beginSettlement(from mq.NodeID, op queue.Op, incarnation mq.In
 	in.l.touch(q)
 }
 
-// settlerOf is the holder of settled messages that an earlier leader delivered. Consumers count from 1.
-func settlerOf(incarnation mq.IncarnationID) dispatch.Key {
+// settledHolderKey is the holder of settled messages that an earlier leader delivered. Consumers count from 1.
+func settledHolderKey(incarnation mq.IncarnationID) dispatch.Key {
 	return dispatch.Key{Incarnation: incarnation}
 }
 
@@ -206,9 +206,9 @@ func (in *intake) deferBatch(from mq.NodeID, o queue.Origin, ops []byte) bool {
 // leave the group.
 func (in *intake) hitsBlockedQueue(ops []byte) (hit bool) {
 	err := queue.CheckOps(ops, func(op queue.Op) {
-		hit = hit || op.Kind == queue.Settle && in.l.regroups.shut[op.Queue]
+		hit = hit || op.Kind == queue.Settle && in.l.regroups.fenced[op.Queue]
 		for _, id := range op.Queues {
-			if q := in.l.queues[id]; q != nil && (q.blocked || in.l.lengths.isCapacityUnknown(q)) || in.l.regroups.shut[id] {
+			if q := in.l.queues[id]; q != nil && (q.blocked || in.l.lengths.isCapacityUnknown(q)) || in.l.regroups.fenced[id] {
 				hit = true
 			}
 		}
@@ -222,7 +222,7 @@ func (in *intake) block(q *ledQueue) {
 	in.blocked++
 }
 
-// unblock ends block; the caller dispatches. If the queue is gone, removeRemains drops the deferred
+// unblock ends block; the caller dispatches. If the queue is gone, removeLeftovers drops the deferred
 // messages.
 func (in *intake) unblock(q *ledQueue) {
 	if !q.blocked {
@@ -235,7 +235,7 @@ func (in *intake) unblock(q *ledQueue) {
 
 // anyBlocked reports whether any queue may be blocked.
 func (in *intake) anyBlocked() bool {
-	return in.blocked+len(in.l.regroups.shut)+len(in.l.arrivals.waits) > 0
+	return in.blocked+len(in.l.regroups.fenced)+len(in.l.arrivals.waits) > 0
 }
 
 // admitWaiting admits the deferred batches that are not blocked any more.
@@ -270,7 +270,7 @@ func (in *intake) mayContinueMessage(view *meta.View, number uint32, incarnation
 // be delivered twice.
 func (in *intake) requestResend() {
 	in.early = nil
-	in.l.lengths.dischargeAll()
+	in.l.lengths.releaseAllAdmissions()
 	for _, p := range append(in.lane.Peers(), in.lane.Self()) {
 		f := fields.AppendUint([]byte{peer.FrameAgain}, uint64(in.group))
 		in.lane.Send(p, fields.AppendUint(f, in.l.term))

@@ -30,12 +30,12 @@ const (
 // metadataLag defers the resumes of nodes whose metadata are newer than the leader's.
 type metadataLag struct {
 	featureBase
-	ahead    map[mq.NodeID]*ahead
+	ahead    map[mq.NodeID]*aheadNode
 	resignAt time.Time // the earliest time of the next leadership transfer
 }
 
-// ahead marks a node that has named a queue which is not known here, until the next announcement to it.
-type ahead struct{ index uint64 } // of the View that knows all queues it has named
+// aheadNode marks a node that has named a queue which is not known here, until the next announcement to it.
+type aheadNode struct{ index uint64 } // of the View that knows all queues it has named
 
 // noteAhead marks a node as ahead if it has named a queue that v is too old for.
 func (ml *metadataLag) noteAhead(v *meta.View, from mq.NodeID, id mq.QueueID) {
@@ -47,7 +47,7 @@ func (ml *metadataLag) noteAhead(v *meta.View, from mq.NodeID, id mq.QueueID) {
 		return
 	}
 	if ml.ahead[from] == nil {
-		ml.ahead[from] = &ahead{}
+		ml.ahead[from] = &aheadNode{}
 	}
 	ml.ahead[from].index = max(ml.ahead[from].index, index)
 }
@@ -72,9 +72,9 @@ func (ml *metadataLag) deferResume(from mq.NodeID) {
 	})
 }
 
-// behind records since when the View has been older than index. It outlasts the term, so a node that is
+// viewLag records since when the View has been older than index. It outlasts the term, so a node that is
 // elected again while it is stuck resigns at once.
-type behind struct {
+type viewLag struct {
 	index uint64
 	since time.Time
 }
@@ -84,22 +84,22 @@ type behind struct {
 func (ml *metadataLag) resignIfBehind(index uint64) {
 	v, now := ml.host.View(), time.Now()
 	if v.Index() >= ml.behind.index { // it has advanced since
-		ml.behind = behind{index, now}
+		ml.behind = viewLag{index, now}
 	}
 	if now.Sub(ml.behind.since) < BehindMax || now.Before(ml.resignAt) {
 		return
 	}
 	ml.resignAt = now.Add(resignEvery)
 	ml.slog.Warn("transferring leadership because this node's metadata is out of date and consumers are waiting", "index", v.Index(), "want", index)
-	var heirs []mq.NodeID
+	var candidates []mq.NodeID
 	if g := v.Group(ml.group); g != nil {
 		up := ml.lane.Peers()
-		heirs = slices.DeleteFunc(slices.Clone(g.Replicas), func(id mq.NodeID) bool { return !slices.Contains(up, id) })
+		candidates = slices.DeleteFunc(slices.Clone(g.Replicas), func(id mq.NodeID) bool { return !slices.Contains(up, id) })
 	}
-	slices.SortStableFunc(heirs, func(a, b mq.NodeID) int {
+	slices.SortStableFunc(candidates, func(a, b mq.NodeID) int {
 		return cmp.Compare(ml.knownIndex(b), ml.knownIndex(a))
 	})
-	go ml.transferLeadership(ml.log, heirs) // ends after resignWait
+	go ml.transferLeadership(ml.log, candidates) // ends after resignWait
 }
 
 // knownIndex is the newest View that a node is known to have had; 0 if it is not ahead.
@@ -111,15 +111,15 @@ func (ml *metadataLag) knownIndex(id mq.NodeID) uint64 {
 }
 
 // transferLeadership tries the heirs in order. It runs without mu.
-func (ml *metadataLag) transferLeadership(log peer.GroupLog, heirs []mq.NodeID) {
+func (ml *metadataLag) transferLeadership(log peer.GroupLog, candidates []mq.NodeID) {
 	ctx, cancel := context.WithTimeout(context.Background(), resignWait)
 	defer cancel()
-	for _, heir := range heirs {
-		err := log.TransferTo(ctx, string(heir))
+	for _, candidate := range candidates {
+		err := log.TransferTo(ctx, string(candidate))
 		if err == nil {
 			return
 		}
-		ml.slog.Info("leadership transfer failed", "to", heir, "err", err)
+		ml.slog.Info("leadership transfer failed", "to", candidate, "err", err)
 	}
 }
 

@@ -61,11 +61,11 @@ func (t *bodySizes) Hold(seq mq.Seq, held bool) {
 	}
 	b.holds--
 	t.Held -= t.Of(seq)
-	t.tidy(number, b)
+	t.freeIfEmpty(number, b)
 }
 
-// tidy frees an empty block.
-func (t *bodySizes) tidy(number uint64, b *sizeBlock) {
+// freeIfEmpty frees an empty block.
+func (t *bodySizes) freeIfEmpty(number uint64, b *sizeBlock) {
 	if b.live == 0 && b.holds == 0 {
 		delete(t.blocks, number)
 	}
@@ -99,6 +99,6 @@ func (t *bodySizes) Remove(first, last mq.Seq) {
 				b.live--
 			}
 		}
-		t.tidy(number, b)
+		t.freeIfEmpty(number, b)
 	}
 }

@@ -27,14 +27,14 @@ const (
 
 // serveBrowse starts a browser for a request.
 func (l *leader) serveBrowse(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	ask := browse.ReadQuestion(p)
+	query := browse.ReadQuestion(p)
 	if p.Err() != nil {
 		a.Fail(peer.ErrFrame)
 		return
 	}
 	select {
 	case l.browsers <- struct{}{}:
-		b := &browser{l: l, request: a, id: rec.ID, ask: ask, began: time.Now()}
+		b := &browser{l: l, request: a, id: rec.ID, query: query, began: time.Now()}
 		go b.serve() // ends with its bounds
 	default:
 		a.TryAgain()
@@ -46,7 +46,7 @@ type browser struct {
 	l       *leader
 	request peer.Request
 	id      mq.QueueID
-	ask     browse.Question
+	query   browse.Question
 	began   time.Time
 	found   uint64
 	scanned uint64
@@ -56,33 +56,33 @@ type browser struct {
 
 // full reports whether the response has reached a bound.
 func (b *browser) full() bool {
-	return b.found >= b.ask.Count || len(b.out) >= pageBytes || b.bytes >= browseBytes || time.Since(b.began) >= browseTime
+	return b.found >= b.query.Count || len(b.out) >= pageBytes || b.bytes >= browseBytes || time.Since(b.began) >= browseTime
 }
 
 // serve responds with messages in queue order, or in the reverse order.
 func (b *browser) serve() {
 	defer func() { <-b.l.browsers }()
-	if b.ask.ByDue {
+	if b.query.ByDue {
 		b.serveByDue()
 		return
 	}
 	for {
-		look, some, led := b.captureNext()
-		if !led {
+		chunk, msgs, leading := b.captureNext()
+		if !leading {
 			b.request.NotLead()
 			return
 		}
-		if look == nil {
+		if chunk == nil {
 			break
 		}
 		var err error
-		if !b.ask.Bare {
-			err = look.Load()
+		if !b.query.Bare {
+			err = chunk.Load()
 		}
 		if err == nil {
-			b.read(look, some)
+			b.read(chunk, msgs)
 		}
-		look.Release()
+		chunk.Release()
 		if err != nil {
 			b.failUnreadable(err)
 			return
@@ -98,23 +98,23 @@ func (b *browser) serve() {
 
 // serveByDue responds with the messages that wait for a retry, earliest first.
 func (b *browser) serveByDue() {
-	from := uint64(b.ask.From)
-	due, led := b.listRetries(from + b.ask.Count + 1)
-	for led && from < uint64(len(due)) && !b.full() {
-		var look *segment.Look
-		var some []browse.Message
-		if look, some, led = b.captureRetry(due[from].seq); look != nil {
-			if err := look.Load(); err != nil {
-				look.Release()
+	from := uint64(b.query.From)
+	due, leading := b.listRetries(from + b.query.Count + 1)
+	for leading && from < uint64(len(due)) && !b.full() {
+		var chunk *segment.Look
+		var msgs []browse.Message
+		if chunk, msgs, leading = b.captureRetry(due[from].seq); chunk != nil {
+			if err := chunk.Load(); err != nil {
+				chunk.Release()
 				b.failUnreadable(err)
 				return
 			}
-			b.read(look, some)
-			look.Release()
+			b.read(chunk, msgs)
+			chunk.Release()
 		}
 		from++
 	}
-	if !led {
+	if !leading {
 		b.request.NotLead()
 		return
 	}
@@ -126,7 +126,7 @@ func (b *browser) serveByDue() {
 
 // listRetries returns the earliest delayed retries, at most n and at most delayedShownMax. led is false if
 // the term has ended.
-func (b *browser) listRetries(n uint64) (due []delayed, led bool) {
+func (b *browser) listRetries(n uint64) (due []delayed, leading bool) {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()
 	if b.l.ended {
@@ -141,7 +141,7 @@ func (b *browser) listRetries(n uint64) (due []delayed, led bool) {
 }
 
 // captureRetry is captureNext for one delayed retry. The Look is nil if its delay has ended.
-func (b *browser) captureRetry(seq mq.Seq) (look *segment.Look, some []browse.Message, led bool) {
+func (b *browser) captureRetry(seq mq.Seq) (chunk *segment.Look, msgs []browse.Message, leading bool) {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()
 	if b.l.ended {
@@ -151,12 +151,12 @@ func (b *browser) captureRetry(seq mq.Seq) (look *segment.Look, some []browse.Me
 	if st == nil || q == nil || !st.Live(seq) || !q.d.IsDeferred(seq) {
 		return nil, nil, true
 	}
-	look, at, ok := b.l.bodies.Look(uint64(b.id), uint64(seq), false)
+	chunk, at, ok := b.l.bodies.Look(uint64(b.id), uint64(seq), false)
 	if ok && at != uint64(seq) {
-		look.Release()
+		chunk.Release()
 		return nil, nil, true
 	}
-	return look, []browse.Message{describeMessage(st, q, seq)}, true
+	return chunk, []browse.Message{describeMessage(st, q, seq)}, true
 }
 
 // failUnreadable responds that a message cannot be read. While the term lasts, the cause is damage, not
@@ -174,7 +174,7 @@ func (b *browser) failUnreadable(err error) {
 
 // captureNext captures the next messages and their states. The Look is nil if there are none. led is false
 // if the term has ended.
-func (b *browser) captureNext() (look *segment.Look, some []browse.Message, led bool) {
+func (b *browser) captureNext() (chunk *segment.Look, msgs []browse.Message, leading bool) {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()
 	if b.l.ended {
@@ -184,35 +184,35 @@ func (b *browser) captureNext() (look *segment.Look, some []browse.Message, led 
 	if st == nil || !b.skip(st, q) {
 		return nil, nil, true
 	}
-	look, at, ok := b.l.bodies.Look(uint64(b.id), uint64(b.ask.From), b.ask.Newest)
+	chunk, at, ok := b.l.bodies.Look(uint64(b.id), uint64(b.query.From), b.query.Newest)
 	if !ok {
 		return nil, nil, true
 	}
-	first, last := look.Span()
+	first, last := chunk.Span()
 	for seq := at; seq >= first && seq <= last; {
-		if look.Has(seq) {
-			some = append(some, describeMessage(st, q, mq.Seq(seq)))
+		if chunk.Has(seq) {
+			msgs = append(msgs, describeMessage(st, q, mq.Seq(seq)))
 		}
-		if b.ask.Search == "" && uint64(len(some)) >= b.ask.Count-b.found {
+		if b.query.Search == "" && uint64(len(msgs)) >= b.query.Count-b.found {
 			break
 		}
-		if b.ask.Newest {
+		if b.query.Newest {
 			seq--
 		} else {
 			seq++
 		}
 	}
-	return look, some, true
+	return chunk, msgs, true
 }
 
 // skip passes over ready messages at the front; false if there are no more.
 func (b *browser) skip(st *queue.Queue, q *ledQueue) bool {
-	for ; b.ask.Skip > 0; b.ask.Skip-- {
-		seq, ok := nextReady(st, q, b.ask.From)
+	for ; b.query.Skip > 0; b.query.Skip-- {
+		seq, ok := nextReady(st, q, b.query.From)
 		if !ok {
 			return false
 		}
-		b.ask.From = seq + 1
+		b.query.From = seq + 1
 	}
 	return true
 }
@@ -251,30 +251,30 @@ func describeMessage(st *queue.Queue, q *ledQueue, seq mq.Seq) browse.Message {
 }
 
 // read adds the messages that match to the response.
-func (b *browser) read(look *segment.Look, some []browse.Message) {
+func (b *browser) read(chunk *segment.Look, msgs []browse.Message) {
 	bare := mq.NewContent("", "", nil, 0)
-	for i := range some {
-		m := &some[i]
+	for i := range msgs {
+		m := &msgs[i]
 		m.Content = bare
-		if !b.ask.ToldDue {
+		if !b.query.ToldDue {
 			m.DueMs = 0
 		}
-		if !b.ask.Bare {
-			m.Content = format.HideBlindKeys(look.Record(uint64(m.Seq)).Body)
+		if !b.query.Bare {
+			m.Content = format.HideBlindKeys(chunk.Record(uint64(m.Seq)).Body)
 		}
 		m.BodyBytes = len(m.Content.Body())
 		b.scanned++
 		b.bytes += len(m.Content)
-		if b.ask.From = m.Seq + 1; b.ask.Newest {
-			b.ask.From = m.Seq - 1
+		if b.query.From = m.Seq + 1; b.query.Newest {
+			b.query.From = m.Seq - 1
 		}
-		if browse.Match(m.Content, b.ask.Search) {
-			if b.ask.Stored && !b.ask.Bare {
-				r := look.Record(uint64(m.Seq))
+		if browse.Match(m.Content, b.query.Search) {
+			if b.query.Stored && !b.query.Bare {
+				r := chunk.Record(uint64(m.Seq))
 				m.Content, m.DeadLetter = r.Body, r.Flags&queue.BroughtByBroker != 0
 			}
 			b.found++
-			b.out = m.Append(b.out, b.ask.BodyBytes)
+			b.out = m.Append(b.out, b.query.BodyBytes)
 		}
 		if b.full() {
 			return
@@ -287,17 +287,17 @@ func (b *browser) nextPosition() mq.Seq {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()
 	st := b.l.state.Queue(b.id)
-	if st == nil || b.ask.From == 0 {
+	if st == nil || b.query.From == 0 {
 		return 0
 	}
-	from := b.ask.From
-	if b.ask.Newest {
+	from := b.query.From
+	if b.query.Newest {
 		from = 1
 	}
-	if seq, ok := st.Next(from); !ok || b.ask.Newest && seq > b.ask.From {
+	if seq, ok := st.Next(from); !ok || b.query.Newest && seq > b.query.From {
 		return 0
 	}
-	return b.ask.From
+	return b.query.From
 }
 
 // respondLarge responds with bytes, and lends them like a message body if they exceed one frame.

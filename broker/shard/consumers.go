@@ -163,7 +163,7 @@ func (cs *consumers) attachRefused(q *ledQueue) {
 func (cs *consumers) reconcile(q *ledQueue, incarnation mq.IncarnationID, named map[dispatch.Key]bool, held map[mq.ConsumerID]peer.Unacked) {
 	st := cs.state.Queue(q.id)
 	for _, k := range q.d.Keys(incarnation) {
-		if k == settlerOf(incarnation) {
+		if k == settledHolderKey(incarnation) {
 			continue // its settlements are not committed yet
 		}
 		if !named[k] {

@@ -38,24 +38,24 @@ func (ts *timeouts) clock() uint32 {
 }
 
 // noteTimeout records a consumer's timeout, unless it is 0. The caller touches the queue.
-func (ts *timeouts) noteTimeout(q *ledQueue, patience uint32) {
-	if patience == 0 {
+func (ts *timeouts) noteTimeout(q *ledQueue, timeout uint32) {
+	if timeout == 0 {
 		return
 	}
 	q.d.Time(ts.clock())
-	if q.timeout.shortest == 0 || patience < q.timeout.shortest {
-		q.timeout.shortest = patience
+	if q.timeout.shortest == 0 || timeout < q.timeout.shortest {
+		q.timeout.shortest = timeout
 		ts.forget(q) // it may be due sooner
 	}
 }
 
 // setTimeout gives a consumer another timeout.
-func (ts *timeouts) setTimeout(q *ledQueue, k dispatch.Key, patience uint32) {
-	q.d.SetTimeout(k, patience)
+func (ts *timeouts) setTimeout(q *ledQueue, k dispatch.Key, timeout uint32) {
+	q.d.SetTimeout(k, timeout)
 	if r := q.findRefused(k); r != nil {
-		r.Timeout = patience
+		r.Timeout = timeout
 	}
-	ts.noteTimeout(q, patience)
+	ts.noteTimeout(q, timeout)
 }
 
 // watch sets the timer of a queue that has consumers with a timeout. It runs after their deliveries.

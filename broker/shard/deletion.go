@@ -106,8 +106,8 @@ func (ds *deletions) continueDelete(r *conditionalDelete) {
 		r.request.Fail(e)
 		ds.endDeletion(r.q)
 	default:
-		still := func(v *meta.View, _ *meta.Queue) bool { return !r.ifUnused || ds.hasNoConsumers(v, r.q) }
-		ds.deleteQueue(r.q, deleteWait, still, func(gone bool, err error) { ds.finishDelete(r, gone, err) })
+		stillValid := func(v *meta.View, _ *meta.Queue) bool { return !r.ifUnused || ds.hasNoConsumers(v, r.q) }
+		ds.deleteQueue(r.q, deleteWait, stillValid, func(gone bool, err error) { ds.finishDelete(r, gone, err) })
 	}
 }
 
@@ -115,15 +115,15 @@ func (ds *deletions) continueDelete(r *conditionalDelete) {
 // which may be old. So the queue is deleted only if a current View has it in this group, this node still
 // leads, the queue is not about to leave, no expired message waits to be dead-lettered, and still returns
 // true for that View. still runs with mu held, and done without.
-func (ds *deletions) deleteQueue(q *ledQueue, patience time.Duration, still func(*meta.View, *meta.Queue) bool, done func(gone bool, err error)) {
+func (ds *deletions) deleteQueue(q *ledQueue, timeout time.Duration, stillValid func(*meta.View, *meta.Queue) bool, done func(gone bool, err error)) {
 	confirm := func(c meta.Current) bool {
 		ds.mu.Lock()
 		defer ds.mu.Unlock()
 		rec := ds.residentQueue(c.View(), q.id)
 		return rec != nil && ds.l.serves(q) && ds.log.Lease() && !ds.l.regroups.isAway(q.id) &&
-			!ds.l.exits.isThrottled(q) && !q.exits.unread && still(c.View(), rec)
+			!ds.l.exits.isThrottled(q) && !q.exits.unread && stillValid(c.View(), rec)
 	}
-	ds.l.waiters.beforeDeletion(q, func() { ds.host.Delete(q.id, patience, confirm, done) }, func() { go done(false, nil) })
+	ds.l.waiters.beforeDeletion(q, func() { ds.host.Delete(q.id, timeout, confirm, done) }, func() { go done(false, nil) })
 }
 
 // hasNoConsumers reports whether it is certain that a queue has no consumer.
@@ -253,8 +253,8 @@ func (ds *deletions) removeQueue(id mq.QueueID) {
 	ds.l.canRecord() // so that the messages are counted
 	remove := func() { ds.l.proposer.Add(proposer.Part{Ops: queue.AppendDelete(nil, id), Own: true, Last: true}) }
 	switch {
-	case ds.l.courier.Volatile(id):
-	case ds.l.courier.Unrecorded(id): // the log may refuse their entry, and take a later one
+	case ds.l.sender.Volatile(id):
+	case ds.l.sender.Unrecorded(id): // the log may refuse their entry, and take a later one
 		ds.l.proposer.Add(proposer.Part{Own: true, Applied: remove})
 	default:
 		remove()
@@ -267,11 +267,11 @@ func (ds *deletions) removeStray(id mq.QueueID) {
 	ds.l.proposer.Propose(queue.AppendStep(nil, queue.Left, id, attempt, nil))
 }
 
-// removeRemains removes the state of a queue that is deleted, or whose move to this group was cancelled.
+// removeLeftovers removes the state of a queue that is deleted, or whose move to this group was cancelled.
 // Entries that were in flight create such a queue again. The conditions are those of Sweep, which hold at
 // any time. A queue that the leader serves, or that has handovers, is left to QueueDeleted and to
 // handovers.Drained.
-func (ds *deletions) removeRemains(id mq.QueueID) {
+func (ds *deletions) removeLeftovers(id mq.QueueID) {
 	switch view, st := ds.host.View(), ds.state.Queue(id); {
 	case st == nil:
 	case ds.isStray(view, id):
@@ -281,7 +281,7 @@ func (ds *deletions) removeRemains(id mq.QueueID) {
 	}
 }
 
-// removeLate is removeRemains for the queues that an entry has added to.
+// removeLate is removeLeftovers for the queues that an entry has added to.
 func (ds *deletions) removeLate(fx *queue.Effects) {
 	var ids []mq.QueueID
 	note := func(id mq.QueueID) {
@@ -302,13 +302,13 @@ func (ds *deletions) removeLate(fx *queue.Effects) {
 	}
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
-		ds.removeRemains(id)
+		ds.removeLeftovers(id)
 	}
 }
 
 // MoveCancelled handles the cancellation of a queue's move to this group, or the deletion of that queue.
 func (s *Replica) MoveCancelled(id mq.QueueID) {
-	s.withLeader(func(l *leader) { l.deletions.removeRemains(id) })
+	s.withLeader(func(l *leader) { l.deletions.removeLeftovers(id) })
 }
 
 // Sweep removes queues that are not in the metadata: a deletion can coincide with a change of leader. It
@@ -324,7 +324,7 @@ func (s *Replica) Sweep() {
 }
 
 func (ds *deletions) sweep(view *meta.View) {
-	ds.l.regroups.endAbsences()
+	ds.l.regroups.resolveAllAway()
 	for _, id := range ds.state.Queues() {
 		if ds.isStray(view, id) {
 			ds.removeStray(id)
@@ -346,8 +346,8 @@ func (ds *deletions) deleteUnused(q *ledQueue, due func(*meta.Queue) bool) {
 	left := q.deletion.consumerEnded
 	q.deletion.consumerEnded, q.deletion.begun = false, true
 	ds.l.requests.retryGets(q.id, nil)
-	still := func(v *meta.View, rec *meta.Queue) bool { return due(rec) && ds.hasNoConsumers(v, q) }
-	ds.deleteQueue(q, peer.ChangeWait, still, func(gone bool, _ error) {
+	stillValid := func(v *meta.View, rec *meta.Queue) bool { return due(rec) && ds.hasNoConsumers(v, q) }
+	ds.deleteQueue(q, peer.ChangeWait, stillValid, func(gone bool, _ error) {
 		ds.l.ifLeading(func() { ds.finishUnused(q, left && !gone) })
 	})
 }

@@ -10,8 +10,8 @@ import (
 	"warren/storage/segment"
 )
 
-func TestAStateThatTheLogHasNotMadeDoesNotGoIntoASnapshot(t *testing.T) {
-	s := newTwin(t)
+func TestSnapshotRejectsCorruptState(t *testing.T) {
+	s := newTestReplica(t)
 	s.Apply([]peer.LogEntry{{Index: 1, Term: 1, Data: queue.AppendReserve(queue.AppendEntry(nil, 1, 1), 5, 10)}})
 	if _, err := s.Snapshot(); err != nil {
 		t.Fatal(err)
@@ -25,4 +25,4 @@ func TestAStateThatTheLogHasNotMadeDoesNotGoIntoASnapshot(t *testing.T) {
 	}
 }
 
-var _ segment.Owner = pages{}
+var _ segment.Owner = bodyOwner{}

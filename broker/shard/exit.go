@@ -80,7 +80,7 @@ func (xs *exits) add(q *ledQueue, x exit) {
 // isThrottled reports whether a queue has reached its limit of withdrawn messages.
 func (xs *exits) isThrottled(q *ledQueue) bool {
 	n, most := q.d.Withdrawn(), xs.withdrawnMax()
-	return n >= most && !q.exits.final && n-xs.l.courier.Blocked(q.id) >= most
+	return n >= most && !q.exits.final && n-xs.l.sender.Blocked(q.id) >= most
 }
 
 // remove records a removal that needs no policy: of a message that was delivered without ack, or that an
@@ -130,18 +130,18 @@ func (xs *exits) proposeRemovals(id mq.QueueID, all []removal) {
 }
 
 // decide decides on the messages that were withdrawn before confirmation number asked, which c answers.
-func (xs *exits) decide(c meta.Current, q *ledQueue, asked uint64) {
+func (xs *exits) decide(c meta.Current, q *ledQueue, confirmation uint64) {
 	v := c.View()
 	if now := xs.host.View(); now.Index() > v.Index() { // the queue may have its rules already, and must not go back
 		v = now
 	}
 	if rec := xs.residentQueue(v, q.id); rec != nil { // or QueueDeleted follows, with the last record
-		xs.decideBy(rec, q, asked)
+		xs.decideBy(rec, q, confirmation)
 	}
 }
 
 // decideBy is decide by the queue's record.
-func (xs *exits) decideBy(rec *meta.Queue, q *ledQueue, asked uint64) {
+func (xs *exits) decideBy(rec *meta.Queue, q *ledQueue, confirmation uint64) {
 	if rec != q.rec {
 		xs.l.policies.adopt(q, rec)
 	}
@@ -150,11 +150,11 @@ func (xs *exits) decideBy(rec *meta.Queue, q *ledQueue, asked uint64) {
 	var letters []mq.Seq
 	send := func() {
 		if len(letters) > 0 {
-			xs.l.courier.Send(q.id, to, letters, xs.l.canRecord())
+			xs.l.sender.Send(q.id, to, letters, xs.l.canRecord())
 		}
 		letters = nil
 	}
-	for ; len(e.undecided) > 0 && e.undecided[0].requested < asked; e.undecided = e.undecided[1:] {
+	for ; len(e.undecided) > 0 && e.undecided[0].requested < confirmation; e.undecided = e.undecided[1:] {
 		x := e.undecided[0]
 		if x.limit {
 			e.limits--
@@ -164,7 +164,7 @@ func (xs *exits) decideBy(rec *meta.Queue, q *ledQueue, asked uint64) {
 		}
 		xs.stats.countExit(x.why)
 		if !q.rules.DeadLetter {
-			q.remove(x.seq, droppedAs(x.why))
+			q.remove(x.seq, removalReason(x.why))
 			continue
 		}
 		if len(letters) == 0 || to.Why != x.why || x.seq < letters[len(letters)-1] {
@@ -179,8 +179,8 @@ func (xs *exits) decideBy(rec *meta.Queue, q *ledQueue, asked uint64) {
 	}
 }
 
-// droppedAs is the reason for a message that leaves a queue without a dead-letter exchange.
-func droppedAs(why address.Reason) mq.Removal {
+// removalReason is the reason for a message that leaves a queue without a dead-letter exchange.
+func removalReason(why address.Reason) mq.Removal {
 	switch why {
 	case address.TimedOut:
 		return mq.Expired
@@ -285,8 +285,8 @@ func (xs *exits) logRemoval(q *meta.Queue, why mq.Removal, count uint64) {
 	})
 }
 
-// bury withdraws a message that its queue has refused, unless it is checked out.
-func (xs *exits) bury(q *ledQueue, seq mq.Seq) {
+// withdrawRefused withdraws a message that its queue has refused, unless it is checked out.
+func (xs *exits) withdrawRefused(q *ledQueue, seq mq.Seq) {
 	if !q.d.Held(seq) {
 		xs.withdraw(q, seq, address.TooMany)
 	}

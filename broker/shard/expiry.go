@@ -18,8 +18,8 @@ import (
 // of the wall clock, so this bounds how late messages are after one. A group has one timer.
 const expiryWaitMax = time.Second
 
-// dueAtOnce is about how many messages one run of that timer may remove, from all queues together.
-const dueAtOnce = 4 * WithdrawnMax
+// expiryBatchMax is about how many messages one run of that timer may remove, from all queues together.
+const expiryBatchMax = 4 * WithdrawnMax
 
 // expiries removes expired messages. One timer watches the heads and delayed retries of all queues.
 type expiries struct {
@@ -65,17 +65,17 @@ func (ex *expiries) removeHeads(q *ledQueue, st *queue.Queue, nowMs int64) {
 	}
 	// A consumer that still has credit waits for the commit of the high-water mark or for its node's
 	// window, and will take the ready messages.
-	able := q.d.Able() || q.d.ThrottledTakeAll(st.Count())
-	soonestMs := ex.expireHeads(q, st, nowMs, able, &over)
-	for over.any() && !able && ex.l.lengths.dropHead(q, st, &over) {
-		soonestMs = ex.expireHeads(q, st, nowMs, able, &over)
+	deliverable := q.d.Able() || q.d.ThrottledTakeAll(st.Count())
+	soonestMs := ex.expireHeads(q, st, nowMs, deliverable, &over)
+	for over.any() && !deliverable && ex.l.lengths.dropHead(q, st, &over) {
+		soonestMs = ex.expireHeads(q, st, nowMs, deliverable, &over)
 	}
 	ex.watchHead(q, soonestMs)
 }
 
 // expireHeads withdraws the expired head of each rank (RabbitMQ 4.3, "Priority-Aware Message Expiration"),
 // and returns the earliest expiry of the remaining heads; 0 if none expires.
-func (ex *expiries) expireHeads(q *ledQueue, st *queue.Queue, nowMs int64, able bool, over *excess) (soonestMs int64) {
+func (ex *expiries) expireHeads(q *ledQueue, st *queue.Queue, nowMs int64, deliverable bool, over *excess) (soonestMs int64) {
 	ready := false
 	for rank := 0; q.expiry.possible; {
 		if ex.l.exits.isThrottled(q) {
@@ -87,7 +87,7 @@ func (ex *expiries) expireHeads(q *ledQueue, st *queue.Queue, nowMs int64, able 
 			break
 		}
 		expiryMs, known := ex.bodies.Expiry(uint64(q.id), uint64(seq))
-		if known && expired(expiryMs, nowMs, !able) {
+		if known && expired(expiryMs, nowMs, !deliverable) {
 			ex.l.exits.withdraw(q, seq, address.TimedOut)
 			over.subtract(q, seq)
 			rank = at
@@ -151,7 +151,7 @@ func (ex *expiries) stop() {
 func (ex *expiries) touchDue() {
 	now := ex.nowMs()
 	ex.armedMs = 0
-	for work := 0; work < dueAtOnce && len(ex.heads) > 0 && ex.heads[0].expiry.dueMs <= now; { // the timer continues at once
+	for work := 0; work < expiryBatchMax && len(ex.heads) > 0 && ex.heads[0].expiry.dueMs <= now; { // the timer continues at once
 		q := ex.heads[0]
 		if st := ex.state.Queue(q.id); st != nil {
 			work += int(min(st.Count(), WithdrawnMax))

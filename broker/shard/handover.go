@@ -22,15 +22,15 @@ type handovers struct {
 	removed map[mq.QueueID][]removal // since the last Flush
 }
 
-func (hs *handovers) stop() { hs.l.courier.Stop() }
+func (hs *handovers) stop() { hs.l.sender.Stop() }
 
 // start continues the handovers that the log has.
 func (hs *handovers) start() {
-	hs.l.courier = handover.New(handover.Options{
+	hs.l.sender = handover.New(handover.Options{
 		Group: hs.group, Term: hs.l.term, State: hs.state, Bodies: hs.bodies, Node: hs.host, Log: hs.slog, Limits: hs.limits, Shard: hs,
 		Transit: hs.transit,
 	})
-	if err := hs.l.courier.Inherit(hs.state); err != nil { // only leaders write addresses
+	if err := hs.l.sender.Inherit(hs.state); err != nil { // only leaders write addresses
 		panic(fmt.Sprintf("group %d: the address of a handover cannot be read: %v", hs.group, err))
 	}
 }
@@ -49,7 +49,7 @@ func (hs *handovers) Ended(x *handover.Letter, how handover.Outcome) {
 		hs.l.moves.finishCopy(x, how)
 		return
 	case x.Why == address.Moved && how != handover.Arrived:
-		hs.l.moves.proposeStay(x, how)
+		hs.l.moves.proposeCancel(x, how)
 		return
 	case x.Why == address.Moved:
 	case how != handover.Arrived:
@@ -68,7 +68,7 @@ func (hs *handovers) Ended(x *handover.Letter, how handover.Outcome) {
 // Blocked implements handover.Shard.
 func (hs *handovers) Blocked(x *handover.Letter) {
 	if x.Why == address.Moved {
-		hs.l.moves.finishMessage(place{x.Source, x.Seq}, peer.MessageWaits)
+		hs.l.moves.finishMessage(messageKey{x.Source, x.Seq}, peer.MessageWaits)
 	}
 	hs.l.touchID(x.Source) // it may have been throttled
 }
@@ -91,11 +91,11 @@ func (hs *handovers) Flush() {
 
 // applyStaged takes a committed change of a handover.
 func (hs *handovers) applyStaged(h *queue.Staged) {
-	hs.l.courier.Staged(h)
+	hs.l.sender.Staged(h)
 	q := hs.l.queues[h.Queue]
 	switch {
 	case h.Stage == queue.Abandon:
-		hs.l.moves.applyStayed(h.Queue, h.Seq)
+		hs.l.moves.applyCancelled(h.Queue, h.Seq)
 	case h.Stage != queue.Rejected:
 	case q != nil:
 		hs.l.exits.applyRejected(q, h.Seq)
@@ -108,7 +108,7 @@ func (hs *handovers) applyStaged(h *queue.Staged) {
 
 // withdrawLeaving withdraws the messages of a queue that were leaving it before this leader knew it.
 func (hs *handovers) withdrawLeaving(q *ledQueue, st *queue.Queue) {
-	for seq, why := range hs.l.courier.Leaving(q.id) {
+	for seq, why := range hs.l.sender.Leaving(q.id) {
 		if why == address.TimedOut {
 			q.d.Expire(seq)
 		} else {

@@ -56,25 +56,25 @@ const (
 	delayedShownMax = 1000
 )
 
-// delaying are the messages of a delayed exchange by when they are due: 16
+// delaySchedule are the messages of a delayed exchange by when they are due: 16
 // bytes for each.
-type delaying struct {
-	heap   delays // only a list until sorted
-	known  bool   // it has all messages that were there when the term began
+type delaySchedule struct {
+	heap   delayHeap // only a list until sorted
+	known  bool      // it has all messages that were there when the term began
 	sorted bool
 }
 
-// delays are messages by when they are due, in a heap.
-type delays []delayed
+// delayHeap are messages by when they are due, in a heap.
+type delayHeap []delayed
 
 type delayed struct {
 	dueMs int64
 	seq   mq.Seq
 }
 
-func (d delays) Len() int           { return len(d) }
-func (d delays) Swap(i, j int)      { d[i], d[j] = d[j], d[i] }
-func (d delays) Less(i, j int) bool { return d[i].before(d[j]) }
+func (d delayHeap) Len() int           { return len(d) }
+func (d delayHeap) Swap(i, j int)      { d[i], d[j] = d[j], d[i] }
+func (d delayHeap) Less(i, j int) bool { return d[i].before(d[j]) }
 
 // before is also the order of those that are due together: as published.
 func (d delayed) before(e delayed) bool {
@@ -82,9 +82,9 @@ func (d delayed) before(e delayed) bool {
 }
 
 // Push and Pop are heap's.
-func (d *delays) Push(x any) { *d = append(*d, x.(delayed)) }
+func (d *delayHeap) Push(x any) { *d = append(*d, x.(delayed)) }
 
-func (d *delays) Pop() any {
+func (d *delayHeap) Pop() any {
 	last := len(*d) - 1
 	x := (*d)[last]
 	*d = (*d)[:last]
@@ -92,7 +92,7 @@ func (d *delays) Pop() any {
 }
 
 // add records a new message.
-func (d *delaying) add(x delayed) {
+func (d *delaySchedule) add(x delayed) {
 	if d.sorted {
 		heap.Push(&d.heap, x)
 		return
@@ -101,14 +101,14 @@ func (d *delaying) add(x delayed) {
 }
 
 // loadDelays reads the due times of a queue's messages.
-func (iq *internalQueues) loadDelays(q *ledQueue) *delaying {
-	d := &delaying{}
+func (iq *internalQueues) loadDelays(q *ledQueue) *delaySchedule {
+	d := &delaySchedule{}
 	iq.l.scanBodies(q, func(seq mq.Seq, r *segment.Record) { d.heap = append(d.heap, delayed{r.ExpiryMs, seq}) }, &d.known)
 	return d
 }
 
 // earliest are the first n of a heap, in order. It looks at 2n of them, however many there are.
-func (d delays) earliest(n int) (all []delayed) {
+func (d delayHeap) earliest(n int) (all []delayed) {
 	if len(d) == 0 {
 		return nil
 	}
@@ -159,7 +159,7 @@ func (iq *internalQueues) releaseDue(q *ledQueue, st *queue.Queue) {
 // release hands over a message whose delay is over. No policy affects that.
 func (iq *internalQueues) release(q *ledQueue, seq mq.Seq) {
 	q.d.Withdraw(seq)
-	iq.l.courier.Send(q.id, address.Delay(q.rec), []mq.Seq{seq}, iq.l.canRecord())
+	iq.l.sender.Send(q.id, address.Delay(q.rec), []mq.Seq{seq}, iq.l.canRecord())
 }
 
 // listDelayed serves CallDelayed. Released messages are not listed.

@@ -31,7 +31,7 @@ type leader struct {
 	requests  requestTable
 	tokens    uint64 // the last token of a purge or a conditional deletion
 	proposer  *proposer.Proposer
-	courier   *handover.Courier
+	sender    *handover.Courier
 
 	features   []feature // all of the following
 	intake     *intake
@@ -87,7 +87,7 @@ func newLeader(c *core, term uint64) *leader {
 	l := &leader{core: c, term: term, began: time.Now(), queues: map[mq.QueueID]*ledQueue{}, requests: requestTable{}}
 	l.intake = addFeature(l, newIntake())
 	l.resumes = addFeature(l, newResumes())
-	l.lag = addFeature(l, &metadataLag{ahead: map[mq.NodeID]*ahead{}})
+	l.lag = addFeature(l, &metadataLag{ahead: map[mq.NodeID]*aheadNode{}})
 	l.consumers = addFeature(l, &consumers{})
 	l.deliveries = addFeature(l, &deliveries{outputs: map[mq.NodeID]*output{}})
 	l.timeouts = addFeature(l, &timeouts{})
@@ -98,15 +98,15 @@ func newLeader(c *core, term uint64) *leader {
 	l.lengths = addFeature(l, &lengthLimits{admitted: map[queue.Origin]admission{}})
 	l.policies = addFeature(l, &policies{waiting: map[*ledQueue]bool{}})
 	l.handovers = addFeature(l, &handovers{Locker: &c.mu, removed: map[mq.QueueID][]removal{}})
-	l.moves = addFeature(l, &moves{active: map[uint64]*moveJob{}, waiting: map[place]*moveJob{}, outcomes: map[place]byte{}})
+	l.moves = addFeature(l, &moves{active: map[uint64]*moveJob{}, waiting: map[messageKey]*moveJob{}, outcomes: map[messageKey]byte{}})
 	l.internal = addFeature(l, &internalQueues{})
 	l.deletions = addFeature(l, &deletions{})
 	l.queueTTL = addFeature(l, &queueTTL{})
-	l.regroups = addFeature(l, &regroups{leaving: map[mq.QueueID]chan []byte{}, shut: map[mq.QueueID]bool{}})
+	l.regroups = addFeature(l, &regroups{leaving: map[mq.QueueID]chan []byte{}, fenced: map[mq.QueueID]bool{}})
 	l.arrivals = addFeature(l, newArrivals())
 	l.waiters = addFeature(l, &waiters{})
 	l.demands = addFeature(l, &demands{})
-	l.statistics = addFeature(l, &statistics{counted: map[mq.QueueID]counted{}, vhosts: map[string]Depth{}})
+	l.statistics = addFeature(l, &statistics{counted: map[mq.QueueID]queueCount{}, vhosts: map[string]Depth{}})
 	_, local := c.group.Local()
 	l.proposer = proposer.New(proposer.Options{
 		Mu: &c.mu, Log: c.log, Local: local, Term: term, NowMs: c.nowMs, Buffers: c.buffers, Limits: c.limits, Logger: c.slog, Resend: l.intake.requestResend,
@@ -134,7 +134,7 @@ type ledQueue struct {
 	exits     queueExits        // exits
 	expiry    queueExpiry       // expiries
 	length    queueLength       // lengthLimits
-	delays    *delaying         // internalQueues; nil until the first dispatch
+	delays    *delaySchedule    // internalQueues; nil until the first dispatch
 	deletion  queueDeletion     // deletions
 	idle      idleTime          // queueTTL
 	reported  []mq.NodeID       // arrivals: nodes that have reported their consumers of it since it moved here
@@ -276,7 +276,7 @@ func (l *leader) ensureQueue(rec *meta.Queue) *ledQueue {
 	}
 	l.former.restore(q)
 	if rec.Role != meta.ClientQueue {
-		l.statistics.count(rec.ID, counted{}) // statistics.start may have counted it as a client's queue
+		l.statistics.count(rec.ID, queueCount{}) // statistics.start may have counted it as a client's queue
 	}
 	l.statistics.markChanged(q)
 	if st != nil && st.Noted() {
@@ -307,7 +307,7 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 	for i := range fx.Settled {
 		r := &fx.Settled[i]
 		l.stats.Settled += uint64(r.Last-r.First) + 1
-		l.courier.Settled(r.Queue, r.First, r.Last)
+		l.sender.Settled(r.Queue, r.First, r.Last)
 		if q := l.queues[r.Queue]; q != nil {
 			q.d.Settled(r.First, r.Last)
 			q.forgetReturns(r.First, r.Last)
@@ -363,14 +363,14 @@ func (l *leader) applyEnqueued(m *queue.Enqueued) {
 		q.delays.add(delayed{m.ExpiryMs, m.Seq})
 	}
 	if m.Buried {
-		l.exits.bury(q, m.Seq)
+		l.exits.withdrawRefused(q, m.Seq)
 	}
 	l.touch(q)
 }
 
 // forgetQueue drops the leader's state of a queue that is deleted or has left the group.
 func (l *leader) forgetQueue(id mq.QueueID) {
-	l.statistics.count(id, counted{})
+	l.statistics.count(id, queueCount{})
 	q := l.queues[id]
 	if q == nil {
 		return

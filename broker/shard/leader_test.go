@@ -15,7 +15,7 @@ import (
 
 // replyLane counts the responses to each request.
 type replyLane struct {
-	loneLane
+	isolatedLane
 	responses map[uint64]int
 }
 
@@ -25,9 +25,9 @@ func (l replyLane) Send(_ mq.NodeID, frame []byte) bool {
 	return true
 }
 
-func newLoneLeader(t *testing.T) *Replica {
-	host := &overtakenHost{view: meta.New().View()}
-	s := New(1, Options{Lane: loneLane{}, Flow: peer.New(loneLane{}, nil).Flow, Host: host, NowMs: func() int64 { return 0 }, Log: slog.New(slog.DiscardHandler)})
+func newSingleNodeLeader(t *testing.T) *Replica {
+	host := &racingHost{view: meta.New().View()}
+	s := New(1, Options{Lane: isolatedLane{}, Flow: peer.New(isolatedLane{}, nil).Flow, Host: host, NowMs: func() int64 { return 0 }, Log: slog.New(slog.DiscardHandler)})
 	s.StartLocal(1)
 	t.Cleanup(s.Follow)
 	return s
@@ -35,7 +35,7 @@ func newLoneLeader(t *testing.T) *Replica {
 
 func TestTimerOfEarlierTermDoesNotFire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, fired := newLoneLeader(t), map[uint64]bool{}
+		s, fired := newSingleNodeLeader(t), map[uint64]bool{}
 		arm := func(l *leader) { l.after(time.Millisecond, func() { fired[l.term] = true }) }
 		s.withLeader(arm)
 		s.Follow()
@@ -51,7 +51,7 @@ func TestTimerOfEarlierTermDoesNotFire(t *testing.T) {
 }
 
 func TestEachWaitingRequestGetsOneResponse(t *testing.T) {
-	s, lane := newLoneLeader(t), replyLane{responses: map[uint64]int{}}
+	s, lane := newSingleNodeLeader(t), replyLane{responses: map[uint64]int{}}
 	const deleted, kept = 7, 8
 	id := func(q mq.QueueID, kind requestKind) uint64 { return uint64(q)<<8 | uint64(kind) }
 	all := map[uint64]int{}

@@ -101,9 +101,9 @@ func (w *logWriter) part(b []byte) []byte {
 		}
 		return queue.AppendReserve(b, q, last)
 	case 3, 4:
-		return queue.AppendReturn(b, q, w.back(q, first, last))
+		return queue.AppendReturn(b, q, w.returns(q, first, last))
 	case 5, 6:
-		return queue.AppendReturnLater(b, q, w.back(q, first, last))
+		return queue.AppendReturnLater(b, q, w.returns(q, first, last))
 	case 7, 8:
 		ops := w.ops()
 		return queue.AppendRefusing(b, w.origin(), w.refusals(), ops)
@@ -112,7 +112,7 @@ func (w *logWriter) part(b []byte) []byte {
 	}
 }
 
-func (w *logWriter) back(q mq.QueueID, first, last mq.Seq) (out []queue.Returned) {
+func (w *logWriter) returns(q mq.QueueID, first, last mq.Seq) (out []queue.Returned) {
 	for seq := max(first, 1); seq <= last; seq += mq.Seq(1 + w.rng.IntN(5)) {
 		failed := uint32(w.rng.IntN(4))
 		out = append(out, queue.Returned{Queue: q, Seq: seq, Failed: failed, Acquired: failed + uint32(1+w.rng.IntN(2)), DueMs: int64(w.rng.IntN(3)) * w.nowMs})
@@ -122,9 +122,9 @@ func (w *logWriter) back(q mq.QueueID, first, last mq.Seq) (out []queue.Returned
 
 func (w *logWriter) refusals() (out []queue.Refusal) {
 	for message := range uint32(12) {
-		for place := range uint32(3) {
+		for position := range uint32(3) {
 			if w.oneIn(4) {
-				out = append(out, queue.Refusal{Message: message, Queue: place, Bury: w.oneIn(2)})
+				out = append(out, queue.Refusal{Message: message, Queue: position, Bury: w.oneIn(2)})
 			}
 		}
 	}

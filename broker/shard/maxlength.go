@@ -119,7 +119,7 @@ type capacity struct {
 // limits are the rules by which a queue refuses. A negative number means no limit.
 type limits struct {
 	messages, bytes int64
-	bury            bool
+	deadLetter      bool
 }
 
 func limitsOf(r arguments.Rules) limits {
@@ -142,8 +142,8 @@ type admission struct {
 
 // admitted counts the messages that one batch puts into one queue.
 type admitted struct {
-	id                      mq.QueueID
-	messages, bytes, buried int64
+	id                            mq.QueueID
+	messages, bytes, deadLettered int64
 }
 
 // decideRefusals returns the refused messages of a batch. It runs after the nodes have resumed.
@@ -153,7 +153,7 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 		return nil // a duplicate, which gets the recorded result
 	}
 	a := admission{copies: ll.admitted[o].copies + 1}
-	ll.discharge(o) // a duplicate that was not applied
+	ll.releaseAdmission(o) // a duplicate that was not applied
 	ll.admissions++
 	var into []*ledQueue
 	message := uint32(0)
@@ -162,9 +162,9 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 		if op.Kind != queue.Enqueue {
 			return
 		}
-		for place, id := range op.Queues {
+		for position, id := range op.Queues {
 			if ll.isLateForLink(&op, id) {
-				refusals = append(refusals, queue.Refusal{Message: message, Queue: uint32(place)})
+				refusals = append(refusals, queue.Refusal{Message: message, Queue: uint32(position)})
 				continue
 			}
 			q := ll.refusingQueue(id, op.Flags)
@@ -185,9 +185,9 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 				continue
 			}
 			// A link keeps a refused message and retries it, so a dead letter would be a second copy.
-			x := queue.Refusal{Message: message, Queue: uint32(place), Bury: !op.Claimed() && ll.mayBury(q)}
+			x := queue.Refusal{Message: message, Queue: uint32(position), Bury: !op.Claimed() && ll.canDeadLetterRefused(q)}
 			if x.Bury {
-				r.taken.buried++
+				r.taken.deadLettered++
 			}
 			refusals = append(refusals, x)
 		}
@@ -237,7 +237,7 @@ func (ll *lengthLimits) capacityOf(q *ledQueue, unconfirmed bool) capacity {
 	}
 	// Blocked dead letters do not throttle their queue. Beyond WithdrawnMax they take its capacity, or it
 	// would grow without a bound. Their sizes are not summed, so all checked-out bytes count.
-	if stuck := int64(ll.l.courier.Blocked(q.id) - ll.withdrawnMax()); stuck > 0 {
+	if stuck := int64(ll.l.sender.Blocked(q.id) - ll.withdrawnMax()); stuck > 0 {
 		r.messages, r.credit = r.limits.messages-waiting-ready-stuck, 0
 		if q.length.sizes != nil {
 			r.bytes -= q.length.sizes.Held
@@ -264,16 +264,16 @@ func (r *capacity) take(bodyBytes int64) bool {
 	return true
 }
 
-// mayBury reports whether the next refused message is dead-lettered. If too many are withdrawn, it is only
+// canDeadLetterRefused reports whether the next refused message is dead-lettered. If too many are withdrawn, it is only
 // refused: its publisher knows, and a full queue must not grow.
-func (ll *lengthLimits) mayBury(q *ledQueue) bool {
-	return q.length.capacity.limits.bury && int64(q.d.Withdrawn())+q.length.admitted.buried+q.length.capacity.taken.buried < int64(ll.withdrawnMax())
+func (ll *lengthLimits) canDeadLetterRefused(q *ledQueue) bool {
+	return q.length.capacity.limits.deadLetter && int64(q.d.Withdrawn())+q.length.admitted.deadLettered+q.length.capacity.taken.deadLettered < int64(ll.withdrawnMax())
 }
 
 func (a *admitted) add(b *admitted, sign int64) {
 	a.messages += sign * b.messages
 	a.bytes += sign * b.bytes
-	a.buried += sign * b.buried
+	a.deadLettered += sign * b.deadLettered
 }
 
 // applyResult ends the admission of a batch, unless the log has skipped this copy and may apply a later one.
@@ -283,11 +283,11 @@ func (ll *lengthLimits) applyResult(r *queue.Result) {
 		ll.admitted[r.Origin] = a
 		return
 	}
-	ll.discharge(r.Origin)
+	ll.releaseAdmission(r.Origin)
 }
 
-// discharge ends the admission of a batch that is applied, or has arrived again.
-func (ll *lengthLimits) discharge(o queue.Origin) {
+// releaseAdmission ends the admission of a batch that is applied, or has arrived again.
+func (ll *lengthLimits) releaseAdmission(o queue.Origin) {
 	if len(ll.admitted) == 0 {
 		return
 	}
@@ -299,10 +299,10 @@ func (ll *lengthLimits) discharge(o queue.Origin) {
 	delete(ll.admitted, o)
 }
 
-// dischargeAll ends all admissions after a failed proposal. The nodes resend their batches.
-func (ll *lengthLimits) dischargeAll() {
+// releaseAllAdmissions ends all admissions after a failed proposal. The nodes resend their batches.
+func (ll *lengthLimits) releaseAllAdmissions() {
 	for o := range ll.admitted {
-		ll.discharge(o)
+		ll.releaseAdmission(o)
 	}
 }
 

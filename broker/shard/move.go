@@ -18,8 +18,8 @@ import (
 // handed over (broker/shard/handover); the log records that before it is sent. It leaves its queue when the
 // destinations have it. If they do not take it, it stays at its place.
 
-// place names a message of a group.
-type place struct {
+// messageKey names a message of a group.
+type messageKey struct {
 	queue mq.QueueID
 	seq   mq.Seq
 }
@@ -27,17 +27,17 @@ type place struct {
 const (
 	// MoveMax is how many messages one request names.
 	MoveMax = 256
-	// movesAtOnce is how many requests a leader serves concurrently.
-	movesAtOnce = 32
+	// concurrentMovesMax is how many requests a leader serves concurrently.
+	concurrentMovesMax = 32
 )
 
 // moves serves operators' requests to move, copy or delete messages.
 type moves struct {
 	featureBase
-	active   map[uint64]*moveJob // by the id that the requester chose
-	finished []*moveJob          // the latest, at most movesAtOnce: a response can be lost
-	waiting  map[place]*moveJob  // for a message that leaves
-	outcomes map[place]byte      // of messages that stay, until that is committed
+	active   map[uint64]*moveJob     // by the id that the requester chose
+	finished []*moveJob              // the latest, at most concurrentMovesMax: a response can be lost
+	waiting  map[messageKey]*moveJob // for a message that leaves
+	outcomes map[messageKey]byte     // of messages that stay, until that is committed
 }
 
 // moveJob is the progress of one request.
@@ -75,7 +75,7 @@ func (mv *moves) serveMove(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	case !deletes && to.Copy == 0 && mv.host.View().Level() < meta.LevelMoves: // older nodes could not read the log
 		a.Fail(mq.Errorf(mq.PreconditionFailed, "messages cannot be moved until all nodes are upgraded: copy and delete them instead"))
 		return
-	case !mv.l.opened || len(mv.active) >= movesAtOnce || mv.l.ensureQueue(rec).deletion.begun || mv.l.ensureQueue(rec).d.Withdrawn()-mv.l.courier.Blocked(rec.ID) > max(0, mv.withdrawnMax()-MoveMax):
+	case !mv.l.opened || len(mv.active) >= concurrentMovesMax || mv.l.ensureQueue(rec).deletion.begun || mv.l.ensureQueue(rec).d.Withdrawn()-mv.l.sender.Blocked(rec.ID) > max(0, mv.withdrawnMax()-MoveMax):
 		a.TryAgain()
 		return
 	}
@@ -101,8 +101,8 @@ func (mv *moves) serveMove(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 func (mv *moves) withdraw(q *ledQueue, job *moveJob, deletes bool) (free []mq.Seq) {
 	st := mv.state.Queue(q.id)
 	for i, seq := range job.seqs {
-		at := place{q.id, seq}
-		x := mv.l.courier.Letter(q.id, seq)
+		at := messageKey{q.id, seq}
+		x := mv.l.sender.Letter(q.id, seq)
 		leaves := !deletes && x != nil && x.Why == address.Moved && mv.waiting[at] == nil
 		switch {
 		case st == nil || !st.Live(seq):
@@ -134,7 +134,7 @@ func (mv *moves) moveMessages(q *ledQueue, job *moveJob, to *browse.Destination)
 	switch free := mv.withdraw(q, job, false); {
 	case len(free) == 0:
 	case mv.l.canRecord():
-		mv.l.courier.Send(q.id, address.Move(q.rec, *to), free, true)
+		mv.l.sender.Send(q.id, address.Move(q.rec, *to), free, true)
 	default:
 		mv.l.proposer.Propose(queue.AppendMove(nil, q.id, to.Append(nil), free))
 	}
@@ -149,17 +149,17 @@ func (mv *moves) copyMessages(q *ledQueue, job *moveJob, to *browse.Destination)
 			job.set(i, peer.MessageGone)
 			continue
 		}
-		mv.l.courier.Send(q.id, address.Move(q.rec, *to), []mq.Seq{seq}, false)
+		mv.l.sender.Send(q.id, address.Move(q.rec, *to), []mq.Seq{seq}, false)
 	}
 }
 
 // applyMoving handles, below feature level 9, the committed start or cancellation of a move.
 func (mv *moves) applyMoving(m *queue.Moving) {
 	if m.To == nil {
-		mv.l.courier.Settled(m.Queue, m.Seq, m.Seq)
-		mv.applyStayed(m.Queue, m.Seq)
+		mv.l.sender.Settled(m.Queue, m.Seq, m.Seq)
+		mv.applyCancelled(m.Queue, m.Seq)
 	} else if q := mv.l.queues[m.Queue]; q != nil { // or inherit finds it
-		mv.l.courier.Send(q.id, loggedAddress(q, m), []mq.Seq{m.Seq}, false)
+		mv.l.sender.Send(q.id, loggedAddress(q, m), []mq.Seq{m.Seq}, false)
 	}
 }
 
@@ -173,7 +173,7 @@ func (mv *moves) inherit(q *ledQueue) {
 	mv.state.EachMove(func(m queue.Moving) {
 		if m.Queue == q.id && !q.d.Held(m.Seq) {
 			q.d.Withdraw(m.Seq)
-			mv.l.courier.Resend(q.id, loggedAddress(q, &m), m.Seq)
+			mv.l.sender.Resend(q.id, loggedAddress(q, &m), m.Seq)
 		}
 	})
 }
@@ -181,7 +181,7 @@ func (mv *moves) inherit(q *ledQueue) {
 // isMoving reports whether a move has withdrawn a message of a queue. Unlike a dead letter, that message
 // returns if its destination does not take it, so it would not outlive the queue.
 func (mv *moves) isMoving(id mq.QueueID) bool {
-	for x := range mv.l.courier.Letters(id) {
+	for x := range mv.l.sender.Letters(id) {
 		if x.Why == address.Moved {
 			return true
 		}
@@ -196,11 +196,11 @@ func moveOutcome(how handover.Outcome) byte {
 	}[how]
 }
 
-// proposeStay cancels a message's move. It also raises the high-water mark, because the message may be
+// proposeCancel cancels a message's move. It also raises the high-water mark, because the message may be
 // delivered before the next leader knows.
-func (mv *moves) proposeStay(x *handover.Letter, how handover.Outcome) {
+func (mv *moves) proposeCancel(x *handover.Letter, how handover.Outcome) {
 	seqs := []mq.Seq{x.Seq}
-	mv.outcomes[place{x.Source, x.Seq}] = moveOutcome(how)
+	mv.outcomes[messageKey{x.Source, x.Seq}] = moveOutcome(how)
 	ops := queue.AppendReserve(nil, x.Source, x.Seq)
 	if x.Recorded {
 		ops = queue.AppendHandover(ops, &queue.HandoverOp{Stage: queue.Abandon, Queue: x.Source, Seqs: seqs, Ticket: x.Ticket})
@@ -210,8 +210,8 @@ func (mv *moves) proposeStay(x *handover.Letter, how handover.Outcome) {
 	mv.l.proposer.Propose(ops)
 }
 
-// applyStayed handles the commit of proposeStay.
-func (mv *moves) applyStayed(id mq.QueueID, seq mq.Seq) {
+// applyCancelled handles the commit of proposeCancel.
+func (mv *moves) applyCancelled(id mq.QueueID, seq mq.Seq) {
 	if q := mv.l.queues[id]; q != nil {
 		if st := mv.state.Queue(id); st != nil && st.Due(seq) > mv.nowMs() {
 			q.delayRetry(seq, st.Due(seq))
@@ -220,7 +220,7 @@ func (mv *moves) applyStayed(id mq.QueueID, seq mq.Seq) {
 		}
 		mv.l.touch(q)
 	}
-	at := place{id, seq}
+	at := messageKey{id, seq}
 	mv.finishMessage(at, mv.outcomes[at])
 }
 
@@ -231,7 +231,7 @@ func (mv *moves) applySettled(id mq.QueueID, first, last mq.Seq) {
 	}
 	if last-first < mq.Seq(len(mv.waiting)) {
 		for seq := first; seq <= last; seq++ {
-			mv.finishMessage(place{id, seq}, peer.MessageMoved)
+			mv.finishMessage(messageKey{id, seq}, peer.MessageMoved)
 		}
 		return
 	}
@@ -243,7 +243,7 @@ func (mv *moves) applySettled(id mq.QueueID, first, last mq.Seq) {
 }
 
 // finishMessage records a message's outcome in the job that waits for it.
-func (mv *moves) finishMessage(at place, outcome byte) {
+func (mv *moves) finishMessage(at messageKey, outcome byte) {
 	if job := mv.waiting[at]; job != nil {
 		delete(mv.waiting, at)
 		job.setOutcome(at.seq, outcome)
@@ -277,7 +277,7 @@ func (mv *moves) respondIfDone(job *moveJob) {
 		return
 	}
 	delete(mv.active, job.id)
-	if len(mv.finished) == movesAtOnce {
+	if len(mv.finished) == concurrentMovesMax {
 		mv.finished = slices.Delete(mv.finished, 0, 1)
 	}
 	mv.finished = append(mv.finished, job)

@@ -10,19 +10,19 @@ import (
 // The bodies of a deep queue are on disk, and no code waits for the disk with mu held. Code that needs
 // such a body requests it and returns. The queue is touched when the body is in memory.
 
-// pages is a Replica as the segment.Owner of its bodies.
-type pages struct{ s *Replica }
+// bodyOwner is a Replica as the segment.Owner of its bodies.
+type bodyOwner struct{ s *Replica }
 
-func (p pages) Lock()   { p.s.mu.Lock() }
-func (p pages) Unlock() { p.s.mu.Unlock() }
+func (p bodyOwner) Lock()   { p.s.mu.Lock() }
+func (p bodyOwner) Unlock() { p.s.mu.Unlock() }
 
 // Arrived dispatches a queue whose requested bodies are in memory.
-func (p pages) Arrived(id uint64) {
+func (p bodyOwner) Arrived(id uint64) {
 	l := p.s.lead
 	if l == nil {
 		return
 	}
-	l.courier.Loaded(mq.QueueID(id))
+	l.sender.Loaded(mq.QueueID(id))
 	if q := l.queues[mq.QueueID(id)]; q != nil {
 		l.touch(q)
 		l.dispatch()
@@ -30,7 +30,7 @@ func (p pages) Arrived(id uint64) {
 }
 
 // Damaged implements segment.Owner.
-func (p pages) Damaged(err error) { p.s.markDamaged(err) }
+func (p bodyOwner) Damaged(err error) { p.s.markDamaged(err) }
 
 // markDamaged records that this replica has lost a message, or that its state does not match its log.
 // The replica continues with the messages that it has.
@@ -54,7 +54,7 @@ func (s *Replica) newBodies() (bodies *segment.Store) {
 		bodies = segment.NewStore(bodySize32)
 		bodies.CountIn(s.budget.Account(budget.MemoryQueues))
 	} else {
-		bodies = s.folder.NewStore(pages{s})
+		bodies = s.folder.NewStore(bodyOwner{s})
 	}
 	bodies.ShareBlocks(s.buffers)
 	return bodies

@@ -10,7 +10,7 @@ import (
 	"warren/storage/vfs"
 )
 
-func TestASnapshotBetweenTwoPartsHasWhatHasCome(t *testing.T) {
+func TestSnapshotKeepsStagedParts(t *testing.T) {
 	r := newBareShard(t, vfs.NewMem(), "/data/1")
 	r.enqueue(1, 1, 10)
 	c, seq := stored(strings.Repeat("b", largeBody)), uint64(0)

@@ -17,7 +17,7 @@ import (
 type policies struct {
 	featureBase
 	requested uint64             // how many confirmations have begun
-	late      bool               // the open one is older than rulesPatience
+	late      bool               // the open one is older than confirmTimeout
 	cancel    context.CancelFunc // of the open one; nil if none is
 	waiting   map[*ledQueue]bool
 	// covered is, for each node, the last batch that had arrived before the latest completed confirmation began.
@@ -70,9 +70,9 @@ func (ps *policies) adopt(q *ledQueue, rec *meta.Queue) {
 	ps.l.touch(q)
 }
 
-// rulesPatience is how long consumers and requests wait for the metadata leader to confirm the rules of a
+// confirmTimeout is how long consumers and requests wait for the metadata leader to confirm the rules of a
 // queue. Then they proceed, and length limits drop nothing until the confirmation.
-const rulesPatience = time.Second
+const confirmTimeout = time.Second
 
 func (ps *policies) stop() {
 	if ps.cancel != nil {
@@ -100,14 +100,14 @@ func (ps *policies) confirm(q *ledQueue) {
 	go ps.requestCurrent(ctx, ps.requested) // runs without mu; ends with its response, or at stop
 }
 
-func (ps *policies) requestCurrent(ctx context.Context, asked uint64) {
-	late := ps.l.after(rulesPatience, func() { ps.markLate(asked) })
+func (ps *policies) requestCurrent(ctx context.Context, confirmation uint64) {
+	late := ps.l.after(confirmTimeout, func() { ps.markLate(confirmation) })
 	defer late.Stop()
 	var covered map[mq.NodeID]queue.Origin
 	ps.l.ifLeading(func() { covered = ps.l.intake.lastWaiting() })
 	for {
 		if now, err := ps.host.Leased(ctx); err == nil {
-			ps.l.ifLeading(func() { ps.applyConfirmation(now, asked, covered) })
+			ps.l.ifLeading(func() { ps.applyConfirmation(now, confirmation, covered) })
 			return
 		}
 		select {
@@ -119,13 +119,13 @@ func (ps *policies) requestCurrent(ctx context.Context, asked uint64) {
 }
 
 // applyConfirmation handles the response to confirmation number asked.
-func (ps *policies) applyConfirmation(now meta.Current, asked uint64, covered map[mq.NodeID]queue.Origin) {
+func (ps *policies) applyConfirmation(now meta.Current, confirmation uint64, covered map[mq.NodeID]queue.Origin) {
 	ps.stop()
 	waiting := ps.waiting
 	ps.waiting, ps.cancel, ps.late, ps.covered = map[*ledQueue]bool{}, nil, false, covered
 	for q := range waiting {
 		if ps.l.queues[q.id] == q {
-			ps.l.exits.decide(now, q, asked)
+			ps.l.exits.decide(now, q, confirmation)
 			q.exits.confirmed = true
 			ps.l.touch(q)
 		}
@@ -135,8 +135,8 @@ func (ps *policies) applyConfirmation(now meta.Current, asked uint64, covered ma
 }
 
 // markLate ends the waits for confirmation number asked, if it is still open.
-func (ps *policies) markLate(asked uint64) {
-	if ps.requested != asked || ps.cancel == nil {
+func (ps *policies) markLate(confirmation uint64) {
+	if ps.requested != confirmation || ps.cancel == nil {
 		return
 	}
 	ps.late = true

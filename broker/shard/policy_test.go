@@ -13,32 +13,32 @@ import (
 	"warren/mq"
 )
 
-// loneLane is the lane of a node that reaches no other.
-type loneLane struct{ peer.Lane }
+// isolatedLane is the lane of a node that reaches no other.
+type isolatedLane struct{ peer.Lane }
 
-func (loneLane) Self() mq.NodeID              { return "node" }
-func (loneLane) Send(mq.NodeID, []byte) bool  { return false }
-func (loneLane) Peers() []mq.NodeID           { return nil }
-func (loneLane) Dead(mq.NodeID) bool          { return false }
-func (loneLane) Away(mq.NodeID) time.Duration { return 0 }
+func (isolatedLane) Self() mq.NodeID              { return "node" }
+func (isolatedLane) Send(mq.NodeID, []byte) bool  { return false }
+func (isolatedLane) Peers() []mq.NodeID           { return nil }
+func (isolatedLane) Dead(mq.NodeID) bool          { return false }
+func (isolatedLane) Away(mq.NodeID) time.Duration { return 0 }
 
-// overtakenHost has metadata that change just after they were confirmed.
-type overtakenHost struct {
+// racingHost has metadata that change just after they were confirmed.
+type racingHost struct {
 	Host
 	view   *meta.View
 	change func()
 }
 
-func (h *overtakenHost) View() *meta.View { return h.view }
+func (h *racingHost) View() *meta.View { return h.view }
 
-func (h *overtakenHost) Leased(context.Context) (meta.Current, error) {
+func (h *racingHost) Leased(context.Context) (meta.Current, error) {
 	defer h.change()
 	return meta.Certify(h.view), nil
 }
 
 func TestConfirmationDoesNotRestoreClearedPolicy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		state, host := meta.New(), &overtakenHost{}
+		state, host := meta.New(), &racingHost{}
 		apply := func(op meta.Op) *meta.Queue {
 			if _, _, err := state.Apply(state.View().Index()+1, 1, meta.AppendEntry(nil, 1, 0, op)); err != nil {
 				t.Error(err)
@@ -51,7 +51,7 @@ func TestConfirmationDoesNotRestoreClearedPolicy(t *testing.T) {
 		rec := apply(meta.PolicySet{Policy: meta.Policy{
 			VHost: "/", Name: "p", Pattern: "q", ApplyTo: meta.ApplyToAll, Definition: args("max-length", int64(0), "overflow", "reject-publish"),
 		}})
-		s := New(1, Options{Lane: loneLane{}, Flow: peer.New(loneLane{}, nil).Flow, Host: host, NowMs: func() int64 { return 0 }, Log: slog.New(slog.DiscardHandler)})
+		s := New(1, Options{Lane: isolatedLane{}, Flow: peer.New(isolatedLane{}, nil).Flow, Host: host, NowMs: func() int64 { return 0 }, Log: slog.New(slog.DiscardHandler)})
 		s.StartLocal(1)
 		defer s.Follow()
 		host.change = func() { s.QueuesChanged([]*meta.Queue{apply(meta.PolicyClear{VHost: "/", Name: "p"})}) }

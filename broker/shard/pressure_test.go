@@ -23,64 +23,64 @@ import (
 	"warren/storage/vfs"
 )
 
-// pressure is a group on two nodes with little memory and bad disks: one log,
+// stressGroup is a group on two nodes with little memory and bad disks: one log,
 // which each applies at its own pace, takes snapshots of, gets from the other's
 // snapshot, loses to a crash and reads again, while consumers read.
-type pressure struct {
-	t     *testing.T
-	rand  *rand.Rand // the test's own goroutine's
-	nodes [2]*pressedNode
-	ids   mq.QueueID   // given to queues so far
-	names []mq.QueueID // of those that are not deleted
+type stressGroup struct {
+	t          *testing.T
+	rand       *rand.Rand // the test's own goroutine's
+	nodes      [2]*stressNode
+	ids        mq.QueueID   // given to queues so far
+	liveQueues []mq.QueueID // of those that are not deleted
 
 	mu      sync.Mutex // what follows is read by consumers
 	log     []peer.LogEntry
-	truth   *queue.State
+	want    *queue.State
 	digests []uint64 // by index
-	sent    map[place]queue.Enqueued
+	sent    map[messageKey]queue.Enqueued
 }
 
 const (
-	pressedBudget = 64 << 10
-	pressedMost   = 4 * pressedBudget
+	stressBudget = 64 << 10
+	stressMax    = 4 * stressBudget
 )
 
-// pressedNode is a node in one run after the other.
-type pressedNode struct {
+// stressNode is a node in one run after the other.
+type stressNode struct {
 	*bareShard
-	p       *pressure
-	dir     string
-	at      uint64 // applied
-	stopped chan struct{}
-	readers sync.WaitGroup
-	saving  sync.WaitGroup
+	p            *stressGroup
+	dir          string
+	appliedIndex uint64 // applied
+	stopped      chan struct{}
+	readers      sync.WaitGroup
+	saving       sync.WaitGroup
 
-	mu      sync.Mutex // of what the disk goes by
-	disk    *vfs.Mem
-	rand    *rand.Rand
-	fails   int    // one call in so many does; 0: none
-	failed  bool   // one did, of this run
-	full    bool   // nothing can be written
-	until   int    // calls left before the crash; 0: none is due
-	cut     uint64 // the log may be cut up to here: a snapshot stands for it
-	crashed *vfs.Mem
-	needs   uint64 // cut when it crashed
-	reads   int    // messages that consumers had
+	mu               sync.Mutex // of what the disk goes by
+	disk             *vfs.Mem
+	rand             *rand.Rand
+	failOneIn        int    // one call in so many does; 0: none
+	failed           bool   // one did, of this run
+	full             bool   // nothing can be written
+	crashAfter       int    // calls left before the crash; 0: none is due
+	compacted        uint64 // the log may be cut up to here: a snapshot stands for it
+	crashed          *vfs.Mem
+	compactedAtCrash uint64 // cut when it crashed
+	reads            int    // messages that consumers had
 }
 
-var errPressed = errors.New("no")
+var errInjected = errors.New("no")
 
 // inject is what a node's disk does instead of what it was asked for.
-func (n *pressedNode) inject(disk *vfs.Mem) func(op vfs.Op, name string) error {
+func (n *stressNode) inject(disk *vfs.Mem) func(op vfs.Op, name string) error {
 	return func(op vfs.Op, _ string) error {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		if disk != n.disk {
 			return nil // of an earlier run
 		}
-		if n.until > 0 {
-			if n.until--; n.until == 0 {
-				n.crashed, n.needs = disk.CrashTorn(n.rand), n.cut
+		if n.crashAfter > 0 {
+			if n.crashAfter--; n.crashAfter == 0 {
+				n.crashed, n.compactedAtCrash = disk.CrashTorn(n.rand), n.compacted
 			}
 		}
 		switch op {
@@ -88,22 +88,22 @@ func (n *pressedNode) inject(disk *vfs.Mem) func(op vfs.Op, name string) error {
 			return nil
 		case vfs.OpCreate, vfs.OpWrite, vfs.OpLink, vfs.OpMkdir:
 			if n.full {
-				return errPressed
+				return errInjected
 			}
 		}
-		if n.fails > 0 && n.rand.IntN(n.fails) == 0 {
+		if n.failOneIn > 0 && n.rand.IntN(n.failOneIn) == 0 {
 			n.failed = true
-			return errPressed
+			return errInjected
 		}
 		return nil
 	}
 }
 
 // open begins a run of a node, with what its disk has.
-func (n *pressedNode) open(disk *vfs.Mem) {
+func (n *stressNode) open(disk *vfs.Mem) {
 	t, log := n.p.t, slog.New(slog.DiscardHandler)
 	n.mu.Lock()
-	n.disk, n.fails, n.full, n.until, n.failed, n.crashed = disk, 0, false, 0, false, nil
+	n.disk, n.failOneIn, n.full, n.crashAfter, n.failed, n.crashed = disk, 0, false, 0, false, nil
 	n.mu.Unlock()
 	for _, err := range []error{disk.MkdirAll(n.dir), disk.SyncDir(path.Dir(n.dir)), disk.SyncDir("/")} {
 		if err != nil {
@@ -116,13 +116,13 @@ func (n *pressedNode) open(disk *vfs.Mem) {
 	}
 	snapshots.CheckFiles(segment.CheckFile)
 	disk.Inject(n.inject(disk))
-	pager := segment.NewPager(disk, pressedBudget, pressedMost, BodySense(), log)
+	pager := segment.NewPager(disk, stressBudget, stressMax, BodySense(), log)
 	n.bareShard = &bareShard{fs: disk, dir: n.dir, pager: pager, snapshots: snapshots}
-	n.begin()
+	n.openShard()
 }
 
-// begin makes the node's shard anew, of the newest snapshot.
-func (n *pressedNode) begin() {
+// openShard makes the node's shard anew, of the newest snapshot.
+func (n *stressNode) openShard() {
 	t := n.p.t
 	folder, err := n.pager.Folder(path.Join(n.dir, "segments"))
 	if err != nil {
@@ -133,17 +133,17 @@ func (n *pressedNode) begin() {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n.at = 0; len(list) > 0 {
-		n.at = list[0].Index
+	if n.appliedIndex = 0; len(list) > 0 {
+		n.appliedIndex = list[0].Index
 		if err := n.restore(list[0].ID); err != nil {
 			t.Fatalf("snapshot %s: %v", list[0].ID, err)
 		}
 	}
 	n.mu.Lock()
-	if n.at < n.needs {
-		t.Errorf("the newest snapshot is of %d, and the log was cut up to %d", n.at, n.needs)
+	if n.appliedIndex < n.compactedAtCrash {
+		t.Errorf("the newest snapshot is of %d, and the log was cut up to %d", n.appliedIndex, n.compactedAtCrash)
 	}
-	n.cut = n.at
+	n.compacted = n.appliedIndex
 	n.mu.Unlock()
 	n.stopped = make(chan struct{})
 	for i := range uint64(2) {
@@ -152,8 +152,8 @@ func (n *pressedNode) begin() {
 	}
 }
 
-// end ends the node's shard, as the end of its group does.
-func (n *pressedNode) end() {
+// closeShard ends the node's shard, as the end of its group does.
+func (n *stressNode) closeShard() {
 	n.saving.Wait()
 	close(n.stopped)
 	n.readers.Wait()
@@ -161,18 +161,18 @@ func (n *pressedNode) end() {
 }
 
 // restart is a crash and what follows it.
-func (n *pressedNode) restart(disk *vfs.Mem) {
+func (n *stressNode) restart(disk *vfs.Mem) {
 	n.mu.Lock()
 	n.full = false // who waits for room may go
 	n.mu.Unlock()
-	n.end()
+	n.closeShard()
 	n.pager.Close()
 	n.open(disk)
 }
 
 // consume reads messages as a leader does, and sees that they are those that
 // were published.
-func (n *pressedNode) consume(s *Replica, stopped <-chan struct{}, r *rand.Rand) {
+func (n *stressNode) consume(s *Replica, stopped <-chan struct{}, r *rand.Rand) {
 	for {
 		select {
 		case <-stopped:
@@ -199,7 +199,7 @@ func (n *pressedNode) consume(s *Replica, stopped <-chan struct{}, r *rand.Rand)
 	}
 }
 
-func (n *pressedNode) readRun(s *Replica, id mq.QueueID, from mq.Seq, count int) {
+func (n *stressNode) readRun(s *Replica, id mq.QueueID, from mq.Seq, count int) {
 	st := s.state.Queue(id)
 	for seq, ok := st.Next(from); ok && count > 0; seq, ok = st.Next(seq + 1) {
 		if !s.bodies.Here(uint64(id), uint64(seq)) {
@@ -210,22 +210,22 @@ func (n *pressedNode) readRun(s *Replica, id mq.QueueID, from mq.Seq, count int)
 			n.p.t.Errorf("message %d of queue %d is not there", seq, id)
 			return
 		}
-		n.same(id, seq, rec)
+		n.checkRecord(id, seq, rec)
 		n.reads++ // with the shard's lock held
 		count--
 	}
 }
 
-func (n *pressedNode) fetchOne(s *Replica, id mq.QueueID, from mq.Seq) {
+func (n *stressNode) fetchOne(s *Replica, id mq.QueueID, from mq.Seq) {
 	seq, ok := s.state.Queue(id).Next(from)
 	if _, away := s.bodies.Away(uint64(id), uint64(seq)); ok && away {
-		s.bodies.Fetch(uint64(id), uint64(seq), func(r segment.Record) { n.same(id, seq, r) })
+		s.bodies.Fetch(uint64(id), uint64(seq), func(r segment.Record) { n.checkRecord(id, seq, r) })
 	}
 }
 
-func (n *pressedNode) same(id mq.QueueID, seq mq.Seq, r segment.Record) {
+func (n *stressNode) checkRecord(id mq.QueueID, seq mq.Seq, r segment.Record) {
 	n.p.mu.Lock()
-	want := n.p.sent[place{id, seq}]
+	want := n.p.sent[messageKey{id, seq}]
 	n.p.mu.Unlock()
 	if !bytes.Equal(r.Body, want.Content) || r.Flags != want.Flags || r.Priority != want.Priority || r.ExpiryMs != want.ExpiryMs {
 		n.p.t.Errorf("message %d of queue %d is not what was published", seq, id)
@@ -234,7 +234,7 @@ func (n *pressedNode) same(id mq.QueueID, seq mq.Seq, r segment.Record) {
 
 // scanAll sees that a scan visits in order what is there from its beginning to
 // its end, each once.
-func (n *pressedNode) scanAll(s *Replica, id mq.QueueID) {
+func (n *stressNode) scanAll(s *Replica, id mq.QueueID) {
 	var before, visited []mq.Seq
 	for seq, ok := s.state.Queue(id).Next(1); ok; seq, ok = s.state.Queue(id).Next(seq + 1) {
 		before = append(before, seq)
@@ -254,23 +254,23 @@ func (n *pressedNode) scanAll(s *Replica, id mq.QueueID) {
 }
 
 // publish adds an entry to the log.
-func (p *pressure) publish() {
+func (p *stressGroup) publish() {
 	r := p.rand
 	entry := queue.AppendEntry(nil, 1, 0)
 	switch {
-	case len(p.names) == 0 || len(p.names) < 4 && r.IntN(10) == 0:
+	case len(p.liveQueues) == 0 || len(p.liveQueues) < 4 && r.IntN(10) == 0:
 		p.ids++
-		p.names = append(p.names, p.ids)
+		p.liveQueues = append(p.liveQueues, p.ids)
 		fallthrough
 	case r.IntN(10) < 5:
 		entry = queue.AppendBatch(entry, queue.Origin{Node: 1, Incarnation: 1, Seq: uint64(len(p.log) + 1)}, p.messages())
-	case len(p.names) > 1 && r.IntN(30) == 0:
-		i := r.IntN(len(p.names))
-		entry = queue.AppendDelete(entry, p.names[i])
-		p.names = slices.Delete(p.names, i, i+1)
+	case len(p.liveQueues) > 1 && r.IntN(30) == 0:
+		i := r.IntN(len(p.liveQueues))
+		entry = queue.AppendDelete(entry, p.liveQueues[i])
+		p.liveQueues = slices.Delete(p.liveQueues, i, i+1)
 	default:
-		id := p.names[r.IntN(len(p.names))]
-		if st := p.truth.Queue(id); st != nil {
+		id := p.liveQueues[r.IntN(len(p.liveQueues))]
+		if st := p.want.Queue(id); st != nil {
 			first, _ := st.Next(1)
 			if r.IntN(3) == 0 {
 				first = mq.Seq(r.Uint64N(uint64(st.Last()) + 1))
@@ -282,15 +282,15 @@ func (p *pressure) publish() {
 }
 
 // messages are those of a batch: of some size, to some queues, a few of them big.
-func (p *pressure) messages() (ops []byte) {
+func (p *stressGroup) messages() (ops []byte) {
 	r := p.rand
 	sizes := [][]int{{0, 30, 200}, {200}, {3000}, {70 << 10}, {500 << 10}}[min(r.IntN(40)/9, r.IntN(5), 4)]
 	left := 1 + r.IntN(128<<10)
 	for n := 1 + r.IntN(700); n > 0 && left > 0; n-- {
 		body := bytes.Repeat([]byte{byte(r.IntN(256))}, sizes[r.IntN(len(sizes))])
 		left -= len(body)
-		to := []mq.QueueID{p.names[r.IntN(len(p.names))]}
-		if other := p.names[r.IntN(len(p.names))]; other != to[0] && r.IntN(3) == 0 {
+		to := []mq.QueueID{p.liveQueues[r.IntN(len(p.liveQueues))]}
+		if other := p.liveQueues[r.IntN(len(p.liveQueues))]; other != to[0] && r.IntN(3) == 0 {
 			to = append(to, other)
 		}
 		content := stored(fmt.Sprintf("%d %d %s", len(p.log), n, body))
@@ -299,35 +299,35 @@ func (p *pressure) messages() (ops []byte) {
 	return ops
 }
 
-func (p *pressure) commit(entry []byte) {
+func (p *stressGroup) commit(entry []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var fx queue.Effects
-	if err := p.truth.Apply(1, entry, &fx); err != nil {
+	if err := p.want.Apply(1, entry, &fx); err != nil {
 		p.t.Fatal(err)
 	}
 	for i := range fx.Enqueued {
 		m := &fx.Enqueued[i]
-		p.sent[place{m.Queue, m.Seq}] = *m
+		p.sent[messageKey{m.Queue, m.Seq}] = *m
 	}
 	p.log = append(p.log, peer.LogEntry{Index: uint64(len(p.log) + 1), Term: 1, Data: entry})
-	p.digests = append(p.digests, p.truth.Digest())
+	p.digests = append(p.digests, p.want.Digest())
 }
 
 // catchUp applies some of what a node has not applied, and looks at what it has.
-func (n *pressedNode) catchUp(most int) {
+func (n *stressNode) catchUp(limit int) {
 	t, p := n.p.t, n.p
-	for ; n.at < uint64(len(p.log)) && most > 0; most-- {
-		n.Apply(p.log[n.at : n.at+1])
-		n.at++
+	for ; n.appliedIndex < uint64(len(p.log)) && limit > 0; limit-- {
+		n.Apply(p.log[n.appliedIndex : n.appliedIndex+1])
+		n.appliedIndex++
 	}
 	n.Replica.mu.Lock()
 	defer n.Replica.mu.Unlock()
-	if n.at > 0 && n.state.Digest() != p.digests[n.at] {
-		t.Fatalf("the state at %d is not that of the log", n.at)
+	if n.appliedIndex > 0 && n.state.Digest() != p.digests[n.appliedIndex] {
+		t.Fatalf("the state at %d is not that of the log", n.appliedIndex)
 	}
 	if err := snapformat.CheckBodies(n.state, n.bodies); err != nil {
-		t.Fatalf("at %d: %v", n.at, err)
+		t.Fatalf("at %d: %v", n.appliedIndex, err)
 	}
 	if n.damaged != nil {
 		t.Fatalf("damaged: %v", n.damaged)
@@ -335,8 +335,8 @@ func (n *pressedNode) catchUp(most int) {
 }
 
 // snapshot takes one, and writes it while all goes on.
-func (n *pressedNode) snapshot() {
-	if n.at == 0 {
+func (n *stressNode) snapshot() {
+	if n.appliedIndex == 0 {
 		return
 	}
 	n.saving.Wait()
@@ -344,7 +344,7 @@ func (n *pressedNode) snapshot() {
 	if err != nil {
 		n.p.t.Fatal(err)
 	}
-	at, s := n.at, n.bareShard
+	at, s := n.appliedIndex, n.bareShard
 	n.saving.Go(func() {
 		defer snap.Release()
 		k, err := s.snapshots.Create(1, at, 1, new(snapshot.Reader).Meta().Configuration, 0, nil)
@@ -356,21 +356,21 @@ func (n *pressedNode) snapshot() {
 			return
 		}
 		if k.Close() == nil {
-			n.mayCut(at)
+			n.markCompacted(at)
 		}
 	})
 }
 
-func (n *pressedNode) mayCut(at uint64) {
+func (n *stressNode) markCompacted(at uint64) {
 	n.mu.Lock()
-	n.cut = max(n.cut, at)
+	n.compacted = max(n.compacted, at)
 	n.mu.Unlock()
 }
 
-// pull brings a node up by the other's newest snapshot.
-func (n *pressedNode) pull(from *pressedNode) {
+// installSnapshot brings a node up by the other's newest snapshot.
+func (n *stressNode) installSnapshot(from *stressNode) {
 	list, err := from.snapshots.List()
-	if err != nil || len(list) == 0 || list[0].Index <= n.at {
+	if err != nil || len(list) == 0 || list[0].Index <= n.appliedIndex {
 		return
 	}
 	src, err := from.snapshots.LocalOpen(list[0].ID)
@@ -382,22 +382,22 @@ func (n *pressedNode) pull(from *pressedNode) {
 	if err != nil {
 		return
 	}
-	id, err := n.arrive(src, a)
+	id, err := n.receiveSnapshot(src, a)
 	a.Close(err == nil) // what stays is for the next one
 	if err != nil {
 		return
 	}
 	at := src.Meta().Index
-	n.mayCut(at)
+	n.markCompacted(at)
 	if err := n.restore(id); err != nil { // ends the process
 		n.restart(n.disk.Crash(vfs.LoseNothing))
 		return
 	}
-	n.at = at
+	n.appliedIndex = at
 }
 
 // restore is bareShard.load on a disk that may fail.
-func (n *pressedNode) restore(id string) error {
+func (n *stressNode) restore(id string) error {
 	in, err := n.snapshots.LocalOpen(id)
 	if err != nil {
 		return err
@@ -406,9 +406,9 @@ func (n *pressedNode) restore(id string) error {
 	return n.Restore(in)
 }
 
-func (n *pressedNode) arrive(src *snapshot.Reader, a *snapshot.Arrival) (id string, err error) {
+func (n *stressNode) receiveSnapshot(src *snapshot.Reader, a *snapshot.Arrival) (id string, err error) {
 	for _, l := range a.Lacks() {
-		if err := n.bring(src, a, l); err != nil {
+		if err := n.copyFile(src, a, l); err != nil {
 			return "", err
 		}
 	}
@@ -430,8 +430,8 @@ func (n *pressedNode) arrive(src *snapshot.Reader, a *snapshot.Arrival) (id stri
 	return k.ID(), k.Close()
 }
 
-// bring sends a file that is lacking, or with luck less than all of it.
-func (n *pressedNode) bring(src *snapshot.Reader, a *snapshot.Arrival, l snapshot.Lack) error {
+// copyFile sends a file that is lacking, or with luck less than all of it.
+func (n *stressNode) copyFile(src *snapshot.Reader, a *snapshot.Arrival, l snapshot.Lack) error {
 	in, err := src.OpenFile(l.Index)
 	if err != nil {
 		return err
@@ -447,22 +447,22 @@ func (n *pressedNode) bring(src *snapshot.Reader, a *snapshot.Arrival, l snapsho
 			return err
 		}
 		if off += int64(len(part)); n.p.rand.IntN(200) == 0 {
-			return errPressed
+			return errInjected
 		}
 	}
 	return a.Finish(l.Index)
 }
 
-// trouble is something that happens to a node's disk.
-func (n *pressedNode) trouble() {
+// injectFault is something that happens to a node's disk.
+func (n *stressNode) injectFault() {
 	r := n.p.rand
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch r.IntN(6) {
 	case 0, 1, 2:
-		n.fails = []int{0, 0, 200, 50, 10}[r.IntN(5)]
+		n.failOneIn = []int{0, 0, 200, 50, 10}[r.IntN(5)]
 	case 3:
-		n.until = 1 + r.IntN(300)
+		n.crashAfter = 1 + r.IntN(300)
 	default:
 		n.full = true
 		disk := n.disk
@@ -477,7 +477,7 @@ func (n *pressedNode) trouble() {
 }
 
 // step is one thing that happens.
-func (p *pressure) step() {
+func (p *stressGroup) step() {
 	i := p.rand.IntN(2)
 	n, other := p.nodes[i], p.nodes[1-i]
 	switch p.rand.IntN(15) {
@@ -493,22 +493,22 @@ func (p *pressure) step() {
 	case 9:
 		n.lag(other)
 	case 10, 14:
-		n.trouble()
+		n.injectFault()
 	case 11:
 		<-time.After(time.Duration(p.rand.IntN(7000)) * time.Millisecond)
 	case 12:
-		if p.rand.IntN(3) == 0 && !n.hasTrouble() { // the group is closed and opened again, in one process
-			n.end()
-			n.begin()
+		if p.rand.IntN(3) == 0 && !n.hasFault() { // the group is closed and opened again, in one process
+			n.closeShard()
+			n.openShard()
 		}
 	case 13:
 		if p.rand.IntN(3) == 0 {
-			if err := n.snapshots.Trim(); err != nil && !n.hasTrouble() {
+			if err := n.snapshots.Trim(); err != nil && !n.hasFault() {
 				p.t.Error(err)
 			}
 		}
 	}
-	if hot := n.pager.Stats().HotBytes; hot > pressedMost+2<<20 {
+	if hot := n.pager.Stats().HotBytes; hot > stressMax+2<<20 {
 		p.t.Errorf("%d bytes of bodies are in memory", hot)
 	}
 	n.mu.Lock()
@@ -520,7 +520,7 @@ func (p *pressure) step() {
 }
 
 // lag has a node fall behind the other one, and be brought up by its snapshots.
-func (n *pressedNode) lag(other *pressedNode) {
+func (n *stressNode) lag(other *stressNode) {
 	for range 1 + n.p.rand.IntN(3) {
 		n.p.publish()
 		other.catchUp(len(n.p.log))
@@ -529,22 +529,22 @@ func (n *pressedNode) lag(other *pressedNode) {
 			n.p.publish()
 			other.catchUp(1) // there is more in its files than its snapshot has
 		}
-		n.pull(other)
+		n.installSnapshot(other)
 	}
 }
 
-func (n *pressedNode) hasTrouble() bool {
+func (n *stressNode) hasFault() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.fails > 0 || n.full || n.until > 0
+	return n.failOneIn > 0 || n.full || n.crashAfter > 0
 }
 
 // finish lets a node's disk be, and sees that everything is there, that memory
 // is within its budget, and that nothing is left when it is closed.
-func (n *pressedNode) finish() {
+func (n *stressNode) finish() {
 	t := n.p.t
 	n.mu.Lock()
-	n.fails, n.full, n.until = 0, false, 0
+	n.failOneIn, n.full, n.crashAfter = 0, false, 0
 	n.mu.Unlock()
 	n.catchUp(len(n.p.log))
 	for _, id := range n.state.Queues() {
@@ -560,8 +560,8 @@ func (n *pressedNode) finish() {
 		}
 	}
 	n.saving.Wait()
-	eventually(t, "memory to be within its budget", func() bool { return n.pager.Stats().HotBytes <= pressedBudget })
-	n.end()
+	eventually(t, "memory to be within its budget", func() bool { return n.pager.Stats().HotBytes <= stressBudget })
+	n.closeShard()
 	segments := path.Join(n.dir, "segments")
 	eventually(t, "the segments to be removed", func() bool {
 		left, err := n.disk.List(segments)
@@ -573,18 +573,18 @@ func (n *pressedNode) finish() {
 	n.pager.Close()
 }
 
-func TestNothingIsLostUnderPressure(t *testing.T) {
+func TestNoLossUnderMemoryPressureAndDiskFaults(t *testing.T) {
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { pressed(t, seed) })
+			synctest.Test(t, func(t *testing.T) { runStress(t, seed) })
 		})
 	}
 }
 
-func pressed(t *testing.T, seed uint64) {
-	p := &pressure{t: t, rand: rand.New(rand.NewPCG(seed, 11)), truth: queue.New(), digests: []uint64{0}, sent: map[place]queue.Enqueued{}}
+func runStress(t *testing.T, seed uint64) {
+	p := &stressGroup{t: t, rand: rand.New(rand.NewPCG(seed, 11)), want: queue.New(), digests: []uint64{0}, sent: map[messageKey]queue.Enqueued{}}
 	for i := range p.nodes {
-		n := &pressedNode{p: p, dir: fmt.Sprintf("/data/%d", i), rand: rand.New(rand.NewPCG(seed, uint64(i)))}
+		n := &stressNode{p: p, dir: fmt.Sprintf("/data/%d", i), rand: rand.New(rand.NewPCG(seed, uint64(i)))}
 		p.nodes[i] = n
 		n.open(vfs.NewMem())
 	}

@@ -66,13 +66,13 @@ type QueueBytes struct {
 type statistics struct {
 	featureBase
 	changed      []*ledQueue
-	counted      map[mq.QueueID]counted // the last sample of each queue that has messages or has been used
-	sum          Depth                  // over counted
-	vhosts       map[string]Depth       // the same, for each vhost that has messages
-	unackedBytes uint64                 // over counted
-	view         *meta.View             // from which the next two are computed
-	led          uint64                 // number of clients' queues
-	internal     []mq.QueueID           // exchanges' queues
+	counted      map[mq.QueueID]queueCount // the last sample of each queue that has messages or has been used
+	sum          Depth                     // over counted
+	vhosts       map[string]Depth          // the same, for each vhost that has messages
+	unackedBytes uint64                    // over counted
+	view         *meta.View                // from which the next two are computed
+	led          uint64                    // number of clients' queues
+	internal     []mq.QueueID              // exchanges' queues
 	heads        heads
 }
 
@@ -89,9 +89,9 @@ type Depth struct{ Ready, Unacked uint64 }
 // Add adds the depth of other queues.
 func (d *Depth) Add(o Depth) { d.Ready, d.Unacked = d.Ready+o.Ready, d.Unacked+o.Unacked }
 
-func (d Depth) less(o Depth) Depth { return Depth{d.Ready - o.Ready, d.Unacked - o.Unacked} }
+func (d Depth) sub(o Depth) Depth { return Depth{d.Ready - o.Ready, d.Unacked - o.Unacked} }
 
-type counted struct {
+type queueCount struct {
 	vhost string
 	Depth
 	unackedBytes uint64
@@ -100,7 +100,7 @@ type counted struct {
 }
 
 // sample returns the last sample of ChangedQueues, possibly from an earlier term.
-func (c counted) sample(q *ledQueue) Sample {
+func (c queueCount) sample(q *ledQueue) Sample {
 	if c.changedMs == 0 && q.sampling.reported {
 		return Sample{c.Depth, q.stats}
 	}
@@ -116,23 +116,23 @@ func (sc *statistics) start() {
 			continue
 		}
 		if rec := view.QueueByID(id); rec == nil {
-			sc.count(id, counted{Depth: Depth{Ready: n}})
+			sc.count(id, queueCount{Depth: Depth{Ready: n}})
 		} else if rec.Role == meta.ClientQueue && rec.Group == sc.group {
-			sc.count(id, counted{vhost: rec.VHost, Depth: Depth{Ready: n}})
+			sc.count(id, queueCount{vhost: rec.VHost, Depth: Depth{Ready: n}})
 		}
 	}
 }
 
 // count replaces a queue's share of the sums.
-func (sc *statistics) count(id mq.QueueID, now counted) {
+func (sc *statistics) count(id mq.QueueID, now queueCount) {
 	old := sc.counted[id]
-	sc.add(old.vhost, Depth{}.less(old.Depth))
+	sc.add(old.vhost, Depth{}.sub(old.Depth))
 	sc.add(now.vhost, now.Depth)
 	sc.unackedBytes += now.unackedBytes - old.unackedBytes
 	if now.Depth == (Depth{}) {
 		delete(sc.heads.of, id)
 	}
-	if now == (counted{}) {
+	if now == (queueCount{}) {
 		delete(sc.counted, id)
 		return
 	}
@@ -159,7 +159,7 @@ func (sc *statistics) markChanged(q *ledQueue) {
 }
 
 // sampleChanged updates the sums for at most max changed queues, and calls show for each.
-func (sc *statistics) sampleChanged(max int, show func(q *ledQueue, before Sample, now Depth)) {
+func (sc *statistics) sampleChanged(max int, visit func(q *ledQueue, before Sample, now Depth)) {
 	n, nowMs := min(max, len(sc.changed)), sc.nowMs()
 	for _, q := range sc.changed[:n] {
 		q.sampling.changed = false
@@ -168,8 +168,8 @@ func (sc *statistics) sampleChanged(max int, show func(q *ledQueue, before Sampl
 		}
 		st := sc.l.stat(q.id)
 		before, now := sc.counted[q.id].sample(q), Depth{st.Ready, st.Unacked}
-		sc.count(q.id, counted{q.rec.VHost, now, sc.unackedBytesOf(q.id, st), q.stats, nowMs})
-		show(q, before, now)
+		sc.count(q.id, queueCount{q.rec.VHost, now, sc.unackedBytesOf(q.id, st), q.stats, nowMs})
+		visit(q, before, now)
 	}
 	clear(sc.changed[:n])
 	if sc.changed = sc.changed[n:]; len(sc.changed) == 0 {
@@ -251,7 +251,7 @@ func (s *Replica) QueueStats(ids []mq.QueueID) (all []QueueStats) {
 func (sc *statistics) describe(id mq.QueueID, nowMs int64) QueueStats {
 	st, was := sc.l.stat(id), sc.counted[id]
 	x := QueueStats{
-		ID: id, Led: true, Ready: st.Ready, Unacked: st.Unacked, Consumers: st.Consumers, Bytes: sc.bytesOf(id, st, weighedMax),
+		ID: id, Led: true, Ready: st.Ready, Unacked: st.Unacked, Consumers: st.Consumers, Bytes: sc.bytesOf(id, st, sizeSampleMax),
 		Since: sc.l.began, ChangedMs: was.changedMs, Head: Head{Known: true},
 		Memory: uint64(unsafe.Sizeof(meta.Queue{})) + uint64(sc.bodies.Memory(uint64(id))),
 	}
@@ -283,28 +283,28 @@ func (sc *statistics) addRemovals(x *QueueStats, counting bool) {
 // The size of unacknowledged messages is estimated from this many of them: for a request about their
 // queue, and for the sum over all queues.
 const (
-	weighedMax       = 1000
-	weighedForSumMax = 16
+	sizeSampleMax       = 1000
+	sizeSampleForSumMax = 16
 )
 
 // bytesOf returns the size of a queue's messages, whose counts are in st.
-func (sc *statistics) bytesOf(id mq.QueueID, st peer.QueueStat, weighed int) (b QueueBytes) {
+func (sc *statistics) bytesOf(id mq.QueueID, st peer.QueueStat, sampleSize int) (b QueueBytes) {
 	if st.Ready+st.Unacked == 0 {
 		return b
 	}
 	all, inMemory, messages := sc.bodies.Weight(uint64(id))
 	b.InMemory, b.MessagesInMemory = uint64(inMemory), uint64(messages)
 	if q := sc.l.queues[id]; q != nil && st.Unacked > 0 && st.Ready > 0 {
-		some := q.d.FirstHeld(weighed)
-		for _, seq := range some {
+		sample := q.d.FirstHeld(sampleSize)
+		for _, seq := range sample {
 			b.Unacked += uint64(sc.bodies.WeightOf(uint64(id), uint64(seq)))
 			if _, away := sc.bodies.Away(uint64(id), uint64(seq)); !away {
 				b.UnackedInMemory++
 			}
 		}
-		of := uint64(max(1, len(some)))
-		b.Unacked = min(b.Unacked*st.Unacked/of, uint64(all))
-		b.UnackedInMemory = min(b.UnackedInMemory*st.Unacked/of, b.MessagesInMemory)
+		n := uint64(max(1, len(sample)))
+		b.Unacked = min(b.Unacked*st.Unacked/n, uint64(all))
+		b.UnackedInMemory = min(b.UnackedInMemory*st.Unacked/n, b.MessagesInMemory)
 	} else if st.Unacked > 0 {
 		b.Unacked, b.UnackedInMemory = uint64(all), min(st.Unacked, b.MessagesInMemory)
 	}
@@ -317,7 +317,7 @@ func (sc *statistics) unackedBytesOf(id mq.QueueID, st peer.QueueStat) uint64 {
 	if st.Unacked == 0 {
 		return 0
 	}
-	return sc.bytesOf(id, st, weighedForSumMax).Unacked
+	return sc.bytesOf(id, st, sizeSampleForSumMax).Unacked
 }
 
 // UnackedBytes is the size of the bodies that consumers hold, of the queues that this node dispatches.
@@ -365,11 +365,11 @@ func (sc *statistics) load(v *meta.View) (queues uint64, held Depth, bytes uint6
 }
 
 // eachUnsampled reports the changes of depth that the sums do not have yet.
-func (sc *statistics) eachUnsampled(tell func(vhost string, more Depth)) {
+func (sc *statistics) eachUnsampled(visit func(vhost string, more Depth)) {
 	for _, q := range sc.changed {
 		if sc.l.queues[q.id] == q {
 			st := sc.l.stat(q.id)
-			tell(q.rec.VHost, Depth{st.Ready, st.Unacked}.less(sc.counted[q.id].Depth))
+			visit(q.rec.VHost, Depth{st.Ready, st.Unacked}.sub(sc.counted[q.id].Depth))
 		}
 	}
 }

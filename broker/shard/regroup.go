@@ -40,14 +40,14 @@ var (
 type regroups struct {
 	featureBase
 	leaving map[mq.QueueID]chan []byte // closed at the end of the term; gets nil if the queue did not leave
-	// shut are queues that are away, or about to be, and may stay. Batches for them wait: the log would refuse them.
-	shut map[mq.QueueID]bool
+	// fenced are queues that are away, or about to be, and may stay. Batches for them wait: the log would refuse them.
+	fenced map[mq.QueueID]bool
 }
 
 // stop fails the pending calls of Leave.
 func (rg *regroups) stop() {
-	for _, told := range rg.leaving {
-		close(told)
+	for _, done := range rg.leaving {
+		close(done)
 	}
 }
 
@@ -83,7 +83,7 @@ func (rg *regroups) isInTransit(id mq.QueueID) bool {
 // isAway reports whether the log ignores new proposals for a queue.
 func (rg *regroups) isAway(id mq.QueueID) bool {
 	st := rg.state.Queue(id)
-	return rg.shut[id] || st != nil && st.Away()
+	return rg.fenced[id] || st != nil && st.Away()
 }
 
 // Copy reads a queue's messages from seq on, encoded for a queue.Place, and returns the next position. An
@@ -161,23 +161,23 @@ func (rg *regroups) unpause(id mq.QueueID) {
 
 // Leave commits the departure of a paused queue, and returns its state for a queue.Arrive. After an error
 // the queue may be away or not: the metadata decide.
-func (s *Replica) Leave(ctx context.Context, id mq.QueueID, attempt uint64) (whole []byte, err error) {
+func (s *Replica) Leave(ctx context.Context, id mq.QueueID, attempt uint64) (state []byte, err error) {
 	for {
-		told, err := (<-chan []byte)(nil), ErrNotLead
-		s.withLeader(func(l *leader) { told, err = l.regroups.tryLeave(id, attempt) })
+		done, err := (<-chan []byte)(nil), ErrNotLead
+		s.withLeader(func(l *leader) { done, err = l.regroups.tryLeave(id, attempt) })
 		if err != nil {
 			return nil, err
 		}
-		if told != nil {
+		if done != nil {
 			select {
-			case whole, led := <-told:
-				if !led {
+			case state, leading := <-done:
+				if !leading {
 					return nil, ErrNotLead
 				}
-				if whole == nil {
+				if state == nil {
 					return nil, errNotAway
 				}
-				return whole, nil
+				return state, nil
 			case <-ctx.Done():
 				return nil, ctx.Err()
 			}
@@ -193,7 +193,7 @@ func (s *Replica) Leave(ctx context.Context, id mq.QueueID, attempt uint64) (who
 }
 
 // tryLeave proposes the departure of a queue, unless it has messages in transit.
-func (rg *regroups) tryLeave(id mq.QueueID, attempt uint64) (told <-chan []byte, err error) {
+func (rg *regroups) tryLeave(id mq.QueueID, attempt uint64) (done <-chan []byte, err error) {
 	switch {
 	case rg.leaving[id] == nil:
 		return nil, ErrNotLead
@@ -205,7 +205,7 @@ func (rg *regroups) tryLeave(id mq.QueueID, attempt uint64) (told <-chan []byte,
 	if q := rg.l.queues[id]; q != nil {
 		rg.l.exits.commit(q)
 	}
-	rg.shut[id] = true
+	rg.fenced[id] = true
 	rg.l.proposer.Propose(queue.AppendStep(nil, queue.Away, id, attempt, nil))
 	return rg.leaving[id], nil
 }
@@ -252,15 +252,15 @@ func (rg *regroups) encodeDeparture(r *queue.Regrouped) []byte {
 func (rg *regroups) applyStep(r *queue.Regrouped) {
 	switch r.Step {
 	case queue.Away:
-		defer rg.endAbsence(r.Queue) // the metadata may already show that it stays
+		defer rg.resolveAway(r.Queue) // the metadata may already show that it stays
 		if !r.Done {
 			rg.reopen(r.Queue)
 		} else if st := rg.state.Queue(r.Queue); st != nil && st.Away() {
-			rg.shut[r.Queue] = true // the Back of an earlier attempt may have opened it
+			rg.fenced[r.Queue] = true // the Back of an earlier attempt may have opened it
 		}
-		if told := rg.leaving[r.Queue]; told != nil {
+		if done := rg.leaving[r.Queue]; done != nil {
 			select {
-			case told <- rg.encodeDeparture(r):
+			case done <- rg.encodeDeparture(r):
 			default: // the step was applied twice
 			}
 		}
@@ -277,25 +277,25 @@ func (rg *regroups) applyStep(r *queue.Regrouped) {
 		if rec := rg.assignedQueue(r.Queue); r.Step == queue.Arrive && r.Done && rec != nil && !rg.state.Queue(r.Queue).Arriving() {
 			rg.l.touch(rg.l.ensureQueue(rec)) // see endLostArrival: no change of the metadata follows
 		}
-		asked := queue.Regrouped{Queue: r.Queue, Attempt: r.Attempt, Step: r.Step, Done: true}
-		rg.l.requests.respond(r.Queue, stepRequest, func(a request) bool { return a.detail == asked }, func(a peer.Request) { a.OK(fields.AppendBool(nil, r.Done)) })
+		want := queue.Regrouped{Queue: r.Queue, Attempt: r.Attempt, Step: r.Step, Done: true}
+		rg.l.requests.respond(r.Queue, stepRequest, func(a request) bool { return a.detail == want }, func(a peer.Request) { a.OK(fields.AppendBool(nil, r.Done)) })
 	}
 }
 
 // Regrouped handles the end, in the metadata, of a queue's move from or to this group.
 func (s *Replica) Regrouped(c *meta.QueueRegrouped) {
-	s.withLeader(func(l *leader) { l.regroups.queueRegrouped(c) })
+	s.withLeader(func(l *leader) { l.regroups.queueRelocated(c) })
 }
 
-func (rg *regroups) queueRegrouped(c *meta.QueueRegrouped) {
+func (rg *regroups) queueRelocated(c *meta.QueueRegrouped) {
 	if rec := rg.residentQueue(rg.host.View(), c.Queue.ID); rec != nil && c.From != rg.group {
 		rg.l.touch(rg.l.ensureQueue(rec))
 	} else {
-		rg.endAbsence(c.Queue.ID)
+		rg.resolveAway(c.Queue.ID)
 	}
 	if c.Queue.Group != rg.group && rg.host.View().IsDeleted(c.Queue.ID) { // QueueDeleted goes to its new group
 		rg.l.forgetQueue(c.Queue.ID)
-		rg.l.deletions.removeRemains(c.Queue.ID)
+		rg.l.deletions.removeLeftovers(c.Queue.ID)
 	}
 	if q := rg.l.queues[c.Queue.ID]; q != nil {
 		rg.l.arrivals.recheckAwaited(q)
@@ -305,14 +305,14 @@ func (rg *regroups) queueRegrouped(c *meta.QueueRegrouped) {
 
 // reopen admits the batches that wait for a shut queue.
 func (rg *regroups) reopen(id mq.QueueID) {
-	if rg.shut[id] {
-		delete(rg.shut, id)
+	if rg.fenced[id] {
+		delete(rg.fenced, id)
 		rg.l.intake.admitWaiting()
 	}
 }
 
-// endAbsence restores or removes a queue that is away, if the View has the end of its attempt.
-func (rg *regroups) endAbsence(id mq.QueueID) {
+// resolveAway restores or removes a queue that is away, if the View has the end of its attempt.
+func (rg *regroups) resolveAway(id mq.QueueID) {
 	rg.endLostArrival(id)
 	v, st := rg.host.View(), rg.state.Queue(id)
 	rec := v.QueueByID(id)
@@ -381,15 +381,15 @@ func (c *core) isStray(v *meta.View, id mq.QueueID) bool {
 func (rg *regroups) start() {
 	rg.state.EachWandered(func(q *queue.Queue) {
 		if q.Away() {
-			rg.shut[q.ID()] = true
+			rg.fenced[q.ID()] = true
 		}
 	})
 }
 
-// endAbsences is endAbsence for all queues, and looks for queues whose departure was lost. A new leader
+// resolveAllAway is resolveAway for all queues, and looks for queues whose departure was lost. A new leader
 // calls it, and so does Sweep.
-func (rg *regroups) endAbsences() {
-	rg.state.EachWandered(func(q *queue.Queue) { rg.endAbsence(q.ID()) })
+func (rg *regroups) resolveAllAway() {
+	rg.state.EachWandered(func(q *queue.Queue) { rg.resolveAway(q.ID()) })
 	if len(rg.findLostDepartures(rg.host.View())) > 0 {
 		go rg.endLostDepartures() // ends after peer.ChangeWait at the latest
 	}

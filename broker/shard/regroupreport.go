@@ -130,7 +130,7 @@ func (ar *arrivals) resetNode(node mq.NodeID) {
 
 // watchDisconnected stops waiting for a node's reports if it stays unreachable.
 func (ar *arrivals) watchDisconnected(node mq.NodeID) {
-	ar.l.after(silencePoll, func() {
+	ar.l.after(lostNodePoll, func() {
 		switch {
 		case ar.l.resumes.announced[node]:
 		case ar.isNodeLost(node):
@@ -262,7 +262,7 @@ func (ar *arrivals) applyReport(x *queueReport) {
 		for _, r := range x.returns { // before anything is dispatched, so they keep their place
 			k := dispatch.Key{Incarnation: x.incarnation, Consumer: r.Consumer}
 			q.d.Claim(k, r.Seqs, st)
-			ar.l.returns.takeBack(q, r.kind, k, r.Seqs)
+			ar.l.returns.handleReturn(q, r.kind, k, r.Seqs)
 		}
 	}
 	ar.markReported(x.queue, x.from)

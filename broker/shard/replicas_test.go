@@ -14,8 +14,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// twin is one of several shards that are fed the same log.
-type twin struct {
+// testReplica is one of several shards that are fed the same log.
+type testReplica struct {
 	*Replica
 	t     *testing.T
 	pager *segment.Pager
@@ -25,16 +25,16 @@ type twin struct {
 	entries int
 }
 
-func newTwin(t *testing.T) *twin {
+func newTestReplica(t *testing.T) *testReplica {
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
-	w := &twin{t: t, pager: segment.NewPager(vfs.NewMem(), tinyMemory, math.MaxInt64, BodySense(), log)}
+	w := &testReplica{t: t, pager: segment.NewPager(vfs.NewMem(), tinyMemory, math.MaxInt64, BodySense(), log)}
 	t.Cleanup(func() { w.Close(); w.pager.Close() })
-	w.begin()
+	w.reset()
 	return w
 }
 
-// begin makes the shard anew, with nothing in it.
-func (w *twin) begin() {
+// reset makes the shard anew, with nothing in it.
+func (w *testReplica) reset() {
 	if w.Replica != nil {
 		w.Close()
 	}
@@ -47,7 +47,7 @@ func (w *twin) begin() {
 }
 
 // save makes a snapshot, which has so many entries of the log.
-func (w *twin) save(entries int) {
+func (w *testReplica) save(entries int) {
 	snap, err := w.Snapshot()
 	if err != nil {
 		w.t.Fatal(err)
@@ -61,7 +61,7 @@ func (w *twin) save(entries int) {
 }
 
 // load takes over a snapshot and the log after it.
-func (w *twin) load(snapshot []byte, after []peer.LogEntry) {
+func (w *testReplica) load(snapshot []byte, after []peer.LogEntry) {
 	if snapshot != nil {
 		if err := w.Restore(bytes.NewReader(snapshot)); err != nil {
 			w.t.Fatal(err)
@@ -70,8 +70,8 @@ func (w *twin) load(snapshot []byte, after []peer.LogEntry) {
 	w.Apply(after)
 }
 
-// came says what the shard has come to.
-func (w *twin) came() (hash, digest uint64) {
+// checksums says what the shard has come to.
+func (w *testReplica) checksums() (hash, digest uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.state.Hash(), w.state.Digest()
@@ -79,7 +79,7 @@ func (w *twin) came() (hash, digest uint64) {
 
 // wantBodies holds the shard's messages, in memory or on disk, against those
 // that the log makes.
-func (w *twin) wantBodies(want map[bodyKey]body) {
+func (w *testReplica) wantBodies(want map[bodyKey]body) {
 	w.t.Helper()
 	w.mu.Lock()
 	v := w.bodies.View()
@@ -98,26 +98,26 @@ func (w *twin) wantBodies(want map[bodyKey]body) {
 	}
 }
 
-func TestReplicasOfOneLogAgreeAtEveryIndexInStateAndBodies(t *testing.T) {
+func TestReplicasAgreeAtEveryIndex(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			log := newLogWriter(t, seed)
-			twins := []*twin{newTwin(t), newTwin(t), newTwin(t)}
+			replicas := []*testReplica{newTestReplica(t), newTestReplica(t), newTestReplica(t)}
 			for n := 1; n <= 500; n++ {
 				e := log.next()
 				hash, digest := log.state.Hash(), log.state.Digest()
-				for i, w := range twins {
+				for i, w := range replicas {
 					w.Apply([]peer.LogEntry{e})
-					if h, d := w.came(); h != hash || d != digest {
+					if h, d := w.checksums(); h != hash || d != digest {
 						t.Fatalf("entry %d: replica %d has come to %x, %x; want %x, %x", e.Index, i, h, d, hash, digest)
 					}
 				}
-				w, other := twins[log.rng.IntN(3)], twins[log.rng.IntN(3)]
+				w, other := replicas[log.rng.IntN(3)], replicas[log.rng.IntN(3)]
 				switch log.rng.IntN(60) {
 				case 0:
 					w.save(n)
 				case 1: // a restart
-					w.begin()
+					w.reset()
 					w.load(w.saved, log.entries[w.entries:])
 				case 2: // it was behind, and gets another one's snapshot
 					if other.saved != nil {
@@ -128,19 +128,19 @@ func TestReplicasOfOneLogAgreeAtEveryIndexInStateAndBodies(t *testing.T) {
 				}
 			}
 			out := uint64(0)
-			for i, w := range twins {
+			for i, w := range replicas {
 				w.wantBodies(log.bodies)
 				out += w.pager.Stats().ChunksOut
 				for _, m := range w.Consistency().Digests {
-					for _, other := range twins[0].Consistency().Digests {
+					for _, other := range replicas[0].Consistency().Digests {
 						if m.Index == other.Index && m != other {
 							t.Errorf("replica %d has another digest at %d", i, m.Index)
 						}
 					}
 				}
 			}
-			if out == 0 || len(twins[0].Consistency().Digests) == 0 {
-				t.Errorf("%d chunks were paged out, digests are %v", out, twins[0].Consistency().Digests)
+			if out == 0 || len(replicas[0].Consistency().Digests) == 0 {
+				t.Errorf("%d chunks were paged out, digests are %v", out, replicas[0].Consistency().Digests)
 			}
 		})
 	}

@@ -127,8 +127,8 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		stats := l.streams.Stats(rec.ID)
 		st.Ready = stats.Next - stats.First
 	}
-	answer := fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, st.Ready), st.Unacked), uint64(st.Consumers))
-	a.OK(fields.AppendUint(fields.AppendUint(answer, uint64(st.SingleActive.Incarnation)), uint64(st.SingleActive.Consumer)))
+	response := fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, st.Ready), st.Unacked), uint64(st.Consumers))
+	a.OK(fields.AppendUint(fields.AppendUint(response, uint64(st.SingleActive.Incarnation)), uint64(st.SingleActive.Consumer)))
 }
 
 // servePurge proposes the removal of all present messages that are not checked out.

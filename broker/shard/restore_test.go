@@ -136,8 +136,8 @@ func (r *bareShard) content(t testing.TB) string {
 	return b.String()
 }
 
-// filled is a replica with three queues, of which some is on disk.
-func filled(t testing.TB) *bareShard {
+// newFilledShard is a replica with three queues, of which some is on disk.
+func newFilledShard(t testing.TB) *bareShard {
 	r := newBareShard(t, vfs.NewMem(), "/data/1")
 	for q := mq.QueueID(1); q <= 3; q++ {
 		r.enqueue(q, 1, 2500)
@@ -148,8 +148,8 @@ func filled(t testing.TB) *bareShard {
 	return r
 }
 
-func TestAClosedReplicaLeavesNoSegments(t *testing.T) {
-	r := filled(t)
+func TestCloseRemovesSegments(t *testing.T) {
+	r := newFilledShard(t)
 	segments := path.Join(r.dir, "segments")
 	eventually(t, "bodies to be paged out", func() bool { names, _ := r.fs.List(segments); return len(names) > 0 })
 	r.save(t) // which has a file of its own
@@ -157,8 +157,8 @@ func TestAClosedReplicaLeavesNoSegments(t *testing.T) {
 	eventually(t, "the segments to go", func() bool { names, err := r.fs.List(segments); return err == nil && len(names) == 0 })
 }
 
-func TestALinkedSnapshotBringsEverythingBack(t *testing.T) {
-	r := filled(t)
+func TestLinkedSnapshotRoundTrip(t *testing.T) {
+	r := newFilledShard(t)
 	want, state := r.content(t), r.state.AppendTo(nil)
 	id := r.save(t)
 	r.drop(1, 1, 2500)
@@ -183,7 +183,7 @@ func TestALinkedSnapshotBringsEverythingBack(t *testing.T) {
 	}
 }
 
-func TestALinkedSnapshotReadsAndCopiesNoBody(t *testing.T) {
+func TestLinkedSnapshotDoesNoBodyIO(t *testing.T) {
 	fs := vfs.NewMem()
 	r := newBareShard(t, fs, "/data/1")
 	for i := range 20 {
@@ -217,9 +217,9 @@ func TestALinkedSnapshotReadsAndCopiesNoBody(t *testing.T) {
 	}
 }
 
-// arrive brings a snapshot to another store, as a follower pulls it and its Raft
+// transferSnapshot brings a snapshot to another store, as a follower pulls it and its Raft
 // makes one of its own of it.
-func arrive(in *snapshot.Reader, to *snapshot.Store) (id string, err error) {
+func transferSnapshot(in *snapshot.Reader, to *snapshot.Store) (id string, err error) {
 	a, err := to.Arrive(in.Files(), func(int64) error { return nil })
 	if err != nil {
 		return "", err
@@ -254,8 +254,8 @@ func arrive(in *snapshot.Reader, to *snapshot.Store) (id string, err error) {
 	return k.ID(), k.Close()
 }
 
-func TestASnapshotThatIsSentBringsItsSegments(t *testing.T) {
-	r := filled(t)
+func TestTransferredSnapshotIncludesSegments(t *testing.T) {
+	r := newFilledShard(t)
 	want := r.content(t)
 	in, err := r.snapshots.LocalOpen(r.save(t))
 	if err != nil {
@@ -264,7 +264,7 @@ func TestASnapshotThatIsSentBringsItsSegments(t *testing.T) {
 	defer in.Close()
 	other := newBareShard(t, vfs.NewMem(), "/data/2")
 	other.enqueue(7, 1, 10)
-	id, err := arrive(in, other.snapshots)
+	id, err := transferSnapshot(in, other.snapshots)
 	if err == nil {
 		err = other.load(t, id)
 	}
@@ -284,8 +284,8 @@ func TestASnapshotThatIsSentBringsItsSegments(t *testing.T) {
 	}
 }
 
-func TestASnapshotWithBodiesInsideCanStillBeRead(t *testing.T) {
-	r := filled(t)
+func TestInlineSnapshotRoundTrip(t *testing.T) {
+	r := newFilledShard(t)
 	want := r.content(t)
 	snap, err := r.Snapshot()
 	if err != nil {
@@ -305,8 +305,8 @@ func TestASnapshotWithBodiesInsideCanStillBeRead(t *testing.T) {
 	}
 }
 
-func TestABodyFlippedInALinkedSegmentMarksTheReplicaDamaged(t *testing.T) {
-	r := filled(t)
+func TestCorruptSegmentMarksReplicaDamaged(t *testing.T) {
+	r := newFilledShard(t)
 	want := map[string]bool{}
 	for _, line := range strings.Split(r.content(t), "\n") {
 		want[line] = true
@@ -345,15 +345,15 @@ func TestABodyFlippedInALinkedSegmentMarksTheReplicaDamaged(t *testing.T) {
 	}
 }
 
-func TestABodyThatASnapshotLacksIsNoticed(t *testing.T) {
-	for _, spoil := range []func(*bareShard){
+func TestRestoreDetectsBodyMismatch(t *testing.T) {
+	for _, corrupt := range []func(*bareShard){
 		func(r *bareShard) { r.bodies.Drop(1, 2000, 2000) },
 		func(r *bareShard) { r.bodies.Put(1, 9000, 0, 0, -1, stored("x")) },
 		func(r *bareShard) { r.bodies.Put(9, 1, 0, 0, -1, stored("x")) },
 	} {
-		r := filled(t)
+		r := newFilledShard(t)
 		r.mu.Lock()
-		spoil(r)
+		corrupt(r)
 		r.mu.Unlock()
 		id := r.save(t)
 		other := newBareShard(t, r.fs, r.dir)
@@ -363,7 +363,7 @@ func TestABodyThatASnapshotLacksIsNoticed(t *testing.T) {
 	}
 }
 
-func TestASnapshotThatCannotBeRestoredLeavesTheShardAsItWas(t *testing.T) {
+func TestFailedRestoreLeavesShardUnchanged(t *testing.T) {
 	fs := vfs.NewMem()
 	r := newBareShard(t, fs, "/data/1")
 	r.enqueue(1, 1, 2500)
@@ -400,15 +400,15 @@ func TestASnapshotThatCannotBeRestoredLeavesTheShardAsItWas(t *testing.T) {
 	}
 }
 
-// cutSnapshot is the beginning of a state, whose files are at hand.
-type cutSnapshot struct {
+// truncatedSnapshot is the beginning of a state, whose files are at hand.
+type truncatedSnapshot struct {
 	io.Reader
 	folder string
 }
 
-func (c cutSnapshot) Folder() string { return c.folder }
+func (c truncatedSnapshot) Folder() string { return c.folder }
 
-func TestACutSnapshotIsRefusedAtAnyPlace(t *testing.T) {
+func TestRestoreRejectsTruncatedSnapshot(t *testing.T) {
 	r := newBareShard(t, vfs.NewMem(), "/data/1")
 	r.enqueue(1, 1, 30)
 	in, err := r.snapshots.LocalOpen(r.save(t))
@@ -425,11 +425,11 @@ func TestACutSnapshotIsRefusedAtAnyPlace(t *testing.T) {
 		if n > 300 && n%97 != 0 && n != len(whole)-1 {
 			continue
 		}
-		if err := other.Restore(cutSnapshot{bytes.NewReader(whole[:n]), in.Folder()}); err == nil {
+		if err := other.Restore(truncatedSnapshot{bytes.NewReader(whole[:n]), in.Folder()}); err == nil {
 			t.Fatalf("restored from %d of %d bytes", n, len(whole))
 		}
 	}
-	if err := other.Restore(cutSnapshot{bytes.NewReader(whole), in.Folder()}); err != nil {
+	if err := other.Restore(truncatedSnapshot{bytes.NewReader(whole), in.Folder()}); err != nil {
 		t.Error(err)
 	}
 }

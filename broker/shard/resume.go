@@ -21,10 +21,10 @@ const (
 	// lostWait is how long a leader waits for a disconnected node. It suffices to relay around a broken link,
 	// and is over by the end of an election that a hung node causes.
 	lostWait = 400 * time.Millisecond
-	// nextWait is how long a node may take to report under its next incarnation.
-	nextWait = 10 * time.Second
-	// silencePoll is how often a leader checks for nodes that it need not await.
-	silencePoll = 50 * time.Millisecond
+	// nextIncarnationWait is how long a node may take to report under its next incarnation.
+	nextIncarnationWait = 10 * time.Second
+	// lostNodePoll is how often a leader checks for nodes that it need not await.
+	lostNodePoll = 50 * time.Millisecond
 )
 
 // resumes tracks which nodes have reported their consumers to this leader, and their incarnations.
@@ -39,13 +39,13 @@ type resumes struct {
 	nodeOf      map[mq.IncarnationID]mq.NodeID // the destinations of deliveries
 	renewing    map[mq.NodeID]time.Time        // live nodes whose incarnation has ended, and the deadline for their next one
 	suspendedAt map[mq.IncarnationID]uint64    // the metadata index at which an incarnation was suspended, until it resumes
-	heard       map[mq.NodeID]uint64           // the metadata index of each node's last full report
+	reportIndex map[mq.NodeID]uint64           // the metadata index of each node's last full report
 }
 
 func newResumes() *resumes {
 	return &resumes{
 		awaiting: map[mq.NodeID]bool{}, announced: map[mq.NodeID]bool{}, homes: map[mq.NodeID]mq.IncarnationID{}, nodeOf: map[mq.IncarnationID]mq.NodeID{},
-		renewing: map[mq.NodeID]time.Time{}, suspendedAt: map[mq.IncarnationID]uint64{}, heard: map[mq.NodeID]uint64{},
+		renewing: map[mq.NodeID]time.Time{}, suspendedAt: map[mq.IncarnationID]uint64{}, reportIndex: map[mq.NodeID]uint64{},
 	}
 }
 
@@ -62,7 +62,7 @@ func (rs *resumes) start() {
 			rs.awaiting[n.ID] = true
 		}
 	}
-	rs.l.after(silencePoll, rs.checkDeadline)
+	rs.l.after(lostNodePoll, rs.checkDeadline)
 }
 
 // connect announces the leader to a node, once for each connection.
@@ -82,9 +82,9 @@ func (s *Replica) Resume(from mq.NodeID, p *fields.Reader) {
 	term, incarnation := p.Uint(), mq.IncarnationID(p.Uint())
 	consumers := parseAttached(p)
 	held := peer.ReadUnacked(p)
-	heard := uint64(0)
+	reportIndex := uint64(0)
 	if p.More() { // an older build omits it
-		heard = p.Uint()
+		reportIndex = p.Uint()
 	}
 	readUnread(p, consumers)
 	readServed(p, consumers)
@@ -94,11 +94,11 @@ func (s *Replica) Resume(from mq.NodeID, p *fields.Reader) {
 		s.slog.Warn("dropped a malformed consumer state report", "peer", from)
 		return
 	}
-	s.withTerm(term, func(l *leader) { l.resumes.applyReport(from, incarnation, heard, consumers, held) })
+	s.withTerm(term, func(l *leader) { l.resumes.applyReport(from, incarnation, reportIndex, consumers, held) })
 }
 
 // applyReport applies a node's report of all its consumers, made at the metadata index heard.
-func (rs *resumes) applyReport(from mq.NodeID, incarnation mq.IncarnationID, heard uint64, consumers []peer.Attachment, held []peer.Unacked) {
+func (rs *resumes) applyReport(from mq.NodeID, incarnation mq.IncarnationID, reportIndex uint64, consumers []peer.Attachment, held []peer.Unacked) {
 	view := rs.host.View()
 	for i := range consumers {
 		rs.l.lag.noteAhead(view, from, consumers[i].Queue)
@@ -115,12 +115,12 @@ func (rs *resumes) applyReport(from mq.NodeID, incarnation mq.IncarnationID, hea
 		rs.awaitNextIncarnation(from)
 		return
 	}
-	rs.l.arrivals.markAllReported(from, heard)
+	rs.l.arrivals.markAllReported(from, reportIndex)
 	if incarnation == 0 { // it has just started, and has neither consumers nor an incarnation yet
 		consumers, held = nil, nil
 	}
 	rs.registerIncarnation(from, incarnation)
-	rs.heard[from] = heard
+	rs.reportIndex[from] = reportIndex
 	named := map[dispatch.Key]bool{}
 	for _, a := range consumers {
 		rec := rs.residentQueue(view, a.Queue)
@@ -147,8 +147,8 @@ func (rs *resumes) applyReport(from mq.NodeID, incarnation mq.IncarnationID, hea
 
 // hasEnded reports whether an incarnation has ended. One that is newer than the View may be a node's next.
 func hasEnded(v *meta.View, incarnation mq.IncarnationID) bool {
-	_, goesOn := v.IncarnationNode(incarnation)
-	return !goesOn && uint64(incarnation) <= v.Index()
+	_, alive := v.IncarnationNode(incarnation)
+	return !alive && uint64(incarnation) <= v.Index()
 }
 
 // groupHeld groups a node's unacknowledged messages by resident queue and consumer.
@@ -171,12 +171,12 @@ func (rs *resumes) groupHeld(view *meta.View, held []peer.Unacked) map[mq.QueueI
 // report might omit deliveries in transit.
 func (rs *resumes) awaitNextIncarnation(node mq.NodeID) {
 	rs.suspend(node)
-	until := time.Now().Add(nextWait)
+	until := time.Now().Add(nextIncarnationWait)
 	rs.renewing[node] = until
 	if !rs.l.opened {
 		rs.awaiting[node], rs.deadline = true, time.Now().Add(ResumeWait)
 	}
-	rs.l.after(silencePoll, func() { rs.checkNextIncarnation(node, until) })
+	rs.l.after(lostNodePoll, func() { rs.checkNextIncarnation(node, until) })
 }
 
 // checkNextIncarnation ends that wait when the node is lost, or takes too long.
@@ -185,7 +185,7 @@ func (rs *resumes) checkNextIncarnation(node mq.NodeID, until time.Time) {
 		return
 	}
 	if !rs.isNodeLost(node) && time.Now().Before(until) {
-		rs.l.after(silencePoll, func() { rs.checkNextIncarnation(node, until) })
+		rs.l.after(lostNodePoll, func() { rs.checkNextIncarnation(node, until) })
 		return
 	}
 	delete(rs.renewing, node)
@@ -240,12 +240,12 @@ func readLatest(p *fields.Reader, consumers []peer.Attachment) {
 // process. A node that has none yet reports 0. That is not registered: withdrawn messages are held under
 // 0, and would be requeued when the node gets an incarnation.
 func (rs *resumes) registerIncarnation(from mq.NodeID, incarnation mq.IncarnationID) {
-	_, goesOn := rs.renewing[from]
+	_, renewing := rs.renewing[from]
 	delete(rs.renewing, from)
 	for old, node := range rs.nodeOf {
 		switch {
 		case node != from || old == incarnation:
-		case goesOn && incarnation != 0:
+		case renewing && incarnation != 0:
 			delete(rs.nodeOf, old)
 			delete(rs.suspendedAt, old)
 			for _, q := range rs.l.queues {
@@ -311,7 +311,7 @@ func (rs *resumes) knowsAllConsumers(v *meta.View, q *ledQueue) bool {
 	}
 	for _, n := range v.Nodes() {
 		incarnation, runs := v.Incarnation(n.ID)
-		if runs && (rs.nodeOf[incarnation] != n.ID || rs.heard[n.ID] < rec.Arrived && !slices.Contains(q.reported, n.ID)) {
+		if runs && (rs.nodeOf[incarnation] != n.ID || rs.reportIndex[n.ID] < rec.Arrived && !slices.Contains(q.reported, n.ID)) {
 			return false
 		}
 	}
@@ -361,7 +361,7 @@ func (rs *resumes) checkDeadline() {
 		rs.openIfResumed()
 	}
 	if !rs.l.opened {
-		rs.l.after(silencePoll, rs.checkDeadline)
+		rs.l.after(lostNodePoll, rs.checkDeadline)
 	}
 }
 
@@ -373,7 +373,7 @@ func (rs *resumes) openIfResumed() {
 	rs.l.opened = true
 	rs.slog.Debug("dispatching", "term", rs.l.term, "queues", len(rs.l.queues))
 	rs.l.findActiveQueues()
-	rs.l.regroups.endAbsences()
+	rs.l.regroups.resolveAllAway()
 	for _, q := range rs.l.queues {
 		rs.l.touch(q)
 		rs.l.deletions.checkUnused(q)

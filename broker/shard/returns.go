@@ -24,9 +24,9 @@ import (
 // Clients do not see that interval. The message keeps its place: no later message is delivered or fetched,
 // and a request that reads or changes the queue waits for the returns that came before it.
 
-// returnsAtOnce is how many returns fill a log entry, and how many delayed retries one dispatch
+// returnsBatchMax is how many returns fill a log entry, and how many delayed retries one dispatch
 // releases. It bounds the time for which they hold the lock.
-const returnsAtOnce = 1 << 14
+const returnsBatchMax = 1 << 14
 
 // returns requeues the messages that consumers return, and counts their delivery attempts.
 type returns struct{ featureBase }
@@ -48,16 +48,16 @@ type pendingReturn struct {
 }
 
 // add notes the messages of one proposal.
-func (r *returning) add(back []queue.Returned) {
+func (r *returning) add(returned []queue.Returned) {
 	r.proposed++
-	for _, x := range back {
+	for _, x := range returned {
 		r.remove(x.Seq)
 		r.of.Set(x.Seq, pendingReturn{x.Failed, x.Acquired, r.proposed})
 		if x.DueMs == 0 {
 			r.undelayed.Set(x.Seq, struct{}{})
 		}
 	}
-	r.open.Set(r.proposed, len(back))
+	r.open.Set(r.proposed, len(returned))
 }
 
 // remove forgets a message whose return is committed, or that is gone. It reports whether it had it.
@@ -121,7 +121,7 @@ func (rt *returns) proposeCounts(q *ledQueue, failed bool, withdraw func(each fu
 	if st == nil || rt.l.regroups.isAway(q.id) { // the log takes no counts, so the messages are requeued without
 		return
 	}
-	var back []queue.Returned
+	var returned []queue.Returned
 	rule, nowMs := &q.rules.Retry, rt.nowMs()
 	withdraw(func(seq mq.Seq) {
 		n := st.Note(seq)
@@ -135,19 +135,19 @@ func (rt *returns) proposeCounts(q *ledQueue, failed bool, withdraw func(each fu
 		if ms := rule.DelayMs(r.Failed, failed); ms > 0 {
 			r.DueMs = nowMs + ms
 		}
-		back = append(back, r)
+		returned = append(returned, r)
 	})
-	if len(back) == 0 {
+	if len(returned) == 0 {
 		return
 	}
-	slices.SortFunc(back, func(a, b queue.Returned) int { return int(int64(a.Seq) - int64(b.Seq)) })
+	slices.SortFunc(returned, func(a, b queue.Returned) int { return int(int64(a.Seq) - int64(b.Seq)) })
 	ops := queue.AppendReturn
 	if rule.Any() {
 		ops = queue.AppendReturnLater
 	}
-	for some := range slices.Chunk(back, returnsAtOnce) {
-		q.returning.add(some)
-		rt.l.proposer.Add(proposer.Part{Ops: ops(nil, q.id, some), Own: true, Last: len(some) == returnsAtOnce})
+	for chunk := range slices.Chunk(returned, returnsBatchMax) {
+		q.returning.add(chunk)
+		rt.l.proposer.Add(proposer.Part{Ops: ops(nil, q.id, chunk), Own: true, Last: len(chunk) == returnsBatchMax})
 	}
 }
 
@@ -190,7 +190,7 @@ func (q *ledQueue) forgetReturns(first, last mq.Seq) {
 func (rt *returns) inherit(q *ledQueue, st *queue.Queue) {
 	st.EachNote(func(seq mq.Seq, n queue.Note) {
 		if n.Buried {
-			rt.l.exits.bury(q, seq)
+			rt.l.exits.withdrawRefused(q, seq)
 		}
 	})
 	rt.l.touch(q)
@@ -230,13 +230,13 @@ func (rt *returns) applyFrame(kind byte, incarnation mq.IncarnationID, held []pe
 			rt.l.touch(q)
 			continue
 		}
-		rt.takeBack(q, kind, k, h.Seqs)
+		rt.handleReturn(q, kind, k, h.Seqs)
 	}
 	rt.l.dispatch()
 }
 
-// takeBack handles a kind of return for those of seqs that k holds.
-func (rt *returns) takeBack(q *ledQueue, kind byte, k dispatch.Key, seqs []mq.Seq) {
+// handleReturn handles a kind of return for those of seqs that k holds.
+func (rt *returns) handleReturn(q *ledQueue, kind byte, k dispatch.Key, seqs []mq.Seq) {
 	switch kind {
 	case peer.FrameReject:
 		q.d.WithdrawFrom(k, seqs, func(seq mq.Seq) { rt.l.exits.withdraw(q, seq, address.Rejected) })
@@ -266,7 +266,7 @@ type retries struct{ featureBase }
 
 // delayedRetries are a queue's delayed messages by due time: 16 bytes for each.
 type delayedRetries struct {
-	due    delays
+	due    delayHeap
 	unread bool // an earlier leader's are not in it yet
 }
 
@@ -314,7 +314,7 @@ func (re *retries) releaseDue(q *ledQueue, st *queue.Queue) {
 		})
 	}
 	w.compact(q, st, waitsSlack)
-	for n := 0; n < returnsAtOnce && len(w.due) > 0; n++ { // the timer continues at once
+	for n := 0; n < returnsBatchMax && len(w.due) > 0; n++ { // the timer continues at once
 		next := w.due[0]
 		over := next.isStale(q, st)
 		if !over && next.dueMs > nowMs {

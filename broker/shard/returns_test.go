@@ -67,7 +67,7 @@ func newFilledLeader(t *testing.T, queues, n int, expiryMs int64, arguments mq.T
 		ids = append(ids, rec.ID)
 	}
 	s := New(1, Options{
-		Lane: loneLane{}, Flow: peer.New(loneLane{}, nil).Flow, Host: currentHost{view: state.View()},
+		Lane: isolatedLane{}, Flow: peer.New(isolatedLane{}, nil).Flow, Host: currentHost{view: state.View()},
 		NowMs: func() int64 { return time.Now().UnixMilli() }, Log: slog.New(slog.DiscardHandler),
 	})
 	log := &returnCountingLog{localLog: localLog{shard: s, term: 1}}
@@ -83,8 +83,8 @@ func newFilledLeader(t *testing.T, queues, n int, expiryMs int64, arguments mq.T
 	return log, ids
 }
 
-// endHolderOfAll makes a queue of n messages, and ends a consumer that holds them all.
-func endHolderOfAll(t *testing.T, n int, arguments mq.Table) (log *returnCountingLog, q *ledQueue) {
+// returnAllMessages makes a queue of n messages, and ends a consumer that holds them all.
+func returnAllMessages(t *testing.T, n int, arguments mq.Table) (log *returnCountingLog, q *ledQueue) {
 	log, ids := newFilledLeader(t, 1, n, 0, arguments)
 	log.shard.withLeader(func(l *leader) {
 		q = l.findQueue(ids[0])
@@ -98,28 +98,28 @@ func endHolderOfAll(t *testing.T, n int, arguments mq.Table) (log *returnCountin
 	return log, q
 }
 
-func TestReturnsOfOneConsumerAreCommittedInBoundedEntries(t *testing.T) {
+func TestReturnsSplitAcrossEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log, q := endHolderOfAll(t, 2*returnsAtOnce+1, args("x-queue-type", "quorum", "x-delivery-limit", int64(5)))
+		log, q := returnAllMessages(t, 2*returnsBatchMax+1, args("x-queue-type", "quorum", "x-delivery-limit", int64(5)))
 		log.shard.withLeader(func(*leader) {
-			if log.most != returnsAtOnce || q.d.Unacked() != 0 {
-				t.Errorf("an entry had %d returns, want %d; %d messages are not ready", log.most, returnsAtOnce, q.d.Unacked())
+			if log.most != returnsBatchMax || q.d.Unacked() != 0 {
+				t.Errorf("an entry had %d returns, want %d; %d messages are not ready", log.most, returnsBatchMax, q.d.Unacked())
 			}
 		})
 	})
 }
 
-func TestDueRetriesAreReleasedInSlices(t *testing.T) {
+func TestDueRetriesReleasedInBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const n, delay = 2*returnsAtOnce + 1, time.Minute
-		log, q := endHolderOfAll(t, n, args("x-queue-type", "quorum", "x-delayed-retry-type", "all", "x-delayed-retry-min", delay.Milliseconds()))
+		const n, delay = 2*returnsBatchMax + 1, time.Minute
+		log, q := returnAllMessages(t, n, args("x-queue-type", "quorum", "x-delayed-retry-type", "all", "x-delayed-retry-min", delay.Milliseconds()))
 		s := log.shard
 		s.withLeader(func(l *leader) {
 			s.nowMs = func() int64 { return time.Now().Add(delay).UnixMilli() }
 			l.touch(q)
 			l.dispatch()
-			if released := n - q.d.Deferred(); released != returnsAtOnce {
-				t.Errorf("one dispatch released %d messages, want %d", released, returnsAtOnce)
+			if released := n - q.d.Deferred(); released != returnsBatchMax {
+				t.Errorf("one dispatch released %d messages, want %d", released, returnsBatchMax)
 			}
 		})
 		<-time.After(expiryWaitMax + time.Millisecond) // the timer does not notice the jump of the clock

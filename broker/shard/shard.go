@@ -32,7 +32,7 @@ type Host interface {
 	ForDownstream(v *meta.View, q *meta.Queue, c mq.Content) mq.Content
 	// Delete deletes a queue on every node if confirm agrees. It calls done with the outcome, or with an error
 	// after patience at the latest. Must not block.
-	Delete(id mq.QueueID, patience time.Duration, confirm func(meta.Current) bool, done func(gone bool, err error))
+	Delete(id mq.QueueID, timeout time.Duration, confirm func(meta.Current) bool, done func(gone bool, err error))
 }
 
 // Replica is one group's queues on one node. It applies the group's log, stores message bodies and
@@ -87,7 +87,7 @@ type core struct {
 	damaged     error // a message on this node's disk cannot be read, or the state is wrong
 	enqueued    timeline.Timeline
 	former      formerQueues
-	behind      behind // of this node's View, as a leader saw it last
+	behind      viewLag // of this node's View, as a leader saw it last
 }
 
 // Options are the dependencies of a shard.

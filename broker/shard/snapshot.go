@@ -111,7 +111,7 @@ func (c *captured) Release() { c.Bodies.Release() }
 // Restore replaces the shard's state by a snapshot. Only a follower is restored, but
 // the Follow of a deposed leader may not have come yet.
 func (s *Replica) Restore(r io.Reader) error {
-	in := snapshot.Reader{Folder: s.folder, Owner: pages{s}, NewBodies: s.newBodies}
+	in := snapshot.Reader{Folder: s.folder, Owner: bodyOwner{s}, NewBodies: s.newBodies}
 	if err := in.ReadState(r); err != nil {
 		return err
 	}

@@ -15,8 +15,8 @@ import (
 // after a while, because the remaining parts may never come.
 const (
 	stagingTurn = 2 * time.Second
-	// stagingPatience bounds the wait for a turn, which delays a new leader and Close.
-	stagingPatience = 2 * stagingTurn
+	// stagingWaitMax bounds the wait for a turn, which delays a new leader and Close.
+	stagingWaitMax = 2 * stagingTurn
 )
 
 // staging is a replica's memory for incomplete large messages. mu guards it.
@@ -36,7 +36,7 @@ func (s *Replica) awaitStagingTurnLocked(entry []byte) {
 		return
 	}
 	if !turns.TryReserve(bytes) {
-		ctx, cancel := context.WithTimeout(context.Background(), stagingPatience)
+		ctx, cancel := context.WithTimeout(context.Background(), stagingWaitMax)
 		defer cancel()
 		s.mu.Unlock()
 		err := turns.Reserve(ctx, bytes)

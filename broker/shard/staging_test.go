@@ -13,7 +13,7 @@ import (
 	"warren/mq"
 )
 
-func TestFollowersTakeTurnsWithLargeMessages(t *testing.T) {
+func TestStagingLimitSerializesFollowers(t *testing.T) {
 	content := stored(strings.Repeat("x", 1000))
 	first := queue.AppendPart(nil, 0, len(content), content[:500])
 	rest := queue.AppendWhole(queue.AppendPart(nil, 500, len(content), content[500:]), len(content), 1000, queue.AppendEnqueue(nil, []mq.QueueID{1}, 0, 0, 0, nil))

@@ -52,7 +52,7 @@ func (a *Stats) countExit(why address.Reason) {
 
 // countLetter counts a message that is dead-lettered.
 func (a *Stats) countLetter(to *address.Address) {
-	a.Letters.Count(droppedAs(to.Why), to.AtLeastOnce)
+	a.Letters.Count(removalReason(to.Why), to.AtLeastOnce)
 }
 
 // stat returns the counts of a queue.
@@ -157,7 +157,7 @@ func (s *Replica) Status(id mq.QueueID) (st Status) {
 	for _, batches := range l.intake.waiting {
 		st.BlockedBatches += len(batches)
 	}
-	st.DeadLettering, st.DeadLettersDone = l.courier.Backlog()
+	st.DeadLettering, st.DeadLettersDone = l.sender.Backlog()
 	if q := l.queues[id]; q != nil {
 		st.Known, st.Gets, st.Deleting, st.Withdrawn, st.Returning = true, len(l.requests.of(id, getRequest)), q.deletion.begun, q.d.Withdrawn(), q.returning.of.Len()
 		st.Delayed, st.RetryAtMs, st.ExpiresAtMs = q.d.Deferred(), q.expiry.retryMs, q.idle.endMs(s.nowMs)

@@ -112,7 +112,7 @@ func (ws *waiters) mustWait(q *ledQueue, w *waiter) bool {
 	if w.exits && w.undecided(q) && (w.decided || !ws.l.policies.late) {
 		return true
 	}
-	if w.record && ws.l.courier.Unrecorded(q.id) {
+	if w.record && ws.l.sender.Unrecorded(q.id) {
 		w.record = false
 		ws.awaitBarrier(q, w)
 	}

@@ -179,7 +179,7 @@ func TestRetriesBackOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		resent := make(chan struct{}, 1)
 		p := newProposer(1, func() { resent <- struct{}{} })
-		propose := func(err error) (asked time.Duration) {
+		propose := func(err error) (delay time.Duration) {
 			p.Add(batchOf(1))
 			p.nextEntry()
 			p.finishEntry(nil, time.Now(), err)
@@ -202,7 +202,7 @@ func TestRetriesBackOff(t *testing.T) {
 	})
 }
 
-func TestHurriedPartDoesNotWait(t *testing.T) {
+func TestUrgentOwnPartDoesNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := pacedProposer(1, entryPace/4)
 		p.Add(Part{Ops: queue.AppendReserve(nil, 5, 1000), Own: true, Idle: true})
@@ -217,7 +217,7 @@ func TestHurriedPartDoesNotWait(t *testing.T) {
 	})
 }
 
-func TestOwnPartsAreRepeatedInOrderAfterAFailureInAFullPipeline(t *testing.T) {
+func TestOwnPartsRetriedInOrder(t *testing.T) {
 	const roundTrip = 20 * time.Millisecond
 	for failing := range pipeline.DepthMax {
 		synctest.Test(t, func(t *testing.T) {
@@ -225,18 +225,18 @@ func TestOwnPartsAreRepeatedInOrderAfterAFailureInAFullPipeline(t *testing.T) {
 			p := pacedProposer(1, roundTrip)
 			p.o.Resend = func() { resends++ }
 			var added, applied []int
-			var flying [][]Part
+			var inFlight [][]Part
 			for i := range pipeline.DepthMax + 1 {
 				added = append(added, i)
 				p.Add(Part{Ops: queue.AppendDrop(nil, 6, 1, 1), Own: true, Applied: func() { applied = append(applied, i) }})
 				if entry, own := p.nextEntry(); entry != nil {
-					flying = append(flying, own)
+					inFlight = append(inFlight, own)
 				}
 			}
-			if len(flying) != pipeline.DepthMax {
-				t.Fatalf("%d entries in flight, want %d", len(flying), pipeline.DepthMax)
+			if len(inFlight) != pipeline.DepthMax {
+				t.Fatalf("%d entries in flight, want %d", len(inFlight), pipeline.DepthMax)
 			}
-			for i, own := range flying {
+			for i, own := range inFlight {
 				var err error
 				if i == failing {
 					err = errors.New("refused")

@@ -50,7 +50,7 @@ func (r *replica) expect(id mq.QueueID, seq mq.Seq, wantMs int64, wantExact bool
 	}
 }
 
-func TestMessagesHaveTheTimeOfTheirEntry(t *testing.T) {
+func TestEnqueueTimeFromEntry(t *testing.T) {
 	r := newReplica(t)
 	r.publish(start, 2, 1, 2)
 	r.publish(start+5000, 1, 2)
@@ -61,7 +61,7 @@ func TestMessagesHaveTheTimeOfTheirEntry(t *testing.T) {
 	r.expect(2, 3, start+5000, true)
 }
 
-func TestMessagesOfASnapshotHaveOnlyABound(t *testing.T) {
+func TestRestoredTimesAreUpperBounds(t *testing.T) {
 	r := newReplica(t)
 	r.publish(start, 1, 1, 2)
 	r.Timeline = Restored(start + 90_000)
@@ -73,7 +73,7 @@ func TestMessagesOfASnapshotHaveOnlyABound(t *testing.T) {
 	r.expect(1, 3, start+4000, true)
 }
 
-func TestMessagesFromAnotherGroupHaveOnlyABound(t *testing.T) {
+func TestRelocatedTimesAreUpperBounds(t *testing.T) {
 	r := newReplica(t)
 	r.apply(queue.AppendStep(queue.AppendEntry(nil, 1, start), queue.Expect, 1, 1, nil))
 	message := queue.AppendPlaced(nil, 0, 7, 0, 0, 0, mq.NewContent("", "q", []byte{0, 0}, 0))
@@ -81,7 +81,7 @@ func TestMessagesFromAnotherGroupHaveOnlyABound(t *testing.T) {
 	r.expect(1, 7, start+10, false)
 }
 
-func TestAnOldMessageKeepsItsTimeWhileOthersPass(t *testing.T) {
+func TestOldMessageKeepsExactTime(t *testing.T) {
 	r := newReplica(t)
 	r.publish(start, 1, 1)
 	for i := range int64(3 * spansMax) {
@@ -92,7 +92,7 @@ func TestAnOldMessageKeepsItsTimeWhileOthersPass(t *testing.T) {
 	r.expect(1, 3*spansMax+1, start+3*spansMax*2000, true)
 }
 
-func TestALongBacklogStaysAccurateInBoundedMemory(t *testing.T) {
+func TestLongBacklogAccuracy(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, tt := range []struct {
 		name      string
