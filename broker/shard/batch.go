@@ -12,7 +12,7 @@ import (
 	"warren/mq"
 )
 
-// intake takes the nodes' batches to the proposer in each node's order, and returns their results.
+// intake passes the nodes' batches to the proposer, in order per node, and returns their results.
 type intake struct {
 	featureBase
 	origins map[uint32]mq.NodeID // by the node numbers in batches
@@ -169,7 +169,8 @@ func (in *intake) beginSettlement(from mq.NodeID, op queue.Op, incarnation mq.In
 	in.l.touch(q)
 }
 
-// settledHolderKey is the holder of settled messages that an earlier leader delivered. Consumers count from 1.
+// settledHolderKey returns the holder of settled messages that an earlier leader delivered. Consumer IDs
+// start at 1.
 func settledHolderKey(incarnation mq.IncarnationID) dispatch.Key {
 	return dispatch.Key{Incarnation: incarnation}
 }

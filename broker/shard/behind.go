@@ -18,8 +18,8 @@ import (
 const aheadPoll = 10 * time.Millisecond
 
 const (
-	// BehindMax is how long a leader's View may lack queues that others know: the
-	// whole group waits for it.
+	// BehindMax is how long a leader's View may lack queues that other nodes know. The whole group waits
+	// meanwhile.
 	BehindMax = 3 * time.Second
 	// resignEvery is how often such a leader logs that, and tries to transfer its leadership.
 	resignEvery = 30 * time.Second
@@ -34,7 +34,7 @@ type metadataLag struct {
 	resignAt time.Time // the earliest time of the next leadership transfer
 }
 
-// aheadNode marks a node that has named a queue which is not known here, until the next announcement to it.
+// aheadNode marks a node that has referred to a queue unknown here, until the leader is next announced to it.
 type aheadNode struct{ index uint64 } // of the View that knows all queues it has named
 
 // noteAhead marks a node as ahead if it has named a queue that v is too old for.
@@ -73,7 +73,7 @@ func (ml *metadataLag) deferResume(from mq.NodeID) {
 }
 
 // viewLag records since when the View has been older than index. It outlasts the term, so a node that is
-// elected again while it is stuck resigns at once.
+// re-elected while still behind resigns at once.
 type viewLag struct {
 	index uint64
 	since time.Time
@@ -102,7 +102,7 @@ func (ml *metadataLag) resignIfBehind(index uint64) {
 	go ml.transferLeadership(ml.log, candidates) // ends after resignWait
 }
 
-// knownIndex is the newest View that a node is known to have had; 0 if it is not ahead.
+// knownIndex returns the newest View index that a node is known to have, or 0 if it is not ahead.
 func (ml *metadataLag) knownIndex(id mq.NodeID) uint64 {
 	if a := ml.ahead[id]; a != nil {
 		return a.index
@@ -110,7 +110,7 @@ func (ml *metadataLag) knownIndex(id mq.NodeID) uint64 {
 	return 0
 }
 
-// transferLeadership tries the heirs in order. It runs without mu.
+// transferLeadership tries the candidates in order. It runs without mu.
 func (ml *metadataLag) transferLeadership(log peer.GroupLog, candidates []mq.NodeID) {
 	ctx, cancel := context.WithTimeout(context.Background(), resignWait)
 	defer cancel()

@@ -5,7 +5,7 @@ import "warren/mq"
 // bodySizes holds the body sizes of one queue, at 4 bytes for each message. The caller serializes its use.
 type bodySizes struct {
 	blocks map[uint64]*sizeBlock // by seq / sizeBlockSeqs
-	last   mq.Seq                // highest that was added
+	last   mq.Seq                // highest seq added
 	Total  int64                 // bytes
 	Held   int64                 // bytes that are checked out
 	Known  bool                  // set by the caller when it has added all earlier messages
@@ -20,7 +20,6 @@ type sizeBlock struct {
 	holds int
 }
 
-// newBodySizes returns an empty Table.
 func newBodySizes() *bodySizes { return &bodySizes{blocks: map[uint64]*sizeBlock{}} }
 
 // Add records a message's size; a second call changes nothing.
@@ -64,14 +63,13 @@ func (t *bodySizes) Hold(seq mq.Seq, held bool) {
 	t.freeIfEmpty(number, b)
 }
 
-// freeIfEmpty frees an empty block.
 func (t *bodySizes) freeIfEmpty(number uint64, b *sizeBlock) {
 	if b.live == 0 && b.holds == 0 {
 		delete(t.blocks, number)
 	}
 }
 
-// Of is the size of a message, 0 if it is not there.
+// Of returns the size of a message, or 0 if it is absent.
 func (t *bodySizes) Of(seq mq.Seq) int64 {
 	b := t.blocks[uint64(seq)/sizeBlockSeqs]
 	if b == nil {
@@ -80,7 +78,7 @@ func (t *bodySizes) Of(seq mq.Seq) int64 {
 	return max(0, int64(b.bytes[seq%sizeBlockSeqs])-1)
 }
 
-// Remove forgets messages that are gone.
+// Remove removes the sizes of first..last.
 func (t *bodySizes) Remove(first, last mq.Seq) {
 	last = min(last, t.last)
 	for number := uint64(first) / sizeBlockSeqs; number <= uint64(last)/sizeBlockSeqs && len(t.blocks) > 0; number++ {

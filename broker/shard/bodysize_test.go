@@ -10,7 +10,7 @@ func TestTotalCountsOnlyPresentMessages(t *testing.T) {
 	w := newBodySizes()
 	for seq := mq.Seq(1); seq <= 1000; seq++ {
 		w.Add(seq, int64(seq%3))
-		w.Add(seq, 99) // known
+		w.Add(seq, 99) // ignored: already added
 	}
 	w.Remove(100, 899)
 	w.Remove(100, 899)

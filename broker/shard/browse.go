@@ -124,8 +124,8 @@ func (b *browser) serveByDue() {
 	b.l.respondLarge(b.request, append(fields.AppendUint(fields.AppendUint(nil, from), b.scanned), b.out...))
 }
 
-// listRetries returns the earliest delayed retries, at most n and at most delayedShownMax. led is false if
-// the term has ended.
+// listRetries returns the earliest delayed retries, at most n and at most delayedShownMax. leading is false
+// if the term has ended.
 func (b *browser) listRetries(n uint64) (due []delayed, leading bool) {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()
@@ -140,7 +140,7 @@ func (b *browser) listRetries(n uint64) (due []delayed, leading bool) {
 	return q.retries.due.earliest(int(min(n, delayedShownMax))), true
 }
 
-// captureRetry is captureNext for one delayed retry. The Look is nil if its delay has ended.
+// captureRetry is captureNext for one delayed retry. chunk is nil if its delay has ended.
 func (b *browser) captureRetry(seq mq.Seq) (chunk *segment.Look, msgs []browse.Message, leading bool) {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()
@@ -172,7 +172,7 @@ func (b *browser) failUnreadable(err error) {
 	b.request.Fail(err)
 }
 
-// captureNext captures the next messages and their states. The Look is nil if there are none. led is false
+// captureNext captures the next messages and their states. chunk is nil if there are none. leading is false
 // if the term has ended.
 func (b *browser) captureNext() (chunk *segment.Look, msgs []browse.Message, leading bool) {
 	b.l.mu.Lock()
@@ -205,7 +205,7 @@ func (b *browser) captureNext() (chunk *segment.Look, msgs []browse.Message, lea
 	return chunk, msgs, true
 }
 
-// skip passes over ready messages at the front; false if there are no more.
+// skip advances past the requested number of ready messages. It returns false if there are no more.
 func (b *browser) skip(st *queue.Queue, q *ledQueue) bool {
 	for ; b.query.Skip > 0; b.query.Skip-- {
 		seq, ok := nextReady(st, q, b.query.From)
@@ -282,7 +282,7 @@ func (b *browser) read(chunk *segment.Look, msgs []browse.Message) {
 	}
 }
 
-// nextPosition is where the next request continues, 0 at the end.
+// nextPosition returns where the next request continues, or 0 at the end.
 func (b *browser) nextPosition() mq.Seq {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()

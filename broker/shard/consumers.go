@@ -191,8 +191,8 @@ type refusedConsumer struct {
 	from mq.NodeID
 }
 
-// findRefused returns a refused consumer, nil if k is none. Its node does not know of the refusal, and
-// sends each change of its settings and credit only once.
+// findRefused returns the refused consumer k, or nil. Its node does not know of the refusal, and sends each
+// change of its settings and credit only once.
 func (q *ledQueue) findRefused(k dispatch.Key) *refusedConsumer {
 	if i := slices.IndexFunc(q.refused, func(r refusedConsumer) bool { return r.Key == k }); i >= 0 {
 		return &q.refused[i]

@@ -16,8 +16,8 @@ import (
 // is committed as usual.
 
 const (
-	// A queue is scanned when a delivery may have timed out. Scans are apart by its shortest timeout divided
-	// by timeoutScanDivisor, or by timeoutScanMax if that is less.
+	// A queue is scanned when a delivery may have timed out. The minimum scan interval is its shortest
+	// timeout divided by timeoutScanDivisor, capped at timeoutScanMax.
 	timeoutScanDivisor = 10
 	timeoutScanMax     = time.Second
 )
@@ -32,7 +32,7 @@ type queueTimeout struct {
 
 func (ts *timeouts) stop() { ts.l.eachQueue(ts.forget) }
 
-// clock is the time for dispatch.
+// clock returns the current time in the unit of dispatch.Queue.SetTime.
 func (ts *timeouts) clock() uint32 {
 	return uint32(min(1+time.Since(ts.l.began)/peer.TimeoutUnit, math.MaxUint32))
 }
@@ -49,7 +49,7 @@ func (ts *timeouts) noteTimeout(q *ledQueue, timeout uint32) {
 	}
 }
 
-// setTimeout gives a consumer another timeout.
+// setTimeout changes a consumer's timeout.
 func (ts *timeouts) setTimeout(q *ledQueue, k dispatch.Key, timeout uint32) {
 	q.d.SetTimeout(k, timeout)
 	if r := q.findRefused(k); r != nil {

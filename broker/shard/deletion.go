@@ -33,7 +33,7 @@ type queueDeletion struct {
 	lastUse       lastUse
 }
 
-// lastUse is the latest use of a queue that this leader has seen, as far as auto-deletion depends on it.
+// lastUse is the latest use of a queue that this leader has seen. Auto-deletion depends on it.
 type lastUse uint8
 
 const (
@@ -112,9 +112,9 @@ func (ds *deletions) continueDelete(r *conditionalDelete) {
 }
 
 // deleteQueue is the only way in which a leader deletes a queue. The leader has decided by its own View,
-// which may be old. So the queue is deleted only if a current View has it in this group, this node still
-// leads, the queue is not about to leave, no expired message waits to be dead-lettered, and still returns
-// true for that View. still runs with mu held, and done without.
+// which may be stale. So the queue is deleted only if a current View has it in this group, this node still
+// leads, the queue is not about to leave, no expired message waits to be dead-lettered, and stillValid
+// returns true for that View. stillValid runs with mu held, and done without.
 func (ds *deletions) deleteQueue(q *ledQueue, timeout time.Duration, stillValid func(*meta.View, *meta.Queue) bool, done func(gone bool, err error)) {
 	confirm := func(c meta.Current) bool {
 		ds.mu.Lock()
@@ -263,14 +263,13 @@ func (ds *deletions) removeQueue(id mq.QueueID) {
 
 // removeStray removes the copy of a queue whose move to this group was cancelled.
 func (ds *deletions) removeStray(id mq.QueueID) {
-	attempt := ds.state.Queue(id).Attempt() // a later one is not meant
+	attempt := ds.state.Queue(id).Attempt() // so that a later attempt is unaffected
 	ds.l.proposer.Propose(queue.AppendStep(nil, queue.Left, id, attempt, nil))
 }
 
 // removeLeftovers removes the state of a queue that is deleted, or whose move to this group was cancelled.
-// Entries that were in flight create such a queue again. The conditions are those of Sweep, which hold at
-// any time. A queue that the leader serves, or that has handovers, is left to QueueDeleted and to
-// handovers.Drained.
+// Entries that were in flight can recreate such a queue. The conditions are those of Sweep, which hold at any
+// time. A queue that the leader serves, or that has handovers, is left to QueueDeleted and handovers.Drained.
 func (ds *deletions) removeLeftovers(id mq.QueueID) {
 	switch view, st := ds.host.View(), ds.state.Queue(id); {
 	case st == nil:
@@ -281,7 +280,7 @@ func (ds *deletions) removeLeftovers(id mq.QueueID) {
 	}
 }
 
-// removeLate is removeLeftovers for the queues that an entry has added to.
+// removeLate calls removeLeftovers for the queues that an entry has added to.
 func (ds *deletions) removeLate(fx *queue.Effects) {
 	var ids []mq.QueueID
 	note := func(id mq.QueueID) {

@@ -15,15 +15,15 @@ func TestDuplicateOfDeferredBatchIsDropped(t *testing.T) {
 		for range 3 {
 			for seq := uint64(1); seq <= 2; seq++ {
 				if !l.intake.deferBatch("n", queue.Origin{Node: 1, Incarnation: 1, Seq: seq}, ops) {
-					t.Fatal("let in")
+					t.Fatal("deferBatch = false, want true")
 				}
 			}
 		}
 	}
 	if n := len(l.intake.waiting["n"]); n != 2 {
-		t.Errorf("%d are held", n)
+		t.Errorf("deferred batches = %d, want 2", n)
 	}
 	if l.intake.deferBatch("m", queue.Origin{Node: 2, Incarnation: 1, Seq: 1}, queue.AppendSettle(nil, 7, 1, 1)) {
-		t.Error("a settlement is held up")
+		t.Error("a settlement was deferred")
 	}
 }

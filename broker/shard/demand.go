@@ -12,7 +12,7 @@ import (
 // demandWait is how long a CallDemand waits for a change. It bounds the life of an abandoned request.
 const demandWait = time.Minute
 
-// demands tells the links of federated queues when to fetch messages. A queue has demand while it has no
+// demands notifies the links of federated queues when to fetch messages. A queue has demand while it has no
 // ready message and a consumer of priority 0 or more has credit. A link consumes with priority -1, so it
 // causes no demand in its upstream queue.
 type demands struct{ featureBase }

@@ -18,7 +18,7 @@ func TestSnapshotRejectsCorruptState(t *testing.T) {
 	}
 	s.mu.Lock()
 	count := reflect.ValueOf(s.state.Queue(5)).Elem().FieldByName("count")
-	*(*uint64)(unsafe.Pointer(count.UnsafeAddr())) ^= 1 << 9 // as a bad memory chip does
+	*(*uint64)(unsafe.Pointer(count.UnsafeAddr())) ^= 1 << 9 // simulate a bit flip
 	s.mu.Unlock()
 	if _, err := s.Snapshot(); err == nil || s.Damaged() == nil {
 		t.Errorf("snapshot: %v, damage: %v", err, s.Damaged())

@@ -12,12 +12,12 @@ import (
 	"warren/mq"
 )
 
-// A message that is rejected, expires or exceeds a limit leaves its queue in two steps. First the
-// leader withdraws it from consumers, by the rules that it has, which may be old; that can be
-// undone. Then it decides, by metadata that were current after the withdrawal, whether the limit
-// still holds and whether the message is dropped or dead-lettered. Only the decision goes to the
-// log, and it names the messages. So none is judged by a policy that was removed before it was
-// published, however late the decision is committed. Under a lease both steps happen at once.
+// A message that is rejected, expires or exceeds a limit leaves its queue in two steps. First the leader
+// withdraws it from consumers, using rules that may be stale; that can be undone. Then it decides, using
+// metadata that were current after the withdrawal, whether the limit still holds and whether the message is
+// dropped or dead-lettered. Only the decision is logged, and it lists the messages. So a policy that was
+// removed before a message was published never applies to it, however late the decision commits. Under a
+// lease both steps happen at once.
 
 // WithdrawnMax is how many messages of a queue may be withdrawn by the leader's decision, apart from those
 // that wait for a blocked destination. The next ones wait at the head.
@@ -32,7 +32,7 @@ type exits struct {
 	logLines removalLog
 }
 
-// exit is a message that is withdrawn and not decided on.
+// exit is a withdrawn message that awaits a decision.
 type exit struct {
 	seq       mq.Seq
 	why       address.Reason
@@ -129,10 +129,10 @@ func (xs *exits) proposeRemovals(id mq.QueueID, all []removal) {
 	xs.l.proposer.Add(proposer.Part{Ops: ops, Own: true, Idle: true})
 }
 
-// decide decides on the messages that were withdrawn before confirmation number asked, which c answers.
+// decide decides on the messages that were withdrawn before the given confirmation began. c is its result.
 func (xs *exits) decide(c meta.Current, q *ledQueue, confirmation uint64) {
 	v := c.View()
-	if now := xs.host.View(); now.Index() > v.Index() { // the queue may have its rules already, and must not go back
+	if now := xs.host.View(); now.Index() > v.Index() { // the queue may already have newer rules, which must not be reverted
 		v = now
 	}
 	if rec := xs.residentQueue(v, q.id); rec != nil { // or QueueDeleted follows, with the last record
@@ -140,7 +140,7 @@ func (xs *exits) decide(c meta.Current, q *ledQueue, confirmation uint64) {
 	}
 }
 
-// decideBy is decide by the queue's record.
+// decideBy is like decide, with the queue's record given.
 func (xs *exits) decideBy(rec *meta.Queue, q *ledQueue, confirmation uint64) {
 	if rec != q.rec {
 		xs.l.policies.adopt(q, rec)
@@ -179,7 +179,7 @@ func (xs *exits) decideBy(rec *meta.Queue, q *ledQueue, confirmation uint64) {
 	}
 }
 
-// removalReason is the reason for a message that leaves a queue without a dead-letter exchange.
+// removalReason returns the reason recorded for a message that is dropped rather than dead-lettered.
 func removalReason(why address.Reason) mq.Removal {
 	switch why {
 	case address.TimedOut:
@@ -221,8 +221,8 @@ func (e *queueExits) dropLimit(seq mq.Seq) bool {
 	return i >= 0
 }
 
-// applyRejected takes a reject that the log has recorded. It overrides each withdrawal that can be undone,
-// a pending return or a limit: the log records no second reject of the message.
+// applyRejected handles a committed reject. It overrides any reversible withdrawal (a pending return or a
+// limit), because the log records no second reject of the message.
 func (xs *exits) applyRejected(q *ledQueue, seq mq.Seq) {
 	if !q.returning.remove(seq) && q.d.IsWithdrawn(seq) && !q.exits.dropLimit(seq) {
 		return
@@ -244,7 +244,7 @@ func (l *leader) canRecord() bool {
 	return l.recording
 }
 
-// removalLogEvery is how often a leader logs the removals for one reason.
+// removalLogEvery is the minimum interval between log lines for one removal reason.
 const removalLogEvery = time.Minute
 
 // removalLog bounds the log lines about removals that no consumer requested. The first is logged at once,
@@ -285,7 +285,7 @@ func (xs *exits) logRemoval(q *meta.Queue, why mq.Removal, count uint64) {
 	})
 }
 
-// withdrawRefused withdraws a message that its queue has refused, unless it is checked out.
+// withdrawRefused withdraws a refused message for dead-lettering, unless it is checked out.
 func (xs *exits) withdrawRefused(q *ledQueue, seq mq.Seq) {
 	if !q.d.Held(seq) {
 		xs.withdraw(q, seq, address.TooMany)

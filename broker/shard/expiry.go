@@ -14,11 +14,11 @@ import (
 // it only at the head of the queue, as RabbitMQ does: an expired message behind a live one is counted
 // until it reaches the head.
 
-// expiryWaitMax is how long the timer for expiries sleeps at most. A timer does not notice a jump
-// of the wall clock, so this bounds how late messages are after one. A group has one timer.
+// expiryWaitMax is the longest sleep of the group's expiry timer. A timer does not notice a jump of the wall
+// clock, so this bounds the delay after one.
 const expiryWaitMax = time.Second
 
-// expiryBatchMax is about how many messages one run of that timer may remove, from all queues together.
+// expiryBatchMax is about how many messages one run of that timer may remove across all queues.
 const expiryBatchMax = 4 * WithdrawnMax
 
 // expiries removes expired messages. One timer watches the heads and delayed retries of all queues.
@@ -169,7 +169,7 @@ func (ex *expiries) touchDue() {
 	ex.l.dispatch()
 }
 
-// dueHeap has the queue that is due first at its top.
+// dueHeap is a min-heap of queues by due time.
 type dueHeap []*ledQueue
 
 func (h dueHeap) Len() int           { return len(h) }
@@ -180,7 +180,7 @@ func (h dueHeap) Swap(i, j int) {
 	h[i].expiry.index, h[j].expiry.index = i, j
 }
 
-// Push and Pop are heap's.
+// Push and Pop implement heap.Interface.
 func (h *dueHeap) Push(x any) {
 	q := x.(*ledQueue)
 	q.expiry.index = len(*h)

@@ -21,7 +21,8 @@ func watchApply(r *bareShard, entries []peer.LogEntry) (bodies int64, effects in
 	return max(bodies, r.pager.Stats().HotBytes), max(effects, cap(r.fx.Enqueued))
 }
 
-// fanoutEntry is batch seq, with messages that alternate between two overlapping sets of queues.
+// fanoutEntry returns the entry for batch seq, with messages that alternate between two overlapping sets of
+// queues.
 func fanoutEntry(seq uint64, messages, queues int) peer.LogEntry {
 	var ids []mq.QueueID
 	for id := range queues {
@@ -50,7 +51,7 @@ func TestApplyWaitsForThePagerWithinABatch(t *testing.T) {
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			if got, weight := r.state.Queue(queues).Count(), r.bodies.TotalWeight(); got != messages || weight != 4*(messages*queues-messages/2) {
-				t.Errorf("the last queue has %d messages, and all bodies weigh %d", got, weight)
+				t.Errorf("the last queue has %d messages, and the bodies total %d bytes", got, weight)
 			}
 		})
 	}

@@ -14,8 +14,8 @@ import (
 	"warren/mq"
 )
 
-// handovers connects the leader to its handover.Courier. It names messages by queue id and
-// sequence number alone, so the handovers of a deleted queue continue.
+// handovers connects the leader to its handover.Sender. It identifies messages only by queue id and seq, so
+// the handovers of a deleted queue continue.
 type handovers struct {
 	featureBase
 	sync.Locker
@@ -24,7 +24,7 @@ type handovers struct {
 
 func (hs *handovers) stop() { hs.l.sender.Stop() }
 
-// start continues the handovers that the log has.
+// start continues the handovers recorded in the log.
 func (hs *handovers) start() {
 	hs.l.sender = handover.New(handover.Options{
 		Group: hs.group, Term: hs.l.term, State: hs.state, Bodies: hs.bodies, Node: hs.host, Log: hs.slog, Limits: hs.limits, Shard: hs,
@@ -89,7 +89,7 @@ func (hs *handovers) Flush() {
 	hs.l.dispatch()
 }
 
-// applyStaged takes a committed change of a handover.
+// applyStaged applies a committed change of a handover.
 func (hs *handovers) applyStaged(h *queue.Staged) {
 	hs.l.sender.Staged(h)
 	q := hs.l.queues[h.Queue]

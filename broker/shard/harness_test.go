@@ -7,14 +7,14 @@ import (
 	"warren/mq"
 )
 
-const partBytes = 256 << 10 // of a large message, at once
+const partBytes = 256 << 10 // size of one part of a large message
 
 const (
-	tinyMemory = 64 << 10 // of bodies
+	tinyMemory = 64 << 10 // memory limit for bodies
 	largeBody  = 5*partBytes + 1000
 )
 
-// eventually waits for a condition that other goroutines bring about.
+// eventually polls until ok returns true.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(time.Minute)
@@ -22,7 +22,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	defer tick.Stop()
 	for !ok() {
 		if time.Now().After(deadline) {
-			t.Fatalf("not in time: %s", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 		<-tick.C
 	}

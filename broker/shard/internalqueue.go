@@ -56,15 +56,14 @@ const (
 	delayedShownMax = 1000
 )
 
-// delaySchedule are the messages of a delayed exchange by when they are due: 16
-// bytes for each.
+// delaySchedule orders the messages of a delayed exchange by due time, at 16 bytes each.
 type delaySchedule struct {
 	heap   delayHeap // only a list until sorted
-	known  bool      // it has all messages that were there when the term began
+	known  bool      // it includes all messages that were present when the term began
 	sorted bool
 }
 
-// delayHeap are messages by when they are due, in a heap.
+// delayHeap is a min-heap of messages by due time.
 type delayHeap []delayed
 
 type delayed struct {
@@ -76,12 +75,12 @@ func (d delayHeap) Len() int           { return len(d) }
 func (d delayHeap) Swap(i, j int)      { d[i], d[j] = d[j], d[i] }
 func (d delayHeap) Less(i, j int) bool { return d[i].before(d[j]) }
 
-// before is also the order of those that are due together: as published.
+// before orders by due time, then by publish order.
 func (d delayed) before(e delayed) bool {
 	return d.dueMs < e.dueMs || d.dueMs == e.dueMs && d.seq < e.seq
 }
 
-// Push and Pop are heap's.
+// Push and Pop implement heap.Interface.
 func (d *delayHeap) Push(x any) { *d = append(*d, x.(delayed)) }
 
 func (d *delayHeap) Pop() any {
@@ -107,7 +106,7 @@ func (iq *internalQueues) loadDelays(q *ledQueue) *delaySchedule {
 	return d
 }
 
-// earliest are the first n of a heap, in order. It looks at 2n of them, however many there are.
+// earliest returns the first n items in order. It examines at most 2n, regardless of the heap's size.
 func (d delayHeap) earliest(n int) (all []delayed) {
 	if len(d) == 0 {
 		return nil

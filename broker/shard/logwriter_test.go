@@ -10,10 +10,9 @@ import (
 	"warren/mq"
 )
 
-// logWriter makes a log of a group by chance: every part and operation that
-// there is, those that make no sense as well, and batches that come twice, late
-// or from a session that is over. It applies what it writes, so that it knows
-// what replicas have to come to.
+// logWriter generates a random group log with every kind of part and operation, including meaningless ones,
+// and batches that are duplicated, late or from an ended incarnation. It applies each entry to compute the
+// state expected of replicas.
 type logWriter struct {
 	t       *testing.T
 	rng     *rand.Rand
@@ -48,7 +47,7 @@ func (w *logWriter) oneIn(n int) bool { return w.rng.IntN(n) == 0 }
 
 func (w *logWriter) queue() mq.QueueID { return mq.QueueID(1 + w.rng.IntN(4)) }
 
-// seq is one that a queue has, mostly.
+// seq returns a random seq, usually one that is in the queue.
 func (w *logWriter) seq(id mq.QueueID) mq.Seq {
 	q := w.state.Queue(id)
 	if q == nil || q.Count() == 0 || w.oneIn(10) {
@@ -61,8 +60,7 @@ func (w *logWriter) seq(id mq.QueueID) mq.Seq {
 	return first + mq.Seq(w.rng.Uint64N(uint64(q.Last()-first)+2))
 }
 
-// next writes one entry. Indexes are left out, as those of Raft's own entries
-// are.
+// next generates one entry. It sometimes skips indexes, as Raft's own entries do.
 func (w *logWriter) next() peer.LogEntry {
 	if w.index++; w.oneIn(50) {
 		w.index += uint64(w.rng.IntN(1500))
@@ -71,14 +69,14 @@ func (w *logWriter) next() peer.LogEntry {
 	w.nowMs += int64(w.rng.IntN(3))
 	decided := w.term
 	if w.oneIn(20) {
-		decided-- // what it decides is void
+		decided-- // a stale term makes its decisions void
 	}
 	b := queue.AppendEntry(nil, decided, w.nowMs)
 	for range 1 + w.rng.IntN(3) {
 		b = w.part(b)
 	}
 	if w.oneIn(60) {
-		b = queue.AppendDelete(b, w.queue()) // the last: see part.last
+		b = queue.AppendDelete(b, w.queue()) // must be last; see proposer.Part.Last
 	}
 	e := peer.LogEntry{Index: w.index, Term: w.term, Data: b}
 	w.apply(e)
@@ -131,8 +129,8 @@ func (w *logWriter) refusals() (out []queue.Refusal) {
 	return out
 }
 
-// origin is the next batch of some node; or one again, one too early, one of a
-// session that is over.
+// origin usually returns the next batch of a random node, and sometimes a duplicate, a premature batch or one
+// from an ended incarnation.
 func (w *logWriter) origin() queue.Origin {
 	node := uint32(1 + w.rng.IntN(3))
 	o := w.origins[node]
@@ -181,12 +179,12 @@ func (w *logWriter) ops() (ops []byte) {
 func (w *logWriter) content() []byte {
 	n := w.rng.IntN(300)
 	if w.oneIn(100) {
-		n = 40 << 10 // more than is copied
+		n = 40 << 10 // too large to be copied
 	}
 	return append(mq.NewContent("x", "key", []byte{0, 0}, n), bytes.Repeat([]byte{byte(w.rng.IntN(256))}, n)...)
 }
 
-// apply takes the entry over into what replicas have to come to.
+// apply applies the entry to the expected state.
 func (w *logWriter) apply(e peer.LogEntry) {
 	var fx queue.Effects
 	if err := w.state.Apply(e.Term, e.Data, &fx); err != nil {

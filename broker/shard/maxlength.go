@@ -25,7 +25,7 @@ type queueLength struct {
 // BodySense selects the data that leaders need about messages on disk.
 func BodySense() segment.Sense { return segment.Sense{Weigh: bodySize32, Flags: queue.StatesPriority} }
 
-// bodySize32 is a stored message's size for a limit in bytes: its body without its properties.
+// bodySize32 returns the size that counts against a byte limit: the body without the properties.
 func bodySize32(content []byte) uint32 { return uint32(len(mq.Content(content).Body())) }
 
 // trackSizes starts or stops tracking body sizes, according to the queue's limit in bytes. Reading sizes
@@ -67,12 +67,12 @@ func (ll *lengthLimits) applySizes(fx *queue.Effects) {
 	}
 }
 
-// excess is by how much a queue is over its limits.
+// excess is the amount by which a queue exceeds its limits.
 type excess struct{ messages, bytes int64 }
 
 func (e excess) any() bool { return e.messages > 0 || e.bytes > 0 }
 
-// subtract takes one message off.
+// subtract deducts one message.
 func (e *excess) subtract(q *ledQueue, seq mq.Seq) {
 	e.messages--
 	if q.length.sizes != nil {
@@ -98,7 +98,7 @@ func (ll *lengthLimits) excess(q *ledQueue, st *queue.Queue) (e excess) {
 	return e
 }
 
-// readyBytes is the size of the ready bodies of a queue with a limit in bytes. Checked-out messages do not
+// readyBytes returns the size of the ready bodies of a queue with a byte limit. Checked-out messages do not
 // count (RabbitMQ, "Queue Length Limit").
 func (q *ledQueue) readyBytes() int64 { return q.length.sizes.Total - q.length.sizes.Held }
 
@@ -129,7 +129,7 @@ func limitsOf(r arguments.Rules) limits {
 	return limits{r.MaxLength, r.MaxBytes, r.Bury}
 }
 
-// declaredLimits are the limits that hold whatever the policies are. A policy can only make them stricter.
+// declaredLimits returns the limits set by the queue's arguments. A policy can only make them stricter.
 func (q *ledQueue) declaredLimits() limits {
 	return limitsOf(arguments.RulesOf(&meta.Queue{Args: q.rec.Args}))
 }
@@ -201,7 +201,7 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 	return refusals
 }
 
-// refusingQueue returns a queue if it is one that refuses.
+// refusingQueue returns the queue if it may refuse a message with these flags, or nil.
 func (ll *lengthLimits) refusingQueue(id mq.QueueID, flags uint8) *ledQueue {
 	if flags&queue.Refusable == 0 {
 		return nil
@@ -218,7 +218,7 @@ func (ll *lengthLimits) isCapacityUnknown(q *ledQueue) bool {
 	return q.rules.Refuse && ll.l.arrivals.isAwaited(q.id)
 }
 
-// capacityOf returns the capacity that a batch finds.
+// capacityOf returns the capacity available to a batch.
 func (ll *lengthLimits) capacityOf(q *ledQueue, unconfirmed bool) capacity {
 	r := capacity{batch: ll.admissions, limits: limitsOf(q.rules), credit: int64(q.d.Credit()), taken: admitted{id: q.id}}
 	if unconfirmed {
@@ -264,8 +264,8 @@ func (r *capacity) take(bodyBytes int64) bool {
 	return true
 }
 
-// canDeadLetterRefused reports whether the next refused message is dead-lettered. If too many are withdrawn, it is only
-// refused: its publisher knows, and a full queue must not grow.
+// canDeadLetterRefused reports whether the next refused message is dead-lettered. If too many are withdrawn,
+// it is only refused: its publisher is notified, and a full queue must not grow.
 func (ll *lengthLimits) canDeadLetterRefused(q *ledQueue) bool {
 	return q.length.capacity.limits.deadLetter && int64(q.d.Withdrawn())+q.length.admitted.deadLettered+q.length.capacity.taken.deadLettered < int64(ll.withdrawnMax())
 }

@@ -16,16 +16,16 @@ import (
 
 // Operators move messages to other queues, copy them, and delete them. A moved message is withdrawn and
 // handed over (broker/shard/handover); the log records that before it is sent. It leaves its queue when the
-// destinations have it. If they do not take it, it stays at its place.
+// destinations have it. If they refuse it, it keeps its position.
 
-// messageKey names a message of a group.
+// messageKey identifies a message within a group.
 type messageKey struct {
 	queue mq.QueueID
 	seq   mq.Seq
 }
 
 const (
-	// MoveMax is how many messages one request names.
+	// MoveMax is the maximum number of messages in one request.
 	MoveMax = 256
 	// concurrentMovesMax is how many requests a leader serves concurrently.
 	concurrentMovesMax = 32
@@ -45,8 +45,8 @@ type moveJob struct {
 	id       uint64
 	queue    mq.QueueID
 	seqs     []mq.Seq
-	outcomes []byte // of each
-	left     int    // that have none yet
+	outcomes []byte // one per seq
+	left     int    // seqs without an outcome
 }
 
 // serveMove responds when the outcome for each message is known. The request may arrive twice.
@@ -111,7 +111,7 @@ func (mv *moves) withdraw(q *ledQueue, job *moveJob, deletes bool) (free []mq.Se
 		case q.d.Held(seq) && !leaves:
 			job.set(i, peer.MessageHeld)
 			continue
-		case leaves && x.Blocked(): // the courier reports that only once
+		case leaves && x.Blocked(): // the sender reports that only once
 			job.set(i, peer.MessageWaits)
 			continue
 		case !leaves:

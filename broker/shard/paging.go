@@ -10,7 +10,7 @@ import (
 // The bodies of a deep queue are on disk, and no code waits for the disk with mu held. Code that needs
 // such a body requests it and returns. The queue is touched when the body is in memory.
 
-// bodyOwner is a Replica as the segment.Owner of its bodies.
+// bodyOwner adapts a Replica to segment.Owner.
 type bodyOwner struct{ s *Replica }
 
 func (p bodyOwner) Lock()   { p.s.mu.Lock() }
@@ -60,7 +60,7 @@ func (s *Replica) newBodies() (bodies *segment.Store) {
 	return bodies
 }
 
-// Hurry permanently ends Apply's waits for the disk, because closing the replica waits for Apply.
+// StopWaiting permanently stops Apply from waiting for the disk, because closing the replica waits for Apply.
 func (s *Replica) Hurry() {
 	if s.folder != nil {
 		s.folder.Hurry()

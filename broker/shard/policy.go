@@ -118,7 +118,7 @@ func (ps *policies) requestCurrent(ctx context.Context, confirmation uint64) {
 	}
 }
 
-// applyConfirmation handles the response to confirmation number asked.
+// applyConfirmation handles the result of a confirmation.
 func (ps *policies) applyConfirmation(now meta.Current, confirmation uint64, covered map[mq.NodeID]queue.Origin) {
 	ps.stop()
 	waiting := ps.waiting
@@ -134,7 +134,7 @@ func (ps *policies) applyConfirmation(now meta.Current, confirmation uint64, cov
 	ps.l.dispatch()
 }
 
-// markLate ends the waits for confirmation number asked, if it is still open.
+// markLate ends the waits for a confirmation, if it is still open.
 func (ps *policies) markLate(confirmation uint64) {
 	if ps.requested != confirmation || ps.cancel == nil {
 		return

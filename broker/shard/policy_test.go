@@ -13,7 +13,7 @@ import (
 	"warren/mq"
 )
 
-// isolatedLane is the lane of a node that reaches no other.
+// isolatedLane is the lane of a node without peers.
 type isolatedLane struct{ peer.Lane }
 
 func (isolatedLane) Self() mq.NodeID              { return "node" }
@@ -22,7 +22,7 @@ func (isolatedLane) Peers() []mq.NodeID           { return nil }
 func (isolatedLane) Dead(mq.NodeID) bool          { return false }
 func (isolatedLane) Away(mq.NodeID) time.Duration { return 0 }
 
-// racingHost has metadata that change just after they were confirmed.
+// racingHost changes its metadata immediately after confirming them.
 type racingHost struct {
 	Host
 	view   *meta.View

@@ -23,17 +23,16 @@ import (
 	"warren/storage/vfs"
 )
 
-// stressGroup is a group on two nodes with little memory and bad disks: one log,
-// which each applies at its own pace, takes snapshots of, gets from the other's
-// snapshot, loses to a crash and reads again, while consumers read.
+// stressGroup simulates a group on two nodes with little memory and faulty disks. Each node applies the
+// shared log at its own pace, takes and installs snapshots, crashes and replays, while consumers read.
 type stressGroup struct {
 	t          *testing.T
-	rand       *rand.Rand // the test's own goroutine's
+	rand       *rand.Rand // used only by the test goroutine
 	nodes      [2]*stressNode
-	ids        mq.QueueID   // given to queues so far
-	liveQueues []mq.QueueID // of those that are not deleted
+	ids        mq.QueueID // last assigned queue id
+	liveQueues []mq.QueueID
 
-	mu      sync.Mutex // what follows is read by consumers
+	mu      sync.Mutex // guards the following, which consumers read
 	log     []peer.LogEntry
 	want    *queue.State
 	digests []uint64 // by index
@@ -45,38 +44,38 @@ const (
 	stressMax    = 4 * stressBudget
 )
 
-// stressNode is a node in one run after the other.
+// stressNode is a node across its restarts.
 type stressNode struct {
 	*bareShard
 	p            *stressGroup
 	dir          string
-	appliedIndex uint64 // applied
+	appliedIndex uint64
 	stopped      chan struct{}
 	readers      sync.WaitGroup
 	saving       sync.WaitGroup
 
-	mu               sync.Mutex // of what the disk goes by
+	mu               sync.Mutex // guards the following fault injection state
 	disk             *vfs.Mem
 	rand             *rand.Rand
-	failOneIn        int    // one call in so many does; 0: none
-	failed           bool   // one did, of this run
-	full             bool   // nothing can be written
-	crashAfter       int    // calls left before the crash; 0: none is due
-	compacted        uint64 // the log may be cut up to here: a snapshot stands for it
+	failOneIn        int    // one in this many calls fails; 0 disables failures
+	failed           bool   // a call has failed since the last restart
+	full             bool   // writes fail
+	crashAfter       int    // calls left before the crash; 0 if none is scheduled
+	compacted        uint64 // a snapshot covers the log up to this index
 	crashed          *vfs.Mem
-	compactedAtCrash uint64 // cut when it crashed
-	reads            int    // messages that consumers had
+	compactedAtCrash uint64
+	reads            int // messages read by consumers
 }
 
-var errInjected = errors.New("no")
+var errInjected = errors.New("injected fault")
 
-// inject is what a node's disk does instead of what it was asked for.
+// inject returns the fault injector of a node's disk.
 func (n *stressNode) inject(disk *vfs.Mem) func(op vfs.Op, name string) error {
 	return func(op vfs.Op, _ string) error {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		if disk != n.disk {
-			return nil // of an earlier run
+			return nil // a disk from before the last restart
 		}
 		if n.crashAfter > 0 {
 			if n.crashAfter--; n.crashAfter == 0 {
@@ -84,7 +83,7 @@ func (n *stressNode) inject(disk *vfs.Mem) func(op vfs.Op, name string) error {
 			}
 		}
 		switch op {
-		case vfs.OpRead: // would be damage
+		case vfs.OpRead: // a failed read would count as corruption
 			return nil
 		case vfs.OpCreate, vfs.OpWrite, vfs.OpLink, vfs.OpMkdir:
 			if n.full {
@@ -99,7 +98,7 @@ func (n *stressNode) inject(disk *vfs.Mem) func(op vfs.Op, name string) error {
 	}
 }
 
-// open begins a run of a node, with what its disk has.
+// open starts a node on a disk.
 func (n *stressNode) open(disk *vfs.Mem) {
 	t, log := n.p.t, slog.New(slog.DiscardHandler)
 	n.mu.Lock()
@@ -121,7 +120,7 @@ func (n *stressNode) open(disk *vfs.Mem) {
 	n.openShard()
 }
 
-// openShard makes the node's shard anew, of the newest snapshot.
+// openShard creates the node's shard from its newest snapshot.
 func (n *stressNode) openShard() {
 	t := n.p.t
 	folder, err := n.pager.Folder(path.Join(n.dir, "segments"))
@@ -141,7 +140,7 @@ func (n *stressNode) openShard() {
 	}
 	n.mu.Lock()
 	if n.appliedIndex < n.compactedAtCrash {
-		t.Errorf("the newest snapshot is of %d, and the log was cut up to %d", n.appliedIndex, n.compactedAtCrash)
+		t.Errorf("newest snapshot is at %d, but the log was compacted to %d", n.appliedIndex, n.compactedAtCrash)
 	}
 	n.compacted = n.appliedIndex
 	n.mu.Unlock()
@@ -152,7 +151,6 @@ func (n *stressNode) openShard() {
 	}
 }
 
-// closeShard ends the node's shard, as the end of its group does.
 func (n *stressNode) closeShard() {
 	n.saving.Wait()
 	close(n.stopped)
@@ -160,18 +158,17 @@ func (n *stressNode) closeShard() {
 	n.Close()
 }
 
-// restart is a crash and what follows it.
+// restart simulates a crash and recovery.
 func (n *stressNode) restart(disk *vfs.Mem) {
 	n.mu.Lock()
-	n.full = false // who waits for room may go
+	n.full = false // unblock writers that wait for free space
 	n.mu.Unlock()
 	n.closeShard()
 	n.pager.Close()
 	n.open(disk)
 }
 
-// consume reads messages as a leader does, and sees that they are those that
-// were published.
+// consume reads messages as a leader does, and checks them against those published.
 func (n *stressNode) consume(s *Replica, stopped <-chan struct{}, r *rand.Rand) {
 	for {
 		select {
@@ -207,7 +204,7 @@ func (n *stressNode) readRun(s *Replica, id mq.QueueID, from mq.Seq, count int) 
 		}
 		rec, there := s.bodies.Get(uint64(id), uint64(seq))
 		if !there {
-			n.p.t.Errorf("message %d of queue %d is not there", seq, id)
+			n.p.t.Errorf("message %d of queue %d is missing", seq, id)
 			return
 		}
 		n.checkRecord(id, seq, rec)
@@ -232,8 +229,7 @@ func (n *stressNode) checkRecord(id mq.QueueID, seq mq.Seq, r segment.Record) {
 	}
 }
 
-// scanAll sees that a scan visits in order what is there from its beginning to
-// its end, each once.
+// scanAll checks that a scan visits, once and in order, every message that is live throughout it.
 func (n *stressNode) scanAll(s *Replica, id mq.QueueID) {
 	var before, visited []mq.Seq
 	for seq, ok := s.state.Queue(id).Next(1); ok; seq, ok = s.state.Queue(id).Next(seq + 1) {
@@ -246,7 +242,7 @@ func (n *stressNode) scanAll(s *Replica, id mq.QueueID) {
 		st := s.state.Queue(id)
 		for _, seq := range before {
 			if _, found := slices.BinarySearch(visited, seq); !found && st != nil && st.Live(seq) {
-				n.p.t.Errorf("a scan of queue %d passed %d over", id, seq)
+				n.p.t.Errorf("a scan of queue %d skipped %d", id, seq)
 				return
 			}
 		}
@@ -281,7 +277,7 @@ func (p *stressGroup) publish() {
 	p.commit(entry)
 }
 
-// messages are those of a batch: of some size, to some queues, a few of them big.
+// messages returns the operations of a random batch, with varied sizes and queues.
 func (p *stressGroup) messages() (ops []byte) {
 	r := p.rand
 	sizes := [][]int{{0, 30, 200}, {200}, {3000}, {70 << 10}, {500 << 10}}[min(r.IntN(40)/9, r.IntN(5), 4)]
@@ -314,7 +310,7 @@ func (p *stressGroup) commit(entry []byte) {
 	p.digests = append(p.digests, p.want.Digest())
 }
 
-// catchUp applies some of what a node has not applied, and looks at what it has.
+// catchUp applies up to limit entries and checks the node's state.
 func (n *stressNode) catchUp(limit int) {
 	t, p := n.p.t, n.p
 	for ; n.appliedIndex < uint64(len(p.log)) && limit > 0; limit-- {
@@ -324,7 +320,7 @@ func (n *stressNode) catchUp(limit int) {
 	n.Replica.mu.Lock()
 	defer n.Replica.mu.Unlock()
 	if n.appliedIndex > 0 && n.state.Digest() != p.digests[n.appliedIndex] {
-		t.Fatalf("the state at %d is not that of the log", n.appliedIndex)
+		t.Fatalf("digest at index %d differs from the expected state", n.appliedIndex)
 	}
 	if err := snapformat.CheckBodies(n.state, n.bodies); err != nil {
 		t.Fatalf("at %d: %v", n.appliedIndex, err)
@@ -334,7 +330,7 @@ func (n *stressNode) catchUp(limit int) {
 	}
 }
 
-// snapshot takes one, and writes it while all goes on.
+// snapshot captures a snapshot and writes it in the background.
 func (n *stressNode) snapshot() {
 	if n.appliedIndex == 0 {
 		return
@@ -352,7 +348,7 @@ func (n *stressNode) snapshot() {
 			return
 		}
 		if _, err = snap.WriteTo(k); err != nil {
-			k.Cancel() // fails as well, on this disk
+			k.Cancel() // may fail too on this disk
 			return
 		}
 		if k.Close() == nil {
@@ -367,7 +363,7 @@ func (n *stressNode) markCompacted(at uint64) {
 	n.mu.Unlock()
 }
 
-// installSnapshot brings a node up by the other's newest snapshot.
+// installSnapshot installs the other node's newest snapshot.
 func (n *stressNode) installSnapshot(from *stressNode) {
 	list, err := from.snapshots.List()
 	if err != nil || len(list) == 0 || list[0].Index <= n.appliedIndex {
@@ -383,13 +379,13 @@ func (n *stressNode) installSnapshot(from *stressNode) {
 		return
 	}
 	id, err := n.receiveSnapshot(src, a)
-	a.Close(err == nil) // what stays is for the next one
+	a.Close(err == nil) // keep partial files for the next attempt
 	if err != nil {
 		return
 	}
 	at := src.Meta().Index
 	n.markCompacted(at)
-	if err := n.restore(id); err != nil { // ends the process
+	if err := n.restore(id); err != nil { // fatal in production
 		n.restart(n.disk.Crash(vfs.LoseNothing))
 		return
 	}
@@ -430,7 +426,7 @@ func (n *stressNode) receiveSnapshot(src *snapshot.Reader, a *snapshot.Arrival) 
 	return k.ID(), k.Close()
 }
 
-// copyFile sends a file that is lacking, or with luck less than all of it.
+// copyFile copies a missing file, and sometimes fails partway.
 func (n *stressNode) copyFile(src *snapshot.Reader, a *snapshot.Arrival, l snapshot.Lack) error {
 	in, err := src.OpenFile(l.Index)
 	if err != nil {
@@ -453,7 +449,7 @@ func (n *stressNode) copyFile(src *snapshot.Reader, a *snapshot.Arrival, l snaps
 	return a.Finish(l.Index)
 }
 
-// injectFault is something that happens to a node's disk.
+// injectFault enables a random disk fault.
 func (n *stressNode) injectFault() {
 	r := n.p.rand
 	n.mu.Lock()
@@ -476,7 +472,7 @@ func (n *stressNode) injectFault() {
 	}
 }
 
-// step is one thing that happens.
+// step performs one random action.
 func (p *stressGroup) step() {
 	i := p.rand.IntN(2)
 	n, other := p.nodes[i], p.nodes[1-i]
@@ -497,7 +493,7 @@ func (p *stressGroup) step() {
 	case 11:
 		<-time.After(time.Duration(p.rand.IntN(7000)) * time.Millisecond)
 	case 12:
-		if p.rand.IntN(3) == 0 && !n.hasFault() { // the group is closed and opened again, in one process
+		if p.rand.IntN(3) == 0 && !n.hasFault() { // reopen the group without a restart
 			n.closeShard()
 			n.openShard()
 		}
@@ -519,7 +515,7 @@ func (p *stressGroup) step() {
 	}
 }
 
-// lag has a node fall behind the other one, and be brought up by its snapshots.
+// lag makes a node fall behind the other and catch up from its snapshots.
 func (n *stressNode) lag(other *stressNode) {
 	for range 1 + n.p.rand.IntN(3) {
 		n.p.publish()
@@ -527,7 +523,7 @@ func (n *stressNode) lag(other *stressNode) {
 		other.snapshot()
 		if other.saving.Wait(); n.p.rand.IntN(2) == 0 {
 			n.p.publish()
-			other.catchUp(1) // there is more in its files than its snapshot has
+			other.catchUp(1) // its files now contain more than its snapshot
 		}
 		n.installSnapshot(other)
 	}
@@ -539,8 +535,8 @@ func (n *stressNode) hasFault() bool {
 	return n.failOneIn > 0 || n.full || n.crashAfter > 0
 }
 
-// finish lets a node's disk be, and sees that everything is there, that memory
-// is within its budget, and that nothing is left when it is closed.
+// finish clears all faults and checks that every message is readable, that memory is within budget, and that
+// closing leaves nothing behind.
 func (n *stressNode) finish() {
 	t := n.p.t
 	n.mu.Lock()
@@ -550,7 +546,7 @@ func (n *stressNode) finish() {
 	for _, id := range n.state.Queues() {
 		st := n.state.Queue(id)
 		for seq, ok := st.Next(1); ok; seq, ok = st.Next(seq + 1) {
-			eventually(t, "a message to be here", func() bool {
+			eventually(t, "a message to be loaded", func() bool {
 				n.Replica.mu.Lock()
 				defer n.Replica.mu.Unlock()
 				before := n.reads
@@ -565,10 +561,10 @@ func (n *stressNode) finish() {
 	segments := path.Join(n.dir, "segments")
 	eventually(t, "the segments to be removed", func() bool {
 		left, err := n.disk.List(segments)
-		return err == nil && (n.failed || len(left) <= 2) // that are written to
+		return err == nil && (n.failed || len(left) <= 2) // the active segments may remain
 	})
 	if hot := n.pager.Stats().HotBytes; hot != 0 {
-		t.Errorf("%d bytes are counted of a store that is closed", hot)
+		t.Errorf("HotBytes = %d after Close, want 0", hot)
 	}
 	n.pager.Close()
 }

@@ -15,7 +15,7 @@ import (
 // QueueStats holds a node's statistics of one queue.
 type QueueStats struct {
 	ID             mq.QueueID
-	Led            bool // the node leads: only then it knows the next three
+	Led            bool // the node leads; the next three fields are valid only then
 	Ready, Unacked uint64
 	Consumers      uint32
 	Messages       mq.MessageStats // while this node led
@@ -35,7 +35,7 @@ type QueueStats struct {
 	ChangedMs   int64  // when that was, on the wall clock; 0 if never
 }
 
-// Sample holds the numbers of a queue that have a history.
+// Sample holds the values of a queue that are recorded over time.
 type Sample struct {
 	Depth
 	Messages mq.MessageStats
@@ -83,7 +83,7 @@ type queueSampling struct {
 
 func (sc *statistics) stop() { sc.former.save(sc.l.queues) }
 
-// Depth is how many messages are in some queues.
+// Depth counts the messages in one or more queues.
 type Depth struct{ Ready, Unacked uint64 }
 
 // Add adds the depth of other queues.
@@ -96,7 +96,7 @@ type queueCount struct {
 	Depth
 	unackedBytes uint64
 	messages     mq.MessageStats
-	changedMs    int64 // when it was sampled; 0 if the leader has only found it
+	changedMs    int64 // when it was sampled; 0 if it was only counted at the start of the term
 }
 
 // sample returns the last sample of ChangedQueues, possibly from an earlier term.
@@ -158,7 +158,7 @@ func (sc *statistics) markChanged(q *ledQueue) {
 	}
 }
 
-// sampleChanged updates the sums for at most max changed queues, and calls show for each.
+// sampleChanged updates the sums for at most max changed queues, and calls visit for each.
 func (sc *statistics) sampleChanged(max int, visit func(q *ledQueue, before Sample, now Depth)) {
 	n, nowMs := min(max, len(sc.changed)), sc.nowMs()
 	for _, q := range sc.changed[:n] {
@@ -203,8 +203,7 @@ func (s *Replica) ChangedQueues(max int) (all []QueueStats) {
 	return all
 }
 
-// Busy are the queues that hold messages, if this node leads, and those that clients have
-// used while it did.
+// Busy returns the queues that hold messages, if this node leads, and those that clients used while it led.
 func (s *Replica) Busy() (all []mq.QueueID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -280,8 +279,8 @@ func (sc *statistics) addRemovals(x *QueueStats, counting bool) {
 	}
 }
 
-// The size of unacknowledged messages is estimated from this many of them: for a request about their
-// queue, and for the sum over all queues.
+// The size of unacknowledged messages is estimated from a sample of this many: for one queue's statistics,
+// and for the sum over all queues.
 const (
 	sizeSampleMax       = 1000
 	sizeSampleForSumMax = 16
@@ -312,7 +311,7 @@ func (sc *statistics) bytesOf(id mq.QueueID, st peer.QueueStat, sampleSize int) 
 	return b
 }
 
-// unackedBytesOf is a queue's part of UnackedBytes.
+// unackedBytesOf returns a queue's share of UnackedBytes.
 func (sc *statistics) unackedBytesOf(id mq.QueueID, st peer.QueueStat) uint64 {
 	if st.Unacked == 0 {
 		return 0
@@ -320,7 +319,7 @@ func (sc *statistics) unackedBytesOf(id mq.QueueID, st peer.QueueStat) uint64 {
 	return sc.bytesOf(id, st, sizeSampleForSumMax).Unacked
 }
 
-// UnackedBytes is the size of the bodies that consumers hold, of the queues that this node dispatches.
+// UnackedBytes returns the size of the unacknowledged bodies in the queues that this node leads.
 func (s *Replica) UnackedBytes() (sum uint64) {
 	s.withLeader(func(l *leader) { sum = l.statistics.sumUnackedBytes() })
 	return sum
@@ -336,8 +335,8 @@ func (sc *statistics) sumUnackedBytes() uint64 {
 	return sum
 }
 
-// Load is how many queues of a View this node dispatches, how many messages are in them,
-// and how many bytes of bodies. Exchanges' internal queues do not count.
+// Load returns how many queues of v this node leads, their depth, and the size of their bodies. Exchanges'
+// internal queues are excluded.
 func (s *Replica) Load(v *meta.View) (queues uint64, held Depth, bytes uint64) {
 	s.withLeader(func(l *leader) { queues, held, bytes = l.statistics.load(v) })
 	return queues, held, bytes
@@ -423,8 +422,8 @@ func (f *formerQueues) restore(q *ledQueue) {
 	}
 }
 
-// heads are the timestamps of oldest messages that are on disk. They are read one at a time, so
-// that consumers do not wait behind the reads for a list of queues, and each once.
+// heads caches the timestamps of oldest messages that are on disk. Each is read once, and one at a time, so
+// that listing queues does not delay consumers' reads.
 type heads struct {
 	of      map[mq.QueueID]storedHead
 	wanted  []mq.QueueID // each at most once

@@ -45,7 +45,7 @@ func (t *idleTime) stop() {
 	}
 }
 
-// endMs is the end by the wall clock, for display; 0 while the time does not run.
+// endMs returns the wall clock time of the expiry, for display, or 0 if the timer is stopped.
 func (t *idleTime) endMs(nowMs func() int64) int64 {
 	if !t.isRunning() {
 		return 0

@@ -29,18 +29,19 @@ const (
 )
 
 var (
-	// ErrNotLead means that another node leads the group, or may.
+	// ErrNotLeader is returned if another node leads the group, or may lead it.
 	ErrNotLead = errors.New("another node is the leader of the queue's group")
 	errBusy    = errors.New("the queue has dead-lettered or moved messages that have not reached their target queues")
 	errNotAway = errors.New("the queue was deleted, or a later move has begun")
 	errTooLong = errors.New("the queue has a message that is too large to move to another group")
 )
 
-// regroups takes queues out of this group and into it.
+// regroups relocates queues out of this group and into it.
 type regroups struct {
 	featureBase
 	leaving map[mq.QueueID]chan []byte // closed at the end of the term; gets nil if the queue did not leave
-	// fenced are queues that are away, or about to be, and may stay. Batches for them wait: the log would refuse them.
+	// fenced are the queues that are away, or about to be, and may stay. Batches for them wait, because the
+	// log would refuse them.
 	fenced map[mq.QueueID]bool
 }
 
@@ -129,7 +130,7 @@ func (s *Replica) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq,
 	return messages, seq, nil
 }
 
-// Pause stops the deliveries of a queue until GoOn.
+// Pause stops the deliveries of a queue until Unpause.
 func (s *Replica) Pause(id mq.QueueID) error {
 	err := ErrNotLead
 	s.withLeader(func(l *leader) { err = l.regroups.pause(id) })
@@ -145,7 +146,7 @@ func (rg *regroups) pause(id mq.QueueID) error {
 	return nil
 }
 
-// GoOn ends Pause. A queue that is away stays away until the metadata show its group.
+// Unpause ends Pause. A queue that is away stays away until the metadata show its group.
 func (s *Replica) GoOn(id mq.QueueID) { s.withLeader(func(l *leader) { l.regroups.unpause(id) }) }
 
 func (rg *regroups) unpause(id mq.QueueID) {
@@ -282,7 +283,7 @@ func (rg *regroups) applyStep(r *queue.Regrouped) {
 	}
 }
 
-// Regrouped handles the end, in the metadata, of a queue's move from or to this group.
+// QueueRelocated is called when the metadata show the end of a queue's move from or to this group.
 func (s *Replica) Regrouped(c *meta.QueueRegrouped) {
 	s.withLeader(func(l *leader) { l.regroups.queueRelocated(c) })
 }
@@ -303,7 +304,7 @@ func (rg *regroups) queueRelocated(c *meta.QueueRegrouped) {
 	rg.l.dispatch()
 }
 
-// reopen admits the batches that wait for a shut queue.
+// reopen admits the batches that wait for a fenced queue.
 func (rg *regroups) reopen(id mq.QueueID) {
 	if rg.fenced[id] {
 		delete(rg.fenced, id)
@@ -317,7 +318,7 @@ func (rg *regroups) resolveAway(id mq.QueueID) {
 	v, st := rg.host.View(), rg.state.Queue(id)
 	rec := v.QueueByID(id)
 	if rec == nil && v.Index() >= meta.DeclaredAt(id) {
-		rg.reopen(id) // it is deleted, and swept away
+		rg.reopen(id) // it is deleted; Sweep removes it
 	}
 	if rec == nil || st == nil || !st.Away() || v.Index() < meta.AttemptedAt(st.Attempt()) {
 		return
@@ -377,7 +378,7 @@ func (c *core) isStray(v *meta.View, id mq.QueueID) bool {
 	return !c.state.Queue(id).Away() && c.livesElsewhere(v, id)
 }
 
-// start shuts the queues that are away, until the leader knows whether they stay.
+// start fences the queues that are away, until the leader knows whether they stay.
 func (rg *regroups) start() {
 	rg.state.EachWandered(func(q *queue.Queue) {
 		if q.Away() {
@@ -386,8 +387,8 @@ func (rg *regroups) start() {
 	})
 }
 
-// resolveAllAway is resolveAway for all queues, and looks for queues whose departure was lost. A new leader
-// calls it, and so does Sweep.
+// resolveAllAway calls resolveAway for all queues, and looks for queues whose departure was lost. It is
+// called by a new leader and by Sweep.
 func (rg *regroups) resolveAllAway() {
 	rg.state.EachWandered(func(q *queue.Queue) { rg.resolveAway(q.ID()) })
 	if len(rg.findLostDepartures(rg.host.View())) > 0 {

@@ -62,9 +62,8 @@ func (ar *arrivals) awaitReports(q *ledQueue) {
 // unknownArrival is later than any index that a node reports, unless the node is lost.
 const unknownArrival = ^uint64(0) - 1
 
-// arrivedAt is the metadata index at which a queue came to this group, 0 if it has always been here. A
-// View that is older than the queue's last attempt is no evidence: it may have the queue here from an
-// earlier stay.
+// arrivedAt returns the metadata index at which a queue came to this group, or 0 if it has always been here.
+// A View older than the queue's last attempt proves nothing: it may have the queue here from an earlier stay.
 func (ar *arrivals) arrivedAt(q *ledQueue) uint64 {
 	st := ar.state.Queue(q.id)
 	if st == nil || st.Attempt() == 0 {
@@ -259,7 +258,7 @@ func (ar *arrivals) applyReport(x *queueReport) {
 	}
 	ar.l.consumers.reconcile(q, x.incarnation, named, holds)
 	if st := ar.state.Queue(q.id); st != nil {
-		for _, r := range x.returns { // before anything is dispatched, so they keep their place
+		for _, r := range x.returns { // before any dispatch, so they keep their positions
 			k := dispatch.Key{Incarnation: x.incarnation, Consumer: r.Consumer}
 			q.d.Claim(k, r.Seqs, st)
 			ar.l.returns.handleReturn(q, r.kind, k, r.Seqs)

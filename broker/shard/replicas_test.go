@@ -14,13 +14,13 @@ import (
 	"warren/storage/vfs"
 )
 
-// testReplica is one of several shards that are fed the same log.
+// testReplica is one of several shards that apply the same log.
 type testReplica struct {
 	*Replica
 	t     *testing.T
 	pager *segment.Pager
-	runs  int // how often it began anew
-	// saved is its latest snapshot, and how many entries are in it.
+	runs  int // number of resets
+	// saved is its latest snapshot, which covers this many entries.
 	saved   []byte
 	entries int
 }
@@ -33,7 +33,7 @@ func newTestReplica(t *testing.T) *testReplica {
 	return w
 }
 
-// reset makes the shard anew, with nothing in it.
+// reset replaces the shard with an empty one.
 func (w *testReplica) reset() {
 	if w.Replica != nil {
 		w.Close()
@@ -46,7 +46,7 @@ func (w *testReplica) reset() {
 	w.Replica = New(1, Options{NowMs: func() int64 { return 0 }, Folder: folder, Log: slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
 }
 
-// save makes a snapshot, which has so many entries of the log.
+// save takes a snapshot that covers the given number of entries.
 func (w *testReplica) save(entries int) {
 	snap, err := w.Snapshot()
 	if err != nil {
@@ -60,7 +60,7 @@ func (w *testReplica) save(entries int) {
 	w.saved, w.entries = b.Bytes(), entries
 }
 
-// load takes over a snapshot and the log after it.
+// load restores a snapshot and applies the entries after it.
 func (w *testReplica) load(snapshot []byte, after []peer.LogEntry) {
 	if snapshot != nil {
 		if err := w.Restore(bytes.NewReader(snapshot)); err != nil {
@@ -70,15 +70,13 @@ func (w *testReplica) load(snapshot []byte, after []peer.LogEntry) {
 	w.Apply(after)
 }
 
-// checksums says what the shard has come to.
 func (w *testReplica) checksums() (hash, digest uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.state.Hash(), w.state.Digest()
 }
 
-// wantBodies holds the shard's messages, in memory or on disk, against those
-// that the log makes.
+// wantBodies compares the shard's messages, in memory and on disk, with want.
 func (w *testReplica) wantBodies(want map[bodyKey]body) {
 	w.t.Helper()
 	w.mu.Lock()
@@ -109,7 +107,7 @@ func TestReplicasAgreeAtEveryIndex(t *testing.T) {
 				for i, w := range replicas {
 					w.Apply([]peer.LogEntry{e})
 					if h, d := w.checksums(); h != hash || d != digest {
-						t.Fatalf("entry %d: replica %d has come to %x, %x; want %x, %x", e.Index, i, h, d, hash, digest)
+						t.Fatalf("entry %d: replica %d has hash and digest %x, %x; want %x, %x", e.Index, i, h, d, hash, digest)
 					}
 				}
 				w, other := replicas[log.rng.IntN(3)], replicas[log.rng.IntN(3)]
@@ -119,7 +117,7 @@ func TestReplicasAgreeAtEveryIndex(t *testing.T) {
 				case 1: // a restart
 					w.reset()
 					w.load(w.saved, log.entries[w.entries:])
-				case 2: // it was behind, and gets another one's snapshot
+				case 2: // install another replica's snapshot
 					if other.saved != nil {
 						w.load(other.saved, log.entries[other.entries:])
 					}
@@ -134,7 +132,7 @@ func TestReplicasAgreeAtEveryIndex(t *testing.T) {
 				for _, m := range w.Consistency().Digests {
 					for _, other := range replicas[0].Consistency().Digests {
 						if m.Index == other.Index && m != other {
-							t.Errorf("replica %d has another digest at %d", i, m.Index)
+							t.Errorf("replica %d has a different digest at %d", i, m.Index)
 						}
 					}
 				}
@@ -156,6 +154,6 @@ func TestReturnUpdatesDeferredReport(t *testing.T) {
 	r.returnLate(1, &peer.Unacked{Queue: 6, Consumer: 2, Seqs: []mq.Seq{3}})
 	r.returnLate(1, &peer.Unacked{Queue: 5, Consumer: 3, Seqs: []mq.Seq{3}})
 	if got := x.held[0].Seqs; !slices.Equal(got, []mq.Seq{3, 5}) {
-		t.Fatalf("%v are held", got)
+		t.Fatalf("held = %v, want [3 5]", got)
 	}
 }

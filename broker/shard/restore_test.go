@@ -22,7 +22,7 @@ import (
 	"warren/storage/vfs"
 )
 
-// bareShard is a shard without a leader, on files of its own.
+// bareShard is a shard without a leader, with its own files.
 type bareShard struct {
 	*Replica
 	fs        vfs.FS
@@ -52,7 +52,7 @@ func newBareShard(t testing.TB, fs vfs.FS, dir string) *bareShard {
 	return r
 }
 
-// Stored is a message as it is kept.
+// stored returns the stored form of a message.
 func stored(body string) []byte {
 	return append(mq.NewContent("", "q", []byte{0, 0}, len(body)), body...)
 }
@@ -100,7 +100,7 @@ func (r *bareShard) save(t testing.TB) string {
 	return k.ID()
 }
 
-// load restores a snapshot of its own.
+// load restores one of the shard's own snapshots.
 func (r *bareShard) load(t testing.TB, id string) error {
 	t.Helper()
 	in, err := r.snapshots.LocalOpen(id)
@@ -111,7 +111,7 @@ func (r *bareShard) load(t testing.TB, id string) error {
 	return r.Restore(in)
 }
 
-// content is every message of the replica, from disk if it must.
+// content returns a dump of all messages, loading them from disk if necessary.
 func (r *bareShard) content(t testing.TB) string {
 	t.Helper()
 	var b strings.Builder
@@ -119,8 +119,8 @@ func (r *bareShard) content(t testing.TB) string {
 		for seq, ok := r.state.Queue(id).Next(1); ok; seq, ok = r.state.Queue(id).Next(seq + 1) {
 			var rec segment.Record
 			var there bool
-			eventually(t, "a message to be here", func() bool {
-				r.mu.Lock() // it may be paged out again as soon as this is given back
+			eventually(t, "a message to be loaded", func() bool {
+				r.mu.Lock() // the message may be paged out again after the unlock
 				defer r.mu.Unlock()
 				if r.damaged == nil && !r.bodies.Here(uint64(id), uint64(seq)) {
 					return false
@@ -136,7 +136,7 @@ func (r *bareShard) content(t testing.TB) string {
 	return b.String()
 }
 
-// newFilledShard is a replica with three queues, of which some is on disk.
+// newFilledShard returns a replica with three queues, partly on disk.
 func newFilledShard(t testing.TB) *bareShard {
 	r := newBareShard(t, vfs.NewMem(), "/data/1")
 	for q := mq.QueueID(1); q <= 3; q++ {
@@ -152,9 +152,9 @@ func TestCloseRemovesSegments(t *testing.T) {
 	r := newFilledShard(t)
 	segments := path.Join(r.dir, "segments")
 	eventually(t, "bodies to be paged out", func() bool { names, _ := r.fs.List(segments); return len(names) > 0 })
-	r.save(t) // which has a file of its own
+	r.save(t) // the snapshot keeps its own file
 	r.Close()
-	eventually(t, "the segments to go", func() bool { names, err := r.fs.List(segments); return err == nil && len(names) == 0 })
+	eventually(t, "the segments to be removed", func() bool { names, err := r.fs.List(segments); return err == nil && len(names) == 0 })
 }
 
 func TestLinkedSnapshotRoundTrip(t *testing.T) {
@@ -163,7 +163,7 @@ func TestLinkedSnapshotRoundTrip(t *testing.T) {
 	id := r.save(t)
 	r.drop(1, 1, 2500)
 	r.drop(2, 1, 2500)
-	again := newBareShard(t, r.fs, r.dir) // which empties the folder of segments
+	again := newBareShard(t, r.fs, r.dir) // this empties the segment folder
 	if err := again.load(t, id); err != nil {
 		t.Fatal(err)
 	}
@@ -179,7 +179,7 @@ func TestLinkedSnapshotRoundTrip(t *testing.T) {
 	again.batches = r.batches
 	again.enqueue(1, 2501, 2600)
 	if got := again.content(t); !strings.Contains(got, "2600 of queue 1") {
-		t.Error("it does not go on")
+		t.Error("a message enqueued after the restore is missing")
 	}
 }
 
@@ -190,7 +190,7 @@ func TestLinkedSnapshotDoesNoBodyIO(t *testing.T) {
 		r.enqueue(1, i*1000+1, i*1000+1000)
 	}
 	r.save(t)
-	r.pager.Close() // which may be in the middle of writing what the snapshot has written as well
+	r.pager.Close() // it may still be writing bodies that the snapshot has also written
 	written, read := 0, 0
 	count := func(op vfs.Op, name string) error {
 		switch {
@@ -209,7 +209,7 @@ func TestLinkedSnapshotDoesNoBodyIO(t *testing.T) {
 	}
 	fs.Inject(nil)
 	list, err := r.snapshots.Files(id)
-	if err != nil || written > 0 || read > len(list) { // their heads
+	if err != nil || written > 0 || read > len(list) { // one read per segment header
 		t.Errorf("%d writes, %d reads of %d segments, %v", written, read, len(list), err)
 	}
 	if got := again.pager.Stats(); got.HotBytes != 0 {
@@ -217,8 +217,7 @@ func TestLinkedSnapshotDoesNoBodyIO(t *testing.T) {
 	}
 }
 
-// transferSnapshot brings a snapshot to another store, as a follower pulls it and its Raft
-// makes one of its own of it.
+// transferSnapshot copies a snapshot to another store, as a follower does when it installs one.
 func transferSnapshot(in *snapshot.Reader, to *snapshot.Store) (id string, err error) {
 	a, err := to.Arrive(in.Files(), func(int64) error { return nil })
 	if err != nil {
@@ -274,7 +273,7 @@ func TestTransferredSnapshotIncludesSegments(t *testing.T) {
 	if other.content(t) != want {
 		t.Error("the messages differ")
 	}
-	id = other.save(t) // one of its own
+	id = other.save(t) // a local snapshot
 	last := newBareShard(t, other.fs, other.dir)
 	if err := last.load(t, id); err != nil {
 		t.Fatal(err)
@@ -358,7 +357,7 @@ func TestRestoreDetectsBodyMismatch(t *testing.T) {
 		id := r.save(t)
 		other := newBareShard(t, r.fs, r.dir)
 		if err := other.load(t, id); err == nil {
-			t.Error("state and bodies differ, and nobody noticed")
+			t.Error("Restore succeeded although state and bodies differ")
 		}
 	}
 }
@@ -389,18 +388,18 @@ func TestFailedRestoreLeavesShardUnchanged(t *testing.T) {
 			t.Fatalf("%s fails: %v", op, err)
 		}
 		if r.content(t) != want || !bytes.Equal(r.state.AppendTo(nil), state) || r.Damaged() != nil {
-			t.Fatalf("after %s has failed it is not what it was: %v", op, r.Damaged())
+			t.Fatalf("shard changed after a failed %s: %v", op, r.Damaged())
 		}
 	}
 	if err := r.load(t, id); err != nil {
 		t.Fatal(err)
 	}
 	if got := r.content(t); got == want || !strings.Contains(got, "2500 of queue 1") {
-		t.Error("it was not restored in the end")
+		t.Error("the final restore had no effect")
 	}
 }
 
-// truncatedSnapshot is the beginning of a state, whose files are at hand.
+// truncatedSnapshot is a prefix of a snapshot whose linked files are intact.
 type truncatedSnapshot struct {
 	io.Reader
 	folder string
@@ -434,8 +433,8 @@ func TestRestoreRejectsTruncatedSnapshot(t *testing.T) {
 	}
 }
 
-// BenchmarkCapture measures how long a snapshot holds up the log: 10 million
-// messages in one queue, and in ten thousand.
+// BenchmarkCapture measures how long a snapshot blocks Apply, with 10 million messages in one queue and in
+// 10,000 queues.
 func BenchmarkCapture(b *testing.B) {
 	for _, queues := range []int{1, 10_000} {
 		b.Run(fmt.Sprintf("queues=%d", queues), func(b *testing.B) {

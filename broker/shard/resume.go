@@ -97,7 +97,7 @@ func (s *Replica) Resume(from mq.NodeID, p *fields.Reader) {
 	s.withTerm(term, func(l *leader) { l.resumes.applyReport(from, incarnation, reportIndex, consumers, held) })
 }
 
-// applyReport applies a node's report of all its consumers, made at the metadata index heard.
+// applyReport applies a node's report of all its consumers, made at metadata index reportIndex.
 func (rs *resumes) applyReport(from mq.NodeID, incarnation mq.IncarnationID, reportIndex uint64, consumers []peer.Attachment, held []peer.Unacked) {
 	view := rs.host.View()
 	for i := range consumers {

@@ -235,7 +235,7 @@ func (rt *returns) applyFrame(kind byte, incarnation mq.IncarnationID, held []pe
 	rt.l.dispatch()
 }
 
-// handleReturn handles a kind of return for those of seqs that k holds.
+// handleReturn applies a return of the given kind to those of seqs that k holds.
 func (rt *returns) handleReturn(q *ledQueue, kind byte, k dispatch.Key, seqs []mq.Seq) {
 	switch kind {
 	case peer.FrameReject:

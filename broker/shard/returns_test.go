@@ -83,7 +83,7 @@ func newFilledLeader(t *testing.T, queues, n int, expiryMs int64, arguments mq.T
 	return log, ids
 }
 
-// returnAllMessages makes a queue of n messages, and ends a consumer that holds them all.
+// returnAllMessages creates a queue of n messages and ends a consumer that holds them all.
 func returnAllMessages(t *testing.T, n int, arguments mq.Table) (log *returnCountingLog, q *ledQueue) {
 	log, ids := newFilledLeader(t, 1, n, 0, arguments)
 	log.shard.withLeader(func(l *leader) {

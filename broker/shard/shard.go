@@ -30,8 +30,8 @@ type Host interface {
 	Held() (meta.Current, bool)
 	// ForDownstream masks the blind keys of a message; see route.Router.ForDownstream. Must not block.
 	ForDownstream(v *meta.View, q *meta.Queue, c mq.Content) mq.Content
-	// Delete deletes a queue on every node if confirm agrees. It calls done with the outcome, or with an error
-	// after patience at the latest. Must not block.
+	// Delete deletes a queue on every node if confirm returns true. It calls done with the outcome, or with
+	// an error after timeout at the latest. Must not block.
 	Delete(id mq.QueueID, timeout time.Duration, confirm func(meta.Current) bool, done func(gone bool, err error))
 }
 
@@ -52,7 +52,7 @@ type Replica struct {
 	digests consistency.Digests
 
 	// Owned by Apply.
-	entry     peer.LogEntry // that is being applied
+	entry     peer.LogEntry // the entry being applied
 	batchTerm uint64        // of the last entry of its batch
 	fx        queue.Effects
 	targets   []segment.Target
@@ -87,7 +87,7 @@ type core struct {
 	damaged     error // a message on this node's disk cannot be read, or the state is wrong
 	enqueued    timeline.Timeline
 	former      formerQueues
-	behind      viewLag // of this node's View, as a leader saw it last
+	behind      viewLag // see metadataLag.resignIfBehind
 }
 
 // Options are the dependencies of a shard.
@@ -97,7 +97,7 @@ type Options struct {
 	NowMs   func() int64 // wall clock in milliseconds
 	Lent    *peer.Bodies // the node's
 	Flow    *peer.Flow   // the node's
-	Buffers *buffer.Pool // the lane's; with nil no memory is used again
+	Buffers *buffer.Pool // the lane's; nil disables buffer reuse
 	// Folder is where bodies are paged out to; with nil they stay in memory.
 	Folder *segment.Folder
 	// Streams is set for a stream group. The shard closes it.
@@ -107,7 +107,7 @@ type Options struct {
 	Limits  tuning.Limits
 	Budget  *budget.Budget    // the node's
 	Transit *handover.Transit // the node's; may be nil
-	// Staging limits the large messages that the node's followers put together at once. It may be nil.
+	// Staging limits the large messages that the node's followers assemble at once. It may be nil.
 	Staging *budget.Account
 }
 
@@ -124,7 +124,7 @@ func New(g mq.GroupID, o Options) *Replica {
 	return s
 }
 
-// Group is the group whose replica it is.
+// Group returns the replica's group.
 func (s *Replica) Group() mq.GroupID { return s.group }
 
 // StartLocal gives the shard a log that is in this node's memory only, and makes it lead.
@@ -168,8 +168,7 @@ func (s *Replica) Apply(batch []peer.LogEntry) {
 			s.takeDigestLocked(e.Index)
 		}
 		if err := s.state.Apply(e.Term, e.Data, &s.fx); err != nil {
-			// No version of ours wrote this, and skipping it would make this
-			// replica differ from the others.
+			// No known version wrote this entry, and skipping it would make this replica diverge.
 			panic(fmt.Sprintf("group %d: entry %d of term %d cannot be applied: %v", s.group, e.Index, e.Term, err))
 		}
 		s.applied = e.Index
@@ -186,8 +185,8 @@ func (s *Replica) Apply(batch []peer.LogEntry) {
 
 // applyEffectsLocked carries out the effects that the current entry has had since they were reset.
 func (s *Replica) applyEffectsLocked() {
-	// The node that proposed an entry shows it, even if it has stepped down since. A tail therefore
-	// has each message once across a change of leader, and none from a replay of the log.
+	// The node that proposed an entry feeds it to the tails, even if it has stepped down since. A tail
+	// therefore gets each message once across a leader change, and none from a replay of the log.
 	if s.entry.Term == s.led && s.tails.Active() {
 		s.tails.Enqueued(s.fx.Enqueued)
 	}
@@ -228,11 +227,10 @@ func (s *Replica) respondLocked() {
 	}
 }
 
-// lockForTerm takes mu for a change of the state that the leader of term has committed, and first
-// ends this node's leadership of an earlier term. Raft may call Follow only after that change, and a
-// leader takes each effect for the commit of its own proposal: it would send a dead letter by its own
-// route under its successor's ticket. No leadership of a later term can begin meanwhile, because that
-// waits for this change.
+// lockForTerm takes mu for a state change committed by the leader of term, and first ends this node's
+// leadership of any earlier term. Raft may call Follow only after that change, and a stale leader would treat
+// each effect as the commit of its own proposal: it would send a dead letter by its own route under its
+// successor's ticket. No leadership of a later term can begin meanwhile, because it waits for this change.
 func (s *Replica) lockForTerm(term uint64) {
 	for s.mu.Lock(); s.lead != nil && s.lead.term < term; s.mu.Lock() {
 		s.mu.Unlock()
@@ -293,7 +291,7 @@ func (s *Replica) storeMessagesLocked(all []queue.Enqueued) {
 	}
 	for len(all) > 0 {
 		m, from := &all[0], entry
-		if len(m.Content) > len(e.Data) { // it was put together of parts
+		if len(m.Content) > len(e.Data) { // it was assembled from parts
 			from = segment.Source{}
 		}
 		s.targets = s.targets[:0]

@@ -24,7 +24,7 @@ type captured struct {
 	shard *Replica
 }
 
-// LinkedBytes is how much is in segments that some paged-out message is in.
+// LinkedBytes returns the size of the segments that contain paged-out messages.
 func (s *Replica) LinkedBytes() int64 {
 	if s.streams != nil {
 		return s.streams.Bytes()
@@ -35,7 +35,7 @@ func (s *Replica) LinkedBytes() int64 {
 	return s.folder.Bytes()
 }
 
-// BodyBytes is how much the bodies of all live messages take, wherever they are.
+// BodyBytes returns the size of all live bodies, in memory and on disk.
 func (s *Replica) BodyBytes() int64 {
 	if s.streams != nil {
 		return s.streams.Bytes()
@@ -45,7 +45,7 @@ func (s *Replica) BodyBytes() int64 {
 	return s.bodies.Total()
 }
 
-// LogSnapshot captures the shard as it is now.
+// Snapshot captures the shard's current state.
 func (s *Replica) Snapshot() (peer.LogSnapshot, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -58,9 +58,9 @@ func (s *Replica) Snapshot() (peer.LogSnapshot, error) {
 	return &captured{snapshot.Capture{State: s.state.Capture(), Prioritized: slices.Collect(maps.Keys(s.prioritized)), Bodies: s.bodies.View()}, s}, nil
 }
 
-// Capture is what is in the queues now, for a backup. The leader alone answers, while nobody
-// else can lead: it has all that was confirmed. Its View may be old, so it captures every whole
-// queue that may live here. The backup's reader decides between two groups by current metadata.
+// Capture captures the queues for a backup. Only a leader with a lease serves it, because it has all
+// confirmed messages. Its View may be stale, so it includes every complete queue that may live here. The
+// backup's reader chooses between two groups by current metadata.
 func (s *Replica) Capture() (*backup.Capture, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -135,7 +135,7 @@ func (s *Replica) Restore(r io.Reader) error {
 
 func (s *Replica) lockForRestore() { s.lockForTerm(math.MaxUint64) }
 
-// installLocked replaces the state, and the observations of the former one.
+// installLocked replaces the state, and resets what was derived from the old one.
 func (s *Replica) installLocked(state *queue.State) {
 	s.state, s.damaged = state, nil
 	s.digests, s.enqueued = consistency.Digests{}, timeline.Restored(s.nowMs())
@@ -175,8 +175,8 @@ func (s *Replica) Differs(at consistency.Digest, err error) {
 	}
 }
 
-// checkStateLocked is nil if the state may go into a snapshot. What is wrong here must
-// not outlive the log that could put it right.
+// checkStateLocked returns an error if the state must not be snapshotted. Corrupt state must not outlive the
+// log that could repair it.
 func (s *Replica) checkStateLocked() error {
 	if err := s.state.Audit(); err != nil {
 		s.markDamaged(err)

@@ -9,10 +9,10 @@ import (
 	"warren/internal/budget"
 )
 
-// A large message arrives in parts, which each replica puts together in memory. Its publisher sends it
-// to one group after the other, but replicas that replay their logs would all hold theirs at once. So a
-// replica that does not lead takes a turn first. It never waits while it holds parts, and a turn ends
-// after a while, because the remaining parts may never come.
+// A large message arrives in parts, which each replica assembles in memory. Its publisher sends it to one
+// group at a time, but replicas that replay their logs would all hold theirs at once. So a follower first
+// reserves a turn. It never waits while it holds parts, and a turn expires, because the remaining parts may
+// never arrive.
 const (
 	stagingTurn = 2 * time.Second
 	// stagingWaitMax bounds the wait for a turn, which delays a new leader and Close.

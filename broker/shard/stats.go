@@ -12,14 +12,14 @@ import (
 // Stats counts a shard's work as a leader.
 type Stats struct {
 	Enqueued, Delivered, Redelivered, Settled, Returned, Expired uint64
-	Overflowed                                                   uint64         // out of a queue that was full
-	Refused                                                      uint64         // by a queue that was full; once for each
-	DeadLettered                                                 uint64         // taken by the queues that they went to
+	Overflowed                                                   uint64         // removed from a full queue
+	Refused                                                      uint64         // by a full queue; counted per queue
+	DeadLettered                                                 uint64         // accepted by their destinations
 	LettersDropped                                               uint64         // dead letters that no queue took
 	Recalled                                                     uint64         // deliveries, for consumer timeouts
-	Deduplicated                                                 uint64         // that had been there; once for each queue
+	Deduplicated                                                 uint64         // duplicates dropped; counted per queue
 	Removed                                                      mq.Removals    // by reason, from feature level 9 on
-	Letters                                                      mq.DeadLetters // that were sent to a dead-letter exchange
+	Letters                                                      mq.DeadLetters // messages sent to a dead-letter exchange
 }
 
 // Add adds the counts of another shard.
@@ -94,7 +94,7 @@ func (s *Replica) Stats() Stats {
 	return s.stats
 }
 
-// ContentBytes is the size of all messages, with their properties.
+// ContentBytes returns the size of all messages, including their properties.
 func (s *Replica) ContentBytes() int64 { return s.BodyBytes() }
 
 // Leading reports whether this node dispatches the group, and in which term.
@@ -107,7 +107,7 @@ func (s *Replica) Leading() (term uint64, ok bool) {
 	return s.lead.term, true
 }
 
-// Applied is the index of the last entry that this replica has applied.
+// Applied returns the index of the last applied entry.
 func (s *Replica) Applied() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -116,19 +116,18 @@ func (s *Replica) Applied() uint64 {
 
 // Status is a leader's unreplicated state of its group and of one queue.
 type Status struct {
-	Open     bool        // it dispatches: every node has resumed
-	Resumed  []mq.NodeID // those that have
-	HeldBack int         // batches that wait for that
+	Open     bool        // every node has resumed, so dispatch has begun
+	Resumed  []mq.NodeID // nodes that have resumed
+	HeldBack int         // batches that wait for Open
 	Admitted int         // batches that are not applied, with messages for queues that may refuse them
 
 	Gathered, Urgent int // batches that wait for an entry, and how many of them are not idle
 	GatheredBytes    int
-	// Blocked are the queues that are deleted unless they turn out to be in
-	// use, or not empty, and BlockedBatches wait for the outcome.
+	// Blocked counts the queues with a conditional deletion in progress, and BlockedBatches the batches that
+	// wait for its outcome.
 	Blocked, BlockedBatches int
-	// DeadLettering are the queues with dead letters that wait for their turn,
-	// and DeadLettersDone are those that have arrived, and whose originals are
-	// there still.
+	// DeadLettering counts the queues with pending dead letters, and DeadLettersDone the dead letters that
+	// have arrived but whose originals are not removed yet.
 	DeadLettering, DeadLettersDone int
 
 	Known       bool  // the leader has state for the queue
@@ -138,7 +137,7 @@ type Status struct {
 	Returning   int   // messages whose return is not committed
 	Delayed     int   // messages that wait before they are tried again
 	RetryAtMs   int64 // when the first of them is due; 0 if there is none
-	ExpiresAtMs int64 // when the queue expires; 0 if its time does not run
+	ExpiresAtMs int64 // when the queue expires; 0 if its timer is stopped
 }
 
 // Status returns the leader's status; zero while another node leads.

@@ -80,7 +80,8 @@ func (ws *waiters) beforeDeletion(q *ledQueue, proceed, cancel func()) {
 	}
 }
 
-// undecided reports whether a message that was withdrawn before the waiter came to the exits is not decided on.
+// undecided reports whether a message that was withdrawn before the waiter reached its exits stage still
+// awaits a decision.
 func (w *waiter) undecided(q *ledQueue) bool {
 	return len(q.exits.undecided) > 0 && q.exits.undecided[0].requested <= w.requested
 }

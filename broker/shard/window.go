@@ -9,8 +9,8 @@ import (
 // turnBytes is how much a queue may send in one turn while other queues wait for the same window.
 const turnBytes = 64 << 10
 
-// windowTurns is a queue's standing at the windows that it has found closed: the bytes left of its turn,
-// or awaitingTurn.
+// windowTurns holds, for each window that a queue has found closed, the bytes left in its turn or
+// awaitingTurn.
 type windowTurns map[*peer.Window]int
 
 const awaitingTurn = -1

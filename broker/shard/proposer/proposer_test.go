@@ -52,7 +52,7 @@ func newProposer(g mq.GroupID, resend func()) *Proposer {
 	return New(Options{Mu: new(sync.Mutex), Local: local, NowMs: func() int64 { return 0 }, Logger: slog.New(slog.DiscardHandler), Resend: resend})
 }
 
-// pacedProposer has just had an entry of two batches committed, after a while.
+// pacedProposer returns a Proposer that has just committed an entry of two batches, which took commit.
 func pacedProposer(g mq.GroupID, commit time.Duration) *Proposer {
 	p := newProposer(g, nil)
 	p.Add(batchOf(1))
@@ -74,7 +74,7 @@ func TestEntryWaitsForSendersOfPreviousEntry(t *testing.T) {
 		p := pacedProposer(1, entryPace/4)
 		p.Add(batchOf(1))
 		if entry, _ := p.nextEntry(); entry != nil {
-			t.Fatal("one of two batches went alone")
+			t.Fatal("proposed the first batch without waiting for the second")
 		}
 		p.Add(batchOf(2))
 		if entry, _ := p.nextEntry(); entry == nil || len(p.parts) > 0 {
@@ -119,11 +119,11 @@ func TestBatchDoesNotWaitForSettlementsInFlight(t *testing.T) {
 		p := pacedProposer(1, entryPace/4)
 		settlements := batchOf(1)
 		settlements.Idle = true
-		for i := range 2 { // the second finds that nobody waited for the first
+		for i := range 2 { // the second round follows an entry without urgent batches
 			p.Add(settlements)
 			<-p.kick
 			if entry, _ := p.nextEntry(); entry == nil {
-				t.Fatal("settlements wait for ever")
+				t.Fatal("settlements were not proposed")
 			}
 			if i == 0 {
 				p.finishEntry(nil, time.Now(), nil)
@@ -145,7 +145,7 @@ func TestPaceIsOffAfterFullEntry(t *testing.T) {
 		}
 		for range entriesBusy {
 			if entry, _ := p.nextEntry(); entry == nil {
-				t.Fatal("a deletion waits although the last entry had no room for it")
+				t.Fatal("a deletion waits although the last entry was full")
 			}
 		}
 	})
@@ -173,8 +173,7 @@ func TestOwnPartDoesNotWait(t *testing.T) {
 	})
 }
 
-// A leadership may be on its way to another node for long, and each time all nodes
-// send everything that they owe.
+// A leadership transfer can take long, and each retry makes all nodes resend their unanswered batches.
 func TestRetriesBackOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		resent := make(chan struct{}, 1)
@@ -192,12 +191,12 @@ func TestRetriesBackOff(t *testing.T) {
 		refusal := errors.New("leadership is being handed over")
 		for i, want := range []time.Duration{proposeRetry, 2 * proposeRetry, 4 * proposeRetry} {
 			if got := propose(refusal); got != want {
-				t.Errorf("after refusal %d the nodes are asked in %v, want %v", i+1, got, want)
+				t.Errorf("after refusal %d the resend delay is %v, want %v", i+1, got, want)
 			}
 		}
 		propose(nil)
 		if got := propose(refusal); got != proposeRetry {
-			t.Errorf("after a success and a refusal they are asked in %v", got)
+			t.Errorf("after a success and a refusal the resend delay is %v", got)
 		}
 	})
 }
@@ -207,12 +206,12 @@ func TestUrgentOwnPartDoesNotWait(t *testing.T) {
 		p := pacedProposer(1, entryPace/4)
 		p.Add(Part{Ops: queue.AppendReserve(nil, 5, 1000), Own: true, Idle: true})
 		if entry, _ := p.nextEntry(); entry != nil {
-			t.Fatal("it went alone before it was needed")
+			t.Fatal("an idle part was proposed at once")
 		}
 		p.HurryOwn()
 		<-p.kick
 		if _, own := p.nextEntry(); len(own) != 1 || p.queued.urgent() != 0 {
-			t.Errorf("%d parts went, and %d count as urgent", len(own), p.queued.urgent())
+			t.Errorf("%d parts were proposed, and %d count as urgent", len(own), p.queued.urgent())
 		}
 	})
 }

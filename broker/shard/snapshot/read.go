@@ -58,7 +58,7 @@ func (r *Reader) ReadBodies() (err error) {
 		err = errors.New("the snapshot is of a stream group, and this is a queue group")
 	}
 	if err == nil {
-		_, err = io.Copy(io.Discard, r.in) // to the end, where damage shows
+		_, err = io.Copy(io.Discard, r.in) // read to the end to detect corruption
 	}
 	return err
 }
@@ -83,8 +83,7 @@ func (r *Reader) readInline() error {
 	}
 }
 
-// readSized reads a part of a snapshot that has its length before it. Memory
-// grows with the bytes read, not with the stated length.
+// readSized reads a length-prefixed section. Memory grows with the bytes read, not with the stated length.
 func readSized(in *bufio.Reader) ([]byte, error) {
 	var head [8]byte
 	if _, err := io.ReadFull(in, head[:]); err != nil {
@@ -106,7 +105,8 @@ func (r *Reader) linkedFolder() string {
 	return ""
 }
 
-// openLinked opens the segments of a snapshot. It reads no body, so damage shows when a body is needed.
+// openLinked opens the segments of a snapshot. It reads no body, so corruption is detected only when a body
+// is needed.
 func (r *Reader) openLinked() error {
 	if r.Folder == nil {
 		return errors.New("snapshot with segments, and this shard has no folder for them")
@@ -176,7 +176,7 @@ func (r *Reader) readBody(q uint64) error {
 		return err
 	}
 	if st := r.State.Queue(mq.QueueID(q)); st != nil && st.Live(mq.Seq(seq)) {
-		r.Owner.Lock() // which the Pager relies on; the state is not the shard's yet
+		r.Owner.Lock() // the Pager relies on this lock; the state is still private
 		r.Bodies.Put(q, seq, flags, priority, expiry, body)
 		r.Owner.Unlock()
 		if queue.HasPriority(flags, priority) {

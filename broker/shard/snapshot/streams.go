@@ -34,7 +34,7 @@ func (r *Reader) ReadStreams(into *streamlog.Replica) (*streamlog.Restored, erro
 	}
 	state, err := readSized(r.in)
 	if err == nil {
-		_, err = io.Copy(io.Discard, r.in) // to the end, where damage shows
+		_, err = io.Copy(io.Discard, r.in) // read to the end to detect corruption
 	}
 	if err != nil {
 		return nil, err

@@ -9,9 +9,9 @@
 // locates them:
 //
 //	u8 version | u64 bytes | state
-//	uvarint queues that some message stated a priority in, each: uvarint id
+//	uvarint count of queues with prioritized messages, then for each: uvarint id
 //	u64 bytes | manifest of the segments
-//	the segments, one after the other, if they could not be linked: it was sent
+//	the segments, concatenated, if the snapshot was sent and they could not be linked
 //
 // Version 3 is that of a stream group, and links the segments of its streams:
 //
@@ -39,8 +39,8 @@ const (
 	versionStreams = 3
 )
 
-// linker is a snapshot being written that takes files as they are: the first
-// bytes of the one at path, which are durable and never change.
+// linker is a snapshot writer that can link a file instead of copying it. The first bytes of the file at path
+// must be durable and immutable.
 type linker interface {
 	Link(name, path string, bytes int64, id string) error
 }
@@ -73,7 +73,7 @@ func (c *Capture) writeState(out *bufio.Writer, version byte) {
 	writeSized(out, c.State...)
 }
 
-// writeSized writes pieces behind their total length.
+// writeSized writes the total length of pieces, followed by the pieces.
 func writeSized(out *bufio.Writer, pieces ...[]byte) {
 	n := 0
 	for _, b := range pieces {
@@ -85,9 +85,8 @@ func writeSized(out *bufio.Writer, pieces ...[]byte) {
 	}
 }
 
-// writeLinked writes bodies to segments that are not on disk yet, links all of
-// them, and writes where they are. Once they are linked, the Pager may do with
-// the segments what it likes.
+// writeLinked saves the in-memory bodies to segments, links all segments, and writes the manifest. Once they
+// are linked, the Pager is free to change or remove its segments.
 func (c *Capture) writeLinked(out *bufio.Writer, l linker) error {
 	if err := c.Bodies.Save(); err != nil {
 		return fmt.Errorf("save bodies: %w", err)
