@@ -330,8 +330,8 @@ func (p *pace) delay(here summary, inFlight int) time.Duration {
 	if p.memory || p.full || p.took >= quickCommit {
 		return 0
 	}
-	x := inFlight == 0 || p.batches == 0 // a batch does not wait for settlements
-	if here.bytes >= paceBytes || x && (here.own > 0 || here.batches >= p.expected) {
+	alone := inFlight == 0 || p.batches == 0 // a batch does not wait for settlements
+	if here.bytes >= paceBytes || alone && (here.own > 0 || here.batches >= p.expected) {
 		return 0
 	}
 	return entryPace - time.Since(p.began)
