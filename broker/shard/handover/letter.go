@@ -248,7 +248,7 @@ func (c *Courier) Leaving(id mq.QueueID) iter.Seq2[mq.Seq, address.Reason] {
 	}
 }
 
-// Blocked is how many messages of a queue wait for a destination that does not take them.
+// Blocked returns how many messages of a queue wait for a destination that does not accept them.
 func (c *Courier) Blocked(id mq.QueueID) int { return c.sourceOf(id).blocked }
 
 // Unrecorded reports whether the Begin of some handover of a queue is not committed yet.
@@ -266,7 +266,7 @@ func (c *Courier) sourceOf(id mq.QueueID) source {
 	return source{}
 }
 
-// Staged takes the committed change of a handover.
+// Staged applies a committed change of a handover.
 func (c *Courier) Staged(h *queue.Staged) {
 	x := c.Letter(h.Queue, h.Seq)
 	switch {
@@ -283,8 +283,8 @@ func (c *Courier) Staged(h *queue.Staged) {
 	}
 }
 
-// Settled forgets the handovers of first..last of a queue: by a committed entry these messages
-// are gone, or stay for good.
+// Settled drops the handovers of first..last, after a committed entry has removed these messages or cancelled
+// their handovers.
 func (c *Courier) Settled(id mq.QueueID, first, last mq.Seq) {
 	if len(c.sources)+len(c.pending.lists) == 0 {
 		return
