@@ -9,34 +9,34 @@ import (
 )
 
 // A consumer without ack holds nothing, though its client may still be reading earlier messages.
-func TestASingleActiveConsumerThatHoldsNothingStaysActive(t *testing.T) {
+func TestSingleActiveWithoutUnackedStaysActive(t *testing.T) {
 	for name, change := range map[string]func(t *testing.T, h *testCluster){
 		"failover": func(_ *testing.T, h *testCluster) {
 			time.AfterFunc(10*time.Millisecond, h.nodes[2].pause()) // its node resumes last
-			h.lead(1, h.nodes[1])
+			h.setLeader(1, h.nodes[1])
 		},
-		"move": func(t *testing.T, h *testCluster) { h.regroupBehind(t, h.nodes[2], 2)() },
+		"move": func(t *testing.T, h *testCluster) { h.relocateWithLag(t, h.nodes[2], 2)() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				h := regroupCluster(t, 3, 2)
+			runSimulated(t, func(t *testing.T) {
+				h := newRelocationCluster(t, 3, 2)
 				h.awaitLeaders(t)
 				p, active := h.nodes[0].open(t), newInbox()
 				p.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
 				h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, active)
 				p.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, newInbox())
 				p.publishTo(t, "", "q", "1", -1)
-				pass(time.Second)
+				advanceTime(time.Second)
 				change(t, h)
 				p.publishTo(t, "", "q", "2", -1)
-				pass(time.Second)
+				advanceTime(time.Second)
 				wantBodies(t, active, "12")
 			})
 		})
 	}
 }
 
-func TestAFormerActiveConsumerDoesNotTakeOverAtTheNextFailover(t *testing.T) {
+func TestFormerActiveConsumerStaysInactiveAfterFailover(t *testing.T) {
 	// An older build ends its resume before the arrival, the term and the lapse of its consumer, which take a byte each.
 	for name, missing := range map[string]int{"same build": 0, "active on an older build": 3} {
 		t.Run(name, func(t *testing.T) {
@@ -46,15 +46,15 @@ func TestAFormerActiveConsumerDoesNotTakeOverAtTheNextFailover(t *testing.T) {
 				h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, former)
 				p.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, active)
 				p.publishTo(t, "", "q", "1", -1)
-				pass(time.Second)
-				h.cut(h.nodes[1], h.nodes[2])
-				h.lead(1, h.nodes[1])
+				advanceTime(time.Second)
+				h.disconnect(h.nodes[1], h.nodes[2])
+				h.setLeader(1, h.nodes[1])
 				p.publishTo(t, "", "q", "2", -1)
-				pass(time.Second)
-				h.mend(h.nodes[1], h.nodes[2])
-				pass(time.Second)
+				advanceTime(time.Second)
+				h.reconnect(h.nodes[1], h.nodes[2])
+				advanceTime(time.Second)
 				h.mu.Lock()
-				h.alter = func(from, _ mq.NodeID, f []byte) []byte {
+				h.alterFrame = func(from, _ mq.NodeID, f []byte) []byte {
 					if from == h.nodes[0].id && f[0] == peer.FrameResume && f[1] == 1 {
 						return f[:len(f)-missing]
 					}
@@ -62,9 +62,9 @@ func TestAFormerActiveConsumerDoesNotTakeOverAtTheNextFailover(t *testing.T) {
 				}
 				h.mu.Unlock()
 				time.AfterFunc(100*time.Millisecond, h.nodes[2].pause())
-				h.lead(1, h.nodes[0])
+				h.setLeader(1, h.nodes[0])
 				p.publishTo(t, "", "q", "3", -1)
-				pass(time.Second)
+				advanceTime(time.Second)
 				wantDelivered(t, active, "2", "3")
 			})
 		})
@@ -72,13 +72,13 @@ func TestAFormerActiveConsumerDoesNotTakeOverAtTheNextFailover(t *testing.T) {
 }
 
 // The active consumer's only delivery is one that the former consumer has had, or comes before it.
-func TestASingleActiveConsumerStaysActiveWhateverItsSeqsAre(t *testing.T) {
+func TestSingleActiveStaysActiveRegardlessOfSeqs(t *testing.T) {
 	for name, change := range map[string]func(t *testing.T, h *testCluster){
 		"failover": func(_ *testing.T, h *testCluster) {
 			time.AfterFunc(100*time.Millisecond, h.nodes[2].pause())
-			h.lead(1, h.nodes[0])
+			h.setLeader(1, h.nodes[0])
 		},
-		"move": func(t *testing.T, h *testCluster) { h.regroupBehind(t, h.nodes[2], 2)() },
+		"move": func(t *testing.T, h *testCluster) { h.relocateWithLag(t, h.nodes[2], 2)() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
@@ -87,16 +87,16 @@ func TestASingleActiveConsumerStaysActiveWhateverItsSeqsAre(t *testing.T) {
 				h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, former)
 				p.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, active)
 				p.publishTo(t, "", "q", "1", -1)
-				pass(time.Second)
-				h.cut(h.nodes[1], h.nodes[2])
-				h.lead(1, h.nodes[1])
-				pass(time.Second)
-				h.mend(h.nodes[1], h.nodes[2])
-				pass(time.Second)
+				advanceTime(time.Second)
+				h.disconnect(h.nodes[1], h.nodes[2])
+				h.setLeader(1, h.nodes[1])
+				advanceTime(time.Second)
+				h.reconnect(h.nodes[1], h.nodes[2])
+				advanceTime(time.Second)
 				wantDelivered(t, active, "1")
 				change(t, h)
 				p.publishTo(t, "", "q", "2", -1)
-				pass(time.Second)
+				advanceTime(time.Second)
 				wantDelivered(t, active, "1", "2")
 			})
 		})
@@ -104,49 +104,49 @@ func TestASingleActiveConsumerStaysActiveWhateverItsSeqsAre(t *testing.T) {
 }
 
 // One leader serves both consumers, and the active one has had only a message of the former one.
-func TestAConsumerWhoseNodeWasCountedOutDoesNotTakeOverAtAFailover(t *testing.T) {
+func TestConsumerOfEndedIncarnationStaysInactiveAfterFailover(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		p, lost, active := h.nodes[0].open(t), h.nodes[2], newInbox()
 		p.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
 		lost.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		p.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, active)
 		p.publishTo(t, "", "q", "1", -1)
-		pass(time.Second)
-		h.cut(h.nodes[0], lost)
+		advanceTime(time.Second)
+		h.disconnect(h.nodes[0], lost)
 		h.endIncarnation(t, lost, 2*time.Second)
-		pass(time.Second)
-		h.mend(h.nodes[0], lost)
-		pass(5 * time.Second)
+		advanceTime(time.Second)
+		h.reconnect(h.nodes[0], lost)
+		advanceTime(5 * time.Second)
 		wantDelivered(t, active, "1")
 		time.AfterFunc(100*time.Millisecond, lost.pause())
-		h.lead(1, h.nodes[1])
+		h.setLeader(1, h.nodes[1])
 		p.publishTo(t, "", "q", "2", -1)
-		pass(time.Second)
+		advanceTime(time.Second)
 		wantDelivered(t, active, "1", "2")
 	})
 }
 
 // The former consumer's client has never settled the message that its successor has, too.
-func TestAFormerActiveConsumerDoesNotTakeOverByAMessageThatItStillHolds(t *testing.T) {
+func TestFormerActiveConsumerWithStaleUnackedStaysInactive(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		p, active := h.nodes[1].open(t), newInbox()
 		h.nodes[0].open(t).mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
 		h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		p.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, active)
 		p.publishTo(t, "", "q", "1", -1)
-		pass(time.Second)
-		h.cut(h.nodes[1], h.nodes[2])
-		h.lead(1, h.nodes[1])
-		pass(time.Second)
-		h.mend(h.nodes[1], h.nodes[2])
-		pass(time.Second)
+		advanceTime(time.Second)
+		h.disconnect(h.nodes[1], h.nodes[2])
+		h.setLeader(1, h.nodes[1])
+		advanceTime(time.Second)
+		h.reconnect(h.nodes[1], h.nodes[2])
+		advanceTime(time.Second)
 		wantDelivered(t, active, "1")
 		time.AfterFunc(100*time.Millisecond, h.nodes[1].pause()) // the active consumer's node resumes last
-		h.lead(1, h.nodes[0])
-		pass(time.Second)
+		h.setLeader(1, h.nodes[0])
+		advanceTime(time.Second)
 		p.settle(t, mq.Ack, active.all()...)
 		p.publishTo(t, "", "q", "2", -1)
-		pass(time.Second)
+		advanceTime(time.Second)
 		wantDelivered(t, active, "1", "2")
 	})
 }

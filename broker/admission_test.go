@@ -13,8 +13,8 @@ import (
 	"warren/mq"
 )
 
-// refusing declares "q" with a limit that refuses what is too much.
-func (s *client) refusing(t *testing.T, more ...any) {
+// declareRejectPublish declares "q" with a limit that refuses what is too much.
+func (s *client) declareRejectPublish(t *testing.T, more ...any) {
 	t.Helper()
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(append(more, "x-overflow", "reject-publish")...)})
 }
@@ -39,8 +39,8 @@ func (s *client) publishAll(t *testing.T, exchange, key string, bodies ...string
 	return out
 }
 
-// spell writes outcomes as letters.
-func spell(os []mq.Outcome) string {
+// outcomeString writes outcomes as letters.
+func outcomeString(os []mq.Outcome) string {
 	var b strings.Builder
 	for _, o := range os {
 		b.WriteString(map[mq.Outcome]string{mq.Confirmed: "+", mq.Refused: "-", mq.Rejected: "!"}[o])
@@ -48,7 +48,7 @@ func spell(os []mq.Outcome) string {
 	return b.String()
 }
 
-func TestFullQueueRefusesWhatWouldBeTooMuch(t *testing.T) {
+func TestRejectPublishLimits(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		args   mq.Table
@@ -71,13 +71,13 @@ func TestFullQueueRefusesWhatWouldBeTooMuch(t *testing.T) {
 					s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: durable, Args: append(args("x-overflow", overflow), c.args...)})
 					bodies := strings.Fields(c.bodies)
 					// The same whether they come together or one by one.
-					together := spell(s.publishAll(t, "", "q", bodies...))
+					together := outcomeString(s.publishAll(t, "", "q", bodies...))
 					if _, err := s.Change(t.Context(), mq.QueuePurge{Name: "q"}); err != nil {
 						t.Fatal(err)
 					}
 					var apart string
 					for _, b := range bodies {
-						apart += spell(s.publishAll(t, "", "q", b))
+						apart += outcomeString(s.publishAll(t, "", "q", b))
 					}
 					if together != c.want || apart != c.want {
 						t.Fatalf("got %s together and %s apart, want %s", together, apart, c.want)
@@ -91,51 +91,51 @@ func TestFullQueueRefusesWhatWouldBeTooMuch(t *testing.T) {
 	}
 }
 
-func TestWhatIsUnsettledMakesRoom(t *testing.T) {
+func TestUnackedDoesNotCountForRejectPublish(t *testing.T) {
 	for _, a := range []mq.Table{args("x-max-length", int32(2)), args("x-max-length-bytes", int32(2))} {
 		h := newCluster(t, 3, 1)
 		s := h.nodes[2].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: append(a, args("x-overflow", "reject-publish")...)})
-		if got := spell(s.publishAll(t, "", "q", "0", "1", "2")); got != "++-" {
+		if got := outcomeString(s.publishAll(t, "", "q", "0", "1", "2")); got != "++-" {
 			t.Fatal(got)
 		}
 		d := s.mustGet(t, "q")
-		if got := spell(s.publishAll(t, "", "q", "3", "4")); got != "+-" {
+		if got := outcomeString(s.publishAll(t, "", "q", "3", "4")); got != "+-" {
 			t.Fatal(got)
 		}
 		s.settle(t, mq.Requeue, d)
 		eventually(t, "it to be back", func() bool { return s.ready(t, "q") == 3 })
 		// Nothing is dropped that was confirmed; it takes two to make room for one.
-		if got := spell(s.publishAll(t, "", "q", "5")); got != "-" {
+		if got := outcomeString(s.publishAll(t, "", "q", "5")); got != "-" {
 			t.Fatal(got)
 		}
 		s.settle(t, mq.Ack, s.mustGet(t, "q"), s.mustGet(t, "q"))
-		if got := spell(s.publishAll(t, "", "q", "6", "7")); got != "+-" {
+		if got := outcomeString(s.publishAll(t, "", "q", "6", "7")); got != "+-" {
 			t.Fatal(got)
 		}
 	}
 }
 
-func TestConsumersNeedNoRoom(t *testing.T) {
+func TestDeliverableMessagesNeedNoCapacity(t *testing.T) {
 	for _, sac := range []bool{false, true} {
 		h := newCluster(t, 3, 1)
 		s := h.nodes[1].open(t)
-		s.refusing(t, "x-max-length", int32(3), "x-single-active-consumer", sac)
+		s.declareRejectPublish(t, "x-max-length", int32(3), "x-single-active-consumer", sac)
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
-		if got := spell(s.publishAll(t, "", "q", strings.Fields("a b c d e f g")...)); got != "+++++--" {
+		if got := outcomeString(s.publishAll(t, "", "q", strings.Fields("a b c d e f g")...)); got != "+++++--" {
 			t.Fatal(got)
 		}
 		eventually(t, "deliveries", func() bool { return len(in.all()) == 2 })
 		s.settle(t, mq.Ack, in.all()...)
 		eventually(t, "deliveries", func() bool { return len(in.all()) == 4 })
-		if got := spell(s.publishAll(t, "", "q", strings.Fields("h i j")...)); got != "++-" {
+		if got := outcomeString(s.publishAll(t, "", "q", strings.Fields("h i j")...)); got != "++-" {
 			t.Fatal(got)
 		}
 	}
 }
 
-func TestOneFullQueueOfSeveralRefuses(t *testing.T) {
+func TestFanoutWithFullQueueRefuses(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	h.awaitLeaders(t)
 	s := h.nodes[2].open(t)
@@ -149,7 +149,7 @@ func TestOneFullQueueOfSeveralRefuses(t *testing.T) {
 			}
 		}
 	}
-	if got := spell(s.publishAll(t, "amq.fanout", "", "0", "1", "2")); got != "+--" {
+	if got := outcomeString(s.publishAll(t, "amq.fanout", "", "0", "1", "2")); got != "+--" {
 		t.Fatal(got)
 	}
 	for name, want := range map[string]uint32{"here": 3, "there": 3, "here-full": 1, "there-full": 2} {
@@ -162,7 +162,7 @@ func TestOneFullQueueOfSeveralRefuses(t *testing.T) {
 func TestRefusedWithoutConfirmIsDropped(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
-	s.refusing(t, "x-max-length", int32(1))
+	s.declareRejectPublish(t, "x-max-length", int32(1))
 	for range 5 {
 		s.mustPublish(t, "q", "m", nil, 0)
 	}
@@ -174,11 +174,11 @@ func TestRefusedWithoutConfirmIsDropped(t *testing.T) {
 	}
 }
 
-func TestRefusedIsDeadLetteredIfAskedFor(t *testing.T) {
+func TestRejectPublishDLX(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h, "x-max-length", int32(2), "x-overflow", "reject-publish-dlx")
 	s := h.nodes[2].open(t)
-	if got := spell(s.publishAll(t, "", "q", "0", "1", "2", "3", "4")); got != "++---" {
+	if got := outcomeString(s.publishAll(t, "", "q", "0", "1", "2", "3", "4")); got != "++---" {
 		t.Fatal(got)
 	}
 	eventually(t, "dead letters", func() bool { return s.ready(t, "dead") == 3 })
@@ -198,18 +198,18 @@ func TestRefusedIsDeadLetteredIfAskedFor(t *testing.T) {
 	}
 }
 
-func TestNewLeaderSendsWhatWasRefusedToTheDeadLetters(t *testing.T) {
+func TestNewLeaderDeadLettersRefusedMessages(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h, "x-max-length", int32(1), "x-overflow", "reject-publish-dlx")
 	s := h.nodes[2].open(t)
-	h.orphan(2) // no dead letter arrives
-	if got := spell(s.publishAll(t, "", "q", "0", "1", "2")); got != "+--" {
+	h.removeLeader(2) // no dead letter arrives
+	if got := outcomeString(s.publishAll(t, "", "q", "0", "1", "2")); got != "+--" {
 		t.Fatal(got)
 	}
-	h.end(h.nodes[0]) // with what it was about to send
-	h.lead(mq.MetadataGroup, h.nodes[1])
-	h.lead(1, h.nodes[1])
-	h.lead(2, h.nodes[2])
+	h.crash(h.nodes[0]) // with what it was about to send
+	h.setLeader(mq.MetadataGroup, h.nodes[1])
+	h.setLeader(1, h.nodes[1])
+	h.setLeader(2, h.nodes[2])
 	eventually(t, "dead letters, though nobody touches their source", func() bool { return s.ready(t, "dead") == 2 })
 	wantDeath(t, s.mustGet(t, "dead"), "q", address.TooMany, 1)
 	in := newInbox()
@@ -220,10 +220,10 @@ func TestNewLeaderSendsWhatWasRefusedToTheDeadLetters(t *testing.T) {
 	}
 }
 
-func TestRefusedIsOnlyRefusedIfTooManyAreOnTheirWay(t *testing.T) {
+func TestRejectPublishDLXBoundedByWithdrawnMax(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h, "x-max-length", int32(1), "x-overflow", "reject-publish-dlx")
-	h.orphan(2)
+	h.removeLeader(2)
 	s := h.nodes[0].open(t)
 	acks := newConfirms()
 	const n = shard.WithdrawnMax + 300
@@ -237,11 +237,11 @@ func TestRefusedIsOnlyRefusedIfTooManyAreOnTheirWay(t *testing.T) {
 }
 
 // The first answer is lost with the leader: the next one answers the same.
-func TestNewLeaderRefusesTheSameAgain(t *testing.T) {
+func TestRefusalsRepeatedAfterFailover(t *testing.T) {
 	for _, restored := range []bool{false, true} {
 		h := newCluster(t, 3, 1)
 		s := h.nodes[2].open(t)
-		s.refusing(t, "x-max-length", int32(2))
+		s.declareRejectPublish(t, "x-max-length", int32(2))
 		s.publishTo(t, "", "q", "first", -1)
 		resume := h.nodes[2].pause() // it hears no results
 		defer resume()
@@ -265,27 +265,27 @@ func TestNewLeaderRefusesTheSameAgain(t *testing.T) {
 		h.nodes[2].mu.Lock()
 		h.nodes[2].inbox = nil // the results with the rest
 		h.nodes[2].mu.Unlock()
-		h.lead(1, h.nodes[1])
+		h.setLeader(1, h.nodes[1])
 		resume()
 		eventually(t, "all confirms", func() bool { return acks.count() == 4 })
-		got := spell([]mq.Outcome{acks.of(0), acks.of(1), acks.of(2), acks.of(3)})
+		got := outcomeString([]mq.Outcome{acks.of(0), acks.of(1), acks.of(2), acks.of(3)})
 		if got != "+---" {
 			t.Fatalf("restored=%v: got %s", restored, got)
 		}
 	}
 }
 
-func TestPublishesWaitUntilALeaderKnowsWhatIsUnsettled(t *testing.T) {
+func TestAdmissionWaitsForResumes(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s, con := h.nodes[1].open(t), h.nodes[2].open(t)
-	s.refusing(t, "x-max-length", int32(2))
-	if got := spell(s.publishAll(t, "", "q", "0", "1")); got != "++" {
+	s.declareRejectPublish(t, "x-max-length", int32(2))
+	if got := outcomeString(s.publishAll(t, "", "q", "0", "1")); got != "++" {
 		t.Fatal(got)
 	}
 	held := []mq.Delivery{con.mustGet(t, "q"), con.mustGet(t, "q")}
 	resume := h.nodes[2].pause()
 	defer resume()
-	h.lead(1, h.nodes[0])
+	h.setLeader(1, h.nodes[0])
 	acks := newConfirms()
 	for i := range 3 {
 		s.mustPublish(t, "q", "m", acks, uint64(i))
@@ -297,7 +297,7 @@ func TestPublishesWaitUntilALeaderKnowsWhatIsUnsettled(t *testing.T) {
 	})
 	resume()
 	eventually(t, "all confirms", func() bool { return acks.count() == 3 })
-	if got := spell([]mq.Outcome{acks.of(0), acks.of(1), acks.of(2)}); got != "++-" {
+	if got := outcomeString([]mq.Outcome{acks.of(0), acks.of(1), acks.of(2)}); got != "++-" {
 		t.Fatal(got)
 	}
 	con.settle(t, mq.Ack, held...)
@@ -305,11 +305,11 @@ func TestPublishesWaitUntilALeaderKnowsWhatIsUnsettled(t *testing.T) {
 
 // Whatever happens on the way: what is confirmed is in the queue once, what is
 // refused is not in it, and it never holds more than it may.
-func TestRefusalsAreTrueWhateverHappens(t *testing.T) {
+func TestRefusalsAccurateUnderRandomFaults(t *testing.T) {
 	for seed := range uint64(6) {
 		h := newCluster(t, 3, 1)
 		s, con := h.nodes[1].open(t), h.nodes[2].open(t)
-		s.refusing(t, "x-max-length", int32(7))
+		s.declareRejectPublish(t, "x-max-length", int32(7))
 		r := rand.New(rand.NewPCG(seed, 5))
 		acks, got := newConfirms(), map[string]int{}
 		const n = 400
@@ -324,16 +324,16 @@ func TestRefusalsAreTrueWhateverHappens(t *testing.T) {
 			got[string(d.Content.Body())]++
 			con.settle(t, mq.Ack, d)
 		}
-		doubtSome(h, seed)
+		failRandomProposals(h, seed)
 		for i := range n {
 			s.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i))
 			switch r.IntN(50) {
 			case 0:
-				h.lead(1, h.nodes[r.IntN(3)])
+				h.setLeader(1, h.nodes[r.IntN(3)])
 			case 1:
 				a, b := h.nodes[r.IntN(2)*2], h.nodes[1]
-				h.cut(a, b)
-				h.mend(a, b)
+				h.disconnect(a, b)
+				h.reconnect(a, b)
 			case 2, 3, 4, 5, 6:
 				take()
 			}
@@ -357,17 +357,17 @@ func TestRefusalsAreTrueWhateverHappens(t *testing.T) {
 	}
 }
 
-// doubtSome makes some proposals of group 1 fail, and some be said to.
-func doubtSome(h *testCluster, seed uint64) {
+// failRandomProposals makes some proposals of group 1 fail, and some be said to.
+func failRandomProposals(h *testCluster, seed uint64) {
 	l := h.groups[1]
 	r := rand.New(rand.NewPCG(seed, 6))
 	l.mu.Lock()
 	l.refuse = func() bool { return r.IntN(20) == 0 }
-	l.doubt = func() bool { return r.IntN(20) == 0 }
+	l.failAfterCommit = func() bool { return r.IntN(20) == 0 }
 	l.mu.Unlock()
 }
 
-func TestBatchesThatComeTogetherShareTheRoom(t *testing.T) {
+func TestConcurrentBatchesShareCapacity(t *testing.T) {
 	for _, a := range []mq.Table{args("x-max-length", int32(3)), args("x-max-length-bytes", int32(3))} {
 		h := newCluster(t, 4, 1)
 		s := h.nodes[3].open(t)
@@ -395,8 +395,8 @@ func TestBatchesThatComeTogetherShareTheRoom(t *testing.T) {
 		for tag := range uint64(6) {
 			got = append(got, acks.of(tag))
 		}
-		if spell(got) != "+++---" {
-			t.Errorf("got %s", spell(got))
+		if outcomeString(got) != "+++---" {
+			t.Errorf("got %s", outcomeString(got))
 		}
 		if left := shard.Status(0).Admitted; left != 0 {
 			t.Errorf("%d admissions are left", left)

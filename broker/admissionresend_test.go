@@ -13,7 +13,7 @@ func (h *testCluster) delayFrames(d time.Duration) {
 	var transit []func()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.loses = func(from, to mq.NodeID, frame []byte) bool {
+	h.dropFrame = func(from, to mq.NodeID, frame []byte) bool {
 		if from == to {
 			return false
 		}
@@ -30,15 +30,15 @@ func (h *testCluster) delayFrames(d time.Duration) {
 
 // After a failed proposal the log skips the batches that were in transit. Their second copies are in flight
 // when those results arrive, and still need their capacity.
-func TestALengthLimitHoldsWhileResentBatchesAreInFlight(t *testing.T) {
+func TestLengthLimitHoldsDuringResend(t *testing.T) {
 	const messages, failing = 120, 27
 	for limit := 26; limit < 56; limit += 4 {
-		bubble(t, func(t *testing.T) {
+		runSimulated(t, func(t *testing.T) {
 			h := newCluster(t, 3, 1)
 			clients := []*client{h.nodes[0].open(t), h.nodes[1].open(t), h.nodes[2].open(t)}
-			clients[0].refusing(t, "x-max-length", int32(limit))
-			pass(3 * time.Second) // until the leader admits batches
-			h.slowDown(1, 10*time.Millisecond)
+			clients[0].declareRejectPublish(t, "x-max-length", int32(limit))
+			advanceTime(3 * time.Second) // until the leader admits batches
+			h.setCommitDelay(1, 10*time.Millisecond)
 			h.delayFrames(5 * time.Millisecond)
 			acks := newConfirms()
 			for i := range messages {
@@ -49,13 +49,13 @@ func TestALengthLimitHoldsWhileResentBatchesAreInFlight(t *testing.T) {
 					l.mu.Unlock()
 				}
 				clients[i%3].mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i))
-				pass(1100 * time.Microsecond)
+				advanceTime(1100 * time.Microsecond)
 			}
 			eventually(t, "all confirms", func() bool { return acks.count() == messages })
 			if got := clients[0].ready(t, "q"); int(got) != limit {
 				t.Errorf("%d messages are ready, want the limit of %d", got, limit)
 			}
-			pass(time.Second)
+			advanceTime(time.Second)
 			if left := h.nodes[0].Shard(1).Status(0).Admitted; left != 0 {
 				t.Errorf("%d admissions are left", left)
 			}

@@ -17,10 +17,10 @@ import (
 	"warren/mq"
 )
 
-// publishing starts a publish that is expected to wait. The channels hear why
+// publishAsync starts a publish that is expected to wait. The channels hear why
 // it waits, and when it is through.
-func (s *client) publishing(ctx context.Context, queue string) (waits chan string, through chan error) {
-	waits, through = make(chan string, 1), make(chan error, 1)
+func (s *client) publishAsync(ctx context.Context, queue string) (waits chan string, done chan error) {
+	waits, done = make(chan string, 1), make(chan error, 1)
 	go func() {
 		p := &mq.Publish{
 			Content: mq.NewContent("", queue, []byte{0, 0}, 0), ExpirationMs: -1, Confirm: newConfirms(),
@@ -28,48 +28,48 @@ func (s *client) publishing(ctx context.Context, queue string) (waits chan strin
 		}
 		_, err := s.Publish(ctx, p)
 		s.Flush()
-		through <- err
+		done <- err
 	}()
-	return waits, through
+	return waits, done
 }
 
-// alarmed waits until a node has heard of another's alarm, or of its end.
-func (n *testNode) alarmed(t *testing.T, of *testNode, want string) {
+// awaitAlarm waits until a node has heard of another's alarm, or of its end.
+func (n *testNode) awaitAlarm(t *testing.T, of *testNode, want string) {
 	t.Helper()
 	eventually(t, "an alarm to be heard", func() bool { return n.Alarm(of.id) == want })
 }
 
-func TestAnAlarmHoldsBackWhoPublishesThereAndTo(t *testing.T) {
+func TestAlarmBlocksLocalAndRemotePublishers(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	h.awaitLeaders(t)
 	mine, other := h.nodes[0].open(t), h.nodes[1].open(t)
 	mine.mustDeclare(t, mq.QueueDeclare{Name: "led here", Durable: true})
 	other.mustDeclare(t, mq.QueueDeclare{Name: "led there", Durable: true})
 	h.nodes[0].SetAlarm("low on disk")
-	h.nodes[1].alarmed(t, h.nodes[0], "low on disk")
+	h.nodes[1].awaitAlarm(t, h.nodes[0], "low on disk")
 
-	here, hereThrough := mine.publishing(t.Context(), "led there")
-	there, thereThrough := other.publishing(t.Context(), "led here")
+	here, hereDone := mine.publishAsync(t.Context(), "led there")
+	there, thereDone := other.publishAsync(t.Context(), "led here")
 	for _, waits := range []chan string{here, there} {
 		if reason := <-waits; reason != "low on disk" {
 			t.Errorf("waits because of %q", reason)
 		}
 	}
-	free, through := h.nodes[1].open(t).publishing(t.Context(), "led there")
-	if err := <-through; err != nil || len(free) > 0 {
+	free, done := h.nodes[1].open(t).publishAsync(t.Context(), "led there")
+	if err := <-done; err != nil || len(free) > 0 {
 		t.Errorf("a publish that has nothing to do with the alarm: %v, waited %d times", err, len(free))
 	}
 
 	h.nodes[0].SetAlarm("")
-	for _, through := range []chan error{hereThrough, thereThrough} {
-		if err := <-through; err != nil {
+	for _, done := range []chan error{hereDone, thereDone} {
+		if err := <-done; err != nil {
 			t.Error(err)
 		}
 	}
 	eventually(t, "messages", func() bool { return mine.ready(t, "led here") == 1 && mine.ready(t, "led there") == 2 })
 }
 
-func TestAnAlarmLetsConsumersGoOn(t *testing.T) {
+func TestAlarmDoesNotBlockConsumers(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -82,47 +82,47 @@ func TestAnAlarmLetsConsumersGoOn(t *testing.T) {
 	})
 }
 
-func TestAPublishGoesOnWhenItsQueueIsLedElsewhere(t *testing.T) {
+func TestBlockedPublishResumesAfterLeaderChange(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	h.nodes[0].SetAlarm("low on disk")
-	h.nodes[1].alarmed(t, h.nodes[0], "low on disk")
-	waits, through := s.publishing(t.Context(), "q")
+	h.nodes[1].awaitAlarm(t, h.nodes[0], "low on disk")
+	waits, done := s.publishAsync(t.Context(), "q")
 	<-waits
-	h.lead(1, h.nodes[2])
-	if err := <-through; err != nil {
+	h.setLeader(1, h.nodes[2])
+	if err := <-done; err != nil {
 		t.Error(err)
 	}
 }
 
-func TestAnAlarmEndsWithItsNodeAndIsToldAgain(t *testing.T) {
+func TestAlarmClearedOnDisconnectAndResent(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	h.nodes[0].SetAlarm("low on disk")
-	h.nodes[1].alarmed(t, h.nodes[0], "low on disk")
-	h.cut(h.nodes[0], h.nodes[1])
-	h.nodes[1].alarmed(t, h.nodes[0], "")
-	h.mend(h.nodes[0], h.nodes[1])
-	h.nodes[1].alarmed(t, h.nodes[0], "low on disk")
+	h.nodes[1].awaitAlarm(t, h.nodes[0], "low on disk")
+	h.disconnect(h.nodes[0], h.nodes[1])
+	h.nodes[1].awaitAlarm(t, h.nodes[0], "")
+	h.reconnect(h.nodes[0], h.nodes[1])
+	h.nodes[1].awaitAlarm(t, h.nodes[0], "low on disk")
 }
 
-func TestAPublishThatWaitsEndsWithItsConnection(t *testing.T) {
+func TestBlockedPublishCancelled(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	h.nodes[0].SetAlarm("low on memory")
-	ctx, end := context.WithCancel(t.Context())
-	waits, through := s.publishing(ctx, "q")
+	ctx, cancel := context.WithCancel(t.Context())
+	waits, done := s.publishAsync(ctx, "q")
 	<-waits
-	end()
-	if err := <-through; !errors.Is(err, context.Canceled) {
+	cancel()
+	if err := <-done; !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 }
 
 // Too much that waits on the lane of a node to itself cuts it, which a node
 // that is short of memory may well come to.
-func TestANodeKeepsItsAlarmWhenItsLaneToItselfIsCut(t *testing.T) {
+func TestAlarmSurvivesLossOfOwnLane(t *testing.T) {
 	n := newCluster(t, 1, 1).nodes[0]
 	n.SetAlarm("low on memory")
 	n.PeerDown(n.id)
@@ -155,7 +155,7 @@ func (l *interruptedLane) Send(_ mq.NodeID, frame []byte) bool {
 	return true
 }
 
-func TestAPeerHearsTheNewestAlarmLast(t *testing.T) {
+func TestNewestAlarmSentLast(t *testing.T) {
 	l := &interruptedLane{}
 	b := New(l, Options{Log: slog.New(slog.DiscardHandler)})
 	raised := make(chan struct{})
@@ -178,8 +178,8 @@ func TestAPeerHearsTheNewestAlarmLast(t *testing.T) {
 }
 
 // A client that closes its connection meanwhile must not hear that all is well.
-func TestAPublishThatAnAlarmHoldsBackIsNotPostponed(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestAlarmBlockedPublishNotPostponed(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		n := h.nodes[2]
 		s := n.open(t)

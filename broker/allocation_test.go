@@ -23,19 +23,19 @@ type counter struct {
 
 func (c *counter) Confirm(uint64, mq.Outcome) {
 	c.confirmed.Add(1)
-	c.look()
+	c.signalIfDone()
 }
 
 func (c *counter) Deliver(d mq.Delivery) {
 	c.held = append(c.held, d.Held())
 	d.Memory.Release()
 	c.delivered.Add(1)
-	c.look()
+	c.signalIfDone()
 }
 
 func (c *counter) Cancelled(error) {}
 
-func (c *counter) look() {
+func (c *counter) signalIfDone() {
 	if c.confirmed.Load() == c.want && c.delivered.Load() == c.want {
 		select {
 		case c.done <- struct{}{}:
@@ -44,9 +44,9 @@ func (c *counter) look() {
 	}
 }
 
-// TestAMessageAllocatesNoMoreThanItsWayNeeds counts what publish, confirm, deliver
+// TestAllocationsPerMessage counts what publish, confirm, deliver
 // and ack allocate in a broker of one node, its log and its lane included.
-func TestAMessageAllocatesNoMoreThanItsWayNeeds(t *testing.T) {
+func TestAllocationsPerMessage(t *testing.T) {
 	const batch = 64
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
@@ -91,7 +91,7 @@ func TestAMessageAllocatesNoMoreThanItsWayNeeds(t *testing.T) {
 }
 
 // A publisher's connection puts its next message where the last one was, if it is told that it may.
-func TestNothingIsKeptOfAMessageThatIsSaidToBeCopied(t *testing.T) {
+func TestCopiedPublishBufferNotRetained(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s, in := h.nodes[0].open(t), newInbox()
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -125,8 +125,8 @@ func TestNothingIsKeptOfAMessageThatIsSaidToBeCopied(t *testing.T) {
 	}
 }
 
-func TestTheDeliveredMarkTakesNoEntriesOfItsOwnWhileMessagesCome(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestHighWaterMarkSharesEntriesWithPublishes(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		const batch, rounds = 200, 30
 		h := newCluster(t, 1, 1)
 		s := h.nodes[0].open(t)
@@ -134,7 +134,7 @@ func TestTheDeliveredMarkTakesNoEntriesOfItsOwnWhileMessagesCome(t *testing.T) {
 		c := &counter{done: make(chan struct{}, 1)}
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, c)
 		content := append(mq.NewContent("", "q", []byte{0, 0}, 100), make([]byte, 100)...)
-		before := h.length(h.group("q"))
+		before := h.logLength(h.group("q"))
 		for range rounds {
 			c.want += batch
 			for range batch {
@@ -147,7 +147,7 @@ func TestTheDeliveredMarkTakesNoEntriesOfItsOwnWhileMessagesCome(t *testing.T) {
 			s.Drained(id, batch, batch*len(content))
 			synctest.Wait()
 		}
-		if n := h.length(h.group("q")) - before; n > rounds+1 { // the first mark
+		if n := h.logLength(h.group("q")) - before; n > rounds+1 { // the first mark
 			t.Errorf("%d entries for %d batches", n, rounds)
 		}
 	})

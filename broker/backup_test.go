@@ -46,26 +46,26 @@ func (n *testNode) mustCapture(t *testing.T) *backup.Reader {
 	return r
 }
 
-func TestABackupHasWhatWasThereAtItsMoment(t *testing.T) {
-	h := newPagingCluster(t, 3, 2, tinyMemory).newest(t)
+func TestBackupIsPointInTime(t *testing.T) {
+	h := newPagingCluster(t, 3, 2, tinyMemory).withNewestLevel(t)
 	h.awaitLeaders(t)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	const count = 3000
-	s.backlog(t, "q", count)
+	s.publishBacklog(t, "q", count)
 	large := strings.Repeat("x", 700<<10)
 	s.publishTo(t, "", "q", "3000 "+large, -1)
 	first := s.get(t)
 	s.settle(t, mq.Ack, first)
-	h.nodes[0].settled(t, "q", count)
+	h.nodes[0].awaitCount(t, "q", count)
 	s.get(t) // and keeps it
 
 	r := h.nodes[2].mustCapture(t)
 	g := h.nodes[0].View().Queue("/", "q").Group
 	s.publishTo(t, "", "q", "3001 later", -1)
 	s.mustChange(t, mq.QueuePurge{Name: "q"})
-	h.lead(g, h.nodes[1]) // it was node 1 or 2
-	h.lead(g, h.nodes[2])
+	h.setLeader(g, h.nodes[1]) // it was node 1 or 2
+	h.setLeader(g, h.nodes[2])
 	all := h.nodes[2].readAll(t, r, "q")
 	wantRange(t, "q", storedNumbers(t, all), 1, count)
 	if got := len(all[len(all)-1].Content.Body()); got != len("3000 ")+len(large) {
@@ -77,8 +77,8 @@ func TestABackupHasWhatWasThereAtItsMoment(t *testing.T) {
 	h.wantNoLoans(t)
 }
 
-// settled waits until a queue has so many messages.
-func (n *testNode) settled(t *testing.T, queue string, want uint64) {
+// awaitCount waits until a queue has so many messages.
+func (n *testNode) awaitCount(t *testing.T, queue string, want uint64) {
 	t.Helper()
 	q := n.View().Queue("/", queue)
 	eventually(t, "the settlement to be committed", func() bool {
@@ -87,19 +87,19 @@ func (n *testNode) settled(t *testing.T, queue string, want uint64) {
 	})
 }
 
-func TestABackupGoesOnAfterALostConnectionAndNotAfterALostNode(t *testing.T) {
-	h := newPagingCluster(t, 3, 1, tinyMemory).newest(t)
+func TestBackupSurvivesReconnectButNotRestart(t *testing.T) {
+	h := newPagingCluster(t, 3, 1, tinyMemory).withNewestLevel(t)
 	h.awaitLeaders(t)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	const count = 5000
-	s.backlog(t, "q", count)
+	s.publishBacklog(t, "q", count)
 	r := h.nodes[1].mustCapture(t)
 	var all []mq.Stored
 	if err := r.Each(t.Context(), func(_ mq.QueueID, m *mq.Stored) error {
 		if all = append(all, *m); len(all)%2000 == 1 {
-			h.cut(h.nodes[0], h.nodes[1])
-			h.mend(h.nodes[0], h.nodes[1])
+			h.disconnect(h.nodes[0], h.nodes[1])
+			h.reconnect(h.nodes[0], h.nodes[1])
 		}
 		return nil
 	}); err != nil {
@@ -110,16 +110,16 @@ func TestABackupGoesOnAfterALostConnectionAndNotAfterALostNode(t *testing.T) {
 	r = h.nodes[1].mustCapture(t)
 	h.nodes[0].captures.Close() // as its restart does
 	err := r.Each(t.Context(), func(mq.QueueID, *mq.Stored) error { return nil })
-	if told := (*mq.Error)(nil); !errors.As(err, &told) || !strings.Contains(told.Text, "run the backup again") {
+	if e := (*mq.Error)(nil); !errors.As(err, &e) || !strings.Contains(e.Text, "run the backup again") {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestMessagesAreRestoredOnceInOrderAndWithTheirPast(t *testing.T) {
-	h := newCluster(t, 3, 2).newest(t)
+func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
+	h := newCluster(t, 3, 2).withNewestLevel(t)
 	h.awaitLeaders(t)
 	s, other := h.nodes[0].open(t), h.nodes[1].open(t)
-	s.retrying(t, true, "failed", hourMs, hourMs, "x-delivery-limit", int32(5))
+	s.declareDelayedRetry(t, true, "failed", hourMs, hourMs, "x-delivery-limit", int32(5))
 	for _, body := range []string{"a", "b", "c"} {
 		s.publishTo(t, "", "q", body, -1)
 	}
@@ -150,7 +150,7 @@ func TestMessagesAreRestoredOnceInOrderAndWithTheirPast(t *testing.T) {
 		t.Error("a does not wait for its next attempt")
 	}
 	for _, n := range h.nodes {
-		h.lead(to.Group, n)
+		h.setLeader(to.Group, n)
 		eventually(t, "every later leader to know the same", waits)
 	}
 	b, c := other.mustGet(t, "back"), other.mustGet(t, "back")
@@ -161,12 +161,12 @@ func TestMessagesAreRestoredOnceInOrderAndWithTheirPast(t *testing.T) {
 }
 
 // A leader of an older build delivers a message as it is stored.
-func TestARestoredMessageKeepsItsBlindKeysOnlyIfAllLeadersHideThem(t *testing.T) {
+func TestRestoreKeepsBCCOnlyAtFeatureLevel(t *testing.T) {
 	for level, kept := range map[int]bool{meta.LevelBlindKeys - 1: false, meta.LevelBlindKeys: true} {
-		h := buildCluster(t, 1, 1, 0, func(_ int, o *Options) { o.Level = level }).newest(t)
+		h := buildCluster(t, 1, 1, 0, func(_ int, o *Options) { o.Level = level }).withNewestLevel(t)
 		n := h.nodes[0]
 		n.open(t).mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-		content := mq.NewContent("", "q", format.AppendProperties(nil, headed("BCC", keyList("secret"))), 0)
+		content := mq.NewContent("", "q", format.AppendProperties(nil, withHeaders("BCC", keyList("secret"))), 0)
 		if entered, err := n.Restore(t.Context(), n.View().Queue("/", "q"), 7, []mq.Stored{{Seq: 1, Content: content}}); entered != 1 || err != nil {
 			t.Fatalf("level %d: %d messages entered, %v", level, entered, err)
 		}

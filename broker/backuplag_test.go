@@ -11,39 +11,39 @@ import (
 	"warren/mq"
 )
 
-// wantStockInBackup makes a backup at a node, which must have each message of "q" once.
-func wantStockInBackup(t *testing.T, at *testNode) {
+// wantCompleteBackup makes a backup at a node, which must have each message of "q" once.
+func wantCompleteBackup(t *testing.T, at *testNode) {
 	t.Helper()
-	if n := len(at.readAll(t, at.mustCapture(t), "q")); n != stocked {
-		t.Errorf("the backup has %d messages, want %d", n, stocked)
+	if n := len(at.readAll(t, at.mustCapture(t), "q")); n != filledCount {
+		t.Errorf("the backup has %d messages, want %d", n, filledCount)
 	}
 }
 
-func TestABackupHasAMovedQueueOnceWhicheverLeaderHasOldMetadata(t *testing.T) {
+func TestBackupOfRelocatedQueueWithStaleLeader(t *testing.T) {
 	for _, g := range []mq.GroupID{1, 2} {
-		atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
-			h.stock(t, mq.QueueDeclare{})
+		atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+			h.declareFilled(t, mq.QueueDeclare{})
 			held := h.delayStep(queue.Arrive)
-			ended := h.startRegroup(t, h.nodes[0], 2)
+			ended := h.startRelocation(t, h.nodes[0], 2)
 			deliver := <-held
-			wantStockInBackup(t, h.nodes[0]) // both groups have the messages
+			wantCompleteBackup(t, h.nodes[0]) // both groups have the messages
 			deliver()
 			if err := <-ended; err != nil {
 				t.Fatal(err)
 			}
-			defer h.regroupBehind(t, h.nodes[2], 1)()
-			h.lead(g, h.nodes[2])
-			wantStockInBackup(t, h.nodes[0])
+			defer h.relocateWithLag(t, h.nodes[2], 1)()
+			h.setLeader(g, h.nodes[2])
+			wantCompleteBackup(t, h.nodes[0])
 		})
 	}
 }
 
-func TestABackupHasAQueueThatMovesToAGroupAddedMeanwhile(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
-		h.stock(t, mq.QueueDeclare{})
+func TestBackupOfQueueRelocatedToNewGroup(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		h.declareFilled(t, mq.QueueDeclare{})
 		held := h.delayCall(peer.CallBackup, func(p *fields.Reader) bool { return p.Uint() == 2 })
 		made := make(chan struct{})
-		go func() { defer close(made); wantStockInBackup(t, h.nodes[0]) }()
+		go func() { defer close(made); wantCompleteBackup(t, h.nodes[0]) }()
 		deliver := <-held
 		h.groups[3] = &testLog{cluster: h, group: 3, applied: map[mq.NodeID]int{}, lags: map[mq.NodeID]bool{}}
 		for _, n := range h.nodes {
@@ -52,9 +52,9 @@ func TestABackupHasAQueueThatMovesToAGroupAddedMeanwhile(t *testing.T) {
 		if _, err := h.nodes[0].Propose(t.Context(), meta.AddGroup(3, h.nodes[0].View().Group(1).Replicas)...); err != nil {
 			t.Fatal(err)
 		}
-		h.lead(3, h.nodes[2])
+		h.setLeader(3, h.nodes[2])
 		h.awaitLeaders(t)
-		if err := h.regroup(t, h.nodes[0], "q", 3); err != nil {
+		if err := h.relocateQueue(t, h.nodes[0], "q", 3); err != nil {
 			t.Fatal(err)
 		}
 		deliver()
@@ -64,12 +64,12 @@ func TestABackupHasAQueueThatMovesToAGroupAddedMeanwhile(t *testing.T) {
 
 // The groups act on the end of a move once it is committed. A node's lease covers it only when it
 // is acknowledged.
-func TestABackupHasAQueueWhoseMoveIsCommittedAndNotAcknowledged(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
-		h.stock(t, mq.QueueDeclare{})
+func TestBackupDuringUnacknowledgedRelocation(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		h.declareFilled(t, mq.QueueDeclare{})
 		late := h.nodes[2]
 		held := h.delayStep(queue.Arrive)
-		ended := h.startRegroup(t, h.nodes[0], 2)
+		ended := h.startRelocation(t, h.nodes[0], 2)
 		deliver := <-held
 		if _, err := late.Metadata().MayRoute(t.Context()); err != nil { // takes a lease
 			t.Fatal(err)
@@ -78,27 +78,27 @@ func TestABackupHasAQueueWhoseMoveIsCommittedAndNotAcknowledged(t *testing.T) {
 		deliver()
 		<-time.After(10 * time.Millisecond)
 		time.AfterFunc(50*time.Millisecond, catchUp)
-		wantStockInBackup(t, late)
+		wantCompleteBackup(t, late)
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
 	})
 }
 
-func TestARestoreIntoTheFormerGroupFailsAndCanBeRepeated(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
-		s, late := h.stock(t, mq.QueueDeclare{}), h.nodes[2]
+func TestRestoreIntoFormerGroupFailsAndCanBeRetried(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		s, late := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2]
 		all := h.nodes[0].readAll(t, h.nodes[0].mustCapture(t), "q")
 		s.mustChange(t, mq.QueuePurge{Name: "q"})
-		catchUp := h.regroupBehind(t, late, 2)
+		catchUp := h.relocateWithLag(t, late, 2)
 		q := late.View().Queue("/", "q")
 		late.Home.Changed(meta.QueueRegrouped{Queue: q, From: 1, Attempt: q.Leaving.Attempt}) // a restart drops the hold, too
 		time.AfterFunc(time.Second, catchUp)
 		if n, err := late.Restore(t.Context(), q, 7, all); err == nil {
-			t.Errorf("success with %d of %d messages", n, stocked)
+			t.Errorf("success with %d of %d messages", n, filledCount)
 		}
 		catchUp()
-		for _, want := range []int{stocked, 0} {
+		for _, want := range []int{filledCount, 0} {
 			if n, err := late.Restore(t.Context(), q, 7, all); err != nil || n != want {
 				t.Errorf("%d messages entered, want %d: %v", n, want, err)
 			}

@@ -43,25 +43,25 @@ type Broker struct {
 	*queueclient.Client
 	*alarm.Table
 	*session.ExchangeCounters
-	slog      *slog.Logger
-	nowMs     func() int64
-	limits    tuning.Limits
-	budget    *budget.Budget
-	transit   *handover.Transit
-	staging   *budget.Account // see shard.Options
-	peers     *peer.Peers
-	meta      *metadata.Replica
-	checker   *consistency.Checker
-	operator  topology.Operator
-	mover     *move.Mover
-	inbox     *deadletter.Inbox
-	captures  *backup.Server
-	regrouper *relocate.Regrouper
-	active    *streamactive.Coordinator
-	lost      chan struct{}
-	groupNews chan struct{}
-	churn     churn
-	watcher   Watcher // may be nil
+	slog            *slog.Logger
+	nowMs           func() int64
+	limits          tuning.Limits
+	budget          *budget.Budget
+	transit         *handover.Transit
+	staging         *budget.Account // see shard.Options
+	peers           *peer.Peers
+	meta            *metadata.Replica
+	checker         *consistency.Checker
+	operator        topology.Operator
+	mover           *move.Mover
+	inbox           *deadletter.Inbox
+	captures        *backup.Server
+	relocator       *relocate.Regrouper
+	active          *streamactive.Coordinator
+	incarnationLost chan struct{}
+	groupsChanged   chan struct{}
+	churn           churn
+	watcher         Watcher // may be nil
 
 	mu      sync.RWMutex
 	local   *shard.Replica // queues in this node's memory, for its present incarnation
@@ -102,14 +102,14 @@ type Watcher interface {
 // New returns a broker that is not yet part of anything: groups are added,
 // then BeginIncarnation makes it serve clients.
 func New(lane peer.Lane, o Options) *Broker {
-	b := &Broker{slog: o.Log, nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, shards: map[mq.GroupID]*shard.Replica{}, lost: make(chan struct{}, 1), watcher: o.Watcher}
+	b := &Broker{slog: o.Log, nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, shards: map[mq.GroupID]*shard.Replica{}, incarnationLost: make(chan struct{}, 1), watcher: o.Watcher}
 	b.staging = budget.NewAccount(o.Budget.Account(budget.RaftLog).Limit())
-	b.groupNews, b.keepers = make(chan struct{}, 1), map[mq.GroupID]*retention.Keeper{}
+	b.groupsChanged, b.keepers = make(chan struct{}, 1), map[mq.GroupID]*retention.Keeper{}
 	b.peers = peer.New(lane, func(g mq.GroupID) bool { return b.meta.Gone(g) })
 	b.peers.Tune(o.Limits)
 	b.peers.Flow.FlowOptions = peer.FlowOptions{Account: o.Budget.Account(budget.Deliveries), SpooledBytes: o.SpooledBytes, WindowBytes: o.Limits.WindowBytes}
 	b.meta = metadata.New(b.peers, metadata.Options{
-		NowMs: o.NowMs, Log: o.Log, Level: cmp.Or(o.Level, meta.LevelNewest), Fatal: o.Fatal, Changed: b.changed, Note: o.Note,
+		NowMs: o.NowMs, Log: o.Log, Level: cmp.Or(o.Level, meta.LevelNewest), Fatal: o.Fatal, Changed: b.applyChanges, Note: o.Note,
 		Watched: func() bool { return b.watcher != nil && b.watcher.Enabled() },
 	})
 	b.Home = session.New(b.peers, b.meta, session.Options{
@@ -121,7 +121,7 @@ func New(lane peer.Lane, o Options) *Broker {
 	b.operator = topology.Operator{Catalog: b.meta, Queues: b.Queues, Placement: b.Placer, Incarnation: b.peers.IncarnationID, VHosts: o.VHosts}
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)
 	b.captures = backup.NewServer(b.capture, b.peers.Lent, o.Limits)
-	b.regrouper = relocate.New(regroupHost{b}, b.peers, o.Log)
+	b.relocator = relocate.New(relocateHost{b}, b.peers, o.Log)
 	b.active = streamactive.NewCoordinator(b.peers, b.meta.Current, b.leasedTerm, o.Absent)
 	b.checker = consistency.New(b.peers, o.Log, b.groups, b.replica)
 	return b
@@ -283,12 +283,12 @@ func (b *Broker) startIncarnation(number uint32, id mq.IncarnationID) {
 
 // IncarnationLost signals that the cluster has declared this incarnation of the node
 // over while it was cut off: BeginIncarnation must be called again.
-func (b *Broker) IncarnationLost() <-chan struct{} { return b.lost }
+func (b *Broker) IncarnationLost() <-chan struct{} { return b.incarnationLost }
 
 func (b *Broker) reportIncarnationLost() {
 	b.slog.Warn("the cluster declared this node down while it was unreachable; its transient and exclusive queues were deleted")
 	select {
-	case b.lost <- struct{}{}:
+	case b.incarnationLost <- struct{}{}:
 	default:
 	}
 }
@@ -345,7 +345,7 @@ func (b *Broker) Close() {
 		b.stopKeeper(g)
 	}
 	b.mover.Close()
-	b.regrouper.Close()
+	b.relocator.Close()
 	b.captures.Close()
 	b.Home.Close()
 	if local != nil {

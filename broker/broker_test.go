@@ -11,7 +11,7 @@ import (
 
 var durable = mq.QueueDeclare{Name: "q", Durable: true}
 
-func TestMessageGoesFromAnyNodeToAnyNode(t *testing.T) {
+func TestPublishAndConsumeAcrossNodes(t *testing.T) {
 	for _, kind := range []mq.QueueDeclare{durable, {Name: "q"}} {
 		for from := range 3 {
 			for to := range 3 {
@@ -52,7 +52,7 @@ func TestDeclaredIsVisibleOnEveryNode(t *testing.T) {
 	}
 }
 
-func TestPrefetchBoundsWhatIsUnsettled(t *testing.T) {
+func TestPrefetchLimitsUnacked(t *testing.T) {
 	h := newCluster(t, 3, 3)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, durable)
@@ -68,7 +68,7 @@ func TestPrefetchBoundsWhatIsUnsettled(t *testing.T) {
 	}
 }
 
-func TestRequeuedGoesBackToItsPlaceAsRedelivered(t *testing.T) {
+func TestRequeueKeepsPosition(t *testing.T) {
 	h := newCluster(t, 3, 3)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)
@@ -92,7 +92,7 @@ func TestRequeuedGoesBackToItsPlaceAsRedelivered(t *testing.T) {
 	}
 }
 
-func TestLeaderChangeIsAPauseAndNothingIsHandedOutTwice(t *testing.T) {
+func TestLeaderChangeCausesNoDuplicates(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	pub, con := h.nodes[1].open(t), h.nodes[2].open(t)
 	pub.mustDeclare(t, durable)
@@ -102,7 +102,7 @@ func TestLeaderChangeIsAPauseAndNothingIsHandedOutTwice(t *testing.T) {
 	for i := range 300 {
 		pub.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i+1))
 		if i%25 == 24 {
-			h.lead(1, h.nodes[i/25%3])
+			h.setLeader(1, h.nodes[i/25%3])
 		}
 		if ds := in.all(); len(ds) > settled {
 			con.settle(t, mq.Ack, ds[settled])
@@ -125,7 +125,7 @@ func TestLeaderChangeIsAPauseAndNothingIsHandedOutTwice(t *testing.T) {
 	}
 }
 
-func TestWhatComesAfterALeaderChangeIsNotCalledRedelivered(t *testing.T) {
+func TestNewMessageAfterLeaderChangeNotRedelivered(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[2].open(t)
 	s.mustDeclare(t, durable)
@@ -133,7 +133,7 @@ func TestWhatComesAfterALeaderChangeIsNotCalledRedelivered(t *testing.T) {
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	for i := range 4 {
 		if i == 2 {
-			h.lead(1, h.nodes[1])
+			h.setLeader(1, h.nodes[1])
 		}
 		s.mustPublish(t, "q", strconv.Itoa(i), nil, 0)
 		eventually(t, "the delivery", func() bool { return len(in.all()) == i+1 })
@@ -143,7 +143,7 @@ func TestWhatComesAfterALeaderChangeIsNotCalledRedelivered(t *testing.T) {
 	}
 }
 
-func TestDeathOfALeaderLosesNothingConfirmed(t *testing.T) {
+func TestLeaderCrashLosesNoConfirmedMessage(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	pub, con := h.nodes[1].open(t), h.nodes[2].open(t)
 	pub.mustDeclare(t, durable)
@@ -152,9 +152,9 @@ func TestDeathOfALeaderLosesNothingConfirmed(t *testing.T) {
 	for i := range 200 {
 		pub.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i+1))
 		if i == 100 {
-			h.end(h.nodes[0])
-			h.lead(mq.MetadataGroup, h.nodes[1])
-			h.lead(1, h.nodes[1])
+			h.crash(h.nodes[0])
+			h.setLeader(mq.MetadataGroup, h.nodes[1])
+			h.setLeader(1, h.nodes[1])
 		}
 	}
 	eventually(t, "all confirms", func() bool { return acks.count() == 200 })
@@ -190,8 +190,8 @@ func TestLostConnectionIsRepaired(t *testing.T) {
 		pub.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i+1))
 		if r.IntN(20) == 0 {
 			a := h.nodes[1+r.IntN(2)]
-			h.cut(h.nodes[0], a)
-			h.mend(h.nodes[0], a)
+			h.disconnect(h.nodes[0], a)
+			h.reconnect(h.nodes[0], a)
 		}
 		if ds := in.all(); settled < len(ds) {
 			con.settle(t, mq.Ack, ds[settled])
@@ -215,18 +215,18 @@ func TestLostConnectionIsRepaired(t *testing.T) {
 	}
 }
 
-func TestEndOfASessionGivesBackWhatItHolds(t *testing.T) {
+func TestSessionCloseRequeuesUnacked(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, durable)
 	gone, in := newInbox(), newInbox()
-	dying := h.nodes[1].open(t)
-	dying.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 5}, gone)
+	closing := h.nodes[1].open(t)
+	closing.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 5}, gone)
 	for i := range 5 {
 		s.mustPublish(t, "q", strconv.Itoa(i), nil, 0)
 	}
 	eventually(t, "five deliveries", func() bool { return len(gone.all()) == 5 })
-	dying.Close()
+	closing.Close()
 	h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	eventually(t, "five again", func() bool { return len(in.all()) == 5 })
 	for i, d := range in.all() {
@@ -236,13 +236,13 @@ func TestEndOfASessionGivesBackWhatItHolds(t *testing.T) {
 	}
 }
 
-func TestQueueInTheMemoryOfADeadNodeIsGone(t *testing.T) {
+func TestTransientQueueDeletedWithNode(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	h.nodes[2].open(t).mustDeclare(t, mq.QueueDeclare{Name: "q"})
 	s := h.nodes[0].open(t)
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-	h.end(h.nodes[2])
+	h.crash(h.nodes[2])
 	if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
 		t.Fatal(err)
 	}
@@ -253,7 +253,7 @@ func TestQueueInTheMemoryOfADeadNodeIsGone(t *testing.T) {
 	}
 }
 
-func TestPurgeSparesWhatIsUnsettled(t *testing.T) {
+func TestPurgeKeepsUnacked(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[2].open(t)
 	s.mustDeclare(t, durable)
@@ -279,7 +279,7 @@ func TestPurgeSparesWhatIsUnsettled(t *testing.T) {
 	}
 }
 
-func TestAutoDeleteQueueGoesWithItsLastConsumer(t *testing.T) {
+func TestAutoDeleteAfterLastConsumer(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true})
@@ -290,7 +290,7 @@ func TestAutoDeleteQueueGoesWithItsLastConsumer(t *testing.T) {
 	eventually(t, "deletion", func() bool { return h.nodes[2].View().Queue("/", "q") == nil })
 }
 
-func TestGetFindsWhatItsSessionPublishedBefore(t *testing.T) {
+func TestGetSeesOwnEarlierPublish(t *testing.T) {
 	h := newCluster(t, 3, 3)
 	for _, n := range h.nodes {
 		s := n.open(t)
@@ -307,7 +307,7 @@ func TestGetFindsWhatItsSessionPublishedBefore(t *testing.T) {
 	}
 }
 
-func TestAutoDeleteQueueCanBeMadeAgainAsSoonAsItsConnectionHasEnded(t *testing.T) {
+func TestAutoDeleteCompletesBeforeClose(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	for i := range 30 {
 		s := h.nodes[i%3].open(t)
@@ -325,13 +325,13 @@ func TestAutoDeleteQueueCanBeMadeAgainAsSoonAsItsConnectionHasEnded(t *testing.T
 	}
 }
 
-func TestNobodyMayAttachUntilExclusiveConsumersAreBack(t *testing.T) {
+func TestExclusiveConsumerSurvivesLeaderChange(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[2].open(t)
 	s.mustDeclare(t, durable)
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Exclusive: true}, newInbox())
 	for i := range 20 {
-		h.lead(1, h.nodes[i%2])
+		h.setLeader(1, h.nodes[i%2])
 		_, err := h.nodes[i%3].open(t).Consume(t.Context(), mq.ConsumeSpec{Queue: "q"}, newInbox())
 		if e, ok := err.(*mq.Error); !ok || e.Code != mq.AccessRefused {
 			t.Fatalf("second consumer: %v, want 403", err)

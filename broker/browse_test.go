@@ -12,11 +12,11 @@ import (
 )
 
 // browseAll pages through a queue and returns all that it shows.
-func (n *testNode) browseAll(t *testing.T, queue string, ask browse.Question) (all []browse.Message) {
+func (n *testNode) browseAll(t *testing.T, queue string, query browse.Question) (all []browse.Message) {
 	t.Helper()
 	q := n.View().Queue("/", queue)
 	for {
-		p, err := n.Browse(t.Context(), q, ask)
+		p, err := n.Browse(t.Context(), q, query)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -24,12 +24,12 @@ func (n *testNode) browseAll(t *testing.T, queue string, ask browse.Question) (a
 		if p.Next == 0 {
 			return all
 		}
-		ask.From, ask.Skip = p.Next, 0
+		query.From, query.Skip = p.Next, 0
 	}
 }
 
-// shownNumbers are those that the bodies of backlog begin with.
-func shownNumbers(t *testing.T, all []browse.Message) []int {
+// browsedNumbers are those that the bodies of backlog begin with.
+func browsedNumbers(t *testing.T, all []browse.Message) []int {
 	t.Helper()
 	ds := make([]mq.Delivery, len(all))
 	for i := range all {
@@ -38,7 +38,7 @@ func shownNumbers(t *testing.T, all []browse.Message) []int {
 	return numbers(t, ds)
 }
 
-func TestAQueueIsShownInOrderFromAnyNode(t *testing.T) {
+func TestBrowseInOrderFromAnyNode(t *testing.T) {
 	h := newPagingCluster(t, 3, 2, tinyMemory)
 	h.awaitLeaders(t)
 	s := h.nodes[0].open(t)
@@ -46,13 +46,13 @@ func TestAQueueIsShownInOrderFromAnyNode(t *testing.T) {
 	s.mustDeclare(t, mq.QueueDeclare{Name: "transient"})
 	const count = 5000
 	for _, name := range []string{"durable", "transient"} {
-		s.backlog(t, name, count)
+		s.publishBacklog(t, name, count)
 	}
-	h.pagedOut(t, h.nodes[0].View().Queue("/", "durable").Group)
+	h.awaitPageOut(t, h.nodes[0].View().Queue("/", "durable").Group)
 	for _, name := range []string{"durable", "transient"} {
 		for _, n := range h.nodes {
 			all := n.browseAll(t, name, browse.Question{Count: 700, BodyBytes: 10})
-			wantRange(t, name, shownNumbers(t, all), 0, count-1)
+			wantRange(t, name, browsedNumbers(t, all), 0, count-1)
 			newest := n.browseAll(t, name, browse.Question{Count: 700, BodyBytes: 10, Newest: true})
 			if len(newest) != count {
 				t.Fatalf("%s: %d messages from the end", name, len(newest))
@@ -69,12 +69,12 @@ func TestAQueueIsShownInOrderFromAnyNode(t *testing.T) {
 	}
 }
 
-func TestLookingTakesNoMemoryFromConsumers(t *testing.T) {
+func TestBrowseDoesNotPageIn(t *testing.T) {
 	h := newPagingCluster(t, 1, 1, tinyMemory)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	s.backlog(t, "q", 10_000)
-	h.pagedOut(t, 1)
+	s.publishBacklog(t, "q", 10_000)
+	h.awaitPageOut(t, 1)
 	before := h.nodes[0].pager.Stats()
 	if n := len(h.nodes[0].browseAll(t, "q", browse.Question{Count: 500})); n != 10_000 {
 		t.Fatalf("%d messages", n)
@@ -84,16 +84,16 @@ func TestLookingTakesNoMemoryFromConsumers(t *testing.T) {
 	}
 }
 
-func TestConsumersDoNotNoticeThatSomebodyLooks(t *testing.T) {
+func TestBrowseDoesNotAffectConsumers(t *testing.T) {
 	h := newPagingCluster(t, 3, 1, tinyMemory)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	const count = 5000
-	s.backlog(t, "q", count)
+	s.publishBacklog(t, "q", count)
 	in := newInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 100}, in)
 	acked := 0
-	for look := 0; acked < count; look++ {
+	for round := 0; acked < count; round++ {
 		all := in.all()
 		if n := len(all) - acked; n > 0 {
 			s.Drained(id, n, n*300)
@@ -101,7 +101,7 @@ func TestConsumersDoNotNoticeThatSomebodyLooks(t *testing.T) {
 			s.Flush()
 			acked += n
 		}
-		if _, err := h.nodes[look%3].Browse(t.Context(), h.nodes[0].View().Queue("/", "q"), browse.Question{Count: 50, Newest: look%2 == 0}); err != nil {
+		if _, err := h.nodes[round%3].Browse(t.Context(), h.nodes[0].View().Queue("/", "q"), browse.Question{Count: 50, Newest: round%2 == 0}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -113,11 +113,11 @@ func TestConsumersDoNotNoticeThatSomebodyLooks(t *testing.T) {
 	}
 }
 
-func TestMessagesAreShownWithWhoHasThem(t *testing.T) {
+func TestBrowseReportsDeliveryState(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	s.backlog(t, "q", 4)
+	s.publishBacklog(t, "q", 4)
 	first, second := s.mustGet(t, "q"), s.mustGet(t, "q")
 	s.settle(t, mq.Requeue, second)
 	s.Flush()
@@ -134,12 +134,12 @@ func TestMessagesAreShownWithWhoHasThem(t *testing.T) {
 	eventually(t, "three messages", func() bool { return len(states()) == 3 })
 }
 
-func TestASearchFindsKeysHeadersAndBodies(t *testing.T) {
+func TestBrowseSearch(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	s.mustChange(t, mq.QueueBind{Queue: "q", Exchange: "amq.topic", RoutingKey: "#"})
-	s.backlog(t, "q", 3000)
+	s.publishBacklog(t, "q", 3000)
 	s.publishWith(t, "amq.topic", "orders.late", "a parcel", args("tenant", "acme", "try", int32(421)))
 	for text, want := range map[string]int{"orders.l": 1, "acme": 1, "421": 4, "parcel": 1, "2999 ": 1, "no such": 0, "": 3001} {
 		if got := len(h.nodes[1].browseAll(t, "q", browse.Question{Count: 100, Search: text})); got != want {
@@ -148,7 +148,7 @@ func TestASearchFindsKeysHeadersAndBodies(t *testing.T) {
 	}
 }
 
-func TestAPayloadOfAnySizeIsShownWhole(t *testing.T) {
+func TestBrowseLargeBody(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -164,11 +164,11 @@ func TestAPayloadOfAnySizeIsShownWhole(t *testing.T) {
 }
 
 // What waits for its next attempt is shown by when that is, from any node.
-func TestWaitingMessagesAreShownByTheirTime(t *testing.T) {
+func TestBrowseDelayedRetriesByDueTime(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[0].open(t)
-	s.retrying(t, true, "all", hourMs, 10*hourMs)
-	s.backlog(t, "q", 5)
+	s.declareDelayedRetry(t, true, "all", hourMs, 10*hourMs)
+	s.publishBacklog(t, "q", 5)
 	q := h.nodes[0].View().Queue("/", "q")
 	var held []mq.Delivery
 	for range 4 {
@@ -180,7 +180,7 @@ func TestWaitingMessagesAreShownByTheirTime(t *testing.T) {
 	if _, leads := leader.Shard(q.Group).Leading(); !leads {
 		leader = h.nodes[1]
 	}
-	leader.mustWait(t, 2)
+	leader.awaitDelayed(t, 2)
 	for _, n := range h.nodes {
 		var last int64
 		got := map[mq.Seq]bool{}

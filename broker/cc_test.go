@@ -17,7 +17,7 @@ func keyList(keys ...string) (a []any) {
 	return a
 }
 
-func TestCarbonCopiesAreRoutedInAdditionAndOnceToEachQueue(t *testing.T) {
+func TestCCAndBCCRouting(t *testing.T) {
 	for _, kind := range []string{"", "direct", "topic"} {
 		t.Run(kind, func(t *testing.T) {
 			h := newCluster(t, 2, 2)
@@ -31,9 +31,9 @@ func TestCarbonCopiesAreRoutedInAdditionAndOnceToEachQueue(t *testing.T) {
 					s.mustChange(t, mq.QueueBind{Queue: q, Exchange: kind, RoutingKey: q})
 				}
 			}
-			p := post{exchange: kind, key: "to", properties: headed("CC", keyList("cc", "to", "nobody"), "BCC", keyList("bcc", "cc"))}
+			p := testMessage{exchange: kind, key: "to", properties: withHeaders("CC", keyList("cc", "to", "nobody"), "BCC", keyList("bcc", "cc"))}
 			for range 2 { // the second time the route of the key alone is known
-				p.must(t, s, "hello")
+				p.mustPublish(t, s, "hello")
 				for _, q := range []string{"to", "cc", "bcc"} {
 					got, content := s.drain(t, q)
 					if !slices.Equal(got, []string{"hello"}) {
@@ -50,7 +50,7 @@ func TestCarbonCopiesAreRoutedInAdditionAndOnceToEachQueue(t *testing.T) {
 				if got, _ := s.drain(t, "none"); got != nil {
 					t.Errorf("none has %q", got)
 				}
-				post{exchange: kind, key: "to"}.must(t, s, "alone")
+				testMessage{exchange: kind, key: "to"}.mustPublish(t, s, "alone")
 				if got, _ := s.drain(t, "to"); !slices.Equal(got, []string{"alone"}) {
 					t.Errorf("to has %q", got)
 				}
@@ -62,7 +62,7 @@ func TestCarbonCopiesAreRoutedInAdditionAndOnceToEachQueue(t *testing.T) {
 	}
 }
 
-func TestAnExchangeThatPicksOnePicksOneInSpiteOfCarbonCopies(t *testing.T) {
+func TestCCDoesNotFanOutSingleQueueExchanges(t *testing.T) {
 	for _, kind := range []string{"x-consistent-hash", "x-modulus-hash", "x-random"} {
 		h := newCluster(t, 1, 1)
 		s := h.nodes[0].open(t)
@@ -70,7 +70,7 @@ func TestAnExchangeThatPicksOnePicksOneInSpiteOfCarbonCopies(t *testing.T) {
 		for _, q := range []string{"a", "b", "c"} {
 			s.mustChange(t, mq.QueueDeclare{Name: q}, mq.QueueBind{Queue: q, Exchange: "e", RoutingKey: "1"})
 		}
-		post{exchange: "e", key: "k", properties: headed("CC", keyList("1", "2", "3", "4", "5"))}.must(t, s, "")
+		testMessage{exchange: "e", key: "k", properties: withHeaders("CC", keyList("1", "2", "3", "4", "5"))}.mustPublish(t, s, "")
 		total := 0
 		for _, q := range []string{"a", "b", "c"} {
 			got, _ := s.drain(t, q)
@@ -83,21 +83,21 @@ func TestAnExchangeThatPicksOnePicksOneInSpiteOfCarbonCopies(t *testing.T) {
 }
 
 // A message with BCC is given back as it would have been stored.
-func TestAReturnedMessageShowsNoBlindCopies(t *testing.T) {
+func TestReturnedMessageOmitsBCC(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
-	properties := format.AppendProperties(nil, headed("BCC", keyList("nobody"), "a", "b"))
+	properties := format.AppendProperties(nil, withHeaders("BCC", keyList("nobody"), "a", "b"))
 	p := &mq.Publish{Content: mq.NewContent("", "nowhere", properties, 0), Mandatory: true, ExpirationMs: -1}
 	o, err := s.Publish(t.Context(), p)
 	if err != nil || o != mq.Unroutable {
 		t.Fatal(o, err)
 	}
-	if want := format.AppendProperties(nil, headed("a", "b")); string(p.Content.Properties()) != string(want) {
+	if want := format.AppendProperties(nil, withHeaders("a", "b")); string(p.Content.Properties()) != string(want) {
 		t.Errorf("got %q", p.Content.Properties())
 	}
 }
 
-func TestADelayedMessageGoesToItsCopiesWhenItsDelayIsOver(t *testing.T) {
+func TestDelayedMessageRoutedToCC(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDelays(t, h)
 	s := h.nodes[2].open(t)
@@ -115,7 +115,7 @@ func TestADelayedMessageGoesToItsCopiesWhenItsDelayIsOver(t *testing.T) {
 	}
 }
 
-func TestDeadLettersGoToCarbonCopiesUnlessTheirKeyIsReplaced(t *testing.T) {
+func TestDeadLetterRoutedToCCUnlessKeyReplaced(t *testing.T) {
 	for _, replaced := range []bool{false, true} {
 		h := newCluster(t, 2, 2)
 		s := h.nodes[0].open(t)
@@ -128,7 +128,7 @@ func TestDeadLettersGoToCarbonCopiesUnlessTheirKeyIsReplaced(t *testing.T) {
 			s.mustChange(t, mq.QueueDeclare{Name: q}, mq.QueueBind{Queue: q, Exchange: "dlx", RoutingKey: q})
 		}
 		s.mustChange(t, mq.QueueBind{Queue: "other", Exchange: "dlx", RoutingKey: "q"})
-		post{key: "q", properties: headed("CC", keyList("cc"), "BCC", keyList("bcc"))}.must(t, s, "")
+		testMessage{key: "q", properties: withHeaders("CC", keyList("cc"), "BCC", keyList("bcc"))}.mustPublish(t, s, "")
 		s.drain(t, "cc") // what was published to it in the first place
 		s.drain(t, "bcc")
 		d, ok, err := s.Get(t.Context(), "q", false)
@@ -147,7 +147,7 @@ func TestDeadLettersGoToCarbonCopiesUnlessTheirKeyIsReplaced(t *testing.T) {
 }
 
 // RabbitMQ's order: permission, exchange, internal, expiration, CC, user-id.
-func TestAPublishIsCheckedInOrder(t *testing.T) {
+func TestPublishCheckOrder(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	n := h.nodes[0]
 	if _, err := n.Propose(t.Context(),
@@ -162,7 +162,7 @@ func TestAPublishIsCheckedInOrder(t *testing.T) {
 		mq.QueueDeclare{Name: "q", Exclusive: true})
 	h.nodes[0].open(t).mustChange(t, mq.ExchangeDeclare{Name: "closed", Type: "fanout"})
 	late := mq.Errorf(mq.PreconditionFailed, "the fault")
-	bad := headed("CC", "no array")
+	bad := withHeaders("CC", "no array")
 	bad.Present |= format.HasUserID
 	bad.UserID = "alice"
 	alice := format.Properties{Present: format.HasUserID, UserID: "alice"}
@@ -195,7 +195,7 @@ func TestAPublishIsCheckedInOrder(t *testing.T) {
 					t.Errorf("%s to %q: got %v, want %q", what, c.exchange, err, c.want)
 				}
 			}
-			if _, err := (post{exchange: "may"}).publish(t, bob, ""); err != nil {
+			if _, err := (testMessage{exchange: "may"}).publish(t, bob, ""); err != nil {
 				t.Fatal(err)
 			}
 		}

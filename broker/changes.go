@@ -9,7 +9,7 @@ import (
 // queuesChanged tells the shards on this node which queues have other policies.
 func (b *Broker) queuesChanged(changes []meta.Change) {
 	changed := map[mq.QueueID]bool{}
-	b.byGroup(changes, (*shard.Replica).QueuesChanged, func(c meta.Change) *meta.Queue {
+	b.notifyShards(changes, (*shard.Replica).QueuesChanged, func(c meta.Change) *meta.Queue {
 		if c, ok := c.(meta.QueueChanged); ok {
 			changed[c.Queue.ID] = true
 			return c.Queue
@@ -21,12 +21,12 @@ func (b *Broker) queuesChanged(changes []meta.Change) {
 	}
 }
 
-// byGroup tells each shard on this node of those of its queues that of picks
+// notifyShards tells each shard on this node of those of its queues that of picks
 // from changes.
-func (b *Broker) byGroup(changes []meta.Change, tell func(*shard.Replica, []*meta.Queue), of func(meta.Change) *meta.Queue) {
+func (b *Broker) notifyShards(changes []meta.Change, notify func(*shard.Replica, []*meta.Queue), queueOf func(meta.Change) *meta.Queue) {
 	var byGroup map[mq.GroupID][]*meta.Queue
 	for _, c := range changes {
-		if q := of(c); q != nil {
+		if q := queueOf(c); q != nil {
 			if byGroup == nil {
 				byGroup = map[mq.GroupID][]*meta.Queue{}
 			}
@@ -35,14 +35,14 @@ func (b *Broker) byGroup(changes []meta.Change, tell func(*shard.Replica, []*met
 	}
 	for g, recs := range byGroup {
 		if s := b.Shard(g); s != nil {
-			tell(s, recs)
+			notify(s, recs)
 		}
 	}
 }
 
 // queuesCreated tells the shards on this node of their new queues.
 func (b *Broker) queuesCreated(changes []meta.Change) {
-	b.byGroup(changes, (*shard.Replica).QueuesCreated, func(c meta.Change) *meta.Queue {
+	b.notifyShards(changes, (*shard.Replica).QueuesCreated, func(c meta.Change) *meta.Queue {
 		if c, ok := c.(meta.QueueCreated); ok {
 			return c.Queue
 		}
@@ -50,10 +50,10 @@ func (b *Broker) queuesCreated(changes []meta.Change) {
 	})
 }
 
-// changed hears what a metadata entry did. Runs on the goroutine that applies
+// applyChanges hears what a metadata entry did. Runs on the goroutine that applies
 // metadata: it must not wait for anything.
-func (b *Broker) changed(changes []meta.Change) {
-	b.churn.note(changes, b.meta.Leads(), b.nowMs())
+func (b *Broker) applyChanges(changes []meta.Change) {
+	b.churn.record(changes, b.meta.Leads(), b.nowMs())
 	if b.watcher != nil {
 		b.watcher.Changed(changes)
 	}
@@ -89,7 +89,7 @@ func (b *Broker) changed(changes []meta.Change) {
 			}
 		case meta.GroupsChanged:
 			select {
-			case b.groupNews <- struct{}{}:
+			case b.groupsChanged <- struct{}{}:
 			default:
 			}
 		case meta.SettingsChanged:
@@ -104,7 +104,7 @@ func (b *Broker) changed(changes []meta.Change) {
 }
 
 // GroupsChanged signals to one receiver that a group was added or has other replicas.
-func (b *Broker) GroupsChanged() <-chan struct{} { return b.groupNews }
+func (b *Broker) GroupsChanged() <-chan struct{} { return b.groupsChanged }
 
 func (b *Broker) isClosed() bool {
 	b.mu.RLock()

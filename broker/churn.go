@@ -17,9 +17,9 @@ type churn struct {
 	arrivedMs map[mq.QueueID]int64
 }
 
-// note counts what a metadata entry did. All nodes apply each entry, and apply it again after
+// record counts what a metadata entry did. All nodes apply each entry, and apply it again after
 // a restart. Only the metadata leader counts, so that the sum over all nodes has each queue once.
-func (c *churn) note(changes []meta.Change, leads bool, nowMs int64) {
+func (c *churn) record(changes []meta.Change, leads bool, nowMs int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.arrivedMs == nil {
@@ -53,10 +53,10 @@ func (c *churn) counts() (created, deleted uint64) {
 // less than quiet ago. It is never too early: a leader knows nothing of the time before its own.
 func (b *Broker) IdleSinceMs(q *shard.QueueStats, quiet time.Duration) int64 {
 	b.churn.mu.Lock()
-	arrivedMs, heard := b.churn.arrivedMs[q.ID]
+	arrivedMs, known := b.churn.arrivedMs[q.ID]
 	b.churn.mu.Unlock()
 	nowMs := b.nowMs()
-	if !heard || q.Changed || q.ChangedMs != 0 && nowMs-q.ChangedMs < quiet.Milliseconds() {
+	if !known || q.Changed || q.ChangedMs != 0 && nowMs-q.ChangedMs < quiet.Milliseconds() {
 		return 0
 	}
 	return max(q.ChangedMs, arrivedMs, q.Since.UnixMilli())

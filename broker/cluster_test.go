@@ -34,11 +34,11 @@ type testCluster struct {
 	nodes  []*testNode
 	groups map[mq.GroupID]*testLog
 
-	mu    sync.Mutex
-	sees  func(from, to mq.NodeID, frame []byte)        // every frame that is sent; may be nil
-	alter func(from, to mq.NodeID, frame []byte) []byte // what arrives instead of a frame; may be nil
-	loses func(from, to mq.NodeID, frame []byte) bool   // whether it does not arrive; may be nil
-	holds func(from, to mq.NodeID, frame []byte) bool   // whether it is not sent yet; may be nil
+	mu         sync.Mutex
+	onFrame    func(from, to mq.NodeID, frame []byte)        // every frame that is sent; may be nil
+	alterFrame func(from, to mq.NodeID, frame []byte) []byte // what arrives instead of a frame; may be nil
+	dropFrame  func(from, to mq.NodeID, frame []byte) bool   // whether it does not arrive; may be nil
+	holdFrame  func(from, to mq.NodeID, frame []byte) bool   // whether it is not sent yet; may be nil
 }
 
 type testNode struct {
@@ -50,7 +50,7 @@ type testNode struct {
 	pager   *segment.Pager // nil: bodies stay in memory
 	disk    *vfs.Mem       // of pager
 
-	unleased atomic.Bool // it has no lease on any group that it leads
+	noLease atomic.Bool // it has no lease on any group that it leads
 
 	mu     sync.Mutex
 	cond   *sync.Cond
@@ -119,7 +119,7 @@ func (n *testNode) Send(to mq.NodeID, frame []byte) bool {
 			return false
 		}
 	}
-	if n.cluster.takes(n.id, to, frame) {
+	if n.cluster.intercept(n.id, to, frame) {
 		return true
 	}
 	n.cluster.node(to).put(testFrame{from: n.id, frame: n.cluster.altered(n.id, to, frame)})
@@ -138,24 +138,24 @@ func (n *testNode) Buffers() *buffer.Pool { return &n.buffers }
 // so each test here also finds who keeps what is not theirs.
 func (n *testNode) pooled(b []byte) []byte { return append(n.buffers.Get(len(b)), b...) }
 
-// takes says what sees and loses say of a frame.
-func (h *testCluster) takes(from, to mq.NodeID, frame []byte) bool {
+// intercept says what sees and loses say of a frame.
+func (h *testCluster) intercept(from, to mq.NodeID, frame []byte) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.holds != nil && h.holds(from, to, frame) {
+	if h.holdFrame != nil && h.holdFrame(from, to, frame) {
 		return true
 	}
-	if h.sees != nil {
-		h.sees(from, to, frame)
+	if h.onFrame != nil {
+		h.onFrame(from, to, frame)
 	}
-	return h.loses != nil && h.loses(from, to, frame)
+	return h.dropFrame != nil && h.dropFrame(from, to, frame)
 }
 
 func (h *testCluster) altered(from, to mq.NodeID, frame []byte) []byte {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.alter != nil {
-		return h.alter(from, to, frame)
+	if h.alterFrame != nil {
+		return h.alterFrame(from, to, frame)
 	}
 	return frame
 }
@@ -208,17 +208,17 @@ type testLog struct {
 	cluster *testCluster
 	group   mq.GroupID
 
-	mu      sync.Mutex
-	entries []peer.LogEntry
-	term    uint64
-	leader  mq.NodeID
-	applied map[mq.NodeID]int
-	lags    map[mq.NodeID]bool // nodes that hear of no entry for now
-	refuse  func() bool        // whether the next proposal fails though the leader stays; nil: none does
-	doubt   func() bool        // whether the next proposal is said to fail, and does not; nil: none is
+	mu              sync.Mutex
+	entries         []peer.LogEntry
+	term            uint64
+	leader          mq.NodeID
+	applied         map[mq.NodeID]int
+	lags            map[mq.NodeID]bool // nodes that hear of no entry for now
+	refuse          func() bool        // whether the next proposal fails though the leader stays; nil: none does
+	failAfterCommit func() bool        // whether the next proposal is said to fail, and does not; nil: none is
 
-	slow    time.Duration // how long a commit takes; 0: no time
-	waiting []func()      // the commits that take time, in order
+	commitDelay time.Duration // how long a commit takes; 0: no time
+	waiting     []func()      // the commits that take time, in order
 }
 
 // testReplica is a node's place at a log.
@@ -227,14 +227,14 @@ type testReplica struct {
 	node *testNode
 }
 
-func (s testReplica) Lease() bool { return !s.node.unleased.Load() }
+func (s testReplica) Lease() bool { return !s.node.noLease.Load() }
 
 func (s testReplica) TransferTo(_ context.Context, node string) error {
 	to := s.log.cluster.node(mq.NodeID(node))
 	if to.dead() {
 		return errors.New("not reached")
 	}
-	s.log.cluster.lead(s.log.group, to)
+	s.log.cluster.setLeader(s.log.group, to)
 	return nil
 }
 
@@ -242,12 +242,12 @@ func (s testReplica) Propose(entry []byte, done func(any, error)) {
 	l := s.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.slow == 0 {
+	if l.commitDelay == 0 {
 		s.commit(entry, done)
 		return
 	}
 	l.waiting = append(l.waiting, func() { s.commit(entry, done) })
-	time.AfterFunc(l.slow, func() {
+	time.AfterFunc(l.commitDelay, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		next := l.waiting[0]
@@ -256,12 +256,12 @@ func (s testReplica) Propose(entry []byte, done func(any, error)) {
 	})
 }
 
-// slowDown makes each later commit of a group take some time, so that several entries are in flight.
-func (h *testCluster) slowDown(g mq.GroupID, d time.Duration) {
+// setCommitDelay makes each later commit of a group take some time, so that several entries are in flight.
+func (h *testCluster) setCommitDelay(g mq.GroupID, d time.Duration) {
 	l := h.groups[g]
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.slow = d
+	l.commitDelay = d
 }
 
 // commit runs with the log's lock held.
@@ -282,7 +282,7 @@ func (s testReplica) commit(entry []byte, done func(any, error)) {
 			mine = r
 		}
 	}
-	if l.doubt != nil && l.doubt() {
+	if l.failAfterCommit != nil && l.failAfterCommit() {
 		done(nil, errors.New("commit unknown"))
 		return
 	}
@@ -349,8 +349,8 @@ func (h *testCluster) restart(g mq.GroupID, n *testNode) {
 	h.restore(g, n, n)
 }
 
-// lead moves a group's leadership.
-func (h *testCluster) lead(g mq.GroupID, to *testNode) {
+// setLeader moves a group's leadership.
+func (h *testCluster) setLeader(g mq.GroupID, to *testNode) {
 	l := h.groups[g]
 	l.mu.Lock()
 	old := l.leader
@@ -433,7 +433,7 @@ func buildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(i int
 			h.checkLoad(t)
 		}
 	})
-	h.lead(mq.MetadataGroup, h.nodes[0])
+	h.setLeader(mq.MetadataGroup, h.nodes[0])
 	first := meta.ClusterInit{ClusterID: "test", DefaultUser: "guest", DefaultVHost: "/"}
 	for range groups {
 		first.Groups = append(first.Groups, replicas)
@@ -447,22 +447,22 @@ func buildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(i int
 		}
 	}
 	for g := range mq.GroupID(groups) {
-		h.lead(g+1, h.nodes[int(g)%n])
+		h.setLeader(g+1, h.nodes[int(g)%n])
 	}
 	return h
 }
 
 func (h *testCluster) close() {
 	for _, n := range h.nodes {
-		h.end(n)
+		h.crash(n)
 	}
 	for _, n := range h.nodes {
 		n.work.Wait()
 	}
 }
 
-// end is the death of a node.
-func (h *testCluster) end(n *testNode) {
+// crash is the death of a node.
+func (h *testCluster) crash(n *testNode) {
 	n.mu.Lock()
 	was := n.ended
 	n.ended = true
@@ -473,7 +473,7 @@ func (h *testCluster) end(n *testNode) {
 	}
 	for _, other := range h.nodes {
 		if other != n {
-			h.cut(other, n)
+			h.disconnect(other, n)
 		}
 	}
 	n.Broker.Close()
@@ -491,8 +491,8 @@ func (h *testCluster) end(n *testNode) {
 	}
 }
 
-// cut loses the connection between two nodes, with all that is on its way.
-func (h *testCluster) cut(a, b *testNode) {
+// disconnect loses the connection between two nodes, with all that is on its way.
+func (h *testCluster) disconnect(a, b *testNode) {
 	for _, p := range [][2]*testNode{{a, b}, {b, a}} {
 		p[0].mu.Lock()
 		p[0].linked[p[1].id] = false
@@ -545,8 +545,8 @@ func (n *testNode) state(t *testing.T, g mq.GroupID) *queue.State {
 	return s
 }
 
-// caughtUp waits until a node has handled all frames that it has now.
-func (n *testNode) caughtUp() {
+// drainInbox waits until a node has handled all frames that it has now.
+func (n *testNode) drainInbox() {
 	done := make(chan struct{})
 	n.put(testFrame{from: n.id, do: func() { close(done) }})
 	<-done
@@ -559,8 +559,8 @@ func (n *testNode) drop(from mq.NodeID) {
 	n.mu.Unlock()
 }
 
-// mend connects two nodes again.
-func (h *testCluster) mend(a, b *testNode) {
+// reconnect connects two nodes again.
+func (h *testCluster) reconnect(a, b *testNode) {
 	for _, p := range [][2]*testNode{{a, b}, {b, a}} {
 		p[0].mu.Lock()
 		p[0].linked[p[1].id] = true
@@ -677,9 +677,9 @@ func (i *inbox) all() []mq.Delivery {
 	return slices.Clone(i.got)
 }
 
-// bubble runs a test on a clock that stands still while anything is being done:
+// runSimulated runs a test on a clock that stands still while anything is being done:
 // a delay is over when it is over, and not because the machine is busy.
-func bubble(t *testing.T, f func(t *testing.T)) {
+func runSimulated(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { <-time.After(2 * peer.ChangeWait) }) // calls that nobody waits for end by their time
@@ -742,10 +742,10 @@ func stored(body string) []byte {
 	return append(mq.NewContent("", "q", []byte{0, 0}, len(body)), body...)
 }
 
-// captured is the last frame of a kind that is sent while something is done.
-func (h *testCluster) captured(kind byte, do func()) (frame []byte) {
+// captureFrame is the last frame of a kind that is sent while something is done.
+func (h *testCluster) captureFrame(kind byte, do func()) (frame []byte) {
 	h.mu.Lock()
-	h.sees = func(_, _ mq.NodeID, f []byte) {
+	h.onFrame = func(_, _ mq.NodeID, f []byte) {
 		if f[0] == kind {
 			frame = slices.Clone(f)
 		}
@@ -754,7 +754,7 @@ func (h *testCluster) captured(kind byte, do func()) (frame []byte) {
 	do()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.sees = nil
+	h.onFrame = nil
 	return frame
 }
 

@@ -7,18 +7,18 @@ import (
 	"warren/mq"
 )
 
-// metadataStops makes the next proposals to the metadata wait, and then fail as
+// metadataStall makes the next proposals to the metadata wait, and then fail as
 // long as failing is set.
-type metadataStops struct {
-	came    <-chan struct{}
+type metadataStall struct {
+	reached <-chan struct{}
 	release func()
 	mu      sync.Mutex
 	failing bool
 }
 
-func (h *testCluster) stopMetadata() *metadataStops {
-	first, came, release := h.gate()
-	m := &metadataStops{came: came, release: release}
+func (h *testCluster) stallMetadata() *metadataStall {
+	first, reached, release := h.gate()
+	m := &metadataStall{reached: reached, release: release}
 	l := h.groups[mq.MetadataGroup]
 	l.mu.Lock()
 	l.refuse = func() bool {
@@ -31,13 +31,13 @@ func (h *testCluster) stopMetadata() *metadataStops {
 	return m
 }
 
-func deleteIf(t *testing.T, s *client, op mq.QueueDelete) <-chan error {
+func deleteAsync(t *testing.T, s *client, op mq.QueueDelete) <-chan error {
 	done := make(chan error, 1)
 	go func() { _, err := s.Change(t.Context(), op); done <- err }()
 	return done
 }
 
-func TestConditionalDeleteLooksAtWhatIsThere(t *testing.T) {
+func TestConditionalDelete(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s, other := h.nodes[1].open(t), h.nodes[0].open(t)
 	for _, d := range []mq.QueueDeclare{{Name: "q", Durable: true}, {Name: "q"}} {
@@ -66,15 +66,15 @@ func TestConditionalDeleteLooksAtWhatIsThere(t *testing.T) {
 	}
 }
 
-func TestWhatComesDuringAConditionalDeleteIsToldThatTheQueueIsGone(t *testing.T) {
+func TestRequestsDuringConditionalDeleteSeeDeletion(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s, other := h.nodes[1].open(t), h.nodes[2].open(t)
 	s.mustDeclare(t, durable)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true})
 	old := h.nodes[0].View().Queue("/", "q").ID
-	m := h.stopMetadata()
-	done := deleteIf(t, s, mq.QueueDelete{Name: "q", IfEmpty: true, IfUnused: true})
-	<-m.came
+	m := h.stallMetadata()
+	done := deleteAsync(t, s, mq.QueueDelete{Name: "q", IfEmpty: true, IfUnused: true})
+	<-m.reached
 	acks := newConfirms()
 	other.mustPublish(t, "q", "late", acks, 1)
 	other.mustPublish(t, "other", "after it", acks, 2)
@@ -111,14 +111,14 @@ func TestWhatComesDuringAConditionalDeleteIsToldThatTheQueueIsGone(t *testing.T)
 	}
 }
 
-func TestWhatComesDuringAConditionalDeleteThatFailsIsKept(t *testing.T) {
+func TestPublishDuringFailedConditionalDeleteIsKept(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s, other := h.nodes[1].open(t), h.nodes[2].open(t)
 	s.mustDeclare(t, durable)
-	m := h.stopMetadata()
+	m := h.stallMetadata()
 	m.failing = true
-	done := deleteIf(t, s, mq.QueueDelete{Name: "q", IfEmpty: true})
-	<-m.came
+	done := deleteAsync(t, s, mq.QueueDelete{Name: "q", IfEmpty: true})
+	<-m.reached
 	acks, in := newConfirms(), newInbox()
 	other.mustPublish(t, "q", "m", acks, 1)
 	attached := make(chan error, 1)
@@ -139,7 +139,7 @@ func TestWhatComesDuringAConditionalDeleteThatFailsIsKept(t *testing.T) {
 	m.release()
 }
 
-func TestMessageOnItsWayToTheLogCountsForIfEmpty(t *testing.T) {
+func TestIfEmptyCountsUncommittedMessage(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)
@@ -147,7 +147,7 @@ func TestMessageOnItsWayToTheLogCountsForIfEmpty(t *testing.T) {
 	acks := newConfirms()
 	h.nodes[0].open(t).mustPublish(t, "q", "m", acks, 1)
 	<-blocked // proposed, and not applied
-	done := deleteIf(t, s, mq.QueueDelete{Name: "q", IfEmpty: true})
+	done := deleteAsync(t, s, mq.QueueDelete{Name: "q", IfEmpty: true})
 	shard := h.nodes[0].Shard(1)
 	eventually(t, "the question", func() bool { return shard.Status(0).Blocked == 1 })
 	release()
@@ -158,16 +158,16 @@ func TestMessageOnItsWayToTheLogCountsForIfEmpty(t *testing.T) {
 	}
 }
 
-func TestConditionalDeleteIsAnsweredTrulyThoughTheLeaderChanges(t *testing.T) {
+func TestConditionalDeleteResultAccurateAcrossLeaderChange(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)
-	m := h.stopMetadata()
-	done := deleteIf(t, s, mq.QueueDelete{Name: "q", IfEmpty: true})
-	<-m.came
+	m := h.stallMetadata()
+	done := deleteAsync(t, s, mq.QueueDelete{Name: "q", IfEmpty: true})
+	<-m.reached
 	acks := newConfirms()
 	h.nodes[2].open(t).mustPublish(t, "q", "m", acks, 1)
-	h.lead(1, h.nodes[2])
+	h.setLeader(1, h.nodes[2])
 	m.release()
 	err := <-done
 	if h.isGone("q") == (err != nil) {

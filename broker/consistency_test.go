@@ -19,18 +19,18 @@ import (
 	"warren/mq"
 )
 
-// write has a group's leader commit entries until the log has passed index.
-func (h *testCluster) write(t *testing.T, g mq.GroupID, index int, q mq.QueueID) {
+// commitUntil has a group's leader commit entries until the log has passed index.
+func (h *testCluster) commitUntil(t *testing.T, g mq.GroupID, index int, q mq.QueueID) {
 	t.Helper()
 	l := h.groups[g]
 	for {
 		l.mu.Lock()
-		at, term, seat := len(l.entries), l.term, testReplica{l, h.node(l.leader)}
+		at, term, replica := len(l.entries), l.term, testReplica{l, h.node(l.leader)}
 		l.mu.Unlock()
 		if at > index {
 			return
 		}
-		seat.Propose(queue.AppendReserve(queue.AppendEntry(nil, term, 1), q, mq.Seq(at)), func(_ any, err error) {
+		replica.Propose(queue.AppendReserve(queue.AppendEntry(nil, term, 1), q, mq.Seq(at)), func(_ any, err error) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -38,8 +38,8 @@ func (h *testCluster) write(t *testing.T, g mq.GroupID, index int, q mq.QueueID)
 	}
 }
 
-// flip changes a replica's state as no entry of its log does.
-func (n *testNode) flip(t *testing.T, g mq.GroupID) {
+// corruptState changes a replica's state as no entry of its log does.
+func (n *testNode) corruptState(t *testing.T, g mq.GroupID) {
 	t.Helper()
 	s := n.Shard(g)
 	s.Apply([]peer.LogEntry{{Index: s.Applied(), Term: 1, Data: queue.AppendReserve(queue.AppendEntry(nil, 1, 1), 77, 1)}})
@@ -68,7 +68,7 @@ func (h *testCluster) wantDamaged(t *testing.T, g mq.GroupID, want ...int) {
 	}
 }
 
-func TestAReplicaWithAnotherStateIsFound(t *testing.T) {
+func TestDivergedReplicaDetected(t *testing.T) {
 	for name, c := range map[string]struct {
 		nodes, flipped int
 		damaged        []int
@@ -81,7 +81,7 @@ func TestAReplicaWithAnotherStateIsFound(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newCluster(t, c.nodes, 1)
-			h.write(t, 1, 1000, 5)
+			h.commitUntil(t, 1, 1000, 5)
 			h.compare(t)
 			h.wantDamaged(t, 1)
 			for i, n := range h.nodes {
@@ -89,8 +89,8 @@ func TestAReplicaWithAnotherStateIsFound(t *testing.T) {
 					t.Errorf("node %d: compared up to %d, %d mismatches", i+1, n.Compared(1), n.Mismatches())
 				}
 			}
-			h.nodes[c.flipped].flip(t, 1)
-			h.write(t, 1, 2000, 5)
+			h.nodes[c.flipped].corruptState(t, 1)
+			h.commitUntil(t, 1, 2000, 5)
 			h.compare(t)
 			h.wantDamaged(t, 1, c.damaged...)
 			if n := h.nodes[c.damaged[0]]; n.Mismatches() == 0 || n.Compared(1) != 2000 {
@@ -99,7 +99,7 @@ func TestAReplicaWithAnotherStateIsFound(t *testing.T) {
 
 			// It is not asked any more, until it is as good as new.
 			before := h.nodes[2%c.nodes].Mismatches()
-			h.write(t, 1, 3000, 5)
+			h.commitUntil(t, 1, 3000, 5)
 			h.compare(t)
 			if got := h.nodes[2%c.nodes].Mismatches(); got != before {
 				t.Errorf("%d more mismatches", got-before)
@@ -108,28 +108,28 @@ func TestAReplicaWithAnotherStateIsFound(t *testing.T) {
 	}
 }
 
-func TestWithOneOfThreeAwayNobodyIsTakenForWrong(t *testing.T) {
+func TestNoReplicaMarkedDamagedWithoutMajority(t *testing.T) {
 	h := newCluster(t, 3, 1)
-	h.cut(h.nodes[0], h.nodes[2])
-	h.cut(h.nodes[1], h.nodes[2])
-	h.nodes[1].flip(t, 1)
-	h.write(t, 1, 2000, 5)
+	h.disconnect(h.nodes[0], h.nodes[2])
+	h.disconnect(h.nodes[1], h.nodes[2])
+	h.nodes[1].corruptState(t, 1)
+	h.commitUntil(t, 1, 2000, 5)
 	h.compare(t)
 	h.compare(t)
 	h.wantDamaged(t, 1)
 	if got := h.nodes[0].Mismatches(); got != 2 { // each once, however often it is asked
 		t.Errorf("%d mismatches, want 2", got)
 	}
-	h.mend(h.nodes[0], h.nodes[2])
-	h.mend(h.nodes[1], h.nodes[2])
+	h.reconnect(h.nodes[0], h.nodes[2])
+	h.reconnect(h.nodes[1], h.nodes[2])
 	h.compare(t) // nothing new was applied: what was disputed is asked again
 	h.wantDamaged(t, 1, 1)
 }
 
-func TestADamagedReplicaMakesNoSnapshotAndARestoredOneIsSound(t *testing.T) {
+func TestDamagedReplicaRefusesSnapshotUntilRestored(t *testing.T) {
 	h := newCluster(t, 3, 1)
-	h.nodes[1].flip(t, 1)
-	h.write(t, 1, 1000, 5)
+	h.nodes[1].corruptState(t, 1)
+	h.commitUntil(t, 1, 1000, 5)
 	stale := h.nodes[1].Shard(1).Consistency().Digests[0]
 	h.compare(t)
 	h.wantDamaged(t, 1, 1)
@@ -142,7 +142,7 @@ func TestADamagedReplicaMakesNoSnapshotAndARestoredOneIsSound(t *testing.T) {
 	}
 	restored.Differs(stale, errors.New("of before")) // somebody was about to say so
 	h.wantDamaged(t, 1)
-	h.write(t, 1, 2000, 5)
+	h.commitUntil(t, 1, 2000, 5)
 	h.compare(t)
 	h.wantDamaged(t, 1)
 	if got := h.nodes[1].Compared(1); got != 2000 {
@@ -150,18 +150,18 @@ func TestADamagedReplicaMakesNoSnapshotAndARestoredOneIsSound(t *testing.T) {
 	}
 }
 
-func TestMetadataThatDifferAreFound(t *testing.T) {
+func TestDivergedMetadataDetected(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	write := func(index int) {
 		l := h.groups[mq.MetadataGroup]
 		for {
 			l.mu.Lock()
-			at, seat, term := len(l.entries), testReplica{l, h.node(l.leader)}, l.term
+			at, replica, term := len(l.entries), testReplica{l, h.node(l.leader)}, l.term
 			l.mu.Unlock()
 			if at > index {
 				return
 			}
-			seat.Propose(meta.AppendEntry(nil, term, int64(at)), func(any, error) {})
+			replica.Propose(meta.AppendEntry(nil, term, int64(at)), func(any, error) {})
 		}
 	}
 	write(1000)
@@ -188,22 +188,22 @@ func TestMetadataThatDifferAreFound(t *testing.T) {
 	h.wantDamaged(t, 1)
 }
 
-func TestNodesOfOtherVersionsAreNotCompared(t *testing.T) {
+func TestOtherDigestVersionsNotCompared(t *testing.T) {
 	h := newCluster(t, 2, 1)
-	h.write(t, 1, 1000, 5)
-	ask := func(kind byte, body []byte) ([]byte, error) {
+	h.commitUntil(t, 1, 1000, 5)
+	call := func(kind byte, body []byte) ([]byte, error) {
 		return h.nodes[0].peers.Ask(t.Context(), h.nodes[1].id, kind, body)
 	}
 	want := func(version uint64) []byte {
 		return fields.AppendUint(fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, 1), 1), version), 0)
 	}
-	if r, err := ask(peer.CallDigests, want(queue.DigestVersion)); err != nil || len(r) == 0 {
+	if r, err := call(peer.CallDigests, want(queue.DigestVersion)); err != nil || len(r) == 0 {
 		t.Errorf("the same version: %v, %v", r, err)
 	}
-	if r, err := ask(peer.CallDigests, want(queue.DigestVersion+1)); err != nil || len(r) != 0 {
+	if r, err := call(peer.CallDigests, want(queue.DigestVersion+1)); err != nil || len(r) != 0 {
 		t.Errorf("another version: %v, %v", r, err)
 	}
-	if _, err := ask(peer.CallDigests, []byte{9}); err == nil {
+	if _, err := call(peer.CallDigests, []byte{9}); err == nil {
 		t.Error("nonsense is answered")
 	}
 	// What a node says that does not know the question, leader or not.
@@ -213,7 +213,7 @@ func TestNodesOfOtherVersionsAreNotCompared(t *testing.T) {
 		}
 	}
 	h.mu.Lock()
-	h.loses = func(_, _ mq.NodeID, f []byte) bool { return f[0] == peer.FrameCall } // or a response may beat the cancellation
+	h.dropFrame = func(_, _ mq.NodeID, f []byte) bool { return f[0] == peer.FrameCall } // or a response may beat the cancellation
 	h.mu.Unlock()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -229,15 +229,15 @@ type savedShard struct {
 	entries  int
 }
 
-// startAnew gives a node's replica of a group a new beginning: its last
+// reopenShard gives a node's replica of a group a new beginning: its last
 // snapshot, and the log after that.
-func (h *testCluster) startAnew(t *testing.T, n *testNode, g mq.GroupID, run int, saved *savedShard) {
+func (h *testCluster) reopenShard(t *testing.T, n *testNode, g mq.GroupID, run int, saved *savedShard) {
 	l := h.groups[g]
 	l.mu.Lock()
 	leads := l.leader == n.id
 	l.mu.Unlock()
 	if leads {
-		h.lead(g, h.nodes[(slices.Index(h.nodes, n)+1)%len(h.nodes)])
+		h.setLeader(g, h.nodes[(slices.Index(h.nodes, n)+1)%len(h.nodes)])
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -258,17 +258,17 @@ func (h *testCluster) startAnew(t *testing.T, n *testNode, g mq.GroupID, run int
 	l.catchUp(n)
 }
 
-// length is how many entries a group's log has.
-func (h *testCluster) length(g mq.GroupID) int {
+// logLength is how many entries a group's log has.
+func (h *testCluster) logLength(g mq.GroupID) int {
 	l := h.groups[g]
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.entries)
 }
 
-// busy has clients publish to and consume from queues with everything that a
+// startWorkload has clients publish to and consume from queues with everything that a
 // log is written for, until stop is called.
-func (h *testCluster) busy(t *testing.T) (stop func()) {
+func (h *testCluster) startWorkload(t *testing.T) (stop func()) {
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: args("x-max-length", int32(20), "x-overflow", "reject-publish")})
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delivery-limit", int32(2), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
@@ -327,9 +327,9 @@ func (h *testCluster) busy(t *testing.T) (stop func()) {
 	return func() { close(ended); work.Wait() }
 }
 
-func TestAHealthyClusterHasNoMismatchWhateverItGoesThrough(t *testing.T) {
+func TestNoFalseMismatchUnderRandomFaults(t *testing.T) {
 	h := newPagingCluster(t, 3, 1, tinyMemory)
-	stop := h.busy(t)
+	stop := h.startWorkload(t)
 	rng := rand.New(rand.NewPCG(3, 3))
 	saved := map[*testNode]*savedShard{}
 	taken := func() uint64 { // of what clients published
@@ -338,26 +338,26 @@ func TestAHealthyClusterHasNoMismatchWhateverItGoesThrough(t *testing.T) {
 		}
 		return 0
 	}
-	for run, began := 1, time.Now(); h.length(1) <= 4000 || taken() < 200; run++ {
+	for run, began := 1, time.Now(); h.logLength(1) <= 4000 || taken() < 200; run++ {
 		if time.Since(began) > 5*time.Minute {
-			t.Errorf("clients have taken only %d messages after %d entries", taken(), h.length(1))
+			t.Errorf("clients have taken only %d messages after %d entries", taken(), h.logLength(1))
 			break
 		}
-		h.write(t, 1, h.length(1)+rng.IntN(60), 77)
+		h.commitUntil(t, 1, h.logLength(1)+rng.IntN(60), 77)
 		n := h.nodes[rng.IntN(len(h.nodes))]
 		if saved[n] == nil {
 			saved[n] = &savedShard{}
 		}
 		switch rng.IntN(4) {
 		case 0:
-			h.lead(1, n)
+			h.setLeader(1, n)
 		case 1:
 			l := h.groups[1]
 			l.mu.Lock()
 			saved[n].snapshot, saved[n].entries = saveShard(t, n.Shard(1)), l.applied[n.id]
 			l.mu.Unlock()
 		case 2:
-			h.startAnew(t, n, 1, run, saved[n])
+			h.reopenShard(t, n, 1, run, saved[n])
 		case 3:
 			n.Compare(t.Context())
 		}

@@ -12,8 +12,8 @@ import (
 	"warren/mq"
 )
 
-// cancelling cancels a consumer, and returns when that is done or waits for something.
-func (s *client) cancelling(t *testing.T, id mq.ConsumerID) (done func()) {
+// cancelAsync cancels a consumer, and returns when that is done or waits for something.
+func (s *client) cancelAsync(t *testing.T, id mq.ConsumerID) (done func()) {
 	result := make(chan error, 1)
 	go func() { result <- s.Cancel(t.Context(), id) }()
 	synctest.Wait()
@@ -42,21 +42,21 @@ func wantDelivered(t *testing.T, in *inbox, want ...string) {
 	}
 }
 
-func TestWithoutAckWhatIsFetchedArrivesBeforeTheConsumerEnds(t *testing.T) {
+func TestNoAckFetchCompletesBeforeConsumerEnds(t *testing.T) {
 	for _, how := range []string{"cancel", "cancel of an auto-delete queue's consumer", "delete"} {
 		t.Run(how, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			runSimulated(t, func(t *testing.T) {
 				h := newLendingCluster(t, 2)
 				lead, home := h.nodes[0], h.nodes[1]
 				p := lead.open(t)
 				p.redeclare(t, mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: strings.Contains(how, "auto")})
-				s, in, id, goOn := home.stalls(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
-				p.publishTo(t, "", "q", large("1"), -1)
+				s, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
+				p.publishTo(t, "", "q", lentBody("1"), -1)
 				p.publishTo(t, "", "q", "2", -1)
 				home.awaitWaiting(t, id, 2)
 				done := func() {}
 				if how != "delete" {
-					done = s.cancelling(t, id)
+					done = s.cancelAsync(t, id)
 				} else if _, err := p.Change(t.Context(), mq.QueueDelete{Name: "q", IfEmpty: true}); err != nil {
 					t.Fatal(err)
 				}
@@ -71,14 +71,14 @@ func TestWithoutAckWhatIsFetchedArrivesBeforeTheConsumerEnds(t *testing.T) {
 	}
 }
 
-func TestWithoutAckCancelWaitsForTheDeliveriesOfAFormerLeader(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		h, lead, home := largePair(t, 3)
+func TestNoAckCancelWaitsForFormerLeader(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		h, lead, home := newLendingPair(t, 3)
 		s, in := home.open(t), newInbox()
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 		var late [][]byte
 		h.mu.Lock()
-		h.holds = func(from, to mq.NodeID, frame []byte) bool {
+		h.holdFrame = func(from, to mq.NodeID, frame []byte) bool {
 			slow := from == lead.id && to == home.id
 			if slow {
 				late = append(late, frame)
@@ -88,11 +88,11 @@ func TestWithoutAckCancelWaitsForTheDeliveriesOfAFormerLeader(t *testing.T) {
 		h.mu.Unlock()
 		lead.open(t).publishTo(t, "", "q", "1", -1)
 		<-time.After(time.Second) // its settlement is committed
-		h.lead(1, h.nodes[2])
+		h.setLeader(1, h.nodes[2])
 		synctest.Wait()
-		done := s.cancelling(t, id)
+		done := s.cancelAsync(t, id)
 		h.mu.Lock()
-		h.holds = nil
+		h.holdFrame = nil
 		h.mu.Unlock()
 		for _, f := range late {
 			lead.Send(home.id, f)
@@ -102,24 +102,24 @@ func TestWithoutAckCancelWaitsForTheDeliveriesOfAFormerLeader(t *testing.T) {
 	})
 }
 
-func TestASuccessorBeginsWithWhatTheCancelledConsumerWaitedFor(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestSuccessorGetsCancelledConsumersPendingFetch(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLendingCluster(t, 2)
 		lead, home := h.nodes[0], h.nodes[1]
 		p, next := lead.open(t), newInbox()
 		p.redeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
-		s, _, id, _ := home.stalls(t, lead, mq.ConsumeSpec{Queue: "q", Prefetch: 1})
-		p.publishTo(t, "", "q", large("1"), -1)
+		s, _, id, _ := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", Prefetch: 1})
+		p.publishTo(t, "", "q", lentBody("1"), -1)
 		p.publishTo(t, "", "q", "2", -1)
 		home.awaitWaiting(t, id, 1)
 		p.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, next)
-		s.cancelling(t, id)()
+		s.cancelAsync(t, id)()
 		wantDelivered(t, next, "1", "2")
 	})
 }
 
-func TestMessagesThatAreRequeuedTogetherComeInTheirOrder(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestBatchRequeueKeepsOrder(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		s, in := newCluster(t, 2, 1).nodes[1].open(t), newInbox()
 		s.mustDeclare(t, durable)
 		for _, body := range []string{"1", "2", "3"} {
@@ -134,8 +134,8 @@ func TestMessagesThatAreRequeuedTogetherComeInTheirOrder(t *testing.T) {
 	})
 }
 
-func TestAResizeThatTimesOutStillReachesTheLeader(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestTimedOutResizeReachesLeader(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 1)
 		s, in := h.nodes[1].open(t), newInbox()
 		s.mustDeclare(t, durable)
@@ -144,7 +144,7 @@ func TestAResizeThatTimesOutStillReachesTheLeader(t *testing.T) {
 		s.publishTo(t, "", "q", "2", -1)
 		until := time.Now().Add(2 * peer.ChangeWait)
 		h.mu.Lock()
-		h.loses = func(_, _ mq.NodeID, frame []byte) bool { return frame[0] == peer.FrameCall && time.Now().Before(until) }
+		h.dropFrame = func(_, _ mq.NodeID, frame []byte) bool { return frame[0] == peer.FrameCall && time.Now().Before(until) }
 		h.mu.Unlock()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -162,17 +162,17 @@ func (s *client) readReplies(id mq.ConsumerID, in *inbox, n int) {
 	}
 }
 
-func TestRepliesBehindALargeOneWaitForARequesterThatReads(t *testing.T) {
+func TestRepliesBehindLargeReplyWaitForReader(t *testing.T) {
 	for name, from := range map[string]int{"another node": 0, "its own node": 1} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			runSimulated(t, func(t *testing.T) {
 				h := newLendingCluster(t, 2)
 				s, in := h.nodes[1].open(t), newInbox()
 				id, address := s.mustReplies(t, in)
 				p := h.nodes[from].open(t)
 				p.reply(t, address, "1 "+strings.Repeat("x", 9<<20), true)
 				p.reply(t, address, "2", true)
-				p.reply(t, address, large("3"), true)
+				p.reply(t, address, lentBody("3"), true)
 				s.readReplies(id, in, 0)
 				wantDelivered(t, in, "1", "2", "3")
 			})
@@ -180,14 +180,14 @@ func TestRepliesBehindALargeOneWaitForARequesterThatReads(t *testing.T) {
 	}
 }
 
-func TestRepliesDoNotWaitForEverForARequesterThatDoesNotRead(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestRepliesToStalledRequesterDropped(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLendingCluster(t, 2)
 		s, in := h.nodes[1].open(t), newInbox()
 		id, address := s.mustReplies(t, in)
 		p := h.nodes[0].open(t)
 		p.reply(t, address, "1 "+strings.Repeat("x", 9<<20), true)
-		p.reply(t, address, large("2"), true)
+		p.reply(t, address, lentBody("2"), true)
 		<-time.After(time.Minute)
 		p.reply(t, address, "3", true)
 		synctest.Wait()
@@ -201,15 +201,15 @@ func TestRepliesDoNotWaitForEverForARequesterThatDoesNotRead(t *testing.T) {
 	})
 }
 
-func TestALenderCanWaitUntilItsBodiesAreFetched(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		h, lead, home := largePair(t, 2)
-		_, in, id, goOn := home.stalls(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
-		lead.open(t).publishTo(t, "", "q", large("1"), -1)
+func TestAwaitLoans(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		h, lead, home := newLendingPair(t, 2)
+		_, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
+		lead.open(t).publishTo(t, "", "q", lentBody("1"), -1)
 		home.awaitWaiting(t, id, 1)
 		go func() {
 			lead.AwaitLoans(t.Context())
-			h.end(lead)
+			h.crash(lead)
 		}()
 		synctest.Wait()
 		goOn()
@@ -221,9 +221,9 @@ func TestALenderCanWaitUntilItsBodiesAreFetched(t *testing.T) {
 }
 
 // The deletion reaches the consumer's node by the metadata, which may be faster than the deliveries.
-func TestWithoutAckDeliveriesInFlightArriveThoughTheEmptiedQueueIsDeleted(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		_, lead, home := largePair(t, 2)
+func TestNoAckDeliveriesInFlightSurviveQueueDeletion(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		_, lead, home := newLendingPair(t, 2)
 		p, in := lead.open(t), newInbox()
 		home.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 		resume := home.pause()

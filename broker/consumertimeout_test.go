@@ -13,28 +13,28 @@ import (
 	"warren/mq"
 )
 
-// recaller is an inbox that minds what is taken back.
-type recaller struct {
+// recallInbox is an inbox that minds what is taken back.
+type recallInbox struct {
 	*inbox
 	mu   sync.Mutex
-	back []mq.Seq
+	seqs []mq.Seq
 }
 
-func newRecaller() *recaller { return &recaller{inbox: newInbox()} }
+func newRecallInbox() *recallInbox { return &recallInbox{inbox: newInbox()} }
 
-func (r *recaller) Recalled(seqs []mq.Seq) {
+func (r *recallInbox) Recalled(seqs []mq.Seq) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.back = append(r.back, seqs...)
+	r.seqs = append(r.seqs, seqs...)
 }
 
-func (r *recaller) taken() []mq.Seq {
+func (r *recallInbox) recalled() []mq.Seq {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Clone(r.back)
+	return slices.Clone(r.seqs)
 }
 
-func TestHeldForTooLongGoesToAnotherConsumer(t *testing.T) {
+func TestConsumerTimeoutRedelivers(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		declare mq.QueueDeclare
@@ -47,12 +47,12 @@ func TestHeldForTooLongGoesToAnotherConsumer(t *testing.T) {
 		{"in a node's memory", mq.QueueDeclare{Args: args("x-consumer-timeout", int32(200))}, mq.ConsumeSpec{}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			runSimulated(t, func(t *testing.T) {
 				h := newCluster(t, 3, 1)
 				s := h.nodes[1].open(t)
 				c.declare.Name, c.consume.Queue, c.consume.Prefetch = "q", "q", 1
 				s.mustDeclare(t, c.declare)
-				stuck := newRecaller()
+				stuck := newRecallInbox()
 				s.mustConsume(t, c.consume, stuck)
 				s.publishTo(t, "", "q", "m", -1)
 				eventually(t, "delivery", func() bool { return len(stuck.all()) == 1 })
@@ -63,8 +63,8 @@ func TestHeldForTooLongGoesToAnotherConsumer(t *testing.T) {
 				if string(d.Content.Body()) != "m" || !d.Redelivered {
 					t.Errorf("got %q, redelivered: %v", d.Content.Body(), d.Redelivered)
 				}
-				eventually(t, "the first to be told", func() bool { return len(stuck.taken()) == 1 })
-				if got := stuck.taken()[0]; got != d.Seq {
+				eventually(t, "the first to be told", func() bool { return len(stuck.recalled()) == 1 })
+				if got := stuck.recalled()[0]; got != d.Seq {
 					t.Errorf("%d was taken back, want %d", got, d.Seq)
 				}
 				if stuck.inbox.cancelled != nil {
@@ -77,37 +77,37 @@ func TestHeldForTooLongGoesToAnotherConsumer(t *testing.T) {
 
 // What a patient consumer holds must not keep the leader from looking in time
 // at what an impatient one holds that comes, or gets something, after it.
-func TestAShortTimeoutCountsBesideALongOne(t *testing.T) {
+func TestShortTimeoutAlongsideLongTimeout(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, durable)
-	calm, stuck := newRecaller(), newRecaller()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1, Args: args("x-consumer-timeout", int32(3600_000))}, calm)
+	slow, stuck := newRecallInbox(), newRecallInbox()
+	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1, Args: args("x-consumer-timeout", int32(3600_000))}, slow)
 	s.publishTo(t, "", "q", "kept", -1)
-	eventually(t, "the first delivery", func() bool { return len(calm.all()) == 1 })
+	eventually(t, "the first delivery", func() bool { return len(slow.all()) == 1 })
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1, Args: args("x-consumer-timeout", int32(200))}, stuck)
 	s.publishTo(t, "", "q", "overdue", -1)
-	eventually(t, "it to be taken back", func() bool { return len(stuck.taken()) >= 1 })
-	eventually(t, "it to be taken back again", func() bool { return len(stuck.taken()) >= 2 })
-	if len(calm.taken()) != 0 {
+	eventually(t, "it to be taken back", func() bool { return len(stuck.recalled()) >= 1 })
+	eventually(t, "it to be taken back again", func() bool { return len(stuck.recalled()) >= 2 })
+	if len(slow.recalled()) != 0 {
 		t.Error("taken back from a consumer with a long timeout")
 	}
 }
 
-func TestSettledInTimeIsNotTakenBack(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestSettledDeliveryNotRecalled(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		s := h.nodes[1].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-consumer-timeout", int32(200))})
-		in := newRecaller()
+		in := newRecallInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
-		calm := newRecaller()
+		untimed := newRecallInbox()
 		s.mustDeclare(t, mq.QueueDeclare{Name: "calm", Durable: true})
-		s.mustConsume(t, mq.ConsumeSpec{Queue: "calm"}, calm)
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "calm"}, untimed)
 		s.publishTo(t, "", "calm", "held for ever", -1)
 		s.publishTo(t, "", "q", "settled", -1)
 		s.publishTo(t, "", "q", "held", -1)
-		eventually(t, "deliveries", func() bool { return len(in.all()) == 2 && len(calm.all()) == 1 })
+		eventually(t, "deliveries", func() bool { return len(in.all()) == 2 && len(untimed.all()) == 1 })
 		s.settle(t, mq.Ack, in.all()[0])
 		eventually(t, "the other one three times", func() bool { return len(in.all()) == 4 })
 		for _, d := range in.all()[2:] {
@@ -115,28 +115,28 @@ func TestSettledInTimeIsNotTakenBack(t *testing.T) {
 				t.Errorf("got %q, redelivered: %v", d.Content.Body(), d.Redelivered)
 			}
 		}
-		if len(calm.taken()) != 0 {
+		if len(untimed.recalled()) != 0 {
 			t.Error("a queue without a timeout took a delivery back")
 		}
 	})
 }
 
-func TestTimeoutGoesOnUnderANewLeader(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestConsumerTimeoutAfterLeaderChange(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		s := h.nodes[1].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-consumer-timeout", int32(400))})
-		in := newRecaller()
+		in := newRecallInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 10}, in)
 		for i := range 5 {
 			s.publishTo(t, "", "q", strconv.Itoa(i), -1)
 		}
 		eventually(t, "deliveries", func() bool { return len(in.all()) == 5 })
-		h.lead(1, h.nodes[2])
-		if n := len(in.taken()); n != 0 {
+		h.setLeader(1, h.nodes[2])
+		if n := len(in.recalled()); n != 0 {
 			t.Logf("%d taken back already: the machine is slow", n)
 		}
-		eventually(t, "all again", func() bool { return len(in.taken()) >= 5 && len(in.all()) >= 10 })
+		eventually(t, "all again", func() bool { return len(in.recalled()) >= 5 && len(in.all()) >= 10 })
 		if got := h.nodes[2].Shard(1).Stats().Returned; got < 5 {
 			t.Errorf("the new leader returned %d", got)
 		}
@@ -145,12 +145,12 @@ func TestTimeoutGoesOnUnderANewLeader(t *testing.T) {
 
 // The ack is on its way when the leader takes the delivery back: it counts,
 // and nobody is told that the message is not there any more.
-func TestAnAckThatCrossesTheRecallCounts(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestAckCrossingRecallCounts(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 1)
 		s := h.nodes[1].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-consumer-timeout", int32(100))})
-		in := newRecaller()
+		in := newRecallInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		s.publishTo(t, "", "q", "m", -1)
 		eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
@@ -163,17 +163,17 @@ func TestAnAckThatCrossesTheRecallCounts(t *testing.T) {
 			st := h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID)
 			return st.Ready+st.Unacked == 0
 		})
-		if got := in.taken(); len(got) > 1 {
+		if got := in.recalled(); len(got) > 1 {
 			t.Errorf("%v were taken back from the client", got)
 		}
 	})
 }
 
-func TestRecallOfAnEarlierLeaderIsNotHeard(t *testing.T) {
+func TestRecallFromStaleLeaderIgnored(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)
-	in := newRecaller()
+	in := newRecallInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	s.publishTo(t, "", "q", "m", -1)
 	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
@@ -188,12 +188,12 @@ func TestRecallOfAnEarlierLeaderIsNotHeard(t *testing.T) {
 		h.nodes[1].Frame(c.from.id, peer.Unacked{Queue: q, Consumer: id, Seqs: []mq.Seq{1}}.Append(f))
 	}
 	h.nodes[1].Frame(h.nodes[0].id, []byte{peer.FrameRecall, 1, 1, 200}) // rubbish
-	if got := in.taken(); len(got) != 0 {
+	if got := in.recalled(); len(got) != 0 {
 		t.Errorf("%v were taken back", got)
 	}
 }
 
-func TestConsumerTimeoutIsChecked(t *testing.T) {
+func TestConsumerTimeoutValidation(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, durable)
@@ -205,43 +205,43 @@ func TestConsumerTimeoutIsChecked(t *testing.T) {
 	}
 }
 
-func TestAPolicysTimeoutCountsForLiveConsumers(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestPolicyTimeoutAppliesToLiveConsumers(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		s := h.nodes[1].open(t)
 		for _, q := range []string{"q", "own"} {
 			s.mustDeclare(t, mq.QueueDeclare{Name: q, Durable: true, Args: args("x-consumer-timeout", int32(3600_000))})
 			s.publishTo(t, "", q, "m", -1)
 		}
-		stuck, own := newRecaller(), newRecaller()
+		stuck, own := newRecallInbox(), newRecallInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, stuck)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "own", Prefetch: 1, Args: args("x-consumer-timeout", int32(3600_000))}, own)
 		eventually(t, "deliveries", func() bool { return len(stuck.all()) == 1 && len(own.all()) == 1 })
 		if _, err := h.nodes[2].Propose(t.Context(), policyOf("", "consumer-timeout", int64(200))); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the delivery to be taken back", func() bool { return len(stuck.taken()) == 1 })
-		h.lead(1, h.nodes[2]) // which hears of the timeout from the consumer's home
-		eventually(t, "it to be taken back again", func() bool { return len(stuck.taken()) >= 2 })
-		if len(own.taken()) > 0 {
+		eventually(t, "the delivery to be taken back", func() bool { return len(stuck.recalled()) == 1 })
+		h.setLeader(1, h.nodes[2]) // which hears of the timeout from the consumer's home
+		eventually(t, "it to be taken back again", func() bool { return len(stuck.recalled()) >= 2 })
+		if len(own.recalled()) > 0 {
 			t.Error("taken back from a consumer with a timeout of its own")
 		}
 	})
 }
 
 // The leader of the new group was told that the consumer holds the message, and counts its timeout anew.
-func TestARecallFromTheGroupThatAQueueHasLeftIsIgnored(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
-		h.stock(t, mq.QueueDeclare{Args: args("x-consumer-timeout", int32(500))})
-		home, in := h.nodes[2], newRecaller()
+func TestRecallFromFormerGroupIgnored(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		h.declareFilled(t, mq.QueueDeclare{Args: args("x-consumer-timeout", int32(500))})
+		home, in := h.nodes[2], newRecallInbox()
 		home.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		eventually(t, "a delivery", func() bool { return len(in.all()) == 1 })
 		held := h.delayStep(queue.Arrive)
-		ended := h.startRegroup(t, h.nodes[0], 2)
+		ended := h.startRelocation(t, h.nodes[0], 2)
 		arrive := <-held
 		recall := make(chan testFrame, 1)
 		h.mu.Lock()
-		h.loses = func(from, _ mq.NodeID, f []byte) bool {
+		h.dropFrame = func(from, _ mq.NodeID, f []byte) bool {
 			if f[0] == peer.FrameRecall {
 				recall <- testFrame{from: from, frame: slices.Clone(f)}
 			}
@@ -254,7 +254,7 @@ func TestARecallFromTheGroupThatAQueueHasLeftIsIgnored(t *testing.T) {
 			t.Fatal(err)
 		}
 		home.put(late)
-		if pass(100 * time.Millisecond); len(in.taken()) > 0 {
+		if advanceTime(100 * time.Millisecond); len(in.recalled()) > 0 {
 			t.Error("the client can no longer acknowledge a message that its leader has not taken back")
 		}
 	})

@@ -45,8 +45,8 @@ func (h *testCluster) awaitLeaders(t *testing.T) {
 	})
 }
 
-// death is the newest x-death entry of a delivery.
-func death(t *testing.T, d mq.Delivery) mq.Table {
+// lastDeath is the newest x-death entry of a delivery.
+func lastDeath(t *testing.T, d mq.Delivery) mq.Table {
 	t.Helper()
 	p, err := format.Decode(d.Content)
 	if err != nil {
@@ -62,7 +62,7 @@ func death(t *testing.T, d mq.Delivery) mq.Table {
 
 func wantDeath(t *testing.T, d mq.Delivery, queue string, why address.Reason, count int64) {
 	t.Helper()
-	got := death(t, d)
+	got := lastDeath(t, d)
 	n, _ := got.Int("count")
 	in, _ := got.String("queue")
 	because, _ := got.String("reason")
@@ -71,7 +71,7 @@ func wantDeath(t *testing.T, d mq.Delivery, queue string, why address.Reason, co
 	}
 }
 
-func TestRejectedGoesToAQueueOfAnotherGroup(t *testing.T) {
+func TestDeadLetterToOtherGroup(t *testing.T) {
 	for home := range 3 {
 		h := newCluster(t, 3, 2)
 		withDeadLetters(t, h)
@@ -125,7 +125,7 @@ func TestExpiredAndOverflowingAreDeadLettered(t *testing.T) {
 	wantDeath(t, d, "q", address.TimedOut, 1)
 }
 
-func TestTransientQueuesDeadLetterToo(t *testing.T) {
+func TestTransientQueueDeadLetters(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[2].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "dead"})
@@ -139,7 +139,7 @@ func TestTransientQueuesDeadLetterToo(t *testing.T) {
 	}
 }
 
-func TestDeadLetterThatReachesNothingIsDropped(t *testing.T) {
+func TestUnroutableDeadLetterDropped(t *testing.T) {
 	for _, exchange := range []string{"nope", "amq.direct"} {
 		h := newCluster(t, 3, 1)
 		s := h.nodes[1].open(t)
@@ -175,10 +175,10 @@ func TestDeletedAndPurgedAreNotDeadLettered(t *testing.T) {
 	}
 }
 
-func TestOriginalStaysUntilTheDeadLetterIsCommitted(t *testing.T) {
+func TestOriginalKeptUntilDeadLetterCommits(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h)
-	h.orphan(2)
+	h.removeLeader(2)
 	s := h.nodes[2].open(t)
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
@@ -189,7 +189,7 @@ func TestOriginalStaysUntilTheDeadLetterIsCommitted(t *testing.T) {
 	eventually(t, "the next: credit is back", func() bool { return len(in.all()) == 2 })
 	// Nobody leads the other group. The leader that was told of the rejection
 	// ends: the message is handed out again.
-	h.lead(1, h.nodes[1])
+	h.setLeader(1, h.nodes[1])
 	s.settle(t, mq.Ack, in.all()[1])
 	eventually(t, "redelivery", func() bool { return len(in.all()) == 3 })
 	again := in.all()[2]
@@ -197,22 +197,22 @@ func TestOriginalStaysUntilTheDeadLetterIsCommitted(t *testing.T) {
 		t.Fatalf("got %q, redelivered=%v", again.Content.Body(), again.Redelivered)
 	}
 	s.settle(t, mq.Discard, again)
-	h.lead(2, h.nodes[2])
+	h.setLeader(2, h.nodes[2])
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") >= 1 })
 }
 
 // As after a start of all nodes: what expired meanwhile is found by a new leader, and
 // the group of the dead letters has none yet.
-func TestAQueueDoesNotLookEmptyBeforeTheLettersOfWhatExpiredHaveArrived(t *testing.T) {
+func TestExpiredCountedUntilDeadLettered(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h)
 	s := h.nodes[2].open(t)
-	h.orphan(2)
+	h.removeLeader(2)
 	const n = 100
 	for i := range n {
 		s.publishTo(t, "", "q", strconv.Itoa(i), 1)
 	}
-	h.lead(1, h.nodes[1])
+	h.setLeader(1, h.nodes[1])
 	eventually(t, "expiry", func() bool { return h.nodes[1].Shard(1).Stats().Expired == n })
 	if got := s.ready(t, "q"); got != n {
 		t.Errorf("%d messages are counted while nobody takes their letters, want %d", got, n)
@@ -220,15 +220,15 @@ func TestAQueueDoesNotLookEmptyBeforeTheLettersOfWhatExpiredHaveArrived(t *testi
 	if d, ok, err := s.Get(t.Context(), "q", true); ok || err != nil {
 		t.Errorf("got %q, %v of what has expired", d.Content.Body(), err)
 	}
-	h.lead(2, h.nodes[2])
+	h.setLeader(2, h.nodes[2])
 	eventually(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
 	if got := s.ready(t, "dead"); got != n {
 		t.Errorf("%d of %d letters have arrived", got, n)
 	}
 }
 
-// orphan takes a group's leader away.
-func (h *testCluster) orphan(g mq.GroupID) {
+// removeLeader takes a group's leader away.
+func (h *testCluster) removeLeader(g mq.GroupID) {
 	l := h.groups[g]
 	l.mu.Lock()
 	old := l.leader
@@ -237,7 +237,7 @@ func (h *testCluster) orphan(g mq.GroupID) {
 	h.node(old).Shard(g).Follow()
 }
 
-func TestEveryRejectedMessageArrivesOnceWhateverHappens(t *testing.T) {
+func TestDeadLettersArriveOnceUnderLeaderChanges(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h)
 	pub, con := h.nodes[1].open(t), h.nodes[2].open(t)
@@ -255,13 +255,13 @@ func TestEveryRejectedMessageArrivesOnceWhateverHappens(t *testing.T) {
 		pub.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i+1))
 		switch r.IntN(40) {
 		case 0:
-			h.lead(1, h.nodes[r.IntN(3)])
+			h.setLeader(1, h.nodes[r.IntN(3)])
 		case 1:
-			h.lead(2, h.nodes[r.IntN(3)])
+			h.setLeader(2, h.nodes[r.IntN(3)])
 		case 2:
 			a, b := h.nodes[r.IntN(2)], h.nodes[2]
-			h.cut(a, b)
-			h.mend(a, b)
+			h.disconnect(a, b)
+			h.reconnect(a, b)
 		}
 		reject()
 	}
@@ -284,7 +284,7 @@ func TestEveryRejectedMessageArrivesOnceWhateverHappens(t *testing.T) {
 	}
 }
 
-func TestDeathOfALeaderLosesAndDoublesNoDeadLetter(t *testing.T) {
+func TestDeadLettersArriveOnceAfterLeaderCrash(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h, "x-message-ttl", int32(1))
 	s := h.nodes[1].open(t)
@@ -292,9 +292,9 @@ func TestDeathOfALeaderLosesAndDoublesNoDeadLetter(t *testing.T) {
 	for i := range 200 {
 		s.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i+1))
 		if i == 100 {
-			h.end(h.nodes[0])
-			h.lead(mq.MetadataGroup, h.nodes[1])
-			h.lead(1, h.nodes[2])
+			h.crash(h.nodes[0])
+			h.setLeader(mq.MetadataGroup, h.nodes[1])
+			h.setLeader(1, h.nodes[2])
 		}
 	}
 	eventually(t, "all confirms", func() bool { return acks.count() == 200 })
@@ -315,7 +315,7 @@ func TestDeathOfALeaderLosesAndDoublesNoDeadLetter(t *testing.T) {
 	}
 }
 
-func TestAutomaticCycleEnds(t *testing.T) {
+func TestExpiryCycleEnds(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	h.awaitLeaders(t)
 	for i, to := range []string{"b", "a"} {
@@ -338,7 +338,7 @@ func TestAutomaticCycleEnds(t *testing.T) {
 	})
 }
 
-func TestCycleWithARejectionGoesOn(t *testing.T) {
+func TestCycleWithRejectContinues(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "work", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "wait")})
@@ -355,10 +355,10 @@ func TestCycleWithARejectionGoesOn(t *testing.T) {
 	}
 }
 
-func TestSingleActiveConsumerGoesOnBehindADeadLetterThatCannotArrive(t *testing.T) {
+func TestSingleActiveNotBlockedByPendingDeadLetter(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h, "x-single-active-consumer", true)
-	h.orphan(2)
+	h.removeLeader(2)
 	s := h.nodes[2].open(t)
 	first, second := newInbox(), newInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, first)
@@ -378,7 +378,7 @@ func TestSingleActiveConsumerGoesOnBehindADeadLetterThatCannotArrive(t *testing.
 
 // The first leader forwards the letter and ends before the original is gone;
 // the next one finds the original expired, and forwards it once more.
-func TestALetterThatTwoLeadersSendArrivesOnce(t *testing.T) {
+func TestDeadLetterSentByTwoLeadersArrivesOnce(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h, "x-message-ttl", int32(1))
 	s := h.nodes[2].open(t)
@@ -393,7 +393,7 @@ func TestALetterThatTwoLeadersSendArrivesOnce(t *testing.T) {
 	l.mu.Unlock()
 	s.publishTo(t, "", "q", "m", -1)
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
-	h.lead(1, h.nodes[1])
+	h.setLeader(1, h.nodes[1])
 	l.mu.Lock()
 	l.refuse = nil
 	l.mu.Unlock()
@@ -401,7 +401,7 @@ func TestALetterThatTwoLeadersSendArrivesOnce(t *testing.T) {
 		st, err := s.node.Stat(t.Context(), s.node.View().Queue("/", "q"))
 		return err == nil && st.Ready == 0 && st.Unacked == 0
 	})
-	if got := s.bodies(t, "dead"); len(got) != 1 {
+	if got := s.getAll(t, "dead"); len(got) != 1 {
 		t.Errorf("dead letters are %q", got)
 	}
 }

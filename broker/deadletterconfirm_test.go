@@ -36,7 +36,7 @@ func (s *client) discard(t *testing.T, n int) {
 	}
 }
 
-func TestDeadLetterWaitsInItsQueueForRoom(t *testing.T) {
+func TestDeadLetterWaitsForCapacity(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	s := withFullDeadLetters(t, h, 2)
 	s.discard(t, 5)
@@ -69,7 +69,7 @@ func TestDeadLetterWaitsInItsQueueForRoom(t *testing.T) {
 }
 
 // What filters looks at the letter, also when no exchange leads to it any more.
-func TestLetterThatIsOwedToAFilteringQueueNeedsNoBinding(t *testing.T) {
+func TestPendingDeadLetterToDedupQueueSurvivesUnbind(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	s := withFullDeadLetters(t, h, 1)
 	s.mustChange(t, mq.QueueDeclare{Name: "filter", Durable: true, Args: args(arguments.DedupExchange, true, "x-max-length", int32(1), "x-overflow", "reject-publish")},
@@ -90,7 +90,7 @@ func TestLetterThatIsOwedToAFilteringQueueNeedsNoBinding(t *testing.T) {
 	eventually(t, "the originals to go", func() bool { return shard.Stat(q) == peer.QueueStat{} })
 }
 
-func TestDeadLetterHoldsUpNothingBehindOneThatIsRefused(t *testing.T) {
+func TestRefusedDeadLetterDoesNotBlockLaterOnes(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	s := withFullDeadLetters(t, h, 0)
 	const n = handover.RefusedMax + 100

@@ -15,8 +15,8 @@ import (
 	"warren/mq/format"
 )
 
-// gone waits until nothing is in a queue, not even on its way out.
-func (h *testCluster) gone(t *testing.T, queue string) {
+// awaitEmpty waits until nothing is in a queue, not even on its way out.
+func (h *testCluster) awaitEmpty(t *testing.T, queue string) {
 	t.Helper()
 	n := h.nodes[len(h.nodes)-1]
 	eventually(t, queue+" to be empty", func() bool {
@@ -25,7 +25,7 @@ func (h *testCluster) gone(t *testing.T, queue string) {
 	})
 }
 
-func TestADeadLetterIsNoDuplicateOfItself(t *testing.T) {
+func TestDeadLetterNotDeduplicatedAgainstItself(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(arguments.DedupExchange, true, "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "q")})
@@ -35,7 +35,7 @@ func TestADeadLetterIsNoDuplicateOfItself(t *testing.T) {
 	wantDeath(t, s.mustGet(t, "q"), "q", address.Rejected, 1)
 }
 
-func TestALetterToAFullQueueGoesOnFromThereOnce(t *testing.T) {
+func TestDeadLetterRefusedByDLXQueueForwardedOnce(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustChange(t,
@@ -47,13 +47,13 @@ func TestALetterToAFullQueueGoesOnFromThereOnce(t *testing.T) {
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
 	eventually(t, "its way round", func() bool { return s.ready(t, "u") == 1 })
 	s.settle(t, mq.Ack, s.mustGet(t, "t")) // there is room: the next attempt is the last
-	h.gone(t, "q")
+	h.awaitEmpty(t, "q")
 	if u, tt := s.ready(t, "u"), s.ready(t, "t"); u != 1 || tt != 0 {
 		t.Errorf("%d in u and %d in t", u, tt)
 	}
 }
 
-func TestAnyNumberOfFiltersInARowHurtsNobody(t *testing.T) {
+func TestLongChainOfDedupExchanges(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(arguments.DedupExchange, true)})
@@ -73,7 +73,7 @@ func TestAnyNumberOfFiltersInARowHurtsNobody(t *testing.T) {
 	}
 }
 
-func TestLettersOfAStrictQueueWaitHoweverManyThereAre(t *testing.T) {
+func TestAtLeastOnceIgnoresRefusedMax(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	const n = handover.RefusedMax + 50
@@ -93,7 +93,7 @@ func TestLettersOfAStrictQueueWaitHoweverManyThereAre(t *testing.T) {
 	}
 }
 
-func TestLettersOfAStrictQueueWaitUntilAQueueTakesThem(t *testing.T) {
+func TestAtLeastOnceWaitsForRoute(t *testing.T) {
 	for _, missing := range []string{"exchange", "binding"} {
 		h := newCluster(t, 1, 1)
 		s := h.nodes[0].open(t)
@@ -115,20 +115,20 @@ func TestLettersOfAStrictQueueWaitUntilAQueueTakesThem(t *testing.T) {
 	}
 }
 
-func TestLettersThatReachNoQueueAreCounted(t *testing.T) {
+func TestUnroutableDeadLettersCounted(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "nowhere")})
 	s.publishTo(t, "", "q", "m", -1)
 	eventually(t, "it to be counted", func() bool { return h.nodes[0].Shard(1).Stats().LettersDropped == 1 })
-	h.empty(t)
+	h.awaitQEmpty(t)
 }
 
-func TestWhatSomebodyElseSettledTakesNoLettersPlace(t *testing.T) {
+func TestLateAckDoesNotLeakHandoverSlot(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h)
 	s := h.nodes[2].open(t)
-	h.orphan(2) // the letter cannot arrive yet
+	h.removeLeader(2) // the letter cannot arrive yet
 	s.publishTo(t, "", "q", "m", -1)
 	d := s.mustGet(t, "q")
 	s.settle(t, mq.Discard, d)
@@ -138,16 +138,16 @@ func TestWhatSomebodyElseSettledTakesNoLettersPlace(t *testing.T) {
 		return st.Withdrawn > 0 && st.DeadLettering == 0
 	})
 	s.settle(t, mq.Ack, d) // that was on its way
-	h.gone(t, "q")
-	h.lead(2, h.nodes[2])
+	h.awaitEmpty(t, "q")
+	h.setLeader(2, h.nodes[2])
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
-	eventually(t, "the answer to be heard", func() bool { owed, _ := h.nodes[0].Owed(2, ""); return owed == 0 })
+	eventually(t, "the answer to be heard", func() bool { pending, _ := h.nodes[0].Owed(2, ""); return pending == 0 })
 	if n := shard.Status(0).DeadLettersDone; n != 0 {
 		t.Errorf("%d places are taken for good", n)
 	}
 }
 
-func TestALimitLoweredUnderAClientsHandsWaitsForItsWord(t *testing.T) {
+func TestLoweredDeliveryLimitSparesUnacked(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	h.awaitLeaders(t)
 	s := h.nodes[2].open(t)
@@ -162,11 +162,11 @@ func TestALimitLoweredUnderAClientsHandsWaitsForItsWord(t *testing.T) {
 	if _, err := h.nodes[0].Propose(t.Context(), policyOf("^q$", "delivery-limit", int64(2))); err != nil {
 		t.Fatal(err)
 	}
-	h.lead(1, h.nodes[1])
+	h.setLeader(1, h.nodes[1])
 	s.publishTo(t, "", "q", "next", -1) // what is behind it is handed out: the new leader has begun
 	s.settle(t, mq.Ack, s.mustGet(t, "q"))
 	s.settle(t, mq.Ack, d)
-	h.gone(t, "q")
+	h.awaitEmpty(t, "q")
 	if n := s.ready(t, "dead"); n != 0 {
 		t.Errorf("%d dead letters of a message that was acked", n)
 	}
@@ -174,39 +174,39 @@ func TestALimitLoweredUnderAClientsHandsWaitsForItsWord(t *testing.T) {
 
 // A full queue with reject-publish-dlx dead-letters each message that it refuses, and the source
 // sends a refused dead letter again.
-func TestADeadLetterThatItsDestinationDeadLettersArrivesOnce(t *testing.T) {
+func TestDeadLetterRefusedByDLXQueueArrivesOnce(t *testing.T) {
 	for _, durable := range []bool{true, false} {
 		atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 			s := h.nodes[0].open(t)
-			s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: durable, Exclusive: !durable, Args: toDead()}, mq.QueueDeclare{Name: "last", Durable: true},
+			s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: durable, Exclusive: !durable, Args: deadLetterArgs()}, mq.QueueDeclare{Name: "last", Durable: true},
 				mq.QueueDeclare{Name: "dead", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish-dlx",
 					"x-dead-letter-exchange", "", "x-dead-letter-routing-key", "last")})
 			s.publishTo(t, "", "q", "m", -1)
 			s.settle(t, mq.Discard, s.mustGet(t, "q"))
-			pass(time.Minute)
+			advanceTime(time.Minute)
 			s.wantReady(t, "last", 1)
 		})
 	}
 }
 
-func TestADeadLetterThatItsDestinationDeadLettersStaysOutWhenTheLimitEnds(t *testing.T) {
+func TestRefusedDeadLetterNotAcceptedAfterLimitCleared(t *testing.T) {
 	for _, durable := range []bool{true, false} {
 		atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 			s := h.nodes[0].open(t)
-			s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: durable, Exclusive: !durable, Args: toDead()}, mq.QueueDeclare{Name: "last", Durable: true},
+			s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: durable, Exclusive: !durable, Args: deadLetterArgs()}, mq.QueueDeclare{Name: "last", Durable: true},
 				mq.QueueDeclare{Name: "dead", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "last")})
 			h.administer(policyOf("^dead$", "max-length", int64(0), "overflow", "reject-publish-dlx"))
 			s.publishTo(t, "", "q", "m", -1)
 			s.settle(t, mq.Discard, s.mustGet(t, "q"))
 			eventually(t, "the second dead letter", func() bool { return s.ready(t, "last") == 1 })
 			h.administer(meta.PolicyClear{VHost: "/", Name: "p"}) // before the source retries
-			pass(time.Minute)
+			advanceTime(time.Minute)
 			s.wantReady(t, "dead", 0)
 		})
 	}
 }
 
-func TestAMoveThatItsDestinationDeadLettersLeavesWhenTheLimitEnds(t *testing.T) {
+func TestRefusedMoveNotAcceptedAfterLimitCleared(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		n := h.nodes[0]
 		owner, s := h.nodes[2].open(t), n.open(t)
@@ -218,16 +218,16 @@ func TestAMoveThatItsDestinationDeadLettersLeavesWhenTheLimitEnds(t *testing.T) 
 			t.Fatal(err)
 		}
 		eventually(t, "all refusals but the last", func() bool { return n.Shard(1).Stats().Refused >= 2 })
-		pass(50 * time.Millisecond)
+		advanceTime(50 * time.Millisecond)
 		h.administer(policyOf("^full$", "max-length", int64(0), "overflow", "reject-publish-dlx"))
-		h.loseResults(h.nodes[2], 1)
+		h.dropResults(h.nodes[2], 1)
 		eventually(t, "the dead letter", func() bool { return s.ready(t, "last") == 1 })
 		h.administer(meta.PolicyClear{VHost: "/", Name: "p"}) // before the source learns of the refusal
 		h.mu.Lock()
-		h.loses = nil
+		h.dropFrame = nil
 		h.mu.Unlock()
-		h.lead(1, h.nodes[1])
-		pass(time.Minute)
+		h.setLeader(1, h.nodes[1])
+		advanceTime(time.Minute)
 		owner.wantReady(t, "q", 0)
 		s.wantReady(t, "full", 0)
 		s.wantReady(t, "last", 1)

@@ -11,8 +11,8 @@ import (
 	"warren/mq/format"
 )
 
-// spoil damages what a node has on disk of a group.
-func (n *testNode) spoil(t *testing.T, g mq.GroupID) {
+// corruptSegments damages what a node has on disk of a group.
+func (n *testNode) corruptSegments(t *testing.T, g mq.GroupID) {
 	t.Helper()
 	dir := fmt.Sprintf("/groups/%d/segments/", g)
 	names, err := n.disk.List(dir)
@@ -36,7 +36,7 @@ func (n *testNode) spoil(t *testing.T, g mq.GroupID) {
 	}
 }
 
-func TestALetterThatDoesNotComeFromDiskHoldsUpItsOwnQueueOnly(t *testing.T) {
+func TestUnreadableDeadLetterBlocksOnlyItsQueue(t *testing.T) {
 	h := newPagingCluster(t, 3, 2, tinyMemory)
 	withDeadLetters(t, h)
 	s := h.nodes[0].open(t)
@@ -44,9 +44,9 @@ func TestALetterThatDoesNotComeFromDiskHoldsUpItsOwnQueueOnly(t *testing.T) {
 	if got := h.nodes[0].View().Queue("/", "other").Group; got != 1 {
 		t.Fatalf("the other queue is in group %d", got)
 	}
-	s.backlog(t, "q", 2000)
-	h.pagedOut(t, 1)
-	h.nodes[0].spoil(t, 1)
+	s.publishBacklog(t, "q", 2000)
+	h.awaitPageOut(t, 1)
+	h.nodes[0].corruptSegments(t, 1)
 	h.administer(policyOf("^q$", "max-length", int64(10)))
 	eventually(t, "the damage to be noticed", func() bool { return h.nodes[0].Shard(1).Damaged() != nil })
 	s.publishTo(t, "", "other", "of the other queue", 1)
@@ -56,7 +56,7 @@ func TestALetterThatDoesNotComeFromDiskHoldsUpItsOwnQueueOnly(t *testing.T) {
 	}
 }
 
-func TestMessagesThatAreDueHereAndThereInADeepQueueComeFromDiskByThemselves(t *testing.T) {
+func TestScatteredDelayedMessagesReadFromDisk(t *testing.T) {
 	h := newPagingCluster(t, 3, 2, tinyMemory)
 	withDelays(t, h)
 	s := h.nodes[0].open(t)
@@ -68,10 +68,10 @@ func TestMessagesThatAreDueHereAndThereInADeepQueueComeFromDiskByThemselves(t *t
 		delay := due + int64(order[i]) - h.nodes[0].nowMs()
 		s.publishWith(t, "later", "k", fmt.Sprint(i), args(format.DelayHeader, max(1, delay)))
 	}
-	s.backlog(t, "free", 2000)
+	s.publishBacklog(t, "free", 2000)
 	eventually(t, "all that is due", func() bool { return s.ready(t, "q") == count })
 	seen := map[string]bool{}
-	for _, b := range s.bodies(t, "q") {
+	for _, b := range s.getAll(t, "q") {
 		seen[b] = true
 	}
 	if len(seen) != count {
@@ -79,7 +79,7 @@ func TestMessagesThatAreDueHereAndThereInADeepQueueComeFromDiskByThemselves(t *t
 	}
 }
 
-func TestDeadLettersKeepTheOrderOfTheirRejectsAcrossAFailover(t *testing.T) {
+func TestDeadLetterOrderAcrossFailover(t *testing.T) {
 	for commits := 1; commits <= 4; commits++ { // the rejects, then the stages of the handovers
 		t.Run(fmt.Sprint(commits, " entries"), func(t *testing.T) {
 			atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
@@ -87,16 +87,16 @@ func TestDeadLettersKeepTheOrderOfTheirRejectsAcrossAFailover(t *testing.T) {
 				s := h.nodes[2].open(t)
 				s.publishNumbers(t, "q", 5)
 				_, all := s.holdAll(t, "q", 5)
-				pass(time.Second)
+				advanceTime(time.Second)
 				l := h.groups[1]
 				l.mu.Lock()
 				last := len(l.entries) + commits
 				l.refuse = func() bool { return l.leader == h.nodes[0].id && len(l.entries) >= last }
 				l.mu.Unlock()
 				s.settle(t, mq.Discard, all[4], all[2], all[0])
-				pass(time.Second)
-				h.lead(1, h.nodes[1])
-				if got, want := s.trickle(t, "dead"), []string{"4", "2", "0"}; !slices.Equal(got, want) {
+				advanceTime(time.Second)
+				h.setLeader(1, h.nodes[1])
+				if got, want := s.getUntilIdle(t, "dead"), []string{"4", "2", "0"}; !slices.Equal(got, want) {
 					t.Errorf("got %q, want %q", got, want)
 				}
 			})

@@ -8,14 +8,14 @@ import (
 	"warren/mq"
 )
 
-func TestPublishWithoutALeaderIsRejectedInTheEnd(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestPublishWithoutLeaderTimesOut(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		s, acks := h.nodes[1].open(t), newConfirms()
 		s.mustDeclare(t, durable)
 		s.mustPublish(t, "q", "before", acks, 1)
 		eventually(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
-		h.orphan(1)
+		h.removeLeader(1)
 		for tag := uint64(2); tag <= 5; tag++ {
 			s.mustPublish(t, "q", "m", acks, tag) // two batches, and two that gather
 		}
@@ -34,7 +34,7 @@ func TestPublishWithoutALeaderIsRejectedInTheEnd(t *testing.T) {
 		if n := acks.count(); n != 5 {
 			t.Fatalf("%d answers: the last one's time is not over", n)
 		}
-		h.lead(1, h.nodes[2])
+		h.setLeader(1, h.nodes[2])
 		eventually(t, "the last one's confirm", func() bool { return acks.of(6) == mq.Confirmed })
 		s.mustPublish(t, "q", "after", acks, 7)
 		eventually(t, "the next confirm", func() bool { return acks.of(7) == mq.Confirmed })
@@ -45,7 +45,7 @@ func TestPublishWithoutALeaderIsRejectedInTheEnd(t *testing.T) {
 }
 
 func TestMessageForTwoGroupsIsRejectedOnce(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 2)
 		h.awaitLeaders(t)
 		a, acks := h.nodes[0].open(t), newConfirms()
@@ -56,7 +56,7 @@ func TestMessageForTwoGroupsIsRejectedOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		h.orphan(2)
+		h.removeLeader(2)
 		p := &mq.Publish{Content: mq.NewContent("amq.fanout", "", []byte{0, 0}, 0), ExpirationMs: -1, Confirm: acks, Tag: 1}
 		if _, err := a.Publish(t.Context(), p); err != nil {
 			t.Fatal(err)
@@ -67,23 +67,23 @@ func TestMessageForTwoGroupsIsRejectedOnce(t *testing.T) {
 		if got := acks.of(1); got != mq.Rejected {
 			t.Fatalf("got %v", got)
 		}
-		h.lead(2, h.nodes[1])
+		h.setLeader(2, h.nodes[1])
 		eventually(t, "the second group", func() bool { return a.ready(t, "two") == 1 })
 	})
 }
 
-func TestDeadLettersWaitAsLongAsItTakes(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestDeadLettersHaveNoDeadline(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 2)
 		withDeadLetters(t, h)
-		h.orphan(2)
+		h.removeLeader(2)
 		s, in := h.nodes[0].open(t), newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		s.mustPublish(t, "q", "m", nil, 0)
 		eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
 		s.settle(t, mq.Discard, in.all()...)
 		<-time.After(10 * peer.AnswerDeadline)
-		h.lead(2, h.nodes[1])
+		h.setLeader(2, h.nodes[1])
 		eventually(t, "arrival", func() bool { return s.ready(t, "dead") == 1 })
 		if n := h.nodes[1].Shard(2).Stats().Enqueued; n != 1 {
 			t.Errorf("arrived %d times", n)

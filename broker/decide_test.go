@@ -11,12 +11,12 @@ import (
 	"warren/mq"
 )
 
-func TestADecisionOfADeposedMetadataLeaderIsNotCommitted(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestDeposedMetadataLeaderCannotDecide(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		old, next := h.nodes[0], h.nodes[2]
 		err := old.meta.Decide(t.Context(), func(meta.Current) ([]meta.Op, error) {
-			h.lead(mq.MetadataGroup, next)
+			h.setLeader(mq.MetadataGroup, next)
 			return []meta.Op{meta.UserDelete{Name: "guest"}}, nil
 		})
 		if err == nil || next.View().User("guest") == nil {
@@ -33,18 +33,18 @@ func TestADecisionOfADeposedMetadataLeaderIsNotCommitted(t *testing.T) {
 }
 
 // A node that starts registers itself. The leader has not applied its removal when that request arrives.
-func TestANodeThatStartsWhileItIsRemovedStaysRemoved(t *testing.T) {
+func TestNodeStartingDuringRemovalStaysRemoved(t *testing.T) {
 	for name, entriesBefore := range map[string]int{"in the next entry": 0, "in the same entry": 1} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			runSimulated(t, func(t *testing.T) {
 				h := newCluster(t, 3, 1)
 				leader, gone := h.nodes[0], h.nodes[2]
-				h.slowDown(mq.MetadataGroup, 100*time.Millisecond)
+				h.setCommitDelay(mq.MetadataGroup, 100*time.Millisecond)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
-				var asked sync.WaitGroup
+				var requests sync.WaitGroup
 				propose := func(n *testNode, ops ...meta.Op) {
-					asked.Go(func() { _, _ = n.Propose(ctx, ops...) })
+					requests.Go(func() { _, _ = n.Propose(ctx, ops...) })
 					synctest.Wait()
 				}
 				for range entriesBefore {
@@ -52,7 +52,7 @@ func TestANodeThatStartsWhileItIsRemovedStaysRemoved(t *testing.T) {
 				}
 				propose(leader, leader.View().ForgetNode(gone.id)...)
 				propose(gone, meta.NodePut{ID: gone.id, Name: "back"}, meta.IncarnationBegin{Node: gone.id})
-				asked.Wait()
+				requests.Wait()
 				if v := leader.View(); !v.IsForgotten(gone.id) || v.NodeByID(gone.id) != nil {
 					t.Errorf("forgotten: %v, member: %v", v.IsForgotten(gone.id), v.NodeByID(gone.id))
 				}

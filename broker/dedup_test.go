@@ -9,7 +9,7 @@ import (
 	"warren/mq/format"
 )
 
-func TestADedupExchangeLetsAMessageThroughOnce(t *testing.T) {
+func TestDedupExchange(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	h.awaitLeaders(t)
 	s := h.nodes[2].open(t)
@@ -23,17 +23,17 @@ func TestADedupExchangeLetsAMessageThroughOnce(t *testing.T) {
 		s = h.nodes[i%3].open(t)
 		s.publishWith(t, "once", "k", string(rune('0'+i)), headers)
 		if i == 3 {
-			h.lead(1, h.nodes[1])
+			h.setLeader(1, h.nodes[1])
 		}
 	}
 	for _, q := range []string{"a", "b"} { // the last x comes when y, 1 and "1" are remembered
-		if got := s.bodies(t, q); !slices.Equal(got, []string{"0", "2", "3", "4", "5", "6", "7"}) {
+		if got := s.getAll(t, q); !slices.Equal(got, []string{"0", "2", "3", "4", "5", "6", "7"}) {
 			t.Errorf("%s has %q", q, got)
 		}
 	}
 }
 
-func TestADedupExchangeForgetsInTime(t *testing.T) {
+func TestDedupExchangeTTL(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustChange(t,
@@ -51,7 +51,7 @@ func TestADedupExchangeForgetsInTime(t *testing.T) {
 	}
 }
 
-func TestADedupQueueTakesNoDuplicateOfWhatIsInIt(t *testing.T) {
+func TestDedupQueue(t *testing.T) {
 	for _, durable := range []bool{true, false} {
 		h := newCluster(t, 2, 1)
 		s := h.nodes[1].open(t)
@@ -71,7 +71,7 @@ func TestADedupQueueTakesNoDuplicateOfWhatIsInIt(t *testing.T) {
 		}
 		s.settle(t, mq.Ack, d)
 		if durable {
-			h.lead(1, h.nodes[1])
+			h.setLeader(1, h.nodes[1])
 		}
 		eventually(t, "room for a", func() bool {
 			s.publishWith(t, "", "q", "3", args(format.DedupHeader, "a"))
@@ -80,7 +80,7 @@ func TestADedupQueueTakesNoDuplicateOfWhatIsInIt(t *testing.T) {
 	}
 }
 
-func TestAnExchangeDeclaredAgainHasSeenNothing(t *testing.T) {
+func TestRedeclaredDedupExchangeHasEmptyCache(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -94,7 +94,7 @@ func TestAnExchangeDeclaredAgainHasSeenNothing(t *testing.T) {
 	}
 }
 
-func TestWhatDeduplicationRefuses(t *testing.T) {
+func TestDedupArgumentValidation(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	ops := []mq.Op{mq.QueueDeclare{Name: "q", Args: args(arguments.DedupExchange, "yes")}}
@@ -109,7 +109,7 @@ func TestWhatDeduplicationRefuses(t *testing.T) {
 	}
 }
 
-func TestAnExchangeFiltersNothingThatAlsoTakesAPathAroundIt(t *testing.T) {
+func TestDedupExchangeBypassedByOtherRoute(t *testing.T) {
 	for _, around := range []string{"aaaa", "zzzz"} { // before and after the filter in the order of bindings
 		atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 			s := h.nodes[0].open(t)

@@ -46,7 +46,7 @@ func (s *client) wantKeyed(t *testing.T, body string, want mq.Outcome) {
 	}
 }
 
-func TestTheRetryOfARefusedMessageEntersEachQueueOnce(t *testing.T) {
+func TestRefusedDedupMessageRetryEnqueuedOnce(t *testing.T) {
 	for _, overflow := range []string{"reject-publish", "reject-publish-dlx"} {
 		for name, c := range map[string]struct {
 			transient, filters, failover bool
@@ -67,7 +67,7 @@ func TestTheRetryOfARefusedMessageEntersEachQueueOnce(t *testing.T) {
 						eventually(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
 					}
 					if c.failover {
-						h.lead(h.group("q"), h.nodes[2])
+						h.setLeader(h.group("q"), h.nodes[2])
 					}
 					s.mustGet(t, "q")
 					s.wantKeyed(t, body, mq.Confirmed)
@@ -76,7 +76,7 @@ func TestTheRetryOfARefusedMessageEntersEachQueueOnce(t *testing.T) {
 					s.wantKeyed(t, "duplicate", mq.Confirmed)
 					s.wantReady(t, "q", 0)
 					for _, q := range []string{"near", "far"} {
-						if got := s.bodies(t, q); !slices.Equal(got, []string{body}) {
+						if got := s.getAll(t, q); !slices.Equal(got, []string{body}) {
 							t.Errorf("%s has %d messages, want the first attempt", q, len(got))
 						}
 					}
@@ -87,11 +87,11 @@ func TestTheRetryOfARefusedMessageEntersEachQueueOnce(t *testing.T) {
 }
 
 // Replicas of older versions remember the key, and cannot read an entry that says otherwise.
-func TestARefusedKeyIsForgottenOnlyFromItsFeatureLevelOn(t *testing.T) {
+func TestRefusedKeyReleasedOnlyAtFeatureLevel(t *testing.T) {
 	for level, want := range map[int]uint32{meta.LevelRefusals - 1: 0, meta.LevelRefusals: 1} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				h := buildCluster(t, 3, 2, 0, func(_ int, o *Options) { o.Level = level }).newest(t)
+			runSimulated(t, func(t *testing.T) {
+				h := buildCluster(t, 3, 2, 0, func(_ int, o *Options) { o.Level = level }).withNewestLevel(t)
 				h.awaitLeaders(t)
 				s := h.fullBehindFilter(t, true, "x-overflow", "reject-publish-dlx")
 				s.wantKeyed(t, "m", mq.Refused)
@@ -103,7 +103,7 @@ func TestARefusedKeyIsForgottenOnlyFromItsFeatureLevelOn(t *testing.T) {
 	}
 }
 
-func TestARefusedDeadLetterLeavesNoKeyAndDiesOnce(t *testing.T) {
+func TestRefusedDeadLetterReleasesDedupKey(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s := h.fullBehindFilter(t, true, "x-overflow", "reject-publish-dlx")
 		s.mustDeclare(t, mq.QueueDeclare{Name: "source", Durable: true, Args: args("x-dead-letter-exchange", "once")})
@@ -115,7 +115,7 @@ func TestARefusedDeadLetterLeavesNoKeyAndDiesOnce(t *testing.T) {
 		})
 		s.mustGet(t, "q")
 		s.wantKeyed(t, "m", mq.Confirmed)
-		if got := s.bodies(t, "q"); !slices.Equal(got, []string{"m"}) {
+		if got := s.getAll(t, "q"); !slices.Equal(got, []string{"m"}) {
 			t.Errorf("q has %q", got)
 		}
 		s.wantReady(t, "dead", 1)

@@ -50,7 +50,7 @@ func withDelays(t *testing.T, h *testCluster) {
 	h.nodes[1].open(t).mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueBind{Queue: "q", Exchange: "later", RoutingKey: "k"})
 }
 
-func (h *testCluster) waiting(t *testing.T) []queueclient.Delayed {
+func (h *testCluster) listDelayed(t *testing.T) []queueclient.Delayed {
 	t.Helper()
 	d, err := h.nodes[2].Delayed(t.Context(), "/", "later", 1)
 	if err != nil {
@@ -59,7 +59,7 @@ func (h *testCluster) waiting(t *testing.T) []queueclient.Delayed {
 	return d
 }
 
-func (s *client) bodies(t *testing.T, queue string) (bodies []string) {
+func (s *client) getAll(t *testing.T, queue string) (bodies []string) {
 	t.Helper()
 	for {
 		d, ok, err := s.Get(t.Context(), queue, true)
@@ -73,8 +73,8 @@ func (s *client) bodies(t *testing.T, queue string) (bodies []string) {
 	}
 }
 
-func TestADelayedMessageArrivesWhenItsDelayIsOver(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestDelayedMessageArrivesAfterDelay(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 2)
 		withDelays(t, h)
 		s := h.nodes[2].open(t)
@@ -84,7 +84,7 @@ func TestADelayedMessageArrivesWhenItsDelayIsOver(t *testing.T) {
 		s.publishWith(t, "later", "k", "at once", nil)
 		s.publishWith(t, "later", "k", "at once, too", args(format.DelayHeader, int32(-5)))
 		s.publishWith(t, "later", "other", "nowhere", args(format.DelayHeader, "10"))
-		if got := s.bodies(t, "q"); !slices.Equal(got, []string{"at once", "at once, too"}) {
+		if got := s.getAll(t, "q"); !slices.Equal(got, []string{"at once", "at once, too"}) {
 			t.Fatalf("got %q before any delay was over", got)
 		}
 		eventually(t, "delayed messages", func() bool { return s.ready(t, "q") == 2 })
@@ -102,7 +102,7 @@ func TestADelayedMessageArrivesWhenItsDelayIsOver(t *testing.T) {
 		if string(d.Content.Exchange()) != "later" || string(d.Content.RoutingKey()) != "k" || d.Redelivered {
 			t.Errorf("it came from %q by %q, redelivered=%v", d.Content.Exchange(), d.Content.RoutingKey(), d.Redelivered)
 		}
-		eventually(t, "nothing to wait", func() bool { return len(h.waiting(t)) == 0 })
+		eventually(t, "nothing to wait", func() bool { return len(h.listDelayed(t)) == 0 })
 	})
 }
 
@@ -114,15 +114,15 @@ func TestDelaysOutliveTheirLeaders(t *testing.T) {
 	for i := range n {
 		s.publishWith(t, "later", "k", strconv.Itoa(i), args(format.DelayHeader, int32(100+10*i)))
 		if i%10 == 9 {
-			h.lead(1, h.nodes[(i/10)%2])
+			h.setLeader(1, h.nodes[(i/10)%2])
 		}
 	}
-	h.end(h.nodes[0])
-	h.lead(mq.MetadataGroup, h.nodes[1])
-	h.lead(1, h.nodes[1])
+	h.crash(h.nodes[0])
+	h.setLeader(mq.MetadataGroup, h.nodes[1])
+	h.setLeader(1, h.nodes[1])
 	eventually(t, "all of them", func() bool { return int(s.ready(t, "q")) >= n })
 	seen := map[string]bool{}
-	for _, b := range s.bodies(t, "q") {
+	for _, b := range s.getAll(t, "q") {
 		seen[b] = true
 	}
 	if len(seen) != n {
@@ -132,16 +132,16 @@ func TestDelaysOutliveTheirLeaders(t *testing.T) {
 
 // When all nodes are started again, a group may have its leader before that
 // node has the metadata.
-func TestDelaysAndExpiriesGoOnUnderALeaderThatHearsOfItsQueuesLater(t *testing.T) {
+func TestDelayAndExpiryUnderLeaderWithStaleMetadata(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	h.awaitLeaders(t)
-	back := h.lag(mq.MetadataGroup, h.nodes[1])
+	catchUp := h.lag(mq.MetadataGroup, h.nodes[1])
 	s := h.nodes[2].open(t)
 	s.mustChange(t, mq.ExchangeDeclare{Name: "later", Type: arguments.DelayedExchange, Durable: true, Args: args(arguments.DelayedType, "direct")},
 		mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueBind{Queue: "q", Exchange: "later", RoutingKey: "k"})
 	s.mustChange(t, mq.QueueDeclare{Name: "short", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "q")})
-	h.lead(1, h.nodes[1])
-	h.lead(2, h.nodes[1])
+	h.setLeader(1, h.nodes[1])
+	h.setLeader(2, h.nodes[1])
 	s.publishWith(t, "later", "k", "late", args(format.DelayHeader, int32(1)))
 	s.publishWith(t, "", "short", "expired", nil)
 	for g := range mq.GroupID(3) {
@@ -152,7 +152,7 @@ func TestDelaysAndExpiriesGoOnUnderALeaderThatHearsOfItsQueuesLater(t *testing.T
 			return h.nodes[1].Shard(g).Status(0).Open
 		})
 	}
-	back()
+	catchUp()
 	eventually(t, "both messages", func() bool { return s.ready(t, "q") == 2 })
 }
 
@@ -163,7 +163,7 @@ func TestDelayedMessagesAreListedAndCancelled(t *testing.T) {
 	for i := range 3 {
 		s.publishWith(t, "later", "k", fmt.Sprint("message ", i), args(format.DelayHeader, int32(3600_000)))
 	}
-	all := h.waiting(t)
+	all := h.listDelayed(t)
 	if len(all) != 3 || all[0].RoutingKey != "k" || all[0].Exchange != "later" || all[0].BodyBytes != 9 || all[0].DueMs <= h.nodes[0].nowMs() {
 		t.Fatalf("waiting are %+v", all)
 	}
@@ -172,7 +172,7 @@ func TestDelayedMessagesAreListedAndCancelled(t *testing.T) {
 			t.Fatalf("cancelled: %v, %v; want %v", did, err, want)
 		}
 	}
-	if left := h.waiting(t); len(left) != 2 || left[0] != all[0] || left[1] != all[2] {
+	if left := h.listDelayed(t); len(left) != 2 || left[0] != all[0] || left[1] != all[2] {
 		t.Errorf("left are %+v of %+v", left, all)
 	}
 	if _, err := h.nodes[1].CancelDelayed(t.Context(), "/", "none", 1); err == nil {
@@ -209,7 +209,7 @@ func TestDelayedMessagesAreListedByTimeAndSentBeforeIt(t *testing.T) {
 		}
 	}
 	eventually(t, "it to arrive", func() bool { return s.ready(t, "q") == 1 })
-	if got := s.bodies(t, "q"); !slices.Equal(got, []string{"0"}) {
+	if got := s.getAll(t, "q"); !slices.Equal(got, []string{"0"}) {
 		t.Errorf("%q arrived", got)
 	}
 	eventually(t, "it to be gone", func() bool {
@@ -229,7 +229,7 @@ func TestDelayedMessagesGoWithTheirExchange(t *testing.T) {
 	}
 }
 
-func TestADelayOverGoesThroughHeadersTopicsAndOtherExchanges(t *testing.T) {
+func TestDelayedMessageRoutedThroughExchangeChain(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	s := h.nodes[0].open(t)
 	s.mustChange(t,
@@ -248,8 +248,8 @@ func TestADelayOverGoesThroughHeadersTopicsAndOtherExchanges(t *testing.T) {
 	}
 }
 
-func TestADelayedMessageLivesFromWhenItIsDue(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestDelayedMessageTTLStartsWhenDue(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 1, 1)
 		s := h.nodes[0].open(t)
 		s.mustChange(t,
@@ -268,7 +268,7 @@ func TestADelayedMessageLivesFromWhenItIsDue(t *testing.T) {
 	})
 }
 
-func TestWhatADelayedExchangeRefuses(t *testing.T) {
+func TestDelayedExchangeArgumentValidation(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	for _, a := range []mq.Table{nil, args(arguments.DelayedType, int32(1)), args(arguments.DelayedType, "none"), args(arguments.DelayedType, arguments.DelayedExchange)} {
@@ -280,7 +280,7 @@ func TestWhatADelayedExchangeRefuses(t *testing.T) {
 }
 
 func TestDelayedMessagesWaitForRoomHoweverManyThereAre(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		const n = handover.RefusedMax + 100
 		h := newCluster(t, 1, 1)
 		s := h.nodes[0].open(t)

@@ -50,8 +50,8 @@ func (s *client) get(t *testing.T) (d mq.Delivery) {
 	return d
 }
 
-// empty waits until nothing is in q or on its way out of it.
-func (h *testCluster) empty(t *testing.T) {
+// awaitQEmpty waits until nothing is in q or on its way out of it.
+func (h *testCluster) awaitQEmpty(t *testing.T) {
 	t.Helper()
 	eventually(t, "the queue to be empty", func() bool {
 		st, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q"))
@@ -73,7 +73,7 @@ func TestRejectCountsAsFailedAndNackDoesNot(t *testing.T) {
 			wantCounts(t, d, step.failed, step.acquired)
 			s.settle(t, step.then, d)
 		}
-		h.empty(t)
+		h.awaitQEmpty(t)
 	}
 }
 
@@ -99,10 +99,10 @@ func TestTooManyFailuresAreDeadLettered(t *testing.T) {
 	}
 	wantCounts(t, d, -1, -1)
 	s.settle(t, mq.Ack, d)
-	h.empty(t)
+	h.awaitQEmpty(t)
 }
 
-func TestQueueWithoutALimitWritesNoReturns(t *testing.T) {
+func TestNoDeliveryLimitWritesNoReturns(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)
@@ -125,12 +125,12 @@ func TestQueueWithoutALimitWritesNoReturns(t *testing.T) {
 	}
 }
 
-func TestOnlyTheEndOfAClientCountsAsFailed(t *testing.T) {
+func TestClientCloseCountsAsFailureButNodeCrashDoesNot(t *testing.T) {
 	failed := map[string]int64{"its connection": 1, "its node": -1}
 	for name, end := range map[string]func(h *testCluster, s *client){
 		"its connection": func(_ *testCluster, s *client) { _ = s.Close() },
 		"its node": func(h *testCluster, _ *client) {
-			h.end(h.nodes[2])
+			h.crash(h.nodes[2])
 			if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
 				t.Error(err)
 			}
@@ -153,7 +153,7 @@ func TestOnlyTheEndOfAClientCountsAsFailed(t *testing.T) {
 	}
 }
 
-func TestNewLeaderKnowsTheCounts(t *testing.T) {
+func TestDeliveryCountsSurviveLeaderChange(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[2].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delivery-limit", int32(3))})
@@ -171,16 +171,16 @@ func TestNewLeaderKnowsTheCounts(t *testing.T) {
 			return err == nil && st.Unacked == 0
 		})
 		h.restart(1, h.nodes[(round+1)%2])
-		h.lead(1, h.nodes[(round+1)%2])
+		h.setLeader(1, h.nodes[(round+1)%2])
 	}
-	h.empty(t)
+	h.awaitQEmpty(t)
 }
 
 // The count is committed, and its leader ends before it acts on it.
-func TestNewLeaderTakesOutWhatHasFailedTooOften(t *testing.T) {
+func TestNewLeaderEnforcesDeliveryLimit(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h, "x-delivery-limit", int32(0))
-	h.orphan(2)
+	h.removeLeader(2)
 	s := h.nodes[2].open(t)
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Fail, s.get(t))
@@ -188,8 +188,8 @@ func TestNewLeaderTakesOutWhatHasFailedTooOften(t *testing.T) {
 	eventually(t, "the count", func() bool { return h.nodes[0].state(t, 1).Queue(q).Note(1).Failed == 1 })
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-	h.lead(1, h.nodes[1])
-	h.lead(2, h.nodes[1])
+	h.setLeader(1, h.nodes[1])
+	h.setLeader(2, h.nodes[1])
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") >= 1 })
 	wantDeath(t, s.mustGet(t, "dead"), "q", address.TooOften, 1)
 	if n := len(in.all()); n != 0 {
@@ -199,7 +199,7 @@ func TestNewLeaderTakesOutWhatHasFailedTooOften(t *testing.T) {
 
 // A return that is proposed twice, or heard of late, counts once and takes the
 // message from nobody.
-func TestReturnsInDoubtCountOnce(t *testing.T) {
+func TestRepeatedReturnCountsOnce(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delivery-limit", int32(1000))})
@@ -208,7 +208,7 @@ func TestReturnsInDoubtCountOnce(t *testing.T) {
 	l := h.groups[1]
 	l.mu.Lock()
 	l.refuse = func() bool { return r.IntN(4) == 0 }
-	l.doubt = func() bool { return r.IntN(2) == 0 }
+	l.failAfterCommit = func() bool { return r.IntN(2) == 0 }
 	l.mu.Unlock()
 	for i := range int64(60) {
 		d := s.get(t)
@@ -224,13 +224,13 @@ func TestReturnsInDoubtCountOnce(t *testing.T) {
 	}
 }
 
-func TestLimitHoldsWhateverHappens(t *testing.T) {
+func TestDeliveryLimitUnderRandomFaults(t *testing.T) {
 	const limit, n = 5, 60
 	h := newCluster(t, 3, 1)
 	pub, con := h.nodes[0].open(t), h.nodes[2].open(t)
 	pub.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delivery-limit", int32(limit))})
 	r := rand.New(rand.NewPCG(1, 8))
-	doubtSome(h, 9)
+	failRandomProposals(h, 9)
 	for i := range n {
 		pub.publishTo(t, "", "q", strconv.Itoa(i), -1)
 	}
@@ -251,11 +251,11 @@ func TestLimitHoldsWhateverHappens(t *testing.T) {
 			con.settle(t, mq.Fail, ds[settled])
 			switch r.IntN(40) {
 			case 0:
-				h.lead(1, h.nodes[r.IntN(3)])
+				h.setLeader(1, h.nodes[r.IntN(3)])
 			case 1:
-				h.cut(h.nodes[r.IntN(2)], h.nodes[2])
-				h.mend(h.nodes[0], h.nodes[2])
-				h.mend(h.nodes[1], h.nodes[2])
+				h.disconnect(h.nodes[r.IntN(2)], h.nodes[2])
+				h.reconnect(h.nodes[0], h.nodes[2])
+				h.reconnect(h.nodes[1], h.nodes[2])
 			}
 		}
 		st, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q"))
@@ -271,7 +271,7 @@ func TestLimitHoldsWhateverHappens(t *testing.T) {
 	}
 }
 
-func TestAnOlderReturnFreesNothing(t *testing.T) {
+func TestStaleReturnIgnored(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delivery-limit", int32(9))})

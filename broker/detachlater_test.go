@@ -10,29 +10,29 @@ import (
 )
 
 // The leader that the queue has moved to learns of that late, and until then refuses to detach.
-func TestASuccessorIsServedHoweverLongTheLeaderRefusedToDetach(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		h := regroupCluster(t, 3, 2)
+func TestSuccessorServedAfterDelayedDetach(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		h := newRelocationCluster(t, 3, 2)
 		h.awaitLeaders(t)
-		h.stock(t, mq.QueueDeclare{Args: args("x-single-active-consumer", true)})
+		h.declareFilled(t, mq.QueueDeclare{Args: args("x-single-active-consumer", true)})
 		s, in, next := h.nodes[2].open(t), newInbox(), newInbox()
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, next)
-		pass(time.Second)
+		advanceTime(time.Second)
 		s.settle(t, mq.Ack, in.all()...)
 		if err := s.Pause(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
-		catchUp := h.regroupBehind(t, h.nodes[1], 2)
+		catchUp := h.relocateWithLag(t, h.nodes[1], 2)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if s.Cancel(ctx, id) == nil {
 			t.Fatal("the leader has responded")
 		}
-		pass(4 * peer.ChangeWait)
+		advanceTime(4 * peer.ChangeWait)
 		catchUp()
 		s.publishTo(t, "", "q", "m", -1)
-		pass(time.Minute)
+		advanceTime(time.Minute)
 		wantBodies(t, next, "m")
 	})
 }

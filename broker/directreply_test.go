@@ -24,8 +24,8 @@ func (s *client) mustReplies(t *testing.T, to mq.Sink) (mq.ConsumerID, string) {
 
 const replyNames = "amq.rabbitmq.reply-to."
 
-// changed is a reply-to name with another byte in its address.
-func changed(t *testing.T, name string, at int) string {
+// corruptReplyName is a reply-to name with another byte in its address.
+func corruptReplyName(t *testing.T, name string, at int) string {
 	t.Helper()
 	b, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(name, replyNames))
 	if err != nil {
@@ -75,7 +75,7 @@ func TestRepliesReachTheRequesterFromEveryNode(t *testing.T) {
 	}
 }
 
-func TestDeclaringAReplyNameTellsWhetherItsRequesterLives(t *testing.T) {
+func TestDeclareReplyNameChecksRequester(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	req := h.nodes[0].open(t)
 	id, name := req.mustReplies(t, newInbox())
@@ -116,8 +116,8 @@ func TestRepliesEndWithTheRequester(t *testing.T) {
 				t.Errorf("%s: got %v", what, o)
 			}
 		}
-		h.nodes[1].caughtUp()
-		h.nodes[0].caughtUp()
+		h.nodes[1].drainInbox()
+		h.nodes[0].drainInbox()
 		if got := in.all(); len(got) > 0 {
 			t.Errorf("%s: got %d replies", what, len(got))
 		}
@@ -127,18 +127,18 @@ func TestRepliesEndWithTheRequester(t *testing.T) {
 	}
 }
 
-func TestReplyNeedsTheWholeNameAndTheVHost(t *testing.T) {
+func TestReplyRequiresExactNameAndVHost(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s, in := h.nodes[0].open(t), newInbox()
 	_, name := s.mustReplies(t, in)
-	s.reply(t, changed(t, name, 12), "guessed", false) // the key begins there
+	s.reply(t, corruptReplyName(t, name, 12), "guessed", false) // the key begins there
 	h.administer(meta.VHostPut{Name: "other"})
 	h.administer(meta.PermissionSet{User: "guest", VHost: "other", Configure: ".*", Write: ".*", Read: ".*"})
 	h.nodes[0].openAs(t, "guest", "other").reply(t, name, "from another vhost", false)
 	if got := in.all(); len(got) > 0 {
 		t.Errorf("got %d", len(got))
 	}
-	elsewhere := changed(t, name, 3) // the node's number ends there
+	elsewhere := corruptReplyName(t, name, 3) // the node's number ends there
 	for _, nowhere := range []string{replyNames + "x", name + "x", name[:len(name)-1], elsewhere, strings.Repeat("\n", 3) + name[:len(name)-3]} {
 		p := &mq.Publish{Content: mq.NewContent("", nowhere, []byte{0, 0}, 0), ExpirationMs: -1}
 		if o, err := s.Publish(t.Context(), p); err != nil || o != mq.Unroutable {
@@ -147,7 +147,7 @@ func TestReplyNeedsTheWholeNameAndTheVHost(t *testing.T) {
 	}
 }
 
-func TestReplyNamesAreNoQueues(t *testing.T) {
+func TestReplyNamesAreNotQueues(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	_, name := s.mustReplies(t, newInbox())
@@ -188,7 +188,7 @@ func TestRepliesBeyondLinkCreditGoToTheConnection(t *testing.T) {
 	}
 }
 
-func TestRepliesToASlowNodeMakeThePublisherWait(t *testing.T) {
+func TestRepliesToSlowNodeBlockPublisher(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s, in := h.nodes[0].open(t), newInbox()
 	requester := h.nodes[1].open(t)
@@ -213,19 +213,19 @@ func TestRepliesToASlowNodeMakeThePublisherWait(t *testing.T) {
 		requester.Drained(id, len(in.all()), 0)
 		return len(in.all()) > 0
 	})
-	h.nodes[1].caughtUp()
-	h.cut(h.nodes[0], h.nodes[1])
+	h.nodes[1].drainInbox()
+	h.disconnect(h.nodes[0], h.nodes[1])
 	if _, n := h.nodes[0].Owed(0, "node2"); n > 0 {
 		t.Errorf("%d bytes owed by a lost connection", n)
 	}
 }
 
-func TestMalformedRepliesDisturbNobody(t *testing.T) {
+func TestMalformedRepliesIgnored(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	in := newInbox()
 	_, name := h.nodes[1].open(t).mustReplies(t, in)
-	whole := h.captured(peer.FrameDirect, func() { h.nodes[0].open(t).reply(t, name, "x", false) })
-	h.nodes[1].caughtUp()
+	whole := h.captureFrame(peer.FrameDirect, func() { h.nodes[0].open(t).reply(t, name, "x", false) })
+	h.nodes[1].drainInbox()
 	for n := range whole[:len(whole)-1] {
 		h.nodes[1].Frame("node1", whole[:n:n])
 	}
@@ -240,24 +240,24 @@ func TestMalformedRepliesDisturbNobody(t *testing.T) {
 	}
 }
 
-func TestReplyNamesCountAmongCarbonCopies(t *testing.T) {
+func TestReplyNamesInCC(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	one, two := newInbox(), newInbox()
 	_, first := h.nodes[0].open(t).mustReplies(t, one)
 	_, second := h.nodes[0].open(t).mustReplies(t, two)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)
-	copies := headed("CC", keyList(second, first, second, replyNames+"nobody"))
-	if o := (post{key: "nowhere", properties: copies}).must(t, s, "a"); o != mq.Confirmed {
+	copies := withHeaders("CC", keyList(second, first, second, replyNames+"nobody"))
+	if o := (testMessage{key: "nowhere", properties: copies}).mustPublish(t, s, "a"); o != mq.Confirmed {
 		t.Errorf("got %v", o)
 	}
-	if o := (post{key: first, properties: copies}).must(t, s, "b"); o != mq.Confirmed {
+	if o := (testMessage{key: first, properties: copies}).mustPublish(t, s, "b"); o != mq.Confirmed {
 		t.Errorf("got %v", o)
 	}
-	if o := (post{key: "q", properties: copies}).must(t, s, "c"); o != mq.Pending { // and kept by the queue
+	if o := (testMessage{key: "q", properties: copies}).mustPublish(t, s, "c"); o != mq.Pending { // and kept by the queue
 		t.Errorf("got %v", o)
 	}
-	if o := (post{exchange: "amq.direct", key: first}).must(t, s, "d"); o != mq.Unroutable {
+	if o := (testMessage{exchange: "amq.direct", key: first}).mustPublish(t, s, "d"); o != mq.Unroutable {
 		t.Errorf("got %v", o)
 	}
 	eventually(t, "replies", func() bool { return len(one.all()) == 3 && len(two.all()) == 3 })
@@ -266,7 +266,7 @@ func TestReplyNamesCountAmongCarbonCopies(t *testing.T) {
 	}
 }
 
-func TestUnreadRepliesOfOtherRequestersDropNone(t *testing.T) {
+func TestUnreadRepliesDoNotAffectOtherRequesters(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s, body := h.nodes[0].open(t), make([]byte, 8<<20)
 	for range 20 {

@@ -12,11 +12,11 @@ import (
 
 // Consumers that end while the leader of their queue answers no request about it.
 
-// stallMove begins to move "q" from group 1 to group 2. The queue answers no request until giveUp.
+// stallMove begins to move "q" from group 1 to group 2. The queue answers no request until cancel.
 func (h *testCluster) stallMove(t *testing.T) (giveUp func()) {
 	t.Helper()
 	held := h.delayStep(queue.Arrive)
-	ended := h.startRegroup(t, h.nodes[0], 2)
+	ended := h.startRelocation(t, h.nodes[0], 2)
 	arrive := <-held
 	catchUp := h.lag(mq.MetadataGroup, h.nodes[0]) // its leader
 	return func() {
@@ -38,24 +38,24 @@ func (s *client) closeConnection(t *testing.T, id mq.ConsumerID) {
 	_, _ = s.Pause(ctx, id), s.Close() // the connection ends whether or not the leader responds
 }
 
-func TestNothingIsSentToAConsumerWithoutAckWhoseConnectionEndedDuringAMove(t *testing.T) {
+func TestNoDeliveryToNoAckConsumerClosedDuringRelocation(t *testing.T) {
 	for name, stall := range map[string]func(t *testing.T, h *testCluster) (goOn func()){
 		"the move is given up":      func(t *testing.T, h *testCluster) func() { return h.stallMove(t) },
-		"the next leader is behind": func(t *testing.T, h *testCluster) func() { return h.regroupBehind(t, h.nodes[1], 2) },
+		"the next leader is behind": func(t *testing.T, h *testCluster) func() { return h.relocateWithLag(t, h.nodes[1], 2) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				h := regroupCluster(t, 3, 2)
+			runSimulated(t, func(t *testing.T) {
+				h := newRelocationCluster(t, 3, 2)
 				h.awaitLeaders(t)
-				p, s, in := h.stock(t, mq.QueueDeclare{}), h.nodes[2].open(t), newInbox()
+				p, s, in := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2].open(t), newInbox()
 				id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-				pass(time.Second)
+				advanceTime(time.Second)
 				goOn := stall(t, h)
 				s.closeConnection(t, id)
 				acks := newConfirms()
 				time.AfterFunc(time.Millisecond, goOn)
 				p.mustPublish(t, "q", "late", acks, 1)
-				pass(time.Minute)
+				advanceTime(time.Minute)
 				if acks.of(1) != mq.Confirmed {
 					t.Fatalf("the publish ended with %v", acks.of(1))
 				}

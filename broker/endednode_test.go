@@ -8,7 +8,7 @@ import (
 
 // The queue that is in the memory of the node that ends gets nothing any more;
 // the others have the message.
-func TestWhatTheOtherQueuesHaveIsConfirmedWhenOneHasEndedWithItsNode(t *testing.T) {
+func TestPublishConfirmedWhenOneTargetNodeCrashes(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	h.awaitLeaders(t)
 	s, acks := h.nodes[1].open(t), newConfirms()
@@ -30,7 +30,7 @@ func TestWhatTheOtherQueuesHaveIsConfirmedWhenOneHasEndedWithItsNode(t *testing.
 	if n := acks.count(); n != 0 {
 		t.Fatal("answered before it is known what became of the node")
 	}
-	h.end(h.nodes[2])
+	h.crash(h.nodes[2])
 	resume()
 	if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
 		t.Fatal(err)
@@ -43,7 +43,7 @@ func TestWhatTheOtherQueuesHaveIsConfirmedWhenOneHasEndedWithItsNode(t *testing.
 
 // A transaction that acked what came from there can commit: nobody has the
 // message any more, and nobody gets it again.
-func TestWhatWasSettledInAQueueThatEndsWithItsNodeIsSettled(t *testing.T) {
+func TestSettlementConfirmedWhenQueueNodeCrashes(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	h.awaitLeaders(t)
 	h.nodes[2].open(t).mustDeclare(t, mq.QueueDeclare{Name: "there"})
@@ -56,7 +56,7 @@ func TestWhatWasSettledInAQueueThatEndsWithItsNodeIsSettled(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Flush()
-	h.end(h.nodes[2])
+	h.crash(h.nodes[2])
 	resume()
 	if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
 		t.Fatal(err)

@@ -11,14 +11,14 @@ import (
 	"warren/mq/format"
 )
 
-// post is a message to an exchange.
-type post struct {
+// testMessage is a message to an exchange.
+type testMessage struct {
 	exchange, key string
 	properties    format.Properties
 }
 
 // publish waits until the message is in its queues.
-func (p post) publish(t *testing.T, s *client, body string) (mq.Outcome, error) {
+func (p testMessage) publish(t *testing.T, s *client, body string) (mq.Outcome, error) {
 	t.Helper()
 	acks := newConfirms()
 	properties := format.AppendProperties(nil, p.properties)
@@ -34,7 +34,7 @@ func (p post) publish(t *testing.T, s *client, body string) (mq.Outcome, error) 
 	return o, err
 }
 
-func (p post) must(t *testing.T, s *client, body string) mq.Outcome {
+func (p testMessage) mustPublish(t *testing.T, s *client, body string) mq.Outcome {
 	t.Helper()
 	o, err := p.publish(t, s, body)
 	if err != nil {
@@ -43,7 +43,7 @@ func (p post) must(t *testing.T, s *client, body string) mq.Outcome {
 	return o
 }
 
-func headed(kv ...any) format.Properties {
+func withHeaders(kv ...any) format.Properties {
 	p := format.Properties{Present: format.HasHeaders}
 	for i := 0; i < len(kv); i += 2 {
 		p.Headers = append(p.Headers, mq.Field{Key: kv[i].(string), Value: kv[i+1]})
@@ -66,7 +66,7 @@ func (s *client) drain(t *testing.T, queue string) (bodies []string, last mq.Con
 	}
 }
 
-func TestMessagesWithOneKeyGoToOneQueueFromEveryNode(t *testing.T) {
+func TestHashExchangeConsistentAcrossNodes(t *testing.T) {
 	for _, kind := range []string{"x-consistent-hash", "x-modulus-hash"} {
 		t.Run(kind, func(t *testing.T) {
 			h := newCluster(t, 3, 2)
@@ -80,7 +80,7 @@ func TestMessagesWithOneKeyGoToOneQueueFromEveryNode(t *testing.T) {
 				from := n.open(t)
 				for i := range 40 {
 					key := strconv.Itoa(i)
-					if o := (post{exchange: "e", key: key}).must(t, from, key); o != mq.Pending {
+					if o := (testMessage{exchange: "e", key: key}).mustPublish(t, from, key); o != mq.Pending {
 						t.Fatalf("key %s: %v", key, o)
 					}
 				}
@@ -102,7 +102,7 @@ func TestMessagesWithOneKeyGoToOneQueueFromEveryNode(t *testing.T) {
 }
 
 // The route cache knows exchange and key only.
-func TestWhatTheKeyDoesNotDecideIsNotRemembered(t *testing.T) {
+func TestKeyIndependentRoutesNotCached(t *testing.T) {
 	for _, c := range []struct {
 		kind string
 		args mq.Table
@@ -110,7 +110,7 @@ func TestWhatTheKeyDoesNotDecideIsNotRemembered(t *testing.T) {
 	}{
 		{"x-random", nil, func(int) format.Properties { return format.Properties{} }},
 		{"x-local-random", nil, func(int) format.Properties { return format.Properties{} }},
-		{"x-consistent-hash", mq.Table{{Key: "hash-header", Value: "user"}}, func(i int) format.Properties { return headed("user", int32(i)) }},
+		{"x-consistent-hash", mq.Table{{Key: "hash-header", Value: "user"}}, func(i int) format.Properties { return withHeaders("user", int32(i)) }},
 		{"x-consistent-hash", mq.Table{{Key: "hash-property", Value: "correlation_id"}}, func(i int) format.Properties {
 			return format.Properties{Present: format.HasCorrelationID, CorrelationID: strconv.Itoa(i)}
 		}},
@@ -132,7 +132,7 @@ func TestWhatTheKeyDoesNotDecideIsNotRemembered(t *testing.T) {
 				s.mustChange(t, mq.QueueDeclare{Name: q}, mq.QueueBind{Queue: q, Exchange: "e", RoutingKey: key})
 			}
 			for i := range 60 {
-				post{exchange: "front", key: "k", properties: c.of(i)}.must(t, s, "")
+				testMessage{exchange: "front", key: "k", properties: c.of(i)}.mustPublish(t, s, "")
 			}
 			a, _ := s.drain(t, "a")
 			b, _ := s.drain(t, "b")
@@ -143,7 +143,7 @@ func TestWhatTheKeyDoesNotDecideIsNotRemembered(t *testing.T) {
 	}
 }
 
-func TestLocalRandomStaysOnThePublishersNode(t *testing.T) {
+func TestLocalRandomPrefersLocalQueue(t *testing.T) {
 	h := newCluster(t, 3, 3)
 	s := []*client{h.nodes[0].open(t), h.nodes[1].open(t), h.nodes[2].open(t)}
 	s[0].mustChange(t, mq.ExchangeDeclare{Name: "e", Type: "x-local-random"})
@@ -153,19 +153,19 @@ func TestLocalRandomStaysOnThePublishersNode(t *testing.T) {
 	}
 	for i := range 2 {
 		for range 10 {
-			post{exchange: "e", key: "whatever"}.must(t, s[i], "")
+			testMessage{exchange: "e", key: "whatever"}.mustPublish(t, s[i], "")
 		}
 		if got, _ := s[i].drain(t, "mem"+strconv.Itoa(i)); len(got) != 10 {
 			t.Errorf("node %d: %d of 10", i+1, len(got))
 		}
 	}
-	if o := (post{exchange: "e"}).must(t, s[2], ""); o != mq.Unroutable {
+	if o := (testMessage{exchange: "e"}).mustPublish(t, s[2], ""); o != mq.Unroutable {
 		t.Errorf("without a local queue: %v", o)
 	}
 }
 
 // A replicated queue is where its leader is, and reachable from everywhere.
-func TestLocalRandomTakesAReplicatedQueueWhereverItIsLed(t *testing.T) {
+func TestLocalRandomFallsBackToReplicatedQueue(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	h.awaitLeaders(t)
 	near, far := h.nodes[0].open(t), h.nodes[1].open(t)
@@ -173,17 +173,17 @@ func TestLocalRandomTakesAReplicatedQueueWhereverItIsLed(t *testing.T) {
 		mq.QueueDeclare{Name: "durable", Durable: true}, mq.QueueBind{Queue: "durable", Exchange: "e"})
 	far.mustChange(t, mq.QueueDeclare{Name: "memory"}, mq.QueueBind{Queue: "memory", Exchange: "e"})
 	for range 5 {
-		post{exchange: "e"}.must(t, near, "")
-		post{exchange: "e"}.must(t, far, "")
+		testMessage{exchange: "e"}.mustPublish(t, near, "")
+		testMessage{exchange: "e"}.mustPublish(t, far, "")
 	}
 	durable, _ := near.drain(t, "durable")
 	memory, _ := far.drain(t, "memory")
 	if len(durable) != 5 || len(memory) != 5 {
 		t.Errorf("got %d and %d, want 5 each", len(durable), len(memory))
 	}
-	h.lead(1, h.nodes[1])
-	h.nodes[0].caughtUp()
-	if o := (post{exchange: "e"}).must(t, near, ""); o != mq.Pending {
+	h.setLeader(1, h.nodes[1])
+	h.nodes[0].drainInbox()
+	if o := (testMessage{exchange: "e"}).mustPublish(t, near, ""); o != mq.Pending {
 		t.Errorf("after the leader moved away: %v", o)
 	}
 }

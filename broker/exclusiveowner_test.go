@@ -18,7 +18,7 @@ func isLocked(err error) bool {
 
 // A client whose node crashed comes back through another one, and declares the
 // same exclusive queue.
-func TestAQueueIsLockedUntilItsOwnersNodeIsKnownToHaveEnded(t *testing.T) {
+func TestExclusiveQueueLockedUntilIncarnationEnds(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	mine := mq.QueueDeclare{Name: "q", Exclusive: true}
 	owner, other := h.nodes[2].open(t), h.nodes[1].open(t)
@@ -26,8 +26,8 @@ func TestAQueueIsLockedUntilItsOwnersNodeIsKnownToHaveEnded(t *testing.T) {
 	if _, err := other.Change(t.Context(), mine); !isLocked(err) {
 		t.Fatalf("while its owner is there: %v", err)
 	}
-	_, run := h.nodes[2].Broker.peers.Incarnation()
-	h.end(h.nodes[2])
+	_, incarnation := h.nodes[2].Broker.peers.Incarnation()
+	h.crash(h.nodes[2])
 	declared := make(chan error, 1)
 	go func() { _, err := other.Change(t.Context(), mine); declared <- err }()
 	select {
@@ -35,7 +35,7 @@ func TestAQueueIsLockedUntilItsOwnersNodeIsKnownToHaveEnded(t *testing.T) {
 		t.Fatalf("while nobody knows: %v", err)
 	case <-time.After(50 * time.Millisecond):
 	}
-	if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: run}); err != nil {
+	if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: incarnation}); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-declared; err != nil {
@@ -43,7 +43,7 @@ func TestAQueueIsLockedUntilItsOwnersNodeIsKnownToHaveEnded(t *testing.T) {
 	}
 }
 
-func TestMoreExclusiveQueuesThanFitIntoAnEntryGoWithTheirConnection(t *testing.T) {
+func TestCloseDeletesMoreExclusiveQueuesThanOpsMax(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	for i := range meta.OpsMax + 1 {
@@ -58,20 +58,20 @@ func TestMoreExclusiveQueuesThanFitIntoAnEntryGoWithTheirConnection(t *testing.T
 }
 
 // A client's error on one channel ends the connection while another channel declares a queue.
-func TestExclusiveQueueGoesWithItsConnectionThoughItsDeclareWasGivenUp(t *testing.T) {
+func TestExclusiveQueueDeletedAfterCancelledDeclare(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	home := h.nodes[1]
 	s := home.open(t)
 	catchUp := h.lag(mq.MetadataGroup, h.nodes[2]) // so that the declare is committed and not answered
 	defer catchUp()
-	ctx, giveUp := context.WithCancel(t.Context())
+	ctx, cancel := context.WithCancel(t.Context())
 	declared := make(chan error, 1)
 	go func() {
 		_, err := s.Change(ctx, mq.QueueDeclare{Name: "q", Exclusive: true})
 		declared <- err
 	}()
 	eventually(t, "the queue", func() bool { return home.View().Queue("/", "q") != nil })
-	giveUp()
+	cancel()
 	if err := <-declared; err == nil {
 		t.Fatal("answered")
 	}
@@ -84,7 +84,7 @@ func TestExclusiveQueueGoesWithItsConnectionThoughItsDeclareWasGivenUp(t *testin
 	}
 }
 
-func TestExclusiveQueueThatComesAfterTheEndOfItsConnectionGoesAtOnce(t *testing.T) {
+func TestExclusiveQueueDeclaredAfterCloseIsDeleted(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Exclusive: true})

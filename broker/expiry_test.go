@@ -48,7 +48,7 @@ func (s *client) mustGet(t *testing.T, queue string) mq.Delivery {
 	return d
 }
 
-func TestExpiredGoesThoughNobodyConsumes(t *testing.T) {
+func TestExpiryWithoutConsumers(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		args  mq.Table
@@ -77,7 +77,7 @@ func TestExpiredGoesThoughNobodyConsumes(t *testing.T) {
 	}
 }
 
-func TestExpiredWaitsForTheHead(t *testing.T) {
+func TestExpiryOnlyAtHead(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[2].open(t)
 	s.mustDeclare(t, durable)
@@ -96,7 +96,7 @@ func TestExpiredWaitsForTheHead(t *testing.T) {
 }
 
 func TestRequeuedKeepsItsExpiry(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		s := h.nodes[0].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(400))})
@@ -110,7 +110,7 @@ func TestRequeuedKeepsItsExpiry(t *testing.T) {
 	})
 }
 
-func TestTimeToLiveOfZeroReachesWhoIsWaiting(t *testing.T) {
+func TestZeroTTLDeliveredToWaitingConsumer(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(0))})
@@ -128,21 +128,21 @@ func TestTimeToLiveOfZeroReachesWhoIsWaiting(t *testing.T) {
 	}
 }
 
-func TestExpiryGoesOnUnderANewLeader(t *testing.T) {
+func TestExpiryAfterLeaderChange(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[2].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(100))})
 	for i := range 10 {
 		s.publishTo(t, "", "q", strconv.Itoa(i), -1)
 	}
-	h.lead(1, h.nodes[1])
+	h.setLeader(1, h.nodes[1])
 	if n := s.ready(t, "q"); n != 10 {
 		t.Logf("%d ready: the machine is slow", n)
 	}
 	eventually(t, "expiry", func() bool { return s.ready(t, "q") == 0 })
 }
 
-func TestConsumersGetWhatIsBehindExpiredMessages(t *testing.T) {
+func TestDeliverySkipsExpiredMessages(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)
@@ -168,7 +168,7 @@ func TestConsumersGetWhatIsBehindExpiredMessages(t *testing.T) {
 	}
 }
 
-func TestOneMessageLivesAsLongAsEachQueueSays(t *testing.T) {
+func TestTTLIsPerQueue(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
 	for name, ttl := range map[string]int32{"short": 10, "long": 3600_000} {

@@ -29,7 +29,7 @@ func traceOf(t *testing.T, d mq.Delivery) (key string, headers mq.Table, body st
 	return string(d.Content.RoutingKey()), p.Headers, string(d.Content.Body())
 }
 
-func TestFirehoseShowsWhatIsPublishedAndHandedOut(t *testing.T) {
+func TestFirehoseTracesPublishAndDeliver(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	in := h.firehose(t, h.nodes[2])
 	open := h.nodes[1].open(t) // before tracing is on
@@ -64,7 +64,7 @@ func TestFirehoseShowsWhatIsPublishedAndHandedOut(t *testing.T) {
 	h.administer(meta.TracingSet{VHost: "/"})
 	open.publishTo(t, "", "q", "after", -1)
 	late.mustGet(t, "q")
-	h.nodes[1].caughtUp()
+	h.nodes[1].drainInbox()
 	if n := len(in.all()); n != 3 {
 		t.Errorf("tracing goes on: %d", n)
 	}

@@ -95,7 +95,7 @@ func (b *Broker) serve(from mq.NodeID, p *fields.Reader) {
 	case kind == peer.CallStreamBackup:
 		b.captures.ServeStreams(a, p)
 	case kind == peer.CallRegroup:
-		b.regrouper.Serve(a, g, p)
+		b.relocator.Serve(a, g, p)
 	case b.Home.Serve(a, kind, p):
 	case g == mq.MetadataGroup:
 		b.meta.Serve(a, kind, p)

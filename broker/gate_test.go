@@ -11,10 +11,10 @@ import (
 // The end of the test opens the gate. Otherwise a test that fails before open would hang in the
 // cluster's clean-up, and its failure would never be printed.
 func (h *testCluster) gate() (wait func(), reached <-chan struct{}, open func()) {
-	came, opened := make(chan struct{}), make(chan struct{})
+	entered, opened := make(chan struct{}), make(chan struct{})
 	open = sync.OnceFunc(func() { close(opened) })
 	h.t.Cleanup(open)
-	return sync.OnceFunc(func() { close(came); <-opened }), came, open
+	return sync.OnceFunc(func() { close(entered); <-opened }), entered, open
 }
 
 // pause keeps a node from handling frames until resume is called.
@@ -36,13 +36,13 @@ func (h *testCluster) stall(g mq.GroupID) (stuck <-chan struct{}, goOn func()) {
 	return stuck, goOn
 }
 
-func TestAClusterClosesWhileANodeIsPausedAndItsLogsAreStalled(t *testing.T) {
+func TestClusterClosesWhilePausedAndStalled(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, durable)
-	m := h.stopMetadata()
-	deleteIf(t, s, mq.QueueDelete{Name: "q", IfEmpty: true})
-	<-m.came
+	m := h.stallMetadata()
+	deleteAsync(t, s, mq.QueueDelete{Name: "q", IfEmpty: true})
+	<-m.reached
 	h.stall(1)
 	h.nodes[2].pause()
 }

@@ -29,8 +29,8 @@ func (n *testNode) awaitFrame(t *testing.T, kind byte, order func([]testFrame) [
 	})
 }
 
-// getting is a basic.get on its way.
-func getting(t *testing.T, s *client) (got <-chan mq.Delivery) {
+// getAsync is a basic.get on its way.
+func getAsync(t *testing.T, s *client) (got <-chan mq.Delivery) {
 	c := make(chan mq.Delivery, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
@@ -49,11 +49,11 @@ func getting(t *testing.T, s *client) (got <-chan mq.Delivery) {
 func (n *testNode) holdGet(begin func()) (send func()) {
 	h, held := n.cluster, make(chan func(), 1)
 	h.mu.Lock()
-	h.holds = func(from, to mq.NodeID, frame []byte) bool {
+	h.holdFrame = func(from, to mq.NodeID, frame []byte) bool {
 		if p := fields.Read(frame); from != n.id || p.Byte() != peer.FrameCall || p.Uint() == 0 || p.Byte() != peer.CallGet {
 			return false
 		}
-		h.holds = nil
+		h.holdFrame = nil
 		held <- func() { n.Send(to, frame) }
 		return true
 	}
@@ -62,26 +62,26 @@ func (n *testNode) holdGet(begin func()) (send func()) {
 	return <-held
 }
 
-// wantNoCopy checks that a queue has nothing for this session, when its leader and
+// wantNoDuplicate checks that a queue has nothing for this session, when its leader and
 // the home of whoever took it have nothing to tell each other any more.
-func (s *client) wantNoCopy(t *testing.T, name string, home, lead *testNode) {
+func (s *client) wantNoDuplicate(t *testing.T, name string, home, lead *testNode) {
 	t.Helper()
-	home.caughtUp()
-	lead.caughtUp()
+	home.drainInbox()
+	lead.drainInbox()
 	d, ok, err := s.Get(t.Context(), name, true)
 	if ok || err != nil {
 		t.Fatalf("handed out once more: %q, %v", d.Content.Body(), err)
 	}
 }
 
-func TestALeaderIsToldOfWhatAGetHasJustTaken(t *testing.T) {
+func TestResumeIncludesJustFetchedMessage(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	lead, home := h.nodes[0], h.nodes[1]
 	s := home.open(t)
 	s.mustDeclare(t, durable)
 	s.publishTo(t, "", "q", "m", -1)
 	var got <-chan mq.Delivery
-	send := home.holdGet(func() { got = getting(t, s) })
+	send := home.holdGet(func() { got = getAsync(t, s) })
 	goOn := home.pause()
 	send()
 	home.awaitFrame(t, peer.FrameReply, func(in []testFrame) []testFrame {
@@ -89,35 +89,35 @@ func TestALeaderIsToldOfWhatAGetHasJustTaken(t *testing.T) {
 	})
 	goOn()
 	<-got
-	lead.open(t).wantNoCopy(t, "q", home, lead)
+	lead.open(t).wantNoDuplicate(t, "q", home, lead)
 }
 
-func TestAGetThatAnEarlierLeaderAnsweredIsAskedAgain(t *testing.T) {
+func TestGetAnsweredByFormerLeaderIsRetried(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	home, next := h.nodes[1], h.nodes[2]
 	s := home.open(t)
 	s.mustDeclare(t, durable)
 	s.publishTo(t, "", "q", "m", -1)
 	var got <-chan mq.Delivery
-	send := home.holdGet(func() { got = getting(t, s) })
+	send := home.holdGet(func() { got = getAsync(t, s) })
 	goOn := home.pause()
 	send()
 	var late []testFrame
 	home.awaitFrame(t, peer.FrameReply, func(in []testFrame) []testFrame { late = in; return nil })
-	h.lead(1, next)
+	h.setLeader(1, next)
 	home.awaitFrame(t, peer.FrameLead, func(in []testFrame) []testFrame { return append(in, late...) })
 	goOn()
 	if d := <-got; !d.Redelivered {
 		t.Error("not told as redelivered")
 	}
-	h.nodes[0].open(t).wantNoCopy(t, "q", home, next)
+	h.nodes[0].open(t).wantNoDuplicate(t, "q", home, next)
 }
 
-func TestAGetThatWaitsIsAskedAgainWhenItsNodeIsToSayWhatItHolds(t *testing.T) {
-	bubble(t, func(t *testing.T) { // in real time, the view lease can end during the pause
+func TestWaitingGetRetriedOnSuspend(t *testing.T) {
+	runSimulated(t, func(t *testing.T) { // in real time, the view lease can end during the pause
 		h := newCluster(t, 2, 1)
-		h.told(t)
-		h.raise(t) // to LevelFenced
+		h.awaitLevels(t)
+		h.raiseLevel(t) // to LevelFenced
 		lead, home := h.nodes[0], h.nodes[1]
 		s, other := home.open(t), lead.open(t)
 		s.mustDeclare(t, durable)
@@ -126,22 +126,22 @@ func TestAGetThatWaitsIsAskedAgainWhenItsNodeIsToSayWhatItHolds(t *testing.T) {
 		stuck, commit := h.stall(1)
 		other.mustPublish(t, "busy", "x", nil, 0)
 		<-stuck
-		got := getting(t, s) // waits for the delivered high-water mark
+		got := getAsync(t, s) // waits for the delivered high-water mark
 		shard, q := lead.Shard(1), home.View().Queue("/", "q").ID
 		eventually(t, "the get", func() bool { return shard.Status(q).Gets == 1 })
 		goOn := home.pause()
-		h.garble("y") // a batch that cannot be read
+		h.corruptBatches("y") // a batch that cannot be read
 		s.mustPublish(t, "busy", "y", nil, 0)
 		eventually(t, "the get to be turned away", func() bool { return shard.Status(q).Gets == 0 })
 		commit()
 		eventually(t, "the mark", func() bool { return lead.state(t, 1).Queue(q).HighWater() > 0 })
 		goOn()
 		<-got
-		other.wantNoCopy(t, "q", home, lead)
+		other.wantNoDuplicate(t, "q", home, lead)
 	})
 }
 
-func TestASettlementThatWaitsBehindAHeldUpQueueIsKnown(t *testing.T) {
+func TestSettlementInBlockedBatchSurvivesResume(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	lead, home := h.nodes[0], h.nodes[2]
 	s, other := home.open(t), h.nodes[1].open(t)
@@ -149,10 +149,10 @@ func TestASettlementThatWaitsBehindAHeldUpQueueIsKnown(t *testing.T) {
 	s.mustDeclare(t, mq.QueueDeclare{Name: "going", Durable: true})
 	s.publishTo(t, "", "q", "m", -1)
 	d := s.mustGet(t, "q")
-	m := h.stopMetadata()
+	m := h.stallMetadata()
 	done := make(chan error, 1)
 	go func() { _, err := other.Change(t.Context(), mq.QueueDelete{Name: "going", IfEmpty: true}); done <- err }()
-	<-m.came
+	<-m.reached
 	s.mustPublish(t, "going", "late", nil, 0)
 	s.settle(t, mq.Ack, d)
 	shard := lead.Shard(1)
@@ -161,41 +161,41 @@ func TestASettlementThatWaitsBehindAHeldUpQueueIsKnown(t *testing.T) {
 		return st.BlockedBatches == 2 && slices.Contains(st.Resumed, home.id)
 	}
 	eventually(t, "both batches", both)
-	h.cut(lead, home)
-	h.mend(lead, home)
+	h.disconnect(lead, home)
+	h.reconnect(lead, home)
 	eventually(t, "both batches once more", both)
-	other.wantNoCopy(t, "q", home, lead)
+	other.wantNoDuplicate(t, "q", home, lead)
 	m.release()
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestALateResponseOfAFormerLeaderReturnsNothingToTheNextOne(t *testing.T) {
+func TestLateGetResponseDoesNotRequeueAtNewLeader(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		former, home := h.nodes[1], h.nodes[2]
 		s := home.open(t)
 		s.mustDeclare(t, durable)
 		s.publishTo(t, "", "q", "m", -1)
-		h.lead(1, former)
-		pass(time.Second)
+		h.setLeader(1, former)
+		advanceTime(time.Second)
 		late := make(chan []byte, 1)
 		h.mu.Lock()
-		h.holds = func(from, to mq.NodeID, frame []byte) bool {
+		h.holdFrame = func(from, to mq.NodeID, frame []byte) bool {
 			if from != former.id || to != home.id || frame[0] != peer.FrameReply {
 				return false
 			}
-			h.holds = nil
+			h.holdFrame = nil
 			late <- frame
 			return true
 		}
 		h.mu.Unlock()
-		if _, _, err := s.Get(briefly(t), "q", false); err == nil {
+		if _, _, err := s.Get(shortContext(t), "q", false); err == nil {
 			t.Fatal("the response has arrived")
 		}
-		h.lead(1, h.nodes[0])
+		h.setLeader(1, h.nodes[0])
 		s.mustGet(t, "q")
 		former.Send(home.id, <-late)
-		h.nodes[0].open(t).wantNoCopy(t, "q", home, h.nodes[0])
+		h.nodes[0].open(t).wantNoDuplicate(t, "q", home, h.nodes[0])
 	})
 }

@@ -20,18 +20,18 @@ import (
 // atNewestLevel runs a test on three nodes in simulated time.
 func atNewestLevel(t *testing.T, groups int, test func(t *testing.T, h *testCluster)) {
 	t.Helper()
-	bubble(t, func(t *testing.T) {
-		h := newCluster(t, 3, groups).newest(t)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, groups).withNewestLevel(t)
 		h.awaitLeaders(t)
 		test(t, h)
 	})
 }
 
-// loseResults keeps a node from hearing what a group has committed.
-func (h *testCluster) loseResults(at *testNode, g mq.GroupID) {
+// dropResults keeps a node from hearing what a group has committed.
+func (h *testCluster) dropResults(at *testNode, g mq.GroupID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.loses = func(_, to mq.NodeID, f []byte) bool {
+	h.dropFrame = func(_, to mq.NodeID, f []byte) bool {
 		p := fields.Read(f)
 		return to == at.id && p.Byte() == peer.FrameResults && p.Uint() == uint64(g)
 	}
@@ -51,14 +51,14 @@ func (s *client) holdAll(t *testing.T, queue string, n int) (mq.ConsumerID, []mq
 	return id, in.all()
 }
 
-// trickle takes messages from a queue that is refilled as there is room, until none has come for a minute.
-func (s *client) trickle(t *testing.T, queue string) (bodies []string) {
+// getUntilIdle takes messages from a queue that is refilled as there is room, until none has come for a minute.
+func (s *client) getUntilIdle(t *testing.T, queue string) (bodies []string) {
 	t.Helper()
 	for quiet := 0; quiet < 60; quiet++ {
-		if some := s.bodies(t, queue); len(some) > 0 {
+		if some := s.getAll(t, queue); len(some) > 0 {
 			bodies, quiet = append(bodies, some...), 0
 		}
-		pass(time.Second)
+		advanceTime(time.Second)
 	}
 	return bodies
 }
@@ -70,7 +70,7 @@ func wantSame(t *testing.T, got, want []string) {
 	}
 }
 
-func refusing(limit int32) mq.Table {
+func rejectPublishArgs(limit int32) mq.Table {
 	return args("x-max-length", limit, "x-overflow", "reject-publish")
 }
 
@@ -88,7 +88,7 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 		"delete":      {mq.QueueDeclare{Durable: true}, mq.QueueDelete{Name: "q"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+			atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 				other, s := h.nodes[1].open(t), h.nodes[0].open(t)
 				other.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 				d := c.declare
@@ -97,7 +97,7 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 				id, g := h.nodes[0].View().Queue("/", "q").ID, h.group("q")
 				want := s.publishNumbers(t, "q", n)
 				consumer, all := s.holdAll(t, "q", n)
-				h.orphan(2) // the dead letters cannot arrive yet
+				h.removeLeader(2) // the dead letters cannot arrive yet
 				s.settle(t, mq.Discard, all...)
 				if err := s.Cancel(t.Context(), consumer); err != nil {
 					t.Fatal(err)
@@ -109,11 +109,11 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 				eventually(t, "the deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
 				h.nodes[0].Sweep()
 				if d.Durable && h.nodes[0].View().Level() == meta.LevelNewest {
-					h.lead(1, h.nodes[2])
+					h.setLeader(1, h.nodes[2])
 					h.nodes[2].Sweep()
 				}
-				h.lead(2, h.nodes[1])
-				if got := other.trickle(t, "dead"); !slices.Equal(got, want) {
+				h.setLeader(2, h.nodes[1])
+				if got := other.getUntilIdle(t, "dead"); !slices.Equal(got, want) {
 					t.Errorf("%d of %d dead letters, or in another order", len(got), n)
 				}
 				if h.nodes[0].state(t, g).Queue(id) != nil {
@@ -124,165 +124,165 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 	}
 }
 
-func TestExpiredMessagesAreDeadLetteredBeforeTheirQueueExpires(t *testing.T) {
+func TestExpiredDeadLetteredBeforeQueueExpires(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		const n = shard.WithdrawnMax + 500
 		withDeadLetters(t, h, "x-message-ttl", int32(500), "x-expires", int32(1000))
 		s := h.nodes[0].open(t)
-		h.orphan(2)
+		h.removeLeader(2)
 		s.publishNumbers(t, "q", n)
-		pass(2 * time.Second)
-		h.lead(2, h.nodes[1])
+		advanceTime(2 * time.Second)
+		h.setLeader(2, h.nodes[1])
 		eventually(t, "the deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
-		pass(time.Minute)
+		advanceTime(time.Minute)
 		s.wantReady(t, "dead", n)
 	})
 }
 
-func TestWaitingDeadLettersKeepTheirAddressWhenThePolicyChanges(t *testing.T) {
+func TestPendingDeadLettersKeepAddressOnPolicyChange(t *testing.T) {
 	for name, change := range map[string]meta.Op{
 		"cleared":  meta.PolicyClear{VHost: "/", Name: "p"},
 		"replaced": policyOf("^q$", "dead-letter-exchange", "", "dead-letter-routing-key", "unrelated"),
 	} {
 		t.Run(name, func(t *testing.T) {
-			atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+			atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 				s := h.nodes[0].open(t)
 				s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueDeclare{Name: "unrelated", Durable: true},
-					mq.QueueDeclare{Name: "dead", Durable: true, Args: refusing(1)},
+					mq.QueueDeclare{Name: "dead", Durable: true, Args: rejectPublishArgs(1)},
 					mq.QueueBind{Queue: "q", Exchange: "amq.direct", RoutingKey: "unrelated"}, mq.QueueBind{Queue: "dead", Exchange: "amq.fanout"})
 				h.administer(policyOf("^q$", "dead-letter-exchange", "amq.fanout"))
 				want := []string{"a", "b", "c"}
 				for _, body := range want {
 					s.publishTo(t, "amq.direct", "unrelated", body, 1)
 				}
-				pass(time.Second)
+				advanceTime(time.Second)
 				h.administer(change)
 				if h.nodes[0].View().Level() == meta.LevelNewest {
-					h.lead(1, h.nodes[1])
+					h.setLeader(1, h.nodes[1])
 				}
-				pass(time.Minute)
+				advanceTime(time.Minute)
 				s.wantReady(t, "unrelated", 0)
-				wantSame(t, s.trickle(t, "dead"), want)
+				wantSame(t, s.getUntilIdle(t, "dead"), want)
 			})
 		})
 	}
 }
 
-func TestAFullQueueDelaysOnlyItsOwnDelayedMessages(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+func TestFullQueueBlocksOnlyItsDelayedMessages(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		const n = shard.WithdrawnMax + 100
 		withDelays(t, h)
 		s := h.nodes[1].open(t)
-		s.mustChange(t, mq.QueueDeclare{Name: "full", Durable: true, Args: refusing(500)}, mq.QueueBind{Queue: "full", Exchange: "later", RoutingKey: "full"})
+		s.mustChange(t, mq.QueueDeclare{Name: "full", Durable: true, Args: rejectPublishArgs(500)}, mq.QueueBind{Queue: "full", Exchange: "later", RoutingKey: "full"})
 		s.publishNumbers(t, "full", 500)
 		for range n {
 			s.publishWith(t, "later", "full", "m", args("x-delay", int32(10)))
 		}
 		s.publishWith(t, "later", "k", "m", args("x-delay", int32(10)))
-		pass(time.Second)
+		advanceTime(time.Second)
 		s.wantReady(t, "q", 1)
-		if got := len(s.trickle(t, "full")); got != 500+n {
+		if got := len(s.getUntilIdle(t, "full")); got != 500+n {
 			t.Errorf("%d of %d messages for the full queue", got, 500+n)
 		}
 	})
 }
 
-func TestAGroupWithoutALeaderDelaysOnlyItsOwnDeadLetters(t *testing.T) {
+func TestLeaderlessGroupBlocksOnlyItsDeadLetters(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		const n = 2000
 		withDeadLetters(t, h, "x-message-ttl", int32(1))
 		s := h.nodes[0].open(t)
 		s.mustChange(t, mq.QueueDeclare{Name: "near", Durable: true},
 			mq.QueueDeclare{Name: "other", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "near")})
-		h.orphan(2)
+		h.removeLeader(2)
 		want := s.publishNumbers(t, "q", n)
-		pass(time.Second)
+		advanceTime(time.Second)
 		s.publishNumbers(t, "other", 1)
-		pass(10 * time.Second)
+		advanceTime(10 * time.Second)
 		s.wantReady(t, "near", 1)
-		h.lead(2, h.nodes[1])
+		h.setLeader(2, h.nodes[1])
 		s.publishTo(t, "", "q", "last", -1)
-		pass(time.Second)
-		if got := s.trickle(t, "dead"); !slices.Equal(got, append(want, "last")) {
+		advanceTime(time.Second)
+		if got := s.getUntilIdle(t, "dead"); !slices.Equal(got, append(want, "last")) {
 			t.Errorf("%d of %d dead letters, or in another order", len(got), n+1)
 		}
 	})
 }
 
-func TestADeadLetterArrivesOnceHoweverManyPassIt(t *testing.T) {
+func TestDeadLetterDeduplicatedBeyondKeyWindow(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		const others = route.DeadLettersRemembered + 100
 		s := h.nodes[0].open(t)
 		expiring := args("x-message-ttl", int32(10), "x-dead-letter-exchange", "amq.topic")
 		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: expiring}, mq.QueueDeclare{Name: "other", Durable: true, Args: expiring},
 			mq.QueueDeclare{Name: "all", Durable: true}, mq.QueueBind{Queue: "all", Exchange: "amq.topic", RoutingKey: "#"},
-			mq.QueueDeclare{Name: "full", Durable: true, Args: refusing(10)}, mq.QueueBind{Queue: "full", Exchange: "amq.topic", RoutingKey: "q"})
+			mq.QueueDeclare{Name: "full", Durable: true, Args: rejectPublishArgs(10)}, mq.QueueBind{Queue: "full", Exchange: "amq.topic", RoutingKey: "q"})
 		want := s.publishNumbers(t, "q", 100)
-		pass(time.Second)
+		advanceTime(time.Second)
 		s.publishNumbers(t, "other", others)
-		pass(time.Second)
-		h.lead(1, h.nodes[1])
-		wantSame(t, s.trickle(t, "full"), want)
+		advanceTime(time.Second)
+		h.setLeader(1, h.nodes[1])
+		wantSame(t, s.getUntilIdle(t, "full"), want)
 		s.wantReady(t, "all", 100+others)
 	})
 }
 
 // The first leader does not hear that the dead letter has arrived.
-func TestARejectSurvivesAFailoverAndAMoveOfItsQueue(t *testing.T) {
+func TestRejectSurvivesFailoverAndRelocation(t *testing.T) {
 	atNewestLevel(t, 3, func(t *testing.T, h *testCluster) {
 		withDeadLetters(t, h)
 		s := h.nodes[2].open(t)
-		h.loseResults(h.nodes[0], 2)
+		h.dropResults(h.nodes[0], 2)
 		s.discard(t, 1)
 		eventually(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
-		h.lead(1, h.nodes[2])
-		pass(time.Second)
-		if err := h.regroup(t, h.nodes[2], "q", 3); err != nil {
+		h.setLeader(1, h.nodes[2])
+		advanceTime(time.Second)
+		if err := h.relocateQueue(t, h.nodes[2], "q", 3); err != nil {
 			t.Fatal(err)
 		}
 		s.wantReady(t, "q", 0)
 		s.discard(t, 1)
-		pass(time.Second)
+		advanceTime(time.Second)
 		s.wantReady(t, "dead", 2)
 	})
 }
 
 // warren recover takes a group back to the state of a survivor that was behind, in a much later term.
-func TestDeadLettersAfterARecoveryAreNoDuplicates(t *testing.T) {
+func TestDeadLettersAfterRecoveryNotDeduplicated(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		withDeadLetters(t, h, "x-message-ttl", int32(1))
 		s, survivor := h.nodes[0].open(t), h.nodes[2]
 		s.publishNumbers(t, "q", 1)
-		pass(time.Second)
+		advanceTime(time.Second)
 		h.lag(1, survivor)
 		s.publishNumbers(t, "q", 100)
-		pass(time.Second)
+		advanceTime(time.Second)
 
-		h.orphan(1)
+		h.removeLeader(1)
 		l := h.groups[1]
 		l.entries, l.term, l.lags = l.entries[:l.applied[survivor.id]], l.term+1<<20, map[mq.NodeID]bool{}
 		h.restore(1, h.nodes[0], survivor)
 		h.restore(1, h.nodes[1], survivor)
-		h.lead(1, survivor)
+		h.setLeader(1, survivor)
 		survivor.open(t).publishNumbers(t, "q", 120)
-		pass(time.Second)
+		advanceTime(time.Second)
 		survivor.open(t).wantReady(t, "dead", 221)
 	})
 }
 
-func TestADeposedLeadersLateParcelIsNoDuplicate(t *testing.T) {
+func TestDeposedLeadersLateParcelDeduplicated(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		const n = 1 + route.DeadLettersRemembered
 		withDeadLetters(t, h, "x-message-ttl", int32(1))
 		s := h.nodes[2].open(t)
-		h.cut(h.nodes[0], h.nodes[1])
+		h.disconnect(h.nodes[0], h.nodes[1])
 		s.publishNumbers(t, "q", 1)
-		late := func() int { owed, _ := h.nodes[0].Owed(2, ""); return owed }
+		late := func() int { pending, _ := h.nodes[0].Owed(2, ""); return pending }
 		eventually(t, "the parcel to wait", func() bool { return late() > 0 })
-		h.lead(1, h.nodes[2])
+		h.setLeader(1, h.nodes[2])
 		s.publishNumbers(t, "q", n-1)
 		eventually(t, "the dead letters", func() bool { return s.ready(t, "dead") == n })
-		h.mend(h.nodes[0], h.nodes[1])
+		h.reconnect(h.nodes[0], h.nodes[1])
 		eventually(t, "the response to the late parcel", func() bool { return late() == 0 })
 		s.wantReady(t, "dead", n)
 	})
@@ -297,24 +297,24 @@ func moveToExchangeAcrossFailover(t *testing.T, h *testCluster, kind, key string
 		mq.QueueDeclare{Name: "a", Durable: true}, mq.QueueBind{Queue: "a", Exchange: "x", RoutingKey: key},
 		mq.QueueDeclare{Name: "b", Durable: true}, mq.QueueBind{Queue: "b", Exchange: "x", RoutingKey: key})
 	want := s.publishNumbers(t, "q", 100)
-	h.loseResults(h.nodes[0], 2)
+	h.dropResults(h.nodes[0], 2)
 	number, err := h.nodes[2].Mover().Begin(&move.Order{Queue: h.nodes[2].View().Queue("/", "q"), To: browse.Destination{Exchange: "x", Key: "k"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	pass(time.Second)
+	advanceTime(time.Second)
 	other.mustChange(t, meanwhile...)
-	h.lead(1, h.nodes[2])
-	h.nodes[2].outcome(t, number)
-	pass(time.Second)
-	wantSame(t, slices.Concat(other.bodies(t, "q"), other.bodies(t, "a"), other.bodies(t, "b")), want)
+	h.setLeader(1, h.nodes[2])
+	h.nodes[2].awaitMove(t, number)
+	advanceTime(time.Second)
+	wantSame(t, slices.Concat(other.getAll(t, "q"), other.getAll(t, "a"), other.getAll(t, "b")), want)
 }
 
-func TestAMoveToARandomExchangeMakesNoDuplicatesAtAFailover(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) { moveToExchangeAcrossFailover(t, h, "x-random", "") })
+func TestMoveToRandomExchangeAcrossFailover(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) { moveToExchangeAcrossFailover(t, h, "x-random", "") })
 }
 
-func TestAMoveMakesNoDuplicatesWhenBindingsChangeAtAFailover(t *testing.T) {
+func TestMoveWithBindingChangeAcrossFailover(t *testing.T) {
 	for kind, key := range map[string]string{"x-random": "", "x-local-random": "", "x-consistent-hash": "1"} {
 		unbind := func(q string) mq.Op { return mq.QueueUnbind{Queue: q, Exchange: "x", RoutingKey: key} }
 		for _, meanwhile := range [][]mq.Op{{unbind("a")}, {unbind("b")}, {unbind("a"), unbind("b")}} {
@@ -323,52 +323,52 @@ func TestAMoveMakesNoDuplicatesWhenBindingsChangeAtAFailover(t *testing.T) {
 	}
 }
 
-func TestADeduplicationKeyIsFreeOnceItsMessageIsRejected(t *testing.T) {
+func TestRejectReleasesDedupKey(t *testing.T) {
 	for _, more := range [][]any{nil, {"x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead"}} {
 		atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 			s, key := h.nodes[0].open(t), args(format.DedupHeader, "k")
 			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(append(more, arguments.DedupExchange, true)...)})
 			h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
-			h.orphan(2)
+			h.removeLeader(2)
 			s.publishWith(t, "", "q", "first", key)
 			s.settle(t, mq.Discard, s.mustGet(t, "q"))
 			s.publishWith(t, "", "q", "second", key)
-			wantSame(t, s.bodies(t, "q"), []string{"second"})
+			wantSame(t, s.getAll(t, "q"), []string{"second"})
 		})
 	}
 }
 
-func TestAMovedMessageIsNoDuplicateOfItself(t *testing.T) {
+func TestMovedMessageNotDeduplicatedAgainstItself(t *testing.T) {
 	for name, to := range map[string]browse.Destination{"queue": {Queue: "q"}, "exchange": {Exchange: "once", OwnKey: true}} {
 		t.Run(name, func(t *testing.T) {
-			atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+			atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 				s, want := h.nodes[0].open(t), []string{"a", "b", "c"}
 				s.mustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10))},
 					mq.QueueDeclare{Name: "q", Durable: true, Args: args(arguments.DedupExchange, true)}, mq.QueueBind{Queue: "q", Exchange: "once"})
 				for _, body := range want {
 					s.publishWith(t, "once", "", body, args(format.DedupHeader, body))
 				}
-				wantMoved(t, h.nodes[0].moved(t, "q", move.Order{To: to}), move.Done, 3, 0)
-				wantSame(t, s.bodies(t, "q"), want)
+				wantMoved(t, h.nodes[0].runMove(t, "q", move.Order{To: to}), move.Done, 3, 0)
+				wantSame(t, s.getAll(t, "q"), want)
 			})
 		})
 	}
 }
 
-func TestADeadLetterIsNoDuplicateOfItselfAtAnExchange(t *testing.T) {
-	atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+func TestDeadLetterPassesOwnDedupExchange(t *testing.T) {
+	atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)
 		s.mustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10))},
 			mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "once")}, mq.QueueBind{Queue: "q", Exchange: "once"})
 		s.publishWith(t, "once", "", "m", args(format.DedupHeader, "k"))
 		s.settle(t, mq.Discard, s.mustGet(t, "q"))
-		pass(time.Second)
+		advanceTime(time.Second)
 		s.wantReady(t, "q", 1)
 	})
 }
 
-func TestADelayedDeadLetterIsNoDuplicateOfItselfAtAnExchange(t *testing.T) {
-	atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+func TestDelayedDeadLetterPassesOwnDedupExchange(t *testing.T) {
+	atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)
 		s.mustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10))},
 			mq.ExchangeDeclare{Name: "later", Type: arguments.DelayedExchange, Durable: true, Args: args(arguments.DelayedType, "fanout")},
@@ -376,24 +376,24 @@ func TestADelayedDeadLetterIsNoDuplicateOfItselfAtAnExchange(t *testing.T) {
 			mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "later")}, mq.QueueBind{Queue: "q", Exchange: "once"})
 		s.publishWith(t, "once", "", "m", args(format.DedupHeader, "k", "x-delay", int32(10)))
 		s.settle(t, mq.Discard, s.mustGet(t, "q"))
-		pass(time.Second)
+		advanceTime(time.Second)
 		s.wantReady(t, "q", 1)
 	})
 }
 
-func TestAMessageKeepsItsDeduplicationKeyWhenItsMoveFails(t *testing.T) {
-	atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+func TestFailedMoveKeepsDedupKey(t *testing.T) {
+	atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, key := h.nodes[0].open(t), args(format.DedupHeader, "k")
-		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(arguments.DedupExchange, true)}, mq.QueueDeclare{Name: "full", Durable: true, Args: refusing(0)})
+		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(arguments.DedupExchange, true)}, mq.QueueDeclare{Name: "full", Durable: true, Args: rejectPublishArgs(0)})
 		s.publishWith(t, "", "q", "first", key)
-		h.nodes[0].moved(t, "q", move.Order{To: browse.Destination{Queue: "full"}})
+		h.nodes[0].runMove(t, "q", move.Order{To: browse.Destination{Queue: "full"}})
 		s.publishWith(t, "", "q", "second", key)
-		wantSame(t, s.bodies(t, "q"), []string{"first"})
+		wantSame(t, s.getAll(t, "q"), []string{"first"})
 	})
 }
 
-func TestADeduplicatingExchangeFiltersInFrontOfADelayedOne(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+func TestDedupExchangeBeforeDelayedExchange(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		withDelays(t, h)
 		s := h.nodes[0].open(t)
 		s.mustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10))},
@@ -401,12 +401,12 @@ func TestADeduplicatingExchangeFiltersInFrontOfADelayedOne(t *testing.T) {
 		for _, key := range []string{"a", "a", "b", "a"} {
 			s.publishWith(t, "once", "k", key, args(format.DedupHeader, key, "x-delay", int32(10)))
 		}
-		pass(time.Second)
-		wantSame(t, s.bodies(t, "q"), []string{"a", "b"})
+		advanceTime(time.Second)
+		wantSame(t, s.getAll(t, "q"), []string{"a", "b"})
 	})
 }
 
-func TestADeadLetterIsRoutedByItsBlindKeysAndDoesNotShowThem(t *testing.T) {
+func TestDeadLetterRoutedByHiddenBCC(t *testing.T) {
 	for _, size := range []int{1, peer.LendAbove + 1} {
 		atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 			s := h.nodes[1].open(t)
@@ -415,7 +415,7 @@ func TestADeadLetterIsRoutedByItsBlindKeysAndDoesNotShowThem(t *testing.T) {
 			s.publishWith(t, "", "q", string(make([]byte, size)), args("BCC", keyList("secret")))
 			first := s.mustGet(t, "q")
 			s.settle(t, mq.Discard, first)
-			pass(time.Second)
+			advanceTime(time.Second)
 			s.wantReady(t, "dead", 1)
 			_, second := s.holdAll(t, "dead", 1)
 			for _, d := range append(second, first) {
@@ -427,7 +427,7 @@ func TestADeadLetterIsRoutedByItsBlindKeysAndDoesNotShowThem(t *testing.T) {
 	}
 }
 
-func TestTheHistoryOfAnExchangeIsNoDestination(t *testing.T) {
+func TestExchangeHistoryIsNotDestination(t *testing.T) {
 	const n = 5
 	history := mq.ExchangeDeclare{Name: "recent", Type: arguments.HistoryExchange, Durable: true, Args: args(arguments.HistoryLength, int32(1))}
 	t.Run("moved messages stay", func(t *testing.T) {
@@ -435,7 +435,7 @@ func TestTheHistoryOfAnExchangeIsNoDestination(t *testing.T) {
 			s := h.nodes[0].open(t)
 			s.mustChange(t, history, mq.QueueDeclare{Name: "q", Durable: true})
 			s.publishNumbers(t, "q", n)
-			wantMoved(t, h.nodes[0].moved(t, "q", move.Order{To: browse.Destination{Exchange: "recent"}}), move.Failed, 0, n)
+			wantMoved(t, h.nodes[0].runMove(t, "q", move.Order{To: browse.Destination{Exchange: "recent"}}), move.Failed, 0, n)
 			s.wantReady(t, "q", n)
 		})
 	})
@@ -448,29 +448,29 @@ func TestTheHistoryOfAnExchangeIsNoDestination(t *testing.T) {
 				s.publishNumbers(t, "q", n)
 				_, all := s.holdAll(t, "q", n)
 				s.settle(t, mq.Discard, all...)
-				pass(time.Minute)
+				advanceTime(time.Minute)
 				s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "recent"})
-				pass(time.Minute)
+				advanceTime(time.Minute)
 				s.wantReady(t, "dead", want)
 			})
 		})
 	}
 }
 
-func TestADeadLetterOfADeletedVHostDoesNotEnterANewOneOfThatName(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+func TestDeadLetterDoesNotEnterRecreatedVHost(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)
-		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: toDead()}, mq.QueueDeclare{Name: "dead", Durable: true, Args: refusing(0)})
+		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: deadLetterArgs()}, mq.QueueDeclare{Name: "dead", Durable: true, Args: rejectPublishArgs(0)})
 		s.publishTo(t, "", "q", "m", -1)
 		s.settle(t, mq.Discard, s.mustGet(t, "q"))
 		id := h.nodes[0].View().Queue("/", "q").ID
-		pass(time.Minute) // it waits for room
+		advanceTime(time.Minute) // it waits for room
 		h.administer(meta.VHostDelete{Name: "/"})
 		h.administer(meta.VHostPut{Name: "/"})
 		h.administer(meta.PermissionSet{User: "guest", VHost: "/", Configure: ".*", Write: ".*", Read: ".*"})
 		s = h.nodes[0].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
-		pass(time.Minute)
+		advanceTime(time.Minute)
 		s.wantReady(t, "dead", 0)
 		if h.nodes[0].state(t, 1).Queue(id) != nil {
 			t.Error("the group still has the deleted queue")
@@ -479,22 +479,22 @@ func TestADeadLetterOfADeletedVHostDoesNotEnterANewOneOfThatName(t *testing.T) {
 }
 
 // A queue takes the dead letter while another refuses it. Only the former leader knows that.
-func TestADeadLetterInDoubtIsRoutedAgainOnlyIfItMustNotBeDropped(t *testing.T) {
+func TestInDoubtDeadLetterReroutedOnlyIfAtLeastOnce(t *testing.T) {
 	for strategy, copies := range map[string]int{"at-most-once": 0, "at-least-once": 1} {
 		t.Run(strategy, func(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 				s := h.nodes[0].open(t)
 				s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "amq.fanout", "x-dead-letter-strategy", strategy)},
-					mq.QueueDeclare{Name: "full", Durable: true, Args: refusing(0)}, mq.QueueBind{Queue: "full", Exchange: "amq.fanout"},
+					mq.QueueDeclare{Name: "full", Durable: true, Args: rejectPublishArgs(0)}, mq.QueueBind{Queue: "full", Exchange: "amq.fanout"},
 					mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "amq.fanout"})
 				s.publishTo(t, "", "q", "m", -1)
 				s.settle(t, mq.Discard, s.mustGet(t, "q"))
-				wantSame(t, s.trickle(t, "dead"), []string{"m"})
+				wantSame(t, s.getUntilIdle(t, "dead"), []string{"m"})
 				s.mustChange(t, mq.QueueDelete{Name: "dead"}, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "amq.fanout"})
-				h.lead(1, h.nodes[1])
-				pass(time.Minute)
+				h.setLeader(1, h.nodes[1])
+				advanceTime(time.Minute)
 				s.mustChange(t, mq.QueueDelete{Name: "full"})
-				wantSame(t, s.trickle(t, "dead"), slices.Repeat([]string{"m"}, copies))
+				wantSame(t, s.getUntilIdle(t, "dead"), slices.Repeat([]string{"m"}, copies))
 				h.wantEmptyAndEqual(t)
 			})
 		})
@@ -502,18 +502,18 @@ func TestADeadLetterInDoubtIsRoutedAgainOnlyIfItMustNotBeDropped(t *testing.T) {
 }
 
 // The new leader has asked the only queue of the route, so it knows that the queue has not had the dead letter.
-func TestADeadLetterThatItsQueueRefusesAfterAFailoverIsRoutedAgain(t *testing.T) {
+func TestDeadLetterRefusedAfterFailoverIsRerouted(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)
 		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "amq.fanout")},
-			mq.QueueDeclare{Name: "full", Durable: true, Args: refusing(0)}, mq.QueueBind{Queue: "full", Exchange: "amq.fanout"})
+			mq.QueueDeclare{Name: "full", Durable: true, Args: rejectPublishArgs(0)}, mq.QueueBind{Queue: "full", Exchange: "amq.fanout"})
 		s.publishTo(t, "", "q", "m", -1)
 		s.settle(t, mq.Discard, s.mustGet(t, "q"))
-		pass(time.Second)
-		h.lead(1, h.nodes[1])
-		pass(time.Minute)
+		advanceTime(time.Second)
+		h.setLeader(1, h.nodes[1])
+		advanceTime(time.Minute)
 		s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "amq.fanout"}, mq.QueueDelete{Name: "full"})
-		wantSame(t, s.trickle(t, "dead"), []string{"m"})
+		wantSame(t, s.getUntilIdle(t, "dead"), []string{"m"})
 		h.wantEmptyAndEqual(t)
 	})
 }

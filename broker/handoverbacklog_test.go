@@ -12,46 +12,46 @@ import (
 	"warren/storage/vfs"
 )
 
-func toDead(more ...any) mq.Table {
+func deadLetterArgs(more ...any) mq.Table {
 	return args(append(more, "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")...)
 }
 
 // The metadata group commits the deletion sooner than the queue's group commits the rejects.
-func TestRejectsThatAreNotCommittedOutliveTheirQueue(t *testing.T) {
+func TestUncommittedRejectsOutliveQueue(t *testing.T) {
 	for name, then := range map[string]mq.Op{"delete": mq.QueueDelete{Name: "q"}, "if-empty": mq.QueueDelete{Name: "q", IfEmpty: true}} {
 		t.Run(name, func(t *testing.T) {
-			atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+			atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 				s, other := h.nodes[1].open(t), h.nodes[2].open(t)
-				s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: toDead()})
+				s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: deadLetterArgs()})
 				want := s.publishNumbers(t, "q", 10)
 				_, all := s.holdAll(t, "q", 10)
-				h.slowDown(1, 20*time.Millisecond)
+				h.setCommitDelay(1, 20*time.Millisecond)
 				s.settle(t, mq.Discard, all...)
-				pass(time.Millisecond) // the leader has them
+				advanceTime(time.Millisecond) // the leader has them
 				other.mustChange(t, then)
-				wantSame(t, s.trickle(t, "dead"), want)
+				wantSame(t, s.getUntilIdle(t, "dead"), want)
 			})
 		})
 	}
 }
 
-func TestABacklogOfDeadLettersOutlivesItsQueue(t *testing.T) {
+func TestDeadLetterBacklogOutlivesQueue(t *testing.T) {
 	const n = shard.WithdrawnMax + 500
 	for _, reason := range []string{"x-message-ttl", "x-max-length"} {
 		for _, exclusive := range []bool{false, true} {
 			t.Run(fmt.Sprint(reason, " exclusive ", exclusive), func(t *testing.T) {
-				atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+				atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 					other, s := h.nodes[1].open(t), h.nodes[0].open(t)
 					other.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
-					s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: !exclusive, Exclusive: exclusive, Args: toDead(reason, int32(0))})
-					h.slowDown(2, 100*time.Millisecond)
+					s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: !exclusive, Exclusive: exclusive, Args: deadLetterArgs(reason, int32(0))})
+					h.setCommitDelay(2, 100*time.Millisecond)
 					s.publishNumbers(t, "q", n)
 					if exclusive {
 						s.Close()
 					} else {
 						s.mustChange(t, mq.QueueDelete{Name: "q"})
 					}
-					pass(time.Minute)
+					advanceTime(time.Minute)
 					other.wantReady(t, "dead", n)
 				})
 			})
@@ -61,8 +61,8 @@ func TestABacklogOfDeadLettersOutlivesItsQueue(t *testing.T) {
 
 // withSlowDisks runs a test on nodes that keep few bodies in memory, and need time for each read.
 func withSlowDisks(t *testing.T, read time.Duration, test func(t *testing.T, h *testCluster)) {
-	bubble(t, func(t *testing.T) {
-		h := newPagingCluster(t, 3, 1, tinyMemory).newest(t)
+	runSimulated(t, func(t *testing.T) {
+		h := newPagingCluster(t, 3, 1, tinyMemory).withNewestLevel(t)
 		h.awaitLeaders(t)
 		for _, n := range h.nodes {
 			n.disk.Inject(func(op vfs.Op, _ string) error {
@@ -76,15 +76,15 @@ func withSlowDisks(t *testing.T, read time.Duration, test func(t *testing.T, h *
 	})
 }
 
-func TestExpiredMessagesOnDiskAreDeadLetteredBeforeTheirQueueExpires(t *testing.T) {
+func TestExpiredOnDiskDeadLetteredBeforeQueueExpires(t *testing.T) {
 	withSlowDisks(t, 20*time.Millisecond, func(t *testing.T, h *testCluster) {
 		const n = 5000
 		s := h.nodes[0].open(t)
 		s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true},
-			mq.QueueDeclare{Name: "q", Durable: true, Args: toDead("x-message-ttl", int32(10_000), "x-expires", int32(10_050))})
-		s.backlog(t, "q", n)
-		h.pagedOut(t, 1)
-		pass(5 * time.Minute)
+			mq.QueueDeclare{Name: "q", Durable: true, Args: deadLetterArgs("x-message-ttl", int32(10_000), "x-expires", int32(10_050))})
+		s.publishBacklog(t, "q", n)
+		h.awaitPageOut(t, 1)
+		advanceTime(5 * time.Minute)
 		s.wantReady(t, "dead", n)
 		if h.nodes[0].View().Queue("/", "q") != nil {
 			t.Error("the queue has not expired")
@@ -93,21 +93,21 @@ func TestExpiredMessagesOnDiskAreDeadLetteredBeforeTheirQueueExpires(t *testing.
 }
 
 // The message is being read from disk, so only its Begin is in flight when the queue is deleted.
-func TestTheRemovalOfADeletedQueueDoesNotOvertakeARefusedHandover(t *testing.T) {
+func TestQueueRemovalWaitsForRetriedHandover(t *testing.T) {
 	withSlowDisks(t, time.Second, func(t *testing.T, h *testCluster) {
 		const n = 5000
 		s := h.nodes[0].open(t)
-		s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: toDead()})
-		s.backlog(t, "q", n)
-		h.pagedOut(t, 1)
-		h.slowDown(1, 200*time.Millisecond)
+		s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: deadLetterArgs()})
+		s.publishBacklog(t, "q", n)
+		h.awaitPageOut(t, 1)
+		h.setCommitDelay(1, 200*time.Millisecond)
 		h.refuseProposal(1, 0)
 		h.administer(policyOf("^q$", "max-length", int64(n-1)))
-		pass(100 * time.Millisecond)
+		advanceTime(100 * time.Millisecond)
 		if _, err := h.nodes[0].Propose(t.Context(), meta.QueueDelete{VHost: "/", Name: "q"}); err != nil {
 			t.Fatal(err)
 		}
-		pass(time.Minute)
+		advanceTime(time.Minute)
 		s.wantReady(t, "dead", 1)
 	})
 }
@@ -121,32 +121,32 @@ func (h *testCluster) refuseProposal(g mq.GroupID, after int) {
 }
 
 // The log refuses one entry, and takes the next one, which was proposed before the refusal.
-func TestAHandoverGoesOnAfterOneOfItsEntriesIsRefused(t *testing.T) {
+func TestHandoverContinuesAfterFailedProposal(t *testing.T) {
 	for refused := range 4 {
 		withSlowDisks(t, time.Millisecond, func(t *testing.T, h *testCluster) {
 			const n = 1000
 			s := h.nodes[0].open(t)
-			s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: toDead()})
-			s.backlog(t, "q", n)
-			h.pagedOut(t, 1)
-			h.slowDown(1, 20*time.Millisecond)
+			s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: deadLetterArgs()})
+			s.publishBacklog(t, "q", n)
+			h.awaitPageOut(t, 1)
+			h.setCommitDelay(1, 20*time.Millisecond)
 			h.refuseProposal(1, refused)
 			h.administer(policyOf("^q$", "max-length", int64(0)))
-			pass(time.Minute)
+			advanceTime(time.Minute)
 			s.wantReady(t, "dead", n)
 		})
 	}
 }
 
-func TestAQueueThatRefusesDoesNotGrowBehindAFullDeadLetterQueue(t *testing.T) {
+func TestRejectPublishBoundsQueueWithBlockedDeadLetters(t *testing.T) {
 	for _, limit := range []string{"x-max-length", "x-max-length-bytes"} {
 		atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 			s := h.nodes[0].open(t)
-			s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: refusing(0)}, mq.QueueDeclare{Name: "q", Durable: true,
-				Args: toDead(limit, int32(2000), "x-overflow", "reject-publish", "x-dead-letter-strategy", "at-least-once", "x-message-ttl", int32(1))})
+			s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: rejectPublishArgs(0)}, mq.QueueDeclare{Name: "q", Durable: true,
+				Args: deadLetterArgs(limit, int32(2000), "x-overflow", "reject-publish", "x-dead-letter-strategy", "at-least-once", "x-message-ttl", int32(1))})
 			for range 20 {
 				s.publishNumbers(t, "q", 500)
-				pass(time.Second)
+				advanceTime(time.Second)
 			}
 			q := h.nodes[0].View().Queue("/", "q")
 			if n := h.nodes[0].state(t, q.Group).Queue(q.ID).Count(); n > shard.WithdrawnMax+2500 {
@@ -156,16 +156,16 @@ func TestAQueueThatRefusesDoesNotGrowBehindAFullDeadLetterQueue(t *testing.T) {
 	}
 }
 
-func TestDeletedQueuesDoNotPileUpDeadLettersBeforeAFullQueue(t *testing.T) {
+func TestDeadLettersOfDeletedQueuesAreBounded(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)
-		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: refusing(0)})
+		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: rejectPublishArgs(0)})
 		for range handover.RefusedOfGroupMax/handover.RefusedMax + 2 {
-			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: toDead("x-max-length", int32(0))})
+			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: deadLetterArgs("x-max-length", int32(0))})
 			s.publishNumbers(t, "q", handover.RefusedMax)
 			s.mustChange(t, mq.QueueDelete{Name: "q"})
 		}
-		pass(time.Second)
+		advanceTime(time.Second)
 		st, n := h.nodes[0].state(t, 1), uint64(0)
 		for _, id := range st.Queues() {
 			n += st.Queue(id).Count()

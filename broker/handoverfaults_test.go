@@ -37,56 +37,56 @@ func (f *faultyHandovers) step() {
 		for range f.IntN(20) {
 			f.publish(1)
 		}
-		pass(50 * time.Millisecond)
+		advanceTime(50 * time.Millisecond)
 	case 2, 3:
 		f.publish(-1)
 		f.s.settle(t, mq.Discard, f.s.mustGet(t, "q"))
 	case 4:
-		f.taken = append(f.taken, f.s.bodies(t, []string{"a", "b"}[f.IntN(2)])...)
-		pass(time.Second) // until their removal is committed, a failover would deliver them again
+		f.taken = append(f.taken, f.s.getAll(t, []string{"a", "b"}[f.IntN(2)])...)
+		advanceTime(time.Second) // until their removal is committed, a failover would deliver them again
 	case 5, 6:
-		h.lead(g, n)
+		h.setLeader(g, n)
 	case 7: // the outcome of some proposals is unknown to their leader
 		l, left := h.groups[g], 3
 		l.mu.Lock()
-		l.doubt = func() bool { left--; return left >= 0 }
+		l.failAfterCommit = func() bool { left--; return left >= 0 }
 		l.mu.Unlock()
 	case 8: // a follower goes through a snapshot, and leads
 		if l := h.groups[g]; l.leader != n.id {
 			h.restart(g, n)
-			h.lead(g, n)
+			h.setLeader(g, n)
 		}
 	case 9:
-		_ = h.regroup(t, n, []string{"q", "a", "all"}[f.IntN(3)], g) // a queue with waiting dead letters stays
+		_ = h.relocateQueue(t, n, []string{"q", "a", "all"}[f.IntN(3)], g) // a queue with waiting dead letters stays
 	case 10:
-		pass(time.Duration(f.IntN(3000)) * time.Millisecond)
+		advanceTime(time.Duration(f.IntN(3000)) * time.Millisecond)
 	case 11:
-		pass(3 * time.Second) // every message has left the head
+		advanceTime(3 * time.Second) // every message has left the head
 		f.s.mustChange(t, mq.QueueDelete{Name: "q"})
 		f.declare()
 	}
 }
 
 func TestEveryDeadLetterArrivesOnceUnderRandomFaults(t *testing.T) {
-	for seed := range uint64(often(100)) {
+	for seed := range uint64(iterations(100)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			atNewestLevel(t, 3, func(t *testing.T, h *testCluster) {
 				f := &faultyHandovers{T: t, Rand: rand.New(rand.NewPCG(seed, 1)), h: h, s: h.nodes[seed%3].open(t)}
 				f.s.mustChange(t, mq.ExchangeDeclare{Name: "any", Type: "x-random", Durable: true}, mq.ExchangeBind{Source: "amq.fanout", Destination: "any"},
 					mq.QueueDeclare{Name: "all", Durable: true}, mq.QueueBind{Queue: "all", Exchange: "amq.fanout"})
 				for i, q := range []string{"a", "b"} {
-					h.nodes[i].open(t).mustChange(t, mq.QueueDeclare{Name: q, Durable: true, Args: refusing(10)}, mq.QueueBind{Queue: q, Exchange: "any"})
+					h.nodes[i].open(t).mustChange(t, mq.QueueDeclare{Name: q, Durable: true, Args: rejectPublishArgs(10)}, mq.QueueBind{Queue: q, Exchange: "any"})
 				}
 				f.declare()
 				for range 60 {
 					f.step()
 				}
-				wantSame(t, append(append(f.taken, f.s.trickle(t, "a")...), f.s.trickle(t, "b")...), f.sent)
-				wantSame(t, f.s.bodies(t, "all"), f.sent)
+				wantSame(t, append(append(f.taken, f.s.getUntilIdle(t, "a")...), f.s.getUntilIdle(t, "b")...), f.sent)
+				wantSame(t, f.s.getAll(t, "all"), f.sent)
 				for _, n := range h.nodes {
 					n.Sweep() // the copies of moves that were given up
 				}
-				pass(time.Second)
+				advanceTime(time.Second)
 				h.wantEmptyAndEqual(t)
 			})
 		})

@@ -16,11 +16,11 @@ import (
 // handovers are empty afterwards.
 func withSmallBudget(t *testing.T, groups int, l tuning.Limits, test func(t *testing.T, h *testCluster)) {
 	t.Helper()
-	bubble(t, func(t *testing.T) {
-		h := buildCluster(t, 3, groups, 0, func(_ int, o *Options) { o.Budget, o.Limits = budget.New(0), l }).newest(t)
+	runSimulated(t, func(t *testing.T) {
+		h := buildCluster(t, 3, groups, 0, func(_ int, o *Options) { o.Budget, o.Limits = budget.New(0), l }).withNewestLevel(t)
 		h.awaitLeaders(t)
 		test(t, h)
-		pass(10 * time.Second)
+		advanceTime(10 * time.Second)
 		for _, n := range h.nodes {
 			if used := n.transit.Account.Used(); used != 0 {
 				t.Errorf("%s still reserves %d bytes for handovers", n.id, used)
@@ -29,8 +29,8 @@ func withSmallBudget(t *testing.T, groups int, l tuning.Limits, test func(t *tes
 	})
 }
 
-func atLeastOnceToDead(more ...any) mq.Table {
-	return toDead(append(more, "x-dead-letter-strategy", "at-least-once", "x-overflow", "reject-publish")...)
+func atLeastOnceArgs(more ...any) mq.Table {
+	return deadLetterArgs(append(more, "x-dead-letter-strategy", "at-least-once", "x-overflow", "reject-publish")...)
 }
 
 func liveHeap() int {
@@ -48,17 +48,17 @@ func TestWaitingDeadLettersTakeLittleMemory(t *testing.T) {
 		t.Run(reason, func(t *testing.T) {
 			withSmallBudget(t, 2, tuning.Limits{WithdrawnMax: 512}, func(t *testing.T, h *testCluster) {
 				s := h.nodes[0].open(t)
-				s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: atLeastOnceToDead("x-message-ttl", int32(600_000))})
+				s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: atLeastOnceArgs("x-message-ttl", int32(600_000))})
 				switch reason {
 				case "full":
-					s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: refusing(0)})
+					s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: rejectPublishArgs(0)})
 				case "leaderless":
 					h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true}) // in the other group
-					h.orphan(2)
+					h.removeLeader(2)
 				}
 				s.publishNumbers(t, "q", n)
 				before := liveHeap()
-				pass(11 * time.Minute)
+				advanceTime(11 * time.Minute)
 				if grown := liveHeap() - before; grown > n*bytesPerLetterMax+fixedBytesMax {
 					t.Errorf("a waiting letter takes %d bytes more than a message in a backlog", grown/n)
 				}
@@ -70,54 +70,54 @@ func TestWaitingDeadLettersTakeLittleMemory(t *testing.T) {
 	}
 }
 
-func TestBundledDeadLettersArriveOnceAfterAFailoverAndADeletion(t *testing.T) {
+func TestBundledDeadLettersSurviveFailoverAndDeletion(t *testing.T) {
 	withSmallBudget(t, 2, tuning.Limits{WithdrawnMax: 8}, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)
-		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: atLeastOnceToDead("x-message-ttl", int32(1))},
-			mq.QueueDeclare{Name: "dead", Durable: true, Args: refusing(50)})
+		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: atLeastOnceArgs("x-message-ttl", int32(1))},
+			mq.QueueDeclare{Name: "dead", Durable: true, Args: rejectPublishArgs(50)})
 		want := s.publishNumbers(t, "q", 1000)
-		pass(10 * time.Second)
+		advanceTime(10 * time.Second)
 		q := h.nodes[0].View().Queue("/", "q")
-		h.lead(q.Group, h.nodes[2])
-		pass(10 * time.Second)
+		h.setLeader(q.Group, h.nodes[2])
+		advanceTime(10 * time.Second)
 		s.mustChange(t, mq.QueueDelete{Name: "q"})
-		wantSame(t, s.trickle(t, "dead"), want)
+		wantSame(t, s.getUntilIdle(t, "dead"), want)
 		if h.nodes[2].state(t, q.Group).Queue(q.ID) != nil {
 			t.Error("the deleted queue is still in its group")
 		}
 	})
 }
 
-func TestALeaderlessDestinationKeepsNeitherMemoryNorTheAccount(t *testing.T) {
+func TestLeaderlessDestinationBoundsMemory(t *testing.T) {
 	withSmallBudget(t, 2, tuning.Limits{}, func(t *testing.T, h *testCluster) {
 		const n, size = 200, 100 << 10
 		withDeadLetters(t, h, "x-message-ttl", int32(1))
 		s := h.nodes[0].open(t)
 		s.mustChange(t, mq.QueueDeclare{Name: "near", Durable: true},
 			mq.QueueDeclare{Name: "other", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "near")})
-		h.orphan(2)
+		h.removeLeader(2)
 		var want []string
 		for i := range n {
 			want = append(want, strings.Repeat("x", size+i))
 			s.publishTo(t, "", "q", want[i], -1)
 		}
-		pass(10 * time.Second)
+		advanceTime(10 * time.Second)
 		s.publishNumbers(t, "other", 1)
-		pass(time.Second)
+		advanceTime(time.Second)
 		s.wantReady(t, "near", 1)
 		for _, node := range h.nodes {
 			if got := int64(node.OutboxBytes()); got > 3*node.transit.Account.Limit() {
 				t.Errorf("%s has %d bytes in its outboxes", node.id, got)
 			}
 		}
-		h.lead(2, h.nodes[1])
-		if got := s.trickle(t, "dead"); !slices.Equal(got, want) {
+		h.setLeader(2, h.nodes[1])
+		if got := s.getUntilIdle(t, "dead"); !slices.Equal(got, want) {
 			t.Errorf("%d of %d dead letters, or in another order", len(got), n)
 		}
 	})
 }
 
-func TestHandoversWaitForTheAccount(t *testing.T) {
+func TestHandoversWaitForBudget(t *testing.T) {
 	withSmallBudget(t, 2, tuning.Limits{}, func(t *testing.T, h *testCluster) {
 		withDeadLetters(t, h, "x-message-ttl", int32(1))
 		s := h.nodes[0].open(t)
@@ -125,40 +125,40 @@ func TestHandoversWaitForTheAccount(t *testing.T) {
 			n.transit.Account.Add(1 << 30)
 		}
 		want := s.publishNumbers(t, "q", 3000)
-		pass(time.Second)
+		advanceTime(time.Second)
 		s.wantReady(t, "dead", 0)
 		for _, n := range h.nodes {
 			n.transit.Account.Release(1 << 30)
 		}
-		if got := s.trickle(t, "dead"); !slices.Equal(got, want) {
+		if got := s.getUntilIdle(t, "dead"); !slices.Equal(got, want) {
 			t.Errorf("%d of %d dead letters, or in another order", len(got), len(want))
 		}
 	})
 }
 
-func TestDeadLettersForAQueueInMemoryWaitForItsNodesMemoryAlarm(t *testing.T) {
+func TestDeadLettersToTransientQueueWaitForMemoryAlarm(t *testing.T) {
 	withSmallBudget(t, 1, tuning.Limits{WithdrawnMax: 8}, func(t *testing.T, h *testCluster) {
 		s := h.nodes[1].open(t)
-		s.mustChange(t, mq.QueueDeclare{Name: "dead", Exclusive: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: toDead("x-message-ttl", int32(60_000))})
+		s.mustChange(t, mq.QueueDeclare{Name: "dead", Exclusive: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: deadLetterArgs("x-message-ttl", int32(60_000))})
 		want := s.publishNumbers(t, "q", 1000)
 		h.nodes[1].SetAlarm("low on memory")
-		pass(2 * time.Minute)
+		advanceTime(2 * time.Minute)
 		s.wantReady(t, "dead", 0)
 		h.nodes[1].SetAlarm("low on disk")
-		if got := s.trickle(t, "dead"); !slices.Equal(got, want) {
+		if got := s.getUntilIdle(t, "dead"); !slices.Equal(got, want) {
 			t.Errorf("%d of %d dead letters, or in another order", len(got), len(want))
 		}
 	})
 }
 
-func TestDeadLettersWithinOneNodesMemoryReachConsumersDuringItsAlarm(t *testing.T) {
+func TestLocalDeadLettersProceedDuringMemoryAlarm(t *testing.T) {
 	withSmallBudget(t, 1, tuning.Limits{}, func(t *testing.T, h *testCluster) {
 		s := h.nodes[1].open(t)
-		s.mustChange(t, mq.QueueDeclare{Name: "dead", Exclusive: true}, mq.QueueDeclare{Name: "q", Exclusive: true, Args: toDead("x-message-ttl", int32(60_000))})
+		s.mustChange(t, mq.QueueDeclare{Name: "dead", Exclusive: true}, mq.QueueDeclare{Name: "q", Exclusive: true, Args: deadLetterArgs("x-message-ttl", int32(60_000))})
 		want := s.publishNumbers(t, "q", 2000)
 		h.nodes[1].SetAlarm("low on memory")
-		pass(2 * time.Minute)
-		if got := s.trickle(t, "dead"); !slices.Equal(got, want) {
+		advanceTime(2 * time.Minute)
+		if got := s.getUntilIdle(t, "dead"); !slices.Equal(got, want) {
 			t.Errorf("%d of %d dead letters, or in another order", len(got), len(want))
 		}
 	})

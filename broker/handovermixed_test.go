@@ -28,7 +28,7 @@ type mixedHandovers struct {
 	taken     []string // from "a" and "b"
 }
 
-func (f *mixedHandovers) one(of int) bool { return f.IntN(of) == 0 }
+func (f *mixedHandovers) oneIn(n int) bool { return f.IntN(n) == 0 }
 
 func (f *mixedHandovers) declare() {
 	f.s.mustDeclare(f.T, mq.QueueDeclare{Name: "q", Durable: !f.transient, Exclusive: f.transient, Args: f.arguments})
@@ -37,7 +37,7 @@ func (f *mixedHandovers) declare() {
 func (f *mixedHandovers) body() string {
 	f.sent = append(f.sent, fmt.Sprint(len(f.sent)))
 	size := f.IntN(4000)
-	if f.large && f.one(30) {
+	if f.large && f.oneIn(30) {
 		size = 2*outbox.PartBytes + 1
 	}
 	return f.sent[len(f.sent)-1] + strings.Repeat(" ", size)
@@ -52,12 +52,12 @@ func trimmed(bodies []string) []string {
 
 func (f *mixedHandovers) setUp() {
 	h, t := f.h, f.T
-	f.large, f.transient = f.one(4), f.one(6)
+	f.large, f.transient = f.oneIn(4), f.oneIn(6)
 	f.arguments = args("x-dead-letter-exchange", "amq.fanout", "x-dead-letter-strategy", "at-least-once")
 	for _, more := range []mq.Table{
 		args("x-max-priority", int32(3)), args("x-max-length-bytes", int32(1<<30)), args("x-delivery-limit", int32(0)), args(arguments.DedupExchange, true),
 	} {
-		if f.one(3) {
+		if f.oneIn(3) {
 			f.arguments = append(f.arguments, more...)
 		}
 	}
@@ -67,11 +67,11 @@ func (f *mixedHandovers) setUp() {
 		mq.QueueDeclare{Name: "all", Durable: true}, mq.QueueBind{Queue: "all", Exchange: "amq.fanout"},
 		mq.QueueDeclare{Name: "parked", Durable: true})
 	for i, q := range []string{"a", "b"} {
-		h.nodes[i].open(t).mustChange(t, mq.QueueDeclare{Name: q, Durable: true, Args: refusing(10)}, mq.QueueBind{Queue: q, Exchange: "any"})
+		h.nodes[i].open(t).mustChange(t, mq.QueueDeclare{Name: q, Durable: true, Args: rejectPublishArgs(10)}, mq.QueueBind{Queue: q, Exchange: "any"})
 	}
 	f.declare()
 	for g := range mq.GroupID(3) {
-		h.slowDown(g+1, time.Duration(f.IntN(4))*3*time.Millisecond)
+		h.setCommitDelay(g+1, time.Duration(f.IntN(4))*3*time.Millisecond)
 	}
 }
 
@@ -82,7 +82,7 @@ func (f *mixedHandovers) work() {
 		for range f.IntN(10) {
 			f.s.publishTo(t, "", "q", f.body(), 1)
 		}
-		pass(2 * time.Millisecond)
+		advanceTime(2 * time.Millisecond)
 	case 2:
 		f.s.publishTo(t, "", "q", f.body(), -1)
 		f.s.settle(t, mq.Discard, f.s.mustGet(t, "q"))
@@ -107,8 +107,8 @@ func (f *mixedHandovers) work() {
 			f.s.settle(t, mq.Ack, d)
 		}
 	case 6:
-		if f.one(3) {
-			pass(3 * time.Second)
+		if f.oneIn(3) {
+			advanceTime(3 * time.Second)
 			f.s.mustChange(t, mq.QueueDelete{Name: "q"})
 			f.declare()
 		}
@@ -121,13 +121,13 @@ func (f *mixedHandovers) fault() {
 	l := h.groups[g]
 	switch f.IntN(9) {
 	case 0, 1:
-		h.lead(g, n)
+		h.setLeader(g, n)
 	case 2, 3: // some proposals fail, or their outcome is unknown to their leader
 		bits := f.Uint32() & f.Uint32() & 0xfff
 		some := func() bool { bits >>= 1; return bits&1 == 1 }
 		l.mu.Lock()
-		if f.one(2) {
-			l.doubt = some
+		if f.oneIn(2) {
+			l.failAfterCommit = some
 		} else {
 			l.refuse = some
 		}
@@ -135,12 +135,12 @@ func (f *mixedHandovers) fault() {
 	case 4:
 		if l.leader != n.id {
 			h.restart(g, n)
-			h.lead(g, n)
+			h.setLeader(g, n)
 		}
 	case 5:
-		_ = h.regroup(t, n, []string{"q", "a", "all", "parked"}[f.IntN(4)], g)
+		_ = h.relocateQueue(t, n, []string{"q", "a", "all", "parked"}[f.IntN(4)], g)
 	case 6:
-		pass(time.Duration(f.IntN(1<<f.IntN(13))) * time.Millisecond)
+		advanceTime(time.Duration(f.IntN(1<<f.IntN(13))) * time.Millisecond)
 	case 7:
 		if n != h.nodes[0] && n != f.s.node {
 			time.AfterFunc(time.Duration(f.IntN(2000))*time.Millisecond, h.lag(mq.MetadataGroup, n))
@@ -148,18 +148,18 @@ func (f *mixedHandovers) fault() {
 		}
 	case 8:
 		if other := h.nodes[f.IntN(3)]; other != n {
-			h.cut(n, other)
-			pass(time.Duration(f.IntN(100)) * time.Millisecond)
-			h.mend(n, other)
+			h.disconnect(n, other)
+			advanceTime(time.Duration(f.IntN(100)) * time.Millisecond)
+			h.reconnect(n, other)
 		}
 	}
 }
 
-func TestEveryHandoverArrivesOnceWithMixedFeaturesAndFaults(t *testing.T) {
-	for seed := range uint64(often(40)) {
+func TestHandoversArriveOnceWithMixedFaults(t *testing.T) {
+	for seed := range uint64(iterations(40)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				h := newPagingCluster(t, 3, 3, int64(seed%2)*tinyMemory).newest(t)
+			runSimulated(t, func(t *testing.T) {
+				h := newPagingCluster(t, 3, 3, int64(seed%2)*tinyMemory).withNewestLevel(t)
 				h.awaitLeaders(t)
 				f := &mixedHandovers{T: t, Rand: rand.New(rand.NewPCG(seed, 2)), h: h, s: h.nodes[seed%3].open(t)}
 				f.setUp()
@@ -167,14 +167,14 @@ func TestEveryHandoverArrivesOnceWithMixedFeaturesAndFaults(t *testing.T) {
 					f.work()
 					f.fault()
 				}
-				pass(time.Minute)
-				parked := trimmed(f.s.bodies(t, "parked"))
-				wantSame(t, append(trimmed(append(f.s.trickle(t, "a"), f.s.trickle(t, "b")...)), append(f.taken, parked...)...), f.sent)
-				wantSame(t, append(trimmed(f.s.bodies(t, "all")), parked...), f.sent)
+				advanceTime(time.Minute)
+				parked := trimmed(f.s.getAll(t, "parked"))
+				wantSame(t, append(trimmed(append(f.s.getUntilIdle(t, "a"), f.s.getUntilIdle(t, "b")...)), append(f.taken, parked...)...), f.sent)
+				wantSame(t, append(trimmed(f.s.getAll(t, "all")), parked...), f.sent)
 				for _, n := range h.nodes {
 					n.Sweep()
 				}
-				pass(time.Second)
+				advanceTime(time.Second)
 				h.wantEmptyAndEqual(t)
 			})
 		})

@@ -8,12 +8,12 @@ import (
 )
 
 // The leader withdraws the head for a length limit, cannot confirm the limit, and keeps the message.
-func TestAKeptMessageIsDeliveredOnlyBelowTheCommittedMark(t *testing.T) {
-	atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
-		s, catchUp := h.clearedBehind(t, "max-length", int64(5))
+func TestKeptMessageWaitsForHighWaterMark(t *testing.T) {
+	atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		s, catchUp := h.clearPolicyWithLag(t, "max-length", int64(5))
 		s.publishNumbers(t, "q", 10)
-		h.lead(1, h.nodes[1])
-		pass(3 * time.Second)
+		h.setLeader(1, h.nodes[1])
+		advanceTime(3 * time.Second)
 		commits := func(refuse func() bool) {
 			l := h.groups[1]
 			l.mu.Lock()
@@ -23,11 +23,11 @@ func TestAKeptMessageIsDeliveredOnlyBelowTheCommittedMark(t *testing.T) {
 		commits(func() bool { return true }) // the leader ends before it has committed the mark
 		first, in := h.nodes[0].open(t), newInbox()
 		first.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
-		pass(time.Millisecond)
+		advanceTime(time.Millisecond)
 		if err := first.Close(); err != nil {
 			t.Fatal(err)
 		}
-		h.lead(1, h.nodes[2])
+		h.setLeader(1, h.nodes[2])
 		commits(nil)
 		catchUp()
 		if d := s.mustGet(t, "q"); len(in.all()) > 0 && !d.Redelivered {

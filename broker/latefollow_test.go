@@ -7,20 +7,20 @@ import (
 	"warren/mq"
 )
 
-// overtake makes another node the leader of a queue group, and tells the former one only at follow. Raft does
+// setLeaderLateFollow makes another node the leader of a queue group, and tells the former one only at follow. Raft does
 // that when the first request of the new leader reaches a node that was paused: it passes on the entries
 // or the snapshot of that request before it reports the end of the leadership.
-func (h *testCluster) overtake(g mq.GroupID, to *testNode) (follow func()) {
+func (h *testCluster) setLeaderLateFollow(g mq.GroupID, to *testNode) (follow func()) {
 	l := h.groups[g]
 	l.mu.Lock()
 	old := h.node(l.leader)
 	l.leader = ""
 	l.mu.Unlock()
-	old.unleased.Store(true)
-	h.lead(g, to)
+	old.noLease.Store(true)
+	h.setLeader(g, to)
 	return func() {
 		old.Shard(g).Follow()
-		old.unleased.Store(false)
+		old.noLease.Store(false)
 	}
 }
 
@@ -42,56 +42,56 @@ func (s *client) rejectUnroutable(t *testing.T, name string) {
 	s.mustDeclare(t, mq.QueueDeclare{Name: name, Durable: true, Args: args("x-dead-letter-exchange", "amq.direct", "x-dead-letter-strategy", "at-least-once")})
 	s.publishTo(t, "", name, name, -1)
 	s.settle(t, mq.Discard, s.mustGet(t, name))
-	pass(10 * time.Millisecond)
+	advanceTime(10 * time.Millisecond)
 }
 
 // The former leader has proposed a route, and the log has that of its successor.
-func TestADeposedLeaderSendsNoDeadLetterByItsOwnRoute(t *testing.T) {
+func TestDeposedLeaderDoesNotUseOwnRoute(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s := h.nodes[1].open(t)
 		s.mustChange(t, mq.QueueDeclare{Name: "before", Durable: true}, mq.QueueDeclare{Name: "after", Durable: true})
 		s.rejectUnroutable(t, "q")
 		accept := h.refuseProposals(1)
 		s.mustChange(t, mq.QueueBind{Queue: "before", Exchange: "amq.direct", RoutingKey: "q"})
-		pass(time.Second)
+		advanceTime(time.Second)
 		s.mustChange(t, mq.QueueUnbind{Queue: "before", Exchange: "amq.direct", RoutingKey: "q"}, mq.QueueBind{Queue: "after", Exchange: "amq.direct", RoutingKey: "q"})
 		accept()
-		follow := h.overtake(1, h.nodes[1])
-		pass(10 * time.Millisecond)
+		follow := h.setLeaderLateFollow(1, h.nodes[1])
+		advanceTime(10 * time.Millisecond)
 		follow()
-		wantSame(t, append(s.trickle(t, "before"), s.trickle(t, "after")...), []string{"q"})
+		wantSame(t, append(s.getUntilIdle(t, "before"), s.getUntilIdle(t, "after")...), []string{"q"})
 	})
 }
 
 // The former leader has no route for the first dead letter, so it does not know that the queue has yet to take it.
-func TestADeposedLeaderMarksNoDeadLetterAsTaken(t *testing.T) {
+func TestDeposedLeaderDoesNotSkipTickets(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s, old, next := h.nodes[0].open(t), h.nodes[0], h.nodes[2]
-		h.lead(mq.MetadataGroup, next)
+		h.setLeader(mq.MetadataGroup, next)
 		h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 		s.rejectUnroutable(t, "first")
 		s.rejectUnroutable(t, "second")
 		accept := h.refuseProposals(1)
 		s.mustChange(t, mq.QueueBind{Queue: "dead", Exchange: "amq.direct", RoutingKey: "second"})
-		pass(time.Minute)
+		advanceTime(time.Minute)
 		s.mustChange(t, mq.QueueBind{Queue: "dead", Exchange: "amq.direct", RoutingKey: "first"})
-		h.cut(next, h.nodes[1]) // the dead letters of the former leader arrive first
+		h.disconnect(next, h.nodes[1]) // the dead letters of the former leader arrive first
 		catchUp := h.lag(1, old)
 		accept()
-		follow := h.overtake(1, next)
-		pass(200 * time.Millisecond)
+		follow := h.setLeaderLateFollow(1, next)
+		advanceTime(200 * time.Millisecond)
 		catchUp()
-		pass(20 * time.Millisecond)
+		advanceTime(20 * time.Millisecond)
 		follow()
-		h.mend(next, h.nodes[1])
-		wantSame(t, s.trickle(t, "dead"), []string{"first", "second"})
+		h.reconnect(next, h.nodes[1])
+		wantSame(t, s.getUntilIdle(t, "dead"), []string{"first", "second"})
 	})
 }
 
 // The leader's courier and queues refer to the state and the bodies that a snapshot replaces.
-func TestASnapshotEndsTheLeadershipOfADeposedLeader(t *testing.T) {
+func TestRestoreEndsStaleLeadership(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		defer h.overtake(1, h.nodes[1])()
+		defer h.setLeaderLateFollow(1, h.nodes[1])()
 		h.restore(1, h.nodes[0], h.nodes[1])
 		if term, leads := h.nodes[0].Shard(1).Leading(); leads {
 			t.Errorf("the restored replica still leads in term %d", term)

@@ -12,10 +12,10 @@ import (
 	"warren/mq"
 )
 
-func TestConsumersGoOnUnderALeaderThatLearnsOfTheirQueueLater(t *testing.T) {
-	for name, apart := range map[string]bool{"in touch from the start": false, "in touch later": true} {
+func TestConsumersResumeUnderLeaderWithStaleMetadata(t *testing.T) {
+	for name, disconnected := range map[string]bool{"in touch from the start": false, "in touch later": true} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			runSimulated(t, func(t *testing.T) {
 				h := newCluster(t, 3, 1)
 				next, home, in := h.nodes[1], h.nodes[2], newInbox()
 				s, catchUp := home.open(t), h.lag(mq.MetadataGroup, next)
@@ -23,13 +23,13 @@ func TestConsumersGoOnUnderALeaderThatLearnsOfTheirQueueLater(t *testing.T) {
 				s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
 				s.publishTo(t, "", "q", "held", -1)
 				wantNames(t, in, "held")
-				if apart {
-					h.cut(next, home)
+				if disconnected {
+					h.disconnect(next, home)
 				}
-				h.lead(1, next)
+				h.setLeader(1, next)
 				<-time.After(2 * shard.ResumeWait)
-				if apart {
-					h.mend(next, home)
+				if disconnected {
+					h.reconnect(next, home)
 				}
 				s.publishTo(t, "", "q", "later", -1)
 				catchUp()
@@ -44,8 +44,8 @@ func TestConsumersGoOnUnderALeaderThatLearnsOfTheirQueueLater(t *testing.T) {
 }
 
 // What was settled before a leader knew the queue is not handed out again.
-func TestWhatIsSettledOfAQueueThatIsNotKnownYetStaysSettled(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestSettlementOfUnknownQueueIsKept(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		next, s := h.nodes[1], h.nodes[2].open(t)
 		catchUp := h.lag(mq.MetadataGroup, next)
@@ -60,7 +60,7 @@ func TestWhatIsSettledOfAQueueThatIsNotKnownYetStaysSettled(t *testing.T) {
 		l.refuse = func() bool { return true } // nothing is committed for now
 		l.mu.Unlock()
 		resume := next.pause()
-		h.lead(1, next)
+		h.setLeader(1, next)
 		s.settle(t, mq.Ack, d)
 		resume()
 		synctest.Wait()
@@ -74,8 +74,8 @@ func TestWhatIsSettledOfAQueueThatIsNotKnownYetStaysSettled(t *testing.T) {
 	})
 }
 
-func TestALeaderWhoseMetadataIsStuckHandsOver(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestLeaderWithStuckMetadataResigns(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		s, other, stuck := h.nodes[2].open(t), h.nodes[0].open(t), h.nodes[1]
 		s.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
@@ -85,7 +85,7 @@ func TestALeaderWhoseMetadataIsStuckHandsOver(t *testing.T) {
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "new"}, newInbox())
 		other.mustConsume(t, mq.ConsumeSpec{Queue: "old"}, in)
 		for i, most := range []time.Duration{shard.BehindMax, 0} { // the second time it is known to be stuck
-			h.lead(1, stuck)
+			h.setLeader(1, stuck)
 			began := time.Now()
 			s.publishTo(t, "", "old", "m", -1)
 			eventually(t, "delivery", func() bool { return len(in.all()) > i })
@@ -98,13 +98,13 @@ func TestALeaderWhoseMetadataIsStuckHandsOver(t *testing.T) {
 
 // What an exchange keeps is no queue's message, also if the leader learns of the exchange later:
 // checkLoad says so in the end.
-func TestWhatExchangesKeepIsNotCountedByALeaderThatLearnsOfThemLater(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestInternalQueueNotCountedByStaleLeader(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 2)
 		catchUp := h.lag(mq.MetadataGroup, h.nodes[2])
 		withDelays(t, h)
 		h.nodes[0].open(t).publishWith(t, "later", "k", "m", args("x-delay", int32(time.Hour.Milliseconds())))
-		h.lead(1, h.nodes[2])
+		h.setLeader(1, h.nodes[2])
 		<-time.After(2 * shard.ResumeWait)
 		catchUp()
 	})
@@ -112,20 +112,20 @@ func TestWhatExchangesKeepIsNotCountedByALeaderThatLearnsOfThemLater(t *testing.
 
 // A message on its way to another queue arrives, also if nobody ever touches the queue that
 // it leaves, and its new leader learns of that queue later.
-func TestAMoveGoesOnUnderALeaderThatLearnsOfItsQueueLater(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		h := newCluster(t, 3, 2).newest(t)
+func TestMoveContinuesUnderLeaderWithStaleMetadata(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2).withNewestLevel(t)
 		h.awaitLeaders(t)
 		next := h.nodes[2]
 		catchUp := h.lag(mq.MetadataGroup, next)
 		s := h.nodes[1].open(t)
 		h.nodes[0].open(t).mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
 		s.mustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true})
-		s.backlog(t, "from", 1)
+		s.publishBacklog(t, "from", 1)
 		v := h.nodes[0].View()
 		from := v.Queue("/", "from")
 		h.mu.Lock()
-		h.loses = func(from, _ mq.NodeID, frame []byte) bool {
+		h.dropFrame = func(from, _ mq.NodeID, frame []byte) bool {
 			return from == h.nodes[0].id && frame[0] == peer.FrameBatch
 		}
 		h.mu.Unlock()
@@ -133,9 +133,9 @@ func TestAMoveGoesOnUnderALeaderThatLearnsOfItsQueueLater(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		h.end(h.nodes[0])
-		h.lead(mq.MetadataGroup, h.nodes[1])
-		h.lead(1, next)
+		h.crash(h.nodes[0])
+		h.setLeader(mq.MetadataGroup, h.nodes[1])
+		h.setLeader(1, next)
 		<-time.After(2 * shard.ResumeWait)
 		catchUp()
 		eventually(t, "the message to arrive", func() bool { return s.ready(t, "to") == 1 })

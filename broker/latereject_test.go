@@ -10,39 +10,39 @@ import (
 
 // The reject crosses the consumer timeout. The message is over the length limit by then, which the
 // leader cannot confirm.
-func TestARejectCountsForAMessageThatIsWithdrawnForALimit(t *testing.T) {
+func TestRejectOverridesWithdrawalForLimit(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, consumer, in := h.nodes[0].open(t), h.nodes[2].open(t), newInbox()
-		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: toDead("x-consumer-timeout", int32(5000))}, mq.QueueDeclare{Name: "dead", Durable: true})
+		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: deadLetterArgs("x-consumer-timeout", int32(5000))}, mq.QueueDeclare{Name: "dead", Durable: true})
 		h.administer(policyOf("^q$", "max-length", int64(1)))
-		h.lead(1, h.nodes[1])
+		h.setLeader(1, h.nodes[1])
 		id := consumer.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		s.publishNumbers(t, "q", 1)
 		s.publishTo(t, "", "q", "1", -1)
-		consumer.cancelling(t, id)()
+		consumer.cancelAsync(t, id)()
 		catchUp := h.lag(mq.MetadataGroup, h.nodes[1])
 		h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
 		q := s.node.View().Queue("/", "q").ID
 		eventually(t, "the withdrawal", func() bool { return h.nodes[1].Shard(1).Status(q).Withdrawn == 1 })
 		consumer.settle(t, mq.Discard, in.all()[0])
-		pass(100 * time.Millisecond)
+		advanceTime(100 * time.Millisecond)
 		catchUp()
-		pass(5 * time.Second)
+		advanceTime(5 * time.Second)
 		s.wantReady(t, "q", 1)
 		s.wantReady(t, "dead", 1)
 	})
 }
 
 // The acknowledgement crosses the consumer timeout, and its node crashes before it is committed.
-func TestALostLateAcknowledgementLeavesTheNextHolderFreeToRequeue(t *testing.T) {
+func TestLostLateAckDoesNotBlockRequeue(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, late, in := h.nodes[0].open(t), h.nodes[2].open(t), newInbox()
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-consumer-timeout", int32(5000), "x-delivery-limit", int32(5))})
 		id := late.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		s.publishTo(t, "", "q", "m", -1)
 		wantDelivered(t, in, "m")
-		late.cancelling(t, id)()
-		pass(7 * time.Second)
+		late.cancelAsync(t, id)()
+		advanceTime(7 * time.Second)
 		d := s.mustGet(t, "q")
 		commits := func(refuse func() bool) {
 			l := h.groups[1]
@@ -52,12 +52,12 @@ func TestALostLateAcknowledgementLeavesTheNextHolderFreeToRequeue(t *testing.T) 
 		}
 		commits(func() bool { return true })
 		late.settle(t, mq.Ack, in.all()[0])
-		pass(100 * time.Millisecond)
-		h.end(h.nodes[2])
-		pass(time.Second)
+		advanceTime(100 * time.Millisecond)
+		h.crash(h.nodes[2])
+		advanceTime(time.Second)
 		commits(nil)
 		s.settle(t, mq.Requeue, d)
-		pass(time.Second)
+		advanceTime(time.Second)
 		s.wantReady(t, "q", 1)
 	})
 }

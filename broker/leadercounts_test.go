@@ -9,42 +9,42 @@ import (
 	"warren/mq"
 )
 
-// loseFrames drops the frames of one kind that are sent to a node, until restore is called.
-func (h *testCluster) loseFrames(kind byte, at *testNode) (restore func()) {
+// dropFrames drops the frames of one kind that are sent to a node, until restore is called.
+func (h *testCluster) dropFrames(kind byte, at *testNode) (restore func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.loses = func(_, to mq.NodeID, frame []byte) bool { return to == at.id && frame[0] == kind }
+	h.dropFrame = func(_, to mq.NodeID, frame []byte) bool { return to == at.id && frame[0] == kind }
 	return func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		h.loses = nil
+		h.dropFrame = nil
 	}
 }
 
 // depose makes a node the leader of group 1, and replaces it by the first node. It learns of that a second later.
 func (h *testCluster) depose(old *testNode) {
-	h.lead(1, old)
-	pass(time.Second)
-	old.unleased.Store(true)
-	catchUp, restore := h.lag(1, old), h.loseFrames(peer.FrameLead, old)
+	h.setLeader(1, old)
+	advanceTime(time.Second)
+	old.noLease.Store(true)
+	catchUp, restore := h.lag(1, old), h.dropFrames(peer.FrameLead, old)
 	h.groups[1].mu.Lock()
 	h.groups[1].leader = "" // so the old leader is not told to follow
 	h.groups[1].mu.Unlock()
-	h.lead(1, h.nodes[0])
+	h.setLeader(1, h.nodes[0])
 	time.AfterFunc(time.Second, func() {
 		restore()
 		old.Shard(1).Follow()
 		catchUp()
-		h.lead(1, h.nodes[2])
+		h.setLeader(1, h.nodes[2])
 	})
 }
 
-func TestANewLeaderCountsOnlyAfterTheResumes(t *testing.T) {
+func TestNewLeaderCountsOnlyAfterResumes(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		s := h.stock(t, mq.QueueDeclare{})
-		h.nodes[2].open(t).holdAll(t, "q", stocked)
+		s := h.declareFilled(t, mq.QueueDeclare{})
+		h.nodes[2].open(t).holdAll(t, "q", filledCount)
 		time.AfterFunc(100*time.Millisecond, h.nodes[2].pause())
-		h.lead(1, h.nodes[1])
+		h.setLeader(1, h.nodes[1])
 		r, err := s.Change(t.Context(), mq.QueueDeclare{Name: "q", Passive: true})
 		if err != nil || r.Messages != 0 || r.Consumers != 1 {
 			t.Errorf("%d messages and %d consumers, want 0 and 1: %v", r.Messages, r.Consumers, err)
@@ -52,7 +52,7 @@ func TestANewLeaderCountsOnlyAfterTheResumes(t *testing.T) {
 	})
 }
 
-func TestADeposedLeaderDoesNotCount(t *testing.T) {
+func TestDeposedLeaderServesNoCounts(t *testing.T) {
 	for name, op := range map[string]mq.Op{"declare": mq.QueueDeclare{Name: "q", Passive: true}, "purge": mq.QueuePurge{Name: "q"}} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
@@ -64,35 +64,35 @@ func TestADeposedLeaderDoesNotCount(t *testing.T) {
 				if r, err := s.Change(t.Context(), op); err != nil || r.Messages != 1 {
 					t.Errorf("%d messages, want 1: %v", r.Messages, err)
 				}
-				pass(time.Second)
+				advanceTime(time.Second)
 			})
 		})
 	}
 }
 
 // The leader that responds to the count before a deletion fails before it hears of the deletion.
-func TestCommittedRejectsOutliveAQueueThatIsDeletedBeforeAFailover(t *testing.T) {
+func TestCommittedRejectsSurviveDeletionAndFailover(t *testing.T) {
 	for name, meanwhile := range map[string]func(h *testCluster){
-		"the leader cannot confirm the policies": func(*testCluster) { pass(2 * time.Second) },
+		"the leader cannot confirm the policies": func(*testCluster) { advanceTime(2 * time.Second) },
 		"the leader is new": func(h *testCluster) {
 			time.AfterFunc(time.Second, h.nodes[2].pause())
-			h.lead(1, h.nodes[1])
+			h.setLeader(1, h.nodes[1])
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-				s := h.stock(t, mq.QueueDeclare{Args: toDead()})
+				s := h.declareFilled(t, mq.QueueDeclare{Args: deadLetterArgs()})
 				s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
-				h.lead(1, h.nodes[1])
+				h.setLeader(1, h.nodes[1])
 				d := s.mustGet(t, "q")
 				catchUp := h.lag(mq.MetadataGroup, h.nodes[1])
 				s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true})
 				s.settle(t, mq.Discard, d)
-				pass(100 * time.Millisecond)
+				advanceTime(100 * time.Millisecond)
 				meanwhile(h)
-				time.AfterFunc(5*time.Second, func() { h.lead(1, h.nodes[0]) })
+				time.AfterFunc(5*time.Second, func() { h.setLeader(1, h.nodes[0]) })
 				s.mustChange(t, mq.QueueDelete{Name: "q"})
-				pass(10 * time.Second)
+				advanceTime(10 * time.Second)
 				catchUp()
 				s.wantReady(t, "dead", 1)
 			})
@@ -101,48 +101,48 @@ func TestCommittedRejectsOutliveAQueueThatIsDeletedBeforeAFailover(t *testing.T)
 }
 
 // The leader gets current metadata while it waits to delete the queue, and fails before its next commit.
-func TestCommittedRejectsOutliveAnAutoDeleteQueueWhoseLeaderWasBehind(t *testing.T) {
+func TestCommittedRejectsSurviveAutoDeleteByStaleLeader(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		s, in := h.stock(t, mq.QueueDeclare{AutoDelete: true, Args: toDead()}), newInbox()
+		s, in := h.declareFilled(t, mq.QueueDeclare{AutoDelete: true, Args: deadLetterArgs()}), newInbox()
 		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
-		h.lead(1, h.nodes[1])
+		h.setLeader(1, h.nodes[1])
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		wantDelivered(t, in, "0")
 		catchUp := h.lag(mq.MetadataGroup, h.nodes[1])
 		s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true})
 		s.settle(t, mq.Discard, in.all()[0])
-		pass(2 * time.Second)
-		cancelled := s.cancelling(t, id)
+		advanceTime(2 * time.Second)
+		cancelled := s.cancelAsync(t, id)
 		goOn := h.delayCommit(t, 1)
 		catchUp()
-		pass(3 * time.Second)
-		h.lead(1, h.nodes[0])
+		advanceTime(3 * time.Second)
+		h.setLeader(1, h.nodes[0])
 		goOn()
 		cancelled()
-		pass(10 * time.Second)
+		advanceTime(10 * time.Second)
 		s.wantReady(t, "dead", 1)
 	})
 }
 
-func TestADeclareThatWaitsForTheResumesCountsAsUse(t *testing.T) {
+func TestDeclareAwaitingResumesCountsAsUse(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		s := h.stock(t, mq.QueueDeclare{Args: args("x-expires", int32(100))})
+		s := h.declareFilled(t, mq.QueueDeclare{Args: args("x-expires", int32(100))})
 		time.AfterFunc(595*time.Millisecond, h.nodes[2].pause()) // ends between two attempts of the declare
-		h.lead(1, h.nodes[1])
+		h.setLeader(1, h.nodes[1])
 		s.publishTo(t, "", "q", "m", -1) // the leader starts the queue's time
-		pass(9 * time.Millisecond)
-		s.wantReady(t, "q", stocked+1)
+		advanceTime(9 * time.Millisecond)
+		s.wantReady(t, "q", filledCount+1)
 	})
 }
 
-func TestADeposedLeaderDoesNotServeTheHistoryOfAnExchange(t *testing.T) {
+func TestDeposedLeaderServesNoExchangeHistory(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s := h.nodes[1].open(t)
 		s.mustChange(t, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Durable: true}, durable)
 		h.depose(h.nodes[1])
 		h.nodes[0].open(t).publishWith(t, "news", "k", "m", nil)
 		s.mustChange(t, mq.QueueBind{Queue: "q", Exchange: "news"})
-		pass(2 * time.Second)
+		advanceTime(2 * time.Second)
 		s.wantReady(t, "q", 1)
 	})
 }

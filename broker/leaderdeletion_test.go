@@ -25,7 +25,7 @@ func deletesQueue(p *fields.Reader) bool {
 // wantKept fails unless the queue "q" still has its one message a minute later.
 func (h *testCluster) wantKept(t *testing.T, s *client) {
 	t.Helper()
-	pass(time.Minute)
+	advanceTime(time.Minute)
 	if s.node.View().Queue("/", "q") == nil {
 		t.Fatal("the queue was deleted with a confirmed message")
 	}
@@ -35,7 +35,7 @@ func (h *testCluster) wantKept(t *testing.T, s *client) {
 }
 
 // The leader that took the declare fails before it hears of the consumer's end.
-func TestARedeclaredAutoDeleteQueueSurvivesAFailover(t *testing.T) {
+func TestRedeclaredAutoDeleteQueueSurvivesFailover(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, former, d := h.nodes[1].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 		s.mustDeclare(t, d)
@@ -45,9 +45,9 @@ func TestARedeclaredAutoDeleteQueueSurvivesAFailover(t *testing.T) {
 		<-held // it is lost, and repeated to the next leader
 		s.mustDeclare(t, d)
 		s.publishTo(t, "", "q", "confirmed", -1)
-		h.lead(1, h.nodes[1])
-		h.cut(h.nodes[0], h.nodes[2])
-		h.mend(h.nodes[0], h.nodes[2])
+		h.setLeader(1, h.nodes[1])
+		h.disconnect(h.nodes[0], h.nodes[2])
+		h.reconnect(h.nodes[0], h.nodes[2])
 		h.wantKept(t, s)
 
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
@@ -57,16 +57,16 @@ func TestARedeclaredAutoDeleteQueueSurvivesAFailover(t *testing.T) {
 	})
 }
 
-func TestADeclareVoidsTheAutoDeletionThatAFormerLeaderHasSent(t *testing.T) {
+func TestDeclareCancelsFormerLeadersAutoDelete(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, d := h.nodes[1].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 		s.mustDeclare(t, d)
-		h.lead(1, h.nodes[2])
+		h.setLeader(1, h.nodes[2])
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		held := h.delayCall(peer.CallPropose, deletesQueue)
 		go func() { _ = s.Cancel(t.Context(), id) }()
 		deletion := <-held
-		h.lead(1, h.nodes[1])
+		h.setLeader(1, h.nodes[1])
 		s.mustDeclare(t, d)
 		s.publishTo(t, "", "q", "confirmed", -1)
 		deletion()
@@ -75,20 +75,20 @@ func TestADeclareVoidsTheAutoDeletionThatAFormerLeaderHasSent(t *testing.T) {
 }
 
 // The former leader has confirmed the deletion, and reaches the metadata leader only after the failover.
-func TestAFormerLeaderDoesNotDeleteAQueueThatHasExpiredUnderIt(t *testing.T) {
+func TestFormerLeaderCannotExpireQueue(t *testing.T) {
 	for name, lost := range map[string]bool{"request delayed": false, "request lost and repeated": true} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 				s, d := h.nodes[1].open(t), mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(120_000))}
-				h.lead(1, h.nodes[2])
+				h.setLeader(1, h.nodes[2])
 				held := h.delayCall(peer.CallPropose, deletesQueue)
 				s.mustDeclare(t, d)
 				arrive := <-held
 				if lost {
-					h.cut(h.nodes[0], h.nodes[2])
-					arrive = func() { h.mend(h.nodes[0], h.nodes[2]) }
+					h.disconnect(h.nodes[0], h.nodes[2])
+					arrive = func() { h.reconnect(h.nodes[0], h.nodes[2]) }
 				}
-				h.lead(1, h.nodes[1])
+				h.setLeader(1, h.nodes[1])
 				s.mustDeclare(t, d)
 				s.publishTo(t, "", "q", "confirmed", -1)
 				arrive()
@@ -103,19 +103,19 @@ func TestHeldMessagesOfADeletedQueueAreNotDeadLettered(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		withDeadLetters(t, h, "x-message-ttl", int32(60_000))
 		s, leader := h.nodes[2].open(t), h.nodes[1]
-		h.lead(h.group("q"), leader)
+		h.setLeader(h.group("q"), leader)
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		s.publishTo(t, "", "q", "held", -1)
-		pass(2 * time.Minute)
+		advanceTime(2 * time.Minute)
 
 		late := make(chan []byte, 1)
 		h.mu.Lock()
-		h.loses = func(_, to mq.NodeID, f []byte) bool {
+		h.dropFrame = func(_, to mq.NodeID, f []byte) bool {
 			if to != s.node.id || f[0] != peer.FrameDeliver {
 				return false
 			}
-			h.loses = nil
+			h.dropFrame = nil
 			late <- append([]byte(nil), f...)
 			return true
 		}
@@ -124,11 +124,11 @@ func TestHeldMessagesOfADeletedQueueAreNotDeadLettered(t *testing.T) {
 		delivery := <-late
 		catchUp := h.lag(mq.MetadataGroup, leader)
 		h.administer(meta.QueueDelete{VHost: "/", Name: "q"})
-		pass(time.Second)
+		advanceTime(time.Second)
 		s.node.put(testFrame{from: leader.id, frame: delivery})
-		pass(time.Second)
+		advanceTime(time.Second)
 		catchUp()
-		pass(time.Minute)
+		advanceTime(time.Minute)
 		if n := s.ready(t, "dead"); n != 0 || len(in.all()) != 1 {
 			t.Errorf("%d dead letters, and the client holds %d messages; want 0 and 1", n, len(in.all()))
 		}
@@ -136,7 +136,7 @@ func TestHeldMessagesOfADeletedQueueAreNotDeadLettered(t *testing.T) {
 }
 
 // The consumer ends with its node, and the cluster ends that node's run only after another client has used the queue.
-func TestADeclareVoidsTheAutoDeletionForANodeThatHasCrashed(t *testing.T) {
+func TestDeclareCancelsAutoDeleteAfterNodeCrash(t *testing.T) {
 	for name, declaredAgain := range map[string]bool{"declared again": true, "not declared again": false} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
@@ -145,12 +145,12 @@ func TestADeclareVoidsTheAutoDeletionForANodeThatHasCrashed(t *testing.T) {
 				former := crashed.open(t)
 				former.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 				former.mustDeclare(t, d)
-				run, _ := s.node.View().Incarnation(crashed.id)
-				h.end(crashed)
+				incarnation, _ := s.node.View().Incarnation(crashed.id)
+				h.crash(crashed)
 				d.Passive = !declaredAgain
 				s.mustDeclare(t, d)
 				s.publishTo(t, "", "q", "confirmed", -1)
-				h.mustPropose(t, meta.IncarnationEnd{Incarnation: run})
+				h.mustPropose(t, meta.IncarnationEnd{Incarnation: incarnation})
 				if declaredAgain {
 					h.wantKept(t, s)
 				} else {
@@ -162,7 +162,7 @@ func TestADeclareVoidsTheAutoDeletionForANodeThatHasCrashed(t *testing.T) {
 }
 
 // The request that refuses a late delivery does not say when its consumer ended, so it cannot replace the one that does.
-func TestAnAutoDeleteQueueIsDeletedAfterARefusedDelivery(t *testing.T) {
+func TestAutoDeleteAfterRefusedDelivery(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, former, d := h.nodes[0].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 		s.mustDeclare(t, d)
@@ -170,7 +170,7 @@ func TestAnAutoDeleteQueueIsDeletedAfterARefusedDelivery(t *testing.T) {
 		former.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		late := make(chan []byte, 1)
 		h.mu.Lock()
-		h.loses = func(_, _ mq.NodeID, f []byte) bool {
+		h.dropFrame = func(_, _ mq.NodeID, f []byte) bool {
 			if f[0] == peer.FrameDeliver {
 				late <- slices.Clone(f)
 			}
@@ -179,13 +179,13 @@ func TestAnAutoDeleteQueueIsDeletedAfterARefusedDelivery(t *testing.T) {
 		h.mu.Unlock()
 		s.publishTo(t, "", "q", "late", -1)
 		delivery := <-late
-		restore := h.loseFrames(peer.FrameCall, s.node)
+		restore := h.dropFrames(peer.FrameCall, s.node)
 		time.AfterFunc(time.Second, func() { former.node.put(testFrame{from: s.node.id, frame: delivery}) })
 		_ = former.Close() // gives up, and goes on in the background
 		restore()
-		h.cut(s.node, former.node)
-		h.mend(s.node, former.node)
-		pass(time.Minute)
+		h.disconnect(s.node, former.node)
+		h.reconnect(s.node, former.node)
+		advanceTime(time.Minute)
 		if s.node.View().Queue("/", "q") != nil {
 			t.Error("the queue has outlived its last consumer")
 		}

@@ -10,7 +10,7 @@ import (
 
 // EachLedQueue tells of all queues of clients that this node dispatches, idle or not, and
 // looks at some of them at a time.
-func (b *Broker) EachLedQueue(atOnce int, tell func(*meta.Queue, *shard.QueueStats)) {
+func (b *Broker) EachLedQueue(batchSize int, visit func(*meta.Queue, *shard.QueueStats)) {
 	v := b.View()
 	for _, s := range b.allShards() {
 		if _, leads := s.Leading(); !leads {
@@ -22,18 +22,18 @@ func (b *Broker) EachLedQueue(atOnce int, tell func(*meta.Queue, *shard.QueueSta
 				queues = append(queues, q)
 			}
 		}
-		ids := make([]mq.QueueID, 0, atOnce)
-		for some := range slices.Chunk(queues, atOnce) {
+		ids := make([]mq.QueueID, 0, batchSize)
+		for batch := range slices.Chunk(queues, batchSize) {
 			ids = ids[:0]
-			for _, q := range some {
+			for _, q := range batch {
 				ids = append(ids, q.ID)
 			}
 			stats := s.QueueStats(ids)
-			if len(stats) != len(some) {
+			if len(stats) != len(batch) {
 				break // another node leads by now
 			}
 			for i := range stats {
-				tell(some[i], &stats[i])
+				visit(batch[i], &stats[i])
 			}
 		}
 	}

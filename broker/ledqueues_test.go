@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-func TestEachQueueIsToldOfByTheNodeThatLeadsIt(t *testing.T) {
+func TestEachLedQueue(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	s := h.nodes[1].open(t)
 	want := []string{"a", "b", "c", "d", "in memory"}
@@ -16,20 +16,20 @@ func TestEachQueueIsToldOfByTheNodeThatLeadsIt(t *testing.T) {
 		s.mustDeclare(t, mq.QueueDeclare{Name: name, Durable: name != "in memory"})
 	}
 	eventually(t, "each queue to be told of once", func() bool {
-		told := map[string]int{}
+		visits := map[string]int{}
 		for _, n := range h.nodes {
 			n.EachLedQueue(1, func(q *meta.Queue, st *shard.QueueStats) {
 				if q.ID != st.ID {
 					t.Errorf("%s comes with the figures of queue %d", q.Name, st.ID)
 				}
-				told[q.Name]++
+				visits[q.Name]++
 			})
 		}
 		for _, name := range want {
-			if told[name] != 1 {
+			if visits[name] != 1 {
 				return false
 			}
 		}
-		return len(told) == len(want)
+		return len(visits) == len(want)
 	})
 }

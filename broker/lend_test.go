@@ -19,8 +19,8 @@ import (
 func newLendingCluster(t *testing.T, n int) *testCluster {
 	t.Helper()
 	h := newCluster(t, n, 1)
-	h.told(t)
-	h.raise(t)
+	h.awaitLevels(t)
+	h.raiseLevel(t)
 	for _, n := range h.nodes {
 		eventually(t, "the level", func() bool { return n.View().Level() >= meta.LevelParts })
 	}
@@ -28,18 +28,18 @@ func newLendingCluster(t *testing.T, n int) *testCluster {
 	return h
 }
 
-// largePair is such a cluster, the node that leads "q", and another one.
-func largePair(t *testing.T, n int) (h *testCluster, lead, home *testNode) {
+// newLendingPair is such a cluster, the node that leads "q", and another one.
+func newLendingPair(t *testing.T, n int) (h *testCluster, lead, home *testNode) {
 	t.Helper()
 	h = newLendingCluster(t, n)
 	return h, h.nodes[0], h.nodes[1]
 }
 
-// large is a body that is lent, and begins with a name.
-func large(name string) string { return name + " " + strings.Repeat("x", peer.LendAbove+1000) }
+// lentBody is a body that is lent, and begins with a name.
+func lentBody(name string) string { return name + " " + strings.Repeat("x", peer.LendAbove+1000) }
 
-// mib is such a body of 1 MiB.
-func mib(name string) string { return name + " " + strings.Repeat("x", 1<<20) }
+// mibBody is such a body of 1 MiB.
+func mibBody(name string) string { return name + " " + strings.Repeat("x", 1<<20) }
 
 // names are the first words of bodies.
 func names(ds []mq.Delivery) (out []string) {
@@ -67,11 +67,11 @@ func wantNames(t *testing.T, in *inbox, want ...string) []mq.Delivery {
 func (h *testCluster) wantNoLoans(t *testing.T) {
 	t.Helper()
 	for _, n := range h.nodes {
-		eventually(t, "the end of all loans of "+string(n.id), func() bool { return n.lendsNow() == 0 })
+		eventually(t, "the end of all loans of "+string(n.id), func() bool { return n.loanCount() == 0 })
 	}
 }
 
-func (n *testNode) lendsNow() int {
+func (n *testNode) loanCount() int {
 	return n.peers.Lent.Count()
 }
 
@@ -80,7 +80,7 @@ func (n *testNode) holdFetches(t *testing.T, from *testNode) (goOn func()) {
 	n.cluster.mu.Lock()
 	defer n.cluster.mu.Unlock()
 	var held [][]byte
-	n.cluster.holds = func(a, b mq.NodeID, frame []byte) bool {
+	n.cluster.holdFrame = func(a, b mq.NodeID, frame []byte) bool {
 		if a != n.id || b != from.id || !isFetch(frame) {
 			return false
 		}
@@ -89,7 +89,7 @@ func (n *testNode) holdFetches(t *testing.T, from *testNode) (goOn func()) {
 	}
 	goOn = sync.OnceFunc(func() {
 		n.cluster.mu.Lock()
-		n.cluster.holds = nil
+		n.cluster.holdFrame = nil
 		frames := held
 		n.cluster.mu.Unlock()
 		for _, f := range frames {
@@ -108,8 +108,8 @@ func isFetch(frame []byte) bool {
 	return kind == peer.FrameCall && p.Byte() == peer.CallFetch
 }
 
-// stalls is a consumer on this node, which fetches nothing from the leader before goOn.
-func (n *testNode) stalls(t *testing.T, lead *testNode, spec mq.ConsumeSpec) (s *client, in *inbox, id mq.ConsumerID, goOn func()) {
+// consumeStalled is a consumer on this node, which fetches nothing from the leader before goOn.
+func (n *testNode) consumeStalled(t *testing.T, lead *testNode, spec mq.ConsumeSpec) (s *client, in *inbox, id mq.ConsumerID, goOn func()) {
 	t.Helper()
 	s, in = n.open(t), newInbox()
 	id = s.mustConsume(t, spec, in)
@@ -141,7 +141,7 @@ func TestALargeMessageReachesEveryNodeWhole(t *testing.T) {
 			home.mustDeclare(t, mq.QueueDeclare{Name: "l", Durable: c.durable})
 			for _, n := range h.nodes {
 				s, in := n.open(t), newInbox()
-				home.publishTo(t, "", "l", mib("m"), -1)
+				home.publishTo(t, "", "l", mibBody("m"), -1)
 				if c.get {
 					d, ok, err := s.Get(t.Context(), "l", c.noAck)
 					if !ok || err != nil {
@@ -169,13 +169,13 @@ func TestALargeMessageReachesEveryNodeWhole(t *testing.T) {
 	}
 }
 
-func TestNoFrameToAConsumersNodeIsLarge(t *testing.T) {
-	h, lead, home := largePair(t, 2)
+func TestLargeMessageSentInSmallFrames(t *testing.T) {
+	h, lead, home := newLendingPair(t, 2)
 	s, in := home.open(t), newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	longest, fetched := 0, make(chan struct{})
 	h.mu.Lock()
-	h.sees = func(from, to mq.NodeID, frame []byte) {
+	h.onFrame = func(from, to mq.NodeID, frame []byte) {
 		if from == lead.id && to == home.id {
 			longest = max(longest, len(frame))
 		}
@@ -184,7 +184,7 @@ func TestNoFrameToAConsumersNodeIsLarge(t *testing.T) {
 		}
 	}
 	h.mu.Unlock()
-	lead.open(t).publishTo(t, "", "q", mib("m"), -1)
+	lead.open(t).publishTo(t, "", "q", mibBody("m"), -1)
 	wantNames(t, in, "m")
 	<-fetched
 	h.mu.Lock()
@@ -194,7 +194,7 @@ func TestNoFrameToAConsumersNodeIsLarge(t *testing.T) {
 	}
 }
 
-func TestANodeIsLentNothingBeforeTheLevel(t *testing.T) {
+func TestNoLendingBelowFeatureLevel(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	lead, home := h.nodes[0], h.nodes[1]
 	s, in := home.open(t), newInbox()
@@ -202,18 +202,18 @@ func TestANodeIsLentNothingBeforeTheLevel(t *testing.T) {
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	_, name := s.mustReplies(t, in)
 	h.mu.Lock()
-	h.sees = func(_, to mq.NodeID, frame []byte) {
+	h.onFrame = func(_, to mq.NodeID, frame []byte) {
 		if to == home.id && (frame[0] == peer.FrameBodyRef || frame[0] == peer.FrameDirectBodyRef) {
 			t.Error("a frame that an older build does not know")
 		}
 	}
 	h.mu.Unlock()
 	p := lead.open(t)
-	p.publishTo(t, "", "q", large("1"), -1)
+	p.publishTo(t, "", "q", lentBody("1"), -1)
 	wantNames(t, in, "1")
-	p.publishTo(t, "", "q", large("2"), -1)
+	p.publishTo(t, "", "q", lentBody("2"), -1)
 	wantNames(t, in, "1", "2")
-	p.reply(t, name, large("3"), false)
+	p.reply(t, name, lentBody("3"), false)
 	wantNames(t, in, "1", "2", "3")
 }
 
@@ -225,7 +225,7 @@ func TestALargeMessageIsNotCopiedForAConsumerOfItsLeadersNode(t *testing.T) {
 	s.mustDeclare(t, mq.QueueDeclare{Name: "counted", Durable: true, Args: args("x-delivery-limit", int32(5))})
 	for _, queue := range []string{"q", "counted"} {
 		in := newInbox()
-		s.publishTo(t, "", queue, large("m"), -1)
+		s.publishTo(t, "", queue, lentBody("m"), -1)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: queue}, in)
 		first := wantNames(t, in, "m")[0]
 		s.settle(t, mq.Fail, first)
@@ -244,7 +244,7 @@ func TestALargeMessageShowsItsCountsOnOtherNodes(t *testing.T) {
 	h := newLendingCluster(t, 2)
 	s, in := h.nodes[1].open(t), newInbox()
 	s.mustDeclare(t, mq.QueueDeclare{Name: "counted", Durable: true, Args: args("x-delivery-limit", int32(5))})
-	s.publishTo(t, "", "counted", large("m"), -1)
+	s.publishTo(t, "", "counted", lentBody("m"), -1)
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "counted"}, in)
 	s.settle(t, mq.Fail, wantNames(t, in, "m")...)
 	again := wantNames(t, in, "m", "m")[1]
@@ -264,7 +264,7 @@ func TestLargeAndSmallMessagesKeepTheirOrder(t *testing.T) {
 			name := string(rune('A' + i))
 			body := name
 			if i%3 == 1 {
-				body = large(name)
+				body = lentBody(name)
 			}
 			p.mustPublish(t, "q", body, acks, uint64(i+1))
 			want = append(want, name)
@@ -278,15 +278,15 @@ func TestLargeAndSmallMessagesKeepTheirOrder(t *testing.T) {
 	}
 }
 
-func TestALeaderChangesWhileALargeMessageIsFetched(t *testing.T) {
+func TestLeaderChangeDuringFetch(t *testing.T) {
 	h := newLendingCluster(t, 3)
 	lead, home, next := h.nodes[0], h.nodes[1], h.nodes[2]
-	s, in, id, goOn := home.stalls(t, lead, mq.ConsumeSpec{Queue: "q"})
+	s, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
 	p := lead.open(t)
-	p.publishTo(t, "", "q", large("1"), -1)
+	p.publishTo(t, "", "q", lentBody("1"), -1)
 	p.publishTo(t, "", "q", "2", -1)
 	home.awaitWaiting(t, id, 2)
-	h.lead(1, next)
+	h.setLeader(1, next)
 	for _, d := range wantNames(t, in, "1", "2") { // though the first leader still has the body
 		if !d.Redelivered {
 			t.Errorf("%d is not told as redelivered", d.Seq)
@@ -296,21 +296,21 @@ func TestALeaderChangesWhileALargeMessageIsFetched(t *testing.T) {
 	s.settle(t, mq.Ack, in.all()...)
 	h.wantNoLoans(t)
 	wantNames(t, in, "1", "2")
-	s.wantNoCopy(t, "q", home, next)
+	s.wantNoDuplicate(t, "q", home, next)
 }
 
-func TestALaneIsLostWhileALargeMessageIsFetched(t *testing.T) {
-	h, lead, home := largePair(t, 2)
-	s, in, id, goOn := home.stalls(t, lead, mq.ConsumeSpec{Queue: "q"})
+func TestReconnectDuringFetch(t *testing.T) {
+	h, lead, home := newLendingPair(t, 2)
+	s, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
 	p := lead.open(t)
-	p.publishTo(t, "", "q", large("1"), -1)
+	p.publishTo(t, "", "q", lentBody("1"), -1)
 	p.publishTo(t, "", "q", "2", -1)
 	home.awaitWaiting(t, id, 2)
-	h.cut(lead, home)
-	if n := lead.lendsNow(); n != 0 {
+	h.disconnect(lead, home)
+	if n := lead.loanCount(); n != 0 {
 		t.Errorf("%d bodies are lent to a node that is lost", n)
 	}
-	h.mend(lead, home)
+	h.reconnect(lead, home)
 	goOn()
 	for _, d := range wantNames(t, in, "1", "2") {
 		if !d.Redelivered {
@@ -318,38 +318,38 @@ func TestALaneIsLostWhileALargeMessageIsFetched(t *testing.T) {
 		}
 	}
 	s.settle(t, mq.Ack, in.all()...)
-	lead.open(t).wantNoCopy(t, "q", home, lead)
+	lead.open(t).wantNoDuplicate(t, "q", home, lead)
 	wantNames(t, in, "1", "2")
 }
 
 // The fetch fails, and only then the lane is back.
-func TestALaneIsLostForLongerThanALargeMessageIsFetched(t *testing.T) {
-	h, lead, home := largePair(t, 2)
-	_, in, id, goOn := home.stalls(t, lead, mq.ConsumeSpec{Queue: "q"})
+func TestFetchFailsWhileDisconnected(t *testing.T) {
+	h, lead, home := newLendingPair(t, 2)
+	_, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
 	p := lead.open(t)
-	p.publishTo(t, "", "q", large("1"), -1)
+	p.publishTo(t, "", "q", lentBody("1"), -1)
 	p.publishTo(t, "", "q", "2", -1)
 	home.awaitWaiting(t, id, 2)
-	h.cut(lead, home)
+	h.disconnect(lead, home)
 	goOn()
 	home.awaitWaiting(t, id, 0)
 	if got := in.all(); len(got) > 0 {
 		t.Errorf("%v overtook", names(got))
 	}
-	h.mend(lead, home)
+	h.reconnect(lead, home)
 	wantNames(t, in, "1", "2")
 }
 
 // A leader that is still there has lost the loan: nobody must wait for ever, and
 // what the messages took of the link's credit must come back.
 func TestALargeMessageIsHandedOutAgainIfItsLoanIsGone(t *testing.T) {
-	_, lead, home := largePair(t, 2)
-	s, in, id, goOn := home.stalls(t, lead, mq.ConsumeSpec{Queue: "q"})
+	_, lead, home := newLendingPair(t, 2)
+	s, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
 	p, acks := lead.open(t), newConfirms()
 	var want []string
 	for i := range 8 {
 		want = append(want, string(rune('A'+i)))
-		p.mustPublish(t, "q", mib(want[i]), acks, uint64(i+1))
+		p.mustPublish(t, "q", mibBody(want[i]), acks, uint64(i+1))
 	}
 	home.awaitWaiting(t, id, len(want)) // all the credit there is
 	lead.peers.Lent.Lost(home.id)
@@ -363,12 +363,12 @@ func TestALargeMessageIsHandedOutAgainIfItsLoanIsGone(t *testing.T) {
 	eventually(t, "nothing to be left", func() bool { return s.ready(t, "q") == 0 })
 }
 
-func TestWithoutAckOnlyWhatWasLentIsLostWithItsLoan(t *testing.T) {
-	_, lead, home := largePair(t, 2)
-	s, in, id, goOn := home.stalls(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
+func TestNoAckLostLoanReturnsCredit(t *testing.T) {
+	_, lead, home := newLendingPair(t, 2)
+	s, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
 	p, acks := lead.open(t), newConfirms()
 	for i := range 8 {
-		p.mustPublish(t, "q", mib(string(rune('A'+i))), acks, uint64(i+1))
+		p.mustPublish(t, "q", mibBody(string(rune('A'+i))), acks, uint64(i+1))
 	}
 	home.awaitWaiting(t, id, 8)
 	lead.peers.Lent.Lost(home.id)
@@ -378,35 +378,35 @@ func TestWithoutAckOnlyWhatWasLentIsLostWithItsLoan(t *testing.T) {
 	eventually(t, "nothing to be left", func() bool { return s.ready(t, "q") == 0 })
 }
 
-func TestWithoutAckWhatIsFetchedSurvivesItsLeader(t *testing.T) {
-	h, lead, home := largePair(t, 3)
-	_, in, id, goOn := home.stalls(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
+func TestNoAckFetchSurvivesLeaderChange(t *testing.T) {
+	h, lead, home := newLendingPair(t, 3)
+	_, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
 	p := lead.open(t)
-	p.publishTo(t, "", "q", large("1"), -1)
+	p.publishTo(t, "", "q", lentBody("1"), -1)
 	p.publishTo(t, "", "q", "2", -1)
 	home.awaitWaiting(t, id, 2)
 	q := home.View().Queue("/", "q").ID
 	eventually(t, "their settlement", func() bool { return h.nodes[2].Shard(1).Stat(q).Ready == 0 })
-	h.lead(1, h.nodes[2])
-	h.nodes[2].caughtUp()
-	home.caughtUp()
+	h.setLeader(1, h.nodes[2])
+	h.nodes[2].drainInbox()
+	home.drainInbox()
 	goOn()
 	wantNames(t, in, "1", "2")
 	h.wantNoLoans(t)
 }
 
-func TestWhatAConsumerWaitsForGoesBackWithIt(t *testing.T) {
+func TestPendingFetchRequeuedOnConsumerEnd(t *testing.T) {
 	for name, end := range map[string]func(*client, mq.ConsumerID) error{
 		"cancel": func(s *client, id mq.ConsumerID) error { return s.Cancel(t.Context(), id) },
 		"close":  func(s *client, _ mq.ConsumerID) error { return s.Close() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			h, lead, home := largePair(t, 2)
+			h, lead, home := newLendingPair(t, 2)
 			s, in, other := home.open(t), newInbox(), newInbox()
 			id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 			goOn := home.holdFetches(t, lead)
 			p := lead.open(t)
-			p.publishTo(t, "", "q", large("1"), -1)
+			p.publishTo(t, "", "q", lentBody("1"), -1)
 			p.publishTo(t, "", "q", "2", -1)
 			home.awaitWaiting(t, id, 2)
 			p.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, other)
@@ -416,7 +416,7 @@ func TestWhatAConsumerWaitsForGoesBackWithIt(t *testing.T) {
 			wantNames(t, other, "1", "2")
 			goOn()
 			h.wantNoLoans(t)
-			home.caughtUp()
+			home.drainInbox()
 			if got := in.all(); len(got) > 0 {
 				t.Errorf("%v came after the end", names(got))
 			}
@@ -427,10 +427,10 @@ func TestWhatAConsumerWaitsForGoesBackWithIt(t *testing.T) {
 	}
 }
 
-func TestWhatAConsumerWaitsForGoesWithItsQueue(t *testing.T) {
-	h, lead, home := largePair(t, 2)
-	s, in, id, goOn := home.stalls(t, lead, mq.ConsumeSpec{Queue: "q"})
-	lead.open(t).publishTo(t, "", "q", large("1"), -1)
+func TestPendingFetchDroppedOnQueueDeletion(t *testing.T) {
+	h, lead, home := newLendingPair(t, 2)
+	s, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
+	lead.open(t).publishTo(t, "", "q", lentBody("1"), -1)
 	home.awaitWaiting(t, id, 1)
 	if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "q"}); err != nil {
 		t.Fatal(err)
@@ -442,35 +442,35 @@ func TestWhatAConsumerWaitsForGoesWithItsQueue(t *testing.T) {
 	}
 }
 
-func TestWhatIsFetchedForTooLongIsTakenBack(t *testing.T) {
-	_, lead, home := largePair(t, 2)
-	s, in, other := home.open(t), newRecaller(), newInbox()
+func TestPendingFetchRecalledOnTimeout(t *testing.T) {
+	_, lead, home := newLendingPair(t, 2)
+	s, in, other := home.open(t), newRecallInbox(), newInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Args: args("x-consumer-timeout", int32(200))}, in)
 	goOn := home.holdFetches(t, lead)
 	p := lead.open(t)
-	p.publishTo(t, "", "q", large("1"), -1)
+	p.publishTo(t, "", "q", lentBody("1"), -1)
 	home.awaitWaiting(t, id, 1)
 	p.mustConsume(t, mq.ConsumeSpec{Queue: "q", Priority: 1}, other)
 	wantNames(t, other, "1")
-	eventually(t, "the wait to end", func() bool { return lead.lendsNow() == 0 })
+	eventually(t, "the wait to end", func() bool { return lead.loanCount() == 0 })
 	goOn()
 	p.settle(t, mq.Ack, other.all()...)
 	p.publishTo(t, "", "q", "2", -1)
 	wantNames(t, other, "1", "2")
-	if len(in.all()) > 0 || len(in.taken()) > 0 {
-		t.Errorf("the client heard of it: %v, %v", names(in.all()), in.taken())
+	if len(in.all()) > 0 || len(in.recalled()) > 0 {
+		t.Errorf("the client heard of it: %v, %v", names(in.all()), in.recalled())
 	}
 }
 
-func TestAConsumerHasNoMoreOnTheWayThanItsWindow(t *testing.T) {
-	_, lead, home := largePair(t, 2)
-	s, in, id, goOn := home.stalls(t, lead, mq.ConsumeSpec{Queue: "q"})
+func TestLoansLimitedByLinkCredit(t *testing.T) {
+	_, lead, home := newLendingPair(t, 2)
+	s, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
 	p := lead.open(t)
 	for i := range 12 {
-		p.publishTo(t, "", "q", mib(string(rune('A'+i))), -1)
+		p.publishTo(t, "", "q", mibBody(string(rune('A'+i))), -1)
 	}
 	home.awaitWaiting(t, id, 8) // 8 MiB, and a little more with the heads
-	if n := lead.lendsNow(); n != 8 {
+	if n := lead.loanCount(); n != 8 {
 		t.Errorf("%d bodies of 1 MiB are lent", n)
 	}
 	goOn()
@@ -479,8 +479,8 @@ func TestAConsumerHasNoMoreOnTheWayThanItsWindow(t *testing.T) {
 	eventually(t, "the rest", func() bool { return len(in.all()) == 12 })
 }
 
-func TestASingleActiveConsumerFetchesAlone(t *testing.T) {
-	h, lead, home := largePair(t, 3)
+func TestSingleActiveWaitsForFetch(t *testing.T) {
+	h, lead, home := newLendingPair(t, 3)
 	s := home.open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "single", Durable: true, Args: args("x-single-active-consumer", true)})
 	in, other := newInbox(), newInbox()
@@ -488,7 +488,7 @@ func TestASingleActiveConsumerFetchesAlone(t *testing.T) {
 	h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "single"}, other)
 	goOn := home.holdFetches(t, lead)
 	p := lead.open(t)
-	p.publishTo(t, "", "single", large("1"), -1)
+	p.publishTo(t, "", "single", lentBody("1"), -1)
 	p.publishTo(t, "", "single", "2", -1)
 	home.awaitWaiting(t, id, 2)
 	if got := other.all(); len(got) > 0 {
@@ -505,25 +505,25 @@ func TestASingleActiveConsumerFetchesAlone(t *testing.T) {
 	}
 }
 
-func TestAGetOfALargeMessageIsAskedAgain(t *testing.T) {
+func TestLargeGetRetried(t *testing.T) {
 	for name, lose := range map[string]func(h *testCluster, lead, home *testNode){
-		"with the lane": func(h *testCluster, lead, home *testNode) { h.cut(lead, home); h.mend(lead, home) },
+		"with the lane": func(h *testCluster, lead, home *testNode) { h.disconnect(lead, home); h.reconnect(lead, home) },
 		"with the loan": func(_ *testCluster, lead, home *testNode) { lead.peers.Lent.Lost(home.id) },
 		"with the lead": func(h *testCluster, lead, home *testNode) {
-			h.lead(1, h.nodes[2])
-			h.nodes[2].caughtUp()
-			home.caughtUp()
+			h.setLeader(1, h.nodes[2])
+			h.nodes[2].drainInbox()
+			home.drainInbox()
 			lead.peers.Lent.Lost(home.id)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h, lead, home := largePair(t, 3)
+			h, lead, home := newLendingPair(t, 3)
 			s := home.open(t)
-			s.publishTo(t, "", "q", large("m"), -1)
+			s.publishTo(t, "", "q", lentBody("m"), -1)
 			goOn := home.holdFetches(t, lead)
-			got := getting(t, s)
-			eventually(t, "the loan", func() bool { return lead.lendsNow() == 1 })
-			home.caughtUp()
+			got := getAsync(t, s)
+			eventually(t, "the loan", func() bool { return lead.loanCount() == 1 })
+			home.drainInbox()
 			lose(h, lead, home)
 			goOn()
 			d := <-got
@@ -537,15 +537,15 @@ func TestAGetOfALargeMessageIsAskedAgain(t *testing.T) {
 	}
 }
 
-func TestAGetOfALargeMessageThatIsGivenUpPutsItBack(t *testing.T) {
-	h, lead, home := largePair(t, 2)
+func TestCancelledLargeGetRequeues(t *testing.T) {
+	h, lead, home := newLendingPair(t, 2)
 	s := home.open(t)
-	s.publishTo(t, "", "q", large("m"), -1)
+	s.publishTo(t, "", "q", lentBody("m"), -1)
 	goOn := home.holdFetches(t, lead)
 	ctx, cancel := context.WithCancel(t.Context())
 	failed := make(chan error, 1)
 	go func() { _, _, err := s.Get(ctx, "q", false); failed <- err }()
-	eventually(t, "the loan", func() bool { return lead.lendsNow() == 1 })
+	eventually(t, "the loan", func() bool { return lead.loanCount() == 1 })
 	cancel()
 	if err := <-failed; err == nil {
 		t.Fatal("got it")
@@ -558,14 +558,14 @@ func TestAGetOfALargeMessageThatIsGivenUpPutsItBack(t *testing.T) {
 	}
 }
 
-func TestALargeReplyIsFetched(t *testing.T) {
+func TestLargeReplyFetched(t *testing.T) {
 	h := newLendingCluster(t, 2)
 	in := newInbox()
 	_, name := h.nodes[1].open(t).mustReplies(t, in)
 	p := h.nodes[0].open(t)
-	p.reply(t, name, large("1"), true)
+	p.reply(t, name, lentBody("1"), true)
 	p.reply(t, name, "2", true)
-	p.reply(t, name, large("3"), true)
+	p.reply(t, name, lentBody("3"), true)
 	got := wantNames(t, in, "1", "2", "3")
 	bytes := 0
 	for _, d := range got {
@@ -577,13 +577,13 @@ func TestALargeReplyIsFetched(t *testing.T) {
 	h.wantNoLoans(t)
 }
 
-func TestALargeReplyIsDroppedWithItsNode(t *testing.T) {
+func TestLargeReplyDroppedWithLoan(t *testing.T) {
 	h := newLendingCluster(t, 2)
 	from, home := h.nodes[0], h.nodes[1]
 	in := newInbox()
 	_, name := home.open(t).mustReplies(t, in)
 	goOn := home.holdFetches(t, from)
-	from.open(t).reply(t, name, large("1"), true)
+	from.open(t).reply(t, name, lentBody("1"), true)
 	eventually(t, "the first", func() bool { return home.Home.Stats().Replies == 1 })
 	home.open(t).reply(t, name, "2", true)
 	from.peers.Lent.Lost(home.id)
@@ -597,7 +597,7 @@ func TestALargeReplyIsDroppedWithItsNode(t *testing.T) {
 	}
 }
 
-func TestALargeReplyIsNotFetchedForNobody(t *testing.T) {
+func TestLargeReplyNotFetchedAfterCancel(t *testing.T) {
 	h := newLendingCluster(t, 2)
 	from, home := h.nodes[0], h.nodes[1]
 	for _, reading := range []bool{true, false} {
@@ -606,14 +606,14 @@ func TestALargeReplyIsNotFetchedForNobody(t *testing.T) {
 		goOn := home.holdFetches(t, from)
 		p := from.open(t)
 		if reading {
-			p.reply(t, name, large("1"), true)
+			p.reply(t, name, lentBody("1"), true)
 			eventually(t, "the loan", func() bool { return home.Home.Stats().Replies == 1 })
 		}
 		if err := s.Cancel(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
 		if !reading {
-			p.reply(t, name, large("1"), true)
+			p.reply(t, name, lentBody("1"), true)
 		}
 		h.wantNoLoans(t)
 		goOn()
@@ -627,14 +627,14 @@ func TestALargeReplyIsNotFetchedForNobody(t *testing.T) {
 	})
 }
 
-func TestMalformedLentMessagesDisturbNobody(t *testing.T) {
+func TestMalformedBodyRefsIgnored(t *testing.T) {
 	h := newLendingCluster(t, 2)
 	home, in := h.nodes[1], newInbox()
 	home.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	_, name := home.open(t).mustReplies(t, in)
 	p := h.nodes[0].open(t)
-	lent := h.captured(peer.FrameBodyRef, func() { p.publishTo(t, "", "q", large("1"), -1); wantNames(t, in, "1") })
-	reply := h.captured(peer.FrameDirectBodyRef, func() { p.reply(t, name, large("2"), false); wantNames(t, in, "1", "2") })
+	lent := h.captureFrame(peer.FrameBodyRef, func() { p.publishTo(t, "", "q", lentBody("1"), -1); wantNames(t, in, "1") })
+	reply := h.captureFrame(peer.FrameDirectBodyRef, func() { p.reply(t, name, lentBody("2"), false); wantNames(t, in, "1", "2") })
 	for _, f := range [][]byte{lent, reply, {peer.FrameBodyRelease, 0x80}} {
 		for n := 1; n < len(f); n++ {
 			home.Frame("node1", slices.Clone(f[:n]))
@@ -643,27 +643,27 @@ func TestMalformedLentMessagesDisturbNobody(t *testing.T) {
 	if n := len(in.all()); n > 2 {
 		t.Errorf("got %d", n)
 	}
-	home.open(t).publishTo(t, "", "q", large("m"), -1)
+	home.open(t).publishTo(t, "", "q", lentBody("m"), -1)
 	wantNames(t, in, "1", "2", "m")
 }
 
 // A piece that never comes is not waited for for ever.
-func TestALenderThatHangsIsGivenUp(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		h, lead, home := largePair(t, 2)
+func TestFetchFromHungLenderTimesOut(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		h, lead, home := newLendingPair(t, 2)
 		s, in := home.open(t), newInbox()
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		h.mu.Lock()
-		h.loses = func(from, to mq.NodeID, frame []byte) bool {
+		h.dropFrame = func(from, to mq.NodeID, frame []byte) bool {
 			return from == home.id && to == lead.id && frame[0] == peer.FrameCall
 		}
 		h.mu.Unlock()
-		lead.open(t).publishTo(t, "", "q", large("1"), -1)
+		lead.open(t).publishTo(t, "", "q", lentBody("1"), -1)
 		home.awaitWaiting(t, id, 1)
 		begun := time.Now()
 		eventually(t, "the end of the wait", func() bool { return lead.Shard(1).Stats().Returned > 0 || time.Since(begun) > 2*peer.PieceWait })
 		h.mu.Lock()
-		h.loses = nil
+		h.dropFrame = nil
 		h.mu.Unlock()
 		wantNames(t, in, "1")
 	})

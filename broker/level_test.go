@@ -10,8 +10,8 @@ import (
 	"warren/mq"
 )
 
-// raise does what a node does every second or so.
-func (h *testCluster) raise(t *testing.T) {
+// raiseLevel does what a node does every second or so.
+func (h *testCluster) raiseLevel(t *testing.T) {
 	t.Helper()
 	n := h.nodes[0]
 	if _, err := n.Propose(t.Context(), n.Metadata().RaiseLevel()...); err != nil {
@@ -19,33 +19,33 @@ func (h *testCluster) raise(t *testing.T) {
 	}
 }
 
-// told waits until the metadata leader, the first node, knows every node's level.
-func (h *testCluster) told(t *testing.T) {
+// awaitLevels waits until the metadata leader, the first node, knows every node's level.
+func (h *testCluster) awaitLevels(t *testing.T) {
 	t.Helper()
 	for _, n := range h.nodes {
 		eventually(t, "levels", func() bool { return n.dead() || h.nodes[0].Metadata().HeardLevel(n.id) > 0 })
 	}
 }
 
-func TestTheLevelIsWhatTheLastMemberKnows(t *testing.T) {
+func TestLevelIsMinimumOfMembers(t *testing.T) {
 	h := buildCluster(t, 3, 1, 0, func(i int, o *Options) {
 		if i == 2 {
 			o.Level = 1
 		}
 	})
-	h.told(t)
+	h.awaitLevels(t)
 	first, old := h.nodes[0], h.nodes[2]
 	if ops := first.Metadata().RaiseLevel(); ops != nil {
 		t.Fatalf("with an older member: %v", ops)
 	}
-	h.end(old)
+	h.crash(old)
 	if ops := first.Metadata().RaiseLevel(); ops != nil {
 		t.Fatalf("with an older member that may come back: %v", ops)
 	}
 	if _, err := first.Propose(t.Context(), meta.NodeRemove{ID: old.id}); err != nil {
 		t.Fatal(err)
 	}
-	h.raise(t)
+	h.raiseLevel(t)
 	for _, n := range h.nodes[:2] {
 		if got := n.View().Level(); got != meta.LevelNewest {
 			t.Errorf("level %d at %s", got, n.id)
@@ -59,7 +59,7 @@ func TestTheLevelIsWhatTheLastMemberKnows(t *testing.T) {
 	}
 }
 
-func TestANodeOfALowerLevelThanTheClustersEnds(t *testing.T) {
+func TestNodeBelowClusterLevelExits(t *testing.T) {
 	var ended atomic.Bool
 	h := buildCluster(t, 1, 1, 0, func(_ int, o *Options) { o.Fatal = func(error) { ended.Store(true) } })
 	for _, c := range []struct {
@@ -76,15 +76,15 @@ func TestANodeOfALowerLevelThanTheClustersEnds(t *testing.T) {
 }
 
 // What an older member of a group could not read is not in its log.
-func TestTermsOfDeadLettersWaitForTheLevel(t *testing.T) {
+func TestDeadLetterTermsRequireFeatureLevel(t *testing.T) {
 	h := buildCluster(t, 3, 2, 0, func(i int, o *Options) {
 		if i == 2 {
 			o.Level = 1
 		}
 	})
 	withDeadLetters(t, h, "x-max-length", int32(0))
-	h.told(t)
-	h.raise(t)
+	h.awaitLevels(t)
+	h.raiseLevel(t)
 	s := h.nodes[0].open(t)
 	s.publishTo(t, "", "q", "m", -1)
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
@@ -95,18 +95,18 @@ func TestTermsOfDeadLettersWaitForTheLevel(t *testing.T) {
 
 // The first leader's letter cannot be sent before more letters of the second one
 // are than the queue remembers. Handovers with tickets are in handover_test.go.
-func TestADeposedLeadersLateLetterIsNoSecondOne(t *testing.T) {
+func TestDeposedLeadersLateDeadLetterDeduplicated(t *testing.T) {
 	h := buildCluster(t, 3, 2, 0, func(_ int, o *Options) { o.Level = meta.LevelHandovers - 1 })
 	withDeadLetters(t, h)
-	h.told(t)
-	h.raise(t)
-	h.cut(h.nodes[0], h.nodes[1])
+	h.awaitLevels(t)
+	h.raiseLevel(t)
+	h.disconnect(h.nodes[0], h.nodes[1])
 	s := h.nodes[2].open(t)
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	late := func() int { owed, _ := h.nodes[0].Owed(2, ""); return owed }
+	late := func() int { pending, _ := h.nodes[0].Owed(2, ""); return pending }
 	eventually(t, "the letter to wait", func() bool { return late() > 0 })
-	h.lead(1, h.nodes[2])
+	h.setLeader(1, h.nodes[2])
 	eventually(t, "the second leader", func() bool {
 		leader, _, known := h.nodes[2].Leader(1)
 		return known && leader == h.nodes[2].id
@@ -123,7 +123,7 @@ func TestADeposedLeadersLateLetterIsNoSecondOne(t *testing.T) {
 	s.Flush()
 	const all = route.DeadLettersRemembered + 1
 	eventually(t, "the letters after it", func() bool { return s.ready(t, "dead") == all })
-	h.mend(h.nodes[0], h.nodes[1])
+	h.reconnect(h.nodes[0], h.nodes[1])
 	eventually(t, "the late letter to be answered", func() bool {
 		return late() == 0
 	})

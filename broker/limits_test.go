@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-func TestFullQueueDropsItsHead(t *testing.T) {
+func TestDropHead(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		args mq.Table
@@ -37,7 +37,7 @@ func TestFullQueueDropsItsHead(t *testing.T) {
 	}
 }
 
-func TestUnsettledDoesNotCountForALimit(t *testing.T) {
+func TestUnackedDoesNotCountForDropHead(t *testing.T) {
 	for _, a := range []mq.Table{args("x-max-length", int32(2)), args("x-max-length-bytes", int32(2))} {
 		h := newCluster(t, 3, 1)
 		s := h.nodes[2].open(t)
@@ -61,7 +61,7 @@ func TestUnsettledDoesNotCountForALimit(t *testing.T) {
 	}
 }
 
-func TestNewLeaderHoldsTheLimit(t *testing.T) {
+func TestLengthLimitAfterLeaderChange(t *testing.T) {
 	for _, a := range []mq.Table{args("x-max-length", int32(2)), args("x-max-length-bytes", int32(20))} {
 		h := newCluster(t, 3, 1)
 		s := h.nodes[2].open(t)
@@ -69,7 +69,7 @@ func TestNewLeaderHoldsTheLimit(t *testing.T) {
 		for i := range 12 {
 			s.publishTo(t, "", "q", strings.Repeat(strconv.Itoa(i%10), 10), -1)
 			if i%3 == 2 {
-				h.lead(1, h.nodes[i/3%3])
+				h.setLeader(1, h.nodes[i/3%3])
 			}
 		}
 		eventually(t, "the rest to go", func() bool { return s.ready(t, "q") == 2 })
@@ -79,13 +79,13 @@ func TestNewLeaderHoldsTheLimit(t *testing.T) {
 	}
 }
 
-func TestConsumerGetsWhatALimitWouldDrop(t *testing.T) {
+func TestDropHeadSparesDeliverableMessages(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-length", int32(1))})
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-	const n = linkFits
+	const n = belowLinkCredit
 	acks := newConfirms()
 	for i := range n {
 		s.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i+1))
@@ -93,6 +93,6 @@ func TestConsumerGetsWhatALimitWouldDrop(t *testing.T) {
 	eventually(t, "all deliveries", func() bool { return len(in.all()) == n })
 }
 
-// linkFits is fewer messages than a consumer's link credit, and more than a
+// belowLinkCredit is fewer messages than a consumer's link credit, and more than a
 // leader reserves ahead at first.
-const linkFits = 1900
+const belowLinkCredit = 1900

@@ -9,8 +9,8 @@ import (
 	"warren/mq"
 )
 
-// holding has a client of a node hold the only message of a queue.
-func holding(t *testing.T, home *testNode) (s *client, in *inbox) {
+// holdOneMessage has a client of a node hold the only message of a queue.
+func holdOneMessage(t *testing.T, home *testNode) (s *client, in *inbox) {
 	t.Helper()
 	s, in = home.open(t), newInbox()
 	s.mustDeclare(t, durable)
@@ -22,34 +22,34 @@ func holding(t *testing.T, home *testNode) (s *client, in *inbox) {
 
 // A link that has just broken is replaced by a way around it. What clients hold at its
 // other end is still theirs.
-func TestANewLeaderWaitsForANodeWhoseLinkHasJustBroken(t *testing.T) {
+func TestNewLeaderWaitsForBrieflyDisconnectedNode(t *testing.T) {
 	for _, c := range []struct {
 		when   string
 		before bool
 	}{{"before it leads", true}, {"while it asks", false}} {
 		t.Run(c.when, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			runSimulated(t, func(t *testing.T) {
 				h := newCluster(t, 3, 1)
 				home, to := h.nodes[1], h.nodes[2]
-				s, in := holding(t, home)
+				s, in := holdOneMessage(t, home)
 				other, copies := h.nodes[0].open(t), newInbox()
 				other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, copies)
 				if c.before {
-					h.cut(home, to)
+					h.disconnect(home, to)
 				} else {
 					h.mu.Lock()
-					h.loses = func(_, at mq.NodeID, f []byte) bool { return at == home.id && f[0] == peer.FrameLead }
+					h.dropFrame = func(_, at mq.NodeID, f []byte) bool { return at == home.id && f[0] == peer.FrameLead }
 					h.mu.Unlock()
 				}
-				h.lead(1, to)
+				h.setLeader(1, to)
 				if !c.before {
-					h.cut(home, to)
+					h.disconnect(home, to)
 				}
 				<-time.After(300 * time.Millisecond)
 				h.mu.Lock()
-				h.loses = nil
+				h.dropFrame = nil
 				h.mu.Unlock()
-				h.mend(home, to)
+				h.reconnect(home, to)
 				<-time.After(300 * time.Millisecond)
 				if got := copies.all(); len(got) > 0 {
 					t.Fatalf("handed out once more: %q", got[0].Content.Body())
@@ -62,35 +62,35 @@ func TestANewLeaderWaitsForANodeWhoseLinkHasJustBroken(t *testing.T) {
 }
 
 // Its clients are gone for certain, and nobody else has to wait.
-func TestANewLeaderDoesNotWaitForANodeThatHasEnded(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestNewLeaderDoesNotWaitForCrashedNode(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		home, to := h.nodes[1], h.nodes[2]
-		holding(t, home)
-		h.end(home)
+		holdOneMessage(t, home)
+		h.crash(home)
 		began := time.Now()
-		h.lead(1, to)
+		h.setLeader(1, to)
 		if _, ok, err := to.open(t).Get(t.Context(), "q", true); !ok || err != nil || time.Since(began) > 50*time.Millisecond {
 			t.Errorf("got it: %v, %v, after %v", ok, err, time.Since(began))
 		}
 	})
 }
 
-func TestAConsumerGoesOnBehindAnExclusiveOneThatCameMeanwhile(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestResumedConsumerAttachesAfterExclusiveLeaves(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		home, to := h.nodes[1], h.nodes[2]
 		s, in := home.open(t), newInbox()
 		s.mustDeclare(t, durable)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-		h.cut(home, h.nodes[0])
-		h.cut(home, to)
-		h.lead(1, to)
+		h.disconnect(home, h.nodes[0])
+		h.disconnect(home, to)
+		h.setLeader(1, to)
 		<-time.After(time.Second)
 		other := to.open(t)
 		id := other.mustConsume(t, mq.ConsumeSpec{Queue: "q", Exclusive: true}, newInbox())
-		h.mend(home, h.nodes[0])
-		h.mend(home, to)
+		h.reconnect(home, h.nodes[0])
+		h.reconnect(home, to)
 		<-time.After(time.Second)
 		if err := other.Cancel(t.Context(), id); err != nil {
 			t.Fatal(err)
@@ -106,8 +106,8 @@ func TestAConsumerGoesOnBehindAnExclusiveOneThatCameMeanwhile(t *testing.T) {
 }
 
 // The leader has settled it, so that nobody else has it.
-func TestAChangeOfLeaderLosesNothingThatNeedsNoAck(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestLeaderChangeLosesNoNoAckDelivery(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		lead, home, next := h.nodes[0], h.nodes[1], h.nodes[2]
 		s, in := home.open(t), newInbox()
@@ -115,7 +115,7 @@ func TestAChangeOfLeaderLosesNothingThatNeedsNoAck(t *testing.T) {
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 		var late []byte
 		h.mu.Lock()
-		h.holds = func(from, to mq.NodeID, f []byte) bool {
+		h.holdFrame = func(from, to mq.NodeID, f []byte) bool {
 			if from == lead.id && to == home.id && f[0] == peer.FrameDeliver {
 				late = slices.Clone(f)
 				return true
@@ -126,10 +126,10 @@ func TestAChangeOfLeaderLosesNothingThatNeedsNoAck(t *testing.T) {
 		lead.open(t).publishTo(t, "", "q", "m", -1)
 		id := lead.View().Queue("/", "q").ID
 		eventually(t, "the leader to settle it", func() bool { return next.state(t, 1).Queue(id).Count() == 0 })
-		h.lead(1, next)
+		h.setLeader(1, next)
 		eventually(t, "the node to know its leader", func() bool { n, _, _ := home.Leader(1); return n == next.id })
 		h.mu.Lock()
-		h.holds = nil
+		h.holdFrame = nil
 		h.mu.Unlock()
 		lead.Send(home.id, late)
 		<-time.After(time.Minute)
@@ -139,10 +139,10 @@ func TestAChangeOfLeaderLosesNothingThatNeedsNoAck(t *testing.T) {
 	})
 }
 
-func TestAQueueThatChangesItsGroupWaitsForANodeWhoseLinkHasJustBroken(t *testing.T) {
-	h := regroupCluster(t, 3, 2)
+func TestRelocatedQueueWaitsForBrieflyDisconnectedNode(t *testing.T) {
+	h := newRelocationCluster(t, 3, 2)
 	lead, home, to := h.nodes[0], h.nodes[1], h.nodes[2]
-	h.lead(2, to)
+	h.setLeader(2, to)
 	eventually(t, "the leaders", func() bool { n, _, _ := lead.Leader(2); return n == to.id })
 	lead.open(t).mustDeclare(t, durable) // in group 1, which its node leads
 	s, in := home.open(t), newInbox()
@@ -151,42 +151,42 @@ func TestAQueueThatChangesItsGroupWaitsForANodeWhoseLinkHasJustBroken(t *testing
 	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
 	other, copies := lead.open(t), newInbox()
 	other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, copies)
-	h.cut(home, to)
+	h.disconnect(home, to)
 	lost := time.Now()
-	if err := h.regroup(t, lead, "q", 2); err != nil {
+	if err := h.relocateQueue(t, lead, "q", 2); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the other consumer to be known there", func() bool {
 		return to.Shard(2).Stat(to.View().Queue("/", "q").ID).Consumers == 1
 	})
-	to.caughtUp()
-	lead.caughtUp()
+	to.drainInbox()
+	lead.drainInbox()
 	after := time.Since(lost)
-	h.mend(home, to)
+	h.reconnect(home, to)
 	<-time.After(100 * time.Millisecond)
 	if got := copies.all(); len(got) > 0 {
 		t.Errorf("handed out once more, %v after the link was lost", after)
 	}
 }
 
-func TestANodeThatKnowsMoreThanItsLeaderIsAwaitedWhenItsLinkBreaks(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestNodeAheadOfLeaderAwaitedAfterDisconnect(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		home, to := h.nodes[1], h.nodes[2]
-		s, _ := holding(t, home)
+		s, _ := holdOneMessage(t, home)
 		other, copies := h.nodes[0].open(t), newInbox()
 		other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, copies)
 		catchUp := h.lag(mq.MetadataGroup, to)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "new"}, newInbox())
-		h.lead(1, to)
+		h.setLeader(1, to)
 		<-time.After(2500 * time.Millisecond)
 		if got := copies.all(); len(got) > 0 {
 			t.Fatal("already")
 		}
-		h.cut(home, to)
+		h.disconnect(home, to)
 		<-time.After(100 * time.Millisecond)
-		h.mend(home, to)
+		h.reconnect(home, to)
 		<-time.After(100 * time.Millisecond)
 		catchUp()
 		<-time.After(time.Second)

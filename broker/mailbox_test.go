@@ -21,8 +21,8 @@ func (s *client) fill(t *testing.T, queue string, count int, body string) {
 	eventually(t, "confirms", func() bool { return acks.count() == count })
 }
 
-// read is a client's socket taking all that has come since done messages of a consumer, in steps.
-func (s *client) read(in *inbox, done, step int) (now int) {
+// returnCredit is a client's socket taking all that has come since done messages of a consumer, in steps.
+func (s *client) returnCredit(in *inbox, done, step int) (now int) {
 	for all := in.all(); done < len(all); {
 		n, bytes := min(step, len(all)-done), 0
 		for _, d := range all[done:][:n] {
@@ -34,17 +34,17 @@ func (s *client) read(in *inbox, done, step int) (now int) {
 	return done
 }
 
-func TestAChangeOfLeaderSendsNothingToAClientThatDoesNotRead(t *testing.T) {
+func TestLeaderChangeRespectsUnreadDeliveries(t *testing.T) {
 	for _, c := range []struct {
-		name      string
-		body      string
-		all, room int
+		name        string
+		body        string
+		all, credit int
 	}{
 		{"many", "m", 2 * dispatch.LinkMessages, dispatch.LinkMessages},
 		{"large", strings.Repeat("m", 1<<20), 20, dispatch.LinkBytes >> 20},
 	} {
 		for _, noAck := range []bool{true, false} {
-			bubble(t, func(t *testing.T) {
+			runSimulated(t, func(t *testing.T) {
 				h := newCluster(t, 3, 1)
 				s, in := h.nodes[2].open(t), newInbox()
 				s.mustDeclare(t, durable)
@@ -52,18 +52,18 @@ func TestAChangeOfLeaderSendsNothingToAClientThatDoesNotRead(t *testing.T) {
 				s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: noAck}, in)
 				<-time.After(time.Second)
 				for i := range 3 {
-					h.lead(1, h.nodes[(i+1)%2])
+					h.setLeader(1, h.nodes[(i+1)%2])
 					<-time.After(time.Second)
-					if n := len(in.all()); n != c.room {
+					if n := len(in.all()); n != c.credit {
 						t.Fatalf("%s, no ack %v: %d messages wait after %d changes", c.name, noAck, n, i+1)
 					}
 				}
 				// What it reads while leaders change comes back as credit once.
 				for done, i := 0, 0; done < c.all; i++ {
-					go h.lead(1, h.nodes[i%2])
-					now := s.read(in, done, c.room/4)
+					go h.setLeader(1, h.nodes[i%2])
+					now := s.returnCredit(in, done, c.credit/4)
 					<-time.After(time.Second)
-					if waiting := len(in.all()) - now; waiting > c.room || waiting == 0 && now < c.all {
+					if waiting := len(in.all()) - now; waiting > c.credit || waiting == 0 && now < c.all {
 						t.Fatalf("%s, no ack %v: of %d messages that it has not read, %d wait", c.name, noAck, c.all-now, waiting)
 					}
 					done = now
@@ -74,11 +74,11 @@ func TestAChangeOfLeaderSendsNothingToAClientThatDoesNotRead(t *testing.T) {
 }
 
 // Its leader gives what it always gave: what waits is not known.
-func TestAClientOfAnOlderNodeGoesOnUnderTheNextLeader(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestOlderNodeGetsFullCreditAfterLeaderChange(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 1)
 		h.mu.Lock()
-		h.alter = func(_, _ mq.NodeID, frame []byte) []byte {
+		h.alterFrame = func(_, _ mq.NodeID, frame []byte) []byte {
 			if frame[0] != peer.FrameResume {
 				return frame
 			}
@@ -101,20 +101,20 @@ func TestAClientOfAnOlderNodeGoesOnUnderTheNextLeader(t *testing.T) {
 		s.fill(t, "q", all, "m")
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 		<-time.After(time.Second)
-		h.lead(1, h.nodes[1])
+		h.setLeader(1, h.nodes[1])
 		<-time.After(time.Second)
 		if n := len(in.all()); n != 2*dispatch.LinkMessages {
 			t.Errorf("%d messages have come", n)
 		}
-		s.read(in, 0, 100)
+		s.returnCredit(in, 0, 100)
 		eventually(t, "the rest", func() bool { return len(in.all()) == all })
 	})
 }
 
 // The leader there hears late that the queue has come, and of the credit before that.
-func TestAClientThatReadsWhileItsQueueGoesToAnotherGroupGetsTheRest(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		h := regroupCluster(t, 3, 2)
+func TestCreditReturnedDuringRelocationIsKept(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		h := newRelocationCluster(t, 3, 2)
 		s, in := h.nodes[2].open(t), newInbox()
 		owner := h.nodes[0].open(t) // it leads group 1
 		owner.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish")})
@@ -125,7 +125,7 @@ func TestAClientThatReadsWhileItsQueueGoesToAnotherGroupGetsTheRest(t *testing.T
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 		<-time.After(time.Second)
 		gone := make(chan error, 1)
-		go func() { gone <- h.regroup(t, h.nodes[2], "q", 2) }()
+		go func() { gone <- h.relocateQueue(t, h.nodes[2], "q", 2) }()
 		<-time.After(100 * time.Millisecond)
 		catchUp := h.lag(mq.MetadataGroup, h.nodes[1])
 		defer catchUp()
@@ -135,7 +135,7 @@ func TestAClientThatReadsWhileItsQueueGoesToAnotherGroupGetsTheRest(t *testing.T
 		if n := len(in.all()); n != dispatch.LinkMessages {
 			t.Fatalf("%d messages have come", n)
 		}
-		s.read(in, 0, 100)
+		s.returnCredit(in, 0, 100)
 		<-time.After(time.Second)
 		catchUp()
 		if err := <-gone; err != nil {

@@ -18,26 +18,26 @@ import (
 	"warren/mq"
 )
 
-// newest raises a cluster to the level of this build.
-func (h *testCluster) newest(t *testing.T) *testCluster {
+// withNewestLevel raises a cluster to the level of this build.
+func (h *testCluster) withNewestLevel(t *testing.T) *testCluster {
 	t.Helper()
-	h.told(t)
-	h.raise(t)
+	h.awaitLevels(t)
+	h.raiseLevel(t)
 	return h
 }
 
-// moved carries out an order on a node, and returns what became of it.
-func (n *testNode) moved(t *testing.T, queue string, o move.Order) move.Progress {
+// runMove carries out an order on a node, and returns what became of it.
+func (n *testNode) runMove(t *testing.T, queue string, o move.Order) move.Progress {
 	t.Helper()
 	o.Queue = n.View().Queue("/", queue)
 	number, err := n.Mover().Begin(&o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return n.outcome(t, number)
+	return n.awaitMove(t, number)
 }
 
-func (n *testNode) outcome(t *testing.T, number uint64) (p move.Progress) {
+func (n *testNode) awaitMove(t *testing.T, number uint64) (p move.Progress) {
 	t.Helper()
 	eventually(t, "the end of a move", func() bool {
 		all := n.Mover().All()
@@ -54,8 +54,8 @@ func wantMoved(t *testing.T, p move.Progress, state move.State, moved, stayed ui
 	}
 }
 
-func TestDeadLettersAreBroughtBackToWhereTheyDied(t *testing.T) {
-	h := newCluster(t, 3, 2).newest(t)
+func TestMoveDeadLettersToOrigin(t *testing.T) {
+	h := newCluster(t, 3, 2).withNewestLevel(t)
 	withDeadLetters(t, h)
 	s := h.nodes[2].open(t)
 	s.mustChange(t, mq.QueueBind{Queue: "q", Exchange: "amq.topic", RoutingKey: "orders.#"})
@@ -64,7 +64,7 @@ func TestDeadLettersAreBroughtBackToWhereTheyDied(t *testing.T) {
 		s.settle(t, mq.Discard, s.mustGet(t, "q"))
 		s.Flush()
 		eventually(t, "a dead letter", func() bool { return s.ready(t, "dead") == 1 })
-		wantMoved(t, h.nodes[1].moved(t, "dead", move.Order{Origin: true}), move.Done, 1, 0)
+		wantMoved(t, h.nodes[1].runMove(t, "dead", move.Order{Origin: true}), move.Done, 1, 0)
 		d := s.mustGet(t, "q")
 		if x, key := string(d.Content.Exchange()), string(d.Content.RoutingKey()); x != "amq.topic" || key != "orders.new" || d.Redelivered {
 			t.Errorf("it came back from %q with %q, redelivered: %v", x, key, d.Redelivered)
@@ -78,8 +78,8 @@ func TestDeadLettersAreBroughtBackToWhereTheyDied(t *testing.T) {
 	}
 }
 
-func TestAMoveThatOutlivesItsLeadersMovesEachMessageOnce(t *testing.T) {
-	h := newPagingCluster(t, 3, 2, tinyMemory).newest(t)
+func TestMoveAcrossLeaderChanges(t *testing.T) {
+	h := newPagingCluster(t, 3, 2, tinyMemory).withNewestLevel(t)
 	h.awaitLeaders(t)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
@@ -90,7 +90,7 @@ func TestAMoveThatOutlivesItsLeadersMovesEachMessageOnce(t *testing.T) {
 		t.Fatal("both queues are in one group")
 	}
 	const count = 10_000
-	s.backlog(t, "from", count)
+	s.publishBacklog(t, "from", count)
 	number, err := h.nodes[0].Mover().Begin(&move.Order{Queue: from, To: browse.Destination{Queue: "to"}})
 	if err != nil {
 		t.Fatal(err)
@@ -98,20 +98,20 @@ func TestAMoveThatOutlivesItsLeadersMovesEachMessageOnce(t *testing.T) {
 	for i := range 12 {
 		before := s.ready(t, "to")
 		eventually(t, "progress", func() bool { return s.ready(t, "to") > before || s.ready(t, "to") == count })
-		h.lead(from.Group, h.nodes[i%3])
+		h.setLeader(from.Group, h.nodes[i%3])
 		if i%3 == 1 {
-			h.lead(to.Group, h.nodes[(i+1)%3])
+			h.setLeader(to.Group, h.nodes[(i+1)%3])
 		}
 	}
-	wantMoved(t, h.nodes[0].outcome(t, number), move.Done, count, 0)
+	wantMoved(t, h.nodes[0].awaitMove(t, number), move.Done, count, 0)
 	eventually(t, "an empty queue", func() bool { return s.ready(t, "from") == 0 })
-	got := shownNumbers(t, h.nodes[2].browseAll(t, "to", browse.Question{Count: 500, BodyBytes: 8}))
+	got := browsedNumbers(t, h.nodes[2].browseAll(t, "to", browse.Question{Count: 500, BodyBytes: 8}))
 	slices.Sort(got)
 	wantRange(t, "moved", got, 0, count-1)
 }
 
-func TestWhatAnEndedLeaderHasSentIsHandedOutByNobody(t *testing.T) {
-	h := newCluster(t, 3, 2).newest(t)
+func TestMovedMessagesNotRedeliveredAfterLeaderCrash(t *testing.T) {
+	h := newCluster(t, 3, 2).withNewestLevel(t)
 	h.awaitLeaders(t)
 	s := h.nodes[2].open(t)
 	h.nodes[0].open(t).mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
@@ -119,11 +119,11 @@ func TestWhatAnEndedLeaderHasSentIsHandedOutByNobody(t *testing.T) {
 	h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true, Args: args("x-max-length", int32(100), "x-overflow", "reject-publish")})
 	v := h.nodes[2].View()
 	from, to := v.Queue("/", "from"), v.Queue("/", "to")
-	s.backlog(t, "from", 100)
+	s.publishBacklog(t, "from", 100)
 	// The messages arrive, and the leader that sent them ends before it hears so.
 	h.mu.Lock()
 	first := true // its answer has the leader send all the others
-	h.loses = func(_, at mq.NodeID, frame []byte) bool {
+	h.dropFrame = func(_, at mq.NodeID, frame []byte) bool {
 		p := fields.Read(frame)
 		if at != h.nodes[0].id || p.Byte() != peer.FrameResults || mq.GroupID(p.Uint()) != to.Group {
 			return false
@@ -137,42 +137,42 @@ func TestWhatAnEndedLeaderHasSentIsHandedOutByNobody(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	asks := h.nodes[0].open(t)
+	prober := h.nodes[0].open(t)
 	eventually(t, "the messages to arrive", func() bool {
 		// A question has all sent that has gathered behind what nobody answers.
 		ctx, stop := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer stop()
-		_, _ = asks.Change(ctx, mq.QueueDeclare{Name: "to", Passive: true})
+		_, _ = prober.Change(ctx, mq.QueueDeclare{Name: "to", Passive: true})
 		return s.ready(t, "to") == 100
 	})
 	h.mu.Lock()
-	h.loses = nil
+	h.dropFrame = nil
 	h.mu.Unlock()
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "from"}, in)
-	h.end(h.nodes[0])
-	h.lead(from.Group, h.nodes[2])
-	wantMoved(t, h.nodes[2].outcome(t, number), move.Done, 100, 0)
+	h.crash(h.nodes[0])
+	h.setLeader(from.Group, h.nodes[2])
+	wantMoved(t, h.nodes[2].awaitMove(t, number), move.Done, 100, 0)
 	if n := len(in.all()); n != 0 || s.ready(t, "to") != 100 || s.ready(t, "from") != 0 {
 		t.Errorf("%d were handed out, %d arrived, %d are left", n, s.ready(t, "to"), s.ready(t, "from"))
 	}
 }
 
-func TestMessagesStayWhenTheirTargetTakesNothing(t *testing.T) {
-	h := newCluster(t, 2, 2).newest(t)
+func TestRefusedMoveKeepsMessages(t *testing.T) {
+	h := newCluster(t, 2, 2).withNewestLevel(t)
 	h.awaitLeaders(t)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
 	s.mustDeclare(t, mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(3), "x-overflow", "reject-publish")})
 	s.mustChange(t, mq.ExchangeDeclare{Name: "unbound", Type: "fanout"})
-	s.backlog(t, "from", 10)
-	p := h.nodes[1].moved(t, "from", move.Order{To: browse.Destination{Queue: "full"}})
+	s.publishBacklog(t, "from", 10)
+	p := h.nodes[1].runMove(t, "from", move.Order{To: browse.Destination{Queue: "full"}})
 	wantMoved(t, p, move.Done, 3, 7)
 	if !strings.Contains(p.Reason, "full") {
 		t.Errorf("reason %q", p.Reason)
 	}
 	for _, to := range []browse.Destination{{Queue: "full"}, {Queue: "gone"}, {Exchange: "unbound"}, {Exchange: "gone"}} {
-		if p := h.nodes[1].moved(t, "from", move.Order{To: to}); p.State != move.Failed || p.Moved != 0 || p.Stayed != 7 || p.Reason == "" {
+		if p := h.nodes[1].runMove(t, "from", move.Order{To: to}); p.State != move.Failed || p.Moved != 0 || p.Stayed != 7 || p.Reason == "" {
 			t.Errorf("to %+v: %+v", to, p)
 		}
 	}
@@ -187,22 +187,22 @@ func TestMessagesStayWhenTheirTargetTakesNothing(t *testing.T) {
 	}
 }
 
-func TestMessagesAreCopiedDeletedAndMovedToExchanges(t *testing.T) {
+func TestCopyDeleteAndMoveToExchange(t *testing.T) {
 	for _, durable := range []bool{true, false} {
 		t.Run(fmt.Sprintf("durable=%v", durable), func(t *testing.T) {
-			h := newCluster(t, 2, 2).newest(t)
+			h := newCluster(t, 2, 2).withNewestLevel(t)
 			h.awaitLeaders(t)
 			s := h.nodes[0].open(t)
 			for _, name := range []string{"from", "a", "b"} {
 				s.mustDeclare(t, mq.QueueDeclare{Name: name, Durable: durable})
 			}
 			s.mustChange(t, mq.QueueBind{Queue: "a", Exchange: "amq.direct", RoutingKey: "k"}, mq.QueueBind{Queue: "b", Exchange: "amq.direct", RoutingKey: "k"})
-			s.backlog(t, "from", 30)
+			s.publishBacklog(t, "from", 30)
 			other := h.nodes[1]
-			wantMoved(t, other.moved(t, "from", move.Order{Copy: true, To: browse.Destination{Queue: "a"}}), move.Done, 30, 0)
-			wantMoved(t, other.moved(t, "from", move.Order{Copy: true, To: browse.Destination{Queue: "a"}, Search: "7 "}), move.Done, 3, 0)
-			wantMoved(t, other.moved(t, "from", move.Order{Delete: true, Seqs: []mq.Seq{2, 1, 2}}), move.Done, 2, 0)
-			p := other.moved(t, "from", move.Order{To: browse.Destination{Exchange: "amq.direct", Key: "k"}, Seqs: []mq.Seq{1, 3, 4}})
+			wantMoved(t, other.runMove(t, "from", move.Order{Copy: true, To: browse.Destination{Queue: "a"}}), move.Done, 30, 0)
+			wantMoved(t, other.runMove(t, "from", move.Order{Copy: true, To: browse.Destination{Queue: "a"}, Search: "7 "}), move.Done, 3, 0)
+			wantMoved(t, other.runMove(t, "from", move.Order{Delete: true, Seqs: []mq.Seq{2, 1, 2}}), move.Done, 2, 0)
+			p := other.runMove(t, "from", move.Order{To: browse.Destination{Exchange: "amq.direct", Key: "k"}, Seqs: []mq.Seq{1, 3, 4}})
 			if wantMoved(t, p, move.Done, 2, 0); p.Taken != 1 {
 				t.Errorf("%d were not there any more, want 1", p.Taken)
 			}
@@ -213,25 +213,25 @@ func TestMessagesAreCopiedDeletedAndMovedToExchanges(t *testing.T) {
 	}
 }
 
-func TestAMessageThatAConsumerHasStaysWithIt(t *testing.T) {
-	h := newCluster(t, 2, 1).newest(t)
+func TestMoveSkipsUnacked(t *testing.T) {
+	h := newCluster(t, 2, 1).withNewestLevel(t)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
 	s.mustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true})
-	s.backlog(t, "from", 3)
+	s.publishBacklog(t, "from", 3)
 	d := s.mustGet(t, "from")
-	wantMoved(t, h.nodes[1].moved(t, "from", move.Order{To: browse.Destination{Queue: "to"}}), move.Done, 2, 1)
+	wantMoved(t, h.nodes[1].runMove(t, "from", move.Order{To: browse.Destination{Queue: "to"}}), move.Done, 2, 1)
 	s.settle(t, mq.Ack, d)
 	s.Flush()
 	eventually(t, "an empty queue", func() bool { return s.ready(t, "from") == 0 && s.ready(t, "to") == 2 })
 }
 
-func TestAMoveKeepsToItsRateAndIsCancelled(t *testing.T) {
-	h := newCluster(t, 1, 1).newest(t)
+func TestMoveRateLimitAndCancel(t *testing.T) {
+	h := newCluster(t, 1, 1).withNewestLevel(t)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
 	s.mustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true})
-	s.backlog(t, "from", 1000)
+	s.publishBacklog(t, "from", 1000)
 	m, began := h.nodes[0].Mover(), time.Now()
 	order := move.Order{Queue: h.nodes[0].View().Queue("/", "from"), To: browse.Destination{Queue: "to"}, Rate: 100}
 	number, err := m.Begin(&order)
@@ -245,7 +245,7 @@ func TestAMoveKeepsToItsRateAndIsCancelled(t *testing.T) {
 	if !m.Cancel(number) || m.Cancel(number+1) {
 		t.Error("it cannot be cancelled, or another one can")
 	}
-	p := h.nodes[0].outcome(t, number)
+	p := h.nodes[0].awaitMove(t, number)
 	if to, from := s.ready(t, "to"), s.ready(t, "from"); p.State != move.Cancelled || to+from != 1000 || uint64(to) != p.Moved || from == 0 {
 		t.Errorf("%+v: %d arrived, %d are left", p, to, from)
 	}
@@ -270,33 +270,33 @@ func TestAMoveKeepsToItsRateAndIsCancelled(t *testing.T) {
 	}
 }
 
-func TestMovesWaitForTheLevel(t *testing.T) {
+func TestMoveRequiresFeatureLevel(t *testing.T) {
 	h := buildCluster(t, 2, 1, 0, func(i int, o *Options) {
 		if i == 1 {
 			o.Level = meta.LevelMoves - 1
 		}
 	})
-	h.newest(t)
+	h.withNewestLevel(t)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
 	s.mustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true})
-	s.backlog(t, "from", 2)
-	if p := h.nodes[0].moved(t, "from", move.Order{To: browse.Destination{Queue: "to"}}); p.State != move.Failed || !strings.Contains(p.Reason, "all nodes") {
+	s.publishBacklog(t, "from", 2)
+	if p := h.nodes[0].runMove(t, "from", move.Order{To: browse.Destination{Queue: "to"}}); p.State != move.Failed || !strings.Contains(p.Reason, "all nodes") {
 		t.Errorf("beside a node that cannot read what moves write: %+v", p)
 	}
-	wantMoved(t, h.nodes[0].moved(t, "from", move.Order{Copy: true, To: browse.Destination{Queue: "to"}}), move.Done, 2, 0)
+	wantMoved(t, h.nodes[0].runMove(t, "from", move.Order{Copy: true, To: browse.Destination{Queue: "to"}}), move.Done, 2, 0)
 }
 
 // What is copied can go at any moment. Its queue's dead letters, which go the same way, do not
 // wait for it.
-func TestACopyOfWhatIsPurgedHoldsUpNothing(t *testing.T) {
+func TestCopyOfPurgedMessagesFinishes(t *testing.T) {
 	h := newPagingCluster(t, 2, 1, tinyMemory)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
 	s.mustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true})
 	for range 20 {
-		s.backlog(t, "from", 3000)
-		h.pagedOut(t, 1)
+		s.publishBacklog(t, "from", 3000)
+		h.awaitPageOut(t, 1)
 		number, err := h.nodes[0].Mover().Begin(&move.Order{Queue: h.nodes[0].View().Queue("/", "from"), Copy: true, To: browse.Destination{Queue: "to"}})
 		if err != nil {
 			t.Fatal(err)
@@ -304,7 +304,7 @@ func TestACopyOfWhatIsPurgedHoldsUpNothing(t *testing.T) {
 		before := s.ready(t, "to")
 		eventually(t, "the first copies", func() bool { return s.ready(t, "to") > before })
 		s.mustChange(t, mq.QueuePurge{Name: "from"})
-		if p := h.nodes[0].outcome(t, number); p.State != move.Done {
+		if p := h.nodes[0].awaitMove(t, number); p.State != move.Done {
 			t.Fatalf("%+v", p)
 		}
 	}
@@ -312,11 +312,11 @@ func TestACopyOfWhatIsPurgedHoldsUpNothing(t *testing.T) {
 
 // Names that no message can have are refused before they come into a log, which all replicas
 // would have to read.
-func TestADestinationThatNoMessageCanHaveIsRefused(t *testing.T) {
-	h := newCluster(t, 2, 1).newest(t)
+func TestMoveRejectsOverlongDestination(t *testing.T) {
+	h := newCluster(t, 2, 1).withNewestLevel(t)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
-	s.backlog(t, "from", 1)
+	s.publishBacklog(t, "from", 1)
 	q, long := h.nodes[0].View().Queue("/", "from"), strings.Repeat("x", 2000)
 	for _, to := range []browse.Destination{{Queue: long}, {Exchange: long}, {Exchange: "amq.direct", Key: long}} {
 		for _, copied := range []bool{false, true} {
@@ -331,28 +331,28 @@ func TestADestinationThatNoMessageCanHaveIsRefused(t *testing.T) {
 }
 
 // A copy that may have arrived at a node that has ended is over when all others refuse it.
-func TestACopyThatNobodyTakesEnds(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestRefusedCopyFinishes(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		s := h.nodes[0].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
 		s.mustDeclare(t, mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish")})
 		h.nodes[2].open(t).mustDeclare(t, mq.QueueDeclare{Name: "there"})
 		s.mustChange(t, mq.QueueBind{Queue: "full", Exchange: "amq.fanout"}, mq.QueueBind{Queue: "there", Exchange: "amq.fanout"})
-		s.backlog(t, "from", 1)
-		_, run := h.nodes[2].peers.Incarnation()
+		s.publishBacklog(t, "from", 1)
+		_, incarnation := h.nodes[2].peers.Incarnation()
 		resume := h.nodes[2].pause()
 		number, err := h.nodes[1].Mover().Begin(&move.Order{Queue: h.nodes[1].View().Queue("/", "from"), Copy: true, To: browse.Destination{Exchange: "amq.fanout"}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		h.end(h.nodes[2])
+		h.crash(h.nodes[2])
 		resume()
-		if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: run}); err != nil {
+		if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: incarnation}); err != nil {
 			t.Fatal(err)
 		}
-		p := h.nodes[1].outcome(t, number)
+		p := h.nodes[1].awaitMove(t, number)
 		if p.Stayed != 1 || !strings.Contains(p.Reason, "full") {
 			t.Errorf("%+v", p)
 		}
@@ -360,7 +360,7 @@ func TestACopyThatNobodyTakesEnds(t *testing.T) {
 }
 
 // The message is in one of its two queues, so it waits for room in the other.
-func TestAMoveOfAMessageThatWaitsForRoomEnds(t *testing.T) {
+func TestMoveOfBlockedMessageFinishes(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)
 		s.mustChange(t,
@@ -372,7 +372,7 @@ func TestAMoveOfAMessageThatWaitsForRoomEnds(t *testing.T) {
 		s.publishTo(t, "", "from", "m", -1)
 		for attempt := range 2 {
 			began := time.Now()
-			p := h.nodes[1].moved(t, "from", move.Order{Seqs: []mq.Seq{1}, To: browse.Destination{Exchange: "both"}})
+			p := h.nodes[1].runMove(t, "from", move.Order{Seqs: []mq.Seq{1}, To: browse.Destination{Exchange: "both"}})
 			if took := time.Since(began); p.Stayed != 1 || took > time.Second {
 				t.Errorf("attempt %d took %v, and %d messages stay: %s", attempt, took, p.Stayed, p.Reason)
 			}
@@ -380,23 +380,23 @@ func TestAMoveOfAMessageThatWaitsForRoomEnds(t *testing.T) {
 	})
 }
 
-func TestAMessageThatAMoveLeavesInItsQueueKeepsItsRetryDelay(t *testing.T) {
+func TestFailedMoveKeepsRetryDelay(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, in := h.nodes[0].open(t), newInbox()
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delayed-retry-type", "all", "x-delayed-retry-min", int32(10_000))})
 		s.publishTo(t, "", "q", "m", -1)
 		s.settle(t, mq.Fail, s.mustGet(t, "q"))
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-		wantMoved(t, h.nodes[1].moved(t, "q", move.Order{To: browse.Destination{Queue: "missing"}}), move.Failed, 0, 1)
-		pass(9 * time.Second)
+		wantMoved(t, h.nodes[1].runMove(t, "q", move.Order{To: browse.Destination{Queue: "missing"}}), move.Failed, 0, 1)
+		advanceTime(9 * time.Second)
 		wantDelivered(t, in)
-		pass(2 * time.Second)
+		advanceTime(2 * time.Second)
 		wantDelivered(t, in, "m")
 	})
 }
 
-func TestAQueueIsNotEmptyWhileAMoveMayLeaveAMessageInIt(t *testing.T) {
-	atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+func TestIfEmptyFailsDuringMove(t *testing.T) {
+	atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
 		s.mustDeclare(t, mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish")})
@@ -405,19 +405,19 @@ func TestAQueueIsNotEmptyWhileAMoveMayLeaveAMessageInIt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		pass(100 * time.Millisecond)
+		advanceTime(100 * time.Millisecond)
 		if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "from", IfEmpty: true}); err == nil {
 			t.Fatal("the queue was deleted as empty, with a message that no other queue has")
 		}
-		wantMoved(t, s.node.outcome(t, number), move.Failed, 0, 1)
+		wantMoved(t, s.node.awaitMove(t, number), move.Failed, 0, 1)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "open", Durable: true})
-		wantMoved(t, s.node.moved(t, "from", move.Order{To: browse.Destination{Queue: "open"}}), move.Done, 1, 0)
+		wantMoved(t, s.node.runMove(t, "from", move.Order{To: browse.Destination{Queue: "open"}}), move.Done, 1, 0)
 		s.mustChange(t, mq.QueueDelete{Name: "from", IfEmpty: true})
 	})
 }
 
-func TestRetryingAGroupMovesOnlyItsCountedDeadLetters(t *testing.T) {
-	h := newCluster(t, 3, 2).newest(t)
+func TestRetryMovesOnlyScannedDeadLetters(t *testing.T) {
+	h := newCluster(t, 3, 2).withNewestLevel(t)
 	withDeadLetters(t, h)
 	s := h.nodes[2].open(t)
 	arrived := uint32(0)
@@ -446,12 +446,12 @@ func TestRetryingAGroupMovesOnlyItsCountedDeadLetters(t *testing.T) {
 	}
 	reject("later")
 	retry := move.Order{Origin: true, DeadLetters: &r.Groups[0].DeadLetters}
-	wantMoved(t, h.nodes[1].moved(t, "dead", retry), move.Done, 2, 0)
+	wantMoved(t, h.nodes[1].runMove(t, "dead", retry), move.Done, 2, 0)
 
 	arrived -= 2
 	s.settle(t, mq.Discard, s.mustGet(t, "q")) // the first dies again
 	await()
-	wantMoved(t, h.nodes[1].moved(t, "dead", retry), move.Done, 0, 0)
+	wantMoved(t, h.nodes[1].runMove(t, "dead", retry), move.Done, 0, 0)
 	if left, _ := s.drain(t, "dead"); !slices.Equal(left, []string{"forged", "expired", "later", "first"}) {
 		t.Errorf("the dead-letter queue has %q", left)
 	}

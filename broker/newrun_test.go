@@ -13,8 +13,8 @@ import (
 // after a while, as the node does for itself.
 func (h *testCluster) endIncarnation(t *testing.T, n *testNode, after time.Duration) {
 	t.Helper()
-	_, run := n.Broker.peers.Incarnation()
-	if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: run}); err != nil {
+	_, incarnation := n.Broker.peers.Incarnation()
+	if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: incarnation}); err != nil {
 		t.Fatal(err)
 	}
 	time.AfterFunc(after, func() {
@@ -26,10 +26,10 @@ func (h *testCluster) endIncarnation(t *testing.T, n *testNode, after time.Durat
 
 // What a client asks while its node is without a session is answered in the
 // next one.
-func TestQuestionsOutliveTheirNodesSession(t *testing.T) {
+func TestRequestsSurviveIncarnationChange(t *testing.T) {
 	for _, c := range []struct {
-		name string
-		ask  func(ctx context.Context, s *client) error
+		name    string
+		request func(ctx context.Context, s *client) error
 	}{
 		{"get", func(ctx context.Context, s *client) error {
 			_, ok, err := s.Get(ctx, "q", false)
@@ -44,7 +44,7 @@ func TestQuestionsOutliveTheirNodesSession(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			runSimulated(t, func(t *testing.T) {
 				h := newCluster(t, 2, 1)
 				s := h.nodes[1].open(t)
 				s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -52,7 +52,7 @@ func TestQuestionsOutliveTheirNodesSession(t *testing.T) {
 				h.endIncarnation(t, h.nodes[1], time.Second)
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 				defer cancel()
-				if err := c.ask(ctx, s); err != nil {
+				if err := c.request(ctx, s); err != nil {
 					t.Error(err)
 				}
 			})
@@ -60,23 +60,23 @@ func TestQuestionsOutliveTheirNodesSession(t *testing.T) {
 	}
 }
 
-// startsAgain has a node's connection to a leader end, and come back while the node has no session
+// simulateRestart has a node's connection to a leader end, and come back while the node has no session
 // yet, as after a start. Then it gets one.
-func (h *testCluster) startsAgain(t *testing.T, n, leader *testNode) {
+func (h *testCluster) simulateRestart(t *testing.T, n, leader *testNode) {
 	t.Helper()
-	h.cut(leader, n)
+	h.disconnect(leader, n)
 	n.Broker.peers.Begin(0, 0)
-	h.mend(leader, n)
+	h.reconnect(leader, n)
 	eventually(t, "the node to know its leader", func() bool { _, _, known := n.Leader(1); return known })
 	if err := n.BeginIncarnation(t.Context(), string(n.id), "addr"); err != nil {
 		t.Fatal(err)
 	}
-	n.caughtUp()
-	leader.caughtUp()
+	n.drainInbox()
+	leader.drainInbox()
 }
 
 // What was rejected is on its way to a queue in the memory of a node that hangs.
-func TestWhatLeavesAQueueDoesNotComeBackWhenSomeNodeStarts(t *testing.T) {
+func TestWithdrawnMessageNotRequeuedOnNodeStart(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	h.awaitLeaders(t)
 	h.nodes[2].open(t).mustDeclare(t, mq.QueueDeclare{Name: "dead"})
@@ -87,19 +87,19 @@ func TestWhatLeavesAQueueDoesNotComeBackWhenSomeNodeStarts(t *testing.T) {
 	resume := h.nodes[2].pause()
 	defer resume()
 	s.settle(t, mq.Discard, d)
-	h.startsAgain(t, h.nodes[1], h.nodes[0])
+	h.simulateRestart(t, h.nodes[1], h.nodes[0])
 	if d, ok, err := s.Get(t.Context(), "q", false); ok || err != nil {
 		t.Errorf("it came back as %+v, %v", d, err)
 	}
 }
 
 // A node can lead as soon as it has started, and gets its session a little later.
-func TestDeadLettersKeepTheirOrderWhenTheirLeaderHasNoSessionYet(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestDeadLetterOrderWithoutIncarnation(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 2)
 		h.awaitLeaders(t)
-		h.lead(1, h.nodes[0])
-		h.lead(2, h.nodes[1])
+		h.setLeader(1, h.nodes[0])
+		h.setLeader(2, h.nodes[1])
 		s := h.nodes[1].open(t)
 		h.nodes[0].open(t).mustDeclare(t, mq.QueueDeclare{Name: "short", Durable: true, Args: args("x-message-ttl", int64(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
 		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
@@ -114,7 +114,7 @@ func TestDeadLettersKeepTheirOrderWhenTheirLeaderHasNoSessionYet(t *testing.T) {
 		}
 		s.publishTo(t, "", "short", "second", -1)
 		eventually(t, "both", func() bool { return s.ready(t, "dead") == 2 })
-		if got := s.bodies(t, "dead"); got[0] != "first" {
+		if got := s.getAll(t, "dead"); got[0] != "first" {
 			t.Errorf("got %q", got)
 		}
 	})
@@ -122,16 +122,16 @@ func TestDeadLettersKeepTheirOrderWhenTheirLeaderHasNoSessionYet(t *testing.T) {
 
 // Whatever it got would be given to others when its next session opens, and its clients would
 // not know.
-func TestNothingIsHandedOutToANodeWhoseSessionHasEnded(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestNoDeliveryToEndedIncarnation(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 1)
 		lead, home := h.nodes[0], h.nodes[1]
 		s, in := home.open(t), newInbox()
 		s.mustDeclare(t, durable)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-		h.cut(lead, home)
+		h.disconnect(lead, home)
 		h.endIncarnation(t, home, time.Second)
-		h.mend(lead, home)
+		h.reconnect(lead, home)
 		lead.open(t).publishTo(t, "", "q", "m", -1)
 		<-time.After(500 * time.Millisecond)
 		if got := in.all(); len(got) > 0 {
@@ -141,12 +141,12 @@ func TestNothingIsHandedOutToANodeWhoseSessionHasEnded(t *testing.T) {
 	})
 }
 
-// healed has two of five nodes cut off from the others until their sessions have ended, while one
+// partitionAndHeal has two of five nodes cut off from the others until their sessions have ended, while one
 // leads a queue and the other one consumes from it, and then back. copies is a consumer elsewhere.
-func healed(t *testing.T, q mq.QueueDeclare, back func(h *testCluster, catchUp func())) (h *testCluster, copies *inbox) {
+func partitionAndHeal(t *testing.T, q mq.QueueDeclare, afterHeal func(h *testCluster, catchUp func())) (h *testCluster, copies *inbox) {
 	h = newCluster(t, 5, 1)
 	a, d, e := h.nodes[0], h.nodes[3], h.nodes[4]
-	h.lead(1, d)
+	h.setLeader(1, d)
 	s := e.open(t)
 	in := newInbox()
 	copies = newInbox()
@@ -170,54 +170,54 @@ func healed(t *testing.T, q mq.QueueDeclare, back func(h *testCluster, catchUp f
 	}
 	catchUpD, catchUpE := h.lag(mq.MetadataGroup, d), h.lag(mq.MetadataGroup, e)
 	for _, n := range h.nodes[:3] {
-		h.cut(n, d)
-		h.cut(n, e)
+		h.disconnect(n, d)
+		h.disconnect(n, e)
 	}
 	<-time.After(11 * time.Second)
-	_, runD := d.Broker.peers.Incarnation()
-	_, runE := e.Broker.peers.Incarnation()
-	if _, err := a.Propose(t.Context(), meta.IncarnationEnd{Incarnation: runD}, meta.IncarnationEnd{Incarnation: runE}); err != nil {
+	_, incarnationD := d.Broker.peers.Incarnation()
+	_, incarnationE := e.Broker.peers.Incarnation()
+	if _, err := a.Propose(t.Context(), meta.IncarnationEnd{Incarnation: incarnationD}, meta.IncarnationEnd{Incarnation: incarnationE}); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range h.nodes[:3] {
-		h.mend(n, d)
-		h.mend(n, e)
+		h.reconnect(n, d)
+		h.reconnect(n, e)
 	}
 	for range 3 {
-		d.caughtUp()
-		a.caughtUp()
+		d.drainInbox()
+		a.drainInbox()
 	}
-	back(h, func() { catchUpE(); catchUpD() })
+	afterHeal(h, func() { catchUpE(); catchUpD() })
 	<-time.After(time.Second)
 	return h, copies
 }
 
 // The rest of the cluster has ended the sessions of both, and they have never lost each other.
-func TestWhatClientsOfAMinorityHoldIsTheirsWhenItIsBack(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		_, copies := healed(t, durable, func(_ *testCluster, catchUp func()) { catchUp() })
+func TestMinorityKeepsUnackedAfterHeal(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		_, copies := partitionAndHeal(t, durable, func(_ *testCluster, catchUp func()) { catchUp() })
 		if got := copies.all(); len(got) > 0 {
 			t.Errorf("%q was handed out once more, though its consumer and its leader have never lost each other", got[0].Content.Body())
 		}
 	})
 }
 
-func TestAnAutoDeleteQueueStaysForTheConsumersOfAMinority(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		h, _ := healed(t, mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}, func(_ *testCluster, catchUp func()) { catchUp() })
+func TestAutoDeleteQueueKeptForMinorityConsumer(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		h, _ := partitionAndHeal(t, mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}, func(_ *testCluster, catchUp func()) { catchUp() })
 		if h.nodes[0].View().Queue("/", "q") == nil {
 			t.Error("the queue was deleted with its message, under a consumer that has never lost its leader")
 		}
 	})
 }
 
-func TestANewLeaderWaitsForTheNextSessionOfANode(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		_, copies := healed(t, durable, func(h *testCluster, catchUp func()) {
-			h.lead(1, h.nodes[2])
+func TestNewLeaderWaitsForNextIncarnation(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		_, copies := partitionAndHeal(t, durable, func(h *testCluster, catchUp func()) {
+			h.setLeader(1, h.nodes[2])
 			for range 3 {
 				for _, n := range h.nodes {
-					n.caughtUp()
+					n.drainInbox()
 				}
 			}
 			catchUp()
@@ -229,10 +229,10 @@ func TestANewLeaderWaitsForTheNextSessionOfANode(t *testing.T) {
 }
 
 // A node sends its acks under the session in which it has begun to.
-func TestAnAckThatIsLostWithItsNodeHoldsNothingForEver(t *testing.T) {
-	for _, runs := range []int{1, 2} {
-		t.Run(string(rune('0'+runs)), func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+func TestAckLostWithNodeIsRedelivered(t *testing.T) {
+	for _, incarnations := range []int{1, 2} {
+		t.Run(string(rune('0'+incarnations)), func(t *testing.T) {
+			runSimulated(t, func(t *testing.T) {
 				h := newCluster(t, 3, 1)
 				home, next := h.nodes[1], h.nodes[2]
 				s, in := home.open(t), newInbox()
@@ -240,19 +240,19 @@ func TestAnAckThatIsLostWithItsNodeHoldsNothingForEver(t *testing.T) {
 				s.publishTo(t, "", "q", "m", -1)
 				s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 				eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
-				if runs == 2 {
+				if incarnations == 2 {
 					h.endIncarnation(t, home, 10*time.Millisecond)
 					<-time.After(time.Second)
 				}
-				h.orphan(1)
+				h.removeLeader(1)
 				s.settle(t, mq.Ack, in.all()[0])
 				l := h.groups[1]
 				l.mu.Lock()
 				l.refuse = func() bool { return true }
 				l.mu.Unlock()
-				h.lead(1, next)
+				h.setLeader(1, next)
 				<-time.After(100 * time.Millisecond)
-				h.end(home)
+				h.crash(home)
 				if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
 					t.Fatal(err)
 				}

@@ -109,26 +109,26 @@ func (b *Broker) VHostDepths() map[string]shard.Depth {
 
 // EachChangedQueue tells of the queues led here that something happened to since it last
 // did, and looks at some of them at a time.
-func (b *Broker) EachChangedQueue(atOnce int, tell func(*shard.QueueStats)) {
+func (b *Broker) EachChangedQueue(batchSize int, visit func(*shard.QueueStats)) {
 	for _, s := range b.allShards() {
 		for more := true; more; {
-			some := s.ChangedQueues(atOnce)
-			for i := range some {
-				tell(&some[i])
+			batch := s.ChangedQueues(batchSize)
+			for i := range batch {
+				visit(&batch[i])
 			}
-			more = len(some) == atOnce
+			more = len(batch) == batchSize
 		}
 	}
 }
 
 // EachBusyQueue tells of the queues led here that hold messages or have been used, and
 // looks at some of them at a time.
-func (b *Broker) EachBusyQueue(atOnce int, tell func(*shard.QueueStats)) {
+func (b *Broker) EachBusyQueue(batchSize int, visit func(*shard.QueueStats)) {
 	for _, s := range b.allShards() {
-		for ids := range slices.Chunk(s.Busy(), atOnce) {
-			some := s.QueueStats(ids)
-			for i := range some {
-				tell(&some[i])
+		for ids := range slices.Chunk(s.Busy(), batchSize) {
+			batch := s.QueueStats(ids)
+			for i := range batch {
+				visit(&batch[i])
 			}
 		}
 	}
@@ -136,19 +136,19 @@ func (b *Broker) EachBusyQueue(atOnce int, tell func(*shard.QueueStats)) {
 
 // QueueStats are the figures of those of some queues that this node leads.
 func (b *Broker) QueueStats(ids []mq.QueueID) map[mq.QueueID]shard.QueueStats {
-	v, of := b.View(), map[mq.GroupID][]mq.QueueID{}
+	v, byGroup := b.View(), map[mq.GroupID][]mq.QueueID{}
 	for _, id := range ids {
 		if q := v.QueueByID(id); q != nil {
-			of[q.Group] = append(of[q.Group], id)
+			byGroup[q.Group] = append(byGroup[q.Group], id)
 		}
 	}
 	all := map[mq.QueueID]shard.QueueStats{}
-	for g, some := range of {
+	for g, groupIDs := range byGroup {
 		s := b.Shard(g)
 		if s == nil {
 			continue
 		}
-		for _, q := range s.QueueStats(some) {
+		for _, q := range s.QueueStats(groupIDs) {
 			all[q.ID] = q
 		}
 	}

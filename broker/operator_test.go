@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-func TestTopicPermissionsAreAboutRoutingKeysOfTopicExchanges(t *testing.T) {
+func TestTopicPermissions(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	h.administer(meta.UserAdd{Name: "b.b"})
 	h.administer(meta.PermissionSet{User: "b.b", VHost: "/", Configure: ".*", Write: ".*", Read: ".*"})
@@ -51,19 +51,19 @@ func TestTopicPermissionsAreAboutRoutingKeysOfTopicExchanges(t *testing.T) {
 	}
 }
 
-// forcedOut is a client that notes why its connection was closed.
-type forcedOut struct {
+// closeRecorder is a client that notes why its connection was closed.
+type closeRecorder struct {
 	mu  sync.Mutex
 	why []string
 }
 
-func (f *forcedOut) force(err *mq.Error) {
+func (f *closeRecorder) force(err *mq.Error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.why = append(f.why, err.Error())
 }
 
-func (f *forcedOut) is(want string) func() bool {
+func (f *closeRecorder) is(want string) func() bool {
 	return func() bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -71,15 +71,15 @@ func (f *forcedOut) is(want string) func() bool {
 	}
 }
 
-func TestConnectionsEndWithTheirUserAndVHost(t *testing.T) {
+func TestConnectionsClosedWithUserOrVHost(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	h.administer(meta.VHostPut{Name: "v"})
 	h.administer(meta.UserAdd{Name: "bob"})
 	h.administer(meta.PermissionSet{User: "bob", VHost: "v", Configure: ".*"})
 	h.administer(meta.PermissionSet{User: "bob", VHost: "/"})
 	h.administer(meta.PermissionSet{User: "guest", VHost: "v"})
-	open := func(n int, user, vhost string) *forcedOut {
-		f := &forcedOut{}
+	open := func(n int, user, vhost string) *closeRecorder {
+		f := &closeRecorder{}
 		s, err := h.nodes[n].Open(t.Context(), mq.User{Name: user}, vhost, f.force)
 		if err != nil {
 			t.Fatal(err)
@@ -102,7 +102,7 @@ func TestConnectionsEndWithTheirUserAndVHost(t *testing.T) {
 	wantText(t, err, "NOT_ALLOWED - vhost v not found")
 }
 
-func TestOperatorsChangesAreChecked(t *testing.T) {
+func TestAdministerValidation(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	for _, c := range []struct {
 		op   meta.Op
@@ -125,7 +125,7 @@ func TestOperatorsChangesAreChecked(t *testing.T) {
 	}
 }
 
-func TestOperatorDeletesAQueueThatIsInNobodysUse(t *testing.T) {
+func TestOperatorDeleteQueue(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -147,8 +147,8 @@ func TestOperatorDeletesAQueueThatIsInNobodysUse(t *testing.T) {
 	}
 }
 
-func TestAnOperatorDeclaresInAVHostThatThisNodeHearsOfLater(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestOperatorDeclareWithStaleMetadata(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		late := h.nodes[2]
 		catchUp := h.lag(mq.MetadataGroup, late)
@@ -173,7 +173,7 @@ func wantText(t *testing.T, err error, want string) {
 	}
 }
 
-func TestAProtectedVHostIsNotDeleted(t *testing.T) {
+func TestProtectedVHostNotDeleted(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	o := h.nodes[0].Operator()
 	h.administer(meta.VHostPut{Name: "v", Tags: []string{meta.ProtectedTag}})

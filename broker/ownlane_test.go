@@ -9,15 +9,15 @@ import (
 )
 
 // A node's lane to itself is a queue like any other, and the metadata can overtake it.
-func TestWithoutAckDeliveriesOfTheOwnNodeArriveThoughTheEmptiedQueueIsDeleted(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		h, other, lead := largePair(t, 2)
-		h.lead(1, lead) // not the leader of the metadata
+func TestLocalNoAckDeliveriesSurviveQueueDeletion(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		h, other, lead := newLendingPair(t, 2)
+		h.setLeader(1, lead) // not the leader of the metadata
 		p, in := other.open(t), newInbox()
 		lead.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 		var late [][]byte
 		h.mu.Lock()
-		h.holds = func(from, to mq.NodeID, f []byte) bool {
+		h.holdFrame = func(from, to mq.NodeID, f []byte) bool {
 			slow := from == lead.id && to == lead.id && (f[0] == peer.FrameDeliver || len(late) > 0)
 			if slow {
 				late = append(late, f)
@@ -28,7 +28,7 @@ func TestWithoutAckDeliveriesOfTheOwnNodeArriveThoughTheEmptiedQueueIsDeleted(t 
 		time.AfterFunc(100*time.Millisecond, func() {
 			h.mu.Lock()
 			defer h.mu.Unlock()
-			h.holds = nil
+			h.holdFrame = nil
 			for _, f := range late {
 				lead.put(testFrame{from: lead.id, frame: f})
 			}
@@ -37,7 +37,7 @@ func TestWithoutAckDeliveriesOfTheOwnNodeArriveThoughTheEmptiedQueueIsDeleted(t 
 		if _, err := p.Change(t.Context(), mq.QueueDelete{Name: "q", IfEmpty: true}); err != nil {
 			t.Fatal(err)
 		}
-		pass(time.Second)
+		advanceTime(time.Second)
 		wantDelivered(t, in, "1")
 	})
 }

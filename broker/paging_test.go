@@ -14,9 +14,9 @@ import (
 
 const tinyMemory = 64 << 10
 
-// backlog publishes count messages of some 200 bytes to a queue, and waits
+// publishBacklog publishes count messages of some 200 bytes to a queue, and waits
 // until they are confirmed. The body begins with the message's number.
-func (s *client) backlog(t *testing.T, queue string, count int) {
+func (s *client) publishBacklog(t *testing.T, queue string, count int) {
 	t.Helper()
 	acks := newConfirms()
 	pad := strings.Repeat("x", 200)
@@ -56,8 +56,8 @@ func wantRange(t *testing.T, what string, got []int, first, last int) {
 	}
 }
 
-// pagedOut waits until a queue's messages are on every node's disk.
-func (h *testCluster) pagedOut(t *testing.T, g mq.GroupID) {
+// awaitPageOut waits until a queue's messages are on every node's disk.
+func (h *testCluster) awaitPageOut(t *testing.T, g mq.GroupID) {
 	t.Helper()
 	for _, n := range h.nodes {
 		eventually(t, "bodies to be paged out", func() bool {
@@ -90,8 +90,8 @@ func TestADeepQueueDeliversInOrderFromDisk(t *testing.T) {
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	const count = 10_000
-	s.backlog(t, "q", count)
-	h.pagedOut(t, 1)
+	s.publishBacklog(t, "q", count)
+	h.awaitPageOut(t, 1)
 
 	// Some are taken and go back, the leader changes, and all come in order.
 	in := newInbox()
@@ -102,8 +102,8 @@ func TestADeepQueueDeliversInOrderFromDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.settle(t, mq.Requeue, in.all()...)
-	h.lead(1, h.nodes[1])
-	h.pagedOut(t, 1)
+	h.setLeader(1, h.nodes[1])
+	h.awaitPageOut(t, 1)
 	all := s.takeAll(t, "q", count)
 	wantRange(t, "again", numbers(t, all), 0, count-1)
 	for i := range all {
@@ -114,12 +114,12 @@ func TestADeepQueueDeliversInOrderFromDisk(t *testing.T) {
 	eventually(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
 }
 
-func TestGetAndPurgeReachWhatIsOnDisk(t *testing.T) {
+func TestGetAndPurgePagedMessages(t *testing.T) {
 	h := newPagingCluster(t, 3, 1, tinyMemory)
 	s := h.nodes[2].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	s.backlog(t, "q", 5000)
-	h.pagedOut(t, 1)
+	s.publishBacklog(t, "q", 5000)
+	h.awaitPageOut(t, 1)
 	var got []mq.Delivery
 	for range 5 {
 		got = append(got, s.mustGet(t, "q"))
@@ -141,59 +141,59 @@ func TestGetAndPurgeReachWhatIsOnDisk(t *testing.T) {
 	}
 }
 
-func TestASnapshotHasWhatIsOnDisk(t *testing.T) {
+func TestSnapshotIncludesPagedMessages(t *testing.T) {
 	h := newPagingCluster(t, 3, 1, tinyMemory)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	const count = 10_000
-	s.backlog(t, "q", count)
-	h.pagedOut(t, 1)
+	s.publishBacklog(t, "q", count)
+	h.awaitPageOut(t, 1)
 	h.restore(1, h.nodes[1], h.nodes[2])
-	h.pagedOut(t, 1)
-	h.lead(1, h.nodes[1])
+	h.awaitPageOut(t, 1)
+	h.setLeader(1, h.nodes[1])
 	wantRange(t, "delivered", numbers(t, s.takeAll(t, "q", count)), 0, count-1)
 }
 
-func TestLimitsHoldForWhatIsOnDisk(t *testing.T) {
+func TestLengthLimitsWithPagedMessages(t *testing.T) {
 	for _, a := range []mq.Table{args("x-max-length", int32(100)), args("x-max-length-bytes", int32(100*205))} {
 		h := newPagingCluster(t, 3, 1, tinyMemory)
 		s := h.nodes[1].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "free", Durable: true})
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: a})
-		s.backlog(t, "q", 3000)
-		s.backlog(t, "free", 3000) // drives the others to disk
-		h.pagedOut(t, 1)
-		h.lead(1, h.nodes[2])
-		s.backlog(t, "q", 10)
+		s.publishBacklog(t, "q", 3000)
+		s.publishBacklog(t, "free", 3000) // drives the others to disk
+		h.awaitPageOut(t, 1)
+		h.setLeader(1, h.nodes[2])
+		s.publishBacklog(t, "q", 10)
 		eventually(t, "the limit to be kept", func() bool { n := s.ready(t, "q"); return n >= 97 && n <= 101 })
 	}
 }
 
-func TestALimitInBytesHoldsForAQueueThatHadAConsumerFirst(t *testing.T) {
+func TestByteLimitAfterEarlyConsumer(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-length-bytes", int32(1000))})
 	if err := s.Cancel(t.Context(), s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())); err != nil {
 		t.Fatal(err)
 	}
-	s.backlog(t, "q", 100)
+	s.publishBacklog(t, "q", 100)
 	eventually(t, "the limit to be kept", func() bool { return s.ready(t, "q") == 4 })
 }
 
-func TestWhatIsOnDiskExpiresAndIsDeadLettered(t *testing.T) {
+func TestPagedMessagesExpireAndDeadLetter(t *testing.T) {
 	h := newPagingCluster(t, 3, 2, tinyMemory)
 	h.awaitLeaders(t)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(300), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
 	const count = 2000
-	s.backlog(t, "q", count)
-	h.pagedOut(t, 1)
-	h.lead(1, h.nodes[2])
+	s.publishBacklog(t, "q", count)
+	h.awaitPageOut(t, 1)
+	h.setLeader(1, h.nodes[2])
 	eventually(t, "dead letters", func() bool { return s.ready(t, "dead") == count && s.ready(t, "q") == 0 })
 }
 
-func TestDelayedAndRecentMessagesComeBackFromDisk(t *testing.T) {
+func TestDelayedAndHistoryMessagesReadFromDisk(t *testing.T) {
 	h := newPagingCluster(t, 3, 2, tinyMemory)
 	withDelays(t, h)
 	s := h.nodes[0].open(t)
@@ -205,17 +205,17 @@ func TestDelayedAndRecentMessagesComeBackFromDisk(t *testing.T) {
 	s.publishWith(t, "later", "k", "soon", args(format.DelayHeader, int32(1000)))
 	s.mustDeclare(t, mq.QueueDeclare{Name: "free", Durable: true})
 	s.mustDeclare(t, mq.QueueDeclare{Name: "free2", Durable: true})
-	s.backlog(t, "free", 1000)
-	s.backlog(t, "free2", 1000)
-	h.pagedOut(t, 1)
-	h.lead(1, h.nodes[2])
-	h.lead(2, h.nodes[0])
+	s.publishBacklog(t, "free", 1000)
+	s.publishBacklog(t, "free2", 1000)
+	h.awaitPageOut(t, 1)
+	h.setLeader(1, h.nodes[2])
+	h.setLeader(2, h.nodes[0])
 	h.awaitLeaders(t)
 	eventually(t, "what is due", func() bool { return s.ready(t, "q") == 1 })
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "soon" {
 		t.Errorf("got %q", d.Content.Body())
 	}
-	if waiting := h.waiting(t); len(waiting) != 300 || waiting[7].BodyBytes != 1 || waiting[299].RoutingKey != "k" {
+	if waiting := h.listDelayed(t); len(waiting) != 300 || waiting[7].BodyBytes != 1 || waiting[299].RoutingKey != "k" {
 		t.Errorf("%d messages wait", len(waiting))
 	}
 	s.mustChange(t, mq.QueueDeclare{Name: "new", Durable: true}, mq.QueueBind{Queue: "new", Exchange: "news"})
@@ -223,26 +223,26 @@ func TestDelayedAndRecentMessagesComeBackFromDisk(t *testing.T) {
 	for i := range 300 {
 		want = append(want, strconv.Itoa(i))
 	}
-	if got := s.bodies(t, "new"); !slices.Equal(got, want) {
+	if got := s.getAll(t, "new"); !slices.Equal(got, want) {
 		t.Errorf("a queue bound later has %d messages", len(got))
 	}
 }
 
-func TestADamagedBodyIsNeverDelivered(t *testing.T) {
+func TestCorruptBodyNeverDelivered(t *testing.T) {
 	h := newPagingCluster(t, 3, 1, tinyMemory)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	const count = linkFits
-	s.backlog(t, "q", count)
-	h.pagedOut(t, 1)
+	const count = belowLinkCredit
+	s.publishBacklog(t, "q", count)
+	h.awaitPageOut(t, 1)
 	leader := h.nodes[0]
-	leader.spoil(t, 1)
+	leader.corruptSegments(t, 1)
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 	eventually(t, "the damage to be noticed", func() bool { return leader.Shard(1).Damaged() != nil })
 	before := in.all() // more may come yet
 	wantRange(t, "delivered before", numbers(t, before), 0, len(before)-1)
-	h.lead(1, h.nodes[1]) // what the node does about it
+	h.setLeader(1, h.nodes[1]) // what the node does about it
 	eventually(t, "the rest from a sound replica", func() bool { return len(in.all()) == count })
 	wantRange(t, "delivered", numbers(t, in.all()), 0, count-1)
 }

@@ -16,17 +16,17 @@ import (
 func newPartsCluster(t *testing.T, n, groups int) *testCluster {
 	t.Helper()
 	h := newCluster(t, n, groups)
-	h.told(t)
-	h.raise(t)
+	h.awaitLevels(t)
+	h.raiseLevel(t)
 	for _, n := range h.nodes {
 		eventually(t, "the level", func() bool { return n.View().Level() == meta.LevelNewest })
 	}
 	return h
 }
 
-// letGoOn lets a group commit so many entries; the next one is refused again and
+// refuseAfter lets a group commit so many entries; the next one is refused again and
 // again, which stopped hears of, until goOn is called.
-func (h *testCluster) letGoOn(g mq.GroupID, entries int) (stopped <-chan struct{}, goOn func()) {
+func (h *testCluster) refuseAfter(g mq.GroupID, entries int) (stopped <-chan struct{}, goOn func()) {
 	l, stop := h.groups[g], make(chan struct{})
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -51,7 +51,7 @@ func TestALargeMessageIsWholeThoughTheLeaderChangesInItsMiddle(t *testing.T) {
 	s.mustDeclare(t, durable)
 	const bodyBytes = 15*outbox.PartBytes + 1000 // more than five entries hold, however they are filled
 	for entries := range 5 {
-		stopped, goOn := h.letGoOn(1, entries)
+		stopped, goOn := h.refuseAfter(1, entries)
 		acks, body := newConfirms(), strings.Repeat(string(rune('a'+entries)), bodyBytes)
 		published := make(chan struct{})
 		go func() {
@@ -60,7 +60,7 @@ func TestALargeMessageIsWholeThoughTheLeaderChangesInItsMiddle(t *testing.T) {
 			s.mustPublish(t, "q", "next", acks, 2)
 		}()
 		<-stopped
-		h.lead(1, h.nodes[(entries+1)%2])
+		h.setLeader(1, h.nodes[(entries+1)%2])
 		goOn()
 		<-published
 		eventually(t, "confirms", func() bool { return acks.count() == 2 })
@@ -72,7 +72,7 @@ func TestALargeMessageIsWholeThoughTheLeaderChangesInItsMiddle(t *testing.T) {
 			t.Fatal("another one came next")
 		}
 		s.settle(t, mq.Ack, d, next)
-		h.gone(t, "q")
+		h.awaitEmpty(t, "q")
 	}
 }
 
@@ -83,7 +83,7 @@ func TestALargeMessageKeepsItsPlaceOnItsChannel(t *testing.T) {
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: durable})
 		bodies := []string{"a", strings.Repeat("b", largeBody), "c", strings.Repeat("d", outbox.PartBytes+1), strings.Repeat("e", outbox.PartBytes), "f"}
 		for _, p := range []*client{s, other} { // for one of them, the queue may be elsewhere
-			if got := spell(p.publishAll(t, "", "q", bodies...)); got != "++++++" {
+			if got := outcomeString(p.publishAll(t, "", "q", bodies...)); got != "++++++" {
 				t.Fatalf("durable=%v: %s", durable, got)
 			}
 			for i, want := range bodies {
@@ -97,7 +97,7 @@ func TestALargeMessageKeepsItsPlaceOnItsChannel(t *testing.T) {
 	}
 }
 
-func TestAQueueThatIsFullRefusesALargeMessage(t *testing.T) {
+func TestFullQueueRefusesLargeMessage(t *testing.T) {
 	for _, overflow := range []string{"reject-publish", "reject-publish-dlx"} {
 		h := newPartsCluster(t, 3, 1)
 		s := h.nodes[1].open(t)
@@ -105,7 +105,7 @@ func TestAQueueThatIsFullRefusesALargeMessage(t *testing.T) {
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-overflow", overflow, "x-max-length-bytes", int32(4*outbox.PartBytes),
 			"x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
 		big := strings.Repeat("b", 3*outbox.PartBytes)
-		if got := spell(s.publishAll(t, "", "q", big, big, "c", strings.Repeat("d", outbox.PartBytes-1), "e")); got != "+-++-" {
+		if got := outcomeString(s.publishAll(t, "", "q", big, big, "c", strings.Repeat("d", outbox.PartBytes-1), "e")); got != "+-++-" {
 			t.Fatalf("%s: got %s", overflow, got)
 		}
 		if overflow == "reject-publish-dlx" {
@@ -134,7 +134,7 @@ func TestALargeMessageDiesInParts(t *testing.T) {
 	wantDeath(t, d, "q", address.Rejected, 1)
 }
 
-func TestBelowTheLevelWhatFitsNoFrameIsRefused(t *testing.T) {
+func TestOversizedMessageRefusedBelowFeatureLevel(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)
@@ -158,12 +158,12 @@ func TestBelowTheLevelWhatFitsNoFrameIsRefused(t *testing.T) {
 	}
 }
 
-func TestWhatANodeLeavesBehindWhenItEndsIsDropped(t *testing.T) {
+func TestStagedPartsDroppedAfterNodeCrash(t *testing.T) {
 	h := newPartsCluster(t, 3, 1)
-	end := h.nodes[2]
-	s := end.open(t)
+	home := h.nodes[2]
+	s := home.open(t)
 	s.mustDeclare(t, durable)
-	stopped, goOn := h.letGoOn(1, 1)
+	stopped, goOn := h.refuseAfter(1, 1)
 	ctx, cancel := context.WithCancel(t.Context())
 	published := make(chan struct{})
 	go func() {
@@ -172,8 +172,8 @@ func TestWhatANodeLeavesBehindWhenItEndsIsDropped(t *testing.T) {
 		_, _ = s.Publish(ctx, p) // it fails
 	}()
 	<-stopped
-	run, _ := h.nodes[0].View().Incarnation(end.id)
-	h.end(end)
+	incarnation, _ := h.nodes[0].View().Incarnation(home.id)
+	h.crash(home)
 	cancel()
 	<-published
 	goOn()
@@ -186,7 +186,7 @@ func TestWhatANodeLeavesBehindWhenItEndsIsDropped(t *testing.T) {
 	if n := staged(h.nodes[1]); n != 1 {
 		t.Fatalf("%d messages are in parts", n)
 	}
-	if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: run}); err != nil {
+	if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: incarnation}); err != nil {
 		t.Fatal(err)
 	}
 	h.nodes[0].Sweep()
@@ -197,7 +197,7 @@ func TestWhatANodeLeavesBehindWhenItEndsIsDropped(t *testing.T) {
 
 // A node that was cut off for long has a new run when it is back, and its clients still publish.
 func TestALargeMessageIsWholeThoughItsNodeHasANewRunInItsMiddle(t *testing.T) {
-	bubble(t, func(t *testing.T) { // in real time, the view lease can end during the pause
+	runSimulated(t, func(t *testing.T) { // in real time, the view lease can end during the pause
 		h := newPartsCluster(t, 3, 1)
 		home := h.nodes[2]
 		s, acks := home.open(t), newConfirms()
@@ -210,7 +210,7 @@ func TestALargeMessageIsWholeThoughItsNodeHasANewRunInItsMiddle(t *testing.T) {
 		for i, sweep := range []func(){
 			func() { h.nodes[0].Sweep() },
 			func() { // of a leader that has not heard of the message yet
-				h.lead(1, h.nodes[1])
+				h.setLeader(1, h.nodes[1])
 				h.nodes[1].Sweep()
 			},
 		} {

@@ -21,7 +21,7 @@ func policyOf(pattern string, kv ...any) meta.PolicySet {
 	return meta.PolicySet{Policy: meta.Policy{VHost: "/", Name: "p", Pattern: pattern, ApplyTo: meta.ApplyToAll, Definition: args(kv...)}}
 }
 
-func TestPolicyHoldsForWhatIsInTheQueueAlready(t *testing.T) {
+func TestPolicyAppliesToExistingMessages(t *testing.T) {
 	for _, c := range []struct {
 		name       string
 		definition meta.PolicySet
@@ -39,7 +39,7 @@ func TestPolicyHoldsForWhatIsInTheQueueAlready(t *testing.T) {
 					s.publishTo(t, "", q, strconv.Itoa(i), -1)
 				}
 			}
-			h.lead(1, h.nodes[2]) // has touched neither queue
+			h.setLeader(1, h.nodes[2]) // has touched neither queue
 			h.administer(c.definition)
 			eventually(t, "the rest to go", func() bool { return s.ready(t, "q") == uint32(len(c.want)) })
 			if n := s.ready(t, "other"); n != 10 {
@@ -59,7 +59,7 @@ func TestPolicyHoldsForWhatIsInTheQueueAlready(t *testing.T) {
 	}
 }
 
-func TestLimitInBytesCountsWhatCameBeforeIt(t *testing.T) {
+func TestByteLimitCountsExistingMessages(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -79,7 +79,7 @@ func TestLimitInBytesCountsWhatCameBeforeIt(t *testing.T) {
 	eventually(t, "two more to go", func() bool { return s.ready(t, "q") == 6 })
 }
 
-func TestOperatorsPolicyCapsArguments(t *testing.T) {
+func TestOperatorPolicyCapsArguments(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-length", int32(8))})
@@ -93,7 +93,7 @@ func TestOperatorsPolicyCapsArguments(t *testing.T) {
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-length", int32(8))}) // what was declared counts
 }
 
-func TestPolicySendsDeadLettersAndUnroutableMessages(t *testing.T) {
+func TestPolicyDeadLetterAndAlternateExchange(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	s := h.nodes[2].open(t)
 	for _, q := range []string{"q", "graves", "lost"} {
@@ -114,7 +114,7 @@ func TestPolicySendsDeadLettersAndUnroutableMessages(t *testing.T) {
 	}
 }
 
-func TestPolicysTimeToLiveIsOfMessagesPublishedUnderIt(t *testing.T) {
+func TestPolicyTTLAppliesOnlyToNewMessages(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -132,7 +132,7 @@ func TestPolicysTimeToLiveIsOfMessagesPublishedUnderIt(t *testing.T) {
 	}
 }
 
-func TestPolicyMakesAnUnusedQueueExpireAndNotAUsedOne(t *testing.T) {
+func TestPolicyExpiresOnlyUnusedQueues(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
 	for _, q := range []string{"q1", "q2", "q3", "kept"} {
@@ -157,7 +157,7 @@ func TestPolicyMakesAnUnusedQueueExpireAndNotAUsedOne(t *testing.T) {
 	}
 }
 
-func TestPolicyRefusesPublishesToAFullQueue(t *testing.T) {
+func TestPolicyRejectPublish(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -175,7 +175,7 @@ func TestPolicyRefusesPublishesToAFullQueue(t *testing.T) {
 	}
 }
 
-func TestPolicyLimitsAttemptsAndClearedNoMore(t *testing.T) {
+func TestPolicyDeliveryLimitSetAndCleared(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -195,7 +195,7 @@ func TestPolicyLimitsAttemptsAndClearedNoMore(t *testing.T) {
 
 // A return that was proposed under a policy and is applied when that is gone
 // must not lose the message to a limit of -1.
-func TestReturnUnderAPolicyThatGoesIsNoLoss(t *testing.T) {
+func TestPendingReturnSurvivesPolicyClear(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -215,7 +215,7 @@ func TestReturnUnderAPolicyThatGoesIsNoLoss(t *testing.T) {
 
 // A node that takes over the metadata by a snapshot hears of no entry, and may
 // lead queues meanwhile.
-func TestPolicyThatComesWithASnapshotCounts(t *testing.T) {
+func TestPolicyFromSnapshotApplies(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -236,7 +236,7 @@ func TestPolicyThatComesWithASnapshotCounts(t *testing.T) {
 	eventually(t, "the rest to go", func() bool { return h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID).Ready == 2 })
 }
 
-func TestPoliciesAreCheckedInRabbitMQsWords(t *testing.T) {
+func TestPolicyValidationMessages(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	long := strings.Repeat("x", 4097)
 	plain := func(change func(*meta.Policy)) meta.PolicySet {
@@ -293,8 +293,8 @@ func (s *client) mustDo(t *testing.T, op mq.Op) {
 }
 
 // A policy names a dead-letter exchange that is not there, and is corrected.
-func TestWaitingDeadLettersGoByThePolicyOfNow(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestUnroutableDeadLettersFollowCorrectedPolicy(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 1, 1)
 		s := h.nodes[0].open(t)
 		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueDeclare{Name: "dead", Durable: true})

@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-func TestLiveConsumersAreResized(t *testing.T) {
+func TestResizeLiveConsumer(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)
@@ -36,24 +36,24 @@ func TestLiveConsumersAreResized(t *testing.T) {
 	}
 	s.settle(t, mq.Ack, in.all()[3])
 	eventually(t, "one more", func() bool { return len(in.all()) == 6 })
-	h.lead(1, h.nodes[2]) // it is told the size that holds now
+	h.setLeader(1, h.nodes[2]) // it is told the size that holds now
 	s.settle(t, mq.Ack, in.all()[4])
 	eventually(t, "one more", func() bool { return len(in.all()) == 7 })
 	s.Resize(t.Context(), id, 0, 0)
 	eventually(t, "all", func() bool { return len(in.all()) == 20 })
 }
 
-func TestConsumerResizedWithoutALeaderIsResizedUnderTheNext(t *testing.T) {
+func TestResizeWithoutLeader(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)
 	in := newInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
-	h.orphan(1)
+	h.removeLeader(1)
 	done := make(chan struct{})
 	go func() { s.Resize(t.Context(), id, 4, 0); close(done) }()
 	eventually(t, "the wish", func() bool { return h.nodes[1].consumer(t, id).Prefetch == 4 })
-	h.lead(1, h.nodes[1])
+	h.setLeader(1, h.nodes[1])
 	<-done
 	for range 6 {
 		s.mustPublish(t, "q", "m", nil, 0)
@@ -61,7 +61,7 @@ func TestConsumerResizedWithoutALeaderIsResizedUnderTheNext(t *testing.T) {
 	eventually(t, "deliveries", func() bool { return len(in.all()) == 4 })
 }
 
-func TestResizingGivesNoLinkCredit(t *testing.T) {
+func TestResizeGrantsNoLinkCredit(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s, acks := h.nodes[0].open(t), newConfirms()
 	s.mustDeclare(t, durable)
@@ -76,7 +76,7 @@ func TestResizingGivesNoLinkCredit(t *testing.T) {
 	for i := range 10 {
 		s.Resize(t.Context(), id, uint32(10_000+i), 0)
 	}
-	h.nodes[0].caughtUp()
+	h.nodes[0].drainInbox()
 	if got := len(in.all()); got != dispatch.LinkMessages {
 		t.Errorf("got %d, though its socket took none of %d", got, dispatch.LinkMessages)
 	}

@@ -8,9 +8,9 @@ import (
 	"warren/mq"
 )
 
-// publishAs publishes with a priority, or without one if that is negative, and
+// publishPriority publishes with a priority, or without one if that is negative, and
 // waits for the confirm.
-func (s *client) publishAs(t *testing.T, queue, body string, priority int, ttlMs int64) {
+func (s *client) publishPriority(t *testing.T, queue, body string, priority int, ttlMs int64) {
 	t.Helper()
 	acks := newConfirms()
 	p := &mq.Publish{ExpirationMs: ttlMs, Confirm: acks, Tag: 1}
@@ -54,7 +54,7 @@ func TestHighestPriorityIsTakenFirst(t *testing.T) {
 			c.declare.Name = "q"
 			s.mustDeclare(t, c.declare)
 			for i, priority := range []int{1, -1, 9, 0, 2, 9} {
-				s.publishAs(t, "q", string(rune('a'+i)), priority, -1)
+				s.publishPriority(t, "q", string(rune('a'+i)), priority, -1)
 			}
 			var got []mq.Delivery
 			for range c.want {
@@ -72,12 +72,12 @@ func TestHighestPriorityIsTakenFirst(t *testing.T) {
 	}
 }
 
-func TestRequeuedKeepsItsPriorityAndItsPlace(t *testing.T) {
+func TestRequeueKeepsPriorityAndPosition(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[2].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-priority", int32(5))})
 	for i, priority := range []int{0, 3, 3, 5} {
-		s.publishAs(t, "q", strconv.Itoa(i), priority, -1)
+		s.publishPriority(t, "q", strconv.Itoa(i), priority, -1)
 	}
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 3}, in)
@@ -112,14 +112,14 @@ func TestPrioritiesSurviveLeaderChangesAndSnapshots(t *testing.T) {
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
 	for i, priority := range []int{-1, 9, 0, 5, -1, 9, 31, 4} {
-		s.publishAs(t, "q", strconv.Itoa(i), priority, -1)
+		s.publishPriority(t, "q", strconv.Itoa(i), priority, -1)
 		eventually(t, "a delivery while there is credit", func() bool { return len(in.all()) == min(i+1, 2) })
 	}
 	h.restore(1, h.nodes[1], h.nodes[2])
 	want := "01"
 	for i, rest := range []string{"6", "5", "3", "4", "7", "2"} {
 		leader := h.nodes[(i+1)%3]
-		h.lead(1, leader)
+		h.setLeader(1, leader)
 		s.settle(t, mq.Ack, in.all()[i])
 		want += rest
 		eventually(t, "delivery of "+rest, func() bool { return len(in.all()) == i+3 })
@@ -136,19 +136,19 @@ func TestPrioritiesSurviveLeaderChangesAndSnapshots(t *testing.T) {
 	}
 }
 
-func TestRedeliveredIsToldOfAllThatAPriorityQueueMayHaveHandedOut(t *testing.T) {
+func TestPriorityQueueFlagsRedeliveredAfterFailover(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-priority", int32(5))})
 	for i := range 3 {
-		s.publishAs(t, "q", strconv.Itoa(i), i, -1)
+		s.publishPriority(t, "q", strconv.Itoa(i), i, -1)
 	}
 	other := h.nodes[1].open(t)
 	in := newInbox()
 	other.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 	eventually(t, "a delivery", func() bool { return len(in.all()) == 1 })
-	h.lead(1, h.nodes[2])
-	h.end(h.nodes[1]) // its client is gone with it
+	h.setLeader(1, h.nodes[2])
+	h.crash(h.nodes[1]) // its client is gone with it
 	if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
 		t.Fatal(err)
 	}
@@ -161,26 +161,26 @@ func TestEveryPriorityExpiresAtItsHead(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-priority", int32(5))})
-	s.publishAs(t, "q", "a", 5, -1)
-	s.publishAs(t, "q", "b", 3, 1)
-	s.publishAs(t, "q", "c", 3, 30)
-	s.publishAs(t, "q", "d", -1, 3600_000)
-	s.publishAs(t, "q", "e", 1, 30)
-	h.lead(1, h.nodes[2]) // which has touched nothing
+	s.publishPriority(t, "q", "a", 5, -1)
+	s.publishPriority(t, "q", "b", 3, 1)
+	s.publishPriority(t, "q", "c", 3, 30)
+	s.publishPriority(t, "q", "d", -1, 3600_000)
+	s.publishPriority(t, "q", "e", 1, 30)
+	h.setLeader(1, h.nodes[2]) // which has touched nothing
 	eventually(t, "three expiries", func() bool { return s.ready(t, "q") == 2 })
 	if got := bodies([]mq.Delivery{s.mustGet(t, "q"), s.mustGet(t, "q")}); got != "ad" {
 		t.Errorf("left are %s", got)
 	}
 }
 
-func TestFullPriorityQueueDropsWhatWouldComeNext(t *testing.T) {
+func TestPriorityQueueDropHead(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-priority", int32(5), "x-max-length", int32(2))})
-	s.publishAs(t, "q", "a", 0, -1)
-	s.publishAs(t, "q", "b", 5, -1)
-	s.publishAs(t, "q", "c", 1, -1)
-	s.publishAs(t, "q", "d", 0, -1)
+	s.publishPriority(t, "q", "a", 0, -1)
+	s.publishPriority(t, "q", "b", 5, -1)
+	s.publishPriority(t, "q", "c", 1, -1)
+	s.publishPriority(t, "q", "d", 0, -1)
 	eventually(t, "two to go", func() bool { return h.nodes[0].Shard(1).Stats().Overflowed == 2 })
 	if got := bodies([]mq.Delivery{s.mustGet(t, "q"), s.mustGet(t, "q")}); got != "ad" {
 		t.Errorf("left are %s", got)

@@ -12,14 +12,14 @@ import (
 	"warren/mq"
 )
 
-// unanswered starts a change on the last node, and loses the response once done reports that the change
+// changeWithLostResponse starts a change on the last node, and loses the response once done reports that the change
 // is committed. failOver then crashes the metadata leader, and returns the outcome of the change.
-func (h *testCluster) unanswered(t *testing.T, change func(*testNode) error, done func(*meta.View) bool) (failOver func() error) {
+func (h *testCluster) changeWithLostResponse(t *testing.T, change func(*testNode) error, done func(*meta.View) bool) (failOver func() error) {
 	t.Helper()
 	leader, home := h.nodes[0], h.nodes[2]
 	var lost atomic.Bool
 	h.mu.Lock()
-	h.loses = func(from, to mq.NodeID, f []byte) bool {
+	h.dropFrame = func(from, to mq.NodeID, f []byte) bool {
 		return from == leader.id && to == home.id && f[0] == peer.FrameReply && done(leader.View()) && !lost.Swap(true)
 	}
 	h.mu.Unlock()
@@ -27,15 +27,15 @@ func (h *testCluster) unanswered(t *testing.T, change func(*testNode) error, don
 	go func() { ended <- change(home) }()
 	eventually(t, "the response", lost.Load)
 	return func() error {
-		h.end(leader)
-		h.lead(mq.MetadataGroup, h.nodes[1])
+		h.crash(leader)
+		h.setLeader(mq.MetadataGroup, h.nodes[1])
 		return <-ended
 	}
 }
 
 func anyCall(*fields.Reader) bool { return true }
 
-func administering(t *testing.T, op meta.Op) func(*testNode) error {
+func administerFunc(t *testing.T, op meta.Op) func(*testNode) error {
 	return func(n *testNode) error {
 		_, err := n.Operator().Administer(t.Context(), op)
 		return err
@@ -55,7 +55,7 @@ func (h *testCluster) catchUpBySnapshot(t *testing.T, n *testNode) {
 	delete(l.lags, n.id)
 }
 
-func TestAChangeWhoseResponseIsLostDoesNotUndoALaterOne(t *testing.T) {
+func TestRetriedChangeDoesNotUndoLaterChange(t *testing.T) {
 	binding := meta.Binding{VHost: "/", Source: "amq.headers", Destination: "x", ToExchange: true, Args: args("a", "1", "b", "2")}
 	exchange := meta.ExchangeDeclare{VHost: "/", Name: "x", Type: "fanout", Durable: true}
 	changing := func(op mq.Op) func(*testing.T, *testNode) error {
@@ -69,12 +69,12 @@ func TestAChangeWhoseResponseIsLostDoesNotUndoALaterOne(t *testing.T) {
 		later  meta.Op
 	}{
 		"vhost deleted": {
-			func(t *testing.T, n *testNode) error { return administering(t, meta.VHostDelete{Name: "v"})(n) },
+			func(t *testing.T, n *testNode) error { return administerFunc(t, meta.VHostDelete{Name: "v"})(n) },
 			func(v *meta.View) bool { return v.VHost("v") == nil }, meta.VHostPut{Name: "v"},
 		},
 		"permission granted": {
 			func(t *testing.T, n *testNode) error {
-				return administering(t, meta.PermissionSet{User: "guest", VHost: "v", Read: "^q$"})(n)
+				return administerFunc(t, meta.PermissionSet{User: "guest", VHost: "v", Read: "^q$"})(n)
 			},
 			func(v *meta.View) bool { return v.Permission("guest", "v") != nil }, meta.PermissionClear{User: "guest", VHost: "v"},
 		},
@@ -90,7 +90,7 @@ func TestAChangeWhoseResponseIsLostDoesNotUndoALaterOne(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 				h.mustPropose(t, meta.VHostPut{Name: "v"}, exchange)
-				failOver := h.unanswered(t, func(n *testNode) error { return c.change(t, n) }, c.done)
+				failOver := h.changeWithLostResponse(t, func(n *testNode) error { return c.change(t, n) }, c.done)
 				h.mustPropose(t, c.later)
 				if err := failOver(); err != nil {
 					t.Error(err)
@@ -110,40 +110,40 @@ func (h *testCluster) mustPropose(t *testing.T, ops ...meta.Op) {
 	}
 }
 
-func TestAChangeWhoseResponseIsLostHasItsOwnResult(t *testing.T) {
+func TestRetriedChangeReturnsOriginalResult(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		failOver := h.unanswered(t, administering(t, meta.UserAdd{Name: "ann"}), func(v *meta.View) bool { return v.User("ann") != nil })
+		failOver := h.changeWithLostResponse(t, administerFunc(t, meta.UserAdd{Name: "ann"}), func(v *meta.View) bool { return v.User("ann") != nil })
 		if err := failOver(); err != nil {
 			t.Error(err)
 		}
 	})
 }
 
-func TestAChangeWhoseRequestIsLostIsSentAgain(t *testing.T) {
+func TestLostChangeRequestResent(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		held, ended := h.delayCall(peer.CallPropose, anyCall), make(chan error, 1)
-		go func() { ended <- administering(t, meta.VHostPut{Name: "v"})(h.nodes[2]) }()
+		go func() { ended <- administerFunc(t, meta.VHostPut{Name: "v"})(h.nodes[2]) }()
 		<-held
-		h.end(h.nodes[0])
-		h.lead(mq.MetadataGroup, h.nodes[1])
+		h.crash(h.nodes[0])
+		h.setLeader(mq.MetadataGroup, h.nodes[1])
 		if err := <-ended; err != nil || h.nodes[1].View().VHost("v") == nil {
 			t.Errorf("the vhost was not made: %v", err)
 		}
 	})
 }
 
-func TestAChangeThatASnapshotMayHaveIsNotSentAgain(t *testing.T) {
+func TestChangeNotResentAfterSnapshot(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		h.mustPropose(t, meta.VHostPut{Name: "v"})
 		held, ended := h.delayCall(peer.CallPropose, anyCall), make(chan error, 1)
-		go func() { ended <- administering(t, meta.VHostDelete{Name: "v"})(h.nodes[2]) }()
+		go func() { ended <- administerFunc(t, meta.VHostDelete{Name: "v"})(h.nodes[2]) }()
 		<-held
 		h.lag(mq.MetadataGroup, h.nodes[2])
 		h.mustPropose(t, meta.VHostDelete{Name: "v"}, meta.VHostPut{Name: "v"})
 		h.catchUpBySnapshot(t, h.nodes[2])
-		h.end(h.nodes[0])
-		h.lead(mq.MetadataGroup, h.nodes[1])
-		pass(time.Second)
+		h.crash(h.nodes[0])
+		h.setLeader(mq.MetadataGroup, h.nodes[1])
+		advanceTime(time.Second)
 		wantCode(t, <-ended, mq.InternalError, "the metadata leader did not respond, and it is unknown whether the change was made")
 		if h.nodes[1].View().VHost("v") == nil {
 			t.Error("the vhost that was made later is deleted")

@@ -9,7 +9,7 @@ import (
 
 // A client that is given a message before the purge keeps it, and can requeue it. After the purge it
 // is given none.
-func TestAMessageIsNotBothDeliveredAndPurged(t *testing.T) {
+func TestMessageNotBothDeliveredAndPurged(t *testing.T) {
 	for name, take := range map[string]func(t *testing.T, s *client, in *inbox){
 		"consume": func(t *testing.T, s *client, in *inbox) { s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in) },
 		"get": func(t *testing.T, s *client, in *inbox) {
@@ -21,7 +21,7 @@ func TestAMessageIsNotBothDeliveredAndPurged(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			runSimulated(t, func(t *testing.T) {
 				h := newCluster(t, 3, 1)
 				s, other, in := h.nodes[1].open(t), h.nodes[2].open(t), newInbox()
 				s.mustDeclare(t, durable)

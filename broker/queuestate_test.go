@@ -27,7 +27,7 @@ func statsOf(b *Broker, queue string) *shard.QueueStats {
 	return &st
 }
 
-func TestTheHeadTimestampIsThatOfTheOldestUnsettledMessage(t *testing.T) {
+func TestHeadTimestampIncludesUnacked(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s, b := h.nodes[0].open(t), h.nodes[0].Broker
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -43,16 +43,16 @@ func TestTheHeadTimestampIsThatOfTheOldestUnsettledMessage(t *testing.T) {
 	eventually(t, "no head", func() bool { return statsOf(b, "q").Head == shard.Head{Known: true} })
 }
 
-func TestAHeadOnDiskIsReadOnceAndPagesNothingIn(t *testing.T) {
+func TestHeadOnDiskReadWithoutPageIn(t *testing.T) {
 	h := newPagingCluster(t, 1, 1, tinyMemory)
 	n := h.nodes[0]
 	s := n.open(t)
 	for i, name := range []string{"a", "b", "filler"} {
 		s.mustDeclare(t, mq.QueueDeclare{Name: name, Durable: true})
 		s.publishStamped(t, name, uint64(1000+i))
-		s.backlog(t, name, 3000)
+		s.publishBacklog(t, name, 3000)
 	}
-	h.pagedOut(t, 1)
+	h.awaitPageOut(t, 1)
 	if got := statsOf(n.Broker, "a").Head; got.Known {
 		t.Fatalf("the head is not on disk: %+v", got)
 	}
@@ -65,7 +65,7 @@ func TestAHeadOnDiskIsReadOnceAndPagesNothingIn(t *testing.T) {
 	}
 }
 
-func TestAQueueIsNotIdleSinceBeforeItsLastUse(t *testing.T) {
+func TestIdleSinceNotBeforeLastUse(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s, b := h.nodes[0].open(t), h.nodes[0].Broker
 	sample := func() { b.EachChangedQueue(100, func(*shard.QueueStats) {}) }

@@ -106,15 +106,15 @@ func TestQueueBytes(t *testing.T) {
 
 // What a node has counted of a queue goes with it, also if the node hears of the deletion by a
 // snapshot alone.
-func TestCountsOfADeletedQueueGo(t *testing.T) {
+func TestDeletedQueueCountersDropped(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	old, next := h.nodes[0], h.nodes[1]
-	h.lead(1, old)
+	h.setLeader(1, old)
 	s := h.nodes[2].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	s.backlog(t, "q", 3)
+	s.publishBacklog(t, "q", 3)
 	id := h.nodes[0].View().Queue("/", "q").ID
-	h.lead(1, next)
+	h.setLeader(1, next)
 	if busy := old.Shard(1).Busy(); len(busy) != 1 {
 		t.Fatalf("%v have counts", busy)
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // expiresAtMs is when a queue expires, 0 if its time does not run.
-func (h *testCluster) leaseMs(t *testing.T, name string) (ms int64) {
+func (h *testCluster) expiresAtMs(t *testing.T, name string) (ms int64) {
 	t.Helper()
 	for _, n := range h.nodes {
 		if q := n.View().Queue("/", name); q != nil {
@@ -29,8 +29,8 @@ func (h *testCluster) isGone(name string) bool {
 	return true
 }
 
-func TestQueueThatNobodyUsesIsDeletedEverywhere(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestUnusedQueueExpires(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 2)
 		withDeadLetters(t, h)
 		for _, d := range []mq.QueueDeclare{
@@ -51,13 +51,13 @@ func TestQueueThatNobodyUsesIsDeletedEverywhere(t *testing.T) {
 	})
 }
 
-func TestUseRenewsALease(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestUseRestartsQueueTTL(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 1)
 		s := h.nodes[1].open(t)
 		d := mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(3_600_000))}
 		s.mustDeclare(t, d)
-		eventually(t, "the lease", func() bool { return h.leaseMs(t, "q") > 0 })
+		eventually(t, "the lease", func() bool { return h.expiresAtMs(t, "q") > 0 })
 		for what, use := range map[string]func() error{
 			"get":     func() error { _, _, err := s.Get(t.Context(), "q", true); return err },
 			"declare": func() error { _, err := s.Change(t.Context(), d); return err },
@@ -66,42 +66,42 @@ func TestUseRenewsALease(t *testing.T) {
 				return s.Cancel(t.Context(), s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox()))
 			},
 		} {
-			before := h.leaseMs(t, "q")
+			before := h.expiresAtMs(t, "q")
 			eventually(t, what, func() bool {
 				if err := use(); err != nil {
 					t.Fatal(err)
 				}
-				return h.leaseMs(t, "q") > before
+				return h.expiresAtMs(t, "q") > before
 			})
 		}
-		before := h.leaseMs(t, "q")
+		before := h.expiresAtMs(t, "q")
 		if _, err := s.node.Stat(t.Context(), s.node.View().Queue("/", "q")); err != nil {
 			t.Fatal(err)
 		}
 		acks := newConfirms()
 		s.mustPublish(t, "q", "m", acks, 1)
 		eventually(t, "confirm", func() bool { return acks.count() == 1 })
-		if h.leaseMs(t, "q") != before {
+		if h.expiresAtMs(t, "q") != before {
 			t.Error("looking at a queue, or publishing to it, is no use of it")
 		}
 	})
 }
 
-func TestQueueWithConsumersStays(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestQueueWithConsumersDoesNotExpire(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 1)
 		s, gone := h.nodes[1].open(t), h.nodes[1].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(200))})
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		gone.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-		eventually(t, "the lease to be over", func() bool { return h.leaseMs(t, "q") == 0 })
+		eventually(t, "the lease to be over", func() bool { return h.expiresAtMs(t, "q") == 0 })
 		if h.isGone("q") {
 			t.Fatal("deleted under its consumers")
 		}
 		if err := s.Cancel(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
-		if h.leaseMs(t, "q") != 0 {
+		if h.expiresAtMs(t, "q") != 0 {
 			t.Error("it has one more consumer")
 		}
 		if err := gone.Close(); err != nil {
@@ -111,43 +111,43 @@ func TestQueueWithConsumersStays(t *testing.T) {
 	})
 }
 
-func TestANewLeaderStartsTheLeasesOfQueuesThatItNeverTouched(t *testing.T) {
+func TestNewLeaderStartsQueueTTLOfUntouchedQueues(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(3_600_000))})
 	s.mustDeclare(t, mq.QueueDeclare{Name: "short", Durable: true, Args: args("x-expires", int32(300))})
-	eventually(t, "the lease", func() bool { return h.leaseMs(t, "q") > 0 })
-	before := h.leaseMs(t, "q")
+	eventually(t, "the lease", func() bool { return h.expiresAtMs(t, "q") > 0 })
+	before := h.expiresAtMs(t, "q")
 	now := time.Now().UnixMilli()
 	eventually(t, "a millisecond", func() bool { return time.Now().UnixMilli() > now })
-	h.lead(1, h.nodes[1])
-	eventually(t, "the lease", func() bool { return h.leaseMs(t, "q") > before })
+	h.setLeader(1, h.nodes[1])
+	eventually(t, "the lease", func() bool { return h.expiresAtMs(t, "q") > before })
 	eventually(t, "the short one's end", func() bool { return h.isGone("short") })
 }
 
-func TestQueueStaysForConsumersThatHaveNotResumed(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestQueueTTLWaitsForResumes(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		s := h.nodes[2].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(300))})
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		resume := h.nodes[2].pause()
 		defer resume()
-		h.lead(1, h.nodes[1])
+		h.setLeader(1, h.nodes[1])
 		h.nodes[0].open(t).mustPublish(t, "q", "m", nil, 0) // the leader has to do with the queue
 		first := int64(0)
 		eventually(t, "the lease to be over", func() bool {
 			if first == 0 {
-				first = h.leaseMs(t, "q")
+				first = h.expiresAtMs(t, "q")
 				return false
 			}
-			return h.leaseMs(t, "q") > first
+			return h.expiresAtMs(t, "q") > first
 		})
 		resume()
 		eventually(t, "the consumer", func() bool {
 			return h.nodes[1].Shard(1).Stat(h.nodes[1].View().Queue("/", "q").ID).Consumers == 1
 		})
-		eventually(t, "the lease to be over", func() bool { return h.leaseMs(t, "q") == 0 })
+		eventually(t, "the lease to be over", func() bool { return h.expiresAtMs(t, "q") == 0 })
 		if h.isGone("q") {
 			t.Error("deleted while it had a consumer")
 		}

@@ -11,29 +11,29 @@ import (
 	"warren/mq"
 )
 
-func TestAnExpiresPolicyThatWasClearedDeletesNoQueue(t *testing.T) {
-	atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+func TestClearedExpiresPolicyOnStaleLeader(t *testing.T) {
+	atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		// It never had a consumer, so auto-delete must not take over from the expiry.
-		s, late := h.stock(t, mq.QueueDeclare{AutoDelete: true}), h.nodes[1]
+		s, late := h.declareFilled(t, mq.QueueDeclare{AutoDelete: true}), h.nodes[1]
 		h.administer(policyOf("^q$", "expires", int64(2000)))
 		catchUp := h.lag(mq.MetadataGroup, late)
 		h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
-		h.lead(1, late)
+		h.setLeader(1, late)
 		<-time.After(5 * time.Second)
 		catchUp()
 		<-time.After(5 * time.Second)
-		if h.isGone("q") || s.ready(t, "q") != stocked {
+		if h.isGone("q") || s.ready(t, "q") != filledCount {
 			t.Error("the queue was deleted by a policy that had been cleared")
 		}
 	})
 }
 
-func TestAnExpiryThatIsOvertakenByThePolicysEndDeletesNoQueue(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		h := newCluster(t, 3, 1).newest(t)
+func TestPolicyClearOvertakesQueueExpiry(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1).withNewestLevel(t)
 		h.awaitLeaders(t)
-		h.stock(t, mq.QueueDeclare{})
-		h.lead(1, h.nodes[1])
+		h.declareFilled(t, mq.QueueDeclare{})
+		h.setLeader(1, h.nodes[1])
 		h.administer(policyOf("^q$", "expires", int64(2000)))
 		deliver := <-h.delayCall(peer.CallPropose, func(*fields.Reader) bool { return true })
 		h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
@@ -45,15 +45,15 @@ func TestAnExpiryThatIsOvertakenByThePolicysEndDeletesNoQueue(t *testing.T) {
 	})
 }
 
-func TestAQueueExpiresByElapsedTimeWhateverTheWallClockDoes(t *testing.T) {
+func TestQueueTTLIgnoresWallClockJumps(t *testing.T) {
 	for _, jump := range []time.Duration{time.Hour, -time.Hour} {
-		bubble(t, func(t *testing.T) {
+		runSimulated(t, func(t *testing.T) {
 			var offsetMs atomic.Int64
 			h := buildCluster(t, 3, 1, 0, func(_ int, o *Options) {
 				o.NowMs = func() int64 { return time.Now().UnixMilli() + offsetMs.Load() }
 			})
 			h.awaitLeaders(t)
-			s := h.stock(t, mq.QueueDeclare{Args: args("x-expires", int32(60_000))})
+			s := h.declareFilled(t, mq.QueueDeclare{Args: args("x-expires", int32(60_000))})
 			s.mustDeclare(t, mq.QueueDeclare{Name: "ttl", Durable: true, Args: args("x-message-ttl", int32(1000))})
 			s.publishTo(t, "", "ttl", "m", -1) // the leader looks at the clock when it expires
 			offsetMs.Store(jump.Milliseconds())

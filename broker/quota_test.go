@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-func (h *testCluster) limit(t *testing.T, setting, value string) {
+func (h *testCluster) setLimit(t *testing.T, setting, value string) {
 	t.Helper()
 	if _, err := h.nodes[0].Operator().Administer(t.Context(), meta.SettingPut{Name: setting, Value: value}); err != nil {
 		t.Fatal(err)
@@ -27,7 +27,7 @@ func TestConnectionsAreLimitedOverAllNodes(t *testing.T) {
 		{meta.UserLimits("guest"), "connection refused for user 'guest': user connection limit (2) is reached"},
 	} {
 		h := newCluster(t, 3, 1)
-		h.limit(t, c.setting, `{"max-connections":2}`)
+		h.setLimit(t, c.setting, `{"max-connections":2}`)
 		first, second := h.nodes[0].open(t), h.nodes[1].open(t)
 		_, err := h.nodes[2].Open(t.Context(), mq.User{Name: "guest"}, "/", func(*mq.Error) {})
 		wantError(t, err, mq.NotAllowed, c.text)
@@ -35,7 +35,7 @@ func TestConnectionsAreLimitedOverAllNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		h.nodes[2].open(t)
-		h.limit(t, c.setting, `{"max-connections":-1}`)
+		h.setLimit(t, c.setting, `{"max-connections":-1}`)
 		h.nodes[2].open(t)
 		_ = second
 	}
@@ -43,7 +43,7 @@ func TestConnectionsAreLimitedOverAllNodes(t *testing.T) {
 
 func TestChannelsOfAUserAreLimitedOverAllNodes(t *testing.T) {
 	h := newCluster(t, 2, 1)
-	h.limit(t, meta.UserLimits("guest"), `{"max-channels":2}`)
+	h.setLimit(t, meta.UserLimits("guest"), `{"max-channels":2}`)
 	a, b := h.nodes[0].open(t), h.nodes[1].open(t)
 	for _, s := range []*client{a, b} {
 		if err := s.OpenChannel(t.Context()); err != nil {
@@ -59,7 +59,7 @@ func TestChannelsOfAUserAreLimitedOverAllNodes(t *testing.T) {
 
 func TestQueuesOfAVHostAreLimited(t *testing.T) {
 	h := newCluster(t, 2, 1)
-	h.limit(t, meta.VHostLimits("/"), `{"max-queues":1}`)
+	h.setLimit(t, meta.VHostLimits("/"), `{"max-queues":1}`)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)
 	s.mustDeclare(t, durable) // is there already
@@ -67,7 +67,7 @@ func TestQueuesOfAVHostAreLimited(t *testing.T) {
 	wantError(t, err, mq.PreconditionFailed, "cannot declare queue 'another': queue limit in vhost '/' (1) is reached")
 }
 
-func TestLimitsGoWithWhatTheyLimit(t *testing.T) {
+func TestLimitsDeletedWithVHostOrUser(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	n := h.nodes[0]
 	for _, op := range []meta.Op{
@@ -91,7 +91,7 @@ func TestLimitsGoWithWhatTheyLimit(t *testing.T) {
 	}
 }
 
-func TestConnectionsAndChannelsOfANodeAreLimited(t *testing.T) {
+func TestNodeConnectionAndChannelLimits(t *testing.T) {
 	h := buildCluster(t, 2, 1, 0, func(i int, o *Options) {
 		if i == 0 {
 			o.Rules.ConnectionMax, o.Rules.ChannelMax = 1, 2

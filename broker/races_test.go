@@ -17,7 +17,7 @@ import (
 
 // What is here happens between two lines of code elsewhere.
 
-func TestAutoDeleteQueueStaysForConsumersThatHaveNotResumed(t *testing.T) {
+func TestAutoDeleteWaitsForResumes(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	a, b := h.nodes[1].open(t), h.nodes[2].open(t)
 	a.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true})
@@ -25,7 +25,7 @@ func TestAutoDeleteQueueStaysForConsumersThatHaveNotResumed(t *testing.T) {
 	b.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	resume := h.nodes[2].pause()
 	defer resume()
-	h.lead(1, h.nodes[0])
+	h.setLeader(1, h.nodes[0])
 	s := h.nodes[0].Shard(1)
 	eventually(t, "the first node's resume", func() bool {
 		return slices.Contains(s.Status(0).Resumed, "node2")
@@ -53,30 +53,30 @@ func TestAutoDeleteQueueStaysForConsumersThatHaveNotResumed(t *testing.T) {
 	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
 }
 
-func TestAutoDeleteQueueGoesThoughItsLeaderChangesMeanwhile(t *testing.T) {
+func TestAutoDeleteAcrossLeaderChange(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true})
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-	h.orphan(1)
+	h.removeLeader(1)
 	done := make(chan error, 1)
 	go func() { done <- s.Cancel(t.Context(), id) }()
 	eventually(t, "the cancel", func() bool { return h.nodes[1].consumer(t, id) == nil })
-	h.lead(1, h.nodes[2]) // which is never told of the consumer
+	h.setLeader(1, h.nodes[2]) // which is never told of the consumer
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
 }
 
-func TestLeaderAsksANodeForItsConsumersOnceInATerm(t *testing.T) {
+func TestLeaderAnnouncedOncePerTerm(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	lead, home := h.nodes[0], h.nodes[1]
 	s := home.open(t)
 	s.mustDeclare(t, durable)
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-	h.cut(lead, home)
+	h.disconnect(lead, home)
 	acks := newConfirms()
 	lead.open(t).mustPublish(t, "q", "m", acks, 1)
 	eventually(t, "confirm", func() bool { return acks.count() == 1 })
@@ -89,23 +89,23 @@ func TestLeaderAsksANodeForItsConsumersOnceInATerm(t *testing.T) {
 	}
 	// The connection is up and its PeerUp on the way when the leader begins.
 	held := home.pause()
-	h.lead(1, lead)
-	lead.caughtUp()
-	lead.caughtUp() // its own resume
+	h.setLeader(1, lead)
+	lead.drainInbox()
+	lead.drainInbox() // its own resume
 	resume := lead.pause()
 	lead.PeerUp(home.id)
 	held()
-	home.caughtUp()
+	home.drainInbox()
 	resume()
 	eventually(t, "delivery", func() bool { return len(in.all()) > 0 })
-	lead.caughtUp()
-	home.caughtUp()
+	lead.drainInbox()
+	home.drainInbox()
 	if got := in.all(); len(got) != 1 {
 		t.Fatalf("handed out %d times", len(got))
 	}
 }
 
-func TestClosedConnectionHasAckedWhatItAcked(t *testing.T) {
+func TestAckBeforeCloseCounts(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	con, other := h.nodes[1].open(t), h.nodes[0].open(t)
 	con.mustDeclare(t, durable)
@@ -130,7 +130,7 @@ func TestClosedConnectionHasAckedWhatItAcked(t *testing.T) {
 		t.Fatal(err)
 	}
 	release()
-	h.nodes[0].caughtUp()
+	h.nodes[0].drainInbox()
 	eventually(t, "settlement", func() bool {
 		return h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID) == peer.QueueStat{Consumers: 1}
 	})
@@ -139,7 +139,7 @@ func TestClosedConnectionHasAckedWhatItAcked(t *testing.T) {
 	}
 }
 
-func TestGetThatIsGivenUpDisturbsNobody(t *testing.T) {
+func TestCancelledGetDoesNotAffectConsumers(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)
@@ -154,7 +154,7 @@ func TestGetThatIsGivenUpDisturbsNobody(t *testing.T) {
 	resume := h.nodes[1].pause()
 	defer resume()
 	h.nodes[0].open(t).mustPublish(t, "q", "m", nil, 0) // on its way, and not there
-	h.nodes[0].caughtUp()
+	h.nodes[0].drainInbox()
 	send()
 	got := h.nodes[0].View().Queue("/", "got").ID
 	eventually(t, "the message to be taken", func() bool { return h.nodes[0].Shard(1).Stat(got).Unacked == 1 })
@@ -162,17 +162,17 @@ func TestGetThatIsGivenUpDisturbsNobody(t *testing.T) {
 	if err := <-failed; err == nil {
 		t.Fatal("got it")
 	}
-	h.nodes[0].caughtUp()
+	h.nodes[0].drainInbox()
 	resume()
 	eventually(t, "the message to be back", func() bool { return h.nodes[0].Shard(1).Stat(got).Ready == 1 })
 	eventually(t, "delivery", func() bool { return len(in.all()) > 0 })
-	h.nodes[1].caughtUp()
+	h.nodes[1].drainInbox()
 	if n := len(in.all()); n != 1 {
 		t.Fatalf("another consumer got its message %d times", n)
 	}
 }
 
-func TestRefusedProposalsPileNothingUp(t *testing.T) {
+func TestFailedProposalsDoNotAccumulate(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)
@@ -202,7 +202,7 @@ func TestRefusedProposalsPileNothingUp(t *testing.T) {
 	}
 }
 
-func TestLongSessionForgetsItsDeletedQueues(t *testing.T) {
+func TestSessionReleasesDeletedQueues(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	for i := range 20 {
@@ -223,19 +223,19 @@ func TestLongSessionForgetsItsDeletedQueues(t *testing.T) {
 	}
 }
 
-func TestConsumerFindsTheQueueThatIsDeclaredAgainWhileItAttaches(t *testing.T) {
+func TestConsumeRetriesOnRedeclaredQueue(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	lead, home := h.nodes[0], h.nodes[1]
 	s, other := home.open(t), lead.open(t)
 	other.mustDeclare(t, durable)
-	asked := make(chan []byte, 1)
+	held := make(chan []byte, 1)
 	h.mu.Lock()
-	h.holds = func(from, _ mq.NodeID, f []byte) bool {
+	h.holdFrame = func(from, _ mq.NodeID, f []byte) bool {
 		if from != home.id || !isCall(f, peer.CallAttach) {
 			return false
 		}
-		asked <- f
-		h.holds = nil // mu is held
+		held <- f
+		h.holdFrame = nil // mu is held
 		return true
 	}
 	h.mu.Unlock()
@@ -244,20 +244,20 @@ func TestConsumerFindsTheQueueThatIsDeclaredAgainWhileItAttaches(t *testing.T) {
 		_, err := s.Consume(t.Context(), mq.ConsumeSpec{Queue: "q"}, in)
 		consuming <- err
 	}()
-	question := <-asked
+	request := <-held
 	if _, err := other.Change(t.Context(), mq.QueueDelete{Name: "q"}); err != nil {
 		t.Fatal(err)
 	}
 	other.mustDeclare(t, durable)
-	home.Send(lead.id, question)
+	home.Send(lead.id, request)
 	if err := <-consuming; err != nil {
 		t.Fatal(err)
 	}
 	in.mu.Lock()
-	told := in.cancelled
+	cancelled := in.cancelled
 	in.mu.Unlock()
-	if told != nil {
-		t.Fatalf("it consumes, and was told of the end of the queue before: %v", told)
+	if cancelled != nil {
+		t.Fatalf("it consumes, and was told of the end of the queue before: %v", cancelled)
 	}
 	other.mustPublish(t, "q", "m", nil, 0)
 	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
@@ -281,8 +281,8 @@ func isCall(frame []byte, kind byte) bool {
 	return p.Byte() == kind
 }
 
-func TestExclusiveQueueOutlivesItsConnectionForAWhileAtMost(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestSweepDeletesOrphanedExclusiveQueue(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 1, 1)
 		s, kept := h.nodes[0].open(t), h.nodes[0].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Exclusive: true})
@@ -304,10 +304,10 @@ func TestExclusiveQueueOutlivesItsConnectionForAWhileAtMost(t *testing.T) {
 	})
 }
 
-func TestRejectionsThatCannotArriveHoldUpTheirQueue(t *testing.T) {
+func TestPendingDeadLettersThrottleQueue(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h)
-	h.orphan(2)
+	h.removeLeader(2)
 	s := h.nodes[0].open(t)
 	in, acks := newInbox(), newConfirms()
 	const n = shard.WithdrawnMax + 1000
@@ -328,20 +328,20 @@ func TestRejectionsThatCannotArriveHoldUpTheirQueue(t *testing.T) {
 	}
 	eventually(t, "rejections", reject)
 	for range 50 {
-		h.nodes[0].caughtUp()
+		h.nodes[0].drainInbox()
 		reject()
 	}
 	replica := h.nodes[0].Shard(h.nodes[0].View().Queue("/", "q").Group)
-	h.nodes[0].caughtUp()
+	h.nodes[0].drainInbox()
 	withdrawn := replica.Status(h.nodes[0].View().Queue("/", "q").ID).Withdrawn
 	if withdrawn > shard.WithdrawnMax+100 {
 		t.Errorf("%d are on their way out, the bound is %d", withdrawn, shard.WithdrawnMax)
 	}
-	h.lead(2, h.nodes[2])
+	h.setLeader(2, h.nodes[2])
 	eventually(t, "the rest", func() bool { reject(); return done == n })
 }
 
-func TestNoDeclareHearsThatItsQueueIsNotThere(t *testing.T) {
+func TestConcurrentDeclareAndDelete(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	var clients sync.WaitGroup
 	for i := range 6 {
@@ -365,8 +365,8 @@ func TestNoDeclareHearsThatItsQueueIsNotThere(t *testing.T) {
 	clients.Wait()
 }
 
-func TestAutoDeleteQueueGoesOnceTheMetadataHaveALeader(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestAutoDeleteRetriedAfterMetadataElection(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		s := h.nodes[1].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true})
@@ -377,28 +377,28 @@ func TestAutoDeleteQueueGoesOnceTheMetadataHaveALeader(t *testing.T) {
 		l.mu.Unlock()
 		h.nodes[0].Metadata().Follow()
 		_ = s.Cancel(t.Context(), id) // which waits for them in vain
-		h.lead(mq.MetadataGroup, h.nodes[2])
+		h.setLeader(mq.MetadataGroup, h.nodes[2])
 		eventually(t, "the queue to go", func() bool { return h.nodes[2].View().Queue("/", "q") == nil })
 	})
 }
 
-func TestOnlyAnActiveDeclareEndsTheRetriesOfAnAutoDeletion(t *testing.T) {
+func TestOnlyActiveDeclareCancelsAutoDeleteRetry(t *testing.T) {
 	for name, passive := range map[string]bool{"active": false, "passive": true} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 				s, d := h.nodes[1].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 				s.mustDeclare(t, d)
 				id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-				h.lead(mq.MetadataGroup, h.nodes[2])
-				pass(time.Second)
-				h.nodes[0].unleased.Store(true) // the queue's leader cannot confirm the deletion
+				h.setLeader(mq.MetadataGroup, h.nodes[2])
+				advanceTime(time.Second)
+				h.nodes[0].noLease.Store(true) // the queue's leader cannot confirm the deletion
 				if err := s.Cancel(t.Context(), id); err != nil {
 					t.Fatal(err)
 				}
-				h.nodes[0].unleased.Store(false)
+				h.nodes[0].noLease.Store(false)
 				d.Passive = passive
 				s.mustDeclare(t, d)
-				pass(time.Minute)
+				advanceTime(time.Minute)
 				if gone := h.nodes[2].View().Queue("/", "q") == nil; gone != passive {
 					t.Errorf("queue deleted: %t, want %t", gone, passive)
 				}
@@ -407,21 +407,21 @@ func TestOnlyAnActiveDeclareEndsTheRetriesOfAnAutoDeletion(t *testing.T) {
 	}
 }
 
-func TestADeclareEndsAnAutoDeletionThatWaitsForASilentNode(t *testing.T) {
+func TestDeclareCancelsAutoDeleteAwaitingResume(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, d := h.nodes[0].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 		s.mustDeclare(t, d)
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-		h.cut(h.nodes[1], h.nodes[2])
-		h.lead(1, h.nodes[1]) // it does not know whether the third node has consumers
-		pass(5 * time.Second)
+		h.disconnect(h.nodes[1], h.nodes[2])
+		h.setLeader(1, h.nodes[1]) // it does not know whether the third node has consumers
+		advanceTime(5 * time.Second)
 		if err := s.Cancel(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
 		s.mustDeclare(t, d)
 		s.publishTo(t, "", "q", "confirmed", -1)
-		h.mend(h.nodes[1], h.nodes[2])
-		pass(time.Minute)
+		h.reconnect(h.nodes[1], h.nodes[2])
+		advanceTime(time.Minute)
 		if h.nodes[0].View().Queue("/", "q") == nil {
 			t.Error("the queue was deleted after it was declared again")
 		}
@@ -429,22 +429,22 @@ func TestADeclareEndsAnAutoDeletionThatWaitsForASilentNode(t *testing.T) {
 }
 
 // The client has ended its consumer, and another declares the queue before a leader hears of that end.
-func TestADeclareEndsAnAutoDeletionWhoseCauseArrivesLate(t *testing.T) {
+func TestDeclareCancelsAutoDeleteFromLateDetach(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, former, d := h.nodes[0].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 		s.mustDeclare(t, d)
 		former.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-		h.cut(h.nodes[0], h.nodes[2])
+		h.disconnect(h.nodes[0], h.nodes[2])
 		_ = former.Close() // gives up, and goes on in the background
 		held := h.delayCall(peer.CallDetach, func(*fields.Reader) bool { return true })
-		h.mend(h.nodes[0], h.nodes[2])
+		h.reconnect(h.nodes[0], h.nodes[2])
 		detach := <-held
 		if r, err := s.Change(t.Context(), d); err != nil || r.Consumers != 0 {
 			t.Fatalf("the queue has %d consumers: %v", r.Consumers, err)
 		}
 		s.publishTo(t, "", "q", "confirmed", -1)
 		detach()
-		pass(time.Minute)
+		advanceTime(time.Minute)
 		if h.nodes[0].View().Queue("/", "q") == nil {
 			t.Fatal("the queue was deleted after it was declared again")
 		}
@@ -457,25 +457,25 @@ func TestADeclareEndsAnAutoDeletionWhoseCauseArrivesLate(t *testing.T) {
 }
 
 // The leader that hears of the consumer's end cannot know that its predecessor has taken a declare.
-func TestALateEndOfAConsumerDeletesAQueueOnlyUnderALeaderThatKnewIt(t *testing.T) {
+func TestLateDetachAutoDeletesOnlyUnderSameLeader(t *testing.T) {
 	for _, failover := range []bool{false, true} {
 		atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 			s, former, d := h.nodes[0].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 			s.mustDeclare(t, d)
 			former.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-			h.cut(h.nodes[0], h.nodes[2])
+			h.disconnect(h.nodes[0], h.nodes[2])
 			_ = former.Close() // gives up, and goes on in the background
 			held := h.delayCall(peer.CallDetach, func(*fields.Reader) bool { return true })
-			h.mend(h.nodes[0], h.nodes[2])
+			h.reconnect(h.nodes[0], h.nodes[2])
 			<-held // it is lost, and repeated
 			if failover {
 				if r, err := s.Change(t.Context(), d); err != nil || r.Consumers != 0 {
 					t.Fatalf("the queue has %d consumers: %v", r.Consumers, err)
 				}
 				s.publishTo(t, "", "q", "confirmed", -1)
-				h.lead(1, h.nodes[1])
+				h.setLeader(1, h.nodes[1])
 			}
-			pass(time.Minute)
+			advanceTime(time.Minute)
 			if exists := h.nodes[0].View().Queue("/", "q") != nil; exists != failover {
 				t.Errorf("declared again before a failover: %v, exists: %v", failover, exists)
 			}

@@ -9,7 +9,7 @@ import (
 )
 
 // A consumer resumes late, and waits for an exclusive one that has come meanwhile.
-func TestAWaitingConsumerKeepsTheCreditThatItGetsMeanwhile(t *testing.T) {
+func TestRefusedConsumerKeepsCredit(t *testing.T) {
 	for name, c := range map[string]struct {
 		links  int
 		before func(t *testing.T, s *client, id mq.ConsumerID)
@@ -26,45 +26,45 @@ func TestAWaitingConsumerKeepsTheCreditThatItGetsMeanwhile(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			tuned(t, tuning.Limits{LinkMessages: c.links}, func(t *testing.T, h *testCluster) {
+			withLimits(t, tuning.Limits{LinkMessages: c.links}, func(t *testing.T, h *testCluster) {
 				p, s, in := h.nodes[0].open(t), h.nodes[2].open(t), newInbox()
 				p.mustDeclare(t, durable)
 				id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 				p.publishTo(t, "", "q", "1", -1)
 				wantDelivered(t, in, "1")
 				c.before(t, s, id)
-				h.cut(h.nodes[1], h.nodes[2])
-				h.lead(1, h.nodes[1])
+				h.disconnect(h.nodes[1], h.nodes[2])
+				h.setLeader(1, h.nodes[1])
 				exclusive := p.mustConsume(t, mq.ConsumeSpec{Queue: "q", Exclusive: true, Credit: mq.NoCredit}, newInbox())
-				h.mend(h.nodes[1], h.nodes[2])
-				pass(time.Second)
+				h.reconnect(h.nodes[1], h.nodes[2])
+				advanceTime(time.Second)
 				c.credit(t, s, id)
-				pass(time.Second)
-				p.cancelling(t, exclusive)()
+				advanceTime(time.Second)
+				p.cancelAsync(t, exclusive)()
 				p.publishTo(t, "", "q", "2", -1)
-				pass(time.Second)
+				advanceTime(time.Second)
 				wantDelivered(t, in, "1", "2")
 			})
 		})
 	}
 }
 
-func TestAWaitingConsumerWhoseLinkIsDownKeepsAnAutoDeleteQueue(t *testing.T) {
+func TestDisconnectedRefusedConsumerPreventsAutoDelete(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		p, s, in := h.nodes[0].open(t), h.nodes[2].open(t), newInbox()
 		p.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true})
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-		h.cut(h.nodes[1], h.nodes[2])
-		h.lead(1, h.nodes[1])
+		h.disconnect(h.nodes[1], h.nodes[2])
+		h.setLeader(1, h.nodes[1])
 		exclusive := p.mustConsume(t, mq.ConsumeSpec{Queue: "q", Exclusive: true, Credit: mq.NoCredit}, newInbox())
 		p.publishTo(t, "", "q", "1", -1)
-		h.mend(h.nodes[1], h.nodes[2])
-		pass(time.Second)
-		h.cut(h.nodes[1], h.nodes[2])
-		p.cancelling(t, exclusive)()
-		pass(time.Second)
-		h.mend(h.nodes[1], h.nodes[2])
-		pass(time.Second)
+		h.reconnect(h.nodes[1], h.nodes[2])
+		advanceTime(time.Second)
+		h.disconnect(h.nodes[1], h.nodes[2])
+		p.cancelAsync(t, exclusive)()
+		advanceTime(time.Second)
+		h.reconnect(h.nodes[1], h.nodes[2])
+		advanceTime(time.Second)
 		wantDelivered(t, in, "1")
 	})
 }

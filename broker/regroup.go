@@ -10,11 +10,11 @@ import (
 	"warren/mq"
 )
 
-// regroupHost is what a Regrouper asks of its node.
-type regroupHost struct{ *Broker }
+// relocateHost is what a Regrouper asks of its node.
+type relocateHost struct{ *Broker }
 
 // Leads implements relocate.Host.
-func (h regroupHost) Leads(g mq.GroupID) relocate.Shard {
+func (h relocateHost) Leads(g mq.GroupID) relocate.Shard {
 	if s := h.Shard(g); s != nil && s.Leads() {
 		return s
 	}
@@ -33,4 +33,4 @@ func (b *Broker) Regroup(ctx context.Context, q *meta.Queue, to mq.GroupID) erro
 
 // EndAbandoned says that queues stay that were on their way to another group when the node that
 // took them there ended. Call it every second or so.
-func (b *Broker) EndAbandoned(ctx context.Context) error { return b.regrouper.EndAbandoned(ctx) }
+func (b *Broker) EndAbandoned(ctx context.Context) error { return b.relocator.EndAbandoned(ctx) }

@@ -18,8 +18,8 @@ import (
 	"warren/mq"
 )
 
-// regroupCluster is a cluster whose nodes know how queues go to other groups.
-func regroupCluster(t *testing.T, n, groups int) *testCluster {
+// newRelocationCluster is a cluster whose nodes know how queues go to other groups.
+func newRelocationCluster(t *testing.T, n, groups int) *testCluster {
 	t.Helper()
 	h := newPagingCluster(t, n, groups, 1<<20)
 	if _, err := h.nodes[0].Propose(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: fmt.Sprint(meta.LevelNewest)}); err != nil {
@@ -28,8 +28,8 @@ func regroupCluster(t *testing.T, n, groups int) *testCluster {
 	return h
 }
 
-// often is how often something is done: less where time is short.
-func often(n int) int {
+// iterations is how often something is done: less where time is short.
+func iterations(n int) int {
 	if testing.Short() {
 		return n / 4
 	}
@@ -41,16 +41,16 @@ func (h *testCluster) group(queue string) mq.GroupID {
 	return h.nodes[0].View().Queue("/", queue).Group
 }
 
-// regroup takes a queue to a group, asked at some node.
-func (h *testCluster) regroup(t *testing.T, at *testNode, queue string, to mq.GroupID) error {
+// relocateQueue takes a queue to a group, asked at some node.
+func (h *testCluster) relocateQueue(t *testing.T, at *testNode, queue string, to mq.GroupID) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	return at.Regroup(ctx, at.View().Queue("/", queue), to)
 }
 
-// watched is a queue with publishers and consumers on all nodes of a cluster, and what they see.
-type watched struct {
+// workload is a queue with publishers and consumers on all nodes of a cluster, and what they see.
+type workload struct {
 	t    *testing.T
 	h    *testCluster
 	stop chan struct{}
@@ -68,8 +68,8 @@ type watched struct {
 	ended   int // publishers
 }
 
-func watch(t *testing.T, h *testCluster) *watched {
-	w := &watched{t: t, h: h, stop: make(chan struct{}), settled: map[string]bool{}, seen: map[string]bool{}, seqs: map[string]map[int]mq.Seq{}}
+func startQueueWorkload(t *testing.T, h *testCluster) *workload {
+	w := &workload{t: t, h: h, stop: make(chan struct{}), settled: map[string]bool{}, seen: map[string]bool{}, seqs: map[string]map[int]mq.Seq{}}
 	h.nodes[0].open(t).mustDeclare(t, durable)
 	for i, n := range h.nodes {
 		w.consume(n.open(t))
@@ -78,7 +78,7 @@ func watch(t *testing.T, h *testCluster) *watched {
 	return w
 }
 
-func (w *watched) publish(c *client, name string) {
+func (w *workload) publish(c *client, name string) {
 	w.work.Go(func() {
 		acks := newConfirms()
 		n := 0
@@ -100,14 +100,14 @@ func (w *watched) publish(c *client, name string) {
 			w.begun.Add(1)
 			c.mustPublish(w.t, "q", fmt.Sprintf("%s/%d", name, n), acks, uint64(n+1))
 			if n%10 == 9 {
-				eventually(w.t, "consumers to follow", func() bool { return acks.count() > n-100 && w.behind() < 300 })
+				eventually(w.t, "consumers to follow", func() bool { return acks.count() > n-100 && w.unsettled() < 300 })
 			}
 		}
 	})
 }
 
 // consume settles most of what comes, and gives some back.
-func (w *watched) consume(c *client) {
+func (w *workload) consume(c *client) {
 	in := newInbox()
 	c.mustConsume(w.t, mq.ConsumeSpec{Queue: "q", Prefetch: 20}, in)
 	w.work.Go(func() {
@@ -117,10 +117,10 @@ func (w *watched) consume(c *client) {
 			for _, d := range ds[done:] {
 				c.Drained(d.Consumer, 1, len(d.Content))
 				if rand.IntN(10) == 0 {
-					w.see(&d, false)
+					w.record(&d, false)
 					c.settle(w.t, mq.Requeue, d)
 				} else {
-					w.see(&d, true)
+					w.record(&d, true)
 					c.settle(w.t, mq.Ack, d)
 				}
 			}
@@ -128,7 +128,7 @@ func (w *watched) consume(c *client) {
 			select {
 			case <-in.more:
 			case <-time.After(5 * time.Millisecond):
-				if w.over() {
+				if w.finished() {
 					return
 				}
 			}
@@ -136,11 +136,11 @@ func (w *watched) consume(c *client) {
 	})
 }
 
-// behind is how many messages are confirmed or on their way, and not settled.
-func (w *watched) behind() int { return int(w.begun.Load()) - int(w.done.Load()) }
+// unsettled is how many messages are confirmed or on their way, and not settled.
+func (w *workload) unsettled() int { return int(w.begun.Load()) - int(w.done.Load()) }
 
-// over reports whether publishers have ended and everything was settled.
-func (w *watched) over() bool {
+// finished reports whether publishers have ended and everything was settled.
+func (w *workload) finished() bool {
 	select {
 	case <-w.stop:
 	default:
@@ -151,7 +151,7 @@ func (w *watched) over() bool {
 	return w.ended == len(w.h.nodes) && len(w.settled) == w.sent || len(w.faults) > 0
 }
 
-func (w *watched) see(d *mq.Delivery, settles bool) {
+func (w *workload) record(d *mq.Delivery, settles bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	body := string(d.Content.Body())
@@ -177,8 +177,8 @@ func (w *watched) see(d *mq.Delivery, settles bool) {
 	}
 }
 
-// end stops the publishers, waits until all has been settled, and says what was wrong.
-func (w *watched) end() {
+// finish stops the publishers, waits until all has been settled, and says what was wrong.
+func (w *workload) finish() {
 	w.t.Helper()
 	close(w.stop)
 	done := make(chan struct{})
@@ -208,24 +208,24 @@ func (w *watched) end() {
 	}
 }
 
-func TestAQueueGoesToAnotherGroupWhileClientsUseIt(t *testing.T) {
-	h := regroupCluster(t, 3, 3)
-	w := watch(t, h)
-	for i := range often(30) {
+func TestRelocateUnderLoad(t *testing.T) {
+	h := newRelocationCluster(t, 3, 3)
+	w := startQueueWorkload(t, h)
+	for i := range iterations(30) {
 		to := h.group("q")%3 + 1
-		if err := h.regroup(t, h.nodes[i%3], "q", to); err != nil {
+		if err := h.relocateQueue(t, h.nodes[i%3], "q", to); err != nil {
 			t.Fatal(err)
 		}
 		if got := h.group("q"); got != to {
 			t.Fatalf("it is in group %d and should be in %d", got, to)
 		}
 	}
-	w.end()
+	w.finish()
 }
 
-func TestAQueueGoesToAnotherGroupWhileLeadersChange(t *testing.T) {
-	h := regroupCluster(t, 3, 3)
-	w := watch(t, h)
+func TestRelocateDuringLeaderChanges(t *testing.T) {
+	h := newRelocationCluster(t, 3, 3)
+	w := startQueueWorkload(t, h)
 	var changing sync.WaitGroup
 	stop := make(chan struct{})
 	changing.Go(func() {
@@ -234,14 +234,14 @@ func TestAQueueGoesToAnotherGroupWhileLeadersChange(t *testing.T) {
 			case <-stop:
 				return
 			case <-time.After(time.Duration(rand.IntN(60)) * time.Millisecond):
-				h.lead(mq.GroupID(rand.IntN(3)+1), h.nodes[rand.IntN(3)])
+				h.setLeader(mq.GroupID(rand.IntN(3)+1), h.nodes[rand.IntN(3)])
 			}
 		}
 	})
-	gone, stayed := 0, 0
-	for i := range often(40) {
-		if err := h.regroup(t, h.nodes[i%3], "q", h.group("q")%3+1); err == nil {
-			gone++
+	moved, stayed := 0, 0
+	for i := range iterations(40) {
+		if err := h.relocateQueue(t, h.nodes[i%3], "q", h.group("q")%3+1); err == nil {
+			moved++
 		} else {
 			stayed++
 		}
@@ -257,25 +257,25 @@ func TestAQueueGoesToAnotherGroupWhileLeadersChange(t *testing.T) {
 		}
 		return h.nodes[0].View().Queue("/", "q").Leaving == nil
 	})
-	w.end()
-	t.Logf("%d times it went, %d times it stayed", gone, stayed)
+	w.finish()
+	t.Logf("%d times it went, %d times it stayed", moved, stayed)
 }
 
-func TestAQueueStaysWhileANodeIsAway(t *testing.T) {
-	h := regroupCluster(t, 3, 2)
-	w := watch(t, h)
-	h.cut(h.nodes[0], h.nodes[2])
+func TestRelocateFailsWhileNodeUnreachable(t *testing.T) {
+	h := newRelocationCluster(t, 3, 2)
+	w := startQueueWorkload(t, h)
+	h.disconnect(h.nodes[0], h.nodes[2])
 	from := h.group("q")
-	if err := h.regroup(t, h.nodes[0], "q", 3-from); err == nil || h.group("q") != from {
+	if err := h.relocateQueue(t, h.nodes[0], "q", 3-from); err == nil || h.group("q") != from {
 		t.Errorf("it has gone to group %d, although a node may have something on its way: %v", h.group("q"), err)
 	}
-	h.mend(h.nodes[0], h.nodes[2])
-	eventually(t, "it to go", func() bool { return h.regroup(t, h.nodes[0], "q", 3-from) == nil })
-	w.end()
+	h.reconnect(h.nodes[0], h.nodes[2])
+	eventually(t, "it to go", func() bool { return h.relocateQueue(t, h.nodes[0], "q", 3-from) == nil })
+	w.finish()
 }
 
-func TestAQueueGoesWithAllThatIsKnownOfItsMessages(t *testing.T) {
-	h := regroupCluster(t, 2, 2)
+func TestRelocateKeepsMessageState(t *testing.T) {
+	h := newRelocationCluster(t, 2, 2)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: mq.Table{{Key: "x-max-priority", Value: int64(5)}}})
 	acks := newConfirms()
@@ -285,7 +285,7 @@ func TestAQueueGoesWithAllThatIsKnownOfItsMessages(t *testing.T) {
 	}
 	eventually(t, "confirms", func() bool { return acks.count() == 3000 })
 	before := h.nodes[0].View().Queue("/", "q")
-	if err := h.regroup(t, h.nodes[0], "q", 3-before.Group); err != nil {
+	if err := h.relocateQueue(t, h.nodes[0], "q", 3-before.Group); err != nil {
 		t.Fatal(err)
 	}
 	in := newInbox()
@@ -310,17 +310,17 @@ func TestAQueueGoesWithAllThatIsKnownOfItsMessages(t *testing.T) {
 }
 
 // Both ends of a dead letter's way go to other groups while it is on its way.
-func TestARejectedMessageLeavesOnceWhileItsQueuesGo(t *testing.T) {
-	count := often(3000)
-	h := regroupCluster(t, 3, 3)
+func TestDeadLettersArriveOnceDuringRelocation(t *testing.T) {
+	count := iterations(3000)
+	h := newRelocationCluster(t, 3, 3)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: mq.Table{
 		{Key: "x-dead-letter-exchange", Value: ""}, {Key: "x-dead-letter-routing-key", Value: "dead"},
 	}})
 	in, dead, acks := newInbox(), newInbox(), newConfirms()
-	heir, read := h.nodes[1].open(t), 0
-	heir.mustConsume(t, mq.ConsumeSpec{Queue: "dead", NoAck: true}, dead)
+	deadConsumer, read := h.nodes[1].open(t), 0
+	deadConsumer.mustConsume(t, mq.ConsumeSpec{Queue: "dead", NoAck: true}, dead)
 	con := h.nodes[2].open(t)
 	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 50}, in)
 	stop, stopped := make(chan struct{}), make(chan struct{})
@@ -332,7 +332,7 @@ func TestARejectedMessageLeavesOnceWhileItsQueuesGo(t *testing.T) {
 				return
 			default:
 				queue := []string{"q", "dead"}[i%2]
-				_ = h.regroup(t, h.nodes[i%3], queue, h.group(queue)%3+1) // dead letters may take too long: then it stays
+				_ = h.relocateQueue(t, h.nodes[i%3], queue, h.group(queue)%3+1) // dead letters may take too long: then it stays
 			}
 		}
 	}()
@@ -355,7 +355,7 @@ func TestARejectedMessageLeavesOnceWhileItsQueuesGo(t *testing.T) {
 	close(stop)
 	<-stopped
 	eventually(t, "all dead letters", func() bool {
-		read = heir.read(dead, read, 100)
+		read = deadConsumer.returnCredit(dead, read, 100)
 		return len(dead.all()) >= count
 	})
 	got := map[string]bool{}
@@ -368,9 +368,9 @@ func TestARejectedMessageLeavesOnceWhileItsQueuesGo(t *testing.T) {
 }
 
 // The queue is held for a while, since a dead letter of its own waits for room. In the end it goes, or stays.
-func TestDeadLettersKeepTheirOrderWhileTheirQueueGoes(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		h := regroupCluster(t, 3, 3)
+func TestDeadLetterOrderDuringRelocation(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		h := newRelocationCluster(t, 3, 3)
 		s := h.nodes[0].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(1), "x-overflow", "reject-publish")})
 		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "full")})
@@ -378,47 +378,47 @@ func TestDeadLettersKeepTheirOrderWhileTheirQueueGoes(t *testing.T) {
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "amq.fanout")})
 		s.mustChange(t, mq.QueueBind{Queue: "dead", Exchange: "amq.fanout"}, mq.QueueBind{Queue: "copy", Exchange: "amq.fanout"})
 		for _, queue := range []string{"q", "copy"} {
-			if err := h.regroup(t, h.nodes[0], queue, h.group("dead")); err != nil {
+			if err := h.relocateQueue(t, h.nodes[0], queue, h.group("dead")); err != nil {
 				t.Fatal(err)
 			}
 		}
-		for _, goes := range []bool{true, false} {
+		for _, succeeds := range []bool{true, false} {
 			s.publishTo(t, "", "full", "in the way", -1)
 			s.publishTo(t, "", "dead", "rejected", -1)
 			s.settle(t, mq.Discard, s.mustGet(t, "dead"))
 			ended := make(chan error, 1)
-			go func() { ended <- h.regroup(t, h.nodes[0], "dead", h.group("dead")%3+1) }()
+			go func() { ended <- h.relocateQueue(t, h.nodes[0], "dead", h.group("dead")%3+1) }()
 			var want []string
 			for i := range 80 {
 				<-time.After(30 * time.Millisecond)
 				want = append(want, fmt.Sprint(i))
 				s.publishTo(t, "", "q", want[i], 1)
-				if goes && i == 10 {
-					s.bodies(t, "full")
+				if succeeds && i == 10 {
+					s.getAll(t, "full")
 				}
 			}
-			if err := <-ended; (err == nil) != goes {
-				t.Fatalf("the queue was to go: %v; got %v", goes, err)
+			if err := <-ended; (err == nil) != succeeds {
+				t.Fatalf("the queue was to go: %v; got %v", succeeds, err)
 			}
 			eventually(t, "all to have left", func() bool { return s.ready(t, "q") == 0 })
 			for _, queue := range []string{"dead", "copy"} {
-				if got := s.bodies(t, queue); !slices.Equal(got, want) {
-					t.Errorf("the queue has gone: %v; %s has %v", goes, queue, got)
+				if got := s.getAll(t, queue); !slices.Equal(got, want) {
+					t.Errorf("the queue has gone: %v; %s has %v", succeeds, queue, got)
 				}
 			}
-			s.bodies(t, "full")
+			s.getAll(t, "full")
 		}
 	})
 }
 
 // The last step gets lost: clients wait for a moment, and the queue is where it was.
-func TestAStepThatComesLateStopsNobody(t *testing.T) {
-	h := regroupCluster(t, 3, 3)
-	w := watch(t, h)
+func TestLateRelocationStepIsHarmless(t *testing.T) {
+	h := newRelocationCluster(t, 3, 3)
+	w := startQueueWorkload(t, h)
 	var late []byte
 	var from, to mq.NodeID
 	h.mu.Lock()
-	h.loses = func(a, b mq.NodeID, f []byte) bool {
+	h.dropFrame = func(a, b mq.NodeID, f []byte) bool {
 		p := fields.Read(f)
 		if late != nil || p.Byte() != peer.FrameCall || p.Uint() == 0 || p.Byte() != peer.CallStep || p.Uint() == 0 || p.Uint() == 0 || queue.Step(p.Byte()) != queue.Arrive {
 			return false
@@ -428,37 +428,37 @@ func TestAStepThatComesLateStopsNobody(t *testing.T) {
 	}
 	h.mu.Unlock()
 	next, began := h.group("q")%3+1, time.Now()
-	if err := h.regroup(t, h.nodes[0], "q", next); err == nil || time.Since(began) > 10*time.Second {
+	if err := h.relocateQueue(t, h.nodes[0], "q", next); err == nil || time.Since(began) > 10*time.Second {
 		t.Errorf("clients waited for %s: %v", time.Since(began), err)
 	}
 	h.node(to).put(testFrame{from: from, frame: late})
-	eventually(t, "it to go", func() bool { return h.regroup(t, h.nodes[0], "q", next) == nil })
-	w.end()
+	eventually(t, "it to go", func() bool { return h.relocateQueue(t, h.nodes[0], "q", next) == nil })
+	w.finish()
 }
 
 // The node that leads the old group hears of nothing while the queue goes away and comes back.
-func TestAQueueThatComesBackAtOnceTakesMessages(t *testing.T) {
-	h := regroupCluster(t, 3, 3)
-	w := watch(t, h)
+func TestRelocateBackImmediately(t *testing.T) {
+	h := newRelocationCluster(t, 3, 3)
+	w := startQueueWorkload(t, h)
 	first := h.group("q")
 	leader, _, _ := h.nodes[0].Leader(first)
 	for range 5 {
 		catchUp := h.lag(mq.MetadataGroup, h.node(leader))
 		gone := make(chan error, 1)
-		go func() { gone <- h.regroup(t, h.nodes[0], "q", first%3+1) }()
+		go func() { gone <- h.relocateQueue(t, h.nodes[0], "q", first%3+1) }()
 		<-time.After(time.Duration(rand.IntN(30)) * time.Millisecond) // any moment of its way
 		catchUp()
 		if err := <-gone; err != nil {
 			t.Log(err)
 			continue
 		}
-		eventually(t, "it to come back", func() bool { return h.regroup(t, h.nodes[1], "q", first) == nil })
+		eventually(t, "it to come back", func() bool { return h.relocateQueue(t, h.nodes[1], "q", first) == nil })
 	}
-	w.end()
+	w.finish()
 }
 
-func TestMessagesThatNobodyHadAreNewInTheOtherGroup(t *testing.T) {
-	h := regroupCluster(t, 2, 2)
+func TestRelocateDoesNotFlagUndeliveredMessages(t *testing.T) {
+	h := newRelocationCluster(t, 2, 2)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)
 	first, acks := newInbox(), newConfirms()
@@ -467,7 +467,7 @@ func TestMessagesThatNobodyHadAreNewInTheOtherGroup(t *testing.T) {
 		s.mustPublish(t, "q", fmt.Sprint(i), acks, uint64(i+1))
 	}
 	eventually(t, "the first message", func() bool { return len(first.all()) == 1 })
-	if err := h.regroup(t, h.nodes[0], "q", 3-h.group("q")); err != nil {
+	if err := h.relocateQueue(t, h.nodes[0], "q", 3-h.group("q")); err != nil {
 		t.Fatal(err)
 	}
 	rest := newInbox()
@@ -481,9 +481,9 @@ func TestMessagesThatNobodyHadAreNewInTheOtherGroup(t *testing.T) {
 }
 
 // The queue's leader hands out again before this client's node knows that the queue stays.
-func TestWhatWasAckedWhileItsQueueWasToGoStaysAckedWhenTheClientLeaves(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		h := regroupCluster(t, 3, 2)
+func TestAckDuringFailedRelocationSurvivesClose(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		h := newRelocationCluster(t, 3, 2)
 		s := h.nodes[0].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish")})
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "full")})
@@ -496,7 +496,7 @@ func TestWhatWasAckedWhileItsQueueWasToGoStaysAckedWhenTheClientLeaves(t *testin
 		worker.settle(t, mq.Discard, in.all()[0]) // it cannot arrive, so the queue cannot go
 
 		stays := make(chan error, 1)
-		go func() { stays <- h.regroup(t, h.nodes[0], "q", 3-h.group("q")) }()
+		go func() { stays <- h.relocateQueue(t, h.nodes[0], "q", 3-h.group("q")) }()
 		<-time.After(time.Second) // by now all nodes keep back what is for the queue
 		worker.settle(t, mq.Ack, in.all()[1])
 		catchUp := h.lag(mq.MetadataGroup, home)

@@ -16,15 +16,15 @@ import (
 
 // Moves between groups while a node applies the metadata late, or the queue is deleted.
 
-// stocked is how many messages stock publishes.
-const stocked = 20
+// filledCount is how many messages stock publishes.
+const filledCount = 20
 
-// atRegroupLevels runs a test at the level of the oldest release that a node may meet, and at the newest.
-func atRegroupLevels(t *testing.T, groups int, test func(t *testing.T, h *testCluster)) {
+// atOldestAndNewestLevel runs a test at the level of the oldest release that a node may meet, and at the newest.
+func atOldestAndNewestLevel(t *testing.T, groups int, test func(t *testing.T, h *testCluster)) {
 	for _, level := range []int{meta.LevelShortLeases, meta.LevelNewest} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				h := buildCluster(t, 3, groups, 0, func(_ int, o *Options) { o.Level = level }).newest(t)
+			runSimulated(t, func(t *testing.T) {
+				h := buildCluster(t, 3, groups, 0, func(_ int, o *Options) { o.Level = level }).withNewestLevel(t)
 				h.awaitLeaders(t)
 				test(t, h)
 			})
@@ -32,8 +32,8 @@ func atRegroupLevels(t *testing.T, groups int, test func(t *testing.T, h *testCl
 	}
 }
 
-// stock declares the durable queue "q" in group 1, and fills it.
-func (h *testCluster) stock(t *testing.T, d mq.QueueDeclare) *client {
+// declareFilled declares the durable queue "q" in group 1, and fills it.
+func (h *testCluster) declareFilled(t *testing.T, d mq.QueueDeclare) *client {
 	t.Helper()
 	s := h.nodes[0].open(t)
 	d.Name, d.Durable = "q", true
@@ -41,7 +41,7 @@ func (h *testCluster) stock(t *testing.T, d mq.QueueDeclare) *client {
 	if g := h.group("q"); g != 1 {
 		t.Fatalf("the queue is in group %d", g)
 	}
-	for i := range stocked {
+	for i := range filledCount {
 		s.publishTo(t, "", "q", fmt.Sprint(i), -1)
 	}
 	return s
@@ -53,12 +53,12 @@ func (h *testCluster) delayCall(kind byte, matches func(p *fields.Reader) bool) 
 	held := make(chan func(), 1)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.loses = func(from, to mq.NodeID, f []byte) bool {
+	h.dropFrame = func(from, to mq.NodeID, f []byte) bool {
 		p := fields.Read(f)
 		if p.Byte() != peer.FrameCall || p.Uint() == 0 || p.Byte() != kind || !matches(&p) {
 			return false
 		}
-		h.loses, f = nil, slices.Clone(f)
+		h.dropFrame, f = nil, slices.Clone(f)
 		held <- func() { h.node(to).put(testFrame{from: from, frame: f}) }
 		return true
 	}
@@ -73,18 +73,18 @@ func (h *testCluster) delayStep(step queue.Step) <-chan func() {
 	})
 }
 
-// startRegroup moves "q" in the background.
-func (h *testCluster) startRegroup(t *testing.T, at *testNode, to mq.GroupID) <-chan error {
+// startRelocation moves "q" in the background.
+func (h *testCluster) startRelocation(t *testing.T, at *testNode, to mq.GroupID) <-chan error {
 	ended, q := make(chan error, 1), at.View().Queue("/", "q")
 	go func() { ended <- at.Regroup(t.Context(), q, to) }()
 	return ended
 }
 
-// regroupBehind moves "q". One node learns that the move has ended only at catchUp.
-func (h *testCluster) regroupBehind(t *testing.T, late *testNode, to mq.GroupID) (catchUp func()) {
+// relocateWithLag moves "q". One node learns that the move has ended only at catchUp.
+func (h *testCluster) relocateWithLag(t *testing.T, late *testNode, to mq.GroupID) (catchUp func()) {
 	t.Helper()
 	held := h.delayStep(queue.Arrive)
-	ended := h.startRegroup(t, h.nodes[0], to)
+	ended := h.startRelocation(t, h.nodes[0], to)
 	deliver := <-held
 	catchUp = h.lag(mq.MetadataGroup, late)
 	deliver()
@@ -94,8 +94,8 @@ func (h *testCluster) regroupBehind(t *testing.T, late *testNode, to mq.GroupID)
 	return catchUp
 }
 
-// tidyUp does what nodes do periodically.
-func (h *testCluster) tidyUp(t *testing.T) {
+// runMaintenance does what nodes do periodically.
+func (h *testCluster) runMaintenance(t *testing.T) {
 	t.Helper()
 	<-time.After(time.Second)
 	for _, n := range h.nodes {
@@ -107,57 +107,57 @@ func (h *testCluster) tidyUp(t *testing.T) {
 	<-time.After(time.Second)
 }
 
-func TestASecondMoveAskedOfTheFormerGroupTakesAllMessages(t *testing.T) {
-	atRegroupLevels(t, 3, func(t *testing.T, h *testCluster) {
-		s, late := h.stock(t, mq.QueueDeclare{}), h.nodes[2]
-		catchUp := h.regroupBehind(t, late, 2)
-		h.lead(1, late)
+func TestSecondRelocationViaFormerGroup(t *testing.T) {
+	atOldestAndNewestLevel(t, 3, func(t *testing.T, h *testCluster) {
+		s, late := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2]
+		catchUp := h.relocateWithLag(t, late, 2)
+		h.setLeader(1, late)
 		<-time.After(100 * time.Millisecond)
-		second := h.startRegroup(t, late, 3)
+		second := h.startRelocation(t, late, 3)
 		<-time.After(100 * time.Millisecond)
 		catchUp()
 		if err := <-second; err != nil {
 			t.Error(err)
 		}
-		h.tidyUp(t)
-		if g, n := h.group("q"), s.ready(t, "q"); g != 3 || n != stocked {
-			t.Errorf("the queue is in group %d with %d of %d messages", g, n, stocked)
+		h.runMaintenance(t)
+		if g, n := h.group("q"), s.ready(t, "q"); g != 3 || n != filledCount {
+			t.Errorf("the queue is in group %d with %d of %d messages", g, n, filledCount)
 		}
 	})
 }
 
 // The leader's metadata are current when it decides, and the queue moves before the proposal arrives.
-func TestAMoveThatIsOvertakenByAnotherTakesAllMessages(t *testing.T) {
-	atRegroupLevels(t, 3, func(t *testing.T, h *testCluster) {
-		s := h.stock(t, mq.QueueDeclare{})
-		h.lead(1, h.nodes[2])
+func TestRelocationOvertakenByAnother(t *testing.T) {
+	atOldestAndNewestLevel(t, 3, func(t *testing.T, h *testCluster) {
+		s := h.declareFilled(t, mq.QueueDeclare{})
+		h.setLeader(1, h.nodes[2])
 		<-time.After(100 * time.Millisecond)
 		held := h.delayCall(peer.CallPropose, func(*fields.Reader) bool { return true })
-		slow := h.startRegroup(t, h.nodes[2], 3)
+		slow := h.startRelocation(t, h.nodes[2], 3)
 		deliver := <-held
-		h.lead(1, h.nodes[0])
+		h.setLeader(1, h.nodes[0])
 		<-time.After(100 * time.Millisecond)
-		if err := <-h.startRegroup(t, h.nodes[0], 2); err != nil {
+		if err := <-h.startRelocation(t, h.nodes[0], 2); err != nil {
 			t.Fatal(err)
 		}
-		h.lead(1, h.nodes[2])
+		h.setLeader(1, h.nodes[2])
 		<-time.After(100 * time.Millisecond)
 		deliver()
 		if err := <-slow; err != nil {
 			t.Error(err)
 		}
-		h.tidyUp(t)
-		if g, n := h.group("q"), s.ready(t, "q"); g != 3 || n != stocked {
-			t.Errorf("the queue is in group %d with %d of %d messages", g, n, stocked)
+		h.runMaintenance(t)
+		if g, n := h.group("q"), s.ready(t, "q"); g != 3 || n != filledCount {
+			t.Errorf("the queue is in group %d with %d of %d messages", g, n, filledCount)
 		}
 	})
 }
 
-func TestAMoveBackIsNotReportedDoneByALeaderWithOldMetadata(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
-		h.stock(t, mq.QueueDeclare{})
-		catchUp := h.regroupBehind(t, h.nodes[1], 2) // it leads group 2
-		back := h.startRegroup(t, h.nodes[0], 1)
+func TestRelocateBackWithStaleLeader(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		h.declareFilled(t, mq.QueueDeclare{})
+		catchUp := h.relocateWithLag(t, h.nodes[1], 2) // it leads group 2
+		back := h.startRelocation(t, h.nodes[0], 1)
 		<-time.After(100 * time.Millisecond)
 		catchUp()
 		if err := <-back; err != nil || h.group("q") != 1 {
@@ -166,7 +166,7 @@ func TestAMoveBackIsNotReportedDoneByALeaderWithOldMetadata(t *testing.T) {
 	})
 }
 
-func TestAMovedQueueIsInUseUntilEveryNodeHasReportedItsConsumers(t *testing.T) {
+func TestRelocatedQueueInUseUntilAllReports(t *testing.T) {
 	for name, c := range map[string]struct {
 		declare mq.QueueDeclare
 		provoke func(t *testing.T, s *client)
@@ -177,13 +177,13 @@ func TestAMovedQueueIsInUseUntilEveryNodeHasReportedItsConsumers(t *testing.T) {
 				t.Fatal(err)
 			}
 		}},
-		"if-unused": {mq.QueueDeclare{}, func(t *testing.T, s *client) { deleteIf(t, s, mq.QueueDelete{Name: "q", IfUnused: true}) }},
+		"if-unused": {mq.QueueDeclare{}, func(t *testing.T, s *client) { deleteAsync(t, s, mq.QueueDelete{Name: "q", IfUnused: true}) }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
-				s, far := h.stock(t, c.declare), h.nodes[2].open(t)
+			atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+				s, far := h.declareFilled(t, c.declare), h.nodes[2].open(t)
 				id := far.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, newInbox())
-				catchUp := h.regroupBehind(t, h.nodes[2], 2)
+				catchUp := h.relocateWithLag(t, h.nodes[2], 2)
 				c.provoke(t, s)
 				<-time.After(5 * time.Second) // dispatch does not wait that long for the node
 				catchUp()
@@ -203,12 +203,12 @@ func TestAMovedQueueIsInUseUntilEveryNodeHasReportedItsConsumers(t *testing.T) {
 	}
 }
 
-func TestTheFormerGroupDoesNotExpireAQueue(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
-		s := h.stock(t, mq.QueueDeclare{Args: args("x-expires", int32(1000))})
+func TestFormerGroupDoesNotExpireQueue(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		s := h.declareFilled(t, mq.QueueDeclare{Args: args("x-expires", int32(1000))})
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, newInbox())
-		catchUp := h.regroupBehind(t, h.nodes[2], 2)
-		h.lead(1, h.nodes[2])
+		catchUp := h.relocateWithLag(t, h.nodes[2], 2)
+		h.setLeader(1, h.nodes[2])
 		<-time.After(5 * time.Second)
 		catchUp()
 		<-time.After(5 * time.Second)
@@ -218,7 +218,7 @@ func TestTheFormerGroupDoesNotExpireAQueue(t *testing.T) {
 	})
 }
 
-func TestAQueueCanBeDeletedAtEveryStepOfItsMove(t *testing.T) {
+func TestDeleteAtEveryRelocationStep(t *testing.T) {
 	// Each of these arranges for a move to stop, and returns how to wait for that.
 	type stop func(h *testCluster) (reached func() (goOn func()))
 	inFlight := func(delay func(h *testCluster) <-chan func()) stop {
@@ -238,7 +238,7 @@ func TestAQueueCanBeDeletedAtEveryStepOfItsMove(t *testing.T) {
 	for name, at := range stops {
 		for _, vhost := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, vhost %v", name, vhost), func(t *testing.T) {
-				bubble(t, func(t *testing.T) {
+				runSimulated(t, func(t *testing.T) {
 					deleteDuringMove(t, vhost, func(h *testCluster, _ *client) func() func() { return at(h) })
 				})
 			})
@@ -247,7 +247,7 @@ func TestAQueueCanBeDeletedAtEveryStepOfItsMove(t *testing.T) {
 }
 
 // The step that ends the queue's life in its group and the deletion are in one entry.
-func TestAQueueCanBeDeletedWhileItsLastStepWaitsForAnEntry(t *testing.T) {
+func TestDeleteWhileLastStepIsQueued(t *testing.T) {
 	for _, vhost := range []bool{false, true} {
 		deleteDuringMove(t, vhost, func(h *testCluster, s *client) func() func() {
 			s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true})
@@ -265,12 +265,12 @@ func TestAQueueCanBeDeletedWhileItsLastStepWaitsForAnEntry(t *testing.T) {
 }
 
 func deleteDuringMove(t *testing.T, vhost bool, stop func(*testCluster, *client) (reached func() (goOn func()))) {
-	h := newCluster(t, 3, 2).newest(t)
+	h := newCluster(t, 3, 2).withNewestLevel(t)
 	h.awaitLeaders(t)
-	s := h.stock(t, mq.QueueDeclare{})
+	s := h.declareFilled(t, mq.QueueDeclare{})
 	id := h.nodes[0].View().Queue("/", "q").ID
 	reached := stop(h, s)
-	ended := h.startRegroup(t, h.nodes[0], 2)
+	ended := h.startRelocation(t, h.nodes[0], 2)
 	goOn := reached()
 	var op meta.Op = meta.QueueDelete{IfID: id}
 	if vhost {
@@ -290,45 +290,45 @@ func deleteDuringMove(t *testing.T, vhost bool, stop func(*testCluster, *client)
 }
 
 // The leader of the first group has not learned that the queue has left when its copy comes back.
-func TestAQueueThatComesBackToALeaderWithOldMetadataIsDelivered(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
-		h.stock(t, mq.QueueDeclare{})
+func TestQueueReturnsToStaleLeader(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		h.declareFilled(t, mq.QueueDeclare{})
 		late, in := h.nodes[2], newInbox()
 		s := late.open(t)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
-		catchUp := h.regroupBehind(t, late, 2)
+		catchUp := h.relocateWithLag(t, late, 2)
 		held := h.delayStep(queue.Place)
-		back := h.startRegroup(t, h.nodes[1], 1)
+		back := h.startRelocation(t, h.nodes[1], 1)
 		deliver := <-held
-		h.lead(1, late)
-		pass(100 * time.Millisecond)
+		h.setLeader(1, late)
+		advanceTime(100 * time.Millisecond)
 		catchUp()
 		deliver()
 		if err := <-back; err != nil {
 			t.Fatal(err)
 		}
-		for i := range stocked {
+		for i := range filledCount {
 			eventually(t, fmt.Sprint("delivery ", i), func() bool { return len(in.all()) > i })
 			s.settle(t, mq.Ack, in.all()[i])
 		}
-		wantRange(t, "deliveries", numbers(t, in.all()), 0, stocked-1)
+		wantRange(t, "deliveries", numbers(t, in.all()), 0, filledCount-1)
 	})
 }
 
 // The new leader has restarted with metadata from the queue's first stay in its group. Those of the
 // consumer's node are from its stay in the other group.
-func TestALeaderWithOldMetadataAwaitsTheConsumersOfAQueueThatCameBack(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
-		s, leader, home := h.stock(t, mq.QueueDeclare{}), h.nodes[1], h.nodes[2]
+func TestStaleLeaderAwaitsConsumersOfReturnedQueue(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		s, leader, home := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[1], h.nodes[2]
 		old, applied := leader.View().AppendTo(nil), int(leader.View().Index())
-		if err := <-h.startRegroup(t, h.nodes[0], 2); err != nil {
+		if err := <-h.startRelocation(t, h.nodes[0], 2); err != nil {
 			t.Fatal(err)
 		}
-		home.open(t).holdAll(t, "q", stocked)
+		home.open(t).holdAll(t, "q", filledCount)
 		other := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, other)
 		held := h.delayStep(queue.Arrive)
-		back := h.startRegroup(t, h.nodes[0], 1)
+		back := h.startRelocation(t, h.nodes[0], 1)
 		arrive := <-held
 		catchUp := h.lag(mq.MetadataGroup, home)
 		arrive()
@@ -340,18 +340,18 @@ func TestALeaderWithOldMetadataAwaitsTheConsumersOfAQueueThatCameBack(t *testing
 			t.Fatal(err)
 		}
 		h.groups[mq.MetadataGroup].applied[leader.id] = applied
-		h.lead(1, leader)
-		pass(100 * time.Millisecond)
+		h.setLeader(1, leader)
+		advanceTime(100 * time.Millisecond)
 		leaderCatchesUp()
-		pass(100 * time.Millisecond)
+		advanceTime(100 * time.Millisecond)
 		catchUp()
-		pass(100 * time.Millisecond)
+		advanceTime(100 * time.Millisecond)
 		if n := len(other.all()); n > 0 {
 			t.Errorf("%d messages that a consumer holds were delivered to another", n)
 		}
 		s.publishTo(t, "", "q", "next", -1)
 		s.publishTo(t, "", "q", "next", -1)
-		if pass(100 * time.Millisecond); len(other.all()) == 0 {
+		if advanceTime(100 * time.Millisecond); len(other.all()) == 0 {
 			t.Error("the queue delivers nothing although all nodes have reported")
 		}
 	})

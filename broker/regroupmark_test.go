@@ -10,12 +10,12 @@ import (
 )
 
 // Each case delivers a message that is ahead of the oldest one which was never delivered.
-func TestAMovedQueueKnowsEveryMessageThatWasDelivered(t *testing.T) {
+func TestRelocationKeepsHighWaterMark(t *testing.T) {
 	for name, deliver := range map[string]func(t *testing.T, h *testCluster, s *client) mq.Delivery{
 		"of a higher priority": func(t *testing.T, _ *testCluster, s *client) mq.Delivery {
 			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-priority", int32(5))})
-			s.publishAs(t, "q", "usual", -1, -1)
-			s.publishAs(t, "q", "urgent", 5, -1)
+			s.publishPriority(t, "q", "usual", -1, -1)
+			s.publishPriority(t, "q", "urgent", 5, -1)
 			d := s.mustGet(t, "q")
 			s.settle(t, mq.Requeue, s.mustGet(t, "q"))
 			return d
@@ -23,24 +23,24 @@ func TestAMovedQueueKnowsEveryMessageThatWasDelivered(t *testing.T) {
 		"that an operator could not move": func(t *testing.T, h *testCluster, s *client) mq.Delivery {
 			s.mustChange(t, durable, mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish")})
 			s.publishNumbers(t, "q", 1)
-			if p := h.nodes[0].moved(t, "q", move.Order{To: browse.Destination{Queue: "full"}}); p.Stayed != 1 {
+			if p := h.nodes[0].runMove(t, "q", move.Order{To: browse.Destination{Queue: "full"}}); p.Stayed != 1 {
 				t.Fatalf("the move ended with %+v", p)
 			}
 			return s.mustGet(t, "q")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				h := regroupCluster(t, 3, 2)
+			runSimulated(t, func(t *testing.T) {
+				h := newRelocationCluster(t, 3, 2)
 				h.awaitLeaders(t)
 				s := h.nodes[0].open(t)
 				first := deliver(t, h, s)
-				if err := h.regroup(t, h.nodes[0], "q", 2); err != nil {
+				if err := h.relocateQueue(t, h.nodes[0], "q", 2); err != nil {
 					t.Fatal(err)
 				}
-				pass(time.Second)
+				advanceTime(time.Second)
 				s.settle(t, mq.Requeue, first)
-				h.lead(2, h.nodes[2])
+				h.setLeader(2, h.nodes[2])
 				if d := s.mustGet(t, "q"); d.Seq != first.Seq || !d.Redelivered {
 					t.Errorf("got %q with redelivered=%v, want %q again", d.Content.Body(), d.Redelivered, first.Content.Body())
 				}

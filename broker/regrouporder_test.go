@@ -21,7 +21,7 @@ import (
 func (h *testCluster) pauseAfter(kind byte, sender *testNode) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.loses = func(from, to mq.NodeID, f []byte) bool {
+	h.dropFrame = func(from, to mq.NodeID, f []byte) bool {
 		if from != sender.id || f[0] != kind {
 			return false
 		}
@@ -31,14 +31,14 @@ func (h *testCluster) pauseAfter(kind byte, sender *testNode) {
 	}
 }
 
-// whileMoving runs a test for a move that succeeds, one that is given up, and one that a failover ends, with a queue
+// duringRelocation runs a test for a move that succeeds, one that is given up, and one that a failover ends, with a queue
 // q that counts deliveries and has the messages 1 to 4. After hold, s's node keeps back what is for q.
 // finish ends the move.
-func whileMoving(t *testing.T, more []any, test func(t *testing.T, s *client, hold func() (finish func()))) {
+func duringRelocation(t *testing.T, more []any, test func(t *testing.T, s *client, hold func() (finish func()))) {
 	for _, name := range []string{"moves", "stays", "failover"} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
-				h := regroupCluster(t, 3, 2)
+			runSimulated(t, func(t *testing.T) {
+				h := newRelocationCluster(t, 3, 2)
 				p := h.nodes[0].open(t)
 				p.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(append(more, "x-delivery-limit", int32(5))...)})
 				for i := range 4 {
@@ -46,13 +46,13 @@ func whileMoving(t *testing.T, more []any, test func(t *testing.T, s *client, ho
 				}
 				test(t, h.nodes[2].open(t), func() func() {
 					from, held := h.group("q"), h.delayStep(queue.Arrive)
-					ended := h.startRegroup(t, h.nodes[0], 3-from)
+					ended := h.startRelocation(t, h.nodes[0], 3-from)
 					arrive := <-held
 					catchUp := h.lag(mq.MetadataGroup, h.nodes[2])
 					return func() {
 						synctest.Wait()
 						if name == "failover" {
-							h.lead(from, h.nodes[2-from]) // not its leader so far
+							h.setLeader(from, h.nodes[2-from]) // not its leader so far
 							synctest.Wait()
 						}
 						if name != "moves" {
@@ -76,8 +76,8 @@ func whileMoving(t *testing.T, more []any, test func(t *testing.T, s *client, ho
 	}
 }
 
-func TestAReturnDuringAMoveIsCountedAndNotOvertaken(t *testing.T) {
-	whileMoving(t, nil, func(t *testing.T, s *client, hold func() func()) {
+func TestReturnDuringRelocationCountedAndOrdered(t *testing.T) {
+	duringRelocation(t, nil, func(t *testing.T, s *client, hold func() func()) {
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
 		wantBodies(t, in, "12")
@@ -92,8 +92,8 @@ func TestAReturnDuringAMoveIsCountedAndNotOvertaken(t *testing.T) {
 	})
 }
 
-func TestAGetDuringAMoveFindsWhatWasRequeuedBeforeIt(t *testing.T) {
-	whileMoving(t, nil, func(t *testing.T, s *client, hold func() func()) {
+func TestGetDuringRelocationSeesEarlierRequeue(t *testing.T) {
+	duringRelocation(t, nil, func(t *testing.T, s *client, hold func() func()) {
 		first, got := s.mustGet(t, "q"), make(chan string, 1)
 		finish := hold()
 		s.settle(t, mq.Requeue, first)
@@ -105,8 +105,8 @@ func TestAGetDuringAMoveFindsWhatWasRequeuedBeforeIt(t *testing.T) {
 	})
 }
 
-func TestASuccessorBeginsWithWhatWasReturnedDuringAMove(t *testing.T) {
-	whileMoving(t, []any{"x-single-active-consumer", true}, func(t *testing.T, s *client, hold func() func()) {
+func TestSuccessorGetsReturnsFromRelocation(t *testing.T) {
+	duringRelocation(t, []any{"x-single-active-consumer", true}, func(t *testing.T, s *client, hold func() func()) {
 		in, next := newInbox(), newInbox()
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
 		wantBodies(t, in, "12")
@@ -116,7 +116,7 @@ func TestASuccessorBeginsWithWhatWasReturnedDuringAMove(t *testing.T) {
 		}
 		finish := hold()
 		s.settle(t, mq.Fail, in.all()...)
-		cancelled := s.cancelling(t, id)
+		cancelled := s.cancelAsync(t, id)
 		finish()
 		cancelled()
 		wantBodies(t, next, "1234")
@@ -124,7 +124,7 @@ func TestASuccessorBeginsWithWhatWasReturnedDuringAMove(t *testing.T) {
 }
 
 // A node's View has the end of a move a moment before the node has sent the settlements that it kept.
-func TestAPublishDoesNotOvertakeAnAckThatWasKeptDuringAMove(t *testing.T) {
+func TestPublishDoesNotOvertakeHeldAck(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		h.nodes[0].open(t).mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(arguments.DedupExchange, true)})
 		home, key := h.nodes[2], args(format.DedupHeader, "k")
@@ -145,7 +145,7 @@ func TestAPublishDoesNotOvertakeAnAckThatWasKeptDuringAMove(t *testing.T) {
 			t.Fatal(err)
 		}
 		held := h.delayStep(queue.Arrive)
-		ended := h.startRegroup(t, h.nodes[0], 2)
+		ended := h.startRelocation(t, h.nodes[0], 2)
 		deliver := <-held
 		s.settle(t, mq.Ack, first)
 		catchUp := h.lag(mq.MetadataGroup, home)
@@ -159,7 +159,7 @@ func TestAPublishDoesNotOvertakeAnAckThatWasKeptDuringAMove(t *testing.T) {
 		home.Metadata().Apply(h.takeMissed(mq.MetadataGroup, home))
 		catchUp()
 		<-published
-		wantSame(t, s.bodies(t, "q"), []string{"second"})
+		wantSame(t, s.getAll(t, "q"), []string{"second"})
 	})
 }
 
@@ -174,25 +174,25 @@ func (h *testCluster) takeMissed(g mq.GroupID, n *testNode) []peer.LogEntry {
 }
 
 // The log refuses the entry by which a queue stays, and takes the next one.
-func TestAnAckDoesNotOvertakeTheEndOfAFailedMove(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
-		h.stock(t, mq.QueueDeclare{})
+func TestAckDoesNotOvertakeCancelledRelocation(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		h.declareFilled(t, mq.QueueDeclare{})
 		s := h.nodes[2].open(t)
 		first := s.mustGet(t, "q")
 		held := h.delayStep(queue.Arrive) // and never delivered
-		ended := h.startRegroup(t, h.nodes[0], 2)
+		ended := h.startRelocation(t, h.nodes[0], 2)
 		<-held
 		s.settle(t, mq.Ack, first)
 		catchUp := h.lag(mq.MetadataGroup, h.nodes[2])
-		h.slowDown(1, time.Second)
+		h.setCommitDelay(1, time.Second)
 		h.refuseProposal(1, 0)
 		if err := <-ended; err == nil {
 			t.Fatal("the queue has moved")
 		}
 		catchUp()
-		pass(time.Minute)
-		if n := h.nodes[0].state(t, 1).Queue(first.Queue).Count(); n != stocked-1 {
-			t.Errorf("the queue has %d messages, want %d", n, stocked-1)
+		advanceTime(time.Minute)
+		if n := h.nodes[0].state(t, 1).Queue(first.Queue).Count(); n != filledCount-1 {
+			t.Errorf("the queue has %d messages, want %d", n, filledCount-1)
 		}
 	})
 }

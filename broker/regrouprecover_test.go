@@ -14,7 +14,7 @@ import (
 func (h *testCluster) loseArrival(t *testing.T) {
 	t.Helper()
 	held := h.delayStep(queue.Arrive)
-	ended := h.startRegroup(t, h.nodes[0], 2)
+	ended := h.startRelocation(t, h.nodes[0], 2)
 	<-held
 	q := h.nodes[0].View().Queue("/", "q")
 	if _, err := h.nodes[0].Propose(t.Context(), meta.QueueRegroup{ID: q.ID, Attempt: q.Leaving.Attempt}); err != nil {
@@ -25,13 +25,13 @@ func (h *testCluster) loseArrival(t *testing.T) {
 	}
 }
 
-func TestAQueueWhoseArrivalWasLostServesTheMessagesThatWereCopied(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
-		s := h.stock(t, mq.QueueDeclare{})
+func TestLostArrivalServesCopiedMessages(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		s := h.declareFilled(t, mq.QueueDeclare{})
 		h.loseArrival(t)
-		s.publishTo(t, "", "q", fmt.Sprint(stocked), -1)
-		for i := range stocked + 1 {
-			if d := s.mustGet(t, "q"); string(d.Content.Body()) != fmt.Sprint(i) || d.Redelivered != (i < stocked) {
+		s.publishTo(t, "", "q", fmt.Sprint(filledCount), -1)
+		for i := range filledCount + 1 {
+			if d := s.mustGet(t, "q"); string(d.Content.Body()) != fmt.Sprint(i) || d.Redelivered != (i < filledCount) {
 				t.Errorf("message %d is %q, redelivered %v", i, d.Content.Body(), d.Redelivered)
 			}
 		}
@@ -39,9 +39,9 @@ func TestAQueueWhoseArrivalWasLostServesTheMessagesThatWereCopied(t *testing.T) 
 }
 
 // No client uses the queue, so only the arrival itself can start its timer.
-func TestMessagesExpireInAQueueWhoseArrivalWasLost(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
-		s := h.stock(t, mq.QueueDeclare{})
+func TestLostArrivalExpiresMessages(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		s := h.declareFilled(t, mq.QueueDeclare{})
 		s.drain(t, "q")
 		s.publishTo(t, "", "q", "expires", 500)
 		h.loseArrival(t)
@@ -60,25 +60,25 @@ func (h *testCluster) loseMove(t *testing.T, to mq.GroupID) mq.QueueID {
 	return id
 }
 
-func TestTheOldCopyOfAQueueWhoseDepartureWasLostIsRemoved(t *testing.T) {
+func TestLostDepartureRemovesOldCopy(t *testing.T) {
 	for name, before := range map[string][]mq.GroupID{"first move": nil, "later move": {2, 1}} {
 		t.Run(name, func(t *testing.T) {
-			atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+			atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 				move := func(to mq.GroupID) {
-					if err := h.regroup(t, h.nodes[0], "q", to); err != nil {
+					if err := h.relocateQueue(t, h.nodes[0], "q", to); err != nil {
 						t.Fatal(err)
 					}
 				}
-				s := h.stock(t, mq.QueueDeclare{Args: args("x-dead-letter-exchange", "missing", "x-dead-letter-strategy", "at-least-once")})
+				s := h.declareFilled(t, mq.QueueDeclare{Args: args("x-dead-letter-exchange", "missing", "x-dead-letter-strategy", "at-least-once")})
 				for _, g := range before {
 					move(g)
 				}
 				s.drain(t, "q")
 				s.publishTo(t, "", "q", "waits for its exchange", 0)
 				s.publishTo(t, "", "q", "ready", -1)
-				h.tidyUp(t)
+				h.runMaintenance(t)
 				id := h.loseMove(t, 2)
-				h.tidyUp(t)
+				h.runMaintenance(t)
 				if old := h.nodes[1].state(t, 1).Queue(id); !old.Bare() || old.HandsOver() {
 					t.Fatalf("the former group keeps %d messages", old.Count())
 				}
@@ -93,17 +93,17 @@ func TestTheOldCopyOfAQueueWhoseDepartureWasLostIsRemoved(t *testing.T) {
 }
 
 // To a leader with old metadata, the queue's only copy looks like an old one.
-func TestALeaderWithOldMetadataKeepsAQueueWhoseArrivalWasLost(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
-		s, late := h.stock(t, mq.QueueDeclare{}), h.nodes[2]
-		h.lead(2, h.nodes[1])
+func TestStaleLeaderKeepsQueueAfterLostArrival(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		s, late := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2]
+		h.setLeader(2, h.nodes[1])
 		catchUp := h.lag(mq.MetadataGroup, late)
 		h.loseMove(t, 2)
 		s.publishTo(t, "", "q", "new", -1)
-		h.lead(2, late)
-		h.tidyUp(t)
+		h.setLeader(2, late)
+		h.runMaintenance(t)
 		catchUp()
-		h.tidyUp(t)
+		h.runMaintenance(t)
 		if d := s.mustGet(t, "q"); string(d.Content.Body()) != "new" {
 			t.Errorf("the queue has %q", d.Content.Body())
 		}

@@ -12,16 +12,16 @@ import (
 
 // Requests for a queue that has moved, to a leader that has not used the queue yet.
 
-func TestAPurgeAwaitsTheHoldersOfAMovedQueueAfterAFailover(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
-		s, home := h.stock(t, mq.QueueDeclare{}), h.nodes[2].open(t)
+func TestPurgeAwaitsReportsAfterFailover(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		s, home := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2].open(t)
 		held := home.mustGet(t, "q")
-		catchUp := h.regroupBehind(t, h.nodes[2], 2)
-		h.lead(2, h.nodes[0])
-		pass(100 * time.Millisecond)
+		catchUp := h.relocateWithLag(t, h.nodes[2], 2)
+		h.setLeader(2, h.nodes[0])
+		advanceTime(100 * time.Millisecond)
 		time.AfterFunc(100*time.Millisecond, catchUp)
 		s.mustChange(t, mq.QueuePurge{Name: "q"})
-		pass(time.Second)
+		advanceTime(time.Second)
 		home.settle(t, mq.Requeue, held)
 		if n := home.ready(t, "q"); n != 1 {
 			t.Errorf("%d messages are left, want the one that a client held during the purge", n)
@@ -30,8 +30,8 @@ func TestAPurgeAwaitsTheHoldersOfAMovedQueueAfterAFailover(t *testing.T) {
 }
 
 // The report of the consumer's node waits for the leader's metadata, which arrive as a snapshot.
-func TestAResizeDoesNotOvertakeTheReportOfAMovedQueue(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+func TestResizeDoesNotOvertakeReport(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		leader, home, in := h.nodes[1], h.nodes[2].open(t), newInbox()
 		restore := func(snapshot []byte) {
 			if err := leader.Metadata().Restore(bytes.NewReader(snapshot)); err != nil {
@@ -39,35 +39,35 @@ func TestAResizeDoesNotOvertakeTheReportOfAMovedQueue(t *testing.T) {
 			}
 		}
 		old := leader.View().AppendTo(nil)
-		h.stock(t, mq.QueueDeclare{})
+		h.declareFilled(t, mq.QueueDeclare{})
 		id := home.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
-		catchUp := h.regroupBehind(t, h.nodes[2], 2)
+		catchUp := h.relocateWithLag(t, h.nodes[2], 2)
 		current := leader.View().AppendTo(nil)
-		h.lead(2, h.nodes[0]) // a leader would take the step back in time for the queue's deletion
+		h.setLeader(2, h.nodes[0]) // a leader would take the step back in time for the queue's deletion
 		h.lag(mq.MetadataGroup, leader)
 		restore(old)
-		h.lead(2, leader)
-		pass(100 * time.Millisecond)
+		h.setLeader(2, leader)
+		advanceTime(100 * time.Millisecond)
 		catchUp()
-		pass(time.Millisecond)
+		advanceTime(time.Millisecond)
 		restore(current)
 		home.Resize(t.Context(), id, 3, 0)
-		pass(time.Second)
+		advanceTime(time.Second)
 		wantDelivered(t, in, "0", "1", "2")
 	})
 }
 
 // Messages that clients hold take no room in their queue.
-func TestAMovedQueueRefusesNoMessageBeforeItsHoldersAreKnown(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+func TestRelocatedQueueAdmissionAwaitsReports(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s, catchUp := h.moveWithHeldMessage(t)
 		confirmed := newConfirms()
 		s.mustPublish(t, "q", "fits", confirmed, 1)
 		s.mustPublish(t, "q", "one too many", confirmed, 2)
 		s.Flush()
-		pass(100 * time.Millisecond)
+		advanceTime(100 * time.Millisecond)
 		catchUp()
-		pass(100 * time.Millisecond)
+		advanceTime(100 * time.Millisecond)
 		if first, second := confirmed.of(1), confirmed.of(2); first != mq.Confirmed || second != mq.Refused {
 			t.Errorf("the outcomes are %v and %v, want the first message confirmed and the second refused", first, second)
 		}
@@ -82,22 +82,22 @@ func (h *testCluster) moveWithHeldMessage(t *testing.T) (s *client, catchUp func
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-length", int32(1), "x-overflow", "reject-publish")})
 	s.publishTo(t, "", "q", "held", -1)
 	h.nodes[2].open(t).mustGet(t, "q")
-	return s, h.regroupBehind(t, h.nodes[2], 2)
+	return s, h.relocateWithLag(t, h.nodes[2], 2)
 }
 
-func TestANewLeaderRefusesNoMessageBeforeTheHoldersOfAMovedQueueAreKnown(t *testing.T) {
+func TestNewLeaderAdmissionAwaitsReports(t *testing.T) {
 	for name, delay := range map[string]time.Duration{"before the resumes": 0, "after the resumes": 100 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
-			atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+			atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 				s, catchUp := h.moveWithHeldMessage(t)
 				confirmed := newConfirms()
 				time.AfterFunc(50*time.Millisecond, h.nodes[2].pause())
-				h.lead(2, h.nodes[0])
-				pass(delay)
+				h.setLeader(2, h.nodes[0])
+				advanceTime(delay)
 				s.mustPublish(t, "q", "fits", confirmed, 1)
-				pass(100 * time.Millisecond)
+				advanceTime(100 * time.Millisecond)
 				catchUp()
-				pass(100 * time.Millisecond)
+				advanceTime(100 * time.Millisecond)
 				if got := confirmed.of(1); got != mq.Confirmed {
 					t.Errorf("the outcome is %v, want a confirm", got)
 				}
@@ -107,8 +107,8 @@ func TestANewLeaderRefusesNoMessageBeforeTheHoldersOfAMovedQueueAreKnown(t *test
 }
 
 // The leader takes nothing from the resume of a run that has ended, so that resume ends no wait.
-func TestAMovedQueueAwaitsTheNextRunOfAHolder(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+func TestRelocatedQueueAwaitsNextIncarnation(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s, catchUp := h.moveWithHeldMessage(t)
 		defer catchUp()
 		confirmed, holder := newConfirms(), h.nodes[2]
@@ -116,13 +116,13 @@ func TestAMovedQueueAwaitsTheNextRunOfAHolder(t *testing.T) {
 		if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: holder.Broker.peers.IncarnationID()}); err != nil {
 			t.Fatal(err)
 		}
-		h.cut(h.nodes[1], holder)
-		h.mend(h.nodes[1], holder)
-		pass(100 * time.Millisecond)
+		h.disconnect(h.nodes[1], holder)
+		h.reconnect(h.nodes[1], holder)
+		advanceTime(100 * time.Millisecond)
 		if confirmed.count() != 0 {
 			t.Fatalf("the outcome is %v before the holder has reported", confirmed.of(1))
 		}
-		pass(shard.ResumeWait)
+		advanceTime(shard.ResumeWait)
 		if confirmed.count() != 1 {
 			t.Error("the message has no outcome after the wait for the reports")
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // No publish has started the counting when the purge or the deletion arrives.
-func TestTheFirstRemovalAfterAnUpgradeIsCounted(t *testing.T) {
+func TestFirstRemovalAfterUpgradeCounted(t *testing.T) {
 	for why, op := range map[mq.Removal]mq.Op{mq.Purged: mq.QueuePurge{Name: "q"}, mq.QueueDeleted: mq.QueueDelete{Name: "q"}} {
 		t.Run(why.String(), func(t *testing.T) {
 			h := newCluster(t, 1, 1)
@@ -22,7 +22,7 @@ func TestTheFirstRemovalAfterAnUpgradeIsCounted(t *testing.T) {
 			if st := stats(); !st.Led || st.Counted {
 				t.Fatalf("before the level is raised: %+v, want unknown removals", st)
 			}
-			h.newest(t)
+			h.withNewestLevel(t)
 			if st := stats(); !st.Counted || st.Present != 2 || st.Removed.Total() != 0 {
 				t.Fatalf("after the level is raised: %+v, want 2 present", st)
 			}

@@ -28,10 +28,10 @@ func (k *token) Until() time.Time            { return k.until }
 
 const expired = "CONNECTION_FORCED - the credentials of user 'someone' have expired"
 
-func TestAConnectionLastsAsLongAsItsLoginAndGoesByTheNewestOne(t *testing.T) {
+func TestRenewReplacesRightsAndExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newCluster(t, 1, 1)
-		var client forcedOut
+		var client closeRecorder
 		login := func(exchange string) mq.User {
 			return mq.User{Name: "someone", Rights: &token{map[string]bool{exchange: true}, time.Now().Add(time.Minute)}}
 		}
@@ -65,11 +65,11 @@ func TestAConnectionLastsAsLongAsItsLoginAndGoesByTheNewestOne(t *testing.T) {
 	})
 }
 
-func TestARefusedConnectionIsNotEndedWithItsLogin(t *testing.T) {
+func TestRefusedConnectionHasNoExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newCluster(t, 1, 1)
-		h.limit(t, meta.VHostLimits("/"), `{"max-connections":0}`)
-		var client forcedOut
+		h.setLimit(t, meta.VHostLimits("/"), `{"max-connections":0}`)
+		var client closeRecorder
 		user := mq.User{Name: "someone", Rights: &token{until: time.Now().Add(time.Minute)}}
 		if _, err := h.nodes[0].Open(t.Context(), user, "/", client.force); err == nil {
 			t.Fatal("a connection was let in above the limit")

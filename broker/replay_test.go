@@ -12,7 +12,7 @@ import (
 	"warren/mq"
 )
 
-func TestANewBindingGetsTheLatestMessages(t *testing.T) {
+func TestNewBindingGetsHistory(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	h.awaitLeaders(t)
 	s := h.nodes[2].open(t)
@@ -28,16 +28,16 @@ func TestANewBindingGetsTheLatestMessages(t *testing.T) {
 		queue := "new" + strconv.Itoa(i)
 		late := n.open(t)
 		late.mustChange(t, mq.QueueDeclare{Name: queue, Durable: true}, mq.QueueBind{Queue: queue, Exchange: "news"}, mq.QueueBind{Queue: queue, Exchange: "news"})
-		if got := late.bodies(t, queue); !slices.Equal(got, []string{"2", "3", "4"}) {
+		if got := late.getAll(t, queue); !slices.Equal(got, []string{"2", "3", "4"}) {
 			t.Errorf("a queue bound later has %q", got)
 		}
 	}
-	if got := s.bodies(t, "old"); !slices.Equal(got, []string{"0", "1", "2", "3", "4", "not for later"}) {
+	if got := s.getAll(t, "old"); !slices.Equal(got, []string{"0", "1", "2", "3", "4", "not for later"}) {
 		t.Errorf("the queue that was bound before has %q", got)
 	}
 }
 
-func TestHistoryIsTwentyMessagesUnlessSaidOtherwise(t *testing.T) {
+func TestHistoryDefaultLength(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustChange(t, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange})
@@ -45,12 +45,12 @@ func TestHistoryIsTwentyMessagesUnlessSaidOtherwise(t *testing.T) {
 		s.publishWith(t, "news", "k", strconv.Itoa(i), nil)
 	}
 	s.mustChange(t, mq.QueueDeclare{Name: "q"}, mq.QueueBind{Queue: "q", Exchange: "news"})
-	if got := s.bodies(t, "q"); len(got) != 20 || got[0] != "5" {
+	if got := s.getAll(t, "q"); len(got) != 20 || got[0] != "5" {
 		t.Errorf("got %q", got)
 	}
 }
 
-func TestHistoryGoesThroughABoundExchange(t *testing.T) {
+func TestHistoryThroughExchangeBinding(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	s := h.nodes[1].open(t)
 	s.mustChange(t,
@@ -60,12 +60,12 @@ func TestHistoryGoesThroughABoundExchange(t *testing.T) {
 	s.publishWith(t, "news", "k", "yes", nil)
 	s.publishWith(t, "news", "other", "no", nil)
 	s.mustChange(t, mq.ExchangeBind{Source: "news", Destination: "x"})
-	if got := s.bodies(t, "q"); !slices.Equal(got, []string{"yes"}) {
+	if got := s.getAll(t, "q"); !slices.Equal(got, []string{"yes"}) {
 		t.Errorf("got %q", got)
 	}
 }
 
-func TestAMessageThatOnlyHistoryTakesIsUnroutable(t *testing.T) {
+func TestHistoryOnlyMessageIsUnroutable(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustChange(t, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange})
@@ -75,22 +75,22 @@ func TestAMessageThatOnlyHistoryTakesIsUnroutable(t *testing.T) {
 	}
 }
 
-func TestHistoryOutlivesItsLeader(t *testing.T) {
+func TestHistorySurvivesLeaderChange(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
 	s.mustChange(t, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Args: args(arguments.HistoryLength, int32(2))})
 	for i := range 5 {
 		s.publishWith(t, "news", "k", strconv.Itoa(i), nil)
 	}
-	h.lead(1, h.nodes[2])
+	h.setLeader(1, h.nodes[2])
 	s.publishWith(t, "news", "k", "5", nil)
 	s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueBind{Queue: "q", Exchange: "news"})
-	if got := s.bodies(t, "q"); !slices.Equal(got, []string{"4", "5"}) {
+	if got := s.getAll(t, "q"); !slices.Equal(got, []string{"4", "5"}) {
 		t.Errorf("got %q", got)
 	}
 }
 
-func TestWhatAHistoryExchangeRefuses(t *testing.T) {
+func TestHistoryArgumentValidation(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	for _, v := range []any{int32(0), int32(-1), "20"} {
@@ -101,19 +101,19 @@ func TestWhatAHistoryExchangeRefuses(t *testing.T) {
 	}
 }
 
-func TestABindAwaitsTheHistoryOfAQueueThatMovesMeanwhile(t *testing.T) {
-	atRegroupLevels(t, 2, func(t *testing.T, h *testCluster) {
+func TestBindAwaitsHistoryDuringRelocation(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)
 		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Durable: true})
 		s.publishWith(t, "news", "k", "old", nil)
 		held := h.delayStep(queue.Arrive)
-		ended := h.startRegroup(t, h.nodes[0], 3-h.group("q"))
+		ended := h.startRelocation(t, h.nodes[0], 3-h.group("q"))
 		time.AfterFunc(100*time.Millisecond, <-held)
 		s.mustChange(t, mq.QueueBind{Queue: "q", Exchange: "news"})
 		if err := <-ended; err != nil {
 			t.Fatal(err)
 		}
-		if got := h.nodes[2].open(t).bodies(t, "q"); !slices.Equal(got, []string{"old"}) {
+		if got := h.nodes[2].open(t).getAll(t, "q"); !slices.Equal(got, []string{"old"}) {
 			t.Errorf("a client of another node finds %q", got)
 		}
 	})

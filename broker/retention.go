@@ -11,23 +11,23 @@ import (
 	"warren/mq"
 )
 
-// keptGroup implements retention.Group.
-type keptGroup struct {
+// retentionGroup implements retention.Group.
+type retentionGroup struct {
 	*streamlog.Replica
 	shard  *shard.Replica
 	client *queueclient.Client
 }
 
-func (g keptGroup) Leads() bool {
+func (g retentionGroup) Leads() bool {
 	_, leads := g.shard.Leading()
 	return leads
 }
 
-func (g keptGroup) Send(id mq.QueueID, command mq.Content) error {
+func (g retentionGroup) Send(id mq.QueueID, command mq.Content) error {
 	return g.client.SendCommand(g.shard.Group(), id, command)
 }
 
-func (g keptGroup) AwaitSent(ctx context.Context) error {
+func (g retentionGroup) AwaitSent(ctx context.Context) error {
 	return g.client.AwaitCommands(ctx, g.shard.Group())
 }
 
@@ -36,7 +36,7 @@ func (b *Broker) startKeeper(s *shard.Replica) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.closed {
-		b.keepers[s.Group()] = retention.Start(s.Group(), keptGroup{s.Streams(), s, b.Queues}, b.meta, b.nowMs, b.slog)
+		b.keepers[s.Group()] = retention.Start(s.Group(), retentionGroup{s.Streams(), s, b.Queues}, b.meta, b.nowMs, b.slog)
 	}
 }
 

@@ -15,22 +15,22 @@ import (
 
 const hourMs = int32(3600_000)
 
-// retrying declares q with delayed retry.
-func (s *client) retrying(t *testing.T, durable bool, kind string, minMs, maxMs int32, more ...any) {
+// declareDelayedRetry declares q with delayed retry.
+func (s *client) declareDelayedRetry(t *testing.T, durable bool, kind string, minMs, maxMs int32, more ...any) {
 	t.Helper()
 	a := args(append([]any{arguments.RetryType, kind, arguments.RetryMin, minMs, arguments.RetryMax, maxMs}, more...)...)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: durable, Args: a})
 }
 
-// waiting is how many messages of q wait, as its leader, if n is it, knows.
-func (n *testNode) waiting() int {
+// delayedCount is how many messages of q wait, as its leader, if n is it, knows.
+func (n *testNode) delayedCount() int {
 	rec := n.View().Queue("/", "q")
 	return n.Shard(rec.Group).Status(rec.ID).Delayed
 }
 
-func (n *testNode) mustWait(t *testing.T, want int) {
+func (n *testNode) awaitDelayed(t *testing.T, want int) {
 	t.Helper()
-	eventually(t, strconv.Itoa(want)+" to wait", func() bool { return n.waiting() == want })
+	eventually(t, strconv.Itoa(want)+" to wait", func() bool { return n.delayedCount() == want })
 }
 
 func (s *client) wantNone(t *testing.T) {
@@ -40,7 +40,7 @@ func (s *client) wantNone(t *testing.T) {
 	}
 }
 
-func TestWhatWaitsBeforeItIsTriedAgain(t *testing.T) {
+func TestDelayedRetryTypes(t *testing.T) {
 	for _, c := range []struct {
 		kind            string
 		rejected, other bool // wait
@@ -63,7 +63,7 @@ func TestWhatWaitsBeforeItIsTriedAgain(t *testing.T) {
 					if name == "reject without limit" {
 						limit = -1
 					}
-					s.retrying(t, durable, c.kind, hourMs, hourMs, "x-delivery-limit", limit)
+					s.declareDelayedRetry(t, durable, c.kind, hourMs, hourMs, "x-delivery-limit", limit)
 					s.publishTo(t, "", "q", "m", -1)
 					end(con, con.get(t))
 					if !waits {
@@ -72,7 +72,7 @@ func TestWhatWaitsBeforeItIsTriedAgain(t *testing.T) {
 						}
 						return
 					}
-					h.nodes[0].mustWait(t, 1)
+					h.nodes[0].awaitDelayed(t, 1)
 					s.wantNone(t)
 					st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
 					if err != nil || st.Ready != 0 || st.Unacked != 1 {
@@ -84,7 +84,7 @@ func TestWhatWaitsBeforeItIsTriedAgain(t *testing.T) {
 	}
 }
 
-func TestWrongRetryArgumentsAreRefused(t *testing.T) {
+func TestDelayedRetryArgumentValidation(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	for _, c := range []struct {
@@ -102,12 +102,12 @@ func TestWrongRetryArgumentsAreRefused(t *testing.T) {
 	}
 }
 
-func TestWhatWaitedIsAtItsPlaceAgain(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestDelayedRetryKeepsPosition(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		const delay = 300 * time.Millisecond
 		h := newCluster(t, 3, 1)
 		s := h.nodes[2].open(t)
-		s.retrying(t, true, "all", int32(delay.Milliseconds()), int32(delay.Milliseconds()))
+		s.declareDelayedRetry(t, true, "all", int32(delay.Milliseconds()), int32(delay.Milliseconds()))
 		for _, body := range []string{"a", "b", "c"} {
 			s.publishTo(t, "", "q", body, -1)
 		}
@@ -129,10 +129,10 @@ func TestWhatWaitedIsAtItsPlaceAgain(t *testing.T) {
 	})
 }
 
-func TestConsumerGetsWhatHasWaited(t *testing.T) {
+func TestDelayedRetryDeliveredToConsumer(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
-	s.retrying(t, true, "returned", 20, 20)
+	s.declareDelayedRetry(t, true, "returned", 20, 20)
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 	s.publishTo(t, "", "q", "m", -1)
@@ -142,23 +142,23 @@ func TestConsumerGetsWhatHasWaited(t *testing.T) {
 	}
 }
 
-func TestNewLeaderLetsItWaitUntilTheSameTime(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestDelayedRetryKeepsDueTimeAcrossLeaders(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		const delay = 1500 * time.Millisecond
 		h := newCluster(t, 3, 1)
 		s := h.nodes[2].open(t)
-		s.retrying(t, true, "failed", int32(delay.Milliseconds()), hourMs)
+		s.declareDelayedRetry(t, true, "failed", int32(delay.Milliseconds()), hourMs)
 		s.publishTo(t, "", "q", "m", -1)
 		d := s.get(t)
 		begun := time.Now().Truncate(time.Millisecond) // as the clock of brokers
 		s.settle(t, mq.Fail, d)
-		h.nodes[0].mustWait(t, 1)
+		h.nodes[0].awaitDelayed(t, 1)
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		for _, n := range []int{1, 0, 1} {
 			h.restart(1, h.nodes[n])
-			h.lead(1, h.nodes[n])
-			h.nodes[n].mustWait(t, 1)
+			h.setLeader(1, h.nodes[n])
+			h.nodes[n].awaitDelayed(t, 1)
 		}
 		eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
 		if took := time.Since(begun); took < delay || took > 3*delay {
@@ -169,28 +169,28 @@ func TestNewLeaderLetsItWaitUntilTheSameTime(t *testing.T) {
 }
 
 // By the clock of a new leader the message is not due, but a client has it.
-func TestWhatAClientHoldsDoesNotWait(t *testing.T) {
+func TestHeldMessageNotDelayedByNewLeader(t *testing.T) {
 	h := buildCluster(t, 3, 1, 0, func(i int, o *Options) {
 		if i == 1 { // its clock is slow
 			o.NowMs = func() int64 { return time.Now().UnixMilli() - int64(hourMs) }
 		}
 	})
 	s := h.nodes[2].open(t)
-	s.retrying(t, true, "all", 20, 20)
+	s.declareDelayedRetry(t, true, "all", 20, 20)
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Fail, s.get(t))
 	d := s.get(t)
 	behind := h.nodes[1].Shard(1)
-	h.lead(1, h.nodes[1])
+	h.setLeader(1, h.nodes[1])
 	eventually(t, "dispatch", func() bool { st := behind.Status(d.Queue); return st.Open && st.Known })
-	if st := behind.Stat(d.Queue); st.Unacked != 1 || h.nodes[1].waiting() != 0 {
-		t.Fatalf("%+v, %d wait", st, h.nodes[1].waiting())
+	if st := behind.Stat(d.Queue); st.Unacked != 1 || h.nodes[1].delayedCount() != 0 {
+		t.Fatalf("%+v, %d wait", st, h.nodes[1].delayedCount())
 	}
 	s.settle(t, mq.Ack, d)
-	h.empty(t)
+	h.awaitQEmpty(t)
 }
 
-func TestPolicyMakesMessagesWait(t *testing.T) {
+func TestDelayedRetryPolicy(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -199,28 +199,28 @@ func TestPolicyMakesMessagesWait(t *testing.T) {
 	d := s.get(t)
 	h.administer(policyOf("q", "delayed-retry-type", "failed", "delayed-retry-min", int64(hourMs)))
 	s.settle(t, mq.Fail, d)
-	h.nodes[0].mustWait(t, 1)
+	h.nodes[0].awaitDelayed(t, 1)
 	h.administer(meta.PolicyClear{VHost: "/", Name: "p"}) // what waits goes on waiting
-	h.lead(1, h.nodes[1])
-	h.nodes[1].mustWait(t, 1)
+	h.setLeader(1, h.nodes[1])
+	h.nodes[1].awaitDelayed(t, 1)
 	s.wantNone(t)
 }
 
-func TestPurgeTakesWhatWaits(t *testing.T) {
+func TestPurgeRemovesDelayedRetries(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
-	s.retrying(t, true, "all", hourMs, hourMs)
+	s.declareDelayedRetry(t, true, "all", hourMs, hourMs)
 	for i := range 128 {
 		s.publishTo(t, "", "q", strconv.Itoa(i), -1)
 		s.settle(t, mq.Fail, s.get(t))
 	}
-	h.nodes[0].mustWait(t, 128)
+	h.nodes[0].awaitDelayed(t, 128)
 	s.publishTo(t, "", "q", "ready", -1)
 	r, err := s.Change(t.Context(), mq.QueuePurge{Name: "q"})
 	if err != nil || r.Messages != 128+1 {
 		t.Fatalf("purged %d, %v", r.Messages, err)
 	}
-	h.empty(t)
+	h.awaitQEmpty(t)
 	shard := h.nodes[0].Shard(1)
 	eventually(t, "its memory to go", func() bool {
 		st := shard.Status(h.nodes[0].View().Queue("/", "q").ID)
@@ -228,15 +228,15 @@ func TestPurgeTakesWhatWaits(t *testing.T) {
 	})
 }
 
-func TestWhatWaitsTakesRoom(t *testing.T) {
+func TestDelayedRetriesCountForLengthLimit(t *testing.T) {
 	for overflow, want := range map[string]mq.Outcome{"drop-head": mq.Confirmed, "reject-publish": mq.Refused} {
 		for _, limit := range []string{"x-max-length", "x-max-length-bytes"} {
 			h := newCluster(t, 3, 1)
 			s := h.nodes[2].open(t)
-			s.retrying(t, true, "all", hourMs, hourMs, limit, int32(1), "x-overflow", overflow)
+			s.declareDelayedRetry(t, true, "all", hourMs, hourMs, limit, int32(1), "x-overflow", overflow)
 			s.publishTo(t, "", "q", "1", -1)
 			s.settle(t, mq.Fail, s.get(t))
-			h.nodes[0].mustWait(t, 1)
+			h.nodes[0].awaitDelayed(t, 1)
 			acks := newConfirms()
 			s.mustPublish(t, "q", "2", acks, 1)
 			eventually(t, "an answer", func() bool { return acks.count() == 1 })
@@ -247,29 +247,29 @@ func TestWhatWaitsTakesRoom(t *testing.T) {
 				st := h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID)
 				return st.Ready+st.Unacked == 1
 			})
-			h.nodes[0].mustWait(t, 1)
+			h.nodes[0].awaitDelayed(t, 1)
 		}
 	}
 }
 
-func TestItExpiresWhenItHasWaited(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestDelayedRetryExpiresAfterDelay(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		const delay = 400 * time.Millisecond
 		h := newCluster(t, 3, 1)
 		s := h.nodes[1].open(t)
-		s.retrying(t, true, "all", int32(delay.Milliseconds()), hourMs)
+		s.declareDelayedRetry(t, true, "all", int32(delay.Milliseconds()), hourMs)
 		s.publishTo(t, "", "q", "m", 100)
 		d := s.get(t)
 		begun := time.Now().Truncate(time.Millisecond) // as the clock of brokers
 		s.settle(t, mq.Fail, d)
-		h.empty(t)
+		h.awaitQEmpty(t)
 		if took := time.Since(begun); took < delay || h.nodes[0].Shard(1).Stats().Expired != 1 {
 			t.Errorf("it went after %v, %d have expired", took, h.nodes[0].Shard(1).Stats().Expired)
 		}
 	})
 }
 
-func TestWhatHasFailedTooOftenDoesNotWait(t *testing.T) {
+func TestDeliveryLimitSkipsRetryDelay(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h, "x-delivery-limit", int32(0), arguments.RetryType, "all", arguments.RetryMin, hourMs)
 	s := h.nodes[2].open(t)
@@ -277,29 +277,29 @@ func TestWhatHasFailedTooOftenDoesNotWait(t *testing.T) {
 	s.settle(t, mq.Fail, s.get(t))
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
 	wantDeath(t, s.mustGet(t, "dead"), "q", address.TooOften, 1)
-	h.empty(t)
+	h.awaitQEmpty(t)
 }
 
-func TestWhatATimeoutTookBackWaits(t *testing.T) {
+func TestConsumerTimeoutTriggersRetryDelay(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
-	s.retrying(t, true, "returned", hourMs, hourMs, arguments.ConsumerTimeoutArg, int32(100))
+	s.declareDelayedRetry(t, true, "returned", hourMs, hourMs, arguments.ConsumerTimeoutArg, int32(100))
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 	s.publishTo(t, "", "q", "m", -1)
-	h.nodes[0].mustWait(t, 1)
+	h.nodes[0].awaitDelayed(t, 1)
 	if n := len(in.all()); n != 1 {
 		t.Errorf("handed out %d times", n)
 	}
 }
 
-func TestAQueueWhoseMessagesWaitIsNotEmpty(t *testing.T) {
+func TestIfEmptyCountsDelayedRetries(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
-	s.retrying(t, true, "all", hourMs, hourMs)
+	s.declareDelayedRetry(t, true, "all", hourMs, hourMs)
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Fail, s.get(t))
-	h.nodes[0].mustWait(t, 1)
+	h.nodes[0].awaitDelayed(t, 1)
 	_, err := s.Change(t.Context(), mq.QueueDelete{Name: "q", IfEmpty: true})
 	wantText(t, err, "PRECONDITION_FAILED - queue 'q' in vhost '/' not empty")
 	if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "q"}); err != nil {
@@ -308,10 +308,10 @@ func TestAQueueWhoseMessagesWaitIsNotEmpty(t *testing.T) {
 }
 
 // What is withdrawn is bounded, and holds up the rest of its queue.
-func TestAnyNumberMayWait(t *testing.T) {
+func TestDelayedRetriesIgnoreWithdrawnMax(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
-	s.retrying(t, true, "all", hourMs, hourMs)
+	s.declareDelayedRetry(t, true, "all", hourMs, hourMs)
 	acks := newConfirms()
 	const n = shard.WithdrawnMax + 100
 	for i := range uint64(n) {
@@ -324,31 +324,31 @@ func TestAnyNumberMayWait(t *testing.T) {
 		s.settle(t, mq.Fail, ds[settled:]...)
 		s.Drained(id, len(ds)-settled, len(ds)-settled)
 		settled = len(ds)
-		return h.nodes[0].waiting() == n
+		return h.nodes[0].delayedCount() == n
 	})
 	s.publishTo(t, "", "q", "new", -1)
 	eventually(t, "the new one", func() bool { return len(in.all()) == n+1 })
 }
 
-func TestEveryMessageComesBackWhateverHappens(t *testing.T) {
+func TestDelayedRetryUnderRandomFaults(t *testing.T) {
 	const n, tries = 60, 3
 	h := newCluster(t, 3, 1)
 	pub, con := h.nodes[0].open(t), h.nodes[2].open(t)
-	pub.retrying(t, true, "all", 5, 20)
+	pub.declareDelayedRetry(t, true, "all", 5, 20)
 	r := rand.New(rand.NewPCG(1, 11))
-	doubtSome(h, 12)
+	failRandomProposals(h, 12)
 	for i := range n {
 		pub.publishTo(t, "", "q", strconv.Itoa(i), -1)
 	}
-	in, settled, had := newInbox(), 0, map[string]int{}
+	in, settled, deliveries := newInbox(), 0, map[string]int{}
 	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 7}, in)
 	eventually(t, "every message to be tried and acked", func() bool {
 		for ds := in.all(); settled < len(ds); settled++ {
 			body := string(ds[settled].Content.Body())
-			had[body]++
+			deliveries[body]++
 			v := mq.Fail
 			switch {
-			case had[body] > tries:
+			case deliveries[body] > tries:
 				v = mq.Ack
 			case r.IntN(2) == 0:
 				v = mq.Requeue
@@ -356,17 +356,17 @@ func TestEveryMessageComesBackWhateverHappens(t *testing.T) {
 			con.settle(t, v, ds[settled])
 			switch r.IntN(40) {
 			case 0:
-				h.lead(1, h.nodes[r.IntN(3)])
+				h.setLeader(1, h.nodes[r.IntN(3)])
 			case 1:
-				h.cut(h.nodes[r.IntN(2)], h.nodes[2])
-				h.mend(h.nodes[0], h.nodes[2])
-				h.mend(h.nodes[1], h.nodes[2])
+				h.disconnect(h.nodes[r.IntN(2)], h.nodes[2])
+				h.reconnect(h.nodes[0], h.nodes[2])
+				h.reconnect(h.nodes[1], h.nodes[2])
 			}
 		}
 		st, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q"))
 		return err == nil && st.Ready+st.Unacked == 0
 	})
-	if len(had) != n {
-		t.Errorf("%d of %d messages arrived", len(had), n)
+	if len(deliveries) != n {
+		t.Errorf("%d of %d messages arrived", len(deliveries), n)
 	}
 }

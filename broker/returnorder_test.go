@@ -46,10 +46,10 @@ func wantBodies(t *testing.T, in *inbox, want string) {
 	}
 }
 
-func TestARequeuedMessageIsNotOvertakenWhileItsCountIsCommitted(t *testing.T) {
+func TestPendingReturnNotOvertaken(t *testing.T) {
 	for name, verdict := range map[string]mq.Verdict{"nack": mq.Requeue, "reject": mq.Fail} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			runSimulated(t, func(t *testing.T) {
 				h, s := countingQueue(t)
 				in := newInbox()
 				s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
@@ -63,8 +63,8 @@ func TestARequeuedMessageIsNotOvertakenWhileItsCountIsCommitted(t *testing.T) {
 	}
 }
 
-func TestAPendingReturnDoesNotHoldUpEarlierMessages(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestPendingReturnDoesNotBlockEarlierMessages(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h, s := countingQueue(t)
 		first, second := s.mustGet(t, "q"), s.mustGet(t, "q")
 		s.settle(t, mq.Requeue, first)
@@ -76,10 +76,10 @@ func TestAPendingReturnDoesNotHoldUpEarlierMessages(t *testing.T) {
 	})
 }
 
-func TestARequestFindsWhatWasRequeuedBeforeIt(t *testing.T) {
+func TestRequestSeesEarlierRequeue(t *testing.T) {
 	for name, c := range map[string]struct {
-		ask  func(t *testing.T, s *client) string
-		want string
+		request func(t *testing.T, s *client) string
+		want    string
 	}{
 		"get":     {func(t *testing.T, s *client) string { return string(s.mustGet(t, "q").Content.Body()) }, "1"},
 		"declare": {func(t *testing.T, s *client) string { return strconv.Itoa(int(s.ready(t, "q"))) }, "4"},
@@ -93,19 +93,19 @@ func TestARequestFindsWhatWasRequeuedBeforeIt(t *testing.T) {
 	} {
 		for then, leaderChanges := range map[string]bool{"commit": false, "leader change": true} {
 			t.Run(name+"/"+then, func(t *testing.T) {
-				bubble(t, func(t *testing.T) {
+				runSimulated(t, func(t *testing.T) {
 					h, s := countingQueue(t)
 					d := s.mustGet(t, "q")
 					goOn := h.delayCommit(t, 1)
 					s.settle(t, mq.Requeue, d)
-					answer := make(chan string, 1)
-					go func() { answer <- c.ask(t, s) }()
+					result := make(chan string, 1)
+					go func() { result <- c.request(t, s) }()
 					synctest.Wait()
 					if leaderChanges {
-						h.lead(1, h.nodes[2])
+						h.setLeader(1, h.nodes[2])
 					}
 					goOn()
-					if got := <-answer; got != c.want {
+					if got := <-result; got != c.want {
 						t.Errorf("got %s, want %s", got, c.want)
 					}
 				})
@@ -114,18 +114,18 @@ func TestARequestFindsWhatWasRequeuedBeforeIt(t *testing.T) {
 	}
 }
 
-func TestASuccessorBeginsWithWhatTheCrashedActiveConsumerHeld(t *testing.T) {
+func TestSuccessorGetsCrashedConsumersMessagesFirst(t *testing.T) {
 	for name, crash := range map[string]func(t *testing.T, h *testCluster, s *client){
 		"its connection": func(_ *testing.T, _ *testCluster, s *client) { _ = s.Close() },
 		"its node": func(t *testing.T, h *testCluster, s *client) {
-			h.end(s.node)
+			h.crash(s.node)
 			if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
 				t.Error(err)
 			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			runSimulated(t, func(t *testing.T) {
 				h, s := countingQueue(t, "x-single-active-consumer", true)
 				active, next := h.nodes[2].open(t), newInbox()
 				active.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, newInbox())

@@ -10,7 +10,7 @@ import (
 )
 
 // A node whose metadata lag still has the user and the permission that an operator has taken away.
-func TestANodeWithLateMetadataAcceptsNothingThatWasRevoked(t *testing.T) {
+func TestStaleNodeRejectsRevokedAccess(t *testing.T) {
 	for name, try := range map[string]func(*testing.T, *testNode, *client) error{
 		"login": func(t *testing.T, n *testNode, _ *client) error {
 			_, err := n.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "old"})
@@ -38,7 +38,7 @@ func TestANodeWithLateMetadataAcceptsNothingThatWasRevoked(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			runSimulated(t, func(t *testing.T) {
 				h := newLeasedCluster(t, 3)
 				late := h.nodes[2]
 				change := func(ops ...meta.Op) {

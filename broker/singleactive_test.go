@@ -10,7 +10,7 @@ import (
 // The single active consumer changes only when nothing that the one before
 // holds is unsettled: not when a more urgent one comes, not when the leader
 // changes, and not when both happen.
-func TestSingleActiveWaitsForWhatTheOneBeforeHolds(t *testing.T) {
+func TestSingleActiveSwitchWaitsForUnacked(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		verdict mq.Verdict
@@ -35,11 +35,11 @@ func TestSingleActiveWaitsForWhatTheOneBeforeHolds(t *testing.T) {
 			eventually(t, "two deliveries", func() bool { return len(first.all()) == 2 })
 			h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2, Priority: 1}, second)
 			if c.changes {
-				h.lead(1, h.nodes[2])
+				h.setLeader(1, h.nodes[2])
 			}
 			held := first.all()
 			s.settle(t, mq.Ack, held[0]) // room for one, which it must not get
-			h.settled(t, "q", 1)
+			h.awaitUnacked(t, "q", 1)
 			if n, m := len(first.all()), len(second.all()); n != 2 || m != 0 {
 				t.Fatalf("the first had %d deliveries, and the second %d", n, m)
 			}
@@ -55,9 +55,9 @@ func TestSingleActiveWaitsForWhatTheOneBeforeHolds(t *testing.T) {
 	}
 }
 
-// settled waits until n messages of a queue are unsettled, and all frames that
+// awaitUnacked waits until n messages of a queue are unsettled, and all frames that
 // this causes are handled.
-func (h *testCluster) settled(t *testing.T, queue string, unacked uint64) {
+func (h *testCluster) awaitUnacked(t *testing.T, queue string, unacked uint64) {
 	t.Helper()
 	id := h.nodes[0].View().Queue("/", queue).ID
 	eventually(t, "settlements", func() bool {
@@ -69,11 +69,11 @@ func (h *testCluster) settled(t *testing.T, queue string, unacked uint64) {
 		return false
 	})
 	for _, n := range h.nodes {
-		n.caughtUp()
+		n.drainInbox()
 	}
 }
 
-func TestASuccessorIsTheOldestOfItsNodeAfterALeaderChange(t *testing.T) {
+func TestSuccessorOrderSurvivesLeaderChange(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
@@ -84,7 +84,7 @@ func TestASuccessorIsTheOldestOfItsNodeAfterALeaderChange(t *testing.T) {
 		ids = append(ids, s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, ins[len(ins)-1]))
 	}
 	for i := range 4 {
-		h.lead(1, h.nodes[(i+1)%3])
+		h.setLeader(1, h.nodes[(i+1)%3])
 		s.publishTo(t, "", "q", "m", -1)
 		eventually(t, "a delivery to consumer "+strconv.Itoa(i), func() bool { return len(ins[i].all()) == 1 })
 		s.settle(t, mq.Ack, ins[i].all()[0])

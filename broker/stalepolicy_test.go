@@ -11,8 +11,8 @@ import (
 	"warren/mq"
 )
 
-// pass lets simulated time go by, for a test that something does not happen.
-func pass(d time.Duration) {
+// advanceTime lets simulated time go by, for a test that something does not happen.
+func advanceTime(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
 }
@@ -35,8 +35,8 @@ func (s *client) wantReady(t *testing.T, queue string, want uint32) {
 	}
 }
 
-// clearedBehind clears the policy of "q" while node 1 hears nothing of the metadata.
-func (h *testCluster) clearedBehind(t *testing.T, policy ...any) (s *client, catchUp func()) {
+// clearPolicyWithLag clears the policy of "q" while node 1 hears nothing of the metadata.
+func (h *testCluster) clearPolicyWithLag(t *testing.T, policy ...any) (s *client, catchUp func()) {
 	s = h.nodes[0].open(t)
 	s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueDeclare{Name: "dead", Durable: true})
 	h.administer(policyOf("^q$", policy...))
@@ -45,21 +45,21 @@ func (h *testCluster) clearedBehind(t *testing.T, policy ...any) (s *client, cat
 	return s, catchUp
 }
 
-func TestALeaderWithOldMetadataDropsNothingForAClearedLengthLimit(t *testing.T) {
+func TestStaleLeaderIgnoresClearedLengthLimit(t *testing.T) {
 	for _, limit := range []string{"max-length", "max-length-bytes"} {
 		for _, lag := range []time.Duration{100 * time.Millisecond, time.Minute} {
-			atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
-				s, catchUp := h.clearedBehind(t, limit, int64(5))
+			atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+				s, catchUp := h.clearPolicyWithLag(t, limit, int64(5))
 				want := s.publishNumbers(t, "q", 100)
-				h.lead(1, h.nodes[1])
+				h.setLeader(1, h.nodes[1])
 				time.AfterFunc(lag, catchUp)
 				s.wantReady(t, "q", 100)
 				first := s.mustGet(t, "q")
 				if got := string(first.Content.Body()); got != "0" || first.Redelivered {
 					t.Errorf("the first message is %q, redelivered %v", got, first.Redelivered)
 				}
-				pass(lag + time.Second)
-				if got := s.bodies(t, "q"); !slices.Equal(got, want[1:]) {
+				advanceTime(lag + time.Second)
+				if got := s.getAll(t, "q"); !slices.Equal(got, want[1:]) {
 					t.Errorf("%s, %v behind: the queue has %q", limit, lag, got)
 				}
 			})
@@ -67,75 +67,75 @@ func TestALeaderWithOldMetadataDropsNothingForAClearedLengthLimit(t *testing.T) 
 	}
 }
 
-func TestALimitThatHoldsIsAppliedOnceTheMetadataAreConfirmed(t *testing.T) {
-	atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+func TestLengthLimitAppliedAfterConfirmation(t *testing.T) {
+	atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		h.administer(policyOf("^q$", "max-length", int64(5)))
-		h.lead(1, h.nodes[1])
+		h.setLeader(1, h.nodes[1])
 		catchUp := h.lag(mq.MetadataGroup, h.nodes[1])
 		s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true})
 		want := s.publishNumbers(t, "q", 100)
-		pass(time.Minute)
+		advanceTime(time.Minute)
 		catchUp()
-		pass(time.Second)
-		if got := s.bodies(t, "q"); !slices.Equal(got, want[95:]) {
+		advanceTime(time.Second)
+		if got := s.getAll(t, "q"); !slices.Equal(got, want[95:]) {
 			t.Errorf("the queue has %q", got)
 		}
 	})
 }
 
-func TestALeaderWithOldMetadataDropsNothingForAClearedDeliveryLimit(t *testing.T) {
-	atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
-		s, catchUp := h.clearedBehind(t, "delivery-limit", int64(0))
-		h.lead(1, h.nodes[1])
+func TestStaleLeaderIgnoresClearedDeliveryLimit(t *testing.T) {
+	atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		s, catchUp := h.clearPolicyWithLag(t, "delivery-limit", int64(0))
+		h.setLeader(1, h.nodes[1])
 		s.publishNumbers(t, "q", 2)
 		s.settle(t, mq.Fail, s.mustGet(t, "q"))
 		time.AfterFunc(100*time.Millisecond, catchUp)
-		if got := s.bodies(t, "q"); !slices.Equal(got, []string{"0", "1"}) {
+		if got := s.getAll(t, "q"); !slices.Equal(got, []string{"0", "1"}) {
 			t.Errorf("the queue has %q", got)
 		}
 	})
 }
 
-func TestALeaderWithOldMetadataDeadLettersNothingByAClearedPolicy(t *testing.T) {
-	atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
-		s, catchUp := h.clearedBehind(t, "dead-letter-exchange", "", "dead-letter-routing-key", "dead")
-		h.lead(1, h.nodes[1])
+func TestStaleLeaderIgnoresClearedDeadLetterPolicy(t *testing.T) {
+	atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		s, catchUp := h.clearPolicyWithLag(t, "dead-letter-exchange", "", "dead-letter-routing-key", "dead")
+		h.setLeader(1, h.nodes[1])
 		s.discard(t, 1)
-		pass(100 * time.Millisecond)
+		advanceTime(100 * time.Millisecond)
 		catchUp()
-		h.empty(t)
+		h.awaitQEmpty(t)
 		s.wantReady(t, "dead", 0)
 	})
 }
 
 // The node that is behind is the consumer's home, the leader, or both.
-func TestANodeWithOldMetadataLosesNoDeadLetterOfANewPolicy(t *testing.T) {
+func TestStaleNodeHonoursNewDeadLetterPolicy(t *testing.T) {
 	for _, c := range []struct{ home, leader int }{{1, 0}, {0, 1}, {1, 1}} {
-		atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+		atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 			s, consumer, in := h.nodes[2].open(t), h.nodes[c.home].open(t), newInbox()
 			s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueDeclare{Name: "dead", Durable: true})
-			h.lead(1, h.nodes[c.leader])
+			h.setLeader(1, h.nodes[c.leader])
 			consumer.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 			catchUp := h.lag(mq.MetadataGroup, h.nodes[1])
 			h.administer(policyOf("^q$", "dead-letter-exchange", "", "dead-letter-routing-key", "dead"))
 			s.publishTo(t, "", "q", "rejected", -1)
 			s.publishTo(t, "", "q", "expired", 1)
 			eventually(t, "a delivery", func() bool { return len(in.all()) == 1 })
-			pass(10 * time.Millisecond)
+			advanceTime(10 * time.Millisecond)
 			consumer.settle(t, mq.Discard, in.all()[0])
-			pass(5 * time.Second)
+			advanceTime(5 * time.Second)
 			catchUp()
-			pass(time.Second)
+			advanceTime(time.Second)
 			s.wantReady(t, "dead", 2)
 		})
 	}
 }
 
-// changedBehind replaces the policy of "dead", which gets the dead letters of "q". Its leader, node 1, does not
+// changePolicyWithLag replaces the policy of "dead", which gets the dead letters of "q". Its leader, node 1, does not
 // hear of that until catchUp.
-func (h *testCluster) changedBehind(t *testing.T, before, after []any) (s *client, catchUp func()) {
+func (h *testCluster) changePolicyWithLag(t *testing.T, before, after []any) (s *client, catchUp func()) {
 	s = h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
 	h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
@@ -145,20 +145,20 @@ func (h *testCluster) changedBehind(t *testing.T, before, after []any) (s *clien
 	return s, catchUp
 }
 
-func TestALeaderWithOldMetadataLosesNoDeadLetterForARaisedLimit(t *testing.T) {
+func TestStaleLeaderHonoursRaisedLimit(t *testing.T) {
 	for overflow, n := range map[string]int{"reject-publish": 600, "reject-publish-dlx": 3} {
 		for _, lag := range []time.Duration{100 * time.Millisecond, time.Minute} {
 			t.Run(overflow+"/"+lag.String(), func(t *testing.T) {
 				atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-					s, catchUp := h.changedBehind(t,
+					s, catchUp := h.changePolicyWithLag(t,
 						[]any{"max-length", int64(1), "overflow", overflow, "dead-letter-exchange", "amq.fanout"},
 						[]any{"max-length", int64(1000), "overflow", "reject-publish"})
 					want := s.publishNumbers(t, "q", n)
 					_, all := s.holdAll(t, "q", n)
 					s.settle(t, mq.Discard, all...)
-					pass(lag)
+					advanceTime(lag)
 					catchUp()
-					wantSame(t, s.trickle(t, "dead"), want)
+					wantSame(t, s.getUntilIdle(t, "dead"), want)
 				})
 			})
 		}
@@ -166,19 +166,19 @@ func TestALeaderWithOldMetadataLosesNoDeadLetterForARaisedLimit(t *testing.T) {
 }
 
 // The leader of "q" confirms the policies after lag. Its arguments refuse the third message, its policy the second.
-func TestOnlyAConfirmedPolicyRefusesAMessage(t *testing.T) {
+func TestOnlyConfirmedPolicyRefuses(t *testing.T) {
 	for lag, taken := range map[time.Duration]int{100 * time.Millisecond: 1, time.Minute: 2} {
-		atRegroupLevels(t, 1, func(t *testing.T, h *testCluster) {
+		atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 			s := h.nodes[0].open(t)
-			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: refusing(2)})
+			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: rejectPublishArgs(2)})
 			h.administer(policyOf("^q$", "max-length", int64(1)))
-			h.lead(1, h.nodes[1])
+			h.setLeader(1, h.nodes[1])
 			catchUp := h.lag(mq.MetadataGroup, h.nodes[1])
 			s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true})
 			time.AfterFunc(lag, catchUp)
 			sent := s.publishNumbers(t, "q", 3)
-			pass(lag)
-			if got := s.bodies(t, "q"); !slices.Equal(got, sent[:taken]) {
+			advanceTime(lag)
+			if got := s.getAll(t, "q"); !slices.Equal(got, sent[:taken]) {
 				t.Errorf("%v behind: the queue has %q, want %q", lag, got, sent[:taken])
 			}
 		})

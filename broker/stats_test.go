@@ -10,9 +10,9 @@ import (
 	"warren/mq/format"
 )
 
-func TestWhatIsTurnedAwayIsCounted(t *testing.T) { bubble(t, whatIsTurnedAwayIsCounted) }
+func TestDropCounters(t *testing.T) { runSimulated(t, testDropCounters) }
 
-func whatIsTurnedAwayIsCounted(t *testing.T) {
+func testDropCounters(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	n := h.nodes[0]
 	s := n.open(t)
@@ -26,10 +26,10 @@ func whatIsTurnedAwayIsCounted(t *testing.T) {
 	acks := newConfirms()
 	s.mustPublish(t, "full", "m", acks, 1)
 	eventually(t, "the refusal", func() bool { return acks.of(1) == mq.Refused })
-	stuck := newRecaller()
+	stuck := newRecallInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "slow", Prefetch: 1}, stuck)
 	s.publishTo(t, "", "slow", "m", -1)
-	eventually(t, "the recall", func() bool { return len(stuck.taken()) > 0 })
+	eventually(t, "the recall", func() bool { return len(stuck.recalled()) > 0 })
 	_, name, err := s.Replies(newInbox())
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func whatIsTurnedAwayIsCounted(t *testing.T) {
 }
 
 // Nobody has them any more, whatever the log takes.
-func TestWhatIsSettledAndNotCommittedIsNotCounted(t *testing.T) {
+func TestUncommittedSettlementsNotCounted(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	n := h.nodes[0]
 	s := n.open(t)

@@ -24,21 +24,21 @@ import (
 	"warren/storage/vfs"
 )
 
-// streamRig is a cluster of three nodes with the stream "s", which the first node leads.
-type streamRig struct {
+// streamCluster is a cluster of three nodes with the stream "s", which the first node leads.
+type streamCluster struct {
 	*testCluster
 	disks []*vfs.Mem
 }
 
-func onStreamRig(t *testing.T, test func(*testing.T, *streamRig)) {
-	onTunedStreamRig(t, func(int, *Options) {}, test)
+func withStreamCluster(t *testing.T, test func(*testing.T, *streamCluster)) {
+	withTunedStreamCluster(t, func(int, *Options) {}, test)
 }
 
-func onTunedStreamRig(t *testing.T, tune func(int, *Options), test func(*testing.T, *streamRig)) {
-	bubble(t, func(t *testing.T) {
-		h, g := &streamRig{testCluster: buildCluster(t, 3, 1, 0, tune)}, mq.FirstStreamGroup
-		h.told(t)
-		h.raise(t)
+func withTunedStreamCluster(t *testing.T, tune func(int, *Options), test func(*testing.T, *streamCluster)) {
+	runSimulated(t, func(t *testing.T) {
+		h, g := &streamCluster{testCluster: buildCluster(t, 3, 1, 0, tune)}, mq.FirstStreamGroup
+		h.awaitLevels(t)
+		h.raiseLevel(t)
 		h.groups[g] = &testLog{cluster: h.testCluster, group: g, applied: map[mq.NodeID]int{}, lags: map[mq.NodeID]bool{}}
 		add := meta.StreamGroupAdd{ID: g}
 		for _, n := range h.nodes {
@@ -53,13 +53,13 @@ func onTunedStreamRig(t *testing.T, tune func(int, *Options), test func(*testing
 		if _, err := h.nodes[0].Propose(t.Context(), add); err != nil {
 			t.Fatal(err)
 		}
-		h.lead(g, h.nodes[0])
+		h.setLeader(g, h.nodes[0])
 		h.nodes[0].open(t).mustDeclare(t, mq.QueueDeclare{Name: "s", Durable: true, Args: mq.Table{{Key: "x-queue-type", Value: "stream"}}})
 		test(t, h)
 	})
 }
 
-func (h *streamRig) openStream(node int) (*client, mq.Stream) {
+func (h *streamCluster) openStream(node int) (*client, mq.Stream) {
 	s := h.nodes[node].open(h.t)
 	st, err := s.OpenStream(h.t.Context(), "s", mq.StreamWrite)
 	if err != nil {
@@ -79,7 +79,7 @@ func numberedEntries(first uint64, count, size int) (all []mq.StreamEntry) {
 }
 
 // add appends one chunk, or several if it is large, and waits for the confirm.
-func (h *streamRig) add(first uint64, count, size int) {
+func (h *streamCluster) add(first uint64, count, size int) {
 	h.t.Helper()
 	s, st := h.openStream(0)
 	acks := newConfirms()
@@ -91,7 +91,7 @@ func (h *streamRig) add(first uint64, count, size int) {
 }
 
 // command applies a command that a leader would send.
-func (h *streamRig) command(c mq.Content) {
+func (h *streamCluster) command(c mq.Content) {
 	o, _ := h.nodes[0].Outboxes.Open(mq.FirstStreamGroup)
 	m := outbox.Message{Queues: []mq.QueueID{h.nodes[0].View().Queue("/", "s").ID}, Flags: queue.StreamCommand, Content: c}
 	if err := o.Forward(&m, outbox.Waiter{}); err != nil || o.Answered(h.t.Context()) != nil {
@@ -99,7 +99,7 @@ func (h *streamRig) command(c mq.Content) {
 	}
 }
 
-func (h *streamRig) cursor(node int, start mq.StreamStart) mq.StreamCursor {
+func (h *streamCluster) cursor(node int, start mq.StreamStart) mq.StreamCursor {
 	h.t.Helper()
 	_, st := h.openStream(node)
 	ctx, cancel := context.WithTimeout(h.t.Context(), time.Minute)
@@ -133,8 +133,8 @@ func wantOffsets(t *testing.T, c mq.StreamCursor, first, end uint64) {
 
 var fromFirst = mq.StreamStart{Kind: mq.StartFirst}
 
-func TestCursorsReadLargeChunksAcrossSegmentsFromAnyReplica(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+func TestCursorReadsLargeChunksFromAnyReplica(t *testing.T) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.command(stream.Configure(stream.Config{SegmentBytes: 600_000, FilterBytes: 16}))
 		catchUp := h.lag(mq.FirstStreamGroup, h.nodes[2])
 		own, remote := h.cursor(1, fromFirst), h.cursor(2, fromFirst)
@@ -149,7 +149,7 @@ func TestCursorsReadLargeChunksAcrossSegmentsFromAnyReplica(t *testing.T) {
 		catchUp()
 		h.add(1005, 1, 10)
 		h.mu.Lock()
-		h.loses = func(_, _ mq.NodeID, frame []byte) bool { return isCall(frame, peer.CallStreamRead) }
+		h.dropFrame = func(_, _ mq.NodeID, frame []byte) bool { return isCall(frame, peer.CallStreamRead) }
 		h.mu.Unlock()
 		began := time.Now()
 		if wantOffsets(t, remote, 1005, 1006); time.Since(began) > 0 {
@@ -158,8 +158,8 @@ func TestCursorsReadLargeChunksAcrossSegmentsFromAnyReplica(t *testing.T) {
 	})
 }
 
-func TestCursorLeavesADamagedReplica(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+func TestCursorLeavesDamagedReplica(t *testing.T) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		for i := range uint64(3) {
 			h.add(i, 1, 1000)
 		}
@@ -178,8 +178,8 @@ func TestCursorLeavesADamagedReplica(t *testing.T) {
 	})
 }
 
-func TestStartsResolveOnAReplicaThatIsBehind(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+func TestResolveStartOnLaggingReplica(t *testing.T) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 2, 1)
 		defer h.lag(mq.FirstStreamGroup, h.nodes[1])()
 		<-time.After(time.Second)
@@ -198,8 +198,8 @@ func TestStartsResolveOnAReplicaThatIsBehind(t *testing.T) {
 	})
 }
 
-func TestCursorContinuesBehindRetention(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+func TestCursorSkipsTrimmedData(t *testing.T) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		for _, n := range h.nodes {
 			n.stopKeeper(mq.FirstStreamGroup) // it would restore the declared segment size
 		}
@@ -217,7 +217,7 @@ func TestCursorContinuesBehindRetention(t *testing.T) {
 }
 
 func TestDeletionEndsHandlesAndCursors(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		s, st := h.openStream(1)
 		c, ended := h.cursor(1, fromFirst), make(chan error)
 		go func() { _, err := c.Next(t.Context()); ended <- err }()
@@ -232,8 +232,8 @@ func TestDeletionEndsHandlesAndCursors(t *testing.T) {
 	})
 }
 
-func TestAppendChecksThePresentPermission(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+func TestAppendChecksCurrentPermission(t *testing.T) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		_, st := h.openStream(1)
 		if _, err := h.nodes[0].Propose(t.Context(), meta.PermissionSet{User: "guest", VHost: "/", Read: ".*"}); err != nil {
 			t.Fatal(err)
@@ -242,8 +242,8 @@ func TestAppendChecksThePresentPermission(t *testing.T) {
 	})
 }
 
-func TestAppendWaitsForAnAlarmAndFailsForGood(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+func TestAppendBlocksOnAlarmAndFailsPermanently(t *testing.T) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		_, st := h.openStream(1)
 		h.nodes[0].SetAlarm("low on disk")
 		synctest.Wait()
@@ -258,13 +258,13 @@ func TestAppendWaitsForAnAlarmAndFailsForGood(t *testing.T) {
 }
 
 // If a later ID were stored, the publisher's repetition of the lost one would be confirmed and dropped.
-func TestNoPublishOutlivesALostOne(t *testing.T) {
+func TestNoPublishStoredAfterLostPublish(t *testing.T) {
 	for name, size := range map[string]int{"whole": 1, "in parts": 600 << 10} {
 		t.Run(name, func(t *testing.T) {
-			onStreamRig(t, func(t *testing.T, h *streamRig) {
+			withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 				s, st := h.openStream(1)
 				acks := newConfirms()
-				h.garble("." + strings.Repeat(".", min(size-1, 10)))
+				h.corruptBatches("." + strings.Repeat(".", min(size-1, 10)))
 				if size == 1 {
 					defer time.AfterFunc(time.Second, h.nodes[0].pause()).Stop()
 				}

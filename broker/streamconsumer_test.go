@@ -21,7 +21,7 @@ var (
 	tracking    = mq.Field{Key: "x-stream-automatic-offset-tracking", Value: true}
 )
 
-func (h *streamRig) consume(node int, prefetch uint32, args ...mq.Field) (*client, mq.ConsumerID, *inbox) {
+func (h *streamCluster) consume(node int, prefetch uint32, args ...mq.Field) (*client, mq.ConsumerID, *inbox) {
 	h.t.Helper()
 	s, in := h.nodes[node].open(h.t), newInbox()
 	return s, s.mustConsume(h.t, mq.ConsumeSpec{Queue: "s", Tag: "t", Prefetch: prefetch, Args: args}, in), in
@@ -42,8 +42,8 @@ func wantStreamed(t *testing.T, in *inbox, want ...int64) []mq.Delivery {
 	return in.all()
 }
 
-func TestEverySettlementOfAStreamIsCredit(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+func TestStreamSettlementsReturnCredit(t *testing.T) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 9, 1)
 		s, id, in := h.consume(1, 2, mq.Field{Key: mq.StreamOffsetHeader, Value: int32(1)})
 		got := wantStreamed(t, in, 1, 2)
@@ -67,8 +67,8 @@ func TestEverySettlementOfAStreamIsCredit(t *testing.T) {
 	})
 }
 
-func TestLinkCreditBoundsAStreamsDeliveries(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+func TestStreamLinkCredit(t *testing.T) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 4, dispatch.LinkBytes/2)
 		s, id, in := h.consume(1, 100, offsetFirst)
 		got := wantStreamed(t, in, 0, 1)
@@ -77,7 +77,7 @@ func TestLinkCreditBoundsAStreamsDeliveries(t *testing.T) {
 	})
 }
 
-func TestStalledConsumersOfAStreamFreeTheirBuffers(t *testing.T) {
+func TestStalledStreamConsumersFreeBuffers(t *testing.T) {
 	liveBytes := func() int64 {
 		var m runtime.MemStats
 		runtime.GC()
@@ -85,7 +85,7 @@ func TestStalledConsumersOfAStreamFreeTheirBuffers(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return int64(m.HeapAlloc)
 	}
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 3, 1)
 		h.add(3, 1, 200<<10)
 		s, _, in := h.consume(0, 1, offsetFirst)
@@ -103,7 +103,7 @@ func TestStalledConsumersOfAStreamFreeTheirBuffers(t *testing.T) {
 }
 
 func TestTrackedOffsetSkipsNoMessage(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 2, 1)
 		s, _, _ := h.consume(1, 3, tracking)
 		s.Close() // without a delivery: the start must have been stored
@@ -118,11 +118,11 @@ func TestTrackedOffsetSkipsNoMessage(t *testing.T) {
 		if got = wantStreamed(t, in, 2, 3, 4, 5, 6, 3); !got[5].Redelivered {
 			t.Error("the repetition is not marked")
 		}
-		h.end(h.nodes[2])
+		h.crash(h.nodes[2])
 
 		s, id, in := h.consume(1, 9, tracking)
 		got = wantStreamed(t, in, 3, 4, 5, 6)
-		h.slowDown(mq.FirstStreamGroup, 100*time.Millisecond)
+		h.setCommitDelay(mq.FirstStreamGroup, 100*time.Millisecond)
 		s.settle(t, mq.Ack, got[0])
 		s.settle(t, mq.Ack, got[1])
 		s.settle(t, mq.Requeue, got[2])
@@ -135,8 +135,8 @@ func TestTrackedOffsetSkipsNoMessage(t *testing.T) {
 	})
 }
 
-func TestStreamConsumersNeedNoLeaderAndAreCountedByTheNext(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+func TestStreamConsumersWithoutLeader(t *testing.T) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 1, 1)
 		s, id, before := h.consume(1, 9, offsetFirst)
 		wantConsumers := func(want uint32) {
@@ -147,13 +147,13 @@ func TestStreamConsumersNeedNoLeaderAndAreCountedByTheNext(t *testing.T) {
 			}
 		}
 		wantConsumers(1)
-		h.lead(mq.MetadataGroup, h.nodes[1])
-		h.lead(1, h.nodes[1])
-		h.end(h.nodes[0])
+		h.setLeader(mq.MetadataGroup, h.nodes[1])
+		h.setLeader(1, h.nodes[1])
+		h.crash(h.nodes[0])
 		_, _, during := h.consume(2, 9, offsetFirst)
 		wantStreamed(t, during, 0)
 
-		h.lead(mq.FirstStreamGroup, h.nodes[2])
+		h.setLeader(mq.FirstStreamGroup, h.nodes[2])
 		s.mustPublish(t, "s", "m", nil, 0)
 		wantStreamed(t, before, 0, 1)
 		wantConsumers(2)
@@ -171,7 +171,7 @@ func TestStreamConsumersNeedNoLeaderAndAreCountedByTheNext(t *testing.T) {
 }
 
 func TestRefusedStreamConsumers(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		s := h.nodes[1].open(t)
 		with := func(key string, value any) mq.ConsumeSpec {
 			return mq.ConsumeSpec{Prefetch: 1, Tag: "amq.ctag-x", Args: mq.Table{{Key: key, Value: value}}}
@@ -199,14 +199,14 @@ func TestRefusedStreamConsumers(t *testing.T) {
 
 // A node keeps the start of a failed consumer for as long as it cannot reach the leader. That start must
 // not raise the offset of a later consumer, which may have begun before it.
-func TestALateStartDoesNotRaiseATrackedOffset(t *testing.T) {
+func TestLateStartDoesNotRaiseTrackedOffset(t *testing.T) {
 	for name, passed := range map[string]int{"first batch": 0, "second batch": 1} {
 		t.Run(name, func(t *testing.T) {
-			onStreamRig(t, func(t *testing.T, h *streamRig) {
+			withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 				h.add(0, 3, 1)
 				left := passed
 				h.mu.Lock()
-				h.loses = func(from, _ mq.NodeID, frame []byte) bool {
+				h.dropFrame = func(from, _ mq.NodeID, frame []byte) bool {
 					if from != h.nodes[1].id || frame[0] != peer.FrameBatch {
 						return false
 					}
@@ -232,13 +232,13 @@ func TestALateStartDoesNotRaiseATrackedOffset(t *testing.T) {
 }
 
 // A node also keeps the last store of a stopped consumer. That store must not undo an operator's reset.
-func TestALateStoreDoesNotUndoAReset(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+func TestLateStoreDoesNotUndoReset(t *testing.T) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 3, 1)
 		s, _, in := h.consume(1, 9, tracking, offsetFirst)
 		got := wantStreamed(t, in, 0, 1, 2)
 		h.mu.Lock()
-		h.loses = func(from, _ mq.NodeID, frame []byte) bool {
+		h.dropFrame = func(from, _ mq.NodeID, frame []byte) bool {
 			return from == h.nodes[1].id && frame[0] == peer.FrameBatch
 		}
 		h.mu.Unlock()
@@ -252,8 +252,8 @@ func TestALateStoreDoesNotUndoAReset(t *testing.T) {
 	})
 }
 
-func TestARunningConsumerStoresAfterAResetAndAfterASuccessor(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+func TestRunningConsumerStoresAfterResetAndSuccessor(t *testing.T) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 3, 1)
 		s, _, in := h.consume(1, 9, tracking, offsetFirst)
 		got := wantStreamed(t, in, 0, 1, 2)
@@ -268,7 +268,7 @@ func TestARunningConsumerStoresAfterAResetAndAfterASuccessor(t *testing.T) {
 	})
 }
 
-func (h *streamRig) resetOffset() {
+func (h *streamCluster) resetOffset() {
 	h.t.Helper()
 	st := h.nodes[0].Streams.OpenFor(h.nodes[0].View().Queue("/", "s"), streamclient.User{})
 	defer st.Close()
@@ -281,12 +281,12 @@ func (h *streamRig) resetOffset() {
 }
 
 // deliverLateCommands ends the loss of frames, and waits until a new leader has the second node's commands.
-func (h *streamRig) deliverLateCommands() {
+func (h *streamCluster) deliverLateCommands() {
 	h.t.Helper()
 	h.mu.Lock()
-	h.loses = nil
+	h.dropFrame = nil
 	h.mu.Unlock()
-	h.lead(mq.FirstStreamGroup, h.nodes[2])
+	h.setLeader(mq.FirstStreamGroup, h.nodes[2])
 	if err := h.nodes[1].Outboxes.AwaitResults(h.t.Context(), mq.FirstStreamGroup); err != nil {
 		h.t.Fatal(err)
 	}

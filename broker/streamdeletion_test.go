@@ -11,13 +11,13 @@ import (
 
 // Messages that arrive after a deletion begin the stream again at offset 0. A reader on a node that has
 // not learnt of the deletion must not get them for the offsets that it has had, or has yet to read.
-func TestLateMessagesDoNotReuseTheOffsetsOfADeletedStream(t *testing.T) {
+func TestLateMessagesDoNotReuseDeletedStreamOffsets(t *testing.T) {
 	t.Run("the leader knows", func(t *testing.T) { checkLateMessages(t, false) })
 	t.Run("a new leader has old metadata", func(t *testing.T) { checkLateMessages(t, true) })
 }
 
 func checkLateMessages(t *testing.T, staleLeader bool) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 3, 0)
 		finished, slow := h.cursor(2, fromFirst), h.cursor(2, fromFirst)
 		wantOffsets(t, finished, 0, 3)
@@ -32,10 +32,10 @@ func checkLateMessages(t *testing.T, staleLeader bool) {
 		}
 		synctest.Wait()
 		if staleLeader {
-			h.lead(mq.FirstStreamGroup, h.nodes[2])
+			h.setLeader(mq.FirstStreamGroup, h.nodes[2])
 			synctest.Wait()
 		}
-		h.slowDown(mq.FirstStreamGroup, 10*time.Millisecond)
+		h.setCommitDelay(mq.FirstStreamGroup, 10*time.Millisecond)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		for name, c := range map[string]mq.StreamCursor{"finished": finished, "slow": slow} {

@@ -12,8 +12,8 @@ import (
 
 // A large import is committed in steps, and can fail after any of them. If one ended between two policies,
 // a limit would apply without the policy that exempts a stream from it.
-func TestImportDoesNotTrimAStreamByAPartOfItsPolicies(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+func TestPartialImportDoesNotTrimStream(t *testing.T) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		policy := func(name string, priority, maxBytes int64) meta.Op {
 			return meta.PolicySet{Policy: meta.Policy{
 				VHost: "/", Name: name, Pattern: "^s$", ApplyTo: meta.ApplyToStreams, Priority: priority, Definition: mq.Table{{Key: "max-length-bytes", Value: maxBytes}},

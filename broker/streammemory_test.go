@@ -11,14 +11,14 @@ import (
 )
 
 // withSmallStreamReads runs a test with the smallest budget, and the account of the first node.
-func withSmallStreamReads(t *testing.T, test func(*testing.T, *streamRig, *budget.Account)) {
-	onTunedStreamRig(t, func(_ int, o *Options) { o.Budget = budget.New(0) }, func(t *testing.T, h *streamRig) {
+func withSmallStreamReads(t *testing.T, test func(*testing.T, *streamCluster, *budget.Account)) {
+	withTunedStreamCluster(t, func(_ int, o *Options) { o.Budget = budget.New(0) }, func(t *testing.T, h *streamCluster) {
 		test(t, h, h.nodes[0].Streams.Account)
 	})
 }
 
-func TestStalledReadersOfAStreamDoNotKeepTheAccountFromAHealthyOne(t *testing.T) {
-	withSmallStreamReads(t, func(t *testing.T, h *streamRig, account *budget.Account) {
+func TestStalledStreamReadersDoNotStarveOthers(t *testing.T) {
+	withSmallStreamReads(t, func(t *testing.T, h *streamCluster, account *budget.Account) {
 		const chunks, chunkBytes = 5, 200 << 10
 		for i := range uint64(chunks) {
 			h.add(2*i, 2, chunkBytes/2)
@@ -45,8 +45,8 @@ func TestStalledReadersOfAStreamDoNotKeepTheAccountFromAHealthyOne(t *testing.T)
 	})
 }
 
-func TestChunksLargerThanTheAccountReachEveryReader(t *testing.T) {
-	withSmallStreamReads(t, func(t *testing.T, h *streamRig, account *budget.Account) {
+func TestChunksLargerThanBudgetAreDelivered(t *testing.T) {
+	withSmallStreamReads(t, func(t *testing.T, h *streamCluster, account *budget.Account) {
 		h.add(0, 1, 1)
 		h.add(1, 1, int(account.Limit())+1)
 		h.add(2, 1, 1)
@@ -63,8 +63,8 @@ func TestChunksLargerThanTheAccountReachEveryReader(t *testing.T) {
 	})
 }
 
-func TestACursorWaitsForTheAccount(t *testing.T) {
-	withSmallStreamReads(t, func(t *testing.T, h *streamRig, account *budget.Account) {
+func TestCursorWaitsForBudget(t *testing.T) {
+	withSmallStreamReads(t, func(t *testing.T, h *streamCluster, account *budget.Account) {
 		h.add(0, 1, 1)
 		c := h.cursor(0, mq.StreamStart{Kind: mq.StartFirst})
 		account.Add(account.Limit())
@@ -83,8 +83,8 @@ func TestACursorWaitsForTheAccount(t *testing.T) {
 	})
 }
 
-func TestAReaderKeepsItsChunkWhileItWaitsBrieflyForCredit(t *testing.T) {
-	withSmallStreamReads(t, func(t *testing.T, h *streamRig, account *budget.Account) {
+func TestReaderKeepsChunkDuringShortWait(t *testing.T) {
+	withSmallStreamReads(t, func(t *testing.T, h *streamCluster, account *budget.Account) {
 		h.add(0, 2, int(account.Limit()))
 		h.consume(0, 1, offsetFirst)
 		synctest.Wait()

@@ -15,7 +15,7 @@ import (
 const pacedBytes = 512 << 10
 
 // contend makes a node limit its readers of old data to the least rate.
-func (h *streamRig) contend(node int) {
+func (h *streamCluster) contend(node int) {
 	pacer := streamclient.NewPacer(func() bool { return true })
 	pacer.Charge(0)
 	<-time.After(time.Second)
@@ -23,7 +23,7 @@ func (h *streamRig) contend(node int) {
 }
 
 func TestOldDataIsPacedUnderContention(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		const messages = 8
 		h.add(0, messages, pacedBytes)
 		h.contend(1)
@@ -35,8 +35,8 @@ func TestOldDataIsPacedUnderContention(t *testing.T) {
 	})
 }
 
-func TestReaderThatFallsBehindIsNotPaced(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+func TestLaggingReaderNotPaced(t *testing.T) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 4, pacedBytes)
 		h.contend(1)
 		c := h.cursor(1, fromFirst)
@@ -51,8 +51,8 @@ func TestReaderThatFallsBehindIsNotPaced(t *testing.T) {
 }
 
 // Under a maximum age, data expire as fast as they were once written, even if the stream no longer grows.
-func TestPacingDoesNotLetRetentionOvertakeAReader(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+func TestRetentionDoesNotOvertakePacedReader(t *testing.T) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		const messages = 12
 		for _, n := range h.nodes {
 			n.stopKeeper(mq.FirstStreamGroup) // it would restore the declared segment size
@@ -77,7 +77,7 @@ func TestPacingDoesNotLetRetentionOvertakeAReader(t *testing.T) {
 }
 
 func TestNewestChunkIsNotPaced(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 1, 4*pacedBytes)
 		wantOffsets(t, h.cursor(1, fromFirst), 0, 1) // the replica has it
 		h.contend(1)
@@ -90,7 +90,7 @@ func TestNewestChunkIsNotPaced(t *testing.T) {
 
 // A reader that is cancelled while it waits has been charged, but does not serve its delay.
 func TestCancelledReadersDoNotStallOthers(t *testing.T) {
-	onStreamRig(t, func(t *testing.T, h *streamRig) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 2, pacedBytes)
 		wantOffsets(t, h.cursor(1, fromFirst), 0, 2) // the replica has them
 		h.contend(1)

@@ -20,7 +20,7 @@ func TestRestoreDoesNotRaiseAQueriedPublishingID(t *testing.T) {
 	parts := []stream.Part{{Chunk: chunk.Append(nil, w.Header, w.Records)}, {Step: 1, Names: saved.Stream(1).Names()[0]}}
 	for name, taken := range map[string]int{"before": 0, "during": 1, "after": 2} {
 		t.Run(name, func(t *testing.T) {
-			onStreamRig(t, func(t *testing.T, h *streamRig) {
+			withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 				restore := func(parts []stream.Part) bool {
 					_, complete, err := h.nodes[1].RestoreStream(t.Context(), h.nodes[1].View().Queue("/", "s"), 1, parts)
 					if err != nil {

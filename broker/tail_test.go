@@ -41,15 +41,15 @@ func wantTail(t *testing.T, read func() []string, want ...string) {
 	}
 }
 
-func TestAQueuesTailHasEachMessageOnceAcrossAChangeOfLeader(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestQueueTailAcrossLeaderChange(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		s, in := h.nodes[2].open(t), newInbox()
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 		read := h.tailOf(t, tail.Subject{Queue: h.nodes[0].View().Queue("/", "q").ID})
 		for i, n := range h.nodes {
-			h.lead(h.group("q"), n)
+			h.setLeader(h.group("q"), n)
 			s.mustPublish(t, "q", fmt.Sprint(i), nil, 0)
 			eventually(t, "the delivery", func() bool { return len(in.all()) > i })
 		}
@@ -57,8 +57,8 @@ func TestAQueuesTailHasEachMessageOnceAcrossAChangeOfLeader(t *testing.T) {
 	})
 }
 
-func TestAnExchangesTailShowsHowEachMessageLeftIt(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestExchangeTailShowsRoutingOutcome(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 1)
 		s := h.nodes[1].open(t)
 		for _, op := range []mq.Op{

@@ -13,11 +13,11 @@ import (
 	"warren/mq"
 )
 
-// tuned runs a test on three nodes with the same limits and two groups.
-func tuned(t *testing.T, l tuning.Limits, test func(t *testing.T, h *testCluster)) {
+// withLimits runs a test on three nodes with the same limits and two groups.
+func withLimits(t *testing.T, l tuning.Limits, test func(t *testing.T, h *testCluster)) {
 	t.Helper()
-	bubble(t, func(t *testing.T) {
-		h := buildCluster(t, 3, 2, int64(tuning.Lower(l.BodyMemoryBytes, 1<<20)), func(_ int, o *Options) { o.Limits = l }).newest(t)
+	runSimulated(t, func(t *testing.T) {
+		h := buildCluster(t, 3, 2, int64(tuning.Lower(l.BodyMemoryBytes, 1<<20)), func(_ int, o *Options) { o.Limits = l }).withNewestLevel(t)
 		h.awaitLeaders(t)
 		test(t, h)
 	})
@@ -26,7 +26,7 @@ func tuned(t *testing.T, l tuning.Limits, test func(t *testing.T, h *testCluster
 // longestFrame returns the size of the longest frame between two nodes during do.
 func (h *testCluster) longestFrame(do func()) (longest int) {
 	h.mu.Lock()
-	h.sees = func(from, to mq.NodeID, f []byte) {
+	h.onFrame = func(from, to mq.NodeID, f []byte) {
 		if from != to {
 			longest = max(longest, len(f))
 		}
@@ -35,15 +35,15 @@ func (h *testCluster) longestFrame(do func()) (longest int) {
 	do()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.sees = nil
+	h.onFrame = nil
 	return longest
 }
 
-func TestLimitsMakeASmallMessageTravelInParts(t *testing.T) {
-	tuned(t, tuning.Limits{PartBytes: 128, LendAboveBytes: 128, PieceBytes: 128}, func(t *testing.T, h *testCluster) {
+func TestTunedPartSize(t *testing.T) {
+	withLimits(t, tuning.Limits{PartBytes: 128, LendAboveBytes: 128, PieceBytes: 128}, func(t *testing.T, h *testCluster) {
 		h.nodes[0].open(t).mustDeclare(t, durable)
 		s, body := h.nodes[2].open(t), strings.Repeat("0123456789abcdef", 128)
-		h.lead(h.nodes[0].View().Queue("/", "q").Group, h.nodes[0])
+		h.setLeader(h.nodes[0].View().Queue("/", "q").Group, h.nodes[0])
 		longest := h.longestFrame(func() {
 			s.publishTo(t, "", "q", body, -1)
 			if got := string(s.mustGet(t, "q").Content.Body()); got != body {
@@ -56,13 +56,13 @@ func TestLimitsMakeASmallMessageTravelInParts(t *testing.T) {
 	})
 }
 
-func TestLimitsBoundBatchesAndPagesOfBackups(t *testing.T) {
-	tuned(t, tuning.Limits{OutboxBytes: 1, BackupPageBytes: 1}, func(t *testing.T, h *testCluster) {
+func TestTunedBatchAndBackupPageSize(t *testing.T) {
+	withLimits(t, tuning.Limits{OutboxBytes: 1, BackupPageBytes: 1}, func(t *testing.T, h *testCluster) {
 		h.nodes[0].open(t).mustDeclare(t, durable)
 		home := h.nodes[2]
-		h.lead(home.View().Queue("/", "q").Group, h.nodes[0])
+		h.setLeader(home.View().Queue("/", "q").Group, h.nodes[0])
 		longest := h.longestFrame(func() {
-			home.open(t).backlog(t, "q", 20)
+			home.open(t).publishBacklog(t, "q", 20)
 			wantRange(t, "backup", storedNumbers(t, home.readAll(t, home.mustCapture(t), "q")), 0, 19)
 		})
 		if longest > 400 {
@@ -71,11 +71,11 @@ func TestLimitsBoundBatchesAndPagesOfBackups(t *testing.T) {
 	})
 }
 
-func TestLimitsBoundLinkCreditAndReservation(t *testing.T) {
-	tuned(t, tuning.Limits{LinkMessages: 3, ReserveMessages: 2}, func(t *testing.T, h *testCluster) {
+func TestTunedLinkCreditAndReservation(t *testing.T) {
+	withLimits(t, tuning.Limits{LinkMessages: 3, ReserveMessages: 2}, func(t *testing.T, h *testCluster) {
 		s, in := h.nodes[0].open(t), newInbox()
 		s.mustDeclare(t, durable)
-		s.backlog(t, "q", 20)
+		s.publishBacklog(t, "q", 20)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		eventually(t, "deliveries", func() bool { return len(in.all()) >= 3 })
 		synctest.Wait()
@@ -86,38 +86,38 @@ func TestLimitsBoundLinkCreditAndReservation(t *testing.T) {
 	})
 }
 
-func TestLimitsBoundDeadLettersThatWaitForRoom(t *testing.T) {
-	tuned(t, tuning.Limits{RefusedMax: 2}, func(t *testing.T, h *testCluster) {
+func TestTunedRefusedMax(t *testing.T) {
+	withLimits(t, tuning.Limits{RefusedMax: 2}, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)
 		s.mustChange(t,
-			mq.QueueDeclare{Name: "full", Durable: true, Args: refusing(0)},
+			mq.QueueDeclare{Name: "full", Durable: true, Args: rejectPublishArgs(0)},
 			mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "full")})
-		s.backlog(t, "q", 10)
+		s.publishBacklog(t, "q", 10)
 		q := h.nodes[0].View().Queue("/", "q")
 		eventually(t, "two to be left", func() bool { return h.nodes[0].state(t, q.Group).Queue(q.ID).Count() == 2 })
 	})
 }
 
-func TestMessagesKeepTheirOrderUnderDrawnLimits(t *testing.T) {
+func TestOrderUnderRandomLimits(t *testing.T) {
 	const count = 40
 	for seed := range uint64(20) {
 		l := tuning.Draw(rand.New(rand.NewPCG(seed, 0)))
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Logf("%+v", l)
-			tuned(t, l, func(t *testing.T, h *testCluster) {
+			withLimits(t, l, func(t *testing.T, h *testCluster) {
 				withDeadLetters(t, h, "x-message-ttl", int32(1))
 				home := h.nodes[2]
 				s := home.open(t)
 				s.mustDeclare(t, mq.QueueDeclare{Name: "moved", Durable: true})
-				s.backlog(t, "moved", count) // leaves a gap beyond the high-water mark
+				s.publishBacklog(t, "moved", count) // leaves a gap beyond the high-water mark
 				s.mustChange(t, mq.QueuePurge{Name: "moved"})
-				s.backlog(t, "q", count)
-				h.gone(t, "q")
-				if err := h.regroup(t, home, "dead", home.View().Queue("/", "q").Group); err != nil {
+				s.publishBacklog(t, "q", count)
+				h.awaitEmpty(t, "q")
+				if err := h.relocateQueue(t, home, "dead", home.View().Queue("/", "q").Group); err != nil {
 					t.Fatal(err)
 				}
 				wantRange(t, "backup", storedNumbers(t, home.readAll(t, home.mustCapture(t), "dead")), 0, count-1)
-				wantMoved(t, home.moved(t, "dead", move.Order{To: browse.Destination{Queue: "moved"}}), move.Done, count, 0)
+				wantMoved(t, home.runMove(t, "dead", move.Order{To: browse.Destination{Queue: "moved"}}), move.Done, count, 0)
 				wantRange(t, "deliveries", numbers(t, s.takeAll(t, "moved", count)), 0, count-1)
 			})
 		})

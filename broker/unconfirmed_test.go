@@ -27,8 +27,8 @@ func publishInMinority(t *testing.T, h *testCluster, exchange string, n int) (s 
 	s, p = h.nodes[2].open(t), &heldPublisher{confirms: newConfirms()}
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	s.mustChange(t, mq.QueueBind{Queue: "q", Exchange: "amq.fanout"})
-	h.cut(h.nodes[0], h.nodes[2])
-	h.cut(h.nodes[1], h.nodes[2])
+	h.disconnect(h.nodes[0], h.nodes[2])
+	h.disconnect(h.nodes[1], h.nodes[2])
 	<-time.After(time.Second) // the lease ends
 	for i := range n {
 		bodies = append(bodies, strconv.Itoa(i))
@@ -42,8 +42,8 @@ func publishInMinority(t *testing.T, h *testCluster, exchange string, n int) (s 
 	return s, p, bodies
 }
 
-func TestUnconfirmedPublishesOutlastAnOutageAndTheirSession(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestUnconfirmedPublishesSurviveOutageAndClose(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		s, p, want := publishInMinority(t, h, "", 40)
 		_ = s.Close() // it cannot reach the metadata
@@ -51,40 +51,40 @@ func TestUnconfirmedPublishesOutlastAnOutageAndTheirSession(t *testing.T) {
 		if p.holds.Load() != 1 || p.count() != 0 {
 			t.Fatalf("in the outage: %d holds, %d outcomes", p.holds.Load(), p.count())
 		}
-		h.mend(h.nodes[0], h.nodes[2])
-		h.mend(h.nodes[1], h.nodes[2])
+		h.reconnect(h.nodes[0], h.nodes[2])
+		h.reconnect(h.nodes[1], h.nodes[2])
 		eventually(t, "outcomes", func() bool { return p.count() == len(want) })
-		if got := h.nodes[0].open(t).bodies(t, "q"); !slices.Equal(got, want) || p.holds.Load() != 0 {
+		if got := h.nodes[0].open(t).getAll(t, "q"); !slices.Equal(got, want) || p.holds.Load() != 0 {
 			t.Errorf("stored %v; %d holds remain", got, p.holds.Load())
 		}
 	})
 }
 
-func TestAGetDoesNotOvertakeHeldPublishes(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestGetDoesNotOvertakeHeldPublishes(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		s, _, want := publishInMinority(t, h, "", 3)
-		h.mend(h.nodes[0], h.nodes[2])
-		h.mend(h.nodes[1], h.nodes[2])
-		if got := s.bodies(t, "q"); !slices.Equal(got, want) {
+		h.reconnect(h.nodes[0], h.nodes[2])
+		h.reconnect(h.nodes[1], h.nodes[2])
+		if got := s.getAll(t, "q"); !slices.Equal(got, want) {
 			t.Errorf("got %v", got)
 		}
 	})
 }
 
-func TestAHeldMandatoryPublishThatLosesItsBindingIsRejected(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestHeldMandatoryPublishRejectedAfterUnbind(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		_, p, _ := publishInMinority(t, h, "amq.fanout", 1)
 		h.nodes[0].open(t).mustChange(t, mq.QueueUnbind{Queue: "q", Exchange: "amq.fanout"})
-		h.mend(h.nodes[0], h.nodes[2])
-		h.mend(h.nodes[1], h.nodes[2])
+		h.reconnect(h.nodes[0], h.nodes[2])
+		h.reconnect(h.nodes[1], h.nodes[2])
 		eventually(t, "the rejection", func() bool { return p.of(0) == mq.Rejected })
 	})
 }
 
-func TestAStopRejectsHeldPublishes(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestStopRejectsHeldPublishes(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		_, p, _ := publishInMinority(t, h, "", 2)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -11,11 +11,11 @@ import (
 	"warren/mq"
 )
 
-// garble makes batches unreadable that end with a message with this body.
-func (h *testCluster) garble(body string) {
+// corruptBatches makes batches unreadable that end with a message with this body.
+func (h *testCluster) corruptBatches(body string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.alter = func(_, _ mq.NodeID, frame []byte) []byte {
+	h.alterFrame = func(_, _ mq.NodeID, frame []byte) []byte {
 		if frame[0] != peer.FrameBatch || !bytes.HasSuffix(frame, []byte(body)) {
 			return frame
 		}
@@ -28,11 +28,11 @@ func (h *testCluster) garble(body string) {
 	}
 }
 
-func TestABatchThatCannotBeReadHoldsUpNothing(t *testing.T) {
-	bubble(t, func(t *testing.T) { // in real time, the view lease can end during the pause
+func TestUnreadableBatchDoesNotBlockLaterOnes(t *testing.T) {
+	runSimulated(t, func(t *testing.T) { // in real time, the view lease can end during the pause
 		h := newCluster(t, 2, 1)
-		h.told(t)
-		h.raise(t)
+		h.awaitLevels(t)
+		h.raiseLevel(t)
 		h.awaitLeaders(t)
 		s, acks := h.nodes[1].open(t), newConfirms()
 		s.mustDeclare(t, durable)
@@ -45,7 +45,7 @@ func TestABatchThatCannotBeReadHoldsUpNothing(t *testing.T) {
 		resume := h.nodes[0].pause()
 		defer resume()
 		s.mustPublish(t, "q", "b", acks, 2) // in flight before it
-		h.garble("c")
+		h.corruptBatches("c")
 		s.mustPublish(t, "q", "c", acks, 3)
 		eventually(t, "c to be on its way", func() bool {
 			_, err := h.nodes[1].Stat(ended, h.nodes[1].View().Queue("/", "q")) // sends all that has gathered

@@ -7,21 +7,21 @@ import (
 	"warren/mq"
 )
 
-// raised is a cluster of three nodes that has the newest level, or the one
+// newUnsentCluster is a cluster of three nodes that has the newest level, or the one
 // before LevelUnsent.
-func raised(t *testing.T, older bool) *testCluster {
+func newUnsentCluster(t *testing.T, older bool) *testCluster {
 	h := buildCluster(t, 3, 1, 0, func(_ int, o *Options) {
 		if older {
 			o.Level = meta.LevelUnsent - 1
 		}
 	})
-	h.told(t)
-	h.raise(t)
+	h.awaitLevels(t)
+	h.raiseLevel(t)
 	return h
 }
 
-func TestWhatNoClientGotIsAsIfItHadNotBeenDelivered(t *testing.T) {
-	h := raised(t, false)
+func TestUnsentDoesNotCountAsDelivery(t *testing.T) {
+	h := newUnsentCluster(t, false)
 	s := h.nodes[2].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delivery-limit", int32(2))})
 	s.publishTo(t, "", "q", "m", -1)
@@ -37,25 +37,25 @@ func TestWhatNoClientGotIsAsIfItHadNotBeenDelivered(t *testing.T) {
 		wantCounts(t, d, -1, step.acquired)
 		s.settle(t, step.then, d)
 	}
-	h.empty(t)
+	h.awaitQEmpty(t)
 }
 
-func TestAnOlderLeaderGetsBackWhatNoClientGot(t *testing.T) {
-	h := raised(t, true)
+func TestUnsentRequeuedByOlderLeader(t *testing.T) {
+	h := newUnsentCluster(t, true)
 	s := h.nodes[2].open(t)
 	s.mustDeclare(t, durable)
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Unsent, s.get(t))
 	s.settle(t, mq.Ack, s.get(t))
-	h.empty(t)
+	h.awaitQEmpty(t)
 }
 
-func TestAConsumerGetsWhatItsChannelHasRoomFor(t *testing.T) {
+func TestChannelCreditLimitsDeliveries(t *testing.T) {
 	for _, c := range []struct {
-		name           string
-		older          bool
-		prefetch, room uint32
-		want           int
+		name             string
+		older            bool
+		prefetch, credit uint32
+		want             int
 	}{
 		{"any number", false, 0, 0, 9},
 		{"less than the prefetch", false, 4, 3, 3},
@@ -65,11 +65,11 @@ func TestAConsumerGetsWhatItsChannelHasRoomFor(t *testing.T) {
 		{"none, of a leader that knows no such number", true, 0, mq.NoCredit, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			h := raised(t, c.older)
+			h := newUnsentCluster(t, c.older)
 			s := h.nodes[1].open(t)
 			s.mustDeclare(t, durable)
 			in := newInbox()
-			id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: c.prefetch, Credit: c.room}, in)
+			id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: c.prefetch, Credit: c.credit}, in)
 			for range 9 {
 				s.mustPublish(t, "q", "m", nil, 0)
 			}

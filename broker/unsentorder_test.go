@@ -7,9 +7,9 @@ import (
 )
 
 // A channel that closes, or has no room, returns what its client never got.
-func TestAConsumerGetsFirstDeliveriesInTheirOrder(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		h := raised(t, false)
+func TestOvertakenUnsentFlaggedRedelivered(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		h := newUnsentCluster(t, false)
 		s, closing, other := h.nodes[1].open(t), newInbox(), newInbox()
 		s.mustDeclare(t, durable)
 		s.publishNumbers(t, "q", 2)
@@ -27,9 +27,9 @@ func TestAConsumerGetsFirstDeliveriesInTheirOrder(t *testing.T) {
 	})
 }
 
-func TestUnsentMessagesThatComeBackInTheirOrderAreFirstDeliveries(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		s, in := raised(t, false).nodes[1].open(t), newInbox()
+func TestUnsentInOrderNotFlaggedRedelivered(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		s, in := newUnsentCluster(t, false).nodes[1].open(t), newInbox()
 		s.mustDeclare(t, durable)
 		s.publishNumbers(t, "q", 3)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)

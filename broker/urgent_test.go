@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-func TestAGetWaitsForNoCommitOfWhatWasSettledBefore(t *testing.T) {
+func TestGetDoesNotWaitForSettlementCommit(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)
@@ -32,10 +32,10 @@ func TestAGetWaitsForNoCommitOfWhatWasSettledBefore(t *testing.T) {
 	}
 	goOn()
 	s.settle(t, mq.Ack, second, s.mustGet(t, "q"))
-	h.gone(t, "q")
+	h.awaitEmpty(t, "q")
 }
 
-func TestOnlySettlementsOfTransactionsHurry(t *testing.T) {
+func TestOnlyTransactionSettlementsAreUrgent(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)

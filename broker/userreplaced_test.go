@@ -25,7 +25,7 @@ func userWith(name, password string) []meta.Op {
 	}
 }
 
-func TestASnapshotEndsTheConnectionsOfAUserWhoWasAddedAgain(t *testing.T) {
+func TestSnapshotClosesConnectionsOfRecreatedUser(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		late, ended := h.nodes[2], map[string]bool{}
 		for _, name := range []string{"replaced", "imported", "changed"} {
@@ -48,7 +48,7 @@ func TestASnapshotEndsTheConnectionsOfAUserWhoWasAddedAgain(t *testing.T) {
 	})
 }
 
-func TestTheLoginOfADeletedUserOpensNoConnectionOfItsSuccessor(t *testing.T) {
+func TestDeletedUsersLoginRejectedForRecreatedUser(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		login := func(password string) mq.User {
 			h.administerEach(t, userWith("ann", password)...)

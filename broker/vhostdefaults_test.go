@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-func TestANewVHostBeginsWithTheDefaults(t *testing.T) {
+func TestVHostDefaults(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	n := h.nodes[1]
 	n.Operator().VHosts = topology.VHostDefaults{

@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-func TestASnapshotEndsTheConnectionsOfAVHostThatWasMadeAgain(t *testing.T) {
+func TestSnapshotClosesConnectionsOfRecreatedVHost(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		vhost := []meta.Op{meta.VHostPut{Name: "v"}, meta.PermissionSet{User: "guest", VHost: "v", Configure: ".*", Write: ".*", Read: ".*"}}
 		h.mustPropose(t, vhost...)

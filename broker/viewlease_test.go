@@ -21,24 +21,24 @@ import (
 func newLeasedCluster(t *testing.T, n int) *testCluster {
 	t.Helper()
 	h := newCluster(t, n, 1)
-	h.lead(1, h.nodes[1])
-	h.told(t)
-	h.raise(t)
+	h.setLeader(1, h.nodes[1])
+	h.awaitLevels(t)
+	h.raiseLevel(t)
 	return h
 }
 
-// sent is a publish on its way.
-type sent struct {
+// asyncPublish is a publish on its way.
+type asyncPublish struct {
 	acks *confirms
 	o    mq.Outcome
 	err  error
 	done chan struct{} // closed when Publish has returned
 }
 
-// begin publishes to a queue and does not wait.
-func (s *client) begin(t *testing.T, exchange, key string, mandatory bool) *sent {
+// startPublish publishes to a queue and does not wait.
+func (s *client) startPublish(t *testing.T, exchange, key string, mandatory bool) *asyncPublish {
 	t.Helper()
-	x := &sent{acks: newConfirms(), done: make(chan struct{})}
+	x := &asyncPublish{acks: newConfirms(), done: make(chan struct{})}
 	go func() {
 		defer close(x.done)
 		p := &mq.Publish{Content: append(mq.NewContent(exchange, key, []byte{0, 0}, 1), 'm'), ExpirationMs: -1, Mandatory: mandatory, Confirm: x.acks, Tag: 1}
@@ -50,7 +50,7 @@ func (s *client) begin(t *testing.T, exchange, key string, mandatory bool) *sent
 }
 
 // outcome waits for what the publisher hears.
-func (x *sent) outcome(t *testing.T) mq.Outcome {
+func (x *asyncPublish) outcome(t *testing.T) mq.Outcome {
 	t.Helper()
 	<-x.done
 	if x.err != nil {
@@ -64,7 +64,7 @@ func (x *sent) outcome(t *testing.T) mq.Outcome {
 }
 
 // Returned reports whether Publish has.
-func (x *sent) returned() bool {
+func (x *asyncPublish) returned() bool {
 	select {
 	case <-x.done:
 		return true
@@ -73,16 +73,16 @@ func (x *sent) returned() bool {
 	}
 }
 
-func TestANodeThatHasHungRoutesByWhatWasDeclaredMeanwhile(t *testing.T) {
+func TestPausedNodeRoutesByCurrentMetadata(t *testing.T) {
 	for _, mandatory := range []bool{false, true} {
-		bubble(t, func(t *testing.T) {
+		runSimulated(t, func(t *testing.T) {
 			h := newLeasedCluster(t, 3)
 			at, elsewhere := h.nodes[2].open(t), h.nodes[1].open(t)
 			at.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
 			at.publishTo(t, "", "old", "m", -1)
 			catchUp, goOn := h.lag(mq.MetadataGroup, h.nodes[2]), h.nodes[2].pause()
 			elsewhere.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
-			x := at.begin(t, "", "new", mandatory)
+			x := at.startPublish(t, "", "new", mandatory)
 			if x.returned() {
 				t.Fatalf("the old view was good enough: %v, %v", x.o, x.err)
 			}
@@ -103,14 +103,14 @@ func TestANodeThatHasHungRoutesByWhatWasDeclaredMeanwhile(t *testing.T) {
 }
 
 // A connection that is lost says nothing of what its node does meanwhile.
-func TestAChangeWaitsForTheLeaseOfANodeThatIsCutOff(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestChangeWaitsForLeaseOfDisconnectedNode(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		at, elsewhere := h.nodes[2].open(t), h.nodes[1].open(t)
 		at.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
 		at.publishTo(t, "", "old", "m", -1)
 		defer h.lag(mq.MetadataGroup, h.nodes[2])()
-		h.cut(h.nodes[0], h.nodes[2])
+		h.disconnect(h.nodes[0], h.nodes[2])
 		if held, _ := h.nodes[2].meta.Lease.Holds(); !held {
 			t.Fatal("the lease ended with the connection")
 		}
@@ -130,16 +130,16 @@ func TestAChangeWaitsForTheLeaseOfANodeThatIsCutOff(t *testing.T) {
 	})
 }
 
-func TestANewMetadataLeaderWaitsForTheLeasesOfTheOneBefore(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestNewMetadataLeaderWaitsForOldLeases(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		at, elsewhere := h.nodes[2].open(t), h.nodes[1].open(t)
 		at.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
 		at.publishTo(t, "", "old", "m", -1)
 		defer h.lag(mq.MetadataGroup, h.nodes[2])()
-		h.cut(h.nodes[0], h.nodes[2])
-		h.cut(h.nodes[1], h.nodes[2])
-		h.lead(mq.MetadataGroup, h.nodes[1])
+		h.disconnect(h.nodes[0], h.nodes[2])
+		h.disconnect(h.nodes[1], h.nodes[2])
+		h.setLeader(mq.MetadataGroup, h.nodes[1])
 		elsewhere.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
 		if held, _ := h.nodes[2].meta.Lease.Holds(); held {
 			t.Error("a queue is declared, and a node may route without it")
@@ -147,15 +147,15 @@ func TestANewMetadataLeaderWaitsForTheLeasesOfTheOneBefore(t *testing.T) {
 	})
 }
 
-func TestNobodyWaitsForTheLeaseOfANodeThatHasEnded(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestNoWaitForLeaseOfCrashedNode(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		first, s := h.nodes[0].open(t), h.nodes[1].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
 		first.publishTo(t, "", "old", "m", -1)
 		s.publishTo(t, "", "old", "m", -1)
-		h.end(h.nodes[0])
-		h.lead(mq.MetadataGroup, h.nodes[1])
+		h.crash(h.nodes[0])
+		h.setLeader(mq.MetadataGroup, h.nodes[1])
 		began := time.Now()
 		s.publishTo(t, "", "old", "m", -1)
 		if took := time.Since(began); took > metadata.VisibleLook {
@@ -170,32 +170,32 @@ func TestNobodyWaitsForTheLeaseOfANodeThatHasEnded(t *testing.T) {
 
 // What is published in a minority is nacked as if its queue's leader were silent,
 // and a line of messages does not wait anew for each of them.
-func TestPublishesInAMinorityAreNacked(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestMinorityPublishesNacked(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		s := h.nodes[2].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		s.publishTo(t, "", "q", "m", -1)
-		h.cut(h.nodes[0], h.nodes[2])
-		h.cut(h.nodes[1], h.nodes[2])
+		h.disconnect(h.nodes[0], h.nodes[2])
+		h.disconnect(h.nodes[1], h.nodes[2])
 		began := time.Now()
 		for i := range 3 {
-			if o := s.begin(t, "", "q", false).outcome(t); o != mq.Rejected && !(i == 0 && o == mq.Pending) {
+			if o := s.startPublish(t, "", "q", false).outcome(t); o != mq.Rejected && !(i == 0 && o == mq.Pending) {
 				t.Errorf("message %d: outcome %v", i, o)
 			}
 		}
 		if took := time.Since(began); took < peer.AnswerDeadline-metadata.ViewLeaseTerm || took > peer.AnswerDeadline+2*peer.LookEvery {
 			t.Errorf("nacked after %v", took)
 		}
-		h.mend(h.nodes[0], h.nodes[2])
-		h.mend(h.nodes[1], h.nodes[2])
+		h.reconnect(h.nodes[0], h.nodes[2])
+		h.reconnect(h.nodes[1], h.nodes[2])
 		eventually(t, "lease", func() bool { held, _ := h.nodes[2].meta.Lease.Holds(); return held })
 		s.publishTo(t, "", "q", "m", -1)
 	})
 }
 
-func TestDeadLettersKeepTheirOrderWhileTheirNodeMayNotRoute(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestDeadLetterOrderWithoutLease(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		s := h.nodes[1].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
@@ -205,11 +205,11 @@ func TestDeadLettersKeepTheirOrderWhileTheirNodeMayNotRoute(t *testing.T) {
 			want = append(want, strconv.Itoa(i))
 			s.publishTo(t, "", "q", want[i], int64(5000+370*i))
 		}
-		h.cut(h.nodes[0], h.nodes[1])
+		h.disconnect(h.nodes[0], h.nodes[1])
 		<-time.After(peer.AnswerDeadline + 10*time.Second)
-		h.mend(h.nodes[0], h.nodes[1])
+		h.reconnect(h.nodes[0], h.nodes[1])
 		<-time.After(15 * time.Second)
-		if got := s.bodies(t, "dead"); !slices.Equal(got, want) {
+		if got := s.getAll(t, "dead"); !slices.Equal(got, want) {
 			t.Errorf("got %v", got)
 		}
 	})
@@ -219,7 +219,7 @@ func TestDeadLettersKeepTheirOrderWhileTheirNodeMayNotRoute(t *testing.T) {
 func (h *testCluster) countCalls(kind byte) (count func() int) {
 	n := 0
 	h.mu.Lock()
-	h.sees = func(_, _ mq.NodeID, frame []byte) {
+	h.onFrame = func(_, _ mq.NodeID, frame []byte) {
 		if frame[0] == peer.FrameCall {
 			p := fields.Read(frame[1:])
 			if p.Uint(); p.Byte() == kind {
@@ -235,13 +235,13 @@ func (h *testCluster) countCalls(kind byte) (count func() int) {
 	}
 }
 
-func TestALeaseIsRenewedWhileItIsUsed(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestLeaseRenewedWhileUsed(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		s := h.nodes[2].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		s.publishTo(t, "", "q", "m", -1)
-		asked := h.countCalls(peer.CallReadIndex)
+		calls := h.countCalls(peer.CallReadIndex)
 		publish := func(p *mq.Publish) mq.Outcome {
 			t.Helper()
 			o, err := s.Publish(t.Context(), p)
@@ -259,52 +259,52 @@ func TestALeaseIsRenewedWhileItIsUsed(t *testing.T) {
 				}
 			}
 		}
-		if n, want := asked(), int(10*time.Second/metadata.ViewLeaseRenew); n > want+1 {
+		if n, want := calls(), int(10*time.Second/metadata.ViewLeaseRenew); n > want+1 {
 			t.Errorf("%d questions for 200 messages in 10 s, want %d", n, want)
 		}
 		<-time.After(metadata.ViewLeaseIdle + time.Second)
-		rest := asked()
+		rest := calls()
 		<-time.After(time.Hour)
-		if n := asked(); n != rest {
+		if n := calls(); n != rest {
 			t.Errorf("%d questions of an idle node", n-rest)
 		}
 		p := &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: -1, Prompt: true}
 		if o := publish(p); o != mq.Postponed {
 			t.Errorf("outcome %v without a lease for who must not wait", o)
 		}
-		if o := s.begin(t, "", "q", false).outcome(t); o != mq.Confirmed || asked() != rest+1 {
-			t.Errorf("outcome %v after %d questions", o, asked()-rest)
+		if o := s.startPublish(t, "", "q", false).outcome(t); o != mq.Confirmed || calls() != rest+1 {
+			t.Errorf("outcome %v after %d questions", o, calls()-rest)
 		}
 	})
 }
 
-// delay has what one node sends to another arrive later, in its order.
-func (h *testCluster) delay(from, to *testNode, late time.Duration) {
+// delayLink has what one node sends to another arrive later, in its order.
+func (h *testCluster) delayLink(from, to *testNode, late time.Duration) {
 	var arriving sync.Mutex
-	under := make(chan []byte, 1024)
+	inTransit := make(chan []byte, 1024)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.loses = func(a, b mq.NodeID, frame []byte) bool {
+	h.dropFrame = func(a, b mq.NodeID, frame []byte) bool {
 		if a != from.id || b != to.id {
 			return false
 		}
-		under <- frame
+		inTransit <- frame
 		time.AfterFunc(late, func() {
 			arriving.Lock()
 			defer arriving.Unlock()
-			to.put(testFrame{from: a, frame: <-under})
+			to.put(testFrame{from: a, frame: <-inTransit})
 		})
 		return true
 	}
 }
 
-func TestPublishesFindALeaseWhenItsAnswersAreLate(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestLeaseKeptWithSlowResponses(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		s := h.nodes[2].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		s.publishTo(t, "", "q", "m", -1)
-		h.delay(h.nodes[0], h.nodes[2], 200*time.Millisecond)
+		h.delayLink(h.nodes[0], h.nodes[2], 200*time.Millisecond)
 		for i := range 200 { // 10 s
 			<-time.After(50 * time.Millisecond)
 			p := &mq.Publish{Content: mq.NewContent("", "nowhere", []byte{0, 0}, 0), ExpirationMs: -1, Prompt: true}
@@ -315,18 +315,18 @@ func TestPublishesFindALeaseWhenItsAnswersAreLate(t *testing.T) {
 	})
 }
 
-func TestPublishesAreConfirmedWhenNoAnswerIsInTimeForALease(t *testing.T) {
+func TestPublishConfirmedWhenResponsesExceedLease(t *testing.T) {
 	for _, late := range []time.Duration{metadata.ViewLeaseTerm, 2 * time.Second} {
-		bubble(t, func(t *testing.T) {
+		runSimulated(t, func(t *testing.T) {
 			h := newLeasedCluster(t, 3)
 			s := h.nodes[2].open(t)
 			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 			s.publishTo(t, "", "q", "m", -1)
-			h.delay(h.nodes[0], h.nodes[2], late)
+			h.delayLink(h.nodes[0], h.nodes[2], late)
 			<-time.After(metadata.ViewLeaseTerm)
 			for range 10 {
 				began := time.Now()
-				if o := s.begin(t, "", "q", false).outcome(t); o != mq.Confirmed {
+				if o := s.startPublish(t, "", "q", false).outcome(t); o != mq.Confirmed {
 					t.Errorf("answers %v late: outcome %v", late, o)
 				}
 				if took := time.Since(began); took > 2*late+peer.CallRetryMin {
@@ -338,8 +338,8 @@ func TestPublishesAreConfirmedWhenNoAnswerIsInTimeForALease(t *testing.T) {
 }
 
 // An answer that takes longer than a lease lasts is an answer all the same.
-func TestPublishesGoOnWithAMetadataLeaderThatIsFarAway(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestPublishWithDistantMetadataLeader(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		s := h.nodes[2].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -358,8 +358,8 @@ func TestPublishesGoOnWithAMetadataLeaderThatIsFarAway(t *testing.T) {
 	})
 }
 
-func TestALetterWaitsUntilItsLeaderMayRouteIt(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestDeadLetterWaitsForLease(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		lead, s := h.nodes[1], h.nodes[2].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(2000), "x-dead-letter-exchange", "amq.fanout")})
@@ -373,18 +373,18 @@ func TestALetterWaitsUntilItsLeaderMayRouteIt(t *testing.T) {
 		bound("one")
 		s.publishTo(t, "", "q", "m", -1)
 		catchUp := h.lag(mq.MetadataGroup, lead)
-		h.cut(h.nodes[0], lead)
+		h.disconnect(h.nodes[0], lead)
 		bound("other")
 		<-time.After(5 * time.Second)
-		h.mend(h.nodes[0], lead)
+		h.reconnect(h.nodes[0], lead)
 		catchUp()
 		eventually(t, "dead letter", func() bool { return s.ready(t, "one") == 1 && s.ready(t, "other") == 1 })
 	})
 }
 
 // A node that may still route by an older View says that a queue is not there.
-func TestWhoeverHearsThatAQueueIsThereCanPublishToItAnywhere(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestDeclaredQueueRoutableOnEveryNode(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		first, second, third := h.nodes[0].open(t), h.nodes[1].open(t), h.nodes[2].open(t)
 		first.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
@@ -397,7 +397,7 @@ func TestWhoeverHearsThatAQueueIsThereCanPublishToItAnywhere(t *testing.T) {
 		}()
 		synctest.Wait()
 		second.mustDeclare(t, durable)
-		x := third.begin(t, "", "q", false)
+		x := third.startPublish(t, "", "q", false)
 		synctest.Wait()
 		catchUp()
 		if o, n := x.outcome(t), second.ready(t, "q"); o != mq.Confirmed || n != 1 {
@@ -408,8 +408,8 @@ func TestWhoeverHearsThatAQueueIsThereCanPublishToItAnywhere(t *testing.T) {
 }
 
 // Who waits for a change that all nodes have does not wait for later ones.
-func TestWhatHasLongBeenDeclaredIsDeclaredAgainAtOnce(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestRedeclareDoesNotWaitForLaterChanges(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		first, second := h.nodes[0].open(t), h.nodes[1].open(t)
 		first.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
@@ -431,13 +431,13 @@ func TestWhatHasLongBeenDeclaredIsDeclaredAgainAtOnce(t *testing.T) {
 
 // Who is told that a queue is there may use it anywhere, also if somebody else is
 // still declaring it.
-func TestWhatIsBeingDeclaredIsThereForNobodyBeforeItIsForAll(t *testing.T) {
+func TestIdempotentChangeWaitsForAllNodes(t *testing.T) {
 	for _, again := range []mq.Op{
 		mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueDeclare{Name: "q", Passive: true},
 		mq.ExchangeDeclare{Name: "x", Type: "fanout"}, mq.ExchangeDeclare{Name: "x", Passive: true},
 		mq.QueueBind{Queue: "q", Exchange: "x"}, mq.QueueDelete{Name: "gone"},
 	} {
-		bubble(t, func(t *testing.T) {
+		runSimulated(t, func(t *testing.T) {
 			h := newLeasedCluster(t, 3)
 			first, second := h.nodes[0].open(t), h.nodes[1].open(t)
 			first.mustDeclare(t, mq.QueueDeclare{Name: "gone", Durable: true})
@@ -465,8 +465,8 @@ func TestWhatIsBeingDeclaredIsThereForNobodyBeforeItIsForAll(t *testing.T) {
 }
 
 // A lease covers the changes that were acknowledged, and a queue's leader acts on a deletion before that.
-func TestADeclareUnderALeaseReplacesAQueueThatIsBeingDeleted(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestDeclareUnderLeaseDuringDeletion(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		at, elsewhere := h.nodes[2].open(t), h.nodes[1].open(t)
 		at.mustDeclare(t, durable)

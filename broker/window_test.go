@@ -42,11 +42,11 @@ func (s *client) consumeBacklogs(t *testing.T, queues, messages, bytes int) *inb
 	return in
 }
 
-func TestDeliveriesPauseWhileTheirNodeHasNoMemory(t *testing.T) {
+func TestDeliveriesPauseWithoutMemory(t *testing.T) {
 	for name, bytes := range map[string]int{"in frames": 50_000, "lent": 300_000} {
 		for home, where := range []string{"on the leader's node", "on another node"} {
 			t.Run(name+" "+where, func(t *testing.T) {
-				bubble(t, func(t *testing.T) {
+				runSimulated(t, func(t *testing.T) {
 					const queues, messages = 50, 2
 					h := newLendingCluster(t, 2)
 					h.limitDeliveries()
@@ -64,8 +64,8 @@ func TestDeliveriesPauseWhileTheirNodeHasNoMemory(t *testing.T) {
 	}
 }
 
-func TestQueuesTakeTurnsAtAClosedWindow(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestClosedWindowIsFairToQueues(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		const queues, messages = 3, 100
 		h := newCluster(t, 2, 1)
 		h.limitDeliveries()
@@ -87,7 +87,7 @@ func TestQueuesTakeTurnsAtAClosedWindow(t *testing.T) {
 }
 
 func TestClosedWindowDoesNotDelayConsumersOnOtherNodes(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 1)
 		h.limitDeliveries()
 		defer h.nodes[1].exhaustDeliveries()()
@@ -101,8 +101,8 @@ func TestClosedWindowDoesNotDelayConsumersOnOtherNodes(t *testing.T) {
 	})
 }
 
-func TestClosedWindowDropsNothingThatAConsumerHasCreditFor(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestClosedWindowDropsNoDeliverableMessage(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 1, 1)
 		h.limitDeliveries()
 		s, in, release := h.nodes[0].open(t), newInbox(), h.nodes[0].exhaustDeliveries()
@@ -115,13 +115,13 @@ func TestClosedWindowDropsNothingThatAConsumerHasCreditFor(t *testing.T) {
 	})
 }
 
-func TestOlderNodeOpensTheWindowByRefusingTheCall(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+func TestOlderNodeKeepsWindowOpen(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 1)
 		h.limitDeliveries()
 		defer h.nodes[1].exhaustDeliveries()()
 		h.mu.Lock()
-		h.alter = func(_, _ mq.NodeID, frame []byte) []byte {
+		h.alterFrame = func(_, _ mq.NodeID, frame []byte) []byte {
 			if kind := len(frame) - 2; frame[0] == peer.FrameCall && frame[kind] == peer.CallWindow && frame[kind+1] == 0 {
 				frame[kind] = 0xff // which no build knows
 			}
@@ -134,7 +134,7 @@ func TestOlderNodeOpensTheWindowByRefusingTheCall(t *testing.T) {
 }
 
 func TestLinkCreditShrinksWhileOutputIsSpooled(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 1)
 		h.limitDeliveries()
 		h.nodes[1].peers.Flow.SpooledBytes = func() int64 { return 1 << 30 }
@@ -149,7 +149,7 @@ func TestLinkCreditShrinksWhileOutputIsSpooled(t *testing.T) {
 			t.Errorf("%d messages of 50 kB are unread, want %d", got, want)
 		}
 		for done := 0; done < 100; synctest.Wait() {
-			if now := s.read(in, done, 1); now > done {
+			if now := s.returnCredit(in, done, 1); now > done {
 				done = now
 			} else {
 				t.Fatalf("deliveries stopped after %d", done)
