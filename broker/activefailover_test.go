@@ -37,7 +37,7 @@ func TestSingleActiveWithoutUnackedStaysActive(t *testing.T) {
 }
 
 func TestFormerActiveConsumerStaysInactiveAfterFailover(t *testing.T) {
-	// An older build ends its resume before the arrival, the term and the lapse of its consumer, which take a byte each.
+	// An older build's resume omits the consumer's Arrived, Term and Lapsed, one byte each.
 	for name, missing := range map[string]int{"same build": 0, "active on an older build": 3} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
@@ -71,7 +71,7 @@ func TestFormerActiveConsumerStaysInactiveAfterFailover(t *testing.T) {
 	}
 }
 
-// The active consumer's only delivery is one that the former consumer has had, or comes before it.
+// The active consumer's only delivery has a seq no higher than the former consumer's last.
 func TestSingleActiveStaysActiveRegardlessOfSeqs(t *testing.T) {
 	for name, change := range map[string]func(t *testing.T, h *testCluster){
 		"failover": func(_ *testing.T, h *testCluster) {
@@ -103,7 +103,7 @@ func TestSingleActiveStaysActiveRegardlessOfSeqs(t *testing.T) {
 	}
 }
 
-// One leader serves both consumers, and the active one has had only a message of the former one.
+// One leader serves both consumers, and the active one has received only a redelivery from the former one.
 func TestConsumerOfEndedIncarnationStaysInactiveAfterFailover(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		p, lost, active := h.nodes[0].open(t), h.nodes[2], newInbox()
@@ -126,7 +126,7 @@ func TestConsumerOfEndedIncarnationStaysInactiveAfterFailover(t *testing.T) {
 	})
 }
 
-// The former consumer's client has never settled the message that its successor has, too.
+// The former consumer never settled a message that its successor also received.
 func TestFormerActiveConsumerWithStaleUnackedStaysInactive(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		p, active := h.nodes[1].open(t), newInbox()

@@ -13,13 +13,13 @@ import (
 	"warren/mq"
 )
 
-// declareRejectPublish declares "q" with a limit that refuses what is too much.
+// declareRejectPublish declares "q" with x-overflow=reject-publish.
 func (s *client) declareRejectPublish(t *testing.T, more ...any) {
 	t.Helper()
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(append(more, "x-overflow", "reject-publish")...)})
 }
 
-// publishAll sends messages in one go and returns what became of each.
+// publishAll publishes the messages in one batch and returns their outcomes.
 func (s *client) publishAll(t *testing.T, exchange, key string, bodies ...string) []mq.Outcome {
 	t.Helper()
 	acks := newConfirms()
@@ -39,7 +39,7 @@ func (s *client) publishAll(t *testing.T, exchange, key string, bodies ...string
 	return out
 }
 
-// outcomeString writes outcomes as letters.
+// outcomeString formats each outcome as one character.
 func outcomeString(os []mq.Outcome) string {
 	var b strings.Builder
 	for _, o := range os {
@@ -59,8 +59,8 @@ func TestRejectPublishLimits(t *testing.T) {
 		{"bytes of bodies", args("x-max-length-bytes", int32(4)), "aa bbb cc d", "+-+-"},
 		{"exactly the bytes", args("x-max-length-bytes", int32(4)), "aaaa b", "+-"},
 		{"the lower of both", args("x-max-length-bytes", int32(4), "x-max-length", int32(2)), "a b c", "++-"},
-		{"nothing", args("x-max-length", int32(0)), "a b", "--"},
-		{"larger than all", args("x-max-length-bytes", int32(2)), "aaa bb", "-+"},
+		{"zero limit", args("x-max-length", int32(0)), "a b", "--"},
+		{"message exceeds the limit", args("x-max-length-bytes", int32(2)), "aaa bb", "-+"},
 		{"no limit", args(), "a b c", "+++"},
 	} {
 		for _, durable := range []bool{true, false} {
@@ -70,7 +70,7 @@ func TestRejectPublishLimits(t *testing.T) {
 					s := h.nodes[1].open(t)
 					s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: durable, Args: append(args("x-overflow", overflow), c.args...)})
 					bodies := strings.Fields(c.bodies)
-					// The same whether they come together or one by one.
+					// The result must be the same for one batch and for single publishes.
 					together := outcomeString(s.publishAll(t, "", "q", bodies...))
 					if _, err := s.Change(t.Context(), mq.QueuePurge{Name: "q"}); err != nil {
 						t.Fatal(err)
@@ -104,8 +104,8 @@ func TestUnackedDoesNotCountForRejectPublish(t *testing.T) {
 			t.Fatal(got)
 		}
 		s.settle(t, mq.Requeue, d)
-		eventually(t, "it to be back", func() bool { return s.ready(t, "q") == 3 })
-		// Nothing is dropped that was confirmed; it takes two to make room for one.
+		eventually(t, "the requeue", func() bool { return s.ready(t, "q") == 3 })
+		// No confirmed message is dropped, so two must be removed before one fits.
 		if got := outcomeString(s.publishAll(t, "", "q", "5")); got != "-" {
 			t.Fatal(got)
 		}
@@ -189,7 +189,7 @@ func TestRejectPublishDLX(t *testing.T) {
 			t.Fatalf("got %q, want %q", d.Content.Body(), want)
 		}
 	}
-	eventually(t, "nothing on its way", func() bool {
+	eventually(t, "the handovers to finish", func() bool {
 		st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
 		return err == nil && st == peer.QueueStat{Ready: 2}
 	})
@@ -206,17 +206,17 @@ func TestNewLeaderDeadLettersRefusedMessages(t *testing.T) {
 	if got := outcomeString(s.publishAll(t, "", "q", "0", "1", "2")); got != "+--" {
 		t.Fatal(got)
 	}
-	h.crash(h.nodes[0]) // with what it was about to send
+	h.crash(h.nodes[0]) // its pending dead letters are lost with it
 	h.setLeader(mq.MetadataGroup, h.nodes[1])
 	h.setLeader(1, h.nodes[1])
 	h.setLeader(2, h.nodes[2])
-	eventually(t, "dead letters, though nobody touches their source", func() bool { return s.ready(t, "dead") == 2 })
+	eventually(t, "dead letters from the unused source queue", func() bool { return s.ready(t, "dead") == 2 })
 	wantDeath(t, s.mustGet(t, "dead"), "q", address.TooMany, 1)
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
 	if got := in.all(); len(got) != 1 || string(got[0].Content.Body()) != "0" {
-		t.Fatalf("%d deliveries: what was refused is among them", len(got))
+		t.Fatalf("got %d deliveries, want only the accepted message", len(got))
 	}
 }
 
@@ -232,18 +232,18 @@ func TestRejectPublishDLXBoundedByWithdrawnMax(t *testing.T) {
 	}
 	eventually(t, "all confirms", func() bool { return acks.count() == n })
 	if st := h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID); st.Unacked > shard.WithdrawnMax || st.Ready != 1 {
-		t.Fatalf("%d are on their way to the dead letters, %d are ready", st.Unacked, st.Ready)
+		t.Fatalf("unacked = %d, ready = %d; want at most WithdrawnMax and 1", st.Unacked, st.Ready)
 	}
 }
 
-// The first answer is lost with the leader: the next one answers the same.
+// The first response is lost with the leader. The next leader must give the same one.
 func TestRefusalsRepeatedAfterFailover(t *testing.T) {
 	for _, restored := range []bool{false, true} {
 		h := newCluster(t, 3, 1)
 		s := h.nodes[2].open(t)
 		s.declareRejectPublish(t, "x-max-length", int32(2))
 		s.publishTo(t, "", "q", "first", -1)
-		resume := h.nodes[2].pause() // it hears no results
+		resume := h.nodes[2].pause() // it receives no results
 		defer resume()
 		acks := newConfirms()
 		for i := range 4 { // as one batch
@@ -255,7 +255,7 @@ func TestRefusalsRepeatedAfterFailover(t *testing.T) {
 		s.Flush()
 		q := h.nodes[0].View().Queue("/", "q").ID
 		eventually(t, "the refusals to be committed", func() bool { return h.nodes[0].Shard(1).Stats().Refused == 3 && h.nodes[0].Shard(1).Stat(q).Ready == 2 })
-		// There is room by now, and yet what was refused stays so.
+		// Refusals are final, even though the purge frees capacity.
 		if _, err := h.nodes[0].open(t).Change(t.Context(), mq.QueuePurge{Name: "q"}); err != nil {
 			t.Fatal(err)
 		}
@@ -263,7 +263,7 @@ func TestRefusalsRepeatedAfterFailover(t *testing.T) {
 			h.restart(1, h.nodes[1])
 		}
 		h.nodes[2].mu.Lock()
-		h.nodes[2].inbox = nil // the results with the rest
+		h.nodes[2].inbox = nil // drop the results too
 		h.nodes[2].mu.Unlock()
 		h.setLeader(1, h.nodes[1])
 		resume()
@@ -303,8 +303,7 @@ func TestAdmissionWaitsForResumes(t *testing.T) {
 	con.settle(t, mq.Ack, held...)
 }
 
-// Whatever happens on the way: what is confirmed is in the queue once, what is
-// refused is not in it, and it never holds more than it may.
+// Under random faults, a confirmed message is enqueued once, a refused one never, and the limit holds.
 func TestRefusalsAccurateUnderRandomFaults(t *testing.T) {
 	for seed := range uint64(6) {
 		h := newCluster(t, 3, 1)
@@ -340,7 +339,7 @@ func TestRefusalsAccurateUnderRandomFaults(t *testing.T) {
 		}
 		eventually(t, "all confirms", func() bool { return acks.count() == n })
 		if n := s.ready(t, "q"); n > 7 {
-			t.Errorf("%d ready, at most 7 may be", n)
+			t.Errorf("ready = %d, want at most 7", n)
 		}
 		for s.ready(t, "q") > 0 {
 			take()
@@ -351,13 +350,13 @@ func TestRefusalsAccurateUnderRandomFaults(t *testing.T) {
 				want = 1
 			}
 			if got[strconv.Itoa(i)] != want {
-				t.Errorf("seed %d: message %d was answered %v and is in the queue %d times", seed, i, acks.of(uint64(i)), got[strconv.Itoa(i)])
+				t.Errorf("seed %d: message %d has outcome %v and is in the queue %d times", seed, i, acks.of(uint64(i)), got[strconv.Itoa(i)])
 			}
 		}
 	}
 }
 
-// failRandomProposals makes some proposals of group 1 fail, and some be said to.
+// failRandomProposals makes some proposals of group 1 fail, and others commit but report a failure.
 func failRandomProposals(h *testCluster, seed uint64) {
 	l := h.groups[1]
 	r := rand.New(rand.NewPCG(seed, 6))
@@ -375,7 +374,7 @@ func TestConcurrentBatchesShareCapacity(t *testing.T) {
 		s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true})
 		blocked, release := h.stall(1)
 		s.mustPublish(t, "other", "x", nil, 0)
-		<-blocked // and nothing is applied now
+		<-blocked // nothing is applied until release
 		acks := newConfirms()
 		shard := h.nodes[0].Shard(1)
 		for i := range 3 {

@@ -17,8 +17,7 @@ import (
 	"warren/mq"
 )
 
-// publishAsync starts a publish that is expected to wait. The channels hear why
-// it waits, and when it is through.
+// publishAsync starts a publish that is expected to block. waits receives the reason, and done the result.
 func (s *client) publishAsync(ctx context.Context, queue string) (waits chan string, done chan error) {
 	waits, done = make(chan string, 1), make(chan error, 1)
 	go func() {
@@ -33,10 +32,10 @@ func (s *client) publishAsync(ctx context.Context, queue string) (waits chan str
 	return waits, done
 }
 
-// awaitAlarm waits until a node has heard of another's alarm, or of its end.
+// awaitAlarm waits until n sees the given alarm state of another node.
 func (n *testNode) awaitAlarm(t *testing.T, of *testNode, want string) {
 	t.Helper()
-	eventually(t, "an alarm to be heard", func() bool { return n.Alarm(of.id) == want })
+	eventually(t, "the alarm state", func() bool { return n.Alarm(of.id) == want })
 }
 
 func TestAlarmBlocksLocalAndRemotePublishers(t *testing.T) {
@@ -52,12 +51,12 @@ func TestAlarmBlocksLocalAndRemotePublishers(t *testing.T) {
 	there, thereDone := other.publishAsync(t.Context(), "led here")
 	for _, waits := range []chan string{here, there} {
 		if reason := <-waits; reason != "low on disk" {
-			t.Errorf("waits because of %q", reason)
+			t.Errorf("reason = %q, want the disk alarm", reason)
 		}
 	}
 	free, done := h.nodes[1].open(t).publishAsync(t.Context(), "led there")
 	if err := <-done; err != nil || len(free) > 0 {
-		t.Errorf("a publish that has nothing to do with the alarm: %v, waited %d times", err, len(free))
+		t.Errorf("unaffected publish: %v, waited %d times", err, len(free))
 	}
 
 	h.nodes[0].SetAlarm("")
@@ -120,20 +119,18 @@ func TestBlockedPublishCancelled(t *testing.T) {
 	}
 }
 
-// Too much that waits on the lane of a node to itself cuts it, which a node
-// that is short of memory may well come to.
+// A node's lane to itself is closed if too much is queued on it, which is likely under memory pressure.
 func TestAlarmSurvivesLossOfOwnLane(t *testing.T) {
 	n := newCluster(t, 1, 1).nodes[0]
 	n.SetAlarm("low on memory")
 	n.PeerDown(n.id)
 	n.PeerUp(n.id)
 	if reason := n.Alarm(n.id); reason != "low on memory" {
-		t.Errorf("its alarm is %q", reason)
+		t.Errorf("alarm = %q, want the memory alarm", reason)
 	}
 }
 
-// interruptedLane sends its first frame when something else has had the time to
-// send one.
+// interruptedLane calls inside before it sends its first frame, so another frame can overtake that one.
 type interruptedLane struct {
 	recordedLane
 	begun  atomic.Bool
@@ -166,25 +163,25 @@ func TestNewestAlarmSentLast(t *testing.T) {
 		}()
 		select {
 		case <-raised:
-		case <-time.After(50 * time.Millisecond): // it waits, as it should
+		case <-time.After(50 * time.Millisecond): // SetAlarm blocks, as expected
 		}
 	}
 	b.PeerUp("peer")
 	<-raised
 	want := fields.AppendString([]byte{peer.FrameAlarm}, "low on disk")
 	if got := l.frames[len(l.frames)-1]; !bytes.Equal(got, want) {
-		t.Errorf("the last that it hears is %q, want %q", got, want)
+		t.Errorf("last frame = %q, want %q", got, want)
 	}
 }
 
-// A client that closes its connection meanwhile must not hear that all is well.
+// Otherwise a client that closes its connection meanwhile would see a clean close.
 func TestAlarmBlockedPublishNotPostponed(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		n := h.nodes[2]
 		s := n.open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-		<-time.After(2 * metadata.ViewLeaseIdle) // there is no lease any more
+		<-time.After(2 * metadata.ViewLeaseIdle) // the lease expires
 		n.SetAlarm("low on memory")
 		waits, outcome := make(chan string, 1), make(chan mq.Outcome, 1)
 		go func() {

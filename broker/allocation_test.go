@@ -13,7 +13,7 @@ import (
 	"warren/mq/format"
 )
 
-// counter is a publisher's and a consumer's end that allocates nothing itself.
+// counter is a Confirmer and Sink that does not allocate.
 type counter struct {
 	confirmed, delivered atomic.Int64
 	held                 []mq.Held // one goroutine delivers at a time
@@ -44,8 +44,8 @@ func (c *counter) signalIfDone() {
 	}
 }
 
-// TestAllocationsPerMessage counts what publish, confirm, deliver
-// and ack allocate in a broker of one node, its log and its lane included.
+// TestAllocationsPerMessage counts the allocations of publish, confirm, deliver and ack on a single node,
+// including its log and lane.
 func TestAllocationsPerMessage(t *testing.T) {
 	const batch = 64
 	h := newCluster(t, 1, 1)
@@ -71,10 +71,10 @@ func TestAllocationsPerMessage(t *testing.T) {
 		}
 		s.Flush()
 	}
-	for range 20 { // tables and buffers grow to their size
+	for range 20 { // warm up tables and buffers
 		round()
 	}
-	if n := testing.AllocsPerRun(300, round); n > 38 { // 30, and 34 with the race detector, which has pools forget
+	if n := testing.AllocsPerRun(300, round); n > 38 { // 30, or 34 with the race detector, under which pools drop items
 		t.Errorf("%v allocations for %d messages", n, batch)
 	}
 	var before, after runtime.MemStats
@@ -84,13 +84,13 @@ func TestAllocationsPerMessage(t *testing.T) {
 		round()
 	}
 	runtime.ReadMemStats(&after)
-	// Its copies are in the log, and in the two frames that this test's lane keeps apart.
+	// The message is copied into the log and into two frames of the test lane.
 	if n := float64(after.TotalAlloc-before.TotalAlloc) / float64(rounds*batch*len(content)); n > 6.5 { // 3.5, and up to 5.9 with the race detector
 		t.Errorf("a message allocates %.1f times its size", n)
 	}
 }
 
-// A publisher's connection puts its next message where the last one was, if it is told that it may.
+// A connection reuses its publish buffer if Copied is set.
 func TestCopiedPublishBufferNotRetained(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s, in := h.nodes[0].open(t), newInbox()
@@ -110,7 +110,7 @@ func TestCopiedPublishBufferNotRetained(t *testing.T) {
 	}
 	for i, body := range []string{"small", strings.Repeat("parts", outbox.PartBytes)} {
 		if !copied(body, nil) {
-			t.Errorf("a message of %d bytes is kept", len(body))
+			t.Errorf("Copied = false for a message of %d bytes", len(body))
 		}
 		eventually(t, "the message", func() bool { return len(in.all()) > i })
 		if string(in.all()[i].Content.Body()) != body {
@@ -118,10 +118,10 @@ func TestCopiedPublishBufferNotRetained(t *testing.T) {
 		}
 	}
 	if _, name := s.mustReplies(t, newInbox()); copied("reply", mq.Table{{Key: "CC", Value: []any{name}}}) {
-		t.Error("a direct reply is said to be copied")
+		t.Error("Copied = true for a direct reply")
 	}
 	if h.administer(meta.TracingSet{VHost: "/", On: true}); copied("traced", nil) {
-		t.Error("a traced message is said to be copied")
+		t.Error("Copied = true for a traced message")
 	}
 }
 

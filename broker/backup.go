@@ -16,8 +16,7 @@ func (b *Broker) capture(g mq.GroupID) (*backup.Capture, error) {
 	return s.Capture()
 }
 
-// Capture holds on to what is in all durable queues, each group's as it is at one index of
-// its log. The Reader is to be closed.
+// Capture captures all durable queues, each group at one index of its log. The caller must close the Reader.
 func (b *Broker) Capture(ctx context.Context) (*backup.Reader, error) {
 	return backup.Open(ctx, b.peers, b.meta)
 }

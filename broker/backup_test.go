@@ -58,7 +58,7 @@ func TestBackupIsPointInTime(t *testing.T) {
 	first := s.get(t)
 	s.settle(t, mq.Ack, first)
 	h.nodes[0].awaitCount(t, "q", count)
-	s.get(t) // and keeps it
+	s.get(t) // left unacknowledged
 
 	r := h.nodes[2].mustCapture(t)
 	g := h.nodes[0].View().Queue("/", "q").Group
@@ -72,12 +72,12 @@ func TestBackupIsPointInTime(t *testing.T) {
 		t.Errorf("the large message has %d bytes", got)
 	}
 	if !all[0].Delivered {
-		t.Error("what a consumer holds was never handed out")
+		t.Error("Delivered = false for an unacknowledged message")
 	}
 	h.wantNoLoans(t)
 }
 
-// awaitCount waits until a queue has so many messages.
+// awaitCount waits until a queue has want messages.
 func (n *testNode) awaitCount(t *testing.T, queue string, want uint64) {
 	t.Helper()
 	q := n.View().Queue("/", queue)
@@ -108,7 +108,7 @@ func TestBackupSurvivesReconnectButNotRestart(t *testing.T) {
 	wantRange(t, "q", storedNumbers(t, all), 0, count-1)
 
 	r = h.nodes[1].mustCapture(t)
-	h.nodes[0].captures.Close() // as its restart does
+	h.nodes[0].captures.Close() // simulate a restart
 	err := r.Each(t.Context(), func(mq.QueueID, *mq.Stored) error { return nil })
 	if e := (*mq.Error)(nil); !errors.As(err, &e) || !strings.Contains(e.Text, "run the backup again") {
 		t.Errorf("got %v", err)
@@ -123,9 +123,9 @@ func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
 	for _, body := range []string{"a", "b", "c"} {
 		s.publishTo(t, "", "q", body, -1)
 	}
-	s.settle(t, mq.Fail, s.get(t)) // a waits
+	s.settle(t, mq.Fail, s.get(t)) // message a is delayed
 	s.settle(t, mq.Requeue, s.get(t))
-	eventually(t, "a to wait", func() bool { // whoever leads
+	eventually(t, "a to wait", func() bool { // on any leader
 		st, err := s.node.Stat(t.Context(), s.node.View().Queue("/", "q"))
 		return err == nil && st.Ready == 2
 	})
@@ -136,10 +136,10 @@ func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
 
 	s.mustDeclare(t, mq.QueueDeclare{Name: "back", Durable: true, Args: args(arguments.RetryType, "failed", arguments.RetryMin, hourMs, arguments.RetryMax, hourMs, "x-delivery-limit", int32(5), "x-max-length", int32(2), "x-overflow", "reject-publish")})
 	to := s.node.View().Queue("/", "back")
-	for i, want := range []int{2, 1, 0} { // the first time it is interrupted behind b
+	for i, want := range []int{2, 1, 0} { // the first attempt is interrupted after b
 		some := all[:min(len(all), 2+i)]
 		if n, err := h.nodes[i].Restore(t.Context(), to, 77, some); err != nil || n != want {
-			t.Fatalf("time %d: %d messages entered, want %d, %v", i, n, want, err)
+			t.Fatalf("attempt %d: %d messages restored, want %d, %v", i, n, want, err)
 		}
 	}
 	waits := func() bool {
@@ -147,11 +147,11 @@ func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
 		return err == nil && st.Ready == 2 && st.Unacked == 1
 	}
 	if !waits() {
-		t.Error("a does not wait for its next attempt")
+		t.Error("message a is not delayed")
 	}
 	for _, n := range h.nodes {
 		h.setLeader(to.Group, n)
-		eventually(t, "every later leader to know the same", waits)
+		eventually(t, "the new leader to report the same counts", waits)
 	}
 	b, c := other.mustGet(t, "back"), other.mustGet(t, "back")
 	if string(b.Content.Body()) != "b" || !b.Redelivered || string(c.Content.Body()) != "c" {

@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-// wantCompleteBackup makes a backup at a node, which must have each message of "q" once.
+// wantCompleteBackup takes a backup on a node and checks that it has each message of "q" once.
 func wantCompleteBackup(t *testing.T, at *testNode) {
 	t.Helper()
 	if n := len(at.readAll(t, at.mustCapture(t), "q")); n != filledCount {

@@ -36,8 +36,7 @@ import (
 	"warren/storage/segment"
 )
 
-// Broker is the broker's part of one node: a home for its clients, its replica of the
-// metadata and its shards.
+// Broker is one node's part of the broker: its clients' sessions, its metadata replica and its shards.
 type Broker struct {
 	*session.Home
 	*queueclient.Client
@@ -64,26 +63,26 @@ type Broker struct {
 	watcher         Watcher // may be nil
 
 	mu      sync.RWMutex
-	local   *shard.Replica // queues in this node's memory, for its present incarnation
+	local   *shard.Replica // in-memory queues of the current incarnation
 	shards  map[mq.GroupID]*shard.Replica
 	keepers map[mq.GroupID]*retention.Keeper
 	closed  bool
 }
 
-// Options are what a Broker needs besides its Lane.
+// Options are the dependencies of a Broker, other than its Lane.
 type Options struct {
 	NowMs  func() int64 // wall clock in milliseconds
 	Log    *slog.Logger
-	Rules  session.Rules // until SetRules
+	Rules  session.Rules // initial rules; see SetRules
 	Limits tuning.Limits
 	Budget *budget.Budget // nil is unlimited
 	// SpooledBytes, if set, returns how much output for this node's clients waits on disk.
 	SpooledBytes func() int64
-	// VHosts are what vhosts begin with that this node is asked for.
+	// VHosts are the defaults for vhosts created through this node.
 	VHosts topology.VHostDefaults
-	Level  int            // 0: Level; a lower one is how an older build behaves
-	Fatal  func(error)    // ends the process, which cannot go on
-	Note   func(mq.Event) // hears who has asked for which change; nil for nobody
+	Level  int            // 0 means the newest; a lower level emulates an older build
+	Fatal  func(error)    // terminates the process after an unrecoverable error
+	Note   func(mq.Event) // if set, is called with each requested change and its requester
 	// Watcher, if set, receives the changes of the metadata.
 	Watcher Watcher
 	// AddStreamGroups is called before the cluster's first stream; see session.Options.
@@ -99,8 +98,8 @@ type Watcher interface {
 	Changed([]meta.Change)
 }
 
-// New returns a broker that is not yet part of anything: groups are added,
-// then BeginIncarnation makes it serve clients.
+// New returns a Broker without groups. The caller adds the groups, and then calls BeginIncarnation to serve
+// clients.
 func New(lane peer.Lane, o Options) *Broker {
 	b := &Broker{slog: o.Log, nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, shards: map[mq.GroupID]*shard.Replica{}, incarnationLost: make(chan struct{}, 1), watcher: o.Watcher}
 	b.staging = budget.NewAccount(o.Budget.Account(budget.RaftLog).Limit())
@@ -127,15 +126,15 @@ func New(lane peer.Lane, o Options) *Broker {
 	return b
 }
 
-// AddShard adds this node's replica of a queue group, which pages bodies out to
-// folder, and closes that in the end; with nil they stay in memory.
+// AddShard adds this node's replica of a queue group. The replica pages bodies out to folder and closes it
+// when it is closed. If folder is nil, bodies stay in memory.
 func (b *Broker) AddShard(g mq.GroupID, folder *segment.Folder) *shard.Replica {
 	return b.addShard(b.newShard(g, folder, nil))
 }
 
-// AddStreamShard adds this node's replica of a stream group, which closes streams in the end.
+// AddStreamShard adds this node's replica of a stream group. The replica takes ownership of streams.
 func (b *Broker) AddStreamShard(g mq.GroupID, streams *streamlog.Replica) *shard.Replica {
-	b.stopKeeper(g) // of a replica that this one replaces
+	b.stopKeeper(g) // in case this replaces a replica
 	s := b.addShard(b.newShard(g, nil, streams))
 	b.startKeeper(s)
 	return s
@@ -155,7 +154,7 @@ func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streaml
 	})
 }
 
-// shardHost is what shards ask of their node.
+// shardHost implements shard.Host.
 type shardHost struct {
 	*metadata.Replica
 	*forward.Forwarder
@@ -170,7 +169,7 @@ func (h shardHost) Leased(ctx context.Context) (meta.Current, error) {
 	return h.Replica.Leased(ctx)
 }
 
-// RemoveShard forgets the replica of a group that this node no longer has.
+// RemoveShard removes and closes this node's replica of a group.
 func (b *Broker) RemoveShard(g mq.GroupID) {
 	b.stopKeeper(g)
 	b.mu.Lock()
@@ -232,9 +231,8 @@ func (b *Broker) allShards() []*shard.Replica {
 	return out
 }
 
-// BeginIncarnation makes this node a member that serves clients: it is noted in
-// the metadata with its name and address, and a new incarnation of it begins. It takes
-// as long as it takes for a metadata leader to answer.
+// BeginIncarnation registers this node's name and address in the metadata and starts a new incarnation, after
+// which the node serves clients. It retries until a metadata leader responds or ctx ends.
 func (b *Broker) BeginIncarnation(ctx context.Context, name, addr string) error {
 	self := b.peers.Self()
 	for {
@@ -277,12 +275,12 @@ func (b *Broker) startIncarnation(number uint32, id mq.IncarnationID) {
 	local.StartLocal(uint64(id))
 	b.slog.Debug("node session opened", "session", uint64(id), "number", number)
 	if b.meta.Gone(local.Group()) {
-		b.reportIncarnationLost() // ended before this node took it for its own
+		b.reportIncarnationLost() // it ended before this node adopted it
 	}
 }
 
-// IncarnationLost signals that the cluster has declared this incarnation of the node
-// over while it was cut off: BeginIncarnation must be called again.
+// IncarnationLost signals that the cluster ended this node's incarnation while the node was unreachable. The
+// receiver must call BeginIncarnation again.
 func (b *Broker) IncarnationLost() <-chan struct{} { return b.incarnationLost }
 
 func (b *Broker) reportIncarnationLost() {
@@ -293,7 +291,7 @@ func (b *Broker) reportIncarnationLost() {
 	}
 }
 
-// Sweep looks for leftovers; call it every minute or so.
+// Sweep removes leftover state. Call it about once a minute.
 func (b *Broker) Sweep() {
 	for _, s := range b.allShards() {
 		s.Sweep()
@@ -301,7 +299,7 @@ func (b *Broker) Sweep() {
 	b.Home.Sweep()
 }
 
-// Metadata is this node's replica of the metadata, which the log of their group drives.
+// Metadata returns this node's metadata replica.
 func (b *Broker) Metadata() *metadata.Replica { return b.meta }
 
 // Leader returns a group's leader, as last announced to this node.
@@ -313,29 +311,27 @@ func (b *Broker) Leader(g mq.GroupID) (node mq.NodeID, term uint64, ok bool) {
 // OutboxBytes returns the size of this node's batches that await a result.
 func (b *Broker) OutboxBytes() int { return b.Outboxes.Bytes() }
 
-// Operator carries out what operators want.
+// Operator returns the executor of operators' topology changes.
 func (b *Broker) Operator() *topology.Operator { return &b.operator }
 
-// Mover moves messages for operators.
+// Mover returns the executor of operators' message moves.
 func (b *Broker) Mover() *move.Mover { return b.mover }
 
-// Inbox counts dead letters for operators.
+// Inbox returns the scanner that counts dead letters for operators.
 func (b *Broker) Inbox() *deadletter.Inbox { return b.inbox }
 
-// View is the newest metadata that this node has applied. It never changes.
+// View returns the newest metadata that this node has applied. A View is immutable.
 func (b *Broker) View() *meta.View { return b.meta.View() }
 
 // Current returns a View that has every change that was acknowledged before the call.
 func (b *Broker) Current(ctx context.Context) (meta.Current, error) { return b.meta.Current(ctx) }
 
-// Propose commits changes of the metadata, and returns when every live node has applied
-// them, this one included.
+// Propose commits metadata changes and returns when every live node, including this one, has applied them.
 func (b *Broker) Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {
 	return b.meta.Propose(ctx, ops...)
 }
 
-// Close ends the broker's part of the node: no session is opened any more.
-// Connections have been closed by then.
+// Close stops the broker; no session can be opened afterwards. The caller has already closed all connections.
 func (b *Broker) Close() {
 	b.mu.Lock()
 	b.closed = true

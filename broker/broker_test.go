@@ -118,7 +118,7 @@ func TestLeaderChangeCausesNoDuplicates(t *testing.T) {
 		return settled == 300
 	})
 	for i, d := range in.all() {
-		// redelivered may be true: the new leader knows only how far the old one could have gone.
+		// Redelivered may be set: the new leader knows only the old leader's high-water mark.
 		if string(d.Content.Body()) != strconv.Itoa(i) {
 			t.Fatalf("delivery %d is %q", i, d.Content.Body())
 		}
@@ -139,7 +139,7 @@ func TestNewMessageAfterLeaderChangeNotRedelivered(t *testing.T) {
 		eventually(t, "the delivery", func() bool { return len(in.all()) == i+1 })
 	}
 	if d := in.all()[3]; d.Redelivered {
-		t.Errorf("%s was sent when the new leader had handed out another one, and is called redelivered", d.Content.Body())
+		t.Errorf("%s was published after the new leader's first delivery, but is flagged as redelivered", d.Content.Body())
 	}
 }
 
@@ -169,7 +169,7 @@ func TestLeaderCrashLosesNoConfirmedMessage(t *testing.T) {
 	seen := map[string]bool{}
 	for _, d := range in.all() {
 		if b := string(d.Content.Body()); seen[b] && !d.Redelivered {
-			t.Fatalf("%s again, without saying so", b)
+			t.Fatalf("%s delivered again without the redelivered flag", b)
 		}
 		seen[string(d.Content.Body())] = true
 	}
@@ -209,7 +209,7 @@ func TestLostConnectionIsRepaired(t *testing.T) {
 	seen := map[string]bool{}
 	for _, d := range in.all() {
 		if b := string(d.Content.Body()); seen[b] {
-			t.Fatalf("%s twice: it was held here, and the leader was told", b)
+			t.Fatalf("%s delivered twice, although the resume reported it", b)
 		}
 		seen[string(d.Content.Body())] = true
 	}
@@ -228,7 +228,7 @@ func TestSessionCloseRequeuesUnacked(t *testing.T) {
 	eventually(t, "five deliveries", func() bool { return len(gone.all()) == 5 })
 	closing.Close()
 	h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-	eventually(t, "five again", func() bool { return len(in.all()) == 5 })
+	eventually(t, "five redeliveries", func() bool { return len(in.all()) == 5 })
 	for i, d := range in.all() {
 		if string(d.Content.Body()) != strconv.Itoa(i) || !d.Redelivered {
 			t.Fatalf("delivery %d is %q, redelivered=%v", i, d.Content.Body(), d.Redelivered)
@@ -249,7 +249,7 @@ func TestTransientQueueDeletedWithNode(t *testing.T) {
 	eventually(t, "cancel", func() bool { in.mu.Lock(); defer in.mu.Unlock(); return in.cancelled != nil })
 	_, err := s.Change(t.Context(), mq.QueueDeclare{Name: "q", Passive: true})
 	if e, ok := err.(*mq.Error); !ok || e.Code != mq.NotFound {
-		t.Fatalf("passive declare says %v, want 404", err)
+		t.Fatalf("passive declare = %v, want 404", err)
 	}
 }
 
@@ -260,7 +260,7 @@ func TestPurgeKeepsUnacked(t *testing.T) {
 	for i := range 10 {
 		s.mustPublish(t, "q", strconv.Itoa(i), nil, 0)
 	}
-	eventually(t, "ten", func() bool {
+	eventually(t, "ten messages", func() bool {
 		r, _ := s.Change(t.Context(), mq.QueueDeclare{Name: "q", Passive: true})
 		return r.Messages == 10
 	})
@@ -273,7 +273,7 @@ func TestPurgeKeepsUnacked(t *testing.T) {
 		t.Fatalf("purged %d, %v; want 9", r.Messages, err)
 	}
 	s.settle(t, mq.Requeue, d)
-	again, ok, err := s.Get(t.Context(), "q", true) // the return is on its way before it
+	again, ok, err := s.Get(t.Context(), "q", true) // the requeue precedes it
 	if err != nil || !ok || string(again.Content.Body()) != "0" {
 		t.Fatalf("got %v, %v", ok, err)
 	}

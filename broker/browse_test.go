@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-// browseAll pages through a queue and returns all that it shows.
+// browseAll pages through a queue and returns all messages.
 func (n *testNode) browseAll(t *testing.T, queue string, query browse.Question) (all []browse.Message) {
 	t.Helper()
 	q := n.View().Queue("/", queue)
@@ -28,7 +28,7 @@ func (n *testNode) browseAll(t *testing.T, queue string, query browse.Question) 
 	}
 }
 
-// browsedNumbers are those that the bodies of backlog begin with.
+// browsedNumbers returns the numbers at the start of the messages' bodies.
 func browsedNumbers(t *testing.T, all []browse.Message) []int {
 	t.Helper()
 	ds := make([]mq.Delivery, len(all))
@@ -59,7 +59,7 @@ func TestBrowseInOrderFromAnyNode(t *testing.T) {
 			}
 			for i := range newest {
 				if newest[i].Seq != all[count-1-i].Seq {
-					t.Fatalf("%s: message %d at place %d from the end", name, newest[i].Seq, i)
+					t.Fatalf("%s: message %d at position %d from the end", name, newest[i].Seq, i)
 				}
 			}
 		}
@@ -159,11 +159,10 @@ func TestBrowseLargeBody(t *testing.T) {
 		if len(all) != 1 || string(all[0].Content.Body()) != body {
 			t.Fatalf("%d messages", len(all))
 		}
-		eventually(t, "nothing lent", func() bool { return h.nodes[0].Broker.peers.Lent.Count()+h.nodes[1].Broker.peers.Lent.Count() == 0 })
+		eventually(t, "all loans to end", func() bool { return h.nodes[0].Broker.peers.Lent.Count()+h.nodes[1].Broker.peers.Lent.Count() == 0 })
 	}
 }
 
-// What waits for its next attempt is shown by when that is, from any node.
 func TestBrowseDelayedRetriesByDueTime(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[0].open(t)
@@ -174,7 +173,7 @@ func TestBrowseDelayedRetriesByDueTime(t *testing.T) {
 	for range 4 {
 		held = append(held, s.mustGet(t, "q"))
 	}
-	s.settle(t, mq.Fail, held[3]) // the longer, the more often it has failed
+	s.settle(t, mq.Fail, held[3]) // the delay grows with the number of failures
 	s.settle(t, mq.Fail, held[1])
 	leader := h.nodes[0]
 	if _, leads := leader.Shard(q.Group).Leading(); !leads {
@@ -191,10 +190,10 @@ func TestBrowseDelayedRetriesByDueTime(t *testing.T) {
 			last, got[m.Seq] = m.DueMs, true
 		}
 		if !got[2] || !got[4] || len(got) != 2 {
-			t.Errorf("messages %v wait", got)
+			t.Errorf("delayed messages = %v, want 2 and 4", got)
 		}
 	}
 	if all := h.nodes[1].browseAll(t, "q", browse.Question{Count: 9}); len(all) != 5 || all[1].DueMs == 0 || all[0].DueMs != 0 {
-		t.Errorf("by position there are %+v", all)
+		t.Errorf("messages by position = %+v", all)
 	}
 }

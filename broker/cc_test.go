@@ -32,7 +32,7 @@ func TestCCAndBCCRouting(t *testing.T) {
 				}
 			}
 			p := testMessage{exchange: kind, key: "to", properties: withHeaders("CC", keyList("cc", "to", "nobody"), "BCC", keyList("bcc", "cc"))}
-			for range 2 { // the second time the route of the key alone is known
+			for range 2 { // the second round uses the cached route
 				p.mustPublish(t, s, "hello")
 				for _, q := range []string{"to", "cc", "bcc"} {
 					got, content := s.drain(t, q)
@@ -82,7 +82,7 @@ func TestCCDoesNotFanOutSingleQueueExchanges(t *testing.T) {
 	}
 }
 
-// A message with BCC is given back as it would have been stored.
+// A returned message has the form in which it would have been stored.
 func TestReturnedMessageOmitsBCC(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
@@ -129,7 +129,7 @@ func TestDeadLetterRoutedToCCUnlessKeyReplaced(t *testing.T) {
 		}
 		s.mustChange(t, mq.QueueBind{Queue: "other", Exchange: "dlx", RoutingKey: "q"})
 		testMessage{key: "q", properties: withHeaders("CC", keyList("cc"), "BCC", keyList("bcc"))}.mustPublish(t, s, "")
-		s.drain(t, "cc") // what was published to it in the first place
+		s.drain(t, "cc") // the copy from the original publish
 		s.drain(t, "bcc")
 		d, ok, err := s.Get(t.Context(), "q", false)
 		if err != nil || !ok {

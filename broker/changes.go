@@ -6,7 +6,7 @@ import (
 	"warren/mq"
 )
 
-// queuesChanged tells the shards on this node which queues have other policies.
+// queuesChanged notifies this node's shards of queues whose policies have changed.
 func (b *Broker) queuesChanged(changes []meta.Change) {
 	changed := map[mq.QueueID]bool{}
 	b.notifyShards(changes, (*shard.Replica).QueuesChanged, func(c meta.Change) *meta.Queue {
@@ -21,8 +21,7 @@ func (b *Broker) queuesChanged(changes []meta.Change) {
 	}
 }
 
-// notifyShards tells each shard on this node of those of its queues that of picks
-// from changes.
+// notifyShards groups the queues that queueOf extracts from changes, and calls notify for each local shard.
 func (b *Broker) notifyShards(changes []meta.Change, notify func(*shard.Replica, []*meta.Queue), queueOf func(meta.Change) *meta.Queue) {
 	var byGroup map[mq.GroupID][]*meta.Queue
 	for _, c := range changes {
@@ -40,7 +39,7 @@ func (b *Broker) notifyShards(changes []meta.Change, notify func(*shard.Replica,
 	}
 }
 
-// queuesCreated tells the shards on this node of their new queues.
+// queuesCreated notifies this node's shards of their new queues.
 func (b *Broker) queuesCreated(changes []meta.Change) {
 	b.notifyShards(changes, (*shard.Replica).QueuesCreated, func(c meta.Change) *meta.Queue {
 		if c, ok := c.(meta.QueueCreated); ok {
@@ -50,14 +49,14 @@ func (b *Broker) queuesCreated(changes []meta.Change) {
 	})
 }
 
-// applyChanges hears what a metadata entry did. Runs on the goroutine that applies
-// metadata: it must not wait for anything.
+// applyChanges is called with the changes of a metadata entry. It runs on the goroutine that applies metadata
+// and must not block.
 func (b *Broker) applyChanges(changes []meta.Change) {
 	b.churn.record(changes, b.meta.Leads(), b.nowMs())
 	if b.watcher != nil {
 		b.watcher.Changed(changes)
 	}
-	b.queuesChanged(changes) // first: the others may end some of these queues
+	b.queuesChanged(changes) // first, because later steps may delete some of these queues
 	b.queuesCreated(changes)
 	for _, c := range changes {
 		switch c := c.(type) {
@@ -103,7 +102,7 @@ func (b *Broker) applyChanges(changes []meta.Change) {
 	}
 }
 
-// GroupsChanged signals to one receiver that a group was added or has other replicas.
+// GroupsChanged signals to one receiver that a group was added or its replicas changed.
 func (b *Broker) GroupsChanged() <-chan struct{} { return b.groupsChanged }
 
 func (b *Broker) isClosed() bool {

@@ -9,16 +9,16 @@ import (
 	"warren/mq"
 )
 
-// churn counts the queues of clients that are created and deleted, for whatever reason.
+// churn counts the creations and deletions of client queues, whatever their cause.
 type churn struct {
 	mu               sync.Mutex
 	created, deleted uint64
-	// arrivedMs is when this node heard that each queue was created, or came to its group.
+	// arrivedMs is when this node learned that each queue was created or relocated.
 	arrivedMs map[mq.QueueID]int64
 }
 
-// record counts what a metadata entry did. All nodes apply each entry, and apply it again after
-// a restart. Only the metadata leader counts, so that the sum over all nodes has each queue once.
+// record counts the changes of a metadata entry. Every node applies each entry, and again after a restart.
+// Only the metadata leader counts, so that the sum over all nodes includes each queue once.
 func (c *churn) record(changes []meta.Change, leads bool, nowMs int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -49,8 +49,9 @@ func (c *churn) counts() (created, deleted uint64) {
 	return c.created, c.deleted
 }
 
-// IdleSinceMs is since when nothing has happened to a queue that this node leads, or 0 if that is
-// less than quiet ago. It is never too early: a leader knows nothing of the time before its own.
+// IdleSinceMs returns the time of the last activity of a queue that this node leads, or 0 if that was less
+// than quiet ago. It is never earlier than the start of this node's leadership, so it never overstates the
+// idle time.
 func (b *Broker) IdleSinceMs(q *shard.QueueStats, quiet time.Duration) int64 {
 	b.churn.mu.Lock()
 	arrivedMs, known := b.churn.arrivedMs[q.ID]

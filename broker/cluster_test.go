@@ -26,19 +26,18 @@ import (
 	"warren/storage/vfs"
 )
 
-// testCluster is a cluster in memory: real brokers, lanes that are queues, and logs
-// that commit at once on every live node. Tests choose who leads, cut lanes
-// and end nodes.
+// testCluster is an in-memory cluster of real brokers. Lanes are queues, and logs commit at once on every
+// live node. Tests choose leaders, disconnect lanes and crash nodes.
 type testCluster struct {
 	t      *testing.T
 	nodes  []*testNode
 	groups map[mq.GroupID]*testLog
 
 	mu         sync.Mutex
-	onFrame    func(from, to mq.NodeID, frame []byte)        // every frame that is sent; may be nil
-	alterFrame func(from, to mq.NodeID, frame []byte) []byte // what arrives instead of a frame; may be nil
-	dropFrame  func(from, to mq.NodeID, frame []byte) bool   // whether it does not arrive; may be nil
-	holdFrame  func(from, to mq.NodeID, frame []byte) bool   // whether it is not sent yet; may be nil
+	onFrame    func(from, to mq.NodeID, frame []byte)        // called for every frame sent; may be nil
+	alterFrame func(from, to mq.NodeID, frame []byte) []byte // returns the frame to deliver instead; may be nil
+	dropFrame  func(from, to mq.NodeID, frame []byte) bool   // reports whether to drop a frame; may be nil
+	holdFrame  func(from, to mq.NodeID, frame []byte) bool   // reports whether the test holds a frame back; may be nil
 }
 
 type testNode struct {
@@ -50,24 +49,24 @@ type testNode struct {
 	pager   *segment.Pager // nil: bodies stay in memory
 	disk    *vfs.Mem       // of pager
 
-	noLease atomic.Bool // it has no lease on any group that it leads
+	noLease atomic.Bool // Lease returns false for all its groups
 
 	mu     sync.Mutex
 	cond   *sync.Cond
 	inbox  []testFrame
 	linked map[mq.NodeID]bool
-	lost   map[mq.NodeID]time.Time // since when a node is not linked
+	lost   map[mq.NodeID]time.Time // when each node was disconnected
 	ended  bool
 }
 
-// testFrame is a frame, or with do something else that keeps its place among them.
+// testFrame is a frame or, if do is set, a function that runs in order with the frames.
 type testFrame struct {
 	from  mq.NodeID
 	frame []byte
 	do    func()
 }
 
-// folder is where a group's bodies are paged out to.
+// folder returns the folder for a group's paged-out bodies.
 func (n *testNode) folder(t *testing.T, g mq.GroupID) *segment.Folder {
 	if n.pager == nil {
 		return nil
@@ -134,11 +133,11 @@ func (n *testNode) Give(to mq.NodeID, frame []byte) bool {
 
 func (n *testNode) Buffers() *buffer.Pool { return &n.buffers }
 
-// pooled is a copy in memory that is used again. With the race detector that is overwritten at once,
-// so each test here also finds who keeps what is not theirs.
+// pooled copies b into a pooled buffer. With the race detector, released buffers are overwritten at once, so
+// every test also detects use after release.
 func (n *testNode) pooled(b []byte) []byte { return append(n.buffers.Get(len(b)), b...) }
 
-// intercept says what sees and loses say of a frame.
+// intercept runs the frame hooks and reports whether the frame is held or dropped.
 func (h *testCluster) intercept(from, to mq.NodeID, frame []byte) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -213,15 +212,15 @@ type testLog struct {
 	term            uint64
 	leader          mq.NodeID
 	applied         map[mq.NodeID]int
-	lags            map[mq.NodeID]bool // nodes that hear of no entry for now
-	refuse          func() bool        // whether the next proposal fails though the leader stays; nil: none does
-	failAfterCommit func() bool        // whether the next proposal is said to fail, and does not; nil: none is
+	lags            map[mq.NodeID]bool // nodes that currently apply no entries
+	refuse          func() bool        // if set, reports whether the next proposal fails without a leader change
+	failAfterCommit func() bool        // if set, reports whether the next proposal commits but returns an error
 
-	commitDelay time.Duration // how long a commit takes; 0: no time
-	waiting     []func()      // the commits that take time, in order
+	commitDelay time.Duration
+	waiting     []func() // delayed commits, in order
 }
 
-// testReplica is a node's place at a log.
+// testReplica is one node's handle on a testLog.
 type testReplica struct {
 	log  *testLog
 	node *testNode
@@ -256,7 +255,7 @@ func (s testReplica) Propose(entry []byte, done func(any, error)) {
 	})
 }
 
-// setCommitDelay makes each later commit of a group take some time, so that several entries are in flight.
+// setCommitDelay delays each later commit of a group, so that several entries are in flight.
 func (h *testCluster) setCommitDelay(g mq.GroupID, d time.Duration) {
 	l := h.groups[g]
 	l.mu.Lock()
@@ -289,7 +288,7 @@ func (s testReplica) commit(entry []byte, done func(any, error)) {
 	done(mine, nil)
 }
 
-// catchUp applies what a node has not applied yet; the last result is returned.
+// catchUp applies a node's missing entries and returns the last result.
 func (l *testLog) catchUp(n *testNode) (result any) {
 	for at := l.applied[n.id]; at < len(l.entries); at++ {
 		l.applied[n.id] = at + 1
@@ -306,7 +305,7 @@ func (l *testLog) catchUp(n *testNode) (result any) {
 	return result
 }
 
-// lag keeps a node from hearing of a group's entries until catchUp is called.
+// lag stops a node from applying a group's entries until catchUp is called.
 func (h *testCluster) lag(g mq.GroupID, n *testNode) (catchUp func()) {
 	l := h.groups[g]
 	l.mu.Lock()
@@ -320,9 +319,8 @@ func (h *testCluster) lag(g mq.GroupID, n *testNode) (catchUp func()) {
 	})
 }
 
-// restore puts a follower's replica of a queue group in the state of another
-// node's. Like Raft it does so between two entries: one that was applied after the
-// snapshot and before its restore would be lost.
+// restore installs a snapshot of another node's replica on a follower. Like Raft, it runs between two
+// entries: an entry applied between the snapshot and the restore would be lost.
 func (h *testCluster) restore(g mq.GroupID, n, from *testNode) {
 	h.t.Helper()
 	l := h.groups[g]
@@ -343,13 +341,13 @@ func (h *testCluster) restore(g mq.GroupID, n, from *testNode) {
 	l.applied[n.id] = l.applied[from.id]
 }
 
-// restart replaces a follower's replica by what its snapshot says.
+// restart restores a follower's replica from its own snapshot.
 func (h *testCluster) restart(g mq.GroupID, n *testNode) {
 	h.t.Helper()
 	h.restore(g, n, n)
 }
 
-// setLeader moves a group's leadership.
+// setLeader makes a node the leader of a group, in a new term.
 func (h *testCluster) setLeader(g mq.GroupID, to *testNode) {
 	l := h.groups[g]
 	l.mu.Lock()
@@ -387,7 +385,7 @@ func newPagingCluster(t *testing.T, n, groups int, bodyMemory int64) *testCluste
 	return buildCluster(t, n, groups, bodyMemory, func(int, *Options) {})
 }
 
-// buildCluster is newPagingCluster with other options for some of its nodes.
+// buildCluster is newPagingCluster with a hook to change each node's options.
 func buildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(i int, o *Options)) *testCluster {
 	t.Helper()
 	h := &testCluster{t: t, groups: map[mq.GroupID]*testLog{}}
@@ -461,7 +459,7 @@ func (h *testCluster) close() {
 	}
 }
 
-// crash is the death of a node.
+// crash stops a node permanently.
 func (h *testCluster) crash(n *testNode) {
 	n.mu.Lock()
 	was := n.ended
@@ -491,7 +489,7 @@ func (h *testCluster) crash(n *testNode) {
 	}
 }
 
-// disconnect loses the connection between two nodes, with all that is on its way.
+// disconnect breaks the connection between two nodes and drops the frames in transit.
 func (h *testCluster) disconnect(a, b *testNode) {
 	for _, p := range [][2]*testNode{{a, b}, {b, a}} {
 		p[0].mu.Lock()
@@ -513,7 +511,7 @@ func (h *testCluster) disconnect(a, b *testNode) {
 	}
 }
 
-// saveShard is a snapshot of a replica.
+// saveShard returns a snapshot of a replica.
 func saveShard(t *testing.T, s *shard.Replica) []byte {
 	t.Helper()
 	snap, err := s.Snapshot()
@@ -528,14 +526,14 @@ func saveShard(t *testing.T, s *shard.Replica) []byte {
 	return b.Bytes()
 }
 
-// rawState is the state of a node's replica of a group, as it is in a snapshot.
+// rawState returns the encoded state of a node's replica of a group.
 func (n *testNode) rawState(t *testing.T, g mq.GroupID) []byte {
 	t.Helper()
 	b := saveShard(t, n.Shard(g))
 	return b[9:][:binary.BigEndian.Uint64(b[1:])]
 }
 
-// state is a copy of the state of a node's replica of a group.
+// state returns a copy of the state of a node's replica of a group.
 func (n *testNode) state(t *testing.T, g mq.GroupID) *queue.State {
 	t.Helper()
 	s := queue.New()
@@ -545,21 +543,21 @@ func (n *testNode) state(t *testing.T, g mq.GroupID) *queue.State {
 	return s
 }
 
-// drainInbox waits until a node has handled all frames that it has now.
+// drainInbox waits until a node has handled all frames that are queued for it.
 func (n *testNode) drainInbox() {
 	done := make(chan struct{})
 	n.put(testFrame{from: n.id, do: func() { close(done) }})
 	<-done
 }
 
-// drop forgets frames of a lost connection.
+// drop discards the queued frames of a lost connection.
 func (n *testNode) drop(from mq.NodeID) {
 	n.mu.Lock()
 	n.inbox = slices.DeleteFunc(n.inbox, func(f testFrame) bool { return f.do == nil && f.from == from })
 	n.mu.Unlock()
 }
 
-// reconnect connects two nodes again.
+// reconnect undoes disconnect.
 func (h *testCluster) reconnect(a, b *testNode) {
 	for _, p := range [][2]*testNode{{a, b}, {b, a}} {
 		p[0].mu.Lock()
@@ -593,7 +591,7 @@ func (n *testNode) openAs(t *testing.T, user, vhost string) *client {
 	return &client{s, n}
 }
 
-// consumer is what operators see of a consumer, nil if it is none.
+// consumer returns the operator's view of a consumer, or nil.
 func (n *testNode) consumer(t *testing.T, id mq.ConsumerID) *session.Consumer {
 	t.Helper()
 	for _, c := range n.Consumers(t.Context(), "/", "") {
@@ -604,7 +602,7 @@ func (n *testNode) consumer(t *testing.T, id mq.ConsumerID) *session.Consumer {
 	return nil
 }
 
-// confirms is a publisher's ear.
+// confirms records publish outcomes.
 type confirms struct {
 	mu   sync.Mutex
 	got  map[uint64]mq.Outcome
@@ -640,7 +638,7 @@ func (c *confirms) count() int {
 	return len(c.got)
 }
 
-// inbox is a consumer's end.
+// inbox records a consumer's deliveries.
 type inbox struct {
 	mu        sync.Mutex
 	got       []mq.Delivery
@@ -677,17 +675,16 @@ func (i *inbox) all() []mq.Delivery {
 	return slices.Clone(i.got)
 }
 
-// runSimulated runs a test on a clock that stands still while anything is being done:
-// a delay is over when it is over, and not because the machine is busy.
+// runSimulated runs a test in simulated time, so that timeouts do not depend on the machine's load.
 func runSimulated(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { <-time.After(2 * peer.ChangeWait) }) // calls that nobody waits for end by their time
+		t.Cleanup(func() { <-time.After(2 * peer.ChangeWait) }) // let abandoned calls time out
 		f(t)
 	})
 }
 
-// eventually waits for a condition that other goroutines bring about.
+// eventually polls until ok returns true.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(time.Minute)
@@ -695,7 +692,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	defer tick.Stop()
 	for !ok() {
 		if time.Now().After(deadline) {
-			t.Fatalf("not in time: %s", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 		<-tick.C
 	}
@@ -742,7 +739,7 @@ func stored(body string) []byte {
 	return append(mq.NewContent("", "q", []byte{0, 0}, len(body)), body...)
 }
 
-// captureFrame is the last frame of a kind that is sent while something is done.
+// captureFrame returns the last frame of a kind that is sent during do.
 func (h *testCluster) captureFrame(kind byte, do func()) (frame []byte) {
 	h.mu.Lock()
 	h.onFrame = func(_, _ mq.NodeID, f []byte) {
@@ -758,7 +755,8 @@ func (h *testCluster) captureFrame(kind byte, do func()) (frame []byte) {
 	return frame
 }
 
-// Owed returns the bytes that await a result from a group, and those of direct replies in flight to a node.
+// pendingBytes returns the bytes that await a result from a group, and those of direct replies in flight to a
+// node.
 func (n *testNode) Owed(g mq.GroupID, node mq.NodeID) (group, replies int) {
 	if o := n.Outboxes.Get(g); o != nil {
 		group = o.Owes()

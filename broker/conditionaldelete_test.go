@@ -7,8 +7,7 @@ import (
 	"warren/mq"
 )
 
-// metadataStall makes the next proposals to the metadata wait, and then fail as
-// long as failing is set.
+// metadataStall blocks metadata proposals until release is called. They then fail while failing is set.
 type metadataStall struct {
 	reached <-chan struct{}
 	release func()
@@ -61,7 +60,7 @@ func TestConditionalDelete(t *testing.T) {
 			t.Fatalf("got %+v, %v", r, err)
 		}
 		if r, err := s.Change(t.Context(), mq.QueueDelete{Name: "q", IfEmpty: true}); err != nil || r.Messages != 0 {
-			t.Errorf("of none: got %+v, %v", r, err)
+			t.Errorf("missing queue: got %+v, %v", r, err)
 		}
 	}
 }
@@ -79,9 +78,9 @@ func TestRequestsDuringConditionalDeleteSeeDeletion(t *testing.T) {
 	other.mustPublish(t, "q", "late", acks, 1)
 	other.mustPublish(t, "other", "after it", acks, 2)
 	shard := h.nodes[0].Shard(1)
-	eventually(t, "batches that wait", func() bool { return shard.Status(0).BlockedBatches == 2 })
+	eventually(t, "blocked batches", func() bool { return shard.Status(0).BlockedBatches == 2 })
 	if acks.count() > 0 {
-		t.Fatal("confirmed although its queue may be going")
+		t.Fatal("confirmed while the deletion is pending")
 	}
 	errs := make(chan error, 2)
 	go func() { _, err := other.Consume(t.Context(), mq.ConsumeSpec{Queue: "q"}, newInbox()); errs <- err }()
@@ -96,7 +95,7 @@ func TestRequestsDuringConditionalDeleteSeeDeletion(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if err := <-errs; err != nil { // it may have found the new one
+		if err := <-errs; err != nil { // it may have found the redeclared queue
 			wantCode(t, err, mq.NotFound, "q")
 		}
 	}
@@ -105,7 +104,7 @@ func TestRequestsDuringConditionalDeleteSeeDeletion(t *testing.T) {
 		t.Errorf("%d messages in the other queue", n)
 	}
 	for _, n := range h.nodes {
-		eventually(t, "the end of what came too late", func() bool {
+		eventually(t, "the removal of the late message", func() bool {
 			return n.state(t, 1).Queue(old) == nil
 		})
 	}
@@ -149,7 +148,7 @@ func TestIfEmptyCountsUncommittedMessage(t *testing.T) {
 	<-blocked // proposed, and not applied
 	done := deleteAsync(t, s, mq.QueueDelete{Name: "q", IfEmpty: true})
 	shard := h.nodes[0].Shard(1)
-	eventually(t, "the question", func() bool { return shard.Status(0).Blocked == 1 })
+	eventually(t, "the delete request", func() bool { return shard.Status(0).Blocked == 1 })
 	release()
 	wantCode(t, <-done, mq.PreconditionFailed, "not empty")
 	eventually(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
@@ -171,6 +170,6 @@ func TestConditionalDeleteResultAccurateAcrossLeaderChange(t *testing.T) {
 	m.release()
 	err := <-done
 	if h.isGone("q") == (err != nil) {
-		t.Errorf("got %v, gone is %v", err, h.isGone("q"))
+		t.Errorf("err = %v, but deleted = %v", err, h.isGone("q"))
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"warren/mq"
 )
 
-// commitUntil has a group's leader commit entries until the log has passed index.
+// commitUntil commits entries until the group's log has passed index.
 func (h *testCluster) commitUntil(t *testing.T, g mq.GroupID, index int, q mq.QueueID) {
 	t.Helper()
 	l := h.groups[g]
@@ -38,14 +38,14 @@ func (h *testCluster) commitUntil(t *testing.T, g mq.GroupID, index int, q mq.Qu
 	}
 }
 
-// corruptState changes a replica's state as no entry of its log does.
+// corruptState applies an entry that is not in the log to one replica.
 func (n *testNode) corruptState(t *testing.T, g mq.GroupID) {
 	t.Helper()
 	s := n.Shard(g)
 	s.Apply([]peer.LogEntry{{Index: s.Applied(), Term: 1, Data: queue.AppendReserve(queue.AppendEntry(nil, 1, 1), 77, 1)}})
 }
 
-// compare has all nodes that live compare their replicas.
+// compare runs Compare on all live nodes.
 func (h *testCluster) compare(t *testing.T) {
 	for _, n := range h.nodes {
 		if !n.dead() {
@@ -76,7 +76,7 @@ func TestDivergedReplicaDetected(t *testing.T) {
 		"a follower of three": {3, 1, []int{1}},
 		"the leader of three": {3, 0, []int{0}},
 		"the follower of two": {2, 1, []int{1}},
-		// Nobody can say which of two is wrong: the follower gives way.
+		// With two replicas there is no majority, so the follower is marked as damaged.
 		"the leader of two": {2, 0, []int{1}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -97,7 +97,7 @@ func TestDivergedReplicaDetected(t *testing.T) {
 				t.Errorf("compared up to %d, %d mismatches", n.Compared(1), n.Mismatches())
 			}
 
-			// It is not asked any more, until it is as good as new.
+			// A damaged replica is not compared again until it is restored.
 			before := h.nodes[2%c.nodes].Mismatches()
 			h.commitUntil(t, 1, 3000, 5)
 			h.compare(t)
@@ -117,12 +117,12 @@ func TestNoReplicaMarkedDamagedWithoutMajority(t *testing.T) {
 	h.compare(t)
 	h.compare(t)
 	h.wantDamaged(t, 1)
-	if got := h.nodes[0].Mismatches(); got != 2 { // each once, however often it is asked
+	if got := h.nodes[0].Mismatches(); got != 2 { // each mismatch counts once, however often it is compared
 		t.Errorf("%d mismatches, want 2", got)
 	}
 	h.reconnect(h.nodes[0], h.nodes[2])
 	h.reconnect(h.nodes[1], h.nodes[2])
-	h.compare(t) // nothing new was applied: what was disputed is asked again
+	h.compare(t) // disputed digests are compared again even without new entries
 	h.wantDamaged(t, 1, 1)
 }
 
@@ -134,13 +134,13 @@ func TestDamagedReplicaRefusesSnapshotUntilRestored(t *testing.T) {
 	h.compare(t)
 	h.wantDamaged(t, 1, 1)
 	if _, err := h.nodes[1].Shard(1).Snapshot(); err == nil || !strings.Contains(err.Error(), "damaged replica") {
-		t.Errorf("its snapshot: %v", err)
+		t.Errorf("Snapshot error = %v, want a damaged replica", err)
 	}
 	restored := h.nodes[1].Shard(1)
 	if err := restored.Restore(bytes.NewReader(saveShard(t, h.nodes[0].Shard(1)))); err != nil {
 		t.Fatal(err)
 	}
-	restored.Differs(stale, errors.New("of before")) // somebody was about to say so
+	restored.Differs(stale, errors.New("stale mismatch")) // a report from before the restore
 	h.wantDamaged(t, 1)
 	h.commitUntil(t, 1, 2000, 5)
 	h.compare(t)
@@ -170,7 +170,7 @@ func TestDivergedMetadataDetected(t *testing.T) {
 	if got := h.nodes[2].Compared(mq.MetadataGroup); got != 1000 {
 		t.Errorf("compared up to %d", got)
 	}
-	// Node 2 finds another entry in its log than the others.
+	// Node 2 applies a different entry than the others.
 	l := h.groups[mq.MetadataGroup]
 	l.mu.Lock()
 	at := len(l.entries) + 1
@@ -179,11 +179,11 @@ func TestDivergedMetadataDetected(t *testing.T) {
 	l.applied[h.nodes[1].id] = at
 	l.mu.Unlock()
 	write(2000)
-	h.compare(t) // in which the nodes hash what they will be asked for
+	h.compare(t) // the first round computes the digests
 	h.compare(t)
 	h.wantDamaged(t, mq.MetadataGroup, 1)
 	if _, err := h.nodes[1].Metadata().Snapshot(); err == nil {
-		t.Error("it makes a snapshot")
+		t.Error("Snapshot succeeded on damaged metadata")
 	}
 	h.wantDamaged(t, 1)
 }
@@ -204,12 +204,12 @@ func TestOtherDigestVersionsNotCompared(t *testing.T) {
 		t.Errorf("another version: %v, %v", r, err)
 	}
 	if _, err := call(peer.CallDigests, []byte{9}); err == nil {
-		t.Error("nonsense is answered")
+		t.Error("a malformed request succeeded")
 	}
-	// What a node says that does not know the question, leader or not.
+	// An unknown request kind fails, from the leader and from a follower.
 	for _, from := range h.nodes {
 		if r, err := from.peers.Ask(t.Context(), h.nodes[0].id, 250, want(1)); err == nil {
-			t.Errorf("an unknown question is answered with %v", r)
+			t.Errorf("an unknown request returned %v", r)
 		}
 	}
 	h.mu.Lock()
@@ -217,20 +217,19 @@ func TestOtherDigestVersionsNotCompared(t *testing.T) {
 	h.mu.Unlock()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	h.nodes[0].Compare(ctx) // nobody answers in time
+	h.nodes[0].Compare(ctx) // no response arrives in time
 	if got := h.nodes[0].Compared(1); got != 0 {
 		t.Errorf("compared up to %d", got)
 	}
 }
 
-// savedShard is a replica's latest snapshot, and how many entries are in it.
+// savedShard is a replica's latest snapshot and the number of entries that it covers.
 type savedShard struct {
 	snapshot []byte
 	entries  int
 }
 
-// reopenShard gives a node's replica of a group a new beginning: its last
-// snapshot, and the log after that.
+// reopenShard recreates a node's replica of a group from its last snapshot and the log after it.
 func (h *testCluster) reopenShard(t *testing.T, n *testNode, g mq.GroupID, run int, saved *savedShard) {
 	l := h.groups[g]
 	l.mu.Lock()
@@ -258,7 +257,7 @@ func (h *testCluster) reopenShard(t *testing.T, n *testNode, g mq.GroupID, run i
 	l.catchUp(n)
 }
 
-// logLength is how many entries a group's log has.
+// logLength returns the number of entries in a group's log.
 func (h *testCluster) logLength(g mq.GroupID) int {
 	l := h.groups[g]
 	l.mu.Lock()
@@ -266,8 +265,7 @@ func (h *testCluster) logLength(g mq.GroupID) int {
 	return len(l.entries)
 }
 
-// startWorkload has clients publish to and consume from queues with everything that a
-// log is written for, until stop is called.
+// startWorkload runs publishers and consumers that produce every kind of log entry, until stop is called.
 func (h *testCluster) startWorkload(t *testing.T) (stop func()) {
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: args("x-max-length", int32(20), "x-overflow", "reject-publish")})
@@ -332,7 +330,7 @@ func TestNoFalseMismatchUnderRandomFaults(t *testing.T) {
 	stop := h.startWorkload(t)
 	rng := rand.New(rand.NewPCG(3, 3))
 	saved := map[*testNode]*savedShard{}
-	taken := func() uint64 { // of what clients published
+	taken := func() uint64 { // messages removed from "q"
 		if q := h.nodes[0].state(t, 1).Queue(h.nodes[0].View().Queue("/", "q").ID); q != nil {
 			return uint64(q.Last()) - q.Count()
 		}
@@ -364,7 +362,7 @@ func TestNoFalseMismatchUnderRandomFaults(t *testing.T) {
 	}
 	stop()
 	l := h.groups[1]
-	l.mu.Lock() // what is applied on one is applied on all
+	l.mu.Lock() // all replicas are at the same index while it is held
 	var want uint64
 	for i, n := range h.nodes {
 		hash := n.state(t, 1).Hash()
@@ -372,7 +370,7 @@ func TestNoFalseMismatchUnderRandomFaults(t *testing.T) {
 			want = hash
 		}
 		if hash != want {
-			t.Errorf("node %d has come to another state", i+1)
+			t.Errorf("node %d has a different state", i+1)
 		}
 	}
 	l.mu.Unlock()

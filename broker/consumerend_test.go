@@ -12,7 +12,7 @@ import (
 	"warren/mq"
 )
 
-// cancelAsync cancels a consumer, and returns when that is done or waits for something.
+// cancelAsync cancels a consumer, and returns when the cancel has finished or is blocked.
 func (s *client) cancelAsync(t *testing.T, id mq.ConsumerID) (done func()) {
 	result := make(chan error, 1)
 	go func() { result <- s.Cancel(t.Context(), id) }()
@@ -154,7 +154,7 @@ func TestTimedOutResizeReachesLeader(t *testing.T) {
 	})
 }
 
-// readReplies tells the broker that a requester's socket took its replies from the nth on.
+// readReplies returns the link credit for a requester's replies, starting at the nth.
 func (s *client) readReplies(id mq.ConsumerID, in *inbox, n int) {
 	for synctest.Wait(); n < len(in.all()); n++ {
 		s.Drained(id, 1, len(in.all()[n].Content))
@@ -220,7 +220,7 @@ func TestAwaitLoans(t *testing.T) {
 	})
 }
 
-// The deletion reaches the consumer's node by the metadata, which may be faster than the deliveries.
+// The deletion reaches the consumer's node through the metadata, which may overtake the deliveries.
 func TestNoAckDeliveriesInFlightSurviveQueueDeletion(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		_, lead, home := newLendingPair(t, 2)

@@ -13,7 +13,7 @@ import (
 	"warren/mq"
 )
 
-// recallInbox is an inbox that minds what is taken back.
+// recallInbox is an inbox that also records recalled deliveries.
 type recallInbox struct {
 	*inbox
 	mu   sync.Mutex
@@ -40,11 +40,11 @@ func TestConsumerTimeoutRedelivers(t *testing.T) {
 		declare mq.QueueDeclare
 		consume mq.ConsumeSpec
 	}{
-		{"the queue says how long", mq.QueueDeclare{Durable: true, Args: args("x-consumer-timeout", int32(200))}, mq.ConsumeSpec{}},
-		{"the consumer says it", mq.QueueDeclare{Durable: true}, mq.ConsumeSpec{Args: args("x-consumer-timeout", int64(200))}},
-		{"the consumer's counts", mq.QueueDeclare{Durable: true, Args: args("x-consumer-timeout", int32(3600_000))},
+		{"queue argument", mq.QueueDeclare{Durable: true, Args: args("x-consumer-timeout", int32(200))}, mq.ConsumeSpec{}},
+		{"consumer argument", mq.QueueDeclare{Durable: true}, mq.ConsumeSpec{Args: args("x-consumer-timeout", int64(200))}},
+		{"consumer argument overrides", mq.QueueDeclare{Durable: true, Args: args("x-consumer-timeout", int32(3600_000))},
 			mq.ConsumeSpec{Args: args("x-consumer-timeout", int32(200))}},
-		{"in a node's memory", mq.QueueDeclare{Args: args("x-consumer-timeout", int32(200))}, mq.ConsumeSpec{}},
+		{"transient queue", mq.QueueDeclare{Args: args("x-consumer-timeout", int32(200))}, mq.ConsumeSpec{}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
@@ -63,9 +63,9 @@ func TestConsumerTimeoutRedelivers(t *testing.T) {
 				if string(d.Content.Body()) != "m" || !d.Redelivered {
 					t.Errorf("got %q, redelivered: %v", d.Content.Body(), d.Redelivered)
 				}
-				eventually(t, "the first to be told", func() bool { return len(stuck.recalled()) == 1 })
+				eventually(t, "the recall", func() bool { return len(stuck.recalled()) == 1 })
 				if got := stuck.recalled()[0]; got != d.Seq {
-					t.Errorf("%d was taken back, want %d", got, d.Seq)
+					t.Errorf("recalled %d, want %d", got, d.Seq)
 				}
 				if stuck.inbox.cancelled != nil {
 					t.Error("the consumer was cancelled")
@@ -75,8 +75,7 @@ func TestConsumerTimeoutRedelivers(t *testing.T) {
 	}
 }
 
-// What a patient consumer holds must not keep the leader from looking in time
-// at what an impatient one holds that comes, or gets something, after it.
+// A delivery with a long timeout must not delay the check of a later one with a short timeout.
 func TestShortTimeoutAlongsideLongTimeout(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
@@ -87,10 +86,10 @@ func TestShortTimeoutAlongsideLongTimeout(t *testing.T) {
 	eventually(t, "the first delivery", func() bool { return len(slow.all()) == 1 })
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1, Args: args("x-consumer-timeout", int32(200))}, stuck)
 	s.publishTo(t, "", "q", "overdue", -1)
-	eventually(t, "it to be taken back", func() bool { return len(stuck.recalled()) >= 1 })
-	eventually(t, "it to be taken back again", func() bool { return len(stuck.recalled()) >= 2 })
+	eventually(t, "the first recall", func() bool { return len(stuck.recalled()) >= 1 })
+	eventually(t, "the second recall", func() bool { return len(stuck.recalled()) >= 2 })
 	if len(slow.recalled()) != 0 {
-		t.Error("taken back from a consumer with a long timeout")
+		t.Error("recalled from a consumer with a long timeout")
 	}
 }
 
@@ -109,14 +108,14 @@ func TestSettledDeliveryNotRecalled(t *testing.T) {
 		s.publishTo(t, "", "q", "held", -1)
 		eventually(t, "deliveries", func() bool { return len(in.all()) == 2 && len(untimed.all()) == 1 })
 		s.settle(t, mq.Ack, in.all()[0])
-		eventually(t, "the other one three times", func() bool { return len(in.all()) == 4 })
+		eventually(t, "three deliveries of the unsettled message", func() bool { return len(in.all()) == 4 })
 		for _, d := range in.all()[2:] {
 			if string(d.Content.Body()) != "held" || !d.Redelivered {
 				t.Errorf("got %q, redelivered: %v", d.Content.Body(), d.Redelivered)
 			}
 		}
 		if len(untimed.recalled()) != 0 {
-			t.Error("a queue without a timeout took a delivery back")
+			t.Error("a queue without a timeout recalled a delivery")
 		}
 	})
 }
@@ -134,17 +133,16 @@ func TestConsumerTimeoutAfterLeaderChange(t *testing.T) {
 		eventually(t, "deliveries", func() bool { return len(in.all()) == 5 })
 		h.setLeader(1, h.nodes[2])
 		if n := len(in.recalled()); n != 0 {
-			t.Logf("%d taken back already: the machine is slow", n)
+			t.Logf("%d already recalled: the machine is slow", n)
 		}
-		eventually(t, "all again", func() bool { return len(in.recalled()) >= 5 && len(in.all()) >= 10 })
+		eventually(t, "all redeliveries", func() bool { return len(in.recalled()) >= 5 && len(in.all()) >= 10 })
 		if got := h.nodes[2].Shard(1).Stats().Returned; got < 5 {
 			t.Errorf("the new leader returned %d", got)
 		}
 	})
 }
 
-// The ack is on its way when the leader takes the delivery back: it counts,
-// and nobody is told that the message is not there any more.
+// The ack is in transit when the leader recalls the delivery. It must count, without an error.
 func TestAckCrossingRecallCounts(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 1)
@@ -154,9 +152,9 @@ func TestAckCrossingRecallCounts(t *testing.T) {
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		s.publishTo(t, "", "q", "m", -1)
 		eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
-		resume := h.nodes[1].pause() // it does not hear of the recall
+		resume := h.nodes[1].pause() // it does not receive the recall
 		defer resume()
-		eventually(t, "the leader to take it back", func() bool { return h.nodes[0].Shard(1).Stats().Returned > 0 })
+		eventually(t, "the leader's recall", func() bool { return h.nodes[0].Shard(1).Stats().Returned > 0 })
 		s.settle(t, mq.Ack, in.all()[0])
 		resume()
 		eventually(t, "an empty queue", func() bool {
@@ -164,7 +162,7 @@ func TestAckCrossingRecallCounts(t *testing.T) {
 			return st.Ready+st.Unacked == 0
 		})
 		if got := in.recalled(); len(got) > 1 {
-			t.Errorf("%v were taken back from the client", got)
+			t.Errorf("recalled = %v, want at most one", got)
 		}
 	})
 }
@@ -187,9 +185,9 @@ func TestRecallFromStaleLeaderIgnored(t *testing.T) {
 		f = fields.AppendUint(fields.AppendUint(f, c.term), 1)
 		h.nodes[1].Frame(c.from.id, peer.Unacked{Queue: q, Consumer: id, Seqs: []mq.Seq{1}}.Append(f))
 	}
-	h.nodes[1].Frame(h.nodes[0].id, []byte{peer.FrameRecall, 1, 1, 200}) // rubbish
+	h.nodes[1].Frame(h.nodes[0].id, []byte{peer.FrameRecall, 1, 1, 200}) // malformed
 	if got := in.recalled(); len(got) != 0 {
-		t.Errorf("%v were taken back", got)
+		t.Errorf("recalled = %v, want none", got)
 	}
 }
 
@@ -220,16 +218,16 @@ func TestPolicyTimeoutAppliesToLiveConsumers(t *testing.T) {
 		if _, err := h.nodes[2].Propose(t.Context(), policyOf("", "consumer-timeout", int64(200))); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the delivery to be taken back", func() bool { return len(stuck.recalled()) == 1 })
-		h.setLeader(1, h.nodes[2]) // which hears of the timeout from the consumer's home
-		eventually(t, "it to be taken back again", func() bool { return len(stuck.recalled()) >= 2 })
+		eventually(t, "the first recall", func() bool { return len(stuck.recalled()) == 1 })
+		h.setLeader(1, h.nodes[2]) // it learns the timeout from the resume
+		eventually(t, "the second recall", func() bool { return len(stuck.recalled()) >= 2 })
 		if len(own.recalled()) > 0 {
-			t.Error("taken back from a consumer with a timeout of its own")
+			t.Error("recalled from a consumer with its own timeout")
 		}
 	})
 }
 
-// The leader of the new group was told that the consumer holds the message, and counts its timeout anew.
+// The new group's leader knows that the consumer holds the message, and restarts its timeout.
 func TestRecallFromFormerGroupIgnored(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		h.declareFilled(t, mq.QueueDeclare{Args: args("x-consumer-timeout", int32(500))})
@@ -255,7 +253,7 @@ func TestRecallFromFormerGroupIgnored(t *testing.T) {
 		}
 		home.put(late)
 		if advanceTime(100 * time.Millisecond); len(in.recalled()) > 0 {
-			t.Error("the client can no longer acknowledge a message that its leader has not taken back")
+			t.Error("the former group's recall reached the client")
 		}
 	})
 }

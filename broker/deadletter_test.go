@@ -29,8 +29,8 @@ func withDeadLetters(t *testing.T, h *testCluster, more ...any) {
 	}
 }
 
-// awaitLeaders waits until every node has heard who leads the groups, so that
-// it places queues in its own.
+// awaitLeaders waits until every node knows the groups' leaders, so that it places queues in the groups that
+// it leads.
 func (h *testCluster) awaitLeaders(t *testing.T) {
 	t.Helper()
 	eventually(t, "leaders", func() bool {
@@ -45,7 +45,7 @@ func (h *testCluster) awaitLeaders(t *testing.T) {
 	})
 }
 
-// lastDeath is the newest x-death entry of a delivery.
+// lastDeath returns the newest x-death entry of a delivery.
 func lastDeath(t *testing.T, d mq.Delivery) mq.Table {
 	t.Helper()
 	p, err := format.Decode(d.Content)
@@ -67,7 +67,7 @@ func wantDeath(t *testing.T, d mq.Delivery, queue string, why address.Reason, co
 	in, _ := got.String("queue")
 	because, _ := got.String("reason")
 	if n != count || in != queue || because != string(why) {
-		t.Fatalf("died %v; want %d times in %s: %s", got, count, queue, why)
+		t.Fatalf("x-death = %v; want count %d, queue %s, reason %s", got, count, queue, why)
 	}
 }
 
@@ -96,7 +96,7 @@ func TestDeadLetterToOtherGroup(t *testing.T) {
 			}
 			wantDeath(t, d, "q", address.Rejected, 1)
 		}
-		eventually(t, "originals to go", func() bool {
+		eventually(t, "the originals to be removed", func() bool {
 			st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
 			return err == nil && st.Ready == 0 && st.Unacked == 0
 		})
@@ -145,12 +145,12 @@ func TestUnroutableDeadLetterDropped(t *testing.T) {
 		s := h.nodes[1].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", exchange, "x-message-ttl", int32(1))})
 		s.publishTo(t, "", "q", "m", -1)
-		eventually(t, "the message to go", func() bool {
+		eventually(t, "the message to be removed", func() bool {
 			st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
 			return err == nil && st.Ready == 0 && st.Unacked == 0
 		})
 		if n := h.nodes[0].Shard(1).Stats().DeadLettered; n != 0 {
-			t.Fatalf("%d dead letters arrived somewhere", n)
+			t.Fatalf("DeadLettered = %d, want 0", n)
 		}
 	}
 }
@@ -186,9 +186,9 @@ func TestOriginalKeptUntilDeadLetterCommits(t *testing.T) {
 	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
 	s.settle(t, mq.Discard, in.all()[0])
 	s.publishTo(t, "", "q", "next", -1)
-	eventually(t, "the next: credit is back", func() bool { return len(in.all()) == 2 })
-	// Nobody leads the other group. The leader that was told of the rejection
-	// ends: the message is handed out again.
+	eventually(t, "the next delivery", func() bool { return len(in.all()) == 2 })
+	// The destination group has no leader. The source leader, which alone knows of the reject, steps down, so
+	// the message is redelivered.
 	h.setLeader(1, h.nodes[1])
 	s.settle(t, mq.Ack, in.all()[1])
 	eventually(t, "redelivery", func() bool { return len(in.all()) == 3 })
@@ -201,8 +201,7 @@ func TestOriginalKeptUntilDeadLetterCommits(t *testing.T) {
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") >= 1 })
 }
 
-// As after a start of all nodes: what expired meanwhile is found by a new leader, and
-// the group of the dead letters has none yet.
+// As after a cluster restart: a new leader finds expired messages while the dead-letter group has no leader.
 func TestExpiredCountedUntilDeadLettered(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h)
@@ -215,19 +214,19 @@ func TestExpiredCountedUntilDeadLettered(t *testing.T) {
 	h.setLeader(1, h.nodes[1])
 	eventually(t, "expiry", func() bool { return h.nodes[1].Shard(1).Stats().Expired == n })
 	if got := s.ready(t, "q"); got != n {
-		t.Errorf("%d messages are counted while nobody takes their letters, want %d", got, n)
+		t.Errorf("ready = %d while the dead letters are pending, want %d", got, n)
 	}
 	if d, ok, err := s.Get(t.Context(), "q", true); ok || err != nil {
-		t.Errorf("got %q, %v of what has expired", d.Content.Body(), err)
+		t.Errorf("Get = %q, %v; want no expired message", d.Content.Body(), err)
 	}
 	h.setLeader(2, h.nodes[2])
 	eventually(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
 	if got := s.ready(t, "dead"); got != n {
-		t.Errorf("%d of %d letters have arrived", got, n)
+		t.Errorf("%d of %d dead letters arrived", got, n)
 	}
 }
 
-// removeLeader takes a group's leader away.
+// removeLeader leaves a group without a leader.
 func (h *testCluster) removeLeader(g mq.GroupID) {
 	l := h.groups[g]
 	l.mu.Lock()
@@ -274,7 +273,7 @@ func TestDeadLettersArriveOnceUnderLeaderChanges(t *testing.T) {
 		}
 		return len(arrived) == n
 	})
-	eventually(t, "originals to go", func() bool {
+	eventually(t, "the originals to be removed", func() bool {
 		reject()
 		st, err := pub.node.Stat(t.Context(), pub.node.View().Queue("/", "q"))
 		return err == nil && st.Ready == 0 && st.Unacked == 0
@@ -306,7 +305,7 @@ func TestDeadLettersArriveOnceAfterLeaderCrash(t *testing.T) {
 		}
 		return len(arrived) == 200
 	})
-	eventually(t, "originals to go", func() bool {
+	eventually(t, "the originals to be removed", func() bool {
 		st, err := s.node.Stat(t.Context(), s.node.View().Queue("/", "q"))
 		return err == nil && st.Ready == 0 && st.Unacked == 0
 	})
@@ -324,10 +323,10 @@ func TestExpiryCycleEnds(t *testing.T) {
 	}
 	s := h.nodes[2].open(t)
 	s.publishTo(t, "", "a", "m", -1)
-	eventually(t, "both deaths", func() bool {
+	eventually(t, "both expiries", func() bool {
 		return h.nodes[0].Shard(1).Stats().Expired == 1 && h.nodes[1].Shard(2).Stats().Expired == 1
 	})
-	eventually(t, "the end", func() bool {
+	eventually(t, "both queues to be empty", func() bool {
 		for _, name := range []string{"a", "b"} {
 			q := s.node.View().Queue("/", name)
 			if st, err := s.node.Stat(t.Context(), q); err != nil || st.Ready+st.Unacked > 0 {
@@ -376,8 +375,8 @@ func TestSingleActiveNotBlockedByPendingDeadLetter(t *testing.T) {
 	}
 }
 
-// The first leader forwards the letter and ends before the original is gone;
-// the next one finds the original expired, and forwards it once more.
+// The first leader sends the dead letter and steps down before the original is removed. The next leader finds
+// the original expired and sends it again.
 func TestDeadLetterSentByTwoLeadersArrivesOnce(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h, "x-message-ttl", int32(1))
@@ -385,7 +384,7 @@ func TestDeadLetterSentByTwoLeadersArrivesOnce(t *testing.T) {
 	l := h.groups[1]
 	l.mu.Lock()
 	enqueued := false
-	l.refuse = func() bool { // all after the enqueue: the drop of the original
+	l.refuse = func() bool { // fail everything after the enqueue, including the removal
 		was := enqueued
 		enqueued = true
 		return was
@@ -397,7 +396,7 @@ func TestDeadLetterSentByTwoLeadersArrivesOnce(t *testing.T) {
 	l.mu.Lock()
 	l.refuse = nil
 	l.mu.Unlock()
-	eventually(t, "original to go", func() bool {
+	eventually(t, "the original to be removed", func() bool {
 		st, err := s.node.Stat(t.Context(), s.node.View().Queue("/", "q"))
 		return err == nil && st.Ready == 0 && st.Unacked == 0
 	})

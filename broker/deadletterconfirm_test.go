@@ -44,31 +44,31 @@ func TestDeadLetterWaitsForCapacity(t *testing.T) {
 	shard, q := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
 	eventually(t, "a second refusal", func() bool { return h.nodes[1].Shard(2).Stats().Refused >= 6 })
 	if st := shard.Stat(q); st.Unacked != 3 || st.Ready != 0 {
-		t.Fatalf("%+v: three wait for room", st)
+		t.Fatalf("stat = %+v, want 3 unacked and none ready", st)
 	}
-	// The queue goes on meanwhile.
+	// The source queue keeps delivering.
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 	s.publishTo(t, "", "q", "next", -1)
 	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
-	// Nor does a letter that is on its way depend on the binding any more.
+	// A routed dead letter no longer depends on the binding.
 	if _, err := s.Change(t.Context(), mq.QueueUnbind{Queue: "dead", Exchange: "amq.fanout"}); err != nil {
 		t.Fatal(err)
 	}
 	got := map[string]bool{}
-	eventually(t, "every letter, as room is made", func() bool {
+	eventually(t, "every dead letter", func() bool {
 		if d, ok, err := s.Get(t.Context(), "dead", true); err == nil && ok {
 			got[string(d.Content.Body())] = true
 		}
 		return len(got) == 5
 	})
-	eventually(t, "the originals to go", func() bool { return shard.Stat(q) == peer.QueueStat{Consumers: 1} })
+	eventually(t, "the originals to be removed", func() bool { return shard.Stat(q) == peer.QueueStat{Consumers: 1} })
 	if n := s.ready(t, "copy"); n != 5 {
-		t.Errorf("what had room got %d letters, want each of 5 once", n)
+		t.Errorf("the unlimited queue has %d dead letters, want 5", n)
 	}
 }
 
-// What filters looks at the letter, also when no exchange leads to it any more.
+// Deduplication still applies to a routed dead letter after the queue is unbound.
 func TestPendingDeadLetterToDedupQueueSurvivesUnbind(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	s := withFullDeadLetters(t, h, 1)
@@ -79,7 +79,7 @@ func TestPendingDeadLetterToDedupQueueSurvivesUnbind(t *testing.T) {
 	s.mustChange(t, mq.QueueUnbind{Queue: "filter", Exchange: "amq.fanout"})
 	for _, q := range []string{"dead", "filter"} {
 		got := map[string]bool{}
-		eventually(t, "every letter, as room is made", func() bool {
+		eventually(t, "every dead letter", func() bool {
 			if d, ok, err := s.Get(t.Context(), q, true); err == nil && ok {
 				got[string(d.Content.Body())] = true
 			}
@@ -87,7 +87,7 @@ func TestPendingDeadLetterToDedupQueueSurvivesUnbind(t *testing.T) {
 		})
 	}
 	shard, q := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
-	eventually(t, "the originals to go", func() bool { return shard.Stat(q) == peer.QueueStat{} })
+	eventually(t, "the originals to be removed", func() bool { return shard.Stat(q) == peer.QueueStat{} })
 }
 
 func TestRefusedDeadLetterDoesNotBlockLaterOnes(t *testing.T) {
@@ -112,15 +112,15 @@ func TestRefusedDeadLetterDoesNotBlockLaterOnes(t *testing.T) {
 	}
 	eventually(t, "every copy once", func() bool { reject(); return s.ready(t, "copy") == n })
 	replica, q := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
-	eventually(t, "no more than may wait for room", func() bool { return replica.Stat(q).Unacked == handover.RefusedMax })
+	eventually(t, "RefusedMax waiting dead letters", func() bool { return replica.Stat(q).Unacked == handover.RefusedMax })
 	if st := replica.Stats(); st.DeadLettered != 0 {
-		t.Errorf("%d are said to have arrived", st.DeadLettered)
+		t.Errorf("DeadLettered = %d, want 0", st.DeadLettered)
 	}
 	if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "dead"}); err != nil {
 		t.Fatal(err)
 	}
-	// They have arrived wherever they still can.
-	eventually(t, "the originals to go", func() bool { return replica.Stat(q) == peer.QueueStat{Consumers: 1} })
+	// All remaining destinations have them.
+	eventually(t, "the originals to be removed", func() bool { return replica.Stat(q) == peer.QueueStat{Consumers: 1} })
 	if got := s.ready(t, "copy"); got != n {
 		t.Errorf("%d copies, want %d", got, n)
 	}

@@ -15,7 +15,7 @@ import (
 	"warren/mq/format"
 )
 
-// awaitEmpty waits until nothing is in a queue, not even on its way out.
+// awaitEmpty waits until a queue has no messages, including withdrawn ones.
 func (h *testCluster) awaitEmpty(t *testing.T, queue string) {
 	t.Helper()
 	n := h.nodes[len(h.nodes)-1]
@@ -31,7 +31,7 @@ func TestDeadLetterNotDeduplicatedAgainstItself(t *testing.T) {
 	s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(arguments.DedupExchange, true, "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "q")})
 	s.publishWith(t, "", "q", "m", args(format.DedupHeader, "a"))
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	eventually(t, "the letter to come back", func() bool { return s.ready(t, "q") == 1 })
+	eventually(t, "the dead letter", func() bool { return s.ready(t, "q") == 1 })
 	wantDeath(t, s.mustGet(t, "q"), "q", address.Rejected, 1)
 }
 
@@ -45,8 +45,8 @@ func TestDeadLetterRefusedByDLXQueueForwardedOnce(t *testing.T) {
 	s.publishTo(t, "", "t", "fills it", -1)
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	eventually(t, "its way round", func() bool { return s.ready(t, "u") == 1 })
-	s.settle(t, mq.Ack, s.mustGet(t, "t")) // there is room: the next attempt is the last
+	eventually(t, "the second dead letter", func() bool { return s.ready(t, "u") == 1 })
+	s.settle(t, mq.Ack, s.mustGet(t, "t")) // frees capacity, so the next attempt is the last
 	h.awaitEmpty(t, "q")
 	if u, tt := s.ready(t, "u"), s.ready(t, "t"); u != 1 || tt != 0 {
 		t.Errorf("%d in u and %d in t", u, tt)
@@ -86,7 +86,7 @@ func TestAtLeastOnceIgnoresRefusedMax(t *testing.T) {
 	}
 	eventually(t, "confirms", func() bool { return acks.count() == n })
 	shard := h.nodes[0].Shard(1)
-	eventually(t, "all to have been refused, and the first again", func() bool { return shard.Stats().Refused > n })
+	eventually(t, "all refusals and one retry", func() bool { return shard.Stats().Refused > n })
 	st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
 	if err != nil || st.Ready+st.Unacked != n {
 		t.Errorf("%d of %d are left: %v", st.Ready+st.Unacked, n, err)
@@ -103,12 +103,12 @@ func TestAtLeastOnceWaitsForRoute(t *testing.T) {
 		}
 		s.publishTo(t, "", "q", "m", -1)
 		shard := h.nodes[0].Shard(1)
-		eventually(t, "a try", func() bool {
+		eventually(t, "the first attempt", func() bool {
 			st := shard.Status(h.nodes[0].View().Queue("/", "q").ID)
 			return st.Withdrawn > 0 && st.DeadLettering == 0
 		})
 		s.mustChange(t, mq.ExchangeDeclare{Name: "dlx", Type: "fanout", Durable: true}, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "dlx"})
-		eventually(t, "the letter", func() bool { return s.ready(t, "dead") == 1 })
+		eventually(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
 		if n := shard.Stats().LettersDropped; n != 0 {
 			t.Errorf("no %s: %d dropped", missing, n)
 		}
@@ -120,7 +120,7 @@ func TestUnroutableDeadLettersCounted(t *testing.T) {
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "nowhere")})
 	s.publishTo(t, "", "q", "m", -1)
-	eventually(t, "it to be counted", func() bool { return h.nodes[0].Shard(1).Stats().LettersDropped == 1 })
+	eventually(t, "the drop to be counted", func() bool { return h.nodes[0].Shard(1).Stats().LettersDropped == 1 })
 	h.awaitQEmpty(t)
 }
 
@@ -128,22 +128,22 @@ func TestLateAckDoesNotLeakHandoverSlot(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h)
 	s := h.nodes[2].open(t)
-	h.removeLeader(2) // the letter cannot arrive yet
+	h.removeLeader(2) // the dead letter cannot arrive yet
 	s.publishTo(t, "", "q", "m", -1)
 	d := s.mustGet(t, "q")
 	s.settle(t, mq.Discard, d)
 	shard := h.nodes[0].Shard(1)
-	eventually(t, "the letter to leave", func() bool {
+	eventually(t, "the dead letter to be sent", func() bool {
 		st := shard.Status(d.Queue)
 		return st.Withdrawn > 0 && st.DeadLettering == 0
 	})
-	s.settle(t, mq.Ack, d) // that was on its way
+	s.settle(t, mq.Ack, d) // a late ack
 	h.awaitEmpty(t, "q")
 	h.setLeader(2, h.nodes[2])
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
-	eventually(t, "the answer to be heard", func() bool { pending, _ := h.nodes[0].Owed(2, ""); return pending == 0 })
+	eventually(t, "the batch result", func() bool { pending, _ := h.nodes[0].Owed(2, ""); return pending == 0 })
 	if n := shard.Status(0).DeadLettersDone; n != 0 {
-		t.Errorf("%d places are taken for good", n)
+		t.Errorf("DeadLettersDone = %d, want 0", n)
 	}
 }
 
@@ -156,14 +156,14 @@ func TestLoweredDeliveryLimitSparesUnacked(t *testing.T) {
 	s.publishTo(t, "", "q", "m", -1)
 	for range 3 {
 		s.settle(t, mq.Fail, s.mustGet(t, "q"))
-		eventually(t, "back", func() bool { return s.ready(t, "q") == 1 })
+		eventually(t, "the requeue", func() bool { return s.ready(t, "q") == 1 })
 	}
 	d := s.mustGet(t, "q")
 	if _, err := h.nodes[0].Propose(t.Context(), policyOf("^q$", "delivery-limit", int64(2))); err != nil {
 		t.Fatal(err)
 	}
 	h.setLeader(1, h.nodes[1])
-	s.publishTo(t, "", "q", "next", -1) // what is behind it is handed out: the new leader has begun
+	s.publishTo(t, "", "q", "next", -1) // its delivery shows that the new leader has opened
 	s.settle(t, mq.Ack, s.mustGet(t, "q"))
 	s.settle(t, mq.Ack, d)
 	h.awaitEmpty(t, "q")

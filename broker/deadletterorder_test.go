@@ -11,7 +11,7 @@ import (
 	"warren/mq/format"
 )
 
-// corruptSegments damages what a node has on disk of a group.
+// corruptSegments corrupts a node's segment files of a group.
 func (n *testNode) corruptSegments(t *testing.T, g mq.GroupID) {
 	t.Helper()
 	dir := fmt.Sprintf("/groups/%d/segments/", g)
@@ -50,7 +50,7 @@ func TestUnreadableDeadLetterBlocksOnlyItsQueue(t *testing.T) {
 	h.administer(policyOf("^q$", "max-length", int64(10)))
 	eventually(t, "the damage to be noticed", func() bool { return h.nodes[0].Shard(1).Damaged() != nil })
 	s.publishTo(t, "", "other", "of the other queue", 1)
-	eventually(t, "its letter", func() bool { return s.ready(t, "dead") == 1 })
+	eventually(t, "the other queue's dead letter", func() bool { return s.ready(t, "dead") == 1 })
 	if d := s.mustGet(t, "dead"); string(d.Content.Body()) != "of the other queue" {
 		t.Errorf("got %q", d.Content.Body())
 	}
@@ -69,13 +69,13 @@ func TestScatteredDelayedMessagesReadFromDisk(t *testing.T) {
 		s.publishWith(t, "later", "k", fmt.Sprint(i), args(format.DelayHeader, max(1, delay)))
 	}
 	s.publishBacklog(t, "free", 2000)
-	eventually(t, "all that is due", func() bool { return s.ready(t, "q") == count })
+	eventually(t, "all delayed messages", func() bool { return s.ready(t, "q") == count })
 	seen := map[string]bool{}
 	for _, b := range s.getAll(t, "q") {
 		seen[b] = true
 	}
 	if len(seen) != count {
-		t.Errorf("%d of %d messages came", len(seen), count)
+		t.Errorf("%d of %d messages arrived", len(seen), count)
 	}
 }
 

@@ -17,13 +17,13 @@ func TestPublishWithoutLeaderTimesOut(t *testing.T) {
 		eventually(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
 		h.removeLeader(1)
 		for tag := uint64(2); tag <= 5; tag++ {
-			s.mustPublish(t, "q", "m", acks, tag) // two batches, and two that gather
+			s.mustPublish(t, "q", "m", acks, tag) // two batches in flight, and two publishes queued
 		}
 		<-time.After(2*peer.LookEvery + time.Second)
 		s.mustPublish(t, "q", "later", acks, 6)
 		<-time.After(peer.AnswerDeadline - 2*peer.LookEvery - 2*time.Second)
 		if n := acks.count(); n != 1 {
-			t.Fatalf("%d answers before the time is over", n)
+			t.Fatalf("%d outcomes before the deadline, want 1", n)
 		}
 		<-time.After(2*peer.LookEvery + time.Second)
 		for tag := uint64(2); tag <= 5; tag++ {
@@ -32,13 +32,13 @@ func TestPublishWithoutLeaderTimesOut(t *testing.T) {
 			}
 		}
 		if n := acks.count(); n != 5 {
-			t.Fatalf("%d answers: the last one's time is not over", n)
+			t.Fatalf("%d outcomes before the last publish's deadline, want 5", n)
 		}
 		h.setLeader(1, h.nodes[2])
 		eventually(t, "the last one's confirm", func() bool { return acks.of(6) == mq.Confirmed })
 		s.mustPublish(t, "q", "after", acks, 7)
 		eventually(t, "the next confirm", func() bool { return acks.of(7) == mq.Confirmed })
-		if n := s.ready(t, "q"); n != 7 { // rejected says that nobody knew
+		if n := s.ready(t, "q"); n != 7 { // Rejected only means that the outcome is unknown
 			t.Errorf("%d messages", n)
 		}
 	})

@@ -26,7 +26,7 @@ func TestDedupExchange(t *testing.T) {
 			h.setLeader(1, h.nodes[1])
 		}
 	}
-	for _, q := range []string{"a", "b"} { // the last x comes when y, 1 and "1" are remembered
+	for _, q := range []string{"a", "b"} { // y, 1 and "1" have evicted x when it is published last
 		if got := s.getAll(t, q); !slices.Equal(got, []string{"0", "2", "3", "4", "5", "6", "7"}) {
 			t.Errorf("%s has %q", q, got)
 		}
@@ -41,7 +41,7 @@ func TestDedupExchangeTTL(t *testing.T) {
 		mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueBind{Queue: "q", Exchange: "once"})
 	s.publishWith(t, "once", "", "first", args(format.DedupHeader, "a", arguments.CacheTTL, int32(20)))
 	s.publishWith(t, "once", "", "kept for an hour", args(format.DedupHeader, "b"))
-	eventually(t, "a to be forgotten", func() bool {
+	eventually(t, "key a to expire", func() bool {
 		s.publishWith(t, "once", "", "again", args(format.DedupHeader, "a"))
 		return s.ready(t, "q") == 3
 	})
@@ -73,7 +73,7 @@ func TestDedupQueue(t *testing.T) {
 		if durable {
 			h.setLeader(1, h.nodes[1])
 		}
-		eventually(t, "room for a", func() bool {
+		eventually(t, "key a to be released", func() bool {
 			s.publishWith(t, "", "q", "3", args(format.DedupHeader, "a"))
 			return s.ready(t, "q") == 4
 		})

@@ -86,7 +86,7 @@ func TestRefusedDedupMessageRetryEnqueuedOnce(t *testing.T) {
 	}
 }
 
-// Replicas of older versions remember the key, and cannot read an entry that says otherwise.
+// Older replicas remember a refused key, and cannot read an entry that releases it.
 func TestRefusedKeyReleasedOnlyAtFeatureLevel(t *testing.T) {
 	for level, want := range map[int]uint32{meta.LevelRefusals - 1: 0, meta.LevelRefusals: 1} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {

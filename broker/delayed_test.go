@@ -102,7 +102,7 @@ func TestDelayedMessageArrivesAfterDelay(t *testing.T) {
 		if string(d.Content.Exchange()) != "later" || string(d.Content.RoutingKey()) != "k" || d.Redelivered {
 			t.Errorf("it came from %q by %q, redelivered=%v", d.Content.Exchange(), d.Content.RoutingKey(), d.Redelivered)
 		}
-		eventually(t, "nothing to wait", func() bool { return len(h.listDelayed(t)) == 0 })
+		eventually(t, "no delayed messages", func() bool { return len(h.listDelayed(t)) == 0 })
 	})
 }
 
@@ -120,7 +120,7 @@ func TestDelaysOutliveTheirLeaders(t *testing.T) {
 	h.crash(h.nodes[0])
 	h.setLeader(mq.MetadataGroup, h.nodes[1])
 	h.setLeader(1, h.nodes[1])
-	eventually(t, "all of them", func() bool { return int(s.ready(t, "q")) >= n })
+	eventually(t, "all messages", func() bool { return int(s.ready(t, "q")) >= n })
 	seen := map[string]bool{}
 	for _, b := range s.getAll(t, "q") {
 		seen[b] = true
@@ -130,8 +130,7 @@ func TestDelaysOutliveTheirLeaders(t *testing.T) {
 	}
 }
 
-// When all nodes are started again, a group may have its leader before that
-// node has the metadata.
+// After a cluster restart, a node may lead a group before it has the metadata.
 func TestDelayAndExpiryUnderLeaderWithStaleMetadata(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	h.awaitLeaders(t)
@@ -165,7 +164,7 @@ func TestDelayedMessagesAreListedAndCancelled(t *testing.T) {
 	}
 	all := h.listDelayed(t)
 	if len(all) != 3 || all[0].RoutingKey != "k" || all[0].Exchange != "later" || all[0].BodyBytes != 9 || all[0].DueMs <= h.nodes[0].nowMs() {
-		t.Fatalf("waiting are %+v", all)
+		t.Fatalf("delayed = %+v", all)
 	}
 	for _, want := range []bool{true, false} {
 		if did, err := h.nodes[1].CancelDelayed(t.Context(), "/", "later", all[1].Seq); err != nil || did != want {
@@ -173,23 +172,22 @@ func TestDelayedMessagesAreListedAndCancelled(t *testing.T) {
 		}
 	}
 	if left := h.listDelayed(t); len(left) != 2 || left[0] != all[0] || left[1] != all[2] {
-		t.Errorf("left are %+v of %+v", left, all)
+		t.Errorf("remaining = %+v of %+v", left, all)
 	}
 	if _, err := h.nodes[1].CancelDelayed(t.Context(), "/", "none", 1); err == nil {
-		t.Error("no error for an exchange that is not there")
+		t.Error("no error for a missing exchange")
 	}
 	if _, err := h.nodes[1].Delayed(t.Context(), "/", "amq.direct", 1); err == nil {
-		t.Error("no error for an exchange that delays nothing")
+		t.Error("no error for an exchange of another type")
 	}
 }
 
-// What is due next comes first, and can be sent at once.
 func TestDelayedMessagesAreListedByTimeAndSentBeforeIt(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDelays(t, h)
 	s := h.nodes[1].open(t)
 	if next, err := h.nodes[2].NextDue(t.Context(), "/", "later"); err != nil || len(next) != 0 {
-		t.Fatalf("%+v, %v of an exchange that delays nothing", next, err)
+		t.Fatalf("NextDue = %+v, %v; want none", next, err)
 	}
 	const n = 1200 // more than are listed
 	r := rand.New(rand.NewPCG(1, 2))
@@ -201,18 +199,18 @@ func TestDelayedMessagesAreListedByTimeAndSentBeforeIt(t *testing.T) {
 		t.Fatalf("%d are listed, %v", len(next), err)
 	}
 	if !slices.IsSortedFunc(next, func(a, b queueclient.Delayed) int { return cmp.Compare(a.DueMs, b.DueMs) }) {
-		t.Fatal("they are not in the order of their time")
+		t.Fatal("not sorted by due time")
 	}
 	for _, want := range []bool{true, false} {
 		if sent, err := h.nodes[2].SendDelayed(t.Context(), "/", "later", next[0].Seq); err != nil || sent != want {
 			t.Fatalf("sent: %v, %v; want %v", sent, err, want)
 		}
 	}
-	eventually(t, "it to arrive", func() bool { return s.ready(t, "q") == 1 })
+	eventually(t, "the message to arrive", func() bool { return s.ready(t, "q") == 1 })
 	if got := s.getAll(t, "q"); !slices.Equal(got, []string{"0"}) {
 		t.Errorf("%q arrived", got)
 	}
-	eventually(t, "it to be gone", func() bool {
+	eventually(t, "the message to leave the list", func() bool {
 		left, err := h.nodes[0].NextDue(t.Context(), "/", "later")
 		return err == nil && left[0] == next[1]
 	})
@@ -225,7 +223,7 @@ func TestDelayedMessagesGoWithTheirExchange(t *testing.T) {
 	s.publishWith(t, "later", "k", "m", args(format.DelayHeader, int32(3600_000)))
 	s.mustChange(t, mq.ExchangeDelete{Name: "later"})
 	for _, n := range h.nodes {
-		eventually(t, "the keeper to go", func() bool { return len(n.state(t, 1).Queues()) == 0 })
+		eventually(t, "the internal queue to be removed", func() bool { return len(n.state(t, 1).Queues()) == 0 })
 	}
 }
 
@@ -294,11 +292,11 @@ func TestDelayedMessagesWaitForRoomHoweverManyThereAre(t *testing.T) {
 		<-time.After(2 * time.Second)
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-		for before := 0; before < n; { // one after the other, each after up to half a minute
+		for before := 0; before < n; { // they arrive one at a time, up to half a minute apart
 			<-time.After(time.Minute)
 			now := len(in.all())
 			if now == before {
-				t.Fatalf("%d of %d confirmed messages have come", now, n)
+				t.Fatalf("%d of %d confirmed messages arrived", now, n)
 			}
 			before = now
 		}

@@ -12,7 +12,7 @@ import (
 	"warren/mq/format"
 )
 
-// countsOf are x-delivery-count and x-acquired-count; -1 for one that is not there.
+// countsOf returns x-delivery-count and x-acquired-count, or -1 for a missing header.
 func countsOf(t *testing.T, d mq.Delivery) (failed, acquired int64) {
 	t.Helper()
 	p, err := format.Decode(d.Content)
@@ -50,7 +50,7 @@ func (s *client) get(t *testing.T) (d mq.Delivery) {
 	return d
 }
 
-// awaitQEmpty waits until nothing is in q or on its way out of it.
+// awaitQEmpty waits until "q" has no messages, including withdrawn ones.
 func (h *testCluster) awaitQEmpty(t *testing.T) {
 	t.Helper()
 	eventually(t, "the queue to be empty", func() bool {
@@ -86,10 +86,10 @@ func TestTooManyFailuresAreDeadLettered(t *testing.T) {
 	for range 2 {
 		d := s.get(t)
 		if string(d.Content.Body()) != "poison" {
-			t.Fatalf("got %q: what is returned goes to its place", d.Content.Body())
+			t.Fatalf("got %q, want the returned message first", d.Content.Body())
 		}
 		s.settle(t, mq.Fail, d)
-		eventually(t, "it to be back, or gone", func() bool { return h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID).Unacked == 0 })
+		eventually(t, "the return to commit", func() bool { return h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID).Unacked == 0 })
 	}
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
 	wantDeath(t, s.mustGet(t, "dead"), "q", address.TooOften, 1)
@@ -166,7 +166,7 @@ func TestDeliveryCountsSurviveLeaderChange(t *testing.T) {
 		}
 		wantCounts(t, d, failed, failed)
 		s.settle(t, mq.Fail, d)
-		eventually(t, "it to be back, or gone", func() bool {
+		eventually(t, "the return to commit", func() bool {
 			st, err := h.nodes[2].Stat(t.Context(), h.nodes[2].View().Queue("/", "q"))
 			return err == nil && st.Unacked == 0
 		})
@@ -176,7 +176,7 @@ func TestDeliveryCountsSurviveLeaderChange(t *testing.T) {
 	h.awaitQEmpty(t)
 }
 
-// The count is committed, and its leader ends before it acts on it.
+// The count is committed, and the leader steps down before the dead letter arrives.
 func TestNewLeaderEnforcesDeliveryLimit(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h, "x-delivery-limit", int32(0))
@@ -193,12 +193,11 @@ func TestNewLeaderEnforcesDeliveryLimit(t *testing.T) {
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") >= 1 })
 	wantDeath(t, s.mustGet(t, "dead"), "q", address.TooOften, 1)
 	if n := len(in.all()); n != 0 {
-		t.Fatalf("handed out %d times more", n)
+		t.Fatalf("delivered %d more times, want 0", n)
 	}
 }
 
-// A return that is proposed twice, or heard of late, counts once and takes the
-// message from nobody.
+// A return that is proposed twice or applied late counts once, and does not requeue a held message.
 func TestRepeatedReturnCountsOnce(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
@@ -218,7 +217,7 @@ func TestRepeatedReturnCountsOnce(t *testing.T) {
 		}
 		wantCounts(t, d, want, want)
 		if h.nodes[0].Shard(1).Stat(d.Queue).Unacked != 1 {
-			t.Fatal("it is held, and ready too")
+			t.Fatal("the message is both held and ready")
 		}
 		s.settle(t, mq.Fail, d)
 	}
@@ -261,9 +260,8 @@ func TestDeliveryLimitUnderRandomFaults(t *testing.T) {
 		st, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q"))
 		return err == nil && st.Ready+st.Unacked == 0
 	})
-	// A count that an earlier leader proposed may be committed when its successor
-	// has handed the message out with the count before: so what was shown last may
-	// be one too few, but no message has gone before its time.
+	// An earlier leader's count may commit after its successor has delivered the message with the previous
+	// count. The last count seen may therefore be one too low, but no message may be removed early.
 	for body, n := range times {
 		if n <= limit {
 			t.Errorf("%s was handed out %d times and is gone, %d failures are allowed", body, n, limit)
@@ -293,11 +291,11 @@ func TestStaleReturnIgnored(t *testing.T) {
 	held := shard.Status(d.Queue).Withdrawn
 	release()
 	if held != 1 {
-		t.Error("it is ready before its return is committed")
+		t.Error("the message is ready before its return is committed")
 	}
 	wantCounts(t, s.get(t), 1, 2)
 	apply(queue.Returned{Queue: d.Queue, Seq: d.Seq, Failed: 1, Acquired: 2})
 	if shard.Stat(d.Queue).Unacked != 1 || shard.Status(d.Queue).Returning != 0 {
-		t.Error("it was taken from its consumer")
+		t.Error("a stale return requeued a held message")
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-// The leader that the queue has moved to learns of that late, and until then refuses to detach.
+// The new group's leader learns of the move late, and refuses to detach until then.
 func TestSuccessorServedAfterDelayedDetach(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newRelocationCluster(t, 3, 2)

@@ -24,7 +24,7 @@ func (s *client) mustReplies(t *testing.T, to mq.Sink) (mq.ConsumerID, string) {
 
 const replyNames = "amq.rabbitmq.reply-to."
 
-// corruptReplyName is a reply-to name with another byte in its address.
+// corruptReplyName changes one byte of the address in a reply-to name.
 func corruptReplyName(t *testing.T, name string, at int) string {
 	t.Helper()
 	b, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(name, replyNames))
@@ -112,7 +112,7 @@ func TestRepliesEndWithTheRequester(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, n := range h.nodes {
-			if o := n.open(t).reply(t, name, "late", true); o != mq.Confirmed { // its node is there
+			if o := n.open(t).reply(t, name, "late", true); o != mq.Confirmed { // its node is up
 				t.Errorf("%s: got %v", what, o)
 			}
 		}
@@ -131,14 +131,14 @@ func TestReplyRequiresExactNameAndVHost(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s, in := h.nodes[0].open(t), newInbox()
 	_, name := s.mustReplies(t, in)
-	s.reply(t, corruptReplyName(t, name, 12), "guessed", false) // the key begins there
+	s.reply(t, corruptReplyName(t, name, 12), "guessed", false) // offset of the key
 	h.administer(meta.VHostPut{Name: "other"})
 	h.administer(meta.PermissionSet{User: "guest", VHost: "other", Configure: ".*", Write: ".*", Read: ".*"})
 	h.nodes[0].openAs(t, "guest", "other").reply(t, name, "from another vhost", false)
 	if got := in.all(); len(got) > 0 {
 		t.Errorf("got %d", len(got))
 	}
-	elsewhere := corruptReplyName(t, name, 3) // the node's number ends there
+	elsewhere := corruptReplyName(t, name, 3) // last byte of the node number
 	for _, nowhere := range []string{replyNames + "x", name + "x", name[:len(name)-1], elsewhere, strings.Repeat("\n", 3) + name[:len(name)-3]} {
 		p := &mq.Publish{Content: mq.NewContent("", nowhere, []byte{0, 0}, 0), ExpirationMs: -1}
 		if o, err := s.Publish(t.Context(), p); err != nil || o != mq.Unroutable {
@@ -196,7 +196,7 @@ func TestRepliesToSlowNodeBlockPublisher(t *testing.T) {
 	resume := h.nodes[1].pause()
 	defer resume()
 	big := strings.Repeat("x", 1<<20)
-	for range 8 /* MiB that may be on their way */ {
+	for range 8 /* MiB, the in-flight limit */ {
 		s.reply(t, name, big, false)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -216,7 +216,7 @@ func TestRepliesToSlowNodeBlockPublisher(t *testing.T) {
 	h.nodes[1].drainInbox()
 	h.disconnect(h.nodes[0], h.nodes[1])
 	if _, n := h.nodes[0].Owed(0, "node2"); n > 0 {
-		t.Errorf("%d bytes owed by a lost connection", n)
+		t.Errorf("%d bytes pending on a lost connection", n)
 	}
 }
 
@@ -254,7 +254,7 @@ func TestReplyNamesInCC(t *testing.T) {
 	if o := (testMessage{key: first, properties: copies}).mustPublish(t, s, "b"); o != mq.Confirmed {
 		t.Errorf("got %v", o)
 	}
-	if o := (testMessage{key: "q", properties: copies}).mustPublish(t, s, "c"); o != mq.Pending { // and kept by the queue
+	if o := (testMessage{key: "q", properties: copies}).mustPublish(t, s, "c"); o != mq.Pending { // the queue stores it too
 		t.Errorf("got %v", o)
 	}
 	if o := (testMessage{exchange: "amq.direct", key: first}).mustPublish(t, s, "d"); o != mq.Unroutable {

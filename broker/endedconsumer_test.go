@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// Consumers that end while the leader of their queue answers no request about it.
+// Tests of consumers that end while their queue's leader serves no requests for it.
 
 // stallMove begins to move "q" from group 1 to group 2. The queue answers no request until cancel.
 func (h *testCluster) stallMove(t *testing.T) (giveUp func()) {

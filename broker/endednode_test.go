@@ -6,8 +6,7 @@ import (
 	"warren/mq"
 )
 
-// The queue that is in the memory of the node that ends gets nothing any more;
-// the others have the message.
+// The transient queue is deleted with its node; the durable queue has the message.
 func TestPublishConfirmedWhenOneTargetNodeCrashes(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	h.awaitLeaders(t)
@@ -28,21 +27,20 @@ func TestPublishConfirmedWhenOneTargetNodeCrashes(t *testing.T) {
 	publish("", "there", 2)
 	eventually(t, "the message to be kept", func() bool { return h.nodes[1].Shard(1).Stat(s.node.View().Queue("/", "kept").ID).Ready == 1 })
 	if n := acks.count(); n != 0 {
-		t.Fatal("answered before it is known what became of the node")
+		t.Fatal("got an outcome before the node's state is known")
 	}
 	h.crash(h.nodes[2])
 	resume()
 	if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "answers", func() bool { return acks.count() == 2 })
+	eventually(t, "outcomes", func() bool { return acks.count() == 2 })
 	if both, alone := acks.of(1), acks.of(2); both != mq.Confirmed || !alone.Nacked() {
-		t.Errorf("the one that is kept was answered %v, the other one %v", both, alone)
+		t.Errorf("outcomes = %v, %v; want a confirm and a nack", both, alone)
 	}
 }
 
-// A transaction that acked what came from there can commit: nobody has the
-// message any more, and nobody gets it again.
+// A transaction that acked the message can commit, because the message cannot be redelivered.
 func TestSettlementConfirmedWhenQueueNodeCrashes(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	h.awaitLeaders(t)
@@ -61,8 +59,8 @@ func TestSettlementConfirmedWhenQueueNodeCrashes(t *testing.T) {
 	if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "an answer", func() bool { return acks.count() == 1 })
+	eventually(t, "the outcome", func() bool { return acks.count() == 1 })
 	if got := acks.of(1); got != mq.Confirmed {
-		t.Errorf("answered %v", got)
+		t.Errorf("outcome = %v, want Confirmed", got)
 	}
 }

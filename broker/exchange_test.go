@@ -11,7 +11,7 @@ import (
 	"warren/mq/format"
 )
 
-// testMessage is a message to an exchange.
+// testMessage describes a message to publish.
 type testMessage struct {
 	exchange, key string
 	properties    format.Properties
@@ -51,7 +51,7 @@ func withHeaders(kv ...any) format.Properties {
 	return p
 }
 
-// drain takes all that is in a queue.
+// drain gets all messages of a queue.
 func (s *client) drain(t *testing.T, queue string) (bodies []string, last mq.Content) {
 	t.Helper()
 	for {
@@ -101,7 +101,7 @@ func TestHashExchangeConsistentAcrossNodes(t *testing.T) {
 	}
 }
 
-// The route cache knows exchange and key only.
+// The route cache is keyed only by exchange and routing key.
 func TestKeyIndependentRoutesNotCached(t *testing.T) {
 	for _, c := range []struct {
 		kind string
@@ -121,7 +121,7 @@ func TestKeyIndependentRoutesNotCached(t *testing.T) {
 		t.Run(fmt.Sprint(c.kind, c.args), func(t *testing.T) {
 			h := newCluster(t, 1, 1)
 			s := h.nodes[0].open(t)
-			// Through an exchange by key: that does not make it one.
+			// A direct exchange in front must not make the route cacheable.
 			s.mustChange(t, mq.ExchangeDeclare{Name: "front", Type: "direct"}, mq.ExchangeDeclare{Name: "e", Type: c.kind, Args: c.args},
 				mq.ExchangeBind{Source: "front", Destination: "e", RoutingKey: "k"})
 			key := ""
@@ -164,7 +164,7 @@ func TestLocalRandomPrefersLocalQueue(t *testing.T) {
 	}
 }
 
-// A replicated queue is where its leader is, and reachable from everywhere.
+// A replicated queue is local on its leader's node, and reachable from every node.
 func TestLocalRandomFallsBackToReplicatedQueue(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	h.awaitLeaders(t)

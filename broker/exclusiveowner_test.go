@@ -16,15 +16,14 @@ func isLocked(err error) bool {
 	return errors.As(err, &e) && e.Code == mq.ResourceLocked
 }
 
-// A client whose node crashed comes back through another one, and declares the
-// same exclusive queue.
+// A client whose node crashed reconnects to another node and declares the same exclusive queue.
 func TestExclusiveQueueLockedUntilIncarnationEnds(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	mine := mq.QueueDeclare{Name: "q", Exclusive: true}
 	owner, other := h.nodes[2].open(t), h.nodes[1].open(t)
 	owner.mustDeclare(t, mine)
 	if _, err := other.Change(t.Context(), mine); !isLocked(err) {
-		t.Fatalf("while its owner is there: %v", err)
+		t.Fatalf("declare with a live owner = %v, want RESOURCE_LOCKED", err)
 	}
 	_, incarnation := h.nodes[2].Broker.peers.Incarnation()
 	h.crash(h.nodes[2])
@@ -32,7 +31,7 @@ func TestExclusiveQueueLockedUntilIncarnationEnds(t *testing.T) {
 	go func() { _, err := other.Change(t.Context(), mine); declared <- err }()
 	select {
 	case err := <-declared:
-		t.Fatalf("while nobody knows: %v", err)
+		t.Fatalf("declare returned before the incarnation ended: %v", err)
 	case <-time.After(50 * time.Millisecond):
 	}
 	if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: incarnation}); err != nil {
@@ -62,7 +61,7 @@ func TestExclusiveQueueDeletedAfterCancelledDeclare(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	home := h.nodes[1]
 	s := home.open(t)
-	catchUp := h.lag(mq.MetadataGroup, h.nodes[2]) // so that the declare is committed and not answered
+	catchUp := h.lag(mq.MetadataGroup, h.nodes[2]) // so that the declare commits but gets no response
 	defer catchUp()
 	ctx, cancel := context.WithCancel(t.Context())
 	declared := make(chan error, 1)
@@ -73,14 +72,14 @@ func TestExclusiveQueueDeletedAfterCancelledDeclare(t *testing.T) {
 	eventually(t, "the queue", func() bool { return home.View().Queue("/", "q") != nil })
 	cancel()
 	if err := <-declared; err == nil {
-		t.Fatal("answered")
+		t.Fatal("the cancelled declare succeeded")
 	}
 	catchUp()
 	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
 	if home.View().Queue("/", "q") != nil {
-		t.Error("the queue is left")
+		t.Error("the queue still exists")
 	}
 }
 

@@ -29,7 +29,7 @@ func (s *client) publishTo(t *testing.T, exchange, key, body string, ttlMs int64
 	eventually(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
 }
 
-// ready is how many messages of a queue are ready.
+// ready returns the number of ready messages in a queue.
 func (s *client) ready(t *testing.T, queue string) uint32 {
 	t.Helper()
 	r, err := s.Change(t.Context(), mq.QueueDeclare{Name: queue, Passive: true})
@@ -54,10 +54,10 @@ func TestExpiryWithoutConsumers(t *testing.T) {
 		args  mq.Table
 		ttlMs int64
 	}{
-		{"of the queue", args("x-message-ttl", int32(20)), -1},
-		{"of the message", nil, 20},
-		{"the shorter, the message's", args("x-message-ttl", int32(3600_000)), 20},
-		{"the shorter, the queue's", args("x-message-ttl", int32(20)), 3600_000},
+		{"queue TTL", args("x-message-ttl", int32(20)), -1},
+		{"message TTL", nil, 20},
+		{"message TTL is shorter", args("x-message-ttl", int32(3600_000)), 20},
+		{"queue TTL is shorter", args("x-message-ttl", int32(20)), 3600_000},
 		{"zero", args("x-message-ttl", int32(0)), -1},
 	} {
 		for _, durable := range []bool{true, false} {
@@ -90,7 +90,7 @@ func TestExpiryOnlyAtHead(t *testing.T) {
 		t.Fatalf("%d ready, want 2: the expired one is not at the head", n)
 	}
 	d := s.mustGet(t, "q")
-	eventually(t, "what was behind to expire", func() bool { return s.ready(t, "q") == 0 })
+	eventually(t, "the second message to expire", func() bool { return s.ready(t, "q") == 0 })
 	s.settle(t, mq.Requeue, d)
 	eventually(t, "the first to be back", func() bool { return s.ready(t, "q") == 1 })
 }

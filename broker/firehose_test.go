@@ -9,7 +9,7 @@ import (
 	"warren/mq/format"
 )
 
-// firehose has a queue for all that is traced in "/", and shows what comes.
+// firehose binds a queue to the trace exchange of "/" and consumes from it.
 func (h *testCluster) firehose(t *testing.T, n *testNode) *inbox {
 	t.Helper()
 	s := n.open(t)
@@ -43,14 +43,14 @@ func TestFirehoseTracesPublishAndDeliver(t *testing.T) {
 		t.Fatal(err)
 	}
 	open.Flush()
-	eventually(t, "the published one", func() bool { return len(in.all()) == 1 })
+	eventually(t, "the publish trace", func() bool { return len(in.all()) == 1 })
 	late := h.nodes[0].open(t)
 	eventually(t, "the one message", func() bool { return late.ready(t, "q") == 1 })
 	d := late.mustGet(t, "q")
 	late.settle(t, mq.Requeue, d)
 	got := newInbox()
 	late.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, got)
-	eventually(t, "all of it", func() bool { return len(in.all()) == 3 })
+	eventually(t, "all traces", func() bool { return len(in.all()) == 3 })
 	for i, want := range []struct{ key, headers string }{
 		{"publish.", "[{exchange_name } {routing_keys [q]} {properties [{delivery_mode 2} {correlation_id c}]} {node node2} {vhost /} {user guest} {routed_queues [q]}]"},
 		{"deliver.q", "[{exchange_name } {routing_keys [q]} {properties [{delivery_mode 2} {correlation_id c}]} {node node1} {vhost /} {user guest} {redelivered 0}]"},
@@ -66,6 +66,6 @@ func TestFirehoseTracesPublishAndDeliver(t *testing.T) {
 	late.mustGet(t, "q")
 	h.nodes[1].drainInbox()
 	if n := len(in.all()); n != 3 {
-		t.Errorf("tracing goes on: %d", n)
+		t.Errorf("%d traces after tracing was disabled, want 3", n)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-// PeerUp hears that frames can be exchanged with a node (again).
+// PeerUp is called when a connection to a node is established or re-established.
 func (b *Broker) PeerUp(id mq.NodeID) {
 	b.meta.PeerUp(id)
 	if id != b.peers.Self() {
@@ -19,22 +19,21 @@ func (b *Broker) PeerUp(id mq.NodeID) {
 	}
 }
 
-// PeerDown hears that the connection to a node is lost, with all that was on
-// its way.
+// PeerDown is called when the connection to a node is lost, including all frames in transit.
 func (b *Broker) PeerDown(id mq.NodeID) {
 	b.meta.PeerDown(id)
 	for _, s := range b.allShards() {
 		s.PeerDown(id)
 	}
 	b.Home.PeerDown(id)
-	b.peers.Lent.Lost(id) // last: no shard here sends anything to that node by now
+	b.peers.Lent.Lost(id) // last, when no local shard sends to that node any more
 }
 
-// AwaitLoans returns when other nodes have fetched the bodies that this one has lent them, or
-// ctx ends. A body that was sent without ack is nowhere else.
+// AwaitLoans waits until other nodes have fetched the bodies lent by this node, or ctx ends. A body delivered
+// without ack has no other copy.
 func (b *Broker) AwaitLoans(ctx context.Context) { b.peers.Lent.Await(ctx) }
 
-// Frame takes one frame from a node. Frames of one node come one at a time.
+// Frame handles one frame from a node. Calls for one node are serialized.
 func (b *Broker) Frame(from mq.NodeID, frame []byte) {
 	p := new(fields.Read(frame))
 	switch kind := p.Byte(); kind {
@@ -73,7 +72,7 @@ func (b *Broker) Frame(from mq.NodeID, frame []byte) {
 	}
 }
 
-// serve answers a question of another node.
+// serve dispatches a request from another node.
 func (b *Broker) serve(from mq.NodeID, p *fields.Reader) {
 	a := peer.Request{Lane: b.peers, From: from, ID: p.Uint()}
 	kind, g := p.Byte(), mq.GroupID(p.Uint())

@@ -25,8 +25,7 @@ func (n *testNode) pause() (resume func()) {
 	return resume
 }
 
-// stall makes the next proposal to a group wait, and all after it, until goOn is
-// called. stuck is closed once there is one.
+// stall blocks all proposals to a group until unblock is called. stuck is closed when the first one blocks.
 func (h *testCluster) stall(g mq.GroupID) (stuck <-chan struct{}, goOn func()) {
 	wait, stuck, goOn := h.gate()
 	l := h.groups[g]

@@ -11,11 +11,9 @@ import (
 	"warren/mq"
 )
 
-// What is here goes to two clients if a leader is told too little of what a node
-// holds, or has settled.
+// In these tests, a message is delivered twice if a resume omits what a node holds or has settled.
 
-// awaitFrame waits until a paused node has a frame of a kind, takes what is
-// there, and lets order put it back.
+// awaitFrame waits until a paused node has a frame of a kind, and then replaces its inbox by order(inbox).
 func (n *testNode) awaitFrame(t *testing.T, kind byte, order func([]testFrame) []testFrame) {
 	t.Helper()
 	eventually(t, "the frame", func() bool {
@@ -29,7 +27,7 @@ func (n *testNode) awaitFrame(t *testing.T, kind byte, order func([]testFrame) [
 	})
 }
 
-// getAsync is a basic.get on its way.
+// getAsync starts a basic.get.
 func getAsync(t *testing.T, s *client) (got <-chan mq.Delivery) {
 	c := make(chan mq.Delivery, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -62,8 +60,8 @@ func (n *testNode) holdGet(begin func()) (send func()) {
 	return <-held
 }
 
-// wantNoDuplicate checks that a queue has nothing for this session, when its leader and
-// the home of whoever took it have nothing to tell each other any more.
+// wantNoDuplicate checks that a queue is empty once its leader and the holder's home have handled their
+// frames.
 func (s *client) wantNoDuplicate(t *testing.T, name string, home, lead *testNode) {
 	t.Helper()
 	home.drainInbox()
@@ -132,7 +130,7 @@ func TestWaitingGetRetriedOnSuspend(t *testing.T) {
 		goOn := home.pause()
 		h.corruptBatches("y") // a batch that cannot be read
 		s.mustPublish(t, "busy", "y", nil, 0)
-		eventually(t, "the get to be turned away", func() bool { return shard.Status(q).Gets == 0 })
+		eventually(t, "the get to be retried", func() bool { return shard.Status(q).Gets == 0 })
 		commit()
 		eventually(t, "the mark", func() bool { return lead.state(t, 1).Queue(q).HighWater() > 0 })
 		goOn()

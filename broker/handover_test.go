@@ -27,7 +27,7 @@ func atNewestLevel(t *testing.T, groups int, test func(t *testing.T, h *testClus
 	})
 }
 
-// dropResults keeps a node from hearing what a group has committed.
+// dropResults drops the batch results that a group sends to a node.
 func (h *testCluster) dropResults(at *testNode, g mq.GroupID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -51,7 +51,7 @@ func (s *client) holdAll(t *testing.T, queue string, n int) (mq.ConsumerID, []mq
 	return id, in.all()
 }
 
-// getUntilIdle takes messages from a queue that is refilled as there is room, until none has come for a minute.
+// getUntilIdle gets messages from a queue until none has arrived for a minute.
 func (s *client) getUntilIdle(t *testing.T, queue string) (bodies []string) {
 	t.Helper()
 	for quiet := 0; quiet < 60; quiet++ {
@@ -227,7 +227,7 @@ func TestDeadLetterDeduplicatedBeyondKeyWindow(t *testing.T) {
 	})
 }
 
-// The first leader does not hear that the dead letter has arrived.
+// The first leader never receives the dead letter's confirm.
 func TestRejectSurvivesFailoverAndRelocation(t *testing.T) {
 	atNewestLevel(t, 3, func(t *testing.T, h *testCluster) {
 		withDeadLetters(t, h)
@@ -288,8 +288,8 @@ func TestDeposedLeadersLateParcelDeduplicated(t *testing.T) {
 	})
 }
 
-// moveToExchangeAcrossFailover moves 100 messages to the exchange "x", behind which are the queues
-// "a" and "b". The leader does not hear that they have arrived, and meanwhile follows.
+// moveToExchangeAcrossFailover moves 100 messages to the exchange "x", which routes to the queues "a" and
+// "b". The leader gets no confirms, and loses its leadership after the changes in meanwhile.
 func moveToExchangeAcrossFailover(t *testing.T, h *testCluster, kind, key string, meanwhile ...mq.Op) {
 	s, other := h.nodes[0].open(t), h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -464,7 +464,7 @@ func TestDeadLetterDoesNotEnterRecreatedVHost(t *testing.T) {
 		s.publishTo(t, "", "q", "m", -1)
 		s.settle(t, mq.Discard, s.mustGet(t, "q"))
 		id := h.nodes[0].View().Queue("/", "q").ID
-		advanceTime(time.Minute) // it waits for room
+		advanceTime(time.Minute) // it waits for capacity
 		h.administer(meta.VHostDelete{Name: "/"})
 		h.administer(meta.VHostPut{Name: "/"})
 		h.administer(meta.PermissionSet{User: "guest", VHost: "/", Configure: ".*", Write: ".*", Read: ".*"})
@@ -501,7 +501,7 @@ func TestInDoubtDeadLetterReroutedOnlyIfAtLeastOnce(t *testing.T) {
 	}
 }
 
-// The new leader has asked the only queue of the route, so it knows that the queue has not had the dead letter.
+// The route's only queue has refused the new leader, which therefore knows that no queue has the dead letter.
 func TestDeadLetterRefusedAfterFailoverIsRerouted(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)

@@ -112,7 +112,7 @@ func TestQueueRemovalWaitsForRetriedHandover(t *testing.T) {
 	})
 }
 
-// refuseProposal has a group refuse one proposal, after it has taken some.
+// refuseProposal makes a group fail one proposal, after the given number of successful ones.
 func (h *testCluster) refuseProposal(g mq.GroupID, after int) {
 	l := h.groups[g]
 	l.mu.Lock()

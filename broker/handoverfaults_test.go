@@ -9,8 +9,8 @@ import (
 	"warren/mq"
 )
 
-// faultyHandovers expires and rejects messages of "q", whose dead letters go to "all" and, by
-// chance, to "a" or "b", both of which are often full. Faults strike meanwhile.
+// faultyHandovers expires and rejects messages of "q" while injecting faults. The dead letters go to "all"
+// and randomly to "a" or "b", which are often full.
 type faultyHandovers struct {
 	*testing.T
 	*rand.Rand
@@ -51,7 +51,7 @@ func (f *faultyHandovers) step() {
 		l.mu.Lock()
 		l.failAfterCommit = func() bool { left--; return left >= 0 }
 		l.mu.Unlock()
-	case 8: // a follower goes through a snapshot, and leads
+	case 8: // a follower restores a snapshot and becomes the leader
 		if l := h.groups[g]; l.leader != n.id {
 			h.restart(g, n)
 			h.setLeader(g, n)
@@ -84,7 +84,7 @@ func TestEveryDeadLetterArrivesOnceUnderRandomFaults(t *testing.T) {
 				wantSame(t, append(append(f.taken, f.s.getUntilIdle(t, "a")...), f.s.getUntilIdle(t, "b")...), f.sent)
 				wantSame(t, f.s.getAll(t, "all"), f.sent)
 				for _, n := range h.nodes {
-					n.Sweep() // the copies of moves that were given up
+					n.Sweep() // removes the copies left by cancelled relocations
 				}
 				advanceTime(time.Second)
 				h.wantEmptyAndEqual(t)
@@ -105,7 +105,7 @@ func (h *testCluster) wantEmptyAndEqual(t *testing.T) {
 		}
 		for _, n := range h.nodes[1:] {
 			if n.state(t, g.ID).Digest() != st.Digest() {
-				t.Errorf("%s has another state of group %d", n.id, g.ID)
+				t.Errorf("%s has a different state of group %d", n.id, g.ID)
 			}
 		}
 	}

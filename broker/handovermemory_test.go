@@ -43,7 +43,7 @@ func liveHeap() int {
 
 func TestWaitingDeadLettersTakeLittleMemory(t *testing.T) {
 	const n, bytesPerLetterMax = 30_000, 150 // on three replicas together
-	const fixedBytesMax = 8 << 20            // for the letters in an outbox, and for buffers
+	const fixedBytesMax = 8 << 20            // for the dead letters in an outbox, and for buffers
 	for _, reason := range []string{"full", "missing", "leaderless"} {
 		t.Run(reason, func(t *testing.T) {
 			withSmallBudget(t, 2, tuning.Limits{WithdrawnMax: 512}, func(t *testing.T, h *testCluster) {
@@ -60,10 +60,10 @@ func TestWaitingDeadLettersTakeLittleMemory(t *testing.T) {
 				before := liveHeap()
 				advanceTime(11 * time.Minute)
 				if grown := liveHeap() - before; grown > n*bytesPerLetterMax+fixedBytesMax {
-					t.Errorf("a waiting letter takes %d bytes more than a message in a backlog", grown/n)
+					t.Errorf("a waiting dead letter takes %d bytes more than a message in a backlog", grown/n)
 				}
 				if q := h.nodes[0].View().Queue("/", "q"); h.nodes[0].state(t, q.Group).Queue(q.ID).Count() != n || !h.nodes[0].state(t, q.Group).Queue(q.ID).HandsOver() {
-					t.Error("the letters do not wait in their queue")
+					t.Error("the dead letters are not waiting in their queue")
 				}
 			})
 		})

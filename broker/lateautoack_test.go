@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-// Requests without ack whose time runs out, while no node and no link fails.
+// Tests of no-ack requests that time out without a node or link failure.
 
 func shortContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -7,9 +7,9 @@ import (
 	"warren/mq"
 )
 
-// setLeaderLateFollow makes another node the leader of a queue group, and tells the former one only at follow. Raft does
-// that when the first request of the new leader reaches a node that was paused: it passes on the entries
-// or the snapshot of that request before it reports the end of the leadership.
+// setLeaderLateFollow changes a queue group's leader, but notifies the former leader only when follow is
+// called. Raft does that when the new leader's first request reaches a paused node: it delivers the request's
+// entries or snapshot before it reports the end of the leadership.
 func (h *testCluster) setLeaderLateFollow(g mq.GroupID, to *testNode) (follow func()) {
 	l := h.groups[g]
 	l.mu.Lock()
@@ -88,7 +88,7 @@ func TestDeposedLeaderDoesNotSkipTickets(t *testing.T) {
 	})
 }
 
-// The leader's courier and queues refer to the state and the bodies that a snapshot replaces.
+// The leader's sender and queues refer to the state and the bodies that a snapshot replaces.
 func TestRestoreEndsStaleLeadership(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		defer h.setLeaderLateFollow(1, h.nodes[1])()

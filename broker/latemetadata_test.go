@@ -13,7 +13,7 @@ import (
 )
 
 func TestConsumersResumeUnderLeaderWithStaleMetadata(t *testing.T) {
-	for name, disconnected := range map[string]bool{"in touch from the start": false, "in touch later": true} {
+	for name, disconnected := range map[string]bool{"connected": false, "connected later": true} {
 		t.Run(name, func(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				h := newCluster(t, 3, 1)
@@ -43,7 +43,7 @@ func TestConsumersResumeUnderLeaderWithStaleMetadata(t *testing.T) {
 	}
 }
 
-// What was settled before a leader knew the queue is not handed out again.
+// A message that was settled before the leader knew its queue is not redelivered.
 func TestSettlementOfUnknownQueueIsKept(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
@@ -96,8 +96,8 @@ func TestLeaderWithStuckMetadataResigns(t *testing.T) {
 	})
 }
 
-// What an exchange keeps is no queue's message, also if the leader learns of the exchange later:
-// checkLoad says so in the end.
+// An exchange's internal messages are not counted as queue messages, even if the leader learns of the
+// exchange late. checkLoad verifies this during cleanup.
 func TestInternalQueueNotCountedByStaleLeader(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 2)
@@ -110,8 +110,8 @@ func TestInternalQueueNotCountedByStaleLeader(t *testing.T) {
 	})
 }
 
-// A message on its way to another queue arrives, also if nobody ever touches the queue that
-// it leaves, and its new leader learns of that queue later.
+// A moved message arrives even if no client uses its source queue and the new leader learns of that queue
+// late.
 func TestMoveContinuesUnderLeaderWithStaleMetadata(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 2).withNewestLevel(t)

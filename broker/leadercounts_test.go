@@ -21,7 +21,8 @@ func (h *testCluster) dropFrames(kind byte, at *testNode) (restore func()) {
 	}
 }
 
-// depose makes a node the leader of group 1, and replaces it by the first node. It learns of that a second later.
+// depose makes old the leader of group 1 and then replaces it by the first node. old learns of that a second
+// later.
 func (h *testCluster) depose(old *testNode) {
 	h.setLeader(1, old)
 	advanceTime(time.Second)
@@ -70,7 +71,7 @@ func TestDeposedLeaderServesNoCounts(t *testing.T) {
 	}
 }
 
-// The leader that responds to the count before a deletion fails before it hears of the deletion.
+// The leader serves the count before a deletion, and fails before it learns of the deletion.
 func TestCommittedRejectsSurviveDeletionAndFailover(t *testing.T) {
 	for name, meanwhile := range map[string]func(h *testCluster){
 		"the leader cannot confirm the policies": func(*testCluster) { advanceTime(2 * time.Second) },
@@ -129,7 +130,7 @@ func TestDeclareAwaitingResumesCountsAsUse(t *testing.T) {
 		s := h.declareFilled(t, mq.QueueDeclare{Args: args("x-expires", int32(100))})
 		time.AfterFunc(595*time.Millisecond, h.nodes[2].pause()) // ends between two attempts of the declare
 		h.setLeader(1, h.nodes[1])
-		s.publishTo(t, "", "q", "m", -1) // the leader starts the queue's time
+		s.publishTo(t, "", "q", "m", -1) // the leader starts the queue's idle timer
 		advanceTime(9 * time.Millisecond)
 		s.wantReady(t, "q", filledCount+1)
 	})

@@ -34,7 +34,7 @@ func (h *testCluster) wantKept(t *testing.T, s *client) {
 	}
 }
 
-// The leader that took the declare fails before it hears of the consumer's end.
+// The leader that served the declare fails before it learns of the consumer's end.
 func TestRedeclaredAutoDeleteQueueSurvivesFailover(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, former, d := h.nodes[1].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
@@ -135,7 +135,7 @@ func TestHeldMessagesOfADeletedQueueAreNotDeadLettered(t *testing.T) {
 	})
 }
 
-// The consumer ends with its node, and the cluster ends that node's run only after another client has used the queue.
+// The consumer's node crashes, and its incarnation ends only after another client has used the queue.
 func TestDeclareCancelsAutoDeleteAfterNodeCrash(t *testing.T) {
 	for name, declaredAgain := range map[string]bool{"declared again": true, "not declared again": false} {
 		t.Run(name, func(t *testing.T) {
@@ -161,7 +161,8 @@ func TestDeclareCancelsAutoDeleteAfterNodeCrash(t *testing.T) {
 	}
 }
 
-// The request that refuses a late delivery does not say when its consumer ended, so it cannot replace the one that does.
+// The request that refuses a late delivery lacks the consumer's end index, so it must not replace the request
+// that has it.
 func TestAutoDeleteAfterRefusedDelivery(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, former, d := h.nodes[0].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
@@ -181,7 +182,7 @@ func TestAutoDeleteAfterRefusedDelivery(t *testing.T) {
 		delivery := <-late
 		restore := h.dropFrames(peer.FrameCall, s.node)
 		time.AfterFunc(time.Second, func() { former.node.put(testFrame{from: s.node.id, frame: delivery}) })
-		_ = former.Close() // gives up, and goes on in the background
+		_ = former.Close() // times out, and continues in the background
 		restore()
 		h.disconnect(s.node, former.node)
 		h.reconnect(s.node, former.node)

@@ -8,8 +8,8 @@ import (
 	"warren/mq"
 )
 
-// EachLedQueue tells of all queues of clients that this node dispatches, idle or not, and
-// looks at some of them at a time.
+// EachLedQueue calls visit for every client queue that this node leads, including idle ones. It reads the
+// statistics of batchSize queues at a time.
 func (b *Broker) EachLedQueue(batchSize int, visit func(*meta.Queue, *shard.QueueStats)) {
 	v := b.View()
 	for _, s := range b.allShards() {
@@ -30,7 +30,7 @@ func (b *Broker) EachLedQueue(batchSize int, visit func(*meta.Queue, *shard.Queu
 			}
 			stats := s.QueueStats(ids)
 			if len(stats) != len(batch) {
-				break // another node leads by now
+				break // leadership was lost
 			}
 			for i := range stats {
 				visit(batch[i], &stats[i])

@@ -15,12 +15,12 @@ func TestEachLedQueue(t *testing.T) {
 	for _, name := range want {
 		s.mustDeclare(t, mq.QueueDeclare{Name: name, Durable: name != "in memory"})
 	}
-	eventually(t, "each queue to be told of once", func() bool {
+	eventually(t, "each queue to be visited once", func() bool {
 		visits := map[string]int{}
 		for _, n := range h.nodes {
 			n.EachLedQueue(1, func(q *meta.Queue, st *shard.QueueStats) {
 				if q.ID != st.ID {
-					t.Errorf("%s comes with the figures of queue %d", q.Name, st.ID)
+					t.Errorf("%s has the statistics of queue %d", q.Name, st.ID)
 				}
 				visits[q.Name]++
 			})

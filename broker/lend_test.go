@@ -14,8 +14,8 @@ import (
 	"warren/mq"
 )
 
-// newLendingCluster is a cluster whose nodes know how to borrow, with the queue "q", which
-// the first node leads.
+// newLendingCluster returns a cluster at a feature level that lends large bodies. Its first node leads the
+// queue "q".
 func newLendingCluster(t *testing.T, n int) *testCluster {
 	t.Helper()
 	h := newCluster(t, n, 1)
@@ -28,20 +28,20 @@ func newLendingCluster(t *testing.T, n int) *testCluster {
 	return h
 }
 
-// newLendingPair is such a cluster, the node that leads "q", and another one.
+// newLendingPair returns a lending cluster, the leader of "q", and another node.
 func newLendingPair(t *testing.T, n int) (h *testCluster, lead, home *testNode) {
 	t.Helper()
 	h = newLendingCluster(t, n)
 	return h, h.nodes[0], h.nodes[1]
 }
 
-// lentBody is a body that is lent, and begins with a name.
+// lentBody returns a body that starts with name and is large enough to be lent.
 func lentBody(name string) string { return name + " " + strings.Repeat("x", peer.LendAbove+1000) }
 
-// mibBody is such a body of 1 MiB.
+// mibBody is like lentBody, with a size of 1 MiB.
 func mibBody(name string) string { return name + " " + strings.Repeat("x", 1<<20) }
 
-// names are the first words of bodies.
+// names returns the first word of each body.
 func names(ds []mq.Delivery) (out []string) {
 	for _, d := range ds {
 		name, rest, _ := strings.Cut(string(d.Content.Body()), " ")
@@ -63,7 +63,7 @@ func wantNames(t *testing.T, in *inbox, want ...string) []mq.Delivery {
 	return got
 }
 
-// wantNoLoans waits until nobody lends anything.
+// wantNoLoans waits until no node has an open loan.
 func (h *testCluster) wantNoLoans(t *testing.T) {
 	t.Helper()
 	for _, n := range h.nodes {
@@ -108,7 +108,8 @@ func isFetch(frame []byte) bool {
 	return kind == peer.FrameCall && p.Byte() == peer.CallFetch
 }
 
-// consumeStalled is a consumer on this node, which fetches nothing from the leader before goOn.
+// consumeStalled starts a consumer on this node, whose fetches from the leader are held until unblock is
+// called.
 func (n *testNode) consumeStalled(t *testing.T, lead *testNode, spec mq.ConsumeSpec) (s *client, in *inbox, id mq.ConsumerID, goOn func()) {
 	t.Helper()
 	s, in = n.open(t), newInbox()
@@ -116,7 +117,7 @@ func (n *testNode) consumeStalled(t *testing.T, lead *testNode, spec mq.ConsumeS
 	return s, in, id, n.holdFetches(t, lead)
 }
 
-// awaitWaiting waits until so many messages wait for a consumer.
+// awaitWaiting waits until want messages are queued for a consumer behind a fetch.
 func (n *testNode) awaitWaiting(t *testing.T, id mq.ConsumerID, want int) {
 	t.Helper()
 	eventually(t, "messages to wait for the body", func() bool {
@@ -132,8 +133,8 @@ func TestALargeMessageReachesEveryNodeWhole(t *testing.T) {
 		noAck   bool
 		get     bool
 	}{
-		{"consumed", true, false, false}, {"consumed without ack", true, true, false}, {"got", true, false, true},
-		{"got without ack", true, true, true}, {"of a queue in memory", false, false, false}, {"got of a queue in memory", false, false, true},
+		{"consumed", true, false, false}, {"consumed without ack", true, true, false}, {"get", true, false, true},
+		{"get without ack", true, true, true}, {"consumed from transient queue", false, false, false}, {"get from transient queue", false, false, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := newLendingCluster(t, 2)
@@ -162,7 +163,7 @@ func TestALargeMessageReachesEveryNodeWhole(t *testing.T) {
 				if !c.noAck {
 					s.settle(t, mq.Ack, d)
 				}
-				eventually(t, "nothing to be left", func() bool { return home.ready(t, "l") == 0 })
+				eventually(t, "an empty queue", func() bool { return home.ready(t, "l") == 0 })
 			}
 			h.wantNoLoans(t)
 		})
@@ -217,7 +218,7 @@ func TestNoLendingBelowFeatureLevel(t *testing.T) {
 	wantNames(t, in, "1", "2", "3")
 }
 
-// What a node lends itself is not copied, unless its head is another.
+// A body lent to the local node is not copied, unless its headers change.
 func TestALargeMessageIsNotCopiedForAConsumerOfItsLeadersNode(t *testing.T) {
 	h := newLendingCluster(t, 1)
 	s := h.nodes[0].open(t)
@@ -274,7 +275,7 @@ func TestLargeAndSmallMessagesKeepTheirOrder(t *testing.T) {
 			continue
 		}
 		s.settle(t, mq.Ack, got...)
-		eventually(t, "nothing to be left", func() bool { return s.ready(t, "q") == 0 })
+		eventually(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
 	}
 }
 
@@ -322,7 +323,7 @@ func TestReconnectDuringFetch(t *testing.T) {
 	wantNames(t, in, "1", "2")
 }
 
-// The fetch fails, and only then the lane is back.
+// The fetch fails before the lane is restored.
 func TestFetchFailsWhileDisconnected(t *testing.T) {
 	h, lead, home := newLendingPair(t, 2)
 	_, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
@@ -334,14 +335,14 @@ func TestFetchFailsWhileDisconnected(t *testing.T) {
 	goOn()
 	home.awaitWaiting(t, id, 0)
 	if got := in.all(); len(got) > 0 {
-		t.Errorf("%v overtook", names(got))
+		t.Errorf("%v overtook the large message", names(got))
 	}
 	h.reconnect(lead, home)
 	wantNames(t, in, "1", "2")
 }
 
-// A leader that is still there has lost the loan: nobody must wait for ever, and
-// what the messages took of the link's credit must come back.
+// A live leader has lost the loan. The consumer must not wait forever, and the messages' link credit must be
+// returned.
 func TestALargeMessageIsHandedOutAgainIfItsLoanIsGone(t *testing.T) {
 	_, lead, home := newLendingPair(t, 2)
 	s, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
@@ -351,7 +352,7 @@ func TestALargeMessageIsHandedOutAgainIfItsLoanIsGone(t *testing.T) {
 		want = append(want, string(rune('A'+i)))
 		p.mustPublish(t, "q", mibBody(want[i]), acks, uint64(i+1))
 	}
-	home.awaitWaiting(t, id, len(want)) // all the credit there is
+	home.awaitWaiting(t, id, len(want)) // uses all link credit
 	lead.peers.Lent.Lost(home.id)
 	goOn()
 	for _, d := range wantNames(t, in, want...) {
@@ -360,7 +361,7 @@ func TestALargeMessageIsHandedOutAgainIfItsLoanIsGone(t *testing.T) {
 		}
 	}
 	s.settle(t, mq.Ack, in.all()...)
-	eventually(t, "nothing to be left", func() bool { return s.ready(t, "q") == 0 })
+	eventually(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
 }
 
 func TestNoAckLostLoanReturnsCredit(t *testing.T) {
@@ -373,9 +374,9 @@ func TestNoAckLostLoanReturnsCredit(t *testing.T) {
 	home.awaitWaiting(t, id, 8)
 	lead.peers.Lent.Lost(home.id)
 	goOn()
-	p.mustPublish(t, "q", "next", acks, 9) // for which there is credit again
+	p.mustPublish(t, "q", "next", acks, 9) // needs the returned credit
 	wantNames(t, in, "next")
-	eventually(t, "nothing to be left", func() bool { return s.ready(t, "q") == 0 })
+	eventually(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
 }
 
 func TestNoAckFetchSurvivesLeaderChange(t *testing.T) {
@@ -418,7 +419,7 @@ func TestPendingFetchRequeuedOnConsumerEnd(t *testing.T) {
 			h.wantNoLoans(t)
 			home.drainInbox()
 			if got := in.all(); len(got) > 0 {
-				t.Errorf("%v came after the end", names(got))
+				t.Errorf("%v delivered after the consumer ended", names(got))
 			}
 			if n := home.Stats().Consumers; n > 0 {
 				t.Error("the consumer is still there")
@@ -438,7 +439,7 @@ func TestPendingFetchDroppedOnQueueDeletion(t *testing.T) {
 	h.wantNoLoans(t)
 	goOn()
 	if got := in.all(); len(got) > 0 {
-		t.Errorf("%v came of a deleted queue", names(got))
+		t.Errorf("%v delivered from a deleted queue", names(got))
 	}
 }
 
@@ -458,7 +459,7 @@ func TestPendingFetchRecalledOnTimeout(t *testing.T) {
 	p.publishTo(t, "", "q", "2", -1)
 	wantNames(t, other, "1", "2")
 	if len(in.all()) > 0 || len(in.recalled()) > 0 {
-		t.Errorf("the client heard of it: %v, %v", names(in.all()), in.recalled())
+		t.Errorf("the client got deliveries %v and recalls %v, want none", names(in.all()), in.recalled())
 	}
 }
 
@@ -507,9 +508,9 @@ func TestSingleActiveWaitsForFetch(t *testing.T) {
 
 func TestLargeGetRetried(t *testing.T) {
 	for name, lose := range map[string]func(h *testCluster, lead, home *testNode){
-		"with the lane": func(h *testCluster, lead, home *testNode) { h.disconnect(lead, home); h.reconnect(lead, home) },
-		"with the loan": func(_ *testCluster, lead, home *testNode) { lead.peers.Lent.Lost(home.id) },
-		"with the lead": func(h *testCluster, lead, home *testNode) {
+		"lane lost": func(h *testCluster, lead, home *testNode) { h.disconnect(lead, home); h.reconnect(lead, home) },
+		"loan lost": func(_ *testCluster, lead, home *testNode) { lead.peers.Lent.Lost(home.id) },
+		"leader changed": func(h *testCluster, lead, home *testNode) {
 			h.setLeader(1, h.nodes[2])
 			h.nodes[2].drainInbox()
 			home.drainInbox()
@@ -531,7 +532,7 @@ func TestLargeGetRetried(t *testing.T) {
 				t.Errorf("got %v, redelivered: %v", n, d.Redelivered)
 			}
 			s.settle(t, mq.Ack, d)
-			eventually(t, "nothing to be left", func() bool { return s.ready(t, "q") == 0 })
+			eventually(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
 			h.wantNoLoans(t)
 		})
 	}
@@ -548,7 +549,7 @@ func TestCancelledLargeGetRequeues(t *testing.T) {
 	eventually(t, "the loan", func() bool { return lead.loanCount() == 1 })
 	cancel()
 	if err := <-failed; err == nil {
-		t.Fatal("got it")
+		t.Fatal("the cancelled get succeeded")
 	}
 	eventually(t, "the message to be back", func() bool { return lead.Shard(1).Stat(home.View().Queue("/", "q").ID).Ready == 1 })
 	h.wantNoLoans(t)
@@ -593,7 +594,7 @@ func TestLargeReplyDroppedWithLoan(t *testing.T) {
 		t.Errorf("%d are counted as dropped", n)
 	}
 	if n := home.Home.Stats().Replies; n != 1 {
-		t.Errorf("%d take the requester's room", n)
+		t.Errorf("Replies = %d, want 1", n)
 	}
 }
 
@@ -618,12 +619,12 @@ func TestLargeReplyNotFetchedAfterCancel(t *testing.T) {
 		h.wantNoLoans(t)
 		goOn()
 		if len(in.all()) > 0 {
-			t.Error("got it after the end")
+			t.Error("got a reply after the cancel")
 		}
 	}
-	eventually(t, "room on the link", func() bool {
+	eventually(t, "reply credit to be returned", func() bool {
 		_, replies := from.Owed(0, home.id)
-		return replies < 256<<10 // what a node takes before it reports
+		return replies < 256<<10 // a node acknowledges replies after this many bytes
 	})
 }
 
@@ -647,7 +648,6 @@ func TestMalformedBodyRefsIgnored(t *testing.T) {
 	wantNames(t, in, "1", "2", "m")
 }
 
-// A piece that never comes is not waited for for ever.
 func TestFetchFromHungLenderTimesOut(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h, lead, home := newLendingPair(t, 2)

@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// raiseLevel does what a node does every second or so.
+// raiseLevel raises the feature level, as a node does periodically.
 func (h *testCluster) raiseLevel(t *testing.T) {
 	t.Helper()
 	n := h.nodes[0]
@@ -70,12 +70,12 @@ func TestNodeBelowClusterLevelExits(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := ended.Load(); got != c.want {
-			t.Errorf("with the cluster at level %d it ended: %v", c.level, got)
+			t.Errorf("cluster level %d: Fatal called = %v", c.level, got)
 		}
 	}
 }
 
-// What an older member of a group could not read is not in its log.
+// The log must contain nothing that an older member cannot read.
 func TestDeadLetterTermsRequireFeatureLevel(t *testing.T) {
 	h := buildCluster(t, 3, 2, 0, func(i int, o *Options) {
 		if i == 2 {
@@ -93,8 +93,8 @@ func TestDeadLetterTermsRequireFeatureLevel(t *testing.T) {
 	}
 }
 
-// The first leader's letter cannot be sent before more letters of the second one
-// are than the queue remembers. Handovers with tickets are in handover_test.go.
+// The first leader's dead letter is delayed until the second leader has sent more than the queue remembers.
+// Handovers with tickets are tested in handover_test.go.
 func TestDeposedLeadersLateDeadLetterDeduplicated(t *testing.T) {
 	h := buildCluster(t, 3, 2, 0, func(_ int, o *Options) { o.Level = meta.LevelHandovers - 1 })
 	withDeadLetters(t, h)
@@ -105,15 +105,15 @@ func TestDeposedLeadersLateDeadLetterDeduplicated(t *testing.T) {
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
 	late := func() int { pending, _ := h.nodes[0].Owed(2, ""); return pending }
-	eventually(t, "the letter to wait", func() bool { return late() > 0 })
+	eventually(t, "the dead letter to be pending", func() bool { return late() > 0 })
 	h.setLeader(1, h.nodes[2])
 	eventually(t, "the second leader", func() bool {
 		leader, _, known := h.nodes[2].Leader(1)
 		return known && leader == h.nodes[2].id
 	})
-	eventually(t, "the message to be there again", func() bool { return s.ready(t, "q") == 1 })
+	eventually(t, "the message to be ready again", func() bool { return s.ready(t, "q") == 1 })
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	eventually(t, "its letter", func() bool { return s.ready(t, "dead") == 1 })
+	eventually(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
 	for range route.DeadLettersRemembered {
 		p := &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: 0}
 		if _, err := s.Publish(t.Context(), p); err != nil {
@@ -122,9 +122,9 @@ func TestDeposedLeadersLateDeadLetterDeduplicated(t *testing.T) {
 	}
 	s.Flush()
 	const all = route.DeadLettersRemembered + 1
-	eventually(t, "the letters after it", func() bool { return s.ready(t, "dead") == all })
+	eventually(t, "the later dead letters", func() bool { return s.ready(t, "dead") == all })
 	h.reconnect(h.nodes[0], h.nodes[1])
-	eventually(t, "the late letter to be answered", func() bool {
+	eventually(t, "the result of the late dead letter", func() bool {
 		return late() == 0
 	})
 	if n := s.ready(t, "dead"); n != all {

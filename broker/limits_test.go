@@ -15,10 +15,10 @@ func TestDropHead(t *testing.T) {
 		want string // bodies that are left of "0".."9"
 	}{
 		{"messages", args("x-max-length", int32(3)), "789"},
-		{"messages, said", args("x-max-length", int32(3), "x-overflow", "drop-head"), "789"},
+		{"messages, explicit drop-head", args("x-max-length", int32(3), "x-overflow", "drop-head"), "789"},
 		{"bytes of bodies alone", args("x-max-length-bytes", int32(4)), "6789"},
 		{"the lower of both", args("x-max-length-bytes", int32(4), "x-max-length", int32(2)), "89"},
-		{"nothing", args("x-max-length", int32(0)), ""},
+		{"zero limit", args("x-max-length", int32(0)), ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := newCluster(t, 3, 1)
@@ -27,7 +27,7 @@ func TestDropHead(t *testing.T) {
 			for i := range 10 {
 				s.publishTo(t, "", "q", strconv.Itoa(i), -1)
 			}
-			eventually(t, "the rest to go", func() bool { return s.ready(t, "q") == uint32(len(c.want)) })
+			eventually(t, "the excess to be dropped", func() bool { return s.ready(t, "q") == uint32(len(c.want)) })
 			for _, want := range c.want {
 				if d := s.mustGet(t, "q"); string(d.Content.Body()) != string(want) {
 					t.Fatalf("got %q, want %c", d.Content.Body(), want)
@@ -52,8 +52,8 @@ func TestUnackedDoesNotCountForDropHead(t *testing.T) {
 		if n := s.ready(t, "q"); n != 2 {
 			t.Fatalf("%d ready, want 2", n)
 		}
-		s.settle(t, mq.Requeue, held[0], held[1]) // now they do, and are at the head
-		eventually(t, "the requeued ones to go", func() bool { return h.nodes[0].Shard(1).Stats().Overflowed == 2 })
+		s.settle(t, mq.Requeue, held[0], held[1]) // requeued messages count, and are at the head
+		eventually(t, "the requeued messages to be dropped", func() bool { return h.nodes[0].Shard(1).Stats().Overflowed == 2 })
 		s.settle(t, mq.Ack, held[2:]...)
 		if d := s.mustGet(t, "q"); string(d.Content.Body()) != "4" {
 			t.Fatalf("got %q, want 4", d.Content.Body())
@@ -72,7 +72,7 @@ func TestLengthLimitAfterLeaderChange(t *testing.T) {
 				h.setLeader(1, h.nodes[i/3%3])
 			}
 		}
-		eventually(t, "the rest to go", func() bool { return s.ready(t, "q") == 2 })
+		eventually(t, "the excess to be dropped", func() bool { return s.ready(t, "q") == 2 })
 		if d := s.mustGet(t, "q"); d.Content.Body()[0] != '0' {
 			t.Fatalf("got %q, want 0...", d.Content.Body())
 		}
@@ -93,6 +93,5 @@ func TestDropHeadSparesDeliverableMessages(t *testing.T) {
 	eventually(t, "all deliveries", func() bool { return len(in.all()) == n })
 }
 
-// belowLinkCredit is fewer messages than a consumer's link credit, and more than a
-// leader reserves ahead at first.
+// belowLinkCredit is less than a consumer's link credit, and more than a leader's first reservation.
 const belowLinkCredit = 1900

@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-// holdOneMessage has a client of a node hold the only message of a queue.
+// holdOneMessage makes a client of a node hold the only message of a queue.
 func holdOneMessage(t *testing.T, home *testNode) (s *client, in *inbox) {
 	t.Helper()
 	s, in = home.open(t), newInbox()
@@ -20,13 +20,12 @@ func holdOneMessage(t *testing.T, home *testNode) (s *client, in *inbox) {
 	return s, in
 }
 
-// A link that has just broken is replaced by a way around it. What clients hold at its
-// other end is still theirs.
+// A broken link is soon replaced by a relay, so the clients behind it keep their messages.
 func TestNewLeaderWaitsForBrieflyDisconnectedNode(t *testing.T) {
 	for _, c := range []struct {
 		when   string
 		before bool
-	}{{"before it leads", true}, {"while it asks", false}} {
+	}{{"before the election", true}, {"during the announcement", false}} {
 		t.Run(c.when, func(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				h := newCluster(t, 3, 1)
@@ -61,7 +60,7 @@ func TestNewLeaderWaitsForBrieflyDisconnectedNode(t *testing.T) {
 	}
 }
 
-// Its clients are gone for certain, and nobody else has to wait.
+// A crashed node's clients are certainly gone, so there is nothing to wait for.
 func TestNewLeaderDoesNotWaitForCrashedNode(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
@@ -71,7 +70,7 @@ func TestNewLeaderDoesNotWaitForCrashedNode(t *testing.T) {
 		began := time.Now()
 		h.setLeader(1, to)
 		if _, ok, err := to.open(t).Get(t.Context(), "q", true); !ok || err != nil || time.Since(began) > 50*time.Millisecond {
-			t.Errorf("got it: %v, %v, after %v", ok, err, time.Since(began))
+			t.Errorf("Get = %v, %v after %v; want a message at once", ok, err, time.Since(began))
 		}
 	})
 }
@@ -100,12 +99,12 @@ func TestResumedConsumerAttachesAfterExclusiveLeaves(t *testing.T) {
 		in.mu.Lock()
 		defer in.mu.Unlock()
 		if len(in.got) == 0 && in.cancelled == nil {
-			t.Errorf("a minute later the only consumer has not got the message, and was not told that it is none; the queue has %+v", to.Shard(1).Stat(to.View().Queue("/", "q").ID))
+			t.Errorf("the only consumer got neither the message nor a cancel within a minute; queue: %+v", to.Shard(1).Stat(to.View().Queue("/", "q").ID))
 		}
 	})
 }
 
-// The leader has settled it, so that nobody else has it.
+// The former leader has settled the message, so its late delivery is the only copy.
 func TestLeaderChangeLosesNoNoAckDelivery(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
@@ -134,7 +133,7 @@ func TestLeaderChangeLosesNoNoAckDelivery(t *testing.T) {
 		lead.Send(home.id, late)
 		<-time.After(time.Minute)
 		if len(in.all()) != 1 {
-			t.Errorf("a confirmed message is lost, and no connection was: got %d", len(in.all()))
+			t.Errorf("got %d deliveries, want 1", len(in.all()))
 		}
 	})
 }
@@ -156,7 +155,7 @@ func TestRelocatedQueueWaitsForBrieflyDisconnectedNode(t *testing.T) {
 	if err := h.relocateQueue(t, lead, "q", 2); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the other consumer to be known there", func() bool {
+	eventually(t, "the other consumer to resume", func() bool {
 		return to.Shard(2).Stat(to.View().Queue("/", "q").ID).Consumers == 1
 	})
 	to.drainInbox()
@@ -182,7 +181,7 @@ func TestNodeAheadOfLeaderAwaitedAfterDisconnect(t *testing.T) {
 		h.setLeader(1, to)
 		<-time.After(2500 * time.Millisecond)
 		if got := copies.all(); len(got) > 0 {
-			t.Fatal("already")
+			t.Fatal("redelivered before the disconnect")
 		}
 		h.disconnect(home, to)
 		<-time.After(100 * time.Millisecond)

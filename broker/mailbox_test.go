@@ -21,7 +21,7 @@ func (s *client) fill(t *testing.T, queue string, count int, body string) {
 	eventually(t, "confirms", func() bool { return acks.count() == count })
 }
 
-// returnCredit is a client's socket taking all that has come since done messages of a consumer, in steps.
+// returnCredit returns the link credit for all deliveries after the first done, step messages at a time.
 func (s *client) returnCredit(in *inbox, done, step int) (now int) {
 	for all := in.all(); done < len(all); {
 		n, bytes := min(step, len(all)-done), 0
@@ -58,7 +58,7 @@ func TestLeaderChangeRespectsUnreadDeliveries(t *testing.T) {
 						t.Fatalf("%s, no ack %v: %d messages wait after %d changes", c.name, noAck, n, i+1)
 					}
 				}
-				// What it reads while leaders change comes back as credit once.
+				// Credit for messages read during leader changes is returned once.
 				for done, i := 0, 0; done < c.all; i++ {
 					go h.setLeader(1, h.nodes[i%2])
 					now := s.returnCredit(in, done, c.credit/4)
@@ -73,7 +73,7 @@ func TestLeaderChangeRespectsUnreadDeliveries(t *testing.T) {
 	}
 }
 
-// Its leader gives what it always gave: what waits is not known.
+// An older node does not report unread deliveries, so the leader grants the full link credit.
 func TestOlderNodeGetsFullCreditAfterLeaderChange(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 1)
@@ -85,13 +85,13 @@ func TestOlderNodeGetsFullCreditAfterLeaderChange(t *testing.T) {
 			p := fields.Read(frame[1:])
 			p.Uint() // group
 			p.Uint() // term
-			p.Uint() // run
+			p.Uint() // incarnation
 			for range p.Count() {
 				p.Uint() // queue
 				peer.ReadAttachment(&p)
 			}
 			peer.ReadUnacked(&p)
-			p.Uint() // what it has heard
+			p.Uint() // metadata index
 			return frame[:len(frame)-len(p.Rest())]
 		}
 		h.mu.Unlock()
@@ -104,14 +104,14 @@ func TestOlderNodeGetsFullCreditAfterLeaderChange(t *testing.T) {
 		h.setLeader(1, h.nodes[1])
 		<-time.After(time.Second)
 		if n := len(in.all()); n != 2*dispatch.LinkMessages {
-			t.Errorf("%d messages have come", n)
+			t.Errorf("got %d messages, want twice the link credit", n)
 		}
 		s.returnCredit(in, 0, 100)
 		eventually(t, "the rest", func() bool { return len(in.all()) == all })
 	})
 }
 
-// The leader there hears late that the queue has come, and of the credit before that.
+// The new group's leader receives the credit before it learns of the relocation.
 func TestCreditReturnedDuringRelocationIsKept(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newRelocationCluster(t, 3, 2)
@@ -121,7 +121,7 @@ func TestCreditReturnedDuringRelocationIsKept(t *testing.T) {
 		owner.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
 		const all = dispatch.LinkMessages + 100
 		s.fill(t, "q", all+1, "m")
-		s.settle(t, mq.Discard, s.mustGet(t, "q")) // until it arrives, the queue cannot go
+		s.settle(t, mq.Discard, s.mustGet(t, "q")) // the pending dead letter blocks the relocation
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 		<-time.After(time.Second)
 		gone := make(chan error, 1)
@@ -130,10 +130,10 @@ func TestCreditReturnedDuringRelocationIsKept(t *testing.T) {
 		catchUp := h.lag(mq.MetadataGroup, h.nodes[1])
 		defer catchUp()
 		s.mustChange(t, mq.QueueDelete{Name: "dead"})
-		eventually(t, "the queue to go", func() bool { return h.nodes[2].View().Queue("/", "q").Group == 2 })
+		eventually(t, "the relocation", func() bool { return h.nodes[2].View().Queue("/", "q").Group == 2 })
 		<-time.After(time.Second)
 		if n := len(in.all()); n != dispatch.LinkMessages {
-			t.Fatalf("%d messages have come", n)
+			t.Fatalf("got %d messages, want the link credit", n)
 		}
 		s.returnCredit(in, 0, 100)
 		<-time.After(time.Second)

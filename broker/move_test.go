@@ -26,7 +26,7 @@ func (h *testCluster) withNewestLevel(t *testing.T) *testCluster {
 	return h
 }
 
-// runMove carries out an order on a node, and returns what became of it.
+// runMove executes a move order on a node and returns its final progress.
 func (n *testNode) runMove(t *testing.T, queue string, o move.Order) move.Progress {
 	t.Helper()
 	o.Queue = n.View().Queue("/", queue)
@@ -59,7 +59,7 @@ func TestMoveDeadLettersToOrigin(t *testing.T) {
 	withDeadLetters(t, h)
 	s := h.nodes[2].open(t)
 	s.mustChange(t, mq.QueueBind{Queue: "q", Exchange: "amq.topic", RoutingKey: "orders.#"})
-	for range 3 { // each time it dies anew, and is not taken for one that goes round
+	for range 3 { // repeated dead-lettering must not be mistaken for a cycle
 		s.publishWith(t, "amq.topic", "orders.new", "m", nil)
 		s.settle(t, mq.Discard, s.mustGet(t, "q"))
 		s.Flush()
@@ -115,14 +115,14 @@ func TestMovedMessagesNotRedeliveredAfterLeaderCrash(t *testing.T) {
 	h.awaitLeaders(t)
 	s := h.nodes[2].open(t)
 	h.nodes[0].open(t).mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
-	// It is full with what it has taken, and says so of what comes again all the same.
+	// The moved messages fill the queue, which must still confirm their duplicates.
 	h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true, Args: args("x-max-length", int32(100), "x-overflow", "reject-publish")})
 	v := h.nodes[2].View()
 	from, to := v.Queue("/", "from"), v.Queue("/", "to")
 	s.publishBacklog(t, "from", 100)
-	// The messages arrive, and the leader that sent them ends before it hears so.
+	// The messages arrive, and their leader crashes before it gets the results.
 	h.mu.Lock()
-	first := true // its answer has the leader send all the others
+	first := true // its result makes the leader send the rest
 	h.dropFrame = func(_, at mq.NodeID, frame []byte) bool {
 		p := fields.Read(frame)
 		if at != h.nodes[0].id || p.Byte() != peer.FrameResults || mq.GroupID(p.Uint()) != to.Group {
@@ -139,7 +139,7 @@ func TestMovedMessagesNotRedeliveredAfterLeaderCrash(t *testing.T) {
 	}
 	prober := h.nodes[0].open(t)
 	eventually(t, "the messages to arrive", func() bool {
-		// A question has all sent that has gathered behind what nobody answers.
+		// A request flushes the batches queued behind the unanswered ones.
 		ctx, stop := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer stop()
 		_, _ = prober.Change(ctx, mq.QueueDeclare{Name: "to", Passive: true})
@@ -178,11 +178,11 @@ func TestRefusedMoveKeepsMessages(t *testing.T) {
 	}
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "from", NoAck: true}, in)
-	eventually(t, "what stayed", func() bool { return len(in.all()) == 7 })
+	eventually(t, "the remaining messages", func() bool { return len(in.all()) == 7 })
 	wantRange(t, "stayed", numbers(t, in.all()), 3, 9)
 	for _, d := range in.all() {
 		if d.Redelivered {
-			t.Error("nobody has had it, and it is redelivered")
+			t.Error("a message that was never delivered is flagged as redelivered")
 		}
 	}
 }
@@ -204,7 +204,7 @@ func TestCopyDeleteAndMoveToExchange(t *testing.T) {
 			wantMoved(t, other.runMove(t, "from", move.Order{Delete: true, Seqs: []mq.Seq{2, 1, 2}}), move.Done, 2, 0)
 			p := other.runMove(t, "from", move.Order{To: browse.Destination{Exchange: "amq.direct", Key: "k"}, Seqs: []mq.Seq{1, 3, 4}})
 			if wantMoved(t, p, move.Done, 2, 0); p.Taken != 1 {
-				t.Errorf("%d were not there any more, want 1", p.Taken)
+				t.Errorf("Taken = %d, want 1", p.Taken)
 			}
 			if a, b, from := s.ready(t, "a"), s.ready(t, "b"), s.ready(t, "from"); a != 35 || b != 2 || from != 26 {
 				t.Errorf("%d in a, %d in b, %d are left", a, b, from)
@@ -243,7 +243,7 @@ func TestMoveRateLimitAndCancel(t *testing.T) {
 		t.Errorf("50 messages in %v, at 100 a second", took)
 	}
 	if !m.Cancel(number) || m.Cancel(number+1) {
-		t.Error("it cannot be cancelled, or another one can")
+		t.Error("Cancel must succeed for this move and fail for an unknown one")
 	}
 	p := h.nodes[0].awaitMove(t, number)
 	if to, from := s.ready(t, "to"), s.ready(t, "from"); p.State != move.Cancelled || to+from != 1000 || uint64(to) != p.Moved || from == 0 {
@@ -254,12 +254,12 @@ func TestMoveRateLimitAndCancel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a move to wait like publishers", func() bool { return m.All()[0].Waits == "low on disk" })
+	eventually(t, "the move to block on the alarm", func() bool { return m.All()[0].Waits == "low on disk" })
 	if to := s.ready(t, "to"); uint64(to) != p.Moved {
 		t.Errorf("%d have moved meanwhile", uint64(to)-p.Moved)
 	}
 	h.nodes[0].SetAlarm("")
-	eventually(t, "it to go on", func() bool { return m.All()[0].Moved > 0 })
+	eventually(t, "the move to resume", func() bool { return m.All()[0].Moved > 0 })
 	for range 3 {
 		if _, err := m.Begin(&order); err != nil {
 			t.Fatal(err)
@@ -282,13 +282,12 @@ func TestMoveRequiresFeatureLevel(t *testing.T) {
 	s.mustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true})
 	s.publishBacklog(t, "from", 2)
 	if p := h.nodes[0].runMove(t, "from", move.Order{To: browse.Destination{Queue: "to"}}); p.State != move.Failed || !strings.Contains(p.Reason, "all nodes") {
-		t.Errorf("beside a node that cannot read what moves write: %+v", p)
+		t.Errorf("move with an older node = %+v, want a failure", p)
 	}
 	wantMoved(t, h.nodes[0].runMove(t, "from", move.Order{Copy: true, To: browse.Destination{Queue: "to"}}), move.Done, 2, 0)
 }
 
-// What is copied can go at any moment. Its queue's dead letters, which go the same way, do not
-// wait for it.
+// A message may be removed while it is copied. That must not block the queue's other handovers.
 func TestCopyOfPurgedMessagesFinishes(t *testing.T) {
 	h := newPagingCluster(t, 2, 1, tinyMemory)
 	s := h.nodes[0].open(t)
@@ -310,8 +309,7 @@ func TestCopyOfPurgedMessagesFinishes(t *testing.T) {
 	}
 }
 
-// Names that no message can have are refused before they come into a log, which all replicas
-// would have to read.
+// Overlong names are rejected before they reach the log, which all replicas would have to read.
 func TestMoveRejectsOverlongDestination(t *testing.T) {
 	h := newCluster(t, 2, 1).withNewestLevel(t)
 	s := h.nodes[0].open(t)
@@ -330,7 +328,7 @@ func TestMoveRejectsOverlongDestination(t *testing.T) {
 	}
 }
 
-// A copy that may have arrived at a node that has ended is over when all others refuse it.
+// A copy that may have reached a crashed node finishes when all other destinations refuse it.
 func TestRefusedCopyFinishes(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
@@ -359,7 +357,7 @@ func TestRefusedCopyFinishes(t *testing.T) {
 	})
 }
 
-// The message is in one of its two queues, so it waits for room in the other.
+// One of its two destinations has the message, so it waits for capacity in the other.
 func TestMoveOfBlockedMessageFinishes(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)
@@ -449,7 +447,7 @@ func TestRetryMovesOnlyScannedDeadLetters(t *testing.T) {
 	wantMoved(t, h.nodes[1].runMove(t, "dead", retry), move.Done, 2, 0)
 
 	arrived -= 2
-	s.settle(t, mq.Discard, s.mustGet(t, "q")) // the first dies again
+	s.settle(t, mq.Discard, s.mustGet(t, "q")) // the first is dead-lettered again
 	await()
 	wantMoved(t, h.nodes[1].runMove(t, "dead", retry), move.Done, 0, 0)
 	if left, _ := s.drain(t, "dead"); !slices.Equal(left, []string{"forged", "expired", "later", "first"}) {

@@ -9,8 +9,7 @@ import (
 	"warren/mq"
 )
 
-// endRun has the cluster declare a node's run over, and gives it a new one
-// after a while, as the node does for itself.
+// endIncarnation ends a node's incarnation and starts a new one after a delay, as the node itself would.
 func (h *testCluster) endIncarnation(t *testing.T, n *testNode, after time.Duration) {
 	t.Helper()
 	_, incarnation := n.Broker.peers.Incarnation()
@@ -24,8 +23,7 @@ func (h *testCluster) endIncarnation(t *testing.T, n *testNode, after time.Durat
 	})
 }
 
-// What a client asks while its node is without a session is answered in the
-// next one.
+// A request made while its node has no incarnation is served in the next one.
 func TestRequestsSurviveIncarnationChange(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -60,8 +58,8 @@ func TestRequestsSurviveIncarnationChange(t *testing.T) {
 	}
 }
 
-// simulateRestart has a node's connection to a leader end, and come back while the node has no session
-// yet, as after a start. Then it gets one.
+// simulateRestart disconnects a node from a leader and reconnects it without an incarnation, as after a
+// start. It then begins a new incarnation.
 func (h *testCluster) simulateRestart(t *testing.T, n, leader *testNode) {
 	t.Helper()
 	h.disconnect(leader, n)
@@ -75,7 +73,7 @@ func (h *testCluster) simulateRestart(t *testing.T, n, leader *testNode) {
 	leader.drainInbox()
 }
 
-// What was rejected is on its way to a queue in the memory of a node that hangs.
+// The rejected message is in transit to a transient queue on a paused node.
 func TestWithdrawnMessageNotRequeuedOnNodeStart(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	h.awaitLeaders(t)
@@ -89,11 +87,11 @@ func TestWithdrawnMessageNotRequeuedOnNodeStart(t *testing.T) {
 	s.settle(t, mq.Discard, d)
 	h.simulateRestart(t, h.nodes[1], h.nodes[0])
 	if d, ok, err := s.Get(t.Context(), "q", false); ok || err != nil {
-		t.Errorf("it came back as %+v, %v", d, err)
+		t.Errorf("Get = %+v, %v; want no message", d, err)
 	}
 }
 
-// A node can lead as soon as it has started, and gets its session a little later.
+// A node can lead as soon as it has started, before it has an incarnation.
 func TestDeadLetterOrderWithoutIncarnation(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 2)
@@ -120,8 +118,7 @@ func TestDeadLetterOrderWithoutIncarnation(t *testing.T) {
 	})
 }
 
-// Whatever it got would be given to others when its next session opens, and its clients would
-// not know.
+// Such deliveries would be requeued when its next incarnation begins, without its clients knowing.
 func TestNoDeliveryToEndedIncarnation(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 1)
@@ -137,12 +134,12 @@ func TestNoDeliveryToEndedIncarnation(t *testing.T) {
 		if got := in.all(); len(got) > 0 {
 			t.Errorf("got %q", got[0].Content.Body())
 		}
-		eventually(t, "the message in the next session", func() bool { return len(in.all()) == 1 && !in.all()[0].Redelivered })
+		eventually(t, "the delivery in the next incarnation", func() bool { return len(in.all()) == 1 && !in.all()[0].Redelivered })
 	})
 }
 
-// partitionAndHeal has two of five nodes cut off from the others until their sessions have ended, while one
-// leads a queue and the other one consumes from it, and then back. copies is a consumer elsewhere.
+// partitionAndHeal isolates two of five nodes until their incarnations have ended, and then reconnects them.
+// One leads a queue and the other consumes from it. copies is a consumer on the majority side.
 func partitionAndHeal(t *testing.T, q mq.QueueDeclare, afterHeal func(h *testCluster, catchUp func())) (h *testCluster, copies *inbox) {
 	h = newCluster(t, 5, 1)
 	a, d, e := h.nodes[0], h.nodes[3], h.nodes[4]
@@ -192,12 +189,12 @@ func partitionAndHeal(t *testing.T, q mq.QueueDeclare, afterHeal func(h *testClu
 	return h, copies
 }
 
-// The rest of the cluster has ended the sessions of both, and they have never lost each other.
+// The majority has ended the incarnations of both nodes, which stayed connected to each other.
 func TestMinorityKeepsUnackedAfterHeal(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		_, copies := partitionAndHeal(t, durable, func(_ *testCluster, catchUp func()) { catchUp() })
 		if got := copies.all(); len(got) > 0 {
-			t.Errorf("%q was handed out once more, though its consumer and its leader have never lost each other", got[0].Content.Body())
+			t.Errorf("%q was redelivered, although its consumer stayed connected to its leader", got[0].Content.Body())
 		}
 	})
 }
@@ -206,7 +203,7 @@ func TestAutoDeleteQueueKeptForMinorityConsumer(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h, _ := partitionAndHeal(t, mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}, func(_ *testCluster, catchUp func()) { catchUp() })
 		if h.nodes[0].View().Queue("/", "q") == nil {
-			t.Error("the queue was deleted with its message, under a consumer that has never lost its leader")
+			t.Error("the queue was deleted, although its consumer stayed connected to its leader")
 		}
 	})
 }
@@ -228,7 +225,7 @@ func TestNewLeaderWaitsForNextIncarnation(t *testing.T) {
 	})
 }
 
-// A node sends its acks under the session in which it has begun to.
+// A node's batches keep the incarnation under which its outbox began.
 func TestAckLostWithNodeIsRedelivered(t *testing.T) {
 	for _, incarnations := range []int{1, 2} {
 		t.Run(string(rune('0'+incarnations)), func(t *testing.T) {
@@ -261,7 +258,7 @@ func TestAckLostWithNodeIsRedelivered(t *testing.T) {
 				l.mu.Unlock()
 				<-time.After(time.Minute)
 				if _, ok, err := next.open(t).Get(t.Context(), "q", true); !ok || err != nil {
-					t.Errorf("nobody gets the message a minute later: %v, %v, in the state: %d, %+v", ok, err, next.state(t, 1).Queue(next.View().Queue("/", "q").ID).Count(), next.Shard(1).Stat(next.View().Queue("/", "q").ID))
+					t.Errorf("no redelivery within a minute: %v, %v; count %d, stat %+v", ok, err, next.state(t, 1).Queue(next.View().Queue("/", "q").ID).Count(), next.Shard(1).Stat(next.View().Queue("/", "q").ID))
 				}
 			})
 		})

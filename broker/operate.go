@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-// groups are those whose replicas are compared, with their members.
+// groups returns the groups whose replicas are compared, with their members.
 func (b *Broker) groups() []consistency.Group {
 	v := b.View()
 	all := []consistency.Group{{ID: mq.MetadataGroup}}
@@ -22,7 +22,7 @@ func (b *Broker) groups() []consistency.Group {
 	return all
 }
 
-// replica is this node's of a group, nil if it has none.
+// replica returns this node's replica of a group, or nil.
 func (b *Broker) replica(g mq.GroupID) consistency.Replica {
 	if g == mq.MetadataGroup {
 		return b.meta
@@ -33,38 +33,37 @@ func (b *Broker) replica(g mq.GroupID) consistency.Replica {
 	return nil
 }
 
-// Compare compares what this node's replicas have come to with what others'
-// have. Call it every second or so; it takes a few seconds at most.
+// Compare compares the state of this node's replicas with those of other nodes. Call it about once a second;
+// it takes at most a few seconds.
 func (b *Broker) Compare(ctx context.Context) {
 	b.meta.HashDigests()
 	b.checker.Compare(ctx)
 }
 
-// Compared is the newest log index at which this node's replica of a group was
-// compared with another one; 0 if none was.
+// Compared returns the newest log index at which this node's replica of a group was compared with another, or
+// 0.
 func (b *Broker) Compared(g mq.GroupID) (index uint64) { return b.checker.Compared(g) }
 
-// Mismatches is how often this node found that a replica here and another one
-// differ.
+// Mismatches returns how often a local replica was found to differ from another.
 func (b *Broker) Mismatches() uint64 { return b.checker.Mismatches() }
 
-// NodeStats are the figures of this node's part of the broker.
+// NodeStats holds the statistics of one node's broker.
 type NodeStats struct {
 	Sessions, Consumers uint64
-	Led                 uint64 // queues that this node dispatches
+	Led                 uint64 // queues that this node leads
 	Held                shard.Depth
-	Bytes               uint64 // of the bodies of these messages
-	UnackedBytes        uint64 // of these bytes
-	// Persistent is how many of these messages outlive the node, and PersistentBytes are theirs.
+	Bytes               uint64 // body size of the messages in Held
+	UnackedBytes        uint64 // unacknowledged part of Bytes
+	// Persistent and PersistentBytes are the parts of Held and Bytes that are in replicated groups.
 	Persistent, PersistentBytes uint64
 	Shards                      shard.Stats
-	RepliesDropped              uint64 // direct replies that nobody took
+	RepliesDropped              uint64 // direct replies that were not delivered
 	// Declared counts the declarations of queues by clients of this node. Created and Deleted
 	// count for the whole cluster, while this node leads the metadata.
 	Declared, Created, Deleted uint64
 }
 
-// Stats sums up this node.
+// Stats returns this node's statistics.
 func (b *Broker) Stats() (n NodeStats) {
 	clients := b.Home.Stats()
 	n.Sessions, n.Consumers, n.RepliesDropped = clients.Sessions, clients.Consumers, clients.RepliesDropped
@@ -85,7 +84,7 @@ func (b *Broker) Stats() (n NodeStats) {
 	return n
 }
 
-// TransientBytes is the size of the messages in queues that only this node's memory has.
+// TransientBytes returns the size of the messages in this node's in-memory queues.
 func (b *Broker) TransientBytes() int64 {
 	if s := b.Shard(mq.LocalGroup(b.peers.IncarnationID())); s != nil {
 		return s.ContentBytes()
@@ -93,8 +92,7 @@ func (b *Broker) TransientBytes() int64 {
 	return 0
 }
 
-// VHostDepths is what is in the queues that this node dispatches, for each vhost that has any
-// messages there.
+// VHostDepths returns the depth of the queues that this node leads, for each vhost with messages.
 func (b *Broker) VHostDepths() map[string]shard.Depth {
 	all := map[string]shard.Depth{}
 	for _, s := range b.allShards() {
@@ -107,8 +105,8 @@ func (b *Broker) VHostDepths() map[string]shard.Depth {
 	return all
 }
 
-// EachChangedQueue tells of the queues led here that something happened to since it last
-// did, and looks at some of them at a time.
+// EachChangedQueue calls visit for the queues led here that have changed since the last call. It reads
+// batchSize queues at a time.
 func (b *Broker) EachChangedQueue(batchSize int, visit func(*shard.QueueStats)) {
 	for _, s := range b.allShards() {
 		for more := true; more; {
@@ -121,8 +119,8 @@ func (b *Broker) EachChangedQueue(batchSize int, visit func(*shard.QueueStats)) 
 	}
 }
 
-// EachBusyQueue tells of the queues led here that hold messages or have been used, and
-// looks at some of them at a time.
+// EachBusyQueue calls visit for the queues led here that hold messages or have been used. It reads batchSize
+// queues at a time.
 func (b *Broker) EachBusyQueue(batchSize int, visit func(*shard.QueueStats)) {
 	for _, s := range b.allShards() {
 		for ids := range slices.Chunk(s.Busy(), batchSize) {
@@ -134,7 +132,7 @@ func (b *Broker) EachBusyQueue(batchSize int, visit func(*shard.QueueStats)) {
 	}
 }
 
-// QueueStats are the figures of those of some queues that this node leads.
+// QueueStats returns the statistics of those of ids that this node leads.
 func (b *Broker) QueueStats(ids []mq.QueueID) map[mq.QueueID]shard.QueueStats {
 	v, byGroup := b.View(), map[mq.GroupID][]mq.QueueID{}
 	for _, id := range ids {

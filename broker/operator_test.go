@@ -32,12 +32,12 @@ func TestTopicPermissions(t *testing.T) {
 		t.Error(err)
 	}
 	if err := publish("amq.direct", "w.1"); err != nil {
-		t.Errorf("to no topic exchange: %v", err)
+		t.Errorf("to a direct exchange: %v", err)
 	}
 	const refused = " access to topic 'w.1' in exchange 'amq.topic' in vhost '/' refused for user 'b.b'"
 	wantText(t, publish("amq.topic", "w.1"), "ACCESS_REFUSED - write"+refused)
 	if publish("amq.topic", "bxb.1") == nil {
-		t.Error("a dot in a user's name stands for any character")
+		t.Error("a dot in the user name matched any character")
 	}
 	if err := do(mq.QueueBind{Queue: "q", Exchange: "amq.topic", RoutingKey: "r.1"}); err != nil {
 		t.Error(err)
@@ -51,7 +51,7 @@ func TestTopicPermissions(t *testing.T) {
 	}
 }
 
-// closeRecorder is a client that notes why its connection was closed.
+// closeRecorder records why a connection was closed.
 type closeRecorder struct {
 	mu  sync.Mutex
 	why []string
@@ -88,7 +88,7 @@ func TestConnectionsClosedWithUserOrVHost(t *testing.T) {
 		return f
 	}
 	inVHost, both, stays, ofUser := open(0, "guest", "v"), open(1, "bob", "v"), open(2, "guest", "/"), open(2, "bob", "/")
-	h.administer(meta.PermissionClear{User: "bob", VHost: "v"}) // refuses from now on, and closes nothing
+	h.administer(meta.PermissionClear{User: "bob", VHost: "v"}) // denies later requests, but closes no connection
 	h.administer(meta.VHostDelete{Name: "v"})
 	h.administer(meta.UserDelete{Name: "bob"})
 	eventually(t, "guest in v to be closed", inVHost.is("CONNECTION_FORCED - vhost 'v' is down"))
@@ -121,7 +121,7 @@ func TestAdministerValidation(t *testing.T) {
 	}
 	changed, err := h.nodes[0].Operator().Administer(t.Context(), meta.UserDelete{Name: "eve"})
 	if changed || err != nil {
-		t.Errorf("deleting nobody: %v, %v", changed, err)
+		t.Errorf("deleting a missing user: %v, %v", changed, err)
 	}
 }
 

@@ -14,8 +14,8 @@ import (
 
 const tinyMemory = 64 << 10
 
-// publishBacklog publishes count messages of some 200 bytes to a queue, and waits
-// until they are confirmed. The body begins with the message's number.
+// publishBacklog publishes count messages of about 200 bytes and waits for their confirms. Each body starts
+// with the message's number.
 func (s *client) publishBacklog(t *testing.T, queue string, count int) {
 	t.Helper()
 	acks := newConfirms()
@@ -30,7 +30,7 @@ func (s *client) publishBacklog(t *testing.T, queue string, count int) {
 	eventually(t, "confirms", func() bool { return acks.count() == count })
 }
 
-// numbers are those of deliveries.
+// numbers returns the number at the start of each body.
 func numbers(t *testing.T, ds []mq.Delivery) (out []int) {
 	t.Helper()
 	for i := range ds {
@@ -51,7 +51,7 @@ func wantRange(t *testing.T, what string, got []int, first, last int) {
 	}
 	for i, n := range got {
 		if n != first+i {
-			t.Fatalf("%s: message %d at place %d, want %d", what, n, i, first+i)
+			t.Fatalf("%s: message %d at position %d, want %d", what, n, i, first+i)
 		}
 	}
 }
@@ -93,7 +93,7 @@ func TestADeepQueueDeliversInOrderFromDisk(t *testing.T) {
 	s.publishBacklog(t, "q", count)
 	h.awaitPageOut(t, 1)
 
-	// Some are taken and go back, the leader changes, and all come in order.
+	// Requeue some messages and change the leader. All must arrive in order.
 	in := newInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 300}, in)
 	eventually(t, "deliveries", func() bool { return len(in.all()) == 300 })
@@ -108,7 +108,7 @@ func TestADeepQueueDeliversInOrderFromDisk(t *testing.T) {
 	wantRange(t, "again", numbers(t, all), 0, count-1)
 	for i := range all {
 		if i < 300 && !all[i].Redelivered {
-			t.Fatalf("message %d was handed out before", i)
+			t.Fatalf("message %d is not flagged as redelivered", i)
 		}
 	}
 	eventually(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
@@ -165,7 +165,7 @@ func TestLengthLimitsWithPagedMessages(t *testing.T) {
 		h.awaitPageOut(t, 1)
 		h.setLeader(1, h.nodes[2])
 		s.publishBacklog(t, "q", 10)
-		eventually(t, "the limit to be kept", func() bool { n := s.ready(t, "q"); return n >= 97 && n <= 101 })
+		eventually(t, "the limit to be enforced", func() bool { n := s.ready(t, "q"); return n >= 97 && n <= 101 })
 	}
 }
 
@@ -177,7 +177,7 @@ func TestByteLimitAfterEarlyConsumer(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.publishBacklog(t, "q", 100)
-	eventually(t, "the limit to be kept", func() bool { return s.ready(t, "q") == 4 })
+	eventually(t, "the limit to be enforced", func() bool { return s.ready(t, "q") == 4 })
 }
 
 func TestPagedMessagesExpireAndDeadLetter(t *testing.T) {
@@ -211,7 +211,7 @@ func TestDelayedAndHistoryMessagesReadFromDisk(t *testing.T) {
 	h.setLeader(1, h.nodes[2])
 	h.setLeader(2, h.nodes[0])
 	h.awaitLeaders(t)
-	eventually(t, "what is due", func() bool { return s.ready(t, "q") == 1 })
+	eventually(t, "the due message", func() bool { return s.ready(t, "q") == 1 })
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "soon" {
 		t.Errorf("got %q", d.Content.Body())
 	}
@@ -242,7 +242,7 @@ func TestCorruptBodyNeverDelivered(t *testing.T) {
 	eventually(t, "the damage to be noticed", func() bool { return leader.Shard(1).Damaged() != nil })
 	before := in.all() // more may come yet
 	wantRange(t, "delivered before", numbers(t, before), 0, len(before)-1)
-	h.setLeader(1, h.nodes[1]) // what the node does about it
-	eventually(t, "the rest from a sound replica", func() bool { return len(in.all()) == count })
+	h.setLeader(1, h.nodes[1]) // as a node with a damaged replica does
+	eventually(t, "the rest from a healthy replica", func() bool { return len(in.all()) == count })
 	wantRange(t, "delivered", numbers(t, in.all()), 0, count-1)
 }

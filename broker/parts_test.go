@@ -12,7 +12,7 @@ import (
 	"warren/mq"
 )
 
-// newPartsCluster is a cluster whose nodes all know that they know of parts.
+// newPartsCluster returns a cluster at a feature level that sends large messages in parts.
 func newPartsCluster(t *testing.T, n, groups int) *testCluster {
 	t.Helper()
 	h := newCluster(t, n, groups)
@@ -24,8 +24,8 @@ func newPartsCluster(t *testing.T, n, groups int) *testCluster {
 	return h
 }
 
-// refuseAfter lets a group commit so many entries; the next one is refused again and
-// again, which stopped hears of, until goOn is called.
+// refuseAfter lets a group commit the given number of entries, and fails all later proposals until unblock is
+// called. stopped is closed at the first failure.
 func (h *testCluster) refuseAfter(g mq.GroupID, entries int) (stopped <-chan struct{}, goOn func()) {
 	l, stop := h.groups[g], make(chan struct{})
 	l.mu.Lock()
@@ -66,10 +66,10 @@ func TestALargeMessageIsWholeThoughTheLeaderChangesInItsMiddle(t *testing.T) {
 		eventually(t, "confirms", func() bool { return acks.count() == 2 })
 		d, next := s.mustGet(t, "q"), s.mustGet(t, "q")
 		if got := string(d.Content.Body()); got != body || acks.of(1) != mq.Confirmed {
-			t.Fatalf("after %d entries: %d bytes, answered %v", entries, len(got), acks.of(1))
+			t.Fatalf("after %d entries: %d bytes, outcome %v", entries, len(got), acks.of(1))
 		}
 		if string(next.Content.Body()) != "next" {
-			t.Fatal("another one came next")
+			t.Fatal("the wrong message followed the large one")
 		}
 		s.settle(t, mq.Ack, d, next)
 		h.awaitEmpty(t, "q")
@@ -89,7 +89,7 @@ func TestALargeMessageKeepsItsPlaceOnItsChannel(t *testing.T) {
 			for i, want := range bodies {
 				d := s.mustGet(t, "q")
 				if string(d.Content.Body()) != want {
-					t.Fatalf("durable=%v: message %d is another one", durable, i)
+					t.Fatalf("durable=%v: message %d differs", durable, i)
 				}
 				s.settle(t, mq.Ack, d)
 			}
@@ -111,10 +111,10 @@ func TestFullQueueRefusesLargeMessage(t *testing.T) {
 		if overflow == "reject-publish-dlx" {
 			eventually(t, "the dead letters", func() bool { return s.ready(t, "dead") == 2 })
 			if d := s.mustGet(t, "dead"); string(d.Content.Body()) != big {
-				t.Error("the dead letter is another message")
+				t.Error("the dead letter has the wrong body")
 			}
 		}
-		h.nodes[0].state(t, 1).EachStaged(func(uint32, mq.IncarnationID) { t.Error("something of it stays in the state") })
+		h.nodes[0].state(t, 1).EachStaged(func(uint32, mq.IncarnationID) { t.Error("staged parts remain in the state") })
 	}
 }
 
@@ -126,10 +126,10 @@ func TestALargeMessageDiesInParts(t *testing.T) {
 	s.publishTo(t, "", "q", body, -1)
 	s.publishTo(t, "", "q", "next", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"), s.mustGet(t, "q"))
-	eventually(t, "the letters", func() bool { return s.ready(t, "dead") == 2 })
+	eventually(t, "the dead letters", func() bool { return s.ready(t, "dead") == 2 })
 	d := s.mustGet(t, "dead")
 	if string(d.Content.Body()) != body {
-		t.Errorf("a letter of %d bytes came first", len(d.Content.Body()))
+		t.Errorf("the first dead letter has %d bytes", len(d.Content.Body()))
 	}
 	wantDeath(t, d, "q", address.Rejected, 1)
 }
@@ -181,7 +181,7 @@ func TestStagedPartsDroppedAfterNodeCrash(t *testing.T) {
 		n.state(t, 1).EachStaged(func(uint32, mq.IncarnationID) { count++ })
 		return count
 	}
-	h.nodes[0].Sweep() // it may come back
+	h.nodes[0].Sweep() // the node may still return
 	h.commitSome(t)
 	if n := staged(h.nodes[1]); n != 1 {
 		t.Fatalf("%d messages are in parts", n)
@@ -191,11 +191,11 @@ func TestStagedPartsDroppedAfterNodeCrash(t *testing.T) {
 	}
 	h.nodes[0].Sweep()
 	for _, n := range h.nodes[:2] {
-		eventually(t, "the rest to go", func() bool { return staged(n) == 0 })
+		eventually(t, "the parts to be dropped", func() bool { return staged(n) == 0 })
 	}
 }
 
-// A node that was cut off for long has a new run when it is back, and its clients still publish.
+// A node that was unreachable for long gets a new incarnation, and its clients keep publishing.
 func TestALargeMessageIsWholeThoughItsNodeHasANewRunInItsMiddle(t *testing.T) {
 	runSimulated(t, func(t *testing.T) { // in real time, the view lease can end during the pause
 		h := newPartsCluster(t, 3, 1)
@@ -206,15 +206,15 @@ func TestALargeMessageIsWholeThoughItsNodeHasANewRunInItsMiddle(t *testing.T) {
 		eventually(t, "a confirm", func() bool { return acks.count() == 1 })
 		_, before := home.Broker.peers.Incarnation()
 		h.endIncarnation(t, home, 0)
-		eventually(t, "a new run", func() bool { _, now := home.Broker.peers.Incarnation(); return now != before })
+		eventually(t, "a new incarnation", func() bool { _, now := home.Broker.peers.Incarnation(); return now != before })
 		for i, sweep := range []func(){
 			func() { h.nodes[0].Sweep() },
-			func() { // of a leader that has not heard of the message yet
+			func() { // on a leader that has not seen the message yet
 				h.setLeader(1, h.nodes[1])
 				h.nodes[1].Sweep()
 			},
 		} {
-			resume, tag := home.pause(), uint64(i+2) // answers to the first parts are on their way
+			resume, tag := home.pause(), uint64(i+2) // the results of the first parts are held
 			published := make(chan struct{})
 			go func() {
 				defer close(published)
@@ -229,13 +229,13 @@ func TestALargeMessageIsWholeThoughItsNodeHasANewRunInItsMiddle(t *testing.T) {
 			<-published
 			eventually(t, "a confirm", func() bool { return acks.of(tag) != mq.Pending })
 			if got := acks.of(tag); got != mq.Confirmed {
-				t.Errorf("message %d is answered %v", tag, got)
+				t.Errorf("message %d has outcome %v", tag, got)
 			}
 		}
 	})
 }
 
-// commitSome has group 1 commit something.
+// commitSome commits an entry in group 1.
 func (h *testCluster) commitSome(t *testing.T) {
 	t.Helper()
 	h.nodes[1].open(t).publishTo(t, "", "q", "m", -1)

@@ -41,9 +41,9 @@ func TestPolicyAppliesToExistingMessages(t *testing.T) {
 			}
 			h.setLeader(1, h.nodes[2]) // has touched neither queue
 			h.administer(c.definition)
-			eventually(t, "the rest to go", func() bool { return s.ready(t, "q") == uint32(len(c.want)) })
+			eventually(t, "the excess to be dropped", func() bool { return s.ready(t, "q") == uint32(len(c.want)) })
 			if n := s.ready(t, "other"); n != 10 {
-				t.Errorf("%d left in a queue that the policy is not about", n)
+				t.Errorf("%d left in a queue that the policy does not match", n)
 			}
 			if d := s.mustGet(t, "q"); string(d.Content.Body()) != c.want[:1] {
 				t.Errorf("the head is %q, want %q", d.Content.Body(), c.want[:1])
@@ -72,11 +72,11 @@ func TestByteLimitCountsExistingMessages(t *testing.T) {
 	h.administer(policyOf("q", "max-length-bytes", int64(100)))
 	put(3)
 	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
-	put(4) // nobody counts these
+	put(4) // sizes are not tracked for these
 	h.administer(policyOf("q", "max-length-bytes", int64(60)))
-	eventually(t, "half of them to go", func() bool { return s.ready(t, "q") == 6 })
+	eventually(t, "half of the messages to be dropped", func() bool { return s.ready(t, "q") == 6 })
 	put(2)
-	eventually(t, "two more to go", func() bool { return s.ready(t, "q") == 6 })
+	eventually(t, "two more to be dropped", func() bool { return s.ready(t, "q") == 6 })
 }
 
 func TestOperatorPolicyCapsArguments(t *testing.T) {
@@ -89,8 +89,8 @@ func TestOperatorPolicyCapsArguments(t *testing.T) {
 	for i := range 6 {
 		s.publishTo(t, "", "q", strconv.Itoa(i), -1)
 	}
-	eventually(t, "the rest to go", func() bool { return s.ready(t, "q") == 2 })
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-length", int32(8))}) // what was declared counts
+	eventually(t, "the excess to be dropped", func() bool { return s.ready(t, "q") == 2 })
+	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-length", int32(8))}) // equivalence is checked against the declared arguments
 }
 
 func TestPolicyDeadLetterAndAlternateExchange(t *testing.T) {
@@ -140,20 +140,20 @@ func TestPolicyExpiresOnlyUnusedQueues(t *testing.T) {
 	}
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q2", Prefetch: 1}, newInbox())
 	h.administer(policyOf("^q3", "expires", int64(60000)))
-	h.administer(policyOf("^q", "expires", int64(20))) // in place of the other
+	h.administer(policyOf("^q", "expires", int64(20))) // replaces the first
 	gone := func(q string) bool { return h.nodes[1].View().Queue("/", q) == nil }
-	eventually(t, "the unused queues to go", func() bool { return gone("q1") && gone("q3") })
+	eventually(t, "the unused queues to expire", func() bool { return gone("q1") && gone("q3") })
 	if gone("q2") || gone("kept") {
-		t.Error("a queue went that is in use, or that the policy is not about")
+		t.Error("a queue expired that is in use or does not match the policy")
 	}
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q1", Durable: true, Args: args("x-expires", int32(60000))}) // the lower number counts
-	eventually(t, "the queue that was declared under the policy to go", func() bool { return gone("q1") })
+	s.mustDeclare(t, mq.QueueDeclare{Name: "q1", Durable: true, Args: args("x-expires", int32(60000))}) // the lower value applies
+	eventually(t, "the queue declared under the policy to expire", func() bool { return gone("q1") })
 	h.administer(policyOf("^q", "expires", int64(60000)))
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q1", Durable: true})
 	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
 	q := h.nodes[0].View().Queue("/", "q1")
 	if st := h.nodes[0].Shard(1).Status(q.ID); !st.Known || st.ExpiresAtMs != 0 {
-		t.Errorf("without the policy the queue is still to expire: %+v", st)
+		t.Errorf("the queue still has an expiry without the policy: %+v", st)
 	}
 }
 
@@ -165,13 +165,13 @@ func TestPolicyRejectPublish(t *testing.T) {
 	c := newConfirms()
 	for i := range 4 {
 		s.mustPublish(t, "q", strconv.Itoa(i), c, uint64(i+1))
-		eventually(t, "an answer", func() bool { return c.count() == i+1 })
+		eventually(t, "an outcome", func() bool { return c.count() == i+1 })
 	}
 	if c.of(2) != mq.Confirmed || c.of(3) != mq.Refused || c.of(4) != mq.Refused {
-		t.Errorf("answers are %v %v %v %v", c.of(1), c.of(2), c.of(3), c.of(4))
+		t.Errorf("outcomes are %v %v %v %v", c.of(1), c.of(2), c.of(3), c.of(4))
 	}
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "0" {
-		t.Errorf("the head is %q: the policy is not to drop it", d.Content.Body())
+		t.Errorf("head = %q, want 0", d.Content.Body())
 	}
 }
 
@@ -189,12 +189,12 @@ func TestPolicyDeliveryLimitSetAndCleared(t *testing.T) {
 	reject()
 	again()
 	h.administer(policyOf("q", "delivery-limit", int64(1)))
-	reject() // once, as far as anybody has counted, and once more
-	eventually(t, "the message to go", func() bool { return s.ready(t, "q") == 0 })
+	reject() // the second counted failure
+	eventually(t, "the message to be dropped", func() bool { return s.ready(t, "q") == 0 })
 }
 
-// A return that was proposed under a policy and is applied when that is gone
-// must not lose the message to a limit of -1.
+// A return that is proposed under a policy and applied after its removal must not be dropped by a limit of
+// -1.
 func TestPendingReturnSurvivesPolicyClear(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
@@ -213,8 +213,7 @@ func TestPendingReturnSurvivesPolicyClear(t *testing.T) {
 	}
 }
 
-// A node that takes over the metadata by a snapshot hears of no entry, and may
-// lead queues meanwhile.
+// A node that restores the metadata from a snapshot sees no entries, and may lead queues meanwhile.
 func TestPolicyFromSnapshotApplies(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
@@ -233,7 +232,7 @@ func TestPolicyFromSnapshotApplies(t *testing.T) {
 	if err := h.nodes[0].Metadata().Restore(strings.NewReader(string(state.AppendTo(nil)))); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the rest to go", func() bool { return h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID).Ready == 2 })
+	eventually(t, "the excess to be dropped", func() bool { return h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID).Ready == 2 })
 }
 
 func TestPolicyValidationMessages(t *testing.T) {
@@ -277,7 +276,7 @@ func TestPolicyValidationMessages(t *testing.T) {
 		wantText(t, err, "PRECONDITION_FAILED - Validation failed\n\n"+c.want+"\n")
 	}
 	if _, err := h.nodes[0].Operator().Administer(t.Context(), meta.IncarnationEnd{}); err == nil {
-		t.Error("an operator may end a node's session")
+		t.Error("Administer accepted IncarnationEnd")
 	}
 	p := policyOf("q", "max-length", int64(1))
 	p.VHost = "nope"
@@ -292,7 +291,7 @@ func (s *client) mustDo(t *testing.T, op mq.Op) {
 	}
 }
 
-// A policy names a dead-letter exchange that is not there, and is corrected.
+// A policy names a missing dead-letter exchange, and is then corrected.
 func TestUnroutableDeadLettersFollowCorrectedPolicy(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 1, 1)

@@ -28,7 +28,7 @@ func TestResizeLiveConsumer(t *testing.T) {
 	got(5)
 	s.Resize(t.Context(), id, 2, 0)
 	s.settle(t, mq.Ack, in.all()[:3]...)
-	if _, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q")); err != nil { // the acks are there
+	if _, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q")); err != nil { // waits for the acks
 		t.Fatal(err)
 	}
 	if n := len(in.all()); n != 5 {
@@ -36,7 +36,7 @@ func TestResizeLiveConsumer(t *testing.T) {
 	}
 	s.settle(t, mq.Ack, in.all()[3])
 	eventually(t, "one more", func() bool { return len(in.all()) == 6 })
-	h.setLeader(1, h.nodes[2]) // it is told the size that holds now
+	h.setLeader(1, h.nodes[2]) // the resume carries the current prefetch
 	s.settle(t, mq.Ack, in.all()[4])
 	eventually(t, "one more", func() bool { return len(in.all()) == 7 })
 	s.Resize(t.Context(), id, 0, 0)
@@ -52,7 +52,7 @@ func TestResizeWithoutLeader(t *testing.T) {
 	h.removeLeader(1)
 	done := make(chan struct{})
 	go func() { s.Resize(t.Context(), id, 4, 0); close(done) }()
-	eventually(t, "the wish", func() bool { return h.nodes[1].consumer(t, id).Prefetch == 4 })
+	eventually(t, "the requested prefetch", func() bool { return h.nodes[1].consumer(t, id).Prefetch == 4 })
 	h.setLeader(1, h.nodes[1])
 	<-done
 	for range 6 {
@@ -78,7 +78,7 @@ func TestResizeGrantsNoLinkCredit(t *testing.T) {
 	}
 	h.nodes[0].drainInbox()
 	if got := len(in.all()); got != dispatch.LinkMessages {
-		t.Errorf("got %d, though its socket took none of %d", got, dispatch.LinkMessages)
+		t.Errorf("got %d deliveries without returning credit, want %d", got, dispatch.LinkMessages)
 	}
-	s.Resize(t.Context(), 12345, 1, 0) // nobody
+	s.Resize(t.Context(), 12345, 1, 0) // an unknown consumer is ignored
 }

@@ -27,7 +27,7 @@ func (s *client) publishPriority(t *testing.T, queue, body string, priority int,
 	eventually(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
 }
 
-// bodies are the bodies of deliveries, one letter each.
+// bodies concatenates the bodies of deliveries.
 func bodies(ds []mq.Delivery) string {
 	var b bytes.Buffer
 	for _, d := range ds {
@@ -45,7 +45,7 @@ func TestHighestPriorityIsTakenFirst(t *testing.T) {
 		{"durable", mq.QueueDeclare{Durable: true, Args: args("x-max-priority", int32(9))}, "cfeabd"},
 		{"transient", mq.QueueDeclare{Args: args("x-max-priority", int32(9))}, "cfeabd"},
 		{"fewer levels", mq.QueueDeclare{Durable: true, Args: args("x-max-priority", int32(2))}, "cefabd"},
-		{"quorum, where 4 is usual", mq.QueueDeclare{Durable: true, Args: args("x-queue-type", "quorum")}, "cfbead"},
+		{"quorum with default priority 4", mq.QueueDeclare{Durable: true, Args: args("x-queue-type", "quorum")}, "cfbead"},
 		{"no priorities", mq.QueueDeclare{Durable: true}, "abcdef"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -86,7 +86,7 @@ func TestRequeueKeepsPriorityAndPosition(t *testing.T) {
 	if bodies(first) != "312" {
 		t.Fatalf("got %s", bodies(first))
 	}
-	s.settle(t, mq.Requeue, first[1], first[2], first[0]) // neighbours: they go back together
+	s.settle(t, mq.Requeue, first[1], first[2], first[0]) // adjacent seqs are requeued together
 	eventually(t, "three more", func() bool { return len(in.all()) == 6 })
 	again := in.all()[3:]
 	if bodies(again) != "312" {
@@ -104,7 +104,7 @@ func TestRequeueKeepsPriorityAndPosition(t *testing.T) {
 	}
 }
 
-// A follower restored from a snapshot leads as well as one that applied all.
+// A follower restored from a snapshot must behave as a leader like one that applied every entry.
 func TestPrioritiesSurviveLeaderChangesAndSnapshots(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[0].open(t)
@@ -148,7 +148,7 @@ func TestPriorityQueueFlagsRedeliveredAfterFailover(t *testing.T) {
 	other.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 	eventually(t, "a delivery", func() bool { return len(in.all()) == 1 })
 	h.setLeader(1, h.nodes[2])
-	h.crash(h.nodes[1]) // its client is gone with it
+	h.crash(h.nodes[1]) // with its client
 	if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
 		t.Fatal(err)
 	}
@@ -166,10 +166,10 @@ func TestEveryPriorityExpiresAtItsHead(t *testing.T) {
 	s.publishPriority(t, "q", "c", 3, 30)
 	s.publishPriority(t, "q", "d", -1, 3600_000)
 	s.publishPriority(t, "q", "e", 1, 30)
-	h.setLeader(1, h.nodes[2]) // which has touched nothing
+	h.setLeader(1, h.nodes[2]) // it has not used the queue
 	eventually(t, "three expiries", func() bool { return s.ready(t, "q") == 2 })
 	if got := bodies([]mq.Delivery{s.mustGet(t, "q"), s.mustGet(t, "q")}); got != "ad" {
-		t.Errorf("left are %s", got)
+		t.Errorf("remaining = %s, want ad", got)
 	}
 }
 
@@ -181,8 +181,8 @@ func TestPriorityQueueDropHead(t *testing.T) {
 	s.publishPriority(t, "q", "b", 5, -1)
 	s.publishPriority(t, "q", "c", 1, -1)
 	s.publishPriority(t, "q", "d", 0, -1)
-	eventually(t, "two to go", func() bool { return h.nodes[0].Shard(1).Stats().Overflowed == 2 })
+	eventually(t, "two messages to be dropped", func() bool { return h.nodes[0].Shard(1).Stats().Overflowed == 2 })
 	if got := bodies([]mq.Delivery{s.mustGet(t, "q"), s.mustGet(t, "q")}); got != "ad" {
-		t.Errorf("left are %s", got)
+		t.Errorf("remaining = %s, want ad", got)
 	}
 }

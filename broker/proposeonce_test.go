@@ -12,8 +12,8 @@ import (
 	"warren/mq"
 )
 
-// changeWithLostResponse starts a change on the last node, and loses the response once done reports that the change
-// is committed. failOver then crashes the metadata leader, and returns the outcome of the change.
+// changeWithLostResponse starts a change on the last node, and drops the response once done reports that the
+// change is committed. failOver then crashes the metadata leader and returns the change's outcome.
 func (h *testCluster) changeWithLostResponse(t *testing.T, change func(*testNode) error, done func(*meta.View) bool) (failOver func() error) {
 	t.Helper()
 	leader, home := h.nodes[0], h.nodes[2]
@@ -127,7 +127,7 @@ func TestLostChangeRequestResent(t *testing.T) {
 		h.crash(h.nodes[0])
 		h.setLeader(mq.MetadataGroup, h.nodes[1])
 		if err := <-ended; err != nil || h.nodes[1].View().VHost("v") == nil {
-			t.Errorf("the vhost was not made: %v", err)
+			t.Errorf("the vhost was not created: %v", err)
 		}
 	})
 }
@@ -146,7 +146,7 @@ func TestChangeNotResentAfterSnapshot(t *testing.T) {
 		advanceTime(time.Second)
 		wantCode(t, <-ended, mq.InternalError, "the metadata leader did not respond, and it is unknown whether the change was made")
 		if h.nodes[1].View().VHost("v") == nil {
-			t.Error("the vhost that was made later is deleted")
+			t.Error("the recreated vhost was deleted")
 		}
 	})
 }

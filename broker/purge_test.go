@@ -7,8 +7,7 @@ import (
 	"warren/mq"
 )
 
-// A client that is given a message before the purge keeps it, and can requeue it. After the purge it
-// is given none.
+// A message delivered before the purge is kept and can be requeued. None is delivered after the purge.
 func TestMessageNotBothDeliveredAndPurged(t *testing.T) {
 	for name, take := range map[string]func(t *testing.T, s *client, in *inbox){
 		"consume": func(t *testing.T, s *client, in *inbox) { s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in) },

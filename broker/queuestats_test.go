@@ -8,8 +8,8 @@ import (
 	"warren/mq"
 )
 
-// checkLoad fails a test at whose end a leader's sums are not what its queues hold: they are
-// kept up to date by what has changed, and every test here is a way to change a queue.
+// checkLoad verifies at the end of a test that each leader's sums match its queues. The sums are updated
+// incrementally, so every test exercises them.
 func (h *testCluster) checkLoad(t *testing.T) {
 	t.Helper()
 	for _, n := range h.nodes {
@@ -38,7 +38,7 @@ func (h *testCluster) checkLoad(t *testing.T) {
 	}
 }
 
-// A leader tells of each queue that something happened to, once, and of no other.
+// ChangedQueues returns each changed queue once, and no others.
 func TestChangedQueues(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
@@ -70,12 +70,11 @@ func TestChangedQueues(t *testing.T) {
 		t.Fatalf("got %+v, want %+v", last.Messages, want)
 	}
 	if again := leader.ChangedQueues(100); len(again) != 0 {
-		t.Fatalf("told again: %+v", again)
+		t.Fatalf("returned again: %+v", again)
 	}
 }
 
-// A queue's bytes are those of its messages' bodies, and a message that a client holds is
-// counted apart.
+// Only bodies count, and unacknowledged messages are counted separately.
 func TestQueueBytes(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
@@ -104,8 +103,7 @@ func TestQueueBytes(t *testing.T) {
 	}
 }
 
-// What a node has counted of a queue goes with it, also if the node hears of the deletion by a
-// snapshot alone.
+// A queue's counters are dropped even if the node learns of the deletion only from a snapshot.
 func TestDeletedQueueCountersDropped(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	old, next := h.nodes[0], h.nodes[1]

@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-// expiresAtMs is when a queue expires, 0 if its time does not run.
+// expiresAtMs returns when a queue expires, or 0 if its idle timer is stopped.
 func (h *testCluster) expiresAtMs(t *testing.T, name string) (ms int64) {
 	t.Helper()
 	for _, n := range h.nodes {
@@ -57,7 +57,7 @@ func TestUseRestartsQueueTTL(t *testing.T) {
 		s := h.nodes[1].open(t)
 		d := mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(3_600_000))}
 		s.mustDeclare(t, d)
-		eventually(t, "the lease", func() bool { return h.expiresAtMs(t, "q") > 0 })
+		eventually(t, "the idle timer", func() bool { return h.expiresAtMs(t, "q") > 0 })
 		for what, use := range map[string]func() error{
 			"get":     func() error { _, _, err := s.Get(t.Context(), "q", true); return err },
 			"declare": func() error { _, err := s.Change(t.Context(), d); return err },
@@ -82,7 +82,7 @@ func TestUseRestartsQueueTTL(t *testing.T) {
 		s.mustPublish(t, "q", "m", acks, 1)
 		eventually(t, "confirm", func() bool { return acks.count() == 1 })
 		if h.expiresAtMs(t, "q") != before {
-			t.Error("looking at a queue, or publishing to it, is no use of it")
+			t.Error("Stat or a publish restarted the idle timer")
 		}
 	})
 }
@@ -94,15 +94,15 @@ func TestQueueWithConsumersDoesNotExpire(t *testing.T) {
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(200))})
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		gone.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-		eventually(t, "the lease to be over", func() bool { return h.expiresAtMs(t, "q") == 0 })
+		eventually(t, "the idle timer to stop", func() bool { return h.expiresAtMs(t, "q") == 0 })
 		if h.isGone("q") {
-			t.Fatal("deleted under its consumers")
+			t.Fatal("the queue was deleted while it had consumers")
 		}
 		if err := s.Cancel(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
 		if h.expiresAtMs(t, "q") != 0 {
-			t.Error("it has one more consumer")
+			t.Error("the idle timer runs while a consumer remains")
 		}
 		if err := gone.Close(); err != nil {
 			t.Fatal(err)
@@ -116,13 +116,13 @@ func TestNewLeaderStartsQueueTTLOfUntouchedQueues(t *testing.T) {
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(3_600_000))})
 	s.mustDeclare(t, mq.QueueDeclare{Name: "short", Durable: true, Args: args("x-expires", int32(300))})
-	eventually(t, "the lease", func() bool { return h.expiresAtMs(t, "q") > 0 })
+	eventually(t, "the idle timer", func() bool { return h.expiresAtMs(t, "q") > 0 })
 	before := h.expiresAtMs(t, "q")
 	now := time.Now().UnixMilli()
 	eventually(t, "a millisecond", func() bool { return time.Now().UnixMilli() > now })
 	h.setLeader(1, h.nodes[1])
-	eventually(t, "the lease", func() bool { return h.expiresAtMs(t, "q") > before })
-	eventually(t, "the short one's end", func() bool { return h.isGone("short") })
+	eventually(t, "the idle timer to restart", func() bool { return h.expiresAtMs(t, "q") > before })
+	eventually(t, "the short-lived queue to expire", func() bool { return h.isGone("short") })
 }
 
 func TestQueueTTLWaitsForResumes(t *testing.T) {
@@ -134,9 +134,9 @@ func TestQueueTTLWaitsForResumes(t *testing.T) {
 		resume := h.nodes[2].pause()
 		defer resume()
 		h.setLeader(1, h.nodes[1])
-		h.nodes[0].open(t).mustPublish(t, "q", "m", nil, 0) // the leader has to do with the queue
+		h.nodes[0].open(t).mustPublish(t, "q", "m", nil, 0) // makes the leader load the queue
 		first := int64(0)
-		eventually(t, "the lease to be over", func() bool {
+		eventually(t, "the idle timer to be extended", func() bool {
 			if first == 0 {
 				first = h.expiresAtMs(t, "q")
 				return false
@@ -147,7 +147,7 @@ func TestQueueTTLWaitsForResumes(t *testing.T) {
 		eventually(t, "the consumer", func() bool {
 			return h.nodes[1].Shard(1).Stat(h.nodes[1].View().Queue("/", "q").ID).Consumers == 1
 		})
-		eventually(t, "the lease to be over", func() bool { return h.expiresAtMs(t, "q") == 0 })
+		eventually(t, "the idle timer to stop", func() bool { return h.expiresAtMs(t, "q") == 0 })
 		if h.isGone("q") {
 			t.Error("deleted while it had a consumer")
 		}

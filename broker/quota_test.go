@@ -53,7 +53,7 @@ func TestChannelsOfAUserAreLimitedOverAllNodes(t *testing.T) {
 	wantError(t, b.OpenChannel(t.Context()), mq.NotAllowed, "number of channels opened for user 'guest' has reached the maximum allowed user limit of (2)")
 	a.CloseChannel()
 	if err := b.OpenChannel(t.Context()); err != nil {
-		t.Errorf("when another has closed: %v", err)
+		t.Errorf("after another channel closed: %v", err)
 	}
 }
 
@@ -62,7 +62,7 @@ func TestQueuesOfAVHostAreLimited(t *testing.T) {
 	h.setLimit(t, meta.VHostLimits("/"), `{"max-queues":1}`)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)
-	s.mustDeclare(t, durable) // is there already
+	s.mustDeclare(t, durable) // it already exists
 	_, err := s.Change(t.Context(), mq.QueueDeclare{Name: "another"})
 	wantError(t, err, mq.PreconditionFailed, "cannot declare queue 'another': queue limit in vhost '/' (1) is reached")
 }
@@ -81,13 +81,13 @@ func TestLimitsDeletedWithVHostOrUser(t *testing.T) {
 		}
 	}
 	if _, ok := n.View().VHostQueues("v"); ok {
-		t.Error("a vhost's stay")
+		t.Error("the deleted vhost's limit remains")
 	}
 	if _, ok := n.View().UserChannels("u"); ok {
-		t.Error("a user's stay")
+		t.Error("the deleted user's limit remains")
 	}
 	if _, err := n.Operator().Administer(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: "9"}); err == nil {
-		t.Error("an operator can set anything")
+		t.Error("an operator changed the feature level setting")
 	}
 }
 
@@ -111,7 +111,7 @@ func TestNodeConnectionAndChannelLimits(t *testing.T) {
 	wantError(t, s.OpenChannel(t.Context()), mq.NotAllowed, want)
 	s.CloseChannel()
 	if err := s.OpenChannel(t.Context()); err != nil {
-		t.Errorf("when another has closed: %v", err)
+		t.Errorf("after another channel closed: %v", err)
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 	"warren/mq"
 )
 
-// What is here happens between two lines of code elsewhere.
+// These tests force specific interleavings.
 
 func TestAutoDeleteWaitsForResumes(t *testing.T) {
 	h := newCluster(t, 3, 1)
@@ -62,7 +62,7 @@ func TestAutoDeleteAcrossLeaderChange(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- s.Cancel(t.Context(), id) }()
 	eventually(t, "the cancel", func() bool { return h.nodes[1].consumer(t, id) == nil })
-	h.setLeader(1, h.nodes[2]) // which is never told of the consumer
+	h.setLeader(1, h.nodes[2]) // it never learns of the consumer
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +87,7 @@ func TestLeaderAnnouncedOncePerTerm(t *testing.T) {
 		}
 		n.mu.Unlock()
 	}
-	// The connection is up and its PeerUp on the way when the leader begins.
+	// The term begins when the connection is up but its PeerUp is still pending.
 	held := home.pause()
 	h.setLeader(1, lead)
 	lead.drainInbox()
@@ -114,11 +114,11 @@ func TestAckBeforeCloseCounts(t *testing.T) {
 	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 	con.mustPublish(t, "q", "m", nil, 0)
 	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
-	if _, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q")); err != nil { // all is answered
+	if _, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q")); err != nil { // waits for all outstanding results
 		t.Fatal(err)
 	}
 	other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, again)
-	// Others of the node publish so much that what comes now gathers.
+	// Fill the node's pipeline, so that the ack is queued.
 	blocked, release := h.stall(1)
 	pub := h.nodes[1].open(t)
 	for range 3 { // one more than are in flight at once
@@ -153,14 +153,14 @@ func TestCancelledGetDoesNotAffectConsumers(t *testing.T) {
 	send := h.nodes[1].holdGet(func() { go func() { _, _, err := s.Get(ctx, "got", false); failed <- err }() })
 	resume := h.nodes[1].pause()
 	defer resume()
-	h.nodes[0].open(t).mustPublish(t, "q", "m", nil, 0) // on its way, and not there
+	h.nodes[0].open(t).mustPublish(t, "q", "m", nil, 0) // its delivery stays in transit
 	h.nodes[0].drainInbox()
 	send()
 	got := h.nodes[0].View().Queue("/", "got").ID
 	eventually(t, "the message to be taken", func() bool { return h.nodes[0].Shard(1).Stat(got).Unacked == 1 })
 	cancel()
 	if err := <-failed; err == nil {
-		t.Fatal("got it")
+		t.Fatal("the cancelled get succeeded")
 	}
 	h.nodes[0].drainInbox()
 	resume()
@@ -257,27 +257,27 @@ func TestConsumeRetriesOnRedeclaredQueue(t *testing.T) {
 	cancelled := in.cancelled
 	in.mu.Unlock()
 	if cancelled != nil {
-		t.Fatalf("it consumes, and was told of the end of the queue before: %v", cancelled)
+		t.Fatalf("the consumer was cancelled by the earlier queue's deletion: %v", cancelled)
 	}
 	other.mustPublish(t, "q", "m", nil, 0)
 	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
 	if _, err := other.Change(t.Context(), mq.QueueDelete{Name: "q"}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "word of the end of its own queue", func() bool {
+	eventually(t, "the cancel", func() bool {
 		in.mu.Lock()
 		defer in.mu.Unlock()
 		return in.cancelled != nil
 	})
 }
 
-// isCall reports whether a frame asks a question of some kind.
+// isCall reports whether a frame is a request of the given kind.
 func isCall(frame []byte, kind byte) bool {
 	if frame[0] != peer.FrameCall {
 		return false
 	}
 	p := fields.Read(frame[1:])
-	p.Uint() // its number
+	p.Uint() // request id
 	return p.Byte() == kind
 }
 
@@ -293,11 +293,11 @@ func TestSweepDeletesOrphanedExclusiveQueue(t *testing.T) {
 		h.groups[mq.MetadataGroup].mu.Unlock()
 		down.Store(true)
 		if err := s.Close(); err == nil {
-			t.Fatal("deleted while nothing can be")
+			t.Fatal("Close succeeded while metadata proposals fail")
 		}
 		down.Store(false)
 		h.nodes[0].Sweep()
-		eventually(t, "deletion: nobody else can", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
+		eventually(t, "the deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
 		if h.nodes[0].View().Queue("/", "kept") == nil {
 			t.Error("deleted though its connection is open")
 		}
@@ -335,7 +335,7 @@ func TestPendingDeadLettersThrottleQueue(t *testing.T) {
 	h.nodes[0].drainInbox()
 	withdrawn := replica.Status(h.nodes[0].View().Queue("/", "q").ID).Withdrawn
 	if withdrawn > shard.WithdrawnMax+100 {
-		t.Errorf("%d are on their way out, the bound is %d", withdrawn, shard.WithdrawnMax)
+		t.Errorf("withdrawn = %d, want about %d at most", withdrawn, shard.WithdrawnMax)
 	}
 	h.setLeader(2, h.nodes[2])
 	eventually(t, "the rest", func() bool { reject(); return done == n })
@@ -376,9 +376,9 @@ func TestAutoDeleteRetriedAfterMetadataElection(t *testing.T) {
 		l.leader = ""
 		l.mu.Unlock()
 		h.nodes[0].Metadata().Follow()
-		_ = s.Cancel(t.Context(), id) // which waits for them in vain
+		_ = s.Cancel(t.Context(), id) // times out without a metadata leader
 		h.setLeader(mq.MetadataGroup, h.nodes[2])
-		eventually(t, "the queue to go", func() bool { return h.nodes[2].View().Queue("/", "q") == nil })
+		eventually(t, "the deletion", func() bool { return h.nodes[2].View().Queue("/", "q") == nil })
 	})
 }
 
@@ -428,14 +428,14 @@ func TestDeclareCancelsAutoDeleteAwaitingResume(t *testing.T) {
 	})
 }
 
-// The client has ended its consumer, and another declares the queue before a leader hears of that end.
+// A client ends its consumer, and another declares the queue before the leader learns of that.
 func TestDeclareCancelsAutoDeleteFromLateDetach(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, former, d := h.nodes[0].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 		s.mustDeclare(t, d)
 		former.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		h.disconnect(h.nodes[0], h.nodes[2])
-		_ = former.Close() // gives up, and goes on in the background
+		_ = former.Close() // times out, and continues in the background
 		held := h.delayCall(peer.CallDetach, func(*fields.Reader) bool { return true })
 		h.reconnect(h.nodes[0], h.nodes[2])
 		detach := <-held
@@ -456,7 +456,7 @@ func TestDeclareCancelsAutoDeleteFromLateDetach(t *testing.T) {
 	})
 }
 
-// The leader that hears of the consumer's end cannot know that its predecessor has taken a declare.
+// The leader that receives the detach cannot know that its predecessor served a declare.
 func TestLateDetachAutoDeletesOnlyUnderSameLeader(t *testing.T) {
 	for _, failover := range []bool{false, true} {
 		atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
@@ -464,7 +464,7 @@ func TestLateDetachAutoDeletesOnlyUnderSameLeader(t *testing.T) {
 			s.mustDeclare(t, d)
 			former.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 			h.disconnect(h.nodes[0], h.nodes[2])
-			_ = former.Close() // gives up, and goes on in the background
+			_ = former.Close() // times out, and continues in the background
 			held := h.delayCall(peer.CallDetach, func(*fields.Reader) bool { return true })
 			h.reconnect(h.nodes[0], h.nodes[2])
 			<-held // it is lost, and repeated

@@ -8,14 +8,14 @@ import (
 	"warren/mq"
 )
 
-// A consumer resumes late, and waits for an exclusive one that has come meanwhile.
+// A consumer resumes late and waits for an exclusive consumer that attached meanwhile.
 func TestRefusedConsumerKeepsCredit(t *testing.T) {
 	for name, c := range map[string]struct {
 		links  int
 		before func(t *testing.T, s *client, id mq.ConsumerID)
 		credit func(t *testing.T, s *client, id mq.ConsumerID)
 	}{
-		"room on its channel": {
+		"channel credit": {
 			before: func(t *testing.T, s *client, id mq.ConsumerID) { s.Resize(t.Context(), id, 0, mq.NoCredit) },
 			credit: func(t *testing.T, s *client, id mq.ConsumerID) { s.Resize(t.Context(), id, 0, 0) },
 		},

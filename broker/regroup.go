@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// relocateHost is what a Regrouper asks of its node.
+// relocateHost implements relocate.Host.
 type relocateHost struct{ *Broker }
 
 // Leads implements relocate.Host.
@@ -21,8 +21,8 @@ func (h relocateHost) Leads(g mq.GroupID) relocate.Shard {
 	return nil
 }
 
-// Regroup takes a durable queue to another group while clients use it, and returns when it is
-// there. After an error it is where it was, unless the answer was lost: then the View says.
+// RelocateQueue moves a durable queue to another group while clients use it, and returns when it has arrived.
+// After an error the queue has not moved, unless only the response was lost; the View shows which.
 func (b *Broker) Regroup(ctx context.Context, q *meta.Queue, to mq.GroupID) error {
 	if b.View().Level() < meta.LevelRegroup { // older nodes could not read the logs
 		return mq.Errorf(mq.PreconditionFailed, "queues cannot move between groups until all nodes are upgraded")
@@ -31,6 +31,5 @@ func (b *Broker) Regroup(ctx context.Context, q *meta.Queue, to mq.GroupID) erro
 	return err
 }
 
-// EndAbandoned says that queues stay that were on their way to another group when the node that
-// took them there ended. Call it every second or so.
+// EndAbandoned cancels the relocations whose coordinating node has ended. Call it about once a second.
 func (b *Broker) EndAbandoned(ctx context.Context) error { return b.relocator.EndAbandoned(ctx) }

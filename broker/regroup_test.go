@@ -18,7 +18,7 @@ import (
 	"warren/mq"
 )
 
-// newRelocationCluster is a cluster whose nodes know how queues go to other groups.
+// newRelocationCluster returns a cluster at a feature level that supports relocating queues.
 func newRelocationCluster(t *testing.T, n, groups int) *testCluster {
 	t.Helper()
 	h := newPagingCluster(t, n, groups, 1<<20)
@@ -28,7 +28,7 @@ func newRelocationCluster(t *testing.T, n, groups int) *testCluster {
 	return h
 }
 
-// iterations is how often something is done: less where time is short.
+// iterations returns n, or less in short mode.
 func iterations(n int) int {
 	if testing.Short() {
 		return n / 4
@@ -36,12 +36,12 @@ func iterations(n int) int {
 	return n
 }
 
-// group is where a queue is.
+// group returns the group of a queue.
 func (h *testCluster) group(queue string) mq.GroupID {
 	return h.nodes[0].View().Queue("/", queue).Group
 }
 
-// relocateQueue takes a queue to a group, asked at some node.
+// relocateQueue moves a queue to a group, with a request to the node at.
 func (h *testCluster) relocateQueue(t *testing.T, at *testNode, queue string, to mq.GroupID) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -49,7 +49,7 @@ func (h *testCluster) relocateQueue(t *testing.T, at *testNode, queue string, to
 	return at.Regroup(ctx, at.View().Queue("/", queue), to)
 }
 
-// workload is a queue with publishers and consumers on all nodes of a cluster, and what they see.
+// workload runs publishers and consumers of one queue on all nodes, and checks what they observe.
 type workload struct {
 	t    *testing.T
 	h    *testCluster
@@ -106,7 +106,7 @@ func (w *workload) publish(c *client, name string) {
 	})
 }
 
-// consume settles most of what comes, and gives some back.
+// consume acks most deliveries and requeues the rest.
 func (w *workload) consume(c *client) {
 	in := newInbox()
 	c.mustConsume(w.t, mq.ConsumeSpec{Queue: "q", Prefetch: 20}, in)
@@ -136,7 +136,7 @@ func (w *workload) consume(c *client) {
 	})
 }
 
-// unsettled is how many messages are confirmed or on their way, and not settled.
+// unsettled returns how many messages are published and not settled.
 func (w *workload) unsettled() int { return int(w.begun.Load()) - int(w.done.Load()) }
 
 // finished reports whether publishers have ended and everything was settled.
@@ -160,9 +160,9 @@ func (w *workload) record(d *mq.Delivery, settles bool) {
 	fmt.Sscan(number, &at)
 	switch {
 	case w.settled[body]:
-		w.faults = append(w.faults, fmt.Sprintf("%s comes back after it was settled", body))
+		w.faults = append(w.faults, fmt.Sprintf("%s redelivered after it was settled", body))
 	case w.seen[body] && !d.Redelivered:
-		w.faults = append(w.faults, fmt.Sprintf("%s comes twice, and the second time as new", body))
+		w.faults = append(w.faults, fmt.Sprintf("%s delivered twice without the redelivered flag", body))
 	}
 	if w.seqs[name] == nil {
 		w.seqs[name] = map[int]mq.Seq{}
@@ -177,7 +177,7 @@ func (w *workload) record(d *mq.Delivery, settles bool) {
 	}
 }
 
-// finish stops the publishers, waits until all has been settled, and says what was wrong.
+// finish stops the publishers, waits until all messages are settled, and reports any faults.
 func (w *workload) finish() {
 	w.t.Helper()
 	close(w.stop)
@@ -199,7 +199,7 @@ func (w *workload) finish() {
 	for name, seqs := range w.seqs {
 		for at := 1; at < len(seqs); at++ {
 			if seqs[at] <= seqs[at-1] {
-				w.faults = append(w.faults, fmt.Sprintf("%s/%d is in front of the one before", name, at))
+				w.faults = append(w.faults, fmt.Sprintf("%s/%d overtook its predecessor", name, at))
 			}
 		}
 	}
@@ -217,7 +217,7 @@ func TestRelocateUnderLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := h.group("q"); got != to {
-			t.Fatalf("it is in group %d and should be in %d", got, to)
+			t.Fatalf("group = %d, want %d", got, to)
 		}
 	}
 	w.finish()
@@ -246,7 +246,7 @@ func TestRelocateDuringLeaderChanges(t *testing.T) {
 			stayed++
 		}
 		for _, n := range h.nodes {
-			_ = n.EndAbandoned(t.Context()) // the next time, then
+			_ = n.EndAbandoned(t.Context()) // retried in the next round
 		}
 	}
 	close(stop)
@@ -258,7 +258,7 @@ func TestRelocateDuringLeaderChanges(t *testing.T) {
 		return h.nodes[0].View().Queue("/", "q").Leaving == nil
 	})
 	w.finish()
-	t.Logf("%d times it went, %d times it stayed", moved, stayed)
+	t.Logf("%d relocations succeeded, %d failed", moved, stayed)
 }
 
 func TestRelocateFailsWhileNodeUnreachable(t *testing.T) {
@@ -267,10 +267,10 @@ func TestRelocateFailsWhileNodeUnreachable(t *testing.T) {
 	h.disconnect(h.nodes[0], h.nodes[2])
 	from := h.group("q")
 	if err := h.relocateQueue(t, h.nodes[0], "q", 3-from); err == nil || h.group("q") != from {
-		t.Errorf("it has gone to group %d, although a node may have something on its way: %v", h.group("q"), err)
+		t.Errorf("relocated to group %d, although a node may have messages in transit: %v", h.group("q"), err)
 	}
 	h.reconnect(h.nodes[0], h.nodes[2])
-	eventually(t, "it to go", func() bool { return h.relocateQueue(t, h.nodes[0], "q", 3-from) == nil })
+	eventually(t, "the relocation", func() bool { return h.relocateQueue(t, h.nodes[0], "q", 3-from) == nil })
 	w.finish()
 }
 
@@ -302,14 +302,14 @@ func TestRelocateKeepsMessageState(t *testing.T) {
 		}
 	}
 	for _, n := range h.nodes {
-		eventually(t, "the group that it left to have nothing of it", func() bool {
+		eventually(t, "the former group to drop the messages", func() bool {
 			q := n.state(t, before.Group).Queue(before.ID)
 			return q.Away() && q.Count() == 0
 		})
 	}
 }
 
-// Both ends of a dead letter's way go to other groups while it is on its way.
+// The source and the destination are both relocated while dead letters are in transit.
 func TestDeadLettersArriveOnceDuringRelocation(t *testing.T) {
 	count := iterations(3000)
 	h := newRelocationCluster(t, 3, 3)
@@ -332,7 +332,7 @@ func TestDeadLettersArriveOnceDuringRelocation(t *testing.T) {
 				return
 			default:
 				queue := []string{"q", "dead"}[i%2]
-				_ = h.relocateQueue(t, h.nodes[i%3], queue, h.group(queue)%3+1) // dead letters may take too long: then it stays
+				_ = h.relocateQueue(t, h.nodes[i%3], queue, h.group(queue)%3+1) // fails if dead letters take too long
 			}
 		}
 	}()
@@ -341,7 +341,7 @@ func TestDeadLettersArriveOnceDuringRelocation(t *testing.T) {
 		ds := in.all()
 		for _, d := range ds[len(seen):] {
 			if seen[string(d.Content.Body())]++; seen[string(d.Content.Body())] > 1 {
-				t.Fatalf("%s comes back after it was rejected", d.Content.Body())
+				t.Fatalf("%s redelivered after it was rejected", d.Content.Body())
 			}
 			con.Drained(d.Consumer, 1, len(d.Content))
 			con.settle(t, mq.Discard, d)
@@ -367,7 +367,8 @@ func TestDeadLettersArriveOnceDuringRelocation(t *testing.T) {
 	}
 }
 
-// The queue is held for a while, since a dead letter of its own waits for room. In the end it goes, or stays.
+// The relocation is delayed because one of the queue's own dead letters waits for capacity. It then succeeds
+// or fails.
 func TestDeadLetterOrderDuringRelocation(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newRelocationCluster(t, 3, 3)
@@ -398,12 +399,12 @@ func TestDeadLetterOrderDuringRelocation(t *testing.T) {
 				}
 			}
 			if err := <-ended; (err == nil) != succeeds {
-				t.Fatalf("the queue was to go: %v; got %v", succeeds, err)
+				t.Fatalf("want success = %v; got %v", succeeds, err)
 			}
-			eventually(t, "all to have left", func() bool { return s.ready(t, "q") == 0 })
+			eventually(t, "the source queue to be empty", func() bool { return s.ready(t, "q") == 0 })
 			for _, queue := range []string{"dead", "copy"} {
 				if got := s.getAll(t, queue); !slices.Equal(got, want) {
-					t.Errorf("the queue has gone: %v; %s has %v", succeeds, queue, got)
+					t.Errorf("relocated = %v: %s has %v", succeeds, queue, got)
 				}
 			}
 			s.getAll(t, "full")
@@ -411,7 +412,7 @@ func TestDeadLetterOrderDuringRelocation(t *testing.T) {
 	})
 }
 
-// The last step gets lost: clients wait for a moment, and the queue is where it was.
+// The last step is delayed: clients wait briefly, and the queue stays in its group.
 func TestLateRelocationStepIsHarmless(t *testing.T) {
 	h := newRelocationCluster(t, 3, 3)
 	w := startQueueWorkload(t, h)
@@ -432,11 +433,11 @@ func TestLateRelocationStepIsHarmless(t *testing.T) {
 		t.Errorf("clients waited for %s: %v", time.Since(began), err)
 	}
 	h.node(to).put(testFrame{from: from, frame: late})
-	eventually(t, "it to go", func() bool { return h.relocateQueue(t, h.nodes[0], "q", next) == nil })
+	eventually(t, "the relocation", func() bool { return h.relocateQueue(t, h.nodes[0], "q", next) == nil })
 	w.finish()
 }
 
-// The node that leads the old group hears of nothing while the queue goes away and comes back.
+// The old group's leader applies no metadata while the queue is relocated and comes back.
 func TestRelocateBackImmediately(t *testing.T) {
 	h := newRelocationCluster(t, 3, 3)
 	w := startQueueWorkload(t, h)
@@ -446,13 +447,13 @@ func TestRelocateBackImmediately(t *testing.T) {
 		catchUp := h.lag(mq.MetadataGroup, h.node(leader))
 		gone := make(chan error, 1)
 		go func() { gone <- h.relocateQueue(t, h.nodes[0], "q", first%3+1) }()
-		<-time.After(time.Duration(rand.IntN(30)) * time.Millisecond) // any moment of its way
+		<-time.After(time.Duration(rand.IntN(30)) * time.Millisecond) // a random point in the relocation
 		catchUp()
 		if err := <-gone; err != nil {
 			t.Log(err)
 			continue
 		}
-		eventually(t, "it to come back", func() bool { return h.relocateQueue(t, h.nodes[1], "q", first) == nil })
+		eventually(t, "the relocation back", func() bool { return h.relocateQueue(t, h.nodes[1], "q", first) == nil })
 	}
 	w.finish()
 }
@@ -480,7 +481,7 @@ func TestRelocateDoesNotFlagUndeliveredMessages(t *testing.T) {
 	}
 }
 
-// The queue's leader hands out again before this client's node knows that the queue stays.
+// The queue's leader resumes delivery before the client's node learns that the relocation failed.
 func TestAckDuringFailedRelocationSurvivesClose(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newRelocationCluster(t, 3, 2)
@@ -493,11 +494,11 @@ func TestAckDuringFailedRelocationSurvivesClose(t *testing.T) {
 		worker := home.open(t)
 		worker.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 10}, in)
 		eventually(t, "deliveries", func() bool { return len(in.all()) == 2 })
-		worker.settle(t, mq.Discard, in.all()[0]) // it cannot arrive, so the queue cannot go
+		worker.settle(t, mq.Discard, in.all()[0]) // the pending dead letter blocks the relocation
 
 		stays := make(chan error, 1)
 		go func() { stays <- h.relocateQueue(t, h.nodes[0], "q", 3-h.group("q")) }()
-		<-time.After(time.Second) // by now all nodes keep back what is for the queue
+		<-time.After(time.Second) // all nodes now hold back operations for the queue
 		worker.settle(t, mq.Ack, in.all()[1])
 		catchUp := h.lag(mq.MetadataGroup, home)
 		defer catchUp()
@@ -512,11 +513,11 @@ func TestAckDuringFailedRelocationSurvivesClose(t *testing.T) {
 			t.Error(err)
 		}
 		if err := <-stays; err == nil {
-			t.Error("the queue has gone")
+			t.Error("the relocation succeeded")
 		}
 		<-time.After(time.Second)
 		for _, d := range again.all() {
-			t.Errorf("%q comes again", d.Content.Body())
+			t.Errorf("%q was redelivered", d.Content.Body())
 		}
 	})
 }

@@ -14,9 +14,9 @@ import (
 	"warren/mq"
 )
 
-// Moves between groups while a node applies the metadata late, or the queue is deleted.
+// Tests of relocations while a node applies the metadata late, or the queue is deleted.
 
-// filledCount is how many messages stock publishes.
+// filledCount is how many messages declareFilled publishes.
 const filledCount = 20
 
 // atOldestAndNewestLevel runs a test at the level of the oldest release that a node may meet, and at the newest.
@@ -94,7 +94,7 @@ func (h *testCluster) relocateWithLag(t *testing.T, late *testNode, to mq.GroupI
 	return catchUp
 }
 
-// runMaintenance does what nodes do periodically.
+// runMaintenance runs the nodes' periodic tasks.
 func (h *testCluster) runMaintenance(t *testing.T) {
 	t.Helper()
 	<-time.After(time.Second)
@@ -219,7 +219,7 @@ func TestFormerGroupDoesNotExpireQueue(t *testing.T) {
 }
 
 func TestDeleteAtEveryRelocationStep(t *testing.T) {
-	// Each of these arranges for a move to stop, and returns how to wait for that.
+	// Each stop makes a relocation block, and returns a function that waits until it has.
 	type stop func(h *testCluster) (reached func() (goOn func()))
 	inFlight := func(delay func(h *testCluster) <-chan func()) stop {
 		return func(h *testCluster) func() func() {
@@ -246,7 +246,7 @@ func TestDeleteAtEveryRelocationStep(t *testing.T) {
 	}
 }
 
-// The step that ends the queue's life in its group and the deletion are in one entry.
+// The queue's departure and its deletion are in one entry.
 func TestDeleteWhileLastStepIsQueued(t *testing.T) {
 	for _, vhost := range []bool{false, true} {
 		deleteDuringMove(t, vhost, func(h *testCluster, s *client) func() func() {

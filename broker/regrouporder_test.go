@@ -15,9 +15,9 @@ import (
 	"warren/mq/format"
 )
 
-// Messages that are returned while their queue moves to another group.
+// Tests of messages that are returned while their queue is relocated.
 
-// pauseAfter lets 10 ms pass after a node has sent a frame of a kind to a leader, before that takes the next one.
+// pauseAfter makes the receiver pause for 10 ms after each frame of a kind from sender.
 func (h *testCluster) pauseAfter(kind byte, sender *testNode) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -31,9 +31,9 @@ func (h *testCluster) pauseAfter(kind byte, sender *testNode) {
 	}
 }
 
-// duringRelocation runs a test for a move that succeeds, one that is given up, and one that a failover ends, with a queue
-// q that counts deliveries and has the messages 1 to 4. After hold, s's node keeps back what is for q.
-// finish ends the move.
+// duringRelocation runs a test for a relocation that succeeds, one that is cancelled, and one that a failover
+// ends. The queue "q" counts deliveries and has the messages 1 to 4. After hold, s's node holds back its
+// operations for "q". finish ends the relocation.
 func duringRelocation(t *testing.T, more []any, test func(t *testing.T, s *client, hold func() (finish func()))) {
 	for _, name := range []string{"moves", "stays", "failover"} {
 		t.Run(name, func(t *testing.T) {
@@ -52,7 +52,7 @@ func duringRelocation(t *testing.T, more []any, test func(t *testing.T, s *clien
 					return func() {
 						synctest.Wait()
 						if name == "failover" {
-							h.setLeader(from, h.nodes[2-from]) // not its leader so far
+							h.setLeader(from, h.nodes[2-from]) // a different node
 							synctest.Wait()
 						}
 						if name != "moves" {
@@ -64,7 +64,7 @@ func duringRelocation(t *testing.T, more []any, test func(t *testing.T, s *clien
 						h.pauseAfter(peer.FrameRegrouped, h.nodes[2])
 						arrive()
 						<-time.After(time.Second)
-						catchUp() // s's node is the last to hear of the end
+						catchUp() // s's node learns of the end last
 						if err := <-ended; (err == nil) != (name == "moves") {
 							t.Errorf("the move ended with %v", err)
 						}
@@ -134,7 +134,7 @@ func TestPublishDoesNotOvertakeHeldAck(t *testing.T) {
 		s.publishWith(t, "", "q", "first", key)
 		first := s.mustGet(t, "q")
 
-		// The end of a connection keeps the node in that moment.
+		// A slow close callback keeps the node in that state.
 		h.administer(meta.VHostPut{Name: "other"})
 		h.administer(meta.PermissionSet{User: "guest", VHost: "other"})
 		published := make(chan struct{})
@@ -173,7 +173,7 @@ func (h *testCluster) takeMissed(g mq.GroupID, n *testNode) []peer.LogEntry {
 	return missed
 }
 
-// The log refuses the entry by which a queue stays, and takes the next one.
+// The entry that cancels the relocation fails, and the next one commits.
 func TestAckDoesNotOvertakeCancelledRelocation(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		h.declareFilled(t, mq.QueueDeclare{})

@@ -43,7 +43,7 @@ func TestResizeDoesNotOvertakeReport(t *testing.T) {
 		id := home.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		catchUp := h.relocateWithLag(t, h.nodes[2], 2)
 		current := leader.View().AppendTo(nil)
-		h.setLeader(2, h.nodes[0]) // a leader would take the step back in time for the queue's deletion
+		h.setLeader(2, h.nodes[0]) // a leader would treat the older metadata as the queue's deletion
 		h.lag(mq.MetadataGroup, leader)
 		restore(old)
 		h.setLeader(2, leader)
@@ -57,7 +57,7 @@ func TestResizeDoesNotOvertakeReport(t *testing.T) {
 	})
 }
 
-// Messages that clients hold take no room in their queue.
+// Unacknowledged messages take no capacity.
 func TestRelocatedQueueAdmissionAwaitsReports(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s, catchUp := h.moveWithHeldMessage(t)
@@ -74,8 +74,8 @@ func TestRelocatedQueueAdmissionAwaitsReports(t *testing.T) {
 	})
 }
 
-// moveWithHeldMessage moves a queue that has room for one message, and whose only message a client of the
-// third node holds. That node learns of the move at catchUp.
+// moveWithHeldMessage relocates a queue with a limit of one message, whose only message is held by a client
+// of the third node. That node learns of the relocation at catchUp.
 func (h *testCluster) moveWithHeldMessage(t *testing.T) (s *client, catchUp func()) {
 	t.Helper()
 	s = h.nodes[0].open(t)
@@ -106,7 +106,7 @@ func TestNewLeaderAdmissionAwaitsReports(t *testing.T) {
 	}
 }
 
-// The leader takes nothing from the resume of a run that has ended, so that resume ends no wait.
+// The leader ignores the resume of an ended incarnation, so that resume ends no wait.
 func TestRelocatedQueueAwaitsNextIncarnation(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s, catchUp := h.moveWithHeldMessage(t)

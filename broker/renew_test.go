@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// token gives a right to write to some exchanges for a while.
+// token grants write access to some exchanges until a deadline.
 type token struct {
 	exchanges map[string]bool
 	until     time.Time
@@ -45,22 +45,22 @@ func TestRenewReplacesRightsAndExpiry(t *testing.T) {
 			return err == nil
 		}
 		if !mayPublish("amq.direct") || mayPublish("amq.fanout") {
-			t.Error("the first login does not count")
+			t.Error("the first login's rights are not in effect")
 		}
 		<-time.After(50 * time.Second)
 		if err := s.Renew(login("amq.fanout")); err != nil {
 			t.Fatal(err)
 		}
 		if mayPublish("amq.direct") || !mayPublish("amq.fanout") {
-			t.Error("the second login does not count")
+			t.Error("the second login's rights are not in effect")
 		}
 		<-time.After(50 * time.Second)
 		if client.is(expired)() {
-			t.Error("the connection ended before its time")
+			t.Error("the connection was closed before its expiry")
 		}
 		<-time.After(11 * time.Second)
 		if !client.is(expired)() {
-			t.Errorf("after its time: %q", client.why)
+			t.Errorf("close reasons after the expiry = %q", client.why)
 		}
 	})
 }
@@ -72,11 +72,11 @@ func TestRefusedConnectionHasNoExpiry(t *testing.T) {
 		var client closeRecorder
 		user := mq.User{Name: "someone", Rights: &token{until: time.Now().Add(time.Minute)}}
 		if _, err := h.nodes[0].Open(t.Context(), user, "/", client.force); err == nil {
-			t.Fatal("a connection was let in above the limit")
+			t.Fatal("a connection above the limit was accepted")
 		}
 		<-time.After(2 * time.Minute)
 		if client.is(expired)() {
-			t.Error("a connection that was refused is ended again")
+			t.Error("a refused connection was closed at its expiry")
 		}
 	})
 }

@@ -31,7 +31,7 @@ func (g retentionGroup) AwaitSent(ctx context.Context) error {
 	return g.client.AwaitCommands(ctx, g.shard.Group())
 }
 
-// startKeeper begins the retention of a stream group.
+// startKeeper starts retention for a stream group.
 func (b *Broker) startKeeper(s *shard.Replica) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -40,7 +40,7 @@ func (b *Broker) startKeeper(s *shard.Replica) {
 	}
 }
 
-// stopKeeper ends the retention of a group, if it has any.
+// stopKeeper stops retention for a group, if it is running.
 func (b *Broker) stopKeeper(g mq.GroupID) {
 	b.mu.Lock()
 	k := b.keepers[g]
@@ -51,7 +51,7 @@ func (b *Broker) stopKeeper(g mq.GroupID) {
 	}
 }
 
-// wakeKeeper has the settings of a new or changed stream applied.
+// wakeKeeper makes the keeper apply the settings of a new or changed stream.
 func (b *Broker) wakeKeeper(q *meta.Queue) {
 	if !q.IsStream() {
 		return

@@ -22,7 +22,7 @@ func (s *client) declareDelayedRetry(t *testing.T, durable bool, kind string, mi
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: durable, Args: a})
 }
 
-// delayedCount is how many messages of q wait, as its leader, if n is it, knows.
+// delayedCount returns the number of delayed messages of "q", if n is its leader.
 func (n *testNode) delayedCount() int {
 	rec := n.View().Queue("/", "q")
 	return n.Shard(rec.Group).Status(rec.ID).Delayed
@@ -30,7 +30,7 @@ func (n *testNode) delayedCount() int {
 
 func (n *testNode) awaitDelayed(t *testing.T, want int) {
 	t.Helper()
-	eventually(t, strconv.Itoa(want)+" to wait", func() bool { return n.delayedCount() == want })
+	eventually(t, strconv.Itoa(want)+" delayed messages", func() bool { return n.delayedCount() == want })
 }
 
 func (s *client) wantNone(t *testing.T) {
@@ -43,7 +43,7 @@ func (s *client) wantNone(t *testing.T) {
 func TestDelayedRetryTypes(t *testing.T) {
 	for _, c := range []struct {
 		kind            string
-		rejected, other bool // wait
+		rejected, other bool // whether they are delayed
 	}{{"all", true, true}, {"failed", true, false}, {"returned", false, true}, {"disabled", false, false}} {
 		for _, durable := range []bool{true, false} {
 			for name, end := range map[string]func(*client, mq.Delivery){
@@ -68,7 +68,7 @@ func TestDelayedRetryTypes(t *testing.T) {
 					end(con, con.get(t))
 					if !waits {
 						if d := s.get(t); !d.Redelivered {
-							t.Error("it is not told as redelivered")
+							t.Error("redelivered = false, want true")
 						}
 						return
 					}
@@ -112,14 +112,14 @@ func TestDelayedRetryKeepsPosition(t *testing.T) {
 			s.publishTo(t, "", "q", body, -1)
 		}
 		a := s.get(t)
-		begun := time.Now().Truncate(time.Millisecond) // as the clock of brokers
+		begun := time.Now().Truncate(time.Millisecond) // the broker's clock resolution
 		s.settle(t, mq.Fail, a)
 		if d := s.get(t); string(d.Content.Body()) != "b" {
 			t.Fatalf("got %q while a waits", d.Content.Body())
 		}
 		eventually(t, "a to be ready", func() bool { return s.ready(t, "q") == 2 })
 		if took := time.Since(begun); took < delay {
-			t.Errorf("it waited for %v", took)
+			t.Errorf("delayed for only %v", took)
 		}
 		d := s.get(t)
 		if string(d.Content.Body()) != "a" || !d.Redelivered {
@@ -150,7 +150,7 @@ func TestDelayedRetryKeepsDueTimeAcrossLeaders(t *testing.T) {
 		s.declareDelayedRetry(t, true, "failed", int32(delay.Milliseconds()), hourMs)
 		s.publishTo(t, "", "q", "m", -1)
 		d := s.get(t)
-		begun := time.Now().Truncate(time.Millisecond) // as the clock of brokers
+		begun := time.Now().Truncate(time.Millisecond) // the broker's clock resolution
 		s.settle(t, mq.Fail, d)
 		h.nodes[0].awaitDelayed(t, 1)
 		in := newInbox()
@@ -162,13 +162,13 @@ func TestDelayedRetryKeepsDueTimeAcrossLeaders(t *testing.T) {
 		}
 		eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
 		if took := time.Since(begun); took < delay || took > 3*delay {
-			t.Errorf("it waited for %v", took)
+			t.Errorf("delayed for %v", took)
 		}
 		wantCounts(t, in.all()[0], 1, 1)
 	})
 }
 
-// By the clock of a new leader the message is not due, but a client has it.
+// By the new leader's clock the message is not due, but a client holds it.
 func TestHeldMessageNotDelayedByNewLeader(t *testing.T) {
 	h := buildCluster(t, 3, 1, 0, func(i int, o *Options) {
 		if i == 1 { // its clock is slow
@@ -200,7 +200,7 @@ func TestDelayedRetryPolicy(t *testing.T) {
 	h.administer(policyOf("q", "delayed-retry-type", "failed", "delayed-retry-min", int64(hourMs)))
 	s.settle(t, mq.Fail, d)
 	h.nodes[0].awaitDelayed(t, 1)
-	h.administer(meta.PolicyClear{VHost: "/", Name: "p"}) // what waits goes on waiting
+	h.administer(meta.PolicyClear{VHost: "/", Name: "p"}) // delayed messages stay delayed
 	h.setLeader(1, h.nodes[1])
 	h.nodes[1].awaitDelayed(t, 1)
 	s.wantNone(t)
@@ -222,7 +222,7 @@ func TestPurgeRemovesDelayedRetries(t *testing.T) {
 	}
 	h.awaitQEmpty(t)
 	shard := h.nodes[0].Shard(1)
-	eventually(t, "its memory to go", func() bool {
+	eventually(t, "the retry state to be freed", func() bool {
 		st := shard.Status(h.nodes[0].View().Queue("/", "q").ID)
 		return st.Delayed == 0 && st.RetryAtMs == 0
 	})
@@ -239,11 +239,11 @@ func TestDelayedRetriesCountForLengthLimit(t *testing.T) {
 			h.nodes[0].awaitDelayed(t, 1)
 			acks := newConfirms()
 			s.mustPublish(t, "q", "2", acks, 1)
-			eventually(t, "an answer", func() bool { return acks.count() == 1 })
+			eventually(t, "an outcome", func() bool { return acks.count() == 1 })
 			if got := acks.of(1); got != want {
 				t.Errorf("%s, %s: %v", overflow, limit, got)
 			}
-			eventually(t, "the newer to go", func() bool {
+			eventually(t, "the newer message to be removed", func() bool {
 				st := h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID)
 				return st.Ready+st.Unacked == 1
 			})
@@ -260,11 +260,11 @@ func TestDelayedRetryExpiresAfterDelay(t *testing.T) {
 		s.declareDelayedRetry(t, true, "all", int32(delay.Milliseconds()), hourMs)
 		s.publishTo(t, "", "q", "m", 100)
 		d := s.get(t)
-		begun := time.Now().Truncate(time.Millisecond) // as the clock of brokers
+		begun := time.Now().Truncate(time.Millisecond) // the broker's clock resolution
 		s.settle(t, mq.Fail, d)
 		h.awaitQEmpty(t)
 		if took := time.Since(begun); took < delay || h.nodes[0].Shard(1).Stats().Expired != 1 {
-			t.Errorf("it went after %v, %d have expired", took, h.nodes[0].Shard(1).Stats().Expired)
+			t.Errorf("removed after %v, %d expired", took, h.nodes[0].Shard(1).Stats().Expired)
 		}
 	})
 }
@@ -307,7 +307,7 @@ func TestIfEmptyCountsDelayedRetries(t *testing.T) {
 	}
 }
 
-// What is withdrawn is bounded, and holds up the rest of its queue.
+// Withdrawn messages are limited and throttle their queue. Delayed ones must not.
 func TestDelayedRetriesIgnoreWithdrawnMax(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)

@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-// A node whose metadata lag still has the user and the permission that an operator has taken away.
+// A node with stale metadata still has the password and the permission that an operator has revoked.
 func TestStaleNodeRejectsRevokedAccess(t *testing.T) {
 	for name, try := range map[string]func(*testing.T, *testNode, *client) error{
 		"login": func(t *testing.T, n *testNode, _ *client) error {

@@ -7,9 +7,8 @@ import (
 	"warren/mq"
 )
 
-// The single active consumer changes only when nothing that the one before
-// holds is unsettled: not when a more urgent one comes, not when the leader
-// changes, and not when both happen.
+// The next active consumer gets no deliveries while the previous one has unsettled messages, even after a
+// higher-priority consumer attaches, the leader changes, or both.
 func TestSingleActiveSwitchWaitsForUnacked(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -38,7 +37,7 @@ func TestSingleActiveSwitchWaitsForUnacked(t *testing.T) {
 				h.setLeader(1, h.nodes[2])
 			}
 			held := first.all()
-			s.settle(t, mq.Ack, held[0]) // room for one, which it must not get
+			s.settle(t, mq.Ack, held[0]) // frees a credit that must not be used
 			h.awaitUnacked(t, "q", 1)
 			if n, m := len(first.all()), len(second.all()); n != 2 || m != 0 {
 				t.Fatalf("the first had %d deliveries, and the second %d", n, m)
@@ -55,8 +54,8 @@ func TestSingleActiveSwitchWaitsForUnacked(t *testing.T) {
 	}
 }
 
-// awaitUnacked waits until n messages of a queue are unsettled, and all frames that
-// this causes are handled.
+// awaitUnacked waits until a queue has the given number of unsettled messages, and all resulting frames are
+// handled.
 func (h *testCluster) awaitUnacked(t *testing.T, queue string, unacked uint64) {
 	t.Helper()
 	id := h.nodes[0].View().Queue("/", queue).ID

@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-// advanceTime lets simulated time go by, for a test that something does not happen.
+// advanceTime advances simulated time and waits until all goroutines are idle.
 func advanceTime(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
@@ -35,7 +35,7 @@ func (s *client) wantReady(t *testing.T, queue string, want uint32) {
 	}
 }
 
-// clearPolicyWithLag clears the policy of "q" while node 1 hears nothing of the metadata.
+// clearPolicyWithLag clears the policy of "q" while node 1 applies no metadata.
 func (h *testCluster) clearPolicyWithLag(t *testing.T, policy ...any) (s *client, catchUp func()) {
 	s = h.nodes[0].open(t)
 	s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueDeclare{Name: "dead", Durable: true})
@@ -133,8 +133,8 @@ func TestStaleNodeHonoursNewDeadLetterPolicy(t *testing.T) {
 	}
 }
 
-// changePolicyWithLag replaces the policy of "dead", which gets the dead letters of "q". Its leader, node 1, does not
-// hear of that until catchUp.
+// changePolicyWithLag replaces the policy of "dead", which gets the dead letters of "q". Its leader, node 1,
+// does not apply the change until catchUp.
 func (h *testCluster) changePolicyWithLag(t *testing.T, before, after []any) (s *client, catchUp func()) {
 	s = h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})

@@ -50,7 +50,7 @@ func testDropCounters(t *testing.T) {
 	}
 }
 
-// Nobody has them any more, whatever the log takes.
+// Settled messages are not counted, however long the commit takes.
 func TestUncommittedSettlementsNotCounted(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	n := h.nodes[0]

@@ -69,7 +69,7 @@ func (h *streamCluster) openStream(node int) (*client, mq.Stream) {
 	return s, st
 }
 
-// numberedEntries returns entries whose data begin with their IDs, and have at least so many bytes.
+// numberedEntries returns entries of at least size bytes, whose data start with their IDs.
 func numberedEntries(first uint64, count, size int) (all []mq.StreamEntry) {
 	for id := first; id < first+uint64(count); id++ {
 		data := strconv.FormatUint(id, 10) + ";"

@@ -27,7 +27,7 @@ func (h *streamCluster) consume(node int, prefetch uint32, args ...mq.Field) (*c
 	return s, s.mustConsume(h.t, mq.ConsumeSpec{Queue: "s", Tag: "t", Prefetch: prefetch, Args: args}, in), in
 }
 
-// wantStreamed requires the offsets of all deliveries, once nothing more happens.
+// wantStreamed waits until the consumer is idle, and checks the offsets of all its deliveries.
 func wantStreamed(t *testing.T, in *inbox, want ...int64) []mq.Delivery {
 	t.Helper()
 	<-time.After(5 * time.Second)
@@ -116,7 +116,7 @@ func TestTrackedOffsetSkipsNoMessage(t *testing.T) {
 		wantStreamed(t, in, 2, 3, 4, 5, 6)
 		s.settle(t, mq.Fail, got[1])
 		if got = wantStreamed(t, in, 2, 3, 4, 5, 6, 3); !got[5].Redelivered {
-			t.Error("the repetition is not marked")
+			t.Error("the redelivery is not flagged")
 		}
 		h.crash(h.nodes[2])
 

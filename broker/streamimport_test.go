@@ -29,7 +29,7 @@ func TestPartialImportDoesNotTrimStream(t *testing.T) {
 			h.add(id, 1, 2000)
 		}
 		var ops []meta.Op
-		for i := range 499 { // two changes each, so a step has room for two more
+		for i := range 499 { // two changes each, so two more fit in the step
 			ops = append(ops, meta.UserPut{Name: fmt.Sprint("user", i)})
 		}
 		ops = append(ops, policy("all", 0, 1), policy("most", 1, 1), policy("exempt", 2, 1<<30))

@@ -8,8 +8,8 @@ import (
 	"warren/mq/chunk"
 )
 
-// A publisher continues after the publishing ID that it was told. A restore that raised the ID
-// afterwards would turn its new messages into duplicates.
+// A publisher continues after the publishing ID that it queried. A restore that raised the ID afterwards
+// would turn its new messages into duplicates.
 func TestRestoreDoesNotRaiseAQueriedPublishingID(t *testing.T) {
 	var original stream.Effects
 	saved := stream.New()

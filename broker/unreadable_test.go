@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-// corruptBatches makes batches unreadable that end with a message with this body.
+// corruptBatches corrupts every batch that ends with this body.
 func (h *testCluster) corruptBatches(body string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -19,7 +19,7 @@ func (h *testCluster) corruptBatches(body string) {
 		if frame[0] != peer.FrameBatch || !bytes.HasSuffix(frame, []byte(body)) {
 			return frame
 		}
-		p := fields.Read(frame[1:]) // an operation that nobody knows comes first
+		p := fields.Read(frame[1:]) // insert an unknown operation at the start
 		for range 5 {
 			p.Uint()
 		}
@@ -47,17 +47,17 @@ func TestUnreadableBatchDoesNotBlockLaterOnes(t *testing.T) {
 		s.mustPublish(t, "q", "b", acks, 2) // in flight before it
 		h.corruptBatches("c")
 		s.mustPublish(t, "q", "c", acks, 3)
-		eventually(t, "c to be on its way", func() bool {
-			_, err := h.nodes[1].Stat(ended, h.nodes[1].View().Queue("/", "q")) // sends all that has gathered
+		eventually(t, "c to be sent", func() bool {
+			_, err := h.nodes[1].Stat(ended, h.nodes[1].View().Queue("/", "q")) // flushes the queued operations
 			return err != nil
 		})
 		s.settle(t, mq.Ack, in.all()...)
 		s.mustPublish(t, "q", "d", acks, 4)
 		resume()
-		eventually(t, "answers", func() bool { return acks.count() == 4 })
+		eventually(t, "outcomes", func() bool { return acks.count() == 4 })
 		for tag, want := range map[uint64]mq.Outcome{1: mq.Confirmed, 2: mq.Confirmed, 3: mq.Rejected, 4: mq.Confirmed} {
 			if got := acks.of(tag); got != want {
-				t.Errorf("%d was answered %v", tag, got)
+				t.Errorf("tag %d has outcome %v", tag, got)
 			}
 		}
 		for i, body := range []string{"a", "b", "d"} {

@@ -7,8 +7,7 @@ import (
 	"warren/mq"
 )
 
-// newUnsentCluster is a cluster of three nodes that has the newest level, or the one
-// before LevelUnsent.
+// newUnsentCluster returns three nodes at the newest level or, if older is set, the one before LevelUnsent.
 func newUnsentCluster(t *testing.T, older bool) *testCluster {
 	h := buildCluster(t, 3, 1, 0, func(_ int, o *Options) {
 		if older {
@@ -57,12 +56,12 @@ func TestChannelCreditLimitsDeliveries(t *testing.T) {
 		prefetch, credit uint32
 		want             int
 	}{
-		{"any number", false, 0, 0, 9},
+		{"unlimited", false, 0, 0, 9},
 		{"less than the prefetch", false, 4, 3, 3},
 		{"more than the prefetch", false, 4, 5, 4},
 		{"without a prefetch", false, 0, 3, 3},
 		{"none", false, 4, mq.NoCredit, 0},
-		{"none, of a leader that knows no such number", true, 0, mq.NoCredit, 1},
+		{"none, with an older leader", true, 0, mq.NoCredit, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := newUnsentCluster(t, c.older)

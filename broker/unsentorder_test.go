@@ -6,7 +6,7 @@ import (
 	"warren/mq"
 )
 
-// A channel that closes, or has no room, returns what its client never got.
+// A channel that closes or lacks credit returns the deliveries that its client never got.
 func TestOvertakenUnsentFlaggedRedelivered(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newUnsentCluster(t, false)

@@ -16,7 +16,7 @@ func TestGetDoesNotWaitForSettlementCommit(t *testing.T) {
 	for _, body := range []string{"a", "b", "c"} {
 		s.publishTo(t, "", "q", body, -1)
 	}
-	first := s.mustGet(t, "q") // and there is a delivered high-water mark
+	first := s.mustGet(t, "q") // commits a delivered high-water mark
 	stuck, goOn := h.stall(1)
 	h.nodes[0].open(t).mustPublish(t, "busy", "x", nil, 0)
 	<-stuck // nothing is committed from here on
@@ -46,7 +46,7 @@ func TestOnlyTransactionSettlementsAreUrgent(t *testing.T) {
 	held := []mq.Held{a.Held(), b.Held()}
 	stuck, goOn := h.stall(1)
 	h.nodes[0].open(t).mustPublish(t, "q", "c", nil, 0)
-	<-stuck // the proposer of the leader waits: what comes now gathers
+	<-stuck // the proposer is blocked, so later batches are queued
 	acks := newConfirms()
 	for i, c := range []mq.Confirmer{nil, acks} {
 		if err := s.Settle(t.Context(), mq.Settlement{Verdict: mq.Ack, Held: held[i : i+1], Confirm: c}); err != nil {

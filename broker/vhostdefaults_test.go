@@ -48,11 +48,11 @@ func TestVHostDefaults(t *testing.T) {
 		t.Errorf("a queue without a type has type %q", kind)
 	}
 	if n, _ := q.Effective().Int("x-max-length"); n != 5 {
-		t.Errorf("the operator policy says %d, want 5", n)
+		t.Errorf("max-length from the operator policy = %d, want 5", n)
 	}
 	s.mustDeclare(t, mq.QueueDeclare{Name: "t", Durable: true})
 
-	// What is there stays as it is, whatever the defaults are by now.
+	// Changed defaults do not affect existing vhosts and users.
 	n.Operator().VHosts.Users[0].User.PasswordHash, n.Operator().VHosts.Limits[0].Limits["max-queues"] = "second", 7
 	if _, err := n.Operator().Administer(t.Context(), meta.VHostPut{Name: "qa1", Description: "changed"}); err != nil {
 		t.Fatal(err)
@@ -74,6 +74,6 @@ func TestVHostDefaults(t *testing.T) {
 	_, err = n.Operator().AdministerAll(t.Context(), []meta.Op{meta.VHostPut{Name: "x"}, meta.VHostPut{Name: "y"}})
 	wantText(t, err, "PRECONDITION_FAILED - cannot create vhost 'y': vhost limit of 4 is reached")
 	if n.View().VHost("x") != nil {
-		t.Error("half of what was refused is there")
+		t.Error("a refused import was partly applied")
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"warren/mq"
 )
 
-// newLeasedCluster is a cluster whose nodes route under leases. The first one leads the
-// metadata, the second group 1.
+// newLeasedCluster returns a cluster whose nodes route under leases. The first node leads the metadata, the
+// second group 1.
 func newLeasedCluster(t *testing.T, n int) *testCluster {
 	t.Helper()
 	h := newCluster(t, n, 1)
@@ -27,7 +27,7 @@ func newLeasedCluster(t *testing.T, n int) *testCluster {
 	return h
 }
 
-// asyncPublish is a publish on its way.
+// asyncPublish is a publish in progress.
 type asyncPublish struct {
 	acks *confirms
 	o    mq.Outcome
@@ -35,7 +35,7 @@ type asyncPublish struct {
 	done chan struct{} // closed when Publish has returned
 }
 
-// startPublish publishes to a queue and does not wait.
+// startPublish publishes without waiting for the outcome.
 func (s *client) startPublish(t *testing.T, exchange, key string, mandatory bool) *asyncPublish {
 	t.Helper()
 	x := &asyncPublish{acks: newConfirms(), done: make(chan struct{})}
@@ -49,7 +49,7 @@ func (s *client) startPublish(t *testing.T, exchange, key string, mandatory bool
 	return x
 }
 
-// outcome waits for what the publisher hears.
+// outcome waits for the outcome of the publish.
 func (x *asyncPublish) outcome(t *testing.T) mq.Outcome {
 	t.Helper()
 	<-x.done
@@ -63,7 +63,7 @@ func (x *asyncPublish) outcome(t *testing.T) mq.Outcome {
 	return x.acks.of(1)
 }
 
-// Returned reports whether Publish has.
+// returned reports whether Publish has returned.
 func (x *asyncPublish) returned() bool {
 	select {
 	case <-x.done:
@@ -84,12 +84,12 @@ func TestPausedNodeRoutesByCurrentMetadata(t *testing.T) {
 			elsewhere.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
 			x := at.startPublish(t, "", "new", mandatory)
 			if x.returned() {
-				t.Fatalf("the old view was good enough: %v, %v", x.o, x.err)
+				t.Fatalf("routed by a stale view: %v, %v", x.o, x.err)
 			}
 			goOn()
 			synctest.Wait()
 			if x.returned() {
-				t.Fatalf("heard of by the leader, and not caught up: %v, %v", x.o, x.err)
+				t.Fatalf("routed before catching up: %v, %v", x.o, x.err)
 			}
 			catchUp()
 			if o := x.outcome(t); o != mq.Confirmed {
@@ -102,7 +102,7 @@ func TestPausedNodeRoutesByCurrentMetadata(t *testing.T) {
 	}
 }
 
-// A connection that is lost says nothing of what its node does meanwhile.
+// A disconnected node may still route under its lease.
 func TestChangeWaitsForLeaseOfDisconnectedNode(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
@@ -117,7 +117,7 @@ func TestChangeWaitsForLeaseOfDisconnectedNode(t *testing.T) {
 		began := time.Now()
 		elsewhere.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
 		if held, _ := h.nodes[2].meta.Lease.Holds(); held {
-			t.Error("a queue is declared, and a node may route without it")
+			t.Error("the declare returned while a node holds a lease without the queue")
 		}
 		if took := time.Since(began); took > metadata.ViewLeaseTerm {
 			t.Errorf("declared after %v", took)
@@ -125,7 +125,7 @@ func TestChangeWaitsForLeaseOfDisconnectedNode(t *testing.T) {
 		began = time.Now()
 		elsewhere.mustDeclare(t, mq.QueueDeclare{Name: "newer", Durable: true})
 		if took := time.Since(began); took > 0 {
-			t.Errorf("declared after %v though nobody has a lease", took)
+			t.Errorf("declare took %v although no node has a lease", took)
 		}
 	})
 }
@@ -142,7 +142,7 @@ func TestNewMetadataLeaderWaitsForOldLeases(t *testing.T) {
 		h.setLeader(mq.MetadataGroup, h.nodes[1])
 		elsewhere.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
 		if held, _ := h.nodes[2].meta.Lease.Holds(); held {
-			t.Error("a queue is declared, and a node may route without it")
+			t.Error("the declare returned while a node holds a lease without the queue")
 		}
 	})
 }
@@ -168,8 +168,8 @@ func TestNoWaitForLeaseOfCrashedNode(t *testing.T) {
 	})
 }
 
-// What is published in a minority is nacked as if its queue's leader were silent,
-// and a line of messages does not wait anew for each of them.
+// Publishes in a minority are nacked as if the queue's leader were unresponsive. Consecutive publishes share
+// one timeout.
 func TestMinorityPublishesNacked(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
@@ -201,7 +201,7 @@ func TestDeadLetterOrderWithoutLease(t *testing.T) {
 		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
 		var want []string
-		for i := range 100 { // they expire before the wait for a lease is given up, after that, and with the next lease
+		for i := range 100 { // they expire before the lease wait times out, after that, and under the next lease
 			want = append(want, strconv.Itoa(i))
 			s.publishTo(t, "", "q", want[i], int64(5000+370*i))
 		}
@@ -215,7 +215,7 @@ func TestDeadLetterOrderWithoutLease(t *testing.T) {
 	})
 }
 
-// countCalls counts the questions of a kind that are asked.
+// countCalls counts the requests of a kind.
 func (h *testCluster) countCalls(kind byte) (count func() int) {
 	n := 0
 	h.mu.Lock()
@@ -260,25 +260,25 @@ func TestLeaseRenewedWhileUsed(t *testing.T) {
 			}
 		}
 		if n, want := calls(), int(10*time.Second/metadata.ViewLeaseRenew); n > want+1 {
-			t.Errorf("%d questions for 200 messages in 10 s, want %d", n, want)
+			t.Errorf("%d requests for 200 messages in 10 s, want %d", n, want)
 		}
 		<-time.After(metadata.ViewLeaseIdle + time.Second)
 		rest := calls()
 		<-time.After(time.Hour)
 		if n := calls(); n != rest {
-			t.Errorf("%d questions of an idle node", n-rest)
+			t.Errorf("%d requests from an idle node, want 0", n-rest)
 		}
 		p := &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: -1, Prompt: true}
 		if o := publish(p); o != mq.Postponed {
-			t.Errorf("outcome %v without a lease for who must not wait", o)
+			t.Errorf("outcome of a prompt publish without a lease = %v, want Postponed", o)
 		}
 		if o := s.startPublish(t, "", "q", false).outcome(t); o != mq.Confirmed || calls() != rest+1 {
-			t.Errorf("outcome %v after %d questions", o, calls()-rest)
+			t.Errorf("outcome %v after %d requests", o, calls()-rest)
 		}
 	})
 }
 
-// delayLink has what one node sends to another arrive later, in its order.
+// delayLink delays the frames from one node to another, keeping their order.
 func (h *testCluster) delayLink(from, to *testNode, late time.Duration) {
 	var arriving sync.Mutex
 	inTransit := make(chan []byte, 1024)
@@ -327,17 +327,17 @@ func TestPublishConfirmedWhenResponsesExceedLease(t *testing.T) {
 			for range 10 {
 				began := time.Now()
 				if o := s.startPublish(t, "", "q", false).outcome(t); o != mq.Confirmed {
-					t.Errorf("answers %v late: outcome %v", late, o)
+					t.Errorf("responses %v late: outcome %v", late, o)
 				}
 				if took := time.Since(began); took > 2*late+peer.CallRetryMin {
-					t.Errorf("answers %v late: confirmed after %v", late, took)
+					t.Errorf("responses %v late: confirmed after %v", late, took)
 				}
 			}
 		})
 	}
 }
 
-// An answer that takes longer than a lease lasts is an answer all the same.
+// A response is valid even if it takes longer than a lease lasts.
 func TestPublishWithDistantMetadataLeader(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
@@ -382,7 +382,7 @@ func TestDeadLetterWaitsForLease(t *testing.T) {
 	})
 }
 
-// A node that may still route by an older View says that a queue is not there.
+// A node that still routes by an older View would treat the queue as missing.
 func TestDeclaredQueueRoutableOnEveryNode(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
@@ -407,7 +407,7 @@ func TestDeclaredQueueRoutableOnEveryNode(t *testing.T) {
 	})
 }
 
-// Who waits for a change that all nodes have does not wait for later ones.
+// A declare that all nodes have applied does not wait for later changes.
 func TestRedeclareDoesNotWaitForLaterChanges(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
@@ -423,14 +423,14 @@ func TestRedeclareDoesNotWaitForLaterChanges(t *testing.T) {
 		began := time.Now()
 		second.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
 		if took := time.Since(began); took > 0 {
-			t.Errorf("answered after %v", took)
+			t.Errorf("the declare took %v", took)
 		}
 		<-done
 	})
 }
 
-// Who is told that a queue is there may use it anywhere, also if somebody else is
-// still declaring it.
+// A client whose declare succeeds may use the queue on any node, even if another client's declare is still in
+// progress.
 func TestIdempotentChangeWaitsForAllNodes(t *testing.T) {
 	for _, again := range []mq.Op{
 		mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueDeclare{Name: "q", Passive: true},
@@ -457,7 +457,7 @@ func TestIdempotentChangeWaitsForAllNodes(t *testing.T) {
 				t.Fatal(err)
 			}
 			if took := time.Since(began); took < metadata.VisibleWait {
-				t.Errorf("%T answered after %v, and one node does not know", again, took)
+				t.Errorf("%T returned after %v, before all nodes applied the change", again, took)
 			}
 			<-done
 		})
