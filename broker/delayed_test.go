@@ -106,7 +106,7 @@ func TestDelayedMessageArrivesAfterDelay(t *testing.T) {
 	})
 }
 
-func TestDelaysOutliveTheirLeaders(t *testing.T) {
+func TestDelaysSurviveLeaderChanges(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDelays(t, h)
 	s := h.nodes[2].open(t)
