@@ -50,7 +50,7 @@ func TestNoAckFetchCompletesBeforeConsumerEnds(t *testing.T) {
 				lead, home := h.nodes[0], h.nodes[1]
 				p := lead.open(t)
 				p.redeclare(t, mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: strings.Contains(how, "auto")})
-				s, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
+				s, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
 				p.publishTo(t, "", "q", lentBody("1"), -1)
 				p.publishTo(t, "", "q", "2", -1)
 				home.awaitWaiting(t, id, 2)
@@ -60,7 +60,7 @@ func TestNoAckFetchCompletesBeforeConsumerEnds(t *testing.T) {
 				} else if _, err := p.Change(t.Context(), mq.QueueDelete{Name: "q", IfEmpty: true}); err != nil {
 					t.Fatal(err)
 				}
-				goOn()
+				unblock()
 				done()
 				wantDelivered(t, in, "1", "2")
 				if n := home.Stats().Consumers; n > 0 {
@@ -204,7 +204,7 @@ func TestRepliesToStalledRequesterDropped(t *testing.T) {
 func TestAwaitLoans(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h, lead, home := newLendingPair(t, 2)
-		_, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
+		_, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
 		lead.open(t).publishTo(t, "", "q", lentBody("1"), -1)
 		home.awaitWaiting(t, id, 1)
 		go func() {
@@ -212,7 +212,7 @@ func TestAwaitLoans(t *testing.T) {
 			h.crash(lead)
 		}()
 		synctest.Wait()
-		goOn()
+		unblock()
 		wantDelivered(t, in, "1")
 		if !lead.dead() {
 			t.Error("the lender still waits")

@@ -345,7 +345,7 @@ func TestCycleWithRejectContinues(t *testing.T) {
 		Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "work", "x-message-ttl", int32(2))})
 	s.publishTo(t, "", "work", "m", -1)
 	for round := range int64(4) {
-		eventually(t, "the message to be back", func() bool { return s.ready(t, "work") == 1 })
+		eventually(t, "the message to be requeued", func() bool { return s.ready(t, "work") == 1 })
 		d := s.mustGet(t, "work")
 		if round > 0 {
 			wantDeath(t, d, "wait", address.TimedOut, round)

@@ -146,7 +146,7 @@ func TestClientCloseCountsAsFailureButNodeCrashDoesNot(t *testing.T) {
 		}
 		eventually(t, "deliveries", func() bool { return len(in.all()) == 2 })
 		end(h, con)
-		eventually(t, "all to be back after the end of "+name, func() bool { return s.ready(t, "q") == 3 })
+		eventually(t, "the requeue after the end of "+name, func() bool { return s.ready(t, "q") == 3 })
 		wantCounts(t, s.get(t), failed[name], 1)
 		wantCounts(t, s.get(t), failed[name], 1)
 		wantCounts(t, s.get(t), -1, -1)
@@ -243,7 +243,7 @@ func TestDeliveryLimitUnderRandomFaults(t *testing.T) {
 			failed, _ := countsOf(t, ds[settled])
 			failed = max(failed, 0)
 			if failed > limit || failed < last[body] {
-				t.Fatalf("%s is handed out though it failed %d times, and %d before", body, failed, last[body])
+				t.Fatalf("%s is delivered though it failed %d times, and %d before", body, failed, last[body])
 			}
 			last[body] = failed
 			times[body]++
@@ -264,7 +264,7 @@ func TestDeliveryLimitUnderRandomFaults(t *testing.T) {
 	// count. The last count seen may therefore be one too low, but no message may be removed early.
 	for body, n := range times {
 		if n <= limit {
-			t.Errorf("%s was handed out %d times and is gone, %d failures are allowed", body, n, limit)
+			t.Errorf("%s was delivered %d times and is gone, %d failures are allowed", body, n, limit)
 		}
 	}
 }

@@ -1,8 +1,23 @@
-// Package broker is what a message goes through between a client's connection and the
-// queues. It puts the packages below it together on one node: session on the side of the
-// clients, shard on that of the queues, which never meet but in frames, and metadata. It
-// deals out frames, requests and changes of the metadata to them.
+// Package broker assembles one node's part of the broker from its subsystems, and passes frames, requests
+// and metadata changes to them. Sessions and shards communicate only by frames, also within one node.
 //
-// It knows neither sockets nor Raft: frames go over a peer.Lane, entries into a
-// grouplog.Log. docs/internals/ARCHITECTURE.md follows a message through it.
+// The subsystems, in import order:
+//
+//   - session: this node's clients, and their publishes, consumers and settlements
+//   - shard: the replica of a queue group, and its leader
+//   - admin: backups, dead-letter scans, message moves and queue relocations
+//   - stream: stream replicas, their clients and their retention
+//   - outbox: numbered batches from this node to each group
+//   - route: the queues that a message reaches from an exchange
+//   - topology: declarations, bindings, deletions and their permissions
+//   - metadata: the metadata replica, and the visibility of changes
+//   - peer: the protocol between the brokers of two nodes
+//   - dispatch: which consumer gets which message of a queue
+//   - browse: the queries and responses for reading a queue without consuming
+//
+// Broker.mu guards only the tables of shards and retention keepers, and the closed flag. Each subsystem has
+// its own locks.
+//
+// The package knows neither sockets nor Raft: frames go over a peer.Lane, and entries into a peer.GroupLog.
+// docs/internals/ARCHITECTURE.md follows a message through it.
 package broker

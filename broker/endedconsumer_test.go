@@ -39,7 +39,7 @@ func (s *client) closeConnection(t *testing.T, id mq.ConsumerID) {
 }
 
 func TestNoDeliveryToNoAckConsumerClosedDuringRelocation(t *testing.T) {
-	for name, stall := range map[string]func(t *testing.T, h *testCluster) (goOn func()){
+	for name, stall := range map[string]func(t *testing.T, h *testCluster) (unblock func()){
 		"the move is given up":      func(t *testing.T, h *testCluster) func() { return h.stallMove(t) },
 		"the next leader is behind": func(t *testing.T, h *testCluster) func() { return h.relocateWithLag(t, h.nodes[1], 2) },
 	} {
@@ -50,10 +50,10 @@ func TestNoDeliveryToNoAckConsumerClosedDuringRelocation(t *testing.T) {
 				p, s, in := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2].open(t), newInbox()
 				id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 				advanceTime(time.Second)
-				goOn := stall(t, h)
+				unblock := stall(t, h)
 				s.closeConnection(t, id)
 				acks := newConfirms()
-				time.AfterFunc(time.Millisecond, goOn)
+				time.AfterFunc(time.Millisecond, unblock)
 				p.mustPublish(t, "q", "late", acks, 1)
 				advanceTime(time.Minute)
 				if acks.of(1) != mq.Confirmed {

@@ -92,7 +92,7 @@ func TestExpiryOnlyAtHead(t *testing.T) {
 	d := s.mustGet(t, "q")
 	eventually(t, "the second message to expire", func() bool { return s.ready(t, "q") == 0 })
 	s.settle(t, mq.Requeue, d)
-	eventually(t, "the first to be back", func() bool { return s.ready(t, "q") == 1 })
+	eventually(t, "the first message to be requeued", func() bool { return s.ready(t, "q") == 1 })
 }
 
 func TestRequeuedKeepsItsExpiry(t *testing.T) {

@@ -26,13 +26,13 @@ func (n *testNode) pause() (resume func()) {
 }
 
 // stall blocks all proposals to a group until unblock is called. stuck is closed when the first one blocks.
-func (h *testCluster) stall(g mq.GroupID) (stuck <-chan struct{}, goOn func()) {
-	wait, stuck, goOn := h.gate()
+func (h *testCluster) stall(g mq.GroupID) (stuck <-chan struct{}, unblock func()) {
+	wait, stuck, unblock := h.gate()
 	l := h.groups[g]
 	l.mu.Lock()
 	l.refuse = func() bool { wait(); return false }
 	l.mu.Unlock()
-	return stuck, goOn
+	return stuck, unblock
 }
 
 func TestClusterClosesWhilePausedAndStalled(t *testing.T) {

@@ -68,7 +68,7 @@ func (s *client) wantNoDuplicate(t *testing.T, name string, home, lead *testNode
 	lead.drainInbox()
 	d, ok, err := s.Get(t.Context(), name, true)
 	if ok || err != nil {
-		t.Fatalf("handed out once more: %q, %v", d.Content.Body(), err)
+		t.Fatalf("redelivered: %q, %v", d.Content.Body(), err)
 	}
 }
 
@@ -80,12 +80,12 @@ func TestResumeIncludesJustFetchedMessage(t *testing.T) {
 	s.publishTo(t, "", "q", "m", -1)
 	var got <-chan mq.Delivery
 	send := home.holdGet(func() { got = getAsync(t, s) })
-	goOn := home.pause()
+	unblock := home.pause()
 	send()
 	home.awaitFrame(t, peer.FrameReply, func(in []testFrame) []testFrame {
 		return append(in, testFrame{from: home.id, do: func() { home.Home.Begin(home.Broker.peers.Incarnation()) }})
 	})
-	goOn()
+	unblock()
 	<-got
 	lead.open(t).wantNoDuplicate(t, "q", home, lead)
 }
@@ -98,15 +98,15 @@ func TestGetAnsweredByFormerLeaderIsRetried(t *testing.T) {
 	s.publishTo(t, "", "q", "m", -1)
 	var got <-chan mq.Delivery
 	send := home.holdGet(func() { got = getAsync(t, s) })
-	goOn := home.pause()
+	unblock := home.pause()
 	send()
 	var late []testFrame
 	home.awaitFrame(t, peer.FrameReply, func(in []testFrame) []testFrame { late = in; return nil })
 	h.setLeader(1, next)
 	home.awaitFrame(t, peer.FrameLead, func(in []testFrame) []testFrame { return append(in, late...) })
-	goOn()
+	unblock()
 	if d := <-got; !d.Redelivered {
-		t.Error("not told as redelivered")
+		t.Error("redelivered = false, want true")
 	}
 	h.nodes[0].open(t).wantNoDuplicate(t, "q", home, next)
 }
@@ -127,13 +127,13 @@ func TestWaitingGetRetriedOnSuspend(t *testing.T) {
 		got := getAsync(t, s) // waits for the delivered high-water mark
 		shard, q := lead.Shard(1), home.View().Queue("/", "q").ID
 		eventually(t, "the get", func() bool { return shard.Status(q).Gets == 1 })
-		goOn := home.pause()
+		unblock := home.pause()
 		h.corruptBatches("y") // a batch that cannot be read
 		s.mustPublish(t, "busy", "y", nil, 0)
 		eventually(t, "the get to be retried", func() bool { return shard.Status(q).Gets == 0 })
 		commit()
 		eventually(t, "the mark", func() bool { return lead.state(t, 1).Queue(q).HighWater() > 0 })
-		goOn()
+		unblock()
 		<-got
 		other.wantNoDuplicate(t, "q", home, lead)
 	})

@@ -66,7 +66,7 @@ func TestSettlementOfUnknownQueueIsKept(t *testing.T) {
 		synctest.Wait()
 		catchUp()
 		if _, ok, err := h.nodes[0].open(t).Get(t.Context(), "q", false); ok || err != nil {
-			t.Errorf("handed out again: %v, %v", ok, err)
+			t.Errorf("redelivered: %v, %v", ok, err)
 		}
 		l.mu.Lock()
 		l.refuse = nil

@@ -29,7 +29,7 @@ func (h *testCluster) depose(old *testNode) {
 	old.noLease.Store(true)
 	catchUp, restore := h.lag(1, old), h.dropFrames(peer.FrameLead, old)
 	h.groups[1].mu.Lock()
-	h.groups[1].leader = "" // so the old leader is not told to follow
+	h.groups[1].leader = "" // so the old leader gets no call of Follow
 	h.groups[1].mu.Unlock()
 	h.setLeader(1, h.nodes[0])
 	time.AfterFunc(time.Second, func() {
@@ -114,11 +114,11 @@ func TestCommittedRejectsSurviveAutoDeleteByStaleLeader(t *testing.T) {
 		s.settle(t, mq.Discard, in.all()[0])
 		advanceTime(2 * time.Second)
 		cancelled := s.cancelAsync(t, id)
-		goOn := h.delayCommit(t, 1)
+		unblock := h.delayCommit(t, 1)
 		catchUp()
 		advanceTime(3 * time.Second)
 		h.setLeader(1, h.nodes[0])
-		goOn()
+		unblock()
 		cancelled()
 		advanceTime(10 * time.Second)
 		s.wantReady(t, "dead", 1)

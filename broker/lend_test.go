@@ -76,7 +76,7 @@ func (n *testNode) loanCount() int {
 }
 
 // holdFetches keeps a node from fetching anything from another one.
-func (n *testNode) holdFetches(t *testing.T, from *testNode) (goOn func()) {
+func (n *testNode) holdFetches(t *testing.T, from *testNode) (unblock func()) {
 	n.cluster.mu.Lock()
 	defer n.cluster.mu.Unlock()
 	var held [][]byte
@@ -87,7 +87,7 @@ func (n *testNode) holdFetches(t *testing.T, from *testNode) (goOn func()) {
 		held = append(held, frame)
 		return true
 	}
-	goOn = sync.OnceFunc(func() {
+	unblock = sync.OnceFunc(func() {
 		n.cluster.mu.Lock()
 		n.cluster.holdFrame = nil
 		frames := held
@@ -96,8 +96,8 @@ func (n *testNode) holdFetches(t *testing.T, from *testNode) (goOn func()) {
 			n.Send(from.id, f)
 		}
 	})
-	t.Cleanup(goOn)
-	return goOn
+	t.Cleanup(unblock)
+	return unblock
 }
 
 // isFetch reports whether a frame asks for a piece of a body.
@@ -110,7 +110,7 @@ func isFetch(frame []byte) bool {
 
 // consumeStalled starts a consumer on this node, whose fetches from the leader are held until unblock is
 // called.
-func (n *testNode) consumeStalled(t *testing.T, lead *testNode, spec mq.ConsumeSpec) (s *client, in *inbox, id mq.ConsumerID, goOn func()) {
+func (n *testNode) consumeStalled(t *testing.T, lead *testNode, spec mq.ConsumeSpec) (s *client, in *inbox, id mq.ConsumerID, unblock func()) {
 	t.Helper()
 	s, in = n.open(t), newInbox()
 	id = s.mustConsume(t, spec, in)
@@ -282,7 +282,7 @@ func TestLargeAndSmallMessagesKeepTheirOrder(t *testing.T) {
 func TestLeaderChangeDuringFetch(t *testing.T) {
 	h := newLendingCluster(t, 3)
 	lead, home, next := h.nodes[0], h.nodes[1], h.nodes[2]
-	s, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
+	s, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
 	p := lead.open(t)
 	p.publishTo(t, "", "q", lentBody("1"), -1)
 	p.publishTo(t, "", "q", "2", -1)
@@ -290,10 +290,10 @@ func TestLeaderChangeDuringFetch(t *testing.T) {
 	h.setLeader(1, next)
 	for _, d := range wantNames(t, in, "1", "2") { // though the first leader still has the body
 		if !d.Redelivered {
-			t.Errorf("%d is not told as redelivered", d.Seq)
+			t.Errorf("%d is not flagged as redelivered", d.Seq)
 		}
 	}
-	goOn()
+	unblock()
 	s.settle(t, mq.Ack, in.all()...)
 	h.wantNoLoans(t)
 	wantNames(t, in, "1", "2")
@@ -302,7 +302,7 @@ func TestLeaderChangeDuringFetch(t *testing.T) {
 
 func TestReconnectDuringFetch(t *testing.T) {
 	h, lead, home := newLendingPair(t, 2)
-	s, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
+	s, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
 	p := lead.open(t)
 	p.publishTo(t, "", "q", lentBody("1"), -1)
 	p.publishTo(t, "", "q", "2", -1)
@@ -312,10 +312,10 @@ func TestReconnectDuringFetch(t *testing.T) {
 		t.Errorf("%d bodies are lent to a node that is lost", n)
 	}
 	h.reconnect(lead, home)
-	goOn()
+	unblock()
 	for _, d := range wantNames(t, in, "1", "2") {
 		if !d.Redelivered {
-			t.Errorf("%d is not told as redelivered", d.Seq)
+			t.Errorf("%d is not flagged as redelivered", d.Seq)
 		}
 	}
 	s.settle(t, mq.Ack, in.all()...)
@@ -326,13 +326,13 @@ func TestReconnectDuringFetch(t *testing.T) {
 // The fetch fails before the lane is restored.
 func TestFetchFailsWhileDisconnected(t *testing.T) {
 	h, lead, home := newLendingPair(t, 2)
-	_, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
+	_, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
 	p := lead.open(t)
 	p.publishTo(t, "", "q", lentBody("1"), -1)
 	p.publishTo(t, "", "q", "2", -1)
 	home.awaitWaiting(t, id, 2)
 	h.disconnect(lead, home)
-	goOn()
+	unblock()
 	home.awaitWaiting(t, id, 0)
 	if got := in.all(); len(got) > 0 {
 		t.Errorf("%v overtook the large message", names(got))
@@ -345,7 +345,7 @@ func TestFetchFailsWhileDisconnected(t *testing.T) {
 // returned.
 func TestALargeMessageIsHandedOutAgainIfItsLoanIsGone(t *testing.T) {
 	_, lead, home := newLendingPair(t, 2)
-	s, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
+	s, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
 	p, acks := lead.open(t), newConfirms()
 	var want []string
 	for i := range 8 {
@@ -354,10 +354,10 @@ func TestALargeMessageIsHandedOutAgainIfItsLoanIsGone(t *testing.T) {
 	}
 	home.awaitWaiting(t, id, len(want)) // uses all link credit
 	lead.peers.Lent.Lost(home.id)
-	goOn()
+	unblock()
 	for _, d := range wantNames(t, in, want...) {
 		if !d.Redelivered {
-			t.Errorf("%d is not told as redelivered", d.Seq)
+			t.Errorf("%d is not flagged as redelivered", d.Seq)
 		}
 	}
 	s.settle(t, mq.Ack, in.all()...)
@@ -366,14 +366,14 @@ func TestALargeMessageIsHandedOutAgainIfItsLoanIsGone(t *testing.T) {
 
 func TestNoAckLostLoanReturnsCredit(t *testing.T) {
 	_, lead, home := newLendingPair(t, 2)
-	s, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
+	s, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
 	p, acks := lead.open(t), newConfirms()
 	for i := range 8 {
 		p.mustPublish(t, "q", mibBody(string(rune('A'+i))), acks, uint64(i+1))
 	}
 	home.awaitWaiting(t, id, 8)
 	lead.peers.Lent.Lost(home.id)
-	goOn()
+	unblock()
 	p.mustPublish(t, "q", "next", acks, 9) // needs the returned credit
 	wantNames(t, in, "next")
 	eventually(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
@@ -381,7 +381,7 @@ func TestNoAckLostLoanReturnsCredit(t *testing.T) {
 
 func TestNoAckFetchSurvivesLeaderChange(t *testing.T) {
 	h, lead, home := newLendingPair(t, 3)
-	_, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
+	_, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
 	p := lead.open(t)
 	p.publishTo(t, "", "q", lentBody("1"), -1)
 	p.publishTo(t, "", "q", "2", -1)
@@ -391,7 +391,7 @@ func TestNoAckFetchSurvivesLeaderChange(t *testing.T) {
 	h.setLeader(1, h.nodes[2])
 	h.nodes[2].drainInbox()
 	home.drainInbox()
-	goOn()
+	unblock()
 	wantNames(t, in, "1", "2")
 	h.wantNoLoans(t)
 }
@@ -405,7 +405,7 @@ func TestPendingFetchRequeuedOnConsumerEnd(t *testing.T) {
 			h, lead, home := newLendingPair(t, 2)
 			s, in, other := home.open(t), newInbox(), newInbox()
 			id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-			goOn := home.holdFetches(t, lead)
+			unblock := home.holdFetches(t, lead)
 			p := lead.open(t)
 			p.publishTo(t, "", "q", lentBody("1"), -1)
 			p.publishTo(t, "", "q", "2", -1)
@@ -415,7 +415,7 @@ func TestPendingFetchRequeuedOnConsumerEnd(t *testing.T) {
 				t.Fatal(err)
 			}
 			wantNames(t, other, "1", "2")
-			goOn()
+			unblock()
 			h.wantNoLoans(t)
 			home.drainInbox()
 			if got := in.all(); len(got) > 0 {
@@ -430,14 +430,14 @@ func TestPendingFetchRequeuedOnConsumerEnd(t *testing.T) {
 
 func TestPendingFetchDroppedOnQueueDeletion(t *testing.T) {
 	h, lead, home := newLendingPair(t, 2)
-	s, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
+	s, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
 	lead.open(t).publishTo(t, "", "q", lentBody("1"), -1)
 	home.awaitWaiting(t, id, 1)
 	if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "q"}); err != nil {
 		t.Fatal(err)
 	}
 	h.wantNoLoans(t)
-	goOn()
+	unblock()
 	if got := in.all(); len(got) > 0 {
 		t.Errorf("%v delivered from a deleted queue", names(got))
 	}
@@ -447,14 +447,14 @@ func TestPendingFetchRecalledOnTimeout(t *testing.T) {
 	_, lead, home := newLendingPair(t, 2)
 	s, in, other := home.open(t), newRecallInbox(), newInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Args: args("x-consumer-timeout", int32(200))}, in)
-	goOn := home.holdFetches(t, lead)
+	unblock := home.holdFetches(t, lead)
 	p := lead.open(t)
 	p.publishTo(t, "", "q", lentBody("1"), -1)
 	home.awaitWaiting(t, id, 1)
 	p.mustConsume(t, mq.ConsumeSpec{Queue: "q", Priority: 1}, other)
 	wantNames(t, other, "1")
 	eventually(t, "the wait to end", func() bool { return lead.loanCount() == 0 })
-	goOn()
+	unblock()
 	p.settle(t, mq.Ack, other.all()...)
 	p.publishTo(t, "", "q", "2", -1)
 	wantNames(t, other, "1", "2")
@@ -465,7 +465,7 @@ func TestPendingFetchRecalledOnTimeout(t *testing.T) {
 
 func TestLoansLimitedByLinkCredit(t *testing.T) {
 	_, lead, home := newLendingPair(t, 2)
-	s, in, id, goOn := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
+	s, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
 	p := lead.open(t)
 	for i := range 12 {
 		p.publishTo(t, "", "q", mibBody(string(rune('A'+i))), -1)
@@ -474,10 +474,10 @@ func TestLoansLimitedByLinkCredit(t *testing.T) {
 	if n := lead.loanCount(); n != 8 {
 		t.Errorf("%d bodies of 1 MiB are lent", n)
 	}
-	goOn()
+	unblock()
 	eventually(t, "the window", func() bool { return len(in.all()) == 8 })
 	s.Drained(id, 8, 8*len(in.all()[0].Content))
-	eventually(t, "the rest", func() bool { return len(in.all()) == 12 })
+	eventually(t, "the remaining messages", func() bool { return len(in.all()) == 12 })
 }
 
 func TestSingleActiveWaitsForFetch(t *testing.T) {
@@ -487,7 +487,7 @@ func TestSingleActiveWaitsForFetch(t *testing.T) {
 	in, other := newInbox(), newInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "single"}, in)
 	h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "single"}, other)
-	goOn := home.holdFetches(t, lead)
+	unblock := home.holdFetches(t, lead)
 	p := lead.open(t)
 	p.publishTo(t, "", "single", lentBody("1"), -1)
 	p.publishTo(t, "", "single", "2", -1)
@@ -499,7 +499,7 @@ func TestSingleActiveWaitsForFetch(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantNames(t, other, "1", "2")
-	goOn()
+	unblock()
 	h.wantNoLoans(t)
 	if got := in.all(); len(got) > 0 {
 		t.Errorf("both got %v", names(got))
@@ -521,12 +521,12 @@ func TestLargeGetRetried(t *testing.T) {
 			h, lead, home := newLendingPair(t, 3)
 			s := home.open(t)
 			s.publishTo(t, "", "q", lentBody("m"), -1)
-			goOn := home.holdFetches(t, lead)
+			unblock := home.holdFetches(t, lead)
 			got := getAsync(t, s)
 			eventually(t, "the loan", func() bool { return lead.loanCount() == 1 })
 			home.drainInbox()
 			lose(h, lead, home)
-			goOn()
+			unblock()
 			d := <-got
 			if n := names([]mq.Delivery{d}); n[0] != "m" || !d.Redelivered {
 				t.Errorf("got %v, redelivered: %v", n, d.Redelivered)
@@ -542,7 +542,7 @@ func TestCancelledLargeGetRequeues(t *testing.T) {
 	h, lead, home := newLendingPair(t, 2)
 	s := home.open(t)
 	s.publishTo(t, "", "q", lentBody("m"), -1)
-	goOn := home.holdFetches(t, lead)
+	unblock := home.holdFetches(t, lead)
 	ctx, cancel := context.WithCancel(t.Context())
 	failed := make(chan error, 1)
 	go func() { _, _, err := s.Get(ctx, "q", false); failed <- err }()
@@ -551,11 +551,11 @@ func TestCancelledLargeGetRequeues(t *testing.T) {
 	if err := <-failed; err == nil {
 		t.Fatal("the cancelled get succeeded")
 	}
-	eventually(t, "the message to be back", func() bool { return lead.Shard(1).Stat(home.View().Queue("/", "q").ID).Ready == 1 })
+	eventually(t, "the message to be requeued", func() bool { return lead.Shard(1).Stat(home.View().Queue("/", "q").ID).Ready == 1 })
 	h.wantNoLoans(t)
-	goOn()
+	unblock()
 	if d := s.mustGet(t, "q"); !d.Redelivered {
-		t.Error("not told as redelivered")
+		t.Error("redelivered = false, want true")
 	}
 }
 
@@ -583,12 +583,12 @@ func TestLargeReplyDroppedWithLoan(t *testing.T) {
 	from, home := h.nodes[0], h.nodes[1]
 	in := newInbox()
 	_, name := home.open(t).mustReplies(t, in)
-	goOn := home.holdFetches(t, from)
+	unblock := home.holdFetches(t, from)
 	from.open(t).reply(t, name, lentBody("1"), true)
 	eventually(t, "the first", func() bool { return home.Home.Stats().Replies == 1 })
 	home.open(t).reply(t, name, "2", true)
 	from.peers.Lent.Lost(home.id)
-	goOn()
+	unblock()
 	wantNames(t, in, "2")
 	if n := home.Stats().RepliesDropped; n != 1 {
 		t.Errorf("%d are counted as dropped", n)
@@ -604,7 +604,7 @@ func TestLargeReplyNotFetchedAfterCancel(t *testing.T) {
 	for _, reading := range []bool{true, false} {
 		s, in := home.open(t), newInbox()
 		id, name := s.mustReplies(t, in)
-		goOn := home.holdFetches(t, from)
+		unblock := home.holdFetches(t, from)
 		p := from.open(t)
 		if reading {
 			p.reply(t, name, lentBody("1"), true)
@@ -617,7 +617,7 @@ func TestLargeReplyNotFetchedAfterCancel(t *testing.T) {
 			p.reply(t, name, lentBody("1"), true)
 		}
 		h.wantNoLoans(t)
-		goOn()
+		unblock()
 		if len(in.all()) > 0 {
 			t.Error("got a reply after the cancel")
 		}

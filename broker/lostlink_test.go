@@ -51,7 +51,7 @@ func TestNewLeaderWaitsForBrieflyDisconnectedNode(t *testing.T) {
 				h.reconnect(home, to)
 				<-time.After(300 * time.Millisecond)
 				if got := copies.all(); len(got) > 0 {
-					t.Fatalf("handed out once more: %q", got[0].Content.Body())
+					t.Fatalf("redelivered: %q", got[0].Content.Body())
 				}
 				s.settle(t, mq.Ack, in.all()...)
 				eventually(t, "the ack", func() bool { return to.state(t, 1).Queue(to.View().Queue("/", "q").ID).Count() == 0 })
@@ -164,7 +164,7 @@ func TestRelocatedQueueWaitsForBrieflyDisconnectedNode(t *testing.T) {
 	h.reconnect(home, to)
 	<-time.After(100 * time.Millisecond)
 	if got := copies.all(); len(got) > 0 {
-		t.Errorf("handed out once more, %v after the link was lost", after)
+		t.Errorf("redelivered, %v after the link was lost", after)
 	}
 }
 
@@ -190,7 +190,7 @@ func TestNodeAheadOfLeaderAwaitedAfterDisconnect(t *testing.T) {
 		catchUp()
 		<-time.After(time.Second)
 		if got := copies.all(); len(got) > 0 {
-			t.Errorf("handed out once more: %q", got[0].Content.Body())
+			t.Errorf("redelivered: %q", got[0].Content.Body())
 		}
 	})
 }

@@ -107,7 +107,7 @@ func TestOlderNodeGetsFullCreditAfterLeaderChange(t *testing.T) {
 			t.Errorf("got %d messages, want twice the link credit", n)
 		}
 		s.returnCredit(in, 0, 100)
-		eventually(t, "the rest", func() bool { return len(in.all()) == all })
+		eventually(t, "the remaining messages", func() bool { return len(in.all()) == all })
 	})
 }
 
@@ -141,6 +141,6 @@ func TestCreditReturnedDuringRelocationIsKept(t *testing.T) {
 		if err := <-gone; err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the rest", func() bool { return len(in.all()) == all })
+		eventually(t, "the remaining messages", func() bool { return len(in.all()) == all })
 	})
 }

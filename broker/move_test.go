@@ -154,7 +154,7 @@ func TestMovedMessagesNotRedeliveredAfterLeaderCrash(t *testing.T) {
 	h.setLeader(from.Group, h.nodes[2])
 	wantMoved(t, h.nodes[2].awaitMove(t, number), move.Done, 100, 0)
 	if n := len(in.all()); n != 0 || s.ready(t, "to") != 100 || s.ready(t, "from") != 0 {
-		t.Errorf("%d were handed out, %d arrived, %d are left", n, s.ready(t, "to"), s.ready(t, "from"))
+		t.Errorf("%d were delivered, %d arrived, %d are left", n, s.ready(t, "to"), s.ready(t, "from"))
 	}
 }
 

@@ -220,7 +220,7 @@ func TestNewLeaderWaitsForNextIncarnation(t *testing.T) {
 			catchUp()
 		})
 		if got := copies.all(); len(got) > 0 {
-			t.Errorf("%q was handed out once more", got[0].Content.Body())
+			t.Errorf("%q was redelivered", got[0].Content.Body())
 		}
 	})
 }

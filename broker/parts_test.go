@@ -26,7 +26,7 @@ func newPartsCluster(t *testing.T, n, groups int) *testCluster {
 
 // refuseAfter lets a group commit the given number of entries, and fails all later proposals until unblock is
 // called. stopped is closed at the first failure.
-func (h *testCluster) refuseAfter(g mq.GroupID, entries int) (stopped <-chan struct{}, goOn func()) {
+func (h *testCluster) refuseAfter(g mq.GroupID, entries int) (stopped <-chan struct{}, unblock func()) {
 	l, stop := h.groups[g], make(chan struct{})
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -51,7 +51,7 @@ func TestALargeMessageIsWholeThoughTheLeaderChangesInItsMiddle(t *testing.T) {
 	s.mustDeclare(t, durable)
 	const bodyBytes = 15*outbox.PartBytes + 1000 // more than five entries hold, however they are filled
 	for entries := range 5 {
-		stopped, goOn := h.refuseAfter(1, entries)
+		stopped, unblock := h.refuseAfter(1, entries)
 		acks, body := newConfirms(), strings.Repeat(string(rune('a'+entries)), bodyBytes)
 		published := make(chan struct{})
 		go func() {
@@ -61,7 +61,7 @@ func TestALargeMessageIsWholeThoughTheLeaderChangesInItsMiddle(t *testing.T) {
 		}()
 		<-stopped
 		h.setLeader(1, h.nodes[(entries+1)%2])
-		goOn()
+		unblock()
 		<-published
 		eventually(t, "confirms", func() bool { return acks.count() == 2 })
 		d, next := s.mustGet(t, "q"), s.mustGet(t, "q")
@@ -163,7 +163,7 @@ func TestStagedPartsDroppedAfterNodeCrash(t *testing.T) {
 	home := h.nodes[2]
 	s := home.open(t)
 	s.mustDeclare(t, durable)
-	stopped, goOn := h.refuseAfter(1, 1)
+	stopped, unblock := h.refuseAfter(1, 1)
 	ctx, cancel := context.WithCancel(t.Context())
 	published := make(chan struct{})
 	go func() {
@@ -176,7 +176,7 @@ func TestStagedPartsDroppedAfterNodeCrash(t *testing.T) {
 	h.crash(home)
 	cancel()
 	<-published
-	goOn()
+	unblock()
 	staged := func(n *testNode) (count int) {
 		n.state(t, 1).EachStaged(func(uint32, mq.IncarnationID) { count++ })
 		return count

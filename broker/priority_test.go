@@ -65,7 +65,7 @@ func TestHighestPriorityIsTakenFirst(t *testing.T) {
 			}
 			for _, d := range got {
 				if d.Redelivered {
-					t.Errorf("%s is called redelivered", d.Content.Body())
+					t.Errorf("%s is flagged as redelivered", d.Content.Body())
 				}
 			}
 		})
@@ -94,7 +94,7 @@ func TestRequeueKeepsPriorityAndPosition(t *testing.T) {
 	}
 	for _, d := range again {
 		if !d.Redelivered {
-			t.Errorf("%s is not called redelivered", d.Content.Body())
+			t.Errorf("%s is not flagged as redelivered", d.Content.Body())
 		}
 	}
 	s.settle(t, mq.Ack, again...)
@@ -130,7 +130,7 @@ func TestPrioritiesSurviveLeaderChangesAndSnapshots(t *testing.T) {
 	had := map[mq.Seq]bool{}
 	for _, d := range in.all() {
 		if had[d.Seq] {
-			t.Errorf("%s was handed out twice", d.Content.Body())
+			t.Errorf("%s was delivered twice", d.Content.Body())
 		}
 		had[d.Seq] = true
 	}

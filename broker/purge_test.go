@@ -26,7 +26,7 @@ func TestMessageNotBothDeliveredAndPurged(t *testing.T) {
 				s.mustDeclare(t, durable)
 				s.publishNumbers(t, "q", 3)
 				s.settle(t, mq.Requeue, s.mustGet(t, "q")) // the delivered high-water mark is committed
-				goOn, purged := h.delayCommit(t, 1), make(chan uint32, 1)
+				unblock, purged := h.delayCommit(t, 1), make(chan uint32, 1)
 				go func() {
 					r, err := s.Change(t.Context(), mq.QueuePurge{Name: "q"})
 					if err != nil {
@@ -38,7 +38,7 @@ func TestMessageNotBothDeliveredAndPurged(t *testing.T) {
 				taken := make(chan struct{})
 				go func() { take(t, other, in); close(taken) }()
 				synctest.Wait()
-				goOn()
+				unblock()
 				<-taken
 				if n, got := int(<-purged), len(in.all()); n+got != 3 {
 					t.Errorf("of 3 messages %d were purged and %d delivered", n, got)

@@ -101,7 +101,7 @@ func TestLeaderAnnouncedOncePerTerm(t *testing.T) {
 	lead.drainInbox()
 	home.drainInbox()
 	if got := in.all(); len(got) != 1 {
-		t.Fatalf("handed out %d times", len(got))
+		t.Fatalf("delivered %d times", len(got))
 	}
 }
 
@@ -135,7 +135,7 @@ func TestAckBeforeCloseCounts(t *testing.T) {
 		return h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID) == peer.QueueStat{Consumers: 1}
 	})
 	if got := again.all(); len(got) != 0 {
-		t.Fatal("acked, and handed out again")
+		t.Fatal("acked, and redelivered")
 	}
 }
 
@@ -164,7 +164,7 @@ func TestCancelledGetDoesNotAffectConsumers(t *testing.T) {
 	}
 	h.nodes[0].drainInbox()
 	resume()
-	eventually(t, "the message to be back", func() bool { return h.nodes[0].Shard(1).Stat(got).Ready == 1 })
+	eventually(t, "the message to be requeued", func() bool { return h.nodes[0].Shard(1).Stat(got).Ready == 1 })
 	eventually(t, "delivery", func() bool { return len(in.all()) > 0 })
 	h.nodes[1].drainInbox()
 	if n := len(in.all()); n != 1 {
@@ -338,7 +338,7 @@ func TestPendingDeadLettersThrottleQueue(t *testing.T) {
 		t.Errorf("withdrawn = %d, want about %d at most", withdrawn, shard.WithdrawnMax)
 	}
 	h.setLeader(2, h.nodes[2])
-	eventually(t, "the rest", func() bool { reject(); return done == n })
+	eventually(t, "the remaining messages", func() bool { reject(); return done == n })
 }
 
 func TestConcurrentDeclareAndDelete(t *testing.T) {

@@ -476,7 +476,7 @@ func TestRelocateDoesNotFlagUndeliveredMessages(t *testing.T) {
 	eventually(t, "the others", func() bool { return len(rest.all()) == 9 })
 	for _, d := range rest.all() {
 		if d.Redelivered {
-			t.Errorf("message %s was never handed out, and is called redelivered", d.Content.Body())
+			t.Errorf("message %s was never delivered, and is flagged as redelivered", d.Content.Body())
 		}
 	}
 }

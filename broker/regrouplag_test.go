@@ -220,7 +220,7 @@ func TestFormerGroupDoesNotExpireQueue(t *testing.T) {
 
 func TestDeleteAtEveryRelocationStep(t *testing.T) {
 	// Each stop makes a relocation block, and returns a function that waits until it has.
-	type stop func(h *testCluster) (reached func() (goOn func()))
+	type stop func(h *testCluster) (reached func() (unblock func()))
 	inFlight := func(delay func(h *testCluster) <-chan func()) stop {
 		return func(h *testCluster) func() func() {
 			held := delay(h)
@@ -253,25 +253,25 @@ func TestDeleteWhileLastStepIsQueued(t *testing.T) {
 			s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true})
 			s.publishTo(t, "", "other", "m", -1)
 			id := h.nodes[0].View().Queue("/", "q").ID
-			stuck, goOn := h.stall(1)
+			stuck, unblock := h.stall(1)
 			go s.Change(t.Context(), mq.QueuePurge{Name: "other"})
 			<-stuck
 			return func() func() {
 				eventually(t, "the last step", func() bool { return h.nodes[0].Shard(1).Status(id).Gathered > 0 })
-				return goOn
+				return unblock
 			}
 		})
 	}
 }
 
-func deleteDuringMove(t *testing.T, vhost bool, stop func(*testCluster, *client) (reached func() (goOn func()))) {
+func deleteDuringMove(t *testing.T, vhost bool, stop func(*testCluster, *client) (reached func() (unblock func()))) {
 	h := newCluster(t, 3, 2).withNewestLevel(t)
 	h.awaitLeaders(t)
 	s := h.declareFilled(t, mq.QueueDeclare{})
 	id := h.nodes[0].View().Queue("/", "q").ID
 	reached := stop(h, s)
 	ended := h.startRelocation(t, h.nodes[0], 2)
-	goOn := reached()
+	unblock := reached()
 	var op meta.Op = meta.QueueDelete{IfID: id}
 	if vhost {
 		op = meta.VHostDelete{Name: "/"}
@@ -279,7 +279,7 @@ func deleteDuringMove(t *testing.T, vhost bool, stop func(*testCluster, *client)
 	if _, err := h.nodes[0].Propose(t.Context(), op); err != nil {
 		t.Fatal(err)
 	}
-	goOn()
+	unblock()
 	wantCode(t, <-ended, mq.NotFound, "queue was deleted")
 	eventually(t, "both groups to drop the queue", func() bool {
 		for _, n := range h.nodes {

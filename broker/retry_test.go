@@ -289,7 +289,7 @@ func TestConsumerTimeoutTriggersRetryDelay(t *testing.T) {
 	s.publishTo(t, "", "q", "m", -1)
 	h.nodes[0].awaitDelayed(t, 1)
 	if n := len(in.all()); n != 1 {
-		t.Errorf("handed out %d times", n)
+		t.Errorf("delivered %d times", n)
 	}
 }
 

@@ -9,22 +9,22 @@ import (
 	"warren/mq"
 )
 
-// delayCommit keeps the next entry of a group from being committed until goOn is called.
-func (h *testCluster) delayCommit(t *testing.T, g mq.GroupID) (goOn func()) {
+// delayCommit keeps the next entry of a group from being committed until unblock is called.
+func (h *testCluster) delayCommit(t *testing.T, g mq.GroupID) (unblock func()) {
 	l, release := h.groups[g], make(chan struct{})
 	synctest.Wait()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.refuse = func() bool {
 		l.refuse = nil
-		l.mu.Unlock() // a goroutine that waits for a mutex keeps the bubble's clock from moving
+		l.mu.Unlock() // a goroutine that waits for a mutex keeps simulated time from advancing
 		<-release
 		l.mu.Lock()
 		return false
 	}
-	goOn = sync.OnceFunc(func() { close(release) })
-	t.Cleanup(goOn)
-	return goOn
+	unblock = sync.OnceFunc(func() { close(release) })
+	t.Cleanup(unblock)
+	return unblock
 }
 
 // countingQueue declares q with a delivery limit and the messages 1 to 4, for a client of a follower.
@@ -53,10 +53,10 @@ func TestPendingReturnNotOvertaken(t *testing.T) {
 				h, s := countingQueue(t)
 				in := newInbox()
 				s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
-				goOn := h.delayCommit(t, 1)
+				unblock := h.delayCommit(t, 1)
 				s.settle(t, verdict, in.all()[0])
 				wantBodies(t, in, "1")
-				goOn()
+				unblock()
 				wantBodies(t, in, "11")
 			})
 		})
@@ -96,7 +96,7 @@ func TestRequestSeesEarlierRequeue(t *testing.T) {
 				runSimulated(t, func(t *testing.T) {
 					h, s := countingQueue(t)
 					d := s.mustGet(t, "q")
-					goOn := h.delayCommit(t, 1)
+					unblock := h.delayCommit(t, 1)
 					s.settle(t, mq.Requeue, d)
 					result := make(chan string, 1)
 					go func() { result <- c.request(t, s) }()
@@ -104,7 +104,7 @@ func TestRequestSeesEarlierRequeue(t *testing.T) {
 					if leaderChanges {
 						h.setLeader(1, h.nodes[2])
 					}
-					goOn()
+					unblock()
 					if got := <-result; got != c.want {
 						t.Errorf("got %s, want %s", got, c.want)
 					}
@@ -130,10 +130,10 @@ func TestSuccessorGetsCrashedConsumersMessagesFirst(t *testing.T) {
 				active, next := h.nodes[2].open(t), newInbox()
 				active.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, newInbox())
 				s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, next)
-				goOn := h.delayCommit(t, 1)
+				unblock := h.delayCommit(t, 1)
 				crash(t, h, active)
 				synctest.Wait()
-				goOn()
+				unblock()
 				wantBodies(t, next, "1234")
 			})
 		})

@@ -17,7 +17,7 @@ func TestGetDoesNotWaitForSettlementCommit(t *testing.T) {
 		s.publishTo(t, "", "q", body, -1)
 	}
 	first := s.mustGet(t, "q") // commits a delivered high-water mark
-	stuck, goOn := h.stall(1)
+	stuck, unblock := h.stall(1)
 	h.nodes[0].open(t).mustPublish(t, "busy", "x", nil, 0)
 	<-stuck // nothing is committed from here on
 	s.settle(t, mq.Ack, first)
@@ -30,7 +30,7 @@ func TestGetDoesNotWaitForSettlementCommit(t *testing.T) {
 	if string(second.Content.Body()) != "b" || second.Redelivered || second.Remaining != 1 {
 		t.Errorf("got %q, redelivered %v, and %d remain", second.Content.Body(), second.Redelivered, second.Remaining)
 	}
-	goOn()
+	unblock()
 	s.settle(t, mq.Ack, second, s.mustGet(t, "q"))
 	h.awaitEmpty(t, "q")
 }
@@ -44,7 +44,7 @@ func TestOnlyTransactionSettlementsAreUrgent(t *testing.T) {
 	}
 	a, b := s.mustGet(t, "q"), s.mustGet(t, "q")
 	held := []mq.Held{a.Held(), b.Held()}
-	stuck, goOn := h.stall(1)
+	stuck, unblock := h.stall(1)
 	h.nodes[0].open(t).mustPublish(t, "q", "c", nil, 0)
 	<-stuck // the proposer is blocked, so later batches are queued
 	acks := newConfirms()
@@ -59,6 +59,6 @@ func TestOnlyTransactionSettlementsAreUrgent(t *testing.T) {
 	if n := shard.Status(0).Urgent; n != 1 {
 		t.Errorf("%d are urgent, want only the one that a transaction waits for", n)
 	}
-	goOn()
+	unblock()
 	eventually(t, "the commit", func() bool { return acks.count() == 1 })
 }

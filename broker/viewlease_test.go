@@ -80,13 +80,13 @@ func TestPausedNodeRoutesByCurrentMetadata(t *testing.T) {
 			at, elsewhere := h.nodes[2].open(t), h.nodes[1].open(t)
 			at.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
 			at.publishTo(t, "", "old", "m", -1)
-			catchUp, goOn := h.lag(mq.MetadataGroup, h.nodes[2]), h.nodes[2].pause()
+			catchUp, unblock := h.lag(mq.MetadataGroup, h.nodes[2]), h.nodes[2].pause()
 			elsewhere.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
 			x := at.startPublish(t, "", "new", mandatory)
 			if x.returned() {
 				t.Fatalf("routed by a stale view: %v, %v", x.o, x.err)
 			}
-			goOn()
+			unblock()
 			synctest.Wait()
 			if x.returned() {
 				t.Fatalf("routed before catching up: %v, %v", x.o, x.err)

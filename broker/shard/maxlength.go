@@ -180,7 +180,7 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 				continue
 			}
 			// The queue already has a handover that is resent after an unknown outcome. A refusal would make its
-			// source resend it for ever, or keep it.
+			// source resend it forever, or keep it.
 			if st := ll.state.Queue(id); st != nil && st.Took(&op) {
 				continue
 			}

@@ -125,7 +125,7 @@ func (p *Proposer) Add(x Part) {
 	}
 }
 
-// HurryOwn makes the leader's idle parts urgent.
+// ExpediteOwn makes the leader's idle parts urgent.
 func (p *Proposer) HurryOwn() {
 	for i := range p.parts {
 		if x := &p.parts[i]; x.Own && x.Idle {
