@@ -120,7 +120,8 @@ func TestCopiedPublishBufferNotRetained(t *testing.T) {
 	if _, name := s.mustReplies(t, newInbox()); copied("reply", mq.Table{{Key: "CC", Value: []any{name}}}) {
 		t.Error("Copied = true for a direct reply")
 	}
-	if h.administer(meta.TracingSet{VHost: "/", On: true}); copied("traced", nil) {
+	h.administer(meta.TracingSet{VHost: "/", On: true})
+	if copied("traced", nil) {
 		t.Error("Copied = true for a traced message")
 	}
 }

@@ -97,7 +97,8 @@ func TestBackupSurvivesReconnectButNotRestart(t *testing.T) {
 	r := h.nodes[1].mustCapture(t)
 	var all []mq.Stored
 	if err := r.Each(t.Context(), func(_ mq.QueueID, m *mq.Stored) error {
-		if all = append(all, *m); len(all)%2000 == 1 {
+		all = append(all, *m)
+		if len(all)%2000 == 1 {
 			h.disconnect(h.nodes[0], h.nodes[1])
 			h.reconnect(h.nodes[0], h.nodes[1])
 		}

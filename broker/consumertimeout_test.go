@@ -252,7 +252,8 @@ func TestRecallFromFormerGroupIgnored(t *testing.T) {
 			t.Fatal(err)
 		}
 		home.put(late)
-		if advanceTime(100 * time.Millisecond); len(in.recalled()) > 0 {
+		advanceTime(100 * time.Millisecond)
+		if len(in.recalled()) > 0 {
 			t.Error("the former group's recall reached the client")
 		}
 	})

@@ -203,7 +203,8 @@ func TestCopyDeleteAndMoveToExchange(t *testing.T) {
 			wantMoved(t, other.runMove(t, "from", move.Order{Copy: true, To: browse.Destination{Queue: "a"}, Search: "7 "}), move.Done, 3, 0)
 			wantMoved(t, other.runMove(t, "from", move.Order{Delete: true, Seqs: []mq.Seq{2, 1, 2}}), move.Done, 2, 0)
 			p := other.runMove(t, "from", move.Order{To: browse.Destination{Exchange: "amq.direct", Key: "k"}, Seqs: []mq.Seq{1, 3, 4}})
-			if wantMoved(t, p, move.Done, 2, 0); p.Taken != 1 {
+			wantMoved(t, p, move.Done, 2, 0)
+			if p.Taken != 1 {
 				t.Errorf("Taken = %d, want 1", p.Taken)
 			}
 			if a, b, from := s.ready(t, "a"), s.ready(t, "b"), s.ready(t, "from"); a != 35 || b != 2 || from != 26 {

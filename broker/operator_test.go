@@ -94,7 +94,8 @@ func TestConnectionsClosedWithUserOrVHost(t *testing.T) {
 	eventually(t, "guest in v to be closed", inVHost.is("CONNECTION_FORCED - vhost 'v' is down"))
 	eventually(t, "bob in v to be closed once", both.is("CONNECTION_FORCED - vhost 'v' is down"))
 	eventually(t, "bob to be closed", ofUser.is("CONNECTION_FORCED - user 'bob' is deleted"))
-	if stays.mu.Lock(); len(stays.why) > 0 {
+	stays.mu.Lock()
+	if len(stays.why) > 0 {
 		t.Errorf("guest in / was closed: %q", stays.why)
 	}
 	stays.mu.Unlock()

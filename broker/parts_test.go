@@ -31,7 +31,8 @@ func (h *testCluster) refuseAfter(g mq.GroupID, entries int) (stopped <-chan str
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.refuse = func() bool {
-		if entries--; entries == -1 {
+		entries--
+		if entries == -1 {
 			close(stop)
 		}
 		return entries < 0

@@ -340,7 +340,8 @@ func TestDeadLettersArriveOnceDuringRelocation(t *testing.T) {
 	settle := func() {
 		ds := in.all()
 		for _, d := range ds[len(seen):] {
-			if seen[string(d.Content.Body())]++; seen[string(d.Content.Body())] > 1 {
+			seen[string(d.Content.Body())]++
+			if seen[string(d.Content.Body())] > 1 {
 				t.Fatalf("%s redelivered after it was rejected", d.Content.Body())
 			}
 			con.Drained(d.Consumer, 1, len(d.Content))

@@ -351,7 +351,8 @@ func TestStaleLeaderAwaitsConsumersOfReturnedQueue(t *testing.T) {
 		}
 		s.publishTo(t, "", "q", "next", -1)
 		s.publishTo(t, "", "q", "next", -1)
-		if advanceTime(100 * time.Millisecond); len(other.all()) == 0 {
+		advanceTime(100 * time.Millisecond)
+		if len(other.all()) == 0 {
 			t.Error("the queue delivers nothing although all nodes have reported")
 		}
 	})

@@ -152,7 +152,8 @@ func TestCursorReadsLargeChunksFromAnyReplica(t *testing.T) {
 		h.dropFrame = func(_, _ mq.NodeID, frame []byte) bool { return isCall(frame, peer.CallStreamRead) }
 		h.mu.Unlock()
 		began := time.Now()
-		if wantOffsets(t, remote, 1005, 1006); time.Since(began) > 0 {
+		wantOffsets(t, remote, 1005, 1006)
+		if time.Since(began) > 0 {
 			t.Error("the cursor did not return to its own node's replica")
 		}
 	})
@@ -226,7 +227,8 @@ func TestDeletionEndsHandlesAndCursors(t *testing.T) {
 		wantCode(t, <-ended, mq.NotFound, "no stream 's'")
 		<-st.Done()
 		wantCode(t, st.Append(t.Context(), "", numberedEntries(0, 1, 1), nil, 0), mq.NotFound, "no stream 's'")
-		if c.Close(); len(h.nodes[1].Streams.Readers()) > 0 {
+		c.Close()
+		if len(h.nodes[1].Streams.Readers()) > 0 {
 			t.Error("a closed cursor is listed")
 		}
 	})

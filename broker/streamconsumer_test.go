@@ -51,7 +51,8 @@ func TestStreamSettlementsReturnCredit(t *testing.T) {
 		s.settle(t, mq.Requeue, got[1])
 		got = wantStreamed(t, in, 1, 2, 3)
 		s.settle(t, mq.Unsent, got[0])
-		if got = wantStreamed(t, in, 1, 2, 3, 1); got[3].Redelivered {
+		got = wantStreamed(t, in, 1, 2, 3, 1)
+		if got[3].Redelivered {
 			t.Error("a message that the client never had is marked as redelivered")
 		}
 		s.Resize(t.Context(), id, 3, 0)
@@ -115,7 +116,8 @@ func TestTrackedOffsetSkipsNoMessage(t *testing.T) {
 		s.settle(t, mq.Ack, got[2])
 		wantStreamed(t, in, 2, 3, 4, 5, 6)
 		s.settle(t, mq.Fail, got[1])
-		if got = wantStreamed(t, in, 2, 3, 4, 5, 6, 3); !got[5].Redelivered {
+		got = wantStreamed(t, in, 2, 3, 4, 5, 6, 3)
+		if !got[5].Redelivered {
 			t.Error("the redelivery is not flagged")
 		}
 		h.crash(h.nodes[2])

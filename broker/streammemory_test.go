@@ -77,7 +77,8 @@ func TestCursorWaitsForBudget(t *testing.T) {
 		if next, err := c.Next(t.Context()); err != nil || next.Header().First != 0 {
 			t.Fatalf("Next after the release: %v", err)
 		}
-		if c.Close(); account.Used() != 0 {
+		c.Close()
+		if account.Used() != 0 {
 			t.Errorf("a closed cursor reserves %d bytes", account.Used())
 		}
 	})

@@ -44,7 +44,8 @@ func TestLaggingReaderNotPaced(t *testing.T) {
 		h.add(4, 6, pacedBytes)
 		wantOffsets(t, h.cursor(1, mq.StreamStart{Kind: mq.StartOffset, Offset: 9}), 9, 10) // the replica has them
 		began := time.Now()
-		if wantOffsets(t, c, 3, 8); time.Since(began) > 0 {
+		wantOffsets(t, c, 3, 8)
+		if time.Since(began) > 0 {
 			t.Errorf("a reader that had fallen behind waited %v", time.Since(began))
 		}
 	})
@@ -82,7 +83,8 @@ func TestNewestChunkIsNotPaced(t *testing.T) {
 		wantOffsets(t, h.cursor(1, fromFirst), 0, 1) // the replica has it
 		h.contend(1)
 		c, began := h.cursor(1, fromFirst), time.Now()
-		if wantOffsets(t, c, 0, 1); time.Since(began) > 0 {
+		wantOffsets(t, c, 0, 1)
+		if time.Since(began) > 0 {
 			t.Errorf("a reader of the newest message waited %v", time.Since(began))
 		}
 	})
@@ -102,7 +104,8 @@ func TestCancelledReadersDoNotStallOthers(t *testing.T) {
 			c.Close()
 		}
 		began := time.Now()
-		if wantOffsets(t, h.cursor(1, fromFirst), 0, 2); time.Since(began) > 3*time.Second {
+		wantOffsets(t, h.cursor(1, fromFirst), 0, 2)
+		if time.Since(began) > 3*time.Second {
 			t.Errorf("the only reader waited %v", time.Since(began))
 		}
 	})

@@ -89,7 +89,8 @@ func TestStopRejectsHeldPublishes(t *testing.T) {
 		_, p, _ := publishInMinority(t, h, "", 2)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if h.nodes[2].FinishPublishes(ctx); p.of(0) != mq.Rejected || p.of(1) != mq.Rejected {
+		h.nodes[2].FinishPublishes(ctx)
+		if p.of(0) != mq.Rejected || p.of(1) != mq.Rejected {
 			t.Errorf("outcomes %v and %v", p.of(0), p.of(1))
 		}
 	})

@@ -222,7 +222,8 @@ func (h *testCluster) countCalls(kind byte) (count func() int) {
 	h.onFrame = func(_, _ mq.NodeID, frame []byte) {
 		if frame[0] == peer.FrameCall {
 			p := fields.Read(frame[1:])
-			if p.Uint(); p.Byte() == kind {
+			p.Uint()
+			if p.Byte() == kind {
 				n++
 			}
 		}

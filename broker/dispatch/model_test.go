@@ -67,7 +67,8 @@ func (m *model) trackHolds(q *Queue) *Queue {
 		if m.reported[seq] == held {
 			panic("duplicate OnHold call")
 		}
-		if m.reported[seq] = held; !held {
+		m.reported[seq] = held
+		if !held {
 			delete(m.reported, seq)
 		}
 	}

@@ -158,7 +158,8 @@ func (o *outstanding) each(first, last mq.Seq, f func(mq.Seq, slot) bool) {
 		if s == none {
 			continue
 		}
-		if left--; !f(seq, s) {
+		left--
+		if !f(seq, s) {
 			return
 		}
 	}

@@ -170,7 +170,8 @@ func (q *Queue) firstFresh(live Live) (seq mq.Seq, ok bool) {
 // been delivered, so it is subject to limit like a fresh one.
 func (q *Queue) pickReturned(h *returns, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
 	seq = (*h)[0]
-	if redelivered = q.out.get(seq) != unsent; !redelivered && seq > limit {
+	redelivered = q.out.get(seq) != unsent
+	if !redelivered && seq > limit {
 		return 0, false, false
 	}
 	h.pop()

@@ -198,7 +198,8 @@ func (r *ranks) firstFresh(rank int, live Live, out *outstanding) (mq.Seq, bool)
 			fresh.pop()
 			continue
 		}
-		if x.first = seq; out.get(seq) == none {
+		x.first = seq
+		if out.get(seq) == none {
 			return seq, true
 		}
 		fresh.advance()

@@ -49,7 +49,8 @@ func (r *spans) last() *span {
 // advance takes the first seq off the first span.
 func (r *spans) advance() {
 	x := r.first()
-	if x.first++; x.first > x.last {
+	x.first++
+	if x.first > x.last {
 		r.pop()
 	}
 }

@@ -37,7 +37,8 @@ func (q *Queue) ThrottledTakeAll(count uint64) bool {
 	credit := uint64(0)
 	for _, i := range q.throttled {
 		if h := &q.holders[i]; h.throttled && h.hasCredit() {
-			if credit += uint64(h.credit()); credit+uint64(q.held+q.nDeferred) >= count {
+			credit += uint64(h.credit())
+			if credit+uint64(q.held+q.nDeferred) >= count {
 				return true
 			}
 		}

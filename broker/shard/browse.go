@@ -103,7 +103,8 @@ func (b *browser) serveByDue() {
 	for leading && from < uint64(len(due)) && !b.full() {
 		var chunk *segment.Look
 		var msgs []browse.Message
-		if chunk, msgs, leading = b.captureRetry(due[from].seq); chunk != nil {
+		chunk, msgs, leading = b.captureRetry(due[from].seq)
+		if chunk != nil {
 			if err := chunk.Load(); err != nil {
 				chunk.Release()
 				b.failUnreadable(err)
@@ -265,7 +266,8 @@ func (b *browser) read(chunk *segment.Look, msgs []browse.Message) {
 		m.BodyBytes = len(m.Content.Body())
 		b.scanned++
 		b.bytes += len(m.Content)
-		if b.query.From = m.Seq + 1; b.query.Newest {
+		b.query.From = m.Seq + 1
+		if b.query.Newest {
 			b.query.From = m.Seq - 1
 		}
 		if browse.Match(m.Content, b.query.Search) {

@@ -53,7 +53,8 @@ func (cs *consumers) attach(q *ledQueue, c dispatch.Consumer) error {
 func (cs *consumers) pause(id mq.QueueID, p fields.Reader) {
 	incarnation := mq.IncarnationID(p.Uint())
 	at := peer.ReadAttachment(&p)
-	if at.Incarnation = incarnation; p.Err() != nil || at.Prefetch != mq.NoCredit {
+	at.Incarnation = incarnation
+	if p.Err() != nil || at.Prefetch != mq.NoCredit {
 		return
 	}
 	if q := cs.l.queues[id]; q != nil {
@@ -152,7 +153,8 @@ func (cs *consumers) attachRefused(q *ledQueue) {
 		return
 	}
 	for _, r := range slices.Clone(q.refused) {
-		if q.forgetRefused(r.Key); cs.l.resumes.nodeOf[r.Key.Incarnation] == r.from { // otherwise its incarnation has ended
+		q.forgetRefused(r.Key)
+		if cs.l.resumes.nodeOf[r.Key.Incarnation] == r.from { // otherwise its incarnation has ended
 			cs.reattach(q, &r.Attachment, r.from)
 		}
 	}

@@ -195,7 +195,8 @@ const unusedRetry = time.Second
 func (ds *deletions) finishUnused(q *ledQueue, again bool) {
 	ds.endDeletion(q)
 	ds.l.dispatch()
-	if q.deletion.overdue = again; again {
+	q.deletion.overdue = again
+	if again {
 		ds.l.after(unusedRetry, func() { ds.retryUnused(q) })
 	}
 }

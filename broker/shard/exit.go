@@ -174,7 +174,8 @@ func (xs *exits) decideBy(rec *meta.Queue, q *ledQueue, confirmation uint64) {
 		xs.stats.countLetter(to)
 		letters = append(letters, x.seq)
 	}
-	if send(); len(e.undecided) == 0 {
+	send()
+	if len(e.undecided) == 0 {
 		e.undecided = nil
 	}
 }
@@ -261,13 +262,15 @@ func (xs *exits) logRemoval(q *meta.Queue, why mq.Removal, count uint64) {
 		return
 	}
 	line := &xs.logLines[why]
-	if line.count += count; q != nil {
+	line.count += count
+	if q != nil {
 		line.queue = q
 	}
 	if line.running {
 		return
 	}
-	if line.running = line.count > 0; !line.running {
+	line.running = line.count > 0
+	if !line.running {
 		return
 	}
 	log, attrs := xs.slog.Info, []any{"reason", why.String(), "messages", line.count}

@@ -337,7 +337,8 @@ func (iq *internalQueues) listRecent(a peer.Request, rec *meta.Queue) {
 				return false
 			}
 			if r, ok := iq.bodies.Get(uint64(q.id), uint64(seqs[0])); ok { // not gone meanwhile
-				if size += len(r.Body); size <= historyBytesMax {
+				size += len(r.Body)
+				if size <= historyBytesMax {
 					recent = append(recent, r)
 				}
 			}

@@ -418,7 +418,8 @@ func (s *Replica) QueuesCreated(recs []*meta.Queue) {
 	s.withLeader(func(l *leader) {
 		view := l.host.View()
 		for _, rec := range recs {
-			if rec = l.residentQueue(view, rec.ID); rec == nil {
+			rec = l.residentQueue(view, rec.ID)
+			if rec == nil {
 				continue // deleted or moved since
 			}
 			if arguments.Expires(rec) >= 0 {

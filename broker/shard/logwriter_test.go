@@ -62,7 +62,8 @@ func (w *logWriter) seq(id mq.QueueID) mq.Seq {
 
 // next generates one entry. It sometimes skips indexes, as Raft's own entries do.
 func (w *logWriter) next() peer.LogEntry {
-	if w.index++; w.oneIn(50) {
+	w.index++
+	if w.oneIn(50) {
 		w.index += uint64(w.rng.IntN(1500))
 		w.term++
 	}

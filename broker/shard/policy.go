@@ -37,7 +37,8 @@ func (s *Replica) QueuesChanged(recs []*meta.Queue) {
 
 func (ps *policies) queueChanged(rec *meta.Queue) {
 	st, q := ps.state.Queue(rec.ID), ps.l.queues[rec.ID]
-	if rec = ps.residentQueue(ps.host.View(), rec.ID); rec == nil {
+	rec = ps.residentQueue(ps.host.View(), rec.ID)
+	if rec == nil {
 		return // ensureQueue reads the record if the queue appears later
 	}
 	if q == nil {
@@ -92,7 +93,8 @@ func (ps *policies) awaitsRules(q *ledQueue) bool {
 
 // confirm dispatches a queue again with metadata that are current after this call.
 func (ps *policies) confirm(q *ledQueue) {
-	if ps.waiting[q] = true; ps.cancel != nil {
+	ps.waiting[q] = true
+	if ps.cancel != nil {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -78,7 +78,8 @@ func (n *stressNode) inject(disk *vfs.Mem) func(op vfs.Op, name string) error {
 			return nil // a disk from before the last restart
 		}
 		if n.crashAfter > 0 {
-			if n.crashAfter--; n.crashAfter == 0 {
+			n.crashAfter--
+			if n.crashAfter == 0 {
 				n.crashed, n.compactedAtCrash = disk.CrashTorn(n.rand), n.compacted
 			}
 		}
@@ -132,7 +133,8 @@ func (n *stressNode) openShard() {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n.appliedIndex = 0; len(list) > 0 {
+	n.appliedIndex = 0
+	if len(list) > 0 {
 		n.appliedIndex = list[0].Index
 		if err := n.restore(list[0].ID); err != nil {
 			t.Fatalf("snapshot %s: %v", list[0].ID, err)
@@ -442,7 +444,8 @@ func (n *stressNode) copyFile(src *snapshot.Reader, a *snapshot.Arrival, l snaps
 		if err := a.WriteAt(l.Index, part, off); err != nil {
 			return err
 		}
-		if off += int64(len(part)); n.p.rand.IntN(200) == 0 {
+		off += int64(len(part))
+		if n.p.rand.IntN(200) == 0 {
 			return errInjected
 		}
 	}
@@ -521,7 +524,8 @@ func (n *stressNode) lag(other *stressNode) {
 		n.p.publish()
 		other.catchUp(len(n.p.log))
 		other.snapshot()
-		if other.saving.Wait(); n.p.rand.IntN(2) == 0 {
+		other.saving.Wait()
+		if n.p.rand.IntN(2) == 0 {
 			n.p.publish()
 			other.catchUp(1) // its files now contain more than its snapshot
 		}

@@ -143,7 +143,8 @@ func (sc *statistics) count(id mq.QueueID, now queueCount) {
 func (sc *statistics) add(vhost string, more Depth) {
 	sc.sum.Add(more)
 	of := sc.vhosts[vhost]
-	if of.Add(more); of == (Depth{}) {
+	of.Add(more)
+	if of == (Depth{}) {
 		delete(sc.vhosts, vhost)
 		return
 	}
@@ -172,7 +173,8 @@ func (sc *statistics) sampleChanged(max int, visit func(q *ledQueue, before Samp
 		visit(q, before, now)
 	}
 	clear(sc.changed[:n])
-	if sc.changed = sc.changed[n:]; len(sc.changed) == 0 {
+	sc.changed = sc.changed[n:]
+	if len(sc.changed) == 0 {
 		sc.changed = nil
 	}
 }
@@ -274,7 +276,8 @@ func (sc *statistics) describe(id mq.QueueID, nowMs int64) QueueStats {
 // queue moves between groups: the counters travel with it.
 func (sc *statistics) addRemovals(x *QueueStats, counting bool) {
 	q := sc.state.Queue(x.ID)
-	if x.Counted = counting && (q == nil || !q.Away() && !q.Arriving()); x.Counted && q != nil {
+	x.Counted = counting && (q == nil || !q.Away() && !q.Arriving())
+	if x.Counted && q != nil {
 		x.Removed, x.Present = sc.state.Removals(x.ID), q.Count()
 	}
 }
@@ -472,7 +475,8 @@ func (sc *statistics) readHeads() {
 		}
 		h.of[id], h.reading = storedHead{seq: seq}, true
 		sc.bodies.Fetch(uint64(id), uint64(seq), func(rec segment.Record) {
-			if h.reading = false; h.of[id].seq == seq {
+			h.reading = false
+			if h.of[id].seq == seq {
 				h.of[id] = storedHead{Head: readTimestamp(rec.Body), seq: seq}
 			}
 			if !sc.l.ended {

@@ -123,7 +123,8 @@ func (s *Replica) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq,
 			last = mq.Seq(at)
 		}
 		l.Release()
-		if seq = mq.Seq(at); at <= end {
+		seq = mq.Seq(at)
+		if at <= end {
 			break
 		}
 	}

@@ -109,7 +109,8 @@ func (ar *arrivals) recheckAwaited(q *ledQueue) {
 // markReported records a node's report on a moved queue.
 func (ar *arrivals) markReported(id mq.QueueID, node mq.NodeID) {
 	if waits := ar.waits[id]; waits != nil {
-		if delete(waits, node); len(waits) == 0 {
+		delete(waits, node)
+		if len(waits) == 0 {
 			ar.endWait(id)
 		}
 	}

@@ -75,7 +75,8 @@ func (c *Courier) unbundle(b *Letter) (x *Letter) {
 		c.register(x)
 	}
 	b.order++
-	if b.seqs = b.seqs[1:]; len(b.seqs) == 0 {
+	b.seqs = b.seqs[1:]
+	if len(b.seqs) == 0 {
 		delete(s.bundles, b)
 		c.dropIfDrained(b.Source)
 	}

@@ -158,7 +158,8 @@ func New(o Options) *Courier {
 // Stop is called when the leader's term ends. Afterwards the Sender calls no Shard method except Lock and
 // Unlock.
 func (c *Courier) Stop() {
-	if c.stopped = true; c.stop != nil {
+	c.stopped = true
+	if c.stop != nil {
 		c.stop()
 	}
 	c.reserved.close()
@@ -209,7 +210,8 @@ func (c *Courier) run(ctx context.Context) {
 		for {
 			c.sendReady()
 			var batch []job
-			if c.locked(func() { batch = c.takeBatch(); c.awaitBudget(ctx) }); len(batch) == 0 {
+			c.locked(func() { batch = c.takeBatch(); c.awaitBudget(ctx) })
+			if len(batch) == 0 {
 				break
 			}
 			if now, ok := c.awaitCurrent(ctx); ok {
@@ -315,11 +317,13 @@ func (c *Courier) route(now meta.Current, batch []job) {
 			more := copiedBytes(&j.parcel)
 			c.charge(x, x.bytes+more)
 			copied, x.Content, x.Shown = copied+more, nil, false
-			if x.Address, x.parcel = j.Address, j.parcel; x.Owed == nil && x.Recorded {
+			x.Address, x.parcel = j.Address, j.parcel
+			if x.Owed == nil && x.Recorded {
 				routes.add(x)
 				continue
 			}
-			if c.setRemaining(x, x.parcel.Queues()); !x.Recorded {
+			c.setRemaining(x, x.parcel.Queues())
+			if !x.Recorded {
 				x.parcel.Windows = x.Window(now.View().Level(), c.term, c.limits.remembered)
 			}
 			c.ready = append(c.ready, x)
@@ -375,12 +379,14 @@ func (c *Courier) pack(now meta.Current, j *job) {
 		return
 	}
 	if j.Owed != nil { // all of its queues are deleted
-		if j.Owed = nil; tryRoute() {
+		j.Owed = nil
+		if tryRoute() {
 			return
 		}
 	}
 	q := now.View().QueueByID(j.Source)
-	if j.wait = j.AtLeastOnce && q != nil; !j.wait {
+	j.wait = j.AtLeastOnce && q != nil
+	if !j.wait {
 		return
 	}
 	// This is the only case in which a policy changes an address: the operator corrects an unroutable one.
@@ -414,7 +420,8 @@ func (rs *routes) add(x *Letter) {
 
 func (rs routes) propose(c *Courier) {
 	for i := range rs {
-		if rs[i].Source = c.state.Source(); rs[i].Source == 0 {
+		rs[i].Source = c.state.Source()
+		if rs[i].Source == 0 {
 			rs[i].Source = rand.Uint64() | 1 // the first value that is applied wins
 		}
 		c.shard.Propose(queue.AppendHandover(nil, &rs[i]))
@@ -446,7 +453,8 @@ func (c *Courier) sendReady() {
 				}
 			}
 		}
-		if c.ready = nil; len(parcels) > 0 {
+		c.ready = nil
+		if len(parcels) > 0 {
 			c.watchStalls()
 			c.shard.Flush()
 		}

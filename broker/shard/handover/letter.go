@@ -189,7 +189,8 @@ func (c *Courier) dropIfDrained(id mq.QueueID) {
 
 // noteBegun records that a bundled transfer no longer waits for its Begin.
 func (s *source) noteBegun(seq mq.Seq) {
-	if delete(s.unbegun, seq); len(s.unbegun) == 0 {
+	delete(s.unbegun, seq)
+	if len(s.unbegun) == 0 {
 		s.unbegun = nil // a map keeps its largest size
 	}
 }

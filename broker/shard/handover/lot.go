@@ -47,7 +47,8 @@ func (c *Courier) parkUnroutable(x *Letter, index uint64) {
 	if l.size() == 0 || index < l.index {
 		l.index = index
 	}
-	if c.setRetryQueue(x, l); c.mustBacklog(x, l) {
+	c.setRetryQueue(x, l)
+	if c.mustBacklog(x, l) {
 		c.addToBacklog(x, l)
 	} else {
 		c.park(x, l)
@@ -116,7 +117,8 @@ func (c *Courier) probe(l *retryQueue) {
 		return
 	case l.index == 0:
 		// Also try a second transfer, in case the first is too large for a byte limit.
-		if c.unpark(l, 1); len(l.transfers) > 0 && l.wait == retryMax {
+		c.unpark(l, 1)
+		if len(l.transfers) > 0 && l.wait == retryMax {
 			x := heap.Remove(&l.transfers, rand.IntN(len(l.transfers))).(*Letter)
 			c.countParked(x, -1)
 			c.resume(x)
@@ -139,7 +141,8 @@ func (c *Courier) release(l *retryQueue, n int) {
 func (c *Courier) unpark(l *retryQueue, n int) {
 	for n > 0 && len(l.transfers) > 0 {
 		x := heap.Pop(&l.transfers).(*Letter)
-		if c.countParked(x, -1); !x.gone {
+		c.countParked(x, -1)
+		if !x.gone {
 			c.resume(x)
 			n--
 		}

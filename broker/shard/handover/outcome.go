@@ -48,7 +48,8 @@ func (c *Courier) processResults() {
 		if x == nil {
 			x = c.stalls.transfers[a.tag].transfer
 		}
-		if c.clearInFlight(x); !x.gone {
+		c.clearInFlight(x)
+		if !x.gone {
 			c.handleResult(x, a)
 		}
 	}

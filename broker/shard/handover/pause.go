@@ -62,11 +62,13 @@ func (c *Courier) putBack(transfers []*Letter, p *pause) {
 	pq := c.pending.ensure(transfers[0].Source)
 	c.dropReads(pq)
 	c.pending.prepend(pq, transfers)
-	if pq.pause = p; p == nil {
+	pq.pause = p
+	if p == nil {
 		c.pending.schedule(pq.id)
 		return
 	}
-	if c.paused = append(c.paused, pq); len(c.paused) == 1 {
+	c.paused = append(c.paused, pq)
+	if len(c.paused) == 1 {
 		c.after(retryMin, c.resumePaused)
 	}
 	c.blockPaused(pq)

@@ -58,7 +58,8 @@ func (ls *pending) add(x *Letter) {
 	pq := ls.ensure(x.Source)
 	x.near = before != nil && before != x && before.Source == x.Source && isNear(x.Seq, before.Seq)
 	x.awaited = false
-	if pq.transfers, ls.last = append(pq.transfers, x), x; len(pq.transfers) == 1 || pq.pause != nil {
+	pq.transfers, ls.last = append(pq.transfers, x), x
+	if len(pq.transfers) == 1 || pq.pause != nil {
 		ls.schedule(pq.id)
 	}
 }
@@ -112,7 +113,8 @@ func (ls *pending) next() *pendingQueue {
 	}
 	pq := ls.turns[0]
 	ls.turns[0] = nil
-	if ls.turns = ls.turns[1:]; len(ls.turns) == 0 {
+	ls.turns = ls.turns[1:]
+	if len(ls.turns) == 0 {
 		ls.turns = nil
 	}
 	pq.scheduled = false
@@ -122,7 +124,8 @@ func (ls *pending) next() *pendingQueue {
 // pop removes the first transfer of a list.
 func (ls *pending) pop(pq *pendingQueue) {
 	pq.transfers[0] = nil
-	if pq.transfers = pq.transfers[1:]; len(pq.transfers) == 0 {
+	pq.transfers = pq.transfers[1:]
+	if len(pq.transfers) == 0 {
 		delete(ls.lists, pq.id)
 	}
 }
@@ -184,7 +187,8 @@ func (c *Courier) takeFrom(pq *pendingQueue, batch []job) []job {
 		if wait {
 			return batch // the list is scheduled again when the message is loaded
 		}
-		if c.pending.pop(pq); ok {
+		c.pending.pop(pq)
+		if ok {
 			batch = append(batch, c.markInFlight(x, r))
 		} else if x.Why == address.Copied { // other transfers are removed together with their messages
 			c.end(x, Missing)
@@ -258,7 +262,8 @@ func (c *Courier) readAhead(pq *pendingQueue) {
 		if !away || pq.reads[x.Seq] != nil {
 			continue
 		}
-		if bytes = transitBytes(bytes); !c.reserved.tryReserve(bytes) {
+		bytes = transitBytes(bytes)
+		if !c.reserved.tryReserve(bytes) {
 			if i == 0 {
 				c.dropReads(pq)
 				pq.neededBytes = bytes

@@ -84,7 +84,8 @@ func (c *Courier) releaseBacklog(l *retryQueue, n int) {
 			delete(l.open, key)
 		}
 		x := c.unbundle(b)
-		if l.bundled--; len(b.seqs) == 0 {
+		l.bundled--
+		if len(b.seqs) == 0 {
 			l.bundles = slices.Delete(l.bundles, 0, 1)
 		}
 		if x != nil {

@@ -41,7 +41,8 @@ func (t *Transit) countStalled(x stalled, sign int) {
 		t.overdue = map[mq.GroupID]int{}
 	}
 	for _, to := range x.transfer.parcel.Targets {
-		if t.overdue[to.Group] += sign; t.overdue[to.Group] == 0 {
+		t.overdue[to.Group] += sign
+		if t.overdue[to.Group] == 0 {
 			delete(t.overdue, to.Group)
 		}
 	}
@@ -81,7 +82,8 @@ func (r *reservation) tryReserve(bytes int) bool {
 
 // adjust reserves bytes that are in memory already, or releases them if the number is negative.
 func (r *reservation) adjust(bytes int) {
-	if r.bytes += bytes; bytes > 0 {
+	r.bytes += bytes
+	if bytes > 0 {
 		r.account.Add(int64(bytes))
 	} else {
 		r.account.Release(int64(-bytes))
@@ -98,7 +100,8 @@ func (r *reservation) close() {
 func (c *Courier) awaitBudget(ctx context.Context) {
 	r := &c.reserved
 	r.adjust(-r.credit)
-	if r.credit = 0; r.waiting || len(c.pending.starved) == 0 {
+	r.credit = 0
+	if r.waiting || len(c.pending.starved) == 0 {
 		return
 	}
 	r.waiting = true

@@ -198,7 +198,8 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 	n, size, most := 0, 0, tuning.Lower(p.o.Limits.EntryBytes, entryBytes)
 	for n < len(p.parts) && (n == 0 || size+len(p.parts[n].Ops) <= most) {
 		size += len(p.parts[n].Ops) + len(p.parts[n].After) + 40 + refusalBytes*len(p.parts[n].Refusals)
-		if n++; p.parts[n-1].Last {
+		n++
+		if p.parts[n-1].Last {
 			break
 		}
 	}

@@ -54,7 +54,8 @@ func Restored(nowMs int64) Timeline { return Timeline{restoredMs: nowMs, fresh: 
 
 // Apply records the effects of an entry that was proposed at ms. state includes these effects.
 func (t *Timeline) Apply(ms int64, fx *queue.Effects, state *queue.State) {
-	if t.latestMs = ms; t.fresh {
+	t.latestMs = ms
+	if t.fresh {
 		t.restoredMs, t.fresh = min(t.restoredMs, ms), false
 	}
 	for all := fx.Enqueued; len(all) > 0; {
