@@ -46,7 +46,7 @@ type Gate struct {
 	forgotten func(id string) bool
 	gossip    atomic.Pointer[Gossip]
 	trusted   *trustedHosts
-	file      *file
+	file      *stateFile
 
 	// adopting says that the node has a secret, and that some members of its cluster may not have it yet.
 	adopting atomic.Bool
@@ -54,8 +54,8 @@ type Gate struct {
 	expel    sync.Once
 	expelled chan struct{}
 
-	mu  sync.Mutex
-	met map[netip.Addr]port.Peer // the node of the last handshake with each host
+	mu       sync.Mutex
+	lastPeer map[netip.Addr]port.Peer // the node of the last handshake with each host
 }
 
 // Open reads the gate's state from the node's data directory, and writes nothing. forgotten reports whether a node
@@ -64,7 +64,7 @@ func Open(policy Policy, id *identity.Identity, forgotten func(id string) bool, 
 	file := openFile(id.Dir, log)
 	g := &Gate{
 		policy: policy, id: id, forgotten: forgotten, trusted: newTrustedHosts(policy.Join),
-		file: file, expelled: make(chan struct{}), met: map[netip.Addr]port.Peer{},
+		file: file, expelled: make(chan struct{}), lastPeer: map[netip.Addr]port.Peer{},
 	}
 	optional, was := !policy.Secret || policy.Plain, file.get().Secret
 	g.adopting.Store(!optional && id.Get().ClusterID != "" && (was == secretNone || was == secretUnknown && policy.Cookie))
@@ -78,7 +78,7 @@ func (g *Gate) Begin() {
 		if s.Secret = secretRequired; g.AllowsPlain() {
 			s.Secret = secretNone
 		}
-		s.drawPass(g.id.Get().ID)
+		s.ensurePass(g.id.Get().ID)
 	})
 }
 
@@ -107,7 +107,7 @@ func (g *Gate) Judge(ctx context.Context, peer port.Peer) port.Verdict {
 		return port.RequireSecret
 	case g.policy.AnyHost || peer.Host.IsLoopback():
 		return port.Admit
-	case g.knows(peer.ID) && g.isPeersHost(peer.Host):
+	case g.isKnown(peer.ID) && g.isPeerHost(peer.Host):
 		return port.Admit
 	case ours && g.isMember(peer.ID) && g.Pass(peer.ID) == nil:
 		return port.Admit // an older build, which can show no more than its ids
@@ -125,20 +125,20 @@ func (g *Gate) Judge(ctx context.Context, peer port.Peer) port.Verdict {
 
 // KnowsHost implements port.Gate.
 func (g *Gate) KnowsHost(host netip.Addr) bool {
-	return g.policy.AnyHost || host.IsLoopback() || g.isPeersHost(host) || g.trusted.has(host)
+	return g.policy.AnyHost || host.IsLoopback() || g.isPeerHost(host) || g.trusted.has(host)
 }
 
 // Met implements port.Gate. The addresses of a node's earlier processes may belong to other machines by now.
 func (g *Gate) Met(peer port.Peer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	maps.DeleteFunc(g.met, func(_ netip.Addr, old port.Peer) bool {
+	maps.DeleteFunc(g.lastPeer, func(_ netip.Addr, old port.Peer) bool {
 		return old.ID == peer.ID && old.Incarnation != peer.Incarnation
 	})
-	if len(g.met) >= hostsMax {
-		clear(g.met)
+	if len(g.lastPeer) >= hostsMax {
+		clear(g.lastPeer)
 	}
-	g.met[peer.Host] = peer
+	g.lastPeer[peer.Host] = peer
 }
 
 // Expel implements port.Gate.
@@ -154,19 +154,19 @@ func (g *Gate) Allow(host netip.Addr) { g.trusted.allow(host) }
 func (g *Gate) isMember(id string) bool {
 	f := g.id.Get()
 	_, remembered := f.Members[id]
-	m, alive := g.gossiped(id)
+	m, alive := g.aliveMember(id)
 	return !g.forgotten(id) && (remembered || alive && m.ClusterID == f.ClusterID)
 }
 
-// knows reports whether a node is a member, or was admitted by one. So a new node needs the
+// isKnown reports whether a node is a member, or was admitted by one. So a new node needs the
 // admission of a single member, whichever node leads.
-func (g *Gate) knows(id string) bool {
-	_, alive := g.gossiped(id)
+func (g *Gate) isKnown(id string) bool {
+	_, alive := g.aliveMember(id)
 	return alive && !g.forgotten(id) || g.isMember(id)
 }
 
-// gossiped returns a node that is alive according to gossip.
-func (g *Gate) gossiped(id string) (member.Member, bool) {
+// aliveMember returns a node that is alive according to gossip.
+func (g *Gate) aliveMember(id string) (member.Member, bool) {
 	gossip := g.gossip.Load()
 	if gossip == nil {
 		return member.Member{}, false
@@ -175,12 +175,12 @@ func (g *Gate) gossiped(id string) (member.Member, bool) {
 	return m, ok && m.Alive
 }
 
-// isPeersHost reports whether a known node is on a host. Any known node counts, since members relay for each other.
-func (g *Gate) isPeersHost(host netip.Addr) bool {
+// isPeerHost reports whether a known node is on a host. Any known node counts, since members relay for each other.
+func (g *Gate) isPeerHost(host netip.Addr) bool {
 	g.mu.Lock()
-	last, met := g.met[host]
+	last, met := g.lastPeer[host]
 	g.mu.Unlock()
-	if met && g.knows(last.ID) {
+	if met && g.isKnown(last.ID) {
 		return true
 	}
 	gossip := g.gossip.Load()
@@ -189,7 +189,7 @@ func (g *Gate) isPeersHost(host netip.Addr) bool {
 	}
 	members, _ := (*gossip).Members()
 	for _, m := range members {
-		if seen, err := netip.ParseAddrPort(m.Seen); err == nil && seen.Addr().Unmap() == host && g.knows(m.ID) {
+		if seen, err := netip.ParseAddrPort(m.Seen); err == nil && seen.Addr().Unmap() == host && g.isKnown(m.ID) {
 			return true
 		}
 	}

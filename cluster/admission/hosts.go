@@ -16,8 +16,8 @@ const (
 	// resolveEvery bounds how often strangers can make a node resolve its join list.
 	resolveEvery = 500 * time.Millisecond
 	// resolvedFor is how long the addresses of the join list count without another lookup.
-	resolvedFor = 10 * time.Second
-	lookupMax   = 2 * time.Second
+	resolvedFor   = 10 * time.Second
+	lookupTimeout = 2 * time.Second
 )
 
 // trustedHosts are the hosts that an operator has named: in the join list, or in a permission.
@@ -63,7 +63,7 @@ func (t *trustedHosts) refresh(ctx context.Context) {
 	if recent {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupMax)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	found := make([][]netip.Addr, len(t.join))
 	var lookups sync.WaitGroup

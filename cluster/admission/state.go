@@ -32,25 +32,25 @@ type state struct {
 	Passes map[string][]byte `json:"passes,omitempty"` // by node id
 }
 
-// drawPass gives a node a pass if it has none.
-func (s *state) drawPass(id string) {
+// ensurePass gives a node a pass if it has none.
+func (s *state) ensurePass(id string) {
 	if s.Passes[id] == nil {
 		s.Passes[id] = make([]byte, passBytes)
 		rand.Read(s.Passes[id]) // never fails
 	}
 }
 
-// file keeps the state on disk. Its loss costs no data, so a node goes on if it cannot be written, as on a full disk.
-type file struct {
-	dir string
-	log *slog.Logger
-	now atomic.Pointer[state]
+// stateFile keeps the state on disk. Its loss costs no data, so a node goes on if it cannot be written, as on a full disk.
+type stateFile struct {
+	dir     string
+	log     *slog.Logger
+	current atomic.Pointer[state]
 
 	saving sync.Mutex // held over the fsync: writers are rare, and readers use now
 }
 
-func openFile(dir string, log *slog.Logger) *file {
-	f, s := &file{dir: dir, log: log}, new(state)
+func openFile(dir string, log *slog.Logger) *stateFile {
+	f, s := &stateFile{dir: dir, log: log}, new(state)
 	b, err := os.ReadFile(filepath.Join(dir, FileName))
 	if err == nil {
 		err = json.Unmarshal(b, s)
@@ -59,14 +59,14 @@ func openFile(dir string, log *slog.Logger) *file {
 		log.Error("cannot read the peer admission state; if a cluster secret is configured, all peers must use it immediately", "file", FileName, "err", err)
 		s = &state{Secret: secretRequired}
 	}
-	f.now.Store(s)
+	f.current.Store(s)
 	return f
 }
 
-func (f *file) get() *state { return f.now.Load() }
+func (f *stateFile) get() *state { return f.current.Load() }
 
 // update lets change edit a copy of the state, and reports whether it differs.
-func (f *file) update(change func(*state)) bool {
+func (f *stateFile) update(change func(*state)) bool {
 	f.saving.Lock()
 	defer f.saving.Unlock()
 	was := f.get()
@@ -76,14 +76,14 @@ func (f *file) update(change func(*state)) bool {
 	if reflect.DeepEqual(was, next) {
 		return false
 	}
-	f.now.Store(next)
+	f.current.Store(next)
 	if err := f.save(next); err != nil {
 		f.log.Error("failed to save the peer admission state", "file", FileName, "err", err)
 	}
 	return true
 }
 
-func (f *file) save(s *state) error {
+func (f *stateFile) save(s *state) error {
 	b, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
 		return err

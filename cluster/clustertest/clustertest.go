@@ -139,6 +139,6 @@ func Say(t *testing.T, addr string, b []byte) []byte {
 	c.SetDeadline(time.Now().Add(Soon))
 	c.Write(b)
 	c.(*net.TCPConn).CloseWrite()
-	answer, _ := io.ReadAll(c)
-	return answer
+	response, _ := io.ReadAll(c)
+	return response
 }

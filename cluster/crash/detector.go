@@ -38,7 +38,7 @@ type Detector struct {
 
 	mu         sync.Mutex
 	hasCrashed map[string]bool
-	away       map[string]time.Time     // since when there is no lane
+	downSince  map[string]time.Time     // since when there is no lane
 	watching   map[string]chan struct{} // cap 1: the lane went down once more
 	closed     bool
 	work       sync.WaitGroup
@@ -46,7 +46,7 @@ type Detector struct {
 
 // NewDetector makes a detector of which the functions are still to be set.
 func NewDetector(log *slog.Logger) *Detector {
-	m := &Detector{log: log, hasCrashed: map[string]bool{}, away: map[string]time.Time{}, watching: map[string]chan struct{}{}}
+	m := &Detector{log: log, hasCrashed: map[string]bool{}, downSince: map[string]time.Time{}, watching: map[string]chan struct{}{}}
 	m.refuses = m.allRefuse
 	return m
 }
@@ -68,7 +68,7 @@ func (d *Detector) IsAbsent(ctx context.Context, id string) bool {
 func (d *Detector) Silence(id string) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if since, away := d.away[id]; away {
+	if since, down := d.downSince[id]; down {
 		return time.Since(since)
 	}
 	return 0
@@ -78,7 +78,7 @@ func (d *Detector) Silence(id string) time.Duration {
 func (d *Detector) Alive(id string) {
 	d.mu.Lock()
 	delete(d.hasCrashed, id)
-	delete(d.away, id)
+	delete(d.downSince, id)
 	d.mu.Unlock()
 }
 
@@ -92,8 +92,8 @@ func (d *Detector) Watch(ctx context.Context, id string) {
 		return
 	}
 	// A lane that comes up tells alive afterwards, which waits for the mutex.
-	if _, away := d.away[id]; !away && !d.LaneUp(id) {
-		d.away[id] = time.Now()
+	if _, down := d.downSince[id]; !down && !d.LaneUp(id) {
+		d.downSince[id] = time.Now()
 	}
 	if again := d.watching[id]; again != nil {
 		await.Wake(again)
@@ -103,14 +103,14 @@ func (d *Detector) Watch(ctx context.Context, id string) {
 	d.watching[id] = again
 	d.work.Go(func() {
 		d.probe(ctx, id, again)
-		for !d.watched(id, again) {
+		for !d.endWatch(id, again) {
 			d.probe(ctx, id, again)
 		}
 	})
 }
 
-// watched ends the watch of a peer, unless its lane has gone down since.
-func (d *Detector) watched(id string, again <-chan struct{}) bool {
+// endWatch ends the watch of a peer, unless its lane has gone down since.
+func (d *Detector) endWatch(id string, again <-chan struct{}) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	select {

@@ -33,67 +33,67 @@ type Lifelines struct {
 	Over        func(id string)                  // a life line has ended with its process; must not block
 	Incarnation func(id string) port.Incarnation // the newest process of a node that is known
 
-	mu     sync.Mutex
-	kept   map[string]bool             // keep's goroutine runs
-	last   map[string]lifeline         // what is known of the last one to each node
-	ended  map[string]port.Incarnation // the process that it ended with
-	closed bool
-	work   sync.WaitGroup
+	mu      sync.Mutex
+	running map[string]bool             // keep's goroutine runs
+	last    map[string]lifelineState    // what is known of the last one to each node
+	ended   map[string]port.Incarnation // the process that it ended with
+	closed  bool
+	work    sync.WaitGroup
 }
 
-// lifeline is the state of one.
-type lifeline uint8
+// lifelineState is the state of one.
+type lifelineState uint8
 
 const (
-	lifelineLost lifeline = iota // or there never was one
-	lifelineHeld
-	lifelineOver // it has ended with its process
+	lifelineLost lifelineState = iota // or there never was one
+	lifelineConnected
+	lifelineExited // it has ended with its process
 )
 
 // lifelineRetry is how soon a life line that cannot be had is tried again, and
-// lifelineOlder that to a node of an older build, which has none.
+// lifelineRetryUnsupported that to a node of an older build, which has none.
 const (
-	lifelineRetry = time.Second
-	lifelineOlder = 10 * time.Second
+	lifelineRetry            = time.Second
+	lifelineRetryUnsupported = 10 * time.Second
 )
 
 // NewLifelines makes life lines, none yet, of which the functions are still to be set.
 func NewLifelines() *Lifelines {
-	return &Lifelines{kept: map[string]bool{}, last: map[string]lifeline{}, ended: map[string]port.Incarnation{}}
+	return &Lifelines{running: map[string]bool{}, last: map[string]lifelineState{}, ended: map[string]port.Incarnation{}}
 }
 
 // Keep holds a life line to a node from now on, as long as there is a lane.
 func (l *Lifelines) Keep(ctx context.Context, id string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.closed || l.kept[id] {
+	if l.closed || l.running[id] {
 		return
 	}
-	l.kept[id] = true
+	l.running[id] = true
 	l.work.Go(func() {
-		for l.hold(ctx, id) {
+		for l.runOnce(ctx, id) {
 		}
 	})
 }
 
-// hold holds one life line, and reports whether there is to be another one.
-func (l *Lifelines) hold(ctx context.Context, id string) (again bool) {
+// runOnce holds one life line, and reports whether there is to be another one.
+func (l *Lifelines) runOnce(ctx context.Context, id string) (again bool) {
 	c, err := l.Dial(ctx, id)
 	if err == nil {
-		l.note(id, lifelineHeld)
+		l.setState(id, lifelineConnected)
 		stop := context.AfterFunc(ctx, func() { c.Close() })
 		err = UntilEnd(c)
 		c.Close()
 		if stop() && errors.Is(err, io.EOF) {
-			l.note(id, lifelineOver)
+			l.setState(id, lifelineExited)
 			l.Over(id)
 		} else {
-			l.note(id, lifelineLost)
+			l.setState(id, lifelineLost)
 		}
 	} else if l.Up(id) {
 		wait := lifelineRetry
 		if errors.Is(err, port.ErrBadRole) {
-			wait = lifelineOlder
+			wait = lifelineRetryUnsupported
 		}
 		await.For(ctx, wait)
 	}
@@ -101,36 +101,36 @@ func (l *Lifelines) hold(ctx context.Context, id string) (again bool) {
 	defer l.mu.Unlock()
 	again = ctx.Err() == nil && l.Up(id)
 	if !again {
-		delete(l.kept, id) // the next lane asks for one
+		delete(l.running, id) // the next lane asks for one
 	}
 	return again
 }
 
-func (l *Lifelines) note(id string, now lifeline) {
+func (l *Lifelines) setState(id string, state lifelineState) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.last[id] = now
-	if now == lifelineOver {
+	l.last[id] = state
+	if state == lifelineExited {
 		l.ended[id] = l.Incarnation(id)
 	}
 }
 
-// to is the state of the last life line to a node. One that has ended says nothing of
+// state is the state of the last life line to a node. One that has ended says nothing of
 // the next process, which may be reached by way of a third node only.
-func (l *Lifelines) to(id string) lifeline {
+func (l *Lifelines) state(id string) lifelineState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.last[id] == lifelineOver && l.Incarnation(id) != l.ended[id] {
+	if l.last[id] == lifelineExited && l.Incarnation(id) != l.ended[id] {
 		return lifelineLost
 	}
 	return l.last[id]
 }
 
 // IsHeld reports whether there is a life line to a node.
-func (l *Lifelines) IsHeld(id string) bool { return l.to(id) == lifelineHeld }
+func (l *Lifelines) IsHeld(id string) bool { return l.state(id) == lifelineConnected }
 
 // HasEnded reports whether the last life line to a node has ended with its process.
-func (l *Lifelines) HasEnded(id string) bool { return l.to(id) == lifelineOver }
+func (l *Lifelines) HasEnded(id string) bool { return l.state(id) == lifelineExited }
 
 // Close waits for all that keep has begun, which ends with its context.
 func (l *Lifelines) Close() {

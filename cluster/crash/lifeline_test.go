@@ -52,19 +52,19 @@ func TestOnlyAnEndOfTheProcessEndsALifeLine(t *testing.T) {
 			}
 			l.Keep(ctx, "peer")
 			clustertest.Pause(time.Second)
-			if l.to("peer") == lifelineOver {
+			if l.state("peer") == lifelineExited {
 				t.Error("over while it is held")
 			}
 			up.Store(false)
 			ends <- c.how
 			clustertest.Pause(time.Second)
-			if got := l.to("peer") == lifelineOver; got != c.over || len(told) == 1 != c.over {
+			if got := l.state("peer") == lifelineExited; got != c.over || len(told) == 1 != c.over {
 				t.Errorf("%v: over %v", c.how, got)
 			}
 			up.Store(true) // another process
 			l.Keep(ctx, "peer")
 			clustertest.Pause(time.Second)
-			if l.to("peer") == lifelineOver {
+			if l.state("peer") == lifelineExited {
 				t.Errorf("%v: over while the next one is held", c.how)
 			}
 			up.Store(false)
@@ -90,11 +90,11 @@ func TestTheNextProcessIsNotTakenForTheOneThatEnded(t *testing.T) {
 		ends <- io.EOF
 		l.Keep(ctx, "peer")
 		clustertest.Pause(time.Second)
-		if l.to("peer") != lifelineOver {
+		if l.state("peer") != lifelineExited {
 			t.Fatal("the end of the process is not noticed")
 		}
 		process.Store(2)
-		if l.to("peer") == lifelineOver {
+		if l.state("peer") == lifelineExited {
 			t.Error("the next process has ended, too")
 		}
 	})

@@ -23,8 +23,8 @@ const (
 	lockFileName = "LOCK"
 	// GroupsDir holds one directory per Raft group.
 	GroupsDir = "groups"
-	// mendBytesMax is the longest node.json that is tried with each bit turned.
-	mendBytesMax = 16 << 10
+	// repairBytesMax is the longest node.json that is tried with each bit turned.
+	repairBytesMax = 16 << 10
 )
 
 // Attempt is a cluster that this node promised to help to found, and has not
@@ -57,8 +57,8 @@ type Identity struct {
 	lock *os.File
 	// Locked is when this process got the directory. The one that had it before has
 	// ended by then.
-	Locked time.Time
-	now    atomic.Pointer[File]
+	Locked  time.Time
+	current atomic.Pointer[File]
 
 	// saving makes one writer wait for the other. It is held over the fsync on
 	// purpose: writers are rare, and readers use now.
@@ -131,7 +131,7 @@ func (i *Identity) load() error {
 	case !intact:
 		return i.save(f)
 	}
-	i.now.Store(f)
+	i.current.Store(f)
 	return nil
 }
 
@@ -153,7 +153,7 @@ func read(dir string) (f *File, intact bool, err error) {
 	if f, err = decodeNodeFile(b); err == nil {
 		return f, f.Checksum != "", nil
 	}
-	if f = mendNodeFile(b); f == nil {
+	if f = repairNodeFile(b); f == nil {
 		return nil, false, fmt.Errorf("read identity %s: %w: restore the file from a copy, or start with an empty data directory", path, err)
 	}
 	return f, false, nil
@@ -170,19 +170,19 @@ func decodeNodeFile(b []byte) (*File, error) {
 	if f.Checksum == "" {
 		return f, nil
 	}
-	sum, err := f.sum()
+	sum, err := f.checksum()
 	if err == nil && sum != f.Checksum {
 		err = fmt.Errorf("checksum mismatch: computed %s, stored %s", sum, f.Checksum)
 	}
 	return f, err
 }
 
-// mendNodeFile turns each bit of a damaged file until its checksum fits: an
+// repairNodeFile turns each bit of a damaged file until its checksum fits: an
 // identity cannot be rebuilt from anybody. CRC-32C tells all texts of this size
 // apart that differ in up to three bits, so that one wrong bit has one mend, and
 // two have none. Nil: more than a bit is wrong.
-func mendNodeFile(b []byte) *File {
-	if len(b) > mendBytesMax {
+func repairNodeFile(b []byte) *File {
+	if len(b) > repairBytesMax {
 		return nil
 	}
 	for at := range b {
@@ -198,8 +198,8 @@ func mendNodeFile(b []byte) *File {
 	return nil
 }
 
-// sum is the checksum of what f says.
-func (f *File) sum() (string, error) {
+// checksum is the checksum of what f says.
+func (f *File) checksum() (string, error) {
 	bare := *f
 	bare.Checksum = ""
 	b, err := json.Marshal(&bare)
@@ -207,14 +207,14 @@ func (f *File) sum() (string, error) {
 }
 
 // Get is the identity as it is on disk.
-func (i *Identity) Get() *File { return i.now.Load() }
+func (i *Identity) Get() *File { return i.current.Load() }
 
 // Update lets change edit a copy, makes the copy durable, and publishes it.
 // change returns false to leave everything as it is.
 func (i *Identity) Update(change func(*File) bool) error {
 	i.saving.Lock()
 	defer i.saving.Unlock()
-	next := *i.now.Load()
+	next := *i.current.Load()
 	next.Founders = slices.Clone(next.Founders)
 	if !change(&next) {
 		return nil
@@ -224,7 +224,7 @@ func (i *Identity) Update(change func(*File) bool) error {
 
 // save writes node.json so that a crash leaves the old one or the new one.
 func (i *Identity) save(f *File) error {
-	sum, err := f.sum()
+	sum, err := f.checksum()
 	if err != nil {
 		return fmt.Errorf("encode identity: %w", err)
 	}
@@ -243,7 +243,7 @@ func (i *Identity) save(f *File) error {
 	if err := (vfs.OS{}).SyncDir(i.Dir); err != nil {
 		return fmt.Errorf("write identity: %w", err)
 	}
-	i.now.Store(f)
+	i.current.Store(f)
 	return nil
 }
 

@@ -31,7 +31,7 @@ func TestAFlippedBitInNodeJSONIsMended(t *testing.T) {
 		bad[at] ^= 1 << (at % 8)
 		f, err := decodeNodeFile(bad)
 		if err != nil {
-			f = mendNodeFile(bad)
+			f = repairNodeFile(bad)
 		}
 		if f == nil {
 			t.Fatalf("byte %d: not mended: %v", at, err)

@@ -34,7 +34,7 @@ const (
 	PingEvery     = 250 * time.Millisecond
 	PingsMissed   = 4
 	SilenceUnsaid = 3 * time.Second
-	// silenceSteps is in how many parts silence is measured; see aliveReader.
+	// silenceSteps is in how many parts silence is measured; see timeoutReader.
 	silenceSteps = 3
 	redialMin    = 10 * time.Millisecond
 	redialMax    = time.Second
@@ -83,27 +83,27 @@ type Lanes struct {
 	Buffers  buffer.Pool
 	counters laneCounters
 
-	mu    sync.RWMutex
-	peers map[string]*lane
-	ended bool
-	work  sync.WaitGroup
+	mu     sync.RWMutex
+	peers  map[string]*lane
+	closed bool
+	work   sync.WaitGroup
 }
 
 // lane is the connection to one peer, or the lack of one. Its goroutine makes
 // all the handler's calls for the peer.
 type lane struct {
-	id      string
-	own     *Lanes
-	out     atomic.Pointer[wire.SendQueue] // nil while down
-	redial  chan struct{}                  // cap 1: the address may be another now
-	arrived chan net.Conn                  // cap 1: the peer's newest connection
-	stop    context.CancelFunc
-	silence atomic.Int64 // how long the peer may say nothing, in nanoseconds
+	id         string
+	owner      *Lanes
+	out        atomic.Pointer[wire.SendQueue] // nil while down
+	redial     chan struct{}                  // cap 1: the address may be another now
+	accepted   chan net.Conn                  // cap 1: the peer's newest connection
+	stop       context.CancelFunc
+	silenceMax atomic.Int64 // how long the peer may say nothing, in nanoseconds
 
-	mu      sync.Mutex
-	conn    net.Conn  // the one in use, for cut
-	since   time.Time // of when out is
-	noticed time.Time // when the peer knows, at the latest, that the last one has ended
+	mu            sync.Mutex
+	conn          net.Conn  // the one in use, for cut
+	connectedAt   time.Time // of when out is
+	peerNoticedAt time.Time // when the peer knows, at the latest, that the last one has ended
 }
 
 // New makes the lanes of node self, none yet. The functions and the handler are to be set
@@ -117,16 +117,16 @@ func New(self string, log *slog.Logger, dial func(context.Context, string) (net.
 func (ls *Lanes) Add(ctx context.Context, id string) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	if ls.ended || ls.peers[id] != nil {
+	if ls.closed || ls.peers[id] != nil {
 		return
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	l := &lane{id: id, own: ls, redial: make(chan struct{}, 1), arrived: make(chan net.Conn, 1), stop: cancel}
-	l.silence.Store(int64(SilenceUnsaid))
+	l := &lane{id: id, owner: ls, redial: make(chan struct{}, 1), accepted: make(chan net.Conn, 1), stop: cancel}
+	l.silenceMax.Store(int64(SilenceUnsaid))
 	ls.peers[id] = l
 	if id == ls.self {
 		l.out.Store(newSendQueue()) // a node can always talk to itself
-		ls.work.Go(func() { l.loop(ctx) })
+		ls.work.Go(func() { l.runLoopback(ctx) })
 		return
 	}
 	ls.work.Go(func() { l.run(ctx) })
@@ -142,14 +142,14 @@ func (ls *Lanes) Remove(id string) {
 	ls.mu.Unlock()
 	if l != nil && id != ls.self {
 		l.stop()
-		l.cut()
+		l.closeConn()
 	}
 }
 
 // Cut ends the connection to a peer, if there is one; its lane gets another.
 func (ls *Lanes) Cut(id string) {
 	if l := ls.get(id); l != nil {
-		l.cut()
+		l.closeConn()
 	}
 }
 
@@ -223,7 +223,7 @@ func (ls *Lanes) ConnectedFor(id string) time.Duration {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Since(l.since)
+	return time.Since(l.connectedAt)
 }
 
 // EndedFor is for how long a peer has known, at the latest, that it has no connection any more.
@@ -234,7 +234,7 @@ func (ls *Lanes) EndedFor(id string) time.Duration {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return max(0, time.Since(l.noticed))
+	return max(0, time.Since(l.peerNoticedAt))
 }
 
 // Accept takes a connection that a peer dialled. A newer one replaces an older
@@ -247,18 +247,18 @@ func (ls *Lanes) Accept(ctx context.Context, c net.Conn, from string) {
 		return
 	}
 	before := l.current() // taken first: c itself may be in use a moment later
-	whole := l.out.Load() != nil
+	wasUp := l.out.Load() != nil
 	for {
 		select {
-		case l.arrived <- c:
+		case l.accepted <- c:
 			if before != nil {
 				before.Close()
 			}
-			if whole { // as it seemed here: the peer has found that it is not
+			if wasUp { // as it seemed here: the peer has found that it is not
 				ls.Lost(from, true)
 			}
 			return
-		case old := <-l.arrived:
+		case old := <-l.accepted:
 			old.Close()
 		}
 	}
@@ -275,9 +275,9 @@ func (ls *Lanes) Redial(id string) {
 }
 
 // SetPace notes how often a peer gives a sign of life.
-func (ls *Lanes) SetPace(id string, every time.Duration) {
+func (ls *Lanes) SetPace(id string, interval time.Duration) {
 	if l := ls.get(id); l != nil {
-		l.silence.Store(int64(PingsMissed * every))
+		l.silenceMax.Store(int64(PingsMissed * interval))
 	}
 }
 
@@ -302,17 +302,17 @@ func (ls *Lanes) Stats() Stats {
 // Close ends every lane and waits for the handler's last calls.
 func (ls *Lanes) Close() {
 	ls.mu.Lock()
-	ls.ended = true
+	ls.closed = true
 	for _, l := range ls.peers {
 		l.stop()
-		l.cut()
+		l.closeConn()
 	}
 	ls.mu.Unlock()
 	ls.work.Wait()
 }
 
-// cut ends the connection in use, if any.
-func (l *lane) cut() {
+// closeConn ends the connection in use, if any.
+func (l *lane) closeConn() {
 	if c := l.current(); c != nil {
 		c.Close()
 	}
@@ -339,7 +339,7 @@ func (l *lane) run(ctx context.Context) {
 		}
 	}
 	select {
-	case c := <-l.arrived:
+	case c := <-l.accepted:
 		c.Close()
 	default:
 	}
@@ -348,9 +348,9 @@ func (l *lane) run(ctx context.Context) {
 // connect waits for the next connection: it dials after wait, or is dialled.
 // nil: the end.
 func (l *lane) connect(ctx context.Context, wait time.Duration) net.Conn {
-	if l.id < l.own.self {
+	if l.id < l.owner.self {
 		select {
-		case c := <-l.arrived:
+		case c := <-l.accepted:
 			return c
 		case <-ctx.Done():
 			return nil
@@ -367,11 +367,11 @@ func (l *lane) connect(ctx context.Context, wait time.Duration) net.Conn {
 			return nil
 		}
 		t.Stop()
-		c, err := l.own.dial(ctx, l.id)
+		c, err := l.owner.dial(ctx, l.id)
 		if err == nil {
 			return c
 		}
-		l.own.log.Debug("lane not up yet", "peer", l.id, "err", err)
+		l.owner.log.Debug("lane not up yet", "peer", l.id, "err", err)
 		wait = min(max(2*wait, redialMin), redialMax)
 	}
 }
@@ -393,28 +393,28 @@ func (l *lane) serve(ctx context.Context, c net.Conn) {
 		c.Close()
 	})
 	l.mu.Lock()
-	l.since = time.Now()
+	l.connectedAt = time.Now()
 	l.mu.Unlock()
 	l.out.Store(out)
-	l.own.counters.ups.Add(1)
-	l.own.Up(l.id)
-	l.own.log.Info("inter-node connection established", "peer", l.id)
-	l.own.Handler.PeerUp(l.id)
+	l.owner.counters.ups.Add(1)
+	l.owner.Up(l.id)
+	l.owner.log.Info("inter-node connection established", "peer", l.id)
+	l.owner.Handler.PeerUp(l.id)
 	err := l.read(c)
 	l.mu.Lock()
-	l.noticed = time.Now().Add(l.noticedLate(err))
+	l.peerNoticedAt = time.Now().Add(l.peerNoticeDelay(err))
 	l.mu.Unlock()
 	l.out.CompareAndSwap(out, nil)
 	out.Close()
 	c.Close()
 	writer.Wait()
-	l.own.counters.downs.Add(1)
+	l.owner.counters.downs.Add(1)
 	if ctx.Err() == nil {
-		l.own.Lost(l.id, errors.Is(err, errSilent))
-		l.own.Down(l.id)
-		l.own.log.Warn("inter-node connection closed", "peer", l.id, "err", err)
+		l.owner.Lost(l.id, errors.Is(err, errSilent))
+		l.owner.Down(l.id)
+		l.owner.log.Warn("inter-node connection closed", "peer", l.id, "err", err)
 	}
-	l.own.Handler.PeerDown(l.id)
+	l.owner.Handler.PeerDown(l.id)
 }
 
 // newSendQueue returns a queue without a limit. The senders have windows, and a peer that stops reading is
@@ -428,7 +428,7 @@ func pingFrame() wire.Frame {
 }
 
 func (l *lane) read(c net.Conn) error {
-	r := bufio.NewReaderSize(&aliveReader{conn: c, silenceMax: func() time.Duration { return time.Duration(l.silence.Load()) }}, wire.ReadBytes)
+	r := bufio.NewReaderSize(&timeoutReader{conn: c, silenceMax: func() time.Duration { return time.Duration(l.silenceMax.Load()) }}, wire.ReadBytes)
 	var head [4]byte
 	for {
 		if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -441,18 +441,18 @@ func (l *lane) read(c net.Conn) error {
 		if n > FrameBytesMax {
 			return fmt.Errorf("%w: %d bytes", wire.ErrTooLong, n)
 		}
-		frame, err := wire.ReadBody(r, int(n), frameStepBytes, &l.own.Buffers)
+		frame, err := wire.ReadBody(r, int(n), frameStepBytes, &l.owner.Buffers)
 		if err != nil {
 			return err
 		}
-		l.own.counters.framesReceived.Add(1)
-		l.own.counters.bytesReceived.Add(uint64(n))
-		l.own.Handler.Frame(l.id, frame)
+		l.owner.counters.framesReceived.Add(1)
+		l.owner.counters.bytesReceived.Add(uint64(n))
+		l.owner.Handler.Frame(l.id, frame)
 	}
 }
 
-// loop is the node's lane to itself: the same promises without a socket.
-func (l *lane) loop(ctx context.Context) {
+// runLoopback is the node's lane to itself: the same promises without a socket.
+func (l *lane) runLoopback(ctx context.Context) {
 	out := l.out.Load()
 	context.AfterFunc(ctx, func() {
 		l.out.Store(nil)
@@ -461,15 +461,15 @@ func (l *lane) loop(ctx context.Context) {
 	if ctx.Err() != nil {
 		return
 	}
-	l.own.counters.ups.Add(1)
-	l.own.Handler.PeerUp(l.id)
-	l.pump(out)
-	l.own.counters.downs.Add(1)
-	l.own.Handler.PeerDown(l.id)
+	l.owner.counters.ups.Add(1)
+	l.owner.Handler.PeerUp(l.id)
+	l.deliverLoopback(out)
+	l.owner.counters.downs.Add(1)
+	l.owner.Handler.PeerDown(l.id)
 }
 
-// pump hands what is pushed to the handler until the queue is closed.
-func (l *lane) pump(out *wire.SendQueue) {
+// deliverLoopback hands what is pushed to the handler until the queue is closed.
+func (l *lane) deliverLoopback(out *wire.SendQueue) {
 	var batch []wire.Frame
 	for range out.Wake {
 		for done := 0; ; {
@@ -487,9 +487,9 @@ func (l *lane) pump(out *wire.SendQueue) {
 					return
 				}
 				done += batch[i].Bytes()
-				l.own.counters.framesReceived.Add(1)
-				l.own.counters.bytesReceived.Add(uint64(len(batch[i].Body)))
-				l.own.Handler.Frame(l.id, batch[i].Body)
+				l.owner.counters.framesReceived.Add(1)
+				l.owner.counters.bytesReceived.Add(uint64(len(batch[i].Body)))
+				l.owner.Handler.Frame(l.id, batch[i].Body)
 			}
 		}
 	}

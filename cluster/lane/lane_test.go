@@ -93,9 +93,9 @@ func TestWhatCameWhileTheProcessStoodStillIsOutOfDate(t *testing.T) {
 	for _, c := range []struct {
 		still time.Duration
 		want  error
-	}{{most / 2, nil}, {2 * most, errStill}} {
+	}{{most / 2, nil}, {2 * most, errPaused}} {
 		synctest.Test(t, func(t *testing.T) {
-			r := &aliveReader{conn: frozenConn{still: c.still}, silenceMax: func() time.Duration { return most }}
+			r := &timeoutReader{conn: frozenConn{still: c.still}, silenceMax: func() time.Duration { return most }}
 			if n, err := r.Read(make([]byte, 10)); err != c.want || n > 0 != (c.want == nil) {
 				t.Errorf("after %s: %d bytes, %v", c.still, n, err)
 			}

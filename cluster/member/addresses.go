@@ -29,15 +29,15 @@ type Addresses struct {
 	dirty chan struct{} // cap 1: node.json is behind
 	fresh chan struct{} // cap 1: there is an address that was not tried yet
 
-	mu    sync.Mutex
-	addrs map[string][]string // id -> where to try; the first one counts most
-	gone  map[string]bool     // removed for good: not learned again
+	mu        sync.Mutex
+	addrs     map[string][]string // id -> where to try; the first one counts most
+	forgotten map[string]bool     // removed for good: not learned again
 }
 
 // NewAddresses begins with those that the identity remembers.
 func NewAddresses(id *identity.Identity, log *slog.Logger) *Addresses {
 	b := &Addresses{id: id, log: log, dirty: make(chan struct{}, 1),
-		fresh: make(chan struct{}, 1), addrs: map[string][]string{}, gone: map[string]bool{}}
+		fresh: make(chan struct{}, 1), addrs: map[string][]string{}, forgotten: map[string]bool{}}
 	for id, addr := range id.Get().Members {
 		b.addrs[id] = []string{addr}
 	}
@@ -74,26 +74,26 @@ func (a *Addresses) learn(id, addr string, change func(old []string) []string) b
 	a.mu.Lock()
 	old := a.addrs[id]
 	next := change(old)
-	news := !a.gone[id] && !slices.Equal(old, next)
-	if news {
+	changed := !a.forgotten[id] && !slices.Equal(old, next)
+	if changed {
 		a.addrs[id] = next
 	}
 	a.mu.Unlock()
-	if news {
+	if changed {
 		a.Changed()
 		select {
 		case a.fresh <- struct{}{}:
 		default:
 		}
 	}
-	return news
+	return changed
 }
 
 // Forget drops a node that was removed from the cluster.
 func (a *Addresses) Forget(id string) {
 	a.mu.Lock()
 	delete(a.addrs, id)
-	a.gone[id] = true
+	a.forgotten[id] = true
 	a.mu.Unlock()
 	a.Changed()
 }
@@ -110,7 +110,7 @@ func (a *Addresses) Changed() {
 func (a *Addresses) IsForgotten(id string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.gone[id]
+	return a.forgotten[id]
 }
 
 // Find is where a node may be, the likeliest address first.
@@ -129,7 +129,7 @@ func (a *Addresses) All() map[string][]string {
 
 // Run saves the addresses of this cluster's members when they change.
 // members says which ids those are.
-func (a *Addresses) Run(ctx context.Context, members func(id string) bool) {
+func (a *Addresses) Run(ctx context.Context, isMember func(id string) bool) {
 	for {
 		select {
 		case <-a.dirty:
@@ -138,7 +138,7 @@ func (a *Addresses) Run(ctx context.Context, members func(id string) bool) {
 		}
 		var ids []string
 		for id := range a.All() {
-			if members(id) {
+			if isMember(id) {
 				ids = append(ids, id)
 			}
 		}

@@ -10,7 +10,7 @@ import (
 // listener's port if it has none; else the listener's address; else, when that
 // is every address, the one that leads to the first of the join list that is
 // another host, or the first that is not loopback.
-func Advertised(ctx context.Context, configured string, listener net.Addr, join []string) (said string, ip netip.AddrPort, err error) {
+func Advertised(ctx context.Context, configured string, listener net.Addr, join []string) (advertised string, ip netip.AddrPort, err error) {
 	own, err := netip.ParseAddrPort(listener.String())
 	if err != nil {
 		return "", netip.AddrPort{}, err
@@ -23,15 +23,15 @@ func Advertised(ctx context.Context, configured string, listener net.Addr, join 
 		if err == nil {
 			ip, err = netip.ParseAddrPort(addrs[0])
 		}
-		if own.Addr().IsUnspecified() && isOnlyHere(configured, ip.Addr()) {
-			ip = netip.AddrPortFrom(outward(ctx, join, routeTo), ip.Port())
+		if own.Addr().IsUnspecified() && isImplicitLoopback(configured, ip.Addr()) {
+			ip = netip.AddrPortFrom(outboundAddr(ctx, join, routeTo), ip.Port())
 		}
 		return configured, ip, err
 	}
 	if !own.Addr().IsUnspecified() {
 		return own.String(), own, nil
 	}
-	ip = netip.AddrPortFrom(outward(ctx, join, routeTo), own.Port())
+	ip = netip.AddrPortFrom(outboundAddr(ctx, join, routeTo), own.Port())
 	return ip.String(), ip, nil
 }
 
@@ -40,18 +40,18 @@ func portOf(addr string) string {
 	return port
 }
 
-// isOnlyHere reports whether a name stands for a loopback address without saying so. Debian and others
+// isImplicitLoopback reports whether a name stands for a loopback address without saying so. Debian and others
 // give one to the name of the host itself, which leads the other hosts elsewhere.
-func isOnlyHere(name string, addr netip.Addr) bool {
+func isImplicitLoopback(name string, addr netip.Addr) bool {
 	host, _, _ := net.SplitHostPort(name)
 	_, literal := netip.ParseAddr(host)
 	return addr.IsLoopback() && literal != nil && host != "localhost"
 }
 
-// outward is the address of this host for others; route says which one leads to a name.
-func outward(ctx context.Context, join []string, route func(context.Context, string) (netip.Addr, error)) netip.Addr {
+// outboundAddr is the address of this host for others; route says which one leads to a name.
+func outboundAddr(ctx context.Context, join []string, route func(context.Context, string) (netip.Addr, error)) netip.Addr {
 	for _, name := range join {
-		if local, err := route(ctx, name); err == nil && !isOnlyHere(name, local) {
+		if local, err := route(ctx, name); err == nil && !isImplicitLoopback(name, local) {
 			return local
 		}
 	}
@@ -86,7 +86,7 @@ func resolve(ctx context.Context, name string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupMax)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	if err != nil {

@@ -24,12 +24,12 @@ func TestANodeWhoseNameIsALoopbackAddressTellsOthersAnotherOne(t *testing.T) {
 		{[]string{"127.0.0.1:1", "other:1"}, "127.0.0.1"}, // all of them are on this host
 		{[]string{"localhost:1", "me:1"}, "127.0.0.1"},
 	} {
-		if got := outward(t.Context(), c.join, route); got.String() != c.want {
+		if got := outboundAddr(t.Context(), c.join, route); got.String() != c.want {
 			t.Errorf("with %v: %s, want %s", c.join, got, c.want)
 		}
 	}
-	elsewhere := outward(t.Context(), nil, route)
-	if got := outward(t.Context(), []string{"me:1"}, route); got != elsewhere {
+	elsewhere := outboundAddr(t.Context(), nil, route)
+	if got := outboundAddr(t.Context(), []string{"me:1"}, route); got != elsewhere {
 		t.Errorf("with its own name alone: %s, want %s", got, elsewhere)
 	}
 

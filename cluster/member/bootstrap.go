@@ -29,15 +29,15 @@ import (
 // trying" or, from then on, "no". A crash at any point leaves one of these three states.
 
 const (
-	// foundingMax is how long a coordinator waits for promises before it abandons an attempt.
-	foundingMax = 5 * time.Second
+	// prepareTimeout is how long a coordinator waits for promises before it abandons an attempt.
+	prepareTimeout = 5 * time.Second
 	// FoundersMax bounds the nodes that bootstrap a cluster together.
 	FoundersMax = 256
 )
 
 // beginAttempt makes this node the coordinator of a new attempt, and saves its own promise.
 func (f *Founder) beginAttempt(list []string) {
-	p := &identity.Attempt{ClusterID: clusterIDOf(list), Founders: slices.Clone(list)}
+	p := &identity.Attempt{ClusterID: newClusterID(list), Founders: slices.Clone(list)}
 	err := f.id.Update(func(n *identity.File) bool {
 		if n.ClusterID != "" || n.Prepared != nil {
 			return false
@@ -50,17 +50,17 @@ func (f *Founder) beginAttempt(list []string) {
 	}
 }
 
-// clusterIDOf draws an id for one attempt of these founders.
-func clusterIDOf(list []string) string {
+// newClusterID draws an id for one attempt of these founders.
+func newClusterID(list []string) string {
 	h := sha256.Sum256([]byte(identity.NewID() + "\n" + strings.Join(list, "\n")))
 	return hex.EncodeToString(h[:identity.IDBytes/2])
 }
 
 // coordinate commits or abandons this node's attempt.
 func (f *Founder) coordinate(ctx context.Context, p *identity.Attempt) {
-	req := encodeFounding(p)
+	req := encodeAttempt(p)
 	f.Gossip.announce()
-	for give := time.Now().Add(foundingMax); ; {
+	for deadline := time.Now().Add(prepareTimeout); ; {
 		refused, missing := f.prepareAll(ctx, p, req)
 		if refused == nil && missing == nil {
 			break
@@ -68,7 +68,7 @@ func (f *Founder) coordinate(ctx context.Context, p *identity.Attempt) {
 		if ctx.Err() != nil {
 			return // the promise stands; the next start goes on
 		}
-		if refused != nil || time.Now().After(give) {
+		if refused != nil || time.Now().After(deadline) {
 			f.log.Info("cluster bootstrap failed; retrying", "initial_nodes", p.Founders, "err", errors.Join(refused, missing))
 			f.endAttempt(p, false)
 			await.For(ctx, formTick)
@@ -80,7 +80,7 @@ func (f *Founder) coordinate(ctx context.Context, p *identity.Attempt) {
 		return
 	}
 	for _, id := range p.Founders[1:] { // an optimisation: they also poll
-		cctx, cancel := context.WithTimeout(ctx, formCallMax)
+		cctx, cancel := context.WithTimeout(ctx, formCallTimeout)
 		if _, err := f.call(cctx, id, rpc.KindCommit, req); err != nil {
 			f.log.Debug("failed to notify an initial node of the bootstrap", "peer", id, "err", err)
 		}
@@ -91,7 +91,7 @@ func (f *Founder) coordinate(ctx context.Context, p *identity.Attempt) {
 // prepareAll asks every other founder for its promise. refused is final for the attempt.
 func (f *Founder) prepareAll(ctx context.Context, p *identity.Attempt, req []byte) (refused, missing error) {
 	for _, id := range p.Founders[1:] {
-		cctx, cancel := context.WithTimeout(ctx, formCallMax)
+		cctx, cancel := context.WithTimeout(ctx, formCallTimeout)
 		_, err := f.call(cctx, id, rpc.KindPrepare, req)
 		cancel()
 		var remote *rpc.RemoteError
@@ -134,8 +134,8 @@ func (f *Founder) pollAttempt(ctx context.Context, p *identity.Attempt) {
 		if id == self {
 			continue
 		}
-		cctx, cancel := context.WithTimeout(ctx, formCallMax)
-		b, err := f.call(cctx, id, rpc.KindStatus, encodeFounding(p))
+		cctx, cancel := context.WithTimeout(ctx, formCallTimeout)
+		b, err := f.call(cctx, id, rpc.KindStatus, encodeAttempt(p))
 		cancel()
 		if err != nil || len(b) != 1 {
 			continue
@@ -159,7 +159,7 @@ const (
 )
 
 func (f *Founder) onStatus(_ context.Context, _ string, req []byte) ([]byte, error) {
-	p, err := decodeFounding(req)
+	p, err := decodeAttempt(req)
 	if err != nil {
 		return nil, err
 	}
@@ -174,7 +174,7 @@ func (f *Founder) onStatus(_ context.Context, _ string, req []byte) ([]byte, err
 }
 
 func (f *Founder) onPrepare(_ context.Context, from string, req []byte) ([]byte, error) {
-	p, err := decodeFounding(req)
+	p, err := decodeAttempt(req)
 	if err != nil {
 		return nil, err
 	}
@@ -206,7 +206,7 @@ func (f *Founder) onPrepare(_ context.Context, from string, req []byte) ([]byte,
 }
 
 func (f *Founder) onCommit(_ context.Context, from string, req []byte) ([]byte, error) {
-	p, err := decodeFounding(req)
+	p, err := decodeAttempt(req)
 	if err != nil {
 		return nil, err
 	}
@@ -217,7 +217,7 @@ func (f *Founder) onCommit(_ context.Context, from string, req []byte) ([]byte, 
 	return nil, nil
 }
 
-func encodeFounding(p *identity.Attempt) []byte {
+func encodeAttempt(p *identity.Attempt) []byte {
 	dst := fields.AppendString(nil, p.ClusterID)
 	dst = binary.AppendUvarint(dst, uint64(len(p.Founders)))
 	for _, id := range p.Founders {
@@ -226,7 +226,7 @@ func encodeFounding(p *identity.Attempt) []byte {
 	return dst
 }
 
-func decodeFounding(b []byte) (*identity.Attempt, error) {
+func decodeAttempt(b []byte) (*identity.Attempt, error) {
 	d := wire.Decode(b)
 	p := &identity.Attempt{ClusterID: d.Text()}
 	n := d.Uint()

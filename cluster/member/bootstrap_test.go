@@ -9,13 +9,13 @@ import (
 )
 
 func FuzzDecodeFounding(f *testing.F) {
-	f.Add(encodeFounding(&identity.Attempt{ClusterID: clustertest.ClusterA, Founders: []string{clustertest.NodeA, clustertest.NodeB}}))
+	f.Add(encodeAttempt(&identity.Attempt{ClusterID: clustertest.ClusterA, Founders: []string{clustertest.NodeA, clustertest.NodeB}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		a, err := decodeFounding(b)
+		a, err := decodeAttempt(b)
 		if err != nil {
 			return
 		}
-		if again, err := decodeFounding(encodeFounding(a)); err != nil || !reflect.DeepEqual(a, again) {
+		if again, err := decodeAttempt(encodeAttempt(a)); err != nil || !reflect.DeepEqual(a, again) {
 			t.Errorf("%+v came back as %+v, %v", a, again, err)
 		}
 	})

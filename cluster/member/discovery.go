@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	seekFast   = 200 * time.Millisecond // while alone, at first
-	seekSlow   = time.Second            // while alone, after seekFastMax
-	seekRarely = 5 * time.Second        // while some are known and others are not
-	// seekFastMax is how long a start counts as "started together".
-	seekFastMax = 10 * time.Second
-	lookupMax   = 2 * time.Second
-	seekAtOnce  = 16 // addresses that are tried at the same time
+	discoverFast = 200 * time.Millisecond // while alone, at first
+	discoverSlow = time.Second            // while alone, after discoverFastFor
+	discoverIdle = 5 * time.Second        // while some are known and others are not
+	// discoverFastFor is how long a start counts as "started together".
+	discoverFastFor     = 10 * time.Second
+	lookupTimeout       = 2 * time.Second
+	discoverConcurrency = 16 // addresses that are tried at the same time
 )
 
 // Discovery looks for other nodes for as long as the node runs: under the names of
@@ -37,18 +37,18 @@ type Discovery struct {
 	formed    <-chan struct{}
 	Tried     chan struct{} // closed when every name has been tried
 
-	mu   sync.Mutex
-	last map[string]finding // per name that was not reached
-	mine map[string]bool    // addresses that turned out to be this node's own
+	mu       sync.Mutex
+	failures map[string]joinFailure // per name that was not reached
+	ownAddrs map[string]bool        // addresses that turned out to be this node's own
 
-	asked map[string]bool // names that recognize was asked about
+	recognized map[string]bool // names that recognize was asked about
 }
 
-// finding is why a name was not reached.
-type finding struct {
-	err  error
-	at   time.Time
-	said bool // a warning tells of it
+// joinFailure is why a name was not reached.
+type joinFailure struct {
+	err    error
+	at     time.Time
+	logged bool // a warning tells of it
 }
 
 // NewDiscovery is told the join list, what recognizes a service that is no node, and when this
@@ -56,8 +56,8 @@ type finding struct {
 func NewDiscovery(names []string, recognize func(ctx context.Context, addr string) string, a *Addresses, g *Gossip, formed <-chan struct{}, log *slog.Logger) *Discovery {
 	return &Discovery{
 		names: names, recognize: recognize, addresses: a, gossip: g, log: log, formed: formed,
-		Tried: make(chan struct{}), last: map[string]finding{}, mine: map[string]bool{g.wire.advertise.String(): true},
-		asked: map[string]bool{},
+		Tried: make(chan struct{}), failures: map[string]joinFailure{}, ownAddrs: map[string]bool{g.transport.advertise.String(): true},
+		recognized: map[string]bool{},
 	}
 }
 
@@ -65,17 +65,17 @@ func NewDiscovery(names []string, recognize func(ctx context.Context, addr strin
 func (d *Discovery) Run(ctx context.Context) {
 	start := time.Now()
 	for first := true; ; first = false {
-		found := d.round(ctx)
+		found := d.runRound(ctx)
 		if first {
 			close(d.Tried)
 		}
-		d.warn()
-		wait := seekFast
+		d.warnForeignPeers()
+		wait := discoverFast
 		switch {
 		case found:
-			wait = seekRarely
-		case time.Since(start) > seekFastMax:
-			wait = seekSlow
+			wait = discoverIdle
+		case time.Since(start) > discoverFastFor:
+			wait = discoverSlow
 		}
 		t := time.NewTimer(wait)
 		select {
@@ -89,9 +89,9 @@ func (d *Discovery) Run(ctx context.Context) {
 	}
 }
 
-// round tries every address at which no living member is known, and reports
+// runRound tries every address at which no living member is known, and reports
 // whether nothing is left to look for.
-func (d *Discovery) round(ctx context.Context) bool {
+func (d *Discovery) runRound(ctx context.Context) bool {
 	members, _ := d.gossip.Members()
 	own := d.gossip.id.Get().ClusterID
 	known := map[string]bool{}
@@ -110,52 +110,52 @@ func (d *Discovery) round(ctx context.Context) bool {
 		targets[name] = true
 	}
 	var work sync.WaitGroup
-	slots := make(chan struct{}, seekAtOnce)
+	slots := make(chan struct{}, discoverConcurrency)
 	for name := range targets {
 		if known[name] {
-			d.note(name, nil)
+			d.recordResult(name, nil)
 			continue
 		}
-		if d.rests(name) {
+		if d.isBackingOff(name) {
 			continue
 		}
 		slots <- struct{}{}
 		work.Go(func() {
 			defer func() { <-slots }()
-			d.note(name, d.try(ctx, name, known))
+			d.recordResult(name, d.tryName(ctx, name, known))
 		})
 	}
 	work.Wait()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, f := range d.last {
-		if strangerIn(f.err) == nil {
+	for _, f := range d.failures {
+		if asForeignPeer(f.err) == nil {
 			return false
 		}
 	}
 	return true
 }
 
-func (d *Discovery) try(ctx context.Context, name string, known map[string]bool) error {
+func (d *Discovery) tryName(ctx context.Context, name string, known map[string]bool) error {
 	addrs, err := resolve(ctx, name)
 	if err != nil {
 		return err
 	}
 	for _, addr := range addrs {
-		if !known[addr] && !d.isMine(addr) {
-			err = errors.Join(err, d.visit(ctx, name, addr))
+		if !known[addr] && !d.isOwnAddr(addr) {
+			err = errors.Join(err, d.tryAddr(ctx, name, addr))
 		}
 	}
 	return err
 }
 
-// visit finds out who lives at addr, which name stands for, and has gossip meet it.
-func (d *Discovery) visit(ctx context.Context, name, addr string) error {
-	limited, cancel := context.WithTimeout(ctx, visitMax)
+// tryAddr finds out who lives at addr, which name stands for, and has gossip meet it.
+func (d *Discovery) tryAddr(ctx context.Context, name, addr string) error {
+	limited, cancel := context.WithTimeout(ctx, tryAddrTimeout)
 	defer cancel()
-	taken := false
-	mux := d.gossip.wire.mux
-	conn, w, err := mux.Dial(limited, addr, "", port.RoleCall, func() { taken = true })
+	accepted := false
+	mux := d.gossip.transport.port
+	conn, w, err := mux.Dial(limited, addr, "", port.RoleCall, func() { accepted = true })
 	switch {
 	case err == nil:
 		conn.Close()
@@ -166,36 +166,36 @@ func (d *Discovery) visit(ctx context.Context, name, addr string) error {
 		_, err = d.gossip.list.Join([]string{addr})
 		return err
 	case errors.Is(err, port.ErrSelf) && mux.IsCopy(w):
-		return &stranger{name: name, copied: true}
-	case !taken && d.gossip.id.Get().Alone() && d.isHere(addr):
+		return &foreignPeer{name: name, copied: true}
+	case !accepted && d.gossip.id.Get().Alone() && d.isLocalAddr(addr):
 		return nil
 	case errors.Is(err, port.ErrSelf):
 		d.mu.Lock()
-		d.mine[addr] = true
+		d.ownAddrs[addr] = true
 		d.mu.Unlock()
 		return nil
 	case errors.Is(err, port.ErrOtherCluster):
-		return &stranger{name: name, clusterID: w.ClusterID}
+		return &foreignPeer{name: name, clusterID: w.ClusterID}
 	case errors.Is(err, port.ErrForeignTLS):
 		return err
-	case taken && w.ID == "" && !errors.Is(err, port.ErrNoSecret) && !errors.Is(err, port.ErrOtherSecret):
-		return d.ask(ctx, name, err)
+	case accepted && w.ID == "" && !errors.Is(err, port.ErrNoSecret) && !errors.Is(err, port.ErrOtherSecret):
+		return d.identifyService(ctx, name, err)
 	}
 	return err
 }
 
-func (d *Discovery) isMine(addr string) bool {
+func (d *Discovery) isOwnAddr(addr string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.mine[addr]
+	return d.ownAddrs[addr]
 }
 
-// isHere reports whether addr has the number of this node's port and an address of
+// isLocalAddr reports whether addr has the number of this node's port and an address of
 // this host. If nobody listens there, it is probably another way to spell this node;
 // or others will, as on 127.0.0.2, so a node that needs them does not rely on it.
-func (d *Discovery) isHere(addr string) bool {
+func (d *Discovery) isLocalAddr(addr string) bool {
 	a, err := netip.ParseAddrPort(addr)
-	if err != nil || portOf(addr) != portOf(d.gossip.wire.mux.Addr().String()) {
+	if err != nil || portOf(addr) != portOf(d.gossip.transport.port.Addr().String()) {
 		return false
 	}
 	if a.Addr().IsLoopback() {
@@ -208,21 +208,21 @@ func (d *Discovery) isHere(addr string) bool {
 	})
 }
 
-func (d *Discovery) note(name string, err error) {
+func (d *Discovery) recordResult(name string, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err == nil {
-		delete(d.last, name)
+		delete(d.failures, name)
 		return
 	}
-	d.last[name] = finding{err: err, at: time.Now()}
+	d.failures[name] = joinFailure{err: err, at: time.Now()}
 }
 
 // Missing lists the names that are not reached, each with the reason, in order.
 func (d *Discovery) Missing() (missing []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for name, f := range d.last {
+	for name, f := range d.failures {
 		missing = append(missing, name+" ("+strings.ReplaceAll(f.err.Error(), "\n", "; ")+")")
 	}
 	slices.Sort(missing)

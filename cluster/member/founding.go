@@ -20,8 +20,8 @@ const (
 	// formTick is how often a node without a cluster checks its peers.
 	formTick = 100 * time.Millisecond
 	// logEvery is how often it logs the reason of its wait.
-	logEvery    = 10 * time.Second
-	formCallMax = 2 * time.Second
+	logEvery        = 10 * time.Second
+	formCallTimeout = 2 * time.Second
 )
 
 // Formation says how this node came to belong to its cluster.
@@ -77,14 +77,14 @@ func (f *Founder) Register(h *rpc.Handlers) {
 func (f *Founder) Run(ctx context.Context) {
 	joined := false
 	var list []string // the candidates, and since when they are the same
-	var since, said time.Time
-	said = time.Now()
+	var since, loggedAt time.Time
+	loggedAt = time.Now()
 	if f.id.Get().Alone() {
-		f.Discovery.settle(ctx)
+		f.Discovery.awaitFirstRound(ctx)
 	}
 	for {
 		self := f.id.Get()
-		if err := f.Discovery.misled(self); err != nil && !joined {
+		if err := f.Discovery.checkJoinTargets(self); err != nil && !joined {
 			f.Misled <- err
 			return
 		}
@@ -102,7 +102,7 @@ func (f *Founder) Run(ctx context.Context) {
 			f.pollAttempt(ctx, self.Prepared)
 		case f.anyFormed(members):
 			var err error
-			if joined, err = f.askToJoin(ctx, members); err != nil {
+			if joined, err = f.tryJoin(ctx, members); err != nil {
 				f.Misled <- err
 				return
 			}
@@ -122,8 +122,8 @@ func (f *Founder) Run(ctx context.Context) {
 				continue
 			}
 		}
-		if time.Since(said) >= logEvery {
-			said = time.Now()
+		if time.Since(loggedAt) >= logEvery {
+			loggedAt = time.Now()
 			f.logWaiting(members)
 		}
 		if f.id.Get().ClusterID != "" {
@@ -182,7 +182,7 @@ func (f *Founder) logWaiting(members []Member) {
 			seen = append(seen, m.ID+" at "+m.Addr)
 		}
 	}
-	args := []any{"seen", listed(seen), "unreachable", listed(f.Discovery.Missing())}
+	args := []any{"seen", formatList(seen), "unreachable", formatList(f.Discovery.Missing())}
 	switch {
 	case self.Prepared != nil:
 		f.log.Warn("waiting for the node that coordinates the bootstrap; "+
@@ -195,7 +195,7 @@ func (f *Founder) logWaiting(members []Member) {
 	}
 }
 
-func listed(items []string) string { return cmp.Or(strings.Join(items, ", "), "none") }
+func formatList(items []string) string { return cmp.Or(strings.Join(items, ", "), "none") }
 
 // Waiting describes why this node is not in a cluster yet. It is empty before Run, and once the node is in one.
 func (f *Founder) Waiting() string {

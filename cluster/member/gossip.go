@@ -97,11 +97,11 @@ func readMeta(n *memberlist.Node) (Member, error) {
 // Gossip is memberlist behind the cluster port: it finds nodes and says who
 // seems to be alive.
 type Gossip struct {
-	id   *identity.Identity
-	log  *slog.Logger
-	self Member // id, name, addr, expect
-	list *memberlist.Memberlist
-	wire *gossipWire
+	id        *identity.Identity
+	log       *slog.Logger
+	self      Member // id, name, addr, expect
+	list      *memberlist.Memberlist
+	transport *gossipTransport
 
 	// announcing serializes UpdateNode, which is not safe for concurrent use and waits for a timer.
 	// Waiting for a mutex would stop the virtual clock of a simulation.
@@ -115,17 +115,17 @@ type Gossip struct {
 // StartGossip starts memberlist on a port, for node self, which others reach at advertise.
 // The transport encrypts, not memberlist.
 func StartGossip(id *identity.Identity, self Member, p *port.Port, advertise netip.AddrPort, log *slog.Logger) (*Gossip, error) {
-	wire := newGossipWire(p, advertise)
-	p.Accept[port.RoleGossip] = wire.acceptStream
-	wire.work.Go(wire.receive)
+	transport := newGossipTransport(p, advertise)
+	p.Accept[port.RoleGossip] = transport.acceptStream
+	transport.work.Go(transport.receive)
 	g := &Gossip{
-		id: id, log: log, self: self, wire: wire, announcing: make(chan struct{}, 1),
+		id: id, log: log, self: self, transport: transport, announcing: make(chan struct{}, 1),
 		members: map[string]Member{}, changed: make(chan struct{}),
 	}
 	c := memberlist.DefaultLANConfig()
 	c.Name = self.ID
-	c.Transport = wire
-	c.BindPort, c.AdvertisePort = int(wire.advertise.Port()), int(wire.advertise.Port())
+	c.Transport = transport
+	c.BindPort, c.AdvertisePort = int(transport.advertise.Port()), int(transport.advertise.Port())
 	c.UDPBufferSize -= sealedOverhead
 	c.EnableCompression = false
 	// A node that comes back somewhere else is let in again.
@@ -138,7 +138,7 @@ func StartGossip(id *identity.Identity, self Member, p *port.Port, advertise net
 	c.Delegate, c.Events, c.Alive = g, g, g
 	list, err := memberlist.Create(c)
 	if err != nil {
-		wire.Shutdown()
+		transport.Shutdown()
 		return nil, fmt.Errorf("start gossip: %w", err)
 	}
 	g.mu.Lock()
@@ -166,8 +166,8 @@ func (g *Gossip) Stop() {
 	}
 }
 
-// me is this node as a member.
-func (g *Gossip) me() Member {
+// localMember is this node as a member.
+func (g *Gossip) localMember() Member {
 	f := g.id.Get()
 	m := g.self
 	m.Alive, m.ClusterID, m.Incarnation, m.Prepared = true, f.ClusterID, f.Incarnation, f.Prepared != nil
@@ -181,7 +181,7 @@ func (g *Gossip) Members() ([]Member, <-chan struct{}) {
 	all := slices.Collect(maps.Values(g.members))
 	changed := g.changed
 	g.mu.Unlock()
-	all = append(all, g.me())
+	all = append(all, g.localMember())
 	slices.SortFunc(all, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	return all, changed
 }
@@ -239,7 +239,7 @@ func (g *Gossip) NotifyAlive(n *memberlist.Node) error {
 }
 
 // NodeMeta implements memberlist.Delegate.
-func (g *Gossip) NodeMeta(int) []byte { return appendMeta(nil, g.me()) }
+func (g *Gossip) NodeMeta(int) []byte { return appendMeta(nil, g.localMember()) }
 
 // NotifyMsg implements memberlist.Delegate; nothing is sent that way.
 func (g *Gossip) NotifyMsg([]byte) {}
@@ -267,4 +267,4 @@ func (w gossipLog) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-var _ memberlist.NodeAwareTransport = (*gossipWire)(nil)
+var _ memberlist.NodeAwareTransport = (*gossipTransport)(nil)

@@ -17,30 +17,30 @@ import (
 	"warren/cluster/port"
 )
 
-// gossipWire is memberlist's way out: packets by UDP on the cluster port's
+// gossipTransport is memberlist's way out: packets by UDP on the cluster port's
 // number, streams through the port.
-type gossipWire struct {
-	mux       *port.Port
+type gossipTransport struct {
+	port      *port.Port
 	packets   net.PacketConn
 	advertise netip.AddrPort
 	inPackets chan *memberlist.Packet
 	inStreams chan net.Conn
-	ended     chan struct{}
+	closed    chan struct{}
 	once      sync.Once
 	work      sync.WaitGroup
 }
 
-var _ memberlist.NodeAwareTransport = (*gossipWire)(nil)
+var _ memberlist.NodeAwareTransport = (*gossipTransport)(nil)
 
-func newGossipWire(m *port.Port, advertise netip.AddrPort) *gossipWire {
-	return &gossipWire{
-		mux: m, packets: m.Packets, advertise: advertise,
+func newGossipTransport(m *port.Port, advertise netip.AddrPort) *gossipTransport {
+	return &gossipTransport{
+		port: m, packets: m.Packets, advertise: advertise,
 		inPackets: make(chan *memberlist.Packet), inStreams: make(chan net.Conn),
-		ended: make(chan struct{}),
+		closed: make(chan struct{}),
 	}
 }
 
-func (w *gossipWire) receive() {
+func (w *gossipTransport) receive() {
 	buf := make([]byte, udpBytesMax)
 	for {
 		n, from, err := w.packets.ReadFrom(buf)
@@ -48,42 +48,42 @@ func (w *gossipWire) receive() {
 			return
 		}
 		if err != nil {
-			await.For(await.Closed(w.ended), 10*time.Millisecond) // the socket goes on
+			await.For(await.Closed(w.closed), 10*time.Millisecond) // the socket goes on
 			continue
 		}
-		payload, ok := w.open(buf[:n], from)
+		payload, ok := w.openPacket(buf[:n], from)
 		if !ok {
 			continue
 		}
 		p := &memberlist.Packet{Buf: payload, From: from, Timestamp: time.Now()}
 		select {
 		case w.inPackets <- p:
-		case <-w.ended:
+		case <-w.closed:
 			return
 		}
 	}
 }
 
-// open returns a copy of a packet's payload. It reports false for a packet that is neither encrypted
+// openPacket returns a copy of a packet's payload. It reports false for a packet that is neither encrypted
 // with a secret of this node nor from a host that may do without one.
-func (w *gossipWire) open(packet []byte, from net.Addr) ([]byte, bool) {
-	for _, key := range w.mux.GossipKeys() {
+func (w *gossipTransport) openPacket(packet []byte, from net.Addr) ([]byte, bool) {
+	for _, key := range w.port.GossipKeys() {
 		if payload, err := unseal(key, packet, nil); err == nil {
 			return payload, true
 		}
 	}
-	if !w.mux.AcceptsPlainPacket(from) {
+	if !w.port.AcceptsPlainPacket(from) {
 		return nil, false
 	}
 	return bytes.Clone(packet), true
 }
 
 // acceptStream hands a connection to memberlist and waits until it is done.
-func (w *gossipWire) acceptStream(ctx context.Context, c net.Conn, _ port.Hello) {
-	s := port.Hold(sealStream(c, w.mux.GossipKeyOf(c)))
+func (w *gossipTransport) acceptStream(ctx context.Context, c net.Conn, _ port.Hello) {
+	s := port.Hold(sealStream(c, w.port.GossipKeyOf(c)))
 	select {
 	case w.inStreams <- s:
-	case <-w.ended:
+	case <-w.closed:
 		c.Close()
 		return
 	case <-ctx.Done():
@@ -98,22 +98,22 @@ func (w *gossipWire) acceptStream(ctx context.Context, c net.Conn, _ port.Hello)
 }
 
 // FinalAdvertiseAddr implements memberlist.Transport.
-func (w *gossipWire) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+func (w *gossipTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return w.advertise.Addr().Unmap().AsSlice(), int(w.advertise.Port()), nil
 }
 
 // WriteTo implements memberlist.Transport.
-func (w *gossipWire) WriteTo(b []byte, addr string) (time.Time, error) {
+func (w *gossipTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 	return w.WriteToAddress(b, memberlist.Address{Addr: addr})
 }
 
 // WriteToAddress implements memberlist.NodeAwareTransport.
-func (w *gossipWire) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
+func (w *gossipTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	to, err := netip.ParseAddrPort(a.Addr)
 	if err != nil {
 		return time.Time{}, fmt.Errorf("gossip address: %w", err)
 	}
-	if key := w.mux.GossipKeyFor(a.Name); key != nil {
+	if key := w.port.GossipKeyFor(a.Name); key != nil {
 		b = seal(nil, key, b, nil)
 	}
 	_, err = w.packets.WriteTo(b, net.UDPAddrFromAddrPort(to))
@@ -121,35 +121,35 @@ func (w *gossipWire) WriteToAddress(b []byte, a memberlist.Address) (time.Time, 
 }
 
 // PacketCh implements memberlist.Transport.
-func (w *gossipWire) PacketCh() <-chan *memberlist.Packet { return w.inPackets }
+func (w *gossipTransport) PacketCh() <-chan *memberlist.Packet { return w.inPackets }
 
 // DialTimeout implements memberlist.Transport.
-func (w *gossipWire) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+func (w *gossipTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	return w.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
 }
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport.
-func (w *gossipWire) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(await.Closed(w.ended), timeout)
+func (w *gossipTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(await.Closed(w.closed), timeout)
 	defer cancel()
 	target := ""
 	if identity.ValidID(a.Name) {
 		target = a.Name
 	}
-	c, _, err := w.mux.Dial(ctx, a.Addr, target, port.RoleGossip, func() {})
+	c, _, err := w.port.Dial(ctx, a.Addr, target, port.RoleGossip, func() {})
 	if err != nil {
 		return nil, err
 	}
-	return sealStream(c, w.mux.GossipKeyOf(c)), nil
+	return sealStream(c, w.port.GossipKeyOf(c)), nil
 }
 
 // StreamCh implements memberlist.Transport.
-func (w *gossipWire) StreamCh() <-chan net.Conn { return w.inStreams }
+func (w *gossipTransport) StreamCh() <-chan net.Conn { return w.inStreams }
 
 // Shutdown implements memberlist.Transport.
-func (w *gossipWire) Shutdown() error {
+func (w *gossipTransport) Shutdown() error {
 	w.once.Do(func() {
-		close(w.ended)
+		close(w.closed)
 		w.packets.Close()
 	})
 	w.work.Wait()

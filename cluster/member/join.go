@@ -15,8 +15,8 @@ import (
 	"warren/internal/fields"
 )
 
-// joinCallMax is how long a member may take to decide on a join request.
-const joinCallMax = 30 * time.Second
+// joinTimeout is how long a member may take to decide on a join request.
+const joinTimeout = 30 * time.Second
 
 // Joiner is a node that wants to join.
 type Joiner struct {
@@ -43,24 +43,24 @@ func (r *Refusal) Error() string { return r.Why }
 
 // Responses to KindAdmit and, except for the last, to KindJoin.
 const (
-	joinedNow = iota
-	joinElsewhere
-	joinNever // the reason follows
+	joinAccepted = iota
+	joinRedirected
+	joinRefused // the reason follows
 )
 
-// askToJoin asks the visible members, and the nodes that they redirect to, to admit this node. An
+// tryJoin asks the visible members, and the nodes that they redirect to, to admit this node. An
 // error is final.
-func (f *Founder) askToJoin(ctx context.Context, members []Member) (bool, error) {
+func (f *Founder) tryJoin(ctx context.Context, members []Member) (bool, error) {
 	asked := map[string]bool{}
-	var ask []string
+	var targets []string
 	for _, m := range members {
 		if m.Alive && m.ClusterID != "" {
-			ask = append(ask, m.ID)
+			targets = append(targets, m.ID)
 		}
 	}
-	for len(ask) > 0 && ctx.Err() == nil {
-		id := ask[0]
-		ask = ask[1:]
+	for len(targets) > 0 && ctx.Err() == nil {
+		id := targets[0]
+		targets = targets[1:]
 		if asked[id] {
 			continue
 		}
@@ -72,12 +72,12 @@ func (f *Founder) askToJoin(ctx context.Context, members []Member) (bool, error)
 		}
 		d := wire.Decode(b)
 		switch d.Byte() {
-		case joinElsewhere:
+		case joinRedirected:
 			if next := d.Text(); identity.ValidID(next) {
-				ask = append([]string{next}, ask...)
+				targets = append([]string{next}, targets...)
 			}
 			continue
-		case joinNever:
+		case joinRefused:
 			return false, fmt.Errorf("cannot join: %s", d.Text())
 		}
 		clusterID, incarnation := d.Text(), uint32(d.Uint())
@@ -92,9 +92,9 @@ func (f *Founder) askToJoin(ctx context.Context, members []Member) (bool, error)
 
 // requestJoin sends KindAdmit to a member, or KindJoin if it runs an older build.
 func (f *Founder) requestJoin(ctx context.Context, id string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, joinCallMax)
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	me := f.Gossip.me()
+	me := f.Gossip.localMember()
 	req := fields.AppendString(fields.AppendString(nil, me.Name), me.Addr)
 	b, err := f.call(ctx, id, rpc.KindAdmit, binary.AppendUvarint(slices.Clone(req), uint64(f.Level)))
 	var remote *rpc.RemoteError
@@ -106,13 +106,13 @@ func (f *Founder) requestJoin(ctx context.Context, id string) ([]byte, error) {
 
 // saveMembership makes a granted membership durable.
 func (f *Founder) saveMembership(clusterID string, incarnation uint32) bool {
-	entered := false
+	saved := false
 	err := f.id.Update(func(n *identity.File) bool {
 		if n.ClusterID != "" || n.Prepared != nil {
 			return false
 		}
 		n.ClusterID, n.Incarnation = clusterID, incarnation
-		entered = true
+		saved = true
 		return true
 	})
 	if err != nil {
@@ -120,48 +120,48 @@ func (f *Founder) saveMembership(clusterID string, incarnation uint32) bool {
 		return false
 	}
 	f.Gossip.announce()
-	return entered
+	return saved
 }
 
 func (f *Founder) onJoinCall(ctx context.Context, from string, req []byte) ([]byte, error) {
 	d := wire.Decode(req)
-	who := Joiner{ID: from, Name: d.Text(), Addr: d.Text()}
+	joiner := Joiner{ID: from, Name: d.Text(), Addr: d.Text()}
 	if err := d.End(); err != nil {
 		return nil, err
 	}
-	return f.decideJoin(ctx, who)
+	return f.decideJoin(ctx, joiner)
 }
 
 func (f *Founder) onAdmit(ctx context.Context, from string, req []byte) ([]byte, error) {
 	d := wire.Decode(req)
-	who := Joiner{ID: from, Name: d.Text(), Addr: d.Text(), Level: int(min(d.Uint(), math.MaxInt32))}
+	joiner := Joiner{ID: from, Name: d.Text(), Addr: d.Text(), Level: int(min(d.Uint(), math.MaxInt32))}
 	if err := d.Err(); err != nil { // later builds may send more
 		return nil, err
 	}
-	answer, err := f.decideJoin(ctx, who)
-	var never *Refusal
-	if errors.As(err, &never) {
-		return fields.AppendString([]byte{joinNever}, never.Why), nil
+	response, err := f.decideJoin(ctx, joiner)
+	var refusal *Refusal
+	if errors.As(err, &refusal) {
+		return fields.AppendString([]byte{joinRefused}, refusal.Why), nil
 	}
-	return answer, err
+	return response, err
 }
 
 // decideJoin builds the response to a join request.
-func (f *Founder) decideJoin(ctx context.Context, who Joiner) ([]byte, error) {
+func (f *Founder) decideJoin(ctx context.Context, joiner Joiner) ([]byte, error) {
 	self := f.id.Get()
 	if self.ClusterID == "" || f.OnJoin == nil {
 		return nil, errors.New("this node is not in a cluster yet")
 	}
-	err := f.OnJoin(ctx, who)
-	var elsewhere *Redirect
-	if errors.As(err, &elsewhere) {
-		if elsewhere.ID == "" || elsewhere.ID == self.ID {
+	err := f.OnJoin(ctx, joiner)
+	var redirect *Redirect
+	if errors.As(err, &redirect) {
+		if redirect.ID == "" || redirect.ID == self.ID {
 			return nil, errors.New("the cluster has no leader at the moment")
 		}
-		return fields.AppendString([]byte{joinElsewhere}, elsewhere.ID), nil
+		return fields.AppendString([]byte{joinRedirected}, redirect.ID), nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	return binary.AppendUvarint(fields.AppendString([]byte{joinedNow}, self.ClusterID), uint64(self.Incarnation)), nil
+	return binary.AppendUvarint(fields.AppendString([]byte{joinAccepted}, self.ClusterID), uint64(self.Incarnation)), nil
 }

@@ -48,8 +48,8 @@ type Move struct {
 
 // Spread lays groups 1..count out over the founders of a cluster, rf replicas
 // each (or as many as there are founders), by turns. Both are sorted by id.
-func Spread(founders []string, count, rf int) [][]string {
-	ids := slices.Sorted(slices.Values(founders))
+func Spread(members []string, count, rf int) [][]string {
+	ids := slices.Sorted(slices.Values(members))
 	rf = min(rf, len(ids))
 	out := make([][]string, count)
 	for g := range out {
@@ -67,7 +67,7 @@ func First(nodes []Node, groups []Group, streams bool, rf int) []string {
 	p := newPlan(nodes, groups)
 	g := Group{Streams: streams}
 	for len(g.Replicas) < rf {
-		id := p.spare(g)
+		id := p.leastLoaded(g)
 		if id == "" {
 			break
 		}
@@ -98,14 +98,14 @@ func Plan(nodes []Node, groups []Group, rf int) []Move {
 		}
 	}
 	if len(moves) == 0 {
-		if m, ok := p.relieve(); ok {
+		if m, ok := p.evacuate(); ok {
 			moves = append(moves, m)
-		} else if m, ok := p.level(); ok {
+		} else if m, ok := p.balanceReplicas(); ok {
 			moves = append(moves, m)
 		}
 	}
 	for _, streams := range []bool{false, true} {
-		if m, ok := p.even(streams); ok {
+		if m, ok := p.balanceLeaders(streams); ok {
 			moves = append(moves, m)
 		}
 	}
@@ -115,12 +115,12 @@ func Plan(nodes []Node, groups []Group, rf int) []Move {
 // Lost are the nodes that are down and can be made up for. Of those that have replicas it has to be the only one: a
 // group may have lost two, and whatever took several at once may give them back.
 func Lost(nodes []Node, groups []Group) (ids []string) {
-	holds := newPlan(nodes, groups).holds
+	holds := newPlan(nodes, groups).replicaCount
 	var holders []string
 	for _, n := range nodes {
 		switch {
 		case n.Alive:
-		case holds[share{n.ID, false}]+holds[share{n.ID, true}] > 0:
+		case holds[loadKey{n.ID, false}]+holds[loadKey{n.ID, true}] > 0:
 			holders = append(holders, n.ID)
 		default:
 			ids = append(ids, n.ID)
@@ -134,10 +134,10 @@ func Lost(nodes []Node, groups []Group) (ids []string) {
 
 // Awaited are the nodes that one which leaves has to wait for. Those that are down and have a group with it: the
 // group cannot do without both. And those that are down or rest, if nobody else can take one of its replicas.
-func Awaited(nodes []Node, groups []Group, leaves string) (ids []string) {
+func Awaited(nodes []Node, groups []Group, leaving string) (ids []string) {
 	p := newPlan(nodes, groups)
 	for _, g := range p.groups {
-		if !slices.Contains(g.Replicas, leaves) {
+		if !slices.Contains(g.Replicas, leaving) {
 			continue
 		}
 		for _, n := range nodes {
@@ -145,8 +145,8 @@ func Awaited(nodes []Node, groups []Group, leaves string) (ids []string) {
 				ids = append(ids, n.ID)
 			}
 		}
-		if p.spare(g) == "" {
-			ids = append(ids, p.lack(g)...)
+		if p.leastLoaded(g) == "" {
+			ids = append(ids, p.nonReplicas(g)...)
 		}
 	}
 	slices.Sort(ids)
@@ -154,40 +154,40 @@ func Awaited(nodes []Node, groups []Group, leaves string) (ids []string) {
 }
 
 type plan struct {
-	ids    []string // of live nodes that neither rest nor leave, sorted
-	stay   []string // all but the live ones that leave, sorted
-	all    bool     // these are all nodes
-	leaves []Node   // those that are down first
-	groups []Group  // by id
-	holds  map[share]int
-	leads  map[share]int
+	ids          []string // of live nodes that neither rest nor leave, sorted
+	staying      []string // allEligible but the live ones that leave, sorted
+	allEligible  bool     // these are all nodes
+	leaving      []Node   // those that are down first
+	groups       []Group  // by id
+	replicaCount map[loadKey]int
+	leaderCount  map[loadKey]int
 }
 
-// share names a node's part of the groups of one kind.
-type share struct {
+// loadKey names a node's part of the groups of one kind.
+type loadKey struct {
 	node    string
 	streams bool
 }
 
-func (g Group) on(node string) share { return share{node, g.Streams} }
+func (g Group) key(node string) loadKey { return loadKey{node, g.Streams} }
 
 func newPlan(nodes []Node, groups []Group) *plan {
-	p := &plan{holds: map[share]int{}, leads: map[share]int{}, groups: slices.Clone(groups)}
+	p := &plan{replicaCount: map[loadKey]int{}, leaderCount: map[loadKey]int{}, groups: slices.Clone(groups)}
 	for _, n := range nodes {
 		if n.Alive && !n.Resting && !n.Leaves {
 			p.ids = append(p.ids, n.ID)
 		}
 		if n.Leaves {
-			p.leaves = append(p.leaves, n)
+			p.leaving = append(p.leaving, n)
 		}
 		if !n.Alive || !n.Leaves {
-			p.stay = append(p.stay, n.ID)
+			p.staying = append(p.staying, n.ID)
 		}
 	}
 	slices.Sort(p.ids)
-	slices.Sort(p.stay)
-	slices.SortFunc(p.leaves, downFirst)
-	p.all = len(p.ids) == len(nodes)
+	slices.Sort(p.staying)
+	slices.SortFunc(p.leaving, downFirst)
+	p.allEligible = len(p.ids) == len(nodes)
 	slices.SortFunc(p.groups, func(a, b Group) int {
 		if a.ID < b.ID {
 			return -1
@@ -196,10 +196,10 @@ func newPlan(nodes []Node, groups []Group) *plan {
 	})
 	for _, g := range p.groups {
 		for _, r := range g.Replicas {
-			p.holds[g.on(r)]++
+			p.replicaCount[g.key(r)]++
 		}
 		if g.Leader != "" {
-			p.leads[g.on(g.Leader)]++
+			p.leaderCount[g.key(g.Leader)]++
 		}
 	}
 	return p
@@ -219,62 +219,62 @@ func downFirst(a, b Node) int {
 
 // grow adds a node to a group that has too few replicas.
 func (p *plan) grow(g Group, rf int) (Move, bool) {
-	to := p.spare(g)
+	to := p.leastLoaded(g)
 	if len(g.Replicas) >= rf || to == "" {
 		return Move{}, false
 	}
-	p.holds[g.on(to)]++
-	return replicate(g, "", to), true
+	p.replicaCount[g.key(to)]++
+	return replaceReplica(g, "", to), true
 }
 
-// relieve takes a replica off a node that leaves. The group gets another one instead, unless all who stay have it.
-func (p *plan) relieve() (Move, bool) {
-	for _, n := range p.leaves {
+// evacuate takes a replica off a node that leaves. The group gets another one instead, unless all who stay have it.
+func (p *plan) evacuate() (Move, bool) {
+	for _, n := range p.leaving {
 		for _, g := range p.groups {
-			to := p.spare(g)
-			if slices.Contains(g.Replicas, n.ID) && (to != "" || n.Alive && len(g.Replicas) > 1 && len(p.lack(g)) == 0) {
-				return replicate(g, n.ID, to), true
+			to := p.leastLoaded(g)
+			if slices.Contains(g.Replicas, n.ID) && (to != "" || n.Alive && len(g.Replicas) > 1 && len(p.nonReplicas(g)) == 0) {
+				return replaceReplica(g, n.ID, to), true
 			}
 		}
 	}
 	return Move{}, false
 }
 
-// level moves a replica between the two nodes that differ most in how many they hold, if all are
+// balanceReplicas moves a replica between the two nodes that differ most in how many they hold, if all are
 // there: who is away for a moment is no reason to move anything. A group that the one does
 // not lead comes first.
-func (p *plan) level() (Move, bool) {
+func (p *plan) balanceReplicas() (Move, bool) {
 	var best Move
 	gap, leads := 1, false
 	for _, g := range p.groups {
 		for _, from := range g.Replicas {
-			to := p.spare(g)
-			d := p.holds[g.on(from)] - p.holds[g.on(to)]
+			to := p.leastLoaded(g)
+			d := p.replicaCount[g.key(from)] - p.replicaCount[g.key(to)]
 			if to != "" && (d > gap || d == gap && gap > 1 && leads && g.Leader != from) {
-				gap, leads, best = d, g.Leader == from, replicate(g, from, to)
+				gap, leads, best = d, g.Leader == from, replaceReplica(g, from, to)
 			}
 		}
 	}
-	return best, p.all && best.From != ""
+	return best, p.allEligible && best.From != ""
 }
 
-// spare is the node that holds least of those that could take a replica of a group; "" if there is none.
-func (p *plan) spare(g Group) (best string) {
+// leastLoaded is the node that holds least of those that could take a replica of a group; "" if there is none.
+func (p *plan) leastLoaded(g Group) (best string) {
 	for _, id := range p.ids {
-		if !slices.Contains(g.Replicas, id) && (best == "" || p.holds[g.on(id)] < p.holds[g.on(best)]) {
+		if !slices.Contains(g.Replicas, id) && (best == "" || p.replicaCount[g.key(id)] < p.replicaCount[g.key(best)]) {
 			best = id
 		}
 	}
 	return best
 }
 
-// lack are the nodes without a replica of a group that stay, also those that cannot take one now.
-func (p *plan) lack(g Group) []string {
-	return slices.DeleteFunc(slices.Clone(p.stay), func(id string) bool { return slices.Contains(g.Replicas, id) })
+// nonReplicas are the nodes without a replica of a group that stay, also those that cannot take one now.
+func (p *plan) nonReplicas(g Group) []string {
+	return slices.DeleteFunc(slices.Clone(p.staying), func(id string) bool { return slices.Contains(g.Replicas, id) })
 }
 
-// replicate has a group be replicated by one node instead of another. Either may be "".
-func replicate(g Group, from, to string) Move {
+// replaceReplica has a group be replicated by one node instead of another. Either may be "".
+func replaceReplica(g Group, from, to string) Move {
 	replicas := slices.DeleteFunc(slices.Clone(g.Replicas), func(id string) bool { return id == from })
 	if to != "" {
 		replicas = append(replicas, to)
@@ -283,8 +283,8 @@ func replicate(g Group, from, to string) Move {
 	return Move{Kind: Replicate, Group: g.ID, Replicas: replicas, From: from}
 }
 
-// even finds the transfer that evens out the leaders of one kind most.
-func (p *plan) even(streams bool) (Move, bool) {
+// balanceLeaders finds the transfer that evens out the leaders of one kind most.
+func (p *plan) balanceLeaders(streams bool) (Move, bool) {
 	var best Move
 	gap := 1 // moving one from a to b helps only if a leads at least two more
 	for _, g := range p.groups {
@@ -292,7 +292,7 @@ func (p *plan) even(streams bool) (Move, bool) {
 			continue // also if the group has no leader that can hand over
 		}
 		for _, to := range p.ids {
-			d := p.leads[g.on(g.Leader)] - p.leads[g.on(to)]
+			d := p.leaderCount[g.key(g.Leader)] - p.leaderCount[g.key(to)]
 			if d > gap && slices.Contains(g.Replicas, to) {
 				gap, best = d, Move{Kind: Transfer, Group: g.ID, To: to}
 			}

@@ -8,14 +8,14 @@ import (
 	"warren/cluster/wire"
 )
 
-// begunConn is a connection whose first bytes were read already.
-type begunConn struct {
+// prefixedConn is a connection whose first bytes were read already.
+type prefixedConn struct {
 	net.Conn
 	first []byte
 }
 
 // Read implements net.Conn.
-func (b *begunConn) Read(p []byte) (int, error) {
+func (b *prefixedConn) Read(p []byte) (int, error) {
 	if len(b.first) > 0 {
 		n := copy(p, b.first)
 		b.first = b.first[n:]
@@ -24,9 +24,9 @@ func (b *begunConn) Read(p []byte) (int, error) {
 	return b.Conn.Read(p)
 }
 
-// setSocket sets what the system needs to notice a silent peer (a lost one costs
+// configureSocket sets what the system needs to notice a silent peer (a lost one costs
 // seconds, not minutes), and to get over lost packets. A socket that refuses is used as it is.
-func setSocket(c net.Conn, r Role) {
+func configureSocket(c net.Conn, r Role) {
 	t, ok := c.(*net.TCPConn)
 	if !ok {
 		return
@@ -39,7 +39,7 @@ func setSocket(c net.Conn, r Role) {
 	if raw, err := t.SyscallConn(); err == nil {
 		raw.Control(func(fd uintptr) {
 			setUserTimeout(fd, limit)
-			resendSoon(fd)
+			limitRetransmitBackoff(fd)
 		})
 	}
 }
@@ -50,13 +50,13 @@ func keepAlive() net.KeepAliveConfig {
 
 // CarryRole has an accepted connection carry one of another role.
 func CarryRole(c net.Conn, r Role) {
-	if k, ok := c.(*keptConn); ok {
-		setSocket(k.raw, r)
+	if k, ok := c.(*trackedConn); ok {
+		configureSocket(k.raw, r)
 	}
 }
 
-// keptConn is a connection that leaves the port's list when closed.
-type keptConn struct {
+// trackedConn is a connection that leaves the port's list when closed.
+type trackedConn struct {
 	net.Conn
 	raw  net.Conn
 	port *Port
@@ -64,12 +64,12 @@ type keptConn struct {
 }
 
 // Inner is the connection as the handshake left it.
-func (c *keptConn) Inner() net.Conn { return c.Conn }
+func (c *trackedConn) Inner() net.Conn { return c.Conn }
 
 // Close closes the connection at once, without TLS's farewell, which could
 // wait for a peer that does not read.
-func (c *keptConn) Close() error {
-	c.port.drop(c.raw)
+func (c *trackedConn) Close() error {
+	c.port.closeConn(c.raw)
 	return nil
 }
 

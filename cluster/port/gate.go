@@ -50,25 +50,25 @@ type Gate interface {
 // undisclosed takes the place of an id in the response to a peer that is not admitted.
 const undisclosed = "(undisclosed)"
 
-// screen refuses a peer without a secret unless the gate admits it.
-func (p *Port) screen(ctx context.Context, c net.Conn, peer Peer) error {
+// checkAdmission refuses a peer without a secret unless the gate admits it.
+func (p *Port) checkAdmission(ctx context.Context, c net.Conn, peer Peer) error {
 	self := p.id.Get()
 	verdict := p.gate.Judge(ctx, peer)
 	if verdict == Admit || verdict == Challenge && p.challenge(c, peer.ID) {
 		return nil
 	}
-	w := Welcome{status: helloStranger, ID: encodeHost(peer.Host)}
+	w := Welcome{status: helloNotAdmitted, ID: encodeHost(peer.Host)}
 	switch {
 	case verdict == Expelled:
-		turnAway(c, Welcome{status: helloExpelled, ID: undisclosed})
+		sendRefusal(c, Welcome{status: helloExpelled, ID: undisclosed})
 		return fmt.Errorf("node %s was removed from the cluster", peer.ID)
 	case verdict == RequireSecret:
-		turnAway(c, Welcome{status: helloWantsSecret, ID: undisclosed})
+		sendRefusal(c, Welcome{status: helloWantsSecret, ID: undisclosed})
 		return ErrNoSecret
 	case peer.ClusterID != "" && self.ClusterID != "" && peer.ClusterID != self.ClusterID:
 		w = Welcome{status: helloOtherCluster, ID: undisclosed, ClusterID: undisclosed} // no permission would help
 	}
-	turnAway(c, w)
+	sendRefusal(c, w)
 	return notAdmitted(peer.Host)
 }
 
@@ -86,12 +86,12 @@ func (p *Port) challenge(c net.Conn, peer string) bool {
 	return len(pass) > 0 && hmac.Equal(got, proof(pass, nonce, peer))
 }
 
-// prove responds to a challenge, and reads the verdict. A node without the pass sends a wrong proof, to get the refusal.
-func (p *Port) prove(c net.Conn, challenge Welcome) (Welcome, error) {
+// answerChallenge responds to a challenge, and reads the verdict. A node without the pass sends a wrong proof, to get the refusal.
+func (p *Port) answerChallenge(c net.Conn, challenge Welcome) (Welcome, error) {
 	if _, err := c.Write(proof(p.gate.Pass(challenge.ID), challenge.ClusterID, p.id.Get().ID)); err != nil {
 		return Welcome{}, fmt.Errorf("prove membership: %w", err)
 	}
-	return readWelcome(c)
+	return readHelloResponse(c)
 }
 
 func proof(pass []byte, nonce, prover string) []byte {

@@ -34,17 +34,17 @@ func (r Role) String() string {
 	return fmt.Sprintf("role-%d", uint8(r))
 }
 
-// members reports whether only nodes of one formed cluster may use the role.
-func (r Role) members() bool {
+// membersOnly reports whether only nodes of one formed cluster may use the role.
+func (r Role) membersOnly() bool {
 	return r != RoleGossip && r != RoleCall
 }
 
 const (
 	helloVersion = 1
 	// AddrBytesMax is the longest address that a hello has room for.
-	AddrBytesMax = 255
-	helloBytes   = 60 // without the address
-	answerBytes  = 44
+	AddrBytesMax       = 255
+	helloBytes         = 60 // without the address
+	helloResponseBytes = 44
 )
 
 const helloMagic = "WRN1"
@@ -54,17 +54,17 @@ const (
 	helloOK = iota
 	helloBadRole
 	helloBadVersion
-	helloOtherNode    // the dialled id does not live here
-	helloOtherCluster // both belong to clusters, and not to the same
-	helloNotFormed    // the role is for members, and one side is none yet
-	helloOldTimes     // an incarnation that the survivors cut off, or one to come
-	helloSelf         // the node dialled itself
-	helloWantsSecret  // sent without TLS by a node that has a secret
-	helloHasNoSecret  // sent to a TLS handshake by a node that has none
-	helloSecond       // another process is the node that the dialler says it is
-	helloStranger     // the Gate refuses the dialler; the id field has its host as it was seen
-	helloChallenge    // the dialler has to prove that it has this node's pass; the cluster id field has the nonce
-	helloExpelled     // the dialler was removed from the cluster
+	helloOtherNode        // the dialled id does not live here
+	helloOtherCluster     // both belong to clusters, and not to the same
+	helloNotFormed        // the role is for members, and one side is none yet
+	helloOtherIncarnation // an incarnation that the survivors cut off, or one to come
+	helloSelf             // the node dialled itself
+	helloWantsSecret      // sent without TLS by a node that has a secret
+	helloHasNoSecret      // sent to a TLS handshake by a node that has none
+	helloDuplicate        // another process is the node that the dialler says it is
+	helloNotAdmitted      // the Gate refuses the dialler; the id field has its host as it was seen
+	helloChallenge        // the dialler has to prove that it has this node's pass; the cluster id field has the nonce
+	helloExpelled         // the dialler was removed from the cluster
 )
 
 var (
@@ -89,9 +89,9 @@ var (
 	ErrExpelled     = errors.New("the peer reports that this node was removed from the cluster")
 )
 
-// flagSums in a hello and in its answer says that the node can send records with
+// flagChecksums in a hello and in its answer says that the node can send records with
 // checksums; see Checked. The other bits are the run of the node's process.
-const flagSums = 1 << 0
+const flagChecksums = 1 << 0
 
 // Hello opens every connection, inside TLS if there is a secret. By the byte:
 // magic[4] version u8, role u8, flags u16, id[16], target[16] (zeros: whoever
@@ -179,8 +179,8 @@ func (w Welcome) append(dst []byte) []byte {
 	return binary.BigEndian.AppendUint32(dst, w.incarnation)
 }
 
-func readWelcome(r io.Reader) (Welcome, error) {
-	var b [answerBytes]byte
+func readHelloResponse(r io.Reader) (Welcome, error) {
+	var b [helloResponseBytes]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
 		return Welcome{}, fmt.Errorf("read answer to hello: %w", err)
 	}
@@ -212,13 +212,13 @@ func (w Welcome) err(version byte) error {
 		return fmt.Errorf("%w: %s", ErrOtherCluster, w.ClusterID)
 	case helloNotFormed:
 		why = "the peer is not in the cluster yet"
-	case helloOldTimes:
+	case helloOtherIncarnation:
 		why = fmt.Sprintf("the peer is in incarnation %d of the cluster", w.incarnation)
 	case helloWantsSecret:
 		return errWantsSecret
-	case helloSecond:
-		return errSecond
-	case helloStranger:
+	case helloDuplicate:
+		return errDuplicate
+	case helloNotAdmitted:
 		return notAdmitted(decodeHost(w.ID))
 	case helloChallenge:
 		return errChallenged

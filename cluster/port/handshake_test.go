@@ -75,7 +75,7 @@ func TestHellosAreJudged(t *testing.T) {
 		{"fresh node on a lane", edit(func(h *Hello) { h.ClusterID, h.Role = "", RoleLane }), helloNotFormed},
 		{"another target", edit(func(h *Hello) { h.Target = clustertest.NodeB }), helloOtherNode},
 		{"another cluster", edit(func(h *Hello) { h.ClusterID = clustertest.ClusterB }), helloOtherCluster},
-		{"another incarnation", edit(func(h *Hello) { h.incarnation = 3 }), helloOldTimes},
+		{"another incarnation", edit(func(h *Hello) { h.incarnation = 3 }), helloOtherIncarnation},
 		{"itself", edit(func(h *Hello) { h.ID, h.Target = self, "" }), helloSelf},
 		{"role 0", patched(5, 0), helloBadRole},
 		{"role 99", patched(5, 99), helloBadRole},
@@ -91,11 +91,11 @@ func TestHellosAreJudged(t *testing.T) {
 		switch {
 		case c.status < 0 && len(answer) != 0:
 			t.Errorf("%s: answered %q", c.what, answer)
-		case c.status >= 0 && (len(answer) != answerBytes || int(answer[5]) != c.status):
+		case c.status >= 0 && (len(answer) != helloResponseBytes || int(answer[5]) != c.status):
 			t.Errorf("%s: answered %q, want status %d", c.what, answer, c.status)
 		}
 	}
-	if answer := clustertest.Say(t, n.Addr().String(), edit(func(*Hello) {})); len(answer) != answerBytes || answer[5] != helloOK {
+	if answer := clustertest.Say(t, n.Addr().String(), edit(func(*Hello) {})); len(answer) != helloResponseBytes || answer[5] != helloOK {
 		t.Errorf("the port is not well any more: it answers %q", answer)
 	}
 }
@@ -107,7 +107,7 @@ func FuzzReadHello(f *testing.F) {
 		if err == nil && status == helloOK && !bytes.HasPrefix(b, h.Append(nil)) {
 			t.Errorf("%q was read as %+v", b, h)
 		}
-		readWelcome(bytes.NewReader(b))
+		readHelloResponse(bytes.NewReader(b))
 	})
 }
 

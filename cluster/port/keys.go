@@ -65,9 +65,9 @@ func newKeyring(secrets [][]byte, id string) (*keyring, error) {
 	return r, nil
 }
 
-// named returns the key that a TLS client asks for. Older builds send no name, and get the oldest key. So does
+// byServerName returns the key that a TLS client asks for. Older builds send no name, and get the oldest key. So does
 // a client with an unknown secret, which then rejects the certificate.
-func (r *keyring) named(name string) *secretKey {
+func (r *keyring) byServerName(name string) *secretKey {
 	for _, key := range r.all {
 		if key.name == name {
 			return key
@@ -76,16 +76,16 @@ func (r *keyring) named(name string) *secretKey {
 	return r.all[len(r.all)-1]
 }
 
-func (r *keyring) note(id string, key peerKey) {
+func (r *keyring) setPeerKey(id string, key peerKey) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.peers) >= runsMax {
+	if len(r.peers) >= peersMax {
 		clear(r.peers)
 	}
 	r.peers[id] = key
 }
 
-func (r *keyring) noted(id string) (peerKey, bool) {
+func (r *keyring) getPeerKey(id string) (peerKey, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	key, ok := r.peers[id]
@@ -103,7 +103,7 @@ func (p *Port) usableKeys() []*secretKey {
 // keyFor returns the key that a peer used last, or else the current one.
 func (p *Port) keyFor(id string) *secretKey {
 	usable := p.usableKeys()
-	if peer, ok := p.keys.noted(id); ok && slices.Contains(usable, peer.key) {
+	if peer, ok := p.keys.getPeerKey(id); ok && slices.Contains(usable, peer.key) {
 		return peer.key
 	}
 	return usable[0]
@@ -111,7 +111,7 @@ func (p *Port) keyFor(id string) *secretKey {
 
 // UsesCurrentSecret reports whether the last handshake with a peer used the current secret.
 func (p *Port) UsesCurrentSecret(id string) bool {
-	peer, _ := p.keys.noted(id)
+	peer, _ := p.keys.getPeerKey(id)
 	return peer.proven && peer.key != nil && peer.key == p.keys.all[0]
 }
 
@@ -133,13 +133,13 @@ func (p *Port) GossipKeyFor(id string) cipher.AEAD {
 
 // GossipKeyOf returns the key for gossip on a connection of the port; nil if it has no secret.
 func (p *Port) GossipKeyOf(c net.Conn) cipher.AEAD {
-	if k, ok := c.(*keptConn); ok && k.key != nil {
+	if k, ok := c.(*trackedConn); ok && k.key != nil {
 		return k.key.gossip
 	}
 	return nil
 }
 
-// otherKeyMayFit reports whether a handshake failed because the two nodes used different secrets.
-func otherKeyMayFit(err error) bool {
+// isSecretMismatch reports whether a handshake failed because the two nodes used different secrets.
+func isSecretMismatch(err error) bool {
 	return errors.Is(err, ErrOtherSecret) || errors.Is(err, errWantsSecret) || errors.Is(err, ErrNoSecret)
 }

@@ -21,29 +21,29 @@ import (
 const (
 	// tcpRTOMaxMs is the option TCP_RTO_MAX_MS of Linux 6.15.
 	tcpRTOMaxMs = 44
-	// resendMsMax is the least that it takes.
-	resendMsMax = 1000
-	// paceLook is how often a port looks at the pace of its connections.
-	paceLook = 500 * time.Millisecond
+	// rtoMaxMs is the least that it takes.
+	rtoMaxMs = 1000
+	// pacingCheckInterval is how often a port looks at the pace of its connections.
+	pacingCheckInterval = 500 * time.Millisecond
 )
 
-// resendSoon keeps TCP from doubling its pause each time that a packet is lost again: on all
+// limitRetransmitBackoff keeps TCP from doubling its pause each time that a packet is lost again: on all
 // kernels while few packets are on their way, on newer ones beyond a second.
-func resendSoon(fd uintptr) {
+func limitRetransmitBackoff(fd uintptr) {
 	unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_THIN_LINEAR_TIMEOUTS, 1)
-	unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, tcpRTOMaxMs, resendMsMax)
+	unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, tcpRTOMaxMs, rtoMaxMs)
 }
 
-// watchPace frees the connections that BBR holds back, until ctx ends.
+// watchPacing frees the connections that BBR holds back, until ctx ends.
 //
 // BBR takes a loss of a fifth of the packets for a policer, and keeps the rate of that time for 48
 // round trips (bbr_lt_bw_sampling in tcp_bbr.c). That can be some kilobytes a second: a follower
 // gets no entry for half a minute then, while its heartbeats are answered on another connection.
 // Other congestion controls have no such state, but carry less than BBR while packets are lost.
-func (p *Port) watchPace(ctx context.Context) {
+func (p *Port) watchPacing(ctx context.Context) {
 	system := ""
-	control(p.listener, func(fd int) { system = bbrOf(fd) })
-	for system != "" && await.For(ctx, paceLook) {
+	withSocket(p.listener, func(fd int) { system = bbrName(fd) })
+	for system != "" && await.For(ctx, pacingCheckInterval) {
 		p.mu.Lock()
 		conns := slices.Collect(maps.Keys(p.conns))
 		p.mu.Unlock()
@@ -58,31 +58,31 @@ func (p *Port) watchPace(ctx context.Context) {
 // restartBBR has BBR measure a link anew if bytes wait for a pace that is slower than any link
 // that nodes work with. It reports whether it did.
 func restartBBR(c net.Conn) (restarted bool) {
-	control(c, func(fd int) {
+	withSocket(c, func(fd int) {
 		info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 		if err != nil || info.Pacing_rate >= wire.BytesPerSecondMin || info.Notsent_bytes == 0 && info.Lost == 0 {
 			return
 		}
 		// Only a change clears its state (tcp_reinit_congestion_control in tcp_cong.c). Reno and
 		// the system's own choice are allowed to everybody.
-		if name := bbrOf(fd); name != "" && unix.SetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION, "reno") == nil {
+		if name := bbrName(fd); name != "" && unix.SetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION, "reno") == nil {
 			restarted = unix.SetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION, name) == nil
 		}
 	})
 	return restarted
 }
 
-// bbrOf is the name of a socket's congestion control if that is a BBR, and empty otherwise.
-func bbrOf(fd int) string {
+// bbrName is the name of a socket's congestion control if that is a BBR, and empty otherwise.
+func bbrName(fd int) string {
 	if name, _ := unix.GetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION); strings.HasPrefix(name, "bbr") {
 		return name
 	}
 	return ""
 }
 
-// control calls f with the socket of a connection or a listener, if there is one and it is open.
-func control(of any, f func(fd int)) {
-	if s, ok := of.(syscall.Conn); ok {
+// withSocket calls f with the socket of a connection or a listener, if there is one and it is open.
+func withSocket(conn any, f func(fd int)) {
+	if s, ok := conn.(syscall.Conn); ok {
 		if raw, err := s.SyscallConn(); err == nil {
 			raw.Control(func(fd uintptr) { f(int(fd)) })
 		}

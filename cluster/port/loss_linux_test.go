@@ -43,7 +43,7 @@ func dialSink(t *testing.T) net.Conn {
 // choose gives a socket a congestion control, or skips the test.
 func choose(t *testing.T, socket any, name string) {
 	var err error
-	control(socket, func(fd int) { err = unix.SetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION, name) })
+	withSocket(socket, func(fd int) { err = unix.SetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION, name) })
 	if err != nil {
 		t.Skipf("no %s here: %v", name, err)
 	}
@@ -51,12 +51,12 @@ func choose(t *testing.T, socket any, name string) {
 
 // crawl has a connection send some bytes at a pace as BBR's after heavy loss.
 func crawl(t *testing.T, c net.Conn, bytes int) {
-	control(c, func(fd int) {
+	withSocket(c, func(fd int) {
 		clustertest.Must(t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MAX_PACING_RATE, 3000))
 	})
 	go c.Write(make([]byte, bytes)) // ends with the connection
 	clustertest.Eventually(t, "the pace is slow, and holds the bytes back", func() (slow bool) {
-		control(c, func(fd int) {
+		withSocket(c, func(fd int) {
 			info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 			slow = err == nil && info.Pacing_rate <= 3000 && (bytes == 0 || info.Notsent_bytes > 0)
 		})
@@ -104,8 +104,8 @@ func TestAnotherCongestionControlStays(t *testing.T) {
 
 func TestALostPacketIsSentAgainWithinASecond(t *testing.T) {
 	c := dialSink(t)
-	setSocket(c, RoleData)
-	control(c, func(fd int) {
+	configureSocket(c, RoleData)
+	withSocket(c, func(fd int) {
 		if linear, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_THIN_LINEAR_TIMEOUTS); linear != 1 {
 			t.Errorf("the socket doubles its pauses: %v", err)
 		}

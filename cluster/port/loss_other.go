@@ -4,8 +4,8 @@ package port
 
 import "context"
 
-// resendSoon is known on Linux only.
-func resendSoon(uintptr) {}
+// limitRetransmitBackoff is known on Linux only.
+func limitRetransmitBackoff(uintptr) {}
 
-// watchPace is needed on Linux only.
-func (p *Port) watchPace(context.Context) {}
+// watchPacing is needed on Linux only.
+func (p *Port) watchPacing(context.Context) {}

@@ -27,27 +27,27 @@ import (
 const (
 	// HandshakeTimeout is how long a connection may take until the hello is answered.
 	HandshakeTimeout = 5 * time.Second
-	turnAwayMax      = 200 * time.Millisecond
-	// unprovenMax bounds connections that have not said a valid hello yet.
-	unprovenMax = 256
+	drainTimeout     = 200 * time.Millisecond
+	// handshakesMax bounds connections that have not said a valid hello yet.
+	handshakesMax = 256
 	// userTimeout ends a connection whose bytes nobody acknowledges; a receiver
 	// that does not read for so long counts as well.
 	userTimeout = 5 * time.Second
-	// enterMax is how long the hello by way of another node may take.
-	enterMax        = 2 * time.Second
-	bulkUserTimeout = 60 * time.Second // a follower that restores may not read for a while
+	// relayedHandshakeTimeout is how long the hello by way of another node may take.
+	relayedHandshakeTimeout = 2 * time.Second
+	bulkUserTimeout         = 60 * time.Second // a follower that restores may not read for a while
 )
 
 // Port is the port of a node. It hands each connection to its role's owner.
 type Port struct {
-	id       *identity.Identity
-	keys     *keyring
-	gate     Gate
-	runs     *runs
-	log      *slog.Logger
-	warnings *warnings
-	network  Network
-	listener net.Listener
+	id           *identity.Identity
+	keys         *keyring
+	gate         Gate
+	incarnations *incarnationTable
+	log          *slog.Logger
+	warnings     *warnings
+	network      Network
+	listener     net.Listener
 
 	// What follows is set before Serve.
 	Accept [RoleEnd]func(ctx context.Context, c net.Conn, h Hello) // takes connections of a role, and closes them
@@ -78,7 +78,7 @@ func Listen(ctx context.Context, network Network, addr string, id *identity.Iden
 	if err != nil {
 		return nil, err
 	}
-	m := &Port{id: id, keys: keys, gate: gate, network: network, listener: ln, Packets: udp, log: log, runs: newRuns(fatal),
+	m := &Port{id: id, keys: keys, gate: gate, network: network, listener: ln, Packets: udp, log: log, incarnations: newIncarnationTable(fatal),
 		conns: map[net.Conn]struct{}{}, warnings: newWarnings()}
 	m.Advertised.Store(new(string))
 	return m, nil
@@ -110,10 +110,10 @@ func (p *Port) Serve(ctx context.Context) {
 }
 
 func (p *Port) run(ctx context.Context) {
-	open, closed := context.WithCancel(ctx)
-	defer closed()
-	p.work.Go(func() { p.watchPace(open) })
-	unproven := make(chan struct{}, unprovenMax)
+	serving, cancel := context.WithCancel(ctx)
+	defer cancel()
+	p.work.Go(func() { p.watchPacing(serving) })
+	handshakes := make(chan struct{}, handshakesMax)
 	for {
 		c, err := p.listener.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -125,23 +125,23 @@ func (p *Port) run(ctx context.Context) {
 			continue
 		}
 		select {
-		case unproven <- struct{}{}:
+		case handshakes <- struct{}{}:
 		default:
 			p.Refused.Add(1)
 			c.Close()
 			continue
 		}
-		if !p.keep(c) {
+		if !p.track(c) {
 			return
 		}
 		p.work.Go(func() {
-			defer p.drop(c)
-			conn, h, err := p.welcome(ctx, c)
-			<-unproven
+			defer p.closeConn(c)
+			conn, h, err := p.serverHandshake(ctx, c)
+			<-handshakes
 			if errors.Is(err, io.EOF) { // a probe: it wanted to know whether the port is open
 				return
 			}
-			if errors.Is(err, ErrSelf) && runOf(h.flags) == p.runs.own { // the join list may name this node
+			if errors.Is(err, ErrSelf) && incarnationOf(h.flags) == p.incarnations.own { // the join list may name this node
 				return
 			}
 			if err != nil {
@@ -158,38 +158,38 @@ func (p *Port) run(ctx context.Context) {
 	}
 }
 
-// welcome takes an accepted connection through TLS and the hello.
-func (p *Port) welcome(ctx context.Context, c net.Conn) (net.Conn, Hello, error) {
+// serverHandshake takes an accepted connection through TLS and the hello.
+func (p *Port) serverHandshake(ctx context.Context, c net.Conn) (net.Conn, Hello, error) {
 	c.SetDeadline(time.Now().Add(HandshakeTimeout))
 	conn, key, h, err := p.receiveHello(ctx, c)
 	if err != nil {
 		return nil, h, err
 	}
 	self := p.id.Get()
-	peer := Peer{ID: h.ID, ClusterID: h.ClusterID, Host: hostOf(c.RemoteAddr()), Incarnation: runOf(h.flags)}
+	peer := Peer{ID: h.ID, ClusterID: h.ClusterID, Host: hostOf(c.RemoteAddr()), Incarnation: incarnationOf(h.flags)}
 	if key == nil && h.ID != self.ID { // checkHello refuses this node's own id
-		if err := p.screen(ctx, c, peer); err != nil {
+		if err := p.checkAdmission(ctx, c, peer); err != nil {
 			return nil, h, err
 		}
 	}
 	status, err := p.checkHello(conn, self, h)
 	if err == nil {
-		if err = p.admit(ctx, h.ID, runOf(h.flags), h.addr); err != nil {
-			status = helloSecond
+		if err = p.checkIncarnation(ctx, h.ID, incarnationOf(h.flags), h.addr); err != nil {
+			status = helloDuplicate
 		}
 	}
 	if err == nil {
-		p.met(peer, key) // before the response, after which the peer may send gossip
+		p.recordHandshake(peer, key) // before the response, after which the peer may send gossip
 	}
-	w := Welcome{status: status, flags: p.runs.own.flags(), ID: self.ID, ClusterID: self.ClusterID, incarnation: self.Incarnation}
+	w := Welcome{status: status, flags: p.incarnations.own.flags(), ID: self.ID, ClusterID: self.ClusterID, incarnation: self.Incarnation}
 	if _, werr := conn.Write(w.append(nil)); werr != nil && err == nil {
 		err = fmt.Errorf("answer hello: %w", werr)
 	}
 	if err != nil {
 		return nil, h, err
 	}
-	setSocket(c, h.Role)
-	return &keptConn{Conn: p.summed(conn, h.Role, h.ID, h.flags), raw: c, port: p, key: key}, h, c.SetDeadline(time.Time{})
+	configureSocket(c, h.Role)
+	return &trackedConn{Conn: p.withChecksums(conn, h.Role, h.ID, h.flags), raw: c, port: p, key: key}, h, c.SetDeadline(time.Time{})
 }
 
 // receiveHello reads the hello of an accepted connection, inside TLS if the peer begins with that. It returns
@@ -203,12 +203,12 @@ func (p *Port) receiveHello(ctx context.Context, c net.Conn) (conn net.Conn, key
 	from := io.MultiReader(bytes.NewReader(first), c)
 	switch plain := string(first) == helloMagic; {
 	case plain && !p.gate.AllowsPlain():
-		turnAway(c, Welcome{status: helloWantsSecret, ID: undisclosed})
+		sendRefusal(c, Welcome{status: helloWantsSecret, ID: undisclosed})
 		return nil, nil, h, ErrNoSecret
 	case !plain && len(p.keys.all) > 0:
-		t := tls.Server(&begunConn{Conn: socket.Quick(c), first: first}, &tls.Config{
+		t := tls.Server(&prefixedConn{Conn: socket.Quick(c), first: first}, &tls.Config{
 			GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-				key = p.keys.named(hello.ServerName)
+				key = p.keys.byServerName(hello.ServerName)
 				return key.creds.config(), nil
 			},
 		})
@@ -222,13 +222,13 @@ func (p *Port) receiveHello(ctx context.Context, c net.Conn) (conn net.Conn, key
 		status = helloHasNoSecret
 	}
 	if status != helloOK {
-		turnAway(conn, Welcome{status: status})
+		sendRefusal(conn, Welcome{status: status})
 	}
 	return conn, key, h, err
 }
 
-// turnAway sends a refusal, and lets the peer read it before the connection is reset.
-func turnAway(c net.Conn, w Welcome) {
+// sendRefusal sends a refusal, and lets the peer read it before the connection is reset.
+func sendRefusal(c net.Conn, w Welcome) {
 	c.Write(w.append(nil))
 	drain(c)
 }
@@ -236,7 +236,7 @@ func turnAway(c net.Conn, w Welcome) {
 // drain reads what is left, so that closing does not reset the connection
 // before the other side has read its answer.
 func drain(c net.Conn) {
-	c.SetReadDeadline(time.Now().Add(turnAwayMax))
+	c.SetReadDeadline(time.Now().Add(drainTimeout))
 	io.CopyN(io.Discard, c, helloBytes+AddrBytesMax+4096)
 }
 
@@ -260,8 +260,8 @@ func (p *Port) checkHello(conn net.Conn, self *identity.File, h Hello) (byte, er
 	case formed && h.ClusterID != self.ClusterID:
 		return refuse(helloOtherCluster)
 	case formed && h.incarnation != self.Incarnation:
-		return refuse(helloOldTimes)
-	case h.Role.members() && !formed:
+		return refuse(helloOtherIncarnation)
+	case h.Role.membersOnly() && !formed:
 		return refuse(helloNotFormed)
 	}
 	return helloOK, nil
@@ -280,7 +280,7 @@ func (p *Port) open(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !p.keep(raw) {
+	if !p.track(raw) {
 		return nil, net.ErrClosed
 	}
 	return raw, nil
@@ -295,11 +295,11 @@ func (p *Port) Dial(ctx context.Context, addr, target string, r Role, reached fu
 	defer cancel()
 	reached = sync.OnceFunc(reached)
 	for _, key := range p.usableKeys() {
-		if conn, w, err = p.dialWith(ctx, key, addr, target, r, reached); !otherKeyMayFit(err) {
+		if conn, w, err = p.dialWith(ctx, key, addr, target, r, reached); !isSecretMismatch(err) {
 			break
 		}
 	}
-	p.warnOfDial(addr, err)
+	p.warnDialError(addr, err)
 	return conn, w, err
 }
 
@@ -309,31 +309,31 @@ func (p *Port) dialWith(ctx context.Context, key *secretKey, addr, target string
 		return nil, Welcome{}, err
 	}
 	reached()
-	conn, w, err := p.introduce(ctx, raw, key, target, r)
+	conn, w, err := p.clientHandshake(ctx, raw, key, target, r)
 	switch {
-	case errors.Is(err, errSecond):
-		p.heardSecond(w.ID, addr)
+	case errors.Is(err, errDuplicate):
+		p.onDuplicateReport(w.ID, addr)
 	case errors.Is(err, ErrExpelled):
 		p.gate.Expel()
 	case err == nil:
-		err = p.admit(ctx, w.ID, runOf(w.flags), addr)
+		err = p.checkIncarnation(ctx, w.ID, incarnationOf(w.flags), addr)
 	}
 	if err != nil {
-		p.drop(raw)
+		p.closeConn(raw)
 		return nil, w, fmt.Errorf("%s to %s: %w", r, addr, err)
 	}
-	p.met(Peer{ID: w.ID, ClusterID: w.ClusterID, Host: hostOf(raw.RemoteAddr()), Incarnation: runOf(w.flags)}, key)
+	p.recordHandshake(Peer{ID: w.ID, ClusterID: w.ClusterID, Host: hostOf(raw.RemoteAddr()), Incarnation: incarnationOf(w.flags)}, key)
 	p.Dialed.Add(1)
-	return &keptConn{Conn: conn, raw: raw, port: p, key: key}, w, nil
+	return &trackedConn{Conn: conn, raw: raw, port: p, key: key}, w, nil
 }
 
-// met notes a completed handshake.
-func (p *Port) met(peer Peer, key *secretKey) {
-	p.keys.note(peer.ID, peerKey{key: key, proven: true})
+// recordHandshake notes a completed handshake.
+func (p *Port) recordHandshake(peer Peer, key *secretKey) {
+	p.keys.setPeerKey(peer.ID, peerKey{key: key, proven: true})
 	p.gate.Met(peer)
 }
 
-func (p *Port) introduce(ctx context.Context, raw net.Conn, key *secretKey, target string, r Role) (net.Conn, Welcome, error) {
+func (p *Port) clientHandshake(ctx context.Context, raw net.Conn, key *secretKey, target string, r Role) (net.Conn, Welcome, error) {
 	deadline, _ := ctx.Deadline()
 	raw.SetDeadline(deadline)
 	defer context.AfterFunc(ctx, func() { raw.SetDeadline(time.Unix(1, 0)) })()
@@ -348,14 +348,14 @@ func (p *Port) introduce(ctx context.Context, raw net.Conn, key *secretKey, targ
 		conn = t
 	}
 	self := p.id.Get()
-	h := Hello{Role: r, flags: p.runs.own.flags(), ID: self.ID, Target: target, ClusterID: self.ClusterID,
+	h := Hello{Role: r, flags: p.incarnations.own.flags(), ID: self.ID, Target: target, ClusterID: self.ClusterID,
 		incarnation: self.Incarnation, addr: *p.Advertised.Load()}
 	if _, err := conn.Write(h.Append(nil)); err != nil {
 		return nil, Welcome{}, fmt.Errorf("send hello: %w", err)
 	}
-	w, err := readWelcome(conn)
+	w, err := readHelloResponse(conn)
 	if errors.Is(err, errChallenged) {
-		w, err = p.prove(conn, w)
+		w, err = p.answerChallenge(conn, w)
 	}
 	if err != nil {
 		return nil, w, dialError(err)
@@ -366,8 +366,8 @@ func (p *Port) introduce(ctx context.Context, raw net.Conn, key *secretKey, targ
 	if target != "" && w.ID != target {
 		return nil, w, Welcome{status: helloOtherNode, ID: w.ID}.err(helloVersion)
 	}
-	setSocket(raw, r)
-	return p.summed(conn, r, w.ID, w.flags), w, raw.SetDeadline(time.Time{})
+	configureSocket(raw, r)
+	return p.withChecksums(conn, r, w.ID, w.flags), w, raw.SetDeadline(time.Time{})
 }
 
 // dialError words what a failed handshake means to an operator.
@@ -384,8 +384,8 @@ func dialError(err error) error {
 	return err
 }
 
-// keep makes stop close c. It closes c itself if stop has come already.
-func (p *Port) keep(c net.Conn) bool {
+// track makes stop close c. It closes c itself if stop has come already.
+func (p *Port) track(c net.Conn) bool {
 	p.mu.Lock()
 	stopped := p.stopped
 	if !stopped {
@@ -398,7 +398,7 @@ func (p *Port) keep(c net.Conn) bool {
 	return !stopped
 }
 
-func (p *Port) drop(c net.Conn) {
+func (p *Port) closeConn(c net.Conn) {
 	p.mu.Lock()
 	delete(p.conns, c)
 	p.mu.Unlock()
@@ -429,27 +429,27 @@ func (p *Port) Abandon() {
 }
 
 // Enter says the hello on a connection that another node carries to id.
-func (p *Port) Enter(ctx context.Context, by net.Conn, id string, r Role) (net.Conn, error) {
-	k, ok := by.(*keptConn)
+func (p *Port) Enter(ctx context.Context, relayed net.Conn, id string, r Role) (net.Conn, error) {
+	k, ok := relayed.(*trackedConn)
 	if !ok {
-		by.Close()
-		return nil, fmt.Errorf("%s through a relay node: unexpected %T", r, by)
+		relayed.Close()
+		return nil, fmt.Errorf("%s through a relay node: unexpected %T", r, relayed)
 	}
-	ctx, cancel := context.WithTimeout(ctx, enterMax)
+	ctx, cancel := context.WithTimeout(ctx, relayedHandshakeTimeout)
 	defer cancel()
 	key := p.keyFor(id)
-	conn, _, err := p.introduce(ctx, k.Conn, key, id, r)
-	if otherKeyMayFit(err) { // the connection is spent, so the next one tries the next key
+	conn, _, err := p.clientHandshake(ctx, k.Conn, key, id, r)
+	if isSecretMismatch(err) { // the connection is spent, so the next one tries the next key
 		usable := p.usableKeys()
-		p.keys.note(id, peerKey{key: usable[(slices.Index(usable, key)+1)%len(usable)]})
+		p.keys.setPeerKey(id, peerKey{key: usable[(slices.Index(usable, key)+1)%len(usable)]})
 	}
 	if err != nil {
 		k.Close()
 		return nil, fmt.Errorf("%s through a relay node: %w", r, err)
 	}
-	setSocket(k.raw, r)
+	configureSocket(k.raw, r)
 	p.Dialed.Add(1)
-	return &keptConn{Conn: conn, raw: k.raw, port: p, key: key}, nil
+	return &trackedConn{Conn: conn, raw: k.raw, port: p, key: key}, nil
 }
 
 // ConnectFor opens a connection that is to carry one of a role, and says no hello.
@@ -458,25 +458,25 @@ func (p *Port) ConnectFor(ctx context.Context, addr string, r Role) (net.Conn, e
 	if err != nil {
 		return nil, err
 	}
-	setSocket(raw, r)
-	return &keptConn{Conn: raw, raw: raw, port: p}, nil
+	configureSocket(raw, r)
+	return &trackedConn{Conn: raw, raw: raw, port: p}, nil
 }
 
-// sums reports whether a connection of a role has records. One that is carried on
+// usesChecksums reports whether a connection of a role has records. One that is carried on
 // by another node has them from end to end.
-func sums(conn net.Conn, r Role, peerFlags uint16) bool {
-	_, private := conn.(*tls.Conn)
-	return !private && r != RoleVia && peerFlags&flagSums != 0
+func usesChecksums(conn net.Conn, r Role, peerFlags uint16) bool {
+	_, encrypted := conn.(*tls.Conn)
+	return !encrypted && r != RoleVia && peerFlags&flagChecksums != 0
 }
 
-// summed gives a connection records if both ends know them.
-func (p *Port) summed(conn net.Conn, r Role, peer string, peerFlags uint16) net.Conn {
-	if !sums(conn, r, peerFlags) {
+// withChecksums gives a connection records if both ends know them.
+func (p *Port) withChecksums(conn net.Conn, r Role, peer string, peerFlags uint16) net.Conn {
+	if !usesChecksums(conn, r, peerFlags) {
 		return conn
 	}
 	return wire.NewChecked(conn, func(err error) {
 		n := p.WrongSums.Add(1)
-		if _, ok := p.warnings.due(peer, errCorrupted); ok {
+		if _, ok := p.warnings.shouldLog(peer, errCorrupted); ok {
 			p.log.Error("closing inter-node connection: received corrupted data", "peer", peer, "role", r.String(), "total", n, "err", err)
 		}
 	})

@@ -24,31 +24,31 @@ func TestTheNextProcessOfANodeIsAdmittedSoon(t *testing.T) {
 	} {
 		m := openPort(t)
 		id := next.id.Get().ID
-		m.runs.set(id, knownRun{next.Own() ^ 1, c.before})
+		m.incarnations.set(id, peerProcess{next.Own() ^ 1, c.before})
 		begin := time.Now()
-		if err := m.admit(t.Context(), id, next.Own(), next.Addr().String()); err != nil {
+		if err := m.checkIncarnation(t.Context(), id, next.Own(), next.Addr().String()); err != nil {
 			t.Errorf("%s: %v", c.what, err)
 		}
-		if took := time.Since(begin); took > runAnswerMax+runConnectMax {
+		if took := time.Since(begin); took > probeTimeout+probeConnectTimeout {
 			t.Errorf("%s: it took %s", c.what, took)
 		}
-		if known := m.runs.get(id); known != (knownRun{next.Own(), next.Addr().String()}) {
+		if known := m.incarnations.get(id); known != (peerProcess{next.Own(), next.Addr().String()}) {
 			t.Errorf("%s: the node is known as %+v", c.what, known)
 		}
 	}
 }
 
 func TestAProcessThatWasToldOnceThatItIsTheSecondOneGoesOn(t *testing.T) {
-	r := newRuns(nil)
-	if r.isSecond() {
+	r := newIncarnationTable(nil)
+	if r.recordDuplicateReport() {
 		t.Error("once is enough")
 	}
-	r.since = r.since.Add(-secondMin)
-	if !r.isSecond() {
+	r.firstReport = r.firstReport.Add(-duplicateMin)
+	if !r.recordDuplicateReport() {
 		t.Error("it is never enough")
 	}
-	r.said = r.said.Add(-2 * secondGap)
-	if r.isSecond() {
+	r.lastReport = r.lastReport.Add(-2 * duplicateGapMax)
+	if r.recordDuplicateReport() {
 		t.Error("what was said long ago counts")
 	}
 }

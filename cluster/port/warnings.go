@@ -32,8 +32,8 @@ func newWarnings() *warnings {
 	return &warnings{last: recent.New[warningKey, warning](warningsMax, 2*warnEvery)}
 }
 
-// due reports whether a warning is to be logged, and how many like it were suppressed since the last one.
-func (w *warnings) due(peer string, err error) (suppressed int, ok bool) {
+// shouldLog reports whether a warning is to be logged, and how many like it were suppressed since the last one.
+func (w *warnings) shouldLog(peer string, err error) (suppressed int, ok bool) {
 	key := warningKey{peer, causeOf(err)}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -60,15 +60,15 @@ func causeOf(err error) string {
 
 // warn logs a failed connection from or to a peer, at a limited rate.
 func (p *Port) warn(message, peer string, err error) {
-	if suppressed, ok := p.warnings.due(peer, err); ok {
+	if suppressed, ok := p.warnings.shouldLog(peer, err); ok {
 		p.log.Warn(message, "peer", peer, "err", err, "suppressed", suppressed)
 	}
 }
 
-// warnOfDial logs a failure of Dial that an operator has to resolve.
-func (p *Port) warnOfDial(addr string, err error) {
+// warnDialError logs a failure of Dial that an operator has to resolve.
+func (p *Port) warnDialError(addr string, err error) {
 	switch {
-	case otherKeyMayFit(err):
+	case isSecretMismatch(err):
 		p.warn("cluster secret mismatch", addr, err)
 	case errors.Is(err, ErrForeignTLS):
 		p.warn("the address is not a cluster port", addr, err)

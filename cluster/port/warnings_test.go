@@ -28,16 +28,16 @@ func TestWarningsAreLimitedPerPeerAndCause(t *testing.T) {
 			{"a", refusal(RoleLane, helloNotFormed), true},
 			{"b", refusal(RoleLane, helloOtherNode), true},
 		} {
-			if _, ok := w.due(c.peer, c.err); ok != c.want {
+			if _, ok := w.shouldLog(c.peer, c.err); ok != c.want {
 				t.Errorf("warning %d is due: %v", i, ok)
 			}
 		}
 		clustertest.Pause(warnEvery)
-		if suppressed, ok := w.due("a", refusal(RoleLane, helloOtherNode)); !ok || suppressed != 1 {
+		if suppressed, ok := w.shouldLog("a", refusal(RoleLane, helloOtherNode)); !ok || suppressed != 1 {
 			t.Errorf("after the interval: due %v, suppressed %d", ok, suppressed)
 		}
 		for i := range 3 * warningsMax {
-			w.due(strconv.Itoa(i), ErrOtherSecret)
+			w.shouldLog(strconv.Itoa(i), ErrOtherSecret)
 		}
 		if w.last.Len() > warningsMax {
 			t.Errorf("%d warnings are remembered", w.last.Len())

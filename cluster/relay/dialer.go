@@ -17,27 +17,27 @@ const (
 	// headStartBroken what it has when it was found broken a moment ago.
 	headStart       = 200 * time.Millisecond
 	headStartBroken = 50 * time.Millisecond
-	// helloPatience is what a peer that took the connection has: its process is
+	// helloWait is what a peer that took the connection has: its process is
 	// busy or hangs, and the link is not to blame.
-	helloPatience = time.Second
+	helloWait = time.Second
 	// suspectFor is how long after its silence a link is taken to be broken.
 	suspectFor = 2 * time.Second
-	// askMax is how long the others have to open a way.
-	askMax = relayConnectMax + time.Second/2
+	// relayRequestTimeout is how long the others have to open a way.
+	relayRequestTimeout = relayConnectTimeout + time.Second/2
 	// unreachableMin and unreachableMax: a peer that no other node reaches either is mostly
 	// down, and the others are not asked again for so long.
 	unreachableMin = 250 * time.Millisecond
 	unreachableMax = 2 * time.Second
-	// olderFor is how long a peer of a build that carries nothing is not asked.
-	olderFor = time.Minute
+	// unsupportedFor is how long a peer of a build that carries nothing is not asked.
+	unsupportedFor = time.Minute
 
-	// lookEvery is how often a broken link is tried, and holdMin for how long it
+	// probeInterval is how often a broken link is tried, and holdMin for how long it
 	// must have worked before connections go back to it. That is doubled, up to
 	// holdMax, for a link that breaks again before it has held ten times as long.
-	lookEvery = 2 * time.Second
-	lookMax   = time.Second
-	holdMin   = 4 * time.Second
-	holdMax   = 5 * time.Minute
+	probeInterval = 2 * time.Second
+	probeTimeout  = time.Second
+	holdMin       = 4 * time.Second
+	holdMax       = 5 * time.Minute
 )
 
 // Dialer reaches peers: directly, or by way of another node while the link is
@@ -47,27 +47,27 @@ type Dialer struct {
 	// Direct dials a peer, and calls reached when it has taken the connection; Enter says
 	// the hello of one that another node carries on.
 	Direct func(ctx context.Context, id string, r port.Role, reached func()) (net.Conn, error)
-	Enter  func(ctx context.Context, by net.Conn, id string, r port.Role) (net.Conn, error)
+	Enter  func(ctx context.Context, relayed net.Conn, id string, r port.Role) (net.Conn, error)
 	Peers  func() []string               // those with a lane
 	Spawn  func(f func(context.Context)) // runs f until the node stops
 	Redial func(id string)               // has the lane to a peer dialled anew
-	Look   time.Duration                 // lookEvery
+	Look   time.Duration                 // probeInterval
 	Hold   time.Duration                 // holdMin
 
-	mu    sync.Mutex
-	to    map[string]*path
-	older map[string]time.Time // peers that carry nothing, and since when that is known
+	mu          sync.Mutex
+	paths       map[string]*path
+	unsupported map[string]time.Time // peers that carry nothing, and since when that is known
 }
 
 // path is how one peer is reached. It is guarded by Dialer.mu.
 type path struct {
-	conns        map[*dialedConn]struct{}
-	broken       bool      // somebody looks when the link works again
-	suspectUntil time.Time // the link is taken to be broken until then
-	unreachable  time.Time // no other node is asked until then
-	pause        time.Duration
-	restoredAt   time.Time // when connections went back to the link last
-	hold         time.Duration
+	conns            map[*dialedConn]struct{}
+	broken           bool      // somebody looks when the link works again
+	suspectUntil     time.Time // the link is taken to be broken until then
+	unreachableUntil time.Time // no other node is asked until then
+	backoff          time.Duration
+	restoredAt       time.Time // when connections went back to the link last
+	hold             time.Duration
 }
 
 // dialedConn is a connection that its dialer knows of until it is closed.
@@ -76,7 +76,7 @@ type dialedConn struct {
 	dialer *Dialer
 	id     string
 	role   port.Role
-	by     string // the node that carries it; empty: none
+	via    string // the node that carries it; empty: none
 }
 
 // Inner is the connection itself.
@@ -85,7 +85,7 @@ func (c *dialedConn) Inner() net.Conn { return c.Conn }
 // Close closes the connection.
 func (c *dialedConn) Close() error {
 	c.dialer.mu.Lock()
-	if p := c.dialer.to[c.id]; p != nil {
+	if p := c.dialer.paths[c.id]; p != nil {
 		delete(p.conns, c)
 	}
 	c.dialer.mu.Unlock()
@@ -94,42 +94,42 @@ func (c *dialedConn) Close() error {
 
 // NewDialer makes a dialer of which the functions are still to be set.
 func NewDialer(log *slog.Logger) *Dialer {
-	return &Dialer{log: log, Look: lookEvery, Hold: holdMin, to: map[string]*path{}, older: map[string]time.Time{}}
+	return &Dialer{log: log, Look: probeInterval, Hold: holdMin, paths: map[string]*path{}, unsupported: map[string]time.Time{}}
 }
 
-// get is the way to a peer. mu must be held.
-func (d *Dialer) get(id string) *path {
-	if d.to[id] == nil {
-		d.to[id] = &path{conns: map[*dialedConn]struct{}{}}
+// pathTo is the way to a peer. mu must be held.
+func (d *Dialer) pathTo(id string) *path {
+	if d.paths[id] == nil {
+		d.paths[id] = &path{conns: map[*dialedConn]struct{}{}}
 	}
-	return d.to[id]
+	return d.paths[id]
 }
 
 // attempt is a connection in the making.
 type attempt struct {
-	end  context.CancelFunc
-	done chan struct{} // closed when what follows is set
-	conn net.Conn
-	by   string
-	err  error
+	cancel context.CancelFunc
+	done   chan struct{} // closed when what follows is set
+	conn   net.Conn
+	via    string
+	err    error
 }
 
-func begin(ctx context.Context, dial func(context.Context) (net.Conn, string, error)) *attempt {
+func startAttempt(ctx context.Context, dial func(context.Context) (net.Conn, string, error)) *attempt {
 	ctx, cancel := context.WithCancel(ctx)
-	a := &attempt{end: cancel, done: make(chan struct{})}
+	a := &attempt{cancel: cancel, done: make(chan struct{})}
 	go func() { // ends with ctx at the latest
-		a.conn, a.by, a.err = dial(ctx)
+		a.conn, a.via, a.err = dial(ctx)
 		close(a.done)
 	}()
 	return a
 }
 
-// drop ends the attempt, and closes what has come of it.
-func (a *attempt) drop() {
+// abort ends the attempt, and closes what has come of it.
+func (a *attempt) abort() {
 	if a == nil {
 		return
 	}
-	a.end()
+	a.cancel()
 	<-a.done
 	if a.conn != nil {
 		a.conn.Close()
@@ -143,75 +143,75 @@ func (d *Dialer) Dial(ctx context.Context, id string, r port.Role) (net.Conn, er
 	ctx, cancel := context.WithTimeout(ctx, port.HandshakeTimeout)
 	defer cancel()
 	reached := make(chan struct{}, 1)
-	direct := begin(ctx, func(ctx context.Context) (net.Conn, string, error) {
+	direct := startAttempt(ctx, func(ctx context.Context) (net.Conn, string, error) {
 		c, err := d.Direct(ctx, id, r, func() { await.Wake(reached) })
 		return c, "", err
 	})
-	detour := func(ctx context.Context) (net.Conn, string, error) { return d.detour(ctx, id, r) }
-	var around *attempt
-	var straight, bent <-chan struct{} = direct.done, nil
+	dialRelayed := func(ctx context.Context) (net.Conn, string, error) { return d.dialViaRelay(ctx, id, r) }
+	var relayed *attempt
+	var directDone, relayedDone <-chan struct{} = direct.done, nil
 	next := time.NewTimer(d.headStart(id))
 	defer next.Stop()
 	for {
 		select {
-		case <-straight:
+		case <-directDone:
 			if direct.err == nil {
-				around.drop()
-				return d.keep(id, r, direct), nil
+				relayed.abort()
+				return d.track(id, r, direct), nil
 			}
-			if straight = nil; ctx.Err() != nil {
-				around.drop()
+			if directDone = nil; ctx.Err() != nil {
+				relayed.abort()
 				return nil, direct.err
 			}
-			if around == nil {
-				around = begin(ctx, detour)
-				bent = around.done
+			if relayed == nil {
+				relayed = startAttempt(ctx, dialRelayed)
+				relayedDone = relayed.done
 			}
 		case <-reached:
-			next.Reset(helloPatience)
+			next.Reset(helloWait)
 		case <-next.C:
-			if around == nil {
-				around = begin(ctx, detour)
-				bent = around.done
+			if relayed == nil {
+				relayed = startAttempt(ctx, dialRelayed)
+				relayedDone = relayed.done
 			}
-		case <-bent:
-			if around.err == nil {
-				return d.take(ctx, id, r, direct, around)
+		case <-relayedDone:
+			if relayed.err == nil {
+				return d.finishRelayed(ctx, id, r, direct, relayed)
 			}
-			if straight == nil {
-				return nil, errors.Join(direct.err, around.err)
+			if directDone == nil {
+				return nil, errors.Join(direct.err, relayed.err)
 			}
-			around, bent = nil, nil
+			relayed, relayedDone = nil, nil
 			next.Reset(unreachableMin)
 		}
 	}
 }
 
-// take says the hello on the connection that another node carries, unless the
+// finishRelayed says the hello on the connection that another node carries, unless the
 // direct way has opened in the same moment.
-func (d *Dialer) take(ctx context.Context, id string, r port.Role, direct, around *attempt) (net.Conn, error) {
-	direct.end()
+func (d *Dialer) finishRelayed(ctx context.Context, id string, r port.Role, direct, relayed *attempt) (net.Conn, error) {
+	direct.cancel()
 	<-direct.done
 	if direct.err == nil {
-		around.drop()
-		return d.keep(id, r, direct), nil
+		relayed.abort()
+		return d.track(id, r, direct), nil
 	}
-	conn, err := d.Enter(ctx, around.conn, id, r)
+	conn, err := d.Enter(ctx, relayed.conn, id, r)
 	if err != nil {
 		return nil, errors.Join(direct.err, err)
 	}
-	around.conn = conn
-	return d.keep(id, r, around), nil
+	relayed.conn = conn
+	return d.track(id, r, relayed), nil
 }
 
-// keep notes a connection until it is closed.
-func (d *Dialer) keep(id string, r port.Role, a *attempt) net.Conn {
-	c := &dialedConn{Conn: a.conn, dialer: d, id: id, role: r, by: a.by}
+// track notes a connection until it is closed.
+func (d *Dialer) track(id string, r port.Role, a *attempt) net.Conn {
+	c := &dialedConn{Conn: a.conn, dialer: d, id: id, role: r, via: a.via}
 	d.mu.Lock()
-	to := d.get(id)
+	to := d.pathTo(id)
 	to.conns[c] = struct{}{}
-	news := a.by != "" && !to.broken
-	if news {
+	newlyBroken := a.via != "" && !to.broken
+	if newlyBroken {
 		to.broken = true
 		if !to.restoredAt.IsZero() && time.Since(to.restoredAt) < 10*to.hold {
 			to.hold = min(2*to.hold, holdMax)
@@ -220,9 +220,9 @@ func (d *Dialer) keep(id string, r port.Role, a *attempt) net.Conn {
 		}
 	}
 	d.mu.Unlock()
-	if news {
-		d.log.Warn("peer is not directly reachable; relaying connections through another node", "peer", id, "via", a.by)
-		d.Spawn(func(ctx context.Context) { d.watch(ctx, id) })
+	if newlyBroken {
+		d.log.Warn("peer is not directly reachable; relaying connections through another node", "peer", id, "via", a.via)
+		d.Spawn(func(ctx context.Context) { d.probeUntilRestored(ctx, id) })
 	}
 	return c
 }
@@ -230,31 +230,31 @@ func (d *Dialer) keep(id string, r port.Role, a *attempt) net.Conn {
 func (d *Dialer) headStart(id string) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if to := d.get(id); to.broken || time.Now().Before(to.suspectUntil) {
+	if to := d.pathTo(id); to.broken || time.Now().Before(to.suspectUntil) {
 		return headStartBroken
 	}
 	return headStart
 }
 
-// detour finds a node that carries a connection to id.
-func (d *Dialer) detour(ctx context.Context, id string, r port.Role) (net.Conn, string, error) {
-	by := d.relays(id)
-	if len(by) == 0 {
+// dialViaRelay finds a node that carries a connection to id.
+func (d *Dialer) dialViaRelay(ctx context.Context, id string, r port.Role) (net.Conn, string, error) {
+	relays := d.relays(id)
+	if len(relays) == 0 {
 		return nil, "", errNoRelay
 	}
-	asked, cancel := context.WithTimeout(ctx, askMax)
+	requestCtx, cancel := context.WithTimeout(ctx, relayRequestTimeout)
 	defer cancel()
-	c, n, err := race(asked, len(by), func(ctx context.Context, n int) (net.Conn, error) {
-		c, err := d.Direct(ctx, by[n], port.RoleVia, func() {})
+	c, n, err := race(requestCtx, len(relays), func(ctx context.Context, n int) (net.Conn, error) {
+		c, err := d.Direct(ctx, relays[n], port.RoleVia, func() {})
 		if errors.Is(err, port.ErrBadRole) {
 			d.mu.Lock()
-			d.older[by[n]] = time.Now()
+			d.unsupported[relays[n]] = time.Now()
 			d.mu.Unlock()
 		}
 		if err != nil {
 			return nil, err
 		}
-		if err := askRelay(ctx, c, id, r); err != nil {
+		if err := requestRelay(ctx, c, id, r); err != nil {
 			c.Close()
 			return nil, err
 		}
@@ -262,39 +262,39 @@ func (d *Dialer) detour(ctx context.Context, id string, r port.Role) (net.Conn, 
 	})
 	if err != nil {
 		if ctx.Err() == nil {
-			d.noteUnreachable(id)
+			d.markUnreachable(id)
 		}
 		return nil, "", err
 	}
-	return c, by[n], nil
+	return c, relays[n], nil
 }
 
 // relays are the nodes to ask for a way to id: none if they have just been asked.
-func (d *Dialer) relays(id string) (by []string) {
+func (d *Dialer) relays(id string) (ids []string) {
 	peers := d.Peers()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if time.Now().Before(d.get(id).unreachable) {
+	if time.Now().Before(d.pathTo(id).unreachableUntil) {
 		return nil
 	}
 	for _, p := range peers {
-		if p != id && !d.get(p).broken && time.Since(d.older[p]) > olderFor {
-			by = append(by, p)
+		if p != id && !d.pathTo(p).broken && time.Since(d.unsupported[p]) > unsupportedFor {
+			ids = append(ids, p)
 		}
 	}
-	return by
+	return ids
 }
 
-// noteUnreachable notes that nobody reaches a peer.
-func (d *Dialer) noteUnreachable(id string) {
+// markUnreachable notes that nobody reaches a peer.
+func (d *Dialer) markUnreachable(id string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	to, now := d.get(id), time.Now()
-	if now.Before(to.unreachable) {
+	to, now := d.pathTo(id), time.Now()
+	if now.Before(to.unreachableUntil) {
 		return // another connection's attempt has said so
 	}
-	to.pause = min(max(2*to.pause, unreachableMin), unreachableMax)
-	to.unreachable = now.Add(to.pause)
+	to.backoff = min(max(2*to.backoff, unreachableMin), unreachableMax)
+	to.unreachableUntil = now.Add(to.backoff)
 }
 
 // race makes n attempts at once, and returns the first that gets through and its
@@ -336,8 +336,8 @@ func race(ctx context.Context, n int, try func(context.Context, int) (net.Conn, 
 func (d *Dialer) Up() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, to := range d.to {
-		to.unreachable, to.pause = time.Time{}, 0
+	for _, to := range d.paths {
+		to.unreachableUntil, to.backoff = time.Time{}, 0
 	}
 }
 
@@ -348,20 +348,20 @@ func (d *Dialer) Up() {
 // unless the peer is silent.
 func (d *Dialer) Lost(id string, silent bool) {
 	d.mu.Lock()
-	d.get(id).suspectUntil = time.Now().Add(suspectFor)
+	d.pathTo(id).suspectUntil = time.Now().Add(suspectFor)
 	d.mu.Unlock()
-	d.close(func(c *dialedConn) bool {
-		return (silent || c.role != port.RoleBulk) && (c.by == id || c.id == id && c.role != port.RoleLane)
+	d.closeMatching(func(c *dialedConn) bool {
+		return (silent || c.role != port.RoleBulk) && (c.via == id || c.id == id && c.role != port.RoleLane)
 	})
 }
 
-// close closes some of the connections.
-func (d *Dialer) close(which func(*dialedConn) bool) {
+// closeMatching closes some of the connections.
+func (d *Dialer) closeMatching(match func(*dialedConn) bool) {
 	d.mu.Lock()
 	var conns []*dialedConn
-	for _, to := range d.to {
+	for _, to := range d.paths {
 		for c := range to.conns {
-			if which(c) {
+			if match(c) {
 				conns = append(conns, c)
 			}
 		}
@@ -376,7 +376,7 @@ func (d *Dialer) close(which func(*dialedConn) bool) {
 func (d *Dialer) Reaches(id string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	to := d.to[id]
+	to := d.paths[id]
 	return to == nil || !to.broken
 }
 
@@ -384,30 +384,30 @@ func (d *Dialer) Reaches(id string) bool {
 func (d *Dialer) Forget(id string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	delete(d.to, id)
+	delete(d.paths, id)
 }
 
-// watch looks until a broken link has worked for long enough.
-func (d *Dialer) watch(ctx context.Context, id string) {
+// probeUntilRestored looks until a broken link has worked for long enough.
+func (d *Dialer) probeUntilRestored(ctx context.Context, id string) {
 	var since time.Time // it has worked at each look; zero: not at the last one
 	for await.For(ctx, d.Look) {
-		look, cancel := context.WithTimeout(ctx, lookMax)
-		c, err := d.Direct(look, id, port.RoleCall, func() {})
+		probeCtx, cancel := context.WithTimeout(ctx, probeTimeout)
+		c, err := d.Direct(probeCtx, id, port.RoleCall, func() {})
 		cancel()
 		if err == nil {
 			c.Close()
 		}
-		if ended := d.looked(id, err == nil, &since); ended {
+		if ended := d.recordProbe(id, err == nil, &since); ended {
 			return
 		}
 	}
 }
 
-// looked draws the conclusion of a look, and reports whether it was the last.
-func (d *Dialer) looked(id string, works bool, since *time.Time) (ended bool) {
+// recordProbe draws the conclusion of a look, and reports whether it was the last.
+func (d *Dialer) recordProbe(id string, works bool, since *time.Time) (ended bool) {
 	now := time.Now()
 	d.mu.Lock()
-	to := d.to[id]
+	to := d.paths[id]
 	switch {
 	case to == nil || !to.broken:
 		d.mu.Unlock()
@@ -424,12 +424,12 @@ func (d *Dialer) looked(id string, works bool, since *time.Time) (ended bool) {
 	to.broken, to.suspectUntil, to.restoredAt = false, time.Time{}, now
 	lane := false
 	for c := range to.conns {
-		lane = lane || c.role == port.RoleLane && c.by != ""
+		lane = lane || c.role == port.RoleLane && c.via != ""
 	}
 	d.mu.Unlock()
 	d.log.Info("peer is directly reachable again", "peer", id)
-	d.close(func(c *dialedConn) bool {
-		return c.id == id && c.by != "" && c.role != port.RoleBulk && c.role != port.RoleLane
+	d.closeMatching(func(c *dialedConn) bool {
+		return c.id == id && c.via != "" && c.role != port.RoleBulk && c.role != port.RoleLane
 	})
 	if lane {
 		d.Redial(id)
@@ -439,17 +439,17 @@ func (d *Dialer) looked(id string, works bool, since *time.Time) (ended bool) {
 
 // Detours are the peers that something goes to by way of another node, with that
 // node; and how many connections do.
-func (d *Dialer) Detours() (by map[string]string, count int) {
+func (d *Dialer) Detours() (via map[string]string, count int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	by = map[string]string{}
-	for id, to := range d.to {
+	via = map[string]string{}
+	for id, to := range d.paths {
 		for c := range to.conns {
-			if c.by != "" {
-				by[id] = c.by
+			if c.via != "" {
+				via[id] = c.via
 				count++
 			}
 		}
 	}
-	return by, count
+	return via, count
 }

@@ -38,7 +38,7 @@ type fakePeers struct {
 func newFakePeers(t *testing.T) *fakePeers {
 	f := &fakePeers{t: t, carries: map[string]byte{"c": relayOpen, "d": relayUnreachable}, older: map[string]bool{}, asked: map[string]int{}}
 	f.Dialer = &Dialer{
-		log: slog.New(slog.DiscardHandler), to: map[string]*path{}, older: map[string]time.Time{}, Look: lookEvery, Hold: holdMin,
+		log: slog.New(slog.DiscardHandler), paths: map[string]*path{}, unsupported: map[string]time.Time{}, Look: probeInterval, Hold: holdMin,
 		Direct: f.connect,
 		Enter:  func(_ context.Context, by net.Conn, _ string, _ port.Role) (net.Conn, error) { return by, nil },
 		Peers:  func() []string { return []string{"b", "c", "d"} },
@@ -105,8 +105,8 @@ func TestAPeerIsReachedDirectlyIfItCanBe(t *testing.T) {
 				begin := time.Now()
 				conn := f.mustDial(port.RoleLane)
 				defer conn.Close()
-				if took := time.Since(begin); conn.by != c.by || took > time.Second {
-					t.Errorf("goes by way of %q after %s, want %q", conn.by, took, c.by)
+				if took := time.Since(begin); conn.via != c.by || took > time.Second {
+					t.Errorf("goes by way of %q after %s, want %q", conn.via, took, c.by)
 				}
 			})
 		})
@@ -146,7 +146,7 @@ func othersAreLeftAlone(t *testing.T, refuses bool) {
 
 func TestOnlyWhoIsReachedItselfIsAskedToCarry(t *testing.T) {
 	f := newFakePeers(t)
-	f.get("c").broken = true
+	f.pathTo("c").broken = true
 	if by := f.relays("b"); !slices.Equal(by, []string{"d"}) {
 		t.Errorf("asked: %s, want d", by)
 	}
@@ -159,8 +159,8 @@ func TestALinkThatFlapsIsTrustedLessEachTime(t *testing.T) {
 		for range 5 {
 			f.broken.Store(true)
 			conn := f.mustDial(port.RoleLane)
-			if conn.by != "c" {
-				t.Fatalf("goes by way of %q", conn.by)
+			if conn.via != "c" {
+				t.Fatalf("goes by way of %q", conn.via)
 			}
 			f.broken.Store(false)
 			begin, before := time.Now(), f.redials.Load()
@@ -179,7 +179,7 @@ func TestALinkThatFlapsIsTrustedLessEachTime(t *testing.T) {
 		clustertest.Pause(10 * holdMax)
 		f.broken.Store(true)
 		f.mustDial(port.RoleLane).Close()
-		if hold := f.to["b"].hold; hold != holdMin {
+		if hold := f.paths["b"].hold; hold != holdMin {
 			t.Errorf("after a long time a link must hold for %s again, want %s", hold, holdMin)
 		}
 	})

@@ -30,18 +30,18 @@ const (
 )
 
 const (
-	// carriedMax bounds the connections that a node carries. Each has two buffers
+	// relayedMax bounds the connections that a node carries. Each has two buffers
 	// of 32 KiB with a secret, and two pipes of the kernel's without.
-	carriedMax = 512
-	// relayConnectMax is how long the node behind may take to answer at all.
-	relayConnectMax = time.Second
+	relayedMax = 512
+	// relayConnectTimeout is how long the node behind may take to answer at all.
+	relayConnectTimeout = time.Second
 )
 
 var errNoRelay = errors.New("no other node can relay the connection")
 
-// mayBeCarried reports whether connections of a role may go by way of another
+// canRelay reports whether connections of a role may go by way of another
 // node. One of RoleLife must not: its end is to say that a process has ended.
-func mayBeCarried(r port.Role) bool {
+func canRelay(r port.Role) bool {
 	switch r {
 	case port.RoleControl, port.RoleData, port.RoleLane, port.RoleBulk, port.RoleCall:
 		return true
@@ -74,24 +74,24 @@ func (r *Relay) Serve(ctx context.Context, conn net.Conn, h port.Hello) {
 		return
 	}
 	defer r.Carried.Add(-1)
-	answer, on := byte(relayFull), net.Conn(nil)
-	if r.Carried.Add(1) <= carriedMax {
-		answer, on = r.open(ctx, port.Role(b[0]), identity.ReadID(b[1:]))
+	status, target := byte(relayFull), net.Conn(nil)
+	if r.Carried.Add(1) <= relayedMax {
+		status, target = r.dialTarget(ctx, port.Role(b[0]), identity.ReadID(b[1:]))
 	}
-	if on != nil {
-		defer on.Close()
+	if target != nil {
+		defer target.Close()
 	}
-	if _, err := conn.Write([]byte{answer}); err != nil || on == nil {
+	if _, err := conn.Write([]byte{status}); err != nil || target == nil {
 		return
 	}
 	conn.SetDeadline(time.Time{})
 	port.CarryRole(conn, port.Role(b[0]))
 	r.mu.Lock()
-	r.ends[on] = [2]string{h.ID, identity.ReadID(b[1:])}
+	r.ends[target] = [2]string{h.ID, identity.ReadID(b[1:])}
 	r.mu.Unlock()
-	carry(conn, on)
+	forward(conn, target)
 	r.mu.Lock()
-	delete(r.ends, on)
+	delete(r.ends, target)
 	r.mu.Unlock()
 }
 
@@ -100,41 +100,41 @@ func (r *Relay) Serve(ctx context.Context, conn net.Conn, h port.Hello) {
 func (r *Relay) Lost(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for on, ends := range r.ends {
+	for target, ends := range r.ends {
 		if ends[0] == id || ends[1] == id {
-			on.Close()
+			target.Close()
 		}
 	}
 }
 
-// open connects to the node behind, as the one step that there may be.
-func (r *Relay) open(ctx context.Context, role port.Role, id string) (byte, net.Conn) {
-	if !mayBeCarried(role) || !identity.ValidID(id) {
+// dialTarget connects to the node behind, as the one step that there may be.
+func (r *Relay) dialTarget(ctx context.Context, role port.Role, id string) (byte, net.Conn) {
+	if !canRelay(role) || !identity.ValidID(id) {
 		return relayUnknown, nil
 	}
 	if !r.Reaches(id) {
 		return relayUnreachable, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, relayConnectMax)
+	ctx, cancel := context.WithTimeout(ctx, relayConnectTimeout)
 	defer cancel()
 	for _, addr := range r.Addrs(id) {
-		if on, err := r.Connect(ctx, addr, role); err == nil {
-			return relayOpen, on
+		if conn, err := r.Connect(ctx, addr, role); err == nil {
+			return relayOpen, conn
 		}
 	}
 	return relayUnreachable, nil
 }
 
-// carry copies both ways until one side ends, and then ends both: no role goes
+// forward copies both ways until one side ends, and then ends both: no role goes
 // on with half a connection.
-func carry(a, b net.Conn) {
+func forward(a, b net.Conn) {
 	var back sync.WaitGroup
-	back.Go(func() { carryOne(a, b) })
-	carryOne(b, a)
+	back.Go(func() { copyAndClose(a, b) })
+	copyAndClose(b, a)
 	back.Wait()
 }
 
-func carryOne(to, from net.Conn) {
+func copyAndClose(to, from net.Conn) {
 	defer to.Close()
 	defer from.Close()
 	if t, ok := port.RawTCP(from); ok {
@@ -146,21 +146,21 @@ func carryOne(to, from net.Conn) {
 	io.Copy(to, from) // why it ended shows at both ends
 }
 
-// askRelay asks a node to carry a connection on. What it returns leads to node id,
+// requestRelay asks a node to carry a connection on. What it returns leads to node id,
 // which awaits a hello.
-func askRelay(ctx context.Context, conn net.Conn, id string, r port.Role) error {
+func requestRelay(ctx context.Context, conn net.Conn, id string, r port.Role) error {
 	deadline, _ := ctx.Deadline()
 	conn.SetDeadline(deadline)
 	defer context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })()
 	if _, err := conn.Write(identity.AppendID([]byte{byte(r)}, id)); err != nil {
 		return fmt.Errorf("request a relay: %w", err)
 	}
-	var answer [1]byte
-	if _, err := io.ReadFull(conn, answer[:]); err != nil {
+	var status [1]byte
+	if _, err := io.ReadFull(conn, status[:]); err != nil {
 		return fmt.Errorf("request a relay: %w", err)
 	}
-	if answer[0] != relayOpen {
-		return fmt.Errorf("%w: answer %d", errNoRelay, answer[0])
+	if status[0] != relayOpen {
+		return fmt.Errorf("%w: answer %d", errNoRelay, status[0])
 	}
 	return nil
 }

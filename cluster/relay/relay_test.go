@@ -25,7 +25,7 @@ func TestWhatIsCarriedEndsWithTheLaneToEitherEnd(t *testing.T) {
 		here, there := net.Pipe()
 		done := make(chan struct{})
 		go func() { v.Serve(t.Context(), there, port.Hello{ID: clustertest.NodeA}); close(done) }()
-		if err := askRelay(t.Context(), here, clustertest.NodeB, port.RoleCall); err != nil {
+		if err := requestRelay(t.Context(), here, clustertest.NodeB, port.RoleCall); err != nil {
 			t.Fatal(err)
 		}
 		b := <-behind
@@ -56,5 +56,5 @@ func askAgain(t *testing.T, v *Relay, r port.Role) error {
 	here, there := net.Pipe()
 	go v.Serve(t.Context(), there, port.Hello{ID: clustertest.NodeA})
 	defer here.Close()
-	return askRelay(t.Context(), here, clustertest.NodeB, r)
+	return requestRelay(t.Context(), here, clustertest.NodeB, r)
 }

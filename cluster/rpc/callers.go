@@ -14,8 +14,8 @@ import (
 	"warren/cluster/wire"
 )
 
-// rpcAnswer is what a call gets.
-type rpcAnswer struct {
+// response is what a call gets.
+type response struct {
 	body []byte
 	err  error
 }
@@ -30,11 +30,11 @@ type rpcConn struct {
 
 	mu      sync.Mutex
 	next    uint64
-	pending map[uint64]chan rpcAnswer // nil once the connection is lost
+	pending map[uint64]chan response // nil once the connection is lost
 }
 
 func newRPCConn(c net.Conn, r port.Role) *rpcConn {
-	rc := &rpcConn{conn: c, bytesMax: roleBytesMax(r), out: wire.NewSendQueue(rpcQueueBytesMax), pending: map[uint64]chan rpcAnswer{}}
+	rc := &rpcConn{conn: c, bytesMax: roleBytesMax(r), out: wire.NewSendQueue(rpcQueueBytesMax), pending: map[uint64]chan response{}}
 	rc.work.Go(func() {
 		rc.out.Run(c, 0, nil) // why it ended shows in the reader, too
 		rc.close()
@@ -48,14 +48,14 @@ func (c *rpcConn) read() {
 	r := bufio.NewReaderSize(c.conn, wire.ReadBytes)
 	for {
 		h, body, err := Read(r, c.bytesMax)
-		a := rpcAnswer{body: body}
+		a := response{body: body}
 		switch {
 		case errors.Is(err, wire.ErrTooLong) && skipBody(r, h) == nil:
-			a = rpcAnswer{err: err}
+			a = response{err: err}
 		case err != nil:
 			return
 		case h.Flags&FlagError != 0:
-			a = rpcAnswer{err: &RemoteError{string(body)}}
+			a = response{err: &RemoteError{string(body)}}
 		}
 		c.mu.Lock()
 		waiting := c.pending[h.Correlation]
@@ -76,7 +76,7 @@ func (c *rpcConn) close() {
 	c.pending = nil
 	c.mu.Unlock()
 	for _, waiting := range pending {
-		waiting <- rpcAnswer{err: ErrPeerGone}
+		waiting <- response{err: ErrPeerGone}
 	}
 }
 
@@ -86,14 +86,14 @@ func (c *rpcConn) alive() bool {
 	return c.pending != nil
 }
 
-// begin sends a request. body and more may still be read after an error: nobody may
+// send sends a request. body and more may still be read after an error: nobody may
 // change them.
-func (c *rpcConn) begin(h Head, body []byte, more [][]byte) (*Sent, error) {
+func (c *rpcConn) send(h Head, body []byte, more [][]byte) (*Sent, error) {
 	f := NewFrame(h, body, more)
 	if n := f.Bytes() - HeadBytes; n > int(c.bytesMax) {
 		return nil, fmt.Errorf("%w: %d bytes, limit %d", wire.ErrTooLong, n, c.bytesMax)
 	}
-	answer := make(chan rpcAnswer, 1)
+	result := make(chan response, 1)
 	c.mu.Lock()
 	if c.pending == nil {
 		c.mu.Unlock()
@@ -101,7 +101,7 @@ func (c *rpcConn) begin(h Head, body []byte, more [][]byte) (*Sent, error) {
 	}
 	c.next++
 	h.Correlation = c.next
-	c.pending[h.Correlation] = answer
+	c.pending[h.Correlation] = result
 	c.mu.Unlock()
 	binary.BigEndian.PutUint64(f.Head[16:], h.Correlation)
 	ok, full := c.out.PushNow(f)
@@ -112,7 +112,7 @@ func (c *rpcConn) begin(h Head, body []byte, more [][]byte) (*Sent, error) {
 		}
 		return nil, ErrPeerGone
 	}
-	return &Sent{conn: c, correlation: h.Correlation, answer: answer}, nil
+	return &Sent{conn: c, correlation: h.Correlation, result: result}, nil
 }
 
 func (c *rpcConn) forget(corr uint64) {
@@ -125,16 +125,16 @@ func (c *rpcConn) forget(corr uint64) {
 type Sent struct {
 	conn        *rpcConn
 	correlation uint64
-	answer      chan rpcAnswer
+	result      chan response
 	id          string
 	role        port.Role
 }
 
 // Answer waits for the answer.
 func (s *Sent) Answer(ctx context.Context) ([]byte, error) {
-	var a rpcAnswer
+	var a response
 	select {
-	case a = <-s.answer:
+	case a = <-s.result:
 	case <-ctx.Done():
 		s.Forget()
 		a.err = ctx.Err()
@@ -194,7 +194,7 @@ func (p *Callers) Send(ctx context.Context, id string, r port.Role, h Head, body
 	c, err := p.get(ctx, callerKey{id, r})
 	if err == nil {
 		var s *Sent
-		if s, err = c.begin(h, body, more); err == nil {
+		if s, err = c.send(h, body, more); err == nil {
 			s.id, s.role = id, r
 			return s, nil
 		}
@@ -204,17 +204,17 @@ func (p *Callers) Send(ctx context.Context, id string, r port.Role, h Head, body
 
 // SendNow sends a request if there is a connection, and no more than so many bytes wait
 // on it. It never blocks. nil: it was not sent.
-func (p *Callers) SendNow(id string, r port.Role, h Head, body []byte, more [][]byte, waiting int) *Sent {
+func (p *Callers) SendNow(id string, r port.Role, h Head, body []byte, more [][]byte, pendingMax int) *Sent {
 	p.mu.Lock()
 	var c *rpcConn
 	if s := p.slots[callerKey{id, r}]; s != nil {
 		c = s.conn
 	}
 	p.mu.Unlock()
-	if c == nil || c.out.Waiting() > waiting {
+	if c == nil || c.out.Waiting() > pendingMax {
 		return nil
 	}
-	s, err := c.begin(h, body, more)
+	s, err := c.send(h, body, more)
 	if err != nil {
 		return nil
 	}

@@ -52,8 +52,8 @@ const (
 	skipBytesMax = 1 << 30
 	// rpcQueueBytesMax bounds what waits for one peer on one connection.
 	rpcQueueBytesMax = 256 << 20
-	// answersMax bounds the requests of one connection that are being worked on.
-	answersMax = 1024
+	// inFlightMax bounds the requests of one connection that are being worked on.
+	inFlightMax = 1024
 )
 
 var (
@@ -68,7 +68,7 @@ type RemoteError struct{ Text string }
 func (e *RemoteError) Error() string { return e.Text }
 
 // Unknown reports whether the other side is of a build from before a kind of call.
-func (e *RemoteError) Unknown() bool { return strings.HasPrefix(e.Text, errNoCall.Error()) }
+func (e *RemoteError) Unknown() bool { return strings.HasPrefix(e.Text, errUnknownCall.Error()) }
 
 // Head is the header of a frame.
 type Head struct {

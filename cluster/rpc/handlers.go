@@ -24,7 +24,7 @@ func NewHandlers() *Handlers {
 // Handle starts the answer to q; it does not wait for it.
 func (hs *Handlers) Handle(ctx context.Context, q Request) {
 	if q.Head.Type != TypeCall || q.Head.Group > 255 || hs.kinds[q.Head.Group] == nil {
-		q.Answer(nil, fmt.Errorf("%w: %d", errNoCall, q.Head.Group))
+		q.Answer(nil, fmt.Errorf("%w: %d", errUnknownCall, q.Head.Group))
 		return
 	}
 	select {
@@ -48,7 +48,7 @@ func (hs *Handlers) On(kind uint8, h Handler) { hs.kinds[kind] = h }
 func (hs *Handlers) Answer(ctx context.Context, from string, kind uint8, req []byte) ([]byte, error) {
 	h := hs.kinds[kind]
 	if h == nil {
-		return nil, fmt.Errorf("%w: %d", errNoCall, kind)
+		return nil, fmt.Errorf("%w: %d", errUnknownCall, kind)
 	}
 	return h(ctx, from, req)
 }
@@ -60,12 +60,12 @@ func (hs *Handlers) Wait() { hs.work.Wait() }
 // stops, or after a minute.
 type Handler func(ctx context.Context, from string, req []byte) ([]byte, error)
 
-var errNoCall = errors.New("the node does not know this kind of call")
+var errUnknownCall = errors.New("the node does not know this kind of call")
 
 // IsUnknownCall reports whether another node has responded that its build does not know a kind of call.
 func IsUnknownCall(err error) bool {
 	var remote *RemoteError
-	return errors.As(err, &remote) && strings.HasPrefix(remote.Text, errNoCall.Error())
+	return errors.As(err, &remote) && strings.HasPrefix(remote.Text, errUnknownCall.Error())
 }
 
 const (

@@ -56,7 +56,7 @@ func TestAFrameThatIsTooLongFailsAlone(t *testing.T) {
 	}
 	c := conn()
 	ask := func(body []byte) (string, error) {
-		s, err := c.begin(Head{Type: TypeVote}, body, nil)
+		s, err := c.send(Head{Type: TypeVote}, body, nil)
 		if err != nil {
 			return "", err
 		}

@@ -35,7 +35,7 @@ func Serve(c net.Conn, h port.Hello, pool *buffer.Pool, handle func(Request)) er
 		out.Run(c, 0, nil)
 		c.Close()
 	})
-	busy := make(chan struct{}, answersMax)
+	busy := make(chan struct{}, inFlightMax)
 	r := bufio.NewReaderSize(c, wire.ReadBytes)
 	bytesMax := roleBytesMax(h.Role)
 	for {
@@ -47,7 +47,7 @@ func Serve(c net.Conn, h port.Hello, pool *buffer.Pool, handle func(Request)) er
 		if err != nil && !tooLong {
 			return nil // the peer went away; others notice and say so
 		}
-		answer := func(body []byte, err error) {
+		respond := func(body []byte, err error) {
 			a := Head{Type: head.Type, Flags: FlagAnswer, Group: head.Group, Correlation: head.Correlation}
 			if len(body) > int(bytesMax) {
 				err = fmt.Errorf("%w: an answer of %d bytes, limit %d", wire.ErrTooLong, len(body), bytesMax)
@@ -63,9 +63,9 @@ func Serve(c net.Conn, h port.Hello, pool *buffer.Pool, handle func(Request)) er
 		}
 		busy <- struct{}{} // full: this peer asks more than it is answered, and waits
 		if tooLong {
-			answer(nil, err)
+			respond(nil, err)
 			continue
 		}
-		handle(Request{From: h.ID, role: h.Role, Head: head, Body: body, Answer: answer})
+		handle(Request{From: h.ID, role: h.Role, Head: head, Body: body, Answer: respond})
 	}
 }

@@ -27,26 +27,26 @@ const (
 	recordsReadBytes = 4 * (recordHeadBytes + recordBytesMax)
 )
 
-var errWrongSum = errors.New("checksum mismatch in data from a peer")
+var errChecksum = errors.New("checksum mismatch in data from a peer")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Checked is a connection with records. One goroutine reads.
 type Checked struct {
 	net.Conn
-	in    []byte // has come, and was not read; it lies in room
-	room  []byte
-	full  bool // the last read has filled room
-	left  int  // bytes of a record whose sum is right, at the beginning of in
-	err   error
-	wrong func(error) // hears of a wrong sum
+	unread     []byte // has come, and was not read; it lies in room
+	buf        []byte
+	full       bool // the last read has filled room
+	left       int  // bytes of a record whose sum is right, at the beginning of in
+	err        error
+	onMismatch func(error) // hears of a wrong sum
 }
 
 // NewChecked gives a connection records, which the other side must have, too. wrong
 // hears of one whose checksum is wrong; the connection is ended then.
-func NewChecked(c net.Conn, wrong func(error)) *Checked {
+func NewChecked(c net.Conn, onMismatch func(error)) *Checked {
 	c = socket.Quick(c)
-	return &Checked{Conn: c, room: make([]byte, ReadBytes), wrong: wrong}
+	return &Checked{Conn: c, buf: make([]byte, ReadBytes), onMismatch: onMismatch}
 }
 
 // Read implements io.Reader.
@@ -55,18 +55,18 @@ func (s *Checked) Read(p []byte) (int, error) {
 		return 0, s.err
 	}
 	if s.left == 0 {
-		if err := s.next(); err != nil {
+		if err := s.nextRecord(); err != nil {
 			return 0, err
 		}
 	}
-	n := copy(p, s.in[:s.left])
-	s.in, s.left = s.in[n:], s.left-n
+	n := copy(p, s.unread[:s.left])
+	s.unread, s.left = s.unread[n:], s.left-n
 	return n, nil
 }
 
-// next begins a record. An error that is not the record's, such as a deadline,
+// nextRecord begins a record. An error that is not the record's, such as a deadline,
 // leaves everything in place.
-func (s *Checked) next() error {
+func (s *Checked) nextRecord() error {
 	head, err := s.peek(recordHeadBytes)
 	if err != nil {
 		return err
@@ -74,37 +74,37 @@ func (s *Checked) next() error {
 	n, inverse, sum := binary.BigEndian.Uint16(head), binary.BigEndian.Uint16(head[2:]), binary.BigEndian.Uint32(head[4:])
 	// A wrong length would have the reader wait for what never comes.
 	if n != ^inverse || n == 0 || n > recordBytesMax {
-		return s.fail(fmt.Errorf("%w: its length is %04x, and the complement of that %04x", errWrongSum, n, inverse))
+		return s.fail(fmt.Errorf("%w: its length is %04x, and the complement of that %04x", errChecksum, n, inverse))
 	}
 	record, err := s.peek(recordHeadBytes + int(n))
 	if err != nil {
 		return err
 	}
 	if got := crc32.Checksum(record[recordHeadBytes:], castagnoli); got != sum {
-		return s.fail(fmt.Errorf("%w: computed %08x over %d bytes, received %08x", errWrongSum, got, n, sum))
+		return s.fail(fmt.Errorf("%w: computed %08x over %d bytes, received %08x", errChecksum, got, n, sum))
 	}
-	s.in, s.left = s.in[recordHeadBytes:], int(n)
+	s.unread, s.left = s.unread[recordHeadBytes:], int(n)
 	return nil
 }
 
 // peek waits for the next n bytes.
 func (s *Checked) peek(n int) ([]byte, error) {
-	for len(s.in) < n {
-		if s.full && len(s.room) < recordsReadBytes {
-			s.room = make([]byte, min(4*len(s.room), recordsReadBytes))
+	for len(s.unread) < n {
+		if s.full && len(s.buf) < recordsReadBytes {
+			s.buf = make([]byte, min(4*len(s.buf), recordsReadBytes))
 		}
-		have := copy(s.room, s.in)
-		got, err := s.Conn.Read(s.room[have:])
-		s.in, s.full = s.room[:have+got], have+got == len(s.room)
-		if err != nil && len(s.in) < n {
-			return nil, cutShort(err, len(s.in))
+		have := copy(s.buf, s.unread)
+		got, err := s.Conn.Read(s.buf[have:])
+		s.unread, s.full = s.buf[:have+got], have+got == len(s.buf)
+		if err != nil && len(s.unread) < n {
+			return nil, unexpectedEOF(err, len(s.unread))
 		}
 	}
-	return s.in[:n], nil
+	return s.unread[:n], nil
 }
 
-// cutShort words the end of a connection that comes within a record.
-func cutShort(err error, have int) error {
+// unexpectedEOF words the end of a connection that comes within a record.
+func unexpectedEOF(err error, have int) error {
 	if err == io.EOF && have > 0 {
 		return io.ErrUnexpectedEOF
 	}
@@ -113,29 +113,29 @@ func cutShort(err error, have int) error {
 
 func (s *Checked) fail(err error) error {
 	s.err = err
-	s.wrong(err)
+	s.onMismatch(err)
 	s.Conn.Close()
 	return err
 }
 
 // Write implements io.Writer.
 func (s *Checked) Write(b []byte) (int, error) {
-	if err := new(records).write(s.Conn, net.Buffers{b}); err != nil {
+	if err := new(recordWriter).write(s.Conn, net.Buffers{b}); err != nil {
 		return 0, err
 	}
 	return len(b), nil
 }
 
-// records makes records of what is written. What it allocates serves the next
+// recordWriter makes records of what is written. What it allocates serves the next
 // write, too.
-type records struct {
+type recordWriter struct {
 	heads []byte
 	bufs  net.Buffers
 }
 
 // write uses bufs up.
-func (r *records) write(c net.Conn, bufs net.Buffers) error {
-	r.fill(bufs)
+func (r *recordWriter) write(c net.Conn, bufs net.Buffers) error {
+	r.encode(bufs)
 	var err error
 	if t, ok := c.(socket.Gatherer); ok {
 		err = t.WriteAll(r.bufs)
@@ -146,7 +146,7 @@ func (r *records) write(c net.Conn, bufs net.Buffers) error {
 	return err
 }
 
-func (r *records) fill(bufs net.Buffers) {
+func (r *recordWriter) encode(bufs net.Buffers) {
 	bytes := 0
 	for _, b := range bufs {
 		bytes += len(b)

@@ -22,7 +22,7 @@ func (w *toWire) Write(p []byte) (int, error) { return w.Buffer.Write(p) }
 // recorded is what a connection with records sends for pieces.
 func recorded(t *testing.T, pieces ...[]byte) []byte {
 	t.Helper()
-	var r records
+	var r recordWriter
 	var sent toWire
 	for _, p := range pieces {
 		half := len(p) / 2
@@ -93,7 +93,7 @@ func TestNothingOfADamagedRecordIsRead(t *testing.T) {
 			if !bytes.Equal(got, first) || err == nil {
 				t.Fatalf("bit %d of byte %d: read %q, %v", bit, at, got, err)
 			}
-			if *wrong != 1 || !errors.Is(err, errWrongSum) {
+			if *wrong != 1 || !errors.Is(err, errChecksum) {
 				t.Errorf("bit %d of byte %d: %v, reported %d times", bit, at, err, *wrong)
 			}
 		}

@@ -10,7 +10,7 @@ import (
 // wait. So the frame is on its way without a change of goroutines, and before the caller
 // blocks in a write to its disk: Go gives the processor to nobody else for a while then.
 func (q *SendQueue) PushNow(f Frame) (ok, full bool) {
-	if f.Bytes() > copiesMax || runtime.GOMAXPROCS(0) > 1 {
+	if f.Bytes() > inlineBytesMax || runtime.GOMAXPROCS(0) > 1 {
 		return q.Push(f)
 	}
 	if ok, full = q.push(f, false); !ok {
@@ -29,11 +29,11 @@ func (q *SendQueue) PushNow(f Frame) (ok, full bool) {
 }
 
 const (
-	// copiesMax is how much PushNow copies into the kernel while its caller waits.
-	copiesMax = 384 << 10
-	// aloneAfter is how long after the last write a frame counts as one that comes alone.
+	// inlineBytesMax is how much PushNow copies into the kernel while its caller waits.
+	inlineBytesMax = 384 << 10
+	// inlineIdleMin is how long after the last write a frame counts as one that comes alone.
 	// In a dense stream of frames a goroutine that gathers them takes less.
-	aloneAfter = 200 * time.Microsecond
+	inlineIdleMin = 200 * time.Microsecond
 )
 
 // writeNow writes what waits, and reports whether that is all. Runs with writing held.
@@ -42,13 +42,13 @@ func (q *SendQueue) writeNow() bool {
 	if g == nil || g.rest != nil || g.tcp == nil {
 		return false // Run has not begun, or has to wait for the connection
 	}
-	last := g.wrote
-	g.wrote = time.Now()
-	if g.wrote.Sub(last) < aloneAfter || q.Waiting() > 2*copiesMax {
+	last := g.lastWrite
+	g.lastWrite = time.Now()
+	if g.lastWrite.Sub(last) < inlineIdleMin || q.Waiting() > 2*inlineBytesMax {
 		return false
 	}
 	for {
-		closed := q.next()
+		closed := q.nextBatch()
 		if closed || len(q.batch) == 0 {
 			return !closed
 		}
@@ -63,16 +63,16 @@ func (q *SendQueue) writeNow() bool {
 }
 
 // flushNow is flush as far as the connection takes it at once.
-func (g *gather) flushNow() bool {
-	g.cut()
+func (g *batchWriter) flushNow() bool {
+	g.commitScratch()
 	bufs := g.bufs
 	if g.checked {
-		g.records.fill(g.bufs)
+		g.records.encode(g.bufs)
 		bufs = g.records.bufs
 	}
 	if g.rest = g.tcp.WriteNow(bufs); g.rest != nil {
 		return false
 	}
-	g.empty()
+	g.reset()
 	return true
 }

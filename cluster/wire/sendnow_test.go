@@ -95,7 +95,7 @@ func TestAFrameThatComesAloneIsSentBeforePushNowReturns(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	from, to := loopback(t)
 	q := NewSendQueue(1 << 20)
-	q.out = newGather(from) // as Run does, which is not there to write
+	q.out = newBatchWriter(from) // as Run does, which is not there to write
 	if ok, _ := q.PushNow(numbered(0, 1, 100)); !ok {
 		t.Fatal("not taken")
 	}

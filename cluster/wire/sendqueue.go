@@ -59,8 +59,8 @@ type SendQueue struct {
 	bytes  int // of frames, and of the batch that is being written
 	closed bool
 
-	writing sync.Mutex // guards what follows: whoever writes has it
-	out     *gather    // of the connection; nil before Run
+	writing sync.Mutex   // guards what follows: whoever writes has it
+	out     *batchWriter // of the connection; nil before Run
 	batch   []Frame
 }
 
@@ -120,13 +120,13 @@ func (q *SendQueue) Waiting() int {
 // Run writes what is pushed to c, everything that waits in as few writes as
 // possible, until close or an error. ping is called (if set) after each every; its
 // frame is written then.
-func (q *SendQueue) Run(c net.Conn, every time.Duration, ping func() Frame) error {
+func (q *SendQueue) Run(c net.Conn, interval time.Duration, ping func() Frame) error {
 	q.writing.Lock()
-	q.out = newGather(c)
+	q.out = newBatchWriter(c)
 	q.writing.Unlock()
 	var tick <-chan time.Time
 	if ping != nil {
-		t := time.NewTicker(every)
+		t := time.NewTicker(interval)
 		defer t.Stop()
 		tick = t.C
 	}
@@ -149,7 +149,7 @@ func (q *SendQueue) write(first *Frame) (closed bool, err error) {
 	q.writing.Lock()
 	defer q.writing.Unlock()
 	g := q.out
-	if err := g.finish(); err != nil {
+	if err := g.writeRest(); err != nil {
 		return false, err
 	}
 	if first != nil {
@@ -159,18 +159,18 @@ func (q *SendQueue) write(first *Frame) (closed bool, err error) {
 		}
 	}
 	for {
-		closed = q.next()
+		closed = q.nextBatch()
 		if closed || len(q.batch) == 0 {
 			return closed, nil
 		}
-		if err := g.all(q.batch); err != nil {
+		if err := g.writeBatch(q.batch); err != nil {
 			return false, err
 		}
 	}
 }
 
-// next makes what waits the batch. All of the last one is written. Runs with writing held.
-func (q *SendQueue) next() (closed bool) {
+// nextBatch makes what waits the batch. All of the last one is written. Runs with writing held.
+func (q *SendQueue) nextBatch() (closed bool) {
 	for i := range q.batch {
 		q.batch[i].Pool.Put(q.batch[i].Body)
 	}
@@ -192,24 +192,24 @@ func (q *SendQueue) Swap(last []Frame, written int) (batch []Frame, closed bool)
 	return batch, q.closed
 }
 
-// gather collects pieces for one write.
-type gather struct {
+// batchWriter collects pieces for one write.
+type batchWriter struct {
 	conn    net.Conn
 	scratch []byte // bufs point into it, or into the smaller one before it
 	from    int    // where the piece of scratch that is not in bufs yet begins
 	bufs    net.Buffers
 	bytes   int
 	written int // frames' bytes since the last swap
-	records records
+	records recordWriter
 	checked bool // conn has records
 
-	tcp   socket.Gatherer // the same below its records; nil if there is TLS
-	rest  net.Buffers     // what tcp did not take at once
-	wrote time.Time       // last
+	tcp       socket.Gatherer // the same below its records; nil if there is TLS
+	rest      net.Buffers     // what tcp did not take at once
+	lastWrite time.Time       // last
 }
 
-func newGather(c net.Conn) *gather {
-	g := &gather{conn: Bare(c)}
+func newBatchWriter(c net.Conn) *batchWriter {
+	g := &batchWriter{conn: Bare(c)}
 	inner := g.conn
 	if s, ok := inner.(*Checked); ok {
 		inner, g.checked = s.Conn, true
@@ -218,7 +218,7 @@ func newGather(c net.Conn) *gather {
 	return g
 }
 
-func (g *gather) all(batch []Frame) error {
+func (g *batchWriter) writeBatch(batch []Frame) error {
 	for i := range batch {
 		g.add(&batch[i])
 		g.written += batch[i].Bytes()
@@ -232,15 +232,15 @@ func (g *gather) all(batch []Frame) error {
 }
 
 // add gathers a frame, which must stay as it is until flush.
-func (g *gather) add(f *Frame) {
-	g.piece(f.Head[:f.HeadBytes])
-	g.piece(f.Body)
+func (g *batchWriter) add(f *Frame) {
+	g.addSlice(f.Head[:f.HeadBytes])
+	g.addSlice(f.Body)
 	for _, p := range f.More {
-		g.piece(p)
+		g.addSlice(p)
 	}
 }
 
-func (g *gather) piece(b []byte) {
+func (g *batchWriter) addSlice(b []byte) {
 	if len(b) == 0 {
 		return
 	}
@@ -249,23 +249,23 @@ func (g *gather) piece(b []byte) {
 		g.scratch = append(g.scratch, b...)
 		return
 	}
-	g.cut()
+	g.commitScratch()
 	g.bufs = append(g.bufs, b)
 }
 
-func (g *gather) cut() {
+func (g *batchWriter) commitScratch() {
 	if g.from < len(g.scratch) {
 		g.bufs = append(g.bufs, g.scratch[g.from:len(g.scratch):len(g.scratch)])
 		g.from = len(g.scratch)
 	}
 }
 
-func (g *gather) flush() error {
-	g.cut()
+func (g *batchWriter) flush() error {
+	g.commitScratch()
 	if len(g.bufs) == 0 {
 		return nil
 	}
-	g.wrote = time.Now()
+	g.lastWrite = time.Now()
 	g.setDeadline()
 	keep := g.bufs
 	var err error
@@ -276,28 +276,28 @@ func (g *gather) flush() error {
 		_, err = g.bufs.WriteTo(c) // one writev without TLS
 	}
 	g.bufs = keep
-	g.empty()
+	g.reset()
 	return err
 }
 
-func (g *gather) setDeadline() {
+func (g *batchWriter) setDeadline() {
 	g.conn.SetWriteDeadline(time.Now().Add(WriteTimeout + time.Duration(g.bytes/BytesPerSecondMin)*time.Second))
 }
 
-// finish writes what the connection did not take at once.
-func (g *gather) finish() error {
+// writeRest writes what the connection did not take at once.
+func (g *batchWriter) writeRest() error {
 	if g.rest == nil {
 		return nil
 	}
 	g.setDeadline()
 	err := g.tcp.WriteAll(g.rest)
 	g.rest = nil
-	g.empty()
+	g.reset()
 	return err
 }
 
-// empty lets go of what was written.
-func (g *gather) empty() {
+// reset lets go of what was written.
+func (g *batchWriter) reset() {
 	clear(g.bufs)
 	clear(g.records.bufs)
 	g.bufs, g.scratch, g.from, g.bytes = g.bufs[:0], g.scratch[:0], 0, 0
