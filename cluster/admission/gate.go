@@ -1,8 +1,8 @@
 // Package admission decides which peers may use the cluster port without a secret, and when a cluster that
-// takes up a secret begins to require it. It does not know the handshake, nor what connections carry.
+// adopts a secret starts to require it. The handshake is in package port.
 //
-// Its checks stop a host that can reach the port. Only a secret stops one that can forge addresses, read
-// traffic or take over the address of a member.
+// Its checks stop a host that can merely reach the port. Only a secret stops one that can forge addresses,
+// read traffic or take over the address of a member.
 package admission
 
 import (
@@ -21,19 +21,20 @@ import (
 // hostsMax bounds each table of hosts.
 const hostsMax = 1024
 
-// Policy is the part of a node's configuration that says who is admitted.
+// Policy is the part of a node's configuration that controls admission.
 type Policy struct {
 	// Join is the join list, whose hosts are admitted.
 	Join []string
 	// AnyHost admits every host, unless the secret is required.
 	AnyHost bool
-	// Secret says that the node has a secret, and Cookie that it is the Erlang cookie, which older builds ignored.
+	// Secret is true if the node has a secret, and Cookie if that is the Erlang cookie, which older builds
+	// ignored.
 	Secret, Cookie bool
-	// Plain says that a node with a secret also works with peers that have none.
+	// Plain lets a node with a secret also accept peers that have none.
 	Plain bool
 }
 
-// Gossip is the view of the other nodes that admitted peers have spread.
+// Gossip is the membership view that admitted peers have gossiped.
 type Gossip interface {
 	Member(id string) (member.Member, bool)
 	Members() ([]member.Member, <-chan struct{})
@@ -48,7 +49,7 @@ type Gate struct {
 	trusted   *trustedHosts
 	file      *stateFile
 
-	// adopting says that the node has a secret, and that some members of its cluster may not have it yet.
+	// adopting is true while the node has a secret that some members of its cluster may not have yet.
 	adopting atomic.Bool
 
 	expel    sync.Once
@@ -71,8 +72,8 @@ func Open(policy Policy, id *identity.Identity, forgotten func(id string) bool, 
 	return g
 }
 
-// Begin records the policy of a node that is about to serve its port. A tool that opens the data directory without
-// the node's configuration must not call it: the next start would take the secret for a new one.
+// Start records the policy of a node that is about to serve its port. A tool that opens the data directory
+// without the node's configuration must not call it: the next start would treat the secret as new.
 func (g *Gate) Begin() {
 	g.file.update(func(s *state) {
 		if s.Secret = secretRequired; g.AllowsPlain() {
@@ -82,14 +83,14 @@ func (g *Gate) Begin() {
 	})
 }
 
-// Watch gives the gate the view of gossip.
+// SetGossip sets the membership view.
 func (g *Gate) Watch(gossip Gossip) { g.gossip.Store(&gossip) }
 
 // Adopting reports whether the node has a secret, and still admits members without it.
 func (g *Gate) Adopting() bool { return g.adopting.Load() }
 
-// RequireSecret ends the adoption of a secret, also for later starts. If the node crashes before that is
-// durable, it adopts the secret again, and ends that as soon as it has met all members.
+// RequireSecret durably ends the adoption of a secret. If the node crashes before that is saved, it adopts
+// the secret again until it has connected to all members.
 func (g *Gate) RequireSecret() {
 	g.adopting.Store(false)
 	g.file.update(func(s *state) { s.Secret = secretRequired })
@@ -98,7 +99,7 @@ func (g *Gate) RequireSecret() {
 // AllowsPlain implements port.Gate.
 func (g *Gate) AllowsPlain() bool { return !g.policy.Secret || g.policy.Plain || g.Adopting() }
 
-// Judge implements port.Gate. It resolves names only for a peer that it does not know.
+// Decide implements port.Gate. It resolves names only for an unknown peer.
 func (g *Gate) Judge(ctx context.Context, peer port.Peer) port.Verdict {
 	own := g.id.Get().ClusterID
 	ours := own != "" && peer.ClusterID == own
@@ -110,7 +111,7 @@ func (g *Gate) Judge(ctx context.Context, peer port.Peer) port.Verdict {
 	case g.isKnown(peer.ID) && g.isPeerHost(peer.Host):
 		return port.Admit
 	case ours && g.isMember(peer.ID) && g.Pass(peer.ID) == nil:
-		return port.Admit // an older build, which can show no more than its ids
+		return port.Admit // an older build, which has no pass
 	}
 	switch g.trusted.refresh(ctx); {
 	case g.trusted.has(peer.Host):
@@ -128,7 +129,8 @@ func (g *Gate) KnowsHost(host netip.Addr) bool {
 	return g.policy.AnyHost || host.IsLoopback() || g.isPeerHost(host) || g.trusted.has(host)
 }
 
-// Met implements port.Gate. The addresses of a node's earlier processes may belong to other machines by now.
+// OnHandshake implements port.Gate. It drops the hosts of the node's earlier processes, which may have been
+// reassigned to other machines.
 func (g *Gate) Met(peer port.Peer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -144,7 +146,7 @@ func (g *Gate) Met(peer port.Peer) {
 // Expel implements port.Gate.
 func (g *Gate) Expel() { g.expel.Do(func() { close(g.expelled) }) }
 
-// Expelled is closed when a peer has said that this node was removed from the cluster.
+// Expelled returns a channel that is closed when a peer reports that this node was removed from the cluster.
 func (g *Gate) Expelled() <-chan struct{} { return g.expelled }
 
 // Allow admits a host for AllowFor.
@@ -158,8 +160,8 @@ func (g *Gate) isMember(id string) bool {
 	return !g.forgotten(id) && (remembered || alive && m.ClusterID == f.ClusterID)
 }
 
-// isKnown reports whether a node is a member, or was admitted by one. So a new node needs the
-// admission of a single member, whichever node leads.
+// isKnown reports whether a node is a member or was admitted by one. A new node therefore needs admission by
+// a single member, regardless of which node leads.
 func (g *Gate) isKnown(id string) bool {
 	_, alive := g.aliveMember(id)
 	return alive && !g.forgotten(id) || g.isMember(id)

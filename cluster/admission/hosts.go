@@ -13,9 +13,9 @@ import (
 const (
 	// AllowFor is how long an administrator's permission for a host lasts. A node that has joined needs none.
 	AllowFor = time.Hour
-	// resolveEvery bounds how often strangers can make a node resolve its join list.
+	// resolveEvery limits how often unknown peers can make a node resolve its join list.
 	resolveEvery = 500 * time.Millisecond
-	// resolvedFor is how long the addresses of the join list count without another lookup.
+	// resolvedFor is how long the resolved addresses of the join list stay valid.
 	resolvedFor   = 10 * time.Second
 	lookupTimeout = 2 * time.Second
 )
@@ -28,7 +28,7 @@ type trustedHosts struct {
 	mu       sync.Mutex
 	listed   map[netip.Addr]bool
 	resolved time.Time
-	allowed  map[netip.Addr]time.Time // until when
+	allowed  map[netip.Addr]time.Time // expiry times
 }
 
 func newTrustedHosts(join []string) *trustedHosts {
@@ -49,7 +49,7 @@ func (t *trustedHosts) allow(host netip.Addr) {
 	t.allowed[host.Unmap().WithZone("")] = now.Add(AllowFor)
 }
 
-// refresh resolves the join list, unless that was done just now. A name that does not resolve admits no host.
+// refresh resolves the join list, at most once per resolveEvery. A name that does not resolve admits no host.
 func (t *trustedHosts) refresh(ctx context.Context) {
 	select {
 	case t.resolving <- struct{}{}:

@@ -9,9 +9,9 @@ import (
 	"warren/internal/fields"
 )
 
-// A member that connects from an unknown address has to prove its membership, since its ids are no secret: metrics
-// and the HTTP API show them. So each node draws a random pass, members give each other all passes that they have,
-// and a node challenges such a peer to show that it has the node's pass.
+// A member that connects from an unknown address must prove its membership, since its ids are public: metrics
+// and the HTTP API show them. So each node generates a random key, its pass. Members exchange all passes that
+// they have, and a node challenges such a peer to prove that it has the node's pass.
 const passBytes = 32
 
 var errNotMember = errors.New("passes are exchanged between members only")
@@ -30,8 +30,8 @@ func (g *Gate) PassesFor(to string) (b []byte) {
 	return b
 }
 
-// TakePasses stores the passes that a member has sent, and reports whether any of them is new. Only its owner
-// can replace a pass, so the exchange ends even if a node has lost its pass and drawn another.
+// MergePasses stores the passes that a member has sent, and reports whether any is new. Only its owner can
+// replace a pass, so the exchange terminates even if a node has lost its pass and generated another.
 func (g *Gate) TakePasses(from string, b []byte) (bool, error) {
 	if g.id.Get().ClusterID == "" || !g.isMember(from) {
 		return false, errNotMember

@@ -32,7 +32,7 @@ type state struct {
 	Passes map[string][]byte `json:"passes,omitempty"` // by node id
 }
 
-// ensurePass gives a node a pass if it has none.
+// ensurePass generates a node's pass if it has none.
 func (s *state) ensurePass(id string) {
 	if s.Passes[id] == nil {
 		s.Passes[id] = make([]byte, passBytes)
@@ -40,13 +40,13 @@ func (s *state) ensurePass(id string) {
 	}
 }
 
-// stateFile keeps the state on disk. Its loss costs no data, so a node goes on if it cannot be written, as on a full disk.
+// stateFile persists the state. Losing it loses no data, so write errors, as on a full disk, are only logged.
 type stateFile struct {
 	dir     string
 	log     *slog.Logger
 	current atomic.Pointer[state]
 
-	saving sync.Mutex // held over the fsync: writers are rare, and readers use now
+	saving sync.Mutex // held across the fsync: writes are rare, and readers use current
 }
 
 func openFile(dir string, log *slog.Logger) *stateFile {
@@ -65,7 +65,7 @@ func openFile(dir string, log *slog.Logger) *stateFile {
 
 func (f *stateFile) get() *state { return f.current.Load() }
 
-// update lets change edit a copy of the state, and reports whether it differs.
+// update calls change on a copy of the state, saves it if it differs, and reports whether it does.
 func (f *stateFile) update(change func(*state)) bool {
 	f.saving.Lock()
 	defer f.saving.Unlock()

@@ -1,5 +1,4 @@
-// Package await waits: for some time, for the end of something, for a mailbox. It does not know
-// what happens meanwhile.
+// Package await provides small helpers for waiting on timers, contexts and channels.
 package await
 
 import (
@@ -7,7 +6,7 @@ import (
 	"time"
 )
 
-// For waits for d or for ctx, and reports whether it was d.
+// For sleeps for d. It returns false if ctx is done first.
 func For(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -19,7 +18,7 @@ func For(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// Wake wakes the reader of a cap-1 mailbox.
+// Wake signals a channel of capacity 1 without blocking.
 func Wake(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -49,7 +48,7 @@ func (e Closed) Err() error {
 	}
 }
 
-// Until polls done, and returns when it is true or ctx ends.
+// Until polls done until it returns true or ctx is done.
 func Until(ctx context.Context, every time.Duration, done func() bool) {
 	for !done() && For(ctx, every) {
 	}

@@ -1,5 +1,4 @@
-// Package clustertest has what the tests of cluster and of the packages below it share: logs,
-// errors, ids, and time that a test waits. It knows none of these packages.
+// Package clustertest provides helpers for the tests of cluster and its subpackages. It imports none of them.
 package clustertest
 
 import (
@@ -16,7 +15,7 @@ import (
 	"time"
 )
 
-// Eventually waits until ok answers true.
+// Eventually waits until ok returns true, and fails the test after Timeout.
 func Eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.NewTimer(Soon)
@@ -32,10 +31,10 @@ func Eventually(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// Soon is how long a test waits for what must happen.
+// Timeout is how long a test waits for an expected event.
 const Soon = time.Minute
 
-// Log shows what a node logs with a test that is verbose.
+// Log returns a logger that writes to the test's log in verbose mode, and discards otherwise.
 func Log(t *testing.T) *slog.Logger {
 	t.Helper()
 	if !testing.Verbose() {
@@ -64,7 +63,7 @@ func (w *testWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Must ends the test if there is an error.
+// Must fails the test if err is not nil.
 func Must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -72,26 +71,26 @@ func Must(t *testing.T, err error) {
 	}
 }
 
-// Pause lets the bubble's clock run.
+// Pause sleeps for d, which advances the fake clock inside Bubble.
 func Pause(d time.Duration) { <-time.After(d) }
 
-// Bubble runs a test on fake time.
+// Bubble runs a test with a fake clock.
 func Bubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, f)
 }
 
-// Err is an error without a meaning.
+// Err is an arbitrary error.
 var Err = errors.New("for the test")
 
-// Within is a context that ends with the test, or after d.
+// Within returns a context that is done after d or when the test ends.
 func Within(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// Ids of nodes and of clusters.
+// Node and cluster ids.
 const (
 	NodeA    = "00000000000000aa"
 	NodeB    = "00000000000000bb"
@@ -99,7 +98,7 @@ const (
 	ClusterB = "00000000000000c2"
 )
 
-// Logged collects what a node logs.
+// LogBuffer collects log output. It is safe for concurrent use.
 type Logged struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -112,23 +111,23 @@ func (l *Logged) Write(b []byte) (int, error) {
 	return l.b.Write(b)
 }
 
-// String is all that was logged.
+// String returns the output so far.
 func (l *Logged) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.String()
 }
 
-// Has reports whether some text was logged.
+// Has reports whether the output contains text.
 func (l *Logged) Has(text string) bool { return strings.Contains(l.String(), text) }
 
-// Secrets of clusters.
+// Cluster secrets.
 var (
 	SecretA = []byte("a secret of thirty-two bytes, #1")
 	SecretB = []byte("a secret of thirty-two bytes, #2")
 )
 
-// Say sends bytes to an address, and returns all that is answered.
+// Exchange sends b to addr, and returns the entire response.
 func Say(t *testing.T, addr string, b []byte) []byte {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)

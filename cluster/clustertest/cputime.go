@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// CPUTime is what this process has used of its processors.
+// CPUTime returns the CPU time that this process has used.
 func CPUTime() time.Duration {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {

@@ -11,13 +11,13 @@ import (
 	"warren/storage/vfs"
 )
 
-// Snapshots is an empty store in memory.
+// Snapshots returns an empty in-memory snapshot store.
 func Snapshots(t testing.TB) *snapshot.Store {
 	t.Helper()
 	return SnapshotsIn(t, vfs.NewMem())
 }
 
-// SnapshotsIn opens a store of snapshots in a file system.
+// SnapshotsIn opens a snapshot store in fs.
 func SnapshotsIn(t testing.TB, fs vfs.FS) *snapshot.Store {
 	t.Helper()
 	if err := errors.Join(fs.MkdirAll("/group"), fs.SyncDir("/")); err != nil {
@@ -30,19 +30,19 @@ func SnapshotsIn(t testing.TB, fs vfs.FS) *snapshot.Store {
 	return s
 }
 
-// Segment is a file of a snapshot.
+// Segment returns the description of a snapshot's segment file.
 func Segment(number, bytes int) snapshot.File {
 	return snapshot.File{Name: fmt.Sprintf("%016x-aaaaaaaa.seg", number), Bytes: int64(bytes), ID: fmt.Sprint("segment ", number)}
 }
 
-// SegmentData is what a segment, or the state of a snapshot, holds.
+// SegmentData returns deterministic content for a segment or a snapshot's state.
 func SegmentData(number, bytes int) []byte {
 	b := make([]byte, bytes)
 	rand.NewChaCha8([32]byte{byte(number), byte(number >> 8)}).Read(b)
 	return b
 }
 
-// SegmentNumber is the number of such a file.
+// SegmentNumber returns the number that was passed to Segment.
 func SegmentNumber(f snapshot.File) (number int) {
 	fmt.Sscanf(f.ID, "segment %d", &number)
 	return number

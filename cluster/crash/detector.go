@@ -1,5 +1,5 @@
-// Package crash finds out which nodes have crashed, as opposed to being out of reach. It knows
-// connections, and nothing that goes over them.
+// Package crash distinguishes nodes that have crashed from nodes that are merely unreachable. It uses only
+// the state of connections, not their content.
 package crash
 
 import (
@@ -16,42 +16,42 @@ import (
 
 const (
 	probeTimeout = 300 * time.Millisecond
-	// probeFastEvery and probeFastMax: a dying process closes its sockets one by
-	// one, the port maybe last.
+	// The first probeFastMax probes are frequent: an exiting process closes its sockets one by one, and its
+	// listener may be the last.
 	probeFastEvery = 10 * time.Millisecond
 	probeFastMax   = 20
 	probeSlowEvery = time.Second
 )
 
-// Detector finds out which peers have crashed: the life line has ended with the
-// process, the lane is down, and the port refuses connections, so that there is no
-// other process yet. A peer that hangs, or cannot be reached, is not crashed.
+// Detector detects crashed peers. A peer has crashed if its lifeline ended with its process, its lane is
+// down, and its port refuses connections, so that no new process is running. A peer that hangs or is
+// unreachable has not crashed.
 type Detector struct {
 	log     *slog.Logger
 	Name    func(id string) string // for the log
 	Addrs   func(id string) []string
 	Dial    func(ctx context.Context, addr string) (net.Conn, error)
 	LaneUp  func(id string) bool
-	Ended   func(id string) bool                 // the life line's word
+	Ended   func(id string) bool                 // reports whether the lifeline ended with the process
 	Crashed func(ctx context.Context, id string) // once per crash, on a goroutine of its own
 	refuses func(ctx context.Context, id string) bool
 
 	mu         sync.Mutex
 	hasCrashed map[string]bool
-	downSince  map[string]time.Time     // since when there is no lane
-	watching   map[string]chan struct{} // cap 1: the lane went down once more
+	downSince  map[string]time.Time     // when the lane went down
+	watching   map[string]chan struct{} // cap 1: the lane went down again
 	closed     bool
 	work       sync.WaitGroup
 }
 
-// NewDetector makes a detector of which the functions are still to be set.
+// NewDetector returns a Detector. The caller must set its function fields.
 func NewDetector(log *slog.Logger) *Detector {
 	m := &Detector{log: log, hasCrashed: map[string]bool{}, downSince: map[string]time.Time{}, watching: map[string]chan struct{}{}}
 	m.refuses = m.allRefuse
 	return m
 }
 
-// HasCrashed reports whether the process of a node has ended, for certain.
+// HasCrashed reports whether a node's process has certainly exited.
 func (d *Detector) HasCrashed(id string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -64,7 +64,7 @@ func (d *Detector) IsAbsent(ctx context.Context, id string) bool {
 	return d.HasCrashed(id) && d.refuses(ctx, id)
 }
 
-// Silence is for how long there has been no lane to a peer; 0 if there is one.
+// UnreachableFor returns how long the lane to a peer has been down, or 0 if it is up.
 func (d *Detector) Silence(id string) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -74,7 +74,7 @@ func (d *Detector) Silence(id string) time.Duration {
 	return 0
 }
 
-// Alive notes a sign of life.
+// MarkAlive clears the crashed and unreachable state of a peer.
 func (d *Detector) Alive(id string) {
 	d.mu.Lock()
 	delete(d.hasCrashed, id)
@@ -82,16 +82,15 @@ func (d *Detector) Alive(id string) {
 	d.mu.Unlock()
 }
 
-// Watch probes a peer without a lane until it has one again. Probes that have
-// become rare are frequent again: a lane that was up for a moment may have ended
-// in a crash.
+// Watch probes a peer until its lane is up. If the peer is already watched, fast probing restarts: a lane
+// that was up briefly may have ended in a crash.
 func (d *Detector) Watch(ctx context.Context, id string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
 		return
 	}
-	// A lane that comes up tells alive afterwards, which waits for the mutex.
+	// A lane that comes up calls MarkAlive afterwards, which waits for the mutex.
 	if _, down := d.downSince[id]; !down && !d.LaneUp(id) {
 		d.downSince[id] = time.Now()
 	}
@@ -109,7 +108,7 @@ func (d *Detector) Watch(ctx context.Context, id string) {
 	})
 }
 
-// endWatch ends the watch of a peer, unless its lane has gone down since.
+// endWatch stops watching a peer, unless its lane has gone down again. It reports whether it stopped.
 func (d *Detector) endWatch(id string, again <-chan struct{}) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -148,8 +147,7 @@ func (d *Detector) probe(ctx context.Context, id string, again <-chan struct{}) 
 	}
 }
 
-// markCrashed notes that a peer has crashed, unless there is a lane to it by now, and
-// reports whether that is news.
+// markCrashed marks a peer as crashed unless its lane is up again, and reports whether the state changed.
 func (d *Detector) markCrashed(id string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -160,7 +158,7 @@ func (d *Detector) markCrashed(id string) bool {
 	return true
 }
 
-// allRefuse reports whether every known address of a peer refuses.
+// allRefuse reports whether every known address of a peer refuses connections.
 func (d *Detector) allRefuse(ctx context.Context, id string) bool {
 	addrs := d.Addrs(id)
 	for _, addr := range addrs {
@@ -177,7 +175,7 @@ func (d *Detector) allRefuse(ctx context.Context, id string) bool {
 	return len(addrs) > 0
 }
 
-// Close waits for all probes. They end with the context that Watch got.
+// Close waits for all probes. They end with the context passed to Watch.
 func (d *Detector) Close() {
 	d.mu.Lock()
 	d.closed = true

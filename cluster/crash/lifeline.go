@@ -12,57 +12,53 @@ import (
 	"warren/cluster/port"
 )
 
-// Lifelines tell whether the process of another node has ended.
+// Lifelines detect that the process of another node has exited.
 //
-// A life line is a connection on which nothing is ever sent, and whose end a
-// process keeps open until it has closed its groups, or dies. Linux closes what a process had open
-// when the last of its threads has come so far in its exit (exit_files), and says
-// so to the other end, which then reads io.EOF: no line of the process runs any
-// more. Nothing else brings an io.EOF. A firewall that refuses, or a service
-// without endpoints, resets the connection; a network that is cut, or a machine
-// that has lost its power, times out.
+// A lifeline is a connection that carries no data. A process keeps its end open until it has closed its
+// groups, or dies. Linux closes a process's files when its last thread reaches exit_files, and the peer then
+// reads io.EOF: the process runs no more code. Nothing else causes io.EOF. A rejecting firewall or a service
+// without endpoints resets the connection; a partition or a power loss causes a timeout.
 //
-// So the io.EOF is the proof of a crash, and one observer is enough. Without it a
-// node is merely silent, whatever its port answers. It must not come by way of a
-// third node or another proxy, which would end the connection in the same way.
+// So io.EOF proves a crash, and one observer is enough. Without it a node is merely silent, regardless of how
+// its port responds. A lifeline must not pass through a relay or another proxy, which would close the
+// connection in the same way.
 type Lifelines struct {
 	Dial func(ctx context.Context, id string) (net.Conn, error)
-	// Up reports whether there is a lane to a member: one that cannot be reached
-	// needs no life line.
+	// Up reports whether the lane to a member is up. An unreachable member needs no lifeline.
 	Up          func(id string) bool
-	Over        func(id string)                  // a life line has ended with its process; must not block
-	Incarnation func(id string) port.Incarnation // the newest process of a node that is known
+	Over        func(id string)                  // a lifeline ended with its process; must not block
+	Incarnation func(id string) port.Incarnation // the newest known process of a node
 
 	mu      sync.Mutex
-	running map[string]bool             // keep's goroutine runs
-	last    map[string]lifelineState    // what is known of the last one to each node
-	ended   map[string]port.Incarnation // the process that it ended with
+	running map[string]bool             // a goroutine of Keep is running
+	last    map[string]lifelineState    // the state of the last lifeline to each node
+	ended   map[string]port.Incarnation // the process whose exit ended it
 	closed  bool
 	work    sync.WaitGroup
 }
 
-// lifelineState is the state of one.
+// lifelineState is the state of one lifeline.
 type lifelineState uint8
 
 const (
-	lifelineLost lifelineState = iota // or there never was one
+	lifelineLost lifelineState = iota // or never established
 	lifelineConnected
-	lifelineExited // it has ended with its process
+	lifelineExited // the peer's process has exited
 )
 
-// lifelineRetry is how soon a life line that cannot be had is tried again, and
-// lifelineRetryUnsupported that to a node of an older build, which has none.
+// lifelineRetry is the delay after a failed dial. lifelineRetryUnsupported applies to an older build, which
+// has no lifelines.
 const (
 	lifelineRetry            = time.Second
 	lifelineRetryUnsupported = 10 * time.Second
 )
 
-// NewLifelines makes life lines, none yet, of which the functions are still to be set.
+// NewLifelines returns an empty Lifelines. The caller must set its function fields.
 func NewLifelines() *Lifelines {
 	return &Lifelines{running: map[string]bool{}, last: map[string]lifelineState{}, ended: map[string]port.Incarnation{}}
 }
 
-// Keep holds a life line to a node from now on, as long as there is a lane.
+// Keep maintains a lifeline to a node for as long as its lane is up.
 func (l *Lifelines) Keep(ctx context.Context, id string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -76,7 +72,7 @@ func (l *Lifelines) Keep(ctx context.Context, id string) {
 	})
 }
 
-// runOnce holds one life line, and reports whether there is to be another one.
+// runOnce dials a lifeline and waits for its end. It reports whether to dial another.
 func (l *Lifelines) runOnce(ctx context.Context, id string) (again bool) {
 	c, err := l.Dial(ctx, id)
 	if err == nil {
@@ -101,7 +97,7 @@ func (l *Lifelines) runOnce(ctx context.Context, id string) (again bool) {
 	defer l.mu.Unlock()
 	again = ctx.Err() == nil && l.Up(id)
 	if !again {
-		delete(l.running, id) // the next lane asks for one
+		delete(l.running, id) // the next lane calls Keep again
 	}
 	return again
 }
@@ -115,8 +111,8 @@ func (l *Lifelines) setState(id string, state lifelineState) {
 	}
 }
 
-// state is the state of the last life line to a node. One that has ended says nothing of
-// the next process, which may be reached by way of a third node only.
+// state returns the state of the last lifeline to a node. One that has ended does not apply to the node's
+// next process, which may be reachable only through a relay.
 func (l *Lifelines) state(id string) lifelineState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -126,13 +122,13 @@ func (l *Lifelines) state(id string) lifelineState {
 	return l.last[id]
 }
 
-// IsHeld reports whether there is a life line to a node.
+// IsConnected reports whether there is a lifeline to a node.
 func (l *Lifelines) IsHeld(id string) bool { return l.state(id) == lifelineConnected }
 
-// HasEnded reports whether the last life line to a node has ended with its process.
+// HasEnded reports whether the last lifeline to a node ended with its process.
 func (l *Lifelines) HasEnded(id string) bool { return l.state(id) == lifelineExited }
 
-// Close waits for all that keep has begun, which ends with its context.
+// Close waits for the goroutines of Keep, which end with their context.
 func (l *Lifelines) Close() {
 	l.mu.Lock()
 	l.closed = true
@@ -140,7 +136,7 @@ func (l *Lifelines) Close() {
 	l.work.Wait()
 }
 
-// UntilEnd reads until there is no more. What a peer sends here means nothing.
+// Drain discards input from c, and returns the error that ends it.
 func UntilEnd(c net.Conn) error {
 	var b [64]byte
 	for {

@@ -9,14 +9,14 @@ import (
 // IDBytes is the length of a node or cluster id: 16 lower-case hex digits.
 const IDBytes = 16
 
-// NewID draws an id.
+// NewID returns a random id.
 func NewID() string {
 	var b [IDBytes / 2]byte
 	rand.Read(b[:]) // never fails: crypto/rand ends the process instead
 	return hex.EncodeToString(b[:])
 }
 
-// ValidID reports whether s is an id of a node or of a cluster.
+// ValidID reports whether s is a well-formed node or cluster id.
 func ValidID(s string) bool {
 	if len(s) != IDBytes {
 		return false
@@ -29,12 +29,12 @@ func ValidID(s string) bool {
 	return true
 }
 
-// AppendID appends an id as a field of a fixed length; an empty one is zeros.
+// AppendID appends an id as a fixed-length field. An empty id is encoded as zeros.
 func AppendID(dst []byte, id string) []byte {
 	var b [IDBytes]byte
 	copy(b[:], id)
 	return append(dst, b[:]...)
 }
 
-// ReadID reads what AppendID has written, from at least that many bytes.
+// ReadID decodes a field written by AppendID. b must have at least IDBytes bytes.
 func ReadID(b []byte) string { return strings.TrimRight(string(b[:IDBytes]), "\x00") }

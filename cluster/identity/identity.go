@@ -1,5 +1,5 @@
-// Package identity is who a node is, and what cluster it belongs to, as its data directory
-// remembers. It does not know other nodes, but for their last addresses, nor connections.
+// Package identity stores a node's id, its cluster, and the last known addresses of the other members in the
+// data directory. It also holds the lock on that directory.
 package identity
 
 import (
@@ -18,55 +18,52 @@ import (
 )
 
 const (
-	// FileName is of the identity's file, in the data directory.
+	// FileName is the identity file in the data directory.
 	FileName     = "node.json"
 	lockFileName = "LOCK"
 	// GroupsDir holds one directory per Raft group.
 	GroupsDir = "groups"
-	// repairBytesMax is the longest node.json that is tried with each bit turned.
+	// repairBytesMax is the largest node.json for which a single-bit repair is attempted.
 	repairBytesMax = 16 << 10
 )
 
-// Attempt is a cluster that this node promised to help to found, and has not
-// heard the commit of.
+// BootstrapAttempt is a bootstrap that this node has prepared, and whose outcome it does not know yet.
 type Attempt struct {
 	ClusterID string   `json:"cluster_id"`
-	Founders  []string `json:"founders"` // sorted ids, this node among them
+	Founders  []string `json:"founders"` // sorted ids, including this node
 }
 
-// File is what node.json holds. A value is never changed once published.
+// File is the content of node.json. A value is immutable once published.
 type File struct {
 	ID          string   `json:"id"`
 	ClusterID   string   `json:"cluster_id,omitempty"` // empty: fresh or prepared
-	Incarnation uint32   `json:"incarnation"`          // raised when survivors cut the others off
+	Incarnation uint32   `json:"incarnation"`          // incremented by a recovery, to exclude the lost nodes
 	Founders    []string `json:"founders,omitempty"`   // empty: this node joined later
-	Founded     bool     `json:"founded,omitempty"`    // the founders' groups exist on this node
+	Founded     bool     `json:"founded,omitempty"`    // the initial groups exist on this node
 	Prepared    *Attempt `json:"prepared,omitempty"`
-	// Members are the last known addresses of the others, for the day when
-	// every node is down and every name has changed but one.
+	// Members are the last known addresses of the other nodes. After a full restart, they let the cluster
+	// reconnect even if all addresses but one have changed.
 	Members map[string]string `json:"members,omitempty"`
-	// Checksum is CRC-32C, as 8 hex digits, of the file with this one empty. A
-	// file without it is from an earlier version.
+	// Checksum is the CRC-32C, as 8 hex digits, of the file with this field empty. Files of earlier versions
+	// have none.
 	Checksum string `json:"checksum,omitempty"`
 }
 
-// Identity is who this node is, kept in its data directory. One process at a
-// time may hold it.
+// Identity is a node's persistent identity. Only one process at a time can open it.
 type Identity struct {
 	Dir  string
 	lock *os.File
-	// Locked is when this process got the directory. The one that had it before has
-	// ended by then.
+	// LockedAt is when this process locked the directory. The previous owner had exited by then.
 	Locked  time.Time
 	current atomic.Pointer[File]
 
-	// saving makes one writer wait for the other. It is held over the fsync on
-	// purpose: writers are rare, and readers use now.
+	// saving serializes writers. It is deliberately held across the fsync: writes are rare, and readers use
+	// current.
 	saving sync.Mutex
-	level  atomic.Int64 // that levelFile has
+	level  atomic.Int64 // the value in levelFile
 }
 
-// Open locks dir and reads node.json, or draws a new id if there is none.
+// Open locks dir and reads node.json, or generates a new id if there is none.
 func Open(dir string) (*Identity, error) {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
@@ -83,7 +80,7 @@ func Open(dir string) (*Identity, error) {
 	return i, nil
 }
 
-// InUse reports whether another process has a data directory.
+// InUse reports whether another process has locked a data directory.
 func InUse(dir string) bool {
 	if _, err := os.Stat(filepath.Join(dir, lockFileName)); err != nil {
 		return false
@@ -106,8 +103,8 @@ func lockDir(dir string) (*os.File, error) {
 	return f, nil
 }
 
-// Check reports why Open, or CheckLevel with known, would refuse dir. It writes nothing and takes
-// no lock, so a node may be running there.
+// Check returns the error that Open or CheckLevel would return for dir. It writes nothing and takes no lock,
+// so a node may be running there.
 func Check(dir string, known int) error {
 	if err := vfs.CheckWritableDir(dir); err != nil {
 		return fmt.Errorf("data directory: %w", err)
@@ -135,8 +132,8 @@ func (i *Identity) load() error {
 	return nil
 }
 
-// read returns the identity in dir, or nil if dir is fresh. One that is not intact had to be
-// mended or has no checksum yet.
+// read returns the identity in dir, or nil if dir is fresh. intact is false if the file needed a repair or
+// has no checksum yet.
 func read(dir string) (f *File, intact bool, err error) {
 	path := filepath.Join(dir, FileName)
 	b, err := os.ReadFile(path)
@@ -177,10 +174,9 @@ func decodeNodeFile(b []byte) (*File, error) {
 	return f, err
 }
 
-// repairNodeFile turns each bit of a damaged file until its checksum fits: an
-// identity cannot be rebuilt from anybody. CRC-32C tells all texts of this size
-// apart that differ in up to three bits, so that one wrong bit has one mend, and
-// two have none. Nil: more than a bit is wrong.
+// repairNodeFile flips each bit of a corrupt file until its checksum matches, because an identity cannot be
+// rebuilt from peers. At this size CRC-32C distinguishes all inputs that differ in up to three bits, so a
+// one-bit error has exactly one repair and a two-bit error has none. It returns nil if there is no repair.
 func repairNodeFile(b []byte) *File {
 	if len(b) > repairBytesMax {
 		return nil
@@ -198,7 +194,7 @@ func repairNodeFile(b []byte) *File {
 	return nil
 }
 
-// checksum is the checksum of what f says.
+// checksum computes the value of f.Checksum.
 func (f *File) checksum() (string, error) {
 	bare := *f
 	bare.Checksum = ""
@@ -206,11 +202,11 @@ func (f *File) checksum() (string, error) {
 	return fmt.Sprintf("%08x", crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli))), err
 }
 
-// Get is the identity as it is on disk.
+// Get returns the identity as it is on disk.
 func (i *Identity) Get() *File { return i.current.Load() }
 
-// Update lets change edit a copy, makes the copy durable, and publishes it.
-// change returns false to leave everything as it is.
+// Update calls change on a copy, saves the copy durably, and publishes it. If change returns false, nothing
+// is saved.
 func (i *Identity) Update(change func(*File) bool) error {
 	i.saving.Lock()
 	defer i.saving.Unlock()
@@ -222,7 +218,7 @@ func (i *Identity) Update(change func(*File) bool) error {
 	return i.save(&next)
 }
 
-// save writes node.json so that a crash leaves the old one or the new one.
+// save replaces node.json atomically.
 func (i *Identity) save(f *File) error {
 	sum, err := f.checksum()
 	if err != nil {
@@ -253,10 +249,10 @@ func (i *Identity) CopyTo(dir string) error {
 	return (&Identity{Dir: dir}).save(&f)
 }
 
-// Close lets another process have the directory.
+// Close unlocks the directory.
 func (i *Identity) Close() error { return i.lock.Close() }
 
-// Alone reports whether the node is a cluster by itself, and always was.
+// IsStandalone reports whether the node is, and always was, a single-node cluster.
 func (f *File) Alone() bool {
 	return f.ClusterID != "" && len(f.Founders) == 1 && len(f.Members) == 0
 }

@@ -11,13 +11,13 @@ import (
 	"warren/storage/vfs"
 )
 
-// levelFile is in the data directory: the highest feature level that the cluster has used,
-// and a CRC-32C of that, since a flipped bit must not keep a node from starting. It is not
-// in node.json, which an older build could not read any more.
+// levelFile, in the data directory, holds the highest feature level that the cluster has used, and its
+// CRC-32C, so that a flipped bit cannot prevent a start. It is separate from node.json, which older builds
+// could otherwise not read.
 const levelFile = "feature_level"
 
-// CheckLevel refuses a data directory whose logs a build may not be able to read, since it
-// knows less than the cluster has used. Such a build ends before other nodes hear of it.
+// CheckLevel fails if the cluster has used a feature level above known, because this build may be unable to
+// read the logs. Such a build exits before it contacts other nodes.
 func (i *Identity) CheckLevel(known int) error {
 	i.saving.Lock()
 	defer i.saving.Unlock()
@@ -35,10 +35,10 @@ func (i *Identity) CheckLevel(known int) error {
 	return nil
 }
 
-// Level is the highest that was noted.
+// Level returns the highest recorded feature level.
 func (i *Identity) Level() int { return int(i.level.Load()) }
 
-// NoteLevel writes down what the cluster uses, which never falls.
+// RecordLevel durably records the cluster's feature level. It never lowers it.
 func (i *Identity) NoteLevel(used int) error {
 	i.saving.Lock()
 	defer i.saving.Unlock()

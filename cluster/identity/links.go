@@ -8,9 +8,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// CheckLinks reports whether files in a data directory can have a second name: a
-// snapshot has the messages of its queues by such names, instead of a copy. Other
-// errors, such as a full disk's, are for who meets them.
+// CheckLinks fails if the data directory does not support hard links, which snapshots use instead of copying
+// messages. It ignores other errors, such as a full disk.
 func CheckLinks(dir string, link func(old, name string) error) error {
 	name := filepath.Join(dir, lockFileName+".link")
 	os.Remove(name) // a crash may have left it

@@ -1,6 +1,5 @@
-// Package lane carries the frames of a node's user to every other node: in order, over one
-// connection for each pair of nodes, and with word of when that ends. It does not know what the
-// frames say, nor how a peer is reached.
+// Package lane carries the broker's frames between nodes: in order, over one connection per pair of nodes,
+// with a notification when that connection ends. It does not interpret frames or locate peers.
 package lane
 
 import (
@@ -21,65 +20,60 @@ import (
 	"warren/internal/buffer"
 )
 
-// Limits and times of lanes.
+// Limits and timeouts.
 const (
-	// FrameBytesMax is the longest frame that Send takes and a peer may announce.
+	// FrameBytesMax is the largest frame that can be sent or received.
 	FrameBytesMax = 32 << 20
-	// frameStepBytes is what is allocated for a frame before it has arrived.
+	// frameStepBytes limits the memory allocated for a frame before its data arrives.
 	frameStepBytes = 2 << 20
-	lanePing       = 1 << 31 // in the length: not a frame, only a sign of life
-	// PingEvery is how often each side of a lane gives a sign of life. Of a peer
-	// that says how often it does, PingsMissed may be missing before the lane is
-	// cut; one that does not say may be silent for SilenceUnsaid.
+	lanePing       = 1 << 31 // the length field of a ping
+	// PingInterval is how often each side of a lane sends a ping. The lane is closed after PingsMissed of the
+	// peer's intervals without data, or after DefaultSilenceMax if the peer has not reported its interval.
 	PingEvery     = 250 * time.Millisecond
 	PingsMissed   = 4
 	SilenceUnsaid = 3 * time.Second
-	// silenceSteps is in how many parts silence is measured; see timeoutReader.
+	// silenceSteps is the number of steps in which silence is measured; see timeoutReader.
 	silenceSteps = 3
 	redialMin    = 10 * time.Millisecond
 	redialMax    = time.Second
 )
 
-// Handler receives what the lanes bring. The calls for one peer never
-// overlap and come in order: PeerUp, frames, PeerDown, PeerUp, … with an
-// up between any two downs. Calls for different peers do overlap. A handler
-// that does not return holds up that peer's lane, and after some seconds the
-// peer cuts it.
+// Handler receives the events of lanes. Calls for one peer are serialized and ordered: PeerUp, frames,
+// PeerDown, PeerUp, and so on. Calls for different peers are concurrent. A handler that blocks stalls that
+// peer's lane, and after some seconds the peer closes it.
 type Handler interface {
-	// PeerUp says that frames can be sent to id and will come from it. For the
-	// node's own id it comes once, when the cluster is joined.
+	// PeerUp is called when frames can be exchanged with id. For the node's own id it is called once, when
+	// the node has joined the cluster.
 	PeerUp(id string)
-	// PeerDown says that no more frames of this lane come, and that some that
-	// were sent may be lost.
+	// PeerDown is called after the last frame of a connection. Frames that were sent may have been lost.
 	PeerDown(id string)
-	// Frame hands over a frame, which is the handler's to keep and to change.
+	// Frame delivers a frame, which the handler may keep and modify.
 	Frame(from string, frame []byte)
 }
 
-// Stats are the figures of all lanes since the start.
+// Stats are the cumulative counters of all lanes.
 type Stats struct {
 	FramesSent, FramesReceived uint64
 	BytesSent, BytesReceived   uint64
 	Ups, Downs                 uint64
-	WaitingBytes               int64 // now
+	WaitingBytes               int64 // currently queued
 }
 
 type laneCounters struct {
 	framesSent, framesReceived, bytesSent, bytesReceived, ups, downs atomic.Uint64
 }
 
-// Lanes are the broker's connections: one per pair of nodes, dialled by the
-// one with the lower id.
+// Lanes are the broker's connections: one per pair of nodes, dialed by the node with the lower id.
 type Lanes struct {
 	self    string
 	log     *slog.Logger
 	Handler Handler
 	dial    func(ctx context.Context, id string) (net.Conn, error)
-	// Up and down tell crash detection. lost says that the link to a peer may be
-	// broken, and silent that it must be. They must not block.
+	// OnUp and OnDown notify crash detection. OnLost reports that the network path to a peer may be broken,
+	// or certainly is if silent is true. They must not block.
 	Up, Down func(id string)
 	Lost     func(id string, silent bool)
-	// Buffers has memory for frames. The handler may put there what it has done with.
+	// Buffers is the pool for frames. The handler may return frames to it.
 	Buffers  buffer.Pool
 	counters laneCounters
 
@@ -89,31 +83,29 @@ type Lanes struct {
 	work   sync.WaitGroup
 }
 
-// lane is the connection to one peer, or the lack of one. Its goroutine makes
-// all the handler's calls for the peer.
+// lane is the connection state for one peer. Its goroutine makes all handler calls for that peer.
 type lane struct {
 	id         string
 	owner      *Lanes
 	out        atomic.Pointer[wire.SendQueue] // nil while down
-	redial     chan struct{}                  // cap 1: the address may be another now
+	redial     chan struct{}                  // cap 1: the address may have changed
 	accepted   chan net.Conn                  // cap 1: the peer's newest connection
 	stop       context.CancelFunc
-	silenceMax atomic.Int64 // how long the peer may say nothing, in nanoseconds
+	silenceMax atomic.Int64 // read timeout in nanoseconds
 
 	mu            sync.Mutex
-	conn          net.Conn  // the one in use, for cut
-	connectedAt   time.Time // of when out is
-	peerNoticedAt time.Time // when the peer knows, at the latest, that the last one has ended
+	conn          net.Conn  // the current connection
+	connectedAt   time.Time // when out was set
+	peerNoticedAt time.Time // the latest time at which the peer notices the end of the last connection
 }
 
-// New makes the lanes of node self, none yet. The functions and the handler are to be set
-// before the first one.
+// New returns an empty set of lanes for node self. Set the handler and callbacks before the first Add.
 func New(self string, log *slog.Logger, dial func(context.Context, string) (net.Conn, error)) *Lanes {
 	return &Lanes{self: self, log: log, dial: dial, peers: map[string]*lane{},
 		Up: func(string) {}, Down: func(string) {}, Lost: func(string, bool) {}}
 }
 
-// Add opens a lane to a peer, if there is none; for the own id, the loopback.
+// Add opens a lane to a peer if there is none. For the node's own id it opens the loopback lane.
 func (ls *Lanes) Add(ctx context.Context, id string) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -125,14 +117,14 @@ func (ls *Lanes) Add(ctx context.Context, id string) {
 	l.silenceMax.Store(int64(SilenceUnsaid))
 	ls.peers[id] = l
 	if id == ls.self {
-		l.out.Store(newSendQueue()) // a node can always talk to itself
+		l.out.Store(newSendQueue()) // the loopback lane is always up
 		ls.work.Go(func() { l.runLoopback(ctx) })
 		return
 	}
 	ls.work.Go(func() { l.run(ctx) })
 }
 
-// Remove ends the lane to a peer that left for good.
+// Remove closes the lane to a peer that has left permanently.
 func (ls *Lanes) Remove(id string) {
 	ls.mu.Lock()
 	l := ls.peers[id]
@@ -146,7 +138,7 @@ func (ls *Lanes) Remove(id string) {
 	}
 }
 
-// Cut ends the connection to a peer, if there is one; its lane gets another.
+// Disconnect closes the current connection to a peer, if any. The lane then reconnects.
 func (ls *Lanes) Cut(id string) {
 	if l := ls.get(id); l != nil {
 		l.closeConn()
@@ -162,7 +154,7 @@ func (ls *Lanes) IsUp(id string) bool {
 	return l != nil && l.out.Load() != nil
 }
 
-// IsDown reports whether there is a lane to a peer, and no frames can be sent.
+// IsDown reports whether a lane to a peer exists and is disconnected.
 func (ls *Lanes) IsDown(id string) bool {
 	l := ls.get(id)
 	return l != nil && l.out.Load() == nil
@@ -177,7 +169,7 @@ func (l *Lanes) get(id string) *lane {
 // Send queues a frame for a peer; see Cluster.Send.
 func (ls *Lanes) Send(to string, frame []byte) bool { return ls.send(to, frame, nil) }
 
-// Give is Send for a frame that nobody else reads: its memory goes to Buffers when it is written.
+// SendOwned is like Send, but takes exclusive ownership of the frame, and returns it to Buffers once written.
 func (ls *Lanes) Give(to string, frame []byte) bool { return ls.send(to, frame, &ls.Buffers) }
 
 func (ls *Lanes) send(to string, frame []byte, pool *buffer.Pool) bool {
@@ -203,7 +195,7 @@ func (ls *Lanes) send(to string, frame []byte, pool *buffer.Pool) bool {
 	return ok
 }
 
-// Connected lists the peers with a lane, without self.
+// Connected returns the peers whose lane is up, excluding this node.
 func (ls *Lanes) Connected() (ids []string) {
 	ls.mu.RLock()
 	defer ls.mu.RUnlock()
@@ -215,7 +207,7 @@ func (ls *Lanes) Connected() (ids []string) {
 	return ids
 }
 
-// ConnectedFor is for how long a peer has had its connection; 0 if it has none.
+// ConnectedFor returns the age of the connection to a peer, or 0 if there is none.
 func (ls *Lanes) ConnectedFor(id string) time.Duration {
 	l := ls.get(id)
 	if l == nil || l.out.Load() == nil {
@@ -226,7 +218,7 @@ func (ls *Lanes) ConnectedFor(id string) time.Duration {
 	return time.Since(l.connectedAt)
 }
 
-// EndedFor is for how long a peer has known, at the latest, that it has no connection any more.
+// DisconnectedFor returns the minimum time for which a peer has known that its last connection ended.
 func (ls *Lanes) EndedFor(id string) time.Duration {
 	l := ls.get(id)
 	if l == nil {
@@ -237,16 +229,15 @@ func (ls *Lanes) EndedFor(id string) time.Duration {
 	return max(0, time.Since(l.peerNoticedAt))
 }
 
-// Accept takes a connection that a peer dialled. A newer one replaces an older
-// one: the peer has given that up.
+// Accept takes a connection that a peer dialed. It replaces any older one, which the peer has abandoned.
 func (ls *Lanes) Accept(ctx context.Context, c net.Conn, from string) {
 	ls.Add(ctx, from)
 	l := ls.get(from)
 	if l == nil || from > ls.self {
-		c.Close() // stopping, or the peer should have waited for this node's call
+		c.Close() // stopping, or this node is the one that dials
 		return
 	}
-	before := l.current() // taken first: c itself may be in use a moment later
+	before := l.current() // read first: c itself may be current a moment later
 	wasUp := l.out.Load() != nil
 	for {
 		select {
@@ -254,7 +245,7 @@ func (ls *Lanes) Accept(ctx context.Context, c net.Conn, from string) {
 			if before != nil {
 				before.Close()
 			}
-			if wasUp { // as it seemed here: the peer has found that it is not
+			if wasUp { // the peer noticed a failure that this node did not
 				ls.Lost(from, true)
 			}
 			return
@@ -264,7 +255,7 @@ func (ls *Lanes) Accept(ctx context.Context, c net.Conn, from string) {
 	}
 }
 
-// Redial makes the lane to a peer dial at once: there is news of its address.
+// Redial makes the lane to a peer dial immediately, because its address has changed.
 func (ls *Lanes) Redial(id string) {
 	if l := ls.get(id); l != nil {
 		select {
@@ -274,14 +265,14 @@ func (ls *Lanes) Redial(id string) {
 	}
 }
 
-// SetPace notes how often a peer gives a sign of life.
+// SetPingInterval records a peer's ping interval.
 func (ls *Lanes) SetPace(id string, interval time.Duration) {
 	if l := ls.get(id); l != nil {
 		l.silenceMax.Store(int64(PingsMissed * interval))
 	}
 }
 
-// Stats are the figures of all lanes.
+// Stats returns the counters of all lanes.
 func (ls *Lanes) Stats() Stats {
 	c := &ls.counters
 	s := Stats{
@@ -299,7 +290,7 @@ func (ls *Lanes) Stats() Stats {
 	return s
 }
 
-// Close ends every lane and waits for the handler's last calls.
+// Close closes every lane and waits for the handler's last calls.
 func (ls *Lanes) Close() {
 	ls.mu.Lock()
 	ls.closed = true
@@ -311,7 +302,7 @@ func (ls *Lanes) Close() {
 	ls.work.Wait()
 }
 
-// closeConn ends the connection in use, if any.
+// closeConn closes the current connection, if any.
 func (l *lane) closeConn() {
 	if c := l.current(); c != nil {
 		c.Close()
@@ -325,7 +316,7 @@ func (l *lane) current() net.Conn {
 }
 
 func (l *lane) run(ctx context.Context) {
-	wait := time.Duration(0) // a lane that held is dialled again at once
+	wait := time.Duration(0) // redial immediately after a stable connection
 	for {
 		c := l.connect(ctx, wait)
 		if c == nil {
@@ -345,8 +336,8 @@ func (l *lane) run(ctx context.Context) {
 	}
 }
 
-// connect waits for the next connection: it dials after wait, or is dialled.
-// nil: the end.
+// connect returns the next connection: it dials after wait, or waits to be dialed. It returns nil when ctx is
+// done.
 func (l *lane) connect(ctx context.Context, wait time.Duration) net.Conn {
 	if l.id < l.owner.self {
 		select {
@@ -376,7 +367,7 @@ func (l *lane) connect(ctx context.Context, wait time.Duration) net.Conn {
 	}
 }
 
-// serve is one epoch: from PeerUp to PeerDown.
+// serve runs one connection, from PeerUp to PeerDown.
 func (l *lane) serve(ctx context.Context, c net.Conn) {
 	out := newSendQueue()
 	l.mu.Lock()
@@ -417,8 +408,8 @@ func (l *lane) serve(ctx context.Context, c net.Conn) {
 	l.owner.Handler.PeerDown(l.id)
 }
 
-// newSendQueue returns a queue without a limit. The senders have windows, and a peer that stops reading is
-// cut by the write timeout. To cut a lane for being full would lose frames between healthy nodes.
+// newSendQueue returns an unbounded queue. Senders have flow control windows, and the write timeout
+// disconnects a peer that stops reading. Closing a full lane would lose frames between healthy nodes.
 func newSendQueue() *wire.SendQueue { return wire.NewSendQueue(math.MaxInt) }
 
 func pingFrame() wire.Frame {
@@ -451,7 +442,7 @@ func (l *lane) read(c net.Conn) error {
 	}
 }
 
-// runLoopback is the node's lane to itself: the same promises without a socket.
+// runLoopback runs the node's lane to itself, with the same guarantees and no socket.
 func (l *lane) runLoopback(ctx context.Context) {
 	out := l.out.Load()
 	context.AfterFunc(ctx, func() {
@@ -468,7 +459,7 @@ func (l *lane) runLoopback(ctx context.Context) {
 	l.owner.Handler.PeerDown(l.id)
 }
 
-// deliverLoopback hands what is pushed to the handler until the queue is closed.
+// deliverLoopback passes queued frames to the handler until the queue is closed.
 func (l *lane) deliverLoopback(out *wire.SendQueue) {
 	var batch []wire.Frame
 	for range out.Wake {

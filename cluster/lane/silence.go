@@ -7,13 +7,12 @@ import (
 	"time"
 )
 
-// timeoutReader ends a connection on which nothing, not even a ping, came for
-// silenceMax. Time that the reader's owner spends elsewhere does not count. It is
-// measured in steps, and at each this node looks once more for what has come: one
-// that was not running for a while itself does not blame the peer.
+// timeoutReader fails when no data, not even a ping, arrives for silenceMax. Time between reads does not
+// count. The timeout is measured in steps, each with a new read, so that a pause of this process is not
+// blamed on the peer.
 //
-// If that was for longer than silenceMax, the peer has given the connection up, and
-// what it had sent is out of date: it has handed the messages to others since.
+// After a pause longer than silenceMax, the peer has abandoned the connection, and its data is stale: it has
+// reassigned the messages since.
 type timeoutReader struct {
 	conn          net.Conn
 	silenceMax    func() time.Duration
@@ -25,9 +24,9 @@ var (
 	errPaused = errors.New("this node's process was paused")
 )
 
-// peerNoticeDelay is how much later than this node a peer may notice that their connection has ended. If
-// only what this node sends is refused, the peer finds that nothing comes any more. It matters if the
-// peer is the one that dials: until then it does not, and believes that what it sends arrives.
+// peerNoticeDelay returns how much later than this node a peer may notice that their connection has ended. If
+// only this node's packets are rejected, the peer notices by its read timeout. That matters if the peer is
+// the dialer: until then it does not redial, and assumes that its frames arrive.
 func (l *lane) peerNoticeDelay(err error) time.Duration {
 	if l.id > l.owner.self || errors.Is(err, errSilent) || errors.Is(err, errPaused) {
 		return 0

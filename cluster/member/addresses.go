@@ -20,21 +20,21 @@ const saveEvery = 500 * time.Millisecond
 // hintsMax bounds the addresses that are tried for one node.
 const hintsMax = 4
 
-// Addresses knows where nodes live: from a connection that worked or a hello, else
-// from gossip and from what node.json remembers. Gossip lags behind when a node
-// comes back at another address, so its word only adds to what was proven.
+// Addresses tracks the addresses of nodes. They come from a successful connection or a hello, or else from
+// gossip and node.json. Gossip lags when a node returns at another address, so it only adds to a confirmed
+// address and never replaces it.
 type Addresses struct {
 	id    *identity.Identity
 	log   *slog.Logger
-	dirty chan struct{} // cap 1: node.json is behind
-	fresh chan struct{} // cap 1: there is an address that was not tried yet
+	dirty chan struct{} // cap 1: node.json is out of date
+	fresh chan struct{} // cap 1: there is an untried address
 
 	mu        sync.Mutex
-	addrs     map[string][]string // id -> where to try; the first one counts most
-	forgotten map[string]bool     // removed for good: not learned again
+	addrs     map[string][]string // by id, the most likely address first
+	forgotten map[string]bool     // permanently removed; never learned again
 }
 
-// NewAddresses begins with those that the identity remembers.
+// NewAddresses returns a table initialized from node.json.
 func NewAddresses(id *identity.Identity, log *slog.Logger) *Addresses {
 	b := &Addresses{id: id, log: log, dirty: make(chan struct{}, 1),
 		fresh: make(chan struct{}, 1), addrs: map[string][]string{}, forgotten: map[string]bool{}}
@@ -44,7 +44,7 @@ func NewAddresses(id *identity.Identity, log *slog.Logger) *Addresses {
 	return b
 }
 
-// Prove notes where a node lives for certain, and reports whether that is news.
+// Confirm records a node's verified address, and reports whether that changed anything.
 func (a *Addresses) Prove(id, addr string) bool {
 	return a.learn(id, addr, func(old []string) []string {
 		if len(old) > 0 && old[0] == addr {
@@ -54,7 +54,7 @@ func (a *Addresses) Prove(id, addr string) bool {
 	})
 }
 
-// Hint notes where a node is said to live, and reports whether that is news.
+// Hint records an unverified address of a node, and reports whether it is new.
 func (a *Addresses) Hint(id, addr string) bool {
 	return a.learn(id, addr, func(old []string) []string {
 		if slices.Contains(old, addr) {
@@ -98,7 +98,7 @@ func (a *Addresses) Forget(id string) {
 	a.Changed()
 }
 
-// Changed makes run look whether node.json is behind.
+// MarkDirty makes Run check whether node.json is out of date.
 func (a *Addresses) Changed() {
 	select {
 	case a.dirty <- struct{}{}:
@@ -113,22 +113,21 @@ func (a *Addresses) IsForgotten(id string) bool {
 	return a.forgotten[id]
 }
 
-// Find is where a node may be, the likeliest address first.
+// Find returns a node's addresses, the most likely first.
 func (a *Addresses) Find(id string) []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.addrs[id]
 }
 
-// All are the addresses of each node that is known.
+// All returns the addresses of all known nodes.
 func (a *Addresses) All() map[string][]string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return maps.Clone(a.addrs)
 }
 
-// Run saves the addresses of this cluster's members when they change.
-// members says which ids those are.
+// Run saves the addresses of the cluster's members when they change, until ctx is done.
 func (a *Addresses) Run(ctx context.Context, isMember func(id string) bool) {
 	for {
 		select {

@@ -6,10 +6,10 @@ import (
 	"net/netip"
 )
 
-// Advertised finds what others reach this node at: what is configured, with the
-// listener's port if it has none; else the listener's address; else, when that
-// is every address, the one that leads to the first of the join list that is
-// another host, or the first that is not loopback.
+// Advertised returns the address at which other nodes reach this one. In order of preference, it is the
+// configured address, with the listener's port if it has none; the listener's address, unless that is a
+// wildcard; the local address that routes to the first remote host of the join list; or the first
+// non-loopback address.
 func Advertised(ctx context.Context, configured string, listener net.Addr, join []string) (advertised string, ip netip.AddrPort, err error) {
 	own, err := netip.ParseAddrPort(listener.String())
 	if err != nil {
@@ -40,15 +40,16 @@ func portOf(addr string) string {
 	return port
 }
 
-// isImplicitLoopback reports whether a name stands for a loopback address without saying so. Debian and others
-// give one to the name of the host itself, which leads the other hosts elsewhere.
+// isImplicitLoopback reports whether a name other than localhost resolves to a loopback address. Debian and
+// others map the host's own name that way, while other hosts resolve it differently.
 func isImplicitLoopback(name string, addr netip.Addr) bool {
 	host, _, _ := net.SplitHostPort(name)
 	_, literal := netip.ParseAddr(host)
 	return addr.IsLoopback() && literal != nil && host != "localhost"
 }
 
-// outboundAddr is the address of this host for others; route says which one leads to a name.
+// outboundAddr returns this host's address for other nodes. route returns the local address for a
+// destination.
 func outboundAddr(ctx context.Context, join []string, route func(context.Context, string) (netip.Addr, error)) netip.Addr {
 	for _, name := range join {
 		if local, err := route(ctx, name); err == nil && !isImplicitLoopback(name, local) {
@@ -68,10 +69,10 @@ func outboundAddr(ctx context.Context, join []string, route func(context.Context
 	return netip.AddrFrom4([4]byte{127, 0, 0, 1})
 }
 
-// routeTo is the address of this host that leads to a name.
+// routeTo returns the local address that routes to name.
 func routeTo(ctx context.Context, name string) (netip.Addr, error) {
 	var d net.Dialer
-	c, err := d.DialContext(ctx, "udp", name) // sends nothing: it only asks for the route
+	c, err := d.DialContext(ctx, "udp", name) // sends nothing; only looks up the route
 	if err != nil {
 		return netip.Addr{}, err
 	}
@@ -80,7 +81,7 @@ func routeTo(ctx context.Context, name string) (netip.Addr, error) {
 	return local.Addr().Unmap(), err
 }
 
-// resolve turns host:port into every ip:port behind it.
+// resolve returns every ip:port that host:port resolves to.
 func resolve(ctx context.Context, name string) ([]string, error) {
 	host, port, err := net.SplitHostPort(name)
 	if err != nil {

@@ -20,18 +20,18 @@ import (
 
 // A bootstrap is a two-phase commit.
 //
-// The lowest id of N stable new nodes coordinates. It draws a cluster id for the attempt, makes
-// (id, founders) durable as its own promise, and asks the others for theirs. A node promises one
-// attempt at a time. When all have promised, the coordinator makes its membership durable: that is
-// the commit point, and only the coordinator can reach it. It notifies the others, and they poll
-// until they know. A coordinator that gives up drops its promise first. An attempt is never resumed
-// after that, since the next one draws another id. So a participant that polls gets "formed", "still
-// trying" or, from then on, "no". A crash at any point leaves one of these three states.
+// The lowest id of N stable new nodes coordinates. It generates a cluster id for the attempt, durably saves
+// (id, initial members) as its own promise, and asks the others for theirs. A node promises one attempt at a
+// time. When all have promised, the coordinator makes its membership durable: that is the commit point, and
+// only the coordinator can reach it. It notifies the others, which also poll for the outcome. A coordinator
+// that aborts drops its promise first. An aborted attempt is never resumed, since the next one has a new id.
+// So a participant that polls gets statusFormed, statusTrying or, permanently, statusNo. A crash at any point
+// leaves one of these three states.
 
 const (
 	// prepareTimeout is how long a coordinator waits for promises before it abandons an attempt.
 	prepareTimeout = 5 * time.Second
-	// FoundersMax bounds the nodes that bootstrap a cluster together.
+	// InitialMembersMax limits the nodes that bootstrap a cluster together.
 	FoundersMax = 256
 )
 
@@ -50,7 +50,7 @@ func (f *Founder) beginAttempt(list []string) {
 	}
 }
 
-// newClusterID draws an id for one attempt of these founders.
+// newClusterID generates the id for one attempt of these initial members.
 func newClusterID(list []string) string {
 	h := sha256.Sum256([]byte(identity.NewID() + "\n" + strings.Join(list, "\n")))
 	return hex.EncodeToString(h[:identity.IDBytes/2])
@@ -66,7 +66,7 @@ func (f *Founder) coordinate(ctx context.Context, p *identity.Attempt) {
 			break
 		}
 		if ctx.Err() != nil {
-			return // the promise stands; the next start goes on
+			return // the promise remains, and the next start continues
 		}
 		if refused != nil || time.Now().After(deadline) {
 			f.log.Info("cluster bootstrap failed; retrying", "initial_nodes", p.Founders, "err", errors.Join(refused, missing))
@@ -88,7 +88,7 @@ func (f *Founder) coordinate(ctx context.Context, p *identity.Attempt) {
 	}
 }
 
-// prepareAll asks every other founder for its promise. refused is final for the attempt.
+// prepareAll asks every other initial member for its promise. refused is final for the attempt.
 func (f *Founder) prepareAll(ctx context.Context, p *identity.Attempt, req []byte) (refused, missing error) {
 	for _, id := range p.Founders[1:] {
 		cctx, cancel := context.WithTimeout(ctx, formCallTimeout)

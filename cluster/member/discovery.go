@@ -16,18 +16,17 @@ import (
 )
 
 const (
-	discoverFast = 200 * time.Millisecond // while alone, at first
-	discoverSlow = time.Second            // while alone, after discoverFastFor
-	discoverIdle = 5 * time.Second        // while some are known and others are not
-	// discoverFastFor is how long a start counts as "started together".
+	discoverFast = 200 * time.Millisecond // interval while addresses are unreached, at first
+	discoverSlow = time.Second            // the same after discoverFastFor
+	discoverIdle = 5 * time.Second        // interval when no address is left to reach
+	// discoverFastFor is the period in which nodes count as started together.
 	discoverFastFor     = 10 * time.Second
 	lookupTimeout       = 2 * time.Second
-	discoverConcurrency = 16 // addresses that are tried at the same time
+	discoverConcurrency = 16 // addresses tried concurrently
 )
 
-// Discovery looks for other nodes for as long as the node runs: under the names of
-// the join list, which are resolved anew each time, and where node.json saw
-// members last.
+// Discovery searches for other nodes for the node's lifetime. It tries the join list, which it resolves again
+// each time, and the members' last addresses in node.json.
 type Discovery struct {
 	names     []string
 	recognize func(ctx context.Context, addr string) string
@@ -38,21 +37,21 @@ type Discovery struct {
 	Tried     chan struct{} // closed when every name has been tried
 
 	mu       sync.Mutex
-	failures map[string]joinFailure // per name that was not reached
+	failures map[string]joinFailure // by unreached name
 	ownAddrs map[string]bool        // addresses that turned out to be this node's own
 
-	recognized map[string]bool // names that recognize was asked about
+	recognized map[string]bool // names already passed to recognize
 }
 
-// joinFailure is why a name was not reached.
+// joinFailure is the reason why a name was not reached.
 type joinFailure struct {
 	err    error
 	at     time.Time
-	logged bool // a warning tells of it
+	logged bool
 }
 
-// NewDiscovery is told the join list, what recognizes a service that is no node, and when this
-// node has formed a cluster.
+// NewDiscovery returns a Discovery for the join list names. recognize identifies a service that is not a
+// node. formed is closed when this node belongs to a cluster.
 func NewDiscovery(names []string, recognize func(ctx context.Context, addr string) string, a *Addresses, g *Gossip, formed <-chan struct{}, log *slog.Logger) *Discovery {
 	return &Discovery{
 		names: names, recognize: recognize, addresses: a, gossip: g, log: log, formed: formed,
@@ -61,7 +60,7 @@ func NewDiscovery(names []string, recognize func(ctx context.Context, addr strin
 	}
 }
 
-// Run looks until ctx ends.
+// Run searches until ctx is done.
 func (d *Discovery) Run(ctx context.Context) {
 	start := time.Now()
 	for first := true; ; first = false {
@@ -89,8 +88,7 @@ func (d *Discovery) Run(ctx context.Context) {
 	}
 }
 
-// runRound tries every address at which no living member is known, and reports
-// whether nothing is left to look for.
+// runRound tries every address without a known live member, and reports whether none is left to reach.
 func (d *Discovery) runRound(ctx context.Context) bool {
 	members, _ := d.gossip.Members()
 	own := d.gossip.id.Get().ClusterID
@@ -149,7 +147,7 @@ func (d *Discovery) tryName(ctx context.Context, name string, known map[string]b
 	return err
 }
 
-// tryAddr finds out who lives at addr, which name stands for, and has gossip meet it.
+// tryAddr identifies the peer at addr, to which name resolves, and joins its gossip.
 func (d *Discovery) tryAddr(ctx context.Context, name, addr string) error {
 	limited, cancel := context.WithTimeout(ctx, tryAddrTimeout)
 	defer cancel()
@@ -160,7 +158,8 @@ func (d *Discovery) tryAddr(ctx context.Context, name, addr string) error {
 	case err == nil:
 		conn.Close()
 		if w.ClusterID == "" && !slices.Contains(d.names, name) {
-			// Gossip vouches for the nodes in it, so the former address of a member must not lead there.
+			// Nodes in gossip are trusted, so a member's former address must not bring an unknown node into
+			// it.
 			return fmt.Errorf("the node at %s is not in a cluster yet", addr)
 		}
 		_, err = d.gossip.list.Join([]string{addr})
@@ -190,9 +189,9 @@ func (d *Discovery) isOwnAddr(addr string) bool {
 	return d.ownAddrs[addr]
 }
 
-// isLocalAddr reports whether addr has the number of this node's port and an address of
-// this host. If nobody listens there, it is probably another way to spell this node;
-// or others will, as on 127.0.0.2, so a node that needs them does not rely on it.
+// isLocalAddr reports whether addr has this node's port number and an address of this host. If nothing
+// listens there, it is probably an alias of this node. But another node may listen there later, as on
+// 127.0.0.2, so a node that needs peers does not rely on it.
 func (d *Discovery) isLocalAddr(addr string) bool {
 	a, err := netip.ParseAddrPort(addr)
 	if err != nil || portOf(addr) != portOf(d.gossip.transport.port.Addr().String()) {
@@ -218,7 +217,7 @@ func (d *Discovery) recordResult(name string, err error) {
 	d.failures[name] = joinFailure{err: err, at: time.Now()}
 }
 
-// Missing lists the names that are not reached, each with the reason, in order.
+// Missing returns the unreached names, each with the reason, sorted.
 func (d *Discovery) Missing() (missing []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

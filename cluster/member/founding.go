@@ -15,29 +15,29 @@ import (
 )
 
 const (
-	// stableFor is how long the same nodes must be in view before they found a cluster.
+	// stableFor is how long the same nodes must be visible before they bootstrap a cluster.
 	stableFor = 500 * time.Millisecond
 	// formTick is how often a node without a cluster checks its peers.
 	formTick = 100 * time.Millisecond
-	// logEvery is how often it logs the reason of its wait.
+	// logEvery is how often it logs why it is waiting.
 	logEvery        = 10 * time.Second
 	formCallTimeout = 2 * time.Second
 )
 
-// Formation says how this node came to belong to its cluster.
+// Formation describes how this node became a member of its cluster.
 type Formation struct {
 	ClusterID string
-	// Founders are the sorted ids of the nodes that founded the cluster; empty
-	// on a node that joined later.
+	// InitialMembers are the sorted ids of the nodes that bootstrapped the cluster. It is empty on a node
+	// that joined later.
 	Founders []string
-	// Bootstrap asks the node to bootstrap the groups with Founders as members,
-	// and to call Founded when they exist. It stays true over restarts until then.
+	// Bootstrap asks the node to create the groups with InitialMembers, and to call Cluster.MarkBootstrapped
+	// when they exist. It stays true across restarts until then.
 	Bootstrap bool
-	// Join says that this start was let in as a new member.
+	// Join is true if the node was admitted as a new member during this start.
 	Join bool
 }
 
-// Founder brings a new node into a cluster, by bootstrapping one with other new nodes or by joining one.
+// Bootstrapper brings a new node into a cluster, by bootstrapping one with other new nodes or by joining one.
 type Founder struct {
 	id     *identity.Identity
 	log    *slog.Logger
@@ -45,26 +45,26 @@ type Founder struct {
 	join   []string
 	call   func(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error)
 
-	waiting atomic.Value // the string of Waiting
+	waiting atomic.Value // the result of Waiting
 
-	// What follows is set before Run.
+	// The following fields must be set before Run.
 	Gossip    *Gossip
 	Discovery *Discovery
 	OnJoin    JoinHandler
 	Level     int // Joiner.Level of this node
 
 	Done      chan struct{} // closed when formed
-	Formation Formation     // valid then
-	Misled    chan error    // cap 1: why this node must not go on with its join list
+	Formation Formation     // valid once Done is closed
+	Misled    chan error    // cap 1: why this node cannot continue with its join list
 }
 
-// NewFounder makes the founder of a node that founds a cluster with as many as expect, itself
-// included, or joins one. Its Gossip and its Discovery are still to be set.
+// NewBootstrapper returns a Bootstrapper for a cluster of expect initial members, including this node. The
+// caller must set Gossip and Discovery.
 func NewFounder(id *identity.Identity, expect int, join []string, call func(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error), log *slog.Logger) *Founder {
 	return &Founder{id: id, log: log, expect: expect, join: join, call: call, Done: make(chan struct{}), Misled: make(chan error, 1)}
 }
 
-// Register has the questions of other nodes answered.
+// Register installs the handlers for bootstrap and join requests.
 func (f *Founder) Register(h *rpc.Handlers) {
 	h.On(rpc.KindPrepare, f.onPrepare)
 	h.On(rpc.KindCommit, f.onCommit)
@@ -73,10 +73,10 @@ func (f *Founder) Register(h *rpc.Handlers) {
 	h.On(rpc.KindAdmit, f.onAdmit)
 }
 
-// Run goes on until the node belongs to a cluster, or must not go on.
+// Run runs until the node belongs to a cluster or has failed permanently.
 func (f *Founder) Run(ctx context.Context) {
 	joined := false
-	var list []string // the candidates, and since when they are the same
+	var list []string // the candidates, unchanged since the time in since
 	var since, loggedAt time.Time
 	loggedAt = time.Now()
 	if f.id.Get().Alone() {
@@ -162,8 +162,7 @@ func (f *Founder) anyFormed(members []Member) bool {
 	return slices.ContainsFunc(members, func(m Member) bool { return m.Alive && m.ClusterID != "" })
 }
 
-// candidates are the expect lowest ids among the fresh nodes in view, one of each name. Those
-// beyond will join.
+// candidates returns the expect lowest ids among the visible fresh nodes, one per name. The rest join later.
 func (f *Founder) candidates(members []Member) (ids []string) {
 	for i, m := range members { // in order of id
 		taken := slices.ContainsFunc(members[:i], func(o Member) bool { return o.Alive && sameName(o, m) })
@@ -203,7 +202,7 @@ func (f *Founder) Waiting() string {
 	return waiting
 }
 
-// progress is the text of Waiting for a view of the other nodes.
+// progress returns the text of Waiting for a membership view.
 func (f *Founder) progress(members []Member) string {
 	switch {
 	case f.anyFormed(members):

@@ -1,6 +1,3 @@
-// Package member is who belongs to the cluster: gossip, the addresses of the others, how nodes
-// find each other, and how they found a cluster or join one. It does not know Raft: it asks
-// whoever decides about members.
 package member
 
 import (
@@ -27,31 +24,30 @@ import (
 
 const (
 	metaVersion  = 1
-	metaPrepared = 1 << 0 // flag: helps to found a cluster, the outcome is open
-	// NameBytesMax is the longest name of a node.
+	metaPrepared = 1 << 0 // flag: part of a bootstrap whose outcome is unknown
+	// NameBytesMax is the maximum length of a node's name.
 	NameBytesMax = 128
-	// leaveTimeout is how long a stopping node waits for its farewell to go out.
+	// leaveTimeout is how long a stopping node waits for its leave message to be sent.
 	leaveTimeout = 500 * time.Millisecond
 	udpBytesMax  = 65536
 )
 
-// Member is what gossip says about a node: a hint, never a decision.
+// Member is gossip's view of a node. It is a hint, and never authoritative.
 type Member struct {
 	ID          string
-	Name        string // as configured, for people
-	Addr        string // where it says it is reached: host:port
+	Name        string // as configured, for display
+	Addr        string // advertised host:port
 	Alive       bool
 	ClusterID   string // empty: it belongs to none yet
 	Incarnation uint32
-	Prepared    bool // it promised to help to found a cluster
+	Prepared    bool // it has prepared a bootstrap attempt
 	Expect      int  // its BootstrapExpect
 
-	Seen string // ip:port that gossip reaches it at
+	Seen string // the ip:port that gossip uses for it
 }
 
-// appendMeta encodes what a node tells about itself: version u8, flags u8,
-// expect u8, incarnation u32, cluster id[16], then name and address, each with
-// a u8 length. At most 407 bytes; memberlist allows 512.
+// appendMeta encodes a node's gossip metadata: version u8, flags u8, expect u8, incarnation u32, cluster
+// id[16], then name and address, each with a u8 length. At most 407 bytes; memberlist allows 512.
 func appendMeta(dst []byte, m Member) []byte {
 	flags := byte(0)
 	if m.Prepared {
@@ -66,8 +62,7 @@ func appendMeta(dst []byte, m Member) []byte {
 	return append(append(dst, byte(len(addr))), addr...)
 }
 
-// readMeta decodes a node's meta. Bytes after the known fields are a later
-// version's.
+// readMeta decodes a node's metadata. It ignores trailing bytes, which later versions may add.
 func readMeta(n *memberlist.Node) (Member, error) {
 	m := Member{ID: n.Name, Seen: net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))}
 	b := n.Meta
@@ -94,8 +89,7 @@ func readMeta(n *memberlist.Node) (Member, error) {
 	return m, nil
 }
 
-// Gossip is memberlist behind the cluster port: it finds nodes and says who
-// seems to be alive.
+// Gossip runs memberlist on the cluster port. It discovers nodes and reports which appear to be alive.
 type Gossip struct {
 	id        *identity.Identity
 	log       *slog.Logger
@@ -112,8 +106,8 @@ type Gossip struct {
 	changed chan struct{}     // closed at the next change
 }
 
-// StartGossip starts memberlist on a port, for node self, which others reach at advertise.
-// The transport encrypts, not memberlist.
+// StartGossip starts memberlist on p for node self, which other nodes reach at advertise. Encryption is done
+// by the transport, not by memberlist.
 func StartGossip(id *identity.Identity, self Member, p *port.Port, advertise netip.AddrPort, log *slog.Logger) (*Gossip, error) {
 	transport := newGossipTransport(p, advertise)
 	p.Accept[port.RoleGossip] = transport.acceptStream
@@ -128,7 +122,7 @@ func StartGossip(id *identity.Identity, self Member, p *port.Port, advertise net
 	c.BindPort, c.AdvertisePort = int(transport.advertise.Port()), int(transport.advertise.Port())
 	c.UDPBufferSize -= sealedOverhead
 	c.EnableCompression = false
-	// A node that comes back somewhere else is let in again.
+	// Readmit a node that returns at another address.
 	c.DeadNodeReclaimTime = 10 * time.Second
 	c.TCPTimeout = 3 * time.Second
 	c.PushPullInterval = 15 * time.Second
@@ -147,7 +141,7 @@ func StartGossip(id *identity.Identity, self Member, p *port.Port, advertise net
 	return g, nil
 }
 
-// announce spreads this node's meta after its identity changed.
+// announce gossips this node's metadata after its identity has changed.
 func (g *Gossip) announce() {
 	g.announcing <- struct{}{}
 	defer func() { <-g.announcing }()
@@ -156,7 +150,7 @@ func (g *Gossip) announce() {
 	}
 }
 
-// Stop says farewell and ends memberlist.
+// Stop announces that this node is leaving, and shuts memberlist down.
 func (g *Gossip) Stop() {
 	if err := g.list.Leave(leaveTimeout); err != nil {
 		g.log.Debug("leave gossip", "err", err)
@@ -166,7 +160,7 @@ func (g *Gossip) Stop() {
 	}
 }
 
-// localMember is this node as a member.
+// localMember returns this node's Member.
 func (g *Gossip) localMember() Member {
 	f := g.id.Get()
 	m := g.self
@@ -174,8 +168,8 @@ func (g *Gossip) localMember() Member {
 	return m
 }
 
-// Members is everyone, this node included, in order of id, and a mailbox that is
-// closed when the view changes.
+// Members returns all nodes, including this one, sorted by id, and a channel that is closed when the view
+// changes.
 func (g *Gossip) Members() ([]Member, <-chan struct{}) {
 	g.mu.Lock()
 	all := slices.Collect(maps.Values(g.members))
@@ -186,7 +180,7 @@ func (g *Gossip) Members() ([]Member, <-chan struct{}) {
 	return all, changed
 }
 
-// Member is what gossip says about another node.
+// Member returns gossip's view of another node.
 func (g *Gossip) Member(id string) (Member, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -207,7 +201,7 @@ func (g *Gossip) set(n *memberlist.Node, alive bool) {
 	g.mu.Unlock()
 }
 
-// The callbacks of memberlist hold its lock: they only note and return.
+// memberlist holds its lock during these callbacks, so they must not block.
 
 // NotifyJoin implements memberlist.EventDelegate.
 func (g *Gossip) NotifyJoin(n *memberlist.Node) { g.set(n, true) }
@@ -215,11 +209,11 @@ func (g *Gossip) NotifyJoin(n *memberlist.Node) { g.set(n, true) }
 // NotifyUpdate implements memberlist.EventDelegate.
 func (g *Gossip) NotifyUpdate(n *memberlist.Node) { g.set(n, true) }
 
-// NotifyLeave implements memberlist.EventDelegate: dead, or left.
+// NotifyLeave implements memberlist.EventDelegate. The node has died or left.
 func (g *Gossip) NotifyLeave(n *memberlist.Node) { g.set(n, false) }
 
-// NotifyAlive implements memberlist.AliveDelegate: it keeps other clusters, and
-// those that the survivors of this one cut off, out of this node's view.
+// NotifyAlive implements memberlist.AliveDelegate. It rejects nodes of other clusters, and nodes that a
+// recovery of this cluster has excluded.
 func (g *Gossip) NotifyAlive(n *memberlist.Node) error {
 	m, err := readMeta(n)
 	if err != nil {
@@ -241,20 +235,20 @@ func (g *Gossip) NotifyAlive(n *memberlist.Node) error {
 // NodeMeta implements memberlist.Delegate.
 func (g *Gossip) NodeMeta(int) []byte { return appendMeta(nil, g.localMember()) }
 
-// NotifyMsg implements memberlist.Delegate; nothing is sent that way.
+// NotifyMsg implements memberlist.Delegate. User messages are not used.
 func (g *Gossip) NotifyMsg([]byte) {}
 
-// GetBroadcasts implements memberlist.Delegate; there are none of ours.
+// GetBroadcasts implements memberlist.Delegate. Broadcasts are not used.
 func (g *Gossip) GetBroadcasts(int, int) [][]byte { return nil }
 
-// LocalState implements memberlist.Delegate; meta says it all.
+// LocalState implements memberlist.Delegate. All state is in the node metadata.
 func (g *Gossip) LocalState(bool) []byte { return nil }
 
 // MergeRemoteState implements memberlist.Delegate.
 func (g *Gossip) MergeRemoteState([]byte, bool) {}
 
-// gossipLog gives memberlist's lines to slog. What it warns of is mostly
-// another node being away, which others here notice and say better.
+// gossipLog forwards memberlist's log to slog at a low level. Most of its warnings are about absent nodes,
+// which other components report better.
 type gossipLog struct{ log *slog.Logger }
 
 // Write implements io.Writer for one line.

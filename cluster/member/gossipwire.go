@@ -17,8 +17,7 @@ import (
 	"warren/cluster/port"
 )
 
-// gossipTransport is memberlist's way out: packets by UDP on the cluster port's
-// number, streams through the port.
+// gossipTransport is memberlist's transport: UDP packets and TCP streams on the cluster port.
 type gossipTransport struct {
 	port      *port.Port
 	packets   net.PacketConn
@@ -48,7 +47,7 @@ func (w *gossipTransport) receive() {
 			return
 		}
 		if err != nil {
-			await.For(await.Closed(w.closed), 10*time.Millisecond) // the socket goes on
+			await.For(await.Closed(w.closed), 10*time.Millisecond) // the socket remains usable
 			continue
 		}
 		payload, ok := w.openPacket(buf[:n], from)
@@ -64,8 +63,8 @@ func (w *gossipTransport) receive() {
 	}
 }
 
-// openPacket returns a copy of a packet's payload. It reports false for a packet that is neither encrypted
-// with a secret of this node nor from a host that may do without one.
+// openPacket returns a copy of a packet's payload. It returns false for a packet that is neither encrypted
+// with one of this node's secrets nor from a host that needs none.
 func (w *gossipTransport) openPacket(packet []byte, from net.Addr) ([]byte, bool) {
 	for _, key := range w.port.GossipKeys() {
 		if payload, err := unseal(key, packet, nil); err == nil {
@@ -78,7 +77,7 @@ func (w *gossipTransport) openPacket(packet []byte, from net.Addr) ([]byte, bool
 	return bytes.Clone(packet), true
 }
 
-// acceptStream hands a connection to memberlist and waits until it is done.
+// acceptStream passes a connection to memberlist and waits until it is closed.
 func (w *gossipTransport) acceptStream(ctx context.Context, c net.Conn, _ port.Hello) {
 	s := port.Hold(sealStream(c, w.port.GossipKeyOf(c)))
 	select {

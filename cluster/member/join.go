@@ -35,7 +35,7 @@ type Redirect struct{ ID string }
 // Error implements error.
 func (r *Redirect) Error() string { return "ask node " + r.ID }
 
-// Refusal is why a node cannot join until an operator changes something.
+// Refusal is the reason why a node cannot join until an operator intervenes.
 type Refusal struct{ Why string }
 
 // Error implements error.

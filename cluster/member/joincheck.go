@@ -13,20 +13,20 @@ import (
 const (
 	tryAddrTimeout   = 3 * time.Second
 	recognizeTimeout = time.Second
-	// firstRoundTimeout is how long a node that is a cluster by itself waits for what its join
-	// list leads to, before it lets clients in.
+	// firstRoundTimeout is how long a standalone node waits for the results of its join list before it admits
+	// clients.
 	firstRoundTimeout = 2 * time.Second
-	// foreignPeerRetry is how long an address of a stranger is left alone.
+	// foreignPeerRetry is how long the address of a foreignPeer is not tried again.
 	foreignPeerRetry = 5 * time.Minute
 )
 
-// foreignPeer is who answers at an address and cannot become a member of this node's
-// cluster: a node of another one, a copy of this node, or no node at all.
+// foreignPeer is the error for a peer that cannot become a member of this node's cluster: a node of another
+// cluster, a copy of this node, or another service.
 type foreignPeer struct {
-	name        string // as the join list has it
+	name        string // as written in the join list
 	clusterID   string // of the other cluster
 	copied      bool   // it has this node's identity
-	description string // Config.Recognize's words
+	description string // from Config.Recognize
 }
 
 // Error implements error.
@@ -40,8 +40,7 @@ func (s *foreignPeer) Error() string {
 	return s.description
 }
 
-// joinError tells an operator what is wrong with joining s from a data folder, and what
-// to do.
+// joinError returns the error for the operator, with a remedy for the data directory dir.
 func (s *foreignPeer) joinError(dir string) error {
 	switch {
 	case s.copied:
@@ -53,15 +52,15 @@ func (s *foreignPeer) joinError(dir string) error {
 	return fmt.Errorf("cannot join: %w", s)
 }
 
-// asForeignPeer is the stranger that an error tells of, or nil.
+// asForeignPeer returns the foreignPeer in err's tree, or nil.
 func asForeignPeer(err error) *foreignPeer {
 	var s *foreignPeer
 	errors.As(err, &s)
 	return s
 }
 
-// identifyService has Config.Recognize look at a name of the join list where nobody speaks as a
-// node does. It is asked once: a node that hangs is no stranger, and would log that.
+// identifyService calls Config.Recognize for a join address that does not speak the cluster protocol. It does
+// so only once per name: the peer may be a hung node, which would log each probe.
 func (d *Discovery) identifyService(ctx context.Context, name string, err error) error {
 	d.mu.Lock()
 	asked := d.recognized[name] || !slices.Contains(d.names, name)
@@ -78,7 +77,7 @@ func (d *Discovery) identifyService(ctx context.Context, name string, err error)
 	return err
 }
 
-// isBackingOff reports whether a stranger was found under a name not long ago.
+// isBackingOff reports whether a foreignPeer was recently found at name.
 func (d *Discovery) isBackingOff(name string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -86,8 +85,7 @@ func (d *Discovery) isBackingOff(name string) bool {
 	return asForeignPeer(f.err) != nil && time.Since(f.at) < foreignPeerRetry
 }
 
-// awaitFirstRound waits until every name has been tried, but not for ever: the others of a join
-// list may be down.
+// awaitFirstRound waits until every name has been tried, with a timeout, because the other nodes may be down.
 func (d *Discovery) awaitFirstRound(ctx context.Context) {
 	t := time.NewTimer(firstRoundTimeout)
 	defer t.Stop()
@@ -98,10 +96,10 @@ func (d *Discovery) awaitFirstRound(ctx context.Context) {
 	}
 }
 
-// checkJoinTargets is why the node must not go on with its join list. Who starts a node that is
-// a cluster by itself with the address of another one believes in copies that there
-// are not. A fresh node waits in vain if all that it can find are strangers. A member
-// of a larger cluster is needed there, whoever has taken over an address.
+// checkJoinTargets returns an error if the node must not continue with its join list. A standalone node that
+// is pointed at another cluster fails, because its operator expects replication that would not happen. A
+// fresh node fails if it can find only foreign peers. A member of a larger cluster never fails: it is needed
+// there, even if an address was reassigned.
 func (d *Discovery) checkJoinTargets(self *identity.File) error {
 	if self.Prepared != nil || self.ClusterID != "" && !self.Alone() {
 		return nil
@@ -135,7 +133,7 @@ func (d *Discovery) firstRoundDone() bool {
 	}
 }
 
-// warnForeignPeers logs the strangers of the join list, unless the node ends because of them.
+// warnForeignPeers logs the foreign peers in the join list, unless the node is about to exit because of them.
 func (d *Discovery) warnForeignPeers() {
 	select {
 	case <-d.formed:

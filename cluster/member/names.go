@@ -9,7 +9,7 @@ import (
 	"warren/cluster/rpc"
 )
 
-// NameInUse is the refusal of a new node that has the name of m, which is running.
+// NameInUse returns the refusal for a new node that has the same name as the running node m.
 func (m Member) NameInUse() *Refusal {
 	return &Refusal{Why: fmt.Sprintf("the name %q is already used by the running node %s at %s. "+
 		"Start this node with a unique name (--name or WARREN_NAME). To replace the other node, stop it first", m.Name, m.ID, m.Addr)}

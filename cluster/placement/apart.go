@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Apart names the group that has most queues and the one that has least, and says whether they are
-// so far apart that it is worth taking queues from the one to the other: what a client declares is
-// on the node that it is connected to, and should stay there while the others have something to do, too.
+// Imbalance returns the groups with the most and the fewest queues, and whether the difference justifies
+// moving queues. The threshold is high: a queue starts on the node that its client is connected to, and
+// should stay there as long as the other nodes have work too.
 func Apart(count map[uint64]int) (most, least uint64, exceeded bool) {
 	for _, g := range slices.Sorted(maps.Keys(count)) {
 		if most == 0 || count[g] > count[most] {

@@ -1,6 +1,5 @@
-// Package placement plans who replicates and who leads which group. It is
-// pure: the same members and groups give the same plan everywhere. It knows
-// no Raft, no network and no time, and carries nothing out.
+// Package placement plans which nodes replicate and lead each group. It is pure: the same nodes and groups
+// give the same plan everywhere. It does not depend on Raft, the network or time, and executes nothing.
 package placement
 
 import (
@@ -12,42 +11,42 @@ import (
 type Node struct {
 	ID    string
 	Alive bool
-	// Resting nodes are alive, and are to lead nothing and to get no new replicas.
+	// Cordoned nodes are alive, but get no leaderships and no new replicas.
 	Resting bool
-	// Leaves says that the node's replicas are to go to others. One that is not alive keeps those
-	// that nobody else can take: it may come back. For the same reason others wait for it.
+	// Leaving is true if the node's replicas must move to other nodes. A node that is down may come back, so
+	// it keeps the replicas that no other node can take, and other leaving nodes wait for it.
 	Leaves bool
 }
 
-// Group is a Raft group as it is now. Leader is "" if none is known.
+// Group is the current state of a Raft group. Leader is "" if unknown.
 type Group struct {
 	ID       uint64
 	Replicas []string
 	Leader   string
-	// Streams is the group's kind. The replicas and leaders of each kind are spread among themselves.
+	// Streams is the group's kind. Replicas and leaders are balanced separately for each kind.
 	Streams bool
 }
 
-// Kind says what a Move changes.
+// Kind is the type of a Move.
 type Kind uint8
 
 // The kinds of moves.
 const (
 	Replicate Kind = iota // set the group's replicas to Move.Replicas
-	Transfer              // hand the group's leadership to Move.To
+	Transfer              // transfer the group's leadership to Move.To
 )
 
-// Move is one step towards the wanted placement.
+// Move is one step towards the desired placement.
 type Move struct {
 	Kind     Kind
 	Group    uint64
 	Replicas []string
 	To       string
-	From     string // the node that loses its replica, if one does
+	From     string // the node that loses its replica, if any
 }
 
-// Spread lays groups 1..count out over the founders of a cluster, rf replicas
-// each (or as many as there are founders), by turns. Both are sorted by id.
+// Spread assigns groups 1..count to the initial members of a cluster in round-robin order of id. Each group
+// gets rf replicas, or one per member if there are fewer, sorted by id.
 func Spread(members []string, count, rf int) [][]string {
 	ids := slices.Sorted(slices.Values(members))
 	rf = min(rf, len(ids))
@@ -61,8 +60,8 @@ func Spread(members []string, count, rf int) [][]string {
 	return out
 }
 
-// First are the rf nodes, or as many as there are, that a new group is to begin on: those that hold least
-// of its kind. If too few can take a replica now, those that rest and then those that are down fill the group.
+// InitialReplicas returns up to rf nodes for a new group: those with the fewest replicas of its kind. If too
+// few are eligible, cordoned nodes and then nodes that are down fill the group.
 func First(nodes []Node, groups []Group, streams bool, rf int) []string {
 	p := newPlan(nodes, groups)
 	g := Group{Streams: streams}
@@ -82,13 +81,12 @@ func First(nodes []Node, groups []Group, streams bool, rf int) []string {
 	return g.Replicas
 }
 
-// Plan returns the next steps, the most urgent first. A group grows to rf
-// replicas when there are nodes for it, by one node at a time, and only onto
-// nodes that are alive. When none has to grow, one replica is moved: off a node
-// that leaves, or, if all nodes are there, from the one that holds most to the one
-// that holds least. Leaders are spread evenly over the live replicas: at
-// most one transfer is planned for each kind, from the node that leads most to the one of
-// that group's replicas that leads least, if that makes the spread more even.
+// Plan returns the next moves, the most urgent first.
+//
+// A group grows to rf replicas one live node at a time. If no group can grow, one replica is moved: off a
+// leaving node, or, if all nodes are available, from the most to the least loaded node. At most one
+// leadership transfer is planned per kind, from the node that leads most to the group's replica that leads
+// least, if that improves the balance.
 func Plan(nodes []Node, groups []Group, rf int) []Move {
 	p := newPlan(nodes, groups)
 	var moves []Move
@@ -112,8 +110,8 @@ func Plan(nodes []Node, groups []Group, rf int) []Move {
 	return moves
 }
 
-// Lost are the nodes that are down and can be made up for. Of those that have replicas it has to be the only one: a
-// group may have lost two, and whatever took several at once may give them back.
+// Replaceable returns the nodes that are down and may be replaced. A node with replicas qualifies only if it
+// is the only such node: a group may have lost two, and a failure of several at once may be temporary.
 func Lost(nodes []Node, groups []Group) (ids []string) {
 	holds := newPlan(nodes, groups).replicaCount
 	var holders []string
@@ -132,8 +130,9 @@ func Lost(nodes []Node, groups []Group) (ids []string) {
 	return ids
 }
 
-// Awaited are the nodes that one which leaves has to wait for. Those that are down and have a group with it: the
-// group cannot do without both. And those that are down or rest, if nobody else can take one of its replicas.
+// Blockers returns the nodes that a leaving node must wait for: those that are down and share a group with
+// it, since the group cannot lose both, and those that are down or cordoned, if no other node can take one of
+// its replicas.
 func Awaited(nodes []Node, groups []Group, leaving string) (ids []string) {
 	p := newPlan(nodes, groups)
 	for _, g := range p.groups {
@@ -154,16 +153,16 @@ func Awaited(nodes []Node, groups []Group, leaving string) (ids []string) {
 }
 
 type plan struct {
-	ids          []string // of live nodes that neither rest nor leave, sorted
-	staying      []string // allEligible but the live ones that leave, sorted
-	allEligible  bool     // these are all nodes
-	leaving      []Node   // those that are down first
+	ids          []string // live nodes that are neither cordoned nor leaving, sorted
+	staying      []string // all nodes except live leaving ones, sorted
+	allEligible  bool     // ids contains every node
+	leaving      []Node   // nodes that are down come first
 	groups       []Group  // by id
 	replicaCount map[loadKey]int
 	leaderCount  map[loadKey]int
 }
 
-// loadKey names a node's part of the groups of one kind.
+// loadKey identifies a node's load for one kind of group.
 type loadKey struct {
 	node    string
 	streams bool
@@ -205,8 +204,8 @@ func newPlan(nodes []Node, groups []Group) *plan {
 	return p
 }
 
-// downFirst has lost nodes relieved before those that still run. A group that has lost a replica cannot do
-// without another one, so the others would wait for ever.
+// downFirst orders nodes that are down before live ones. A group that has lost a replica cannot give up
+// another, so the live nodes would otherwise wait forever.
 func downFirst(a, b Node) int {
 	if a.Alive != b.Alive {
 		if b.Alive {
@@ -227,7 +226,8 @@ func (p *plan) grow(g Group, rf int) (Move, bool) {
 	return replaceReplica(g, "", to), true
 }
 
-// evacuate takes a replica off a node that leaves. The group gets another one instead, unless all who stay have it.
+// evacuate moves a replica off a leaving node. The group gets a replacement, unless all staying nodes have
+// one.
 func (p *plan) evacuate() (Move, bool) {
 	for _, n := range p.leaving {
 		for _, g := range p.groups {
@@ -240,9 +240,8 @@ func (p *plan) evacuate() (Move, bool) {
 	return Move{}, false
 }
 
-// balanceReplicas moves a replica between the two nodes that differ most in how many they hold, if all are
-// there: who is away for a moment is no reason to move anything. A group that the one does
-// not lead comes first.
+// balanceReplicas moves a replica between the two nodes whose replica counts differ most, preferring a group
+// that the source does not lead. It requires all nodes, so that a brief absence moves nothing.
 func (p *plan) balanceReplicas() (Move, bool) {
 	var best Move
 	gap, leads := 1, false
@@ -258,7 +257,7 @@ func (p *plan) balanceReplicas() (Move, bool) {
 	return best, p.allEligible && best.From != ""
 }
 
-// leastLoaded is the node that holds least of those that could take a replica of a group; "" if there is none.
+// leastLoaded returns the eligible node with the fewest replicas that has none of g, or "".
 func (p *plan) leastLoaded(g Group) (best string) {
 	for _, id := range p.ids {
 		if !slices.Contains(g.Replicas, id) && (best == "" || p.replicaCount[g.key(id)] < p.replicaCount[g.key(best)]) {
@@ -268,12 +267,12 @@ func (p *plan) leastLoaded(g Group) (best string) {
 	return best
 }
 
-// nonReplicas are the nodes without a replica of a group that stay, also those that cannot take one now.
+// nonReplicas returns the staying nodes without a replica of g, including those that cannot take one now.
 func (p *plan) nonReplicas(g Group) []string {
 	return slices.DeleteFunc(slices.Clone(p.staying), func(id string) bool { return slices.Contains(g.Replicas, id) })
 }
 
-// replaceReplica has a group be replicated by one node instead of another. Either may be "".
+// replaceReplica returns the move that replaces from with to. Either may be "".
 func replaceReplica(g Group, from, to string) Move {
 	replicas := slices.DeleteFunc(slices.Clone(g.Replicas), func(id string) bool { return id == from })
 	if to != "" {
@@ -283,13 +282,13 @@ func replaceReplica(g Group, from, to string) Move {
 	return Move{Kind: Replicate, Group: g.ID, Replicas: replicas, From: from}
 }
 
-// balanceLeaders finds the transfer that evens out the leaders of one kind most.
+// balanceLeaders returns the transfer that best balances the leaders of one kind.
 func (p *plan) balanceLeaders(streams bool) (Move, bool) {
 	var best Move
 	gap := 1 // moving one from a to b helps only if a leads at least two more
 	for _, g := range p.groups {
 		if g.Streams != streams || !slices.Contains(p.ids, g.Leader) {
-			continue // also if the group has no leader that can hand over
+			continue // also if the group has no eligible leader
 		}
 		for _, to := range p.ids {
 			d := p.leaderCount[g.key(g.Leader)] - p.leaderCount[g.key(to)]

@@ -8,7 +8,7 @@ import (
 	"warren/cluster/wire"
 )
 
-// prefixedConn is a connection whose first bytes were read already.
+// prefixedConn replays bytes that were already read from a connection.
 type prefixedConn struct {
 	net.Conn
 	first []byte
@@ -24,8 +24,8 @@ func (b *prefixedConn) Read(p []byte) (int, error) {
 	return b.Conn.Read(p)
 }
 
-// configureSocket sets what the system needs to notice a silent peer (a lost one costs
-// seconds, not minutes), and to get over lost packets. A socket that refuses is used as it is.
+// configureSocket sets the options that detect a lost peer in seconds instead of minutes, and that speed up
+// recovery from packet loss. Errors are ignored.
 func configureSocket(c net.Conn, r Role) {
 	t, ok := c.(*net.TCPConn)
 	if !ok {
@@ -48,42 +48,41 @@ func keepAlive() net.KeepAliveConfig {
 	return net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 3}
 }
 
-// CarryRole has an accepted connection carry one of another role.
+// SetRelayedRole configures an accepted connection for the role of the connection that it relays.
 func CarryRole(c net.Conn, r Role) {
 	if k, ok := c.(*trackedConn); ok {
 		configureSocket(k.raw, r)
 	}
 }
 
-// trackedConn is a connection that leaves the port's list when closed.
+// trackedConn is a connection that removes itself from Port.conns when closed.
 type trackedConn struct {
 	net.Conn
 	raw  net.Conn
 	port *Port
-	key  *secretKey // that the handshake used
+	key  *secretKey // used in the handshake
 }
 
-// Inner is the connection as the handshake left it.
+// Inner returns the connection that the handshake produced.
 func (c *trackedConn) Inner() net.Conn { return c.Conn }
 
-// Close closes the connection at once, without TLS's farewell, which could
-// wait for a peer that does not read.
+// Close closes the socket without a TLS close_notify, which could block on a peer that does not read.
 func (c *trackedConn) Close() error {
 	c.port.closeConn(c.raw)
 	return nil
 }
 
-// Hold has a connection tell when it is closed.
+// NotifyOnClose wraps c in a CloseNotifier.
 func Hold(c net.Conn) *Held { return &Held{Conn: c, Closed: make(chan struct{})} }
 
-// Held tells when it is closed.
+// CloseNotifier is a connection that closes the channel Closed when it is closed.
 type Held struct {
 	net.Conn
 	once   sync.Once
 	Closed chan struct{}
 }
 
-// Inner is the connection that nobody waits for.
+// Inner returns the wrapped connection.
 func (h *Held) Inner() net.Conn { return h.Conn }
 
 // Close closes the connection.
@@ -92,7 +91,7 @@ func (h *Held) Close() error {
 	return h.Conn.Close()
 }
 
-// RawTCP finds the socket of a connection that has neither TLS nor records.
+// RawTCP returns the socket of a connection that uses neither TLS nor records.
 func RawTCP(c net.Conn) (*net.TCPConn, bool) {
 	t, ok := wire.Bare(c).(*net.TCPConn)
 	return t, ok

@@ -12,7 +12,7 @@ import (
 	"warren/cluster/identity"
 )
 
-// Peer is the other end of a connection. Without a secret, only Host is more than a claim.
+// Peer is the remote end of a connection. Without a secret, all fields but Host are unverified.
 type Peer struct {
 	ID, ClusterID string
 	Host          netip.Addr
@@ -27,27 +27,27 @@ const (
 	Refuse        Verdict = iota
 	Admit                 // the hello is checked like any other
 	Challenge             // admit the peer if it has this node's pass
-	Expelled              // refuse the peer, and tell it that it was removed from the cluster
-	RequireSecret         // refuse the peer, and tell it that it needs the secret
+	Expelled              // refuse the peer, and report that it was removed from the cluster
+	RequireSecret         // refuse the peer, and report that it needs the secret
 )
 
-// Gate decides about peers that use no cluster secret.
+// Gate controls the admission of peers that use no cluster secret.
 type Gate interface {
-	// AllowsPlain reports whether any peer may do without a secret.
+	// AllowsPlain reports whether any peer may connect without a secret.
 	AllowsPlain() bool
-	// Judge decides about a peer that has sent a hello without a secret.
+	// Decide returns the verdict on a peer that sent a hello without a secret.
 	Judge(ctx context.Context, peer Peer) Verdict
 	// KnowsHost reports whether a host may send packets without a secret. It does not block.
 	KnowsHost(host netip.Addr) bool
 	// Pass returns the key with which members prove their membership to a node, or nil.
 	Pass(id string) []byte
-	// Met is called after each successful handshake.
+	// OnHandshake is called after each successful handshake.
 	Met(peer Peer)
-	// Expel is called when a peer says that this node was removed from the cluster.
+	// Expel is called when a peer reports that this node was removed from the cluster.
 	Expel()
 }
 
-// undisclosed takes the place of an id in the response to a peer that is not admitted.
+// undisclosed replaces an id in the response to a peer that is not admitted.
 const undisclosed = "(undisclosed)"
 
 // checkAdmission refuses a peer without a secret unless the gate admits it.
@@ -86,7 +86,8 @@ func (p *Port) challenge(c net.Conn, peer string) bool {
 	return len(pass) > 0 && hmac.Equal(got, proof(pass, nonce, peer))
 }
 
-// answerChallenge responds to a challenge, and reads the verdict. A node without the pass sends a wrong proof, to get the refusal.
+// answerChallenge responds to a challenge and reads the verdict. A node without the pass sends a wrong proof,
+// in order to receive the refusal.
 func (p *Port) answerChallenge(c net.Conn, challenge Welcome) (Welcome, error) {
 	if _, err := c.Write(proof(p.gate.Pass(challenge.ID), challenge.ClusterID, p.id.Get().ID)); err != nil {
 		return Welcome{}, fmt.Errorf("prove membership: %w", err)
@@ -105,7 +106,7 @@ func (p *Port) AcceptsPlainPacket(from net.Addr) bool {
 	return p.gate.AllowsPlain() && p.gate.KnowsHost(hostOf(from))
 }
 
-// notAdmitted is the refusal of a host, with both remedies.
+// notAdmitted returns the error for a refused host, with both remedies.
 func notAdmitted(host netip.Addr) error {
 	return fmt.Errorf("%w: give all nodes the same cluster.secret, or run `warren ctl allow_join %s` on a member", ErrNotAdmitted, host)
 }
@@ -124,6 +125,6 @@ func encodeHost(host netip.Addr) string {
 
 func decodeHost(field string) netip.Addr {
 	var b [16]byte
-	copy(b[:], field) // identity.ReadID has cut trailing zeros
+	copy(b[:], field) // identity.ReadID has trimmed trailing zeros
 	return netip.AddrFrom16(b).Unmap()
 }

@@ -9,8 +9,8 @@ import (
 	"warren/cluster/identity"
 )
 
-// Role says what a connection of the cluster port is for. Each role has its
-// own connection, so that a snapshot never delays a vote.
+// Role is the purpose of a connection. Each role has its own connection, so that a snapshot never delays a
+// vote.
 type Role uint8
 
 const (
@@ -19,9 +19,9 @@ const (
 	RoleLane                    // the broker's frames
 	RoleBulk                    // snapshots, one connection each
 	RoleGossip                  // memberlist's streams, one connection each
-	RoleCall                    // small requests: join, prepare, commit, the node's own
-	RoleVia                     // carries a connection of another role on to a third node
-	RoleLife                    // carries nothing: it ends with one of the two processes
+	RoleCall                    // small requests: join, prepare, commit, and those of package node
+	RoleVia                     // relays a connection of another role to a third node
+	RoleLife                    // carries no data; closes when either process exits
 	RoleEnd                     // one past the last
 )
 
@@ -34,14 +34,14 @@ func (r Role) String() string {
 	return fmt.Sprintf("role-%d", uint8(r))
 }
 
-// membersOnly reports whether only nodes of one formed cluster may use the role.
+// membersOnly reports whether the role is restricted to members of the same formed cluster.
 func (r Role) membersOnly() bool {
 	return r != RoleGossip && r != RoleCall
 }
 
 const (
 	helloVersion = 1
-	// AddrBytesMax is the longest address that a hello has room for.
+	// AddrBytesMax is the maximum length of the address in a hello.
 	AddrBytesMax       = 255
 	helloBytes         = 60 // without the address
 	helloResponseBytes = 44
@@ -49,22 +49,22 @@ const (
 
 const helloMagic = "WRN1"
 
-// Answers to a hello.
+// Status codes of a HelloResponse.
 const (
 	helloOK = iota
 	helloBadRole
 	helloBadVersion
-	helloOtherNode        // the dialled id does not live here
-	helloOtherCluster     // both belong to clusters, and not to the same
-	helloNotFormed        // the role is for members, and one side is none yet
-	helloOtherIncarnation // an incarnation that the survivors cut off, or one to come
-	helloSelf             // the node dialled itself
+	helloOtherNode        // the dialed id is not this node's
+	helloOtherCluster     // the nodes belong to different clusters
+	helloNotFormed        // the role is for members, and one side is not a member yet
+	helloOtherIncarnation // the cluster incarnations differ, because of a recovery
+	helloSelf             // the node dialed itself
 	helloWantsSecret      // sent without TLS by a node that has a secret
 	helloHasNoSecret      // sent to a TLS handshake by a node that has none
-	helloDuplicate        // another process is the node that the dialler says it is
-	helloNotAdmitted      // the Gate refuses the dialler; the id field has its host as it was seen
-	helloChallenge        // the dialler has to prove that it has this node's pass; the cluster id field has the nonce
-	helloExpelled         // the dialler was removed from the cluster
+	helloDuplicate        // another process is running with the dialer's id
+	helloNotAdmitted      // the Gate refuses the dialer; the id field holds its observed host
+	helloChallenge        // the dialer must prove that it has this node's pass; the cluster id field holds the nonce
+	helloExpelled         // the dialer was removed from the cluster
 )
 
 var (
@@ -77,7 +77,7 @@ var (
 	errChallenged   = errors.New("the peer requires proof of membership")
 )
 
-// Errors of connections that others than this package can do something about.
+// Connection errors that callers can act on.
 var (
 	ErrNoSecret     = errors.New("this node uses a cluster secret, but the peer does not")
 	ErrOtherSecret  = errors.New("the peer has a different cluster secret")
@@ -89,14 +89,13 @@ var (
 	ErrExpelled     = errors.New("the peer reports that this node was removed from the cluster")
 )
 
-// flagChecksums in a hello and in its answer says that the node can send records with
-// checksums; see Checked. The other bits are the run of the node's process.
+// flagChecksums in a hello or its response means that the node supports checksummed records; see
+// wire.ChecksumConn. The other bits hold the process's Incarnation.
 const flagChecksums = 1 << 0
 
-// Hello opens every connection, inside TLS if there is a secret. By the byte:
-// magic[4] version u8, role u8, flags u16, id[16], target[16] (zeros: whoever
-// lives there), cluster id[16] (zeros: none yet), incarnation u32 (big-endian),
-// then u8 length and the dialler's own advertised address.
+// Hello is the first message of every connection, inside TLS if there is a secret. Format: magic[4], version
+// u8, role u8, flags u16, id[16], target[16] (zeros: any node), cluster id[16] (zeros: none yet), incarnation
+// u32 (big-endian), then a u8 length and the dialer's advertised address.
 type Hello struct {
 	Role        Role
 	flags       uint16
@@ -104,10 +103,10 @@ type Hello struct {
 	Target      string // empty: any
 	ClusterID   string // empty: none
 	incarnation uint32
-	addr        string // where the dialler listens; empty: it does not say
+	addr        string // the dialer's advertised address; may be empty
 }
 
-// Append appends the hello as it is sent.
+// Append appends the encoded hello to dst.
 func (h Hello) Append(dst []byte) []byte {
 	dst = append(dst, helloMagic...)
 	dst = append(dst, helloVersion, byte(h.Role))
@@ -160,7 +159,7 @@ func readHello(r io.Reader) (Hello, byte, error) {
 	return h, helloOK, nil
 }
 
-// Welcome answers a hello: magic[4], version u8, status u8, flags u16, id[16],
+// HelloResponse is the response to a Hello. Format: magic[4], version u8, status u8, flags u16, id[16],
 // cluster id[16], incarnation u32.
 type Welcome struct {
 	status      byte
@@ -191,7 +190,7 @@ func readHelloResponse(r io.Reader) (Welcome, error) {
 	return w, w.err(b[4])
 }
 
-// err is what the status means to the dialler.
+// err converts the status to the dialer's error.
 func (w Welcome) err(version byte) error {
 	why := ""
 	switch w.status {

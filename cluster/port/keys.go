@@ -11,10 +11,10 @@ import (
 	"sync"
 )
 
-// secretKey is everything that is derived from one secret. Nil stands for no secret.
+// secretKey holds the keys derived from one secret. Nil means no secret.
 type secretKey struct {
-	gossip cipher.AEAD // puts a random nonce in front of each ciphertext
-	name   string      // the server name in TLS, by which a node with two keys chooses its certificate
+	gossip cipher.AEAD // prefixes each ciphertext with a random nonce
+	name   string      // the TLS server name, by which a node with two keys selects its certificate
 	creds  *credentials
 }
 
@@ -36,7 +36,7 @@ func newKey(secret []byte, id string) (*secretKey, error) {
 	return &secretKey{gossip: aead, name: hex.EncodeToString(name[:8]) + ".warren", creds: creds}, nil
 }
 
-// keyring has the keys of a node, and remembers which one each peer uses.
+// keyring holds a node's keys, and records which one each peer uses.
 type keyring struct {
 	all []*secretKey // the current one first
 
@@ -65,8 +65,8 @@ func newKeyring(secrets [][]byte, id string) (*keyring, error) {
 	return r, nil
 }
 
-// byServerName returns the key that a TLS client asks for. Older builds send no name, and get the oldest key. So does
-// a client with an unknown secret, which then rejects the certificate.
+// byServerName returns the key that a TLS client requests. Older builds send no name and get the oldest key.
+// So does a client with an unknown secret, which then rejects the certificate.
 func (r *keyring) byServerName(name string) *secretKey {
 	for _, key := range r.all {
 		if key.name == name {
@@ -115,7 +115,7 @@ func (p *Port) UsesCurrentSecret(id string) bool {
 	return peer.proven && peer.key != nil && peer.key == p.keys.all[0]
 }
 
-// GossipKeys returns the keys of this node's secrets for gossip.
+// GossipKeys returns the gossip keys of all of this node's secrets.
 func (p *Port) GossipKeys() (all []cipher.AEAD) {
 	for _, key := range p.keys.all {
 		all = append(all, key.gossip)

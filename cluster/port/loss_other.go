@@ -4,8 +4,8 @@ package port
 
 import "context"
 
-// limitRetransmitBackoff is known on Linux only.
+// limitRetransmitBackoff is implemented only on Linux.
 func limitRetransmitBackoff(uintptr) {}
 
-// watchPacing is needed on Linux only.
+// watchPacing is needed only on Linux.
 func (p *Port) watchPacing(context.Context) {}

@@ -1,6 +1,3 @@
-// Package port is the one port of a node: TCP for connections between nodes, with their
-// handshake, TLS and roles, and UDP for gossip. It does not know what its connections carry,
-// nor where other nodes are.
 package port
 
 import (
@@ -25,20 +22,20 @@ import (
 )
 
 const (
-	// HandshakeTimeout is how long a connection may take until the hello is answered.
+	// HandshakeTimeout limits the time from connecting to the response to the hello.
 	HandshakeTimeout = 5 * time.Second
 	drainTimeout     = 200 * time.Millisecond
-	// handshakesMax bounds connections that have not said a valid hello yet.
+	// handshakesMax limits the accepted connections that have not sent a valid hello yet.
 	handshakesMax = 256
-	// userTimeout ends a connection whose bytes nobody acknowledges; a receiver
-	// that does not read for so long counts as well.
+	// userTimeout closes a connection whose data is not acknowledged, or whose receiver does not read, for
+	// this long.
 	userTimeout = 5 * time.Second
-	// relayedHandshakeTimeout is how long the hello by way of another node may take.
+	// relayedHandshakeTimeout limits a handshake through a relay node.
 	relayedHandshakeTimeout = 2 * time.Second
-	bulkUserTimeout         = 60 * time.Second // a follower that restores may not read for a while
+	bulkUserTimeout         = 60 * time.Second // a follower may not read while it restores a snapshot
 )
 
-// Port is the port of a node. It hands each connection to its role's owner.
+// Port is a node's cluster port. It passes each accepted connection to the handler of its role.
 type Port struct {
 	id           *identity.Identity
 	keys         *keyring
@@ -49,16 +46,16 @@ type Port struct {
 	network      Network
 	listener     net.Listener
 
-	// What follows is set before Serve.
-	Accept [RoleEnd]func(ctx context.Context, c net.Conn, h Hello) // takes connections of a role, and closes them
-	Heard  func(id, addr string)                                   // hears of a peer that has proven who it is
+	// Accept and OnHello must be set before Serve.
+	Accept [RoleEnd]func(ctx context.Context, c net.Conn, h Hello) // handlers by role; each closes its connection
+	Heard  func(id, addr string)                                   // called with the address of an accepted peer
 
-	Packets    net.PacketConn         // UDP, with the same port number: gossip's
-	Advertised atomic.Pointer[string] // the address that peers are told
+	Packets    net.PacketConn         // UDP on the same port number, for gossip
+	Advertised atomic.Pointer[string] // the address sent to peers
 
-	Dialed, Accepted atomic.Uint64 // connections that got past the hello
-	Refused          atomic.Uint64 // and that did not
-	WrongSums        atomic.Uint64 // connections that ended because of damage to what they carried
+	Dialed, Accepted atomic.Uint64 // connections that completed the handshake
+	Refused          atomic.Uint64 // connections that did not
+	WrongSums        atomic.Uint64 // connections closed because of corrupt data
 
 	mu      sync.Mutex
 	conns   map[net.Conn]struct{}
@@ -66,9 +63,9 @@ type Port struct {
 	work    sync.WaitGroup
 }
 
-// Listen opens the port of node id at addr. secrets are the current and the previous one of the cluster, and may be
-// empty. gate decides about peers that use neither. fatal ends this process, if it turns out to be the second one of
-// its node.
+// Listen opens the cluster port at addr. secrets are the current and the previous cluster secret, and may be
+// empty. gate admits peers that use neither. fatal is called if another process is found to be running as the
+// same node.
 func Listen(ctx context.Context, network Network, addr string, id *identity.Identity, secrets [][]byte, gate Gate, fatal func(error), log *slog.Logger) (*Port, error) {
 	keys, err := newKeyring(secrets, id.Get().ID)
 	if err != nil {
@@ -106,7 +103,7 @@ func listenBoth(ctx context.Context, network Network, addr string) (net.Listener
 
 // Serve accepts connections until Stop.
 func (p *Port) Serve(ctx context.Context) {
-	p.work.Go(func() { p.run(ctx) }) // Stop waits for it, and so for whom it has accepted
+	p.work.Go(func() { p.run(ctx) }) // Stop waits for run, and so for the accepted connections
 }
 
 func (p *Port) run(ctx context.Context) {
@@ -119,7 +116,7 @@ func (p *Port) run(ctx context.Context) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // out of file descriptors, mostly: they come back
+		if err != nil { // usually a temporary lack of file descriptors
 			p.log.Warn("failed to accept a cluster connection", "err", err)
 			await.For(ctx, 50*time.Millisecond)
 			continue
@@ -138,7 +135,7 @@ func (p *Port) run(ctx context.Context) {
 			defer p.closeConn(c)
 			conn, h, err := p.serverHandshake(ctx, c)
 			<-handshakes
-			if errors.Is(err, io.EOF) { // a probe: it wanted to know whether the port is open
+			if errors.Is(err, io.EOF) { // a probe of whether the port is open
 				return
 			}
 			if errors.Is(err, ErrSelf) && incarnationOf(h.flags) == p.incarnations.own { // the join list may name this node
@@ -158,7 +155,7 @@ func (p *Port) run(ctx context.Context) {
 	}
 }
 
-// serverHandshake takes an accepted connection through TLS and the hello.
+// serverHandshake performs TLS and the hello exchange on an accepted connection.
 func (p *Port) serverHandshake(ctx context.Context, c net.Conn) (net.Conn, Hello, error) {
 	c.SetDeadline(time.Now().Add(HandshakeTimeout))
 	conn, key, h, err := p.receiveHello(ctx, c)
@@ -192,8 +189,8 @@ func (p *Port) serverHandshake(ctx context.Context, c net.Conn) (net.Conn, Hello
 	return &trackedConn{Conn: p.withChecksums(conn, h.Role, h.ID, h.flags), raw: c, port: p, key: key}, h, c.SetDeadline(time.Time{})
 }
 
-// receiveHello reads the hello of an accepted connection, inside TLS if the peer begins with that. It returns
-// the connection that the hello came by, and the key of its TLS.
+// receiveHello reads the hello of an accepted connection, inside TLS if the peer starts with TLS. It returns
+// the connection that carried the hello, and the TLS key.
 func (p *Port) receiveHello(ctx context.Context, c net.Conn) (conn net.Conn, key *secretKey, h Hello, err error) {
 	first := make([]byte, len(helloMagic))
 	if _, err := io.ReadFull(c, first); err != nil {
@@ -233,14 +230,14 @@ func sendRefusal(c net.Conn, w Welcome) {
 	drain(c)
 }
 
-// drain reads what is left, so that closing does not reset the connection
-// before the other side has read its answer.
+// drain discards pending input, so that Close does not reset the connection before the peer has read the
+// response.
 func drain(c net.Conn) {
 	c.SetReadDeadline(time.Now().Add(drainTimeout))
 	io.CopyN(io.Discard, c, helloBytes+AddrBytesMax+4096)
 }
 
-// checkHello decides what a well-formed hello is told.
+// checkHello returns the response status for a well-formed hello.
 func (p *Port) checkHello(conn net.Conn, self *identity.File, h Hello) (byte, error) {
 	refuse := func(status byte) (byte, error) {
 		return status, fmt.Errorf("%s from node %s: %w", h.Role, h.ID,
@@ -274,7 +271,7 @@ func acceptError(err error) error {
 	return fmt.Errorf("TLS: %w", err)
 }
 
-// open connects to addr, for drop or stop to close.
+// open connects to addr, and tracks the connection so that Stop closes it.
 func (p *Port) open(ctx context.Context, addr string) (net.Conn, error) {
 	raw, err := p.network.Dial(ctx, addr)
 	if err != nil {
@@ -286,10 +283,9 @@ func (p *Port) open(ctx context.Context, addr string) (net.Conn, error) {
 	return raw, nil
 }
 
-// Dial opens a connection of a role to addr, where node target should live
-// (empty: any). It ends with ctx or after a HandshakeTimeout. reached is called
-// when the peer has accepted the connection, before the hello. While a secret changes, Dial
-// tries the current one first.
+// Dial opens a connection of role r to node target (empty: any) at addr. It gives up when ctx is done or
+// after HandshakeTimeout. reached is called when the peer has accepted the connection, before the hello.
+// During a secret rotation, Dial tries the current secret first.
 func (p *Port) Dial(ctx context.Context, addr, target string, r Role, reached func()) (conn net.Conn, w Welcome, err error) {
 	ctx, cancel := context.WithTimeout(ctx, HandshakeTimeout)
 	defer cancel()
@@ -327,7 +323,7 @@ func (p *Port) dialWith(ctx context.Context, key *secretKey, addr, target string
 	return &trackedConn{Conn: conn, raw: raw, port: p, key: key}, w, nil
 }
 
-// recordHandshake notes a completed handshake.
+// recordHandshake records a completed handshake.
 func (p *Port) recordHandshake(peer Peer, key *secretKey) {
 	p.keys.setPeerKey(peer.ID, peerKey{key: key, proven: true})
 	p.gate.Met(peer)
@@ -370,7 +366,7 @@ func (p *Port) clientHandshake(ctx context.Context, raw net.Conn, key *secretKey
 	return p.withChecksums(conn, r, w.ID, w.flags), w, raw.SetDeadline(time.Time{})
 }
 
-// dialError words what a failed handshake means to an operator.
+// dialError translates a handshake failure into an error for the operator.
 func dialError(err error) error {
 	var header tls.RecordHeaderError
 	switch {
@@ -384,7 +380,7 @@ func dialError(err error) error {
 	return err
 }
 
-// track makes stop close c. It closes c itself if stop has come already.
+// track registers c for Stop to close. If the port is stopped already, it closes c and returns false.
 func (p *Port) track(c net.Conn) bool {
 	p.mu.Lock()
 	stopped := p.stopped
@@ -405,7 +401,7 @@ func (p *Port) closeConn(c net.Conn) {
 	c.Close()
 }
 
-// Addr is the port as it is open.
+// Addr returns the listener's address.
 func (p *Port) Addr() net.Addr { return p.listener.Addr() }
 
 // Stop closes the port and every connection, and waits for the accepted ones.
@@ -414,7 +410,7 @@ func (p *Port) Stop() {
 	p.work.Wait()
 }
 
-// Abandon closes the port and every connection, and waits for nobody.
+// Abort closes the port and every connection without waiting.
 func (p *Port) Abandon() {
 	p.listener.Close()
 	p.Packets.Close()
@@ -428,7 +424,7 @@ func (p *Port) Abandon() {
 	}
 }
 
-// Enter says the hello on a connection that another node carries to id.
+// HandshakeRelayed performs the handshake with node id on a connection that another node relays.
 func (p *Port) Enter(ctx context.Context, relayed net.Conn, id string, r Role) (net.Conn, error) {
 	k, ok := relayed.(*trackedConn)
 	if !ok {
@@ -439,7 +435,7 @@ func (p *Port) Enter(ctx context.Context, relayed net.Conn, id string, r Role) (
 	defer cancel()
 	key := p.keyFor(id)
 	conn, _, err := p.clientHandshake(ctx, k.Conn, key, id, r)
-	if isSecretMismatch(err) { // the connection is spent, so the next one tries the next key
+	if isSecretMismatch(err) { // this connection is unusable; the next one tries the next key
 		usable := p.usableKeys()
 		p.keys.setPeerKey(id, peerKey{key: usable[(slices.Index(usable, key)+1)%len(usable)]})
 	}
@@ -452,7 +448,7 @@ func (p *Port) Enter(ctx context.Context, relayed net.Conn, id string, r Role) (
 	return &trackedConn{Conn: conn, raw: k.raw, port: p, key: key}, nil
 }
 
-// ConnectFor opens a connection that is to carry one of a role, and says no hello.
+// DialRaw opens a connection for relaying role r, without a handshake.
 func (p *Port) ConnectFor(ctx context.Context, addr string, r Role) (net.Conn, error) {
 	raw, err := p.open(ctx, addr)
 	if err != nil {
@@ -462,14 +458,14 @@ func (p *Port) ConnectFor(ctx context.Context, addr string, r Role) (net.Conn, e
 	return &trackedConn{Conn: raw, raw: raw, port: p}, nil
 }
 
-// usesChecksums reports whether a connection of a role has records. One that is carried on
-// by another node has them from end to end.
+// usesChecksums reports whether a connection uses checksummed records. A relayed connection has them end to
+// end.
 func usesChecksums(conn net.Conn, r Role, peerFlags uint16) bool {
 	_, encrypted := conn.(*tls.Conn)
 	return !encrypted && r != RoleVia && peerFlags&flagChecksums != 0
 }
 
-// withChecksums gives a connection records if both ends know them.
+// withChecksums wraps conn in checksummed records if both ends support them.
 func (p *Port) withChecksums(conn net.Conn, r Role, peer string, peerFlags uint16) net.Conn {
 	if !usesChecksums(conn, r, peerFlags) {
 		return conn

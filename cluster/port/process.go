@@ -9,27 +9,26 @@ import (
 	"time"
 )
 
-// A node is one process at a time. Its data directory is locked, but a copy of that,
-// or of the machine, has the same id, and both processes would vote and acknowledge
-// under one name. So each process draws a number, its run, and says it in hellos and
-// in answers to them, in the bits above flagChecksums. A node that hears of another run
-// than it knows asks the one that it knows, where that listens. A restarted node has
-// another run as well, but then nobody answers for the old one.
+// Only one process may run as a given node. The data directory is locked, but a copy of it, or of the
+// machine, has the same id, and both processes would vote and acknowledge under that id. So each process
+// picks a random Incarnation, and sends it in hellos and their responses, in the bits above flagChecksums. A
+// node that sees a new incarnation of a peer probes the known one at its address. A restarted node also has a
+// new incarnation, but then the old one does not respond.
 const (
 	incarnationShift = 1
-	// peersMax bounds the nodes whose run is kept; who has no secret takes any id.
+	// peersMax limits the tables of peers, because a peer without a secret can claim any id.
 	peersMax = 1024
-	// probeConnectTimeout and probeTimeout are what an earlier run has to take a connection,
-	// and to say who it is. A restarted node waits so long if its old address is dead.
+	// probeConnectTimeout and probeTimeout limit how long an earlier incarnation may take to accept a
+	// connection and to identify itself. A restarted node waits this long if its old address is dead.
 	probeConnectTimeout = 200 * time.Millisecond
 	probeTimeout        = time.Second
-	// duplicateMin is for how long a process must be told that it is the second one before
-	// it believes that, and duplicateGapMax how far apart that may be said.
+	// A process concludes that it is a duplicate after peers have reported that for duplicateMin, with no
+	// more than duplicateGapMax between two reports.
 	duplicateMin    = time.Second
 	duplicateGapMax = 10 * time.Second
 )
 
-// errDuplicate is what a process hears whose node runs already.
+// errDuplicate is returned to a process whose node is already running.
 var errDuplicate = errors.New("another process with this node's identity is connected to the peer")
 
 // Incarnation identifies one process of a node. It is 0 for a version that does not send it.
@@ -39,21 +38,20 @@ func incarnationOf(flags uint16) Incarnation { return Incarnation(flags >> incar
 
 func (r Incarnation) flags() uint16 { return uint16(r)<<incarnationShift | flagChecksums }
 
-// incarnationTable are the processes of the nodes that this one has met, and its own.
+// incarnationTable holds the incarnations of this node and its peers.
 type incarnationTable struct {
 	own   Incarnation
-	fatal func(error) // ends this process
+	fatal func(error) // exits this process
 
 	mu    sync.Mutex
 	known map[string]peerProcess
-	// When a peer said last that this is the second process of its node, and since when
-	// that is said.
+	// The latest and the first of the consecutive reports that this process is a duplicate.
 	lastReport, firstReport time.Time
 }
 
 type peerProcess struct {
 	incarnation Incarnation
-	addr        string // where it listens
+	addr        string
 }
 
 func newIncarnationTable(fatal func(error)) *incarnationTable {
@@ -75,8 +73,8 @@ func (r *incarnationTable) set(id string, k peerProcess) {
 	r.known[id] = k
 }
 
-// recordDuplicateReport notes that a peer takes this process for the second one of its node, and
-// reports whether it is to be believed.
+// recordDuplicateReport records a report that this process is a duplicate, and returns true if such reports
+// have lasted for duplicateMin.
 func (r *incarnationTable) recordDuplicateReport() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -88,16 +86,16 @@ func (r *incarnationTable) recordDuplicateReport() bool {
 	return now.Sub(r.firstReport) >= duplicateMin
 }
 
-// IncarnationOf is the newest process of a node that is known.
+// IncarnationOf returns the newest known incarnation of a node.
 func (p *Port) IncarnationOf(id string) Incarnation { return p.incarnations.get(id).incarnation }
 
-// Own is this process.
+// OwnIncarnation returns the incarnation of this process.
 func (p *Port) Own() Incarnation { return p.incarnations.own }
 
-// IsCopy reports whether who answered with this node's id is another process.
+// IsCopy reports whether a response with this node's id came from another process.
 func (p *Port) IsCopy(w Welcome) bool { return incarnationOf(w.flags) != p.incarnations.own }
 
-// checkIncarnation refuses a run of a node while another one answers.
+// checkIncarnation refuses a new incarnation of a node while the known one still responds.
 func (p *Port) checkIncarnation(ctx context.Context, id string, current Incarnation, addr string) error {
 	before := p.incarnations.get(id)
 	if current == 0 || current == before.incarnation {
@@ -111,7 +109,7 @@ func (p *Port) checkIncarnation(ctx context.Context, id string, current Incarnat
 	return nil
 }
 
-// isAlive asks whether a run of a node is alive.
+// isAlive probes whether a known incarnation of a node is running.
 func (p *Port) isAlive(ctx context.Context, id string, k peerProcess) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -126,8 +124,7 @@ func (p *Port) isAlive(ctx context.Context, id string, k peerProcess) bool {
 	return err == nil && incarnationOf(w.flags) == k.incarnation
 }
 
-// onDuplicateReport ends this process if a peer says, and has said for a while, that it is the
-// second one of its node.
+// onDuplicateReport exits this process if peers have reported for long enough that it is a duplicate.
 func (p *Port) onDuplicateReport(peer, addr string) {
 	if !p.incarnations.recordDuplicateReport() {
 		return

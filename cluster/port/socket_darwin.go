@@ -6,10 +6,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrRefused is what dialing a port gives that nobody listens on.
+// ErrRefused is the error of dialing a port without a listener.
 const ErrRefused = unix.ECONNREFUSED
 
-// setUserTimeout ends a connection when its peer has acknowledged nothing for so long.
+// setUserTimeout makes the kernel close a connection whose data stays unacknowledged for limit.
 func setUserTimeout(fd uintptr, limit time.Duration) {
 	unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_RXT_CONNDROPTIME, int(limit.Seconds()))
 }

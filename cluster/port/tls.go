@@ -14,17 +14,17 @@ import (
 	"time"
 )
 
-// authorityName is the issuer of every node's certificate, whatever the secret is.
+// authorityName is the issuer of every node's certificate, regardless of the secret.
 const authorityName = "warren cluster"
 
-// derive makes 32 bytes of key from the cluster secret for one purpose.
+// derive derives a 32-byte key for one purpose from the cluster secret.
 func derive(secret []byte, purpose string) ([]byte, error) {
 	return hkdf.Key(sha256.New, secret, []byte("warren cluster secret v1"), purpose, 32)
 }
 
-// credentials are this node's half of mutual TLS. Every node derives the same
-// CA key from the secret and signs its own certificate with it, so there is
-// nothing to hand out, and who knows the secret is who may speak.
+// credentials are this node's credentials for mutual TLS. Every node derives the same CA key from the secret
+// and signs its own certificate, so no certificates are distributed, and knowledge of the secret grants
+// access.
 type credentials struct {
 	cert  tls.Certificate
 	roots *x509.CertPool
@@ -40,7 +40,7 @@ func newCredentials(secret []byte, id string) (*credentials, error) {
 	ca := &x509.Certificate{
 		SerialNumber: big.NewInt(1),
 		Subject:      pkix.Name{CommonName: authorityName},
-		// Clocks may be wrong; the secret is what counts, not a date.
+		// Clocks may be wrong, and only the secret matters.
 		NotBefore:             time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC),
 		NotAfter:              time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC),
 		IsCA:                  true,
@@ -100,7 +100,7 @@ func (c *credentials) verify(s tls.ConnectionState) error {
 	_, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{
 		Roots:     c.roots,
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
-		// A machine without a battery for its clock begins in 1970.
+		// A machine without a battery-backed clock starts in 1970.
 		CurrentTime: s.PeerCertificates[0].NotBefore,
 	})
 	switch {
@@ -112,7 +112,7 @@ func (c *credentials) verify(s tls.ConnectionState) error {
 	return ErrOtherSecret
 }
 
-// certifies reports whether the certificate of the other end is id's.
+// certifies reports whether the peer's certificate was issued for id.
 func certifies(s tls.ConnectionState, id string) bool {
 	return len(s.PeerCertificates) > 0 && slices.Contains(s.PeerCertificates[0].DNSNames, id)
 }

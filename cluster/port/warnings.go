@@ -32,7 +32,7 @@ func newWarnings() *warnings {
 	return &warnings{last: recent.New[warningKey, warning](warningsMax, 2*warnEvery)}
 }
 
-// shouldLog reports whether a warning is to be logged, and how many like it were suppressed since the last one.
+// shouldLog reports whether to log a warning, and how many like it were suppressed since the last one.
 func (w *warnings) shouldLog(peer string, err error) (suppressed int, ok bool) {
 	key := warningKey{peer, causeOf(err)}
 	w.mu.Lock()
@@ -47,7 +47,8 @@ func (w *warnings) shouldLog(peer string, err error) (suppressed int, ok bool) {
 	return last.suppressed, true
 }
 
-// causeOf is the text of the innermost error, without the roles and port numbers that differ between attempts.
+// causeOf returns the text of the innermost error, without the roles and port numbers that differ between
+// attempts.
 func causeOf(err error) string {
 	for {
 		inner := errors.Unwrap(err)

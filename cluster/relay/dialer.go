@@ -13,73 +13,72 @@ import (
 )
 
 const (
-	// headStart is what the direct way has before other nodes are asked, and
-	// headStartBroken what it has when it was found broken a moment ago.
+	// headStart is how long a direct dial runs before relays are tried. headStartBroken applies if the direct
+	// path failed recently.
 	headStart       = 200 * time.Millisecond
 	headStartBroken = 50 * time.Millisecond
-	// helloWait is what a peer that took the connection has: its process is
-	// busy or hangs, and the link is not to blame.
+	// helloWait is the head start once the peer has accepted the connection: any further delay is due to its
+	// process, not the network.
 	helloWait = time.Second
-	// suspectFor is how long after its silence a link is taken to be broken.
+	// suspectFor is how long a path is presumed broken after its lane was lost.
 	suspectFor = 2 * time.Second
-	// relayRequestTimeout is how long the others have to open a way.
+	// relayRequestTimeout is how long other nodes may take to open a relayed connection.
 	relayRequestTimeout = relayConnectTimeout + time.Second/2
-	// unreachableMin and unreachableMax: a peer that no other node reaches either is mostly
-	// down, and the others are not asked again for so long.
+	// unreachableMin and unreachableMax bound the backoff after no relay reached a peer, which is then
+	// probably down.
 	unreachableMin = 250 * time.Millisecond
 	unreachableMax = 2 * time.Second
-	// unsupportedFor is how long a peer of a build that carries nothing is not asked.
+	// unsupportedFor is how long a peer whose build cannot relay is skipped.
 	unsupportedFor = time.Minute
 
-	// probeInterval is how often a broken link is tried, and holdMin for how long it
-	// must have worked before connections go back to it. That is doubled, up to
-	// holdMax, for a link that breaks again before it has held ten times as long.
+	// probeInterval is how often a broken path is probed. It must work for holdMin before connections return
+	// to it. The hold time doubles, up to holdMax, if the path breaks again within ten hold times.
 	probeInterval = 2 * time.Second
 	probeTimeout  = time.Second
 	holdMin       = 4 * time.Second
 	holdMax       = 5 * time.Minute
 )
 
-// Dialer reaches peers: directly, or by way of another node while the link is
-// broken. It knows every connection for frames that this node has dialled.
+// Dialer connects to peers directly, or through a relay node while the direct path is broken. It tracks every
+// connection that it has dialed.
 type Dialer struct {
 	log *slog.Logger
-	// Direct dials a peer, and calls reached when it has taken the connection; Enter says
-	// the hello of one that another node carries on.
+	// Direct dials a peer, and calls reached when the peer has accepted the connection. Handshake performs
+	// the handshake on a relayed connection.
 	Direct func(ctx context.Context, id string, r port.Role, reached func()) (net.Conn, error)
 	Enter  func(ctx context.Context, relayed net.Conn, id string, r port.Role) (net.Conn, error)
-	Peers  func() []string               // those with a lane
+	Peers  func() []string               // the peers whose lane is up
 	Spawn  func(f func(context.Context)) // runs f until the node stops
-	Redial func(id string)               // has the lane to a peer dialled anew
-	Look   time.Duration                 // probeInterval
-	Hold   time.Duration                 // holdMin
+	Redial func(id string)               // reconnects the lane to a peer
+	Look   time.Duration                 // probeInterval by default
+	Hold   time.Duration                 // holdMin by default
 
 	mu          sync.Mutex
 	paths       map[string]*path
-	unsupported map[string]time.Time // peers that carry nothing, and since when that is known
+	unsupported map[string]time.Time // peers that cannot relay, and when that was learned
 }
 
-// path is how one peer is reached. It is guarded by Dialer.mu.
+// path is the routing state for one peer. It is guarded by Dialer.mu.
 type path struct {
 	conns            map[*dialedConn]struct{}
-	broken           bool      // somebody looks when the link works again
-	suspectUntil     time.Time // the link is taken to be broken until then
-	unreachableUntil time.Time // no other node is asked until then
+	broken           bool      // a goroutine is probing the direct path
+	suspectUntil     time.Time // the direct path is presumed broken until then
+	unreachableUntil time.Time // no relay is tried until then
 	backoff          time.Duration
-	restoredAt       time.Time // when connections went back to the link last
+	restoredAt       time.Time // when connections last returned to the direct path
 	hold             time.Duration
 }
 
-// dialedConn is a connection that its dialer knows of until it is closed.
+// dialedConn is a connection that its Dialer tracks until it is closed.
 type dialedConn struct {
 	net.Conn
 	dialer *Dialer
 	id     string
 	role   port.Role
-	via    string // the node that carries it; empty: none
+	via    string // the relay node; empty if direct
 }
 
-// Inner is the connection itself.
+// Inner returns the wrapped connection.
 func (c *dialedConn) Inner() net.Conn { return c.Conn }
 
 // Close closes the connection.
@@ -92,12 +91,12 @@ func (c *dialedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// NewDialer makes a dialer of which the functions are still to be set.
+// NewDialer returns a Dialer. The caller must set its function fields.
 func NewDialer(log *slog.Logger) *Dialer {
 	return &Dialer{log: log, Look: probeInterval, Hold: holdMin, paths: map[string]*path{}, unsupported: map[string]time.Time{}}
 }
 
-// pathTo is the way to a peer. mu must be held.
+// pathTo returns the path to a peer, creating it if needed. d.mu must be held.
 func (d *Dialer) pathTo(id string) *path {
 	if d.paths[id] == nil {
 		d.paths[id] = &path{conns: map[*dialedConn]struct{}{}}
@@ -105,10 +104,10 @@ func (d *Dialer) pathTo(id string) *path {
 	return d.paths[id]
 }
 
-// attempt is a connection in the making.
+// attempt is a dial in progress.
 type attempt struct {
 	cancel context.CancelFunc
-	done   chan struct{} // closed when what follows is set
+	done   chan struct{} // closed when the fields below are set
 	conn   net.Conn
 	via    string
 	err    error
@@ -124,7 +123,7 @@ func startAttempt(ctx context.Context, dial func(context.Context) (net.Conn, str
 	return a
 }
 
-// abort ends the attempt, and closes what has come of it.
+// abort cancels the attempt and closes its connection, if any.
 func (a *attempt) abort() {
 	if a == nil {
 		return
@@ -136,9 +135,8 @@ func (a *attempt) abort() {
 	}
 }
 
-// Dial connects to a peer. One that does not take the connection, or not soon, is
-// asked for by way of the others as well, and the first way that is open counts:
-// the peer hears one hello.
+// Dial connects to a peer. If the direct dial fails or is slow, it also tries relays and uses the first
+// connection that opens. The peer receives only one hello.
 func (d *Dialer) Dial(ctx context.Context, id string, r port.Role) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, port.HandshakeTimeout)
 	defer cancel()
@@ -187,8 +185,7 @@ func (d *Dialer) Dial(ctx context.Context, id string, r port.Role) (net.Conn, er
 	}
 }
 
-// finishRelayed says the hello on the connection that another node carries, unless the
-// direct way has opened in the same moment.
+// finishRelayed performs the handshake on the relayed connection, unless the direct dial has just succeeded.
 func (d *Dialer) finishRelayed(ctx context.Context, id string, r port.Role, direct, relayed *attempt) (net.Conn, error) {
 	direct.cancel()
 	<-direct.done
@@ -204,7 +201,7 @@ func (d *Dialer) finishRelayed(ctx context.Context, id string, r port.Role, dire
 	return d.track(id, r, relayed), nil
 }
 
-// track notes a connection until it is closed.
+// track records a connection until it is closed.
 func (d *Dialer) track(id string, r port.Role, a *attempt) net.Conn {
 	c := &dialedConn{Conn: a.conn, dialer: d, id: id, role: r, via: a.via}
 	d.mu.Lock()
@@ -236,7 +233,7 @@ func (d *Dialer) headStart(id string) time.Duration {
 	return headStart
 }
 
-// dialViaRelay finds a node that carries a connection to id.
+// dialViaRelay opens a relayed connection to id, and returns it with the relay node's id.
 func (d *Dialer) dialViaRelay(ctx context.Context, id string, r port.Role) (net.Conn, string, error) {
 	relays := d.relays(id)
 	if len(relays) == 0 {
@@ -269,7 +266,7 @@ func (d *Dialer) dialViaRelay(ctx context.Context, id string, r port.Role) (net.
 	return c, relays[n], nil
 }
 
-// relays are the nodes to ask for a way to id: none if they have just been asked.
+// relays returns the candidate relay nodes for id, or none during the backoff.
 func (d *Dialer) relays(id string) (ids []string) {
 	peers := d.Peers()
 	d.mu.Lock()
@@ -285,20 +282,20 @@ func (d *Dialer) relays(id string) (ids []string) {
 	return ids
 }
 
-// markUnreachable notes that nobody reaches a peer.
+// markUnreachable starts the backoff for a peer that no relay reaches.
 func (d *Dialer) markUnreachable(id string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	to, now := d.pathTo(id), time.Now()
 	if now.Before(to.unreachableUntil) {
-		return // another connection's attempt has said so
+		return // another attempt has started it
 	}
 	to.backoff = min(max(2*to.backoff, unreachableMin), unreachableMax)
 	to.unreachableUntil = now.Add(to.backoff)
 }
 
-// race makes n attempts at once, and returns the first that gets through and its
-// number. The others have ended by then.
+// race runs n attempts concurrently, and returns the first successful one and its index. All others have
+// finished when it returns.
 func race(ctx context.Context, n int, try func(context.Context, int) (net.Conn, error)) (first net.Conn, which int, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -332,7 +329,7 @@ func race(ctx context.Context, n int, try func(context.Context, int) (net.Conn, 
 	return first, which, err
 }
 
-// Up notes that a lane has come up: whoever it leads to may be a way to others.
+// OnLaneUp resets all backoffs, because the new peer may be able to relay.
 func (d *Dialer) Up() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -341,11 +338,9 @@ func (d *Dialer) Up() {
 	}
 }
 
-// Lost notes that a lane has ended, and that a peer which lives may not be reached
-// any more: what it hears, and whether it has closed a connection, may not come
-// back. The connections to it, and those that it carries, are closed, for whoever
-// needs them to dial anew. The lane to it has ended already, and snapshots go on
-// unless the peer is silent.
+// OnLaneLost is called when the lane to a peer has ended. The peer may be alive but unreachable, so its
+// responses and closes may never arrive. Connections to it and through it are closed, so that their users
+// redial. Its own lane is closed already, and snapshot transfers continue unless the peer is silent.
 func (d *Dialer) Lost(id string, silent bool) {
 	d.mu.Lock()
 	d.pathTo(id).suspectUntil = time.Now().Add(suspectFor)
@@ -355,7 +350,7 @@ func (d *Dialer) Lost(id string, silent bool) {
 	})
 }
 
-// closeMatching closes some of the connections.
+// closeMatching closes the connections for which match returns true.
 func (d *Dialer) closeMatching(match func(*dialedConn) bool) {
 	d.mu.Lock()
 	var conns []*dialedConn
@@ -372,7 +367,7 @@ func (d *Dialer) closeMatching(match func(*dialedConn) bool) {
 	}
 }
 
-// Reaches reports whether the link to a peer is whole, as far as this node knows.
+// Reaches reports whether the direct path to a peer is believed to work.
 func (d *Dialer) Reaches(id string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -387,9 +382,9 @@ func (d *Dialer) Forget(id string) {
 	delete(d.paths, id)
 }
 
-// probeUntilRestored looks until a broken link has worked for long enough.
+// probeUntilRestored probes a broken path until it has worked for its hold time.
 func (d *Dialer) probeUntilRestored(ctx context.Context, id string) {
-	var since time.Time // it has worked at each look; zero: not at the last one
+	var since time.Time // start of the successful probes; zero after a failure
 	for await.For(ctx, d.Look) {
 		probeCtx, cancel := context.WithTimeout(ctx, probeTimeout)
 		c, err := d.Direct(probeCtx, id, port.RoleCall, func() {})
@@ -403,7 +398,7 @@ func (d *Dialer) probeUntilRestored(ctx context.Context, id string) {
 	}
 }
 
-// recordProbe draws the conclusion of a look, and reports whether it was the last.
+// recordProbe processes the result of a probe, and reports whether probing is finished.
 func (d *Dialer) recordProbe(id string, works bool, since *time.Time) (ended bool) {
 	now := time.Now()
 	d.mu.Lock()
@@ -437,8 +432,7 @@ func (d *Dialer) recordProbe(id string, works bool, since *time.Time) (ended boo
 	return true
 }
 
-// Detours are the peers that something goes to by way of another node, with that
-// node; and how many connections do.
+// RelayStats returns the relay node of each relayed peer, and the number of relayed connections.
 func (d *Dialer) Detours() (via map[string]string, count int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

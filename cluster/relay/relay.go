@@ -1,5 +1,5 @@
-// Package relay reaches peers around a broken link: by way of a third node, which carries the
-// connection on. It does not know what connections are for, but by their roles.
+// Package relay connects to a peer through a third node when the direct network path is broken. It knows the
+// role of a connection, but not its content.
 package relay
 
 import (
@@ -16,31 +16,30 @@ import (
 	"warren/cluster/port"
 )
 
-// A connection of RoleVia begins, after its hello, with the role u8 and the
-// node's id[16] of the connection that it is to carry. The answer is a byte: one
-// of those below. After relayOpen the bytes of both sides are carried on as they
-// are, and the dialler says its hello to the node behind.
+// After its hello, a RoleRelay connection sends the role (u8) and target id[16] of the connection to relay.
+// The response is one of the bytes below. After relayOpen, data is forwarded unchanged in both directions,
+// and the dialer sends its hello to the target.
 const relayRequestBytes = 1 + identity.IDBytes
 
 const (
 	relayOpen        = iota
-	relayUnreachable // this node does not reach that one itself
-	relayFull        // it carries too many already
-	relayUnknown     // not a request that it understands
+	relayUnreachable // this node cannot reach the target
+	relayFull        // this node is at relayedMax
+	relayUnknown     // invalid request
 )
 
 const (
-	// relayedMax bounds the connections that a node carries. Each has two buffers
-	// of 32 KiB with a secret, and two pipes of the kernel's without.
+	// relayedMax limits the connections that a node relays. Each uses two 32 KiB buffers with a secret, and
+	// two kernel pipes without.
 	relayedMax = 512
-	// relayConnectTimeout is how long the node behind may take to answer at all.
+	// relayConnectTimeout limits the dial to the target.
 	relayConnectTimeout = time.Second
 )
 
 var errNoRelay = errors.New("no other node can relay the connection")
 
-// canRelay reports whether connections of a role may go by way of another
-// node. One of RoleLife must not: its end is to say that a process has ended.
+// canRelay reports whether connections of a role may be relayed. A lifeline must not be, because its end is
+// proof that a process has exited.
 func canRelay(r port.Role) bool {
 	switch r {
 	case port.RoleControl, port.RoleData, port.RoleLane, port.RoleBulk, port.RoleCall:
@@ -49,23 +48,23 @@ func canRelay(r port.Role) bool {
 	return false
 }
 
-// Relay carries connections between two nodes that do not reach each other. It
-// sees no more of them than their length if there is a secret.
+// Relay forwards connections between two nodes that cannot reach each other. With a secret, it sees only
+// encrypted data.
 type Relay struct {
-	Connect func(ctx context.Context, addr string, r port.Role) (net.Conn, error) // says no hello
+	Connect func(ctx context.Context, addr string, r port.Role) (net.Conn, error) // dials without a handshake
 	Addrs   func(id string) []string
-	Reaches func(id string) bool // there is a lane to id, and nothing goes there by way of another node
+	Reaches func(id string) bool // the lane to id is up, and the direct path works
 
 	Carried atomic.Int64
 
 	mu   sync.Mutex
-	ends map[net.Conn][2]string // what it carries, and between whom
+	ends map[net.Conn][2]string // the relayed connections, with the ids of their two nodes
 }
 
-// NewRelay makes a relay of which the functions are still to be set.
+// NewRelay returns a Relay. The caller must set its function fields.
 func NewRelay() *Relay { return &Relay{ends: map[net.Conn][2]string{}} }
 
-// Serve is for RoleVia what others are in Port.Accept.
+// Serve is the Port.Accept handler for RoleRelay.
 func (r *Relay) Serve(ctx context.Context, conn net.Conn, h port.Hello) {
 	defer conn.Close()
 	conn.SetDeadline(time.Now().Add(port.HandshakeTimeout))
@@ -95,8 +94,8 @@ func (r *Relay) Serve(ctx context.Context, conn net.Conn, h port.Hello) {
 	r.mu.Unlock()
 }
 
-// Lost ends what this node carries to or from a peer whose lane has ended: the two
-// at the ends would not say for seconds that nothing gets through.
+// OnLaneLost closes the connections relayed to or from a peer whose lane has ended. Their endpoints would
+// take seconds to notice.
 func (r *Relay) Lost(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -107,7 +106,7 @@ func (r *Relay) Lost(id string) {
 	}
 }
 
-// dialTarget connects to the node behind, as the one step that there may be.
+// dialTarget dials the target directly: a connection has at most one relay.
 func (r *Relay) dialTarget(ctx context.Context, role port.Role, id string) (byte, net.Conn) {
 	if !canRelay(role) || !identity.ValidID(id) {
 		return relayUnknown, nil
@@ -125,8 +124,8 @@ func (r *Relay) dialTarget(ctx context.Context, role port.Role, id string) (byte
 	return relayUnreachable, nil
 }
 
-// forward copies both ways until one side ends, and then ends both: no role goes
-// on with half a connection.
+// forward copies in both directions until either ends, and then closes both connections. No role uses a
+// half-closed connection.
 func forward(a, b net.Conn) {
 	var back sync.WaitGroup
 	back.Go(func() { copyAndClose(a, b) })
@@ -140,14 +139,14 @@ func copyAndClose(to, from net.Conn) {
 	if t, ok := port.RawTCP(from); ok {
 		from = t
 	}
-	if t, ok := port.RawTCP(to); ok { // between two sockets the kernel moves the bytes
+	if t, ok := port.RawTCP(to); ok { // lets the kernel splice between two sockets
 		to = t
 	}
-	io.Copy(to, from) // why it ended shows at both ends
+	io.Copy(to, from) // both endpoints see the error
 }
 
-// requestRelay asks a node to carry a connection on. What it returns leads to node id,
-// which awaits a hello.
+// requestRelay asks the node at the other end of conn to relay it. On success conn leads to node id, which
+// expects a hello.
 func requestRelay(ctx context.Context, conn net.Conn, id string, r port.Role) error {
 	deadline, _ := ctx.Deadline()
 	conn.SetDeadline(deadline)

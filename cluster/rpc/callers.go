@@ -14,14 +14,13 @@ import (
 	"warren/cluster/wire"
 )
 
-// response is what a call gets.
+// response is the result of a call.
 type response struct {
 	body []byte
 	err  error
 }
 
-// rpcConn is the calling end of a connection: many calls at a time, matched
-// with their answers by correlation.
+// rpcConn is the client end of a connection. It multiplexes calls, and matches responses by correlation id.
 type rpcConn struct {
 	conn     net.Conn
 	bytesMax uint32 // of a body
@@ -36,7 +35,7 @@ type rpcConn struct {
 func newRPCConn(c net.Conn, r port.Role) *rpcConn {
 	rc := &rpcConn{conn: c, bytesMax: roleBytesMax(r), out: wire.NewSendQueue(rpcQueueBytesMax), pending: map[uint64]chan response{}}
 	rc.work.Go(func() {
-		rc.out.Run(c, 0, nil) // why it ended shows in the reader, too
+		rc.out.Run(c, 0, nil) // the reader sees the error too
 		rc.close()
 	})
 	rc.work.Go(rc.read)
@@ -61,8 +60,8 @@ func (c *rpcConn) read() {
 		waiting := c.pending[h.Correlation]
 		delete(c.pending, h.Correlation)
 		c.mu.Unlock()
-		if waiting != nil { // else its caller has given up
-			waiting <- a // cap 1, and only one answer per correlation
+		if waiting != nil { // nil if the caller has given up
+			waiting <- a // cap 1, and only one response per correlation id
 		}
 	}
 }
@@ -86,8 +85,7 @@ func (c *rpcConn) alive() bool {
 	return c.pending != nil
 }
 
-// send sends a request. body and more may still be read after an error: nobody may
-// change them.
+// send sends a request. body and more must not be modified, even after an error.
 func (c *rpcConn) send(h Head, body []byte, more [][]byte) (*Sent, error) {
 	f := NewFrame(h, body, more)
 	if n := f.Bytes() - HeadBytes; n > int(c.bytesMax) {
@@ -121,7 +119,7 @@ func (c *rpcConn) forget(corr uint64) {
 	c.mu.Unlock()
 }
 
-// Sent is a request on its way. Answer or Forget is due once.
+// PendingCall is a request in flight. The caller must call either Wait or Discard, once.
 type Sent struct {
 	conn        *rpcConn
 	correlation uint64
@@ -130,7 +128,7 @@ type Sent struct {
 	role        port.Role
 }
 
-// Answer waits for the answer.
+// Wait waits for the response.
 func (s *Sent) Answer(ctx context.Context) ([]byte, error) {
 	var a response
 	select {
@@ -146,10 +144,10 @@ func (s *Sent) Answer(ctx context.Context) ([]byte, error) {
 	return nil, fmt.Errorf("%s to node %s: %w", s.role, s.id, a.err)
 }
 
-// Forget drops the answer.
+// Discard drops the response.
 func (s *Sent) Forget() { s.conn.forget(s.correlation) }
 
-// Callers keeps one calling connection per peer and role, dialled when needed.
+// Client keeps one connection per peer and role, dialed on demand.
 type Callers struct {
 	dial func(ctx context.Context, id string, r port.Role) (net.Conn, error)
 
@@ -164,23 +162,23 @@ type callerKey struct {
 	role port.Role
 }
 
-// callerSlot is guarded by callers.mu.
+// callerSlot is guarded by Client.mu.
 type callerSlot struct {
 	conn     *rpcConn
-	dialing  chan struct{} // closed when the attempt that is under way ends
+	dialing  chan struct{} // closed when the dial in progress ends
 	err      error         // of the last attempt
 	failedAt time.Time
 }
 
-// redialAfter spares a peer that just refused from every group's next attempt.
+// redialAfter is the delay after a failed dial, so that not every group dials a failing peer.
 const redialAfter = 50 * time.Millisecond
 
-// NewCallers makes the callers of a node, which reaches others by dial.
+// NewClient returns a Client that connects with dial.
 func NewCallers(dial func(context.Context, string, port.Role) (net.Conn, error)) *Callers {
 	return &Callers{dial: dial, slots: map[callerKey]*callerSlot{}}
 }
 
-// Call sends a request to a peer, and waits for the answer.
+// Call sends a request to a peer and waits for the response.
 func (p *Callers) Call(ctx context.Context, id string, r port.Role, h Head, body []byte, more [][]byte) ([]byte, error) {
 	s, err := p.Send(ctx, id, r, h, body, more)
 	if err != nil {
@@ -189,7 +187,7 @@ func (p *Callers) Call(ctx context.Context, id string, r port.Role, h Head, body
 	return s.Answer(ctx)
 }
 
-// Send sends a request to a peer, over the connection that is there or a new one.
+// Send sends a request to a peer, dialing it if necessary.
 func (p *Callers) Send(ctx context.Context, id string, r port.Role, h Head, body []byte, more [][]byte) (*Sent, error) {
 	c, err := p.get(ctx, callerKey{id, r})
 	if err == nil {
@@ -202,8 +200,8 @@ func (p *Callers) Send(ctx context.Context, id string, r port.Role, h Head, body
 	return nil, fmt.Errorf("%s to node %s: %w", r, id, err)
 }
 
-// SendNow sends a request if there is a connection, and no more than so many bytes wait
-// on it. It never blocks. nil: it was not sent.
+// TrySend sends a request if a connection exists and has at most pendingMax bytes queued. It never blocks,
+// and returns nil if the request was not sent.
 func (p *Callers) SendNow(id string, r port.Role, h Head, body []byte, more [][]byte, pendingMax int) *Sent {
 	p.mu.Lock()
 	var c *rpcConn
@@ -270,8 +268,7 @@ func (p *Callers) failure(s *callerSlot) error {
 	return s.err
 }
 
-// connect dials for a slot. It outlives the call that asked first: others wait
-// for it too.
+// connect dials for a slot. It outlives the call that started it, because other calls wait for it too.
 func (p *Callers) connect(ctx context.Context, k callerKey, s *callerSlot) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), port.HandshakeTimeout)
 	c, err := p.dial(ctx, k.id, k.role)
@@ -292,7 +289,7 @@ func (p *Callers) connect(ctx context.Context, k callerKey, s *callerSlot) {
 	p.mu.Unlock()
 }
 
-// Cut closes the connections to a peer that is known to be gone.
+// Disconnect closes the connections to a peer that is known to be gone.
 func (p *Callers) Cut(id string) {
 	p.mu.Lock()
 	var conns []*rpcConn

@@ -1,5 +1,5 @@
-// Package rpc asks other nodes and answers them: many requests at a time over one connection,
-// matched with their answers. It does not know what is asked, but for the numbers of the kinds.
+// Package rpc implements requests and responses between nodes, multiplexed over one connection per role. It
+// defines the request types and call kinds, but does not interpret bodies.
 package rpc
 
 import (
@@ -16,12 +16,11 @@ import (
 	"warren/internal/buffer"
 )
 
-// Frames of the roles with requests and answers: u32 length of the body, u8
-// type, u8 flags, u16 unused, u64 group (or kind of call), u64 correlation,
-// body. Big-endian.
+// HeadBytes is the size of a frame header: u32 body length, u8 type, u8 flags, u16 unused, u64 group (or call
+// kind), u64 correlation id, all big-endian.
 const HeadBytes = 24
 
-// Types of requests. An answer has the type of its request and FlagAnswer.
+// Request types. A response has the type of its request, and FlagResponse.
 const (
 	TypeAppend uint8 = 1 + iota
 	TypeVote
@@ -29,45 +28,43 @@ const (
 	TypeTimeoutNow
 	TypeInstall
 	TypeCall
-	TypeFetch // on a bulk connection: a part of a snapshot's file
-	TypeState // on a bulk connection: all files are there
+	TypeFetch // on a bulk connection: requests a part of a snapshot's file
+	TypeState // on a bulk connection: all files have arrived
 )
 
 // Flags of a frame.
 const (
 	FlagAnswer  = 1 << 0
 	FlagError   = 1 << 1 // the body is an error's text
-	FlagWorking = 1 << 2 // no answer yet: the other side is still at it
+	FlagWorking = 1 << 2 // keep-alive: the request is still being processed
 )
 
-// Limits per role, in bytes of body. What is announced is never allocated
-// before it arrives, beyond growStepBytes.
+// Body size limits per role. At most growStepBytes are allocated before the data arrives.
 const (
 	ControlBytesMax = 64 << 10
 	dataBytesMax    = 64 << 20
 	CallBytesMax    = 4 << 20
 	growStepBytes   = 2 << 20
-	// skipBytesMax is how long a frame may be that is passed over because it is
-	// too long. What says that it is longer is none.
+	// skipBytesMax is the largest oversized frame that is skipped. A greater length is treated as garbage.
 	skipBytesMax = 1 << 30
-	// rpcQueueBytesMax bounds what waits for one peer on one connection.
+	// rpcQueueBytesMax limits the send queue of one connection.
 	rpcQueueBytesMax = 256 << 20
-	// inFlightMax bounds the requests of one connection that are being worked on.
+	// inFlightMax limits the requests in progress on one connection.
 	inFlightMax = 1024
 )
 
 var (
-	// ErrPeerGone ends the calls that wait on a connection that has ended.
+	// ErrPeerGone is returned by calls whose connection was closed.
 	ErrPeerGone = errors.New("connection to the peer is lost")
 	errBusy     = errors.New("the send buffer for the peer is full")
 )
 
-// RemoteError is an error that the other side answered.
+// RemoteError is an error returned by the peer.
 type RemoteError struct{ Text string }
 
 func (e *RemoteError) Error() string { return e.Text }
 
-// Unknown reports whether the other side is of a build from before a kind of call.
+// Unknown reports whether the peer's build does not support the kind of call.
 func (e *RemoteError) Unknown() bool { return strings.HasPrefix(e.Text, errUnknownCall.Error()) }
 
 // Head is the header of a frame.
@@ -79,7 +76,7 @@ type Head struct {
 	Correlation uint64
 }
 
-// NewFrame makes a frame of a body in several pieces, the first of which is body.
+// NewFrame returns a frame whose body is the concatenation of body and more.
 func NewFrame(h Head, body []byte, more [][]byte) wire.Frame {
 	f := wire.Frame{HeadBytes: HeadBytes, Body: body, More: more}
 	f.HeadBytes = 0
@@ -115,8 +112,8 @@ func read(r io.Reader, bytesMax uint32, pool *buffer.Pool) (Head, []byte, error)
 	return h, body, err
 }
 
-// skipBody passes over the body of a frame that Read found too long. The
-// connection goes on: others than who sent that use it, too.
+// skipBody discards the body of an oversized frame. The connection stays open, because other callers share
+// it.
 func skipBody(r io.Reader, h Head) error {
 	if h.bodyBytes > skipBytesMax {
 		return wire.ErrTooLong
@@ -150,7 +147,7 @@ func ReadInto(r io.Reader, buf []byte) (Head, []byte, error) {
 	return h, buf[:h.bodyBytes], err
 }
 
-// Write writes a frame to a connection that nothing else writes to.
+// Write writes a frame to a connection that has no other writer.
 func Write(c net.Conn, h Head, body []byte) error {
 	f := NewFrame(h, body, nil)
 	c.SetWriteDeadline(time.Now().Add(wire.WriteTimeout))

@@ -9,19 +9,19 @@ import (
 	"time"
 )
 
-// Handlers are the kinds that this node answers. Set before networking begins.
+// Handlers maps call kinds to their handlers. Register all of them before networking starts.
 type Handlers struct {
 	kinds   [256]Handler
 	workers chan struct{}
 	work    sync.WaitGroup
 }
 
-// NewHandlers makes a table without any.
+// NewHandlers returns an empty table.
 func NewHandlers() *Handlers {
 	return &Handlers{workers: make(chan struct{}, callWorkersMax)}
 }
 
-// Handle starts the answer to q; it does not wait for it.
+// Handle runs the handler for q on a new goroutine.
 func (hs *Handlers) Handle(ctx context.Context, q Request) {
 	if q.Head.Type != TypeCall || q.Head.Group > 255 || hs.kinds[q.Head.Group] == nil {
 		q.Answer(nil, fmt.Errorf("%w: %d", errUnknownCall, q.Head.Group))
@@ -41,10 +41,10 @@ func (hs *Handlers) Handle(ctx context.Context, q Request) {
 	})
 }
 
-// On says who answers a kind.
+// On registers the handler for a kind.
 func (hs *Handlers) On(kind uint8, h Handler) { hs.kinds[kind] = h }
 
-// Answer answers a call of this node's own.
+// CallLocal runs the handler for a call from this node to itself.
 func (hs *Handlers) Answer(ctx context.Context, from string, kind uint8, req []byte) ([]byte, error) {
 	h := hs.kinds[kind]
 	if h == nil {
@@ -53,24 +53,23 @@ func (hs *Handlers) Answer(ctx context.Context, from string, kind uint8, req []b
 	return h(ctx, from, req)
 }
 
-// Wait waits for the answers that are being worked on.
+// Wait waits for the running handlers.
 func (hs *Handlers) Wait() { hs.work.Wait() }
 
-// Handler answers a small request of another node. ctx ends when this node
-// stops, or after a minute.
+// Handler serves a small request from another node. ctx is done when this node stops, or after a minute.
 type Handler func(ctx context.Context, from string, req []byte) ([]byte, error)
 
 var errUnknownCall = errors.New("the node does not know this kind of call")
 
-// IsUnknownCall reports whether another node has responded that its build does not know a kind of call.
+// IsUnknownCall reports whether err means that the peer's build does not support a kind of call.
 func IsUnknownCall(err error) bool {
 	var remote *RemoteError
 	return errors.As(err, &remote) && strings.HasPrefix(remote.Text, errUnknownCall.Error())
 }
 
 const (
-	// callWorkersMax bounds the calls that this node works on at a time.
+	// callWorkersMax limits the handlers that run concurrently.
 	callWorkersMax = 256
-	// callTimeoutMax is the longest that a call may be worked on.
+	// callTimeoutMax limits the duration of a handler.
 	callTimeoutMax = 60 * time.Second
 )

@@ -1,6 +1,6 @@
 package rpc
 
-// Kinds of calls below KindNode are the cluster's own.
+// Call kinds below KindNode are reserved for package cluster.
 const (
 	KindPrepare uint8 = 1 + iota
 	KindCommit
@@ -11,12 +11,12 @@ const (
 	KindOpen
 	KindPace
 	KindVoid
-	KindAdmit // KindJoin of a node that says which feature level it knows
+	KindAdmit // KindJoin with the node's feature level
 	KindForgotten
 	KindReplicating
 	KindPasses
 	KindAllow
 )
 
-// KindNode is the first kind that OnCall takes.
+// KindNode is the first kind that Cluster.OnCall accepts.
 const KindNode uint8 = 16

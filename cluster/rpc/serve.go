@@ -12,8 +12,7 @@ import (
 	"warren/internal/buffer"
 )
 
-// Request is one request that a serving connection received. answer must be
-// called once, from any goroutine; it does not block.
+// Request is a received request. Respond must be called once, from any goroutine, and does not block.
 type Request struct {
 	From   string
 	role   port.Role
@@ -22,9 +21,8 @@ type Request struct {
 	Answer func(body []byte, err error)
 }
 
-// Serve is the answering end: it reads requests of role h.role from c and
-// hands them to handle, which must not block, until c ends. Long bodies are read into
-// memory of pool, which may be nil.
+// Serve reads requests of role h.Role from c and passes them to handle, which must not block, until c is
+// closed. Large bodies are read into memory from pool, which may be nil.
 func Serve(c net.Conn, h port.Hello, pool *buffer.Pool, handle func(Request)) error {
 	out := wire.NewSendQueue(rpcQueueBytesMax)
 	var work sync.WaitGroup
@@ -45,7 +43,7 @@ func Serve(c net.Conn, h port.Hello, pool *buffer.Pool, handle func(Request)) er
 			return err
 		}
 		if err != nil && !tooLong {
-			return nil // the peer went away; others notice and say so
+			return nil // the peer disconnected, which is logged elsewhere
 		}
 		respond := func(body []byte, err error) {
 			a := Head{Type: head.Type, Flags: FlagAnswer, Group: head.Group, Correlation: head.Correlation}
@@ -61,7 +59,7 @@ func Serve(c net.Conn, h port.Hello, pool *buffer.Pool, handle func(Request)) er
 			}
 			<-busy
 		}
-		busy <- struct{}{} // full: this peer asks more than it is answered, and waits
+		busy <- struct{}{} // blocks a peer that has inFlightMax requests outstanding
 		if tooLong {
 			respond(nil, err)
 			continue

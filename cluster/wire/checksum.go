@@ -12,18 +12,16 @@ import (
 	"warren/internal/socket"
 )
 
-// Without a secret only TCP's 16-bit checksum stands between a bad cable, or the
-// memory of a switch, and the entries that a replica stores. So two nodes that both
-// say in their hellos that they can (flagSums) send everything after these in
-// records: u16 length, u16 its complement, u32 CRC-32C of the bytes, and the bytes.
-// A damaged record ends the connection before anybody has seen any of it; what was
-// under way is sent again, as after any lost connection.
+// Without a secret, only TCP's 16-bit checksum protects replicated entries from faulty network hardware. So
+// if both hellos set flagChecksums, all further data is sent in records: u16 length, u16 complement of the
+// length, u32 CRC-32C of the payload, payload. A corrupt record closes the connection before any of it is
+// delivered. Data in flight is resent, as after any lost connection.
 const (
 	recordHeadBytes = 8
-	// recordBytesMax keeps small what has to be held until its sum is known.
+	// recordBytesMax limits the data that is buffered until its checksum is verified.
 	recordBytesMax = 32 << 10
-	// recordsReadBytes is how much is read at a time at most. A connection begins with ReadBytes, and
-	// has more when a read has filled that.
+	// recordsReadBytes is the maximum size of the read buffer. It starts at ReadBytes and grows when a read
+	// fills it.
 	recordsReadBytes = 4 * (recordHeadBytes + recordBytesMax)
 )
 
@@ -31,19 +29,19 @@ var errChecksum = errors.New("checksum mismatch in data from a peer")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Checked is a connection with records. One goroutine reads.
+// ChecksumConn is a connection that sends and receives checksummed records. Only one goroutine may read.
 type Checked struct {
 	net.Conn
-	unread     []byte // has come, and was not read; it lies in room
+	unread     []byte // received and not yet returned; a slice of buf
 	buf        []byte
-	full       bool // the last read has filled room
-	left       int  // bytes of a record whose sum is right, at the beginning of in
+	full       bool // the last read filled buf
+	left       int  // verified payload bytes at the start of unread
 	err        error
-	onMismatch func(error) // hears of a wrong sum
+	onMismatch func(error)
 }
 
-// NewChecked gives a connection records, which the other side must have, too. wrong
-// hears of one whose checksum is wrong; the connection is ended then.
+// NewChecksumConn wraps c. The peer must use records too. On a checksum mismatch, onMismatch is called and
+// the connection is closed.
 func NewChecked(c net.Conn, onMismatch func(error)) *Checked {
 	c = socket.Quick(c)
 	return &Checked{Conn: c, buf: make([]byte, ReadBytes), onMismatch: onMismatch}
@@ -64,15 +62,14 @@ func (s *Checked) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// nextRecord begins a record. An error that is not the record's, such as a deadline,
-// leaves everything in place.
+// nextRecord reads and verifies the next record. An I/O error, such as a deadline, consumes nothing.
 func (s *Checked) nextRecord() error {
 	head, err := s.peek(recordHeadBytes)
 	if err != nil {
 		return err
 	}
 	n, inverse, sum := binary.BigEndian.Uint16(head), binary.BigEndian.Uint16(head[2:]), binary.BigEndian.Uint32(head[4:])
-	// A wrong length would have the reader wait for what never comes.
+	// A corrupt length would make the reader wait for data that never arrives.
 	if n != ^inverse || n == 0 || n > recordBytesMax {
 		return s.fail(fmt.Errorf("%w: its length is %04x, and the complement of that %04x", errChecksum, n, inverse))
 	}
@@ -103,7 +100,7 @@ func (s *Checked) peek(n int) ([]byte, error) {
 	return s.unread[:n], nil
 }
 
-// unexpectedEOF words the end of a connection that comes within a record.
+// unexpectedEOF converts an io.EOF in the middle of a record to io.ErrUnexpectedEOF.
 func unexpectedEOF(err error, have int) error {
 	if err == io.EOF && have > 0 {
 		return io.ErrUnexpectedEOF
@@ -126,14 +123,13 @@ func (s *Checked) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// recordWriter makes records of what is written. What it allocates serves the next
-// write, too.
+// recordWriter splits data into records. Its buffers are reused between writes.
 type recordWriter struct {
 	heads []byte
 	bufs  net.Buffers
 }
 
-// write uses bufs up.
+// write writes bufs to c as records. It consumes bufs.
 func (r *recordWriter) write(c net.Conn, bufs net.Buffers) error {
 	r.encode(bufs)
 	var err error
@@ -151,13 +147,13 @@ func (r *recordWriter) encode(bufs net.Buffers) {
 	for _, b := range bufs {
 		bytes += len(b)
 	}
-	// Heads are pointed to: there must be room for all of them at once.
+	// r.bufs points into heads, so heads must not be reallocated below.
 	r.heads = slices.Grow(r.heads[:0], recordHeadBytes*(bytes/recordBytesMax+1))
 	r.bufs = r.bufs[:0]
 	for n, left := 0, bytes; left > 0; left -= n {
 		n = min(left, recordBytesMax)
 		at, first := len(r.heads), len(r.bufs)
-		r.bufs = append(r.bufs, nil) // the head
+		r.bufs = append(r.bufs, nil) // placeholder for the header
 		sum := uint32(0)
 		for need := n; need > 0; {
 			b := bufs[0][:min(need, len(bufs[0]))]

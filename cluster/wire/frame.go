@@ -1,6 +1,5 @@
-// Package wire brings frames from one node to another over a connection: it gathers what waits into
-// few writes, and adds checksums where nothing else has them. It does not know what a frame says,
-// nor who the nodes are.
+// Package wire writes and reads frames on a connection between two nodes. It coalesces queued frames into few
+// writes, and adds checksums to connections without TLS. It does not interpret frames.
 package wire
 
 import (
@@ -11,18 +10,19 @@ import (
 	"warren/internal/fields"
 )
 
-// ReadBytes is how large a buffer is that frames are read through. Records and TLS have
-// larger ones below it, and what is longer passes it by.
+// ReadBytes is the size of the buffer for reading frames. Records and TLS have larger buffers beneath it, and
+// longer reads bypass it.
 const ReadBytes = 4 << 10
 
-// ErrTooLong refuses a frame that is longer than its place allows.
+// ErrTooLong is returned for a frame that exceeds its size limit.
 var ErrTooLong = errors.New("frame longer than allowed")
 
-// pooledBytesMin is the shortest body that is read into memory of a pool. Few of the shorter ones come back.
+// pooledBytesMin is the smallest body that is read into pooled memory. Smaller ones are rarely returned to
+// the pool.
 const pooledBytesMin = 1 << 10
 
-// ReadBody reads n bytes, into memory of pool if that is not nil. At most step bytes, or as many as
-// have arrived already, are allocated ahead of their arrival.
+// ReadBody reads n bytes, into memory from pool if pool is not nil. It allocates at most step bytes, or as
+// many as it has received, ahead of the data.
 func ReadBody(r io.Reader, n, step int, pool *buffer.Pool) ([]byte, error) {
 	if n < pooledBytesMin || n > step {
 		pool = nil
@@ -43,17 +43,16 @@ func ReadBody(r io.Reader, n, step int, pool *buffer.Pool) ([]byte, error) {
 	return buf, nil
 }
 
-// ErrMalformed is the only thing that a malformed Raft message causes: its sender
-// gets it as an answer.
+// ErrMalformed is returned to the sender of a malformed Raft message. The message has no other effect.
 var ErrMalformed = errors.New("malformed raft message")
 
 // Decoder reads the fields of a message.
 type Decoder struct{ fields.Reader }
 
-// Decode begins to read a message.
+// Decode returns a Decoder for b.
 func Decode(b []byte) Decoder { return Decoder{fields.Read(b)} }
 
-// End is the error of the whole message; bytes left over are one.
+// End returns ErrMalformed if a read failed or bytes remain.
 func (d *Decoder) End() error {
 	if d.Done() != nil {
 		return ErrMalformed

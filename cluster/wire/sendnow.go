@@ -5,10 +5,9 @@ import (
 	"time"
 )
 
-// PushNow is Push. If the process uses one processor, since there is little to do, and the
-// frame comes alone, it also writes what waits, as far as the connection takes it without a
-// wait. So the frame is on its way without a change of goroutines, and before the caller
-// blocks in a write to its disk: Go gives the processor to nobody else for a while then.
+// PushNow is like Push, but if GOMAXPROCS is 1 (under light load) and no write happened recently, it also
+// writes the queued frames as far as that does not block. This saves a goroutine switch, and sends the frame
+// before the caller blocks in a disk write, during which Go runs no other goroutine for a while.
 func (q *SendQueue) PushNow(f Frame) (ok, full bool) {
 	if f.Bytes() > inlineBytesMax || runtime.GOMAXPROCS(0) > 1 {
 		return q.Push(f)
@@ -17,7 +16,7 @@ func (q *SendQueue) PushNow(f Frame) (ok, full bool) {
 		return ok, full
 	}
 	if !q.writing.TryLock() {
-		q.signal() // who writes may have looked for more already
+		q.signal() // the writer may have checked the queue already
 		return true, false
 	}
 	done := q.writeNow()
@@ -29,18 +28,18 @@ func (q *SendQueue) PushNow(f Frame) (ok, full bool) {
 }
 
 const (
-	// inlineBytesMax is how much PushNow copies into the kernel while its caller waits.
+	// inlineBytesMax is the largest frame that PushNow writes on the caller's goroutine.
 	inlineBytesMax = 384 << 10
-	// inlineIdleMin is how long after the last write a frame counts as one that comes alone.
-	// In a dense stream of frames a goroutine that gathers them takes less.
+	// inlineIdleMin is the minimum time since the last write for an inline write. For a dense stream of
+	// frames, batching in the writer goroutine is cheaper.
 	inlineIdleMin = 200 * time.Microsecond
 )
 
-// writeNow writes what waits, and reports whether that is all. Runs with writing held.
+// writeNow writes queued frames without blocking, and reports whether it wrote all. q.writing must be held.
 func (q *SendQueue) writeNow() bool {
 	g := q.out
 	if g == nil || g.rest != nil || g.tcp == nil {
-		return false // Run has not begun, or has to wait for the connection
+		return false // Run has not started, or the write could block
 	}
 	last := g.lastWrite
 	g.lastWrite = time.Now()
@@ -62,7 +61,7 @@ func (q *SendQueue) writeNow() bool {
 	}
 }
 
-// flushNow is flush as far as the connection takes it at once.
+// flushNow is a non-blocking flush. It reports whether everything was written.
 func (g *batchWriter) flushNow() bool {
 	g.commitScratch()
 	bufs := g.bufs

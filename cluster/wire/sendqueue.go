@@ -10,36 +10,34 @@ import (
 )
 
 const (
-	// flushBytes is how much goes into one write at most, while more waits.
+	// flushBytes is the size at which a write is issued although more frames are queued.
 	flushBytes = 256 << 10
-	// scratchBytes is what the buffer grows to that small pieces are gathered in.
+	// scratchBytes is the maximum size of the buffer that coalesces small slices.
 	scratchBytes = 64 << 10
-	// copyBytesMax is the largest piece that is copied; a larger one is written
-	// from where it lies.
+	// copyBytesMax is the largest slice that is copied. Larger ones are written in place.
 	copyBytesMax = 4 << 10
-	// WriteTimeout bounds one write of at most flushBytes and one frame, which has
-	// a second more for each BytesPerSecondMin.
+	// WriteTimeout limits one write of at most flushBytes plus one frame. It is extended by a second for each
+	// BytesPerSecondMin.
 	WriteTimeout = 10 * time.Second
-	// BytesPerSecondMin is the slowest link that a timeout allows for.
+	// BytesPerSecondMin is the lowest throughput that timeouts allow for.
 	BytesPerSecondMin = 1 << 20
-	// batchFramesKept bounds what a burst leaves allocated.
+	// batchFramesKept limits the capacity that is retained after a burst.
 	batchFramesKept = 4096
-	// headBytesMax is the longest header of a frame.
+	// headBytesMax is the maximum size of a frame header.
 	headBytesMax = 24
 )
 
-// Frame is a frame on its way out: a header and the pieces of its body,
-// which nobody may change any more.
+// Frame is an outgoing frame: a header and the slices of its body, which must not be modified once queued.
 type Frame struct {
 	Head      [headBytesMax]byte
 	HeadBytes uint8
 	Body      []byte
 	More      [][]byte
-	// Pool, if set, gets Body when that is written.
+	// Pool, if set, receives Body after it is written.
 	Pool *buffer.Pool
 }
 
-// Bytes is how long the frame is, with its header.
+// Bytes returns the size of the frame, including its header.
 func (f *Frame) Bytes() int {
 	n := int(f.HeadBytes) + len(f.Body)
 	for _, p := range f.More {
@@ -48,29 +46,28 @@ func (f *Frame) Bytes() int {
 	return n
 }
 
-// SendQueue is the mailbox of a connection's writer. push never blocks; when
-// bytesMax are waiting it answers false, and the owner cuts the connection.
+// SendQueue is the queue of a connection's writer. Push never blocks: it fails when bytesMax are pending, and
+// the owner then closes the connection.
 type SendQueue struct {
 	bytesMax int
-	Wake     chan struct{} // cap 1: something waits, or closed
+	Wake     chan struct{} // cap 1: frames are queued, or the queue is closed
 
 	mu     sync.Mutex
 	frames []Frame
 	bytes  int // of frames, and of the batch that is being written
 	closed bool
 
-	writing sync.Mutex   // guards what follows: whoever writes has it
-	out     *batchWriter // of the connection; nil before Run
+	writing sync.Mutex   // held while writing; guards the fields below
+	out     *batchWriter // nil before Run
 	batch   []Frame
 }
 
-// NewSendQueue makes a queue for so many bytes.
+// NewSendQueue returns a queue that holds up to bytesMax bytes.
 func NewSendQueue(bytesMax int) *SendQueue {
 	return &SendQueue{bytesMax: bytesMax, Wake: make(chan struct{}, 1)}
 }
 
-// Push hands a frame to the writer. full means that there is no room; both
-// false, that the queue is closed.
+// Push queues a frame. full reports that the queue is at its limit. If both results are false, it is closed.
 func (q *SendQueue) Push(f Frame) (ok, full bool) { return q.push(f, true) }
 
 func (q *SendQueue) push(f Frame, wake bool) (ok, full bool) {
@@ -101,7 +98,7 @@ func (q *SendQueue) signal() {
 	}
 }
 
-// Close makes Push answer false and Run return. What waits is not written.
+// Close makes Push fail and Run return. Queued frames are dropped.
 func (q *SendQueue) Close() {
 	q.mu.Lock()
 	q.closed = true
@@ -110,16 +107,15 @@ func (q *SendQueue) Close() {
 	q.signal()
 }
 
-// Waiting is how many bytes have not been written.
+// PendingBytes returns the number of bytes not yet written.
 func (q *SendQueue) Waiting() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.bytes
 }
 
-// Run writes what is pushed to c, everything that waits in as few writes as
-// possible, until close or an error. ping is called (if set) after each every; its
-// frame is written then.
+// Run writes queued frames to c in as few writes as possible, until Close or an error. If ping is not nil,
+// Run also writes its frame at each interval.
 func (q *SendQueue) Run(c net.Conn, interval time.Duration, ping func() Frame) error {
 	q.writing.Lock()
 	q.out = newBatchWriter(c)
@@ -144,7 +140,7 @@ func (q *SendQueue) Run(c net.Conn, interval time.Duration, ping func() Frame) e
 	}
 }
 
-// write writes a frame, if there is one, and all that waits.
+// write writes first, if it is not nil, and then all queued frames.
 func (q *SendQueue) write(first *Frame) (closed bool, err error) {
 	q.writing.Lock()
 	defer q.writing.Unlock()
@@ -169,7 +165,7 @@ func (q *SendQueue) write(first *Frame) (closed bool, err error) {
 	}
 }
 
-// nextBatch makes what waits the batch. All of the last one is written. Runs with writing held.
+// nextBatch releases the written batch and takes the queued frames as the next. q.writing must be held.
 func (q *SendQueue) nextBatch() (closed bool) {
 	for i := range q.batch {
 		q.batch[i].Pool.Put(q.batch[i].Body)
@@ -179,9 +175,9 @@ func (q *SendQueue) nextBatch() (closed bool) {
 	return closed
 }
 
-// Swap takes what waits and gives the emptied last batch back for reuse.
+// Swap returns the queued frames, and reuses last, the previous batch, as the new queue.
 func (q *SendQueue) Swap(last []Frame, written int) (batch []Frame, closed bool) {
-	clear(last) // lets go of the bodies
+	clear(last) // release the bodies
 	if cap(last) > batchFramesKept {
 		last = nil
 	}
@@ -192,20 +188,20 @@ func (q *SendQueue) Swap(last []Frame, written int) (batch []Frame, closed bool)
 	return batch, q.closed
 }
 
-// batchWriter collects pieces for one write.
+// batchWriter collects slices for one vectored write.
 type batchWriter struct {
 	conn    net.Conn
-	scratch []byte // bufs point into it, or into the smaller one before it
-	from    int    // where the piece of scratch that is not in bufs yet begins
+	scratch []byte // bufs point into it, or into an earlier, smaller allocation
+	from    int    // start of the part of scratch that is not in bufs yet
 	bufs    net.Buffers
 	bytes   int
-	written int // frames' bytes since the last swap
+	written int // frame bytes since the last Swap
 	records recordWriter
-	checked bool // conn has records
+	checked bool // conn uses records
 
-	tcp       socket.Gatherer // the same below its records; nil if there is TLS
-	rest      net.Buffers     // what tcp did not take at once
-	lastWrite time.Time       // last
+	tcp       socket.Gatherer // the socket beneath the records; nil with TLS
+	rest      net.Buffers     // the remainder of a non-blocking write
+	lastWrite time.Time
 }
 
 func newBatchWriter(c net.Conn) *batchWriter {
@@ -231,7 +227,7 @@ func (g *batchWriter) writeBatch(batch []Frame) error {
 	return g.flush()
 }
 
-// add gathers a frame, which must stay as it is until flush.
+// add appends a frame, which must not change until flush.
 func (g *batchWriter) add(f *Frame) {
 	g.addSlice(f.Head[:f.HeadBytes])
 	g.addSlice(f.Body)
@@ -284,7 +280,7 @@ func (g *batchWriter) setDeadline() {
 	g.conn.SetWriteDeadline(time.Now().Add(WriteTimeout + time.Duration(g.bytes/BytesPerSecondMin)*time.Second))
 }
 
-// writeRest writes what the connection did not take at once.
+// writeRest writes the remainder of a non-blocking write.
 func (g *batchWriter) writeRest() error {
 	if g.rest == nil {
 		return nil
@@ -296,7 +292,7 @@ func (g *batchWriter) writeRest() error {
 	return err
 }
 
-// reset lets go of what was written.
+// reset releases the written slices.
 func (g *batchWriter) reset() {
 	clear(g.bufs)
 	clear(g.records.bufs)
@@ -310,12 +306,10 @@ func (q *SendQueue) IsClosed() bool {
 	return q.closed
 }
 
-// wrapper is a connection that does more than the one in it when it is closed, and
-// nothing else.
+// wrapper is a connection that overrides only Close.
 type wrapper interface{ Inner() net.Conn }
 
-// Bare is a connection without its wrappers: net.Buffers knows writev for sockets
-// only.
+// Unwrap returns c without its wrappers, because net.Buffers uses writev only on sockets.
 func Bare(c net.Conn) net.Conn {
 	for {
 		w, ok := c.(wrapper)
