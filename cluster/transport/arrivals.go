@@ -24,70 +24,70 @@ import (
 //
 // In any other case the memory is left to the garbage collector.
 const (
-	// arrivalsMax and arrivalsBytesMax bound the requests that wait to be recycled.
-	arrivalsMax      = 64
-	arrivalsBytesMax = 8 << 20
+	// recycleCountMax and recycleBytesMax bound the requests that wait to be recycled.
+	recycleCountMax = 64
+	recycleBytesMax = 8 << 20
 )
 
-// arrivals are the requests with entries whose memory may be used again, oldest first.
-type arrivals struct {
+// recycleQueue are the requests with entries whose memory may be used again, oldest first.
+type recycleQueue struct {
 	mu    sync.Mutex
-	all   []*arrival
+	all   []*bufferedRequest
 	bytes int
 }
 
-// arrival is one of them.
-type arrival struct {
+// bufferedRequest is one of them.
+type bufferedRequest struct {
 	memory   *buffer.Shared
 	term     uint64
 	entries  []*raft.Log // one at least
-	answered bool        // with success
+	accepted bool        // with success
 }
 
 // add notes a request that was read into body, and forgets the oldest ones beyond keepBytes.
-func (as *arrivals) add(pool *buffer.Pool, body []byte, a *raft.AppendEntriesRequest, keepBytes int) *arrival {
-	x := &arrival{memory: pool.Share(body), term: a.Term, entries: a.Entries}
-	as.mu.Lock()
-	defer as.mu.Unlock()
-	as.all, as.bytes = append(as.all, x), as.bytes+x.memory.Bytes()
-	for len(as.all) > arrivalsMax || as.bytes > keepBytes {
-		as.remove(0)
+func (q *recycleQueue) add(pool *buffer.Pool, body []byte, a *raft.AppendEntriesRequest, keepBytes int) *bufferedRequest {
+	x := &bufferedRequest{memory: pool.Share(body), term: a.Term, entries: a.Entries}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.all, q.bytes = append(q.all, x), q.bytes+x.memory.Bytes()
+	for len(q.all) > recycleCountMax || q.bytes > keepBytes {
+		q.remove(0)
 	}
 	return x
 }
 
 // remove runs with mu held.
-func (as *arrivals) remove(i int) {
-	as.bytes -= as.all[i].memory.Bytes()
-	as.all = slices.Delete(as.all, i, i+1)
+func (q *recycleQueue) remove(i int) {
+	q.bytes -= q.all[i].memory.Bytes()
+	q.all = slices.Delete(q.all, i, i+1)
 }
 
-// answer hears what Raft has made of a request.
-func (as *arrivals) answer(x *arrival, r raft.RPCResponse) {
+// recordResponse hears what Raft has made of a request.
+func (q *recycleQueue) recordResponse(x *bufferedRequest, r raft.RPCResponse) {
 	a, _ := r.Response.(*raft.AppendEntriesResponse)
-	as.mu.Lock()
-	defer as.mu.Unlock()
-	if x.answered = r.Error == nil && a != nil && a.Success; x.answered {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if x.accepted = r.Error == nil && a != nil && a.Success; x.accepted {
 		return
 	}
-	if i := slices.Index(as.all, x); i >= 0 {
-		as.remove(i)
+	if i := slices.Index(q.all, x); i >= 0 {
+		q.remove(i)
 	}
 }
 
-// outdated reports whether a later term than that of a request has begun here. Raft has read the
+// isStaleTerm reports whether a later term than that of a request has begun here. Raft has read the
 // request's entries by now. If the answer is no, none of them came from a later leader.
-func (t *Transport) outdated(term uint64) bool {
+func (t *Transport) isStaleTerm(term uint64) bool {
 	r := t.Votes.Raft.Load()
-	return r != nil && r.CurrentTerm() > term || t.Votes.newest() > term
+	return r != nil && r.CurrentTerm() > term || t.Votes.lastLeaderTerm() > term
 }
 
 // MemoryOf is raftgroup.Transport's.
 func (t *Transport) MemoryOf(l *raft.Log) *buffer.Shared {
-	as := &t.arrivals
-	as.mu.Lock()
-	defer as.mu.Unlock()
-	for _, x := range as.all {
+	q := &t.recycler
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, x := range q.all {
 		for _, e := range x.entries {
 			if len(e.Data) > 0 && len(l.Data) > 0 && &e.Data[0] == &l.Data[0] {
 				return x.memory
@@ -100,19 +100,19 @@ func (t *Transport) MemoryOf(l *raft.Log) *buffer.Shared {
 // Recycle is raftgroup.Transport's. No request is answered meanwhile, whose entries could get into the
 // cache behind uncache. The term is asked for last: a node that leads after that finds nothing there.
 func (t *Transport) Recycle(upTo uint64, uncache func(upTo uint64), term func() uint64) {
-	as := &t.arrivals
-	as.mu.Lock()
-	defer as.mu.Unlock()
+	q := &t.recycler
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	uncache(upTo)
 	now := term()
-	for i := len(as.all) - 1; i >= 0; i-- {
-		x := as.all[i]
-		if !x.answered || x.term == now && x.entries[len(x.entries)-1].Index > upTo {
+	for i := len(q.all) - 1; i >= 0; i-- {
+		x := q.all[i]
+		if !x.accepted || x.term == now && x.entries[len(x.entries)-1].Index > upTo {
 			continue
 		}
 		if x.term == now {
 			x.memory.Release()
 		}
-		as.remove(i)
+		q.remove(i)
 	}
 }

@@ -90,10 +90,10 @@ func TestACopyOfAnEntryIsNotTakenForTheOneThatHasArrived(t *testing.T) {
 
 func TestRequestsThatAreNeverAppliedDoNotPileUp(t *testing.T) {
 	tr := follower(t)
-	for range 2 * arrivalsMax {
+	for range 2 * recycleCountMax {
 		arrive(tr).answer(true, nil)
 	}
-	if n := len(tr.arrivals.all); n > arrivalsMax {
+	if n := len(tr.recycler.all); n > recycleCountMax {
 		t.Errorf("%d are kept", n)
 	}
 }

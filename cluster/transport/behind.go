@@ -5,17 +5,17 @@ import (
 	"sync"
 )
 
-// behind are those that asked in a term whether this node would vote for them, and have fewer
+// behindSet are those that asked in a term whether this node would vote for them, and have fewer
 // entries than it has. They hardly get its vote, so that nobody has to wait for their turn. That
 // decides who stands first, and whether a replica without a vote has to stand; never who is elected.
-type behind struct {
+type behindSet struct {
 	mu   sync.Mutex
 	term uint64
 	ids  []string
 }
 
-// noteBehind compares the log of a node that wants to stand with this node's.
-func (p *VotePromise) noteBehind(id string, lastIndex uint64) {
+// recordIfBehind compares the log of a node that wants to stand with this node's.
+func (p *VotePromise) recordIfBehind(id string, lastIndex uint64) {
 	r := p.Raft.Load()
 	if r == nil || r.LastIndex() <= lastIndex {
 		return
@@ -34,7 +34,7 @@ func (p *VotePromise) IsBehind(id string, term uint64) bool {
 }
 
 // add reports whether id is new.
-func (b *behind) add(term uint64, id string) bool {
+func (b *behindSet) add(term uint64, id string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.term != term {

@@ -24,7 +24,7 @@ func appendRPCHeader(dst []byte, h raft.RPCHeader) []byte {
 	return fields.AppendBytes(dst, h.Addr)
 }
 
-func rpcHeader(d *wire.Decoder) raft.RPCHeader {
+func readRPCHeader(d *wire.Decoder) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersion(d.Int()), ID: d.Bytes(), Addr: d.Bytes()}
 }
 
@@ -72,7 +72,7 @@ func encodeAppend(a *raft.AppendEntriesRequest) (body []byte, data [][]byte) {
 func decodeAppend(b []byte) (*raft.AppendEntriesRequest, error) {
 	d := wire.Decode(b)
 	a := &raft.AppendEntriesRequest{
-		RPCHeader: rpcHeader(&d), // who leads is in it; the field of its own is for protocol versions before 3
+		RPCHeader: readRPCHeader(&d), // who leads is in it; the field of its own is for protocol versions before 3
 		Term:      d.Uint(),
 	}
 	a.PrevLogEntry, a.PrevLogTerm, a.LeaderCommitIndex = d.Uint(), d.Uint(), d.Uint()
@@ -112,7 +112,7 @@ func endAppend(d *wire.Decoder, a *raft.AppendEntriesRequest) error {
 	return d.End()
 }
 
-func encodeAppendAnswer(r *raft.AppendEntriesResponse) []byte {
+func encodeAppendResponse(r *raft.AppendEntriesResponse) []byte {
 	dst := appendRPCHeader(make([]byte, 0, 64), r.RPCHeader)
 	dst = binary.AppendUvarint(dst, r.Term)
 	dst = binary.AppendUvarint(dst, r.LastLog)
@@ -120,9 +120,9 @@ func encodeAppendAnswer(r *raft.AppendEntriesResponse) []byte {
 	return fields.AppendBool(dst, r.NoRetryBackoff)
 }
 
-func decodeAppendAnswer(b []byte, r *raft.AppendEntriesResponse) error {
+func decodeAppendResponse(b []byte, r *raft.AppendEntriesResponse) error {
 	d := wire.Decode(b)
-	*r = raft.AppendEntriesResponse{RPCHeader: rpcHeader(&d), Term: d.Uint(), LastLog: d.Uint(), Success: d.Bool(), NoRetryBackoff: d.Bool()}
+	*r = raft.AppendEntriesResponse{RPCHeader: readRPCHeader(&d), Term: d.Uint(), LastLog: d.Uint(), Success: d.Bool(), NoRetryBackoff: d.Bool()}
 	return d.End()
 }
 
@@ -136,21 +136,21 @@ func encodeVote(v *raft.RequestVoteRequest) []byte {
 
 func decodeVote(b []byte) (*raft.RequestVoteRequest, error) {
 	d := wire.Decode(b)
-	v := &raft.RequestVoteRequest{RPCHeader: rpcHeader(&d), Term: d.Uint(),
+	v := &raft.RequestVoteRequest{RPCHeader: readRPCHeader(&d), Term: d.Uint(),
 		LastLogIndex: d.Uint(), LastLogTerm: d.Uint(), LeadershipTransfer: d.Bool()}
 	return v, d.End()
 }
 
-func encodeVoteAnswer(r *raft.RequestVoteResponse) []byte {
+func encodeVoteResponse(r *raft.RequestVoteResponse) []byte {
 	dst := appendRPCHeader(make([]byte, 0, 64), r.RPCHeader)
 	dst = binary.AppendUvarint(dst, r.Term)
 	dst = fields.AppendBytes(dst, r.Peers)
 	return fields.AppendBool(dst, r.Granted)
 }
 
-func decodeVoteAnswer(b []byte, r *raft.RequestVoteResponse) error {
+func decodeVoteResponse(b []byte, r *raft.RequestVoteResponse) error {
 	d := wire.Decode(b)
-	*r = raft.RequestVoteResponse{RPCHeader: rpcHeader(&d), Term: d.Uint(), Peers: d.Bytes(), Granted: d.Bool()}
+	*r = raft.RequestVoteResponse{RPCHeader: readRPCHeader(&d), Term: d.Uint(), Peers: d.Bytes(), Granted: d.Bool()}
 	return d.End()
 }
 
@@ -163,19 +163,19 @@ func encodePreVote(v *raft.RequestPreVoteRequest) []byte {
 
 func decodePreVote(b []byte) (*raft.RequestPreVoteRequest, error) {
 	d := wire.Decode(b)
-	v := &raft.RequestPreVoteRequest{RPCHeader: rpcHeader(&d), Term: d.Uint(), LastLogIndex: d.Uint(), LastLogTerm: d.Uint()}
+	v := &raft.RequestPreVoteRequest{RPCHeader: readRPCHeader(&d), Term: d.Uint(), LastLogIndex: d.Uint(), LastLogTerm: d.Uint()}
 	return v, d.End()
 }
 
-func encodePreVoteAnswer(r *raft.RequestPreVoteResponse) []byte {
+func encodePreVoteResponse(r *raft.RequestPreVoteResponse) []byte {
 	dst := appendRPCHeader(make([]byte, 0, 64), r.RPCHeader)
 	dst = binary.AppendUvarint(dst, r.Term)
 	return fields.AppendBool(dst, r.Granted)
 }
 
-func decodePreVoteAnswer(b []byte, r *raft.RequestPreVoteResponse) error {
+func decodePreVoteResponse(b []byte, r *raft.RequestPreVoteResponse) error {
 	d := wire.Decode(b)
-	*r = raft.RequestPreVoteResponse{RPCHeader: rpcHeader(&d), Term: d.Uint(), Granted: d.Bool()}
+	*r = raft.RequestPreVoteResponse{RPCHeader: readRPCHeader(&d), Term: d.Uint(), Granted: d.Bool()}
 	return d.End()
 }
 
@@ -196,7 +196,7 @@ func encodeInstall(i *raft.InstallSnapshotRequest) []byte {
 // there are any.
 func decodeInstall(b []byte) (*raft.InstallSnapshotRequest, []snapshot.File, error) {
 	d := wire.Decode(b)
-	i := &raft.InstallSnapshotRequest{RPCHeader: rpcHeader(&d), SnapshotVersion: raft.SnapshotVersion(d.Int()),
+	i := &raft.InstallSnapshotRequest{RPCHeader: readRPCHeader(&d), SnapshotVersion: raft.SnapshotVersion(d.Int()),
 		Term: d.Uint(), Leader: d.Bytes(), LastLogIndex: d.Uint(), LastLogTerm: d.Uint(), Peers: d.Bytes(),
 		Configuration: d.Bytes(), ConfigurationIndex: d.Uint(), Size: d.Int()}
 	var files []snapshot.File
@@ -206,14 +206,14 @@ func decodeInstall(b []byte) (*raft.InstallSnapshotRequest, []snapshot.File, err
 	return i, files, d.End()
 }
 
-func encodeInstallAnswer(r *raft.InstallSnapshotResponse) []byte {
+func encodeInstallResponse(r *raft.InstallSnapshotResponse) []byte {
 	dst := appendRPCHeader(make([]byte, 0, 64), r.RPCHeader)
 	dst = binary.AppendUvarint(dst, r.Term)
 	return fields.AppendBool(dst, r.Success)
 }
 
-func decodeInstallAnswer(b []byte, r *raft.InstallSnapshotResponse) error {
+func decodeInstallResponse(b []byte, r *raft.InstallSnapshotResponse) error {
 	d := wire.Decode(b)
-	*r = raft.InstallSnapshotResponse{RPCHeader: rpcHeader(&d), Term: d.Uint(), Success: d.Bool()}
+	*r = raft.InstallSnapshotResponse{RPCHeader: readRPCHeader(&d), Term: d.Uint(), Success: d.Bool()}
 	return d.End()
 }

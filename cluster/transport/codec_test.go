@@ -55,7 +55,7 @@ func TestRaftMessagesComeBackAsTheyWereSent(t *testing.T) {
 	check(gotI, i, err)
 	ar := &raft.AppendEntriesResponse{RPCHeader: h, Term: 4, LastLog: 9, Success: true, NoRetryBackoff: true}
 	var gotAR raft.AppendEntriesResponse
-	check(&gotAR, ar, decodeAppendAnswer(encodeAppendAnswer(ar), &gotAR))
+	check(&gotAR, ar, decodeAppendResponse(encodeAppendResponse(ar), &gotAR))
 }
 
 func TestEntriesAreDecodedWithAFixedNumberOfAllocations(t *testing.T) {
@@ -84,12 +84,12 @@ func FuzzDecodeRaft(f *testing.F) {
 		decodePreVote(b)
 		decodeInstall(b)
 		if i, files, err := decodeInstall(b); err == nil {
-			readable(i)
+			hasValidConfiguration(i)
 			decodeFetch(b, files)
 		}
-		decodeAppendAnswer(b, new(raft.AppendEntriesResponse))
-		decodeVoteAnswer(b, new(raft.RequestVoteResponse))
-		decodePreVoteAnswer(b, new(raft.RequestPreVoteResponse))
-		decodeInstallAnswer(b, new(raft.InstallSnapshotResponse))
+		decodeAppendResponse(b, new(raft.AppendEntriesResponse))
+		decodeVoteResponse(b, new(raft.RequestVoteResponse))
+		decodePreVoteResponse(b, new(raft.RequestPreVoteResponse))
+		decodeInstallResponse(b, new(raft.InstallSnapshotResponse))
 	})
 }

@@ -9,10 +9,10 @@ import (
 
 const (
 	// noticeTries is how often something that could not be sent is sent again, and
-	// noticePause how long the wait for that is: in all less than a change waits for
+	// noticeRetryDelay how long the wait for that is: in all less than a change waits for
 	// a node that does not apply it.
-	noticeTries = 8
-	noticePause = 50 * time.Millisecond
+	noticeTries      = 8
+	noticeRetryDelay = 50 * time.Millisecond
 )
 
 // Raft tells a follower that an entry is committed with the next entry, or after
@@ -35,10 +35,10 @@ type CommitNotifier struct {
 	Send func(to string, a *raft.AppendEntriesRequest) (bool, error)
 	work sync.WaitGroup
 
-	mu    sync.Mutex
-	news  CommitNotice
-	peers map[string]*followerProgress
-	ended bool
+	mu     sync.Mutex
+	latest CommitNotice
+	peers  map[string]*followerProgress
+	closed bool
 }
 
 // CommitNotice is an entry that is committed, and the term in which that is said.
@@ -46,29 +46,29 @@ type CommitNotice struct{ Term, Index, EntryTerm uint64 }
 
 // followerProgress is what is known of a follower.
 type followerProgress struct {
-	term uint64 // in which the rest is known
-	has  uint64 // its log is the leader's up to here
-	told uint64 // and this much of that it knows to be committed
-	busy bool   // something is on its way to it, or will be sent again
+	term   uint64 // in which the rest is known
+	match  uint64 // its log is the leader's up to here
+	commit uint64 // and this much of that it knows to be committed
+	busy   bool   // something is on its way to it, or will be sent again
 	// failed is how often in a row nothing came through.
 	failed int
 }
 
-// due reports whether a follower should hear the news now.
-func (p *followerProgress) due(n CommitNotice) bool {
-	return !p.busy && p.term == n.Term && p.has >= n.Index && p.told < n.Index
+// needs reports whether a follower should hear the news now.
+func (p *followerProgress) needs(n CommitNotice) bool {
+	return !p.busy && p.term == n.Term && p.match >= n.Index && p.commit < n.Index
 }
 
 // Announce says that an entry is committed. The caller leads in the term.
 func (c *CommitNotifier) Announce(n CommitNotice) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if n.Term < c.news.Term || n.Index <= c.news.Index {
+	if n.Term < c.latest.Term || n.Index <= c.latest.Index {
 		return
 	}
-	c.news = n
+	c.latest = n
 	for id, p := range c.peers {
-		c.tell(id, p)
+		c.maybeSend(id, p)
 	}
 }
 
@@ -88,21 +88,21 @@ func (c *CommitNotifier) Succeeded(to string, a *raft.AppendEntriesRequest) {
 		c.peers[to] = p
 	}
 	if a.Term > p.term {
-		p.term, p.has, p.told = a.Term, 0, 0
+		p.term, p.match, p.commit = a.Term, 0, 0
 	}
-	has := a.PrevLogEntry + uint64(len(a.Entries))
-	p.has = max(p.has, has)
-	p.told = max(p.told, min(a.LeaderCommitIndex, has))
+	match := a.PrevLogEntry + uint64(len(a.Entries))
+	p.match = max(p.match, match)
+	p.commit = max(p.commit, min(a.LeaderCommitIndex, match))
 	p.failed = 0
-	c.tell(to, p)
+	c.maybeSend(to, p)
 }
 
-// tell sends the news to a follower if it is due. Runs with mu held.
-func (c *CommitNotifier) tell(id string, p *followerProgress) {
-	if c.ended || !p.due(c.news) {
+// maybeSend sends the news to a follower if it is due. Runs with mu held.
+func (c *CommitNotifier) maybeSend(id string, p *followerProgress) {
+	if c.closed || !p.needs(c.latest) {
 		return
 	}
-	n := c.news
+	n := c.latest
 	p.busy = true
 	c.work.Go(func() {
 		ok, err := c.Send(id, &raft.AppendEntriesRequest{
@@ -112,29 +112,29 @@ func (c *CommitNotifier) tell(id string, p *followerProgress) {
 		defer c.mu.Unlock()
 		if err != nil && p.failed < noticeTries {
 			p.failed++
-			time.AfterFunc(noticePause, func() { c.again(id, p) })
+			time.AfterFunc(noticeRetryDelay, func() { c.retry(id, p) })
 			return
 		}
 		p.busy = false
 		if ok && p.term == n.Term {
-			p.told, p.failed = max(p.told, n.Index), 0
-			c.tell(id, p) // of what was committed meanwhile
+			p.commit, p.failed = max(p.commit, n.Index), 0
+			c.maybeSend(id, p) // of what was committed meanwhile
 		}
 	})
 }
 
-// again sends what could not be sent, or what is news by now.
-func (c *CommitNotifier) again(id string, p *followerProgress) {
+// retry sends what could not be sent, or what is news by now.
+func (c *CommitNotifier) retry(id string, p *followerProgress) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p.busy = false
-	c.tell(id, p)
+	c.maybeSend(id, p)
 }
 
 // close waits for what is on its way, which the transport has ended.
 func (c *CommitNotifier) close() {
 	c.mu.Lock()
-	c.ended = true
+	c.closed = true
 	c.mu.Unlock()
 	c.work.Wait()
 }

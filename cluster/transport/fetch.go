@@ -27,13 +27,13 @@ const (
 	filesMax = 512 << 10
 	// installBytesMax bounds the request that lists them.
 	installBytesMax = 64 << 20
-	// sumBytes of CRC-32C precede what the answer to a fetch brings.
-	sumBytes = 4
+	// checksumBytes of CRC-32C precede what the answer to a fetch brings.
+	checksumBytes = 4
 )
 
 var (
-	castagnoli  = crc32.MakeTable(crc32.Castagnoli)
-	errFetchSum = errors.New("checksum mismatch in data from a peer")
+	castagnoli       = crc32.MakeTable(crc32.Castagnoli)
+	errFetchChecksum = errors.New("checksum mismatch in data from a peer")
 )
 
 // FetchStats are figures of the files that snapshots consist of: what this node
@@ -47,7 +47,7 @@ type FetchStats struct {
 
 // Fetches counts what FetchStats says.
 type Fetches struct {
-	fetchedFiles, skippedFiles, fetched, skipped, served, badSums, refused atomic.Uint64
+	fetchedFiles, skippedFiles, fetched, skipped, served, badChecksums, refused atomic.Uint64
 }
 
 // Stats are the figures by now.
@@ -55,7 +55,7 @@ func (f *Fetches) Stats() FetchStats {
 	return FetchStats{
 		FetchedFiles: f.fetchedFiles.Load(), SkippedFiles: f.skippedFiles.Load(),
 		FetchedBytes: f.fetched.Load(), SkippedBytes: f.skipped.Load(), ServedBytes: f.served.Load(),
-		BadChecksums: f.badSums.Load(), Refused: f.refused.Load(),
+		BadChecksums: f.badChecksums.Load(), Refused: f.refused.Load(),
 	}
 }
 
@@ -107,7 +107,7 @@ func decodeFetch(b []byte, files []snapshot.File) (fetchRequest, error) {
 		return fetchRequest{}, err
 	}
 	if file >= uint64(len(files)) || n == 0 || n > FetchBytesMax || off > uint64(files[file].Bytes) || n > uint64(files[file].Bytes)-off {
-		return fetchRequest{}, fmt.Errorf("%w: %d bytes at %d of file %d", errBulk, n, off, file)
+		return fetchRequest{}, fmt.Errorf("%w: %d bytes at %d of file %d", errBulkProtocol, n, off, file)
 	}
 	return fetchRequest{int(file), int64(off), int(n)}, nil
 }
@@ -117,137 +117,137 @@ type fetcher struct {
 	conn     net.Conn
 	gid      uint64
 	arrival  *snapshot.Arrival
-	patience time.Duration
+	timeout  time.Duration
 	rate     *Limiter // nil if only the sender limits the rate
-	figures  *Fetches
+	counters *Fetches
 
-	lacks []snapshot.Lack
-	got   fetchPlace // everything before it is in the arrival
-	next  fetchPlace // everything before it is asked for
-	asked []fetchAsk // and not answered, in order
-	corr  uint64
-	tries int
-	buf   []byte
+	missing []snapshot.Lack
+	stored  fetchPosition  // everything before it is in the arrival
+	next    fetchPosition  // everything before it is asked for
+	pending []pendingFetch // and not answered, in order
+	corr    uint64
+	tries   int
+	buf     []byte
 }
 
-// fetchPlace is a place in what an arrival lacks.
-type fetchPlace struct {
-	lack int
-	off  int64
+// fetchPosition is a place in what an arrival lacks.
+type fetchPosition struct {
+	index int
+	off   int64
 }
 
-type fetchAsk struct {
+type pendingFetch struct {
 	fetchRequest
-	corr uint64
-	void bool // behind a piece that came damaged: it is asked for again
+	corr    uint64
+	discard bool // behind a piece that came damaged: it is asked for again
 }
 
 func (f *fetcher) run(ctx context.Context) error {
-	if f.lacks = f.arrival.Lacks(); len(f.lacks) == 0 {
+	if f.missing = f.arrival.Lacks(); len(f.missing) == 0 {
 		return nil
 	}
-	f.got = fetchPlace{0, f.lacks[0].From}
-	f.next = f.got
-	f.buf = make([]byte, sumBytes+FetchBytesMax)
-	for f.got.lack < len(f.lacks) {
-		if err := f.ask(ctx); err != nil {
+	f.stored = fetchPosition{0, f.missing[0].From}
+	f.next = f.stored
+	f.buf = make([]byte, checksumBytes+FetchBytesMax)
+	for f.stored.index < len(f.missing) {
+		if err := f.sendRequests(ctx); err != nil {
 			return err
 		}
-		if err := f.take(); err != nil {
+		if err := f.readResponse(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// ask keeps requests in flight, as many as the rate allows. It waits for that
+// sendRequests keeps requests in flight, as many as the rate allows. It waits for that
 // only if nothing is on its way that could be worked on meanwhile.
-func (f *fetcher) ask(ctx context.Context) error {
-	for len(f.asked) < fetchesInFlight && f.next.lack < len(f.lacks) {
-		l := &f.lacks[f.next.lack]
+func (f *fetcher) sendRequests(ctx context.Context) error {
+	for len(f.pending) < fetchesInFlight && f.next.index < len(f.missing) {
+		l := &f.missing[f.next.index]
 		q := fetchRequest{l.Index, f.next.off, int(min(FetchBytesMax, l.Bytes-f.next.off))}
-		if len(f.asked) == 0 {
-			if err := f.rate.take(ctx, q.bytes); err != nil {
+		if len(f.pending) == 0 {
+			if err := f.rate.wait(ctx, q.bytes); err != nil {
 				return err
 			}
-		} else if !f.rate.tryTake(q.bytes) {
+		} else if !f.rate.allow(q.bytes) {
 			return nil
 		}
 		f.corr++
 		if err := rpc.Write(f.conn, rpc.Head{Type: rpc.TypeFetch, Group: f.gid, Correlation: f.corr}, q.append(nil)); err != nil {
 			return err
 		}
-		f.asked = append(f.asked, fetchAsk{fetchRequest: q, corr: f.corr})
-		f.next = f.after(f.next, q.bytes)
+		f.pending = append(f.pending, pendingFetch{fetchRequest: q, corr: f.corr})
+		f.next = f.advance(f.next, q.bytes)
 	}
 	return nil
 }
 
-func (f *fetcher) after(at fetchPlace, n int) fetchPlace {
+func (f *fetcher) advance(at fetchPosition, n int) fetchPosition {
 	at.off += int64(n)
-	if at.off < f.lacks[at.lack].Bytes {
+	if at.off < f.missing[at.index].Bytes {
 		return at
 	}
-	at.lack++
+	at.index++
 	at.off = 0
-	if at.lack < len(f.lacks) {
-		at.off = f.lacks[at.lack].From
+	if at.index < len(f.missing) {
+		at.off = f.missing[at.index].From
 	}
 	return at
 }
 
-// take takes the next answer.
-func (f *fetcher) take() error {
-	f.conn.SetReadDeadline(time.Now().Add(f.patience))
+// readResponse takes the next answer.
+func (f *fetcher) readResponse() error {
+	f.conn.SetReadDeadline(time.Now().Add(f.timeout))
 	h, body, err := rpc.ReadInto(f.conn, f.buf)
 	if err != nil {
 		return err
 	}
-	a := f.asked[0]
-	f.asked = f.asked[1:]
+	a := f.pending[0]
+	f.pending = f.pending[1:]
 	switch {
 	case h.Type != rpc.TypeFetch || h.Correlation != a.corr:
-		return fmt.Errorf("%w: type %d, answer to %d instead of %d", errBulk, h.Type, h.Correlation, a.corr)
+		return fmt.Errorf("%w: type %d, answer to %d instead of %d", errBulkProtocol, h.Type, h.Correlation, a.corr)
 	case h.Flags&rpc.FlagError != 0:
 		return &rpc.RemoteError{Text: string(body)}
-	case len(body) != sumBytes+a.bytes:
-		return fmt.Errorf("%w: %d bytes for the %d that were asked for", errBulk, len(body)-sumBytes, a.bytes)
-	case a.void:
+	case len(body) != checksumBytes+a.bytes:
+		return fmt.Errorf("%w: %d bytes for the %d that were asked for", errBulkProtocol, len(body)-checksumBytes, a.bytes)
+	case a.discard:
 		return nil
 	}
-	data := body[sumBytes:]
+	data := body[checksumBytes:]
 	if crc32.Checksum(data, castagnoli) != binary.BigEndian.Uint32(body) {
-		return f.again(a)
+		return f.refetch(a)
 	}
 	f.tries = 0
-	return f.keep(a, data)
+	return f.store(a, data)
 }
 
-// again asks anew for what follows p.got.
-func (f *fetcher) again(a fetchAsk) error {
-	f.figures.badSums.Add(1)
+// refetch asks anew for what follows p.got.
+func (f *fetcher) refetch(a pendingFetch) error {
+	f.counters.badChecksums.Add(1)
 	if f.tries++; f.tries >= fetchTriesMax {
-		return fmt.Errorf("%w: %d bytes at %d of file %d, %d times", errFetchSum, a.bytes, a.off, a.file, f.tries)
+		return fmt.Errorf("%w: %d bytes at %d of file %d, %d times", errFetchChecksum, a.bytes, a.off, a.file, f.tries)
 	}
-	for i := range f.asked {
-		f.asked[i].void = true
+	for i := range f.pending {
+		f.pending[i].discard = true
 	}
-	f.next = f.got
+	f.next = f.stored
 	return nil
 }
 
-func (f *fetcher) keep(a fetchAsk, data []byte) error {
+func (f *fetcher) store(a pendingFetch, data []byte) error {
 	if err := f.arrival.WriteAt(a.file, data, a.off); err != nil {
 		return err
 	}
-	f.figures.fetched.Add(uint64(len(data)))
-	at := f.got.lack
-	if f.got = f.after(f.got, len(data)); f.got.lack == at {
+	f.counters.fetched.Add(uint64(len(data)))
+	at := f.stored.index
+	if f.stored = f.advance(f.stored, len(data)); f.stored.index == at {
 		return nil
 	}
 	if err := f.arrival.Finish(a.file); err != nil {
 		return err
 	}
-	f.figures.fetchedFiles.Add(1)
+	f.counters.fetchedFiles.Add(1)
 	return nil
 }

@@ -91,13 +91,13 @@ func (o *origin) request() (*raft.InstallSnapshotRequest, io.ReadCloser) {
 func (o *origin) send(c net.Conn, figures *Fetches) error {
 	q, r := o.request()
 	defer r.Close()
-	s := sender{conn: c, patience: 20 * time.Second, rate: fastBucket(), figures: figures}
+	s := sender{conn: c, timeout: 20 * time.Second, rate: fastBucket(), counters: figures}
 	b, err := s.send(o.t.Context(), groupID, q, r)
 	if err != nil {
 		return err
 	}
 	var answer raft.InstallSnapshotResponse
-	if err := decodeInstallAnswer(b, &answer); err != nil || !answer.Success {
+	if err := decodeInstallResponse(b, &answer); err != nil || !answer.Success {
 		return fmt.Errorf("answered %+v, %w", answer, err)
 	}
 	return nil
@@ -148,7 +148,7 @@ func (f *lagging) raft() {
 		case rpc := <-f.tr.Consumer():
 			if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
 				if a.Term == hangingTerm {
-					<-f.tr.ended
+					<-f.tr.closed
 				}
 				rpc.Respond(&raft.AppendEntriesResponse{Term: a.Term, Success: true}, nil)
 				continue
@@ -157,7 +157,7 @@ func (f *lagging) raft() {
 			f.asked <- q.LastLogIndex
 			err := f.install(q, rpc.Reader)
 			rpc.Respond(&raft.InstallSnapshotResponse{Term: q.Term, Success: err == nil}, err)
-		case <-f.tr.ended:
+		case <-f.tr.closed:
 			return
 		}
 	}
@@ -345,7 +345,7 @@ func TestAPullGoesOnAfterACutAnywhere(t *testing.T) {
 		if i > 0 {
 			begin = ends[i-1]
 		}
-		for _, at := range []int{begin + 1, begin + 3, begin + rpc.HeadBytes, begin + rpc.HeadBytes + 2, begin + rpc.HeadBytes + sumBytes, (begin + end) / 2, end - 1, end} {
+		for _, at := range []int{begin + 1, begin + 3, begin + rpc.HeadBytes, begin + rpc.HeadBytes + 2, begin + rpc.HeadBytes + checksumBytes, (begin + end) / 2, end - 1, end} {
 			if at < ends[len(ends)-1] {
 				cuts[at] = true
 			}
@@ -427,8 +427,8 @@ func (f *lagging) script(files []snapshot.File, change func(*raft.InstallSnapsho
 		err = play(near)
 	}
 	if err == nil {
-		s := sender{conn: near, patience: 20 * time.Second}
-		err = s.readAnswer().err
+		s := sender{conn: near, timeout: 20 * time.Second}
+		err = s.readResult().err
 	}
 	near.Close()
 	<-done
@@ -477,8 +477,8 @@ func TestASnapshotWithoutRoomIsRefusedUntilThereIsSome(t *testing.T) {
 	o, f := newOrigin(t), newLagging(t)
 	a := clustertest.Segment(1, 5000)
 	o.take(10, a)
-	f.free = fetchRoomMin + 5000 + testStateBytes - 1
-	if err := f.from(o, plain); err == nil || !strings.Contains(err.Error(), errNoRoom.Error()) {
+	f.free = freeSpaceMin + 5000 + testStateBytes - 1
+	if err := f.from(o, plain); err == nil || !strings.Contains(err.Error(), errNoSpace.Error()) {
 		t.Errorf("got %v", err)
 	}
 	if got := f.figures.Stats(); got.Refused != 1 || got.FetchedBytes != 0 {
@@ -642,7 +642,7 @@ func TestALaterSnapshotOrLeaderTakesTheTurn(t *testing.T) {
 				t.Fatal("the leader's own entries end its snapshot")
 			default:
 			}
-			f.tr.slot.outdate(term)
+			f.tr.slot.cancelBefore(term)
 		}
 		<-first
 	})
@@ -680,7 +680,7 @@ func TestAFollowerThatDiesPullsOnlyWhatItHasNotFinished(t *testing.T) {
 		q, r := o.request()
 		r.Close()
 		request = rpc.HeadBytes + len(appendFiles(encodeInstall(q), files))
-		return &cutConn{Conn: c, after: request + 2*(rpc.HeadBytes+sumBytes) + 7000 + 500}
+		return &cutConn{Conn: c, after: request + 2*(rpc.HeadBytes+checksumBytes) + 7000 + 500}
 	})
 	if err == nil {
 		t.Fatal("not cut")

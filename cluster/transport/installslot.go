@@ -17,49 +17,49 @@ type installSlot struct {
 	busy chan struct{} // cap 1: taken while one works
 	term atomic.Uint64 // of the one that counts; 0: none
 
-	mu    sync.Mutex
-	last  *install // nil: none
-	ended bool
+	mu     sync.Mutex
+	last   *install // nil: none
+	closed bool
 }
 
 // install is one snapshot's. Its cut ends what it does, soon.
 type install struct {
-	term uint64
-	cut  func()
+	term   uint64
+	cancel func()
 }
 
 func newInstallSlot() *installSlot { return &installSlot{busy: make(chan struct{}, 1)} }
 
-// enter waits for the turn, and cuts short who has it.
-func (s *installSlot) enter(me *install) error {
+// acquire waits for the turn, and cuts short who has it.
+func (s *installSlot) acquire(in *install) error {
 	s.mu.Lock()
 	switch {
-	case s.ended:
+	case s.closed:
 		s.mu.Unlock()
 		return errGroupGone
-	case s.last != nil && s.last.term > me.term:
+	case s.last != nil && s.last.term > in.term:
 		s.mu.Unlock()
 		return errOlderInstall
 	case s.last != nil:
-		s.last.cut()
+		s.last.cancel()
 	}
-	s.last = me
-	s.term.Store(me.term)
+	s.last = in
+	s.term.Store(in.term)
 	s.mu.Unlock()
 	s.busy <- struct{}{}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.last != me {
+	if s.last != in {
 		<-s.busy
 		return errOlderInstall
 	}
 	return nil
 }
 
-// leave ends the turn of who has entered.
-func (s *installSlot) leave(me *install) {
+// release ends the turn of who has entered.
+func (s *installSlot) release(in *install) {
 	s.mu.Lock()
-	if s.last == me {
+	if s.last == in {
 		s.last = nil
 		s.term.Store(0)
 	}
@@ -67,24 +67,24 @@ func (s *installSlot) leave(me *install) {
 	<-s.busy
 }
 
-// outdate cuts short what a leader of an earlier term sends.
-func (s *installSlot) outdate(term uint64) {
+// cancelBefore cuts short what a leader of an earlier term sends.
+func (s *installSlot) cancelBefore(term uint64) {
 	if now := s.term.Load(); now == 0 || now >= term { // of every append: mostly this
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.last != nil && s.last.term < term {
-		s.last.cut()
+		s.last.cancel()
 	}
 }
 
 // close cuts the last one short, and waits until nobody works.
 func (s *installSlot) close() {
 	s.mu.Lock()
-	s.ended = true
+	s.closed = true
 	if s.last != nil {
-		s.last.cut()
+		s.last.cancel()
 		s.last = nil
 	}
 	s.mu.Unlock()

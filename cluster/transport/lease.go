@@ -13,10 +13,10 @@ type ackTable struct {
 	peers map[string]ack
 	term  uint64 // the newest of all acks
 
-	voided map[string]time.Time // answers of a peer to what was sent by then do not count
+	invalidated map[string]time.Time // answers of a peer to what was sent by then do not count
 
-	heldTerm uint64    // no lease in this term or an earlier one
-	held     time.Time // until then
+	suspendedTerm  uint64    // no lease in this term or an earlier one
+	suspendedUntil time.Time // until then
 }
 
 type ack struct {
@@ -24,11 +24,11 @@ type ack struct {
 	sent time.Time
 }
 
-func (a *ackTable) note(peer string, term uint64, sent time.Time) {
+func (a *ackTable) record(peer string, term uint64, sent time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	old := a.peers[peer]
-	if !sent.After(a.voided[peer]) {
+	if !sent.After(a.invalidated[peer]) {
 		return
 	}
 	if term < old.term || (term == old.term && !sent.After(old.sent)) {
@@ -41,31 +41,31 @@ func (a *ackTable) note(peer string, term uint64, sent time.Time) {
 	a.term = max(a.term, term)
 }
 
-// void counts no answer of a peer to anything that was sent by now, also one that
+// invalidate counts no answer of a peer to anything that was sent by now, also one that
 // is still on its way.
-func (a *ackTable) void(peer string) {
+func (a *ackTable) invalidate(peer string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.peers, peer)
-	if a.voided == nil {
-		a.voided = map[string]time.Time{}
+	if a.invalidated == nil {
+		a.invalidated = map[string]time.Time{}
 	}
-	a.voided[peer] = time.Now()
+	a.invalidated[peer] = time.Now()
 }
 
-// hold ends the lease of the present term for leaseHold from now. A later term
+// suspend ends the lease of the present term for leaseSuspension from now. A later term
 // is another leadership, with a lease of its own.
-func (a *ackTable) hold() {
+func (a *ackTable) suspend() {
 	a.mu.Lock()
-	a.heldTerm, a.held = a.term, time.Now().Add(leaseHold)
+	a.suspendedTerm, a.suspendedUntil = a.term, time.Now().Add(leaseSuspension)
 	a.mu.Unlock()
 }
 
-// lease counts the voters that answered in term to something sent after since.
-func (a *ackTable) lease(term uint64, voters []string, self string, since time.Time) bool {
+// hasLease counts the voters that answered in term to something sent after since.
+func (a *ackTable) hasLease(term uint64, voters []string, self string, since time.Time) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if term <= a.heldTerm && time.Now().Before(a.held) {
+	if term <= a.suspendedTerm && time.Now().Before(a.suspendedUntil) {
 		return false
 	}
 	n := 0

@@ -10,7 +10,7 @@ import (
 func TestALeaseNeedsAQuorumOfTheTerm(t *testing.T) {
 	now := time.Now()
 	var a ackTable
-	a.note("b", 5, now.Add(-time.Second))
+	a.record("b", 5, now.Add(-time.Second))
 	voters := []string{"a", "b", "c"}
 	for _, c := range []struct {
 		what string
@@ -24,19 +24,19 @@ func TestALeaseNeedsAQuorumOfTheTerm(t *testing.T) {
 		{"another term", 6, "a", 2 * time.Second, false},
 		{"not a voter itself", 5, "x", 2 * time.Second, false},
 	} {
-		if got := a.lease(c.term, voters, c.self, now.Add(-c.age)); got != c.want {
+		if got := a.hasLease(c.term, voters, c.self, now.Add(-c.age)); got != c.want {
 			t.Errorf("%s: got %t", c.what, got)
 		}
 	}
-	if !a.lease(9, []string{"a"}, "a", now) {
+	if !a.hasLease(9, []string{"a"}, "a", now) {
 		t.Error("a lone voter has no lease")
 	}
-	a.hold()
-	if a.lease(5, voters, "a", now.Add(-2*time.Second)) {
+	a.suspend()
+	if a.hasLease(5, voters, "a", now.Add(-2*time.Second)) {
 		t.Error("lease after another was told to stand")
 	}
-	a.note("b", 6, now)
-	if !a.lease(6, voters, "a", now.Add(-time.Second)) {
+	a.record("b", 6, now)
+	if !a.hasLease(6, voters, "a", now.Add(-time.Second)) {
 		t.Error("no lease in a later term")
 	}
 }
@@ -45,23 +45,23 @@ func TestNoLeaseIsMadeOfAnswersThatAreVoid(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		var a ackTable
 		voters, begin := []string{"a", "b", "c"}, time.Now()
-		holds := func(term uint64) bool { return a.lease(term, voters, "a", begin.Add(-time.Minute)) }
-		a.note("b", 5, begin)
+		holds := func(term uint64) bool { return a.hasLease(term, voters, "a", begin.Add(-time.Minute)) }
+		a.record("b", 5, begin)
 		if !holds(5) {
 			t.Fatal("no lease with an answer")
 		}
 		clustertest.Pause(time.Second)
-		a.void("b")
+		a.invalidate("b")
 		if holds(5) {
 			t.Error("the answer still counts")
 		}
 		for _, term := range []uint64{5, 6} {
-			if a.note("b", term, begin.Add(time.Second/2)); holds(term) {
+			if a.record("b", term, begin.Add(time.Second/2)); holds(term) {
 				t.Errorf("in term %d an answer counts that was on its way", term)
 			}
 		}
 		clustertest.Pause(time.Millisecond)
-		if a.note("b", 6, time.Now()); !holds(6) {
+		if a.record("b", 6, time.Now()); !holds(6) {
 			t.Error("the next process's answer does not count")
 		}
 	})

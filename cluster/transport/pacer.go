@@ -15,7 +15,7 @@ type Pacer struct {
 	// RepeatFor is for how long after a leader's request Raft is told more, as Reach moves on: see Repeat.
 	RepeatFor time.Duration
 	// Allowance, if set, lowers the bytes of requests that are kept for reuse. Any goroutine calls it.
-	Allowance func(most int64) int64
+	Allowance func(limit int64) int64
 	// Check, if set, sees a leader's request before Limit does, and refuses it with an error. prev is the
 	// leader's Stamp of the entry before the request's first one, or the zero time.
 	Check func(cmd any, prev time.Time) error
@@ -33,7 +33,7 @@ type Pacer struct {
 	// is read by others.
 	Committed atomic.Uint64
 
-	told        uint64                    // the commit index of the last request that Raft accepted
+	lastCommit  uint64                    // the commit index of the last request that Raft accepted
 	repeatable  raft.AppendEntriesRequest // a heartbeat of that request's leader
 	repeatUntil time.Time                 // zero unless that request was the last one, and Reach lowered its commit index
 }
@@ -44,19 +44,19 @@ func (p *Pacer) Pass(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft.RP
 		return send(rpc)
 	}
 	p.stopRepeating()
-	if err := p.refuse(rpc.Command); err != nil {
+	if err := p.runCheck(rpc.Command); err != nil {
 		return raft.RPCResponse{Error: err}
 	}
 	switch c := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		r := p.append(c, send)
 		if accepted(r) && c.LeaderCommitIndex < p.Committed.Load() {
-			p.told, p.repeatUntil = c.LeaderCommitIndex, time.Now().Add(p.RepeatFor)
+			p.lastCommit, p.repeatUntil = c.LeaderCommitIndex, time.Now().Add(p.RepeatFor)
 			p.repeatable = raft.AppendEntriesRequest{RPCHeader: c.RPCHeader, Term: c.Term}
 		}
 		return r
 	case *raft.InstallSnapshotRequest:
-		if r, has := p.hasPassed(c, send); has {
+		if r, ok := p.skipRedundantSnapshot(c, send); ok {
 			return r
 		}
 		return p.install(rpc, send)
@@ -66,7 +66,7 @@ func (p *Pacer) Pass(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft.RP
 
 // Repeating reports whether Repeat may have something to tell.
 func (p *Pacer) Repeating() bool {
-	return p != nil && !p.repeatUntil.IsZero() && p.told < p.Committed.Load() && time.Now().Before(p.repeatUntil)
+	return p != nil && !p.repeatUntil.IsZero() && p.lastCommit < p.Committed.Load() && time.Now().Before(p.repeatUntil)
 }
 
 // Repeat tells Raft more of what is committed, if Reach has moved on. Otherwise a follower with a small
@@ -75,14 +75,14 @@ func (p *Pacer) Repeating() bool {
 // This is safe because Raft sees a heartbeat that the network could have delayed by RepeatFor: it names the
 // leader and term of the last request. Any other request, such as one for a vote, ends the repetitions.
 func (p *Pacer) Repeat(send func(raft.RPC) raft.RPCResponse) {
-	if !p.Repeating() || p.Reach(p.Committed.Load()) <= p.told {
+	if !p.Repeating() || p.Reach(p.Committed.Load()) <= p.lastCommit {
 		return
 	}
 	a := p.repeatable
 	if !accepted(p.append(&a, send)) {
 		p.stopRepeating()
 	}
-	p.told = a.LeaderCommitIndex
+	p.lastCommit = a.LeaderCommitIndex
 }
 
 func (p *Pacer) stopRepeating() {
@@ -94,14 +94,14 @@ func (p *Pacer) stopRepeating() {
 // keepBytes is how much of the requests may wait to be recycled.
 func (p *Pacer) keepBytes() int {
 	if p == nil || p.Allowance == nil {
-		return arrivalsBytesMax
+		return recycleBytesMax
 	}
-	return int(p.Allowance(arrivalsBytesMax))
+	return int(p.Allowance(recycleBytesMax))
 }
 
-func accepted(answer raft.RPCResponse) bool {
-	r, ok := answer.Response.(*raft.AppendEntriesResponse)
-	return ok && answer.Error == nil && r.Success
+func accepted(resp raft.RPCResponse) bool {
+	r, ok := resp.Response.(*raft.AppendEntriesResponse)
+	return ok && resp.Error == nil && r.Success
 }
 
 var errSnapshotting = errors.New("this replica is taking a snapshot of its own")
@@ -121,13 +121,13 @@ func (p *Pacer) install(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft
 }
 
 func (p *Pacer) append(a *raft.AppendEntriesRequest, send func(raft.RPC) raft.RPCResponse) raft.RPCResponse {
-	says := p.Limit(a)
+	commit := p.Limit(a)
 	r := send(raft.RPC{Command: a})
-	p.Answered(says, r)
+	p.Answered(commit, r)
 	return r
 }
 
-// hasPassed answers a snapshot whose last entry the replica has already. A leader sends one if it has
+// skipRedundantSnapshot answers a snapshot whose last entry the replica has already. A leader sends one if it has
 // lost the responses to the entries. Raft v1.8.0 would install it: the state and the members would go
 // back to the snapshot's, and the later entries would stay in the log, so that a membership change
 // among them would not be read again.
@@ -135,7 +135,7 @@ func (p *Pacer) append(a *raft.AppendEntriesRequest, send func(raft.RPC) raft.RP
 // So Raft first gets a request without entries that names the snapshot's last one. Success is a safe
 // response to the snapshot: the replica's log is the leader's up to there, durably, and the leader
 // concludes no more from it. A snapshot covers committed entries only, so the request may say so.
-func (p *Pacer) hasPassed(s *raft.InstallSnapshotRequest, send func(raft.RPC) raft.RPCResponse) (_ raft.RPCResponse, has bool) {
+func (p *Pacer) skipRedundantSnapshot(s *raft.InstallSnapshotRequest, send func(raft.RPC) raft.RPCResponse) (_ raft.RPCResponse, skipped bool) {
 	r := p.append(&raft.AppendEntriesRequest{
 		RPCHeader: s.RPCHeader, Term: s.Term, PrevLogEntry: s.LastLogIndex, PrevLogTerm: s.LastLogTerm, LeaderCommitIndex: s.LastLogIndex,
 	}, send)
@@ -146,9 +146,9 @@ func (p *Pacer) hasPassed(s *raft.InstallSnapshotRequest, send func(raft.RPC) ra
 	return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{RPCHeader: a.RPCHeader, Term: a.Term, Success: true}}, true
 }
 
-// refuse is Check's verdict on a request with entries or a snapshot.
-func (p *Pacer) refuse(cmd any) error {
-	if p.Check == nil || !replicates(cmd) {
+// runCheck is Check's verdict on a request with entries or a snapshot.
+func (p *Pacer) runCheck(cmd any) error {
+	if p.Check == nil || !isReplication(cmd) {
 		return nil
 	}
 	if a, ok := cmd.(*raft.AppendEntriesRequest); ok {
@@ -157,8 +157,8 @@ func (p *Pacer) refuse(cmd any) error {
 	return p.Check(cmd, time.Time{})
 }
 
-// replicates reports whether a request can change a replica's log or state.
-func replicates(cmd any) bool {
+// isReplication reports whether a request can change a replica's log or state.
+func isReplication(cmd any) bool {
 	a, appends := cmd.(*raft.AppendEntriesRequest)
 	_, installs := cmd.(*raft.InstallSnapshotRequest)
 	return appends && !isHeartbeat(a) || installs
@@ -166,31 +166,31 @@ func replicates(cmd any) bool {
 
 // Limit is called with a request before Raft gets it, and returns what Answered
 // needs. A heartbeat, which names no commit, takes along what was held back.
-func (p *Pacer) Limit(a *raft.AppendEntriesRequest) (says uint64) {
-	says = sharedCommit(a)
-	a.LeaderCommitIndex = p.Reach(max(says, p.Committed.Load()))
+func (p *Pacer) Limit(a *raft.AppendEntriesRequest) (commit uint64) {
+	commit = safeCommit(a)
+	a.LeaderCommitIndex = p.Reach(max(commit, p.Committed.Load()))
 	if p.Trim != nil {
 		p.Trim(a)
 	}
-	return says
+	return commit
 }
 
 // Answered is called with Raft's answer.
-func (p *Pacer) Answered(says uint64, answer raft.RPCResponse) {
-	if accepted(answer) {
-		p.Committed.Store(max(p.Committed.Load(), says))
+func (p *Pacer) Answered(commit uint64, resp raft.RPCResponse) {
+	if accepted(resp) {
+		p.Committed.Store(max(p.Committed.Load(), commit))
 	}
 }
 
-// sharedCommit is what a follower may take for committed that has no objection to a
+// safeCommit is what a follower may take for committed that has no objection to a
 // request: with that, its log is the leader's up to the last entry that is sent or named.
 // Of what follows, it may have something else. Raft v1.8.0 says all that is committed,
 // with a request that has no entries, too, and follows that up to the end of its log. So
 // a follower could apply what nobody has committed.
-func sharedCommit(a *raft.AppendEntriesRequest) uint64 {
-	same := a.PrevLogEntry
+func safeCommit(a *raft.AppendEntriesRequest) uint64 {
+	match := a.PrevLogEntry
 	if n := len(a.Entries); n > 0 {
-		same = a.Entries[n-1].Index
+		match = a.Entries[n-1].Index
 	}
-	return min(a.LeaderCommitIndex, same)
+	return min(a.LeaderCommitIndex, match)
 }

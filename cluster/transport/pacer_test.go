@@ -94,7 +94,7 @@ func TestAFollowerIsToldMoreBetweenHeartbeats(t *testing.T) {
 								told.Store(a.LeaderCommitIndex)
 							}
 							rpc.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
-						case <-tr.ended:
+						case <-tr.closed:
 							return
 						}
 					}

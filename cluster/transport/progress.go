@@ -24,8 +24,8 @@ type outcome struct {
 	accepted time.Time // zero if the request failed or was refused
 }
 
-// noteProgress records the result of a replication request.
-func (t *Transport) noteProgress(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse, err error) {
+// recordProgress records the result of a replication request.
+func (t *Transport) recordProgress(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse, err error) {
 	p := &t.progress
 	p.mu.Lock()
 	if p.followers == nil {

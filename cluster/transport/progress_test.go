@@ -14,8 +14,8 @@ func TestOnlyAFollowerInTheLeadersTermIsReportedForLosingEntries(t *testing.T) {
 		var log bytes.Buffer
 		tr := &Transport{Options: Options{Log: slog.New(slog.NewTextHandler(&log, nil))}}
 		a := &raft.AppendEntriesRequest{Term: 2, PrevLogEntry: 9, PrevLogTerm: 2}
-		tr.noteProgress("b", a, &raft.AppendEntriesResponse{Term: 2, LastLog: 9, Success: true}, nil)
-		tr.noteProgress("b", a, &raft.AppendEntriesResponse{Term: followerTerm, LastLog: 7}, nil)
+		tr.recordProgress("b", a, &raft.AppendEntriesResponse{Term: 2, LastLog: 9, Success: true}, nil)
+		tr.recordProgress("b", a, &raft.AppendEntriesResponse{Term: followerTerm, LastLog: 7}, nil)
 		if (log.Len() > 0) != warns {
 			t.Errorf("a follower in term %d: logged %q", followerTerm, log.String())
 		}

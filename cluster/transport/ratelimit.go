@@ -14,48 +14,48 @@ import (
 type Limiter struct {
 	BytesPerSecond int64
 
-	mu   sync.Mutex
-	paid time.Time // by when all that was taken has flowed in
+	mu          sync.Mutex
+	availableAt time.Time // by when all that was taken has flowed in
 }
 
-// take waits until n bytes may be moved.
-func (l *Limiter) take(ctx context.Context, n int) error {
+// wait waits until n bytes may be moved.
+func (l *Limiter) wait(ctx context.Context, n int) error {
 	if l == nil || n == 0 {
 		return nil
 	}
 	now := time.Now()
 	l.mu.Lock()
-	l.paid = l.after(now, n)
-	wait := l.paid.Sub(now)
+	l.availableAt = l.timeFor(now, n)
+	delay := l.availableAt.Sub(now)
 	l.mu.Unlock()
-	if wait > 0 && !await.For(ctx, wait) {
+	if delay > 0 && !await.For(ctx, delay) {
 		return ctx.Err()
 	}
 	return nil
 }
 
-// tryTake takes n bytes if nobody has to wait for them.
-func (l *Limiter) tryTake(n int) bool {
+// allow takes n bytes if nobody has to wait for them.
+func (l *Limiter) allow(n int) bool {
 	if l == nil {
 		return true
 	}
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	paid := l.after(now, n)
-	if paid.After(now) {
+	at := l.timeFor(now, n)
+	if at.After(now) {
 		return false
 	}
-	l.paid = paid
+	l.availableAt = at
 	return true
 }
 
-// after is by when n more bytes have flowed in. At most burst of what
+// timeFor is by when n more bytes have flowed in. At most burst of what
 // nobody took in the past counts. The lock is held.
-func (l *Limiter) after(now time.Time, n int) time.Time {
-	from := l.paid
-	if least := now.Add(-burst); from.Before(least) {
-		from = least
+func (l *Limiter) timeFor(now time.Time, n int) time.Time {
+	from := l.availableAt
+	if earliest := now.Add(-burst); from.Before(earliest) {
+		from = earliest
 	}
 	return from.Add(time.Duration(float64(n) / float64(l.BytesPerSecond) * float64(time.Second)))
 }

@@ -14,7 +14,7 @@ func TestABucketLetsThroughWhatItsRateSays(t *testing.T) {
 		b := &Limiter{BytesPerSecond: 1 << 20}
 		begin := time.Now()
 		for range 32 {
-			if err := b.take(t.Context(), 256<<10); err != nil {
+			if err := b.wait(t.Context(), 256<<10); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -23,7 +23,7 @@ func TestABucketLetsThroughWhatItsRateSays(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		if err := b.take(ctx, 10<<20); !errors.Is(err, context.DeadlineExceeded) {
+		if err := b.wait(ctx, 10<<20); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v", err)
 		}
 	})

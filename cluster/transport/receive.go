@@ -17,22 +17,22 @@ func (t *Transport) Receive(q rpc.Request) {
 		return
 	}
 	if a, ok := cmd.(*raft.AppendEntriesRequest); ok {
-		t.slot.outdate(a.Term)
+		t.slot.cancelBefore(a.Term)
 	}
 	t.Votes.Hear(q.From, cmd)
 	if r, refused := t.Health.Refuse(cmd, t.header()); refused {
-		q.Answer(encodeAnswer(r))
+		q.Answer(encodeResponse(r))
 		return
 	}
-	var x *arrival
+	var x *bufferedRequest
 	if a, ok := cmd.(*raft.AppendEntriesRequest); ok && len(a.Entries) > 0 && t.Buffers != nil {
-		x = t.arrivals.add(t.Buffers, q.Body, a, t.pacer.Load().keepBytes())
+		x = t.recycler.add(t.Buffers, q.Body, a, t.pacer.Load().keepBytes())
 	}
 	t.deliver(inbound{rpc: raft.RPC{Command: cmd}, done: func(r raft.RPCResponse) {
 		if x != nil {
-			t.arrivals.answer(x, r)
+			t.recycler.recordResponse(x, r)
 		}
-		q.Answer(encodeAnswer(r))
+		q.Answer(encodeResponse(r))
 	}})
 }
 
@@ -50,27 +50,27 @@ func decodeRequest(typ uint8, b []byte) (any, error) {
 		return decodePreVote(b)
 	case rpc.TypeTimeoutNow:
 		d := wire.Decode(b)
-		return &raft.TimeoutNowRequest{RPCHeader: rpcHeader(&d)}, d.End()
+		return &raft.TimeoutNowRequest{RPCHeader: readRPCHeader(&d)}, d.End()
 	default:
 		return nil, fmt.Errorf("%w: unknown type %d", wire.ErrMalformed, typ)
 	}
 }
 
-func encodeAnswer(r raft.RPCResponse) ([]byte, error) {
+func encodeResponse(r raft.RPCResponse) ([]byte, error) {
 	if r.Error != nil {
 		return nil, r.Error
 	}
 	switch a := r.Response.(type) {
 	case *raft.AppendEntriesResponse:
-		return encodeAppendAnswer(a), nil
+		return encodeAppendResponse(a), nil
 	case *raft.RequestVoteResponse:
-		return encodeVoteAnswer(a), nil
+		return encodeVoteResponse(a), nil
 	case *raft.RequestPreVoteResponse:
-		return encodePreVoteAnswer(a), nil
+		return encodePreVoteResponse(a), nil
 	case *raft.TimeoutNowResponse:
 		return appendRPCHeader(nil, a.RPCHeader), nil
 	case *raft.InstallSnapshotResponse:
-		return encodeInstallAnswer(a), nil
+		return encodeInstallResponse(a), nil
 	default:
 		return nil, fmt.Errorf("raft answered with a %T", a)
 	}

@@ -18,27 +18,27 @@ import (
 	"warren/storage/snapshot"
 )
 
-// fetchRoomMin is what has to stay free on the disk: a snapshot that would take
+// freeSpaceMin is what has to stay free on the disk: a snapshot that would take
 // it is refused, since a log that cannot grow ends the process.
-const fetchRoomMin = 64 << 20
+const freeSpaceMin = 64 << 20
 
-var errNoRoom = errors.New("not enough disk space on this node for the snapshot")
+var errNoSpace = errors.New("not enough disk space on this node for the snapshot")
 
 // ServeBulk receives one snapshot on c for the group that it names.
 func ServeBulk(c net.Conn, find func(gid uint64) *Transport) error {
 	defer c.Close()
-	c.SetReadDeadline(time.Now().Add(bulkPatience))
+	c.SetReadDeadline(time.Now().Add(bulkIdleTimeout))
 	head, body, err := rpc.Read(c, installBytesMax)
 	if err != nil {
 		return fmt.Errorf("read snapshot header: %w", err)
 	}
 	h := rpc.Head{Type: rpc.TypeInstall, Flags: rpc.FlagAnswer, Group: head.Group}
-	answer, err := receiveSnapshot(c, head, body, find)
+	response, err := receiveSnapshot(c, head, body, find)
 	if err != nil {
 		h.Flags |= rpc.FlagError
-		answer = []byte(err.Error())
+		response = []byte(err.Error())
 	}
-	return rpc.Write(c, h, answer)
+	return rpc.Write(c, h, response)
 }
 
 func receiveSnapshot(c net.Conn, head rpc.Head, body []byte, find func(gid uint64) *Transport) ([]byte, error) {
@@ -47,20 +47,20 @@ func receiveSnapshot(c net.Conn, head rpc.Head, body []byte, find func(gid uint6
 		return nil, ErrNoGroup
 	}
 	cmd, files, err := decodeInstall(body)
-	if head.Type != rpc.TypeInstall || err != nil || cmd.Size < 0 || !readable(cmd) {
+	if head.Type != rpc.TypeInstall || err != nil || cmd.Size < 0 || !hasValidConfiguration(cmd) {
 		return nil, wire.ErrMalformed
 	}
 	if _, refused := t.Health.Refuse(cmd, t.header()); refused {
 		return nil, errLogDamaged
 	}
-	stop := keepWorking(c, head.Group)
+	stop := startKeepAlive(c, head.Group)
 	defer stop()
 	return t.receiveSnapshot(c, cmd, files)
 }
 
-// readable reports whether Raft can read the members in a request. It would
+// hasValidConfiguration reports whether Raft can read the members in a request. It would
 // panic over them.
-func readable(cmd *raft.InstallSnapshotRequest) (ok bool) {
+func hasValidConfiguration(cmd *raft.InstallSnapshotRequest) (ok bool) {
 	defer func() { ok = recover() == nil }()
 	if cmd.SnapshotVersion > 0 {
 		raft.DecodeConfiguration(cmd.Configuration)
@@ -68,12 +68,12 @@ func readable(cmd *raft.InstallSnapshotRequest) (ok bool) {
 	return true
 }
 
-// keepWorking says, until it is stopped, that this node is at it.
-func keepWorking(c net.Conn, gid uint64) (stop func()) {
+// startKeepAlive says, until it is stopped, that this node is at it.
+func startKeepAlive(c net.Conn, gid uint64) (stop func()) {
 	end := make(chan struct{})
 	var work sync.WaitGroup
 	work.Go(func() {
-		for await.For(await.Closed(end), workingEvery) {
+		for await.For(await.Closed(end), keepAliveInterval) {
 			if err := rpc.Write(c, rpc.Head{Type: rpc.TypeInstall, Flags: rpc.FlagAnswer | rpc.FlagWorking, Group: gid}, nil); err != nil {
 				c.Close() // ends the reading, too
 				return
@@ -90,20 +90,20 @@ func keepWorking(c net.Conn, gid uint64) (stop func()) {
 // main loop, which answers heartbeats, does not wait for the network. What came
 // of a snapshot that did not come whole stays for the next one.
 func (t *Transport) receiveSnapshot(c net.Conn, cmd *raft.InstallSnapshotRequest, files []snapshot.File) ([]byte, error) {
-	me := &install{term: cmd.Term, cut: func() { c.Close() }}
-	if err := t.slot.enter(me); err != nil {
+	in := &install{term: cmd.Term, cancel: func() { c.Close() }}
+	if err := t.slot.acquire(in); err != nil {
 		return nil, err
 	}
-	defer t.slot.leave(me)
-	defer context.AfterFunc(await.Closed(t.ended), me.cut)()
+	defer t.slot.release(in)
+	defer context.AfterFunc(await.Closed(t.closed), in.cancel)()
 	log := t.Log.With("index", cmd.LastLogIndex, "term", cmd.LastLogTerm)
-	a, err := t.Snapshots.Arrive(files, func(bytes int64) error { return t.checkRoom(bytes + cmd.Size) })
+	a, err := t.Snapshots.Arrive(files, func(bytes int64) error { return t.checkFreeSpace(bytes + cmd.Size) })
 	if err != nil {
 		t.Fetches.refused.Add(1)
 		log.Error("rejected a snapshot from a peer", "err", err)
 		return nil, err
 	}
-	if err := t.gather(c, cmd, a); err != nil {
+	if err := t.download(c, cmd, a); err != nil {
 		log.Warn("snapshot transfer failed; the received files are kept for the next attempt", "err", err)
 		return nil, errors.Join(err, a.Close(false))
 	}
@@ -118,67 +118,67 @@ func (t *Transport) receiveSnapshot(c net.Conn, cmd *raft.InstallSnapshotRequest
 	if err := a.Close(r.Error == nil && ok && installed.Success); err != nil {
 		log.Warn("failed to delete a partially received snapshot", "err", err)
 	}
-	return encodeAnswer(r)
+	return encodeResponse(r)
 }
 
-// gather gets what is not here of a snapshot: files, then the state.
-func (t *Transport) gather(c net.Conn, cmd *raft.InstallSnapshotRequest, a *snapshot.Arrival) error {
-	lacks := a.Lacks()
+// download gets what is not here of a snapshot: files, then the state.
+func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, a *snapshot.Arrival) error {
+	missing := a.Lacks()
 	need := cmd.Size
-	for _, l := range lacks {
+	for _, l := range missing {
 		need += l.Bytes - l.From
 	}
-	here, bytes := a.Here()
-	t.Fetches.skippedFiles.Add(uint64(here))
+	reused, bytes := a.Here()
+	t.Fetches.skippedFiles.Add(uint64(reused))
 	t.Fetches.skipped.Add(uint64(bytes))
-	if here+len(lacks) > 0 {
-		t.Log.Info("downloading a snapshot", "index", cmd.LastLogIndex, "files", len(lacks), "bytes", need, "reused_files", here, "reused_bytes", bytes)
-		p := fetcher{conn: c, gid: t.Group, arrival: a, patience: t.Patience, rate: t.Rate, figures: t.Fetches, lacks: lacks}
+	if reused+len(missing) > 0 {
+		t.Log.Info("downloading a snapshot", "index", cmd.LastLogIndex, "files", len(missing), "bytes", need, "reused_files", reused, "reused_bytes", bytes)
+		p := fetcher{conn: c, gid: t.Group, arrival: a, timeout: t.Patience, rate: t.Rate, counters: t.Fetches, missing: missing}
 		if t.KeepsUp {
 			p.rate = nil
 		}
-		if err := p.run(await.Closed(t.ended)); err != nil {
+		if err := p.run(await.Closed(t.closed)); err != nil {
 			return err
 		}
 		if err := rpc.Write(c, rpc.Head{Type: rpc.TypeState, Group: t.Group}, nil); err != nil {
 			return err
 		}
 	}
-	return a.KeepState(&pieceReader{conn: c, patience: t.Patience}, cmd.Size)
+	return a.KeepState(&chunkReader{conn: c, timeout: t.Patience}, cmd.Size)
 }
 
-// checkRoom refuses what would fill the disk. Who sends hears of it with every
+// checkFreeSpace refuses what would fill the disk. Who sends hears of it with every
 // try; so does this node's log.
-func (t *Transport) checkRoom(need int64) error {
+func (t *Transport) checkFreeSpace(need int64) error {
 	free, err := t.FreeBytes()
 	if err != nil {
 		return fmt.Errorf("read the free disk space: %w", err)
 	}
-	if free < fetchRoomMin || uint64(need) > free-fetchRoomMin {
-		return fmt.Errorf("%w: it needs %d more bytes, %d are free, and %d must remain free", errNoRoom, need, free, fetchRoomMin)
+	if free < freeSpaceMin || uint64(need) > free-freeSpaceMin {
+		return fmt.Errorf("%w: it needs %d more bytes, %d are free, and %d must remain free", errNoSpace, need, free, freeSpaceMin)
 	}
 	return nil
 }
 
-// pieceReader is the stream of a snapshot's pieces. A stream that stops before
+// chunkReader is the stream of a snapshot's pieces. A stream that stops before
 // its end is an error, never io.EOF.
-type pieceReader struct {
-	conn     net.Conn
-	patience time.Duration
-	left     int
-	err      error
+type chunkReader struct {
+	conn    net.Conn
+	timeout time.Duration
+	left    int
+	err     error
 }
 
 // Read implements io.Reader.
-func (p *pieceReader) Read(b []byte) (int, error) {
+func (p *chunkReader) Read(b []byte) (int, error) {
 	if p.err != nil {
 		return 0, p.err
 	}
-	p.conn.SetReadDeadline(time.Now().Add(p.patience))
+	p.conn.SetReadDeadline(time.Now().Add(p.timeout))
 	if p.left == 0 {
 		var head [4]byte
 		if _, err := io.ReadFull(p.conn, head[:]); err != nil {
-			p.err = fmt.Errorf("%w: %w", errSnapshotCut, err)
+			p.err = fmt.Errorf("%w: %w", errSnapshotTruncated, err)
 			return 0, p.err
 		}
 		p.left = int(binary.BigEndian.Uint32(head[:]))
@@ -194,7 +194,7 @@ func (p *pieceReader) Read(b []byte) (int, error) {
 	n, err := p.conn.Read(b[:min(len(b), p.left)])
 	p.left -= n
 	if err != nil {
-		p.err = fmt.Errorf("%w: %w", errSnapshotCut, err)
+		p.err = fmt.Errorf("%w: %w", errSnapshotTruncated, err)
 	}
 	return n, p.err
 }

@@ -30,20 +30,20 @@ import (
 const (
 	// aheadMax is how many requests are ahead of Raft's own at most, for each follower.
 	aheadMax = pipeline.DepthMax
-	// aheadWaitingMax is how many bytes may wait for a follower that is sent something
+	// aheadPendingMax is how many bytes may wait for a follower that is sent something
 	// ahead. One that does not keep up gets more at once, by Raft's own requests.
-	aheadWaitingMax = pieceBytesMax
+	aheadPendingMax = requestBytesMax
 )
 
 // sentAhead is what followers were sent before Raft asked for it.
 type sentAhead struct {
 	mu        sync.Mutex
-	followers map[string]*aheadOf
+	followers map[string]*aheadFollower
 }
 
-// aheadOf is a follower that has what this leader has of its own term, or will have it
+// aheadFollower is a follower that has what this leader has of its own term, or will have it
 // when what is on its way arrives.
-type aheadOf struct {
+type aheadFollower struct {
 	term uint64
 	end  uint64         // the newest entry that was sent; 0: not known
 	sent []aheadRequest // that Raft has not asked for
@@ -55,14 +55,14 @@ type aheadRequest struct {
 	at      time.Time
 	timeout time.Duration
 	prev    uint64 // the entry before the first one
-	// has is what a success says: that the follower has the last of the entries.
-	has raft.AppendEntriesRequest
+	// onSuccess is what a success says: that the follower has the last of the entries.
+	onSuccess raft.AppendEntriesRequest
 }
 
 // SendAhead is raftgroup.Transport's.
 func (t *Transport) SendAhead(entries []*raft.Log, commit uint64) {
-	t.spares.gather(entries)
-	if fitting(entries) < len(entries) {
+	t.spares.recordAppend(entries)
+	if countFitting(entries) < len(entries) {
 		return
 	}
 	prev, last := entries[0].Index-1, entries[len(entries)-1]
@@ -76,35 +76,35 @@ func (t *Transport) SendAhead(entries []*raft.Log, commit uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, f := range s.followers {
-		if f.term != a.Term || f.end != prev || len(f.sent) >= aheadMax || t.spares.is(id, a.Term) {
+		if f.term != a.Term || f.end != prev || len(f.sent) >= aheadMax || t.spares.isSpare(id, a.Term) {
 			continue
 		}
 		if body == nil {
 			body, data = encodeAppend(&a)
 		}
-		q := aheadRequest{at: time.Now(), timeout: dataTimeout(body, data), prev: prev, has: a}
-		q.has.PrevLogEntry, q.has.Entries = last.Index, nil
-		if q.Sent = t.Callers.SendNow(id, port.RoleData, t.head(), body, data, aheadWaitingMax); q.Sent != nil {
+		q := aheadRequest{at: time.Now(), timeout: dataTimeout(body, data), prev: prev, onSuccess: a}
+		q.onSuccess.PrevLogEntry, q.onSuccess.Entries = last.Index, nil
+		if q.Sent = t.Callers.SendNow(id, port.RoleData, t.head(), body, data, aheadPendingMax); q.Sent != nil {
 			f.end = last.Index
 			f.sent = append(f.sent, q)
 		}
 	}
 }
 
-// answerAhead answers a request of Raft's with what was sent ahead of it. true: the
+// useAheadResponse answers a request of Raft's with what was sent ahead of it. true: the
 // follower has the entries that are left in a. Raft asks for the rest then.
-func (t *Transport) answerAhead(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) bool {
+func (t *Transport) useAheadResponse(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) bool {
 	q, ok := t.ahead.take(to, a)
 	if !ok {
 		return false
 	}
 	ctx, cancel := t.context(time.Until(q.at.Add(q.timeout)))
 	defer cancel()
-	if err := t.answer(ctx, to, q.Sent, &q.has, q.at, r); err != nil || !r.Success {
-		t.ahead.lose(to)
+	if err := t.awaitResponse(ctx, to, q.Sent, &q.onSuccess, q.at, r); err != nil || !r.Success {
+		t.ahead.reset(to)
 		return false
 	}
-	a.Entries = a.Entries[:q.has.PrevLogEntry-q.prev]
+	a.Entries = a.Entries[:q.onSuccess.PrevLogEntry-q.prev]
 	return true
 }
 
@@ -117,53 +117,53 @@ func (s *sentAhead) take(to string, a *raft.AppendEntriesRequest) (q aheadReques
 		return q, false
 	}
 	q = f.sent[0]
-	if q.has.Term != a.Term || q.prev != a.PrevLogEntry || q.has.PrevLogEntry-q.prev > uint64(len(a.Entries)) {
-		f.forget()
+	if q.onSuccess.Term != a.Term || q.prev != a.PrevLogEntry || q.onSuccess.PrevLogEntry-q.prev > uint64(len(a.Entries)) {
+		f.reset()
 		return q, false
 	}
 	f.sent = slices.Delete(f.sent, 0, 1)
 	return q, true
 }
 
-// follows notes that a follower was sent entries by a request of Raft's own. What follows
+// recordSent notes that a follower was sent entries by a request of Raft's own. What follows
 // them may be sent ahead.
-func (s *sentAhead) follows(to string, a *raft.AppendEntriesRequest) {
+func (s *sentAhead) recordSent(to string, a *raft.AppendEntriesRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f := s.followers[to]
 	if f == nil {
 		if s.followers == nil {
-			s.followers = map[string]*aheadOf{}
+			s.followers = map[string]*aheadFollower{}
 		}
-		f = new(aheadOf)
+		f = new(aheadFollower)
 		s.followers[to] = f
 	}
-	f.forget()
+	f.reset()
 	if last := a.Entries[len(a.Entries)-1]; last.Term == a.Term {
 		f.term, f.end = a.Term, last.Index
 	}
 }
 
-// has reports whether a follower was sent something that Raft has not asked for.
-func (s *sentAhead) has(to string) bool {
+// hasPending reports whether a follower was sent something that Raft has not asked for.
+func (s *sentAhead) hasPending(to string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f := s.followers[to]
 	return f != nil && len(f.sent) > 0
 }
 
-// lose notes that a follower may not have what it was sent.
-func (s *sentAhead) lose(to string) {
+// reset notes that a follower may not have what it was sent.
+func (s *sentAhead) reset(to string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if f := s.followers[to]; f != nil {
-		f.forget()
+		f.reset()
 	}
 }
 
-func (f *aheadOf) forget() {
+func (f *aheadFollower) reset() {
 	for _, q := range f.sent {
 		q.Forget()
 	}
-	*f = aheadOf{}
+	*f = aheadFollower{}
 }

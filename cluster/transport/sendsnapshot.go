@@ -21,19 +21,19 @@ import (
 const (
 	// chunkBytes is the size of a piece of a snapshot's state.
 	chunkBytes = 256 << 10
-	// bulkPatience is how long the other side of a bulk connection may be silent
+	// bulkIdleTimeout is how long the other side of a bulk connection may be silent
 	// until it is given up; the whole may take as long as it takes.
-	bulkPatience = 60 * time.Second
+	bulkIdleTimeout = 60 * time.Second
 	// fetchPauseMax is how long a follower that says that it works may ask for no
 	// file: what it has it links and syncs meanwhile.
 	fetchPauseMax = 10 * time.Minute
-	// workingEvery is how often a follower that is still at it says so.
-	workingEvery = 2 * time.Second
+	// keepAliveInterval is how often a follower that is still at it says so.
+	keepAliveInterval = 2 * time.Second
 )
 
 var (
-	errSnapshotCut = errors.New("snapshot stream ended early")
-	errBulk        = errors.New("not what a bulk connection brings")
+	errSnapshotTruncated = errors.New("snapshot stream ended early")
+	errBulkProtocol      = errors.New("not what a bulk connection brings")
 )
 
 // A connection of RoleBulk is for one snapshot. The sender begins with a request
@@ -46,10 +46,10 @@ var (
 // sender sends one snapshot.
 type sender struct {
 	conn     net.Conn
-	patience time.Duration
+	timeout  time.Duration
 	rate     *Limiter
 	exempt   *allowance // may be nil
-	figures  *Fetches
+	counters *Fetches
 }
 
 // send sends the snapshot that data reads. One of our own store keeps its files
@@ -80,7 +80,7 @@ func (s *sender) send(ctx context.Context, gid uint64, q *raft.InstallSnapshotRe
 
 func (s *sender) write(h rpc.Head, body []byte) error {
 	f := rpc.NewFrame(h, body, nil)
-	s.conn.SetWriteDeadline(time.Now().Add(s.patience))
+	s.conn.SetWriteDeadline(time.Now().Add(s.timeout))
 	_, err := s.conn.Write(append(f.Head[:f.HeadBytes:f.HeadBytes], body...))
 	return err
 }
@@ -93,10 +93,10 @@ func (s *sender) serveFiles(ctx context.Context, src *snapshot.Reader, files []s
 			err = errors.Join(err, open.verifyRecent(ctx))
 		}
 	}()
-	out := make([]byte, 0, rpc.HeadBytes+sumBytes+FetchBytesMax)
-	asked := time.Now()
+	out := make([]byte, 0, rpc.HeadBytes+checksumBytes+FetchBytesMax)
+	lastFetch := time.Now()
 	for {
-		s.conn.SetReadDeadline(time.Now().Add(s.patience))
+		s.conn.SetReadDeadline(time.Now().Add(s.timeout))
 		h, body, err := rpc.Read(s.conn, rpc.ControlBytesMax)
 		switch {
 		case err != nil:
@@ -104,50 +104,50 @@ func (s *sender) serveFiles(ctx context.Context, src *snapshot.Reader, files []s
 		case h.Flags&rpc.FlagError != 0:
 			return &rpc.RemoteError{Text: string(body)}
 		case h.Flags&rpc.FlagWorking != 0:
-			if time.Since(asked) > fetchPauseMax {
+			if time.Since(lastFetch) > fetchPauseMax {
 				return errors.New("the follower has asked for no file for too long")
 			}
 		case h.Type == rpc.TypeState:
 			return nil
 		case h.Type == rpc.TypeFetch:
-			if out, err = s.servePiece(ctx, &open, h, body, out[:0]); err != nil {
+			if out, err = s.serveFetch(ctx, &open, h, body, out[:0]); err != nil {
 				return err
 			}
-			asked = time.Now()
+			lastFetch = time.Now()
 		default:
-			return fmt.Errorf("%w: type %d, flags %d", errBulk, h.Type, h.Flags)
+			return fmt.Errorf("%w: type %d, flags %d", errBulkProtocol, h.Type, h.Flags)
 		}
 	}
 }
 
-// servePiece answers one request. A request that makes no sense ends the
+// serveFetch answers one request. A request that makes no sense ends the
 // connection.
-func (s *sender) servePiece(ctx context.Context, open *openFile, h rpc.Head, body, out []byte) ([]byte, error) {
+func (s *sender) serveFetch(ctx context.Context, open *openFile, h rpc.Head, body, out []byte) ([]byte, error) {
 	q, err := decodeFetch(body, open.files)
 	if err != nil {
 		return out, err
 	}
-	if err := s.rate.take(ctx, s.exempt.charge(q.bytes)); err != nil {
+	if err := s.rate.wait(ctx, s.exempt.charge(q.bytes)); err != nil {
 		return out, err
 	}
-	out = out[:rpc.HeadBytes+sumBytes+q.bytes]
-	data := out[rpc.HeadBytes+sumBytes:]
+	out = out[:rpc.HeadBytes+checksumBytes+q.bytes]
+	data := out[rpc.HeadBytes+checksumBytes:]
 	if err := open.read(q, data); err != nil {
 		return out, errors.Join(err, s.write(rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagAnswer | rpc.FlagError, Correlation: h.Correlation}, []byte(err.Error())))
 	}
 	f := rpc.NewFrame(rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagAnswer, Group: h.Group, Correlation: h.Correlation}, out[rpc.HeadBytes:], nil)
 	copy(out, f.Head[:rpc.HeadBytes])
 	binary.BigEndian.PutUint32(out[rpc.HeadBytes:], crc32.Checksum(data, castagnoli))
-	s.conn.SetWriteDeadline(time.Now().Add(s.patience))
+	s.conn.SetWriteDeadline(time.Now().Add(s.timeout))
 	if _, err := s.conn.Write(out); err != nil {
 		return out, err
 	}
-	s.figures.served.Add(uint64(q.bytes))
+	s.counters.served.Add(uint64(q.bytes))
 	return out, nil
 }
 
-// sentAnswer is what a snapshot gets.
-type sentAnswer struct {
+// installResult is what a snapshot gets.
+type installResult struct {
 	body []byte
 	err  error
 }
@@ -195,20 +195,20 @@ func (o *openFile) close() {
 // sendState streams the state and waits for the answer.
 func (s *sender) sendState(data io.Reader) ([]byte, error) {
 	c := s.conn
-	answer := make(chan sentAnswer, 1)
-	go func() { answer <- s.readAnswer() }() // ends with c at the latest
+	result := make(chan installResult, 1)
+	go func() { result <- s.readResult() }() // ends with c at the latest
 	buf := make([]byte, 4+chunkBytes)
 	for {
 		n, err := io.ReadFull(data, buf[4:])
 		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 			c.Close()
-			<-answer
+			<-result
 			return nil, fmt.Errorf("read snapshot: %w", err)
 		}
 		binary.BigEndian.PutUint32(buf, uint32(n))
-		c.SetWriteDeadline(time.Now().Add(s.patience))
+		c.SetWriteDeadline(time.Now().Add(s.timeout))
 		if _, werr := c.Write(buf[:4+n]); werr != nil {
-			return nil, refusedOr(c, answer, werr)
+			return nil, remoteErrorOr(c, result, werr)
 		}
 		if n == 0 {
 			break
@@ -217,7 +217,7 @@ func (s *sender) sendState(data io.Reader) ([]byte, error) {
 			data = eof{}
 		}
 	}
-	a := <-answer
+	a := <-result
 	return a.body, a.err
 }
 
@@ -225,35 +225,35 @@ type eof struct{}
 
 func (eof) Read([]byte) (int, error) { return 0, io.EOF }
 
-// refusedOr finds out why the other side stopped reading: it may have answered.
-func refusedOr(c net.Conn, answer <-chan sentAnswer, err error) error {
+// remoteErrorOr finds out why the other side stopped reading: it may have answered.
+func remoteErrorOr(c net.Conn, result <-chan installResult, err error) error {
 	t := time.NewTimer(time.Second)
 	defer t.Stop()
 	select {
-	case a := <-answer:
+	case a := <-result:
 		var remote *rpc.RemoteError
 		if errors.As(a.err, &remote) {
 			err = a.err
 		}
 	case <-t.C:
 		c.Close()
-		<-answer
+		<-result
 	}
 	return err
 }
 
-func (s *sender) readAnswer() sentAnswer {
+func (s *sender) readResult() installResult {
 	for {
-		s.conn.SetReadDeadline(time.Now().Add(s.patience))
+		s.conn.SetReadDeadline(time.Now().Add(s.timeout))
 		h, body, err := rpc.Read(s.conn, rpc.ControlBytesMax)
 		switch {
 		case err != nil:
-			return sentAnswer{err: err}
+			return installResult{err: err}
 		case h.Flags&rpc.FlagWorking != 0:
 		case h.Flags&rpc.FlagError != 0:
-			return sentAnswer{err: &rpc.RemoteError{Text: string(body)}}
+			return installResult{err: &rpc.RemoteError{Text: string(body)}}
 		default:
-			return sentAnswer{body: body}
+			return installResult{body: body}
 		}
 	}
 }

@@ -22,7 +22,7 @@ func lead(t *testing.T, voters ...string) *leading {
 	l := &leading{t: t}
 	l.Transport = facing(t, func(q rpc.Request) {
 		l.asked.Add(1)
-		q.Answer(encodeAppendAnswer(&raft.AppendEntriesResponse{Term: 3, Success: true}), nil)
+		q.Answer(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: true}), nil)
 	})
 	if voters != nil {
 		l.Voters = func() []string { return voters }
@@ -63,7 +63,7 @@ func TestOnlyVotersThatAMajorityCanDoWithoutRest(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				l := lead(t, c.voters...)
 				for i, id := range []string{"a", "b", "c", "d"} {
-					l.wantAnswer(id, 8, map[byte]time.Duration{'r': spareRest}[c.rests[i]])
+					l.wantAnswer(id, 8, map[byte]time.Duration{'r': spareDelay}[c.rests[i]])
 				}
 			})
 		})
@@ -74,9 +74,9 @@ func TestASpareVoterThatIsNeededIsHeardAtOnce(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		l := lead(t, "self", "a", "b")
 		l.wantAnswer("a", 8, 0)
-		l.wantAnswer("b", 8, spareRest)
+		l.wantAnswer("b", 8, spareDelay)
 		l.wantAnswer("b", 9, 0)
-		l.wantAnswer("a", 9, spareRest)
+		l.wantAnswer("a", 9, spareDelay)
 	})
 }
 
@@ -132,10 +132,10 @@ func TestASpareVoterIsSentNothingAhead(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		l := lead(t, "self", "a", "b")
 		l.wantAnswer("a", 8, 0)
-		l.wantAnswer("b", 8, spareRest)
+		l.wantAnswer("b", 8, spareDelay)
 		l.SendAhead(entryAt(9, 10), 8)
 		l.wantAnswer("a", 9, 0)
-		if got := l.asked.Load(); got != 3 || l.ahead.has("b") {
+		if got := l.asked.Load(); got != 3 || l.ahead.hasPending("b") {
 			t.Errorf("%d requests, want two for the first entry and one for the second", got)
 		}
 	})
@@ -145,7 +145,7 @@ func TestWhatIsReplicatedIsWhatTheLastFollowerOfThisTermHas(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		l := lead(t, "self", "a", "b")
 		l.wantAnswer("a", 9, 0)
-		l.wantAnswer("b", 7, spareRest)
+		l.wantAnswer("b", 7, spareDelay)
 		if got := l.Replicated(3); got != 7 {
 			t.Errorf("up to %d", got)
 		}

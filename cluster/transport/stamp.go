@@ -38,8 +38,8 @@ func prevStamp(a *raft.AppendEntriesRequest) time.Time {
 
 func isStamp(b []byte) bool { return len(b) == stampBytes && b[0] == 0 }
 
-// stamp sets the stamp of a request to a follower that has not shown that its log matches.
-func (t *Transport) stamp(to string, a *raft.AppendEntriesRequest) {
+// addStamp sets the stamp of a request to a follower that has not shown that its log matches.
+func (t *Transport) addStamp(to string, a *raft.AppendEntriesRequest) {
 	*stampOf(a) = nil
 	p := t.pacer.Load()
 	if p == nil || p.Stamp == nil || t.Stamps == nil {

@@ -31,7 +31,7 @@ func TestOnlyAFollowerThatHasAcceptedNothingGetsAStampAndOnlyIfAllCanReadIt(t *t
 	tr.SetPacer(&Pacer{Stamp: func(index uint64) time.Time { return time.Unix(int64(index), 0) }})
 	a := sampleAppend()
 	stamped := func() bool {
-		tr.stamp("follower", a)
+		tr.addStamp("follower", a)
 		return prevStamp(a).Equal(time.Unix(int64(a.PrevLogEntry), 0))
 	}
 	if stamped() {
@@ -40,7 +40,7 @@ func TestOnlyAFollowerThatHasAcceptedNothingGetsAStampAndOnlyIfAllCanReadIt(t *t
 	if readable = true; !stamped() {
 		t.Error("the first request has no stamp")
 	}
-	tr.noteProgress("follower", a, &raft.AppendEntriesResponse{Success: true}, nil)
+	tr.recordProgress("follower", a, &raft.AppendEntriesResponse{Success: true}, nil)
 	if stamped() {
 		t.Error("the follower's log is known to match")
 	}

@@ -29,16 +29,16 @@ const (
 	// dataTimeoutMin is the least that an AppendEntries with entries may take:
 	// the follower's fsync is in it.
 	dataTimeoutMin = 10 * time.Second
-	// pieceBytesMax is how much of entries goes in one request if it has several:
+	// requestBytesMax is how much of entries goes in one request if it has several:
 	// as much as the log writes at a time.
-	pieceBytesMax = 8 << 20
+	requestBytesMax = 8 << 20
 	// repeatEvery is how often a follower that applies slowly is checked for Pacer.Repeat.
 	repeatEvery = 2 * time.Millisecond
 	// inboxMax bounds the requests that wait for one group's Raft.
 	inboxMax = 64
-	// leaseHold is how long a leader that told another to take over trusts no
+	// leaseSuspension is how long a leader that told another to take over trusts no
 	// lease: that node may win an election at any moment, whatever others answer.
-	leaseHold = 3 * time.Second
+	leaseSuspension = 3 * time.Second
 )
 
 var (
@@ -63,17 +63,17 @@ type Transport struct {
 
 	rpcs     chan raft.RPC
 	inbox    chan inbound
-	ended    chan struct{}
+	closed   chan struct{}
 	once     sync.Once
 	consumed chan struct{} // closed by the first call of Consumer
 	consume  sync.Once
 	work     sync.WaitGroup
 	acks     ackTable
 	ahead    sentAhead
-	spares   spares
+	spares   spareTracker
 	progress progress
-	arrivals arrivals
-	openings openings
+	recycler recycleQueue
+	opened   openNotifier
 	slot     *installSlot // of snapshots that arrive
 	pacer    atomic.Pointer[Pacer]
 	notifier CommitNotifier
@@ -99,7 +99,7 @@ type Options struct {
 	Buffers *buffer.Pool
 
 	Snapshots *snapshot.Store        // where what peers send arrives
-	Patience  time.Duration          // with a silent peer on a bulk connection; 0: bulkPatience
+	Patience  time.Duration          // with a silent peer on a bulk connection; 0: bulkIdleTimeout
 	Rate      *Limiter               // of the node
 	KeepsUp   bool                   // the group keeps all that it is sent, so a transfer must outrun its writes: see allowance
 	Fetches   *Fetches               // of the node
@@ -114,7 +114,7 @@ var (
 
 // New makes the transport of one run of a group's Raft, and takes requests.
 func New(o Options) *Transport {
-	o.Patience = cmp.Or(o.Patience, bulkPatience)
+	o.Patience = cmp.Or(o.Patience, bulkIdleTimeout)
 	t := &Transport{Options: o}
 	t.start()
 	return t
@@ -123,7 +123,7 @@ func New(o Options) *Transport {
 func (t *Transport) start() {
 	t.rpcs = make(chan raft.RPC)
 	t.inbox = make(chan inbound, inboxMax)
-	t.ended = make(chan struct{})
+	t.closed = make(chan struct{})
 	t.consumed = make(chan struct{})
 	t.slot = newInstallSlot()
 	t.notifier.Send = t.sendNotice
@@ -140,10 +140,10 @@ func (t *Transport) serve() {
 		}
 		select {
 		case in := <-t.inbox:
-			in.done(t.ask(in.rpc))
+			in.done(t.handle(in.rpc))
 		case <-repeat:
-			t.pacer.Load().Repeat(t.pass)
-		case <-t.ended:
+			t.pacer.Load().Repeat(t.callRaft)
+		case <-t.closed:
 			return
 		}
 	}
@@ -161,7 +161,7 @@ func (t *Transport) sendNotice(to string, a *raft.AppendEntriesRequest) (bool, e
 		return false, err
 	}
 	var r raft.AppendEntriesResponse
-	err = decodeAppendAnswer(b, &r)
+	err = decodeAppendResponse(b, &r)
 	return r.Success, err
 }
 
@@ -171,47 +171,47 @@ func (t *Transport) SetPacer(p *Pacer) { t.pacer.Store(p) }
 // Promised is raftgroup.Transport's.
 func (t *Transport) Promised() *VotePromise { return t.Votes }
 
-// ask hands a request to Raft: an AppendEntries at the Machine's pace, and who
+// handle hands a request to Raft: an AppendEntries at the Machine's pace, and who
 // wants a vote if there is one to give.
-func (t *Transport) ask(rpc raft.RPC) raft.RPCResponse {
-	if r, kept := t.Votes.Keep(rpc.Command, t.header()); kept {
+func (t *Transport) handle(rpc raft.RPC) raft.RPCResponse {
+	if r, handled := t.Votes.Keep(rpc.Command, t.header()); handled {
 		t.pacer.Load().stopRepeating()
 		return r
 	}
-	if replicates(rpc.Command) { // it can arrive before the group has set its Pacer, and must not bypass that
+	if isReplication(rpc.Command) { // it can arrive before the group has set its Pacer, and must not bypass that
 		select {
 		case <-t.consumed:
-		case <-t.ended:
+		case <-t.closed:
 			return raft.RPCResponse{Error: errGroupGone}
 		}
 	}
-	r := t.pacer.Load().Pass(rpc, t.pass)
+	r := t.pacer.Load().Pass(rpc, t.callRaft)
 	t.Votes.Answered(rpc.Command, r)
 	return r
 }
 
-func (t *Transport) pass(rpc raft.RPC) raft.RPCResponse {
-	answer := make(chan raft.RPCResponse, 1)
-	rpc.RespChan = answer
+func (t *Transport) callRaft(rpc raft.RPC) raft.RPCResponse {
+	resp := make(chan raft.RPCResponse, 1)
+	rpc.RespChan = resp
 	select {
 	case t.rpcs <- rpc:
-	case <-t.ended:
+	case <-t.closed:
 		return raft.RPCResponse{Error: errGroupGone}
 	}
 	select {
-	case r := <-answer:
+	case r := <-resp:
 		return r
-	case <-t.ended:
+	case <-t.closed:
 		return raft.RPCResponse{Error: errGroupGone}
 	}
 }
 
-func (t *Transport) isClosed() bool { return await.Closed(t.ended).Err() != nil }
+func (t *Transport) isClosed() bool { return await.Closed(t.closed).Err() != nil }
 
 // deliver queues a request. done is called once, maybe before it returns.
 func (t *Transport) deliver(in inbound) {
 	select {
-	case <-t.ended:
+	case <-t.closed:
 		in.done(raft.RPCResponse{Error: errGroupGone})
 		return
 	default:
@@ -223,13 +223,13 @@ func (t *Transport) deliver(in inbound) {
 		return
 	}
 	select {
-	case <-t.ended: // Close may have emptied the inbox already
-		t.empty()
+	case <-t.closed: // Close may have emptied the inbox already
+		t.drainInbox()
 	default:
 	}
 }
 
-func (t *Transport) empty() {
+func (t *Transport) drainInbox() {
 	for {
 		select {
 		case in := <-t.inbox:
@@ -245,11 +245,11 @@ func (t *Transport) empty() {
 func (t *Transport) Close() error {
 	t.once.Do(func() {
 		t.Closed(t)
-		close(t.ended)
+		close(t.closed)
 	})
 	t.work.Wait()
 	t.notifier.close()
-	t.empty()
+	t.drainInbox()
 	t.slot.close() // last: a snapshot may have waited in the inbox
 	return nil
 }
@@ -286,14 +286,14 @@ func (t *Transport) call(to raft.ServerAddress, r port.Role, typ uint8, timeout 
 }
 
 func (t *Transport) context(timeout time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(await.Closed(t.ended), timeout)
+	return context.WithTimeout(await.Closed(t.closed), timeout)
 }
 
 // AppendEntries sends entries, or a heartbeat if there are none. Heartbeats go
 // by their own connection, so that no entry delays them.
 //
 // Raft bounds the entries of a request by their number only. They go in requests
-// of at most pieceBytesMax, unless a single entry is longer, each one once the
+// of at most requestBytesMax, unless a single entry is longer, each one once the
 // peer has the one before. Raft takes the answer as one for all of them: it gets
 // the last, or the first that is no success, and then sends them all again. What
 // the peer has of them by then costs it no write.
@@ -301,54 +301,54 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raf
 	if isHeartbeat(a) {
 		err := t.append(string(to), a, r)
 		if err == nil {
-			t.openings.sign(string(to))
+			t.opened.notify(string(to))
 		}
 		return err
 	}
-	if len(a.Entries) > 0 && t.outdated(a.Term) {
+	if len(a.Entries) > 0 && t.isStaleTerm(a.Term) {
 		return errTermOver
 	}
 	mark := t.spares.mark()
 	var err error
-	if len(a.Entries) == 0 || !t.answerAhead(string(to), a, r) {
-		err = t.appendPieces(string(to), a, r)
+	if len(a.Entries) == 0 || !t.useAheadResponse(string(to), a, r) {
+		err = t.appendInParts(string(to), a, r)
 	}
-	t.noteProgress(string(to), a, r, err)
+	t.recordProgress(string(to), a, r, err)
 	if err == nil && r.Term > a.Term {
-		t.Votes.refusedBy.Store(r.Term)
+		t.Votes.rejectedByTerm.Store(r.Term)
 	}
 	if err == nil && r.Success && len(a.Entries) > 0 {
 		for i := 0; t.KeepsUp && i < len(a.Entries); i++ {
 			t.replicated.Add(uint64(len(a.Entries[i].Data)))
 		}
-		t.restIfSpare(string(to), a, mark)
+		t.delayIfSpare(string(to), a, mark)
 	}
 	return err
 }
 
-// appendPieces sends a request of Raft's in as many as it takes.
-func (t *Transport) appendPieces(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
-	piece := *a
-	t.stamp(to, &piece)
+// appendInParts sends a request of Raft's in as many as it takes.
+func (t *Transport) appendInParts(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
+	part := *a
+	t.addStamp(to, &part)
 	for rest := a.Entries; ; {
-		n := fitting(rest)
-		piece.Entries, rest = rest[:n], rest[n:]
-		piece.LeaderCommitIndex = a.LeaderCommitIndex
-		piece.LeaderCommitIndex = sharedCommit(&piece) // for a peer of an older build, which does not look
-		err := t.persist(to, a.Term, func() error { return t.append(to, &piece, r) })
+		n := countFitting(rest)
+		part.Entries, rest = rest[:n], rest[n:]
+		part.LeaderCommitIndex = a.LeaderCommitIndex
+		part.LeaderCommitIndex = safeCommit(&part) // for a peer of an older build, which does not look
+		err := t.retryWhileAbsent(to, a.Term, func() error { return t.append(to, &part, r) })
 		if err != nil || !r.Success || len(rest) == 0 {
 			return err
 		}
-		piece.PrevLogEntry, piece.PrevLogTerm = piece.Entries[n-1].Index, piece.Entries[n-1].Term
-		*stampOf(&piece) = nil
+		part.PrevLogEntry, part.PrevLogTerm = part.Entries[n-1].Index, part.Entries[n-1].Term
+		*stampOf(&part) = nil
 	}
 }
 
-// fitting is how many of these entries go in one request: one at least.
-func fitting(entries []*raft.Log) int {
+// countFitting is how many of these entries go in one request: one at least.
+func countFitting(entries []*raft.Log) int {
 	bytes := 0
 	for i, e := range entries {
-		if bytes += len(e.Data) + len(e.Extensions); bytes > pieceBytesMax && i > 0 {
+		if bytes += len(e.Data) + len(e.Extensions); bytes > requestBytesMax && i > 0 {
 			return i
 		}
 	}
@@ -366,7 +366,7 @@ func (t *Transport) append(to string, a *raft.AppendEntriesRequest, r *raft.Appe
 		if err != nil {
 			return err
 		}
-		return t.answer(ctx, to, s, a, sent, r)
+		return t.awaitResponse(ctx, to, s, a, sent, r)
 	}
 	ctx, cancel := t.context(dataTimeout(body, data))
 	defer cancel()
@@ -374,9 +374,9 @@ func (t *Transport) append(to string, a *raft.AppendEntriesRequest, r *raft.Appe
 	if err != nil {
 		return err
 	}
-	t.ahead.follows(to, a)
-	if err = t.answer(ctx, to, s, a, sent, r); err != nil || !r.Success {
-		t.ahead.lose(to)
+	t.ahead.recordSent(to, a)
+	if err = t.awaitResponse(ctx, to, s, a, sent, r); err != nil || !r.Success {
+		t.ahead.reset(to)
 	}
 	return err
 }
@@ -393,17 +393,17 @@ func dataTimeout(body []byte, data [][]byte) time.Duration {
 	return dataTimeoutMin + time.Duration(n/wire.BytesPerSecondMin)*time.Second
 }
 
-// answer waits for the answer to an AppendEntries that was sent.
-func (t *Transport) answer(ctx context.Context, to string, s *rpc.Sent, a *raft.AppendEntriesRequest, sent time.Time, r *raft.AppendEntriesResponse) error {
+// awaitResponse waits for the answer to an AppendEntries that was sent.
+func (t *Transport) awaitResponse(ctx context.Context, to string, s *rpc.Sent, a *raft.AppendEntriesRequest, sent time.Time, r *raft.AppendEntriesResponse) error {
 	b, err := s.Answer(ctx)
 	if err != nil {
 		return err
 	}
-	if err := decodeAppendAnswer(b, r); err != nil {
+	if err := decodeAppendResponse(b, r); err != nil {
 		return err
 	}
 	if r.Success && r.Term == a.Term {
-		t.acks.note(to, a.Term, sent)
+		t.acks.record(to, a.Term, sent)
 		t.notifier.Succeeded(to, a)
 	}
 	return nil
@@ -418,7 +418,7 @@ func (t *Transport) RequestVote(_ raft.ServerID, to raft.ServerAddress, v *raft.
 	if err != nil {
 		return err
 	}
-	return decodeVoteAnswer(b, r)
+	return decodeVoteResponse(b, r)
 }
 
 // RequestPreVote asks whether a vote would be granted.
@@ -430,21 +430,21 @@ func (t *Transport) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, v *ra
 	if err != nil {
 		return err
 	}
-	return decodePreVoteAnswer(b, r)
+	return decodePreVoteResponse(b, r)
 }
 
 // TimeoutNow makes another node stand for election. This node's lease ends
 // before it is sent, since the other may win as soon as it has it.
 func (t *Transport) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, q *raft.TimeoutNowRequest, r *raft.TimeoutNowResponse) error {
-	t.acks.hold()
-	defer t.acks.hold()
+	t.acks.suspend()
+	defer t.acks.suspend()
 	t.Votes.HandOver()
 	b, err := t.call(to, port.RoleControl, rpc.TypeTimeoutNow, t.CallMax, appendRPCHeader(nil, q.RPCHeader), nil)
 	if err != nil {
 		return err
 	}
 	d := wire.Decode(b)
-	r.RPCHeader = rpcHeader(&d)
+	r.RPCHeader = readRPCHeader(&d)
 	return d.End()
 }
 
@@ -454,45 +454,45 @@ func (t *Transport) Inject(cmd any) {
 }
 
 // VoidAnswers counts no answer of a peer to anything that was sent by now.
-func (t *Transport) VoidAnswers(peer string) { t.acks.void(peer) }
+func (t *Transport) VoidAnswers(peer string) { t.acks.invalidate(peer) }
 
 // VoidedAt is when VoidAnswers was last called for a peer.
 func (t *Transport) VoidedAt(peer string) time.Time {
 	t.acks.mu.Lock()
 	defer t.acks.mu.Unlock()
-	return t.acks.voided[peer]
+	return t.acks.invalidated[peer]
 }
 
 // Lease reports whether a quorum of voters, selfID included if it is one,
 // answered with success in term to something sent less than window ago.
 func (t *Transport) Lease(term uint64, voters []string, selfID string, window time.Duration) bool {
-	return t.acks.lease(term, voters, selfID, time.Now().Add(-window))
+	return t.acks.hasLease(term, voters, selfID, time.Now().Add(-window))
 }
 
 // InstallSnapshot sends a snapshot over a connection of its own. Raft waits for
 // it on the goroutine that replicates to this one follower; heartbeats to it go
 // on, and so does everything with the others. A leader that steps down, or whose
-// follower hangs, hears of it by the connection's end or after bulkPatience, and
+// follower hangs, hears of it by the connection's end or after bulkIdleTimeout, and
 // Raft tries again, at first at once and later each 10 s or so.
 func (t *Transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, q *raft.InstallSnapshotRequest, r *raft.InstallSnapshotResponse, data io.Reader) error {
-	t.ahead.lose(string(to)) // who needs a snapshot has lost what it had
+	t.ahead.reset(string(to)) // who needs a snapshot has lost what it had
 	ctx, cancel := t.context(port.HandshakeTimeout)
 	c, err := t.DialBulk(ctx, string(to))
 	cancel()
 	if err != nil {
-		t.awaitReturn(string(to), err, returnWaitSnapshot)
+		t.awaitPeer(string(to), err, absentWaitSnapshot)
 		return err
 	}
-	defer context.AfterFunc(await.Closed(t.ended), func() { c.Close() })()
-	s := sender{conn: c, patience: t.Patience, rate: t.Rate, figures: t.Fetches}
+	defer context.AfterFunc(await.Closed(t.closed), func() { c.Close() })()
+	s := sender{conn: c, timeout: t.Patience, rate: t.Rate, counters: t.Fetches}
 	if t.KeepsUp {
 		s.exempt = &allowance{replicated: &t.replicated, start: t.replicated.Load()}
 	}
-	b, err := s.send(await.Closed(t.ended), t.Group, q, data)
+	b, err := s.send(await.Closed(t.closed), t.Group, q, data)
 	c.Close()
 	if err != nil {
-		t.awaitReturn(string(to), err, returnWaitSnapshot)
+		t.awaitPeer(string(to), err, absentWaitSnapshot)
 		return fmt.Errorf("snapshot to node %s: %w", to, err)
 	}
-	return decodeInstallAnswer(b, r)
+	return decodeInstallResponse(b, r)
 }

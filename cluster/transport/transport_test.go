@@ -54,7 +54,7 @@ func TestReplicationGoesOnAtThePeersReturn(t *testing.T) {
 		} {
 			up.Store(false)
 			timer.Reset(away)
-			if took := failsAfter(t, tr, a); took < away || took > away+returnLook {
+			if took := failsAfter(t, tr, a); took < away || took > away+absentPoll {
 				t.Errorf("failed after %s, the peer was away for %s", took, away)
 			}
 		}
@@ -65,7 +65,7 @@ func TestAPeerThatDoesNotReturnIsNotAwaitedForever(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		tr, _ := lonely(t)
 		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2}
-		if took := failsAfter(t, tr, a); took != returnWait {
+		if took := failsAfter(t, tr, a); took != absentWait {
 			t.Errorf("failed after %s", took)
 		}
 		time.AfterFunc(time.Second, func() { tr.Close() })
@@ -82,7 +82,7 @@ func TestEntriesGoOnWhenAPeersGroupOpens(t *testing.T) {
 		what string
 		sign func(tr *Transport)
 	}{
-		{"it says so", func(tr *Transport) { tr.openings.sign("peer") }},
+		{"it says so", func(tr *Transport) { tr.opened.notify("peer") }},
 		{"a heartbeat", func(tr *Transport) {
 			if err := tr.AppendEntries("", "peer", &raft.AppendEntriesRequest{Term: 3}, new(raft.AppendEntriesResponse)); err != nil {
 				t.Error(err)
@@ -98,7 +98,7 @@ func TestEntriesGoOnWhenAPeersGroupOpens(t *testing.T) {
 					q.Answer(nil, fmt.Errorf("%w: %d", ErrNoGroup, q.Head.Group))
 					return
 				}
-				q.Answer(encodeAppendAnswer(&raft.AppendEntriesResponse{Term: 3, Success: true}), nil)
+				q.Answer(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: true}), nil)
 			})
 			const late = 75 * time.Second
 			time.AfterFunc(late, func() { open.Store(true); c.sign(tr) })
@@ -108,7 +108,7 @@ func TestEntriesGoOnWhenAPeersGroupOpens(t *testing.T) {
 			if took := time.Since(begin); took != late || err == nil {
 				t.Errorf("%s: raft heard %v after %s, and the group opened after %s", c.what, err, took, late)
 			}
-			if n := asked.Load(); n > 1+int32(late/returnTry)+1 {
+			if n := asked.Load(); n > 1+int32(late/absentRetry)+1 {
 				t.Errorf("%s: %d requests while it was not open", c.what, n)
 			}
 			if err := tr.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse)); err != nil {
@@ -122,7 +122,7 @@ func TestAWaitForAPeerEndsWithTheLeadership(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		tr, _ := lonely(t)
 		time.AfterFunc(3*time.Second, func() { tr.Votes.leader.Store(&leaderTerm{"peer", 4}) })
-		if took := failsAfter(t, tr, &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2}); took > returnTry {
+		if took := failsAfter(t, tr, &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2}); took > absentRetry {
 			t.Errorf("failed after %s", took)
 		}
 	})
@@ -141,7 +141,7 @@ func TestAPeerThatCannotBeDialledIsNotAskedWithoutAPause(t *testing.T) {
 		const lasts, most = time.Minute, 200
 		time.AfterFunc(lasts, func() { tr.Close() })
 		asked := 0
-		err := tr.persist("peer", 3, func() error {
+		err := tr.retryWhileAbsent("peer", 3, func() error {
 			if asked++; asked > most {
 				return errors.New("too often")
 			}
@@ -189,7 +189,7 @@ func entriesOf(bytes ...int) (entries []*raft.Log) {
 }
 
 func TestManyBytesOfEntriesGoInSeveralRequests(t *testing.T) {
-	const most = pieceBytesMax
+	const most = requestBytesMax
 	for _, c := range []struct {
 		what  string
 		bytes []int
@@ -211,7 +211,7 @@ func TestManyBytesOfEntriesGoInSeveralRequests(t *testing.T) {
 				return
 			}
 			got = append(got, fmt.Sprintf("%d-%d after %d/%d, %d", a.Entries[0].Index, a.Entries[len(a.Entries)-1].Index, a.PrevLogEntry, a.PrevLogTerm, a.LeaderCommitIndex))
-			q.Answer(encodeAppendAnswer(&raft.AppendEntriesResponse{Term: 3, Success: len(got) != c.fails, LastLog: uint64(len(got))}), nil)
+			q.Answer(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: len(got) != c.fails, LastLog: uint64(len(got))}), nil)
 		})
 		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 11, Entries: entriesOf(c.bytes...)}
 		var r raft.AppendEntriesResponse
@@ -240,7 +240,7 @@ func TestNoRequestSaysThatMoreIsCommittedThanThePeerShares(t *testing.T) {
 			return
 		}
 		said = a.LeaderCommitIndex
-		q.Answer(encodeAppendAnswer(&raft.AppendEntriesResponse{Term: 3, Success: true}), nil)
+		q.Answer(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: true}), nil)
 	})
 	a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 10, PrevLogTerm: 2, LeaderCommitIndex: 12}
 	if err := tr.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse)); err != nil {

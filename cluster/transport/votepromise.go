@@ -25,7 +25,7 @@ import (
 // believes in a leader, for one to two heartbeat timeouts, and believes anybody
 // who says that he was told to stand.
 type VotePromise struct {
-	begin time.Time // of this run of Raft
+	start time.Time // of this run of Raft
 	Until time.Time // up to when something may be owed to a leader that an earlier run followed
 	// Voided is since when nothing is owed to such a leader all the same; false if
 	// that is not known. Nil: there is no such knowledge.
@@ -34,23 +34,23 @@ type VotePromise struct {
 	// its build. Nil: that is not known.
 	ShortLeases func() bool
 
-	heartbeat time.Duration
-	rests     time.Duration             // after the log has refused entries
-	HasEnded  func(id string) bool      // whether a node's process has ended, for certain
-	Raft      atomic.Pointer[raft.Raft] // nil until Raft runs
+	heartbeat       time.Duration
+	logFailureYield time.Duration             // after the log has refused entries
+	HasEnded        func(id string) bool      // whether a node's process has ended, for certain
+	Raft            atomic.Pointer[raft.Raft] // nil until Raft runs
 
-	leader atomic.Pointer[leaderTerm] // the newest that was heard; nil: none in this run
-	heard  atomic.Int64               // when something of it was last received, after begin
-	told   atomic.Int64               // when a leader last told this node to stand, after begin; 0: never
-	handed atomic.Int64               // when this node last told another one, after begin; 0: never
-	full   atomic.Int64               // when the log last refused entries, after begin; 0: never
+	leader             atomic.Pointer[leaderTerm] // the newest that was heard; nil: none in this run
+	lastContact        atomic.Int64               // when something of it was last received, after begin
+	timeoutNowReceived atomic.Int64               // when a leader last told this node to stand, after begin; 0: never
+	timeoutNowSent     atomic.Int64               // when this node last told another one, after begin; 0: never
+	logFailed          atomic.Int64               // when the log last refused entries, after begin; 0: never
 
-	refusedBy atomic.Uint64 // the term of the follower that last refused this node as an outdated leader
+	rejectedByTerm atomic.Uint64 // the term of the follower that last refused this node as an outdated leader
 
-	early    atomic.Pointer[voteFor] // who last sent entries or a heartbeat before Raft ran; nil: nobody
-	lastVote atomic.Pointer[voteFor] // whom this node voted for last; nil: nobody
+	earlyLeader atomic.Pointer[nodeEvent] // who last sent entries or a heartbeat before Raft ran; nil: nobody
+	lastVote    atomic.Pointer[nodeEvent] // whom this node voted for last; nil: nobody
 
-	behind behind
+	behind behindSet
 	// MetBehind, if set, hears that somebody new is behind. Set before Raft.
 	MetBehind func()
 	// LastEntry is the newest entry of this replica's log or snapshot. Set before Raft.
@@ -68,15 +68,15 @@ const (
 	PromiseShare = 0.7
 	// OldPromiseShare is for builds whose leases lasted 0.75 of the heartbeat timeout.
 	OldPromiseShare = 0.8
-	// toldMax is how long a node that was told to stand may say so. With what a lease
-	// lasts it fits into leaseHold, for which the leader that told it takes none. Who
+	// transferClaimMax is how long a node that was told to stand may say so. With what a lease
+	// lasts it fits into leaseSuspension, for which the leader that told it takes none. Who
 	// is told later than that, since it hung, may still be believed: then the leader
 	// has its lease until its next heartbeat hears of the new term.
-	toldMax = time.Second
-	// fullShare is the part of the heartbeat timeout for which a node whose log has
+	transferClaimMax = time.Second
+	// logFailureShare is the part of the heartbeat timeout for which a node whose log has
 	// refused entries leaves elections to others, who owe it their votes for
 	// PromiseShare if it led.
-	fullShare = 1.5
+	logFailureShare = 1.5
 )
 
 // leaderTerm is who led in a term.
@@ -85,8 +85,8 @@ type leaderTerm struct {
 	term uint64
 }
 
-// voteFor is whom this node voted for, or may follow, and since when.
-type voteFor struct {
+// nodeEvent is whom this node voted for, or may follow, and since when.
+type nodeEvent struct {
 	id string // "" if there were several
 	at time.Time
 }
@@ -94,10 +94,10 @@ type voteFor struct {
 // NewVotePromise is that of a run of Raft. lastRun is when the run before it had ended at
 // the latest: whom that one followed is forgotten, but it can have heard nothing of him
 // since.
-func NewVotePromise(heartbeat time.Duration, lastRun time.Time, ended func(id string) bool) *VotePromise {
+func NewVotePromise(heartbeat time.Duration, lastRun time.Time, hasExited func(id string) bool) *VotePromise {
 	return &VotePromise{
-		begin: time.Now(), Until: lastRun.Add(Share(heartbeat, OldPromiseShare)), HasEnded: ended,
-		heartbeat: heartbeat, rests: Share(heartbeat, fullShare),
+		start: time.Now(), Until: lastRun.Add(Share(heartbeat, OldPromiseShare)), HasEnded: hasExited,
+		heartbeat: heartbeat, logFailureYield: Share(heartbeat, logFailureShare),
 	}
 }
 
@@ -110,7 +110,9 @@ func (p *VotePromise) Lasts() time.Duration {
 }
 
 // Share is a part of a time.
-func Share(d time.Duration, part float64) time.Duration { return time.Duration(float64(d) * part) }
+func Share(d time.Duration, fraction float64) time.Duration {
+	return time.Duration(float64(d) * fraction)
+}
 
 // Hear hears a request of another node, before Raft does.
 func (p *VotePromise) Hear(from string, cmd any) {
@@ -118,7 +120,7 @@ func (p *VotePromise) Hear(from string, cmd any) {
 	case *raft.AppendEntriesRequest:
 		p.Follow(from, c.Term)
 	case *raft.TimeoutNowRequest:
-		p.mark(&p.told)
+		p.storeNow(&p.timeoutNowReceived)
 	}
 }
 
@@ -126,7 +128,7 @@ func (p *VotePromise) Hear(from string, cmd any) {
 func (p *VotePromise) Follow(id string, term uint64) {
 	r := p.Raft.Load()
 	if r == nil { // Raft answers it as soon as it runs, and only then is it known who leads
-		p.hearEarly(id)
+		p.recordEarlyLeader(id)
 		return
 	}
 	if term < r.CurrentTerm() {
@@ -135,17 +137,17 @@ func (p *VotePromise) Follow(id string, term uint64) {
 	if l := p.leader.Load(); l == nil || l.id != id || l.term != term {
 		p.leader.Store(&leaderTerm{id, term})
 	}
-	p.heard.Store(int64(time.Since(p.begin)))
+	p.lastContact.Store(int64(time.Since(p.start)))
 }
 
-// hearEarly notes a possible leader. Of several it is not known whom Raft will follow.
-func (p *VotePromise) hearEarly(id string) {
+// recordEarlyLeader notes a possible leader. Of several it is not known whom Raft will follow.
+func (p *VotePromise) recordEarlyLeader(id string) {
 	for {
-		old := p.early.Load()
+		old := p.earlyLeader.Load()
 		if old != nil && old.id != id {
 			id = ""
 		}
-		if p.early.CompareAndSwap(old, &voteFor{id, time.Now()}) {
+		if p.earlyLeader.CompareAndSwap(old, &nodeEvent{id, time.Now()}) {
 			return
 		}
 	}
@@ -161,10 +163,10 @@ func (p *VotePromise) LastLeader() string {
 
 // RefusedBy is the term of the follower that last deposed this node; 0: none has. Raft steps down without
 // adopting it, and would be deposed again after each election until it has counted up to there.
-func (p *VotePromise) RefusedBy() uint64 { return p.refusedBy.Load() }
+func (p *VotePromise) RefusedBy() uint64 { return p.rejectedByTerm.Load() }
 
-// newest is the term of the newest leader that was heard; 0: none.
-func (p *VotePromise) newest() uint64 {
+// lastLeaderTerm is the term of the newest leader that was heard; 0: none.
+func (p *VotePromise) lastLeaderTerm() uint64 {
 	if l := p.leader.Load(); l != nil {
 		return l.term
 	}
@@ -173,26 +175,26 @@ func (p *VotePromise) newest() uint64 {
 
 // Left is for how long a vote for a node would still break the promise.
 func (p *VotePromise) Left(candidate string) time.Duration {
-	if e := p.early.Load(); e != nil && !p.HasEnded(e.id) {
-		if owed := time.Until(e.at.Add(p.Lasts())); owed > 0 {
-			return owed
+	if e := p.earlyLeader.Load(); e != nil && !p.HasEnded(e.id) {
+		if remaining := time.Until(e.at.Add(p.Lasts())); remaining > 0 {
+			return remaining
 		}
 	}
 	l := p.leader.Load()
 	if l != nil && (l.id == candidate || p.HasEnded(l.id)) {
 		return 0
 	}
-	free := p.forgets()
+	end := p.priorPromiseEnd()
 	if l != nil {
-		if t := p.begin.Add(time.Duration(p.heard.Load()) + p.Lasts()); t.After(free) {
-			free = t
+		if t := p.start.Add(time.Duration(p.lastContact.Load()) + p.Lasts()); t.After(end) {
+			end = t
 		}
 	}
-	return max(time.Until(free), 0)
+	return max(time.Until(end), 0)
 }
 
-// forgets is up to when something may be owed to a leader that an earlier run followed.
-func (p *VotePromise) forgets() time.Time {
+// priorPromiseEnd is up to when something may be owed to a leader that an earlier run followed.
+func (p *VotePromise) priorPromiseEnd() time.Time {
 	if p.Voided == nil || time.Until(p.Until) <= 0 {
 		return p.Until
 	}
@@ -211,38 +213,38 @@ func (p *VotePromise) forgets() time.Time {
 // that, whoever they follow. So it is said only if a leader has just told this node
 // to stand.
 func (p *VotePromise) Request(v raft.RequestVoteRequest) *raft.RequestVoteRequest {
-	v.LeadershipTransfer = v.LeadershipTransfer && p.since(&p.told, toldMax) > 0
+	v.LeadershipTransfer = v.LeadershipTransfer && p.remainingAfter(&p.timeoutNowReceived, transferClaimMax) > 0
 	return &v
 }
 
 // LogRefused notes that the log has refused entries, as on a full disk. This node could
 // be elected for those that it has, and then be no use.
-func (p *VotePromise) LogRefused() { p.mark(&p.full) }
+func (p *VotePromise) LogRefused() { p.storeNow(&p.logFailed) }
 
 // HandOver notes that this node tells another one to stand.
-func (p *VotePromise) HandOver() { p.mark(&p.handed) }
+func (p *VotePromise) HandOver() { p.storeNow(&p.timeoutNowSent) }
 
 // Yields is for how long this node leaves the election to others: to whom it told
 // to stand, and to those who can write to their disks.
 func (p *VotePromise) Yields() time.Duration {
-	return max(p.since(&p.handed, toldMax), p.since(&p.full, p.rests))
+	return max(p.remainingAfter(&p.timeoutNowSent, transferClaimMax), p.remainingAfter(&p.logFailed, p.logFailureYield))
 }
 
-func (p *VotePromise) mark(at *atomic.Int64) { at.Store(int64(max(time.Since(p.begin), 1))) }
+func (p *VotePromise) storeNow(at *atomic.Int64) { at.Store(int64(max(time.Since(p.start), 1))) }
 
-// since is what is left of some time after a mark.
-func (p *VotePromise) since(at *atomic.Int64, lasts time.Duration) time.Duration {
+// remainingAfter is what is left of some time after a mark.
+func (p *VotePromise) remainingAfter(at *atomic.Int64, d time.Duration) time.Duration {
 	marked := time.Duration(at.Load())
 	if marked == 0 {
 		return 0
 	}
-	return max(marked+lasts-time.Since(p.begin), 0)
+	return max(marked+d-time.Since(p.start), 0)
 }
 
 // Keep answers who asks for a vote that is promised. Where it is not, Raft may
 // still believe in a leader; it is asked so that it does not matter, and looks at
 // the rest. It is called with requests in the order in which Raft gets them.
-func (p *VotePromise) Keep(cmd any, header raft.RPCHeader) (r raft.RPCResponse, kept bool) {
+func (p *VotePromise) Keep(cmd any, header raft.RPCHeader) (r raft.RPCResponse, handled bool) {
 	switch v := cmd.(type) {
 	case *raft.RequestVoteRequest:
 		if !v.LeadershipTransfer && (p.Leads() || p.Left(string(v.ID)) > 0) {
@@ -259,10 +261,10 @@ func (p *VotePromise) Keep(cmd any, header raft.RPCHeader) (r raft.RPCResponse, 
 		if p.mayBeNewMember(v.ID, v.LastLogIndex, v.LastLogTerm) {
 			return p.preVoteForNewMember(v, header), true
 		}
-		p.noteBehind(string(v.ID), v.LastLogIndex)
+		p.recordIfBehind(string(v.ID), v.LastLogIndex)
 		if l := p.leader.Load(); l != nil {
 			v.Addr = []byte(l.id) // Raft lets the leader ask, and looks at v.ID for who it is
-		} else if e := p.early.Load(); e != nil && e.id != "" {
+		} else if e := p.earlyLeader.Load(); e != nil && e.id != "" {
 			v.Addr = []byte(e.id) // Raft has followed it since its start
 		}
 	}
@@ -271,20 +273,20 @@ func (p *VotePromise) Keep(cmd any, header raft.RPCHeader) (r raft.RPCResponse, 
 
 // Answered hears what Raft has answered.
 func (p *VotePromise) Answered(cmd any, r raft.RPCResponse) {
-	v, asked := cmd.(*raft.RequestVoteRequest)
-	if a, ok := r.Response.(*raft.RequestVoteResponse); asked && ok && a.Granted {
+	v, isVote := cmd.(*raft.RequestVoteRequest)
+	if a, ok := r.Response.(*raft.RequestVoteResponse); isVote && ok && a.Granted {
 		p.NoteVote(cmp.Or(string(v.ID), string(v.Addr)))
 	}
 }
 
 // NoteVote notes whom this node votes for.
-func (p *VotePromise) NoteVote(id string) { p.lastVote.Store(&voteFor{id, time.Now()}) }
+func (p *VotePromise) NoteVote(id string) { p.lastVote.Store(&nodeEvent{id, time.Now()}) }
 
 // votedForOther reports whether this node has just voted for somebody else, who may be
 // winning.
-func (p *VotePromise) votedForOther(other string) bool {
+func (p *VotePromise) votedForOther(candidate string) bool {
 	c := p.lastVote.Load()
-	return c != nil && c.id != other && time.Since(c.at) < ElectionMax && !p.HasEnded(c.id)
+	return c != nil && c.id != candidate && time.Since(c.at) < ElectionMax && !p.HasEnded(c.id)
 }
 
 // Leads reports whether this node is the leader.

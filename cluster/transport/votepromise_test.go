@@ -28,7 +28,7 @@ func TestOnlyWhoWasJustToldToStandSaysSo(t *testing.T) {
 		if !p.Request(v).LeadershipTransfer {
 			t.Error("a leader has told it")
 		}
-		clustertest.Pause(toldMax)
+		clustertest.Pause(transferClaimMax)
 		if p.Request(v).LeadershipTransfer {
 			t.Error("the leader may have its lease again")
 		}
