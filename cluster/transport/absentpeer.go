@@ -14,26 +14,23 @@ import (
 	"warren/cluster/rpc"
 )
 
-// Raft doubles its pause after each request that fails, to ten seconds, and
-// nothing ends a pause early: a follower that was away for some seconds, or whose
-// group opened some seconds after the others, got no entry for as long again, and
-// was no help if another one crashed meanwhile. So what fails because the peer, or
-// its replica, is not there waits here for its return, and Raft hears of a failure
-// rarely. Heartbeats have pauses of their own, which stay short.
+// Raft doubles its backoff after each failed request, up to ten seconds, and nothing ends a backoff early. A
+// follower that was away for some seconds, or opened its group late, would get no entries for as long again,
+// and could not help if another node crashed meanwhile. So a request that fails because the peer or its
+// replica is absent waits here for its return, and Raft rarely sees a failure. Heartbeats have their own
+// backoff, which stays short.
 const (
-	// absentWait is how long a request waits before Raft hears that it has failed.
-	// One with a snapshot keeps that on the disk meanwhile.
+	// absentWait is how long a request waits before its failure is returned to Raft. It is shorter for a
+	// snapshot, which stays pinned on disk meanwhile.
 	absentWait         = 10 * time.Minute
 	absentWaitSnapshot = time.Minute
-	// absentRetry is how often it is sent nevertheless: there may be a way to the peer
-	// that nobody has noticed.
+	// absentRetry is how often the request is resent anyway, in case the peer is reachable unnoticed.
 	absentRetry = 10 * time.Second
-	// absentPoll is how often it looks whether the peer can be reached.
+	// absentPoll is how often the peer's reachability is checked.
 	absentPoll = 100 * time.Millisecond
 )
 
-// isReplicaAbsent reports whether a peer answered that its replica takes nothing, and will
-// do so until it is opened anew.
+// isReplicaAbsent reports whether err means that the peer's replica accepts nothing until it is reopened.
 func isReplicaAbsent(err error) bool {
 	var remote *rpc.RemoteError
 	return errors.As(err, &remote) && slices.ContainsFunc([]error{ErrNoGroup, errGroupGone, errLogDamaged}, func(e error) bool {
@@ -41,15 +38,14 @@ func isReplicaAbsent(err error) bool {
 	})
 }
 
-// retryWhileAbsent sends a request of a term by send, until it fails for another reason
-// than that the peer hangs, or that it or its replica is away. The peer's return
-// ends it as well: Raft has newer entries by then.
+// retryWhileAbsent calls send until it succeeds, or fails for a reason other than a hung or absent peer or
+// replica. It also returns when the peer is back, because Raft has newer entries by then.
 func (t *Transport) retryWhileAbsent(to string, term uint64, send func() error) error {
 	for begin := time.Now(); ; {
 		sent := time.Now()
 		err := send()
 		timedOut := errors.Is(err, context.DeadlineExceeded)
-		if timedOut && time.Since(sent) < absentPoll { // it is what the last try to connect has come to
+		if timedOut && time.Since(sent) < absentPoll { // the cached error of the last dial
 			await.For(await.Closed(t.closed), absentPoll)
 		}
 		if err == nil || !timedOut && t.awaitPeer(to, err, min(absentRetry, absentWait-time.Since(begin))) {
@@ -61,8 +57,8 @@ func (t *Transport) retryWhileAbsent(to string, term uint64, send func() error) 
 	}
 }
 
-// awaitPeer waits after a failure until the peer can be reached, or until there
-// is a sign of its replica if that is what was missing. false: neither in time.
+// awaitPeer waits after a failure until the peer is reachable or, if its replica was absent, until that may
+// be open. It returns false after d.
 func (t *Transport) awaitPeer(id string, failed error, d time.Duration) bool {
 	ctx, cancel := t.context(d)
 	defer cancel()
@@ -82,16 +78,16 @@ func (t *Transport) awaitPeer(id string, failed error, d time.Duration) bool {
 	return true
 }
 
-// PeerOpened hears that a peer has opened its replica.
+// PeerOpened is called when a peer has opened its replica.
 func (t *Transport) PeerOpened(peer string) { t.opened.notify(peer) }
 
-// openNotifier tells who waits for a peer's replica that it may be open.
+// openNotifier wakes the goroutines that wait for a peer's replica to open.
 type openNotifier struct {
 	mu    sync.Mutex
 	peers map[string]chan struct{}
 }
 
-// next is closed at the next sign of a peer's replica.
+// next returns a channel that is closed when a peer's replica may have opened.
 func (o *openNotifier) next(peer string) <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -115,8 +111,8 @@ func (o *openNotifier) notify(peer string) {
 	}
 }
 
-// isHeartbeat tells a heartbeat from a request of the goroutine that replicates,
-// which says at least what precedes its entries.
+// isHeartbeat distinguishes a heartbeat from a request of the replication goroutine, which always names at
+// least the previous entry.
 func isHeartbeat(a *raft.AppendEntriesRequest) bool {
 	return len(a.Entries) == 0 && a.PrevLogEntry == 0 && a.LeaderCommitIndex == 0
 }

@@ -9,42 +9,42 @@ import (
 	"warren/internal/buffer"
 )
 
-// A follower's entries stay in the memory that their request was read into. That memory is most of
-// the garbage of a follower, so it is used for later requests when nobody reads it any more.
+// A follower's entries stay in the buffer that their request was read into. These buffers are most of a
+// follower's garbage, so they are reused for later requests once they have no readers.
 //
-// That is safe. These may read it, and each has done so before Recycle releases it:
+// This is safe because each possible reader has finished before Recycle releases a buffer:
 //
-//   - Raft and the log, while they work on the request: it has been answered.
-//   - The Machine: it has applied the entries, and holds the memory if it keeps any of it.
-//   - Whoever finds the entries in the log's cache later: they have left that.
-//   - This node as a later leader, which may have taken them from the cache before and still sends
-//     them: its term is that of the request, in which another node leads.
-//   - This node as an earlier leader. Raft does not wait for the goroutines that replicate when it steps
-//     down, and one may read the log once more: what it has read is not sent. See outdated.
+//   - Raft and the log, while they process the request: the response has been sent.
+//   - The Machine: it has applied the entries, and holds a reference if it keeps any data.
+//   - Later readers of the log's cache: the entries have been evicted.
+//   - This node as a later leader, which may still be sending entries that it took from the cache: its term
+//     is still that of the request, in which another node leads.
+//   - This node as an earlier leader. Raft does not wait for its replication goroutines when it steps down,
+//     and one may read the log once more, but what it reads is not sent. See isStaleTerm.
 //
-// In any other case the memory is left to the garbage collector.
+// In any other case the buffer is left to the garbage collector.
 const (
-	// recycleCountMax and recycleBytesMax bound the requests that wait to be recycled.
+	// recycleCountMax and recycleBytesMax limit the requests that wait to be recycled.
 	recycleCountMax = 64
 	recycleBytesMax = 8 << 20
 )
 
-// recycleQueue are the requests with entries whose memory may be used again, oldest first.
+// recycleQueue holds the requests whose buffers may be reused, oldest first.
 type recycleQueue struct {
 	mu    sync.Mutex
 	all   []*bufferedRequest
 	bytes int
 }
 
-// bufferedRequest is one of them.
+// bufferedRequest is a request with entries, and the buffer that holds them.
 type bufferedRequest struct {
 	memory   *buffer.Shared
 	term     uint64
-	entries  []*raft.Log // one at least
-	accepted bool        // with success
+	entries  []*raft.Log // not empty
+	accepted bool        // Raft has responded with success
 }
 
-// add notes a request that was read into body, and forgets the oldest ones beyond keepBytes.
+// add records a request that was read into body, and drops the oldest ones beyond keepBytes.
 func (q *recycleQueue) add(pool *buffer.Pool, body []byte, a *raft.AppendEntriesRequest, keepBytes int) *bufferedRequest {
 	x := &bufferedRequest{memory: pool.Share(body), term: a.Term, entries: a.Entries}
 	q.mu.Lock()
@@ -56,13 +56,13 @@ func (q *recycleQueue) add(pool *buffer.Pool, body []byte, a *raft.AppendEntries
 	return x
 }
 
-// remove runs with mu held.
+// remove drops request i. q.mu must be held.
 func (q *recycleQueue) remove(i int) {
 	q.bytes -= q.all[i].memory.Bytes()
 	q.all = slices.Delete(q.all, i, i+1)
 }
 
-// recordResponse hears what Raft has made of a request.
+// recordResponse records Raft's response to a request.
 func (q *recycleQueue) recordResponse(x *bufferedRequest, r raft.RPCResponse) {
 	a, _ := r.Response.(*raft.AppendEntriesResponse)
 	q.mu.Lock()
@@ -75,14 +75,14 @@ func (q *recycleQueue) recordResponse(x *bufferedRequest, r raft.RPCResponse) {
 	}
 }
 
-// isStaleTerm reports whether a later term than that of a request has begun here. Raft has read the
-// request's entries by now. If the answer is no, none of them came from a later leader.
+// isStaleTerm reports whether this node has seen a term after term. It is called after Raft has read a
+// request's entries, so if it returns false, none of them came from a later leader.
 func (t *Transport) isStaleTerm(term uint64) bool {
 	r := t.Votes.Raft.Load()
 	return r != nil && r.CurrentTerm() > term || t.Votes.lastLeaderTerm() > term
 }
 
-// MemoryOf is raftgroup.Transport's.
+// MemoryOf implements raftgroup.Transport.
 func (t *Transport) MemoryOf(l *raft.Log) *buffer.Shared {
 	q := &t.recycler
 	q.mu.Lock()
@@ -97,8 +97,9 @@ func (t *Transport) MemoryOf(l *raft.Log) *buffer.Shared {
 	return nil
 }
 
-// Recycle is raftgroup.Transport's. No request is answered meanwhile, whose entries could get into the
-// cache behind uncache. The term is asked for last: a node that leads after that finds nothing there.
+// Recycle implements raftgroup.Transport. The lock keeps requests from being marked as accepted meanwhile,
+// whose entries could enter the cache after uncache. The term is read last: if this node leads after that, it
+// finds none of the entries in the cache.
 func (t *Transport) Recycle(upTo uint64, uncache func(upTo uint64), term func() uint64) {
 	q := &t.recycler
 	q.mu.Lock()

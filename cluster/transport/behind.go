@@ -5,16 +5,16 @@ import (
 	"sync"
 )
 
-// behindSet are those that asked in a term whether this node would vote for them, and have fewer
-// entries than it has. They hardly get its vote, so that nobody has to wait for their turn. That
-// decides who stands first, and whether a replica without a vote has to stand; never who is elected.
+// behindSet holds the nodes that requested a pre-vote in a term with a shorter log than this node's. They are
+// unlikely to get its vote, so other candidates need not wait for their turn. The set affects who campaigns
+// first, and whether a non-voter must campaign, but never who is elected.
 type behindSet struct {
 	mu   sync.Mutex
 	term uint64
 	ids  []string
 }
 
-// recordIfBehind compares the log of a node that wants to stand with this node's.
+// recordIfBehind adds a candidate to the set if its log is shorter than this node's.
 func (p *VotePromise) recordIfBehind(id string, lastIndex uint64) {
 	r := p.Raft.Load()
 	if r == nil || r.LastIndex() <= lastIndex {
@@ -25,7 +25,7 @@ func (p *VotePromise) recordIfBehind(id string, lastIndex uint64) {
 	}
 }
 
-// IsBehind reports whether a node has asked for this one's vote in a term in vain.
+// IsBehind reports whether a node has requested a pre-vote in term with a shorter log.
 func (p *VotePromise) IsBehind(id string, term uint64) bool {
 	b := &p.behind
 	b.mu.Lock()

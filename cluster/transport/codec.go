@@ -11,11 +11,10 @@ import (
 	"warren/storage/snapshot"
 )
 
-// entryBytesMin is the least that an encoded log entry takes: what bounds the
-// number of entries that a message can announce.
+// entryBytesMin is the minimum size of an encoded entry. It limits the entry count that a message can claim.
 const entryBytesMin = 6
 
-// entriesMax bounds the entries of one message: Raft sends 64 at most.
+// entriesMax limits the entries of one message. Raft sends at most 64.
 const entriesMax = 4096
 
 func appendRPCHeader(dst []byte, h raft.RPCHeader) []byte {
@@ -28,9 +27,8 @@ func readRPCHeader(d *wire.Decoder) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersion(d.Int()), ID: d.Bytes(), Addr: d.Bytes()}
 }
 
-// encodeAppend encodes an AppendEntries in two parts: the fields of the request
-// and of its entries, and then the entries' data one after the other, which
-// stays where it is.
+// encodeAppend encodes an AppendEntries in two parts: the fields of the request and its entries, and then the
+// entries' data, which is not copied.
 func encodeAppend(a *raft.AppendEntriesRequest) (body []byte, data [][]byte) {
 	body = make([]byte, 0, 128+40*len(a.Entries))
 	body = appendRPCHeader(body, a.RPCHeader)
@@ -67,12 +65,11 @@ func encodeAppend(a *raft.AppendEntriesRequest) (body []byte, data [][]byte) {
 	return body, data
 }
 
-// decodeAppend decodes an AppendEntries. The entries share one allocation, and
-// their data lies in b.
+// decodeAppend decodes an AppendEntries. The entries share one allocation, and their data aliases b.
 func decodeAppend(b []byte) (*raft.AppendEntriesRequest, error) {
 	d := wire.Decode(b)
 	a := &raft.AppendEntriesRequest{
-		RPCHeader: readRPCHeader(&d), // who leads is in it; the field of its own is for protocol versions before 3
+		RPCHeader: readRPCHeader(&d), // names the leader; the Leader field is for protocol versions before 3
 		Term:      d.Uint(),
 	}
 	a.PrevLogEntry, a.PrevLogTerm, a.LeaderCommitIndex = d.Uint(), d.Uint(), d.Uint()

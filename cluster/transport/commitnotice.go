@@ -8,30 +8,24 @@ import (
 )
 
 const (
-	// noticeTries is how often something that could not be sent is sent again, and
-	// noticeRetryDelay how long the wait for that is: in all less than a change waits for
-	// a node that does not apply it.
+	// noticeTries and noticeRetryDelay limit the retries of a notice. In total they take less time than a
+	// metadata change waits for a node that does not apply it.
 	noticeTries      = 8
 	noticeRetryDelay = 50 * time.Millisecond
 )
 
-// Raft tells a follower that an entry is committed with the next entry, or after
-// CommitTimeout. Nobody waits for that with the entries of queue groups; a change
-// of metadata is answered when every node has applied it. An entry without data
-// behind each one would do, at the price of another write on every node; so the
-// leader's transport says it instead.
+// Raft sends the commit index with the next entry, or after CommitTimeout. That is enough for queue groups,
+// but a metadata change completes only when every node has applied it. An empty entry after each change would
+// work, at the cost of another write on every node, so the leader's transport sends a notice instead.
 
-// CommitNotifier tells followers of a group what is committed, each one as soon as it has
-// it, unless a request of Raft's own has said so already.
+// CommitNotifier sends the commit index to each follower as soon as the follower has the entry, unless a
+// request from Raft has already carried it.
 //
-// What it sends is an AppendEntries without entries that names the committed
-// entry as the one that precedes them. So Raft's rules keep it safe, whenever it
-// arrives: a follower in a newer term refuses it, and one whose log has another
-// entry in that place, or none, does too. What is lost after all is said by
-// Raft's next request.
+// A notice is an AppendEntries without entries that names the committed entry as the previous one. So Raft's
+// rules keep it safe whenever it arrives: a follower rejects it if it is in a newer term, or has another
+// entry or none at that index. Raft's next request makes up for a lost notice.
 type CommitNotifier struct {
-	// Send sends a request and waits for the answer: whether it was a success
-	// there. It is called on a goroutine of its own.
+	// Send sends a request and reports whether the follower accepted it. It runs on its own goroutine.
 	Send func(to string, a *raft.AppendEntriesRequest) (bool, error)
 	work sync.WaitGroup
 
@@ -41,25 +35,25 @@ type CommitNotifier struct {
 	closed bool
 }
 
-// CommitNotice is an entry that is committed, and the term in which that is said.
+// CommitNotice identifies a committed entry, and the term of the leader that announces it.
 type CommitNotice struct{ Term, Index, EntryTerm uint64 }
 
-// followerProgress is what is known of a follower.
+// followerProgress is the notifier's state for one follower.
 type followerProgress struct {
-	term   uint64 // in which the rest is known
-	match  uint64 // its log is the leader's up to here
-	commit uint64 // and this much of that it knows to be committed
-	busy   bool   // something is on its way to it, or will be sent again
-	// failed is how often in a row nothing came through.
+	term   uint64 // the term of the other fields
+	match  uint64 // its log matches the leader's up to here
+	commit uint64 // the commit index that it knows
+	busy   bool   // a notice is in flight or waits for a retry
+	// failed is the number of consecutive send errors.
 	failed int
 }
 
-// needs reports whether a follower should hear the news now.
+// needs reports whether n should be sent to the follower now.
 func (p *followerProgress) needs(n CommitNotice) bool {
 	return !p.busy && p.term == n.Term && p.match >= n.Index && p.commit < n.Index
 }
 
-// Announce says that an entry is committed. The caller leads in the term.
+// Announce announces a committed entry. The caller must be the leader of n.Term.
 func (c *CommitNotifier) Announce(n CommitNotice) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -72,7 +66,7 @@ func (c *CommitNotifier) Announce(n CommitNotice) {
 	}
 }
 
-// Succeeded hears that a follower has taken a request of Raft's. A heartbeat says nothing.
+// Succeeded is called when a follower has accepted a request from Raft. Heartbeats are ignored.
 func (c *CommitNotifier) Succeeded(to string, a *raft.AppendEntriesRequest) {
 	if isHeartbeat(a) {
 		return
@@ -97,7 +91,7 @@ func (c *CommitNotifier) Succeeded(to string, a *raft.AppendEntriesRequest) {
 	c.maybeSend(to, p)
 }
 
-// maybeSend sends the news to a follower if it is due. Runs with mu held.
+// maybeSend sends the latest notice to a follower if it needs it. c.mu must be held.
 func (c *CommitNotifier) maybeSend(id string, p *followerProgress) {
 	if c.closed || !p.needs(c.latest) {
 		return
@@ -118,12 +112,12 @@ func (c *CommitNotifier) maybeSend(id string, p *followerProgress) {
 		p.busy = false
 		if ok && p.term == n.Term {
 			p.commit, p.failed = max(p.commit, n.Index), 0
-			c.maybeSend(id, p) // of what was committed meanwhile
+			c.maybeSend(id, p) // more may have been committed meanwhile
 		}
 	})
 }
 
-// retry sends what could not be sent, or what is news by now.
+// retry sends the latest notice after a failure.
 func (c *CommitNotifier) retry(id string, p *followerProgress) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -131,7 +125,7 @@ func (c *CommitNotifier) retry(id string, p *followerProgress) {
 	c.maybeSend(id, p)
 }
 
-// close waits for what is on its way, which the transport has ended.
+// close waits for the notices in flight, which the transport has canceled.
 func (c *CommitNotifier) close() {
 	c.mu.Lock()
 	c.closed = true

@@ -17,17 +17,17 @@ import (
 )
 
 const (
-	// FetchBytesMax is how much of a file one request asks for.
+	// FetchBytesMax is the largest part of a file that one request fetches.
 	FetchBytesMax = 1 << 20
-	// fetchesInFlight is how many requests wait for their answers.
+	// fetchesInFlight is the number of outstanding requests.
 	fetchesInFlight = 4
-	// fetchTriesMax is how often in a row a wrong checksum is asked again.
+	// fetchTriesMax limits the consecutive checksum failures.
 	fetchTriesMax = 3
-	// filesMax bounds the files of a snapshot.
+	// filesMax limits the files of a snapshot.
 	filesMax = 512 << 10
-	// installBytesMax bounds the request that lists them.
+	// installBytesMax limits the request that lists them.
 	installBytesMax = 64 << 20
-	// checksumBytes of CRC-32C precede what the answer to a fetch brings.
+	// checksumBytes is the size of the CRC-32C before the data of a fetch response.
 	checksumBytes = 4
 )
 
@@ -36,21 +36,20 @@ var (
 	errFetchChecksum = errors.New("checksum mismatch in data from a peer")
 )
 
-// FetchStats are figures of the files that snapshots consist of: what this node
-// got from others, had already, and gave to others.
+// FetchStats counts the snapshot files that this node fetched, already had, and served.
 type FetchStats struct {
 	FetchedFiles, SkippedFiles              uint64
 	FetchedBytes, SkippedBytes, ServedBytes uint64
-	BadChecksums                            uint64 // pieces that were refused and asked for again
-	Refused                                 uint64 // snapshots that made no sense or had no room
+	BadChecksums                            uint64 // chunks that were rejected and fetched again
+	Refused                                 uint64 // snapshots that were invalid or did not fit on the disk
 }
 
-// Fetches counts what FetchStats says.
+// FetchCounters holds the counters behind FetchStats.
 type Fetches struct {
 	fetchedFiles, skippedFiles, fetched, skipped, served, badChecksums, refused atomic.Uint64
 }
 
-// Stats are the figures by now.
+// Stats returns the current values.
 func (f *Fetches) Stats() FetchStats {
 	return FetchStats{
 		FetchedFiles: f.fetchedFiles.Load(), SkippedFiles: f.skippedFiles.Load(),
@@ -70,10 +69,10 @@ func appendFiles(dst []byte, files []snapshot.File) []byte {
 	return dst
 }
 
-// fileBytesMin is the least that a file takes in a list.
+// fileBytesMin is the minimum size of an encoded file entry.
 const fileBytesMin = 3
 
-// readFiles reads a list of files; whether they make sense is for snapshot to say.
+// readFiles decodes a list of files. Package snapshot validates them.
 func readFiles(d *wire.Decoder) []snapshot.File {
 	n := d.Uint()
 	if n == 0 || n > min(filesMax, uint64(len(d.Rest())/fileBytesMin)) {
@@ -87,9 +86,9 @@ func readFiles(d *wire.Decoder) []snapshot.File {
 	return files
 }
 
-// fetchRequest asks for a part of a file.
+// fetchRequest requests a part of a file.
 type fetchRequest struct {
-	file  int // in the snapshot's list
+	file  int // index in the snapshot's list
 	off   int64
 	bytes int
 }
@@ -112,7 +111,7 @@ func decodeFetch(b []byte, files []snapshot.File) (fetchRequest, error) {
 	return fetchRequest{int(file), int64(off), int(n)}, nil
 }
 
-// fetcher gets what an arrival lacks, a file at a time, in order.
+// fetcher fetches the missing parts of an incoming snapshot, one file at a time, in order.
 type fetcher struct {
 	conn     net.Conn
 	gid      uint64
@@ -122,15 +121,15 @@ type fetcher struct {
 	counters *Fetches
 
 	missing []snapshot.Lack
-	stored  fetchPosition  // everything before it is in the arrival
-	next    fetchPosition  // everything before it is asked for
-	pending []pendingFetch // and not answered, in order
+	stored  fetchPosition  // everything before it is stored
+	next    fetchPosition  // everything before it is requested
+	pending []pendingFetch // requests in flight, in order
 	corr    uint64
 	tries   int
 	buf     []byte
 }
 
-// fetchPosition is a place in what an arrival lacks.
+// fetchPosition is a position in fetcher.missing.
 type fetchPosition struct {
 	index int
 	off   int64
@@ -139,7 +138,7 @@ type fetchPosition struct {
 type pendingFetch struct {
 	fetchRequest
 	corr    uint64
-	discard bool // behind a piece that came damaged: it is asked for again
+	discard bool // follows a corrupt chunk, and is requested again
 }
 
 func (f *fetcher) run(ctx context.Context) error {
@@ -160,8 +159,8 @@ func (f *fetcher) run(ctx context.Context) error {
 	return nil
 }
 
-// sendRequests keeps requests in flight, as many as the rate allows. It waits for that
-// only if nothing is on its way that could be worked on meanwhile.
+// sendRequests fills the request window as far as the rate allows. It waits for the limiter only if no
+// response is pending that could be processed meanwhile.
 func (f *fetcher) sendRequests(ctx context.Context) error {
 	for len(f.pending) < fetchesInFlight && f.next.index < len(f.missing) {
 		l := &f.missing[f.next.index]
@@ -196,7 +195,7 @@ func (f *fetcher) advance(at fetchPosition, n int) fetchPosition {
 	return at
 }
 
-// readResponse takes the next answer.
+// readResponse reads and processes the next response.
 func (f *fetcher) readResponse() error {
 	f.conn.SetReadDeadline(time.Now().Add(f.timeout))
 	h, body, err := rpc.ReadInto(f.conn, f.buf)
@@ -223,7 +222,7 @@ func (f *fetcher) readResponse() error {
 	return f.store(a, data)
 }
 
-// refetch asks anew for what follows p.got.
+// refetch rewinds to f.stored after a checksum failure.
 func (f *fetcher) refetch(a pendingFetch) error {
 	f.counters.badChecksums.Add(1)
 	if f.tries++; f.tries >= fetchTriesMax {

@@ -7,25 +7,25 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Health is what a replica may do in its group. Its group sets it, and the
-// transport, which every request passes, holds Raft to it.
+// Health determines what a replica may do in its group. The group sets it, and the transport, through which
+// every request passes, enforces it.
 type Health struct{ State atomic.Int32 }
 
 const (
-	// Healthy: all.
+	// Healthy: no restrictions.
 	Healthy int32 = iota
-	// Damaged: its log is whole, so that its votes and acknowledgements are
-	// worth what they say, but its state has lost something: it must not lead.
+	// Damaged: the log is intact, so its votes and acknowledgements are valid, but the state machine has lost
+	// data. It must not lead.
 	Damaged
-	// Rebuilding: it may have acknowledged entries that it has no more. What
-	// it stores now it acknowledges; it neither votes nor stands for election.
+	// Rebuilding: it may have lost entries that it acknowledged. It acknowledges new entries, but neither
+	// votes nor campaigns.
 	Rebuilding
-	// LogLost: its log is damaged. It does nothing.
+	// LogLost: the log is damaged. The replica does nothing.
 	LogLost
 )
 
 var (
-	// ErrMustNotLead refuses what would make this node a leader.
+	// ErrMustNotLead rejects a request that would make this node the leader.
 	ErrMustNotLead = errors.New("this replica is damaged or being rebuilt, and must not lead")
 	errLogDamaged  = errors.New("the log of this replica is damaged")
 )
@@ -33,7 +33,7 @@ var (
 func (h *Health) MayVote() bool { return h.State.Load() < Rebuilding }
 func (h *Health) MayLead() bool { return h.State.Load() == Healthy }
 
-// Worsen changes the state to a worse one; false: it was so already.
+// Degrade raises the state to to, and reports whether it changed.
 func (h *Health) Worsen(to int32) bool {
 	for {
 		now := h.State.Load()
@@ -46,7 +46,7 @@ func (h *Health) Worsen(to int32) bool {
 	}
 }
 
-// Refuse answers a request that Raft must not see.
+// Refuse returns the response to a request that must not reach Raft.
 func (h *Health) Refuse(cmd any, header raft.RPCHeader) (r raft.RPCResponse, refused bool) {
 	now := h.State.Load()
 	if now == Healthy {

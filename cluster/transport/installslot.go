@@ -6,23 +6,21 @@ import (
 	"sync/atomic"
 )
 
-// errOlderInstall ends a snapshot in favour of a later one, or of a leader of a
-// later term.
+// errOlderInstall aborts a snapshot in favour of a later one, or of a leader with a later term.
 var errOlderInstall = errors.New("a later snapshot or leader has come meanwhile")
 
-// installSlot lets one snapshot at a time into a group: the last that came. A leader
-// that sends again has given up what it sent before, and of two leaders the one
-// with the higher term counts.
+// installSlot admits one incoming snapshot at a time per group, and prefers the latest. A leader that resends
+// has abandoned its earlier transfer, and of two leaders the higher term wins.
 type installSlot struct {
-	busy chan struct{} // cap 1: taken while one works
-	term atomic.Uint64 // of the one that counts; 0: none
+	busy chan struct{} // cap 1: full during a transfer
+	term atomic.Uint64 // the term of last; 0 if none
 
 	mu     sync.Mutex
 	last   *install // nil: none
 	closed bool
 }
 
-// install is one snapshot's. Its cut ends what it does, soon.
+// install is one incoming snapshot. cancel aborts it promptly.
 type install struct {
 	term   uint64
 	cancel func()
@@ -30,7 +28,7 @@ type install struct {
 
 func newInstallSlot() *installSlot { return &installSlot{busy: make(chan struct{}, 1)} }
 
-// acquire waits for the turn, and cuts short who has it.
+// acquire cancels the current holder of the slot, and waits for the slot.
 func (s *installSlot) acquire(in *install) error {
 	s.mu.Lock()
 	switch {
@@ -56,7 +54,7 @@ func (s *installSlot) acquire(in *install) error {
 	return nil
 }
 
-// release ends the turn of who has entered.
+// release frees the slot.
 func (s *installSlot) release(in *install) {
 	s.mu.Lock()
 	if s.last == in {
@@ -67,9 +65,9 @@ func (s *installSlot) release(in *install) {
 	<-s.busy
 }
 
-// cancelBefore cuts short what a leader of an earlier term sends.
+// cancelBefore cancels a transfer from a leader of an earlier term.
 func (s *installSlot) cancelBefore(term uint64) {
-	if now := s.term.Load(); now == 0 || now >= term { // of every append: mostly this
+	if now := s.term.Load(); now == 0 || now >= term { // fast path: this runs for every append
 		return
 	}
 	s.mu.Lock()
@@ -79,7 +77,7 @@ func (s *installSlot) cancelBefore(term uint64) {
 	}
 }
 
-// close cuts the last one short, and waits until nobody works.
+// close cancels the last transfer, and waits for it.
 func (s *installSlot) close() {
 	s.mu.Lock()
 	s.closed = true

@@ -5,18 +5,17 @@ import (
 	"time"
 )
 
-// ackTable remembers, per peer, the newest send time of something that the
-// peer answered with success, and in which term: what a lease is made of. Send
-// times, not answer times: the peer cannot have heard it earlier.
+// ackTable records, per peer, the send time and term of the newest request that the peer accepted. Leases are
+// computed from it. It uses send times, because the peer cannot have received a request earlier.
 type ackTable struct {
 	mu    sync.Mutex
 	peers map[string]ack
 	term  uint64 // the newest of all acks
 
-	invalidated map[string]time.Time // answers of a peer to what was sent by then do not count
+	invalidated map[string]time.Time // by peer: responses to requests sent until then are ignored
 
 	suspendedTerm  uint64    // no lease in this term or an earlier one
-	suspendedUntil time.Time // until then
+	suspendedUntil time.Time // the end of that suspension
 }
 
 type ack struct {
@@ -41,8 +40,7 @@ func (a *ackTable) record(peer string, term uint64, sent time.Time) {
 	a.term = max(a.term, term)
 }
 
-// invalidate counts no answer of a peer to anything that was sent by now, also one that
-// is still on its way.
+// invalidate ignores a peer's responses to all requests sent so far, including those in flight.
 func (a *ackTable) invalidate(peer string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -53,15 +51,14 @@ func (a *ackTable) invalidate(peer string) {
 	a.invalidated[peer] = time.Now()
 }
 
-// suspend ends the lease of the present term for leaseSuspension from now. A later term
-// is another leadership, with a lease of its own.
+// suspend disables the lease of the current term for leaseSuspension. A later term has its own lease.
 func (a *ackTable) suspend() {
 	a.mu.Lock()
 	a.suspendedTerm, a.suspendedUntil = a.term, time.Now().Add(leaseSuspension)
 	a.mu.Unlock()
 }
 
-// hasLease counts the voters that answered in term to something sent after since.
+// hasLease reports whether a majority of voters accepted a request of term that was sent after since.
 func (a *ackTable) hasLease(term uint64, voters []string, self string, since time.Time) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -6,19 +6,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft v1.8.0 refuses a candidate that is not a voter in the receiver's configuration. A replica
-// that was down during a membership change would refuse the new member for ever: it needs a leader
-// to learn of the change, and the new member needs its vote to lead.
+// Raft v1.8.0 rejects a candidate that is not a voter in the receiver's configuration. A replica that was
+// down during a membership change would reject the new member forever: it needs a leader to learn of the
+// change, and the new member needs its vote to lead.
 //
-// So the receiver's configuration judges only candidates whose log is not newer than its own. A
-// newer log may hold a configuration that the receiver lacks. That is safe:
+// So the membership check applies only to candidates whose log is not newer than the receiver's. A newer log
+// may hold a configuration that the receiver lacks. This is safe:
 //
-//   - Raft's safety does not depend on the check. A replica still votes once in a term, and only for
-//     a log that is at least as new as its own; the candidate counts a majority of its own configuration.
-//   - Leases do not depend on it: VotePromise.Keep applies the promise first, to every candidate.
-//   - A removed member still cannot raise the term of a replica that knows of the removal, since its
-//     log ends before or with that replica's. It cannot depose a leader, because of the promise.
-//   - A damaged replica sends no requests for votes, and one that is being rebuilt receives none (Health).
+//   - Raft's safety does not depend on the check. A replica still votes once in a term, and only for a log
+//     that is at least as new as its own; the candidate counts a majority of its own configuration.
+//   - Leases do not depend on it: VotePromise.Enforce applies the promise first, to every candidate.
+//   - A removed member still cannot raise the term of a replica that knows of the removal, since its log ends
+//     before or with that replica's. It cannot depose a leader, because of the promise.
+//   - A damaged replica sends no vote requests, and one that is being rebuilt receives none (Health).
 
 // mayBeNewMember reports whether a candidate is not a voter here, and has a newer log than this replica.
 func (p *VotePromise) mayBeNewMember(id []byte, lastIndex, lastTerm uint64) bool {
@@ -30,8 +30,8 @@ func (p *VotePromise) mayBeNewMember(id []byte, lastIndex, lastTerm uint64) bool
 	return err == nil && (lastTerm > term || lastTerm == term && lastIndex > index)
 }
 
-// preVoteForNewMember is the response that Raft would give to a voter with a newer log. Raft has no
-// way to skip the check for a pre-vote, which changes no state.
+// preVoteForNewMember returns the response that Raft would give to a voter with a newer log. Raft cannot skip
+// the membership check for a pre-vote, and a pre-vote changes no state.
 func (p *VotePromise) preVoteForNewMember(v *raft.RequestPreVoteRequest, header raft.RPCHeader) raft.RPCResponse {
 	term := p.Raft.Load().CurrentTerm()
 	return raft.RPCResponse{Response: &raft.RequestPreVoteResponse{RPCHeader: header, Term: max(term, v.Term), Granted: v.Term >= term}}

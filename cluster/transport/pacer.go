@@ -8,37 +8,38 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Pacer changes what requests to a follower's Raft say is committed. It belongs
-// to the goroutine that hands requests to one run of Raft.
+// Pacer limits the commit index in requests to a follower's Raft. It is owned by the goroutine that forwards
+// requests to one run of Raft.
 type Pacer struct {
+	// CommitLimit returns the highest index up to commit that Raft may apply now.
 	Reach func(commit uint64) uint64
-	// RepeatFor is for how long after a leader's request Raft is told more, as Reach moves on: see Repeat.
+	// RepeatFor is how long after a leader's request Repeat may raise the commit index.
 	RepeatFor time.Duration
-	// Allowance, if set, lowers the bytes of requests that are kept for reuse. Any goroutine calls it.
+	// Allowance, if set, lowers the limit on request bytes kept for reuse. Any goroutine may call it.
 	Allowance func(limit int64) int64
-	// Check, if set, sees a leader's request before Limit does, and refuses it with an error. prev is the
-	// leader's Stamp of the entry before the request's first one, or the zero time.
+	// Check, if set, is called with a leader's request before Limit, and rejects it by returning an error.
+	// prev is the leader's Stamp of the previous entry, or the zero time.
 	Check func(cmd any, prev time.Time) error
-	// Stamp, if set, is when an entry of this replica's log was appended; the zero time if that is not known.
-	// The goroutines that replicate call it.
+	// Stamp, if set, returns when an entry of this replica's log was appended, or the zero time if that is
+	// unknown. The replication goroutines call it.
 	Stamp func(index uint64) time.Time
-	// Trim, if set, removes from a request what Raft cannot compare with its log and need not.
+	// Trim, if set, removes the part of a request that Raft cannot, and need not, compare with its log.
 	Trim func(a *raft.AppendEntriesRequest)
-	// Snapshotting, if set, has room for one value, and is full while Raft takes or installs a snapshot. Raft
-	// v1.8.0 does the two side by side, and takes the one that ends last for its newest. After its own, older one it
-	// could not name the entry before its log: as a leader it would send a follower the same snapshot without end.
+	// Snapshotting, if set, has capacity 1, and is full while Raft takes or installs a snapshot. Raft v1.8.0
+	// does both concurrently, and treats the one that finishes last as its newest. If that is its own, older
+	// one, it cannot name the entry before its log, and as a leader it would resend the same snapshot to a
+	// follower forever.
 	Snapshotting chan struct{}
-	// Committed is an entry that is committed, and was the leader's when this log had
-	// it, as all before it: it may be told with any request and in any term. That
-	// is read by others.
+	// Committed is an index that is committed, and up to which this log matched the leader's. It may
+	// therefore be passed to Raft with any request, in any term. Other goroutines read it.
 	Committed atomic.Uint64
 
 	lastCommit  uint64                    // the commit index of the last request that Raft accepted
 	repeatable  raft.AppendEntriesRequest // a heartbeat of that request's leader
-	repeatUntil time.Time                 // zero unless that request was the last one, and Reach lowered its commit index
+	repeatUntil time.Time                 // zero unless that request was the last one, and CommitLimit lowered its commit index
 }
 
-// Pass hands a request to Raft by send, unless Check refuses it, and returns the response.
+// Forward passes a request to Raft through send, unless Check rejects it, and returns the response.
 func (p *Pacer) Pass(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft.RPCResponse {
 	if p == nil {
 		return send(rpc)
@@ -64,16 +65,16 @@ func (p *Pacer) Pass(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft.RP
 	return send(rpc)
 }
 
-// Repeating reports whether Repeat may have something to tell.
+// Repeating reports whether Repeat may have work to do.
 func (p *Pacer) Repeating() bool {
 	return p != nil && !p.repeatUntil.IsZero() && p.lastCommit < p.Committed.Load() && time.Now().Before(p.repeatUntil)
 }
 
-// Repeat tells Raft more of what is committed, if Reach has moved on. Otherwise a follower with a small
-// allowance would apply only that much for each heartbeat.
+// Repeat raises Raft's commit index if CommitLimit has advanced. Otherwise a follower with a small allowance
+// would apply only that much per heartbeat.
 //
 // This is safe because Raft sees a heartbeat that the network could have delayed by RepeatFor: it names the
-// leader and term of the last request. Any other request, such as one for a vote, ends the repetitions.
+// leader and term of the last request. Any other request, such as a vote request, ends the repetitions.
 func (p *Pacer) Repeat(send func(raft.RPC) raft.RPCResponse) {
 	if !p.Repeating() || p.Reach(p.Committed.Load()) <= p.lastCommit {
 		return
@@ -91,7 +92,7 @@ func (p *Pacer) stopRepeating() {
 	}
 }
 
-// keepBytes is how much of the requests may wait to be recycled.
+// keepBytes returns the limit on request bytes that wait to be recycled.
 func (p *Pacer) keepBytes() int {
 	if p == nil || p.Allowance == nil {
 		return recycleBytesMax
@@ -106,8 +107,8 @@ func accepted(resp raft.RPCResponse) bool {
 
 var errSnapshotting = errors.New("this replica is taking a snapshot of its own")
 
-// install passes a leader's snapshot, unless Raft is taking one. To wait for that would hold up votes and
-// heartbeats; a refusal changes nothing, and the leader tries again.
+// install forwards a leader's snapshot, unless Raft is taking one. Waiting would block votes and heartbeats,
+// while a rejection changes nothing, and the leader retries.
 func (p *Pacer) install(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft.RPCResponse {
 	if p.Snapshotting != nil {
 		select {
@@ -127,14 +128,15 @@ func (p *Pacer) append(a *raft.AppendEntriesRequest, send func(raft.RPC) raft.RP
 	return r
 }
 
-// skipRedundantSnapshot answers a snapshot whose last entry the replica has already. A leader sends one if it has
-// lost the responses to the entries. Raft v1.8.0 would install it: the state and the members would go
-// back to the snapshot's, and the later entries would stay in the log, so that a membership change
-// among them would not be read again.
+// skipRedundantSnapshot responds to a snapshot whose last entry the replica already has. A leader sends one
+// if it has lost the responses to the entries. Raft v1.8.0 would install it: the state and the members would
+// revert to the snapshot's, and the later entries would stay in the log, so that a membership change among
+// them would not be read again.
 //
-// So Raft first gets a request without entries that names the snapshot's last one. Success is a safe
-// response to the snapshot: the replica's log is the leader's up to there, durably, and the leader
-// concludes no more from it. A snapshot covers committed entries only, so the request may say so.
+// So Raft first gets a request without entries that names the snapshot's last entry. If it succeeds, success
+// is a safe response to the snapshot: the replica's log durably matches the leader's up to there, and the
+// leader concludes nothing more. A snapshot covers only committed entries, so the request may carry that
+// commit index.
 func (p *Pacer) skipRedundantSnapshot(s *raft.InstallSnapshotRequest, send func(raft.RPC) raft.RPCResponse) (_ raft.RPCResponse, skipped bool) {
 	r := p.append(&raft.AppendEntriesRequest{
 		RPCHeader: s.RPCHeader, Term: s.Term, PrevLogEntry: s.LastLogIndex, PrevLogTerm: s.LastLogTerm, LeaderCommitIndex: s.LastLogIndex,
@@ -146,7 +148,7 @@ func (p *Pacer) skipRedundantSnapshot(s *raft.InstallSnapshotRequest, send func(
 	return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{RPCHeader: a.RPCHeader, Term: a.Term, Success: true}}, true
 }
 
-// runCheck is Check's verdict on a request with entries or a snapshot.
+// runCheck calls Check for a replication request.
 func (p *Pacer) runCheck(cmd any) error {
 	if p.Check == nil || !isReplication(cmd) {
 		return nil
@@ -164,8 +166,8 @@ func isReplication(cmd any) bool {
 	return appends && !isHeartbeat(a) || installs
 }
 
-// Limit is called with a request before Raft gets it, and returns what Answered
-// needs. A heartbeat, which names no commit, takes along what was held back.
+// Limit rewrites a request's commit index before Raft gets it, and returns the value to pass to
+// RecordResponse. A heartbeat, which has no commit index, carries the one that was held back.
 func (p *Pacer) Limit(a *raft.AppendEntriesRequest) (commit uint64) {
 	commit = safeCommit(a)
 	a.LeaderCommitIndex = p.Reach(max(commit, p.Committed.Load()))
@@ -175,18 +177,17 @@ func (p *Pacer) Limit(a *raft.AppendEntriesRequest) (commit uint64) {
 	return commit
 }
 
-// Answered is called with Raft's answer.
+// RecordResponse advances Committed if Raft accepted the request.
 func (p *Pacer) Answered(commit uint64, resp raft.RPCResponse) {
 	if accepted(resp) {
 		p.Committed.Store(max(p.Committed.Load(), commit))
 	}
 }
 
-// safeCommit is what a follower may take for committed that has no objection to a
-// request: with that, its log is the leader's up to the last entry that is sent or named.
-// Of what follows, it may have something else. Raft v1.8.0 says all that is committed,
-// with a request that has no entries, too, and follows that up to the end of its log. So
-// a follower could apply what nobody has committed.
+// safeCommit returns the commit index that a follower may adopt if it accepts a request. Its log then matches
+// the leader's up to the last entry that is sent or named, but may differ after that. Raft v1.8.0 sends the
+// full commit index, even without entries, and a follower adopts it up to the end of its own log, so it could
+// apply uncommitted entries.
 func safeCommit(a *raft.AppendEntriesRequest) uint64 {
 	match := a.PrevLogEntry
 	if n := len(a.Entries); n > 0 {

@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// progressAgeMax is how long a follower's success shows that it replicates. Raft sends an idle
-// follower a request every one to two commit timeouts, which is a second at most.
+// progressAgeMax is how long a follower's success counts as evidence that it replicates. Raft sends an idle
+// follower a request every one to two commit timeouts, so at least once a second.
 const progressAgeMax = 3 * time.Second
 
 // progress is the outcome of a leader's latest replication request to each follower. Heartbeats do
@@ -20,7 +20,7 @@ type progress struct {
 
 type outcome struct {
 	term     uint64
-	match    uint64    // the follower's log is the leader's up to here
+	match    uint64    // the follower's log matches the leader's up to here
 	accepted time.Time // zero if the request failed or was refused
 }
 
@@ -48,8 +48,8 @@ func (t *Transport) recordProgress(to string, a *raft.AppendEntriesRequest, r *r
 	}
 }
 
-// Progress is how far a follower's log matches that of this leader. accepts is false unless the follower
-// has accepted the latest replication request of the term, and has done so recently.
+// Progress returns how far a follower's log matches this leader's. accepts is true only if the follower has
+// accepted the latest replication request of the term, and did so recently.
 func (t *Transport) Progress(follower string, term uint64) (match uint64, accepts bool) {
 	t.progress.mu.Lock()
 	defer t.progress.mu.Unlock()

@@ -9,16 +9,16 @@ import (
 	"warren/cluster/await"
 )
 
-// Limiter holds back what a node moves in bulk. Who takes more than there is
-// waits for it; the order of those who wait is that of their takes. A nil Limiter has no limit.
+// Limiter limits the rate of a node's bulk transfers. Callers are served in order. A nil Limiter is
+// unlimited.
 type Limiter struct {
 	BytesPerSecond int64
 
 	mu          sync.Mutex
-	availableAt time.Time // by when all that was taken has flowed in
+	availableAt time.Time // when all reserved bytes are covered by the rate
 }
 
-// wait waits until n bytes may be moved.
+// wait blocks until n bytes may be transferred.
 func (l *Limiter) wait(ctx context.Context, n int) error {
 	if l == nil || n == 0 {
 		return nil
@@ -34,7 +34,7 @@ func (l *Limiter) wait(ctx context.Context, n int) error {
 	return nil
 }
 
-// allow takes n bytes if nobody has to wait for them.
+// allow reserves n bytes if that needs no wait, and reports whether it did.
 func (l *Limiter) allow(n int) bool {
 	if l == nil {
 		return true
@@ -50,8 +50,7 @@ func (l *Limiter) allow(n int) bool {
 	return true
 }
 
-// timeFor is by when n more bytes have flowed in. At most burst of what
-// nobody took in the past counts. The lock is held.
+// timeFor returns when n more bytes are covered. Unused time counts up to burst. l.mu must be held.
 func (l *Limiter) timeFor(now time.Time, n int) time.Time {
 	from := l.availableAt
 	if earliest := now.Add(-burst); from.Before(earliest) {
@@ -60,15 +59,15 @@ func (l *Limiter) timeFor(now time.Time, n int) time.Time {
 	return from.Add(time.Duration(float64(n) / float64(l.BytesPerSecond) * float64(time.Second)))
 }
 
-// burst is for how long a limiter gathers what nobody takes.
+// burst is the longest idle time for which a Limiter accumulates credit.
 const burst = 50 * time.Millisecond
 
-// allowance exempts a snapshot's transfer from the Limiter by twice the bytes that its group replicates
-// meanwhile. The follower then gains on a stream of any rate, and each further snapshot that it needs
-// is less than half as large as the one before.
+// allowance exempts a snapshot transfer from the Limiter by twice the bytes that its group replicates
+// meanwhile. The follower then gains on a stream of any rate, and each further snapshot that it needs is less
+// than half as large as the previous one.
 type allowance struct {
 	replicated *atomic.Uint64
-	start      uint64 // of replicated
+	start      uint64 // the initial value of replicated
 	spent      uint64
 }
 

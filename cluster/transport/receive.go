@@ -9,7 +9,7 @@ import (
 	"warren/cluster/wire"
 )
 
-// Receive takes a request from a connection.
+// Receive handles a Raft request from a peer.
 func (t *Transport) Receive(q rpc.Request) {
 	cmd, err := decodeRequest(q.Head.Type, q.Body)
 	if err != nil {

@@ -18,8 +18,8 @@ import (
 	"warren/storage/snapshot"
 )
 
-// freeSpaceMin is what has to stay free on the disk: a snapshot that would take
-// it is refused, since a log that cannot grow ends the process.
+// freeSpaceMin is the disk space that must stay free. A snapshot that needs it is rejected, because a log
+// that cannot grow terminates the process.
 const freeSpaceMin = 64 << 20
 
 var errNoSpace = errors.New("not enough disk space on this node for the snapshot")
@@ -58,8 +58,8 @@ func receiveSnapshot(c net.Conn, head rpc.Head, body []byte, find func(gid uint6
 	return t.receiveSnapshot(c, cmd, files)
 }
 
-// hasValidConfiguration reports whether Raft can read the members in a request. It would
-// panic over them.
+// hasValidConfiguration reports whether the configuration in a request can be decoded. Raft would panic if
+// not.
 func hasValidConfiguration(cmd *raft.InstallSnapshotRequest) (ok bool) {
 	defer func() { ok = recover() == nil }()
 	if cmd.SnapshotVersion > 0 {
@@ -68,14 +68,14 @@ func hasValidConfiguration(cmd *raft.InstallSnapshotRequest) (ok bool) {
 	return true
 }
 
-// startKeepAlive says, until it is stopped, that this node is at it.
+// startKeepAlive sends FlagWorking frames until stop is called.
 func startKeepAlive(c net.Conn, gid uint64) (stop func()) {
 	end := make(chan struct{})
 	var work sync.WaitGroup
 	work.Go(func() {
 		for await.For(await.Closed(end), keepAliveInterval) {
 			if err := rpc.Write(c, rpc.Head{Type: rpc.TypeInstall, Flags: rpc.FlagAnswer | rpc.FlagWorking, Group: gid}, nil); err != nil {
-				c.Close() // ends the reading, too
+				c.Close() // also ends the reader
 				return
 			}
 		}
@@ -86,9 +86,9 @@ func startKeepAlive(c net.Conn, gid uint64) (stop func()) {
 	}
 }
 
-// receiveSnapshot gathers a snapshot and hands it to Raft once all of it is here: Raft's
-// main loop, which answers heartbeats, does not wait for the network. What came
-// of a snapshot that did not come whole stays for the next one.
+// receiveSnapshot downloads a snapshot completely before passing it to Raft, so that Raft's main loop, which
+// handles heartbeats, does not wait for the network. The parts of an incomplete download are kept for the
+// next snapshot.
 func (t *Transport) receiveSnapshot(c net.Conn, cmd *raft.InstallSnapshotRequest, files []snapshot.File) ([]byte, error) {
 	in := &install{term: cmd.Term, cancel: func() { c.Close() }}
 	if err := t.slot.acquire(in); err != nil {
@@ -121,7 +121,7 @@ func (t *Transport) receiveSnapshot(c net.Conn, cmd *raft.InstallSnapshotRequest
 	return encodeResponse(r)
 }
 
-// download gets what is not here of a snapshot: files, then the state.
+// download fetches the missing files of a snapshot, and then its state.
 func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, a *snapshot.Arrival) error {
 	missing := a.Lacks()
 	need := cmd.Size
@@ -147,8 +147,8 @@ func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, a *sn
 	return a.KeepState(&chunkReader{conn: c, timeout: t.Patience}, cmd.Size)
 }
 
-// checkFreeSpace refuses what would fill the disk. Who sends hears of it with every
-// try; so does this node's log.
+// checkFreeSpace rejects a snapshot that would fill the disk. Each attempt is reported to the sender and
+// logged.
 func (t *Transport) checkFreeSpace(need int64) error {
 	free, err := t.FreeBytes()
 	if err != nil {
@@ -160,8 +160,7 @@ func (t *Transport) checkFreeSpace(need int64) error {
 	return nil
 }
 
-// chunkReader is the stream of a snapshot's pieces. A stream that stops before
-// its end is an error, never io.EOF.
+// chunkReader reads the chunks of a snapshot's state. A truncated stream is an error, never io.EOF.
 type chunkReader struct {
 	conn    net.Conn
 	timeout time.Duration

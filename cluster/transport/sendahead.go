@@ -12,54 +12,52 @@ import (
 	"warren/internal/pipeline"
 )
 
-// Raft v1.8.0 has a leader write an entry to its disk, and send it to the others only
-// then. A confirm would take two syncs, one after the other. So entries are sent when
-// Raft hands them to the leader's log, and what comes of that answers Raft's own request.
+// In Raft v1.8.0 a leader writes an entry to its disk before it sends it, so a confirm would take two
+// sequential syncs. Instead, entries are sent as soon as Raft passes them to the leader's log, and the
+// response is used for Raft's own request.
 //
-// That is safe:
+// This is safe:
 //
-//   - Raft counts the leader among those that have an entry once its log has synced it,
-//     and asks for the others' answers no earlier. So it commits as ever.
-//   - Followers may have an entry that its leader's disk refused, or that a crash took.
-//     The leader's term is over then, since Raft steps down when its log refuses
-//     something. So no other entry gets the same place in the same term. To a later
-//     leader it is like any entry that was on its way when its leader ended.
-//   - What overtakes another request, or comes after one that was lost, is refused by the
-//     follower's Raft, since the entry before it is missing. Then Raft's own request goes
-//     out as ever.
+//   - Raft counts the leader as having an entry only once its log has synced it, and asks for the followers'
+//     responses no earlier. So the commit rule is unchanged.
+//   - Followers may have an entry that the leader failed to store, or lost in a crash. The leader's term is
+//     over then, since Raft steps down when its log fails. So no other entry gets the same index in the same
+//     term. To a later leader it is like any entry that was in flight when its leader failed.
+//   - A request that overtakes another, or follows a lost one, is rejected by the follower's Raft, since the
+//     previous entry is missing. Raft's own request is then sent as usual.
 const (
-	// aheadMax is how many requests are ahead of Raft's own at most, for each follower.
+	// aheadMax limits the requests per follower that are ahead of Raft's own.
 	aheadMax = pipeline.DepthMax
-	// aheadPendingMax is how many bytes may wait for a follower that is sent something
-	// ahead. One that does not keep up gets more at once, by Raft's own requests.
+	// aheadPendingMax is the most queued bytes at which a follower is still sent entries ahead. A slower
+	// follower gets larger batches through Raft's own requests.
 	aheadPendingMax = requestBytesMax
 )
 
-// sentAhead is what followers were sent before Raft asked for it.
+// sentAhead tracks the entries that were sent to followers before Raft asked for it.
 type sentAhead struct {
 	mu        sync.Mutex
 	followers map[string]*aheadFollower
 }
 
-// aheadFollower is a follower that has what this leader has of its own term, or will have it
-// when what is on its way arrives.
+// aheadFollower is the state of a follower that has all of this leader's entries of its term, or will have
+// them when the requests in flight arrive.
 type aheadFollower struct {
 	term uint64
-	end  uint64         // the newest entry that was sent; 0: not known
-	sent []aheadRequest // that Raft has not asked for
+	end  uint64         // the newest entry sent; 0 if unknown
+	sent []aheadRequest // not yet claimed by Raft
 }
 
-// aheadRequest is one on its way, or answered.
+// aheadRequest is a request that was sent ahead. Its response may have arrived.
 type aheadRequest struct {
 	*rpc.Sent
 	at      time.Time
 	timeout time.Duration
-	prev    uint64 // the entry before the first one
-	// onSuccess is what a success says: that the follower has the last of the entries.
+	prev    uint64 // the index before the first entry
+	// onSuccess is what a success proves: that the follower has the last of the entries.
 	onSuccess raft.AppendEntriesRequest
 }
 
-// SendAhead is raftgroup.Transport's.
+// SendAhead implements raftgroup.Transport.
 func (t *Transport) SendAhead(entries []*raft.Log, commit uint64) {
 	t.spares.recordAppend(entries)
 	if countFitting(entries) < len(entries) {
@@ -91,8 +89,8 @@ func (t *Transport) SendAhead(entries []*raft.Log, commit uint64) {
 	}
 }
 
-// useAheadResponse answers a request of Raft's with what was sent ahead of it. true: the
-// follower has the entries that are left in a. Raft asks for the rest then.
+// useAheadResponse serves a request from Raft with the response to a request that was sent ahead. If it
+// returns true, it has truncated a.Entries to those that the follower has, and Raft then sends the rest.
 func (t *Transport) useAheadResponse(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) bool {
 	q, ok := t.ahead.take(to, a)
 	if !ok {
@@ -108,7 +106,7 @@ func (t *Transport) useAheadResponse(to string, a *raft.AppendEntriesRequest, r 
 	return true
 }
 
-// take is the oldest request to a follower that was sent ahead, if it has what Raft's begins with.
+// take removes and returns the oldest request sent ahead to a follower, if it is a prefix of a.
 func (s *sentAhead) take(to string, a *raft.AppendEntriesRequest) (q aheadRequest, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,8 +123,7 @@ func (s *sentAhead) take(to string, a *raft.AppendEntriesRequest) (q aheadReques
 	return q, true
 }
 
-// recordSent notes that a follower was sent entries by a request of Raft's own. What follows
-// them may be sent ahead.
+// recordSent records that Raft's own request was sent to a follower. Later entries may be sent ahead.
 func (s *sentAhead) recordSent(to string, a *raft.AppendEntriesRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -144,7 +141,7 @@ func (s *sentAhead) recordSent(to string, a *raft.AppendEntriesRequest) {
 	}
 }
 
-// hasPending reports whether a follower was sent something that Raft has not asked for.
+// hasPending reports whether a follower has requests that Raft has not claimed.
 func (s *sentAhead) hasPending(to string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -152,7 +149,7 @@ func (s *sentAhead) hasPending(to string) bool {
 	return f != nil && len(f.sent) > 0
 }
 
-// reset notes that a follower may not have what it was sent.
+// reset is called when a follower may lack entries that it was sent.
 func (s *sentAhead) reset(to string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

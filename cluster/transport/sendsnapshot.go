@@ -19,15 +19,15 @@ import (
 )
 
 const (
-	// chunkBytes is the size of a piece of a snapshot's state.
+	// chunkBytes is the chunk size for a snapshot's state.
 	chunkBytes = 256 << 10
-	// bulkIdleTimeout is how long the other side of a bulk connection may be silent
-	// until it is given up; the whole may take as long as it takes.
+	// bulkIdleTimeout is how long the peer of a bulk connection may be silent. The whole transfer has no
+	// limit.
 	bulkIdleTimeout = 60 * time.Second
-	// fetchPauseMax is how long a follower that says that it works may ask for no
-	// file: what it has it links and syncs meanwhile.
+	// fetchPauseMax is how long a follower may send keep-alives without requesting a file, while it links and
+	// syncs the files that it has.
 	fetchPauseMax = 10 * time.Minute
-	// keepAliveInterval is how often a follower that is still at it says so.
+	// keepAliveInterval is how often a busy follower sends FlagWorking.
 	keepAliveInterval = 2 * time.Second
 )
 
@@ -36,12 +36,10 @@ var (
 	errBulkProtocol      = errors.New("not what a bulk connection brings")
 )
 
-// A connection of RoleBulk is for one snapshot. The sender begins with a request
-// frame (TypeInstall). If that lists files, the receiver asks for what it lacks
-// of them (TypeFetch, answered one by one in order), and then for the state
-// (TypeState). The state comes in pieces (u32 length, bytes) up to a zero
-// length. Last comes the receiver's answer, before which there may be frames
-// with FlagWorking at any time, or at any time its error.
+// A RoleBulk connection carries one snapshot. The sender starts with a TypeInstall frame. If that lists
+// files, the receiver requests the parts that it lacks (TypeFetch, served in order), and then the state
+// (TypeState). The state is sent in chunks (u32 length, bytes), ending with a zero length. The receiver's
+// response comes last. At any time before that, it may send FlagWorking frames or an error.
 
 // sender sends one snapshot.
 type sender struct {
@@ -52,13 +50,13 @@ type sender struct {
 	counters *Fetches
 }
 
-// send sends the snapshot that data reads. One of our own store keeps its files
-// in place while it is open, and so through all of this.
+// send sends the snapshot in data. A snapshot.Reader pins its files while it is open, and so for the whole
+// transfer.
 func (s *sender) send(ctx context.Context, gid uint64, q *raft.InstallSnapshotRequest, data io.Reader) ([]byte, error) {
 	var files []snapshot.File
 	src, ok := data.(*snapshot.Reader)
 	if ok {
-		files = src.Files() // they go another way than the state
+		files = src.Files() // sent separately from the state
 	}
 	header := encodeInstall(q)
 	if len(files) > 0 {
@@ -85,7 +83,7 @@ func (s *sender) write(h rpc.Head, body []byte) error {
 	return err
 }
 
-// serveFiles answers the receiver until it asks for the state.
+// serveFiles serves fetch requests until the receiver requests the state.
 func (s *sender) serveFiles(ctx context.Context, src *snapshot.Reader, files []snapshot.File) (err error) {
 	open := openFile{src: src, files: files}
 	defer func() {
@@ -120,8 +118,7 @@ func (s *sender) serveFiles(ctx context.Context, src *snapshot.Reader, files []s
 	}
 }
 
-// serveFetch answers one request. A request that makes no sense ends the
-// connection.
+// serveFetch serves one fetch request. An invalid request ends the connection.
 func (s *sender) serveFetch(ctx context.Context, open *openFile, h rpc.Head, body, out []byte) ([]byte, error) {
 	q, err := decodeFetch(body, open.files)
 	if err != nil {
@@ -146,22 +143,23 @@ func (s *sender) serveFetch(ctx context.Context, open *openFile, h rpc.Head, bod
 	return out, nil
 }
 
-// installResult is what a snapshot gets.
+// installResult is the receiver's response to a snapshot.
 type installResult struct {
 	body []byte
 	err  error
 }
 
-// openFile keeps the file open that was read from last.
+// openFile keeps the most recently read file open.
 type openFile struct {
 	src    *snapshot.Reader
 	files  []snapshot.File
 	file   *snapshot.FileReader
-	at     int   // in files, of open
-	recent []int // the files of the pieces that the receiver may not have accepted yet
+	at     int   // the index of file in files
+	recent []int // the files of the chunks that the receiver may not have accepted yet
 }
 
-// verifyRecent checks the files that can have made the receiver give up. Its error does not always arrive.
+// verifyRecent verifies the files that may have made the receiver abort, because its error does not always
+// arrive.
 func (o *openFile) verifyRecent(ctx context.Context) error {
 	for _, file := range slices.Compact(o.recent) {
 		if err := o.src.Verify(ctx, file); err != nil {
@@ -187,16 +185,16 @@ func (o *openFile) read(q fetchRequest, b []byte) error {
 
 func (o *openFile) close() {
 	if o.file != nil {
-		o.file.Close() // it was only read
+		o.file.Close() // read-only
 		o.file = nil
 	}
 }
 
-// sendState streams the state and waits for the answer.
+// sendState streams the state and waits for the response.
 func (s *sender) sendState(data io.Reader) ([]byte, error) {
 	c := s.conn
 	result := make(chan installResult, 1)
-	go func() { result <- s.readResult() }() // ends with c at the latest
+	go func() { result <- s.readResult() }() // returns when c is closed, at the latest
 	buf := make([]byte, 4+chunkBytes)
 	for {
 		n, err := io.ReadFull(data, buf[4:])
@@ -213,7 +211,7 @@ func (s *sender) sendState(data io.Reader) ([]byte, error) {
 		if n == 0 {
 			break
 		}
-		if err != nil { // the last piece; its end follows
+		if err != nil { // the last chunk; the terminator follows
 			data = eof{}
 		}
 	}
@@ -225,7 +223,7 @@ type eof struct{}
 
 func (eof) Read([]byte) (int, error) { return 0, io.EOF }
 
-// remoteErrorOr finds out why the other side stopped reading: it may have answered.
+// remoteErrorOr returns the receiver's error if it has sent one, and otherwise err.
 func remoteErrorOr(c net.Conn, result <-chan installResult, err error) error {
 	t := time.NewTimer(time.Second)
 	defer t.Stop()

@@ -11,42 +11,41 @@ import (
 	"warren/cluster/await"
 )
 
-// A commit needs a majority, not all. A voter that answers when a majority has the entries
-// already is spare: nobody waits for it. Its answer is kept from Raft for a moment, so that Raft's
-// next request has all that came meanwhile. That takes one write, one sync and one round trip
-// instead of one for each entry.
+// A commit needs only a majority. A voter that responds after a majority has the entries is spare: no commit
+// waits for it. Its response is briefly withheld from Raft, so that Raft's next request carries all entries
+// that arrived meanwhile. That takes one write, one sync and one round trip instead of one per entry.
 //
-// That is safe: to Raft it is an answer that takes longer. It commits what a majority has synced,
-// as ever. If another voter fails or is slow, the spare one is the first to have the next entries.
-// Then it is spare no more, and the commit has waited for spareDelay at most.
+// This is safe: Raft merely sees a slower response, and still commits only what a majority has synced. If
+// another voter fails or is slow, the spare one is the first to have the next entries. It then stops being
+// spare, and the commit has been delayed by at most spareDelay.
 const (
-	// spareDelay is how long entries gather for a spare voter.
+	// spareDelay is how long entries accumulate for a spare voter.
 	spareDelay = 8 * time.Millisecond
-	// spareEntries and spareBytes are how much gathers at most. Raft sends 16 entries at once.
+	// spareEntries and spareBytes end the delay early. Raft sends up to 16 entries per request.
 	spareEntries = 12
 	spareBytes   = 512 << 10
-	// skipDelayFor is how long no voter is spare after Hurry: as long as a leadership changes hands.
+	// skipDelayFor is how long no voter is spare after SkipDelay: the duration of a leadership transfer.
 	skipDelayFor = ElectionMax
 )
 
-// spareTracker knows which followers of a leader are spare.
+// spareTracker tracks which followers of a leader are spare.
 type spareTracker struct {
 	mu           sync.Mutex
 	followers    map[string]*followerStatus
-	newest       uint64 // entry of the leader's log
-	bytes        uint64 // of all entries that it was given
+	newest       uint64 // the last index of the leader's log
+	bytes        uint64 // the total size of the entries passed to the log
 	noDelayUntil time.Time
 }
 
-// followerStatus is what a follower has answered last.
+// followerStatus is the result of a follower's last response.
 type followerStatus struct {
 	term, match uint64
 	spare       bool
-	startBytes  uint64        // spares.bytes when its request began
-	wake        chan struct{} // cap 1: it need rest no longer
+	startBytes  uint64        // spareTracker.bytes when its request started
+	wake        chan struct{} // cap 1: ends the delay
 }
 
-// Hurry is raftgroup.Transport's.
+// SkipDelay implements raftgroup.Transport.
 func (t *Transport) Hurry() {
 	s := &t.spares
 	s.mu.Lock()
@@ -57,7 +56,7 @@ func (t *Transport) Hurry() {
 	}
 }
 
-// Replicated is raftgroup.Transport's.
+// Replicated implements raftgroup.Transport.
 func (t *Transport) Replicated(term uint64) uint64 {
 	s := &t.spares
 	s.mu.Lock()
@@ -71,13 +70,14 @@ func (t *Transport) Replicated(term uint64) uint64 {
 	return all
 }
 
-// delayIfSpare hears that a follower has the entries of a request that began at a mark.
+// delayIfSpare is called when a follower has accepted a request that started at mark. It sleeps if the
+// follower is spare.
 func (t *Transport) delayIfSpare(to string, a *raft.AppendEntriesRequest, mark uint64) {
 	if t.Voters == nil {
 		return
 	}
 	wake := t.spares.recordAck(to, t.Node, a, mark, t.Voters())
-	if wake == nil || t.ahead.hasPending(to) { // Raft asks for those answers first
+	if wake == nil || t.ahead.hasPending(to) { // Raft collects those responses first
 		return
 	}
 	delay := time.NewTimer(spareDelay)
@@ -89,15 +89,15 @@ func (t *Transport) delayIfSpare(to string, a *raft.AppendEntriesRequest, mark u
 	}
 }
 
-// mark is for answered, from when a request begins.
+// mark returns the value to pass to recordAck. It is called when a request starts.
 func (s *spareTracker) mark() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.bytes
 }
 
-// recordAck notes that a follower has the entries of a request. If it may rest, the answer is
-// what ends that early.
+// recordAck records that a follower has accepted a request. If the response should be delayed, it returns the
+// channel that ends the delay early.
 func (s *spareTracker) recordAck(to, leader string, a *raft.AppendEntriesRequest, mark uint64, voters []string) (wake <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,23 +112,23 @@ func (s *spareTracker) recordAck(to, leader string, a *raft.AppendEntriesRequest
 	f.term, f.match, f.startBytes = a.Term, a.Entries[len(a.Entries)-1].Index, mark
 	others := 0
 	for _, id := range voters {
-		// Raft may not have heard yet what a spare one has.
+		// Raft may not have seen a spare follower's response yet.
 		if o := s.followers[id]; id == leader || id != to && o != nil && !o.spare && o.term == f.term && o.match >= f.match {
 			others++
 		}
 	}
 	f.spare = others > len(voters)/2 && slices.Contains(voters, to) && time.Now().After(s.noDelayUntil)
-	if !f.spare || s.hasFullBatch(f) || len(a.Entries) >= spareEntries { // then Raft may have cut it short
+	if !f.spare || s.hasFullBatch(f) || len(a.Entries) >= spareEntries { // Raft may have more entries waiting
 		return nil
 	}
 	select {
-	case <-f.wake: // of an earlier rest
+	case <-f.wake: // left from an earlier delay
 	default:
 	}
 	return f.wake
 }
 
-// recordAppend notes entries that the leader's log is given.
+// recordAppend records entries that are passed to the leader's log.
 func (s *spareTracker) recordAppend(entries []*raft.Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,7 +143,7 @@ func (s *spareTracker) recordAppend(entries []*raft.Log) {
 	}
 }
 
-// hasFullBatch reports whether so much waits for a follower that it is worth a request. Runs with mu held.
+// hasFullBatch reports whether enough entries wait for a follower to justify a request. s.mu must be held.
 func (s *spareTracker) hasFullBatch(f *followerStatus) bool {
 	return s.newest >= f.match+spareEntries || s.bytes-f.startBytes >= spareBytes
 }

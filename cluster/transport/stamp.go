@@ -7,28 +7,28 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft takes two entries with the same index and term for one. They can differ after a node that was restored
-// from an old copy has voted twice in a term. So until a follower has accepted a request, its leader also says
-// when the entry before the request's first one was appended. That stamp follows the request on the wire, and
-// is held in its field Leader, which Raft ignores in favour of the header.
+// Raft treats two entries with the same index and term as identical. They can differ after a node that was
+// restored from an old copy has voted twice in a term. So until a follower has accepted a request, the leader
+// also sends the time at which the previous entry was appended. This stamp follows the request on the wire,
+// and is held in its Leader field, which Raft ignores in favour of the header.
 
-// stampBytes is a zero, with which no address begins, and the time in nanoseconds.
+// stampBytes is the size of a stamp: a zero byte, which no address starts with, and the time in nanoseconds.
 const stampBytes = 9
 
-// stampOf is the field of a request that holds its stamp.
+// stampOf returns the field of a request that holds its stamp.
 func stampOf(a *raft.AppendEntriesRequest) *[]byte {
 	//lint:ignore SA1019 Raft reads the header's address instead, which leaves this field free
 	return &a.Leader
 }
 
-// setPrevStamp says when the entry before those of a request was appended.
+// setPrevStamp stores in a request the time at which its previous entry was appended.
 func setPrevStamp(a *raft.AppendEntriesRequest, at time.Time) {
 	if *stampOf(a) = nil; !at.IsZero() {
 		*stampOf(a) = binary.BigEndian.AppendUint64(make([]byte, 1, stampBytes), uint64(at.UnixNano()))
 	}
 }
 
-// prevStamp is what setPrevStamp has set, or the zero time.
+// prevStamp returns the time stored by setPrevStamp, or the zero time.
 func prevStamp(a *raft.AppendEntriesRequest) time.Time {
 	if !isStamp(*stampOf(a)) {
 		return time.Time{}
@@ -38,7 +38,7 @@ func prevStamp(a *raft.AppendEntriesRequest) time.Time {
 
 func isStamp(b []byte) bool { return len(b) == stampBytes && b[0] == 0 }
 
-// addStamp sets the stamp of a request to a follower that has not shown that its log matches.
+// addStamp stamps a request to a follower that has not yet shown that its log matches.
 func (t *Transport) addStamp(to string, a *raft.AppendEntriesRequest) {
 	*stampOf(a) = nil
 	p := t.pacer.Load()

@@ -1,6 +1,3 @@
-// Package transport is raft.Transport over a node's connections, and keeps Raft to what it owes:
-// its votes, its pace, and what a damaged replica may not do. Snapshots go by it as well. It does
-// not know what entries mean, nor how a group is opened.
 package transport
 
 import (
@@ -26,40 +23,36 @@ import (
 )
 
 const (
-	// dataTimeoutMin is the least that an AppendEntries with entries may take:
-	// the follower's fsync is in it.
+	// dataTimeoutMin is the minimum timeout of an AppendEntries with entries. It includes the follower's
+	// fsync.
 	dataTimeoutMin = 10 * time.Second
-	// requestBytesMax is how much of entries goes in one request if it has several:
-	// as much as the log writes at a time.
+	// requestBytesMax limits the size of a request with several entries. It equals the log's largest write.
 	requestBytesMax = 8 << 20
 	// repeatEvery is how often a follower that applies slowly is checked for Pacer.Repeat.
 	repeatEvery = 2 * time.Millisecond
-	// inboxMax bounds the requests that wait for one group's Raft.
+	// inboxMax limits the requests that wait for one group's Raft.
 	inboxMax = 64
-	// leaseSuspension is how long a leader that told another to take over trusts no
-	// lease: that node may win an election at any moment, whatever others answer.
+	// leaseSuspension is how long a leader has no lease after sending TimeoutNow. The target may win an
+	// election at any moment, regardless of other nodes' responses.
 	leaseSuspension = 3 * time.Second
 )
 
 var (
-	// ErrNoGroup answers requests to a group that is not open here.
+	// ErrNoGroup is returned for requests to a group that is not open on this node.
 	ErrNoGroup   = errors.New("no such group on this node")
 	errGroupBusy = errors.New("the group's inbox is full")
 	errTermOver  = errors.New("this node leads that term no more")
 	errGroupGone = errors.New("the group is closed on this node")
 )
 
-// Transport is one group's raft.Transport over the node's connections. Raft
-// addresses are node ids.
+// Transport is one group's raft.Transport over the node's connections. Raft addresses are node ids.
 //
-// Three things that hashicorp/raft v1.8.0 offers are not used, because they
-// lose or wedge data there: the heartbeat fast path runs Raft's code on a
-// second goroutine, and its pipeline parks for ever after a refused append.
-// Both are legal to leave out. Pre-vote on the other hand is silently off
-// unless the transport has it.
+// Two optional features of hashicorp/raft v1.8.0 are not used, because they can lose data or hang: the
+// heartbeat fast path runs Raft's code on a second goroutine, and the pipeline blocks forever after a
+// rejected append. Pre-vote is implemented, because Raft silently disables it otherwise.
 type Transport struct {
 	Options
-	replicated atomic.Uint64 // bytes of entries that followers have taken; counted only with KeepsUp
+	replicated atomic.Uint64 // entry bytes that followers have accepted; counted only with Retains
 
 	rpcs     chan raft.RPC
 	inbox    chan inbound
@@ -74,36 +67,36 @@ type Transport struct {
 	progress progress
 	recycler recycleQueue
 	opened   openNotifier
-	slot     *installSlot // of snapshots that arrive
+	slot     *installSlot // for incoming snapshots
 	pacer    atomic.Pointer[Pacer]
 	notifier CommitNotifier
 }
 
-// Options are what a transport is made of.
+// Options are the dependencies of a Transport.
 type Options struct {
 	Group     uint64
 	Node      string // this node
 	Callers   *rpc.Callers
 	CallMax   time.Duration        // for votes and heartbeats
-	Reachable func(id string) bool // the lane to a peer is up, or it has none
+	Reachable func(id string) bool // the lane to the peer is up, or does not exist
 	DialBulk  func(ctx context.Context, id string) (net.Conn, error)
-	Closed    func(*Transport) // takes it out of the node's table
+	Closed    func(*Transport) // removes the transport from the node's table
 	Votes     *VotePromise     // to the group's leader
 	Health    *Health          // what this replica may do
 	Log       *slog.Logger
-	// Voters are the group's. If it is nil, no follower is spare: all get each entry at once.
+	// Voters returns the group's voters. If it is nil, no follower is spare: all get each entry immediately.
 	Voters func() []string
-	// Stamps reports whether all nodes can read a request with a stamp (setPrevStamp). Nil: they cannot.
+	// Stamps reports whether all nodes can decode a stamp (setPrevStamp). Nil means that they cannot.
 	Stamps func() bool
-	// Buffers gets the memory of requests whose entries are applied. If it is nil, none is used again.
+	// Buffers receives the buffers of requests whose entries are applied. If it is nil, none is reused.
 	Buffers *buffer.Pool
 
-	Snapshots *snapshot.Store        // where what peers send arrives
-	Patience  time.Duration          // with a silent peer on a bulk connection; 0: bulkIdleTimeout
-	Rate      *Limiter               // of the node
-	KeepsUp   bool                   // the group keeps all that it is sent, so a transfer must outrun its writes: see allowance
-	Fetches   *Fetches               // of the node
-	FreeBytes func() (uint64, error) // on the disk
+	Snapshots *snapshot.Store        // stores incoming snapshots
+	Patience  time.Duration          // idle timeout of bulk connections; 0: bulkIdleTimeout
+	Rate      *Limiter               // shared by the node
+	KeepsUp   bool                   // the group retains all its data, so a transfer must outrun its writes; see allowance
+	Fetches   *Fetches               // shared by the node
+	FreeBytes func() (uint64, error) // free disk space
 }
 
 var (
@@ -112,7 +105,7 @@ var (
 	_ raft.WithClose   = (*Transport)(nil)
 )
 
-// New makes the transport of one run of a group's Raft, and takes requests.
+// New returns a started transport for one run of a group's Raft.
 func New(o Options) *Transport {
 	o.Patience = cmp.Or(o.Patience, bulkIdleTimeout)
 	t := &Transport{Options: o}
@@ -130,8 +123,7 @@ func (t *Transport) start() {
 	t.work.Go(t.serve)
 }
 
-// serve hands requests to Raft one after the other, in the order of arrival,
-// which for one leader is the order of sending.
+// serve passes requests to Raft one at a time in arrival order, which for one leader is the send order.
 func (t *Transport) serve() {
 	for {
 		var repeat <-chan time.Time
@@ -149,10 +141,10 @@ func (t *Transport) serve() {
 	}
 }
 
-// AnnounceCommit is raftgroup.Transport's.
+// AnnounceCommit implements raftgroup.Transport.
 func (t *Transport) AnnounceCommit(n CommitNotice) { t.notifier.Announce(n) }
 
-// sendNotice is CommitNotifier's.
+// sendNotice is CommitNotifier.Send.
 func (t *Transport) sendNotice(to string, a *raft.AppendEntriesRequest) (bool, error) {
 	a.RPCHeader = t.header()
 	body, _ := encodeAppend(a)
@@ -165,20 +157,19 @@ func (t *Transport) sendNotice(to string, a *raft.AppendEntriesRequest) (bool, e
 	return r.Success, err
 }
 
-// SetPacer is raftgroup.Transport's.
+// SetPacer implements raftgroup.Transport.
 func (t *Transport) SetPacer(p *Pacer) { t.pacer.Store(p) }
 
-// Promised is raftgroup.Transport's.
+// Promise implements raftgroup.Transport.
 func (t *Transport) Promised() *VotePromise { return t.Votes }
 
-// handle hands a request to Raft: an AppendEntries at the Machine's pace, and who
-// wants a vote if there is one to give.
+// handle passes a request to Raft, subject to the VotePromise and the Pacer.
 func (t *Transport) handle(rpc raft.RPC) raft.RPCResponse {
 	if r, handled := t.Votes.Keep(rpc.Command, t.header()); handled {
 		t.pacer.Load().stopRepeating()
 		return r
 	}
-	if isReplication(rpc.Command) { // it can arrive before the group has set its Pacer, and must not bypass that
+	if isReplication(rpc.Command) { // it can arrive before the group has set its Pacer, and must not bypass it
 		select {
 		case <-t.consumed:
 		case <-t.closed:
@@ -208,7 +199,7 @@ func (t *Transport) callRaft(rpc raft.RPC) raft.RPCResponse {
 
 func (t *Transport) isClosed() bool { return await.Closed(t.closed).Err() != nil }
 
-// deliver queues a request. done is called once, maybe before it returns.
+// deliver queues a request. in.done is called once, possibly before deliver returns.
 func (t *Transport) deliver(in inbound) {
 	select {
 	case <-t.closed:
@@ -223,7 +214,7 @@ func (t *Transport) deliver(in inbound) {
 		return
 	}
 	select {
-	case <-t.closed: // Close may have emptied the inbox already
+	case <-t.closed: // Close may have drained the inbox already
 		t.drainInbox()
 	default:
 	}
@@ -240,8 +231,8 @@ func (t *Transport) drainInbox() {
 	}
 }
 
-// Close takes the group off the node's connections, which go on serving the
-// others. Requests that wait are answered with an error.
+// Close detaches the group from the node's connections, which stay open for other groups. Queued requests
+// fail.
 func (t *Transport) Close() error {
 	t.once.Do(func() {
 		t.Closed(t)
@@ -254,31 +245,31 @@ func (t *Transport) Close() error {
 	return nil
 }
 
-// Consumer is where Raft takes requests from, heartbeats among them.
+// Consumer returns the channel from which Raft reads requests, including heartbeats.
 func (t *Transport) Consumer() <-chan raft.RPC {
 	t.consume.Do(func() { close(t.consumed) })
 	return t.rpcs
 }
 
-// LocalAddr is the node's id.
+// LocalAddr returns the node's id.
 func (t *Transport) LocalAddr() raft.ServerAddress { return raft.ServerAddress(t.Node) }
 
-// SetHeartbeatHandler is ignored; see transport.
+// SetHeartbeatHandler does nothing; see Transport.
 func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// AppendEntriesPipeline is refused; see transport.
+// AppendEntriesPipeline is not supported; see Transport.
 func (t *Transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// EncodePeer is the id itself.
+// EncodePeer returns the id unchanged.
 func (t *Transport) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte { return []byte(addr) }
 
-// DecodePeer is the id itself.
+// DecodePeer returns the id unchanged.
 func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// call sends one request and waits for its answer. Raft gives no context: the
-// end of the group ends the call.
+// call sends one request and waits for its response. Raft provides no context, so closing the transport
+// cancels the call.
 func (t *Transport) call(to raft.ServerAddress, r port.Role, typ uint8, timeout time.Duration, body []byte, more [][]byte) ([]byte, error) {
 	ctx, cancel := t.context(timeout)
 	defer cancel()
@@ -289,14 +280,12 @@ func (t *Transport) context(timeout time.Duration) (context.Context, context.Can
 	return context.WithTimeout(await.Closed(t.closed), timeout)
 }
 
-// AppendEntries sends entries, or a heartbeat if there are none. Heartbeats go
-// by their own connection, so that no entry delays them.
+// AppendEntries sends entries, or a heartbeat if there are none. Heartbeats use their own connection, so that
+// entries never delay them.
 //
-// Raft bounds the entries of a request by their number only. They go in requests
-// of at most requestBytesMax, unless a single entry is longer, each one once the
-// peer has the one before. Raft takes the answer as one for all of them: it gets
-// the last, or the first that is no success, and then sends them all again. What
-// the peer has of them by then costs it no write.
+// Raft limits a request only by its number of entries. They are sent sequentially, in requests of at most
+// requestBytesMax unless a single entry is larger. Raft gets one response for all of them: the last, or the
+// first failure, after which it resends them all. Entries that the peer already has cost it no write.
 func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
 	if isHeartbeat(a) {
 		err := t.append(string(to), a, r)
@@ -326,7 +315,7 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raf
 	return err
 }
 
-// appendInParts sends a request of Raft's in as many as it takes.
+// appendInParts sends a request from Raft as one or more smaller requests.
 func (t *Transport) appendInParts(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
 	part := *a
 	t.addStamp(to, &part)
@@ -334,7 +323,7 @@ func (t *Transport) appendInParts(to string, a *raft.AppendEntriesRequest, r *ra
 		n := countFitting(rest)
 		part.Entries, rest = rest[:n], rest[n:]
 		part.LeaderCommitIndex = a.LeaderCommitIndex
-		part.LeaderCommitIndex = safeCommit(&part) // for a peer of an older build, which does not look
+		part.LeaderCommitIndex = safeCommit(&part) // older builds do not check this themselves
 		err := t.retryWhileAbsent(to, a.Term, func() error { return t.append(to, &part, r) })
 		if err != nil || !r.Success || len(rest) == 0 {
 			return err
@@ -344,7 +333,7 @@ func (t *Transport) appendInParts(to string, a *raft.AppendEntriesRequest, r *ra
 	}
 }
 
-// countFitting is how many of these entries go in one request: one at least.
+// countFitting returns how many of the entries fit in one request: at least one.
 func countFitting(entries []*raft.Log) int {
 	bytes := 0
 	for i, e := range entries {
@@ -381,10 +370,10 @@ func (t *Transport) append(to string, a *raft.AppendEntriesRequest, r *raft.Appe
 	return err
 }
 
-// head is that of an AppendEntries.
+// head returns the frame header of an AppendEntries.
 func (t *Transport) head() rpc.Head { return rpc.Head{Type: rpc.TypeAppend, Group: t.Group} }
 
-// dataTimeout is how long an AppendEntries with entries may take.
+// dataTimeout returns the timeout of an AppendEntries with entries.
 func dataTimeout(body []byte, data [][]byte) time.Duration {
 	n := len(body)
 	for _, d := range data {
@@ -393,7 +382,7 @@ func dataTimeout(body []byte, data [][]byte) time.Duration {
 	return dataTimeoutMin + time.Duration(n/wire.BytesPerSecondMin)*time.Second
 }
 
-// awaitResponse waits for the answer to an AppendEntries that was sent.
+// awaitResponse waits for the response to an AppendEntries, and records a success.
 func (t *Transport) awaitResponse(ctx context.Context, to string, s *rpc.Sent, a *raft.AppendEntriesRequest, sent time.Time, r *raft.AppendEntriesResponse) error {
 	b, err := s.Answer(ctx)
 	if err != nil {
@@ -409,7 +398,7 @@ func (t *Transport) awaitResponse(ctx context.Context, to string, s *rpc.Sent, a
 	return nil
 }
 
-// RequestVote asks for a vote.
+// RequestVote implements raft.Transport.
 func (t *Transport) RequestVote(_ raft.ServerID, to raft.ServerAddress, v *raft.RequestVoteRequest, r *raft.RequestVoteResponse) error {
 	if !t.Health.MayLead() {
 		return ErrMustNotLead
@@ -421,7 +410,7 @@ func (t *Transport) RequestVote(_ raft.ServerID, to raft.ServerAddress, v *raft.
 	return decodeVoteResponse(b, r)
 }
 
-// RequestPreVote asks whether a vote would be granted.
+// RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, v *raft.RequestPreVoteRequest, r *raft.RequestPreVoteResponse) error {
 	if !t.Health.MayLead() {
 		return ErrMustNotLead
@@ -433,8 +422,8 @@ func (t *Transport) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, v *ra
 	return decodePreVoteResponse(b, r)
 }
 
-// TimeoutNow makes another node stand for election. This node's lease ends
-// before it is sent, since the other may win as soon as it has it.
+// TimeoutNow makes another node start an election. This node's lease is suspended first, since the other node
+// may win as soon as it receives the request.
 func (t *Transport) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, q *raft.TimeoutNowRequest, r *raft.TimeoutNowResponse) error {
 	t.acks.suspend()
 	defer t.acks.suspend()
@@ -448,34 +437,33 @@ func (t *Transport) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, q *raft.T
 	return d.End()
 }
 
-// Inject is raftgroup.Transport's.
+// Inject implements raftgroup.Transport.
 func (t *Transport) Inject(cmd any) {
 	t.deliver(inbound{rpc: raft.RPC{Command: cmd}, done: func(raft.RPCResponse) {}})
 }
 
-// VoidAnswers counts no answer of a peer to anything that was sent by now.
+// InvalidateAcks excludes a peer's responses to all requests sent so far from the lease.
 func (t *Transport) VoidAnswers(peer string) { t.acks.invalidate(peer) }
 
-// VoidedAt is when VoidAnswers was last called for a peer.
+// AcksInvalidatedAt returns when InvalidateAcks was last called for a peer.
 func (t *Transport) VoidedAt(peer string) time.Time {
 	t.acks.mu.Lock()
 	defer t.acks.mu.Unlock()
 	return t.acks.invalidated[peer]
 }
 
-// Lease reports whether a quorum of voters, selfID included if it is one,
-// answered with success in term to something sent less than window ago.
+// Lease reports whether a quorum of voters, including selfID if it is one, accepted a request of term that
+// was sent less than window ago.
 func (t *Transport) Lease(term uint64, voters []string, selfID string, window time.Duration) bool {
 	return t.acks.hasLease(term, voters, selfID, time.Now().Add(-window))
 }
 
-// InstallSnapshot sends a snapshot over a connection of its own. Raft waits for
-// it on the goroutine that replicates to this one follower; heartbeats to it go
-// on, and so does everything with the others. A leader that steps down, or whose
-// follower hangs, hears of it by the connection's end or after bulkIdleTimeout, and
-// Raft tries again, at first at once and later each 10 s or so.
+// InstallSnapshot sends a snapshot over its own connection. It blocks only Raft's replication goroutine for
+// this follower; heartbeats and other followers are unaffected. If the leader steps down or the follower
+// hangs, it ends when the connection closes or after bulkIdleTimeout. Raft retries, at first immediately and
+// later about every 10 s.
 func (t *Transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, q *raft.InstallSnapshotRequest, r *raft.InstallSnapshotResponse, data io.Reader) error {
-	t.ahead.reset(string(to)) // who needs a snapshot has lost what it had
+	t.ahead.reset(string(to)) // a follower that needs a snapshot lacks what was sent ahead
 	ctx, cancel := t.context(port.HandshakeTimeout)
 	c, err := t.DialBulk(ctx, string(to))
 	cancel()

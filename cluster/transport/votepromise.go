@@ -8,92 +8,87 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// VotePromise is what a voter owes the leader that it follows: its vote to nobody
-// else for as long as that leader may count on its answers.
+// VotePromise is a voter's promise to its leader: it votes for no other node for as long as the leader's
+// lease may depend on its responses.
 //
-// A leader has a lease while a majority has answered what it sent within
-// LeaseShare of the heartbeat timeout (raftgroup.Group.Lease). A voter that grants a vote
-// only PromiseShare of it after it last received something from its leader has
-// answered nothing since that the lease could be made of. Leaders of older builds have
-// longer leases, so votes are kept for OldPromiseShare while there may be any (ShortLeases). Every majority that
-// elects somebody meets every majority that holds up a lease; so the lease is
-// over when the next leader begins. There are two exceptions. A leader whose
-// process has ended (crash.Lifelines) has no use for a lease. And a leader that hands
-// over gives up its lease first; who was told to stand by it says so.
+// A leader has a lease while a majority has accepted requests that it sent within LeaseShare of the heartbeat
+// timeout (raftgroup.Group.Lease). A voter grants a vote only PromiseShare of that timeout after its leader's
+// last request, so none of its responses supports the lease any more. Older builds have longer leases, so the
+// promise lasts for OldPromiseShare while they may be present (ShortLeases). Every electing majority
+// intersects every majority that supports a lease, so the lease has expired when the next leader starts.
+// There are two exceptions. A leader whose process has exited (crash.Lifelines) needs no lease. And a leader
+// that transfers leadership gives up its lease first, which the target states in its vote requests.
 //
-// Raft v1.8.0 has no such rule of its own: it turns candidates away as long as it
-// believes in a leader, for one to two heartbeat timeouts, and believes anybody
-// who says that he was told to stand.
+// Raft v1.8.0 has no such rule: it rejects candidates while it knows a leader, for one to two heartbeat
+// timeouts, and trusts any candidate that claims a leadership transfer.
 type VotePromise struct {
 	start time.Time // of this run of Raft
-	Until time.Time // up to when something may be owed to a leader that an earlier run followed
-	// Voided is since when nothing is owed to such a leader all the same; false if
-	// that is not known. Nil: there is no such knowledge.
+	Until time.Time // the end of any promise made by an earlier run
+	// PriorReleased returns the time from which the promises of earlier runs are released, or false if that
+	// is unknown. It may be nil.
 	Voided func(voters []string) (since time.Time, ok bool)
-	// ShortLeases reports whether no leader's lease lasts longer than LeaseShare, whatever
-	// its build. Nil: that is not known.
+	// ShortLeases reports whether no leader's lease, in any build, is longer than LeaseShare. Nil means
+	// unknown.
 	ShortLeases func() bool
 
 	heartbeat       time.Duration
-	logFailureYield time.Duration             // after the log has refused entries
-	HasEnded        func(id string) bool      // whether a node's process has ended, for certain
+	logFailureYield time.Duration             // how long this node yields after a log failure
+	HasEnded        func(id string) bool      // reports whether a node's process has certainly exited
 	Raft            atomic.Pointer[raft.Raft] // nil until Raft runs
 
-	leader             atomic.Pointer[leaderTerm] // the newest that was heard; nil: none in this run
-	lastContact        atomic.Int64               // when something of it was last received, after begin
-	timeoutNowReceived atomic.Int64               // when a leader last told this node to stand, after begin; 0: never
-	timeoutNowSent     atomic.Int64               // when this node last told another one, after begin; 0: never
-	logFailed          atomic.Int64               // when the log last refused entries, after begin; 0: never
+	leader             atomic.Pointer[leaderTerm] // the newest leader seen; nil if none in this run
+	lastContact        atomic.Int64               // its last request, relative to start
+	timeoutNowReceived atomic.Int64               // relative to start; 0: never
+	timeoutNowSent     atomic.Int64               // relative to start; 0: never
+	logFailed          atomic.Int64               // relative to start; 0: never
 
-	rejectedByTerm atomic.Uint64 // the term of the follower that last refused this node as an outdated leader
+	rejectedByTerm atomic.Uint64 // the term of the follower that last rejected this node as a stale leader
 
-	earlyLeader atomic.Pointer[nodeEvent] // who last sent entries or a heartbeat before Raft ran; nil: nobody
-	lastVote    atomic.Pointer[nodeEvent] // whom this node voted for last; nil: nobody
+	earlyLeader atomic.Pointer[nodeEvent] // the last sender of an AppendEntries before Raft started; may be nil
+	lastVote    atomic.Pointer[nodeEvent] // this node's last vote; may be nil
 
 	behind behindSet
-	// MetBehind, if set, hears that somebody new is behind. Set before Raft.
+	// OnBehind, if set, is called when IsBehind becomes true for a node. Set it before Raft.
 	MetBehind func()
-	// LastEntry is the newest entry of this replica's log or snapshot. Set before Raft.
+	// LastEntry returns the newest entry of this replica's log or snapshot. Set it before Raft.
 	LastEntry func() (index, term uint64, err error)
 }
 
-// ElectionMax is how long an election that is under way is given.
+// ElectionMax is the time allowed for an election in progress.
 const ElectionMax = 300 * time.Millisecond
 
-// Times that votes are promised for.
+// Durations of leases and promises.
 const (
-	// LeaseShare and PromiseShare are parts of the heartbeat timeout. Between them
-	// is room for clocks that do not go at the same speed.
+	// LeaseShare and PromiseShare are fractions of the heartbeat timeout. Their difference allows for clock
+	// drift.
 	LeaseShare   = 0.65
 	PromiseShare = 0.7
 	// OldPromiseShare is for builds whose leases lasted 0.75 of the heartbeat timeout.
 	OldPromiseShare = 0.8
-	// transferClaimMax is how long a node that was told to stand may say so. With what a lease
-	// lasts it fits into leaseSuspension, for which the leader that told it takes none. Who
-	// is told later than that, since it hung, may still be believed: then the leader
-	// has its lease until its next heartbeat hears of the new term.
+	// transferClaimMax is how long after TimeoutNow a node may claim a leadership transfer. Together with a
+	// lease it fits into leaseSuspension, during which the old leader has no lease. A node that hung and
+	// receives TimeoutNow later may still be trusted; the leader then keeps its lease until its next
+	// heartbeat sees the new term.
 	transferClaimMax = time.Second
-	// logFailureShare is the part of the heartbeat timeout for which a node whose log has
-	// refused entries leaves elections to others, who owe it their votes for
-	// PromiseShare if it led.
+	// logFailureShare is the fraction of the heartbeat timeout for which a node does not campaign after a log
+	// failure. If it was the leader, the other voters' promises last for PromiseShare.
 	logFailureShare = 1.5
 )
 
-// leaderTerm is who led in a term.
+// leaderTerm is the leader of a term.
 type leaderTerm struct {
 	id   string
 	term uint64
 }
 
-// nodeEvent is whom this node voted for, or may follow, and since when.
+// nodeEvent is a node that this one voted for or may follow, and the time of that event.
 type nodeEvent struct {
 	id string // "" if there were several
 	at time.Time
 }
 
-// NewVotePromise is that of a run of Raft. lastRun is when the run before it had ended at
-// the latest: whom that one followed is forgotten, but it can have heard nothing of him
-// since.
+// NewVotePromise returns the promise for one run of Raft. lastRun is the latest time at which the previous
+// run can have ended. That run's leader is unknown, but it received nothing after lastRun.
 func NewVotePromise(heartbeat time.Duration, lastRun time.Time, hasExited func(id string) bool) *VotePromise {
 	return &VotePromise{
 		start: time.Now(), Until: lastRun.Add(Share(heartbeat, OldPromiseShare)), HasEnded: hasExited,
@@ -101,7 +96,7 @@ func NewVotePromise(heartbeat time.Duration, lastRun time.Time, hasExited func(i
 	}
 }
 
-// Lasts is how long a vote is kept after something of the leader was last received.
+// Duration returns how long the promise lasts after the leader's last request.
 func (p *VotePromise) Lasts() time.Duration {
 	if p.ShortLeases != nil && p.ShortLeases() {
 		return Share(p.heartbeat, PromiseShare)
@@ -109,7 +104,7 @@ func (p *VotePromise) Lasts() time.Duration {
 	return Share(p.heartbeat, OldPromiseShare)
 }
 
-// Share is a part of a time.
+// Share returns the given fraction of d.
 func Share(d time.Duration, fraction float64) time.Duration {
 	return time.Duration(float64(d) * fraction)
 }
