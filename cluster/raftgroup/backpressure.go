@@ -17,31 +17,31 @@ import (
 // itself, all at once; its main loop is kept waiting where it reads, and it has
 // nothing else to do before the Machine can lead. Others send its heartbeats.
 const (
-	// aheadTold is how many bytes of entries a follower may know to be committed
-	// before the Machine has applied them, and aheadRead how many a leader reads.
-	aheadTold = 32 << 20
-	aheadRead = 48 << 20
+	// commitAheadLimit is how many bytes of entries a follower may know to be committed
+	// before the Machine has applied them, and readAheadLimit how many a leader reads.
+	commitAheadBytes = 32 << 20
+	readAheadBytes   = 48 << 20
 	// aheadMin is what both fall to while the node's memory for entries is in use.
 	aheadMin = 512 << 10
-	// backpressurePatience is how long a leader waits for a Machine that does not move,
+	// backpressureTimeout is how long a leader waits for a Machine that does not move,
 	// before it reads the next entry after all.
-	backpressurePatience = time.Second
+	backpressureTimeout = time.Second
 	// batchEntries is how many entries Raft gathers before it hands them on.
 	batchEntries = 16
 )
 
-// reaching is a log that knows how long its entries are. A log.bolt does not.
-type reaching interface {
+// rangeSizer is a log that knows how long its entries are. A log.bolt does not.
+type rangeSizer interface {
 	// Reach is the last entry up to to, such that those between after and it
 	// have fewer than so many bytes together.
 	Reach(after, to uint64, bytes int64) uint64
 }
 
-// reach is how far Raft may go on from what the Machine has applied. There is
+// applyLimit is how far Raft may go on from what the Machine has applied. There is
 // always an entry with data in it that the Machine has not applied, so that it
 // moves on.
-func (g *Group) reach(to uint64, bytes int64) uint64 {
-	if log, ok := g.stores.log.(reaching); ok {
+func (g *Group) applyLimit(to uint64, bytes int64) uint64 {
+	if log, ok := g.stores.log.(rangeSizer); ok {
 		return log.Reach(g.fsm.applied.Load(), to, bytes)
 	}
 	return to
@@ -49,40 +49,40 @@ func (g *Group) reach(to uint64, bytes int64) uint64 {
 
 // allowance is how many bytes of entries may wait for the Machine: half of what the cache and the other
 // groups leave of the node's memory for entries, up to most.
-func (g *Group) allowance(most int64) int64 {
+func (g *Group) allowance(limit int64) int64 {
 	others := max(g.env.Memory.Used()-g.fsm.waiting.Bytes(), 0)
-	return min(most, max(aheadMin, (g.env.Memory.Limit()-others)/2))
+	return min(limit, max(aheadMin, (g.env.Memory.Limit()-others)/2))
 }
 
-// holdBack keeps Raft from reading an entry to be applied while too much waits
+// throttleRead keeps Raft from reading an entry to be applied while too much waits
 // for the Machine already. Other entries are read to be sent, or to say what
 // precedes those: followers must hear what is committed while the leader's own
 // Machine is far from it. Once the Machine leads, Raft has what it applies at
 // hand, and reads what a follower lacks. It reports whether the entry is read to be applied.
-func (g *Group) holdBack(index uint64) bool {
+func (g *Group) throttleRead(index uint64) bool {
 	r := g.raft.Load()
 	if r == nil || g.leaders.term() != 0 || index > r.CommitIndex() || !r.appliesNext(index) {
 		return false
 	}
-	if !g.near(r, index) {
-		g.awaitNear(r, index)
+	if !g.mayRead(r, index) {
+		g.awaitReadable(r, index)
 	}
-	r.takes(index)
+	r.markRead(index)
 	return true
 }
 
-func (g *Group) awaitNear(r *groupRaft, index uint64) {
-	patience := time.NewTimer(backpressurePatience)
-	defer patience.Stop()
+func (g *Group) awaitReadable(r *raftRun, index uint64) {
+	timeout := time.NewTimer(backpressureTimeout)
+	defer timeout.Stop()
 	for {
 		_, moved := g.fsm.watch()
-		if g.near(r, index) {
+		if g.mayRead(r, index) {
 			return
 		}
 		select {
 		case <-moved:
-			patience.Reset(backpressurePatience)
-		case <-patience.C:
+			timeout.Reset(backpressureTimeout)
+		case <-timeout.C:
 			return
 		case <-r.ended:
 			return
@@ -93,26 +93,26 @@ func (g *Group) awaitNear(r *groupRaft, index uint64) {
 // appliesNext reports whether an entry is the one that Raft reads next to apply
 // it, which it does in order. Whoever reads that one to send it waits as well,
 // but for no longer.
-func (r *groupRaft) appliesNext(index uint64) bool {
-	return index == max(r.taken.Load(), r.AppliedIndex())+1
+func (r *raftRun) appliesNext(index uint64) bool {
+	return index == max(r.lastRead.Load(), r.AppliedIndex())+1
 }
 
-// takes notes that an entry is read to be applied.
-func (r *groupRaft) takes(index uint64) {
-	for old := r.taken.Load(); old < index && !r.taken.CompareAndSwap(old, index); old = r.taken.Load() {
+// markRead notes that an entry is read to be applied.
+func (r *raftRun) markRead(index uint64) {
+	for old := r.lastRead.Load(); old < index && !r.lastRead.CompareAndSwap(old, index); old = r.lastRead.Load() {
 	}
 }
 
-// near reports whether an entry may be read. What Raft has gathered and not
+// mayRead reports whether an entry may be read. What Raft has gathered and not
 // handed on is fewer than a batch, and must not be waited for. Nor does a follower wait for what
 // it was told, if its allowance has fallen since: it would not answer its leader meanwhile.
-func (g *Group) near(r *groupRaft, index uint64) bool {
+func (g *Group) mayRead(r *raftRun, index uint64) bool {
 	if index <= g.fsm.applied.Load()+batchEntries {
 		return true
 	}
-	bytes := g.env.aheadRead()
+	bytes := g.env.readAheadLimit()
 	if r.State() == raft.Leader {
 		bytes = g.allowance(bytes)
 	}
-	return g.reach(index, bytes) == index
+	return g.applyLimit(index, bytes) == index
 }

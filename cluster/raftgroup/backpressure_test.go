@@ -57,7 +57,7 @@ func TestRaftDoesNotRunAheadOfMachinesThatReplayALog(t *testing.T) {
 		c, want := replaying(t)
 		defer c.stop()
 		l := c.raftLeader()
-		clustertest.Pause(backpressurePatience / 2)
+		clustertest.Pause(backpressureTimeout / 2)
 		// Two batches of Raft's make up the bytes that may wait, and one is with the Machine.
 		waits, err := strconv.Atoi(l.group.raft.Load().Stats()["fsm_pending"])
 		if most := replayMax/replayData/batchEntries + 1; err != nil || waits > most {
@@ -97,7 +97,7 @@ func TestReplayingGroupsShareTheMemoryForEntries(t *testing.T) {
 		c.memory, c.stuck = budget.NewAccount(limit), make(chan struct{})
 		c.start()
 		c.eventually("entries to wait", func() bool { return c.memory.Used() > limit })
-		clustertest.Pause(backpressurePatience / 2)
+		clustertest.Pause(backpressureTimeout / 2)
 		if used := c.memory.Used(); used > 3*(aheadMin+2*entryBytes) {
 			t.Errorf("%d bytes wait to be applied", used)
 		}
@@ -121,7 +121,7 @@ func TestFollowersHearWhatIsCommittedWhileTheLeadersMachineReplays(t *testing.T)
 			case <-time.After(time.Second):
 				t.Fatal("no machine has anything to apply")
 			}
-			clustertest.Pause(backpressurePatience / 8)
+			clustertest.Pause(backpressureTimeout / 8)
 		}
 		if _, leads := l.group.Leading(); leads {
 			t.Fatal("the leader's machine has applied all already")
@@ -144,9 +144,9 @@ func TestALeaderGoesOnReadingIfItsMachineDoesNotMove(t *testing.T) {
 			n, _ := strconv.Atoi(l.group.raft.Load().Stats()["fsm_pending"])
 			return n
 		}
-		clustertest.Pause(backpressurePatience / 2)
+		clustertest.Pause(backpressureTimeout / 2)
 		before := pending()
-		clustertest.Pause(2 * batchEntries * backpressurePatience)
+		clustertest.Pause(2 * batchEntries * backpressureTimeout)
 		if after := pending(); after <= before {
 			t.Errorf("%d batches waited, now %d", before, after)
 		}

@@ -12,24 +12,24 @@ import (
 )
 
 const (
-	// electionTurn is how much later than the one before it each voter begins.
-	electionTurn = 200 * time.Millisecond
-	// firstTurn is that in the first election of a new group: founders begin it when each of
+	// electionStagger is how much later than the one before it each voter begins.
+	electionStagger = 200 * time.Millisecond
+	// firstStagger is that in the first election of a new group: founders begin it when each of
 	// them hears of it, and whoever does so last is to lead as many groups as the others.
-	firstTurn = time.Second
+	firstStagger = time.Second
 	// firstTerm is the term of a group that nobody has stood in yet.
 	firstTerm = 1
 	// pollMin and pollMax are how often a voter asks whether it would be elected: a
-	// pollShare of the time for which nobody has led.
-	pollMin   = 10 * time.Millisecond
-	pollMax   = time.Second
-	pollShare = 10
-	// stillMax is how much too late a timer may end.
-	stillMax = 100 * time.Millisecond
-	// pollWait is how long it waits for the first answer, and pollRest for the rest:
+	// pollDivisor of the time for which nobody has led.
+	pollMin     = 10 * time.Millisecond
+	pollMax     = time.Second
+	pollDivisor = 10
+	// timerLateMax is how much too late a timer may end.
+	timerLateMax = 100 * time.Millisecond
+	// pollFirstWait is how long it waits for the first answer, and pollNextWait for the rest:
 	// the one that led last may be out of reach.
-	pollWait = 500 * time.Millisecond
-	pollRest = 50 * time.Millisecond
+	pollFirstWait = 500 * time.Millisecond
+	pollNextWait  = 50 * time.Millisecond
 )
 
 // election is the way to the next leader of a group, as this node takes part in
@@ -45,15 +45,15 @@ const (
 // depends on the group, so that leaderships are spread over the nodes; the next
 // one's turn comes if that one does not begin.
 type election struct {
-	began time.Time     // since when nobody leads, as far as this node knows; zero: somebody does
-	term  uint64        // this node's at the last look
-	newer uint64        // the newest term that a poll has met
-	grace time.Duration // after began, for who has stood already
-	stood time.Time     // when this node last did
+	began        time.Time     // since when nobody leads, as far as this node knows; zero: somebody does
+	term         uint64        // this node's at the last look
+	seenTerm     uint64        // the newest term that a poll has met
+	grace        time.Duration // after began, for who has stood already
+	campaignedAt time.Time     // when this node last did
 }
 
-// elect stands for election whenever this node should, until ctx ends.
-func (g *Group) elect(ctx context.Context) {
+// runElections stands for election whenever this node should, until ctx ends.
+func (g *Group) runElections(ctx context.Context) {
 	var e election
 	for {
 		wait := e.step(ctx, g)
@@ -61,10 +61,10 @@ func (g *Group) elect(ctx context.Context) {
 		t := time.NewTimer(wait)
 		select {
 		case <-t.C:
-			if time.Since(due) > stillMax && !await.For(ctx, stillMax) { // this process stood still: it reads first what has come meanwhile
+			if time.Since(due) > timerLateMax && !await.For(ctx, timerLateMax) { // this process stood still: it reads first what has come meanwhile
 				return
 			}
-		case <-g.leaderNews:
+		case <-g.leaderCheck:
 			e.began = time.Time{}
 		case <-ctx.Done():
 			t.Stop()
@@ -76,28 +76,28 @@ func (g *Group) elect(ctx context.Context) {
 
 // CheckLeader has the group look at once whether it needs a leader: there is news of
 // the one that it had, or of nodes that can be reached.
-func (g *Group) CheckLeader() { await.Wake(g.leaderNews) }
+func (g *Group) CheckLeader() { await.Wake(g.leaderCheck) }
 
 // step goes on with the election, and answers when to do so again.
 func (e *election) step(ctx context.Context, g *Group) time.Duration {
-	r, calm := g.raft.Load(), g.env.Heartbeat
+	r, idleWait := g.raft.Load(), g.env.Heartbeat
 	if r == nil || g.closing.Load() || !g.health.MayLead() {
-		return calm
+		return idleWait
 	}
 	self, p := g.env.Node, r.transport.Promised()
 	voters := r.voters()
 	if p.Leads() {
 		p.Follow(self, r.CurrentTerm()) // if it steps down, it may stand again at once
 	}
-	if len(voters) < 2 || !g.mayStand(r, voters) || p.Leads() {
+	if len(voters) < 2 || !g.mayCampaign(r, voters) || p.Leads() {
 		*e = election{term: r.CurrentTerm()}
-		return calm
+		return idleWait
 	}
 	if left := p.Left(self); left > 0 {
 		*e = election{term: r.CurrentTerm()}
 		return left
 	}
-	if left := transport.ElectionMax - time.Since(e.stood); left > 0 { // whatever the news is: the votes are on their way
+	if left := transport.ElectionMax - time.Since(e.campaignedAt); left > 0 { // whatever the news is: the votes are on their way
 		return left
 	}
 	if term := r.CurrentTerm(); e.began.IsZero() {
@@ -105,28 +105,28 @@ func (e *election) step(ctx context.Context, g *Group) time.Duration {
 	} else if term != e.term { // somebody has stood meanwhile, and has his time
 		*e = election{began: time.Now(), term: term, grace: transport.ElectionMax}
 	}
-	begin := e.began.Add(e.grace + time.Duration(electionPlace(p, voters, self, g.gid, e.term))*g.turn(e.term))
+	begin := e.began.Add(e.grace + time.Duration(electionRank(p, voters, self, g.gid, e.term))*g.stagger(e.term))
 	if wait := max(time.Until(begin), p.Yields()); wait > 0 {
 		return wait
 	}
-	e.newer = max(e.newer, p.RefusedBy())
-	if !g.poll(ctx, r, voters, &e.newer) || p.Leads() {
-		return min(max(time.Since(e.began)/pollShare, pollMin), pollMax)
+	e.seenTerm = max(e.seenTerm, p.RefusedBy())
+	if !g.poll(ctx, r, voters, &e.seenTerm) || p.Leads() {
+		return min(max(time.Since(e.began)/pollDivisor, pollMin), pollMax)
 	}
-	g.log.Debug("starting an election", "term", max(e.term, e.newer)+1)
-	g.campaign(r, e.newer)
-	e.stood = time.Now()
+	g.log.Debug("starting an election", "term", max(e.term, e.seenTerm)+1)
+	g.campaign(r, e.seenTerm)
+	e.campaignedAt = time.Now()
 	return transport.ElectionMax
 }
 
-// mayStand reports whether this node is a voter, or has to stand although its log says that it is not. If
+// mayCampaign reports whether this node is a voter, or has to stand although its log says that it is not. If
 // the leader fails when only this node has the entry that takes its vote, the other voters still count it,
 // and its longer log denies them its vote. A voter's pre-vote request with a shorter log shows that. This
 // node then stands without its own vote, commits the entry, and steps down (Ongaro's dissertation, 4.2.2).
 //
 // It does not stand once Raft knows that the entry is committed. A majority of the remaining voters has the entry
 // then and needs no help, and Raft v1.8.0 would never make this node step down.
-func (g *Group) mayStand(r *groupRaft, voters []string) bool {
+func (g *Group) mayCampaign(r *raftRun, voters []string) bool {
 	if slices.Contains(voters, g.env.Node) {
 		return true
 	}
@@ -135,7 +135,7 @@ func (g *Group) mayStand(r *groupRaft, voters []string) bool {
 }
 
 // membersCommitted reports whether this run of Raft knows that its newest configuration is committed.
-func (g *Group) membersCommitted(r *groupRaft) bool {
+func (g *Group) membersCommitted(r *raftRun) bool {
 	commit := r.CommitIndex()
 	if commit == 0 {
 		return false
@@ -149,29 +149,29 @@ func (g *Group) membersCommitted(r *groupRaft) bool {
 	return true
 }
 
-// turn is how much later than the one before it each voter begins in a term. New metadata
+// stagger is how much later than the one before it each voter begins in a term. New metadata
 // wait for nobody, since the other groups wait for them.
-func (g *Group) turn(term uint64) time.Duration {
+func (g *Group) stagger(term uint64) time.Duration {
 	if term <= firstTerm && !g.opts.Meta {
-		return firstTurn
+		return firstStagger
 	}
-	return electionTurn
+	return electionStagger
 }
 
-// electionPlace is how many of the voters should stand before self: none if self led last.
+// electionRank is how many of the voters should stand before self: none if self led last.
 // Who led last and is silent, has ended, or has asked for this node's vote in vain is not counted.
-func electionPlace(p *transport.VotePromise, voters []string, self string, gid, term uint64) int {
+func electionRank(p *transport.VotePromise, voters []string, self string, gid, term uint64) int {
 	last := p.LastLeader()
 	if last == self {
 		return 0
 	}
 	candidates := slices.DeleteFunc(slices.Sorted(slices.Values(voters)), func(v string) bool { return v == last || p.HasEnded(v) || p.IsBehind(v, term) })
-	return placeAfter(candidates, self, gid)
+	return rotatedRank(candidates, self, gid)
 }
 
-// placeAfter is how many of the voters, which are in order, come before self; 0 if it
+// rotatedRank is how many of the voters, which are in order, come before self; 0 if it
 // is none.
-func placeAfter(voters []string, self string, gid uint64) int {
+func rotatedRank(voters []string, self string, gid uint64) int {
 	n := len(voters)
 	at := slices.Index(voters, self)
 	if at < 0 {
@@ -184,15 +184,15 @@ func placeAfter(voters []string, self string, gid uint64) int {
 // stands already, and whose election was lost, would let an election timeout pass
 // before the next one. It becomes a follower by the request of somebody who stands
 // with an empty log, in a later term: nobody gets a vote by that, but Raft begins anew.
-func (g *Group) campaign(r *groupRaft, newer uint64) {
+func (g *Group) campaign(r *raftRun, seenTerm uint64) {
 	r.transport.Promised().NoteVote(g.env.Node)
 	term := r.CurrentTerm()
 	if r.State() == raft.Candidate {
-		newer = max(newer, term+1)
+		seenTerm = max(seenTerm, term+1)
 	}
-	if newer > term && r.LastIndex() > 0 {
+	if seenTerm > term && r.LastIndex() > 0 {
 		r.transport.Inject(&raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
-			Term: newer, LeadershipTransfer: true})
+			Term: seenTerm, LeadershipTransfer: true})
 	}
 	r.transport.Inject(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
 }
@@ -200,14 +200,14 @@ func (g *Group) campaign(r *groupRaft, newer uint64) {
 // poll asks the other voters whether a majority would elect this node in a term
 // behind newer, and notes a newer one that they know. To be asked changes nothing
 // anywhere: it is what Raft's own pre-vote asks.
-func (g *Group) poll(ctx context.Context, r *groupRaft, voters []string, newer *uint64) (wins bool) {
+func (g *Group) poll(ctx context.Context, r *raftRun, voters []string, seenTerm *uint64) (wins bool) {
 	self := []byte(g.env.Node)
-	q := raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: self, Addr: self}, Term: max(r.CurrentTerm(), *newer) + 1}
+	q := raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: self, Addr: self}, Term: max(r.CurrentTerm(), *seenTerm) + 1}
 	var err error
 	if q.LastLogIndex, q.LastLogTerm, err = g.stores.lastEntry(); err != nil {
 		return false
 	}
-	answers := make(chan *raft.RequestPreVoteResponse, len(voters))
+	responses := make(chan *raft.RequestPreVoteResponse, len(voters))
 	granted := 0
 	for _, v := range voters {
 		if v == g.env.Node {
@@ -217,17 +217,17 @@ func (g *Group) poll(ctx context.Context, r *groupRaft, voters []string, newer *
 		go func() { // ends with the call, which has a timeout and ends with the group
 			var a raft.RequestPreVoteResponse
 			if r.transport.RequestPreVote(raft.ServerID(v), raft.ServerAddress(v), &q, &a) != nil {
-				answers <- nil
+				responses <- nil
 				return
 			}
-			answers <- &a
+			responses <- &a
 		}()
 	}
-	patience := time.NewTimer(pollWait)
-	defer patience.Stop()
-	for asked := len(voters) - granted; asked > 0; asked-- {
+	timeout := time.NewTimer(pollFirstWait)
+	defer timeout.Stop()
+	for pending := len(voters) - granted; pending > 0; pending-- {
 		select {
-		case a := <-answers:
+		case a := <-responses:
 			if a == nil {
 				continue
 			}
@@ -235,10 +235,10 @@ func (g *Group) poll(ctx context.Context, r *groupRaft, voters []string, newer *
 			case a.Granted:
 				granted++
 			case a.Term > q.Term:
-				*newer = a.Term
+				*seenTerm = a.Term
 			}
-			patience.Reset(pollRest)
-		case <-patience.C:
+			timeout.Reset(pollNextWait)
+		case <-timeout.C:
 			return false
 		case <-ctx.Done():
 			return false

@@ -46,7 +46,7 @@ func TestANewGroupWaitsForTheFounderWhoseTurnItIs(t *testing.T) {
 		inTurn := c.inTurn()
 		clustertest.Must(t, c.open(inTurn[1]))
 		clustertest.Must(t, c.open(inTurn[2]))
-		clustertest.Pause(firstTurn - 100*time.Millisecond)
+		clustertest.Pause(firstStagger - 100*time.Millisecond)
 		clustertest.Must(t, c.open(inTurn[0]))
 		if l := c.leader(); l != inTurn[0] {
 			t.Errorf("%s leads, want %s", l.id, inTurn[0].id)
@@ -64,7 +64,7 @@ func TestANewGroupGoesOnWithoutTheFounderWhoseTurnItIs(t *testing.T) {
 		clustertest.Must(t, c.open(inTurn[2]))
 		begin := time.Now()
 		l := c.leader()
-		if took := time.Since(begin); l != inTurn[1] || took > firstTurn+100*time.Millisecond {
+		if took := time.Since(begin); l != inTurn[1] || took > firstStagger+100*time.Millisecond {
 			t.Errorf("%s leads after %s, want %s", l.id, took, inTurn[1].id)
 		}
 	})
@@ -74,7 +74,7 @@ func TestANewGroupGoesOnWithoutTheFounderWhoseTurnItIs(t *testing.T) {
 func (c *memCluster) inTurn() []*memNode {
 	nodes := slices.Clone(c.nodes)
 	slices.SortFunc(nodes, func(a, b *memNode) int {
-		return placeAfter(c.opts.Bootstrap, a.id, testGroup) - placeAfter(c.opts.Bootstrap, b.id, testGroup)
+		return rotatedRank(c.opts.Bootstrap, a.id, testGroup) - rotatedRank(c.opts.Bootstrap, b.id, testGroup)
 	})
 	return nodes
 }
@@ -111,7 +111,7 @@ func TestTheNextVotersStandIfTheOneBeforeThemWouldLose(t *testing.T) {
 		begin := time.Now()
 		l := c.leader()
 		// The second may have been down when the third began its last term.
-		if took := time.Since(begin); l == inTurn[0] || took > c.net.hold+2*electionTurn+100*time.Millisecond {
+		if took := time.Since(begin); l == inTurn[0] || took > c.net.hold+2*electionStagger+100*time.Millisecond {
 			t.Errorf("%s leads after %s", l.id, took)
 		}
 	})
@@ -136,7 +136,7 @@ func TestALeaderThatIsCutOffIsSucceededOnceItsLeaseIsOver(t *testing.T) {
 		begin := time.Now()
 		next := c.leader(others...)
 		took := time.Since(begin)
-		if lease := transport.Share(c.heartbeat, transport.LeaseShare); took < lease-c.heartbeat/5 || took > transport.Share(c.heartbeat, transport.PromiseShare)+2*electionTurn {
+		if lease := transport.Share(c.heartbeat, transport.LeaseShare); took < lease-c.heartbeat/5 || took > transport.Share(c.heartbeat, transport.PromiseShare)+2*electionStagger {
 			t.Errorf("%s leads after %s; the lease lasts %s", next.id, took, lease)
 		}
 	})
@@ -160,7 +160,7 @@ func TestACrashedLeaderIsSucceededAtOnceIfTheFirstInTurnIsBehind(t *testing.T) {
 		c, l, others := steady(t)
 		defer c.stop()
 		first, second := others[0], others[1]
-		if placeAfter([]string{first.id, second.id}, first.id, testGroup) != 0 {
+		if rotatedRank([]string{first.id, second.id}, first.id, testGroup) != 0 {
 			first, second = second, first
 		}
 		c.net.isolate(first.id, true)
@@ -287,7 +287,7 @@ func TestAPollWaitsForAVoterThatIsFarAway(t *testing.T) {
 		defer c.stop()
 		g := others[0].group
 		r := g.raft.Load()
-		far := &groupRaft{Raft: r.Raft, transport: farVoter{r.transport.(*memTransport), l.id, 3 * pollRest}}
+		far := &raftRun{Raft: r.Raft, transport: farVoter{r.transport.(*memTransport), l.id, 3 * pollNextWait}}
 		if !g.poll(t.Context(), far, c.opts.Bootstrap, new(uint64)) {
 			t.Error("the voter is not waited for")
 		}
@@ -341,7 +341,7 @@ func TestWhoHasJustStoodWaitsForTheVotes(t *testing.T) {
 		}
 		g := others[0].group
 		clustertest.Pause(g.raft.Load().transport.Promised().Lasts())
-		news := election{stood: time.Now()}
+		news := election{campaignedAt: time.Now()}
 		if wait := news.step(t.Context(), g); wait != transport.ElectionMax {
 			t.Errorf("looks again after %s, want %s", wait, transport.ElectionMax)
 		}

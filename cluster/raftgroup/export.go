@@ -47,7 +47,7 @@ func (s *groupStores) copyTo(to *groupStores, snapshots string) error {
 	}
 	var batch []*raft.Log
 	bytes := 0
-	err = s.after(base, func(l *raft.Log) error {
+	err = s.forEachAfter(base, func(l *raft.Log) error {
 		batch, bytes = append(batch, l), bytes+len(l.Data)+exportBytes/1024 // which bounds their number, too
 		if bytes < exportBytes {
 			return nil

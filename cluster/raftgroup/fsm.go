@@ -40,17 +40,17 @@ type fsm struct {
 	entries []Entry      // reused between batches
 	waiting budget.Meter // the entries that Raft has read from the log, and that are not applied yet
 
-	starting atomic.Bool // NewRaft runs: another snapshot may take the place of a bad one
-	refused  error       // why snapshots were not restored while it ran
-	config   atomic.Pointer[configuration]
-	applied  atomic.Uint64 // newest index that the Machine has applied
-	seen     entryID       // newest entry of this run; lags behind applied while a restarted Raft replays
-	growth   growth        // of the log since the last snapshot
+	starting   atomic.Bool // NewRaft runs: another snapshot may take the place of a bad one
+	restoreErr error       // why snapshots were not restored while it ran
+	config     atomic.Pointer[configuration]
+	applied    atomic.Uint64 // newest index that the Machine has applied
+	seen       entryID       // newest entry of this run; lags behind applied while a restarted Raft replays
+	growth     growth        // of the log since the last snapshot
 	// base is the last entry of the newest snapshot that was taken of the Machine or restored into it.
 	base atomic.Pointer[entryID]
 
-	watching sync.Mutex
-	changed  chan struct{} // closed and replaced when applied moves; nil while nobody waits
+	watchMu sync.Mutex
+	changed chan struct{} // closed and replaced when applied moves; nil while nobody waits
 }
 
 // configuration is a committed membership and the index of its entry.
@@ -80,11 +80,11 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		}
 		for done := 0; done < len(f.entries); {
 			part := f.nextPart(f.entries[done:])
-			answers := f.machine.Apply(part)
-			if len(answers) != len(part) {
-				panic(fmt.Sprintf("machine answered %d results to %d entries", len(answers), len(part)))
+			partResults := f.machine.Apply(part)
+			if len(partResults) != len(part) {
+				panic(fmt.Sprintf("machine answered %d results to %d entries", len(partResults), len(part)))
 			}
-			done += copy(results[first+done:], answers)
+			done += copy(results[first+done:], partResults)
 		}
 		clear(f.entries) // do not keep the data alive
 		f.entries, first = f.entries[:0], -1
@@ -133,11 +133,11 @@ func (f *fsm) nextPart(entries []Entry) []Entry {
 }
 
 func (f *fsm) setApplied(index uint64) {
-	f.watching.Lock()
+	f.watchMu.Lock()
 	f.applied.Store(index)
 	changed := f.changed
 	f.changed = nil
-	f.watching.Unlock()
+	f.watchMu.Unlock()
 	if changed != nil {
 		close(changed)
 	}
@@ -145,8 +145,8 @@ func (f *fsm) setApplied(index uint64) {
 
 // watch returns the applied index, and a mailbox that is closed once it moves.
 func (f *fsm) watch() (uint64, <-chan struct{}) {
-	f.watching.Lock()
-	defer f.watching.Unlock()
+	f.watchMu.Lock()
+	defer f.watchMu.Unlock()
 	if f.changed == nil {
 		f.changed = make(chan struct{})
 	}
@@ -162,7 +162,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	at, last := f.growth.now(), f.seen
+	at, last := f.growth.mark(), f.seen
 	return capturedSnapshot{s, func() {
 		f.growth.cover(at)
 		if old := f.base.Load(); old == nil || old.index < last.index { // a leader's may have been restored meanwhile
@@ -182,7 +182,7 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 	case err == nil:
 		f.onRestored(nil) // also if Raft has just begun: a leader may have sent it
 	case f.starting.Load():
-		f.refused = errors.Join(f.refused, err)
+		f.restoreErr = errors.Join(f.restoreErr, err)
 	case replaced: // there is no way back
 		f.fatal(err)
 	default:
@@ -215,7 +215,7 @@ func (f *fsm) restore(rc io.ReadCloser) (replaced bool, err error) {
 	}
 	f.seen = entryID{meta.Index, meta.Term}
 	f.config.Store(&configuration{meta.ConfigurationIndex, meta.Configuration.Servers})
-	f.growth.cover(f.growth.now())
+	f.growth.cover(f.growth.mark())
 	f.setApplied(meta.Index)
 	after()
 	f.base.Store(&entryID{meta.Index, meta.Term}) // last: after may say that the log contradicts it

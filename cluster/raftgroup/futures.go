@@ -15,69 +15,69 @@ import (
 
 // futureWaits are the goroutines that wait for answers of one run of Raft.
 type futureWaits struct {
-	over chan struct{} // closed when Raft's goroutines have ended: it answers no more
-	mu   sync.Mutex
-	shut bool
-	work sync.WaitGroup
-	ends sync.Map // by the type of a future: the index of its ShutdownCh, an []int
+	raftDone   chan struct{} // closed when Raft's goroutines have ended: it answers no more
+	mu         sync.Mutex
+	closed     bool
+	work       sync.WaitGroup
+	fieldIndex sync.Map // by the type of a future: the index of its ShutdownCh, an []int
 }
 
-// end has f.Error return when q is closed. Call it before Error, which alone reads
+// setShutdownCh has f.Error return when q is closed. Call it before Error, which alone reads
 // what is set here. It is called for each entry, so it remembers where the field is.
-func (q *futureWaits) end(f raft.Future) {
+func (q *futureWaits) setShutdownCh(f raft.Future) {
 	v := reflect.ValueOf(f)
 	if v.Kind() != reflect.Pointer { // an answer, and no question
 		return
 	}
 	v = v.Elem()
-	at, known := q.ends.Load(v.Type())
+	at, known := q.fieldIndex.Load(v.Type())
 	if !known {
 		field, _ := v.Type().FieldByName("ShutdownCh")
-		at, _ = q.ends.LoadOrStore(v.Type(), field.Index)
+		at, _ = q.fieldIndex.LoadOrStore(v.Type(), field.Index)
 	}
 	if index := at.([]int); len(index) > 0 {
-		v.FieldByIndex(index).Set(reflect.ValueOf(q.over))
+		v.FieldByIndex(index).Set(reflect.ValueOf(q.raftDone))
 	}
 }
 
 // close ends the wait for what Raft has not answered. Raft has ended.
 func (q *futureWaits) close() {
 	q.mu.Lock()
-	q.shut = true
+	q.closed = true
 	q.mu.Unlock()
-	close(q.over)
+	close(q.raftDone)
 	q.work.Wait()
 }
 
-// begin runs a goroutine that close waits for, unless that has been called.
-func (q *futureWaits) begin(f func()) bool {
+// spawn runs a goroutine that close waits for, unless that has been called.
+func (q *futureWaits) spawn(f func()) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !q.shut {
+	if !q.closed {
 		q.work.Go(f)
 	}
-	return !q.shut
+	return !q.closed
 }
 
-// ask puts a question to Raft, which may block until its main loop takes it, and
+// awaitFuture puts a question to Raft, which may block until its main loop takes it, and
 // waits for the answer, for ctx, or for the end of r's run. heard, if not nil, gets
 // the answer in any case, on another goroutine.
-func (r *groupRaft) ask(ctx context.Context, question func() raft.Future, heard func(error)) error {
-	answer := make(chan error, 1)
-	begun := r.futures.begin(func() {
-		f := question()
-		r.futures.end(f)
+func (r *raftRun) awaitFuture(ctx context.Context, submit func() raft.Future, onResult func(error)) error {
+	result := make(chan error, 1)
+	started := r.futures.spawn(func() {
+		f := submit()
+		r.futures.setShutdownCh(f)
 		err := f.Error()
-		if heard != nil {
-			heard(err)
+		if onResult != nil {
+			onResult(err)
 		}
-		answer <- err
+		result <- err
 	})
-	if !begun {
+	if !started {
 		return ErrClosed
 	}
 	select {
-	case err := <-answer:
+	case err := <-result:
 		return err
 	case <-ctx.Done():
 		return ctx.Err()
@@ -88,9 +88,9 @@ func (r *groupRaft) ask(ctx context.Context, question func() raft.Future, heard 
 	}
 }
 
-// enter puts data into Raft's inbox for its log.
-func (r *groupRaft) enter(data []byte) raft.ApplyFuture {
+// submit puts data into Raft's inbox for its log.
+func (r *raftRun) submit(data []byte) raft.ApplyFuture {
 	f := r.ApplyLog(raft.Log{Data: data}, proposeWaitMax)
-	r.futures.end(f)
+	r.futures.setShutdownCh(f)
 	return f
 }

@@ -14,13 +14,13 @@ import (
 // and answers none of it.
 func TestNobodyOutlivesAGroupWaitingForRaft(t *testing.T) {
 	const each = 20 // of two channels that are ready, Raft takes any
-	for what, ask := range map[string]func(r *groupRaft) raft.Future{
-		"an entry":       func(r *groupRaft) raft.Future { return r.ApplyLog(raft.Log{}, 0) },
-		"a barrier":      func(r *groupRaft) raft.Future { return r.Barrier(0) },
-		"a verification": func(r *groupRaft) raft.Future { return r.VerifyLeader() },
-		"a transfer":     func(r *groupRaft) raft.Future { return r.LeadershipTransfer() },
-		"a new member":   func(r *groupRaft) raft.Future { return r.AddVoter("x", "x", 0, 0) },
-		"a snapshot":     func(r *groupRaft) raft.Future { return r.Raft.Snapshot() },
+	for what, ask := range map[string]func(r *raftRun) raft.Future{
+		"an entry":       func(r *raftRun) raft.Future { return r.ApplyLog(raft.Log{}, 0) },
+		"a barrier":      func(r *raftRun) raft.Future { return r.Barrier(0) },
+		"a verification": func(r *raftRun) raft.Future { return r.VerifyLeader() },
+		"a transfer":     func(r *raftRun) raft.Future { return r.LeadershipTransfer() },
+		"a new member":   func(r *raftRun) raft.Future { return r.AddVoter("x", "x", 0, 0) },
+		"a snapshot":     func(r *raftRun) raft.Future { return r.Raft.Snapshot() },
 	} {
 		t.Run(what, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
@@ -31,7 +31,7 @@ func TestNobodyOutlivesAGroupWaitingForRaft(t *testing.T) {
 				}
 				ctx := clustertest.Within(t, 0)
 				for range each {
-					if err := r.ask(ctx, func() raft.Future { return ask(r) }, nil); err == nil {
+					if err := r.awaitFuture(ctx, func() raft.Future { return ask(r) }, nil); err == nil {
 						t.Error("a Raft that is over has answered")
 					}
 				}
@@ -50,7 +50,7 @@ func TestProposalsThatRaftForgotDoNotOutliveTheirGroup(t *testing.T) {
 		}
 		failed := 0
 		for range 20 {
-			l.group.proposals.push(proposal{future: r.enter([]byte("x")), done: func(_ any, err error) {
+			l.group.proposals.push(proposal{future: r.submit([]byte("x")), done: func(_ any, err error) {
 				if err != nil {
 					failed++
 				}

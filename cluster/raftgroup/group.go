@@ -50,7 +50,7 @@ type Group struct {
 	proposals *proposals
 	leaders   *leadership
 
-	raft atomic.Pointer[groupRaft] // nil while closed or between two runs
+	raft atomic.Pointer[raftRun] // nil while closed or between two runs
 
 	health    transport.Health
 	reloading sync.Mutex            // held from a look at Raft's configuration to its change
@@ -58,13 +58,13 @@ type Group struct {
 	rebuilt   atomic.Bool           // since it was opened
 	wipeDue   atomic.Bool           // the log contradicts an installed snapshot, until Raft is restarted
 
-	proposing  sync.Mutex // keeps the order of ApplyLog and of the proposals the same
-	closing    atomic.Bool
-	stop       <-chan struct{} // closed by halt
-	halt       context.CancelFunc
-	work       sync.WaitGroup // every goroutine of the group but the proposals' and its runs'
-	logGrown   chan struct{}  // cap 1: the log wants a snapshot
-	leaderNews chan struct{}  // cap 1: the group may need a leader
+	proposing   sync.Mutex // keeps the order of ApplyLog and of the proposals the same
+	closing     atomic.Bool
+	stop        <-chan struct{} // closed by halt
+	cancel      context.CancelFunc
+	work        sync.WaitGroup // every goroutine of the group but the proposals' and its runs'
+	logGrown    chan struct{}  // cap 1: the log wants a snapshot
+	leaderCheck chan struct{}  // cap 1: the group may need a leader
 
 	transfers transferLog
 	committed committedMark
@@ -124,26 +124,26 @@ func (g *Group) Propose(data []byte, done func(result any, err error)) {
 		f = failedApply{ErrClosed}
 	case r.State() != raft.Leader: // Raft would say the same, after its main loop's turn
 		f = failedApply{raft.ErrNotLeader}
-	case !g.proposals.waitRoom(proposeWaitMax):
+	case !g.proposals.waitForCapacity(proposeWaitMax):
 		f = failedApply{raft.ErrEnqueueTimeout}
 	default:
-		f = g.enter(r, data)
+		f = g.submit(r, data)
 	}
 	g.proposals.push(proposal{future: f, done: done, at: time.Now()})
 }
 
-// reserving is a log that can tell beforehand whether an entry has room. The WAL cannot.
-type reserving interface{ Reserve(data []byte) error }
+// spaceReserver is a log that can tell beforehand whether an entry has room. The WAL cannot.
+type spaceReserver interface{ Reserve(data []byte) error }
 
-// enter hands a proposal to Raft. Raft steps down if its log refuses an entry, so that a replica with
+// submit hands a proposal to Raft. Raft steps down if its log refuses an entry, so that a replica with
 // room can lead. An only voter has no successor: it refuses the proposal itself, and goes on leading.
-func (g *Group) enter(r *groupRaft, data []byte) raft.ApplyFuture {
-	if log, ok := g.stores.log.(reserving); ok && len(r.voters()) == 1 {
+func (g *Group) submit(r *raftRun, data []byte) raft.ApplyFuture {
+	if log, ok := g.stores.log.(spaceReserver); ok && len(r.voters()) == 1 {
 		if err := log.Reserve(data); err != nil {
 			return failedApply{err}
 		}
 	}
-	return r.enter(data)
+	return r.submit(data)
 }
 
 // failedApply answers a proposal that never reached Raft.
@@ -175,7 +175,7 @@ func (g *Group) VerifyLeader(ctx context.Context) error {
 	if r == nil {
 		return ErrClosed
 	}
-	return r.ask(ctx, func() raft.Future { return r.VerifyLeader() }, nil)
+	return r.awaitFuture(ctx, func() raft.Future { return r.VerifyLeader() }, nil)
 }
 
 // AppliedIndex is the index of the newest entry that the Machine has applied.
@@ -336,14 +336,14 @@ func (g *Group) afterRestore(err error) {
 
 // afterApply runs on Raft's apply goroutine.
 func (g *Group) afterApply(entries int, last *raft.Log) {
-	if r := g.raft.Load(); r == nil || last.Index >= r.taken.Load() {
+	if r := g.raft.Load(); r == nil || last.Index >= r.lastRead.Load() {
 		g.fsm.waiting.ReleaseAll() // also what was read and skipped
 	}
-	if g.outgrown() {
+	if g.snapshotDue() {
 		await.Wake(g.logGrown)
 	}
 	if (g.opts.Meta || g.opts.FollowerReads) && entries > 0 {
-		g.spreadCommit(last)
+		g.announceCommit(last)
 	}
 	g.committed.raise(entryID{last.Index, last.Term})
 	if g.history.copying.TryLock() { // else the next batch does it
@@ -352,10 +352,10 @@ func (g *Group) afterApply(entries int, last *raft.Log) {
 	}
 }
 
-// spreadCommit tells the followers that an entry is committed, if this node leads.
-func (g *Group) spreadCommit(last *raft.Log) {
+// announceCommit tells the followers that an entry is committed, if this node leads.
+func (g *Group) announceCommit(last *raft.Log) {
 	r := g.raft.Load()
-	if term, leads := r.leads(); leads {
+	if term, leads := r.leaderTerm(); leads {
 		r.transport.AnnounceCommit(transport.CommitNotice{Term: term, Index: last.Index, EntryTerm: last.Term})
 	}
 }
@@ -377,7 +377,7 @@ func (g *Group) Close(ctx context.Context) error {
 		return nil
 	}
 	g.transferBeforeClose(ctx)
-	g.halt()
+	g.cancel()
 	g.work.Wait() // first, so that nobody starts another run
 	g.endRun(true)
 	g.proposals.work.Wait()

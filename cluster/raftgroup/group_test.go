@@ -290,7 +290,7 @@ func hangingFollower(t *testing.T, nodes int) (c *memCluster, leader, hung *memN
 func TestASecondOfferToAHangingFollowerDoesNotBlockProposals(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l, hung := hangingFollower(t, 3)
-		clustertest.Pause(transferAgain)
+		clustertest.Pause(transferRetryMin)
 		if err := l.group.HandOver(clustertest.Within(t, 5*time.Second), hung.id); !errors.Is(err, ErrTransferTried) {
 			t.Errorf("second offer: %v", err)
 		}

@@ -38,8 +38,8 @@ type conflict struct {
 }
 
 // checkHistory sees each request of a leader before Raft does. An error refuses it.
-func (g *Group) checkHistory(r *groupRaft, cmd any, prevStamp time.Time) error {
-	<-r.begun // Raft has restored its snapshot by then
+func (g *Group) checkHistory(r *raftRun, cmd any, prevStamp time.Time) error {
+	<-r.startDone // Raft has restored its snapshot by then
 	if r.started.Load() == nil {
 		return ErrNotOpen
 	}
@@ -50,7 +50,7 @@ func (g *Group) checkHistory(r *groupRaft, cmd any, prevStamp time.Time) error {
 	case *raft.AppendEntriesRequest:
 		mark := g.committed.get()
 		overlaps := len(c.Entries) > 0 && c.PrevLogEntry < r.started.Load().LastIndex()
-		if !overlaps && prevStamp.IsZero() && (c.PrevLogEntry > mark.index || (entryID{c.PrevLogEntry, c.PrevLogTerm}) == mark) || r.outranks(c.Term) {
+		if !overlaps && prevStamp.IsZero() && (c.PrevLogEntry > mark.index || (entryID{c.PrevLogEntry, c.PrevLogTerm}) == mark) || r.isStaleTerm(c.Term) {
 			return nil
 		}
 		at, found := g.firstConflict(c, prevStamp, mark)
@@ -58,9 +58,9 @@ func (g *Group) checkHistory(r *groupRaft, cmd any, prevStamp time.Time) error {
 			return nil
 		}
 		if at.hidden {
-			at.index = g.termBegin(at.index) // two leaders of a term have none of its entries in common
+			at.index = g.termStart(at.index) // two leaders of a term have none of its entries in common
 		}
-		if err := g.giveWay(r, string(c.ID), at, mark); err != nil {
+		if err := g.resolveConflict(r, string(c.ID), at, mark); err != nil {
 			return err
 		}
 		if term, named := termAt(c, at.index-1); at.index <= mark.index && named { // the log is replaced from there on
@@ -70,16 +70,16 @@ func (g *Group) checkHistory(r *groupRaft, cmd any, prevStamp time.Time) error {
 		}
 		if at.hidden {
 			r.superseded.Store(true)
-			g.leaders.requestRestart(restartReason{why: errSuperseded.Error(), cutFrom: at.index})
+			g.leaders.requestRestart(restartReason{why: errSuperseded.Error(), truncateFrom: at.index})
 			return errSuperseded
 		}
 	case *raft.InstallSnapshotRequest:
 		mark := g.committed.get()
 		at, found := g.conflictAt(&raft.Log{Index: c.LastLogIndex, Term: c.LastLogTerm}, mark)
-		if !found || r.outranks(c.Term) {
+		if !found || r.isStaleTerm(c.Term) {
 			return nil
 		}
-		err := g.giveWay(r, string(c.ID), at, mark)
+		err := g.resolveConflict(r, string(c.ID), at, mark)
 		if err == nil {
 			g.committed.lower(entryID{})
 		}
@@ -88,8 +88,8 @@ func (g *Group) checkHistory(r *groupRaft, cmd any, prevStamp time.Time) error {
 	return nil
 }
 
-// outranks reports whether Raft will refuse the leader of a term. An earlier leader may lack committed entries.
-func (r *groupRaft) outranks(term uint64) bool { return term < r.started.Load().CurrentTerm() }
+// isStaleTerm reports whether Raft will refuse the leader of a term. An earlier leader may lack committed entries.
+func (r *raftRun) isStaleTerm(term uint64) bool { return term < r.started.Load().CurrentTerm() }
 
 // firstConflict compares the entries that a request names with this replica's. After the mark only a hidden
 // conflict counts: Raft replaces any other uncommitted tail by itself.
@@ -102,7 +102,7 @@ func (g *Group) firstConflict(a *raft.AppendEntriesRequest, prevStamp time.Time,
 		case theirs.Index <= mark.index:
 			at, found = g.conflictAt(theirs, mark)
 		case g.stores.log.GetLog(theirs.Index, &ours) == nil && ours.Term == theirs.Term:
-			at, found = conflict{theirs.Index, true}, stampedApart(&ours, theirs)
+			at, found = conflict{theirs.Index, true}, stampsDiffer(&ours, theirs)
 		default:
 			return at, false
 		}
@@ -113,16 +113,16 @@ func (g *Group) firstConflict(a *raft.AppendEntriesRequest, prevStamp time.Time,
 	return at, found
 }
 
-// termBegin is the first entry in the log of an entry's term, or the snapshot's last one if that has the term too.
-func (g *Group) termBegin(index uint64) uint64 {
-	var of, before raft.Log
-	if g.stores.log.GetLog(index, &of) != nil {
+// termStart is the first entry in the log of an entry's term, or the snapshot's last one if that has the term too.
+func (g *Group) termStart(index uint64) uint64 {
+	var entry, before raft.Log
+	if g.stores.log.GetLog(index, &entry) != nil {
 		return index
 	}
-	if base := g.fsm.base.Load(); base != nil && base.term == of.Term {
+	if base := g.fsm.base.Load(); base != nil && base.term == entry.Term {
 		return base.index
 	}
-	for g.stores.log.GetLog(index-1, &before) == nil && before.Term == of.Term {
+	for g.stores.log.GetLog(index-1, &before) == nil && before.Term == entry.Term {
 		index--
 	}
 	return index
@@ -146,7 +146,7 @@ func (g *Group) conflictAt(theirs *raft.Log, mark entryID) (at conflict, found b
 	at.index = theirs.Index
 	var ours raft.Log
 	inLog := g.stores.log.GetLog(theirs.Index, &ours) == nil
-	if at.hidden = inLog && ours.Term == theirs.Term && stampedApart(&ours, theirs); at.hidden {
+	if at.hidden = inLog && ours.Term == theirs.Term && stampsDiffer(&ours, theirs); at.hidden {
 		return at, true
 	}
 	// Up to the snapshot's end the log may hold an uncommitted tail that the snapshot has superseded.
@@ -159,16 +159,16 @@ func (g *Group) conflictAt(theirs *raft.Log, mark entryID) (at conflict, found b
 	return at, ours.Term != theirs.Term
 }
 
-// stampedApart reports whether two entries were appended at different times. The leader that appends an entry
+// stampsDiffer reports whether two entries were appended at different times. The leader that appends an entry
 // stamps it, and every replica stores that stamp.
-func stampedApart(a, b *raft.Log) bool {
+func stampsDiffer(a, b *raft.Log) bool {
 	return !a.AppendedAt.IsZero() && !b.AppendedAt.IsZero() && !a.AppendedAt.Equal(b.AppendedAt)
 }
 
-// giveWay saves a copy of this replica, and lets the leader overwrite it if the entries
+// resolveConflict saves a copy of this replica, and lets the leader overwrite it if the entries
 // in conflict are only in the log. Otherwise the replica is damaged, and is rebuilt like any other.
 // The copy is durable before anything is overwritten; without it the request is refused.
-func (g *Group) giveWay(r *groupRaft, leader string, at conflict, mark entryID) error {
+func (g *Group) resolveConflict(r *raftRun, leader string, at conflict, mark entryID) error {
 	if at.index <= mark.index && g.history.saved != mark {
 		dir, err := g.env.SaveCopy(g)
 		if err != nil {

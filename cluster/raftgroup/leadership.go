@@ -32,9 +32,9 @@ type leadership struct {
 
 // restartReason asks for a restart of the group's Raft in place.
 type restartReason struct {
-	why     string
-	wipeLog bool   // the log holds nothing that the newest snapshot does not, but for an uncommitted tail
-	cutFrom uint64 // if not 0, the log is deleted from this entry on; see errSuperseded
+	why          string
+	wipeLog      bool   // the log holds nothing that the newest snapshot does not, but for an uncommitted tail
+	truncateFrom uint64 // if not 0, the log is deleted from this entry on; see errSuperseded
 }
 
 func (l *leadership) term() uint64 { return l.led.Load() }
@@ -46,8 +46,8 @@ func (l *leadership) requestRestart(r restartReason) {
 	l.wake()
 }
 
-// drain keeps Raft's main loop from blocking on its edges.
-func (l *leadership) drain(r *groupRaft) {
+// drainNotifications keeps Raft's main loop from blocking on its edges.
+func (l *leadership) drainNotifications(r *raftRun) {
 	for {
 		select {
 		case <-r.notify:
@@ -71,16 +71,16 @@ func (l *leadership) run(ctx context.Context) {
 			l.follow()
 			l.group.restartInPlace(*why)
 		}
-		l.settle(ctx)
+		l.reconcile(ctx)
 	}
 }
 
-// settle brings the Machine in line with Raft.
-func (l *leadership) settle(ctx context.Context) {
+// reconcile brings the Machine in line with Raft.
+func (l *leadership) reconcile(ctx context.Context) {
 	var refusedSince time.Time
 	for {
 		r := l.group.raft.Load()
-		term, leads := r.leads()
+		term, leads := r.leaderTerm()
 		if led := l.led.Load(); led != 0 && (!leads || led != term) {
 			l.follow()
 		}
@@ -88,7 +88,7 @@ func (l *leadership) settle(ctx context.Context) {
 			return // whoever asks for a restart wakes run
 		}
 		index, err := l.barrier(ctx, r)
-		if now, still := r.leads(); !still || now != term {
+		if now, still := r.leaderTerm(); !still || now != term {
 			continue // a term is led once: whatever the barrier said is history
 		}
 		if err == nil {
@@ -102,12 +102,12 @@ func (l *leadership) settle(ctx context.Context) {
 			switch {
 			case refusedSince.IsZero():
 				refusedSince = time.Now()
-			case time.Since(refusedSince) > l.group.wedgedAfter():
+			case time.Since(refusedSince) > l.group.transferStuckAfter():
 				l.requestRestart(restartReason{why: "a leadership transfer is stuck"})
 				return
 			}
 		}
-		if !l.pause(ctx, barrierRetry) {
+		if !l.sleep(ctx, barrierRetry) {
 			return
 		}
 	}
@@ -116,9 +116,9 @@ func (l *leadership) settle(ctx context.Context) {
 // barrier passes a no-op through the log and the Machine, and returns its index. It
 // is Raft's Barrier but for its kind: being a command, it moves the applied index of
 // every replica past the leader's first entry, which no Machine ever sees.
-func (l *leadership) barrier(ctx context.Context, r *groupRaft) (index uint64, err error) {
+func (l *leadership) barrier(ctx context.Context, r *raftRun) (index uint64, err error) {
 	var f raft.ApplyFuture // set once there is an answer
-	err = r.ask(ctx, func() raft.Future {
+	err = r.awaitFuture(ctx, func() raft.Future {
 		f = r.ApplyLog(raft.Log{}, proposeWaitMax)
 		return f
 	}, nil)
@@ -128,7 +128,7 @@ func (l *leadership) barrier(ctx context.Context, r *groupRaft) (index uint64, e
 	return f.Index(), nil
 }
 
-func (l *leadership) pause(ctx context.Context, d time.Duration) bool {
+func (l *leadership) sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -155,9 +155,9 @@ func (l *leadership) follow() {
 	}
 }
 
-// leads reports the term that this node leads in. A term is led at most once,
+// leaderTerm reports the term that this node leads in. A term is led at most once,
 // and terms only grow: the same term before and after means the state belongs to it.
-func (r *groupRaft) leads() (term uint64, ok bool) {
+func (r *raftRun) leaderTerm() (term uint64, ok bool) {
 	if r == nil {
 		return 0, false
 	}

@@ -15,11 +15,11 @@ import (
 // somebody. So the term and the vote stay, and the note has the replica begin as one that is rebuilt
 // should the node be a member again: it has no say before it has everything.
 func (f Folder) Leave(env Environment, gid uint64, log *slog.Logger) error {
-	if err := (rebuildNote{stepLeft, "this node was removed from the group"}).write(f.Dir(gid)); err != nil {
+	if err := (rebuildMarker{stepLeft, "this node was removed from the group"}).write(f.Dir(gid)); err != nil {
 		return err
 	}
 	err := dropStores(env, gid, false, log)
-	if errors.Is(err, errForgotten) { // it is found again, and made up for, when the node is a member again
+	if errors.Is(err, errVoteLost) { // it is found again, and made up for, when the node is a member again
 		return nil
 	}
 	return err
@@ -27,6 +27,6 @@ func (f Folder) Leave(env Environment, gid uint64, log *slog.Logger) error {
 
 // Left reports whether Leave was called for a group that has not been opened since.
 func (f Folder) Left(gid uint64) bool {
-	n, err := readRebuildNote(f.Dir(gid))
+	n, err := readRebuildMarker(f.Dir(gid))
 	return err == nil && n.step == stepLeft
 }

@@ -10,7 +10,7 @@ import (
 type growth struct {
 	bytes, count atomic.Int64 // of all entries
 
-	covering                   sync.Mutex
+	coverMu                    sync.Mutex
 	coveredBytes, coveredCount atomic.Int64 // of those that a snapshot stands for
 }
 
@@ -22,14 +22,14 @@ func (g *growth) add(bytes, count int64) {
 	g.count.Add(count)
 }
 
-// now is for the goroutine that adds.
-func (g *growth) now() growthMark { return growthMark{g.bytes.Load(), g.count.Load()} }
+// mark is for the goroutine that adds.
+func (g *growth) mark() growthMark { return growthMark{g.bytes.Load(), g.count.Load()} }
 
 // cover notes that a snapshot of that moment is on disk. A newer one may be
 // there already: one that a leader sent while this one was written.
 func (g *growth) cover(m growthMark) {
-	g.covering.Lock()
-	defer g.covering.Unlock()
+	g.coverMu.Lock()
+	defer g.coverMu.Unlock()
 	g.coveredBytes.Store(max(m.bytes, g.coveredBytes.Load()))
 	g.coveredCount.Store(max(m.count, g.coveredCount.Load()))
 }

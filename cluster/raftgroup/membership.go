@@ -10,7 +10,7 @@ import (
 
 // voters are the ids of the voting members in the newest configuration; none
 // between two runs of Raft.
-func (r *groupRaft) voters() []string {
+func (r *raftRun) voters() []string {
 	if r == nil {
 		return nil
 	}
@@ -42,38 +42,38 @@ func (g *Group) Servers() (servers []Server, index uint64, err error) {
 // until it has caught up. prevIndex, if not 0, is the configuration entry that
 // the change builds on: it fails if there is a newer one.
 func (g *Group) AddVoter(ctx context.Context, id string, prevIndex uint64) error {
-	return g.change(ctx, func(r *groupRaft) raft.IndexFuture {
+	return g.changeConfiguration(ctx, func(r *raftRun) raft.IndexFuture {
 		return r.AddVoter(raft.ServerID(id), raft.ServerAddress(id), prevIndex, configWaitMax)
 	})
 }
 
 // AddNonvoter makes id a member that receives the log and does not vote.
 func (g *Group) AddNonvoter(ctx context.Context, id string, prevIndex uint64) error {
-	return g.change(ctx, func(r *groupRaft) raft.IndexFuture {
+	return g.changeConfiguration(ctx, func(r *raftRun) raft.IndexFuture {
 		return r.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), prevIndex, configWaitMax)
 	})
 }
 
 // DemoteVoter takes a member's vote. It goes on to receive the log.
 func (g *Group) DemoteVoter(ctx context.Context, id string, prevIndex uint64) error {
-	return g.change(ctx, func(r *groupRaft) raft.IndexFuture {
+	return g.changeConfiguration(ctx, func(r *raftRun) raft.IndexFuture {
 		return r.DemoteVoter(raft.ServerID(id), prevIndex, configWaitMax)
 	})
 }
 
 // RemoveServer ends id's membership. The removed node is often never told.
 func (g *Group) RemoveServer(ctx context.Context, id string, prevIndex uint64) error {
-	return g.change(ctx, func(r *groupRaft) raft.IndexFuture {
+	return g.changeConfiguration(ctx, func(r *raftRun) raft.IndexFuture {
 		return r.RemoveServer(raft.ServerID(id), prevIndex, configWaitMax)
 	})
 }
 
-func (g *Group) change(ctx context.Context, f func(*groupRaft) raft.IndexFuture) error {
+func (g *Group) changeConfiguration(ctx context.Context, f func(*raftRun) raft.IndexFuture) error {
 	r := g.raft.Load()
 	if r == nil {
 		return ErrClosed
 	}
 	ctx, cancel := context.WithTimeout(ctx, configWaitMax)
 	defer cancel()
-	return r.ask(ctx, func() raft.Future { return f(r) }, nil)
+	return r.awaitFuture(ctx, func() raft.Future { return f(r) }, nil)
 }

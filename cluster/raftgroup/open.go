@@ -85,7 +85,7 @@ type Environment struct {
 	Heartbeat time.Duration   // Raft's; also the election timeout and the leader's lease
 	CacheMax  int64           // bytes of the newest entries that each group keeps in memory
 	Memory    *budget.Account // counts and limits the entries of all groups that wait to be applied; may be nil
-	aheadMax  int64           // 0: see aheadTold and aheadRead
+	aheadMax  int64           // 0: see commitAheadLimit and readAheadLimit
 
 	WAL *raftlog.WAL // the node's log of all queue groups; nil if each has a log.bolt
 	// Report asks another node about its replica of a group, and Terms all other
@@ -102,24 +102,24 @@ type Environment struct {
 // starts Raft. The group lives until Close; ctx only carries values.
 func Open(ctx context.Context, env Environment, gid uint64, m Machine, o Options) (*Group, error) {
 	log := env.Log.With("group", gid)
-	stores, note, err := openOrRebuild(ctx, env, gid, o.Meta, log)
+	stores, marker, err := openOrRebuild(ctx, env, gid, o.Meta, log)
 	if err != nil {
 		return nil, fmt.Errorf("open group %d: %w", gid, err)
 	}
 	stores.snapshots.CheckFiles(o.CheckFile)
 	stores.snapshots.VerifyFiles(o.Verifier)
-	ctx, halt := context.WithCancel(context.WithoutCancel(ctx))
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	g := &Group{
 		gid: gid, opts: o, env: env, log: log, machine: m, stores: stores,
-		stop: ctx.Done(), halt: halt,
-		logGrown: make(chan struct{}, 1), leaderNews: make(chan struct{}, 1),
+		stop: ctx.Done(), cancel: cancel,
+		logGrown: make(chan struct{}, 1), leaderCheck: make(chan struct{}, 1),
 	}
-	if note.step != stepNone {
+	if marker.step != stepNone {
 		g.health.State.Store(transport.Rebuilding)
 		g.opts.Bootstrap = nil // it began long ago
 	}
 	g.leaders = &leadership{group: g, woken: make(chan struct{}, 1)}
-	g.proposals = newProposals(g.wedgedAfter(), func() {
+	g.proposals = newProposals(g.transferStuckAfter(), func() {
 		g.leaders.requestRestart(restartReason{why: "proposals are refused because a leadership transfer is stuck"})
 	})
 	g.fsm = &fsm{machine: m, fatal: env.Fatal, beforeRestore: g.beforeRestore, onRestored: g.afterRestore, onApplied: g.afterApply}
@@ -127,25 +127,25 @@ func Open(ctx context.Context, env Environment, gid uint64, m Machine, o Options
 	if hook := env.Tuning.BeforeApply; hook != nil {
 		g.fsm.beforeApply = func() { hook(uint32(gid)) }
 	}
-	g.noteNewest()
+	g.recordNewestSnapshot()
 	g.committed.changed = make(chan struct{}, 1)
 	g.loadCommitted()
-	if err := g.firstRun(); err != nil {
-		halt()
+	if err := g.startFirstRun(); err != nil {
+		cancel()
 		return nil, errors.Join(fmt.Errorf("open group %d: %w", gid, err), stores.close())
 	}
 	g.proposals.work.Go(g.proposals.run) // ends with the last flush, in Close
 	g.work.Go(func() { g.leaders.run(ctx) })
-	g.work.Go(func() { g.compact(ctx) })
-	g.work.Go(func() { g.elect(ctx) })
+	g.work.Go(func() { g.runSnapshots(ctx) })
+	g.work.Go(func() { g.runElections(ctx) })
 	g.work.Go(func() { g.recordCommitted(ctx) })
-	if note.step != stepNone {
+	if marker.step != stepNone {
 		g.work.Go(func() { g.awaitRebuilt(ctx) })
 	}
 	g.leaders.wake()
 	return g, nil
 }
 
-func (e *Environment) aheadTold() int64 { return cmp.Or(e.aheadMax, aheadTold) }
-func (e *Environment) aheadRead() int64 { return cmp.Or(e.aheadMax, aheadRead) }
-func (e *Environment) files() vfs.FS    { return cmp.Or[vfs.FS](e.Files, vfs.OS{}) }
+func (e *Environment) commitAheadLimit() int64 { return cmp.Or(e.aheadMax, commitAheadBytes) }
+func (e *Environment) readAheadLimit() int64   { return cmp.Or(e.aheadMax, readAheadBytes) }
+func (e *Environment) files() vfs.FS           { return cmp.Or[vfs.FS](e.Files, vfs.OS{}) }

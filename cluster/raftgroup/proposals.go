@@ -23,36 +23,36 @@ type proposal struct {
 
 // proposals answers proposals in the order they were made, on one goroutine.
 type proposals struct {
-	// wedged is called when Raft has refused proposals for longer than a
+	// onStuck is called when Raft has refused proposals for longer than a
 	// leadership transfer can last.
-	wedged      func()
-	wedgedAfter time.Duration
+	onStuck    func()
+	stuckAfter time.Duration
 
 	mu      sync.Mutex // guards what follows
 	waiting []proposal // waiting[0] is the one whose future run waits for
 	epoch   int        // counts flushes: a run of an older one has nothing to say
 	closed  bool
-	arrived chan struct{} // cap 1: waiting grew
-	left    chan struct{} // cap 1: waiting shrank
+	added   chan struct{} // cap 1: waiting grew
+	removed chan struct{} // cap 1: waiting shrank
 
-	answering sync.Mutex     // held around one done, so that flush waits for it
-	work      sync.WaitGroup // of run
+	completing sync.Mutex     // held around one done, so that flush waits for it
+	work       sync.WaitGroup // of run
 
-	pushed, failed      atomic.Uint64
-	latency             atomic.Int64 // nanoseconds from the newest answered proposal to its answer
-	refusedAt, refusing time.Time    // newest, and first of a row; owned by run
+	pushed, failed              atomic.Uint64
+	latency                     atomic.Int64 // nanoseconds from the newest answered proposal to its answer
+	lastRejected, firstRejected time.Time    // newest, and first of a row; owned by run
 }
 
-func newProposals(wedgedAfter time.Duration, wedged func()) *proposals {
+func newProposals(stuckAfter time.Duration, onStuck func()) *proposals {
 	return &proposals{
-		wedged: wedged, wedgedAfter: wedgedAfter,
-		arrived: make(chan struct{}, 1), left: make(chan struct{}, 1),
+		onStuck: onStuck, stuckAfter: stuckAfter,
+		added: make(chan struct{}, 1), removed: make(chan struct{}, 1),
 	}
 }
 
-// waitRoom waits until fewer than proposalsMax proposals are unanswered.
+// waitForCapacity waits until fewer than proposalsMax proposals are unanswered.
 // One caller at a time.
-func (ps *proposals) waitRoom(d time.Duration) bool {
+func (ps *proposals) waitForCapacity(d time.Duration) bool {
 	if ps.len() < proposalsMax {
 		return true
 	}
@@ -60,7 +60,7 @@ func (ps *proposals) waitRoom(d time.Duration) bool {
 	defer timer.Stop()
 	for {
 		select {
-		case <-ps.left:
+		case <-ps.removed:
 			if ps.len() < proposalsMax {
 				return true
 			}
@@ -92,7 +92,7 @@ func (ps *proposals) push(p proposal) {
 		go p.done(nil, ErrClosed)
 		return
 	}
-	await.Wake(ps.arrived)
+	await.Wake(ps.added)
 }
 
 // run answers proposals until the next flush.
@@ -104,28 +104,28 @@ func (ps *proposals) run() {
 		ps.mu.Lock()
 		if ps.epoch != epoch || ps.closed { // it may begin after the last flush
 			ps.mu.Unlock()
-			await.Wake(ps.arrived) // it may have been meant for our successor
+			await.Wake(ps.added) // it may have been meant for our successor
 			return
 		}
 		if len(ps.waiting) == 0 {
 			ps.mu.Unlock()
-			<-ps.arrived
+			<-ps.added
 			continue
 		}
 		p := ps.waiting[0]
 		ps.mu.Unlock()
 
 		err := p.future.Error()
-		if !ps.answer(epoch, p, err) {
+		if !ps.complete(epoch, p, err) {
 			return
 		}
 	}
 }
 
-// answer reports false if the proposal was flushed meanwhile.
-func (ps *proposals) answer(epoch int, p proposal, err error) bool {
-	ps.answering.Lock()
-	defer ps.answering.Unlock()
+// complete reports false if the proposal was flushed meanwhile.
+func (ps *proposals) complete(epoch int, p proposal, err error) bool {
+	ps.completing.Lock()
+	defer ps.completing.Unlock()
 	ps.mu.Lock()
 	if ps.epoch != epoch {
 		ps.mu.Unlock()
@@ -137,34 +137,34 @@ func (ps *proposals) answer(epoch int, p proposal, err error) bool {
 		ps.waiting = nil
 	}
 	ps.mu.Unlock()
-	await.Wake(ps.left)
+	await.Wake(ps.removed)
 	if err != nil {
 		ps.failed.Add(1)
-		ps.watchRefusals(err)
+		ps.detectStuckTransfer(err)
 		p.done(nil, err)
 		return true
 	}
-	ps.refusing = time.Time{}
+	ps.firstRejected = time.Time{}
 	ps.latency.Store(int64(time.Since(p.at)))
 	p.done(p.future.Response(), nil)
 	return true
 }
 
-// watchRefusals notices a leader that believes itself to be handing over for
+// detectStuckTransfer notices a leader that believes itself to be handing over for
 // ever (hashicorp/raft #696): it holds leadership and refuses every proposal.
-func (ps *proposals) watchRefusals(err error) {
+func (ps *proposals) detectStuckTransfer(err error) {
 	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-		ps.refusing = time.Time{}
+		ps.firstRejected = time.Time{}
 		return
 	}
 	now := time.Now()
-	if ps.refusing.IsZero() || now.Sub(ps.refusedAt) > ps.wedgedAfter {
-		ps.refusing = now
+	if ps.firstRejected.IsZero() || now.Sub(ps.lastRejected) > ps.stuckAfter {
+		ps.firstRejected = now
 	}
-	ps.refusedAt = now
-	if now.Sub(ps.refusing) > ps.wedgedAfter {
-		ps.refusing = time.Time{}
-		ps.wedged()
+	ps.lastRejected = now
+	if now.Sub(ps.firstRejected) > ps.stuckAfter {
+		ps.firstRejected = time.Time{}
+		ps.onStuck()
 	}
 }
 
@@ -174,7 +174,7 @@ func (ps *proposals) drain(d time.Duration) {
 	defer timer.Stop()
 	for ps.len() > 0 {
 		select {
-		case <-ps.left:
+		case <-ps.removed:
 		case <-timer.C:
 			return
 		}
@@ -185,8 +185,8 @@ func (ps *proposals) drain(d time.Duration) {
 // stopped. The run that waits for the first of these ends, so flush starts another
 // one, unless last is set.
 func (ps *proposals) flush(err error, last bool) {
-	ps.answering.Lock()
-	defer ps.answering.Unlock()
+	ps.completing.Lock()
+	defer ps.completing.Unlock()
 	ps.mu.Lock()
 	rest := ps.waiting
 	ps.waiting, ps.closed = nil, last
@@ -197,7 +197,7 @@ func (ps *proposals) flush(err error, last bool) {
 		p.done(nil, err)
 	}
 	if last {
-		await.Wake(ps.arrived)
+		await.Wake(ps.added)
 		return
 	}
 	ps.work.Go(ps.run)

@@ -18,12 +18,12 @@ func raftLogger(log *slog.Logger) hclog.Logger {
 	return l
 }
 
-// everyday reports whether a line is no reason to worry, whatever Raft calls it. It only
+// isRoutineLogMessage reports whether a line is no reason to worry, whatever Raft calls it. It only
 // says that a peer does not answer, for every group many times a second, where the lane
 // says so once; or that another node leads now, as after each restart.
-func everyday(msg string) bool {
-	for _, start := range []string{"failed to heartbeat", "failed to appendEntries", "failed to contact", "failed to make request", "peer has newer term"} {
-		if strings.HasPrefix(msg, start) {
+func isRoutineLogMessage(msg string) bool {
+	for _, prefix := range []string{"failed to heartbeat", "failed to appendEntries", "failed to contact", "failed to make request", "peer has newer term"} {
+		if strings.HasPrefix(msg, prefix) {
 			return true
 		}
 	}
@@ -36,7 +36,7 @@ type raftSink struct{ log *slog.Logger }
 func (s raftSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	to := slog.LevelDebug
 	switch {
-	case everyday(msg):
+	case isRoutineLogMessage(msg):
 	case level == hclog.Warn:
 		to = slog.LevelWarn
 	case level == hclog.Error:

@@ -13,22 +13,22 @@ import (
 	"warren/internal/tuning"
 )
 
-// groupRaft is one run of the group's Raft. A group that is restarted in place
+// raftRun is one run of the group's Raft. A group that is restarted in place
 // has several, one after the other, over the same stores.
-type groupRaft struct {
+type raftRun struct {
 	*raft.Raft
 	started    atomic.Pointer[raft.Raft] // the same, for Raft's own goroutines
 	transport  Transport
 	pacer      transport.Pacer
-	taken      atomic.Uint64 // the newest entry that was read to be applied; see holdBack
+	lastRead   atomic.Uint64 // the newest entry that was read to be applied; see throttleRead
 	sent       atomic.Uint64 // the newest entry that followers may have before this log; see Report
 	notify     chan bool
-	begun      chan struct{} // closed when Raft runs, or has failed to start
+	startDone  chan struct{} // closed when Raft runs, or has failed to start
 	ended      chan struct{} // closed when this run is being shut down
 	failed     chan struct{} // closed by fail
 	failing    sync.Once
-	scanned    atomic.Bool // Raft has read the log that it begins with; see scanEnd
-	cut        atomic.Bool // the end of the log was deleted, and nothing stored since; see lostEnd
+	scanned    atomic.Bool // Raft has read the log that it begins with; see scanDetector
+	truncated  atomic.Bool // the end of the log was deleted, and nothing stored since; see abortAfterTruncation
 	superseded atomic.Bool // see errSuperseded
 	work       sync.WaitGroup
 	futures    futureWaits
@@ -39,15 +39,15 @@ type groupRaft struct {
 // startRun starts Raft over the group's stores. A replaying run keeps the
 // Machine's state: entries that it has applied already are passed over.
 func (g *Group) startRun(replay bool) error {
-	run := &groupRaft{
+	run := &raftRun{
 		transport: g.env.Transport(g.gid, &g.health, g.stores.snapshots),
 		notify:    make(chan bool, 16),
-		begun:     make(chan struct{}),
+		startDone: make(chan struct{}),
 		ended:     make(chan struct{}),
 		failed:    make(chan struct{}),
-		futures:   futureWaits{over: make(chan struct{})},
+		futures:   futureWaits{raftDone: make(chan struct{})},
 	}
-	run.pacer.Reach = func(commit uint64) uint64 { return g.reach(commit, g.allowance(g.env.aheadTold())) }
+	run.pacer.Reach = func(commit uint64) uint64 { return g.applyLimit(commit, g.allowance(g.env.commitAheadLimit())) }
 	run.pacer.Allowance, run.pacer.RepeatFor = g.allowance, g.env.Heartbeat/10 // Raft's interval between heartbeats
 	run.pacer.Trim, run.pacer.Stamp = g.skipSnapshotted, g.stampOf
 	run.pacer.Check = func(cmd any, prev time.Time) error { return g.checkHistory(run, cmd, prev) }
@@ -59,7 +59,7 @@ func (g *Group) startRun(replay bool) error {
 	conf := g.config(run.notify)
 	conf.NoSnapshotRestoreOnStart = replay
 	if err := g.stores.bootstrap(g.opts.Bootstrap); err != nil {
-		close(run.begun)
+		close(run.startDone)
 		return errors.Join(err, run.transport.Close())
 	}
 	g.fsm.seen, g.fsm.memoryOf = entryID{}, run.transport.MemoryOf // Raft may apply entries before g.raft says who runs
@@ -70,7 +70,7 @@ func (g *Group) startRun(replay bool) error {
 		return errors.Join(err, run.transport.Close())
 	}
 	run.shutdown = sync.OnceValue(run.Shutdown)
-	run.work.Go(func() { g.leaders.drain(run) })
+	run.work.Go(func() { g.leaders.drainNotifications(run) })
 	g.proposing.Lock()
 	g.raft.Store(run)
 	g.proposing.Unlock()
@@ -80,32 +80,32 @@ func (g *Group) startRun(replay bool) error {
 }
 
 // start starts Raft, on a goroutine that damage to the stores may end.
-func (r *groupRaft) start(g *Group, conf *raft.Config) (err error) {
+func (r *raftRun) start(g *Group, conf *raft.Config) (err error) {
 	go func() {
-		defer close(r.begun)
-		log, stable := watchedLog{g.stores.log, g, r}, &watchedStable{StableStore: g.stores.stable, group: g, run: r}
-		if r.Raft, err = raft.NewRaft(conf, g.fsm, log, stable, g.stores.snapshots, scanEnd{r.transport, r}); err == nil {
+		defer close(r.startDone)
+		log, stable := guardedLog{g.stores.log, g, r}, &guardedStable{StableStore: g.stores.stable, group: g, run: r}
+		if r.Raft, err = raft.NewRaft(conf, g.fsm, log, stable, g.stores.snapshots, scanDetector{r.transport, r}); err == nil {
 			r.started.Store(r.Raft)
 			r.transport.Promised().Raft.Store(r.Raft)
 		}
 	}()
-	<-r.begun
+	<-r.startDone
 	if err == nil && r.Raft == nil {
 		err = g.Damaged()
 	}
 	return err
 }
 
-// scanEnd is a run's transport, and notices the end of the scan that Raft begins
+// scanDetector is a run's transport, and notices the end of the scan that Raft begins
 // with: it looks through the log for members, sets this handler, and runs (NewRaft of
 // v1.8.0). Until then it has no use for what entries hold, which is most of a log.
-type scanEnd struct {
+type scanDetector struct {
 	Transport
-	run *groupRaft
+	run *raftRun
 }
 
 // SetHeartbeatHandler is raft.Transport's.
-func (s scanEnd) SetHeartbeatHandler(f func(raft.RPC)) {
+func (s scanDetector) SetHeartbeatHandler(f func(raft.RPC)) {
 	s.run.scanned.Store(true)
 	s.Transport.SetHeartbeatHandler(f)
 }
@@ -122,7 +122,7 @@ func (g *Group) config(notify chan<- bool) *raft.Config {
 	c.CommitTimeout = 500 * time.Millisecond
 	c.MaxAppendEntries = batchEntries
 	c.BatchApplyCh = true
-	c.TrailingLogs = tuning.Lower(g.env.Tuning.Limits.QueueTrailingEntries, uint64(trailingEntries)) // until the first snapshot; see keepTrailing
+	c.TrailingLogs = tuning.Lower(g.env.Tuning.Limits.QueueTrailingEntries, uint64(trailingEntries)) // until the first snapshot; see updateTrailingLogs
 	c.SnapshotThreshold = 1<<64 - 1                                                                  // compact decides
 	c.SnapshotInterval = time.Hour
 	c.ShutdownOnRemove = false
@@ -185,13 +185,13 @@ func (g *Group) restartInPlace(why restartReason) {
 		err = g.stores.check()
 	}
 	if err == nil && why.wipeLog {
-		err = damaged(g.stores.wipeLog())
+		err = wrapDamaged(g.stores.wipeLog())
 	}
-	if err == nil && why.cutFrom > 0 {
-		err = damaged(g.stores.cutLog(why.cutFrom))
+	if err == nil && why.truncateFrom > 0 {
+		err = wrapDamaged(g.stores.truncateLog(why.truncateFrom))
 	}
 	if err == nil {
-		err = damaged(g.startRun(true))
+		err = wrapDamaged(g.startRun(true))
 	}
 	if errors.Is(err, ErrDamaged) {
 		g.markDamaged(err, transport.LogLost)
@@ -204,6 +204,6 @@ func (g *Group) restartInPlace(why restartReason) {
 // are on their way, before it answers with ErrGroupClosed itself.
 const drainOnEndMax = 200 * time.Millisecond
 
-// wedgedAfter is how long Raft may refuse proposals because of a leadership
+// transferStuckAfter is how long Raft may refuse proposals because of a leadership
 // transfer: one lasts for an election timeout at most.
-func (g *Group) wedgedAfter() time.Duration { return 2 * g.env.Heartbeat }
+func (g *Group) transferStuckAfter() time.Duration { return 2 * g.env.Heartbeat }

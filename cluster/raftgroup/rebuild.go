@@ -22,8 +22,8 @@ const (
 	// for election: also one that finds itself the only member of an early
 	// configuration, in a log that is just being filled, does not elect itself.
 	neverCampaigns = 10 * 365 * 24 * time.Hour
-	// catchUpLook is how often a replica that is being rebuilt looks for a leader.
-	catchUpLook = 200 * time.Millisecond
+	// catchUpPoll is how often a replica that is being rebuilt looks for a leader.
+	catchUpPoll = 200 * time.Millisecond
 	// ReportMax is how long another node may take to tell of its replica.
 	ReportMax = time.Second
 	// damagedSuffix marks the file of a term and a vote, and in a Bolt of a whole
@@ -31,65 +31,65 @@ const (
 	damagedSuffix = ".damaged"
 )
 
-// errForgotten: the term and the vote cannot be read.
-var errForgotten = errors.New("the term and the vote are lost")
+// errVoteLost: the term and the vote cannot be read.
+var errVoteLost = errors.New("the term and the vote are lost")
 
 // NoteRebuild notes, durably, that the replica of a group is to be rebuilt. It answers
 // whether the rebuild begins with this.
-func (f Folder) NoteRebuild(gid uint64, why error) (begun bool, err error) {
+func (f Folder) NoteRebuild(gid uint64, why error) (started bool, err error) {
 	dir := f.Dir(gid)
-	old, err := readRebuildNote(dir)
-	if err != nil || old.step == stepForgotten || old.step == stepDrop {
+	old, err := readRebuildMarker(dir)
+	if err != nil || old.step == stepVoteLost || old.step == stepDrop {
 		return false, err
 	}
-	return true, rebuildNote{stepDrop, why.Error()}.write(dir)
+	return true, rebuildMarker{stepDrop, why.Error()}.write(dir)
 }
 
 // openOrRebuild opens a group's stores, emptied first if a note says so.
-func openOrRebuild(ctx context.Context, env Environment, gid uint64, meta bool, log *slog.Logger) (*groupStores, rebuildNote, error) {
+func openOrRebuild(ctx context.Context, env Environment, gid uint64, meta bool, log *slog.Logger) (*groupStores, rebuildMarker, error) {
 	dir := env.Folder.Dir(gid)
-	note, err := readRebuildNote(dir)
+	marker, err := readRebuildMarker(dir)
 	if err != nil {
-		return nil, note, err
+		return nil, marker, err
 	}
-	if note.step == stepLeft { // and is a member again
-		note.step = stepDrop
+	if marker.step == stepLeft { // and is a member again
+		marker.step = stepDrop
 	}
-	if note.step == stepDrop {
-		if err := dropStores(env, gid, meta, log); errors.Is(err, errForgotten) {
-			note = rebuildNote{stepForgotten, note.why + "; " + err.Error()}
-			if err := note.write(dir); err != nil {
-				return nil, note, err
+	if marker.step == stepDrop {
+		if err := dropStores(env, gid, meta, log); errors.Is(err, errVoteLost) {
+			marker = rebuildMarker{stepVoteLost, marker.why + "; " + err.Error()}
+			if err := marker.write(dir); err != nil {
+				return nil, marker, err
 			}
 		} else if err != nil {
-			return nil, note, err
+			return nil, marker, err
 		}
 	}
-	if note.step == stepForgotten {
-		if err := recallTerm(ctx, env, gid, meta, log); err != nil {
-			return nil, note, fmt.Errorf("%w, %w, and the other nodes must report their current terms: %w", ErrDamaged, errForgotten, err)
+	if marker.step == stepVoteLost {
+		if err := recoverTerm(ctx, env, gid, meta, log); err != nil {
+			return nil, marker, fmt.Errorf("%w, %w, and the other nodes must report their current terms: %w", ErrDamaged, errVoteLost, err)
 		}
-		note.step = stepDrop
-		if err := note.write(dir); err != nil {
-			return nil, note, err
+		marker.step = stepDrop
+		if err := marker.write(dir); err != nil {
+			return nil, marker, err
 		}
 		if err := dropStores(env, gid, meta, log); err != nil {
-			return nil, note, err
+			return nil, marker, err
 		}
 	}
-	if note.step == stepDrop {
-		note.step = stepRefill
-		if err := note.write(dir); err != nil {
-			return nil, note, err
+	if marker.step == stepDrop {
+		marker.step = stepRefill
+		if err := marker.write(dir); err != nil {
+			return nil, marker, err
 		}
 	}
 	s, err := openStores(env, gid, meta, log)
-	return s, note, damaged(err)
+	return s, marker, wrapDamaged(err)
 }
 
 // dropStores empties the log and removes the snapshots, of a group that a note
 // says is being rebuilt. The term and the vote stay; without them it answers
-// errForgotten, and has removed nothing.
+// errVoteLost, and has removed nothing.
 func dropStores(env Environment, gid uint64, meta bool, log *slog.Logger) error {
 	dir := env.Folder.Dir(gid)
 	o := raftlog.Options{Log: log, Fatal: env.Fatal, CacheBytes: -1}
@@ -99,7 +99,7 @@ func dropStores(env Environment, gid uint64, meta bool, log *slog.Logger) error 
 	}
 	b, err := open(filepath.Join(dir, file), o)
 	if errors.Is(err, raftlog.ErrDamaged) {
-		return fmt.Errorf("%w: %w", errForgotten, err)
+		return fmt.Errorf("%w: %w", errVoteLost, err)
 	}
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func dropStores(env Environment, gid uint64, meta bool, log *slog.Logger) error 
 		return err
 	}
 	if err != nil { // whoever has acknowledged anything has a term
-		return fmt.Errorf("%w: %w", errForgotten, err)
+		return fmt.Errorf("%w: %w", errVoteLost, err)
 	}
 	if !meta && env.WAL != nil {
 		if _, err := env.WAL.Drop(gid); err != nil {
@@ -119,12 +119,12 @@ func dropStores(env Environment, gid uint64, meta bool, log *slog.Logger) error 
 	return snapshot.Clear(env.files(), filepath.Join(dir, snapshotsDir))
 }
 
-// recallTerm makes up for a term and a vote that are lost. Whoever this replica
+// recoverTerm makes up for a term and a vote that are lost. Whoever this replica
 // voted for, or heard of a term from, was in that term; so the newest term of
 // all others is at least as new as any that it promised something in. In that
 // one it has voted, for itself: it will vote for nobody in it. Asking a majority
 // would not do: the one it voted for may be the one that was not asked.
-func recallTerm(ctx context.Context, env Environment, gid uint64, meta bool, log *slog.Logger) error {
+func recoverTerm(ctx context.Context, env Environment, gid uint64, meta bool, log *slog.Logger) error {
 	term, err := env.Terms(ctx, gid)
 	if err != nil {
 		return err
@@ -147,7 +147,7 @@ func recallTerm(ctx context.Context, env Environment, gid uint64, meta bool, log
 		return err
 	}
 	err = errors.Join(
-		b.SetUint64(keyVoteTerm, term), b.Set(keyVotee, []byte(env.Node)),
+		b.SetUint64(keyVoteTerm, term), b.Set(keyVoteCandidate, []byte(env.Node)),
 		b.SetUint64(keyCurrentTerm, term), // last: this says that all is there
 		b.Close())
 	if err == nil {
@@ -169,7 +169,7 @@ func recallTerm(ctx context.Context, env Environment, gid uint64, meta bool, log
 // for an entry may commit that one a moment later.
 func (g *Group) awaitRebuilt(ctx context.Context) {
 	for {
-		last, term, err := g.leaderLast(ctx)
+		last, term, err := g.leaderLastIndex(ctx)
 		if err == nil {
 			err = g.waitCaughtUp(ctx, last, term)
 		}
@@ -177,7 +177,7 @@ func (g *Group) awaitRebuilt(ctx context.Context) {
 			g.endRebuild(last)
 			return
 		}
-		if !await.For(ctx, catchUpLook) {
+		if !await.For(ctx, catchUpPoll) {
 			return
 		}
 	}
@@ -187,8 +187,8 @@ func (g *Group) awaitRebuilt(ctx context.Context) {
 // have gone with that leader, and never come: the next one is asked anew.
 func (g *Group) waitCaughtUp(ctx context.Context, last, term uint64) error {
 	for {
-		look, cancel := context.WithTimeout(ctx, catchUpLook)
-		err := g.WaitApplied(look, last)
+		waitCtx, cancel := context.WithTimeout(ctx, catchUpPoll)
+		err := g.WaitApplied(waitCtx, last)
 		cancel()
 		if !errors.Is(err, context.DeadlineExceeded) || g.Term() > term {
 			return err
@@ -196,8 +196,8 @@ func (g *Group) waitCaughtUp(ctx context.Context, last, term uint64) error {
 	}
 }
 
-// leaderLast asks the group's leader for its newest entry, and its term.
-func (g *Group) leaderLast(ctx context.Context) (last, term uint64, err error) {
+// leaderLastIndex asks the group's leader for its newest entry, and its term.
+func (g *Group) leaderLastIndex(ctx context.Context) (last, term uint64, err error) {
 	leader, term, ok := g.Leader()
 	if !ok {
 		return 0, 0, raft.ErrNotLeader
@@ -226,7 +226,7 @@ func (g *Group) endRebuild(last uint64) {
 			g.log.Warn("failed to delete a damaged file", "err", err)
 		}
 	}
-	if err := removeRebuildNote(dir); err != nil {
+	if err := removeRebuildMarker(dir); err != nil {
 		g.env.Fatal(fmt.Errorf("end the rebuild of group %d: %w", g.gid, err))
 		return
 	}
@@ -238,7 +238,7 @@ func (g *Group) endRebuild(last uint64) {
 }
 
 // restoreTimeouts gives a run of Raft that began in a rebuild its timeouts back.
-func (g *Group) restoreTimeouts(r *groupRaft) {
+func (g *Group) restoreTimeouts(r *raftRun) {
 	g.reloading.Lock()
 	defer g.reloading.Unlock()
 	c := r.ReloadableConfig()

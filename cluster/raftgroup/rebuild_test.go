@@ -40,7 +40,7 @@ func (c *memCluster) folder(n *memNode) string { return Folder(n.dir).Dir(testGr
 // rebuild notes that n's replica is to be rebuilt, and opens it.
 func (c *memCluster) rebuild(n *memNode) {
 	c.t.Helper()
-	if err := (rebuildNote{stepDrop, "for the test"}).write(c.folder(n)); err != nil {
+	if err := (rebuildMarker{stepDrop, "for the test"}).write(c.folder(n)); err != nil {
 		c.t.Fatal(err)
 	}
 	if err := c.open(n); err != nil {
@@ -252,20 +252,20 @@ func TestARebuildGoesOnAfterACrashAtAnyStep(t *testing.T) {
 		name  string
 		crash func(t *testing.T, dir string)
 	}{
-		{"noted", func(t *testing.T, dir string) { clustertest.Must(t, rebuildNote{stepDrop, "x"}.write(dir)) }},
+		{"noted", func(t *testing.T, dir string) { clustertest.Must(t, rebuildMarker{stepDrop, "x"}.write(dir)) }},
 		{"the note is garbled", func(t *testing.T, dir string) {
 			clustertest.Must(t, os.WriteFile(filepath.Join(dir, rebuildFile), []byte("drpp"), 0o600))
 		}},
 		{"snapshots are gone", func(t *testing.T, dir string) {
-			clustertest.Must(t, rebuildNote{stepDrop, "x"}.write(dir))
+			clustertest.Must(t, rebuildMarker{stepDrop, "x"}.write(dir))
 			clustertest.Must(t, os.RemoveAll(filepath.Join(dir, snapshotsDir)))
 		}},
 		{"the term is lost", func(t *testing.T, dir string) {
-			clustertest.Must(t, rebuildNote{stepDrop, "x"}.write(dir))
+			clustertest.Must(t, rebuildMarker{stepDrop, "x"}.write(dir))
 			clustertest.Must(t, os.WriteFile(filepath.Join(dir, stableFile), []byte("rubbish"), 0o600))
 		}},
 		{"the lost term is set aside", func(t *testing.T, dir string) {
-			clustertest.Must(t, rebuildNote{stepForgotten, "x"}.write(dir))
+			clustertest.Must(t, rebuildMarker{stepVoteLost, "x"}.write(dir))
 			clustertest.Must(t, os.Remove(filepath.Join(dir, stableFile)))
 		}},
 		{"the new vote is half written, the note garbled", func(t *testing.T, dir string) {
@@ -310,9 +310,9 @@ func TestALostVoteIsMadeUpForByAllTheOthers(t *testing.T) {
 		c.converged(l)
 		bad, other := c.others(l)[0], c.others(l)[1]
 		c.close(bad)
-		clustertest.Must(t, rebuildNote{stepForgotten, "x"}.write(c.folder(bad)))
+		clustertest.Must(t, rebuildMarker{stepVoteLost, "x"}.write(c.folder(bad)))
 		c.net.isolate(other.id, true)
-		if err := c.open(bad); !errors.Is(err, ErrDamaged) || !errors.Is(err, errForgotten) {
+		if err := c.open(bad); !errors.Is(err, ErrDamaged) || !errors.Is(err, errVoteLost) {
 			t.Fatalf("got %v", err)
 		}
 		c.net.isolate(other.id, false)

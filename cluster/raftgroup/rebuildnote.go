@@ -21,9 +21,9 @@ type rebuildStep string
 
 const (
 	stepNone rebuildStep = "" // there is no note
-	// stepForgotten: the term and the vote are lost. Nothing may be answered to
+	// stepVoteLost: the term and the vote are lost. Nothing may be answered to
 	// anybody before the others have said in what terms they are.
-	stepForgotten rebuildStep = "forgotten"
+	stepVoteLost rebuildStep = "forgotten"
 	// stepDrop: what there is of the log and of snapshots is to be removed.
 	stepDrop rebuildStep = "drop"
 	// stepRefill: all of that is gone; what is there now came from a leader since.
@@ -33,23 +33,23 @@ const (
 	stepLeft rebuildStep = "left"
 )
 
-// rebuildNote is a rebuild that goes on, over any number of starts.
-type rebuildNote struct {
+// rebuildMarker is a rebuild that goes on, over any number of starts.
+type rebuildMarker struct {
 	step rebuildStep
 	why  string
 }
 
-func readRebuildNote(dir string) (rebuildNote, error) {
+func readRebuildMarker(dir string) (rebuildMarker, error) {
 	b, err := os.ReadFile(filepath.Join(dir, rebuildFile))
 	if errors.Is(err, os.ErrNotExist) {
-		return rebuildNote{}, nil
+		return rebuildMarker{}, nil
 	}
 	if err != nil {
-		return rebuildNote{}, err
+		return rebuildMarker{}, err
 	}
 	step, why, _ := strings.Cut(string(b), "\n")
-	n := rebuildNote{step: rebuildStep(step), why: strings.TrimSpace(why)}
-	if n.step != stepForgotten && n.step != stepRefill && n.step != stepLeft {
+	n := rebuildMarker{step: rebuildStep(step), why: strings.TrimSpace(why)}
+	if n.step != stepVoteLost && n.step != stepRefill && n.step != stepLeft {
 		// One wrong bit makes no word of the four into another. A note that said
 		// "forgotten" and is damaged is met again: the vote is still missing then.
 		n.step = stepDrop
@@ -58,7 +58,7 @@ func readRebuildNote(dir string) (rebuildNote, error) {
 }
 
 // write makes the note durable. A crash leaves the old one or the new one.
-func (n rebuildNote) write(dir string) error {
+func (n rebuildMarker) write(dir string) error {
 	path := filepath.Join(dir, rebuildFile)
 	if err := vfs.WriteSynced(path+".tmp", fmt.Appendf(nil, "%s\n%s\n", n.step, n.why)); err != nil {
 		return fmt.Errorf("note a rebuild: %w", err)
@@ -69,7 +69,7 @@ func (n rebuildNote) write(dir string) error {
 	return (vfs.OS{}).SyncDir(dir)
 }
 
-func removeRebuildNote(dir string) error {
+func removeRebuildMarker(dir string) error {
 	if err := os.Remove(filepath.Join(dir, rebuildFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

@@ -18,29 +18,29 @@ const (
 	reclaimFlow     = 16
 )
 
-// reclaimLook is what a look for reclaimable space has found.
-type reclaimLook struct {
+// reclaimCheck is what a look for reclaimable space has found.
+type reclaimCheck struct {
 	applied, taken uint64 // entries, and snapshots
 	bytes          int64  // of log since the last snapshot
-	still          bool   // all that is as it was before
+	unchanged      bool   // all that is as it was before
 	reclaims       bool   // older snapshots, and most of the log, are to go
 	fresh          bool   // the newest snapshot is of the state as it is; it needs no other
 }
 
-// lookToReclaim looks at the group once more, some time after the last look. At
+// checkReclaimable looks at the group once more, some time after the last look. At
 // one that is idle it looks only once more: it costs nothing from then on.
-func (g *Group) lookToReclaim(last reclaimLook) reclaimLook {
-	now := reclaimLook{applied: g.fsm.applied.Load(), taken: g.snapshots.taken.Load(), bytes: g.fsm.growth.bytesSince()}
+func (g *Group) checkReclaimable(last reclaimCheck) reclaimCheck {
+	now := reclaimCheck{applied: g.fsm.applied.Load(), taken: g.snapshots.taken.Load(), bytes: g.fsm.growth.bytesSince()}
 	now.fresh = g.fsm.growth.countSince() == 0
-	now.still = now.applied == last.applied && now.taken == last.taken
+	now.unchanged = now.applied == last.applied && now.taken == last.taken
 	m, links := g.machine.(Linker)
-	if !links || !g.health.MayLead() || now.still && last.still {
+	if !links || !g.health.MayLead() || now.unchanged && last.unchanged {
 		return now
 	}
 	linked, err := g.stores.snapshots.Linked()
 	if err != nil {
 		g.log.Warn("failed to list old snapshots", "err", err)
-		return reclaimLook{}
+		return reclaimCheck{}
 	}
 	flow := now.bytes - last.bytes
 	if flow < 0 { // there was a snapshot

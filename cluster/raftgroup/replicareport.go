@@ -36,9 +36,9 @@ func (g *Group) Report() (Report, error) {
 	r := Report{exists: true, Healthy: g.health.MayLead(), Term: run.CurrentTerm(), Voters: run.voters()}
 	// Nothing is sent to a follower before it is in the log, or on its way there, and a
 	// term is led once: what was sent in it by now is at or below last.
-	term, leads := run.leads()
+	term, leads := run.leaderTerm()
 	r.last = max(run.LastIndex(), run.sent.Load())
-	if now, still := run.leads(); leads && still && now == term && g.Lease() {
+	if now, still := run.leaderTerm(); leads && still && now == term && g.Lease() {
 		r.Term, r.Leads = term, true
 	}
 	return r, nil

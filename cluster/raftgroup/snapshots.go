@@ -32,28 +32,28 @@ type snapshotCounters struct {
 	lastBytes                atomic.Int64
 }
 
-// compact takes snapshots when the log has grown or aged, or keeps others from
+// runSnapshots takes snapshots when the log has grown or aged, or keeps others from
 // being let go of. One that fails is tried again, whatever it was for. Groups of
 // a node are spread over the interval by their number.
-func (g *Group) compact(ctx context.Context) {
+func (g *Group) runSnapshots(ctx context.Context) {
 	every := snapshotEvery + time.Duration(g.gid*37%120)*time.Second
 	aged := time.NewTicker(every)
 	defer aged.Stop()
 	reclaimable := time.NewTicker(reclaimEvery + time.Duration(g.gid%8)*time.Second)
 	defer reclaimable.Stop()
-	var look reclaimLook
-	var again <-chan time.Time // nil unless one has failed
-	var pause time.Duration    // before again
+	var check reclaimCheck
+	var retry <-chan time.Time // nil unless one has failed
+	var backoff time.Duration  // before again
 	for {
 		trim, grown := false, g.logGrown
-		if again != nil {
+		if retry != nil {
 			grown = nil // said with every entry
 		}
 		select {
-		case <-again:
-			again = nil
+		case <-retry:
+			retry = nil
 		case <-grown:
-			if !g.outgrown() {
+			if !g.snapshotDue() {
 				continue
 			}
 		case <-aged.C:
@@ -61,50 +61,50 @@ func (g *Group) compact(ctx context.Context) {
 				continue
 			}
 		case <-reclaimable.C:
-			if look = g.lookToReclaim(look); !look.reclaims {
+			if check = g.checkReclaimable(check); !check.reclaims {
 				continue
 			}
-			if trim = true; look.fresh {
-				g.trim()
+			if trim = true; check.fresh {
+				g.trimSnapshots()
 				continue
 			}
 		case <-g.stores.pinned: // old entries take room that is needed
-			if err := g.stores.flaw(); err != nil {
+			if err := g.stores.corruptionErr(); err != nil {
 				g.markDamaged(err, transport.LogLost)
 				continue
 			}
 		case <-g.stores.aged:
-			if !g.turnsOver() {
+			if !g.worthRecycling() {
 				continue
 			}
 		case <-g.stores.snapshots.Lost(): // a damaged one: the state it was of is here
 		case <-ctx.Done():
 			return
 		}
-		if again != nil {
+		if retry != nil {
 			continue
 		}
 		if err := g.Snapshot(ctx); err != nil {
 			if ctx.Err() != nil {
 				return
 			}
-			pause = min(max(2*pause, snapshotRetryMin), snapshotRetryMax)
-			again = time.After(pause)
-			look = reclaimLook{}            // what could be reclaimed is there still
+			backoff = min(max(2*backoff, snapshotRetryMin), snapshotRetryMax)
+			retry = time.After(backoff)
+			check = reclaimCheck{}          // what could be reclaimed is there still
 			if !errors.Is(err, ErrClosed) { // else Raft is just being restarted
-				g.log.Error("failed to take a snapshot", "err", err, "retry", pause)
+				g.log.Error("failed to take a snapshot", "err", err, "retry", backoff)
 			}
 			continue
 		}
-		pause = 0
+		backoff = 0
 		if trim {
-			g.trim()
+			g.trimSnapshots()
 		}
 	}
 }
 
-// outgrown reports whether the log has grown enough for the next snapshot.
-func (g *Group) outgrown() bool {
+// snapshotDue reports whether the log has grown enough for the next snapshot.
+func (g *Group) snapshotDue() bool {
 	entries := g.env.Tuning.Limits.QueueSnapshotEntries
 	if g.opts.Meta {
 		entries = g.env.Tuning.Limits.MetaSnapshotEntries
@@ -112,14 +112,14 @@ func (g *Group) outgrown() bool {
 	return g.fsm.growth.bytesSince() >= SnapshotBytes || entries > 0 && g.fsm.growth.countSince() >= int64(entries)
 }
 
-func (g *Group) trim() {
+func (g *Group) trimSnapshots() {
 	if err := g.stores.snapshots.Trim(); err != nil {
 		g.log.Warn("failed to delete old snapshots", "err", err)
 	}
 }
 
-func (g *Group) snapshotNow(ctx context.Context, r *groupRaft) error {
-	if err := g.keepTrailing(r); err != nil {
+func (g *Group) snapshotNow(ctx context.Context, r *raftRun) error {
+	if err := g.updateTrailingLogs(r); err != nil {
 		return fmt.Errorf("snapshot group %d: %w", g.gid, err)
 	}
 	select {
@@ -129,11 +129,11 @@ func (g *Group) snapshotNow(ctx context.Context, r *groupRaft) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	err := r.ask(ctx, func() raft.Future { return r.Raft.Snapshot() }, func(err error) {
+	err := r.awaitFuture(ctx, func() raft.Future { return r.Raft.Snapshot() }, func(err error) {
 		<-r.pacer.Snapshotting
 		if err == nil {
 			g.snapshots.taken.Add(1)
-			g.noteNewest()
+			g.recordNewestSnapshot()
 		}
 	})
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
@@ -146,8 +146,8 @@ func (g *Group) snapshotNow(ctx context.Context, r *groupRaft) error {
 	return nil
 }
 
-// noteNewest remembers the newest snapshot's place and size.
-func (g *Group) noteNewest() {
+// recordNewestSnapshot remembers the newest snapshot's place and size.
+func (g *Group) recordNewestSnapshot() {
 	if list, err := g.stores.snapshots.List(); err == nil && len(list) > 0 {
 		g.snapshots.lastIndex.Store(list[0].Index)
 		g.snapshots.lastBytes.Store(list[0].Size)

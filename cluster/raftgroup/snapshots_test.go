@@ -98,9 +98,9 @@ func TestASnapshotThatFailsIsTriedAgainSoon(t *testing.T) {
 func TestAnOlderSnapshotTakesNothingFromWhatANewerOneHas(t *testing.T) {
 	var g growth
 	g.add(100, 2)
-	older := g.now()
+	older := g.mark()
 	g.add(50, 1)
-	g.cover(g.now())
+	g.cover(g.mark())
 	g.cover(older)
 	g.add(7, 1)
 	if b, n := g.bytesSince(), g.countSince(); b != 7 || n != 1 {

@@ -22,16 +22,16 @@ type Standing struct {
 // Standing looks at a replica that is closed.
 func (f Folder) Standing(env Environment, gid uint64, meta bool, log *slog.Logger) (Standing, error) {
 	s := Standing{Group: gid}
-	note, err := readRebuildNote(f.Dir(gid))
+	marker, err := readRebuildMarker(f.Dir(gid))
 	if err != nil {
 		return s, err
 	}
-	if note.step != stepNone {
-		s.Unfit = "the replica is incomplete: " + note.why
+	if marker.step != stepNone {
+		s.Unfit = "the replica is incomplete: " + marker.why
 		return s, nil
 	}
 	stores, err := openStores(env, gid, meta, log)
-	if err = damaged(err); errors.Is(err, ErrDamaged) {
+	if err = wrapDamaged(err); errors.Is(err, ErrDamaged) {
 		s.Unfit = err.Error()
 		return s, nil
 	}
@@ -50,11 +50,11 @@ func (s *Standing) read(from *groupStores) (err error) {
 		s.Unfit = "the replica's term cannot be read: " + err.Error()
 		return nil
 	}
-	c, after, err := from.begun()
+	c, after, err := from.snapshotBase()
 	if err != nil {
 		return err
 	}
-	err = from.after(after, func(l *raft.Log) error {
+	err = from.forEachAfter(after, func(l *raft.Log) error {
 		if l.Type == raft.LogConfiguration {
 			c = raft.DecodeConfiguration(l.Data)
 		}
@@ -71,8 +71,8 @@ func (s *Standing) read(from *groupStores) (err error) {
 	return err
 }
 
-// begun is where the log begins: with the members of the newest snapshot, if there is one.
-func (s *groupStores) begun() (c raft.Configuration, index uint64, err error) {
+// snapshotBase is where the log begins: with the members of the newest snapshot, if there is one.
+func (s *groupStores) snapshotBase() (c raft.Configuration, index uint64, err error) {
 	list, err := s.snapshots.List()
 	if err != nil || len(list) == 0 {
 		return c, 0, err
@@ -80,8 +80,8 @@ func (s *groupStores) begun() (c raft.Configuration, index uint64, err error) {
 	return list[0].Configuration, list[0].Index, nil
 }
 
-// after goes through the entries after an index.
-func (s *groupStores) after(index uint64, do func(*raft.Log) error) error {
+// forEachAfter goes through the entries after an index.
+func (s *groupStores) forEachAfter(index uint64, do func(*raft.Log) error) error {
 	last, err := s.log.LastIndex()
 	for index++; err == nil && index <= last; index++ {
 		var l raft.Log
@@ -117,7 +117,7 @@ func (s *groupStores) replay(m Machine) error {
 			return err
 		}
 	}
-	return s.after(index, func(l *raft.Log) error {
+	return s.forEachAfter(index, func(l *raft.Log) error {
 		if l.Type == raft.LogCommand && len(l.Data) > 0 { // else it is a leader's first word
 			m.Apply([]Entry{{Index: l.Index, Term: l.Term, Data: l.Data}})
 		}
@@ -136,15 +136,15 @@ func (s *groupStores) replay(m Machine) error {
 //
 // spare entries follow, which do nothing. Queues are named by the place of the entry that declared them. One that
 // only lost nodes have heard of may have messages in another group, which must not find a new queue of its name.
-func (f Folder) GoOnAlone(env Environment, was Standing, meta bool, term uint64, spare int, log *slog.Logger) error {
+func (f Folder) GoOnAlone(env Environment, was Standing, meta bool, term uint64, padding int, log *slog.Logger) error {
 	stores, err := openStores(env, was.Group, meta, log)
 	if err != nil {
 		return err
 	}
-	return errors.Join(stores.goOnAlone(env.Node, was, term, spare), stores.close())
+	return errors.Join(stores.forceSingleMember(env.Node, was, term, padding), stores.close())
 }
 
-func (s *groupStores) goOnAlone(node string, was Standing, term uint64, spare int) error {
+func (s *groupStores) forceSingleMember(node string, was Standing, term uint64, padding int) error {
 	last, lastTerm, err := s.lastEntry()
 	if err != nil {
 		return err
@@ -167,7 +167,7 @@ func (s *groupStores) goOnAlone(node string, was Standing, term uint64, spare in
 	}
 	c := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(node), Address: raft.ServerAddress(node)}}}
 	entries := []*raft.Log{{Index: last + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)}}
-	for i := range spare {
+	for i := range padding {
 		entries = append(entries, &raft.Log{Index: last + 2 + uint64(i), Term: term, Type: raft.LogNoop})
 	}
 	return s.log.StoreLogs(entries)

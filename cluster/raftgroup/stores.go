@@ -27,12 +27,12 @@ type groupLog interface {
 
 // groupStores are a group's files.
 type groupStores struct {
-	log       groupLog
-	stable    *raftlog.Bolt // term and vote; the same as log if the group has a log.bolt
-	pinned    <-chan struct{}
-	aged      <-chan struct{} // nil of a log.bolt
-	flaw      func() error    // asked after pinned
-	snapshots *snapshot.Store
+	log           groupLog
+	stable        *raftlog.Bolt // term and vote; the same as log if the group has a log.bolt
+	pinned        <-chan struct{}
+	aged          <-chan struct{} // nil of a log.bolt
+	corruptionErr func() error    // asked after pinned
+	snapshots     *snapshot.Store
 }
 
 func (s *groupStores) close() error { return s.stable.Close() }
@@ -88,7 +88,7 @@ func (s *groupStores) openLog(env Environment, dir string, gid uint64, meta bool
 			return err
 		}
 		s.log, s.stable, s.pinned = b, b, b.Pinned()
-		s.flaw = func() error { return nil } // it was read when it was opened
+		s.corruptionErr = func() error { return nil } // it was read when it was opened
 		return nil
 	}
 	if exists(filepath.Join(dir, LogFile)) {
@@ -108,7 +108,7 @@ func (s *groupStores) openLog(env Environment, dir string, gid uint64, meta bool
 	if err != nil {
 		return err
 	}
-	s.log, s.stable, s.pinned, s.aged, s.flaw = g, b, g.Pinned(), g.Aged(), g.Flaw
+	s.log, s.stable, s.pinned, s.aged, s.corruptionErr = g, b, g.Pinned(), g.Aged(), g.Flaw
 	return nil
 }
 
@@ -116,7 +116,7 @@ func (s *groupStores) openLog(env Environment, dir string, gid uint64, meta bool
 // listed, and the two have to reach every snapshot that is unreadable by now. A snapshot's state is checked when it
 // is restored.
 func (s *groupStores) check() error {
-	_, base, err := s.begun()
+	_, base, err := s.snapshotBase()
 	if err != nil {
 		return err
 	}
@@ -238,8 +238,8 @@ func (s *groupStores) finishWipe() error {
 	return nil
 }
 
-// cutLog deletes the end of the log, from an entry on.
-func (s *groupStores) cutLog(from uint64) error {
+// truncateLog deletes the end of the log, from an entry on.
+func (s *groupStores) truncateLog(from uint64) error {
 	last, err := s.log.LastIndex()
 	if err != nil || last < from {
 		return err

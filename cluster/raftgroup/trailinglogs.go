@@ -19,43 +19,43 @@ import (
 // beforeRestore finds it.
 const (
 	// trailingEntries stay, unless they take more than trailingBytes or keep an old
-	// file; but trailingFew do in any case, which is more than a leader may
+	// file; but trailingEntriesMin do in any case, which is more than a leader may
 	// have in flight.
-	trailingEntries = 256
-	trailingBytes   = 32 << 20
-	trailingFew     = 16
-	// Of a state with many messages as much stays as a trailingShare of them
+	trailingEntries    = 256
+	trailingBytes      = 32 << 20
+	trailingEntriesMin = 16
+	// Of a state with many messages as much stays as a trailingDivisor of them
 	// takes: who lacks more is as well off with the snapshot. That is some
 	// seconds of all that a disk takes, and never most of what is on it; each
 	// entry that stays has its place in memory, too.
-	trailingShare      = 2
+	trailingDivisor    = 2
 	trailingBytesMax   = 256 << 20
 	trailingEntriesMax = 64 << 10
 )
 
-// measured is a log that knows how long its entries are. A log.bolt does not.
-type measured interface {
+// tailSizer is a log that knows how long its entries are. A log.bolt does not.
+type tailSizer interface {
 	// Newest is how many of the newest entries, up to most, take no more than so
 	// many bytes together.
-	Newest(bytes int64, most int) uint64
+	Newest(bytes int64, limit int) uint64
 	// Young is how many of the newest entries are in files that are not due to be used again.
 	Young() uint64
 	// BytesBefore is what the entries take, but for so many of the newest.
 	BytesBefore(newest uint64) int64
 }
 
-// trailing is how many entries are to stay behind a snapshot of a state with so
+// trailingCount is how many entries are to stay behind a snapshot of a state with so
 // many bytes of messages.
-func trailing(log measured, state int64) uint64 {
-	least := max(min(log.Newest(trailingBytes, trailingEntries), log.Young()), trailingFew)
-	return max(least, log.Newest(min(state/trailingShare, trailingBytesMax), trailingEntriesMax))
+func trailingCount(log tailSizer, state int64) uint64 {
+	least := max(min(log.Newest(trailingBytes, trailingEntries), log.Young()), trailingEntriesMin)
+	return max(least, log.Newest(min(state/trailingDivisor, trailingBytesMax), trailingEntriesMax))
 }
 
-// keepTrailing tells Raft how much of the log the next snapshot is to leave.
-func (g *Group) keepTrailing(r *groupRaft) error {
-	log, knows := g.stores.log.(measured)
+// updateTrailingLogs tells Raft how much of the log the next snapshot is to leave.
+func (g *Group) updateTrailingLogs(r *raftRun) error {
+	log, hasSizes := g.stores.log.(tailSizer)
 	m, links := g.machine.(Linker)
-	if !knows || g.opts.Meta {
+	if !hasSizes || g.opts.Meta {
 		return nil
 	}
 	state := int64(0)
@@ -65,7 +65,7 @@ func (g *Group) keepTrailing(r *groupRaft) error {
 	g.reloading.Lock()
 	defer g.reloading.Unlock()
 	c := r.ReloadableConfig() // all of it: Raft takes zeros for what they are
-	c.TrailingLogs = tuning.Lower(g.env.Tuning.Limits.QueueTrailingEntries, trailing(log, state))
+	c.TrailingLogs = tuning.Lower(g.env.Tuning.Limits.QueueTrailingEntries, trailingCount(log, state))
 	if err := r.ReloadConfig(c); err != nil {
 		return fmt.Errorf("set how much of the log stays: %w", err)
 	}

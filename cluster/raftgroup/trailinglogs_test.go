@@ -32,7 +32,7 @@ func TestHowMuchOfTheLogStays(t *testing.T) {
 		{"a deep queue of huge messages", 64 * mib, 10 * gib, 16},
 		{"many small entries in a deep queue", 100, 10 * gib, 64 * kib},
 	} {
-		if got := trailing(ruler(c.entry), c.state); got != c.want {
+		if got := trailingCount(ruler(c.entry), c.state); got != c.want {
 			t.Errorf("%s: %d entries, want %d", c.what, got, c.want)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 const (
 	// transferOnCloseMax is how long Close tries to transfer leadership.
 	transferOnCloseMax = 2 * time.Second
-	// transferAgain is the least time between two offers to one peer in a term.
-	transferAgain = 10 * time.Second
+	// transferRetryMin is the least time between two offers to one peer in a term.
+	transferRetryMin = 10 * time.Second
 )
 
 // TransferTo hands leadership to a voter, once per peer and term; or again
@@ -29,7 +29,7 @@ func (g *Group) transfer(ctx context.Context, id string, must bool) error {
 	if r == nil {
 		return ErrClosed
 	}
-	term, leads := r.leads()
+	term, leads := r.leaderTerm()
 	if !leads {
 		return raft.ErrNotLeader
 	}
@@ -38,7 +38,7 @@ func (g *Group) transfer(ctx context.Context, id string, must bool) error {
 		return ErrTransferTried
 	}
 	r.transport.Hurry() // Raft takes no proposals until id has all
-	err := r.ask(ctx, func() raft.Future {
+	err := r.awaitFuture(ctx, func() raft.Future {
 		return r.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(id))
 	}, nil)
 	if errors.Is(err, raft.ErrLeadershipTransferInProgress) { // to another peer: this one was not asked
@@ -50,7 +50,7 @@ func (g *Group) transfer(ctx context.Context, id string, must bool) error {
 // transferBeforeClose offers leadership to the most advanced voter that accepts entries.
 func (g *Group) transferBeforeClose(ctx context.Context) {
 	r := g.raft.Load()
-	term, leads := r.leads()
+	term, leads := r.leaderTerm()
 	if !leads {
 		return
 	}
@@ -91,7 +91,7 @@ func (t *transferLog) try(term uint64, peer string, mayRepeat bool) bool {
 		t.term, t.tried = term, make(map[string]time.Time)
 	}
 	last, tried := t.tried[peer]
-	if tried && !(mayRepeat && time.Since(last) >= transferAgain) {
+	if tried && !(mayRepeat && time.Since(last) >= transferRetryMin) {
 		return false
 	}
 	t.tried[peer] = time.Now()

@@ -37,7 +37,7 @@ func TestHalfAVoteElectsNobodyWithoutConfirmedEntries(t *testing.T) {
 		ids := c.opts.Bootstrap
 		plant(t, a, func(s *groupStores) {
 			lay(t, s, ids, 20, 4)
-			clustertest.Must(t, s.stable.Set(keyVotee, []byte(late.id))) // in term 3
+			clustertest.Must(t, s.stable.Set(keyVoteCandidate, []byte(late.id))) // in term 3
 			clustertest.Must(t, s.stable.SetUint64(keyCurrentTerm, 5))
 			clustertest.Must(t, s.stable.SetUint64(keyVoteTerm, 5))
 		})
@@ -81,21 +81,21 @@ func TestAVoteThatIsCutShortIsStillFree(t *testing.T) {
 	plant(t, n, func(s *groupStores) {
 		clustertest.Must(t, s.stable.SetUint64(keyVoteTerm, 3))
 		for writes := range 4 {
-			clustertest.Must(t, s.stable.Set(keyVotee, []byte("x")))
+			clustertest.Must(t, s.stable.Set(keyVoteCandidate, []byte("x")))
 			func() {
 				defer func() {
 					if died := recover() != nil; died != (writes < 3) {
 						t.Errorf("after %d writes it has died: %v", writes, died)
 					}
 				}()
-				w := &watchedStable{StableStore: &shortStore{s.stable, writes}}
+				w := &guardedStable{StableStore: &shortStore{s.stable, writes}}
 				clustertest.Must(t, w.SetUint64(keyCurrentTerm, 5)) // what Raft does to vote
 				clustertest.Must(t, w.SetUint64(keyVoteTerm, 5))
-				clustertest.Must(t, w.Set(keyVotee, []byte("y")))
+				clustertest.Must(t, w.Set(keyVoteCandidate, []byte("y")))
 			}()
 			voted, err := s.stable.GetUint64(keyVoteTerm)
 			clustertest.Must(t, err)
-			if votee, err := s.stable.Get(keyVotee); err != nil || voted == 5 && string(votee) != string(noVotee) {
+			if votee, err := s.stable.Get(keyVoteCandidate); err != nil || voted == 5 && string(votee) != string(noCandidate) {
 				t.Errorf("after %d writes the vote of term %d is for %s, %v", writes, voted, votee, err)
 			}
 		}
@@ -108,12 +108,12 @@ func TestEachVoteButTheFirstTakesOneWrite(t *testing.T) {
 		for i, want := range []int{2, 1, 1} {
 			const enough = 10
 			term, counted := uint64(5+i), &shortStore{s.stable, enough}
-			w := &watchedStable{StableStore: counted}
+			w := &guardedStable{StableStore: counted}
 			clustertest.Must(t, w.SetUint64(keyVoteTerm, term))
-			clustertest.Must(t, w.Set(keyVotee, []byte("y")))
+			clustertest.Must(t, w.Set(keyVoteCandidate, []byte("y")))
 			voted, err := s.stable.GetUint64(keyVoteTerm)
 			clustertest.Must(t, err)
-			votee, err := s.stable.Get(keyVotee)
+			votee, err := s.stable.Get(keyVoteCandidate)
 			if got := enough - counted.writes; got != want || voted != term || votee == nil || err != nil {
 				t.Errorf("term %d: %d writes, want %d; the vote is of term %d, for %q: %v", term, got, want, voted, votee, err)
 			}
