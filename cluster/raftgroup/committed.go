@@ -16,18 +16,18 @@ import (
 )
 
 const (
-	// committedFile in a group's folder names an entry that is committed: its index, its term and a
-	// CRC-32 of both. Raft forgets that at each start.
+	// committedFile, in a group's directory, identifies a committed entry: index, term, and a CRC-32 of both.
+	// Raft itself forgets the commit index at each start.
 	//
-	// The file is evidence for checkHistory and nothing else: no entry is applied because of it. So it
-	// needs no order with the log's writes. An old value or a missing file only hides the newest
-	// commits, and a value counts only if the log has that very entry.
+	// The file is only evidence for checkHistory: no entry is applied because of it. So it needs no ordering
+	// with the log's writes. An old value or a missing file only hides the newest commits, and a value is
+	// used only if the log has exactly that entry.
 	committedFile = "committed"
-	// committedEvery is the least time between two writes of it. It is synced when the group closes.
+	// committedEvery is the minimum interval between writes of the file. It is synced when the group closes.
 	committedEvery = 50 * time.Millisecond
 )
 
-// committedMark is the newest entry of this replica that it knows to be committed.
+// committedMark is the newest entry that this replica knows to be committed.
 type committedMark struct {
 	mu      sync.Mutex
 	entry   entryID
@@ -40,7 +40,7 @@ func (m *committedMark) get() entryID {
 	return m.entry
 }
 
-// raise moves the mark to an entry, unless it is further already.
+// raise advances the mark to an entry, unless it is already past it.
 func (m *committedMark) raise(to entryID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -58,7 +58,7 @@ func (m *committedMark) lower(to entryID) {
 	await.Wake(m.changed)
 }
 
-// loadCommitted takes over the mark of the last process.
+// loadCommitted restores the mark that the previous process saved.
 func (g *Group) loadCommitted() {
 	b, err := os.ReadFile(g.committedPath())
 	if err != nil || len(b) != 20 || crc32.ChecksumIEEE(b[:16]) != binary.BigEndian.Uint32(b[16:]) {
@@ -71,7 +71,7 @@ func (g *Group) loadCommitted() {
 	}
 }
 
-// recordCommitted writes the mark when it changes, until ctx ends.
+// recordCommitted saves the mark when it changes, until ctx is done.
 func (g *Group) recordCommitted(ctx context.Context) {
 	for {
 		select {

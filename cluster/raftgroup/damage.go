@@ -14,11 +14,11 @@ import (
 	"warren/storage/snapshot"
 )
 
-// ErrDamaged says that this node's replica of a group has lost something that
-// it may have acknowledged. OpenGroup answers it, and Rebuild mends it.
+// ErrDamaged means that this node's replica of a group has lost data that it may have acknowledged.
+// Cluster.OpenGroup returns it, and Cluster.Rebuild repairs it.
 var ErrDamaged = errors.New("this replica is damaged")
 
-// wrapDamaged reports damage in the words of any of the stores as ErrDamaged.
+// wrapDamaged wraps the corruption errors of the stores in ErrDamaged.
 func wrapDamaged(err error) error {
 	if errors.Is(err, raftlog.ErrDamaged) || errors.Is(err, snapshot.ErrDamaged) {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
@@ -26,10 +26,9 @@ func wrapDamaged(err error) error {
 	return err
 }
 
-// MarkDamaged says that the Machine has lost something, while the log is in
-// order: this node does not stand for election any more. Whoever leads is told
-// by Damaged to hand over; the log's promises hold all the same, so that votes
-// and acknowledgements go on until the replica is rebuilt.
+// MarkDamaged records that the Machine has lost data while the log is intact. This node stops campaigning,
+// and if it leads, Damaged signals that it should transfer leadership. It keeps voting and acknowledging
+// until it is rebuilt, because the log still backs its promises.
 func (g *Group) MarkDamaged(why error) { g.markDamaged(why, transport.Damaged) }
 
 func (g *Group) markDamaged(why error, to int32) {
@@ -39,7 +38,7 @@ func (g *Group) markDamaged(why error, to int32) {
 	}
 }
 
-// Damaged is why this replica must not lead, nil if it may, or is being rebuilt.
+// Damaged returns the reason why this replica must not lead, or nil if it is healthy or being rebuilt.
 func (g *Group) Damaged() error {
 	if why := g.damage.Load(); why != nil {
 		return fmt.Errorf("%w: %w", ErrDamaged, *why)
@@ -50,22 +49,21 @@ func (g *Group) Damaged() error {
 // Rebuilding reports whether this replica is being rebuilt from its peers.
 func (g *Group) Rebuilding() bool { return g.health.State.Load() == transport.Rebuilding }
 
-// guardedLog is the log as one run of Raft has it. Raft does not read faster
-// than the Machine applies, and an entry that cannot be read any more ends this
-// replica's say.
+// guardedLog wraps the log for one run of Raft. It throttles reads to the Machine's pace, and takes the
+// replica out of service when an entry cannot be read.
 type guardedLog struct {
 	groupLog
 	group *Group
 	run   *raftRun
 }
 
-// headReader is a log that can read an entry without what it holds, unless that is who
-// the members are. A log.bolt cannot.
+// headReader is a log that can read an entry without its data, except for configuration entries. A log.bolt
+// does not implement it.
 type headReader interface {
 	GetHead(index uint64, l *raft.Log) error
 }
 
-// GetLog is raft.LogStore's.
+// GetLog implements raft.LogStore.
 func (w guardedLog) GetLog(index uint64, l *raft.Log) error {
 	toApply := w.group.throttleRead(index)
 	read := w.groupLog.GetLog
@@ -82,8 +80,8 @@ func (w guardedLog) GetLog(index uint64, l *raft.Log) error {
 	case errors.Is(err, raft.ErrLogNotFound) && !w.run.scanned.Load(): // Raft reads all entries after its snapshot
 		w.run.failAndExit(w.group, fmt.Errorf("entry %d is missing, and no readable snapshot covers it: %w", index, raftlog.ErrDamaged))
 	case errors.Is(err, raft.ErrLogNotFound):
-		// It may be behind the end, or a snapshot may stand for it: Raft asks. But
-		// one that is committed and not applied is there.
+		// Raft also probes indexes past the end or covered by a snapshot. But an entry that is committed and
+		// not applied must exist.
 		r := w.run.started.Load()
 		if r == nil || index <= w.group.AppliedIndex() || index <= r.AppliedIndex() || index > r.CommitIndex() {
 			return err
@@ -92,46 +90,44 @@ func (w guardedLog) GetLog(index uint64, l *raft.Log) error {
 	case w.run.mayPanic(index):
 		w.run.failAndExit(w.group, err)
 	case !w.group.closing.Load():
-		w.group.markDamaged(err, transport.LogLost) // a leader goes on until another one has taken over
+		w.group.markDamaged(err, transport.LogLost) // a leader continues until another node has taken over
 	}
 	return err
 }
 
-// mayPanic reports whether Raft v1.8.0 panics if it cannot have an entry: when
-// it begins, and when it applies. It answers true if it does not know.
+// mayPanic reports whether Raft v1.8.0 panics if it cannot read an entry: at startup, and when it applies. It
+// returns true if in doubt.
 func (r *raftRun) mayPanic(index uint64) bool {
 	raft := r.started.Load()
 	return raft == nil || index > raft.AppliedIndex() && index <= raft.CommitIndex()
 }
 
-// fail ends a run whose log, term or vote is damaged, as soon as it is noticed.
+// fail stops a run whose log, term or vote is damaged.
 func (r *raftRun) fail(g *Group, why error) {
 	g.markDamaged(why, transport.LogLost)
 	g.leaders.requestRestart(restartReason{why: why.Error()})
-	r.failing.Do(func() { close(r.failed) }) // last: who waits for Raft finds the rest
+	r.failing.Do(func() { close(r.failed) }) // last, so that waiters see the state set above
 }
 
-// failAndExit is fail where Raft would panic over an error. It ends the goroutine that
-// calls it, which is Raft's: what is deferred there runs, so that the rest of
-// Raft can be shut down as ever, and nobody hears of anything as stored, voted
-// for or applied that is not.
+// failAndExit is fail for errors on which Raft would panic. It exits the calling goroutine, which is Raft's.
+// Its deferred calls run, so the rest of Raft shuts down normally, and nothing is falsely reported as stored,
+// voted for or applied.
 func (r *raftRun) failAndExit(g *Group, why error) {
 	r.fail(g, why)
 	runtime.Goexit()
 }
 
-// abortAfterTruncation ends a run that takes its log to end where it does not. Raft v1.8.0
-// first deletes what a leader's entries contradict, and if these are refused then,
-// as by a full disk, it goes on naming the end that has gone: it would be elected
-// for that, and leave a gap behind it. So nobody hears anything from it again. The
-// next run begins with the end that there is: what went was never committed.
+// abortAfterTruncation stops a run whose last index is wrong. Raft v1.8.0 first deletes entries that conflict
+// with the leader's. If storing the new ones then fails, as on a full disk, it keeps reporting the deleted
+// last index: it could be elected for it, and leave a gap in the log. So this run sends nothing more. The
+// next run starts from the actual end; the deleted entries were never committed.
 func (r *raftRun) abortAfterTruncation(g *Group, why error) {
 	g.leaders.requestRestart(restartReason{why: "the log was truncated, and the replacement entries were not stored: " + why.Error()})
 	r.failing.Do(func() { close(r.failed) })
-	runtime.Goexit() // as in leave
+	runtime.Goexit() // as in failAndExit
 }
 
-// StoreLogs is raft.LogStore's.
+// StoreLogs implements raft.LogStore.
 func (w guardedLog) StoreLogs(logs []*raft.Log) error {
 	r := w.run.started.Load()
 	leads := r != nil && r.State() == raft.Leader
@@ -151,19 +147,19 @@ func (w guardedLog) StoreLogs(logs []*raft.Log) error {
 	case w.run.truncated.Load():
 		w.run.abortAfterTruncation(w.group, err)
 	case leads && changesMembers(logs):
-		// Raft v1.8.0 goes on with members that it could not store, and would write them
-		// into its next snapshot. The next run begins with those that the log has.
+		// Raft v1.8.0 keeps using a configuration that it could not store, and would write it into its next
+		// snapshot. The next run starts with the configuration in the log.
 		w.group.leaders.requestRestart(restartReason{why: "a membership change could not be stored: " + err.Error()})
 	}
 	return err
 }
 
-// changesMembers reports whether entries have who the members are.
+// changesMembers reports whether logs contains a configuration entry.
 func changesMembers(logs []*raft.Log) bool {
 	return slices.ContainsFunc(logs, func(l *raft.Log) bool { return l.Type == raft.LogConfiguration })
 }
 
-// DeleteRange is raft.LogStore's.
+// DeleteRange implements raft.LogStore.
 func (w guardedLog) DeleteRange(first, last uint64) error {
 	end, err := w.LastIndex()
 	if err == nil {
@@ -173,54 +169,52 @@ func (w guardedLog) DeleteRange(first, last uint64) error {
 		w.run.fail(w.group, err)
 		return err
 	}
-	if last < end { // the beginning, behind a snapshot
+	if last < end { // compaction after a snapshot
 		return err
 	}
 	if now, indexErr := w.LastIndex(); now < end || indexErr != nil {
 		w.run.truncated.Store(true)
-		if err != nil { // a part of it has gone
+		if err != nil { // partially deleted
 			w.run.abortAfterTruncation(w.group, err)
 		}
 	}
 	return err
 }
 
-// guardedStable is the term and the vote as one run of Raft has them. Whoever
-// asks for a vote hears that there is none, if they cannot be read or written.
+// guardedStable wraps the term and vote for one run of Raft. If they cannot be read or written, no vote is
+// granted.
 //
-// Raft v1.8.0 stores a vote's term, and then its candidate. A crash in between
-// makes the candidate of an older vote the one of the new term, and to that one
-// Raft grants the vote again without a look at its log (hashicorp/raft #661). So
-// it is neither stored in that order nor told to Raft:
+// Raft v1.8.0 stores a vote's term and then its candidate. A crash in between attributes an older vote's
+// candidate to the new term, and Raft then grants that candidate the vote again without checking its log
+// (hashicorp/raft #661). So the vote is stored and reported differently:
 //
-//   - The candidate comes first. Raft has stored the new term as the current one
-//     before it votes in it, and answers nobody in an older one: with the term of
-//     the vote before, the candidate means nothing, and the vote is still free.
-//     Nobody has been answered yet. Older builds read it in the same way.
-//   - A vote that is there counts as cast for noCandidate, since an older build may
-//     have left half of one, and nobody can tell. That costs nothing: a candidate
-//     asks once in a term, and with the next one all votes are new.
-//   - So noCandidate is what is stored, with the first vote only: clients wait for the
-//     syncs of an election. That is safe: the vote's term alone has Raft refuse a
-//     second one, as long as any candidate is there, and also in older builds.
+//   - The candidate is stored first. Raft stores the new term as the current one before it votes, and grants
+//     nothing in an older one. So with the previous vote's term the candidate has no effect, and the vote is
+//     still free. No response has been sent yet. Older builds read it the same way.
+//   - A stored vote is reported as cast for noCandidate, since an older build may have left a partial one,
+//     which is undetectable. That costs nothing: a candidate asks once per term, and the next term has new
+//     votes.
+//   - So noCandidate is what is stored, and only with the first vote, because clients wait for the syncs of
+//     an election. This is safe: as long as any candidate is stored, the vote's term alone makes Raft reject
+//     a second vote, also in older builds.
 type guardedStable struct {
 	raft.StableStore
 	group *Group
 	run   *raftRun
-	term  uint64 // of a vote whose candidate is to come; owned by Raft's main loop
+	term  uint64 // of a vote whose candidate is not set yet; owned by Raft's main loop
 }
 
-// Keys of a replica's term and vote, as Raft v1.8.0 has them.
+// The keys under which Raft v1.8.0 stores the term and vote.
 var (
 	keyCurrentTerm   = []byte("CurrentTerm")
 	keyVoteTerm      = []byte("LastVoteTerm")
 	keyVoteCandidate = []byte("LastVoteCand")
 )
 
-// noCandidate is nobody's address.
+// noCandidate is an address that no node has.
 var noCandidate = []byte("\x00")
 
-// Get is raft.StableStore's.
+// Get implements raft.StableStore.
 func (w *guardedStable) Get(k []byte) ([]byte, error) {
 	v, err := w.StableStore.Get(k)
 	if errors.Is(err, raftlog.ErrDamaged) {
@@ -232,7 +226,7 @@ func (w *guardedStable) Get(k []byte) ([]byte, error) {
 	return v, err
 }
 
-// GetUint64 is raft.StableStore's.
+// GetUint64 implements raft.StableStore.
 func (w *guardedStable) GetUint64(k []byte) (uint64, error) {
 	v, err := w.StableStore.GetUint64(k)
 	if errors.Is(err, raftlog.ErrDamaged) {
@@ -241,7 +235,7 @@ func (w *guardedStable) GetUint64(k []byte) (uint64, error) {
 	return v, err
 }
 
-// Set is raft.StableStore's.
+// Set implements raft.StableStore.
 func (w *guardedStable) Set(k, v []byte) (err error) {
 	if bytes.Equal(k, keyVoteCandidate) {
 		err = w.storeVote()
@@ -254,7 +248,7 @@ func (w *guardedStable) Set(k, v []byte) (err error) {
 	return err
 }
 
-// storeVote stores that the vote of a term is cast.
+// storeVote records that the vote of w.term is cast.
 func (w *guardedStable) storeVote() error {
 	if candidate, err := w.StableStore.Get(keyVoteCandidate); err != nil || !bytes.Equal(candidate, noCandidate) {
 		if err := w.StableStore.Set(keyVoteCandidate, noCandidate); err != nil {
@@ -264,7 +258,7 @@ func (w *guardedStable) storeVote() error {
 	return w.StableStore.SetUint64(keyVoteTerm, w.term)
 }
 
-// SetUint64 is raft.StableStore's.
+// SetUint64 implements raft.StableStore.
 func (w *guardedStable) SetUint64(k []byte, v uint64) error {
 	if bytes.Equal(k, keyVoteTerm) {
 		w.term = v
@@ -277,8 +271,8 @@ func (w *guardedStable) SetUint64(k []byte, v uint64) error {
 	return err
 }
 
-// startFirstRun starts Raft over stores that were just opened. Raft falls back to an older snapshot if it
-// cannot restore the newest, so the end of the replica is checked again.
+// startFirstRun starts Raft on stores that were just opened. Raft falls back to an older snapshot if it
+// cannot restore the newest, so the replica's last index is checked again.
 func (g *Group) startFirstRun() error {
 	newest, err := g.stores.snapshots.Newest() // first: a leader may send one as soon as Raft runs
 	if err != nil {

@@ -12,47 +12,44 @@ import (
 )
 
 const (
-	// electionStagger is how much later than the one before it each voter begins.
+	// electionStagger is the delay between the turns of successive voters.
 	electionStagger = 200 * time.Millisecond
-	// firstStagger is that in the first election of a new group: founders begin it when each of
-	// them hears of it, and whoever does so last is to lead as many groups as the others.
+	// firstStagger is that delay in a new group's first election. The initial members open the group at
+	// different times, and the last one should lead as many groups as the others.
 	firstStagger = time.Second
-	// firstTerm is the term of a group that nobody has stood in yet.
+	// firstTerm is the term of a group that has had no election.
 	firstTerm = 1
-	// pollMin and pollMax are how often a voter asks whether it would be elected: a
-	// pollDivisor of the time for which nobody has led.
+	// pollMin and pollMax bound the interval between pre-vote polls, which is the time without a leader
+	// divided by pollDivisor.
 	pollMin     = 10 * time.Millisecond
 	pollMax     = time.Second
 	pollDivisor = 10
-	// timerLateMax is how much too late a timer may end.
+	// timerLateMax is the timer delay above which the process is considered to have been paused.
 	timerLateMax = 100 * time.Millisecond
-	// pollFirstWait is how long it waits for the first answer, and pollNextWait for the rest:
-	// the one that led last may be out of reach.
+	// pollFirstWait is the timeout for the first response, and pollNextWait for each further one: the last
+	// leader may be unreachable.
 	pollFirstWait = 500 * time.Millisecond
 	pollNextWait  = 50 * time.Millisecond
 )
 
-// election is the way to the next leader of a group, as this node takes part in
-// it: after its start, after a crash, after a leader has been silent for too long
-// or has stepped down. Raft's own timers would come to the same, later: they wait
-// for up to two heartbeat timeouts before the first try, and as long after each
-// that fails.
+// election is this node's state in the search for a group's next leader: after a start or a crash, or when
+// the leader has been silent for too long or has stepped down. Raft's own timers would get there too, but
+// wait up to two heartbeat timeouts before the first attempt and after each failure.
 //
-// A voter that owes its vote to nobody (transport.VotePromise) asks the others whether they
-// would elect it, and stands once a majority would. So nobody stands in vain while
-// others still hear their leader, and nobody whose log is behind; both would depose
-// a leader who is well. Raft's vote decides as always. Whose turn it is first
-// depends on the group, so that leaderships are spread over the nodes; the next
-// one's turn comes if that one does not begin.
+// A voter without an active promise (transport.VotePromise) polls the others with pre-votes, and campaigns
+// once a majority would elect it. So no node campaigns while others still have contact with their leader, or
+// with a log that is behind; either would depose a healthy leader. Raft's vote still decides. The order of
+// turns depends on the group, which spreads leaderships over the nodes. If a voter does not campaign in its
+// turn, the next one does.
 type election struct {
-	began        time.Time     // since when nobody leads, as far as this node knows; zero: somebody does
-	term         uint64        // this node's at the last look
-	seenTerm     uint64        // the newest term that a poll has met
-	grace        time.Duration // after began, for who has stood already
-	campaignedAt time.Time     // when this node last did
+	began        time.Time     // when this node found the group leaderless; zero if it has a leader
+	term         uint64        // this node's term at the last step
+	seenTerm     uint64        // the highest term that a poll has returned
+	grace        time.Duration // extra delay for a node that has already campaigned
+	campaignedAt time.Time
 }
 
-// runElections stands for election whenever this node should, until ctx ends.
+// runElections campaigns whenever this node should, until ctx is done.
 func (g *Group) runElections(ctx context.Context) {
 	var e election
 	for {
@@ -61,7 +58,7 @@ func (g *Group) runElections(ctx context.Context) {
 		t := time.NewTimer(wait)
 		select {
 		case <-t.C:
-			if time.Since(due) > timerLateMax && !await.For(ctx, timerLateMax) { // this process stood still: it reads first what has come meanwhile
+			if time.Since(due) > timerLateMax && !await.For(ctx, timerLateMax) { // the process was paused: first read what arrived meanwhile
 				return
 			}
 		case <-g.leaderCheck:
@@ -74,11 +71,11 @@ func (g *Group) runElections(ctx context.Context) {
 	}
 }
 
-// CheckLeader has the group look at once whether it needs a leader: there is news of
-// the one that it had, or of nodes that can be reached.
+// CheckLeader makes the group check immediately whether it needs a leader. Call it when the state of the
+// leader or the reachability of nodes has changed.
 func (g *Group) CheckLeader() { await.Wake(g.leaderCheck) }
 
-// step goes on with the election, and answers when to do so again.
+// step advances the election, and returns the delay until the next step.
 func (e *election) step(ctx context.Context, g *Group) time.Duration {
 	r, idleWait := g.raft.Load(), g.env.Heartbeat
 	if r == nil || g.closing.Load() || !g.health.MayLead() {
@@ -87,7 +84,7 @@ func (e *election) step(ctx context.Context, g *Group) time.Duration {
 	self, p := g.env.Node, r.transport.Promised()
 	voters := r.voters()
 	if p.Leads() {
-		p.Follow(self, r.CurrentTerm()) // if it steps down, it may stand again at once
+		p.Follow(self, r.CurrentTerm()) // if it steps down, it may campaign again immediately
 	}
 	if len(voters) < 2 || !g.mayCampaign(r, voters) || p.Leads() {
 		*e = election{term: r.CurrentTerm()}
@@ -97,12 +94,12 @@ func (e *election) step(ctx context.Context, g *Group) time.Duration {
 		*e = election{term: r.CurrentTerm()}
 		return left
 	}
-	if left := transport.ElectionMax - time.Since(e.campaignedAt); left > 0 { // whatever the news is: the votes are on their way
+	if left := transport.ElectionMax - time.Since(e.campaignedAt); left > 0 { // vote requests are in flight, regardless of other events
 		return left
 	}
 	if term := r.CurrentTerm(); e.began.IsZero() {
 		*e = election{began: time.Now(), term: term}
-	} else if term != e.term { // somebody has stood meanwhile, and has his time
+	} else if term != e.term { // another node has campaigned meanwhile; give it time
 		*e = election{began: time.Now(), term: term, grace: transport.ElectionMax}
 	}
 	begin := e.began.Add(e.grace + time.Duration(electionRank(p, voters, self, g.gid, e.term))*g.stagger(e.term))
@@ -119,13 +116,13 @@ func (e *election) step(ctx context.Context, g *Group) time.Duration {
 	return transport.ElectionMax
 }
 
-// mayCampaign reports whether this node is a voter, or has to stand although its log says that it is not. If
-// the leader fails when only this node has the entry that takes its vote, the other voters still count it,
-// and its longer log denies them its vote. A voter's pre-vote request with a shorter log shows that. This
-// node then stands without its own vote, commits the entry, and steps down (Ongaro's dissertation, 4.2.2).
+// mayCampaign reports whether this node is a voter, or must campaign although its log says that it is not. If
+// the leader fails when only this node has the entry that demotes it, the other voters still count it, and
+// its longer log denies them its vote. A voter's pre-vote request with a shorter log shows that. This node
+// then campaigns without its own vote, commits the entry, and steps down (Ongaro's dissertation, 4.2.2).
 //
-// It does not stand once Raft knows that the entry is committed. A majority of the remaining voters has the entry
-// then and needs no help, and Raft v1.8.0 would never make this node step down.
+// It does not campaign once Raft knows that the entry is committed. A majority of the remaining voters has
+// the entry then and needs no help, and Raft v1.8.0 would never make this node step down.
 func (g *Group) mayCampaign(r *raftRun, voters []string) bool {
 	if slices.Contains(voters, g.env.Node) {
 		return true
@@ -149,8 +146,8 @@ func (g *Group) membersCommitted(r *raftRun) bool {
 	return true
 }
 
-// stagger is how much later than the one before it each voter begins in a term. New metadata
-// wait for nobody, since the other groups wait for them.
+// stagger returns the delay between voters' turns in a term. A new metadata group does not use firstStagger,
+// since the other groups wait for it.
 func (g *Group) stagger(term uint64) time.Duration {
 	if term <= firstTerm && !g.opts.Meta {
 		return firstStagger
@@ -158,8 +155,8 @@ func (g *Group) stagger(term uint64) time.Duration {
 	return electionStagger
 }
 
-// electionRank is how many of the voters should stand before self: none if self led last.
-// Who led last and is silent, has ended, or has asked for this node's vote in vain is not counted.
+// electionRank returns how many voters should campaign before self: none if self was the last leader. It
+// skips the silent last leader, nodes that have exited, and nodes whose log is behind.
 func electionRank(p *transport.VotePromise, voters []string, self string, gid, term uint64) int {
 	last := p.LastLeader()
 	if last == self {
@@ -169,8 +166,8 @@ func electionRank(p *transport.VotePromise, voters []string, self string, gid, t
 	return rotatedRank(candidates, self, gid)
 }
 
-// rotatedRank is how many of the voters, which are in order, come before self; 0 if it
-// is none.
+// rotatedRank returns the position of self in the sorted voters, rotated by gid, or 0 if self is not among
+// them.
 func rotatedRank(voters []string, self string, gid uint64) int {
 	n := len(voters)
 	at := slices.Index(voters, self)
@@ -180,10 +177,9 @@ func rotatedRank(voters []string, self string, gid uint64) int {
 	return (at - int(gid%uint64(n)) + n) % n
 }
 
-// campaign makes this node a candidate at once, in a term behind newer. One that
-// stands already, and whose election was lost, would let an election timeout pass
-// before the next one. It becomes a follower by the request of somebody who stands
-// with an empty log, in a later term: nobody gets a vote by that, but Raft begins anew.
+// campaign makes this node a candidate immediately, in a term after seenTerm. A candidate that has lost would
+// wait for an election timeout before its next attempt. So it is first made a follower by a vote request with
+// a later term and an empty log, which gets no vote but resets Raft's state.
 func (g *Group) campaign(r *raftRun, seenTerm uint64) {
 	r.transport.Promised().NoteVote(g.env.Node)
 	term := r.CurrentTerm()
@@ -197,9 +193,8 @@ func (g *Group) campaign(r *raftRun, seenTerm uint64) {
 	r.transport.Inject(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
 }
 
-// poll asks the other voters whether a majority would elect this node in a term
-// behind newer, and notes a newer one that they know. To be asked changes nothing
-// anywhere: it is what Raft's own pre-vote asks.
+// poll asks the other voters whether a majority would elect this node in a term after seenTerm, and raises
+// seenTerm if they know a later one. It uses Raft's pre-vote request, which changes no state.
 func (g *Group) poll(ctx context.Context, r *raftRun, voters []string, seenTerm *uint64) (wins bool) {
 	self := []byte(g.env.Node)
 	q := raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: self, Addr: self}, Term: max(r.CurrentTerm(), *seenTerm) + 1}
@@ -214,7 +209,7 @@ func (g *Group) poll(ctx context.Context, r *raftRun, voters []string, seenTerm 
 			granted++
 			continue
 		}
-		go func() { // ends with the call, which has a timeout and ends with the group
+		go func() { // the call has a timeout, and ends when the group closes
 			var a raft.RequestPreVoteResponse
 			if r.transport.RequestPreVote(raft.ServerID(v), raft.ServerAddress(v), &q, &a) != nil {
 				responses <- nil

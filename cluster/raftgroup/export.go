@@ -8,12 +8,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// exportBytes is how much of a log Export writes at a time.
+// exportBytes is the size of the batches that Export writes.
 const exportBytes = 4 << 20
 
-// Export writes a copy of this replica into another folder on the same file system, in place of any earlier
-// one: links to the files of its newest snapshot, and the entries after it in a log.bolt. The replica may
-// be in use. The copy gets its term last, so that Standing calls one that a crash has cut short unfit.
+// Export writes a copy of this replica into another folder on the same file system, replacing any earlier
+// copy: links to the files of its newest snapshot, and the later entries in a log.bolt. The replica may be in
+// use. The term is written last, so that Inspect reports a copy interrupted by a crash as unfit.
 func (g *Group) Export(to Folder) (err error) {
 	g.history.copying.RLock()
 	defer g.history.copying.RUnlock()
@@ -48,7 +48,7 @@ func (s *groupStores) copyTo(to *groupStores, snapshots string) error {
 	var batch []*raft.Log
 	bytes := 0
 	err = s.forEachAfter(base, func(l *raft.Log) error {
-		batch, bytes = append(batch, l), bytes+len(l.Data)+exportBytes/1024 // which bounds their number, too
+		batch, bytes = append(batch, l), bytes+len(l.Data)+exportBytes/1024 // the overhead also limits their number
 		if bytes < exportBytes {
 			return nil
 		}

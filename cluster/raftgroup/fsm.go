@@ -15,33 +15,32 @@ import (
 	"warren/storage/snapshot"
 )
 
-// fsm is the raft.BatchingFSM around a Machine. Being a batching one is
-// not about speed only: a plain FSM never sees membership entries, and Raft
-// then refuses to snapshot an idle group after every membership change.
+// fsm adapts a Machine to raft.BatchingFSM. Batching is not only for speed: a plain FSM never sees membership
+// entries, and Raft then refuses to snapshot an idle group after a membership change.
 //
-// Raft calls ApplyBatch, Snapshot and Restore from one goroutine; Restore also
-// from NewRaft, before that goroutine exists.
+// Raft calls ApplyBatch, Snapshot and Restore from one goroutine. It also calls Restore from NewRaft, before
+// that goroutine exists.
 type fsm struct {
 	machine Machine
 	fatal   func(error)
-	// beforeRestore hears of every snapshot that Raft wants restored, before it is
-	// (an error refuses it); the function it answers is called after it.
+	// beforeRestore is called before each snapshot is restored, and rejects it by returning an error. The
+	// function that it returns is called after the restore.
 	beforeRestore func(m raft.SnapshotMeta) (after func(), err error)
-	// onRestored hears what became of one that a leader sent.
+	// onRestored receives the result of restoring a leader's snapshot.
 	onRestored func(err error)
 	// beforeApply, if set, is called before the Machine is given entries. It may block.
 	beforeApply func()
-	// onApplied hears of every batch: how many real entries it had, and the last
-	// entry of any kind.
+	// onApplied is called after each batch, with the number of entries passed to the Machine, and the last
+	// entry of any type.
 	onApplied func(entries int, last *raft.Log)
-	// memoryOf is Entry.Memory. Only onApplied releases that.
+	// memoryOf returns Entry.Memory. Only onApplied releases that memory.
 	memoryOf func(*raft.Log) *buffer.Shared
 
 	entries []Entry      // reused between batches
 	waiting budget.Meter // the entries that Raft has read from the log, and that are not applied yet
 
-	starting   atomic.Bool // NewRaft runs: another snapshot may take the place of a bad one
-	restoreErr error       // why snapshots were not restored while it ran
+	starting   atomic.Bool // NewRaft is running, and may fall back to another snapshot
+	restoreErr error       // the restore errors during NewRaft
 	config     atomic.Pointer[configuration]
 	applied    atomic.Uint64 // newest index that the Machine has applied
 	seen       entryID       // newest entry of this run; lags behind applied while a restarted Raft replays
@@ -50,7 +49,7 @@ type fsm struct {
 	base atomic.Pointer[entryID]
 
 	watchMu sync.Mutex
-	changed chan struct{} // closed and replaced when applied moves; nil while nobody waits
+	changed chan struct{} // closed when applied advances; nil without waiters
 }
 
 // configuration is a committed membership and the index of its entry.
@@ -59,16 +58,15 @@ type configuration struct {
 	servers []raft.Server
 }
 
-// errReplaying refuses a snapshot while a Raft that was restarted in place
-// replays entries that the Machine has already applied: Raft would label the
-// Machine's newer state with its older index.
+// errReplaying rejects a snapshot while a Raft that was restarted in place replays entries that the Machine
+// has already applied. Raft would label the Machine's newer state with its older index.
 var errReplaying = errors.New("no snapshot while entries are replayed")
 
 // Apply is required by raft.FSM; Raft prefers ApplyBatch.
 func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
-// ApplyBatch hands the commands among logs to the Machine. Membership entries
-// and our own no-ops (commands without data) need a slot in the answer only.
+// ApplyBatch passes the commands among logs to the Machine. Membership entries and no-ops (commands without
+// data) get a nil result.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	results := make([]any, len(logs))
 	applied := f.applied.Load()
@@ -95,7 +93,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			f.config.Store(&configuration{l.Index, raft.DecodeConfiguration(l.Data).Servers})
 		}
 		if l.Type != raft.LogCommand || len(l.Data) == 0 || l.Index <= applied {
-			flush() // results of a run of entries are copied as one piece
+			flush() // so that each run of results is contiguous
 			continue
 		}
 		if first < 0 {
@@ -143,7 +141,7 @@ func (f *fsm) setApplied(index uint64) {
 	}
 }
 
-// watch returns the applied index, and a mailbox that is closed once it moves.
+// watch returns the applied index, and a channel that is closed when it advances.
 func (f *fsm) watch() (uint64, <-chan struct{}) {
 	f.watchMu.Lock()
 	defer f.watchMu.Unlock()
@@ -171,19 +169,18 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	}}, nil
 }
 
-// Restore replaces the Machine's state. During NewRaft an error makes Raft try
-// the snapshot before. Later a leader has sent it, and an error leaves all as it
-// was: the Machine has its state, and Raft v1.8.0 moves its indexes and cuts its
-// log only after this. The leader hears of it, not that this replica has what
-// the snapshot has, and sends it again in a while.
+// Restore replaces the Machine's state. During NewRaft, an error makes Raft try the previous snapshot. Later,
+// the snapshot comes from a leader, and an error changes nothing: the Machine keeps its state, and Raft
+// v1.8.0 advances its indexes and truncates its log only after a success. The leader gets the error instead
+// of an acknowledgement, and retries later.
 func (f *fsm) Restore(rc io.ReadCloser) error {
 	replaced, err := f.restore(rc)
 	switch {
 	case err == nil:
-		f.onRestored(nil) // also if Raft has just begun: a leader may have sent it
+		f.onRestored(nil) // also during NewRaft: a leader may have sent it
 	case f.starting.Load():
 		f.restoreErr = errors.Join(f.restoreErr, err)
-	case replaced: // there is no way back
+	case replaced: // the old state is gone
 		f.fatal(err)
 	default:
 		f.onRestored(err)
@@ -204,8 +201,7 @@ func (f *fsm) restore(rc io.ReadCloser) (replaced bool, err error) {
 	if err := f.machine.Restore(r); err != nil {
 		return false, fmt.Errorf("restore snapshot %s: %w", meta.ID, err)
 	}
-	// The checksum is checked at the end of the file: the state counts only
-	// once the reader has said io.EOF.
+	// The checksum is verified at the end of the file, so the state is valid only after io.EOF.
 	n, err := io.Copy(io.Discard, r)
 	if err != nil {
 		return true, fmt.Errorf("restore snapshot %s: %w", meta.ID, err)
@@ -218,11 +214,11 @@ func (f *fsm) restore(rc io.ReadCloser) (replaced bool, err error) {
 	f.growth.cover(f.growth.mark())
 	f.setApplied(meta.Index)
 	after()
-	f.base.Store(&entryID{meta.Index, meta.Term}) // last: after may say that the log contradicts it
+	f.base.Store(&entryID{meta.Index, meta.Term}) // last, because after may report that the log contradicts it
 	return true, nil
 }
 
-// snapshotReader finds our snapshot store's reader below Raft's counting one.
+// snapshotReader unwraps Raft's counting reader to find the snapshot store's reader.
 func snapshotReader(rc io.ReadCloser) (*snapshot.Reader, bool) {
 	for {
 		switch r := rc.(type) {
@@ -236,14 +232,13 @@ func snapshotReader(rc io.ReadCloser) (*snapshot.Reader, bool) {
 	}
 }
 
-// capturedSnapshot is a Machine's Snapshot as Raft wants it.
+// capturedSnapshot adapts a Snapshot to raft.FSMSnapshot.
 type capturedSnapshot struct {
 	Snapshot
-	written func() // it is on disk
+	written func() // called once it is on disk
 }
 
-// Persist writes the state. Raft closes or cancels the sink after us as well;
-// the sink bears that.
+// Persist writes the state. Raft closes or cancels the sink again afterwards, which the sink tolerates.
 func (c capturedSnapshot) Persist(sink raft.SnapshotSink) error {
 	if _, err := c.WriteTo(sink); err != nil {
 		return errors.Join(err, sink.Cancel())

@@ -8,25 +8,24 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft answers what its main loop has taken. A future that is still in an inbox when
-// Raft shuts down, or gets there afterwards, is never answered (v1.8.0): its Error
-// blocks for ever. Raft's futures have a channel that ends the wait; Raft sets it for
-// a few of its own.
+// Raft v1.8.0 completes only the futures that its main loop has taken. If a future is still queued when Raft
+// shuts down, or is queued later, its Error method blocks forever. Futures have a ShutdownCh field that ends
+// the wait, but Raft sets it for only a few of them.
 
-// futureWaits are the goroutines that wait for answers of one run of Raft.
+// futureWaits tracks the goroutines that wait for futures of one run of Raft.
 type futureWaits struct {
-	raftDone   chan struct{} // closed when Raft's goroutines have ended: it answers no more
+	raftDone   chan struct{} // closed when Raft's goroutines have exited
 	mu         sync.Mutex
 	closed     bool
 	work       sync.WaitGroup
-	fieldIndex sync.Map // by the type of a future: the index of its ShutdownCh, an []int
+	fieldIndex sync.Map // by future type: the index of its ShutdownCh field, an []int
 }
 
-// setShutdownCh has f.Error return when q is closed. Call it before Error, which alone reads
-// what is set here. It is called for each entry, so it remembers where the field is.
+// setShutdownCh makes f.Error return when q is closed. Call it before Error, the only reader of the field. It
+// runs for each entry, so it caches the field's index.
 func (q *futureWaits) setShutdownCh(f raft.Future) {
 	v := reflect.ValueOf(f)
-	if v.Kind() != reflect.Pointer { // an answer, and no question
+	if v.Kind() != reflect.Pointer { // an error future, which is already complete
 		return
 	}
 	v = v.Elem()
@@ -40,7 +39,7 @@ func (q *futureWaits) setShutdownCh(f raft.Future) {
 	}
 }
 
-// close ends the wait for what Raft has not answered. Raft has ended.
+// close ends the waits for incomplete futures. Raft must have stopped.
 func (q *futureWaits) close() {
 	q.mu.Lock()
 	q.closed = true
@@ -49,7 +48,7 @@ func (q *futureWaits) close() {
 	q.work.Wait()
 }
 
-// spawn runs a goroutine that close waits for, unless that has been called.
+// spawn runs f on a goroutine that close waits for. It returns false after close.
 func (q *futureWaits) spawn(f func()) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -59,9 +58,9 @@ func (q *futureWaits) spawn(f func()) bool {
 	return !q.closed
 }
 
-// awaitFuture puts a question to Raft, which may block until its main loop takes it, and
-// waits for the answer, for ctx, or for the end of r's run. heard, if not nil, gets
-// the answer in any case, on another goroutine.
+// awaitFuture calls submit, which may block until Raft's main loop takes the request, and waits for the
+// result, for ctx, or for the end of the run. onResult, if not nil, gets the result even then, on another
+// goroutine.
 func (r *raftRun) awaitFuture(ctx context.Context, submit func() raft.Future, onResult func(error)) error {
 	result := make(chan error, 1)
 	started := r.futures.spawn(func() {
@@ -88,7 +87,7 @@ func (r *raftRun) awaitFuture(ctx context.Context, submit func() raft.Future, on
 	}
 }
 
-// submit puts data into Raft's inbox for its log.
+// submit queues data for Raft's log.
 func (r *raftRun) submit(data []byte) raft.ApplyFuture {
 	f := r.ApplyLog(raft.Log{Data: data}, proposeWaitMax)
 	r.futures.setShutdownCh(f)

@@ -1,5 +1,3 @@
-// Package raftgroup is one Raft group on a node: its log, its state machine, who leads it, and how
-// a damaged replica is rebuilt. It does not know what entries mean, nor how other nodes are reached.
 package raftgroup
 
 import (
@@ -19,25 +17,23 @@ import (
 )
 
 const (
-	// proposeWaitMax is how long Propose may wait for room before it answers
-	// with an error.
+	// proposeWaitMax is how long Propose waits for queue capacity before it fails.
 	proposeWaitMax = time.Second
-	// configWaitMax bounds a membership change. Zero would wait for ever while
-	// an earlier change is not committed.
+	// configWaitMax limits a membership change. Zero would wait forever while an earlier change is
+	// uncommitted.
 	configWaitMax = 10 * time.Second
 )
 
 // Errors of a Group that callers test for.
 var (
-	// ErrGroupClosed: the group is closed, or being restarted in place.
+	// ErrClosed means that the group is closed, or is being restarted in place.
 	ErrClosed = errors.New("group is closed")
-	// ErrTransferTried: leadership was offered to that peer in this term
-	// already. See transferLog.
+	// ErrTransferTried means that leadership was already offered to the peer in this term. See transferLog.
 	ErrTransferTried = errors.New("leadership was already offered to this peer in this term")
 )
 
-// Group is one Raft group on this node: a log, a Machine that it feeds, and
-// who leads it. Safe for concurrent use.
+// Group is one Raft group on this node: its log, its Machine and its leadership state. It is safe for
+// concurrent use.
 type Group struct {
 	gid     uint64
 	opts    Options
@@ -53,17 +49,17 @@ type Group struct {
 	raft atomic.Pointer[raftRun] // nil while closed or between two runs
 
 	health    transport.Health
-	reloading sync.Mutex            // held from a look at Raft's configuration to its change
+	reloading sync.Mutex            // held from reading Raft's reloadable config to changing it
 	damage    atomic.Pointer[error] // why health is Damaged or LogLost
 	rebuilt   atomic.Bool           // since it was opened
 	wipeDue   atomic.Bool           // the log contradicts an installed snapshot, until Raft is restarted
 
-	proposing   sync.Mutex // keeps the order of ApplyLog and of the proposals the same
+	proposing   sync.Mutex // keeps proposals in the order of their ApplyLog calls
 	closing     atomic.Bool
-	stop        <-chan struct{} // closed by halt
+	stop        <-chan struct{} // closed by cancel
 	cancel      context.CancelFunc
-	work        sync.WaitGroup // every goroutine of the group but the proposals' and its runs'
-	logGrown    chan struct{}  // cap 1: the log wants a snapshot
+	work        sync.WaitGroup // all goroutines except those of proposals and of runs
+	logGrown    chan struct{}  // cap 1: a snapshot is due
 	leaderCheck chan struct{}  // cap 1: the group may need a leader
 
 	transfers transferLog
@@ -78,10 +74,10 @@ type Server struct {
 	Voter bool
 }
 
-// Stats are a group's figures at one moment.
+// Stats is a snapshot of a group's state and counters.
 type Stats struct {
 	Group              uint64
-	State              string // Raft's word: Leader, Follower, Candidate, Shutdown
+	State              string // Leader, Follower, Candidate or Shutdown
 	Term               uint64
 	Leader             string
 	LastIndex          uint64
@@ -93,24 +89,22 @@ type Stats struct {
 	SnapshotErrors     uint64
 	SnapshotBytes      int64  // size of the newest one, without linked files
 	BytesSinceSnapshot int64  // entry bytes applied since
-	Proposals          uint64 // handed to Raft since the start
+	Proposals          uint64 // passed to Raft since the start
 	ProposalErrors     uint64
 	CommitLatency      time.Duration // of the newest proposal
 	Restarts           uint64        // of this group's Raft, in place
 	LastContact        time.Time
-	LogBytes           int64 // size of the log's file, or of the entries in the node's
+	LogBytes           int64 // size of the log file, or of the group's entries in the WAL
 	CachedBytes        int64 // of entries that are in memory
 }
 
-// ID is the group's number; 0 is the metadata group.
+// ID returns the group's number. The metadata group is 0.
 func (g *Group) ID() uint64 { return g.gid }
 
-// Propose puts data into the group's log. done runs exactly once, in proposal
-// order with all other dones of the group, on one goroutine that is not the
-// caller's; it must not block. An error means that the outcome is unknown, or
-// that this node does not lead: the caller sends again via the current leader.
-// data must not be empty and belongs to the log from here on. Propose blocks
-// for at most about a second, while Raft's inbox is full.
+// Propose appends data to the group's log. done is called exactly once, in proposal order, on a single
+// goroutine other than the caller's, and must not block. An error means that the outcome is unknown or that
+// this node is not the leader; the caller then retries through the current leader. data must not be empty,
+// and is owned by the log from now on. Propose blocks for at most about a second, while Raft's queue is full.
 func (g *Group) Propose(data []byte, done func(result any, err error)) {
 	if len(data) == 0 {
 		panic("cluster: an empty proposal is a no-op, which machines never see")
@@ -122,7 +116,7 @@ func (g *Group) Propose(data []byte, done func(result any, err error)) {
 	switch {
 	case r == nil:
 		f = failedApply{ErrClosed}
-	case r.State() != raft.Leader: // Raft would say the same, after its main loop's turn
+	case r.State() != raft.Leader: // saves a round trip through Raft's main loop
 		f = failedApply{raft.ErrNotLeader}
 	case !g.proposals.waitForCapacity(proposeWaitMax):
 		f = failedApply{raft.ErrEnqueueTimeout}
@@ -132,11 +126,11 @@ func (g *Group) Propose(data []byte, done func(result any, err error)) {
 	g.proposals.push(proposal{future: f, done: done, at: time.Now()})
 }
 
-// spaceReserver is a log that can tell beforehand whether an entry has room. The WAL cannot.
+// spaceReserver is a log that can check in advance whether an entry fits. The WAL does not implement it.
 type spaceReserver interface{ Reserve(data []byte) error }
 
-// submit hands a proposal to Raft. Raft steps down if its log refuses an entry, so that a replica with
-// room can lead. An only voter has no successor: it refuses the proposal itself, and goes on leading.
+// submit passes a proposal to Raft. Raft steps down if its log rejects an entry, so that a replica with free
+// space can lead. A sole voter has no successor, so it rejects the proposal itself and stays the leader.
 func (g *Group) submit(r *raftRun, data []byte) raft.ApplyFuture {
 	if log, ok := g.stores.log.(spaceReserver); ok && len(r.voters()) == 1 {
 		if err := log.Reserve(data); err != nil {
@@ -146,15 +140,15 @@ func (g *Group) submit(r *raftRun, data []byte) raft.ApplyFuture {
 	return r.submit(data)
 }
 
-// failedApply answers a proposal that never reached Raft.
+// failedApply is the future of a proposal that never reached Raft.
 type failedApply struct{ err error }
 
 func (f failedApply) Error() error  { return f.err }
 func (f failedApply) Response() any { return nil }
 func (f failedApply) Index() uint64 { return 0 }
 
-// Lease reports whether this node leads and a quorum answered so recently that
-// nobody else can: a leader may deliver while it holds.
+// Lease reports whether this node leads, and a quorum responded so recently that no other node can. A leader
+// may deliver messages while it has the lease.
 func (g *Group) Lease() bool {
 	r := g.raft.Load()
 	if r == nil || r.State() != raft.Leader {
@@ -162,7 +156,7 @@ func (g *Group) Lease() bool {
 	}
 	term := r.CurrentTerm()
 	if term != g.leaders.term() {
-		g.leaders.wake() // not told yet; or a term changed without an edge
+		g.leaders.wake() // the Machine is not leading yet, or the term changed without a notification
 		return false
 	}
 	window := transport.Share(g.env.Heartbeat, transport.LeaseShare)
@@ -178,7 +172,7 @@ func (g *Group) VerifyLeader(ctx context.Context) error {
 	return r.awaitFuture(ctx, func() raft.Future { return r.VerifyLeader() }, nil)
 }
 
-// AppliedIndex is the index of the newest entry that the Machine has applied.
+// AppliedIndex returns the index of the newest entry that the Machine has applied.
 func (g *Group) AppliedIndex() uint64 { return g.fsm.applied.Load() }
 
 // WaitApplied waits until the Machine has applied the entry at index.
@@ -198,9 +192,9 @@ func (g *Group) WaitApplied(ctx context.Context, index uint64) error {
 	}
 }
 
-// CommitIndex is the newest index that this node knows to be committed. It may
-// be that of a no-op, which followers apply later than the entry before it:
-// whoever waits for an entry everywhere should wait for that entry's own index.
+// CommitIndex returns the newest index that this node knows to be committed. That may be a no-op, which
+// followers apply later than the entry before it. To wait for an entry on all nodes, use the entry's own
+// index.
 func (g *Group) CommitIndex() uint64 {
 	if r := g.raft.Load(); r != nil {
 		return max(r.CommitIndex(), r.pacer.Committed.Load())
@@ -208,7 +202,7 @@ func (g *Group) CommitIndex() uint64 {
 	return 0
 }
 
-// LastIndex is the newest index in this node's log, committed or not.
+// LastIndex returns the newest index in this node's log, committed or not.
 func (g *Group) LastIndex() uint64 {
 	if r := g.raft.Load(); r != nil {
 		return r.LastIndex()
@@ -216,7 +210,7 @@ func (g *Group) LastIndex() uint64 {
 	return 0
 }
 
-// Term is this node's current term.
+// Term returns this node's current term.
 func (g *Group) Term() uint64 {
 	if r := g.raft.Load(); r != nil {
 		return r.CurrentTerm()
@@ -224,7 +218,7 @@ func (g *Group) Term() uint64 {
 	return 0
 }
 
-// Leader is who leads, as far as this node knows, and this node's term.
+// Leader returns the leader known to this node, and this node's term.
 func (g *Group) Leader() (id string, term uint64, ok bool) {
 	r := g.raft.Load()
 	if r == nil {
@@ -234,14 +228,13 @@ func (g *Group) Leader() (id string, term uint64, ok bool) {
 	return string(leader), r.CurrentTerm(), leader != ""
 }
 
-// Leading reports the term that the Machine was last told to lead in, if it
-// has not been told to follow since.
+// Leading returns the term of the last Machine.Lead call, unless Follow was called since.
 func (g *Group) Leading() (term uint64, ok bool) {
 	term = g.leaders.term()
 	return term, term != 0
 }
 
-// LedFor is for how long the Machine has led; 0 if it follows.
+// LedFor returns how long the Machine has led, or 0 if it follows.
 func (g *Group) LedFor() time.Duration {
 	if since := g.leaders.since.Load(); since != nil && g.leaders.term() != 0 {
 		return time.Since(*since)
@@ -249,7 +242,7 @@ func (g *Group) LedFor() time.Duration {
 	return 0
 }
 
-// LastContact is when this node last heard from the group's leader.
+// LastContact returns the time of the last contact with the group's leader.
 func (g *Group) LastContact() time.Time {
 	if r := g.raft.Load(); r != nil {
 		return r.LastContact()
@@ -257,7 +250,7 @@ func (g *Group) LastContact() time.Time {
 	return time.Time{}
 }
 
-// Snapshot takes a snapshot now and waits for it. Nothing new to snapshot is no error.
+// Snapshot takes a snapshot and waits for it. It returns nil if there is nothing new to snapshot.
 func (g *Group) Snapshot(ctx context.Context) error {
 	r := g.raft.Load()
 	if r == nil {
@@ -266,7 +259,7 @@ func (g *Group) Snapshot(ctx context.Context) error {
 	return g.snapshotNow(ctx, r)
 }
 
-// Stats are the group's figures.
+// Stats returns the group's state and counters.
 func (g *Group) Stats() Stats {
 	s := Stats{
 		Group: g.gid, State: raft.Shutdown.String(), AppliedIndex: g.AppliedIndex(),
@@ -287,15 +280,14 @@ func (g *Group) Stats() Stats {
 	return s
 }
 
-// InjectTimeoutNow makes this node stand for election at once, whether it can win
-// or not.
+// InjectTimeoutNow makes this node campaign immediately, even if it cannot win.
 func (g *Group) InjectTimeoutNow() {
 	if r := g.raft.Load(); r != nil && g.health.MayLead() {
 		g.campaign(r, 0)
 	}
 }
 
-// beforeRestore judges a snapshot that is to replace the Machine's state.
+// beforeRestore validates a snapshot that is about to replace the Machine's state.
 func (g *Group) beforeRestore(m raft.SnapshotMeta) (after func(), err error) {
 	if g.fsm.starting.Load() {
 		first, err := g.stores.log.WholeFrom()
@@ -304,10 +296,9 @@ func (g *Group) beforeRestore(m raft.SnapshotMeta) (after func(), err error) {
 		}
 		return func() {}, err
 	}
-	// A leader sent it. If our log holds another entry at its place, then what
-	// follows that entry was never committed; but Raft keeps it, refuses the
-	// leader's next entries for it, and gets the same snapshot for ever
-	// (hashicorp/raft #697). Without that tail a restarted Raft goes on.
+	// A leader sent the snapshot. If the log has a different entry at its index, the entries after that were
+	// never committed. But Raft keeps them, rejects the leader's next entries, and receives the same snapshot
+	// forever (hashicorp/raft #697). So Raft is restarted without that tail.
 	var at raft.Log
 	if err := g.stores.log.GetLog(m.Index, &at); err == nil && at.Term != m.Term {
 		return func() {
@@ -318,9 +309,8 @@ func (g *Group) beforeRestore(m raft.SnapshotMeta) (after func(), err error) {
 	return func() {}, nil
 }
 
-// afterRestore hears what became of a snapshot that a leader sent. What was gathered
-// for one that cannot be restored is used again only if all that is wrong is that
-// this node is short of something.
+// afterRestore handles the result of restoring a leader's snapshot. After a failure, the downloaded files are
+// kept for reuse only if the cause was a lack of resources on this node.
 func (g *Group) afterRestore(err error) {
 	if err == nil {
 		g.stores.snapshots.Restored()
@@ -346,13 +336,13 @@ func (g *Group) afterApply(entries int, last *raft.Log) {
 		g.announceCommit(last)
 	}
 	g.committed.raise(entryID{last.Index, last.Term})
-	if g.history.copying.TryLock() { // else the next batch does it
+	if g.history.copying.TryLock() { // otherwise the next batch does it
 		g.uncache(last.Index)
 		g.history.copying.Unlock()
 	}
 }
 
-// announceCommit tells the followers that an entry is committed, if this node leads.
+// announceCommit notifies the followers that an entry is committed, if this node leads.
 func (g *Group) announceCommit(last *raft.Log) {
 	r := g.raft.Load()
 	if term, leads := r.leaderTerm(); leads {
@@ -360,7 +350,7 @@ func (g *Group) announceCommit(last *raft.Log) {
 	}
 }
 
-// Abandon ends Raft at once, and hands nothing over, as a crash does. Close is due all the same.
+// Abort stops Raft immediately without a leadership transfer, like a crash. Close must still be called.
 func (g *Group) Abandon() {
 	if r := g.raft.Load(); r != nil {
 		r.shutdown()
@@ -370,15 +360,15 @@ func (g *Group) Abandon() {
 // IsClosing reports whether Close was called.
 func (g *Group) IsClosing() bool { return g.closing.Load() }
 
-// Close hands leadership away if it can (within 2 s), stops Raft and closes
-// the stores. Unanswered proposals hear an error before it returns.
+// Close tries to transfer leadership (for up to 2 s), stops Raft and closes the stores. Pending proposals
+// fail before it returns.
 func (g *Group) Close(ctx context.Context) error {
 	if !g.closing.CompareAndSwap(false, true) {
 		return nil
 	}
 	g.transferBeforeClose(ctx)
 	g.cancel()
-	g.work.Wait() // first, so that nobody starts another run
+	g.work.Wait() // first, so that no new run is started
 	g.endRun(true)
 	g.proposals.work.Wait()
 	g.fsm.waiting.ReleaseAll()

@@ -9,35 +9,35 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Every leader has all committed entries, as long as no replica forgets what it has acknowledged. A
-// node that is restored from an old copy of its data directory does forget, cannot tell, and can help to
-// elect a leader that lacks such entries. Raft then overwrites them on the replicas that still have them.
-// Those replicas are the only ones that can notice, so each compares a leader's requests with what it knows
-// to be committed, and saves a copy of itself before it gives way (docs/internals/adr/0037).
+// Every leader has all committed entries, as long as no replica loses what it has acknowledged. A node that
+// is restored from an old copy of its data directory does lose entries, cannot detect that, and can help to
+// elect a leader that lacks them. Raft then overwrites them on the replicas that still have them. Only those
+// replicas can notice, so each compares a leader's requests with what it knows to be committed, and saves a
+// copy of itself before it is overwritten (docs/internals/adr/0037).
 
-// errDiverged says that the Machine has applied entries that the group's leader does not have.
+// errDiverged means that the Machine has applied entries that the group's leader does not have.
 var errDiverged = errors.New("it has applied committed entries that the leader lacks; if the other replicas do not rebuild it, restart this node")
 
-// errSuperseded refuses requests until a hidden conflict is cut from the log, between two runs of Raft. The cut
-// takes nothing that the leader counts: the leader has none of the entries that are cut.
+// errSuperseded rejects requests until a hidden conflict is truncated from the log, between two runs of Raft.
+// The truncation removes nothing that the leader counts: the leader has none of those entries.
 var errSuperseded = errors.New("the log has entries of another leader of the same term, which are being removed")
 
-// history is what checkHistory remembers.
+// history is the state of checkHistory.
 type history struct {
 	saved entryID // the mark for which a copy was saved; owned by the transport's goroutine
-	// copying keeps the memory of entries from being used again while Export reads them.
+	// copying prevents the reuse of entry buffers while Export reads them.
 	copying sync.RWMutex
 }
 
 // conflict is an index at which a leader's log differs from committed entries of this replica.
 type conflict struct {
 	index uint64
-	// hidden is true if both entries have the same term, so that Raft takes them for one. A replica that
-	// has forgotten its vote can elect a second leader in a term.
+	// hidden is true if both entries have the same term, so that Raft treats them as identical. A replica
+	// that has lost its vote can elect a second leader in a term.
 	hidden bool
 }
 
-// checkHistory sees each request of a leader before Raft does. An error refuses it.
+// checkHistory is called with each of a leader's requests before Raft gets it. An error rejects the request.
 func (g *Group) checkHistory(r *raftRun, cmd any, prevStamp time.Time) error {
 	<-r.startDone // Raft has restored its snapshot by then
 	if r.started.Load() == nil {
@@ -54,7 +54,7 @@ func (g *Group) checkHistory(r *raftRun, cmd any, prevStamp time.Time) error {
 			return nil
 		}
 		at, found := g.firstConflict(c, prevStamp, mark)
-		if !found || c.PrevLogTerm > c.Term { // no leader has such an entry: Raft refuses the request, and it proves nothing
+		if !found || c.PrevLogTerm > c.Term { // no leader has such an entry: Raft rejects the request, and it proves nothing
 			return nil
 		}
 		if at.hidden {
@@ -88,7 +88,8 @@ func (g *Group) checkHistory(r *raftRun, cmd any, prevStamp time.Time) error {
 	return nil
 }
 
-// isStaleTerm reports whether Raft will refuse the leader of a term. An earlier leader may lack committed entries.
+// isStaleTerm reports whether Raft will reject the leader of term. An earlier leader may lack committed
+// entries.
 func (r *raftRun) isStaleTerm(term uint64) bool { return term < r.started.Load().CurrentTerm() }
 
 // firstConflict compares the entries that a request names with this replica's. After the mark only a hidden
@@ -113,7 +114,8 @@ func (g *Group) firstConflict(a *raft.AppendEntriesRequest, prevStamp time.Time,
 	return at, found
 }
 
-// termStart is the first entry in the log of an entry's term, or the snapshot's last one if that has the term too.
+// termStart returns the first index in the log with the same term as index, or the snapshot's last index if
+// that has the term too.
 func (g *Group) termStart(index uint64) uint64 {
 	var entry, before raft.Log
 	if g.stores.log.GetLog(index, &entry) != nil {
@@ -137,8 +139,8 @@ func (g *Group) stampOf(index uint64) time.Time {
 	return l.AppendedAt
 }
 
-// conflictAt compares one entry of a leader with this replica's log. Where the log does not have that
-// index, the order of terms can still tell: they never fall along a log.
+// conflictAt compares one of a leader's entries with this replica's log. If the log does not have that index,
+// the terms can still show a conflict, because they never decrease along a log.
 func (g *Group) conflictAt(theirs *raft.Log, mark entryID) (at conflict, found bool) {
 	if theirs.Index > mark.index {
 		return conflict{index: mark.index}, theirs.Term < mark.term
@@ -165,9 +167,9 @@ func stampsDiffer(a, b *raft.Log) bool {
 	return !a.AppendedAt.IsZero() && !b.AppendedAt.IsZero() && !a.AppendedAt.Equal(b.AppendedAt)
 }
 
-// resolveConflict saves a copy of this replica, and lets the leader overwrite it if the entries
-// in conflict are only in the log. Otherwise the replica is damaged, and is rebuilt like any other.
-// The copy is durable before anything is overwritten; without it the request is refused.
+// resolveConflict saves a copy of this replica, and lets the leader overwrite it if the conflicting entries
+// are only in the log. Otherwise the replica is marked as damaged, and is rebuilt as usual. The copy is
+// durable before anything is overwritten; if saving fails, the request is rejected.
 func (g *Group) resolveConflict(r *raftRun, leader string, at conflict, mark entryID) error {
 	if at.index <= mark.index && g.history.saved != mark {
 		dir, err := g.env.SaveCopy(g)

@@ -12,41 +12,39 @@ import (
 	"warren/cluster/transport"
 )
 
-// barrierRetry is the pause between two tries to pass the first entry of a new
-// leader through the log.
+// barrierRetry is the delay between attempts to commit a new leader's barrier.
 const barrierRetry = 20 * time.Millisecond
 
-// leadership tells the Machine when to lead and when to follow. Raft's edges
-// only wake it: which term this node leads in is read from Raft, since edges
-// come late, and a loss and a gain in a row look like nothing happened.
+// leadership calls the Machine's Lead and Follow. Raft's notifications only wake it, and the state is read
+// from Raft, because notifications arrive late, and a loss followed by a gain looks like no change.
 type leadership struct {
 	group *Group
 	woken chan struct{} // cap 1
 
-	led      atomic.Uint64 // the term that the Machine leads in; 0: it follows
+	led      atomic.Uint64 // the term in which the Machine leads; 0 if it follows
 	since    atomic.Pointer[time.Time]
 	restarts atomic.Uint64
 
 	restart atomic.Pointer[restartReason]
 }
 
-// restartReason asks for a restart of the group's Raft in place.
+// restartReason is a request to restart the group's Raft in place.
 type restartReason struct {
 	why          string
-	wipeLog      bool   // the log holds nothing that the newest snapshot does not, but for an uncommitted tail
+	wipeLog      bool   // the newest snapshot covers the log, except for an uncommitted tail
 	truncateFrom uint64 // if not 0, the log is deleted from this entry on; see errSuperseded
 }
 
 func (l *leadership) term() uint64 { return l.led.Load() }
 func (l *leadership) wake()        { await.Wake(l.woken) }
 
-// requestRestart makes the leadership goroutine restart Raft over the same stores.
+// requestRestart makes the leadership goroutine restart Raft on the same stores.
 func (l *leadership) requestRestart(r restartReason) {
 	l.restart.CompareAndSwap(nil, &r)
 	l.wake()
 }
 
-// drainNotifications keeps Raft's main loop from blocking on its edges.
+// drainNotifications keeps Raft's main loop from blocking on its NotifyCh.
 func (l *leadership) drainNotifications(r *raftRun) {
 	for {
 		select {
@@ -75,7 +73,7 @@ func (l *leadership) run(ctx context.Context) {
 	}
 }
 
-// reconcile brings the Machine in line with Raft.
+// reconcile brings the Machine's role in line with Raft's.
 func (l *leadership) reconcile(ctx context.Context) {
 	var refusedSince time.Time
 	for {
@@ -85,15 +83,15 @@ func (l *leadership) reconcile(ctx context.Context) {
 			l.follow()
 		}
 		if !leads || l.led.Load() == term || l.group.closing.Load() || l.restart.Load() != nil {
-			return // whoever asks for a restart wakes run
+			return // requestRestart wakes run
 		}
 		index, err := l.barrier(ctx, r)
 		if now, still := r.leaderTerm(); !still || now != term {
-			continue // a term is led once: whatever the barrier said is history
+			continue // a term is led only once, so the barrier's result is obsolete
 		}
 		if err == nil {
-			// Followers that have begun just now know nothing that is committed, and
-			// would hear it after CommitTimeout.
+			// Followers that have just started have no commit index, and would otherwise get it only after
+			// CommitTimeout.
 			r.transport.AnnounceCommit(transport.CommitNotice{Term: term, Index: index, EntryTerm: term})
 			l.lead(term)
 			continue
@@ -113,11 +111,10 @@ func (l *leadership) reconcile(ctx context.Context) {
 	}
 }
 
-// barrier passes a no-op through the log and the Machine, and returns its index. It
-// is Raft's Barrier but for its kind: being a command, it moves the applied index of
-// every replica past the leader's first entry, which no Machine ever sees.
+// barrier commits and applies a no-op, and returns its index. Unlike Raft's Barrier it is a command, so it
+// advances the applied index of every replica past the leader's first entry, which no Machine sees.
 func (l *leadership) barrier(ctx context.Context, r *raftRun) (index uint64, err error) {
-	var f raft.ApplyFuture // set once there is an answer
+	var f raft.ApplyFuture // valid only after a result
 	err = r.awaitFuture(ctx, func() raft.Future {
 		f = r.ApplyLog(raft.Log{}, proposeWaitMax)
 		return f
@@ -143,7 +140,7 @@ func (l *leadership) lead(term uint64) {
 	l.group.log.Debug("became Raft leader", "term", term)
 	now := time.Now()
 	l.since.Store(&now)
-	l.led.Store(term) // first, so that the Machine finds its lease in Lead
+	l.led.Store(term) // first, so that the Machine has its lease in Lead
 	l.group.machine.Lead(term)
 }
 
@@ -155,8 +152,8 @@ func (l *leadership) follow() {
 	}
 }
 
-// leaderTerm reports the term that this node leads in. A term is led at most once,
-// and terms only grow: the same term before and after means the state belongs to it.
+// leaderTerm returns the term in which this node leads. A term is led at most once and terms only grow, so if
+// the term is the same before and after reading the state, the state belongs to it.
 func (r *raftRun) leaderTerm() (term uint64, ok bool) {
 	if r == nil {
 		return 0, false

@@ -5,27 +5,27 @@ import (
 	"log/slog"
 )
 
-// Leave removes what a node has of a group that goes on without it. The replica is closed, and was
-// so when the group's leader said that this node is no member. A crash on the way, or a second
-// call, does no harm: what is left goes with the next one.
+// Leave removes this node's replica of a group that continues without it. The replica must be closed, and
+// must have been closed when the group's leader reported that this node is not a member. Leave is idempotent:
+// after a crash, the next call removes the rest.
 //
-// Why this is safe. The members without this node are committed, and a majority of them has all that
-// was committed before; nothing that this replica acknowledged counts any more. But its vote may: a
-// candidate that has not heard of the change still asks for it, in a term in which it was given to
-// somebody. So the term and the vote stay, and the note has the replica begin as one that is rebuilt
-// should the node be a member again: it has no say before it has everything.
+// This is safe because the configuration without this node is committed, and a majority of it has all earlier
+// committed entries, so this replica's acknowledgements no longer count. Its vote may: a candidate that has
+// not seen the change can still request it, in a term in which it was already cast. So the term and the vote
+// are kept. If the node becomes a member again, the marker makes the replica start as a rebuild, so that it
+// neither votes nor campaigns until it has caught up.
 func (f Folder) Leave(env Environment, gid uint64, log *slog.Logger) error {
 	if err := (rebuildMarker{stepLeft, "this node was removed from the group"}).write(f.Dir(gid)); err != nil {
 		return err
 	}
 	err := dropStores(env, gid, false, log)
-	if errors.Is(err, errVoteLost) { // it is found again, and made up for, when the node is a member again
+	if errors.Is(err, errVoteLost) { // detected again, and repaired, if the node becomes a member again
 		return nil
 	}
 	return err
 }
 
-// Left reports whether Leave was called for a group that has not been opened since.
+// HasLeft reports whether Leave was called for a group that has not been opened since.
 func (f Folder) Left(gid uint64) bool {
 	n, err := readRebuildMarker(f.Dir(gid))
 	return err == nil && n.step == stepLeft

@@ -5,16 +5,15 @@ import (
 	"sync/atomic"
 )
 
-// growth is how much has come to a log since its newest snapshot. One that
-// fails, at whatever point, takes nothing off.
+// growth measures how much a log has grown since its newest snapshot. A failed snapshot subtracts nothing.
 type growth struct {
 	bytes, count atomic.Int64 // of all entries
 
 	coverMu                    sync.Mutex
-	coveredBytes, coveredCount atomic.Int64 // of those that a snapshot stands for
+	coveredBytes, coveredCount atomic.Int64 // of the entries that a snapshot covers
 }
 
-// growthMark is a moment in a log's growth.
+// growthMark is the value of a growth at one moment.
 type growthMark struct{ bytes, count int64 }
 
 func (g *growth) add(bytes, count int64) {
@@ -22,11 +21,11 @@ func (g *growth) add(bytes, count int64) {
 	g.count.Add(count)
 }
 
-// mark is for the goroutine that adds.
+// mark returns the current totals. Only the goroutine that calls add may call it.
 func (g *growth) mark() growthMark { return growthMark{g.bytes.Load(), g.count.Load()} }
 
-// cover notes that a snapshot of that moment is on disk. A newer one may be
-// there already: one that a leader sent while this one was written.
+// cover records that a snapshot taken at m is on disk. A newer one may exist already, if a leader sent it
+// while this one was being written.
 func (g *growth) cover(m growthMark) {
 	g.coverMu.Lock()
 	defer g.coverMu.Unlock()
@@ -34,8 +33,8 @@ func (g *growth) cover(m growthMark) {
 	g.coveredCount.Store(max(m.count, g.coveredCount.Load()))
 }
 
-// bytesSince is of entries since the newest snapshot. What is covered is looked
-// at first: it never passes what there is.
+// bytesSince returns the entry bytes since the newest snapshot. The covered bytes are read first, so the
+// result is never negative.
 func (g *growth) bytesSince() int64 {
 	covered := g.coveredBytes.Load()
 	return g.bytes.Load() - covered

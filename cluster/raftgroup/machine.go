@@ -11,43 +11,41 @@ type Entry struct {
 	Index uint64
 	Term  uint64 // of the leader that appended it, not of the one that proposed it
 	Data  []byte // never empty; shared and immutable
-	// Memory, if set, is where Data lie. It is used again after Apply: whoever keeps any of Data holds it.
+	// Memory, if set, is the buffer that holds Data. It is reused after Apply, so a Machine that keeps any of
+	// Data must hold a reference.
 	Memory *buffer.Shared
 }
 
-// Machine is what a group replicates. Apply, Snapshot and Restore never
-// overlap each other. Lead and Follow never overlap each other, but may
-// overlap Apply. All of them may take a moment; none may call Group.Close.
+// Machine is the state machine that a group replicates. Apply, Snapshot and Restore never run concurrently
+// with each other. Neither do Lead and Follow, but they may run concurrently with Apply. All may block
+// briefly; none may call Group.Close.
 type Machine interface {
-	// Apply applies committed entries in order and answers one result per
-	// entry. It must be deterministic and cannot fail: a refusal is a result.
+	// Apply applies committed entries in order and returns one result per entry. It must be deterministic and
+	// cannot fail: a rejection is a result.
 	Apply(batch []Entry) []any
-	// Snapshot captures the state as it is now. It holds up Apply: quick.
+	// Snapshot captures the current state. It blocks Apply, so it must be fast.
 	Snapshot() (Snapshot, error)
-	// Restore replaces the whole state by what Snapshot.WriteTo once wrote. It
-	// must read to the end: r answers an error instead of io.EOF if what it
-	// gave was damaged. After an error the state is what it was. If files were linked into
-	// the snapshot, r has the method Folder, which says where they are until
+	// Restore replaces the whole state with the output of Snapshot.WriteTo. It must read to the end: r
+	// returns an error instead of io.EOF if the data was corrupt. After an error the state must be unchanged.
+	// If files were linked into the snapshot, r has a Folder method, which returns their location until
 	// Restore returns.
 	Restore(r io.Reader) error
-	// Lead says that this node leads the group in term, and has applied every
-	// entry of earlier terms.
+	// Lead is called when this node leads the group in term, and has applied every entry of earlier terms.
 	Lead(term uint64)
-	// Follow says that what Lead said is over. There is always one between two Leads.
+	// Follow is called when that leadership has ended, and always between two calls of Lead.
 	Follow()
 }
 
 // Linker is a Machine that links files into its snapshots.
 type Linker interface {
-	// LinkedBytes is about how much a snapshot that is taken now would link, as
-	// long as nothing is written for it.
+	// LinkedBytes estimates the bytes that a snapshot taken now would link, without any new writes.
 	LinkedBytes() int64
-	// BodyBytes is how much the messages take that there are.
+	// BodyBytes returns the total size of the stored messages.
 	BodyBytes() int64
 }
 
-// Snapshot is a captured state. WriteTo runs in the background while Apply
-// goes on; Release is called once, also when WriteTo never was.
+// Snapshot is a captured state. WriteTo runs in the background, concurrently with Apply. Release is called
+// once, even if WriteTo was not.
 type Snapshot interface {
 	WriteTo(w io.Writer) (int64, error)
 	Release()

@@ -8,8 +8,7 @@ import (
 	"warren/cluster/transport"
 )
 
-// voters are the ids of the voting members in the newest configuration; none
-// between two runs of Raft.
+// voters returns the ids of the voters in the latest configuration, or nil between two runs of Raft.
 func (r *raftRun) voters() []string {
 	if r == nil {
 		return nil
@@ -17,9 +16,9 @@ func (r *raftRun) voters() []string {
 	return transport.VotersOf(r.Raft)
 }
 
-// Servers are the group's members by the newest configuration that is
-// committed and applied here, and the index of its entry, for AddVoter and the
-// like. The index is 0 as long as only the log knows the members.
+// Servers returns the group's members in the newest configuration that is committed and applied on this node,
+// and the index of its entry, for use with AddVoter and similar methods. The index is 0 until a configuration
+// has been applied.
 func (g *Group) Servers() (servers []Server, index uint64, err error) {
 	r := g.raft.Load()
 	if r == nil {
@@ -37,10 +36,9 @@ func (g *Group) Servers() (servers []Server, index uint64, err error) {
 	return servers, index, nil
 }
 
-// AddVoter makes id a full member; on the leader only. A member without the
-// log counts for the quorum at once: add it with AddNonvoter first, and wait
-// until it has caught up. prevIndex, if not 0, is the configuration entry that
-// the change builds on: it fails if there is a newer one.
+// AddVoter makes id a voter. It must be called on the leader. A new voter counts for the quorum immediately,
+// so add it with AddNonvoter first and wait until it has caught up. If prevIndex is not 0, the change fails
+// if there is a newer configuration entry than prevIndex.
 func (g *Group) AddVoter(ctx context.Context, id string, prevIndex uint64) error {
 	return g.changeConfiguration(ctx, func(r *raftRun) raft.IndexFuture {
 		return r.AddVoter(raft.ServerID(id), raft.ServerAddress(id), prevIndex, configWaitMax)
@@ -54,14 +52,14 @@ func (g *Group) AddNonvoter(ctx context.Context, id string, prevIndex uint64) er
 	})
 }
 
-// DemoteVoter takes a member's vote. It goes on to receive the log.
+// DemoteVoter makes id a non-voter, which still receives the log.
 func (g *Group) DemoteVoter(ctx context.Context, id string, prevIndex uint64) error {
 	return g.changeConfiguration(ctx, func(r *raftRun) raft.IndexFuture {
 		return r.DemoteVoter(raft.ServerID(id), prevIndex, configWaitMax)
 	})
 }
 
-// RemoveServer ends id's membership. The removed node is often never told.
+// RemoveServer removes id from the group. The removed node often never learns of it.
 func (g *Group) RemoveServer(ctx context.Context, id string, prevIndex uint64) error {
 	return g.changeConfiguration(ctx, func(r *raftRun) raft.IndexFuture {
 		return r.RemoveServer(raft.ServerID(id), prevIndex, configWaitMax)

@@ -20,86 +20,86 @@ import (
 	"warren/storage/vfs"
 )
 
-// Options say how a group is opened.
+// Options configures how a group is opened.
 type Options struct {
-	// Bootstrap lists the node ids that the group starts with, the same on
-	// each of them. It is used only if this node has no state of the group.
+	// Bootstrap lists the ids of the group's initial members, and must be the same on each of them. It is
+	// used only if this node has no state for the group.
 	Bootstrap []string
-	// CheckFile, if set, says whether a file that another node sent for a snapshot
-	// is the one that its id promises, at least as many bytes of it.
+	// CheckFile, if set, verifies that a snapshot file from another node matches its id, for at least the
+	// given number of bytes.
 	CheckFile func(f io.ReaderAt, bytes int64, id string) error
 	// Verifier checks the contents of the files that a snapshot's transfer copies.
 	Verifier snapshot.Verifier
-	// Meta marks the metadata group: followers apply an entry within a round
-	// trip instead of with the next one, and the log keeps more of its past.
+	// Meta marks the metadata group. Its followers apply an entry within a round trip instead of with the
+	// next entry, and its log keeps more trailing entries.
 	Meta bool
 	// FollowerReads marks a group whose followers serve readers, so they too apply an entry within a round trip.
 	FollowerReads bool
 }
 
-// Transport is what a group needs of the wire: Raft's transport, and what
-// is known there about answers and peers.
+// Transport is raft.Transport, extended with the state that the transport keeps about peers and their
+// responses.
 type Transport interface {
 	raft.Transport
 	raft.WithClose
 	raft.WithPreVote
-	// Lease reports whether a quorum of voters, self included, answered with
-	// success in term to something sent less than window ago.
+	// Lease reports whether a quorum of voters, including this node, accepted a request of term that was sent
+	// less than window ago.
 	Lease(term uint64, voters []string, selfID string, window time.Duration) bool
-	// Inject hands a request to this node's own Raft, as if another node had sent it.
+	// Inject passes a request to this node's Raft, as if another node had sent it.
 	Inject(cmd any)
-	// Promised is what this node owes the group's leader.
+	// Promise returns this node's promise to the group's leader.
 	Promised() *transport.VotePromise
-	// AnnounceCommit tells followers what is committed, as soon as they have it.
+	// AnnounceCommit sends the commit index to each follower as soon as it has the entry.
 	AnnounceCommit(n transport.CommitNotice)
-	// SendAhead sends followers what Raft has just handed to the leader's log, if they have
-	// all before it. Raft's own request gets the answer. It never blocks.
+	// SendAhead sends the entries that Raft has just passed to the leader's log to the followers that have
+	// all earlier ones. The response is used for Raft's own request. It never blocks.
 	SendAhead(entries []*raft.Log, commit uint64)
-	// Hurry has all followers get entries without delay for a moment, also those that a
-	// majority can do without.
+	// SkipDelay briefly sends entries to all followers without delay, including spare ones.
 	Hurry()
-	// Replicated is the newest entry that all followers have which took any in a term. Without
-	// such followers there is no bound.
+	// Replicated returns the lowest match index among the followers that have accepted entries in term, or
+	// math.MaxUint64 if there are none.
 	Replicated(term uint64) uint64
-	// Progress is how far a follower's log matches the leader's, and whether the follower has
-	// recently accepted the latest replication request of a term.
+	// Progress returns how far a follower's log matches the leader's, and whether the follower has recently
+	// accepted the latest replication request of term.
 	Progress(follower string, term uint64) (match uint64, accepts bool)
-	// MemoryOf is where the data of an entry are, if Recycle may release that; else nil.
+	// MemoryOf returns the buffer that holds an entry's data if Recycle may release it, and otherwise nil.
 	MemoryOf(l *raft.Log) *buffer.Shared
-	// Recycle calls uncache, and releases the memory of the entries up to there, which are applied.
-	// term is this replica's.
+	// Recycle calls uncache, and releases the buffers of the entries up to upTo, which must be applied. term
+	// returns this replica's term.
 	Recycle(upTo uint64, uncache func(upTo uint64), term func() uint64)
-	// SetPacer has p see requests on their way to Raft, before Raft runs.
+	// SetPacer routes requests to Raft through p. Call it before Raft starts.
 	SetPacer(p *transport.Pacer)
 }
 
-// Environment is what a node gives to a group that it opens.
+// Environment holds the node's resources and callbacks for a group.
 type Environment struct {
-	Node   string // this node's; also its Raft address
+	Node   string // this node's id and Raft address
 	Folder Folder // has %08x/{log.bolt or stable.bolt,snapshots/}
 	Files  vfs.FS // for snapshots; nil is vfs.OS
 	Log    *slog.Logger
-	Fatal  func(error) // ends the process; see raftlog.Options
+	Fatal  func(error) // exits the process; see raftlog.Options
 	Tuning tuning.Tuning
 
-	Heartbeat time.Duration   // Raft's; also the election timeout and the leader's lease
+	Heartbeat time.Duration   // Raft's heartbeat, election and leader lease timeout
 	CacheMax  int64           // bytes of the newest entries that each group keeps in memory
 	Memory    *budget.Account // counts and limits the entries of all groups that wait to be applied; may be nil
-	aheadMax  int64           // 0: see commitAheadLimit and readAheadLimit
+	aheadMax  int64           // 0: commitAheadBytes and readAheadBytes
 
-	WAL *raftlog.WAL // the node's log of all queue groups; nil if each has a log.bolt
-	// Report asks another node about its replica of a group, and Terms all other
-	// nodes for the newest term that any of them knows.
+	WAL *raftlog.WAL // the shared log of all queue groups; nil if each has a log.bolt
+	// Report queries another node's replica of a group. Terms returns the newest term that any other node
+	// knows.
 	Report func(ctx context.Context, node string, gid uint64) (Report, error)
 	Terms  func(ctx context.Context, gid uint64) (uint64, error)
-	// SaveCopy saves a replica whose committed entries are about to be overwritten (Group.Export), and says where.
+	// SaveCopy saves a replica whose committed entries are about to be overwritten (Group.Export), and
+	// returns the directory.
 	SaveCopy func(g *Group) (dir string, err error)
-	// Transport makes a fresh one for each run of Raft.
+	// Transport creates the transport for each run of Raft.
 	Transport func(gid uint64, s *transport.Health, snapshots *snapshot.Store) Transport
 }
 
-// Open opens gid's stores, bootstraps it if it is fresh and asked to, and
-// starts Raft. The group lives until Close; ctx only carries values.
+// Open opens the stores of group gid, bootstraps it if it is fresh and o requests that, and starts Raft. The
+// group runs until Close; ctx only carries values.
 func Open(ctx context.Context, env Environment, gid uint64, m Machine, o Options) (*Group, error) {
 	log := env.Log.With("group", gid)
 	stores, marker, err := openOrRebuild(ctx, env, gid, o.Meta, log)
@@ -116,7 +116,7 @@ func Open(ctx context.Context, env Environment, gid uint64, m Machine, o Options
 	}
 	if marker.step != stepNone {
 		g.health.State.Store(transport.Rebuilding)
-		g.opts.Bootstrap = nil // it began long ago
+		g.opts.Bootstrap = nil // the group already exists
 	}
 	g.leaders = &leadership{group: g, woken: make(chan struct{}, 1)}
 	g.proposals = newProposals(g.transferStuckAfter(), func() {

@@ -11,36 +11,35 @@ import (
 	"warren/cluster/await"
 )
 
-// proposalsMax bounds the proposals of one group that Raft has not answered.
+// proposalsMax limits a group's pending proposals.
 const proposalsMax = 1024
 
-// proposal is one entry on its way.
+// proposal is one pending entry.
 type proposal struct {
 	future raft.ApplyFuture
 	done   func(result any, err error)
 	at     time.Time // when it was made
 }
 
-// proposals answers proposals in the order they were made, on one goroutine.
+// proposals completes proposals in submission order, on one goroutine.
 type proposals struct {
-	// onStuck is called when Raft has refused proposals for longer than a
-	// leadership transfer can last.
+	// onStuck is called when Raft has rejected proposals for longer than a leadership transfer can last.
 	onStuck    func()
 	stuckAfter time.Duration
 
-	mu      sync.Mutex // guards what follows
-	waiting []proposal // waiting[0] is the one whose future run waits for
-	epoch   int        // counts flushes: a run of an older one has nothing to say
+	mu      sync.Mutex // guards the fields below
+	waiting []proposal // run waits for the future of waiting[0]
+	epoch   int        // incremented by flush; a run of an older epoch exits
 	closed  bool
 	added   chan struct{} // cap 1: waiting grew
 	removed chan struct{} // cap 1: waiting shrank
 
-	completing sync.Mutex     // held around one done, so that flush waits for it
+	completing sync.Mutex     // held during each done call, so that flush waits for it
 	work       sync.WaitGroup // of run
 
 	pushed, failed              atomic.Uint64
-	latency                     atomic.Int64 // nanoseconds from the newest answered proposal to its answer
-	lastRejected, firstRejected time.Time    // newest, and first of a row; owned by run
+	latency                     atomic.Int64 // of the last successful proposal, in nanoseconds
+	lastRejected, firstRejected time.Time    // of consecutive rejections; owned by run
 }
 
 func newProposals(stuckAfter time.Duration, onStuck func()) *proposals {
@@ -50,8 +49,7 @@ func newProposals(stuckAfter time.Duration, onStuck func()) *proposals {
 	}
 }
 
-// waitForCapacity waits until fewer than proposalsMax proposals are unanswered.
-// One caller at a time.
+// waitForCapacity waits until fewer than proposalsMax proposals are pending. Calls must not be concurrent.
 func (ps *proposals) waitForCapacity(d time.Duration) bool {
 	if ps.len() < proposalsMax {
 		return true
@@ -76,9 +74,8 @@ func (ps *proposals) len() int {
 	return len(ps.waiting)
 }
 
-// push never blocks. Proposals that found no room come too, as failures, so
-// that dones stay in order; their number is bounded by their callers having
-// waited a second each.
+// push queues a proposal, and never blocks. Proposals that found the queue full are queued too, as failures,
+// so that callbacks stay in order. Their number is limited because each caller has waited for a second.
 func (ps *proposals) push(p proposal) {
 	ps.pushed.Add(1)
 	ps.mu.Lock()
@@ -87,7 +84,7 @@ func (ps *proposals) push(p proposal) {
 		ps.waiting = append(ps.waiting, p)
 	}
 	ps.mu.Unlock()
-	if closed { // nothing is ahead of it, and nobody runs any more
+	if closed { // nothing precedes it, and run has exited
 		ps.failed.Add(1)
 		go p.done(nil, ErrClosed)
 		return
@@ -95,16 +92,16 @@ func (ps *proposals) push(p proposal) {
 	await.Wake(ps.added)
 }
 
-// run answers proposals until the next flush.
+// run completes proposals until the next flush.
 func (ps *proposals) run() {
 	ps.mu.Lock()
 	epoch := ps.epoch
 	ps.mu.Unlock()
 	for {
 		ps.mu.Lock()
-		if ps.epoch != epoch || ps.closed { // it may begin after the last flush
+		if ps.epoch != epoch || ps.closed { // it may start after the last flush
 			ps.mu.Unlock()
-			await.Wake(ps.added) // it may have been meant for our successor
+			await.Wake(ps.added) // the signal may have been for the next run
 			return
 		}
 		if len(ps.waiting) == 0 {
@@ -122,7 +119,7 @@ func (ps *proposals) run() {
 	}
 }
 
-// complete reports false if the proposal was flushed meanwhile.
+// complete calls a proposal's callback. It returns false if the proposal was flushed meanwhile.
 func (ps *proposals) complete(epoch int, p proposal, err error) bool {
 	ps.completing.Lock()
 	defer ps.completing.Unlock()
@@ -150,8 +147,8 @@ func (ps *proposals) complete(epoch int, p proposal, err error) bool {
 	return true
 }
 
-// detectStuckTransfer notices a leader that believes itself to be handing over for
-// ever (hashicorp/raft #696): it holds leadership and refuses every proposal.
+// detectStuckTransfer detects a leader whose leadership transfer never ends (hashicorp/raft #696): it stays
+// the leader and rejects every proposal.
 func (ps *proposals) detectStuckTransfer(err error) {
 	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		ps.firstRejected = time.Time{}
@@ -168,7 +165,7 @@ func (ps *proposals) detectStuckTransfer(err error) {
 	}
 }
 
-// drain waits until everything is answered, for at most d.
+// drain waits for up to d until no proposal is pending.
 func (ps *proposals) drain(d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -181,9 +178,8 @@ func (ps *proposals) drain(d time.Duration) {
 	}
 }
 
-// flush answers what is left with err, in order. Call it once Raft has
-// stopped. The run that waits for the first of these ends, so flush starts another
-// one, unless last is set.
+// flush fails the remaining proposals with err, in order. Call it after Raft has stopped. The current run
+// exits, so flush starts another one, unless last is set.
 func (ps *proposals) flush(err error, last bool) {
 	ps.completing.Lock()
 	defer ps.completing.Unlock()

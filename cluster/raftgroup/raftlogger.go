@@ -10,17 +10,17 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLogger gives Raft's own log lines to log: what warns stays a warning,
-// Raft's everyday news become debug.
+// raftLogger forwards Raft's log to log. Warnings and errors keep their level, and routine messages become
+// debug.
 func raftLogger(log *slog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Off, Output: io.Discard})
 	l.RegisterSink(raftSink{log})
 	return l
 }
 
-// isRoutineLogMessage reports whether a line is no reason to worry, whatever Raft calls it. It only
-// says that a peer does not answer, for every group many times a second, where the lane
-// says so once; or that another node leads now, as after each restart.
+// isRoutineLogMessage reports whether a message is harmless regardless of its level. It reports either an
+// unresponsive peer, many times a second per group, which the lane logs once; or a new leader, as after each
+// restart.
 func isRoutineLogMessage(msg string) bool {
 	for _, prefix := range []string{"failed to heartbeat", "failed to appendEntries", "failed to contact", "failed to make request", "peer has newer term"} {
 		if strings.HasPrefix(msg, prefix) {
@@ -32,7 +32,7 @@ func isRoutineLogMessage(msg string) bool {
 
 type raftSink struct{ log *slog.Logger }
 
-// Accept is called for every line, whatever its level.
+// Accept is called for every message, regardless of its level.
 func (s raftSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	to := slog.LevelDebug
 	switch {
@@ -42,7 +42,7 @@ func (s raftSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	case level == hclog.Error:
 		to = slog.LevelError
 	}
-	// Raft logs from inside its loops, where no context is at hand.
+	// Raft's logger has no context.
 	ctx := context.TODO()
 	if !s.log.Enabled(ctx, to) {
 		return

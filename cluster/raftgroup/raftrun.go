@@ -13,31 +13,32 @@ import (
 	"warren/internal/tuning"
 )
 
-// raftRun is one run of the group's Raft. A group that is restarted in place
-// has several, one after the other, over the same stores.
+// raftRun is one run of the group's Raft. A group that is restarted in place has several consecutive runs on
+// the same stores.
 type raftRun struct {
 	*raft.Raft
-	started    atomic.Pointer[raft.Raft] // the same, for Raft's own goroutines
+	started    atomic.Pointer[raft.Raft] // the same Raft, for its own goroutines
 	transport  Transport
 	pacer      transport.Pacer
 	lastRead   atomic.Uint64 // the newest entry that was read to be applied; see throttleRead
 	sent       atomic.Uint64 // the newest entry that followers may have before this log; see Report
 	notify     chan bool
-	startDone  chan struct{} // closed when Raft runs, or has failed to start
+	startDone  chan struct{} // closed when Raft has started, or has failed to
 	ended      chan struct{} // closed when this run is being shut down
 	failed     chan struct{} // closed by fail
 	failing    sync.Once
-	scanned    atomic.Bool // Raft has read the log that it begins with; see scanDetector
-	truncated  atomic.Bool // the end of the log was deleted, and nothing stored since; see abortAfterTruncation
+	scanned    atomic.Bool // Raft has finished its initial log scan; see scanDetector
+	truncated  atomic.Bool // the log's tail was deleted, and nothing stored since; see abortAfterTruncation
 	superseded atomic.Bool // see errSuperseded
 	work       sync.WaitGroup
 	futures    futureWaits
-	// shutdown begins to stop Raft. Of several calls of Raft's own Shutdown, only the first returns a future that waits.
+	// shutdown starts to stop Raft. It is memoized, because only the first call of Raft's Shutdown returns a
+	// future that waits.
 	shutdown func() raft.Future
 }
 
-// startRun starts Raft over the group's stores. A replaying run keeps the
-// Machine's state: entries that it has applied already are passed over.
+// startRun starts Raft on the group's stores. With replay, the Machine keeps its state, and entries that it
+// has already applied are skipped.
 func (g *Group) startRun(replay bool) error {
 	run := &raftRun{
 		transport: g.env.Transport(g.gid, &g.health, g.stores.snapshots),
@@ -62,7 +63,7 @@ func (g *Group) startRun(replay bool) error {
 		close(run.startDone)
 		return errors.Join(err, run.transport.Close())
 	}
-	g.fsm.seen, g.fsm.memoryOf = entryID{}, run.transport.MemoryOf // Raft may apply entries before g.raft says who runs
+	g.fsm.seen, g.fsm.memoryOf = entryID{}, run.transport.MemoryOf // Raft may apply entries before g.raft is set
 	g.fsm.starting.Store(true)
 	err := run.start(g, conf)
 	g.fsm.starting.Store(false)
@@ -79,7 +80,7 @@ func (g *Group) startRun(replay bool) error {
 	return nil
 }
 
-// start starts Raft, on a goroutine that damage to the stores may end.
+// start starts Raft on a separate goroutine, because damaged stores may exit it.
 func (r *raftRun) start(g *Group, conf *raft.Config) (err error) {
 	go func() {
 		defer close(r.startDone)
@@ -96,22 +97,22 @@ func (r *raftRun) start(g *Group, conf *raft.Config) (err error) {
 	return err
 }
 
-// scanDetector is a run's transport, and notices the end of the scan that Raft begins
-// with: it looks through the log for members, sets this handler, and runs (NewRaft of
-// v1.8.0). Until then it has no use for what entries hold, which is most of a log.
+// scanDetector wraps a run's transport to detect the end of Raft's initial scan. NewRaft (v1.8.0) scans the
+// log for configurations, sets the heartbeat handler, and then runs. The scan does not need the entries'
+// data, which is most of a log.
 type scanDetector struct {
 	Transport
 	run *raftRun
 }
 
-// SetHeartbeatHandler is raft.Transport's.
+// SetHeartbeatHandler implements raft.Transport.
 func (s scanDetector) SetHeartbeatHandler(f func(raft.RPC)) {
 	s.run.scanned.Store(true)
 	s.Transport.SetHeartbeatHandler(f)
 }
 
-// config is Raft's. The lowest cost of an idle group lies in CommitTimeout: an
-// empty AppendEntries per follower every one to two of it.
+// config returns the Raft configuration. CommitTimeout determines the cost of an idle group: one empty
+// AppendEntries per follower every one to two timeouts.
 func (g *Group) config(notify chan<- bool) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(g.env.Node)
@@ -123,11 +124,11 @@ func (g *Group) config(notify chan<- bool) *raft.Config {
 	c.MaxAppendEntries = batchEntries
 	c.BatchApplyCh = true
 	c.TrailingLogs = tuning.Lower(g.env.Tuning.Limits.QueueTrailingEntries, uint64(trailingEntries)) // until the first snapshot; see updateTrailingLogs
-	c.SnapshotThreshold = 1<<64 - 1                                                                  // compact decides
+	c.SnapshotThreshold = 1<<64 - 1                                                                  // runSnapshots decides
 	c.SnapshotInterval = time.Hour
 	c.ShutdownOnRemove = false
 	c.NoLegacyTelemetry = true
-	c.RestoreCommittedLogs = false // blocks for ever, and forgets membership entries (v1.8.0)
+	c.RestoreCommittedLogs = false // blocks forever, and loses membership entries (v1.8.0)
 	c.NotifyCh = notify
 	c.Logger = raftLogger(g.log)
 	if g.opts.Meta {
@@ -140,7 +141,7 @@ func (g *Group) config(notify chan<- bool) *raft.Config {
 	return c
 }
 
-// endRun stops Raft, waits for its goroutines and answers every proposal.
+// endRun stops Raft, waits for its goroutines and completes every proposal.
 func (g *Group) endRun(last bool) {
 	g.proposing.Lock()
 	r := g.raft.Swap(nil)
@@ -159,17 +160,15 @@ func (g *Group) endRun(last bool) {
 	}
 	g.proposals.flush(ErrClosed, last)
 	if r != nil {
-		r.futures.close() // after flush, or the goroutine of the proposals might give some of the answers
+		r.futures.close() // after flush, or the proposals' goroutine might complete some of them itself
 	}
 }
 
-// restartInPlace replaces a Raft that is stuck, over the same stores and the
-// same Machine; of a replica whose log is damaged it only ends Raft, so that
-// the others elect somebody if this one led. Called by the leadership goroutine,
-// after Follow.
+// restartInPlace replaces a stuck Raft, keeping the stores and the Machine. If the log is damaged, it only
+// stops Raft, so that the other replicas can elect a leader. The leadership goroutine calls it after Follow.
 func (g *Group) restartInPlace(why restartReason) {
 	if g.raft.Load() == nil {
-		return // the log was found to be damaged when Raft was to start
+		return // the log was found damaged when Raft was starting
 	}
 	g.endRun(false)
 	if g.health.State.Load() == transport.LogLost {
@@ -178,8 +177,8 @@ func (g *Group) restartInPlace(why restartReason) {
 	}
 	g.log.Error("restarting the Raft group on this node", "reason", why.why, "wipe_log", why.wipeLog)
 	g.leaders.restarts.Add(1)
-	// Of a snapshot that was sent, and that there was no time to restore, the next
-	// run would think that the Machine has it.
+	// Discard a snapshot that was received but not restored: the next run would assume that the Machine has
+	// it.
 	err := g.stores.snapshots.Discard(true)
 	if err == nil {
 		err = g.stores.check()
@@ -200,10 +199,10 @@ func (g *Group) restartInPlace(why restartReason) {
 	}
 }
 
-// drainOnEndMax is how long the end of a run waits for answers of Raft that
-// are on their way, before it answers with ErrGroupClosed itself.
+// drainOnEndMax is how long endRun waits for pending results from Raft before it fails the proposals with
+// ErrClosed.
 const drainOnEndMax = 200 * time.Millisecond
 
-// transferStuckAfter is how long Raft may refuse proposals because of a leadership
-// transfer: one lasts for an election timeout at most.
+// transferStuckAfter returns how long Raft may reject proposals because of a leadership transfer, which lasts
+// for at most an election timeout.
 func (g *Group) transferStuckAfter() time.Duration { return 2 * g.env.Heartbeat }

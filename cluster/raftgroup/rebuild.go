@@ -18,24 +18,24 @@ import (
 )
 
 const (
-	// neverCampaigns is Raft's election timeout in a replica that must not stand
-	// for election: also one that finds itself the only member of an early
-	// configuration, in a log that is just being filled, does not elect itself.
+	// neverCampaigns is the election timeout of a replica that must not campaign. It keeps the replica from
+	// electing itself even if it is the only member of an early configuration in a log that is being
+	// refilled.
 	neverCampaigns = 10 * 365 * 24 * time.Hour
-	// catchUpPoll is how often a replica that is being rebuilt looks for a leader.
+	// catchUpPoll is how often a replica that is being rebuilt checks for a leader.
 	catchUpPoll = 200 * time.Millisecond
-	// ReportMax is how long another node may take to tell of its replica.
+	// ReportTimeout limits the request for another node's Report.
 	ReportMax = time.Second
-	// damagedSuffix marks the file of a term and a vote, and in a Bolt of a whole
-	// log, that is kept for a human to look at until the replica is whole again.
+	// damagedSuffix marks a damaged file with the term and vote, or with a whole Bolt log. It is kept for
+	// inspection until the rebuild is complete.
 	damagedSuffix = ".damaged"
 )
 
-// errVoteLost: the term and the vote cannot be read.
+// errVoteLost means that the term and the vote cannot be read.
 var errVoteLost = errors.New("the term and the vote are lost")
 
-// NoteRebuild notes, durably, that the replica of a group is to be rebuilt. It answers
-// whether the rebuild begins with this.
+// MarkForRebuild durably records that a group's replica must be rebuilt. It reports whether this starts the
+// rebuild.
 func (f Folder) NoteRebuild(gid uint64, why error) (started bool, err error) {
 	dir := f.Dir(gid)
 	old, err := readRebuildMarker(dir)
@@ -45,14 +45,14 @@ func (f Folder) NoteRebuild(gid uint64, why error) (started bool, err error) {
 	return true, rebuildMarker{stepDrop, why.Error()}.write(dir)
 }
 
-// openOrRebuild opens a group's stores, emptied first if a note says so.
+// openOrRebuild opens a group's stores, and first empties them if the rebuild marker requires it.
 func openOrRebuild(ctx context.Context, env Environment, gid uint64, meta bool, log *slog.Logger) (*groupStores, rebuildMarker, error) {
 	dir := env.Folder.Dir(gid)
 	marker, err := readRebuildMarker(dir)
 	if err != nil {
 		return nil, marker, err
 	}
-	if marker.step == stepLeft { // and is a member again
+	if marker.step == stepLeft { // the node is a member again
 		marker.step = stepDrop
 	}
 	if marker.step == stepDrop {
@@ -87,9 +87,8 @@ func openOrRebuild(ctx context.Context, env Environment, gid uint64, meta bool, 
 	return s, marker, wrapDamaged(err)
 }
 
-// dropStores empties the log and removes the snapshots, of a group that a note
-// says is being rebuilt. The term and the vote stay; without them it answers
-// errVoteLost, and has removed nothing.
+// dropStores empties the log and removes the snapshots of a group that has a rebuild marker. It keeps the
+// term and the vote. If those are unreadable, it returns errVoteLost and removes nothing.
 func dropStores(env Environment, gid uint64, meta bool, log *slog.Logger) error {
 	dir := env.Folder.Dir(gid)
 	o := raftlog.Options{Log: log, Fatal: env.Fatal, CacheBytes: -1}
@@ -108,7 +107,7 @@ func dropStores(env Environment, gid uint64, meta bool, log *slog.Logger) error 
 	if err := b.Close(); err != nil {
 		return err
 	}
-	if err != nil { // whoever has acknowledged anything has a term
+	if err != nil { // a replica that has acknowledged anything has a term
 		return fmt.Errorf("%w: %w", errVoteLost, err)
 	}
 	if !meta && env.WAL != nil {
@@ -119,11 +118,10 @@ func dropStores(env Environment, gid uint64, meta bool, log *slog.Logger) error 
 	return snapshot.Clear(env.files(), filepath.Join(dir, snapshotsDir))
 }
 
-// recoverTerm makes up for a term and a vote that are lost. Whoever this replica
-// voted for, or heard of a term from, was in that term; so the newest term of
-// all others is at least as new as any that it promised something in. In that
-// one it has voted, for itself: it will vote for nobody in it. Asking a majority
-// would not do: the one it voted for may be the one that was not asked.
+// recoverTerm replaces a lost term and vote. Any node that this replica voted for, or learned a term from,
+// was in that term. So the newest term of all other nodes is at least as new as any in which it made a
+// promise. It records a vote for itself in that term, and so grants no other. Asking a majority would not be
+// enough: the node that it voted for may be outside it.
 func recoverTerm(ctx context.Context, env Environment, gid uint64, meta bool, log *slog.Logger) error {
 	term, err := env.Terms(ctx, gid)
 	if err != nil {
@@ -148,7 +146,7 @@ func recoverTerm(ctx context.Context, env Environment, gid uint64, meta bool, lo
 	}
 	err = errors.Join(
 		b.SetUint64(keyVoteTerm, term), b.Set(keyVoteCandidate, []byte(env.Node)),
-		b.SetUint64(keyCurrentTerm, term), // last: this says that all is there
+		b.SetUint64(keyCurrentTerm, term), // last: it marks the record as complete
 		b.Close())
 	if err == nil {
 		err = fs.SyncDir(filepath.Dir(path))
@@ -156,17 +154,16 @@ func recoverTerm(ctx context.Context, env Environment, gid uint64, meta bool, lo
 	return err
 }
 
-// awaitRebuilt waits until this replica has again all that it can be counted for, and
-// then gives it back its say.
+// awaitRebuilt waits until this replica has every entry that it can be counted for, and then lets it vote
+// again.
 //
-// That is so when it has applied up to the newest entry of a leader, asked
-// after the old log was gone, of a term no older than its own. Entries that
-// were committed by counting it in an earlier term are in that leader's log,
-// because its electors met their majority in somebody else. Entries of the
-// leader's own term that it acknowledged before are there, since the leader names
-// the newest that it has sent: that leader still counts it for them, and rightly
-// from here on. The commit index alone would not do: a leader that counts it
-// for an entry may commit that one a moment later.
+// That is the case when it has applied the newest entry of a leader that was asked after the old log was
+// deleted, and whose term is not older than its own. Entries that were committed with its acknowledgement in
+// an earlier term are in that leader's log, because the electing majority intersected theirs in another
+// replica. Entries of the leader's own term that it acknowledged earlier are included, since the leader
+// reports the newest that it has sent. The leader still counts it for those, and from now on correctly. The
+// commit index alone would not be enough: a leader that counts it for an entry may commit that entry a moment
+// later.
 func (g *Group) awaitRebuilt(ctx context.Context) {
 	for {
 		last, term, err := g.leaderLastIndex(ctx)
@@ -183,8 +180,8 @@ func (g *Group) awaitRebuilt(ctx context.Context) {
 	}
 }
 
-// waitCaughtUp waits for the entry at last, which the leader of term had. It may
-// have gone with that leader, and never come: the next one is asked anew.
+// waitCaughtUp waits for entry last, which the leader of term had. That entry may be lost with its leader, so
+// the wait fails when the term changes, and the next leader is asked.
 func (g *Group) waitCaughtUp(ctx context.Context, last, term uint64) error {
 	for {
 		waitCtx, cancel := context.WithTimeout(ctx, catchUpPoll)
@@ -196,7 +193,7 @@ func (g *Group) waitCaughtUp(ctx context.Context, last, term uint64) error {
 	}
 }
 
-// leaderLastIndex asks the group's leader for its newest entry, and its term.
+// leaderLastIndex asks the group's leader for its last index and its term.
 func (g *Group) leaderLastIndex(ctx context.Context) (last, term uint64, err error) {
 	leader, term, ok := g.Leader()
 	if !ok {
@@ -214,8 +211,7 @@ func (g *Group) leaderLastIndex(ctx context.Context) (last, term uint64, err err
 	return r.last, r.Term, nil
 }
 
-// endRebuild ends the rebuild. A crash before the note is gone only has the
-// replica abstain once more.
+// endRebuild ends the rebuild. A crash before the marker is removed only makes the replica abstain once more.
 func (g *Group) endRebuild(last uint64) {
 	if !g.health.State.CompareAndSwap(transport.Rebuilding, transport.Healthy) {
 		return // it was damaged again
@@ -237,7 +233,7 @@ func (g *Group) endRebuild(last uint64) {
 	}
 }
 
-// restoreTimeouts gives a run of Raft that began in a rebuild its timeouts back.
+// restoreTimeouts restores the normal timeouts of a run that started during a rebuild.
 func (g *Group) restoreTimeouts(r *raftRun) {
 	g.reloading.Lock()
 	defer g.reloading.Unlock()

@@ -10,30 +10,29 @@ import (
 	"warren/storage/vfs"
 )
 
-// rebuildFile in a group's folder says that the replica is being rebuilt from
-// its peers: a line with how far that has come, and why it began. What the file
-// says may be damaged like any other; that it is there is what counts, and the
-// first step is always a right one.
+// rebuildFile, in a group's directory, marks a replica that is being rebuilt from its peers. It has a line
+// with the step and one with the reason. Its content may be corrupt like any other file's: its existence is
+// what matters, and starting from the first step is always correct.
 const rebuildFile = "rebuild"
 
-// rebuildStep is how far a rebuild has come.
+// rebuildStep is the progress of a rebuild.
 type rebuildStep string
 
 const (
-	stepNone rebuildStep = "" // there is no note
-	// stepVoteLost: the term and the vote are lost. Nothing may be answered to
-	// anybody before the others have said in what terms they are.
+	stepNone rebuildStep = "" // there is no marker
+	// stepVoteLost: the term and the vote are lost. The replica must not respond to any request until the
+	// other nodes have reported their terms.
 	stepVoteLost rebuildStep = "forgotten"
-	// stepDrop: what there is of the log and of snapshots is to be removed.
+	// stepDrop: the log and the snapshots must be removed.
 	stepDrop rebuildStep = "drop"
-	// stepRefill: all of that is gone; what is there now came from a leader since.
+	// stepRefill: they are removed; all current data came from a leader since.
 	stepRefill rebuildStep = "refill"
-	// stepLeft: the group goes on without this node; see Leave. A build that does not
-	// know the word takes it for stepDrop, which is right, too.
+	// stepLeft: the group continues without this node; see Leave. A build that does not know this step treats
+	// it as stepDrop, which is also correct.
 	stepLeft rebuildStep = "left"
 )
 
-// rebuildMarker is a rebuild that goes on, over any number of starts.
+// rebuildMarker is the persistent state of a rebuild, which may span several restarts.
 type rebuildMarker struct {
 	step rebuildStep
 	why  string
@@ -50,14 +49,14 @@ func readRebuildMarker(dir string) (rebuildMarker, error) {
 	step, why, _ := strings.Cut(string(b), "\n")
 	n := rebuildMarker{step: rebuildStep(step), why: strings.TrimSpace(why)}
 	if n.step != stepVoteLost && n.step != stepRefill && n.step != stepLeft {
-		// One wrong bit makes no word of the four into another. A note that said
-		// "forgotten" and is damaged is met again: the vote is still missing then.
+		// A single bit flip cannot turn one step into another. If a corrupt marker was at stepVoteLost, the
+		// missing vote is detected again.
 		n.step = stepDrop
 	}
 	return n, nil
 }
 
-// write makes the note durable. A crash leaves the old one or the new one.
+// write replaces the marker atomically and durably.
 func (n rebuildMarker) write(dir string) error {
 	path := filepath.Join(dir, rebuildFile)
 	if err := vfs.WriteSynced(path+".tmp", fmt.Appendf(nil, "%s\n%s\n", n.step, n.why)); err != nil {

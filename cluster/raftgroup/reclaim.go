@@ -2,33 +2,31 @@ package raftgroup
 
 import "time"
 
-// A queue that has been drained leaves behind what it had on disk: in segments
-// that snapshots still link, and in the log since the last snapshot. Another one
-// lets go of both, and the snapshots before it go as well: they are of a log
-// whose rest has been cut.
+// A drained queue still uses disk space: in segments that snapshots link, and in the log since the last
+// snapshot. A new snapshot frees both. The older snapshots are deleted too, because the log that follows them
+// has been compacted.
 const (
 	reclaimEvery = 10 * time.Second
-	// reclaimBytes that only snapshots still hold ask for one, whatever goes on.
+	// reclaimBytes is the amount held only by snapshots that triggers a snapshot regardless of load.
 	reclaimBytes = 256 << 20
-	// reclaimBytesMin ask for one, too, if it is cheap: no more of that than a
-	// reclaimFlow-th has come to the log since the last look, so that a busy group
-	// waits for SnapshotBytes, and the messages that the snapshot would have to
-	// write come to less than half of it.
+	// reclaimBytesMin triggers a snapshot if it is cheap: the log has grown by at most 1/reclaimFlow of the
+	// gain since the last check, so that a busy group waits for SnapshotBytes, and the messages that the
+	// snapshot must write amount to less than half of it.
 	reclaimBytesMin = 16 << 20
 	reclaimFlow     = 16
 )
 
-// reclaimCheck is what a look for reclaimable space has found.
+// reclaimCheck is the result of a check for reclaimable space.
 type reclaimCheck struct {
-	applied, taken uint64 // entries, and snapshots
+	applied, taken uint64 // the applied index, and the number of snapshots
 	bytes          int64  // of log since the last snapshot
-	unchanged      bool   // all that is as it was before
-	reclaims       bool   // older snapshots, and most of the log, are to go
-	fresh          bool   // the newest snapshot is of the state as it is; it needs no other
+	unchanged      bool   // since the previous check
+	reclaims       bool   // older snapshots, and most of the log, should be deleted
+	fresh          bool   // the newest snapshot is current, so no new one is needed
 }
 
-// checkReclaimable looks at the group once more, some time after the last look. At
-// one that is idle it looks only once more: it costs nothing from then on.
+// checkReclaimable checks the group for reclaimable space. An idle group is examined only once more, and
+// costs nothing after that.
 func (g *Group) checkReclaimable(last reclaimCheck) reclaimCheck {
 	now := reclaimCheck{applied: g.fsm.applied.Load(), taken: g.snapshots.taken.Load(), bytes: g.fsm.growth.bytesSince()}
 	now.fresh = g.fsm.growth.countSince() == 0
@@ -50,10 +48,9 @@ func (g *Group) checkReclaimable(last reclaimCheck) reclaimCheck {
 	return now
 }
 
-// worthSnapshot reports whether a snapshot is worth its while: with so much that
-// only snapshots hold, so much log since the last one, of which flow came since
-// the last look, and so much in messages. No more of these than came with that
-// log can be in no segment yet.
+// worthSnapshot reports whether a snapshot frees enough space. held is the bytes that only snapshots hold,
+// log the log bytes since the last snapshot, flow the part of that since the last check, and bodies the size
+// of the messages. At most log bytes of the bodies can be outside segments.
 func worthSnapshot(held, log, flow, bodies int64) bool {
 	gain := held + log - 2*min(bodies, log)
 	return held > reclaimBytes || gain > reclaimBytesMin && gain > reclaimFlow*flow

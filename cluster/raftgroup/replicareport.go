@@ -8,34 +8,34 @@ import (
 	"warren/internal/fields"
 )
 
-// Report is what a node says of its replica of a group.
+// Report describes a node's replica of a group.
 type Report struct {
-	exists  bool // it has, or had, one
-	Healthy bool // it is open, whole, and not being rebuilt
-	Leads   bool // it leads in term, under a lease
+	exists  bool // the node has, or had, a replica
+	Healthy bool // it is open, undamaged, and not being rebuilt
+	Leads   bool // it leads in Term, with a lease
 	Term    uint64
-	last    uint64   // its newest entry; read before leads was looked at again
-	Voters  []string // of the newest configuration that it knows
+	last    uint64   // its last index; read before leadership was checked again
+	Voters  []string // in its latest configuration
 }
 
-// LastIndex is the replica's newest entry.
+// LastIndex returns the replica's last index.
 func (r Report) LastIndex() uint64 { return r.last }
 
-// votersMax bounds the voters that a report names.
+// votersMax limits the voters in a report.
 const votersMax = 255
 
-// ErrNotOpen says that nobody knows what a replica has promised.
+// ErrNotOpen means that the replica's term and vote are unknown, because it is not open.
 var ErrNotOpen = errors.New("the replica is not open")
 
-// Report fails between two runs of Raft, which knows the term.
+// Report returns the replica's state. It fails between two runs of Raft, because only Raft knows the term.
 func (g *Group) Report() (Report, error) {
 	run := g.raft.Load()
 	if run == nil {
 		return Report{}, ErrNotOpen
 	}
 	r := Report{exists: true, Healthy: g.health.MayLead(), Term: run.CurrentTerm(), Voters: run.voters()}
-	// Nothing is sent to a follower before it is in the log, or on its way there, and a
-	// term is led once: what was sent in it by now is at or below last.
+	// No entry is sent to a follower before it is in the log or in run.sent, and a term is led only once. So
+	// every entry sent in this term so far is at or below last.
 	term, leads := run.leaderTerm()
 	r.last = max(run.LastIndex(), run.sent.Load())
 	if now, still := run.leaderTerm(); leads && still && now == term && g.Lease() {
@@ -44,7 +44,7 @@ func (g *Group) Report() (Report, error) {
 	return r, nil
 }
 
-// Encode makes bytes of the report.
+// Encode returns the wire form of the report.
 func (r Report) Encode() []byte {
 	b := fields.AppendBool(fields.AppendBool(fields.AppendBool(nil, r.exists), r.Healthy), r.Leads)
 	b = binary.AppendUvarint(binary.AppendUvarint(b, r.Term), r.last)
@@ -55,7 +55,7 @@ func (r Report) Encode() []byte {
 	return b
 }
 
-// Decode reads what Encode has written.
+// Decode decodes the output of Encode.
 func (r *Report) Decode(b []byte) error {
 	d := wire.Decode(b)
 	*r = Report{exists: d.Bool(), Healthy: d.Bool(), Leads: d.Bool(), Term: d.Uint(), last: d.Uint()}

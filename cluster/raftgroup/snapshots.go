@@ -12,29 +12,27 @@ import (
 	"warren/cluster/transport"
 )
 
-// SnapshotBytes of log since the last snapshot ask for the next one. What a
-// machine has linked into the last one is not written again.
+// SnapshotBytes is the log growth that triggers a snapshot. Files that the Machine linked into the last
+// snapshot are not written again.
 const SnapshotBytes = 256 << 20
 
 const (
-	// snapshotEvery with at least snapshotEntriesMin entries asks for one, too.
+	// A snapshot is also taken every snapshotEvery, if there are at least snapshotEntriesMin new entries.
 	snapshotEvery      = 10 * time.Minute
 	snapshotEntriesMin = 1000
-	// snapshotRetryMin is how soon one that has failed is tried again; each
-	// failure after that doubles it, up to snapshotRetryMax.
+	// snapshotRetryMin is the delay after a failed snapshot. It doubles up to snapshotRetryMax.
 	snapshotRetryMin = 10 * time.Second
 	snapshotRetryMax = time.Minute
 )
 
-// snapshotCounters are figures of a group's snapshots.
+// snapshotCounters are the statistics of a group's snapshots.
 type snapshotCounters struct {
 	taken, failed, lastIndex atomic.Uint64
 	lastBytes                atomic.Int64
 }
 
-// runSnapshots takes snapshots when the log has grown or aged, or keeps others from
-// being let go of. One that fails is tried again, whatever it was for. Groups of
-// a node are spread over the interval by their number.
+// runSnapshots takes a snapshot when the log has grown or aged, or pins space that is needed. A failed
+// snapshot is always retried. A node's groups are staggered by their number.
 func (g *Group) runSnapshots(ctx context.Context) {
 	every := snapshotEvery + time.Duration(g.gid*37%120)*time.Second
 	aged := time.NewTicker(every)
@@ -42,12 +40,12 @@ func (g *Group) runSnapshots(ctx context.Context) {
 	reclaimable := time.NewTicker(reclaimEvery + time.Duration(g.gid%8)*time.Second)
 	defer reclaimable.Stop()
 	var check reclaimCheck
-	var retry <-chan time.Time // nil unless one has failed
-	var backoff time.Duration  // before again
+	var retry <-chan time.Time // nil unless a snapshot has failed
+	var backoff time.Duration
 	for {
 		trim, grown := false, g.logGrown
 		if retry != nil {
-			grown = nil // said with every entry
+			grown = nil // it is signaled for every entry
 		}
 		select {
 		case <-retry:
@@ -68,7 +66,7 @@ func (g *Group) runSnapshots(ctx context.Context) {
 				g.trimSnapshots()
 				continue
 			}
-		case <-g.stores.pinned: // old entries take room that is needed
+		case <-g.stores.pinned: // old entries occupy space that is needed
 			if err := g.stores.corruptionErr(); err != nil {
 				g.markDamaged(err, transport.LogLost)
 				continue
@@ -77,7 +75,7 @@ func (g *Group) runSnapshots(ctx context.Context) {
 			if !g.worthRecycling() {
 				continue
 			}
-		case <-g.stores.snapshots.Lost(): // a damaged one: the state it was of is here
+		case <-g.stores.snapshots.Lost(): // a snapshot is damaged; the Machine still has the state
 		case <-ctx.Done():
 			return
 		}
@@ -90,8 +88,8 @@ func (g *Group) runSnapshots(ctx context.Context) {
 			}
 			backoff = min(max(2*backoff, snapshotRetryMin), snapshotRetryMax)
 			retry = time.After(backoff)
-			check = reclaimCheck{}          // what could be reclaimed is there still
-			if !errors.Is(err, ErrClosed) { // else Raft is just being restarted
+			check = reclaimCheck{}          // the space is still reclaimable
+			if !errors.Is(err, ErrClosed) { // ErrClosed: Raft is being restarted
 				g.log.Error("failed to take a snapshot", "err", err, "retry", backoff)
 			}
 			continue
@@ -123,7 +121,7 @@ func (g *Group) snapshotNow(ctx context.Context, r *raftRun) error {
 		return fmt.Errorf("snapshot group %d: %w", g.gid, err)
 	}
 	select {
-	case r.pacer.Snapshotting <- struct{}{}: // until Raft has answered, or this run has ended
+	case r.pacer.Snapshotting <- struct{}{}: // held until Raft has finished, or this run has ended
 	case <-r.ended:
 		return ErrClosed
 	case <-ctx.Done():
@@ -146,7 +144,7 @@ func (g *Group) snapshotNow(ctx context.Context, r *raftRun) error {
 	return nil
 }
 
-// recordNewestSnapshot remembers the newest snapshot's place and size.
+// recordNewestSnapshot records the newest snapshot's index and size.
 func (g *Group) recordNewestSnapshot() {
 	if list, err := g.stores.snapshots.List(); err == nil && len(list) > 0 {
 		g.snapshots.lastIndex.Store(list[0].Index)

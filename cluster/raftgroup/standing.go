@@ -9,17 +9,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Standing is how far a replica is on a node that is stopped.
+// ReplicaState describes a replica on a stopped node.
 type Standing struct {
 	Group     uint64   `json:"group"`
-	Term      uint64   `json:"term"` // that the node was in
+	Term      uint64   `json:"term"` // the node's current term
 	LastTerm  uint64   `json:"last_term"`
 	LastIndex uint64   `json:"last_index"` // of the newest entry
-	Voters    []string `json:"voters"`     // as that replica knows them
+	Voters    []string `json:"voters"`     // in the replica's latest configuration
 	Unfit     string   `json:"unfit,omitempty"`
 }
 
-// Standing looks at a replica that is closed.
+// Inspect reads the state of a closed replica.
 func (f Folder) Standing(env Environment, gid uint64, meta bool, log *slog.Logger) (Standing, error) {
 	s := Standing{Group: gid}
 	marker, err := readRebuildMarker(f.Dir(gid))
@@ -71,7 +71,7 @@ func (s *Standing) read(from *groupStores) (err error) {
 	return err
 }
 
-// snapshotBase is where the log begins: with the members of the newest snapshot, if there is one.
+// snapshotBase returns the configuration and index of the newest snapshot, if there is one.
 func (s *groupStores) snapshotBase() (c raft.Configuration, index uint64, err error) {
 	list, err := s.snapshots.List()
 	if err != nil || len(list) == 0 {
@@ -80,7 +80,7 @@ func (s *groupStores) snapshotBase() (c raft.Configuration, index uint64, err er
 	return list[0].Configuration, list[0].Index, nil
 }
 
-// forEachAfter goes through the entries after an index.
+// forEachAfter calls do for each entry after index.
 func (s *groupStores) forEachAfter(index uint64, do func(*raft.Log) error) error {
 	last, err := s.log.LastIndex()
 	for index++; err == nil && index <= last; index++ {
@@ -92,7 +92,7 @@ func (s *groupStores) forEachAfter(index uint64, do func(*raft.Log) error) error
 	return err
 }
 
-// Replay has a Machine apply all that a closed replica has, committed or not.
+// Replay applies all entries of a closed replica to m, committed or not.
 func (f Folder) Replay(env Environment, gid uint64, meta bool, m Machine, log *slog.Logger) error {
 	stores, err := openStores(env, gid, meta, log)
 	if err != nil {
@@ -118,24 +118,25 @@ func (s *groupStores) replay(m Machine) error {
 		}
 	}
 	return s.forEachAfter(index, func(l *raft.Log) error {
-		if l.Type == raft.LogCommand && len(l.Data) > 0 { // else it is a leader's first word
+		if l.Type == raft.LogCommand && len(l.Data) > 0 { // skips a leader's initial no-ops
 			m.Apply([]Entry{{Index: l.Index, Term: l.Term, Data: l.Data}})
 		}
 		return nil
 	})
 }
 
-// GoOnAlone has this node be the only member of a group from now on, whose majority is lost for ever. The
-// replica is closed, and as Standing has said.
+// ForceSingleMember makes this node the only member of a group whose majority is permanently lost. The
+// replica must be closed, and unchanged since Inspect returned was.
 //
-// Why this is safe, as far as it can be. Nothing that the replica has is touched: the new members are one
-// more entry, and what was not committed before is with it. term is newer than any that a member can have
-// been in, so that no log has another entry with that term at that place, whatever comes back. The other
-// survivors have older entries only, and follow as any replica does that is behind.
-// The term is stored before the entry: Raft takes no log that is ahead of its term.
+// This is as safe as it can be. The replica's data is untouched: the new configuration is one more entry,
+// which also commits any uncommitted ones. term is newer than any that a member can have reached, so no log
+// has another entry with that term and index, even if lost nodes return. The other survivors have only older
+// entries, and catch up like any lagging replica. The term is stored before the entry, because Raft rejects a
+// log that is ahead of its term.
 //
-// spare entries follow, which do nothing. Queues are named by the place of the entry that declared them. One that
-// only lost nodes have heard of may have messages in another group, which must not find a new queue of its name.
+// padding no-op entries follow. Queues are identified by the index of the entry that declared them. A queue
+// that only lost nodes knew may have messages in another group, which must not be attributed to a new queue
+// with the same index.
 func (f Folder) GoOnAlone(env Environment, was Standing, meta bool, term uint64, padding int, log *slog.Logger) error {
 	stores, err := openStores(env, was.Group, meta, log)
 	if err != nil {
@@ -149,14 +150,14 @@ func (s *groupStores) forceSingleMember(node string, was Standing, term uint64, 
 	if err != nil {
 		return err
 	}
-	if lastTerm == term { // it was done before
+	if lastTerm == term { // already done
 		return nil
 	}
-	if last != was.LastIndex || lastTerm != was.LastTerm || term < was.Term { // the same: it was cut off here
+	if last != was.LastIndex || lastTerm != was.LastTerm || term < was.Term { // term equals was.Term if an earlier call was interrupted
 		return fmt.Errorf("group %d has changed: its newest entry is %d of term %d, and was %d of term %d", was.Group, last, lastTerm, was.LastIndex, was.LastTerm)
 	}
 	end, err := s.log.LastIndex()
-	if err == nil && end < last { // what a newer snapshot has left of it would make a gap
+	if err == nil && end < last { // the log that a newer snapshot has left would make a gap
 		err = s.wipeLog()
 	}
 	if err != nil {
@@ -173,8 +174,8 @@ func (s *groupStores) forceSingleMember(node string, was Standing, term uint64, 
 	return s.log.StoreLogs(entries)
 }
 
-// Renew has a replica begin as if the group had never been, in a term that is newer than any of its former
-// self: all whole replicas are lost, and queues elsewhere take nothing from an earlier term.
+// Recreate resets a replica to an empty group, for when all intact replicas are lost. term must be newer than
+// any earlier term of the group, because queues elsewhere reject anything from an earlier term.
 func (f Folder) Renew(env Environment, gid, term uint64, log *slog.Logger) error {
 	if env.WAL != nil {
 		if _, err := env.WAL.Drop(gid); err != nil {

@@ -16,10 +16,10 @@ import (
 	"warren/storage/vfs"
 )
 
-// groupLog is where a group's entries are.
+// groupLog stores a group's entries.
 type groupLog interface {
 	raft.LogStore
-	// WholeFrom is the entry from which the log had no gap when it was opened.
+	// ContiguousFrom returns the index from which the log had no gap when it was opened.
 	WholeFrom() (uint64, error)
 	Stats() raftlog.Stats
 	FileBytes() int64
@@ -30,8 +30,8 @@ type groupStores struct {
 	log           groupLog
 	stable        *raftlog.Bolt // term and vote; the same as log if the group has a log.bolt
 	pinned        <-chan struct{}
-	aged          <-chan struct{} // nil of a log.bolt
-	corruptionErr func() error    // asked after pinned
+	aged          <-chan struct{} // nil for a log.bolt
+	corruptionErr func() error    // checked when pinned is signaled
 	snapshots     *snapshot.Store
 }
 
@@ -61,8 +61,8 @@ func openStores(env Environment, gid uint64, meta bool, log *slog.Logger) (*grou
 	return s, nil
 }
 
-// makeFolder makes a group's folder. Votes and entries are worth nothing in one that a
-// power cut takes: each name on the way there may be new.
+// makeFolder creates a group's directory durably. Votes and entries would be lost with it in a power cut, and
+// each directory on its path may be new, so all are synced.
 func makeFolder(fs vfs.FS, all Folder, dir string) error {
 	if err := fs.MkdirAll(dir); err != nil {
 		return err
@@ -75,8 +75,8 @@ func makeFolder(fs vfs.FS, all Folder, dir string) error {
 	return nil
 }
 
-// openLog opens the group's log in the kind of store that the node is set to. A
-// group that has the other kind is refused: its entries would be missing.
+// openLog opens the group's log in the configured kind of store. It rejects a group that has the other kind,
+// because its entries would be missing.
 func (s *groupStores) openLog(env Environment, dir string, gid uint64, meta bool, log *slog.Logger) error {
 	o := raftlog.Options{Log: log, Fatal: env.Fatal, CacheBytes: env.CacheMax}
 	if meta || env.WAL == nil {
@@ -88,7 +88,7 @@ func (s *groupStores) openLog(env Environment, dir string, gid uint64, meta bool
 			return err
 		}
 		s.log, s.stable, s.pinned = b, b, b.Pinned()
-		s.corruptionErr = func() error { return nil } // it was read when it was opened
+		s.corruptionErr = func() error { return nil } // it was verified when it was opened
 		return nil
 	}
 	if exists(filepath.Join(dir, LogFile)) {
@@ -98,7 +98,7 @@ func (s *groupStores) openLog(env Environment, dir string, gid uint64, meta bool
 	if err != nil && env.Folder.Has(gid) {
 		return err
 	}
-	if err != nil { // the damage is not this group's: it has nothing yet
+	if err != nil { // the group is new, so the damage does not affect it
 		if g, err = env.WAL.Drop(gid); err != nil {
 			return err
 		}
@@ -112,8 +112,8 @@ func (s *groupStores) openLog(env Environment, dir string, gid uint64, meta bool
 	return nil
 }
 
-// check refuses stores that lack acknowledged entries: the log has to continue the newest snapshot that is
-// listed, and the two have to reach every snapshot that is unreadable by now. A snapshot's state is checked when it
+// check rejects stores that lack acknowledged entries. The log must continue the newest listed snapshot, and
+// together they must reach every snapshot that has become unreadable. A snapshot's state is verified when it
 // is restored.
 func (s *groupStores) check() error {
 	_, base, err := s.snapshotBase()
@@ -138,7 +138,7 @@ func (s *groupStores) check() error {
 	return checkEnd(max(last, base), newest)
 }
 
-// checkEnd refuses a replica whose last entry is before its newest snapshot, which cannot be read then.
+// checkEnd rejects a replica whose last entry precedes its newest snapshot, which must then be unreadable.
 func checkEnd(last, newest uint64) error {
 	if last < newest {
 		return fmt.Errorf("%w: a snapshot up to entry %d cannot be read, and the log ends at %d", ErrDamaged, newest, last)
@@ -146,15 +146,13 @@ func checkEnd(last, newest uint64) error {
 	return nil
 }
 
-// bootstrap writes what a group begins with, its members, into stores that have
-// no entry yet.
+// bootstrap writes a group's initial configuration into stores that have no entry yet.
 //
-// raft.BootstrapCluster stores the first term before that entry, and takes a
-// term for a group that has begun. After a crash in between it would have no
-// members, and never a leader. So the log decides here, whatever the term is by
-// now. That is safe: each founder begins with the same entry, so that it is the
-// first one of any log that a leader may have meanwhile; and the term and the
-// vote, which this replica may have promised something in, stay.
+// raft.BootstrapCluster stores the first term before that entry, and treats a stored term as a bootstrapped
+// group. After a crash in between, the group would have no members and never a leader. So here the log
+// decides, regardless of the term. This is safe: every initial member starts with the same entry, so it is
+// the first entry of any leader's log; and the term and the vote, in which this replica may have made
+// promises, are kept.
 func (s *groupStores) bootstrap(members []string) error {
 	if len(members) == 0 {
 		return nil
@@ -171,7 +169,7 @@ func (s *groupStores) bootstrap(members []string) error {
 	if errors.Is(err, raftlog.ErrDamaged) {
 		return err
 	}
-	if term < first { // or there is none
+	if term < first { // or no term is stored
 		if err := s.stable.SetUint64(keyCurrentTerm, first); err != nil {
 			return fmt.Errorf("store the first term: %w", err)
 		}
@@ -186,9 +184,8 @@ func (s *groupStores) bootstrap(members []string) error {
 	return nil
 }
 
-// wipeLog empties a log whose entry at the newest snapshot's place is another
-// one. If it is that one by now, Raft has mended the log before it was stopped,
-// and may have acknowledged what follows.
+// wipeLog empties a log that contradicts the newest snapshot at its index. If the entry matches by now, Raft
+// repaired the log before it was stopped and may have acknowledged later entries, so the log is kept.
 func (s *groupStores) wipeLog() error {
 	list, err := s.snapshots.List()
 	if err != nil || len(list) == 0 {
@@ -238,7 +235,7 @@ func (s *groupStores) finishWipe() error {
 	return nil
 }
 
-// truncateLog deletes the end of the log, from an entry on.
+// truncateLog deletes the entries from index from on.
 func (s *groupStores) truncateLog(from uint64) error {
 	last, err := s.log.LastIndex()
 	if err != nil || last < from {
@@ -247,7 +244,7 @@ func (s *groupStores) truncateLog(from uint64) error {
 	return s.log.DeleteRange(from, last)
 }
 
-// lastEntry is the place of the newest entry that the log or a snapshot has.
+// lastEntry returns the index and term of the newest entry in the log or a snapshot.
 func (s *groupStores) lastEntry() (index, term uint64, err error) {
 	index, err = s.log.LastIndex()
 	if err != nil {
@@ -272,33 +269,33 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// Folder is the one of all groups of a node.
+// Folder is the directory that holds all groups of a node.
 type Folder string
 
-// Dir is the folder of a group.
+// Dir returns a group's directory.
 func (f Folder) Dir(gid uint64) string { return filepath.Join(string(f), fmt.Sprintf("%08x", gid)) }
 
-// Has reports whether there is state of a group, damaged or not.
+// Has reports whether there is state for a group, damaged or not.
 func (f Folder) Has(gid uint64) bool {
 	dir := f.Dir(gid)
 	return exists(filepath.Join(dir, LogFile)) || exists(filepath.Join(dir, stableFile)) || exists(filepath.Join(dir, rebuildFile))
 }
 
-// Files of a group: LogFile holds all of it, stableFile only the term and the
-// vote, while the entries are in the node's WAL.
+// A group's files. LogFile holds the entries, term and vote. stableFile holds only the term and vote, if the
+// entries are in the node's WAL.
 const (
 	LogFile    = "log.bolt"
 	stableFile = "stable.bolt"
-	// snapshotsDir is in the same folder.
+	// snapshotsDir is in the same directory.
 	snapshotsDir = "snapshots"
 )
 
-// snapshotsKept is how many snapshots a group keeps: the newest, and the one
-// before it in case the newest turns out to be damaged.
+// snapshotsKept is the number of snapshots that a group keeps: the newest, and the previous one in case the
+// newest is damaged.
 const snapshotsKept = 2
 
-// Logs finds a queue group with a log of its own, and one with its
-// entries in the WAL; and the numbers of all of the latter kind that this node has not left.
+// Logs returns the directory of a queue group with its own log, and of one with its entries in the WAL, if
+// such exist. known lists all groups of the second kind that this node has not left.
 func (f Folder) Logs() (bolt, wal string, known []uint64, err error) {
 	entries, err := os.ReadDir(string(f))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {

@@ -6,52 +6,46 @@ import (
 	"warren/internal/tuning"
 )
 
-// A snapshot cuts the log behind it, but for its newest entries: with these a
-// follower that was away for a moment goes on where it was. Without them it gets
-// the snapshot, and pulls what that links. Which of the two is cheaper depends
-// on how much there is, so that decides how much of the log stays: a shard that
-// was drained has next to nothing to send, and keeps next to nothing.
+// A snapshot compacts the log, except for its trailing entries, from which a briefly absent follower can
+// catch up. Without them it gets the snapshot, and fetches the files that it links. Which is cheaper depends
+// on the size of the state, so that size determines how much of the log is kept: a drained shard has almost
+// nothing to send, and keeps almost nothing.
 //
-// It is never so little that a follower's uncommitted tail could be longer: a
-// snapshot that ends within such a tail is installed for ever (hashicorp/raft
-// #697). A leader has no more than a few entries in flight. Where that does not
-// hold, because a leader has just begun its log anew from a snapshot of its own,
-// beforeRestore finds it.
+// The trailing entries always exceed a follower's uncommitted tail, because a snapshot that ends within such
+// a tail is installed forever (hashicorp/raft #697). A leader has only a few entries in flight. beforeRestore
+// detects the exception, in which a leader has just restarted its log from a snapshot.
 const (
-	// trailingEntries stay, unless they take more than trailingBytes or keep an old
-	// file; but trailingEntriesMin do in any case, which is more than a leader may
-	// have in flight.
+	// trailingEntries are kept, unless they exceed trailingBytes or pin an old file. trailingEntriesMin are
+	// always kept, which is more than a leader may have in flight.
 	trailingEntries    = 256
 	trailingBytes      = 32 << 20
 	trailingEntriesMin = 16
-	// Of a state with many messages as much stays as a trailingDivisor of them
-	// takes: who lacks more is as well off with the snapshot. That is some
-	// seconds of all that a disk takes, and never most of what is on it; each
-	// entry that stays has its place in memory, too.
+	// A large state keeps entries up to its size divided by trailingDivisor: for a follower that lacks more,
+	// the snapshot is as cheap. The maximum is a few seconds of a disk's throughput, and never most of its
+	// content. Each kept entry also uses memory.
 	trailingDivisor    = 2
 	trailingBytesMax   = 256 << 20
 	trailingEntriesMax = 64 << 10
 )
 
-// tailSizer is a log that knows how long its entries are. A log.bolt does not.
+// tailSizer is a log that knows the sizes of its entries. A log.bolt does not implement it.
 type tailSizer interface {
-	// Newest is how many of the newest entries, up to most, take no more than so
-	// many bytes together.
+	// CountNewestWithin returns how many of the newest entries, up to limit, fit in bytes.
 	Newest(bytes int64, limit int) uint64
-	// Young is how many of the newest entries are in files that are not due to be used again.
+	// RecentEntryCount returns how many of the newest entries are in files that are not due for reuse.
 	Young() uint64
-	// BytesBefore is what the entries take, but for so many of the newest.
+	// BytesBefore returns the size of all entries except the given number of newest ones.
 	BytesBefore(newest uint64) int64
 }
 
-// trailingCount is how many entries are to stay behind a snapshot of a state with so
-// many bytes of messages.
+// trailingCount returns how many entries to keep after a snapshot of a state with the given bytes of
+// messages.
 func trailingCount(log tailSizer, state int64) uint64 {
 	least := max(min(log.Newest(trailingBytes, trailingEntries), log.Young()), trailingEntriesMin)
 	return max(least, log.Newest(min(state/trailingDivisor, trailingBytesMax), trailingEntriesMax))
 }
 
-// updateTrailingLogs tells Raft how much of the log the next snapshot is to leave.
+// updateTrailingLogs sets the number of entries that Raft keeps at the next snapshot.
 func (g *Group) updateTrailingLogs(r *raftRun) error {
 	log, hasSizes := g.stores.log.(tailSizer)
 	m, links := g.machine.(Linker)
@@ -64,7 +58,7 @@ func (g *Group) updateTrailingLogs(r *raftRun) error {
 	}
 	g.reloading.Lock()
 	defer g.reloading.Unlock()
-	c := r.ReloadableConfig() // all of it: Raft takes zeros for what they are
+	c := r.ReloadableConfig() // all fields: Raft applies zero values too
 	c.TrailingLogs = tuning.Lower(g.env.Tuning.Limits.QueueTrailingEntries, trailingCount(log, state))
 	if err := r.ReloadConfig(c); err != nil {
 		return fmt.Errorf("set how much of the log stays: %w", err)

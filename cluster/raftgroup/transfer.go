@@ -12,15 +12,15 @@ import (
 const (
 	// transferOnCloseMax is how long Close tries to transfer leadership.
 	transferOnCloseMax = 2 * time.Second
-	// transferRetryMin is the least time between two offers to one peer in a term.
+	// transferRetryMin is the minimum time between two offers to one peer in a term.
 	transferRetryMin = 10 * time.Second
 )
 
-// TransferTo hands leadership to a voter, once per peer and term; or again
-// after a while if this replica is damaged.
+// TransferTo transfers leadership to a voter. It tries once per peer and term, or again after
+// transferRetryMin if this replica is damaged.
 func (g *Group) TransferTo(ctx context.Context, id string) error { return g.transfer(ctx, id, false) }
 
-// HandOver is TransferTo for a node that must lead no more: it may try again after a while.
+// StepDownTo is TransferTo for a node that must stop leading. It may always retry after transferRetryMin.
 func (g *Group) HandOver(ctx context.Context, id string) error { return g.transfer(ctx, id, true) }
 
 // transfer is the only caller of Raft's leadership transfer, so that transferLog sees every offer.
@@ -37,11 +37,11 @@ func (g *Group) transfer(ctx context.Context, id string, must bool) error {
 	if !g.transfers.try(term, id, replicates && (must || g.Damaged() != nil)) {
 		return ErrTransferTried
 	}
-	r.transport.Hurry() // Raft takes no proposals until id has all
+	r.transport.Hurry() // Raft rejects proposals until id has caught up
 	err := r.awaitFuture(ctx, func() raft.Future {
 		return r.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(id))
 	}, nil)
-	if errors.Is(err, raft.ErrLeadershipTransferInProgress) { // to another peer: this one was not asked
+	if errors.Is(err, raft.ErrLeadershipTransferInProgress) { // to another peer, so this one got no offer
 		g.transfers.forget(term, id)
 	}
 	return err

@@ -1,15 +1,15 @@
 package raftgroup
 
-// The shared log writes faster to files that it has used before, and asks for snapshots that let
-// old ones go. A group takes one if that frees much more of the log than it has to write.
+// The WAL writes faster to recycled files, and requests snapshots that free old ones. A group takes one if it
+// frees much more of the log than it has to write.
 const (
-	// recycleGainMin is how many times as much.
+	// recycleGainMin is the minimum ratio of freed to written bytes.
 	recycleGainMin = 32
-	// snapshotOverhead is what the syncs of a snapshot cost, in bytes that take as long to write.
+	// snapshotOverhead is the cost of a snapshot's syncs, as an equivalent number of written bytes.
 	snapshotOverhead = 128 << 10
 )
 
-// worthRecycling reports whether a snapshot is cheap beside the log that it frees.
+// worthRecycling reports whether a snapshot is cheap compared to the log that it frees.
 func (g *Group) worthRecycling() bool {
 	log, hasSizes := g.stores.log.(tailSizer)
 	m, links := g.machine.(Linker)

@@ -1,10 +1,10 @@
 package raftgroup
 
-// uncacher is a log whose newest entries can leave memory before they have to. A log.bolt is none.
+// uncacher is a log that can evict entries from its cache early. A log.bolt does not implement it.
 type uncacher interface{ Uncache(upTo uint64) }
 
-// uncache lets entries leave memory that are applied here, and that all followers have. Raft
-// reads the last of them once more, for its term. Only who applies entries calls it.
+// uncache evicts the entries that are applied here and replicated to all followers, except the last, which
+// Raft reads again for its term. Only the apply goroutine calls it.
 func (g *Group) uncache(applied uint64) {
 	log, ok := g.stores.log.(uncacher)
 	r := g.raft.Load()
