@@ -25,31 +25,31 @@ func (c *Cluster) openGate() {
 // secret exchange passes too: a later start without that requirement would take the members for older builds.
 func (c *Cluster) exchangePasses(ctx context.Context, id string) {
 	for id != c.id && c.lanes.IsUp(id) {
-		call, cancel := context.WithTimeout(ctx, smallCallMax)
+		call, cancel := context.WithTimeout(ctx, smallCallTimeout)
 		theirs, err := c.Call(call, id, rpc.KindPasses, c.gate.PassesFor(id))
 		cancel()
 		if err == nil {
-			err = c.takePasses(id, theirs)
+			err = c.mergePasses(id, theirs)
 		}
-		if err == nil || rpc.IsUnknownCall(err) || !await.For(ctx, paceMax) {
+		if err == nil || rpc.IsUnknownCall(err) || !await.For(ctx, pingIntervalMax) {
 			return
 		}
 	}
 }
 
 func (c *Cluster) onPasses(_ context.Context, from string, req []byte) ([]byte, error) {
-	if err := c.takePasses(from, req); err != nil {
+	if err := c.mergePasses(from, req); err != nil {
 		return nil, err
 	}
 	return c.gate.PassesFor(from), nil
 }
 
-// takePasses stores the passes of a member, and spreads new ones.
-func (c *Cluster) takePasses(from string, passes []byte) error {
-	news, err := c.gate.TakePasses(from, passes)
-	if news {
+// mergePasses stores the passes of a member, and spreads new ones.
+func (c *Cluster) mergePasses(from string, passes []byte) error {
+	changed, err := c.gate.TakePasses(from, passes)
+	if changed {
 		for _, id := range c.lanes.Connected() {
-			c.work.Go(func() { c.exchangePasses(c.life, id) })
+			c.work.Go(func() { c.exchangePasses(c.ctx, id) })
 		}
 	}
 	return err
@@ -66,7 +66,7 @@ func (c *Cluster) AllowJoin(ctx context.Context, hosts []netip.Addr) error {
 		c.gate.Allow(host)
 		for _, id := range c.lanes.Connected() {
 			calls.Go(func() {
-				ctx, cancel := context.WithTimeout(ctx, smallCallMax)
+				ctx, cancel := context.WithTimeout(ctx, smallCallTimeout)
 				defer cancel()
 				if _, err := c.Call(ctx, id, rpc.KindAllow, host.AsSlice()); err != nil { // older builds admit any host
 					c.log.Info("failed to forward allow_join to a member", "peer", id, "host", host, "err", err)

@@ -11,9 +11,9 @@ import (
 )
 
 // nextAnswered is what the next process finds, after a crash.
-func nextAnswered(t *testing.T, dir string) *answered {
+func nextAnswered(t *testing.T, dir string) *ackedPeers {
 	t.Helper()
-	a, err := openAnswered(dir)
+	a, err := openAckedPeers(dir)
 	clustertest.Must(t, err)
 	return a
 }
@@ -30,13 +30,13 @@ func TestTheNextProcessKnowsWhoGotAnswers(t *testing.T) {
 		}
 	}
 	finds("a new node has answered nobody")
-	clustertest.Must(t, a.note("y"))
-	clustertest.Must(t, a.note("x"))
+	clustertest.Must(t, a.add("y"))
+	clustertest.Must(t, a.add("x"))
 	finds("after two answers", "x", "y")
-	clustertest.Must(t, a.note("z"))
+	clustertest.Must(t, a.add("z"))
 	finds("answers of two processes ago may count as well", "x", "y", "z")
-	clustertest.Must(t, a.note("x"))
-	clustertest.Must(t, a.endEarlier())
+	clustertest.Must(t, a.add("x"))
+	clustertest.Must(t, a.expireEarlier())
 	finds("once they count no more", "x")
 }
 
@@ -48,15 +48,15 @@ func TestWhoGotAnswersIsUnknownAfterAnOlderBuildOrDamage(t *testing.T) {
 		dir := t.TempDir()
 		a := nextAnswered(t, dir)
 		clustertest.Must(t, os.Mkdir(filepath.Join(dir, identity.GroupsDir), 0o750))
-		clustertest.Must(t, a.note("x"))
+		clustertest.Must(t, a.add("x"))
 		clustertest.Must(t, harm(a.path()))
 		for range 2 { // the second process comes while answers of the lost time may count
 			if a = nextAnswered(t, dir); a.known {
 				t.Fatalf("%s: known to be %q", name, a.earlier)
 			}
-			clustertest.Must(t, a.note("y"))
+			clustertest.Must(t, a.add("y"))
 		}
-		clustertest.Must(t, a.endEarlier())
+		clustertest.Must(t, a.expireEarlier())
 		if a = nextAnswered(t, dir); !a.known || !slices.Equal(a.earlier, []string{"y"}) {
 			t.Errorf("%s: later known %v, %q", name, a.known, a.earlier)
 		}
@@ -68,7 +68,7 @@ func TestNobodyIsAnsweredWhoCannotBeWrittenDown(t *testing.T) {
 	a := nextAnswered(t, dir)
 	clustertest.Must(t, os.Remove(a.path()))
 	clustertest.Must(t, os.MkdirAll(filepath.Join(a.path(), "full"), 0o750)) // neither replaced nor removed
-	if err := a.note("x"); err == nil {
+	if err := a.add("x"); err == nil {
 		t.Error("no error")
 	}
 }

@@ -23,7 +23,7 @@ func (c *Cluster) Call(ctx context.Context, id string, kind uint8, req []byte) (
 	if len(req) > rpc.CallBytesMax {
 		return nil, fmt.Errorf("%w: a call of %d bytes", wire.ErrTooLong, len(req))
 	}
-	return c.callers.Call(ctx, id, port.RoleCall, rpc.Head{Type: rpc.TypeCall, Group: uint64(kind)}, req, nil)
+	return c.client.Call(ctx, id, port.RoleCall, rpc.Head{Type: rpc.TypeCall, Group: uint64(kind)}, req, nil)
 }
 
 // OnCall sets who answers calls of a kind, from KindNode on. Before Start.
@@ -35,20 +35,20 @@ func (c *Cluster) OnCall(kind uint8, h rpc.Handler) {
 }
 
 const (
-	// smallCallMax is how long a call may take that says or asks next to nothing.
-	smallCallMax = 2 * time.Second
-	// paceMin and paceMax bound what a peer may say of its pings.
-	paceMin = 50 * time.Millisecond
-	paceMax = time.Second
-	// paceTries is how often it is asked, a paceMax apart.
-	paceTries = 5
+	// smallCallTimeout is how long a call may take that says or asks next to nothing.
+	smallCallTimeout = 2 * time.Second
+	// pingIntervalMin and pingIntervalMax bound what a peer may say of its pings.
+	pingIntervalMin = 50 * time.Millisecond
+	pingIntervalMax = time.Second
+	// pingIntervalTries is how often it is asked, a pingIntervalMax apart.
+	pingIntervalTries = 5
 )
 
-// askPace asks a peer how often it gives a sign of life on its lane. Builds that
+// requestPingInterval asks a peer how often it gives a sign of life on its lane. Builds that
 // do not know the question do it each second.
-func (c *Cluster) askPace(ctx context.Context, id string) {
-	for range paceTries {
-		call, cancel := context.WithTimeout(ctx, smallCallMax)
+func (c *Cluster) requestPingInterval(ctx context.Context, id string) {
+	for range pingIntervalTries {
+		call, cancel := context.WithTimeout(ctx, smallCallTimeout)
 		b, err := c.Call(call, id, rpc.KindPace, nil)
 		cancel()
 		var remote *rpc.RemoteError
@@ -60,17 +60,17 @@ func (c *Cluster) askPace(ctx context.Context, id string) {
 			d := wire.Decode(b)
 			every := time.Duration(d.Uint()) * time.Millisecond
 			if d.Err() == nil {
-				c.lanes.SetPace(id, min(max(every, paceMin), paceMax))
+				c.lanes.SetPace(id, min(max(every, pingIntervalMin), pingIntervalMax))
 			}
 			return
 		}
-		if !await.For(ctx, paceMax) {
+		if !await.For(ctx, pingIntervalMax) {
 			return
 		}
 	}
 }
 
-// onPace answers in milliseconds.
-func (c *Cluster) onPace(context.Context, string, []byte) ([]byte, error) {
+// onPingInterval answers in milliseconds.
+func (c *Cluster) onPingInterval(context.Context, string, []byte) ([]byte, error) {
 	return binary.AppendUvarint(nil, uint64(lane.PingEvery.Milliseconds())), nil
 }

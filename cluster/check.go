@@ -20,7 +20,7 @@ func Check(ctx context.Context, cfg Config) error {
 	if err := identity.Check(cfg.DataDir, cfg.Level); err != nil {
 		return err
 	}
-	if _, _, err := cfg.logs(); err != nil {
+	if _, _, err := cfg.checkLogStore(); err != nil {
 		return err
 	}
 	// With a listener on one interface, Advertised only looks the configured name up.
@@ -30,9 +30,9 @@ func Check(ctx context.Context, cfg Config) error {
 	return nil
 }
 
-// logs returns a group whose log is in the shared one, if there is any, and the groups that the
+// checkLogStore returns a group whose log is in the shared one, if there is any, and the groups that the
 // shared log must know. It refuses a directory that another LogStore has written.
-func (c *Config) logs() (wal string, known []uint64, err error) {
+func (c *Config) checkLogStore() (wal string, known []uint64, err error) {
 	bolt, wal, known, err := raftgroup.Folder(filepath.Join(c.DataDir, identity.GroupsDir)).Logs()
 	switch {
 	case err != nil:

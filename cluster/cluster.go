@@ -42,7 +42,7 @@ type Cluster struct {
 	identity     *identity.Identity
 	wal          *raftlog.WAL // nil with LogStoreBolt
 	handlers     *rpc.Handlers
-	callers      *rpc.Callers
+	client       *rpc.Callers
 	lanes        *lane.Lanes
 	dialer       *relay.Dialer
 	relay        *relay.Relay
@@ -52,7 +52,7 @@ type Cluster struct {
 	waitingPeers waitingPeers
 	crashes      *crash.Detector
 	lifelines    *crash.Lifelines
-	founder      *member.Founder
+	bootstrapper *member.Founder
 	priorLeases  *priorLeases
 	overwritten  overwritten
 	advertised   atomic.Pointer[string] // set by Start; who asks how the node is may be earlier
@@ -62,8 +62,8 @@ type Cluster struct {
 	// Set by Start.
 	port   *port.Port
 	gossip *member.Gossip
-	life   context.Context // of every goroutine below; Close ends it
-	end    context.CancelFunc
+	ctx    context.Context // of every goroutine below; Close ends it
+	cancel context.CancelFunc
 	work   sync.WaitGroup
 	closed sync.Once
 }
@@ -92,27 +92,27 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	if err := identity.CheckLinks(cfg.DataDir, os.Link); err != nil { // it was begun on another disk, or by an earlier version
 		c.log.Error("queue snapshots are unavailable, so the Raft log will grow without limit", "err", err)
 	}
-	c.priorLeases = &priorLeases{identity: id, heartbeat: c.cfg.HeartbeatTimeout, call: c.Call, log: c.log, voided: map[string]bool{}}
-	if c.priorLeases.answered, err = openAnswered(cfg.DataDir); err != nil {
+	c.priorLeases = &priorLeases{identity: id, heartbeat: c.cfg.HeartbeatTimeout, call: c.Call, log: c.log, confirmed: map[string]bool{}}
+	if c.priorLeases.acked, err = openAckedPeers(cfg.DataDir); err != nil {
 		return nil, errors.Join(err, id.Close())
 	}
 	if err := c.openWAL(); err != nil {
 		return nil, errors.Join(err, id.Close())
 	}
-	c.life, c.end = context.WithCancel(context.Background())
+	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.addresses = member.NewAddresses(id, c.log)
 	c.openGate()
-	c.callers = rpc.NewCallers(c.dial)
+	c.client = rpc.NewCallers(c.dial)
 	c.groups = groupTable{groups: map[uint64]*raftgroup.Group{}, transports: map[uint64]*transport.Transport{}, ran: map[uint64]bool{}}
 	c.lanes = lane.New(c.id, c.log, func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleLane) })
 	c.inspector = &inspector{id: c.id, identity: id, addresses: c.addresses, groups: &c.groups, hasGroup: c.HasGroup, peers: c.Peers, call: c.Call, forget: c.Forget}
-	c.openDialer()
+	c.initRelaying()
 	c.crashes = crash.NewDetector(c.log)
 	c.crashes.Name = c.nameOf
 	c.crashes.Addrs = c.addresses.Find
 	c.crashes.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return c.cfg.Network.Dial(ctx, addr) }
 	c.crashes.Crashed = func(_ context.Context, id string) {
-		c.callers.Cut(id)
+		c.client.Cut(id)
 		c.checkLeaders()
 	}
 	c.crashes.LaneUp = func(id string) bool { return !c.lanes.IsDown(id) }
@@ -122,12 +122,12 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	}
 	c.lifelines.Up = c.lanes.IsUp
 	c.lifelines.Incarnation = func(id string) port.Incarnation { return c.port.IncarnationOf(id) }
-	c.lifelines.Over = func(id string) { c.crashes.Watch(c.life, id) }
+	c.lifelines.Over = func(id string) { c.crashes.Watch(c.ctx, id) }
 	c.crashes.Ended = c.lifelines.HasEnded
 	c.lanes.Up = c.laneUp
-	c.lanes.Down = func(id string) { c.crashes.Watch(c.life, id) }
-	c.founder = member.NewFounder(id, cfg.BootstrapExpect, cfg.Join, c.Call, c.log)
-	c.founder.Level = cfg.Level
+	c.lanes.Down = func(id string) { c.crashes.Watch(c.ctx, id) }
+	c.bootstrapper = member.NewFounder(id, cfg.BootstrapExpect, cfg.Join, c.Call, c.log)
+	c.bootstrapper.Level = cfg.Level
 	c.registerCalls()
 	return c, nil
 }
@@ -136,13 +136,13 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 func (c *Cluster) laneUp(id string) {
 	c.crashes.Alive(id)
 	c.dialer.Up()
-	c.lifelines.Keep(c.life, id)
+	c.lifelines.Keep(c.ctx, id)
 	c.checkLeaders()
-	c.work.Go(func() { c.askAddresses(c.life, id) })
-	c.work.Go(func() { c.exchangePasses(c.life, id) })
-	c.work.Go(func() { c.askPace(c.life, id) })
+	c.work.Go(func() { c.requestAddresses(c.ctx, id) })
+	c.work.Go(func() { c.exchangePasses(c.ctx, id) })
+	c.work.Go(func() { c.requestPingInterval(c.ctx, id) })
 	c.work.Go(func() {
-		if c.priorLeases.requestVoid(c.life, id) {
+		if c.priorLeases.requestInvalidation(c.ctx, id) {
 			c.checkLeaders()
 		}
 	})
@@ -150,20 +150,20 @@ func (c *Cluster) laneUp(id string) {
 
 // registerCalls installs the handlers of the cluster's own requests.
 func (c *Cluster) registerCalls() {
-	c.founder.Register(c.handlers)
+	c.bootstrapper.Register(c.handlers)
 	c.handlers.On(rpc.KindBook, c.onAddresses)
 	c.handlers.On(rpc.KindReplica, c.onReplica)
 	c.handlers.On(rpc.KindForgotten, c.onForgotten)
 	c.handlers.On(rpc.KindReplicating, c.onReplicating)
 	c.handlers.On(rpc.KindOpen, c.onOpen)
-	c.handlers.On(rpc.KindPace, c.onPace)
-	c.handlers.On(rpc.KindVoid, c.groups.onVoid)
+	c.handlers.On(rpc.KindPace, c.onPingInterval)
+	c.handlers.On(rpc.KindVoid, c.groups.onInvalidateAcks)
 }
 
 // openWAL opens the log that Config.LogStore says, and refuses to leave behind
 // groups whose entries are in the other one.
 func (c *Cluster) openWAL() error {
-	wal, known, err := c.cfg.logs()
+	wal, known, err := c.cfg.checkLogStore()
 	if err != nil || c.cfg.LogStore == LogStoreBolt {
 		return err
 	}
@@ -207,7 +207,7 @@ func (c *Cluster) Lineage() string {
 func (c *Cluster) Handle(h lane.Handler) { c.lanes.Handler = h }
 
 // OnJoin sets who decides about nodes that want to join. Before Start.
-func (c *Cluster) OnJoin(h member.JoinHandler) { c.founder.OnJoin = h }
+func (c *Cluster) OnJoin(h member.JoinHandler) { c.bootstrapper.OnJoin = h }
 
 // Start listens, looks for the other nodes and goes on doing so until Close.
 // ctx bounds the start only. Formed tells when this node belongs to a cluster.
@@ -220,17 +220,17 @@ func (c *Cluster) Start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	said, ip, err := member.Advertised(ctx, c.cfg.Advertise, m.Addr(), c.cfg.Join)
+	advertised, ip, err := member.Advertised(ctx, c.cfg.Advertise, m.Addr(), c.cfg.Join)
 	if err != nil {
 		m.Stop()
 		return fmt.Errorf("find the advertised address: %w", err)
 	}
 	c.gate.Begin()
-	m.Advertised.Store(&said)
+	m.Advertised.Store(&advertised)
 	c.serveRoles(m)
 	c.port = m
-	c.advertised.Store(&said) // who sees this sees the port, too
-	self := member.Member{ID: c.id, Name: c.cfg.Name, Addr: said, Expect: c.cfg.BootstrapExpect}
+	c.advertised.Store(&advertised) // who sees this sees the port, too
+	self := member.Member{ID: c.id, Name: c.cfg.Name, Addr: advertised, Expect: c.cfg.BootstrapExpect}
 	g, err := member.StartGossip(c.identity, self, m, ip, c.log)
 	if err != nil {
 		m.Stop()
@@ -238,16 +238,16 @@ func (c *Cluster) Start(ctx context.Context) error {
 	}
 	c.gossip = g
 	c.gate.Watch(g)
-	seek := member.NewDiscovery(c.cfg.Join, c.cfg.Recognize, c.addresses, g, c.founder.Done, c.log)
-	c.founder.Gossip, c.founder.Discovery = g, seek
-	c.log.Info("listening for cluster connections", "listen", m.Addr().String(), "advertise", said, "secret", len(c.cfg.Secret) > 0)
-	m.Serve(c.life)
-	c.work.Go(func() { c.followGossip(c.life) })
-	c.work.Go(func() { seek.Run(c.life) })
-	c.work.Go(func() { c.addresses.Run(c.life, c.isMember) })
-	c.work.Go(func() { c.founder.Run(c.life) })
-	c.work.Go(func() { c.openLanes(c.life) })
-	c.work.Go(func() { c.priorLeases.awaitExpiry(c.life) })
+	discovery := member.NewDiscovery(c.cfg.Join, c.cfg.Recognize, c.addresses, g, c.bootstrapper.Done, c.log)
+	c.bootstrapper.Gossip, c.bootstrapper.Discovery = g, discovery
+	c.log.Info("listening for cluster connections", "listen", m.Addr().String(), "advertise", advertised, "secret", len(c.cfg.Secret) > 0)
+	m.Serve(c.ctx)
+	c.work.Go(func() { c.followGossip(c.ctx) })
+	c.work.Go(func() { discovery.Run(c.ctx) })
+	c.work.Go(func() { c.addresses.Run(c.ctx, c.isMember) })
+	c.work.Go(func() { c.bootstrapper.Run(c.ctx) })
+	c.work.Go(func() { c.openLanes(c.ctx) })
+	c.work.Go(func() { c.priorLeases.awaitExpiry(c.ctx) })
 	return nil
 }
 
@@ -263,37 +263,37 @@ func (c *Cluster) entryBuffers() *buffer.Pool {
 // serveRoles says what becomes of an accepted connection.
 func (c *Cluster) serveRoles(m *port.Port) {
 	raft := func(_ context.Context, conn net.Conn, h port.Hello) {
-		err := c.priorLeases.answered.note(h.ID)
+		err := c.priorLeases.acked.add(h.ID)
 		if err == nil {
 			err = rpc.Serve(conn, h, c.entryBuffers(), c.receiveRaft)
 		}
-		c.report(h, err)
+		c.logConnError(h, err)
 	}
 	m.Accept[port.RoleControl], m.Accept[port.RoleData] = raft, raft
 	m.Accept[port.RoleLane] = func(_ context.Context, conn net.Conn, h port.Hello) {
 		if c.addresses.IsForgotten(h.ID) {
 			return // it is told so when it asks
 		}
-		held := port.Hold(conn)
-		c.lanes.Accept(c.life, held, h.ID)
+		notifier := port.Hold(conn)
+		c.lanes.Accept(c.ctx, notifier, h.ID)
 		select { // the port closes what this function leaves
-		case <-held.Closed:
-		case <-c.life.Done(): // nobody may have taken it any more
+		case <-notifier.Closed:
+		case <-c.ctx.Done(): // nobody may have taken it any more
 		}
 	}
 	m.Accept[port.RoleBulk] = func(_ context.Context, conn net.Conn, h port.Hello) {
-		c.report(h, transport.ServeBulk(conn, c.groups.transport))
+		c.logConnError(h, transport.ServeBulk(conn, c.groups.transport))
 	}
 	m.Accept[port.RoleLife] = func(_ context.Context, conn net.Conn, _ port.Hello) { crash.UntilEnd(conn) }
 	c.relay.Connect = m.ConnectFor
 	m.Accept[port.RoleVia] = c.relay.Serve
 	m.Accept[port.RoleCall] = func(ctx context.Context, conn net.Conn, h port.Hello) {
-		c.report(h, rpc.Serve(conn, h, nil, func(q rpc.Request) { c.handlers.Handle(ctx, q) }))
+		c.logConnError(h, rpc.Serve(conn, h, nil, func(q rpc.Request) { c.handlers.Handle(ctx, q) }))
 	}
-	m.Heard = c.heard
+	m.Heard = c.onHello
 }
 
-func (c *Cluster) report(h port.Hello, err error) {
+func (c *Cluster) logConnError(h port.Hello, err error) {
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
 		c.log.Warn("inter-node connection failed", "peer", h.ID, "role", h.Role.String(), "err", err)
 	}
@@ -302,7 +302,7 @@ func (c *Cluster) report(h port.Hello, err error) {
 func (c *Cluster) receiveRaft(q rpc.Request) {
 	t := c.groups.transport(q.Head.Group)
 	if t == nil {
-		c.waitingPeers.note(q.Head.Group, q.From)
+		c.waitingPeers.add(q.Head.Group, q.From)
 		t = c.groups.transport(q.Head.Group) // who opens it looks at the note afterwards
 	}
 	if t == nil {
@@ -312,8 +312,8 @@ func (c *Cluster) receiveRaft(q rpc.Request) {
 	t.Receive(q)
 }
 
-// heard learns from a peer's hello, which is newer than any gossip.
-func (c *Cluster) heard(id, addr string) {
+// onHello learns from a peer's hello, which is newer than any gossip.
+func (c *Cluster) onHello(id, addr string) {
 	if c.addresses.Prove(id, addr) {
 		c.lanes.Redial(id)
 	}
@@ -340,8 +340,8 @@ func (c *Cluster) followGossip(ctx context.Context) {
 				continue
 			}
 			if old := last[m.ID]; old.Addr != m.Addr || old.Seen != m.Seen || !old.Alive {
-				said, seen := c.addresses.Hint(m.ID, m.Addr), c.addresses.Hint(m.ID, m.Seen)
-				if said || seen {
+				newAddr, newSeen := c.addresses.Hint(m.ID, m.Addr), c.addresses.Hint(m.ID, m.Seen)
+				if newAddr || newSeen {
 					c.lanes.Redial(m.ID)
 				}
 			}
@@ -367,11 +367,11 @@ func (c *Cluster) followGossip(ctx context.Context) {
 // openLanes opens the lanes to everyone known once the cluster is formed.
 func (c *Cluster) openLanes(ctx context.Context) {
 	select {
-	case <-c.founder.Done:
+	case <-c.bootstrapper.Done:
 	case <-ctx.Done():
 		return
 	}
-	c.lanes.Add(c.life, c.id)
+	c.lanes.Add(c.ctx, c.id)
 	f := c.identity.Get()
 	ids := slices.Concat(f.Founders, slices.Collect(maps.Keys(f.Members)))
 	members, _ := c.gossip.Members()
@@ -388,42 +388,42 @@ func (c *Cluster) openLanes(ctx context.Context) {
 
 func (c *Cluster) openLane(id string) {
 	select {
-	case <-c.founder.Done:
+	case <-c.bootstrapper.Done:
 	default:
 		return
 	}
 	if id == c.id || c.addresses.IsForgotten(id) || c.lanes.Has(id) {
 		return
 	}
-	c.lanes.Add(c.life, id)
-	c.crashes.Watch(c.life, id)
+	c.lanes.Add(c.ctx, id)
+	c.crashes.Watch(c.ctx, id)
 }
 
 // Formed waits until this node belongs to a cluster. It fails if the join list
 // cannot be meant for this node.
 func (c *Cluster) Formed(ctx context.Context) (member.Formation, error) {
 	select {
-	case <-c.founder.Done:
-		return c.founder.Formation, nil
-	case err := <-c.founder.Misled:
+	case <-c.bootstrapper.Done:
+		return c.bootstrapper.Formation, nil
+	case err := <-c.bootstrapper.Misled:
 		return member.Formation{}, err
 	case <-ctx.Done():
 		return member.Formation{}, fmt.Errorf("wait for the cluster to form: %w", ctx.Err())
-	case <-c.life.Done():
+	case <-c.ctx.Done():
 		return member.Formation{}, errors.New("wait for the cluster to form: the node is stopping")
 	}
 }
 
 // Waiting describes why this node is not in a cluster yet; it is empty once the node is in one.
-func (c *Cluster) Waiting() string { return c.founder.Waiting() }
+func (c *Cluster) Waiting() string { return c.bootstrapper.Waiting() }
 
 // Founded notes that the groups which Formation.Bootstrap asked for exist, so
 // that no later start makes them again.
 func (c *Cluster) Founded() error {
 	return c.identity.Update(func(f *identity.File) bool {
-		founded := f.Founded
+		was := f.Founded
 		f.Founded = true
-		return !founded
+		return !was
 	})
 }
 
@@ -494,7 +494,7 @@ func (c *Cluster) Away(id string) time.Duration {
 func (c *Cluster) Forget(id string) {
 	c.addresses.Forget(id)
 	c.lanes.Remove(id)
-	c.callers.Cut(id)
+	c.client.Cut(id)
 	c.dialer.Forget(id)
 	c.crashes.Alive(id)
 }
@@ -523,8 +523,8 @@ func (c *Cluster) Addr() net.Addr { return c.port.Addr() }
 
 // Advertised is the address that this node tells others.
 func (c *Cluster) Advertised() string {
-	if said := c.advertised.Load(); said != nil {
-		return *said
+	if addr := c.advertised.Load(); addr != nil {
+		return *addr
 	}
 	return c.cfg.Advertise // the port is not open yet
 }
@@ -540,11 +540,11 @@ func (c *Cluster) Close(ctx context.Context) error {
 		if c.gossip != nil {
 			c.gossip.Stop()
 		}
-		c.end()
+		c.cancel()
 		c.lanes.Close()
 		c.lifelines.Close()
 		c.crashes.Close()
-		c.callers.Close()
+		c.client.Close()
 		if c.port != nil {
 			c.port.Stop()
 		}

@@ -144,7 +144,7 @@ func (n *node) crash(t *testing.T) {
 	t.Helper()
 	n.port.Abandon()
 	n.stopRaft()
-	n.end()
+	n.cancel()
 }
 
 // stopRaft ends the groups' Raft without handing leadership over.

@@ -14,15 +14,15 @@ import (
 	"warren/internal/fields"
 )
 
-// openDialer puts the dialer, and what this node carries for others, into their place
+// initRelaying puts the dialer, and what this node carries for others, into their place
 // among the rest.
-func (c *Cluster) openDialer() {
+func (c *Cluster) initRelaying() {
 	c.dialer = relay.NewDialer(c.log)
 	c.dialer.Direct, c.dialer.Peers = c.dialDirect, c.lanes.Connected
-	c.dialer.Enter = func(ctx context.Context, by net.Conn, id string, r port.Role) (net.Conn, error) {
-		return c.port.Enter(ctx, by, id, r)
+	c.dialer.Enter = func(ctx context.Context, relayed net.Conn, id string, r port.Role) (net.Conn, error) {
+		return c.port.Enter(ctx, relayed, id, r)
 	}
-	c.dialer.Spawn = func(f func(context.Context)) { c.work.Go(func() { f(c.life) }) }
+	c.dialer.Spawn = func(f func(context.Context)) { c.work.Go(func() { f(c.ctx) }) }
 	c.dialer.Redial = c.lanes.Cut
 	c.relay = relay.NewRelay()
 	c.relay.Addrs = c.addresses.Find
@@ -82,10 +82,10 @@ func (c *Cluster) dialDirect(ctx context.Context, id string, r port.Role, reache
 	return nil, errors.Join(errs...)
 }
 
-// askAddresses asks a peer where it finds the others: when several nodes came back at
+// requestAddresses asks a peer where it finds the others: when several nodes came back at
 // other addresses, each pair of them needs somebody who knows both.
-func (c *Cluster) askAddresses(ctx context.Context, id string) {
-	ctx, cancel := context.WithTimeout(ctx, smallCallMax)
+func (c *Cluster) requestAddresses(ctx context.Context, id string) {
+	ctx, cancel := context.WithTimeout(ctx, smallCallTimeout)
 	defer cancel()
 	b, err := c.Call(ctx, id, rpc.KindBook, nil)
 	if err != nil {

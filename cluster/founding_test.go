@@ -134,7 +134,7 @@ func TestAFreshNodeAmongMembersJoinsInsteadOfFounding(t *testing.T) {
 	cfg := loopback(t)
 	cfg.BootstrapExpect, cfg.Join = 3, []string{nodes[2].Advertised()}
 	for _, n := range nodes {
-		n.founder.OnJoin = nil // nobody lets it in
+		n.bootstrapper.OnJoin = nil // nobody lets it in
 	}
 	late := start(t, cfg, nil)
 	clustertest.Eventually(t, "it sees the members", func() bool { return len(late.Members()) == 4 })

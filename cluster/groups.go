@@ -121,7 +121,7 @@ func (c *Cluster) newTransport(gid uint64, s *transport.Health, locked time.Time
 	p := transport.NewVotePromise(c.cfg.HeartbeatTimeout, ended, c.crashes.HasCrashed)
 	p.ShortLeases = c.shortLeases
 	if !own {
-		p.Voided = c.priorLeases.voidedSince
+		p.Voided = c.priorLeases.releasedSince
 	}
 	voters, buffers := p.Voters, c.entryBuffers()
 	if gid == 0 {
@@ -129,7 +129,7 @@ func (c *Cluster) newTransport(gid uint64, s *transport.Health, locked time.Time
 		buffers = nil // its log is always a log.bolt
 	}
 	t := transport.New(transport.Options{
-		Group: gid, Node: c.id, Health: s, Votes: p, Callers: c.callers, Closed: c.groups.deregister,
+		Group: gid, Node: c.id, Health: s, Votes: p, Callers: c.client, Closed: c.groups.deregister,
 		CallMax: max(c.cfg.HeartbeatTimeout, time.Second), Log: c.log.With("group", gid),
 		Reachable: c.crashes.LaneUp, Voters: voters, Buffers: buffers,
 		Stamps:    func() bool { return c.cfg.Stamps > 0 && c.identity.Level() >= c.cfg.Stamps },
@@ -138,7 +138,7 @@ func (c *Cluster) newTransport(gid uint64, s *transport.Health, locked time.Time
 		DialBulk:  func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleBulk) },
 	})
 	c.groups.register(t)
-	c.sayOpen(gid)
+	c.notifyOpen(gid)
 	return t
 }
 
@@ -160,7 +160,7 @@ func (c *Cluster) OpenGroup(gid uint64, m raftgroup.Machine, o raftgroup.Options
 	env.Transport = func(gid uint64, s *transport.Health, snapshots *snapshot.Store) raftgroup.Transport {
 		return c.newTransport(gid, s, locked, snapshots)
 	}
-	g, err := raftgroup.Open(context.WithoutCancel(c.life), env, gid, m, o)
+	g, err := raftgroup.Open(context.WithoutCancel(c.ctx), env, gid, m, o)
 	c.groups.put(gid, g)
 	if err == nil {
 		g.CheckLeader() // nobody could tell it the news before
@@ -234,10 +234,10 @@ func (c *Cluster) LeaveGroup(gid uint64) error {
 // in full.
 //
 // It answers whether the rebuild begins with this: one may have begun before.
-func (c *Cluster) Rebuild(gid uint64, why error) (begun bool, err error) {
-	begun, err = c.folder().NoteRebuild(gid, why)
-	if begun {
+func (c *Cluster) Rebuild(gid uint64, why error) (started bool, err error) {
+	started, err = c.folder().NoteRebuild(gid, why)
+	if started {
 		c.log.Warn("rebuilding the replica from its peers", "group", gid, "err", why)
 	}
-	return begun, err
+	return started, err
 }

@@ -117,8 +117,8 @@ func TestANodeDoesNotCountItsOwnAddresses(t *testing.T) {
 		log := new(clustertest.Logged)
 		n := startLogged(t, cfg, log)
 		n.formed(t)
-		<-n.founder.Discovery.Tried
-		if missing := n.founder.Discovery.Missing(); len(missing) > 0 {
+		<-n.bootstrapper.Discovery.Tried
+		if missing := n.bootstrapper.Discovery.Missing(); len(missing) > 0 {
 			t.Errorf("listening on %q it misses %v", listen, missing)
 		}
 		if len(n.Members()) != 1 {
@@ -209,7 +209,7 @@ func TestANodeThatFindsNoClusterPortSaysWhatItFound(t *testing.T) {
 	n := startLogged(t, cfg, log)
 	clustertest.Eventually(t, "a warning", func() bool { return log.Has("this is the wrong port") })
 	select {
-	case err := <-n.founder.Misled:
+	case err := <-n.bootstrapper.Misled:
 		t.Errorf("it gave up: %v", err)
 	default:
 	}

@@ -58,28 +58,28 @@ func (in *inspector) requestReport(ctx context.Context, id string, gid uint64) (
 // CanRebuild returns nil if other nodes can rebuild this node's replica of a group. Otherwise,
 // removing the replica could remove the last copy of an entry.
 func (in *inspector) CanRebuild(ctx context.Context, gid uint64) error {
-	return in.checkOthers(ctx, gid, in.id, rebuilds)
+	return in.checkOthers(ctx, gid, in.id, absenceRebuild)
 }
 
 // CanDoWithout returns nil if a group keeps its majority once a node has left it. If the node leads
 // the group, it can transfer the leadership. The remaining replicas may still be catching up.
 func (in *inspector) CanDoWithout(ctx context.Context, gid uint64, node string) error {
-	return in.checkOthers(ctx, gid, node, leaves)
+	return in.checkOthers(ctx, gid, node, absenceLeave)
 }
 
 // CanForget is CanDoWithout for a node that is down, and may never take part in its removal. So the others must also
 // be a majority of the present voters. A leader does not prove that: it steps down only after a timeout.
 func (in *inspector) CanForget(ctx context.Context, gid uint64, node string) error {
-	return in.checkOthers(ctx, gid, node, isDown)
+	return in.checkOthers(ctx, gid, node, absenceDown)
 }
 
 // absence is the reason why a group has to work without a node's replica.
 type absence uint8
 
 const (
-	rebuilds absence = iota // the node stays a member
-	leaves                  // it runs until it is no member any more
-	isDown                  // it is removed without its help
+	absenceRebuild absence = iota // the node stays a member
+	absenceLeave                  // it runs until it is no member any more
+	absenceDown                   // it is removed without its help
 )
 
 // checkOthers returns nil if a group has a leader, and a majority of healthy voters without a node's
@@ -94,7 +94,7 @@ func (in *inspector) checkOthers(ctx context.Context, gid uint64, node string, w
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if id == node && why != leaves {
+		if id == node && why != absenceLeave {
 			continue
 		}
 		r, err := in.report(ctx, id, gid)
@@ -109,21 +109,21 @@ func (in *inspector) checkOthers(ctx context.Context, gid uint64, node string, w
 			leader, voters = id, r.Voters
 		}
 	}
-	if leader == "" && why != rebuilds && lacksMajority(newest.Voters, healthy) {
+	if leader == "" && why != absenceRebuild && lacksMajority(newest.Voters, healthy) {
 		return ErrNoMajority
 	}
 	if leader == "" {
 		return errors.New("the group has no leader with an intact replica on another node")
 	}
-	if running, _ := countRunning(voters, healthy); why == isDown && running <= len(voters)/2 {
+	if running, _ := countRunning(voters, healthy); why == absenceDown && running <= len(voters)/2 {
 		return ErrNoMajority
 	}
-	if why != rebuilds {
+	if why != absenceRebuild {
 		voters = slices.DeleteFunc(voters, func(v string) bool { return v == node })
 	}
-	_, whole := countRunning(voters, healthy)
-	if need := len(voters)/2 + 1; whole < need {
-		return fmt.Errorf("%d other nodes have an intact replica, but a majority of %d is %d", whole, len(voters), need)
+	_, intact := countRunning(voters, healthy)
+	if need := len(voters)/2 + 1; intact < need {
+		return fmt.Errorf("%d other nodes have an intact replica, but a majority of %d is %d", intact, len(voters), need)
 	}
 	return nil
 }
@@ -135,21 +135,21 @@ var ErrNoMajority = errors.New("too few of the group's replicas are running to e
 // warren recover does, by the voters of the longest log, so that recover accepts a group that it is true of.
 // Replicas that are all damaged may look whole to recover, so they count as long as none is healthy.
 func lacksMajority(voters []string, healthy map[string]bool) bool {
-	running, whole := countRunning(voters, healthy)
-	return running <= len(voters)/2 || whole > 0 && whole <= len(voters)/2
+	running, intact := countRunning(voters, healthy)
+	return running <= len(voters)/2 || intact > 0 && intact <= len(voters)/2
 }
 
 // countRunning counts the voters that have responded, and those of them that are healthy.
-func countRunning(voters []string, healthy map[string]bool) (running, whole int) {
+func countRunning(voters []string, healthy map[string]bool) (running, intact int) {
 	for _, v := range voters {
-		if is, answered := healthy[v]; answered {
+		if isHealthy, responded := healthy[v]; responded {
 			running++
-			if is {
-				whole++
+			if isHealthy {
+				intact++
 			}
 		}
 	}
-	return running, whole
+	return running, intact
 }
 
 // Voters returns a group's present voters, as reported by the node that is believed to lead it.

@@ -126,7 +126,7 @@ func TestAnEntryIsSentAgainIfTheConnectionIsLostThatItWasSentOver(t *testing.T) 
 	groups[leader].Propose([]byte("x"), func(_ any, err error) { answer <- err })
 	for i, n := range nodes {
 		if n != leader {
-			leader.callers.Cut(n.id)
+			leader.client.Cut(n.id)
 		}
 		releases[i]()
 	}

@@ -35,9 +35,9 @@ func (c *Cluster) Stats() Stats {
 // Detours are the peers that connections of this node go to by way of a third
 // one, with that; and how many connections do, and how many this node carries for
 // others.
-func (c *Cluster) Detours() (via map[string]string, detoured, carried int) {
-	via, detoured = c.dialer.Detours()
-	return via, detoured, int(c.relay.Carried.Load())
+func (c *Cluster) Detours() (via map[string]string, relayed, relaying int) {
+	via, relayed = c.dialer.Detours()
+	return via, relayed, int(c.relay.Carried.Load())
 }
 
 // FetchStats are the figures of the files of snapshots, which are in Stats, too.

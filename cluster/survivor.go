@@ -46,11 +46,11 @@ func (s Survivor) Standings() (all []raftgroup.Standing, err error) {
 		if !s.node.HasGroup(gid) {
 			continue
 		}
-		one, err := s.node.folder().Standing(s.node.environment(), gid, gid == 0, s.node.log)
+		state, err := s.node.folder().Standing(s.node.environment(), gid, gid == 0, s.node.log)
 		if err != nil {
 			return nil, fmt.Errorf("inspect group %d: %w", gid, err)
 		}
-		all = append(all, one)
+		all = append(all, state)
 	}
 	return all, nil
 }
@@ -69,18 +69,18 @@ type Next struct {
 	Lost        []string             // who is no member any more
 }
 
-// unheard is how many entries of the metadata the lost nodes can have had that no survivor has heard of.
-const unheard = 1 << 12
+// metadataPadding is how many entries of the metadata the lost nodes can have had that no survivor has heard of.
+const metadataPadding = 1 << 12
 
 // GoOn changes the data directory. The groups come first: a node that is stopped in between has its former
 // members as before, and the same call finishes the work.
 func (s Survivor) GoOn(n Next) error {
 	for _, g := range n.Alone {
-		spare := 0
+		padding := 0
 		if g.Group == 0 {
-			spare = unheard
+			padding = metadataPadding
 		}
-		if err := s.node.folder().GoOnAlone(s.node.environment(), g, g.Group == 0, n.Term, spare, s.node.log); err != nil {
+		if err := s.node.folder().GoOnAlone(s.node.environment(), g, g.Group == 0, n.Term, padding, s.node.log); err != nil {
 			return fmt.Errorf("recover group %d: %w", g.Group, err)
 		}
 	}

@@ -26,14 +26,14 @@ import (
 // withheld for the full time. A leader that loses its lease this way regains it with the next heartbeat.
 type priorLeases struct {
 	identity  *identity.Identity
-	answered  *answered
+	acked     *ackedPeers
 	heartbeat time.Duration
 	call      func(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error)
 	log       *slog.Logger
 
-	mu     sync.Mutex
-	voided map[string]bool // the nodes that have confirmed
-	last   time.Time       // of the latest confirmation
+	mu        sync.Mutex
+	confirmed map[string]bool // the nodes that have confirmed
+	last      time.Time       // of the latest confirmation
 }
 
 // remaining is how long a lease that rests on a previous process can still last.
@@ -41,13 +41,13 @@ func (l *priorLeases) remaining() time.Duration {
 	return time.Until(l.identity.Locked.Add(transport.Share(l.heartbeat, transport.OldPromiseShare)))
 }
 
-// requestVoid asks a node to void the responses of this node's previous processes, and reports
+// requestInvalidation asks a node to void the responses of this node's previous processes, and reports
 // whether it has confirmed. Older builds do not know the request.
-func (l *priorLeases) requestVoid(ctx context.Context, id string) bool {
+func (l *priorLeases) requestInvalidation(ctx context.Context, id string) bool {
 	if l.remaining() <= 0 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, smallCallMax)
+	ctx, cancel := context.WithTimeout(ctx, smallCallTimeout)
 	defer cancel()
 	if _, err := l.call(ctx, id, rpc.KindVoid, nil); err != nil {
 		if !errors.Is(err, context.Canceled) {
@@ -57,7 +57,7 @@ func (l *priorLeases) requestVoid(ctx context.Context, id string) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.voided[id], l.last = true, time.Now()
+	l.confirmed[id], l.last = true, time.Now()
 	return true
 }
 
@@ -65,7 +65,7 @@ func (l *priorLeases) requestVoid(ctx context.Context, id string) bool {
 func (l *priorLeases) confirmedBy(ids []string) (last time.Time, all bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.last, !slices.ContainsFunc(ids, func(id string) bool { return !l.voided[id] })
+	return l.last, !slices.ContainsFunc(ids, func(id string) bool { return !l.confirmed[id] })
 }
 
 // awaitExpiry waits until all prior leases have expired, and then drops their nodes from answered.
@@ -73,29 +73,29 @@ func (l *priorLeases) awaitExpiry(ctx context.Context) {
 	if !await.For(ctx, l.remaining()) {
 		return
 	}
-	if err := l.answered.endEarlier(); err != nil {
+	if err := l.acked.expireEarlier(); err != nil {
 		l.log.Warn("failed to update the list of acknowledged peers; voting may be delayed after the next start", "err", err)
 	}
 }
 
-// voidedSince returns the time from which a group has no prior lease, or false if that is unknown.
+// releasedSince returns the time from which a group has no prior lease, or false if that is unknown.
 // The nodes in answered must have confirmed, and so must the group's voters and the cluster's
 // members: an older build may have run since that file was written.
 //
 // A leader acts a moment after it has checked its lease. The result therefore includes the same margin
 // as lies between the end of a lease and the end of its promises.
-func (l *priorLeases) voidedSince(voters []string) (since time.Time, ok bool) {
-	if !l.answered.known {
+func (l *priorLeases) releasedSince(voters []string) (since time.Time, ok bool) {
+	if !l.acked.known {
 		return since, false
 	}
 	self := l.identity.Get()
-	ids := slices.Concat(l.answered.earlier, voters, slices.Collect(maps.Keys(self.Members)))
+	ids := slices.Concat(l.acked.earlier, voters, slices.Collect(maps.Keys(self.Members)))
 	last, ok := l.confirmedBy(slices.DeleteFunc(ids, func(id string) bool { return id == self.ID }))
 	return last.Add(transport.Share(l.heartbeat, transport.PromiseShare-transport.LeaseShare)), ok
 }
 
-// onVoid serves rpc.KindVoid.
-func (t *groupTable) onVoid(_ context.Context, from string, _ []byte) ([]byte, error) {
+// onInvalidateAcks serves rpc.KindVoid.
+func (t *groupTable) onInvalidateAcks(_ context.Context, from string, _ []byte) ([]byte, error) {
 	for _, tr := range t.allTransports() {
 		tr.VoidAnswers(from)
 	}

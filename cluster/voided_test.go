@@ -72,11 +72,11 @@ func TestVotesAreHeldBackWhileSomebodyMayHaveALeaseByThem(t *testing.T) {
 		harm  func(dir string)
 	}{
 		{"a node is away", 2, noHarm},
-		{"an older build has written nobody down", 3, func(dir string) { clustertest.Must(t, os.Remove(filepath.Join(dir, answeredFile))) }},
+		{"an older build has written nobody down", 3, func(dir string) { clustertest.Must(t, os.Remove(filepath.Join(dir, ackedPeersFile))) }},
 		{"a node that the log does not name got answers", 3, func(dir string) {
-			a, err := openAnswered(dir)
+			a, err := openAckedPeers(dir)
 			clustertest.Must(t, err)
-			clustertest.Must(t, a.note("0123456789abcdef"))
+			clustertest.Must(t, a.add("0123456789abcdef"))
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -120,7 +120,7 @@ func TestABuildThatDoesNotKnowTheQuestionHasNotSaidSo(t *testing.T) {
 	nodes := threeWith(t, func(c *Config) { c.HeartbeatTimeout = time.Minute }, func(c *Cluster) { c.handlers.On(rpc.KindVoid, nil) })
 	meshed(t, nodes)
 	n, older := nodes[0], nodes[1].id
-	n.priorLeases.requestVoid(t.Context(), older)
+	n.priorLeases.requestInvalidation(t.Context(), older)
 	if _, said := n.priorLeases.confirmedBy([]string{older}); said {
 		t.Error("its refusal counts as its word")
 	}

@@ -16,35 +16,35 @@ const waitingGroupsMax = 1024
 // waitingPeers remembers which nodes have asked for groups that are not open here. They
 // hear when these are; a node of an earlier version finds out by its heartbeats.
 type waitingPeers struct {
-	mu    sync.Mutex
-	asked map[uint64][]string
+	mu      sync.Mutex
+	byGroup map[uint64][]string
 }
 
-func (v *waitingPeers) note(gid uint64, from string) {
+func (v *waitingPeers) add(gid uint64, from string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.asked == nil {
-		v.asked = map[uint64][]string{}
+	if v.byGroup == nil {
+		v.byGroup = map[uint64][]string{}
 	}
-	who := v.asked[gid]
-	if !slices.Contains(who, from) && (who != nil || len(v.asked) < waitingGroupsMax) {
-		v.asked[gid] = append(who, from)
+	peers := v.byGroup[gid]
+	if !slices.Contains(peers, from) && (peers != nil || len(v.byGroup) < waitingGroupsMax) {
+		v.byGroup[gid] = append(peers, from)
 	}
 }
 
 func (v *waitingPeers) take(gid uint64) []string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	who := v.asked[gid]
-	delete(v.asked, gid)
-	return who
+	peers := v.byGroup[gid]
+	delete(v.byGroup, gid)
+	return peers
 }
 
-// sayOpen tells those that have asked for a group in vain that it is open.
-func (c *Cluster) sayOpen(gid uint64) {
+// notifyOpen tells those that have asked for a group in vain that it is open.
+func (c *Cluster) notifyOpen(gid uint64) {
 	for _, id := range c.waitingPeers.take(gid) {
 		c.work.Go(func() {
-			ctx, cancel := context.WithTimeout(c.life, smallCallMax)
+			ctx, cancel := context.WithTimeout(c.ctx, smallCallTimeout)
 			defer cancel()
 			c.Call(ctx, id, rpc.KindOpen, binary.AppendUvarint(nil, gid)) // heartbeats say it otherwise
 		})

@@ -33,7 +33,7 @@ func TestAReplicaThatOpensLateGetsAllThatItLacks(t *testing.T) {
 	clustertest.Eventually(t, "the late one is asked for it", func() bool {
 		nodes[2].waitingPeers.mu.Lock()
 		defer nodes[2].waitingPeers.mu.Unlock()
-		return slices.Contains(nodes[2].waitingPeers.asked[1], at.id)
+		return slices.Contains(nodes[2].waitingPeers.byGroup[1], at.id)
 	})
 	late := open(nodes[2])
 	clustertest.Eventually(t, "it has everything", func() bool { return late.AppliedIndex() >= groups[at][0].AppliedIndex() })
