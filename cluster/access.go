@@ -10,23 +10,23 @@ import (
 
 const secretBytesMin = 16
 
-// Access says who may use the cluster port. The zero value admits loopback, members, the hosts of the
-// join list, and the hosts that AllowJoin names.
+// Access configures who may use the cluster port. The zero value admits loopback, members, the hosts of the
+// join list, and the hosts passed to AllowJoin.
 type Access struct {
-	// Secret is what the nodes of a cluster share: it makes their connections mutual TLS and encrypts
-	// gossip. At least 16 bytes, unless it is a cookie. Default: none.
+	// Secret is shared by the nodes of a cluster. It enables mutual TLS and encrypts gossip. At least 16
+	// bytes, unless it is a cookie. Default: none.
 	Secret []byte
-	// SecretIsCookie says that Secret is RabbitMQ's Erlang cookie.
+	// SecretIsCookie is true if Secret is RabbitMQ's Erlang cookie.
 	SecretIsCookie bool
 	// PreviousSecret is used with the nodes that do not have Secret yet. Default: none.
 	PreviousSecret []byte
-	// PreviouslyNone has a node with a secret also work with nodes that have none. Default: false.
+	// PreviouslyNone lets a node with a secret also accept nodes that have none. Default: false.
 	PreviouslyNone bool
-	// AdmitAnyHost has a node without a secret admit every host. Default: false.
+	// AdmitAnyHost makes a node without a secret admit every host. Default: false.
 	AdmitAnyHost bool
 }
 
-// Validate reports what is wrong with a. A previous secret may be short, since it may have been a cookie.
+// Validate checks the settings. A previous secret may be short, since it may have been a cookie.
 func (a *Access) Validate() error {
 	switch n := len(a.Secret); {
 	case n > 0 && n < secretBytesMin && !a.SecretIsCookie:
@@ -39,7 +39,8 @@ func (a *Access) Validate() error {
 	return nil
 }
 
-// Warnings tell an operator what leaves a cluster port at an address less protected than a good secret would.
+// Warnings returns a message for each setting that leaves the cluster port at listen less protected than a
+// strong secret would.
 func (a *Access) Warnings(listen string) (all []string) {
 	if isLoopback(listen) {
 		return nil

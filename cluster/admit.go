@@ -20,9 +20,10 @@ func (c *Cluster) openGate() {
 	c.handlers.On(rpc.KindAllow, c.onAllow)
 }
 
-// exchangePasses sends this node's passes to a member, and takes those of the response. It retries while the
+// exchangePasses sends this node's passes to a member, and merges those in the response. It retries while the
 // lane is up, since one of the two nodes may not know yet that the other is a member. Nodes that require a
-// secret exchange passes too: a later start without that requirement would take the members for older builds.
+// secret exchange passes too: a later start without that requirement would mistake the members for older
+// builds.
 func (c *Cluster) exchangePasses(ctx context.Context, id string) {
 	for id != c.id && c.lanes.IsUp(id) {
 		call, cancel := context.WithTimeout(ctx, smallCallTimeout)
@@ -44,7 +45,7 @@ func (c *Cluster) onPasses(_ context.Context, from string, req []byte) ([]byte, 
 	return c.gate.PassesFor(from), nil
 }
 
-// mergePasses stores the passes of a member, and spreads new ones.
+// mergePasses stores a member's passes, and forwards new ones to the other peers.
 func (c *Cluster) mergePasses(from string, passes []byte) error {
 	changed, err := c.gate.TakePasses(from, passes)
 	if changed {
@@ -56,7 +57,7 @@ func (c *Cluster) mergePasses(from string, passes []byte) error {
 }
 
 // AllowJoin admits hosts without a secret for admission.AllowFor, on this node and on the members that it is
-// connected to. Any one of them can let a new node in.
+// connected to. Any one of them can then admit a new node.
 func (c *Cluster) AllowJoin(ctx context.Context, hosts []netip.Addr) error {
 	if !c.gate.AllowsPlain() || c.gate.Adopting() {
 		return ErrSecretRequired
@@ -90,7 +91,8 @@ func (c *Cluster) onAllow(_ context.Context, from string, req []byte) ([]byte, e
 	return nil, nil
 }
 
-// Expelled is closed when a peer refuses this node because it was removed from the cluster.
+// Expelled returns a channel that is closed when a peer refuses this node because it was removed from the
+// cluster.
 func (c *Cluster) Expelled() <-chan struct{} { return c.gate.Expelled() }
 
 // UsesSecret reports whether a node is this one, or has used this node's current secret in its last handshake.

@@ -17,24 +17,23 @@ import (
 	"warren/storage/vfs"
 )
 
-// ackedPeersFile is in the data directory: a CRC-32C of the rest as 8 hex digits, then
-// ids, a line each.
+// ackedPeersFile is in the data directory. Its first line is the CRC-32C of the rest, as 8 hex digits,
+// followed by one id per line.
 const ackedPeersFile = "answered"
 
-// ackedPeers are the nodes whose Raft requests this node answers. Nobody else can have a
-// lease that is made of its answers. A node is written down before it gets the first
-// one, for the process that comes after this one.
+// ackedPeers is the set of nodes whose Raft requests this node responds to. Only their leases can depend on
+// its responses. A node is saved before its first response, for use by the next process.
 type ackedPeers struct {
 	dir string
-	// earlier are those that an earlier process may have answered just now. known is
-	// false if they are not known: an older build writes nothing down.
+	// earlier lists the nodes that a previous process may have responded to recently. known is false if that
+	// is unknown, because older builds do not write the file.
 	earlier []string
 	known   bool
 
-	mu             sync.Mutex // held over the fsync on purpose, as identity.saving is
+	mu             sync.Mutex // deliberately held across the fsync, like Identity.saving
 	nodes          map[string]bool
-	onDisk         []string // in order; nil: there is no file
-	earlierExpired bool     // what earlier processes have answered counts no more
+	onDisk         []string // sorted; nil if there is no file
+	earlierExpired bool     // the responses of earlier processes support no lease any more
 }
 
 func openAckedPeers(dir string) (*ackedPeers, error) {
@@ -44,7 +43,7 @@ func openAckedPeers(dir string) (*ackedPeers, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		_, statErr := os.Stat(filepath.Join(dir, identity.GroupsDir))
-		a.known = statErr != nil // a new node has answered nobody
+		a.known = statErr != nil // a new node has sent no responses
 	case err != nil:
 		return nil, fmt.Errorf("read the list of acknowledged peers: %w", err)
 	case string(sum) == checksumOf(ids):
@@ -60,7 +59,7 @@ func checksumOf(ids []byte) string {
 	return fmt.Sprintf("%08x", crc32.Checksum(ids, crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// add writes a node down. After an error it must not be answered.
+// add records a node. After an error, its requests must not be served.
 func (a *ackedPeers) add(id string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -68,7 +67,7 @@ func (a *ackedPeers) add(id string) error {
 	return a.save()
 }
 
-// expireEarlier says that what earlier processes have answered counts no more.
+// expireEarlier drops the nodes of earlier processes.
 func (a *ackedPeers) expireEarlier() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -76,8 +75,7 @@ func (a *ackedPeers) expireEarlier() error {
 	return a.save()
 }
 
-// save writes the file if it is behind. While it would lack somebody there is none.
-// Runs with mu held.
+// save writes the file if it is out of date, or removes it if it would be incomplete. a.mu must be held.
 func (a *ackedPeers) save() error {
 	ids := slices.Collect(maps.Keys(a.nodes))
 	if !a.earlierExpired {
@@ -99,14 +97,14 @@ func (a *ackedPeers) save() error {
 	if err == nil {
 		err = vfs.OS{}.SyncDir(a.dir)
 	}
-	if err != nil { // the disk may be full: that is no reason to answer nobody
+	if err != nil { // a full disk must not stop this node from responding
 		return a.remove()
 	}
 	a.onDisk = append([]string{}, ids...)
 	return nil
 }
 
-// remove has the next process know that it does not know.
+// remove deletes the file, so that the next process treats the set as unknown.
 func (a *ackedPeers) remove() error {
 	a.onDisk = nil
 	err := os.Remove(a.path())

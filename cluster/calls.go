@@ -14,8 +14,8 @@ import (
 	"warren/cluster/wire"
 )
 
-// Call asks another node, and waits for its answer. An error that the other
-// node's handler returned comes back with the same text.
+// Call sends a request to a node and waits for the response. An error from the remote handler is returned
+// with the same text.
 func (c *Cluster) Call(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error) {
 	if id == c.id {
 		return c.handlers.Answer(ctx, id, kind, req)
@@ -26,7 +26,7 @@ func (c *Cluster) Call(ctx context.Context, id string, kind uint8, req []byte) (
 	return c.client.Call(ctx, id, port.RoleCall, rpc.Head{Type: rpc.TypeCall, Group: uint64(kind)}, req, nil)
 }
 
-// OnCall sets who answers calls of a kind, from KindNode on. Before Start.
+// OnCall registers the handler for a kind of call, which must be at least rpc.KindNode. Call it before Start.
 func (c *Cluster) OnCall(kind uint8, h rpc.Handler) {
 	if kind < rpc.KindNode {
 		panic(fmt.Sprintf("cluster: call kind %d is the cluster's own", kind))
@@ -35,17 +35,17 @@ func (c *Cluster) OnCall(kind uint8, h rpc.Handler) {
 }
 
 const (
-	// smallCallTimeout is how long a call may take that says or asks next to nothing.
+	// smallCallTimeout limits calls with a tiny request and response.
 	smallCallTimeout = 2 * time.Second
-	// pingIntervalMin and pingIntervalMax bound what a peer may say of its pings.
+	// pingIntervalMin and pingIntervalMax bound the ping interval that a peer may report.
 	pingIntervalMin = 50 * time.Millisecond
 	pingIntervalMax = time.Second
-	// pingIntervalTries is how often it is asked, a pingIntervalMax apart.
+	// pingIntervalTries is the number of attempts to request it, pingIntervalMax apart.
 	pingIntervalTries = 5
 )
 
-// requestPingInterval asks a peer how often it gives a sign of life on its lane. Builds that
-// do not know the question do it each second.
+// requestPingInterval asks a peer how often it pings on its lane. Builds that do not support the call ping
+// once a second.
 func (c *Cluster) requestPingInterval(ctx context.Context, id string) {
 	for range pingIntervalTries {
 		call, cancel := context.WithTimeout(ctx, smallCallTimeout)
@@ -70,7 +70,7 @@ func (c *Cluster) requestPingInterval(ctx context.Context, id string) {
 	}
 }
 
-// onPingInterval answers in milliseconds.
+// onPingInterval returns the interval in milliseconds.
 func (c *Cluster) onPingInterval(context.Context, string, []byte) ([]byte, error) {
 	return binary.AppendUvarint(nil, uint64(lane.PingEvery.Milliseconds())), nil
 }

@@ -11,8 +11,8 @@ import (
 	"warren/cluster/raftgroup"
 )
 
-// Check reports why New or Start would refuse cfg, as far as that shows without a write to the
-// data directory and without its lock.
+// Check returns the error that New or Start would return for cfg, as far as that can be determined without
+// locking or writing to the data directory.
 func Check(ctx context.Context, cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return fmt.Errorf("cluster config: %w", err)
@@ -23,15 +23,15 @@ func Check(ctx context.Context, cfg Config) error {
 	if _, _, err := cfg.checkLogStore(); err != nil {
 		return err
 	}
-	// With a listener on one interface, Advertised only looks the configured name up.
+	// With a listener on one interface, Advertised only resolves the configured name.
 	if _, _, err := member.Advertised(ctx, cfg.Advertise, &net.TCPAddr{IP: net.IPv6loopback}, nil); err != nil {
 		return fmt.Errorf("find the advertised address: %w", err)
 	}
 	return nil
 }
 
-// checkLogStore returns a group whose log is in the shared one, if there is any, and the groups that the
-// shared log must know. It refuses a directory that another LogStore has written.
+// checkLogStore rejects a data directory that another LogStore has written. It returns a group whose log is
+// in the WAL, if there is one, and the groups that the WAL must contain.
 func (c *Config) checkLogStore() (wal string, known []uint64, err error) {
 	bolt, wal, known, err := raftgroup.Folder(filepath.Join(c.DataDir, identity.GroupsDir)).Logs()
 	switch {

@@ -29,10 +29,10 @@ import (
 	"warren/storage/raftlog"
 )
 
-// walDir is the WAL's folder in the data directory.
+// walDir is the WAL's subdirectory of the data directory.
 const walDir = "wal"
 
-// Cluster is one node's place among the others. Safe for concurrent use.
+// Cluster is a node's membership, connections and Raft groups. It is safe for concurrent use.
 type Cluster struct {
 	*inspector
 	cfg Config
@@ -55,22 +55,21 @@ type Cluster struct {
 	bootstrapper *member.Founder
 	priorLeases  *priorLeases
 	overwritten  overwritten
-	advertised   atomic.Pointer[string] // set by Start; who asks how the node is may be earlier
+	advertised   atomic.Pointer[string] // set by Start; status queries may come earlier
 	bulkRate     *transport.Limiter
 	fetches      transport.Fetches
 
 	// Set by Start.
 	port   *port.Port
 	gossip *member.Gossip
-	ctx    context.Context // of every goroutine below; Close ends it
+	ctx    context.Context // of all background goroutines; Close cancels it
 	cancel context.CancelFunc
 	work   sync.WaitGroup
 	closed sync.Once
 }
 
-// New locks the data directory, reads who this node is and what its groups'
-// shared log holds; it opens no socket.
-// After Handle, OnJoin and OnCall comes Start. Close is needed in any case.
+// New locks the data directory, and reads the node's identity and the WAL. It opens no socket. Call Handle,
+// OnJoin and OnCall before Start, and always call Close.
 func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("cluster config: %w", err)
@@ -89,7 +88,7 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 		c.cfg.Name = c.id
 	}
 	c.log = log.With("id", c.id)
-	if err := identity.CheckLinks(cfg.DataDir, os.Link); err != nil { // it was begun on another disk, or by an earlier version
+	if err := identity.CheckLinks(cfg.DataDir, os.Link); err != nil { // the directory was created on another disk, or by an earlier version
 		c.log.Error("queue snapshots are unavailable, so the Raft log will grow without limit", "err", err)
 	}
 	c.priorLeases = &priorLeases{identity: id, heartbeat: c.cfg.HeartbeatTimeout, call: c.Call, log: c.log, confirmed: map[string]bool{}}
@@ -160,8 +159,8 @@ func (c *Cluster) registerCalls() {
 	c.handlers.On(rpc.KindVoid, c.groups.onInvalidateAcks)
 }
 
-// openWAL opens the log that Config.LogStore says, and refuses to leave behind
-// groups whose entries are in the other one.
+// openWAL opens the WAL if Config.LogStore selects it. It fails if any group's entries are in the other
+// store.
 func (c *Cluster) openWAL() error {
 	wal, known, err := c.cfg.checkLogStore()
 	if err != nil || c.cfg.LogStore == LogStoreBolt {
@@ -177,40 +176,39 @@ func (c *Cluster) openWAL() error {
 	}
 	if w.Fresh() && wal != "" {
 		return errors.Join(fmt.Errorf("the log of group %s is missing from %s: restore the data directory, or start with an empty one", wal, dir),
-			w.Close(), c.cfg.Files.Remove(dir)) // so that the next start says the same
+			w.Close(), c.cfg.Files.Remove(dir)) // so that the next start fails the same way
 	}
 	c.wal = w
 	return nil
 }
 
-// NoteLevel writes down which feature level the cluster uses, for builds that know less
-// and are started here later.
+// RecordLevel durably records the cluster's feature level, so that older builds refuse to start here.
 func (c *Cluster) NoteLevel(used int) error { return c.identity.NoteLevel(used) }
 
-// shortLeases reports whether all leaders have leases of this build's length. The level
-// is durable by then: an older build cannot be started here any more.
+// shortLeases reports whether all leaders use this build's lease duration. The level is durable by then, so
+// an older build can no longer start here.
 func (c *Cluster) shortLeases() bool {
 	return c.cfg.ShortLeases > 0 && c.identity.Level() >= c.cfg.ShortLeases
 }
 
-// ID is the node's id for ever: 16 hex digits.
+// ID returns the node's permanent id: 16 hex digits.
 func (c *Cluster) ID() string { return c.id }
 
-// Lineage identifies the cluster's history: it is the same on all nodes, and changes with a recovery,
-// which may take logs back to an earlier state.
+// Lineage identifies the cluster's history. It is the same on all nodes, and changes with a recovery, which
+// may roll logs back.
 func (c *Cluster) Lineage() string {
 	f := c.identity.Get()
 	return fmt.Sprint(f.ClusterID, ".", f.Incarnation)
 }
 
-// Handle sets who receives the lanes' frames. Before Start.
+// Handle sets the handler for the lanes' frames. Call it before Start.
 func (c *Cluster) Handle(h lane.Handler) { c.lanes.Handler = h }
 
-// OnJoin sets who decides about nodes that want to join. Before Start.
+// OnJoin sets the handler for join requests. Call it before Start.
 func (c *Cluster) OnJoin(h member.JoinHandler) { c.bootstrapper.OnJoin = h }
 
-// Start listens, looks for the other nodes and goes on doing so until Close.
-// ctx bounds the start only. Formed tells when this node belongs to a cluster.
+// Start opens the cluster port, and searches for other nodes until Close. ctx limits only the start. Use
+// Formed to wait until this node belongs to a cluster.
 func (c *Cluster) Start(ctx context.Context) error {
 	if c.lanes.Handler == nil {
 		return errors.New("start cluster: no lane handler")
@@ -229,7 +227,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 	m.Advertised.Store(&advertised)
 	c.serveRoles(m)
 	c.port = m
-	c.advertised.Store(&advertised) // who sees this sees the port, too
+	c.advertised.Store(&advertised) // publishes c.port too
 	self := member.Member{ID: c.id, Name: c.cfg.Name, Addr: advertised, Expect: c.cfg.BootstrapExpect}
 	g, err := member.StartGossip(c.identity, self, m, ip, c.log)
 	if err != nil {
@@ -251,8 +249,8 @@ func (c *Cluster) Start(ctx context.Context) error {
 	return nil
 }
 
-// entryBuffers has memory for entries that arrive. It is nil with boltdb, which never gives that back: a
-// big body would keep more alive than its request took.
+// entryBuffers returns the pool for incoming entries. It is nil with boltdb, which never returns buffers: a
+// large body would retain more memory than its request needed.
 func (c *Cluster) entryBuffers() *buffer.Pool {
 	if c.cfg.LogStore == LogStoreBolt {
 		return nil
@@ -260,7 +258,7 @@ func (c *Cluster) entryBuffers() *buffer.Pool {
 	return c.Buffers()
 }
 
-// serveRoles says what becomes of an accepted connection.
+// serveRoles installs the handlers for accepted connections.
 func (c *Cluster) serveRoles(m *port.Port) {
 	raft := func(_ context.Context, conn net.Conn, h port.Hello) {
 		err := c.priorLeases.acked.add(h.ID)
@@ -272,13 +270,13 @@ func (c *Cluster) serveRoles(m *port.Port) {
 	m.Accept[port.RoleControl], m.Accept[port.RoleData] = raft, raft
 	m.Accept[port.RoleLane] = func(_ context.Context, conn net.Conn, h port.Hello) {
 		if c.addresses.IsForgotten(h.ID) {
-			return // it is told so when it asks
+			return // it learns of its removal by a call
 		}
 		notifier := port.Hold(conn)
 		c.lanes.Accept(c.ctx, notifier, h.ID)
-		select { // the port closes what this function leaves
+		select { // the port closes the connection when this function returns
 		case <-notifier.Closed:
-		case <-c.ctx.Done(): // nobody may have taken it any more
+		case <-c.ctx.Done(): // the lane may never take it
 		}
 	}
 	m.Accept[port.RoleBulk] = func(_ context.Context, conn net.Conn, h port.Hello) {
@@ -303,7 +301,7 @@ func (c *Cluster) receiveRaft(q rpc.Request) {
 	t := c.groups.transport(q.Head.Group)
 	if t == nil {
 		c.waitingPeers.add(q.Head.Group, q.From)
-		t = c.groups.transport(q.Head.Group) // who opens it looks at the note afterwards
+		t = c.groups.transport(q.Head.Group) // the group may have opened before it could see the record
 	}
 	if t == nil {
 		q.Answer(nil, fmt.Errorf("%w: %d", transport.ErrNoGroup, q.Head.Group))
@@ -312,7 +310,7 @@ func (c *Cluster) receiveRaft(q rpc.Request) {
 	t.Receive(q)
 }
 
-// onHello learns from a peer's hello, which is newer than any gossip.
+// onHello records the address in a peer's hello, which is newer than any gossip.
 func (c *Cluster) onHello(id, addr string) {
 	if c.addresses.Prove(id, addr) {
 		c.lanes.Redial(id)
@@ -329,7 +327,7 @@ func (c *Cluster) isMember(id string) bool {
 	return ok && m.ClusterID == f.ClusterID
 }
 
-// followGossip keeps the addresses, and after forming the lanes, up to gossip's news.
+// followGossip updates the addresses, and the lanes once the cluster is formed, from gossip.
 func (c *Cluster) followGossip(ctx context.Context) {
 	last := map[string]member.Member{}
 	for {
@@ -346,7 +344,7 @@ func (c *Cluster) followGossip(ctx context.Context) {
 				}
 			}
 			if own != "" && m.ClusterID == own {
-				if last[m.ID].ClusterID != own { // its address was no member's when it came
+				if last[m.ID].ClusterID != own { // it was not a member when its address was learned
 					c.addresses.Changed()
 				}
 				c.openLane(m.ID)
@@ -364,7 +362,7 @@ func (c *Cluster) followGossip(ctx context.Context) {
 	}
 }
 
-// openLanes opens the lanes to everyone known once the cluster is formed.
+// openLanes opens the lanes to all known members once the cluster is formed.
 func (c *Cluster) openLanes(ctx context.Context) {
 	select {
 	case <-c.bootstrapper.Done:
@@ -399,8 +397,8 @@ func (c *Cluster) openLane(id string) {
 	c.crashes.Watch(c.ctx, id)
 }
 
-// Formed waits until this node belongs to a cluster. It fails if the join list
-// cannot be meant for this node.
+// Formed waits until this node belongs to a cluster. It fails if this node cannot join the nodes of its join
+// list.
 func (c *Cluster) Formed(ctx context.Context) (member.Formation, error) {
 	select {
 	case <-c.bootstrapper.Done:
@@ -417,8 +415,8 @@ func (c *Cluster) Formed(ctx context.Context) (member.Formation, error) {
 // Waiting describes why this node is not in a cluster yet; it is empty once the node is in one.
 func (c *Cluster) Waiting() string { return c.bootstrapper.Waiting() }
 
-// Founded notes that the groups which Formation.Bootstrap asked for exist, so
-// that no later start makes them again.
+// MarkBootstrapped records that the groups requested by Formation.Bootstrap exist, so that no later start
+// creates them again.
 func (c *Cluster) Founded() error {
 	return c.identity.Update(func(f *identity.File) bool {
 		was := f.Founded
@@ -427,37 +425,35 @@ func (c *Cluster) Founded() error {
 	})
 }
 
-// Send queues a frame for a peer, in order, and never blocks. The frame belongs
-// to the lane afterwards. False: the peer is down, or just went down because too
-// much was waiting for it; the frame is not sent. True is no promise that it
-// arrives: if it does not, PeerDown follows. To the node's own id it comes back
-// by the handler on another goroutine. A frame has at most 32 MiB.
+// Send queues a frame of at most 32 MiB for a peer, in order, and never blocks. The lane takes ownership of
+// the frame. It returns false, and sends nothing, if the peer is down. True does not guarantee delivery, but
+// a loss is followed by PeerDown. A frame to this node's own id is passed to the handler on another
+// goroutine.
 func (c *Cluster) Send(to string, frame []byte) bool { return c.lanes.Send(to, frame) }
 
-// Give is Send for a frame that nobody else reads. Its memory is used again.
+// SendOwned is like Send, for a frame that has no other readers. Its memory is reused.
 func (c *Cluster) Give(to string, frame []byte) bool { return c.lanes.Give(to, frame) }
 
-// Buffers has memory for frames, and takes back that of frames which have come.
+// Buffers returns the pool for frames. Received frames may be returned to it.
 func (c *Cluster) Buffers() *buffer.Pool { return &c.lanes.Buffers }
 
-// Peers are the other nodes with a lane, in order of id.
+// Peers returns the other nodes whose lane is up, sorted by id.
 func (c *Cluster) Peers() []string {
 	ids := c.lanes.Connected()
 	slices.Sort(ids)
 	return ids
 }
 
-// ConnectedFor is for how long this node's lane to another one has been up without a
-// break; 0 if it is down.
+// ConnectedFor returns how long the lane to a node has been up continuously, or 0 if it is down.
 func (c *Cluster) ConnectedFor(id string) time.Duration { return c.lanes.ConnectedFor(id) }
 
-// Members is gossip's view of everyone, this node included, in order of id.
+// Members returns gossip's view of all nodes, including this one, sorted by id.
 func (c *Cluster) Members() []member.Member {
 	members, _ := c.gossip.Members()
 	return members
 }
 
-// nameOf is the name of another node, as far as gossip has reported it.
+// nameOf returns the name that gossip reports for another node.
 func (c *Cluster) nameOf(id string) string {
 	if m, ok := c.gossip.Member(id); ok {
 		return m.Name
@@ -465,32 +461,30 @@ func (c *Cluster) nameOf(id string) string {
 	return "unknown"
 }
 
-// LookAgain has all groups look whether they need a leader.
+// checkLeaders makes all groups check whether they need a leader.
 func (c *Cluster) checkLeaders() {
 	for _, g := range c.groups.all() {
 		g.CheckLeader()
 	}
 }
 
-// Dead reports whether a node's process has ended, for certain.
+// Dead reports whether a node's process has certainly exited.
 func (c *Cluster) Dead(id string) bool { return c.crashes.HasCrashed(id) }
 
 // Absent reports whether a node is Dead, and a new probe shows that it has not restarted.
 func (c *Cluster) Absent(ctx context.Context, id string) bool { return c.crashes.IsAbsent(ctx, id) }
 
-// Silence is for how long this node has had no connection to another one, by
-// whatever way; 0 if it has one. Of a node that has ended before this one began it
-// is all that is known.
+// UnreachableFor returns how long this node has had no connection to another, direct or relayed, or 0 if it
+// has one. For a node that exited before this one started, nothing more is known.
 func (c *Cluster) Silence(id string) time.Duration { return c.crashes.Silence(id) }
 
-// Away is for how long another node has looked for a way to this one in vain; 0 if they are
-// connected, or if it may not have noticed yet that they are not.
+// DisconnectedFor returns how long another node has been trying to reconnect to this one. It is 0 if they are
+// connected, or if the node may not have noticed the disconnection yet.
 func (c *Cluster) Away(id string) time.Duration {
 	return min(c.crashes.Silence(id), c.lanes.EndedFor(id))
 }
 
-// Forget ends the lane to a node that was removed from the cluster, and its
-// place in node.json.
+// Forget closes the lane to a node that was removed from the cluster, and removes it from node.json.
 func (c *Cluster) Forget(id string) {
 	c.addresses.Forget(id)
 	c.lanes.Remove(id)
@@ -499,8 +493,8 @@ func (c *Cluster) Forget(id string) {
 	c.crashes.Alive(id)
 }
 
-// Meet opens the lane to a member, and remembers it. Gossip does not report a member that stopped before this
-// node started.
+// ConnectMember opens the lane to a member, and calls Remember. Gossip does not report a member that stopped
+// before this node started.
 func (c *Cluster) Meet(id string) error {
 	c.openLane(id)
 	return c.Remember(id)
@@ -518,10 +512,10 @@ func (c *Cluster) Remember(id string) error {
 // HasForgotten reports whether Forget was called for a node.
 func (c *Cluster) HasForgotten(id string) bool { return c.addresses.IsForgotten(id) }
 
-// Addr is the cluster port as it is open.
+// Addr returns the address of the cluster port's listener.
 func (c *Cluster) Addr() net.Addr { return c.port.Addr() }
 
-// Advertised is the address that this node tells others.
+// Advertised returns the address that this node advertises.
 func (c *Cluster) Advertised() string {
 	if addr := c.advertised.Load(); addr != nil {
 		return *addr
@@ -529,8 +523,8 @@ func (c *Cluster) Advertised() string {
 	return c.cfg.Advertise // the port is not open yet
 }
 
-// Close closes the groups that are still open, says farewell, closes the port
-// and every connection, and waits for all goroutines. ctx bounds the farewells.
+// Close closes the open groups, leaves gossip, closes the port and every connection, and waits for all
+// goroutines. ctx limits the leadership transfers.
 func (c *Cluster) Close(ctx context.Context) error {
 	var err error
 	c.closed.Do(func() {

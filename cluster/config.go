@@ -15,11 +15,11 @@ import (
 	"warren/storage/vfs"
 )
 
-// Config is what a node's cluster side needs to know.
+// Config configures a Cluster.
 type Config struct {
 	// DataDir is the node's data directory; one process at a time may use it.
 	DataDir string
-	// Name is shown to people; up to 128 bytes. Default: the node's id.
+	// Name is the display name, up to 128 bytes. Default: the node's id.
 	Name string
 	// Listen is the cluster port, TCP and UDP, as host:port. An empty host is
 	// every address, port 0 any free port. Default: :25672.
@@ -27,57 +27,53 @@ type Config struct {
 	// Advertise is where other nodes reach Listen, as host or host:port. Default:
 	// Listen, with an address of this host in place of an empty one.
 	Advertise string
-	// Join lists addresses, as host:port, where other nodes may be found. Names
-	// are resolved anew at each try; the node's own address does no harm.
+	// Join lists addresses, as host:port, where other nodes may be found. Names are resolved again for each
+	// attempt. The node's own address may be included.
 	Join []string
-	// Recognize says in a few words what listens at an address of Join that takes
-	// connections and is no cluster port, and what to give instead; "" if it does not
-	// know. It may connect to the address. Default: it never knows.
+	// Recognize briefly describes the service at a Join address that accepts connections but is not a cluster
+	// port, and which address to use instead. It returns "" for an unknown service, and may connect to the
+	// address. Default: always "".
 	Recognize func(ctx context.Context, addr string) string
-	// BootstrapExpect is how many fresh nodes found a new cluster together. With
-	// 0 or 1, a fresh node with a join list waits to be let in, and one without
-	// founds a cluster of its own. At most 255.
+	// BootstrapExpect is the number of fresh nodes that bootstrap a new cluster together, at most 255. With 0
+	// or 1, a fresh node with a join list waits to be admitted, and one without bootstraps its own cluster.
 	BootstrapExpect int
-	// Level is the newest feature level that the node's build knows. With more than that in
-	// use it neither opens a data directory nor is let into a cluster. Default: 0, it does
-	// not say.
+	// Level is the newest feature level that this build supports. If a higher level is in use, the node
+	// neither opens the data directory nor is admitted to the cluster. Default: 0, unspecified.
 	Level int
-	// ShortLeases is the feature level from which on no leader's lease lasts longer than
-	// this build's, so that voters keep their votes for less. Default: 0, there is none.
+	// ShortLeases is the feature level from which no leader's lease is longer than this build's, so that vote
+	// promises can be shorter. Default: 0, none.
 	ShortLeases int
-	// Stamps is the feature level from which on all nodes read stamps (transport.Pacer.Stamp). Default: 0, there is none.
+	// Stamps is the feature level from which all nodes decode stamps (transport.Pacer.Stamp). Default: 0,
+	// none.
 	Stamps int
 	Access
-	// HeartbeatTimeout is Raft's heartbeat, election and leader lease timeout. What
-	// lasts less, a lease and the wait for a silent leader, is a part of it
-	// (transport.VotePromise). Default: 2 s.
+	// HeartbeatTimeout is Raft's heartbeat, election and leader lease timeout. Leases and the wait for a
+	// silent leader are fractions of it (transport.VotePromise). Default: 2 s.
 	HeartbeatTimeout time.Duration
-	// LogCacheBytes is how much of its newest log each group keeps in memory; the
-	// groups of a WAL share 16 times as much. Default: 1 MiB.
+	// LogCacheBytes is the size of each group's cache of recent entries. The groups of a WAL share 16 times
+	// as much. Default: 1 MiB.
 	LogCacheBytes int64
-	// LogMemory, if set, counts and limits the entries in memory: the WAL's cache, which takes half of it
-	// at most, and those that wait to be applied.
+	// LogMemory, if set, counts and limits the entries in memory: the WAL's cache, which uses at most half,
+	// and the entries that wait to be applied.
 	LogMemory *budget.Account
-	// LogStore is where the entries of groups are, but for the metadata group's:
-	// LogStoreWAL or LogStoreBolt. It cannot change while there are any. Default:
-	// LogStoreWAL.
+	// LogStore selects the store for the entries of all groups except the metadata group: LogStoreWAL or
+	// LogStoreBolt. It cannot change while such groups exist. Default: LogStoreWAL.
 	LogStore string
-	// FetchBytesPerSecond is how much of snapshots' files this node gets from others
-	// or gives to them in a second. Default: 64 MiB.
+	// FetchBytesPerSecond limits the rate at which this node fetches or serves snapshot files. Default: 64
+	// MiB.
 	FetchBytesPerSecond int64
 	// Retains, if set, reports whether a group's state keeps all that is written to it. The snapshots of
 	// such a group exceed FetchBytesPerSecond as far as a follower needs to catch up.
 	Retains func(gid uint64) bool
-	// Network is how nodes reach each other. Default: the operating system's.
+	// Network connects the nodes. Default: the operating system's.
 	Network port.Network
-	// Files is where logs, snapshots and messages are. What groups have in a bolt file, the
-	// identity and other small files are the operating system's in any case, for bolt maps
-	// its file into memory. Default: vfs.OS.
+	// Files is the file system for logs, snapshots and messages. Bolt files, which are memory-mapped, the
+	// identity and other small files always use the operating system's. Default: vfs.OS.
 	Files vfs.FS
-	// LogThread has a thread of its own write the WAL; see vfs.Syncer.
+	// LogThread makes a dedicated thread write the WAL; see vfs.Syncer.
 	LogThread bool
-	// Fatal ends the process after a failed fsync and the like: to go on would
-	// break promises. It must not return. Default: panic.
+	// Fatal exits the process after an error such as a failed fsync, when continuing would violate
+	// durability. It must not return. Default: panic.
 	Fatal func(error)
 	// Tuning is for tests. Default: the zero value.
 	Tuning tuning.Tuning
@@ -85,8 +81,8 @@ type Config struct {
 
 // Values of Config.LogStore.
 const (
-	LogStoreWAL  = "wal"    // one log of all groups: one sync for whatever they store at a time
-	LogStoreBolt = "boltdb" // a raft-boltdb file for each
+	LogStoreWAL  = "wal"    // one log for all groups, so that concurrent writes share a sync
+	LogStoreBolt = "boltdb" // one raft-boltdb file per group
 )
 
 const (
@@ -156,5 +152,5 @@ func (c *Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// defaultFetchBytesPerSecond is Config.PullBytesPerSecond's.
+// defaultFetchBytesPerSecond is the default of Config.FetchBytesPerSecond.
 const defaultFetchBytesPerSecond = 64 << 20

@@ -14,8 +14,7 @@ import (
 	"warren/internal/fields"
 )
 
-// initRelaying puts the dialer, and what this node carries for others, into their place
-// among the rest.
+// initRelaying creates the dialer and the relay, and connects them to the other components.
 func (c *Cluster) initRelaying() {
 	c.dialer = relay.NewDialer(c.log)
 	c.dialer.Direct, c.dialer.Peers = c.dialDirect, c.lanes.Connected
@@ -33,14 +32,13 @@ func (c *Cluster) initRelaying() {
 	}
 }
 
-// dial connects to a node by its id, directly or by way of another node.
+// dial connects to a node by its id, directly or through a relay.
 func (c *Cluster) dial(ctx context.Context, id string, r port.Role) (net.Conn, error) {
 	return c.dialer.Dial(ctx, id, r)
 }
 
-// dialDirect connects to a node by its id, wherever it lives now, and never by
-// way of another node: if there are several addresses, the first that answers
-// under that id. reached is called when somebody has taken a connection.
+// dialDirect connects to a node by its id, without a relay. If the node has several addresses, it uses the
+// first that responds with that id. reached is called when any address has accepted a connection.
 func (c *Cluster) dialDirect(ctx context.Context, id string, r port.Role, reached func()) (net.Conn, error) {
 	addrs := c.addresses.Find(id)
 	if len(addrs) == 0 {
@@ -70,7 +68,7 @@ func (c *Cluster) dialDirect(ctx context.Context, id string, r port.Role, reache
 			continue
 		}
 		c.addresses.Prove(id, res.addr)
-		go func() { // the others, if they come through as well
+		go func() { // close later successful connections
 			for ; n > 1; n-- {
 				if late := <-results; late.conn != nil {
 					late.conn.Close()
@@ -82,8 +80,8 @@ func (c *Cluster) dialDirect(ctx context.Context, id string, r port.Role, reache
 	return nil, errors.Join(errs...)
 }
 
-// requestAddresses asks a peer where it finds the others: when several nodes came back at
-// other addresses, each pair of them needs somebody who knows both.
+// requestAddresses asks a peer for the addresses of the other nodes. When several nodes restart at new
+// addresses, each pair needs a third node that knows both.
 func (c *Cluster) requestAddresses(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(ctx, smallCallTimeout)
 	defer cancel()

@@ -21,8 +21,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// groupTable is the node's open groups, and the transports that requests find
-// them by. A group without a transport is between two runs of its Raft.
+// groupTable holds the node's open groups, and the transports to which requests are routed. A group without a
+// transport is between two runs of its Raft.
 type groupTable struct {
 	mu         sync.Mutex
 	groups     map[uint64]*raftgroup.Group // nil while the group is being opened
@@ -30,9 +30,8 @@ type groupTable struct {
 	ran        map[uint64]bool // whether this process has run a group's Raft before
 }
 
-// lastRun is when the last run of a group's Raft had ended at the latest, and whether
-// it was this process's. Another process's had ended when this one got the data
-// directory.
+// lastRun returns the latest time at which a group's previous run of Raft can have ended, and whether it was
+// in this process. A run in another process had ended when this one locked the data directory.
 func (t *groupTable) lastRun(gid uint64, locked time.Time) (ended time.Time, own bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -42,7 +41,7 @@ func (t *groupTable) lastRun(gid uint64, locked time.Time) (ended time.Time, own
 	return locked, false
 }
 
-// allTransports are those of all runs of Raft that go on.
+// allTransports returns the transports of all active runs.
 func (t *groupTable) allTransports() []*transport.Transport {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -69,7 +68,7 @@ func (t *groupTable) put(gid uint64, g *raftgroup.Group) {
 	t.groups[gid] = g
 }
 
-// get is an open group, or nil.
+// get returns an open group, or nil.
 func (t *groupTable) get(gid uint64) *raftgroup.Group {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -79,7 +78,7 @@ func (t *groupTable) get(gid uint64) *raftgroup.Group {
 	return nil
 }
 
-// all are the open groups in order of their number.
+// all returns the open groups, sorted by number.
 func (t *groupTable) all() []*raftgroup.Group {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -103,7 +102,7 @@ func (t *groupTable) register(tr *transport.Transport) {
 	t.ran[tr.Group] = true
 }
 
-// deregister takes tr out, unless a later run's transport has its place.
+// deregister removes tr, unless a later run's transport has replaced it.
 func (t *groupTable) deregister(tr *transport.Transport) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -112,10 +111,9 @@ func (t *groupTable) deregister(tr *transport.Transport) {
 	}
 }
 
-// New makes and registers a transport for one run of a group's Raft. The run
-// before it may have promised its vote to a leader that this one does not know, and
-// has heard nothing of that since it ended. locked is since when no other process runs
-// this replica; the zero time if none ever did.
+// newTransport creates and registers the transport for one run of a group's Raft. The previous run may have
+// promised its vote to a leader that this run does not know, but has received nothing since it ended. locked
+// is the time since which no other process has run this replica, or zero if none ever did.
 func (c *Cluster) newTransport(gid uint64, s *transport.Health, locked time.Time, snapshots *snapshot.Store) *transport.Transport {
 	ended, own := c.groups.lastRun(gid, locked)
 	p := transport.NewVotePromise(c.cfg.HeartbeatTimeout, ended, c.crashes.HasCrashed)
@@ -142,8 +140,8 @@ func (c *Cluster) newTransport(gid uint64, s *transport.Health, locked time.Time
 	return t
 }
 
-// OpenGroup opens the node's replica of a group, with the state that the data
-// directory has of it, and starts it. Close ends it; so does the Cluster's.
+// OpenGroup opens and starts this node's replica of a group, with the state in the data directory. It runs
+// until the group or the Cluster is closed.
 func (c *Cluster) OpenGroup(gid uint64, m raftgroup.Machine, o raftgroup.Options) (*raftgroup.Group, error) {
 	if err := c.groups.reserve(gid); err != nil {
 		return nil, err
@@ -163,28 +161,27 @@ func (c *Cluster) OpenGroup(gid uint64, m raftgroup.Machine, o raftgroup.Options
 	g, err := raftgroup.Open(context.WithoutCancel(c.ctx), env, gid, m, o)
 	c.groups.put(gid, g)
 	if err == nil {
-		g.CheckLeader() // nobody could tell it the news before
+		g.CheckLeader() // it missed any earlier notifications
 	}
 	return g, err
 }
 
-// environment is what a group needs of the node's disk.
+// environment returns the storage part of a group's Environment.
 func (c *Cluster) environment() raftgroup.Environment {
 	return raftgroup.Environment{Node: c.id, Folder: c.folder(), Files: c.cfg.Files, Log: c.log, Fatal: c.cfg.Fatal, CacheMax: c.cfg.LogCacheBytes, WAL: c.wal}
 }
 
-// folder is the one of all groups.
+// folder returns the directory of all groups.
 func (c *Cluster) folder() raftgroup.Folder {
 	return raftgroup.Folder(filepath.Join(c.cfg.DataDir, identity.GroupsDir))
 }
 
-// GroupDir is the folder of a group in the data directory, for what its Machine
-// keeps there next to what the cluster does.
+// GroupDir returns a group's directory, in which its Machine may also keep files.
 func (c *Cluster) GroupDir(gid uint64) string {
 	return c.folder().Dir(gid)
 }
 
-// StoredGroups returns the groups that have a folder in the data directory, in ascending order.
+// StoredGroups returns the groups that have a directory in the data directory, in ascending order.
 func (c *Cluster) StoredGroups() (gids []uint64, err error) {
 	entries, err := os.ReadDir(string(c.folder()))
 	for _, e := range entries {
@@ -201,11 +198,11 @@ func (c *Cluster) HasGroup(gid uint64) bool {
 	return c.folder().Has(gid) && !c.folder().Left(gid)
 }
 
-// HasLeft reports whether the data directory has no more of a group than what it promised.
+// HasLeft reports whether this node has left a group, and keeps only its term and vote.
 func (c *Cluster) HasLeft(gid uint64) bool { return c.folder().Left(gid) }
 
-// LeaveGroup removes this node's replica of a group, which is closed; see raftgroup.Folder.Leave for
-// when that is allowed.
+// LeaveGroup removes this node's replica of a group, which must be closed. See raftgroup.Folder.Leave for the
+// preconditions.
 func (c *Cluster) LeaveGroup(gid uint64) error {
 	if err := c.groups.reserve(gid); err != nil {
 		return err
@@ -219,21 +216,16 @@ func (c *Cluster) LeaveGroup(gid uint64) error {
 	return nil
 }
 
-// Rebuild notes, durably, that this node's replica of a group is to be rebuilt
-// from its peers. The next OpenGroup removes what there is of its log and
-// snapshots, and the leader brings it up; no crash on the way ends that.
+// Rebuild durably records that this node's replica of a group must be rebuilt from its peers, and reports
+// whether this starts the rebuild. The next OpenGroup removes the log and snapshots, and the leader refills
+// them. A crash does not cancel the rebuild.
 //
-// Why this is safe. The replica may have acknowledged entries that it has no
-// more, and others were committed by counting it. Until it has them again it
-// does not vote and does not stand, so that every leader is elected by a
-// majority of which it is no part; such a majority meets every majority that
-// committed something in another replica, which has the entry. It keeps its
-// term and its vote. And it is whole again not before it has applied the newest
-// entry that a leader had after the rebuild began (Group.refill): all that
-// anybody can count it for lies at or below that one. docs/internals/adr has the argument
-// in full.
-//
-// It answers whether the rebuild begins with this: one may have begun before.
+// The replica may have lost entries that were committed with its acknowledgement. This is safe because it
+// neither votes nor campaigns until it has them again. So every leader is elected by a majority without it,
+// which intersects every committing majority in another replica that has the entry. It keeps its term and its
+// vote. And it becomes healthy only after it has applied the newest entry that a leader had after the rebuild
+// started (Group.awaitRebuilt): every entry that it can be counted for is at or below that one.
+// docs/internals/adr has the full argument.
 func (c *Cluster) Rebuild(gid uint64, why error) (started bool, err error) {
 	started, err = c.folder().NoteRebuild(gid, why)
 	if started {

@@ -16,15 +16,15 @@ import (
 // overwritten. Each folder in it is a data directory for warren recover. Only the operator removes them.
 const overwrittenDir = "overwritten"
 
-// overwritten is the folder that this process saves replicas in.
+// overwritten tracks the directory in which this process saves replicas.
 type overwritten struct {
 	mu    sync.Mutex
 	dir   string          // "" before the first one
 	saved map[uint64]bool // the groups that were saved in it before they were overwritten
 }
 
-// saveOverwritten is raftgroup.Environment.SaveCopy. A queue group is of no use without the metadata that
-// name its queues, so those are saved with it.
+// saveOverwritten is raftgroup.Environment.SaveCopy. A queue group is useless without the metadata that names
+// its queues, so the metadata group is saved with it.
 func (c *Cluster) saveOverwritten(g *raftgroup.Group) (string, error) {
 	o := &c.overwritten
 	o.mu.Lock()

@@ -16,8 +16,8 @@ import (
 	"warren/internal/fields"
 )
 
-// inspector asks this node and its peers for the state of their replicas, and judges from the
-// reports whether a group can spare one. It also serves the same requests of its peers.
+// inspector queries this node and its peers for the state of their replicas, and decides from the reports
+// whether a group can lose one. It also serves the same requests for its peers.
 type inspector struct {
 	id        string
 	identity  *identity.Identity
@@ -61,14 +61,14 @@ func (in *inspector) CanRebuild(ctx context.Context, gid uint64) error {
 	return in.checkOthers(ctx, gid, in.id, absenceRebuild)
 }
 
-// CanDoWithout returns nil if a group keeps its majority once a node has left it. If the node leads
-// the group, it can transfer the leadership. The remaining replicas may still be catching up.
+// CanRemove returns nil if a group keeps its majority after a node has left it. If the node leads the group,
+// it can transfer the leadership. The remaining replicas may still be catching up.
 func (in *inspector) CanDoWithout(ctx context.Context, gid uint64, node string) error {
 	return in.checkOthers(ctx, gid, node, absenceLeave)
 }
 
-// CanForget is CanDoWithout for a node that is down, and may never take part in its removal. So the others must also
-// be a majority of the present voters. A leader does not prove that: it steps down only after a timeout.
+// CanForget is CanRemove for a node that is down, and may never take part in its removal. So the others must
+// also be a majority of the current voters. A leader does not prove that: it steps down only after a timeout.
 func (in *inspector) CanForget(ctx context.Context, gid uint64, node string) error {
 	return in.checkOthers(ctx, gid, node, absenceDown)
 }
@@ -78,8 +78,8 @@ type absence uint8
 
 const (
 	absenceRebuild absence = iota // the node stays a member
-	absenceLeave                  // it runs until it is no member any more
-	absenceDown                   // it is removed without its help
+	absenceLeave                  // the node runs until it is removed
+	absenceDown                   // the node is removed without its help
 )
 
 // checkOthers returns nil if a group has a leader, and a majority of healthy voters without a node's
@@ -131,9 +131,9 @@ func (in *inspector) checkOthers(ctx context.Context, gid uint64, node string, w
 // ErrNoMajority means that the running nodes cannot elect a group's leader, however long they wait.
 var ErrNoMajority = errors.New("too few of the group's replicas are running to elect a leader")
 
-// lacksMajority reports whether the replicas that have answered, healthy or not, are too few. It judges as
-// warren recover does, by the voters of the longest log, so that recover accepts a group that it is true of.
-// Replicas that are all damaged may look whole to recover, so they count as long as none is healthy.
+// lacksMajority reports whether too few replicas have responded, healthy or not. Like warren recover, it uses
+// the voters of the longest log, so recover accepts any group for which it returns true. Replicas that are
+// all damaged may look intact to recover, so they count as long as none is healthy.
 func lacksMajority(voters []string, healthy map[string]bool) bool {
 	running, intact := countRunning(voters, healthy)
 	return running <= len(voters)/2 || intact > 0 && intact <= len(voters)/2
@@ -161,8 +161,8 @@ func (in *inspector) Voters(ctx context.Context, gid uint64, leader string) ([]s
 	return r.Voters, err
 }
 
-// Votes reports whether any running replica of a group counts a node as a voter. That goes on after the
-// metadata have given the node's replica to another one, until the group has followed them.
+// IsVoter reports whether any running replica of a group counts a node as a voter. That remains true after
+// the metadata has reassigned the node's replica, until the group has applied the change.
 func (in *inspector) Votes(ctx context.Context, gid uint64, node string) bool {
 	return slices.ContainsFunc(append(in.peers(), in.id), func(id string) bool {
 		r, err := in.report(ctx, id, gid)
@@ -170,7 +170,7 @@ func (in *inspector) Votes(ctx context.Context, gid uint64, node string) bool {
 	})
 }
 
-// HasBegun reports whether a node's replica of a group has a list of voters.
+// HasConfiguration reports whether a node's replica of a group has a list of voters.
 func (in *inspector) HasBegun(ctx context.Context, id string, gid uint64) bool {
 	r, err := in.report(ctx, id, gid)
 	return err == nil && len(r.Voters) > 0
@@ -194,7 +194,7 @@ func (in *inspector) requestReportTimed(ctx context.Context, id string, gid uint
 	return in.requestReport(ctx, id, gid)
 }
 
-// Whole reports whether another node's replica of a group may lead it.
+// IsHealthy reports whether another node's replica of a group is fit to lead.
 func (in *inspector) Whole(ctx context.Context, id string, gid uint64) bool {
 	r, err := in.requestReportTimed(ctx, id, gid)
 	return err == nil && r.Healthy

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// replicatingWait is how long entries that are on their way to a follower may take.
+	// replicatingWait is the time allowed for entries in flight to reach a follower.
 	replicatingWait = time.Second
 	replicatingPoll = 10 * time.Millisecond
 )
@@ -46,7 +46,7 @@ func (in *inspector) Replicating(ctx context.Context, gid uint64, leader string)
 	return r.Voters, replicating, d.End()
 }
 
-// onReplicating answers KindReplicating: a group, a term and an index.
+// onReplicating serves KindReplicating. The request holds a group, a term and an index.
 func (in *inspector) onReplicating(ctx context.Context, _ string, req []byte) ([]byte, error) {
 	d := wire.Decode(req)
 	gid, term, index := d.Uint(), d.Uint(), d.Uint()

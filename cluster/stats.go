@@ -7,11 +7,11 @@ import (
 	"warren/storage/raftlog"
 )
 
-// Stats are the figures of the cluster side since the start.
+// Stats are the cluster's counters since the start.
 type Stats struct {
-	Dialed, Accepted, Refused uint64 // connections that got past, or not past, the hello
-	// Detoured are the connections to other nodes that go by way of a third one now,
-	// and Carried those of other nodes that go by way of this one.
+	Dialed, Accepted, Refused uint64 // connections that completed the handshake, or were refused
+	// Relayed is the current number of this node's connections that go through a relay, and Relaying the
+	// number that it relays for other nodes.
 	Detoured, Carried int
 	Lane              lane.Stats
 	WAL               raftlog.WALStats
@@ -19,7 +19,7 @@ type Stats struct {
 	Groups            []raftgroup.Stats
 }
 
-// Stats copies the figures.
+// Stats returns the current counters.
 func (c *Cluster) Stats() Stats {
 	s := Stats{Lane: c.lanes.Stats(), Fetch: c.fetches.Stats(), WAL: c.LogStats()}
 	_, s.Detoured, s.Carried = c.Detours()
@@ -32,18 +32,17 @@ func (c *Cluster) Stats() Stats {
 	return s
 }
 
-// Detours are the peers that connections of this node go to by way of a third
-// one, with that; and how many connections do, and how many this node carries for
-// others.
+// RelayStats returns the relay node of each relayed peer, the number of this node's relayed connections, and
+// the number that it relays for other nodes.
 func (c *Cluster) Detours() (via map[string]string, relayed, relaying int) {
 	via, relayed = c.dialer.Detours()
 	return via, relayed, int(c.relay.Carried.Load())
 }
 
-// FetchStats are the figures of the files of snapshots, which are in Stats, too.
+// FetchStats returns the counters of snapshot transfers, which are also in Stats.
 func (c *Cluster) FetchStats() transport.FetchStats { return c.fetches.Stats() }
 
-// LogStats are the figures of the log of queue groups; none with LogStoreBolt.
+// LogStats returns the WAL's counters, or zeros with LogStoreBolt.
 func (c *Cluster) LogStats() (s raftlog.WALStats) {
 	if c.wal != nil {
 		s = c.wal.Stats()
@@ -51,8 +50,7 @@ func (c *Cluster) LogStats() (s raftlog.WALStats) {
 	return s
 }
 
-// WrongSums is how many connections have ended because of damage to what they
-// carried.
+// ChecksumErrors returns the number of connections that were closed because of corrupt data.
 func (c *Cluster) WrongSums() uint64 {
 	if c.advertised.Load() == nil { // the port is not open yet
 		return 0

@@ -13,30 +13,30 @@ import (
 	"warren/cluster/raftgroup"
 )
 
-// Survivor is a node of a cluster that has lost too many others to go on. It is looked at and changed while
-// it is stopped.
+// Survivor is a stopped node of a cluster that has lost too many nodes to continue. It is used to inspect and
+// recover the node's data directory.
 type Survivor struct{ node *Cluster }
 
-// Survive opens the data directory of a node that is stopped. Close is needed.
+// OpenSurvivor opens the data directory of a stopped node. The caller must call Close.
 func Survive(dir string, fatal func(error), log *slog.Logger) (Survivor, error) {
-	if _, err := os.Stat(filepath.Join(dir, identity.FileName)); err != nil { // New would begin one
+	if _, err := os.Stat(filepath.Join(dir, identity.FileName)); err != nil { // New would create one
 		return Survivor{}, fmt.Errorf("%s is not the data directory of a node: %w", dir, err)
 	}
 	cfg := Config{DataDir: dir, LogStore: LogStoreWAL, Fatal: fatal}
-	if _, err := os.Stat(filepath.Join(dir, walDir)); errors.Is(err, os.ErrNotExist) { // whoever writes there has it from the start
+	if _, err := os.Stat(filepath.Join(dir, walDir)); errors.Is(err, os.ErrNotExist) { // a node that uses the WAL creates it at its first start
 		cfg.LogStore = LogStoreBolt
 	}
 	c, err := New(cfg, log)
 	return Survivor{c}, err
 }
 
-// Close lets the node be started.
+// Close unlocks the data directory.
 func (s Survivor) Close(ctx context.Context) error { return s.node.Close(ctx) }
 
-// Identity is what the node knows of itself and the others.
+// Identity returns the content of the node's node.json.
 func (s Survivor) Identity() *identity.File { return s.node.identity.Get() }
 
-// Standings are how far its replicas are, the metadata's first.
+// ReplicaStates returns the state of the node's replicas, the metadata group's first.
 func (s Survivor) Standings() (all []raftgroup.Standing, err error) {
 	stored, err := s.node.StoredGroups()
 	if err != nil {
@@ -55,25 +55,25 @@ func (s Survivor) Standings() (all []raftgroup.Standing, err error) {
 	return all, nil
 }
 
-// Replay has a Machine apply all that the node has of the metadata.
+// Replay applies the node's entire metadata log to m.
 func (s Survivor) Replay(m raftgroup.Machine) error {
 	return s.node.folder().Replay(s.node.environment(), 0, true, m, s.node.log)
 }
 
-// Next is how a survivor goes on.
+// RecoveryPlan describes how a survivor continues.
 type Next struct {
-	Alone       []raftgroup.Standing // groups that it leads without the others
-	Gone        []uint64             // groups that begin again without anything
-	Term        uint64               // newer than all that were
-	Incarnation uint32               // of the cluster: only nodes of the same one talk to each other
-	Lost        []string             // who is no member any more
+	Alone       []raftgroup.Standing // groups of which it becomes the only member
+	Gone        []uint64             // groups that restart empty
+	Term        uint64               // newer than any earlier term
+	Incarnation uint32               // of the cluster: only nodes with the same one communicate
+	Lost        []string             // the nodes that are no longer members
 }
 
-// metadataPadding is how many entries of the metadata the lost nodes can have had that no survivor has heard of.
+// metadataPadding is the number of metadata entries that only the lost nodes can have had.
 const metadataPadding = 1 << 12
 
-// GoOn changes the data directory. The groups come first: a node that is stopped in between has its former
-// members as before, and the same call finishes the work.
+// Recover applies a plan to the data directory. The groups are changed first: a node that is interrupted
+// keeps its former members, and the same call finishes the work.
 func (s Survivor) GoOn(n Next) error {
 	for _, g := range n.Alone {
 		padding := 0

@@ -15,15 +15,16 @@ import (
 	"warren/cluster/transport"
 )
 
-// priorLeases finds out when a restarted node may vote again.
+// priorLeases determines when a restarted node may vote again.
 //
-// A leader's lease may rest on responses of the node's previous process. The node does not know
-// which leaders got them, so it would have to withhold its votes until the last such lease has
-// expired (transport.VotePromise), even after a restart of all nodes, when no lease exists.
+// A leader's lease may depend on responses from the node's previous process. The node does not know which
+// leaders got them, so it would have to withhold its votes until the last such lease has expired
+// (transport.VotePromise), even after a restart of all nodes, when no lease exists.
 //
-// It therefore asks each peer, as soon as their lane is up, to void those responses (ackTable.void).
-// Its votes are free once every node that may have got a response has confirmed. Otherwise they are
-// withheld for the full time. A leader that loses its lease this way regains it with the next heartbeat.
+// It therefore asks each peer, as soon as their lane is up, to invalidate those responses
+// (Transport.InvalidateAcks). It may vote once every node that may have received a response has confirmed.
+// Otherwise it waits for the full time. A leader that loses its lease this way regains it with the next
+// heartbeat.
 type priorLeases struct {
 	identity  *identity.Identity
 	acked     *ackedPeers
@@ -36,13 +37,13 @@ type priorLeases struct {
 	last      time.Time       // of the latest confirmation
 }
 
-// remaining is how long a lease that rests on a previous process can still last.
+// remaining returns how long a lease that depends on a previous process can still last.
 func (l *priorLeases) remaining() time.Duration {
 	return time.Until(l.identity.Locked.Add(transport.Share(l.heartbeat, transport.OldPromiseShare)))
 }
 
-// requestInvalidation asks a node to void the responses of this node's previous processes, and reports
-// whether it has confirmed. Older builds do not know the request.
+// requestInvalidation asks a node to invalidate the responses of this node's previous processes, and reports
+// whether it has confirmed. Older builds do not support the request.
 func (l *priorLeases) requestInvalidation(ctx context.Context, id string) bool {
 	if l.remaining() <= 0 {
 		return false
@@ -68,7 +69,7 @@ func (l *priorLeases) confirmedBy(ids []string) (last time.Time, all bool) {
 	return l.last, !slices.ContainsFunc(ids, func(id string) bool { return !l.confirmed[id] })
 }
 
-// awaitExpiry waits until all prior leases have expired, and then drops their nodes from answered.
+// awaitExpiry waits until all prior leases have expired, and then drops their nodes from acked.
 func (l *priorLeases) awaitExpiry(ctx context.Context) {
 	if !await.For(ctx, l.remaining()) {
 		return
@@ -78,12 +79,12 @@ func (l *priorLeases) awaitExpiry(ctx context.Context) {
 	}
 }
 
-// releasedSince returns the time from which a group has no prior lease, or false if that is unknown.
-// The nodes in answered must have confirmed, and so must the group's voters and the cluster's
-// members: an older build may have run since that file was written.
+// releasedSince returns the time from which a group has no prior lease, or false if that is unknown. The
+// nodes in acked must have confirmed, and so must the group's voters and the cluster's members: an older
+// build may have run since that file was written.
 //
-// A leader acts a moment after it has checked its lease. The result therefore includes the same margin
-// as lies between the end of a lease and the end of its promises.
+// A leader acts shortly after it has checked its lease. The result therefore includes the same margin as lies
+// between the end of a lease and the end of its promises.
 func (l *priorLeases) releasedSince(voters []string) (since time.Time, ok bool) {
 	if !l.acked.known {
 		return since, false
@@ -94,7 +95,7 @@ func (l *priorLeases) releasedSince(voters []string) (since time.Time, ok bool) 
 	return last.Add(transport.Share(l.heartbeat, transport.PromiseShare-transport.LeaseShare)), ok
 }
 
-// onInvalidateAcks serves rpc.KindVoid.
+// onInvalidateAcks serves rpc.KindInvalidateAcks.
 func (t *groupTable) onInvalidateAcks(_ context.Context, from string, _ []byte) ([]byte, error) {
 	for _, tr := range t.allTransports() {
 		tr.VoidAnswers(from)

@@ -10,11 +10,11 @@ import (
 	"warren/cluster/wire"
 )
 
-// waitingGroupsMax bounds the groups that a node remembers to have been asked for.
+// waitingGroupsMax limits the groups for which waiting peers are recorded.
 const waitingGroupsMax = 1024
 
-// waitingPeers remembers which nodes have asked for groups that are not open here. They
-// hear when these are; a node of an earlier version finds out by its heartbeats.
+// waitingPeers records the nodes that have sent requests to groups that are not open here. They are notified
+// when the group opens; earlier versions find out through their heartbeats.
 type waitingPeers struct {
 	mu      sync.Mutex
 	byGroup map[uint64][]string
@@ -40,18 +40,18 @@ func (v *waitingPeers) take(gid uint64) []string {
 	return peers
 }
 
-// notifyOpen tells those that have asked for a group in vain that it is open.
+// notifyOpen notifies the peers that are waiting for a group that it is open.
 func (c *Cluster) notifyOpen(gid uint64) {
 	for _, id := range c.waitingPeers.take(gid) {
 		c.work.Go(func() {
 			ctx, cancel := context.WithTimeout(c.ctx, smallCallTimeout)
 			defer cancel()
-			c.Call(ctx, id, rpc.KindOpen, binary.AppendUvarint(nil, gid)) // heartbeats say it otherwise
+			c.Call(ctx, id, rpc.KindOpen, binary.AppendUvarint(nil, gid)) // on failure, the peer finds out through its heartbeats
 		})
 	}
 }
 
-// onOpen hears that a peer has opened its replica of a group.
+// onOpen is called when a peer has opened its replica of a group.
 func (c *Cluster) onOpen(_ context.Context, from string, req []byte) ([]byte, error) {
 	d := wire.Decode(req)
 	gid := d.Uint()
