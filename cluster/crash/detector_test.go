@@ -14,7 +14,7 @@ import (
 // watchedPeer is a peer as a detector sees it. Its detector runs on fake time.
 type watchedPeer struct {
 	*Detector
-	up, refusing, lives atomic.Bool
+	up, refusing, alive atomic.Bool
 	crashes             chan time.Time
 }
 
@@ -22,14 +22,14 @@ func watchPeer() *watchedPeer {
 	p := &watchedPeer{Detector: NewDetector(slog.New(slog.DiscardHandler)), crashes: make(chan time.Time, 10)}
 	p.Name = func(string) string { return "node2" }
 	p.LaneUp = func(string) bool { return p.up.Load() }
-	p.Ended = func(string) bool { return !p.lives.Load() }
+	p.Ended = func(string) bool { return !p.alive.Load() }
 	p.refuses = func(context.Context, string) bool { return p.refusing.Load() }
 	p.Crashed = func(context.Context, string) { p.crashes <- time.Now() }
 	return p
 }
 
-// noticed waits for the crash to be noticed.
-func (p *watchedPeer) noticed(t *testing.T) time.Time {
+// awaitCrash waits for the crash to be noticed.
+func (p *watchedPeer) awaitCrash(t *testing.T) time.Time {
 	t.Helper()
 	select {
 	case at := <-p.crashes:
@@ -40,7 +40,7 @@ func (p *watchedPeer) noticed(t *testing.T) time.Time {
 	}
 }
 
-func TestACrashSoonAfterAReturnIsNoticedAtOnce(t *testing.T) {
+func TestWatchRestartsFastProbing(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		p := watchPeer()
@@ -48,7 +48,7 @@ func TestACrashSoonAfterAReturnIsNoticedAtOnce(t *testing.T) {
 		defer cancel()
 		p.refusing.Store(true)
 		p.Watch(ctx, "peer")
-		p.noticed(t)
+		p.awaitCrash(t)
 		await.For(ctx, probeSlowEvery/2) // the next probe is not due yet
 		p.up.Store(true)
 		p.Alive("peer")
@@ -58,75 +58,75 @@ func TestACrashSoonAfterAReturnIsNoticedAtOnce(t *testing.T) {
 		await.For(ctx, 3*probeFastEvery+1)
 		p.refusing.Store(true)
 		closed := time.Now()
-		if took := p.noticed(t).Sub(closed); took > probeFastEvery {
+		if took := p.awaitCrash(t).Sub(closed); took > probeFastEvery {
 			t.Errorf("noticed after %s, while rare probes went on", took)
 		}
 	})
 }
 
-func TestALaneThatGoesDownWhileItsWatchEndsIsWatched(t *testing.T) {
+func TestLaneDownWhileWatchEnds(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		p := watchPeer()
 		defer p.Close()
 		defer cancel()
 		p.refusing.Store(true)
-		var looks atomic.Int32
+		var calls atomic.Int32
 		p.LaneUp = func(string) bool {
-			n := looks.Add(1)
+			n := calls.Add(1)
 			if n == 2 { // the watch has begun
 				p.Watch(ctx, "peer") // it was up, and is down by now
 			}
 			return n <= 2
 		}
 		p.Watch(ctx, "peer")
-		p.noticed(t)
+		p.awaitCrash(t)
 	})
 }
 
 // A firewall refuses connections to a process that lives, and a Kubernetes service
 // without ready endpoints does.
-func TestAPeerThatRefusesAndLivesHasNotCrashed(t *testing.T) {
+func TestRefusingLivePeerNotCrashed(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		p := watchPeer()
 		defer p.Close()
 		defer cancel()
 		p.refusing.Store(true)
-		p.lives.Store(true)
+		p.alive.Store(true)
 		p.Watch(ctx, "peer")
 		await.For(ctx, time.Minute)
 		if p.HasCrashed("peer") || len(p.crashes) > 0 {
 			t.Error("taken for crashed")
 		}
-		p.lives.Store(false)
+		p.alive.Store(false)
 		p.Watch(ctx, "peer") // as its life line's end has it
-		p.noticed(t)
+		p.awaitCrash(t)
 	})
 }
 
 // A lane that comes up while a watch begins is not forgotten by it.
-func TestAPeerWithALaneIsNotSilent(t *testing.T) {
+func TestLaneUpDuringWatchClearsUnreachable(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		p := watchPeer()
 		defer p.Close()
-		p.lives.Store(true)
-		told := make(chan struct{})
+		p.alive.Store(true)
+		marked := make(chan struct{})
 		p.LaneUp = func(string) bool {
 			if p.up.Swap(true) {
 				return true
 			}
-			tell := func() { p.Alive("peer"); close(told) }
+			markAlive := func() { p.Alive("peer"); close(marked) }
 			if p.mu.TryLock() { // nothing keeps the lane from telling right now
 				p.mu.Unlock()
-				tell()
+				markAlive()
 			} else {
-				go tell()
+				go markAlive()
 			}
 			return false
 		}
 		p.Watch(t.Context(), "peer")
-		<-told
+		<-marked
 		clustertest.Pause(time.Minute)
 		if s := p.Silence("peer"); s > 0 {
 			t.Errorf("silent for %s, and there is a lane", s)
@@ -134,7 +134,7 @@ func TestAPeerWithALaneIsNotSilent(t *testing.T) {
 	})
 }
 
-func TestTheLogNamesACrashedPeer(t *testing.T) {
+func TestCrashLogIncludesPeerName(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	p, log := watchPeer(), new(clustertest.Logged)
 	defer p.Close()
@@ -142,7 +142,7 @@ func TestTheLogNamesACrashedPeer(t *testing.T) {
 	p.log = slog.New(slog.NewTextHandler(log, nil))
 	p.refusing.Store(true)
 	p.Watch(ctx, "id2")
-	p.noticed(t)
+	p.awaitCrash(t)
 	if !log.Has("peer=id2 name=node2") {
 		t.Errorf("logged: %s", log)
 	}

@@ -23,10 +23,10 @@ type endingConn struct {
 func (c endingConn) Read([]byte) (int, error) { return 0, <-c.ends }
 func (c endingConn) Close() error             { return nil }
 
-func TestOnlyAnEndOfTheProcessEndsALifeLine(t *testing.T) {
+func TestOnlyEOFMeansExit(t *testing.T) {
 	for _, c := range []struct {
-		how  error
-		over bool
+		err    error
+		exited bool
 	}{
 		{io.EOF, true},
 		{syscall.ECONNRESET, false}, // a firewall refuses
@@ -40,9 +40,9 @@ func TestOnlyAnEndOfTheProcessEndsALifeLine(t *testing.T) {
 			defer cancel()
 			var up atomic.Bool
 			up.Store(true)
-			told := make(chan string, 1)
+			exits := make(chan string, 1)
 			l.Up = func(string) bool { return up.Load() }
-			l.Over = func(id string) { told <- id }
+			l.Over = func(id string) { exits <- id }
 			l.Incarnation = func(string) port.Incarnation { return 1 }
 			l.Dial = func(context.Context, string) (net.Conn, error) {
 				if !up.Load() {
@@ -56,16 +56,16 @@ func TestOnlyAnEndOfTheProcessEndsALifeLine(t *testing.T) {
 				t.Error("over while it is held")
 			}
 			up.Store(false)
-			ends <- c.how
+			ends <- c.err
 			clustertest.Pause(time.Second)
-			if got := l.state("peer") == lifelineExited; got != c.over || len(told) == 1 != c.over {
-				t.Errorf("%v: over %v", c.how, got)
+			if got := l.state("peer") == lifelineExited; got != c.exited || len(exits) == 1 != c.exited {
+				t.Errorf("%v: over %v", c.err, got)
 			}
 			up.Store(true) // another process
 			l.Keep(ctx, "peer")
 			clustertest.Pause(time.Second)
 			if l.state("peer") == lifelineExited {
-				t.Errorf("%v: over while the next one is held", c.how)
+				t.Errorf("%v: over while the next one is held", c.err)
 			}
 			up.Store(false)
 			ends <- errors.New("the test is over")
@@ -75,7 +75,7 @@ func TestOnlyAnEndOfTheProcessEndsALifeLine(t *testing.T) {
 
 // The next process may be reached by way of a third node only, which carries no
 // life line. It must not be taken for the one that has ended.
-func TestTheNextProcessIsNotTakenForTheOneThatEnded(t *testing.T) {
+func TestExitDoesNotApplyToNextIncarnation(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		l, ends := NewLifelines(), make(chan error, 1)

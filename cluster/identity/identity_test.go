@@ -12,7 +12,7 @@ import (
 
 // Whichever bit of node.json goes bad, the node knows who it is; and it does
 // not take what is worse than that for an identity.
-func TestAFlippedBitInNodeJSONIsMended(t *testing.T) {
+func TestNodeFileBitFlipRepaired(t *testing.T) {
 	dir := t.TempDir()
 	i, err := Open(dir)
 	clustertest.Must(t, err)
@@ -56,7 +56,7 @@ func TestAFlippedBitInNodeJSONIsMended(t *testing.T) {
 	}
 }
 
-func TestANodeJSONFromBeforeTheChecksumIsTaken(t *testing.T) {
+func TestNodeFileWithoutChecksumAccepted(t *testing.T) {
 	dir := t.TempDir()
 	id := NewID()
 	b, err := json.Marshal(map[string]any{"id": id, "incarnation": 3})
@@ -72,7 +72,7 @@ func TestANodeJSONFromBeforeTheChecksumIsTaken(t *testing.T) {
 	}
 }
 
-func TestADataDirectoryIsInUseWhileANodeHasIt(t *testing.T) {
+func TestInUse(t *testing.T) {
 	dir := t.TempDir()
 	if InUse(dir) || InUse(filepath.Join(dir, "none")) {
 		t.Error("one that nobody has is in use")

@@ -7,16 +7,16 @@ import (
 	"testing"
 )
 
-func noted(t *testing.T, dir string, level int) {
+func mustRecordLevel(t *testing.T, dir string, level int) {
 	t.Helper()
 	if err := (&Identity{Dir: dir}).NoteLevel(level); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestADataDirectoryOfANewerLevelIsRefused(t *testing.T) {
+func TestCheckLevelRejectsNewerLevel(t *testing.T) {
 	dir := t.TempDir()
-	noted(t, dir, 7)
+	mustRecordLevel(t, dir, 7)
 	if err := (&Identity{Dir: dir}).CheckLevel(7); err != nil {
 		t.Errorf("a build that knows level 7: %v", err)
 	}
@@ -25,16 +25,16 @@ func TestADataDirectoryOfANewerLevelIsRefused(t *testing.T) {
 	}
 }
 
-func TestADamagedNoteOfTheLevelKeepsNoNodeFromStarting(t *testing.T) {
+func TestCheckLevelIgnoresCorruptFile(t *testing.T) {
 	dir := t.TempDir()
-	noted(t, dir, 4)
+	mustRecordLevel(t, dir, 4)
 	path := filepath.Join(dir, levelFile)
-	whole, err := os.ReadFile(path)
+	intact, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for bit := range 8 * len(whole) {
-		b := append([]byte(nil), whole...)
+	for bit := range 8 * len(intact) {
+		b := append([]byte(nil), intact...)
 		b[bit/8] ^= 1 << (bit % 8)
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestAFileSystemWithoutHardLinksIsNamed(t *testing.T) {
+func TestCheckLinks(t *testing.T) {
 	dir := t.TempDir()
 	id, err := Open(dir)
 	if err != nil {

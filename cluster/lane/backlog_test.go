@@ -21,7 +21,7 @@ func (h *slowHandler) Frame(string, []byte) {
 	h.frames.Add(1)
 }
 
-func TestLaneIsNotCutForItsBacklog(t *testing.T) {
+func TestBacklogDoesNotCloseLane(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const frames = 200
 		h, ls := &slowHandler{resume: make(chan struct{})}, New("a", clustertest.Log(t), nil)

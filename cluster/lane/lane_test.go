@@ -13,18 +13,18 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// upOrDown is a LaneHandler that knows whether its one peer is up: 0 not yet, 1 yes, 2 no more.
-type upOrDown struct{ now atomic.Int32 }
+// stateHandler is a LaneHandler that knows whether its one peer is up: 0 not yet, 1 yes, 2 no more.
+type stateHandler struct{ state atomic.Int32 }
 
-func (u *upOrDown) PeerUp(string)        { u.now.Store(1) }
-func (u *upOrDown) PeerDown(string)      { u.now.Store(2) }
-func (u *upOrDown) Frame(string, []byte) {}
+func (u *stateHandler) PeerUp(string)        { u.state.Store(1) }
+func (u *stateHandler) PeerDown(string)      { u.state.Store(2) }
+func (u *stateHandler) Frame(string, []byte) {}
 
-func TestALaneIsCutWhenItsPeerIsSilentForTooLong(t *testing.T) {
+func TestSilentPeerTimesOut(t *testing.T) {
 	for _, c := range []struct {
-		what     string
-		says     time.Duration // how often it gives a sign of life; 0: it does not say
-		does     time.Duration // 0: never
+		name     string
+		reported time.Duration // how often it gives a sign of life; 0: it does not say
+		actual   time.Duration // 0: never
 		min, max time.Duration // when the lane is cut; 0: not at all
 	}{
 		{"silent", PingEvery, 0, 700 * time.Millisecond, time.Second},
@@ -33,7 +33,7 @@ func TestALaneIsCutWhenItsPeerIsSilentForTooLong(t *testing.T) {
 		{"an older build", 0, time.Second, 0, 0},
 		{"an older build, silent", 0, 0, 2 * time.Second, 3 * time.Second},
 	} {
-		t.Run(c.what, func(t *testing.T) {
+		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				here, there := net.Pipe()
 				go io.Copy(io.Discard, there)
@@ -46,25 +46,25 @@ func TestALaneIsCutWhenItsPeerIsSilentForTooLong(t *testing.T) {
 						return nil, ctx.Err()
 					}
 				})
-				up := new(upOrDown)
+				up := new(stateHandler)
 				ls.Handler = up
 				silent := false
 				ls.Lost = func(_ string, s bool) { silent = s }
 				ls.Add(t.Context(), "b")
 				defer ls.Close()
-				if c.says > 0 {
-					ls.SetPace("b", c.says)
+				if c.reported > 0 {
+					ls.SetPace("b", c.reported)
 				}
 				first <- here
 				begin := time.Now()
-				for up.now.Load() != 2 {
+				for up.state.Load() != 2 {
 					if time.Since(begin) > time.Minute {
 						break
 					}
-					if c.does > 0 {
+					if c.actual > 0 {
 						there.Write([]byte{lanePing >> 24, 0, 0, 0})
 					}
-					clustertest.Pause(max(c.does, time.Millisecond))
+					clustertest.Pause(max(c.actual, time.Millisecond))
 				}
 				took := time.Since(begin)
 				if c.max == 0 && took < time.Minute || c.max > 0 && (took < c.min || took > c.max+time.Millisecond || !silent) {
@@ -75,53 +75,53 @@ func TestALaneIsCutWhenItsPeerIsSilentForTooLong(t *testing.T) {
 	}
 }
 
-// frozenConn is a connection from which a process reads that stands still for so
+// pausedConn is a connection from which a process reads that stands still for so
 // long: what has come meanwhile is there when it goes on.
-type frozenConn struct {
+type pausedConn struct {
 	net.Conn
-	still time.Duration
+	pause time.Duration
 }
 
-func (c frozenConn) SetReadDeadline(time.Time) error { return nil }
-func (c frozenConn) Read(b []byte) (int, error) {
-	clustertest.Pause(c.still)
+func (c pausedConn) SetReadDeadline(time.Time) error { return nil }
+func (c pausedConn) Read(b []byte) (int, error) {
+	clustertest.Pause(c.pause)
 	return copy(b, "frame"), nil
 }
 
-func TestWhatCameWhileTheProcessStoodStillIsOutOfDate(t *testing.T) {
-	const most = 750 * time.Millisecond
+func TestReadAfterLongPauseFails(t *testing.T) {
+	const limit = 750 * time.Millisecond
 	for _, c := range []struct {
-		still time.Duration
+		pause time.Duration
 		want  error
-	}{{most / 2, nil}, {2 * most, errPaused}} {
+	}{{limit / 2, nil}, {2 * limit, errPaused}} {
 		synctest.Test(t, func(t *testing.T) {
-			r := &timeoutReader{conn: frozenConn{still: c.still}, silenceMax: func() time.Duration { return most }}
+			r := &timeoutReader{conn: pausedConn{pause: c.pause}, silenceMax: func() time.Duration { return limit }}
 			if n, err := r.Read(make([]byte, 10)); err != c.want || n > 0 != (c.want == nil) {
-				t.Errorf("after %s: %d bytes, %v", c.still, n, err)
+				t.Errorf("after %s: %d bytes, %v", c.pause, n, err)
 			}
 		})
 	}
 }
 
-// endingConn is a connection of which a process hears only how it ends.
-type endingConn struct {
+// failingConn is a connection of which a process hears only how it ends.
+type failingConn struct {
 	net.Conn
 	err error
 }
 
-func (c endingConn) Read([]byte) (int, error) { return 0, c.err }
+func (c failingConn) Read([]byte) (int, error) { return 0, c.err }
 
-func TestAPeerThatDialsMayNoticeLaterThatItsLaneWasReset(t *testing.T) {
+func TestDisconnectedForIncludesPeerDelay(t *testing.T) {
 	for _, c := range []struct {
-		what, peer string
+		name, peer string
 		err        error
-		late       time.Duration
+		delay      time.Duration
 	}{
 		{"reset, and the peer dials", "a", syscall.ECONNRESET, PingsMissed * PingEvery},
 		{"reset, and this node dials", "z", syscall.ECONNRESET, 0},
 		{"silent on both sides", "a", errSilent, 0},
 	} {
-		t.Run(c.what, func(t *testing.T) {
+		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				here, there := net.Pipe()
 				defer there.Close()
@@ -134,19 +134,19 @@ func TestAPeerThatDialsMayNoticeLaterThatItsLaneWasReset(t *testing.T) {
 						return nil, ctx.Err()
 					}
 				})
-				ls.Handler = new(upOrDown)
+				ls.Handler = new(stateHandler)
 				ls.Add(t.Context(), c.peer)
 				defer ls.Close()
 				ls.SetPace(c.peer, PingEvery)
-				if conn := (endingConn{here, c.err}); c.peer < "m" {
+				if conn := (failingConn{here, c.err}); c.peer < "m" {
 					ls.Accept(t.Context(), conn, c.peer)
 				} else {
 					dialed <- conn
 				}
 				synctest.Wait()
-				clustertest.Pause(c.late)
+				clustertest.Pause(c.delay)
 				if ended := ls.EndedFor(c.peer); ended != 0 {
-					t.Errorf("the peer has known of the end for %s after %s", ended, c.late)
+					t.Errorf("the peer has known of the end for %s after %s", ended, c.delay)
 				}
 				clustertest.Pause(time.Second)
 				if ended := ls.EndedFor(c.peer); ended != time.Second {

@@ -9,7 +9,7 @@ import (
 )
 
 // Debian gives the name of a host a loopback address there. All nodes have the same join list.
-func TestANodeWhoseNameIsALoopbackAddressTellsOthersAnotherOne(t *testing.T) {
+func TestAdvertisedSkipsImplicitLoopback(t *testing.T) {
 	route := func(_ context.Context, name string) (netip.Addr, error) {
 		return map[string]netip.Addr{
 			"me:1": netip.MustParseAddr("127.0.1.1"), "other:1": netip.MustParseAddr("10.0.0.1"),
@@ -28,20 +28,20 @@ func TestANodeWhoseNameIsALoopbackAddressTellsOthersAnotherOne(t *testing.T) {
 			t.Errorf("with %v: %s, want %s", c.join, got, c.want)
 		}
 	}
-	elsewhere := outboundAddr(t.Context(), nil, route)
-	if got := outboundAddr(t.Context(), []string{"me:1"}, route); got != elsewhere {
-		t.Errorf("with its own name alone: %s, want %s", got, elsewhere)
+	fallback := outboundAddr(t.Context(), nil, route)
+	if got := outboundAddr(t.Context(), []string{"me:1"}, route); got != fallback {
+		t.Errorf("with its own name alone: %s, want %s", got, fallback)
 	}
 
 	name, err := os.Hostname()
 	if err != nil {
 		t.Fatal(err)
 	}
-	said, ip, err := Advertised(t.Context(), name, &net.TCPAddr{IP: net.IPv6unspecified, Port: 7}, nil)
+	advertised, ip, err := Advertised(t.Context(), name, &net.TCPAddr{IP: net.IPv6unspecified, Port: 7}, nil)
 	if err != nil {
 		t.Skipf("this host does not know its own name: %v", err)
 	}
-	if said != net.JoinHostPort(name, "7") || ip.Port() != 7 || ip.Addr().IsLoopback() && !elsewhere.IsLoopback() {
-		t.Errorf("%s is %s for gossip, and this host has the address %s", said, ip, elsewhere)
+	if advertised != net.JoinHostPort(name, "7") || ip.Port() != 7 || ip.Addr().IsLoopback() && !fallback.IsLoopback() {
+		t.Errorf("%s is %s for gossip, and this host has the address %s", advertised, ip, fallback)
 	}
 }

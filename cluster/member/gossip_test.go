@@ -13,12 +13,12 @@ import (
 	"warren/cluster/port"
 )
 
-func TestWhatANodeTellsOfItselfIsReadWhateverItsLength(t *testing.T) {
+func TestMetaRoundTripAtLengthLimits(t *testing.T) {
 	for _, addr := range []int{1, 127, port.AddrBytesMax - 1, port.AddrBytesMax} {
 		for _, name := range []int{0, 1, NameBytesMax} {
-			said := Member{ID: clustertest.NodeA, Name: strings.Repeat("n", name), Addr: strings.Repeat("a", addr)}
-			got, err := readMeta(&memberlist.Node{Name: said.ID, Addr: net.IPv4(127, 0, 0, 1), Port: 1, Meta: appendMeta(nil, said)})
-			if err != nil || got.Name != said.Name || got.Addr != said.Addr {
+			want := Member{ID: clustertest.NodeA, Name: strings.Repeat("n", name), Addr: strings.Repeat("a", addr)}
+			got, err := readMeta(&memberlist.Node{Name: want.ID, Addr: net.IPv4(127, 0, 0, 1), Port: 1, Meta: appendMeta(nil, want)})
+			if err != nil || got.Name != want.Name || got.Addr != want.Addr {
 				t.Errorf("a name of %d bytes and an address of %d: got %+v, %v", name, addr, got, err)
 			}
 		}
@@ -26,7 +26,7 @@ func TestWhatANodeTellsOfItselfIsReadWhateverItsLength(t *testing.T) {
 }
 
 // The race detector fails this test if two announcements run at once.
-func TestAnnouncementsMayBeConcurrent(t *testing.T) {
+func TestConcurrentAnnounce(t *testing.T) {
 	c := memberlist.DefaultLocalConfig()
 	c.Transport, c.LogOutput = new(memberlist.MockNetwork).NewTransport(c.Name), io.Discard
 	list, err := memberlist.Create(c)

@@ -13,7 +13,7 @@ import (
 )
 
 // Older builds let memberlist encrypt, so it must read what the transport seals, and the other way round.
-func TestSealedGossipHasTheFormatOfMemberlist(t *testing.T) {
+func TestSealedGossipMatchesMemberlistFormat(t *testing.T) {
 	secret := bytes.Repeat([]byte{7}, 32)
 	block, err := aes.NewCipher(secret)
 	if err != nil {

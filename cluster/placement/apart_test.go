@@ -2,11 +2,11 @@ package placement
 
 import "testing"
 
-func TestGroupsAreFarApartWhenOneHasTwiceAsManyQueues(t *testing.T) {
+func TestImbalance(t *testing.T) {
 	for _, c := range []struct {
 		count       map[uint64]int
 		most, least uint64
-		far         bool
+		exceeded    bool
 	}{
 		{map[uint64]int{}, 0, 0, false},
 		{map[uint64]int{1: 5}, 1, 1, false},
@@ -15,8 +15,8 @@ func TestGroupsAreFarApartWhenOneHasTwiceAsManyQueues(t *testing.T) {
 		{map[uint64]int{1: 20, 2: 10}, 1, 2, false},
 		{map[uint64]int{1: 23, 2: 10}, 1, 2, true},
 	} {
-		if most, least, far := Apart(c.count); most != c.most || least != c.least || far != c.far {
-			t.Errorf("%v: %d, %d, %v", c.count, most, least, far)
+		if most, least, exceeded := Apart(c.count); most != c.most || least != c.least || exceeded != c.exceeded {
+			t.Errorf("%v: %d, %d, %v", c.count, most, least, exceeded)
 		}
 	}
 }

@@ -15,8 +15,8 @@ func nodes(ids ...string) (list []Node) {
 	return list
 }
 
-// read is a plan as text: "1 on a b" replicates a group there, and "1 to b" has b lead it.
-func read(moves []Move) string {
+// formatMoves is a plan as text: "1 on a b" replicates a group there, and "1 to b" has b lead it.
+func formatMoves(moves []Move) string {
 	var out []string
 	for _, m := range moves {
 		if m.Kind == Transfer {
@@ -37,66 +37,66 @@ func TestPlan(t *testing.T) {
 		rf     int
 		want   string
 	}{
-		{"nothing to do", nodes("a", "b", "c"), []Group{ofQueues(1, abc, "a"), ofQueues(2, abc, "b"), ofQueues(3, abc, "c")}, 3, ""},
-		{"no nodes", nil, []Group{ofQueues(1, abc, "a")}, 3, ""},
-		{"one node holds all that there is", nodes("a"), []Group{ofQueues(1, []string{"a"}, "a"), ofQueues(2, []string{"a"}, "a")}, 3, ""},
-		{"a group grows by one node", nodes("a", "b", "c"), []Group{ofQueues(1, []string{"a"}, "a")}, 3, "1 on a b"},
+		{"nothing to do", nodes("a", "b", "c"), []Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "b"), queueGroup(3, abc, "c")}, 3, ""},
+		{"no nodes", nil, []Group{queueGroup(1, abc, "a")}, 3, ""},
+		{"one node holds all that there is", nodes("a"), []Group{queueGroup(1, []string{"a"}, "a"), queueGroup(2, []string{"a"}, "a")}, 3, ""},
+		{"a group grows by one node", nodes("a", "b", "c"), []Group{queueGroup(1, []string{"a"}, "a")}, 3, "1 on a b"},
 		{"growth goes where least is held", nodes("a", "b", "c"),
-			[]Group{ofQueues(1, []string{"a", "b"}, "a"), ofQueues(2, []string{"a"}, "b")}, 2, "2 on a c"},
+			[]Group{queueGroup(1, []string{"a", "b"}, "a"), queueGroup(2, []string{"a"}, "b")}, 2, "2 on a c"},
 		{"growth is spread within one plan", nodes("a", "b", "c"),
-			[]Group{ofQueues(1, []string{"a"}, ""), ofQueues(2, []string{"a"}, "")}, 2, "1 on a b, 2 on a c"},
-		{"not onto a dead node", []Node{{ID: "a", Alive: true}, {ID: "b"}}, []Group{ofQueues(1, []string{"a"}, "a")}, 3, ""},
+			[]Group{queueGroup(1, []string{"a"}, ""), queueGroup(2, []string{"a"}, "")}, 2, "1 on a b, 2 on a c"},
+		{"not onto a dead node", []Node{{ID: "a", Alive: true}, {ID: "b"}}, []Group{queueGroup(1, []string{"a"}, "a")}, 3, ""},
 		{"leaders are evened out", nodes("a", "b", "c"),
-			[]Group{ofQueues(1, abc, "a"), ofQueues(2, abc, "a"), ofQueues(3, abc, "a")}, 3, "1 to b"},
+			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a"), queueGroup(3, abc, "a")}, 3, "1 to b"},
 		{"a difference of one stays", nodes("a", "b"),
-			[]Group{ofQueues(1, []string{"a", "b"}, "a")}, 2, ""},
+			[]Group{queueGroup(1, []string{"a", "b"}, "a")}, 2, ""},
 		{"only replicas can lead", nodes("a", "b", "c")[:2],
-			[]Group{ofQueues(1, []string{"a", "b"}, "a"), ofQueues(2, []string{"a", "b"}, "a")}, 2, "1 to b"},
+			[]Group{queueGroup(1, []string{"a", "b"}, "a"), queueGroup(2, []string{"a", "b"}, "a")}, 2, "1 to b"},
 		{"not to a dead node", []Node{{ID: "a", Alive: true}, {ID: "b"}, {ID: "c"}},
-			[]Group{ofQueues(1, abc, "a"), ofQueues(2, abc, "a")}, 3, ""},
+			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a")}, 3, ""},
 		{"not from a dead node", []Node{{ID: "a"}, {ID: "b", Alive: true}, {ID: "c", Alive: true}},
-			[]Group{ofQueues(1, abc, "a"), ofQueues(2, abc, "a")}, 3, ""},
+			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a")}, 3, ""},
 		{"not to a node that rests", []Node{{ID: "a", Alive: true}, {ID: "b", Alive: true, Resting: true}, {ID: "c", Alive: true}},
-			[]Group{ofQueues(1, abc, "a"), ofQueues(2, abc, "a")}, 3, "1 to c"},
+			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a")}, 3, "1 to c"},
 		{"a replica goes to where least is held, if its node does not lead the group", nodes("a", "b", "c"),
-			[]Group{ofQueues(1, []string{"a", "b"}, "a"), ofQueues(2, []string{"a", "b"}, "b")}, 2, "1 on a c"},
+			[]Group{queueGroup(1, []string{"a", "b"}, "a"), queueGroup(2, []string{"a", "b"}, "b")}, 2, "1 on a c"},
 		{"but not while a node is away", []Node{{ID: "a", Alive: true}, {ID: "b"}, {ID: "c", Alive: true}},
-			[]Group{ofQueues(1, []string{"a", "b"}, "a"), ofQueues(2, []string{"a", "b"}, "a")}, 2, ""},
+			[]Group{queueGroup(1, []string{"a", "b"}, "a"), queueGroup(2, []string{"a", "b"}, "a")}, 2, ""},
 		{"others get what a lost node had", []Node{{ID: "a", Alive: true}, {ID: "b", Leaves: true}, {ID: "c", Alive: true}},
-			[]Group{ofQueues(1, []string{"a", "b"}, "a")}, 2, "1 on a c"},
+			[]Group{queueGroup(1, []string{"a", "b"}, "a")}, 2, "1 on a c"},
 		{"if there are any", []Node{{ID: "a", Alive: true}, {ID: "b", Leaves: true}},
-			[]Group{ofQueues(1, []string{"a", "b"}, "a")}, 2, ""},
+			[]Group{queueGroup(1, []string{"a", "b"}, "a")}, 2, ""},
 		{"who leaves gives up all that others have", []Node{{ID: "a", Alive: true}, {ID: "b", Alive: true, Leaves: true}},
-			[]Group{ofQueues(1, []string{"a", "b"}, "a")}, 2, "1 on a"},
+			[]Group{queueGroup(1, []string{"a", "b"}, "a")}, 2, "1 on a"},
 		{"but not the last replica", []Node{{ID: "b", Alive: true, Leaves: true}},
-			[]Group{ofQueues(1, []string{"b"}, "b")}, 2, ""},
+			[]Group{queueGroup(1, []string{"b"}, "b")}, 2, ""},
 		{"and waits for who rests and could have its replica", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z", Alive: true, Resting: true}),
-			[]Group{ofQueues(1, []string{"a", "b", "s"}, "a")}, 3, ""},
+			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, ""},
 		{"or for who is down", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z"}),
-			[]Group{ofQueues(1, []string{"a", "b", "s"}, "a")}, 3, ""},
+			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, ""},
 		{"however long that is", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z", Leaves: true}),
-			[]Group{ofQueues(1, []string{"a", "b", "s"}, "a")}, 3, ""},
+			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, ""},
 		{"but not for another one that leaves", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z", Alive: true, Leaves: true}),
-			[]Group{ofQueues(1, []string{"a", "b", "s"}, "a")}, 3, "1 on a b"},
+			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, "1 on a b"},
 		{"a lost node is relieved before one that leaves", append(nodes("a", "z"), Node{ID: "s", Alive: true, Resting: true, Leaves: true}, Node{ID: "x", Leaves: true}),
-			[]Group{ofQueues(1, []string{"a", "s", "x"}, "a")}, 3, "1 on a s z"},
+			[]Group{queueGroup(1, []string{"a", "s", "x"}, "a")}, 3, "1 on a s z"},
 		{"an unknown leader is left alone", nodes("a", "b", "c"),
-			[]Group{ofQueues(1, abc, ""), ofQueues(2, abc, "")}, 3, ""},
+			[]Group{queueGroup(1, abc, ""), queueGroup(2, abc, "")}, 3, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if got := read(Plan(c.nodes, c.groups, c.rf)); got != c.want {
+			if got := formatMoves(Plan(c.nodes, c.groups, c.rf)); got != c.want {
 				t.Errorf("got %s, want %s", got, c.want)
 			}
 			slices.Reverse(c.nodes)
 			slices.Reverse(c.groups)
-			if got := read(Plan(c.nodes, c.groups, c.rf)); got != c.want {
+			if got := formatMoves(Plan(c.nodes, c.groups, c.rf)); got != c.want {
 				t.Errorf("in another order: got %s, want %s", got, c.want)
 			}
 		})
 	}
 }
 
-func TestWhoLeavesWaitsForNodesThatOthersCannotReplace(t *testing.T) {
+func TestBlockers(t *testing.T) {
 	all := append(nodes("a", "b", "c"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "x"}, Node{ID: "y", Alive: true, Resting: true})
 	for _, c := range []struct {
 		name     string
@@ -108,16 +108,16 @@ func TestWhoLeavesWaitsForNodesThatOthersCannotReplace(t *testing.T) {
 		{"one more replica is missing", []string{"a", "s", "x"}, "[x]"},
 		{"it has none", []string{"a", "b", "c"}, "[]"},
 	} {
-		if got := fmt.Sprint(Awaited(all, []Group{ofQueues(1, c.replicas, "a")}, "s")); got != c.want {
+		if got := fmt.Sprint(Awaited(all, []Group{queueGroup(1, c.replicas, "a")}, "s")); got != c.want {
 			t.Errorf("%s: it waits for %s, want %s", c.name, got, c.want)
 		}
 	}
-	if got := Awaited(all[:4], []Group{ofQueues(1, []string{"a", "b", "c", "s"}, "a")}, "s"); len(got) > 0 {
+	if got := Awaited(all[:4], []Group{queueGroup(1, []string{"a", "b", "c", "s"}, "a")}, "s"); len(got) > 0 {
 		t.Errorf("all who stay have it, and it waits for %s", got)
 	}
 }
 
-func TestALostNodeIsMadeUpForUnlessAnotherOneWithReplicasIsDown(t *testing.T) {
+func TestReplaceable(t *testing.T) {
 	for _, c := range []struct{ name, down, replicas, want string }{
 		{"all are there", "", "a b c", "[]"},
 		{"one is down", "c", "a b c", "[c]"},
@@ -129,17 +129,17 @@ func TestALostNodeIsMadeUpForUnlessAnotherOneWithReplicasIsDown(t *testing.T) {
 		for i := range all {
 			all[i].Alive = !strings.Contains(c.down, all[i].ID)
 		}
-		if got := fmt.Sprint(Lost(all, []Group{ofQueues(1, strings.Fields(c.replicas), "a")})); got != c.want {
+		if got := fmt.Sprint(Lost(all, []Group{queueGroup(1, strings.Fields(c.replicas), "a")})); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}
 }
 
-func TestCarryingPlansOutComesToRest(t *testing.T) {
+func TestPlanConverges(t *testing.T) {
 	ns := nodes("a", "b", "c", "d", "e")
 	var groups []Group
 	for id := uint64(1); id <= 12; id++ {
-		groups = append(groups, ofQueues(id, []string{"a"}, "a"))
+		groups = append(groups, queueGroup(id, []string{"a"}, "a"))
 	}
 	for step := 0; ; step++ {
 		moves := Plan(ns, groups, 3)
@@ -179,7 +179,7 @@ func TestCarryingPlansOutComesToRest(t *testing.T) {
 
 // Whatever nodes there are, and wherever the replicas lie, plans come to an end, and nobody who leaves or rests
 // gets anything on the way.
-func TestPlansComeToRestInAnyCluster(t *testing.T) {
+func TestPlanConvergesRandomized(t *testing.T) {
 	for seed := range uint64(2000) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		ns := nodes(strings.Split("abcdefg", "")[:1+r.IntN(7)]...)
@@ -201,14 +201,14 @@ func TestPlansComeToRestInAnyCluster(t *testing.T) {
 				break
 			}
 			if step > 300 {
-				t.Fatalf("seed %d: no rest from %s: %s", seed, begin, read(moves))
+				t.Fatalf("seed %d: no rest from %s: %s", seed, begin, formatMoves(moves))
 			}
 			m := moves[r.IntN(len(moves))] // groups and their leaders do not wait for each other
 			g := &groups[m.Group-1]
 			for _, n := range ns {
 				gets := m.To == n.ID || slices.Contains(m.Replicas, n.ID) && !slices.Contains(g.Replicas, n.ID)
 				if gets && (!n.Alive || n.Resting || n.Leaves) {
-					t.Fatalf("seed %d: %s, and %s should get nothing", seed, read(moves), n.ID)
+					t.Fatalf("seed %d: %s, and %s should get nothing", seed, formatMoves(moves), n.ID)
 				}
 			}
 			if m.Kind == Transfer {
@@ -237,33 +237,33 @@ func elect(g *Group, ns []Node) {
 
 func TestSpread(t *testing.T) {
 	for _, c := range []struct {
-		founders []string
-		groups   int
-		want     string
+		members []string
+		groups  int
+		want    string
 	}{
 		{[]string{"a"}, 2, "[[a] [a]]"},
 		{[]string{"b", "a"}, 2, "[[a b] [a b]]"},
 		{[]string{"c", "a", "d", "b"}, 4, "[[a b c] [b c d] [a c d] [a b d]]"},
 	} {
-		if got := fmt.Sprint(Spread(c.founders, c.groups, 3)); got != c.want {
-			t.Errorf("%v: got %s, want %s", c.founders, got, c.want)
+		if got := fmt.Sprint(Spread(c.members, c.groups, 3)); got != c.want {
+			t.Errorf("%v: got %s, want %s", c.members, got, c.want)
 		}
 	}
 }
 
-func ofQueues(id uint64, replicas []string, leader string) Group {
+func queueGroup(id uint64, replicas []string, leader string) Group {
 	return Group{ID: id, Replicas: replicas, Leader: leader}
 }
 
-func TestKindsOfGroupsAreSpreadAmongThemselves(t *testing.T) {
+func TestKindsBalancedSeparately(t *testing.T) {
 	ab := []string{"a", "b"}
-	groups := []Group{ofQueues(1, ab, "a"), ofQueues(2, ab, "a"), {10001, ab, "b", true}, {10002, ab, "b", true}}
-	if got := read(Plan(nodes("a", "b"), groups, 2)); got != "1 to b, 10001 to a" {
+	groups := []Group{queueGroup(1, ab, "a"), queueGroup(2, ab, "a"), {10001, ab, "b", true}, {10002, ab, "b", true}}
+	if got := formatMoves(Plan(nodes("a", "b"), groups, 2)); got != "1 to b, 10001 to a" {
 		t.Errorf("the plan is %q", got)
 	}
 }
 
-func TestUnavailableNodesOnlyFillANewGroup(t *testing.T) {
+func TestInitialReplicasPreferAvailableNodes(t *testing.T) {
 	some := append(nodes("a"), Node{ID: "down"}, Node{ID: "leaves", Alive: true, Leaves: true}, Node{ID: "rests", Alive: true, Resting: true})
 	for rf, want := range []string{"", "a", "a rests", "a down rests", "a down rests"} {
 		if got := strings.Join(First(some, nil, true, rf), " "); got != want {

@@ -11,7 +11,7 @@ import (
 	"warren/cluster/identity"
 )
 
-func TestAHelloComesBackAsItWasSent(t *testing.T) {
+func TestHelloRoundTrip(t *testing.T) {
 	want := Hello{Role: RoleBulk, flags: 7, ID: clustertest.NodeA, Target: clustertest.NodeB, ClusterID: clustertest.ClusterA, incarnation: 9, addr: "10.0.0.1:25672"}
 	got, status, err := readHello(bytes.NewReader(want.Append(nil)))
 	if err != nil || status != helloOK || got != want {
@@ -50,7 +50,7 @@ func openPort(t *testing.T) *Port {
 	return m
 }
 
-func TestHellosAreJudged(t *testing.T) {
+func TestHelloStatus(t *testing.T) {
 	n := openPort(t)
 	self := n.id.Get().ID
 	good := Hello{Role: RoleCall, ID: clustertest.NodeA, Target: self, ClusterID: clustertest.ClusterA}
@@ -65,7 +65,7 @@ func TestHellosAreJudged(t *testing.T) {
 		return b
 	}
 	for _, c := range []struct {
-		what   string
+		name   string
 		bytes  []byte
 		status int // -1: closed without a word
 	}{
@@ -87,16 +87,16 @@ func TestHellosAreJudged(t *testing.T) {
 		{"cut short", good.Append(nil)[:30], -1},
 		{"nothing", nil, -1},
 	} {
-		answer := clustertest.Say(t, n.Addr().String(), c.bytes)
+		resp := clustertest.Say(t, n.Addr().String(), c.bytes)
 		switch {
-		case c.status < 0 && len(answer) != 0:
-			t.Errorf("%s: answered %q", c.what, answer)
-		case c.status >= 0 && (len(answer) != helloResponseBytes || int(answer[5]) != c.status):
-			t.Errorf("%s: answered %q, want status %d", c.what, answer, c.status)
+		case c.status < 0 && len(resp) != 0:
+			t.Errorf("%s: answered %q", c.name, resp)
+		case c.status >= 0 && (len(resp) != helloResponseBytes || int(resp[5]) != c.status):
+			t.Errorf("%s: answered %q, want status %d", c.name, resp, c.status)
 		}
 	}
-	if answer := clustertest.Say(t, n.Addr().String(), edit(func(*Hello) {})); len(answer) != helloResponseBytes || answer[5] != helloOK {
-		t.Errorf("the port is not well any more: it answers %q", answer)
+	if resp := clustertest.Say(t, n.Addr().String(), edit(func(*Hello) {})); len(resp) != helloResponseBytes || resp[5] != helloOK {
+		t.Errorf("the port is not well any more: it answers %q", resp)
 	}
 }
 
@@ -111,8 +111,8 @@ func FuzzReadHello(f *testing.F) {
 	})
 }
 
-// TestAnOlderNodeGetsNoRecords: what it answers to a hello has no flags.
-func TestAnOlderNodeGetsNoRecords(t *testing.T) {
+// TestNoChecksumsWithOlderPeer: what it answers to a hello has no flags.
+func TestNoChecksumsWithOlderPeer(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

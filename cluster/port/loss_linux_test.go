@@ -40,8 +40,8 @@ func dialSink(t *testing.T) net.Conn {
 	return c
 }
 
-// choose gives a socket a congestion control, or skips the test.
-func choose(t *testing.T, socket any, name string) {
+// setCongestionControl gives a socket a congestion control, or skips the test.
+func setCongestionControl(t *testing.T, socket any, name string) {
 	var err error
 	withSocket(socket, func(fd int) { err = unix.SetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION, name) })
 	if err != nil {
@@ -49,8 +49,8 @@ func choose(t *testing.T, socket any, name string) {
 	}
 }
 
-// crawl has a connection send some bytes at a pace as BBR's after heavy loss.
-func crawl(t *testing.T, c net.Conn, bytes int) {
+// writeThrottled has a connection send some bytes at a pace as BBR's after heavy loss.
+func writeThrottled(t *testing.T, c net.Conn, bytes int) {
 	withSocket(c, func(fd int) {
 		clustertest.Must(t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MAX_PACING_RATE, 3000))
 	})
@@ -66,43 +66,43 @@ func crawl(t *testing.T, c net.Conn, bytes int) {
 
 const backlogBytes = 8 << 20
 
-func TestAPortRestartsBBRThatHoldsBytesBack(t *testing.T) {
+func TestThrottledBBRRestarted(t *testing.T) {
 	id, err := identity.Open(t.TempDir())
 	clustertest.Must(t, err)
 	defer id.Close()
-	var said clustertest.Logged
-	log := slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	var logged clustertest.Logged
+	log := slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	p, err := Listen(t.Context(), System{}, "127.0.0.1:0", id, nil, openGate{}, func(err error) { t.Errorf("fatal: %v", err) }, log)
 	clustertest.Must(t, err)
 	defer p.Stop()
-	choose(t, p.listener, "bbr")
+	setCongestionControl(t, p.listener, "bbr")
 	p.Serve(t.Context())
 	c, err := p.open(t.Context(), sink(t))
 	clustertest.Must(t, err)
-	choose(t, c, "bbr")
-	crawl(t, c, backlogBytes)
-	clustertest.Eventually(t, "BBR begins anew", func() bool { return said.Has("congestion control begins anew") })
+	setCongestionControl(t, c, "bbr")
+	writeThrottled(t, c, backlogBytes)
+	clustertest.Eventually(t, "BBR begins anew", func() bool { return logged.Has("congestion control begins anew") })
 }
 
-func TestBBRStaysWhereNothingWaits(t *testing.T) {
+func TestIdleBBRNotRestarted(t *testing.T) {
 	c := dialSink(t)
-	choose(t, c, "bbr")
-	crawl(t, c, 0)
+	setCongestionControl(t, c, "bbr")
+	writeThrottled(t, c, 0)
 	if restartBBR(c) {
 		t.Error("an idle connection has lost what it knew of its link")
 	}
 }
 
-func TestAnotherCongestionControlStays(t *testing.T) {
+func TestRenoNotRestarted(t *testing.T) {
 	c := dialSink(t)
-	choose(t, c, "reno")
-	crawl(t, c, backlogBytes)
+	setCongestionControl(t, c, "reno")
+	writeThrottled(t, c, backlogBytes)
 	if restartBBR(c) {
 		t.Error("Reno was taken for BBR")
 	}
 }
 
-func TestALostPacketIsSentAgainWithinASecond(t *testing.T) {
+func TestRetransmitBackoffLimited(t *testing.T) {
 	c := dialSink(t)
 	configureSocket(c, RoleData)
 	withSocket(c, func(fd int) {

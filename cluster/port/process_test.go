@@ -8,8 +8,8 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// TestTheNextProcessOfANodeIsAdmittedSoon, wherever the one before it was.
-func TestTheNextProcessOfANodeIsAdmittedSoon(t *testing.T) {
+// TestRestartedNodeAdmittedQuickly, wherever the one before it was.
+func TestRestartedNodeAdmittedQuickly(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	clustertest.Must(t, err)
 	defer silent.Close()
@@ -17,28 +17,28 @@ func TestTheNextProcessOfANodeIsAdmittedSoon(t *testing.T) {
 	clustertest.Must(t, err)
 	gone.Close()
 	next := openPort(t)
-	for _, c := range []struct{ what, before string }{
+	for _, c := range []struct{ name, oldAddr string }{
 		{"the same address", next.Addr().String()},
 		{"the old one refuses", gone.Addr().String()},
 		{"the old one is silent", silent.Addr().String()},
 	} {
 		m := openPort(t)
 		id := next.id.Get().ID
-		m.incarnations.set(id, peerProcess{next.Own() ^ 1, c.before})
+		m.incarnations.set(id, peerProcess{next.Own() ^ 1, c.oldAddr})
 		begin := time.Now()
 		if err := m.checkIncarnation(t.Context(), id, next.Own(), next.Addr().String()); err != nil {
-			t.Errorf("%s: %v", c.what, err)
+			t.Errorf("%s: %v", c.name, err)
 		}
 		if took := time.Since(begin); took > probeTimeout+probeConnectTimeout {
-			t.Errorf("%s: it took %s", c.what, took)
+			t.Errorf("%s: it took %s", c.name, took)
 		}
 		if known := m.incarnations.get(id); known != (peerProcess{next.Own(), next.Addr().String()}) {
-			t.Errorf("%s: the node is known as %+v", c.what, known)
+			t.Errorf("%s: the node is known as %+v", c.name, known)
 		}
 	}
 }
 
-func TestAProcessThatWasToldOnceThatItIsTheSecondOneGoesOn(t *testing.T) {
+func TestDuplicateReportsMustPersist(t *testing.T) {
 	r := newIncarnationTable(nil)
 	if r.recordDuplicateReport() {
 		t.Error("once is enough")

@@ -12,9 +12,9 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// TestAClockThatIsWrongKeepsNobodyOut: for a node whose clock says 1970 every
+// TestVerifyIgnoresClock: for a node whose clock says 1970 every
 // certificate is one of the future.
-func TestAClockThatIsWrongKeepsNobodyOut(t *testing.T) {
+func TestVerifyIgnoresClock(t *testing.T) {
 	c, err := newCredentials(clustertest.SecretA, clustertest.NodeA)
 	if err != nil {
 		t.Fatal(err)

@@ -60,17 +60,17 @@ func loggedPort(t *testing.T, secret []byte) (*Port, *clustertest.Logged) {
 	return p, log
 }
 
-func TestAWrongSecretIsLoggedOnceOnEachSide(t *testing.T) {
-	here, dialed := loggedPort(t, clustertest.SecretA)
-	there, accepted := loggedPort(t, clustertest.SecretB)
+func TestWrongSecretLoggedOncePerSide(t *testing.T) {
+	client, dialed := loggedPort(t, clustertest.SecretA)
+	server, accepted := loggedPort(t, clustertest.SecretB)
 	const attempts = 5
 	for range attempts {
-		if _, _, err := here.Dial(t.Context(), there.Addr().String(), "", RoleCall, func() {}); err == nil {
+		if _, _, err := client.Dial(t.Context(), server.Addr().String(), "", RoleCall, func() {}); err == nil {
 			t.Fatal("connected with a wrong secret")
 		}
 	}
-	clustertest.Eventually(t, "all attempts are refused", func() bool { return there.Refused.Load() == attempts })
-	there.Stop()
+	clustertest.Eventually(t, "all attempts are refused", func() bool { return server.Refused.Load() == attempts })
+	server.Stop()
 	for _, log := range []string{dialed.String(), accepted.String()} {
 		if strings.Count(log, "different cluster secret") != 1 || strings.Contains(log, "certificate") {
 			t.Errorf("logged:\n%s", log)
@@ -78,7 +78,7 @@ func TestAWrongSecretIsLoggedOnceOnEachSide(t *testing.T) {
 	}
 }
 
-func TestAnotherTLSServerIsNotReportedAsAWrongSecret(t *testing.T) {
+func TestForeignTLSNotReportedAsWrongSecret(t *testing.T) {
 	server := httptest.NewUnstartedServer(nil)
 	server.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 	server.StartTLS()

@@ -22,25 +22,27 @@ import (
 // carry connections to it.
 type fakePeers struct {
 	*Dialer
-	t       *testing.T
-	takes   time.Duration // until b takes a connection
-	answers time.Duration // and from then on until it answers the hello; < 0: never
-	broken  atomic.Bool   // b takes none
-	refuses bool          // and says so
-	carries map[string]byte
-	older   map[string]bool
-	redials atomic.Int32
+	t           *testing.T
+	acceptDelay time.Duration // until b takes a connection
+	helloDelay  time.Duration // and from then on until it answers the hello; < 0: never
+	broken      atomic.Bool   // b takes none
+	refuses     bool          // and says so
+	relayStatus map[string]byte
+	older       map[string]bool
+	redials     atomic.Int32
 
-	mu    sync.Mutex
-	asked map[string]int // how often others were asked to carry
+	mu       sync.Mutex
+	requests map[string]int // how often others were asked to carry
 }
 
 func newFakePeers(t *testing.T) *fakePeers {
-	f := &fakePeers{t: t, carries: map[string]byte{"c": relayOpen, "d": relayUnreachable}, older: map[string]bool{}, asked: map[string]int{}}
+	f := &fakePeers{t: t, relayStatus: map[string]byte{"c": relayOpen, "d": relayUnreachable}, older: map[string]bool{}, requests: map[string]int{}}
 	f.Dialer = &Dialer{
 		log: slog.New(slog.DiscardHandler), paths: map[string]*path{}, unsupported: map[string]time.Time{}, Look: probeInterval, Hold: holdMin,
 		Direct: f.connect,
-		Enter:  func(_ context.Context, by net.Conn, _ string, _ port.Role) (net.Conn, error) { return by, nil },
+		Enter: func(_ context.Context, relayed net.Conn, _ string, _ port.Role) (net.Conn, error) {
+			return relayed, nil
+		},
 		Peers:  func() []string { return []string{"b", "c", "d"} },
 		Spawn:  func(g func(context.Context)) { go g(t.Context()) },
 		Redial: func(string) { f.redials.Add(1) },
@@ -51,7 +53,7 @@ func newFakePeers(t *testing.T) *fakePeers {
 func (f *fakePeers) connect(ctx context.Context, id string, r port.Role, reached func()) (net.Conn, error) {
 	if id != "b" {
 		f.mu.Lock()
-		f.asked[id]++
+		f.requests[id]++
 		f.mu.Unlock()
 		if f.older[id] {
 			return nil, port.ErrBadRole
@@ -59,19 +61,19 @@ func (f *fakePeers) connect(ctx context.Context, id string, r port.Role, reached
 		here, there := net.Pipe()
 		go func() {
 			io.ReadFull(there, make([]byte, relayRequestBytes))
-			there.Write([]byte{f.carries[id]})
+			there.Write([]byte{f.relayStatus[id]})
 		}()
 		return here, nil
 	}
 	if f.refuses {
 		return nil, syscall.ECONNREFUSED
 	}
-	if f.broken.Load() || !await.For(ctx, f.takes) {
+	if f.broken.Load() || !await.For(ctx, f.acceptDelay) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
 	reached()
-	if !await.For(ctx, f.answers) {
+	if !await.For(ctx, f.helloDelay) {
 		return nil, ctx.Err()
 	}
 	here, _ := net.Pipe()
@@ -87,42 +89,42 @@ func (f *fakePeers) mustDial(r port.Role) *dialedConn {
 	return c.(*dialedConn)
 }
 
-func TestAPeerIsReachedDirectlyIfItCanBe(t *testing.T) {
+func TestDialPrefersDirectPath(t *testing.T) {
 	for _, c := range []struct {
-		what           string
-		takes, answers time.Duration
-		by             string
+		name                    string
+		acceptDelay, helloDelay time.Duration
+		via                     string
 	}{
 		{"at once", 0, 0, ""},
 		{"far away", 150 * time.Millisecond, 150 * time.Millisecond, ""},
 		{"its process is busy", time.Millisecond, 900 * time.Millisecond, ""},
 		{"the link is broken", time.Hour, 0, "c"},
 	} {
-		t.Run(c.what, func(t *testing.T) {
+		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakePeers(t)
-				f.takes, f.answers = c.takes, c.answers
+				f.acceptDelay, f.helloDelay = c.acceptDelay, c.helloDelay
 				begin := time.Now()
 				conn := f.mustDial(port.RoleLane)
 				defer conn.Close()
-				if took := time.Since(begin); conn.via != c.by || took > time.Second {
-					t.Errorf("goes by way of %q after %s, want %q", conn.via, took, c.by)
+				if took := time.Since(begin); conn.via != c.via || took > time.Second {
+					t.Errorf("goes by way of %q after %s, want %q", conn.via, took, c.via)
 				}
 			})
 		})
 	}
 }
 
-func TestOthersAreLeftAloneWithAPeerThatIsDown(t *testing.T) {
+func TestRelayBackoffWhenPeerDown(t *testing.T) {
 	for _, refuses := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) { othersAreLeftAlone(t, refuses) })
+		synctest.Test(t, func(t *testing.T) { checkRelayBackoff(t, refuses) })
 	}
 }
 
-func othersAreLeftAlone(t *testing.T, refuses bool) {
+func checkRelayBackoff(t *testing.T, refuses bool) {
 	f := newFakePeers(t)
 	f.broken.Store(true)
-	f.carries["c"], f.older["d"], f.refuses = relayUnreachable, true, refuses
+	f.relayStatus["c"], f.older["d"], f.refuses = relayUnreachable, true, refuses
 	var work sync.WaitGroup
 	for _, r := range []port.Role{port.RoleControl, port.RoleData, port.RoleLane, port.RoleCall} {
 		work.Go(func() {
@@ -136,23 +138,23 @@ func othersAreLeftAlone(t *testing.T, refuses bool) {
 		})
 	}
 	work.Wait()
-	if f.asked["c"] == 0 || f.asked["c"] > 4*40 {
-		t.Errorf("another node was asked %d times in a minute", f.asked["c"])
+	if f.requests["c"] == 0 || f.requests["c"] > 4*40 {
+		t.Errorf("another node was asked %d times in a minute", f.requests["c"])
 	}
-	if f.asked["d"] > 4 { // by each that did not know yet
-		t.Errorf("a node of an older build was asked %d times in a minute", f.asked["d"])
+	if f.requests["d"] > 4 { // by each that did not know yet
+		t.Errorf("a node of an older build was asked %d times in a minute", f.requests["d"])
 	}
 }
 
-func TestOnlyWhoIsReachedItselfIsAskedToCarry(t *testing.T) {
+func TestRelayCandidatesMustBeDirectlyReachable(t *testing.T) {
 	f := newFakePeers(t)
 	f.pathTo("c").broken = true
-	if by := f.relays("b"); !slices.Equal(by, []string{"d"}) {
-		t.Errorf("asked: %s, want d", by)
+	if got := f.relays("b"); !slices.Equal(got, []string{"d"}) {
+		t.Errorf("asked: %s, want d", got)
 	}
 }
 
-func TestALinkThatFlapsIsTrustedLessEachTime(t *testing.T) {
+func TestHoldTimeDoublesOnFlapping(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakePeers(t)
 		var held []time.Duration
@@ -185,13 +187,13 @@ func TestALinkThatFlapsIsTrustedLessEachTime(t *testing.T) {
 	})
 }
 
-func TestWhatLeadsToASilentPeerIsClosed(t *testing.T) {
+func TestLaneLostClosesConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakePeers(t)
 		f.broken.Store(true)
 		lane, call := f.mustDial(port.RoleLane), f.mustDial(port.RoleCall)
-		if by, n := f.Detours(); n != 2 || by["b"] != "c" {
-			t.Errorf("%d connections go by way of %s", n, by)
+		if via, n := f.Detours(); n != 2 || via["b"] != "c" {
+			t.Errorf("%d connections go by way of %s", n, via)
 		}
 		f.Lost("b", true)
 		if _, err := call.Write([]byte{0}); err == nil {

@@ -11,14 +11,14 @@ import (
 	"warren/cluster/port"
 )
 
-// TestWhatIsCarriedEndsWithTheLaneToEitherEnd: the nodes at the ends would wait
+// TestRelayedConnectionClosedOnLaneLoss: the nodes at the ends would wait
 // for their connection to say what the one between them knows.
-func TestWhatIsCarriedEndsWithTheLaneToEitherEnd(t *testing.T) {
+func TestRelayedConnectionClosedOnLaneLoss(t *testing.T) {
 	for _, lost := range []string{clustertest.NodeA, clustertest.NodeB} {
-		behind := make(chan net.Conn, 1)
+		target := make(chan net.Conn, 1)
 		connect := func(context.Context, string, port.Role) (net.Conn, error) {
 			here, there := net.Pipe()
-			behind <- there
+			target <- there
 			return here, nil
 		}
 		v := &Relay{Connect: connect, ends: map[net.Conn][2]string{}, Addrs: func(string) []string { return []string{"b:1"} }, Reaches: func(string) bool { return true }}
@@ -28,7 +28,7 @@ func TestWhatIsCarriedEndsWithTheLaneToEitherEnd(t *testing.T) {
 		if err := requestRelay(t.Context(), here, clustertest.NodeB, port.RoleCall); err != nil {
 			t.Fatal(err)
 		}
-		b := <-behind
+		b := <-target
 		go here.Write([]byte("hello"))
 		if _, err := io.ReadFull(b, make([]byte, 5)); err != nil {
 			t.Fatal(err)
@@ -46,13 +46,13 @@ func TestWhatIsCarriedEndsWithTheLaneToEitherEnd(t *testing.T) {
 		if _, err := here.Read(make([]byte, 1)); err == nil || v.Carried.Load() != 0 {
 			t.Errorf("after its end the dialler reads on, or %d are carried", v.Carried.Load())
 		}
-		if err := askAgain(t, v, port.RoleLife); !errors.Is(err, errNoRelay) {
+		if err := tryRelay(t, v, port.RoleLife); !errors.Is(err, errNoRelay) {
 			t.Errorf("a connection that must end with its process: %v", err)
 		}
 	}
 }
 
-func askAgain(t *testing.T, v *Relay, r port.Role) error {
+func tryRelay(t *testing.T, v *Relay, r port.Role) error {
 	here, there := net.Pipe()
 	go v.Serve(t.Context(), there, port.Hello{ID: clustertest.NodeA})
 	defer here.Close()

@@ -15,7 +15,7 @@ import (
 	"warren/cluster/wire"
 )
 
-func TestABodyThatNeverArrivesIsNotAllocated(t *testing.T) {
+func TestTruncatedBodyNotPreallocated(t *testing.T) {
 	head := []byte{0x03, 0xff, 0xff, 0xff, TypeAppend}
 	head = append(head, make([]byte, HeadBytes-len(head))...)
 	var before, after runtime.MemStats
@@ -33,7 +33,7 @@ func TestABodyThatNeverArrivesIsNotAllocated(t *testing.T) {
 	}
 }
 
-func TestAFrameThatIsTooLongFailsAlone(t *testing.T) {
+func TestOversizedFrameKeepsConnection(t *testing.T) {
 	long := make([]byte, ControlBytesMax+1)
 	calls := NewCallers(func(_ context.Context, _ string, r port.Role) (net.Conn, error) {
 		here, there := net.Pipe()
@@ -55,7 +55,7 @@ func TestAFrameThatIsTooLongFailsAlone(t *testing.T) {
 		return c
 	}
 	c := conn()
-	ask := func(body []byte) (string, error) {
+	call := func(body []byte) (string, error) {
 		s, err := c.send(Head{Type: TypeVote}, body, nil)
 		if err != nil {
 			return "", err
@@ -63,14 +63,14 @@ func TestAFrameThatIsTooLongFailsAlone(t *testing.T) {
 		b, err := s.Answer(t.Context())
 		return string(b), err
 	}
-	if _, err := ask(long); !errors.Is(err, wire.ErrTooLong) {
+	if _, err := call(long); !errors.Is(err, wire.ErrTooLong) {
 		t.Errorf("a long request: %v", err)
 	}
-	if _, err := ask([]byte("much")); err == nil || !strings.Contains(err.Error(), wire.ErrTooLong.Error()) {
+	if _, err := call([]byte("much")); err == nil || !strings.Contains(err.Error(), wire.ErrTooLong.Error()) {
 		t.Errorf("a long answer: %v", err)
 	}
 	c.out.Push(NewFrame(Head{Type: TypeVote}, long, nil)) // by a build that would send it
-	if b, err := ask([]byte("as ever")); err != nil || b != "as ever" {
+	if b, err := call([]byte("as ever")); err != nil || b != "as ever" {
 		t.Errorf("afterwards: %q, %v", b, err)
 	}
 	if conn() != c {

@@ -23,13 +23,13 @@ func sampleAppend() *raft.AppendEntriesRequest {
 	}
 }
 
-// flat is an AppendEntries as it lies on the wire.
-func flat(a *raft.AppendEntriesRequest) []byte {
+// wireBytes is an AppendEntries as it lies on the wire.
+func wireBytes(a *raft.AppendEntriesRequest) []byte {
 	body, data := encodeAppend(a)
 	return append(body, bytes.Join(data, nil)...)
 }
 
-func TestRaftMessagesComeBackAsTheyWereSent(t *testing.T) {
+func TestRaftMessagesRoundTrip(t *testing.T) {
 	h := raft.RPCHeader{ProtocolVersion: 3, ID: []byte(clustertest.NodeA), Addr: []byte(clustertest.NodeA)}
 	check := func(got, want any, err error) {
 		t.Helper()
@@ -38,10 +38,10 @@ func TestRaftMessagesComeBackAsTheyWereSent(t *testing.T) {
 		}
 	}
 	a := sampleAppend()
-	gotA, err := decodeAppend(flat(a))
+	gotA, err := decodeAppend(wireBytes(a))
 	check(gotA, a, err)
 	a.Entries = nil
-	gotA, err = decodeAppend(flat(a))
+	gotA, err = decodeAppend(wireBytes(a))
 	check(gotA, a, err)
 	v := &raft.RequestVoteRequest{RPCHeader: h, Term: 4, LastLogIndex: 9, LastLogTerm: 3, LeadershipTransfer: true}
 	gotV, err := decodeVote(encodeVote(v))
@@ -58,24 +58,24 @@ func TestRaftMessagesComeBackAsTheyWereSent(t *testing.T) {
 	check(&gotAR, ar, decodeAppendResponse(encodeAppendResponse(ar), &gotAR))
 }
 
-func TestEntriesAreDecodedWithAFixedNumberOfAllocations(t *testing.T) {
+func TestDecodeAppendAllocations(t *testing.T) {
 	a := sampleAppend()
 	a.Entries = nil
 	for i := range 64 {
 		a.Entries = append(a.Entries, &raft.Log{Index: uint64(i), Term: 7, Data: make([]byte, 1000)})
 	}
-	b := flat(a)
+	b := wireBytes(a)
 	if n := testing.AllocsPerRun(100, func() { decodeAppend(b) }); n > 3 {
 		t.Errorf("%v allocations for 64 entries", n)
 	}
 }
 
 func FuzzDecodeRaft(f *testing.F) {
-	f.Add(flat(sampleAppend()))
+	f.Add(wireBytes(sampleAppend()))
 	f.Add([]byte{6, 0, 0, 1, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if a, err := decodeAppend(b); err == nil {
-			again, err := decodeAppend(flat(a))
+			again, err := decodeAppend(wireBytes(a))
 			if err != nil || !reflect.DeepEqual(a, again) {
 				t.Errorf("%+v came back as %+v, %v", a, again, err)
 			}

@@ -28,22 +28,22 @@ const groupID = 5
 
 var testMembers = raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b"}}}
 
-// origin is a leader's store, whose snapshots have files.
-type origin struct {
+// leaderStore is a leader's store, whose snapshots have files.
+type leaderStore struct {
 	t     testing.TB
 	fs    *vfs.Mem
 	store *snapshot.Store
 }
 
-func newOrigin(t testing.TB) *origin {
+func newLeaderStore(t testing.TB) *leaderStore {
 	fs := vfs.NewMem()
-	return &origin{t, fs, clustertest.SnapshotsIn(t, fs)}
+	return &leaderStore{t, fs, clustertest.SnapshotsIn(t, fs)}
 }
 
 const testStateBytes = 70000
 
-// take makes a snapshot at index with the files.
-func (o *origin) take(index uint64, files ...snapshot.File) {
+// takeSnapshot makes a snapshot at index with the files.
+func (o *leaderStore) takeSnapshot(index uint64, files ...snapshot.File) {
 	o.t.Helper()
 	k, err := o.store.Create(raft.SnapshotVersionMax, index, 3, testMembers, 1, nil)
 	if err != nil {
@@ -71,7 +71,7 @@ func (o *origin) take(index uint64, files ...snapshot.File) {
 }
 
 // request is what Raft sends of the newest snapshot.
-func (o *origin) request() (*raft.InstallSnapshotRequest, io.ReadCloser) {
+func (o *leaderStore) request() (*raft.InstallSnapshotRequest, io.ReadCloser) {
 	o.t.Helper()
 	metas, err := o.store.List()
 	if err != nil {
@@ -88,52 +88,52 @@ func (o *origin) request() (*raft.InstallSnapshotRequest, io.ReadCloser) {
 }
 
 // send sends the newest snapshot over c.
-func (o *origin) send(c net.Conn, figures *Fetches) error {
+func (o *leaderStore) send(c net.Conn, counters *Fetches) error {
 	q, r := o.request()
 	defer r.Close()
-	s := sender{conn: c, timeout: 20 * time.Second, rate: fastBucket(), counters: figures}
+	s := sender{conn: c, timeout: 20 * time.Second, rate: fastLimiter(), counters: counters}
 	b, err := s.send(o.t.Context(), groupID, q, r)
 	if err != nil {
 		return err
 	}
-	var answer raft.InstallSnapshotResponse
-	if err := decodeInstallResponse(b, &answer); err != nil || !answer.Success {
-		return fmt.Errorf("answered %+v, %w", answer, err)
+	var resp raft.InstallSnapshotResponse
+	if err := decodeInstallResponse(b, &resp); err != nil || !resp.Success {
+		return fmt.Errorf("answered %+v, %w", resp, err)
 	}
 	return nil
 }
 
-func fastBucket() *Limiter { return &Limiter{BytesPerSecond: 1 << 40} }
+func fastLimiter() *Limiter { return &Limiter{BytesPerSecond: 1 << 40} }
 
-// lagging is a follower that does with a snapshot what Raft does.
-type lagging struct {
-	t       testing.TB
-	fs      *vfs.Mem
-	store   *snapshot.Store
-	tr      *Transport
-	figures Fetches
-	free    uint64
-	asked   chan uint64 // indexes of what Raft was given
-	work    sync.WaitGroup
+// fakeFollower is a follower that does with a snapshot what Raft does.
+type fakeFollower struct {
+	t        testing.TB
+	fs       *vfs.Mem
+	store    *snapshot.Store
+	tr       *Transport
+	counters Fetches
+	free     uint64
+	installs chan uint64 // indexes of what Raft was given
+	work     sync.WaitGroup
 }
 
-func newLagging(t testing.TB) *lagging { return laggingOn(t, vfs.NewMem()) }
+func newFakeFollower(t testing.TB) *fakeFollower { return newFakeFollowerOn(t, vfs.NewMem()) }
 
-func laggingOn(t testing.TB, fs *vfs.Mem) *lagging {
-	f := &lagging{t: t, fs: fs, store: clustertest.SnapshotsIn(t, fs), free: 1 << 40, asked: make(chan uint64, 16)}
+func newFakeFollowerOn(t testing.TB, fs *vfs.Mem) *fakeFollower {
+	f := &fakeFollower{t: t, fs: fs, store: clustertest.SnapshotsIn(t, fs), free: 1 << 40, installs: make(chan uint64, 16)}
 	f.tr = New(Options{
 		Votes:  noPromise(),
 		Health: new(Health),
 		Group:  groupID, Node: "b", Log: slog.New(slog.DiscardHandler), Closed: func(*Transport) {},
-		Snapshots: f.store, Patience: 20 * time.Second, Rate: fastBucket(), Fetches: &f.figures,
+		Snapshots: f.store, Patience: 20 * time.Second, Rate: fastLimiter(), Fetches: &f.counters,
 		FreeBytes: func() (uint64, error) { return f.free, nil },
 	})
-	f.work.Go(f.raft)
+	f.work.Go(f.runRaft)
 	t.Cleanup(f.stop)
 	return f
 }
 
-func (f *lagging) stop() {
+func (f *fakeFollower) stop() {
 	f.tr.Close()
 	f.work.Wait()
 }
@@ -141,8 +141,8 @@ func (f *lagging) stop() {
 // hangingTerm is that of entries that take for ever.
 const hangingTerm = 99
 
-// raft is a main loop that installs snapshots.
-func (f *lagging) raft() {
+// runRaft is a main loop that installs snapshots.
+func (f *fakeFollower) runRaft() {
 	for {
 		select {
 		case rpc := <-f.tr.Consumer():
@@ -154,7 +154,7 @@ func (f *lagging) raft() {
 				continue
 			}
 			q := rpc.Command.(*raft.InstallSnapshotRequest)
-			f.asked <- q.LastLogIndex
+			f.installs <- q.LastLogIndex
 			err := f.install(q, rpc.Reader)
 			rpc.Respond(&raft.InstallSnapshotResponse{Term: q.Term, Success: err == nil}, err)
 		case <-f.tr.closed:
@@ -163,7 +163,7 @@ func (f *lagging) raft() {
 	}
 }
 
-func (f *lagging) install(q *raft.InstallSnapshotRequest, r io.Reader) error {
+func (f *fakeFollower) install(q *raft.InstallSnapshotRequest, r io.Reader) error {
 	k, err := f.store.Create(raft.SnapshotVersionMax, q.LastLogIndex, q.LastLogTerm, raft.DecodeConfiguration(q.Configuration), 1, nil)
 	if err != nil {
 		return err
@@ -176,7 +176,7 @@ func (f *lagging) install(q *raft.InstallSnapshotRequest, r io.Reader) error {
 }
 
 // serve takes a connection as the port hands it over.
-func (f *lagging) serve(c net.Conn) (done <-chan error) {
+func (f *fakeFollower) serve(c net.Conn) (done <-chan error) {
 	end := make(chan error, 1)
 	go func() {
 		end <- ServeBulk(c, func(gid uint64) *Transport {
@@ -193,33 +193,33 @@ func (f *lagging) serve(c net.Conn) (done <-chan error) {
 // does, without waiting for who reads.
 func pipe() (near, far net.Conn) {
 	a, b := net.Pipe()
-	c := &pumped{Conn: a, came: make(chan []byte, 1024)}
+	c := &bufferedConn{Conn: a, received: make(chan []byte, 1024)}
 	go func() {
-		defer close(c.came)
+		defer close(c.received)
 		for {
 			buf := make([]byte, 4096)
 			n, err := a.Read(buf)
 			if err != nil {
 				return
 			}
-			c.came <- buf[:n]
+			c.received <- buf[:n]
 		}
 	}()
 	return c, b
 }
 
-type pumped struct {
+type bufferedConn struct {
 	net.Conn
-	came chan []byte
-	rest []byte
+	received chan []byte
+	rest     []byte
 }
 
-func (p *pumped) SetReadDeadline(time.Time) error { return nil }
+func (p *bufferedConn) SetReadDeadline(time.Time) error { return nil }
 
-func (p *pumped) Read(b []byte) (int, error) {
+func (p *bufferedConn) Read(b []byte) (int, error) {
 	if len(p.rest) == 0 {
 		var ok bool
-		if p.rest, ok = <-p.came; !ok {
+		if p.rest, ok = <-p.received; !ok {
 			return 0, io.EOF
 		}
 	}
@@ -228,8 +228,8 @@ func (p *pumped) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// from receives the newest snapshot of o over a pipe, whose sending end wrap may change.
-func (f *lagging) from(o *origin, wrap func(net.Conn) net.Conn) error {
+// fetchFrom receives the newest snapshot of o over a pipe, whose sending end wrap may change.
+func (f *fakeFollower) fetchFrom(o *leaderStore, wrap func(net.Conn) net.Conn) error {
 	near, far := pipe()
 	defer near.Close()
 	done := f.serve(far)
@@ -242,8 +242,8 @@ func (f *lagging) from(o *origin, wrap func(net.Conn) net.Conn) error {
 
 func plain(c net.Conn) net.Conn { return c }
 
-// whole checks that the newest snapshot is that of index with the files.
-func (f *lagging) whole(index uint64, files ...snapshot.File) {
+// checkSnapshot checks that the newest snapshot is that of index with the files.
+func (f *fakeFollower) checkSnapshot(index uint64, files ...snapshot.File) {
 	f.t.Helper()
 	metas, err := f.store.List()
 	if err != nil || len(metas) == 0 || metas[0].Index != index {
@@ -276,31 +276,31 @@ func (f *lagging) whole(index uint64, files ...snapshot.File) {
 	}
 }
 
-func TestAFollowerPullsWhatItLacks(t *testing.T) {
-	o, f := newOrigin(t), newLagging(t)
+func TestFetchOnlyMissingData(t *testing.T) {
+	o, f := newLeaderStore(t), newFakeFollower(t)
 	a, b := clustertest.Segment(1, 2*FetchBytesMax+5), clustertest.Segment(2, 100)
-	o.take(10, a, b)
-	if err := f.from(o, plain); err != nil {
+	o.takeSnapshot(10, a, b)
+	if err := f.fetchFrom(o, plain); err != nil {
 		t.Fatal(err)
 	}
-	f.whole(10, a, b)
-	if got := f.figures.Stats(); got.FetchedBytes != uint64(a.Bytes+b.Bytes) || got.FetchedFiles != 2 || got.SkippedBytes != 0 {
+	f.checkSnapshot(10, a, b)
+	if got := f.counters.Stats(); got.FetchedBytes != uint64(a.Bytes+b.Bytes) || got.FetchedFiles != 2 || got.SkippedBytes != 0 {
 		t.Errorf("%+v", got)
 	}
 	c, grown := clustertest.Segment(3, 1000), clustertest.Segment(2, 300)
-	o.take(20, a, grown, c)
-	if err := f.from(o, plain); err != nil {
+	o.takeSnapshot(20, a, grown, c)
+	if err := f.fetchFrom(o, plain); err != nil {
 		t.Fatal(err)
 	}
-	f.whole(20, a, grown, c)
-	if got := f.figures.Stats(); got.FetchedBytes != uint64(a.Bytes+grown.Bytes+c.Bytes) || got.SkippedFiles != 1 || got.SkippedBytes != uint64(a.Bytes+b.Bytes) {
+	f.checkSnapshot(20, a, grown, c)
+	if got := f.counters.Stats(); got.FetchedBytes != uint64(a.Bytes+grown.Bytes+c.Bytes) || got.SkippedFiles != 1 || got.SkippedBytes != uint64(a.Bytes+b.Bytes) {
 		t.Errorf("a later snapshot: %+v", got)
 	}
-	o.take(30)
-	if err := f.from(o, plain); err != nil {
+	o.takeSnapshot(30)
+	if err := f.fetchFrom(o, plain); err != nil {
 		t.Fatal(err)
 	}
-	f.whole(30)
+	f.checkSnapshot(30)
 }
 
 // cutConn notes where writes end, and ends after so many bytes.
@@ -322,16 +322,16 @@ func (c *cutConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func TestAPullGoesOnAfterACutAnywhere(t *testing.T) {
-	o := newOrigin(t)
+func TestFetchResumesAfterDisconnect(t *testing.T) {
+	o := newLeaderStore(t)
 	a, b := clustertest.Segment(1, FetchBytesMax+100), clustertest.Segment(2, 2000)
-	o.take(10, a, b)
+	o.takeSnapshot(10, a, b)
 	var ends []int
 	record := func(c net.Conn) net.Conn { return &cutConn{Conn: c, after: -1} }
 	{
 		var c *cutConn
-		f := newLagging(t)
-		if err := f.from(o, func(n net.Conn) net.Conn { c = record(n).(*cutConn); return c }); err != nil {
+		f := newFakeFollower(t)
+		if err := f.fetchFrom(o, func(n net.Conn) net.Conn { c = record(n).(*cutConn); return c }); err != nil {
 			t.Fatal(err)
 		}
 		ends = c.ends // the request; three pieces of files; the state and its end
@@ -352,18 +352,18 @@ func TestAPullGoesOnAfterACutAnywhere(t *testing.T) {
 		}
 	}
 	for at := range cuts {
-		f := newLagging(t)
-		if err := f.from(o, func(c net.Conn) net.Conn { return &cutConn{Conn: c, after: at} }); err == nil {
+		f := newFakeFollower(t)
+		if err := f.fetchFrom(o, func(c net.Conn) net.Conn { return &cutConn{Conn: c, after: at} }); err == nil {
 			t.Fatalf("cut after %d bytes, and nobody heard", at)
 		}
-		if metas, _ := f.store.List(); len(metas) != 0 || len(f.asked) != 0 {
+		if metas, _ := f.store.List(); len(metas) != 0 || len(f.installs) != 0 {
 			t.Fatalf("cut after %d bytes: Raft was asked", at)
 		}
-		if err := f.from(o, plain); err != nil {
+		if err := f.fetchFrom(o, plain); err != nil {
 			t.Fatalf("cut after %d bytes: the next try: %v", at, err)
 		}
-		f.whole(10, a, b)
-		if got := f.figures.Stats(); got.FetchedBytes != uint64(a.Bytes+b.Bytes) {
+		f.checkSnapshot(10, a, b)
+		if got := f.counters.Stats(); got.FetchedBytes != uint64(a.Bytes+b.Bytes) {
 			t.Errorf("cut after %d bytes: %+v", at, got)
 		}
 		f.stop()
@@ -385,31 +385,31 @@ func (c *flipConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func TestAWrongChecksumIsRefusedAndAskedForAgain(t *testing.T) {
-	o := newOrigin(t)
+func TestFetchRetriesOnChecksumMismatch(t *testing.T) {
+	o := newLeaderStore(t)
 	a := clustertest.Segment(1, 6*FetchBytesMax)
-	o.take(10, a)
-	f := newLagging(t)
-	if err := f.from(o, func(c net.Conn) net.Conn { return &flipConn{c, fetchTriesMax - 1} }); err != nil {
+	o.takeSnapshot(10, a)
+	f := newFakeFollower(t)
+	if err := f.fetchFrom(o, func(c net.Conn) net.Conn { return &flipConn{c, fetchTriesMax - 1} }); err != nil {
 		t.Fatal(err)
 	}
-	f.whole(10, a)
-	if got := f.figures.Stats(); got.BadChecksums == 0 || got.FetchedBytes != uint64(a.Bytes) {
+	f.checkSnapshot(10, a)
+	if got := f.counters.Stats(); got.BadChecksums == 0 || got.FetchedBytes != uint64(a.Bytes) {
 		t.Errorf("%+v", got)
 	}
-	f = newLagging(t)
-	if err := f.from(o, func(c net.Conn) net.Conn { return &flipConn{c, 1000} }); err == nil || len(f.asked) != 0 {
+	f = newFakeFollower(t)
+	if err := f.fetchFrom(o, func(c net.Conn) net.Conn { return &flipConn{c, 1000} }); err == nil || len(f.installs) != 0 {
 		t.Errorf("damaged each time: %v", err)
 	}
-	if err := f.from(o, plain); err != nil {
+	if err := f.fetchFrom(o, plain); err != nil {
 		t.Fatal(err)
 	}
-	f.whole(10, a)
+	f.checkSnapshot(10, a)
 }
 
-// script is a sender that does what a test says. It answers what the follower
+// runScriptedSender is a sender that does what a test says. It answers what the follower
 // says in the end.
-func (f *lagging) script(files []snapshot.File, change func(*raft.InstallSnapshotRequest), play func(c net.Conn) error) error {
+func (f *fakeFollower) runScriptedSender(files []snapshot.File, change func(*raft.InstallSnapshotRequest), play func(c net.Conn) error) error {
 	near, far := pipe()
 	defer near.Close()
 	done := f.serve(far)
@@ -435,14 +435,14 @@ func (f *lagging) script(files []snapshot.File, change func(*raft.InstallSnapsho
 	return err
 }
 
-func TestAHostileListIsRefused(t *testing.T) {
+func TestInvalidFileListRejected(t *testing.T) {
 	many := make([]snapshot.File, filesMax+1)
 	for i := range many {
 		many[i] = clustertest.Segment(i, 1)
 	}
 	good := clustertest.Segment(1, 100)
 	for _, c := range []struct {
-		what   string
+		name   string
 		files  []snapshot.File
 		change func(*raft.InstallSnapshotRequest)
 	}{
@@ -458,54 +458,60 @@ func TestAHostileListIsRefused(t *testing.T) {
 		{"a state that there is no room for", nil, func(q *raft.InstallSnapshotRequest) { q.Size = 1 << 62 }},
 		{"a state and files that overflow", []snapshot.File{{Name: "x.seg", Bytes: 1 << 40, ID: "x"}}, func(q *raft.InstallSnapshotRequest) { q.Size = 1<<63 - 1 }},
 	} {
-		f := newLagging(t)
+		f := newFakeFollower(t)
 		var remote *rpc.RemoteError
-		if err := f.script(c.files, c.change, nil); !errors.As(err, &remote) {
-			t.Errorf("%s: %v", c.what, err)
+		if err := f.runScriptedSender(c.files, c.change, nil); !errors.As(err, &remote) {
+			t.Errorf("%s: %v", c.name, err)
 		}
-		if len(f.asked) != 0 {
-			t.Errorf("%s: Raft was asked", c.what)
+		if len(f.installs) != 0 {
+			t.Errorf("%s: Raft was asked", c.name)
 		}
 		if names, _ := f.fs.List("/group"); slices.ContainsFunc(names, func(n string) bool { return n != "snapshots" && n != "incoming" }) {
-			t.Errorf("%s: there is %q", c.what, names)
+			t.Errorf("%s: there is %q", c.name, names)
 		}
 		f.stop()
 	}
 }
 
-func TestASnapshotWithoutRoomIsRefusedUntilThereIsSome(t *testing.T) {
-	o, f := newOrigin(t), newLagging(t)
+func TestSnapshotRejectedWithoutFreeSpace(t *testing.T) {
+	o, f := newLeaderStore(t), newFakeFollower(t)
 	a := clustertest.Segment(1, 5000)
-	o.take(10, a)
+	o.takeSnapshot(10, a)
 	f.free = freeSpaceMin + 5000 + testStateBytes - 1
-	if err := f.from(o, plain); err == nil || !strings.Contains(err.Error(), errNoSpace.Error()) {
+	if err := f.fetchFrom(o, plain); err == nil || !strings.Contains(err.Error(), errNoSpace.Error()) {
 		t.Errorf("got %v", err)
 	}
-	if got := f.figures.Stats(); got.Refused != 1 || got.FetchedBytes != 0 {
+	if got := f.counters.Stats(); got.Refused != 1 || got.FetchedBytes != 0 {
 		t.Errorf("%+v", got)
 	}
 	f.free++
-	if err := f.from(o, plain); err != nil {
+	if err := f.fetchFrom(o, plain); err != nil {
 		t.Fatal(err)
 	}
-	f.whole(10, a)
+	f.checkSnapshot(10, a)
 }
 
-// piece answers a pull.
-func piece(c net.Conn, corr uint64, data []byte) error {
+// writeChunk answers a pull.
+func writeChunk(c net.Conn, corr uint64, data []byte) error {
 	body := binary.BigEndian.AppendUint32(nil, crc32.Checksum(data, castagnoli))
 	return rpc.Write(c, rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagAnswer, Group: groupID, Correlation: corr}, append(body, data...))
 }
 
-func TestWrongAnswersEndAPull(t *testing.T) {
+func TestInvalidResponseAbortsFetch(t *testing.T) {
 	file := clustertest.Segment(1, 5000)
 	for _, c := range []struct {
-		what string
+		name string
 		play func(c net.Conn, h rpc.Head) error
 	}{
-		{"another number", func(c net.Conn, h rpc.Head) error { return piece(c, h.Correlation+1, clustertest.SegmentData(1, 5000)) }},
-		{"too short", func(c net.Conn, h rpc.Head) error { return piece(c, h.Correlation, clustertest.SegmentData(1, 4999)) }},
-		{"too long", func(c net.Conn, h rpc.Head) error { return piece(c, h.Correlation, clustertest.SegmentData(1, 5001)) }},
+		{"another number", func(c net.Conn, h rpc.Head) error {
+			return writeChunk(c, h.Correlation+1, clustertest.SegmentData(1, 5000))
+		}},
+		{"too short", func(c net.Conn, h rpc.Head) error {
+			return writeChunk(c, h.Correlation, clustertest.SegmentData(1, 4999))
+		}},
+		{"too long", func(c net.Conn, h rpc.Head) error {
+			return writeChunk(c, h.Correlation, clustertest.SegmentData(1, 5001))
+		}},
 		{"no checksum", func(c net.Conn, h rpc.Head) error {
 			return rpc.Write(c, rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagAnswer, Correlation: h.Correlation}, []byte{1})
 		}},
@@ -523,26 +529,26 @@ func TestWrongAnswersEndAPull(t *testing.T) {
 		}},
 		{"nothing, for too long", func(net.Conn, rpc.Head) error { return nil }},
 	} {
-		f := newLagging(t)
-		if strings.HasPrefix(c.what, "nothing") {
+		f := newFakeFollower(t)
+		if strings.HasPrefix(c.name, "nothing") {
 			f.tr.Patience = 100 * time.Millisecond
 		}
 		var remote *rpc.RemoteError
-		err := f.script([]snapshot.File{file}, nil, func(conn net.Conn) error {
+		err := f.runScriptedSender([]snapshot.File{file}, nil, func(conn net.Conn) error {
 			h, _, err := rpc.Read(conn, rpc.ControlBytesMax)
 			if err != nil {
 				return err
 			}
 			return c.play(conn, h)
 		})
-		if !errors.As(err, &remote) || len(f.asked) != 0 {
-			t.Errorf("%s: %v", c.what, err)
+		if !errors.As(err, &remote) || len(f.installs) != 0 {
+			t.Errorf("%s: %v", c.name, err)
 		}
 		f.stop()
 	}
 }
 
-func TestRequestsThatMakeNoSenseEndASending(t *testing.T) {
+func TestInvalidFetchRequestAbortsSend(t *testing.T) {
 	files := []snapshot.File{clustertest.Segment(1, 5000), clustertest.Segment(2, 10)}
 	for _, q := range []fetchRequest{
 		{2, 0, 1}, {0, 0, 0}, {0, 0, 5001}, {0, 5000, 1}, {0, 4999, 2}, {1, 1 << 40, 1}, {0, 0, FetchBytesMax + 1},
@@ -554,8 +560,8 @@ func TestRequestsThatMakeNoSenseEndASending(t *testing.T) {
 	if q, err := decodeFetch(fetchRequest{1, 3, 7}.append(nil), files); err != nil || q != (fetchRequest{1, 3, 7}) {
 		t.Errorf("got %+v, %v", q, err)
 	}
-	o := newOrigin(t)
-	o.take(10, files...)
+	o := newLeaderStore(t)
+	o.takeSnapshot(10, files...)
 	for _, frame := range []rpc.Head{{Type: rpc.TypeFetch}, {Type: rpc.TypeVote}, {Type: rpc.TypeInstall, Flags: rpc.FlagAnswer}} {
 		near, far := pipe()
 		done := make(chan error, 1)
@@ -576,27 +582,27 @@ func TestRequestsThatMakeNoSenseEndASending(t *testing.T) {
 	}
 }
 
-// pulling starts a pull that the sender leaves unanswered.
-func (f *lagging) pulling(file snapshot.File, term uint64) (ended chan error) {
-	ended, asked := make(chan error, 1), make(chan struct{})
+// startStalledFetch starts a pull that the sender leaves unanswered.
+func (f *fakeFollower) startStalledFetch(file snapshot.File, term uint64) (ended chan error) {
+	ended, requested := make(chan error, 1), make(chan struct{})
 	go func() {
-		ended <- f.script([]snapshot.File{file}, func(q *raft.InstallSnapshotRequest) { q.Term = term }, func(c net.Conn) error {
+		ended <- f.runScriptedSender([]snapshot.File{file}, func(q *raft.InstallSnapshotRequest) { q.Term = term }, func(c net.Conn) error {
 			_, _, err := rpc.Read(c, rpc.ControlBytesMax)
-			close(asked)
+			close(requested)
 			return err
 		})
 	}()
-	<-asked
+	<-requested
 	return ended
 }
 
-func TestHeartbeatsAreAnsweredWhileFilesArePulled(t *testing.T) {
-	f := newLagging(t)
-	ended := f.pulling(clustertest.Segment(1, 5000), 3)
+func TestHeartbeatsServedDuringFetch(t *testing.T) {
+	f := newFakeFollower(t)
+	ended := f.startStalledFetch(clustertest.Segment(1, 5000), 3)
 	body, _ := encodeAppend(&raft.AppendEntriesRequest{Term: 3})
-	answered := make(chan error, 1)
-	f.tr.Receive(rpc.Request{Head: rpc.Head{Type: rpc.TypeAppend, Group: groupID}, Body: body, Answer: func(_ []byte, err error) { answered <- err }})
-	if err := <-answered; err != nil {
+	responded := make(chan error, 1)
+	f.tr.Receive(rpc.Request{Head: rpc.Head{Type: rpc.TypeAppend, Group: groupID}, Body: body, Answer: func(_ []byte, err error) { responded <- err }})
+	if err := <-responded; err != nil {
 		t.Error(err)
 	}
 	select {
@@ -608,34 +614,34 @@ func TestHeartbeatsAreAnsweredWhileFilesArePulled(t *testing.T) {
 	<-ended
 }
 
-func TestALaterSnapshotOrLeaderTakesTheTurn(t *testing.T) {
+func TestInstallSlotPreemption(t *testing.T) {
 	file := clustertest.Segment(1, 5000)
-	pulling := func(f *lagging, term uint64) (ended chan error) { return f.pulling(file, term) }
-	o := newOrigin(t)
-	o.take(10, file)
+	startFetch := func(f *fakeFollower, term uint64) (ended chan error) { return f.startStalledFetch(file, term) }
+	o := newLeaderStore(t)
+	o.takeSnapshot(10, file)
 	t.Run("a later one", func(t *testing.T) {
-		f := newLagging(t)
-		first := pulling(f, 3)
-		if err := f.from(o, plain); err != nil { // of the same term: the leader tries again
+		f := newFakeFollower(t)
+		first := startFetch(f, 3)
+		if err := f.fetchFrom(o, plain); err != nil { // of the same term: the leader tries again
 			t.Fatal(err)
 		}
 		if err := <-first; err == nil {
 			t.Error("the first one was answered")
 		}
-		f.whole(10, file)
+		f.checkSnapshot(10, file)
 	})
 	t.Run("an older leader's", func(t *testing.T) {
-		f := newLagging(t)
-		first := pulling(f, 4)
-		if err := f.from(o, plain); err == nil || !strings.Contains(err.Error(), errOlderInstall.Error()) {
+		f := newFakeFollower(t)
+		first := startFetch(f, 4)
+		if err := f.fetchFrom(o, plain); err == nil || !strings.Contains(err.Error(), errOlderInstall.Error()) {
 			t.Errorf("got %v", err)
 		}
 		f.tr.Close()
 		<-first
 	})
 	t.Run("entries of a later leader", func(t *testing.T) {
-		f := newLagging(t)
-		first := pulling(f, 3)
+		f := newFakeFollower(t)
+		first := startFetch(f, 3)
 		for _, term := range []uint64{3, 4} {
 			select {
 			case <-first:
@@ -647,36 +653,36 @@ func TestALaterSnapshotOrLeaderTakesTheTurn(t *testing.T) {
 		<-first
 	})
 	t.Run("the end of the group while Raft hangs", func(t *testing.T) {
-		f := newLagging(t)
+		f := newFakeFollower(t)
 		body, _ := encodeAppend(&raft.AppendEntriesRequest{Term: hangingTerm})
 		f.tr.Receive(rpc.Request{Head: rpc.Head{Type: rpc.TypeAppend, Group: groupID}, Body: body, Answer: func([]byte, error) {}})
 		clustertest.Eventually(t, "Raft to hang", func() bool { return len(f.tr.inbox) == 0 })
 		sent := make(chan error, 1)
-		go func() { sent <- f.from(o, plain) }()
+		go func() { sent <- f.fetchFrom(o, plain) }()
 		clustertest.Eventually(t, "the snapshot to wait for Raft", func() bool { return len(f.tr.inbox) == 1 })
 		f.tr.Close()
-		if err := <-sent; err == nil || len(f.asked) != 0 {
+		if err := <-sent; err == nil || len(f.installs) != 0 {
 			t.Errorf("it was installed: %v", err)
 		}
 	})
 	t.Run("the end of the group", func(t *testing.T) {
-		f := newLagging(t)
-		first := pulling(f, 3)
+		f := newFakeFollower(t)
+		first := startFetch(f, 3)
 		f.tr.Close()
 		<-first
-		if err := f.from(o, plain); err == nil {
+		if err := f.fetchFrom(o, plain); err == nil {
 			t.Error("a closed group takes a snapshot")
 		}
 	})
 }
 
-func TestAFollowerThatDiesPullsOnlyWhatItHasNotFinished(t *testing.T) {
-	o := newOrigin(t)
+func TestFetchResumesAfterFollowerCrash(t *testing.T) {
+	o := newLeaderStore(t)
 	files := []snapshot.File{clustertest.Segment(1, 3000), clustertest.Segment(2, 4000), clustertest.Segment(3, FetchBytesMax)}
-	o.take(10, files...)
-	f := newLagging(t)
+	o.takeSnapshot(10, files...)
+	f := newFakeFollower(t)
 	var request int
-	err := f.from(o, func(c net.Conn) net.Conn {
+	err := f.fetchFrom(o, func(c net.Conn) net.Conn {
 		q, r := o.request()
 		r.Close()
 		request = rpc.HeadBytes + len(appendFiles(encodeInstall(q), files))
@@ -686,12 +692,12 @@ func TestAFollowerThatDiesPullsOnlyWhatItHasNotFinished(t *testing.T) {
 		t.Fatal("not cut")
 	}
 	f.stop()
-	f = laggingOn(t, f.fs.Crash(vfs.LoseAll))
-	if err := f.from(o, plain); err != nil {
+	f = newFakeFollowerOn(t, f.fs.Crash(vfs.LoseAll))
+	if err := f.fetchFrom(o, plain); err != nil {
 		t.Fatal(err)
 	}
-	f.whole(10, files...)
-	if got := f.figures.Stats(); got.FetchedBytes != FetchBytesMax || got.SkippedBytes != 7000 {
+	f.checkSnapshot(10, files...)
+	if got := f.counters.Stats(); got.FetchedBytes != FetchBytesMax || got.SkippedBytes != 7000 {
 		t.Errorf("after the crash: %+v", got)
 	}
 }

@@ -7,13 +7,13 @@ import (
 	"warren/cluster/clustertest"
 )
 
-func TestALeaseNeedsAQuorumOfTheTerm(t *testing.T) {
+func TestLeaseRequiresQuorumInTerm(t *testing.T) {
 	now := time.Now()
 	var a ackTable
 	a.record("b", 5, now.Add(-time.Second))
 	voters := []string{"a", "b", "c"}
 	for _, c := range []struct {
-		what string
+		name string
 		term uint64
 		self string
 		age  time.Duration
@@ -25,7 +25,7 @@ func TestALeaseNeedsAQuorumOfTheTerm(t *testing.T) {
 		{"not a voter itself", 5, "x", 2 * time.Second, false},
 	} {
 		if got := a.hasLease(c.term, voters, c.self, now.Add(-c.age)); got != c.want {
-			t.Errorf("%s: got %t", c.what, got)
+			t.Errorf("%s: got %t", c.name, got)
 		}
 	}
 	if !a.hasLease(9, []string{"a"}, "a", now) {
@@ -41,27 +41,27 @@ func TestALeaseNeedsAQuorumOfTheTerm(t *testing.T) {
 	}
 }
 
-func TestNoLeaseIsMadeOfAnswersThatAreVoid(t *testing.T) {
+func TestLeaseIgnoresInvalidatedAcks(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		var a ackTable
 		voters, begin := []string{"a", "b", "c"}, time.Now()
-		holds := func(term uint64) bool { return a.hasLease(term, voters, "a", begin.Add(-time.Minute)) }
+		hasLease := func(term uint64) bool { return a.hasLease(term, voters, "a", begin.Add(-time.Minute)) }
 		a.record("b", 5, begin)
-		if !holds(5) {
+		if !hasLease(5) {
 			t.Fatal("no lease with an answer")
 		}
 		clustertest.Pause(time.Second)
 		a.invalidate("b")
-		if holds(5) {
+		if hasLease(5) {
 			t.Error("the answer still counts")
 		}
 		for _, term := range []uint64{5, 6} {
-			if a.record("b", term, begin.Add(time.Second/2)); holds(term) {
+			if a.record("b", term, begin.Add(time.Second/2)); hasLease(term) {
 				t.Errorf("in term %d an answer counts that was on its way", term)
 			}
 		}
 		clustertest.Pause(time.Millisecond)
-		if a.record("b", 6, time.Now()); !holds(6) {
+		if a.record("b", 6, time.Now()); !hasLease(6) {
 			t.Error("the next process's answer does not count")
 		}
 	})

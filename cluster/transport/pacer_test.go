@@ -12,9 +12,9 @@ import (
 
 // A heartbeat names no entries, so that nothing may be said to be committed by
 // it that an earlier request has not shown to be the leader's.
-func TestAFollowerIsToldOnlyWhatIsItsLeadersToo(t *testing.T) {
-	far := uint64(10) // what the machine is near to
-	p := &Pacer{Reach: func(commit uint64) uint64 { return min(commit, far) }}
+func TestPacerCommitsOnlyMatchedEntries(t *testing.T) {
+	limit := uint64(10) // what the machine is near to
+	p := &Pacer{Reach: func(commit uint64) uint64 { return min(commit, limit) }}
 	success := raft.RPCResponse{Response: &raft.AppendEntriesResponse{Success: true}}
 	failure := raft.RPCResponse{Response: &raft.AppendEntriesResponse{}}
 	entries := func(from, to uint64) (e []*raft.Log) {
@@ -24,11 +24,11 @@ func TestAFollowerIsToldOnlyWhatIsItsLeadersToo(t *testing.T) {
 		return e
 	}
 	for _, step := range []struct {
-		name   string
-		far    uint64
-		q      raft.AppendEntriesRequest
-		answer raft.RPCResponse
-		want   uint64
+		name  string
+		limit uint64
+		q     raft.AppendEntriesRequest
+		resp  raft.RPCResponse
+		want  uint64
 	}{
 		{"a heartbeat before all else", 10, raft.AppendEntriesRequest{}, success, 0},
 		{"no entries, behind what this log has", 60, raft.AppendEntriesRequest{PrevLogEntry: 4, LeaderCommitIndex: 6}, success, 4},
@@ -42,16 +42,16 @@ func TestAFollowerIsToldOnlyWhatIsItsLeadersToo(t *testing.T) {
 		{"all that there is", 60, raft.AppendEntriesRequest{PrevLogEntry: 55, LeaderCommitIndex: 50}, success, 50},
 		{"a heartbeat at last", 60, raft.AppendEntriesRequest{}, success, 50},
 	} {
-		far = step.far
-		says := p.Limit(&step.q)
+		limit = step.limit
+		commit := p.Limit(&step.q)
 		if step.q.LeaderCommitIndex != step.want {
 			t.Errorf("%s: Raft was told %d, want %d", step.name, step.q.LeaderCommitIndex, step.want)
 		}
-		p.Answered(says, step.answer)
+		p.Answered(commit, step.resp)
 	}
 }
 
-func TestTheRealTransportPacesAppendsOnly(t *testing.T) {
+func TestTransportPacesOnlyAppends(t *testing.T) {
 	tr := New(Options{Closed: func(*Transport) {}, Votes: noPromise()})
 	defer tr.Close()
 	tr.SetPacer(&Pacer{Reach: func(commit uint64) uint64 { return min(commit, 7) }})
@@ -70,7 +70,7 @@ func TestTheRealTransportPacesAppendsOnly(t *testing.T) {
 	}
 }
 
-func TestAFollowerIsToldMoreBetweenHeartbeats(t *testing.T) {
+func TestPacerRepeatsBetweenHeartbeats(t *testing.T) {
 	for name, c := range map[string]struct {
 		meanwhile func(tr *Transport)
 		want      uint64
@@ -83,15 +83,15 @@ func TestAFollowerIsToldMoreBetweenHeartbeats(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				tr := New(Options{Closed: func(*Transport) {}, Votes: noPromise()})
 				defer tr.Close()
-				var far, told atomic.Uint64
-				far.Store(3)
-				tr.SetPacer(&Pacer{Reach: func(commit uint64) uint64 { return min(commit, far.Load()) }, RepeatFor: time.Second / 5})
+				var limit, lastCommit atomic.Uint64
+				limit.Store(3)
+				tr.SetPacer(&Pacer{Reach: func(commit uint64) uint64 { return min(commit, limit.Load()) }, RepeatFor: time.Second / 5})
 				go func() {
 					for {
 						select {
 						case rpc := <-tr.Consumer():
 							if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && a.Term == 5 {
-								told.Store(a.LeaderCommitIndex)
+								lastCommit.Store(a.LeaderCommitIndex)
 							}
 							rpc.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
 						case <-tr.closed:
@@ -102,10 +102,10 @@ func TestAFollowerIsToldMoreBetweenHeartbeats(t *testing.T) {
 				tr.Inject(&raft.AppendEntriesRequest{Term: 5, PrevLogEntry: 9, LeaderCommitIndex: 20})
 				c.meanwhile(tr)
 				clustertest.Pause(10 * repeatEvery)
-				far.Store(100)
+				limit.Store(100)
 				clustertest.Pause(10 * repeatEvery)
-				if told.Load() != c.want {
-					t.Errorf("Raft was told %d, want %d", told.Load(), c.want)
+				if lastCommit.Load() != c.want {
+					t.Errorf("Raft was told %d, want %d", lastCommit.Load(), c.want)
 				}
 			})
 		})

@@ -9,7 +9,7 @@ import (
 )
 
 // A later leader may have replaced uncommitted entries that the follower acknowledged to this one.
-func TestOnlyAFollowerInTheLeadersTermIsReportedForLosingEntries(t *testing.T) {
+func TestLostEntriesWarningOnlyInSameTerm(t *testing.T) {
 	for followerTerm, warns := range map[uint64]bool{2: true, 3: false} {
 		var log bytes.Buffer
 		tr := &Transport{Options: Options{Log: slog.New(slog.NewTextHandler(&log, nil))}}

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestABucketLetsThroughWhatItsRateSays(t *testing.T) {
+func TestLimiterRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &Limiter{BytesPerSecond: 1 << 20}
 		begin := time.Now()
@@ -29,7 +29,7 @@ func TestABucketLetsThroughWhatItsRateSays(t *testing.T) {
 	})
 }
 
-func TestATransferIsExemptByTwiceTheReplicatedBytes(t *testing.T) {
+func TestAllowanceExemptsTwiceReplicatedBytes(t *testing.T) {
 	var replicated atomic.Uint64
 	replicated.Store(5000) // before the transfer
 	l := &allowance{replicated: &replicated, start: replicated.Load()}

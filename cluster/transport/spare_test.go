@@ -11,17 +11,17 @@ import (
 	"warren/cluster/rpc"
 )
 
-// leading is the transport of a leader whose followers take all at once. It is for fake time.
-type leading struct {
+// leaderTransport is the transport of a leader whose followers take all at once. It is for fake time.
+type leaderTransport struct {
 	*Transport
-	t     *testing.T
-	asked atomic.Int32 // requests that followers got
+	t        *testing.T
+	requests atomic.Int32 // requests that followers got
 }
 
-func lead(t *testing.T, voters ...string) *leading {
-	l := &leading{t: t}
-	l.Transport = facing(t, func(q rpc.Request) {
-		l.asked.Add(1)
+func newLeaderTransport(t *testing.T, voters ...string) *leaderTransport {
+	l := &leaderTransport{t: t}
+	l.Transport = newTransportWithPeer(t, func(q rpc.Request) {
+		l.requests.Add(1)
 		q.Answer(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: true}), nil)
 	})
 	if voters != nil {
@@ -34,8 +34,8 @@ func entryAt(index uint64, bytes int) []*raft.Log {
 	return []*raft.Log{{Index: index, Term: 3, Data: make([]byte, bytes)}}
 }
 
-// wantAnswer has Raft send an entry, and says how late it is to hear that the follower has it.
-func (l *leading) wantAnswer(to string, index uint64, after time.Duration) {
+// expectDelay has Raft send an entry, and says how late it is to hear that the follower has it.
+func (l *leaderTransport) expectDelay(to string, index uint64, after time.Duration) {
 	l.t.Helper()
 	a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: index - 1, PrevLogTerm: 3, Entries: entryAt(index, 10)}
 	var r raft.AppendEntriesResponse
@@ -45,11 +45,11 @@ func (l *leading) wantAnswer(to string, index uint64, after time.Duration) {
 	}
 }
 
-func TestOnlyVotersThatAMajorityCanDoWithoutRest(t *testing.T) {
+func TestOnlySpareVotersDelayed(t *testing.T) {
 	for _, c := range []struct {
-		what   string
-		voters []string
-		rests  string // of a, b, c and d, which answer in that order
+		name    string
+		voters  []string
+		delayed string // of a, b, c and d, which answer in that order
 	}{
 		{"three voters", []string{"self", "a", "b"}, "-r--"},
 		{"two", []string{"self", "b"}, "----"},
@@ -59,59 +59,59 @@ func TestOnlyVotersThatAMajorityCanDoWithoutRest(t *testing.T) {
 		{"the leader has no vote", []string{"a", "b", "c"}, "--r-"},
 		{"all are waited for", nil, "----"},
 	} {
-		t.Run(c.what, func(t *testing.T) {
+		t.Run(c.name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
-				l := lead(t, c.voters...)
+				l := newLeaderTransport(t, c.voters...)
 				for i, id := range []string{"a", "b", "c", "d"} {
-					l.wantAnswer(id, 8, map[byte]time.Duration{'r': spareDelay}[c.rests[i]])
+					l.expectDelay(id, 8, map[byte]time.Duration{'r': spareDelay}[c.delayed[i]])
 				}
 			})
 		})
 	}
 }
 
-func TestASpareVoterThatIsNeededIsHeardAtOnce(t *testing.T) {
+func TestSpareVoterNotDelayedWhenNeeded(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		l := lead(t, "self", "a", "b")
-		l.wantAnswer("a", 8, 0)
-		l.wantAnswer("b", 8, spareDelay)
-		l.wantAnswer("b", 9, 0)
-		l.wantAnswer("a", 9, spareDelay)
+		l := newLeaderTransport(t, "self", "a", "b")
+		l.expectDelay("a", 8, 0)
+		l.expectDelay("b", 8, spareDelay)
+		l.expectDelay("b", 9, 0)
+		l.expectDelay("a", 9, spareDelay)
 	})
 }
 
-func TestARestEndsWhenThereIsReason(t *testing.T) {
-	for what, reason := range map[string]func(l *leading){
-		"many entries": func(l *leading) { l.SendAhead(entryAt(8+spareEntries, 1), 8) },
-		"many bytes":   func(l *leading) { l.SendAhead(entryAt(9, spareBytes), 8) },
-		"a hand-over":  func(l *leading) { l.Hurry() },
-		"the end":      func(l *leading) { l.Close() },
+func TestSpareDelayEndsEarly(t *testing.T) {
+	for name, trigger := range map[string]func(l *leaderTransport){
+		"many entries": func(l *leaderTransport) { l.SendAhead(entryAt(8+spareEntries, 1), 8) },
+		"many bytes":   func(l *leaderTransport) { l.SendAhead(entryAt(9, spareBytes), 8) },
+		"a hand-over":  func(l *leaderTransport) { l.Hurry() },
+		"the end":      func(l *leaderTransport) { l.Close() },
 	} {
-		t.Run(what, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
-				l := lead(t, "self", "a", "b")
-				l.wantAnswer("a", 8, 0)
-				time.AfterFunc(time.Millisecond, func() { reason(l) })
-				l.wantAnswer("b", 8, time.Millisecond)
+				l := newLeaderTransport(t, "self", "a", "b")
+				l.expectDelay("a", 8, 0)
+				time.AfterFunc(time.Millisecond, func() { trigger(l) })
+				l.expectDelay("b", 8, time.Millisecond)
 			})
 		})
 	}
 }
 
-func TestAVoterThatCatchesUpDoesNotRest(t *testing.T) {
+func TestLaggingVoterNotDelayed(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		l := lead(t, "self", "a", "b")
+		l := newLeaderTransport(t, "self", "a", "b")
 		l.SendAhead(entryAt(100, 1), 99)
-		l.wantAnswer("a", 100, 0)
-		l.wantAnswer("b", 8, 0)
+		l.expectDelay("a", 100, 0)
+		l.expectDelay("b", 8, 0)
 	})
 }
 
 // Raft sends the rest of what it had before it looks for more, and each request would rest.
-func TestAVoterDoesNotRestAfterARequestThatIsFull(t *testing.T) {
+func TestNoDelayAfterFullRequest(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		l := lead(t, "self", "a", "b")
-		l.wantAnswer("a", 30, 0)
+		l := newLeaderTransport(t, "self", "a", "b")
+		l.expectDelay("a", 30, 0)
 		a, begin := &raft.AppendEntriesRequest{Term: 3, Entries: entriesOf(make([]int, 16)...)}, time.Now()
 		if err := l.AppendEntries("", "b", a, new(raft.AppendEntriesResponse)); err != nil || time.Since(begin) > 0 {
 			t.Errorf("heard after %s: %v", time.Since(begin), err)
@@ -119,33 +119,33 @@ func TestAVoterDoesNotRestAfterARequestThatIsFull(t *testing.T) {
 	})
 }
 
-func TestNobodyRestsWhileALeadershipChangesHands(t *testing.T) {
+func TestNoDelayDuringLeadershipTransfer(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		l := lead(t, "self", "a", "b")
+		l := newLeaderTransport(t, "self", "a", "b")
 		l.Hurry()
-		l.wantAnswer("a", 8, 0)
-		l.wantAnswer("b", 8, 0)
+		l.expectDelay("a", 8, 0)
+		l.expectDelay("b", 8, 0)
 	})
 }
 
-func TestASpareVoterIsSentNothingAhead(t *testing.T) {
+func TestSendAheadSkipsSpareVoter(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		l := lead(t, "self", "a", "b")
-		l.wantAnswer("a", 8, 0)
-		l.wantAnswer("b", 8, spareDelay)
+		l := newLeaderTransport(t, "self", "a", "b")
+		l.expectDelay("a", 8, 0)
+		l.expectDelay("b", 8, spareDelay)
 		l.SendAhead(entryAt(9, 10), 8)
-		l.wantAnswer("a", 9, 0)
-		if got := l.asked.Load(); got != 3 || l.ahead.hasPending("b") {
+		l.expectDelay("a", 9, 0)
+		if got := l.requests.Load(); got != 3 || l.ahead.hasPending("b") {
 			t.Errorf("%d requests, want two for the first entry and one for the second", got)
 		}
 	})
 }
 
-func TestWhatIsReplicatedIsWhatTheLastFollowerOfThisTermHas(t *testing.T) {
+func TestReplicatedIsMinimumMatchInTerm(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		l := lead(t, "self", "a", "b")
-		l.wantAnswer("a", 9, 0)
-		l.wantAnswer("b", 7, spareDelay)
+		l := newLeaderTransport(t, "self", "a", "b")
+		l.expectDelay("a", 9, 0)
+		l.expectDelay("b", 7, spareDelay)
 		if got := l.Replicated(3); got != 7 {
 			t.Errorf("up to %d", got)
 		}

@@ -8,24 +8,24 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func TestAStampTravelsWithItsRequest(t *testing.T) {
+func TestStampRoundTrip(t *testing.T) {
 	at := time.Unix(1700000000, 123456789)
 	for _, entries := range [][]*raft.Log{nil, {{Index: 42, Term: 7, Type: raft.LogNoop}}, sampleAppend().Entries} {
 		a := sampleAppend()
 		a.Entries = entries
-		plain := flat(a)
-		if *stampOf(a) = a.Addr; !bytes.Equal(flat(a), plain) {
+		plain := wireBytes(a)
+		if *stampOf(a) = a.Addr; !bytes.Equal(wireBytes(a), plain) {
 			t.Error("the address that Raft puts there is sent as a stamp")
 		}
 		setPrevStamp(a, at)
-		got, err := decodeAppend(flat(a))
+		got, err := decodeAppend(wireBytes(a))
 		if err != nil || !prevStamp(got).Equal(at) || len(got.Entries) != len(entries) {
 			t.Errorf("%d entries: got %+v, %v", len(entries), got, err)
 		}
 	}
 }
 
-func TestOnlyAFollowerThatHasAcceptedNothingGetsAStampAndOnlyIfAllCanReadIt(t *testing.T) {
+func TestStampOnlyUnmatchedFollowerIfSupported(t *testing.T) {
 	readable := false
 	tr := &Transport{Options: Options{Stamps: func() bool { return readable }}}
 	tr.SetPacer(&Pacer{Stamp: func(index uint64) time.Time { return time.Unix(int64(index), 0) }})

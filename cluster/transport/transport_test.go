@@ -19,8 +19,8 @@ import (
 	"warren/cluster/rpc"
 )
 
-// lonely is a transport whose peer refuses connections. It is for fake time.
-func lonely(t *testing.T) (tr *Transport, up *atomic.Bool) {
+// newRefusedTransport is a transport whose peer refuses connections. It is for fake time.
+func newRefusedTransport(t *testing.T) (tr *Transport, up *atomic.Bool) {
 	up = new(atomic.Bool)
 	refuse := func(context.Context, string, port.Role) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
 	tr = New(Options{
@@ -42,9 +42,9 @@ func failsAfter(t *testing.T, tr *Transport, a *raft.AppendEntriesRequest) time.
 	return time.Since(begin)
 }
 
-func TestReplicationGoesOnAtThePeersReturn(t *testing.T) {
+func TestAppendWaitsForAbsentPeer(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		tr, up := lonely(t)
+		tr, up := newRefusedTransport(t)
 		const away = 4 * time.Second
 		timer := time.AfterFunc(away, func() { up.Store(true) })
 		defer timer.Stop()
@@ -61,9 +61,9 @@ func TestReplicationGoesOnAtThePeersReturn(t *testing.T) {
 	})
 }
 
-func TestAPeerThatDoesNotReturnIsNotAwaitedForever(t *testing.T) {
+func TestAbsentPeerWaitIsBounded(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		tr, _ := lonely(t)
+		tr, _ := newRefusedTransport(t)
 		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2}
 		if took := failsAfter(t, tr, a); took != absentWait {
 			t.Errorf("failed after %s", took)
@@ -75,12 +75,12 @@ func TestAPeerThatDoesNotReturnIsNotAwaitedForever(t *testing.T) {
 	})
 }
 
-// TestEntriesGoOnWhenAPeersGroupOpens: at a sign of it, and with no request while
+// TestAppendResumesWhenPeerOpensGroup: at a sign of it, and with no request while
 // there is none. The peer says so, or answers a heartbeat.
-func TestEntriesGoOnWhenAPeersGroupOpens(t *testing.T) {
+func TestAppendResumesWhenPeerOpensGroup(t *testing.T) {
 	for _, c := range []struct {
-		what string
-		sign func(tr *Transport)
+		name   string
+		signal func(tr *Transport)
 	}{
 		{"it says so", func(tr *Transport) { tr.opened.notify("peer") }},
 		{"a heartbeat", func(tr *Transport) {
@@ -91,9 +91,9 @@ func TestEntriesGoOnWhenAPeersGroupOpens(t *testing.T) {
 	} {
 		clustertest.Bubble(t, func(t *testing.T) {
 			var open atomic.Bool
-			var asked atomic.Int32
-			tr := facing(t, func(q rpc.Request) {
-				asked.Add(1)
+			var requests atomic.Int32
+			tr := newTransportWithPeer(t, func(q rpc.Request) {
+				requests.Add(1)
 				if !open.Load() {
 					q.Answer(nil, fmt.Errorf("%w: %d", ErrNoGroup, q.Head.Group))
 					return
@@ -101,26 +101,26 @@ func TestEntriesGoOnWhenAPeersGroupOpens(t *testing.T) {
 				q.Answer(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: true}), nil)
 			})
 			const late = 75 * time.Second
-			time.AfterFunc(late, func() { open.Store(true); c.sign(tr) })
+			time.AfterFunc(late, func() { open.Store(true); c.signal(tr) })
 			begin := time.Now()
 			a := &raft.AppendEntriesRequest{Term: 3, Entries: entriesOf(5)}
 			err := tr.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse))
 			if took := time.Since(begin); took != late || err == nil {
-				t.Errorf("%s: raft heard %v after %s, and the group opened after %s", c.what, err, took, late)
+				t.Errorf("%s: raft heard %v after %s, and the group opened after %s", c.name, err, took, late)
 			}
-			if n := asked.Load(); n > 1+int32(late/absentRetry)+1 {
-				t.Errorf("%s: %d requests while it was not open", c.what, n)
+			if n := requests.Load(); n > 1+int32(late/absentRetry)+1 {
+				t.Errorf("%s: %d requests while it was not open", c.name, n)
 			}
 			if err := tr.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse)); err != nil {
-				t.Errorf("%s: %v", c.what, err)
+				t.Errorf("%s: %v", c.name, err)
 			}
 		})
 	}
 }
 
-func TestAWaitForAPeerEndsWithTheLeadership(t *testing.T) {
+func TestAbsentPeerWaitEndsOnNewTerm(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		tr, _ := lonely(t)
+		tr, _ := newRefusedTransport(t)
 		time.AfterFunc(3*time.Second, func() { tr.Votes.leader.Store(&leaderTerm{"peer", 4}) })
 		if took := failsAfter(t, tr, &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2}); took > absentRetry {
 			t.Errorf("failed after %s", took)
@@ -128,43 +128,43 @@ func TestAWaitForAPeerEndsWithTheLeadership(t *testing.T) {
 	})
 }
 
-// TestAPeerThatCannotBeDialledIsNotAskedWithoutAPause: after a try that has timed out, the
+// TestRetryAfterDialTimeoutDoesNotSpin: after a try that has timed out, the
 // callers answer the same at once for a while.
-func TestAPeerThatCannotBeDialledIsNotAskedWithoutAPause(t *testing.T) {
+func TestRetryAfterDialTimeoutDoesNotSpin(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		tr, _ := lonely(t)
+		tr, _ := newRefusedTransport(t)
 		silent := rpc.NewCallers(func(ctx context.Context, _ string, _ port.Role) (net.Conn, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		})
 		tr.Callers = silent
-		const lasts, most = time.Minute, 200
-		time.AfterFunc(lasts, func() { tr.Close() })
-		asked := 0
+		const duration, callsMax = time.Minute, 200
+		time.AfterFunc(duration, func() { tr.Close() })
+		calls := 0
 		err := tr.retryWhileAbsent("peer", 3, func() error {
-			if asked++; asked > most {
+			if calls++; calls > callsMax {
 				return errors.New("too often")
 			}
 			_, err := tr.call("peer", port.RoleData, rpc.TypeAppend, 10*time.Second, nil, nil)
 			return err
 		})
-		if asked > most {
-			t.Errorf("asked %d times: %v", asked, err)
+		if calls > callsMax {
+			t.Errorf("asked %d times: %v", calls, err)
 		}
 	})
 }
 
-func TestAHeartbeatAwaitsNobody(t *testing.T) {
+func TestHeartbeatFailsImmediately(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		tr, _ := lonely(t)
+		tr, _ := newRefusedTransport(t)
 		if took := failsAfter(t, tr, &raft.AppendEntriesRequest{Term: 3}); took != 0 {
 			t.Errorf("failed after %s", took)
 		}
 	})
 }
 
-// facing is a transport whose peer answers every request by handle.
-func facing(t *testing.T, handle func(rpc.Request)) *Transport {
+// newTransportWithPeer is a transport whose peer answers every request by handle.
+func newTransportWithPeer(t *testing.T, handle func(rpc.Request)) *Transport {
 	dial := func(_ context.Context, _ string, r port.Role) (net.Conn, error) {
 		here, there := net.Pipe()
 		go rpc.Serve(there, port.Hello{Role: r, ID: clustertest.NodeA}, nil, handle) // ends with here
@@ -188,23 +188,23 @@ func entriesOf(bytes ...int) (entries []*raft.Log) {
 	return entries
 }
 
-func TestManyBytesOfEntriesGoInSeveralRequests(t *testing.T) {
-	const most = requestBytesMax
+func TestLargeAppendIsSplit(t *testing.T) {
+	const limit = requestBytesMax
 	for _, c := range []struct {
-		what  string
+		name  string
 		bytes []int
 		fails int    // the request that the peer refuses
 		want  string // the entries of each request, what precedes them, and what it says is committed
 	}{
 		{"few", []int{10, 10, 10}, 0, "8-10 after 7/2, 10"},
-		{"as many as go in one", []int{most / 2, most / 2}, 0, "8-9 after 7/2, 9"},
-		{"one too many", []int{most / 2, most / 2, 1}, 0, "8-9 after 7/2, 9; 10-10 after 9/3, 10"},
-		{"some are longer than that", []int{5, most + 1, 5, most, 5}, 0,
+		{"as many as go in one", []int{limit / 2, limit / 2}, 0, "8-9 after 7/2, 9"},
+		{"one too many", []int{limit / 2, limit / 2, 1}, 0, "8-9 after 7/2, 9; 10-10 after 9/3, 10"},
+		{"some are longer than that", []int{5, limit + 1, 5, limit, 5}, 0,
 			"8-8 after 7/2, 8; 9-9 after 8/3, 9; 10-10 after 9/3, 10; 11-11 after 10/3, 11; 12-12 after 11/3, 11"},
-		{"the second is refused", []int{most, most, most}, 2, "8-8 after 7/2, 8; 9-9 after 8/3, 9"},
+		{"the second is refused", []int{limit, limit, limit}, 2, "8-8 after 7/2, 8; 9-9 after 8/3, 9"},
 	} {
 		var got []string
-		tr := facing(t, func(q rpc.Request) {
+		tr := newTransportWithPeer(t, func(q rpc.Request) {
 			a, err := decodeAppend(q.Body)
 			if err != nil {
 				t.Error(err)
@@ -216,37 +216,37 @@ func TestManyBytesOfEntriesGoInSeveralRequests(t *testing.T) {
 		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 11, Entries: entriesOf(c.bytes...)}
 		var r raft.AppendEntriesResponse
 		if err := tr.AppendEntries("", "peer", a, &r); err != nil {
-			t.Fatalf("%s: %v", c.what, err)
+			t.Fatalf("%s: %v", c.name, err)
 		}
 		if text := strings.Join(got, "; "); text != c.want {
-			t.Errorf("%s: sent %s, want %s", c.what, text, c.want)
+			t.Errorf("%s: sent %s, want %s", c.name, text, c.want)
 		}
 		if r.Success != (c.fails == 0) || r.LastLog != uint64(len(got)) {
-			t.Errorf("%s: raft hears %+v, which is not the last answer of %d", c.what, r, len(got))
+			t.Errorf("%s: raft hears %+v, which is not the last answer of %d", c.name, r, len(got))
 		}
 		if len(a.Entries) != len(c.bytes) || a.PrevLogEntry != 7 || a.LeaderCommitIndex != 11 {
-			t.Errorf("%s: the request of raft's is another one now", c.what)
+			t.Errorf("%s: the request of raft's is another one now", c.name)
 		}
 	}
 }
 
 // A peer of an older build follows what a request says, up to the end of its own log.
-func TestNoRequestSaysThatMoreIsCommittedThanThePeerShares(t *testing.T) {
-	said := uint64(0)
-	tr := facing(t, func(q rpc.Request) {
+func TestSentCommitIndexLimitedToMatch(t *testing.T) {
+	commit := uint64(0)
+	tr := newTransportWithPeer(t, func(q rpc.Request) {
 		a, err := decodeAppend(q.Body)
 		if err != nil {
 			t.Error(err)
 			return
 		}
-		said = a.LeaderCommitIndex
+		commit = a.LeaderCommitIndex
 		q.Answer(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: true}), nil)
 	})
 	a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 10, PrevLogTerm: 2, LeaderCommitIndex: 12}
 	if err := tr.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse)); err != nil {
 		t.Fatal(err)
 	}
-	if said != 10 {
-		t.Errorf("a peer that shares 10 entries hears that %d are committed", said)
+	if commit != 10 {
+		t.Errorf("a peer that shares 10 entries hears that %d are committed", commit)
 	}
 }

@@ -11,12 +11,12 @@ import (
 
 // noPromise is that of a voter that has heard of nobody.
 func noPromise() *VotePromise {
-	return NewVotePromise(time.Second, time.Time{}, noneEnded)
+	return NewVotePromise(time.Second, time.Time{}, noneExited)
 }
 
-func noneEnded(string) bool { return false }
+func noneExited(string) bool { return false }
 
-func TestOnlyWhoWasJustToldToStandSaysSo(t *testing.T) {
+func TestTransferFlagRequiresRecentTimeoutNow(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		p := noPromise()
 		v := raft.RequestVoteRequest{Term: 2, LeadershipTransfer: true} // as Raft has it of each election that it was told to begin
@@ -36,7 +36,7 @@ func TestOnlyWhoWasJustToldToStandSaysSo(t *testing.T) {
 }
 
 // Raft answers it as soon as it runs, and a lease may be made of that.
-func TestNothingIsOwedToANodeThatWasHeardBeforeRaftRanAndHasEnded(t *testing.T) {
+func TestNoPromiseToExitedEarlyLeader(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		p := NewVotePromise(time.Second, time.Time{}, func(id string) bool { return id == "crashed" })
 		p.Hear("crashed", &raft.AppendEntriesRequest{Term: 1})
@@ -52,16 +52,16 @@ func TestNothingIsOwedToANodeThatWasHeardBeforeRaftRanAndHasEnded(t *testing.T) 
 }
 
 // Raft follows that node, and refuses the pre-vote requests of all others until its own timer ends.
-func TestAPreVotePassesALeaderThatWasHeardOnlyBeforeRaftRan(t *testing.T) {
+func TestPreVoteBypassesExitedEarlyLeader(t *testing.T) {
 	p := NewVotePromise(time.Second, time.Time{}, func(id string) bool { return id == "crashed" })
 	p.Hear("crashed", &raft.AppendEntriesRequest{Term: 1})
 	v := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte("x"), Addr: []byte("x")}, Term: 2}
-	if _, kept := p.Keep(v, raft.RPCHeader{}); kept || string(v.Addr) != "crashed" {
-		t.Errorf("refused: %t; Raft is asked in the name of %q", kept, v.Addr)
+	if _, handled := p.Keep(v, raft.RPCHeader{}); handled || string(v.Addr) != "crashed" {
+		t.Errorf("refused: %t; Raft is asked in the name of %q", handled, v.Addr)
 	}
 }
 
-func TestWhatCameBeforeRaftRanBindsTheVote(t *testing.T) {
+func TestEarlyRequestCreatesPromise(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		p := noPromise()
 		clustertest.Pause(time.Second)
@@ -77,7 +77,7 @@ func TestWhatCameBeforeRaftRanBindsTheVote(t *testing.T) {
 }
 
 // Leaders of older builds have longer leases.
-func TestVotesAreKeptForLongerWhileAnOlderBuildMayLead(t *testing.T) {
+func TestPromiseLongerWithOlderBuilds(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		short := false
 		p := noPromise()

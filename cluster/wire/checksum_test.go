@@ -9,21 +9,21 @@ import (
 	"testing"
 )
 
-// toWire is a connection that keeps what is written.
-type toWire struct {
+// bufferConn is a connection that keeps what is written.
+type bufferConn struct {
 	net.Conn
 	bytes.Buffer
 }
 
-func (w *toWire) Read(p []byte) (int, error) { return w.Buffer.Read(p) }
+func (w *bufferConn) Read(p []byte) (int, error) { return w.Buffer.Read(p) }
 
-func (w *toWire) Write(p []byte) (int, error) { return w.Buffer.Write(p) }
+func (w *bufferConn) Write(p []byte) (int, error) { return w.Buffer.Write(p) }
 
-// recorded is what a connection with records sends for pieces.
-func recorded(t *testing.T, pieces ...[]byte) []byte {
+// encodeRecords is what a connection with records sends for pieces.
+func encodeRecords(t *testing.T, pieces ...[]byte) []byte {
 	t.Helper()
 	var r recordWriter
-	var sent toWire
+	var sent bufferConn
 	for _, p := range pieces {
 		half := len(p) / 2
 		if err := r.write(&sent, net.Buffers{p[:half], p[half:]}); err != nil {
@@ -33,22 +33,22 @@ func recorded(t *testing.T, pieces ...[]byte) []byte {
 	return sent.Bytes()
 }
 
-// fromWire is a connection that brings b.
-type fromWire struct {
+// readerConn is a connection that brings b.
+type readerConn struct {
 	net.Conn
 	io.Reader
 }
 
-func (f fromWire) Read(p []byte) (int, error) { return f.Reader.Read(p) }
+func (f readerConn) Read(p []byte) (int, error) { return f.Reader.Read(p) }
 
-func (fromWire) Close() error { return nil }
+func (readerConn) Close() error { return nil }
 
-func summedFrom(b []byte) (s *Checked, wrong *int) {
-	wrong = new(int)
-	return NewChecked(fromWire{Reader: bytes.NewReader(b)}, func(error) { *wrong++ }), wrong
+func newChecksumReader(b []byte) (s *Checked, mismatches *int) {
+	mismatches = new(int)
+	return NewChecked(readerConn{Reader: bytes.NewReader(b)}, func(error) { *mismatches++ }), mismatches
 }
 
-func TestRecordsBringWhatWasWritten(t *testing.T) {
+func TestRecordsRoundTrip(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	var want []byte
 	var pieces [][]byte
@@ -59,9 +59,9 @@ func TestRecordsBringWhatWasWritten(t *testing.T) {
 		}
 		pieces, want = append(pieces, p), append(want, p...)
 	}
-	wire := recorded(t, pieces...)
+	wire := encodeRecords(t, pieces...)
 	for _, size := range []int{1, 7, 4096, recordBytesMax, recordBytesMax + 1, len(want)} {
-		s, wrong := summedFrom(wire)
+		s, mismatches := newChecksumReader(wire)
 		var got []byte
 		buf := make([]byte, size)
 		for {
@@ -74,27 +74,27 @@ func TestRecordsBringWhatWasWritten(t *testing.T) {
 				t.Fatalf("reading %d bytes at a time: %v", size, err)
 			}
 		}
-		if !bytes.Equal(got, want) || *wrong != 0 {
+		if !bytes.Equal(got, want) || *mismatches != 0 {
 			t.Errorf("reading %d bytes at a time brings something else", size)
 		}
 	}
 }
 
-func TestNothingOfADamagedRecordIsRead(t *testing.T) {
+func TestCorruptRecordNotDelivered(t *testing.T) {
 	first, second := []byte("to Alice"), []byte("pay 100 to Bob")
-	whole := recorded(t, first, second)
-	begin := len(recorded(t, first))
+	whole := encodeRecords(t, first, second)
+	begin := len(encodeRecords(t, first))
 	for at := begin; at < len(whole); at++ {
 		for bit := range 8 {
 			b := bytes.Clone(whole)
 			b[at] ^= 1 << bit
-			s, wrong := summedFrom(b)
+			s, mismatches := newChecksumReader(b)
 			got, err := io.ReadAll(s)
 			if !bytes.Equal(got, first) || err == nil {
 				t.Fatalf("bit %d of byte %d: read %q, %v", bit, at, got, err)
 			}
-			if *wrong != 1 || !errors.Is(err, errChecksum) {
-				t.Errorf("bit %d of byte %d: %v, reported %d times", bit, at, err, *wrong)
+			if *mismatches != 1 || !errors.Is(err, errChecksum) {
+				t.Errorf("bit %d of byte %d: %v, reported %d times", bit, at, err, *mismatches)
 			}
 		}
 	}

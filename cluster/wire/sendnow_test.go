@@ -33,20 +33,20 @@ func loopback(t *testing.T) (from, to net.Conn) {
 	return from, to
 }
 
-// numbered is a frame that says who made it, and how many he made before.
-func numbered(maker, n, size int) Frame {
+// numberedFrame is a frame that says who made it, and how many he made before.
+func numberedFrame(producer, n, size int) Frame {
 	f := Frame{HeadBytes: 12, Body: bytes.Repeat([]byte{byte(n)}, size)}
-	binary.BigEndian.PutUint32(f.Head[:], uint32(maker))
+	binary.BigEndian.PutUint32(f.Head[:], uint32(producer))
 	binary.BigEndian.PutUint32(f.Head[4:], uint32(n))
 	binary.BigEndian.PutUint32(f.Head[8:], uint32(size))
 	return f
 }
 
-func TestFramesArriveWholeAndInOrderWhoeverWritesThem(t *testing.T) {
+func TestPushAndPushNowPreserveOrder(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // or it would always be the same one
 	for _, checked := range []bool{false, true} {
 		t.Run(fmt.Sprintf("checksums %v", checked), func(t *testing.T) {
-			const makers, frames = 4, 2000
+			const producers, frames = 4, 2000
 			from, to := loopback(t)
 			if checked {
 				from, to = NewChecked(from, nil), NewChecked(to, func(err error) { t.Error(err) })
@@ -56,34 +56,34 @@ func TestFramesArriveWholeAndInOrderWhoeverWritesThem(t *testing.T) {
 			defer work.Wait()
 			defer q.Close()
 			work.Go(func() { q.Run(from, time.Second, nil) })
-			for maker := range makers {
+			for producer := range producers {
 				work.Go(func() {
 					for n := range frames {
 						push := q.PushNow
-						if (n+maker)%3 == 0 {
+						if (n+producer)%3 == 0 {
 							push = q.Push
 						}
-						f := numbered(maker, n, n*37%(3*copyBytesMax)) // more than the connection takes at once
+						f := numberedFrame(producer, n, n*37%(3*copyBytesMax)) // more than the connection takes at once
 						f.Body, f.Pool = append(pool.Get(len(f.Body)), f.Body...), pool
 						push(f)
 					}
 				})
 			}
 			r := bufio.NewReader(to)
-			var next [makers]uint32
-			for range makers * frames {
+			var next [producers]uint32
+			for range producers * frames {
 				var head [12]byte
 				if _, err := io.ReadFull(r, head[:]); err != nil {
 					t.Fatal(err)
 				}
-				maker, n := binary.BigEndian.Uint32(head[:]), binary.BigEndian.Uint32(head[4:])
+				producer, n := binary.BigEndian.Uint32(head[:]), binary.BigEndian.Uint32(head[4:])
 				body, err := io.ReadAll(io.LimitReader(r, int64(binary.BigEndian.Uint32(head[8:]))))
-				if err != nil || maker >= makers || n != next[maker] {
-					t.Fatalf("frame %d of %d: %v", n, maker, err)
+				if err != nil || producer >= producers || n != next[producer] {
+					t.Fatalf("frame %d of %d: %v", n, producer, err)
 				}
-				next[maker]++
+				next[producer]++
 				if bytes.Count(body, []byte{byte(n)}) != len(body) {
-					t.Fatalf("frame %d of %d has bytes of another one", n, maker)
+					t.Fatalf("frame %d of %d has bytes of another one", n, producer)
 				}
 			}
 		})
@@ -91,12 +91,12 @@ func TestFramesArriveWholeAndInOrderWhoeverWritesThem(t *testing.T) {
 }
 
 // The caller writes it: no goroutine has to begin first.
-func TestAFrameThatComesAloneIsSentBeforePushNowReturns(t *testing.T) {
+func TestPushNowWritesInlineWhenIdle(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	from, to := loopback(t)
 	q := NewSendQueue(1 << 20)
 	q.out = newBatchWriter(from) // as Run does, which is not there to write
-	if ok, _ := q.PushNow(numbered(0, 1, 100)); !ok {
+	if ok, _ := q.PushNow(numberedFrame(0, 1, 100)); !ok {
 		t.Fatal("not taken")
 	}
 	to.SetReadDeadline(time.Now().Add(10 * time.Second))
