@@ -11,7 +11,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// watchedPeer is a peer as a detector sees it. Its detector runs on fake time.
+// watchedPeer is a Detector with one simulated peer.
 type watchedPeer struct {
 	*Detector
 	up, refusing, alive atomic.Bool
@@ -28,14 +28,14 @@ func watchPeer() *watchedPeer {
 	return p
 }
 
-// awaitCrash waits for the crash to be noticed.
+// awaitCrash waits until the crash is detected.
 func (p *watchedPeer) awaitCrash(t *testing.T) time.Time {
 	t.Helper()
 	select {
 	case at := <-p.crashes:
 		return at
 	case <-time.After(clustertest.Soon):
-		t.Fatal("nobody noticed the crash")
+		t.Fatal("the crash was not detected")
 		return time.Time{}
 	}
 }
@@ -59,7 +59,7 @@ func TestWatchRestartsFastProbing(t *testing.T) {
 		p.refusing.Store(true)
 		closed := time.Now()
 		if took := p.awaitCrash(t).Sub(closed); took > probeFastEvery {
-			t.Errorf("noticed after %s, while rare probes went on", took)
+			t.Errorf("detected after %s, want within the fast probe interval", took)
 		}
 	})
 }
@@ -75,7 +75,7 @@ func TestLaneDownWhileWatchEnds(t *testing.T) {
 		p.LaneUp = func(string) bool {
 			n := calls.Add(1)
 			if n == 2 { // the watch has begun
-				p.Watch(ctx, "peer") // it was up, and is down by now
+				p.Watch(ctx, "peer") // the lane was up, and is down again
 			}
 			return n <= 2
 		}
@@ -84,8 +84,7 @@ func TestLaneDownWhileWatchEnds(t *testing.T) {
 	})
 }
 
-// A firewall refuses connections to a process that lives, and a Kubernetes service
-// without ready endpoints does.
+// A firewall, or a Kubernetes service without ready endpoints, refuses connections to a live process.
 func TestRefusingLivePeerNotCrashed(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -97,15 +96,15 @@ func TestRefusingLivePeerNotCrashed(t *testing.T) {
 		p.Watch(ctx, "peer")
 		await.For(ctx, time.Minute)
 		if p.HasCrashed("peer") || len(p.crashes) > 0 {
-			t.Error("taken for crashed")
+			t.Error("a live peer was reported as crashed")
 		}
 		p.alive.Store(false)
-		p.Watch(ctx, "peer") // as its life line's end has it
+		p.Watch(ctx, "peer") // as the end of its lifeline does
 		p.awaitCrash(t)
 	})
 }
 
-// A lane that comes up while a watch begins is not forgotten by it.
+// Watch must not miss a lane that comes up concurrently.
 func TestLaneUpDuringWatchClearsUnreachable(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		p := watchPeer()
@@ -117,7 +116,7 @@ func TestLaneUpDuringWatchClearsUnreachable(t *testing.T) {
 				return true
 			}
 			markAlive := func() { p.Alive("peer"); close(marked) }
-			if p.mu.TryLock() { // nothing keeps the lane from telling right now
+			if p.mu.TryLock() { // the lock does not delay MarkAlive
 				p.mu.Unlock()
 				markAlive()
 			} else {
@@ -129,7 +128,7 @@ func TestLaneUpDuringWatchClearsUnreachable(t *testing.T) {
 		<-marked
 		clustertest.Pause(time.Minute)
 		if s := p.Silence("peer"); s > 0 {
-			t.Errorf("silent for %s, and there is a lane", s)
+			t.Errorf("UnreachableFor = %s with the lane up, want 0", s)
 		}
 	})
 }

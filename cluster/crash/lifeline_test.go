@@ -14,7 +14,7 @@ import (
 	"warren/cluster/port"
 )
 
-// endingConn is a connection whose end the test brings about.
+// endingConn is a connection whose reads block until the test sends an error.
 type endingConn struct {
 	net.Conn
 	ends chan error
@@ -30,7 +30,7 @@ func TestOnlyEOFMeansExit(t *testing.T) {
 	}{
 		{io.EOF, true},
 		{syscall.ECONNRESET, false}, // a firewall refuses
-		{syscall.ETIMEDOUT, false},  // the network is cut
+		{syscall.ETIMEDOUT, false},  // a partition
 		{net.ErrClosed, false},
 	} {
 		clustertest.Bubble(t, func(t *testing.T) {
@@ -53,19 +53,19 @@ func TestOnlyEOFMeansExit(t *testing.T) {
 			l.Keep(ctx, "peer")
 			clustertest.Pause(time.Second)
 			if l.state("peer") == lifelineExited {
-				t.Error("over while it is held")
+				t.Error("exited while the lifeline is connected")
 			}
 			up.Store(false)
 			ends <- c.err
 			clustertest.Pause(time.Second)
 			if got := l.state("peer") == lifelineExited; got != c.exited || len(exits) == 1 != c.exited {
-				t.Errorf("%v: over %v", c.err, got)
+				t.Errorf("%v: exited = %v", c.err, got)
 			}
 			up.Store(true) // another process
 			l.Keep(ctx, "peer")
 			clustertest.Pause(time.Second)
 			if l.state("peer") == lifelineExited {
-				t.Errorf("%v: over while the next one is held", c.err)
+				t.Errorf("%v: exited while the next lifeline is connected", c.err)
 			}
 			up.Store(false)
 			ends <- errors.New("the test is over")
@@ -73,8 +73,7 @@ func TestOnlyEOFMeansExit(t *testing.T) {
 	}
 }
 
-// The next process may be reached by way of a third node only, which carries no
-// life line. It must not be taken for the one that has ended.
+// The next process may be reachable only through a relay, and so have no lifeline.
 func TestExitDoesNotApplyToNextIncarnation(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -91,11 +90,11 @@ func TestExitDoesNotApplyToNextIncarnation(t *testing.T) {
 		l.Keep(ctx, "peer")
 		clustertest.Pause(time.Second)
 		if l.state("peer") != lifelineExited {
-			t.Fatal("the end of the process is not noticed")
+			t.Fatal("the exit was not detected")
 		}
 		process.Store(2)
 		if l.state("peer") == lifelineExited {
-			t.Error("the next process has ended, too")
+			t.Error("the next process is reported as exited")
 		}
 	})
 }

@@ -10,8 +10,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// Whichever bit of node.json goes bad, the node knows who it is; and it does
-// not take what is worse than that for an identity.
+// A one-bit error in node.json is repaired, and a two-bit error is rejected.
 func TestNodeFileBitFlipRepaired(t *testing.T) {
 	dir := t.TempDir()
 	i, err := Open(dir)
@@ -34,9 +33,9 @@ func TestNodeFileBitFlipRepaired(t *testing.T) {
 			f = repairNodeFile(bad)
 		}
 		if f == nil {
-			t.Fatalf("byte %d: not mended: %v", at, err)
+			t.Fatalf("byte %d: not repaired: %v", at, err)
 		}
-		f.Checksum = want.Checksum // damage to its name alone looks like an old file
+		f.Checksum = want.Checksum // a corrupt field name looks like an old file
 		if !reflect.DeepEqual(*f, want) {
 			t.Fatalf("byte %d: read as %+v", at, *f)
 		}
@@ -47,12 +46,12 @@ func TestNodeFileBitFlipRepaired(t *testing.T) {
 	clustertest.Must(t, err)
 	clustertest.Must(t, i.Close())
 	if now, err := os.ReadFile(path); err != nil || string(now) == string(good) {
-		t.Errorf("the mended file was not written: %v", err)
+		t.Errorf("the repaired file was not written: %v", err)
 	}
 	good[30] ^= 1
 	clustertest.Must(t, os.WriteFile(path, good, 0o600))
 	if _, err := Open(dir); err == nil {
-		t.Error("a file with two wrong bits was taken")
+		t.Error("a file with two wrong bits was accepted")
 	}
 }
 
@@ -75,17 +74,17 @@ func TestNodeFileWithoutChecksumAccepted(t *testing.T) {
 func TestInUse(t *testing.T) {
 	dir := t.TempDir()
 	if InUse(dir) || InUse(filepath.Join(dir, "none")) {
-		t.Error("one that nobody has is in use")
+		t.Error("InUse = true before locking")
 	}
 	lock, err := lockDir(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !InUse(dir) {
-		t.Error("one that is locked is not in use")
+		t.Error("InUse = false while locked")
 	}
 	lock.Close()
 	if InUse(dir) {
-		t.Error("one that was let go of is in use")
+		t.Error("InUse = true after unlocking")
 	}
 }

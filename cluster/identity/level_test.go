@@ -18,10 +18,10 @@ func TestCheckLevelRejectsNewerLevel(t *testing.T) {
 	dir := t.TempDir()
 	mustRecordLevel(t, dir, 7)
 	if err := (&Identity{Dir: dir}).CheckLevel(7); err != nil {
-		t.Errorf("a build that knows level 7: %v", err)
+		t.Errorf("CheckLevel(7): %v", err)
 	}
 	if err := (&Identity{Dir: dir}).CheckLevel(6); err == nil || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), "run a newer version of Warren") {
-		t.Errorf("a build that knows level 6: %v", err)
+		t.Errorf("CheckLevel(6): %v", err)
 	}
 }
 

@@ -32,6 +32,6 @@ func TestCheckLinks(t *testing.T) {
 		}
 	}
 	if left, _ := os.ReadDir(dir); len(left) != 2 {
-		t.Errorf("it leaves %v", left)
+		t.Errorf("directory = %v, want 2 entries", left)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// slowHandler takes no frame until resume is closed.
+// slowHandler blocks in Frame until resume is closed.
 type slowHandler struct {
 	resume        chan struct{}
 	frames, downs atomic.Int32
@@ -35,7 +35,7 @@ func TestBacklogDoesNotCloseLane(t *testing.T) {
 		close(h.resume)
 		synctest.Wait()
 		if h.frames.Load() != frames || h.downs.Load() != 0 {
-			t.Errorf("%d frames arrived and the lane was cut %d times, want %d and 0", h.frames.Load(), h.downs.Load(), frames)
+			t.Errorf("%d frames arrived and the lane was closed %d times, want %d and 0", h.frames.Load(), h.downs.Load(), frames)
 		}
 	})
 }

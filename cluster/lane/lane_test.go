@@ -13,7 +13,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// stateHandler is a LaneHandler that knows whether its one peer is up: 0 not yet, 1 yes, 2 no more.
+// stateHandler is a Handler that records the state of its one peer: 0 initially, 1 up, 2 down.
 type stateHandler struct{ state atomic.Int32 }
 
 func (u *stateHandler) PeerUp(string)        { u.state.Store(1) }
@@ -23,13 +23,13 @@ func (u *stateHandler) Frame(string, []byte) {}
 func TestSilentPeerTimesOut(t *testing.T) {
 	for _, c := range []struct {
 		name     string
-		reported time.Duration // how often it gives a sign of life; 0: it does not say
-		actual   time.Duration // 0: never
-		min, max time.Duration // when the lane is cut; 0: not at all
+		reported time.Duration // the ping interval that the peer reports; 0: none
+		actual   time.Duration // its real ping interval; 0: no pings
+		min, max time.Duration // when the lane is closed; 0: never
 	}{
 		{"silent", PingEvery, 0, 700 * time.Millisecond, time.Second},
-		{"as it says", PingEvery, PingEvery, 0, 0},
-		{"now and then late", PingEvery, 3 * PingEvery, 0, 0},
+		{"pings on time", PingEvery, PingEvery, 0, 0},
+		{"pings late", PingEvery, 3 * PingEvery, 0, 0},
 		{"an older build", 0, time.Second, 0, 0},
 		{"an older build, silent", 0, 0, 2 * time.Second, 3 * time.Second},
 	} {
@@ -68,15 +68,14 @@ func TestSilentPeerTimesOut(t *testing.T) {
 				}
 				took := time.Since(begin)
 				if c.max == 0 && took < time.Minute || c.max > 0 && (took < c.min || took > c.max+time.Millisecond || !silent) {
-					t.Errorf("the lane was up for %s, and ended by silence: %v", took, silent)
+					t.Errorf("the lane was up for %s, timed out: %v", took, silent)
 				}
 			})
 		})
 	}
 }
 
-// pausedConn is a connection from which a process reads that stands still for so
-// long: what has come meanwhile is there when it goes on.
+// pausedConn simulates a pause of the reading process: data is available when the read resumes.
 type pausedConn struct {
 	net.Conn
 	pause time.Duration
@@ -103,7 +102,7 @@ func TestReadAfterLongPauseFails(t *testing.T) {
 	}
 }
 
-// failingConn is a connection of which a process hears only how it ends.
+// failingConn is a connection whose reads fail with err.
 type failingConn struct {
 	net.Conn
 	err error
@@ -146,11 +145,11 @@ func TestDisconnectedForIncludesPeerDelay(t *testing.T) {
 				synctest.Wait()
 				clustertest.Pause(c.delay)
 				if ended := ls.EndedFor(c.peer); ended != 0 {
-					t.Errorf("the peer has known of the end for %s after %s", ended, c.delay)
+					t.Errorf("DisconnectedFor = %s after %s, want 0", ended, c.delay)
 				}
 				clustertest.Pause(time.Second)
 				if ended := ls.EndedFor(c.peer); ended != time.Second {
-					t.Errorf("a second later it has known for %s", ended)
+					t.Errorf("DisconnectedFor = %s a second later, want 1s", ended)
 				}
 			})
 		})

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// Debian gives the name of a host a loopback address there. All nodes have the same join list.
+// Debian maps the host's own name to a loopback address. All nodes have the same join list.
 func TestAdvertisedSkipsImplicitLoopback(t *testing.T) {
 	route := func(_ context.Context, name string) (netip.Addr, error) {
 		return map[string]netip.Addr{
@@ -39,7 +39,7 @@ func TestAdvertisedSkipsImplicitLoopback(t *testing.T) {
 	}
 	advertised, ip, err := Advertised(t.Context(), name, &net.TCPAddr{IP: net.IPv6unspecified, Port: 7}, nil)
 	if err != nil {
-		t.Skipf("this host does not know its own name: %v", err)
+		t.Skipf("the host name does not resolve: %v", err)
 	}
 	if advertised != net.JoinHostPort(name, "7") || ip.Port() != 7 || ip.Addr().IsLoopback() && !fallback.IsLoopback() {
 		t.Errorf("%s is %s for gossip, and this host has the address %s", advertised, ip, fallback)

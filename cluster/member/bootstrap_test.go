@@ -16,7 +16,7 @@ func FuzzDecodeFounding(f *testing.F) {
 			return
 		}
 		if again, err := decodeAttempt(encodeAttempt(a)); err != nil || !reflect.DeepEqual(a, again) {
-			t.Errorf("%+v came back as %+v, %v", a, again, err)
+			t.Errorf("%+v round-tripped to %+v, %v", a, again, err)
 		}
 	})
 }

@@ -15,7 +15,7 @@ func nodes(ids ...string) (list []Node) {
 	return list
 }
 
-// formatMoves is a plan as text: "1 on a b" replicates a group there, and "1 to b" has b lead it.
+// formatMoves formats a plan: "1 on a b" sets the replicas of group 1, and "1 to b" transfers its leadership.
 func formatMoves(moves []Move) string {
 	var out []string
 	for _, m := range moves {
@@ -39,14 +39,14 @@ func TestPlan(t *testing.T) {
 	}{
 		{"nothing to do", nodes("a", "b", "c"), []Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "b"), queueGroup(3, abc, "c")}, 3, ""},
 		{"no nodes", nil, []Group{queueGroup(1, abc, "a")}, 3, ""},
-		{"one node holds all that there is", nodes("a"), []Group{queueGroup(1, []string{"a"}, "a"), queueGroup(2, []string{"a"}, "a")}, 3, ""},
+		{"single node", nodes("a"), []Group{queueGroup(1, []string{"a"}, "a"), queueGroup(2, []string{"a"}, "a")}, 3, ""},
 		{"a group grows by one node", nodes("a", "b", "c"), []Group{queueGroup(1, []string{"a"}, "a")}, 3, "1 on a b"},
-		{"growth goes where least is held", nodes("a", "b", "c"),
+		{"growth picks the least loaded node", nodes("a", "b", "c"),
 			[]Group{queueGroup(1, []string{"a", "b"}, "a"), queueGroup(2, []string{"a"}, "b")}, 2, "2 on a c"},
 		{"growth is spread within one plan", nodes("a", "b", "c"),
 			[]Group{queueGroup(1, []string{"a"}, ""), queueGroup(2, []string{"a"}, "")}, 2, "1 on a b, 2 on a c"},
 		{"not onto a dead node", []Node{{ID: "a", Alive: true}, {ID: "b"}}, []Group{queueGroup(1, []string{"a"}, "a")}, 3, ""},
-		{"leaders are evened out", nodes("a", "b", "c"),
+		{"leaders are balanced", nodes("a", "b", "c"),
 			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a"), queueGroup(3, abc, "a")}, 3, "1 to b"},
 		{"a difference of one stays", nodes("a", "b"),
 			[]Group{queueGroup(1, []string{"a", "b"}, "a")}, 2, ""},
@@ -56,29 +56,29 @@ func TestPlan(t *testing.T) {
 			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a")}, 3, ""},
 		{"not from a dead node", []Node{{ID: "a"}, {ID: "b", Alive: true}, {ID: "c", Alive: true}},
 			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a")}, 3, ""},
-		{"not to a node that rests", []Node{{ID: "a", Alive: true}, {ID: "b", Alive: true, Resting: true}, {ID: "c", Alive: true}},
+		{"not to a cordoned node", []Node{{ID: "a", Alive: true}, {ID: "b", Alive: true, Resting: true}, {ID: "c", Alive: true}},
 			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a")}, 3, "1 to c"},
-		{"a replica goes to where least is held, if its node does not lead the group", nodes("a", "b", "c"),
+		{"a follower replica moves to the least loaded node", nodes("a", "b", "c"),
 			[]Group{queueGroup(1, []string{"a", "b"}, "a"), queueGroup(2, []string{"a", "b"}, "b")}, 2, "1 on a c"},
-		{"but not while a node is away", []Node{{ID: "a", Alive: true}, {ID: "b"}, {ID: "c", Alive: true}},
+		{"no rebalancing while a node is down", []Node{{ID: "a", Alive: true}, {ID: "b"}, {ID: "c", Alive: true}},
 			[]Group{queueGroup(1, []string{"a", "b"}, "a"), queueGroup(2, []string{"a", "b"}, "a")}, 2, ""},
-		{"others get what a lost node had", []Node{{ID: "a", Alive: true}, {ID: "b", Leaves: true}, {ID: "c", Alive: true}},
+		{"a lost node is replaced", []Node{{ID: "a", Alive: true}, {ID: "b", Leaves: true}, {ID: "c", Alive: true}},
 			[]Group{queueGroup(1, []string{"a", "b"}, "a")}, 2, "1 on a c"},
-		{"if there are any", []Node{{ID: "a", Alive: true}, {ID: "b", Leaves: true}},
+		{"a lost node without a replacement keeps its replica", []Node{{ID: "a", Alive: true}, {ID: "b", Leaves: true}},
 			[]Group{queueGroup(1, []string{"a", "b"}, "a")}, 2, ""},
-		{"who leaves gives up all that others have", []Node{{ID: "a", Alive: true}, {ID: "b", Alive: true, Leaves: true}},
+		{"a leaving node drops a replica that all others have", []Node{{ID: "a", Alive: true}, {ID: "b", Alive: true, Leaves: true}},
 			[]Group{queueGroup(1, []string{"a", "b"}, "a")}, 2, "1 on a"},
-		{"but not the last replica", []Node{{ID: "b", Alive: true, Leaves: true}},
+		{"a leaving node keeps the last replica", []Node{{ID: "b", Alive: true, Leaves: true}},
 			[]Group{queueGroup(1, []string{"b"}, "b")}, 2, ""},
-		{"and waits for who rests and could have its replica", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z", Alive: true, Resting: true}),
+		{"a leaving node waits for a cordoned node", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z", Alive: true, Resting: true}),
 			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, ""},
-		{"or for who is down", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z"}),
+		{"a leaving node waits for a node that is down", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z"}),
 			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, ""},
-		{"however long that is", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z", Leaves: true}),
+		{"a leaving node waits for a lost node", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z", Leaves: true}),
 			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, ""},
-		{"but not for another one that leaves", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z", Alive: true, Leaves: true}),
+		{"a leaving node does not wait for another leaving node", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z", Alive: true, Leaves: true}),
 			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, "1 on a b"},
-		{"a lost node is relieved before one that leaves", append(nodes("a", "z"), Node{ID: "s", Alive: true, Resting: true, Leaves: true}, Node{ID: "x", Leaves: true}),
+		{"a lost node is evacuated before a leaving node", append(nodes("a", "z"), Node{ID: "s", Alive: true, Resting: true, Leaves: true}, Node{ID: "x", Leaves: true}),
 			[]Group{queueGroup(1, []string{"a", "s", "x"}, "a")}, 3, "1 on a s z"},
 		{"an unknown leader is left alone", nodes("a", "b", "c"),
 			[]Group{queueGroup(1, abc, ""), queueGroup(2, abc, "")}, 3, ""},
@@ -104,26 +104,26 @@ func TestBlockers(t *testing.T) {
 		want     string
 	}{
 		{"another node can take it", []string{"a", "b", "s"}, "[]"},
-		{"only who is down or rests could", []string{"a", "b", "c", "s"}, "[x y]"},
+		{"only down or cordoned nodes could take it", []string{"a", "b", "c", "s"}, "[x y]"},
 		{"one more replica is missing", []string{"a", "s", "x"}, "[x]"},
-		{"it has none", []string{"a", "b", "c"}, "[]"},
+		{"no replica on the leaving node", []string{"a", "b", "c"}, "[]"},
 	} {
 		if got := fmt.Sprint(Awaited(all, []Group{queueGroup(1, c.replicas, "a")}, "s")); got != c.want {
-			t.Errorf("%s: it waits for %s, want %s", c.name, got, c.want)
+			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}
 	if got := Awaited(all[:4], []Group{queueGroup(1, []string{"a", "b", "c", "s"}, "a")}, "s"); len(got) > 0 {
-		t.Errorf("all who stay have it, and it waits for %s", got)
+		t.Errorf("all staying nodes have a replica: got %s, want none", got)
 	}
 }
 
 func TestReplaceable(t *testing.T) {
 	for _, c := range []struct{ name, down, replicas, want string }{
-		{"all are there", "", "a b c", "[]"},
+		{"all up", "", "a b c", "[]"},
 		{"one is down", "c", "a b c", "[c]"},
-		{"two of a group are", "b c", "a b c", "[]"},
-		{"one of the two has nothing any more", "b c", "a b d", "[c b]"},
-		{"neither has anything", "d e", "a b c", "[d e]"},
+		{"two replicas down", "b c", "a b c", "[]"},
+		{"two down, one without replicas", "b c", "a b d", "[c b]"},
+		{"two down, both without replicas", "d e", "a b c", "[d e]"},
 	} {
 		all := nodes("a", "b", "c", "d", "e")
 		for i := range all {
@@ -147,7 +147,7 @@ func TestPlanConverges(t *testing.T) {
 			break
 		}
 		if step > 200 {
-			t.Fatalf("no rest after %d steps: %v", step, moves)
+			t.Fatalf("no convergence after %d steps: %v", step, moves)
 		}
 		m := moves[0]
 		g := &groups[m.Group-1]
@@ -177,8 +177,7 @@ func TestPlanConverges(t *testing.T) {
 	}
 }
 
-// Whatever nodes there are, and wherever the replicas lie, plans come to an end, and nobody who leaves or rests
-// gets anything on the way.
+// Plans converge for any nodes and placement, and never assign anything to an unavailable node.
 func TestPlanConvergesRandomized(t *testing.T) {
 	for seed := range uint64(2000) {
 		r := rand.New(rand.NewPCG(seed, 0))
@@ -201,7 +200,7 @@ func TestPlanConvergesRandomized(t *testing.T) {
 				break
 			}
 			if step > 300 {
-				t.Fatalf("seed %d: no rest from %s: %s", seed, begin, formatMoves(moves))
+				t.Fatalf("seed %d: no convergence from %s: %s", seed, begin, formatMoves(moves))
 			}
 			m := moves[r.IntN(len(moves))] // groups and their leaders do not wait for each other
 			g := &groups[m.Group-1]
@@ -225,7 +224,7 @@ func TestPlanConvergesRandomized(t *testing.T) {
 	}
 }
 
-// elect has the first live replica lead a group.
+// elect makes the first live replica the group's leader.
 func elect(g *Group, ns []Node) {
 	g.Leader = ""
 	for _, n := range ns {

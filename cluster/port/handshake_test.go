@@ -26,7 +26,7 @@ func (openGate) AllowsPlain() bool                   { return true }
 func (openGate) Judge(context.Context, Peer) Verdict { return Admit }
 func (openGate) Met(Peer)                            {}
 
-// openPort opens the port of a member of a cluster, which reads what comes and says nothing.
+// openPort opens the port of a cluster member that discards all input.
 func openPort(t *testing.T) *Port {
 	t.Helper()
 	id, err := identity.Open(t.TempDir())
@@ -67,7 +67,7 @@ func TestHelloStatus(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		bytes  []byte
-		status int // -1: closed without a word
+		status int // -1: closed without a response
 	}{
 		{"good", edit(func(*Hello) {}), helloOK},
 		{"any target", edit(func(h *Hello) { h.Target = "" }), helloOK},
@@ -84,19 +84,19 @@ func TestHelloStatus(t *testing.T) {
 		{"no hello", []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"), -1},
 		{"TLS", append([]byte{0x16, 3, 1, 2, 0}, make([]byte, 512)...), helloHasNoSecret},
 		{"AMQP", []byte("AMQP\x00\x00\x09\x01"), -1},
-		{"cut short", good.Append(nil)[:30], -1},
+		{"truncated", good.Append(nil)[:30], -1},
 		{"nothing", nil, -1},
 	} {
 		resp := clustertest.Say(t, n.Addr().String(), c.bytes)
 		switch {
 		case c.status < 0 && len(resp) != 0:
-			t.Errorf("%s: answered %q", c.name, resp)
+			t.Errorf("%s: response = %q, want none", c.name, resp)
 		case c.status >= 0 && (len(resp) != helloResponseBytes || int(resp[5]) != c.status):
-			t.Errorf("%s: answered %q, want status %d", c.name, resp, c.status)
+			t.Errorf("%s: response = %q, want status %d", c.name, resp, c.status)
 		}
 	}
 	if resp := clustertest.Say(t, n.Addr().String(), edit(func(*Hello) {})); len(resp) != helloResponseBytes || resp[5] != helloOK {
-		t.Errorf("the port is not well any more: it answers %q", resp)
+		t.Errorf("response to a final valid hello = %q, want helloOK", resp)
 	}
 }
 
@@ -111,7 +111,7 @@ func FuzzReadHello(f *testing.F) {
 	})
 }
 
-// TestNoChecksumsWithOlderPeer: what it answers to a hello has no flags.
+// An older node's response to a hello has no flags.
 func TestNoChecksumsWithOlderPeer(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -140,6 +140,6 @@ func TestNoChecksumsWithOlderPeer(t *testing.T) {
 	c.Write([]byte("as it is"))
 	c.Close()
 	if b := <-got; b != "as it is" {
-		t.Errorf("it got %q", b)
+		t.Errorf("peer received %q, want the raw bytes", b)
 	}
 }

@@ -22,7 +22,7 @@ func TestFailedRelayedHandshakeDoesNotConfirmSecret(t *testing.T) {
 		t.Fatalf("got %v, want %v", err, ErrNoSecret)
 	}
 	if p.UsesCurrentSecret(peer.id.Get().ID) {
-		t.Error("the peer counts as one that has the secret")
+		t.Error("UsesCurrentSecret = true, want false")
 	}
 }
 

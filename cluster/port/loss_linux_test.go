@@ -14,7 +14,7 @@ import (
 	"warren/cluster/identity"
 )
 
-// sink is the address of somebody who reads all that one connection brings.
+// sink returns the address of a server that discards the input of one connection.
 func sink(t *testing.T) string {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	clustertest.Must(t, err)
@@ -40,22 +40,22 @@ func dialSink(t *testing.T) net.Conn {
 	return c
 }
 
-// setCongestionControl gives a socket a congestion control, or skips the test.
+// setCongestionControl sets a socket's congestion control, or skips the test.
 func setCongestionControl(t *testing.T, socket any, name string) {
 	var err error
 	withSocket(socket, func(fd int) { err = unix.SetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION, name) })
 	if err != nil {
-		t.Skipf("no %s here: %v", name, err)
+		t.Skipf("%s is not available: %v", name, err)
 	}
 }
 
-// writeThrottled has a connection send some bytes at a pace as BBR's after heavy loss.
+// writeThrottled writes bytes at a pacing rate like BBR's after heavy loss.
 func writeThrottled(t *testing.T, c net.Conn, bytes int) {
 	withSocket(c, func(fd int) {
 		clustertest.Must(t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MAX_PACING_RATE, 3000))
 	})
 	go c.Write(make([]byte, bytes)) // ends with the connection
-	clustertest.Eventually(t, "the pace is slow, and holds the bytes back", func() (slow bool) {
+	clustertest.Eventually(t, "the pacing rate throttles the write", func() (slow bool) {
 		withSocket(c, func(fd int) {
 			info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 			slow = err == nil && info.Pacing_rate <= 3000 && (bytes == 0 || info.Notsent_bytes > 0)
@@ -81,7 +81,7 @@ func TestThrottledBBRRestarted(t *testing.T) {
 	clustertest.Must(t, err)
 	setCongestionControl(t, c, "bbr")
 	writeThrottled(t, c, backlogBytes)
-	clustertest.Eventually(t, "BBR begins anew", func() bool { return logged.Has("congestion control begins anew") })
+	clustertest.Eventually(t, "BBR is restarted", func() bool { return logged.Has("congestion control begins anew") })
 }
 
 func TestIdleBBRNotRestarted(t *testing.T) {
@@ -89,7 +89,7 @@ func TestIdleBBRNotRestarted(t *testing.T) {
 	setCongestionControl(t, c, "bbr")
 	writeThrottled(t, c, 0)
 	if restartBBR(c) {
-		t.Error("an idle connection has lost what it knew of its link")
+		t.Error("BBR was restarted on an idle connection")
 	}
 }
 
@@ -98,7 +98,7 @@ func TestRenoNotRestarted(t *testing.T) {
 	setCongestionControl(t, c, "reno")
 	writeThrottled(t, c, backlogBytes)
 	if restartBBR(c) {
-		t.Error("Reno was taken for BBR")
+		t.Error("restartBBR = true with Reno")
 	}
 }
 
@@ -107,11 +107,11 @@ func TestRetransmitBackoffLimited(t *testing.T) {
 	configureSocket(c, RoleData)
 	withSocket(c, func(fd int) {
 		if linear, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_THIN_LINEAR_TIMEOUTS); linear != 1 {
-			t.Errorf("the socket doubles its pauses: %v", err)
+			t.Errorf("TCP_THIN_LINEAR_TIMEOUTS is not set: %v", err)
 		}
 		ms, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, tcpRTOMaxMs)
 		if ms != 1000 && !errors.Is(err, unix.ENOPROTOOPT) { // an older kernel
-			t.Errorf("the socket pauses up to %d ms: %v", ms, err)
+			t.Errorf("TCP_RTO_MAX_MS = %d, want 1000: %v", ms, err)
 		}
 	})
 }

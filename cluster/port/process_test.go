@@ -8,7 +8,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// TestRestartedNodeAdmittedQuickly, wherever the one before it was.
+// The delay is bounded regardless of the state of the previous process's address.
 func TestRestartedNodeAdmittedQuickly(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	clustertest.Must(t, err)
@@ -19,8 +19,8 @@ func TestRestartedNodeAdmittedQuickly(t *testing.T) {
 	next := openPort(t)
 	for _, c := range []struct{ name, oldAddr string }{
 		{"the same address", next.Addr().String()},
-		{"the old one refuses", gone.Addr().String()},
-		{"the old one is silent", silent.Addr().String()},
+		{"old address refuses", gone.Addr().String()},
+		{"old address is silent", silent.Addr().String()},
 	} {
 		m := openPort(t)
 		id := next.id.Get().ID
@@ -30,10 +30,10 @@ func TestRestartedNodeAdmittedQuickly(t *testing.T) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 		if took := time.Since(begin); took > probeTimeout+probeConnectTimeout {
-			t.Errorf("%s: it took %s", c.name, took)
+			t.Errorf("%s: took %s", c.name, took)
 		}
 		if known := m.incarnations.get(id); known != (peerProcess{next.Own(), next.Addr().String()}) {
-			t.Errorf("%s: the node is known as %+v", c.name, known)
+			t.Errorf("%s: recorded process = %+v", c.name, known)
 		}
 	}
 }
@@ -41,14 +41,14 @@ func TestRestartedNodeAdmittedQuickly(t *testing.T) {
 func TestDuplicateReportsMustPersist(t *testing.T) {
 	r := newIncarnationTable(nil)
 	if r.recordDuplicateReport() {
-		t.Error("once is enough")
+		t.Error("a single report was trusted")
 	}
 	r.firstReport = r.firstReport.Add(-duplicateMin)
 	if !r.recordDuplicateReport() {
-		t.Error("it is never enough")
+		t.Error("reports lasting duplicateMin were not trusted")
 	}
 	r.lastReport = r.lastReport.Add(-2 * duplicateGapMax)
 	if r.recordDuplicateReport() {
-		t.Error("what was said long ago counts")
+		t.Error("reports before a long gap were counted")
 	}
 }

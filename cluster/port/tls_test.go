@@ -12,8 +12,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// TestVerifyIgnoresClock: for a node whose clock says 1970 every
-// certificate is one of the future.
+// For a node whose clock is at 1970, every certificate is in the future.
 func TestVerifyIgnoresClock(t *testing.T) {
 	c, err := newCredentials(clustertest.SecretA, clustertest.NodeA)
 	if err != nil {

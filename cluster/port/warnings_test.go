@@ -29,12 +29,12 @@ func TestWarningsAreLimitedPerPeerAndCause(t *testing.T) {
 			{"b", refusal(RoleLane, helloOtherNode), true},
 		} {
 			if _, ok := w.shouldLog(c.peer, c.err); ok != c.want {
-				t.Errorf("warning %d is due: %v", i, ok)
+				t.Errorf("warning %d: shouldLog = %v", i, ok)
 			}
 		}
 		clustertest.Pause(warnEvery)
 		if suppressed, ok := w.shouldLog("a", refusal(RoleLane, helloOtherNode)); !ok || suppressed != 1 {
-			t.Errorf("after the interval: due %v, suppressed %d", ok, suppressed)
+			t.Errorf("after the interval: shouldLog %v, suppressed %d", ok, suppressed)
 		}
 		for i := range 3 * warningsMax {
 			w.shouldLog(strconv.Itoa(i), ErrOtherSecret)

@@ -18,21 +18,20 @@ import (
 	"warren/cluster/port"
 )
 
-// fakePeers are what the dialer of a test reaches: node b, and c and d that may
-// carry connections to it.
+// fakePeers simulates the target node b, and the possible relays c and d.
 type fakePeers struct {
 	*Dialer
 	t           *testing.T
-	acceptDelay time.Duration // until b takes a connection
-	helloDelay  time.Duration // and from then on until it answers the hello; < 0: never
-	broken      atomic.Bool   // b takes none
-	refuses     bool          // and says so
+	acceptDelay time.Duration // until b accepts a connection
+	helloDelay  time.Duration // from then until b responds to the hello
+	broken      atomic.Bool   // dials to b hang
+	refuses     bool          // dials to b are refused
 	relayStatus map[string]byte
 	older       map[string]bool
 	redials     atomic.Int32
 
 	mu       sync.Mutex
-	requests map[string]int // how often others were asked to carry
+	requests map[string]int // relay requests by node
 }
 
 func newFakePeers(t *testing.T) *fakePeers {

@@ -11,8 +11,7 @@ import (
 	"warren/cluster/port"
 )
 
-// TestRelayedConnectionClosedOnLaneLoss: the nodes at the ends would wait
-// for their connection to say what the one between them knows.
+// Otherwise the endpoints would wait for a timeout, although the relay knows of the failure.
 func TestRelayedConnectionClosedOnLaneLoss(t *testing.T) {
 	for _, lost := range []string{clustertest.NodeA, clustertest.NodeB} {
 		target := make(chan net.Conn, 1)
@@ -34,9 +33,9 @@ func TestRelayedConnectionClosedOnLaneLoss(t *testing.T) {
 			t.Fatal(err)
 		}
 		if v.Carried.Load() != 1 {
-			t.Errorf("it says that it carries %d", v.Carried.Load())
+			t.Errorf("Active = %d, want 1", v.Carried.Load())
 		}
-		v.Lost(clustertest.ClusterA) // none of the two
+		v.Lost(clustertest.ClusterA) // neither endpoint
 		go b.Write([]byte("hello"))
 		if _, err := io.ReadFull(here, make([]byte, 5)); err != nil {
 			t.Fatal(err)
@@ -44,10 +43,10 @@ func TestRelayedConnectionClosedOnLaneLoss(t *testing.T) {
 		v.Lost(lost)
 		<-done
 		if _, err := here.Read(make([]byte, 1)); err == nil || v.Carried.Load() != 0 {
-			t.Errorf("after its end the dialler reads on, or %d are carried", v.Carried.Load())
+			t.Errorf("connection still open after the loss; Active = %d", v.Carried.Load())
 		}
 		if err := tryRelay(t, v, port.RoleLife); !errors.Is(err, errNoRelay) {
-			t.Errorf("a connection that must end with its process: %v", err)
+			t.Errorf("relaying a lifeline: got %v, want errNoRelay", err)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func TestTruncatedBodyNotPreallocated(t *testing.T) {
 		t.Errorf("allocated %d bytes for a body of 3", n)
 	}
 	if _, _, err := Read(bytes.NewReader(head), ControlBytesMax); !errors.Is(err, wire.ErrTooLong) {
-		t.Errorf("got %v, want the limit", err)
+		t.Errorf("got %v, want ErrTooLong", err)
 	}
 }
 
@@ -64,12 +64,12 @@ func TestOversizedFrameKeepsConnection(t *testing.T) {
 		return string(b), err
 	}
 	if _, err := call(long); !errors.Is(err, wire.ErrTooLong) {
-		t.Errorf("a long request: %v", err)
+		t.Errorf("oversized request: %v", err)
 	}
 	if _, err := call([]byte("much")); err == nil || !strings.Contains(err.Error(), wire.ErrTooLong.Error()) {
-		t.Errorf("a long answer: %v", err)
+		t.Errorf("oversized response: %v", err)
 	}
-	c.out.Push(NewFrame(Head{Type: TypeVote}, long, nil)) // by a build that would send it
+	c.out.Push(NewFrame(Head{Type: TypeVote}, long, nil)) // like a build without the sender's check
 	if b, err := call([]byte("as ever")); err != nil || b != "as ever" {
 		t.Errorf("afterwards: %q, %v", b, err)
 	}

@@ -11,7 +11,7 @@ import (
 	"warren/internal/buffer"
 )
 
-// receivedAppend is a request with entries 8 and 9 of term 3 that a follower's Raft has got.
+// receivedAppend is a request with entries 8 and 9 of term 3 that a follower's Raft has received.
 type receivedAppend struct {
 	*Transport
 	rpc       raft.RPC
@@ -42,7 +42,7 @@ func (a *receivedAppend) respond(success bool, err error) {
 	<-a.responded
 }
 
-// released finds that out by releasing once more, so it can be asked once.
+// released reports whether the buffer was released. It releases it again to find out, so call it only once.
 func (a *receivedAppend) released() (was bool) {
 	defer func() { was = recover() != nil }()
 	a.memory.Release()
@@ -60,15 +60,15 @@ func TestRecycleReleasesOnlyUnreferencedBuffers(t *testing.T) {
 		{"all is applied", accept, 9, 3, true},
 		{"the last entry is not applied", accept, 8, 3, false},
 		{"this node may have led since", accept, 9, 4, false},
-		{"Raft still works on it", func(*receivedAppend) {}, 9, 3, false},
+		{"Raft has not responded", func(*receivedAppend) {}, 9, 3, false},
 		{"Raft has refused it", func(a *receivedAppend) { a.respond(false, nil) }, 9, 3, false},
-		{"nobody knows what Raft does", func(a *receivedAppend) { a.respond(true, errors.New("closed")) }, 9, 3, false},
+		{"the outcome is unknown", func(a *receivedAppend) { a.respond(true, errors.New("closed")) }, 9, 3, false},
 	} {
 		a := receiveAppend(newFollowerTransport(t))
 		c.raft(a)
 		a.Recycle(c.upTo, func(uint64) {}, func() uint64 { return c.term })
 		if got := a.released(); got != c.want {
-			t.Errorf("%s: released is %v", c.name, got)
+			t.Errorf("%s: released = %v", c.name, got)
 		}
 	}
 }
@@ -78,13 +78,13 @@ func TestRecycleKeepsBuffersOnConcurrentElection(t *testing.T) {
 	a.respond(true, nil)
 	a.Recycle(9, func(uint64) { term++ }, func() uint64 { return term })
 	if a.released() {
-		t.Error("it was released")
+		t.Error("the buffer was released")
 	}
 }
 
 func TestMemoryOfMatchesByAddress(t *testing.T) {
 	if a := receiveAppend(newFollowerTransport(t)); a.memory == nil || a.MemoryOf(entriesOf(10, 10)[1]) != nil {
-		t.Error("the memory of an entry is not told by where it is")
+		t.Error("MemoryOf must match the received entry, and not a copy")
 	}
 }
 
@@ -94,11 +94,11 @@ func TestRecycleQueueIsBounded(t *testing.T) {
 		receiveAppend(tr).respond(true, nil)
 	}
 	if n := len(tr.recycler.all); n > recycleCountMax {
-		t.Errorf("%d are kept", n)
+		t.Errorf("%d requests are queued", n)
 	}
 }
 
-// Its entries may be those of the next leader, in memory that is used again before they are written.
+// The entries may be the next leader's, in a buffer that is reused before they are written.
 func TestFormerLeaderSendsNoEntries(t *testing.T) {
 	l := newLeaderTransport(t)
 	l.Votes.leader.Store(&leaderTerm{"next", 4})

@@ -23,7 +23,7 @@ func sampleAppend() *raft.AppendEntriesRequest {
 	}
 }
 
-// wireBytes is an AppendEntries as it lies on the wire.
+// wireBytes returns the wire form of an AppendEntries.
 func wireBytes(a *raft.AppendEntriesRequest) []byte {
 	body, data := encodeAppend(a)
 	return append(body, bytes.Join(data, nil)...)
@@ -77,7 +77,7 @@ func FuzzDecodeRaft(f *testing.F) {
 		if a, err := decodeAppend(b); err == nil {
 			again, err := decodeAppend(wireBytes(a))
 			if err != nil || !reflect.DeepEqual(a, again) {
-				t.Errorf("%+v came back as %+v, %v", a, again, err)
+				t.Errorf("%+v round-tripped to %+v, %v", a, again, err)
 			}
 		}
 		decodeVote(b)

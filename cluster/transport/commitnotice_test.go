@@ -14,12 +14,12 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// recordingNotifier is a notifier whose followers write down what they are told.
+// recordingNotifier is a CommitNotifier that records the notices that it sends.
 type recordingNotifier struct {
 	CommitNotifier
 	refuse atomic.Bool
 	lose   atomic.Bool   // the connection is lost
-	hold   chan struct{} // if set, an answer waits for it
+	hold   chan struct{} // if set, Send blocks on it
 
 	gotMu sync.Mutex
 	got   []string
@@ -29,7 +29,7 @@ func newRecordingNotifier() *recordingNotifier {
 	h := &recordingNotifier{}
 	h.Send = func(to string, a *raft.AppendEntriesRequest) (bool, error) {
 		if a.PrevLogEntry != a.LeaderCommitIndex || len(a.Entries) != 0 {
-			panic("what is committed must be what precedes")
+			panic("a notice must have no entries, and name the committed entry as the previous one")
 		}
 		h.gotMu.Lock()
 		h.got = append(h.got, fmt.Sprintf("%s: %d of term %d in term %d", to, a.PrevLogEntry, a.PrevLogTerm, a.Term))
@@ -45,7 +45,7 @@ func newRecordingNotifier() *recordingNotifier {
 	return h
 }
 
-// replicate is a request of Raft's with which a follower's log has come to last.
+// replicate simulates a successful request from Raft that extends the follower's log to last.
 func (h *recordingNotifier) replicate(term, last, commit uint64) {
 	h.Succeeded("b", &raft.AppendEntriesRequest{Term: term, PrevLogEntry: last - 1, Entries: []*raft.Log{{Index: last}}, LeaderCommitIndex: commit})
 	synctest.Wait()
@@ -56,7 +56,7 @@ func (h *recordingNotifier) announce(term, index, entryTerm uint64) {
 	synctest.Wait()
 }
 
-// takeSent is what was told since it was asked last.
+// takeSent returns the notices sent since the last call.
 func (h *recordingNotifier) takeSent() (got []string) {
 	synctest.Wait()
 	h.gotMu.Lock()
@@ -68,7 +68,7 @@ func (h *recordingNotifier) takeSent() (got []string) {
 func (h *recordingNotifier) want(t *testing.T, want ...string) {
 	t.Helper()
 	if got := h.takeSent(); !slices.Equal(got, want) {
-		t.Errorf("told %q, want %q", got, want)
+		t.Errorf("sent %q, want %q", got, want)
 	}
 }
 

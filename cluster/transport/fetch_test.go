@@ -23,12 +23,12 @@ import (
 	"warren/storage/vfs"
 )
 
-// groupID is the group that snapshots are of.
+// groupID is the group of all test snapshots.
 const groupID = 5
 
 var testMembers = raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b"}}}
 
-// leaderStore is a leader's store, whose snapshots have files.
+// leaderStore is a leader's snapshot store.
 type leaderStore struct {
 	t     testing.TB
 	fs    *vfs.Mem
@@ -42,7 +42,7 @@ func newLeaderStore(t testing.TB) *leaderStore {
 
 const testStateBytes = 70000
 
-// takeSnapshot makes a snapshot at index with the files.
+// takeSnapshot creates a snapshot at index with the given files.
 func (o *leaderStore) takeSnapshot(index uint64, files ...snapshot.File) {
 	o.t.Helper()
 	k, err := o.store.Create(raft.SnapshotVersionMax, index, 3, testMembers, 1, nil)
@@ -70,7 +70,7 @@ func (o *leaderStore) takeSnapshot(index uint64, files ...snapshot.File) {
 	}
 }
 
-// request is what Raft sends of the newest snapshot.
+// request returns Raft's request and reader for the newest snapshot.
 func (o *leaderStore) request() (*raft.InstallSnapshotRequest, io.ReadCloser) {
 	o.t.Helper()
 	metas, err := o.store.List()
@@ -98,14 +98,14 @@ func (o *leaderStore) send(c net.Conn, counters *Fetches) error {
 	}
 	var resp raft.InstallSnapshotResponse
 	if err := decodeInstallResponse(b, &resp); err != nil || !resp.Success {
-		return fmt.Errorf("answered %+v, %w", resp, err)
+		return fmt.Errorf("response %+v, %w", resp, err)
 	}
 	return nil
 }
 
 func fastLimiter() *Limiter { return &Limiter{BytesPerSecond: 1 << 40} }
 
-// fakeFollower is a follower that does with a snapshot what Raft does.
+// fakeFollower installs snapshots as Raft does.
 type fakeFollower struct {
 	t        testing.TB
 	fs       *vfs.Mem
@@ -113,7 +113,7 @@ type fakeFollower struct {
 	tr       *Transport
 	counters Fetches
 	free     uint64
-	installs chan uint64 // indexes of what Raft was given
+	installs chan uint64 // the indexes of the snapshots passed to Raft
 	work     sync.WaitGroup
 }
 
@@ -138,10 +138,10 @@ func (f *fakeFollower) stop() {
 	f.work.Wait()
 }
 
-// hangingTerm is that of entries that take for ever.
+// hangingTerm is the term of requests on which the fake Raft hangs.
 const hangingTerm = 99
 
-// runRaft is a main loop that installs snapshots.
+// runRaft is a fake Raft main loop that installs snapshots.
 func (f *fakeFollower) runRaft() {
 	for {
 		select {
@@ -175,7 +175,7 @@ func (f *fakeFollower) install(q *raft.InstallSnapshotRequest, r io.Reader) erro
 	return k.Close()
 }
 
-// serve takes a connection as the port hands it over.
+// serve serves a bulk connection, as the port would.
 func (f *fakeFollower) serve(c net.Conn) (done <-chan error) {
 	end := make(chan error, 1)
 	go func() {
@@ -189,8 +189,7 @@ func (f *fakeFollower) serve(c net.Conn) (done <-chan error) {
 	return end
 }
 
-// pipe is net.Pipe whose first end takes what is written to it, as a socket
-// does, without waiting for who reads.
+// pipe is like net.Pipe, but writes to the near end are buffered, as on a socket.
 func pipe() (near, far net.Conn) {
 	a, b := net.Pipe()
 	c := &bufferedConn{Conn: a, received: make(chan []byte, 1024)}
@@ -228,7 +227,7 @@ func (p *bufferedConn) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// fetchFrom receives the newest snapshot of o over a pipe, whose sending end wrap may change.
+// fetchFrom receives the newest snapshot of o over a pipe. wrap wraps the sending end.
 func (f *fakeFollower) fetchFrom(o *leaderStore, wrap func(net.Conn) net.Conn) error {
 	near, far := pipe()
 	defer near.Close()
@@ -242,7 +241,7 @@ func (f *fakeFollower) fetchFrom(o *leaderStore, wrap func(net.Conn) net.Conn) e
 
 func plain(c net.Conn) net.Conn { return c }
 
-// checkSnapshot checks that the newest snapshot is that of index with the files.
+// checkSnapshot checks that the newest snapshot has the given index and files.
 func (f *fakeFollower) checkSnapshot(index uint64, files ...snapshot.File) {
 	f.t.Helper()
 	metas, err := f.store.List()
@@ -267,7 +266,7 @@ func (f *fakeFollower) checkSnapshot(index uint64, files ...snapshot.File) {
 		}
 		b := make([]byte, file.Bytes)
 		if _, err := in.ReadAt(b, 0); err != nil || !bytes.Equal(b, clustertest.SegmentData(clustertest.SegmentNumber(file), int(file.Bytes))) {
-			f.t.Fatalf("%s has other bytes: %v", file.Name, err)
+			f.t.Fatalf("%s has wrong content: %v", file.Name, err)
 		}
 		in.Close()
 	}
@@ -303,7 +302,7 @@ func TestFetchOnlyMissingData(t *testing.T) {
 	f.checkSnapshot(30)
 }
 
-// cutConn notes where writes end, and ends after so many bytes.
+// cutConn records the offsets at which writes end, and closes after a given number of bytes.
 type cutConn struct {
 	net.Conn
 	after   int // bytes; <0: never
@@ -334,7 +333,7 @@ func TestFetchResumesAfterDisconnect(t *testing.T) {
 		if err := f.fetchFrom(o, func(n net.Conn) net.Conn { c = record(n).(*cutConn); return c }); err != nil {
 			t.Fatal(err)
 		}
-		ends = c.ends // the request; three pieces of files; the state and its end
+		ends = c.ends // the request, three file chunks, the state and its terminator
 		if len(ends) != 6 {
 			t.Fatalf("%d writes", len(ends))
 		}
@@ -354,10 +353,10 @@ func TestFetchResumesAfterDisconnect(t *testing.T) {
 	for at := range cuts {
 		f := newFakeFollower(t)
 		if err := f.fetchFrom(o, func(c net.Conn) net.Conn { return &cutConn{Conn: c, after: at} }); err == nil {
-			t.Fatalf("cut after %d bytes, and nobody heard", at)
+			t.Fatalf("cut after %d bytes: no error", at)
 		}
 		if metas, _ := f.store.List(); len(metas) != 0 || len(f.installs) != 0 {
-			t.Fatalf("cut after %d bytes: Raft was asked", at)
+			t.Fatalf("cut after %d bytes: the snapshot reached Raft", at)
 		}
 		if err := f.fetchFrom(o, plain); err != nil {
 			t.Fatalf("cut after %d bytes: the next try: %v", at, err)
@@ -370,7 +369,7 @@ func TestFetchResumesAfterDisconnect(t *testing.T) {
 	}
 }
 
-// flipConn damages the last byte of writes that are long.
+// flipConn corrupts the last byte of large fetch responses.
 type flipConn struct {
 	net.Conn
 	flips int
@@ -407,8 +406,7 @@ func TestFetchRetriesOnChecksumMismatch(t *testing.T) {
 	f.checkSnapshot(10, a)
 }
 
-// runScriptedSender is a sender that does what a test says. It answers what the follower
-// says in the end.
+// runScriptedSender sends an install request, runs play, and returns the follower's final error.
 func (f *fakeFollower) runScriptedSender(files []snapshot.File, change func(*raft.InstallSnapshotRequest), play func(c net.Conn) error) error {
 	near, far := pipe()
 	defer near.Close()
@@ -450,12 +448,12 @@ func TestInvalidFileListRejected(t *testing.T) {
 		{"no bytes", []snapshot.File{{Name: "x.seg", ID: "x"}}, nil},
 		{"negative bytes", []snapshot.File{{Name: "x.seg", Bytes: -5, ID: "x"}}, nil},
 		{"bytes that overflow", []snapshot.File{{Name: "x.seg", Bytes: 1<<63 - 1, ID: "x"}, {Name: "y.seg", Bytes: 1<<63 - 1, ID: "y"}}, nil},
-		{"the same twice", []snapshot.File{good, good}, nil},
+		{"duplicate file", []snapshot.File{good, good}, nil},
 		{"too many", many, nil},
 		{"a negative state", []snapshot.File{good}, func(q *raft.InstallSnapshotRequest) { q.Size = -1 }},
-		{"members that Raft would panic over", []snapshot.File{good}, func(q *raft.InstallSnapshotRequest) { q.Configuration = []byte("\xff\xff") }},
-		{"more than there is room for", []snapshot.File{{Name: "x.seg", Bytes: 1 << 40, ID: "x"}}, nil},
-		{"a state that there is no room for", nil, func(q *raft.InstallSnapshotRequest) { q.Size = 1 << 62 }},
+		{"undecodable configuration", []snapshot.File{good}, func(q *raft.InstallSnapshotRequest) { q.Configuration = []byte("\xff\xff") }},
+		{"files exceed the free space", []snapshot.File{{Name: "x.seg", Bytes: 1 << 40, ID: "x"}}, nil},
+		{"state exceeds the free space", nil, func(q *raft.InstallSnapshotRequest) { q.Size = 1 << 62 }},
 		{"a state and files that overflow", []snapshot.File{{Name: "x.seg", Bytes: 1 << 40, ID: "x"}}, func(q *raft.InstallSnapshotRequest) { q.Size = 1<<63 - 1 }},
 	} {
 		f := newFakeFollower(t)
@@ -464,10 +462,10 @@ func TestInvalidFileListRejected(t *testing.T) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 		if len(f.installs) != 0 {
-			t.Errorf("%s: Raft was asked", c.name)
+			t.Errorf("%s: the snapshot reached Raft", c.name)
 		}
 		if names, _ := f.fs.List("/group"); slices.ContainsFunc(names, func(n string) bool { return n != "snapshots" && n != "incoming" }) {
-			t.Errorf("%s: there is %q", c.name, names)
+			t.Errorf("%s: directory contains %q", c.name, names)
 		}
 		f.stop()
 	}
@@ -491,7 +489,7 @@ func TestSnapshotRejectedWithoutFreeSpace(t *testing.T) {
 	f.checkSnapshot(10, a)
 }
 
-// writeChunk answers a pull.
+// writeChunk responds to a fetch request.
 func writeChunk(c net.Conn, corr uint64, data []byte) error {
 	body := binary.BigEndian.AppendUint32(nil, crc32.Checksum(data, castagnoli))
 	return rpc.Write(c, rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagAnswer, Group: groupID, Correlation: corr}, append(body, data...))
@@ -503,7 +501,7 @@ func TestInvalidResponseAbortsFetch(t *testing.T) {
 		name string
 		play func(c net.Conn, h rpc.Head) error
 	}{
-		{"another number", func(c net.Conn, h rpc.Head) error {
+		{"wrong correlation id", func(c net.Conn, h rpc.Head) error {
 			return writeChunk(c, h.Correlation+1, clustertest.SegmentData(1, 5000))
 		}},
 		{"too short", func(c net.Conn, h rpc.Head) error {

@@ -19,7 +19,7 @@ func TestLeaseRequiresQuorumInTerm(t *testing.T) {
 		age  time.Duration
 		want bool
 	}{
-		{"recent answer", 5, "a", 2 * time.Second, true},
+		{"recent ack", 5, "a", 2 * time.Second, true},
 		{"too old", 5, "a", time.Second / 2, false},
 		{"another term", 6, "a", 2 * time.Second, false},
 		{"not a voter itself", 5, "x", 2 * time.Second, false},
@@ -33,7 +33,7 @@ func TestLeaseRequiresQuorumInTerm(t *testing.T) {
 	}
 	a.suspend()
 	if a.hasLease(5, voters, "a", now.Add(-2*time.Second)) {
-		t.Error("lease after another was told to stand")
+		t.Error("has a lease while suspended")
 	}
 	a.record("b", 6, now)
 	if !a.hasLease(6, voters, "a", now.Add(-time.Second)) {
@@ -48,21 +48,21 @@ func TestLeaseIgnoresInvalidatedAcks(t *testing.T) {
 		hasLease := func(term uint64) bool { return a.hasLease(term, voters, "a", begin.Add(-time.Minute)) }
 		a.record("b", 5, begin)
 		if !hasLease(5) {
-			t.Fatal("no lease with an answer")
+			t.Fatal("no lease after an ack")
 		}
 		clustertest.Pause(time.Second)
 		a.invalidate("b")
 		if hasLease(5) {
-			t.Error("the answer still counts")
+			t.Error("the invalidated ack still counts")
 		}
 		for _, term := range []uint64{5, 6} {
 			if a.record("b", term, begin.Add(time.Second/2)); hasLease(term) {
-				t.Errorf("in term %d an answer counts that was on its way", term)
+				t.Errorf("term %d: an ack that was in flight counts", term)
 			}
 		}
 		clustertest.Pause(time.Millisecond)
 		if a.record("b", 6, time.Now()); !hasLease(6) {
-			t.Error("the next process's answer does not count")
+			t.Error("the next process's ack does not count")
 		}
 	})
 }

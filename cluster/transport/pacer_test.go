@@ -10,10 +10,10 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// A heartbeat names no entries, so that nothing may be said to be committed by
-// it that an earlier request has not shown to be the leader's.
+// A heartbeat names no entries, so it may only commit what an earlier request has shown to match the leader's
+// log.
 func TestPacerCommitsOnlyMatchedEntries(t *testing.T) {
-	limit := uint64(10) // what the machine is near to
+	limit := uint64(10) // the Machine's commit limit
 	p := &Pacer{Reach: func(commit uint64) uint64 { return min(commit, limit) }}
 	success := raft.RPCResponse{Response: &raft.AppendEntriesResponse{Success: true}}
 	failure := raft.RPCResponse{Response: &raft.AppendEntriesResponse{}}
@@ -30,22 +30,22 @@ func TestPacerCommitsOnlyMatchedEntries(t *testing.T) {
 		resp  raft.RPCResponse
 		want  uint64
 	}{
-		{"a heartbeat before all else", 10, raft.AppendEntriesRequest{}, success, 0},
-		{"no entries, behind what this log has", 60, raft.AppendEntriesRequest{PrevLogEntry: 4, LeaderCommitIndex: 6}, success, 4},
-		{"another log", 10, raft.AppendEntriesRequest{PrevLogEntry: 90, LeaderCommitIndex: 50}, failure, 10},
+		{"initial heartbeat", 10, raft.AppendEntriesRequest{}, success, 0},
+		{"empty request before the end of the log", 60, raft.AppendEntriesRequest{PrevLogEntry: 4, LeaderCommitIndex: 6}, success, 4},
+		{"log mismatch", 10, raft.AppendEntriesRequest{PrevLogEntry: 90, LeaderCommitIndex: 50}, failure, 10},
 		{"a heartbeat after a failure", 60, raft.AppendEntriesRequest{}, success, 4},
-		{"entries that are far off", 10, raft.AppendEntriesRequest{PrevLogEntry: 28, Entries: entries(29, 30), LeaderCommitIndex: 50}, success, 10},
-		{"a heartbeat, the machine has moved", 25, raft.AppendEntriesRequest{}, success, 25},
-		{"a heartbeat, the machine is near", 60, raft.AppendEntriesRequest{}, success, 30}, // of 31 and on nothing is known
+		{"entries beyond the limit", 10, raft.AppendEntriesRequest{PrevLogEntry: 28, Entries: entries(29, 30), LeaderCommitIndex: 50}, success, 10},
+		{"a heartbeat, limit advanced", 25, raft.AppendEntriesRequest{}, success, 25},
+		{"a heartbeat, limit beyond the match", 60, raft.AppendEntriesRequest{}, success, 30}, // entries from 31 on are not known to match
 		{"an error", 60, raft.AppendEntriesRequest{PrevLogEntry: 55, LeaderCommitIndex: 50}, raft.RPCResponse{Error: clustertest.Err}, 50},
 		{"a heartbeat after an error", 60, raft.AppendEntriesRequest{}, success, 30},
-		{"all that there is", 60, raft.AppendEntriesRequest{PrevLogEntry: 55, LeaderCommitIndex: 50}, success, 50},
-		{"a heartbeat at last", 60, raft.AppendEntriesRequest{}, success, 50},
+		{"full commit index", 60, raft.AppendEntriesRequest{PrevLogEntry: 55, LeaderCommitIndex: 50}, success, 50},
+		{"final heartbeat", 60, raft.AppendEntriesRequest{}, success, 50},
 	} {
 		limit = step.limit
 		commit := p.Limit(&step.q)
 		if step.q.LeaderCommitIndex != step.want {
-			t.Errorf("%s: Raft was told %d, want %d", step.name, step.q.LeaderCommitIndex, step.want)
+			t.Errorf("%s: commit index = %d, want %d", step.name, step.q.LeaderCommitIndex, step.want)
 		}
 		p.Answered(commit, step.resp)
 	}
@@ -63,10 +63,10 @@ func TestTransportPacesOnlyAppends(t *testing.T) {
 		rpc.Respond(nil, clustertest.Err)
 	}
 	if a := (<-got).(*raft.AppendEntriesRequest); a.LeaderCommitIndex != 7 {
-		t.Errorf("told %d", a.LeaderCommitIndex)
+		t.Errorf("commit index = %d, want 7", a.LeaderCommitIndex)
 	}
 	if v := (<-got).(*raft.RequestVoteRequest); v.Term != 9 {
-		t.Errorf("asked for %d", v.Term)
+		t.Errorf("vote term = %d, want 9", v.Term)
 	}
 }
 
@@ -76,7 +76,7 @@ func TestPacerRepeatsBetweenHeartbeats(t *testing.T) {
 		want      uint64
 	}{
 		"soon after a request": {func(*Transport) {}, 9},
-		"too long after it":    {func(*Transport) { clustertest.Pause(time.Second) }, 3},
+		"after RepeatFor":      {func(*Transport) { clustertest.Pause(time.Second) }, 3},
 		"after a vote":         {func(tr *Transport) { tr.Inject(&raft.RequestVoteRequest{Term: 9}) }, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -105,7 +105,7 @@ func TestPacerRepeatsBetweenHeartbeats(t *testing.T) {
 				limit.Store(100)
 				clustertest.Pause(10 * repeatEvery)
 				if lastCommit.Load() != c.want {
-					t.Errorf("Raft was told %d, want %d", lastCommit.Load(), c.want)
+					t.Errorf("commit index = %d, want %d", lastCommit.Load(), c.want)
 				}
 			})
 		})

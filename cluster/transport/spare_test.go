@@ -11,11 +11,12 @@ import (
 	"warren/cluster/rpc"
 )
 
-// leaderTransport is the transport of a leader whose followers take all at once. It is for fake time.
+// leaderTransport is the transport of a leader whose followers accept everything immediately. It needs a fake
+// clock.
 type leaderTransport struct {
 	*Transport
 	t        *testing.T
-	requests atomic.Int32 // requests that followers got
+	requests atomic.Int32 // received by followers
 }
 
 func newLeaderTransport(t *testing.T, voters ...string) *leaderTransport {
@@ -34,14 +35,14 @@ func entryAt(index uint64, bytes int) []*raft.Log {
 	return []*raft.Log{{Index: index, Term: 3, Data: make([]byte, bytes)}}
 }
 
-// expectDelay has Raft send an entry, and says how late it is to hear that the follower has it.
+// expectDelay sends an entry as Raft would, and checks how long the response takes.
 func (l *leaderTransport) expectDelay(to string, index uint64, after time.Duration) {
 	l.t.Helper()
 	a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: index - 1, PrevLogTerm: 3, Entries: entryAt(index, 10)}
 	var r raft.AppendEntriesResponse
 	begin := time.Now()
 	if err := l.AppendEntries("", raft.ServerAddress(to), a, &r); err != nil || !r.Success || time.Since(begin) != after {
-		l.t.Errorf("that %s has entry %d is heard after %s, want %s: %v", to, index, time.Since(begin), after, err)
+		l.t.Errorf("follower %s acknowledged entry %d after %s, want %s: %v", to, index, time.Since(begin), after, err)
 	}
 }
 
@@ -49,15 +50,15 @@ func TestOnlySpareVotersDelayed(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		voters  []string
-		delayed string // of a, b, c and d, which answer in that order
+		delayed string // 'r' for each of a, b, c and d that is delayed; they respond in that order
 	}{
 		{"three voters", []string{"self", "a", "b"}, "-r--"},
 		{"two", []string{"self", "b"}, "----"},
 		{"four", []string{"self", "a", "b", "c"}, "--r-"},
 		{"five", []string{"self", "a", "b", "c", "d"}, "--rr"},
-		{"the first to answer has no vote", []string{"self", "b", "c"}, "--r-"},
+		{"first response from a non-voter", []string{"self", "b", "c"}, "--r-"},
 		{"the leader has no vote", []string{"a", "b", "c"}, "--r-"},
-		{"all are waited for", nil, "----"},
+		{"no voter list", nil, "----"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
@@ -82,10 +83,10 @@ func TestSpareVoterNotDelayedWhenNeeded(t *testing.T) {
 
 func TestSpareDelayEndsEarly(t *testing.T) {
 	for name, trigger := range map[string]func(l *leaderTransport){
-		"many entries": func(l *leaderTransport) { l.SendAhead(entryAt(8+spareEntries, 1), 8) },
-		"many bytes":   func(l *leaderTransport) { l.SendAhead(entryAt(9, spareBytes), 8) },
-		"a hand-over":  func(l *leaderTransport) { l.Hurry() },
-		"the end":      func(l *leaderTransport) { l.Close() },
+		"many entries":        func(l *leaderTransport) { l.SendAhead(entryAt(8+spareEntries, 1), 8) },
+		"many bytes":          func(l *leaderTransport) { l.SendAhead(entryAt(9, spareBytes), 8) },
+		"leadership transfer": func(l *leaderTransport) { l.Hurry() },
+		"close":               func(l *leaderTransport) { l.Close() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
@@ -107,14 +108,14 @@ func TestLaggingVoterNotDelayed(t *testing.T) {
 	})
 }
 
-// Raft sends the rest of what it had before it looks for more, and each request would rest.
+// Raft sends its remaining entries before it looks for more, and each request would be delayed.
 func TestNoDelayAfterFullRequest(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		l := newLeaderTransport(t, "self", "a", "b")
 		l.expectDelay("a", 30, 0)
 		a, begin := &raft.AppendEntriesRequest{Term: 3, Entries: entriesOf(make([]int, 16)...)}, time.Now()
 		if err := l.AppendEntries("", "b", a, new(raft.AppendEntriesResponse)); err != nil || time.Since(begin) > 0 {
-			t.Errorf("heard after %s: %v", time.Since(begin), err)
+			t.Errorf("response after %s: %v", time.Since(begin), err)
 		}
 	})
 }
@@ -147,10 +148,10 @@ func TestReplicatedIsMinimumMatchInTerm(t *testing.T) {
 		l.expectDelay("a", 9, 0)
 		l.expectDelay("b", 7, spareDelay)
 		if got := l.Replicated(3); got != 7 {
-			t.Errorf("up to %d", got)
+			t.Errorf("Replicated(3) = %d, want 7", got)
 		}
 		if got := l.Replicated(4); got < 9 {
-			t.Errorf("in the next term a follower of this one holds it at %d", got)
+			t.Errorf("Replicated(4) = %d, want no limit from term 3", got)
 		}
 	})
 }

@@ -15,7 +15,7 @@ func TestStampRoundTrip(t *testing.T) {
 		a.Entries = entries
 		plain := wireBytes(a)
 		if *stampOf(a) = a.Addr; !bytes.Equal(wireBytes(a), plain) {
-			t.Error("the address that Raft puts there is sent as a stamp")
+			t.Error("Raft's leader address was encoded as a stamp")
 		}
 		setPrevStamp(a, at)
 		got, err := decodeAppend(wireBytes(a))
@@ -35,13 +35,13 @@ func TestStampOnlyUnmatchedFollowerIfSupported(t *testing.T) {
 		return prevStamp(a).Equal(time.Unix(int64(a.PrevLogEntry), 0))
 	}
 	if stamped() {
-		t.Error("an older build may be in the cluster")
+		t.Error("stamped although an older build may be in the cluster")
 	}
 	if readable = true; !stamped() {
 		t.Error("the first request has no stamp")
 	}
 	tr.recordProgress("follower", a, &raft.AppendEntriesResponse{Success: true}, nil)
 	if stamped() {
-		t.Error("the follower's log is known to match")
+		t.Error("stamped although the follower's log is known to match")
 	}
 }

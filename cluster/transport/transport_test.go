@@ -19,7 +19,7 @@ import (
 	"warren/cluster/rpc"
 )
 
-// newRefusedTransport is a transport whose peer refuses connections. It is for fake time.
+// newRefusedTransport returns a transport whose peer refuses connections. It needs a fake clock.
 func newRefusedTransport(t *testing.T) (tr *Transport, up *atomic.Bool) {
 	up = new(atomic.Bool)
 	refuse := func(context.Context, string, port.Role) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
@@ -32,7 +32,7 @@ func newRefusedTransport(t *testing.T) (tr *Transport, up *atomic.Bool) {
 	return tr, up
 }
 
-// failsAfter is when Raft hears that a request has failed.
+// failsAfter returns how long a request takes to fail.
 func failsAfter(t *testing.T, tr *Transport, a *raft.AppendEntriesRequest) time.Duration {
 	t.Helper()
 	begin := time.Now()
@@ -75,14 +75,14 @@ func TestAbsentPeerWaitIsBounded(t *testing.T) {
 	})
 }
 
-// TestAppendResumesWhenPeerOpensGroup: at a sign of it, and with no request while
-// there is none. The peer says so, or answers a heartbeat.
+// The wait ends when the peer reports that its group is open, or accepts a heartbeat. Until then requests are
+// rare.
 func TestAppendResumesWhenPeerOpensGroup(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		signal func(tr *Transport)
 	}{
-		{"it says so", func(tr *Transport) { tr.opened.notify("peer") }},
+		{"notification", func(tr *Transport) { tr.opened.notify("peer") }},
 		{"a heartbeat", func(tr *Transport) {
 			if err := tr.AppendEntries("", "peer", &raft.AppendEntriesRequest{Term: 3}, new(raft.AppendEntriesResponse)); err != nil {
 				t.Error(err)
@@ -106,7 +106,7 @@ func TestAppendResumesWhenPeerOpensGroup(t *testing.T) {
 			a := &raft.AppendEntriesRequest{Term: 3, Entries: entriesOf(5)}
 			err := tr.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse))
 			if took := time.Since(begin); took != late || err == nil {
-				t.Errorf("%s: raft heard %v after %s, and the group opened after %s", c.name, err, took, late)
+				t.Errorf("%s: got %v after %s, and the group opened after %s", c.name, err, took, late)
 			}
 			if n := requests.Load(); n > 1+int32(late/absentRetry)+1 {
 				t.Errorf("%s: %d requests while it was not open", c.name, n)
@@ -128,8 +128,8 @@ func TestAbsentPeerWaitEndsOnNewTerm(t *testing.T) {
 	})
 }
 
-// TestRetryAfterDialTimeoutDoesNotSpin: after a try that has timed out, the
-// callers answer the same at once for a while.
+// After a dial timeout, the client briefly returns the same error immediately, which must not cause a busy
+// loop.
 func TestRetryAfterDialTimeoutDoesNotSpin(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		tr, _ := newRefusedTransport(t)
@@ -149,7 +149,7 @@ func TestRetryAfterDialTimeoutDoesNotSpin(t *testing.T) {
 			return err
 		})
 		if calls > callsMax {
-			t.Errorf("asked %d times: %v", calls, err)
+			t.Errorf("sent %d times: %v", calls, err)
 		}
 	})
 }
@@ -163,7 +163,7 @@ func TestHeartbeatFailsImmediately(t *testing.T) {
 	})
 }
 
-// newTransportWithPeer is a transport whose peer answers every request by handle.
+// newTransportWithPeer returns a transport whose peer serves every request with handle.
 func newTransportWithPeer(t *testing.T, handle func(rpc.Request)) *Transport {
 	dial := func(_ context.Context, _ string, r port.Role) (net.Conn, error) {
 		here, there := net.Pipe()
@@ -179,7 +179,7 @@ func newTransportWithPeer(t *testing.T, handle func(rpc.Request)) *Transport {
 	return tr
 }
 
-// entriesOf are entries of so many bytes each, from index 8 on, in term 3.
+// entriesOf returns entries of the given sizes, from index 8 on, in term 3.
 func entriesOf(bytes ...int) (entries []*raft.Log) {
 	zeros := make([]byte, slices.Max(bytes))
 	for i, n := range bytes {
@@ -194,12 +194,12 @@ func TestLargeAppendIsSplit(t *testing.T) {
 		name  string
 		bytes []int
 		fails int    // the request that the peer refuses
-		want  string // the entries of each request, what precedes them, and what it says is committed
+		want  string // per request: its entries, the previous entry, and the commit index
 	}{
 		{"few", []int{10, 10, 10}, 0, "8-10 after 7/2, 10"},
-		{"as many as go in one", []int{limit / 2, limit / 2}, 0, "8-9 after 7/2, 9"},
+		{"exactly the limit", []int{limit / 2, limit / 2}, 0, "8-9 after 7/2, 9"},
 		{"one too many", []int{limit / 2, limit / 2, 1}, 0, "8-9 after 7/2, 9; 10-10 after 9/3, 10"},
-		{"some are longer than that", []int{5, limit + 1, 5, limit, 5}, 0,
+		{"oversized entries", []int{5, limit + 1, 5, limit, 5}, 0,
 			"8-8 after 7/2, 8; 9-9 after 8/3, 9; 10-10 after 9/3, 10; 11-11 after 10/3, 11; 12-12 after 11/3, 11"},
 		{"the second is refused", []int{limit, limit, limit}, 2, "8-8 after 7/2, 8; 9-9 after 8/3, 9"},
 	} {
@@ -222,15 +222,15 @@ func TestLargeAppendIsSplit(t *testing.T) {
 			t.Errorf("%s: sent %s, want %s", c.name, text, c.want)
 		}
 		if r.Success != (c.fails == 0) || r.LastLog != uint64(len(got)) {
-			t.Errorf("%s: raft hears %+v, which is not the last answer of %d", c.name, r, len(got))
+			t.Errorf("%s: got %+v, want the last of %d responses", c.name, r, len(got))
 		}
 		if len(a.Entries) != len(c.bytes) || a.PrevLogEntry != 7 || a.LeaderCommitIndex != 11 {
-			t.Errorf("%s: the request of raft's is another one now", c.name)
+			t.Errorf("%s: Raft's request was modified", c.name)
 		}
 	}
 }
 
-// A peer of an older build follows what a request says, up to the end of its own log.
+// A peer of an older build adopts a request's commit index up to the end of its own log.
 func TestSentCommitIndexLimitedToMatch(t *testing.T) {
 	commit := uint64(0)
 	tr := newTransportWithPeer(t, func(q rpc.Request) {
@@ -247,6 +247,6 @@ func TestSentCommitIndexLimitedToMatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	if commit != 10 {
-		t.Errorf("a peer that shares 10 entries hears that %d are committed", commit)
+		t.Errorf("commit index = %d, want 10", commit)
 	}
 }

@@ -109,7 +109,7 @@ func Share(d time.Duration, fraction float64) time.Duration {
 	return time.Duration(float64(d) * fraction)
 }
 
-// Hear hears a request of another node, before Raft does.
+// Observe is called with each request from another node, before Raft gets it.
 func (p *VotePromise) Hear(from string, cmd any) {
 	switch c := cmd.(type) {
 	case *raft.AppendEntriesRequest:
@@ -119,10 +119,10 @@ func (p *VotePromise) Hear(from string, cmd any) {
 	}
 }
 
-// Follow notes who leads. Leaders of earlier terms than this node's are none.
+// RecordLeader records contact with a leader. It ignores leaders of earlier terms than this node's.
 func (p *VotePromise) Follow(id string, term uint64) {
 	r := p.Raft.Load()
-	if r == nil { // Raft answers it as soon as it runs, and only then is it known who leads
+	if r == nil { // Raft responds once it runs, and only then is the leader known
 		p.recordEarlyLeader(id)
 		return
 	}
@@ -135,7 +135,8 @@ func (p *VotePromise) Follow(id string, term uint64) {
 	p.lastContact.Store(int64(time.Since(p.start)))
 }
 
-// recordEarlyLeader notes a possible leader. Of several it is not known whom Raft will follow.
+// recordEarlyLeader records a possible leader. If there are several, it is unknown which one Raft will
+// follow.
 func (p *VotePromise) recordEarlyLeader(id string) {
 	for {
 		old := p.earlyLeader.Load()
@@ -148,7 +149,7 @@ func (p *VotePromise) recordEarlyLeader(id string) {
 	}
 }
 
-// LastLeader is who led last, as far as this node knows; "" if it has heard nobody.
+// LastLeader returns the last known leader, or "" if there was none.
 func (p *VotePromise) LastLeader() string {
 	if l := p.leader.Load(); l != nil {
 		return l.id
@@ -156,11 +157,11 @@ func (p *VotePromise) LastLeader() string {
 	return ""
 }
 
-// RefusedBy is the term of the follower that last deposed this node; 0: none has. Raft steps down without
-// adopting it, and would be deposed again after each election until it has counted up to there.
+// RejectedByTerm returns the term of the follower that last deposed this node, or 0. Raft steps down without
+// adopting that term, and would be deposed after each election until it has reached it.
 func (p *VotePromise) RefusedBy() uint64 { return p.rejectedByTerm.Load() }
 
-// lastLeaderTerm is the term of the newest leader that was heard; 0: none.
+// lastLeaderTerm returns the term of the newest leader seen, or 0.
 func (p *VotePromise) lastLeaderTerm() uint64 {
 	if l := p.leader.Load(); l != nil {
 		return l.term
@@ -168,7 +169,7 @@ func (p *VotePromise) lastLeaderTerm() uint64 {
 	return 0
 }
 
-// Left is for how long a vote for a node would still break the promise.
+// Remaining returns how much longer a vote for candidate would break the promise.
 func (p *VotePromise) Left(candidate string) time.Duration {
 	if e := p.earlyLeader.Load(); e != nil && !p.HasEnded(e.id) {
 		if remaining := time.Until(e.at.Add(p.Lasts())); remaining > 0 {
@@ -188,7 +189,7 @@ func (p *VotePromise) Left(candidate string) time.Duration {
 	return max(time.Until(end), 0)
 }
 
-// priorPromiseEnd is up to when something may be owed to a leader that an earlier run followed.
+// priorPromiseEnd returns when the promises of earlier runs end.
 func (p *VotePromise) priorPromiseEnd() time.Time {
 	if p.Voided == nil || time.Until(p.Until) <= 0 {
 		return p.Until
@@ -203,31 +204,30 @@ func (p *VotePromise) priorPromiseEnd() time.Time {
 	return p.Until
 }
 
-// Request is a request for a vote as others get it. Raft says of every election that
-// did not begin with its own timer that the leader wanted it, and others believe
-// that, whoever they follow. So it is said only if a leader has just told this node
-// to stand.
+// OutgoingRequest returns the vote request to send to peers. Raft sets LeadershipTransfer for every election
+// that its own timer did not start, and voters trust the flag regardless of their leader. So the flag is kept
+// only if this node has just received TimeoutNow from a leader.
 func (p *VotePromise) Request(v raft.RequestVoteRequest) *raft.RequestVoteRequest {
 	v.LeadershipTransfer = v.LeadershipTransfer && p.remainingAfter(&p.timeoutNowReceived, transferClaimMax) > 0
 	return &v
 }
 
-// LogRefused notes that the log has refused entries, as on a full disk. This node could
-// be elected for those that it has, and then be no use.
+// RecordLogFailure records that the log failed to store entries, as on a full disk. This node could still win
+// an election, but would be useless as a leader.
 func (p *VotePromise) LogRefused() { p.storeNow(&p.logFailed) }
 
-// HandOver notes that this node tells another one to stand.
+// RecordTransfer records that this node is sending TimeoutNow.
 func (p *VotePromise) HandOver() { p.storeNow(&p.timeoutNowSent) }
 
-// Yields is for how long this node leaves the election to others: to whom it told
-// to stand, and to those who can write to their disks.
+// YieldFor returns how long this node leaves elections to others: to the target of its leadership transfer,
+// or to nodes that can write to their disks.
 func (p *VotePromise) Yields() time.Duration {
 	return max(p.remainingAfter(&p.timeoutNowSent, transferClaimMax), p.remainingAfter(&p.logFailed, p.logFailureYield))
 }
 
 func (p *VotePromise) storeNow(at *atomic.Int64) { at.Store(int64(max(time.Since(p.start), 1))) }
 
-// remainingAfter is what is left of some time after a mark.
+// remainingAfter returns what is left of duration d, starting at the time stored in at.
 func (p *VotePromise) remainingAfter(at *atomic.Int64, d time.Duration) time.Duration {
 	marked := time.Duration(at.Load())
 	if marked == 0 {
@@ -236,9 +236,9 @@ func (p *VotePromise) remainingAfter(at *atomic.Int64, d time.Duration) time.Dur
 	return max(marked+d-time.Since(p.start), 0)
 }
 
-// Keep answers who asks for a vote that is promised. Where it is not, Raft may
-// still believe in a leader; it is asked so that it does not matter, and looks at
-// the rest. It is called with requests in the order in which Raft gets them.
+// Enforce rejects a vote request that would break the promise. Otherwise it rewrites the request so that Raft
+// ignores any leader that it still knows, and performs only its other checks. If handled is true, r is the
+// response. Enforce must be called in the order in which Raft gets the requests.
 func (p *VotePromise) Keep(cmd any, header raft.RPCHeader) (r raft.RPCResponse, handled bool) {
 	switch v := cmd.(type) {
 	case *raft.RequestVoteRequest:
@@ -258,7 +258,7 @@ func (p *VotePromise) Keep(cmd any, header raft.RPCHeader) (r raft.RPCResponse, 
 		}
 		p.recordIfBehind(string(v.ID), v.LastLogIndex)
 		if l := p.leader.Load(); l != nil {
-			v.Addr = []byte(l.id) // Raft lets the leader ask, and looks at v.ID for who it is
+			v.Addr = []byte(l.id) // Raft accepts a pre-vote from the leader's address, and identifies the candidate by v.ID
 		} else if e := p.earlyLeader.Load(); e != nil && e.id != "" {
 			v.Addr = []byte(e.id) // Raft has followed it since its start
 		}
@@ -266,7 +266,7 @@ func (p *VotePromise) Keep(cmd any, header raft.RPCHeader) (r raft.RPCResponse, 
 	return r, false
 }
 
-// Answered hears what Raft has answered.
+// RecordResponse records a vote that Raft has granted.
 func (p *VotePromise) Answered(cmd any, r raft.RPCResponse) {
 	v, isVote := cmd.(*raft.RequestVoteRequest)
 	if a, ok := r.Response.(*raft.RequestVoteResponse); isVote && ok && a.Granted {
@@ -274,23 +274,22 @@ func (p *VotePromise) Answered(cmd any, r raft.RPCResponse) {
 	}
 }
 
-// NoteVote notes whom this node votes for.
+// RecordVote records that this node voted for id.
 func (p *VotePromise) NoteVote(id string) { p.lastVote.Store(&nodeEvent{id, time.Now()}) }
 
-// votedForOther reports whether this node has just voted for somebody else, who may be
-// winning.
+// votedForOther reports whether this node has just voted for a different candidate, which may be winning.
 func (p *VotePromise) votedForOther(candidate string) bool {
 	c := p.lastVote.Load()
 	return c != nil && c.id != candidate && time.Since(c.at) < ElectionMax && !p.HasEnded(c.id)
 }
 
-// Leads reports whether this node is the leader.
+// IsLeader reports whether this node is the leader.
 func (p *VotePromise) Leads() bool {
 	r := p.Raft.Load()
 	return r != nil && r.State() == raft.Leader
 }
 
-// Voters are those of the Raft that runs; none before it does.
+// Voters returns the current voters, or nil before Raft has started.
 func (p *VotePromise) Voters() []string {
 	if r := p.Raft.Load(); r != nil {
 		return VotersOf(r)
@@ -298,7 +297,7 @@ func (p *VotePromise) Voters() []string {
 	return nil
 }
 
-// VotersOf are the ids of the voting members in the newest configuration that Raft has.
+// VotersOf returns the ids of the voters in r's latest configuration.
 func VotersOf(r *raft.Raft) []string {
 	f := r.GetConfiguration()
 	servers := f.Configuration().Servers

@@ -9,7 +9,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// noPromise is that of a voter that has heard of nobody.
+// noPromise returns the VotePromise of a voter that has seen no leader.
 func noPromise() *VotePromise {
 	return NewVotePromise(time.Second, time.Time{}, noneExited)
 }
@@ -19,34 +19,34 @@ func noneExited(string) bool { return false }
 func TestTransferFlagRequiresRecentTimeoutNow(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		p := noPromise()
-		v := raft.RequestVoteRequest{Term: 2, LeadershipTransfer: true} // as Raft has it of each election that it was told to begin
+		v := raft.RequestVoteRequest{Term: 2, LeadershipTransfer: true} // as Raft sets it after any TimeoutNow
 		if p.Request(v).LeadershipTransfer {
-			t.Error("nobody has told it")
+			t.Error("flag set without TimeoutNow")
 		}
 		clustertest.Pause(time.Second)
 		p.Hear("leader", &raft.TimeoutNowRequest{})
 		if !p.Request(v).LeadershipTransfer {
-			t.Error("a leader has told it")
+			t.Error("flag not set after TimeoutNow")
 		}
 		clustertest.Pause(transferClaimMax)
 		if p.Request(v).LeadershipTransfer {
-			t.Error("the leader may have its lease again")
+			t.Error("flag still set when the leader may have its lease again")
 		}
 	})
 }
 
-// Raft answers it as soon as it runs, and a lease may be made of that.
+// Raft responds to an early request as soon as it runs, and a lease may depend on that response.
 func TestNoPromiseToExitedEarlyLeader(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		p := NewVotePromise(time.Second, time.Time{}, func(id string) bool { return id == "crashed" })
 		p.Hear("crashed", &raft.AppendEntriesRequest{Term: 1})
 		if left := p.Left("x"); left != 0 {
-			t.Errorf("held back for %s", left)
+			t.Errorf("Remaining = %s, want 0", left)
 		}
 		p.Hear("alive", &raft.AppendEntriesRequest{Term: 2})
 		p.Hear("crashed", &raft.AppendEntriesRequest{Term: 1})
 		if left := p.Left("x"); left != p.Lasts() {
-			t.Errorf("of two one lives, and the vote is held back for %s", left)
+			t.Errorf("Remaining = %s with one live leader, want the full duration", left)
 		}
 	})
 }
@@ -57,7 +57,7 @@ func TestPreVoteBypassesExitedEarlyLeader(t *testing.T) {
 	p.Hear("crashed", &raft.AppendEntriesRequest{Term: 1})
 	v := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte("x"), Addr: []byte("x")}, Term: 2}
 	if _, handled := p.Keep(v, raft.RPCHeader{}); handled || string(v.Addr) != "crashed" {
-		t.Errorf("refused: %t; Raft is asked in the name of %q", handled, v.Addr)
+		t.Errorf("handled = %t, Addr = %q, want false and the early leader", handled, v.Addr)
 	}
 }
 
@@ -67,11 +67,11 @@ func TestEarlyRequestCreatesPromise(t *testing.T) {
 		clustertest.Pause(time.Second)
 		p.Hear("leader", &raft.AppendEntriesRequest{Term: 1})
 		if left := p.Left("x"); left != p.Lasts() {
-			t.Errorf("held back for %s, want %s", left, p.Lasts())
+			t.Errorf("Remaining = %s, want %s", left, p.Lasts())
 		}
 		clustertest.Pause(p.Lasts())
 		if left := p.Left("x"); left != 0 {
-			t.Errorf("held back for %s more", left)
+			t.Errorf("Remaining = %s, want 0", left)
 		}
 	})
 }
@@ -84,13 +84,13 @@ func TestPromiseLongerWithOlderBuilds(t *testing.T) {
 		p.ShortLeases = func() bool { return short }
 		clustertest.Pause(time.Second)
 		p.Hear("leader", &raft.AppendEntriesRequest{Term: 1})
-		const oldLease = 750 * time.Millisecond // of a heartbeat timeout of a second
+		const oldLease = 750 * time.Millisecond // with a heartbeat timeout of one second
 		if left := p.Left("x"); left <= oldLease {
-			t.Errorf("an older leader may have a lease for %s, and the vote is kept for %s", oldLease, left)
+			t.Errorf("an older leader may have a lease for %s, and the promise lasts %s", oldLease, left)
 		}
 		short = true
 		if left, lease := p.Left("x"), Share(time.Second, LeaseShare); left <= lease || left >= oldLease {
-			t.Errorf("leases last %s, and the vote is kept for %s", lease, left)
+			t.Errorf("leases last %s, and the promise lasts %s", lease, left)
 		}
 	})
 }

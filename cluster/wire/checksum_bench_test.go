@@ -13,8 +13,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// BenchmarkFramesBetweenNodes sends frames over a socket as a lane does, as they are
-// and in records.
+// BenchmarkFramesBetweenNodes sends frames over a socket as a lane does, with and without checksums.
 func BenchmarkFramesBetweenNodes(b *testing.B) {
 	for _, frameBytes := range []int{1 << 10, 256 << 10} {
 		for _, with := range []string{"plain", "records"} {

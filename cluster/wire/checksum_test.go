@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// bufferConn is a connection that keeps what is written.
+// bufferConn is a connection that stores what is written to it.
 type bufferConn struct {
 	net.Conn
 	bytes.Buffer
@@ -19,7 +19,7 @@ func (w *bufferConn) Read(p []byte) (int, error) { return w.Buffer.Read(p) }
 
 func (w *bufferConn) Write(p []byte) (int, error) { return w.Buffer.Write(p) }
 
-// encodeRecords is what a connection with records sends for pieces.
+// encodeRecords returns the records for a sequence of writes.
 func encodeRecords(t *testing.T, pieces ...[]byte) []byte {
 	t.Helper()
 	var r recordWriter
@@ -33,7 +33,7 @@ func encodeRecords(t *testing.T, pieces ...[]byte) []byte {
 	return sent.Bytes()
 }
 
-// readerConn is a connection that brings b.
+// readerConn is a connection that reads from Reader.
 type readerConn struct {
 	net.Conn
 	io.Reader
@@ -75,7 +75,7 @@ func TestRecordsRoundTrip(t *testing.T) {
 			}
 		}
 		if !bytes.Equal(got, want) || *mismatches != 0 {
-			t.Errorf("reading %d bytes at a time brings something else", size)
+			t.Errorf("reading %d bytes at a time: wrong data or checksum mismatch", size)
 		}
 	}
 }

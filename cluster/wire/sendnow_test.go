@@ -15,7 +15,7 @@ import (
 	"warren/internal/buffer"
 )
 
-// loopback is a connection of this machine with itself.
+// loopback returns both ends of a loopback TCP connection.
 func loopback(t *testing.T) (from, to net.Conn) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -33,7 +33,7 @@ func loopback(t *testing.T) (from, to net.Conn) {
 	return from, to
 }
 
-// numberedFrame is a frame that says who made it, and how many he made before.
+// numberedFrame returns a frame with its producer and sequence number in the header.
 func numberedFrame(producer, n, size int) Frame {
 	f := Frame{HeadBytes: 12, Body: bytes.Repeat([]byte{byte(n)}, size)}
 	binary.BigEndian.PutUint32(f.Head[:], uint32(producer))
@@ -43,7 +43,7 @@ func numberedFrame(producer, n, size int) Frame {
 }
 
 func TestPushAndPushNowPreserveOrder(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // or it would always be the same one
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // PushNow writes inline only with GOMAXPROCS 1
 	for _, checked := range []bool{false, true} {
 		t.Run(fmt.Sprintf("checksums %v", checked), func(t *testing.T) {
 			const producers, frames = 4, 2000
@@ -63,7 +63,7 @@ func TestPushAndPushNowPreserveOrder(t *testing.T) {
 						if (n+producer)%3 == 0 {
 							push = q.Push
 						}
-						f := numberedFrame(producer, n, n*37%(3*copyBytesMax)) // more than the connection takes at once
+						f := numberedFrame(producer, n, n*37%(3*copyBytesMax)) // in total more than the socket buffer
 						f.Body, f.Pool = append(pool.Get(len(f.Body)), f.Body...), pool
 						push(f)
 					}
@@ -79,25 +79,25 @@ func TestPushAndPushNowPreserveOrder(t *testing.T) {
 				producer, n := binary.BigEndian.Uint32(head[:]), binary.BigEndian.Uint32(head[4:])
 				body, err := io.ReadAll(io.LimitReader(r, int64(binary.BigEndian.Uint32(head[8:]))))
 				if err != nil || producer >= producers || n != next[producer] {
-					t.Fatalf("frame %d of %d: %v", n, producer, err)
+					t.Fatalf("frame %d of producer %d: %v", n, producer, err)
 				}
 				next[producer]++
 				if bytes.Count(body, []byte{byte(n)}) != len(body) {
-					t.Fatalf("frame %d of %d has bytes of another one", n, producer)
+					t.Fatalf("frame %d of producer %d has a corrupt body", n, producer)
 				}
 			}
 		})
 	}
 }
 
-// The caller writes it: no goroutine has to begin first.
+// The write must happen on the caller's goroutine.
 func TestPushNowWritesInlineWhenIdle(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	from, to := loopback(t)
 	q := NewSendQueue(1 << 20)
-	q.out = newBatchWriter(from) // as Run does, which is not there to write
+	q.out = newBatchWriter(from) // as Run would, but without a writer goroutine
 	if ok, _ := q.PushNow(numberedFrame(0, 1, 100)); !ok {
-		t.Fatal("not taken")
+		t.Fatal("PushNow rejected the frame")
 	}
 	to.SetReadDeadline(time.Now().Add(10 * time.Second))
 	if _, err := io.ReadFull(to, make([]byte, 112)); err != nil {
