@@ -14,24 +14,24 @@ import (
 )
 
 const (
-	replayed   = 400
-	replayData = 1000 // bytes of each entry
-	replayMax  = 20 * replayData
+	replayEntries = 400
+	replayData    = 1000 // bytes of each entry
+	replayMax     = 20 * replayData
 )
 
-// replaying is a cluster of three that has been started with a log of entries
+// newReplayingCluster is a cluster of three that has been started with a log of entries
 // to be applied, by machines that stand still until stuck is closed.
-func replaying(t *testing.T) (c *memCluster, want []string) {
+func newReplayingCluster(t *testing.T) (c *memCluster, want []string) {
 	c = newMemCluster(t, 3, 3, false)
 	c.start()
 	l := c.leader()
-	for i := range replayed {
+	for i := range replayEntries {
 		c.mustPropose(l, strconv.Itoa(i)+strings.Repeat(".", replayData))
 	}
 	c.converged(l)
 	want, _ = l.machine.read()
 	c.stop()
-	c.ahead, c.stuck = replayMax, make(chan struct{})
+	c.ahead, c.applyGate = replayMax, make(chan struct{})
 	c.start()
 	return c, want
 }
@@ -41,7 +41,7 @@ func (c *memCluster) raftLeader() (l *memNode) {
 	c.t.Helper()
 	c.eventually("a leader of Raft's", func() bool {
 		i := slices.IndexFunc(c.nodes, func(n *memNode) bool {
-			return n.group.Stats().State == raft.Leader.String() && n.group.CommitIndex() > replayed
+			return n.group.Stats().State == raft.Leader.String() && n.group.CommitIndex() > replayEntries
 		})
 		if i >= 0 {
 			l = c.nodes[i]
@@ -52,30 +52,30 @@ func (c *memCluster) raftLeader() (l *memNode) {
 }
 
 // What waits in Raft to be applied is in memory, and may be a whole log.
-func TestRaftDoesNotRunAheadOfMachinesThatReplayALog(t *testing.T) {
+func TestReplayIsThrottled(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, want := replaying(t)
+		c, want := newReplayingCluster(t)
 		defer c.stop()
 		l := c.raftLeader()
 		clustertest.Pause(backpressureTimeout / 2)
 		// Two batches of Raft's make up the bytes that may wait, and one is with the Machine.
-		waits, err := strconv.Atoi(l.group.raft.Load().Stats()["fsm_pending"])
-		if most := replayMax/replayData/batchEntries + 1; err != nil || waits > most {
-			t.Errorf("%d batches wait at the leader, want %d at most; %v", waits, most, err)
+		pending, err := strconv.Atoi(l.group.raft.Load().Stats()["fsm_pending"])
+		if limit := replayMax/replayData/batchEntries + 1; err != nil || pending > limit {
+			t.Errorf("%d batches wait at the leader, want %d at most; %v", pending, limit, err)
 		}
 		clustertest.Pause(5 * c.heartbeat) // nothing is applied, heartbeats are answered all the same
 		for _, n := range c.others(l) {
 			if leader, _, _ := n.group.Leader(); leader != l.id {
 				t.Errorf("%s follows %q", n.id, leader)
 			}
-			if told := n.group.raft.Load().CommitIndex(); told == 0 || told > 2*replayMax/replayData {
-				t.Errorf("%s was told that %d entries are committed", n.id, told)
+			if commit := n.group.raft.Load().CommitIndex(); commit == 0 || commit > 2*replayMax/replayData {
+				t.Errorf("%s was told that %d entries are committed", n.id, commit)
 			}
-			if known := n.group.CommitIndex(); known <= replayed { // or it would count as caught up
+			if known := n.group.CommitIndex(); known <= replayEntries { // or it would count as caught up
 				t.Errorf("%s knows of %d entries that are committed", n.id, known)
 			}
 		}
-		close(c.stuck)
+		close(c.applyGate)
 		c.leader()
 		for _, n := range c.nodes {
 			c.eventually("all is applied", func() bool { got, _ := n.machine.read(); return slices.Equal(got, want) })
@@ -84,7 +84,7 @@ func TestRaftDoesNotRunAheadOfMachinesThatReplayALog(t *testing.T) {
 }
 
 // The three replicas share an account here, as the groups of one node do.
-func TestReplayingGroupsShareTheMemoryForEntries(t *testing.T) {
+func TestReplayingGroupsShareMemoryBudget(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		const entries, entryBytes, limit = 200, 20_000, 1 << 20
 		c := newMemCluster(t, 3, 3, false)
@@ -94,14 +94,14 @@ func TestReplayingGroupsShareTheMemoryForEntries(t *testing.T) {
 		c.mustProposeMany(l, strings.Repeat(".", entryBytes), entries)
 		c.converged(l)
 		c.stop()
-		c.memory, c.stuck = budget.NewAccount(limit), make(chan struct{})
+		c.memory, c.applyGate = budget.NewAccount(limit), make(chan struct{})
 		c.start()
 		c.eventually("entries to wait", func() bool { return c.memory.Used() > limit })
 		clustertest.Pause(backpressureTimeout / 2)
 		if used := c.memory.Used(); used > 3*(aheadMin+2*entryBytes) {
 			t.Errorf("%d bytes wait to be applied", used)
 		}
-		close(c.stuck)
+		close(c.applyGate)
 		c.converged(c.leader())
 		c.eventually("the memory to be released", func() bool { return c.memory.Used() == 0 })
 	})
@@ -109,15 +109,15 @@ func TestReplayingGroupsShareTheMemoryForEntries(t *testing.T) {
 
 // What a leader says to be committed names the entry before it, which it reads:
 // that may be far from what its own Machine has applied.
-func TestFollowersHearWhatIsCommittedWhileTheLeadersMachineReplays(t *testing.T) {
+func TestFollowersLearnCommitWhileLeaderReplays(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, _ := replaying(t)
+		c, _ := newReplayingCluster(t)
 		defer c.stop()
-		defer close(c.stuck)
+		defer close(c.applyGate)
 		l := c.raftLeader()
 		for range 3 * 8 { // each machine moves on more often than patience ends
 			select {
-			case c.stuck <- struct{}{}:
+			case c.applyGate <- struct{}{}:
 			case <-time.After(time.Second):
 				t.Fatal("no machine has anything to apply")
 			}
@@ -127,18 +127,18 @@ func TestFollowersHearWhatIsCommittedWhileTheLeadersMachineReplays(t *testing.T)
 			t.Fatal("the leader's machine has applied all already")
 		}
 		for _, n := range c.others(l) {
-			if known := n.group.CommitIndex(); known <= replayed {
+			if known := n.group.CommitIndex(); known <= replayEntries {
 				t.Errorf("%s knows of %d entries that are committed", n.id, known)
 			}
 		}
 	})
 }
 
-func TestALeaderGoesOnReadingIfItsMachineDoesNotMove(t *testing.T) {
+func TestLeaderReadsAfterBackpressureTimeout(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, _ := replaying(t)
+		c, _ := newReplayingCluster(t)
 		defer c.stop()
-		defer close(c.stuck)
+		defer close(c.applyGate)
 		l := c.raftLeader()
 		pending := func() int {
 			n, _ := strconv.Atoi(l.group.raft.Load().Stats()["fsm_pending"])
@@ -154,7 +154,7 @@ func TestALeaderGoesOnReadingIfItsMachineDoesNotMove(t *testing.T) {
 }
 
 // The next one is always in reach, however long it is.
-func TestAnEntryLongerThanTheLimitIsApplied(t *testing.T) {
+func TestEntryLargerThanLimitIsApplied(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, false)
 		c.ahead = 1

@@ -8,7 +8,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-func TestAVoterThatMissedAMembershipChangeVotesForTheNewMember(t *testing.T) {
+func TestStaleVoterVotesForNewMember(t *testing.T) {
 	for name, sawNonvoter := range map[string]bool{"unknown": false, "known as a nonvoter": true} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
@@ -37,7 +37,7 @@ func TestAVoterThatMissedAMembershipChangeVotesForTheNewMember(t *testing.T) {
 }
 
 // The other two still count the removed replica, and its longer log denies them its vote.
-func TestAGroupElectsALeaderWhenOnlyTheRemovedReplicaHasItsRemoval(t *testing.T) {
+func TestElectionWhenOnlyRemovedReplicaHasRemoval(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 4, 4, false)
 		members := func(index, term uint64, nodes []*memNode) *raft.Log {
@@ -49,7 +49,7 @@ func TestAGroupElectsALeaderWhenOnlyTheRemovedReplicaHasItsRemoval(t *testing.T)
 		}
 		running, removed := c.nodes[1:], c.nodes[3] // the first node led in term 2, and is lost
 		for _, n := range running {
-			plant(t, n, func(s *groupStores) {
+			withStores(t, n, func(s *groupStores) {
 				clustertest.Must(t, s.stable.SetUint64(keyCurrentTerm, 2))
 				clustertest.Must(t, s.log.StoreLogs([]*raft.Log{members(1, 1, c.nodes), {Index: 2, Term: 2, Data: []byte("committed")}}))
 				if n == removed {
@@ -67,15 +67,15 @@ func TestAGroupElectsALeaderWhenOnlyTheRemovedReplicaHasItsRemoval(t *testing.T)
 	})
 }
 
-func TestACandidateOutsideTheConfigurationNeedsANewerLogAndAFreeVote(t *testing.T) {
+func TestUnknownCandidateNeedsNewerLogAndNoPromise(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, leader := settled(t)
+		c, leader := newConvergedCluster(t)
 		defer c.stop()
 		voter := c.others(leader)[0]
 		outsider := c.net.join("outsider", &leader.group.health)
 		defer outsider.Close()
 		term, last := voter.group.Term(), voter.group.LastIndex()
-		ask := func(lastIndex, lastTerm uint64) (preVote, vote bool) {
+		requestVotes := func(lastIndex, lastTerm uint64) (preVote, vote bool) {
 			header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("outsider"), Addr: []byte("outsider")}
 			var p raft.RequestPreVoteResponse
 			var v raft.RequestVoteResponse
@@ -85,26 +85,26 @@ func TestACandidateOutsideTheConfigurationNeedsANewerLogAndAFreeVote(t *testing.
 				&raft.RequestVoteRequest{RPCHeader: header, Term: term + 5, LastLogIndex: lastIndex, LastLogTerm: lastTerm}, &v))
 			return p.Granted, v.Granted
 		}
-		refused := func(why string, lastIndex, lastTerm uint64) {
-			if preVote, vote := ask(lastIndex, lastTerm); preVote || vote || voter.group.Term() != term {
+		wantRefused := func(why string, lastIndex, lastTerm uint64) {
+			if preVote, vote := requestVotes(lastIndex, lastTerm); preVote || vote || voter.group.Term() != term {
 				t.Errorf("%s: pre-vote %v, vote %v, term %d after %d", why, preVote, vote, voter.group.Term(), term)
 			}
 		}
-		refused("the leader has a lease", last+1, term)
+		wantRefused("the leader has a lease", last+1, term)
 		for _, n := range c.others(voter) {
 			c.net.cutLink(voter.id, n.id)
 		}
 		clustertest.Pause(2 * c.heartbeat)
-		refused("the same log", last, term)
-		refused("a longer log of an older term", last+9, term-1)
-		if preVote, vote := ask(last-1, term+1); !preVote || !vote {
+		wantRefused("the same log", last, term)
+		wantRefused("a longer log of an older term", last+9, term-1)
+		if preVote, vote := requestVotes(last-1, term+1); !preVote || !vote {
 			t.Errorf("a shorter log of a newer term: pre-vote %v, vote %v", preVote, vote)
 		}
 	})
 }
 
 // Raft makes a leader without a vote step down only if it commits the entry that took the vote itself.
-func TestAReplicaThatKnowsItsDemotionToBeCommittedDoesNotLead(t *testing.T) {
+func TestCommittedDemotionPreventsCampaign(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, leader := runningCluster(t, 4, 4, false)
 		rest := c.others(leader)

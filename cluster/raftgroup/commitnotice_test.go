@@ -10,33 +10,33 @@ import (
 )
 
 // A notice may be late, and the follower's log another one by then.
-func TestAFollowerWithAnotherEntryRefusesTheNews(t *testing.T) {
+func TestCommitNoticeRejectedOnLogMismatch(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, true)
 		c.mustPropose(l, "x")
 		c.converged(l)
 		f := c.others(l)[0]
 		last, term := f.group.LastIndex(), f.group.Term()
-		news := l.group.raft.Load().transport.(*memTransport)
+		tr := l.group.raft.Load().transport.(*memTransport)
 		for _, a := range []raft.AppendEntriesRequest{
 			{Term: term, PrevLogEntry: last, PrevLogTerm: term + 1, LeaderCommitIndex: last},
 			{Term: term, PrevLogEntry: last + 1, PrevLogTerm: term, LeaderCommitIndex: last + 1},
 			{Term: term - 1, PrevLogEntry: last, PrevLogTerm: term, LeaderCommitIndex: last},
 		} {
-			if ok, err := news.sendNotice(f.id, &a); ok || err != nil {
+			if ok, err := tr.sendNotice(f.id, &a); ok || err != nil {
 				t.Errorf("taken: %+v, %v", a, err)
 			}
 		}
 		a := raft.AppendEntriesRequest{Term: term, PrevLogEntry: last, PrevLogTerm: term, LeaderCommitIndex: last}
-		if ok, err := news.sendNotice(f.id, &a); !ok || err != nil {
+		if ok, err := tr.sendNotice(f.id, &a); !ok || err != nil {
 			t.Errorf("what it has is refused: %v", err)
 		}
 	})
 }
 
-func TestFollowersHearAtOnceWhatIsCommittedWhenALeaderBegins(t *testing.T) {
+func TestNewLeaderAnnouncesCommit(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, _ := restarted(t)
+		c, _ := newStoppedCluster(t)
 		defer c.stop()
 		c.start()
 		l := c.leader()

@@ -16,9 +16,9 @@ import (
 	"warren/cluster/transport"
 )
 
-// rot changes a byte wherever text is in a file of n's that a pattern names,
+// corruptInPlace changes a byte wherever text is in a file of n's that a pattern names,
 // while the file is in use.
-func rot(t *testing.T, n *memNode, pattern, text string) {
+func corruptInPlace(t *testing.T, n *memNode, pattern, text string) {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(n.dir, pattern))
 	clustertest.Must(t, err)
@@ -45,23 +45,23 @@ func rot(t *testing.T, n *memNode, pattern, text string) {
 	}
 }
 
-// long makes entries so large that the node's log does not copy them to another
+// padding makes entries so large that the node's log does not copy them to another
 // file while a test looks for them.
-var long = strings.Repeat(".", 3000)
+var padding = strings.Repeat(".", 3000)
 
-// rotting is a cluster of three whose logs are read from disk.
-func rotting(t *testing.T, meta bool) (c *memCluster, leader *memNode) {
+// newUncachedCluster is a cluster of three whose logs are read from disk.
+func newUncachedCluster(t *testing.T, meta bool) (c *memCluster, leader *memNode) {
 	c = newMemCluster(t, 3, 3, meta)
 	c.cache = -1
 	c.start()
 	leader = c.leader()
-	c.mustProposeMany(leader, long+"e", 60)
+	c.mustProposeMany(leader, padding+"e", 60)
 	c.converged(leader)
 	return c, leader
 }
 
-// gone waits until n's Raft has ended over damage, and nothing else has.
-func (c *memCluster) gone(n *memNode) {
+// waitStoppedByDamage waits until n's Raft has ended over damage, and nothing else has.
+func (c *memCluster) waitStoppedByDamage(n *memNode) {
 	c.t.Helper()
 	c.eventually("the raft of "+n.id+" has ended", func() bool {
 		return n.group.raft.Load() == nil && n.group.health.State.Load() == transport.LogLost && n.group.Damaged() != nil
@@ -76,39 +76,39 @@ func (c *memCluster) gone(n *memNode) {
 	}
 }
 
-// mended rebuilds a replica, while the node goes on.
-func (c *memCluster) mended(n, leader *memNode) {
+// rebuildAndConverge rebuilds a replica, while the node goes on.
+func (c *memCluster) rebuildAndConverge(n, leader *memNode) {
 	c.t.Helper()
 	c.close(n)
 	c.rebuild(n)
-	c.whole(n)
+	c.waitRebuilt(n)
 	c.converged(leader)
 }
 
-var bothLogs = []struct {
+var logKinds = []struct {
 	name, pattern string
 	meta          bool
 }{{"in the node's log", "wal/*.wal", false}, {"in a Bolt", "*/log.bolt", true}}
 
 // Raft panics over an entry that it cannot read to apply it.
-func TestADamagedEntryThatIsToBeAppliedEndsTheReplicaAndNotTheProcess(t *testing.T) {
-	for _, k := range bothLogs {
+func TestCorruptEntryStopsFollowerWithoutPanic(t *testing.T) {
+	for _, k := range logKinds {
 		t.Run(k.name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
-				c, l := rotting(t, k.meta)
+				c, l := newUncachedCluster(t, k.meta)
 				defer c.stop()
 				bad := c.others(l)[0]
 				c.net.isolate(bad.id, true)
 				c.close(bad)
 				clustertest.Must(t, c.open(bad)) // it does not know what is committed
-				rot(t, bad, k.pattern, "e37")
+				corruptInPlace(t, bad, k.pattern, "e37")
 				c.net.isolate(bad.id, false)
-				c.gone(bad)
+				c.waitStoppedByDamage(bad)
 				if got, _ := bad.machine.read(); len(got) > 37 {
 					t.Errorf("it has applied %d entries, and one before them was damaged", len(got))
 				}
 				c.mustProposeMany(l, "f", 10)
-				c.mended(bad, l)
+				c.rebuildAndConverge(bad, l)
 			})
 		})
 	}
@@ -116,20 +116,20 @@ func TestADamagedEntryThatIsToBeAppliedEndsTheReplicaAndNotTheProcess(t *testing
 
 // A leader that has just been elected reads what it applies as well. This is not
 // in a bubble, because Raft may leave a proposal without an answer.
-func TestADamagedEntryThatALeaderHasToApplyEndsItsReplica(t *testing.T) {
-	for _, k := range bothLogs {
+func TestCorruptEntryStopsLeader(t *testing.T) {
+	for _, k := range logKinds {
 		t.Run(k.name, func(t *testing.T) {
 			t.Parallel()
 			c := newMemCluster(t, 1, 1, k.meta)
 			c.cache, c.heartbeat = -1, 100*time.Millisecond
 			c.start()
 			l := c.leader()
-			c.mustProposeMany(l, long+"e", 60)
+			c.mustProposeMany(l, padding+"e", 60)
 			c.close(l)
-			c.net.scanned = func() { rot(t, l, k.pattern, "e37") }
+			c.net.scanned = func() { corruptInPlace(t, l, k.pattern, "e37") }
 			clustertest.Must(t, c.open(l))
 			defer c.close(l)
-			c.gone(l)
+			c.waitStoppedByDamage(l)
 			if _, leads := l.group.Leading(); leads || l.group.Lease() {
 				t.Error("it leads")
 			}
@@ -141,17 +141,17 @@ func TestADamagedEntryThatALeaderHasToApplyEndsItsReplica(t *testing.T) {
 }
 
 // A restart in place reads the log anew.
-func TestADamagedEntryThatARestartInPlaceMeetsEndsTheReplica(t *testing.T) {
-	for _, k := range bothLogs {
+func TestCorruptEntryStopsRestartInPlace(t *testing.T) {
+	for _, k := range logKinds {
 		t.Run(k.name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
-				c, l := rotting(t, k.meta)
+				c, l := newUncachedCluster(t, k.meta)
 				defer c.stop()
 				bad := c.others(l)[0]
-				rot(t, bad, k.pattern, "e37")
+				corruptInPlace(t, bad, k.pattern, "e37")
 				bad.group.leaders.requestRestart(restartReason{why: "for the test"})
-				c.gone(bad)
-				c.mended(bad, l)
+				c.waitStoppedByDamage(bad)
+				c.rebuildAndConverge(bad, l)
 			})
 		})
 	}
@@ -159,23 +159,23 @@ func TestADamagedEntryThatARestartInPlaceMeetsEndsTheReplica(t *testing.T) {
 
 // What a leader cannot read it cannot send. It goes on as long as nobody else
 // leads: most of what it had it still has.
-func TestALeaderWithADamagedEntryThatAFollowerLacksGoesOnUntilAnotherOneLeads(t *testing.T) {
-	for _, k := range bothLogs {
+func TestDamagedLeaderServesUntilTransfer(t *testing.T) {
+	for _, k := range logKinds {
 		t.Run(k.name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
-				c, l := rotting(t, k.meta)
+				c, l := newUncachedCluster(t, k.meta)
 				defer c.stop()
 				late, other := c.others(l)[0], c.others(l)[1]
 				c.close(late)
-				c.mustProposeMany(l, long+"f", 60)
+				c.mustProposeMany(l, padding+"f", 60)
 				c.converged(l)
-				rot(t, l, k.pattern, "f37")
+				corruptInPlace(t, l, k.pattern, "f37")
 				clustertest.Must(t, c.open(late))
 				c.eventually("it is damaged", func() bool { return l.group.Damaged() != nil })
 				c.mustPropose(l, "more")
 				clustertest.Must(t, l.group.TransferTo(clustertest.Within(t, 5*time.Second), other.id))
 				c.leader(other)
-				c.mended(l, other)
+				c.rebuildAndConverge(l, other)
 			})
 		})
 	}
@@ -183,15 +183,15 @@ func TestALeaderWithADamagedEntryThatAFollowerLacksGoesOnUntilAnotherOneLeads(t 
 
 // Leadership may be offered first to who lacks what cannot be read, and meanwhile
 // Raft refuses to offer it to anybody else.
-func TestADamagedLeaderOffersLeadershipAgainAfterAnOfferThatCameToNothing(t *testing.T) {
+func TestDamagedLeaderRetriesTransfer(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := rotting(t, true)
+		c, l := newUncachedCluster(t, true)
 		defer c.stop()
 		late, other := c.others(l)[0], c.others(l)[1]
 		c.close(late)
-		c.mustProposeMany(l, long+"f", 60)
+		c.mustProposeMany(l, padding+"f", 60)
 		c.converged(l)
-		rot(t, l, "*/log.bolt", "f37")
+		corruptInPlace(t, l, "*/log.bolt", "f37")
 		clustertest.Must(t, c.open(late))
 		c.eventually("it is damaged", func() bool { return l.group.Damaged() != nil })
 		c.eventually("somebody else leads", func() bool {
@@ -205,43 +205,43 @@ func TestADamagedLeaderOffersLeadershipAgainAfterAnOfferThatCameToNothing(t *tes
 			return leads
 		})
 		c.leader(other)
-		c.mended(l, other)
+		c.rebuildAndConverge(l, other)
 	})
 }
 
 // Raft panics over a term that it cannot write. What is wrong with the file is
 // seen before bbolt is asked, which would panic over it as well.
-func TestADamagedVoteEndsTheReplicaWhenTheNextOneIsDue(t *testing.T) {
+func TestCorruptStableStoreStopsReplicaAtNextElection(t *testing.T) {
 	for _, text := range []string{"CurrentTerm", "conf"} { // a page of values, and the one that names it
 		t.Run(text, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
-				c, l := rotting(t, false)
+				c, l := newUncachedCluster(t, false)
 				defer c.stop()
 				bad, other := c.others(l)[0], c.others(l)[1]
-				rot(t, bad, "*/"+stableFile, text)
+				corruptInPlace(t, bad, "*/"+stableFile, text)
 				clustertest.Must(t, l.group.TransferTo(clustertest.Within(t, 5*time.Second), other.id))
 				c.leader(other)
-				c.gone(bad)
+				c.waitStoppedByDamage(bad)
 				c.mustPropose(other, "more")
-				c.mended(bad, other)
+				c.rebuildAndConverge(bad, other)
 			})
 		})
 	}
 }
 
-func TestAVoteIsNotGivenIfTheLastOneCannotBeRead(t *testing.T) {
+func TestNoVoteIfLastVoteUnreadable(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := rotting(t, false)
+		c, l := newUncachedCluster(t, false)
 		defer c.stop()
 		bad := c.others(l)[0]
-		rot(t, bad, "*/"+stableFile, "LastVoteTerm")
+		corruptInPlace(t, bad, "*/"+stableFile, "LastVoteTerm")
 		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(l.id), Addr: []byte(l.id)}
 		q := &raft.RequestVoteRequest{RPCHeader: header, Term: bad.group.Term(), LastLogIndex: 1 << 30, LastLogTerm: 1 << 30, LeadershipTransfer: true}
 		var r raft.RequestVoteResponse
 		if err := l.group.raft.Load().transport.RequestVote(raft.ServerID(bad.id), raft.ServerAddress(bad.id), q, &r); err == nil && r.Granted {
 			t.Error("it gave its vote")
 		}
-		c.gone(bad)
-		c.mended(bad, l)
+		c.waitStoppedByDamage(bad)
+		c.rebuildAndConverge(bad, l)
 	})
 }

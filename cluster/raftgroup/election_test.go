@@ -11,8 +11,8 @@ import (
 	"warren/cluster/transport"
 )
 
-// restarted is a cluster of three that has had a leader, and is down.
-func restarted(t *testing.T) (c *memCluster, inTurn []*memNode) {
+// newStoppedCluster is a cluster of three that has had a leader, and is down.
+func newStoppedCluster(t *testing.T) (c *memCluster, order []*memNode) {
 	c = newMemCluster(t, 3, 3, false)
 	c.start()
 	l := c.leader()
@@ -24,7 +24,7 @@ func restarted(t *testing.T) (c *memCluster, inTurn []*memNode) {
 	}
 	c.stop()
 	for _, n := range c.nodes { // what the last moments added, and in which terms, is not to decide
-		plant(t, n, func(s *groupStores) {
+		withStores(t, n, func(s *groupStores) {
 			last, err := s.log.LastIndex()
 			clustertest.Must(t, err)
 			if last > same {
@@ -33,45 +33,45 @@ func restarted(t *testing.T) (c *memCluster, inTurn []*memNode) {
 			clustertest.Must(t, s.stable.SetUint64([]byte("CurrentTerm"), 1000))
 		})
 	}
-	c.net.hold, c.heartbeat = time.Second, time.Minute // no timer of Raft's interferes
-	return c, c.inTurn()
+	c.net.startPromise, c.heartbeat = time.Second, time.Minute // no timer of Raft's interferes
+	return c, c.electionOrder()
 }
 
 // Founders begin a group when each of them has heard of it.
-func TestANewGroupWaitsForTheFounderWhoseTurnItIs(t *testing.T) {
+func TestFirstElectionWaitsForPreferredNode(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, false)
 		c.heartbeat = time.Minute // no timer of Raft's interferes
 		defer c.stop()
-		inTurn := c.inTurn()
-		clustertest.Must(t, c.open(inTurn[1]))
-		clustertest.Must(t, c.open(inTurn[2]))
+		order := c.electionOrder()
+		clustertest.Must(t, c.open(order[1]))
+		clustertest.Must(t, c.open(order[2]))
 		clustertest.Pause(firstStagger - 100*time.Millisecond)
-		clustertest.Must(t, c.open(inTurn[0]))
-		if l := c.leader(); l != inTurn[0] {
-			t.Errorf("%s leads, want %s", l.id, inTurn[0].id)
+		clustertest.Must(t, c.open(order[0]))
+		if l := c.leader(); l != order[0] {
+			t.Errorf("%s leads, want %s", l.id, order[0].id)
 		}
 	})
 }
 
-func TestANewGroupGoesOnWithoutTheFounderWhoseTurnItIs(t *testing.T) {
+func TestFirstElectionWithoutPreferredNode(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, false)
 		c.heartbeat = time.Minute
 		defer c.stop()
-		inTurn := c.inTurn()
-		clustertest.Must(t, c.open(inTurn[1]))
-		clustertest.Must(t, c.open(inTurn[2]))
+		order := c.electionOrder()
+		clustertest.Must(t, c.open(order[1]))
+		clustertest.Must(t, c.open(order[2]))
 		begin := time.Now()
 		l := c.leader()
-		if took := time.Since(begin); l != inTurn[1] || took > firstStagger+100*time.Millisecond {
-			t.Errorf("%s leads after %s, want %s", l.id, took, inTurn[1].id)
+		if took := time.Since(begin); l != order[1] || took > firstStagger+100*time.Millisecond {
+			t.Errorf("%s leads after %s, want %s", l.id, took, order[1].id)
 		}
 	})
 }
 
-// inTurn are the nodes in the order in which they stand.
-func (c *memCluster) inTurn() []*memNode {
+// order are the nodes in the order in which they stand.
+func (c *memCluster) electionOrder() []*memNode {
 	nodes := slices.Clone(c.nodes)
 	slices.SortFunc(nodes, func(a, b *memNode) int {
 		return rotatedRank(c.opts.Bootstrap, a.id, testGroup) - rotatedRank(c.opts.Bootstrap, b.id, testGroup)
@@ -81,28 +81,28 @@ func (c *memCluster) inTurn() []*memNode {
 
 // The node whose turn it is may have been started before the others, which hold
 // their votes back for as long as it does.
-func TestAnElectionAfterARestartWaitsForThoseWhoWereStartedLater(t *testing.T) {
+func TestElectionAfterRestartWaitsForLateVoters(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, inTurn := restarted(t)
+		c, order := newStoppedCluster(t)
 		defer c.stop()
-		clustertest.Must(t, c.open(inTurn[0]))
+		clustertest.Must(t, c.open(order[0]))
 		clustertest.Pause(200 * time.Millisecond)
-		for _, n := range inTurn[1:] {
+		for _, n := range order[1:] {
 			clustertest.Must(t, c.open(n))
 		}
 		begin := time.Now()
 		l := c.leader()
-		if took := time.Since(begin); l != inTurn[0] || took > c.net.hold+100*time.Millisecond { // the others' hold, and a look
-			t.Errorf("%s leads after %s, want %s", l.id, took, inTurn[0].id)
+		if took := time.Since(begin); l != order[0] || took > c.net.startPromise+100*time.Millisecond { // the others' hold, and a look
+			t.Errorf("%s leads after %s, want %s", l.id, took, order[0].id)
 		}
 	})
 }
 
-func TestTheNextVotersStandIfTheOneBeforeThemWouldLose(t *testing.T) {
+func TestNextVoterCampaignsIfPreferredIsBehind(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, inTurn := restarted(t)
+		c, order := newStoppedCluster(t)
 		defer c.stop()
-		plant(t, inTurn[0], func(s *groupStores) { // its log ends before what all had
+		withStores(t, order[0], func(s *groupStores) { // its log ends before what all had
 			last, err := s.log.LastIndex()
 			clustertest.Must(t, err)
 			clustertest.Must(t, s.log.DeleteRange(5, last))
@@ -111,14 +111,14 @@ func TestTheNextVotersStandIfTheOneBeforeThemWouldLose(t *testing.T) {
 		begin := time.Now()
 		l := c.leader()
 		// The second may have been down when the third began its last term.
-		if took := time.Since(begin); l == inTurn[0] || took > c.net.hold+2*electionStagger+100*time.Millisecond {
+		if took := time.Since(begin); l == order[0] || took > c.net.startPromise+2*electionStagger+100*time.Millisecond {
 			t.Errorf("%s leads after %s", l.id, took)
 		}
 	})
 }
 
-// steady is a cluster of three in which Raft's own timers change nothing.
-func steady(t *testing.T) (c *memCluster, leader *memNode, others []*memNode) {
+// newSlowTimerCluster is a cluster of three in which Raft's own timers change nothing.
+func newSlowTimerCluster(t *testing.T) (c *memCluster, leader *memNode, others []*memNode) {
 	c = newMemCluster(t, 3, 3, false)
 	c.heartbeat = 10 * time.Second
 	c.start()
@@ -128,9 +128,9 @@ func steady(t *testing.T) (c *memCluster, leader *memNode, others []*memNode) {
 	return c, leader, c.others(leader)
 }
 
-func TestALeaderThatIsCutOffIsSucceededOnceItsLeaseIsOver(t *testing.T) {
+func TestIsolatedLeaderReplacedAfterLease(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l, others := steady(t)
+		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
 		c.net.isolate(l.id, true)
 		begin := time.Now()
@@ -142,9 +142,9 @@ func TestALeaderThatIsCutOffIsSucceededOnceItsLeaseIsOver(t *testing.T) {
 	})
 }
 
-func TestACrashedLeaderIsSucceededAtOnce(t *testing.T) {
+func TestCrashedLeaderReplacedImmediately(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l, others := steady(t)
+		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
 		c.crash(l)
 		begin := time.Now()
@@ -155,9 +155,9 @@ func TestACrashedLeaderIsSucceededAtOnce(t *testing.T) {
 	})
 }
 
-func TestACrashedLeaderIsSucceededAtOnceIfTheFirstInTurnIsBehind(t *testing.T) {
+func TestCrashedLeaderReplacedWhenPreferredIsBehind(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l, others := steady(t)
+		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
 		first, second := others[0], others[1]
 		if rotatedRank([]string{first.id, second.id}, first.id, testGroup) != 0 {
@@ -188,9 +188,9 @@ func (c *memCluster) crash(n *memNode) {
 }
 
 // Two that stand in the same moment each have one vote.
-func TestAnElectionThatNobodyWonIsFollowedByAnotherSoon(t *testing.T) {
+func TestSplitVoteRetriedQuickly(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l, others := steady(t)
+		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
 		for _, n := range others {
 			c.net.isolate(n.id, true)
@@ -211,9 +211,9 @@ func TestAnElectionThatNobodyWonIsFollowedByAnotherSoon(t *testing.T) {
 	})
 }
 
-func TestAFollowerThatHearsNothingDoesNotDeposeALeaderThatOthersHear(t *testing.T) {
+func TestPartitionedFollowerDoesNotDeposeLeader(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l, others := steady(t)
+		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
 		_, term, _ := l.group.Leader()
 		c.net.cutLink(l.id, others[0].id)
@@ -225,9 +225,9 @@ func TestAFollowerThatHearsNothingDoesNotDeposeALeaderThatOthersHear(t *testing.
 }
 
 // A leader that hears of a newer term steps down, whoever is in it.
-func TestALeaderThatStepsDownMayBeElectedAgainAtOnce(t *testing.T) {
+func TestElectionFollowsStepDownImmediately(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l, others := steady(t)
+		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
 		_, term, _ := l.group.Leader()
 		others[0].group.raft.Load().transport.Inject(&raft.RequestVoteRequest{
@@ -245,12 +245,12 @@ func TestALeaderThatStepsDownMayBeElectedAgainAtOnce(t *testing.T) {
 }
 
 // The one that can be elected was down while the other one stood in vain.
-func TestAVoterThatIsTermsBehindIsElectedSoon(t *testing.T) {
+func TestVoterWithOlderTermElectedQuickly(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, inTurn := restarted(t)
+		c, order := newStoppedCluster(t)
 		defer c.stop()
-		first, second := inTurn[0], inTurn[1]
-		plant(t, second, func(s *groupStores) {
+		first, second := order[0], order[1]
+		withStores(t, second, func(s *groupStores) {
 			last, err := s.log.LastIndex()
 			clustertest.Must(t, err)
 			clustertest.Must(t, s.log.DeleteRange(last, last))
@@ -259,44 +259,44 @@ func TestAVoterThatIsTermsBehindIsElectedSoon(t *testing.T) {
 		clustertest.Must(t, c.open(first))
 		clustertest.Must(t, c.open(second))
 		begin := time.Now()
-		if l, took := c.leader(first, second), time.Since(begin); l != first || took > c.net.hold+time.Second {
+		if l, took := c.leader(first, second), time.Since(begin); l != first || took > c.net.startPromise+time.Second {
 			t.Errorf("%s leads after %s", l.id, took)
 		}
 	})
 }
 
-// farVoter is a transport to voters that answer late, but for one that is dead.
-type farVoter struct {
+// slowVoterTransport is a transport to voters that answer late, but for one that is dead.
+type slowVoterTransport struct {
 	*memTransport
-	dead string
-	late time.Duration
+	dead  string
+	delay time.Duration
 }
 
-func (f farVoter) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, _ *raft.RequestPreVoteRequest, r *raft.RequestPreVoteResponse) error {
+func (f slowVoterTransport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, _ *raft.RequestPreVoteRequest, r *raft.RequestPreVoteResponse) error {
 	if string(id) == f.dead {
 		return clustertest.Err
 	}
-	clustertest.Pause(f.late)
+	clustertest.Pause(f.delay)
 	r.Granted = true
 	return nil
 }
 
-func TestAPollWaitsForAVoterThatIsFarAway(t *testing.T) {
+func TestPollWaitsForSlowVoter(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l, others := steady(t)
+		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
 		g := others[0].group
 		r := g.raft.Load()
-		far := &raftRun{Raft: r.Raft, transport: farVoter{r.transport.(*memTransport), l.id, 3 * pollNextWait}}
-		if !g.poll(t.Context(), far, c.opts.Bootstrap, new(uint64)) {
+		slow := &raftRun{Raft: r.Raft, transport: slowVoterTransport{r.transport.(*memTransport), l.id, 3 * pollNextWait}}
+		if !g.poll(t.Context(), slow, c.opts.Bootstrap, new(uint64)) {
 			t.Error("the voter is not waited for")
 		}
 	})
 }
 
-func TestAPollChangesNoTerm(t *testing.T) {
+func TestPollDoesNotChangeTerm(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := settled(t)
+		c, l := newConvergedCluster(t)
 		defer c.stop()
 		_, term, _ := l.group.Leader()
 		for _, n := range c.nodes {
@@ -313,10 +313,10 @@ func TestAPollChangesNoTerm(t *testing.T) {
 	})
 }
 
-func TestALastEntryIsTheSnapshotsIfTheLogIsEmpty(t *testing.T) {
+func TestLastEntryFallsBackToSnapshot(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		_, inTurn := restarted(t)
-		plant(t, inTurn[0], func(s *groupStores) {
+		_, order := newStoppedCluster(t)
+		withStores(t, order[0], func(s *groupStores) {
 			index, term, err := s.lastEntry()
 			if err != nil || index < 10 || term == 0 {
 				t.Errorf("the log's is %d of term %d, %v", index, term, err)
@@ -332,17 +332,17 @@ func TestALastEntryIsTheSnapshotsIfTheLogIsEmpty(t *testing.T) {
 	})
 }
 
-func TestWhoHasJustStoodWaitsForTheVotes(t *testing.T) {
+func TestCandidateWaitsForVotes(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, _, others := steady(t)
+		c, _, others := newSlowTimerCluster(t)
 		defer c.stop()
 		for _, n := range c.nodes {
 			c.net.isolate(n.id, true)
 		}
 		g := others[0].group
 		clustertest.Pause(g.raft.Load().transport.Promised().Lasts())
-		news := election{campaignedAt: time.Now()}
-		if wait := news.step(t.Context(), g); wait != transport.ElectionMax {
+		e := election{campaignedAt: time.Now()}
+		if wait := e.step(t.Context(), g); wait != transport.ElectionMax {
 			t.Errorf("looks again after %s, want %s", wait, transport.ElectionMax)
 		}
 	})

@@ -25,7 +25,7 @@ func (m *batchRecorder) Apply(batch []Entry) (results []any) {
 	return results
 }
 
-func TestEntriesAreAppliedSinglyWhileTheHookBlocks(t *testing.T) {
+func TestApplySinglyWhileHookBlocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &batchRecorder{}
 		f := &fsm{machine: m, onApplied: func(int, *raft.Log) {}, memoryOf: func(*raft.Log) *buffer.Shared { return nil }}

@@ -15,63 +15,63 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// smallDisk is full for a while from its nth write on, or until it is told.
-type smallDisk struct {
-	left   atomic.Int64 // writes
-	full   atomic.Bool
-	refuse atomic.Int64 // that were refused
+// faultyDisk is full for a while from its nth write on, or until it is told.
+type faultyDisk struct {
+	writesLeft atomic.Int64 // writes
+	full       atomic.Bool
+	rejected   atomic.Int64 // that were refused
 }
 
-func (d *smallDisk) write() error {
-	if d.left.Add(-1) == 0 {
+func (d *faultyDisk) write() error {
+	if d.writesLeft.Add(-1) == 0 {
 		d.full.Store(true)
 		time.AfterFunc(5*time.Second, func() { d.full.Store(false) })
 	}
 	if !d.full.Load() {
 		return nil
 	}
-	d.refuse.Add(1)
+	d.rejected.Add(1)
 	return &fs.PathError{Op: "write", Path: LogFile, Err: syscall.ENOSPC}
 }
 
-// smallLog is a Bolt on such a disk: what is refused changes nothing.
-type smallLog struct {
+// faultyLog is a Bolt on such a disk: what is refused changes nothing.
+type faultyLog struct {
 	groupLog
-	disk *smallDisk
+	disk *faultyDisk
 }
 
-func (l smallLog) StoreLogs(logs []*raft.Log) error {
+func (l faultyLog) StoreLogs(logs []*raft.Log) error {
 	if err := l.disk.write(); err != nil {
 		return err
 	}
 	return l.groupLog.StoreLogs(logs)
 }
 
-func (l smallLog) DeleteRange(first, last uint64) error {
+func (l faultyLog) DeleteRange(first, last uint64) error {
 	if err := l.disk.write(); err != nil {
 		return err
 	}
 	return l.groupLog.DeleteRange(first, last)
 }
 
-// moveLog has a node go on with its log on that disk.
-func moveLog(t *testing.T, n *memNode, d *smallDisk) {
+// useFaultyDisk has a node go on with its log on that disk.
+func useFaultyDisk(t *testing.T, n *memNode, d *faultyDisk) {
 	t.Helper()
 	n.group.endRun(false)
-	n.group.stores.log = smallLog{n.group.stores.log, d}
+	n.group.stores.log = faultyLog{n.group.stores.log, d}
 	clustertest.Must(t, n.group.startRun(true))
 }
 
-// tailed is a cluster of three of which b alone has a long end that the others
+// newDivergedCluster is a cluster of three of which b alone has a long end that the others
 // have never heard of, and c is behind a. Only b is up.
-func tailed(t *testing.T) (c *memCluster, disk *smallDisk) {
+func newDivergedCluster(t *testing.T) (c *memCluster, disk *faultyDisk) {
 	c = newMemCluster(t, 3, 3, true)
 	for i, k := range []struct{ last, term uint64 }{{11, 3}, {50, 2}, {10, 1}} {
 		n := c.nodes[i]
 		env := Environment{Node: n.id, Folder: Folder(n.dir), Fatal: func(err error) { t.Error(err) }}
 		s, err := openStores(env, testGroup, true, quietLog())
 		clustertest.Must(t, err)
-		lay(t, s, c.opts.Bootstrap, 10, 1)
+		seedLog(t, s, c.opts.Bootstrap, 10, 1)
 		for i := uint64(11); i <= k.last; i++ {
 			clustertest.Must(t, s.log.StoreLog(&raft.Log{Index: i, Term: k.term, Data: []byte("new")}))
 		}
@@ -79,22 +79,22 @@ func tailed(t *testing.T) (c *memCluster, disk *smallDisk) {
 		clustertest.Must(t, s.close())
 	}
 	clustertest.Must(t, c.open(c.nodes[1]))
-	disk = new(smallDisk)
-	moveLog(t, c.nodes[1], disk)
+	disk = new(faultyDisk)
+	useFaultyDisk(t, c.nodes[1], disk)
 	return c, disk
 }
 
 // A replica whose end was deleted, and whose disk was full then, neither claims
 // that end in an election nor waits for entries behind it.
-func TestAnEndThatAFullDiskDidNotReplaceIsForgotten(t *testing.T) {
+func TestFullDiskAfterTruncationResetsLastIndex(t *testing.T) {
 	for _, leaderDies := range []bool{false, true} {
 		clustertest.Bubble(t, func(t *testing.T) {
-			c, disk := tailed(t)
+			c, disk := newDivergedCluster(t)
 			defer c.stop()
 			a, b, late := c.nodes[0], c.nodes[1], c.nodes[2]
-			disk.left.Store(2) // the first write is the deletion
+			disk.writesLeft.Store(2) // the first write is the deletion
 			clustertest.Must(t, c.open(a))
-			c.eventually("the disk has been full", func() bool { return disk.refuse.Load() > 0 })
+			c.eventually("the disk has been full", func() bool { return disk.rejected.Load() > 0 })
 			if leaderDies {
 				c.close(a)
 			}
@@ -109,11 +109,11 @@ func TestAnEndThatAFullDiskDidNotReplaceIsForgotten(t *testing.T) {
 	}
 }
 
-// ledOnSmallDisk is a cluster of three whose leader's disk becomes full when it is told.
-func ledOnSmallDisk(t *testing.T) (c *memCluster, l *memNode, disk *smallDisk) {
-	c, first, others := steady(t)
-	l, disk = others[0], new(smallDisk)
-	moveLog(t, l, disk)
+// newFaultyLeaderCluster is a cluster of three whose leader's disk becomes full when it is told.
+func newFaultyLeaderCluster(t *testing.T) (c *memCluster, l *memNode, disk *faultyDisk) {
+	c, first, others := newSlowTimerCluster(t)
+	l, disk = others[0], new(faultyDisk)
+	useFaultyDisk(t, l, disk)
 	c.eventually("it leads", func() bool {
 		_ = first.group.TransferTo(t.Context(), l.id)
 		_, leads := l.group.Leading()
@@ -124,9 +124,9 @@ func ledOnSmallDisk(t *testing.T) (c *memCluster, l *memNode, disk *smallDisk) {
 
 // Raft takes the members that it could not store for the group's. No log has them, so
 // that none would ever say that they are not.
-func TestMembersThatAFullDiskRefusedAreNotTheGroups(t *testing.T) {
+func TestUnstoredConfigurationIsDiscarded(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l, disk := ledOnSmallDisk(t)
+		c, l, disk := newFaultyLeaderCluster(t)
 		defer c.stop()
 		others := c.others(l)
 		disk.full.Store(true)
@@ -144,9 +144,9 @@ func TestMembersThatAFullDiskRefusedAreNotTheGroups(t *testing.T) {
 }
 
 // It would be elected again and again: it has all entries, and comes first.
-func TestALeaderWhoseDiskIsFullIsSucceededByAnother(t *testing.T) {
+func TestLeaderWithFullDiskIsReplaced(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l, disk := ledOnSmallDisk(t)
+		c, l, disk := newFaultyLeaderCluster(t)
 		defer c.stop()
 		_, term, _ := l.group.Leader()
 		disk.full.Store(true)
@@ -162,16 +162,16 @@ func TestALeaderWhoseDiskIsFullIsSucceededByAnother(t *testing.T) {
 
 // Whatever write of the metadata meets a full disk first, on one node or on all,
 // nothing confirmed is lost, and all goes on once there is room.
-func TestADiskThatIsFullAtAnyWriteOfMetadataLosesNothing(t *testing.T) {
+func TestFullDiskAtEachMetadataWrite(t *testing.T) {
 	step := 1
 	if testing.Short() {
 		step = 6
 	}
 	for _, disks := range []int{1, 3} {
-		met := true
+		hit := true
 		at := 1
-		for ; met; at += step {
-			clustertest.Bubble(t, func(t *testing.T) { met = fillAt(t, disks, at) })
+		for ; hit; at += step {
+			clustertest.Bubble(t, func(t *testing.T) { hit = runWithFullDiskAt(t, disks, at) })
 		}
 		if at < 4 {
 			t.Errorf("with %d disks, write %d was the last", disks, at-step)
@@ -179,19 +179,19 @@ func TestADiskThatIsFullAtAnyWriteOfMetadataLosesNothing(t *testing.T) {
 	}
 }
 
-// fillAt has the disks of some nodes full at their nth write, while a leader is
+// runWithFullDiskAt has the disks of some nodes full at their nth write, while a leader is
 // cut off with entries of its own and has to give them up.
-func fillAt(t *testing.T, disks, at int) (met bool) {
+func runWithFullDiskAt(t *testing.T, disks, at int) (hit bool) {
 	c, l := runningCluster(t, 3, 3, true)
-	var all []*smallDisk
+	var all []*faultyDisk
 	for _, n := range append([]*memNode{l}, c.others(l)...)[:disks] {
-		d := new(smallDisk)
-		d.left.Store(int64(at))
-		moveLog(t, n, d)
+		d := new(faultyDisk)
+		d.writesLeft.Store(int64(at))
+		useFaultyDisk(t, n, d)
 		all = append(all, d)
 	}
 	var confirmed []string
-	insist := func(text string) {
+	proposeUntilConfirmed := func(text string) {
 		c.eventually(text, func() bool {
 			for _, n := range c.nodes {
 				if _, leads := n.group.Leading(); !leads || c.net.cut[n.id] {
@@ -205,19 +205,19 @@ func fillAt(t *testing.T, disks, at int) (met bool) {
 			return false
 		})
 	}
-	insist("before")
+	proposeUntilConfirmed("before")
 	old := c.leader()
 	c.net.isolate(old.id, true)
 	for i := range 3 {
 		old.group.Propose(fmt.Appendf(nil, "never%d", i), func(any, error) {})
 	}
 	for i := range 3 {
-		insist(fmt.Sprint("meanwhile", i))
+		proposeUntilConfirmed(fmt.Sprint("meanwhile", i))
 	}
 	c.net.isolate(old.id, false)
-	insist("after")
+	proposeUntilConfirmed("after")
 	clustertest.Pause(time.Minute)
-	insist("at last")
+	proposeUntilConfirmed("at last")
 	c.converged(c.leader())
 	got, _ := old.machine.read()
 	for _, text := range confirmed {
@@ -225,12 +225,12 @@ func fillAt(t *testing.T, disks, at int) (met bool) {
 			t.Errorf("full at write %d of %d disks: %s is lost", at, disks, text)
 		}
 	}
-	return slices.ContainsFunc(all, func(d *smallDisk) bool { return d.refuse.Load() > 0 })
+	return slices.ContainsFunc(all, func(d *faultyDisk) bool { return d.rejected.Load() > 0 })
 }
 
 // A gap is damage, and no reason to end the process: entries that this replica
 // may have acknowledged are missing, and the others have them.
-func TestAGapInALogIsDamage(t *testing.T) {
+func TestLogGapIsDamage(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, true)
 		c.mustProposeMany(l, "e", 10)
@@ -246,7 +246,7 @@ func TestAGapInALogIsDamage(t *testing.T) {
 			t.Fatalf("it opens with %v", err)
 		}
 		c.rebuild(bad)
-		c.whole(bad)
+		c.waitRebuilt(bad)
 		c.converged(l)
 	})
 }

@@ -9,12 +9,12 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// TestNobodyOutlivesAGroupWaitingForRaft ends with a panic of testing/synctest if a
+// TestFutureWaitersExitOnClose ends with a panic of testing/synctest if a
 // goroutine is left. A Raft that has shut down takes what its inboxes have room for,
 // and answers none of it.
-func TestNobodyOutlivesAGroupWaitingForRaft(t *testing.T) {
-	const each = 20 // of two channels that are ready, Raft takes any
-	for what, ask := range map[string]func(r *raftRun) raft.Future{
+func TestFutureWaitersExitOnClose(t *testing.T) {
+	const attempts = 20 // of two channels that are ready, Raft takes any
+	for name, submit := range map[string]func(r *raftRun) raft.Future{
 		"an entry":       func(r *raftRun) raft.Future { return r.ApplyLog(raft.Log{}, 0) },
 		"a barrier":      func(r *raftRun) raft.Future { return r.Barrier(0) },
 		"a verification": func(r *raftRun) raft.Future { return r.VerifyLeader() },
@@ -22,7 +22,7 @@ func TestNobodyOutlivesAGroupWaitingForRaft(t *testing.T) {
 		"a new member":   func(r *raftRun) raft.Future { return r.AddVoter("x", "x", 0, 0) },
 		"a snapshot":     func(r *raftRun) raft.Future { return r.Raft.Snapshot() },
 	} {
-		t.Run(what, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				c, l := runningCluster(t, 1, 1, false)
 				r := l.group.raft.Load()
@@ -30,8 +30,8 @@ func TestNobodyOutlivesAGroupWaitingForRaft(t *testing.T) {
 					t.Fatal(err)
 				}
 				ctx := clustertest.Within(t, 0)
-				for range each {
-					if err := r.awaitFuture(ctx, func() raft.Future { return ask(r) }, nil); err == nil {
+				for range attempts {
+					if err := r.awaitFuture(ctx, func() raft.Future { return submit(r) }, nil); err == nil {
 						t.Error("a Raft that is over has answered")
 					}
 				}
@@ -41,7 +41,7 @@ func TestNobodyOutlivesAGroupWaitingForRaft(t *testing.T) {
 	}
 }
 
-func TestProposalsThatRaftForgotDoNotOutliveTheirGroup(t *testing.T) {
+func TestOrphanedProposalsFailOnClose(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 1, 1, false)
 		r := l.group.raft.Load()
@@ -64,10 +64,10 @@ func TestProposalsThatRaftForgotDoNotOutliveTheirGroup(t *testing.T) {
 }
 
 // Only the first Shutdown of a Raft returns a future that waits for its goroutines.
-func TestAnAbandonedGroupClosesItsStoresAfterRaftHasEnded(t *testing.T) {
+func TestCloseAfterAbortWaitsForRaft(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 1, 1, false)
-		c.stuck = make(chan struct{})
+		c.applyGate = make(chan struct{})
 		c.start()
 		defer c.stop()
 		l := c.leader()
@@ -80,7 +80,7 @@ func TestAnAbandonedGroupClosesItsStoresAfterRaftHasEnded(t *testing.T) {
 		if len(closed) > 0 {
 			t.Error("the group has closed while Raft was applying an entry")
 		}
-		close(c.stuck)
+		close(c.applyGate)
 		clustertest.Must(t, <-closed)
 	})
 }

@@ -29,19 +29,19 @@ func BenchmarkPropose(b *testing.B) {
 			}
 			l := c.leader()
 			var wg sync.WaitGroup
-			room := make(chan struct{}, 2)
+			window := make(chan struct{}, 2)
 			b.SetBytes(int64(size))
 			b.ReportAllocs()
 			b.ResetTimer()
 			before := clustertest.CPUTime()
 			for range b.N {
-				room <- struct{}{}
+				window <- struct{}{}
 				wg.Add(1)
 				l.group.Propose(make([]byte, size), func(_ any, err error) {
 					if err != nil {
 						b.Error(err)
 					}
-					<-room
+					<-window
 					wg.Done()
 				})
 			}

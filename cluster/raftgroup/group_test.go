@@ -16,7 +16,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-func TestEveryReplicaAppliesTheSameEntriesInTheSameOrder(t *testing.T) {
+func TestReplicasApplySameEntriesInOrder(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
 		if got, err := propose(l.group, "first"); err != nil || got != "did first" {
@@ -30,7 +30,7 @@ func TestEveryReplicaAppliesTheSameEntriesInTheSameOrder(t *testing.T) {
 	})
 }
 
-func TestDonesRunOnceInProposalOrderWhateverHappens(t *testing.T) {
+func TestProposalCallbacksRunOnceInOrder(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
 		var mu sync.Mutex
@@ -62,7 +62,7 @@ func TestDonesRunOnceInProposalOrderWhateverHappens(t *testing.T) {
 	})
 }
 
-func TestAFollowerRefusesAtOnce(t *testing.T) {
+func TestFollowerRejectsProposalImmediately(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
 		start := time.Now()
@@ -75,7 +75,7 @@ func TestAFollowerRefusesAtOnce(t *testing.T) {
 	})
 }
 
-func TestLeadComesAfterEveryEarlierEntryAndFollowBetweenTwoLeads(t *testing.T) {
+func TestLeadAndFollowOrdering(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, old := runningCluster(t, 3, 3, false)
 		c.mustProposeMany(old, "e", 50)
@@ -98,12 +98,12 @@ func TestLeadComesAfterEveryEarlierEntryAndFollowBetweenTwoLeads(t *testing.T) {
 		}
 		for _, n := range c.nodes {
 			_, roles := n.machine.read()
-			alternates(t, roles)
+			checkRolesAlternate(t, roles)
 		}
 	})
 }
 
-func TestMetadataFollowersApplyWithinARoundTrip(t *testing.T) {
+func TestMetadataFollowersApplyWithinRoundTrip(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, true)
 		clustertest.Pause(5 * time.Second)
@@ -130,7 +130,7 @@ func TestMetadataFollowersApplyWithinARoundTrip(t *testing.T) {
 	})
 }
 
-func TestAnIdleMetadataGroupWritesNothing(t *testing.T) {
+func TestIdleMetadataGroupWritesNothing(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, true)
 		c.mustPropose(l, "x")
@@ -146,7 +146,7 @@ func TestAnIdleMetadataGroupWritesNothing(t *testing.T) {
 	})
 }
 
-func TestAppliedReachesWhatALeaderCallsCommitted(t *testing.T) {
+func TestAppliedIndexReachesCommitIndex(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, true)
 		c.start()
@@ -167,7 +167,7 @@ func TestAppliedReachesWhatALeaderCallsCommitted(t *testing.T) {
 	})
 }
 
-func TestAGroupComesBackFromSnapshotAndLog(t *testing.T) {
+func TestRestartFromSnapshotAndLog(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
 		c.mustProposeMany(l, "a", 20)
@@ -190,7 +190,7 @@ func TestAGroupComesBackFromSnapshotAndLog(t *testing.T) {
 	})
 }
 
-func TestALaggingFollowerGetsASnapshot(t *testing.T) {
+func TestLaggingFollowerGetsSnapshot(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
 		late := c.others(l)[0]
@@ -214,7 +214,7 @@ func TestALaggingFollowerGetsASnapshot(t *testing.T) {
 	})
 }
 
-func TestMembersComeAndGo(t *testing.T) {
+func TestMembershipChanges(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 1, false)
 		c.start()
@@ -258,7 +258,7 @@ func TestMembersComeAndGo(t *testing.T) {
 	})
 }
 
-func TestLeadershipIsOfferedToAPeerOncePerTerm(t *testing.T) {
+func TestTransferOfferedOncePerPeerAndTerm(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
 		to := c.others(l)[0]
@@ -287,7 +287,7 @@ func hangingFollower(t *testing.T, nodes int) (c *memCluster, leader, hung *memN
 	return c, leader, hung
 }
 
-func TestASecondOfferToAHangingFollowerDoesNotBlockProposals(t *testing.T) {
+func TestSecondOfferToHungFollowerRejected(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l, hung := hangingFollower(t, 3)
 		clustertest.Pause(transferRetryMin)
@@ -299,7 +299,7 @@ func TestASecondOfferToAHangingFollowerDoesNotBlockProposals(t *testing.T) {
 }
 
 // A second offer would block, and leak its goroutine if replication ended first.
-func TestCloseMakesNoSecondOfferToAHangingFollower(t *testing.T) {
+func TestCloseSkipsSecondOfferToHungFollower(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l, _ := hangingFollower(t, 2)
 		start := time.Now()
@@ -310,7 +310,7 @@ func TestCloseMakesNoSecondOfferToAHangingFollower(t *testing.T) {
 	})
 }
 
-func TestCloseHandsLeadershipOver(t *testing.T) {
+func TestCloseTransfersLeadership(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
 		c.mustPropose(l, "x")
@@ -326,7 +326,7 @@ func TestCloseHandsLeadershipOver(t *testing.T) {
 	})
 }
 
-func TestAClosedGroupAnswersProposals(t *testing.T) {
+func TestProposeAfterCloseFails(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 1, 1, false)
 		c.start()
@@ -341,8 +341,8 @@ func TestAClosedGroupAnswersProposals(t *testing.T) {
 	})
 }
 
-// damage flips a byte in the state of the newest snapshot of n.
-func damage(t *testing.T, n *memNode) {
+// corruptSnapshotState flips a byte in the state of the newest snapshot of n.
+func corruptSnapshotState(t *testing.T, n *memNode) {
 	t.Helper()
 	states, err := filepath.Glob(filepath.Join(n.dir, "*", "snapshots", "*", "state.bin"))
 	if err != nil || len(states) == 0 {
@@ -360,7 +360,7 @@ func damage(t *testing.T, n *memNode) {
 	}
 }
 
-func TestADamagedSnapshotFallsBackToTheOneBefore(t *testing.T) {
+func TestCorruptSnapshotFallsBackToPrevious(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, n := runningCluster(t, 1, 1, false)
 		for _, prefix := range []string{"a", "b", "c"} {
@@ -371,7 +371,7 @@ func TestADamagedSnapshotFallsBackToTheOneBefore(t *testing.T) {
 		}
 		want, _ := n.machine.read()
 		c.stop()
-		damage(t, n)
+		corruptSnapshotState(t, n)
 		c.start()
 		c.leader()
 		if got, _ := n.machine.read(); !slices.Equal(got, want) {
@@ -380,7 +380,7 @@ func TestADamagedSnapshotFallsBackToTheOneBefore(t *testing.T) {
 	})
 }
 
-func TestAReplicaWithAHoleIsRefused(t *testing.T) {
+func TestOpenRejectsMissingEntries(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 1, 1, false)
 		c.start()
@@ -392,8 +392,8 @@ func TestAReplicaWithAHoleIsRefused(t *testing.T) {
 			}
 		}
 		c.stop()
-		damage(t, n) // the log begins long after the snapshot before
-		damageAll(t, n)
+		corruptSnapshotState(t, n) // the log begins long after the snapshot before
+		truncateAllSnapshots(t, n)
 		if err := c.open(n); err == nil {
 			t.Fatal("a replica that lost entries was opened")
 		}
@@ -403,7 +403,7 @@ func TestAReplicaWithAHoleIsRefused(t *testing.T) {
 	})
 }
 
-func damageAll(t *testing.T, n *memNode) {
+func truncateAllSnapshots(t *testing.T, n *memNode) {
 	t.Helper()
 	states, _ := filepath.Glob(filepath.Join(n.dir, "*", "snapshots", "*", "state.bin"))
 	for _, s := range states {

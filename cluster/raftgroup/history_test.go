@@ -34,9 +34,9 @@ func (n *memNode) savedEntries(t *testing.T) []string {
 	return j.entries
 }
 
-// forgetful is a group whose leader lacks a committed entry, "confirmed", because one replica was put back
+// newLostCommitCluster is a group whose leader lacks a committed entry, "confirmed", because one replica was put back
 // from an old copy. Only the witness has the entry. It is closed, after before was called with it.
-func forgetful(t *testing.T, wal bool, before func(witness *memNode)) (c *memCluster, witness, leader *memNode) {
+func newLostCommitCluster(t *testing.T, wal bool, before func(witness *memNode)) (c *memCluster, witness, leader *memNode) {
 	c = newMemCluster(t, 3, 3, false)
 	c.wal = wal
 	c.start()
@@ -68,10 +68,10 @@ func wantSaved(t *testing.T, witness *memNode) {
 	}
 }
 
-func TestCommittedEntriesAreSavedBeforeALeaderOverwritesThem(t *testing.T) {
+func TestCommittedEntriesSavedBeforeOverwrite(t *testing.T) {
 	for _, wal := range []bool{true, false} {
 		clustertest.Bubble(t, func(t *testing.T) {
-			c, witness, leader := forgetful(t, wal, func(*memNode) {})
+			c, witness, leader := newLostCommitCluster(t, wal, func(*memNode) {})
 			clustertest.Must(t, c.open(witness))
 			c.converged(leader)
 			c.mustProposeMany(leader, "e", 5)
@@ -81,10 +81,10 @@ func TestCommittedEntriesAreSavedBeforeALeaderOverwritesThem(t *testing.T) {
 	}
 }
 
-func TestTheCommittedEntryIsKnownAfterACrash(t *testing.T) {
+func TestCommittedMarkSurvivesCrash(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		var mark []byte
-		c, witness, leader := forgetful(t, true, func(w *memNode) {
+		c, witness, leader := newLostCommitCluster(t, true, func(w *memNode) {
 			clustertest.Pause(2 * committedEvery)
 			mark, _ = os.ReadFile(w.group.committedPath())
 		})
@@ -95,9 +95,9 @@ func TestTheCommittedEntryIsKnownAfterACrash(t *testing.T) {
 	})
 }
 
-func TestCommittedEntriesAreNotOverwrittenWhileNoCopyCanBeSaved(t *testing.T) {
+func TestNoOverwriteUntilCopyIsSaved(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, witness, leader := forgetful(t, true, func(*memNode) {})
+		c, witness, leader := newLostCommitCluster(t, true, func(*memNode) {})
 		witness.full.Store(true)
 		clustertest.Must(t, c.open(witness))
 		clustertest.Pause(30 * time.Second)
@@ -107,9 +107,9 @@ func TestCommittedEntriesAreNotOverwrittenWhileNoCopyCanBeSaved(t *testing.T) {
 	})
 }
 
-func TestAReplicaWhoseSnapshotTheLeaderContradictsIsSavedAndDamaged(t *testing.T) {
+func TestContradictedSnapshotIsSavedAndDamaged(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, witness, _ := forgetful(t, true, func(w *memNode) { clustertest.Must(t, w.group.Snapshot(t.Context())) })
+		c, witness, _ := newLostCommitCluster(t, true, func(w *memNode) { clustertest.Must(t, w.group.Snapshot(t.Context())) })
 		clustertest.Must(t, c.open(witness))
 		c.eventually("the damage", func() bool { return errors.Is(witness.group.Damaged(), errDiverged) })
 		wantSaved(t, witness)
@@ -117,13 +117,13 @@ func TestAReplicaWhoseSnapshotTheLeaderContradictsIsSavedAndDamaged(t *testing.T
 }
 
 // The restored replica has forgotten its vote, so the term of the witness's entries has a second leader.
-func TestEntriesOfAnotherLeaderOfTheSameTermAreReplaced(t *testing.T) {
+func TestSameTermConflictIsReplaced(t *testing.T) {
 	for name, committed := range map[string]bool{"committed": true, "not known to be": false} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				c := newMemCluster(t, 2, 2, false)
 				b := c.nodes[1]
-				plantSnapshot(t, b, 20, 3)
+				seedSnapshot(t, b, 20, 3)
 				clustertest.Must(t, c.open(b))
 				defer c.stop()
 				l := c.scriptedLeader(b, 4)
@@ -148,12 +148,12 @@ func TestEntriesOfAnotherLeaderOfTheSameTermAreReplaced(t *testing.T) {
 	}
 }
 
-// ask gives a request to a replica's check alone.
-func (n *memNode) ask(cmd any, prevStamp time.Time) error {
+// checkRequest gives a request to a replica's check alone.
+func (n *memNode) checkRequest(cmd any, prevStamp time.Time) error {
 	return n.group.checkHistory(n.group.raft.Load(), cmd, prevStamp)
 }
 
-func TestWhatALeaderContradictsIsToldFromWhatItRepeats(t *testing.T) {
+func TestCheckHistoryDetectsConflicts(t *testing.T) {
 	type request func(last raft.Log) any
 	repeat := func(change func(l *raft.Log, a *raft.AppendEntriesRequest)) request {
 		return func(l raft.Log) any {
@@ -206,7 +206,7 @@ func TestWhatALeaderContradictsIsToldFromWhatItRepeats(t *testing.T) {
 					n := c.others(leader)[0]
 					prevStamp = time.Time{}
 					cmd := q.request(last)
-					err := n.ask(cmd, prevStamp)
+					err := n.checkRequest(cmd, prevStamp)
 					if errors.Is(err, ErrDamaged) != q.conflict || (n.copies.Load() == 1) != q.conflict {
 						t.Errorf("wal %v: %d copies, and the verdict %v", wal, n.copies.Load(), err)
 					}
@@ -216,9 +216,9 @@ func TestWhatALeaderContradictsIsToldFromWhatItRepeats(t *testing.T) {
 	}
 }
 
-func TestAnUncommittedTailIsOverwrittenWithoutACopy(t *testing.T) {
+func TestUncommittedTailOverwrittenWithoutCopy(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, old := settled(t)
+		c, old := newConvergedCluster(t)
 		defer c.stop()
 		c.net.isolate(old.id, true)
 		if _, err := propose(old.group, "never committed"); err == nil {
@@ -237,11 +237,11 @@ func TestAnUncommittedTailIsOverwrittenWithoutACopy(t *testing.T) {
 }
 
 // The snapshot has no stamps, but the entries that the log keeps behind it do.
-func TestAnotherLeaderOfTheSameTermIsNoticedWithinTheSnapshot(t *testing.T) {
+func TestSameTermConflictDetectedWithinSnapshot(t *testing.T) {
 	for name, later := range map[string]time.Duration{"the same leader": 0, "another leader": 1} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
-				c, leader := settled(t)
+				c, leader := newConvergedCluster(t)
 				defer c.stop()
 				n := c.others(leader)[0]
 				clustertest.Must(t, n.group.Snapshot(t.Context()))
@@ -249,7 +249,7 @@ func TestAnotherLeaderOfTheSameTermIsNoticedWithinTheSnapshot(t *testing.T) {
 				clustertest.Must(t, n.group.stores.log.GetLog(n.group.LastIndex(), &last))
 				next := &raft.Log{Index: last.Index + 1, Term: last.Term}
 				a := &raft.AppendEntriesRequest{Term: last.Term, PrevLogEntry: last.Index, PrevLogTerm: last.Term, Entries: []*raft.Log{next}}
-				err := n.ask(a, last.AppendedAt.Add(later))
+				err := n.checkRequest(a, last.AppendedAt.Add(later))
 				if conflict := later != 0; errors.Is(err, ErrDamaged) != conflict || (n.copies.Load() == 1) != conflict {
 					t.Errorf("%d copies, and the verdict %v", n.copies.Load(), err)
 				}

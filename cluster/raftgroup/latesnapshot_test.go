@@ -17,7 +17,7 @@ type slowSnapshots struct {
 
 type slowSnapshot struct {
 	Snapshot
-	of slowSnapshots
+	machine slowSnapshots
 }
 
 func (m slowSnapshots) Snapshot() (Snapshot, error) {
@@ -26,17 +26,17 @@ func (m slowSnapshots) Snapshot() (Snapshot, error) {
 }
 
 func (s slowSnapshot) WriteTo(w io.Writer) (int64, error) {
-	s.of.writing <- struct{}{}
-	<-s.of.finish
+	s.machine.writing <- struct{}{}
+	<-s.machine.finish
 	return s.Snapshot.WriteTo(w)
 }
 
 // A leader that has lost a follower's responses sends it a snapshot that is older than its log.
-func TestASnapshotThatAFollowerHasPassedDoesNotUndoAMembershipChange(t *testing.T) {
+func TestStaleSnapshotDoesNotUndoMembershipChange(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		writing, finish := make(chan struct{}), make(chan struct{})
 		c := newMemCluster(t, 4, 4, false)
-		c.dress = func(n *memNode) Machine { return slowSnapshots{n.machine, writing, finish} }
+		c.wrapMachine = func(n *memNode) Machine { return slowSnapshots{n.machine, writing, finish} }
 		c.start()
 		defer c.stop()
 		leader := c.leader()
@@ -69,12 +69,12 @@ func TestASnapshotThatAFollowerHasPassedDoesNotUndoAMembershipChange(t *testing.
 }
 
 // Raft takes the snapshot that was finished last for its newest, and needs that one to name the entry before its log.
-func TestAReplicaLeadsWhoseOwnSnapshotWasOvertakenByItsLeaders(t *testing.T) {
+func TestConcurrentLocalAndInstalledSnapshots(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, leader := runningCluster(t, 3, 3, false)
 		late, third := c.others(leader)[0], c.others(leader)[1]
 		writing, finish := make(chan struct{}), make(chan struct{})
-		c.dress = func(n *memNode) Machine { return slowSnapshots{n.machine, writing, finish} }
+		c.wrapMachine = func(n *memNode) Machine { return slowSnapshots{n.machine, writing, finish} }
 		c.close(late)
 		clustertest.Must(t, c.open(late))
 		c.mustPropose(leader, "in its own snapshot")
@@ -91,8 +91,8 @@ func TestAReplicaLeadsWhoseOwnSnapshotWasOvertakenByItsLeaders(t *testing.T) {
 		close(finish)
 		clustertest.Must(t, <-taken)
 		c.converged(leader)
-		if has, want := late.group.LastIndex(), leader.group.LastIndex(); has != want { // as a leader it would send its snapshot without end
-			t.Fatalf("Raft takes entry %d for the replica's last, which has all up to %d", has, want)
+		if got, want := late.group.LastIndex(), leader.group.LastIndex(); got != want { // as a leader it would send its snapshot without end
+			t.Fatalf("Raft takes entry %d for the replica's last, which has all up to %d", got, want)
 		}
 
 		c.net.isolate(third.id, true)

@@ -9,8 +9,8 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// leaving is a cluster of four whose last node is no member any more, and has left.
-func leaving(t *testing.T) (c *memCluster, leader, left *memNode) {
+// newClusterAfterLeave is a cluster of four whose last node is no member any more, and has left.
+func newClusterAfterLeave(t *testing.T) (c *memCluster, leader, left *memNode) {
 	c = newMemCluster(t, 4, 4, false)
 	c.start()
 	leader = c.leader()
@@ -28,9 +28,9 @@ func leaving(t *testing.T) (c *memCluster, leader, left *memNode) {
 	return c, leader, left
 }
 
-func TestANodeThatHasLeftKeepsOnlyWhatItPromised(t *testing.T) {
+func TestLeaveKeepsOnlyTermAndVote(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, _, left := leaving(t)
+		c, _, left := newClusterAfterLeave(t)
 		defer c.stop()
 		if f := Folder(left.dir); !f.Left(testGroup) {
 			t.Error("its folder does not say that it has left")
@@ -56,9 +56,9 @@ func TestANodeThatHasLeftKeepsOnlyWhatItPromised(t *testing.T) {
 }
 
 // A candidate that has not heard that the node had left, and is a member again, still asks for its vote.
-func TestANodeThatReturnsHasNoSayBeforeItHasEverything(t *testing.T) {
+func TestReturningNodeVotesOnlyAfterCatchUp(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, leader, left := leaving(t)
+		c, leader, left := newClusterAfterLeave(t)
 		defer c.stop()
 		term := leader.group.Term()
 		clustertest.Must(t, c.open(left))
@@ -70,7 +70,7 @@ func TestANodeThatReturnsHasNoSayBeforeItHasEverything(t *testing.T) {
 			t.Fatal("it votes without an entry")
 		}
 		clustertest.Must(t, leader.group.AddNonvoter(t.Context(), left.id, 0))
-		c.whole(left)
+		c.waitRebuilt(left)
 		clustertest.Must(t, leader.group.AddVoter(t.Context(), left.id, 0))
 		c.converged(leader)
 		if Folder(left.dir).Left(testGroup) {

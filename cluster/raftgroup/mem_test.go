@@ -33,9 +33,9 @@ type memNet struct {
 	nodes map[string]*memTransport
 	cut   map[string]bool
 	open  map[string]*Group // for reports
-	// hold is how long a node that was just opened has no vote for others, and
+	// startPromise is how long a node that was just opened has no vote for others, and
 	// heartbeat the timeout of the groups.
-	hold, heartbeat time.Duration
+	startPromise, heartbeat time.Duration
 	// dead are the nodes that are known to have ended.
 	dead map[string]bool
 	// scanned, if set, is called when Raft has read the log that it begins with.
@@ -61,19 +61,19 @@ type memTransport struct {
 	id     string
 	health *transport.Health
 	rpcs   chan raft.RPC
-	ended  chan struct{}
-	// sendsAhead hears of what is sent before the leader's log has it.
-	sendsAhead func(entries []*raft.Log)
-	once       sync.Once
-	pacer      atomic.Pointer[transport.Pacer]
-	notifier   transport.CommitNotifier
-	promise    *transport.VotePromise
-	injected   chan raft.RPC
-	accepted   sync.Map // by follower: the term and the last index of its latest request, if that succeeded
+	closed chan struct{}
+	// onSendAhead hears of what is sent before the leader's log has it.
+	onSendAhead func(entries []*raft.Log)
+	once        sync.Once
+	pacer       atomic.Pointer[transport.Pacer]
+	notifier    transport.CommitNotifier
+	promise     *transport.VotePromise
+	injected    chan raft.RPC
+	accepted    sync.Map // by follower: the term and the last index of its latest request, if that succeeded
 }
 
-// guard keeps from Raft what the real transport keeps from it.
-func (t *memTransport) guard() {
+// serve keeps from Raft what the real transport keeps from it.
+func (t *memTransport) serve() {
 	for {
 		select {
 		case rpc := <-t.InmemTransport.Consumer():
@@ -81,16 +81,16 @@ func (t *memTransport) guard() {
 				rpc.Respond(r.Response, r.Error)
 				continue
 			}
-			rpc.Command = own(rpc.Command)
-			t.promise.Hear(asker(rpc.Command), rpc.Command)
-			if r, kept := t.promise.Keep(rpc.Command, raft.RPCHeader{}); kept {
+			rpc.Command = cloneCommand(rpc.Command)
+			t.promise.Hear(senderOf(rpc.Command), rpc.Command)
+			if r, handled := t.promise.Keep(rpc.Command, raft.RPCHeader{}); handled {
 				rpc.Respond(r.Response, r.Error)
 				continue
 			}
-			t.pass(rpc)
+			t.forward(rpc)
 		case rpc := <-t.injected:
-			t.pass(rpc)
-		case <-t.ended:
+			t.forward(rpc)
+		case <-t.closed:
 			return
 		}
 	}
@@ -107,7 +107,7 @@ func (t *memTransport) SetHeartbeatHandler(f func(raft.RPC)) {
 func (t *memTransport) Consumer() <-chan raft.RPC { return t.rpcs }
 
 func (t *memTransport) Close() error {
-	t.once.Do(func() { close(t.ended) })
+	t.once.Do(func() { close(t.closed) })
 	return t.InmemTransport.Close()
 }
 
@@ -130,7 +130,7 @@ func (t *memTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, a 
 	replicates := len(a.Entries) > 0 || a.PrevLogEntry > 0
 	if replicates && t.net.hung.Load() == string(to) {
 		t.accepted.Delete(string(to))
-		<-t.ended
+		<-t.closed
 	}
 	err := t.InmemTransport.AppendEntries(id, to, a, r)
 	if t.net.muted.Load() == string(to) {
@@ -166,23 +166,23 @@ func (t *memTransport) sendNotice(to string, a *raft.AppendEntriesRequest) (bool
 
 func (t *memTransport) Lease(uint64, []string, string, time.Duration) bool { return true }
 
-// pass hands a request to Raft as the real transport does.
-func (t *memTransport) pass(rpc raft.RPC) {
+// forward hands a request to Raft as the real transport does.
+func (t *memTransport) forward(rpc raft.RPC) {
 	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
 		changed := *a // the sender's own; it may be sent to others
 		rpc.Command = &changed
 	}
 	ended := false
 	r := t.pacer.Load().Pass(rpc, func(rpc raft.RPC) (r raft.RPCResponse) {
-		answer := make(chan raft.RPCResponse, 1)
-		rpc.RespChan = answer
+		resp := make(chan raft.RPCResponse, 1)
+		rpc.RespChan = resp
 		select {
 		case t.rpcs <- rpc:
-		case <-t.ended:
+		case <-t.closed:
 		}
 		select {
-		case r = <-answer:
-		case <-t.ended:
+		case r = <-resp:
+		case <-t.closed:
 			ended = true
 		}
 		return r
@@ -196,8 +196,8 @@ func (t *memTransport) pass(rpc raft.RPC) {
 // SetPacer is Transport's.
 func (t *memTransport) SetPacer(p *transport.Pacer) { t.pacer.Store(p) }
 
-// own is a command that its sender has no part in any more.
-func own(cmd any) any {
+// cloneCommand is a command that its sender has no part in any more.
+func cloneCommand(cmd any) any {
 	switch c := cmd.(type) {
 	case *raft.RequestVoteRequest:
 		v := *c
@@ -209,8 +209,8 @@ func own(cmd any) any {
 	return cmd
 }
 
-// asker is the node that a command comes from.
-func asker(cmd any) string {
+// senderOf is the node that a command comes from.
+func senderOf(cmd any) string {
 	if h, ok := cmd.(raft.WithRPCHeader); ok {
 		return string(h.GetRPCHeader().ID)
 	}
@@ -223,7 +223,7 @@ func (t *memTransport) Promised() *transport.VotePromise { return t.promise }
 func (t *memTransport) Inject(cmd any) {
 	select {
 	case t.injected <- raft.RPC{Command: cmd, RespChan: make(chan raft.RPCResponse, 1)}:
-	case <-t.ended:
+	case <-t.closed:
 	}
 }
 
@@ -249,8 +249,8 @@ func (t *memTransport) Recycle(upTo uint64, uncache func(uint64), _ func() uint6
 
 // SendAhead sends nothing: Raft's own requests come soon.
 func (t *memTransport) SendAhead(entries []*raft.Log, _ uint64) {
-	if t.sendsAhead != nil {
-		t.sendsAhead(entries)
+	if t.onSendAhead != nil {
+		t.onSendAhead(entries)
 	}
 }
 
@@ -258,18 +258,18 @@ func (n *memNet) join(id string, s *transport.Health) *memTransport {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	_, in := raft.NewInmemTransportWithTimeout(raft.ServerAddress(id), 500*time.Millisecond)
-	t := &memTransport{InmemTransport: in, net: n, id: id, health: s, rpcs: make(chan raft.RPC), ended: make(chan struct{}), injected: make(chan raft.RPC, 8)}
-	t.promise = transport.NewVotePromise(n.heartbeat, time.Time{}, n.hasEnded)
+	t := &memTransport{InmemTransport: in, net: n, id: id, health: s, rpcs: make(chan raft.RPC), closed: make(chan struct{}), injected: make(chan raft.RPC, 8)}
+	t.promise = transport.NewVotePromise(n.heartbeat, time.Time{}, n.hasExited)
 	t.promise.ShortLeases = func() bool { return true }
-	t.promise.Until = time.Now().Add(n.hold)
+	t.promise.Until = time.Now().Add(n.startPromise)
 	t.notifier.Send = t.sendNotice
-	go t.guard()
+	go t.serve()
 	n.nodes[id] = t
 	n.connect()
 	return t
 }
 
-func (n *memNet) hasEnded(id string) bool {
+func (n *memNet) hasExited(id string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.dead[id]
@@ -303,16 +303,16 @@ func (n *memNet) connect() {
 
 // journal is a Machine that writes down what it is told.
 type journal struct {
-	mu      sync.Mutex
-	entries []string
-	indexes []uint64
-	roles   []string // "lead 2", "follow"
-	stuck   <-chan struct{}
+	mu        sync.Mutex
+	entries   []string
+	indexes   []uint64
+	roles     []string // "lead 2", "follow"
+	applyGate <-chan struct{}
 }
 
 func (j *journal) Apply(batch []Entry) []any {
-	if j.stuck != nil {
-		<-j.stuck
+	if j.applyGate != nil {
+		<-j.applyGate
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -404,19 +404,19 @@ type memCluster struct {
 	cache     int64           // bytes of entries in memory; 0 is what it is in earnest, and -1 none
 	memory    *budget.Account // of all nodes; may be nil
 	ahead     int64           // bytes; 0 is what it is in earnest
-	stuck     chan struct{}   // if set, no machine applies anything until it is closed
-	// dress makes the machine that a group gets of a node's; nil leaves it.
-	dress func(n *memNode) Machine
+	applyGate chan struct{}   // if set, no machine applies anything until it is closed
+	// wrapMachine makes the machine that a group gets of a node's; nil leaves it.
+	wrapMachine func(n *memNode) Machine
 }
 
 const testGroup = 5
 
 // newMemCluster prepares n nodes; the first founders of them start the group.
-func newMemCluster(t testing.TB, n, founders int, meta bool) *memCluster {
+func newMemCluster(t testing.TB, n, initial int, meta bool) *memCluster {
 	c := &memCluster{t: t, wal: !meta, heartbeat: time.Second, net: &memNet{nodes: map[string]*memTransport{}, cut: map[string]bool{}, dead: map[string]bool{}, open: map[string]*Group{}}, opts: Options{Meta: meta}}
 	for i := range n {
 		id := string(rune('a' + i))
-		if i < founders {
+		if i < initial {
 			c.opts.Bootstrap = append(c.opts.Bootstrap, id)
 		}
 		c.nodes = append(c.nodes, &memNode{id: id, dir: t.TempDir(), fatal: make(chan error, 8)})
@@ -434,7 +434,7 @@ func runningCluster(t *testing.T, n, founders int, meta bool) (c *memCluster, le
 }
 
 func (c *memCluster) open(n *memNode) error {
-	n.machine = &journal{stuck: c.stuck}
+	n.machine = &journal{applyGate: c.applyGate}
 	o := c.opts
 	if !slices.Contains(o.Bootstrap, n.id) {
 		o.Bootstrap = nil
@@ -448,8 +448,8 @@ func (c *memCluster) open(n *memNode) error {
 	c.net.mu.Unlock()
 	n.openWAL(c.t, c.wal, c.cache)
 	var m Machine = n.machine
-	if c.dress != nil {
-		m = c.dress(n)
+	if c.wrapMachine != nil {
+		m = c.wrapMachine(n)
 	}
 	g, err := Open(c.t.Context(), Environment{
 		Node: n.id, Folder: Folder(n.dir), Log: log,
@@ -564,9 +564,9 @@ func (c *memCluster) eventually(what string, f func() bool) {
 	}
 }
 
-// settled is a cluster of three that all have the same ten entries, and its
+// newConvergedCluster is a cluster of three that all have the same ten entries, and its
 // leader. The caller stops it.
-func settled(t testing.TB) (c *memCluster, leader *memNode) {
+func newConvergedCluster(t testing.TB) (c *memCluster, leader *memNode) {
 	c = newMemCluster(t, 3, 3, false)
 	c.start()
 	leader = c.leader()
@@ -608,12 +608,12 @@ func (c *memCluster) others(not *memNode) (others []*memNode) {
 
 // propose puts one entry into the log and waits for its result.
 func propose(g *Group, text string) (any, error) {
-	type answer struct {
+	type outcome struct {
 		result any
 		err    error
 	}
-	done := make(chan answer, 1)
-	g.Propose([]byte(text), func(r any, err error) { done <- answer{r, err} })
+	done := make(chan outcome, 1)
+	g.Propose([]byte(text), func(r any, err error) { done <- outcome{r, err} })
 	a := <-done
 	return a.result, a.err
 }
@@ -657,8 +657,8 @@ func (c *memCluster) converged(n *memNode) {
 	})
 }
 
-// alternates checks the promise that there is a follow between two leads.
-func alternates(t *testing.T, roles []string) {
+// checkRolesAlternate checks the promise that there is a follow between two leads.
+func checkRolesAlternate(t *testing.T, roles []string) {
 	t.Helper()
 	for i, r := range roles {
 		if lead := strings.HasPrefix(r, "lead"); lead != (i%2 == 0) {

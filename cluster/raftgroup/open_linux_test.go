@@ -11,7 +11,7 @@ import (
 
 // A power cut must not take a vote with the folder that it is in: that all names
 // on the way to it are durable comes before the vote.
-func TestTheNamesOfAGroupsFoldersAreSynced(t *testing.T) {
+func TestGroupDirectoriesAreSynced(t *testing.T) {
 	fd, err := syscall.InotifyInit1(syscall.IN_CLOEXEC | syscall.IN_NONBLOCK)
 	if err != nil {
 		t.Skip(err)
@@ -28,11 +28,11 @@ func TestTheNamesOfAGroupsFoldersAreSynced(t *testing.T) {
 	var b [4096]byte
 	n, err := syscall.Read(fd, b[:])
 	clustertest.Must(t, err)
-	made := false
+	created := false
 	for e := b[:n]; len(e) > 0; e = e[syscall.SizeofInotifyEvent+binary.NativeEndian.Uint32(e[12:]):] {
 		mask, named := binary.NativeEndian.Uint32(e[4:]), binary.NativeEndian.Uint32(e[12:]) > 0
-		made = made || mask&syscall.IN_CREATE != 0
-		if made && !named && mask&syscall.IN_OPEN != 0 {
+		created = created || mask&syscall.IN_CREATE != 0
+		if created && !named && mask&syscall.IN_OPEN != 0 {
 			return
 		}
 	}

@@ -9,13 +9,13 @@ import (
 
 // A process that dies between the first term and the first entry leaves a group
 // that has not begun, whatever an older build has made of it since.
-func TestAGroupWhoseBeginningWasCutShortBeginsAtTheNextStart(t *testing.T) {
-	for _, founders := range []int{1, 3} {
+func TestInterruptedBootstrapCompletesOnRestart(t *testing.T) {
+	for _, size := range []int{1, 3} {
 		for _, term := range []uint64{0, 1, 7} {
 			clustertest.Bubble(t, func(t *testing.T) {
-				c := newMemCluster(t, founders, founders, false)
+				c := newMemCluster(t, size, size, false)
 				for _, n := range c.nodes {
-					plant(t, n, func(s *groupStores) { clustertest.Must(t, s.stable.SetUint64(keyCurrentTerm, term)) })
+					withStores(t, n, func(s *groupStores) { clustertest.Must(t, s.stable.SetUint64(keyCurrentTerm, term)) })
 				}
 				c.start()
 				defer c.stop()
@@ -31,9 +31,9 @@ func TestAGroupWhoseBeginningWasCutShortBeginsAtTheNextStart(t *testing.T) {
 	}
 }
 
-func TestRaftLooksForMembersWithoutReadingMessages(t *testing.T) {
+func TestStartupScanSkipsEntryData(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, _ := restarted(t)
+		c, _ := newStoppedCluster(t)
 		defer c.stop()
 		c.start()
 		for _, n := range c.nodes {

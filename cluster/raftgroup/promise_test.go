@@ -10,9 +10,9 @@ import (
 	"warren/cluster/transport"
 )
 
-// promisedTo is that of a follower of a running group that has just heard its leader.
-func promisedTo(t *testing.T) (p *transport.VotePromise, leader string, term uint64) {
-	c, l, others := steady(t)
+// followerPromise is that of a follower of a running group that has just heard its leader.
+func followerPromise(t *testing.T) (p *transport.VotePromise, leader string, term uint64) {
+	c, l, others := newSlowTimerCluster(t)
 	t.Cleanup(c.stop)
 	_, term, _ = l.group.Leader()
 	p = others[0].group.raft.Load().transport.Promised()
@@ -22,45 +22,45 @@ func promisedTo(t *testing.T) (p *transport.VotePromise, leader string, term uin
 	return p, l.id, term
 }
 
-func TestAVotePromisedToALeaderIsForNobodyElse(t *testing.T) {
+func TestPromiseRejectsOtherCandidates(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		p, leader, term := promisedTo(t)
-		asks := func(id string, told bool) (kept bool) {
-			v := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte(id)}, Term: term + 1, LeadershipTransfer: told}
-			_, kept = p.Keep(v, raft.RPCHeader{})
-			if !kept && !v.LeadershipTransfer {
+		p, leader, term := followerPromise(t)
+		isRejected := func(id string, transfer bool) (rejected bool) {
+			v := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte(id)}, Term: term + 1, LeadershipTransfer: transfer}
+			_, rejected = p.Keep(v, raft.RPCHeader{})
+			if !rejected && !v.LeadershipTransfer {
 				t.Errorf("Raft is asked for a vote for %s and may still believe in %s", id, leader)
 			}
-			return kept
+			return rejected
 		}
 		for _, c := range []struct {
-			what string
-			id   string
-			told bool
-			kept bool
+			name     string
+			id       string
+			transfer bool
+			rejected bool
 		}{
 			{"another", "x", false, true},
 			{"one whom the leader has told to stand", "x", true, false},
 			{"the leader itself", leader, false, false},
 		} {
-			if got := asks(c.id, c.told); got != c.kept {
-				t.Errorf("%s: kept %v", c.what, got)
+			if got := isRejected(c.id, c.transfer); got != c.rejected {
+				t.Errorf("%s: kept %v", c.name, got)
 			}
 		}
 		clustertest.Pause(p.Lasts() - time.Millisecond)
-		if !asks("x", false) {
+		if !isRejected("x", false) {
 			t.Error("given away while the leader may have a lease")
 		}
 		clustertest.Pause(time.Millisecond)
-		if asks("x", false) {
+		if isRejected("x", false) {
 			t.Error("kept after the leader's lease was over")
 		}
 	})
 }
 
-func TestALeaderOfAnEarlierTermIsOwedNothing(t *testing.T) {
+func TestNoPromiseToStaleLeader(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		p, leader, term := promisedTo(t)
+		p, leader, term := followerPromise(t)
 		clustertest.Pause(p.Lasts())
 		p.Follow(leader, term-1)
 		if left := p.Left("x"); left > 0 {

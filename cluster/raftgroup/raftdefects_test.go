@@ -21,7 +21,7 @@ import (
 
 // A plain FSM never sees membership entries, and Raft then refuses to snapshot
 // an idle group after each membership change.
-func TestAnIdleGroupCanSnapshotAfterAMembershipChange(t *testing.T) {
+func TestIdleSnapshotAfterMembershipChange(t *testing.T) {
 	var _ raft.BatchingFSM = (*fsm)(nil)
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, a := runningCluster(t, 2, 1, false)
@@ -37,7 +37,7 @@ func TestAnIdleGroupCanSnapshotAfterAMembershipChange(t *testing.T) {
 
 // RestoreCommittedLogs blocks NewRaft for ever and forgets membership entries;
 // pre-vote must be on; Raft's own snapshot threshold misfires.
-func TestTheConfigurationAvoidsWhatIsBroken(t *testing.T) {
+func TestRaftConfigAvoidsKnownDefects(t *testing.T) {
 	for _, meta := range []bool{false, true} {
 		g := &Group{opts: Options{Meta: meta}, log: slog.New(slog.DiscardHandler),
 			env: Environment{Node: "a", Heartbeat: time.Second}}
@@ -56,12 +56,12 @@ func TestTheConfigurationAvoidsWhatIsBroken(t *testing.T) {
 
 // A follower whose uncommitted tail is longer than a snapshot that it gets
 // installs that snapshot for ever (#697): Raft does not forget the tail.
-func TestAnUncommittedTailBehindASnapshotIsWiped(t *testing.T) {
+func TestUncommittedTailPastSnapshotIsWiped(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 2, 2, false)
 		a, b := c.nodes[0], c.nodes[1]
 		members := raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b"}}}
-		plant(t, a, func(s *groupStores) { // leader to be: a snapshot up to 20, and no log
+		withStores(t, a, func(s *groupStores) { // leader to be: a snapshot up to 20, and no log
 			sink, err := s.snapshots.Create(raft.SnapshotVersionMax, 20, 3, members, 1, nil)
 			if err != nil {
 				t.Fatal(err)
@@ -76,7 +76,7 @@ func TestAnUncommittedTailBehindASnapshotIsWiped(t *testing.T) {
 			}
 			clustertest.Must(t, s.stable.SetUint64([]byte("CurrentTerm"), 3))
 		})
-		plant(t, b, func(s *groupStores) { // 50 entries of a leader of term 2 that nobody else has
+		withStores(t, b, func(s *groupStores) { // 50 entries of a leader of term 2 that nobody else has
 			clustertest.Must(t, s.log.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(members)}))
 			for i := uint64(2); i <= 50; i++ {
 				clustertest.Must(t, s.log.StoreLog(&raft.Log{Index: i, Term: 2, Data: []byte("lost")}))
@@ -102,7 +102,7 @@ func TestAnUncommittedTailBehindASnapshotIsWiped(t *testing.T) {
 
 // Before its Raft is stopped for that, it may have replaced the tail itself, and
 // acknowledged what the leader sent.
-func TestATailThatIsMendedByThenIsNotWiped(t *testing.T) {
+func TestRepairedTailIsNotWiped(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 2, 2, false)
 		c.mustProposeMany(l, "e", 10)
@@ -121,7 +121,7 @@ func TestATailThatIsMendedByThenIsNotWiped(t *testing.T) {
 	})
 }
 
-func plant(t *testing.T, n *memNode, f func(*groupStores)) {
+func withStores(t *testing.T, n *memNode, f func(*groupStores)) {
 	t.Helper()
 	n.openWAL(t, true, 0)
 	defer n.closeWAL(t)
@@ -139,7 +139,7 @@ func plant(t *testing.T, n *memNode, f func(*groupStores)) {
 
 // A leadership transfer can leave Raft refusing every proposal for ever (#696).
 // The remedy is a restart in place: nothing may be applied twice or lost by it.
-func TestARestartInPlaceLosesAndDoublesNothing(t *testing.T) {
+func TestRestartInPlaceAppliesExactlyOnce(t *testing.T) {
 	for _, snapshots := range []bool{false, true} {
 		t.Run(fmt.Sprintf("snapshots=%v", snapshots), func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
@@ -149,13 +149,13 @@ func TestARestartInPlaceLosesAndDoublesNothing(t *testing.T) {
 					clustertest.Must(t, l.group.Snapshot(t.Context()))
 				}
 				c.mustProposeMany(l, "b", 30)
-				answered := make(chan error, 20)
+				results := make(chan error, 20)
 				for range 20 { // in flight: each must be answered, one way or the other
-					l.group.Propose([]byte("c"), func(_ any, err error) { answered <- err })
+					l.group.Propose([]byte("c"), func(_ any, err error) { results <- err })
 				}
 				l.group.leaders.requestRestart(restartReason{why: "test"})
 				for range 20 {
-					<-answered
+					<-results
 				}
 				c.eventually("the restart", func() bool { return l.group.Stats().Restarts == 1 })
 				next := c.leader()
@@ -166,7 +166,7 @@ func TestARestartInPlaceLosesAndDoublesNothing(t *testing.T) {
 				}
 				for _, n := range c.nodes {
 					_, roles := n.machine.read()
-					alternates(t, roles)
+					checkRolesAlternate(t, roles)
 				}
 				got, _ := l.machine.read()
 				seen := map[string]int{}
@@ -181,53 +181,53 @@ func TestARestartInPlaceLosesAndDoublesNothing(t *testing.T) {
 	}
 }
 
-// refused is a proposal's future as a wedged leader answers it.
-type refused struct{ failedApply }
+// rejectedFuture is a proposal's future as a wedged leader answers it.
+type rejectedFuture struct{ failedApply }
 
-func TestEndlessTransferRefusalsAskForARestart(t *testing.T) {
+func TestStuckTransferRequestsRestart(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		asked := 0
-		c := newProposals(2*time.Second, func() { asked++ })
+		restarts := 0
+		c := newProposals(2*time.Second, func() { restarts++ })
 		go c.run()
-		refuse := func(err error) {
+		complete := func(err error) {
 			done := make(chan struct{})
-			c.push(proposal{future: refused{failedApply{err}}, done: func(any, error) { close(done) }})
+			c.push(proposal{future: rejectedFuture{failedApply{err}}, done: func(any, error) { close(done) }})
 			<-done
 		}
-		refuse(raft.ErrLeadershipTransferInProgress) // an ordinary transfer
+		complete(raft.ErrLeadershipTransferInProgress) // an ordinary transfer
 		clustertest.Pause(time.Minute)
 		for range 15 {
-			refuse(raft.ErrLeadershipTransferInProgress)
+			complete(raft.ErrLeadershipTransferInProgress)
 			clustertest.Pause(100 * time.Millisecond)
 		}
-		refuse(nil) // it worked again: nothing is wedged
+		complete(nil) // it worked again: nothing is wedged
 		for range 15 {
-			refuse(raft.ErrLeadershipTransferInProgress)
+			complete(raft.ErrLeadershipTransferInProgress)
 			clustertest.Pause(100 * time.Millisecond)
 		}
-		if asked != 0 {
+		if restarts != 0 {
 			t.Fatal("restarted although transfers ended")
 		}
 		for range 10 {
-			refuse(raft.ErrLeadershipTransferInProgress)
+			complete(raft.ErrLeadershipTransferInProgress)
 			clustertest.Pause(100 * time.Millisecond)
 		}
-		if asked != 1 {
-			t.Errorf("asked %d times, want once", asked)
+		if restarts != 1 {
+			t.Errorf("asked %d times, want once", restarts)
 		}
 		c.flush(ErrClosed, true)
 	})
 }
 
 // Raft never answers what sits in its inbox when it shuts down.
-func TestProposalsThatRaftForgetsAreAnswered(t *testing.T) {
+func TestFlushCompletesOrphanedProposals(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newProposals(time.Second, func() {})
 		go c.run()
-		forgotten := make(chan struct{})
+		unblock := make(chan struct{})
 		var got []string
 		done := make(chan struct{})
-		c.push(proposal{future: stuck{forgotten}, done: func(_ any, err error) { got = append(got, err.Error()) }})
+		c.push(proposal{future: blockedFuture{unblock}, done: func(_ any, err error) { got = append(got, err.Error()) }})
 		c.push(proposal{future: failedApply{nil}, done: func(_ any, err error) { got = append(got, err.Error()); close(done) }})
 		clustertest.Pause(time.Second)
 		c.flush(context.Canceled, false)
@@ -238,13 +238,13 @@ func TestProposalsThatRaftForgetsAreAnswered(t *testing.T) {
 		after := make(chan struct{})
 		c.push(proposal{future: failedApply{nil}, done: func(any, error) { close(after) }}) // life goes on
 		<-after
-		close(forgotten)
+		close(unblock)
 		c.flush(context.Canceled, true)
 	})
 }
 
-type stuck struct{ until chan struct{} }
+type blockedFuture struct{ until chan struct{} }
 
-func (s stuck) Error() error  { <-s.until; return nil }
-func (s stuck) Response() any { return nil }
-func (s stuck) Index() uint64 { return 0 }
+func (s blockedFuture) Error() error  { <-s.until; return nil }
+func (s blockedFuture) Response() any { return nil }
+func (s blockedFuture) Index() uint64 { return 0 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestRaftsErrorsAreErrorsUnlessTheyAreEverydayNews(t *testing.T) {
+func TestRaftLoggerDemotesRoutineErrors(t *testing.T) {
 	for msg, want := range map[string]string{
 		"failed to take snapshot":                   "level=ERROR",
 		"failed to heartbeat to":                    "level=DEBUG",

@@ -18,8 +18,8 @@ import (
 	"warren/storage/raftlog"
 )
 
-// spoil changes a byte wherever text is in a file of n's that a pattern names.
-func spoil(t *testing.T, n *memNode, pattern, text string) {
+// corruptFile changes a byte wherever text is in a file of n's that a pattern names.
+func corruptFile(t *testing.T, n *memNode, pattern, text string) {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(n.dir, pattern))
 	clustertest.Must(t, err)
@@ -48,25 +48,25 @@ func (c *memCluster) rebuild(n *memNode) {
 	}
 }
 
-func (c *memCluster) whole(n *memNode) {
+func (c *memCluster) waitRebuilt(n *memNode) {
 	c.t.Helper()
 	c.eventually(n.id+" is whole", func() bool { return n.group.health.MayLead() && !exists(filepath.Join(c.folder(n), rebuildFile)) })
 }
 
-func TestADamagedReplicaIsRefusedAndRebuilt(t *testing.T) {
+func TestDamagedReplicaRejectedAndRebuilt(t *testing.T) {
 	for _, k := range []struct {
-		name  string
-		meta  bool // its log is a Bolt
-		snap  bool // the log was cut behind a snapshot
-		spoil func(t *testing.T, n *memNode)
+		name    string
+		meta    bool // its log is a Bolt
+		snap    bool // the log was cut behind a snapshot
+		corrupt func(t *testing.T, n *memNode)
 	}{
-		{"an entry", false, false, func(t *testing.T, n *memNode) { spoil(t, n, "wal/*.wal", "e7") }},
-		{"a file of the log", false, false, func(t *testing.T, n *memNode) { spoil(t, n, "wal/*.wal", "WARRNWAL") }},
-		{"an entry in a Bolt", true, false, func(t *testing.T, n *memNode) { spoil(t, n, "*/log.bolt", "e7") }},
-		{"the vote", false, false, func(t *testing.T, n *memNode) { spoil(t, n, "*/stable.bolt", "LastVoteTerm") }},
-		{"the vote in a Bolt", true, false, func(t *testing.T, n *memNode) { spoil(t, n, "*/log.bolt", "LastVoteTerm") }},
-		{"the snapshot before the log", false, true, func(t *testing.T, n *memNode) { spoil(t, n, "*/snapshots/*/state.bin", "e7\n") }},
-		{"a snapshot's description", false, true, func(t *testing.T, n *memNode) { spoil(t, n, "*/snapshots/*/meta.json", "Index") }},
+		{"an entry", false, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "wal/*.wal", "e7") }},
+		{"a file of the log", false, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "wal/*.wal", "WARRNWAL") }},
+		{"an entry in a Bolt", true, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/log.bolt", "e7") }},
+		{"the vote", false, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/stable.bolt", "LastVoteTerm") }},
+		{"the vote in a Bolt", true, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/log.bolt", "LastVoteTerm") }},
+		{"the snapshot before the log", false, true, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/snapshots/*/state.bin", "e7\n") }},
+		{"a snapshot's description", false, true, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/snapshots/*/meta.json", "Index") }},
 	} {
 		t.Run(k.name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
@@ -85,7 +85,7 @@ func TestADamagedReplicaIsRefusedAndRebuilt(t *testing.T) {
 					clustertest.Must(t, bad.group.Snapshot(t.Context()))
 				}
 				c.close(bad)
-				k.spoil(t, bad)
+				k.corrupt(t, bad)
 				for range 2 { // it stays so, whoever asks how often
 					if err := c.open(bad); !errors.Is(err, ErrDamaged) {
 						t.Fatalf("opened with damage: %v", err)
@@ -93,7 +93,7 @@ func TestADamagedReplicaIsRefusedAndRebuilt(t *testing.T) {
 				}
 				c.rebuild(bad)
 				c.mustProposeMany(l, "f", 20)
-				c.whole(bad)
+				c.waitRebuilt(bad)
 				c.converged(l)
 				c.close(l) // now its vote is needed, and good
 				next := c.leader(c.others(l)...)
@@ -109,9 +109,9 @@ func TestADamagedReplicaIsRefusedAndRebuilt(t *testing.T) {
 
 // The classic mistake: an entry is on the leader and on a replica that loses
 // it, and the third elects itself with the loser's vote.
-func TestAWipedReplicaDoesNotVoteAwayWhatItAcknowledged(t *testing.T) {
+func TestWipedReplicaDoesNotVote(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := settled(t)
+		c, l := newConvergedCluster(t)
 		defer c.stop()
 		wiped, behind := c.others(l)[0], c.others(l)[1]
 		c.close(behind)
@@ -134,7 +134,7 @@ func TestAWipedReplicaDoesNotVoteAwayWhatItAcknowledged(t *testing.T) {
 		if next := c.leader(); next != l {
 			t.Fatalf("%s leads, and only %s has everything", next.id, l.id)
 		}
-		c.whole(wiped)
+		c.waitRebuilt(wiped)
 		c.converged(l)
 		if got, _ := wiped.machine.read(); got[len(got)-1] != "acknowledged" {
 			t.Errorf("the wiped replica has %q", got)
@@ -144,9 +144,9 @@ func TestAWipedReplicaDoesNotVoteAwayWhatItAcknowledged(t *testing.T) {
 
 // What a leader had when it was asked is what ends a rebuild, not what it has
 // committed: it may commit the rest by counting what was acknowledged before.
-func TestARebuildEndsWhenAllIsThereThatMayBeCounted(t *testing.T) {
+func TestRebuildWaitsForLeadersLastIndex(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := settled(t)
+		c, l := newConvergedCluster(t)
 		defer c.stop()
 		wiped := c.others(l)[0]
 		c.close(wiped)
@@ -158,14 +158,14 @@ func TestARebuildEndsWhenAllIsThereThatMayBeCounted(t *testing.T) {
 			t.Error("it votes while the leader may count it for an entry that it cannot know of")
 		}
 		c.mustProposeMany(l, "f", 10)
-		c.whole(wiped)
+		c.waitRebuilt(wiped)
 	})
 }
 
 // What that leader had may go with it: then what the next one has counts.
-func TestARebuildEndsAlthoughWhatItWaitedForIsGone(t *testing.T) {
+func TestRebuildRetargetsAfterLeaderChange(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := settled(t)
+		c, l := newConvergedCluster(t)
 		defer c.stop()
 		wiped, next := c.others(l)[0], c.others(l)[1]
 		c.close(wiped)
@@ -180,15 +180,15 @@ func TestARebuildEndsAlthoughWhatItWaitedForIsGone(t *testing.T) {
 			t.Error("it votes already")
 		}
 		clustertest.Must(t, l.group.TransferTo(clustertest.Within(t, 5*time.Second), next.id))
-		c.whole(wiped)
+		c.waitRebuilt(wiped)
 	})
 }
 
 // An entry that only the node's log meets, when it lets go of old files, is
 // damage like any other: else the log would grow until the disk is full.
-func TestADamagedEntryThatRaftDoesNotReadIsFound(t *testing.T) {
+func TestCorruptionFoundByWALCleanup(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := settled(t)
+		c, l := newConvergedCluster(t)
 		defer c.stop()
 		bad := c.others(l)[0]
 		busy, err := bad.wal.Group(99)
@@ -215,7 +215,7 @@ func TestADamagedEntryThatRaftDoesNotReadIsFound(t *testing.T) {
 
 // It does not elect itself over an early configuration either, of which it was
 // the only member; and it has its timeouts back afterwards.
-func TestAReplicaBeingRebuiltNeverCampaigns(t *testing.T) {
+func TestRebuildingReplicaNeverCampaigns(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, a := runningCluster(t, 3, 1, false)
 		for _, n := range c.others(a) {
@@ -239,7 +239,7 @@ func TestAReplicaBeingRebuiltNeverCampaigns(t *testing.T) {
 			t.Errorf("it is a %s", a.group.Stats().State)
 		}
 		c.net.isolate(l.id, false)
-		c.whole(a)
+		c.waitRebuilt(a)
 		c.eventually("it has its timeouts back", func() bool {
 			return a.group.raft.Load().ReloadableConfig().ElectionTimeout == time.Second
 		})
@@ -247,7 +247,7 @@ func TestAReplicaBeingRebuiltNeverCampaigns(t *testing.T) {
 }
 
 // Wherever a process dies in a rebuild, the next one goes on with it.
-func TestARebuildGoesOnAfterACrashAtAnyStep(t *testing.T) {
+func TestRebuildResumesAfterCrashAtAnyStep(t *testing.T) {
 	for _, k := range []struct {
 		name  string
 		crash func(t *testing.T, dir string)
@@ -288,7 +288,7 @@ func TestARebuildGoesOnAfterACrashAtAnyStep(t *testing.T) {
 				c.close(bad)
 				k.crash(t, c.folder(bad))
 				clustertest.Must(t, c.open(bad))
-				c.whole(bad)
+				c.waitRebuilt(bad)
 				c.converged(l)
 				if left, err := filepath.Glob(filepath.Join(c.folder(bad), "*"+damagedSuffix)); err != nil || len(left) > 0 {
 					t.Errorf("it has kept %v, %v", left, err)
@@ -303,7 +303,7 @@ func TestARebuildGoesOnAfterACrashAtAnyStep(t *testing.T) {
 
 // Without the term and the vote, one node that cannot be asked is one that may
 // have had the vote.
-func TestALostVoteIsMadeUpForByAllTheOthers(t *testing.T) {
+func TestLostVoteRecoveryNeedsAllPeers(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
 		c.mustPropose(l, "e")
@@ -324,13 +324,13 @@ func TestALostVoteIsMadeUpForByAllTheOthers(t *testing.T) {
 		if term < l.group.Term() || string(vote) != bad.id {
 			t.Errorf("its vote in term %d is for %s", term, vote)
 		}
-		c.whole(bad)
+		c.waitRebuilt(bad)
 	})
 }
 
 // One whose Raft is being restarted is asked as well, and does not know the term:
 // it may be the one that had the vote.
-func TestAReplicaBetweenTwoRunsTellsNoTerm(t *testing.T) {
+func TestReportFailsBetweenRuns(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
 		other := c.others(l)[0]
@@ -344,7 +344,7 @@ func TestAReplicaBetweenTwoRunsTellsNoTerm(t *testing.T) {
 
 // A replica whose state is damaged, and its log is not, votes and acknowledges,
 // and leads no more.
-func TestAFlawedReplicaDoesNotLead(t *testing.T) {
+func TestDamagedReplicaDoesNotLead(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
 		bad, other := c.others(l)[0], c.others(l)[1]
@@ -367,7 +367,7 @@ func TestAFlawedReplicaDoesNotLead(t *testing.T) {
 	})
 }
 
-func TestAReportReadsAsItWasWritten(t *testing.T) {
+func TestReportRoundTrip(t *testing.T) {
 	for _, want := range []Report{{}, {exists: true, Healthy: true, Leads: true, Term: 7, last: 1 << 40, Voters: []string{"a", "b"}}} {
 		var got Report
 		err := got.Decode(want.Encode())
@@ -375,10 +375,10 @@ func TestAReportReadsAsItWasWritten(t *testing.T) {
 			t.Errorf("%+v, %v, want %+v", got, err, want)
 		}
 	}
-	whole := Report{Voters: []string{"a"}}.Encode()
-	for n := range whole {
-		if new(Report).Decode(slices.Clone(whole[:n])) == nil {
-			t.Errorf("%d bytes of %d were taken", n, len(whole))
+	encoded := Report{Voters: []string{"a"}}.Encode()
+	for n := range encoded {
+		if new(Report).Decode(slices.Clone(encoded[:n])) == nil {
+			t.Errorf("%d bytes of %d were taken", n, len(encoded))
 		}
 	}
 }
@@ -386,7 +386,7 @@ func TestAReportReadsAsItWasWritten(t *testing.T) {
 func quietLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // A leader whose snapshots are damaged still has the state that they were of.
-func TestALeaderReplacesADamagedSnapshotThatItHasToSend(t *testing.T) {
+func TestLeaderReplacesCorruptSnapshot(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
 		late := c.others(l)[0]
@@ -410,20 +410,20 @@ func TestALeaderReplacesADamagedSnapshotThatItHasToSend(t *testing.T) {
 
 // A replica that is rebuilt gets its say back with the entry that the leader names. Until
 // then, the leader may count it for all that it was sent.
-func TestALeaderNamesWhatItHasSentBeforeItsLogHasIt(t *testing.T) {
+func TestReportIncludesEntriesSentAhead(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l, _ := steady(t)
+		c, l, _ := newSlowTimerCluster(t)
 		defer c.stop()
 		g := l.group
-		sent, named := uint64(0), uint64(0)
-		g.raft.Load().transport.(*memTransport).sendsAhead = func(entries []*raft.Log) {
+		sent, reported := uint64(0), uint64(0)
+		g.raft.Load().transport.(*memTransport).onSendAhead = func(entries []*raft.Log) {
 			r, err := g.Report()
 			clustertest.Must(t, err)
-			sent, named = entries[len(entries)-1].Index, r.last
+			sent, reported = entries[len(entries)-1].Index, r.last
 		}
 		c.mustPropose(l, "x")
-		if sent == 0 || named < sent {
-			t.Errorf("entry %d is sent, and the newest that it names is %d", sent, named)
+		if sent == 0 || reported < sent {
+			t.Errorf("entry %d is sent, and the newest that it names is %d", sent, reported)
 		}
 	})
 }

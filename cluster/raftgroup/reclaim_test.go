@@ -16,12 +16,12 @@ import (
 // bodyMachine is a journal that has messages besides, in one segment.
 type bodyMachine struct {
 	*journal
-	dir    string
-	bodies atomic.Int64 // bytes of messages, all of which are in the segment
-	looks  atomic.Int64
+	dir         string
+	bodies      atomic.Int64 // bytes of messages, all of which are in the segment
+	linkedCalls atomic.Int64
 }
 
-func (h *bodyMachine) LinkedBytes() int64 { h.looks.Add(1); return h.bodies.Load() }
+func (h *bodyMachine) LinkedBytes() int64 { h.linkedCalls.Add(1); return h.bodies.Load() }
 func (h *bodyMachine) BodyBytes() int64   { return h.bodies.Load() }
 
 func (h *bodyMachine) Snapshot() (Snapshot, error) {
@@ -55,7 +55,7 @@ func (s bodySnapshot) WriteTo(w io.Writer) (int64, error) {
 func bodyCluster(t *testing.T, nodes int) (c *memCluster, all map[*memNode]*bodyMachine, leader *memNode) {
 	t.Helper()
 	c, all = newMemCluster(t, nodes, nodes, false), map[*memNode]*bodyMachine{}
-	c.dress = func(n *memNode) Machine {
+	c.wrapMachine = func(n *memNode) Machine {
 		all[n] = &bodyMachine{journal: n.machine, dir: t.TempDir()}
 		return all[n]
 	}
@@ -64,7 +64,7 @@ func bodyCluster(t *testing.T, nodes int) (c *memCluster, all map[*memNode]*body
 	return c, all, c.leader()
 }
 
-func TestWhatIsDrainedIsLetGoOfByEveryReplicaWithinAMinute(t *testing.T) {
+func TestDrainedSpaceReclaimedOnAllReplicas(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, all, l := bodyCluster(t, 3)
 		for i := range int64(2) { // the snapshots that are kept
@@ -91,7 +91,7 @@ func TestWhatIsDrainedIsLetGoOfByEveryReplicaWithinAMinute(t *testing.T) {
 }
 
 // The newest snapshot may be of the drained state already: nothing is new then.
-func TestAnOldSnapshotGoesThoughNothingIsNew(t *testing.T) {
+func TestOldSnapshotDeletedWithoutNewSnapshot(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, all, l := bodyCluster(t, 1)
 		for _, bodies := range []int64{40 << 20, 0} {
@@ -110,31 +110,31 @@ func TestAnOldSnapshotGoesThoughNothingIsNew(t *testing.T) {
 	})
 }
 
-func TestAnIdleGroupIsNotLookedAtForSpace(t *testing.T) {
+func TestIdleGroupSkipsReclaimCheck(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, all, l := bodyCluster(t, 1)
 		c.mustPropose(l, "x")
 		clustertest.Pause(time.Minute)
-		before := all[l].looks.Load()
+		before := all[l].linkedCalls.Load()
 		if before == 0 {
 			t.Error("nobody has looked at all")
 		}
 		clustertest.Pause(10 * time.Minute)
-		if after := all[l].looks.Load(); after != before {
+		if after := all[l].linkedCalls.Load(); after != before {
 			t.Errorf("looked at %d times while it was idle", after-before)
 		}
 		c.mustPropose(l, "y")
 		clustertest.Pause(time.Minute)
-		if after := all[l].looks.Load(); after == before {
+		if after := all[l].linkedCalls.Load(); after == before {
 			t.Error("nobody has looked since it was used again")
 		}
 	})
 }
 
-func TestASnapshotThatReclaimsSpaceIsWorthItsWhile(t *testing.T) {
+func TestWorthSnapshot(t *testing.T) {
 	const mib = 1 << 20
 	for _, c := range []struct {
-		what                    string
+		name                    string
 		held, log, flow, bodies int64 // MiB
 		want                    bool
 	}{
@@ -152,7 +152,7 @@ func TestASnapshotThatReclaimsSpaceIsWorthItsWhile(t *testing.T) {
 		{"a busy group that could reclaim much", 257, 100, 100, 10_000, true},
 	} {
 		if got := worthSnapshot(c.held*mib, c.log*mib, c.flow*mib, c.bodies*mib); got != c.want {
-			t.Errorf("%s: %v", c.what, got)
+			t.Errorf("%s: %v", c.name, got)
 		}
 	}
 }

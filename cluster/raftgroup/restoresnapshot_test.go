@@ -14,13 +14,13 @@ import (
 	"warren/storage/snapshot"
 )
 
-// lagged is a cluster whose leader's log begins long after what a node has that
+// newLaggingCluster is a cluster whose leader's log begins long after what a node has that
 // is down: it gets a snapshot as soon as it is opened.
-func lagged(t *testing.T) (c *memCluster, leader, late *memNode) {
+func newLaggingCluster(t *testing.T) (c *memCluster, leader, late *memNode) {
 	t.Helper()
 	c, leader = runningCluster(t, 3, 3, false)
 	late = c.others(leader)[0]
-	c.mustProposeMany(leader, "first-", laggedHas)
+	c.mustProposeMany(leader, "first-", laggingEntries)
 	c.converged(leader)
 	clustertest.Must(t, late.group.Snapshot(t.Context()))
 	c.close(late)
@@ -31,51 +31,51 @@ func lagged(t *testing.T) (c *memCluster, leader, late *memNode) {
 	return c, leader, late
 }
 
-// laggedHas is how many entries the late node has.
-const laggedHas = 20
+// laggingEntries is how many entries the late node has.
+const laggingEntries = 20
 
-// picky is a journal that does as it is told with snapshots that leaders send.
-type picky struct {
+// hookedMachine is a journal that does as it is told with snapshots that leaders send.
+type hookedMachine struct {
 	*journal
 	mu   sync.Mutex
-	sent func(r io.Reader) error // before it reads one; an error refuses it
+	hook func(r io.Reader) error // before it reads one; an error refuses it
 }
 
-func (p *picky) set(sent func(r io.Reader) error) {
+func (p *hookedMachine) setHook(hook func(r io.Reader) error) {
 	p.mu.Lock()
-	p.sent = sent
+	p.hook = hook
 	p.mu.Unlock()
 }
 
-func (p *picky) Restore(r io.Reader) error {
+func (p *hookedMachine) Restore(r io.Reader) error {
 	p.mu.Lock()
-	sent := p.sent
+	hook := p.hook
 	p.mu.Unlock()
-	if sent != nil && r.(*snapshot.Reader).Meta().Index > 2*laggedHas { // else it is its own
-		if err := sent(r); err != nil {
+	if hook != nil && r.(*snapshot.Reader).Meta().Index > 2*laggingEntries { // else it is its own
+		if err := hook(r); err != nil {
 			return err
 		}
 	}
 	return p.journal.Restore(r)
 }
 
-// openPicky opens the late node of a lagged cluster.
-func openPicky(t *testing.T, c *memCluster, late *memNode, sent func(io.Reader) error) (m *picky) {
+// openHooked opens the late node of a lagged cluster.
+func openHooked(t *testing.T, c *memCluster, late *memNode, hook func(io.Reader) error) (m *hookedMachine) {
 	t.Helper()
-	c.dress = func(n *memNode) Machine {
-		m = &picky{journal: n.machine, sent: sent}
+	c.wrapMachine = func(n *memNode) Machine {
+		m = &hookedMachine{journal: n.machine, hook: hook}
 		return m
 	}
 	clustertest.Must(t, c.open(late))
 	return m
 }
 
-// wantAsItWas checks that a replica has what it had before a leader sent it a
+// checkUnchanged checks that a replica has what it had before a leader sent it a
 // snapshot.
-func wantAsItWas(t *testing.T, late *memNode) {
+func checkUnchanged(t *testing.T, late *memNode) {
 	t.Helper()
-	if got, _ := late.machine.read(); len(got) > laggedHas {
-		t.Errorf("its machine has %d entries, and had %d", len(got), laggedHas)
+	if got, _ := late.machine.read(); len(got) > laggingEntries {
+		t.Errorf("its machine has %d entries, and had %d", len(got), laggingEntries)
 	}
 	newest, err := late.group.stores.snapshots.Newest()
 	if err != nil || newest > late.group.LastIndex() {
@@ -86,22 +86,22 @@ func wantAsItWas(t *testing.T, late *memNode) {
 	}
 }
 
-func TestASnapshotThatCannotBeRestoredLeavesTheReplicaAsItWas(t *testing.T) {
+func TestFailedRestoreLeavesReplicaUnchanged(t *testing.T) {
 	t.Parallel() // it waits for disks most of its time
 	for _, why := range []error{syscall.ENOSPC, clustertest.Err} {
 		t.Run(why.Error(), func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
-				c, leader, late := lagged(t)
+				c, leader, late := newLaggingCluster(t)
 				for range 2 { // the next process finds it as it was, too
-					openPicky(t, c, late, func(io.Reader) error { return why })
+					openHooked(t, c, late, func(io.Reader) error { return why })
 					c.eventually("it was tried more than once", func() bool { return late.group.Stats().SnapshotErrors >= 3 })
-					wantAsItWas(t, late)
+					checkUnchanged(t, late)
 					c.close(late)
 				}
-				m := openPicky(t, c, late, func(io.Reader) error { return why })
+				m := openHooked(t, c, late, func(io.Reader) error { return why })
 				c.mustPropose(leader, "meanwhile")
 				c.eventually("it was tried", func() bool { return late.group.Stats().SnapshotErrors >= 1 })
-				m.set(nil) // there is room
+				m.setHook(nil) // there is room
 				c.converged(leader)
 				if restarts := late.group.Stats().Restarts; restarts > 0 || len(late.fatal) > 0 {
 					t.Errorf("%d restarts, and %d reasons to end the process", restarts, len(late.fatal))
@@ -111,12 +111,12 @@ func TestASnapshotThatCannotBeRestoredLeavesTheReplicaAsItWas(t *testing.T) {
 	}
 }
 
-func TestASnapshotThatIsDamagedBeforeItIsRestoredIsSentAgain(t *testing.T) {
+func TestSnapshotCorruptedBeforeRestoreIsResent(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, leader, late := lagged(t)
+		c, leader, late := newLaggingCluster(t)
 		var once sync.Once
-		openPicky(t, c, late, func(io.Reader) error {
-			once.Do(func() { damage(t, late) })
+		openHooked(t, c, late, func(io.Reader) error {
+			once.Do(func() { corruptSnapshotState(t, late) })
 			return nil
 		})
 		c.converged(leader)
@@ -132,15 +132,15 @@ func TestASnapshotThatIsDamagedBeforeItIsRestoredIsSentAgain(t *testing.T) {
 // A Raft that is restarted in place takes its newest snapshot for what the
 // Machine has. One that a leader has sent may be on disk by then, while the
 // Machine has not come to it yet.
-func TestARestartInPlaceTakesNoSnapshotForAppliedThatWasNotRestored(t *testing.T) {
+func TestRestartInPlaceDiscardsUnrestoredSnapshot(t *testing.T) {
 	t.Parallel()  // it waits for disks most of its time
 	for range 3 { // whether it comes to it after all is a matter of luck
 		clustertest.Bubble(t, func(t *testing.T) {
-			c, leader := settled(t)
+			c, leader := newConvergedCluster(t)
 			t.Cleanup(c.stop)
 			late := c.others(leader)[0]
 			c.close(late)
-			c.stuck = make(chan struct{})
+			c.applyGate = make(chan struct{})
 			clustertest.Must(t, c.open(late))
 			c.mustPropose(leader, "that it is stuck with")
 			clustertest.Pause(time.Second)
@@ -157,7 +157,7 @@ func TestARestartInPlaceTakesNoSnapshotForAppliedThatWasNotRestored(t *testing.T
 			c.net.isolate(late.id, true)
 			late.group.leaders.requestRestart(restartReason{why: "a test"})
 			clustertest.Pause(time.Second)
-			close(c.stuck)
+			close(c.applyGate)
 			next := c.others(leader)[1] // a new leader goes on where a follower says that it is
 			clustertest.Must(t, leader.group.TransferTo(clustertest.Within(t, 10*time.Second), next.id))
 			c.net.isolate(late.id, false)
@@ -171,8 +171,8 @@ func TestARestartInPlaceTakesNoSnapshotForAppliedThatWasNotRestored(t *testing.T
 	}
 }
 
-// spoilNewestSnapshot makes the description of a replica's newest snapshot unreadable.
-func spoilNewestSnapshot(t *testing.T, n *memNode) {
+// corruptSnapshotMeta makes the description of a replica's newest snapshot unreadable.
+func corruptSnapshotMeta(t *testing.T, n *memNode) {
 	t.Helper()
 	list, err := n.group.stores.snapshots.List()
 	clustertest.Must(t, err)
@@ -180,26 +180,26 @@ func spoilNewestSnapshot(t *testing.T, n *memNode) {
 }
 
 // Raft falls back to the snapshot before, and panics if the log does not reach back to that one.
-func TestARestartInPlaceWithoutTheNewestSnapshotEndsTheReplicaAndNotTheProcess(t *testing.T) {
+func TestRestartInPlaceWithCorruptSnapshotStopsReplica(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 1, 1, false)
 		for range 2 {
 			c.mustProposeMany(l, "more than the log keeps ", 2*trailingEntries)
 			clustertest.Must(t, l.group.Snapshot(t.Context()))
 		}
-		spoilNewestSnapshot(t, l)
+		corruptSnapshotMeta(t, l)
 		l.group.leaders.requestRestart(restartReason{why: "test"})
 		c.eventually("the replica to be damaged", func() bool { return l.group.Damaged() != nil })
 	})
 }
 
 // The log is whole from the snapshot before, but ends earlier than the entries that the replica has acknowledged.
-func TestARestartInPlaceWithoutTheLeadersSnapshotEndsTheReplicaAndNotTheProcess(t *testing.T) {
+func TestRestartInPlaceWithCorruptInstalledSnapshotStopsReplica(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, leader, late := lagged(t)
+		c, leader, late := newLaggingCluster(t)
 		clustertest.Must(t, c.open(late))
 		c.converged(leader)
-		spoilNewestSnapshot(t, late)
+		corruptSnapshotMeta(t, late)
 		late.group.leaders.requestRestart(restartReason{why: "test"})
 		clustertest.Pause(time.Millisecond)
 		c.mustPropose(leader, "after the snapshot")

@@ -36,12 +36,12 @@ func (l scriptedLeader) send(prev, prevTerm uint64, terms ...uint64) bool {
 	return l.AppendEntries("", raft.ServerAddress(l.to.id), &a, &r) == nil && r.Success
 }
 
-// plantSnapshot gives a closed replica of a group of a and b an empty snapshot.
-func plantSnapshot(t *testing.T, n *memNode, index, term uint64) {
-	plant(t, n, func(s *groupStores) { storeSnapshot(t, s, index, term) })
+// seedSnapshot gives a closed replica of a group of a and b an empty snapshot.
+func seedSnapshot(t *testing.T, n *memNode, index, term uint64) {
+	withStores(t, n, func(s *groupStores) { storeSnapshot(t, s, index, term) })
 }
 
-// storeSnapshot is plantSnapshot for stores that are open.
+// storeSnapshot is seedSnapshot for stores that are open.
 func storeSnapshot(t *testing.T, s *groupStores, index, term uint64) {
 	members := raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b"}}}
 	sink, err := s.snapshots.Create(raft.SnapshotVersionMax, index, term, members, 1, nil)
@@ -51,13 +51,13 @@ func storeSnapshot(t *testing.T, s *groupStores, index, term uint64) {
 }
 
 // A leader repeats a request whose response was lost. If that is refused, it sends the snapshot again.
-func TestRequestsThatBeginWithinTheSnapshotAreAccepted(t *testing.T) {
+func TestAppendStartingWithinSnapshotAccepted(t *testing.T) {
 	for _, wal := range []bool{true, false} {
 		clustertest.Bubble(t, func(t *testing.T) {
 			c := newMemCluster(t, 2, 2, false)
 			c.wal = wal
 			b := c.nodes[1]
-			plantSnapshot(t, b, 20, 3)
+			seedSnapshot(t, b, 20, 3)
 			if !wal {
 				clustertest.Must(t, os.Rename(filepath.Join(Folder(b.dir).Dir(testGroup), stableFile), filepath.Join(Folder(b.dir).Dir(testGroup), LogFile)))
 			}

@@ -10,48 +10,48 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// balky is a journal whose snapshots fail for as long as it says.
-type balky struct {
+// failingMachine is a journal whose snapshots fail for as long as it says.
+type failingMachine struct {
 	*journal
-	capture, write atomic.Bool // fails
+	failCapture, failWrite atomic.Bool // fails
 }
 
-var errBalky = errors.New("no space left on device")
+var errSnapshotFailed = errors.New("no space left on device")
 
-func (b *balky) Snapshot() (Snapshot, error) {
-	if b.capture.Load() {
-		return nil, errBalky
+func (b *failingMachine) Snapshot() (Snapshot, error) {
+	if b.failCapture.Load() {
+		return nil, errSnapshotFailed
 	}
 	s, err := b.journal.Snapshot()
-	return balkySnapshot{s, b}, err
+	return failingSnapshot{s, b}, err
 }
 
-type balkySnapshot struct {
+type failingSnapshot struct {
 	Snapshot
-	of *balky
+	machine *failingMachine
 }
 
-func (s balkySnapshot) WriteTo(w io.Writer) (int64, error) {
+func (s failingSnapshot) WriteTo(w io.Writer) (int64, error) {
 	n, err := s.Snapshot.WriteTo(w)
-	if s.of.write.Load() {
-		err = errBalky
+	if s.machine.failWrite.Load() {
+		err = errSnapshotFailed
 	}
 	return n, err
 }
 
 // A snapshot that fails is neither forgotten until as much has come again, nor
 // does the log go on without it; and it is not tried all the time.
-func TestASnapshotThatFailsIsTriedAgainSoon(t *testing.T) {
-	for what, fails := range map[string]func(*balky) *atomic.Bool{
-		"capturing": func(b *balky) *atomic.Bool { return &b.capture },
-		"writing":   func(b *balky) *atomic.Bool { return &b.write },
+func TestFailedSnapshotIsRetried(t *testing.T) {
+	for name, fails := range map[string]func(*failingMachine) *atomic.Bool{
+		"capturing": func(b *failingMachine) *atomic.Bool { return &b.failCapture },
+		"writing":   func(b *failingMachine) *atomic.Bool { return &b.failWrite },
 	} {
-		t.Run(what, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				c := newMemCluster(t, 1, 1, false)
-				var m *balky
-				c.dress = func(n *memNode) Machine {
-					m = &balky{journal: n.machine}
+				var m *failingMachine
+				c.wrapMachine = func(n *memNode) Machine {
+					m = &failingMachine{journal: n.machine}
 					return m
 				}
 				c.start()

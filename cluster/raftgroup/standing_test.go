@@ -13,8 +13,8 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// offline looks at and changes the replica of a node that is stopped.
-func offline(t *testing.T, n *memNode, do func(env Environment, was Standing, log *slog.Logger)) {
+// withStoppedReplica looks at and changes the replica of a node that is stopped.
+func withStoppedReplica(t *testing.T, n *memNode, do func(env Environment, was Standing, log *slog.Logger)) {
 	t.Helper()
 	n.openWAL(t, true, 0)
 	defer n.closeWAL(t)
@@ -28,11 +28,11 @@ func offline(t *testing.T, n *memNode, do func(env Environment, was Standing, lo
 const recoveredTerm = 1 << 20
 
 // A replica that got a snapshot from its leader has no entry at the snapshot's place, and all that came later.
-func TestWhoGoesOnAloneKeepsWhatCameAfterALeadersSnapshot(t *testing.T) {
+func TestForceSingleMemberKeepsEntriesAfterSnapshot(t *testing.T) {
 	t.Parallel() // it waits for disks most of its time
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, leader, late := lagged(t)
-		openPicky(t, c, late, func(io.Reader) error { return nil })
+		c, leader, late := newLaggingCluster(t)
+		openHooked(t, c, late, func(io.Reader) error { return nil })
 		c.converged(leader)
 		c.mustProposeMany(leader, "after-", 10)
 		c.converged(leader)
@@ -40,10 +40,10 @@ func TestWhoGoesOnAloneKeepsWhatCameAfterALeadersSnapshot(t *testing.T) {
 		for _, n := range c.nodes {
 			c.close(n)
 		}
-		offline(t, late, func(env Environment, was Standing, log *slog.Logger) {
+		withStoppedReplica(t, late, func(env Environment, was Standing, log *slog.Logger) {
 			clustertest.Must(t, env.Folder.GoOnAlone(env, was, false, recoveredTerm, 0, log))
 		})
-		c.dress = nil
+		c.wrapMachine = nil
 		clustertest.Must(t, c.open(late))
 		c.leader(late)
 		if got, _ := late.machine.read(); !slices.Equal(got, want) {
@@ -53,21 +53,21 @@ func TestWhoGoesOnAloneKeepsWhatCameAfterALeadersSnapshot(t *testing.T) {
 	})
 }
 
-func TestGoingOnAloneCanBeCutOffAnywhere(t *testing.T) {
+func TestForceSingleMemberIsIdempotent(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, leader := settled(t)
+		c, leader := newConvergedCluster(t)
 		defer c.stop()
 		last := c.others(leader)[0]
 		for _, n := range c.nodes {
 			c.close(n)
 		}
-		offline(t, last, func(env Environment, _ Standing, log *slog.Logger) {
+		withStoppedReplica(t, last, func(env Environment, _ Standing, log *slog.Logger) {
 			stores, err := openStores(env, testGroup, false, log)
 			clustertest.Must(t, err) // the term is stored before the members
 			clustertest.Must(t, errors.Join(stores.stable.SetUint64(keyCurrentTerm, recoveredTerm), stores.close()))
 		})
 		for i := range 2 {
-			offline(t, last, func(env Environment, was Standing, log *slog.Logger) {
+			withStoppedReplica(t, last, func(env Environment, was Standing, log *slog.Logger) {
 				if err := env.Folder.GoOnAlone(env, was, false, recoveredTerm, 0, log); err != nil {
 					t.Fatal(fmt.Errorf("time %d: %w", i+1, err))
 				}
@@ -82,19 +82,19 @@ func TestGoingOnAloneCanBeCutOffAnywhere(t *testing.T) {
 }
 
 // The other groups of the node can be recovered only if this one has a Standing, and it must not be chosen to go on.
-func TestAReplicaWithoutItsNewestSnapshotIsUnfit(t *testing.T) {
+func TestReplicaWithCorruptSnapshotIsUnfit(t *testing.T) {
 	t.Parallel() // it waits for disks most of its time
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, leader, late := lagged(t)
+		c, leader, late := newLaggingCluster(t)
 		clustertest.Must(t, c.open(late))
 		c.converged(leader)
 		c.net.isolate(late.id, true)
 		c.mustProposeMany(leader, "more than the log keeps ", 2*trailingEntries)
 		clustertest.Must(t, leader.group.Snapshot(t.Context()))
 		for _, n := range []*memNode{late, leader} { // one log ends before the snapshot, and one begins too late
-			spoilNewestSnapshot(t, n)
+			corruptSnapshotMeta(t, n)
 			c.close(n)
-			offline(t, n, func(_ Environment, was Standing, _ *slog.Logger) {
+			withStoppedReplica(t, n, func(_ Environment, was Standing, _ *slog.Logger) {
 				if was.Unfit == "" {
 					t.Errorf("%s is fit, with entries up to %d", n.id, was.LastIndex)
 				}
@@ -105,19 +105,19 @@ func TestAReplicaWithoutItsNewestSnapshotIsUnfit(t *testing.T) {
 
 // A crash between the installation of a leader's snapshot and the wipe of the log leaves entries that were never
 // committed. Raft may have deleted the beginning of that log by then.
-func TestEntriesThatASnapshotContradictsAreNotRecovered(t *testing.T) {
+func TestRecoveryDropsEntriesContradictingSnapshot(t *testing.T) {
 	for name, first := range map[string]uint64{"the whole log": 1, "its end": 21} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				c := newMemCluster(t, 2, 2, false)
 				b := c.nodes[1]
-				plant(t, b, func(s *groupStores) {
+				withStores(t, b, func(s *groupStores) {
 					for i := first; i <= 50; i++ {
 						clustertest.Must(t, s.log.StoreLog(&raft.Log{Index: i, Term: 2, Data: []byte("never committed")}))
 					}
 					storeSnapshot(t, s, 20, 3)
 				})
-				offline(t, b, func(env Environment, was Standing, log *slog.Logger) {
+				withStoppedReplica(t, b, func(env Environment, was Standing, log *slog.Logger) {
 					if was.LastIndex != 20 || was.LastTerm != 3 {
 						t.Errorf("its newest entry is %d of term %d, want the snapshot's", was.LastIndex, was.LastTerm)
 					}

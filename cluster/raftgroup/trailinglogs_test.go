@@ -8,17 +8,19 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// ruler is a log of any number of entries of the same length.
-type ruler int64
+// uniformLog is a log of any number of entries of the same length.
+type uniformLog int64
 
-func (r ruler) Newest(bytes int64, most int) uint64 { return uint64(min(bytes/int64(r), int64(most))) }
-func (ruler) Young() uint64                         { return math.MaxUint64 }
-func (ruler) BytesBefore(uint64) int64              { return 0 }
+func (r uniformLog) Newest(bytes int64, limit int) uint64 {
+	return uint64(min(bytes/int64(r), int64(limit)))
+}
+func (uniformLog) Young() uint64            { return math.MaxUint64 }
+func (uniformLog) BytesBefore(uint64) int64 { return 0 }
 
-func TestHowMuchOfTheLogStays(t *testing.T) {
+func TestTrailingCount(t *testing.T) {
 	const kib, mib, gib = 1 << 10, 1 << 20, 1 << 30
 	for _, c := range []struct {
-		what         string
+		name         string
 		entry, state int64
 		want         uint64
 	}{
@@ -32,13 +34,13 @@ func TestHowMuchOfTheLogStays(t *testing.T) {
 		{"a deep queue of huge messages", 64 * mib, 10 * gib, 16},
 		{"many small entries in a deep queue", 100, 10 * gib, 64 * kib},
 	} {
-		if got := trailingCount(ruler(c.entry), c.state); got != c.want {
-			t.Errorf("%s: %d entries, want %d", c.what, got, c.want)
+		if got := trailingCount(uniformLog(c.entry), c.state); got != c.want {
+			t.Errorf("%s: %d entries, want %d", c.name, got, c.want)
 		}
 	}
 }
 
-func TestASnapshotLeavesMoreOfTheLogTheMoreThereIs(t *testing.T) {
+func TestTrailingLogsScaleWithState(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, all, l := bodyCluster(t, 1)
 		before := l.group.raft.Load().ReloadableConfig()

@@ -11,8 +11,8 @@ import (
 // fillMiB is too little for any other reason for a snapshot.
 const fillMiB = 15
 
-// fill writes so many MiB to a log whose files have one each, of a machine that keeps none of it.
-func fill(c *memCluster, l *memNode, mib int) {
+// fillLog writes so many MiB to a log whose files have one each, of a machine that keeps none of it.
+func fillLog(c *memCluster, l *memNode, mib int) {
 	for range 4 * mib {
 		c.mustPropose(l, strings.Repeat("x", 250<<10))
 		l.machine.mu.Lock()
@@ -22,21 +22,21 @@ func fill(c *memCluster, l *memNode, mib int) {
 	}
 }
 
-func TestTheLogOfShortQueuesTurnsOverInAFewFiles(t *testing.T) {
+func TestSmallStateRecyclesWALFiles(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, _, l := bodyCluster(t, 1)
-		fill(c, l, fillMiB)
+		fillLog(c, l, fillMiB)
 		if s := l.wal.Stats(); s.Recycled == 0 {
 			t.Errorf("%d files, %d were used again", s.Files, s.Recycled)
 		}
 	})
 }
 
-func TestAGroupThatWouldHaveMuchToWriteTakesNoEarlySnapshot(t *testing.T) {
+func TestLargeStateSkipsRecyclingSnapshot(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, all, l := bodyCluster(t, 1)
 		all[l].bodies.Store(4 << 20)
-		fill(c, l, fillMiB)
+		fillLog(c, l, fillMiB)
 		if n := l.group.Stats().Snapshots; n > 0 {
 			t.Errorf("%d snapshots", n)
 		}

@@ -8,7 +8,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-func TestAFollowerKeepsNoEntriesInMemoryThatItHasApplied(t *testing.T) {
+func TestFollowerEvictsAppliedEntries(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, _, l := bodyCluster(t, 3)
 		c.mustProposeMany(l, strings.Repeat("x", 1000), 100)

@@ -8,8 +8,8 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// members is a configuration of voters.
-func members(ids ...string) *raft.Log {
+// configEntry is a configuration of voters.
+func configEntry(ids ...string) *raft.Log {
 	var c raft.Configuration
 	for _, id := range ids {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
@@ -17,10 +17,10 @@ func members(ids ...string) *raft.Log {
 	return &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)}
 }
 
-// lay stores such a configuration, and entries of a term behind it up to last.
-func lay(t *testing.T, s *groupStores, ids []string, last, term uint64) {
+// seedLog stores such a configuration, and entries of a term behind it up to last.
+func seedLog(t *testing.T, s *groupStores, ids []string, last, term uint64) {
 	t.Helper()
-	logs := []*raft.Log{members(ids...)}
+	logs := []*raft.Log{configEntry(ids...)}
 	for i := uint64(2); i <= last; i++ {
 		logs = append(logs, &raft.Log{Index: i, Term: term, Data: []byte("e")})
 	}
@@ -30,18 +30,18 @@ func lay(t *testing.T, s *groupStores, ids []string, last, term uint64) {
 
 // An older build stored a vote's term before its candidate: one that it voted for
 // in another term, and whose log is behind, must not get the new vote for that.
-func TestHalfAVoteElectsNobodyWithoutConfirmedEntries(t *testing.T) {
+func TestPartialVoteDoesNotElectStaleCandidate(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, false)
 		a, late := c.nodes[0], c.nodes[2]
 		ids := c.opts.Bootstrap
-		plant(t, a, func(s *groupStores) {
-			lay(t, s, ids, 20, 4)
+		withStores(t, a, func(s *groupStores) {
+			seedLog(t, s, ids, 20, 4)
 			clustertest.Must(t, s.stable.Set(keyVoteCandidate, []byte(late.id))) // in term 3
 			clustertest.Must(t, s.stable.SetUint64(keyCurrentTerm, 5))
 			clustertest.Must(t, s.stable.SetUint64(keyVoteTerm, 5))
 		})
-		plant(t, late, func(s *groupStores) { lay(t, s, ids, 10, 4) })
+		withStores(t, late, func(s *groupStores) { seedLog(t, s, ids, 10, 4) })
 		clustertest.Must(t, c.open(a))
 		clustertest.Must(t, c.open(late))
 		defer c.stop()
@@ -53,32 +53,32 @@ func TestHalfAVoteElectsNobodyWithoutConfirmedEntries(t *testing.T) {
 	})
 }
 
-// shortStore is a store whose process dies before its nth write.
-type shortStore struct {
+// crashingStore is a store whose process dies before its nth write.
+type crashingStore struct {
 	raft.StableStore
 	writes int
 }
 
 type killed struct{}
 
-func (s *shortStore) write() {
+func (s *crashingStore) write() {
 	if s.writes--; s.writes < 0 {
 		panic(killed{})
 	}
 }
 
-func (s *shortStore) Set(k, v []byte) error { s.write(); return s.StableStore.Set(k, v) }
+func (s *crashingStore) Set(k, v []byte) error { s.write(); return s.StableStore.Set(k, v) }
 
-func (s *shortStore) SetUint64(k []byte, v uint64) error {
+func (s *crashingStore) SetUint64(k []byte, v uint64) error {
 	s.write()
 	return s.StableStore.SetUint64(k, v)
 }
 
 // Older builds may go on with what this one leaves: to them a vote that was cut
 // short is one of an older term, too, in which they answer nobody.
-func TestAVoteThatIsCutShortIsStillFree(t *testing.T) {
+func TestInterruptedVoteIsNotCast(t *testing.T) {
 	n := newMemCluster(t, 1, 1, false).nodes[0]
-	plant(t, n, func(s *groupStores) {
+	withStores(t, n, func(s *groupStores) {
 		clustertest.Must(t, s.stable.SetUint64(keyVoteTerm, 3))
 		for writes := range 4 {
 			clustertest.Must(t, s.stable.Set(keyVoteCandidate, []byte("x")))
@@ -88,34 +88,34 @@ func TestAVoteThatIsCutShortIsStillFree(t *testing.T) {
 						t.Errorf("after %d writes it has died: %v", writes, died)
 					}
 				}()
-				w := &guardedStable{StableStore: &shortStore{s.stable, writes}}
+				w := &guardedStable{StableStore: &crashingStore{s.stable, writes}}
 				clustertest.Must(t, w.SetUint64(keyCurrentTerm, 5)) // what Raft does to vote
 				clustertest.Must(t, w.SetUint64(keyVoteTerm, 5))
 				clustertest.Must(t, w.Set(keyVoteCandidate, []byte("y")))
 			}()
 			voted, err := s.stable.GetUint64(keyVoteTerm)
 			clustertest.Must(t, err)
-			if votee, err := s.stable.Get(keyVoteCandidate); err != nil || voted == 5 && string(votee) != string(noCandidate) {
-				t.Errorf("after %d writes the vote of term %d is for %s, %v", writes, voted, votee, err)
+			if candidate, err := s.stable.Get(keyVoteCandidate); err != nil || voted == 5 && string(candidate) != string(noCandidate) {
+				t.Errorf("after %d writes the vote of term %d is for %s, %v", writes, voted, candidate, err)
 			}
 		}
 	})
 }
 
 // Raft refuses a second vote if it finds the term of the first one, and any candidate.
-func TestEachVoteButTheFirstTakesOneWrite(t *testing.T) {
-	plant(t, newMemCluster(t, 1, 1, false).nodes[0], func(s *groupStores) {
+func TestLaterVotesTakeOneWrite(t *testing.T) {
+	withStores(t, newMemCluster(t, 1, 1, false).nodes[0], func(s *groupStores) {
 		for i, want := range []int{2, 1, 1} {
 			const enough = 10
-			term, counted := uint64(5+i), &shortStore{s.stable, enough}
+			term, counted := uint64(5+i), &crashingStore{s.stable, enough}
 			w := &guardedStable{StableStore: counted}
 			clustertest.Must(t, w.SetUint64(keyVoteTerm, term))
 			clustertest.Must(t, w.Set(keyVoteCandidate, []byte("y")))
 			voted, err := s.stable.GetUint64(keyVoteTerm)
 			clustertest.Must(t, err)
-			votee, err := s.stable.Get(keyVoteCandidate)
-			if got := enough - counted.writes; got != want || voted != term || votee == nil || err != nil {
-				t.Errorf("term %d: %d writes, want %d; the vote is of term %d, for %q: %v", term, got, want, voted, votee, err)
+			candidate, err := s.stable.Get(keyVoteCandidate)
+			if got := enough - counted.writes; got != want || voted != term || candidate == nil || err != nil {
+				t.Errorf("term %d: %d writes, want %d; the vote is of term %d, for %q: %v", term, got, want, voted, candidate, err)
 			}
 		}
 	})
