@@ -19,8 +19,8 @@ const (
 	replayMax     = 20 * replayData
 )
 
-// newReplayingCluster is a cluster of three that has been started with a log of entries
-// to be applied, by machines that stand still until stuck is closed.
+// newReplayingCluster restarts a cluster of three with a log to replay. Its machines block until c.applyGate
+// is closed.
 func newReplayingCluster(t *testing.T) (c *memCluster, want []string) {
 	c = newMemCluster(t, 3, 3, false)
 	c.start()
@@ -36,10 +36,10 @@ func newReplayingCluster(t *testing.T) (c *memCluster, want []string) {
 	return c, want
 }
 
-// raftLeader waits for a leader in Raft's sense, whose Machine leads later.
+// raftLeader waits for a Raft leader, whose Machine may not lead yet.
 func (c *memCluster) raftLeader() (l *memNode) {
 	c.t.Helper()
-	c.eventually("a leader of Raft's", func() bool {
+	c.eventually("a Raft leader", func() bool {
 		i := slices.IndexFunc(c.nodes, func(n *memNode) bool {
 			return n.group.Stats().State == raft.Leader.String() && n.group.CommitIndex() > replayEntries
 		})
@@ -51,28 +51,28 @@ func (c *memCluster) raftLeader() (l *memNode) {
 	return l
 }
 
-// What waits in Raft to be applied is in memory, and may be a whole log.
+// Entries that Raft queues for the Machine are in memory, and could be the whole log.
 func TestReplayIsThrottled(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, want := newReplayingCluster(t)
 		defer c.stop()
 		l := c.raftLeader()
 		clustertest.Pause(backpressureTimeout / 2)
-		// Two batches of Raft's make up the bytes that may wait, and one is with the Machine.
+		// The limit is two batches, of which the Machine holds one.
 		pending, err := strconv.Atoi(l.group.raft.Load().Stats()["fsm_pending"])
 		if limit := replayMax/replayData/batchEntries + 1; err != nil || pending > limit {
 			t.Errorf("%d batches wait at the leader, want %d at most; %v", pending, limit, err)
 		}
-		clustertest.Pause(5 * c.heartbeat) // nothing is applied, heartbeats are answered all the same
+		clustertest.Pause(5 * c.heartbeat) // nothing is applied, but heartbeats still succeed
 		for _, n := range c.others(l) {
 			if leader, _, _ := n.group.Leader(); leader != l.id {
 				t.Errorf("%s follows %q", n.id, leader)
 			}
 			if commit := n.group.raft.Load().CommitIndex(); commit == 0 || commit > 2*replayMax/replayData {
-				t.Errorf("%s was told that %d entries are committed", n.id, commit)
+				t.Errorf("%s: Raft's commit index = %d", n.id, commit)
 			}
 			if known := n.group.CommitIndex(); known <= replayEntries { // or it would count as caught up
-				t.Errorf("%s knows of %d entries that are committed", n.id, known)
+				t.Errorf("%s: CommitIndex = %d, want the whole log", n.id, known)
 			}
 		}
 		close(c.applyGate)
@@ -107,15 +107,14 @@ func TestReplayingGroupsShareMemoryBudget(t *testing.T) {
 	})
 }
 
-// What a leader says to be committed names the entry before it, which it reads:
-// that may be far from what its own Machine has applied.
+// To send the commit index, a leader reads the previous entry, which may be far ahead of its own Machine.
 func TestFollowersLearnCommitWhileLeaderReplays(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, _ := newReplayingCluster(t)
 		defer c.stop()
 		defer close(c.applyGate)
 		l := c.raftLeader()
-		for range 3 * 8 { // each machine moves on more often than patience ends
+		for range 3 * 8 { // each machine advances before backpressureTimeout expires
 			select {
 			case c.applyGate <- struct{}{}:
 			case <-time.After(time.Second):
@@ -128,7 +127,7 @@ func TestFollowersLearnCommitWhileLeaderReplays(t *testing.T) {
 		}
 		for _, n := range c.others(l) {
 			if known := n.group.CommitIndex(); known <= replayEntries {
-				t.Errorf("%s knows of %d entries that are committed", n.id, known)
+				t.Errorf("%s: CommitIndex = %d, want the whole log", n.id, known)
 			}
 		}
 	})
@@ -153,7 +152,7 @@ func TestLeaderReadsAfterBackpressureTimeout(t *testing.T) {
 	})
 }
 
-// The next one is always in reach, however long it is.
+// The next entry is always within the limit, regardless of its size.
 func TestEntryLargerThanLimitIsApplied(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, false)

@@ -25,7 +25,7 @@ func TestStaleVoterVotesForNewMember(t *testing.T) {
 				clustertest.Must(t, leader.group.RemoveServer(t.Context(), removed.id, 0))
 				c.close(removed)
 				c.mustPropose(leader, "after")
-				c.net.isolate(leader.id, true) // so that it cannot hand over
+				c.net.isolate(leader.id, true) // so that it cannot transfer leadership
 				c.close(leader)
 
 				clustertest.Must(t, c.open(lagging))
@@ -103,7 +103,7 @@ func TestUnknownCandidateNeedsNewerLogAndNoPromise(t *testing.T) {
 	})
 }
 
-// Raft makes a leader without a vote step down only if it commits the entry that took the vote itself.
+// Raft makes a non-voting leader step down only if that leader commits its own demotion.
 func TestCommittedDemotionPreventsCampaign(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, leader := runningCluster(t, 4, 4, false)
@@ -118,7 +118,7 @@ func TestCommittedDemotionPreventsCampaign(t *testing.T) {
 		c.close(current)
 		leader.group.Propose([]byte("not committed"), func(any, error) {})
 		c.eventually("replication", func() bool { return demoted.group.LastIndex() > leader.group.CommitIndex() })
-		c.net.isolate(leader.id, true) // so that it cannot hand over
+		c.net.isolate(leader.id, true) // so that it cannot transfer leadership
 		c.close(leader)
 
 		clustertest.Must(t, c.open(lagging))
@@ -128,7 +128,7 @@ func TestCommittedDemotionPreventsCampaign(t *testing.T) {
 		clustertest.Pause(10 * c.heartbeat)
 		c.net.isolate(current.id+lagging.id, false)
 		if next := c.leader(); next == demoted {
-			t.Error("the replica without a vote leads")
+			t.Error("the demoted replica leads")
 		}
 	})
 }

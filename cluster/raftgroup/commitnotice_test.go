@@ -9,7 +9,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// A notice may be late, and the follower's log another one by then.
+// A notice may be delayed until the follower's log has changed.
 func TestCommitNoticeRejectedOnLogMismatch(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, true)
@@ -24,12 +24,12 @@ func TestCommitNoticeRejectedOnLogMismatch(t *testing.T) {
 			{Term: term - 1, PrevLogEntry: last, PrevLogTerm: term, LeaderCommitIndex: last},
 		} {
 			if ok, err := tr.sendNotice(f.id, &a); ok || err != nil {
-				t.Errorf("taken: %+v, %v", a, err)
+				t.Errorf("notice accepted: %+v, %v", a, err)
 			}
 		}
 		a := raft.AppendEntriesRequest{Term: term, PrevLogEntry: last, PrevLogTerm: term, LeaderCommitIndex: last}
 		if ok, err := tr.sendNotice(f.id, &a); !ok || err != nil {
-			t.Errorf("what it has is refused: %v", err)
+			t.Errorf("matching notice rejected: %v", err)
 		}
 	})
 }
@@ -42,10 +42,10 @@ func TestNewLeaderAnnouncesCommit(t *testing.T) {
 		l := c.leader()
 		begin := time.Now()
 		for _, n := range c.others(l) {
-			c.eventually("a follower that knows what is committed", func() bool { return n.group.CommitIndex() == l.group.CommitIndex() })
+			c.eventually("the follower has the commit index", func() bool { return n.group.CommitIndex() == l.group.CommitIndex() })
 		}
 		if took := time.Since(begin); took > 100*time.Millisecond {
-			t.Errorf("that took %s", took)
+			t.Errorf("took %s", took)
 		}
 	})
 }

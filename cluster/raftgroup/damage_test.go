@@ -16,8 +16,8 @@ import (
 	"warren/cluster/transport"
 )
 
-// corruptInPlace changes a byte wherever text is in a file of n's that a pattern names,
-// while the file is in use.
+// corruptInPlace flips a bit in each occurrence of text in n's files that match pattern. The files may be in
+// use.
 func corruptInPlace(t *testing.T, n *memNode, pattern, text string) {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(n.dir, pattern))
@@ -45,11 +45,11 @@ func corruptInPlace(t *testing.T, n *memNode, pattern, text string) {
 	}
 }
 
-// padding makes entries so large that the node's log does not copy them to another
-// file while a test looks for them.
+// padding makes entries so large that the WAL does not copy them to another file while a test searches for
+// them.
 var padding = strings.Repeat(".", 3000)
 
-// newUncachedCluster is a cluster of three whose logs are read from disk.
+// newUncachedCluster starts a cluster of three whose logs are read from disk.
 func newUncachedCluster(t *testing.T, meta bool) (c *memCluster, leader *memNode) {
 	c = newMemCluster(t, 3, 3, meta)
 	c.cache = -1
@@ -60,23 +60,23 @@ func newUncachedCluster(t *testing.T, meta bool) (c *memCluster, leader *memNode
 	return c, leader
 }
 
-// waitStoppedByDamage waits until n's Raft has ended over damage, and nothing else has.
+// waitStoppedByDamage waits until n's Raft has stopped because of damage, and checks that no error was fatal.
 func (c *memCluster) waitStoppedByDamage(n *memNode) {
 	c.t.Helper()
 	c.eventually("the raft of "+n.id+" has ended", func() bool {
 		return n.group.raft.Load() == nil && n.group.health.State.Load() == transport.LogLost && n.group.Damaged() != nil
 	})
 	if err := n.group.Damaged(); !errors.Is(err, ErrDamaged) {
-		c.t.Errorf("%s says %v", n.id, err)
+		c.t.Errorf("%s: Damaged() = %v, want ErrDamaged", n.id, err)
 	}
 	select {
 	case err := <-n.fatal:
-		c.t.Errorf("%s wanted to end its process: %v", n.id, err)
+		c.t.Errorf("%s called Fatal: %v", n.id, err)
 	default:
 	}
 }
 
-// rebuildAndConverge rebuilds a replica, while the node goes on.
+// rebuildAndConverge rebuilds n's replica, and waits until it has caught up.
 func (c *memCluster) rebuildAndConverge(n, leader *memNode) {
 	c.t.Helper()
 	c.close(n)
@@ -88,9 +88,9 @@ func (c *memCluster) rebuildAndConverge(n, leader *memNode) {
 var logKinds = []struct {
 	name, pattern string
 	meta          bool
-}{{"in the node's log", "wal/*.wal", false}, {"in a Bolt", "*/log.bolt", true}}
+}{{"WAL", "wal/*.wal", false}, {"in a Bolt", "*/log.bolt", true}}
 
-// Raft panics over an entry that it cannot read to apply it.
+// Raft panics if it cannot read an entry to apply it.
 func TestCorruptEntryStopsFollowerWithoutPanic(t *testing.T) {
 	for _, k := range logKinds {
 		t.Run(k.name, func(t *testing.T) {
@@ -100,12 +100,12 @@ func TestCorruptEntryStopsFollowerWithoutPanic(t *testing.T) {
 				bad := c.others(l)[0]
 				c.net.isolate(bad.id, true)
 				c.close(bad)
-				clustertest.Must(t, c.open(bad)) // it does not know what is committed
+				clustertest.Must(t, c.open(bad)) // it has no commit index yet
 				corruptInPlace(t, bad, k.pattern, "e37")
 				c.net.isolate(bad.id, false)
 				c.waitStoppedByDamage(bad)
 				if got, _ := bad.machine.read(); len(got) > 37 {
-					t.Errorf("it has applied %d entries, and one before them was damaged", len(got))
+					t.Errorf("applied %d entries, past the corrupt one", len(got))
 				}
 				c.mustProposeMany(l, "f", 10)
 				c.rebuildAndConverge(bad, l)
@@ -114,8 +114,8 @@ func TestCorruptEntryStopsFollowerWithoutPanic(t *testing.T) {
 	}
 }
 
-// A leader that has just been elected reads what it applies as well. This is not
-// in a bubble, because Raft may leave a proposal without an answer.
+// A new leader also reads the entries that it applies. The test uses real time, because Raft may leave a
+// proposal incomplete.
 func TestCorruptEntryStopsLeader(t *testing.T) {
 	for _, k := range logKinds {
 		t.Run(k.name, func(t *testing.T) {
@@ -131,16 +131,16 @@ func TestCorruptEntryStopsLeader(t *testing.T) {
 			defer c.close(l)
 			c.waitStoppedByDamage(l)
 			if _, leads := l.group.Leading(); leads || l.group.Lease() {
-				t.Error("it leads")
+				t.Error("the damaged replica leads")
 			}
 			if _, err := propose(l.group, "x"); err == nil {
-				t.Error("it took a proposal")
+				t.Error("the damaged replica accepted a proposal")
 			}
 		})
 	}
 }
 
-// A restart in place reads the log anew.
+// A restart in place reads the log again.
 func TestCorruptEntryStopsRestartInPlace(t *testing.T) {
 	for _, k := range logKinds {
 		t.Run(k.name, func(t *testing.T) {
@@ -157,8 +157,8 @@ func TestCorruptEntryStopsRestartInPlace(t *testing.T) {
 	}
 }
 
-// What a leader cannot read it cannot send. It goes on as long as nobody else
-// leads: most of what it had it still has.
+// A leader cannot send an entry that it cannot read. It continues until another node leads, because the rest
+// of its log is intact.
 func TestDamagedLeaderServesUntilTransfer(t *testing.T) {
 	for _, k := range logKinds {
 		t.Run(k.name, func(t *testing.T) {
@@ -171,7 +171,7 @@ func TestDamagedLeaderServesUntilTransfer(t *testing.T) {
 				c.converged(l)
 				corruptInPlace(t, l, k.pattern, "f37")
 				clustertest.Must(t, c.open(late))
-				c.eventually("it is damaged", func() bool { return l.group.Damaged() != nil })
+				c.eventually("the leader is damaged", func() bool { return l.group.Damaged() != nil })
 				c.mustPropose(l, "more")
 				clustertest.Must(t, l.group.TransferTo(clustertest.Within(t, 5*time.Second), other.id))
 				c.leader(other)
@@ -181,8 +181,8 @@ func TestDamagedLeaderServesUntilTransfer(t *testing.T) {
 	}
 }
 
-// Leadership may be offered first to who lacks what cannot be read, and meanwhile
-// Raft refuses to offer it to anybody else.
+// Leadership may first be offered to the follower that lacks the unreadable entry. Meanwhile Raft rejects
+// offers to other nodes.
 func TestDamagedLeaderRetriesTransfer(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := newUncachedCluster(t, true)
@@ -193,8 +193,8 @@ func TestDamagedLeaderRetriesTransfer(t *testing.T) {
 		c.converged(l)
 		corruptInPlace(t, l, "*/log.bolt", "f37")
 		clustertest.Must(t, c.open(late))
-		c.eventually("it is damaged", func() bool { return l.group.Damaged() != nil })
-		c.eventually("somebody else leads", func() bool {
+		c.eventually("the leader is damaged", func() bool { return l.group.Damaged() != nil })
+		c.eventually("another node leads", func() bool {
 			for _, n := range []*memNode{late, other} {
 				ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 				_ = l.group.TransferTo(ctx, n.id)
@@ -209,10 +209,10 @@ func TestDamagedLeaderRetriesTransfer(t *testing.T) {
 	})
 }
 
-// Raft panics over a term that it cannot write. What is wrong with the file is
-// seen before bbolt is asked, which would panic over it as well.
+// Raft panics if it cannot write a term. The corruption must be detected before bbolt is called, which would
+// also panic.
 func TestCorruptStableStoreStopsReplicaAtNextElection(t *testing.T) {
-	for _, text := range []string{"CurrentTerm", "conf"} { // a page of values, and the one that names it
+	for _, text := range []string{"CurrentTerm", "conf"} { // a page of values, and the page that refers to it
 		t.Run(text, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				c, l := newUncachedCluster(t, false)
@@ -239,7 +239,7 @@ func TestNoVoteIfLastVoteUnreadable(t *testing.T) {
 		q := &raft.RequestVoteRequest{RPCHeader: header, Term: bad.group.Term(), LastLogIndex: 1 << 30, LastLogTerm: 1 << 30, LeadershipTransfer: true}
 		var r raft.RequestVoteResponse
 		if err := l.group.raft.Load().transport.RequestVote(raft.ServerID(bad.id), raft.ServerAddress(bad.id), q, &r); err == nil && r.Granted {
-			t.Error("it gave its vote")
+			t.Error("the vote was granted")
 		}
 		c.waitStoppedByDamage(bad)
 		c.rebuildAndConverge(bad, l)

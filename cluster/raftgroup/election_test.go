@@ -11,7 +11,8 @@ import (
 	"warren/cluster/transport"
 )
 
-// newStoppedCluster is a cluster of three that has had a leader, and is down.
+// newStoppedCluster returns a stopped cluster of three that has had a leader, and its nodes in election
+// order.
 func newStoppedCluster(t *testing.T) (c *memCluster, order []*memNode) {
 	c = newMemCluster(t, 3, 3, false)
 	c.start()
@@ -23,7 +24,7 @@ func newStoppedCluster(t *testing.T) (c *memCluster, order []*memNode) {
 		same = min(same, n.group.LastIndex())
 	}
 	c.stop()
-	for _, n := range c.nodes { // what the last moments added, and in which terms, is not to decide
+	for _, n := range c.nodes { // equalize the logs and terms, so that they do not decide the election
 		withStores(t, n, func(s *groupStores) {
 			last, err := s.log.LastIndex()
 			clustertest.Must(t, err)
@@ -33,15 +34,15 @@ func newStoppedCluster(t *testing.T) (c *memCluster, order []*memNode) {
 			clustertest.Must(t, s.stable.SetUint64([]byte("CurrentTerm"), 1000))
 		})
 	}
-	c.net.startPromise, c.heartbeat = time.Second, time.Minute // no timer of Raft's interferes
+	c.net.startPromise, c.heartbeat = time.Second, time.Minute // keeps Raft's own timers from interfering
 	return c, c.electionOrder()
 }
 
-// Founders begin a group when each of them has heard of it.
+// The initial members open a group at different times.
 func TestFirstElectionWaitsForPreferredNode(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, false)
-		c.heartbeat = time.Minute // no timer of Raft's interferes
+		c.heartbeat = time.Minute // keeps Raft's own timers from interfering
 		defer c.stop()
 		order := c.electionOrder()
 		clustertest.Must(t, c.open(order[1]))
@@ -70,7 +71,7 @@ func TestFirstElectionWithoutPreferredNode(t *testing.T) {
 	})
 }
 
-// order are the nodes in the order in which they stand.
+// electionOrder returns the nodes in the order in which they campaign.
 func (c *memCluster) electionOrder() []*memNode {
 	nodes := slices.Clone(c.nodes)
 	slices.SortFunc(nodes, func(a, b *memNode) int {
@@ -79,8 +80,8 @@ func (c *memCluster) electionOrder() []*memNode {
 	return nodes
 }
 
-// The node whose turn it is may have been started before the others, which hold
-// their votes back for as long as it does.
+// The preferred node may start before the others, which withhold their votes for the same time after their
+// own start.
 func TestElectionAfterRestartWaitsForLateVoters(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, order := newStoppedCluster(t)
@@ -92,7 +93,7 @@ func TestElectionAfterRestartWaitsForLateVoters(t *testing.T) {
 		}
 		begin := time.Now()
 		l := c.leader()
-		if took := time.Since(begin); l != order[0] || took > c.net.startPromise+100*time.Millisecond { // the others' hold, and a look
+		if took := time.Since(begin); l != order[0] || took > c.net.startPromise+100*time.Millisecond { // the others' promise, plus one poll
 			t.Errorf("%s leads after %s, want %s", l.id, took, order[0].id)
 		}
 	})
@@ -102,7 +103,7 @@ func TestNextVoterCampaignsIfPreferredIsBehind(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, order := newStoppedCluster(t)
 		defer c.stop()
-		withStores(t, order[0], func(s *groupStores) { // its log ends before what all had
+		withStores(t, order[0], func(s *groupStores) { // its log is shorter than the others'
 			last, err := s.log.LastIndex()
 			clustertest.Must(t, err)
 			clustertest.Must(t, s.log.DeleteRange(5, last))
@@ -117,7 +118,8 @@ func TestNextVoterCampaignsIfPreferredIsBehind(t *testing.T) {
 	})
 }
 
-// newSlowTimerCluster is a cluster of three in which Raft's own timers change nothing.
+// newSlowTimerCluster starts a cluster of three whose heartbeat timeout is so long that Raft's own timers
+// have no effect.
 func newSlowTimerCluster(t *testing.T) (c *memCluster, leader *memNode, others []*memNode) {
 	c = newMemCluster(t, 3, 3, false)
 	c.heartbeat = 10 * time.Second
@@ -176,7 +178,7 @@ func TestCrashedLeaderReplacedWhenPreferredIsBehind(t *testing.T) {
 	})
 }
 
-// crash cuts a node off for good, and has the others know that it has ended.
+// crash isolates a node permanently, and reports its exit to the others.
 func (c *memCluster) crash(n *memNode) {
 	c.net.isolate(n.id, true)
 	c.net.mu.Lock()
@@ -187,7 +189,7 @@ func (c *memCluster) crash(n *memNode) {
 	}
 }
 
-// Two that stand in the same moment each have one vote.
+// Two simultaneous candidates get one vote each.
 func TestSplitVoteRetriedQuickly(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l, others := newSlowTimerCluster(t)
@@ -197,7 +199,7 @@ func TestSplitVoteRetriedQuickly(t *testing.T) {
 			n.group.InjectTimeoutNow()
 		}
 		c.crash(l)
-		c.eventually("both stand", func() bool {
+		c.eventually("both are candidates", func() bool {
 			return others[0].group.Stats().State == "Candidate" && others[1].group.Stats().State == "Candidate"
 		})
 		begin := time.Now()
@@ -224,7 +226,7 @@ func TestPartitionedFollowerDoesNotDeposeLeader(t *testing.T) {
 	})
 }
 
-// A leader that hears of a newer term steps down, whoever is in it.
+// A leader steps down when it sees a newer term on any node.
 func TestElectionFollowsStepDownImmediately(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l, others := newSlowTimerCluster(t)
@@ -238,13 +240,13 @@ func TestElectionFollowsStepDownImmediately(t *testing.T) {
 			_, leads := c.leader().group.Leading()
 			return ok && leads && now > term
 		})
-		if took := time.Since(begin); took > c.heartbeat/4 { // the next heartbeat tells
+		if took := time.Since(begin); took > c.heartbeat/4 { // the next heartbeat reveals the term
 			t.Errorf("took %s", took)
 		}
 	})
 }
 
-// The one that can be elected was down while the other one stood in vain.
+// The electable node was down while the other one campaigned without success.
 func TestVoterWithOlderTermElectedQuickly(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, order := newStoppedCluster(t)
@@ -265,7 +267,7 @@ func TestVoterWithOlderTermElectedQuickly(t *testing.T) {
 	})
 }
 
-// slowVoterTransport is a transport to voters that answer late, but for one that is dead.
+// slowVoterTransport simulates voters that respond after a delay, and one that is dead.
 type slowVoterTransport struct {
 	*memTransport
 	dead  string
@@ -289,7 +291,7 @@ func TestPollWaitsForSlowVoter(t *testing.T) {
 		r := g.raft.Load()
 		slow := &raftRun{Raft: r.Raft, transport: slowVoterTransport{r.transport.(*memTransport), l.id, 3 * pollNextWait}}
 		if !g.poll(t.Context(), slow, c.opts.Bootstrap, new(uint64)) {
-			t.Error("the voter is not waited for")
+			t.Error("poll did not wait for the slow voter")
 		}
 	})
 }
@@ -319,7 +321,7 @@ func TestLastEntryFallsBackToSnapshot(t *testing.T) {
 		withStores(t, order[0], func(s *groupStores) {
 			index, term, err := s.lastEntry()
 			if err != nil || index < 10 || term == 0 {
-				t.Errorf("the log's is %d of term %d, %v", index, term, err)
+				t.Errorf("last entry of the log = %d of term %d, %v", index, term, err)
 			}
 			sink, err := s.snapshots.Create(raft.SnapshotVersionMax, index+5, term+1, raft.Configuration{}, 1, nil)
 			clustertest.Must(t, err)
@@ -343,7 +345,7 @@ func TestCandidateWaitsForVotes(t *testing.T) {
 		clustertest.Pause(g.raft.Load().transport.Promised().Lasts())
 		e := election{campaignedAt: time.Now()}
 		if wait := e.step(t.Context(), g); wait != transport.ElectionMax {
-			t.Errorf("looks again after %s, want %s", wait, transport.ElectionMax)
+			t.Errorf("next step after %s, want %s", wait, transport.ElectionMax)
 		}
 	})
 }

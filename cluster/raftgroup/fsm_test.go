@@ -11,7 +11,7 @@ import (
 	"warren/internal/buffer"
 )
 
-// batchRecorder is a Machine that answers each entry with its index.
+// batchRecorder is a Machine that records batch sizes, and returns each entry's index as its result.
 type batchRecorder struct {
 	Machine
 	sizes []int

@@ -15,11 +15,11 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// faultyDisk is full for a while from its nth write on, or until it is told.
+// faultyDisk simulates a disk that is full while full is set. The nth write sets it for five seconds.
 type faultyDisk struct {
-	writesLeft atomic.Int64 // writes
+	writesLeft atomic.Int64
 	full       atomic.Bool
-	rejected   atomic.Int64 // that were refused
+	rejected   atomic.Int64 // writes
 }
 
 func (d *faultyDisk) write() error {
@@ -34,7 +34,7 @@ func (d *faultyDisk) write() error {
 	return &fs.PathError{Op: "write", Path: LogFile, Err: syscall.ENOSPC}
 }
 
-// faultyLog is a Bolt on such a disk: what is refused changes nothing.
+// faultyLog is a log on a faultyDisk. A rejected write changes nothing.
 type faultyLog struct {
 	groupLog
 	disk *faultyDisk
@@ -54,7 +54,7 @@ func (l faultyLog) DeleteRange(first, last uint64) error {
 	return l.groupLog.DeleteRange(first, last)
 }
 
-// useFaultyDisk has a node go on with its log on that disk.
+// useFaultyDisk restarts a node's Raft with its log on d.
 func useFaultyDisk(t *testing.T, n *memNode, d *faultyDisk) {
 	t.Helper()
 	n.group.endRun(false)
@@ -62,8 +62,8 @@ func useFaultyDisk(t *testing.T, n *memNode, d *faultyDisk) {
 	clustertest.Must(t, n.group.startRun(true))
 }
 
-// newDivergedCluster is a cluster of three of which b alone has a long end that the others
-// have never heard of, and c is behind a. Only b is up.
+// newDivergedCluster returns a cluster of three in which only b has a long uncommitted tail, and c is behind
+// a. Only b is running.
 func newDivergedCluster(t *testing.T) (c *memCluster, disk *faultyDisk) {
 	c = newMemCluster(t, 3, 3, true)
 	for i, k := range []struct{ last, term uint64 }{{11, 3}, {50, 2}, {10, 1}} {
@@ -84,8 +84,8 @@ func newDivergedCluster(t *testing.T) (c *memCluster, disk *faultyDisk) {
 	return c, disk
 }
 
-// A replica whose end was deleted, and whose disk was full then, neither claims
-// that end in an election nor waits for entries behind it.
+// A replica whose tail was deleted just before its disk filled up must neither claim that tail in an election
+// nor wait for entries after it.
 func TestFullDiskAfterTruncationResetsLastIndex(t *testing.T) {
 	for _, leaderDies := range []bool{false, true} {
 		clustertest.Bubble(t, func(t *testing.T) {
@@ -103,18 +103,18 @@ func TestFullDiskAfterTruncationResetsLastIndex(t *testing.T) {
 			c.mustPropose(l, "x")
 			c.converged(l)
 			if got := b.group.LastIndex(); got >= 50 {
-				t.Errorf("its log is said to end at %d", got)
+				t.Errorf("LastIndex = %d, want less than 50", got)
 			}
 		})
 	}
 }
 
-// newFaultyLeaderCluster is a cluster of three whose leader's disk becomes full when it is told.
+// newFaultyLeaderCluster starts a cluster of three whose leader's log is on a faultyDisk.
 func newFaultyLeaderCluster(t *testing.T) (c *memCluster, l *memNode, disk *faultyDisk) {
 	c, first, others := newSlowTimerCluster(t)
 	l, disk = others[0], new(faultyDisk)
 	useFaultyDisk(t, l, disk)
-	c.eventually("it leads", func() bool {
+	c.eventually("the leadership transfer", func() bool {
 		_ = first.group.TransferTo(t.Context(), l.id)
 		_, leads := l.group.Leading()
 		return leads
@@ -122,8 +122,8 @@ func newFaultyLeaderCluster(t *testing.T) (c *memCluster, l *memNode, disk *faul
 	return c, l, disk
 }
 
-// Raft takes the members that it could not store for the group's. No log has them, so
-// that none would ever say that they are not.
+// Raft keeps using a configuration that it could not store. No log has it, so no later entry would correct
+// it.
 func TestUnstoredConfigurationIsDiscarded(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l, disk := newFaultyLeaderCluster(t)
@@ -131,19 +131,19 @@ func TestUnstoredConfigurationIsDiscarded(t *testing.T) {
 		others := c.others(l)
 		disk.full.Store(true)
 		if err := l.group.RemoveServer(t.Context(), others[0].id, 0); err == nil {
-			t.Fatal("the disk took it")
+			t.Fatal("RemoveServer succeeded on a full disk")
 		}
 		next := c.leader(others...)
 		disk.full.Store(false)
 		c.mustPropose(next, "x")
 		c.converged(next)
 		if v := l.group.raft.Load().voters(); len(v) != 3 {
-			t.Errorf("it takes %v for the voters; the log says all three", v)
+			t.Errorf("voters = %v, want all three", v)
 		}
 	})
 }
 
-// It would be elected again and again: it has all entries, and comes first.
+// Otherwise it would be reelected repeatedly: it has all entries, and campaigns first.
 func TestLeaderWithFullDiskIsReplaced(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l, disk := newFaultyLeaderCluster(t)
@@ -160,8 +160,8 @@ func TestLeaderWithFullDiskIsReplaced(t *testing.T) {
 	})
 }
 
-// Whatever write of the metadata meets a full disk first, on one node or on all,
-// nothing confirmed is lost, and all goes on once there is room.
+// Whichever metadata write first hits a full disk, on one node or on all, no confirmed entry is lost, and the
+// group recovers when space is available.
 func TestFullDiskAtEachMetadataWrite(t *testing.T) {
 	step := 1
 	if testing.Short() {
@@ -179,8 +179,8 @@ func TestFullDiskAtEachMetadataWrite(t *testing.T) {
 	}
 }
 
-// runWithFullDiskAt has the disks of some nodes full at their nth write, while a leader is
-// cut off with entries of its own and has to give them up.
+// runWithFullDiskAt fills the disks of some nodes at their nth write, while an isolated leader has
+// uncommitted entries that it must discard. It reports whether any write was rejected.
 func runWithFullDiskAt(t *testing.T, disks, at int) (hit bool) {
 	c, l := runningCluster(t, 3, 3, true)
 	var all []*faultyDisk
@@ -228,8 +228,8 @@ func runWithFullDiskAt(t *testing.T, disks, at int) (hit bool) {
 	return slices.ContainsFunc(all, func(d *faultyDisk) bool { return d.rejected.Load() > 0 })
 }
 
-// A gap is damage, and no reason to end the process: entries that this replica
-// may have acknowledged are missing, and the others have them.
+// A gap is damage, but not fatal: entries that this replica may have acknowledged are missing, and the others
+// have them.
 func TestLogGapIsDamage(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, true)
@@ -243,7 +243,7 @@ func TestLogGapIsDamage(t *testing.T) {
 		clustertest.Must(t, s.log.StoreLog(&raft.Log{Index: last + 40, Term: 9, Data: []byte("x")}))
 		clustertest.Must(t, s.close())
 		if err := c.open(bad); !errors.Is(err, ErrDamaged) {
-			t.Fatalf("it opens with %v", err)
+			t.Fatalf("open = %v, want ErrDamaged", err)
 		}
 		c.rebuild(bad)
 		c.waitRebuilt(bad)

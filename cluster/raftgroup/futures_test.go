@@ -9,11 +9,10 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// TestFutureWaitersExitOnClose ends with a panic of testing/synctest if a
-// goroutine is left. A Raft that has shut down takes what its inboxes have room for,
-// and answers none of it.
+// testing/synctest panics if a goroutine leaks. After a shutdown, Raft still queues requests up to its
+// channels' capacity, and completes none of them.
 func TestFutureWaitersExitOnClose(t *testing.T) {
-	const attempts = 20 // of two channels that are ready, Raft takes any
+	const attempts = 20 // Raft selects randomly between two ready channels
 	for name, submit := range map[string]func(r *raftRun) raft.Future{
 		"an entry":       func(r *raftRun) raft.Future { return r.ApplyLog(raft.Log{}, 0) },
 		"a barrier":      func(r *raftRun) raft.Future { return r.Barrier(0) },
@@ -32,7 +31,7 @@ func TestFutureWaitersExitOnClose(t *testing.T) {
 				ctx := clustertest.Within(t, 0)
 				for range attempts {
 					if err := r.awaitFuture(ctx, func() raft.Future { return submit(r) }, nil); err == nil {
-						t.Error("a Raft that is over has answered")
+						t.Error("a future succeeded after the shutdown")
 					}
 				}
 				c.close(l)
@@ -58,7 +57,7 @@ func TestOrphanedProposalsFailOnClose(t *testing.T) {
 		}
 		c.close(l)
 		if failed != 20 {
-			t.Errorf("%d of 20 heard an error", failed)
+			t.Errorf("%d proposals failed, want 20", failed)
 		}
 	})
 }

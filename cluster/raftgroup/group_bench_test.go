@@ -15,8 +15,8 @@ type discard struct{ journal }
 
 func (*discard) Apply(batch []Entry) []any { return make([]any, len(batch)) }
 
-// BenchmarkPropose is a group of three in one process, without sockets: what
-// Raft, its log and the proposals cost together on all three.
+// BenchmarkPropose measures the combined cost of Raft, its log and proposals for a group of three in one
+// process, without sockets.
 func BenchmarkPropose(b *testing.B) {
 	for _, size := range []int{1 << 10, 16 << 10, 64 << 10, 256 << 10} {
 		b.Run(fmt.Sprintf("%dKiB, 2 in flight", size>>10), func(b *testing.B) {

@@ -39,7 +39,7 @@ func TestProposalCallbacksRunOnceInOrder(t *testing.T) {
 		const n = 400
 		for i := range n {
 			if i == n/2 {
-				c.net.isolate(l.id, true) // what is in flight is lost with the leadership
+				c.net.isolate(l.id, true) // proposals in flight are lost with the leadership
 			}
 			l.group.Propose([]byte(fmt.Sprint(i)), func(_ any, err error) {
 				mu.Lock()
@@ -50,12 +50,12 @@ func TestProposalCallbacksRunOnceInOrder(t *testing.T) {
 				}
 			})
 		}
-		c.eventually("every proposal is answered", func() bool { mu.Lock(); defer mu.Unlock(); return len(order) == n })
+		c.eventually("every proposal has completed", func() bool { mu.Lock(); defer mu.Unlock(); return len(order) == n })
 		if !slices.IsSorted(order) {
-			t.Error("answers are out of order")
+			t.Error("callbacks ran out of order")
 		}
 		if failed == 0 {
-			t.Error("no proposal failed: the test did not test")
+			t.Error("no proposal failed, so the failure path was not tested")
 		}
 		c.net.isolate(l.id, false)
 		c.leader()
@@ -82,14 +82,14 @@ func TestLeadAndFollowOrdering(t *testing.T) {
 		c.net.isolate(old.id, true)
 		next := c.leader(c.others(old)...)
 		if _, roles := next.machine.read(); !strings.HasSuffix(roles[len(roles)-1], ", 50 applied") {
-			t.Errorf("new leader was told %q", roles)
+			t.Errorf("new leader's roles = %q", roles)
 		}
-		c.eventually("the old leader is told to follow", func() bool {
+		c.eventually("the old leader follows", func() bool {
 			_, leading := old.group.Leading()
 			return !leading
 		})
 		c.net.isolate(old.id, false)
-		for range 3 { // leadership goes round
+		for range 3 { // rotate the leadership
 			l := c.leader()
 			if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), c.others(l)[0].id); err != nil {
 				t.Logf("transfer: %v", err)
@@ -119,7 +119,7 @@ func TestMetadataFollowersApplyWithinRoundTrip(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if took := time.Since(start); took > 2*time.Millisecond { // CommitTimeout alone takes 500
+			if took := time.Since(start); took > 2*time.Millisecond { // CommitTimeout alone would take 500 ms
 				t.Fatalf("followers applied after %s", took)
 			}
 			clustertest.Pause(time.Duration(i) * 7 * time.Millisecond)
@@ -162,7 +162,7 @@ func TestAppliedIndexReachesCommitIndex(t *testing.T) {
 			if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), c.others(l)[0].id); err != nil {
 				t.Fatal(err)
 			}
-			c.eventually("the leader has gone", func() bool { _, ok := l.group.Leading(); return !ok })
+			c.eventually("the leader has stepped down", func() bool { _, ok := l.group.Leading(); return !ok })
 		}
 	})
 }
@@ -283,7 +283,7 @@ func hangingFollower(t *testing.T, nodes int) (c *memCluster, leader, hung *memN
 	if err := leader.group.TransferTo(clustertest.Within(t, 5*time.Second), hung.id); err == nil {
 		t.Fatal("a node that hangs took leadership")
 	}
-	clustertest.Pause(100 * time.Millisecond) // Raft answers just before it ends the transfer
+	clustertest.Pause(100 * time.Millisecond) // Raft completes the future just before it ends the transfer
 	return c, leader, hung
 }
 
@@ -321,7 +321,7 @@ func TestCloseTransfersLeadership(t *testing.T) {
 			t.Errorf("the next leader took %s", took)
 		}
 		if _, roles := l.machine.read(); roles[len(roles)-1] != "follow" {
-			t.Errorf("the old leader was told %q", roles)
+			t.Errorf("old leader's roles = %q", roles)
 		}
 	})
 }
@@ -341,7 +341,7 @@ func TestProposeAfterCloseFails(t *testing.T) {
 	})
 }
 
-// corruptSnapshotState flips a byte in the state of the newest snapshot of n.
+// corruptSnapshotState flips a bit in the state of n's newest snapshot.
 func corruptSnapshotState(t *testing.T, n *memNode) {
 	t.Helper()
 	states, err := filepath.Glob(filepath.Join(n.dir, "*", "snapshots", "*", "state.bin"))
@@ -392,7 +392,7 @@ func TestOpenRejectsMissingEntries(t *testing.T) {
 			}
 		}
 		c.stop()
-		corruptSnapshotState(t, n) // the log begins long after the snapshot before
+		corruptSnapshotState(t, n) // the log starts long after the previous snapshot
 		truncateAllSnapshots(t, n)
 		if err := c.open(n); err == nil {
 			t.Fatal("a replica that lost entries was opened")

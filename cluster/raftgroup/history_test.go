@@ -25,7 +25,7 @@ func (n *memNode) saveCopy(g *Group) (string, error) {
 	return string(n.copyFolder()), g.Export(n.copyFolder())
 }
 
-// savedEntries are what a Machine gets from the copy that a node has saved.
+// savedEntries replays the copy that a node has saved, and returns its entries.
 func (n *memNode) savedEntries(t *testing.T) []string {
 	t.Helper()
 	var j journal
@@ -34,8 +34,8 @@ func (n *memNode) savedEntries(t *testing.T) []string {
 	return j.entries
 }
 
-// newLostCommitCluster is a group whose leader lacks a committed entry, "confirmed", because one replica was put back
-// from an old copy. Only the witness has the entry. It is closed, after before was called with it.
+// newLostCommitCluster returns a group whose leader lacks a committed entry, "confirmed", because one replica
+// was restored from an old copy. Only the witness has the entry. It is closed, after being passed to before.
 func newLostCommitCluster(t *testing.T, wal bool, before func(witness *memNode)) (c *memCluster, witness, leader *memNode) {
 	c = newMemCluster(t, 3, 3, false)
 	c.wal = wal
@@ -116,9 +116,9 @@ func TestContradictedSnapshotIsSavedAndDamaged(t *testing.T) {
 	})
 }
 
-// The restored replica has forgotten its vote, so the term of the witness's entries has a second leader.
+// The restored replica has lost its vote, so the term of the witness's entries has a second leader.
 func TestSameTermConflictIsReplaced(t *testing.T) {
-	for name, committed := range map[string]bool{"committed": true, "not known to be": false} {
+	for name, committed := range map[string]bool{"committed": true, "uncommitted": false} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				c := newMemCluster(t, 2, 2, false)
@@ -148,7 +148,7 @@ func TestSameTermConflictIsReplaced(t *testing.T) {
 	}
 }
 
-// checkRequest gives a request to a replica's check alone.
+// checkRequest passes a request to checkHistory only.
 func (n *memNode) checkRequest(cmd any, prevStamp time.Time) error {
 	return n.group.checkHistory(n.group.raft.Load(), cmd, prevStamp)
 }
@@ -208,7 +208,7 @@ func TestCheckHistoryDetectsConflicts(t *testing.T) {
 					cmd := q.request(last)
 					err := n.checkRequest(cmd, prevStamp)
 					if errors.Is(err, ErrDamaged) != q.conflict || (n.copies.Load() == 1) != q.conflict {
-						t.Errorf("wal %v: %d copies, and the verdict %v", wal, n.copies.Load(), err)
+						t.Errorf("wal %v: %d copies, err = %v", wal, n.copies.Load(), err)
 					}
 				})
 			}
@@ -236,7 +236,7 @@ func TestUncommittedTailOverwrittenWithoutCopy(t *testing.T) {
 	})
 }
 
-// The snapshot has no stamps, but the entries that the log keeps behind it do.
+// The snapshot has no stamps, but the trailing entries in the log do.
 func TestSameTermConflictDetectedWithinSnapshot(t *testing.T) {
 	for name, later := range map[string]time.Duration{"the same leader": 0, "another leader": 1} {
 		t.Run(name, func(t *testing.T) {
@@ -251,7 +251,7 @@ func TestSameTermConflictDetectedWithinSnapshot(t *testing.T) {
 				a := &raft.AppendEntriesRequest{Term: last.Term, PrevLogEntry: last.Index, PrevLogTerm: last.Term, Entries: []*raft.Log{next}}
 				err := n.checkRequest(a, last.AppendedAt.Add(later))
 				if conflict := later != 0; errors.Is(err, ErrDamaged) != conflict || (n.copies.Load() == 1) != conflict {
-					t.Errorf("%d copies, and the verdict %v", n.copies.Load(), err)
+					t.Errorf("%d copies, err = %v", n.copies.Load(), err)
 				}
 			})
 		})

@@ -56,7 +56,7 @@ func TestStaleSnapshotDoesNotUndoMembershipChange(t *testing.T) {
 		c.mustProposeMany(leader, "more than the log keeps ", 2*trailingEntries)
 		close(finish)
 		clustertest.Must(t, <-taken)
-		clustertest.Pause(time.Minute) // the request that was built before the log was cut has failed
+		clustertest.Pause(time.Minute) // lets the request that was built before the compaction fail
 		c.net.muted.Store("")
 		c.converged(leader)
 
@@ -68,7 +68,7 @@ func TestStaleSnapshotDoesNotUndoMembershipChange(t *testing.T) {
 	})
 }
 
-// Raft takes the snapshot that was finished last for its newest, and needs that one to name the entry before its log.
+// Raft treats the snapshot that finished last as its newest, and needs it to name the entry before its log.
 func TestConcurrentLocalAndInstalledSnapshots(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, leader := runningCluster(t, 3, 3, false)
@@ -85,14 +85,14 @@ func TestConcurrentLocalAndInstalledSnapshots(t *testing.T) {
 		c.net.isolate(late.id, true)
 		c.mustProposeMany(leader, "more than the log keeps ", 2*trailingEntries)
 		clustertest.Must(t, leader.group.Snapshot(t.Context()))
-		clustertest.Pause(time.Minute) // the request that was built before the log was cut has failed
+		clustertest.Pause(time.Minute) // lets the request that was built before the compaction fail
 		c.net.isolate(late.id, false)
 		clustertest.Pause(time.Minute) // the leader sends its snapshot
 		close(finish)
 		clustertest.Must(t, <-taken)
 		c.converged(leader)
-		if got, want := late.group.LastIndex(), leader.group.LastIndex(); got != want { // as a leader it would send its snapshot without end
-			t.Fatalf("Raft takes entry %d for the replica's last, which has all up to %d", got, want)
+		if got, want := late.group.LastIndex(), leader.group.LastIndex(); got != want { // as a leader it would resend its snapshot forever
+			t.Fatalf("LastIndex = %d, want %d", got, want)
 		}
 
 		c.net.isolate(third.id, true)

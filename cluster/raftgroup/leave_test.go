@@ -9,7 +9,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// newClusterAfterLeave is a cluster of four whose last node is no member any more, and has left.
+// newClusterAfterLeave returns a cluster of four in which one node was removed and has called Leave.
 func newClusterAfterLeave(t *testing.T) (c *memCluster, leader, left *memNode) {
 	c = newMemCluster(t, 4, 4, false)
 	c.start()
@@ -21,7 +21,7 @@ func newClusterAfterLeave(t *testing.T) (c *memCluster, leader, left *memNode) {
 	c.close(left)
 	left.openWAL(t, true, 0)
 	env := Environment{Folder: Folder(left.dir), WAL: left.wal, Fatal: func(err error) { t.Error(err) }}
-	for range 2 { // as after a crash on the way
+	for range 2 { // as after a crash during the first call
 		clustertest.Must(t, Folder(left.dir).Leave(env, testGroup, leader.group.log))
 	}
 	left.closeWAL(t)
@@ -33,29 +33,29 @@ func TestLeaveKeepsOnlyTermAndVote(t *testing.T) {
 		c, _, left := newClusterAfterLeave(t)
 		defer c.stop()
 		if f := Folder(left.dir); !f.Left(testGroup) {
-			t.Error("its folder does not say that it has left")
+			t.Error("HasLeft = false, want true")
 		}
 		if _, _, known, err := Folder(left.dir).Logs(); err != nil || len(known) != 0 {
-			t.Errorf("its log is still asked for the groups %v, %v", known, err)
+			t.Errorf("known groups = %v, %v, want none", known, err)
 		}
 		if !exists(filepath.Join(c.folder(left), stableFile)) {
-			t.Error("its vote is gone")
+			t.Error("the stable store was deleted")
 		}
 		snapshots, err := os.ReadDir(filepath.Join(c.folder(left), snapshotsDir))
 		if len(snapshots) != 0 {
-			t.Errorf("it has the snapshots %v, %v", snapshots, err)
+			t.Errorf("snapshots = %v, %v, want none", snapshots, err)
 		}
 		left.openWAL(t, true, 0)
 		defer left.closeWAL(t)
 		log, err := left.wal.Group(testGroup)
 		clustertest.Must(t, err)
 		if last, err := log.LastIndex(); last != 0 || err != nil {
-			t.Errorf("it has entries up to %d, %v", last, err)
+			t.Errorf("LastIndex = %d, %v, want 0", last, err)
 		}
 	})
 }
 
-// A candidate that has not heard that the node had left, and is a member again, still asks for its vote.
+// A candidate that missed both the removal and the return still requests the node's vote.
 func TestReturningNodeVotesOnlyAfterCatchUp(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, leader, left := newClusterAfterLeave(t)
@@ -63,18 +63,18 @@ func TestReturningNodeVotesOnlyAfterCatchUp(t *testing.T) {
 		term := leader.group.Term()
 		clustertest.Must(t, c.open(left))
 		if left.group.Term() < term {
-			t.Errorf("it is in term %d, and was in %d", left.group.Term(), term)
+			t.Errorf("term = %d, want at least %d", left.group.Term(), term)
 		}
 		clustertest.Pause(5 * time.Second)
 		if left.group.health.MayVote() {
-			t.Fatal("it votes without an entry")
+			t.Fatal("MayVote = true with an empty log")
 		}
 		clustertest.Must(t, leader.group.AddNonvoter(t.Context(), left.id, 0))
 		c.waitRebuilt(left)
 		clustertest.Must(t, leader.group.AddVoter(t.Context(), left.id, 0))
 		c.converged(leader)
 		if Folder(left.dir).Left(testGroup) {
-			t.Error("its folder says that it has left")
+			t.Error("HasLeft = true after rejoining")
 		}
 	})
 }

@@ -27,24 +27,24 @@ import (
 	"warren/storage/vfs"
 )
 
-// memNet connects the groups of a test by channels.
+// memNet connects the replicas of a test through channels.
 type memNet struct {
 	mu    sync.Mutex
 	nodes map[string]*memTransport
 	cut   map[string]bool
 	open  map[string]*Group // for reports
-	// startPromise is how long a node that was just opened has no vote for others, and
-	// heartbeat the timeout of the groups.
+	// startPromise is how long a newly opened node withholds its vote, and heartbeat is the groups' heartbeat
+	// timeout.
 	startPromise, heartbeat time.Duration
-	// dead are the nodes that are known to have ended.
+	// dead holds the nodes that are known to have exited.
 	dead map[string]bool
-	// scanned, if set, is called when Raft has read the log that it begins with.
+	// scanned, if set, is called when Raft has finished its initial log scan.
 	scanned func()
-	// uncommitted entries are what reports say that a leader has besides.
+	// uncommitted is added to the last index in reports.
 	uncommitted uint64
 	// muted is the id of a node whose responses to AppendEntries are lost.
 	muted atomic.Value
-	// hung is the id of a node that answers heartbeats, and no replication request.
+	// hung is the id of a node that responds to heartbeats, but not to replication requests.
 	hung atomic.Value
 }
 
@@ -54,7 +54,7 @@ func (n *memNet) set(id string, g *Group) {
 	n.open[id] = g
 }
 
-// memTransport is Raft's own in-memory transport with what a group asks for besides.
+// memTransport extends Raft's in-memory transport to implement Transport.
 type memTransport struct {
 	*raft.InmemTransport
 	net    *memNet
@@ -62,7 +62,7 @@ type memTransport struct {
 	health *transport.Health
 	rpcs   chan raft.RPC
 	closed chan struct{}
-	// onSendAhead hears of what is sent before the leader's log has it.
+	// onSendAhead, if set, is called with the entries passed to SendAhead.
 	onSendAhead func(entries []*raft.Log)
 	once        sync.Once
 	pacer       atomic.Pointer[transport.Pacer]
@@ -72,7 +72,7 @@ type memTransport struct {
 	accepted    sync.Map // by follower: the term and the last index of its latest request, if that succeeded
 }
 
-// serve keeps from Raft what the real transport keeps from it.
+// serve filters incoming requests as the real transport does.
 func (t *memTransport) serve() {
 	for {
 		select {
@@ -96,7 +96,7 @@ func (t *memTransport) serve() {
 	}
 }
 
-// SetHeartbeatHandler is the last of what Raft does before it runs.
+// SetHeartbeatHandler is Raft's last call before it runs.
 func (t *memTransport) SetHeartbeatHandler(f func(raft.RPC)) {
 	t.InmemTransport.SetHeartbeatHandler(f)
 	if t.net.scanned != nil {
@@ -125,7 +125,7 @@ func (t *memTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q
 	return t.InmemTransport.RequestPreVote(id, to, q, r)
 }
 
-// AppendEntries tells the notifier of successes, as the real transport does.
+// AppendEntries reports successes to the notifier, as the real transport does.
 func (t *memTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
 	replicates := len(a.Entries) > 0 || a.PrevLogEntry > 0
 	if replicates && t.net.hung.Load() == string(to) {
@@ -147,14 +147,14 @@ func (t *memTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, a 
 	return err
 }
 
-// Progress is Transport's.
+// Progress implements Transport.
 func (t *memTransport) Progress(follower string, term uint64) (match uint64, accepts bool) {
 	stored, _ := t.accepted.Load(follower)
 	last, _ := stored.([2]uint64)
 	return last[1], last[0] == term
 }
 
-// AnnounceCommit is Transport's.
+// AnnounceCommit implements Transport.
 func (t *memTransport) AnnounceCommit(n transport.CommitNotice) { t.notifier.Announce(n) }
 
 func (t *memTransport) sendNotice(to string, a *raft.AppendEntriesRequest) (bool, error) {
@@ -166,10 +166,10 @@ func (t *memTransport) sendNotice(to string, a *raft.AppendEntriesRequest) (bool
 
 func (t *memTransport) Lease(uint64, []string, string, time.Duration) bool { return true }
 
-// forward hands a request to Raft as the real transport does.
+// forward passes a request to Raft as the real transport does.
 func (t *memTransport) forward(rpc raft.RPC) {
 	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
-		changed := *a // the sender's own; it may be sent to others
+		changed := *a // copy: the sender may send it to others
 		rpc.Command = &changed
 	}
 	ended := false
@@ -193,10 +193,10 @@ func (t *memTransport) forward(rpc raft.RPC) {
 	}
 }
 
-// SetPacer is Transport's.
+// SetPacer implements Transport.
 func (t *memTransport) SetPacer(p *transport.Pacer) { t.pacer.Store(p) }
 
-// cloneCommand is a command that its sender has no part in any more.
+// cloneCommand copies a vote request, so that the receiver can modify it.
 func cloneCommand(cmd any) any {
 	switch c := cmd.(type) {
 	case *raft.RequestVoteRequest:
@@ -209,7 +209,7 @@ func cloneCommand(cmd any) any {
 	return cmd
 }
 
-// senderOf is the node that a command comes from.
+// senderOf returns the id of a command's sender.
 func senderOf(cmd any) string {
 	if h, ok := cmd.(raft.WithRPCHeader); ok {
 		return string(h.GetRPCHeader().ID)
@@ -217,7 +217,7 @@ func senderOf(cmd any) string {
 	return ""
 }
 
-// Promised is Transport's.
+// Promise implements Transport.
 func (t *memTransport) Promised() *transport.VotePromise { return t.promise }
 
 func (t *memTransport) Inject(cmd any) {
@@ -227,18 +227,18 @@ func (t *memTransport) Inject(cmd any) {
 	}
 }
 
-// TimeoutNow is the real transport's, but for the lease.
+// TimeoutNow is like the real transport's, without the lease.
 func (t *memTransport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, q *raft.TimeoutNowRequest, r *raft.TimeoutNowResponse) error {
 	t.promise.HandOver()
 	return t.InmemTransport.TimeoutNow(id, to, q, r)
 }
 
-// AppendEntriesPipeline is refused, as by the real transport.
+// AppendEntriesPipeline is not supported, as in the real transport.
 func (t *memTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// Hurry has nothing to do: no follower is spare.
+// SkipDelay does nothing: no follower is spare.
 func (t *memTransport) Hurry() {}
 
 func (t *memTransport) Replicated(uint64) uint64 { return 1 }
@@ -247,7 +247,7 @@ func (t *memTransport) MemoryOf(*raft.Log) *buffer.Shared { return nil }
 
 func (t *memTransport) Recycle(upTo uint64, uncache func(uint64), _ func() uint64) { uncache(upTo) }
 
-// SendAhead sends nothing: Raft's own requests come soon.
+// SendAhead sends nothing: Raft's own requests follow.
 func (t *memTransport) SendAhead(entries []*raft.Log, _ uint64) {
 	if t.onSendAhead != nil {
 		t.onSendAhead(entries)
@@ -275,7 +275,7 @@ func (n *memNet) hasExited(id string) bool {
 	return n.dead[id]
 }
 
-// isolate cuts a node off, or lets it back.
+// isolate disconnects or reconnects a node.
 func (n *memNet) isolate(id string, cut bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -283,7 +283,7 @@ func (n *memNet) isolate(id string, cut bool) {
 	n.connect()
 }
 
-// cutLink cuts two nodes off from each other only.
+// cutLink disconnects two nodes from each other only.
 func (n *memNet) cutLink(a, b string) { n.isolate(a+b, true) }
 
 func (n *memNet) connect() {
@@ -301,7 +301,7 @@ func (n *memNet) connect() {
 	}
 }
 
-// journal is a Machine that writes down what it is told.
+// journal is a Machine that records its entries and role changes.
 type journal struct {
 	mu        sync.Mutex
 	entries   []string
@@ -397,21 +397,21 @@ type memCluster struct {
 	t     testing.TB
 	net   *memNet
 	opts  Options
-	wal   bool // the node's log is a WAL, and not a file for the group
+	wal   bool // use a WAL instead of a Bolt file
 	nodes []*memNode
 
 	heartbeat time.Duration
-	cache     int64           // bytes of entries in memory; 0 is what it is in earnest, and -1 none
+	cache     int64           // cache size in bytes; 0: the default, -1: none
 	memory    *budget.Account // of all nodes; may be nil
-	ahead     int64           // bytes; 0 is what it is in earnest
-	applyGate chan struct{}   // if set, no machine applies anything until it is closed
-	// wrapMachine makes the machine that a group gets of a node's; nil leaves it.
+	ahead     int64           // apply-ahead limit in bytes; 0: the default
+	applyGate chan struct{}   // if set, each Apply call first receives from it
+	// wrapMachine, if set, returns the Machine to use instead of the node's journal.
 	wrapMachine func(n *memNode) Machine
 }
 
 const testGroup = 5
 
-// newMemCluster prepares n nodes; the first founders of them start the group.
+// newMemCluster prepares n nodes, of which the first initial are the group's initial members.
 func newMemCluster(t testing.TB, n, initial int, meta bool) *memCluster {
 	c := &memCluster{t: t, wal: !meta, heartbeat: time.Second, net: &memNet{nodes: map[string]*memTransport{}, cut: map[string]bool{}, dead: map[string]bool{}, open: map[string]*Group{}}, opts: Options{Meta: meta}}
 	for i := range n {
@@ -424,7 +424,7 @@ func newMemCluster(t testing.TB, n, initial int, meta bool) *memCluster {
 	return c
 }
 
-// runningCluster is such a cluster that runs until the end of the test, and its leader.
+// runningCluster starts a memCluster that runs until the end of the test, and returns it with its leader.
 func runningCluster(t *testing.T, n, founders int, meta bool) (c *memCluster, leader *memNode) {
 	t.Helper()
 	c = newMemCluster(t, n, founders, meta)
@@ -469,7 +469,7 @@ func (c *memCluster) open(n *memNode) error {
 	return err
 }
 
-// report is what a node says of its replica, if it can be reached.
+// report returns a reachable node's Report.
 func (c *memCluster) report(_ context.Context, id string, _ uint64) (Report, error) {
 	c.net.mu.Lock()
 	g, cut, more := c.net.open[id], c.net.cut[id], c.net.uncommitted
@@ -482,7 +482,7 @@ func (c *memCluster) report(_ context.Context, id string, _ uint64) (Report, err
 	return r, err
 }
 
-// terms asks all the others, as Cluster.askTerms does.
+// terms returns the newest term of all other nodes, like Cluster.newestTerm.
 func (c *memCluster) terms(ctx context.Context, self string) (term uint64, err error) {
 	for _, n := range c.nodes {
 		if n.id == self {
@@ -536,7 +536,7 @@ func (c *memCluster) stop() {
 	for _, n := range c.nodes {
 		c.close(n)
 	}
-	clustertest.Pause(time.Minute) // Raft leaves calls behind that end by their timeouts
+	clustertest.Pause(time.Minute) // Raft leaves calls running until their timeouts
 }
 
 func (c *memCluster) close(n *memNode) {
@@ -552,7 +552,7 @@ func (c *memCluster) close(n *memNode) {
 	n.group = nil
 }
 
-// eventually waits, on the bubble's clock, until f is true.
+// eventually waits on the fake clock until f returns true.
 func (c *memCluster) eventually(what string, f func() bool) {
 	c.t.Helper()
 	limit := time.Now().Add(60 * time.Second)
@@ -564,8 +564,8 @@ func (c *memCluster) eventually(what string, f func() bool) {
 	}
 }
 
-// newConvergedCluster is a cluster of three that all have the same ten entries, and its
-// leader. The caller stops it.
+// newConvergedCluster starts a cluster of three whose replicas have the same ten entries. The caller stops
+// it.
 func newConvergedCluster(t testing.TB) (c *memCluster, leader *memNode) {
 	c = newMemCluster(t, 3, 3, false)
 	c.start()
@@ -575,7 +575,7 @@ func newConvergedCluster(t testing.TB) (c *memCluster, leader *memNode) {
 	return c, leader
 }
 
-// leader waits for a node that was told to lead.
+// leader waits for a node whose Machine leads.
 func (c *memCluster) leader(among ...*memNode) (leader *memNode) {
 	c.t.Helper()
 	if len(among) == 0 {
@@ -586,7 +586,7 @@ func (c *memCluster) leader(among ...*memNode) (leader *memNode) {
 			if n.group == nil {
 				continue
 			}
-			r := n.group.raft.Load() // which knows first that it leads no more
+			r := n.group.raft.Load() // Raft learns of a lost leadership first
 			if _, ok := n.group.Leading(); ok && r != nil && r.State() == raft.Leader {
 				leader = n
 				return true
@@ -606,7 +606,7 @@ func (c *memCluster) others(not *memNode) (others []*memNode) {
 	return others
 }
 
-// propose puts one entry into the log and waits for its result.
+// propose proposes one entry and waits for its result.
 func propose(g *Group, text string) (any, error) {
 	type outcome struct {
 		result any
@@ -657,7 +657,7 @@ func (c *memCluster) converged(n *memNode) {
 	})
 }
 
-// checkRolesAlternate checks the promise that there is a follow between two leads.
+// checkRolesAlternate checks that there is a Follow between two Leads.
 func checkRolesAlternate(t *testing.T, roles []string) {
 	t.Helper()
 	for i, r := range roles {

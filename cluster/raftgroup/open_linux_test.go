@@ -9,8 +9,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// A power cut must not take a vote with the folder that it is in: that all names
-// on the way to it are durable comes before the vote.
+// A power cut must not lose a vote with its directory, so the whole path must be durable before the vote.
 func TestGroupDirectoriesAreSynced(t *testing.T) {
 	fd, err := syscall.InotifyInit1(syscall.IN_CLOEXEC | syscall.IN_NONBLOCK)
 	if err != nil {
@@ -36,5 +35,5 @@ func TestGroupDirectoriesAreSynced(t *testing.T) {
 			return
 		}
 	}
-	t.Errorf("nobody opens %s after %s was made in it", data, "groups")
+	t.Errorf("%s was not opened for a sync after %s was created in it", data, "groups")
 }

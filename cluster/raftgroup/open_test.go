@@ -7,8 +7,8 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// A process that dies between the first term and the first entry leaves a group
-// that has not begun, whatever an older build has made of it since.
+// A crash between storing the first term and the first entry leaves a group that is not bootstrapped,
+// whatever term an older build has stored since.
 func TestInterruptedBootstrapCompletesOnRestart(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		for _, term := range []uint64{0, 1, 7} {
@@ -23,7 +23,7 @@ func TestInterruptedBootstrapCompletesOnRestart(t *testing.T) {
 				c.mustPropose(l, "x")
 				c.converged(l)
 				if got := l.group.Term(); got <= term {
-					t.Errorf("it leads in term %d, and has known %d", got, term)
+					t.Errorf("leader's term = %d, want more than %d", got, term)
 				}
 				clustertest.Pause(time.Second)
 			})

@@ -10,7 +10,7 @@ import (
 	"warren/cluster/transport"
 )
 
-// followerPromise is that of a follower of a running group that has just heard its leader.
+// followerPromise returns the VotePromise of a follower that has just had contact with its leader.
 func followerPromise(t *testing.T) (p *transport.VotePromise, leader string, term uint64) {
 	c, l, others := newSlowTimerCluster(t)
 	t.Cleanup(c.stop)
@@ -29,7 +29,7 @@ func TestPromiseRejectsOtherCandidates(t *testing.T) {
 			v := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte(id)}, Term: term + 1, LeadershipTransfer: transfer}
 			_, rejected = p.Keep(v, raft.RPCHeader{})
 			if !rejected && !v.LeadershipTransfer {
-				t.Errorf("Raft is asked for a vote for %s and may still believe in %s", id, leader)
+				t.Errorf("the request of %s lacks the transfer flag, so Raft may still follow %s", id, leader)
 			}
 			return rejected
 		}
@@ -39,21 +39,21 @@ func TestPromiseRejectsOtherCandidates(t *testing.T) {
 			transfer bool
 			rejected bool
 		}{
-			{"another", "x", false, true},
-			{"one whom the leader has told to stand", "x", true, false},
+			{"another candidate", "x", false, true},
+			{"target of a leadership transfer", "x", true, false},
 			{"the leader itself", leader, false, false},
 		} {
 			if got := isRejected(c.id, c.transfer); got != c.rejected {
-				t.Errorf("%s: kept %v", c.name, got)
+				t.Errorf("%s: rejected = %v", c.name, got)
 			}
 		}
 		clustertest.Pause(p.Lasts() - time.Millisecond)
 		if !isRejected("x", false) {
-			t.Error("given away while the leader may have a lease")
+			t.Error("vote allowed while the leader may have a lease")
 		}
 		clustertest.Pause(time.Millisecond)
 		if isRejected("x", false) {
-			t.Error("kept after the leader's lease was over")
+			t.Error("vote rejected after the leader's lease expired")
 		}
 	})
 }
@@ -64,7 +64,7 @@ func TestNoPromiseToStaleLeader(t *testing.T) {
 		clustertest.Pause(p.Lasts())
 		p.Follow(leader, term-1)
 		if left := p.Left("x"); left > 0 {
-			t.Errorf("promised for %s", left)
+			t.Errorf("Remaining = %s, want 0", left)
 		}
 	})
 }

@@ -15,9 +15,8 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// These tests pin what we rely on of hashicorp/raft v1.8.0, and the ways
-// around what is wrong with it. When one fails after an upgrade, look whether
-// the way around can go.
+// These tests pin the behaviour of hashicorp/raft v1.8.0 that we rely on, and the workarounds for its
+// defects. If one fails after an upgrade, check whether the workaround can be removed.
 
 // A plain FSM never sees membership entries, and Raft then refuses to snapshot
 // an idle group after each membership change.
@@ -35,8 +34,8 @@ func TestIdleSnapshotAfterMembershipChange(t *testing.T) {
 	})
 }
 
-// RestoreCommittedLogs blocks NewRaft for ever and forgets membership entries;
-// pre-vote must be on; Raft's own snapshot threshold misfires.
+// RestoreCommittedLogs blocks NewRaft forever and loses membership entries; pre-vote must be on; Raft's own
+// snapshot threshold misfires.
 func TestRaftConfigAvoidsKnownDefects(t *testing.T) {
 	for _, meta := range []bool{false, true} {
 		g := &Group{opts: Options{Meta: meta}, log: slog.New(slog.DiscardHandler),
@@ -47,21 +46,21 @@ func TestRaftConfigAvoidsKnownDefects(t *testing.T) {
 		}
 		switch {
 		case c.RestoreCommittedLogs, c.PreVoteDisabled, c.ShutdownOnRemove, !c.BatchApplyCh, !c.NoLegacyTelemetry:
-			t.Errorf("meta %v: a switch is wrong: %+v", meta, c)
+			t.Errorf("meta %v: wrong flag: %+v", meta, c)
 		case c.SnapshotThreshold != math.MaxUint64, c.ProtocolVersion != 3, c.TrailingLogs < 256:
-			t.Errorf("meta %v: a number is wrong: %+v", meta, c)
+			t.Errorf("meta %v: wrong value: %+v", meta, c)
 		}
 	}
 }
 
-// A follower whose uncommitted tail is longer than a snapshot that it gets
-// installs that snapshot for ever (#697): Raft does not forget the tail.
+// A follower whose uncommitted tail extends past a snapshot installs that snapshot forever (#697), because
+// Raft keeps the tail.
 func TestUncommittedTailPastSnapshotIsWiped(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 2, 2, false)
 		a, b := c.nodes[0], c.nodes[1]
 		members := raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b"}}}
-		withStores(t, a, func(s *groupStores) { // leader to be: a snapshot up to 20, and no log
+		withStores(t, a, func(s *groupStores) { // the future leader: a snapshot up to 20, and no log
 			sink, err := s.snapshots.Create(raft.SnapshotVersionMax, 20, 3, members, 1, nil)
 			if err != nil {
 				t.Fatal(err)
@@ -76,7 +75,7 @@ func TestUncommittedTailPastSnapshotIsWiped(t *testing.T) {
 			}
 			clustertest.Must(t, s.stable.SetUint64([]byte("CurrentTerm"), 3))
 		})
-		withStores(t, b, func(s *groupStores) { // 50 entries of a leader of term 2 that nobody else has
+		withStores(t, b, func(s *groupStores) { // 50 entries from a leader of term 2 that no other node has
 			clustertest.Must(t, s.log.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(members)}))
 			for i := uint64(2); i <= 50; i++ {
 				clustertest.Must(t, s.log.StoreLog(&raft.Log{Index: i, Term: 2, Data: []byte("lost")}))
@@ -100,8 +99,8 @@ func TestUncommittedTailPastSnapshotIsWiped(t *testing.T) {
 	})
 }
 
-// Before its Raft is stopped for that, it may have replaced the tail itself, and
-// acknowledged what the leader sent.
+// Before Raft is stopped for the wipe, it may have replaced the tail itself, and acknowledged the leader's
+// entries.
 func TestRepairedTailIsNotWiped(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 2, 2, false)
@@ -116,7 +115,7 @@ func TestRepairedTailIsNotWiped(t *testing.T) {
 		b.group.leaders.requestRestart(restartReason{why: "test", wipeLog: true})
 		c.eventually("the restart", func() bool { return b.group.Stats().Restarts == 1 && b.group.raft.Load() != nil })
 		if got := b.group.LastIndex(); got < last {
-			t.Errorf("its log ends at %d, and it has acknowledged up to %d", got, last)
+			t.Errorf("LastIndex = %d, want at least the acknowledged %d", got, last)
 		}
 	})
 }
@@ -133,12 +132,12 @@ func withStores(t *testing.T, n *memNode, f func(*groupStores)) {
 	f(s)
 	clustertest.Must(t, s.close())
 	if !Folder(n.dir).Has(testGroup) {
-		t.Fatalf("%s is not there", filepath.Join(n.dir))
+		t.Fatalf("%s has no group state", filepath.Join(n.dir))
 	}
 }
 
-// A leadership transfer can leave Raft refusing every proposal for ever (#696).
-// The remedy is a restart in place: nothing may be applied twice or lost by it.
+// A leadership transfer can leave Raft rejecting every proposal forever (#696). The remedy is a restart in
+// place, which must neither lose nor repeat an entry.
 func TestRestartInPlaceAppliesExactlyOnce(t *testing.T) {
 	for _, snapshots := range []bool{false, true} {
 		t.Run(fmt.Sprintf("snapshots=%v", snapshots), func(t *testing.T) {
@@ -150,7 +149,7 @@ func TestRestartInPlaceAppliesExactlyOnce(t *testing.T) {
 				}
 				c.mustProposeMany(l, "b", 30)
 				results := make(chan error, 20)
-				for range 20 { // in flight: each must be answered, one way or the other
+				for range 20 { // in flight: each must complete, with or without an error
 					l.group.Propose([]byte("c"), func(_ any, err error) { results <- err })
 				}
 				l.group.leaders.requestRestart(restartReason{why: "test"})
@@ -181,7 +180,7 @@ func TestRestartInPlaceAppliesExactlyOnce(t *testing.T) {
 	}
 }
 
-// rejectedFuture is a proposal's future as a wedged leader answers it.
+// rejectedFuture is the future of a proposal that a stuck leader rejects.
 type rejectedFuture struct{ failedApply }
 
 func TestStuckTransferRequestsRestart(t *testing.T) {
@@ -200,7 +199,7 @@ func TestStuckTransferRequestsRestart(t *testing.T) {
 			complete(raft.ErrLeadershipTransferInProgress)
 			clustertest.Pause(100 * time.Millisecond)
 		}
-		complete(nil) // it worked again: nothing is wedged
+		complete(nil) // a success resets the detection
 		for range 15 {
 			complete(raft.ErrLeadershipTransferInProgress)
 			clustertest.Pause(100 * time.Millisecond)
@@ -213,13 +212,13 @@ func TestStuckTransferRequestsRestart(t *testing.T) {
 			clustertest.Pause(100 * time.Millisecond)
 		}
 		if restarts != 1 {
-			t.Errorf("asked %d times, want once", restarts)
+			t.Errorf("%d restarts requested, want 1", restarts)
 		}
 		c.flush(ErrClosed, true)
 	})
 }
 
-// Raft never answers what sits in its inbox when it shuts down.
+// Raft never completes the futures that are queued when it shuts down.
 func TestFlushCompletesOrphanedProposals(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newProposals(time.Second, func() {})
@@ -233,10 +232,10 @@ func TestFlushCompletesOrphanedProposals(t *testing.T) {
 		c.flush(context.Canceled, false)
 		<-done
 		if len(got) != 2 {
-			t.Errorf("answered %q", got)
+			t.Errorf("errors = %q, want 2", got)
 		}
 		after := make(chan struct{})
-		c.push(proposal{future: failedApply{nil}, done: func(any, error) { close(after) }}) // life goes on
+		c.push(proposal{future: failedApply{nil}, done: func(any, error) { close(after) }}) // later proposals still complete
 		<-after
 		close(unblock)
 		c.flush(context.Canceled, true)

@@ -18,7 +18,8 @@ import (
 	"warren/storage/raftlog"
 )
 
-// corruptFile changes a byte wherever text is in a file of n's that a pattern names.
+// corruptFile flips a bit in each occurrence of text, in the first of n's files that matches pattern and
+// contains it.
 func corruptFile(t *testing.T, n *memNode, pattern, text string) {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(n.dir, pattern))
@@ -37,7 +38,7 @@ func corruptFile(t *testing.T, n *memNode, pattern, text string) {
 
 func (c *memCluster) folder(n *memNode) string { return Folder(n.dir).Dir(testGroup) }
 
-// rebuild notes that n's replica is to be rebuilt, and opens it.
+// rebuild marks n's replica for a rebuild, and opens it.
 func (c *memCluster) rebuild(n *memNode) {
 	c.t.Helper()
 	if err := (rebuildMarker{stepDrop, "for the test"}).write(c.folder(n)); err != nil {
@@ -50,14 +51,14 @@ func (c *memCluster) rebuild(n *memNode) {
 
 func (c *memCluster) waitRebuilt(n *memNode) {
 	c.t.Helper()
-	c.eventually(n.id+" is whole", func() bool { return n.group.health.MayLead() && !exists(filepath.Join(c.folder(n), rebuildFile)) })
+	c.eventually(n.id+" is rebuilt", func() bool { return n.group.health.MayLead() && !exists(filepath.Join(c.folder(n), rebuildFile)) })
 }
 
 func TestDamagedReplicaRejectedAndRebuilt(t *testing.T) {
 	for _, k := range []struct {
 		name    string
 		meta    bool // its log is a Bolt
-		snap    bool // the log was cut behind a snapshot
+		snap    bool // the log was compacted by a snapshot
 		corrupt func(t *testing.T, n *memNode)
 	}{
 		{"an entry", false, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "wal/*.wal", "e7") }},
@@ -66,7 +67,7 @@ func TestDamagedReplicaRejectedAndRebuilt(t *testing.T) {
 		{"the vote", false, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/stable.bolt", "LastVoteTerm") }},
 		{"the vote in a Bolt", true, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/log.bolt", "LastVoteTerm") }},
 		{"the snapshot before the log", false, true, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/snapshots/*/state.bin", "e7\n") }},
-		{"a snapshot's description", false, true, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/snapshots/*/meta.json", "Index") }},
+		{"a snapshot's metadata", false, true, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/snapshots/*/meta.json", "Index") }},
 	} {
 		t.Run(k.name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
@@ -86,7 +87,7 @@ func TestDamagedReplicaRejectedAndRebuilt(t *testing.T) {
 				}
 				c.close(bad)
 				k.corrupt(t, bad)
-				for range 2 { // it stays so, whoever asks how often
+				for range 2 { // the error must persist
 					if err := c.open(bad); !errors.Is(err, ErrDamaged) {
 						t.Fatalf("opened with damage: %v", err)
 					}
@@ -95,7 +96,7 @@ func TestDamagedReplicaRejectedAndRebuilt(t *testing.T) {
 				c.mustProposeMany(l, "f", 20)
 				c.waitRebuilt(bad)
 				c.converged(l)
-				c.close(l) // now its vote is needed, and good
+				c.close(l) // the rebuilt replica's vote is needed
 				next := c.leader(c.others(l)...)
 				c.mustPropose(next, "last")
 				c.converged(next)
@@ -107,8 +108,8 @@ func TestDamagedReplicaRejectedAndRebuilt(t *testing.T) {
 	}
 }
 
-// The classic mistake: an entry is on the leader and on a replica that loses
-// it, and the third elects itself with the loser's vote.
+// An entry is on the leader and on a replica that loses it. The third node must not be elected with that
+// replica's vote.
 func TestWipedReplicaDoesNotVote(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
@@ -128,7 +129,7 @@ func TestWipedReplicaDoesNotVote(t *testing.T) {
 				}
 			}
 		}
-		c.close(wiped) // the note outlives a restart
+		c.close(wiped) // the marker survives a restart
 		clustertest.Must(t, c.open(wiped))
 		clustertest.Must(t, c.open(l))
 		if next := c.leader(); next != l {
@@ -142,8 +143,8 @@ func TestWipedReplicaDoesNotVote(t *testing.T) {
 	})
 }
 
-// What a leader had when it was asked is what ends a rebuild, not what it has
-// committed: it may commit the rest by counting what was acknowledged before.
+// A rebuild ends at the leader's last index, not its commit index: the leader may commit the rest by counting
+// earlier acknowledgements.
 func TestRebuildWaitsForLeadersLastIndex(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
@@ -155,14 +156,14 @@ func TestRebuildWaitsForLeadersLastIndex(t *testing.T) {
 		c.converged(l)
 		clustertest.Pause(10 * time.Second)
 		if wiped.group.health.MayVote() {
-			t.Error("it votes while the leader may count it for an entry that it cannot know of")
+			t.Error("MayVote = true while the leader may count the replica for a missing entry")
 		}
 		c.mustProposeMany(l, "f", 10)
 		c.waitRebuilt(wiped)
 	})
 }
 
-// What that leader had may go with it: then what the next one has counts.
+// The awaited entry may be lost with its leader. The next leader's last index applies then.
 func TestRebuildRetargetsAfterLeaderChange(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
@@ -177,15 +178,15 @@ func TestRebuildRetargetsAfterLeaderChange(t *testing.T) {
 		c.net.uncommitted = 0
 		c.net.mu.Unlock()
 		if wiped.group.health.MayVote() {
-			t.Error("it votes already")
+			t.Error("MayVote = true before the rebuild has ended")
 		}
 		clustertest.Must(t, l.group.TransferTo(clustertest.Within(t, 5*time.Second), next.id))
 		c.waitRebuilt(wiped)
 	})
 }
 
-// An entry that only the node's log meets, when it lets go of old files, is
-// damage like any other: else the log would grow until the disk is full.
+// Corruption that only the WAL finds, when it frees old files, is damage too. Otherwise the log would grow
+// until the disk is full.
 func TestCorruptionFoundByWALCleanup(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
@@ -196,7 +197,7 @@ func TestCorruptionFoundByWALCleanup(t *testing.T) {
 		for i := uint64(1); i <= 20; i++ {
 			clustertest.Must(t, busy.StoreLog(&raft.Log{Index: i, Term: 1, Data: make([]byte, 100<<10)}))
 		}
-		// Only now: the next write would have mended the page that it begins in.
+		// Corrupt it last: the next write would have repaired the page in which it starts.
 		names, err := filepath.Glob(filepath.Join(bad.dir, "wal/*.wal"))
 		clustertest.Must(t, err)
 		b, err := os.ReadFile(names[0])
@@ -206,15 +207,15 @@ func TestCorruptionFoundByWALCleanup(t *testing.T) {
 		_, err = f.WriteAt([]byte("E"), int64(bytes.Index(b, []byte("e7"))))
 		clustertest.Must(t, errors.Join(err, f.Close()))
 		clustertest.Must(t, busy.DeleteRange(1, 20))
-		c.eventually("it is damaged", func() bool { return bad.group.health.State.Load() == transport.LogLost })
+		c.eventually("the replica is damaged", func() bool { return bad.group.health.State.Load() == transport.LogLost })
 		if err := bad.group.Damaged(); !errors.Is(err, raftlog.ErrDamaged) {
-			t.Errorf("it says %v", err)
+			t.Errorf("Damaged() = %v, want raftlog.ErrDamaged", err)
 		}
 	})
 }
 
-// It does not elect itself over an early configuration either, of which it was
-// the only member; and it has its timeouts back afterwards.
+// It must not elect itself in an early configuration of which it was the only member. Its timeouts are
+// restored afterwards.
 func TestRebuildingReplicaNeverCampaigns(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, a := runningCluster(t, 3, 1, false)
@@ -225,35 +226,34 @@ func TestRebuildingReplicaNeverCampaigns(t *testing.T) {
 		c.converged(a)
 		c.close(a)
 		l := c.leader(c.others(a)...)
-		c.net.isolate(l.id, true) // nobody fills the log that begins now
+		c.net.isolate(l.id, true) // so that the new log stays empty
 		c.rebuild(a)
 		if got := a.group.raft.Load().ReloadableConfig().ElectionTimeout; got != neverCampaigns {
 			t.Errorf("election timeout %s", got)
 		}
 		a.group.InjectTimeoutNow()
 		if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), a.id); err == nil {
-			t.Error("leadership was handed to it")
+			t.Error("leadership was transferred to the rebuilding replica")
 		}
 		clustertest.Pause(20 * time.Second)
 		if _, leads := a.group.Leading(); leads || a.group.Stats().State != raft.Follower.String() {
-			t.Errorf("it is a %s", a.group.Stats().State)
+			t.Errorf("state = %s, want Follower", a.group.Stats().State)
 		}
 		c.net.isolate(l.id, false)
 		c.waitRebuilt(a)
-		c.eventually("it has its timeouts back", func() bool {
+		c.eventually("the timeouts are restored", func() bool {
 			return a.group.raft.Load().ReloadableConfig().ElectionTimeout == time.Second
 		})
 	})
 }
 
-// Wherever a process dies in a rebuild, the next one goes on with it.
 func TestRebuildResumesAfterCrashAtAnyStep(t *testing.T) {
 	for _, k := range []struct {
 		name  string
 		crash func(t *testing.T, dir string)
 	}{
-		{"noted", func(t *testing.T, dir string) { clustertest.Must(t, rebuildMarker{stepDrop, "x"}.write(dir)) }},
-		{"the note is garbled", func(t *testing.T, dir string) {
+		{"marker written", func(t *testing.T, dir string) { clustertest.Must(t, rebuildMarker{stepDrop, "x"}.write(dir)) }},
+		{"corrupt marker", func(t *testing.T, dir string) {
 			clustertest.Must(t, os.WriteFile(filepath.Join(dir, rebuildFile), []byte("drpp"), 0o600))
 		}},
 		{"snapshots are gone", func(t *testing.T, dir string) {
@@ -268,7 +268,7 @@ func TestRebuildResumesAfterCrashAtAnyStep(t *testing.T) {
 			clustertest.Must(t, rebuildMarker{stepVoteLost, "x"}.write(dir))
 			clustertest.Must(t, os.Remove(filepath.Join(dir, stableFile)))
 		}},
-		{"the new vote is half written, the note garbled", func(t *testing.T, dir string) {
+		{"partial new vote and corrupt marker", func(t *testing.T, dir string) {
 			clustertest.Must(t, os.WriteFile(filepath.Join(dir, rebuildFile), []byte("forgettem\n"), 0o600))
 			clustertest.Must(t, os.Remove(filepath.Join(dir, stableFile)))
 			b, err := raftlog.OpenBolt(filepath.Join(dir, stableFile), raftlog.Options{Log: quietLog(), Fatal: func(err error) { t.Error(err) }})
@@ -291,18 +291,17 @@ func TestRebuildResumesAfterCrashAtAnyStep(t *testing.T) {
 				c.waitRebuilt(bad)
 				c.converged(l)
 				if left, err := filepath.Glob(filepath.Join(c.folder(bad), "*"+damagedSuffix)); err != nil || len(left) > 0 {
-					t.Errorf("it has kept %v, %v", left, err)
+					t.Errorf("leftover files: %v, %v", left, err)
 				}
 				if got := bad.group.Term(); got < term || l.group.Term() != term {
-					t.Errorf("it came back in term %d, the leader was in %d and is in %d", got, term, l.group.Term())
+					t.Errorf("rebuilt in term %d; the leader's term was %d and is %d", got, term, l.group.Term())
 				}
 			})
 		})
 	}
 }
 
-// Without the term and the vote, one node that cannot be asked is one that may
-// have had the vote.
+// If the term and the vote are lost, any unreachable node may be the one that got the vote.
 func TestLostVoteRecoveryNeedsAllPeers(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
@@ -322,14 +321,13 @@ func TestLostVoteRecoveryNeedsAllPeers(t *testing.T) {
 		vote, err := bad.group.stores.stable.Get([]byte("LastVoteCand"))
 		clustertest.Must(t, err)
 		if term < l.group.Term() || string(vote) != bad.id {
-			t.Errorf("its vote in term %d is for %s", term, vote)
+			t.Errorf("the vote in term %d is for %s", term, vote)
 		}
 		c.waitRebuilt(bad)
 	})
 }
 
-// One whose Raft is being restarted is asked as well, and does not know the term:
-// it may be the one that had the vote.
+// A node whose Raft is restarting does not know its term, and may be the one that got the vote.
 func TestReportFailsBetweenRuns(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
@@ -342,18 +340,17 @@ func TestReportFailsBetweenRuns(t *testing.T) {
 	})
 }
 
-// A replica whose state is damaged, and its log is not, votes and acknowledges,
-// and leads no more.
+// A replica with a damaged state and an intact log votes and acknowledges, but does not lead.
 func TestDamagedReplicaDoesNotLead(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
 		bad, other := c.others(l)[0], c.others(l)[1]
 		bad.group.MarkDamaged(clustertest.Err)
 		if err := bad.group.Damaged(); !errors.Is(err, ErrDamaged) || !errors.Is(err, clustertest.Err) {
-			t.Errorf("it says %v", err)
+			t.Errorf("Damaged() = %v", err)
 		}
 		if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), bad.id); err == nil {
-			t.Error("it took the leadership")
+			t.Error("the transfer to the damaged replica succeeded")
 		}
 		c.close(l)
 		if next := c.leader(bad, other); next != other {
@@ -362,7 +359,7 @@ func TestDamagedReplicaDoesNotLead(t *testing.T) {
 		c.mustPropose(other, "x")
 		clustertest.Pause(time.Minute)
 		if _, leads := bad.group.Leading(); leads {
-			t.Error("it leads")
+			t.Error("the damaged replica leads")
 		}
 	})
 }
@@ -378,14 +375,14 @@ func TestReportRoundTrip(t *testing.T) {
 	encoded := Report{Voters: []string{"a"}}.Encode()
 	for n := range encoded {
 		if new(Report).Decode(slices.Clone(encoded[:n])) == nil {
-			t.Errorf("%d bytes of %d were taken", n, len(encoded))
+			t.Errorf("%d bytes of %d decoded without an error", n, len(encoded))
 		}
 	}
 }
 
 func quietLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// A leader whose snapshots are damaged still has the state that they were of.
+// A leader whose snapshots are corrupt still has the state in its Machine.
 func TestLeaderReplacesCorruptSnapshot(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
@@ -408,8 +405,8 @@ func TestLeaderReplacesCorruptSnapshot(t *testing.T) {
 	})
 }
 
-// A replica that is rebuilt gets its say back with the entry that the leader names. Until
-// then, the leader may count it for all that it was sent.
+// A rebuilt replica may vote once it has the entry that the leader reports. Until then, the leader may count
+// it for everything that it was sent.
 func TestReportIncludesEntriesSentAhead(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l, _ := newSlowTimerCluster(t)
@@ -423,7 +420,7 @@ func TestReportIncludesEntriesSentAhead(t *testing.T) {
 		}
 		c.mustPropose(l, "x")
 		if sent == 0 || reported < sent {
-			t.Errorf("entry %d is sent, and the newest that it names is %d", sent, reported)
+			t.Errorf("sent entry %d, but the reported last index is %d", sent, reported)
 		}
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// bodyMachine is a journal that has messages besides, in one segment.
+// bodyMachine is a journal that also has message bodies, in one segment.
 type bodyMachine struct {
 	*journal
 	dir         string
@@ -42,7 +42,7 @@ func (s bodySnapshot) WriteTo(w io.Writer) (int64, error) {
 		})
 		name := fmt.Sprintf("%d.seg", s.bytes)
 		path := filepath.Join(s.dir, name)
-		// What it says counts, not what there is.
+		// Only the declared size matters, so the file is empty.
 		if err := errors.Join(os.WriteFile(path, nil, 0o600), l.Link(name, path, s.bytes, name)); err != nil {
 			return 0, err
 		}
@@ -50,8 +50,7 @@ func (s bodySnapshot) WriteTo(w io.Writer) (int64, error) {
 	return s.Snapshot.WriteTo(w)
 }
 
-// bodyCluster is a cluster that runs until the end of the test, all of whose
-// machines are hoards, and its leader.
+// bodyCluster starts a cluster of bodyMachines that runs until the end of the test.
 func bodyCluster(t *testing.T, nodes int) (c *memCluster, all map[*memNode]*bodyMachine, leader *memNode) {
 	t.Helper()
 	c, all = newMemCluster(t, nodes, nodes, false), map[*memNode]*bodyMachine{}
@@ -90,7 +89,7 @@ func TestDrainedSpaceReclaimedOnAllReplicas(t *testing.T) {
 	})
 }
 
-// The newest snapshot may be of the drained state already: nothing is new then.
+// The newest snapshot may already hold the drained state, so that no new one is needed.
 func TestOldSnapshotDeletedWithoutNewSnapshot(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, all, l := bodyCluster(t, 1)
@@ -117,16 +116,16 @@ func TestIdleGroupSkipsReclaimCheck(t *testing.T) {
 		clustertest.Pause(time.Minute)
 		before := all[l].linkedCalls.Load()
 		if before == 0 {
-			t.Error("nobody has looked at all")
+			t.Error("no reclaim check ran")
 		}
 		clustertest.Pause(10 * time.Minute)
 		if after := all[l].linkedCalls.Load(); after != before {
-			t.Errorf("looked at %d times while it was idle", after-before)
+			t.Errorf("%d reclaim checks ran while idle", after-before)
 		}
 		c.mustPropose(l, "y")
 		clustertest.Pause(time.Minute)
 		if after := all[l].linkedCalls.Load(); after == before {
-			t.Error("nobody has looked since it was used again")
+			t.Error("no reclaim check ran after new activity")
 		}
 	})
 }
@@ -148,7 +147,7 @@ func TestWorthSnapshot(t *testing.T) {
 		{"a deep queue beside a drained one", 100, 10, 0, 10_000, true},
 		{"a deep queue that is filled", 0, 200, 0, 10_000, false},
 		{"a busy group", 100, 100, 13, 0, false},
-		{"one that is hardly busy", 100, 100, 12, 0, true},
+		{"a lightly loaded group", 100, 100, 12, 0, true},
 		{"a busy group that could reclaim much", 257, 100, 100, 10_000, true},
 	} {
 		if got := worthSnapshot(c.held*mib, c.log*mib, c.flow*mib, c.bodies*mib); got != c.want {

@@ -14,8 +14,8 @@ import (
 	"warren/storage/snapshot"
 )
 
-// newLaggingCluster is a cluster whose leader's log begins long after what a node has that
-// is down: it gets a snapshot as soon as it is opened.
+// newLaggingCluster returns a cluster with a stopped node that is behind the start of the leader's log, and
+// so gets a snapshot as soon as it is opened.
 func newLaggingCluster(t *testing.T) (c *memCluster, leader, late *memNode) {
 	t.Helper()
 	c, leader = runningCluster(t, 3, 3, false)
@@ -31,14 +31,14 @@ func newLaggingCluster(t *testing.T) (c *memCluster, leader, late *memNode) {
 	return c, leader, late
 }
 
-// laggingEntries is how many entries the late node has.
+// laggingEntries is the number of entries that the late node has.
 const laggingEntries = 20
 
-// hookedMachine is a journal that does as it is told with snapshots that leaders send.
+// hookedMachine is a journal that calls a hook before it restores a leader's snapshot.
 type hookedMachine struct {
 	*journal
 	mu   sync.Mutex
-	hook func(r io.Reader) error // before it reads one; an error refuses it
+	hook func(r io.Reader) error // an error rejects the snapshot
 }
 
 func (p *hookedMachine) setHook(hook func(r io.Reader) error) {
@@ -51,7 +51,7 @@ func (p *hookedMachine) Restore(r io.Reader) error {
 	p.mu.Lock()
 	hook := p.hook
 	p.mu.Unlock()
-	if hook != nil && r.(*snapshot.Reader).Meta().Index > 2*laggingEntries { // else it is its own
+	if hook != nil && r.(*snapshot.Reader).Meta().Index > 2*laggingEntries { // otherwise it is the node's own snapshot
 		if err := hook(r); err != nil {
 			return err
 		}
@@ -59,7 +59,7 @@ func (p *hookedMachine) Restore(r io.Reader) error {
 	return p.journal.Restore(r)
 }
 
-// openHooked opens the late node of a lagged cluster.
+// openHooked opens the late node of a lagging cluster with a hookedMachine.
 func openHooked(t *testing.T, c *memCluster, late *memNode, hook func(io.Reader) error) (m *hookedMachine) {
 	t.Helper()
 	c.wrapMachine = func(n *memNode) Machine {
@@ -70,41 +70,40 @@ func openHooked(t *testing.T, c *memCluster, late *memNode, hook func(io.Reader)
 	return m
 }
 
-// checkUnchanged checks that a replica has what it had before a leader sent it a
-// snapshot.
+// checkUnchanged checks that a leader's snapshot has left a replica unchanged.
 func checkUnchanged(t *testing.T, late *memNode) {
 	t.Helper()
 	if got, _ := late.machine.read(); len(got) > laggingEntries {
-		t.Errorf("its machine has %d entries, and had %d", len(got), laggingEntries)
+		t.Errorf("the machine has %d entries, want at most %d", len(got), laggingEntries)
 	}
 	newest, err := late.group.stores.snapshots.Newest()
 	if err != nil || newest > late.group.LastIndex() {
 		t.Errorf("a snapshot up to %d stays, and the log ends at %d; %v", newest, late.group.LastIndex(), err)
 	}
 	if err := late.group.Damaged(); err != nil || len(late.fatal) > 0 {
-		t.Fatalf("damaged: %v, %d reasons to end the process", err, len(late.fatal))
+		t.Fatalf("damaged: %v, %d fatal errors", err, len(late.fatal))
 	}
 }
 
 func TestFailedRestoreLeavesReplicaUnchanged(t *testing.T) {
-	t.Parallel() // it waits for disks most of its time
+	t.Parallel() // mostly waits for disk I/O
 	for _, why := range []error{syscall.ENOSPC, clustertest.Err} {
 		t.Run(why.Error(), func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				c, leader, late := newLaggingCluster(t)
-				for range 2 { // the next process finds it as it was, too
+				for range 2 { // it is also unchanged after a restart
 					openHooked(t, c, late, func(io.Reader) error { return why })
-					c.eventually("it was tried more than once", func() bool { return late.group.Stats().SnapshotErrors >= 3 })
+					c.eventually("several restores have failed", func() bool { return late.group.Stats().SnapshotErrors >= 3 })
 					checkUnchanged(t, late)
 					c.close(late)
 				}
 				m := openHooked(t, c, late, func(io.Reader) error { return why })
 				c.mustPropose(leader, "meanwhile")
-				c.eventually("it was tried", func() bool { return late.group.Stats().SnapshotErrors >= 1 })
-				m.setHook(nil) // there is room
+				c.eventually("a restore has failed", func() bool { return late.group.Stats().SnapshotErrors >= 1 })
+				m.setHook(nil) // restores succeed again
 				c.converged(leader)
 				if restarts := late.group.Stats().Restarts; restarts > 0 || len(late.fatal) > 0 {
-					t.Errorf("%d restarts, and %d reasons to end the process", restarts, len(late.fatal))
+					t.Errorf("%d restarts, and %d fatal errors", restarts, len(late.fatal))
 				}
 			})
 		})
@@ -121,7 +120,7 @@ func TestSnapshotCorruptedBeforeRestoreIsResent(t *testing.T) {
 		})
 		c.converged(leader)
 		if failed := late.group.Stats().SnapshotErrors; failed != 1 || len(late.fatal) > 0 {
-			t.Errorf("%d snapshots could not be restored, and %d reasons to end the process", failed, len(late.fatal))
+			t.Errorf("%d snapshots could not be restored, and %d fatal errors", failed, len(late.fatal))
 		}
 		if left, err := filepath.Glob(filepath.Join(late.dir, "*", "snapshots", "*.damaged")); err != nil || len(left) > 0 {
 			t.Errorf("left behind: %q, %v", left, err)
@@ -129,12 +128,11 @@ func TestSnapshotCorruptedBeforeRestoreIsResent(t *testing.T) {
 	})
 }
 
-// A Raft that is restarted in place takes its newest snapshot for what the
-// Machine has. One that a leader has sent may be on disk by then, while the
-// Machine has not come to it yet.
+// After a restart in place, Raft assumes that the Machine has its newest snapshot. But a leader's snapshot
+// may be on disk without having been restored.
 func TestRestartInPlaceDiscardsUnrestoredSnapshot(t *testing.T) {
-	t.Parallel()  // it waits for disks most of its time
-	for range 3 { // whether it comes to it after all is a matter of luck
+	t.Parallel()  // mostly waits for disk I/O
+	for range 3 { // whether the restore still runs is a race
 		clustertest.Bubble(t, func(t *testing.T) {
 			c, leader := newConvergedCluster(t)
 			t.Cleanup(c.stop)
@@ -150,7 +148,7 @@ func TestRestartInPlaceDiscardsUnrestoredSnapshot(t *testing.T) {
 				clustertest.Must(t, leader.group.Snapshot(t.Context()))
 			}
 			c.net.isolate(late.id, false)
-			c.eventually("the leader's snapshot is here", func() bool {
+			c.eventually("the leader's snapshot has arrived", func() bool {
 				newest, err := late.group.stores.snapshots.Newest()
 				return err == nil && newest > 400
 			})
@@ -158,10 +156,10 @@ func TestRestartInPlaceDiscardsUnrestoredSnapshot(t *testing.T) {
 			late.group.leaders.requestRestart(restartReason{why: "a test"})
 			clustertest.Pause(time.Second)
 			close(c.applyGate)
-			next := c.others(leader)[1] // a new leader goes on where a follower says that it is
+			next := c.others(leader)[1] // a new leader continues from the follower's reported index
 			clustertest.Must(t, leader.group.TransferTo(clustertest.Within(t, 10*time.Second), next.id))
 			c.net.isolate(late.id, false)
-			c.eventually("somebody leads", func() bool {
+			c.eventually("a proposal succeeds", func() bool {
 				next = c.leader()
 				_, err := propose(next.group, "more")
 				return err == nil
@@ -171,7 +169,7 @@ func TestRestartInPlaceDiscardsUnrestoredSnapshot(t *testing.T) {
 	}
 }
 
-// corruptSnapshotMeta makes the description of a replica's newest snapshot unreadable.
+// corruptSnapshotMeta makes the metadata of a replica's newest snapshot unreadable.
 func corruptSnapshotMeta(t *testing.T, n *memNode) {
 	t.Helper()
 	list, err := n.group.stores.snapshots.List()
@@ -179,7 +177,7 @@ func corruptSnapshotMeta(t *testing.T, n *memNode) {
 	clustertest.Must(t, os.Truncate(filepath.Join(Folder(n.dir).Dir(testGroup), snapshotsDir, list[0].ID, "meta.json"), 20))
 }
 
-// Raft falls back to the snapshot before, and panics if the log does not reach back to that one.
+// Raft falls back to the previous snapshot, and panics if the log does not reach back to it.
 func TestRestartInPlaceWithCorruptSnapshotStopsReplica(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 1, 1, false)
@@ -193,7 +191,8 @@ func TestRestartInPlaceWithCorruptSnapshotStopsReplica(t *testing.T) {
 	})
 }
 
-// The log is whole from the snapshot before, but ends earlier than the entries that the replica has acknowledged.
+// The log is contiguous from the previous snapshot, but ends before the entries that the replica has
+// acknowledged.
 func TestRestartInPlaceWithCorruptInstalledSnapshotStopsReplica(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, leader, late := newLaggingCluster(t)

@@ -41,7 +41,7 @@ func seedSnapshot(t *testing.T, n *memNode, index, term uint64) {
 	withStores(t, n, func(s *groupStores) { storeSnapshot(t, s, index, term) })
 }
 
-// storeSnapshot is seedSnapshot for stores that are open.
+// storeSnapshot is seedSnapshot for open stores.
 func storeSnapshot(t *testing.T, s *groupStores, index, term uint64) {
 	members := raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b"}}}
 	sink, err := s.snapshots.Create(raft.SnapshotVersionMax, index, term, members, 1, nil)

@@ -10,10 +10,10 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// failingMachine is a journal whose snapshots fail for as long as it says.
+// failingMachine is a journal whose snapshots can be made to fail.
 type failingMachine struct {
 	*journal
-	failCapture, failWrite atomic.Bool // fails
+	failCapture, failWrite atomic.Bool
 }
 
 var errSnapshotFailed = errors.New("no space left on device")
@@ -39,8 +39,8 @@ func (s failingSnapshot) WriteTo(w io.Writer) (int64, error) {
 	return n, err
 }
 
-// A snapshot that fails is neither forgotten until as much has come again, nor
-// does the log go on without it; and it is not tried all the time.
+// A failed snapshot is retried with a backoff, without waiting for more log growth. The log is not compacted
+// meanwhile.
 func TestFailedSnapshotIsRetried(t *testing.T) {
 	for name, fails := range map[string]func(*failingMachine) *atomic.Bool{
 		"capturing": func(b *failingMachine) *atomic.Bool { return &b.failCapture },
@@ -60,13 +60,13 @@ func TestFailedSnapshotIsRetried(t *testing.T) {
 				fails(m).Store(true)
 				c.mustProposeMany(l, "e", 3*trailingEntries)
 				before := l.group.Stats()
-				l.group.fsm.growth.add(SnapshotBytes, 0) // which nobody wants to wait for
+				l.group.fsm.growth.add(SnapshotBytes, 0) // simulated, to save time
 				c.mustPropose(l, "one more")
 
 				clustertest.Pause(time.Second)
 				s := l.group.Stats()
 				if s.SnapshotErrors != 1 || s.Snapshots != 0 {
-					t.Fatalf("%d tries failed, and %d did not", s.SnapshotErrors, s.Snapshots)
+					t.Fatalf("%d snapshots failed and %d succeeded, want 1 and 0", s.SnapshotErrors, s.Snapshots)
 				}
 				for range 60 {
 					c.mustPropose(l, "busy")
@@ -77,14 +77,14 @@ func TestFailedSnapshotIsRetried(t *testing.T) {
 					t.Errorf("%d tries within two minutes", s.SnapshotErrors)
 				}
 				if s.FirstIndex != before.FirstIndex || s.BytesSinceSnapshot < SnapshotBytes {
-					t.Errorf("the log begins at %d instead of %d, and %d bytes are said to be in no snapshot", s.FirstIndex, before.FirstIndex, s.BytesSinceSnapshot)
+					t.Errorf("the log begins at %d instead of %d, BytesSinceSnapshot = %d", s.FirstIndex, before.FirstIndex, s.BytesSinceSnapshot)
 				}
 
 				fails(m).Store(false)
 				clustertest.Pause(snapshotRetryMax + time.Second)
 				s = l.group.Stats()
 				if s.Snapshots != 1 || s.FirstIndex == before.FirstIndex || s.BytesSinceSnapshot != 0 {
-					t.Errorf("%d snapshots, the log begins at %d, and %d bytes are in none", s.Snapshots, s.FirstIndex, s.BytesSinceSnapshot)
+					t.Errorf("%d snapshots, the log begins at %d, BytesSinceSnapshot = %d", s.Snapshots, s.FirstIndex, s.BytesSinceSnapshot)
 				}
 				clustertest.Pause(5 * time.Minute)
 				if again := l.group.Stats().Snapshots; again != 1 {

@@ -13,7 +13,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// withStoppedReplica looks at and changes the replica of a node that is stopped.
+// withStoppedReplica inspects the replica of a stopped node, and calls do with the result.
 func withStoppedReplica(t *testing.T, n *memNode, do func(env Environment, was Standing, log *slog.Logger)) {
 	t.Helper()
 	n.openWAL(t, true, 0)
@@ -27,9 +27,9 @@ func withStoppedReplica(t *testing.T, n *memNode, do func(env Environment, was S
 
 const recoveredTerm = 1 << 20
 
-// A replica that got a snapshot from its leader has no entry at the snapshot's place, and all that came later.
+// A replica that installed a leader's snapshot has no entry at the snapshot's index, but all later ones.
 func TestForceSingleMemberKeepsEntriesAfterSnapshot(t *testing.T) {
-	t.Parallel() // it waits for disks most of its time
+	t.Parallel() // mostly waits for disk I/O
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, leader, late := newLaggingCluster(t)
 		openHooked(t, c, late, func(io.Reader) error { return nil })
@@ -47,7 +47,7 @@ func TestForceSingleMemberKeepsEntriesAfterSnapshot(t *testing.T) {
 		clustertest.Must(t, c.open(late))
 		c.leader(late)
 		if got, _ := late.machine.read(); !slices.Equal(got, want) {
-			t.Errorf("it has %d entries, and had %d", len(got), len(want))
+			t.Errorf("%d entries, want %d", len(got), len(want))
 		}
 		c.mustPropose(late, "more")
 	})
@@ -69,21 +69,22 @@ func TestForceSingleMemberIsIdempotent(t *testing.T) {
 		for i := range 2 {
 			withStoppedReplica(t, last, func(env Environment, was Standing, log *slog.Logger) {
 				if err := env.Folder.GoOnAlone(env, was, false, recoveredTerm, 0, log); err != nil {
-					t.Fatal(fmt.Errorf("time %d: %w", i+1, err))
+					t.Fatal(fmt.Errorf("call %d: %w", i+1, err))
 				}
 			})
 		}
 		clustertest.Must(t, c.open(last))
 		c.leader(last)
 		if got, _ := last.machine.read(); len(got) != 10 {
-			t.Errorf("it has %q", got)
+			t.Errorf("entries = %q, want 10", got)
 		}
 	})
 }
 
-// The other groups of the node can be recovered only if this one has a Standing, and it must not be chosen to go on.
+// The node's other groups can be recovered only if Inspect succeeds for this one, which must be reported as
+// unfit.
 func TestReplicaWithCorruptSnapshotIsUnfit(t *testing.T) {
-	t.Parallel() // it waits for disks most of its time
+	t.Parallel() // mostly waits for disk I/O
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, leader, late := newLaggingCluster(t)
 		clustertest.Must(t, c.open(late))
@@ -106,7 +107,7 @@ func TestReplicaWithCorruptSnapshotIsUnfit(t *testing.T) {
 // A crash between the installation of a leader's snapshot and the wipe of the log leaves entries that were never
 // committed. Raft may have deleted the beginning of that log by then.
 func TestRecoveryDropsEntriesContradictingSnapshot(t *testing.T) {
-	for name, first := range map[string]uint64{"the whole log": 1, "its end": 21} {
+	for name, first := range map[string]uint64{"the whole log": 1, "compacted log": 21} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				c := newMemCluster(t, 2, 2, false)
@@ -119,7 +120,7 @@ func TestRecoveryDropsEntriesContradictingSnapshot(t *testing.T) {
 				})
 				withStoppedReplica(t, b, func(env Environment, was Standing, log *slog.Logger) {
 					if was.LastIndex != 20 || was.LastTerm != 3 {
-						t.Errorf("its newest entry is %d of term %d, want the snapshot's", was.LastIndex, was.LastTerm)
+						t.Errorf("the last entry is %d of term %d, want the snapshot's", was.LastIndex, was.LastTerm)
 					}
 					clustertest.Must(t, env.Folder.GoOnAlone(env, was, false, recoveredTerm, 0, log))
 				})
@@ -128,7 +129,7 @@ func TestRecoveryDropsEntriesContradictingSnapshot(t *testing.T) {
 				c.leader(b)
 				c.mustPropose(b, "new")
 				if got, _ := b.machine.read(); !slices.Equal(got, []string{"new"}) {
-					t.Errorf("it has applied %q", got)
+					t.Errorf("applied %q", got)
 				}
 			})
 		})

@@ -8,7 +8,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// uniformLog is a log of any number of entries of the same length.
+// uniformLog is an unbounded log whose entries all have the same size.
 type uniformLog int64
 
 func (r uniformLog) Newest(bytes int64, limit int) uint64 {
@@ -24,12 +24,12 @@ func TestTrailingCount(t *testing.T) {
 		entry, state int64
 		want         uint64
 	}{
-		{"small entries of nothing", 100, 0, 256},
-		{"small entries of little", 1 * kib, 100 * kib, 256},
+		{"small entries, empty state", 100, 0, 256},
+		{"small entries, small state", 1 * kib, 100 * kib, 256},
 		{"ordinary entries", 256 * kib, 0, 128},
 		{"large entries", 1 * mib, 0, 32},
 		{"entries of one huge message each", 16 * mib, 0, 16},
-		{"half of what is there", 256 * kib, 100 * mib, 200},
+		{"half of the state", 256 * kib, 100 * mib, 200},
 		{"a deep queue", 256 * kib, 10 * gib, 1024},
 		{"a deep queue of huge messages", 64 * mib, 10 * gib, 16},
 		{"many small entries in a deep queue", 100, 10 * gib, 64 * kib},
@@ -52,16 +52,16 @@ func TestTrailingLogsScaleWithState(t *testing.T) {
 			s := l.group.Stats()
 			return s.LastIndex - s.FirstIndex + 1
 		}
-		// Half of that is the room of 480 entries or so.
+		// Half of that is the size of about 480 entries.
 		if n := kept(1 << 20); n < 400 || n > 600 {
-			t.Errorf("of a large state %d entries stay", n)
+			t.Errorf("large state: %d entries kept", n)
 		}
 		if n := kept(0); n != trailingEntries {
-			t.Errorf("of nothing %d entries stay", n)
+			t.Errorf("empty state: %d entries kept", n)
 		}
 		after := l.group.raft.Load().ReloadableConfig()
 		if after.TrailingLogs = before.TrailingLogs; after != before {
-			t.Errorf("more than that has changed: %+v, it was %+v", after, before)
+			t.Errorf("other settings have changed: %+v, it was %+v", after, before)
 		}
 	})
 }

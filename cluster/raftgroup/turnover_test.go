@@ -8,10 +8,10 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// fillMiB is too little for any other reason for a snapshot.
+// fillMiB is too small to trigger a snapshot for any other reason.
 const fillMiB = 15
 
-// fillLog writes so many MiB to a log whose files have one each, of a machine that keeps none of it.
+// fillLog writes mib MiB to a WAL with 1 MiB files. The machine keeps none of the data.
 func fillLog(c *memCluster, l *memNode, mib int) {
 	for range 4 * mib {
 		c.mustPropose(l, strings.Repeat("x", 250<<10))
@@ -27,7 +27,7 @@ func TestSmallStateRecyclesWALFiles(t *testing.T) {
 		c, _, l := bodyCluster(t, 1)
 		fillLog(c, l, fillMiB)
 		if s := l.wal.Stats(); s.Recycled == 0 {
-			t.Errorf("%d files, %d were used again", s.Files, s.Recycled)
+			t.Errorf("%d files, %d recycled", s.Files, s.Recycled)
 		}
 	})
 }

@@ -16,7 +16,7 @@ func TestFollowerEvictsAppliedEntries(t *testing.T) {
 		c.converged(f)
 		synctest.Wait()
 		if n := f.group.stores.log.Stats().CachedBytes; n > 2000 {
-			t.Errorf("it keeps %d bytes", n)
+			t.Errorf("CachedBytes = %d, want at most 2000", n)
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// configEntry is a configuration of voters.
+// configEntry returns a first configuration entry with the given voters.
 func configEntry(ids ...string) *raft.Log {
 	var c raft.Configuration
 	for _, id := range ids {
@@ -17,7 +17,7 @@ func configEntry(ids ...string) *raft.Log {
 	return &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)}
 }
 
-// seedLog stores such a configuration, and entries of a term behind it up to last.
+// seedLog stores a configuration, followed by entries of term up to index last.
 func seedLog(t *testing.T, s *groupStores, ids []string, last, term uint64) {
 	t.Helper()
 	logs := []*raft.Log{configEntry(ids...)}
@@ -28,8 +28,8 @@ func seedLog(t *testing.T, s *groupStores, ids []string, last, term uint64) {
 	clustertest.Must(t, s.stable.SetUint64(keyCurrentTerm, term))
 }
 
-// An older build stored a vote's term before its candidate: one that it voted for
-// in another term, and whose log is behind, must not get the new vote for that.
+// An older build stored a vote's term before its candidate. The candidate of an earlier term, whose log is
+// behind, must not get the new vote as a result.
 func TestPartialVoteDoesNotElectStaleCandidate(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, false)
@@ -53,7 +53,7 @@ func TestPartialVoteDoesNotElectStaleCandidate(t *testing.T) {
 	})
 }
 
-// crashingStore is a store whose process dies before its nth write.
+// crashingStore simulates a crash after a given number of writes.
 type crashingStore struct {
 	raft.StableStore
 	writes int
@@ -74,8 +74,8 @@ func (s *crashingStore) SetUint64(k []byte, v uint64) error {
 	return s.StableStore.SetUint64(k, v)
 }
 
-// Older builds may go on with what this one leaves: to them a vote that was cut
-// short is one of an older term, too, in which they answer nobody.
+// An older build may run on this data. It also reads an interrupted vote as one of an older term, in which it
+// grants nothing.
 func TestInterruptedVoteIsNotCast(t *testing.T) {
 	n := newMemCluster(t, 1, 1, false).nodes[0]
 	withStores(t, n, func(s *groupStores) {
@@ -85,11 +85,11 @@ func TestInterruptedVoteIsNotCast(t *testing.T) {
 			func() {
 				defer func() {
 					if died := recover() != nil; died != (writes < 3) {
-						t.Errorf("after %d writes it has died: %v", writes, died)
+						t.Errorf("after %d writes crashed = %v", writes, died)
 					}
 				}()
 				w := &guardedStable{StableStore: &crashingStore{s.stable, writes}}
-				clustertest.Must(t, w.SetUint64(keyCurrentTerm, 5)) // what Raft does to vote
+				clustertest.Must(t, w.SetUint64(keyCurrentTerm, 5)) // Raft's sequence of writes for a vote
 				clustertest.Must(t, w.SetUint64(keyVoteTerm, 5))
 				clustertest.Must(t, w.Set(keyVoteCandidate, []byte("y")))
 			}()
