@@ -37,14 +37,14 @@ func portAt(machine int) string { return net.JoinHostPort(network.Address(machin
 
 // config is that of a fresh node on a machine, with other machines in its join list.
 func (l lan) config(machine int, join ...int) Config {
-	cfg := l.moved(loopback(l.t), machine)
+	cfg := l.onMachine(loopbackConfig(l.t), machine)
 	for _, other := range join {
 		cfg.Join = append(cfg.Join, portAt(other))
 	}
 	return cfg
 }
 
-func (l lan) moved(cfg Config, machine int) Config {
+func (l lan) onMachine(cfg Config, machine int) Config {
 	cfg.Listen, cfg.Network = portAt(machine), l.Host(machine)
 	return cfg
 }
@@ -57,8 +57,8 @@ func (l lan) start(cfg Config) (*node, *clustertest.Logged) {
 	}), log
 }
 
-// grown returns nodes on machines 1 to n that have exchanged passes. The first has no join list, and the others name only the first.
-func (l lan) grown(n int, access Access) (nodes []*node) {
+// growCluster returns nodes on machines 1 to n that have exchanged passes. The first has no join list, and the others name only the first.
+func (l lan) growCluster(n int, access Access) (nodes []*node) {
 	for machine := 1; machine <= n; machine++ {
 		cfg := l.config(machine)
 		if cfg.Access = access; machine > 1 {
@@ -66,17 +66,17 @@ func (l lan) grown(n int, access Access) (nodes []*node) {
 			nodes[0].gate.Allow(network.Address(machine))
 		}
 		next, _ := l.start(cfg)
-		next.formed(l.t)
+		next.waitFormed(l.t)
 		nodes = append(nodes, next)
 	}
-	l.settle(nodes)
+	l.waitConverged(nodes)
 	return nodes
 }
 
-// settle waits until all nodes are connected, and know each other on disk and by gossip.
-func (l lan) settle(nodes []*node) {
+// waitConverged waits until all nodes are connected, and know each other on disk and by gossip.
+func (l lan) waitConverged(nodes []*node) {
 	l.t.Helper()
-	meshed(l.t, nodes)
+	waitConnected(l.t, nodes)
 	clustertest.Eventually(l.t, "all nodes know each other", func() bool {
 		for _, a := range nodes {
 			for _, b := range nodes {
@@ -99,8 +99,8 @@ func (l lan) restart(n *node, change func(*Config)) *node {
 	return next
 }
 
-// refused waits until a new node logs a refusal, and checks that it has learned nothing.
-func (l lan) refused(cfg Config, why string) *node {
+// expectRefused waits until a new node logs a refusal, and checks that it has learned nothing.
+func (l lan) expectRefused(cfg Config, why string) *node {
 	l.t.Helper()
 	n, log := l.start(cfg)
 	clustertest.Eventually(l.t, "the node logs: "+why, func() bool { return log.Has(why) })
@@ -119,11 +119,11 @@ func (l lan) admitsIDs(n, member *node, machine int) bool {
 	}
 	defer c.Close()
 	c.Write(port.Hello{Role: port.RoleCall, ID: member.id, ClusterID: member.identity.Get().ClusterID}.Append(nil))
-	welcome := make([]byte, 6) // magic, version, status
-	if _, err := io.ReadFull(c, welcome); err != nil {
+	resp := make([]byte, 6) // magic, version, status
+	if _, err := io.ReadFull(c, resp); err != nil {
 		l.t.Fatal(err)
 	}
-	return welcome[5] == 0
+	return resp[5] == 0
 }
 
 func withoutAdmissionFile(t *testing.T) func(*Config) {
@@ -134,43 +134,43 @@ func withoutAdmissionFile(t *testing.T) func(*Config) {
 	}
 }
 
-func TestAStrangerJoinsOnlyWithAPermission(t *testing.T) {
+func TestUnknownHostNeedsAllowJoin(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.grown(2, Access{})
-	stranger := l.refused(l.config(9, 1), "the same cluster.secret, or run `warren ctl allow_join 192.0.2.9`")
+	nodes := l.growCluster(2, Access{})
+	outsider := l.expectRefused(l.config(9, 1), "the same cluster.secret, or run `warren ctl allow_join 192.0.2.9`")
 	if len(nodes[0].Members()) != 2 {
 		t.Errorf("a member sees %v", nodes[0].Members())
 	}
 	if err := nodes[1].AllowJoin(t.Context(), []netip.Addr{network.Address(9)}); err != nil { // not the node that it asks
 		t.Fatal(err)
 	}
-	l.settle(append(nodes, stranger))
+	l.waitConverged(append(nodes, outsider))
 }
 
-func TestTheJoinListOrAdmitAnyHostAdmitsANode(t *testing.T) {
+func TestAdmissionByJoinListOrAnyHost(t *testing.T) {
 	for name, change := range map[string]func(*Config){
 		"join list": func(c *Config) { c.Join = []string{portAt(2)} },
 		"any host":  func(c *Config) { c.AdmitAnyHost = true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLAN(t)
-			first := l.restart(l.grown(1, Access{})[0], change)
+			first := l.restart(l.growCluster(1, Access{})[0], change)
 			second, _ := l.start(l.config(2, 1))
-			l.settle([]*node{first, second})
+			l.waitConverged([]*node{first, second})
 		})
 	}
 }
 
-func TestANewNodeAtTheAddressOfAMemberIsAStranger(t *testing.T) {
+func TestNewNodeAtMemberAddressRefused(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.grown(2, Access{})
+	nodes := l.growCluster(2, Access{})
 	first := l.restart(nodes[0], func(*Config) {}) // the permission ends
-	l.settle([]*node{first, nodes[1]})
+	l.waitConverged([]*node{first, nodes[1]})
 	nodes[1].stop(t)
-	stranger := l.refused(l.config(2, 1), "allow_join 192.0.2.2")
-	visits := stranger.port.Refused.Load() + stranger.port.Accepted.Load()
+	outsider := l.expectRefused(l.config(2, 1), "allow_join 192.0.2.2")
+	conns := outsider.port.Refused.Load() + outsider.port.Accepted.Load()
 	clustertest.Eventually(t, "the member visits the address", func() bool {
-		return stranger.port.Accepted.Load() > visits+1 || len(first.Members()) > 2
+		return outsider.port.Accepted.Load() > conns+1 || len(first.Members()) > 2
 	})
 	if len(first.Members()) > 2 {
 		t.Errorf("the member sees %v", first.Members())
@@ -179,70 +179,70 @@ func TestANewNodeAtTheAddressOfAMemberIsAStranger(t *testing.T) {
 
 func TestMembersAreAdmittedAtNewAddresses(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.grown(3, Access{})
+	nodes := l.growCluster(3, Access{})
 	for _, n := range nodes {
 		n.stop(t)
 	}
 	for i, machine := range []int{1, 12, 13} {
-		nodes[i], _ = l.start(l.moved(nodes[i].cfg, machine))
+		nodes[i], _ = l.start(l.onMachine(nodes[i].cfg, machine))
 	}
-	l.settle(nodes)
+	l.waitConverged(nodes)
 }
 
 // An older build has no pass, and neither has a data directory that it leaves.
-func TestMembersOfAnOlderBuildAreAdmittedAtNewAddresses(t *testing.T) {
+func TestOlderBuildMembersAdmittedAtNewAddresses(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.grown(2, Access{})
+	nodes := l.growCluster(2, Access{})
 	for _, n := range nodes {
 		n.stop(t)
 		withoutAdmissionFile(t)(&n.cfg)
 	}
 	for i, machine := range []int{1, 12} {
-		nodes[i], _ = l.start(l.moved(nodes[i].cfg, machine))
+		nodes[i], _ = l.start(l.onMachine(nodes[i].cfg, machine))
 	}
-	l.settle(nodes)
+	l.waitConverged(nodes)
 }
 
-func TestAMemberThatLostItsPassesIsAdmittedAtItsAddress(t *testing.T) {
+func TestMemberWithoutPassesAdmittedAtKnownAddress(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.grown(2, Access{})
+	nodes := l.growCluster(2, Access{})
 	nodes[1].stop(t)
 	nodes[0] = l.restart(nodes[0], func(*Config) {})
 	nodes[1] = l.restart(nodes[1], withoutAdmissionFile(t))
-	l.settle(nodes)
+	l.waitConverged(nodes)
 	clustertest.Eventually(t, "the new pass replaces the old one", func() bool {
 		return slices.Equal(nodes[0].gate.Pass(nodes[1].id), nodes[1].gate.Pass(nodes[1].id))
 	})
 }
 
-func TestTheIDsOfAMemberDoNotAdmitAnotherHost(t *testing.T) {
+func TestMemberIDsDoNotAdmitOtherHost(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.grown(2, Access{})
+	nodes := l.growCluster(2, Access{})
 	nodes[1].stop(t)
 	cfg := l.config(9, 1)
 	ids, err := os.ReadFile(filepath.Join(nodes[1].cfg.DataDir, identity.FileName))
 	if err := errors.Join(err, os.WriteFile(filepath.Join(cfg.DataDir, identity.FileName), ids, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	l.refused(cfg, "allow_join 192.0.2.9")
+	l.expectRefused(cfg, "allow_join 192.0.2.9")
 }
 
-func TestTheIDsOfAMemberThatHadASecretDoNotAdmitAnotherHost(t *testing.T) {
+func TestMemberIDsDoNotAdmitOtherHostAfterSecret(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.grown(2, Access{Secret: clustertest.SecretA})
+	nodes := l.growCluster(2, Access{Secret: clustertest.SecretA})
 	nodes[1].stop(t)
 	if l.admitsIDs(l.restart(nodes[0], func(cfg *Config) { cfg.PreviouslyNone = true }), nodes[1], 9) {
 		t.Error("the ids suffice, although the member has not run an older build")
 	}
 }
 
-func TestTheFormerAddressOfAMemberIsNotTrusted(t *testing.T) {
+func TestFormerMemberAddressNotTrusted(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.grown(2, Access{})
+	nodes := l.growCluster(2, Access{})
 	nodes[0] = l.restart(nodes[0], func(*Config) {}) // the permission ends
-	l.settle(nodes)
-	nodes[1] = l.restart(nodes[1], func(cfg *Config) { *cfg = l.moved(*cfg, 12) })
-	l.settle(nodes)
+	l.waitConverged(nodes)
+	nodes[1] = l.restart(nodes[1], func(cfg *Config) { *cfg = l.onMachine(*cfg, 12) })
+	l.waitConverged(nodes)
 	clustertest.Eventually(t, "gossip has the new address", func() bool {
 		m, _ := nodes[0].gossip.Member(nodes[1].id)
 		return m.Seen == portAt(12)
@@ -255,9 +255,9 @@ func TestTheFormerAddressOfAMemberIsNotTrusted(t *testing.T) {
 	}
 }
 
-func TestARefusalShowsNoID(t *testing.T) {
+func TestRefusalDisclosesNoID(t *testing.T) {
 	l := newLAN(t)
-	n := l.grown(1, Access{})[0]
+	n := l.growCluster(1, Access{})[0]
 	hello := port.Hello{Role: port.RoleCall, ID: clustertest.NodeA}
 	other := port.Hello{Role: port.RoleLane, ID: clustertest.NodeA, ClusterID: clustertest.NodeB}
 	for _, sent := range [][]byte{hello.Append(nil), other.Append(nil), []byte("WRN1\x07\x01"), []byte("WRN1\x01\x77"), []byte("\x16\x03\x01\x00\x00\x00")} {
@@ -268,7 +268,7 @@ func TestARefusalShowsNoID(t *testing.T) {
 		c.Write(sent)
 		got, _ := io.ReadAll(c)
 		c.Close()
-		if len(got) == 0 || bytes.Contains(got, []byte(n.id)) || bytes.Contains(got, []byte(n.formed(t).ClusterID)) {
+		if len(got) == 0 || bytes.Contains(got, []byte(n.id)) || bytes.Contains(got, []byte(n.waitFormed(t).ClusterID)) {
 			t.Errorf("the response to %q is %q", sent, got)
 		}
 	}
@@ -276,7 +276,7 @@ func TestARefusalShowsNoID(t *testing.T) {
 
 func TestOnlyKnownHostsMaySendPlainGossip(t *testing.T) {
 	l := newLAN(t)
-	plain := l.restart(l.grown(2, Access{})[0], func(*Config) {})
+	plain := l.restart(l.growCluster(2, Access{})[0], func(*Config) {})
 	from := func(host netip.Addr) net.Addr { return net.UDPAddrFromAddrPort(netip.AddrPortFrom(host, 1)) }
 	clustertest.Eventually(t, "a member may", func() bool { return plain.port.AcceptsPlainPacket(from(network.Address(2))) })
 	if plain.port.AcceptsPlainPacket(from(network.Address(9))) {
@@ -289,9 +289,9 @@ func TestOnlyKnownHostsMaySendPlainGossip(t *testing.T) {
 	}
 }
 
-func TestARemovedNodeIsToldSo(t *testing.T) {
+func TestRemovedNodeIsExpelled(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.grown(2, Access{})
+	nodes := l.growCluster(2, Access{})
 	nodes[1].stop(t)
 	nodes[0] = l.restart(nodes[0], func(*Config) {})
 	nodes[0].Forget(nodes[1].id)
@@ -306,19 +306,19 @@ func TestARemovedNodeIsToldSo(t *testing.T) {
 	})
 }
 
-// roll gives each node in turn another Access, and waits each time until all are connected again.
-func (l lan) roll(nodes []*node, access Access, before func(*Config)) {
+// rollingRestart gives each node in turn another Access, and waits each time until all are connected again.
+func (l lan) rollingRestart(nodes []*node, access Access, before func(*Config)) {
 	l.t.Helper()
 	for i := range nodes {
 		nodes[i] = l.restart(nodes[i], func(c *Config) {
 			before(c)
 			c.Access = access
 		})
-		l.settle(nodes)
+		l.waitConverged(nodes)
 	}
 }
 
-func TestAClusterTakesUpASecretNodeByNode(t *testing.T) {
+func TestRollingSecretAdoption(t *testing.T) {
 	for name, c := range map[string]struct {
 		access Access
 		before func(*testing.T) func(*Config)
@@ -328,36 +328,36 @@ func TestAClusterTakesUpASecretNodeByNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLAN(t)
-			nodes := l.grown(3, Access{})
+			nodes := l.growCluster(3, Access{})
 			nodes[0] = l.restart(nodes[0], func(cfg *Config) { c.before(t)(cfg); cfg.Access, cfg.AdmitAnyHost = c.access, true })
-			l.settle(nodes)
+			l.waitConverged(nodes)
 			if nodes[0].UsesSecret(nodes[1].id) {
 				t.Fatal("a member without the secret counts as one with it")
 			}
-			l.refused(l.config(9, 1), "the peer requires a cluster secret")
-			l.roll(nodes, c.access, c.before(t))
+			l.expectRefused(l.config(9, 1), "the peer requires a cluster secret")
+			l.rollingRestart(nodes, c.access, c.before(t))
 			nodes[0].RequireSecret()
 			nodes[0] = l.restart(nodes[0], func(*Config) {})
 			nodes[1].stop(t)
 			nodes[2].stop(t)
 			without := nodes[1].cfg
 			without.Access = Access{}
-			l.refused(without, "the peer requires a cluster secret")
+			l.expectRefused(without, "the peer requires a cluster secret")
 		})
 	}
 }
 
-func TestASecretOfAnOlderBuildIsRequiredAtOnce(t *testing.T) {
+func TestSecretStaysRequiredAfterUpgrade(t *testing.T) {
 	l := newLAN(t)
-	n := l.restart(l.grown(2, Access{Secret: clustertest.SecretA})[0], withoutAdmissionFile(t))
+	n := l.restart(l.growCluster(2, Access{Secret: clustertest.SecretA})[0], withoutAdmissionFile(t))
 	if n.gate.AllowsPlain() {
 		t.Error("an upgrade admits nodes without the secret")
 	}
 }
 
-func TestASecretStaysRequiredAfterARecovery(t *testing.T) {
+func TestSecretStaysRequiredAfterRecovery(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.grown(2, Access{Secret: clustertest.SecretA})
+	nodes := l.growCluster(2, Access{Secret: clustertest.SecretA})
 	nodes[1].stop(t)
 	first := l.restart(nodes[0], func(cfg *Config) {
 		s, err := Survive(cfg.DataDir, cfg.Fatal, slog.New(slog.DiscardHandler))
@@ -376,32 +376,32 @@ func TestASecretStaysRequiredAfterARecovery(t *testing.T) {
 	}
 }
 
-func TestANewClusterRequiresItsCookieAtOnce(t *testing.T) {
+func TestNewClusterRequiresCookieImmediately(t *testing.T) {
 	l := newLAN(t)
-	l.grown(1, Access{Secret: []byte("short"), SecretIsCookie: true, AdmitAnyHost: true})
-	l.refused(l.config(9, 1), "the peer requires a cluster secret")
+	l.growCluster(1, Access{Secret: []byte("short"), SecretIsCookie: true, AdmitAnyHost: true})
+	l.expectRefused(l.config(9, 1), "the peer requires a cluster secret")
 }
 
-func TestAClusterRotatesItsSecretNodeByNode(t *testing.T) {
+func TestRollingSecretRotation(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.grown(3, Access{Secret: clustertest.SecretA})
-	l.roll(nodes, Access{Secret: clustertest.SecretB, PreviousSecret: clustertest.SecretA}, func(*Config) {})
+	nodes := l.growCluster(3, Access{Secret: clustertest.SecretA})
+	l.rollingRestart(nodes, Access{Secret: clustertest.SecretB, PreviousSecret: clustertest.SecretA}, func(*Config) {})
 	if !nodes[0].UsesSecret(nodes[1].id) || !nodes[0].UsesSecret(nodes[2].id) {
 		t.Error("nodes that have both secrets use the previous one")
 	}
-	l.roll(nodes, Access{Secret: clustertest.SecretB}, func(*Config) {})
+	l.rollingRestart(nodes, Access{Secret: clustertest.SecretB}, func(*Config) {})
 	cfg := l.config(9, 1)
 	cfg.Secret = clustertest.SecretA
-	l.refused(cfg, "cluster secret mismatch")
+	l.expectRefused(cfg, "cluster secret mismatch")
 }
 
-func TestANewNodeWithASecretJoinsAClusterWithoutIfItIsToldTo(t *testing.T) {
+func TestPreviouslyNoneJoinsClusterWithoutSecret(t *testing.T) {
 	l := newLAN(t)
-	first := l.grown(1, Access{AdmitAnyHost: true})[0]
+	first := l.growCluster(1, Access{AdmitAnyHost: true})[0]
 	cfg := l.config(2, 1)
 	cfg.Access = Access{Secret: clustertest.SecretA, PreviouslyNone: true}
 	second, _ := l.start(cfg)
-	l.settle([]*node{first, second})
+	l.waitConverged([]*node{first, second})
 }
 
 func TestAccessWarnings(t *testing.T) {
@@ -426,9 +426,9 @@ func TestAccessWarnings(t *testing.T) {
 	}
 }
 
-func TestANodeFindsAMemberThatWasDownWhenItJoined(t *testing.T) {
+func TestNodeFindsMemberThatWasDownAtJoin(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.grown(3, Access{})
+	nodes := l.growCluster(3, Access{})
 	a, b, absent := nodes[0], nodes[1], nodes[2]
 	absent.stop(t)
 	clustertest.Eventually(t, "gossip reports the node as down", func() bool {
@@ -438,8 +438,8 @@ func TestANodeFindsAMemberThatWasDownWhenItJoined(t *testing.T) {
 	})
 	a.gate.Allow(network.Address(4))
 	late, _ := l.start(l.config(4, 1))
-	late.formed(t)
-	l.settle([]*node{a, b, late})
+	late.waitFormed(t)
+	l.waitConverged([]*node{a, b, late})
 	clustertest.Eventually(t, "the new node has the address", func() bool { return len(late.addresses.Find(absent.id)) > 0 })
 	if err := late.Meet(absent.id); err != nil { // the metadata name it
 		t.Fatal(err)
@@ -448,5 +448,5 @@ func TestANodeFindsAMemberThatWasDownWhenItJoined(t *testing.T) {
 	b.stop(t)
 	late = l.restart(late, func(*Config) {})
 	absent, _ = l.start(absent.cfg)
-	meshed(t, []*node{late, absent})
+	waitConnected(t, []*node{late, absent})
 }

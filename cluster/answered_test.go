@@ -10,62 +10,62 @@ import (
 	"warren/cluster/identity"
 )
 
-// nextAnswered is what the next process finds, after a crash.
-func nextAnswered(t *testing.T, dir string) *ackedPeers {
+// reopenAckedPeers is what the next process finds, after a crash.
+func reopenAckedPeers(t *testing.T, dir string) *ackedPeers {
 	t.Helper()
 	a, err := openAckedPeers(dir)
 	clustertest.Must(t, err)
 	return a
 }
 
-func TestTheNextProcessKnowsWhoGotAnswers(t *testing.T) {
+func TestAckedPeersSurviveRestart(t *testing.T) {
 	dir := t.TempDir()
-	a := nextAnswered(t, dir)
+	a := reopenAckedPeers(t, dir)
 	clustertest.Must(t, os.Mkdir(filepath.Join(dir, identity.GroupsDir), 0o750))
-	finds := func(when string, want ...string) {
+	checkReopened := func(when string, want ...string) {
 		t.Helper()
-		a = nextAnswered(t, dir)
+		a = reopenAckedPeers(t, dir)
 		if !a.known || !slices.Equal(a.earlier, want) {
 			t.Errorf("%s: known %v, %q; want %q", when, a.known, a.earlier, want)
 		}
 	}
-	finds("a new node has answered nobody")
+	checkReopened("a new node has answered nobody")
 	clustertest.Must(t, a.add("y"))
 	clustertest.Must(t, a.add("x"))
-	finds("after two answers", "x", "y")
+	checkReopened("after two answers", "x", "y")
 	clustertest.Must(t, a.add("z"))
-	finds("answers of two processes ago may count as well", "x", "y", "z")
+	checkReopened("answers of two processes ago may count as well", "x", "y", "z")
 	clustertest.Must(t, a.add("x"))
 	clustertest.Must(t, a.expireEarlier())
-	finds("once they count no more", "x")
+	checkReopened("once they count no more", "x")
 }
 
-func TestWhoGotAnswersIsUnknownAfterAnOlderBuildOrDamage(t *testing.T) {
-	for name, harm := range map[string]func(path string) error{
+func TestAckedPeersUnknownIfFileMissingOrCorrupt(t *testing.T) {
+	for name, tamper := range map[string]func(path string) error{
 		"an older build": os.Remove,
 		"damage":         func(path string) error { return os.WriteFile(path, []byte("00000000\nx\n"), 0o600) },
 	} {
 		dir := t.TempDir()
-		a := nextAnswered(t, dir)
+		a := reopenAckedPeers(t, dir)
 		clustertest.Must(t, os.Mkdir(filepath.Join(dir, identity.GroupsDir), 0o750))
 		clustertest.Must(t, a.add("x"))
-		clustertest.Must(t, harm(a.path()))
+		clustertest.Must(t, tamper(a.path()))
 		for range 2 { // the second process comes while answers of the lost time may count
-			if a = nextAnswered(t, dir); a.known {
+			if a = reopenAckedPeers(t, dir); a.known {
 				t.Fatalf("%s: known to be %q", name, a.earlier)
 			}
 			clustertest.Must(t, a.add("y"))
 		}
 		clustertest.Must(t, a.expireEarlier())
-		if a = nextAnswered(t, dir); !a.known || !slices.Equal(a.earlier, []string{"y"}) {
+		if a = reopenAckedPeers(t, dir); !a.known || !slices.Equal(a.earlier, []string{"y"}) {
 			t.Errorf("%s: later known %v, %q", name, a.known, a.earlier)
 		}
 	}
 }
 
-func TestNobodyIsAnsweredWhoCannotBeWrittenDown(t *testing.T) {
+func TestAckedPeersAddFailsIfUnwritable(t *testing.T) {
 	dir := t.TempDir()
-	a := nextAnswered(t, dir)
+	a := reopenAckedPeers(t, dir)
 	clustertest.Must(t, os.Remove(a.path()))
 	clustertest.Must(t, os.MkdirAll(filepath.Join(a.path(), "full"), 0o750)) // neither replaced nor removed
 	if err := a.add("x"); err == nil {

@@ -14,14 +14,14 @@ import (
 	"warren/cluster/rpc"
 )
 
-// badCable leads to a node, and flips a bit in a message that comes to it, once.
-type badCable struct {
+// corruptingProxy leads to a node, and flips a bit in a message that comes to it, once.
+type corruptingProxy struct {
 	to    atomic.Pointer[string]
 	flips atomic.Int32
 }
 
-// lay makes the node with that configuration reachable by the cable only.
-func (c *badCable) lay(t *testing.T, cfg *Config) {
+// listen makes the node with that configuration reachable by the cable only.
+func (c *corruptingProxy) listen(t *testing.T, cfg *Config) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -35,12 +35,12 @@ func (c *badCable) lay(t *testing.T, cfg *Config) {
 			if err != nil {
 				return
 			}
-			go c.carry(in)
+			go c.forward(in)
 		}
 	}()
 }
 
-func (c *badCable) carry(in net.Conn) {
+func (c *corruptingProxy) forward(in net.Conn) {
 	defer in.Close()
 	to := c.to.Load()
 	if to == nil {
@@ -66,18 +66,18 @@ func (c *badCable) carry(in net.Conn) {
 	}
 }
 
-// TestAnOlderNodeSendsNoRecords: what it says in its hello has no flags.
-func TestAnOlderNodeSendsNoRecords(t *testing.T) {
-	n := start(t, loopback(t), nil)
-	f := n.formed(t)
-	ask := rpc.NewFrame(rpc.Head{Type: rpc.TypeCall, Group: uint64(rpc.KindPace), Correlation: 5}, nil, nil)
+// TestOlderDialerNeedsNoChecksums: what it says in its hello has no flags.
+func TestOlderDialerNeedsNoChecksums(t *testing.T) {
+	n := start(t, loopbackConfig(t), nil)
+	f := n.waitFormed(t)
+	req := rpc.NewFrame(rpc.Head{Type: rpc.TypeCall, Group: uint64(rpc.KindPace), Correlation: 5}, nil, nil)
 	c, err := net.Dial("tcp", n.Advertised())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
 	c.SetDeadline(time.Now().Add(clustertest.Soon))
-	c.Write(append(port.Hello{Role: port.RoleCall, ID: clustertest.NodeA, Target: n.id, ClusterID: f.ClusterID}.Append(nil), ask.Head[:ask.HeadBytes]...))
+	c.Write(append(port.Hello{Role: port.RoleCall, ID: clustertest.NodeA, Target: n.id, ClusterID: f.ClusterID}.Append(nil), req.Head[:req.HeadBytes]...))
 	if _, err := io.ReadFull(c, make([]byte, 44)); err != nil { // the answer to the hello
 		t.Fatal(err)
 	}
@@ -87,25 +87,25 @@ func TestAnOlderNodeSendsNoRecords(t *testing.T) {
 	}
 }
 
-func TestABitFlippedBetweenNodesChangesNothing(t *testing.T) {
+func TestBitFlipInTransitIsDetected(t *testing.T) {
 	var nodes []*node
-	var cables []*badCable
+	var proxies []*corruptingProxy
 	var join []string
 	for range 2 {
-		cfg, cable := loopback(t), new(badCable)
+		cfg, proxy := loopbackConfig(t), new(corruptingProxy)
 		cfg.BootstrapExpect, cfg.Join = 2, slices.Clone(join)
-		cable.lay(t, &cfg)
+		proxy.listen(t, &cfg)
 		n := start(t, cfg, nil)
 		at := n.Addr().String()
-		cable.to.Store(&at)
-		nodes, cables, join = append(nodes, n), append(cables, cable), append(join, n.Advertised())
+		proxy.to.Store(&at)
+		nodes, proxies, join = append(nodes, n), append(proxies, proxy), append(join, n.Advertised())
 	}
 	groups, machines := openGroups(t, nodes, 1)
 	leader := leaderOf(t, nodes, groups, 0)
-	meshed(t, nodes)
+	waitConnected(t, nodes)
 	for i, n := range nodes {
 		if n != leader {
-			cables[i].flips.Store(1)
+			proxies[i].flips.Store(1)
 		}
 	}
 	if _, err := proposeTo(groups[leader][0], "pay 100 to Bob"); err != nil {

@@ -99,7 +99,7 @@ type node struct {
 	cfg Config
 }
 
-func loopback(t *testing.T) Config {
+func loopbackConfig(t *testing.T) Config {
 	return Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0", HeartbeatTimeout: 3 * time.Second,
 		Fatal: func(err error) { t.Errorf("fatal: %v", err) }}
 }
@@ -154,8 +154,8 @@ func (n *node) stopRaft() {
 	}
 }
 
-// formed waits for the node to belong to a cluster.
-func (n *node) formed(t *testing.T) member.Formation {
+// waitFormed waits for the node to belong to a cluster.
+func (n *node) waitFormed(t *testing.T) member.Formation {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), clustertest.Soon)
 	defer cancel()
@@ -166,18 +166,18 @@ func (n *node) formed(t *testing.T) member.Formation {
 	return f
 }
 
-// three starts three nodes that found a cluster.
-func three(t *testing.T, change func(*Config)) []*node {
+// startThree starts three nodes that found a cluster.
+func startThree(t *testing.T, change func(*Config)) []*node {
 	t.Helper()
-	return threeWith(t, change, nil)
+	return startThreeWith(t, change, nil)
 }
 
-func threeWith(t *testing.T, change func(*Config), prepare func(*Cluster)) []*node {
+func startThreeWith(t *testing.T, change func(*Config), prepare func(*Cluster)) []*node {
 	t.Helper()
 	var nodes []*node
 	var join []string
 	for range 3 {
-		cfg := loopback(t)
+		cfg := loopbackConfig(t)
 		cfg.BootstrapExpect = 3
 		cfg.Join = slices.Clone(join)
 		if change != nil {
@@ -188,12 +188,12 @@ func threeWith(t *testing.T, change func(*Config), prepare func(*Cluster)) []*no
 		nodes = append(nodes, n)
 	}
 	for _, n := range nodes {
-		n.formed(t)
+		n.waitFormed(t)
 	}
 	return nodes
 }
 
-func meshed(t *testing.T, nodes []*node) {
+func waitConnected(t *testing.T, nodes []*node) {
 	t.Helper()
 	clustertest.Eventually(t, "all lanes and life lines up", func() bool {
 		for _, a := range nodes {
@@ -210,24 +210,24 @@ func meshed(t *testing.T, nodes []*node) {
 func TestThreeNodesFormOneCluster(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	begin := time.Now()
-	nodes := three(t, nil)
+	nodes := startThree(t, nil)
 	t.Logf("formed after %s", time.Since(begin))
-	first := nodes[0].formed(t)
+	first := nodes[0].waitFormed(t)
 	if !first.Bootstrap || first.Join || len(first.Founders) != 3 || !slices.IsSorted(first.Founders) {
 		t.Errorf("formation %+v", first)
 	}
 	for _, n := range nodes {
-		if f := n.formed(t); f.ClusterID != first.ClusterID || !slices.Equal(f.Founders, first.Founders) {
+		if f := n.waitFormed(t); f.ClusterID != first.ClusterID || !slices.Equal(f.Founders, first.Founders) {
 			t.Errorf("got %+v, want %+v", f, first)
 		}
 	}
-	meshed(t, nodes)
+	waitConnected(t, nodes)
 	t.Logf("meshed after %s", time.Since(begin))
 }
 
-func TestFramesArriveInOrderAlsoToSelf(t *testing.T) {
-	nodes := three(t, nil)
-	meshed(t, nodes)
+func TestFramesArriveInOrderIncludingLoopback(t *testing.T) {
+	nodes := startThree(t, nil)
+	waitConnected(t, nodes)
 	const frames = 5000
 	for i := range frames {
 		for _, to := range nodes {
@@ -250,9 +250,9 @@ func TestFramesArriveInOrderAlsoToSelf(t *testing.T) {
 	}
 }
 
-func TestACutLaneGoesDownAndUpOnBothSides(t *testing.T) {
-	nodes := three(t, nil)
-	meshed(t, nodes)
+func TestLaneReconnectsOnBothSides(t *testing.T) {
+	nodes := startThree(t, nil)
+	waitConnected(t, nodes)
 	a, b := nodes[0], nodes[1]
 	for range 3 {
 		atA, atB := a.rec.upsOf(b.id), b.rec.upsOf(a.id)
@@ -269,15 +269,15 @@ func TestACutLaneGoesDownAndUpOnBothSides(t *testing.T) {
 	}
 }
 
-func TestALargeFrameArrives(t *testing.T) {
+func TestLargeFrame(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	big := make([]byte, 20<<20)
 	for i := range big {
 		big[i] = byte(i * 7)
 	}
 	want := slices.Clone(big)
-	nodes := three(t, nil)
-	meshed(t, nodes)
+	nodes := startThree(t, nil)
+	waitConnected(t, nodes)
 	if !nodes[0].Send(nodes[1].id, big) {
 		t.Fatal("refused")
 	}
@@ -292,9 +292,9 @@ func TestALargeFrameArrives(t *testing.T) {
 	}
 }
 
-func TestACrashIsNoticedAtOnce(t *testing.T) {
-	nodes := three(t, nil)
-	meshed(t, nodes)
+func TestCrashDetectedImmediately(t *testing.T) {
+	nodes := startThree(t, nil)
+	waitConnected(t, nodes)
 	begin := time.Now()
 	nodes[2].crash(t)
 	for _, n := range nodes[:2] {
@@ -306,10 +306,10 @@ func TestACrashIsNoticedAtOnce(t *testing.T) {
 	t.Logf("noticed after %s", time.Since(begin))
 }
 
-func TestANodeComesBackOnAnotherPort(t *testing.T) {
+func TestRestartOnAnotherPort(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes := three(t, nil)
-	meshed(t, nodes)
+	nodes := startThree(t, nil)
+	waitConnected(t, nodes)
 	for i := range nodes {
 		n := nodes[i]
 		clustertest.Eventually(t, "addresses saved", func() bool {
@@ -325,19 +325,19 @@ func TestANodeComesBackOnAnotherPort(t *testing.T) {
 		cfg := n.cfg
 		cfg.Join = nil // only what node.json remembers
 		again := start(t, cfg, nil)
-		if f := again.formed(t); again.id != n.id || f.Join || f.ClusterID != nodes[0].identity.Get().ClusterID {
+		if f := again.waitFormed(t); again.id != n.id || f.Join || f.ClusterID != nodes[0].identity.Get().ClusterID {
 			t.Errorf("came back as %s with %+v", again.id, f)
 		}
 		nodes[i] = again
-		meshed(t, nodes)
+		waitConnected(t, nodes)
 	}
 }
 
-func TestAFourthNodeJoins(t *testing.T) {
+func TestFourthNodeJoins(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	var leader string
-	var asked sync.Map
-	cfgs := []Config{loopback(t), loopback(t), loopback(t)}
+	var requests sync.Map
+	cfgs := []Config{loopbackConfig(t), loopbackConfig(t), loopbackConfig(t)}
 	var nodes []*node
 	for i := range cfgs {
 		cfgs[i].BootstrapExpect = 3
@@ -345,51 +345,51 @@ func TestAFourthNodeJoins(t *testing.T) {
 			cfgs[i].Join = append(cfgs[i].Join, n.Advertised())
 		}
 		nodes = append(nodes, start(t, cfgs[i], func(c *Cluster) {
-			c.OnJoin(func(_ context.Context, who member.Joiner) error {
+			c.OnJoin(func(_ context.Context, joiner member.Joiner) error {
 				if c.id != leader {
 					return &member.Redirect{ID: leader}
 				}
-				asked.Store(who.ID, who.Name+" "+who.Addr)
+				requests.Store(joiner.ID, joiner.Name+" "+joiner.Addr)
 				return nil
 			})
 			leader = max(leader, c.id)
 		}))
 	}
 	for _, n := range nodes {
-		n.formed(t)
+		n.waitFormed(t)
 	}
-	cfg := loopback(t)
+	cfg := loopbackConfig(t)
 	cfg.Name = "fourth"
 	cfg.Join = []string{nodes[0].Advertised()}
 	fourth := start(t, cfg, nil)
-	f := fourth.formed(t)
-	if !f.Join || f.Bootstrap || f.ClusterID != nodes[0].formed(t).ClusterID {
+	f := fourth.waitFormed(t)
+	if !f.Join || f.Bootstrap || f.ClusterID != nodes[0].waitFormed(t).ClusterID {
 		t.Errorf("formation %+v", f)
 	}
-	if v, _ := asked.Load(fourth.id); v != "fourth "+fourth.Advertised() {
+	if v, _ := requests.Load(fourth.id); v != "fourth "+fourth.Advertised() {
 		t.Errorf("the leader was asked %q", v)
 	}
-	meshed(t, append(nodes, fourth))
+	waitConnected(t, append(nodes, fourth))
 }
 
-func TestANodeRemembersWhereThoseLiveThatJoin(t *testing.T) {
+func TestJoinerAddressIsSaved(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	one := start(t, loopback(t), func(c *Cluster) {
-		c.OnJoin(func(_ context.Context, who member.Joiner) error {
-			clustertest.Eventually(t, "its address to be known, and to be no news any more", func() bool { return len(c.addresses.Find(who.ID)) > 0 })
+	one := start(t, loopbackConfig(t), func(c *Cluster) {
+		c.OnJoin(func(_ context.Context, joiner member.Joiner) error {
+			clustertest.Eventually(t, "its address to be known, and to be no news any more", func() bool { return len(c.addresses.Find(joiner.ID)) > 0 })
 			await.For(t.Context(), time.Second)
 			return nil
 		})
 	})
-	one.formed(t)
-	cfg := loopback(t)
+	one.waitFormed(t)
+	cfg := loopbackConfig(t)
 	cfg.Join = []string{one.Advertised()}
-	joins := start(t, cfg, nil)
-	clustertest.Eventually(t, "its address in node.json", func() bool { return one.identity.Get().Members[joins.ID()] == joins.Advertised() })
+	joined := start(t, cfg, nil)
+	clustertest.Eventually(t, "its address in node.json", func() bool { return one.identity.Get().Members[joined.ID()] == joined.Advertised() })
 }
 
-func TestCallsReachTheOtherNodesHandler(t *testing.T) {
-	cfg := loopback(t)
+func TestCall(t *testing.T) {
+	cfg := loopbackConfig(t)
 	a := start(t, cfg, func(c *Cluster) {
 		c.OnCall(rpc.KindNode, func(_ context.Context, from string, req []byte) ([]byte, error) {
 			if len(req) == 0 {
@@ -399,11 +399,11 @@ func TestCallsReachTheOtherNodesHandler(t *testing.T) {
 		})
 		c.OnJoin(func(context.Context, member.Joiner) error { return nil })
 	})
-	a.formed(t)
-	cfg = loopback(t)
+	a.waitFormed(t)
+	cfg = loopbackConfig(t)
 	cfg.Join = []string{a.Advertised()}
 	b := start(t, cfg, nil)
-	b.formed(t)
+	b.waitFormed(t)
 	got, err := b.Call(t.Context(), a.id, rpc.KindNode, []byte("hi"))
 	if err != nil || string(got) != b.id+" said hi" {
 		t.Errorf("got %q, %v", got, err)
@@ -419,8 +419,8 @@ func TestCallsReachTheOtherNodesHandler(t *testing.T) {
 	}
 }
 
-func TestTwoProcessesCannotShareADataDirectory(t *testing.T) {
-	n := start(t, loopback(t), nil)
+func TestDataDirectoryIsLocked(t *testing.T) {
+	n := start(t, loopbackConfig(t), nil)
 	if _, err := New(n.cfg, clustertest.Log(t)); err == nil {
 		t.Error("a second one opened it")
 	}

@@ -11,10 +11,10 @@ import (
 )
 
 // Raft alone would count up one term in each election, and be deposed again each time.
-func TestALeaderLearnsTheTermOfAFollowerThatDeposesIt(t *testing.T) {
+func TestDeposedLeaderLearnsFollowerTerm(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes := three(t, nil)
-	meshed(t, nodes)
+	nodes := startThree(t, nil)
+	waitConnected(t, nodes)
 	from := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
 	defer from.Close()
 	to := nodes[1].newTransport(7, new(transport.Health), time.Time{}, nil)

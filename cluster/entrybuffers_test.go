@@ -6,7 +6,7 @@ import (
 	"warren/cluster/lane"
 )
 
-func TestEntriesAreReadIntoPooledMemoryOnlyIfTheLogGivesItBack(t *testing.T) {
+func TestEntryBuffersPooledOnlyWithWAL(t *testing.T) {
 	for store, want := range map[string]bool{LogStoreWAL: true, LogStoreBolt: false} {
 		c := &Cluster{cfg: Config{LogStore: store}, lanes: new(lane.Lanes)}
 		if got := c.entryBuffers() != nil; got != want {

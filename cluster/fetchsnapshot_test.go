@@ -15,12 +15,12 @@ import (
 	"warren/storage/vfs"
 )
 
-// shelvedBytes are the sizes of a snapshot's files.
-var shelvedBytes = []int{1 << 10, 1 << 10, 300 << 10, 2<<20 + 1}
+// snapshotFileSizes are the sizes of a snapshot's files.
+var snapshotFileSizes = []int{1 << 10, 1 << 10, 300 << 10, 2<<20 + 1}
 
-// shelved is a ledger whose snapshots have files, the same on each node.
-type shelved struct {
-	ledger
+// fileMachine is a ledger whose snapshots have files, the same on each node.
+type fileMachine struct {
+	journal
 	dir string
 
 	mu       sync.Mutex
@@ -28,19 +28,19 @@ type shelved struct {
 	fault    error
 }
 
-type shelvedSnapshot struct {
+type fileSnapshot struct {
 	raftgroup.Snapshot
 	dir string
 }
 
-func (s *shelved) Snapshot() (raftgroup.Snapshot, error) {
-	snap, err := s.ledger.Snapshot()
-	return shelvedSnapshot{snap, s.dir}, err
+func (s *fileMachine) Snapshot() (raftgroup.Snapshot, error) {
+	snap, err := s.journal.Snapshot()
+	return fileSnapshot{snap, s.dir}, err
 }
 
-func (s shelvedSnapshot) WriteTo(w io.Writer) (int64, error) {
+func (s fileSnapshot) WriteTo(w io.Writer) (int64, error) {
 	sink := w.(*snapshot.Sink)
-	for i, bytes := range shelvedBytes {
+	for i, bytes := range snapshotFileSizes {
 		f := clustertest.Segment(i, bytes)
 		name := filepath.Join(s.dir, f.Name)
 		out, err := vfs.OS{}.Create(name)
@@ -55,8 +55,8 @@ func (s shelvedSnapshot) WriteTo(w io.Writer) (int64, error) {
 	return s.Snapshot.WriteTo(w)
 }
 
-func (s *shelved) Restore(r io.Reader) error {
-	err := s.ledger.Restore(r)
+func (s *fileMachine) Restore(r io.Reader) error {
+	err := s.journal.Restore(r)
 	in := r.(*snapshot.Reader)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,22 +78,22 @@ func (s *shelved) Restore(r io.Reader) error {
 	return err
 }
 
-func (s *shelved) has() (files int, fault error) {
+func (s *fileMachine) restoredFiles() (files int, fault error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.restored), s.fault
 }
 
-func TestAFollowerThatIsKilledWhilePullingGetsOnlyTheDifference(t *testing.T) {
+func TestSnapshotFetchResumesAfterCrash(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes := three(t, nil)
-	meshed(t, nodes)
-	founders := nodes[0].formed(t).Founders
-	machines := map[*node]*shelved{}
+	nodes := startThree(t, nil)
+	waitConnected(t, nodes)
+	members := nodes[0].waitFormed(t).Founders
+	machines := map[*node]*fileMachine{}
 	groups := map[*node][]*raftgroup.Group{}
 	open := func(n *node) {
-		machines[n] = &shelved{dir: t.TempDir()}
-		g, err := n.OpenGroup(5, machines[n], raftgroup.Options{Bootstrap: founders})
+		machines[n] = &fileMachine{dir: t.TempDir()}
+		g, err := n.OpenGroup(5, machines[n], raftgroup.Options{Bootstrap: members})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -119,7 +119,7 @@ func TestAFollowerThatIsKilledWhilePullingGetsOnlyTheDifference(t *testing.T) {
 	const entries = 600 // more than the log keeps behind a snapshot
 	commit(t, groups[leader][0], entries)
 	for _, n := range rest {
-		clustertest.Eventually(t, "the others have all entries", func() bool { return commands(&machines[n].ledger) == entries })
+		clustertest.Eventually(t, "the others have all entries", func() bool { return appliedCount(&machines[n].journal) == entries })
 		if err := groups[n][0].Snapshot(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -128,23 +128,23 @@ func TestAFollowerThatIsKilledWhilePullingGetsOnlyTheDifference(t *testing.T) {
 	cfg := behind.cfg
 	cfg.Join = []string{rest[0].Advertised(), rest[1].Advertised()}
 	again := start(t, cfg, func(c *Cluster) { c.bulkRate.BytesPerSecond = 8 << 10 }) // enough for two files, and then not
-	again.formed(t)
+	again.waitFormed(t)
 	open(again)
 	clustertest.Eventually(t, "some files are there", func() bool { return again.FetchStats().FetchedFiles == 2 })
 	again.crash(t)
 	again.stop(t)
 	had := again.FetchStats()
-	if files, _ := machines[again].has(); files != 0 {
+	if files, _ := machines[again].restoredFiles(); files != 0 {
 		t.Fatalf("it has pulled all before it was killed: %+v", had)
 	}
 
 	last := start(t, cfg, nil)
-	last.formed(t)
+	last.waitFormed(t)
 	open(last)
-	clustertest.Eventually(t, "all entries", func() bool { return commands(&machines[last].ledger) == entries })
-	clustertest.Eventually(t, "the rest of the files", func() bool { files, _ := machines[last].has(); return files > 0 }) // a moment later
+	clustertest.Eventually(t, "all entries", func() bool { return appliedCount(&machines[last].journal) == entries })
+	clustertest.Eventually(t, "the rest of the files", func() bool { files, _ := machines[last].restoredFiles(); return files > 0 }) // a moment later
 	got := last.FetchStats()
-	if files, fault := machines[last].has(); files != len(shelvedBytes) || fault != nil {
+	if files, fault := machines[last].restoredFiles(); files != len(snapshotFileSizes) || fault != nil {
 		t.Errorf("restored %d files, %v", files, fault)
 	}
 	if got.FetchedBytes != 300<<10+2<<20+1 || got.SkippedBytes < 2<<10 || had.FetchedBytes != 2<<10 {

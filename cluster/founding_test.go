@@ -10,8 +10,8 @@ import (
 	"warren/cluster/identity"
 )
 
-// idle is a data directory whose node has an id and never ran.
-func idle(t *testing.T) (dir, id string) {
+// newIdentityDir is a data directory whose node has an id and never ran.
+func newIdentityDir(t *testing.T) (dir, id string) {
 	t.Helper()
 	dir = t.TempDir()
 	i, err := identity.Open(dir)
@@ -34,12 +34,12 @@ func editIdentity(t *testing.T, dir string, change func(*identity.File)) {
 	}
 }
 
-// threeIdle makes three directories, in order of their ids.
-func threeIdle(t *testing.T) (dirs, ids []string) {
+// threeIdentityDirs makes three directories, in order of their ids.
+func threeIdentityDirs(t *testing.T) (dirs, ids []string) {
 	t.Helper()
 	byID := map[string]string{}
 	for range 3 {
-		dir, id := idle(t)
+		dir, id := newIdentityDir(t)
 		byID[id] = dir
 		ids = append(ids, id)
 	}
@@ -57,15 +57,15 @@ func startAll(t *testing.T, dirs []string, order []int) string {
 	var nodes []*node
 	var join []string
 	for _, i := range order {
-		cfg := loopback(t)
+		cfg := loopbackConfig(t)
 		cfg.DataDir, cfg.BootstrapExpect, cfg.Join = dirs[i], 3, slices.Clone(join)
 		n := start(t, cfg, nil)
 		join = append(join, n.Advertised())
 		nodes = append(nodes, n)
 	}
-	id := nodes[0].formed(t).ClusterID
+	id := nodes[0].waitFormed(t).ClusterID
 	for _, n := range nodes {
-		if f := n.formed(t); f.ClusterID != id || len(f.Founders) != 3 || !f.Bootstrap {
+		if f := n.waitFormed(t); f.ClusterID != id || len(f.Founders) != 3 || !f.Bootstrap {
 			t.Errorf("formation %+v, want cluster %s", f, id)
 		}
 	}
@@ -75,23 +75,23 @@ func startAll(t *testing.T, dirs []string, order []int) string {
 func TestAnyStartOrderFormsOneCluster(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	for _, order := range [][]int{{0, 1, 2}, {2, 1, 0}, {1, 2, 0}} {
-		dirs, _ := threeIdle(t)
+		dirs, _ := threeIdentityDirs(t)
 		startAll(t, dirs, order)
 	}
 }
 
-// TestACrashWhileFoundingLeavesOneCluster starts nodes from what a crash at each
+// TestCrashDuringBootstrapFormsOneCluster starts nodes from what a crash at each
 // moment of the founding leaves behind.
-func TestACrashWhileFoundingLeavesOneCluster(t *testing.T) {
+func TestCrashDuringBootstrapFormsOneCluster(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	prepare := func(p *identity.Attempt) func(*identity.File) { return func(f *identity.File) { f.Prepared = p } }
 	commit := func(p *identity.Attempt) func(*identity.File) {
 		return func(f *identity.File) { f.ClusterID, f.Founders, f.Prepared = p.ClusterID, p.Founders, nil }
 	}
 	for _, c := range []struct {
-		what  string
-		crash func(p *identity.Attempt) [3]func(*identity.File)
-		keeps bool // the attempt must have become the cluster
+		name    string
+		crash   func(p *identity.Attempt) [3]func(*identity.File)
+		commits bool // the attempt must have become the cluster
 	}{
 		{"the coordinator has promised", func(p *identity.Attempt) [3]func(*identity.File) {
 			return [3]func(*identity.File){prepare(p), nil, nil}
@@ -112,8 +112,8 @@ func TestACrashWhileFoundingLeavesOneCluster(t *testing.T) {
 			return [3]func(*identity.File){nil, nil, prepare(p)}
 		}, false},
 	} {
-		t.Run(c.what, func(t *testing.T) {
-			dirs, ids := threeIdle(t)
+		t.Run(c.name, func(t *testing.T) {
+			dirs, ids := threeIdentityDirs(t)
 			p := &identity.Attempt{ClusterID: clustertest.ClusterA, Founders: ids}
 			for i, change := range c.crash(p) {
 				if change != nil {
@@ -121,17 +121,17 @@ func TestACrashWhileFoundingLeavesOneCluster(t *testing.T) {
 				}
 			}
 			id := startAll(t, dirs, []int{2, 0, 1})
-			if (id == clustertest.ClusterA) != c.keeps {
+			if (id == clustertest.ClusterA) != c.commits {
 				t.Errorf("the cluster is %s", id)
 			}
 		})
 	}
 }
 
-func TestAFreshNodeAmongMembersJoinsInsteadOfFounding(t *testing.T) {
+func TestFreshNodeDoesNotBootstrapIfClusterExists(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes := three(t, nil)
-	cfg := loopback(t)
+	nodes := startThree(t, nil)
+	cfg := loopbackConfig(t)
 	cfg.BootstrapExpect, cfg.Join = 3, []string{nodes[2].Advertised()}
 	for _, n := range nodes {
 		n.bootstrapper.OnJoin = nil // nobody lets it in
@@ -143,9 +143,9 @@ func TestAFreshNodeAmongMembersJoinsInsteadOfFounding(t *testing.T) {
 	}
 }
 
-func TestANodeOfItsOwnFormsAtOnceAndStaysFounded(t *testing.T) {
-	n := start(t, loopback(t), nil)
-	f := n.formed(t)
+func TestStandaloneNodeBootstrapsOnce(t *testing.T) {
+	n := start(t, loopbackConfig(t), nil)
+	f := n.waitFormed(t)
 	if !f.Bootstrap || len(f.Founders) != 1 || f.Founders[0] != n.id {
 		t.Errorf("formation %+v", f)
 	}
@@ -154,13 +154,13 @@ func TestANodeOfItsOwnFormsAtOnceAndStaysFounded(t *testing.T) {
 	}
 	n.stop(t)
 	again := start(t, n.cfg, nil)
-	if g := again.formed(t); g.Bootstrap || g.ClusterID != f.ClusterID || again.id != n.id {
+	if g := again.waitFormed(t); g.Bootstrap || g.ClusterID != f.ClusterID || again.id != n.id {
 		t.Errorf("formation %+v", g)
 	}
 }
 
-func TestALostIdentityIsNotReplaced(t *testing.T) {
-	dir, _ := idle(t)
+func TestLostIdentityIsNotReplaced(t *testing.T) {
+	dir, _ := newIdentityDir(t)
 	if err := os.Mkdir(filepath.Join(dir, identity.GroupsDir), 0o750); err != nil {
 		t.Fatal(err)
 	}
@@ -179,11 +179,11 @@ func TestALostIdentityIsNotReplaced(t *testing.T) {
 }
 
 // Gossip still lists the crashed node as alive, and its lower id would take precedence.
-func TestAnInitialNodeThatCrashedIsReplacedUnderItsName(t *testing.T) {
+func TestCrashedInitialNodeReplacedUnderSameName(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	dirs, _ := threeIdle(t)
+	dirs, _ := threeIdentityDirs(t)
 	config := func(dir, name string, join ...string) Config {
-		cfg := loopback(t)
+		cfg := loopbackConfig(t)
 		cfg.DataDir, cfg.Name, cfg.BootstrapExpect, cfg.Join = dir, name, 3, join
 		return cfg
 	}
@@ -193,7 +193,7 @@ func TestAnInitialNodeThatCrashedIsReplacedUnderItsName(t *testing.T) {
 	crashed.crash(t)
 	successor := start(t, config(dirs[2], "second", first.Advertised()), nil)
 	start(t, config(t.TempDir(), "third", first.Advertised()), nil)
-	if f := successor.formed(t); !slices.Contains(f.Founders, successor.ID()) || slices.Contains(f.Founders, crashed.ID()) {
+	if f := successor.waitFormed(t); !slices.Contains(f.Founders, successor.ID()) || slices.Contains(f.Founders, crashed.ID()) {
 		t.Errorf("the initial nodes are %v", f.Founders)
 	}
 }

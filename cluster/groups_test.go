@@ -9,35 +9,35 @@ import (
 )
 
 // The data directory has a lock, and the process that had it before is gone.
-func TestAVoteIsHeldBackFromTheEndOfTheRunBefore(t *testing.T) {
+func TestPriorPromiseStartsAtEndOfLastRun(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		const gid, opening = 7, 300 * time.Millisecond
 		groups := groupTable{transports: map[uint64]*transport.Transport{}, ran: map[uint64]bool{}}
 		locked := time.Now()
 		clustertest.Pause(opening)
-		after := func(gid uint64, locked time.Time) *transport.VotePromise {
+		newPromise := func(gid uint64, locked time.Time) *transport.VotePromise {
 			ended, _ := groups.lastRun(gid, locked)
 			return transport.NewVotePromise(time.Second, ended, (func(string) bool { return false }))
 		}
-		p := after(gid, locked)
+		p := newPromise(gid, locked)
 		if left := p.Left("x"); left != p.Lasts()-opening {
 			t.Errorf("after another process: held back for %s, want %s", left, p.Lasts()-opening)
 		}
 		groups.register(&transport.Transport{Options: transport.Options{Group: gid}})
 		clustertest.Pause(time.Second)
-		p = after(gid, locked)
+		p = newPromise(gid, locked)
 		if left := p.Left("x"); left != p.Lasts() {
 			t.Errorf("after a run in this process: held back for %s, want %s", left, p.Lasts())
 		}
-		if left := after(gid+1, time.Time{}).Left("x"); left != 0 {
+		if left := newPromise(gid+1, time.Time{}).Left("x"); left != 0 {
 			t.Errorf("a replica that is new has promised nothing, and holds its vote back for %s", left)
 		}
 	})
 }
 
 // An older build cannot be started on this data directory once that is written down.
-func TestLeasesAreShortOnceTheirFeatureLevelIsWrittenDown(t *testing.T) {
-	n := three(t, func(c *Config) { c.ShortLeases = 8 })[0]
+func TestShortLeasesRequireRecordedLevel(t *testing.T) {
+	n := startThree(t, func(c *Config) { c.ShortLeases = 8 })[0]
 	for _, c := range []struct {
 		level int
 		short bool

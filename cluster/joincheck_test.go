@@ -13,16 +13,16 @@ import (
 	"warren/cluster/rpc"
 )
 
-// founded starts a node that is a cluster by itself.
-func founded(t *testing.T, cfg Config) *node {
+// startStandalone starts a node that is a cluster by itself.
+func startStandalone(t *testing.T, cfg Config) *node {
 	t.Helper()
 	n := start(t, cfg, nil)
-	n.formed(t)
+	n.waitFormed(t)
 	return n
 }
 
-// vacant is an address of this host where nobody listens.
-func vacant(t *testing.T) string {
+// unusedAddr is an address of this host where nobody listens.
+func unusedAddr(t *testing.T) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -32,8 +32,8 @@ func vacant(t *testing.T) string {
 	return ln.Addr().String()
 }
 
-// refusal is why a node does not go on with its join list.
-func (n *node) refusal(t *testing.T) string {
+// joinError is why a node does not go on with its join list.
+func (n *node) joinError(t *testing.T) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), clustertest.Soon)
 	defer cancel()
@@ -44,12 +44,12 @@ func (n *node) refusal(t *testing.T) string {
 	return err.Error()
 }
 
-func TestAClusterOfOneRefusesToJoinAnotherCluster(t *testing.T) {
-	other := founded(t, loopback(t))
-	n := founded(t, loopback(t))
+func TestStandaloneNodeRefusesToJoinOtherCluster(t *testing.T) {
+	other := startStandalone(t, loopbackConfig(t))
+	n := startStandalone(t, loopbackConfig(t))
 	n.stop(t)
-	n.cfg.Join = []string{vacant(t), other.Advertised()}
-	got := start(t, n.cfg, nil).refusal(t)
+	n.cfg.Join = []string{unusedAddr(t), other.Advertised()}
+	got := start(t, n.cfg, nil).joinError(t)
 	for _, want := range []string{other.Advertised(), n.cfg.DataDir, "another cluster", "empty data directory", "omit --join"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q does not say %q", got, want)
@@ -57,51 +57,51 @@ func TestAClusterOfOneRefusesToJoinAnotherCluster(t *testing.T) {
 	}
 }
 
-func TestAClusterOfOneGoesOnWhileItsJoinListIsDown(t *testing.T) {
-	n := founded(t, loopback(t))
+func TestStandaloneNodeStartsWithJoinListDown(t *testing.T) {
+	n := startStandalone(t, loopbackConfig(t))
 	n.stop(t)
-	n.cfg.Join = []string{vacant(t), vacant(t)}
-	if f := start(t, n.cfg, nil).formed(t); f.ClusterID != n.identity.Get().ClusterID || f.Join {
+	n.cfg.Join = []string{unusedAddr(t), unusedAddr(t)}
+	if f := start(t, n.cfg, nil).waitFormed(t); f.ClusterID != n.identity.Get().ClusterID || f.Join {
 		t.Errorf("formed %+v", f)
 	}
 }
 
-func TestACopyOfADataFolderIsRefusedByItsOriginal(t *testing.T) {
-	n := founded(t, loopback(t))
+func TestCopiedDataDirectoryCannotJoinOriginal(t *testing.T) {
+	n := startStandalone(t, loopbackConfig(t))
 	n.stop(t)
-	copied := loopback(t)
+	copied := loopbackConfig(t)
 	if err := os.CopyFS(copied.DataDir, os.DirFS(n.cfg.DataDir)); err != nil {
 		t.Fatal(err)
 	}
-	copied.Join = []string{founded(t, n.cfg).Advertised()}
-	if got := start(t, copied, nil).refusal(t); !strings.Contains(got, "was copied") {
+	copied.Join = []string{startStandalone(t, n.cfg).Advertised()}
+	if got := start(t, copied, nil).joinError(t); !strings.Contains(got, "was copied") {
 		t.Errorf("got %q", got)
 	}
 }
 
-func TestAMemberGoesOnWhereAnotherClusterHasAnAddressOfItsJoinList(t *testing.T) {
+func TestMemberIgnoresForeignJoinAddress(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	other := founded(t, loopback(t))
-	nodes := three(t, nil)
-	meshed(t, nodes)
+	other := startStandalone(t, loopbackConfig(t))
+	nodes := startThree(t, nil)
+	waitConnected(t, nodes)
 	n := nodes[2]
 	n.stop(t)
 	n.cfg.Join = append(n.cfg.Join, other.Advertised())
 	log := new(clustertest.Logged)
 	again := startLogged(t, n.cfg, log)
-	if f := again.formed(t); f.ClusterID != nodes[0].identity.Get().ClusterID {
+	if f := again.waitFormed(t); f.ClusterID != nodes[0].identity.Get().ClusterID {
 		t.Errorf("formed %+v", f)
 	}
 	clustertest.Eventually(t, "a warning", func() bool { return log.Has("level=WARN") && log.Has("join="+other.Advertised()) })
 	nodes[2] = again
-	meshed(t, nodes)
+	waitConnected(t, nodes)
 	if log.Has("join=" + nodes[0].Advertised()) {
 		t.Error("a member of its own cluster is called a stranger")
 	}
 }
 
-func TestANodeDoesNotCountItsOwnAddresses(t *testing.T) {
-	first := founded(t, loopback(t))
+func TestDiscoveryIgnoresOwnAddresses(t *testing.T) {
+	first := startStandalone(t, loopbackConfig(t))
 	first.stop(t)
 	_, port, _ := net.SplitHostPort(first.Advertised())
 	host, err := os.Hostname()
@@ -116,7 +116,7 @@ func TestANodeDoesNotCountItsOwnAddresses(t *testing.T) {
 		}
 		log := new(clustertest.Logged)
 		n := startLogged(t, cfg, log)
-		n.formed(t)
+		n.waitFormed(t)
 		<-n.bootstrapper.Discovery.Tried
 		if missing := n.bootstrapper.Discovery.Missing(); len(missing) > 0 {
 			t.Errorf("listening on %q it misses %v", listen, missing)
@@ -131,44 +131,44 @@ func TestANodeDoesNotCountItsOwnAddresses(t *testing.T) {
 	}
 }
 
-func TestANodeThatMayNeverJoinSaysWhyAndEnds(t *testing.T) {
-	var asked atomic.Pointer[member.Joiner]
-	first := start(t, loopback(t), func(c *Cluster) {
-		c.OnJoin(func(_ context.Context, who member.Joiner) error {
-			asked.Store(&who)
+func TestJoinRefusalIsFinal(t *testing.T) {
+	var request atomic.Pointer[member.Joiner]
+	first := start(t, loopbackConfig(t), func(c *Cluster) {
+		c.OnJoin(func(_ context.Context, joiner member.Joiner) error {
+			request.Store(&joiner)
 			return &member.Refusal{Why: "it is too old"}
 		})
 	})
-	first.formed(t)
-	cfg := loopback(t)
+	first.waitFormed(t)
+	cfg := loopbackConfig(t)
 	cfg.Join, cfg.Level = []string{first.Advertised()}, 7
 	n := start(t, cfg, nil)
-	if got := n.refusal(t); !strings.Contains(got, "it is too old") {
+	if got := n.joinError(t); !strings.Contains(got, "it is too old") {
 		t.Errorf("got %q", got)
 	}
-	if who := asked.Load(); who.ID != n.id || who.Level != 7 {
-		t.Errorf("the cluster was asked for %+v", who)
+	if joiner := request.Load(); joiner.ID != n.id || joiner.Level != 7 {
+		t.Errorf("the cluster was asked for %+v", joiner)
 	}
 	if f := n.identity.Get(); f.ClusterID != "" {
 		t.Errorf("it belongs to cluster %s", f.ClusterID)
 	}
 }
 
-func TestAMemberThatDoesNotKnowLevelsLetsANodeIn(t *testing.T) {
-	first := start(t, loopback(t), func(c *Cluster) {
+func TestJoinFallsBackForOlderMember(t *testing.T) {
+	first := start(t, loopbackConfig(t), func(c *Cluster) {
 		c.handlers.On(rpc.KindAdmit, nil)
 		c.OnJoin(func(context.Context, member.Joiner) error { return nil })
 	})
-	first.formed(t)
-	cfg := loopback(t)
+	first.waitFormed(t)
+	cfg := loopbackConfig(t)
 	cfg.Join, cfg.Level = []string{first.Advertised()}, 7
-	if f := start(t, cfg, nil).formed(t); !f.Join {
+	if f := start(t, cfg, nil).waitFormed(t); !f.Join {
 		t.Errorf("formation %+v", f)
 	}
 }
 
-// mute listens, and answers nothing.
-func mute(t *testing.T) string {
+// closingListener listens, and answers nothing.
+func closingListener(t *testing.T) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -187,24 +187,24 @@ func mute(t *testing.T) string {
 	return ln.Addr().String()
 }
 
-func TestANodeThatFindsNoClusterPortSaysWhatItFound(t *testing.T) {
-	wrong := mute(t)
+func TestJoinReportsWrongService(t *testing.T) {
+	wrong := closingListener(t)
 	recognize := func(_ context.Context, addr string) string {
 		if addr == wrong {
 			return "this is the wrong port"
 		}
 		return ""
 	}
-	cfg := loopback(t)
+	cfg := loopbackConfig(t)
 	cfg.Recognize = recognize
 	cfg.Join = []string{wrong}
-	if got := start(t, cfg, nil).refusal(t); !strings.Contains(got, "this is the wrong port") {
+	if got := start(t, cfg, nil).joinError(t); !strings.Contains(got, "this is the wrong port") {
 		t.Errorf("a fresh node says %q", got)
 	}
 
-	cfg = loopback(t)
+	cfg = loopbackConfig(t)
 	cfg.Recognize = recognize
-	cfg.Join = []string{wrong, vacant(t)} // somebody may come up there
+	cfg.Join = []string{wrong, unusedAddr(t)} // somebody may come up there
 	log := new(clustertest.Logged)
 	n := startLogged(t, cfg, log)
 	clustertest.Eventually(t, "a warning", func() bool { return log.Has("this is the wrong port") })

@@ -11,15 +11,15 @@ import (
 	"warren/cluster/raftgroup"
 )
 
-// ledger is a Machine that writes down what it is told.
-type ledger struct {
+// journal is a Machine that writes down what it is told.
+type journal struct {
 	mu      sync.Mutex
 	entries []string
 	indexes []uint64
 	roles   []string // "lead 2", "follow"
 }
 
-func (l *ledger) Apply(batch []raftgroup.Entry) []any {
+func (l *journal) Apply(batch []raftgroup.Entry) []any {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	results := make([]any, len(batch))
@@ -31,15 +31,15 @@ func (l *ledger) Apply(batch []raftgroup.Entry) []any {
 	return results
 }
 
-type ledgerSnapshot struct{ text []byte }
+type journalSnapshot struct{ text []byte }
 
-func (s ledgerSnapshot) WriteTo(w io.Writer) (int64, error) {
+func (s journalSnapshot) WriteTo(w io.Writer) (int64, error) {
 	n, err := w.Write(s.text)
 	return int64(n), err
 }
-func (ledgerSnapshot) Release() {}
+func (journalSnapshot) Release() {}
 
-func (l *ledger) Snapshot() (raftgroup.Snapshot, error) {
+func (l *journal) Snapshot() (raftgroup.Snapshot, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var b bytes.Buffer
@@ -47,10 +47,10 @@ func (l *ledger) Snapshot() (raftgroup.Snapshot, error) {
 		b.Write(binary.LittleEndian.AppendUint64(nil, l.indexes[i]))
 		b.WriteString(e + "\n")
 	}
-	return ledgerSnapshot{b.Bytes()}, nil
+	return journalSnapshot{b.Bytes()}, nil
 }
 
-func (l *ledger) Restore(r io.Reader) error {
+func (l *journal) Restore(r io.Reader) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	b, err := io.ReadAll(r)
@@ -67,19 +67,19 @@ func (l *ledger) Restore(r io.Reader) error {
 	return nil
 }
 
-func (l *ledger) Lead(term uint64) {
+func (l *journal) Lead(term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.roles = append(l.roles, fmt.Sprintf("lead %d, %d applied", term, len(l.entries)))
 }
 
-func (l *ledger) Follow() {
+func (l *journal) Follow() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.roles = append(l.roles, "follow")
 }
 
-func (l *ledger) read() (entries, roles []string) {
+func (l *journal) read() (entries, roles []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.entries), slices.Clone(l.roles)
@@ -87,12 +87,12 @@ func (l *ledger) read() (entries, roles []string) {
 
 // proposeTo puts one entry into the log and waits for its result.
 func proposeTo(g *raftgroup.Group, text string) (any, error) {
-	type answer struct {
+	type outcome struct {
 		result any
 		err    error
 	}
-	done := make(chan answer, 1)
-	g.Propose([]byte(text), func(r any, err error) { done <- answer{r, err} })
+	done := make(chan outcome, 1)
+	g.Propose([]byte(text), func(r any, err error) { done <- outcome{r, err} })
 	a := <-done
 	return a.result, a.err
 }

@@ -11,17 +11,17 @@ import (
 	"warren/cluster/raftgroup"
 )
 
-// openOnce has a node begin a group.
-func openOnce(t *testing.T, n *Cluster, gid uint64, meta bool) {
+// createGroup has a node begin a group.
+func createGroup(t *testing.T, n *Cluster, gid uint64, meta bool) {
 	t.Helper()
-	g, err := n.OpenGroup(gid, new(ledger), raftgroup.Options{Bootstrap: []string{n.id}, Meta: meta})
+	g, err := n.OpenGroup(gid, new(journal), raftgroup.Options{Bootstrap: []string{n.id}, Meta: meta})
 	clustertest.Must(t, err)
 	clustertest.Must(t, g.Close(t.Context()))
 }
 
 // A node that is started with the other log store than its groups have names
 // the setting, and goes on as before with the right one.
-func TestTheLogStoreDoesNotChangeSilently(t *testing.T) {
+func TestLogStoreChangeRejected(t *testing.T) {
 	for _, c := range []struct{ first, second string }{{LogStoreWAL, LogStoreBolt}, {LogStoreBolt, LogStoreWAL}} {
 		t.Run(c.first+" then "+c.second, func(t *testing.T) {
 			cfg := Config{DataDir: t.TempDir(), LogStore: c.first, Listen: "127.0.0.1:0"}
@@ -32,7 +32,7 @@ func TestTheLogStoreDoesNotChangeSilently(t *testing.T) {
 			n, err := open(c.first)
 			clustertest.Must(t, err)
 			for gid, meta := range []bool{true, false} {
-				openOnce(t, n, uint64(gid), meta)
+				createGroup(t, n, uint64(gid), meta)
 			}
 			clustertest.Must(t, n.Close(t.Context()))
 			if _, err := open(c.second); err == nil || !strings.Contains(err.Error(), "raft.log_store = "+c.first) {
@@ -46,11 +46,11 @@ func TestTheLogStoreDoesNotChangeSilently(t *testing.T) {
 }
 
 // A shared log that somebody removed is no empty log.
-func TestAMissingWALIsNotAnEmptyOne(t *testing.T) {
+func TestMissingWALRejected(t *testing.T) {
 	cfg := Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0"}
 	n, err := New(cfg, slog.New(slog.DiscardHandler))
 	clustertest.Must(t, err)
-	openOnce(t, n, 1, false)
+	createGroup(t, n, 1, false)
 	clustertest.Must(t, n.Close(t.Context()))
 	clustertest.Must(t, os.RemoveAll(filepath.Join(cfg.DataDir, walDir)))
 	for range 2 {

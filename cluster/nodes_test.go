@@ -16,13 +16,13 @@ import (
 )
 
 // openGroups opens groups 1..n on every node, with all of them as members.
-func openGroups(t *testing.T, nodes []*node, n int) (groups map[*node][]*raftgroup.Group, machines map[*node][]*ledger) {
+func openGroups(t *testing.T, nodes []*node, n int) (groups map[*node][]*raftgroup.Group, machines map[*node][]*journal) {
 	t.Helper()
-	groups, machines = map[*node][]*raftgroup.Group{}, map[*node][]*ledger{}
+	groups, machines = map[*node][]*raftgroup.Group{}, map[*node][]*journal{}
 	for _, node := range nodes {
 		for gid := range n {
-			m := &ledger{}
-			g, err := node.OpenGroup(uint64(gid+1), m, raftgroup.Options{Bootstrap: node.formed(t).Founders})
+			m := &journal{}
+			g, err := node.OpenGroup(uint64(gid+1), m, raftgroup.Options{Bootstrap: node.waitFormed(t).Founders})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -71,21 +71,21 @@ func commit(t *testing.T, g *raftgroup.Group, entries int) {
 	}
 }
 
-func commands(m *ledger) int {
+func appliedCount(m *journal) int {
 	entries, _ := m.read()
 	return len(entries)
 }
 
-func TestThreeGroupsCommitAndSurviveTheLossOfALeader(t *testing.T) {
+func TestGroupsSurviveLeaderLoss(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	for _, store := range []string{LogStoreWAL, LogStoreBolt} {
-		t.Run(store, func(t *testing.T) { commitAndLoseALeader(t, store) })
+		t.Run(store, func(t *testing.T) { checkLeaderLoss(t, store) })
 	}
 }
 
-func commitAndLoseALeader(t *testing.T, store string) {
-	nodes := three(t, func(c *Config) { c.LogStore = store })
-	meshed(t, nodes)
+func checkLeaderLoss(t *testing.T, store string) {
+	nodes := startThree(t, func(c *Config) { c.LogStore = store })
+	waitConnected(t, nodes)
 	const count, entries = 3, 1000
 	groups, machines := openGroups(t, nodes, count)
 	var work sync.WaitGroup
@@ -96,7 +96,7 @@ func commitAndLoseALeader(t *testing.T, store string) {
 	work.Wait()
 	for i := range count {
 		for _, n := range nodes {
-			clustertest.Eventually(t, "every replica has every entry", func() bool { return commands(machines[n][i]) == entries })
+			clustertest.Eventually(t, "every replica has every entry", func() bool { return appliedCount(machines[n][i]) == entries })
 		}
 	}
 	lost := leaderOf(t, nodes, groups, 0)
@@ -115,10 +115,10 @@ func commitAndLoseALeader(t *testing.T, store string) {
 	t.Logf("all groups commit again after %s (heartbeat timeout %s)", time.Since(begin), lost.cfg.HeartbeatTimeout)
 }
 
-func TestACrashedLeaderIsSucceededBeforeTheHeartbeatTimeout(t *testing.T) {
+func TestFastFailoverAfterLeaderCrash(t *testing.T) {
 	const heartbeat = 15 * time.Second
-	nodes := three(t, func(c *Config) { c.HeartbeatTimeout = heartbeat })
-	meshed(t, nodes)
+	nodes := startThree(t, func(c *Config) { c.HeartbeatTimeout = heartbeat })
+	waitConnected(t, nodes)
 	groups, _ := openGroups(t, nodes, 1)
 	lost := leaderOf(t, nodes, groups, 0)
 	commit(t, groups[lost][0], 1)
@@ -142,9 +142,9 @@ func TestACrashedLeaderIsSucceededBeforeTheHeartbeatTimeout(t *testing.T) {
 	t.Logf("a new leader after %s", took)
 }
 
-func TestALeaseEndsBeforeAnotherIsToldToStand(t *testing.T) {
-	nodes := three(t, nil)
-	meshed(t, nodes)
+func TestLeaseEndsOnLeadershipTransfer(t *testing.T) {
+	nodes := startThree(t, nil)
+	waitConnected(t, nodes)
 	groups, _ := openGroups(t, nodes, 1)
 	old := leaderOf(t, nodes, groups, 0)
 	target := nodes[0]
@@ -169,10 +169,10 @@ func TestALeaseEndsBeforeAnotherIsToldToStand(t *testing.T) {
 	}
 }
 
-func TestAnUnknownGroupIsAnErrorAndNoGroup(t *testing.T) {
+func TestRequestForUnknownGroupFails(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes := three(t, nil)
-	meshed(t, nodes)
+	nodes := startThree(t, nil)
+	waitConnected(t, nodes)
 	tr := nodes[0].newTransport(77, new(transport.Health), time.Time{}, nil)
 	defer tr.Close()
 	var r raft.RequestVoteResponse
@@ -182,13 +182,13 @@ func TestAnUnknownGroupIsAnErrorAndNoGroup(t *testing.T) {
 	}
 }
 
-func TestARestartedNodeKeepsItsVoteForAWhile(t *testing.T) {
-	nodes := three(t, func(c *Config) { c.HeartbeatTimeout = time.Minute })
-	meshed(t, nodes)
+func TestRestartedNodeWithholdsVote(t *testing.T) {
+	nodes := startThree(t, func(c *Config) { c.HeartbeatTimeout = time.Minute })
+	waitConnected(t, nodes)
 	from := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
 	defer from.Close()
-	held := nodes[1].newTransport(7, new(transport.Health), time.Now(), nil)
-	defer held.Close()
+	restarted := nodes[1].newTransport(7, new(transport.Health), time.Now(), nil)
+	defer restarted.Close()
 	var v raft.RequestVoteResponse
 	if err := from.RequestVote("", raft.ServerAddress(nodes[1].id), &raft.RequestVoteRequest{Term: 9}, &v); err != nil || v.Granted || v.Term != 0 {
 		t.Errorf("got %+v, %v", v, err)
@@ -199,10 +199,10 @@ func TestARestartedNodeKeepsItsVoteForAWhile(t *testing.T) {
 	}
 }
 
-func TestASnapshotStreamsWhole(t *testing.T) {
+func TestSnapshotStateTransfer(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes := three(t, nil)
-	meshed(t, nodes)
+	nodes := startThree(t, nil)
+	waitConnected(t, nodes)
 	from := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
 	defer from.Close()
 	to := nodes[1].newTransport(7, new(transport.Health), time.Time{}, clustertest.Snapshots(t))
@@ -229,9 +229,9 @@ func TestASnapshotStreamsWhole(t *testing.T) {
 	}
 }
 
-func TestALeaderIsSparedIfOthersAreWhole(t *testing.T) {
+func TestCanRemoveLeaderWithHealthyFollowers(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes := three(t, nil)
+	nodes := startThree(t, nil)
 	groups, _ := openGroups(t, nodes, 1)
 	leader := leaderOf(t, nodes, groups, 0)
 	for _, n := range nodes {

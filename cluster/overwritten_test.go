@@ -11,11 +11,11 @@ import (
 )
 
 // A replica that cannot be saved does not follow its leader.
-func TestAReplicaIsSavedAfterTheOperatorHasDeletedAnEarlierCopy(t *testing.T) {
+func TestSaveOverwrittenAfterCopyDeleted(t *testing.T) {
 	t.Parallel()
-	n := start(t, loopback(t), nil)
+	n := start(t, loopbackConfig(t), nil)
 	for _, gid := range []uint64{1, 2} {
-		g, err := n.OpenGroup(gid, new(ledger), raftgroup.Options{Bootstrap: []string{n.id}})
+		g, err := n.OpenGroup(gid, new(journal), raftgroup.Options{Bootstrap: []string{n.id}})
 		clustertest.Must(t, err)
 		dir, err := n.saveOverwritten(g)
 		clustertest.Must(t, err)

@@ -11,23 +11,23 @@ import (
 	"warren/cluster/identity"
 )
 
-// two are a node that founded a cluster, and one that joined it.
-func two(t *testing.T, prepare func(*Cluster)) (first, second *node) {
+// startTwo are a node that founded a cluster, and one that joined it.
+func startTwo(t *testing.T, prepare func(*Cluster)) (first, second *node) {
 	t.Helper()
-	cfg := loopback(t)
+	cfg := loopbackConfig(t)
 	cfg.BootstrapExpect = 2
 	first = start(t, cfg, prepare)
-	cfg = loopback(t)
+	cfg = loopbackConfig(t)
 	cfg.BootstrapExpect, cfg.Join = 2, []string{first.Advertised()}
 	second = start(t, cfg, nil)
-	first.formed(t)
-	second.formed(t)
-	meshed(t, []*node{first, second})
+	first.waitFormed(t)
+	second.waitFormed(t)
+	waitConnected(t, []*node{first, second})
 	return first, second
 }
 
-// copied is the configuration of a node with a copy of its identity.
-func copied(t *testing.T, n *node) Config {
+// copyIdentity is the configuration of a node with a copy of its identity.
+func copyIdentity(t *testing.T, n *node) Config {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(n.cfg.DataDir, identity.FileName))
 	if err != nil {
@@ -41,15 +41,15 @@ func copied(t *testing.T, n *node) Config {
 	return cfg
 }
 
-func TestTheSecondProcessOfANodeIsTurnedAwayAndEnds(t *testing.T) {
+func TestDuplicateProcessRefusedAndExits(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	for _, c := range []struct {
-		what     string
+		name     string
 		sameAddr bool // the copy says that it is where the node is
 	}{{"at another address", false}, {"with the address copied, too", true}} {
-		t.Run(c.what, func(t *testing.T) {
-			a, b := two(t, nil)
-			cfg := copied(t, b)
+		t.Run(c.name, func(t *testing.T) {
+			a, b := startTwo(t, nil)
+			cfg := copyIdentity(t, b)
 			cfg.Join = []string{a.Advertised()}
 			if c.sameAddr {
 				cfg.Advertise = b.Advertised()
@@ -77,23 +77,23 @@ func TestTheSecondProcessOfANodeIsTurnedAwayAndEnds(t *testing.T) {
 	}
 }
 
-// TestARestartedNodeIsNotTakenForASecondOne, whether its old address is its new one,
+// TestRestartedNodeIsNotDuplicate, whether its old address is its new one,
 // refuses, or says nothing at all: a lost machine ends no connection.
-func TestARestartedNodeIsNotTakenForASecondOne(t *testing.T) {
+func TestRestartedNodeIsNotDuplicate(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	for _, c := range []struct {
-		what     string
+		name     string
 		samePort bool
 		silent   bool
 	}{{"same address", true, false}, {"another address", false, false}, {"the old machine is silent", false, true}} {
-		t.Run(c.what, func(t *testing.T) {
-			w := &wires{broken: map[[2]string]wireState{}}
-			a, b := two(t, w.join)
+		t.Run(c.name, func(t *testing.T) {
+			w := &faultyLinks{broken: map[[2]string]linkState{}}
+			a, b := startTwo(t, w.attach)
 			if known := a.port.IncarnationOf(b.id); known != b.port.Own() {
 				t.Fatalf("the node is known as %d", known)
 			}
 			if c.silent {
-				w.set(a, b, wireSilent)
+				w.set(a, b, linkBlackhole)
 			}
 			b.crash(t)
 			b.stop(t)
@@ -103,7 +103,7 @@ func TestARestartedNodeIsNotTakenForASecondOne(t *testing.T) {
 			}
 			cfg.Join = []string{a.Advertised()}
 			again := start(t, cfg, nil)
-			meshed(t, []*node{a, again})
+			waitConnected(t, []*node{a, again})
 		})
 	}
 }

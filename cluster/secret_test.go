@@ -16,11 +16,11 @@ import (
 
 // say writes bytes to a node's port and returns all that it answers.
 
-// TestHostileBytesAfterAGoodHello: each role closes the connection, or answers
+// TestGarbageAfterValidHello: each role closes the connection, or answers
 // with an error, and the node lives on.
-func TestHostileBytesAfterAGoodHello(t *testing.T) {
-	n := start(t, loopback(t), nil)
-	f := n.formed(t)
+func TestGarbageAfterValidHello(t *testing.T) {
+	n := start(t, loopbackConfig(t), nil)
+	f := n.waitFormed(t)
 	garbage := [][]byte{
 		nil,
 		{0xff, 0xff, 0xff, 0xff},
@@ -36,17 +36,17 @@ func TestHostileBytesAfterAGoodHello(t *testing.T) {
 	for r := port.RoleControl; r < port.RoleEnd; r++ {
 		for _, g := range garbage {
 			h := port.Hello{Role: r, ID: clustertest.NodeA, ClusterID: f.ClusterID}.Append(nil)
-			if answer := clustertest.Say(t, n.Advertised(), append(h, g...)); len(answer) < 44 || answer[5] != 0 { // the answer to a good hello
-				t.Errorf("%s: answered %q", r, answer)
+			if resp := clustertest.Say(t, n.Advertised(), append(h, g...)); len(resp) < 44 || resp[5] != 0 { // the answer to a good hello
+				t.Errorf("%s: answered %q", r, resp)
 			}
 		}
 	}
 }
 
-func TestNodesWithOneSecretFormOverTLS(t *testing.T) {
+func TestClusterFormsOverTLS(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes := three(t, func(c *Config) { c.Secret = clustertest.SecretA })
-	meshed(t, nodes)
+	nodes := startThree(t, func(c *Config) { c.Secret = clustertest.SecretA })
+	waitConnected(t, nodes)
 	big := bytes.Repeat([]byte("x"), 3<<20)
 	nodes[0].Send(nodes[1].id, slices.Clone(big))
 	clustertest.Eventually(t, "a frame over TLS", func() bool { return nodes[1].rec.count(nodes[0].id) == 1 })
@@ -59,34 +59,34 @@ func TestNodesWithOneSecretFormOverTLS(t *testing.T) {
 	commit(t, groups[leaderOf(t, nodes, groups, 0)][0], 100)
 }
 
-func TestAnotherSecretIsRefusedAndSaidOnBothSides(t *testing.T) {
+func TestSecretMismatchLoggedOnBothSides(t *testing.T) {
 	for _, c := range []struct {
-		what         string
-		mine, theirs []byte
-		log          string // on the dialler's side
-		heard        string // on the other side
+		name                       string
+		clientSecret, serverSecret []byte
+		clientLog                  string // on the dialler's side
+		serverLog                  string // on the other side
 	}{
 		{"two secrets", clustertest.SecretB, clustertest.SecretA, "secret mismatch", "cluster secret"},
 		{"none against one", nil, clustertest.SecretA, "secret mismatch", "uses a cluster secret, but the peer does not"},
 		{"one against none", clustertest.SecretA, nil, "secret mismatch", "uses a cluster secret"},
 	} {
-		t.Run(c.what, func(t *testing.T) {
-			cfg := loopback(t)
-			cfg.Secret = c.theirs
-			heard := new(clustertest.Logged)
-			there := startLogged(t, cfg, heard)
-			there.formed(t)
-			cfg = loopback(t)
-			cfg.Secret, cfg.Join = c.mine, []string{there.Advertised()}
-			log := new(clustertest.Logged)
-			here := startLogged(t, cfg, log)
-			clustertest.Eventually(t, "both say why", func() bool { return log.Has(c.log) && heard.Has(c.heard) })
+		t.Run(c.name, func(t *testing.T) {
+			cfg := loopbackConfig(t)
+			cfg.Secret = c.serverSecret
+			serverLog := new(clustertest.Logged)
+			server := startLogged(t, cfg, serverLog)
+			server.waitFormed(t)
+			cfg = loopbackConfig(t)
+			cfg.Secret, cfg.Join = c.clientSecret, []string{server.Advertised()}
+			clientLog := new(clustertest.Logged)
+			client := startLogged(t, cfg, clientLog)
+			clustertest.Eventually(t, "both say why", func() bool { return clientLog.Has(c.clientLog) && serverLog.Has(c.serverLog) })
 			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 			defer cancel()
-			if _, err := here.Formed(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			if _, err := client.Formed(ctx); !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("formed: %v", err)
 			}
-			if len(here.Members()) != 1 || len(there.Members()) != 1 {
+			if len(client.Members()) != 1 || len(server.Members()) != 1 {
 				t.Error("they see each other")
 			}
 		})

@@ -43,7 +43,7 @@ func (f gatedFile) SyncData() error {
 	return f.File.SyncData()
 }
 
-func (d *gatedDisk) hold() (release func()) {
+func (d *gatedDisk) blockSyncs() (release func()) {
 	held := make(chan struct{})
 	d.held.Store(&held)
 	return func() {
@@ -53,48 +53,48 @@ func (d *gatedDisk) hold() (release func()) {
 }
 
 // gatedGroup is a group of three nodes whose disks have gates.
-func gatedGroup(t *testing.T) (leader *node, nodes []*node, groups map[*node]*raftgroup.Group, ledgers map[*node]*ledger) {
+func gatedGroup(t *testing.T) (leader *node, nodes []*node, groups map[*node]*raftgroup.Group, journals map[*node]*journal) {
 	t.Helper()
-	nodes = three(t, func(c *Config) { c.Files = new(gatedDisk) })
-	meshed(t, nodes)
+	nodes = startThree(t, func(c *Config) { c.Files = new(gatedDisk) })
+	waitConnected(t, nodes)
 	all, machines := openGroups(t, nodes, 1)
-	groups, ledgers = map[*node]*raftgroup.Group{}, map[*node]*ledger{}
+	groups, journals = map[*node]*raftgroup.Group{}, map[*node]*journal{}
 	for _, n := range nodes {
-		groups[n], ledgers[n] = all[n][0], machines[n][0]
+		groups[n], journals[n] = all[n][0], machines[n][0]
 	}
 	leader = leaderOf(t, nodes, all, 0)
 	commit(t, groups[leader], 3)
 	clustertest.Eventually(t, "the followers have what the leader has", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *node) bool { return groups[n].LastIndex() < groups[leader].LastIndex() })
 	})
-	return leader, nodes, groups, ledgers
+	return leader, nodes, groups, journals
 }
 
 func (n *node) disk() *gatedDisk { return n.cfg.Files.(*gatedDisk) }
 
-func TestAFollowerWritesAnEntryWhileTheLeadersDiskDoes(t *testing.T) {
+func TestFollowerWritesDuringLeaderSync(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	leader, nodes, groups, _ := gatedGroup(t)
 	g := groups[leader]
-	release := sync.OnceFunc(leader.disk().hold())
+	release := sync.OnceFunc(leader.disk().blockSyncs())
 	defer release() // or a failure would keep the node from ending
 	next := g.LastIndex() + 1
-	answer := make(chan error, 1)
-	g.Propose([]byte("x"), func(_ any, err error) { answer <- err })
+	result := make(chan error, 1)
+	g.Propose([]byte("x"), func(_ any, err error) { result <- err })
 	clustertest.Eventually(t, "the follower that is not spare has the entry", func() bool {
 		return slices.ContainsFunc(nodes, func(n *node) bool { return n != leader && groups[n].LastIndex() == next })
 	})
-	if got := g.CommitIndex(); got >= next || len(answer) > 0 {
+	if got := g.CommitIndex(); got >= next || len(result) > 0 {
 		t.Errorf("entry %d of %d is committed before the leader has it on its disk", got, next)
 	}
 	release()
-	clustertest.Must(t, <-answer)
+	clustertest.Must(t, <-result)
 }
 
 // A follower has it by then.
-func TestAnEntryThatTheLeadersDiskRefusesIsInAllLogsOrInNone(t *testing.T) {
+func TestReplicasAgreeAfterLeaderWriteFailure(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	leader, nodes, groups, ledgers := gatedGroup(t)
+	leader, nodes, groups, journals := gatedGroup(t)
 	leader.disk().full.Store(true)
 	if _, err := proposeTo(groups[leader], "refused"); err == nil {
 		t.Error("an entry is committed that the leader could not write")
@@ -107,39 +107,39 @@ func TestAnEntryThatTheLeadersDiskRefusesIsInAllLogsOrInNone(t *testing.T) {
 		})
 	})
 	clustertest.Eventually(t, "all have the same", func() bool {
-		first, _ := ledgers[nodes[0]].read()
+		first, _ := journals[nodes[0]].read()
 		return slices.Contains(first, "after") && !slices.ContainsFunc(nodes, func(n *node) bool {
-			entries, _ := ledgers[n].read()
+			entries, _ := journals[n].read()
 			return !slices.Equal(entries, first)
 		})
 	})
 }
 
-func TestAnEntryIsSentAgainIfTheConnectionIsLostThatItWasSentOver(t *testing.T) {
+func TestEntryResentAfterConnectionLoss(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	leader, nodes, groups, _ := gatedGroup(t)
 	var releases []func()
 	for _, n := range nodes {
-		releases = append(releases, n.disk().hold())
+		releases = append(releases, n.disk().blockSyncs())
 	}
-	answer := make(chan error, 1)
-	groups[leader].Propose([]byte("x"), func(_ any, err error) { answer <- err })
+	result := make(chan error, 1)
+	groups[leader].Propose([]byte("x"), func(_ any, err error) { result <- err })
 	for i, n := range nodes {
 		if n != leader {
 			leader.client.Cut(n.id)
 		}
 		releases[i]()
 	}
-	clustertest.Must(t, <-answer)
+	clustertest.Must(t, <-result)
 }
 
 // One of the two is spare by then.
-func TestCommitsGoOnWhicheverFollowersDiskHangs(t *testing.T) {
+func TestCommitsContinueWhenEitherFollowerDiskHangs(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	leader, nodes, groups, _ := gatedGroup(t)
 	for _, n := range slices.Concat(nodes, nodes) {
 		if n != leader {
-			release := n.disk().hold()
+			release := n.disk().blockSyncs()
 			commit(t, groups[leader], 3)
 			release()
 		}

@@ -8,13 +8,13 @@ import (
 )
 
 // A group that begins again has the kind of log that the node is set to, also if it is the node's first one.
-func TestASurvivorKeepsItsLogStore(t *testing.T) {
+func TestRecoveryKeepsLogStore(t *testing.T) {
 	for _, store := range []string{LogStoreWAL, LogStoreBolt} {
 		t.Run(store, func(t *testing.T) {
 			cfg, log := Config{DataDir: t.TempDir(), LogStore: store, Listen: "127.0.0.1:0"}, slog.New(slog.DiscardHandler)
 			n, err := New(cfg, log)
 			clustertest.Must(t, err)
-			openOnce(t, n, 0, true)
+			createGroup(t, n, 0, true)
 			clustertest.Must(t, n.Close(t.Context()))
 			s, err := Survive(cfg.DataDir, func(err error) { t.Error(err) }, log)
 			clustertest.Must(t, err)

@@ -15,7 +15,7 @@ import (
 
 // restartAll crashes nodes and starts some of them again, with one group. Before that,
 // harm may change a node's data directory.
-func restartAll(t *testing.T, nodes []*node, again int, harm func(dir string)) (back []*node, groups map[*node][]*raftgroup.Group) {
+func restartAll(t *testing.T, nodes []*node, count int, tamper func(dir string)) (restarted []*node, groups map[*node][]*raftgroup.Group) {
 	t.Helper()
 	for _, n := range nodes {
 		clustertest.Eventually(t, "addresses saved", func() bool { return len(n.identity.Get().Members) == len(nodes)-1 })
@@ -26,34 +26,34 @@ func restartAll(t *testing.T, nodes []*node, again int, harm func(dir string)) (
 	for _, n := range nodes {
 		n.stop(t)
 	}
-	for _, n := range nodes[:again] {
+	for _, n := range nodes[:count] {
 		cfg := n.cfg
 		cfg.Listen = n.Advertised()
-		harm(cfg.DataDir)
-		back = append(back, start(t, cfg, nil))
+		tamper(cfg.DataDir)
+		restarted = append(restarted, start(t, cfg, nil))
 	}
-	groups, _ = openGroups(t, back, 1)
-	return back, groups
+	groups, _ = openGroups(t, restarted, 1)
+	return restarted, groups
 }
 
-func noHarm(string) {}
+func noTamper(string) {}
 
-// oneGroup is three nodes with a group whose promises last for half a minute.
-func oneGroup(t *testing.T) (nodes []*node, promised time.Duration) {
+// startLongPromiseGroup is three nodes with a group whose promises last for half a minute.
+func startLongPromiseGroup(t *testing.T) (nodes []*node, promised time.Duration) {
 	t.Helper()
 	const heartbeat = 40 * time.Second
-	nodes = three(t, func(c *Config) { c.HeartbeatTimeout = heartbeat })
-	meshed(t, nodes)
+	nodes = startThree(t, func(c *Config) { c.HeartbeatTimeout = heartbeat })
+	waitConnected(t, nodes)
 	groups, _ := openGroups(t, nodes, 1)
 	leaderOf(t, nodes, groups, 0)
 	return nodes, transport.Share(heartbeat, transport.PromiseShare)
 }
 
-func TestAfterARestartOfAllNodesNobodyWaitsForALeaseThatNobodyHas(t *testing.T) {
+func TestFullRestartSkipsPromiseWait(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes, promised := oneGroup(t)
+	nodes, promised := startLongPromiseGroup(t)
 	begin := time.Now()
-	nodes, groups := restartAll(t, nodes, len(nodes), noHarm)
+	nodes, groups := restartAll(t, nodes, len(nodes), noTamper)
 	l := leaderOf(t, nodes, groups, 0)
 	if took := time.Since(begin); took >= promised {
 		t.Errorf("a leader after %s, and promises last %s", took, promised)
@@ -64,14 +64,14 @@ func TestAfterARestartOfAllNodesNobodyWaitsForALeaseThatNobodyHas(t *testing.T) 
 	}
 }
 
-func TestVotesAreHeldBackWhileSomebodyMayHaveALeaseByThem(t *testing.T) {
+func TestVotesWithheldWhilePriorLeasePossible(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	for _, c := range []struct {
-		name  string
-		again int
-		harm  func(dir string)
+		name     string
+		restarts int
+		tamper   func(dir string)
 	}{
-		{"a node is away", 2, noHarm},
+		{"a node is away", 2, noTamper},
 		{"an older build has written nobody down", 3, func(dir string) { clustertest.Must(t, os.Remove(filepath.Join(dir, ackedPeersFile))) }},
 		{"a node that the log does not name got answers", 3, func(dir string) {
 			a, err := openAckedPeers(dir)
@@ -81,14 +81,14 @@ func TestVotesAreHeldBackWhileSomebodyMayHaveALeaseByThem(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			nodes, _ := oneGroup(t)
-			nodes, groups := restartAll(t, nodes, c.again, c.harm)
+			nodes, _ := startLongPromiseGroup(t)
+			nodes, groups := restartAll(t, nodes, c.restarts, c.tamper)
 			for i, n := range nodes {
 				other := nodes[(i+1)%len(nodes)].id
 				clustertest.Eventually(t, "the others' word", func() bool {
 					return !slices.ContainsFunc(nodes, func(o *node) bool {
-						_, said := n.priorLeases.confirmedBy([]string{o.id})
-						return o != n && !said
+						_, confirmed := n.priorLeases.confirmedBy([]string{o.id})
+						return o != n && !confirmed
 					})
 				})
 				left := n.groups.transport(groups[n][0].ID()).Votes.Left(other)
@@ -100,28 +100,28 @@ func TestVotesAreHeldBackWhileSomebodyMayHaveALeaseByThem(t *testing.T) {
 	}
 }
 
-func TestWhoIsAskedCountsNoAnswerInAnyGroup(t *testing.T) {
-	nodes := three(t, nil)
-	meshed(t, nodes)
+func TestInvalidateAcksAppliesToAllGroups(t *testing.T) {
+	nodes := startThree(t, nil)
+	waitConnected(t, nodes)
 	openGroups(t, nodes, 2)
-	from, asked := nodes[0], nodes[1]
+	from, to := nodes[0], nodes[1]
 	begin := time.Now()
-	if _, err := from.Call(t.Context(), asked.id, rpc.KindVoid, nil); err != nil {
+	if _, err := from.Call(t.Context(), to.id, rpc.KindVoid, nil); err != nil {
 		t.Fatal(err)
 	}
-	for _, tr := range asked.groups.allTransports() {
+	for _, tr := range to.groups.allTransports() {
 		if tr.VoidedAt(from.id).Before(begin) {
 			t.Errorf("group %d: answers count", tr.Group)
 		}
 	}
 }
 
-func TestABuildThatDoesNotKnowTheQuestionHasNotSaidSo(t *testing.T) {
-	nodes := threeWith(t, func(c *Config) { c.HeartbeatTimeout = time.Minute }, func(c *Cluster) { c.handlers.On(rpc.KindVoid, nil) })
-	meshed(t, nodes)
+func TestOlderBuildDoesNotConfirmInvalidation(t *testing.T) {
+	nodes := startThreeWith(t, func(c *Config) { c.HeartbeatTimeout = time.Minute }, func(c *Cluster) { c.handlers.On(rpc.KindVoid, nil) })
+	waitConnected(t, nodes)
 	n, older := nodes[0], nodes[1].id
 	n.priorLeases.requestInvalidation(t.Context(), older)
-	if _, said := n.priorLeases.confirmedBy([]string{older}); said {
+	if _, confirmed := n.priorLeases.confirmedBy([]string{older}); confirmed {
 		t.Error("its refusal counts as its word")
 	}
 }

@@ -95,7 +95,7 @@ func TestFailedSnapshotIsRetried(t *testing.T) {
 	}
 }
 
-func TestAnOlderSnapshotTakesNothingFromWhatANewerOneHas(t *testing.T) {
+func TestOlderSnapshotDoesNotLowerCoverage(t *testing.T) {
 	var g growth
 	g.add(100, 2)
 	older := g.mark()
