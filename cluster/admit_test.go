@@ -22,20 +22,20 @@ import (
 	"warren/test/sim/network"
 )
 
-// lan is a network of machines that have addresses other than loopback.
+// lan is a simulated network of machines with non-loopback addresses.
 type lan struct {
 	t *testing.T
 	*network.Network
 }
 
 func newLAN(t *testing.T) lan {
-	t.Parallel() // these tests wait most of their time
+	t.Parallel() // these tests mostly wait
 	return lan{t, network.New(1)}
 }
 
 func portAt(machine int) string { return net.JoinHostPort(network.Address(machine).String(), "25672") }
 
-// config is that of a fresh node on a machine, with other machines in its join list.
+// config returns the Config of a fresh node on a machine, with the given machines in its join list.
 func (l lan) config(machine int, join ...int) Config {
 	cfg := l.onMachine(loopbackConfig(l.t), machine)
 	for _, other := range join {
@@ -49,7 +49,7 @@ func (l lan) onMachine(cfg Config, machine int) Config {
 	return cfg
 }
 
-// start starts a node that lets in every node that its port admits.
+// start starts a node that accepts every join request that its port admits.
 func (l lan) start(cfg Config) (*node, *clustertest.Logged) {
 	log := new(clustertest.Logged)
 	return startWith(l.t, cfg, slog.New(slog.NewTextHandler(log, nil)), func(c *Cluster) {
@@ -57,7 +57,8 @@ func (l lan) start(cfg Config) (*node, *clustertest.Logged) {
 	}), log
 }
 
-// growCluster returns nodes on machines 1 to n that have exchanged passes. The first has no join list, and the others name only the first.
+// growCluster returns nodes on machines 1 to n that have exchanged passes. The first has no join list, and
+// the others name only the first.
 func (l lan) growCluster(n int, access Access) (nodes []*node) {
 	for machine := 1; machine <= n; machine++ {
 		cfg := l.config(machine)
@@ -110,7 +111,8 @@ func (l lan) expectRefused(cfg Config, why string) *node {
 	return n
 }
 
-// admitsIDs reports whether a node accepts a hello without a secret that has only the ids of a member, from a machine.
+// admitsIDs reports whether n accepts a hello from a machine that presents only a member's ids, without a
+// secret.
 func (l lan) admitsIDs(n, member *node, machine int) bool {
 	l.t.Helper()
 	c, err := l.Host(machine).Dial(l.t.Context(), n.cfg.Listen)
@@ -141,7 +143,7 @@ func TestUnknownHostNeedsAllowJoin(t *testing.T) {
 	if len(nodes[0].Members()) != 2 {
 		t.Errorf("a member sees %v", nodes[0].Members())
 	}
-	if err := nodes[1].AllowJoin(t.Context(), []netip.Addr{network.Address(9)}); err != nil { // not the node that it asks
+	if err := nodes[1].AllowJoin(t.Context(), []netip.Addr{network.Address(9)}); err != nil { // not the node in its join list
 		t.Fatal(err)
 	}
 	l.waitConverged(append(nodes, outsider))
@@ -164,12 +166,12 @@ func TestAdmissionByJoinListOrAnyHost(t *testing.T) {
 func TestNewNodeAtMemberAddressRefused(t *testing.T) {
 	l := newLAN(t)
 	nodes := l.growCluster(2, Access{})
-	first := l.restart(nodes[0], func(*Config) {}) // the permission ends
+	first := l.restart(nodes[0], func(*Config) {}) // the restart clears the permission
 	l.waitConverged([]*node{first, nodes[1]})
 	nodes[1].stop(t)
 	outsider := l.expectRefused(l.config(2, 1), "allow_join 192.0.2.2")
 	conns := outsider.port.Refused.Load() + outsider.port.Accepted.Load()
-	clustertest.Eventually(t, "the member visits the address", func() bool {
+	clustertest.Eventually(t, "the member dials the address", func() bool {
 		return outsider.port.Accepted.Load() > conns+1 || len(first.Members()) > 2
 	})
 	if len(first.Members()) > 2 {
@@ -189,7 +191,7 @@ func TestMembersAreAdmittedAtNewAddresses(t *testing.T) {
 	l.waitConverged(nodes)
 }
 
-// An older build has no pass, and neither has a data directory that it leaves.
+// An older build has no pass, and leaves none in its data directory.
 func TestOlderBuildMembersAdmittedAtNewAddresses(t *testing.T) {
 	l := newLAN(t)
 	nodes := l.growCluster(2, Access{})
@@ -239,7 +241,7 @@ func TestMemberIDsDoNotAdmitOtherHostAfterSecret(t *testing.T) {
 func TestFormerMemberAddressNotTrusted(t *testing.T) {
 	l := newLAN(t)
 	nodes := l.growCluster(2, Access{})
-	nodes[0] = l.restart(nodes[0], func(*Config) {}) // the permission ends
+	nodes[0] = l.restart(nodes[0], func(*Config) {}) // the restart clears the permission
 	l.waitConverged(nodes)
 	nodes[1] = l.restart(nodes[1], func(cfg *Config) { *cfg = l.onMachine(*cfg, 12) })
 	l.waitConverged(nodes)
@@ -278,14 +280,14 @@ func TestOnlyKnownHostsMaySendPlainGossip(t *testing.T) {
 	l := newLAN(t)
 	plain := l.restart(l.growCluster(2, Access{})[0], func(*Config) {})
 	from := func(host netip.Addr) net.Addr { return net.UDPAddrFromAddrPort(netip.AddrPortFrom(host, 1)) }
-	clustertest.Eventually(t, "a member may", func() bool { return plain.port.AcceptsPlainPacket(from(network.Address(2))) })
+	clustertest.Eventually(t, "a member's packets are accepted", func() bool { return plain.port.AcceptsPlainPacket(from(network.Address(2))) })
 	if plain.port.AcceptsPlainPacket(from(network.Address(9))) {
-		t.Error("a stranger may")
+		t.Error("an unknown host's packets are accepted")
 	}
 	cfg := l.config(3)
 	cfg.Secret = clustertest.SecretA
 	if secret, _ := l.start(cfg); secret.port.AcceptsPlainPacket(from(network.Loopback(1))) {
-		t.Error("loopback may, although the node has a secret")
+		t.Error("plain packets from loopback are accepted, although the node has a secret")
 	}
 }
 
@@ -296,7 +298,7 @@ func TestRemovedNodeIsExpelled(t *testing.T) {
 	nodes[0] = l.restart(nodes[0], func(*Config) {})
 	nodes[0].Forget(nodes[1].id)
 	removed, _ := l.start(nodes[1].cfg)
-	clustertest.Eventually(t, "the node hears of its removal", func() bool {
+	clustertest.Eventually(t, "the node learns of its removal", func() bool {
 		select {
 		case <-removed.Expelled():
 			return true
@@ -306,7 +308,8 @@ func TestRemovedNodeIsExpelled(t *testing.T) {
 	})
 }
 
-// rollingRestart gives each node in turn another Access, and waits each time until all are connected again.
+// rollingRestart restarts each node in turn with a new Access, and waits each time until all are connected
+// again.
 func (l lan) rollingRestart(nodes []*node, access Access, before func(*Config)) {
 	l.t.Helper()
 	for i := range nodes {
@@ -441,7 +444,7 @@ func TestNodeFindsMemberThatWasDownAtJoin(t *testing.T) {
 	late.waitFormed(t)
 	l.waitConverged([]*node{a, b, late})
 	clustertest.Eventually(t, "the new node has the address", func() bool { return len(late.addresses.Find(absent.id)) > 0 })
-	if err := late.Meet(absent.id); err != nil { // the metadata name it
+	if err := late.Meet(absent.id); err != nil { // as when the metadata lists it
 		t.Fatal(err)
 	}
 	a.stop(t)

@@ -10,7 +10,7 @@ import (
 	"warren/cluster/identity"
 )
 
-// reopenAckedPeers is what the next process finds, after a crash.
+// reopenAckedPeers opens the set as the next process would after a crash.
 func reopenAckedPeers(t *testing.T, dir string) *ackedPeers {
 	t.Helper()
 	a, err := openAckedPeers(dir)
@@ -29,15 +29,15 @@ func TestAckedPeersSurviveRestart(t *testing.T) {
 			t.Errorf("%s: known %v, %q; want %q", when, a.known, a.earlier, want)
 		}
 	}
-	checkReopened("a new node has answered nobody")
+	checkReopened("new node")
 	clustertest.Must(t, a.add("y"))
 	clustertest.Must(t, a.add("x"))
-	checkReopened("after two answers", "x", "y")
+	checkReopened("after two peers", "x", "y")
 	clustertest.Must(t, a.add("z"))
-	checkReopened("answers of two processes ago may count as well", "x", "y", "z")
+	checkReopened("peers of all earlier processes", "x", "y", "z")
 	clustertest.Must(t, a.add("x"))
 	clustertest.Must(t, a.expireEarlier())
-	checkReopened("once they count no more", "x")
+	checkReopened("after expiry", "x")
 }
 
 func TestAckedPeersUnknownIfFileMissingOrCorrupt(t *testing.T) {
@@ -50,7 +50,7 @@ func TestAckedPeersUnknownIfFileMissingOrCorrupt(t *testing.T) {
 		clustertest.Must(t, os.Mkdir(filepath.Join(dir, identity.GroupsDir), 0o750))
 		clustertest.Must(t, a.add("x"))
 		clustertest.Must(t, tamper(a.path()))
-		for range 2 { // the second process comes while answers of the lost time may count
+		for range 2 { // the second restart happens before the unknown peers' leases expire
 			if a = reopenAckedPeers(t, dir); a.known {
 				t.Fatalf("%s: known to be %q", name, a.earlier)
 			}
@@ -67,8 +67,8 @@ func TestAckedPeersAddFailsIfUnwritable(t *testing.T) {
 	dir := t.TempDir()
 	a := reopenAckedPeers(t, dir)
 	clustertest.Must(t, os.Remove(a.path()))
-	clustertest.Must(t, os.MkdirAll(filepath.Join(a.path(), "full"), 0o750)) // neither replaced nor removed
+	clustertest.Must(t, os.MkdirAll(filepath.Join(a.path(), "full"), 0o750)) // can be neither replaced nor removed
 	if err := a.add("x"); err == nil {
-		t.Error("no error")
+		t.Error("add succeeded, want an error")
 	}
 }

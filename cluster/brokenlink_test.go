@@ -13,10 +13,10 @@ import (
 	"warren/cluster/port"
 )
 
-// faultyLinks are the links between the nodes of a test, which can break.
+// faultyLinks holds the state of the network paths between the nodes of a test.
 type faultyLinks struct {
 	mu     sync.Mutex
-	broken map[[2]string]linkState // from a node's id to another's address
+	broken map[[2]string]linkState // by source node id and target address
 }
 
 type linkState int
@@ -24,15 +24,15 @@ type linkState int
 const (
 	linkUp linkState = iota
 	linkBlackhole
-	linkReject // and what is open is reset
+	linkReject // open connections are reset too
 )
 
-// attach has a node's connections go over the wires. It is for start's prepare.
+// attach routes a node's connections over the links. Pass it to start as prepare.
 func (w *faultyLinks) attach(c *Cluster) {
 	c.cfg.Network = faultyNetwork{links: w, id: c.id}
 }
 
-// faultyNetwork is the network as a node has it over the wires.
+// faultyNetwork is one node's view of faultyLinks.
 type faultyNetwork struct {
 	port.System
 	links *faultyLinks
@@ -62,7 +62,7 @@ func (w *faultyLinks) state(key [2]string) linkState {
 	return w.broken[key]
 }
 
-// set breaks or mends the link between two nodes, both ways.
+// set sets the state of the link between two nodes, in both directions.
 func (w *faultyLinks) set(a, b *node, s linkState) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -70,8 +70,8 @@ func (w *faultyLinks) set(a, b *node, s linkState) {
 	w.broken[[2]string{b.id, a.Advertised()}] = s
 }
 
-// startThreeWithFaultyLinks are three nodes with links that can break. Those go back to a link
-// soon after it has been mended.
+// startThreeWithFaultyLinks starts three nodes whose links can be broken. They return to a direct link soon
+// after it is restored.
 func startThreeWithFaultyLinks(t *testing.T, change func(*Config)) ([]*node, *faultyLinks) {
 	t.Helper()
 	w := &faultyLinks{broken: map[[2]string]linkState{}}
@@ -83,8 +83,8 @@ func startThreeWithFaultyLinks(t *testing.T, change func(*Config)) ([]*node, *fa
 	return nodes, w
 }
 
-// faultyConn is a connection over a wire, for the side that dialled it. While the
-// wire is silent nothing goes in or out; it does when the wire is whole again.
+// faultyConn is the dialer's end of a connection over a link. During linkBlackhole no data passes, and it
+// resumes afterwards.
 type faultyConn struct {
 	net.Conn
 	links *faultyLinks
@@ -92,8 +92,8 @@ type faultyConn struct {
 
 	mu        sync.Mutex
 	closed    bool
-	deadlines [2]time.Time // deadlines of reading and of writing
-	held      []byte       // came while the wire was silent
+	deadlines [2]time.Time // read and write
+	held      []byte       // received and not yet delivered
 }
 
 func (c *faultyConn) Close() error {
@@ -128,7 +128,7 @@ func (c *faultyConn) set(r, w time.Time, err error) error {
 	return err
 }
 
-// waitPassable waits until the wire lets something through.
+// waitPassable waits until the link passes data. direction is 0 for reads and 1 for writes.
 func (c *faultyConn) waitPassable(direction int) error {
 	for {
 		c.mu.Lock()

@@ -14,13 +14,13 @@ import (
 	"warren/cluster/rpc"
 )
 
-// corruptingProxy leads to a node, and flips a bit in a message that comes to it, once.
+// corruptingProxy forwards connections to a node, and flips a bit in up to flips of the messages.
 type corruptingProxy struct {
 	to    atomic.Pointer[string]
 	flips atomic.Int32
 }
 
-// listen makes the node with that configuration reachable by the cable only.
+// listen makes the node with cfg reachable only through the proxy.
 func (c *corruptingProxy) listen(t *testing.T, cfg *Config) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -66,7 +66,7 @@ func (c *corruptingProxy) forward(in net.Conn) {
 	}
 }
 
-// TestOlderDialerNeedsNoChecksums: what it says in its hello has no flags.
+// An older node's hello has no flags.
 func TestOlderDialerNeedsNoChecksums(t *testing.T) {
 	n := start(t, loopbackConfig(t), nil)
 	f := n.waitFormed(t)
@@ -78,12 +78,12 @@ func TestOlderDialerNeedsNoChecksums(t *testing.T) {
 	defer c.Close()
 	c.SetDeadline(time.Now().Add(clustertest.Soon))
 	c.Write(append(port.Hello{Role: port.RoleCall, ID: clustertest.NodeA, Target: n.id, ClusterID: f.ClusterID}.Append(nil), req.Head[:req.HeadBytes]...))
-	if _, err := io.ReadFull(c, make([]byte, 44)); err != nil { // the answer to the hello
+	if _, err := io.ReadFull(c, make([]byte, 44)); err != nil { // the response to the hello
 		t.Fatal(err)
 	}
 	h, _, err := rpc.Read(c, rpc.CallBytesMax)
 	if err != nil || h.Correlation != 5 || h.Flags != rpc.FlagAnswer {
-		t.Errorf("answered %+v, %v", h, err)
+		t.Errorf("response = %+v, %v", h, err)
 	}
 }
 
@@ -117,7 +117,7 @@ func TestBitFlipInTransitIsDetected(t *testing.T) {
 			return slices.Equal(got, []string{"pay 100 to Bob"})
 		})
 		if n != leader && n.WrongSums() != 1 {
-			t.Errorf("%d wrong sums are counted", n.WrongSums())
+			t.Errorf("%d checksum errors, want 1", n.WrongSums())
 		}
 	}
 }

@@ -17,8 +17,7 @@ import (
 	"warren/cluster/rpc"
 )
 
-// recorder is a LaneHandler that notes what it is told and checks the order of
-// ups, frames and downs.
+// recorder is a lane.Handler that records events, and checks the order of PeerUp, Frame and PeerDown.
 type recorder struct {
 	mu     sync.Mutex
 	up     map[string]bool
@@ -104,7 +103,7 @@ func loopbackConfig(t *testing.T) Config {
 		Fatal: func(err error) { t.Errorf("fatal: %v", err) }}
 }
 
-// start starts a node; prepare, if not nil, runs before the network does.
+// start starts a node. prepare, if not nil, runs before networking starts.
 func start(t *testing.T, cfg Config, prepare func(*Cluster)) *node {
 	t.Helper()
 	return startWith(t, cfg, clustertest.Log(t), prepare)
@@ -139,7 +138,7 @@ func (n *node) stop(t *testing.T) {
 	n.rec.check(t)
 }
 
-// crash ends a node without a farewell, as kill -9 would: the port and the connections first.
+// crash stops a node as kill -9 would: the port and the connections close first.
 func (n *node) crash(t *testing.T) {
 	t.Helper()
 	n.port.Abandon()
@@ -147,7 +146,7 @@ func (n *node) crash(t *testing.T) {
 	n.cancel()
 }
 
-// stopRaft ends the groups' Raft without handing leadership over.
+// stopRaft stops the groups' Raft without a leadership transfer.
 func (n *node) stopRaft() {
 	for _, g := range n.groups.all() {
 		g.Abandon()
@@ -166,7 +165,7 @@ func (n *node) waitFormed(t *testing.T) member.Formation {
 	return f
 }
 
-// startThree starts three nodes that found a cluster.
+// startThree starts three nodes that bootstrap a cluster.
 func startThree(t *testing.T, change func(*Config)) []*node {
 	t.Helper()
 	return startThreeWith(t, change, nil)
@@ -195,7 +194,7 @@ func startThreeWith(t *testing.T, change func(*Config), prepare func(*Cluster)) 
 
 func waitConnected(t *testing.T, nodes []*node) {
 	t.Helper()
-	clustertest.Eventually(t, "all lanes and life lines up", func() bool {
+	clustertest.Eventually(t, "all lanes and lifelines up", func() bool {
 		for _, a := range nodes {
 			for _, b := range nodes {
 				if !a.rec.isUp(b.id) || a != b && !a.lifelines.IsHeld(b.id) {
@@ -208,7 +207,7 @@ func waitConnected(t *testing.T, nodes []*node) {
 }
 
 func TestThreeNodesFormOneCluster(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	begin := time.Now()
 	nodes := startThree(t, nil)
 	t.Logf("formed after %s", time.Since(begin))
@@ -222,7 +221,7 @@ func TestThreeNodesFormOneCluster(t *testing.T) {
 		}
 	}
 	waitConnected(t, nodes)
-	t.Logf("meshed after %s", time.Since(begin))
+	t.Logf("connected after %s", time.Since(begin))
 }
 
 func TestFramesArriveInOrderIncludingLoopback(t *testing.T) {
@@ -265,12 +264,12 @@ func TestLaneReconnectsOnBothSides(t *testing.T) {
 		})
 	}
 	if a.Dead(b.id) || b.Dead(a.id) {
-		t.Error("a cut lane is not a crash")
+		t.Error("a disconnection was reported as a crash")
 	}
 }
 
 func TestLargeFrame(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	big := make([]byte, 20<<20)
 	for i := range big {
 		big[i] = byte(i * 7)
@@ -285,10 +284,10 @@ func TestLargeFrame(t *testing.T) {
 	nodes[1].rec.mu.Lock()
 	defer nodes[1].rec.mu.Unlock()
 	if !slices.Equal(nodes[1].rec.frames[nodes[0].id][0], want) {
-		t.Error("the frame changed on its way")
+		t.Error("the frame was corrupted")
 	}
 	if nodes[0].Send(nodes[1].id, make([]byte, lane.FrameBytesMax+1)) {
-		t.Error("a frame above the limit was taken")
+		t.Error("a frame above the limit was accepted")
 	}
 }
 
@@ -300,14 +299,14 @@ func TestCrashDetectedImmediately(t *testing.T) {
 	for _, n := range nodes[:2] {
 		clustertest.Eventually(t, "crash noticed", func() bool { return n.Dead(nodes[2].id) && !n.rec.isUp(nodes[2].id) })
 		if n.Dead(nodes[0].id) || n.Dead(nodes[1].id) {
-			t.Error("a living node is called dead")
+			t.Error("a live node is reported as dead")
 		}
 	}
 	t.Logf("noticed after %s", time.Since(begin))
 }
 
 func TestRestartOnAnotherPort(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	nodes := startThree(t, nil)
 	waitConnected(t, nodes)
 	for i := range nodes {
@@ -323,7 +322,7 @@ func TestRestartOnAnotherPort(t *testing.T) {
 		n.crash(t)
 		n.stop(t)
 		cfg := n.cfg
-		cfg.Join = nil // only what node.json remembers
+		cfg.Join = nil // use only the addresses in node.json
 		again := start(t, cfg, nil)
 		if f := again.waitFormed(t); again.id != n.id || f.Join || f.ClusterID != nodes[0].identity.Get().ClusterID {
 			t.Errorf("came back as %s with %+v", again.id, f)
@@ -334,7 +333,7 @@ func TestRestartOnAnotherPort(t *testing.T) {
 }
 
 func TestFourthNodeJoins(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	var leader string
 	var requests sync.Map
 	cfgs := []Config{loopbackConfig(t), loopbackConfig(t), loopbackConfig(t)}
@@ -367,16 +366,16 @@ func TestFourthNodeJoins(t *testing.T) {
 		t.Errorf("formation %+v", f)
 	}
 	if v, _ := requests.Load(fourth.id); v != "fourth "+fourth.Advertised() {
-		t.Errorf("the leader was asked %q", v)
+		t.Errorf("the leader's join request = %q", v)
 	}
 	waitConnected(t, append(nodes, fourth))
 }
 
 func TestJoinerAddressIsSaved(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	one := start(t, loopbackConfig(t), func(c *Cluster) {
 		c.OnJoin(func(_ context.Context, joiner member.Joiner) error {
-			clustertest.Eventually(t, "its address to be known, and to be no news any more", func() bool { return len(c.addresses.Find(joiner.ID)) > 0 })
+			clustertest.Eventually(t, "the joiner's address to be known before it is a member", func() bool { return len(c.addresses.Find(joiner.ID)) > 0 })
 			await.For(t.Context(), time.Second)
 			return nil
 		})
@@ -385,7 +384,7 @@ func TestJoinerAddressIsSaved(t *testing.T) {
 	cfg := loopbackConfig(t)
 	cfg.Join = []string{one.Advertised()}
 	joined := start(t, cfg, nil)
-	clustertest.Eventually(t, "its address in node.json", func() bool { return one.identity.Get().Members[joined.ID()] == joined.Advertised() })
+	clustertest.Eventually(t, "the joiner's address in node.json", func() bool { return one.identity.Get().Members[joined.ID()] == joined.Advertised() })
 }
 
 func TestCall(t *testing.T) {
@@ -412,7 +411,7 @@ func TestCall(t *testing.T) {
 		t.Errorf("got %v, want the handler's error", err)
 	}
 	if _, err := b.Call(t.Context(), a.id, rpc.KindNode+1, nil); err == nil {
-		t.Error("an unknown kind was answered")
+		t.Error("a call of an unknown kind succeeded")
 	}
 	if got, err := a.Call(t.Context(), a.id, rpc.KindNode, []byte("me")); err != nil || string(got) != a.id+" said me" {
 		t.Errorf("to itself: %q, %v", got, err)
@@ -422,7 +421,7 @@ func TestCall(t *testing.T) {
 func TestDataDirectoryIsLocked(t *testing.T) {
 	n := start(t, loopbackConfig(t), nil)
 	if _, err := New(n.cfg, clustertest.Log(t)); err == nil {
-		t.Error("a second one opened it")
+		t.Error("New succeeded on a locked data directory")
 	}
 }
 

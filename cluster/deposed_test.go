@@ -10,9 +10,9 @@ import (
 	"warren/cluster/transport"
 )
 
-// Raft alone would count up one term in each election, and be deposed again each time.
+// Raft alone would advance one term per election, and be deposed again each time.
 func TestDeposedLeaderLearnsFollowerTerm(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	nodes := startThree(t, nil)
 	waitConnected(t, nodes)
 	from := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
@@ -23,6 +23,6 @@ func TestDeposedLeaderLearnsFollowerTerm(t *testing.T) {
 	var r raft.AppendEntriesResponse
 	clustertest.Must(t, from.AppendEntries("", raft.ServerAddress(nodes[1].id), &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 5, PrevLogTerm: 3}, &r))
 	if got := from.Votes.RefusedBy(); got != 12 {
-		t.Errorf("it knows of term %d, want 12", got)
+		t.Errorf("recorded term = %d, want 12", got)
 	}
 }

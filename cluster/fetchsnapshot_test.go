@@ -18,7 +18,7 @@ import (
 // snapshotFileSizes are the sizes of a snapshot's files.
 var snapshotFileSizes = []int{1 << 10, 1 << 10, 300 << 10, 2<<20 + 1}
 
-// fileMachine is a ledger whose snapshots have files, the same on each node.
+// fileMachine is a journal whose snapshots have files, which are the same on each node.
 type fileMachine struct {
 	journal
 	dir string
@@ -72,7 +72,7 @@ func (s *fileMachine) Restore(r io.Reader) error {
 			return err
 		}
 		if !bytes.Equal(b, clustertest.SegmentData(clustertest.SegmentNumber(s.restored[i]), len(b))) {
-			s.fault = fmt.Errorf("%s has other bytes", s.restored[i].Name)
+			s.fault = fmt.Errorf("%s has wrong content", s.restored[i].Name)
 		}
 	}
 	return err
@@ -85,7 +85,7 @@ func (s *fileMachine) restoredFiles() (files int, fault error) {
 }
 
 func TestSnapshotFetchResumesAfterCrash(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	nodes := startThree(t, nil)
 	waitConnected(t, nodes)
 	members := nodes[0].waitFormed(t).Founders
@@ -116,7 +116,7 @@ func TestSnapshotFetchResumesAfterCrash(t *testing.T) {
 	behind.crash(t)
 	behind.stop(t)
 	leader = leaderOf(t, rest, groups, 0)
-	const entries = 600 // more than the log keeps behind a snapshot
+	const entries = 600 // more than the log keeps after a snapshot
 	commit(t, groups[leader][0], entries)
 	for _, n := range rest {
 		clustertest.Eventually(t, "the others have all entries", func() bool { return appliedCount(&machines[n].journal) == entries })
@@ -127,15 +127,15 @@ func TestSnapshotFetchResumesAfterCrash(t *testing.T) {
 
 	cfg := behind.cfg
 	cfg.Join = []string{rest[0].Advertised(), rest[1].Advertised()}
-	again := start(t, cfg, func(c *Cluster) { c.bulkRate.BytesPerSecond = 8 << 10 }) // enough for two files, and then not
+	again := start(t, cfg, func(c *Cluster) { c.bulkRate.BytesPerSecond = 8 << 10 }) // enough for only the first two files
 	again.waitFormed(t)
 	open(again)
-	clustertest.Eventually(t, "some files are there", func() bool { return again.FetchStats().FetchedFiles == 2 })
+	clustertest.Eventually(t, "two files are fetched", func() bool { return again.FetchStats().FetchedFiles == 2 })
 	again.crash(t)
 	again.stop(t)
 	had := again.FetchStats()
 	if files, _ := machines[again].restoredFiles(); files != 0 {
-		t.Fatalf("it has pulled all before it was killed: %+v", had)
+		t.Fatalf("the fetch completed before the crash: %+v", had)
 	}
 
 	last := start(t, cfg, nil)

@@ -10,7 +10,7 @@ import (
 	"warren/cluster/identity"
 )
 
-// newIdentityDir is a data directory whose node has an id and never ran.
+// newIdentityDir returns a data directory whose node has an id and has never run.
 func newIdentityDir(t *testing.T) (dir, id string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -34,7 +34,7 @@ func editIdentity(t *testing.T, dir string, change func(*identity.File)) {
 	}
 }
 
-// threeIdentityDirs makes three directories, in order of their ids.
+// threeIdentityDirs returns three such directories, sorted by id.
 func threeIdentityDirs(t *testing.T) (dirs, ids []string) {
 	t.Helper()
 	byID := map[string]string{}
@@ -50,8 +50,8 @@ func threeIdentityDirs(t *testing.T) (dirs, ids []string) {
 	return dirs, ids
 }
 
-// startAll starts the directories in the given order, each knowing those
-// before it, and checks that one cluster comes of it.
+// startAll starts the directories in the given order, each with the earlier ones in its join list, and checks
+// that they form one cluster.
 func startAll(t *testing.T, dirs []string, order []int) string {
 	t.Helper()
 	var nodes []*node
@@ -73,17 +73,16 @@ func startAll(t *testing.T, dirs []string, order []int) string {
 }
 
 func TestAnyStartOrderFormsOneCluster(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	for _, order := range [][]int{{0, 1, 2}, {2, 1, 0}, {1, 2, 0}} {
 		dirs, _ := threeIdentityDirs(t)
 		startAll(t, dirs, order)
 	}
 }
 
-// TestCrashDuringBootstrapFormsOneCluster starts nodes from what a crash at each
-// moment of the founding leaves behind.
+// The nodes start from the state that a crash at each step of the bootstrap leaves.
 func TestCrashDuringBootstrapFormsOneCluster(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	prepare := func(p *identity.Attempt) func(*identity.File) { return func(f *identity.File) { f.Prepared = p } }
 	commit := func(p *identity.Attempt) func(*identity.File) {
 		return func(f *identity.File) { f.ClusterID, f.Founders, f.Prepared = p.ClusterID, p.Founders, nil }
@@ -105,10 +104,10 @@ func TestCrashDuringBootstrapFormsOneCluster(t *testing.T) {
 		{"the coordinator has decided", func(p *identity.Attempt) [3]func(*identity.File) {
 			return [3]func(*identity.File){commit(p), prepare(p), prepare(p)}
 		}, true},
-		{"one other knows", func(p *identity.Attempt) [3]func(*identity.File) {
+		{"one other has committed", func(p *identity.Attempt) [3]func(*identity.File) {
 			return [3]func(*identity.File){commit(p), commit(p), prepare(p)}
 		}, true},
-		{"the coordinator gave up and one other was not told", func(p *identity.Attempt) [3]func(*identity.File) {
+		{"the coordinator gave up and one other was not notified", func(p *identity.Attempt) [3]func(*identity.File) {
 			return [3]func(*identity.File){nil, nil, prepare(p)}
 		}, false},
 	} {
@@ -129,17 +128,17 @@ func TestCrashDuringBootstrapFormsOneCluster(t *testing.T) {
 }
 
 func TestFreshNodeDoesNotBootstrapIfClusterExists(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	nodes := startThree(t, nil)
 	cfg := loopbackConfig(t)
 	cfg.BootstrapExpect, cfg.Join = 3, []string{nodes[2].Advertised()}
 	for _, n := range nodes {
-		n.bootstrapper.OnJoin = nil // nobody lets it in
+		n.bootstrapper.OnJoin = nil // no node admits it
 	}
 	late := start(t, cfg, nil)
-	clustertest.Eventually(t, "it sees the members", func() bool { return len(late.Members()) == 4 })
+	clustertest.Eventually(t, "the new node sees the members", func() bool { return len(late.Members()) == 4 })
 	if f := late.identity.Get(); f.ClusterID != "" || f.Prepared != nil {
-		t.Errorf("it founded something: %+v", f)
+		t.Errorf("the new node started a bootstrap: %+v", f)
 	}
 }
 
@@ -168,19 +167,19 @@ func TestLostIdentityIsNotReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := identity.Open(dir); err == nil {
-		t.Error("a new id was drawn beside old votes")
+		t.Error("a new id was generated although groups exist")
 	}
 	if err := os.WriteFile(filepath.Join(dir, identity.FileName), []byte(`{"id":"../etc"}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := identity.Open(dir); err == nil {
-		t.Error("a malformed id was taken")
+		t.Error("a malformed id was accepted")
 	}
 }
 
 // Gossip still lists the crashed node as alive, and its lower id would take precedence.
 func TestCrashedInitialNodeReplacedUnderSameName(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	dirs, _ := threeIdentityDirs(t)
 	config := func(dir, name string, join ...string) Config {
 		cfg := loopbackConfig(t)
@@ -189,7 +188,7 @@ func TestCrashedInitialNodeReplacedUnderSameName(t *testing.T) {
 	}
 	first := start(t, config(dirs[1], "first"), nil)
 	crashed := start(t, config(dirs[0], "second", first.Advertised()), nil)
-	clustertest.Eventually(t, "the nodes meet", func() bool { return len(first.Members()) == 2 })
+	clustertest.Eventually(t, "the nodes discover each other", func() bool { return len(first.Members()) == 2 })
 	crashed.crash(t)
 	successor := start(t, config(dirs[2], "second", first.Advertised()), nil)
 	start(t, config(t.TempDir(), "third", first.Advertised()), nil)

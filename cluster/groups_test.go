@@ -8,7 +8,7 @@ import (
 	"warren/cluster/transport"
 )
 
-// The data directory has a lock, and the process that had it before is gone.
+// The previous process had exited when this one locked the data directory.
 func TestPriorPromiseStartsAtEndOfLastRun(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		const gid, opening = 7, 300 * time.Millisecond
@@ -21,21 +21,21 @@ func TestPriorPromiseStartsAtEndOfLastRun(t *testing.T) {
 		}
 		p := newPromise(gid, locked)
 		if left := p.Left("x"); left != p.Lasts()-opening {
-			t.Errorf("after another process: held back for %s, want %s", left, p.Lasts()-opening)
+			t.Errorf("after another process: remaining = %s, want %s", left, p.Lasts()-opening)
 		}
 		groups.register(&transport.Transport{Options: transport.Options{Group: gid}})
 		clustertest.Pause(time.Second)
 		p = newPromise(gid, locked)
 		if left := p.Left("x"); left != p.Lasts() {
-			t.Errorf("after a run in this process: held back for %s, want %s", left, p.Lasts())
+			t.Errorf("after a run in this process: remaining = %s, want %s", left, p.Lasts())
 		}
 		if left := newPromise(gid+1, time.Time{}).Left("x"); left != 0 {
-			t.Errorf("a replica that is new has promised nothing, and holds its vote back for %s", left)
+			t.Errorf("new replica: remaining = %s, want 0", left)
 		}
 	})
 }
 
-// An older build cannot be started on this data directory once that is written down.
+// Once the level is recorded, an older build cannot start on this data directory.
 func TestShortLeasesRequireRecordedLevel(t *testing.T) {
 	n := startThree(t, func(c *Config) { c.ShortLeases = 8 })[0]
 	for _, c := range []struct {

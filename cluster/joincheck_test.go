@@ -13,7 +13,7 @@ import (
 	"warren/cluster/rpc"
 )
 
-// startStandalone starts a node that is a cluster by itself.
+// startStandalone starts a single-node cluster.
 func startStandalone(t *testing.T, cfg Config) *node {
 	t.Helper()
 	n := start(t, cfg, nil)
@@ -21,7 +21,7 @@ func startStandalone(t *testing.T, cfg Config) *node {
 	return n
 }
 
-// unusedAddr is an address of this host where nobody listens.
+// unusedAddr returns a local address without a listener.
 func unusedAddr(t *testing.T) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -32,7 +32,7 @@ func unusedAddr(t *testing.T) string {
 	return ln.Addr().String()
 }
 
-// joinError is why a node does not go on with its join list.
+// joinError waits for Formed to fail, and returns the error's text.
 func (n *node) joinError(t *testing.T) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), clustertest.Soon)
@@ -52,7 +52,7 @@ func TestStandaloneNodeRefusesToJoinOtherCluster(t *testing.T) {
 	got := start(t, n.cfg, nil).joinError(t)
 	for _, want := range []string{other.Advertised(), n.cfg.DataDir, "another cluster", "empty data directory", "omit --join"} {
 		if !strings.Contains(got, want) {
-			t.Errorf("%q does not say %q", got, want)
+			t.Errorf("%q does not contain %q", got, want)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func TestCopiedDataDirectoryCannotJoinOriginal(t *testing.T) {
 }
 
 func TestMemberIgnoresForeignJoinAddress(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	other := startStandalone(t, loopbackConfig(t))
 	nodes := startThree(t, nil)
 	waitConnected(t, nodes)
@@ -96,7 +96,7 @@ func TestMemberIgnoresForeignJoinAddress(t *testing.T) {
 	nodes[2] = again
 	waitConnected(t, nodes)
 	if log.Has("join=" + nodes[0].Advertised()) {
-		t.Error("a member of its own cluster is called a stranger")
+		t.Error("a member of the same cluster was logged as foreign")
 	}
 }
 
@@ -119,13 +119,13 @@ func TestDiscoveryIgnoresOwnAddresses(t *testing.T) {
 		n.waitFormed(t)
 		<-n.bootstrapper.Discovery.Tried
 		if missing := n.bootstrapper.Discovery.Missing(); len(missing) > 0 {
-			t.Errorf("listening on %q it misses %v", listen, missing)
+			t.Errorf("listening on %q: missing %v", listen, missing)
 		}
 		if len(n.Members()) != 1 {
-			t.Errorf("listening on %q it found %v", listen, n.Members())
+			t.Errorf("listening on %q: members = %v", listen, n.Members())
 		}
 		if log.Has("level=WARN") {
-			t.Errorf("listening on %q it warns: %s", listen, log.String())
+			t.Errorf("listening on %q: unexpected warning: %s", listen, log.String())
 		}
 		n.stop(t)
 	}
@@ -147,10 +147,10 @@ func TestJoinRefusalIsFinal(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	if joiner := request.Load(); joiner.ID != n.id || joiner.Level != 7 {
-		t.Errorf("the cluster was asked for %+v", joiner)
+		t.Errorf("join request = %+v", joiner)
 	}
 	if f := n.identity.Get(); f.ClusterID != "" {
-		t.Errorf("it belongs to cluster %s", f.ClusterID)
+		t.Errorf("the refused node belongs to cluster %s", f.ClusterID)
 	}
 }
 
@@ -167,7 +167,7 @@ func TestJoinFallsBackForOlderMember(t *testing.T) {
 	}
 }
 
-// closingListener listens, and answers nothing.
+// closingListener returns the address of a server that closes each connection without a response.
 func closingListener(t *testing.T) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -199,18 +199,18 @@ func TestJoinReportsWrongService(t *testing.T) {
 	cfg.Recognize = recognize
 	cfg.Join = []string{wrong}
 	if got := start(t, cfg, nil).joinError(t); !strings.Contains(got, "this is the wrong port") {
-		t.Errorf("a fresh node says %q", got)
+		t.Errorf("join error = %q", got)
 	}
 
 	cfg = loopbackConfig(t)
 	cfg.Recognize = recognize
-	cfg.Join = []string{wrong, unusedAddr(t)} // somebody may come up there
+	cfg.Join = []string{wrong, unusedAddr(t)} // a node may still start there
 	log := new(clustertest.Logged)
 	n := startLogged(t, cfg, log)
 	clustertest.Eventually(t, "a warning", func() bool { return log.Has("this is the wrong port") })
 	select {
 	case err := <-n.bootstrapper.Misled:
-		t.Errorf("it gave up: %v", err)
+		t.Errorf("the join failed: %v", err)
 	default:
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"warren/cluster/raftgroup"
 )
 
-// journal is a Machine that writes down what it is told.
+// journal is a Machine that records its entries and role changes.
 type journal struct {
 	mu      sync.Mutex
 	entries []string
@@ -85,7 +85,7 @@ func (l *journal) read() (entries, roles []string) {
 	return slices.Clone(l.entries), slices.Clone(l.roles)
 }
 
-// proposeTo puts one entry into the log and waits for its result.
+// proposeTo proposes one entry and waits for its result.
 func proposeTo(g *raftgroup.Group, text string) (any, error) {
 	type outcome struct {
 		result any

@@ -11,7 +11,7 @@ import (
 	"warren/cluster/raftgroup"
 )
 
-// createGroup has a node begin a group.
+// createGroup bootstraps a group on a node, and closes it.
 func createGroup(t *testing.T, n *Cluster, gid uint64, meta bool) {
 	t.Helper()
 	g, err := n.OpenGroup(gid, new(journal), raftgroup.Options{Bootstrap: []string{n.id}, Meta: meta})
@@ -19,8 +19,8 @@ func createGroup(t *testing.T, n *Cluster, gid uint64, meta bool) {
 	clustertest.Must(t, g.Close(t.Context()))
 }
 
-// A node that is started with the other log store than its groups have names
-// the setting, and goes on as before with the right one.
+// A start with the wrong log store fails with an error that names the setting. A later start with the right
+// one succeeds.
 func TestLogStoreChangeRejected(t *testing.T) {
 	for _, c := range []struct{ first, second string }{{LogStoreWAL, LogStoreBolt}, {LogStoreBolt, LogStoreWAL}} {
 		t.Run(c.first+" then "+c.second, func(t *testing.T) {
@@ -45,7 +45,7 @@ func TestLogStoreChangeRejected(t *testing.T) {
 	}
 }
 
-// A shared log that somebody removed is no empty log.
+// A deleted WAL must not be treated as an empty one.
 func TestMissingWALRejected(t *testing.T) {
 	cfg := Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0"}
 	n, err := New(cfg, slog.New(slog.DiscardHandler))

@@ -77,7 +77,7 @@ func appliedCount(m *journal) int {
 }
 
 func TestGroupsSurviveLeaderLoss(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	for _, store := range []string{LogStoreWAL, LogStoreBolt} {
 		t.Run(store, func(t *testing.T) { checkLeaderLoss(t, store) })
 	}
@@ -136,7 +136,7 @@ func TestFastFailoverAfterLeaderCrash(t *testing.T) {
 	leader := leaderOf(t, rest, groups, 0)
 	took := time.Since(begin)
 	commit(t, groups[leader][0], 1)
-	if took > heartbeat*3/4 { // followers hear of their leader at least this late
+	if took > heartbeat*3/4 { // a timeout-based failover takes at least this long
 		t.Errorf("took %s", took)
 	}
 	t.Logf("a new leader after %s", took)
@@ -152,7 +152,7 @@ func TestLeaseEndsOnLeadershipTransfer(t *testing.T) {
 		target = nodes[1]
 	}
 	commit(t, groups[old][0], 1)
-	clustertest.Eventually(t, "the follower has caught up", func() bool { // one whose first election was in vain may be a candidate yet
+	clustertest.Eventually(t, "the follower has caught up", func() bool { // a node that lost the first election may still be a candidate
 		g := groups[target][0]
 		return g.LastIndex() == groups[old][0].LastIndex() && g.Stats().State == raft.Follower.String()
 	})
@@ -170,7 +170,7 @@ func TestLeaseEndsOnLeadershipTransfer(t *testing.T) {
 }
 
 func TestRequestForUnknownGroupFails(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	nodes := startThree(t, nil)
 	waitConnected(t, nodes)
 	tr := nodes[0].newTransport(77, new(transport.Health), time.Time{}, nil)
@@ -200,7 +200,7 @@ func TestRestartedNodeWithholdsVote(t *testing.T) {
 }
 
 func TestSnapshotStateTransfer(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	nodes := startThree(t, nil)
 	waitConnected(t, nodes)
 	from := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
@@ -224,22 +224,22 @@ func TestSnapshotStateTransfer(t *testing.T) {
 			t.Fatalf("size %d: %+v, %v", size, r, err)
 		}
 		if !bytes.Equal(<-got, want) {
-			t.Errorf("size %d: other bytes arrived", size)
+			t.Errorf("size %d: received wrong data", size)
 		}
 	}
 }
 
 func TestCanRemoveLeaderWithHealthyFollowers(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	nodes := startThree(t, nil)
 	groups, _ := openGroups(t, nodes, 1)
 	leader := leaderOf(t, nodes, groups, 0)
 	for _, n := range nodes {
-		clustertest.Eventually(t, "its group to do without its leader", func() bool {
+		clustertest.Eventually(t, "the leader can be removed", func() bool {
 			return n.CanDoWithout(t.Context(), groups[n][0].ID(), leader.id) == nil
 		})
 	}
 	if err := leader.CanRebuild(t.Context(), groups[leader][0].ID()); err == nil {
-		t.Error("nobody else leads who could bring its replica up")
+		t.Error("CanRebuild succeeded without a leader on another node")
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"warren/cluster/rpc"
 )
 
-// TestBrokenLinkIsRelayed: frames, calls and entries of two nodes that do not
-// reach each other go by way of the third, and directly when the link has held.
+// Frames, calls and entries between two nodes with a broken link are relayed by the third, and go directly
+// again once the link is stable.
 func TestBrokenLinkIsRelayed(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -25,7 +25,7 @@ func TestBrokenLinkIsRelayed(t *testing.T) {
 		{"silent, with a secret", linkBlackhole, clustertest.SecretA},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Parallel() // it waits most of its time
+			t.Parallel() // mostly waits
 			nodes, links := startThreeWithFaultyLinks(t, func(cfg *Config) { cfg.Secret = c.secret })
 			a, b, third := nodes[0], nodes[1], nodes[2]
 			groups, machines := openGroups(t, nodes, 1)
@@ -38,18 +38,18 @@ func TestBrokenLinkIsRelayed(t *testing.T) {
 			t.Logf("frames go both ways after %s", time.Since(begin))
 			waitCallSucceeds(t, a, b)
 			waitCallSucceeds(t, b, a)
-			t.Logf("calls do after %s", time.Since(begin))
+			t.Logf("calls succeed after %s", time.Since(begin))
 			commit(t, groups[leaderOf(t, nodes, groups, 0)][0], 10)
 			clustertest.Eventually(t, "all replicas have the entries", func() bool {
 				return appliedCount(machines[a][0]) == 20 && appliedCount(machines[b][0]) == 20 && appliedCount(machines[third][0]) == 20
 			})
 			t.Logf("all replicas have the entries after %s", time.Since(begin))
 			if a.Stats().Detoured+b.Stats().Detoured == 0 || third.Stats().Carried == 0 {
-				t.Errorf("go by way of another node: %d and %d, and the third carries %d", a.Stats().Detoured, b.Stats().Detoured, third.Stats().Carried)
+				t.Errorf("relayed connections = %d and %d, the third node relays %d", a.Stats().Detoured, b.Stats().Detoured, third.Stats().Carried)
 			}
 
 			links.set(a, b, linkUp)
-			clustertest.Eventually(t, "all goes directly again", func() bool {
+			clustertest.Eventually(t, "all connections are direct again", func() bool {
 				return a.Stats().Detoured+b.Stats().Detoured+third.Stats().Carried == 0
 			})
 			waitConnected(t, nodes)
@@ -59,7 +59,7 @@ func TestBrokenLinkIsRelayed(t *testing.T) {
 	}
 }
 
-// waitFrameDelivered waits until something that is sent from now on arrives.
+// waitFrameDelivered waits until a newly sent frame arrives.
 func waitFrameDelivered(t *testing.T, from, to *node) {
 	t.Helper()
 	text := []byte(identity.NewID())
@@ -71,7 +71,7 @@ func waitFrameDelivered(t *testing.T, from, to *node) {
 	})
 }
 
-// waitCallSucceeds waits until a call is answered.
+// waitCallSucceeds waits until a call succeeds.
 func waitCallSucceeds(t *testing.T, from, to *node) {
 	t.Helper()
 	clustertest.Eventually(t, "a call from "+from.id+" to "+to.id, func() bool {

@@ -11,7 +11,7 @@ import (
 	"warren/cluster/identity"
 )
 
-// startTwo are a node that founded a cluster, and one that joined it.
+// startTwo starts two nodes that bootstrap a cluster.
 func startTwo(t *testing.T, prepare func(*Cluster)) (first, second *node) {
 	t.Helper()
 	cfg := loopbackConfig(t)
@@ -26,7 +26,7 @@ func startTwo(t *testing.T, prepare func(*Cluster)) (first, second *node) {
 	return first, second
 }
 
-// copyIdentity is the configuration of a node with a copy of its identity.
+// copyIdentity returns n's Config with a new data directory that has a copy of its identity.
 func copyIdentity(t *testing.T, n *node) Config {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(n.cfg.DataDir, identity.FileName))
@@ -42,10 +42,10 @@ func copyIdentity(t *testing.T, n *node) Config {
 }
 
 func TestDuplicateProcessRefusedAndExits(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	for _, c := range []struct {
 		name     string
-		sameAddr bool // the copy says that it is where the node is
+		sameAddr bool // the copy advertises the original's address
 	}{{"at another address", false}, {"with the address copied, too", true}} {
 		t.Run(c.name, func(t *testing.T) {
 			a, b := startTwo(t, nil)
@@ -62,7 +62,7 @@ func TestDuplicateProcessRefusedAndExits(t *testing.T) {
 				why = err.Error()
 			}
 			second := start(t, cfg, nil)
-			clustertest.Eventually(t, "the second one is ended", func() bool {
+			clustertest.Eventually(t, "the duplicate exits", func() bool {
 				mu.Lock()
 				defer mu.Unlock()
 				return strings.Contains(why, "is already running") && strings.Contains(why, "start this process with an empty data directory")
@@ -71,16 +71,16 @@ func TestDuplicateProcessRefusedAndExits(t *testing.T) {
 				t.Error("a lane has changed")
 			}
 			if at := a.addresses.Find(b.id); len(at) == 0 || at[0] != b.Advertised() {
-				t.Errorf("the node is looked for at %q", at)
+				t.Errorf("addresses = %q, want the original's first", at)
 			}
 		})
 	}
 }
 
-// TestRestartedNodeIsNotDuplicate, whether its old address is its new one,
-// refuses, or says nothing at all: a lost machine ends no connection.
+// The old address may be the same as the new one, refuse connections, or be silent: a lost machine closes no
+// connection.
 func TestRestartedNodeIsNotDuplicate(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	for _, c := range []struct {
 		name     string
 		samePort bool
@@ -90,7 +90,7 @@ func TestRestartedNodeIsNotDuplicate(t *testing.T) {
 			w := &faultyLinks{broken: map[[2]string]linkState{}}
 			a, b := startTwo(t, w.attach)
 			if known := a.port.IncarnationOf(b.id); known != b.port.Own() {
-				t.Fatalf("the node is known as %d", known)
+				t.Fatalf("recorded incarnation = %d", known)
 			}
 			if c.silent {
 				w.set(a, b, linkBlackhole)

@@ -14,10 +14,7 @@ import (
 	"warren/cluster/transport"
 )
 
-// say writes bytes to a node's port and returns all that it answers.
-
-// TestGarbageAfterValidHello: each role closes the connection, or answers
-// with an error, and the node lives on.
+// Each role closes the connection or responds with an error, and the node keeps running.
 func TestGarbageAfterValidHello(t *testing.T) {
 	n := start(t, loopbackConfig(t), nil)
 	f := n.waitFormed(t)
@@ -36,15 +33,15 @@ func TestGarbageAfterValidHello(t *testing.T) {
 	for r := port.RoleControl; r < port.RoleEnd; r++ {
 		for _, g := range garbage {
 			h := port.Hello{Role: r, ID: clustertest.NodeA, ClusterID: f.ClusterID}.Append(nil)
-			if resp := clustertest.Say(t, n.Advertised(), append(h, g...)); len(resp) < 44 || resp[5] != 0 { // the answer to a good hello
-				t.Errorf("%s: answered %q", r, resp)
+			if resp := clustertest.Say(t, n.Advertised(), append(h, g...)); len(resp) < 44 || resp[5] != 0 { // the response to a valid hello
+				t.Errorf("%s: response = %q", r, resp)
 			}
 		}
 	}
 }
 
 func TestClusterFormsOverTLS(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	nodes := startThree(t, func(c *Config) { c.Secret = clustertest.SecretA })
 	waitConnected(t, nodes)
 	big := bytes.Repeat([]byte("x"), 3<<20)
@@ -52,7 +49,7 @@ func TestClusterFormsOverTLS(t *testing.T) {
 	clustertest.Eventually(t, "a frame over TLS", func() bool { return nodes[1].rec.count(nodes[0].id) == 1 })
 	nodes[1].rec.mu.Lock()
 	if !bytes.Equal(nodes[1].rec.frames[nodes[0].id][0], big) {
-		t.Error("the frame changed on its way")
+		t.Error("the frame was corrupted")
 	}
 	nodes[1].rec.mu.Unlock()
 	groups, _ := openGroups(t, nodes, 1)
@@ -63,8 +60,8 @@ func TestSecretMismatchLoggedOnBothSides(t *testing.T) {
 	for _, c := range []struct {
 		name                       string
 		clientSecret, serverSecret []byte
-		clientLog                  string // on the dialler's side
-		serverLog                  string // on the other side
+		clientLog                  string
+		serverLog                  string
 	}{
 		{"two secrets", clustertest.SecretB, clustertest.SecretA, "secret mismatch", "cluster secret"},
 		{"none against one", nil, clustertest.SecretA, "secret mismatch", "uses a cluster secret, but the peer does not"},
@@ -80,14 +77,14 @@ func TestSecretMismatchLoggedOnBothSides(t *testing.T) {
 			cfg.Secret, cfg.Join = c.clientSecret, []string{server.Advertised()}
 			clientLog := new(clustertest.Logged)
 			client := startLogged(t, cfg, clientLog)
-			clustertest.Eventually(t, "both say why", func() bool { return clientLog.Has(c.clientLog) && serverLog.Has(c.serverLog) })
+			clustertest.Eventually(t, "both log the reason", func() bool { return clientLog.Has(c.clientLog) && serverLog.Has(c.serverLog) })
 			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 			defer cancel()
 			if _, err := client.Formed(ctx); !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("formed: %v", err)
 			}
 			if len(client.Members()) != 1 || len(server.Members()) != 1 {
-				t.Error("they see each other")
+				t.Error("the nodes see each other")
 			}
 		})
 	}

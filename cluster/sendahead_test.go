@@ -12,10 +12,10 @@ import (
 	"warren/storage/vfs"
 )
 
-// gatedDisk is the real one, whose syncs can be held up and whose writes refused.
+// gatedDisk is the real file system, with syncs that can be blocked and writes that can be made to fail.
 type gatedDisk struct {
 	vfs.OS
-	held atomic.Pointer[chan struct{}] // syncs end when it is closed
+	held atomic.Pointer[chan struct{}] // if set, syncs block until it is closed
 	full atomic.Bool
 }
 
@@ -52,7 +52,7 @@ func (d *gatedDisk) blockSyncs() (release func()) {
 	}
 }
 
-// gatedGroup is a group of three nodes whose disks have gates.
+// gatedGroup starts a group of three nodes that use gatedDisks.
 func gatedGroup(t *testing.T) (leader *node, nodes []*node, groups map[*node]*raftgroup.Group, journals map[*node]*journal) {
 	t.Helper()
 	nodes = startThree(t, func(c *Config) { c.Files = new(gatedDisk) })
@@ -73,11 +73,11 @@ func gatedGroup(t *testing.T) (leader *node, nodes []*node, groups map[*node]*ra
 func (n *node) disk() *gatedDisk { return n.cfg.Files.(*gatedDisk) }
 
 func TestFollowerWritesDuringLeaderSync(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	leader, nodes, groups, _ := gatedGroup(t)
 	g := groups[leader]
 	release := sync.OnceFunc(leader.disk().blockSyncs())
-	defer release() // or a failure would keep the node from ending
+	defer release() // otherwise a failure would block the shutdown
 	next := g.LastIndex() + 1
 	result := make(chan error, 1)
 	g.Propose([]byte("x"), func(_ any, err error) { result <- err })
@@ -91,22 +91,22 @@ func TestFollowerWritesDuringLeaderSync(t *testing.T) {
 	clustertest.Must(t, <-result)
 }
 
-// A follower has it by then.
+// The entry has been sent to a follower before the write fails.
 func TestReplicasAgreeAfterLeaderWriteFailure(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	leader, nodes, groups, journals := gatedGroup(t)
 	leader.disk().full.Store(true)
 	if _, err := proposeTo(groups[leader], "refused"); err == nil {
 		t.Error("an entry is committed that the leader could not write")
 	}
 	leader.disk().full.Store(false)
-	clustertest.Eventually(t, "the group goes on", func() bool {
+	clustertest.Eventually(t, "a proposal succeeds", func() bool {
 		return slices.ContainsFunc(nodes, func(n *node) bool {
 			_, err := proposeTo(groups[n], "after")
 			return err == nil
 		})
 	})
-	clustertest.Eventually(t, "all have the same", func() bool {
+	clustertest.Eventually(t, "all replicas have the same entries", func() bool {
 		first, _ := journals[nodes[0]].read()
 		return slices.Contains(first, "after") && !slices.ContainsFunc(nodes, func(n *node) bool {
 			entries, _ := journals[n].read()
@@ -116,7 +116,7 @@ func TestReplicasAgreeAfterLeaderWriteFailure(t *testing.T) {
 }
 
 func TestEntryResentAfterConnectionLoss(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	leader, nodes, groups, _ := gatedGroup(t)
 	var releases []func()
 	for _, n := range nodes {
@@ -133,9 +133,9 @@ func TestEntryResentAfterConnectionLoss(t *testing.T) {
 	clustertest.Must(t, <-result)
 }
 
-// One of the two is spare by then.
+// One of the two followers is spare.
 func TestCommitsContinueWhenEitherFollowerDiskHangs(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	leader, nodes, groups, _ := gatedGroup(t)
 	for _, n := range slices.Concat(nodes, nodes) {
 		if n != leader {

@@ -7,7 +7,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// A group that begins again has the kind of log that the node is set to, also if it is the node's first one.
+// A recreated group uses the node's configured log store, even if it is the node's first queue group.
 func TestRecoveryKeepsLogStore(t *testing.T) {
 	for _, store := range []string{LogStoreWAL, LogStoreBolt} {
 		t.Run(store, func(t *testing.T) {
@@ -23,7 +23,7 @@ func TestRecoveryKeepsLogStore(t *testing.T) {
 			n, err = New(cfg, log)
 			clustertest.Must(t, err)
 			if !n.HasGroup(3) {
-				t.Error("the group is not there")
+				t.Error("the group was not recreated")
 			}
 			clustertest.Must(t, n.Close(t.Context()))
 		})

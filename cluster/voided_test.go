@@ -13,8 +13,8 @@ import (
 	"warren/cluster/transport"
 )
 
-// restartAll crashes nodes and starts some of them again, with one group. Before that,
-// harm may change a node's data directory.
+// restartAll crashes all nodes and restarts the first count of them, with one group. tamper may change a
+// node's data directory before that.
 func restartAll(t *testing.T, nodes []*node, count int, tamper func(dir string)) (restarted []*node, groups map[*node][]*raftgroup.Group) {
 	t.Helper()
 	for _, n := range nodes {
@@ -38,7 +38,7 @@ func restartAll(t *testing.T, nodes []*node, count int, tamper func(dir string))
 
 func noTamper(string) {}
 
-// startLongPromiseGroup is three nodes with a group whose promises last for half a minute.
+// startLongPromiseGroup starts three nodes with a group whose vote promises last for about half a minute.
 func startLongPromiseGroup(t *testing.T) (nodes []*node, promised time.Duration) {
 	t.Helper()
 	const heartbeat = 40 * time.Second
@@ -50,7 +50,7 @@ func startLongPromiseGroup(t *testing.T) (nodes []*node, promised time.Duration)
 }
 
 func TestFullRestartSkipsPromiseWait(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	nodes, promised := startLongPromiseGroup(t)
 	begin := time.Now()
 	nodes, groups := restartAll(t, nodes, len(nodes), noTamper)
@@ -58,22 +58,22 @@ func TestFullRestartSkipsPromiseWait(t *testing.T) {
 	if took := time.Since(begin); took >= promised {
 		t.Errorf("a leader after %s, and promises last %s", took, promised)
 	}
-	// Somebody may have looked at his lease just before.
+	// A leader may have checked its lease just before the confirmation.
 	if last, _ := l.priorLeases.confirmedBy(nil); time.Since(last) < transport.Share(l.cfg.HeartbeatTimeout, transport.PromiseShare-transport.LeaseShare) {
-		t.Errorf("a leader %s after the last word", time.Since(last))
+		t.Errorf("a leader %s after the last confirmation", time.Since(last))
 	}
 }
 
 func TestVotesWithheldWhilePriorLeasePossible(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waits
 	for _, c := range []struct {
 		name     string
 		restarts int
 		tamper   func(dir string)
 	}{
-		{"a node is away", 2, noTamper},
-		{"an older build has written nobody down", 3, func(dir string) { clustertest.Must(t, os.Remove(filepath.Join(dir, ackedPeersFile))) }},
-		{"a node that the log does not name got answers", 3, func(dir string) {
+		{"a node is down", 2, noTamper},
+		{"an older build left no peer list", 3, func(dir string) { clustertest.Must(t, os.Remove(filepath.Join(dir, ackedPeersFile))) }},
+		{"a non-member received responses", 3, func(dir string) {
 			a, err := openAckedPeers(dir)
 			clustertest.Must(t, err)
 			clustertest.Must(t, a.add("0123456789abcdef"))
@@ -85,14 +85,14 @@ func TestVotesWithheldWhilePriorLeasePossible(t *testing.T) {
 			nodes, groups := restartAll(t, nodes, c.restarts, c.tamper)
 			for i, n := range nodes {
 				other := nodes[(i+1)%len(nodes)].id
-				clustertest.Eventually(t, "the others' word", func() bool {
+				clustertest.Eventually(t, "the other nodes confirm", func() bool {
 					return !slices.ContainsFunc(nodes, func(o *node) bool {
 						_, confirmed := n.priorLeases.confirmedBy([]string{o.id})
 						return o != n && !confirmed
 					})
 				})
 				left := n.groups.transport(groups[n][0].ID()).Votes.Left(other)
-				if left <= transport.Share(n.cfg.HeartbeatTimeout, transport.PromiseShare-transport.LeaseShare) { // as if all had said so
+				if left <= transport.Share(n.cfg.HeartbeatTimeout, transport.PromiseShare-transport.LeaseShare) { // as if all had confirmed
 					t.Errorf("%s may vote in %s", n.id, left)
 				}
 			}
@@ -111,7 +111,7 @@ func TestInvalidateAcksAppliesToAllGroups(t *testing.T) {
 	}
 	for _, tr := range to.groups.allTransports() {
 		if tr.VoidedAt(from.id).Before(begin) {
-			t.Errorf("group %d: answers count", tr.Group)
+			t.Errorf("group %d: acks were not invalidated", tr.Group)
 		}
 	}
 }
@@ -122,6 +122,6 @@ func TestOlderBuildDoesNotConfirmInvalidation(t *testing.T) {
 	n, older := nodes[0], nodes[1].id
 	n.priorLeases.requestInvalidation(t.Context(), older)
 	if _, confirmed := n.priorLeases.confirmedBy([]string{older}); confirmed {
-		t.Error("its refusal counts as its word")
+		t.Error("an unknown-call error counted as a confirmation")
 	}
 }

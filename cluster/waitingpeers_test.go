@@ -8,10 +8,7 @@ import (
 	"warren/cluster/raftgroup"
 )
 
-// TestAFrameThatIsTooLongFailsAlone: whoever sends it hears so, on whichever side
-// it is noticed, and the connection serves the others.
-
-// TestLateReplicaCatchesUp, which takes several requests.
+// The catch-up takes several requests.
 func TestLateReplicaCatchesUp(t *testing.T) {
 	nodes := startThree(t, nil)
 	waitConnected(t, nodes)
@@ -30,11 +27,11 @@ func TestLateReplicaCatchesUp(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	clustertest.Eventually(t, "the late one is asked for it", func() bool {
+	clustertest.Eventually(t, "the late node receives a request for the group", func() bool {
 		nodes[2].waitingPeers.mu.Lock()
 		defer nodes[2].waitingPeers.mu.Unlock()
 		return slices.Contains(nodes[2].waitingPeers.byGroup[1], leader.id)
 	})
 	late := open(nodes[2])
-	clustertest.Eventually(t, "it has everything", func() bool { return late.AppliedIndex() >= groups[leader][0].AppliedIndex() })
+	clustertest.Eventually(t, "the late replica has caught up", func() bool { return late.AppliedIndex() >= groups[leader][0].AppliedIndex() })
 }

@@ -94,10 +94,10 @@ func TestDialPrefersDirectPath(t *testing.T) {
 		acceptDelay, helloDelay time.Duration
 		via                     string
 	}{
-		{"at once", 0, 0, ""},
-		{"far away", 150 * time.Millisecond, 150 * time.Millisecond, ""},
-		{"its process is busy", time.Millisecond, 900 * time.Millisecond, ""},
-		{"the link is broken", time.Hour, 0, "c"},
+		{"no delay", 0, 0, ""},
+		{"high latency", 150 * time.Millisecond, 150 * time.Millisecond, ""},
+		{"busy peer", time.Millisecond, 900 * time.Millisecond, ""},
+		{"broken path", time.Hour, 0, "c"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -107,7 +107,7 @@ func TestDialPrefersDirectPath(t *testing.T) {
 				conn := f.mustDial(port.RoleLane)
 				defer conn.Close()
 				if took := time.Since(begin); conn.via != c.via || took > time.Second {
-					t.Errorf("goes by way of %q after %s, want %q", conn.via, took, c.via)
+					t.Errorf("relay = %q after %s, want %q", conn.via, took, c.via)
 				}
 			})
 		})
@@ -140,7 +140,7 @@ func checkRelayBackoff(t *testing.T, refuses bool) {
 	if f.requests["c"] == 0 || f.requests["c"] > 4*40 {
 		t.Errorf("another node was asked %d times in a minute", f.requests["c"])
 	}
-	if f.requests["d"] > 4 { // by each that did not know yet
+	if f.requests["d"] > 4 { // once per concurrent dial
 		t.Errorf("a node of an older build was asked %d times in a minute", f.requests["d"])
 	}
 }
@@ -149,7 +149,7 @@ func TestRelayCandidatesMustBeDirectlyReachable(t *testing.T) {
 	f := newFakePeers(t)
 	f.pathTo("c").broken = true
 	if got := f.relays("b"); !slices.Equal(got, []string{"d"}) {
-		t.Errorf("asked: %s, want d", got)
+		t.Errorf("relays = %s, want d", got)
 	}
 }
 
@@ -161,7 +161,7 @@ func TestHoldTimeDoublesOnFlapping(t *testing.T) {
 			f.broken.Store(true)
 			conn := f.mustDial(port.RoleLane)
 			if conn.via != "c" {
-				t.Fatalf("goes by way of %q", conn.via)
+				t.Fatalf("relay = %q, want c", conn.via)
 			}
 			f.broken.Store(false)
 			begin, before := time.Now(), f.redials.Load()
@@ -173,7 +173,7 @@ func TestHoldTimeDoublesOnFlapping(t *testing.T) {
 		}
 		for i := range held {
 			if want := holdMin << i; held[i] < want {
-				t.Errorf("connections went back after %s, want no less than %s the %d. time", held[i], want, i+1)
+				t.Errorf("direct path restored after %s, want at least %s in round %d", held[i], want, i+1)
 			}
 		}
 		f.broken.Store(false)
@@ -181,7 +181,7 @@ func TestHoldTimeDoublesOnFlapping(t *testing.T) {
 		f.broken.Store(true)
 		f.mustDial(port.RoleLane).Close()
 		if hold := f.paths["b"].hold; hold != holdMin {
-			t.Errorf("after a long time a link must hold for %s again, want %s", hold, holdMin)
+			t.Errorf("hold time after a stable period = %s, want %s", hold, holdMin)
 		}
 	})
 }
@@ -192,7 +192,7 @@ func TestLaneLostClosesConnections(t *testing.T) {
 		f.broken.Store(true)
 		lane, call := f.mustDial(port.RoleLane), f.mustDial(port.RoleCall)
 		if via, n := f.Detours(); n != 2 || via["b"] != "c" {
-			t.Errorf("%d connections go by way of %s", n, via)
+			t.Errorf("%d relayed connections via %s, want 2 via c", n, via)
 		}
 		f.Lost("b", true)
 		if _, err := call.Write([]byte{0}); err == nil {
@@ -200,11 +200,11 @@ func TestLaneLostClosesConnections(t *testing.T) {
 		}
 		f.Lost("d", true)
 		if _, n := f.Detours(); n != 1 {
-			t.Errorf("%d connections go by way of others, want the lane", n)
+			t.Errorf("%d relayed connections, want only the lane", n)
 		}
-		f.Lost("c", true) // which carries it
+		f.Lost("c", true) // the lane's relay
 		if _, err := lane.Write([]byte{0}); err == nil {
-			t.Error("a lane by way of a silent peer is still open")
+			t.Error("a lane relayed by a silent peer is still open")
 		}
 		if _, n := f.Detours(); n != 0 {
 			t.Errorf("%d connections are left", n)

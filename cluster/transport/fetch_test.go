@@ -519,7 +519,7 @@ func TestInvalidResponseAbortsFetch(t *testing.T) {
 		{"an error", func(c net.Conn, h rpc.Head) error {
 			return rpc.Write(c, rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagAnswer | rpc.FlagError, Correlation: h.Correlation}, []byte("no such file"))
 		}},
-		{"a body without end", func(c net.Conn, h rpc.Head) error {
+		{"huge body", func(c net.Conn, h rpc.Head) error {
 			f := rpc.NewFrame(rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagAnswer, Correlation: h.Correlation}, nil, nil)
 			binary.BigEndian.PutUint32(f.Head[:], 1<<31)
 			_, err := c.Write(f.Head[:rpc.HeadBytes])
@@ -552,7 +552,7 @@ func TestInvalidFetchRequestAbortsSend(t *testing.T) {
 		{2, 0, 1}, {0, 0, 0}, {0, 0, 5001}, {0, 5000, 1}, {0, 4999, 2}, {1, 1 << 40, 1}, {0, 0, FetchBytesMax + 1},
 	} {
 		if _, err := decodeFetch(q.append(nil), files); err == nil {
-			t.Errorf("%+v was taken", q)
+			t.Errorf("%+v was accepted", q)
 		}
 	}
 	if q, err := decodeFetch(fetchRequest{1, 3, 7}.append(nil), files); err != nil || q != (fetchRequest{1, 3, 7}) {
@@ -580,7 +580,7 @@ func TestInvalidFetchRequestAbortsSend(t *testing.T) {
 	}
 }
 
-// startStalledFetch starts a pull that the sender leaves unanswered.
+// startStalledFetch starts a transfer whose sender never responds to fetch requests.
 func (f *fakeFollower) startStalledFetch(file snapshot.File, term uint64) (ended chan error) {
 	ended, requested := make(chan error, 1), make(chan struct{})
 	go func() {
@@ -605,7 +605,7 @@ func TestHeartbeatsServedDuringFetch(t *testing.T) {
 	}
 	select {
 	case <-ended:
-		t.Error("the pull has ended")
+		t.Error("the heartbeat aborted the fetch")
 	default:
 	}
 	f.tr.Close()
@@ -617,18 +617,18 @@ func TestInstallSlotPreemption(t *testing.T) {
 	startFetch := func(f *fakeFollower, term uint64) (ended chan error) { return f.startStalledFetch(file, term) }
 	o := newLeaderStore(t)
 	o.takeSnapshot(10, file)
-	t.Run("a later one", func(t *testing.T) {
+	t.Run("later snapshot", func(t *testing.T) {
 		f := newFakeFollower(t)
 		first := startFetch(f, 3)
-		if err := f.fetchFrom(o, plain); err != nil { // of the same term: the leader tries again
+		if err := f.fetchFrom(o, plain); err != nil { // same term: the leader retries
 			t.Fatal(err)
 		}
 		if err := <-first; err == nil {
-			t.Error("the first one was answered")
+			t.Error("the first transfer succeeded")
 		}
 		f.checkSnapshot(10, file)
 	})
-	t.Run("an older leader's", func(t *testing.T) {
+	t.Run("snapshot of an older leader", func(t *testing.T) {
 		f := newFakeFollower(t)
 		first := startFetch(f, 4)
 		if err := f.fetchFrom(o, plain); err == nil || !strings.Contains(err.Error(), errOlderInstall.Error()) {
@@ -643,14 +643,14 @@ func TestInstallSlotPreemption(t *testing.T) {
 		for _, term := range []uint64{3, 4} {
 			select {
 			case <-first:
-				t.Fatal("the leader's own entries end its snapshot")
+				t.Fatal("the leader's own entries canceled its snapshot")
 			default:
 			}
 			f.tr.slot.cancelBefore(term)
 		}
 		<-first
 	})
-	t.Run("the end of the group while Raft hangs", func(t *testing.T) {
+	t.Run("close while Raft hangs", func(t *testing.T) {
 		f := newFakeFollower(t)
 		body, _ := encodeAppend(&raft.AppendEntriesRequest{Term: hangingTerm})
 		f.tr.Receive(rpc.Request{Head: rpc.Head{Type: rpc.TypeAppend, Group: groupID}, Body: body, Answer: func([]byte, error) {}})
@@ -660,16 +660,16 @@ func TestInstallSlotPreemption(t *testing.T) {
 		clustertest.Eventually(t, "the snapshot to wait for Raft", func() bool { return len(f.tr.inbox) == 1 })
 		f.tr.Close()
 		if err := <-sent; err == nil || len(f.installs) != 0 {
-			t.Errorf("it was installed: %v", err)
+			t.Errorf("the snapshot was installed: %v", err)
 		}
 	})
-	t.Run("the end of the group", func(t *testing.T) {
+	t.Run("close", func(t *testing.T) {
 		f := newFakeFollower(t)
 		first := startFetch(f, 3)
 		f.tr.Close()
 		<-first
 		if err := f.fetchFrom(o, plain); err == nil {
-			t.Error("a closed group takes a snapshot")
+			t.Error("a closed group accepted a snapshot")
 		}
 	})
 }
@@ -687,7 +687,7 @@ func TestFetchResumesAfterFollowerCrash(t *testing.T) {
 		return &cutConn{Conn: c, after: request + 2*(rpc.HeadBytes+checksumBytes) + 7000 + 500}
 	})
 	if err == nil {
-		t.Fatal("not cut")
+		t.Fatal("the transfer was not interrupted")
 	}
 	f.stop()
 	f = newFakeFollowerOn(t, f.fs.Crash(vfs.LoseAll))
