@@ -113,7 +113,8 @@ func (g *Gate) Judge(ctx context.Context, peer port.Peer) port.Verdict {
 	case ours && g.isMember(peer.ID) && g.Pass(peer.ID) == nil:
 		return port.Admit // an older build, which has no pass
 	}
-	switch g.trusted.refresh(ctx); {
+	g.trusted.refresh(ctx)
+	switch {
 	case g.trusted.has(peer.Host):
 		return port.Admit
 	case ours && g.forgotten(peer.ID):

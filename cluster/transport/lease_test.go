@@ -56,12 +56,14 @@ func TestLeaseIgnoresInvalidatedAcks(t *testing.T) {
 			t.Error("the invalidated ack still counts")
 		}
 		for _, term := range []uint64{5, 6} {
-			if a.record("b", term, begin.Add(time.Second/2)); hasLease(term) {
+			a.record("b", term, begin.Add(time.Second/2))
+			if hasLease(term) {
 				t.Errorf("term %d: an ack that was in flight counts", term)
 			}
 		}
 		clustertest.Pause(time.Millisecond)
-		if a.record("b", 6, time.Now()); !hasLease(6) {
+		a.record("b", 6, time.Now())
+		if !hasLease(6) {
 			t.Error("the next process's ack does not count")
 		}
 	})

@@ -87,7 +87,8 @@ func (s *sender) write(h rpc.Head, body []byte) error {
 func (s *sender) serveFiles(ctx context.Context, src *snapshot.Reader, files []snapshot.File) (err error) {
 	open := openFile{src: src, files: files}
 	defer func() {
-		if open.close(); err != nil {
+		open.close()
+		if err != nil {
 			err = errors.Join(err, open.verifyRecent(ctx))
 		}
 	}()
