@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// piecesAtOnce is how many pieces are on their way from one node at most:
+	// maxConcurrentPieces is how many pieces are on their way from one node at most:
 	// what another frame of that node can be behind.
-	piecesAtOnce = 2
+	maxConcurrentPieces = 2
 	// PieceWait is how long a piece may take.
 	PieceWait = 30 * time.Second
-	// borrowedBytesMax is the longest body that a node may announce.
-	borrowedBytesMax = queue.BodyBytesMax
+	// maxBorrowedBytes is the longest body that a node may announce.
+	maxBorrowedBytes = queue.BodyBytesMax
 )
 
 // Body is a message whose body another node, or this one, lends.
@@ -36,30 +36,30 @@ func (m *Body) Size() int { return len(m.Head) + m.BodyBytes }
 
 // ReadBody reads what Append wrote.
 func ReadBody(lender mq.NodeID, p *fields.Reader) *Body {
-	head, sound := mq.ParseContent(p.Bytes())
+	head, valid := mq.ParseContent(p.Bytes())
 	n, number := p.Uint(), p.Uint()
-	if !sound || p.Err() != nil || n > borrowedBytesMax || len(head.Body()) > 0 {
+	if !valid || p.Err() != nil || n > maxBorrowedBytes || len(head.Body()) > 0 {
 		p.Fail()
 		return nil
 	}
 	return &Body{lender, number, head, int(n)}
 }
 
-// fetches bounds what is fetched from each node at once.
-type fetches struct {
-	mu    sync.Mutex
-	turns map[mq.NodeID]chan struct{} // cap piecesAtOnce: full while so many are on their way
+// fetchLimiter bounds what is fetched from each node at once.
+type fetchLimiter struct {
+	mu         sync.Mutex
+	semaphores map[mq.NodeID]chan struct{} // cap maxConcurrentPieces: full while so many are on their way
 }
 
-func newFetches() *fetches { return &fetches{turns: map[mq.NodeID]chan struct{}{}} }
+func newFetchLimiter() *fetchLimiter { return &fetchLimiter{semaphores: map[mq.NodeID]chan struct{}{}} }
 
-func (f *fetches) of(lender mq.NodeID) chan struct{} {
+func (f *fetchLimiter) semaphoreFor(lender mq.NodeID) chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.turns[lender] == nil {
-		f.turns[lender] = make(chan struct{}, piecesAtOnce)
+	if f.semaphores[lender] == nil {
+		f.semaphores[lender] = make(chan struct{}, maxConcurrentPieces)
 	}
-	return f.turns[lender]
+	return f.semaphores[lender]
 }
 
 // Release tells the lender that its body is not needed any more. It may be said
@@ -136,7 +136,7 @@ func (ps *Peers) fetchInto(ctx context.Context, m *Body, body []byte) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var next atomic.Int64
-	pieces := func() {
+	fetchPieces := func() {
 		for {
 			from := int(next.Add(int64(ps.pieceBytes))) - ps.pieceBytes
 			if from >= len(body) {
@@ -148,29 +148,29 @@ func (ps *Peers) fetchInto(ctx context.Context, m *Body, body []byte) error {
 			}
 		}
 	}
-	var others sync.WaitGroup
-	for range min(piecesAtOnce, (len(body)+ps.pieceBytes-1)/ps.pieceBytes) - 1 {
-		others.Go(pieces)
+	var wg sync.WaitGroup
+	for range min(maxConcurrentPieces, (len(body)+ps.pieceBytes-1)/ps.pieceBytes) - 1 {
+		wg.Go(fetchPieces)
 	}
-	pieces()
-	others.Wait()
+	fetchPieces()
+	wg.Wait()
 	return context.Cause(ctx)
 }
 
 // fetchPiece fetches the piece that begins at from.
 func (ps *Peers) fetchPiece(ctx context.Context, m *Body, body []byte, from int) error {
-	turns := ps.fetches.of(m.Lender)
+	sem := ps.fetches.semaphoreFor(m.Lender)
 	select {
-	case turns <- struct{}{}:
+	case sem <- struct{}{}:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	defer func() { <-turns }()
+	defer func() { <-sem }()
 	ctx, cancel := context.WithTimeout(ctx, PieceWait)
 	defer cancel()
 	piece := body[from:min(from+ps.pieceBytes, len(body))]
 	q := fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, m.Number), uint64(from)), uint64(len(piece)))
-	r, err := ps.calls.ask(ctx, m.Lender, CallFetch, mq.MetadataGroup, q, nil)
+	r, err := ps.calls.call(ctx, m.Lender, CallFetch, mq.MetadataGroup, q, nil)
 	switch {
 	case err != nil:
 		return err

@@ -107,11 +107,11 @@ type Destination struct {
 	// fetched. They are separate, so that a large message does not delay small ones.
 	Frames, Loans Window
 
-	node      mq.NodeID
-	calls     *calls
-	linkBytes atomic.Int64
-	callBytes atomic.Int64 // how much is sent between two calls
-	uncalled  atomic.Int64 // bytes in Frames that no call follows yet
+	node           mq.NodeID
+	calls          *calls
+	linkBytes      atomic.Int64
+	callBytes      atomic.Int64 // how much is sent between two calls
+	bytesSinceCall atomic.Int64 // bytes in Frames that no call follows yet
 }
 
 // LinkBytes returns the node's latest Flow.LinkBytes.
@@ -121,17 +121,17 @@ func (d *Destination) LinkBytes() int { return int(d.linkBytes.Load()) }
 func (d *Destination) Sent(messages, bytes int) {
 	bytes += messages * deliveryOverheadBytes
 	d.Frames.add(bytes)
-	d.uncalled.Add(int64(bytes))
+	d.bytesSinceCall.Add(int64(bytes))
 	d.callIfDue()
 }
 
 func (d *Destination) callIfDue() {
-	bytes := d.uncalled.Load()
+	bytes := d.bytesSinceCall.Load()
 	// If the swap fails, the goroutine that has changed the count comes here too.
-	if bytes < d.callBytes.Load() || !d.uncalled.CompareAndSwap(bytes, 0) {
+	if bytes < d.callBytes.Load() || !d.bytesSinceCall.CompareAndSwap(bytes, 0) {
 		return
 	}
-	d.calls.askAsync(d.node, CallWindow, mq.MetadataGroup, func(response []byte, err error) {
+	d.calls.callAsync(d.node, CallWindow, mq.MetadataGroup, func(response []byte, err error) {
 		p := fields.Read(response)
 		if window, link := p.Uint(), p.Uint(); err == nil && p.Err() == nil {
 			d.resize(int(min(max(window, 1), windowBytesMax)), int(min(max(link, 1), dispatch.LinkBytes)))

@@ -82,8 +82,8 @@ func ReadAttachment(p *fields.Reader) (a Attachment) {
 	return a
 }
 
-// unreadMax bounds a peer's unread counts, so that link credit cannot overflow.
-const unreadMax = 1 << 40
+// maxUnread bounds a peer's unread counts, so that link credit cannot overflow.
+const maxUnread = 1 << 40
 
 // AppendUnread encodes the unread counts. They come last in a frame: older builds do not write them,
 // and read no further.
@@ -94,7 +94,7 @@ func (a *Attachment) AppendUnread(b []byte) []byte {
 // ReadUnread decodes the output of AppendUnread, if the frame has it.
 func (a *Attachment) ReadUnread(p *fields.Reader) {
 	if p.More() {
-		a.UnreadMessages, a.UnreadBytes = int(p.UpTo(unreadMax)), int(p.UpTo(unreadMax))
+		a.UnreadMessages, a.UnreadBytes = int(p.UpTo(maxUnread)), int(p.UpTo(maxUnread))
 	}
 }
 

@@ -58,40 +58,40 @@ func (d *InboundDelivery) Discard() {
 
 // InboundQueue holds one consumer's deliveries in order. Link credit bounds it.
 type InboundQueue struct {
-	line   []*InboundDelivery
+	items  []*InboundDelivery
 	pinned *InboundDelivery // the first one, while the sink gets it: it stays, so that none overtakes it
 }
 
 // Len is the number of deliveries.
-func (q *InboundQueue) Len() int { return len(q.line) }
+func (q *InboundQueue) Len() int { return len(q.items) }
 
 // Add appends a delivery.
-func (q *InboundQueue) Add(d *InboundDelivery) { q.line = append(q.line, d) }
+func (q *InboundQueue) Add(d *InboundDelivery) { q.items = append(q.items, d) }
 
 // First returns the next delivery, or nil.
 func (q *InboundQueue) First() *InboundDelivery {
-	if len(q.line) == 0 {
+	if len(q.items) == 0 {
 		return nil
 	}
-	return q.line[0]
+	return q.items[0]
 }
 
 // PinFirst protects the first delivery from Drop.
-func (q *InboundQueue) PinFirst() { q.pinned = q.line[0] }
+func (q *InboundQueue) PinFirst() { q.pinned = q.items[0] }
 
 // Shift removes the first delivery.
 func (q *InboundQueue) Shift() *InboundDelivery {
-	d := q.line[0]
-	q.line[0], q.pinned = nil, nil
-	if q.line = q.line[1:]; len(q.line) == 0 {
-		q.line = nil
+	d := q.items[0]
+	q.items[0], q.pinned = nil, nil
+	if q.items = q.items[1:]; len(q.items) == 0 {
+		q.items = nil
 	}
 	return d
 }
 
 // Drop removes and discards the deliveries that match. A nil match selects all.
 func (q *InboundQueue) Drop(match func(*InboundDelivery) bool) (dropped []*InboundDelivery) {
-	q.line = slices.DeleteFunc(q.line, func(d *InboundDelivery) bool {
+	q.items = slices.DeleteFunc(q.items, func(d *InboundDelivery) bool {
 		if d == q.pinned || match != nil && !match(d) {
 			return false
 		}

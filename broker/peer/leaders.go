@@ -6,9 +6,9 @@ import (
 	"warren/mq"
 )
 
-// leaders is what this node has heard of who leads which group. Leaders
+// leaderTable is what this node has heard of who leads which group. Leaders
 // announce themselves (FrameLead); nobody has to be a replica to know.
-type leaders struct {
+type leaderTable struct {
 	mu      sync.Mutex
 	known   map[mq.GroupID]Leader
 	changed chan struct{} // closed and replaced at every change
@@ -20,28 +20,28 @@ type Leader struct {
 	Term uint64
 }
 
-func newLeaders() *leaders {
-	return &leaders{known: map[mq.GroupID]Leader{}, changed: make(chan struct{})}
+func newLeaderTable() *leaderTable {
+	return &leaderTable{known: map[mq.GroupID]Leader{}, changed: make(chan struct{})}
 }
 
-// newer reports whether an announcement is not older than what is known.
-func (l *leaders) newer(g mq.GroupID, term uint64) bool {
+// isCurrentTerm reports whether an announcement is not older than what is known.
+func (l *leaderTable) isCurrentTerm(g mq.GroupID, term uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.known[g].Term <= term
 }
 
-// heard takes an announcement.
-func (l *leaders) heard(g mq.GroupID, node mq.NodeID, term uint64) {
+// set takes an announcement.
+func (l *leaderTable) set(g mq.GroupID, node mq.NodeID, term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.known[g] = Leader{node, term}
-	l.wake()
+	l.notifyLocked()
 }
 
-// lost forgets that node leads anything, and returns what it led. The terms
+// clearNode forgets that node leads anything, and returns what it led. The terms
 // stay, so that an older leader is not believed afterwards.
-func (l *leaders) lost(node mq.NodeID) (groups []mq.GroupID) {
+func (l *leaderTable) clearNode(node mq.NodeID) (groups []mq.GroupID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for g, k := range l.known {
@@ -50,33 +50,33 @@ func (l *leaders) lost(node mq.NodeID) (groups []mq.GroupID) {
 			groups = append(groups, g)
 		}
 	}
-	l.wake()
+	l.notifyLocked()
 	return groups
 }
 
-// forget drops a group that is gone for good.
-func (l *leaders) forget(g mq.GroupID) {
+// remove drops a group that is gone for good.
+func (l *leaderTable) remove(g mq.GroupID) {
 	l.mu.Lock()
 	delete(l.known, g)
-	l.wake()
+	l.notifyLocked()
 	l.mu.Unlock()
 }
 
-func (l *leaders) wake() {
+func (l *leaderTable) notifyLocked() {
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
 
-// of returns the leader of g, and a channel that is closed when anything changes.
-func (l *leaders) of(g mq.GroupID) (k Leader, ok bool, changed <-chan struct{}) {
+// lookup returns the leader of g, and a channel that is closed when anything changes.
+func (l *leaderTable) lookup(g mq.GroupID) (k Leader, ok bool, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k = l.known[g]
 	return k, k.Node != "", l.changed
 }
 
-// led lists the groups that node leads.
-func (l *leaders) led(node mq.NodeID) (groups []mq.GroupID) {
+// groupsLedBy lists the groups that node leads.
+func (l *leaderTable) groupsLedBy(node mq.NodeID) (groups []mq.GroupID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for g, k := range l.known {

@@ -22,16 +22,16 @@ const (
 	PieceBytes = 256 << 10
 )
 
-var errNotLent = mq.Errorf(mq.NotFound, "no such body is lent to this node")
+var errNoSuchLoan = mq.Errorf(mq.NotFound, "no such body is lent to this node")
 
 // Bodies are the bodies that this node lends. A loan holds its body in memory,
 // whatever becomes of the message, until its borrower is done or is lost. A Window,
 // or the credit of direct replies, bounds what a borrower can have.
 type Bodies struct {
-	mu   sync.Mutex
-	last uint64
-	open map[uint64]loan
-	idle sync.Cond // on mu: open has become empty
+	mu    sync.Mutex
+	last  uint64
+	loans map[uint64]loan
+	idle  sync.Cond // on mu: open has become empty
 }
 
 type loan struct {
@@ -43,7 +43,7 @@ type loan struct {
 // newBodies begins with a number of its own, so that nobody who still asks for
 // what an earlier run of this node has lent gets another body.
 func newBodies() *Bodies {
-	l := &Bodies{last: rand.Uint64() >> 1, open: map[uint64]loan{}}
+	l := &Bodies{last: rand.Uint64() >> 1, loans: map[uint64]loan{}}
 	l.idle.L = &l.mu
 	return l
 }
@@ -59,7 +59,7 @@ func (l *Bodies) LendWithin(w *Window, to mq.NodeID, c mq.Content) (number uint6
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.last++
-	l.open[l.last] = loan{to, c, w}
+	l.loans[l.last] = loan{to, c, w}
 	return l.last
 }
 
@@ -67,16 +67,16 @@ func (l *Bodies) LendWithin(w *Window, to mq.NodeID, c mq.Content) (number uint6
 func (l *Bodies) Count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.open)
+	return len(l.loans)
 }
 
 // content is the message of a loan.
 func (l *Bodies) content(to mq.NodeID, number uint64) (mq.Content, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	x, ok := l.open[number]
+	x, ok := l.loans[number]
 	if !ok || x.borrower != to {
-		return nil, errNotLent
+		return nil, errNoSuchLoan
 	}
 	return x.content, nil
 }
@@ -98,8 +98,8 @@ func (l *Bodies) piece(to mq.NodeID, number, from, bytes uint64) ([]byte, error)
 func (l *Bodies) Release(by mq.NodeID, number uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.open[number].borrower == by {
-		l.end(number)
+	if l.loans[number].borrower == by {
+		l.endLoanLocked(number)
 	}
 }
 
@@ -108,19 +108,19 @@ func (l *Bodies) Release(by mq.NodeID, number uint64) {
 func (l *Bodies) Lost(by mq.NodeID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for number, x := range l.open {
+	for number, x := range l.loans {
 		if x.borrower == by {
-			l.end(number)
+			l.endLoanLocked(number)
 		}
 	}
 }
 
-// end runs with mu held.
-func (l *Bodies) end(number uint64) {
-	if x := l.open[number]; x.window != nil {
+// endLoanLocked runs with mu held.
+func (l *Bodies) endLoanLocked(number uint64) {
+	if x := l.loans[number]; x.window != nil {
 		x.window.add(-len(x.content))
 	}
-	if delete(l.open, number); len(l.open) == 0 {
+	if delete(l.loans, number); len(l.loans) == 0 {
 		l.idle.Broadcast()
 	}
 }
@@ -134,7 +134,7 @@ func (l *Bodies) Await(ctx context.Context) {
 	})()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for len(l.open) > 0 && ctx.Err() == nil {
+	for len(l.loans) > 0 && ctx.Err() == nil {
 		l.idle.Wait()
 	}
 }

@@ -14,7 +14,7 @@ func largeContent() mq.Content {
 	return append(mq.NewContent("x", "key", []byte{0, 0}, len(body)), body...)
 }
 
-func TestAPieceIsGivenToItsBorrowerOnly(t *testing.T) {
+func TestPieceValidatesBorrowerAndRange(t *testing.T) {
 	c := largeContent()
 	end := uint64(len(c.Body()))
 	l := newBodies()
@@ -45,11 +45,11 @@ func TestAPieceIsGivenToItsBorrowerOnly(t *testing.T) {
 	}
 }
 
-func TestALoanEndsWithItsBorrower(t *testing.T) {
+func TestLoanReleasedOnlyByBorrower(t *testing.T) {
 	for _, x := range []struct {
-		name string
-		end  func(l *Bodies, number uint64)
-		left bool
+		name     string
+		end      func(l *Bodies, number uint64)
+		wantOpen bool
 	}{
 		{"done", func(l *Bodies, n uint64) { l.Release("node2", n) }, false},
 		{"done twice", func(l *Bodies, n uint64) { l.Release("node2", n); l.Release("node2", n) }, false},
@@ -62,16 +62,16 @@ func TestALoanEndsWithItsBorrower(t *testing.T) {
 		l := newBodies()
 		number := l.Lend("node2", largeContent())
 		x.end(l, number)
-		if _, err := l.piece("node2", number, 0, 1); (err == nil) != x.left {
+		if _, err := l.piece("node2", number, 0, 1); (err == nil) != x.wantOpen {
 			t.Errorf("%s: %v", x.name, err)
 		}
-		if left := len(l.open) == 1; left != x.left {
+		if left := len(l.loans) == 1; left != x.wantOpen {
 			t.Errorf("%s: the loan is kept: %v", x.name, left)
 		}
 	}
 }
 
-func TestWhatAnEarlierRunLentIsNoOtherBody(t *testing.T) {
+func TestLoanNumberInvalidAfterRestart(t *testing.T) {
 	before, now := newBodies(), newBodies()
 	old := before.Lend("node2", largeContent())
 	now.Lend("node2", largeContent())
@@ -80,7 +80,7 @@ func TestWhatAnEarlierRunLentIsNoOtherBody(t *testing.T) {
 	}
 }
 
-func TestALentMessageIsReadAsItWasWritten(t *testing.T) {
+func TestBodyRoundTrip(t *testing.T) {
 	c := largeContent()
 	f := (&Body{Number: 7, Head: c.Head(), BodyBytes: len(c.Body())}).Append(nil)
 	p := new(fields.Read(f))
@@ -95,7 +95,7 @@ func TestALentMessageIsReadAsItWasWritten(t *testing.T) {
 	}
 	for name, f := range map[string][]byte{
 		"a head with a body": (&Body{Number: 7, Head: c, BodyBytes: 1}).Append(nil),
-		"a body too long":    (&Body{Number: 7, Head: c.Head(), BodyBytes: borrowedBytesMax + 1}).Append(nil),
+		"a body too long":    (&Body{Number: 7, Head: c.Head(), BodyBytes: maxBorrowedBytes + 1}).Append(nil),
 		"a negative length":  (&Body{Number: 7, Head: c.Head(), BodyBytes: -1}).Append(nil),
 	} {
 		p := new(fields.Read(f))

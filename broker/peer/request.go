@@ -49,10 +49,10 @@ const (
 
 // The first byte of a response.
 const (
-	AnswerOK       = iota
-	answerError    // an mq.Error follows
-	answerNotLead  // not the leader: the caller waits for an announcement
-	AnswerTryAgain // the outcome is unknown; the request may be repeated
+	AnswerOK          = iota
+	responseError     // an mq.Error follows
+	responseNotLeader // not the leader: the caller waits for an announcement
+	AnswerTryAgain    // the outcome is unknown; the request may be repeated
 )
 
 // The outcome of each message in a response to CallMove.
@@ -100,10 +100,10 @@ type calls struct {
 }
 
 type pendingCall struct {
-	to    mq.NodeID
-	reply chan []byte                      // cap 1; receives nil if the connection is lost. nil once the caller has timed out
-	on    *OnReply                         // may be nil
-	done  func(response []byte, err error) // of askAsync, instead of reply
+	to        mq.NodeID
+	reply     chan []byte                      // cap 1; receives nil if the connection is lost. nil once the caller has timed out
+	callbacks *OnReply                         // may be nil
+	done      func(response []byte, err error) // of callAsync, instead of reply
 }
 
 // OnReply holds callbacks for a successful response. They run before the peer's next frame is handled.
@@ -115,8 +115,8 @@ type OnReply struct {
 	Withdraw mq.QueueID
 }
 
-// withdrawWait is how long a node may take to respond to CallWithdraw.
-const withdrawWait = 2 * time.Second
+// withdrawTimeout is how long a node may take to respond to CallWithdraw.
+const withdrawTimeout = 2 * time.Second
 
 // newCalls begins with a random ID. A peer may respond long after a request, even to a later process of this
 // node, which must not take that for the response to one of its own.
@@ -124,31 +124,31 @@ func newCalls(lane Lane) *calls {
 	return &calls{lane: lane, next: rand.Uint64() >> 16, pending: map[uint64]pendingCall{}}
 }
 
-// ask sends one request and waits for its response or the loss of the peer. e may be nil.
-func (c *calls) ask(ctx context.Context, to mq.NodeID, kind byte, g mq.GroupID, body []byte, e *OnReply) ([]byte, error) {
+// call sends one request and waits for its response or the loss of the peer. e may be nil.
+func (c *calls) call(ctx context.Context, to mq.NodeID, kind byte, g mq.GroupID, body []byte, e *OnReply) ([]byte, error) {
 	reply := make(chan []byte, 1)
-	id, sent := c.send(pendingCall{to: to, reply: reply, on: e}, kind, g, body)
+	id, sent := c.send(pendingCall{to: to, reply: reply, callbacks: e}, kind, g, body)
 	if !sent {
 		c.forget(id)
 		return nil, errRetry
 	}
 	select {
 	case b := <-reply:
-		return openReply(b)
+		return decodeReply(b)
 	case <-ctx.Done():
 		if e != nil && e.Withdraw != 0 {
 			c.withdraw(to, g, e.Withdraw, id)
 		}
-		if !c.giveUp(id) {
-			return openReply(<-reply) // it came in the same moment
+		if !c.abandon(id) {
+			return decodeReply(<-reply) // it came in the same moment
 		}
 		return nil, ctx.Err()
 	}
 }
 
-// askAsync sends a request without a body, and calls done once: with the response, or when the peer is
+// callAsync sends a request without a body, and calls done once: with the response, or when the peer is
 // lost. done must not block.
-func (c *calls) askAsync(to mq.NodeID, kind byte, g mq.GroupID, done func(response []byte, err error)) {
+func (c *calls) callAsync(to mq.NodeID, kind byte, g mq.GroupID, done func(response []byte, err error)) {
 	if id, sent := c.send(pendingCall{to: to, done: done}, kind, g, nil); !sent && c.forget(id) {
 		done(nil, errRetry)
 	}
@@ -170,20 +170,20 @@ func (c *calls) send(call pendingCall, kind byte, g mq.GroupID, body []byte) (id
 // withdraw returns when a request has its response, or its node is silent. An older build refuses the
 // call, but that too comes behind the responses that it has sent.
 func (c *calls) withdraw(to mq.NodeID, g mq.GroupID, q mq.QueueID, id uint64) {
-	ctx, cancel := context.WithTimeout(context.Background(), withdrawWait)
+	ctx, cancel := context.WithTimeout(context.Background(), withdrawTimeout)
 	defer cancel()
-	_, _ = c.ask(ctx, to, CallWithdraw, g, fields.AppendUint(fields.AppendUint(nil, uint64(q)), id), nil)
+	_, _ = c.call(ctx, to, CallWithdraw, g, fields.AppendUint(fields.AppendUint(nil, uint64(q)), id), nil)
 }
 
-// giveUp ends the wait for a response. It returns false if the response is already being delivered.
-func (c *calls) giveUp(id uint64) bool {
+// abandon ends the wait for a response. It returns false if the response is already being delivered.
+func (c *calls) abandon(id uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	w, waits := c.pending[id]
-	if delete(c.pending, id); waits && w.on != nil {
-		c.pending[id] = pendingCall{to: w.to, on: w.on}
+	w, ok := c.pending[id]
+	if delete(c.pending, id); ok && w.callbacks != nil {
+		c.pending[id] = pendingCall{to: w.to, callbacks: w.callbacks}
 	}
-	return waits
+	return ok
 }
 
 // forget drops a request that was not sent. It returns false if the loss of the peer has failed it already.
@@ -195,15 +195,15 @@ func (c *calls) forget(id uint64) bool {
 	return pending
 }
 
-// openReply decodes a response into its payload or its error.
-func openReply(b []byte) ([]byte, error) {
+// decodeReply decodes a response into its payload or its error.
+func decodeReply(b []byte) ([]byte, error) {
 	if len(b) == 0 {
 		return nil, errRetry // connection lost
 	}
 	switch b[0] {
 	case AnswerOK:
 		return b[1:], nil
-	case answerError:
+	case responseError:
 		p := fields.Read(b[1:])
 		e := &mq.Error{Code: mq.Code(p.Uint()), ChannelOnly: p.Bool(), Text: p.Text()}
 		if p.Err() != nil {
@@ -228,19 +228,19 @@ func (c *calls) handleReply(p *fields.Reader) {
 	switch {
 	case !ok:
 	case w.done != nil:
-		w.done(openReply(p.Rest()))
+		w.done(decodeReply(p.Rest()))
 	case w.reply != nil:
 		w.reply <- w.accept(p.Rest())
 	default:
-		if r, err := openReply(p.Rest()); err == nil {
-			w.on.Late(w.to, r)
+		if r, err := decodeReply(p.Rest()); err == nil {
+			w.callbacks.Late(w.to, r)
 		}
 	}
 }
 
 // accept runs the Accept callback. It turns a stale response into nil, like a lost connection.
 func (w *pendingCall) accept(reply []byte) []byte {
-	if w.on != nil && len(reply) > 0 && reply[0] == AnswerOK && !w.on.Accept(w.to, reply[1:]) {
+	if w.callbacks != nil && len(reply) > 0 && reply[0] == AnswerOK && !w.callbacks.Accept(w.to, reply[1:]) {
 		return nil
 	}
 	return reply
@@ -274,16 +274,16 @@ type Request struct {
 	ID   uint64
 }
 
-func (a Request) answer(kind byte, body []byte) (sent bool) {
+func (a Request) respond(kind byte, body []byte) (sent bool) {
 	f := append(make([]byte, 0, 16+len(body)), FrameReply)
 	f = fields.AppendUint(f, a.ID)
 	f = append(f, kind)
 	return a.Lane.Send(a.From, append(f, body...)) // a lost peer asks again
 }
 
-func (a Request) OK(body []byte) (sent bool) { return a.answer(AnswerOK, body) }
-func (a Request) NotLead()                   { a.answer(answerNotLead, nil) }
-func (a Request) TryAgain()                  { a.answer(AnswerTryAgain, nil) }
+func (a Request) OK(body []byte) (sent bool) { return a.respond(AnswerOK, body) }
+func (a Request) NotLead()                   { a.respond(responseNotLeader, nil) }
+func (a Request) TryAgain()                  { a.respond(AnswerTryAgain, nil) }
 
 // Fail responds with an error. An *mq.Error keeps its code; any other becomes an internal error.
 func (a Request) Fail(err error) {
@@ -293,7 +293,7 @@ func (a Request) Fail(err error) {
 	}
 	b := fields.AppendUint(nil, uint64(e.Code))
 	b = fields.AppendBool(b, e.ChannelOnly)
-	a.answer(answerError, fields.AppendString(b, e.Text))
+	a.respond(responseError, fields.AppendString(b, e.Text))
 }
 
 // ChangeWait is how long a client waits for a topology change when no

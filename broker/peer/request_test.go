@@ -7,25 +7,25 @@ import (
 	"warren/mq"
 )
 
-// lastFrame is a Lane that keeps the latest frame.
-type lastFrame struct {
+// recordingLane is a Lane that keeps the latest frame.
+type recordingLane struct {
 	Lane
 	frame []byte
 }
 
-func (l *lastFrame) Send(_ mq.NodeID, frame []byte) bool {
+func (l *recordingLane) Send(_ mq.NodeID, frame []byte) bool {
 	l.frame = frame
 	return true
 }
 
-func TestAResponseToAnEarlierProcessCompletesNoRequest(t *testing.T) {
-	lane := &lastFrame{}
-	newCalls(lane).askAsync("node2", CallWindow, mq.MetadataGroup, func([]byte, error) {})
+func TestResponseFromBeforeRestartIgnored(t *testing.T) {
+	lane := &recordingLane{}
+	newCalls(lane).callAsync("node2", CallWindow, mq.MetadataGroup, func([]byte, error) {})
 	call := fields.Read(lane.frame[1:])
 	late := Request{Lane: lane, From: "node1", ID: call.Uint()}
 
 	restarted := newCalls(lane)
-	restarted.askAsync("node2", CallWindow, mq.MetadataGroup, func([]byte, error) {
+	restarted.callAsync("node2", CallWindow, mq.MetadataGroup, func([]byte, error) {
 		t.Error("the request took the response to a request from before the restart")
 	})
 	late.OK(nil)
