@@ -14,27 +14,27 @@ import (
 )
 
 const (
-	// maxConcurrentPieces is how many pieces are on their way from one node at most:
-	// what another frame of that node can be behind.
+	// maxConcurrentPieces limits the pieces in flight from one node, and so the data that can delay its other
+	// frames.
 	maxConcurrentPieces = 2
-	// PieceWait is how long a piece may take.
+	// PieceTimeout is the timeout for fetching one piece.
 	PieceWait = 30 * time.Second
-	// maxBorrowedBytes is the longest body that a node may announce.
+	// maxBorrowedBytes is the largest body size accepted from a lender.
 	maxBorrowedBytes = queue.BodyBytesMax
 )
 
-// Body is a message whose body another node, or this one, lends.
+// Body is a reference to a message body that is lent by a node, possibly the local one.
 type Body struct {
 	Lender    mq.NodeID
 	Number    uint64
-	Head      mq.Content // all before the body
+	Head      mq.Content // the content up to the body
 	BodyBytes int
 }
 
-// Size is how long the whole message is.
+// Size returns the length of the whole message.
 func (m *Body) Size() int { return len(m.Head) + m.BodyBytes }
 
-// ReadBody reads what Append wrote.
+// ReadBody decodes the output of Append. On invalid input it fails p and returns nil.
 func ReadBody(lender mq.NodeID, p *fields.Reader) *Body {
 	head, valid := mq.ParseContent(p.Bytes())
 	n, number := p.Uint(), p.Uint()
@@ -45,10 +45,10 @@ func ReadBody(lender mq.NodeID, p *fields.Reader) *Body {
 	return &Body{lender, number, head, int(n)}
 }
 
-// fetchLimiter bounds what is fetched from each node at once.
+// fetchLimiter limits concurrent fetches from each node.
 type fetchLimiter struct {
 	mu         sync.Mutex
-	semaphores map[mq.NodeID]chan struct{} // cap maxConcurrentPieces: full while so many are on their way
+	semaphores map[mq.NodeID]chan struct{} // cap maxConcurrentPieces
 }
 
 func newFetchLimiter() *fetchLimiter { return &fetchLimiter{semaphores: map[mq.NodeID]chan struct{}{}} }
@@ -62,8 +62,8 @@ func (f *fetchLimiter) semaphoreFor(lender mq.NodeID) chan struct{} {
 	return f.semaphores[lender]
 }
 
-// Release tells the lender that its body is not needed any more. It may be said
-// twice; a lender that is not reached has forgotten the loan.
+// Release notifies the lender that the body is no longer needed. It is idempotent. An unreachable lender has
+// already dropped the loan.
 func (ps *Peers) Release(m *Body) {
 	if m.Lender == ps.Self() {
 		ps.Lent.Release(m.Lender, m.Number)
@@ -72,15 +72,15 @@ func (ps *Peers) Release(m *Body) {
 	ps.Send(m.Lender, fields.AppendUint([]byte{FrameBodyRelease}, m.Number))
 }
 
-// Released hears that a borrower is done.
+// HandleRelease handles a FrameBodyRelease.
 func (ps *Peers) Released(from mq.NodeID, p *fields.Reader) {
 	if number := p.Uint(); p.Err() == nil {
 		ps.Lent.Release(from, number)
 	}
 }
 
-// Own is a message that this node has lent to itself: as it is stored, without
-// a copy, unless its head has been changed.
+// TakeLocal returns a message that this node lent to itself, without copying it, and ends the loan. It
+// returns false if the lender is remote or the head was modified.
 func (ps *Peers) Own(m *Body) (c mq.Content, ok bool) {
 	if m.Lender != ps.Self() {
 		return nil, false
@@ -93,7 +93,7 @@ func (ps *Peers) Own(m *Body) (c mq.Content, ok bool) {
 	return c, true
 }
 
-// Fetch is the whole of a borrowed message. The loan is over afterwards.
+// Fetch returns the complete message and ends the loan.
 func (ps *Peers) Fetch(ctx context.Context, m *Body) (mq.Content, error) {
 	defer ps.Release(m)
 	if c, ok := ps.Own(m); ok {
@@ -130,8 +130,7 @@ func (ps *Peers) FetchDelivery(ctx context.Context, m *Body, use func(mq.Content
 	return err
 }
 
-// fetchInto fetches a body in pieces, several at once. The first fault ends all
-// of them.
+// fetchInto fetches the pieces of a body concurrently. The first error cancels the remaining fetches.
 func (ps *Peers) fetchInto(ctx context.Context, m *Body, body []byte) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -181,8 +180,7 @@ func (ps *Peers) fetchPiece(ctx context.Context, m *Body, body []byte, from int)
 	return nil
 }
 
-// Append writes what a borrower has to know: the message without its body, and where
-// that is.
+// Append encodes the message's head, the body's length and the loan number.
 func (m *Body) Append(f []byte) []byte {
 	return fields.AppendUint(fields.AppendUint(fields.AppendBytes(f, m.Head), uint64(m.BodyBytes)), m.Number)
 }

@@ -49,7 +49,7 @@ type Flow struct {
 	destinations sync.Map // mq.NodeID to *Destination
 }
 
-// AnyClosed reports whether a window is full or has waiters. If not, a leader need not look at any.
+// AnyClosed reports whether any window is full or has waiters. If not, a leader can skip checking them.
 func (f *Flow) AnyClosed() bool { return f.closedCount.Load() > 0 }
 
 // To returns the sending side for a node.
@@ -59,7 +59,7 @@ func (f *Flow) To(node mq.NodeID) *Destination {
 	}
 	d := &Destination{node: node, calls: f.calls}
 	d.Frames.closedCount, d.Loans.closedCount = &f.closedCount, &f.closedCount
-	d.resize(f.windowBytes(), dispatch.LinkBytes) // until it responds, the node is taken to be like this one
+	d.resize(f.windowBytes(), dispatch.LinkBytes) // assume this node's limits until the peer responds
 	stored, _ := f.destinations.LoadOrStore(node, d)
 	return stored.(*Destination)
 }
@@ -127,7 +127,7 @@ func (d *Destination) Sent(messages, bytes int) {
 
 func (d *Destination) callIfDue() {
 	bytes := d.bytesSinceCall.Load()
-	// If the swap fails, the goroutine that has changed the count comes here too.
+	// If the swap fails, the goroutine that changed the count also calls callIfDue.
 	if bytes < d.callBytes.Load() || !d.bytesSinceCall.CompareAndSwap(bytes, 0) {
 		return
 	}

@@ -7,15 +7,15 @@ import (
 	"warren/internal/buffer"
 )
 
-// GroupLog is what a shard proposes its entries to.
+// GroupLog is the log to which a replica proposes entries. It hides Raft, so that an in-memory log can
+// implement it too.
 type GroupLog interface {
-	// Propose may block for a moment. done runs once for each call, in the
-	// order of the calls, after Apply has seen the entry if there is no error.
-	// An error means: unknown whether it was committed.
+	// Propose submits an entry and may block briefly. done is called once per call, in call order; on
+	// success, after Apply has processed the entry. After an error, the entry may or may not be committed.
 	Propose(entry []byte, done func(result any, err error))
-	// Lease says that no other node can lead this log at this moment.
+	// Lease reports whether it is certain that no other node currently leads this log.
 	Lease() bool
-	// TransferTo has another replica lead, and blocks until it does.
+	// TransferTo transfers leadership to another replica, and blocks until that replica leads.
 	TransferTo(ctx context.Context, node string) error
 }
 
@@ -23,11 +23,12 @@ type GroupLog interface {
 type LogEntry struct {
 	Index, Term uint64
 	Data        []byte
-	// Memory, if set, is where Data lie. It is used again after Apply: whoever keeps any of Data holds it.
+	// Memory, if set, backs Data and is reused after Apply. Code that retains part of Data must hold a
+	// reference to it.
 	Memory *buffer.Shared
 }
 
-// LogSnapshot is a state captured in a moment and written at leisure.
+// LogSnapshot is a point-in-time state that is cheap to capture and is written later.
 type LogSnapshot interface {
 	io.WriterTo
 	Release()

@@ -7,7 +7,8 @@ import (
 	"warren/mq"
 )
 
-// InboundDelivery is a message whose body may have to be fetched.
+// InboundDelivery is a delivery that has reached the client's node but not the client, usually because its
+// large body is still on another node. The Inbound types take no locks: the owning consumer guards them.
 type InboundDelivery struct {
 	mq.Delivery
 	Body *Body // nil if the content came in the frame
@@ -17,7 +18,7 @@ type InboundDelivery struct {
 	cancel context.CancelFunc
 }
 
-// NewInboundDelivery returns a Delivery. body may be nil.
+// NewInboundDelivery returns an InboundDelivery. body may be nil.
 func NewInboundDelivery(d mq.Delivery, body *Body, peers *Peers) *InboundDelivery {
 	in := &InboundDelivery{Delivery: d, Body: body, peers: peers}
 	if body != nil {
@@ -26,7 +27,7 @@ func NewInboundDelivery(d mq.Delivery, body *Body, peers *Peers) *InboundDeliver
 	return in
 }
 
-// Bytes is the message's size for link credit.
+// Bytes returns the message's size for link credit.
 func (d *InboundDelivery) Bytes() int {
 	if d.Body != nil {
 		return d.Body.Size()
@@ -59,10 +60,10 @@ func (d *InboundDelivery) Discard() {
 // InboundQueue holds one consumer's deliveries in order. Link credit bounds it.
 type InboundQueue struct {
 	items  []*InboundDelivery
-	pinned *InboundDelivery // the first one, while the sink gets it: it stays, so that none overtakes it
+	pinned *InboundDelivery // the first item while it is passed to the sink; it stays queued to preserve order
 }
 
-// Len is the number of deliveries.
+// Len returns the number of deliveries.
 func (q *InboundQueue) Len() int { return len(q.items) }
 
 // Add appends a delivery.
@@ -102,7 +103,7 @@ func (q *InboundQueue) Drop(match func(*InboundDelivery) bool) (dropped []*Inbou
 	return dropped
 }
 
-// InboundCount counts the messages that a client's socket has yet to take.
+// InboundCount counts the messages not yet written to a client's socket.
 type InboundCount struct{ Messages, Bytes int }
 
 // Add counts one message.

@@ -7,22 +7,22 @@ import (
 	"warren/mq"
 )
 
-// Lane carries frames between nodes. Frames from one node to another arrive in
-// order or, when the connection between the two is lost, not at all; both
-// sides hear of it (PeerDown, PeerUp). A frame to the own node takes the same
-// way, through a goroutine of its own.
+// Lane carries frames between nodes. Frames from one node to another arrive in order. If the connection fails
+// they are lost, and both nodes are notified (PeerDown, PeerUp). Frames to the local node are delivered the
+// same way, by a dedicated goroutine.
 type Lane interface {
 	Self() mq.NodeID
-	// Send never blocks and takes frame over; false means the peer is down.
+	// Send takes ownership of frame and never blocks. It returns false if the peer is down.
 	Send(to mq.NodeID, frame []byte) bool
-	// Give is Send for a frame that nobody else reads, and that goes to no other node. Its memory is used again.
+	// Give is Send for a frame that has no other reader or destination. The frame's memory is reused.
 	Give(to mq.NodeID, frame []byte) bool
-	// Buffers has memory for frames, and takes back that of frames which have come.
+	// Buffers returns the pool from which frames are allocated and to which received frames are returned.
 	Buffers() *buffer.Pool
-	// Peers are the other nodes whose connection is up.
+	// Peers returns the other nodes that are connected.
 	Peers() []mq.NodeID
-	// Dead says that a node is known to have ended, not merely silent.
+	// Dead reports whether a node is known to have terminated, as opposed to being unreachable.
 	Dead(id mq.NodeID) bool
-	// Away is for how long a node has had no connection to this one, and known it; 0 if there is one.
+	// Away returns how long a node has been disconnected from this one and aware of it, or 0 if it is
+	// connected.
 	Away(id mq.NodeID) time.Duration
 }

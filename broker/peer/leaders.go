@@ -6,15 +6,15 @@ import (
 	"warren/mq"
 )
 
-// leaderTable is what this node has heard of who leads which group. Leaders
-// announce themselves (FrameLead); nobody has to be a replica to know.
+// leaderTable holds the last known leader of each group. Leaders announce themselves to all nodes
+// (FrameLead), including those without a replica.
 type leaderTable struct {
 	mu      sync.Mutex
 	known   map[mq.GroupID]Leader
 	changed chan struct{} // closed and replaced at every change
 }
 
-// Leader is who leads a group.
+// Leader identifies the leader of a group.
 type Leader struct {
 	Node mq.NodeID
 	Term uint64
@@ -24,14 +24,14 @@ func newLeaderTable() *leaderTable {
 	return &leaderTable{known: map[mq.GroupID]Leader{}, changed: make(chan struct{})}
 }
 
-// isCurrentTerm reports whether an announcement is not older than what is known.
+// isCurrentTerm reports whether term is at least the known term of g.
 func (l *leaderTable) isCurrentTerm(g mq.GroupID, term uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.known[g].Term <= term
 }
 
-// set takes an announcement.
+// set records a leader announcement.
 func (l *leaderTable) set(g mq.GroupID, node mq.NodeID, term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -39,8 +39,8 @@ func (l *leaderTable) set(g mq.GroupID, node mq.NodeID, term uint64) {
 	l.notifyLocked()
 }
 
-// clearNode forgets that node leads anything, and returns what it led. The terms
-// stay, so that an older leader is not believed afterwards.
+// clearNode removes node as the leader of its groups, and returns them. The terms are kept, so that older
+// announcements are still rejected.
 func (l *leaderTable) clearNode(node mq.NodeID) (groups []mq.GroupID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,7 +54,7 @@ func (l *leaderTable) clearNode(node mq.NodeID) (groups []mq.GroupID) {
 	return groups
 }
 
-// remove drops a group that is gone for good.
+// remove drops a deleted group.
 func (l *leaderTable) remove(g mq.GroupID) {
 	l.mu.Lock()
 	delete(l.known, g)
@@ -67,7 +67,7 @@ func (l *leaderTable) notifyLocked() {
 	l.changed = make(chan struct{})
 }
 
-// lookup returns the leader of g, and a channel that is closed when anything changes.
+// lookup returns the leader of g, and a channel that is closed at the table's next change.
 func (l *leaderTable) lookup(g mq.GroupID) (k Leader, ok bool, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -75,7 +75,6 @@ func (l *leaderTable) lookup(g mq.GroupID) (k Leader, ok bool, changed <-chan st
 	return k, k.Node != "", l.changed
 }
 
-// groupsLedBy lists the groups that node leads.
 func (l *leaderTable) groupsLedBy(node mq.NodeID) (groups []mq.GroupID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

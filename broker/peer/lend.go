@@ -9,46 +9,44 @@ import (
 	"warren/mq"
 )
 
-// A large body does not travel between nodes in one frame: it would hold up all
-// that comes behind it. The node that has it sends the rest of the message and
-// lends the body, under a number; the other one fetches it in pieces, and says
-// when it is done. Nodes know of this from LevelParts on.
+// A large body is not sent in one frame, because it would delay all later frames. Its node sends the rest of
+// the message and lends the body under a loan number. The borrower fetches the body in pieces and then
+// releases it. Nodes support this from LevelParts on.
 
 const (
-	// LendAbove is the longest message, in bytes, that is sent in one frame; a
-	// longer one is lent.
+	// LendAbove is the size in bytes of the largest message that is sent in one frame. Larger ones are lent.
 	LendAbove = 256 << 10
-	// PieceBytes is how much of a body is fetched at once.
+	// PieceBytes is the maximum size of one fetched piece.
 	PieceBytes = 256 << 10
 )
 
 var errNoSuchLoan = mq.Errorf(mq.NotFound, "no such body is lent to this node")
 
-// Bodies are the bodies that this node lends. A loan holds its body in memory,
-// whatever becomes of the message, until its borrower is done or is lost. A Window,
-// or the credit of direct replies, bounds what a borrower can have.
+// Bodies holds the bodies that this node lends. A loan keeps its body in memory, even if the message is
+// removed, until the borrower releases it or disconnects. A Window, or the credit of direct replies, bounds
+// each borrower's loans.
 type Bodies struct {
 	mu    sync.Mutex
 	last  uint64
 	loans map[uint64]loan
-	idle  sync.Cond // on mu: open has become empty
+	idle  sync.Cond // on mu; signaled when loans becomes empty
 }
 
 type loan struct {
 	borrower mq.NodeID
-	content  mq.Content // nobody changes it
+	content  mq.Content // immutable
 	window   *Window    // counts the loan; may be nil
 }
 
-// newBodies begins with a number of its own, so that nobody who still asks for
-// what an earlier run of this node has lent gets another body.
+// newBodies starts at a random loan number, so that a fetch for a loan of an earlier process does not return
+// another body.
 func newBodies() *Bodies {
 	l := &Bodies{last: rand.Uint64() >> 1, loans: map[uint64]loan{}}
 	l.idle.L = &l.mu
 	return l
 }
 
-// Lend keeps a message's body for a node.
+// Lend retains a message's body for a node, and returns the loan number.
 func (l *Bodies) Lend(to mq.NodeID, c mq.Content) (number uint64) { return l.LendWithin(nil, to, c) }
 
 // LendWithin is Lend for a loan that counts in a window while it lasts. w may be nil.
@@ -63,14 +61,14 @@ func (l *Bodies) LendWithin(w *Window, to mq.NodeID, c mq.Content) (number uint6
 	return l.last
 }
 
-// Count is how many bodies are lent.
+// Count returns the number of open loans.
 func (l *Bodies) Count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.loans)
 }
 
-// content is the message of a loan.
+// content returns the message of a loan.
 func (l *Bodies) content(to mq.NodeID, number uint64) (mq.Content, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -81,7 +79,7 @@ func (l *Bodies) content(to mq.NodeID, number uint64) (mq.Content, error) {
 	return x.content, nil
 }
 
-// piece is a part of a loan's body, not empty.
+// piece returns a non-empty range of a lent body.
 func (l *Bodies) piece(to mq.NodeID, number, from, bytes uint64) ([]byte, error) {
 	c, err := l.content(to, number)
 	if err != nil {
@@ -94,7 +92,7 @@ func (l *Bodies) piece(to mq.NodeID, number, from, bytes uint64) ([]byte, error)
 	return body[from : from+bytes], nil
 }
 
-// Release ends a loan. It may be said twice.
+// Release ends a loan. It is idempotent.
 func (l *Bodies) Release(by mq.NodeID, number uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -103,8 +101,7 @@ func (l *Bodies) Release(by mq.NodeID, number uint64) {
 	}
 }
 
-// Lost ends what was lent to a node: it forgets what it borrowed as well when a
-// connection is gone.
+// ReleaseAll ends all loans to a disconnected node. That node drops its references too.
 func (l *Bodies) Lost(by mq.NodeID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -115,7 +112,6 @@ func (l *Bodies) Lost(by mq.NodeID) {
 	}
 }
 
-// endLoanLocked runs with mu held.
 func (l *Bodies) endLoanLocked(number uint64) {
 	if x := l.loans[number]; x.window != nil {
 		x.window.add(-len(x.content))
@@ -125,7 +121,7 @@ func (l *Bodies) endLoanLocked(number uint64) {
 	}
 }
 
-// Await returns when no body is lent, or ctx ends.
+// Await blocks until no loan is open or ctx is done.
 func (l *Bodies) Await(ctx context.Context) {
 	defer context.AfterFunc(ctx, func() {
 		l.mu.Lock()
@@ -139,7 +135,7 @@ func (l *Bodies) Await(ctx context.Context) {
 	}
 }
 
-// Serve answers who fetches a piece.
+// Serve handles a CallFetch.
 func (l *Bodies) Serve(a Request, p *fields.Reader) {
 	number, from, bytes := p.Uint(), p.Uint(), p.Uint()
 	if p.Err() != nil {

@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-// largeContent is a message that is lent, and not a whole number of pieces.
+// largeContent returns a message that is large enough to be lent and ends in a partial piece.
 func largeContent() mq.Content {
 	body := bytes.Repeat([]byte("0123456789abcdef"), PieceBytes/8+1)
 	return append(mq.NewContent("x", "key", []byte{0, 0}, len(body)), body...)
@@ -25,13 +25,13 @@ func TestPieceValidatesBorrowerAndRange(t *testing.T) {
 		number, from, bytes uint64
 		ok                  bool
 	}{
-		{"the first", "node2", number, 0, PieceBytes, true},
-		{"the last", "node2", number, end - 7, 7, true},
+		{"first piece", "node2", number, 0, PieceBytes, true},
+		{"last piece", "node2", number, end - 7, 7, true},
 		{"one byte", "node2", number, 5, 1, true},
 		{"another node", "node3", number, 0, PieceBytes, false},
 		{"another number", "node2", number + 1, 0, PieceBytes, false},
-		{"nothing", "node2", number, 0, 0, false},
-		{"too much", "node2", number, 0, PieceBytes + 1, false},
+		{"empty range", "node2", number, 0, 0, false},
+		{"piece too large", "node2", number, 0, PieceBytes + 1, false},
 		{"beyond the end", "node2", number, end - 7, 8, false},
 		{"after the end", "node2", number, end + 1, 1, false},
 		{"an offset that overflows", "node2", number, 1<<64 - 1, 2, false},
@@ -40,7 +40,7 @@ func TestPieceValidatesBorrowerAndRange(t *testing.T) {
 		if (err == nil) != x.ok {
 			t.Errorf("%s: %v", x.name, err)
 		} else if x.ok && !bytes.Equal(got, c.Body()[x.from:x.from+x.bytes]) {
-			t.Errorf("%s: other bytes", x.name)
+			t.Errorf("%s: wrong piece content", x.name)
 		}
 	}
 }
@@ -51,13 +51,13 @@ func TestLoanReleasedOnlyByBorrower(t *testing.T) {
 		end      func(l *Bodies, number uint64)
 		wantOpen bool
 	}{
-		{"done", func(l *Bodies, n uint64) { l.Release("node2", n) }, false},
-		{"done twice", func(l *Bodies, n uint64) { l.Release("node2", n); l.Release("node2", n) }, false},
-		{"done, says another node", func(l *Bodies, n uint64) { l.Release("node3", n) }, true},
-		{"done with another", func(l *Bodies, n uint64) { l.Release("node2", n+1) }, true},
-		{"done with another, says nobody", func(l *Bodies, n uint64) { l.Release("", n+1) }, true},
-		{"lost", func(l *Bodies, _ uint64) { l.Lost("node2") }, false},
-		{"another node is lost", func(l *Bodies, _ uint64) { l.Lost("node3") }, true},
+		{"released", func(l *Bodies, n uint64) { l.Release("node2", n) }, false},
+		{"released twice", func(l *Bodies, n uint64) { l.Release("node2", n); l.Release("node2", n) }, false},
+		{"released by another node", func(l *Bodies, n uint64) { l.Release("node3", n) }, true},
+		{"other loan released", func(l *Bodies, n uint64) { l.Release("node2", n+1) }, true},
+		{"other loan released by empty node ID", func(l *Bodies, n uint64) { l.Release("", n+1) }, true},
+		{"borrower disconnected", func(l *Bodies, _ uint64) { l.Lost("node2") }, false},
+		{"other node disconnected", func(l *Bodies, _ uint64) { l.Lost("node3") }, true},
 	} {
 		l := newBodies()
 		number := l.Lend("node2", largeContent())
@@ -66,7 +66,7 @@ func TestLoanReleasedOnlyByBorrower(t *testing.T) {
 			t.Errorf("%s: %v", x.name, err)
 		}
 		if left := len(l.loans) == 1; left != x.wantOpen {
-			t.Errorf("%s: the loan is kept: %v", x.name, left)
+			t.Errorf("%s: loan open = %v", x.name, left)
 		}
 	}
 }
@@ -76,7 +76,7 @@ func TestLoanNumberInvalidAfterRestart(t *testing.T) {
 	old := before.Lend("node2", largeContent())
 	now.Lend("node2", largeContent())
 	if _, err := now.piece("node2", old, 0, 1); err == nil {
-		t.Error("the number of an earlier run is good for a body of this one")
+		t.Error("loan number from before the restart was accepted")
 	}
 }
 

@@ -11,20 +11,19 @@ import (
 	"warren/mq"
 )
 
-// Peers is what a node knows of the others, who leads which group among it, and how
-// it asks them. Any number of goroutines may use it.
+// Peers tracks group leaders and sends requests to other nodes. It is safe for concurrent use.
 type Peers struct {
 	Lane
-	Lent *Bodies // by this node
+	Lent *Bodies // bodies lent by this node
 	Flow *Flow
 
-	isGroupGone func(mq.GroupID) bool // whether a group was the memory of an incarnation that has ended
+	isGroupGone func(mq.GroupID) bool // see New
 	current     atomic.Pointer[incarnation]
 	leaders     *leaderTable
 	calls       *calls
 	fetches     *fetchLimiter
 
-	pieceBytes int // of a body that are fetched at once
+	pieceBytes int // maximum size of a fetched piece
 }
 
 // incarnation is one lifetime of this node in the cluster. Its id is zero before the node has registered.
@@ -34,8 +33,8 @@ type incarnation struct {
 	superseded chan struct{} // closed when the next one begins
 }
 
-// New returns the peers that a lane leads to. gone reports whether a group was
-// the memory of an incarnation that has ended.
+// New returns the Peers reachable through lane. gone reports whether a group was the in-memory group of an
+// ended incarnation.
 func New(lane Lane, gone func(mq.GroupID) bool) *Peers {
 	ps := &Peers{Lane: lane, Lent: newBodies(), isGroupGone: gone, leaders: newLeaderTable(), calls: newCalls(lane), fetches: newFetchLimiter(), pieceBytes: PieceBytes}
 	ps.Flow = &Flow{calls: ps.calls}
@@ -46,7 +45,7 @@ func New(lane Lane, gone func(mq.GroupID) bool) *Peers {
 // Tune lowers the size of fetched pieces. It must be called before the first fetch.
 func (ps *Peers) Tune(l tuning.Limits) { ps.pieceBytes = tuning.Lower(l.PieceBytes, PieceBytes) }
 
-// Begin notes that a new incarnation of this node has begun.
+// BeginIncarnation records a new incarnation of this node.
 func (ps *Peers) Begin(number uint32, id mq.IncarnationID) {
 	close(ps.current.Swap(&incarnation{number, id, make(chan struct{})}).superseded)
 }
@@ -66,59 +65,58 @@ func (ps *Peers) AwaitIncarnation(ctx context.Context) error {
 	}
 }
 
-// Leader is who leads a group, as far as this node has heard.
+// Leader returns the last known leader of a group.
 func (ps *Peers) Leader(g mq.GroupID) (k Leader, known bool) {
 	k, known, _ = ps.leaders.lookup(g)
 	return k, known
 }
 
-// Led lists the groups that a node leads.
+// GroupsLedBy returns the groups that a node leads.
 func (ps *Peers) Led(by mq.NodeID) []mq.GroupID { return ps.leaders.groupsLedBy(by) }
 
-// Newer reports whether an announcement of a leader is not older than what is known.
+// IsCurrentTerm reports whether term is at least the last known term of g.
 func (ps *Peers) Newer(g mq.GroupID, term uint64) bool { return ps.leaders.isCurrentTerm(g, term) }
 
-// Leads takes such an announcement.
+// SetLeader records a leader announcement.
 func (ps *Peers) Leads(g mq.GroupID, node mq.NodeID, term uint64) { ps.leaders.set(g, node, term) }
 
-// Forget drops a group that is gone for good.
+// Forget drops a deleted group.
 func (ps *Peers) Forget(g mq.GroupID) { ps.leaders.remove(g) }
 
-// LeaderLost forgets that a node leads anything, and returns what it led.
+// LeaderLost removes a node as the leader of its groups, and returns them.
 func (ps *Peers) LeaderLost(node mq.NodeID) []mq.GroupID { return ps.leaders.clearNode(node) }
 
-// Lost fails every question to a node whose connection is gone.
+// FailCalls fails all pending requests to a disconnected node.
 func (ps *Peers) Lost(node mq.NodeID) { ps.calls.failAll(node) }
 
-// Replied hears the answer to a question.
+// HandleReply handles a FrameReply.
 func (ps *Peers) Replied(p *fields.Reader) { ps.calls.handleReply(p) }
 
-// Ask asks one node, and waits for its answer or its loss.
+// Call sends a request to one node, and waits for the response or the loss of the connection.
 func (ps *Peers) Ask(ctx context.Context, to mq.NodeID, kind byte, body []byte) ([]byte, error) {
 	return ps.calls.call(ctx, to, kind, mq.MetadataGroup, body, nil)
 }
 
-// Barrier returns when the frames that a node has sent to this one so far are taken, or lost,
-// or ctx ends. The node need not lead g: any response comes behind them.
+// Barrier blocks until the frames that a node has sent to this one so far are handled or lost, or ctx is
+// done. The node need not lead g: any response follows those frames.
 func (ps *Peers) Barrier(ctx context.Context, to mq.NodeID, g mq.GroupID) {
 	_, _ = ps.calls.call(ctx, to, CallBarrier, g, fields.AppendUint(nil, 0), nil)
 }
 
-// CallLeader asks the leader of g, whoever that is, until it answers or ctx
-// ends. All questions may be asked twice.
+// CallLeader sends a request to the leader of g, and retries until it responds or ctx is done. The request
+// may be delivered more than once.
 func (ps *Peers) CallLeader(ctx context.Context, kind byte, g mq.GroupID, body []byte) ([]byte, error) {
 	return ps.AskLeader(ctx, kind, g, func(mq.IncarnationID) []byte { return body }, nil)
 }
 
-// AskLeader is AskLeaderOf for a group.
+// CallLeaderFunc is CallLeaderOf for a fixed group.
 func (ps *Peers) AskLeader(ctx context.Context, kind byte, g mq.GroupID, buildRequest func(mq.IncarnationID) []byte, e *OnReply) ([]byte, error) {
 	return ps.AskLeaderOf(ctx, kind, func() mq.GroupID { return g }, buildRequest, e)
 }
 
-// AskLeaderOf is CallLeader for a question that names this node's incarnation, with
-// callbacks for the response. The question is put anew each time: a leader that knows
-// another incarnation of this node by now answers "try again" to the old one for ever. So is the
-// group: what is asked for may go to another one.
+// CallLeaderOf is CallLeader for a request that contains this node's incarnation, with callbacks for the
+// response. The request is rebuilt for each attempt, because a leader that knows a newer incarnation always
+// responds "try again" to the old one. The group is resolved again too, because the queue may be relocated.
 func (ps *Peers) AskLeaderOf(ctx context.Context, kind byte, group func() mq.GroupID, buildRequest func(mq.IncarnationID) []byte, e *OnReply) ([]byte, error) {
 	for {
 		g := group()
@@ -147,7 +145,7 @@ func (ps *Peers) AskLeaderOf(ctx context.Context, kind byte, group func() mq.Gro
 	}
 }
 
-// Explain converts a timeout of ctx to a client error. It returns other errors unchanged.
+// ClientError converts a timeout of ctx to a client error. It returns other errors unchanged.
 func (ps *Peers) Explain(ctx context.Context, g mq.GroupID, err error) error {
 	if err == nil || ctx.Err() == nil || !errors.Is(err, ctx.Err()) {
 		return err
@@ -155,7 +153,7 @@ func (ps *Peers) Explain(ctx context.Context, g mq.GroupID, err error) error {
 	return ps.leaderTimeoutError(g, err)
 }
 
-// leaderTimeoutError is what a client hears when a group did not answer in time.
+// leaderTimeoutError returns the client error for a group that did not respond in time.
 func (ps *Peers) leaderTimeoutError(g mq.GroupID, err error) error {
 	if errors.Is(err, context.Canceled) {
 		return err
@@ -168,7 +166,7 @@ func (ps *Peers) leaderTimeoutError(g mq.GroupID, err error) error {
 	return e
 }
 
-// IncarnationID names this node's present incarnation; zero before the first.
+// IncarnationID returns this node's current incarnation, or zero before the first.
 func (ps *Peers) IncarnationID() mq.IncarnationID { return ps.current.Load().id }
 
 // Incarnation returns this node's number in the metadata, and IncarnationID.

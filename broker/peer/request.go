@@ -79,11 +79,11 @@ const (
 
 // Timeouts for a leader that does not respond.
 const (
-	// AnswerDeadline is longer than any election. Together with LookEvery it is less than
-	// three heartbeats of 10 s: Go's client closes a connection that it cannot write to for
-	// that long, and a node stops reading while a large message waits.
+	// ResponseTimeout is longer than any election. Together with DeadlineCheckInterval it is less than three
+	// heartbeats of 10 s: Go's client closes a connection that it cannot write to for that long, and a node
+	// stops reading while a large message waits.
 	AnswerDeadline = 20 * time.Second
-	// LookEvery is how often an outbox checks its deadlines, and so how late a timeout can be.
+	// DeadlineCheckInterval is how often an outbox checks its deadlines, and so how late a timeout can be.
 	LookEvery = 5 * time.Second
 )
 
@@ -103,7 +103,7 @@ type pendingCall struct {
 	to        mq.NodeID
 	reply     chan []byte                      // cap 1; receives nil if the connection is lost. nil once the caller has timed out
 	callbacks *OnReply                         // may be nil
-	done      func(response []byte, err error) // of callAsync, instead of reply
+	done      func(response []byte, err error) // set by callAsync instead of reply
 }
 
 // OnReply holds callbacks for a successful response. They run before the peer's next frame is handled.
@@ -140,7 +140,7 @@ func (c *calls) call(ctx context.Context, to mq.NodeID, kind byte, g mq.GroupID,
 			c.withdraw(to, g, e.Withdraw, id)
 		}
 		if !c.abandon(id) {
-			return decodeReply(<-reply) // it came in the same moment
+			return decodeReply(<-reply) // the response arrived concurrently
 		}
 		return nil, ctx.Err()
 	}
@@ -167,8 +167,8 @@ func (c *calls) send(call pendingCall, kind byte, g mq.GroupID, body []byte) (id
 	return id, c.lane.Send(call.to, append(f, body...))
 }
 
-// withdraw returns when a request has its response, or its node is silent. An older build refuses the
-// call, but that too comes behind the responses that it has sent.
+// withdraw cancels a request, and returns when its response has arrived or the node times out. An older build
+// refuses the call, but the refusal also follows all earlier responses.
 func (c *calls) withdraw(to mq.NodeID, g mq.GroupID, q mq.QueueID, id uint64) {
 	ctx, cancel := context.WithTimeout(context.Background(), withdrawTimeout)
 	defer cancel()
@@ -278,7 +278,7 @@ func (a Request) respond(kind byte, body []byte) (sent bool) {
 	f := append(make([]byte, 0, 16+len(body)), FrameReply)
 	f = fields.AppendUint(f, a.ID)
 	f = append(f, kind)
-	return a.Lane.Send(a.From, append(f, body...)) // a lost peer asks again
+	return a.Lane.Send(a.From, append(f, body...)) // a disconnected peer retries
 }
 
 func (a Request) OK(body []byte) (sent bool) { return a.respond(AnswerOK, body) }

@@ -26,7 +26,7 @@ func TestResponseFromBeforeRestartIgnored(t *testing.T) {
 
 	restarted := newCalls(lane)
 	restarted.callAsync("node2", CallWindow, mq.MetadataGroup, func([]byte, error) {
-		t.Error("the request took the response to a request from before the restart")
+		t.Error("request completed by a response from before the restart")
 	})
 	late.OK(nil)
 	restarted.handleReply(new(fields.Read(lane.frame[1:])))

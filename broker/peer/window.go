@@ -5,9 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// Window limits the bytes of deliveries that all leaders of this node have on their way to one node.
-// Queues that find it closed wait, and get their turns in the order of arrival. It is safe for
-// concurrent use.
+// Window limits the bytes of deliveries in flight from all leaders on this node to one other node. Queues
+// that find it closed wait, and are served in FIFO order. It is safe for concurrent use.
 type Window struct {
 	closedCount *atomic.Int32 // of the node's windows
 
@@ -51,7 +50,7 @@ func (w *Window) setLimit(limit int) {
 	w.updateLocked()
 }
 
-// updateLocked follows every change of used, limit or waiters.
+// updateLocked must be called after every change of used, limit or waiters.
 func (w *Window) updateLocked() {
 	full := w.used >= w.limit
 	switch closed := full || len(w.waiters) > 0; {
