@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-func TestDigestsLieBetweenTheEntriesAroundThem(t *testing.T) {
+func TestDigestsAdvance(t *testing.T) {
 	type step struct {
 		index, at uint64
 		known     bool
@@ -31,12 +31,12 @@ func TestDigestsLieBetweenTheEntriesAroundThem(t *testing.T) {
 	}
 }
 
-func TestTheLatestDigestsAreKept(t *testing.T) {
+func TestDigestsAddEvictsOldest(t *testing.T) {
 	var m Digests
 	for i := range uint64(100) {
 		m.Add(Digest{i, i})
 	}
-	if n := len(m.All); n != digestsKept || m.All[0].Index != 100-digestsKept || m.All[n-1].Index != 99 {
+	if n := len(m.All); n != maxDigests || m.All[0].Index != 100-maxDigests || m.All[n-1].Index != 99 {
 		t.Errorf("got %v", m.All)
 	}
 	if got := testing.AllocsPerRun(100, func() { m.Add(Digest{1, 1}) }); got > 0 {
@@ -44,20 +44,20 @@ func TestTheLatestDigestsAreKept(t *testing.T) {
 	}
 }
 
-func TestTheMajorityIsRightAndOfTwoTheLeader(t *testing.T) {
+func TestCompareTrustsMajorityOrLeader(t *testing.T) {
 	at := func(digests ...uint64) (out []Digest) {
 		for i, d := range digests {
 			out = append(out, Digest{uint64(i+1) * 1000, d})
 		}
 		return out
 	}
-	type others map[mq.NodeID]remote
+	type others map[mq.NodeID]remoteState
 	for name, c := range map[string]struct {
-		own      State
-		others   others
-		replicas int
-		disputes int
-		lost     bool
+		own        State
+		others     others
+		replicas   int
+		mismatches int
+		localWrong bool
 	}{
 		"all agree":               {State{Digests: at(1, 2)}, others{"a": {0, at(1, 2)}, "b": {9, at(1)}}, 3, 0, false},
 		"two others agree":        {State{Digests: at(1, 2)}, others{"a": {0, at(1, 3)}, "b": {0, at(1, 3)}}, 3, 2, true},
@@ -75,12 +75,12 @@ func TestTheMajorityIsRightAndOfTwoTheLeader(t *testing.T) {
 		"two of four are too few": {State{Digests: at(1)}, others{"a": {7, at(2)}, "b": {0, at(2)}}, 4, 2, false},
 	} {
 		got := compare(c.own, c.others, c.replicas)
-		if len(got) != c.disputes || slices.ContainsFunc(got, func(d dispute) bool { return d.lost }) != c.lost {
+		if len(got) != c.mismatches || slices.ContainsFunc(got, func(d mismatch) bool { return d.localWrong }) != c.localWrong {
 			t.Errorf("%s: got %+v", name, got)
 		}
 	}
 }
 
-func TestNonsenseIsNotBelieved(t *testing.T) {
-	parseDigests(new(fields.Read([]byte{1, 0, 200})), func(mq.GroupID, remote) { t.Error("nonsense is believed") })
+func TestParseDigestsIgnoresMalformedRecord(t *testing.T) {
+	parseDigests(new(fields.Read([]byte{1, 0, 200})), func(mq.GroupID, remoteState) { t.Error("nonsense is believed") })
 }

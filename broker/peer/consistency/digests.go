@@ -1,11 +1,11 @@
 package consistency
 
-// digestEvery is how many log indexes lie between two digests.
-const digestEvery = 1000
+// digestInterval is how many log indexes lie between two digests.
+const digestInterval = 1000
 
-// digestsKept is how many digests a replica remembers: what others come to a
+// maxDigests is how many digests a replica remembers: what others come to a
 // little later is compared with them.
-const digestsKept = 32
+const maxDigests = 32
 
 // Digest is what a replica had come to when it had applied every entry up to an
 // index. Replicas of a group that are sound have the same digest at the same
@@ -25,17 +25,17 @@ type Digests struct {
 // that. Not every index has an entry for us: then it is a round one that lies
 // between the last entry and this one.
 func (m *Digests) Pass(index uint64) (at uint64, known bool) {
-	at, known = (index-1)/digestEvery*digestEvery, m.Next != 0
-	m.Next = at + digestEvery
+	at, known = (index-1)/digestInterval*digestInterval, m.Next != 0
+	m.Next = at + digestInterval
 	return at, known
 }
 
 // Add notes a digest, in the place of the oldest if there are too many.
 func (m *Digests) Add(x Digest) {
 	if m.All == nil {
-		m.All = make([]Digest, 0, digestsKept)
+		m.All = make([]Digest, 0, maxDigests)
 	}
-	if len(m.All) == digestsKept {
+	if len(m.All) == maxDigests {
 		m.All = m.All[:copy(m.All, m.All[1:])]
 	}
 	m.All = append(m.All, x)
