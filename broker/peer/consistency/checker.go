@@ -16,23 +16,17 @@ import (
 	"warren/mq"
 )
 
-// Replicas of a group that have applied the same entries are in the same state,
-// unless something is broken: a build, a memory chip, a disk. So each node
-// compares the digests of its replicas with those of the others, and draws the
-// conclusion for itself only: no node is told by another that it is wrong.
-
-// responseTimeout is how long another node may take to tell its digests.
+// responseTimeout is how long a node may take to return its digests.
 const responseTimeout = 2 * time.Second
 
-// Checker compares this node's replicas with others', and has what it found. Any
-// number of goroutines may use it.
+// Checker compares this node's replicas with those on other nodes. It is safe for concurrent use.
 type Checker struct {
 	peers   *peer.Peers
 	slog    *slog.Logger
 	groups  func() []Group
-	replica func(mq.GroupID) Replica // nil if there is none here
+	replica func(mq.GroupID) Replica // returns nil if there is no local replica
 
-	compareMu sync.Mutex // held while it does
+	compareMu sync.Mutex // serializes Compare
 
 	mu         sync.Mutex
 	progress   map[mq.GroupID]*groupProgress
@@ -45,22 +39,21 @@ type Group struct {
 	Members []mq.NodeID
 }
 
-// New returns a Checker for the replicas that replica finds, of the groups that
-// there are.
+// New returns a Checker. groups lists all groups, and find returns the local replica of one, or nil.
 func New(peers *peer.Peers, log *slog.Logger, groups func() []Group, find func(mq.GroupID) Replica) *Checker {
 	return &Checker{peers: peers, slog: log, groups: groups, replica: find, progress: map[mq.GroupID]*groupProgress{}}
 }
 
-// groupProgress is how far one replica was compared.
+// groupProgress records how far a replica has been compared.
 type groupProgress struct {
-	upTo map[mq.NodeID]uint64 // the newest digest that it has in common with each
-	// disputed: a digest differs, and it is not settled who is wrong.
+	upTo map[mq.NodeID]uint64 // per node, the newest index that was compared
+	// unresolved is set while a digest differs and the faulty replica is unknown.
 	unresolved bool
 }
 
-// remoteState is what another node has said of its replica.
+// remoteState is the state reported by another node's replica.
 type remoteState struct {
-	leaderTerm uint64 // the term that it leads in, or 0
+	leaderTerm uint64 // 0 if it is not the leader
 	digests    []Digest
 }
 
@@ -73,20 +66,19 @@ func (t *remoteState) digestAt(index uint64) (digest uint64, ok bool) {
 	return 0, false
 }
 
-// mismatch is a digest of this replica that another one does not agree with.
+// mismatch is a local digest that differs from another replica's.
 type mismatch struct {
 	peer   mq.NodeID
 	own    Digest
 	theirs uint64
-	// lost: it is this replica that is wrong. others are how many say so.
+	// localWrong is set if the local replica is the faulty one. votes counts the replicas that report theirs.
 	localWrong bool
 	votes      int
 }
 
-// compare compares a replica with the others of its group, of which there are
-// replicas in all. The majority of those is right; of two, the one that leads.
-// A leader is believed only in a term that this replica has not led itself or
-// an earlier one of: else each of two could take the other for the leader.
+// compare returns the mismatches between a replica and the others in a group of the given size. The majority
+// is assumed correct; in a group of two, the leader is. A leader is trusted only if its term is higher than
+// any this replica has led, or else each of the two could defer to the other.
 func compare(own State, others map[mq.NodeID]remoteState, replicas int) (out []mismatch) {
 	for _, m := range own.Digests {
 		votes := map[uint64]int{}
@@ -108,7 +100,7 @@ func compare(own State, others map[mq.NodeID]remoteState, replicas int) (out []m
 	return out
 }
 
-// localReplica is one replica and the nodes that have others of its group.
+// localReplica is a replica on this node and the members of its group.
 type localReplica struct {
 	group   mq.GroupID
 	replica Replica
@@ -116,7 +108,6 @@ type localReplica struct {
 	own     State
 }
 
-// replicasWithDigests lists the replicas here that have something to compare.
 func (c *Checker) replicasWithDigests() (out []localReplica) {
 	for _, g := range c.groups() {
 		if r := c.replica(g.ID); r != nil {
@@ -128,9 +119,8 @@ func (c *Checker) replicasWithDigests() (out []localReplica) {
 	return out
 }
 
-// Compare compares what this node's replicas have come to with what others'
-// have. Nothing is asked while nothing new was marked. Call it every second or
-// so; it takes responseTimeout at most.
+// Compare compares the digests of this node's replicas with those of other nodes. It sends no requests if
+// there are no new digests. It should be called about once per second, and takes at most responseTimeout.
 func (c *Checker) Compare(ctx context.Context) {
 	c.compareMu.Lock()
 	defer c.compareMu.Unlock()
@@ -152,7 +142,7 @@ func (c *Checker) Compare(ctx context.Context) {
 	}
 }
 
-// lastCompared is from where on a node's digests are wanted, if any are.
+// lastCompared returns the index after which a node's digests are needed, and whether any are.
 func (c *Checker) lastCompared(x *localReplica, id mq.NodeID) (index uint64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -163,7 +153,7 @@ func (c *Checker) lastCompared(x *localReplica, id mq.NodeID) (index uint64, ok 
 	return g.upTo[id], x.own.Digests[len(x.own.Digests)-1].Index > g.upTo[id]
 }
 
-// reportMismatches says what differs, and gives this replica up if it is wrong.
+// reportMismatches logs new mismatches, and marks the local replica as damaged if it is the faulty one.
 func (c *Checker) reportMismatches(x *localReplica, others map[mq.NodeID]remoteState) {
 	mismatches := compare(x.own, others, len(x.members))
 	for _, d := range c.recordProgress(x, others, mismatches) {
@@ -178,8 +168,7 @@ func (c *Checker) reportMismatches(x *localReplica, others map[mq.NodeID]remoteS
 	}
 }
 
-// recordProgress takes over what was compared, and returns those of the disputes that are
-// new.
+// recordProgress records a comparison, and returns the mismatches not seen before.
 func (c *Checker) recordProgress(x *localReplica, others map[mq.NodeID]remoteState, mismatches []mismatch) (fresh []mismatch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -205,8 +194,7 @@ func (c *Checker) recordProgress(x *localReplica, others map[mq.NodeID]remoteSta
 	return fresh
 }
 
-// Compared is the newest log index at which this node's replica of a group was
-// compared with another one; 0 if none was.
+// Compared returns the newest log index at which the local replica of g was compared with another, or 0.
 func (c *Checker) Compared(g mq.GroupID) (index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -218,22 +206,21 @@ func (c *Checker) Compared(g mq.GroupID) (index uint64) {
 	return index
 }
 
-// Mismatches is how often this node found that a replica here and another one
-// differ.
+// Mismatches returns the number of mismatches that this node has found.
 func (c *Checker) Mismatches() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mismatches
 }
 
-// digestQuery are those of a group after an index.
+// digestQuery selects the digests of a group after an index.
 type digestQuery struct {
 	group mq.GroupID
 	since uint64
 }
 
-// fetchDigests asks nodes for digests, all at once. Who does not answer, or does not
-// know the question, is not compared with.
+// fetchDigests requests digests from all nodes concurrently. Nodes that do not respond, or do not support the
+// request, are omitted.
 func (c *Checker) fetchDigests(ctx context.Context, wanted map[mq.NodeID][]digestQuery) map[mq.GroupID]map[mq.NodeID]remoteState {
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
@@ -261,8 +248,8 @@ func (c *Checker) fetchDigests(ctx context.Context, wanted map[mq.NodeID][]diges
 	return responses
 }
 
-// digestVersion names what the digests of a group are made of: nodes whose
-// builds take different things must not be compared.
+// digestVersion returns the version of a group's digest algorithm. Digests of different versions must not be
+// compared.
 func digestVersion(g mq.GroupID) uint64 {
 	if g == mq.MetadataGroup {
 		return meta.DigestVersion
@@ -270,7 +257,7 @@ func digestVersion(g mq.GroupID) uint64 {
 	return queue.DigestVersion
 }
 
-// appendQueries makes the body of a CallDigests:
+// appendQueries encodes the body of a CallDigests:
 //
 //	uvarint groups, each: uvarint group | uvarint digest version | uvarint since
 func appendQueries(b []byte, want []digestQuery) []byte {
@@ -281,10 +268,9 @@ func appendQueries(b []byte, want []digestQuery) []byte {
 	return b
 }
 
-// Serve answers a CallDigests. Groups that are not here, or whose digests
-// another version takes, are left out:
+// Serve handles a CallDigests. Groups without a local replica, or with another digest version, are omitted:
 //
-//	for each: uvarint group | uvarint the term that it leads in, or 0 | uvarint digests, each: uvarint index | uvarint digest
+//	for each: uvarint group | uvarint leader term, or 0 | uvarint digests, each: uvarint index | uvarint digest
 func (c *Checker) Serve(a peer.Request, p *fields.Reader) {
 	var out []byte
 	for range p.Count() {
@@ -315,8 +301,7 @@ func appendDigests(b []byte, g mq.GroupID, st State, since uint64) []byte {
 	return b
 }
 
-// parseDigests calls f with what a node told of each group, until what it sent
-// makes no sense.
+// parseDigests calls f for each group in a response. It stops at the first malformed record.
 func parseDigests(p *fields.Reader, f func(g mq.GroupID, t remoteState)) {
 	for p.More() {
 		g, t := mq.GroupID(p.Uint()), remoteState{leaderTerm: p.Uint()}

@@ -14,18 +14,18 @@ func TestDigestsAdvance(t *testing.T) {
 		known     bool
 	}
 	for name, steps := range map[string][]step{
-		"a log from its beginning": {{2, 0, false}, {1001, 1000, true}, {2001, 2000, true}},
-		"no entry at the index":    {{1, 0, false}, {1003, 1000, true}, {4000, 3000, true}, {4001, 4000, true}},
-		"after a snapshot":         {{2001, 2000, false}, {3001, 3000, true}},
-		"within":                   {{1500, 1000, false}, {2001, 2000, true}},
+		"from the start of the log": {{2, 0, false}, {1001, 1000, true}, {2001, 2000, true}},
+		"no entry at the index":     {{1, 0, false}, {1003, 1000, true}, {4000, 3000, true}, {4001, 4000, true}},
+		"after a snapshot":          {{2001, 2000, false}, {3001, 3000, true}},
+		"between two digests":       {{1500, 1000, false}, {2001, 2000, true}},
 	} {
 		var m Digests
 		for _, s := range steps {
 			if s.index <= m.Next {
-				t.Fatalf("%s: the next is %d", name, m.Next)
+				t.Fatalf("%s: Next = %d, want below the entry's index", name, m.Next)
 			}
 			if at, known := m.Pass(s.index); at != s.at && s.known || known != s.known {
-				t.Errorf("%s: entry %d passes %d, %v", name, s.index, at, known)
+				t.Errorf("%s: Advance(%d) = %d, %v", name, s.index, at, known)
 			}
 		}
 	}
@@ -59,20 +59,20 @@ func TestCompareTrustsMajorityOrLeader(t *testing.T) {
 		mismatches int
 		localWrong bool
 	}{
-		"all agree":               {State{Digests: at(1, 2)}, others{"a": {0, at(1, 2)}, "b": {9, at(1)}}, 3, 0, false},
-		"two others agree":        {State{Digests: at(1, 2)}, others{"a": {0, at(1, 3)}, "b": {0, at(1, 3)}}, 3, 2, true},
-		"the leader is wrong":     {State{Digests: at(1, 2), Leads: 5, Led: 5}, others{"a": {0, at(1, 3)}, "b": {0, at(1, 3)}}, 3, 2, true},
-		"another one is wrong":    {State{Digests: at(1, 2)}, others{"a": {0, at(1, 3)}, "b": {7, at(1, 2)}}, 3, 1, false},
-		"everybody differs":       {State{Digests: at(1)}, others{"a": {0, at(2)}, "b": {7, at(3)}}, 3, 2, false},
-		"the third is silent":     {State{Digests: at(1)}, others{"a": {7, at(2)}}, 3, 1, false},
-		"the third is behind":     {State{Digests: at(1, 2)}, others{"a": {7, at(1, 3)}, "b": {0, at(1)}}, 3, 1, false},
-		"nothing in common":       {State{Digests: at(1)}, others{"a": {7, []Digest{{2000, 4}}}}, 3, 0, false},
-		"the follower of two":     {State{Digests: at(1)}, others{"a": {7, at(2)}}, 2, 1, true},
-		"the leader of two":       {State{Digests: at(1), Leads: 7, Led: 7}, others{"a": {0, at(2)}}, 2, 1, false},
-		"two without a leader":    {State{Digests: at(1), Led: 7}, others{"a": {0, at(2)}}, 2, 1, false},
-		"it led of two later":     {State{Digests: at(1), Led: 8}, others{"a": {7, at(2)}}, 2, 1, false},
-		"it led of two earlier":   {State{Digests: at(1), Led: 6}, others{"a": {7, at(2)}}, 2, 1, true},
-		"two of four are too few": {State{Digests: at(1)}, others{"a": {7, at(2)}, "b": {0, at(2)}}, 4, 2, false},
+		"all agree":                  {State{Digests: at(1, 2)}, others{"a": {0, at(1, 2)}, "b": {9, at(1)}}, 3, 0, false},
+		"two others agree":           {State{Digests: at(1, 2)}, others{"a": {0, at(1, 3)}, "b": {0, at(1, 3)}}, 3, 2, true},
+		"the leader is wrong":        {State{Digests: at(1, 2), Leads: 5, Led: 5}, others{"a": {0, at(1, 3)}, "b": {0, at(1, 3)}}, 3, 2, true},
+		"another one is wrong":       {State{Digests: at(1, 2)}, others{"a": {0, at(1, 3)}, "b": {7, at(1, 2)}}, 3, 1, false},
+		"all differ":                 {State{Digests: at(1)}, others{"a": {0, at(2)}, "b": {7, at(3)}}, 3, 2, false},
+		"the third does not respond": {State{Digests: at(1)}, others{"a": {7, at(2)}}, 3, 1, false},
+		"the third is behind":        {State{Digests: at(1, 2)}, others{"a": {7, at(1, 3)}, "b": {0, at(1)}}, 3, 1, false},
+		"nothing in common":          {State{Digests: at(1)}, others{"a": {7, []Digest{{2000, 4}}}}, 3, 0, false},
+		"the follower of two":        {State{Digests: at(1)}, others{"a": {7, at(2)}}, 2, 1, true},
+		"the leader of two":          {State{Digests: at(1), Leads: 7, Led: 7}, others{"a": {0, at(2)}}, 2, 1, false},
+		"two without a leader":       {State{Digests: at(1), Led: 7}, others{"a": {0, at(2)}}, 2, 1, false},
+		"two, led a later term":      {State{Digests: at(1), Led: 8}, others{"a": {7, at(2)}}, 2, 1, false},
+		"two, led an earlier term":   {State{Digests: at(1), Led: 6}, others{"a": {7, at(2)}}, 2, 1, true},
+		"two of four are too few":    {State{Digests: at(1)}, others{"a": {7, at(2)}, "b": {0, at(2)}}, 4, 2, false},
 	} {
 		got := compare(c.own, c.others, c.replicas)
 		if len(got) != c.mismatches || slices.ContainsFunc(got, func(d mismatch) bool { return d.localWrong }) != c.localWrong {
@@ -82,5 +82,5 @@ func TestCompareTrustsMajorityOrLeader(t *testing.T) {
 }
 
 func TestParseDigestsIgnoresMalformedRecord(t *testing.T) {
-	parseDigests(new(fields.Read([]byte{1, 0, 200})), func(mq.GroupID, remoteState) { t.Error("nonsense is believed") })
+	parseDigests(new(fields.Read([]byte{1, 0, 200})), func(mq.GroupID, remoteState) { t.Error("malformed record was accepted") })
 }

@@ -1,36 +1,33 @@
 package consistency
 
-// digestInterval is how many log indexes lie between two digests.
+// digestInterval is the number of log indexes between two digests.
 const digestInterval = 1000
 
-// maxDigests is how many digests a replica remembers: what others come to a
-// little later is compared with them.
+// maxDigests is the number of digests that a replica retains, for comparison with replicas that lag.
 const maxDigests = 32
 
-// Digest is what a replica had come to when it had applied every entry up to an
-// index. Replicas of a group that are sound have the same digest at the same
-// index, whenever they came there.
+// Digest is the hash of a replica's state after it applied all entries up to Index. Healthy replicas of a
+// group have the same digest at the same index.
 type Digest struct{ Index, Sum uint64 }
 
-// Digests are the latest of a replica, oldest first.
+// Digests holds a replica's latest digests, oldest first.
 type Digests struct {
 	All []Digest
-	// Next is the index that is to be marked next, once an entry after it comes;
-	// 0 if it is not known which entries the state holds.
+	// Next is the index of the next digest, which is taken when a later entry arrives. It is 0 if the state's
+	// position in the log is unknown.
 	Next uint64
 }
 
-// Pass goes on to the entry at index, which is to be applied and is after next.
-// It returns the index that is to be marked with the state as it is before
-// that. Not every index has an entry for us: then it is a round one that lies
-// between the last entry and this one.
+// Advance is called before applying an entry whose index exceeds Next. It returns the index for which the
+// current state is to be hashed. The state machine does not see every index, so that is a multiple of
+// digestInterval between the previous entry and this one.
 func (m *Digests) Pass(index uint64) (at uint64, known bool) {
 	at, known = (index-1)/digestInterval*digestInterval, m.Next != 0
 	m.Next = at + digestInterval
 	return at, known
 }
 
-// Add notes a digest, in the place of the oldest if there are too many.
+// Add appends a digest, evicting the oldest if the list is full.
 func (m *Digests) Add(x Digest) {
 	if m.All == nil {
 		m.All = make([]Digest, 0, maxDigests)
@@ -41,20 +38,19 @@ func (m *Digests) Add(x Digest) {
 	m.All = append(m.All, x)
 }
 
-// State is what a replica says of itself when it is compared.
+// State is what a replica reports for a comparison.
 type State struct {
-	Digests []Digest // none if it knows that it is damaged
-	// Leads is the term that it leads in, 0 if it does not; Led is the highest
-	// that it ever led in.
+	Digests []Digest // empty if the replica is known to be damaged
+	// Leads is the term in which the replica currently leads, or 0. Led is the highest term in which it has
+	// led.
 	Leads, Led uint64
 }
 
-// Replica is what is compared with other nodes' of the same group. Its methods
-// may be called from any goroutine.
+// Replica is a replica that can be compared. Its methods must be safe for concurrent use.
 type Replica interface {
-	// Consistency is the digests that it has, and whether it leads.
+	// Consistency returns the replica's digests and leadership terms.
 	Consistency() State
-	// Differs says that the replica is wrong at a digest of its own. That counts
-	// only as long as its state is the one that was marked.
+	// Differs marks the replica as damaged. The call is ignored if the state that produced the digest has
+	// since been replaced.
 	Differs(at Digest, err error)
 }

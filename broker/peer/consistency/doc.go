@@ -1,7 +1,6 @@
-// Package consistency compares what the replicas of a group have come to between nodes.
-// Those that have applied the same entries are in the same state, unless something is
-// broken: a build, a memory chip, a disk.
+// Package consistency detects diverged replicas by comparing digests of their state between nodes. Replicas
+// that have applied the same entries have the same state, unless a build, memory or a disk is faulty.
 //
-// It does not know what is in a state, only digests of it, nor what becomes of a replica
-// that is wrong.
+// Each node judges only its own replicas; no node can declare another faulty. The package neither inspects
+// the state nor repairs a replica.
 package consistency
