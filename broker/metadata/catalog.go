@@ -22,12 +22,12 @@ func (m *Replica) Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, e
 	if err != nil {
 		return nil, err
 	}
-	return m.proposed(ctx, r, len(ops))
+	return m.awaitResults(ctx, r, len(ops))
 }
 
-// proposed reads the leader's answer to count operations, and waits until this node has applied them.
-func (m *Replica) proposed(ctx context.Context, answer []byte, count int) ([]meta.Result, error) {
-	p := fields.Read(answer)
+// awaitResults reads the leader's answer to count operations, and waits until this node has applied them.
+func (m *Replica) awaitResults(ctx context.Context, response []byte, count int) ([]meta.Result, error) {
+	p := fields.Read(response)
 	index := p.Uint()
 	results, err := meta.ParseResults(p.Rest())
 	if err != nil {
@@ -36,7 +36,7 @@ func (m *Replica) proposed(ctx context.Context, answer []byte, count int) ([]met
 	if len(results) != count {
 		return nil, errors.New("response of the metadata leader: wrong number of results")
 	}
-	m.noteSeen(index)
+	m.advanceVisibleIndex(index)
 	return results, m.peers.Explain(ctx, mq.MetadataGroup, m.Await(ctx, index))
 }
 
@@ -45,22 +45,22 @@ func (m *Replica) proposed(ctx context.Context, answer []byte, count int) ([]met
 // it at all nodes, too: they would say that it is not there. Mostly it is known here
 // that they have.
 func (m *Replica) Seen(ctx context.Context, index uint64) error {
-	if index <= m.seen.Load() {
+	if index <= m.visibleIndex.Load() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
 	defer cancel()
-	_, err := m.peers.CallLeader(ctx, peer.CallReadIndex, mq.MetadataGroup, fields.AppendUint(fields.AppendUint(nil, readSeen), index))
+	_, err := m.peers.CallLeader(ctx, peer.CallReadIndex, mq.MetadataGroup, fields.AppendUint(fields.AppendUint(nil, readVisible), index))
 	if err == nil {
-		m.noteSeen(index)
+		m.advanceVisibleIndex(index)
 	}
 	return err
 }
 
-// noteSeen notes that every live node has applied index.
-func (m *Replica) noteSeen(index uint64) {
-	for seen := m.seen.Load(); seen < index && !m.seen.CompareAndSwap(seen, index); {
-		seen = m.seen.Load()
+// advanceVisibleIndex notes that every live node has applied index.
+func (m *Replica) advanceVisibleIndex(index uint64) {
+	for seen := m.visibleIndex.Load(); seen < index && !m.visibleIndex.CompareAndSwap(seen, index); {
+		seen = m.visibleIndex.Load()
 	}
 }
 
@@ -105,7 +105,7 @@ func (m *Replica) Located(ctx context.Context) (meta.Current, error) {
 }
 
 // Note tells of a change that somebody has asked for.
-func (m *Replica) Note(e mq.Event) { m.note(e) }
+func (m *Replica) Note(e mq.Event) { m.onEvent(e) }
 
 // EndDeadIncarnations ends the incarnations of nodes that are known to have ended. The
 // metadata leader calls it every second or so.
@@ -123,9 +123,9 @@ func (m *Replica) EndDeadIncarnations() []meta.Op {
 
 // Delete deletes a queue by the decision of its leader, which is this node and confirms the
 // decision by current metadata. done hears whether the queue is gone.
-func (m *Replica) Delete(id mq.QueueID, patience time.Duration, confirm func(meta.Current) bool, done func(gone bool, err error)) {
+func (m *Replica) Delete(id mq.QueueID, timeout time.Duration, confirm func(meta.Current) bool, done func(gone bool, err error)) {
 	go func() { // ends after patience at the latest
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
 		err := m.deleteIf(ctx, id, confirm)
 		q := m.View().QueueByID(id)
@@ -155,14 +155,14 @@ func (m *Replica) deleteIf(ctx context.Context, id mq.QueueID, confirm func(meta
 	// and be used. So each attempt is confirmed anew. One without the operation is still applied
 	// behind the earlier attempts, so that the View then shows their outcome.
 	ops := []meta.Op{c.DeleteOp(q)}
-	answer, err := m.peers.AskLeader(ctx, peer.CallPropose, mq.MetadataGroup, func(mq.IncarnationID) []byte {
+	response, err := m.peers.AskLeader(ctx, peer.CallPropose, mq.MetadataGroup, func(mq.IncarnationID) []byte {
 		if ops != nil && !confirm(c) {
 			ops = nil
 		}
 		return meta.AppendOps(nil, ops...)
 	}, nil)
 	if err == nil {
-		_, err = m.proposed(ctx, answer, len(ops))
+		_, err = m.awaitResults(ctx, response, len(ops))
 	}
 	return err
 }

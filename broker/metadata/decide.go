@@ -10,8 +10,8 @@ import (
 	"warren/fsm/meta"
 )
 
-// confirmWait is how long a leader without its Raft lease waits for it before a decision.
-const confirmWait = time.Second
+// confirmTimeout is how long a leader without its Raft lease waits for it before a decision.
+const confirmTimeout = time.Second
 
 var errDeposed = errors.New("this node is no longer the metadata leader")
 
@@ -38,11 +38,11 @@ func (m *Replica) Decide(ctx context.Context, decide func(meta.Current) ([]meta.
 	}
 	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
 	defer cancel()
-	answer, err := m.peers.Ask(ctx, m.peers.Self(), peer.CallPropose, meta.AppendOps(nil, ops...))
+	response, err := m.peers.Ask(ctx, m.peers.Self(), peer.CallPropose, meta.AppendOps(nil, ops...))
 	if err != nil {
 		return fmt.Errorf("commit the decision of the metadata leader: %w", err)
 	}
-	results, err := m.proposed(ctx, answer, len(ops))
+	results, err := m.awaitResults(ctx, response, len(ops))
 	for i := range results {
 		err = errors.Join(err, results[i].Error())
 	}
@@ -55,7 +55,7 @@ func (m *Replica) currentAsLeader(ctx context.Context) (meta.Current, error) {
 	if m.log.Lease() {
 		return meta.Certify(m.View()), nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, confirmWait)
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	return m.Current(ctx)
 }

@@ -29,14 +29,14 @@ func (m *Replica) RaiseLevel() []meta.Op {
 // or cannot be reached.
 func (m *Replica) HeardLevel(nodes ...mq.NodeID) int {
 	if _, v := m.leader(); v != nil {
-		return v.level(nodes...)
+		return v.minLevel(nodes...)
 	}
 	return 0
 }
 
-// level is the lowest of those that nodes have told this leader, 0 if one has
+// minLevel is the lowest of those that nodes have told this leader, 0 if one has
 // not, or cannot be reached.
-func (v *visibility) level(nodes ...mq.NodeID) int {
+func (v *visibility) minLevel(nodes ...mq.NodeID) int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	low := meta.LevelNewest
@@ -50,13 +50,13 @@ func (v *visibility) level(nodes ...mq.NodeID) int {
 func (m *Replica) CheckLevel() {
 	n := m.View().Level()
 	if n >= meta.LevelViewLeases {
-		m.Lease.require()
+		m.Lease.enable()
 	}
-	m.endIfOlder(n)
+	m.exitIfUnsupported(n)
 }
 
-// endIfOlder ends a node that may not be able to read what comes with a level.
-func (m *Replica) endIfOlder(level int) {
+// exitIfUnsupported ends a node that may not be able to read what comes with a level.
+func (m *Replica) exitIfUnsupported(level int) {
 	if err := meta.CheckLevel(level, m.level); err != nil {
 		m.fatal(err)
 	}

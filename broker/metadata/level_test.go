@@ -11,16 +11,16 @@ import (
 )
 
 // Both entries arrive in one batch: the level is not in the View yet.
-func TestANodeThatCannotReadALaterLevelSaysSo(t *testing.T) {
-	var said string
+func TestUnsupportedLevelIsFatal(t *testing.T) {
+	var fatalMsg string
 	defer func() {
-		if recover() == nil || !strings.Contains(said, "run a newer version of Warren") {
-			t.Errorf("it ended with %q", said)
+		if recover() == nil || !strings.Contains(fatalMsg, "run a newer version of Warren") {
+			t.Errorf("it ended with %q", fatalMsg)
 		}
 	}()
-	m := New(peer.New(&repliesLane{}, nil), Options{
+	m := New(peer.New(&recordingLane{}, nil), Options{
 		Log: slog.New(slog.DiscardHandler), Level: meta.LevelNewest,
-		Fatal: func(err error) { said = err.Error() }, Changed: func([]meta.Change) {},
+		Fatal: func(err error) { fatalMsg = err.Error() }, Changed: func([]meta.Change) {},
 	})
 	raise := meta.AppendEntry(nil, 1, 1, meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(meta.LevelNewest + 1)})
 	m.Apply([]peer.LogEntry{{Index: 1, Term: 1, Data: raise}, {Index: 2, Term: 1, Data: []byte{255, 255}}})

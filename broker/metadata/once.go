@@ -15,16 +15,16 @@ import (
 // permission that was revoked. So a node that gets no response looks for its operations in the log,
 // which it applies itself, and sends them again only if they are not there.
 
-// applied is a link in the chain of the entries that this node applies. The Replica has the last
+// appliedEntry is a link in the chain of the entries that this node applies. The Replica has the last
 // link alone, so an entry stays in memory only while a proposal from before it waits.
-type applied struct {
+type appliedEntry struct {
 	entry   []byte // nil for a snapshot, which hides its entries
 	results []meta.Result
-	next    atomic.Pointer[applied]
+	next    atomic.Pointer[appliedEntry]
 }
 
-// extend adds a link. Apply and Restore call it before they publish the View.
-func (m *Replica) extend(link *applied) { m.last.Swap(link).next.Store(link) }
+// appendApplied adds a link. Apply and Restore call it before they publish the View.
+func (m *Replica) appendApplied(e *appliedEntry) { m.last.Swap(e).next.Store(e) }
 
 var errOutcomeUnknown = &mq.Error{
 	Code: mq.InternalError, ChannelOnly: true,
@@ -32,12 +32,12 @@ var errOutcomeUnknown = &mq.Error{
 }
 
 // resultsOf returns the results of operations that were applied after this link, nil if they were not.
-func (a *applied) resultsOf(ops []meta.Op) (results []meta.Result, err error) {
-	index := meta.Finder(ops)
+func (a *appliedEntry) resultsOf(ops []meta.Op) (results []meta.Result, err error) {
+	find := meta.Finder(ops)
 	for a = a.next.Load(); a != nil; a = a.next.Load() {
 		if a.entry == nil {
 			err = errOutcomeUnknown
-		} else if at := index(a.entry); at >= 0 && !a.results[at].Stale {
+		} else if at := find(a.entry); at >= 0 && !a.results[at].Stale {
 			return slices.Clone(a.results[at : at+len(ops)]), nil
 		}
 	}
@@ -49,12 +49,12 @@ func (a *applied) resultsOf(ops []meta.Op) (results []meta.Result, err error) {
 // Equal operations of another client may be taken for these. That is safe because those were not
 // acknowledged when this call began: the two are concurrent, and the second would change nothing.
 func (m *Replica) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {
-	results, err := m.proposeOnce(ctx, m.attributed(ctx, ops))
+	results, err := m.proposeOnce(ctx, m.withAttribution(ctx, ops))
 	return results[:min(len(results), len(ops))], err
 }
 
-// attributed adds the author of a request to its operations, if events need it.
-func (m *Replica) attributed(ctx context.Context, ops []meta.Op) []meta.Op {
+// withAttribution adds the author of a request to its operations, if events need it.
+func (m *Replica) withAttribution(ctx context.Context, ops []meta.Op) []meta.Op {
 	author, known := mq.AuthorOf(ctx)
 	if !known || !m.watched() || len(ops) >= meta.OpsMax || m.View().Level() < meta.LevelLinks {
 		return ops
@@ -73,7 +73,7 @@ func (m *Replica) proposeOnce(ctx context.Context, ops []meta.Op) ([]meta.Result
 		// A repeated request has no operations. It is applied behind the first one if that is ever
 		// committed (see propose), and its response says that every live node has applied both.
 		requests := 0
-		answer, err := m.peers.AskLeader(ctx, peer.CallPropose, mq.MetadataGroup, func(mq.IncarnationID) []byte {
+		response, err := m.peers.AskLeader(ctx, peer.CallPropose, mq.MetadataGroup, func(mq.IncarnationID) []byte {
 			if requests++; requests > 1 {
 				return nil
 			}
@@ -83,9 +83,9 @@ func (m *Replica) proposeOnce(ctx context.Context, ops []meta.Op) ([]meta.Result
 			return nil, err
 		}
 		if requests == 1 {
-			return m.proposed(ctx, answer, len(ops))
+			return m.awaitResults(ctx, response, len(ops))
 		}
-		if _, err := m.proposed(ctx, answer, 0); err != nil {
+		if _, err := m.awaitResults(ctx, response, 0); err != nil {
 			return nil, err
 		}
 		if results, err := since.resultsOf(ops); results != nil || err != nil {

@@ -20,34 +20,34 @@ import (
 // Replica is this node's replica of the metadata, and while it leads, the
 // place where changes are proposed and their visibility is awaited.
 type Replica struct {
-	peers   *peer.Peers
-	slog    *slog.Logger
-	nowMs   func() int64
-	level   int         // that this node says it knows
-	fatal   func(error) // ends the process, which cannot go on
-	Lease   *ViewLease
-	changed func([]meta.Change) // called in order, after the View has them; must not block
-	note    func(mq.Event)
-	watched func() bool
-	report  func(index uint64) // tells the leader how far this replica is
-	ready   chan struct{}
-	inbox   chan wanted   // to run
-	busy    chan struct{} // has as many in it as entries are in flight
-	done    chan struct{}
-	ending  sync.Once
-	work    sync.WaitGroup
+	peers         *peer.Peers
+	slog          *slog.Logger
+	nowMs         func() int64
+	level         int         // that this node says it knows
+	fatal         func(error) // ends the process, which cannot go on
+	Lease         *ViewLease
+	onChange      func([]meta.Change) // called in order, after the View has them; must not block
+	onEvent       func(mq.Event)
+	watched       func() bool
+	reportApplied func(index uint64) // tells the leader how far this replica is
+	ready         chan struct{}
+	proposals     chan proposal // to run
+	inFlight      chan struct{} // has as many in it as entries are in flight
+	done          chan struct{}
+	stopOnce      sync.Once
+	wg            sync.WaitGroup
 
-	view     atomic.Pointer[meta.View]
-	last     atomic.Pointer[applied]
-	followed atomic.Uint64 // everybody here has heard of the changes up to there
-	seen     atomic.Uint64 // every live node has applied that much, as far as is known here
+	view          atomic.Pointer[meta.View]
+	last          atomic.Pointer[appliedEntry]
+	notifiedIndex atomic.Uint64 // everybody here has heard of the changes up to there
+	visibleIndex  atomic.Uint64 // every live node has applied that much, as far as is known here
 
-	mu      sync.Mutex
-	log     peer.GroupLog
-	state   *meta.State   // touched by Apply and Restore only
-	moved   chan struct{} // closed and replaced whenever the View moves on
-	leading uint64        // term; 0 while following
-	visible *visibility   // of the term
+	mu          sync.Mutex
+	log         peer.GroupLog
+	state       *meta.State   // touched by Apply and Restore only
+	viewChanged chan struct{} // closed and replaced whenever the View moves on
+	leaderTerm  uint64        // term; 0 while following
+	visible     *visibility   // of the term
 
 	digests digests
 }
@@ -70,19 +70,19 @@ type Options struct {
 // New returns a replica that knows nothing yet; Start gives it a log.
 func New(peers *peer.Peers, o Options) *Replica {
 	m := &Replica{
-		peers: peers, slog: o.Log.With("group", "metadata"), nowMs: o.NowMs, level: o.Level, fatal: o.Fatal, changed: o.Changed, note: o.Note, ready: make(chan struct{}),
-		inbox: make(chan wanted, inboxMax), busy: make(chan struct{}, entriesBusy), done: make(chan struct{}),
-		watched: o.Watched, state: meta.New(), moved: make(chan struct{}),
+		peers: peers, slog: o.Log.With("group", "metadata"), nowMs: o.NowMs, level: o.Level, fatal: o.Fatal, onChange: o.Changed, onEvent: o.Note, ready: make(chan struct{}),
+		proposals: make(chan proposal, maxPendingProposals), inFlight: make(chan struct{}, maxEntriesInFlight), done: make(chan struct{}),
+		watched: o.Watched, state: meta.New(), viewChanged: make(chan struct{}),
 	}
-	if m.note == nil {
-		m.note = func(mq.Event) {}
+	if m.onEvent == nil {
+		m.onEvent = func(mq.Event) {}
 	}
 	if m.watched == nil {
 		m.watched = func() bool { return false }
 	}
-	m.report, m.Lease = m.ReportApplied, newViewLease(m)
+	m.reportApplied, m.Lease = m.ReportApplied, newViewLease(m)
 	m.view.Store(m.state.View())
-	m.last.Store(&applied{})
+	m.last.Store(&appliedEntry{})
 	return m
 }
 
@@ -95,12 +95,12 @@ func (m *Replica) Start(log peer.GroupLog) {
 	m.log = log
 	m.mu.Unlock()
 	close(m.ready)
-	m.work.Go(m.run)
+	m.wg.Go(m.run)
 }
 
-// committed is the result of a metadata entry: where it is, and what became
+// applyResult is the result of a metadata entry: where it is, and what became
 // of its operations.
-type committed struct {
+type applyResult struct {
 	index   uint64
 	results []meta.Result
 }
@@ -109,19 +109,19 @@ type committed struct {
 func (m *Replica) Apply(batch []peer.LogEntry) []any {
 	out := make([]any, len(batch))
 	var changes []meta.Change
-	watched, led := m.watched(), m.lastLed()
+	watched, led := m.watched(), m.lastLedTerm()
 	for i, e := range batch {
 		if e.Index > m.digests.Next { // which only this goroutine changes
-			m.reach(e.Index)
+			m.captureDigestView(e.Index)
 		}
 		m.state.ReportEdits(watched && e.Term == led) // a term has one leader, and ends with its process
 		results, c, err := m.state.Apply(e.Index, e.Term, e.Data)
 		if err != nil {
-			m.endIfOlder(m.state.View().Level())
+			m.exitIfUnsupported(m.state.View().Level())
 			panic(fmt.Sprintf("metadata entry %d of term %d cannot be applied: %v", e.Index, e.Term, err))
 		}
-		out[i] = committed{e.Index, results}
-		m.extend(&applied{entry: bytes.Clone(e.Data), results: results})
+		out[i] = applyResult{e.Index, results}
+		m.appendApplied(&appliedEntry{entry: bytes.Clone(e.Data), results: results})
 		changes = append(changes, c...)
 	}
 	m.publish(changes)
@@ -133,26 +133,26 @@ func (m *Replica) publish(changes []meta.Change) {
 	v := m.state.View()
 	m.view.Store(v)
 	m.mu.Lock()
-	close(m.moved)
-	m.moved = make(chan struct{})
+	close(m.viewChanged)
+	m.viewChanged = make(chan struct{})
 	m.mu.Unlock()
 	if len(changes) > 0 {
-		m.changed(changes)
+		m.onChange(changes)
 	}
-	m.followed.Store(v.Index())
-	m.report(v.Index())
+	m.notifiedIndex.Store(v.Index())
+	m.reportApplied(v.Index())
 }
 
 // Followed is the index up to which all of this node has heard of changes. The View may be newer.
-func (m *Replica) Followed() uint64 { return m.followed.Load() }
+func (m *Replica) Followed() uint64 { return m.notifiedIndex.Load() }
 
-// followLook is how often AwaitFollowed looks.
-const followLook = time.Millisecond
+// notifyPollInterval is how often AwaitFollowed looks.
+const notifyPollInterval = time.Millisecond
 
 // AwaitFollowed returns once all of this node has heard of the changes that are in its View now.
 func (m *Replica) AwaitFollowed(ctx context.Context) error {
 	for index := m.View().Index(); m.Followed() < index; {
-		wait := time.NewTimer(followLook)
+		wait := time.NewTimer(notifyPollInterval)
 		select {
 		case <-wait.C:
 		case <-ctx.Done():
@@ -167,18 +167,18 @@ func (m *Replica) AwaitFollowed(ctx context.Context) error {
 func (m *Replica) Watch() (*meta.View, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.View(), m.moved
+	return m.View(), m.viewChanged
 }
 
 // Await returns once this node has applied index.
 func (m *Replica) Await(ctx context.Context, index uint64) error {
 	for {
-		v, moved := m.Watch()
+		v, changed := m.Watch()
 		if v.Index() >= index {
 			return nil
 		}
 		select {
-		case <-moved:
+		case <-changed:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -189,7 +189,7 @@ func (m *Replica) Await(ctx context.Context, index uint64) error {
 func (m *Replica) Lead(term uint64) {
 	<-m.ready
 	m.mu.Lock()
-	m.leading, m.digests.led = term, term
+	m.leaderTerm, m.digests.lastLedTerm = term, term
 	m.visible = newVisibility(m.peers, m.View(), m.slog)
 	m.mu.Unlock()
 	f := fields.AppendUint(fields.AppendUint([]byte{peer.FrameLead}, uint64(mq.MetadataGroup)), term)
@@ -204,10 +204,10 @@ func (m *Replica) Lead(term uint64) {
 func (m *Replica) Follow() {
 	m.mu.Lock()
 	v := m.visible
-	m.leading, m.visible = 0, nil
+	m.leaderTerm, m.visible = 0, nil
 	m.mu.Unlock()
 	if v != nil {
-		v.end()
+		v.close()
 		m.slog.Debug("stopped serving as leader")
 	}
 }
@@ -215,14 +215,14 @@ func (m *Replica) Follow() {
 func (m *Replica) leader() (term uint64, v *visibility) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.leading, m.visible
+	return m.leaderTerm, m.visible
 }
 
-// lastLed returns the latest term that this process has led, or 0.
-func (m *Replica) lastLed() uint64 {
+// lastLedTerm returns the latest term that this process has led, or 0.
+func (m *Replica) lastLedTerm() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.digests.led
+	return m.digests.lastLedTerm
 }
 
 // PeerUp hears that frames can be exchanged with a node (again).
@@ -235,7 +235,7 @@ func (m *Replica) PeerUp(id mq.NodeID) {
 // PeerDown hears that the connection to a node is lost.
 func (m *Replica) PeerDown(id mq.NodeID) {
 	if _, v := m.leader(); v != nil {
-		v.lost(id)
+		v.removeNode(id)
 	}
 }
 
@@ -247,7 +247,7 @@ func (m *Replica) Applied(from mq.NodeID, p *fields.Reader) {
 		level = p.Uint()
 	}
 	if _, v := m.leader(); v != nil && p.Err() == nil {
-		v.reached(from, index, int(min(level, math.MaxInt32)))
+		v.recordApplied(from, index, int(min(level, math.MaxInt32)))
 	}
 }
 
@@ -277,9 +277,9 @@ func (m *Replica) Serve(a peer.Request, kind byte, p *fields.Reader) {
 // What a node can want with CallReadIndex, besides the index. An older build says
 // and wants nothing.
 const (
-	readPlain = iota
-	readLease // a lease on its View: milliseconds follow the index in the answer
-	readSeen  // an answer once every live node has applied the index that follows
+	readPlain   = iota
+	readLease   // a lease on its View: milliseconds follow the index in the answer
+	readVisible // an answer once every live node has applied the index that follows
 )
 
 // readIndex answers with how far this leader is. Runs under its lease.
@@ -292,7 +292,7 @@ func (m *Replica) readIndex(v *visibility, a peer.Request, p *fields.Reader) {
 	case readLease:
 		index, term := v.grant(a.From, m.View)
 		a.OK(fields.AppendUint(fields.AppendUint(nil, index), uint64(term.Milliseconds())))
-	case readSeen:
+	case readVisible:
 		index := p.Uint()
 		if p.Err() != nil {
 			a.Fail(peer.ErrFrame)
@@ -332,20 +332,20 @@ func (m *Replica) propose(a peer.Request, ops []byte) {
 		a.Fail(fmt.Errorf("operations of node %s: %w", a.From, err))
 		return
 	}
-	if slices.ContainsFunc(parsed, func(op meta.Op) bool { return m.deposed(a.From, op) }) {
+	if slices.ContainsFunc(parsed, func(op meta.Op) bool { return m.isStaleDeletion(a.From, op) }) {
 		a.TryAgain() // its node confirms the deletion again
 		return
 	}
 	select {
-	case m.inbox <- wanted{a, parsed, len(ops)}:
+	case m.proposals <- proposal{a, parsed, len(ops)}:
 	default:
 		a.TryAgain() // its node asks again in a moment
 	}
 }
 
-// deposed reports whether op is a deletion by a node that no longer leads the queue's group. The
+// isStaleDeletion reports whether op is a deletion by a node that no longer leads the queue's group. The
 // request was delayed, and the next leader may have confirmed messages since.
-func (m *Replica) deposed(from mq.NodeID, op meta.Op) bool {
+func (m *Replica) isStaleDeletion(from mq.NodeID, op meta.Op) bool {
 	deletion, ok := op.(meta.QueueDeleteIf)
 	if !ok {
 		return false
@@ -354,46 +354,46 @@ func (m *Replica) deposed(from mq.NodeID, op meta.Op) bool {
 	return known && leader.Node != from
 }
 
-// wanted are the operations of one node that wait to be proposed.
-type wanted struct {
-	asked peer.Request
-	ops   []meta.Op
-	bytes int
+// proposal are the operations of one node that wait to be proposed.
+type proposal struct {
+	request peer.Request
+	ops     []meta.Op
+	bytes   int
 }
 
 const (
-	// inboxMax is how many callers may wait for the proposer.
-	inboxMax = 4096
-	// entriesBusy is how many entries are in flight: while they are, what arrives
+	// maxPendingProposals is how many callers may wait for the proposer.
+	maxPendingProposals = 4096
+	// maxEntriesInFlight is how many entries are in flight: while they are, what arrives
 	// gathers into the next one. An entry costs every node a transaction of its
 	// log and two syncs, whatever is in it; a second one in flight would not be
 	// sent before the first is answered, and share the changes with it.
-	entriesBusy = 1
-	// entryBytesMax is how large an entry grows by what gathers. One that no frame between
+	maxEntriesInFlight = 1
+	// maxEntryBytes is how large an entry grows by what gathers. One that no frame between
 	// nodes can carry would never be replicated, nor anything behind it.
-	entryBytesMax = 1 << 20
+	maxEntryBytes = 1 << 20
 )
 
 // run proposes what comes in, as much as there is in one entry, until stop.
 // Frames must not wait for the log: it can take a second to say no.
 func (m *Replica) run() {
-	var first *wanted
+	var first *proposal
 	for {
 		if first == nil {
 			select {
-			case w := <-m.inbox:
+			case w := <-m.proposals:
 				first = &w
 			case <-m.done:
 				return
 			}
 		}
 		select {
-		case m.busy <- struct{}{}:
+		case m.inFlight <- struct{}{}:
 		case <-m.done:
 			return
 		}
-		var all []wanted
-		all, first = m.gather(*first)
+		var all []proposal
+		all, first = m.collectBatch(*first)
 		m.proposeEntry(all)
 	}
 }
@@ -410,18 +410,18 @@ func (m *Replica) stopped() bool {
 
 // Stop ends run and waits for it.
 func (m *Replica) Stop() {
-	m.ending.Do(func() { close(m.done) })
-	m.work.Wait()
+	m.stopOnce.Do(func() { close(m.done) })
+	m.wg.Wait()
 }
 
-// gather takes what is waiting, up to what fits into an entry. The next does
+// collectBatch takes what is waiting, up to what fits into an entry. The next does
 // not fit any more, if it is not nil.
-func (m *Replica) gather(first wanted) (all []wanted, next *wanted) {
+func (m *Replica) collectBatch(first proposal) (all []proposal, next *proposal) {
 	all = append(all, first)
 	for ops, bytes := len(first.ops), first.bytes; ; {
 		select {
-		case w := <-m.inbox:
-			if ops, bytes = ops+len(w.ops), bytes+w.bytes; ops > meta.OpsMax || bytes > entryBytesMax {
+		case w := <-m.proposals:
+			if ops, bytes = ops+len(w.ops), bytes+w.bytes; ops > meta.OpsMax || bytes > maxEntryBytes {
 				return all, &w
 			}
 			all = append(all, w)
@@ -433,30 +433,30 @@ func (m *Replica) gather(first wanted) (all []wanted, next *wanted) {
 
 // proposeEntry makes one entry of what it is given. busy has room again once
 // that is answered.
-func (m *Replica) proposeEntry(all []wanted) {
+func (m *Replica) proposeEntry(all []proposal) {
 	term, v := m.leader()
 	if v == nil {
-		<-m.busy
+		<-m.inFlight
 		for _, w := range all {
-			w.asked.NotLead()
+			w.request.NotLead()
 		}
 		return
 	}
 	all, ops := m.withoutRemoved(all)
 	if len(all) == 0 {
-		<-m.busy
+		<-m.inFlight
 		return
 	}
 	entry := meta.AppendEntry(nil, term, m.nowMs(), ops...)
 	m.log.Propose(entry, func(result any, err error) {
-		<-m.busy
-		c, ok := result.(committed)
+		<-m.inFlight
+		c, ok := result.(applyResult)
 		for _, w := range all {
 			if err != nil || !ok {
-				w.asked.TryAgain()
+				w.request.TryAgain()
 				continue
 			}
-			m.answer(v, w.asked, c.index, c.results[:len(w.ops)])
+			m.respondWhenVisible(v, w.request, c.index, c.results[:len(w.ops)])
 			c.results = c.results[len(w.ops):]
 		}
 	})
@@ -465,7 +465,7 @@ func (m *Replica) proposeEntry(all []wanted) {
 // withoutRemoved refuses the requests that would make a removed node a member again, and returns the others
 // with their operations. The state machine accepts a NodePut of any node, and the check in propose misses a
 // removal that is not applied yet. Here every earlier entry is applied, since only one is in flight.
-func (m *Replica) withoutRemoved(all []wanted) (kept []wanted, ops []meta.Op) {
+func (m *Replica) withoutRemoved(all []proposal) (kept []proposal, ops []meta.Op) {
 	v := m.View()
 	registersRemoved := func(op meta.Op) bool {
 		put, ok := op.(meta.NodePut)
@@ -473,7 +473,7 @@ func (m *Replica) withoutRemoved(all []wanted) (kept []wanted, ops []meta.Op) {
 	}
 	for _, w := range all {
 		if slices.ContainsFunc(w.ops, registersRemoved) {
-			w.asked.TryAgain()
+			w.request.TryAgain()
 			continue
 		}
 		kept, ops = append(kept, w), append(ops, w.ops...)
@@ -481,8 +481,8 @@ func (m *Replica) withoutRemoved(all []wanted) (kept []wanted, ops []meta.Op) {
 	return kept, ops
 }
 
-// answer tells one node what became of its operations, once they are visible.
-func (m *Replica) answer(v *visibility, a peer.Request, index uint64, results []meta.Result) {
+// respondWhenVisible tells one node what became of its operations, once they are visible.
+func (m *Replica) respondWhenVisible(v *visibility, a peer.Request, index uint64, results []meta.Result) {
 	for i := range results {
 		if results[i].Stale {
 			a.TryAgain()

@@ -18,33 +18,35 @@ import (
 	"warren/mq"
 )
 
-// slowLog commits when it is told to.
-type slowLog struct{ waiting chan slowEntry }
+// manualLog commits when it is told to.
+type manualLog struct{ waiting chan pendingEntry }
 
-type slowEntry struct {
+type pendingEntry struct {
 	entry []byte
 	done  func(any, error)
 }
 
-func (l *slowLog) Propose(entry []byte, done func(any, error)) { l.waiting <- slowEntry{entry, done} }
-func (l *slowLog) Lease() bool                                 { return true }
-func (l *slowLog) TransferTo(context.Context, string) error {
+func (l *manualLog) Propose(entry []byte, done func(any, error)) {
+	l.waiting <- pendingEntry{entry, done}
+}
+func (l *manualLog) Lease() bool { return true }
+func (l *manualLog) TransferTo(context.Context, string) error {
 	return errors.New("nobody else is there")
 }
 
-// repliesLane keeps what is answered.
-type repliesLane struct {
+// recordingLane keeps what is answered.
+type recordingLane struct {
 	mu    sync.Mutex
 	kinds []byte
 }
 
-func (l *repliesLane) Self() mq.NodeID                      { return "a" }
-func (l *repliesLane) Peers() []mq.NodeID                   { return nil }
-func (l *repliesLane) Dead(mq.NodeID) bool                  { return false }
-func (l *repliesLane) Give(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
-func (*repliesLane) Buffers() *buffer.Pool                  { return nil }
-func (l *repliesLane) Away(mq.NodeID) time.Duration         { return 0 }
-func (l *repliesLane) answers() (ok, again int) {
+func (l *recordingLane) Self() mq.NodeID                      { return "a" }
+func (l *recordingLane) Peers() []mq.NodeID                   { return nil }
+func (l *recordingLane) Dead(mq.NodeID) bool                  { return false }
+func (l *recordingLane) Give(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
+func (*recordingLane) Buffers() *buffer.Pool                  { return nil }
+func (l *recordingLane) Away(mq.NodeID) time.Duration         { return 0 }
+func (l *recordingLane) responses() (ok, again int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, k := range l.kinds {
@@ -58,7 +60,7 @@ func (l *repliesLane) answers() (ok, again int) {
 	return ok, again
 }
 
-func (l *repliesLane) Send(_ mq.NodeID, frame []byte) bool {
+func (l *recordingLane) Send(_ mq.NodeID, frame []byte) bool {
 	if frame[0] == peer.FrameReply {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -69,14 +71,14 @@ func (l *repliesLane) Send(_ mq.NodeID, frame []byte) bool {
 	return true
 }
 
-// leadingMetadata is a metadata leader on its own.
-func leadingMetadata(t *testing.T) (*Replica, *slowLog, *repliesLane) {
-	lane, log := &repliesLane{}, &slowLog{waiting: make(chan slowEntry, 100)}
+// newTestLeader is a metadata leader on its own.
+func newTestLeader(t *testing.T) (*Replica, *manualLog, *recordingLane) {
+	lane, log := &recordingLane{}, &manualLog{waiting: make(chan pendingEntry, 100)}
 	m := New(peer.New(lane, nil), Options{NowMs: func() int64 { return 1 }, Log: slog.New(slog.DiscardHandler)})
-	m.changed = func([]meta.Change) {}
-	m.report = func(index uint64) {
+	m.onChange = func([]meta.Change) {}
+	m.reportApplied = func(index uint64) {
 		if _, v := m.leader(); v != nil {
-			v.reached("a", index, 1)
+			v.recordApplied("a", index, 1)
 		}
 	}
 	m.Start(log)
@@ -85,8 +87,8 @@ func leadingMetadata(t *testing.T) (*Replica, *slowLog, *repliesLane) {
 	return m, log, lane
 }
 
-// ask has changes come in.
-func (m *Replica) ask(lane peer.Lane, count, each int) {
+// submitProposals has changes come in.
+func (m *Replica) submitProposals(lane peer.Lane, count, each int) {
 	for i := range count {
 		var ops []meta.Op
 		for j := range each {
@@ -98,21 +100,21 @@ func (m *Replica) ask(lane peer.Lane, count, each int) {
 }
 
 // commit has the entry in flight applied, and returns how many operations it has.
-func (m *Replica) commit(t *testing.T, log *slowLog, index uint64) int {
+func (m *Replica) commit(t *testing.T, log *manualLog, index uint64) int {
 	t.Helper()
 	e := <-log.waiting
 	result := m.Apply([]peer.LogEntry{{Index: index, Term: 1, Data: e.entry}})[0]
 	e.done(result, nil)
 	synctest.Wait()
-	return len(result.(committed).results)
+	return len(result.(applyResult).results)
 }
 
-func TestChangesThatComeWhileAnEntryIsInFlightShareTheNext(t *testing.T) {
+func TestProposalsBatchedWhileEntryInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, log, lane := leadingMetadata(t)
-		m.ask(lane, 1, 1)
-		m.ask(lane, 7, 1)
-		if n := len(log.waiting); n != entriesBusy {
+		m, log, lane := newTestLeader(t)
+		m.submitProposals(lane, 1, 1)
+		m.submitProposals(lane, 7, 1)
+		if n := len(log.waiting); n != maxEntriesInFlight {
 			t.Fatalf("%d entries are in flight", n)
 		}
 		for index, want := range []int{1, 7} {
@@ -120,33 +122,33 @@ func TestChangesThatComeWhileAnEntryIsInFlightShareTheNext(t *testing.T) {
 				t.Errorf("entry %d has %d changes, want %d", index+1, got, want)
 			}
 		}
-		if ok, _ := lane.answers(); ok != 8 {
+		if ok, _ := lane.responses(); ok != 8 {
 			t.Errorf("%d of 8 changes are answered", ok)
 		}
 	})
 }
 
-func TestChangesGoOnAfterAnEntryThatFails(t *testing.T) {
+func TestProposalsContinueAfterFailedEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, log, lane := leadingMetadata(t)
-		m.ask(lane, 1, 1)
-		m.ask(lane, 2, 1)
+		m, log, lane := newTestLeader(t)
+		m.submitProposals(lane, 1, 1)
+		m.submitProposals(lane, 2, 1)
 		(<-log.waiting).done(nil, errors.New("for the test"))
 		synctest.Wait()
 		if got := m.commit(t, log, 1); got != 2 {
 			t.Errorf("the next entry has %d changes", got)
 		}
-		if ok, again := lane.answers(); ok != 2 || again != 1 {
+		if ok, again := lane.responses(); ok != 2 || again != 1 {
 			t.Errorf("%d changes are answered, %d are to be asked for again", ok, again)
 		}
 	})
 }
 
-func TestChangesAreAnsweredWhenLeadershipGoesWhileTheyGather(t *testing.T) {
+func TestQueuedProposalsFailOnLeadershipLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, log, lane := leadingMetadata(t)
-		m.ask(lane, 1, 1)
-		m.ask(lane, 2, 1)
+		m, log, lane := newTestLeader(t)
+		m.submitProposals(lane, 1, 1)
+		m.submitProposals(lane, 2, 1)
 		m.Follow()
 		(<-log.waiting).done(nil, errors.New("for the test"))
 		synctest.Wait()
@@ -157,18 +159,18 @@ func TestChangesAreAnsweredWhenLeadershipGoesWhileTheyGather(t *testing.T) {
 			t.Errorf("%d of 3 changes are answered, %d entries are in flight", answered, len(log.waiting))
 		}
 		m.Lead(2)
-		m.ask(lane, 1, 1)
+		m.submitProposals(lane, 1, 1)
 		if len(log.waiting) != 1 {
 			t.Error("nothing is proposed in the next term")
 		}
 	})
 }
 
-func TestWhatDoesNotFitIntoAnEntryIsInTheNext(t *testing.T) {
+func TestBatchSplitAtOpsMax(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, log, lane := leadingMetadata(t)
-		m.ask(lane, 1, 1)
-		m.ask(lane, 5, meta.OpsMax/2)
+		m, log, lane := newTestLeader(t)
+		m.submitProposals(lane, 1, 1)
+		m.submitProposals(lane, 5, meta.OpsMax/2)
 		for index, want := range []int{1, meta.OpsMax, meta.OpsMax, meta.OpsMax / 2} {
 			if got := m.commit(t, log, uint64(index+1)); got != want {
 				t.Errorf("entry %d has %d changes, want %d", index+1, got, want)
@@ -179,9 +181,9 @@ func TestWhatDoesNotFitIntoAnEntryIsInTheNext(t *testing.T) {
 
 // Clients that declare at once with long arguments must not fill an entry that no frame between
 // nodes can carry.
-func TestHoweverLargeTheChangesThatGatherTheirEntriesStaySmall(t *testing.T) {
+func TestBatchSplitAtSizeLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, log, lane := leadingMetadata(t)
+		m, log, lane := newTestLeader(t)
 		const count, each = 100, 100 << 10
 		for i := range count {
 			op := meta.SettingPut{Name: fmt.Sprint(i), Value: strings.Repeat("x", each)}
@@ -198,7 +200,7 @@ func TestHoweverLargeTheChangesThatGatherTheirEntriesStaySmall(t *testing.T) {
 			index++
 			done += m.commit(t, log, index)
 		}
-		if ok, _ := lane.answers(); ok != count {
+		if ok, _ := lane.responses(); ok != count {
 			t.Errorf("%d of %d changes are answered", ok, count)
 		}
 	})

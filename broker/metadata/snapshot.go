@@ -38,29 +38,29 @@ func (m *Replica) Restore(r io.Reader) error {
 	}
 	before := m.View()
 	m.state = state
-	m.forgetDigests()
-	m.extend(&applied{})
-	m.publish(differences(before, state.View()))
+	m.resetDigests()
+	m.appendApplied(&appliedEntry{})
+	m.publish(diffViews(before, state.View()))
 	return nil
 }
 
-// differences are the changes that running parts have to hear of when the
+// diffViews are the changes that running parts have to hear of when the
 // metadata jumps from one state to a later one.
-func differences(from, to *meta.View) (out []meta.Change) {
-	gone := func(q *meta.Queue) {
-		now := to.QueueByID(q.ID)
-		if now != nil && (now.Group != q.Group || q.Leaving != nil && (now.Leaving == nil || *now.Leaving != *q.Leaving)) {
-			change := meta.QueueRegrouped{Queue: now, From: q.Group}
+func diffViews(from, to *meta.View) (out []meta.Change) {
+	diffQueue := func(q *meta.Queue) {
+		current := to.QueueByID(q.ID)
+		if current != nil && (current.Group != q.Group || q.Leaving != nil && (current.Leaving == nil || *current.Leaving != *q.Leaving)) {
+			change := meta.QueueRegrouped{Queue: current, From: q.Group}
 			if q.Leaving != nil {
 				change.To, change.Attempt = q.Leaving.To, q.Leaving.Attempt
 			}
 			out = append(out, change)
 		}
 		switch {
-		case now == nil:
+		case current == nil:
 			out = append(out, meta.QueueDeleted{Queue: q})
-		case q.Policy() != nil || q.OperatorPolicy() != nil || now.Policy() != nil || now.OperatorPolicy() != nil:
-			out = append(out, meta.QueueChanged{Queue: now}) // or not: it does no harm
+		case q.Policy() != nil || q.OperatorPolicy() != nil || current.Policy() != nil || current.OperatorPolicy() != nil:
+			out = append(out, meta.QueueChanged{Queue: current}) // or not: it does no harm
 		}
 	}
 	for q := range to.AllQueues() {
@@ -69,7 +69,7 @@ func differences(from, to *meta.View) (out []meta.Change) {
 		}
 	}
 	for q := range from.AllQueues() {
-		gone(q)
+		diffQueue(q)
 	}
 	for v := range from.VHosts() {
 		if !to.SameVHost(from, v.Name) {

@@ -11,8 +11,8 @@ import (
 )
 
 // Changes are applied and snapshots captured by one goroutine, in turn.
-func TestCapturingASnapshotTakesNoLongerTheMoreThereIs(t *testing.T) {
-	m := New(peer.New(&repliesLane{}, nil), Options{NowMs: func() int64 { return 1 }, Log: slog.New(slog.DiscardHandler), Changed: func([]meta.Change) {}})
+func TestSnapshotCaptureDefersEncoding(t *testing.T) {
+	m := New(peer.New(&recordingLane{}, nil), Options{NowMs: func() int64 { return 1 }, Log: slog.New(slog.DiscardHandler), Changed: func([]meta.Change) {}})
 	apply := func(index uint64, ops ...meta.Op) {
 		m.Apply([]peer.LogEntry{{Index: index, Term: 1, Data: meta.AppendEntry(nil, 1, 0, ops...)}})
 	}

@@ -36,9 +36,9 @@ const (
 	ViewLeaseIdle = 5 * time.Second
 )
 
-// viewFree is ViewLease.until in a cluster whose level is below LevelViewLeases:
+// leaseNotRequired is ViewLease.until in a cluster whose level is below LevelViewLeases:
 // nodes route without a lease, and confirm with the leader what they do not find.
-const viewFree = math.MaxInt64
+const leaseNotRequired = math.MaxInt64
 
 // ErrNoView ends the wait for a lease that cannot be had.
 var ErrNoView = errors.New("no contact with the metadata leader")
@@ -47,32 +47,32 @@ var ErrNoView = errors.New("no contact with the metadata leader")
 type ViewLease struct {
 	meta  *Replica
 	epoch time.Time    // what durations below count from; they never go back
-	until atomic.Int64 // nanoseconds, or viewFree
+	until atomic.Int64 // nanoseconds, or leaseNotRequired
 	used  atomic.Bool  // since keep last looked
 
 	wake chan struct{} // to keep, cap 1: somebody waits
 
-	mu       sync.Mutex
-	keeping  bool               // keep runs
-	hangUp   context.CancelFunc // gives the question up that is being asked; may be nil
-	asked    uint64             // questions so far
-	answered uint64             // the last of them that was answered, and the View was as new
-	wanted   uint64             // asked when the last one came who waits
-	waiting  int
-	heard    time.Duration // when that answer came, or keep began
-	moved    chan struct{} // closed and replaced with each answer
+	mu            sync.Mutex
+	renewing      bool               // keep runs
+	cancelRequest context.CancelFunc // gives the question up that is being asked; may be nil
+	requestSeq    uint64             // questions so far
+	completedSeq  uint64             // the last of them that was answered, and the View was as new
+	lastWaiterSeq uint64             // asked when the last one came who waits
+	waiters       int
+	lastResponse  time.Duration // when that answer came, or keep began
+	responded     chan struct{} // closed and replaced with each answer
 }
 
 func newViewLease(m *Replica) *ViewLease {
-	l := &ViewLease{meta: m, epoch: time.Now(), wake: make(chan struct{}, 1), moved: make(chan struct{})}
-	l.until.Store(viewFree)
+	l := &ViewLease{meta: m, epoch: time.Now(), wake: make(chan struct{}, 1), responded: make(chan struct{})}
+	l.until.Store(leaseNotRequired)
 	return l
 }
 
 func (l *ViewLease) now() time.Duration { return time.Since(l.epoch) }
 
-// require makes leases count from now on.
-func (l *ViewLease) require() { l.until.CompareAndSwap(viewFree, 0) }
+// enable makes leases count from now on.
+func (l *ViewLease) enable() { l.until.CompareAndSwap(leaseNotRequired, 0) }
 
 // Holds reports whether this node may route by the View that it has from now
 // on: ask first, then load it. With sure, what is not in it is not there.
@@ -81,7 +81,7 @@ func (l *ViewLease) require() { l.until.CompareAndSwap(viewFree, 0) }
 // route had come before, while the View was good.
 func (l *ViewLease) Holds() (ok, sure bool) {
 	until := l.until.Load()
-	if until == viewFree {
+	if until == leaseNotRequired {
 		return true, false
 	}
 	ok = int64(l.now()) < until
@@ -108,18 +108,18 @@ func (l *ViewLease) AwaitWithoutDeadline(ctx context.Context) error { return l.a
 func (l *ViewLease) await(ctx context.Context, deadline bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.startKeeping()
-	came := l.asked
-	l.wanted = came
-	l.waiting++
-	defer func() { l.waiting-- }()
+	l.startRenewingLocked()
+	arrivalSeq := l.requestSeq
+	l.lastWaiterSeq = arrivalSeq
+	l.waiters++
+	defer func() { l.waiters-- }()
 	for {
-		if ok, _ := l.Holds(); ok || l.answered > came {
+		if ok, _ := l.Holds(); ok || l.completedSeq > arrivalSeq {
 			return nil
 		}
 		left := peer.AnswerDeadline
 		if deadline {
-			left += l.heard - l.now()
+			left += l.lastResponse - l.now()
 		}
 		if left <= 0 {
 			return ErrNoView
@@ -127,15 +127,15 @@ func (l *ViewLease) await(ctx context.Context, deadline bool) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		l.pause(ctx, left)
+		l.waitForResponse(ctx, left)
 	}
 }
 
-// startKeeping has leases asked for, unless they already are. Runs with mu held.
-func (l *ViewLease) startKeeping() {
-	if !l.keeping {
-		l.keeping, l.heard = true, l.now()
-		go l.keep() // ends when nobody has used the lease for a while
+// startRenewingLocked has leases asked for, unless they already are. Runs with mu held.
+func (l *ViewLease) startRenewingLocked() {
+	if !l.renewing {
+		l.renewing, l.lastResponse = true, l.now()
+		go l.renewLoop() // ends when nobody has used the lease for a while
 	}
 }
 
@@ -148,7 +148,7 @@ func (m *Replica) Held() (meta.Current, bool) {
 	}
 	if !ok {
 		m.Lease.mu.Lock()
-		m.Lease.startKeeping()
+		m.Lease.startRenewingLocked()
 		m.Lease.mu.Unlock()
 	}
 	return meta.Current{}, false
@@ -163,64 +163,64 @@ func (m *Replica) Leased(ctx context.Context) (meta.Current, error) {
 	return m.Current(ctx)
 }
 
-// pause waits for the next answer, with mu given up meanwhile.
-func (l *ViewLease) pause(ctx context.Context, most time.Duration) {
-	moved := l.moved
+// waitForResponse waits for the next answer, with mu given up meanwhile.
+func (l *ViewLease) waitForResponse(ctx context.Context, timeout time.Duration) {
+	responded := l.responded
 	l.mu.Unlock()
 	defer l.mu.Lock()
 	select {
 	case l.wake <- struct{}{}:
 	default:
 	}
-	over := time.NewTimer(most)
-	defer over.Stop()
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
 	select {
-	case <-moved:
-	case <-over.C:
+	case <-responded:
+	case <-timer.C:
 	case <-ctx.Done():
 	}
 }
 
-// keep asks for leases as long as they are used.
-func (l *ViewLease) keep() {
-	needed := l.now()
+// renewLoop asks for leases as long as they are used.
+func (l *ViewLease) renewLoop() {
+	lastUsed := l.now()
 	for {
-		asked := l.now()
+		start := l.now()
 		err := l.renew()
 		held, _ := l.Holds()
 		l.mu.Lock()
-		if l.used.Swap(false) || l.waiting > 0 {
-			needed = l.now()
+		if l.used.Swap(false) || l.waiters > 0 {
+			lastUsed = l.now()
 		}
 		idle := ViewLeaseIdle
 		if err != nil { // the next publish must not wait for peer.AnswerDeadline anew
 			idle = peer.AnswerDeadline + 2*peer.LookEvery
 		}
-		if l.now()-needed >= idle || l.meta.stopped() {
-			l.keeping = false
+		if l.now()-lastUsed >= idle || l.meta.stopped() {
+			l.renewing = false
 			l.mu.Unlock()
 			return
 		}
-		open := l.waiting > 0 && l.wanted >= l.answered // somebody came after the last question was asked
+		requestNeeded := l.waiters > 0 && l.lastWaiterSeq >= l.completedSeq // somebody came after the last question was asked
 		l.mu.Unlock()
 		switch {
 		case held:
-			l.rest(asked+ViewLeaseRenew-l.now(), l.wake)
+			l.sleep(start+ViewLeaseRenew-l.now(), l.wake)
 		case err != nil:
-			l.rest(peer.CallRetryMin, nil)
-		case !open:
-			l.rest(peer.CallRetryMin, l.wake)
+			l.sleep(peer.CallRetryMin, nil)
+		case !requestNeeded:
+			l.sleep(peer.CallRetryMin, l.wake)
 		}
 	}
 }
 
-// rest waits, until it is woken up by somebody without a lease.
-func (l *ViewLease) rest(most time.Duration, woken <-chan struct{}) {
-	over := time.NewTimer(most)
-	defer over.Stop()
+// sleep waits, until it is woken up by somebody without a lease.
+func (l *ViewLease) sleep(timeout time.Duration, woken <-chan struct{}) {
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
 	for {
 		select {
-		case <-over.C:
+		case <-timer.C:
 			return
 		case <-woken:
 			if held, _ := l.Holds(); !held {
@@ -237,9 +237,9 @@ func (l *ViewLease) renew() error {
 	ctx, cancel := context.WithTimeout(context.Background(), peer.ChangeWait)
 	defer cancel()
 	l.mu.Lock()
-	l.asked++
-	question := l.asked
-	l.hangUp = cancel
+	l.requestSeq++
+	seq := l.requestSeq
+	l.cancelRequest = cancel
 	l.mu.Unlock()
 	sent := l.now()
 	r, err := l.meta.peers.CallLeader(ctx, peer.CallReadIndex, mq.MetadataGroup, fields.AppendUint(nil, readLease))
@@ -254,20 +254,20 @@ func (l *ViewLease) renew() error {
 	if p.Err() != nil {
 		return p.Err()
 	}
-	applying, stop := context.WithTimeout(context.Background(), peer.ChangeWait)
+	applyCtx, stop := context.WithTimeout(context.Background(), peer.ChangeWait)
 	defer stop()
-	if err := l.meta.Await(applying, index); err != nil {
+	if err := l.meta.Await(applyCtx, index); err != nil {
 		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.answered, l.heard = question, l.now()
+	l.completedSeq, l.lastResponse = seq, l.now()
 	// A tenth is for clocks that do not run alike.
 	if until := int64(sent + term/10*9); until > l.until.Load() {
 		l.until.Store(until)
 	}
-	close(l.moved)
-	l.moved = make(chan struct{})
+	close(l.responded)
+	l.responded = make(chan struct{})
 	return nil
 }
 
@@ -276,7 +276,7 @@ func (l *ViewLease) renew() error {
 func (l *ViewLease) LeaderChanged() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.hangUp != nil {
-		l.hangUp()
+	if l.cancelRequest != nil {
+		l.cancelRequest()
 	}
 }

@@ -39,18 +39,18 @@ type visibility struct {
 
 	mu       sync.Mutex
 	ended    bool
-	index    map[mq.NodeID]uint64 // how far each node has said that it is
-	levels   map[mq.NodeID]int    // what each node has said that it knows, see Level
-	out      map[mq.NodeID]uint64 // counted out until it has applied that much
-	leases   map[mq.NodeID]given  // on Views; some are over
-	waits    []visibleWaiter      // in the order of index, and of since
-	timer    *time.Timer          // runs look; nil until there was need of it
-	due      time.Time            // when it will; zero if it is not set
-	laggards uint64               // how often a node was counted out
+	index    map[mq.NodeID]uint64       // how far each node has said that it is
+	levels   map[mq.NodeID]int          // what each node has said that it knows, see Level
+	lagging  map[mq.NodeID]uint64       // counted out until it has applied that much
+	leases   map[mq.NodeID]grantedLease // on Views; some are over
+	waiters  []visibleWaiter            // in the order of index, and of since
+	timer    *time.Timer                // runs look; nil until there was need of it
+	due      time.Time                  // when it will; zero if it is not set
+	lagCount uint64                     // how often a node was counted out
 }
 
-// given is a node's lease.
-type given struct {
+// grantedLease is a node's lease.
+type grantedLease struct {
 	until time.Time
 	index uint64 // that it is known to have applied, also after its connection is lost
 }
@@ -58,17 +58,17 @@ type given struct {
 type visibleWaiter struct {
 	index uint64
 	since time.Time
-	tell  func(visible bool)
+	done  func(visible bool)
 }
 
 func newVisibility(lane peer.Lane, view *meta.View, log *slog.Logger) *visibility {
 	v := &visibility{
 		lane: lane, slog: log,
-		index: map[mq.NodeID]uint64{}, levels: map[mq.NodeID]int{}, out: map[mq.NodeID]uint64{}, leases: map[mq.NodeID]given{},
+		index: map[mq.NodeID]uint64{}, levels: map[mq.NodeID]int{}, lagging: map[mq.NodeID]uint64{}, leases: map[mq.NodeID]grantedLease{},
 	}
 	if view.Level() >= meta.LevelViewLeases {
 		for _, n := range view.Nodes() {
-			v.leases[n.ID] = given{until: time.Now().Add(ViewLeaseTerm)}
+			v.leases[n.ID] = grantedLease{until: time.Now().Add(ViewLeaseTerm)}
 		}
 	}
 	return v
@@ -84,7 +84,7 @@ func (v *visibility) grant(to mq.NodeID, newest func() *meta.View) (index uint64
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	view := newest()
-	if v.ended || v.out[to] > 0 || view.NodeByID(to) == nil {
+	if v.ended || v.lagging[to] > 0 || view.NodeByID(to) == nil {
 		return view.Index(), 0
 	}
 	g := v.leases[to]
@@ -95,35 +95,35 @@ func (v *visibility) grant(to mq.NodeID, newest func() *meta.View) (index uint64
 
 // await calls tell once every live node has applied index, or with false when
 // this node leads no more and cannot know.
-func (v *visibility) await(index uint64, tell func(visible bool)) {
+func (v *visibility) await(index uint64, done func(visible bool)) {
 	v.mu.Lock()
 	if v.ended {
 		v.mu.Unlock()
-		tell(false)
+		done(false)
 		return
 	}
-	w, at := visibleWaiter{index, time.Now(), tell}, len(v.waits)
-	for ; at > 0 && v.waits[at-1].index > index; at-- {
-		w.since = v.waits[at-1].since // index was there by then
+	w, at := visibleWaiter{index, time.Now(), done}, len(v.waiters)
+	for ; at > 0 && v.waiters[at-1].index > index; at-- {
+		w.since = v.waiters[at-1].since // index was there by then
 	}
-	v.waits = slices.Insert(v.waits, at, w)
-	v.release()
+	v.waiters = slices.Insert(v.waiters, at, w)
+	v.notifyAndUnlock()
 }
 
-// reached hears how far a node is, and what level it knows.
-func (v *visibility) reached(node mq.NodeID, index uint64, level int) {
+// recordApplied hears how far a node is, and what level it knows.
+func (v *visibility) recordApplied(node mq.NodeID, index uint64, level int) {
 	v.mu.Lock()
 	v.levels[node] = level
 	v.index[node] = max(v.index[node], index)
-	if missed := v.out[node]; missed > 0 && index >= missed {
-		delete(v.out, node)
+	if missed := v.lagging[node]; missed > 0 && index >= missed {
+		delete(v.lagging, node)
 		v.slog.Info("node has caught up with the metadata", "peer", node, "index", index)
 	}
-	v.release()
+	v.notifyAndUnlock()
 }
 
-// lost forgets a node that cannot be reached: it is not live. Its lease stays.
-func (v *visibility) lost(node mq.NodeID) {
+// removeNode forgets a node that cannot be reached: it is not live. Its lease stays.
+func (v *visibility) removeNode(node mq.NodeID) {
 	v.mu.Lock()
 	if g, ok := v.leases[node]; ok {
 		g.index = max(g.index, v.index[node])
@@ -131,64 +131,64 @@ func (v *visibility) lost(node mq.NodeID) {
 	}
 	delete(v.index, node)
 	delete(v.levels, node)
-	delete(v.out, node)
-	v.release()
+	delete(v.lagging, node)
+	v.notifyAndUnlock()
 }
 
-// release tells everybody whose change is visible now. Called with mu held;
+// notifyAndUnlock tells everybody whose change is visible now. Called with mu held;
 // releases it.
-func (v *visibility) release() {
-	low, now := v.low(), time.Now()
+func (v *visibility) notifyAndUnlock() {
+	low, now := v.minAppliedLocked(), time.Now()
 	n := 0
-	for n < len(v.waits) && v.waits[n].index <= low && !v.mayMiss(&v.waits[n], now) {
+	for n < len(v.waiters) && v.waiters[n].index <= low && !v.hasStaleLeaseLocked(&v.waiters[n], now) {
 		n++
 	}
-	told := v.waits[:n:n]
-	v.waits = v.waits[n:]
-	if len(v.waits) > 0 && !v.ended {
-		wait := VisibleWait - now.Sub(v.waits[0].since)
-		if v.waits[0].index <= low { // a lease is in the way
+	ready := v.waiters[:n:n]
+	v.waiters = v.waiters[n:]
+	if len(v.waiters) > 0 && !v.ended {
+		wait := VisibleWait - now.Sub(v.waiters[0].since)
+		if v.waiters[0].index <= low { // a lease is in the way
 			wait = VisibleLook
 		} else if wait <= 0 { // a node has just come
 			wait = VisibleWait
 		}
-		v.arm(now, wait)
+		v.armTimerLocked(now, wait)
 	}
 	v.mu.Unlock()
-	for _, w := range told {
-		w.tell(true)
+	for _, w := range ready {
+		w.done(true)
 	}
 }
 
-// arm has look run after a while, or sooner. Runs with mu held.
-func (v *visibility) arm(now time.Time, wait time.Duration) {
+// armTimerLocked has look run after a while, or sooner. Runs with mu held.
+func (v *visibility) armTimerLocked(now time.Time, wait time.Duration) {
 	due := now.Add(max(0, wait))
 	if !v.due.IsZero() && !due.Before(v.due) {
 		return
 	}
 	v.due = due
 	if v.timer == nil {
-		v.timer = time.AfterFunc(wait, v.look)
+		v.timer = time.AfterFunc(wait, v.onTimer)
 		return
 	}
 	v.timer.Reset(wait)
 }
 
-// low is how far the live nodes are. Runs with mu held.
-func (v *visibility) low() uint64 {
+// minAppliedLocked is how far the live nodes are. Runs with mu held.
+func (v *visibility) minAppliedLocked() uint64 {
 	low := v.index[v.lane.Self()]
 	for _, p := range v.lane.Peers() {
-		if v.out[p] == 0 {
+		if v.lagging[p] == 0 {
 			low = min(low, v.index[p])
 		}
 	}
 	return low
 }
 
-// mayMiss reports whether a node may still route without a change. Whoever got a
+// hasStaleLeaseLocked reports whether a node may still route without a change. Whoever got a
 // lease since the change waits has applied it by the time that the lease counts.
 // Runs with mu held.
-func (v *visibility) mayMiss(w *visibleWaiter, now time.Time) bool {
+func (v *visibility) hasStaleLeaseLocked(w *visibleWaiter, now time.Time) bool {
 	if now.Sub(w.since) >= ViewLeaseTerm {
 		return false
 	}
@@ -200,36 +200,36 @@ func (v *visibility) mayMiss(w *visibleWaiter, now time.Time) bool {
 	return false
 }
 
-// look counts out the nodes that the oldest change has waited for too long, and
+// onTimer counts out the nodes that the oldest change has waited for too long, and
 // sees which leases are over.
-func (v *visibility) look() {
+func (v *visibility) onTimer() {
 	v.mu.Lock()
 	v.due = time.Time{}
-	if v.ended || len(v.waits) == 0 {
+	if v.ended || len(v.waiters) == 0 {
 		v.mu.Unlock()
 		return
 	}
-	if w := &v.waits[0]; time.Since(w.since) >= VisibleWait {
-		newest := v.waits[len(v.waits)-1].index
+	if w := &v.waiters[0]; time.Since(w.since) >= VisibleWait {
+		newest := v.waiters[len(v.waiters)-1].index
 		for _, p := range v.lane.Peers() {
-			if index := v.index[p]; index < w.index && v.out[p] == 0 {
-				v.out[p] = newest
-				v.laggards++
+			if index := v.index[p]; index < w.index && v.lagging[p] == 0 {
+				v.lagging[p] = newest
+				v.lagCount++
 				v.slog.Warn("node is not applying metadata changes; changes proceed without waiting for it", "peer", p, "index", index, "want", w.index)
 			}
 		}
 	}
-	v.release()
+	v.notifyAndUnlock()
 }
 
-// end answers everybody: this node leads no more.
-func (v *visibility) end() {
+// close answers everybody: this node leads no more.
+func (v *visibility) close() {
 	v.mu.Lock()
 	v.ended = true
-	told := v.waits
-	v.waits = nil
+	waiters := v.waiters
+	v.waiters = nil
 	v.mu.Unlock()
-	for _, w := range told {
-		w.tell(false)
+	for _, w := range waiters {
+		w.done(false)
 	}
 }

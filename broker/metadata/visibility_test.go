@@ -11,32 +11,32 @@ import (
 )
 
 // pairLane is that of a node with one peer.
-type pairLane struct{ repliesLane }
+type pairLane struct{ recordingLane }
 
 func (*pairLane) Peers() []mq.NodeID { return []mq.NodeID{"b"} }
 
 // A node that comes back has much to apply, and says again and again how far it is.
-func TestChangesDoNotWaitAgainForANodeThatIsCatchingUp(t *testing.T) {
+func TestLaggingNodeExcludedUntilCaughtUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newVisibility(&pairLane{}, meta.New().View(), slog.New(slog.DiscardHandler))
-		defer v.end()
+		defer v.close()
 		wait := func(index uint64) time.Duration {
-			began, told := time.Now(), make(chan struct{})
-			v.reached("a", index, 1)
-			v.await(index, func(bool) { close(told) })
-			<-told
-			return time.Since(began)
+			start, done := time.Now(), make(chan struct{})
+			v.recordApplied("a", index, 1)
+			v.await(index, func(bool) { close(done) })
+			<-done
+			return time.Since(start)
 		}
 		if took := wait(100); took != VisibleWait {
 			t.Fatalf("the first change took %v", took)
 		}
 		for index := range uint64(10) {
-			v.reached("b", 50+index, 1)
+			v.recordApplied("b", 50+index, 1)
 			if took := wait(101 + index); took > 0 {
 				t.Fatalf("change %d took %v", 101+index, took)
 			}
 		}
-		v.reached("b", 100, 1) // all that it was counted out for
+		v.recordApplied("b", 100, 1) // all that it was counted out for
 		if took := wait(111); took != VisibleWait {
 			t.Errorf("a change took %v and does not wait for a node that has caught up", took)
 		}
