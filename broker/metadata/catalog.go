@@ -25,7 +25,7 @@ func (m *Replica) Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, e
 	return m.awaitResults(ctx, r, len(ops))
 }
 
-// awaitResults reads the leader's answer to count operations, and waits until this node has applied them.
+// awaitResults decodes the leader's response to count operations, and waits until this node has applied them.
 func (m *Replica) awaitResults(ctx context.Context, response []byte, count int) ([]meta.Result, error) {
 	p := fields.Read(response)
 	index := p.Uint()
@@ -40,10 +40,9 @@ func (m *Replica) awaitResults(ctx context.Context, response []byte, count int) 
 	return results, m.peers.Explain(ctx, mq.MetadataGroup, m.Await(ctx, index))
 }
 
-// Seen returns once every live node has applied the metadata up to index. Whoever
-// hears that something is there, which another client is still declaring, must find
-// it at all nodes, too: they would say that it is not there. Mostly it is known here
-// that they have.
+// AwaitVisible blocks until every live node has applied the metadata up to index. A client that is told an
+// object exists, while another client is still declaring it, must be able to find it on every node. Usually
+// no request is needed.
 func (m *Replica) Seen(ctx context.Context, index uint64) error {
 	if index <= m.visibleIndex.Load() {
 		return nil
@@ -57,15 +56,15 @@ func (m *Replica) Seen(ctx context.Context, index uint64) error {
 	return err
 }
 
-// advanceVisibleIndex notes that every live node has applied index.
+// advanceVisibleIndex records that every live node has applied index.
 func (m *Replica) advanceVisibleIndex(index uint64) {
 	for seen := m.visibleIndex.Load(); seen < index && !m.visibleIndex.CompareAndSwap(seen, index); {
 		seen = m.visibleIndex.Load()
 	}
 }
 
-// ReadIndex returns once this node's View is at least as new as every change
-// that was acknowledged to any client before the call. Under a lease it is.
+// ReadIndex blocks until this node's View contains every change acknowledged to any client before the call.
+// Under a lease it returns immediately.
 func (m *Replica) ReadIndex(ctx context.Context) error {
 	if _, sure := m.Lease.Holds(); sure {
 		return nil
@@ -89,26 +88,25 @@ func (m *Replica) Current(ctx context.Context) (meta.Current, error) {
 	return meta.Certify(m.View()), nil
 }
 
-// Located returns a View that has the end of every move between groups that a group has acted on
-// before the call. Current is not enough: a group drops a queue as soon as the end is committed,
-// which is before it is acknowledged. The beginning is acknowledged first, so the log is needed
-// only while a move is open.
+// Located returns a View that contains the end of every queue relocation that a group acted on before the
+// call. Current is not enough: a group drops a queue as soon as the end is committed, which is before it is
+// acknowledged. The start is acknowledged first, so the log is needed only while a relocation is in progress.
 func (m *Replica) Located(ctx context.Context) (meta.Current, error) {
 	c, err := m.Current(ctx)
 	if err != nil || !c.View().AnyLeaving() {
 		return c, err
 	}
-	if _, err := m.Propose(ctx); err != nil { // no operation: it is applied behind all that is committed
+	if _, err := m.Propose(ctx); err != nil { // an empty proposal is applied after all committed entries
 		return meta.Current{}, err
 	}
 	return m.Current(ctx)
 }
 
-// Note tells of a change that somebody has asked for.
+// Note emits an event for a requested change.
 func (m *Replica) Note(e mq.Event) { m.onEvent(e) }
 
-// EndDeadIncarnations ends the incarnations of nodes that are known to have ended. The
-// metadata leader calls it every second or so.
+// EndDeadIncarnations returns the operations that end the incarnations of terminated nodes. The metadata
+// leader calls it about once per second.
 func (m *Replica) EndDeadIncarnations() []meta.Op {
 	v := m.View()
 	var ops []meta.Op
@@ -121,10 +119,10 @@ func (m *Replica) EndDeadIncarnations() []meta.Op {
 	return ops
 }
 
-// Delete deletes a queue by the decision of its leader, which is this node and confirms the
-// decision by current metadata. done hears whether the queue is gone.
+// Delete asynchronously deletes a queue that this node leads, if confirm approves it against current
+// metadata. done receives whether the queue is gone.
 func (m *Replica) Delete(id mq.QueueID, timeout time.Duration, confirm func(meta.Current) bool, done func(gone bool, err error)) {
-	go func() { // ends after patience at the latest
+	go func() { // bounded by timeout
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
 		err := m.deleteIf(ctx, id, confirm)
@@ -141,7 +139,7 @@ func (m *Replica) deleteIf(ctx context.Context, id mq.QueueID, confirm func(meta
 	if err != nil {
 		return err
 	}
-	if err := m.AwaitFollowed(ctx); err != nil { // the shard has heard of the changes, too
+	if err := m.AwaitFollowed(ctx); err != nil { // the shard must have received the changes too
 		return err
 	}
 	q := c.View().QueueByID(id)
@@ -151,9 +149,9 @@ func (m *Replica) deleteIf(ctx context.Context, id mq.QueueID, confirm func(meta
 	if !confirm(c) {
 		return nil
 	}
-	// The request may wait long for a metadata leader, and meanwhile the queue may get another leader
-	// and be used. So each attempt is confirmed anew. One without the operation is still applied
-	// behind the earlier attempts, so that the View then shows their outcome.
+	// The request may wait long for a metadata leader, while the queue gets another leader and is used. Each
+	// attempt is therefore confirmed again. An attempt without the operation is still applied after the
+	// earlier ones, so the View then shows their outcome.
 	ops := []meta.Op{c.DeleteOp(q)}
 	response, err := m.peers.AskLeader(ctx, peer.CallPropose, mq.MetadataGroup, func(mq.IncarnationID) []byte {
 		if ops != nil && !confirm(c) {
@@ -173,8 +171,8 @@ func (m *Replica) Leads() bool {
 	return term != 0
 }
 
-// MayRoute waits until this node may route what has come so far by its View,
-// which is to be loaded afterwards. With sure, what is not in that is not there.
+// MayRoute blocks until this node may route the messages received so far. The caller must load the View
+// afterwards. If sure is true, an object missing from that View does not exist.
 func (m *Replica) MayRoute(ctx context.Context) (sure bool, err error) {
 	if ok, sure := m.Lease.Use(); ok {
 		return sure, nil
@@ -185,7 +183,7 @@ func (m *Replica) MayRoute(ctx context.Context) (sure bool, err error) {
 	return true, nil
 }
 
-// Gone reports whether a group was the memory of a run that is over.
+// IsGroupGone reports whether g was the in-memory group of an ended incarnation.
 func (m *Replica) Gone(g mq.GroupID) bool {
 	s, local := g.Local()
 	if !local {

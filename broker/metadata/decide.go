@@ -15,11 +15,11 @@ const confirmTimeout = time.Second
 
 var errDeposed = errors.New("this node is no longer the metadata leader")
 
-// Decide lets the metadata leader make a decision on current metadata, and commits the
-// operations that decide returns, all of which have to succeed. On other nodes it does nothing.
+// Decide calls decide with current metadata and commits the operations it returns, all of which must succeed.
+// It does nothing unless this node is the metadata leader.
 //
-// Unlike Propose, it never hands the operations to a later leader: that one may have decided
-// otherwise in the meantime, and a deposed leader takes every other node for dead.
+// Unlike Propose, it never sends the operations to a later leader, which may have decided differently in the
+// meantime: a deposed leader considers every other node dead.
 func (m *Replica) Decide(ctx context.Context, decide func(meta.Current) ([]meta.Op, error)) error {
 	term, _ := m.leader()
 	if term == 0 {
@@ -49,8 +49,8 @@ func (m *Replica) Decide(ctx context.Context, decide func(meta.Current) ([]meta.
 	return err
 }
 
-// currentAsLeader is Current without a request while the Raft lease holds, which keeps an idle
-// leader quiet.
+// currentAsLeader is Current without a request while the Raft lease holds, so that an idle leader sends
+// nothing.
 func (m *Replica) currentAsLeader(ctx context.Context) (meta.Current, error) {
 	if m.log.Lease() {
 		return meta.Certify(m.View()), nil

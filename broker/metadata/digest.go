@@ -8,18 +8,18 @@ import (
 )
 
 const (
-	// maxPendingViews is how many views of the metadata may wait to be hashed.
+	// maxPendingViews limits the Views that wait to be hashed.
 	maxPendingViews = 4
 )
 
-// digests are the digests of the metadata, whose state is hashed as a whole:
-// seldom, and not while entries are applied. Guarded by metadata.mu.
+// digests holds the digests of the metadata. The state is hashed as a whole, infrequently and outside Apply.
+// Guarded by Replica.mu.
 type digests struct {
 	consistency.Digests
-	pending     []indexedView // to be hashed; at most maxPendingViews
-	generation  uint64        // how often the state was replaced by a snapshot
+	pending     []indexedView // not yet hashed; at most maxPendingViews
+	generation  uint64        // incremented when a snapshot replaces the state
 	lastLedTerm uint64
-	err         error // why this replica is damaged
+	err         error // non-nil if this replica is damaged
 }
 
 type indexedView struct {
@@ -27,7 +27,7 @@ type indexedView struct {
 	view  *meta.View
 }
 
-// captureDigestView keeps the state as it is before the entry at index is applied.
+// captureDigestView queues the current View for hashing, before the entry at index is applied.
 func (m *Replica) captureDigestView(index uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -41,7 +41,7 @@ func (m *Replica) captureDigestView(index uint64) {
 	m.digests.pending = append(m.digests.pending, indexedView{at, m.state.View()})
 }
 
-// HashDigests hashes the states that were marked.
+// HashDigests computes the digests of the pending Views.
 func (m *Replica) HashDigests() {
 	m.mu.Lock()
 	views, generation := m.digests.pending, m.digests.generation
@@ -57,7 +57,7 @@ func (m *Replica) HashDigests() {
 	}
 }
 
-// resetDigests begins anew, with a state that was restored.
+// resetDigests discards the digests after a snapshot is restored.
 func (m *Replica) resetDigests() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -85,7 +85,7 @@ func (m *Replica) Differs(at consistency.Digest, err error) {
 	}
 }
 
-// Damaged is why this replica is not to be believed, nil if it is.
+// Damaged returns the reason this replica is damaged, or nil.
 func (m *Replica) Damaged() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -1,7 +1,16 @@
-// Package metadata is a node's replica of the metadata: what its log drives, how changes
-// are proposed and when they are visible to everybody, and until when the node may route
-// by what it has.
+// Package metadata is a node's replica of the cluster metadata. It applies the metadata log, proposes
+// changes, delays their acknowledgement until they are visible on all nodes, and maintains the node's lease
+// on its View. It does not check permissions, handle messages or act on changes.
 //
-// It does not know who wants a change and whether they may, queues' messages, or what
-// follows from a change on this node.
+// Only Apply and Restore, which the log calls from one goroutine, touch the mutable state. They publish
+// immutable Views, which are read without a lock. On the leader, one goroutine batches proposals.
+//
+// Replica.mu guards leadership and digests, visibility.mu the leader's record of each node's progress, and
+// ViewLease.mu lease renewal. None of them is held while another is acquired.
+//
+// Invariants:
+//   - A change is acknowledged only after every live node has applied it, or has been excluded as lagging,
+//     and no lease on an older View remains.
+//   - A node that holds a lease has therefore applied every acknowledged change.
+//   - At most one entry is in flight.
 package metadata

@@ -7,14 +7,14 @@ import (
 	"warren/mq"
 )
 
-// RaiseLevel is what the metadata leader has to propose for the cluster to use
-// all that its members know; nil if it does, or this node does not lead.
+// RaiseLevel returns the operations that raise the cluster's level to the highest that all members support.
+// It returns nil if there is nothing to raise or this node is not the leader.
 func (m *Replica) RaiseLevel() []meta.Op {
 	if !m.Leads() {
 		return nil
 	}
 	view := m.View()
-	// Also those that are about to become members.
+	// Include connected nodes that are not members yet.
 	low := m.HeardLevel(append(m.peers.Peers(), m.peers.Self())...)
 	for _, n := range view.Nodes() {
 		low = min(low, m.HeardLevel(n.ID))
@@ -25,8 +25,8 @@ func (m *Replica) RaiseLevel() []meta.Op {
 	return []meta.Op{meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(low)}}
 }
 
-// HeardLevel is the lowest of those that nodes have told this leader, 0 if one has not,
-// or cannot be reached.
+// MinReportedLevel returns the lowest level that the nodes have reported to this leader, or 0 if one is
+// unreachable or has not reported.
 func (m *Replica) HeardLevel(nodes ...mq.NodeID) int {
 	if _, v := m.leader(); v != nil {
 		return v.minLevel(nodes...)
@@ -34,8 +34,7 @@ func (m *Replica) HeardLevel(nodes ...mq.NodeID) int {
 	return 0
 }
 
-// minLevel is the lowest of those that nodes have told this leader, 0 if one has
-// not, or cannot be reached.
+// minLevel implements Replica.MinReportedLevel.
 func (v *visibility) minLevel(nodes ...mq.NodeID) int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -46,7 +45,8 @@ func (v *visibility) minLevel(nodes ...mq.NodeID) int {
 	return low
 }
 
-// CheckLevel ends a node that does not know what the cluster uses.
+// CheckLevel terminates the node if it does not support the cluster's level, and enables View leases if the
+// level requires them.
 func (m *Replica) CheckLevel() {
 	n := m.View().Level()
 	if n >= meta.LevelViewLeases {
@@ -55,7 +55,7 @@ func (m *Replica) CheckLevel() {
 	m.exitIfUnsupported(n)
 }
 
-// exitIfUnsupported ends a node that may not be able to read what comes with a level.
+// exitIfUnsupported terminates the node if it may be unable to read data written at level.
 func (m *Replica) exitIfUnsupported(level int) {
 	if err := meta.CheckLevel(level, m.level); err != nil {
 		m.fatal(err)

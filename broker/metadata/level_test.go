@@ -15,7 +15,7 @@ func TestUnsupportedLevelIsFatal(t *testing.T) {
 	var fatalMsg string
 	defer func() {
 		if recover() == nil || !strings.Contains(fatalMsg, "run a newer version of Warren") {
-			t.Errorf("it ended with %q", fatalMsg)
+			t.Errorf("fatal error = %q, want a panic and an upgrade hint", fatalMsg)
 		}
 	}()
 	m := New(peer.New(&recordingLane{}, nil), Options{

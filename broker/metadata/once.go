@@ -10,20 +10,20 @@ import (
 	"warren/mq"
 )
 
-// Most operations name their object, and not the state that they expect. A second copy of one would
-// undo what was committed after the first: it would delete a vhost that was made again, or grant a
-// permission that was revoked. So a node that gets no response looks for its operations in the log,
-// which it applies itself, and sends them again only if they are not there.
+// Most operations name their object but not the state they expect. A duplicate would undo changes committed
+// after the original: it could delete a recreated vhost or grant a revoked permission. A node that gets no
+// response therefore searches the entries it has applied for its operations, and resends them only if they
+// are absent.
 
-// appliedEntry is a link in the chain of the entries that this node applies. The Replica has the last
-// link alone, so an entry stays in memory only while a proposal from before it waits.
+// appliedEntry is a node in the linked list of applied entries. The Replica references only the tail, so an
+// entry is retained only while an earlier proposal is pending.
 type appliedEntry struct {
 	entry   []byte // nil for a snapshot, which hides its entries
 	results []meta.Result
 	next    atomic.Pointer[appliedEntry]
 }
 
-// appendApplied adds a link. Apply and Restore call it before they publish the View.
+// appendApplied extends the list. Apply and Restore call it before they publish the View.
 func (m *Replica) appendApplied(e *appliedEntry) { m.last.Swap(e).next.Store(e) }
 
 var errOutcomeUnknown = &mq.Error{
@@ -31,7 +31,7 @@ var errOutcomeUnknown = &mq.Error{
 	Text: "the metadata leader did not respond, and it is unknown whether the change was made",
 }
 
-// resultsOf returns the results of operations that were applied after this link, nil if they were not.
+// resultsOf returns the results of ops if they were applied after a, and nil otherwise.
 func (a *appliedEntry) resultsOf(ops []meta.Op) (results []meta.Result, err error) {
 	find := meta.Finder(ops)
 	for a = a.next.Load(); a != nil; a = a.next.Load() {
@@ -46,7 +46,7 @@ func (a *appliedEntry) resultsOf(ops []meta.Op) (results []meta.Result, err erro
 
 // ProposeOnce is Propose for operations that must not be applied twice.
 //
-// Equal operations of another client may be taken for these. That is safe because those were not
+// Identical operations of another client may be mistaken for these. That is safe because they were not
 // acknowledged when this call began: the two are concurrent, and the second would change nothing.
 func (m *Replica) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {
 	results, err := m.proposeOnce(ctx, m.withAttribution(ctx, ops))
@@ -70,8 +70,8 @@ func (m *Replica) proposeOnce(ctx context.Context, ops []meta.Op) ([]meta.Result
 	}
 	since := m.last.Load()
 	for {
-		// A repeated request has no operations. It is applied behind the first one if that is ever
-		// committed (see propose), and its response says that every live node has applied both.
+		// A retry has no operations. It is applied after the first request if that is ever committed (see
+		// propose), and its response confirms that every live node has applied both.
 		requests := 0
 		response, err := m.peers.AskLeader(ctx, peer.CallPropose, mq.MetadataGroup, func(mq.IncarnationID) []byte {
 			if requests++; requests > 1 {

@@ -17,57 +17,57 @@ import (
 	"warren/mq"
 )
 
-// Replica is this node's replica of the metadata, and while it leads, the
-// place where changes are proposed and their visibility is awaited.
+// Replica is this node's replica of the metadata. While it leads, it also proposes changes and waits for them
+// to become visible.
 type Replica struct {
 	peers         *peer.Peers
 	slog          *slog.Logger
 	nowMs         func() int64
-	level         int         // that this node says it knows
-	fatal         func(error) // ends the process, which cannot go on
+	level         int         // the level that this node advertises
+	fatal         func(error) // terminates the process
 	Lease         *ViewLease
 	onChange      func([]meta.Change) // called in order, after the View has them; must not block
 	onEvent       func(mq.Event)
 	watched       func() bool
-	reportApplied func(index uint64) // tells the leader how far this replica is
+	reportApplied func(index uint64) // sends the applied index to the leader
 	ready         chan struct{}
-	proposals     chan proposal // to run
-	inFlight      chan struct{} // has as many in it as entries are in flight
+	proposals     chan proposal // read by run
+	inFlight      chan struct{} // semaphore for entries in flight
 	done          chan struct{}
 	stopOnce      sync.Once
 	wg            sync.WaitGroup
 
 	view          atomic.Pointer[meta.View]
 	last          atomic.Pointer[appliedEntry]
-	notifiedIndex atomic.Uint64 // everybody here has heard of the changes up to there
-	visibleIndex  atomic.Uint64 // every live node has applied that much, as far as is known here
+	notifiedIndex atomic.Uint64 // onChange has been called for all changes up to this index
+	visibleIndex  atomic.Uint64 // every live node is known to have applied this index
 
 	mu          sync.Mutex
 	log         peer.GroupLog
 	state       *meta.State   // touched by Apply and Restore only
-	viewChanged chan struct{} // closed and replaced whenever the View moves on
-	leaderTerm  uint64        // term; 0 while following
-	visible     *visibility   // of the term
+	viewChanged chan struct{} // closed and replaced with each new View
+	leaderTerm  uint64        // 0 while following
+	visible     *visibility   // for the current term
 
 	digests digests
 }
 
-// Options are what a replica of the metadata needs besides its peers.
+// Options configures a Replica.
 type Options struct {
 	NowMs func() int64 // wall clock in milliseconds
 	Log   *slog.Logger
-	Level int         // that this node says it knows
-	Fatal func(error) // ends the process, which cannot go on
-	// Changed hears what entries did, in their order, after the View has them. It must
+	Level int         // the level that this node advertises
+	Fatal func(error) // terminates the process
+	// Changed is called with the changes of applied entries, in order, after the View contains them. It must
 	// not block.
 	Changed func([]meta.Change)
-	Note    func(mq.Event) // hears who has asked for which change; nil for nobody
+	Note    func(mq.Event) // receives the events of requested changes; may be nil
 	// Watched, if set, reports whether Changed needs meta.Edited changes. They are reported only on
 	// the node that proposed their entry as the leader, and never for a replayed entry or a snapshot.
 	Watched func() bool
 }
 
-// New returns a replica that knows nothing yet; Start gives it a log.
+// New returns an empty replica. Start attaches its log.
 func New(peers *peer.Peers, o Options) *Replica {
 	m := &Replica{
 		peers: peers, slog: o.Log.With("group", "metadata"), nowMs: o.NowMs, level: o.Level, fatal: o.Fatal, onChange: o.Changed, onEvent: o.Note, ready: make(chan struct{}),
@@ -86,10 +86,10 @@ func New(peers *peer.Peers, o Options) *Replica {
 	return m
 }
 
-// View is the newest state that this node has applied. It never changes.
+// View returns the newest state that this node has applied. A View is immutable.
 func (m *Replica) View() *meta.View { return m.view.Load() }
 
-// Start gives the metadata its log.
+// Start attaches the log and starts the proposer goroutine.
 func (m *Replica) Start(log peer.GroupLog) {
 	m.mu.Lock()
 	m.log = log
@@ -98,20 +98,19 @@ func (m *Replica) Start(log peer.GroupLog) {
 	m.wg.Go(m.run)
 }
 
-// applyResult is the result of a metadata entry: where it is, and what became
-// of its operations.
+// applyResult holds the index of an entry and the results of its operations.
 type applyResult struct {
 	index   uint64
 	results []meta.Result
 }
 
-// Apply takes committed entries, and answers what became of each.
+// Apply applies committed entries and returns the result of each.
 func (m *Replica) Apply(batch []peer.LogEntry) []any {
 	out := make([]any, len(batch))
 	var changes []meta.Change
 	watched, led := m.watched(), m.lastLedTerm()
 	for i, e := range batch {
-		if e.Index > m.digests.Next { // which only this goroutine changes
+		if e.Index > m.digests.Next { // only this goroutine writes Next
 			m.captureDigestView(e.Index)
 		}
 		m.state.ReportEdits(watched && e.Term == led) // a term has one leader, and ends with its process
@@ -128,7 +127,7 @@ func (m *Replica) Apply(batch []peer.LogEntry) []any {
 	return out
 }
 
-// publish makes the state visible on this node and says so.
+// publish stores the new View, notifies local subscribers and reports the index to the leader.
 func (m *Replica) publish(changes []meta.Change) {
 	v := m.state.View()
 	m.view.Store(v)
@@ -143,13 +142,12 @@ func (m *Replica) publish(changes []meta.Change) {
 	m.reportApplied(v.Index())
 }
 
-// Followed is the index up to which all of this node has heard of changes. The View may be newer.
+// NotifiedIndex returns the index up to which Options.Changed has been called. The View may be newer.
 func (m *Replica) Followed() uint64 { return m.notifiedIndex.Load() }
 
-// notifyPollInterval is how often AwaitFollowed looks.
 const notifyPollInterval = time.Millisecond
 
-// AwaitFollowed returns once all of this node has heard of the changes that are in its View now.
+// AwaitNotified blocks until Options.Changed has been called for all changes in the current View.
 func (m *Replica) AwaitFollowed(ctx context.Context) error {
 	for index := m.View().Index(); m.Followed() < index; {
 		wait := time.NewTimer(notifyPollInterval)
@@ -185,7 +183,7 @@ func (m *Replica) Await(ctx context.Context, index uint64) error {
 	}
 }
 
-// Lead makes this node the one that proposes changes.
+// Lead is called when this node becomes the leader. It announces the term to all nodes.
 func (m *Replica) Lead(term uint64) {
 	<-m.ready
 	m.mu.Lock()
@@ -200,7 +198,7 @@ func (m *Replica) Lead(term uint64) {
 	m.slog.Debug("serving as leader", "term", term)
 }
 
-// Follow ends that.
+// Follow is called when this node loses leadership.
 func (m *Replica) Follow() {
 	m.mu.Lock()
 	v := m.visible
@@ -225,22 +223,22 @@ func (m *Replica) lastLedTerm() uint64 {
 	return m.digests.lastLedTerm
 }
 
-// PeerUp hears that frames can be exchanged with a node (again).
+// PeerUp is called when a connection to a node is established.
 func (m *Replica) PeerUp(id mq.NodeID) {
 	if term, v := m.leader(); v != nil {
 		m.peers.Send(id, fields.AppendUint(fields.AppendUint([]byte{peer.FrameLead}, uint64(mq.MetadataGroup)), term))
 	}
 }
 
-// PeerDown hears that the connection to a node is lost.
+// PeerDown is called when the connection to a node is lost.
 func (m *Replica) PeerDown(id mq.NodeID) {
 	if _, v := m.leader(); v != nil {
 		v.removeNode(id)
 	}
 }
 
-// Applied hears how far a node's metadata is, and what level it knows; a build
-// from before levels says nothing of that.
+// HandleApplied handles a FrameApplied: a node's applied index and level. Builds that predate levels omit the
+// level.
 func (m *Replica) Applied(from mq.NodeID, p *fields.Reader) {
 	index, level := p.Uint(), uint64(1)
 	if p.More() {
@@ -251,7 +249,7 @@ func (m *Replica) Applied(from mq.NodeID, p *fields.Reader) {
 	}
 }
 
-// Serve answers a question to the metadata leader.
+// Serve handles a request to the metadata leader.
 func (m *Replica) Serve(a peer.Request, kind byte, p *fields.Reader) {
 	_, v := m.leader()
 	if v == nil {
@@ -260,8 +258,7 @@ func (m *Replica) Serve(a peer.Request, kind byte, p *fields.Reader) {
 	}
 	switch kind {
 	case peer.CallReadIndex:
-		// Every change that was ever acknowledged is applied here, as long as
-		// nobody else leads; the lease says so.
+		// The lease guarantees that no other node leads, so every acknowledged change is applied here.
 		if !m.log.Lease() {
 			a.TryAgain()
 			return
@@ -274,15 +271,14 @@ func (m *Replica) Serve(a peer.Request, kind byte, p *fields.Reader) {
 	}
 }
 
-// What a node can want with CallReadIndex, besides the index. An older build says
-// and wants nothing.
+// Modes of CallReadIndex. An older build sends no mode.
 const (
 	readPlain   = iota
-	readLease   // a lease on its View: milliseconds follow the index in the answer
-	readVisible // an answer once every live node has applied the index that follows
+	readLease   // request a View lease; its milliseconds follow the index in the response
+	readVisible // respond once every live node has applied the index that follows
 )
 
-// readIndex answers with how far this leader is. Runs under its lease.
+// readIndex responds with the leader's applied index. The Raft lease must hold.
 func (m *Replica) readIndex(v *visibility, a peer.Request, p *fields.Reader) {
 	want := uint64(readPlain)
 	if p.More() {
@@ -298,7 +294,7 @@ func (m *Replica) readIndex(v *visibility, a peer.Request, p *fields.Reader) {
 			a.Fail(peer.ErrFrame)
 			return
 		}
-		if index > m.View().Index() { // who asks was faster to apply it
+		if index > m.View().Index() { // the caller applied it before the leader
 			a.TryAgain()
 			return
 		}
@@ -314,16 +310,15 @@ func (m *Replica) readIndex(v *visibility, a peer.Request, p *fields.Reader) {
 	}
 }
 
-// propose takes in the operations of one node. They are committed with those
-// of others in one entry, and answered when every live node has applied them.
+// propose queues the operations of one request. They are committed in one entry with those of other requests,
+// and acknowledged when every live node has applied them.
 //
-// Duplicates are not detected here: see ProposeOnce. A node repeats a request only
-// after "not leading", "try again" or the loss of the connection. The earlier
-// request then stands before the later one in the log, or in an entry of an
-// earlier term that can no longer be committed; the term in the entry voids it
-// if it is appended later still.
+// Duplicates are not detected here: see ProposeOnce. A node repeats a request only after "not leader", "try
+// again" or the loss of the connection. The earlier request then precedes the later one in the log, or is in
+// an entry of an earlier term that can no longer be committed. If it is appended later still, the term in the
+// entry voids it.
 func (m *Replica) propose(a peer.Request, ops []byte) {
-	if m.View().IsForgotten(a.From) { // it hears soon why it may change nothing
+	if m.View().IsForgotten(a.From) { // the node will soon learn that it was removed
 		a.TryAgain()
 		return
 	}
@@ -339,7 +334,7 @@ func (m *Replica) propose(a peer.Request, ops []byte) {
 	select {
 	case m.proposals <- proposal{a, parsed, len(ops)}:
 	default:
-		a.TryAgain() // its node asks again in a moment
+		a.TryAgain() // the queue is full
 	}
 }
 
@@ -354,7 +349,7 @@ func (m *Replica) isStaleDeletion(from mq.NodeID, op meta.Op) bool {
 	return known && leader.Node != from
 }
 
-// proposal are the operations of one node that wait to be proposed.
+// proposal is a request whose operations wait to be proposed.
 type proposal struct {
 	request peer.Request
 	ops     []meta.Op
@@ -362,20 +357,19 @@ type proposal struct {
 }
 
 const (
-	// maxPendingProposals is how many callers may wait for the proposer.
+	// maxPendingProposals limits the requests that wait for the proposer.
 	maxPendingProposals = 4096
-	// maxEntriesInFlight is how many entries are in flight: while they are, what arrives
-	// gathers into the next one. An entry costs every node a transaction of its
-	// log and two syncs, whatever is in it; a second one in flight would not be
-	// sent before the first is answered, and share the changes with it.
+	// maxEntriesInFlight limits uncommitted entries; requests that arrive meanwhile share the next one. Every
+	// entry costs each node a log transaction and two syncs, regardless of size. A second entry in flight
+	// would not be sent before the first is acknowledged, and would only split the batch.
 	maxEntriesInFlight = 1
-	// maxEntryBytes is how large an entry grows by what gathers. One that no frame between
-	// nodes can carry would never be replicated, nor anything behind it.
+	// maxEntryBytes limits the size of a batch. An entry too large for a frame would never be replicated, and
+	// would block all later entries.
 	maxEntryBytes = 1 << 20
 )
 
-// run proposes what comes in, as much as there is in one entry, until stop.
-// Frames must not wait for the log: it can take a second to say no.
+// run batches and proposes queued requests until Stop is called. It keeps frame handling from blocking on the
+// log, which can take a second to reject a proposal.
 func (m *Replica) run() {
 	var first *proposal
 	for {
@@ -398,7 +392,7 @@ func (m *Replica) run() {
 	}
 }
 
-// stopped reports whether stop was called.
+// stopped reports whether Stop was called.
 func (m *Replica) stopped() bool {
 	select {
 	case <-m.done:
@@ -414,8 +408,8 @@ func (m *Replica) Stop() {
 	m.wg.Wait()
 }
 
-// collectBatch takes what is waiting, up to what fits into an entry. The next does
-// not fit any more, if it is not nil.
+// collectBatch dequeues as many requests as fit in one entry. If next is not nil, it was dequeued but did not
+// fit.
 func (m *Replica) collectBatch(first proposal) (all []proposal, next *proposal) {
 	all = append(all, first)
 	for ops, bytes := len(first.ops), first.bytes; ; {
@@ -431,8 +425,7 @@ func (m *Replica) collectBatch(first proposal) (all []proposal, next *proposal) 
 	}
 }
 
-// proposeEntry makes one entry of what it is given. busy has room again once
-// that is answered.
+// proposeEntry proposes the requests as one entry, and releases the inFlight slot when it completes.
 func (m *Replica) proposeEntry(all []proposal) {
 	term, v := m.leader()
 	if v == nil {
@@ -481,7 +474,7 @@ func (m *Replica) withoutRemoved(all []proposal) (kept []proposal, ops []meta.Op
 	return kept, ops
 }
 
-// respondWhenVisible tells one node what became of its operations, once they are visible.
+// respondWhenVisible sends the results of a request once every live node has applied them.
 func (m *Replica) respondWhenVisible(v *visibility, a peer.Request, index uint64, results []meta.Result) {
 	for i := range results {
 		if results[i].Stale {
@@ -494,12 +487,12 @@ func (m *Replica) respondWhenVisible(v *visibility, a peer.Request, index uint64
 		if visible {
 			a.OK(reply)
 		} else {
-			a.TryAgain() // committed; the next leader finds it done, and knows who has applied it
+			a.TryAgain() // committed; the next leader will find it done and confirm its visibility
 		}
 	})
 }
 
-// ReportApplied tells the metadata leader how far this node is, and what it knows.
+// ReportApplied sends this node's applied index and level to the metadata leader.
 func (m *Replica) ReportApplied(index uint64) {
 	if k, ok := m.peers.Leader(mq.MetadataGroup); ok {
 		m.peers.Send(k.Node, fields.AppendUint(fields.AppendUint([]byte{peer.FrameApplied}, index), uint64(m.level)))

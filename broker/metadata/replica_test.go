@@ -18,7 +18,7 @@ import (
 	"warren/mq"
 )
 
-// manualLog commits when it is told to.
+// manualLog is a log whose entries the test commits.
 type manualLog struct{ waiting chan pendingEntry }
 
 type pendingEntry struct {

@@ -7,7 +7,7 @@ import (
 	"warren/fsm/meta"
 )
 
-// viewSnapshot is encoded while it is written. No change waits for that.
+// viewSnapshot encodes its View in WriteTo, so that encoding does not block changes.
 type viewSnapshot struct{ view *meta.View }
 
 func (v viewSnapshot) WriteTo(w io.Writer) (int64, error) {
@@ -17,8 +17,8 @@ func (v viewSnapshot) WriteTo(w io.Writer) (int64, error) {
 
 func (v viewSnapshot) Release() {}
 
-// LogSnapshot captures the metadata, unless they are damaged: what is wrong must
-// not outlive the log that could put it right.
+// Snapshot captures the metadata. It fails if the replica is damaged, because corrupt state must not outlive
+// the log that could repair it.
 func (m *Replica) Snapshot() (peer.LogSnapshot, error) {
 	if err := m.Damaged(); err != nil {
 		return nil, err
@@ -26,7 +26,7 @@ func (m *Replica) Snapshot() (peer.LogSnapshot, error) {
 	return viewSnapshot{m.View()}, nil
 }
 
-// Restore replaces the metadata by a snapshot, and ends what is gone with it.
+// Restore replaces the metadata with a snapshot, and publishes the resulting changes.
 func (m *Replica) Restore(r io.Reader) error {
 	raw, err := io.ReadAll(r)
 	if err != nil {
@@ -44,8 +44,7 @@ func (m *Replica) Restore(r io.Reader) error {
 	return nil
 }
 
-// diffViews are the changes that running parts have to hear of when the
-// metadata jumps from one state to a later one.
+// diffViews returns the changes that subscribers need when a snapshot replaces one state with a later one.
 func diffViews(from, to *meta.View) (out []meta.Change) {
 	diffQueue := func(q *meta.Queue) {
 		current := to.QueueByID(q.ID)
@@ -60,7 +59,7 @@ func diffViews(from, to *meta.View) (out []meta.Change) {
 		case current == nil:
 			out = append(out, meta.QueueDeleted{Queue: q})
 		case q.Policy() != nil || q.OperatorPolicy() != nil || current.Policy() != nil || current.OperatorPolicy() != nil:
-			out = append(out, meta.QueueChanged{Queue: current}) // or not: it does no harm
+			out = append(out, meta.QueueChanged{Queue: current}) // possibly spurious, which is harmless
 		}
 	}
 	for q := range to.AllQueues() {

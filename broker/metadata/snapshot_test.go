@@ -10,7 +10,7 @@ import (
 	"warren/fsm/meta"
 )
 
-// Changes are applied and snapshots captured by one goroutine, in turn.
+// One goroutine applies changes and captures snapshots, so a capture must be cheap.
 func TestSnapshotCaptureDefersEncoding(t *testing.T) {
 	m := New(peer.New(&recordingLane{}, nil), Options{NowMs: func() int64 { return 1 }, Log: slog.New(slog.DiscardHandler), Changed: func([]meta.Change) {}})
 	apply := func(index uint64, ops ...meta.Op) {
@@ -26,7 +26,7 @@ func TestSnapshotCaptureDefersEncoding(t *testing.T) {
 			t.Error(err)
 		}
 	}); n > 2 {
-		t.Errorf("memory is allocated %v times: the metadata are encoded while changes wait", n)
+		t.Errorf("Snapshot allocates %v times, want at most 2", n)
 	}
 	want := m.View().Hash()
 	snap, err := m.Snapshot()
@@ -40,6 +40,6 @@ func TestSnapshotCaptureDefersEncoding(t *testing.T) {
 	}
 	restored := meta.New()
 	if err := restored.Restore(b.Bytes()); err != nil || restored.Hash() != want {
-		t.Errorf("the snapshot is not of the moment of its capture: %v", err)
+		t.Errorf("restored state differs from the state at capture: %v", err)
 	}
 }

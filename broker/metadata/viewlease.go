@@ -14,53 +14,51 @@ import (
 	"warren/mq"
 )
 
-// A node routes by its own replica of the metadata. That may be behind: the
-// others do not wait for ever for a node that hangs or is cut off before they
-// tell a client that its queue is declared. So a node routes only while it has
-// the metadata leader's word that nothing is answered that it has not applied:
-// a lease on its View. The leader keeps that word in visibility.
+// A node routes with its own replica of the metadata, which may be stale: the leader does not wait
+// indefinitely for a stalled or partitioned node before it acknowledges a declaration. A node therefore
+// routes only while it holds a lease on its View, which guarantees that the leader acknowledges no change
+// that the node has not applied. The visibility type enforces this on the leader.
 //
-// While publishes use the lease it is renewed well before it ends, and costs them
-// a look at the clock. When nothing was published for a while it is let go: a node
-// at rest sends nothing, and the next publish waits for one answer of the leader.
-// An answer that comes too late for a lease still tells who has waited since before
-// the question: far from the leader publishes are slow, and go on.
+// While publishes use the lease, it is renewed well before it expires, and costs them one clock read. An
+// unused lease lapses, so that an idle node sends nothing; the next publish then waits for one response. A
+// response that arrives too late to grant a lease still releases the callers that began waiting before the
+// request. Publishes far from the leader are therefore slow, but make progress.
 
 const (
-	// ViewLeaseTerm is what the metadata leader gives at once.
+	// ViewLeaseTerm is the duration of one lease.
 	ViewLeaseTerm = 500 * time.Millisecond
-	// ViewLeaseRenew is how long after one question the next is asked, or as soon as
-	// that is answered. A leader that was killed is replaced within what is left.
+	// ViewLeaseRenew is the minimum interval between renewals. The remainder of the term is long enough to
+	// replace a killed leader.
 	ViewLeaseRenew = 150 * time.Millisecond
-	// ViewLeaseIdle is how long a lease is renewed that nobody uses.
+	// ViewLeaseIdle is how long an unused lease is still renewed.
 	ViewLeaseIdle = 5 * time.Second
 )
 
-// leaseNotRequired is ViewLease.until in a cluster whose level is below LevelViewLeases:
-// nodes route without a lease, and confirm with the leader what they do not find.
+// leaseNotRequired is the value of ViewLease.until below LevelViewLeases. Nodes then route without a lease,
+// and confirm failed lookups with the leader.
 const leaseNotRequired = math.MaxInt64
 
-// ErrNoView ends the wait for a lease that cannot be had.
+// ErrNoView is returned when a lease cannot be obtained in time.
 var ErrNoView = errors.New("no contact with the metadata leader")
 
-// ViewLease is a node's lease on its View. Looking at it takes no lock: see holds.
+// ViewLease is a node's lease on its View. Checking it takes no lock: see Holds.
 type ViewLease struct {
 	meta  *Replica
-	epoch time.Time    // what durations below count from; they never go back
+	epoch time.Time    // origin of the monotonic durations below
 	until atomic.Int64 // nanoseconds, or leaseNotRequired
-	used  atomic.Bool  // since keep last looked
+	used  atomic.Bool  // since renewLoop last checked
 
-	wake chan struct{} // to keep, cap 1: somebody waits
+	wake chan struct{} // cap 1; wakes renewLoop for a waiter
 
 	mu            sync.Mutex
-	renewing      bool               // keep runs
-	cancelRequest context.CancelFunc // gives the question up that is being asked; may be nil
-	requestSeq    uint64             // questions so far
-	completedSeq  uint64             // the last of them that was answered, and the View was as new
-	lastWaiterSeq uint64             // asked when the last one came who waits
+	renewing      bool               // renewLoop is running
+	cancelRequest context.CancelFunc // cancels the pending request; may be nil
+	requestSeq    uint64             // number of requests sent
+	completedSeq  uint64             // latest request whose response the View has caught up with
+	lastWaiterSeq uint64             // requestSeq when the latest waiter arrived
 	waiters       int
-	lastResponse  time.Duration // when that answer came, or keep began
-	responded     chan struct{} // closed and replaced with each answer
+	lastResponse  time.Duration // time of that response, or of the start of renewLoop
+	responded     chan struct{} // closed and replaced with each response
 }
 
 func newViewLease(m *Replica) *ViewLease {
@@ -71,14 +69,13 @@ func newViewLease(m *Replica) *ViewLease {
 
 func (l *ViewLease) now() time.Duration { return time.Since(l.epoch) }
 
-// enable makes leases count from now on.
+// enable makes a lease required for routing.
 func (l *ViewLease) enable() { l.until.CompareAndSwap(leaseNotRequired, 0) }
 
-// Holds reports whether this node may route by the View that it has from now
-// on: ask first, then load it. With sure, what is not in it is not there.
+// Holds reports whether this node may route with its View, which the caller must load after the call. If sure
+// is true, an object missing from that View does not exist.
 //
-// A node that hangs after it has asked does no harm: whatever it is about to
-// route had come before, while the View was good.
+// A stall after the call is harmless: the message being routed arrived earlier, while the View was valid.
 func (l *ViewLease) Holds() (ok, sure bool) {
 	until := l.until.Load()
 	if until == leaseNotRequired {
@@ -88,21 +85,20 @@ func (l *ViewLease) Holds() (ok, sure bool) {
 	return ok, ok
 }
 
-// Use is holds for a message that is to be routed: the lease is kept for the next.
+// Use is Holds for a message that is about to be routed. It also keeps the lease renewed.
 func (l *ViewLease) Use() (ok, sure bool) {
-	if !l.used.Load() { // most of the time it is, and the cache line stays shared
+	if !l.used.Load() { // usually set already; skipping the store keeps the cache line shared
 		l.used.Store(true)
 	}
 	return l.Holds()
 }
 
-// Await returns once this node may route what came before the call, with or
-// without a lease: an answer to a question that was asked later says as much,
-// however long it took. It gives up with ErrNoView when the leader has been silent
-// for peer.AnswerDeadline, at once if that has passed.
+// Await blocks until this node may route messages received before the call. That requires a lease, or a
+// response of any latency to a request sent after the call. It returns ErrNoView once the leader has not
+// responded for peer.ResponseTimeout, immediately if that time has already passed.
 func (l *ViewLease) Await(ctx context.Context) error { return l.await(ctx, true) }
 
-// AwaitWithoutDeadline is Await that gives up only when ctx ends.
+// AwaitWithoutDeadline is Await that fails only when ctx is done.
 func (l *ViewLease) AwaitWithoutDeadline(ctx context.Context) error { return l.await(ctx, false) }
 
 func (l *ViewLease) await(ctx context.Context, deadline bool) error {
@@ -131,16 +127,16 @@ func (l *ViewLease) await(ctx context.Context, deadline bool) error {
 	}
 }
 
-// startRenewingLocked has leases asked for, unless they already are. Runs with mu held.
+// startRenewingLocked starts renewLoop unless it is running.
 func (l *ViewLease) startRenewingLocked() {
 	if !l.renewing {
 		l.renewing, l.lastResponse = true, l.now()
-		go l.renewLoop() // ends when nobody has used the lease for a while
+		go l.renewLoop() // exits when the lease has been unused for a while
 	}
 }
 
-// Held returns current metadata if the lease holds, without blocking. It has the lease kept, or
-// asked for, so that the next call is likely to succeed.
+// Held returns current metadata if the lease holds, without blocking. It requests or renews the lease, so
+// that the next call is likely to succeed.
 func (m *Replica) Held() (meta.Current, bool) {
 	ok, sure := m.Lease.Use()
 	if sure {
@@ -154,8 +150,8 @@ func (m *Replica) Held() (meta.Current, bool) {
 	return meta.Current{}, false
 }
 
-// Leased is Current for callers that come often, as with basic.get: it has the lease kept, under
-// which the next call asks the leader nothing.
+// Leased is Current for frequent callers such as basic.get. It keeps the lease renewed, so that the next call
+// needs no request to the leader.
 func (m *Replica) Leased(ctx context.Context) (meta.Current, error) {
 	if c, ok := m.Held(); ok {
 		return c, nil
@@ -163,7 +159,7 @@ func (m *Replica) Leased(ctx context.Context) (meta.Current, error) {
 	return m.Current(ctx)
 }
 
-// waitForResponse waits for the next answer, with mu given up meanwhile.
+// waitForResponse waits for the next response. It releases mu while waiting.
 func (l *ViewLease) waitForResponse(ctx context.Context, timeout time.Duration) {
 	responded := l.responded
 	l.mu.Unlock()
@@ -181,7 +177,7 @@ func (l *ViewLease) waitForResponse(ctx context.Context, timeout time.Duration) 
 	}
 }
 
-// renewLoop asks for leases as long as they are used.
+// renewLoop renews the lease while it is in use.
 func (l *ViewLease) renewLoop() {
 	lastUsed := l.now()
 	for {
@@ -193,7 +189,7 @@ func (l *ViewLease) renewLoop() {
 			lastUsed = l.now()
 		}
 		idle := ViewLeaseIdle
-		if err != nil { // the next publish must not wait for peer.AnswerDeadline anew
+		if err != nil { // the next publish must not wait for another peer.ResponseTimeout
 			idle = peer.AnswerDeadline + 2*peer.LookEvery
 		}
 		if l.now()-lastUsed >= idle || l.meta.stopped() {
@@ -201,7 +197,7 @@ func (l *ViewLease) renewLoop() {
 			l.mu.Unlock()
 			return
 		}
-		requestNeeded := l.waiters > 0 && l.lastWaiterSeq >= l.completedSeq // somebody came after the last question was asked
+		requestNeeded := l.waiters > 0 && l.lastWaiterSeq >= l.completedSeq // a waiter arrived after the last request was sent
 		l.mu.Unlock()
 		switch {
 		case held:
@@ -214,7 +210,7 @@ func (l *ViewLease) renewLoop() {
 	}
 }
 
-// sleep waits, until it is woken up by somebody without a lease.
+// sleep waits for the timeout, or for a wakeup while the lease does not hold.
 func (l *ViewLease) sleep(timeout time.Duration, woken <-chan struct{}) {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
@@ -230,9 +226,8 @@ func (l *ViewLease) sleep(timeout time.Duration, woken <-chan struct{}) {
 	}
 }
 
-// renew asks the metadata leader once. The lease counts from before the
-// question, which was before the leader looked whether it still leads. The question
-// is not given up for being late: the next one would be no faster.
+// renew sends one lease request. The lease is measured from before the request, and so from before the leader
+// verified its leadership. A slow request is not abandoned, because the next would be no faster.
 func (l *ViewLease) renew() error {
 	ctx, cancel := context.WithTimeout(context.Background(), peer.ChangeWait)
 	defer cancel()
@@ -262,7 +257,7 @@ func (l *ViewLease) renew() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.completedSeq, l.lastResponse = seq, l.now()
-	// A tenth is for clocks that do not run alike.
+	// Reserve a tenth for clock drift.
 	if until := int64(sent + term/10*9); until > l.until.Load() {
 		l.until.Store(until)
 	}
@@ -271,8 +266,8 @@ func (l *ViewLease) renew() error {
 	return nil
 }
 
-// LeaderChanged has a question asked again that an earlier metadata leader may
-// never answer.
+// LeaderChanged cancels the pending request, to which the previous leader may never respond, so that it is
+// retried.
 func (l *ViewLease) LeaderChanged() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -12,47 +12,46 @@ import (
 )
 
 const (
-	// VisibleWait is how long a change waits for a live node that does not say
-	// that it has applied it. Then that node is counted out until it has caught up.
+	// VisibleWait is how long a change waits for a live node to report that it has applied it. The node is
+	// then excluded until it catches up.
 	VisibleWait = 500 * time.Millisecond
-	// VisibleLook is how often a change that waits for the lease of a node which
-	// cannot be reached looks whether that is known to have ended.
+	// VisiblePollInterval is how often a change that is blocked by an unreachable node's lease checks whether
+	// that node has terminated.
 	VisibleLook = 10 * time.Millisecond
 )
 
-// visibility holds back the answers to metadata changes until every live node
-// has applied them, so that what is declared through one node can be used
-// through any other. It lives as long as this node leads the metadata.
+// visibility delays the acknowledgement of metadata changes until every live node has applied them, so that
+// an object declared through one node can be used through any other. It exists while this node leads the
+// metadata.
 //
-// Whoever may route without a change holds it back, too: a node with a lease on an
-// older View. So what counts is when that ends, and not whether the node answers,
-// or the connection to it is there. Only of a node that has ended nothing is left.
+// A node with a lease on an older View also delays a change, because it can still route without it. Only the
+// expiry of the lease or the node's known termination ends that wait; the state of its connection does not
+// matter.
 //
-// What an earlier leader gave is not known here, and need not be: it answered under
-// its Raft lease, which was over before this one could be elected. What it gave
-// ends one ViewLeaseTerm later at the latest, since nodes count from before they
-// asked; and until then each member is taken to have a lease. That holds for any
-// number of leaders in a row.
+// Leases granted by earlier leaders are unknown here. Each was granted under a Raft lease that expired before
+// this leader was elected, and nodes measure leases from before their request. They therefore expire within
+// one ViewLeaseTerm, and until then every member is assumed to hold one. This holds for any number of
+// successive leaders.
 type visibility struct {
 	lane peer.Lane
 	slog *slog.Logger
 
 	mu       sync.Mutex
 	ended    bool
-	index    map[mq.NodeID]uint64       // how far each node has said that it is
-	levels   map[mq.NodeID]int          // what each node has said that it knows, see Level
-	lagging  map[mq.NodeID]uint64       // counted out until it has applied that much
-	leases   map[mq.NodeID]grantedLease // on Views; some are over
-	waiters  []visibleWaiter            // in the order of index, and of since
-	timer    *time.Timer                // runs look; nil until there was need of it
-	due      time.Time                  // when it will; zero if it is not set
-	lagCount uint64                     // how often a node was counted out
+	index    map[mq.NodeID]uint64       // applied index reported by each node
+	levels   map[mq.NodeID]int          // level reported by each node
+	lagging  map[mq.NodeID]uint64       // nodes excluded until they have applied the given index
+	leases   map[mq.NodeID]grantedLease // View leases, including expired ones
+	waiters  []visibleWaiter            // sorted by index, and by since
+	timer    *time.Timer                // runs onTimer; created on first use
+	due      time.Time                  // when timer fires; zero if it is not armed
+	lagCount uint64                     // number of exclusions
 }
 
-// grantedLease is a node's lease.
+// grantedLease is the leader's record of a node's lease.
 type grantedLease struct {
 	until time.Time
-	index uint64 // that it is known to have applied, also after its connection is lost
+	index uint64 // known to be applied; kept after the connection is lost
 }
 
 type visibleWaiter struct {
@@ -74,12 +73,11 @@ func newVisibility(lane peer.Lane, view *meta.View, log *slog.Logger) *visibilit
 	return v
 }
 
-// grant gives a node a lease on the View that the leader has now, once it has
-// applied that too, and answers how long it lasts. None is given to a node that is
-// counted out, for which changes would wait again and again, nor to one that is no
-// member, of which the next leader would not know.
+// grant gives a node a lease on the leader's current View, valid once the node has applied the returned
+// index, and returns its duration. The duration is 0 for a lagging node, which would delay changes
+// repeatedly, and for a non-member, which the next leader would not know about.
 //
-// The View is read with mu held: a change that waits by then is in it.
+// The View is read with mu held, so it contains every change that is already waiting.
 func (v *visibility) grant(to mq.NodeID, newest func() *meta.View) (index uint64, term time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -93,8 +91,8 @@ func (v *visibility) grant(to mq.NodeID, newest func() *meta.View) (index uint64
 	return view.Index(), ViewLeaseTerm
 }
 
-// await calls tell once every live node has applied index, or with false when
-// this node leads no more and cannot know.
+// await calls done(true) once every live node has applied index, or done(false) if this node loses leadership
+// first.
 func (v *visibility) await(index uint64, done func(visible bool)) {
 	v.mu.Lock()
 	if v.ended {
@@ -104,13 +102,13 @@ func (v *visibility) await(index uint64, done func(visible bool)) {
 	}
 	w, at := visibleWaiter{index, time.Now(), done}, len(v.waiters)
 	for ; at > 0 && v.waiters[at-1].index > index; at-- {
-		w.since = v.waiters[at-1].since // index was there by then
+		w.since = v.waiters[at-1].since // index was already committed at that time
 	}
 	v.waiters = slices.Insert(v.waiters, at, w)
 	v.notifyAndUnlock()
 }
 
-// recordApplied hears how far a node is, and what level it knows.
+// recordApplied records a node's applied index and level.
 func (v *visibility) recordApplied(node mq.NodeID, index uint64, level int) {
 	v.mu.Lock()
 	v.levels[node] = level
@@ -122,7 +120,7 @@ func (v *visibility) recordApplied(node mq.NodeID, index uint64, level int) {
 	v.notifyAndUnlock()
 }
 
-// removeNode forgets a node that cannot be reached: it is not live. Its lease stays.
+// removeNode stops treating an unreachable node as live. Its lease remains.
 func (v *visibility) removeNode(node mq.NodeID) {
 	v.mu.Lock()
 	if g, ok := v.leases[node]; ok {
@@ -135,8 +133,8 @@ func (v *visibility) removeNode(node mq.NodeID) {
 	v.notifyAndUnlock()
 }
 
-// notifyAndUnlock tells everybody whose change is visible now. Called with mu held;
-// releases it.
+// notifyAndUnlock completes the waiters whose changes are visible. It is called with mu held, and releases
+// it.
 func (v *visibility) notifyAndUnlock() {
 	low, now := v.minAppliedLocked(), time.Now()
 	n := 0
@@ -147,9 +145,9 @@ func (v *visibility) notifyAndUnlock() {
 	v.waiters = v.waiters[n:]
 	if len(v.waiters) > 0 && !v.ended {
 		wait := VisibleWait - now.Sub(v.waiters[0].since)
-		if v.waiters[0].index <= low { // a lease is in the way
+		if v.waiters[0].index <= low { // blocked by a lease
 			wait = VisibleLook
-		} else if wait <= 0 { // a node has just come
+		} else if wait <= 0 { // a node has just connected
 			wait = VisibleWait
 		}
 		v.armTimerLocked(now, wait)
@@ -160,7 +158,7 @@ func (v *visibility) notifyAndUnlock() {
 	}
 }
 
-// armTimerLocked has look run after a while, or sooner. Runs with mu held.
+// armTimerLocked schedules onTimer after wait, unless it is due sooner.
 func (v *visibility) armTimerLocked(now time.Time, wait time.Duration) {
 	due := now.Add(max(0, wait))
 	if !v.due.IsZero() && !due.Before(v.due) {
@@ -174,7 +172,7 @@ func (v *visibility) armTimerLocked(now time.Time, wait time.Duration) {
 	v.timer.Reset(wait)
 }
 
-// minAppliedLocked is how far the live nodes are. Runs with mu held.
+// minAppliedLocked returns the lowest applied index of the live nodes.
 func (v *visibility) minAppliedLocked() uint64 {
 	low := v.index[v.lane.Self()]
 	for _, p := range v.lane.Peers() {
@@ -185,9 +183,8 @@ func (v *visibility) minAppliedLocked() uint64 {
 	return low
 }
 
-// hasStaleLeaseLocked reports whether a node may still route without a change. Whoever got a
-// lease since the change waits has applied it by the time that the lease counts.
-// Runs with mu held.
+// hasStaleLeaseLocked reports whether a node may still route without w's change. A lease granted after the
+// change began waiting is valid only once its node has applied the change.
 func (v *visibility) hasStaleLeaseLocked(w *visibleWaiter, now time.Time) bool {
 	if now.Sub(w.since) >= ViewLeaseTerm {
 		return false
@@ -200,8 +197,7 @@ func (v *visibility) hasStaleLeaseLocked(w *visibleWaiter, now time.Time) bool {
 	return false
 }
 
-// onTimer counts out the nodes that the oldest change has waited for too long, and
-// sees which leases are over.
+// onTimer excludes the nodes for which the oldest change has waited too long, and rechecks the leases.
 func (v *visibility) onTimer() {
 	v.mu.Lock()
 	v.due = time.Time{}
@@ -222,7 +218,7 @@ func (v *visibility) onTimer() {
 	v.notifyAndUnlock()
 }
 
-// close answers everybody: this node leads no more.
+// close fails all waiters when this node loses leadership.
 func (v *visibility) close() {
 	v.mu.Lock()
 	v.ended = true

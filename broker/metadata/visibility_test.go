@@ -10,12 +10,12 @@ import (
 	"warren/mq"
 )
 
-// pairLane is that of a node with one peer.
+// pairLane is the lane of a node with one peer.
 type pairLane struct{ recordingLane }
 
 func (*pairLane) Peers() []mq.NodeID { return []mq.NodeID{"b"} }
 
-// A node that comes back has much to apply, and says again and again how far it is.
+// A reconnected node has a large backlog, and reports its progress repeatedly.
 func TestLaggingNodeExcludedUntilCaughtUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newVisibility(&pairLane{}, meta.New().View(), slog.New(slog.DiscardHandler))
@@ -36,9 +36,9 @@ func TestLaggingNodeExcludedUntilCaughtUp(t *testing.T) {
 				t.Fatalf("change %d took %v", 101+index, took)
 			}
 		}
-		v.recordApplied("b", 100, 1) // all that it was counted out for
+		v.recordApplied("b", 100, 1) // reaches the index at which it was excluded
 		if took := wait(111); took != VisibleWait {
-			t.Errorf("a change took %v and does not wait for a node that has caught up", took)
+			t.Errorf("change took %v, want it to wait for the caught-up node", took)
 		}
 	})
 }
