@@ -31,8 +31,8 @@ func drawBinding(t *rapid.T, kind string, dest int) Binding[int] {
 	return b
 }
 
-// reached are the destinations of messages with many keys, for each in order.
-func reached(m Matcher[int]) (all [][]int) {
+// matchSampleKeys are the destinations of messages with many keys, for each in order.
+func matchSampleKeys(m Matcher[int]) (all [][]int) {
 	places := make([]Place, 1000)
 	for i := range places {
 		places[i] = Place(i % 3)
@@ -50,11 +50,11 @@ func reached(m Matcher[int]) (all [][]int) {
 	return all
 }
 
-func TestAChangedMatcherIsOneThatIsMadeAnew(t *testing.T) {
+func TestChangedMatcherEqualsRebuiltMatcher(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		kind := rapid.SampledFrom(kinds).Draw(t, "kind")
 		bindings, next := map[int]Binding[int]{}, 0
-		now := func() (all []Binding[int]) {
+		current := func() (all []Binding[int]) {
 			for _, dest := range slices.Sorted(maps.Keys(bindings)) {
 				all = append(all, bindings[dest])
 			}
@@ -67,39 +67,39 @@ func TestAChangedMatcherIsOneThatIsMadeAnew(t *testing.T) {
 		}
 		var before []earlier
 		for range rapid.IntRange(1, 8).Draw(t, "changes") {
-			var come, gone []Binding[int]
+			var added, removed []Binding[int]
 			for _, dest := range rapid.SliceOfNDistinct(rapid.IntRange(0, next), 0, -1, rapid.ID).Draw(t, "gone") {
-				if b, is := bindings[dest]; is {
-					gone = append(gone, b)
+				if b, ok := bindings[dest]; ok {
+					removed = append(removed, b)
 					delete(bindings, dest)
 				}
 			}
 			for range rapid.IntRange(0, 80).Draw(t, "come") {
 				bindings[next] = drawBinding(t, kind, next)
-				come = append(come, bindings[next])
+				added = append(added, bindings[next])
 				next++
 			}
-			m = m.Change(changes(false, gone...)).Change(changes(true, come...))
-			want := reached(compile(t, kind, nil, now()))
-			if got := reached(m); !slices.EqualFunc(got, want, slices.Equal[[]int]) {
+			m = m.Change(changes(false, removed...)).Change(changes(true, added...))
+			want := matchSampleKeys(compile(t, kind, nil, current()))
+			if got := matchSampleKeys(m); !slices.EqualFunc(got, want, slices.Equal[[]int]) {
 				t.Fatalf("got  %v\nwant %v", got, want)
 			}
 			before = append(before, earlier{m, want})
 		}
 		for _, b := range before {
-			if got := reached(b.m); !slices.EqualFunc(got, b.want, slices.Equal[[]int]) {
+			if got := matchSampleKeys(b.m); !slices.EqualFunc(got, b.want, slices.Equal[[]int]) {
 				t.Fatal("a change has changed an earlier matcher, too")
 			}
 		}
-		m = m.Change(changes(false, now()...))
-		if left, is := m.(*topic[int]); is && (left.root != nil || left.words.hashed.Len() != 0) {
-			t.Fatalf("without patterns, %d words are left", left.words.hashed.Len())
+		m = m.Change(changes(false, current()...))
+		if left, ok := m.(*topic[int]); ok && (left.root != nil || left.vocabulary.buckets.Len() != 0) {
+			t.Fatalf("without patterns, %d words are left", left.vocabulary.buckets.Len())
 		}
 	})
 }
 
 // What a change allocates and compares stands for its time, which depends on the machine.
-func TestAChangeCostsNotTheWholeExchange(t *testing.T) {
+func TestChangeCostIndependentOfSize(t *testing.T) {
 	const bindings, runs = 10_000, 20
 	one := func(kind string, i int) Binding[int] {
 		b := Binding[int]{Key: fmt.Sprintf("device.%d.state", i), Dest: i, To: fmt.Sprint("queue ", i)}

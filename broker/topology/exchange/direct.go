@@ -8,7 +8,7 @@ import (
 
 // direct matches the whole routing key (AMQP 0-9-1 §3.1.3.1).
 type direct[D any] struct {
-	byKey texts[cow.Set[D]]
+	byKey stringMap[cow.Set[D]]
 	order func(a, b D) int
 }
 
@@ -37,13 +37,13 @@ func (d *direct[D]) remove(e *cow.Edit, b *Binding[D]) {
 func (d *direct[D]) Match(m Message[D], hit func(D)) {
 	for _, key := range m.Keys() {
 		if dests, known := d.byKey.get(key); known {
-			reach(&dests, hit)
+			visitAll(&dests, hit)
 		}
 	}
 }
 
-// reach calls hit for all destinations.
-func reach[D any](dests *cow.Set[D], hit func(D)) {
+// visitAll calls hit for all destinations.
+func visitAll[D any](dests *cow.Set[D], hit func(D)) {
 	dests.Runs(func(run []D) bool {
 		for _, dest := range run {
 			hit(dest)
@@ -53,10 +53,10 @@ func reach[D any](dests *cow.Set[D], hit func(D)) {
 }
 
 // fanout ignores the routing key (§3.1.3.2).
-type fanout[D any] struct{ all[D] }
+type fanout[D any] struct{ destSet[D] }
 
 // Change implements Matcher.
 func (f fanout[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] { return edit(&f, changes) }
 
 // Match implements Matcher.
-func (f *fanout[D]) Match(_ Message[D], hit func(D)) { reach(&f.dests, hit) }
+func (f *fanout[D]) Match(_ Message[D], hit func(D)) { visitAll(&f.dests, hit) }

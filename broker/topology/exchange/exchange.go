@@ -94,12 +94,12 @@ func ByKey(kind string, args mq.Table) bool {
 // that pick one binding go by the order of their destinations: it must be the same
 // on every node.
 func New[D any](kind string, args mq.Table, order func(a, b D) int) (Matcher[D], error) {
-	none := all[D]{cow.NewSet(order)}
+	empty := destSet[D]{cow.NewSet(order)}
 	switch kind {
 	case "direct":
-		return &direct[D]{newTexts[cow.Set[D]](), order}, nil
+		return &direct[D]{newStringMap[cow.Set[D]](), order}, nil
 	case "fanout":
-		return &fanout[D]{none}, nil
+		return &fanout[D]{empty}, nil
 	case "topic":
 		return newTopic(order), nil
 	case "headers":
@@ -107,13 +107,13 @@ func New[D any](kind string, args mq.Table, order func(a, b D) int) (Matcher[D],
 	case "x-consistent-hash":
 		return newConsistent(args, order), nil
 	case "x-modulus-hash":
-		return &modulus[D]{none}, nil
+		return &modulus[D]{empty}, nil
 	case "x-random":
-		return &random[D]{none}, nil
+		return &random[D]{empty}, nil
 	case "x-local-random":
-		return &localRandom[D]{none}, nil
+		return &localRandom[D]{empty}, nil
 	case "x-federation-upstream":
-		return &federated[D]{none, DownstreamOf(args)}, nil
+		return &federated[D]{empty, DownstreamOf(args)}, nil
 	}
 	return nil, fmt.Errorf("compile bindings: no exchange type %q", kind)
 }
@@ -138,9 +138,9 @@ func edit[D any](m editable[D], changes iter.Seq2[Binding[D], bool]) Matcher[D] 
 	return m
 }
 
-// all are the destinations of the bindings, for types that look at nothing else of
+// destSet are the destinations of the bindings, for types that look at nothing else of
 // them. A queue that is bound twice is there twice.
-type all[D any] struct{ dests cow.Set[D] }
+type destSet[D any] struct{ dests cow.Set[D] }
 
-func (a *all[D]) add(e *cow.Edit, b *Binding[D])    { a.dests.Put(e, b.Dest) }
-func (a *all[D]) remove(e *cow.Edit, b *Binding[D]) { a.dests.Delete(e, b.Dest) }
+func (a *destSet[D]) add(e *cow.Edit, b *Binding[D])    { a.dests.Put(e, b.Dest) }
+func (a *destSet[D]) remove(e *cow.Edit, b *Binding[D]) { a.dests.Delete(e, b.Dest) }

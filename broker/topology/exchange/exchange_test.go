@@ -168,7 +168,7 @@ func split(key string) []string {
 	return strings.Split(key, ".")
 }
 
-func TestTopicAgreesWithTheDefinition(t *testing.T) {
+func TestTopicAgreesWithNaiveMatcher(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		word := rapid.SampledFrom([]string{"a", "b", "", "*", "#", "*", "#"})
 		patterns := rapid.SliceOfN(rapid.SliceOfN(word, 0, 6), 1, 20).Draw(t, "patterns")
@@ -224,7 +224,7 @@ func table(kv ...any) mq.Table {
 
 func TestHeadersMatch(t *testing.T) {
 	tests := []struct {
-		claim   string
+		name    string
 		args    mq.Table
 		headers mq.Table
 		want    bool
@@ -268,18 +268,18 @@ func TestHeadersMatch(t *testing.T) {
 		{"arrays in another order", table("a", []any{"x", "y"}), table("a", []any{"y", "x"}), false},
 	}
 	for _, test := range tests {
-		for _, headers := range []mq.Table{test.headers, append(slices.Clone(test.headers), many()...)} {
+		for _, headers := range []mq.Table{test.headers, append(slices.Clone(test.headers), fillerHeaders()...)} {
 			got := match(t, "headers", []Binding[int]{{Args: test.args}}, "", headers)
 			if (len(got) == 1) != test.want {
-				t.Errorf("%s: got %v, want %v (%d headers)", test.claim, !test.want, test.want, len(headers))
+				t.Errorf("%s: got %v, want %v (%d headers)", test.name, !test.want, test.want, len(headers))
 			}
 		}
 	}
 }
 
-// many is more headers than are looked up by walking.
-func many() (t mq.Table) {
-	for i := range walkMax {
+// fillerHeaders is more headers than are looked up by walking.
+func fillerHeaders() (t mq.Table) {
+	for i := range maxLinearSearch {
 		t = append(t, mq.Field{Key: fmt.Sprintf("zz%d", i), Value: int32(i)})
 	}
 	return t
@@ -292,17 +292,17 @@ func TestHeadersOfAMessageWithoutTable(t *testing.T) {
 	}
 }
 
-// keyed is a Message that has only keys, which it does not make anew.
-type keyed struct {
+// fixedKeyMessage is a Message that has only keys, which it does not make anew.
+type fixedKeyMessage struct {
 	message
 	key [][]byte
 }
 
-func (m *keyed) Keys() [][]byte { return m.key }
+func (m *fixedKeyMessage) Keys() [][]byte { return m.key }
 
 func TestMatchAllocatesNothing(t *testing.T) {
 	n := 0
-	m := &keyed{key: [][]byte{[]byte("a.b.c")}, message: message{draw: func(n int) int { return n - 1 }, places: []Place{Here, Here}}}
+	m := &fixedKeyMessage{key: [][]byte{[]byte("a.b.c")}, message: message{draw: func(n int) int { return n - 1 }, places: []Place{Here, Here}}}
 	hit := func(int) { n++ }
 	for kind, bindings := range map[string][]Binding[int]{
 		"direct":            keys("a.b.c", "a"),
@@ -339,7 +339,7 @@ func BenchmarkMatch(b *testing.B) {
 	}{{"direct", exact}, {"topic", patterns}, {"headers", args}, {"x-consistent-hash", shares[:10]}, {"x-consistent-hash", shares}} {
 		b.Run(fmt.Sprintf("%s-%d", c.kind, len(c.bindings)), func(b *testing.B) {
 			x, n := compile(b, c.kind, nil, c.bindings), 0
-			m := &keyed{key: [][]byte{[]byte("order.eu.4")}, message: message{headers: headers}}
+			m := &fixedKeyMessage{key: [][]byte{[]byte("order.eu.4")}, message: message{headers: headers}}
 			hit := func(int) { n++ }
 			b.ReportAllocs()
 			for b.Loop() {

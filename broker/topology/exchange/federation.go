@@ -26,7 +26,7 @@ func DownstreamOf(args mq.Table) (d Downstream) {
 
 // federated is a fanout that drops a message which has been at the downstream, or has travelled too far.
 type federated[D any] struct {
-	all[D]
+	destSet[D]
 	to Downstream
 }
 
@@ -38,6 +38,6 @@ func (f federated[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
 // Match implements Matcher.
 func (f *federated[D]) Match(m Message[D], hit func(D)) {
 	if f.to.Site.Admits(format.Hops(m.Headers()), f.to.MaxHops) {
-		reach(&f.dests, hit)
+		visitAll(&f.dests, hit)
 	}
 }

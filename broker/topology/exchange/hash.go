@@ -39,19 +39,19 @@ func CanHash(property string) bool {
 // anything for that.
 type consistent[D any] struct {
 	header, property string // which are hashed; none is the routing key
-	parties          cow.Set[party[D]]
+	candidates       cow.Set[candidate[D]]
 }
 
-// party is one binding. A destination that has several draws the same lot for each,
+// candidate is one binding. A destination that has several draws the same lot for each,
 // and the heaviest one counts: their weights do not add up.
-type party[D any] struct {
-	seed     uint64  // of the destination
-	inverted float64 // 1 / weight
-	dest     D
+type candidate[D any] struct {
+	seed          uint64  // of the destination
+	inverseWeight float64 // 1 / weight
+	dest          D
 }
 
 func newConsistent[D any](args mq.Table, order func(a, b D) int) *consistent[D] {
-	c := &consistent[D]{parties: cow.NewSet(func(a, b party[D]) int { return order(a.dest, b.dest) })}
+	c := &consistent[D]{candidates: cow.NewSet(func(a, b candidate[D]) int { return order(a.dest, b.dest) })}
 	c.header, c.property = HashArgs(args)
 	return c
 }
@@ -66,33 +66,33 @@ func (c *consistent[D]) add(e *cow.Edit, b *Binding[D]) {
 	if err != nil || weight < 1 {
 		return // no client can make such a binding
 	}
-	c.parties.Put(e, party[D]{seed: hash(b.To), inverted: 1 / float64(weight), dest: b.Dest})
+	c.candidates.Put(e, candidate[D]{seed: hash(b.To), inverseWeight: 1 / float64(weight), dest: b.Dest})
 }
 
 func (c *consistent[D]) remove(e *cow.Edit, b *Binding[D]) {
-	c.parties.Delete(e, party[D]{dest: b.Dest})
+	c.candidates.Delete(e, candidate[D]{dest: b.Dest})
 }
 
 // Match implements Matcher.
 func (c *consistent[D]) Match(m Message[D], hit func(D)) {
-	if c.parties.Len() == 0 {
+	if c.candidates.Len() == 0 {
 		return
 	}
 	h := c.hash(m)
 	best := math.Inf(1)
-	var winner *party[D]
-	c.parties.Runs(func(parties []party[D]) bool {
-		for i := range parties {
-			p := &parties[i]
+	var winner *candidate[D]
+	c.candidates.Runs(func(candidates []candidate[D]) bool {
+		for i := range candidates {
+			p := &candidates[i]
 			// A lot from (0, 1]. Its negative logarithm is the time to the first
 			// event of a process with rate 1, and over the weight that of one with
 			// this rate: the first event is in proportion to the rates.
-			lot := float64(mix(h^p.seed)>>11+1) / (1 << 53)
-			if (1-lot)*p.inverted >= best { // at most -ln(lot), and cheaper
+			u := float64(mix(h^p.seed)>>11+1) / (1 << 53)
+			if (1-u)*p.inverseWeight >= best { // at most -ln(lot), and cheaper
 				continue
 			}
-			if first := -math.Log(lot) * p.inverted; first < best {
-				best, winner = first, p
+			if score := -math.Log(u) * p.inverseWeight; score < best {
+				best, winner = score, p
 			}
 		}
 		return true
@@ -116,7 +116,7 @@ func (c *consistent[D]) hash(m Message[D]) uint64 {
 // modulus picks one binding by the hash of all routing keys, modulo the number
 // of bindings (RabbitMQ, x-modulus-hash): cheaper than consistent, but one
 // binding more or less moves nearly all keys.
-type modulus[D any] struct{ all[D] }
+type modulus[D any] struct{ destSet[D] }
 
 // Change implements Matcher.
 func (d modulus[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] { return edit(&d, changes) }

@@ -17,7 +17,7 @@ import (
 // A message is compared only with the bindings that are filed under one of its headers. A binding
 // that needs any of its conditions is filed under each, and one that needs all under the rarest.
 type headers[D any] struct {
-	filed cow.Map[cow.Set[headersBinding[D]]] // by conditionHash
+	index cow.Map[cow.Set[headersBinding[D]]] // by conditionHash
 	order func(a, b D) int
 }
 
@@ -53,15 +53,15 @@ func conditionHash(key string, value any) uint64 {
 	switch value.(type) {
 	case string, []byte:
 	default:
-		if _, whole := mq.Int(value); !whole {
+		if _, isInt := mq.Int(value); !isInt {
 			return hash(key)
 		}
 	}
 	return mix(hash(key)) ^ hashValue(value)
 }
 
-// places returns where the binding may be filed.
-func (b *headersBinding[D]) places() (all []uint64) {
+// indexKeys returns where the binding may be filed.
+func (b *headersBinding[D]) indexKeys() (all []uint64) {
 	if len(b.want) == 0 && !b.any {
 		return []uint64{unconditional}
 	}
@@ -73,59 +73,59 @@ func (b *headersBinding[D]) places() (all []uint64) {
 
 func (h *headers[D]) add(e *cow.Edit, b *Binding[D]) {
 	c, order := parseHeadersBinding(b), h.order
-	places := c.places()
+	keys := c.indexKeys()
 	if !c.any {
-		places = []uint64{slices.MinFunc(places, func(a, b uint64) int {
-			x, _ := h.filed.Get(a)
-			y, _ := h.filed.Get(b)
+		keys = []uint64{slices.MinFunc(keys, func(a, b uint64) int {
+			x, _ := h.index.Get(a)
+			y, _ := h.index.Get(b)
 			return x.Len() - y.Len()
 		})}
 	}
-	for _, at := range places {
-		bindings, known := h.filed.Get(at)
+	for _, at := range keys {
+		bindings, known := h.index.Get(at)
 		if !known {
 			bindings = cow.NewSet(func(a, b headersBinding[D]) int { return order(a.dest, b.dest) })
 		}
 		bindings.Put(e, c)
-		h.filed.Put(e, at, bindings)
+		h.index.Put(e, at, bindings)
 	}
 }
 
 func (h *headers[D]) remove(e *cow.Edit, b *Binding[D]) {
 	c := parseHeadersBinding(b)
-	for _, at := range c.places() {
-		bindings, known := h.filed.Get(at)
+	for _, at := range c.indexKeys() {
+		bindings, known := h.index.Get(at)
 		if !known {
 			continue
 		}
 		if bindings.Delete(e, c); bindings.Len() > 0 {
-			h.filed.Put(e, at, bindings)
+			h.index.Put(e, at, bindings)
 		} else {
-			h.filed.Delete(e, at)
+			h.index.Delete(e, at)
 		}
 	}
 }
 
 // Match implements Matcher. It names each destination once, in their order.
 func (h *headers[D]) Match(m Message[D], hit func(D)) {
-	if h.filed.Len() == 0 {
+	if h.index.Len() == 0 {
 		return
 	}
 	have := m.Headers()
-	places := append(make([]uint64, 0, 1+2*walkMax), unconditional)
+	keys := append(make([]uint64, 0, 1+2*maxLinearSearch), unconditional)
 	for _, f := range have {
-		places = append(places, conditionHash(f.Key, nil), conditionHash(f.Key, f.Value))
+		keys = append(keys, conditionHash(f.Key, nil), conditionHash(f.Key, f.Value))
 	}
-	slices.Sort(places)
+	slices.Sort(keys)
 	get := have.Get
-	if len(have) > walkMax {
+	if len(have) > maxLinearSearch {
 		have = sortedByKey(have)
 		get = func(key string) (any, bool) { return search(have, key) }
 	}
 	var dests []D
-	for _, at := range slices.Compact(places) {
-		filed, _ := h.filed.Get(at)
-		filed.Runs(func(bindings []headersBinding[D]) bool {
+	for _, at := range slices.Compact(keys) {
+		candidates, _ := h.index.Get(at)
+		candidates.Runs(func(bindings []headersBinding[D]) bool {
 			for i := range bindings {
 				if bindings[i].matches(get) {
 					dests = append(dests, bindings[i].dest)
@@ -146,7 +146,7 @@ func (b *headersBinding[D]) matches(get func(string) (any, bool)) bool {
 	for i := range b.want {
 		v, ok := get(b.want[i].Key)
 		// No value in the binding asks for presence only.
-		ok = ok && (b.want[i].Value == nil || equal(b.want[i].Value, v, tableDepthMax))
+		ok = ok && (b.want[i].Value == nil || equal(b.want[i].Value, v, maxTableDepth))
 		if ok == b.any {
 			return b.any
 		}
@@ -154,9 +154,9 @@ func (b *headersBinding[D]) matches(get func(string) (any, bool)) bool {
 	return !b.any
 }
 
-// walkMax is how many headers are looked up by walking them. A message may have
+// maxLinearSearch is how many headers are looked up by walking them. A message may have
 // thousands, and a binding too.
-const walkMax = 32
+const maxLinearSearch = 32
 
 // sortedByKey returns a copy of t by key; of equal keys the first stays first.
 func sortedByKey(t mq.Table) mq.Table {
@@ -173,11 +173,11 @@ func search(t mq.Table, key string) (any, bool) {
 	return t[i].Value, true
 }
 
-// tableDepthMax bounds the comparison of nested tables; deeper ones differ.
-const tableDepthMax = 64
+// maxTableDepth bounds the comparison of nested tables; deeper ones differ.
+const maxTableDepth = 64
 
-// seconds is a time.Time, without the package that knows what time it is.
-type seconds interface{ Unix() int64 }
+// unixTime is a time.Time, without the package that knows what time it is.
+type unixTime interface{ Unix() int64 }
 
 // equal compares as RabbitMQ does, by value: a whole number has the same value in
 // every width, and so has a float, but the two are never equal; a string and a byte array ('x') are both bytes.
@@ -210,8 +210,8 @@ func equal(a, b any, depth int) bool {
 	case mq.Decimal:
 		y, ok := b.(mq.Decimal)
 		return ok && x == y
-	case seconds:
-		y, ok := b.(seconds)
+	case unixTime:
+		y, ok := b.(unixTime)
 		return ok && x.Unix() == y.Unix()
 	case mq.Table:
 		y, ok := b.(mq.Table)
@@ -250,7 +250,7 @@ func equalArrays(a, b []any, depth int) bool {
 
 // num is a number: whole, or a float. big is a whole one above int64.
 type num struct {
-	whole   int64
+	integer int64
 	big     uint64
 	float   float64
 	isFloat bool
@@ -258,7 +258,7 @@ type num struct {
 
 func number(v any) (num, bool) {
 	if i, ok := mq.Int(v); ok {
-		return num{whole: i}, true
+		return num{integer: i}, true
 	}
 	switch n := v.(type) {
 	case uint64:

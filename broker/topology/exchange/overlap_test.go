@@ -56,7 +56,7 @@ func overlapping() map[string]struct {
 func TestOverlappingPatternsAreVisitedOnce(t *testing.T) {
 	for name, f := range overlapping() {
 		visited := compile(t, "topic", nil, keys(f.patterns...)).(Patterns[int]).MatchKey([]byte(f.key), func(int) {})
-		if most := 4 * len(f.patterns); visited > most {
+		if limit := 4 * len(f.patterns); visited > limit {
 			t.Errorf("%s: %d nodes are visited for %d patterns", name, visited, len(f.patterns))
 		}
 	}

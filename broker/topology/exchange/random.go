@@ -3,7 +3,7 @@ package exchange
 import "iter"
 
 // random picks one binding, whatever the message is (RabbitMQ, x-random).
-type random[D any] struct{ all[D] }
+type random[D any] struct{ destSet[D] }
 
 // Change implements Matcher.
 func (r random[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] { return edit(&r, changes) }
@@ -20,7 +20,7 @@ func (r *random[D]) Match(m Message[D], hit func(D)) {
 // Exchange"). RabbitMQ drops it if there are none. A replicated queue, though,
 // has no home that a client could know of: such queues stand in for local ones
 // while another node leads them.
-type localRandom[D any] struct{ all[D] }
+type localRandom[D any] struct{ destSet[D] }
 
 // Change implements Matcher.
 func (r localRandom[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {

@@ -12,13 +12,13 @@ import (
 	"warren/mq"
 )
 
-const tries = 10_000
+const numKeys = 10_000
 
-// shares sends tries messages with different keys and answers who got which.
-func shares(t testing.TB, kind string, bindings []Binding[int]) map[string]int {
+// routeKeys sends tries messages with different keys and answers who got which.
+func routeKeys(t testing.TB, kind string, bindings []Binding[int]) map[string]int {
 	t.Helper()
 	x, got := compile(t, kind, nil, bindings), map[string]int{}
-	for i := range tries {
+	for i := range numKeys {
 		n := 0
 		key := "user-" + strconv.Itoa(i)
 		x.Match(&message{keys: []string{key}}, func(d int) { n++; got[key] = d })
@@ -39,16 +39,16 @@ func weighted(weights ...int) (b []Binding[int]) {
 func TestConsistentHashSharesInProportionToWeights(t *testing.T) {
 	for _, weights := range [][]int{{1, 1}, {1, 2, 2, 1}, {10, 10, 10, 10, 10, 10, 10, 10, 10, 10}, {1, 3, 6}, {10000, 5000, 5000}} {
 		count, total := make([]int, len(weights)), 0
-		for _, d := range shares(t, "x-consistent-hash", weighted(weights...)) {
+		for _, d := range routeKeys(t, "x-consistent-hash", weighted(weights...)) {
 			count[d]++
 		}
 		for _, w := range weights {
 			total += w
 		}
 		for i, w := range weights {
-			want := float64(tries*w) / float64(total)
+			want := float64(numKeys*w) / float64(total)
 			if got := float64(count[i]); math.Abs(got-want) > 0.15*want {
-				t.Errorf("weights %v: destination %d got %v of %d, its share is %v", weights, i, got, tries, want)
+				t.Errorf("weights %v: destination %d got %v of %d, its share is %v", weights, i, got, numKeys, want)
 			}
 		}
 	}
@@ -56,13 +56,13 @@ func TestConsistentHashSharesInProportionToWeights(t *testing.T) {
 
 // Property: when a destination comes, keys move to it only; when it goes, only
 // its own keys move; and what moves is its share.
-func TestConsistentHashMovesOnlyTheShareOfWhoComesOrGoes(t *testing.T) {
+func TestConsistentHashMinimalDisruption(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		weights := rapid.SliceOfN(rapid.IntRange(1, 20), 2, 12).Draw(r, "weights")
 		all := weighted(weights...)
 		gone := rapid.IntRange(0, len(all)-1).Draw(r, "gone")
 		fewer := slices.Delete(slices.Clone(all), gone, gone+1)
-		with, without := shares(t, "x-consistent-hash", all), shares(t, "x-consistent-hash", fewer)
+		with, without := routeKeys(t, "x-consistent-hash", all), routeKeys(t, "x-consistent-hash", fewer)
 		moved, total := 0, 0
 		for key, d := range with {
 			switch {
@@ -76,7 +76,7 @@ func TestConsistentHashMovesOnlyTheShareOfWhoComesOrGoes(t *testing.T) {
 			total += w
 		}
 		share := float64(weights[gone]) / float64(total)
-		if got := float64(moved) / tries; math.Abs(got-share) > 0.15*share+0.01 {
+		if got := float64(moved) / numKeys; math.Abs(got-share) > 0.15*share+0.01 {
 			r.Fatalf("%v of the keys moved, the share is %v", got, share)
 		}
 	})
@@ -84,16 +84,16 @@ func TestConsistentHashMovesOnlyTheShareOfWhoComesOrGoes(t *testing.T) {
 
 // Nodes have the bindings in one order; the outcome must not hang on it all the same,
 // for names sort differently as queues come and go.
-func TestConsistentHashDoesNotHangOnTheOrderOfBindings(t *testing.T) {
+func TestConsistentHashIndependentOfBindingOrder(t *testing.T) {
 	b := weighted(1, 2, 3, 4)
 	reversed := slices.Clone(b)
 	for i := range reversed {
 		reversed[i].Dest = len(b) - 1 - i
 	}
-	there, back := shares(t, "x-consistent-hash", b), shares(t, "x-consistent-hash", reversed)
-	for key := range there {
-		if there[key] != len(b)-1-back[key] {
-			t.Fatalf("%q went to %d and %d", key, there[key], len(b)-1-back[key])
+	forward, backward := routeKeys(t, "x-consistent-hash", b), routeKeys(t, "x-consistent-hash", reversed)
+	for key := range forward {
+		if forward[key] != len(b)-1-backward[key] {
+			t.Fatalf("%q went to %d and %d", key, forward[key], len(b)-1-backward[key])
 		}
 	}
 }
@@ -107,18 +107,18 @@ func TestHashesNeverChange(t *testing.T) {
 	}
 }
 
-func TestConsistentHashTakesTheHeaviestBindingOfADestination(t *testing.T) {
+func TestConsistentHashUsesLargestWeightPerDestination(t *testing.T) {
 	b := append(weighted(1, 1), Binding[int]{Key: "3", To: "queue-0", Dest: 2}, Binding[int]{Key: "2", To: "queue-0", Dest: 3})
 	count := map[int]int{}
-	for _, d := range shares(t, "x-consistent-hash", b) {
+	for _, d := range routeKeys(t, "x-consistent-hash", b) {
 		count[d]++
 	}
-	if len(count) != 2 || count[2] < tries*70/100 || count[2] > tries*80/100 {
+	if len(count) != 2 || count[2] < numKeys*70/100 || count[2] > numKeys*80/100 {
 		t.Errorf("got %v", count)
 	}
 }
 
-func TestConsistentHashHashesWhatItsArgumentsName(t *testing.T) {
+func TestConsistentHashInput(t *testing.T) {
 	bindings := weighted(slices.Repeat([]int{1}, 50)...)
 	pick := func(args mq.Table, m message) (to int) {
 		m.keys = append(m.keys, "a key")
@@ -127,10 +127,10 @@ func TestConsistentHashHashesWhatItsArgumentsName(t *testing.T) {
 	}
 	header, property := table("hash-header", "user"), table("hash-property", "message_id")
 	for _, c := range []struct {
-		claim string
-		args  mq.Table
-		a, b  message
-		same  bool
+		name string
+		args mq.Table
+		a, b message
+		same bool
 	}{
 		{"the routing key", nil, message{keys: []string{"x"}}, message{keys: []string{"y"}}, false},
 		{"the first routing key only", nil, message{keys: []string{"x", "z"}}, message{keys: []string{"x", "y"}}, true},
@@ -145,17 +145,17 @@ func TestConsistentHashHashesWhatItsArgumentsName(t *testing.T) {
 		{"a property that is not there", property, message{}, message{properties: map[string]string{"timestamp": "1"}}, true},
 	} {
 		if got := pick(c.args, c.a) == pick(c.args, c.b); got != c.same {
-			t.Errorf("%s: same destination is %v", c.claim, got)
+			t.Errorf("%s: same destination is %v", c.name, got)
 		}
 	}
 }
 
 func TestModulusHashCountsEveryBinding(t *testing.T) {
 	count := map[int]int{}
-	for _, d := range shares(t, "x-modulus-hash", []Binding[int]{{Dest: 0, To: "a"}, {Dest: 1, To: "b", Key: "a"}, {Dest: 2, To: "b", Key: "b"}}) {
+	for _, d := range routeKeys(t, "x-modulus-hash", []Binding[int]{{Dest: 0, To: "a"}, {Dest: 1, To: "b", Key: "a"}, {Dest: 2, To: "b", Key: "b"}}) {
 		count[d]++
 	}
-	if count[0] < tries*28/100 || count[0] > tries*38/100 {
+	if count[0] < numKeys*28/100 || count[0] > numKeys*38/100 {
 		t.Errorf("got %v", count)
 	}
 }
@@ -171,7 +171,7 @@ func TestModulusHashCountsEveryKey(t *testing.T) {
 	}
 }
 
-func TestRandomPicksWhatIsDrawn(t *testing.T) {
+func TestRandomUsesMessageRandom(t *testing.T) {
 	x := compile(t, "x-random", nil, keys("", "a", "b"))
 	for want := range 3 {
 		m := &message{keys: []string{"", ""}, draw: func(n int) int { return want % n }}
@@ -216,7 +216,7 @@ func TestLocalRandomPicksAmongTheNearest(t *testing.T) {
 	}
 }
 
-func TestOnlyTypesThatLookAtKeysRouteByKey(t *testing.T) {
+func TestByKey(t *testing.T) {
 	for _, c := range []struct {
 		kind string
 		args mq.Table
@@ -234,7 +234,7 @@ func TestOnlyTypesThatLookAtKeysRouteByKey(t *testing.T) {
 	}
 }
 
-func TestHashesOfPatternsAreCounted(t *testing.T) {
+func TestCountHashes(t *testing.T) {
 	for pattern, want := range map[string]int{"": 0, "a.b": 0, "#": 1, "#.#": 2, "a.#.b.#": 2, "a#.#b.##": 0, "#.#.#": 3, ".#.": 1} {
 		if got := CountHashes(pattern); got != want {
 			t.Errorf("%q: got %d, want %d", pattern, got, want)

@@ -7,12 +7,12 @@ import (
 	"warren/internal/cow"
 )
 
-func TestTextsWithOneHashAreToldApart(t *testing.T) {
-	x, e := newTexts[int](), new(cow.Edit)
+func TestStringMapCollisions(t *testing.T) {
+	x, e := newStringMap[int](), new(cow.Edit)
 	// No two texts that share a hash are known: here they do for all that texts see.
-	all := &text[int]{"a", 1, &text[int]{"b", 2, &text[int]{"c", 3, nil}}}
+	all := &mapEntry[int]{"a", 1, &mapEntry[int]{"b", 2, &mapEntry[int]{"c", 3, nil}}}
 	for _, key := range []string{"a", "b", "c"} {
-		x.hashed.Put(e, maphash.String(x.seed, key), all)
+		x.buckets.Put(e, maphash.String(x.seed, key), all)
 	}
 	has := func(key string, want int) {
 		t.Helper()
@@ -29,7 +29,7 @@ func TestTextsWithOneHashAreToldApart(t *testing.T) {
 	has("c", 0)
 	x.delete(e, "b")
 	has("b", 0)
-	if left, _ := x.hashed.Get(maphash.String(x.seed, "b")); left == nil || left.text != "a" || left.next == nil || left.next.text != "c" {
+	if left, _ := x.buckets.Get(maphash.String(x.seed, "b")); left == nil || left.key != "a" || left.next == nil || left.next.key != "c" {
 		t.Errorf("the others of the hash have gone: %v", left)
 	}
 }

@@ -13,11 +13,11 @@ import (
 // The patterns are a trie, and a match visits each of its nodes once at most:
 // patterns that overlap cost what they have apart, not every way to read the key.
 type topic[D any] struct {
-	root    *topicNode[D]    // nil without patterns
-	depth   int              // words of the longest pattern that there ever was
-	words   texts[knownWord] // of the patterns
-	highest uint64           // number that a word was given
-	order   func(a, b D) int
+	root       *topicNode[D]        // nil without patterns
+	depth      int                  // vocabulary of the longest pattern that there ever was
+	vocabulary stringMap[knownWord] // of the patterns
+	lastWordID uint64               // number that a word was given
+	order      func(a, b D) int
 }
 
 // HashesMax is how many '#' a pattern may have. More of them say nothing more;
@@ -43,8 +43,8 @@ func (t *topic[D]) Match(m Message[D], hit func(D)) {
 
 // MatchKey implements Patterns. What it visits are nodes.
 func (t *topic[D]) MatchKey(key []byte, hit func(D)) (visited int) {
-	var few [8]topicWord // on the stack for usual keys
-	words, last := few[:0], 0
+	var buf [8]topicWord // on the stack for usual keys
+	words, last := buf[:0], 0
 	if t.root == nil {
 		return 0
 	}
@@ -55,14 +55,14 @@ func (t *topic[D]) MatchKey(key []byte, hit func(D)) (visited int) {
 		if last == 63 {
 			return t.matchLong(key, hit)
 		}
-		if w, known := t.words.get(word); known {
-			words = addWord(words, w.number, last)
-			m.has[last] = bitOf(w.number)
+		if w, known := t.vocabulary.get(word); known {
+			words = addWord(words, w.id, last)
+			m.suffixWords[last] = bitOf(w.id)
 		}
 	}
 	m.words, m.last = words, last
-	for place := last - 1; place >= 0; place-- {
-		m.has[place] |= m.has[place+1]
+	for pos := last - 1; pos >= 0; pos-- {
+		m.suffixWords[pos] |= m.suffixWords[pos+1]
 	}
 	m.visit(t.root, 1)
 	return m.visited
@@ -73,34 +73,34 @@ var dot = []byte{'.'}
 // topicMatch is the match of a key of up to 63 words. Place i of the key is the
 // one before its word i, counted from 0. Sets of places have a bit for each.
 type topicMatch[D any] struct {
-	words   []topicWord
-	has     [64]uint64 // for each place, the words after it, as in topicNode.needs
-	last    int        // the place after the last word
-	visited int        // nodes
-	hit     func(D)
+	words       []topicWord
+	suffixWords [64]uint64 // for each place, the words after it, as in topicNode.needs
+	last        int        // the place after the last word
+	visited     int        // nodes
+	hit         func(D)
 }
 
 // topicWord is a word of the key that patterns have, too.
 type topicWord struct {
-	number uint64
-	places uint64 // after it
+	id        uint64
+	positions uint64 // after it
 }
 
-func addWord(words []topicWord, number uint64, place int) []topicWord {
+func addWord(words []topicWord, id uint64, pos int) []topicWord {
 	for i := range words {
-		if words[i].number == number {
-			words[i].places |= 2 << place
+		if words[i].id == id {
+			words[i].positions |= 2 << pos
 			return words
 		}
 	}
-	return append(words, topicWord{number, 2 << place})
+	return append(words, topicWord{id, 2 << pos})
 }
 
 // visit looks at a node and at all that comes below it. The words on the way to
 // the node can end at the places of at.
 func (m *topicMatch[D]) visit(n *topicNode[D], at uint64) {
 	m.visited++
-	if n.needs&^m.has[bits.TrailingZeros64(at)] != 0 {
+	if n.needs&^m.suffixWords[bits.TrailingZeros64(at)] != 0 {
 		return
 	}
 	for _, word := range n.words {
@@ -109,7 +109,7 @@ func (m *topicMatch[D]) visit(n *topicNode[D], at uint64) {
 		}
 	}
 	if at>>m.last&1 != 0 {
-		reach(&n.dests, m.hit)
+		visitAll(&n.dests, m.hit)
 	}
 	if n.hash != nil {
 		m.visit(n.hash, m.follow(anyWords, at))
@@ -124,8 +124,8 @@ func (m *topicMatch[D]) visit(n *topicNode[D], at uint64) {
 		return
 	}
 	for _, w := range m.words {
-		if next := at & w.places; next != 0 {
-			if to, there := n.next.Get(w.number); there {
+		if next := at & w.positions; next != 0 {
+			if to, ok := n.next.Get(w.id); ok {
 				m.visit(to, next)
 			}
 		}
@@ -142,8 +142,8 @@ func (m *topicMatch[D]) follow(word, at uint64) uint64 {
 		return (at | -at) & all // the first of the places and all after it
 	}
 	for i := range m.words {
-		if m.words[i].number == word {
-			return at << 1 & m.words[i].places
+		if m.words[i].id == word {
+			return at << 1 & m.words[i].positions
 		}
 	}
 	return 0

@@ -9,71 +9,71 @@ import (
 
 // longMatch is topicMatch for a key of any number of words.
 type longMatch[D any] struct {
-	words   []longWord // by number
-	has     []uint64   // for each place, the words after it, as in topicNode.needs
-	size    int        // of a set
-	last    int        // the place after the last word
-	sets    []uint64   // for each level of the trie, where the words on the way to a node can end
-	visited int
-	hit     func(D)
+	words       []longWord // by number
+	suffixWords []uint64   // for each place, the words after it, as in topicNode.needs
+	size        int        // of a set
+	last        int        // the place after the last word
+	sets        []uint64   // for each level of the trie, where the words on the way to a node can end
+	visited     int
+	hit         func(D)
 }
 
 // longWord is a word of the key that patterns have, too.
 type longWord struct {
-	number uint64
-	places []placedWord
-	set    []uint64 // the same, if they are many
+	id        uint64
+	positions []wordOccurrence
+	set       []uint64 // the same, if they are many
 }
 
-type placedWord struct {
-	number uint64
-	place  int
+type wordOccurrence struct {
+	id  uint64
+	pos int
 }
 
 // matchLong is MatchKey for a key of any length.
 func (t *topic[D]) matchLong(key []byte, hit func(D)) (visited int) {
-	placed, last := t.read(key)
-	m := longMatch[D]{last: last, size: last/64 + 1, hit: hit, has: make([]uint64, last+1)}
-	for _, w := range placed {
-		m.has[w.place] = bitOf(w.number)
+	occurrences, last := t.splitKey(key)
+	m := longMatch[D]{last: last, size: last/64 + 1, hit: hit, suffixWords: make([]uint64, last+1)}
+	for _, w := range occurrences {
+		m.suffixWords[w.pos] = bitOf(w.id)
 	}
-	for place := last - 1; place >= 0; place-- {
-		m.has[place] |= m.has[place+1]
+	for pos := last - 1; pos >= 0; pos-- {
+		m.suffixWords[pos] |= m.suffixWords[pos+1]
 	}
-	m.words = wordsOf(placed, m.size)
+	m.words = distinctWords(occurrences, m.size)
 	m.sets = make([]uint64, (t.depth+1)*m.size)
 	m.sets[0] = 1
 	m.visit(t.root, 0)
 	return m.visited
 }
 
-// read returns the words of a key that patterns have, too, and counts all.
-func (t *topic[D]) read(key []byte) (placed []placedWord, words int) {
+// splitKey returns the words of a key that patterns have, too, and counts all.
+func (t *topic[D]) splitKey(key []byte) (occurrences []wordOccurrence, words int) {
 	for more := len(key) > 0; more; words++ {
 		var word []byte
 		word, key, more = bytes.Cut(key, dot)
-		if w, known := t.words.get(word); known {
-			placed = append(placed, placedWord{w.number, words})
+		if w, known := t.vocabulary.get(word); known {
+			occurrences = append(occurrences, wordOccurrence{w.id, words})
 		}
 	}
-	return placed, words
+	return occurrences, words
 }
 
-// wordsOf returns the different ones of the words of a key.
-func wordsOf(placed []placedWord, size int) (words []longWord) {
-	slices.SortFunc(placed, func(a, b placedWord) int {
-		return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(a.place, b.place))
+// distinctWords returns the different ones of the words of a key.
+func distinctWords(occurrences []wordOccurrence, size int) (words []longWord) {
+	slices.SortFunc(occurrences, func(a, b wordOccurrence) int {
+		return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.pos, b.pos))
 	})
-	for len(placed) > 0 {
-		w, same := longWord{number: placed[0].number}, 1
-		for same < len(placed) && placed[same].number == w.number {
+	for len(occurrences) > 0 {
+		w, same := longWord{id: occurrences[0].id}, 1
+		for same < len(occurrences) && occurrences[same].id == w.id {
 			same++
 		}
-		w.places, placed = placed[:same], placed[same:]
+		w.positions, occurrences = occurrences[:same], occurrences[same:]
 		if same > 2*size { // so that all sets together take no more than the key
 			w.set = make([]uint64, size)
-			for _, p := range w.places {
-				w.set[p.place/64] |= 1 << (p.place % 64)
+			for _, p := range w.positions {
+				w.set[p.pos/64] |= 1 << (p.pos % 64)
 			}
 		}
 		words = append(words, w)
@@ -87,7 +87,7 @@ func (m *longMatch[D]) set(level int) []uint64 { return m.sets[level*m.size : (l
 func (m *longMatch[D]) visit(n *topicNode[D], level int) {
 	m.visited++
 	at := m.set(level)
-	if n.needs&^m.has[first(at)] != 0 {
+	if n.needs&^m.suffixWords[firstPosition(at)] != 0 {
 		return
 	}
 	for _, word := range n.words {
@@ -98,7 +98,7 @@ func (m *longMatch[D]) visit(n *topicNode[D], level int) {
 		level, at = level+1, next
 	}
 	if at[m.last/64]>>(m.last%64)&1 != 0 {
-		reach(&n.dests, m.hit)
+		visitAll(&n.dests, m.hit)
 	}
 	if n.hash != nil {
 		m.anyWords(at, m.set(level+1))
@@ -112,14 +112,14 @@ func (m *longMatch[D]) visit(n *topicNode[D], level int) {
 	}
 	if len(m.words) > fewWords && n.next.Len() < len(m.words) {
 		for word, to := range n.next.All() {
-			if i, is := slices.BinarySearchFunc(m.words, word, longWord.compare); is && m.follow(&m.words[i], at, m.set(level+1)) {
+			if i, ok := slices.BinarySearchFunc(m.words, word, longWord.compare); ok && m.follow(&m.words[i], at, m.set(level+1)) {
 				m.visit(to, level+1)
 			}
 		}
 		return
 	}
 	for i := range m.words {
-		if to, there := n.next.Get(m.words[i].number); there && m.follow(&m.words[i], at, m.set(level+1)) {
+		if to, ok := n.next.Get(m.words[i].id); ok && m.follow(&m.words[i], at, m.set(level+1)) {
 			m.visit(to, level+1)
 		}
 	}
@@ -137,11 +137,11 @@ func (m *longMatch[D]) followPattern(word uint64, at, next []uint64) bool {
 		m.anyWords(at, next)
 		return true
 	}
-	i, is := slices.BinarySearchFunc(m.words, word, longWord.compare)
-	return is && m.follow(&m.words[i], at, next)
+	i, ok := slices.BinarySearchFunc(m.words, word, longWord.compare)
+	return ok && m.follow(&m.words[i], at, next)
 }
 
-func (w longWord) compare(number uint64) int { return cmp.Compare(w.number, number) }
+func (w longWord) compare(id uint64) int { return cmp.Compare(w.id, id) }
 
 // anyWords makes next the places that any number of words lead to.
 func (m *longMatch[D]) anyWords(at, next []uint64) {
@@ -163,7 +163,7 @@ func (m *longMatch[D]) oneWord(at, next []uint64) bool {
 		carry = set >> 63
 	}
 	m.trim(next)
-	return some(next)
+	return isNonEmpty(next)
 }
 
 // follow makes next the places that w leads to, if there are any.
@@ -175,16 +175,16 @@ func (m *longMatch[D]) follow(w *longWord, at, next []uint64) bool {
 		return m.oneWord(next, next)
 	}
 	clear(next)
-	for _, p := range w.places {
-		if at[p.place/64]>>(p.place%64)&1 != 0 {
-			next[(p.place+1)/64] |= 1 << ((p.place + 1) % 64)
+	for _, p := range w.positions {
+		if at[p.pos/64]>>(p.pos%64)&1 != 0 {
+			next[(p.pos+1)/64] |= 1 << ((p.pos + 1) % 64)
 		}
 	}
-	return some(next)
+	return isNonEmpty(next)
 }
 
-// first is the first place of a set that has one.
-func first(set []uint64) int {
+// firstPosition is the first place of a set that has one.
+func firstPosition(set []uint64) int {
 	i := 0
 	for set[i] == 0 {
 		i++
@@ -195,7 +195,7 @@ func first(set []uint64) int {
 // trim takes out the places that the key does not have.
 func (m *longMatch[D]) trim(set []uint64) { set[m.size-1] &= ^uint64(0) >> (63 - m.last%64) }
 
-func some(set []uint64) bool {
+func isNonEmpty(set []uint64) bool {
 	for _, part := range set {
 		if part != 0 {
 			return true

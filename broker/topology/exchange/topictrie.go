@@ -30,71 +30,71 @@ const (
 
 // knownWord is a word of patterns. Its number is never given to another one.
 type knownWord struct {
-	number uint64
-	uses   int // in all patterns
+	id   uint64
+	refs int // in all patterns
 }
 
 func newTopic[D any](order func(a, b D) int) *topic[D] {
-	return &topic[D]{order: order, words: newTexts[knownWord](), highest: anyWords}
+	return &topic[D]{order: order, vocabulary: newStringMap[knownWord](), lastWordID: anyWords}
 }
 
 // Change implements Matcher.
 func (t topic[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] { return edit(&t, changes) }
 
 func (t *topic[D]) add(e *cow.Edit, b *Binding[D]) {
-	pattern := t.number(e, b.Key, 1)
-	t.root = t.grow(e, t.root, pattern, b.Dest)
+	pattern := t.internWords(e, b.Key, 1)
+	t.root = t.insert(e, t.root, pattern, b.Dest)
 	t.depth = max(t.depth, len(pattern))
 }
 
 func (t *topic[D]) remove(e *cow.Edit, b *Binding[D]) {
-	t.root = t.root.prune(e, t.number(e, b.Key, -1), b.Dest)
+	t.root = t.root.prune(e, t.internWords(e, b.Key, -1), b.Dest)
 }
 
-// number returns the words of a pattern by their numbers, and counts uses more of each.
-func (t *topic[D]) number(e *cow.Edit, pattern string, uses int) (numbers []uint64) {
+// internWords returns the words of a pattern by their numbers, and counts uses more of each.
+func (t *topic[D]) internWords(e *cow.Edit, pattern string, delta int) (ids []uint64) {
 	if pattern == "" {
 		return nil
 	}
-	numbers = make([]uint64, 0, strings.Count(pattern, ".")+1)
+	ids = make([]uint64, 0, strings.Count(pattern, ".")+1)
 	for word := range strings.SplitSeq(pattern, ".") {
 		switch word {
 		case "*":
-			numbers = append(numbers, oneWord)
+			ids = append(ids, oneWord)
 			continue
 		case "#":
-			if n := len(numbers); n == 0 || numbers[n-1] != anyWords { // "#.#" is "#"
-				numbers = append(numbers, anyWords)
+			if n := len(ids); n == 0 || ids[n-1] != anyWords { // "#.#" is "#"
+				ids = append(ids, anyWords)
 			}
 			continue
 		}
-		w, known := t.words.get([]byte(word))
+		w, known := t.vocabulary.get([]byte(word))
 		if !known {
-			t.highest++
-			w.number = t.highest
+			t.lastWordID++
+			w.id = t.lastWordID
 		}
-		if w.uses += uses; w.uses > 0 {
-			t.words.put(e, word, w)
+		if w.refs += delta; w.refs > 0 {
+			t.vocabulary.put(e, word, w)
 		} else {
-			t.words.delete(e, word)
+			t.vocabulary.delete(e, word)
 		}
-		numbers = append(numbers, w.number)
+		ids = append(ids, w.id)
 	}
-	return numbers
+	return ids
 }
 
-// own is n if it may be changed under e, or a copy that may be.
-func (n *topicNode[D]) own(e *cow.Edit) *topicNode[D] {
+// mutable is n if it may be changed under e, or a copy that may be.
+func (n *topicNode[D]) mutable(e *cow.Edit) *topicNode[D] {
 	if n.edit == e {
 		return n
 	}
-	own := *n
-	own.edit = e
-	return &own
+	clone := *n
+	clone.edit = e
+	return &clone
 }
 
-// after is the node that a word leads to from n, nil if there is none.
-func (n *topicNode[D]) after(word uint64) *topicNode[D] {
+// child is the node that a word leads to from n, nil if there is none.
+func (n *topicNode[D]) child(word uint64) *topicNode[D] {
 	switch word {
 	case oneWord:
 		return n.star
@@ -105,8 +105,8 @@ func (n *topicNode[D]) after(word uint64) *topicNode[D] {
 	return to
 }
 
-// lead has a word lead from n to another node, or nowhere if that is nil.
-func (n *topicNode[D]) lead(e *cow.Edit, word uint64, to *topicNode[D]) {
+// setChild has a word lead from n to another node, or nowhere if that is nil.
+func (n *topicNode[D]) setChild(e *cow.Edit, word uint64, to *topicNode[D]) {
 	switch {
 	case word == oneWord:
 		n.star = to
@@ -119,14 +119,14 @@ func (n *topicNode[D]) lead(e *cow.Edit, word uint64, to *topicNode[D]) {
 	}
 }
 
-// grow returns n with what is left of a pattern in it or below.
-func (t *topic[D]) grow(e *cow.Edit, n *topicNode[D], pattern []uint64, dest D) *topicNode[D] {
+// insert returns n with what is left of a pattern in it or below.
+func (t *topic[D]) insert(e *cow.Edit, n *topicNode[D], pattern []uint64, dest D) *topicNode[D] {
 	if n == nil {
 		n = &topicNode[D]{edit: e, needs: needsOf(pattern), words: pattern, dests: cow.NewSet(t.order)}
 		n.dests.Put(e, dest)
 		return n
 	}
-	n = n.own(e)
+	n = n.mutable(e)
 	same := 0
 	for same < len(n.words) && same < len(pattern) && n.words[same] == pattern[same] {
 		same++
@@ -138,18 +138,18 @@ func (t *topic[D]) grow(e *cow.Edit, n *topicNode[D], pattern []uint64, dest D) 
 	if pattern = pattern[same:]; len(pattern) == 0 {
 		n.dests.Put(e, dest)
 	} else {
-		n.lead(e, pattern[0], t.grow(e, n.after(pattern[0]), pattern[1:], dest))
+		n.setChild(e, pattern[0], t.insert(e, n.child(pattern[0]), pattern[1:], dest))
 	}
 	return n
 }
 
 // split returns a node with the first words of n, which comes below it.
 func (t *topic[D]) split(e *cow.Edit, n *topicNode[D], first int) *topicNode[D] {
-	above := &topicNode[D]{edit: e, needs: n.needs, words: n.words[:first], dests: cow.NewSet(t.order)}
-	above.lead(e, n.words[first], n)
+	parent := &topicNode[D]{edit: e, needs: n.needs, words: n.words[:first], dests: cow.NewSet(t.order)}
+	parent.setChild(e, n.words[first], n)
 	n.words = n.words[first+1:]
-	n.workOutNeeds()
-	return above
+	n.updateNeeds()
+	return parent
 }
 
 // prune returns n without what is left of a pattern in it or below, nil if nothing is
@@ -158,26 +158,26 @@ func (n *topicNode[D]) prune(e *cow.Edit, pattern []uint64, dest D) *topicNode[D
 	if n == nil || len(pattern) < len(n.words) || !slices.Equal(n.words, pattern[:len(n.words)]) {
 		return n
 	}
-	n = n.own(e)
+	n = n.mutable(e)
 	if pattern = pattern[len(n.words):]; len(pattern) == 0 {
 		n.dests.Delete(e, dest)
 	} else {
-		n.lead(e, pattern[0], n.after(pattern[0]).prune(e, pattern[1:], dest))
+		n.setChild(e, pattern[0], n.child(pattern[0]).prune(e, pattern[1:], dest))
 	}
 	if n.dests.Len() == 0 && n.next.Len() == 0 && n.star == nil && n.hash == nil {
 		return nil
 	}
-	n.workOutNeeds()
+	n.updateNeeds()
 	return n
 }
 
-// followedMax is how many words are looked at to work out what the patterns after them
+// maxChildrenScanned is how many words are looked at to work out what the patterns after them
 // need. More have hardly a word in common, and a change would cost more the more there are.
-const followedMax = 64
+const maxChildrenScanned = 64
 
-func (n *topicNode[D]) workOutNeeds() {
+func (n *topicNode[D]) updateNeeds() {
 	n.needs = needsOf(n.words)
-	if n.dests.Len() > 0 || n.next.Len() > followedMax {
+	if n.dests.Len() > 0 || n.next.Len() > maxChildrenScanned {
 		return
 	}
 	all := ^uint64(0)
