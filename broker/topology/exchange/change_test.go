@@ -16,7 +16,7 @@ import (
 
 var kinds = []string{"direct", "fanout", "topic", "headers", "x-consistent-hash", "x-modulus-hash", "x-random", "x-local-random"}
 
-// drawBinding draws a binding that an exchange of any type may have.
+// drawBinding generates a valid binding for an exchange type.
 func drawBinding(t *rapid.T, kind string, dest int) Binding[int] {
 	b := Binding[int]{Dest: dest, To: fmt.Sprint("queue ", rapid.IntRange(0, 50).Draw(t, "to"))}
 	words := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c", "", "*", "#"}), 0, 4)
@@ -31,7 +31,7 @@ func drawBinding(t *rapid.T, kind string, dest int) Binding[int] {
 	return b
 }
 
-// matchSampleKeys are the destinations of messages with many keys, for each in order.
+// matchSampleKeys returns the sorted destinations for each of a fixed set of messages.
 func matchSampleKeys(m Matcher[int]) (all [][]int) {
 	places := make([]Place, 1000)
 	for i := range places {
@@ -88,7 +88,7 @@ func TestChangedMatcherEqualsRebuiltMatcher(t *testing.T) {
 		}
 		for _, b := range before {
 			if got := matchSampleKeys(b.m); !slices.EqualFunc(got, b.want, slices.Equal[[]int]) {
-				t.Fatal("a change has changed an earlier matcher, too")
+				t.Fatal("Change modified an earlier matcher")
 			}
 		}
 		m = m.Change(changes(false, current()...))
@@ -98,7 +98,7 @@ func TestChangedMatcherEqualsRebuiltMatcher(t *testing.T) {
 	})
 }
 
-// What a change allocates and compares stands for its time, which depends on the machine.
+// Allocations and comparisons are measured instead of time, which depends on the machine.
 func TestChangeCostIndependentOfSize(t *testing.T) {
 	const bindings, runs = 10_000, 20
 	one := func(kind string, i int) Binding[int] {

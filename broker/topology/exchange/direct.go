@@ -42,7 +42,7 @@ func (d *direct[D]) Match(m Message[D], hit func(D)) {
 	}
 }
 
-// visitAll calls hit for all destinations.
+// visitAll calls hit for each destination.
 func visitAll[D any](dests *cow.Set[D], hit func(D)) {
 	dests.Runs(func(run []D) bool {
 		for _, dest := range run {

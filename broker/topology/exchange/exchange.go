@@ -1,11 +1,9 @@
-// Package exchange matches messages against the bindings of one exchange: direct,
-// fanout, topic and headers (AMQP 0-9-1 §3.1.3), and RabbitMQ's types that
-// share messages out among the bindings (x-consistent-hash, x-modulus-hash,
-// x-random, x-local-random), and x-federation-upstream.
+// Package exchange matches messages against the bindings of one exchange. It implements direct, fanout, topic
+// and headers (AMQP 0-9-1 §3.1.3), RabbitMQ's types that distribute messages among bindings
+// (x-consistent-hash, x-modulus-hash, x-random, x-local-random), and x-federation-upstream.
 //
-// It is pure: chance comes from outside. It does not know exchanges' names,
-// queues, alternate exchanges, bindings between exchanges, or permissions: a
-// destination is whatever its caller takes for one.
+// The package is deterministic: the caller supplies randomness. Destinations are opaque, so exchange names,
+// queues, alternate exchanges, exchange-to-exchange bindings and permissions are left to the caller.
 package exchange
 
 import (
@@ -16,58 +14,54 @@ import (
 	"warren/mq"
 )
 
-// Binding is one binding of an exchange. Dest stands for it: no two bindings of an
-// exchange have the same.
+// Binding is one binding of an exchange. Dest identifies it, and is unique within the exchange.
 type Binding[D any] struct {
 	Key  string
 	Args mq.Table
 	Dest D
-	// To names what the binding leads to: the same for all bindings to one
-	// destination, and for as long as it exists.
+	// To names the target queue or exchange. It is the same for all bindings to that target, and stable for
+	// its lifetime.
 	To string
 }
 
-// Message is what exchanges route by.
+// Message provides the attributes by which exchanges route.
 type Message[D any] interface {
-	// Keys are the key that the message was published with and those that its
-	// sender added (CC, BCC).
+	// Keys returns the routing key, followed by the CC and BCC keys.
 	Keys() [][]byte
-	// Headers are asked for by exchanges that look at them, once by each.
+	// Headers returns the headers. Each exchange that needs them calls it once.
 	Headers() mq.Table
-	// Property is a property that CanHash names, a timestamp in decimal; nil for none.
+	// Property returns a property accepted by CanHash, or nil if it is absent. A timestamp is returned in
+	// decimal.
 	Property(name string) []byte
-	// Random is an even draw from 0 to n-1.
+	// Random returns a uniform random number in [0, n).
 	Random(n int) int
-	// Place says where a destination of the exchange is, seen from the publisher.
+	// Place returns the locality of a destination relative to the publisher.
 	Place(dest D) Place
 }
 
-// Place is where a destination is, seen from the publisher's node.
+// Locality is the location of a destination relative to the publisher's node.
 type Place uint8
 
-// The places, from the farthest.
+// The localities, from farthest to nearest.
 const (
-	Elsewhere Place = iota // in another node's memory, or nowhere
-	Anywhere               // on several nodes, and another one leads
+	Elsewhere Place = iota // in another node's memory, or nonexistent
+	Anywhere               // replicated, and led by another node
 	Here                   // on the publisher's node
 )
 
-// Matcher finds the destinations of a message. It is immutable: any number of
-// goroutines may use it at once.
+// Matcher finds the destinations of a message. It is immutable and safe for concurrent use.
 type Matcher[D any] interface {
-	// Match calls hit for every destination; it may name one more than once.
+	// Match calls hit for every matching destination, possibly more than once.
 	Match(m Message[D], hit func(dest D))
-	// Change returns the Matcher of the exchange after changes: bindings that have
-	// come, with true, and bindings that have gone, with false. It costs what changes,
-	// not what there is.
+	// Change returns a new Matcher with bindings added (true) or removed (false). Its cost is proportional to
+	// the changes, not to the number of bindings.
 	Change(changes iter.Seq2[Binding[D], bool]) Matcher[D]
 }
 
-// Patterns is a Matcher that asks each key of a message by itself, which may take
-// long.
+// Patterns is a Matcher that matches each key of a message separately, which may be expensive.
 type Patterns[D any] interface {
 	Matcher[D]
-	// MatchKey is Match for one key. It answers how much there was to look at.
+	// MatchKey is Match for one key. It returns the amount of work done.
 	MatchKey(key []byte, hit func(dest D)) (visited int)
 }
 
@@ -77,8 +71,7 @@ func Known(kind string) bool {
 	return err == nil
 }
 
-// ByKey reports whether an exchange sends messages with the same keys to the
-// same destinations as long as its bindings stay.
+// ByKey reports whether an exchange's routing depends only on the message's keys and the bindings.
 func ByKey(kind string, args mq.Table) bool {
 	switch kind {
 	case "headers", "x-random", "x-local-random", FederationUpstream:
@@ -90,9 +83,8 @@ func ByKey(kind string, args mq.Table) bool {
 	return true
 }
 
-// New returns the Matcher of an exchange of type kind that has no bindings. Types
-// that pick one binding go by the order of their destinations: it must be the same
-// on every node.
+// New returns a Matcher without bindings for an exchange type. order must be the same on every node, because
+// types that pick one binding depend on it.
 func New[D any](kind string, args mq.Table, order func(a, b D) int) (Matcher[D], error) {
 	empty := destSet[D]{cow.NewSet(order)}
 	switch kind {
@@ -118,14 +110,14 @@ func New[D any](kind string, args mq.Table, order func(a, b D) int) (Matcher[D],
 	return nil, fmt.Errorf("compile bindings: no exchange type %q", kind)
 }
 
-// editable is a new Matcher that nobody else has yet.
+// editable is a new Matcher that is not shared yet.
 type editable[D any] interface {
 	Matcher[D]
 	add(*cow.Edit, *Binding[D])
 	remove(*cow.Edit, *Binding[D])
 }
 
-// edit makes changes in m, and returns it.
+// edit applies changes to m and returns it.
 func edit[D any](m editable[D], changes iter.Seq2[Binding[D], bool]) Matcher[D] {
 	e := new(cow.Edit)
 	for b, bound := range changes {
@@ -138,8 +130,8 @@ func edit[D any](m editable[D], changes iter.Seq2[Binding[D], bool]) Matcher[D] 
 	return m
 }
 
-// destSet are the destinations of the bindings, for types that look at nothing else of
-// them. A queue that is bound twice is there twice.
+// destSet holds the destinations for types that ignore binding keys and arguments. A queue that is bound
+// twice appears twice.
 type destSet[D any] struct{ dests cow.Set[D] }
 
 func (a *destSet[D]) add(e *cow.Edit, b *Binding[D])    { a.dests.Put(e, b.Dest) }

@@ -15,7 +15,7 @@ import (
 	"warren/mq"
 )
 
-// Message is a Message made of its parts.
+// message implements Message with fixed values.
 type message struct {
 	keys       []string
 	headers    mq.Table
@@ -52,7 +52,7 @@ func compile(t rapid.TB, kind string, args mq.Table, bindings []Binding[int]) Ma
 	return m.Change(changes(true, bindings...))
 }
 
-// changes are bindings that have all come, or all gone.
+// changes yields the bindings as all added or all removed.
 func changes(bound bool, bindings ...Binding[int]) iter.Seq2[Binding[int], bool] {
 	return func(yield func(Binding[int], bool) bool) {
 		for _, b := range bindings {
@@ -104,8 +104,8 @@ func TestUnknownTypeDoesNotCompile(t *testing.T) {
 	}
 }
 
-// The examples of AMQP 0-9-1 §3.1.3.3, of RabbitMQ's tutorial five, and the
-// odd cases that RabbitMQ's broker has an answer for.
+// The cases are from AMQP 0-9-1 §3.1.3.3 and RabbitMQ's tutorial five, plus edge cases with RabbitMQ's
+// results.
 func TestTopicMatchesWords(t *testing.T) {
 	tests := []struct {
 		pattern string
@@ -148,7 +148,7 @@ func TestTopicMatchesWords(t *testing.T) {
 	}
 }
 
-// naive is the definition: RabbitMQ's, word by word.
+// naive is the reference implementation of RabbitMQ's topic matching.
 func naive(pattern, words []string) bool {
 	switch {
 	case len(pattern) == 0:
@@ -179,7 +179,7 @@ func TestTopicAgreesWithNaiveMatcher(t *testing.T) {
 		from, to := 0, 8
 		if rapid.Bool().Draw(t, "long") {
 			from, to = 60, 140
-			for i := range bindings { // the definition takes its time
+			for i := range bindings { // the naive matcher is slow
 				if CountHashes(bindings[i].Key) > HashesMax {
 					bindings[i].Key = "#"
 				}
@@ -202,7 +202,7 @@ func TestTopicAgreesWithNaiveMatcher(t *testing.T) {
 	})
 }
 
-// Backtracking would need longer than the universe has.
+// A backtracking matcher would take exponential time.
 func TestTopicWithManyHashesIsQuick(t *testing.T) {
 	pattern := strings.Repeat("#.a.*.", 30) + "b"
 	key := strings.TrimSuffix(strings.Repeat("a.", 127), ".")
@@ -232,11 +232,11 @@ func TestHeadersMatch(t *testing.T) {
 		{"all is the default", table("a", "1", "b", "2"), table("a", "1", "b", "2", "c", "3"), true},
 		{"all needs each", table("x-match", "all", "a", "1", "b", "2"), table("a", "1"), false},
 		{"all needs each value", table("x-match", "all", "a", "1"), table("a", "2"), false},
-		{"all of nothing matches", nil, table("a", "1"), true},
-		{"all of nothing matches a message without headers", table("x-match", "all"), nil, true},
+		{"all without conditions matches", nil, table("a", "1"), true},
+		{"all without conditions matches a message without headers", table("x-match", "all"), nil, true},
 		{"any needs one", table("x-match", "any", "a", "1", "b", "2"), table("b", "2"), true},
 		{"any needs one value", table("x-match", "any", "a", "1", "b", "2"), table("a", "2", "b", "1"), false},
-		{"any of nothing matches nothing", table("x-match", "any"), table("a", "1"), false},
+		{"any without conditions matches nothing", table("x-match", "any"), table("a", "1"), false},
 		{"x- keys do not count for all", table("x-match", "all", "x-a", "1", "b", "2"), table("b", "2"), true},
 		{"x- keys do not count for any", table("x-match", "any", "x-a", "1"), table("x-a", "1"), false},
 		{"x- keys count for all-with-x", table("x-match", "all-with-x", "x-a", "1", "b", "2"), table("b", "2"), false},
@@ -255,8 +255,8 @@ func TestHeadersMatch(t *testing.T) {
 		{"a whole float is not the number", table("a", int32(2)), table("a", 2.0), false},
 		{"a float of either width", table("a", float32(0.5)), table("a", 0.5), true},
 		{"a number is not its digits", table("a", int32(5)), table("a", "5"), false},
-		{"a number is not a truth", table("a", int32(1)), table("a", true), false},
-		{"truth", table("a", true), table("a", true), true},
+		{"a number is not a boolean", table("a", int32(1)), table("a", true), false},
+		{"booleans", table("a", true), table("a", true), true},
 		{"bytes and string", table("a", []byte("x")), table("a", "x"), true},
 		{"string and bytes", table("a", "x"), table("a", []byte("x")), true},
 		{"times", table("a", time.Unix(5, 0)), table("a", time.Unix(5, 0).UTC()), true},
@@ -277,7 +277,7 @@ func TestHeadersMatch(t *testing.T) {
 	}
 }
 
-// fillerHeaders is more headers than are looked up by walking.
+// fillerHeaders returns enough headers to exceed maxLinearSearch.
 func fillerHeaders() (t mq.Table) {
 	for i := range maxLinearSearch {
 		t = append(t, mq.Field{Key: fmt.Sprintf("zz%d", i), Value: int32(i)})
@@ -292,7 +292,7 @@ func TestHeadersOfAMessageWithoutTable(t *testing.T) {
 	}
 }
 
-// fixedKeyMessage is a Message that has only keys, which it does not make anew.
+// fixedKeyMessage is a Message whose Keys method does not allocate.
 type fixedKeyMessage struct {
 	message
 	key [][]byte
@@ -357,7 +357,7 @@ func FuzzTopic(f *testing.F) {
 	f.Add("*.#", "..")
 	f.Fuzz(func(t *testing.T, pattern, key string) {
 		if strings.Count(pattern, "#") > 4 || len(key) > 64 {
-			return // the definition takes for ever
+			return // too slow for the naive matcher
 		}
 		got := false
 		compile(t, "topic", nil, keys(pattern)).Match(&message{keys: []string{key}}, func(int) { got = true })

@@ -24,7 +24,7 @@ func DownstreamOf(args mq.Table) (d Downstream) {
 	return d
 }
 
-// federated is a fanout that drops a message which has been at the downstream, or has travelled too far.
+// federated is a fanout that drops messages that have already visited the downstream or exceed the hop limit.
 type federated[D any] struct {
 	destSet[D]
 	to Downstream

@@ -31,19 +31,17 @@ func CanHash(property string) bool {
 	return false
 }
 
-// consistent shares messages out by a hash, in proportion to the bindings'
-// weights (RabbitMQ, x-consistent-hash). Every destination draws a lot for
-// every hash and the best lot wins ("weighted rendezvous hashing"): who comes
-// takes from each of the others what is its share and who goes leaves what it
-// had to all of them, and nothing else moves. No node needs to remember
-// anything for that.
+// consistent distributes messages by hash, in proportion to the bindings' weights (RabbitMQ,
+// x-consistent-hash). It uses weighted rendezvous hashing: each destination gets a score for each hash, and
+// the lowest wins. Adding or removing a destination moves only that destination's share of the keys, and
+// nodes need no shared state.
 type consistent[D any] struct {
-	header, property string // which are hashed; none is the routing key
+	header, property string // what to hash; the routing key if both are empty
 	candidates       cow.Set[candidate[D]]
 }
 
-// candidate is one binding. A destination that has several draws the same lot for each,
-// and the heaviest one counts: their weights do not add up.
+// candidate is one binding. Bindings to the same destination share a seed, so the largest weight applies;
+// weights do not add up.
 type candidate[D any] struct {
 	seed          uint64  // of the destination
 	inverseWeight float64 // 1 / weight
@@ -64,7 +62,7 @@ func (c consistent[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
 func (c *consistent[D]) add(e *cow.Edit, b *Binding[D]) {
 	weight, err := strconv.Atoi(b.Key)
 	if err != nil || weight < 1 {
-		return // no client can make such a binding
+		return // validation rejects such bindings
 	}
 	c.candidates.Put(e, candidate[D]{seed: hash(b.To), inverseWeight: 1 / float64(weight), dest: b.Dest})
 }
@@ -84,11 +82,10 @@ func (c *consistent[D]) Match(m Message[D], hit func(D)) {
 	c.candidates.Runs(func(candidates []candidate[D]) bool {
 		for i := range candidates {
 			p := &candidates[i]
-			// A lot from (0, 1]. Its negative logarithm is the time to the first
-			// event of a process with rate 1, and over the weight that of one with
-			// this rate: the first event is in proportion to the rates.
+			// u is uniform in (0, 1], so -ln(u)/weight is exponentially distributed with the weight as its
+			// rate. Each candidate has the minimum with a probability proportional to its rate.
 			u := float64(mix(h^p.seed)>>11+1) / (1 << 53)
-			if (1-u)*p.inverseWeight >= best { // at most -ln(lot), and cheaper
+			if (1-u)*p.inverseWeight >= best { // 1-u is a cheap lower bound of -ln(u)
 				continue
 			}
 			if score := -math.Log(u) * p.inverseWeight; score < best {
@@ -100,8 +97,8 @@ func (c *consistent[D]) Match(m Message[D], hit func(D)) {
 	hit(winner.dest)
 }
 
-// hash is of what the exchange's arguments name. What a message does not have
-// counts as empty; of several routing keys the one it was published with counts.
+// hash hashes the attribute that the exchange's arguments select. A missing attribute is treated as empty. CC
+// and BCC keys are ignored.
 func (c *consistent[D]) hash(m Message[D]) uint64 {
 	switch {
 	case c.header != "":
@@ -113,9 +110,8 @@ func (c *consistent[D]) hash(m Message[D]) uint64 {
 	return hash(m.Keys()[0])
 }
 
-// modulus picks one binding by the hash of all routing keys, modulo the number
-// of bindings (RabbitMQ, x-modulus-hash): cheaper than consistent, but one
-// binding more or less moves nearly all keys.
+// modulus picks one binding by the hash of all routing keys, modulo the number of bindings (RabbitMQ,
+// x-modulus-hash). It is cheaper than consistent, but adding or removing a binding moves nearly all keys.
 type modulus[D any] struct{ destSet[D] }
 
 // Change implements Matcher.
@@ -134,8 +130,8 @@ func (d *modulus[D]) Match(m Message[D], hit func(D)) {
 	hit(d.dests.At(int(h % uint64(n))))
 }
 
-// hashValue is the hash of a header's value. Numbers of any width count by
-// their value, strings and byte arrays by their bytes.
+// hashValue hashes a header value: integers by value regardless of width, strings and byte arrays by their
+// bytes.
 func hashValue(v any) uint64 {
 	if n, ok := mq.Int(v); ok {
 		var digits [20]byte
@@ -152,8 +148,8 @@ func hashValue(v any) uint64 {
 	return hash(fmt.Sprint(v))
 }
 
-// hash is 64-bit FNV-1a, mixed. Nodes of all versions must agree on it: it
-// never changes.
+// hash is 64-bit FNV-1a followed by mix. It must never change, because nodes of all versions must agree on
+// it.
 func hash[B string | []byte](b B) uint64 {
 	h := uint64(14695981039346656037)
 	for i := range len(b) {
@@ -162,7 +158,7 @@ func hash[B string | []byte](b B) uint64 {
 	return mix(h)
 }
 
-// mix spreads every bit over all others (the finisher of SplitMix64).
+// mix is the finalizer of SplitMix64.
 func mix(h uint64) uint64 {
 	h = (h ^ h>>30) * 0xbf58476d1ce4e5b9
 	h = (h ^ h>>27) * 0x94d049bb133111eb

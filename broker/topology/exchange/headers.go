@@ -10,22 +10,22 @@ import (
 	"warren/mq"
 )
 
-// headers matches the message's headers against the bindings' arguments
-// (AMQP 0-9-1 §3.1.3.4). x-match says how; all-with-x and any-with-x are
-// RabbitMQ's, which otherwise leaves keys that begin with "x-" out.
+// headers matches the message's headers against the bindings' arguments (AMQP 0-9-1 §3.1.3.4), in the mode
+// set by x-match. As in RabbitMQ, keys that begin with "x-" are ignored unless the mode is all-with-x or
+// any-with-x.
 //
-// A message is compared only with the bindings that are filed under one of its headers. A binding
-// that needs any of its conditions is filed under each, and one that needs all under the rarest.
+// A message is compared only with the bindings that are indexed under one of its headers. An "any" binding is
+// indexed under each of its conditions, and an "all" binding under the rarest.
 type headers[D any] struct {
 	index cow.Map[cow.Set[headersBinding[D]]] // by conditionHash
 	order func(a, b D) int
 }
 
-// unconditional is where the bindings are filed that match every message.
+// unconditional is the index key of the bindings that match every message.
 const unconditional = 0
 
 type headersBinding[D any] struct {
-	any  bool // else all; all of no conditions match everything, any of none nothing
+	any  bool // false means "all"; without conditions, "all" matches everything and "any" nothing
 	want mq.Table
 	dest D
 }
@@ -36,7 +36,7 @@ func newHeaders[D any](order func(a, b D) int) *headers[D] { return &headers[D]{
 func (h headers[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] { return edit(&h, changes) }
 
 func parseHeadersBinding[D any](b *Binding[D]) headersBinding[D] {
-	match, _ := b.Args.String("x-match") // anything else is all
+	match, _ := b.Args.String("x-match") // unknown modes mean "all"
 	c := headersBinding[D]{any: match == "any" || match == "any-with-x", dest: b.Dest}
 	withX := match == "all-with-x" || match == "any-with-x"
 	for _, f := range b.Args {
@@ -47,8 +47,8 @@ func parseHeadersBinding[D any](b *Binding[D]) headersBinding[D] {
 	return c
 }
 
-// conditionHash is the same for a condition and for the headers that meet it. Of the values,
-// it takes only whole numbers and bytes.
+// conditionHash is equal for a condition and the headers that satisfy it. Only integer, string and byte
+// values contribute to it.
 func conditionHash(key string, value any) uint64 {
 	switch value.(type) {
 	case string, []byte:
@@ -60,7 +60,7 @@ func conditionHash(key string, value any) uint64 {
 	return mix(hash(key)) ^ hashValue(value)
 }
 
-// indexKeys returns where the binding may be filed.
+// indexKeys returns the keys under which the binding may be indexed.
 func (b *headersBinding[D]) indexKeys() (all []uint64) {
 	if len(b.want) == 0 && !b.any {
 		return []uint64{unconditional}
@@ -106,7 +106,7 @@ func (h *headers[D]) remove(e *cow.Edit, b *Binding[D]) {
 	}
 }
 
-// Match implements Matcher. It names each destination once, in their order.
+// Match implements Matcher. It reports each destination once, in order.
 func (h *headers[D]) Match(m Message[D], hit func(D)) {
 	if h.index.Len() == 0 {
 		return
@@ -145,7 +145,7 @@ func (h *headers[D]) Match(m Message[D], hit func(D)) {
 func (b *headersBinding[D]) matches(get func(string) (any, bool)) bool {
 	for i := range b.want {
 		v, ok := get(b.want[i].Key)
-		// No value in the binding asks for presence only.
+		// A nil value in the binding requires only presence.
 		ok = ok && (b.want[i].Value == nil || equal(b.want[i].Value, v, maxTableDepth))
 		if ok == b.any {
 			return b.any
@@ -154,11 +154,11 @@ func (b *headersBinding[D]) matches(get func(string) (any, bool)) bool {
 	return !b.any
 }
 
-// maxLinearSearch is how many headers are looked up by walking them. A message may have
-// thousands, and a binding too.
+// maxLinearSearch is the largest number of headers that is searched linearly. Messages and bindings may have
+// thousands.
 const maxLinearSearch = 32
 
-// sortedByKey returns a copy of t by key; of equal keys the first stays first.
+// sortedByKey returns a copy of t, stably sorted by key.
 func sortedByKey(t mq.Table) mq.Table {
 	t = slices.Clone(t)
 	slices.SortStableFunc(t, func(a, b mq.Field) int { return strings.Compare(a.Key, b.Key) })
@@ -173,15 +173,15 @@ func search(t mq.Table, key string) (any, bool) {
 	return t[i].Value, true
 }
 
-// maxTableDepth bounds the comparison of nested tables; deeper ones differ.
+// maxTableDepth limits the comparison of nested tables. Deeper ones are unequal.
 const maxTableDepth = 64
 
-// unixTime is a time.Time, without the package that knows what time it is.
+// unixTime matches time.Time without importing package time, which gives access to the clock.
 type unixTime interface{ Unix() int64 }
 
-// equal compares as RabbitMQ does, by value: a whole number has the same value in
-// every width, and so has a float, but the two are never equal; a string and a byte array ('x') are both bytes.
-// Values of other kinds are equal only to their own kind.
+// equal compares by value, as RabbitMQ does. Integers are equal regardless of width, and so are floats, but
+// an integer never equals a float. Strings and byte arrays ('x') compare as bytes. Other values equal only
+// values of their own type.
 func equal(a, b any, depth int) bool {
 	if x, ok := number(a); ok {
 		y, ok := number(b)
@@ -248,7 +248,7 @@ func equalArrays(a, b []any, depth int) bool {
 	return true
 }
 
-// num is a number: whole, or a float. big is a whole one above int64.
+// num is an integer or a float. big holds integers above the int64 range.
 type num struct {
 	integer int64
 	big     uint64

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// overlapping are families of patterns that can read a key in many ways at once,
-// and a key that makes each of them try.
+// overlapping returns families of highly ambiguous patterns, each with a worst-case key.
 func overlapping() map[string]struct {
 	patterns []string
 	key      string
@@ -26,7 +25,7 @@ func overlapping() map[string]struct {
 		}
 		all[name] = f
 	}
-	long := "x.y" + strings.Repeat(".a", 120) // x and y are there, and never in their place
+	long := "x.y" + strings.Repeat(".a", 120) // contains x and y, but never in a matching position
 	// anyOrA is one of the 2^n patterns of n words that are '*' or 'a'.
 	anyOrA := func(i, n int) string {
 		words := make([]string, n)
@@ -52,7 +51,7 @@ func overlapping() map[string]struct {
 	return all
 }
 
-// Time would depend on the machine; BenchmarkOverlap has it.
+// BenchmarkOverlap measures the time, which depends on the machine.
 func TestOverlappingPatternsAreVisitedOnce(t *testing.T) {
 	for name, f := range overlapping() {
 		visited := compile(t, "topic", nil, keys(f.patterns...)).(Patterns[int]).MatchKey([]byte(f.key), func(int) {})

@@ -2,7 +2,7 @@ package exchange
 
 import "iter"
 
-// random picks one binding, whatever the message is (RabbitMQ, x-random).
+// random picks one binding at random (RabbitMQ, x-random).
 type random[D any] struct{ destSet[D] }
 
 // Change implements Matcher.
@@ -15,11 +15,9 @@ func (r *random[D]) Match(m Message[D], hit func(D)) {
 	}
 }
 
-// localRandom picks one of the bindings to queues on the publisher's node, to
-// spare the message the way to another one (RabbitMQ, "Local Random
-// Exchange"). RabbitMQ drops it if there are none. A replicated queue, though,
-// has no home that a client could know of: such queues stand in for local ones
-// while another node leads them.
+// localRandom picks a random binding to a queue on the publisher's node, which saves a network hop (RabbitMQ,
+// "Local Random Exchange"). RabbitMQ drops the message if there is none. A client cannot know which node
+// leads a replicated queue, however, so replicated queues led elsewhere are the fallback.
 type localRandom[D any] struct{ destSet[D] }
 
 // Change implements Matcher.
@@ -40,8 +38,7 @@ func (r *localRandom[D]) Match(m Message[D], hit func(D)) {
 			if place > nearest {
 				nearest, seen = place, 0
 			}
-			// The n-th takes the place of the pick with a chance of 1 in n: in the
-			// end all had the same.
+			// Reservoir sampling: the n-th candidate replaces the pick with probability 1/n.
 			if seen++; m.Random(seen) == 0 {
 				pick = dest
 			}

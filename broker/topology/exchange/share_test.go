@@ -14,7 +14,7 @@ import (
 
 const numKeys = 10_000
 
-// routeKeys sends tries messages with different keys and answers who got which.
+// routeKeys routes numKeys distinct keys and returns the destination of each.
 func routeKeys(t testing.TB, kind string, bindings []Binding[int]) map[string]int {
 	t.Helper()
 	x, got := compile(t, kind, nil, bindings), map[string]int{}
@@ -54,8 +54,7 @@ func TestConsistentHashSharesInProportionToWeights(t *testing.T) {
 	}
 }
 
-// Property: when a destination comes, keys move to it only; when it goes, only
-// its own keys move; and what moves is its share.
+// Adding or removing a destination moves only its own share of the keys.
 func TestConsistentHashMinimalDisruption(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		weights := rapid.SliceOfN(rapid.IntRange(1, 20), 2, 12).Draw(r, "weights")
@@ -82,8 +81,7 @@ func TestConsistentHashMinimalDisruption(t *testing.T) {
 	})
 }
 
-// Nodes have the bindings in one order; the outcome must not hang on it all the same,
-// for names sort differently as queues come and go.
+// All nodes order bindings alike, but the order changes as queues are added and removed.
 func TestConsistentHashIndependentOfBindingOrder(t *testing.T) {
 	b := weighted(1, 2, 3, 4)
 	reversed := slices.Clone(b)
@@ -98,7 +96,7 @@ func TestConsistentHashIndependentOfBindingOrder(t *testing.T) {
 	}
 }
 
-// The hash is part of what nodes of different versions must agree on.
+// Nodes of different versions must agree on the hash.
 func TestHashesNeverChange(t *testing.T) {
 	for s, want := range map[string]uint64{"": 0xf52a15e9a9b5e89b, "order.eu.1": 0x3629f83a08bc8aad} {
 		if got := hash(s); got != want {

@@ -6,14 +6,14 @@ import (
 	"warren/internal/cow"
 )
 
-// stringMap has values by text. It is a cow.Map by hashes of the texts. Their seed keeps
-// clients from choosing texts that share one, and decides nothing else.
+// stringMap is a copy-on-write map with string keys, built on a cow.Map of their hashes. The random seed only
+// prevents clients from choosing colliding keys; it does not affect results.
 type stringMap[V any] struct {
 	seed    maphash.Seed
 	buckets cow.Map[*mapEntry[V]]
 }
 
-// mapEntry is immutable.
+// mapEntry is an immutable element of a collision chain.
 type mapEntry[V any] struct {
 	key   string
 	value V
@@ -22,7 +22,7 @@ type mapEntry[V any] struct {
 
 func newStringMap[V any]() stringMap[V] { return stringMap[V]{seed: maphash.MakeSeed()} }
 
-// get returns the value of a text, and whether there is one.
+// get returns the value for key, and whether it is present.
 func (t *stringMap[V]) get(key []byte) (value V, ok bool) {
 	at, _ := t.buckets.Get(maphash.Bytes(t.seed, key))
 	for ; at != nil; at = at.next {
@@ -49,7 +49,7 @@ func (t *stringMap[V]) delete(e *cow.Edit, key string) {
 	}
 }
 
-// without returns the texts from t on but one.
+// without returns the chain that starts at t, with key removed.
 func (t *mapEntry[V]) without(key string) *mapEntry[V] {
 	switch {
 	case t == nil:

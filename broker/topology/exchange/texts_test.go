@@ -9,7 +9,7 @@ import (
 
 func TestStringMapCollisions(t *testing.T) {
 	x, e := newStringMap[int](), new(cow.Edit)
-	// No two texts that share a hash are known: here they do for all that texts see.
+	// No real collision is known, so the test builds a collision chain by hand.
 	all := &mapEntry[int]{"a", 1, &mapEntry[int]{"b", 2, &mapEntry[int]{"c", 3, nil}}}
 	for _, key := range []string{"a", "b", "c"} {
 		x.buckets.Put(e, maphash.String(x.seed, key), all)
@@ -30,6 +30,6 @@ func TestStringMapCollisions(t *testing.T) {
 	x.delete(e, "b")
 	has("b", 0)
 	if left, _ := x.buckets.Get(maphash.String(x.seed, "b")); left == nil || left.key != "a" || left.next == nil || left.next.key != "c" {
-		t.Errorf("the others of the hash have gone: %v", left)
+		t.Errorf("colliding entries were lost: %v", left)
 	}
 }

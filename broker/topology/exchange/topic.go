@@ -6,22 +6,20 @@ import (
 	"strings"
 )
 
-// topic matches the words of the routing key, split by '.', against patterns
-// in which '*' is one word and '#' any number of them, also none (AMQP 0-9-1
-// §3.1.3.3). Empty words count; the empty key has no words, as in RabbitMQ.
+// topic matches the '.'-separated words of the routing key against patterns in which '*' is one word and '#'
+// is zero or more (AMQP 0-9-1 §3.1.3.3). Empty words count, and the empty key has no words, as in RabbitMQ.
 //
-// The patterns are a trie, and a match visits each of its nodes once at most:
-// patterns that overlap cost what they have apart, not every way to read the key.
+// The patterns form a trie. A match visits each node at most once, so overlapping patterns cause no
+// backtracking.
 type topic[D any] struct {
 	root       *topicNode[D]        // nil without patterns
-	depth      int                  // vocabulary of the longest pattern that there ever was
-	vocabulary stringMap[knownWord] // of the patterns
-	lastWordID uint64               // number that a word was given
+	depth      int                  // word count of the longest pattern ever added
+	vocabulary stringMap[knownWord] // the words that occur in patterns
+	lastWordID uint64               // the highest ID assigned
 	order      func(a, b D) int
 }
 
-// HashesMax is how many '#' a pattern may have. More of them say nothing more;
-// RabbitMQ refuses them since 4.3.5.
+// HashesMax is the number of '#' allowed in a pattern. RabbitMQ rejects more since 4.3.5.
 const HashesMax = 2
 
 // CountHashes counts the words of a pattern that are '#'.
@@ -41,7 +39,7 @@ func (t *topic[D]) Match(m Message[D], hit func(D)) {
 	}
 }
 
-// MatchKey implements Patterns. What it visits are nodes.
+// MatchKey implements Patterns. It returns the number of trie nodes visited.
 func (t *topic[D]) MatchKey(key []byte, hit func(D)) (visited int) {
 	var buf [8]topicWord // on the stack for usual keys
 	words, last := buf[:0], 0
@@ -70,20 +68,20 @@ func (t *topic[D]) MatchKey(key []byte, hit func(D)) (visited int) {
 
 var dot = []byte{'.'}
 
-// topicMatch is the match of a key of up to 63 words. Place i of the key is the
-// one before its word i, counted from 0. Sets of places have a bit for each.
+// topicMatch is the state of matching a key of up to 63 words. Position i is the boundary before word i,
+// counted from 0. Sets of positions are bitmasks.
 type topicMatch[D any] struct {
 	words       []topicWord
-	suffixWords [64]uint64 // for each place, the words after it, as in topicNode.needs
-	last        int        // the place after the last word
+	suffixWords [64]uint64 // for each position, the words after it, encoded like topicNode.needs
+	last        int        // the position after the last word
 	visited     int        // nodes
 	hit         func(D)
 }
 
-// topicWord is a word of the key that patterns have, too.
+// topicWord is a word of the key that also occurs in a pattern.
 type topicWord struct {
 	id        uint64
-	positions uint64 // after it
+	positions uint64 // the positions after its occurrences
 }
 
 func addWord(words []topicWord, id uint64, pos int) []topicWord {
@@ -96,8 +94,7 @@ func addWord(words []topicWord, id uint64, pos int) []topicWord {
 	return append(words, topicWord{id, 2 << pos})
 }
 
-// visit looks at a node and at all that comes below it. The words on the way to
-// the node can end at the places of at.
+// visit matches a node and its subtree. at holds the positions at which the path to the node can end.
 func (m *topicMatch[D]) visit(n *topicNode[D], at uint64) {
 	m.visited++
 	if n.needs&^m.suffixWords[bits.TrailingZeros64(at)] != 0 {
@@ -132,14 +129,14 @@ func (m *topicMatch[D]) visit(n *topicNode[D], at uint64) {
 	}
 }
 
-// follow returns the places that a word of a pattern leads to.
+// follow returns the positions reachable from at by one pattern word.
 func (m *topicMatch[D]) follow(word, at uint64) uint64 {
 	all := uint64(2)<<m.last - 1
 	switch word {
 	case oneWord:
 		return at << 1 & all
 	case anyWords:
-		return (at | -at) & all // the first of the places and all after it
+		return (at | -at) & all // the lowest position and all later ones
 	}
 	for i := range m.words {
 		if m.words[i].id == word {

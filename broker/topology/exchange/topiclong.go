@@ -9,20 +9,20 @@ import (
 
 // longMatch is topicMatch for a key of any number of words.
 type longMatch[D any] struct {
-	words       []longWord // by number
-	suffixWords []uint64   // for each place, the words after it, as in topicNode.needs
-	size        int        // of a set
-	last        int        // the place after the last word
-	sets        []uint64   // for each level of the trie, where the words on the way to a node can end
+	words       []longWord // sorted by ID
+	suffixWords []uint64   // for each position, the words after it, encoded like topicNode.needs
+	size        int        // length of a position set
+	last        int        // the position after the last word
+	sets        []uint64   // for each trie level, the positions at which the path can end
 	visited     int
 	hit         func(D)
 }
 
-// longWord is a word of the key that patterns have, too.
+// longWord is a word of the key that also occurs in a pattern.
 type longWord struct {
 	id        uint64
 	positions []wordOccurrence
-	set       []uint64 // the same, if they are many
+	set       []uint64 // positions as a bitset, if there are many
 }
 
 type wordOccurrence struct {
@@ -47,7 +47,7 @@ func (t *topic[D]) matchLong(key []byte, hit func(D)) (visited int) {
 	return m.visited
 }
 
-// splitKey returns the words of a key that patterns have, too, and counts all.
+// splitKey returns the words of key that occur in patterns, and the total number of words.
 func (t *topic[D]) splitKey(key []byte) (occurrences []wordOccurrence, words int) {
 	for more := len(key) > 0; more; words++ {
 		var word []byte
@@ -59,7 +59,7 @@ func (t *topic[D]) splitKey(key []byte) (occurrences []wordOccurrence, words int
 	return occurrences, words
 }
 
-// distinctWords returns the different ones of the words of a key.
+// distinctWords groups occurrences by word.
 func distinctWords(occurrences []wordOccurrence, size int) (words []longWord) {
 	slices.SortFunc(occurrences, func(a, b wordOccurrence) int {
 		return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.pos, b.pos))
@@ -70,7 +70,7 @@ func distinctWords(occurrences []wordOccurrence, size int) (words []longWord) {
 			same++
 		}
 		w.positions, occurrences = occurrences[:same], occurrences[same:]
-		if same > 2*size { // so that all sets together take no more than the key
+		if same > 2*size { // keeps the total size of the sets linear in the key
 			w.set = make([]uint64, size)
 			for _, p := range w.positions {
 				w.set[p.pos/64] |= 1 << (p.pos % 64)
@@ -83,7 +83,7 @@ func distinctWords(occurrences []wordOccurrence, size int) (words []longWord) {
 
 func (m *longMatch[D]) set(level int) []uint64 { return m.sets[level*m.size : (level+1)*m.size] }
 
-// visit looks at a node and at all that comes after it.
+// visit matches a node and its subtree.
 func (m *longMatch[D]) visit(n *topicNode[D], level int) {
 	m.visited++
 	at := m.set(level)
@@ -125,10 +125,11 @@ func (m *longMatch[D]) visit(n *topicNode[D], level int) {
 	}
 }
 
-// fewWords of a key are looked up in each node, even if that has fewer.
+// fewWords is the number of key words up to which each is looked up in a node, even if the node has fewer
+// children.
 const fewWords = 8
 
-// followPattern makes next the places that a word of a pattern leads to, if there are any.
+// followPattern sets next to the positions reachable by one pattern word, and reports whether there are any.
 func (m *longMatch[D]) followPattern(word uint64, at, next []uint64) bool {
 	switch word {
 	case oneWord:
@@ -143,7 +144,7 @@ func (m *longMatch[D]) followPattern(word uint64, at, next []uint64) bool {
 
 func (w longWord) compare(id uint64) int { return cmp.Compare(w.id, id) }
 
-// anyWords makes next the places that any number of words lead to.
+// anyWords sets next to the positions reachable by '#'.
 func (m *longMatch[D]) anyWords(at, next []uint64) {
 	reached := uint64(0)
 	for i, set := range at {
@@ -155,7 +156,7 @@ func (m *longMatch[D]) anyWords(at, next []uint64) {
 	m.trim(next)
 }
 
-// oneWord makes next the places that one word leads to, if there are any.
+// oneWord sets next to the positions reachable by '*', and reports whether there are any.
 func (m *longMatch[D]) oneWord(at, next []uint64) bool {
 	carry := uint64(0)
 	for i, set := range at {
@@ -166,7 +167,7 @@ func (m *longMatch[D]) oneWord(at, next []uint64) bool {
 	return isNonEmpty(next)
 }
 
-// follow makes next the places that w leads to, if there are any.
+// follow sets next to the positions reachable by w, and reports whether there are any.
 func (m *longMatch[D]) follow(w *longWord, at, next []uint64) bool {
 	if w.set != nil {
 		for i := range at {
@@ -183,7 +184,7 @@ func (m *longMatch[D]) follow(w *longWord, at, next []uint64) bool {
 	return isNonEmpty(next)
 }
 
-// firstPosition is the first place of a set that has one.
+// firstPosition returns the lowest position in a non-empty set.
 func firstPosition(set []uint64) int {
 	i := 0
 	for set[i] == 0 {
@@ -192,7 +193,7 @@ func firstPosition(set []uint64) int {
 	return i*64 + bits.TrailingZeros64(set[i])
 }
 
-// trim takes out the places that the key does not have.
+// trim clears the positions beyond the end of the key.
 func (m *longMatch[D]) trim(set []uint64) { set[m.size-1] &= ^uint64(0) >> (63 - m.last%64) }
 
 func isNonEmpty(set []uint64) bool {

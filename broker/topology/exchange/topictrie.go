@@ -8,30 +8,29 @@ import (
 	"warren/internal/cow"
 )
 
-// topicNode is what follows the same first words of patterns. Like a node of a
-// cow.Set it is changed under the edit that it was made under, and copied under
-// others.
+// topicNode is a trie node for the patterns that share a prefix. Like a node of a cow.Set, it is modified in
+// place by the edit that created it, and copied by other edits.
 type topicNode[D any] struct {
-	// needs are words that every pattern has from here on: without them nothing
-	// below matches. Different words may share a bit, and some words may be missing.
+	// needs is a filter of the words that all patterns in this subtree require. Words may share a bit, and
+	// some may be omitted.
 	needs      uint64
-	words      []uint64 // that every pattern has next; what is below comes after them
+	words      []uint64 // compressed path; dests and children follow it
 	star, hash *topicNode[D]
-	next       cow.Map[*topicNode[D]] // after other words, by their numbers
+	next       cow.Map[*topicNode[D]] // children for literal words, by ID
 	dests      cow.Set[D]
 	edit       *cow.Edit
 }
 
-// The numbers of '*' and '#'. Other words have higher ones.
+// The IDs of '*' and '#'. Literal words have higher IDs.
 const (
 	oneWord uint64 = iota
 	anyWords
 )
 
-// knownWord is a word of patterns. Its number is never given to another one.
+// knownWord is an interned pattern word. IDs are never reused.
 type knownWord struct {
 	id   uint64
-	refs int // in all patterns
+	refs int // occurrences in all patterns
 }
 
 func newTopic[D any](order func(a, b D) int) *topic[D] {
@@ -51,7 +50,7 @@ func (t *topic[D]) remove(e *cow.Edit, b *Binding[D]) {
 	t.root = t.root.prune(e, t.internWords(e, b.Key, -1), b.Dest)
 }
 
-// internWords returns the words of a pattern by their numbers, and counts uses more of each.
+// internWords returns the word IDs of a pattern, and adds delta to their reference counts.
 func (t *topic[D]) internWords(e *cow.Edit, pattern string, delta int) (ids []uint64) {
 	if pattern == "" {
 		return nil
@@ -83,7 +82,7 @@ func (t *topic[D]) internWords(e *cow.Edit, pattern string, delta int) (ids []ui
 	return ids
 }
 
-// mutable is n if it may be changed under e, or a copy that may be.
+// mutable returns n if e may modify it, and a copy otherwise.
 func (n *topicNode[D]) mutable(e *cow.Edit) *topicNode[D] {
 	if n.edit == e {
 		return n
@@ -93,7 +92,7 @@ func (n *topicNode[D]) mutable(e *cow.Edit) *topicNode[D] {
 	return &clone
 }
 
-// child is the node that a word leads to from n, nil if there is none.
+// child returns the child of n for a word, or nil.
 func (n *topicNode[D]) child(word uint64) *topicNode[D] {
 	switch word {
 	case oneWord:
@@ -105,7 +104,7 @@ func (n *topicNode[D]) child(word uint64) *topicNode[D] {
 	return to
 }
 
-// setChild has a word lead from n to another node, or nowhere if that is nil.
+// setChild sets the child of n for a word. A nil child removes it.
 func (n *topicNode[D]) setChild(e *cow.Edit, word uint64, to *topicNode[D]) {
 	switch {
 	case word == oneWord:
@@ -119,7 +118,7 @@ func (n *topicNode[D]) setChild(e *cow.Edit, word uint64, to *topicNode[D]) {
 	}
 }
 
-// insert returns n with what is left of a pattern in it or below.
+// insert adds the remaining words of a pattern to the subtree n, and returns its new root.
 func (t *topic[D]) insert(e *cow.Edit, n *topicNode[D], pattern []uint64, dest D) *topicNode[D] {
 	if n == nil {
 		n = &topicNode[D]{edit: e, needs: needsOf(pattern), words: pattern, dests: cow.NewSet(t.order)}
@@ -143,7 +142,7 @@ func (t *topic[D]) insert(e *cow.Edit, n *topicNode[D], pattern []uint64, dest D
 	return n
 }
 
-// split returns a node with the first words of n, which comes below it.
+// split moves the first words of n to a new parent, and returns the parent.
 func (t *topic[D]) split(e *cow.Edit, n *topicNode[D], first int) *topicNode[D] {
 	parent := &topicNode[D]{edit: e, needs: n.needs, words: n.words[:first], dests: cow.NewSet(t.order)}
 	parent.setChild(e, n.words[first], n)
@@ -152,8 +151,8 @@ func (t *topic[D]) split(e *cow.Edit, n *topicNode[D], first int) *topicNode[D] 
 	return parent
 }
 
-// prune returns n without what is left of a pattern in it or below, nil if nothing is
-// left of n.
+// prune removes the remaining words of a pattern from the subtree n. It returns the new root, or nil if the
+// subtree is empty.
 func (n *topicNode[D]) prune(e *cow.Edit, pattern []uint64, dest D) *topicNode[D] {
 	if n == nil || len(pattern) < len(n.words) || !slices.Equal(n.words, pattern[:len(n.words)]) {
 		return n
@@ -171,8 +170,8 @@ func (n *topicNode[D]) prune(e *cow.Edit, pattern []uint64, dest D) *topicNode[D
 	return n
 }
 
-// maxChildrenScanned is how many words are looked at to work out what the patterns after them
-// need. More have hardly a word in common, and a change would cost more the more there are.
+// maxChildrenScanned limits the children that updateNeeds examines. More children rarely share a word, and
+// would make the cost of a change grow with the trie.
 const maxChildrenScanned = 64
 
 func (n *topicNode[D]) updateNeeds() {
@@ -199,7 +198,7 @@ func needsOf(words []uint64) (needs uint64) {
 	return needs
 }
 
-// bitOf is the bit of a word in needs: '*' and '#' need none.
+// bitOf returns a word's bit in needs. Wildcards have none.
 func bitOf(word uint64) uint64 {
 	if word <= anyWords {
 		return 0
