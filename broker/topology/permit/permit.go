@@ -63,7 +63,7 @@ func (p *Permit) Check(ctx context.Context) (*Grant, error) {
 		}
 	}
 	editor := p.operator.Editor(h.User, h.VHost, h.Unrestricted)
-	return &Grant{now: c, user: h.User, editor: editor, access: editor.Access()}, nil
+	return &Grant{current: c, user: h.User, editor: editor, access: editor.Access()}, nil
 }
 
 // relogin asks an external backend whether it still knows the user, and with which tags.
@@ -72,14 +72,14 @@ func (p *Permit) relogin(ctx context.Context) error {
 	if u.Relogin == nil || time.Since(p.loggedIn) < reloginInterval {
 		return nil
 	}
-	now, err := u.Relogin(ctx)
+	fresh, err := u.Relogin(ctx)
 	if err != nil {
 		return err
 	}
-	if now.Name != u.Name || (now.Rights == nil) != (u.Rights == nil) { // another backend has accepted the credentials
+	if fresh.Name != u.Name || (fresh.Rights == nil) != (u.Rights == nil) { // another backend has accepted the credentials
 		return p.refuse("the credentials now belong to another user")
 	}
-	u.Tags, u.Rights, p.loggedIn = now.Tags, now.Rights, time.Now()
+	u.Tags, u.Rights, p.loggedIn = fresh.Tags, fresh.Rights, time.Now()
 	return nil
 }
 
@@ -108,14 +108,14 @@ func (p *Permit) refuse(why string) error {
 
 // Grant is the rights of a Permit's user at one moment. It is valid for one request or one step.
 type Grant struct {
-	now    meta.Current
-	user   mq.User
-	editor *topology.Editor
-	access *topology.Access
+	current meta.Current
+	user    mq.User
+	editor  *topology.Editor
+	access  *topology.Access
 }
 
 // View is the metadata that the Grant decides by.
-func (g *Grant) View() *meta.View { return g.now.View() }
+func (g *Grant) View() *meta.View { return g.current.View() }
 
 // Take is the check of basic.get and queue.purge: the user may read the queue, and it is not
 // exclusive to a connection.
@@ -129,7 +129,7 @@ func (g *Grant) Take(ctx context.Context, q *meta.Queue) error {
 
 // TakeKept is Take for the messages that an exchange keeps: the user may read the exchange.
 func (g *Grant) TakeKept(exchange string) error {
-	return g.access.ReadExchange(g.now, exchange)
+	return g.access.ReadExchange(g.current, exchange)
 }
 
 // LimitsTopics reports whether ReadsTopic may refuse some routing keys of an exchange.
