@@ -19,14 +19,14 @@ type Holder struct {
 	VHost string
 	// HasRole reports whether a user's tags allow the work.
 	HasRole func(*mq.User) bool
-	// Unrestricted says that the role replaces all permissions in the vhost, as for `warren ctl`.
+	// Unrestricted means that the role replaces all permissions in the vhost, as for `warren ctl`.
 	Unrestricted bool
-	// Local says that the node's own secret was shown: there is no user who could be deleted.
+	// Local means that the caller authenticated with the node's secret, so there is no user to check.
 	Local bool
 }
 
-// Permit is the authority for work without a connection. It caches no decision: long work calls
-// Check before each step. It is for one goroutine at a time.
+// Permit authorizes work that has no connection. It caches no decisions: long-running work calls Check before
+// each step. It is not safe for concurrent use.
 type Permit struct {
 	operator *topology.Operator
 	holder   Holder
@@ -38,11 +38,11 @@ func New(o *topology.Operator, h Holder) *Permit {
 	return &Permit{operator: o, holder: h, loggedIn: time.Now()}
 }
 
-// Unrestricted reports whether every message passes, so that none needs to be read.
+// Unrestricted reports whether all messages are allowed, so that none needs to be inspected.
 func (p *Permit) Unrestricted() bool { return p.holder.Unrestricted }
 
-// Check verifies that the user still exists, has the role and may enter the vhost, and returns the
-// rights that it has now.
+// Check verifies that the user still exists, has the role and may access the vhost, and returns the user's
+// current rights.
 func (p *Permit) Check(ctx context.Context) (*Grant, error) {
 	if err := p.relogin(ctx); err != nil {
 		return nil, err
@@ -66,7 +66,7 @@ func (p *Permit) Check(ctx context.Context) (*Grant, error) {
 	return &Grant{current: c, user: h.User, editor: editor, access: editor.Access()}, nil
 }
 
-// relogin asks an external backend whether it still knows the user, and with which tags.
+// relogin revalidates the user with its external backend, and refreshes its tags and rights.
 func (p *Permit) relogin(ctx context.Context) error {
 	u := &p.holder.User
 	if u.Relogin == nil || time.Since(p.loggedIn) < reloginInterval {
@@ -106,7 +106,7 @@ func (p *Permit) refuse(why string) error {
 	return mq.Errorf(mq.AccessRefused, "access refused for user '%s': %s", p.holder.User.Name, why)
 }
 
-// Grant is the rights of a Permit's user at one moment. It is valid for one request or one step.
+// Grant is a snapshot of a user's rights. It is valid for one request or one step.
 type Grant struct {
 	current meta.Current
 	user    mq.User
@@ -114,7 +114,7 @@ type Grant struct {
 	access  *topology.Access
 }
 
-// View is the metadata that the Grant decides by.
+// View returns the metadata on which the Grant's decisions are based.
 func (g *Grant) View() *meta.View { return g.current.View() }
 
 // Take is the check of basic.get and queue.purge: the user may read the queue, and it is not
@@ -127,7 +127,7 @@ func (g *Grant) Take(ctx context.Context, q *meta.Queue) error {
 	return err
 }
 
-// TakeKept is Take for the messages that an exchange keeps: the user may read the exchange.
+// TakeKept is Take for the messages that an exchange retains. It requires read permission on the exchange.
 func (g *Grant) TakeKept(exchange string) error {
 	return g.access.ReadExchange(g.current, exchange)
 }
@@ -147,7 +147,7 @@ func (g *Grant) Write(exchange string) error {
 	return g.access.AllowPublish(g.View(), exchange)
 }
 
-// PublishTo is the part of the check of basic.publish that depends on no message.
+// PublishTo performs the checks of basic.publish that do not depend on the message.
 func (g *Grant) PublishTo(exchange string) error { return Exchange(g.access, g.View(), exchange) }
 
 // Publish is the check of basic.publish, for the properties of c. c may be nil.
@@ -163,15 +163,15 @@ func (g *Grant) Publish(exchange, key string, c mq.Content) error {
 	if err == nil {
 		return nil
 	}
-	// The refusal must not show a BCC key to a user who has not written it.
+	// The error must not reveal a BCC key to a user who did not set it.
 	if _, err := Message(g.access, g.View(), format.HideBlindKeys(m), false); err != nil {
 		return err
 	}
 	return mq.Errorf(mq.AccessRefused, "write access to a BCC key of a message refused in exchange '%s'", exchange).About(exchange)
 }
 
-// Label checks that the user may have a message arrive as if it had been published to an exchange with
-// a routing key. The exchange does not route the message, so it may be internal or deleted.
+// Label checks that the user may deliver a message that appears to be published with the given exchange and
+// routing key. The exchange does not route the message, so it may be internal or deleted.
 func (g *Grant) Label(exchange, key string) error {
 	if err := g.Write(exchange); err != nil {
 		return err

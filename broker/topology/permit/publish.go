@@ -9,8 +9,8 @@ import (
 
 // A publish passes Exchange and then Message. Together they check in RabbitMQ's order.
 
-// Exchange checks that the user may write to an exchange, that it exists, and that it takes
-// messages from clients. The View was loaded under the lease.
+// Exchange checks that the user may write to an exchange, that it exists, and that it is not internal. v must
+// have been loaded under the lease.
 func Exchange(a *topology.Access, v *meta.View, name string) error {
 	if err := a.AllowPublish(v, name); err != nil {
 		return err
