@@ -73,7 +73,7 @@ func checkHeadersMatch(args mq.Table) error {
 func checkWeight(key string) error {
 	weight, err := strconv.Atoi(key)
 	switch {
-	case err != nil && !isWhole(key):
+	case err != nil && !isInteger(key):
 		return invalid("The binding key must be an integer: <<%q>>", key)
 	case weight < 1: // also of one that is too small for an int
 		return invalid("The binding key must be greater than 0")
@@ -83,8 +83,8 @@ func checkWeight(key string) error {
 	return nil
 }
 
-// isWhole reports whether s is a whole number, of any size.
-func isWhole(s string) bool {
+// isInteger reports whether s is a whole number, of any size.
+func isInteger(s string) bool {
 	if s != "" && (s[0] == '+' || s[0] == '-') {
 		s = s[1:]
 	}
@@ -194,11 +194,11 @@ func RoutedAs(x *meta.Exchange) string {
 // checkDedup checks the arguments of an exchange that filters duplicates.
 func checkDedup(args mq.Table) error {
 	size, _ := args.Get(CacheSize)
-	if n, ok := number(size); !ok || n <= 0 || n > queue.KeysMax {
+	if n, ok := parseInt(size); !ok || n <= 0 || n > queue.KeysMax {
 		return mq.Errorf(mq.PreconditionFailed, "Missing or invalid argument, '%s' must be an integer from 1 to %d", CacheSize, queue.KeysMax)
 	}
 	if v, ok := args.Get(CacheTTL); ok {
-		if n, ok := number(v); !ok || n <= 0 {
+		if n, ok := parseInt(v); !ok || n <= 0 {
 			return mq.Errorf(mq.PreconditionFailed, "Invalid argument, '%s' must be an integer greater than 0", CacheTTL)
 		}
 	}
@@ -212,19 +212,19 @@ func checkDedup(args mq.Table) error {
 // for how long one with these headers: for good if TTLMs is not positive.
 func DedupCache(x *meta.Exchange, headers mq.Table) (messages uint32, ttlMs int64) {
 	size, _ := x.Args.Get(CacheSize)
-	n, _ := number(size)
+	n, _ := parseInt(size)
 	ttl, ok := headers.Get(CacheTTL)
 	if !ok {
 		ttl, _ = x.Args.Get(CacheTTL)
 	}
-	if ms, ok := number(ttl); ok {
+	if ms, ok := parseInt(ttl); ok {
 		ttlMs = ms
 	}
 	return uint32(min(max(n, 1), queue.KeysMax)), ttlMs
 }
 
-// number is a whole number, also one that is written as a string.
-func number(v any) (int64, bool) {
+// parseInt is a whole number, also one that is written as a string.
+func parseInt(v any) (int64, bool) {
 	if s, ok := v.(string); ok {
 		n, err := strconv.ParseInt(s, 10, 64)
 		return n, err == nil

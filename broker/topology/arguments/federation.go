@@ -33,7 +33,7 @@ func checkFederation(d mq.Table) error {
 		return invalidPolicy("cannot specify %s, %s or %s together", queuearg.Upstream, queuearg.UpstreamSet, queuearg.UpstreamPattern)
 	}
 	if pattern, ok := d.String(queuearg.UpstreamPattern); ok {
-		if err := compiles(pattern); err != nil {
+		if err := validateRegexp(pattern); err != nil {
 			return invalidPolicy("%s is not a valid regular expression: %v", queuearg.UpstreamPattern, err)
 		}
 	}

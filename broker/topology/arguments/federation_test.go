@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-func TestFederationIsChecked(t *testing.T) {
+func TestFederationValidation(t *testing.T) {
 	policy := func(d ...mq.Field) error {
 		return CheckPolicy(&meta.Policy{Name: "p", ApplyTo: meta.ApplyToAll, Definition: d})
 	}

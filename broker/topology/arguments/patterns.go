@@ -10,13 +10,13 @@ import (
 // CheckPattern checks a regular expression of a permission before it is
 // proposed: see meta.Pattern.
 func CheckPattern(pattern string) error {
-	if err := compiles(pattern); err != nil {
+	if err := validateRegexp(pattern); err != nil {
 		return mq.Errorf(mq.PreconditionFailed, "invalid regular expression '%s': %v", pattern, err)
 	}
 	return nil
 }
 
-func compiles(pattern string) error {
+func validateRegexp(pattern string) error {
 	if len(pattern) > meta.PatternBytesMax {
 		return fmt.Errorf("%d bytes long, the limit is %d", len(pattern), meta.PatternBytesMax)
 	}

@@ -13,15 +13,15 @@ import (
 	"warren/mq/queuearg"
 )
 
-// policyDefinitionMax is how many keys a policy may define.
-const policyDefinitionMax = 64
+// maxPolicyKeys is how many keys a policy may define.
+const maxPolicyKeys = 64
 
 // CheckPolicy checks a policy before it is proposed. The errors have RabbitMQ's words.
 func CheckPolicy(p *meta.Policy) error {
 	if p.Name == "" || len(p.Name) > ShortStringMax {
 		return invalidPolicy("a policy's name must have 1 to %d bytes", ShortStringMax)
 	}
-	if err := compiles(p.Pattern); err != nil {
+	if err := validateRegexp(p.Pattern); err != nil {
 		return invalidPolicy("pattern should be regular expression but is invalid: %v", err)
 	}
 	switch p.ApplyTo {
@@ -37,23 +37,23 @@ func checkDefinition(p *meta.Policy) error {
 	if len(p.Definition) == 0 {
 		return invalidPolicy("no policy provided")
 	}
-	if len(p.Definition) > policyDefinitionMax {
-		return invalidPolicy("%d keys in a policy, the limit is %d", len(p.Definition), policyDefinitionMax)
+	if len(p.Definition) > maxPolicyKeys {
+		return invalidPolicy("%d keys in a policy, the limit is %d", len(p.Definition), maxPolicyKeys)
 	}
 	var unknown []string
 	for i, f := range p.Definition {
 		row := queuearg.PolicyKey(f.Key)
 		switch {
 		case slices.ContainsFunc(p.Definition[:i], func(g mq.Field) bool { return g.Key == f.Key }):
-			return invalidPolicy("the policy has the key %s more than once", shown(f.Key))
+			return invalidPolicy("the policy has the key %s more than once", formatJSON(f.Key))
 		case row.Policy == queuearg.NoPolicy || p.Operator && row.Policy != queuearg.OperatorPolicy:
 			unknown = append(unknown, f.Key)
 		case !row.ValidInPolicy(f.Value):
-			return invalidPolicy("%s is not a valid %s%s", shown(f.Value), row.Noun, quotesHint(row, f.Value))
+			return invalidPolicy("%s is not a valid %s%s", formatJSON(f.Value), row.Noun, quotesHint(row, f.Value))
 		}
 	}
 	if len(unknown) > 0 {
-		return unknownKeys(unknown, p.Operator)
+		return unknownKeysError(unknown, p.Operator)
 	}
 	if err := checkFederation(p.Definition); err != nil {
 		return err
@@ -73,13 +73,13 @@ func quotesHint(row queuearg.Row, v any) string {
 // checkRetry checks what the keys of delayed retry in a policy are together.
 func checkRetry(d mq.Table) error {
 	kind, _ := d.String("delayed-retry-type")
-	least, hasMin := d.Int("delayed-retry-min")
-	most, hasMax := d.Int("delayed-retry-max")
+	minMs, hasMin := d.Int("delayed-retry-min")
+	maxMs, hasMax := d.Int("delayed-retry-max")
 	switch {
 	case kind != "" && kind != "disabled" && !hasMin:
 		return invalidPolicy("delayed-retry-min is required when delayed-retry-type is %s", kind)
-	case hasMin && hasMax && most < least:
-		return invalidPolicy("delayed-retry-max (%d) must not be smaller than delayed-retry-min (%d)", most, least)
+	case hasMin && hasMax && maxMs < minMs:
+		return invalidPolicy("delayed-retry-max (%d) must not be smaller than delayed-retry-min (%d)", maxMs, minMs)
 	}
 	return nil
 }
@@ -89,9 +89,9 @@ func invalidPolicy(format string, args ...any) *mq.Error {
 	return mq.Errorf(mq.PreconditionFailed, "Validation failed\n\n"+format+"\n", args...)
 }
 
-// unknownKeys refuses the keys that a policy cannot have. Some tools look for RabbitMQ's words
+// unknownKeysError refuses the keys that a policy cannot have. Some tools look for RabbitMQ's words
 // "are not recognised policy settings", so these are kept, even for a single key.
-func unknownKeys(keys []string, operator bool) error {
+func unknownKeysError(keys []string, operator bool) error {
 	var quoted []string
 	var hints string
 	var suggested []string
@@ -101,24 +101,24 @@ func unknownKeys(keys []string, operator bool) error {
 		}
 	}
 	for _, key := range keys {
-		quoted = append(quoted, shown(key))
-		meant := conventional(key)
-		if queuearg.PolicyKey(meant).Policy == queuearg.NoPolicy {
-			meant = typo.Nearest(meant, suggested)
+		quoted = append(quoted, formatJSON(key))
+		suggestion := normalizeKey(key)
+		if queuearg.PolicyKey(suggestion).Policy == queuearg.NoPolicy {
+			suggestion = typo.Nearest(suggestion, suggested)
 		}
-		switch allowed := queuearg.PolicyKey(meant).Policy; {
+		switch allowed := queuearg.PolicyKey(suggestion).Policy; {
 		case allowed == queuearg.NoPolicy:
 		case operator && allowed != queuearg.OperatorPolicy:
-			hints += fmt.Sprintf(" An operator policy cannot set %s: use a regular policy.", shown(meant))
+			hints += fmt.Sprintf(" An operator policy cannot set %s: use a regular policy.", formatJSON(suggestion))
 		default:
-			hints += fmt.Sprintf(" Did you mean %s?", shown(meant))
+			hints += fmt.Sprintf(" Did you mean %s?", formatJSON(suggestion))
 		}
 	}
 	return invalidPolicy("The following keys are not recognised policy settings: %s.%s", strings.Join(quoted, ", "), hints)
 }
 
-// conventional spells a key as policies do: max_length, maxLength and x-max-length become max-length.
-func conventional(key string) string {
+// normalizeKey spells a key as policies do: max_length, maxLength and x-max-length become max-length.
+func normalizeKey(key string) string {
 	var b strings.Builder
 	var last rune
 	for _, r := range key {
@@ -131,21 +131,21 @@ func conventional(key string) string {
 	return strings.TrimPrefix(strings.NewReplacer("_", "-", ".", "-", " ", "-").Replace(b.String()), "x-")
 }
 
-// shown writes a key or a value of a policy in the notation of JSON, which is how operators give it.
-func shown(v any) string {
+// formatJSON writes a key or a value of a policy in the notation of JSON, which is how operators give it.
+func formatJSON(v any) string {
 	switch v := v.(type) {
 	case string:
 		return strconv.Quote(v)
 	case []any:
 		parts := make([]string, len(v))
 		for i := range v {
-			parts[i] = shown(v[i])
+			parts[i] = formatJSON(v[i])
 		}
 		return "[" + strings.Join(parts, ", ") + "]"
 	case mq.Table:
 		parts := make([]string, len(v))
 		for i, f := range v {
-			parts[i] = shown(f.Key) + ": " + shown(f.Value)
+			parts[i] = formatJSON(f.Key) + ": " + formatJSON(f.Value)
 		}
 		return "{" + strings.Join(parts, ", ") + "}"
 	case nil:

@@ -20,7 +20,7 @@ func args(kv ...any) (t mq.Table) {
 	return t
 }
 
-func TestAPolicyWithATypoGetsAdvice(t *testing.T) {
+func TestCheckPolicySuggestsCorrections(t *testing.T) {
 	for _, c := range []struct {
 		key    string
 		value  any

@@ -11,14 +11,14 @@ const (
 	// What a queue of type quorum has without asking for it (RabbitMQ 4.3,
 	// "Priority Support in Queues"): the priorities 0 to 31, and 4 for messages
 	// that state none.
-	quorumPriorityMax   = 31
-	quorumPriorityUsual = 4
+	quorumPriorityMax     = 31
+	quorumPriorityDefault = 4
 )
 
 // priorities is what a queue's arguments say of priorities.
 type priorities struct {
-	Max   uint8 // the highest priority; 0 if all messages are alike
-	usual uint8 // of messages that state none
+	Max             uint8 // the highest priority; 0 if all messages are alike
+	defaultPriority uint8 // of messages that state none
 }
 
 func prioritiesOf(q *meta.Queue) priorities {
@@ -26,7 +26,7 @@ func prioritiesOf(q *meta.Queue) priorities {
 		return priorities{Max: uint8(min(max(n, 0), math.MaxUint8))}
 	}
 	if kind, _ := q.Args.String("x-queue-type"); kind == "quorum" {
-		return priorities{quorumPriorityMax, quorumPriorityUsual}
+		return priorities{quorumPriorityMax, quorumPriorityDefault}
 	}
 	return priorities{}
 }
@@ -34,7 +34,7 @@ func prioritiesOf(q *meta.Queue) priorities {
 // Rank is a message's rank in dispatch: how far its priority is from the highest.
 func (r priorities) Rank(flags, priority uint8) uint8 {
 	if !queue.HasPriority(flags, priority) {
-		priority = r.usual
+		priority = r.defaultPriority
 	}
 	return r.Max - min(priority, r.Max)
 }

@@ -7,7 +7,7 @@ import (
 	"warren/fsm/queue"
 )
 
-func TestRankOfAMessage(t *testing.T) {
+func TestRank(t *testing.T) {
 	plain := priorities{}
 	upTo3 := prioritiesOf(&meta.Queue{Args: args("x-max-priority", int32(3))})
 	quorum := prioritiesOf(&meta.Queue{Args: args("x-queue-type", "quorum")})

@@ -9,13 +9,13 @@ import (
 // Rules are what a queue's arguments and policies say of how messages leave it without
 // being consumed.
 type Rules struct {
-	MaxLength, MaxBytes int64 // of ready messages, and of their bodies; negative means no limit
-	Refuse              bool  // a message that would be one too many is refused, instead of the head dropped
-	Bury                bool  // and goes to the dead-letter exchange
-	DeadLetter          bool  // there is a dead-letter exchange
-	ExpiresMs           int64 // how long nobody may use the queue; negative means for ever
-	Deliveries          int64 // x-delivery-limit: attempts that may fail; negative means any number
-	Retry               retry // which messages that come back have to wait
+	MaxLength, MaxBytes int64       // of ready messages, and of their bodies; negative means no limit
+	Refuse              bool        // a message that would be one too many is refused, instead of the head dropped
+	Bury                bool        // and goes to the dead-letter exchange
+	DeadLetter          bool        // there is a dead-letter exchange
+	ExpiresMs           int64       // how long nobody may use the queue; negative means for ever
+	Deliveries          int64       // x-delivery-limit: attempts that may fail; negative means any number
+	Retry               retryPolicy // which messages that come back have to wait
 	// NeverDropped: dead letters wait for room however many there are
 	// (x-dead-letter-strategy).
 	NeverDropped bool
@@ -32,14 +32,14 @@ func RulesOf(q *meta.Queue) Rules {
 	strategy, _ := q.Effective().String("x-dead-letter-strategy")
 	r.NeverDropped = strategy == "at-least-once"
 	r.Priorities = prioritiesOf(q)
-	r.Refuse, r.Bury = refuses(q)
+	r.Refuse, r.Bury = overflowMode(q)
 	r.Bury = r.Bury && r.DeadLetter
 	return r
 }
 
-// refuses reports whether a queue that is full refuses what comes, and whether
+// overflowMode reports whether a queue that is full refuses what comes, and whether
 // that goes to the dead-letter exchange.
-func refuses(q *meta.Queue) (refuse, bury bool) {
+func overflowMode(q *meta.Queue) (refuse, deadLetter bool) {
 	overflow, _ := q.Effective().String("x-overflow")
 	if overflow != "reject-publish" && overflow != "reject-publish-dlx" {
 		return false, false
@@ -85,19 +85,19 @@ func (r *Rules) Exhausted(failed uint32) bool {
 	return r.Deliveries >= 0 && int64(failed) > r.Deliveries
 }
 
-// retry says which messages wait that come back to a queue, and for how long:
+// retryPolicy says which messages wait that come back to a queue, and for how long:
 // minMs for each failed attempt, but not longer than maxMs.
-type retry struct {
+type retryPolicy struct {
 	failed, Returned bool
 	minMs, maxMs     int64
 }
 
 // retryOf is what the arguments of a queue, or its policies, ask for. Without a
 // delay that is positive nothing waits, whatever else they say.
-func retryOf(q *meta.Queue) (r retry) {
+func retryOf(q *meta.Queue) (r retryPolicy) {
 	minMs := limit(q, RetryMin)
 	if minMs <= 0 {
-		return retry{}
+		return retryPolicy{}
 	}
 	kind, _ := q.Effective().String(RetryType)
 	r.failed = kind == "all" || kind == "failed"
@@ -109,11 +109,11 @@ func retryOf(q *meta.Queue) (r retry) {
 	return r
 }
 
-func (r *retry) Any() bool { return r.failed || r.Returned }
+func (r *retryPolicy) Any() bool { return r.failed || r.Returned }
 
 // DelayMs is how long a message waits of which so many attempts have failed
 // by now, this one or not.
-func (r *retry) DelayMs(attempts uint32, failed bool) int64 {
+func (r *retryPolicy) DelayMs(attempts uint32, failed bool) int64 {
 	if failed && !r.failed || !failed && !r.Returned {
 		return 0
 	}
@@ -128,7 +128,7 @@ func (r *retry) DelayMs(attempts uint32, failed bool) int64 {
 // its x-message-ttl, negative if it has none, whether it may refuse the message, and
 // whether it takes no duplicate of what is in it.
 func OnArrival(q *meta.Queue) (ttlMs int64, mayRefuse, filters bool) {
-	mayRefuse, _ = refuses(q)
+	mayRefuse, _ = overflowMode(q)
 	v, _ := q.Args.Get(DedupExchange)
 	filters, _ = v.(bool)
 	return limit(q, "x-message-ttl"), mayRefuse, filters
@@ -145,10 +145,10 @@ func SingleActive(q *meta.Queue) bool {
 }
 
 // ConsumerTimeout is how long a consumer may hold a delivery in milliseconds: what
-// basic.consume says, or else its queue, or else usualMs; 0 means for ever.
-func ConsumerTimeout(spec *mq.ConsumeSpec, q *meta.Queue, usualMs uint64) (ms uint64, err error) {
-	v, stated := spec.Args.Get(ConsumerTimeoutArg)
-	if stated {
+// basic.consume says, or else its queue, or else defaultMs; 0 means for ever.
+func ConsumerTimeout(spec *mq.ConsumeSpec, q *meta.Queue, defaultMs uint64) (ms uint64, err error) {
+	v, ok := spec.Args.Get(ConsumerTimeoutArg)
+	if ok {
 		if fault := queuearg.Argument(ConsumerTimeoutArg).Fault(v, nil); fault != "" {
 			return 0, mq.Errorf(mq.PreconditionFailed, "invalid arg '%s' for queue '%s' in vhost '%s': %s", ConsumerTimeoutArg, q.Name, q.VHost, fault)
 		}
@@ -156,8 +156,8 @@ func ConsumerTimeout(spec *mq.ConsumeSpec, q *meta.Queue, usualMs uint64) (ms ui
 			return uint64(n), nil
 		}
 	}
-	if said := limit(q, ConsumerTimeoutArg); said >= 0 {
-		return uint64(said), nil
+	if queueMs := limit(q, ConsumerTimeoutArg); queueMs >= 0 {
+		return uint64(queueMs), nil
 	}
-	return usualMs, nil
+	return defaultMs, nil
 }

@@ -9,7 +9,7 @@ import (
 	"warren/mq/queuearg"
 )
 
-func TestWhichQueuesCount(t *testing.T) {
+func TestDeliveryLimit(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		args mq.Table
@@ -29,7 +29,7 @@ func TestWhichQueuesCount(t *testing.T) {
 	}
 }
 
-func TestWaitGrowsWithTheFailures(t *testing.T) {
+func TestRetryDelayGrowsWithFailures(t *testing.T) {
 	for _, c := range []struct {
 		minMs, maxMs int64
 		failed       uint32
@@ -53,7 +53,7 @@ func TestWaitGrowsWithTheFailures(t *testing.T) {
 	}
 }
 
-func TestWhoeverIsClosestToAConsumerSaysItsTimeout(t *testing.T) {
+func TestConsumerTimeoutPrecedence(t *testing.T) {
 	queue := func(args mq.Table) *meta.Queue { return &meta.Queue{Args: args} }
 	for _, c := range []struct {
 		consumer, queue mq.Table
