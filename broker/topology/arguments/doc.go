@@ -1,6 +1,5 @@
-// Package arguments validates policies and the arguments of queues, exchanges and bindings,
-// and converts them to the rules that a queue or an exchange follows. The queue arguments
-// and policy keys are the rows of mq/queuearg.
+// Package arguments validates policies and the arguments of queues, streams, exchanges and bindings, and
+// converts them to effective settings. The queue arguments and policy keys are defined in mq/queuearg.
 //
-// It is deterministic. It does not know messages, consumers or permissions.
+// The package is deterministic, and independent of messages, consumers and permissions.
 package arguments

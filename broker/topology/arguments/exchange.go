@@ -10,12 +10,11 @@ import (
 	"warren/mq"
 )
 
-// What a declaration of an exchange or a binding must look like for the
-// exchange's type. The texts are RabbitMQ's and show values as it does, which
-// is as Erlang does.
+// This file validates exchange and binding declarations. The error texts match RabbitMQ's, including its
+// Erlang notation for values.
 
-// CheckExchangeType refuses types that cannot be routed by. RabbitMQ answers
-// 406 since 4.0; the connection lives.
+// CheckExchangeType rejects unknown exchange types. As in RabbitMQ since 4.0, the error is a 406 and does not
+// close the connection.
 func CheckExchangeType(kind string) error {
 	if exchange.Known(kind) || InternalQueue(kind) != meta.ClientQueue {
 		return nil
@@ -30,8 +29,8 @@ func invalid(format string, args ...any) error {
 	return mq.Errorf(mq.PreconditionFailed, format, args...)
 }
 
-// CheckBinding checks a new binding of an exchange. q is the queue that it
-// leads to, nil for an exchange.
+// CheckBinding validates a new binding from x. q is the destination queue, or nil if the destination is an
+// exchange.
 func CheckBinding(x *meta.Exchange, b *meta.Binding, q *meta.Queue) error {
 	switch RoutedAs(x) {
 	case "topic":
@@ -75,7 +74,7 @@ func checkWeight(key string) error {
 	switch {
 	case err != nil && !isInteger(key):
 		return invalid("The binding key must be an integer: <<%q>>", key)
-	case weight < 1: // also of one that is too small for an int
+	case weight < 1: // includes values that underflow an int
 		return invalid("The binding key must be greater than 0")
 	case weight > exchange.WeightMax:
 		return invalid("The binding key must not exceed %d", exchange.WeightMax)
@@ -83,7 +82,7 @@ func checkWeight(key string) error {
 	return nil
 }
 
-// isInteger reports whether s is a whole number, of any size.
+// isInteger reports whether s is a decimal integer of any size.
 func isInteger(s string) bool {
 	if s != "" && (s[0] == '+' || s[0] == '-') {
 		s = s[1:]
@@ -96,9 +95,8 @@ func isInteger(s string) bool {
 	return s != ""
 }
 
-// checkLocal checks a binding to an x-local-random exchange: to a queue, which
-// RabbitMQ wants to live on one node. Here a queue that was not asked to be a
-// quorum queue will do.
+// checkLocal validates a binding of an x-local-random exchange. RabbitMQ requires a single-node queue; any
+// queue not declared as a quorum queue or stream is accepted here.
 func checkLocal(key string, q *meta.Queue) error {
 	if key != "" {
 		return invalid("Non empty binding '%s' key not permitted", key)
@@ -125,7 +123,7 @@ func CheckExchange(x *meta.Exchange) error {
 	}
 	for _, key := range [...]string{"hash-header", "hash-property"} {
 		v, ok := x.Args.Get(key)
-		if _, isString := v.(string); ok && !isString { // RabbitMQ answers an internal error
+		if _, isString := v.(string); ok && !isString { // RabbitMQ returns an internal error
 			return invalid("invalid type '%s' for arg '%s' in exchange '%s' in vhost '%s'", meta.TypeName(v), key, x.Name, x.VHost)
 		}
 	}
@@ -145,7 +143,7 @@ func checkInternalQueue(kind string, args mq.Table) error {
 	switch kind {
 	case DelayedExchange:
 		inner, ok := args.String(DelayedType)
-		if !ok || inner == exchange.FederationUpstream || InternalQueue(inner) != meta.ClientQueue { // one queue of its own is what an exchange can have
+		if !ok || inner == exchange.FederationUpstream || InternalQueue(inner) != meta.ClientQueue { // an exchange can have only one internal queue
 			return mq.Errorf(mq.PreconditionFailed, "Invalid argument, '%s' must be an existing exchange type", DelayedType)
 		}
 		return CheckExchangeType(inner)
@@ -158,7 +156,7 @@ func checkInternalQueue(kind string, args mq.Table) error {
 		}
 		if n, ok := mq.Int(v); !ok || n <= 0 {
 			if s, ok := v.(string); ok {
-				v = fmt.Sprintf("<<%q>>", s) // as Erlang, and so RabbitMQ, shows it
+				v = fmt.Sprintf("<<%q>>", s) // RabbitMQ's Erlang notation
 			}
 			return mq.Errorf(mq.PreconditionFailed, "Invalid argument %v, '%s' must be a positive integer", v, HistoryLength)
 		}
@@ -166,7 +164,7 @@ func checkInternalQueue(kind string, args mq.Table) error {
 	return nil
 }
 
-// InternalQueue is what an exchange of a type keeps.
+// InternalQueue returns the role of an exchange type's internal queue, or meta.ClientQueue if it has none.
 func InternalQueue(kind string) meta.Role {
 	switch kind {
 	case DelayedExchange:
@@ -179,7 +177,7 @@ func InternalQueue(kind string) meta.Role {
 	return meta.ClientQueue
 }
 
-// RoutedAs is the type that an exchange routes by.
+// RoutedAs returns the exchange type whose routing x uses.
 func RoutedAs(x *meta.Exchange) string {
 	switch x.Type {
 	case DelayedExchange:
@@ -208,8 +206,8 @@ func checkDedup(args mq.Table) error {
 	return nil
 }
 
-// DedupCache is how many messages an exchange that filters duplicates remembers, and
-// for how long one with these headers: for good if TTLMs is not positive.
+// DedupCache returns the cache size of a deduplication exchange, and the TTL for a message with the given
+// headers. A ttlMs that is not positive means no expiry.
 func DedupCache(x *meta.Exchange, headers mq.Table) (messages uint32, ttlMs int64) {
 	size, _ := x.Args.Get(CacheSize)
 	n, _ := parseInt(size)
@@ -223,7 +221,7 @@ func DedupCache(x *meta.Exchange, headers mq.Table) (messages uint32, ttlMs int6
 	return uint32(min(max(n, 1), queue.KeysMax)), ttlMs
 }
 
-// parseInt is a whole number, also one that is written as a string.
+// parseInt converts an integer or a decimal string to an int64.
 func parseInt(v any) (int64, bool) {
 	if s, ok := v.(string); ok {
 		n, err := strconv.ParseInt(s, 10, 64)

@@ -6,7 +6,7 @@ import (
 	"warren/mq/queuearg"
 )
 
-// FederationExchange is a type that nodes below meta.LevelLinks cannot route by.
+// FederationExchange is the exchange type for federation. Nodes support it from meta.LevelLinks on.
 const FederationExchange = exchange.FederationUpstream
 
 // checkMaxHops checks the arguments of an exchange.FederationUpstream.

@@ -1,6 +1,6 @@
 package arguments
 
-// Arguments that queues, or policies without "x-", have.
+// Queue arguments. The corresponding policy keys omit the "x-" prefix.
 const (
 	DeadLetterExchange   = "x-dead-letter-exchange"
 	DeadLetterRoutingKey = "x-dead-letter-routing-key"
@@ -10,14 +10,13 @@ const (
 	RetryMax             = "x-delayed-retry-max"
 )
 
-// Exchange types that have an internal queue (meta.Role), which no client can
-// name. What is in it is replicated like any other message, and its leader decides
-// when it goes.
+// Exchange types that have an internal queue (meta.Role), which clients cannot address. Its messages are
+// replicated like any others, and its leader decides when they are removed.
 const (
 	DelayedExchange = "x-delayed-message"
 	HistoryExchange = "x-recent-history"
-	// DedupExchange has nothing in its queue, whose id names what the exchange has
-	// seen. It is also an argument of queues.
+	// DedupExchange keeps its queue empty; the queue's ID identifies the cache of seen keys. The same string
+	// is also a queue argument.
 	DedupExchange = "x-message-deduplication"
 )
 
@@ -30,5 +29,5 @@ const (
 	CachePersists = "x-cache-persistence"
 )
 
-// HistoryDefault is how many messages an exchange keeps that has no HistoryLength.
+// HistoryDefault is the default of HistoryLength.
 const HistoryDefault = 20

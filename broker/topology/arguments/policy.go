@@ -13,10 +13,9 @@ import (
 	"warren/mq/queuearg"
 )
 
-// maxPolicyKeys is how many keys a policy may define.
 const maxPolicyKeys = 64
 
-// CheckPolicy checks a policy before it is proposed. The errors have RabbitMQ's words.
+// CheckPolicy validates a policy before it is proposed. The error texts match RabbitMQ's.
 func CheckPolicy(p *meta.Policy) error {
 	if p.Name == "" || len(p.Name) > ShortStringMax {
 		return invalidPolicy("a policy's name must have 1 to %d bytes", ShortStringMax)
@@ -61,7 +60,7 @@ func checkDefinition(p *meta.Policy) error {
 	return checkRetry(p.Definition)
 }
 
-// quotesHint is advice for a value that would be valid without its quotes, and "" for any other.
+// quotesHint returns a hint if v would be valid without its quotes, and "" otherwise.
 func quotesHint(row queuearg.Row, v any) string {
 	text, _ := v.(string)
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil && row.ValidInPolicy(n) {
@@ -70,7 +69,7 @@ func quotesHint(row queuearg.Row, v any) string {
 	return ""
 }
 
-// checkRetry checks what the keys of delayed retry in a policy are together.
+// checkRetry checks that a policy's delayed-retry keys are consistent.
 func checkRetry(d mq.Table) error {
 	kind, _ := d.String("delayed-retry-type")
 	minMs, hasMin := d.Int("delayed-retry-min")
@@ -84,13 +83,13 @@ func checkRetry(d mq.Table) error {
 	return nil
 }
 
-// invalidPolicy refuses a policy in the form that RabbitMQ gives its refusals.
+// invalidPolicy returns a validation error in RabbitMQ's format.
 func invalidPolicy(format string, args ...any) *mq.Error {
 	return mq.Errorf(mq.PreconditionFailed, "Validation failed\n\n"+format+"\n", args...)
 }
 
-// unknownKeysError refuses the keys that a policy cannot have. Some tools look for RabbitMQ's words
-// "are not recognised policy settings", so these are kept, even for a single key.
+// unknownKeysError returns the error for unsupported policy keys. Some tools match RabbitMQ's phrase "are not
+// recognised policy settings", so it is used even for a single key.
 func unknownKeysError(keys []string, operator bool) error {
 	var quoted []string
 	var hints string
@@ -117,7 +116,7 @@ func unknownKeysError(keys []string, operator bool) error {
 	return invalidPolicy("The following keys are not recognised policy settings: %s.%s", strings.Join(quoted, ", "), hints)
 }
 
-// normalizeKey spells a key as policies do: max_length, maxLength and x-max-length become max-length.
+// normalizeKey converts a key to policy spelling: max_length, maxLength and x-max-length become max-length.
 func normalizeKey(key string) string {
 	var b strings.Builder
 	var last rune
@@ -131,7 +130,7 @@ func normalizeKey(key string) string {
 	return strings.TrimPrefix(strings.NewReplacer("_", "-", ".", "-", " ", "-").Replace(b.String()), "x-")
 }
 
-// formatJSON writes a key or a value of a policy in the notation of JSON, which is how operators give it.
+// formatJSON formats a policy key or value in JSON notation, as operators write it.
 func formatJSON(v any) string {
 	switch v := v.(type) {
 	case string:

@@ -12,7 +12,7 @@ func policyOf(pattern string, kv ...any) meta.PolicySet {
 	return meta.PolicySet{Policy: meta.Policy{VHost: "/", Name: "p", Pattern: pattern, ApplyTo: meta.ApplyToAll, Definition: args(kv...)}}
 }
 
-// args are arguments, given as keys and values in turn.
+// args builds a table from alternating keys and values.
 func args(kv ...any) (t mq.Table) {
 	for i := 0; i < len(kv); i += 2 {
 		t = append(t, mq.Field{Key: kv[i].(string), Value: kv[i+1]})

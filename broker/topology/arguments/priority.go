@@ -8,17 +8,16 @@ import (
 )
 
 const (
-	// What a queue of type quorum has without asking for it (RabbitMQ 4.3,
-	// "Priority Support in Queues"): the priorities 0 to 31, and 4 for messages
-	// that state none.
+	// Quorum queues always have the priorities 0 to 31, with a default of 4 (RabbitMQ 4.3, "Priority Support
+	// in Queues").
 	quorumPriorityMax     = 31
 	quorumPriorityDefault = 4
 )
 
-// priorities is what a queue's arguments say of priorities.
+// priorities is a queue's priority configuration.
 type priorities struct {
-	Max             uint8 // the highest priority; 0 if all messages are alike
-	defaultPriority uint8 // of messages that state none
+	Max             uint8 // the highest priority; 0 disables priorities
+	defaultPriority uint8 // for messages without a priority
 }
 
 func prioritiesOf(q *meta.Queue) priorities {
@@ -31,7 +30,7 @@ func prioritiesOf(q *meta.Queue) priorities {
 	return priorities{}
 }
 
-// Rank is a message's rank in dispatch: how far its priority is from the highest.
+// Rank returns a message's dispatch rank: the distance of its priority from the highest.
 func (r priorities) Rank(flags, priority uint8) uint8 {
 	if !queue.HasPriority(flags, priority) {
 		priority = r.defaultPriority

@@ -12,9 +12,8 @@ import (
 // ShortStringMax is the size of the longest name or routing key.
 const ShortStringMax = fieldtable.ShortStringMax
 
-// CheckQueue checks the arguments of a queue that is to be made: 406 for
-// a value that RabbitMQ would not take either, 540 (of the channel only) for
-// a feature that this version does not have.
+// CheckQueue validates the arguments of a new queue. It returns a 406 for a value that RabbitMQ also rejects,
+// and a channel-level 540 for an unsupported feature.
 func CheckQueue(vhost, name string, args mq.Table) error {
 	queue := fmt.Sprintf("queue '%s' in vhost '%s'", name, vhost)
 	kind, _ := args.String("x-queue-type")

@@ -6,17 +6,17 @@ import (
 	"warren/mq/queuearg"
 )
 
-// Rules are what a queue's arguments and policies say of how messages leave it without
+// Rules holds the effective settings, from arguments and policies, under which messages leave a queue without
 // being consumed.
 type Rules struct {
-	MaxLength, MaxBytes int64       // of ready messages, and of their bodies; negative means no limit
-	Refuse              bool        // a message that would be one too many is refused, instead of the head dropped
-	Bury                bool        // and goes to the dead-letter exchange
+	MaxLength, MaxBytes int64       // limits on ready messages and their body bytes; negative means no limit
+	Refuse              bool        // at the limit, reject new messages instead of dropping the head
+	Bury                bool        // rejected messages are dead-lettered
 	DeadLetter          bool        // there is a dead-letter exchange
-	ExpiresMs           int64       // how long nobody may use the queue; negative means for ever
-	Deliveries          int64       // x-delivery-limit: attempts that may fail; negative means any number
-	Retry               retryPolicy // which messages that come back have to wait
-	// NeverDropped: dead letters wait for room however many there are
+	ExpiresMs           int64       // how long the queue may be unused; negative means forever
+	Deliveries          int64       // x-delivery-limit: allowed failed attempts; negative means unlimited
+	Retry               retryPolicy // delays for requeued messages
+	// NeverDropped means that dead letters wait for capacity, however many there are
 	// (x-dead-letter-strategy).
 	NeverDropped bool
 	Priorities   priorities
@@ -37,8 +37,7 @@ func RulesOf(q *meta.Queue) Rules {
 	return r
 }
 
-// overflowMode reports whether a queue that is full refuses what comes, and whether
-// that goes to the dead-letter exchange.
+// overflowMode reports whether a full queue rejects new messages, and whether it dead-letters them.
 func overflowMode(q *meta.Queue) (refuse, deadLetter bool) {
 	overflow, _ := q.Effective().String("x-overflow")
 	if overflow != "reject-publish" && overflow != "reject-publish-dlx" {
@@ -54,7 +53,7 @@ func (r Rules) Limited() bool { return r.MaxLength >= 0 || r.MaxBytes >= 0 }
 // DropsHead reports whether messages leave the queue because of its limit.
 func (r Rules) DropsHead() bool { return r.Limited() && !r.Refuse }
 
-// limit is a number that a queue works by; negative means that there is none.
+// limit returns an effective integer setting of q, or -1 if it is not set.
 func limit(q *meta.Queue, key string) int64 {
 	if n, ok := q.Effective().Int(key); ok {
 		return n
@@ -62,11 +61,10 @@ func limit(q *meta.Queue, key string) int64 {
 	return -1
 }
 
-// deliveryLimitDefault is the limit of a queue that is declared as a quorum
-// queue and names none (RabbitMQ 4).
+// deliveryLimitDefault is the default delivery limit of quorum queues (RabbitMQ 4).
 const deliveryLimitDefault = 20
 
-// deliveryLimit is how many attempts may fail; negative means any number.
+// deliveryLimit returns the number of allowed failed attempts; negative means unlimited.
 func deliveryLimit(q *meta.Queue) int64 {
 	if n, ok := q.Effective().Int("x-delivery-limit"); ok {
 		return n
@@ -77,23 +75,22 @@ func deliveryLimit(q *meta.Queue) int64 {
 	return -1
 }
 
-// Counts reports whether a queue counts attempts.
+// Counts reports whether the queue counts delivery attempts.
 func (r *Rules) Counts() bool { return r.Deliveries >= 0 || r.Retry.Any() }
 
-// Exhausted reports whether more attempts have failed than may.
+// Exhausted reports whether failed exceeds the delivery limit.
 func (r *Rules) Exhausted(failed uint32) bool {
 	return r.Deliveries >= 0 && int64(failed) > r.Deliveries
 }
 
-// retryPolicy says which messages wait that come back to a queue, and for how long:
-// minMs for each failed attempt, but not longer than maxMs.
+// retryPolicy selects the requeued messages that are delayed. The delay is minMs per failed attempt, up to
+// maxMs.
 type retryPolicy struct {
 	failed, Returned bool
 	minMs, maxMs     int64
 }
 
-// retryOf is what the arguments of a queue, or its policies, ask for. Without a
-// delay that is positive nothing waits, whatever else they say.
+// retryOf returns the effective retry policy of q. It is disabled unless the minimum delay is positive.
 func retryOf(q *meta.Queue) (r retryPolicy) {
 	minMs := limit(q, RetryMin)
 	if minMs <= 0 {
@@ -111,8 +108,8 @@ func retryOf(q *meta.Queue) (r retryPolicy) {
 
 func (r *retryPolicy) Any() bool { return r.failed || r.Returned }
 
-// DelayMs is how long a message waits of which so many attempts have failed
-// by now, this one or not.
+// DelayMs returns the delay of a requeued message. attempts is the number of failed attempts so far, and
+// failed reports whether the latest one failed.
 func (r *retryPolicy) DelayMs(attempts uint32, failed bool) int64 {
 	if failed && !r.failed || !failed && !r.Returned {
 		return 0
@@ -124,9 +121,8 @@ func (r *retryPolicy) DelayMs(attempts uint32, failed bool) int64 {
 	return r.minMs * n
 }
 
-// OnArrival is what a queue's arguments and policies say to who routes a message to it:
-// its x-message-ttl, negative if it has none, whether it may refuse the message, and
-// whether it takes no duplicate of what is in it.
+// OnArrival returns the settings needed to route a message to q: its x-message-ttl (negative if unset),
+// whether it may reject the message, and whether it filters duplicates.
 func OnArrival(q *meta.Queue) (ttlMs int64, mayRefuse, filters bool) {
 	mayRefuse, _ = overflowMode(q)
 	v, _ := q.Args.Get(DedupExchange)
@@ -134,7 +130,7 @@ func OnArrival(q *meta.Queue) (ttlMs int64, mayRefuse, filters bool) {
 	return limit(q, "x-message-ttl"), mayRefuse, filters
 }
 
-// Expires is a queue's x-expires; negative means none.
+// Expires returns a queue's x-expires, or a negative value if it is unset.
 func Expires(q *meta.Queue) int64 { return limit(q, "x-expires") }
 
 // SingleActive reports whether a queue was declared with a single active consumer.
@@ -144,8 +140,8 @@ func SingleActive(q *meta.Queue) bool {
 	return on
 }
 
-// ConsumerTimeout is how long a consumer may hold a delivery in milliseconds: what
-// basic.consume says, or else its queue, or else defaultMs; 0 means for ever.
+// ConsumerTimeout returns how many milliseconds a consumer may hold a delivery; 0 means unlimited. The
+// argument of basic.consume overrides the queue's setting, which overrides defaultMs.
 func ConsumerTimeout(spec *mq.ConsumeSpec, q *meta.Queue, defaultMs uint64) (ms uint64, err error) {
 	v, ok := spec.Args.Get(ConsumerTimeoutArg)
 	if ok {

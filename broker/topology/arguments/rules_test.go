@@ -15,13 +15,13 @@ func TestDeliveryLimit(t *testing.T) {
 		args mq.Table
 		want int64
 	}{
-		{"named", args("x-delivery-limit", int32(5)), 5},
-		{"none at all", args("x-delivery-limit", int64(0)), 0},
+		{"explicit", args("x-delivery-limit", int32(5)), 5},
+		{"zero", args("x-delivery-limit", int64(0)), 0},
 		{"quorum", args("x-queue-type", "quorum"), 20},
-		{"quorum with its own", args("x-queue-type", "quorum", "x-delivery-limit", int16(7)), 7},
-		{"quorum without", args("x-queue-type", "quorum", "x-delivery-limit", int32(-1)), -1},
+		{"quorum explicit", args("x-queue-type", "quorum", "x-delivery-limit", int16(7)), 7},
+		{"quorum unlimited", args("x-queue-type", "quorum", "x-delivery-limit", int32(-1)), -1},
 		{"classic", args("x-queue-type", "classic"), -1},
-		{"any", nil, -1},
+		{"no arguments", nil, -1},
 	} {
 		if got := RulesOf(&meta.Queue{Args: c.args}).Deliveries; got != c.want {
 			t.Errorf("%s: limit %d, want %d", c.name, got, c.want)
