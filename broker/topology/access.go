@@ -18,13 +18,13 @@ const (
 	exchangeResource = "exchange"
 )
 
-// loginWait is how long a login waits for current metadata: longer than an election takes, and
+// loginTimeout is how long a login waits for current metadata: longer than an election takes, and
 // short enough for a client to hear the reason and try another node.
-const loginWait = 3 * time.Second
+const loginTimeout = 3 * time.Second
 
 // currentForLogin confirms the metadata for a client that is not connected yet.
 func currentForLogin(ctx context.Context, m Catalog) (meta.Current, error) {
-	ctx, cancel := context.WithTimeout(ctx, loginWait)
+	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
 	return m.Current(ctx)
 }
@@ -40,15 +40,15 @@ func Login(ctx context.Context, m Catalog, passwords *PasswordChecker, c mq.Cred
 	if slices.Contains(loopback, c.User) && !c.Loopback {
 		return refuse("the user can only log in from localhost (loopback_users)")
 	}
-	now, err := currentForLogin(ctx, m)
+	current, err := currentForLogin(ctx, m)
 	if err != nil {
 		return mq.User{}, err
 	}
-	u := now.View().User(c.User)
+	u := current.View().User(c.User)
 	var p meta.Password
 	switch c.Mechanism {
 	case "PLAIN", "AMQPLAIN": // also if there is no such user: the answer takes as long
-		if p, err = passwords.Check(ctx, now, c.User, c.Password); err != nil {
+		if p, err = passwords.Check(ctx, current, c.User, c.Password); err != nil {
 			return mq.User{}, err
 		}
 		if v := m.View(); u != nil && p.Hash != "" { // that may have taken a while, and a change counts at once
@@ -66,7 +66,7 @@ func Login(ctx context.Context, m Catalog, passwords *PasswordChecker, c mq.Cred
 	case p.Hash == "" && c.Mechanism != "EXTERNAL":
 		return refuse("the password is wrong")
 	}
-	return mq.User{Name: u.Name, Tags: u.Tags, Hash: p.Hash, Index: now.View().Index()}, nil
+	return mq.User{Name: u.Name, Tags: u.Tags, Hash: p.Hash, Index: current.View().Index()}, nil
 }
 
 // CheckVHost refuses a user a vhost that is not there or not for it.
@@ -101,10 +101,10 @@ type Access struct {
 	user, vhost string
 	all         bool // an operator's: nothing is refused
 	grants      atomic.Pointer[grants]
-	answers     atomic.Pointer[answers] // nil for users of the cluster
+	backend     atomic.Pointer[backendCache] // nil for users of the cluster
 
 	mu     sync.Mutex
-	topics map[string]*topicGrant // by exchange; guarded by mu, at most topicGrantsMax
+	topics map[string]*topicGrant // by exchange; guarded by mu, at most maxTopicGrants
 }
 
 // newAccess returns the Access of user in vhost.
@@ -117,10 +117,10 @@ func newAccess(user mq.User, vhost string) *Access {
 // Renew has the user's rights count that it has now.
 func (a *Access) Renew(user mq.User) {
 	if user.Rights == nil {
-		a.answers.Store(nil)
+		a.backend.Store(nil)
 		return
 	}
-	a.answers.Store(&answers{rights: user.Rights, tags: user.Tags})
+	a.backend.Store(&backendCache{rights: user.Rights, tags: user.Tags})
 }
 
 // VHost is the vhost that the Access is for.
@@ -133,8 +133,8 @@ type grants struct {
 	configure, write, read *pattern
 }
 
-// at returns the grants as of a View.
-func (a *Access) at(v *meta.View) *grants {
+// grantsAt returns the grants as of a View.
+func (a *Access) grantsAt(v *meta.View) *grants {
 	old := a.grants.Load()
 	if old != nil && old.index == v.Index() {
 		return old
@@ -157,12 +157,12 @@ func (a *Access) at(v *meta.View) *grants {
 // AllowPublish refuses a publish to an exchange that the user may not write
 // to, as of a View that was loaded under the lease.
 func (a *Access) AllowPublish(v *meta.View, exchange string) error {
-	return a.check(a.at(v).write, "write", exchangeResource, exchange)
+	return a.check(a.grantsAt(v).write, "write", exchangeResource, exchange)
 }
 
 // AllowAppend is AllowPublish for a publish that names a stream instead of an exchange.
 func (a *Access) AllowAppend(v *meta.View, stream string) error {
-	return a.check(a.at(v).write, "write", QueueResource, stream)
+	return a.check(a.grantsAt(v).write, "write", QueueResource, stream)
 }
 
 // AllowRenewal is CheckVHost for the new login of a connected client. It grants nothing new, so any View will do.
@@ -170,22 +170,22 @@ func (a *Access) AllowRenewal(v *meta.View, user mq.User) error { return checkVH
 
 // AllowConsumer is Read for a consumer that is already running. It grants nothing new, so any View will do.
 func (a *Access) AllowConsumer(v *meta.View, queue string) error {
-	return a.check(a.at(v).read, "read", QueueResource, queue)
+	return a.check(a.grantsAt(v).read, "read", QueueResource, queue)
 }
 
 // Configure refuses to make, change or delete a thing.
 func (a *Access) Configure(c meta.Current, kind, name string) error {
-	return a.check(a.at(c.View()).configure, "configure", kind, name)
+	return a.check(a.grantsAt(c.View()).configure, "configure", kind, name)
 }
 
 // Write refuses to send messages to a thing.
 func (a *Access) Write(c meta.Current, kind, name string) error {
-	return a.check(a.at(c.View()).write, "write", kind, name)
+	return a.check(a.grantsAt(c.View()).write, "write", kind, name)
 }
 
 // Read refuses to take messages from a thing.
 func (a *Access) Read(c meta.Current, kind, name string) error {
-	return a.check(a.at(c.View()).read, "read", kind, name)
+	return a.check(a.grantsAt(c.View()).read, "read", kind, name)
 }
 
 // ReadExchange is Read for an exchange.
@@ -194,13 +194,15 @@ func (a *Access) ReadExchange(c meta.Current, name string) error {
 }
 
 // Any refuses a thing that the user may do nothing with.
-func (a *Access) Any(c meta.Current, kind, name string) error { return a.any(c.View(), kind, name) }
+func (a *Access) Any(c meta.Current, kind, name string) error {
+	return a.checkAny(c.View(), kind, name)
+}
 
 // Shows reports whether a list for the user has a thing. It grants nothing, so any View will do.
-func (a *Access) Shows(v *meta.View, kind, name string) bool { return a.any(v, kind, name) == nil }
+func (a *Access) Shows(v *meta.View, kind, name string) bool { return a.checkAny(v, kind, name) == nil }
 
-func (a *Access) any(v *meta.View, kind, name string) error {
-	g := a.at(v)
+func (a *Access) checkAny(v *meta.View, kind, name string) error {
+	g := a.grantsAt(v)
 	if a.check(g.write, "write", kind, name) == nil || a.check(g.read, "read", kind, name) == nil {
 		return nil
 	}
@@ -215,10 +217,10 @@ func (a *Access) check(p *pattern, permission, kind, name string) error {
 		return nil
 	}
 	var why string
-	if others := a.answers.Load(); others != nil {
-		why = others.to(question{permission, kind, name, ""}, a.vhost)
+	if backend := a.backend.Load(); backend != nil {
+		why = backend.check(accessQuery{permission, kind, name, ""}, a.vhost)
 	} else if !p.matches(name) {
-		why = p.refuses(permission, name)
+		why = p.denialReason(permission, name)
 	}
 	if why == "" {
 		return nil
@@ -227,13 +229,13 @@ func (a *Access) check(p *pattern, permission, kind, name string) error {
 		permission, kind, name, a.vhost, a.user).Because("%s", why).About(name)
 }
 
-// decidedMax bounds the names whose match a pattern remembers; a client that
+// maxCachedMatches bounds the names whose match a pattern remembers; a client that
 // uses more pays for the regular expression again.
-const decidedMax = 512
+const maxCachedMatches = 512
 
-// cachedNameBytesMax is the longest name for which a permission is cached. No queue or exchange has a
+// maxCachedNameBytes is the longest name for which a permission is cached. No queue or exchange has a
 // longer one, but a client of the stream protocol can ask about it.
-const cachedNameBytesMax = 255
+const maxCachedNameBytes = 255
 
 // pattern is a regular expression over names. It matches anywhere in a name,
 // and the empty pattern matches the empty name only, as in RabbitMQ.
@@ -242,8 +244,8 @@ type pattern struct {
 	text   string
 	regexp *meta.Pattern // nil matches nothing, unless all
 
-	mu      sync.RWMutex
-	decided map[string]bool // guarded by mu, at most decidedMax
+	mu    sync.RWMutex
+	cache map[string]bool // guarded by mu, at most maxCachedMatches
 }
 
 func newPattern(s string) *pattern {
@@ -254,11 +256,11 @@ func newPattern(s string) *pattern {
 		s = "^$"
 	}
 	re, _ := meta.CompilePattern(s) // what cannot be read grants nothing
-	return &pattern{text: s, regexp: re, decided: map[string]bool{}}
+	return &pattern{text: s, regexp: re, cache: map[string]bool{}}
 }
 
-// refuses says why a name does not match.
-func (p *pattern) refuses(permission, name string) string {
+// denialReason says why a name does not match.
+func (p *pattern) denialReason(permission, name string) string {
 	if p.text == "" {
 		return "the user has no permissions in the vhost"
 	}
@@ -270,19 +272,19 @@ func (p *pattern) matches(name string) bool {
 		return p.all
 	}
 	p.mu.RLock()
-	ok, known := p.decided[name]
+	ok, known := p.cache[name]
 	p.mu.RUnlock()
 	if known {
 		return ok
 	}
-	if ok = p.regexp.MatchString(name); len(name) > cachedNameBytesMax {
+	if ok = p.regexp.MatchString(name); len(name) > maxCachedNameBytes {
 		return ok
 	}
 	p.mu.Lock()
-	if len(p.decided) >= decidedMax {
-		clear(p.decided)
+	if len(p.cache) >= maxCachedMatches {
+		clear(p.cache)
 	}
-	p.decided[name] = ok
+	p.cache[name] = ok
 	p.mu.Unlock()
 	return ok
 }

@@ -9,8 +9,8 @@ import (
 	"warren/mq"
 )
 
-func TestLoginTellsNothingButRefused(t *testing.T) {
-	f := newTopo(t)
+func TestLoginRefusalsAreIdentical(t *testing.T) {
+	f := newFixture(t)
 	local, passwords := []string{"guest"}, NewPasswordChecker(func() int64 { return 0 })
 	for _, c := range []struct {
 		mq.Credentials
@@ -35,18 +35,18 @@ func TestLoginTellsNothingButRefused(t *testing.T) {
 			}
 			continue
 		}
-		wantText(t, err, fmt.Sprintf("ACCESS_REFUSED - Login was refused using authentication mechanism %s. "+
+		checkErrorText(t, err, fmt.Sprintf("ACCESS_REFUSED - Login was refused using authentication mechanism %s. "+
 			"For details see the broker logfile.", c.Mechanism))
 	}
 }
 
-func TestVHostMustExistAndBeOpenToTheUser(t *testing.T) {
-	f := newTopo(t)
+func TestCheckVHost(t *testing.T) {
+	f := newFixture(t)
 	if err := CheckVHost(t.Context(), f.catalog, mq.User{Name: "bob"}, "/"); err != nil {
 		t.Error(err)
 	}
-	wantText(t, CheckVHost(t.Context(), f.catalog, mq.User{Name: "bob"}, "nope"), "NOT_ALLOWED - vhost nope not found")
-	wantText(t, CheckVHost(t.Context(), f.catalog, mq.User{Name: "bob"}, "other"), "NOT_ALLOWED - access to vhost 'other' refused for user 'bob'")
+	checkErrorText(t, CheckVHost(t.Context(), f.catalog, mq.User{Name: "bob"}, "nope"), "NOT_ALLOWED - vhost nope not found")
+	checkErrorText(t, CheckVHost(t.Context(), f.catalog, mq.User{Name: "bob"}, "other"), "NOT_ALLOWED - access to vhost 'other' refused for user 'bob'")
 }
 
 func TestPatternsMatchAsInRabbitMQ(t *testing.T) {
@@ -72,30 +72,30 @@ func TestPatternsMatchAsInRabbitMQ(t *testing.T) {
 	}
 }
 
-func TestPatternRemembersABoundedNumberOfNames(t *testing.T) {
+func TestPatternCacheIsBounded(t *testing.T) {
 	p := newPattern("^a")
-	for i := range 10 * decidedMax {
+	for i := range 10 * maxCachedMatches {
 		p.matches(fmt.Sprint("a", i))
 	}
-	if n := len(p.decided); n > decidedMax {
+	if n := len(p.cache); n > maxCachedMatches {
 		t.Errorf("%d names remembered", n)
 	}
 }
 
 // The stream protocol has names of up to 32 KiB.
-func TestOverlongNamesAreNotRemembered(t *testing.T) {
+func TestOverlongNamesNotCached(t *testing.T) {
 	name := fmt.Sprintf("%0256d", 0)
-	p, a := newPattern("^0"), &answers{rights: &someRights{allowed: map[string]bool{"read queue " + name + " in /": true}}}
-	if !p.matches(name) || a.to(question{"read", QueueResource, name, ""}, "/") != "" {
+	p, a := newPattern("^0"), &backendCache{rights: &fakeRights{allowed: map[string]bool{"read queue " + name + " in /": true}}}
+	if !p.matches(name) || a.check(accessQuery{"read", QueueResource, name, ""}, "/") != "" {
 		t.Error("the name is refused")
 	}
-	if len(p.decided) > 0 || len(a.known) > 0 {
-		t.Errorf("the pattern remembers %d names, and the backend's cache %d", len(p.decided), len(a.known))
+	if len(p.cache) > 0 || len(a.allowed) > 0 {
+		t.Errorf("the pattern remembers %d names, and the backend's cache %d", len(p.cache), len(a.allowed))
 	}
 }
 
-func TestPermissionsCountFromTheNextViewOn(t *testing.T) {
-	f := newTopo(t)
+func TestPermissionChangeAppliesWithNextView(t *testing.T) {
+	f := newFixture(t)
 	a := newAccess(mq.User{Name: "bob"}, "/")
 	allowed := func(x string) bool { return a.AllowPublish(f.catalog.View(), x) == nil }
 	if !allowed("write-x") || allowed("x") || allowed("") {
@@ -118,11 +118,11 @@ func TestPermissionsCountFromTheNextViewOn(t *testing.T) {
 	if allowed("") || a.Any(meta.Certify(f.catalog.View()), QueueResource, "") == nil {
 		t.Error("without a permission something is allowed")
 	}
-	wantText(t, a.Read(meta.Certify(f.catalog.View()), QueueResource, "q"), refusedBob("read", "queue", "q"))
+	checkErrorText(t, a.Read(meta.Certify(f.catalog.View()), QueueResource, "q"), refusedBob("read", "queue", "q"))
 }
 
 func TestPublishCheckAllocatesNothing(t *testing.T) {
-	f := newTopo(t)
+	f := newFixture(t)
 	a := newAccess(mq.User{Name: "bob"}, "/")
 	v := f.catalog.View()
 	if n := testing.AllocsPerRun(100, func() {

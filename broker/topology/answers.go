@@ -6,28 +6,28 @@ import (
 	"warren/mq"
 )
 
-// answersMax bounds the answers that are kept of a backend; beyond it all are asked for again.
-const answersMax = 512
+// maxCachedDecisions bounds the answers that are kept of a backend; beyond it all are asked for again.
+const maxCachedDecisions = 512
 
-// answers are what a backend outside of the cluster has allowed a client. They count until the
+// backendCache are what a backend outside of the cluster has allowed a client. They count until the
 // client logs in again, as in RabbitMQ. A refusal is not kept, so that who is granted something
 // need not connect again.
-type answers struct {
+type backendCache struct {
 	rights mq.Rights
 	tags   []string
 
-	mu    sync.Mutex
-	known map[question]struct{} // allowed; guarded by mu, at most answersMax
+	mu      sync.Mutex
+	allowed map[accessQuery]struct{} // allowed; guarded by mu, at most maxCachedDecisions
 }
 
-// question is what a backend is asked: about an exchange or a queue, or with the kind topic
+// accessQuery is what a backend is asked: about an exchange or a queue, or with the kind topic
 // about a routing key.
-type question struct{ permission, kind, name, key string }
+type accessQuery struct{ permission, kind, name, key string }
 
-// to asks, unless the answer is known. It returns why not, or nothing.
-func (a *answers) to(q question, vhost string) (why string) {
+// check asks, unless the answer is known. It returns why not, or nothing.
+func (a *backendCache) check(q accessQuery, vhost string) (why string) {
 	a.mu.Lock()
-	_, ok := a.known[q]
+	_, ok := a.allowed[q]
 	a.mu.Unlock()
 	if ok {
 		return ""
@@ -41,14 +41,14 @@ func (a *answers) to(q question, vhost string) (why string) {
 	if err != nil {
 		return err.Error()
 	}
-	if len(q.name) > cachedNameBytesMax {
+	if len(q.name) > maxCachedNameBytes {
 		return ""
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.known) >= answersMax || a.known == nil {
-		a.known = map[question]struct{}{}
+	if len(a.allowed) >= maxCachedDecisions || a.allowed == nil {
+		a.allowed = map[accessQuery]struct{}{}
 	}
-	a.known[q] = struct{}{}
+	a.allowed[q] = struct{}{}
 	return ""
 }

@@ -10,33 +10,33 @@ import (
 	"warren/mq"
 )
 
-// someRights are those that a backend gives, and what it was asked.
-type someRights struct {
+// fakeRights are those that a backend gives, and what it was asked.
+type fakeRights struct {
 	allowed map[string]bool
-	asked   []string
+	queries []string
 }
 
-func (r *someRights) answer(format string, args ...any) error {
+func (r *fakeRights) check(format string, args ...any) error {
 	q := fmt.Sprintf(format, args...)
-	r.asked = append(r.asked, q)
+	r.queries = append(r.queries, q)
 	if !r.allowed[q] {
 		return errors.New("the backend says no to " + q)
 	}
 	return nil
 }
 
-func (r *someRights) Enter(vhost string) error { return r.answer("enter %s", vhost) }
-func (r *someRights) Use(vhost, kind, name, permission string) error {
-	return r.answer("%s %s %s in %s", permission, kind, name, vhost)
+func (r *fakeRights) Enter(vhost string) error { return r.check("enter %s", vhost) }
+func (r *fakeRights) Use(vhost, kind, name, permission string) error {
+	return r.check("%s %s %s in %s", permission, kind, name, vhost)
 }
-func (r *someRights) Route(vhost, exchange, key, permission string) error {
-	return r.answer("%s %s with %s in %s", permission, exchange, key, vhost)
+func (r *fakeRights) Route(vhost, exchange, key, permission string) error {
+	return r.check("%s %s with %s in %s", permission, exchange, key, vhost)
 }
-func (*someRights) Until() time.Time { return time.Time{} }
+func (*fakeRights) Until() time.Time { return time.Time{} }
 
-func TestABackendSaysWhatItsUsersMay(t *testing.T) {
-	f := newTopo(t)
-	r := &someRights{allowed: map[string]bool{"enter /": true, "write exchange amq.default in /": true, "write amq.topic with a.b in /": true}}
+func TestExternalBackendAuthorization(t *testing.T) {
+	f := newFixture(t)
+	r := &fakeRights{allowed: map[string]bool{"enter /": true, "write exchange amq.default in /": true, "write amq.topic with a.b in /": true}}
 	user := mq.User{Name: "someone", Rights: r}
 	if err := CheckVHost(t.Context(), f.catalog, user, "/"); err != nil {
 		t.Error(err)
@@ -50,19 +50,19 @@ func TestABackendSaysWhatItsUsersMay(t *testing.T) {
 	if err := a.AllowTopic(v, "write", "amq.topic", "a.b"); err != nil {
 		t.Error(err)
 	}
-	if len(r.asked) != 3 {
-		t.Errorf("the backend was asked %q, want each question once", r.asked)
+	if len(r.queries) != 3 {
+		t.Errorf("the backend was asked %q, want each question once", r.queries)
 	}
 	err := a.Read(meta.Certify(v), QueueResource, "q")
-	wantText(t, err, "ACCESS_REFUSED - read access to queue 'q' in vhost '/' refused for user 'someone'")
+	checkErrorText(t, err, "ACCESS_REFUSED - read access to queue 'q' in vhost '/' refused for user 'someone'")
 	var e *mq.Error
 	if !errors.As(err, &e) || e.Why != "the backend says no to read queue q in /" {
 		t.Errorf("operators hear %q", e.Why)
 	}
 }
 
-func TestARefusalKnowsItsReason(t *testing.T) {
-	f := newTopo(t)
+func TestLoginRefusalReason(t *testing.T) {
+	f := newFixture(t)
 	for _, tt := range []struct {
 		c    mq.Credentials
 		want string

@@ -10,25 +10,25 @@ import (
 	"warren/mq"
 )
 
-// proposeNoted commits operations together with who asked for them. What nobody asked for, and
+// proposeAudited commits operations together with who asked for them. What nobody asked for, and
 // what does not last, is committed as it is; what would change nothing is not committed.
-func proposeNoted(ctx context.Context, m Catalog, ops ...meta.Op) ([]meta.Result, error) {
-	if done, err := unchanged(ctx, m, ops); done || err != nil {
+func proposeAudited(ctx context.Context, m Catalog, ops ...meta.Op) ([]meta.Result, error) {
+	if done, err := isNoOp(ctx, m, ops); done || err != nil {
 		return make([]meta.Result, len(ops)), err
 	}
 	v := m.View()
-	audits, noted := sumUp(v, ops, make([]meta.Result, len(ops)))
-	who, asked := mq.AuthorOf(ctx)
-	if !asked || noted == 0 {
+	audits, audited := summarizeAudits(v, ops, make([]meta.Result, len(ops)))
+	author, hasAuthor := mq.AuthorOf(ctx)
+	if !hasAuthor || audited == 0 {
 		return m.ProposeOnce(ctx, ops...)
 	}
-	results, err := proposeSigned(ctx, m, v, ops, sign(who), audits, noted)
-	tell(m, v, who, ops, results, err)
+	results, err := proposeWithAudits(ctx, m, v, ops, newAuditStamp(author), audits, audited)
+	emitEvents(m, v, author, ops, results, err)
 	return results, err
 }
 
-// proposeSigned commits operations together with the audits that sum them up.
-func proposeSigned(ctx context.Context, m Catalog, v *meta.View, ops []meta.Op, by signature, audits []meta.Audit, noted int) ([]meta.Result, error) {
+// proposeWithAudits commits operations together with the audits that sum them up.
+func proposeWithAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.Op, by auditStamp, audits []meta.Audit, audited int) ([]meta.Result, error) {
 	if len(ops) > meta.OpsMax-meta.AuditsKept {
 		return m.ProposeOnce(ctx, ops...)
 	}
@@ -42,8 +42,8 @@ func proposeSigned(ctx context.Context, m Catalog, v *meta.View, ops []meta.Op, 
 		return results, nil
 	}
 	// What was refused has not happened. If this fails, the audit says too much.
-	switch audits, done := sumUp(v, ops, results); done {
-	case noted:
+	switch audits, done := summarizeAudits(v, ops, results); done {
+	case audited:
 	case 0:
 		_, _ = m.ProposeOnce(ctx, meta.SettingDelete{Name: put.Name})
 	default:
@@ -52,15 +52,15 @@ func proposeSigned(ctx context.Context, m Catalog, v *meta.View, ops []meta.Op, 
 	return results, nil
 }
 
-// tell tells the node of each change among operations. One that was refused for what it says
+// emitEvents tells the node of each change among operations. One that was refused for what it says
 // has not happened, and one that was decided too late is tried again.
-func tell(m Catalog, v *meta.View, who mq.Author, ops []meta.Op, results []meta.Result, err error) {
+func emitEvents(m Catalog, v *meta.View, author mq.Author, ops []meta.Op, results []meta.Result, err error) {
 	for i, op := range ops {
-		a, noted := v.AuditOf(op)
-		if !noted || v.Unchanged(op) || err == nil && (results[i].Err != nil || results[i].Stale) {
+		a, audited := v.AuditOf(op)
+		if !audited || v.Unchanged(op) || err == nil && (results[i].Err != nil || results[i].Stale) {
 			continue
 		}
-		e := eventOf(a, who)
+		e := eventOf(a, author)
 		if err != nil {
 			e.Result, e.Reason = mq.EventUnsure, err.Error()
 		}
@@ -68,12 +68,12 @@ func tell(m Catalog, v *meta.View, who mq.Author, ops []meta.Op, results []meta.
 	}
 }
 
-func eventOf(a meta.Audit, who mq.Author) mq.Event {
-	return mq.Event{Action: a.Action, By: who, VHost: a.VHost, Object: a.Name, Detail: a.Detail, Result: mq.EventDone}
+func eventOf(a meta.Audit, author mq.Author) mq.Event {
+	return mq.Event{Action: a.Action, By: author, VHost: a.VHost, Object: a.Name, Detail: a.Detail, Result: mq.EventDone}
 }
 
-// unchanged reports whether all nodes have everything as operations want it.
-func unchanged(ctx context.Context, m Catalog, ops []meta.Op) (bool, error) {
+// isNoOp reports whether all nodes have everything as operations want it.
+func isNoOp(ctx context.Context, m Catalog, ops []meta.Op) (bool, error) {
 	all := func(v *meta.View) bool {
 		for _, op := range ops {
 			if !v.Unchanged(op) {
@@ -95,50 +95,50 @@ func unchanged(ctx context.Context, m Catalog, ops []meta.Op) (bool, error) {
 	return true, m.Seen(ctx, v.Index())
 }
 
-// sumUp counts the operations that are noted, change something in a View and were not refused. It
+// summarizeAudits counts the operations that are noted, change something in a View and were not refused. It
 // describes those of each vhost by the first of them, because a role may see one vhost and not another.
-func sumUp(v *meta.View, ops []meta.Op, results []meta.Result) (firsts []meta.Audit, n int) {
-	places := map[string]int{} // in firsts, by vhost
+func summarizeAudits(v *meta.View, ops []meta.Op, results []meta.Result) (audits []meta.Audit, n int) {
+	indexByVHost := map[string]int{} // in firsts, by vhost
 	for i, op := range ops {
-		a, noted := v.AuditOf(op)
-		if !noted || results[i].Err != nil || v.Unchanged(op) {
+		a, audited := v.AuditOf(op)
+		if !audited || results[i].Err != nil || v.Unchanged(op) {
 			continue
 		}
 		n++
-		if at, known := places[a.VHost]; known {
-			firsts[at].Others++
+		if at, known := indexByVHost[a.VHost]; known {
+			audits[at].Others++
 			continue
 		}
-		places[a.VHost], firsts = len(firsts), append(firsts, a)
+		indexByVHost[a.VHost], audits = len(audits), append(audits, a)
 	}
-	return firsts, n
+	return audits, n
 }
 
-// signature is whose change an audit is of, and when and in which place it is kept.
-type signature struct {
-	who    mq.Author
+// auditStamp is whose change an audit is of, and when and in which place it is kept.
+type auditStamp struct {
+	author mq.Author
 	timeMs int64
 	number uint64
 }
 
-func sign(who mq.Author) signature {
+func newAuditStamp(author mq.Author) auditStamp {
 	now := time.Now()
-	return signature{who, now.UnixMilli(), uint64(now.Nanosecond())<<32 | uint64(rand.Uint32())}
+	return auditStamp{author, now.UnixMilli(), uint64(now.Nanosecond())<<32 | uint64(rand.Uint32())}
 }
 
 // put is the operation that keeps one or more audits, instead of earlier ones with this signature.
-func (s signature) put(audits []meta.Audit) meta.SettingPut {
+func (s auditStamp) put(audits []meta.Audit) meta.SettingPut {
 	a := audits[0]
-	a.TimeMs, a.User, a.Address, a.Via = s.timeMs, s.who.User, s.who.Address, s.who.Via
+	a.TimeMs, a.User, a.Address, a.Via = s.timeMs, s.author.User, s.author.Address, s.author.Via
 	return a.Put(s.number, audits[1:]...)
 }
 
-// note notes what was done otherwise than by operations on the metadata.
-func note(ctx context.Context, m Catalog, action string, q *meta.Queue) {
-	if who, asked := mq.AuthorOf(ctx); asked && q.Owner == 0 {
+// auditQueueAction notes what was done otherwise than by operations on the metadata.
+func auditQueueAction(ctx context.Context, m Catalog, action string, q *meta.Queue) {
+	if author, ok := mq.AuthorOf(ctx); ok && q.Owner == 0 {
 		audit := meta.Audit{Action: action, VHost: q.VHost, Name: q.Name}
-		m.Note(eventOf(audit, who))
+		m.Note(eventOf(audit, author))
 		// The deed is done, whatever becomes of this.
-		_, _ = m.ProposeOnce(ctx, append(m.View().ForgetAudits(rand.Uint64()), sign(who).put([]meta.Audit{audit}))...)
+		_, _ = m.ProposeOnce(ctx, append(m.View().ForgetAudits(rand.Uint64()), newAuditStamp(author).put([]meta.Audit{audit}))...)
 	}
 }

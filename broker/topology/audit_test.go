@@ -10,7 +10,7 @@ import (
 )
 
 // audits are those of a fixture, the oldest first.
-func (f *topo) audits() (all []string) {
+func (f *fixture) audits() (all []string) {
 	for _, a := range slices.Backward(f.catalog.View().Audits()) {
 		all = append(all, fmt.Sprint(a.User, " ", a.Via, " ", a.Action, " ", a.VHost, a.Name, " ", a.Others))
 	}
@@ -18,8 +18,8 @@ func (f *topo) audits() (all []string) {
 }
 
 // Who changed what is known of all that lasts and that has happened.
-func TestChangesAreNotedWithTheirAuthor(t *testing.T) {
-	f := newTopo(t)
+func TestAuditRecordsAuthor(t *testing.T) {
+	f := newFixture(t)
 	ctx := mq.By(t.Context(), mq.Author{User: "joe", Address: "10.0.0.1:5", Via: "amqp"})
 	change := func(op mq.Op, refused bool) {
 		t.Helper()
@@ -28,7 +28,7 @@ func TestChangesAreNotedWithTheirAuthor(t *testing.T) {
 		}
 	}
 	operator := Operator{Catalog: f.catalog, Queues: f.queues, Placement: firstGroup{}, Incarnation: func() mq.IncarnationID { return f.incarnation }}
-	f.must(mq.QueueDeclare{Name: "by-a-node", Durable: true}) // without an author
+	f.mustChange(mq.QueueDeclare{Name: "by-a-node", Durable: true}) // without an author
 	change(mq.QueueDeclare{Name: "q", Durable: true}, false)
 	change(mq.QueueDeclare{Name: "q", Durable: true}, false) // which changes nothing
 	change(mq.QueueDeclare{Name: "mine", Exclusive: true}, false)
@@ -61,8 +61,8 @@ func TestChangesAreNotedWithTheirAuthor(t *testing.T) {
 }
 
 // What is called like a setting of the cluster is noted like all else.
-func TestNobodyHidesAChangeBehindAName(t *testing.T) {
-	f := newTopo(t)
+func TestAuditCoversObjectsNamedLikeSettings(t *testing.T) {
+	f := newFixture(t)
 	ctx := mq.By(t.Context(), mq.Author{User: "joe", Via: "amqp"})
 	names := []string{meta.SessionKey, "forgotten_node/n1"}
 	var want []string
@@ -78,7 +78,7 @@ func TestNobodyHidesAChangeBehindAName(t *testing.T) {
 }
 
 func TestMaintenanceIsSetByAnUnambiguousNodeName(t *testing.T) {
-	f := newTopo(t)
+	f := newFixture(t)
 	if _, err := f.catalog.ProposeOnce(t.Context(), meta.NodePut{ID: "a", Name: "one"}, meta.NodePut{ID: "b", Name: "twin"}, meta.NodePut{ID: "c", Name: "twin"}); err != nil {
 		t.Fatal(err)
 	}
@@ -97,8 +97,8 @@ func TestMaintenanceIsSetByAnUnambiguousNodeName(t *testing.T) {
 }
 
 // Whoever takes a node out puts it into maintenance first, and that ends with it.
-func TestTheRemovalOfANodeIsNotedAsThat(t *testing.T) {
-	f := newTopo(t)
+func TestAuditNodeRemoval(t *testing.T) {
+	f := newFixture(t)
 	if _, err := f.catalog.ProposeOnce(t.Context(), append(meta.Leave("n2"), meta.NodePut{ID: "n2"})...); err != nil {
 		t.Fatal(err)
 	}
@@ -116,8 +116,8 @@ func TestTheRemovalOfANodeIsNotedAsThat(t *testing.T) {
 
 // Who sets again what is set has changed nothing, and what was refused has not happened, also
 // among changes that were made together.
-func TestOnlyWhatHasHappenedIsNoted(t *testing.T) {
-	f := newTopo(t)
+func TestAuditSkipsNoOpsAndRejectedChanges(t *testing.T) {
+	f := newFixture(t)
 	ctx := mq.By(t.Context(), mq.Author{User: "joe", Via: "http"})
 	operator := Operator{Catalog: f.catalog, Queues: f.queues, Placement: firstGroup{}, Incarnation: func() mq.IncarnationID { return f.incarnation }}
 	policy := meta.Policy{VHost: "/", Name: "p", Pattern: "x", ApplyTo: "all", Definition: mq.Table{{Key: "max-length", Value: int64(5)}, {Key: "expires", Value: int64(7)}}}
@@ -167,7 +167,7 @@ func TestOnlyWhatHasHappenedIsNoted(t *testing.T) {
 
 // However much is changed, a bounded number of changes is known: the latest ones.
 func TestAuditsAreBounded(t *testing.T) {
-	f := newTopo(t)
+	f := newFixture(t)
 	ctx := mq.By(t.Context(), mq.Author{User: "joe"})
 	for i := range meta.AuditsKept + 20 {
 		if _, err := f.Change(ctx, mq.ExchangeDeclare{Name: fmt.Sprint("x", i), Type: "direct", Durable: true}); err != nil {
@@ -180,8 +180,8 @@ func TestAuditsAreBounded(t *testing.T) {
 	}
 }
 
-func TestChangesThatSpanVHostsAreNotedInEach(t *testing.T) {
-	f := newTopo(t)
+func TestAuditRecordPerVHost(t *testing.T) {
+	f := newFixture(t)
 	operator := Operator{Catalog: f.catalog, Queues: f.queues, Placement: firstGroup{}, Incarnation: func() mq.IncarnationID { return f.incarnation }}
 	if _, err := operator.AdministerAll(mq.By(t.Context(), mq.Author{User: "joe", Via: "http"}), []meta.Op{
 		meta.UserPut{Name: "jim"}, meta.VHostPut{Name: "a"}, meta.VHostPut{Name: "b"}, meta.PermissionSet{User: "jim", VHost: "a"},

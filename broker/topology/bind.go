@@ -11,28 +11,28 @@ import (
 
 func (t *Editor) binding(source, destination string, toExchange bool, key string, args mq.Table) meta.Binding {
 	return meta.Binding{
-		VHost: t.who.VHost, Source: Clean(source), Destination: Clean(destination),
+		VHost: t.identity.VHost, Source: Clean(source), Destination: Clean(destination),
 		ToExchange: toExchange, Key: key, Args: args,
 	}
 }
 
 // bind is queue.bind and exchange.bind: idempotent, 404 if an end is missing.
 func (t *Editor) bind(ctx context.Context, c meta.Current, b meta.Binding) error {
-	if err := t.mayBind(c, b); err != nil {
+	if err := t.checkBindAccess(c, b); err != nil {
 		return err
 	}
 	x, err := t.exchange(b.Source)
 	if err != nil {
 		return err
 	}
-	if err := t.mayBindTopic(c, x, b.Key); err != nil {
+	if err := t.checkBindTopicAccess(c, x, b.Key); err != nil {
 		return err
 	}
 	var q *meta.Queue
 	if b.ToExchange {
 		_, err = t.exchange(b.Destination)
 	} else {
-		q, err = t.anyQueue(b.Destination)
+		q, err = t.lookupQueue(b.Destination)
 	}
 	if err != nil {
 		return err
@@ -41,7 +41,7 @@ func (t *Editor) bind(ctx context.Context, c meta.Current, b meta.Binding) error
 		return err
 	}
 	if q != nil && !t.mayUse(q) {
-		if t.outlives(ctx, q) {
+		if t.deletedWithOwner(ctx, q) {
 			return t.bind(ctx, c, b)
 		}
 		return q.Locked()
@@ -62,19 +62,19 @@ func (t *Editor) bind(ctx context.Context, c meta.Current, b meta.Binding) error
 // unbind is queue.unbind and exchange.unbind. What is not there needs no
 // unbinding: RabbitMQ treats all its deletes so.
 func (t *Editor) unbind(ctx context.Context, c meta.Current, b meta.Binding) error {
-	if err := t.mayBind(c, b); err != nil {
+	if err := t.checkBindAccess(c, b); err != nil {
 		return err
 	}
 	if x := t.meta.View().Exchange(b.VHost, b.Source); x != nil {
-		if err := t.mayBindTopic(c, x, b.Key); err != nil {
+		if err := t.checkBindTopicAccess(c, x, b.Key); err != nil {
 			return err
 		}
 	}
 	if !t.meta.View().Bound(b) {
-		return t.missing(ctx)
+		return t.awaitDeletionVisible(ctx)
 	}
 	if q := t.meta.View().Queue(b.VHost, b.Destination); !b.ToExchange && q != nil && !t.mayUse(q) {
-		if t.outlives(ctx, q) {
+		if t.deletedWithOwner(ctx, q) {
 			return t.unbind(ctx, c, b)
 		}
 		return q.Locked()
@@ -83,8 +83,8 @@ func (t *Editor) unbind(ctx context.Context, c meta.Current, b meta.Binding) err
 	return err
 }
 
-// mayBind checks the permissions for binding and unbinding, in RabbitMQ's order.
-func (t *Editor) mayBind(c meta.Current, b meta.Binding) error {
+// checkBindAccess checks the permissions for binding and unbinding, in RabbitMQ's order.
+func (t *Editor) checkBindAccess(c meta.Current, b meta.Binding) error {
 	kind := QueueResource
 	if b.ToExchange {
 		kind = exchangeResource
@@ -103,8 +103,8 @@ func (t *Editor) mayBind(c meta.Current, b meta.Binding) error {
 	return t.access.Read(c, exchangeResource, b.Source)
 }
 
-// mayBindTopic checks the topic permission for a binding from a topic exchange.
-func (t *Editor) mayBindTopic(c meta.Current, x *meta.Exchange, key string) error {
+// checkBindTopicAccess checks the topic permission for a binding from a topic exchange.
+func (t *Editor) checkBindTopicAccess(c meta.Current, x *meta.Exchange, key string) error {
 	if x.Type != "topic" {
 		return nil
 	}

@@ -9,17 +9,17 @@ import (
 )
 
 // declareAll declares an exchange of every type, named as its type, and queues.
-func (f *topo) declareAll() {
+func (f *fixture) declareAll() {
 	for _, kind := range []string{"direct", "fanout", "topic", "headers", "x-consistent-hash", "x-modulus-hash", "x-random", "x-local-random"} {
-		f.must(mq.ExchangeDeclare{Name: kind, Type: kind, Durable: true})
+		f.mustChange(mq.ExchangeDeclare{Name: kind, Type: kind, Durable: true})
 	}
-	f.must(mq.QueueDeclare{Name: "q", Durable: true})
-	f.must(mq.QueueDeclare{Name: "quorum", Durable: true, Args: mq.Table{{Key: "x-queue-type", Value: "quorum"}}})
-	f.must(mq.QueueDeclare{Name: "mine", Exclusive: true})
+	f.mustChange(mq.QueueDeclare{Name: "q", Durable: true})
+	f.mustChange(mq.QueueDeclare{Name: "quorum", Durable: true, Args: mq.Table{{Key: "x-queue-type", Value: "quorum"}}})
+	f.mustChange(mq.QueueDeclare{Name: "mine", Exclusive: true})
 }
 
 // The texts are those of RabbitMQ 4.3.6.
-func TestBindingsAreCheckedForTheTypeOfTheirExchange(t *testing.T) {
+func TestBindingValidationByExchangeType(t *testing.T) {
 	for _, c := range []struct{ exchange, queue, key, want string }{ // want "" is for accepted
 		{"x-consistent-hash", "q", "1", ""},
 		{"x-consistent-hash", "q", "10000", ""},
@@ -45,7 +45,7 @@ func TestBindingsAreCheckedForTheTypeOfTheirExchange(t *testing.T) {
 		{"direct", "q", "#.#.#", ""},
 	} {
 		t.Run(fmt.Sprintf("%s %q", c.exchange, c.key), func(t *testing.T) {
-			f := newTopo(t)
+			f := newFixture(t)
 			f.declareAll()
 			before := f.size()
 			_, err := f.Change(t.Context(), mq.QueueBind{Queue: c.queue, Exchange: c.exchange, RoutingKey: c.key})
@@ -53,7 +53,7 @@ func TestBindingsAreCheckedForTheTypeOfTheirExchange(t *testing.T) {
 			case c.want == "" && err != nil:
 				t.Error(err)
 			case c.want != "":
-				wantText(t, err, "PRECONDITION_FAILED - "+c.want)
+				checkErrorText(t, err, "PRECONDITION_FAILED - "+c.want)
 				if f.size() != before {
 					t.Error("it was refused and bound")
 				}
@@ -62,28 +62,28 @@ func TestBindingsAreCheckedForTheTypeOfTheirExchange(t *testing.T) {
 	}
 }
 
-func TestALocalRandomExchangeBindsNoExchange(t *testing.T) {
-	f := newTopo(t)
+func TestLocalRandomRejectsExchangeBinding(t *testing.T) {
+	f := newFixture(t)
 	f.declareAll()
 	_, err := f.Change(t.Context(), mq.ExchangeBind{Destination: "fanout", Source: "x-local-random"})
-	wantText(t, err, "PRECONDITION_FAILED - Destination not found")
+	checkErrorText(t, err, "PRECONDITION_FAILED - Destination not found")
 }
 
 // RabbitMQ looks at the binding before it looks whose queue it is.
-func TestABadBindingOfALockedQueueIsABadBinding(t *testing.T) {
-	f := newTopo(t)
+func TestBindingValidatedBeforeExclusiveLock(t *testing.T) {
+	f := newFixture(t)
 	f.declareAll()
-	_, err := f.as("guest", 2).Change(t.Context(), mq.QueueBind{Queue: "mine", Exchange: "topic", RoutingKey: "#.#.#"})
-	wantText(t, err, "PRECONDITION_FAILED - Topic binding key '#.#.#' uses 3 '#' wildcards, at most 2 are allowed")
+	_, err := f.editorFor("guest", 2).Change(t.Context(), mq.QueueBind{Queue: "mine", Exchange: "topic", RoutingKey: "#.#.#"})
+	checkErrorText(t, err, "PRECONDITION_FAILED - Topic binding key '#.#.#' uses 3 '#' wildcards, at most 2 are allowed")
 }
 
-func TestUnbindingIsNotChecked(t *testing.T) {
-	f := newTopo(t)
+func TestUnbindSkipsValidation(t *testing.T) {
+	f := newFixture(t)
 	f.declareAll()
-	f.must(mq.QueueUnbind{Queue: "q", Exchange: "x-consistent-hash", RoutingKey: "many"})
+	f.mustChange(mq.QueueUnbind{Queue: "q", Exchange: "x-consistent-hash", RoutingKey: "many"})
 }
 
-func TestArgumentsOfAConsistentHashExchangeAreChecked(t *testing.T) {
+func TestConsistentHashArgumentValidation(t *testing.T) {
 	arg := func(kv ...any) (t mq.Table) {
 		for i := 0; i < len(kv); i += 2 {
 			t = append(t, mq.Field{Key: kv[i].(string), Value: kv[i+1]})
@@ -109,7 +109,7 @@ func TestArgumentsOfAConsistentHashExchangeAreChecked(t *testing.T) {
 		{arguments.DelayedExchange, arg(arguments.DelayedType, "x-consistent-hash", "hash-property", "message_id"), ""},
 		{arguments.DelayedExchange, arg(arguments.DelayedType, arguments.HistoryExchange), "Invalid argument, 'x-delayed-type' must be an existing exchange type"},
 	} {
-		f := newTopo(t)
+		f := newFixture(t)
 		_, err := f.Change(t.Context(), mq.ExchangeDeclare{Name: "new", Type: c.kind, Args: c.args})
 		if c.want == "" {
 			if err != nil {
@@ -117,7 +117,7 @@ func TestArgumentsOfAConsistentHashExchangeAreChecked(t *testing.T) {
 			}
 			continue
 		}
-		wantText(t, err, "PRECONDITION_FAILED - "+c.want)
+		checkErrorText(t, err, "PRECONDITION_FAILED - "+c.want)
 		if f.catalog.View().Exchange("/", "new") != nil {
 			t.Errorf("%v was refused and declared", c.args)
 		}
@@ -126,26 +126,26 @@ func TestArgumentsOfAConsistentHashExchangeAreChecked(t *testing.T) {
 
 // alternate-exchange is the only argument that counts when an exchange is
 // declared again.
-func TestRedeclaringDoesNotLookAtHashArguments(t *testing.T) {
-	f := newTopo(t)
+func TestRedeclareIgnoresHashArguments(t *testing.T) {
+	f := newFixture(t)
 	f.declareAll()
-	f.must(mq.ExchangeDeclare{Name: "x-consistent-hash", Type: "x-consistent-hash", Durable: true,
+	f.mustChange(mq.ExchangeDeclare{Name: "x-consistent-hash", Type: "x-consistent-hash", Durable: true,
 		Args: mq.Table{{Key: "hash-property", Value: "odd"}}})
 }
 
-func TestAnAutoDeleteExchangeGoesWithItsLastBindingToAnExchange(t *testing.T) {
-	f := newTopo(t)
-	f.must(mq.ExchangeDeclare{Name: "a", Type: "fanout", AutoDelete: true})
-	f.must(mq.ExchangeDeclare{Name: "b", Type: "fanout", AutoDelete: true})
-	f.must(mq.ExchangeDeclare{Name: "c", Type: "fanout"})
-	f.must(mq.ExchangeBind{Source: "a", Destination: "b"})
-	f.must(mq.ExchangeBind{Source: "b", Destination: "c"})
-	there := func(name string) bool { return f.catalog.View().Exchange("/", name) != nil }
-	if !there("a") || !there("b") {
+func TestAutoDeleteCascadesThroughExchangeBindings(t *testing.T) {
+	f := newFixture(t)
+	f.mustChange(mq.ExchangeDeclare{Name: "a", Type: "fanout", AutoDelete: true})
+	f.mustChange(mq.ExchangeDeclare{Name: "b", Type: "fanout", AutoDelete: true})
+	f.mustChange(mq.ExchangeDeclare{Name: "c", Type: "fanout"})
+	f.mustChange(mq.ExchangeBind{Source: "a", Destination: "b"})
+	f.mustChange(mq.ExchangeBind{Source: "b", Destination: "c"})
+	exists := func(name string) bool { return f.catalog.View().Exchange("/", name) != nil }
+	if !exists("a") || !exists("b") {
 		t.Fatal("an exchange that has bindings is gone")
 	}
-	f.must(mq.ExchangeDelete{Name: "c"}) // b's last destination, and then a's
-	if there("a") || there("b") {
+	f.mustChange(mq.ExchangeDelete{Name: "c"}) // b's last destination, and then a's
+	if exists("a") || exists("b") {
 		t.Error("an exchange without bindings is still there")
 	}
 }

@@ -19,7 +19,7 @@ func (t *Editor) queueDeclare(ctx context.Context, c meta.Current, op mq.QueueDe
 		if !errors.As(err, &e) || e.Code != mq.ResourceLocked {
 			return r, err
 		}
-		if q := t.meta.View().Queue(t.who.VHost, Clean(op.Name)); q != nil && !t.outlives(ctx, q) {
+		if q := t.meta.View().Queue(t.identity.VHost, Clean(op.Name)); q != nil && !t.deletedWithOwner(ctx, q) {
 			return r, err
 		}
 	}
@@ -33,7 +33,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	generated := name == ""
 	if generated {
 		var err error
-		if name, err = generatedName(op.Args); err != nil {
+		if name, err = generateName(op.Args); err != nil {
 			return mq.Reply{}, err
 		}
 	} else if err := checkQueueName(name, op.Restored); err != nil {
@@ -41,7 +41,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	}
 	op.Args = withoutNamePrefix(op.Args)
 	op.Name = Clean(op.Name)
-	op.Args = t.typed(op)
+	op.Args = t.argsWithDefaultType(op)
 	if err := t.access.Configure(c, QueueResource, name); err != nil {
 		return mq.Reply{}, err
 	}
@@ -51,7 +51,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 			if err := q.Equivalent(&d); err != nil {
 				return mq.Reply{}, err
 			}
-			if r, err := t.declareOK(ctx, q, false); !t.vanished(ctx, q, err) {
+			if r, err := t.declareOK(ctx, q, false); !t.confirmDeleted(ctx, q, err) {
 				return r, err
 			}
 		}
@@ -62,7 +62,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	if err := t.checkDeadLetter(c, name, op.Args); err != nil {
 		return mq.Reply{}, err
 	}
-	if err := firstOf(arguments.CheckQueue(d.VHost, name, op.Args), arguments.CheckStreamProperties(d.VHost, op)); err != nil {
+	if err := firstError(arguments.CheckQueue(d.VHost, name, op.Args), arguments.CheckStreamProperties(d.VHost, op)); err != nil {
 		return mq.Reply{}, err
 	}
 	if err := t.chooseGroup(ctx, &d); err != nil {
@@ -78,19 +78,19 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	}
 	// Somebody else was faster, and meant the same queue.
 	reply, err := t.declareOK(ctx, declared.Queue, false)
-	if t.vanished(ctx, declared.Queue, err) {
+	if t.confirmDeleted(ctx, declared.Queue, err) {
 		return t.declareQueue(ctx, c, op)
 	}
 	return reply, err
 }
 
-// typed returns the arguments with the vhost's default type. A queue that is older than the default
+// argsWithDefaultType returns the arguments with the vhost's default type. A queue that is older than the default
 // type stream can still be redeclared without a type.
-func (t *Editor) typed(op mq.QueueDeclare) mq.Table {
+func (t *Editor) argsWithDefaultType(op mq.QueueDeclare) mq.Table {
 	v := t.meta.View()
-	args := withQueueType(v.VHost(t.who.VHost), op)
+	args := withQueueType(v.VHost(t.identity.VHost), op)
 	if meta.DeclaresStream(args) {
-		if q := v.Queue(t.who.VHost, op.Name); q != nil && !q.IsStream() {
+		if q := v.Queue(t.identity.VHost, op.Name); q != nil && !q.IsStream() {
 			return op.Args
 		}
 	}
@@ -100,12 +100,12 @@ func (t *Editor) typed(op mq.QueueDeclare) mq.Table {
 // chooseGroup sets the group of a durable queue or a stream.
 func (t *Editor) chooseGroup(ctx context.Context, d *meta.QueueDeclare) error {
 	if meta.DeclaresStream(d.Args) {
-		if err := t.place.PrepareStreams(ctx); err != nil {
+		if err := t.placement.PrepareStreams(ctx); err != nil {
 			return err
 		}
 	}
 	if d.Owner == 0 {
-		d.Group = t.place.GroupFor(d.VHost, d.Name, t.meta.View().PolicyArgs(d.VHost, d.Name, d.Args))
+		d.Group = t.placement.GroupFor(d.VHost, d.Name, t.meta.View().PolicyArgs(d.VHost, d.Name, d.Args))
 	}
 	return nil
 }
@@ -114,15 +114,15 @@ func (t *Editor) chooseGroup(ctx context.Context, d *meta.QueueDeclare) error {
 // it ends with its connection anyway.
 func (t *Editor) declaration(name string, op mq.QueueDeclare) meta.QueueDeclare {
 	d := meta.QueueDeclare{
-		VHost: t.who.VHost, Name: name, Args: op.Args,
+		VHost: t.identity.VHost, Name: name, Args: op.Args,
 		Durable: op.Durable && !op.Exclusive, Exclusive: op.Exclusive, AutoDelete: op.AutoDelete,
 	}
 	if !d.Durable {
-		d.Owner = t.who.Incarnation()
+		d.Owner = t.identity.Incarnation()
 		d.Group = mq.LocalGroup(d.Owner)
 	}
 	if d.Exclusive {
-		d.OwnerConn = t.who.Conn
+		d.OwnerConn = t.identity.Conn
 	}
 	return d
 }
@@ -147,9 +147,9 @@ func (t *Editor) Vanished(q *meta.Queue, err error) bool {
 	return errors.As(err, &e) && e.Code == mq.NotFound && t.meta.View().QueueByID(q.ID) == nil
 }
 
-// vanished is Vanished also if the queue's leader has applied the deletion before this node.
+// confirmDeleted is Vanished also if the queue's leader has applied the deletion before this node.
 // ReadIndex is not enough: the deletion may not be acknowledged yet. An empty proposal is applied behind it.
-func (t *Editor) vanished(ctx context.Context, q *meta.Queue, err error) bool {
+func (t *Editor) confirmDeleted(ctx context.Context, q *meta.Queue, err error) bool {
 	var e *mq.Error
 	if errors.As(err, &e) && e.Code == mq.NotFound && !t.Vanished(q, err) {
 		_, _ = t.meta.ProposeOnce(ctx) // without an answer, the queue counts as there
@@ -198,7 +198,7 @@ func (t *Editor) checkDeadLetter(c meta.Current, name string, args mq.Table) err
 	exchange, ok := v.(string)
 	if !ok {
 		return mq.Errorf(mq.PreconditionFailed, "invalid type '%s' for arg '%s' in queue '%s' in vhost '%s'",
-			meta.TypeName(v), key, name, t.who.VHost)
+			meta.TypeName(v), key, name, t.identity.VHost)
 	}
 	if err := t.access.Read(c, QueueResource, name); err != nil {
 		return err
@@ -222,7 +222,7 @@ func (t *Editor) exchangeDeclare(ctx context.Context, c meta.Current, op mq.Exch
 		return err
 	}
 	d := meta.ExchangeDeclare{
-		VHost: t.who.VHost, Name: name, Type: op.Type,
+		VHost: t.identity.VHost, Name: name, Type: op.Type,
 		Durable: op.Durable, AutoDelete: op.AutoDelete, Internal: op.Internal, Args: op.Args,
 	}
 	if x := t.meta.View().Exchange(d.VHost, name); x != nil {
@@ -243,7 +243,7 @@ func (t *Editor) exchangeDeclare(ctx context.Context, c meta.Current, op mq.Exch
 	if err := t.checkExchangeQuota(t.meta.View(), d.VHost, name); err != nil {
 		return err
 	}
-	_, err := t.propose(ctx, t.declaring(d))
+	_, err := t.propose(ctx, t.exchangeDeclareOp(d))
 	return err
 }
 
@@ -281,7 +281,7 @@ func (t *Editor) checkAlternate(c meta.Current, name string, args mq.Table) erro
 	alternate, ok := v.(string)
 	if !ok {
 		return mq.Errorf(mq.PreconditionFailed, "invalid type '%s' for arg '%s' in exchange '%s' in vhost '%s'",
-			meta.TypeName(v), key, name, t.who.VHost)
+			meta.TypeName(v), key, name, t.identity.VHost)
 	}
 	if err := t.access.Read(c, exchangeResource, name); err != nil {
 		return err
@@ -289,14 +289,14 @@ func (t *Editor) checkAlternate(c meta.Current, name string, args mq.Table) erro
 	return t.access.Write(c, exchangeResource, alternate)
 }
 
-// declaring is the operation that makes an exchange, with the queue that it
+// exchangeDeclareOp is the operation that makes an exchange, with the queue that it
 // keeps messages in.
-func (t *Editor) declaring(d meta.ExchangeDeclare) meta.Op {
+func (t *Editor) exchangeDeclareOp(d meta.ExchangeDeclare) meta.Op {
 	k := arguments.InternalQueue(d.Type)
 	if k == meta.ClientQueue {
 		return d
 	}
-	return meta.ExchangeDeclareKeeping{ExchangeDeclare: d, Role: k, Group: t.place.GroupFor(d.VHost, d.Name, nil)}
+	return meta.ExchangeDeclareKeeping{ExchangeDeclare: d, Role: k, Group: t.placement.GroupFor(d.VHost, d.Name, nil)}
 }
 
 // checkQueueLimit refuses a queue that would be one too many in its vhost.

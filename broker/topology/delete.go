@@ -14,15 +14,15 @@ func (t *Editor) queueDelete(ctx context.Context, c meta.Current, op mq.QueueDel
 	if err := t.access.Configure(c, QueueResource, name); err != nil {
 		return mq.Reply{}, err
 	}
-	q := t.meta.View().Queue(t.who.VHost, name)
+	q := t.meta.View().Queue(t.identity.VHost, name)
 	if q == nil {
-		return mq.Reply{}, t.missing(ctx)
+		return mq.Reply{}, t.awaitDeletionVisible(ctx)
 	}
 	if op.IfStream && !q.IsStream() {
 		return mq.Reply{}, mq.Errorf(mq.NotFound, "no stream '%s' in vhost '%s'", name, q.VHost)
 	}
 	if !t.mayUse(q) {
-		if t.outlives(ctx, q) {
+		if t.deletedWithOwner(ctx, q) {
 			return t.queueDelete(ctx, c, op)
 		}
 		return mq.Reply{}, q.Locked()
@@ -35,7 +35,7 @@ func (t *Editor) deleteQueue(ctx context.Context, q *meta.Queue, op mq.QueueDele
 	if op.IfUnused || op.IfEmpty {
 		n, err := t.queues.DeleteIf(ctx, q, op.IfUnused, op.IfEmpty)
 		if err == nil {
-			note(ctx, t.meta, "queue.delete", q)
+			auditQueueAction(ctx, t.meta, "queue.delete", q)
 		}
 		return mq.Reply{Queue: q.Name, Messages: count32(n)}, err
 	}
@@ -62,7 +62,7 @@ func (t *Editor) queuePurge(ctx context.Context, c meta.Current, op mq.QueuePurg
 	if err != nil {
 		return mq.Reply{}, err
 	}
-	note(ctx, t.meta, "queue.purge", q)
+	auditQueueAction(ctx, t.meta, "queue.purge", q)
 	return mq.Reply{Queue: name, Messages: n}, nil
 }
 
@@ -73,15 +73,15 @@ func (t *Editor) exchangeDelete(ctx context.Context, c meta.Current, op mq.Excha
 	if err := checkNotDefault(name); err != nil {
 		return err
 	}
-	if reserved(name) {
-		return mq.Errorf(mq.AccessRefused, "deletion of system exchange '%s' in vhost '%s' not allowed", name, t.who.VHost)
+	if isReserved(name) {
+		return mq.Errorf(mq.AccessRefused, "deletion of system exchange '%s' in vhost '%s' not allowed", name, t.identity.VHost)
 	}
 	if err := t.access.Configure(c, exchangeResource, name); err != nil {
 		return err
 	}
-	x := t.meta.View().Exchange(t.who.VHost, name)
+	x := t.meta.View().Exchange(t.identity.VHost, name)
 	if x == nil {
-		return t.missing(ctx)
+		return t.awaitDeletionVisible(ctx)
 	}
 	_, err := t.propose(ctx, meta.ExchangeDelete{VHost: x.VHost, Name: x.Name, IfUnused: op.IfUnused})
 	return err

@@ -73,24 +73,24 @@ type Identity struct {
 // Each operation begins with a meta.Current, by which it checks the permissions. The Views that
 // it reads later are at least as new, so they confirm that something is there, or is not.
 type Editor struct {
-	meta   Catalog
-	queues Queues
-	place  Placement
-	who    Identity
-	access *Access
-	quota  func() (queues, exchanges int)                                     // nil if there is none
-	replay func(ctx context.Context, x *meta.Exchange, to meta.Binding) error // may be nil
+	meta      Catalog
+	queues    Queues
+	placement Placement
+	identity  Identity
+	access    *Access
+	quota     func() (queues, exchanges int)                                     // nil if there is none
+	replay    func(ctx context.Context, x *meta.Exchange, to meta.Binding) error // may be nil
 
-	unlocked bool // the exclusive queues of all connections are open to it
-	// restores says that it declares a queue of a backup.
-	restores bool
-	shared   *proposals // nil if its proposals go alone
+	ignoreExclusive bool // the exclusive queues of all connections are open to it
+	// restoring says that it declares a queue of a backup.
+	restoring bool
+	shared    *proposals // nil if its proposals go alone
 }
 
 // New returns the Topology of one connection. replay, if it is not nil, gives what
 // an exchange has kept to a new binding of it.
-func New(m Catalog, q Queues, p Placement, who Identity, replay func(context.Context, *meta.Exchange, meta.Binding) error) *Editor {
-	return &Editor{meta: m, queues: q, place: p, who: who, access: newAccess(who.User, who.VHost), replay: replay}
+func New(m Catalog, q Queues, p Placement, identity Identity, replay func(context.Context, *meta.Exchange, meta.Binding) error) *Editor {
+	return &Editor{meta: m, queues: q, placement: p, identity: identity, access: newAccess(identity.User, identity.VHost), replay: replay}
 }
 
 // Access tells what the connection's user may do.
@@ -157,20 +157,20 @@ func (t *Editor) change(ctx context.Context, c meta.Current, op mq.Op) (mq.Reply
 // it is exclusive to another connection. Permissions are another question.
 func (t *Editor) queue(ctx context.Context, name string) (*meta.Queue, error) {
 	for {
-		q, err := t.anyQueue(name)
+		q, err := t.lookupQueue(name)
 		if err != nil || t.mayUse(q) {
 			return q, err
 		}
-		if !t.outlives(ctx, q) {
+		if !t.deletedWithOwner(ctx, q) {
 			return nil, q.Locked()
 		}
 	}
 }
 
-// outlives reports whether q was the exclusive queue of a connection that is no
+// deletedWithOwner reports whether q was the exclusive queue of a connection that is no
 // more. The node of that connection says so; if it has crashed, it is counted as
 // ended within a second, and its queues go. Until then nobody knows.
-func (t *Editor) outlives(ctx context.Context, q *meta.Queue) bool {
+func (t *Editor) deletedWithOwner(ctx context.Context, q *meta.Queue) bool {
 	if t.mayUse(q) {
 		return false
 	}
@@ -178,43 +178,45 @@ func (t *Editor) outlives(ctx context.Context, q *meta.Queue) bool {
 	return err != nil && t.meta.View().QueueByID(q.ID) == nil
 }
 
-// anyQueue finds a queue, whosever it is: 404 if there is none.
-func (t *Editor) anyQueue(name string) (*meta.Queue, error) {
-	if q := t.meta.View().Queue(t.who.VHost, name); q != nil {
+// lookupQueue finds a queue, whosever it is: 404 if there is none.
+func (t *Editor) lookupQueue(name string) (*meta.Queue, error) {
+	if q := t.meta.View().Queue(t.identity.VHost, name); q != nil {
 		return q, nil
 	}
-	return nil, meta.NoQueue(t.who.VHost, name)
+	return nil, meta.NoQueue(t.identity.VHost, name)
 }
 
 // exchange finds an exchange: 404 if there is none.
 func (t *Editor) exchange(name string) (*meta.Exchange, error) {
-	if x := t.meta.View().Exchange(t.who.VHost, name); x != nil {
+	if x := t.meta.View().Exchange(t.identity.VHost, name); x != nil {
 		return x, nil
 	}
-	return nil, meta.NoExchange(t.who.VHost, name)
+	return nil, meta.NoExchange(t.identity.VHost, name)
 }
 
 // mayUse reports whether q is not another connection's exclusive queue.
 func (t *Editor) mayUse(q *meta.Queue) bool {
-	return !q.Exclusive || t.unlocked || q.Owner == t.who.Incarnation() && q.OwnerConn == t.who.Conn
+	return !q.Exclusive || t.ignoreExclusive || q.Owner == t.identity.Incarnation() && q.OwnerConn == t.identity.Conn
 }
 
-// missing answers a client that deletes what is not there: somebody else may be
+// awaitDeletionVisible answers a client that deletes what is not there: somebody else may be
 // deleting it, and it must be gone at all nodes.
-func (t *Editor) missing(ctx context.Context) error { return t.meta.Seen(ctx, t.meta.View().Index()) }
+func (t *Editor) awaitDeletionVisible(ctx context.Context) error {
+	return t.meta.Seen(ctx, t.meta.View().Index())
+}
 
-// staleTriesMax is how often a change is proposed that was decided in a term
+// maxStaleRetries is how often a change is proposed that was decided in a term
 // that had just ended; more than a few in a row means that leaders come and go.
-const staleTriesMax = 16
+const maxStaleRetries = 16
 
 func (t *Editor) propose(ctx context.Context, op meta.Op) (meta.Result, error) {
-	ops := t.withoutMark(op)
+	ops := t.withRestoreMarkCleared(op)
 	if t.shared == nil {
 		return propose(ctx, t.meta, ops...)
 	}
 	// The operations have passed their checks, and the state machine gives each its own result.
 	author, _ := mq.AuthorOf(ctx)
-	weight := max(len(meta.AppendOps(nil, ops...)), changeBytesMax/administerStep)
+	weight := max(len(meta.AppendOps(nil, ops...)), maxChangeBytes/maxBatchOps)
 	return firstResult(t.shared.Do(ctx, sharedLimits, author, ops, weight, func(all []meta.Op) ([]meta.Result, error) {
 		return proposeAll(ctx, t.meta, all...)
 	}))
@@ -224,12 +226,12 @@ func (t *Editor) propose(ctx context.Context, op meta.Op) (meta.Result, error) {
 type proposals = combine.Calls[mq.Author, meta.Op, meta.Result]
 
 // sharedLimits lets each declaration of a small import keep its own audit.
-var sharedLimits = combine.Limits{Running: 32, Weight: changeBytesMax}
+var sharedLimits = combine.Limits{Running: 32, Weight: maxChangeBytes}
 
-// withoutMark adds to the declaration of a new queue the removal of a mark that an interrupted restore has left
+// withRestoreMarkCleared adds to the declaration of a new queue the removal of a mark that an interrupted restore has left
 // under its name. A later restore would take the queue for its own, and give it the bindings of the backup.
-func (t *Editor) withoutMark(op meta.Op) []meta.Op {
-	if d, declares := op.(meta.QueueDeclare); declares && !t.restores {
+func (t *Editor) withRestoreMarkCleared(op meta.Op) []meta.Op {
+	if d, declares := op.(meta.QueueDeclare); declares && !t.restoring {
 		mark := meta.Restoring(d.VHost, d.Name)
 		if _, marked := t.meta.View().Setting(mark); marked {
 			return []meta.Op{op, meta.SettingDelete{Name: mark}}
@@ -255,8 +257,8 @@ func firstResult(results []meta.Result, err error) (meta.Result, error) {
 
 // proposeAll commits operations in one entry, and returns their results.
 func proposeAll(ctx context.Context, m Catalog, ops ...meta.Op) ([]meta.Result, error) {
-	for range staleTriesMax {
-		results, err := proposeNoted(ctx, m, ops...)
+	for range maxStaleRetries {
+		results, err := proposeAudited(ctx, m, ops...)
 		if err != nil {
 			return nil, fmt.Errorf("propose: %w", err)
 		}

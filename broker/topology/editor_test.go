@@ -13,42 +13,42 @@ import (
 	"warren/mq"
 )
 
-// straightCatalog is a cluster of one node whose log commits at once. While
+// fakeCatalog is a cluster of one node whose log commits at once. While
 // behind is set, the node has not heard of anything later.
-type straightCatalog struct {
+type fakeCatalog struct {
 	state          *meta.State
 	index          uint64
-	behind         *meta.View
+	staleView      *meta.View
 	stale          int // so many proposals are decided in another term
 	reads, entries int
 	events         []mq.Event // of Note
 }
 
-func (c *straightCatalog) Note(e mq.Event) { c.events = append(c.events, e) }
+func (c *fakeCatalog) Note(e mq.Event) { c.events = append(c.events, e) }
 
-func (c *straightCatalog) View() *meta.View {
-	if c.behind != nil {
-		return c.behind
+func (c *fakeCatalog) View() *meta.View {
+	if c.staleView != nil {
+		return c.staleView
 	}
 	return c.state.View()
 }
 
-func (c *straightCatalog) Seen(context.Context, uint64) error { return nil }
+func (c *fakeCatalog) Seen(context.Context, uint64) error { return nil }
 
-func (c *straightCatalog) ReadIndex(context.Context) error {
+func (c *fakeCatalog) ReadIndex(context.Context) error {
 	c.reads++
-	c.behind = nil
+	c.staleView = nil
 	return nil
 }
 
-func (c *straightCatalog) Current(ctx context.Context) (meta.Current, error) {
+func (c *fakeCatalog) Current(ctx context.Context) (meta.Current, error) {
 	err := c.ReadIndex(ctx)
 	return meta.Certify(c.View()), err
 }
 
-func (c *straightCatalog) Leased(ctx context.Context) (meta.Current, error) { return c.Current(ctx) }
+func (c *fakeCatalog) Leased(ctx context.Context) (meta.Current, error) { return c.Current(ctx) }
 
-func (c *straightCatalog) ProposeOnce(_ context.Context, ops ...meta.Op) ([]meta.Result, error) {
+func (c *fakeCatalog) ProposeOnce(_ context.Context, ops ...meta.Op) ([]meta.Result, error) {
 	c.index++
 	c.entries++
 	term := uint64(1)
@@ -60,26 +60,26 @@ func (c *straightCatalog) ProposeOnce(_ context.Context, ops ...meta.Op) ([]meta
 	return results, err
 }
 
-// fixedQueues are as full as their names say in the map.
-type fixedQueues struct {
+// fakeQueues are as full as their names say in the map.
+type fakeQueues struct {
 	stat map[string]peer.QueueStat
 	err  error
 	meta Catalog
 }
 
-func (f *fixedQueues) Stat(_ context.Context, q *meta.Queue) (peer.QueueStat, error) {
+func (f *fakeQueues) Stat(_ context.Context, q *meta.Queue) (peer.QueueStat, error) {
 	return f.stat[q.Name], f.err
 }
 
-func (f *fixedQueues) Declared(ctx context.Context, q *meta.Queue, _ bool) (peer.QueueStat, error) {
+func (f *fakeQueues) Declared(ctx context.Context, q *meta.Queue, _ bool) (peer.QueueStat, error) {
 	return f.Stat(ctx, q)
 }
 
-func (f *fixedQueues) Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
+func (f *fakeQueues) Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
 	return f.Stat(ctx, q)
 }
 
-func (f *fixedQueues) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty bool) (uint64, error) {
+func (f *fakeQueues) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty bool) (uint64, error) {
 	s, err := f.Stat(ctx, q)
 	switch {
 	case err != nil:
@@ -93,9 +93,9 @@ func (f *fixedQueues) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty
 	return s.Ready, err
 }
 
-func (f *fixedQueues) Created(context.Context, *meta.Queue) error { return nil }
+func (f *fakeQueues) Created(context.Context, *meta.Queue) error { return nil }
 
-func (f *fixedQueues) Purge(_ context.Context, q *meta.Queue) (uint32, error) {
+func (f *fakeQueues) Purge(_ context.Context, q *meta.Queue) (uint32, error) {
 	return uint32(f.stat[q.Name].Ready), f.err
 }
 
@@ -103,19 +103,19 @@ type firstGroup struct{}
 
 func (firstGroup) GroupFor(string, string, mq.Table) mq.GroupID { return 1 }
 
-// topo is the fixture: guest may do everything in vhost "/", user bob
+// fixture is the fixture: guest may do everything in vhost "/", user bob
 // configures conf-, writes write- and reads read- and conf-read-.
-type topo struct {
+type fixture struct {
 	*Editor
 	t           *testing.T
-	catalog     *straightCatalog
-	queues      *fixedQueues
+	catalog     *fakeCatalog
+	queues      *fakeQueues
 	incarnation mq.IncarnationID
 }
 
-func newTopo(t *testing.T) *topo {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	c := &straightCatalog{state: meta.New()}
+	c := &fakeCatalog{state: meta.New()}
 	results, err := c.ProposeOnce(t.Context(),
 		meta.ClusterInit{
 			ClusterID: "c", Groups: [][]mq.NodeID{{"n1"}}, DefaultVHost: "/",
@@ -129,18 +129,18 @@ func newTopo(t *testing.T) *topo {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &topo{t: t, catalog: c, queues: &fixedQueues{stat: map[string]peer.QueueStat{}, meta: c}, incarnation: results[2].Value.(mq.IncarnationID)}
-	f.Editor = f.as("guest", 1)
+	f := &fixture{t: t, catalog: c, queues: &fakeQueues{stat: map[string]peer.QueueStat{}, meta: c}, incarnation: results[2].Value.(mq.IncarnationID)}
+	f.Editor = f.editorFor("guest", 1)
 	c.reads, c.entries = 0, 0
 	return f
 }
 
-func (f *topo) as(user string, conn uint64) *Editor {
+func (f *fixture) editorFor(user string, conn uint64) *Editor {
 	who := Identity{User: mq.User{Name: user}, VHost: "/", Incarnation: func() mq.IncarnationID { return f.incarnation }, Conn: conn}
 	return New(f.catalog, f.queues, firstGroup{}, who, nil)
 }
 
-func (f *topo) must(op mq.Op) mq.Reply {
+func (f *fixture) mustChange(op mq.Op) mq.Reply {
 	f.t.Helper()
 	r, err := f.Change(f.t.Context(), op)
 	if err != nil {
@@ -149,7 +149,7 @@ func (f *topo) must(op mq.Op) mq.Reply {
 	return r
 }
 
-func wantText(t *testing.T, err error, want string) {
+func checkErrorText(t *testing.T, err error, want string) {
 	t.Helper()
 	var e *mq.Error
 	if !errors.As(err, &e) || e.Error() != want {
@@ -160,18 +160,18 @@ func wantText(t *testing.T, err error, want string) {
 const lockedX = "RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'x' in vhost '/'. It could be originally " +
 	"declared on another connection or the exclusive property value does not match that of the original declaration."
 
-// fill declares what the table below is about.
-func (f *topo) fill() {
-	f.must(mq.QueueDeclare{Name: "q", Durable: true})
-	f.must(mq.QueueDeclare{Name: "busy", Durable: true})
-	f.must(mq.QueueDeclare{Name: "x", Exclusive: true})
-	f.must(mq.ExchangeDeclare{Name: "e", Type: "topic", Durable: true})
-	f.must(mq.ExchangeDeclare{Name: "h", Type: "headers", Durable: true})
-	f.must(mq.QueueBind{Queue: "q", Exchange: "e", RoutingKey: "k"})
+// populate declares what the table below is about.
+func (f *fixture) populate() {
+	f.mustChange(mq.QueueDeclare{Name: "q", Durable: true})
+	f.mustChange(mq.QueueDeclare{Name: "busy", Durable: true})
+	f.mustChange(mq.QueueDeclare{Name: "x", Exclusive: true})
+	f.mustChange(mq.ExchangeDeclare{Name: "e", Type: "topic", Durable: true})
+	f.mustChange(mq.ExchangeDeclare{Name: "h", Type: "headers", Durable: true})
+	f.mustChange(mq.QueueBind{Queue: "q", Exchange: "e", RoutingKey: "k"})
 	f.queues.stat["busy"] = peer.QueueStat{Ready: 7, Unacked: 2, Consumers: 3}
 }
 
-func TestRefusalsAreRabbitMQs(t *testing.T) {
+func TestErrorsMatchRabbitMQ(t *testing.T) {
 	const (
 		reservedQueue = "ACCESS_REFUSED - queue name 'amq.q' contains reserved prefix 'amq.*'"
 		noDefault     = "ACCESS_REFUSED - operation not permitted on the default exchange"
@@ -248,11 +248,11 @@ func TestRefusalsAreRabbitMQs(t *testing.T) {
 		{user: "bob", op: mq.QueueDeclare{Name: "conf-read-q", Durable: true, Args: arg("x-dead-letter-exchange", "x")},
 			want: refusedBob("write", "exchange", "x")},
 	} {
-		f := newTopo(t)
-		f.fill()
+		f := newFixture(t)
+		f.populate()
 		before := f.size()
-		_, err := f.as(cmp.Or(c.user, "guest"), cmp.Or(c.conn, 1)).Change(t.Context(), c.op)
-		t.Run(fmt.Sprintf("%T", c.op), func(t *testing.T) { wantText(t, err, c.want) })
+		_, err := f.editorFor(cmp.Or(c.user, "guest"), cmp.Or(c.conn, 1)).Change(t.Context(), c.op)
+		t.Run(fmt.Sprintf("%T", c.op), func(t *testing.T) { checkErrorText(t, err, c.want) })
 		if f.size() != before {
 			t.Errorf("%+v was refused and changed something", c.op)
 		}
@@ -260,7 +260,7 @@ func TestRefusalsAreRabbitMQs(t *testing.T) {
 }
 
 // size counts what is declared.
-func (f *topo) size() [3]int {
+func (f *fixture) size() [3]int {
 	v := f.catalog.state.View()
 	return [3]int{v.QueueCount(), v.ExchangeCount(), v.BindingCount()}
 }
@@ -269,7 +269,7 @@ func refusedBob(permission, kind, name string) string {
 	return fmt.Sprintf("ACCESS_REFUSED - %s access to %s '%s' in vhost '/' refused for user 'bob'", permission, kind, name)
 }
 
-func TestQueueArgumentsAreCheckedNotIgnored(t *testing.T) {
+func TestQueueArgumentValidation(t *testing.T) {
 	const invalid = "PRECONDITION_FAILED - invalid arg '%s' for queue 'new' in vhost '/': %s"
 	for _, c := range []struct {
 		key   string
@@ -318,7 +318,7 @@ func TestQueueArgumentsAreCheckedNotIgnored(t *testing.T) {
 		{"x-consumer-timeout", "3", fmt.Sprintf(invalid, "x-consumer-timeout", `"expected integer, got longstr"`)},
 		{"x-max-age", "1D", "PRECONDITION_FAILED - invalid arg 'x-max-age' for queue 'new' in vhost '/' of queue type rabbit_classic_queue"},
 	} {
-		f := newTopo(t)
+		f := newFixture(t)
 		_, err := f.Change(t.Context(), mq.QueueDeclare{Name: "new", Durable: true, Args: mq.Table{{Key: c.key, Value: c.value}}})
 		if c.want == "" {
 			q := f.catalog.View().Queue("/", "new")
@@ -327,7 +327,7 @@ func TestQueueArgumentsAreCheckedNotIgnored(t *testing.T) {
 			}
 			continue
 		}
-		wantText(t, err, c.want)
+		checkErrorText(t, err, c.want)
 		var e *mq.Error
 		if errors.As(err, &e) && e.Hard() {
 			t.Errorf("%s=%v ends the connection", c.key, c.value)
@@ -335,12 +335,12 @@ func TestQueueArgumentsAreCheckedNotIgnored(t *testing.T) {
 	}
 }
 
-func TestDeclaredQueuesLiveWhereTheyShould(t *testing.T) {
-	f := newTopo(t)
-	f.must(mq.QueueDeclare{Name: "durable", Durable: true})
-	f.must(mq.QueueDeclare{Name: "transient"})
-	f.must(mq.QueueDeclare{Name: "exclusive", Durable: true, Exclusive: true})
-	generated := f.must(mq.QueueDeclare{Exclusive: true}).Queue
+func TestQueuePlacement(t *testing.T) {
+	f := newFixture(t)
+	f.mustChange(mq.QueueDeclare{Name: "durable", Durable: true})
+	f.mustChange(mq.QueueDeclare{Name: "transient"})
+	f.mustChange(mq.QueueDeclare{Name: "exclusive", Durable: true, Exclusive: true})
+	generated := f.mustChange(mq.QueueDeclare{Exclusive: true}).Queue
 	v := f.catalog.View()
 	if q := v.Queue("/", "durable"); q.Group != 1 || q.Owner != 0 || !q.Durable {
 		t.Errorf("durable is %+v", q)
@@ -355,22 +355,22 @@ func TestDeclaredQueuesLiveWhereTheyShould(t *testing.T) {
 	if !strings.HasPrefix(generated, "amq.gen-") || v.Queue("/", generated) == nil {
 		t.Errorf("the server named a queue %q", generated)
 	}
-	if again := f.must(mq.QueueDeclare{}).Queue; again == generated {
+	if again := f.mustChange(mq.QueueDeclare{}).Queue; again == generated {
 		t.Error("the server gave a name twice")
 	}
 	// Another node's client may use what is transient here.
 	f.incarnation++
-	if _, err := f.as("guest", 9).Readable(t.Context(), "transient"); err != nil {
+	if _, err := f.editorFor("guest", 9).Readable(t.Context(), "transient"); err != nil {
 		t.Error(err)
 	}
-	if _, err := f.as("guest", 1).Readable(t.Context(), "exclusive"); err == nil {
+	if _, err := f.editorFor("guest", 1).Readable(t.Context(), "exclusive"); err == nil {
 		t.Error("a connection of the same number on another node uses an exclusive queue")
 	}
 }
 
-func TestRedeclareCommitsNothingAndCounts(t *testing.T) {
-	f := newTopo(t)
-	f.fill()
+func TestRedeclareReturnsCountsWithoutCommit(t *testing.T) {
+	f := newFixture(t)
+	f.populate()
 	f.catalog.entries = 0
 	for _, op := range []mq.Op{
 		mq.QueueDeclare{Name: "busy", Durable: true},
@@ -378,35 +378,35 @@ func TestRedeclareCommitsNothingAndCounts(t *testing.T) {
 		mq.QueueDeclare{Name: "busy", Passive: true},
 		mq.QueueDeclare{Name: "bu\r\nsy", Passive: true},
 	} {
-		if r := f.must(op); r != (mq.Reply{Queue: "busy", Messages: 7, Consumers: 3}) {
+		if r := f.mustChange(op); r != (mq.Reply{Queue: "busy", Messages: 7, Consumers: 3}) {
 			t.Errorf("%+v: got %+v", op, r)
 		}
 	}
-	f.must(mq.ExchangeDeclare{Name: "e", Type: "topic", Durable: true})
-	f.must(mq.ExchangeDeclare{Name: "amq.topic", Type: "topic", Durable: true})
-	f.must(mq.QueueBind{Queue: "q", Exchange: "e", RoutingKey: "k"})
-	f.must(mq.QueueUnbind{Queue: "q", Exchange: "e", RoutingKey: "other"})
-	f.must(mq.QueueUnbind{Queue: "nope", Exchange: "nope"})
+	f.mustChange(mq.ExchangeDeclare{Name: "e", Type: "topic", Durable: true})
+	f.mustChange(mq.ExchangeDeclare{Name: "amq.topic", Type: "topic", Durable: true})
+	f.mustChange(mq.QueueBind{Queue: "q", Exchange: "e", RoutingKey: "k"})
+	f.mustChange(mq.QueueUnbind{Queue: "q", Exchange: "e", RoutingKey: "other"})
+	f.mustChange(mq.QueueUnbind{Queue: "nope", Exchange: "nope"})
 	if f.catalog.entries != 0 {
 		t.Errorf("%d entries were committed", f.catalog.entries)
 	}
 }
 
-func TestDeletesOfWhatIsNotThereSucceed(t *testing.T) {
-	f := newTopo(t)
-	f.fill()
-	if r := f.must(mq.QueueDelete{Name: "nope", IfEmpty: true}); r.Messages != 0 {
+func TestDeleteMissingObjectSucceeds(t *testing.T) {
+	f := newFixture(t)
+	f.populate()
+	if r := f.mustChange(mq.QueueDelete{Name: "nope", IfEmpty: true}); r.Messages != 0 {
 		t.Errorf("got %+v", r)
 	}
-	f.must(mq.ExchangeDelete{Name: "nope", IfUnused: true})
-	if r := f.must(mq.QueueDelete{Name: "busy"}); r.Messages != 7 {
+	f.mustChange(mq.ExchangeDelete{Name: "nope", IfUnused: true})
+	if r := f.mustChange(mq.QueueDelete{Name: "busy"}); r.Messages != 7 {
 		t.Errorf("got %+v", r)
 	}
-	if r := f.must(mq.QueuePurge{Name: "q"}); r.Messages != 0 {
+	if r := f.mustChange(mq.QueuePurge{Name: "q"}); r.Messages != 0 {
 		t.Errorf("got %+v", r)
 	}
 	f.queues.err = errors.New("no leader")
-	f.must(mq.QueueDelete{Name: "q"})
+	f.mustChange(mq.QueueDelete{Name: "q"})
 	if v := f.catalog.View(); v.Queue("/", "q") != nil || v.BindingCount() != 0 {
 		t.Error("a queue without a leader cannot be deleted")
 	}
@@ -424,9 +424,9 @@ func TestNotFoundIsConfirmed(t *testing.T) {
 		mq.ExchangeDeclare{Name: "lateX", Passive: true},
 		mq.QueueDeclare{Name: "gone", AutoDelete: true},
 	} {
-		f := newTopo(t)
-		f.must(mq.QueueDeclare{Name: "gone", Durable: true})
-		f.catalog.behind = f.catalog.state.View()
+		f := newFixture(t)
+		f.mustChange(mq.QueueDeclare{Name: "gone", Durable: true})
+		f.catalog.staleView = f.catalog.state.View()
 		elsewhere := []meta.Op{
 			meta.QueueDeclare{VHost: "/", Name: "late", Durable: true, Group: 1},
 			meta.ExchangeDeclare{VHost: "/", Name: "lateX", Type: "fanout"},
@@ -435,18 +435,18 @@ func TestNotFoundIsConfirmed(t *testing.T) {
 		if _, err := f.catalog.ProposeOnce(t.Context(), elsewhere...); err != nil {
 			t.Fatal(err)
 		}
-		f.must(op)
+		f.mustChange(op)
 	}
-	f := newTopo(t)
+	f := newFixture(t)
 	_, err := f.Readable(t.Context(), "never")
-	wantText(t, err, "NOT_FOUND - no queue 'never' in vhost '/'")
+	checkErrorText(t, err, "NOT_FOUND - no queue 'never' in vhost '/'")
 	if f.catalog.reads != 1 {
 		t.Errorf("the leader was asked %d times", f.catalog.reads)
 	}
 }
 
 // endedOwner answers for a queue whose connection is no more: the queue goes meanwhile.
-type endedOwner struct{ *fixedQueues }
+type endedOwner struct{ *fakeQueues }
 
 func (o endedOwner) Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
 	_, err := o.meta.ProposeOnce(ctx, meta.QueueDelete{IfID: q.ID})
@@ -454,7 +454,7 @@ func (o endedOwner) Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, er
 }
 
 // A client that comes back finds its exclusive queue of before gone, and not locked.
-func TestNobodyHearsThatAQueueIsLockedByAConnectionThatIsNoMore(t *testing.T) {
+func TestClosedConnectionDoesNotLockQueue(t *testing.T) {
 	const gone = "NOT_FOUND - no queue 'x' in vhost '/'"
 	for _, c := range []struct {
 		op   mq.Op
@@ -468,13 +468,13 @@ func TestNobodyHearsThatAQueueIsLockedByAConnectionThatIsNoMore(t *testing.T) {
 		{mq.QueueBind{Queue: "x", Exchange: "e"}, gone},
 		{mq.QueueUnbind{Queue: "x", Exchange: "e", RoutingKey: "k"}, ""},
 	} {
-		f := newTopo(t)
-		f.fill()
-		f.must(mq.QueueBind{Queue: "x", Exchange: "e", RoutingKey: "k"})
+		f := newFixture(t)
+		f.populate()
+		f.mustChange(mq.QueueBind{Queue: "x", Exchange: "e", RoutingKey: "k"})
 		who := Identity{User: mq.User{Name: "guest"}, VHost: "/", Incarnation: func() mq.IncarnationID { return f.incarnation }, Conn: 2}
 		_, err := New(f.catalog, endedOwner{f.queues}, firstGroup{}, who, nil).Change(t.Context(), c.op)
 		if c.want != "" {
-			wantText(t, err, c.want)
+			checkErrorText(t, err, c.want)
 		} else if err != nil {
 			t.Errorf("%+v: %v", c.op, err)
 		}
@@ -483,11 +483,11 @@ func TestNobodyHearsThatAQueueIsLockedByAConnectionThatIsNoMore(t *testing.T) {
 
 // What another node has acknowledged as gone is not taken for there by a node that has not
 // applied it yet: nobody would hear that it is missing.
-func TestWhatIsGoneElsewhereIsMadeAnew(t *testing.T) {
-	behind := func() *topo {
-		f := newTopo(t)
-		f.fill()
-		f.catalog.behind = f.catalog.state.View()
+func TestRedeclareAfterRemoteDeletion(t *testing.T) {
+	behind := func() *fixture {
+		f := newFixture(t)
+		f.populate()
+		f.catalog.staleView = f.catalog.state.View()
 		elsewhere := []meta.Op{
 			meta.ExchangeDelete{VHost: "/", Name: "h"},
 			meta.Unbind{Binding: meta.Binding{VHost: "/", Source: "e", Destination: "q", Key: "k"}},
@@ -498,23 +498,23 @@ func TestWhatIsGoneElsewhereIsMadeAnew(t *testing.T) {
 		return f
 	}
 	f := behind()
-	f.must(mq.ExchangeDeclare{Name: "h", Type: "headers", Durable: true})
+	f.mustChange(mq.ExchangeDeclare{Name: "h", Type: "headers", Durable: true})
 	if f.catalog.state.View().Exchange("/", "h") == nil {
 		t.Error("an exchange is declared, and not there")
 	}
 	f = behind()
-	f.must(mq.QueueBind{Queue: "q", Exchange: "e", RoutingKey: "k"})
+	f.mustChange(mq.QueueBind{Queue: "q", Exchange: "e", RoutingKey: "k"})
 	if f.catalog.state.View().BindingCount() == 0 {
 		t.Error("a queue is bound, and gets nothing")
 	}
 	_, err := behind().Change(t.Context(), mq.ExchangeDeclare{Name: "h", Passive: true})
-	wantText(t, err, "NOT_FOUND - no exchange 'h' in vhost '/'")
+	checkErrorText(t, err, "NOT_FOUND - no exchange 'h' in vhost '/'")
 }
 
-func TestStaleProposalsAreMadeAgain(t *testing.T) {
-	f := newTopo(t)
+func TestStaleProposalsRetried(t *testing.T) {
+	f := newFixture(t)
 	f.catalog.stale = 3
-	f.must(mq.QueueDeclare{Name: "q", Durable: true})
+	f.mustChange(mq.QueueDeclare{Name: "q", Durable: true})
 	if f.catalog.View().Queue("/", "q") == nil {
 		t.Error("the queue is not there")
 	}
@@ -526,8 +526,8 @@ func TestStaleProposalsAreMadeAgain(t *testing.T) {
 	}
 }
 
-func TestFilesHearWhichExchangesNeedAPlugin(t *testing.T) {
-	o := Operator{Catalog: newTopo(t).catalog}
+func TestCheckDeclarationReportsPluginExchangeTypes(t *testing.T) {
+	o := Operator{Catalog: newFixture(t).catalog}
 	for kind, want := range map[string]mq.Code{"x-jms-topic": mq.NotImplemented, "topci": mq.PreconditionFailed, "": mq.PreconditionFailed, "topic": 0} {
 		var refused *mq.Error
 		err := o.CheckDeclaration("/", mq.ExchangeDeclare{Name: "x", Type: kind})

@@ -8,9 +8,9 @@ import (
 	"warren/mq"
 )
 
-func TestTheFederationExchangeTypeNeedsItsFeatureLevel(t *testing.T) {
+func TestFederationExchangeRequiresLevel(t *testing.T) {
 	for _, level := range []int{meta.LevelLinks - 1, meta.LevelLinks} {
-		f := newTopo(t)
+		f := newFixture(t)
 		if _, err := f.catalog.ProposeOnce(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)}); err != nil {
 			t.Fatal(err)
 		}

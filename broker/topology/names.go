@@ -15,11 +15,11 @@ import (
 // (AMQP 0-9-1 §1.6.2.1.3 and §1.7.2.1.2).
 const reservedPrefix = "amq."
 
-func reserved(name string) bool { return strings.HasPrefix(name, reservedPrefix) }
+func isReserved(name string) bool { return strings.HasPrefix(name, reservedPrefix) }
 
 // checkReserved refuses to make something with a reserved name.
 func checkReserved(kind, name string) error {
-	if !reserved(name) {
+	if !isReserved(name) {
 		return nil
 	}
 	return mq.Errorf(mq.AccessRefused, "%s name '%s' contains reserved prefix 'amq.*'", kind, name)
@@ -50,24 +50,24 @@ func Clean(name string) string {
 	return strings.NewReplacer("\r", "", "\n", "").Replace(name)
 }
 
-// namePrefix is the argument by which a client chooses how the name begins that
+// namePrefixArg is the argument by which a client chooses how the name begins that
 // the server gives its queue (RabbitMQ 4.3). It is not one of the queue's
 // arguments, and means nothing for a queue that has a name.
-const namePrefix = "x-name-prefix"
+const namePrefixArg = "x-name-prefix"
 
 const (
 	generatedPrefix    = "amq.gen"
-	namePrefixBytesMax = 64
+	maxNamePrefixBytes = 64
 )
 
-// generatedName makes a name for a queue that a client leaves to the server.
-func generatedName(args mq.Table) (string, error) {
-	prefix, _ := args.String(namePrefix)
+// generateName makes a name for a queue that a client leaves to the server.
+func generateName(args mq.Table) (string, error) {
+	prefix, _ := args.String(namePrefixArg)
 	switch {
-	case len(prefix) > namePrefixBytesMax:
-		return "", mq.Errorf(mq.PreconditionFailed, "invalid arg '%s': %d bytes long, the limit is %d", namePrefix, len(prefix), namePrefixBytesMax)
+	case len(prefix) > maxNamePrefixBytes:
+		return "", mq.Errorf(mq.PreconditionFailed, "invalid arg '%s': %d bytes long, the limit is %d", namePrefixArg, len(prefix), maxNamePrefixBytes)
 	case !utf8.ValidString(prefix): // nobody could say the name in a method
-		return "", mq.Errorf(mq.PreconditionFailed, "invalid arg '%s': not UTF-8", namePrefix)
+		return "", mq.Errorf(mq.PreconditionFailed, "invalid arg '%s': not UTF-8", namePrefixArg)
 	}
 	if prefix = Clean(prefix); prefix == "" {
 		prefix = generatedPrefix
@@ -86,8 +86,8 @@ func generatedName(args mq.Table) (string, error) {
 
 // withoutNamePrefix are the arguments that a queue is made with.
 func withoutNamePrefix(args mq.Table) mq.Table {
-	if _, ok := args.Get(namePrefix); !ok {
+	if _, ok := args.Get(namePrefixArg); !ok {
 		return args
 	}
-	return slices.DeleteFunc(slices.Clone(args), func(f mq.Field) bool { return f.Key == namePrefix })
+	return slices.DeleteFunc(slices.Clone(args), func(f mq.Field) bool { return f.Key == namePrefixArg })
 }

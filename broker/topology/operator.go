@@ -16,14 +16,14 @@ import (
 
 // Bounds of what an operator may set.
 const (
-	tagsMax         = 64
-	tagBytesMax     = 255
-	settingNameMax  = 300
-	settingBytesMax = 64 << 10
-	nameBytesMax    = 255
-	// changeBytesMax bounds one change, and the changes that are committed together. An entry that
+	maxTags             = 64
+	maxTagBytes         = 255
+	maxSettingNameBytes = 300
+	maxSettingBytes     = 64 << 10
+	maxNameBytes        = 255
+	// maxChangeBytes bounds one change, and the changes that are committed together. An entry that
 	// no frame between nodes can carry would never be replicated.
-	changeBytesMax = 1 << 20
+	maxChangeBytes = 1 << 20
 )
 
 // Operator carries out what operators want, who may do anything. Any number of
@@ -69,7 +69,7 @@ func (o *Operator) Administer(ctx context.Context, op meta.Op) (changed bool, er
 	case meta.UserDelete:
 		ops = append(ops, meta.SettingDelete{Name: meta.UserLimits(op.Name)}, meta.SettingDelete{Name: meta.UserAbsent(op.Name)})
 	}
-	all, err := proposeNoted(ctx, o.Catalog, ops...)
+	all, err := proposeAudited(ctx, o.Catalog, ops...)
 	if err != nil {
 		return false, err
 	}
@@ -94,8 +94,8 @@ func checkDeletable(v *meta.View, vhost string) error {
 	return nil
 }
 
-// administerStep is how many changes are committed together.
-const administerStep = 1000
+// maxBatchOps is how many changes are committed together.
+const maxBatchOps = 1000
 
 // AdministerAll is Administer for changes that only add to what is there. It
 // returns how many were made, in their order, before the first error.
@@ -105,30 +105,30 @@ func (o *Operator) AdministerAll(ctx context.Context, all []meta.Op) (made int, 
 		return 0, err
 	}
 	var ops []meta.Op
-	var asked []bool // or it comes with a vhost: what the caller wants besides may be there first
-	vhosts := 0      // that are new
+	var requested []bool // or it comes with a vhost: what the caller wants besides may be there first
+	vhosts := 0          // that are new
 	for _, op := range all {
 		if err := o.CheckChange(op); err != nil {
 			return 0, err
 		}
-		some, err := o.withDefaults(c, op, vhosts)
+		expanded, err := o.withDefaults(c, op, vhosts)
 		if err != nil {
 			return 0, err
 		}
 		if h, ok := op.(meta.VHostPut); ok && c.View().VHost(h.Name) == nil {
 			vhosts++
 		}
-		for i, op := range some {
-			ops, asked = append(ops, op), append(asked, i == 0)
+		for i, op := range expanded {
+			ops, requested = append(ops, op), append(requested, i == 0)
 		}
 	}
-	for some := range steps(ops) {
-		results, err := proposeNoted(ctx, o.Catalog, some...)
+	for batch := range splitBatches(ops) {
+		results, err := proposeAudited(ctx, o.Catalog, batch...)
 		if err != nil {
 			return made, err
 		}
 		for i, r := range results {
-			if !asked[i] {
+			if !requested[i] {
 				continue
 			}
 			if err := r.Error(); err != nil {
@@ -136,18 +136,18 @@ func (o *Operator) AdministerAll(ctx context.Context, all []meta.Op) (made int, 
 			}
 			made++
 		}
-		asked = asked[len(some):]
+		requested = requested[len(batch):]
 	}
 	return made, nil
 }
 
-// steps divides changes into those that are committed together. A step ends among consecutive policies of a
+// splitBatches divides changes into those that are committed together. A step ends among consecutive policies of a
 // vhost only if they do not fit into one: without a policy of higher priority, a limit could discard messages.
-func steps(ops []meta.Op) iter.Seq[[]meta.Op] {
+func splitBatches(ops []meta.Op) iter.Seq[[]meta.Op] {
 	return func(yield func([]meta.Op) bool) {
 		for len(ops) > 0 {
 			end, safeEnd := 0, 0
-			for size := 0; end < min(len(ops), administerStep) && size < changeBytesMax; {
+			for size := 0; end < min(len(ops), maxBatchOps) && size < maxChangeBytes; {
 				size += len(meta.AppendOps(nil, ops[end]))
 				if end++; end == len(ops) || !arePoliciesOfOneVHost(ops[end-1], ops[end]) {
 					safeEnd = end
@@ -168,8 +168,8 @@ func arePoliciesOfOneVHost(a, b meta.Op) bool {
 }
 
 func checkSize(op meta.Op) error {
-	if size := len(meta.AppendOps(nil, op)); size > changeBytesMax {
-		return mq.Errorf(mq.PreconditionFailed, "the change has %d bytes, the limit is %d", size, changeBytesMax)
+	if size := len(meta.AppendOps(nil, op)); size > maxChangeBytes {
+		return mq.Errorf(mq.PreconditionFailed, "the change has %d bytes, the limit is %d", size, maxChangeBytes)
 	}
 	return nil
 }
@@ -180,7 +180,7 @@ func (o *Operator) CheckChange(op meta.Op) error {
 	if err := checkAdministration(op); err != nil {
 		return err
 	}
-	return firstOf(checkSize(op), checkLookAround(o.Catalog.View(), op), checkPassword(o.Catalog.View(), op), checkLevel(o.Catalog.View(), op))
+	return firstError(checkSize(op), checkLookAround(o.Catalog.View(), op), checkPassword(o.Catalog.View(), op), checkLevel(o.Catalog.View(), op))
 }
 
 // ForgetNode removes a node for good.
@@ -189,7 +189,7 @@ func (o *Operator) ForgetNode(ctx context.Context, id mq.NodeID) error {
 	if err != nil {
 		return err
 	}
-	results, err := proposeNoted(ctx, o.Catalog, c.View().ForgetNode(id)...)
+	results, err := proposeAudited(ctx, o.Catalog, c.View().ForgetNode(id)...)
 	for _, r := range results {
 		err = errors.Join(err, r.Error())
 	}
@@ -226,7 +226,7 @@ func (o *Operator) SetMaintenance(ctx context.Context, name string, on bool) err
 func (o *Operator) CheckDeclaration(vhost string, op mq.Op) error {
 	switch op := op.(type) {
 	case mq.QueueDeclare:
-		return firstOf(checkGiven("queue", op.Name), checkQueueName(op.Name, op.Restored), arguments.CheckQueue(vhost, op.Name, op.Args),
+		return firstError(checkName("queue", op.Name), checkQueueName(op.Name, op.Restored), arguments.CheckQueue(vhost, op.Name, op.Args),
 			arguments.CheckStreamProperties(vhost, op))
 	case mq.ExchangeDeclare:
 		x := meta.Exchange{VHost: vhost, Name: op.Name, Type: op.Type, Args: op.Args}
@@ -234,7 +234,7 @@ func (o *Operator) CheckDeclaration(vhost string, op mq.Op) error {
 		if kind != nil && strings.HasPrefix(op.Type, "x-") {
 			kind = mq.Errorf(mq.NotImplemented, "exchange type '%s' is not supported", op.Type)
 		}
-		return firstOf(checkGiven("exchange", op.Name), checkReserved("exchange", op.Name), kind, arguments.CheckExchange(&x))
+		return firstError(checkName("exchange", op.Name), checkReserved("exchange", op.Name), kind, arguments.CheckExchange(&x))
 	}
 	return nil
 }
@@ -252,17 +252,17 @@ func (o *Operator) CheckBinding(x *meta.Exchange, b *meta.Binding, q *meta.Queue
 func checkAdministration(op meta.Op) error {
 	switch op := op.(type) {
 	case meta.UserPut:
-		return firstOf(checkGiven("user", op.Name), checkTags(op.Tags))
+		return firstError(checkName("user", op.Name), checkTags(op.Tags))
 	case meta.UserAdd:
-		return firstOf(checkGiven("user", op.Name), checkTags(op.Tags))
+		return firstError(checkName("user", op.Name), checkTags(op.Tags))
 	case meta.UserTags:
 		return checkTags(op.Tags)
 	case meta.VHostPut:
-		return firstOf(checkGiven("vhost", op.Name), checkTags(op.Tags))
+		return firstError(checkName("vhost", op.Name), checkTags(op.Tags))
 	case meta.PermissionSet:
-		return firstOf(arguments.CheckPattern(op.Configure), arguments.CheckPattern(op.Write), arguments.CheckPattern(op.Read))
+		return firstError(arguments.CheckPattern(op.Configure), arguments.CheckPattern(op.Write), arguments.CheckPattern(op.Read))
 	case meta.TopicPermissionSet:
-		return firstOf(arguments.CheckPattern(op.Write), arguments.CheckPattern(op.Read))
+		return firstError(arguments.CheckPattern(op.Write), arguments.CheckPattern(op.Read))
 	case meta.PolicySet:
 		return arguments.CheckPolicy(&op.Policy)
 	case meta.UserPassword, meta.PasswordRotate, meta.OldPasswordPut, meta.UserDelete, meta.VHostDelete, meta.PermissionClear, meta.TopicPermissionClear,
@@ -273,14 +273,14 @@ func checkAdministration(op meta.Op) error {
 	case meta.ParameterSwap:
 		return checkParameter(op.Parameter)
 	case meta.SettingPut:
-		return firstOf(checkSetting(op.Name), checkSettingValue(op.Value))
+		return firstError(checkSetting(op.Name), checkSettingValue(op.Value))
 	case meta.SettingDelete:
 		return checkSetting(op.Name)
 	}
 	return fmt.Errorf("%T is not for operators", op)
 }
 
-func firstOf(errs ...error) error {
+func firstError(errs ...error) error {
 	for _, err := range errs {
 		if err != nil {
 			return err
@@ -289,23 +289,23 @@ func firstOf(errs ...error) error {
 	return nil
 }
 
-func checkGiven(kind, name string) error {
+func checkName(kind, name string) error {
 	if name == "" {
 		return mq.Errorf(mq.PreconditionFailed, "%s cannot be an empty string", kind)
 	}
-	if len(name) > nameBytesMax { // the state refuses it too, but only after an import has begun
-		return mq.Errorf(mq.PreconditionFailed, "%s name of %d bytes is longer than %d", kind, len(name), nameBytesMax)
+	if len(name) > maxNameBytes { // the state refuses it too, but only after an import has begun
+		return mq.Errorf(mq.PreconditionFailed, "%s name of %d bytes is longer than %d", kind, len(name), maxNameBytes)
 	}
 	return nil
 }
 
 func checkTags(tags []string) error {
-	if len(tags) > tagsMax {
-		return mq.Errorf(mq.PreconditionFailed, "%d tags, the limit is %d", len(tags), tagsMax)
+	if len(tags) > maxTags {
+		return mq.Errorf(mq.PreconditionFailed, "%d tags, the limit is %d", len(tags), maxTags)
 	}
 	for _, t := range tags {
-		if t == "" || len(t) > tagBytesMax {
-			return mq.Errorf(mq.PreconditionFailed, "a tag has %d bytes, it must have 1 to %d", len(t), tagBytesMax)
+		if t == "" || len(t) > maxTagBytes {
+			return mq.Errorf(mq.PreconditionFailed, "a tag has %d bytes, it must have 1 to %d", len(t), maxTagBytes)
 		}
 	}
 	return nil
@@ -348,7 +348,7 @@ func (o *Operator) DeleteQueueAs(ctx context.Context, operator string, q *meta.Q
 func (o *Operator) PurgeQueue(ctx context.Context, q *meta.Queue) (uint32, error) {
 	n, err := o.Queues.Purge(ctx, q)
 	if err == nil {
-		note(ctx, o.Catalog, "queue.purge", q)
+		auditQueueAction(ctx, o.Catalog, "queue.purge", q)
 	}
 	return n, err
 }
@@ -360,22 +360,22 @@ func checkSetting(name string) error {
 	if !global && !meta.IsLimits(name) && !meta.IsRestoring(name) && name != meta.SessionKey {
 		return fmt.Errorf("setting '%s' is internal and cannot be changed", name)
 	}
-	if len(name) > settingNameMax {
-		return mq.Errorf(mq.PreconditionFailed, "the name has %d bytes, the limit is %d", len(name), settingNameMax)
+	if len(name) > maxSettingNameBytes {
+		return mq.Errorf(mq.PreconditionFailed, "the name has %d bytes, the limit is %d", len(name), maxSettingNameBytes)
 	}
 	return nil
 }
 
 func checkSettingValue(value string) error {
-	if len(value) > settingBytesMax {
-		return mq.Errorf(mq.PreconditionFailed, "the value has %d bytes, the limit is %d", len(value), settingBytesMax)
+	if len(value) > maxSettingBytes {
+		return mq.Errorf(mq.PreconditionFailed, "the value has %d bytes, the limit is %d", len(value), maxSettingBytes)
 	}
 	return nil
 }
 
 // checkParameter checks the sizes of a parameter. Its component checks the value.
 func checkParameter(p meta.Parameter) error {
-	return firstOf(checkGiven("component", p.Component), checkGiven("parameter", p.Name), checkSettingValue(p.Value))
+	return firstError(checkName("component", p.Component), checkName("parameter", p.Name), checkSettingValue(p.Value))
 }
 
 // checkLevel refuses a change that some node of the cluster could not apply.
@@ -411,7 +411,7 @@ func (o *Operator) DeclareAs(ctx context.Context, operator, vhost string, op mq.
 		if q := v.Queue(vhost, op.Name); q != nil {
 			return o.Catalog.Seen(ctx, meta.DeclaredAt(q.ID))
 		}
-		t.restores = op.Restored
+		t.restoring = op.Restored
 	case mq.ExchangeDeclare:
 		if x := v.Exchange(vhost, op.Name); x != nil {
 			return o.Catalog.Seen(ctx, x.ChangedAt())

@@ -8,8 +8,8 @@ import (
 	"warren/fsm/meta"
 )
 
-func TestParametersWaitUntilAllNodesKnowThem(t *testing.T) {
-	f := newTopo(t)
+func TestParametersRequireLevel(t *testing.T) {
+	f := newFixture(t)
 	o := Operator{Catalog: f.catalog}
 	p := meta.Parameter{VHost: "/", Component: "shovel", Name: "s", Value: "{}"}
 	for level, want := range map[int]string{meta.LevelLinks - 1: "until all nodes are upgraded", meta.LevelLinks: ""} {

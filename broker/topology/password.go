@@ -10,7 +10,7 @@ import (
 // user has two.
 func checkPassword(v *meta.View, op meta.Op) error {
 	var p meta.Password
-	two := false // that let the same user in
+	rotates := false // that let the same user in
 	switch op := op.(type) {
 	case meta.UserPut:
 		p = (*meta.User)(&op).Password()
@@ -19,12 +19,12 @@ func checkPassword(v *meta.View, op meta.Op) error {
 	case meta.UserPassword:
 		p = meta.Password{Hash: op.PasswordHash, Algorithm: op.Algorithm}
 	case meta.PasswordRotate:
-		p, two = meta.Password{Hash: op.PasswordHash, Algorithm: op.Algorithm}, true
+		p, rotates = meta.Password{Hash: op.PasswordHash, Algorithm: op.Algorithm}, true
 	case meta.OldPasswordPut:
-		p, two = op.Password, true
+		p, rotates = op.Password, true
 	}
 	switch {
-	case two && v.Level() < meta.LevelPasswords:
+	case rotates && v.Level() < meta.LevelPasswords:
 		return mq.Errorf(mq.PreconditionFailed, "a second password cannot be kept until all nodes are upgraded")
 	case p.Hash == "":
 		return nil

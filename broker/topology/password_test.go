@@ -10,8 +10,8 @@ import (
 	"warren/mq"
 )
 
-func TestSlowHashesAndOldPasswordsWaitUntilAllNodesKnowThem(t *testing.T) {
-	f := newTopo(t)
+func TestSlowHashesAndRotationRequireLevel(t *testing.T) {
+	f := newFixture(t)
 	o := Operator{Catalog: f.catalog}
 	slow := meta.Password{Hash: strings.Repeat("a", 64), Algorithm: meta.HashPBKDF2}
 	all := []meta.Op{
@@ -33,8 +33,8 @@ func TestSlowHashesAndOldPasswordsWaitUntilAllNodesKnowThem(t *testing.T) {
 	}
 }
 
-func TestHashesThatNobodyKnowsAreRefused(t *testing.T) {
-	o := Operator{Catalog: newTopo(t).catalog}
+func TestUnknownHashAlgorithmRejected(t *testing.T) {
+	o := Operator{Catalog: newFixture(t).catalog}
 	if err := o.CheckChange(meta.UserPut{Name: "ann", PasswordHash: "aGFzaA==", Algorithm: "bcrypt"}); err == nil || !strings.Contains(err.Error(), "'bcrypt'; the supported algorithms are rabbit_") {
 		t.Errorf("got %v", err)
 	}
@@ -43,32 +43,32 @@ func TestHashesThatNobodyKnowsAreRefused(t *testing.T) {
 	}
 }
 
-// waiting is the context of a login that something happens to while its password is compared.
-type waiting struct {
+// hookContext is the context of a login that something happens to while its password is compared.
+type hookContext struct {
 	context.Context
-	meanwhile func()
+	onDone func()
 }
 
-func (w waiting) Done() <-chan struct{} {
-	w.meanwhile()
+func (w hookContext) Done() <-chan struct{} {
+	w.onDone()
 	return w.Context.Done()
 }
 
-func TestAPasswordThatChangesWhileItIsComparedIsWrong(t *testing.T) {
+func TestLoginFailsIfPasswordChangesDuringCheck(t *testing.T) {
 	p := meta.NewPassword(meta.HashPBKDF2, make([]byte, 16), "a")
 	for name, change := range map[string]meta.Op{
 		"nothing changed":      meta.UserTags{Name: "ann"},
 		"another password":     meta.UserPassword{Name: "ann", PasswordHash: meta.HashPassword([4]byte{}, "b")},
 		"the user was deleted": meta.UserDelete{Name: "ann"},
 	} {
-		f := newTopo(t)
+		f := newFixture(t)
 		do := func(op meta.Op) {
 			if _, err := f.catalog.ProposeOnce(t.Context(), op); err != nil {
 				t.Fatal(err)
 			}
 		}
 		do(meta.UserAdd{Name: "ann", PasswordHash: p.Hash, Algorithm: p.Algorithm})
-		ctx := waiting{t.Context(), func() { do(change) }}
+		ctx := hookContext{t.Context(), func() { do(change) }}
 		_, err := Login(ctx, f.catalog, NewPasswordChecker(func() int64 { return 0 }), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"}, nil)
 		if (err == nil) != (name == "nothing changed") {
 			t.Errorf("%s: %v", name, err)

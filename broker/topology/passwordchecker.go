@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	passwordResultsMax = 20_000 // that are remembered: some megabytes
-	answersTTL         = 5 * time.Minute
+	maxCachedPasswords = 20_000 // that are remembered: some megabytes
+	passwordCacheTTL   = 5 * time.Minute
 )
 
 // PasswordChecker compares passwords. Slow hashes take at most half of the processors at once, so that many
@@ -30,15 +30,15 @@ const (
 // it says what is true for ever: that this password belongs to these hashes, or does not. Which
 // hashes are the user's is looked up each time, and so no change has to reach what is remembered.
 type PasswordChecker struct {
-	is     func(p meta.Password, password string) bool // meta.Password.Is, or a test's
+	verify func(p meta.Password, password string) bool // meta.Password.Is, or a test's
 	nowMs  func() int64
-	places chan struct{} // one for each slow comparison at work
+	slots  chan struct{} // one for each slow comparison at work
 	secret [sha256.Size]byte
 
-	mu      sync.Mutex // guards what follows
-	answers recent.Map[passwordDigest, meta.Password]
-	most    int    // slow hashes that a password is compared with,
-	mostAt  uint64 // as of this index of the metadata
+	mu           sync.Mutex // guards what follows
+	cache        recent.Map[passwordDigest, meta.Password]
+	maxSlow      int    // slow hashes that a password is compared with,
+	maxSlowIndex uint64 // as of this index of the metadata
 }
 
 type passwordDigest [sha256.Size]byte
@@ -46,69 +46,69 @@ type passwordDigest [sha256.Size]byte
 // NewPasswordChecker returns a Checker that remembers nothing yet. nowMs tells which passwords have ended.
 func NewPasswordChecker(nowMs func() int64) *PasswordChecker {
 	c := &PasswordChecker{
-		is:      meta.Password.Is,
-		nowMs:   nowMs,
-		places:  make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
-		answers: recent.New[passwordDigest, meta.Password](passwordResultsMax, answersTTL),
+		verify: meta.Password.Is,
+		nowMs:  nowMs,
+		slots:  make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
+		cache:  recent.New[passwordDigest, meta.Password](maxCachedPasswords, passwordCacheTTL),
 	}
 	rand.Read(c.secret[:]) // never fails
 	return c
 }
 
-// stranger and slowStranger stand for users that there are not, or who have fewer hashes than others.
+// stranger and dummySlowHash stand for users that there are not, or who have fewer hashes than others.
 // No password is known that they are made of.
 var (
-	stranger     = meta.Password{Hash: base64.StdEncoding.EncodeToString(make([]byte, 36)), Algorithm: meta.HashSHA256}
-	slowStranger = meta.Password{Hash: base64.StdEncoding.EncodeToString(make([]byte, 48)), Algorithm: meta.HashPBKDF2}
+	dummyHash     = meta.Password{Hash: base64.StdEncoding.EncodeToString(make([]byte, 36)), Algorithm: meta.HashSHA256}
+	dummySlowHash = meta.Password{Hash: base64.StdEncoding.EncodeToString(make([]byte, 48)), Algorithm: meta.HashPBKDF2}
 )
 
 // Check returns the one of a user's passwords that password is; it has no hash if there is none. A
 // refusal takes as long for a user that there is not as for any other, whatever hashes they have:
 // it does not tell who there is. An error says that there was no time to find out.
-func (c *PasswordChecker) Check(ctx context.Context, now meta.Current, user, password string) (meta.Password, error) {
-	v := now.View()
+func (c *PasswordChecker) Check(ctx context.Context, current meta.Current, user, password string) (meta.Password, error) {
+	v := current.View()
 	var slow []meta.Password
 	if u := v.User(user); u != nil {
 		for _, p := range v.Passwords(u, c.nowMs()) {
 			switch {
 			case p.Slow():
 				slow = append(slow, p)
-			case c.is(p, password):
+			case c.verify(p, password):
 				return p, nil
 			}
 		}
 	}
 	if len(slow) == 0 {
-		c.is(stranger, password)
+		c.verify(dummyHash, password)
 	}
-	most := max(c.mostSlow(v), len(slow))
-	if most == 0 {
+	comparisons := max(c.maxSlowHashes(v), len(slow))
+	if comparisons == 0 {
 		return meta.Password{}, nil
 	}
-	q := c.question(user, password, slow)
-	if p, ok := c.answer(q); ok {
+	key := c.cacheKey(user, password, slow)
+	if p, ok := c.lookup(key); ok {
 		return p, nil
 	}
 	select {
-	case c.places <- struct{}{}:
-		defer func() { <-c.places }()
+	case c.slots <- struct{}{}:
+		defer func() { <-c.slots }()
 	case <-ctx.Done():
 		return meta.Password{}, fmt.Errorf("too many password checks are in progress: %w", ctx.Err())
 	}
-	if p, ok := c.answer(q); ok { // others may have asked the same, and waited less
+	if p, ok := c.lookup(key); ok { // others may have asked the same, and waited less
 		return p, nil
 	}
-	for len(slow) < most {
-		slow = append(slow, slowStranger)
+	for len(slow) < comparisons {
+		slow = append(slow, dummySlowHash)
 	}
 	var found meta.Password
 	for _, p := range slow {
-		if c.is(p, password) {
+		if c.verify(p, password) {
 			found = p
 			break
 		}
 	}
-	c.remember(q, found)
+	c.store(key, found)
 	return found, nil
 }
 
@@ -117,17 +117,17 @@ func (c *PasswordChecker) Good(v *meta.View, u *meta.User, p meta.Password) bool
 	return slices.Contains(v.Passwords(u, c.nowMs()), p)
 }
 
-// mostSlow is how many slow hashes the user has who has most of them.
-func (c *PasswordChecker) mostSlow(v *meta.View) int {
+// maxSlowHashes is how many slow hashes the user has who has most of them.
+func (c *PasswordChecker) maxSlowHashes(v *meta.View) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.mostAt != v.Index() {
-		c.most, c.mostAt = v.SlowPasswords(), v.Index()
+	if c.maxSlowIndex != v.Index() {
+		c.maxSlow, c.maxSlowIndex = v.SlowPasswords(), v.Index()
 	}
-	return c.most
+	return c.maxSlow
 }
 
-func (c *PasswordChecker) question(user, password string, hashes []meta.Password) (q passwordDigest) {
+func (c *PasswordChecker) cacheKey(user, password string, hashes []meta.Password) (key passwordDigest) {
 	h := hmac.New(sha256.New, c.secret[:])
 	write := func(s string) {
 		h.Write(binary.BigEndian.AppendUint64(nil, uint64(len(s))))
@@ -138,22 +138,22 @@ func (c *PasswordChecker) question(user, password string, hashes []meta.Password
 	for _, p := range hashes {
 		write(p.Hash)
 	}
-	h.Sum(q[:0])
-	return q
+	h.Sum(key[:0])
+	return key
 }
 
-func (c *PasswordChecker) answer(q passwordDigest) (meta.Password, bool) {
+func (c *PasswordChecker) lookup(key passwordDigest) (meta.Password, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p, ok := c.answers.Get(q)
+	p, ok := c.cache.Get(key)
 	if ok && p.Hash != "" {
-		c.answers.Put(q, p) // guesses do not have it forgotten while it is used
+		c.cache.Put(key, p) // guesses do not have it forgotten while it is used
 	}
 	return p, ok
 }
 
-func (c *PasswordChecker) remember(q passwordDigest, p meta.Password) {
+func (c *PasswordChecker) store(key passwordDigest, p meta.Password) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.answers.Put(q, p)
+	c.cache.Put(key, p)
 }

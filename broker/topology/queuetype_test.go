@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-func TestOnlyQueuesThatCanBeQuorumAreMadeSo(t *testing.T) {
+func TestDefaultQueueTypeOnlyForEligibleQueues(t *testing.T) {
 	quorum := &meta.VHost{DefaultQueueType: "quorum"}
 	for _, c := range []struct {
 		vhost *meta.VHost
@@ -28,7 +28,7 @@ func TestOnlyQueuesThatCanBeQuorumAreMadeSo(t *testing.T) {
 	}
 }
 
-func TestPolicyKeysOfStreamsNeedTheirLevel(t *testing.T) {
+func TestStreamPolicyKeysRequireLevel(t *testing.T) {
 	for key, refused := range map[string]bool{"max-age": true, "max-length-bytes": false} {
 		op := meta.PolicySet{Policy: meta.Policy{ApplyTo: meta.ApplyToStreams, Definition: mq.Table{{Key: key}}}}
 		if err := checkLevel(meta.New().View(), op); (err != nil) != refused {

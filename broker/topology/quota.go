@@ -15,8 +15,8 @@ func (t *Editor) checkQueueQuota(v *meta.View, vhost, queue string) error {
 	if err := checkQueueLimit(v, vhost, queue); err != nil || t.quota == nil {
 		return err
 	}
-	if most, _ := t.quota(); most > 0 && v.QueueCount() >= most {
-		return mq.Errorf(mq.PreconditionFailed, "cannot declare queue '%s': queue limit in cluster (%d) is reached", queue, most)
+	if limit, _ := t.quota(); limit > 0 && v.QueueCount() >= limit {
+		return mq.Errorf(mq.PreconditionFailed, "cannot declare queue '%s': queue limit in cluster (%d) is reached", queue, limit)
 	}
 	return nil
 }
@@ -26,8 +26,8 @@ func (t *Editor) checkExchangeQuota(v *meta.View, vhost, exchange string) error 
 	if t.quota == nil {
 		return nil
 	}
-	if _, most := t.quota(); most > 0 && v.ExchangeCount() >= most {
-		return mq.Errorf(mq.PreconditionFailed, "cannot declare exchange '%s' in vhost '%s': exchange limit of %d is reached", exchange, vhost, most)
+	if _, limit := t.quota(); limit > 0 && v.ExchangeCount() >= limit {
+		return mq.Errorf(mq.PreconditionFailed, "cannot declare exchange '%s' in vhost '%s': exchange limit of %d is reached", exchange, vhost, limit)
 	}
 	return nil
 }

@@ -6,8 +6,8 @@ import (
 	"warren/mq"
 )
 
-func TestTheQuotaOfTheClusterRefusesOnlyNewQueuesAndExchanges(t *testing.T) {
-	e := newTopo(t).as("guest", 1)
+func TestClusterQuotaAllowsRedeclare(t *testing.T) {
+	e := newFixture(t).editorFor("guest", 1)
 	v := e.meta.View()
 	e.LimitBy(func() (int, int) { return v.QueueCount() + 1, v.ExchangeCount() + 1 })
 	for _, name := range []string{"a", "a", "b"} {

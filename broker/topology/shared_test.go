@@ -13,7 +13,7 @@ import (
 	"warren/mq"
 )
 
-// slowCatalog is a straightCatalog for concurrent callers, whose proposals wait until open is closed.
+// slowCatalog is a fakeCatalog for concurrent callers, whose proposals wait until open is closed.
 type slowCatalog struct {
 	Catalog
 	mu   sync.Mutex
@@ -56,7 +56,7 @@ type busyOperator struct {
 	declared int
 }
 
-func newBusyOperator(f *topo) *busyOperator {
+func newBusyOperator(f *fixture) *busyOperator {
 	o := &busyOperator{catalog: &slowCatalog{Catalog: f.catalog, open: make(chan struct{})}}
 	o.Catalog, o.Incarnation = o.catalog, func() mq.IncarnationID { return f.incarnation }
 	for range sharedLimits.Running {
@@ -74,9 +74,9 @@ func (o *busyOperator) declare(ctx context.Context) <-chan error {
 	return done
 }
 
-func TestACancelledImportDoesNotFailAnotherOfTheSameAuthor(t *testing.T) {
+func TestCanceledImportDoesNotFailSharedBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newTopo(t)
+		f := newFixture(t)
 		o := newBusyOperator(f)
 		ctx, cancel := context.WithCancel(t.Context())
 		o.declare(ctx)
@@ -95,9 +95,9 @@ func TestACancelledImportDoesNotFailAnotherOfTheSameAuthor(t *testing.T) {
 	})
 }
 
-func TestADeclarationThatWaitsForATurnKeepsItsDeadline(t *testing.T) {
+func TestQueuedDeclarationHonorsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := newBusyOperator(newTopo(t))
+		o := newBusyOperator(newFixture(t))
 		defer close(o.catalog.open)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -9,13 +9,13 @@ import (
 	"warren/mq"
 )
 
-func TestLongNamesAndLargeChangesAreFoundBeforeTheyAreProposed(t *testing.T) {
-	o := &Operator{Catalog: newTopo(t).as("guest", 1).meta}
+func TestSizeLimitsCheckedBeforeProposal(t *testing.T) {
+	o := &Operator{Catalog: newFixture(t).editorFor("guest", 1).meta}
 	long := strings.Repeat("n", 256)
 	for i, err := range []error{
 		o.CheckChange(meta.UserPut{Name: long}),
 		o.CheckChange(meta.VHostPut{Name: long}),
-		o.CheckChange(meta.VHostPut{Name: "v", Description: strings.Repeat("d", changeBytesMax)}),
+		o.CheckChange(meta.VHostPut{Name: "v", Description: strings.Repeat("d", maxChangeBytes)}),
 		o.CheckDeclaration("/", mq.QueueDeclare{Name: long}),
 		o.CheckDeclaration("/", mq.ExchangeDeclare{Name: long, Type: "direct"}),
 	} {
@@ -25,12 +25,12 @@ func TestLongNamesAndLargeChangesAreFoundBeforeTheyAreProposed(t *testing.T) {
 	}
 }
 
-func TestManyLargeChangesAreCommittedInSeveralEntries(t *testing.T) {
-	ops := slices.Repeat([]meta.Op{meta.SettingPut{Name: "s", Value: strings.Repeat("v", settingBytesMax)}}, 100)
+func TestSplitBatchesBySize(t *testing.T) {
+	ops := slices.Repeat([]meta.Op{meta.SettingPut{Name: "s", Value: strings.Repeat("v", maxSettingBytes)}}, 100)
 	n := 0
-	for some := range steps(ops) {
-		if n += len(some); len(meta.AppendOps(nil, some...)) > 2*changeBytesMax {
-			t.Errorf("an entry has %d changes of %d bytes", len(some), settingBytesMax)
+	for batch := range splitBatches(ops) {
+		if n += len(batch); len(meta.AppendOps(nil, batch...)) > 2*maxChangeBytes {
+			t.Errorf("an entry has %d changes of %d bytes", len(batch), maxSettingBytes)
 		}
 	}
 	if n != len(ops) {
@@ -38,7 +38,7 @@ func TestManyLargeChangesAreCommittedInSeveralEntries(t *testing.T) {
 	}
 }
 
-func TestStepsKeepThePoliciesOfAVHostTogether(t *testing.T) {
+func TestSplitBatchesKeepsVHostPoliciesTogether(t *testing.T) {
 	policies := func(vhost string, n int) []meta.Op {
 		return slices.Repeat([]meta.Op{meta.PolicySet{Policy: meta.Policy{VHost: vhost}}}, n)
 	}
@@ -51,8 +51,8 @@ func TestStepsKeepThePoliciesOfAVHostTogether(t *testing.T) {
 		"too many":               {slices.Concat(policies("a", 1), policies("b", 1500)), []int{1, 1000, 500}},
 	} {
 		var got []int
-		for some := range steps(c.ops) {
-			got = append(got, len(some))
+		for batch := range splitBatches(c.ops) {
+			got = append(got, len(batch))
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: the steps have %v changes, want %v", name, got, c.want)

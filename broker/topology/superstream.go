@@ -20,8 +20,8 @@ const (
 	partitionOrder = "x-stream-partition-order" // the argument of a binding that holds the index of its partition
 	leaderLocator  = "x-queue-leader-locator"
 
-	// deletionsMax lets one entry delete the largest super stream with its exchange.
-	deletionsMax = mq.PartitionsMax + 1
+	// maxDeletions lets one entry delete the largest super stream with its exchange.
+	maxDeletions = mq.PartitionsMax + 1
 )
 
 // superStreamDeclare creates the exchange, the streams and the bindings in one entry, so that a crash
@@ -37,7 +37,7 @@ func (t *Editor) superStreamDeclare(ctx context.Context, c meta.Current, op mq.S
 	if err := checkSuperStreamName(op.Name); err != nil {
 		return err
 	}
-	if err := t.mayManageSuperStream(c, op.Name, op.Partitions); err != nil {
+	if err := t.checkSuperStreamAccess(c, op.Name, op.Partitions); err != nil {
 		return err
 	}
 	if err := checkPartitions(op); err != nil {
@@ -51,28 +51,28 @@ func (t *Editor) superStreamDeclare(ctx context.Context, c meta.Current, op mq.S
 	if err != nil {
 		return err
 	}
-	undo, failure := undoing(ops, results)
+	undo, failure := undoOps(ops, results)
 	if len(undo) > 0 {
 		_, err = proposeAll(ctx, t.meta, undo...)
 	}
-	return firstOf(failure, err, t.preparePartitions(ctx, results))
+	return firstError(failure, err, t.preparePartitions(ctx, results))
 }
 
-// undoing returns the first failure of a creation. Below meta.LevelFreeNames, the loser of a race may have
+// undoOps returns the first failure of a creation. Below meta.LevelFreeNames, the loser of a race may have
 // bound another client's stream, which undo reverts. Its own streams remain, because they can already have messages.
-func undoing(ops []meta.Op, results []meta.Result) (undo []meta.Op, failure error) {
+func undoOps(ops []meta.Op, results []meta.Result) (undo []meta.Op, failure error) {
 	created := false // the last stream
 	for i, r := range results {
-		failure = firstOf(failure, r.Error())
+		failure = firstError(failure, r.Error())
 		switch op := ops[i].(type) {
 		case meta.ExchangeDeclare:
 			if r.Value != true {
-				failure = firstOf(failure, meta.NameTaken("exchange", op.VHost, op.Name))
+				failure = firstError(failure, meta.NameTaken("exchange", op.VHost, op.Name))
 			}
 		case meta.QueueDeclare:
 			d, _ := r.Value.(meta.Declared)
 			if created = d.Created; !created {
-				failure = firstOf(failure, meta.NameTaken("queue", op.VHost, op.Name))
+				failure = firstError(failure, meta.NameTaken("queue", op.VHost, op.Name))
 			}
 		case meta.Bind:
 			if r.Value == true && !created {
@@ -86,29 +86,29 @@ func undoing(ops []meta.Op, results []meta.Result) (undo []meta.Op, failure erro
 // preparePartitions prepares the new streams concurrently, so that they share commits.
 func (t *Editor) preparePartitions(ctx context.Context, results []meta.Result) error {
 	errs := make([]error, len(results))
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, r := range results {
 		if d, _ := r.Value.(meta.Declared); d.Created {
-			all.Go(func() { errs[i] = t.queues.Created(ctx, d.Queue) })
+			wg.Go(func() { errs[i] = t.queues.Created(ctx, d.Queue) })
 		}
 	}
-	all.Wait()
-	return firstOf(errs...)
+	wg.Wait()
+	return firstError(errs...)
 }
 
-// mayManageSuperStream checks the permissions for declaring and binding all parts of a super stream.
-func (t *Editor) mayManageSuperStream(c meta.Current, name string, partitions []string) error {
-	err := firstOf(t.access.Configure(c, exchangeResource, name), t.access.Read(c, exchangeResource, name))
+// checkSuperStreamAccess checks the permissions for declaring and binding all parts of a super stream.
+func (t *Editor) checkSuperStreamAccess(c meta.Current, name string, partitions []string) error {
+	err := firstError(t.access.Configure(c, exchangeResource, name), t.access.Read(c, exchangeResource, name))
 	for _, p := range partitions {
 		if err == nil {
-			err = firstOf(t.access.Configure(c, QueueResource, p), t.access.Write(c, QueueResource, p))
+			err = firstError(t.access.Configure(c, QueueResource, p), t.access.Write(c, QueueResource, p))
 		}
 	}
 	return err
 }
 
 func checkSuperStreamName(name string) error {
-	if name == "" || reserved(name) || len(name) > math.MaxUint8 || !utf8.ValidString(name) {
+	if name == "" || isReserved(name) || len(name) > math.MaxUint8 || !utf8.ValidString(name) {
 		return mq.Errorf(mq.PreconditionFailed, "the name of a super stream or partition must be 1 to 255 bytes of UTF-8, and must not begin with 'amq.'")
 	}
 	return nil
@@ -118,8 +118,8 @@ func checkPartitions(op mq.SuperStreamDeclare) error {
 	switch n, argumentBytes := len(op.Partitions), len(fieldtable.Append(nil, op.Args)); {
 	case n == 0 || n > mq.PartitionsMax:
 		return mq.Errorf(mq.PreconditionFailed, "the number of partitions must be between 1 and %d", mq.PartitionsMax)
-	case argumentBytes > changeBytesMax/n: // the entry has a copy for each partition
-		return mq.Errorf(mq.PreconditionFailed, "the arguments have %d bytes, the limit for %d partitions is %d", argumentBytes, n, changeBytesMax/n)
+	case argumentBytes > maxChangeBytes/n: // the entry has a copy for each partition
+		return mq.Errorf(mq.PreconditionFailed, "the arguments have %d bytes, the limit for %d partitions is %d", argumentBytes, n, maxChangeBytes/n)
 	case n != len(op.BindingKeys):
 		return mq.Errorf(mq.PreconditionFailed, "there must be as many binding keys as partitions")
 	case n != len(slices.Compact(slices.Sorted(slices.Values(op.Partitions)))):
@@ -138,10 +138,10 @@ func checkPartitions(op mq.SuperStreamDeclare) error {
 
 // superStreamOps returns the operations that create a super stream, none of whose parts may exist.
 func (t *Editor) superStreamOps(ctx context.Context, op mq.SuperStreamDeclare) ([]meta.Op, error) {
-	if err := t.place.PrepareStreams(ctx); err != nil {
+	if err := t.placement.PrepareStreams(ctx); err != nil {
 		return nil, err
 	}
-	v, vhost := t.meta.View(), t.who.VHost
+	v, vhost := t.meta.View(), t.identity.VHost
 	if v.Exchange(vhost, op.Name) != nil {
 		return nil, meta.NameTaken("exchange", vhost, op.Name)
 	}
@@ -156,13 +156,13 @@ func (t *Editor) superStreamOps(ctx context.Context, op mq.SuperStreamDeclare) (
 			return nil, meta.NameTaken("queue", vhost, name)
 		}
 		d := t.declaration(name, mq.QueueDeclare{Durable: true, Args: op.Args})
-		if err := firstOf(t.checkQueueQuota(v, vhost, name), arguments.CheckQueue(vhost, name, op.Args)); err != nil {
+		if err := firstError(t.checkQueueQuota(v, vhost, name), arguments.CheckQueue(vhost, name, op.Args)); err != nil {
 			return nil, err
 		}
-		d.Group = t.place.GroupFor(vhost, name, v.PolicyArgs(vhost, name, op.Args))
+		d.Group = t.placement.GroupFor(vhost, name, v.PolicyArgs(vhost, name, op.Args))
 		v, _ = v.With(d) // so that the quota counts it
 		order := mq.Table{{Key: partitionOrder, Value: int64(i)}}
-		ops = append(append(ops, t.withoutMark(d)...), meta.Bind{Binding: t.binding(op.Name, name, false, op.BindingKeys[i], order)})
+		ops = append(append(ops, t.withRestoreMarkCleared(d)...), meta.Bind{Binding: t.binding(op.Name, name, false, op.BindingKeys[i], order)})
 	}
 	if v.Level() < meta.LevelFreeNames {
 		return ops, nil
@@ -174,16 +174,16 @@ func (t *Editor) superStreamOps(ctx context.Context, op mq.SuperStreamDeclare) (
 // superStreamDelete deletes an exchange and its streams. Other queues that are bound to it remain.
 func (t *Editor) superStreamDelete(ctx context.Context, c meta.Current, op mq.SuperStreamDelete) error {
 	v, name := t.meta.View(), Clean(op.Name)
-	x := v.Exchange(t.who.VHost, name)
+	x := v.Exchange(t.identity.VHost, name)
 	if x == nil {
-		return firstOf(t.access.Configure(c, exchangeResource, name), meta.NoExchange(t.who.VHost, name))
+		return firstError(t.access.Configure(c, exchangeResource, name), meta.NoExchange(t.identity.VHost, name))
 	}
 	var ops []meta.Op
 	var names []string
 	for _, q := range partitions(v, x) {
 		ops, names = append(ops, meta.QueueDelete{VHost: q.VHost, Name: q.Name, IfID: q.ID}), append(names, q.Name)
 	}
-	if err := firstOf(t.mayManageSuperStream(c, name, names), checkSuperStreamName(name)); err != nil {
+	if err := firstError(t.checkSuperStreamAccess(c, name, names), checkSuperStreamName(name)); err != nil {
 		return err
 	}
 	// The exchange is last, so that an interrupted deletion can be repeated. It has no ID, but if only these
@@ -191,15 +191,15 @@ func (t *Editor) superStreamDelete(ctx context.Context, c meta.Current, op mq.Su
 	onlyStreams := len(slices.Collect(v.BindingsFrom(x.VHost, name))) == len(ops)
 	ops = append(ops, meta.ExchangeDelete{VHost: x.VHost, Name: name, IfUnused: onlyStreams})
 	if v.Level() >= meta.LevelFreeNames { // the condition also covers other bindings, and its refusal deletes nothing
-		same := meta.IfSameExchange{VHost: x.VHost, Name: name, Version: x.Version, Count: uint64(min(len(ops), deletionsMax))}
+		same := meta.IfSameExchange{VHost: x.VHost, Name: name, Version: x.Version, Count: uint64(min(len(ops), maxDeletions))}
 		ops = slices.Insert(ops, 0, meta.Op(same))
 	}
-	for some := range slices.Chunk(ops, 1+deletionsMax) {
-		results, err := proposeAll(ctx, t.meta, some...)
+	for batch := range slices.Chunk(ops, 1+maxDeletions) {
+		results, err := proposeAll(ctx, t.meta, batch...)
 		if err != nil {
 			return err
 		}
-		if err := results[len(some)-1].Error(); err != nil {
+		if err := results[len(batch)-1].Error(); err != nil {
 			return err
 		}
 	}
@@ -216,10 +216,10 @@ func (t *Editor) SuperStream(ctx context.Context, name string, publisher bool) (
 	if err := t.access.Write(c, exchangeResource, name); err != nil && (publisher || t.access.ReadExchange(c, name) != nil) {
 		return nil, nil, err
 	}
-	if x := c.View().Exchange(t.who.VHost, name); x != nil {
+	if x := c.View().Exchange(t.identity.VHost, name); x != nil {
 		return c.View(), x, nil
 	}
-	return nil, nil, meta.NoExchange(t.who.VHost, name)
+	return nil, nil, meta.NoExchange(t.identity.VHost, name)
 }
 
 // Partitions returns the names of a super stream's partitions, in order.

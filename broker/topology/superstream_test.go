@@ -20,34 +20,34 @@ func (p racingPlacer) GroupFor(string, string, mq.Table) mq.GroupID {
 }
 
 // Older nodes cannot read the condition. Without it, a partition remains, because it may already have messages.
-func TestTheLoserOfARaceAddsAPartitionOnlyBelowItsFeatureLevel(t *testing.T) {
+func TestSuperStreamRaceLeavesPartitionOnlyBelowLevel(t *testing.T) {
 	for level, added := range map[int]bool{meta.LevelFreeNames - 1: true, meta.LevelFreeNames: false} {
-		f := newTopo(t)
+		f := newFixture(t)
 		_, err := f.catalog.ProposeOnce(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)},
 			meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n1"}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		winner := racingPlacer{func() { f.must(mq.ExchangeDeclare{Name: "s", Type: "direct", Durable: true}) }}
-		_, err = New(f.catalog, f.queues, winner, f.who, nil).Change(t.Context(), mq.SuperStreamDeclare{
+		winner := racingPlacer{func() { f.mustChange(mq.ExchangeDeclare{Name: "s", Type: "direct", Durable: true}) }}
+		_, err = New(f.catalog, f.queues, winner, f.identity, nil).Change(t.Context(), mq.SuperStreamDeclare{
 			Name: "s", Partitions: []string{"s-0"}, BindingKeys: []string{"0"}, Args: mq.Table{{Key: "x-queue-type", Value: "stream"}},
 		})
-		wantText(t, err, "RESOURCE_LOCKED - exchange 's' in vhost '/' already exists")
+		checkErrorText(t, err, "RESOURCE_LOCKED - exchange 's' in vhost '/' already exists")
 		if got := f.catalog.View().Queue("/", "s-0") != nil; got != added {
 			t.Errorf("at level %d the partition exists: %v", level, got)
 		}
 	}
 }
 
-func TestARefusedSuperStreamDoesNotAdoptAnotherStream(t *testing.T) {
+func TestRejectedSuperStreamDoesNotAdoptStream(t *testing.T) {
 	for _, level := range []int{meta.LevelFreeNames - 1, meta.LevelFreeNames} {
-		f := newTopo(t)
+		f := newFixture(t)
 		args := mq.Table{{Key: "x-queue-type", Value: "stream"}}
 		if _, err := f.catalog.ProposeOnce(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)},
 			meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n1"}}); err != nil {
 			t.Fatal(err)
 		}
-		editor := func(race func()) *Editor { return New(f.catalog, f.queues, racingPlacer{race}, f.who, nil) }
+		editor := func(race func()) *Editor { return New(f.catalog, f.queues, racingPlacer{race}, f.identity, nil) }
 		_, err := editor(func() {
 			if _, err := editor(func() {}).Change(t.Context(), mq.QueueDeclare{Name: "s-0", Durable: true, Args: args}); err != nil {
 				t.Fatal(err)
@@ -63,13 +63,13 @@ func TestARefusedSuperStreamDoesNotAdoptAnotherStream(t *testing.T) {
 	}
 }
 
-// overtakenCatalog calls race once, while a proposal is on its way to the leader.
-type overtakenCatalog struct {
+// racingCatalog calls race once, while a proposal is on its way to the leader.
+type racingCatalog struct {
 	Catalog
 	race func()
 }
 
-func (c *overtakenCatalog) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {
+func (c *racingCatalog) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {
 	race := c.race
 	c.race = func() {}
 	race()
@@ -77,50 +77,50 @@ func (c *overtakenCatalog) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]m
 }
 
 // newSuperStream returns a fixture at a feature level, and a function that creates the super stream s.
-func newSuperStream(t *testing.T, level int) (f *topo, create func()) {
-	f = newTopo(t)
+func newSuperStream(t *testing.T, level int) (f *fixture, create func()) {
+	f = newFixture(t)
 	if _, err := f.catalog.ProposeOnce(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)},
 		meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n1"}}); err != nil {
 		t.Fatal(err)
 	}
-	f.Editor = New(f.catalog, f.queues, firstGroup{}, f.who, nil)
-	f.must(mq.QueueDeclare{Name: "q", Durable: true})
-	f.Editor = New(f.catalog, f.queues, racingPlacer{func() {}}, f.who, nil)
+	f.Editor = New(f.catalog, f.queues, firstGroup{}, f.identity, nil)
+	f.mustChange(mq.QueueDeclare{Name: "q", Durable: true})
+	f.Editor = New(f.catalog, f.queues, racingPlacer{func() {}}, f.identity, nil)
 	return f, func() {
-		f.must(mq.SuperStreamDeclare{Name: "s", Partitions: []string{"s-0"}, BindingKeys: []string{"0"}, Args: mq.Table{{Key: "x-queue-type", Value: "stream"}}})
+		f.mustChange(mq.SuperStreamDeclare{Name: "s", Partitions: []string{"s-0"}, BindingKeys: []string{"0"}, Args: mq.Table{{Key: "x-queue-type", Value: "stream"}}})
 	}
 }
 
 // deleteLate deletes the super stream s, and calls race before the deletion is committed.
-func deleteLate(t *testing.T, f *topo, race func()) error {
-	_, err := New(&overtakenCatalog{f.catalog, race}, f.queues, firstGroup{}, f.who, nil).Change(t.Context(), mq.SuperStreamDelete{Name: "s"})
+func deleteLate(t *testing.T, f *fixture, race func()) error {
+	_, err := New(&racingCatalog{f.catalog, race}, f.queues, firstGroup{}, f.identity, nil).Change(t.Context(), mq.SuperStreamDelete{Name: "s"})
 	return err
 }
 
-func TestADelayedDeletionLeavesARecreatedSuperStreamWhole(t *testing.T) {
+func TestDelayedDeleteKeepsRecreatedSuperStream(t *testing.T) {
 	for _, c := range []struct {
 		level    int
 		hadQueue bool
 	}{{meta.LevelFreeNames - 1, false}, {meta.LevelFreeNames, false}, {meta.LevelFreeNames, true}} {
 		f, create := newSuperStream(t, c.level)
 		if create(); c.hadQueue {
-			f.must(mq.QueueBind{Exchange: "s", Queue: "q"})
+			f.mustChange(mq.QueueBind{Exchange: "s", Queue: "q"})
 		}
-		refusal := deleteLate(t, f, func() { f.must(mq.SuperStreamDelete{Name: "s"}); create() })
+		refusal := deleteLate(t, f, func() { f.mustChange(mq.SuperStreamDelete{Name: "s"}); create() })
 		if names, err := f.Partitions(t.Context(), "s"); len(names) != 1 || refusal == nil {
 			t.Errorf("%+v: the deletion returned %v, and the new super stream has the partitions %v (%v)", c, refusal, names, err)
 		}
 	}
 }
 
-func TestARefusedDeletionKeepsThePartitions(t *testing.T) {
+func TestRejectedDeleteKeepsPartitions(t *testing.T) {
 	f, create := newSuperStream(t, meta.LevelFreeNames)
 	create()
-	err := deleteLate(t, f, func() { f.must(mq.QueueBind{Exchange: "s", Queue: "q"}) })
+	err := deleteLate(t, f, func() { f.mustChange(mq.QueueBind{Exchange: "s", Queue: "q"}) })
 	if kept := f.catalog.View().Queue("/", "s-0") != nil; kept != (err != nil) {
 		t.Fatalf("the deletion returned %v, and s-0 exists: %v", err, kept)
 	}
-	f.must(mq.SuperStreamDelete{Name: "s"})
+	f.mustChange(mq.SuperStreamDelete{Name: "s"})
 	if v := f.catalog.View(); v.Exchange("/", "s") != nil || v.Queue("/", "s-0") != nil || v.Queue("/", "q") == nil {
 		t.Error("a deletion must remove the exchange and the stream, and keep the queue")
 	}

@@ -8,9 +8,9 @@ import (
 	"warren/mq"
 )
 
-// topicGrantsMax bounds the exchanges whose topic permissions an Access keeps
+// maxTopicGrants bounds the exchanges whose topic permissions an Access keeps
 // compiled; beyond it all are dropped and compiled again when needed.
-const topicGrantsMax = 512
+const maxTopicGrants = 512
 
 // topicGrant is a compiled topic permission, good as long as the record is
 // the same.
@@ -25,10 +25,10 @@ type topicGrant struct {
 // Control": topic authorisation comes on top of the other).
 func (a *Access) AllowTopic(v *meta.View, permission, exchange, key string) error {
 	why := ""
-	if others := a.answers.Load(); a.all {
+	if backend := a.backend.Load(); a.all {
 		return nil
-	} else if others != nil {
-		why = others.to(question{permission, "topic", exchange, key}, a.vhost)
+	} else if backend != nil {
+		why = backend.check(accessQuery{permission, "topic", exchange, key}, a.vhost)
 	} else if rec := v.TopicPermission(a.user, a.vhost, exchange); rec != nil {
 		g := a.topicGrant(exchange, rec)
 		p := g.write
@@ -36,7 +36,7 @@ func (a *Access) AllowTopic(v *meta.View, permission, exchange, key string) erro
 			p = g.read
 		}
 		if !p.matches(key) {
-			why = p.refuses(permission+" with a routing key", key)
+			why = p.denialReason(permission+" with a routing key", key)
 		}
 	}
 	if why == "" {
@@ -52,7 +52,7 @@ func (a *Access) topicGrant(exchange string, rec *meta.TopicPermission) *topicGr
 	if g := a.topics[exchange]; g != nil && g.permission == rec {
 		return g
 	}
-	if len(a.topics) >= topicGrantsMax || a.topics == nil {
+	if len(a.topics) >= maxTopicGrants || a.topics == nil {
 		a.topics = map[string]*topicGrant{}
 	}
 	g := &topicGrant{rec, newPattern(a.expand(rec.Write)), newPattern(a.expand(rec.Read))}

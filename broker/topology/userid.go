@@ -16,8 +16,8 @@ func (a *Access) AllowUserID(v *meta.View, claimed []byte) error {
 		return nil
 	}
 	var tags []string
-	if others := a.answers.Load(); others != nil {
-		tags = others.tags
+	if backend := a.backend.Load(); backend != nil {
+		tags = backend.tags
 	} else if u := v.User(a.user); u != nil {
 		tags = u.Tags
 	}

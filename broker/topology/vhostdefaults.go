@@ -87,8 +87,8 @@ func (o *Operator) withDefaults(c meta.Current, op meta.Op, planned int) ([]meta
 	if !ok || view.VHost(h.Name) != nil {
 		return append([]meta.Op{op}, view.MarkNewUser(op)...), nil
 	}
-	if most := o.VHosts.Most; most > 0 && planned+len(slices.Collect(view.VHosts())) >= most {
-		return nil, mq.Errorf(mq.PreconditionFailed, "cannot create vhost '%s': vhost limit of %d is reached", h.Name, most)
+	if limit := o.VHosts.Most; limit > 0 && planned+len(slices.Collect(view.VHosts())) >= limit {
+		return nil, mq.Errorf(mq.PreconditionFailed, "cannot create vhost '%s': vhost limit of %d is reached", h.Name, limit)
 	}
 	h.DefaultQueueType = cmp.Or(h.DefaultQueueType, o.VHosts.QueueType)
 	more, err := o.VHosts.Of(h.Name, func(user string) bool { return view.User(user) != nil })
