@@ -12,27 +12,27 @@ import (
 	"warren/mq"
 )
 
-// The kinds of things that permissions are about, as refusals name them.
+// Resource kinds, as they appear in access errors.
 const (
 	QueueResource    = "queue"
 	exchangeResource = "exchange"
 )
 
-// loginTimeout is how long a login waits for current metadata: longer than an election takes, and
-// short enough for a client to hear the reason and try another node.
+// loginTimeout is how long a login waits for current metadata. It is longer than an election, and short
+// enough for the client to receive the error and try another node.
 const loginTimeout = 3 * time.Second
 
-// currentForLogin confirms the metadata for a client that is not connected yet.
+// currentForLogin returns current metadata, waiting at most loginTimeout.
 func currentForLogin(ctx context.Context, m Catalog) (meta.Current, error) {
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
 	return m.Current(ctx)
 }
 
-// Login checks a client's name and password, or that there is a user whom its certificate
-// names. The users in loopback may only come from their own machine, as guest, whose
-// password is in every manual. All refusals look the same, as RabbitMQ's do. Without current
-// metadata the error is no refusal: the user may have been added, changed or deleted.
+// Login authenticates a client by password, or by the user name in its certificate. Users in loopback, such
+// as guest with its well-known password, may connect only from localhost. As in RabbitMQ, all refusals look
+// the same to the client. If current metadata is unavailable, the error is not a refusal, because the user
+// may have been added, changed or deleted.
 func Login(ctx context.Context, m Catalog, passwords *PasswordChecker, c mq.Credentials, loopback []string) (mq.User, error) {
 	refuse := func(why string) (mq.User, error) {
 		return mq.User{}, mq.LoginRefused(c.Mechanism, why)
@@ -47,11 +47,11 @@ func Login(ctx context.Context, m Catalog, passwords *PasswordChecker, c mq.Cred
 	u := current.View().User(c.User)
 	var p meta.Password
 	switch c.Mechanism {
-	case "PLAIN", "AMQPLAIN": // also if there is no such user: the answer takes as long
+	case "PLAIN", "AMQPLAIN": // also for unknown users, so that timing does not reveal them
 		if p, err = passwords.Check(ctx, current, c.User, c.Password); err != nil {
 			return mq.User{}, err
 		}
-		if v := m.View(); u != nil && p.Hash != "" { // that may have taken a while, and a change counts at once
+		if v := m.View(); u != nil && p.Hash != "" { // the password may have changed during a slow check
 			if u = v.User(c.User); u != nil && !passwords.Good(v, u, p) {
 				p = meta.Password{}
 			}
@@ -69,7 +69,7 @@ func Login(ctx context.Context, m Catalog, passwords *PasswordChecker, c mq.Cred
 	return mq.User{Name: u.Name, Tags: u.Tags, Hash: p.Hash, Index: current.View().Index()}, nil
 }
 
-// CheckVHost refuses a user a vhost that is not there or not for it.
+// CheckVHost returns an error if the vhost does not exist or the user has no access to it.
 func CheckVHost(ctx context.Context, m Catalog, user mq.User, vhost string) error {
 	c, err := currentForLogin(ctx, m)
 	if err != nil {
@@ -95,13 +95,13 @@ func checkVHost(v *meta.View, user mq.User, vhost string) error {
 	return nil
 }
 
-// Access tells what one user may do in one vhost. Any number of goroutines
-// may use it; a change of permissions counts from the next View on.
+// Access checks one user's permissions in one vhost. It is safe for concurrent use. Permission changes take
+// effect with the next View.
 type Access struct {
 	user, vhost string
-	all         bool // an operator's: nothing is refused
+	all         bool // allows everything, for operators
 	grants      atomic.Pointer[grants]
-	backend     atomic.Pointer[backendCache] // nil for users of the cluster
+	backend     atomic.Pointer[backendCache] // nil for internal users
 
 	mu     sync.Mutex
 	topics map[string]*topicGrant // by exchange; guarded by mu, at most maxTopicGrants
@@ -114,7 +114,7 @@ func newAccess(user mq.User, vhost string) *Access {
 	return a
 }
 
-// Renew has the user's rights count that it has now.
+// Renew replaces the cached backend rights with the user's current ones.
 func (a *Access) Renew(user mq.User) {
 	if user.Rights == nil {
 		a.backend.Store(nil)
@@ -123,10 +123,10 @@ func (a *Access) Renew(user mq.User) {
 	a.backend.Store(&backendCache{rights: user.Rights, tags: user.Tags})
 }
 
-// VHost is the vhost that the Access is for.
+// VHost returns the vhost to which the Access applies.
 func (a *Access) VHost() string { return a.vhost }
 
-// grants are the compiled permissions, good as long as the record is the same.
+// grants holds compiled permissions. They are valid while the permission record is unchanged.
 type grants struct {
 	index                  uint64 // of the View in which permission was last looked up
 	permission             *meta.Permission
@@ -154,8 +154,7 @@ func (a *Access) grantsAt(v *meta.View) *grants {
 	return g
 }
 
-// AllowPublish refuses a publish to an exchange that the user may not write
-// to, as of a View that was loaded under the lease.
+// AllowPublish checks write permission on an exchange. v must have been loaded under the lease.
 func (a *Access) AllowPublish(v *meta.View, exchange string) error {
 	return a.check(a.grantsAt(v).write, "write", exchangeResource, exchange)
 }
@@ -173,17 +172,17 @@ func (a *Access) AllowConsumer(v *meta.View, queue string) error {
 	return a.check(a.grantsAt(v).read, "read", QueueResource, queue)
 }
 
-// Configure refuses to make, change or delete a thing.
+// Configure checks permission to create, change or delete a resource.
 func (a *Access) Configure(c meta.Current, kind, name string) error {
 	return a.check(a.grantsAt(c.View()).configure, "configure", kind, name)
 }
 
-// Write refuses to send messages to a thing.
+// Write checks permission to send messages to a resource.
 func (a *Access) Write(c meta.Current, kind, name string) error {
 	return a.check(a.grantsAt(c.View()).write, "write", kind, name)
 }
 
-// Read refuses to take messages from a thing.
+// Read checks permission to take messages from a resource.
 func (a *Access) Read(c meta.Current, kind, name string) error {
 	return a.check(a.grantsAt(c.View()).read, "read", kind, name)
 }
@@ -193,7 +192,7 @@ func (a *Access) ReadExchange(c meta.Current, name string) error {
 	return a.Read(c, exchangeResource, name)
 }
 
-// Any refuses a thing that the user may do nothing with.
+// Any checks that the user has at least one permission on a resource.
 func (a *Access) Any(c meta.Current, kind, name string) error {
 	return a.checkAny(c.View(), kind, name)
 }

@@ -58,10 +58,10 @@ func TestPatternsMatchAsInRabbitMQ(t *testing.T) {
 		{"", "", true}, {"", "x", false}, {"^$", "x", false},
 		{"b", "abc", true}, // anywhere
 		{"^b", "abc", false}, {"^(a|b)-.*", "b-1", true},
-		{"(?=a)", "a", false}, // what cannot be read grants nothing
+		{"(?=a)", "a", false}, // an invalid pattern grants nothing
 	} {
 		p := newPattern(c.pattern)
-		for range 2 { // decided, then remembered
+		for range 2 { // uncached, then cached
 			if got := p.matches(c.name); got != c.want {
 				t.Errorf("%q on %q: got %v", c.pattern, c.name, got)
 			}
@@ -78,7 +78,7 @@ func TestPatternCacheIsBounded(t *testing.T) {
 		p.matches(fmt.Sprint("a", i))
 	}
 	if n := len(p.cache); n > maxCachedMatches {
-		t.Errorf("%d names remembered", n)
+		t.Errorf("%d names cached", n)
 	}
 }
 
@@ -90,7 +90,7 @@ func TestOverlongNamesNotCached(t *testing.T) {
 		t.Error("the name is refused")
 	}
 	if len(p.cache) > 0 || len(a.allowed) > 0 {
-		t.Errorf("the pattern remembers %d names, and the backend's cache %d", len(p.cache), len(a.allowed))
+		t.Errorf("the pattern caches %d names, and the backend's cache %d", len(p.cache), len(a.allowed))
 	}
 }
 
@@ -99,7 +99,7 @@ func TestPermissionChangeAppliesWithNextView(t *testing.T) {
 	a := newAccess(mq.User{Name: "bob"}, "/")
 	allowed := func(x string) bool { return a.AllowPublish(f.catalog.View(), x) == nil }
 	if !allowed("write-x") || allowed("x") || allowed("") {
-		t.Error("bob writes what he may not, or not what he may")
+		t.Error("initial write permission is not enforced")
 	}
 	change := func(op meta.Op) {
 		if _, err := f.catalog.ProposeOnce(t.Context(), op); err != nil {
@@ -108,15 +108,15 @@ func TestPermissionChangeAppliesWithNextView(t *testing.T) {
 	}
 	change(meta.PermissionSet{User: "bob", VHost: "/", Write: "^amq\\.default$"})
 	if allowed("write-x") || !allowed("") {
-		t.Error("the old permission counts")
+		t.Error("the old permission still applies")
 	}
 	change(meta.SettingPut{Name: "x", Value: "y"})
 	if !allowed("") {
-		t.Error("another change took the permission away")
+		t.Error("an unrelated change revoked the permission")
 	}
 	change(meta.PermissionClear{User: "bob", VHost: "/"})
 	if allowed("") || a.Any(meta.Certify(f.catalog.View()), QueueResource, "") == nil {
-		t.Error("without a permission something is allowed")
+		t.Error("access allowed after the permission was cleared")
 	}
 	checkErrorText(t, a.Read(meta.Certify(f.catalog.View()), QueueResource, "q"), refusedBob("read", "queue", "q"))
 }
@@ -134,7 +134,6 @@ func TestPublishCheckAllocatesNothing(t *testing.T) {
 	}
 }
 
-// Rights are what is granted and refused, each with its pattern.
 func TestRights(t *testing.T) {
 	s := meta.New()
 	_, _, err := s.Apply(1, 1, meta.AppendEntry(nil, 1, 0,

@@ -6,25 +6,23 @@ import (
 	"warren/mq"
 )
 
-// maxCachedDecisions bounds the answers that are kept of a backend; beyond it all are asked for again.
+// maxCachedDecisions limits a backendCache. A full cache is cleared.
 const maxCachedDecisions = 512
 
-// backendCache are what a backend outside of the cluster has allowed a client. They count until the
-// client logs in again, as in RabbitMQ. A refusal is not kept, so that who is granted something
-// need not connect again.
+// backendCache caches the access that an external backend has granted to a client. As in RabbitMQ, grants
+// last until the next login. Denials are not cached, so that a new grant needs no reconnect.
 type backendCache struct {
 	rights mq.Rights
 	tags   []string
 
 	mu      sync.Mutex
-	allowed map[accessQuery]struct{} // allowed; guarded by mu, at most maxCachedDecisions
+	allowed map[accessQuery]struct{} // guarded by mu, at most maxCachedDecisions
 }
 
-// accessQuery is what a backend is asked: about an exchange or a queue, or with the kind topic
-// about a routing key.
+// accessQuery is a request to a backend about an exchange, a queue or, with kind "topic", a routing key.
 type accessQuery struct{ permission, kind, name, key string }
 
-// check asks, unless the answer is known. It returns why not, or nothing.
+// check returns the reason for a denial, or "" if access is allowed. It queries the backend on a cache miss.
 func (a *backendCache) check(q accessQuery, vhost string) (why string) {
 	a.mu.Lock()
 	_, ok := a.allowed[q]

@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// fakeRights are those that a backend gives, and what it was asked.
+// fakeRights is a backend that grants a fixed set of rights and records its queries.
 type fakeRights struct {
 	allowed map[string]bool
 	queries []string
@@ -20,7 +20,7 @@ func (r *fakeRights) check(format string, args ...any) error {
 	q := fmt.Sprintf(format, args...)
 	r.queries = append(r.queries, q)
 	if !r.allowed[q] {
-		return errors.New("the backend says no to " + q)
+		return errors.New("backend denied " + q)
 	}
 	return nil
 }
@@ -51,13 +51,13 @@ func TestExternalBackendAuthorization(t *testing.T) {
 		t.Error(err)
 	}
 	if len(r.queries) != 3 {
-		t.Errorf("the backend was asked %q, want each question once", r.queries)
+		t.Errorf("backend queries = %q, want each once", r.queries)
 	}
 	err := a.Read(meta.Certify(v), QueueResource, "q")
 	checkErrorText(t, err, "ACCESS_REFUSED - read access to queue 'q' in vhost '/' refused for user 'someone'")
 	var e *mq.Error
-	if !errors.As(err, &e) || e.Why != "the backend says no to read queue q in /" {
-		t.Errorf("operators hear %q", e.Why)
+	if !errors.As(err, &e) || e.Why != "backend denied read queue q in /" {
+		t.Errorf("reason = %q, want the backend's error", e.Why)
 	}
 }
 

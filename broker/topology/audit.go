@@ -10,8 +10,9 @@ import (
 	"warren/mq"
 )
 
-// proposeAudited commits operations together with who asked for them. What nobody asked for, and
-// what does not last, is committed as it is; what would change nothing is not committed.
+// proposeAudited commits operations together with an audit record of their author. Operations without an
+// author, or on transient objects, are committed without one. Operations that would change nothing are not
+// committed.
 func proposeAudited(ctx context.Context, m Catalog, ops ...meta.Op) ([]meta.Result, error) {
 	if done, err := isNoOp(ctx, m, ops); done || err != nil {
 		return make([]meta.Result, len(ops)), err
@@ -27,7 +28,7 @@ func proposeAudited(ctx context.Context, m Catalog, ops ...meta.Op) ([]meta.Resu
 	return results, err
 }
 
-// proposeWithAudits commits operations together with the audits that sum them up.
+// proposeWithAudits commits operations together with the audits that summarize them.
 func proposeWithAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.Op, by auditStamp, audits []meta.Audit, audited int) ([]meta.Result, error) {
 	if len(ops) > meta.OpsMax-meta.AuditsKept {
 		return m.ProposeOnce(ctx, ops...)
@@ -41,7 +42,7 @@ func proposeWithAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.
 	if results[0].Stale {
 		return results, nil
 	}
-	// What was refused has not happened. If this fails, the audit says too much.
+	// Remove rejected operations from the audit. If this fails, the audit overstates the changes.
 	switch audits, done := summarizeAudits(v, ops, results); done {
 	case audited:
 	case 0:
@@ -52,8 +53,8 @@ func proposeWithAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.
 	return results, nil
 }
 
-// emitEvents tells the node of each change among operations. One that was refused for what it says
-// has not happened, and one that was decided too late is tried again.
+// emitEvents emits an event for each audited change. It skips rejected operations, and stale ones, which are
+// retried.
 func emitEvents(m Catalog, v *meta.View, author mq.Author, ops []meta.Op, results []meta.Result, err error) {
 	for i, op := range ops {
 		a, audited := v.AuditOf(op)
@@ -72,7 +73,7 @@ func eventOf(a meta.Audit, author mq.Author) mq.Event {
 	return mq.Event{Action: a.Action, By: author, VHost: a.VHost, Object: a.Name, Detail: a.Detail, Result: mq.EventDone}
 }
 
-// isNoOp reports whether all nodes have everything as operations want it.
+// isNoOp reports whether the operations would change nothing on any node.
 func isNoOp(ctx context.Context, m Catalog, ops []meta.Op) (bool, error) {
 	all := func(v *meta.View) bool {
 		for _, op := range ops {
@@ -85,7 +86,7 @@ func isNoOp(ctx context.Context, m Catalog, ops []meta.Op) (bool, error) {
 	if !all(m.View()) {
 		return false, nil
 	}
-	if err := m.ReadIndex(ctx); err != nil { // another node may know better
+	if err := m.ReadIndex(ctx); err != nil { // the local View may be stale
 		return false, fmt.Errorf("confirm with the metadata leader: %w", err)
 	}
 	v := m.View()
@@ -95,10 +96,10 @@ func isNoOp(ctx context.Context, m Catalog, ops []meta.Op) (bool, error) {
 	return true, m.Seen(ctx, v.Index())
 }
 
-// summarizeAudits counts the operations that are noted, change something in a View and were not refused. It
-// describes those of each vhost by the first of them, because a role may see one vhost and not another.
+// summarizeAudits counts the operations that are audited, change v and were not rejected. It returns one
+// audit per vhost, based on its first operation, because a role may see one vhost and not another.
 func summarizeAudits(v *meta.View, ops []meta.Op, results []meta.Result) (audits []meta.Audit, n int) {
-	indexByVHost := map[string]int{} // in firsts, by vhost
+	indexByVHost := map[string]int{} // into audits
 	for i, op := range ops {
 		a, audited := v.AuditOf(op)
 		if !audited || results[i].Err != nil || v.Unchanged(op) {
@@ -114,7 +115,7 @@ func summarizeAudits(v *meta.View, ops []meta.Op, results []meta.Result) (audits
 	return audits, n
 }
 
-// auditStamp is whose change an audit is of, and when and in which place it is kept.
+// auditStamp holds the author, time and storage number of an audit record.
 type auditStamp struct {
 	author mq.Author
 	timeMs int64
@@ -126,19 +127,19 @@ func newAuditStamp(author mq.Author) auditStamp {
 	return auditStamp{author, now.UnixMilli(), uint64(now.Nanosecond())<<32 | uint64(rand.Uint32())}
 }
 
-// put is the operation that keeps one or more audits, instead of earlier ones with this signature.
+// put returns the operation that stores the audits, replacing earlier ones with the same stamp.
 func (s auditStamp) put(audits []meta.Audit) meta.SettingPut {
 	a := audits[0]
 	a.TimeMs, a.User, a.Address, a.Via = s.timeMs, s.author.User, s.author.Address, s.author.Via
 	return a.Put(s.number, audits[1:]...)
 }
 
-// auditQueueAction notes what was done otherwise than by operations on the metadata.
+// auditQueueAction audits an action that was not a metadata operation.
 func auditQueueAction(ctx context.Context, m Catalog, action string, q *meta.Queue) {
 	if author, ok := mq.AuthorOf(ctx); ok && q.Owner == 0 {
 		audit := meta.Audit{Action: action, VHost: q.VHost, Name: q.Name}
 		m.Note(eventOf(audit, author))
-		// The deed is done, whatever becomes of this.
+		// The action has already succeeded, so an error is ignored.
 		_, _ = m.ProposeOnce(ctx, append(m.View().ForgetAudits(rand.Uint64()), newAuditStamp(author).put([]meta.Audit{audit}))...)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-// audits are those of a fixture, the oldest first.
+// audits returns the audit records, oldest first.
 func (f *fixture) audits() (all []string) {
 	for _, a := range slices.Backward(f.catalog.View().Audits()) {
 		all = append(all, fmt.Sprint(a.User, " ", a.Via, " ", a.Action, " ", a.VHost, a.Name, " ", a.Others))
@@ -17,7 +17,7 @@ func (f *fixture) audits() (all []string) {
 	return all
 }
 
-// Who changed what is known of all that lasts and that has happened.
+// Every successful change to a durable object is audited with its author.
 func TestAuditRecordsAuthor(t *testing.T) {
 	f := newFixture(t)
 	ctx := mq.By(t.Context(), mq.Author{User: "joe", Address: "10.0.0.1:5", Via: "amqp"})
@@ -30,7 +30,7 @@ func TestAuditRecordsAuthor(t *testing.T) {
 	operator := Operator{Catalog: f.catalog, Queues: f.queues, Placement: firstGroup{}, Incarnation: func() mq.IncarnationID { return f.incarnation }}
 	f.mustChange(mq.QueueDeclare{Name: "by-a-node", Durable: true}) // without an author
 	change(mq.QueueDeclare{Name: "q", Durable: true}, false)
-	change(mq.QueueDeclare{Name: "q", Durable: true}, false) // which changes nothing
+	change(mq.QueueDeclare{Name: "q", Durable: true}, false) // no-op
 	change(mq.QueueDeclare{Name: "mine", Exclusive: true}, false)
 	change(mq.QueueBind{Exchange: "amq.direct", Queue: "mine", RoutingKey: "k"}, false)
 	change(mq.QueueBind{Exchange: "amq.direct", Queue: "q", RoutingKey: "k"}, false)
@@ -38,12 +38,12 @@ func TestAuditRecordsAuthor(t *testing.T) {
 	change(mq.QueuePurge{Name: "q"}, false)
 	change(mq.QueueDelete{Name: "q", IfUnused: true}, false)
 	if _, err := operator.Administer(ctx, meta.UserAdd{Name: "bob", PasswordHash: "x"}); err == nil {
-		t.Fatal("a second bob")
+		t.Fatal("adding a duplicate user succeeded")
 	}
 	if _, err := operator.AdministerAll(ctx, []meta.Op{meta.UserPut{Name: "jim", PasswordHash: "secret"}, meta.UserPut{Name: "jo"}}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := operator.Administer(ctx, meta.UserDelete{Name: "jo"}); err != nil { // with limits that it does not have
+	if _, err := operator.Administer(ctx, meta.UserDelete{Name: "jo"}); err != nil { // the user has no limits to delete
 		t.Fatal(err)
 	}
 	want := []string{
@@ -60,7 +60,7 @@ func TestAuditRecordsAuthor(t *testing.T) {
 	}
 }
 
-// What is called like a setting of the cluster is noted like all else.
+// An object with the name of an internal setting is audited like any other.
 func TestAuditCoversObjectsNamedLikeSettings(t *testing.T) {
 	f := newFixture(t)
 	ctx := mq.By(t.Context(), mq.Author{User: "joe", Via: "amqp"})
@@ -96,7 +96,7 @@ func TestMaintenanceIsSetByAnUnambiguousNodeName(t *testing.T) {
 	}
 }
 
-// Whoever takes a node out puts it into maintenance first, and that ends with it.
+// A node is put into maintenance before its removal, which also ends the maintenance.
 func TestAuditNodeRemoval(t *testing.T) {
 	f := newFixture(t)
 	if _, err := f.catalog.ProposeOnce(t.Context(), append(meta.Leave("n2"), meta.NodePut{ID: "n2"})...); err != nil {
@@ -110,12 +110,11 @@ func TestAuditNodeRemoval(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if v := f.catalog.View(); v.NodeByID("n2") != nil || !v.IsForgotten("n2") || v.InMaintenance("n2") || v.Leaves("n2") {
-		t.Error("the node is not gone altogether")
+		t.Error("the node was not fully removed")
 	}
 }
 
-// Who sets again what is set has changed nothing, and what was refused has not happened, also
-// among changes that were made together.
+// No-ops and rejected changes are not audited, even within a batch.
 func TestAuditSkipsNoOpsAndRejectedChanges(t *testing.T) {
 	f := newFixture(t)
 	ctx := mq.By(t.Context(), mq.Author{User: "joe", Via: "http"})
@@ -147,7 +146,7 @@ func TestAuditSkipsNoOpsAndRejectedChanges(t *testing.T) {
 				t.Fatalf("%+v: %v %v", op, changed, err)
 			}
 			if n := len(f.audits()); n != before+1 {
-				t.Errorf("%+v, again %v: %d changes are noted", op, again, n-before)
+				t.Errorf("%+v, again %v: %d changes are audited", op, again, n-before)
 			}
 		}
 	}
@@ -155,17 +154,17 @@ func TestAuditSkipsNoOpsAndRejectedChanges(t *testing.T) {
 	if _, err := operator.AdministerAll(ctx, []meta.Op{
 		meta.PermissionSet{User: "nobody", VHost: "/"}, meta.UserPut{Name: "jo"}, meta.PermissionSet{User: "jo", VHost: "/"}, meta.UserAdd{Name: "jo"},
 	}); err == nil {
-		t.Fatal("nobody has a permission")
+		t.Fatal("permission for an unknown user was accepted")
 	}
 	if _, err := operator.AdministerAll(ctx, []meta.Op{meta.PermissionSet{User: "nobody", VHost: "/"}}); err == nil {
-		t.Fatal("nobody has a permission")
+		t.Fatal("permission for an unknown user was accepted")
 	}
 	if got := f.audits()[before:]; !slices.Equal(got, []string{"joe http user.put jo 0", "joe http permission.set /jo 0"}) {
-		t.Errorf("noted is %q", got)
+		t.Errorf("audits = %q", got)
 	}
 }
 
-// However much is changed, a bounded number of changes is known: the latest ones.
+// Only the latest audit records are kept.
 func TestAuditsAreBounded(t *testing.T) {
 	f := newFixture(t)
 	ctx := mq.By(t.Context(), mq.Author{User: "joe"})

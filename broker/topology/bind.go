@@ -16,7 +16,7 @@ func (t *Editor) binding(source, destination string, toExchange bool, key string
 	}
 }
 
-// bind is queue.bind and exchange.bind: idempotent, 404 if an end is missing.
+// bind implements queue.bind and exchange.bind. It is idempotent, and returns a 404 if either end is missing.
 func (t *Editor) bind(ctx context.Context, c meta.Current, b meta.Binding) error {
 	if err := t.checkBindAccess(c, b); err != nil {
 		return err
@@ -59,8 +59,8 @@ func (t *Editor) bind(ctx context.Context, c meta.Current, b meta.Binding) error
 	return t.replay(ctx, x, b)
 }
 
-// unbind is queue.unbind and exchange.unbind. What is not there needs no
-// unbinding: RabbitMQ treats all its deletes so.
+// unbind implements queue.unbind and exchange.unbind. As with all deletions in RabbitMQ, a missing binding is
+// not an error.
 func (t *Editor) unbind(ctx context.Context, c meta.Current, b meta.Binding) error {
 	if err := t.checkBindAccess(c, b); err != nil {
 		return err

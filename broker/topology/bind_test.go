@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-// declareAll declares an exchange of every type, named as its type, and queues.
+// declareAll declares one exchange of each type, named after the type, and three queues.
 func (f *fixture) declareAll() {
 	for _, kind := range []string{"direct", "fanout", "topic", "headers", "x-consistent-hash", "x-modulus-hash", "x-random", "x-local-random"} {
 		f.mustChange(mq.ExchangeDeclare{Name: kind, Type: kind, Durable: true})
@@ -20,7 +20,7 @@ func (f *fixture) declareAll() {
 
 // The texts are those of RabbitMQ 4.3.6.
 func TestBindingValidationByExchangeType(t *testing.T) {
-	for _, c := range []struct{ exchange, queue, key, want string }{ // want "" is for accepted
+	for _, c := range []struct{ exchange, queue, key, want string }{ // an empty want means success
 		{"x-consistent-hash", "q", "1", ""},
 		{"x-consistent-hash", "q", "10000", ""},
 		{"x-consistent-hash", "q", "+7", ""},
@@ -55,7 +55,7 @@ func TestBindingValidationByExchangeType(t *testing.T) {
 			case c.want != "":
 				checkErrorText(t, err, "PRECONDITION_FAILED - "+c.want)
 				if f.size() != before {
-					t.Error("it was refused and bound")
+					t.Error("rejected binding was created")
 				}
 			}
 		})
@@ -69,7 +69,7 @@ func TestLocalRandomRejectsExchangeBinding(t *testing.T) {
 	checkErrorText(t, err, "PRECONDITION_FAILED - Destination not found")
 }
 
-// RabbitMQ looks at the binding before it looks whose queue it is.
+// RabbitMQ validates the binding before it checks the queue's owner.
 func TestBindingValidatedBeforeExclusiveLock(t *testing.T) {
 	f := newFixture(t)
 	f.declareAll()
@@ -119,13 +119,12 @@ func TestConsistentHashArgumentValidation(t *testing.T) {
 		}
 		checkErrorText(t, err, "PRECONDITION_FAILED - "+c.want)
 		if f.catalog.View().Exchange("/", "new") != nil {
-			t.Errorf("%v was refused and declared", c.args)
+			t.Errorf("%v was rejected, but the exchange exists", c.args)
 		}
 	}
 }
 
-// alternate-exchange is the only argument that counts when an exchange is
-// declared again.
+// Only alternate-exchange is compared when an exchange is redeclared.
 func TestRedeclareIgnoresHashArguments(t *testing.T) {
 	f := newFixture(t)
 	f.declareAll()

@@ -10,8 +10,8 @@ import (
 	"warren/mq"
 )
 
-// queueDeclare is queue.declare (AMQP 0-9-1 §1.7.2.1). Nobody hears that a queue
-// is locked by a connection that is no more.
+// queueDeclare implements queue.declare (AMQP 0-9-1 §1.7.2.1). It retries if the queue was locked by a
+// connection that has since closed.
 func (t *Editor) queueDeclare(ctx context.Context, c meta.Current, op mq.QueueDeclare) (mq.Reply, error) {
 	for {
 		r, err := t.declareQueue(ctx, c, op)
@@ -76,7 +76,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	if declared.Created {
 		return mq.Reply{Queue: name}, t.queues.Created(ctx, declared.Queue)
 	}
-	// Somebody else was faster, and meant the same queue.
+	// A concurrent, equivalent declaration created the queue first.
 	reply, err := t.declareOK(ctx, declared.Queue, false)
 	if t.confirmDeleted(ctx, declared.Queue, err) {
 		return t.declareQueue(ctx, c, op)
@@ -84,8 +84,8 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	return reply, err
 }
 
-// argsWithDefaultType returns the arguments with the vhost's default type. A queue that is older than the default
-// type stream can still be redeclared without a type.
+// argsWithDefaultType returns the arguments with the vhost's default queue type. An existing queue can still
+// be redeclared without a type after the default has changed to stream.
 func (t *Editor) argsWithDefaultType(op mq.QueueDeclare) mq.Table {
 	v := t.meta.View()
 	args := withQueueType(v.VHost(t.identity.VHost), op)
@@ -110,8 +110,8 @@ func (t *Editor) chooseGroup(ctx context.Context, d *meta.QueueDeclare) error {
 	return nil
 }
 
-// declaration is op as it is proposed. An exclusive queue is never durable:
-// it ends with its connection anyway.
+// declaration converts op to a metadata operation. An exclusive queue is never durable, because it is deleted
+// with its connection.
 func (t *Editor) declaration(name string, op mq.QueueDeclare) meta.QueueDeclare {
 	d := meta.QueueDeclare{
 		VHost: t.identity.VHost, Name: name, Args: op.Args,
@@ -127,8 +127,8 @@ func (t *Editor) declaration(name string, op mq.QueueDeclare) meta.QueueDeclare 
 	return d
 }
 
-// queuePassive asks whether a queue is there and how full it is. Any one of
-// the three permissions is enough, as in RabbitMQ since 4.3.1.
+// queuePassive checks that a queue exists and returns its counts. Any one of the three permissions is enough,
+// as in RabbitMQ since 4.3.1.
 func (t *Editor) queuePassive(ctx context.Context, c meta.Current, name string) (mq.Reply, error) {
 	if err := t.access.Any(c, QueueResource, name); err != nil {
 		return mq.Reply{}, err
@@ -140,25 +140,26 @@ func (t *Editor) queuePassive(ctx context.Context, c meta.Current, name string) 
 	return t.declareOK(ctx, q, true)
 }
 
-// Vanished reports whether a queue that was there is not any more: it was
-// deleted while its leader was asked. Then a declare makes a new one.
+// WasDeleted reports whether err means that q was deleted during a request to its leader. A declare then
+// creates a new queue.
 func (t *Editor) Vanished(q *meta.Queue, err error) bool {
 	var e *mq.Error
 	return errors.As(err, &e) && e.Code == mq.NotFound && t.meta.View().QueueByID(q.ID) == nil
 }
 
-// confirmDeleted is Vanished also if the queue's leader has applied the deletion before this node.
-// ReadIndex is not enough: the deletion may not be acknowledged yet. An empty proposal is applied behind it.
+// confirmDeleted is WasDeleted that also handles a queue leader that applied the deletion before this node.
+// ReadIndex is not enough, because the deletion may not be acknowledged yet. An empty proposal is applied
+// after it.
 func (t *Editor) confirmDeleted(ctx context.Context, q *meta.Queue, err error) bool {
 	var e *mq.Error
 	if errors.As(err, &e) && e.Code == mq.NotFound && !t.Vanished(q, err) {
-		_, _ = t.meta.ProposeOnce(ctx) // without an answer, the queue counts as there
+		_, _ = t.meta.ProposeOnce(ctx) // on failure, the queue is assumed to exist
 	}
 	return t.Vanished(q, err)
 }
 
 func (t *Editor) declareOK(ctx context.Context, q *meta.Queue, passive bool) (mq.Reply, error) {
-	if err := t.meta.Seen(ctx, meta.DeclaredAt(q.ID)); err != nil { // somebody else is declaring it
+	if err := t.meta.Seen(ctx, meta.DeclaredAt(q.ID)); err != nil { // another client may still be declaring it
 		return mq.Reply{}, err
 	}
 	s, err := t.queues.Declared(ctx, q, passive)
@@ -184,11 +185,11 @@ func (t *Editor) recordDeclare(ctx context.Context, q *meta.Queue) error {
 	return err
 }
 
-// count32 fits a number of messages into the field that AMQP has for it.
+// count32 clamps a message count to AMQP's 32-bit field.
 func count32(n uint64) uint32 { return uint32(min(n, math.MaxUint32)) }
 
-// checkDeadLetter checks the dead-letter exchange of a new queue: who sets one
-// up reads from the queue and writes to the exchange. It need not exist.
+// checkDeadLetter checks the dead-letter exchange of a new queue. It requires read permission on the queue
+// and write permission on the exchange, which need not exist.
 func (t *Editor) checkDeadLetter(c meta.Current, name string, args mq.Table) error {
 	const key = "x-dead-letter-exchange"
 	v, ok := args.Get(key)
@@ -206,7 +207,7 @@ func (t *Editor) checkDeadLetter(c meta.Current, name string, args mq.Table) err
 	return t.access.Write(c, exchangeResource, exchange)
 }
 
-// exchangeDeclare is exchange.declare (AMQP 0-9-1 §1.6.2.1).
+// exchangeDeclare implements exchange.declare (AMQP 0-9-1 §1.6.2.1).
 func (t *Editor) exchangeDeclare(ctx context.Context, c meta.Current, op mq.ExchangeDeclare) error {
 	name := Clean(op.Name)
 	if op.Passive {
@@ -247,7 +248,7 @@ func (t *Editor) exchangeDeclare(ctx context.Context, c meta.Current, op mq.Exch
 	return err
 }
 
-// checkExchangeType refuses a type that some node of the cluster could not route by.
+// checkExchangeType rejects a type that not all nodes support.
 func checkExchangeType(v *meta.View, kind string) error {
 	if kind == arguments.FederationExchange {
 		return meta.CheckLinksLevel(v)
@@ -269,9 +270,8 @@ func (t *Editor) exchangePassive(ctx context.Context, c meta.Current, name strin
 	return t.meta.Seen(ctx, x.ChangedAt())
 }
 
-// checkAlternate checks the alternate exchange of a new exchange: who sets one
-// up reads from the new exchange and writes to the other. The other need not
-// exist.
+// checkAlternate checks the alternate exchange of a new exchange. It requires read permission on the new
+// exchange and write permission on the alternate, which need not exist.
 func (t *Editor) checkAlternate(c meta.Current, name string, args mq.Table) error {
 	const key = "alternate-exchange"
 	v, ok := args.Get(key)
@@ -289,8 +289,8 @@ func (t *Editor) checkAlternate(c meta.Current, name string, args mq.Table) erro
 	return t.access.Write(c, exchangeResource, alternate)
 }
 
-// exchangeDeclareOp is the operation that makes an exchange, with the queue that it
-// keeps messages in.
+// exchangeDeclareOp returns the operation that creates an exchange and, if its type needs one, its internal
+// queue.
 func (t *Editor) exchangeDeclareOp(d meta.ExchangeDeclare) meta.Op {
 	k := arguments.InternalQueue(d.Type)
 	if k == meta.ClientQueue {
@@ -299,7 +299,7 @@ func (t *Editor) exchangeDeclareOp(d meta.ExchangeDeclare) meta.Op {
 	return meta.ExchangeDeclareKeeping{ExchangeDeclare: d, Role: k, Group: t.placement.GroupFor(d.VHost, d.Name, nil)}
 }
 
-// checkQueueLimit refuses a queue that would be one too many in its vhost.
+// checkQueueLimit rejects a new queue if its vhost is at the queue limit.
 func checkQueueLimit(v *meta.View, vhost, queue string) error {
 	limit, ok := v.VHostQueues(vhost)
 	if !ok || int64(v.QueueCountIn(vhost)) < limit {

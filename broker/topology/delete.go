@@ -7,8 +7,8 @@ import (
 	"warren/mq"
 )
 
-// queueDelete is queue.delete (AMQP 0-9-1 §1.7.2.9). A missing queue is
-// deleted already. Like RabbitMQ, if-empty looks at what is ready.
+// queueDelete implements queue.delete (AMQP 0-9-1 §1.7.2.9). Deleting a missing queue succeeds. As in
+// RabbitMQ, if-empty considers only ready messages.
 func (t *Editor) queueDelete(ctx context.Context, c meta.Current, op mq.QueueDelete) (mq.Reply, error) {
 	name := Clean(op.Name)
 	if err := t.access.Configure(c, QueueResource, name); err != nil {
@@ -30,7 +30,7 @@ func (t *Editor) queueDelete(ctx context.Context, c meta.Current, op mq.QueueDel
 	return t.deleteQueue(ctx, q, op)
 }
 
-// deleteQueue deletes a queue for somebody who may.
+// deleteQueue deletes a queue. The caller has checked the permissions.
 func (t *Editor) deleteQueue(ctx context.Context, q *meta.Queue, op mq.QueueDelete) (mq.Reply, error) {
 	if op.IfUnused || op.IfEmpty {
 		n, err := t.queues.DeleteIf(ctx, q, op.IfUnused, op.IfEmpty)
@@ -39,8 +39,8 @@ func (t *Editor) deleteQueue(ctx context.Context, q *meta.Queue, op mq.QueueDele
 		}
 		return mq.Reply{Queue: q.Name, Messages: count32(n)}, err
 	}
-	// Without a condition the queue can go though its leader does not answer;
-	// the count is then unknown and shown as 0.
+	// An unconditional delete proceeds even if the queue's leader does not respond. The count is then
+	// reported as 0.
 	s, err := t.queues.Deleting(ctx, q)
 	if err != nil && ctx.Err() != nil {
 		return mq.Reply{}, err
@@ -51,7 +51,7 @@ func (t *Editor) deleteQueue(ctx context.Context, q *meta.Queue, op mq.QueueDele
 	return mq.Reply{Queue: q.Name, Messages: count32(s.Ready)}, nil
 }
 
-// queuePurge is queue.purge (AMQP 0-9-1 §1.7.2.7).
+// queuePurge implements queue.purge (AMQP 0-9-1 §1.7.2.7).
 func (t *Editor) queuePurge(ctx context.Context, c meta.Current, op mq.QueuePurge) (mq.Reply, error) {
 	name := Clean(op.Name)
 	q, err := t.readable(ctx, c, name)
@@ -66,8 +66,7 @@ func (t *Editor) queuePurge(ctx context.Context, c meta.Current, op mq.QueuePurg
 	return mq.Reply{Queue: name, Messages: n}, nil
 }
 
-// exchangeDelete is exchange.delete (AMQP 0-9-1 §1.6.2.3). A missing exchange
-// is deleted already.
+// exchangeDelete implements exchange.delete (AMQP 0-9-1 §1.6.2.3). Deleting a missing exchange succeeds.
 func (t *Editor) exchangeDelete(ctx context.Context, c meta.Current, op mq.ExchangeDelete) error {
 	name := Clean(op.Name)
 	if err := checkNotDefault(name); err != nil {

@@ -10,40 +10,38 @@ import (
 	"warren/mq"
 )
 
-// Catalog is the replicated metadata as a session needs it. Any number of
-// goroutines may use it.
+// Catalog is the interface to the replicated metadata. It must be safe for concurrent use.
 type Catalog interface {
-	// View is the newest state that this node has applied.
+	// View returns the newest state that this node has applied.
 	View() *meta.View
-	// ProposeOnce commits operations, once at most, and returns when every live node
-	// has applied them. It blocks until then.
+	// ProposeOnce commits operations at most once, and blocks until every live node has applied them.
 	ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta.Result, error)
 	// ReadIndex blocks until View is at least as new as every change that was
 	// acknowledged before the call.
 	ReadIndex(ctx context.Context) error
-	// Current is the View after ReadIndex. Leased is the same for callers that come often.
+	// Current returns the View after ReadIndex. Leased is the same for frequent callers.
 	Current(ctx context.Context) (meta.Current, error)
 	Leased(ctx context.Context) (meta.Current, error)
-	// Seen blocks until every live node has applied the metadata up to index.
+	// AwaitVisible blocks until every live node has applied the metadata up to index.
 	Seen(ctx context.Context, index uint64) error
-	// Note tells of a change that somebody has asked for.
+	// Note emits an event for a requested change.
 	Note(e mq.Event)
 }
 
-// Queues asks the leaders of queues. Its methods block until the leader has
-// answered; any number of goroutines may use it.
+// Queues sends requests to queue leaders. Its methods block until the leader responds, and must be safe for
+// concurrent use.
 type Queues interface {
 	Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
 	// Created prepares a new queue for its first message.
 	Created(ctx context.Context, q *meta.Queue) error
-	// Declared is Stat for somebody who declares q again, which counts as its use.
+	// Declared is Stat for a redeclaration, which counts as a use of q.
 	Declared(ctx context.Context, q *meta.Queue, passive bool) (peer.QueueStat, error)
 	// Deleting is Stat before q is deleted: it returns once the dead letters of q can outlive it.
 	Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
-	// DeleteIf deletes q if nobody consumes from it, or nothing is ready in it, or
-	// both, and returns how many messages went with it.
+	// DeleteIf deletes q if it has no consumers (unused), no ready messages (empty), or both. It returns the
+	// number of deleted messages.
 	DeleteIf(ctx context.Context, q *meta.Queue, unused, empty bool) (uint64, error)
-	// Purge drops what is ready and returns how many messages that were.
+	// Purge drops the ready messages and returns their number.
 	Purge(ctx context.Context, q *meta.Queue) (uint32, error)
 }
 
@@ -55,23 +53,21 @@ type Placement interface {
 	PrepareStreams(ctx context.Context) error
 }
 
-// Identity is who a session acts for.
+// Identity identifies the user and connection of a session.
 type Identity struct {
 	User  mq.User
 	VHost string
-	// Run is this node's current run: what is exclusive or transient
-	// lives in its memory.
+	// Incarnation returns this node's current incarnation, which owns exclusive and transient queues.
 	Incarnation func() mq.IncarnationID
-	// Conn tells the connections of this node's run apart.
+	// Conn identifies the connection within the incarnation.
 	Conn uint64
 }
 
-// Editor carries out topology changes for one client connection, and knows
-// which queues and exchanges the client may use. Any number of goroutines may
-// use it.
+// Editor executes topology changes for one client connection, and checks its access to queues and exchanges.
+// It is safe for concurrent use.
 //
-// Each operation begins with a meta.Current, by which it checks the permissions. The Views that
-// it reads later are at least as new, so they confirm that something is there, or is not.
+// Each operation starts by checking permissions against a meta.Current. Views read later are at least as new,
+// so they are authoritative about whether an object exists.
 type Editor struct {
 	meta      Catalog
 	queues    Queues
@@ -81,24 +77,23 @@ type Editor struct {
 	quota     func() (queues, exchanges int)                                     // nil if there is none
 	replay    func(ctx context.Context, x *meta.Exchange, to meta.Binding) error // may be nil
 
-	ignoreExclusive bool // the exclusive queues of all connections are open to it
-	// restoring says that it declares a queue of a backup.
+	ignoreExclusive bool // allows access to the exclusive queues of all connections
+	// restoring is set when declaring a queue from a backup.
 	restoring bool
-	shared    *proposals // nil if its proposals go alone
+	shared    *proposals // nil if proposals are not batched
 }
 
-// New returns the Topology of one connection. replay, if it is not nil, gives what
-// an exchange has kept to a new binding of it.
+// New returns the Editor of one connection. replay, if not nil, sends an exchange's retained messages to a
+// new binding.
 func New(m Catalog, q Queues, p Placement, identity Identity, replay func(context.Context, *meta.Exchange, meta.Binding) error) *Editor {
 	return &Editor{meta: m, queues: q, placement: p, identity: identity, access: newAccess(identity.User, identity.VHost), replay: replay}
 }
 
-// Access tells what the connection's user may do.
+// Access returns the permissions of the connection's user.
 func (t *Editor) Access() *Access { return t.access }
 
-// Readable finds a queue that the client may consume and get from: 403 if it
-// may not read, 404 if there is none, 405 if it is exclusive to another
-// connection.
+// Readable returns a queue from which the client may consume. The error is a 403 without read permission, a
+// 404 if the queue is missing, and a 405 if it is exclusive to another connection.
 func (t *Editor) Readable(ctx context.Context, name string) (*meta.Queue, error) {
 	c, err := t.meta.Leased(ctx)
 	if err != nil {
@@ -107,7 +102,7 @@ func (t *Editor) Readable(ctx context.Context, name string) (*meta.Queue, error)
 	return t.readable(ctx, c, name)
 }
 
-// readable is the one check for all ways to see or remove the messages of a queue.
+// readable is the common check for all operations that read or remove a queue's messages.
 func (t *Editor) readable(ctx context.Context, c meta.Current, name string) (*meta.Queue, error) {
 	if err := t.access.Read(c, QueueResource, name); err != nil {
 		return nil, err
@@ -115,8 +110,7 @@ func (t *Editor) readable(ctx context.Context, c meta.Current, name string) (*me
 	return t.queue(ctx, name)
 }
 
-// Change carries op out. When it returns without an error, every live node
-// has applied the change.
+// Change executes op. On success, every live node has applied the change.
 func (t *Editor) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 	c, err := t.meta.Leased(ctx)
 	if err != nil {
@@ -153,8 +147,8 @@ func (t *Editor) change(ctx context.Context, c meta.Current, op mq.Op) (mq.Reply
 	return mq.Reply{}, fmt.Errorf("no rule for %T", op)
 }
 
-// queue finds a queue that the client may use: 404 if there is none, 405 if
-// it is exclusive to another connection. Permissions are another question.
+// queue returns a queue that the client may use: 404 if it is missing, 405 if it is exclusive to another
+// connection. It does not check permissions.
 func (t *Editor) queue(ctx context.Context, name string) (*meta.Queue, error) {
 	for {
 		q, err := t.lookupQueue(name)
@@ -167,9 +161,9 @@ func (t *Editor) queue(ctx context.Context, name string) (*meta.Queue, error) {
 	}
 }
 
-// deletedWithOwner reports whether q was the exclusive queue of a connection that is no
-// more. The node of that connection says so; if it has crashed, it is counted as
-// ended within a second, and its queues go. Until then nobody knows.
+// deletedWithOwner reports whether q was exclusive to a connection that has closed. It queries the owner's
+// node. If that node has crashed, the result is unknown until its incarnation is ended, within a second, and
+// its queues are deleted.
 func (t *Editor) deletedWithOwner(ctx context.Context, q *meta.Queue) bool {
 	if t.mayUse(q) {
 		return false
@@ -178,7 +172,7 @@ func (t *Editor) deletedWithOwner(ctx context.Context, q *meta.Queue) bool {
 	return err != nil && t.meta.View().QueueByID(q.ID) == nil
 }
 
-// lookupQueue finds a queue, whosever it is: 404 if there is none.
+// lookupQueue returns a queue regardless of its owner, or a 404.
 func (t *Editor) lookupQueue(name string) (*meta.Queue, error) {
 	if q := t.meta.View().Queue(t.identity.VHost, name); q != nil {
 		return q, nil
@@ -186,7 +180,7 @@ func (t *Editor) lookupQueue(name string) (*meta.Queue, error) {
 	return nil, meta.NoQueue(t.identity.VHost, name)
 }
 
-// exchange finds an exchange: 404 if there is none.
+// exchange returns an exchange, or a 404.
 func (t *Editor) exchange(name string) (*meta.Exchange, error) {
 	if x := t.meta.View().Exchange(t.identity.VHost, name); x != nil {
 		return x, nil
@@ -199,8 +193,8 @@ func (t *Editor) mayUse(q *meta.Queue) bool {
 	return !q.Exclusive || t.ignoreExclusive || q.Owner == t.identity.Incarnation() && q.OwnerConn == t.identity.Conn
 }
 
-// awaitDeletionVisible answers a client that deletes what is not there: somebody else may be
-// deleting it, and it must be gone at all nodes.
+// awaitDeletionVisible completes the deletion of a missing object. Another client may still be deleting it,
+// and it must be gone on all nodes.
 func (t *Editor) awaitDeletionVisible(ctx context.Context) error {
 	return t.meta.Seen(ctx, t.meta.View().Index())
 }

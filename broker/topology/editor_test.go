@@ -13,13 +13,13 @@ import (
 	"warren/mq"
 )
 
-// fakeCatalog is a cluster of one node whose log commits at once. While
-// behind is set, the node has not heard of anything later.
+// fakeCatalog is a single-node cluster whose log commits immediately. While staleView is set, View returns
+// it.
 type fakeCatalog struct {
 	state          *meta.State
 	index          uint64
 	staleView      *meta.View
-	stale          int // so many proposals are decided in another term
+	stale          int // number of upcoming proposals that are applied as stale
 	reads, entries int
 	events         []mq.Event // of Note
 }
@@ -60,7 +60,7 @@ func (c *fakeCatalog) ProposeOnce(_ context.Context, ops ...meta.Op) ([]meta.Res
 	return results, err
 }
 
-// fakeQueues are as full as their names say in the map.
+// fakeQueues returns fixed counts by queue name.
 type fakeQueues struct {
 	stat map[string]peer.QueueStat
 	err  error
@@ -103,8 +103,8 @@ type firstGroup struct{}
 
 func (firstGroup) GroupFor(string, string, mq.Table) mq.GroupID { return 1 }
 
-// fixture is the fixture: guest may do everything in vhost "/", user bob
-// configures conf-, writes write- and reads read- and conf-read-.
+// fixture is a test cluster. User guest has all permissions in vhost "/". User bob may configure conf-*,
+// write write-*, and read read-* and conf-read-*.
 type fixture struct {
 	*Editor
 	t           *testing.T
@@ -160,7 +160,7 @@ func checkErrorText(t *testing.T, err error, want string) {
 const lockedX = "RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'x' in vhost '/'. It could be originally " +
 	"declared on another connection or the exclusive property value does not match that of the original declaration."
 
-// populate declares what the table below is about.
+// populate declares the objects that the test tables refer to.
 func (f *fixture) populate() {
 	f.mustChange(mq.QueueDeclare{Name: "q", Durable: true})
 	f.mustChange(mq.QueueDeclare{Name: "busy", Durable: true})
@@ -178,8 +178,8 @@ func TestErrorsMatchRabbitMQ(t *testing.T) {
 	)
 	arg := func(k string, v any) mq.Table { return mq.Table{{Key: k, Value: v}} }
 	for _, c := range []struct {
-		user string // guest
-		conn uint64 // 1
+		user string // default guest
+		conn uint64 // default 1
 		op   mq.Op
 		want string
 	}{
@@ -259,7 +259,7 @@ func TestErrorsMatchRabbitMQ(t *testing.T) {
 	}
 }
 
-// size counts what is declared.
+// size returns the numbers of queues, exchanges and bindings.
 func (f *fixture) size() [3]int {
 	v := f.catalog.state.View()
 	return [3]int{v.QueueCount(), v.ExchangeCount(), v.BindingCount()}
@@ -274,7 +274,7 @@ func TestQueueArgumentValidation(t *testing.T) {
 	for _, c := range []struct {
 		key   string
 		value any
-		want  string // "" for accepted; a text with %s gets key
+		want  string // "" means success
 	}{
 		{"x-queue-type", "classic", ""},
 		{"x-queue-type", "quorum", ""},
@@ -356,9 +356,9 @@ func TestQueuePlacement(t *testing.T) {
 		t.Errorf("the server named a queue %q", generated)
 	}
 	if again := f.mustChange(mq.QueueDeclare{}).Queue; again == generated {
-		t.Error("the server gave a name twice")
+		t.Error("generated name was repeated")
 	}
-	// Another node's client may use what is transient here.
+	// A client of another node may use this node's transient queue.
 	f.incarnation++
 	if _, err := f.editorFor("guest", 9).Readable(t.Context(), "transient"); err != nil {
 		t.Error(err)
@@ -412,8 +412,7 @@ func TestDeleteMissingObjectSucceeds(t *testing.T) {
 	}
 }
 
-// What another node has acknowledged is found although this node has not
-// applied it yet, and what it has deleted does not stand in the way.
+// A lagging node must observe creations and deletions that another node has acknowledged.
 func TestNotFoundIsConfirmed(t *testing.T) {
 	for _, op := range []mq.Op{
 		mq.QueueDeclare{Name: "late", Passive: true},
@@ -445,7 +444,7 @@ func TestNotFoundIsConfirmed(t *testing.T) {
 	}
 }
 
-// endedOwner answers for a queue whose connection is no more: the queue goes meanwhile.
+// endedOwner simulates a closed owner connection: the queue is deleted during Stat.
 type endedOwner struct{ *fakeQueues }
 
 func (o endedOwner) Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
@@ -453,12 +452,12 @@ func (o endedOwner) Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, er
 	return peer.QueueStat{}, cmp.Or(err, error(meta.NoQueue(q.VHost, q.Name)))
 }
 
-// A client that comes back finds its exclusive queue of before gone, and not locked.
+// A reconnecting client finds its previous exclusive queue deleted, not locked.
 func TestClosedConnectionDoesNotLockQueue(t *testing.T) {
 	const gone = "NOT_FOUND - no queue 'x' in vhost '/'"
 	for _, c := range []struct {
 		op   mq.Op
-		want string // "" if it is done
+		want string // "" means success
 	}{
 		{mq.QueueDeclare{Name: "x", Exclusive: true}, ""},
 		{mq.QueueDeclare{Name: "x", Passive: true}, gone},
@@ -481,8 +480,8 @@ func TestClosedConnectionDoesNotLockQueue(t *testing.T) {
 	}
 }
 
-// What another node has acknowledged as gone is not taken for there by a node that has not
-// applied it yet: nobody would hear that it is missing.
+// A lagging node must not treat a remotely deleted object as existing, or a redeclaration would silently do
+// nothing.
 func TestRedeclareAfterRemoteDeletion(t *testing.T) {
 	behind := func() *fixture {
 		f := newFixture(t)
@@ -500,12 +499,12 @@ func TestRedeclareAfterRemoteDeletion(t *testing.T) {
 	f := behind()
 	f.mustChange(mq.ExchangeDeclare{Name: "h", Type: "headers", Durable: true})
 	if f.catalog.state.View().Exchange("/", "h") == nil {
-		t.Error("an exchange is declared, and not there")
+		t.Error("declared exchange does not exist")
 	}
 	f = behind()
 	f.mustChange(mq.QueueBind{Queue: "q", Exchange: "e", RoutingKey: "k"})
 	if f.catalog.state.View().BindingCount() == 0 {
-		t.Error("a queue is bound, and gets nothing")
+		t.Error("binding was not recreated")
 	}
 	_, err := behind().Change(t.Context(), mq.ExchangeDeclare{Name: "h", Passive: true})
 	checkErrorText(t, err, "NOT_FOUND - no exchange 'h' in vhost '/'")
@@ -516,7 +515,7 @@ func TestStaleProposalsRetried(t *testing.T) {
 	f.catalog.stale = 3
 	f.mustChange(mq.QueueDeclare{Name: "q", Durable: true})
 	if f.catalog.View().Queue("/", "q") == nil {
-		t.Error("the queue is not there")
+		t.Error("the queue does not exist")
 	}
 	f.catalog.stale = 1 << 20
 	_, err := f.Change(t.Context(), mq.QueueDeclare{Name: "r", Durable: true})

@@ -11,13 +11,12 @@ import (
 	"warren/mq"
 )
 
-// reservedPrefix begins the names that only the server may give
-// (AMQP 0-9-1 §1.6.2.1.3 and §1.7.2.1.2).
+// reservedPrefix starts the names that only the server may assign (AMQP 0-9-1 §1.6.2.1.3 and §1.7.2.1.2).
 const reservedPrefix = "amq."
 
 func isReserved(name string) bool { return strings.HasPrefix(name, reservedPrefix) }
 
-// checkReserved refuses to make something with a reserved name.
+// checkReserved rejects a reserved name.
 func checkReserved(kind, name string) error {
 	if !isReserved(name) {
 		return nil
@@ -25,8 +24,7 @@ func checkReserved(kind, name string) error {
 	return mq.Errorf(mq.AccessRefused, "%s name '%s' contains reserved prefix 'amq.*'", kind, name)
 }
 
-// checkQueueName is checkReserved for a queue. One that is restored gets the name back that the
-// server gave it.
+// checkQueueName is checkReserved for a queue. A restored queue may keep its server-generated name.
 func checkQueueName(name string, restored bool) error {
 	if restored && strings.HasPrefix(name, generatedPrefix+"-") {
 		return nil
@@ -34,7 +32,7 @@ func checkQueueName(name string, restored bool) error {
 	return checkReserved("queue", name)
 }
 
-// checkNotDefault refuses to do anything to the default exchange but publish.
+// checkNotDefault rejects the default exchange, which supports only publishing.
 func checkNotDefault(exchange string) error {
 	if exchange != "" {
 		return nil
@@ -42,7 +40,7 @@ func checkNotDefault(exchange string) error {
 	return mq.Errorf(mq.AccessRefused, "operation not permitted on the default exchange")
 }
 
-// Clean removes line ends from a name, as RabbitMQ does before it looks at it.
+// Clean removes CR and LF from a name, as RabbitMQ does.
 func Clean(name string) string {
 	if !strings.ContainsAny(name, "\r\n") {
 		return name
@@ -50,9 +48,8 @@ func Clean(name string) string {
 	return strings.NewReplacer("\r", "", "\n", "").Replace(name)
 }
 
-// namePrefixArg is the argument by which a client chooses how the name begins that
-// the server gives its queue (RabbitMQ 4.3). It is not one of the queue's
-// arguments, and means nothing for a queue that has a name.
+// namePrefixArg sets the prefix of a server-generated queue name (RabbitMQ 4.3). It is not stored with the
+// queue, and is ignored for a named queue.
 const namePrefixArg = "x-name-prefix"
 
 const (
@@ -60,13 +57,13 @@ const (
 	maxNamePrefixBytes = 64
 )
 
-// generateName makes a name for a queue that a client leaves to the server.
+// generateName returns a name for a server-named queue.
 func generateName(args mq.Table) (string, error) {
 	prefix, _ := args.String(namePrefixArg)
 	switch {
 	case len(prefix) > maxNamePrefixBytes:
 		return "", mq.Errorf(mq.PreconditionFailed, "invalid arg '%s': %d bytes long, the limit is %d", namePrefixArg, len(prefix), maxNamePrefixBytes)
-	case !utf8.ValidString(prefix): // nobody could say the name in a method
+	case !utf8.ValidString(prefix): // clients could not refer to the queue
 		return "", mq.Errorf(mq.PreconditionFailed, "invalid arg '%s': not UTF-8", namePrefixArg)
 	}
 	if prefix = Clean(prefix); prefix == "" {
@@ -84,7 +81,7 @@ func generateName(args mq.Table) (string, error) {
 	return prefix + "-" + base64.RawURLEncoding.EncodeToString(b[:]), nil
 }
 
-// withoutNamePrefix are the arguments that a queue is made with.
+// withoutNamePrefix returns args without namePrefixArg.
 func withoutNamePrefix(args mq.Table) mq.Table {
 	if _, ok := args.Get(namePrefixArg); !ok {
 		return args

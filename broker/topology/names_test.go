@@ -11,7 +11,7 @@ func prefixed(name string, prefix any) mq.QueueDeclare {
 	return mq.QueueDeclare{Name: name, Exclusive: true, Args: mq.Table{{Key: "x-message-ttl", Value: int32(60000)}, {Key: namePrefixArg, Value: prefix}}}
 }
 
-// What RabbitMQ 4.3 does, and its limit.
+// The behavior and the limit match RabbitMQ 4.3.
 func TestGeneratedNamePrefix(t *testing.T) {
 	longest := strings.Repeat("x", maxNamePrefixBytes)
 	for _, c := range []struct {
@@ -52,6 +52,6 @@ func TestInvalidNamePrefixRejected(t *testing.T) {
 		checkErrorText(t, err, want)
 	}
 	if n := f.size()[0]; n != 0 {
-		t.Errorf("%d queues were made all the same", n)
+		t.Errorf("%d queues were created, want 0", n)
 	}
 }

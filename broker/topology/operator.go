@@ -14,38 +14,36 @@ import (
 	"warren/mq"
 )
 
-// Bounds of what an operator may set.
+// Limits on the values that an operator may set.
 const (
 	maxTags             = 64
 	maxTagBytes         = 255
 	maxSettingNameBytes = 300
 	maxSettingBytes     = 64 << 10
 	maxNameBytes        = 255
-	// maxChangeBytes bounds one change, and the changes that are committed together. An entry that
-	// no frame between nodes can carry would never be replicated.
+	// maxChangeBytes limits one change, and one batch of changes. An entry too large for a frame would never
+	// be replicated.
 	maxChangeBytes = 1 << 20
 )
 
-// Operator carries out what operators want, who may do anything. Any number of
-// goroutines may use it.
+// Operator executes administrative changes without permission checks. It is safe for concurrent use.
 type Operator struct {
 	Catalog     Catalog
 	Queues      Queues
 	Placement   Placement
-	Incarnation func() mq.IncarnationID // this node's present one
+	Incarnation func() mq.IncarnationID // returns this node's current incarnation
 	VHosts      VHostDefaults
 
-	declarations proposals // of DeclareAs
+	declarations proposals // batches the proposals of DeclareAs
 }
 
-// Access tells what a user may do in a vhost.
+// Access returns a user's permissions in a vhost.
 func (o *Operator) Access(user mq.User, vhost string) *Access {
 	return newAccess(user, vhost)
 }
 
-// Administer checks a change that an operator wants, and commits it. When it
-// returns, every live node has applied it; changed says whether there was
-// something to change.
+// Administer validates and commits an administrative change, and returns once every live node has applied it.
+// changed reports whether it had any effect.
 func (o *Operator) Administer(ctx context.Context, op meta.Op) (changed bool, err error) {
 	if err := o.CheckChange(op); err != nil {
 		return false, err
@@ -63,7 +61,7 @@ func (o *Operator) Administer(ctx context.Context, op meta.Op) (changed bool, er
 	if err != nil {
 		return false, err
 	}
-	switch op := op.(type) { // its settings go with it
+	switch op := op.(type) { // also delete the object's settings
 	case meta.VHostDelete:
 		ops = append(ops, meta.SettingDelete{Name: meta.VHostLimits(op.Name)})
 	case meta.UserDelete:
@@ -94,19 +92,19 @@ func checkDeletable(v *meta.View, vhost string) error {
 	return nil
 }
 
-// maxBatchOps is how many changes are committed together.
+// maxBatchOps limits the changes that are committed together.
 const maxBatchOps = 1000
 
-// AdministerAll is Administer for changes that only add to what is there. It
-// returns how many were made, in their order, before the first error.
+// AdministerAll is Administer for a list of additive changes. It returns how many succeeded, in order, before
+// the first error.
 func (o *Operator) AdministerAll(ctx context.Context, all []meta.Op) (made int, err error) {
 	c, err := o.Catalog.Current(ctx)
 	if err != nil {
 		return 0, err
 	}
 	var ops []meta.Op
-	var requested []bool // or it comes with a vhost: what the caller wants besides may be there first
-	vhosts := 0          // that are new
+	var requested []bool // false for vhost defaults, which may conflict with the caller's own changes
+	vhosts := 0          // new vhosts
 	for _, op := range all {
 		if err := o.CheckChange(op); err != nil {
 			return 0, err
@@ -141,8 +139,8 @@ func (o *Operator) AdministerAll(ctx context.Context, all []meta.Op) (made int, 
 	return made, nil
 }
 
-// splitBatches divides changes into those that are committed together. A step ends among consecutive policies of a
-// vhost only if they do not fit into one: without a policy of higher priority, a limit could discard messages.
+// splitBatches splits changes into batches that are committed together. Consecutive policies of a vhost are
+// split only if they exceed one batch: without a policy of higher priority, a limit could discard messages.
 func splitBatches(ops []meta.Op) iter.Seq[[]meta.Op] {
 	return func(yield func([]meta.Op) bool) {
 		for len(ops) > 0 {
@@ -174,8 +172,7 @@ func checkSize(op meta.Op) error {
 	return nil
 }
 
-// CheckChange says what is wrong with a change that an operator wants, as far as
-// that can be seen before it is made.
+// CheckChange validates an administrative change as far as is possible before it is applied.
 func (o *Operator) CheckChange(op meta.Op) error {
 	if err := checkAdministration(op); err != nil {
 		return err
@@ -183,7 +180,7 @@ func (o *Operator) CheckChange(op meta.Op) error {
 	return firstError(checkSize(op), checkLookAround(o.Catalog.View(), op), checkPassword(o.Catalog.View(), op), checkLevel(o.Catalog.View(), op))
 }
 
-// ForgetNode removes a node for good.
+// ForgetNode permanently removes a node.
 func (o *Operator) ForgetNode(ctx context.Context, id mq.NodeID) error {
 	c, err := o.Catalog.Current(ctx)
 	if err != nil {
@@ -221,8 +218,8 @@ func (o *Operator) SetMaintenance(ctx context.Context, name string, on bool) err
 	return err
 }
 
-// CheckDeclaration is CheckChange for a queue or an exchange that is not there. What needs a
-// feature that is not here, such as a plugin's type of exchange, is mq.NotImplemented.
+// CheckDeclaration is CheckChange for a new queue or exchange. An unsupported feature, such as a plugin's
+// exchange type, yields mq.NotImplemented.
 func (o *Operator) CheckDeclaration(vhost string, op mq.Op) error {
 	switch op := op.(type) {
 	case mq.QueueDeclare:
@@ -248,7 +245,7 @@ func (o *Operator) CheckBinding(x *meta.Exchange, b *meta.Binding, q *meta.Queue
 	return arguments.CheckBinding(x, b, q)
 }
 
-// checkAdministration checks what the replicated state takes unchecked.
+// checkAdministration validates the fields that the state machine does not.
 func checkAdministration(op meta.Op) error {
 	switch op := op.(type) {
 	case meta.UserPut:
@@ -311,10 +308,9 @@ func checkTags(tags []string) error {
 	return nil
 }
 
-// checkLookAround refuses regular expressions that members of the cluster cannot
-// read yet: their replicas would apply a policy to other queues, and a permission
-// would grant nothing there. Nobody could set one before, so no log has one from
-// before the level.
+// checkLookAround rejects look-around expressions until all members support them. Older replicas would apply
+// a policy to different queues, and a permission would grant nothing there. No log contains such an
+// expression from before the level.
 func checkLookAround(v *meta.View, op meta.Op) error {
 	if v.Level() >= meta.LevelLookAround {
 		return nil
@@ -336,15 +332,15 @@ func checkLookAround(v *meta.View, op meta.Op) error {
 	return nil
 }
 
-// DeleteQueueAs deletes a queue for an operator, who may delete any: its
-// ready messages are counted. A queue that is gone is deleted already.
+// DeleteQueueAs deletes any queue for an operator, and returns its number of ready messages. Deleting a
+// missing queue succeeds.
 func (o *Operator) DeleteQueueAs(ctx context.Context, operator string, q *meta.Queue, ifUnused, ifEmpty bool) (uint32, error) {
 	t := New(o.Catalog, o.Queues, o.Placement, Identity{User: mq.User{Name: operator}, VHost: q.VHost, Incarnation: func() mq.IncarnationID { return 0 }}, nil)
 	r, err := t.deleteQueue(ctx, q, mq.QueueDelete{Name: q.Name, IfUnused: ifUnused, IfEmpty: ifEmpty})
 	return r.Messages, err
 }
 
-// PurgeQueue drops what is ready in a queue for an operator, who may purge any.
+// PurgeQueue drops the ready messages of any queue for an operator.
 func (o *Operator) PurgeQueue(ctx context.Context, q *meta.Queue) (uint32, error) {
 	n, err := o.Queues.Purge(ctx, q)
 	if err == nil {
@@ -353,8 +349,8 @@ func (o *Operator) PurgeQueue(ctx context.Context, q *meta.Queue) (uint32, error
 	return n, err
 }
 
-// checkSetting lets operators change limits and global parameters only, their first
-// login make the key of sessions, and their restores mark queues.
+// checkSetting restricts operators to limits, global parameters, the session key (created at the first login)
+// and restore marks.
 func checkSetting(name string) error {
 	_, global := meta.GlobalParameterName(name)
 	if !global && !meta.IsLimits(name) && !meta.IsRestoring(name) && name != meta.SessionKey {
@@ -391,9 +387,8 @@ func checkLevel(v *meta.View, op meta.Op) error {
 	return nil
 }
 
-// DeclareAs makes a queue, an exchange or a binding in a vhost for an operator,
-// who may make any. A queue or exchange that is there stays as it is, whatever
-// op says of it, as RabbitMQ imports definitions.
+// DeclareAs creates a queue, exchange or binding for an operator, without permission checks. As in RabbitMQ's
+// import of definitions, an existing queue or exchange is left unchanged even if op differs.
 func (o *Operator) DeclareAs(ctx context.Context, operator, vhost string, op mq.Op) error {
 	who := Identity{User: mq.User{Name: operator}, VHost: vhost, Incarnation: o.Incarnation}
 	c, err := o.Catalog.Leased(ctx)

@@ -5,12 +5,11 @@ import (
 	"warren/mq"
 )
 
-// checkPassword refuses the hash of a password that nobody could log in with: anywhere, or at
-// members of the cluster that do not know its algorithm yet. Those could not even read that a
-// user has two.
+// checkPassword rejects a password hash whose algorithm is unknown, or not yet supported by all members. It
+// also rejects a second password until all members can decode one.
 func checkPassword(v *meta.View, op meta.Op) error {
 	var p meta.Password
-	rotates := false // that let the same user in
+	rotates := false // the user will have two valid passwords
 	switch op := op.(type) {
 	case meta.UserPut:
 		p = (*meta.User)(&op).Password()

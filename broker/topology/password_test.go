@@ -39,11 +39,11 @@ func TestUnknownHashAlgorithmRejected(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	if err := o.CheckChange(meta.UserPut{Name: "ann", Algorithm: "bcrypt"}); err != nil {
-		t.Errorf("of a user without a password: %v", err)
+		t.Errorf("user without a password: %v", err)
 	}
 }
 
-// hookContext is the context of a login that something happens to while its password is compared.
+// hookContext runs onDone when Done is called, which happens during a slow password check.
 type hookContext struct {
 	context.Context
 	onDone func()

@@ -18,32 +18,31 @@ import (
 )
 
 const (
-	maxCachedPasswords = 20_000 // that are remembered: some megabytes
+	maxCachedPasswords = 20_000 // a few megabytes
 	passwordCacheTTL   = 5 * time.Minute
 )
 
-// PasswordChecker compares passwords. Slow hashes take at most half of the processors at once, so that many
-// clients who come together leave the others for messages.
+// PasswordChecker verifies passwords against their hashes, for logins of any protocol. Slow hashes use at
+// most half of the processors, so that a burst of logins leaves the rest for messages.
 //
-// What came out of a slow comparison is remembered for a while: scrapers of the HTTP API log in
-// with each request. An answer is under a MAC of the user's name, hashes and the password, so
-// it says what is true for ever: that this password belongs to these hashes, or does not. Which
-// hashes are the user's is looked up each time, and so no change has to reach what is remembered.
+// Results of slow comparisons are cached, because HTTP API scrapers log in with each request. The cache key
+// is a MAC of the user name, the hashes and the password, so an entry can never become wrong. The user's
+// hashes are looked up on each check, so the cache needs no invalidation.
 type PasswordChecker struct {
-	verify func(p meta.Password, password string) bool // meta.Password.Is, or a test's
+	verify func(p meta.Password, password string) bool // meta.Password.Is, except in tests
 	nowMs  func() int64
-	slots  chan struct{} // one for each slow comparison at work
+	slots  chan struct{} // semaphore for slow comparisons
 	secret [sha256.Size]byte
 
-	mu           sync.Mutex // guards what follows
+	mu           sync.Mutex // guards the fields below
 	cache        recent.Map[passwordDigest, meta.Password]
-	maxSlow      int    // slow hashes that a password is compared with,
-	maxSlowIndex uint64 // as of this index of the metadata
+	maxSlow      int    // the most slow hashes that any user has
+	maxSlowIndex uint64 // metadata index at which maxSlow was computed
 }
 
 type passwordDigest [sha256.Size]byte
 
-// NewPasswordChecker returns a Checker that remembers nothing yet. nowMs tells which passwords have ended.
+// NewPasswordChecker returns a PasswordChecker with an empty cache. nowMs is the clock for password expiry.
 func NewPasswordChecker(nowMs func() int64) *PasswordChecker {
 	c := &PasswordChecker{
 		verify: meta.Password.Is,
@@ -55,16 +54,16 @@ func NewPasswordChecker(nowMs func() int64) *PasswordChecker {
 	return c
 }
 
-// stranger and dummySlowHash stand for users that there are not, or who have fewer hashes than others.
-// No password is known that they are made of.
+// dummyHash and dummySlowHash equalize the work for unknown users and users with fewer hashes. No known
+// password matches them.
 var (
 	dummyHash     = meta.Password{Hash: base64.StdEncoding.EncodeToString(make([]byte, 36)), Algorithm: meta.HashSHA256}
 	dummySlowHash = meta.Password{Hash: base64.StdEncoding.EncodeToString(make([]byte, 48)), Algorithm: meta.HashPBKDF2}
 )
 
-// Check returns the one of a user's passwords that password is; it has no hash if there is none. A
-// refusal takes as long for a user that there is not as for any other, whatever hashes they have:
-// it does not tell who there is. An error says that there was no time to find out.
+// Check returns the user's hash that matches password, or a zero Password. A failed check takes the same time
+// for every user name, so it does not reveal which users exist. An error means that ctx ended before the
+// check could run.
 func (c *PasswordChecker) Check(ctx context.Context, current meta.Current, user, password string) (meta.Password, error) {
 	v := current.View()
 	var slow []meta.Password
@@ -95,7 +94,7 @@ func (c *PasswordChecker) Check(ctx context.Context, current meta.Current, user,
 	case <-ctx.Done():
 		return meta.Password{}, fmt.Errorf("too many password checks are in progress: %w", ctx.Err())
 	}
-	if p, ok := c.lookup(key); ok { // others may have asked the same, and waited less
+	if p, ok := c.lookup(key); ok { // a concurrent check may have filled the cache
 		return p, nil
 	}
 	for len(slow) < comparisons {
@@ -112,12 +111,12 @@ func (c *PasswordChecker) Check(ctx context.Context, current meta.Current, user,
 	return found, nil
 }
 
-// Good reports whether a password that Check has returned still is one of the user's.
+// StillValid reports whether a password returned by Check is still one of the user's.
 func (c *PasswordChecker) Good(v *meta.View, u *meta.User, p meta.Password) bool {
 	return slices.Contains(v.Passwords(u, c.nowMs()), p)
 }
 
-// maxSlowHashes is how many slow hashes the user has who has most of them.
+// maxSlowHashes returns the largest number of slow hashes that any user has.
 func (c *PasswordChecker) maxSlowHashes(v *meta.View) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -147,7 +146,7 @@ func (c *PasswordChecker) lookup(key passwordDigest) (meta.Password, bool) {
 	defer c.mu.Unlock()
 	p, ok := c.cache.Get(key)
 	if ok && p.Hash != "" {
-		c.cache.Put(key, p) // guesses do not have it forgotten while it is used
+		c.cache.Put(key, p) // refresh, so that wrong guesses do not evict a password in use
 	}
 	return p, ok
 }

@@ -8,7 +8,7 @@ import (
 	"warren/fsm/meta"
 )
 
-// checkerFixture is metadata with users. Comparisons with slow hashes are counted.
+// checkerFixture is a PasswordChecker with user metadata. It counts slow comparisons.
 type checkerFixture struct {
 	*PasswordChecker
 	t             *testing.T
@@ -34,7 +34,7 @@ func newCheckerFixture(t *testing.T) *checkerFixture {
 	return b
 }
 
-// slowHash is what a book takes for the slow hash of a password.
+// slowHash returns a fake slow hash of password.
 func slowHash(password string) meta.Password {
 	return meta.Password{Hash: "of " + password, Algorithm: meta.HashPBKDF2}
 }
@@ -56,7 +56,7 @@ func (b *checkerFixture) put(user string, p meta.Password) {
 	b.apply(meta.UserPut{Name: user, PasswordHash: p.Hash, Algorithm: p.Algorithm})
 }
 
-// try says whether a password is right, and how many slow comparisons that took.
+// try reports whether a password is accepted, and the number of slow comparisons made.
 func (b *checkerFixture) try(user, password string) (ok bool, slow int) {
 	b.t.Helper()
 	before := b.slow
@@ -78,7 +78,7 @@ func TestFailedCheckCostIndependentOfUser(t *testing.T) {
 		}
 	}
 	b.put("slow", slowHash("a"))
-	for i, want := range []int{1, 0} { // then it is known
+	for i, want := range []int{1, 0} { // the second attempt is cached
 		for _, user := range append(all, "slow") {
 			if ok, slow := b.try(user, "wrong"); ok || slow != want {
 				t.Errorf("attempt %d, %s: %v after %d slow comparisons, want %d", i+1, user, ok, slow, want)
@@ -104,14 +104,14 @@ func TestCachedResultInvalidAfterPasswordChange(t *testing.T) {
 	}
 	b.put("ann", slowHash("b"))
 	if ok, _ := b.try("ann", "a"); ok {
-		t.Error("the old password is right after a change")
+		t.Error("the old password is accepted after a change")
 	}
 	if ok, _ := b.try("ann", "b"); !ok {
-		t.Error("the new password is wrong")
+		t.Error("the new password is rejected")
 	}
 	b.apply(meta.UserDelete{Name: "ann"})
 	if ok, _ := b.try("ann", "b"); ok {
-		t.Error("a user who is deleted may log in")
+		t.Error("a deleted user can log in")
 	}
 	if ok, _ := b.try("bob", "b"); ok {
 		t.Error("another user may log in")
@@ -121,7 +121,7 @@ func TestCachedResultInvalidAfterPasswordChange(t *testing.T) {
 func TestCacheKeyUsesSecret(t *testing.T) {
 	one, other := newCheckerFixture(t), newCheckerFixture(t)
 	if one.cacheKey("ann", "a", nil) == other.cacheKey("ann", "a", nil) {
-		t.Error("two nodes remember the same of a password: there is no secret in it")
+		t.Error("two checkers derive the same cache key")
 	}
 }
 
@@ -132,7 +132,7 @@ func TestSlowComparisonWaitsForSlotUntilCanceled(t *testing.T) {
 	b.try("bob", "b")
 	b.onSlowCompare = func() {
 		if n := len(b.slots); n != 1 {
-			t.Errorf("%d places are taken", n)
+			t.Errorf("%d slots are taken", n)
 		}
 	}
 	for range cap(b.slots) {
@@ -141,16 +141,16 @@ func TestSlowComparisonWaitsForSlotUntilCanceled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if p, err := b.Check(ctx, meta.Certify(b.state.View()), "ann", "a"); err == nil {
-		t.Errorf("with all places taken: %+v", p)
+		t.Errorf("with all slots taken: %+v", p)
 	}
 	if ok, _ := b.try("bob", "b"); !ok {
-		t.Error("who has just logged in has to wait")
+		t.Error("cached password was not accepted while all slots were taken")
 	}
 	for range cap(b.slots) {
 		<-b.slots
 	}
 	if ok, _ := b.try("ann", "a"); !ok {
-		t.Error("the next one may not log in")
+		t.Error("login failed after the slots were released")
 	}
 }
 
@@ -162,12 +162,12 @@ func TestWrongGuessesDoNotEvictActivePassword(t *testing.T) {
 		b.try("ann", fmt.Sprint("guess", i))
 		if i%(maxCachedPasswords/4) == 0 {
 			if _, slow := b.try("ann", "a"); slow > 0 {
-				t.Fatalf("forgotten after %d guesses", i)
+				t.Fatalf("evicted after %d guesses", i)
 			}
 		}
 	}
 	if n := b.cache.Len(); n > maxCachedPasswords {
-		t.Errorf("%d answers are kept", n)
+		t.Errorf("%d results are cached", n)
 	}
 }
 

@@ -5,12 +5,12 @@ import (
 	"warren/mq"
 )
 
-// LimitBy bounds the queues and exchanges of the cluster by the numbers that quota returns; 0 is any
-// number. They are checked before a declaration is proposed, so concurrent declarations can exceed
-// them, as in RabbitMQ. LimitBy must be called before the first operation.
+// LimitBy limits the cluster's queues and exchanges to the numbers that quota returns; 0 means unlimited.
+// They are checked before a declaration is proposed, so concurrent declarations can exceed them, as in
+// RabbitMQ. LimitBy must be called before the first operation.
 func (t *Editor) LimitBy(quota func() (queues, exchanges int)) { t.quota = quota }
 
-// checkQueueQuota refuses a new queue that would be one too many in its vhost or in the cluster.
+// checkQueueQuota rejects a new queue if its vhost or the cluster is at the limit.
 func (t *Editor) checkQueueQuota(v *meta.View, vhost, queue string) error {
 	if err := checkQueueLimit(v, vhost, queue); err != nil || t.quota == nil {
 		return err
@@ -21,7 +21,7 @@ func (t *Editor) checkQueueQuota(v *meta.View, vhost, queue string) error {
 	return nil
 }
 
-// checkExchangeQuota refuses a new exchange that would be one too many in the cluster.
+// checkExchangeQuota rejects a new exchange if the cluster is at the limit.
 func (t *Editor) checkExchangeQuota(v *meta.View, vhost, exchange string) error {
 	if t.quota == nil {
 		return nil

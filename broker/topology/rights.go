@@ -2,9 +2,9 @@ package topology
 
 import "warren/fsm/meta"
 
-// Rights tells what a user may do with an exchange or a queue of a name, and by which pattern:
-// configure, write and read it, and write-key and read-key if the user has topic permissions
-// for the exchange. It tells nothing of who has no access to the vhost.
+// Rights calls report for each permission of a user on the named exchange or queue, with the deciding
+// pattern: configure, write and read, plus write-key and read-key if the user has topic permissions for the
+// exchange. It reports nothing for a user without access to the vhost.
 func (*Operator) Rights(v *meta.View, user, vhost, name, key string, report func(permission, pattern string, granted bool)) {
 	p := v.Permission(user, vhost)
 	if p == nil {

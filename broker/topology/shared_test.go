@@ -13,7 +13,7 @@ import (
 	"warren/mq"
 )
 
-// slowCatalog is a fakeCatalog for concurrent callers, whose proposals wait until open is closed.
+// slowCatalog makes a Catalog safe for concurrent use, and blocks proposals until open is closed.
 type slowCatalog struct {
 	Catalog
 	mu   sync.Mutex
@@ -49,7 +49,7 @@ func (c *slowCatalog) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta.R
 	return c.Catalog.ProposeOnce(ctx, ops...)
 }
 
-// busyOperator is an Operator whose further declarations have to wait for a turn.
+// busyOperator is an Operator at its concurrency limit, so that further declarations are queued.
 type busyOperator struct {
 	Operator
 	catalog  *slowCatalog

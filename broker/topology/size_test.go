@@ -46,7 +46,7 @@ func TestSplitBatchesKeepsVHostPoliciesTogether(t *testing.T) {
 		ops  []meta.Op
 		want []int
 	}{
-		"in turn":                {slices.Concat(policies("a", 600), policies("b", 600)), []int{600, 600}},
+		"two vhosts":             {slices.Concat(policies("a", 600), policies("b", 600)), []int{600, 600}},
 		"after a default policy": {slices.Concat(policies("new", 1), policies("a", 998), policies("b", 2), policies("new", 1)), []int{999, 3}},
 		"too many":               {slices.Concat(policies("a", 1), policies("b", 1500)), []int{1, 1000, 500}},
 	} {
@@ -55,7 +55,7 @@ func TestSplitBatchesKeepsVHostPoliciesTogether(t *testing.T) {
 			got = append(got, len(batch))
 		}
 		if !slices.Equal(got, c.want) {
-			t.Errorf("%s: the steps have %v changes, want %v", name, got, c.want)
+			t.Errorf("%s: the batches have %v changes, want %v", name, got, c.want)
 		}
 	}
 }

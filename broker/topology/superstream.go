@@ -61,7 +61,7 @@ func (t *Editor) superStreamDeclare(ctx context.Context, c meta.Current, op mq.S
 // undoOps returns the first failure of a creation. Below meta.LevelFreeNames, the loser of a race may have
 // bound another client's stream, which undo reverts. Its own streams remain, because they can already have messages.
 func undoOps(ops []meta.Op, results []meta.Result) (undo []meta.Op, failure error) {
-	created := false // the last stream
+	created := false // whether the latest stream was created
 	for i, r := range results {
 		failure = firstError(failure, r.Error())
 		switch op := ops[i].(type) {

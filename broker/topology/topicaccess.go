@@ -8,21 +8,18 @@ import (
 	"warren/mq"
 )
 
-// maxTopicGrants bounds the exchanges whose topic permissions an Access keeps
-// compiled; beyond it all are dropped and compiled again when needed.
+// maxTopicGrants limits the compiled topic permissions that an Access caches. A full cache is cleared.
 const maxTopicGrants = 512
 
-// topicGrant is a compiled topic permission, good as long as the record is
-// the same.
+// topicGrant is a compiled topic permission. It is valid while the permission record is unchanged.
 type topicGrant struct {
 	permission  *meta.TopicPermission
 	write, read *pattern
 }
 
-// AllowTopic refuses to publish with a routing key to a topic exchange
-// ("write"), or to bind with one ("read"), as of a View. Without a topic
-// permission for the exchange every key is allowed (RabbitMQ, "Access
-// Control": topic authorisation comes on top of the other).
+// AllowTopic checks permission to publish to ("write") or bind to ("read") a topic exchange with a routing
+// key, as of a View. Without a topic permission for the exchange, every key is allowed (RabbitMQ, "Access
+// Control": topic authorisation is an additional layer).
 func (a *Access) AllowTopic(v *meta.View, permission, exchange, key string) error {
 	why := ""
 	if backend := a.backend.Load(); a.all {
@@ -60,9 +57,7 @@ func (a *Access) topicGrant(exchange string, rec *meta.TopicPermission) *topicGr
 	return g
 }
 
-// expand puts the connection's user and vhost in the place of their names in
-// braces. They stand for themselves, whatever a regular expression would make
-// of them.
+// expand replaces {username} and {vhost} in a pattern with the connection's values, quoted as literals.
 func (a *Access) expand(pattern string) string {
 	if !strings.Contains(pattern, "{") {
 		return pattern

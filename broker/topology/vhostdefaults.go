@@ -10,19 +10,18 @@ import (
 	"warren/mq"
 )
 
-// VHostDefaults are what a vhost begins with, as this node's configuration has it.
-// They count once, when a vhost is made, as in RabbitMQ; what is there is never
-// changed by them. Of nodes with different configurations, that one's count which
-// was asked for the vhost.
+// VHostDefaults are the initial settings of new vhosts, from this node's configuration. As in RabbitMQ, they
+// apply once, at creation, and never change existing objects. If nodes are configured differently, the node
+// that handles the request decides.
 type VHostDefaults struct {
-	QueueType string // of a vhost that is made without one
+	QueueType string // default queue type for a vhost created without one
 	Limits    []VHostLimits
 	Policies  []VHostPolicy
 	Users     []VHostUser
-	Most      int // vhosts that there may be; 0 is any number
+	Most      int // 0 means unlimited
 }
 
-// VHostLimits are for vhosts whose names match. The first that does counts.
+// VHostLimits are the limits for vhosts whose names match. The first match applies.
 type VHostLimits struct {
 	VHosts string // a regular expression
 	Limits map[string]int64
@@ -34,15 +33,14 @@ type VHostPolicy struct {
 	Policy meta.Policy // without VHost
 }
 
-// VHostUser is a user who may enter all vhosts whose names match. One who is there
-// already gets the permission only.
+// VHostUser is a user with access to all vhosts whose names match. An existing user gets only the permission.
 type VHostUser struct {
 	VHosts     string
 	User       meta.UserAdd
 	Permission meta.PermissionSet // without VHost
 }
 
-// Of lists what is made with a vhost. isUser reports whether a user is there.
+// Of returns the operations that apply the defaults to a new vhost. isUser reports whether a user exists.
 func (d *VHostDefaults) Of(vhost string, isUser func(string) bool) (ops []meta.Op, err error) {
 	for _, l := range d.Limits {
 		if matches(l.VHosts, vhost) {
@@ -73,14 +71,14 @@ func (d *VHostDefaults) Of(vhost string, isUser func(string) bool) (ops []meta.O
 	return ops, nil
 }
 
-// matches reports whether a name matches; who configured the pattern has checked it.
+// matches reports whether name matches a pattern, which was validated with the configuration.
 func matches(pattern, name string) bool {
 	p, err := meta.CompilePattern(pattern)
 	return err == nil && p.MatchString(name)
 }
 
-// withDefaults is a change, and behind it what comes with it: the defaults, if it
-// makes a vhost, and the mark of each new user. planned is how many vhosts are about to be made before it.
+// withDefaults returns op followed by the operations it implies: the defaults of a new vhost, and the mark of
+// each new user. planned is the number of vhosts that will be created before it.
 func (o *Operator) withDefaults(c meta.Current, op meta.Op, planned int) ([]meta.Op, error) {
 	view := c.View()
 	h, ok := op.(meta.VHostPut)
@@ -105,8 +103,8 @@ func (o *Operator) withDefaults(c meta.Current, op meta.Op, planned int) ([]meta
 	return all, nil
 }
 
-// withQueueType gives a queue that names no type that of its vhost, as RabbitMQ
-// does, if a quorum queue or a stream can have its properties. To say classic would say nothing.
+// withQueueType adds the vhost's default type to a queue declared without one, as RabbitMQ does, if its
+// properties allow a quorum queue or stream. A default of classic needs no argument.
 func withQueueType(h *meta.VHost, op mq.QueueDeclare) mq.Table {
 	const key = "x-queue-type"
 	_, named := op.Args.Get(key)
