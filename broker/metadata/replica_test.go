@@ -31,10 +31,10 @@ func (l *manualLog) Propose(entry []byte, done func(any, error)) {
 }
 func (l *manualLog) Lease() bool { return true }
 func (l *manualLog) TransferTo(context.Context, string) error {
-	return errors.New("nobody else is there")
+	return errors.New("no other replica")
 }
 
-// recordingLane keeps what is answered.
+// recordingLane records the kind of each response.
 type recordingLane struct {
 	mu    sync.Mutex
 	kinds []byte
@@ -71,7 +71,7 @@ func (l *recordingLane) Send(_ mq.NodeID, frame []byte) bool {
 	return true
 }
 
-// newTestLeader is a metadata leader on its own.
+// newTestLeader returns a single-node metadata leader.
 func newTestLeader(t *testing.T) (*Replica, *manualLog, *recordingLane) {
 	lane, log := &recordingLane{}, &manualLog{waiting: make(chan pendingEntry, 100)}
 	m := New(peer.New(lane, nil), Options{NowMs: func() int64 { return 1 }, Log: slog.New(slog.DiscardHandler)})
@@ -87,7 +87,7 @@ func newTestLeader(t *testing.T) (*Replica, *manualLog, *recordingLane) {
 	return m, log, lane
 }
 
-// submitProposals has changes come in.
+// submitProposals submits count requests with each operations apiece.
 func (m *Replica) submitProposals(lane peer.Lane, count, each int) {
 	for i := range count {
 		var ops []meta.Op
@@ -99,7 +99,7 @@ func (m *Replica) submitProposals(lane peer.Lane, count, each int) {
 	synctest.Wait()
 }
 
-// commit has the entry in flight applied, and returns how many operations it has.
+// commit applies the entry in flight, and returns its number of operations.
 func (m *Replica) commit(t *testing.T, log *manualLog, index uint64) int {
 	t.Helper()
 	e := <-log.waiting
@@ -133,13 +133,13 @@ func TestProposalsContinueAfterFailedEntry(t *testing.T) {
 		m, log, lane := newTestLeader(t)
 		m.submitProposals(lane, 1, 1)
 		m.submitProposals(lane, 2, 1)
-		(<-log.waiting).done(nil, errors.New("for the test"))
+		(<-log.waiting).done(nil, errors.New("injected failure"))
 		synctest.Wait()
 		if got := m.commit(t, log, 1); got != 2 {
-			t.Errorf("the next entry has %d changes", got)
+			t.Errorf("the next entry has %d changes, want 2", got)
 		}
 		if ok, again := lane.responses(); ok != 2 || again != 1 {
-			t.Errorf("%d changes are answered, %d are to be asked for again", ok, again)
+			t.Errorf("ok = %d, retries = %d, want 2 and 1", ok, again)
 		}
 	})
 }
@@ -150,7 +150,7 @@ func TestQueuedProposalsFailOnLeadershipLoss(t *testing.T) {
 		m.submitProposals(lane, 1, 1)
 		m.submitProposals(lane, 2, 1)
 		m.Follow()
-		(<-log.waiting).done(nil, errors.New("for the test"))
+		(<-log.waiting).done(nil, errors.New("injected failure"))
 		synctest.Wait()
 		lane.mu.Lock()
 		answered := len(lane.kinds)
@@ -179,8 +179,7 @@ func TestBatchSplitAtOpsMax(t *testing.T) {
 	})
 }
 
-// Clients that declare at once with long arguments must not fill an entry that no frame between
-// nodes can carry.
+// Concurrent declarations with long arguments must not produce an entry that is too large for a frame.
 func TestBatchSplitAtSizeLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, log, lane := newTestLeader(t)
