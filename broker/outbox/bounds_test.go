@@ -16,7 +16,7 @@ import (
 
 func TestFramesStaySmallAfterAnOutage(t *testing.T) {
 	const messages, bodyBytes, settlements = 200, 100_000, 200_000
-	g := newPartsGroup(t)
+	g := newFakeGroup(t)
 	g.b.Leaderless("node")
 	var want []string
 	for range messages {
@@ -34,12 +34,12 @@ func TestFramesStaySmallAfterAnOutage(t *testing.T) {
 		if n := len(g.frames[0]); n > 2*batchBytes+bodyBytes {
 			t.Fatalf("a frame has %d bytes", n)
 		}
-		g.take(false, false)
+		g.applyNext(false, false)
 	}
-	if !slices.Equal(g.entered, want) || g.acks.count() != messages {
-		t.Errorf("%d of %d messages entered, or out of order; %d results", len(g.entered), messages, g.acks.count())
+	if !slices.Equal(g.enqueued, want) || g.acks.count() != messages {
+		t.Errorf("%d of %d messages entered, or out of order; %d results", len(g.enqueued), messages, g.acks.count())
 	}
-	g.wantNothingLeft()
+	g.checkDrained()
 }
 
 // fill enqueues small messages until the outbox makes its publisher wait.
@@ -47,7 +47,7 @@ func fill(t *testing.T, b *Sender, w Waiter) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	m := &Message{Queues: []mq.QueueID{1}, Content: stored(string(make([]byte, 1000)))}
+	m := &Message{Queues: []mq.QueueID{1}, Content: newContent(string(make([]byte, 1000)))}
 	for {
 		if err := b.Enqueue(ctx, m, w); errors.Is(err, context.DeadlineExceeded) {
 			return
@@ -57,10 +57,10 @@ func fill(t *testing.T, b *Sender, w Waiter) {
 	}
 }
 
-func TestOutboxOfMemoryQueuesLeavesRoomForTheirGrowth(t *testing.T) {
+func TestLocalGroupOutboxLimitAllowsForGrowth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 9 << 20
-		b := New(mq.LocalGroup(1), Origin{1, 1}, &recordedLane{}, noParts)
+		b := New(mq.LocalGroup(1), Origin{1, 1}, &countingLane{}, noParts)
 		b.setAccount(budget.NewAccount(limit))
 		defer b.End(mq.Gone)
 		if fill(t, b, Waiter{}); b.Owes() > limit/10 {
@@ -75,7 +75,7 @@ func TestOutboxesShareOneAccount(t *testing.T) {
 		account := budget.NewAccount(limit)
 		var all []*Sender
 		for g := range mq.GroupID(groups) {
-			b := New(g+1, Origin{1, 1}, &recordedLane{}, noParts)
+			b := New(g+1, Origin{1, 1}, &countingLane{}, noParts)
 			b.memory.Account, all = account, append(all, b)
 			if fill(t, b, Waiter{}); b.Owes() < guaranteedBytes {
 				t.Errorf("group %d took only %d bytes beside stalled groups", g+1, b.Owes())
@@ -95,7 +95,7 @@ func TestOutboxesShareOneAccount(t *testing.T) {
 
 // holdCounter is the Confirmer of a publisher without confirms.
 type holdCounter struct {
-	*confirms
+	*confirmRecorder
 	begun, ended int // guarded by Sender.mu
 }
 
@@ -104,11 +104,11 @@ func (h *holdCounter) EndHold()         { h.ended++ }
 
 func TestUnconfirmedMessagesAreHeldAndReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, h := New(1, Origin{1, 1}, &recordedLane{}, noParts), &holdCounter{confirms: newConfirms()}
+		b, h := New(1, Origin{1, 1}, &countingLane{}, noParts), &holdCounter{confirmRecorder: newConfirmRecorder()}
 		defer b.End(mq.Gone)
 		for tag := range uint64(3) {
 			w := Join(1, Waiter{Confirm: h, Tag: tag, Unconfirmed: true})
-			if err := b.Enqueue(t.Context(), &Message{Queues: []mq.QueueID{1}, Content: stored("m")}, w); err != nil {
+			if err := b.Enqueue(t.Context(), &Message{Queues: []mq.QueueID{1}, Content: newContent("m")}, w); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -125,43 +125,43 @@ func TestUnconfirmedMessagesAreHeldAndReported(t *testing.T) {
 	})
 }
 
-func TestAStopReportsOnlyUnconfirmedMessages(t *testing.T) {
+func TestFinishUnconfirmedRejectsOnlyUnconfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, acks := New(1, Origin{1, 1}, &recordedLane{}, noParts), newConfirms()
+		b, acks := New(1, Origin{1, 1}, &countingLane{}, noParts), newConfirmRecorder()
 		defer b.End(mq.Gone)
 		for _, w := range []Waiter{{Confirm: acks, Tag: 1, Unconfirmed: true}, {Confirm: acks, Tag: 2, Patient: true}} {
-			if err := b.Forward(&Message{Queues: []mq.QueueID{1}, Content: stored("m")}, w); err != nil {
+			if err := b.Forward(&Message{Queues: []mq.QueueID{1}, Content: newContent("m")}, w); err != nil {
 				t.Fatal(err)
 			}
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if n := b.finishUnconfirmed(ctx); n != 1 || acks.count() != 1 || acks.of(1) != mq.Rejected {
+		if n := b.finishUnconfirmed(ctx); n != 1 || acks.count() != 1 || acks.outcome(1) != mq.Rejected {
 			t.Errorf("%d abandoned, %d outcomes", n, acks.count())
 		}
 	})
 }
 
-func TestLaterMessagesDoNotProlongAWait(t *testing.T) {
+func TestAwaitIgnoresLaterMessages(t *testing.T) {
 	for name, wait := range map[string]func(*Sender, context.Context) error{"Answered": (*Sender).Answered, "Published": (*Sender).Published} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := New(1, Origin{1, 1}, &recordedLane{}, noParts)
+				b := New(1, Origin{1, 1}, &countingLane{}, noParts)
 				defer b.End(mq.Gone)
 				b.limits.batchBytes = 1
 				b.Lead("node", 1)
 				forwardBatch := func() {
-					if err := b.Forward(&Message{Queues: []mq.QueueID{1}, Content: stored("m")}, Waiter{}); err != nil {
+					if err := b.Forward(&Message{Queues: []mq.QueueID{1}, Content: newContent("m")}, Waiter{}); err != nil {
 						t.Fatal(err)
 					}
 				}
-				const earlier = batchesMax + 2
+				const earlier = maxBatchesInFlight + 2
 				for range earlier {
 					forwardBatch()
 				}
 				done := make(chan error, 1)
 				go func() { done <- wait(b, t.Context()) }()
-				for seq := uint64(1); seq <= earlier+batchesMax; seq++ {
+				for seq := uint64(1); seq <= earlier+maxBatchesInFlight; seq++ {
 					if synctest.Wait(); seq <= earlier && len(done) > 0 {
 						t.Fatalf("the wait ended before the result of batch %d", seq)
 					}

@@ -9,18 +9,18 @@ import (
 	"warren/mq"
 )
 
-// confirms is a publisher's ear.
-type confirms struct {
+// confirmRecorder is a publisher's ear.
+type confirmRecorder struct {
 	mu   sync.Mutex
 	got  map[uint64]mq.Outcome
 	more chan struct{}
 }
 
-func newConfirms() *confirms {
-	return &confirms{got: map[uint64]mq.Outcome{}, more: make(chan struct{}, 1)}
+func newConfirmRecorder() *confirmRecorder {
+	return &confirmRecorder{got: map[uint64]mq.Outcome{}, more: make(chan struct{}, 1)}
 }
 
-func (c *confirms) Confirm(tag uint64, o mq.Outcome) {
+func (c *confirmRecorder) Confirm(tag uint64, o mq.Outcome) {
 	c.mu.Lock()
 	if _, twice := c.got[tag]; twice {
 		panic("confirmed twice")
@@ -33,13 +33,13 @@ func (c *confirms) Confirm(tag uint64, o mq.Outcome) {
 	}
 }
 
-func (c *confirms) of(tag uint64) mq.Outcome {
+func (c *confirmRecorder) outcome(tag uint64) mq.Outcome {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.got[tag]
 }
 
-func (c *confirms) count() int {
+func (c *confirmRecorder) count() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.got)
@@ -59,11 +59,11 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	}
 }
 
-func stored(body string) []byte {
+func newContent(body string) []byte {
 	return append(mq.NewContent("", "q", []byte{0, 0}, len(body)), body...)
 }
 
-func spell(os []mq.Outcome) string {
+func formatOutcomes(os []mq.Outcome) string {
 	var b strings.Builder
 	for _, o := range os {
 		b.WriteString(map[mq.Outcome]string{mq.Confirmed: "+", mq.Refused: "-", mq.Rejected: "!"}[o])

@@ -14,75 +14,75 @@ import (
 // then, but of that nobody is told: a waiter is told once.
 // A publisher without confirms could not be told, so its messages have no deadline.
 
-// mark records when a look took place. The waiters that were present have a lower number.
-type mark struct {
+// checkpoint records when a look took place. The waiters that were present have a lower number.
+type checkpoint struct {
 	at     time.Time
 	number uint32
 }
 
-// watch starts the looks, and returns w with its time of arrival. Runs with mu held, for each
+// registerWaiter starts the looks, and returns w with its time of arrival. Runs with mu held, for each
 // waiter: it must cost next to nothing.
-func (b *Sender) watch(w Waiter) Waiter {
-	w.look = b.lookCount
+func (b *Sender) registerWaiter(w Waiter) Waiter {
+	w.arrivalCheck = b.checkCount
 	if b.stalled {
 		b.reportStall(w)
 	}
-	if b.looking {
+	if b.timerArmed {
 		return w
 	}
-	b.looking = true
-	if b.looks == nil {
-		b.looks = time.AfterFunc(peer.LookEvery, func() { b.look(time.Now()) })
+	b.timerArmed = true
+	if b.deadlineTimer == nil {
+		b.deadlineTimer = time.AfterFunc(peer.LookEvery, func() { b.checkDeadlines(time.Now()) })
 	} else {
-		b.looks.Reset(peer.LookEvery)
+		b.deadlineTimer.Reset(peer.LookEvery)
 	}
 	return w
 }
 
-// noteAnswer records that a leader makes progress. Runs with mu held.
-func (b *Sender) noteAnswer() {
-	b.heard, b.silent = true, false
+// recordProgress records that a leader makes progress. Runs with mu held.
+func (b *Sender) recordProgress() {
+	b.progressed, b.unresponsive = true, false
 	b.endStall()
 }
 
-// look gives up the waiters that were there an peer.AnswerDeadline ago, if no leader
+// checkDeadlines gives up the waiters that were there an peer.AnswerDeadline ago, if no leader
 // has answered since, and goes on looking while anything is unanswered.
-func (b *Sender) look(now time.Time) {
+func (b *Sender) checkDeadlines(now time.Time) {
 	b.mu.Lock()
-	b.lookCount++
-	if b.heard || b.ended {
-		b.marks, b.heard = nil, false
-	} else if b.owed > 0 {
+	b.checkCount++
+	if b.progressed || b.ended {
+		b.checkpoints, b.progressed = nil, false
+	} else if b.pendingBytes > 0 {
 		b.beginStall()
 	}
-	var late mark
-	for len(b.marks) > 0 && now.Sub(b.marks[0].at) >= peer.AnswerDeadline {
-		late, b.marks = b.marks[0], b.marks[1:]
-		b.silent = true
+	var late checkpoint
+	for len(b.checkpoints) > 0 && now.Sub(b.checkpoints[0].at) >= peer.AnswerDeadline {
+		late, b.checkpoints = b.checkpoints[0], b.checkpoints[1:]
+		b.unresponsive = true
 	}
-	if b.silent {
+	if b.unresponsive {
 		b.capacity.Broadcast()
 	}
-	var over []Waiter
+	var expired []Waiter
 	if late.number > 0 {
-		over = b.takeWaiters(func(w *Waiter) bool { return !w.Patient && !w.Unconfirmed && w.look < late.number })
+		expired = b.takeWaiters(func(w *Waiter) bool { return !w.Patient && !w.Unconfirmed && w.arrivalCheck < late.number })
 	}
-	b.looking = !b.ended && len(b.window)+b.owed+len(b.large.waiting) > 0
-	if b.looking {
-		b.marks = append(b.marks, mark{now, b.lookCount})
-		b.looks.Reset(peer.LookEvery)
+	b.timerArmed = !b.ended && len(b.window)+b.pendingBytes+len(b.large.waiting) > 0
+	if b.timerArmed {
+		b.checkpoints = append(b.checkpoints, checkpoint{now, b.checkCount})
+		b.deadlineTimer.Reset(peer.LookEvery)
 	} else {
-		b.marks = nil
+		b.checkpoints = nil
 	}
 	b.mu.Unlock()
-	tell(over, mq.Rejected)
+	notifyWaiters(expired, mq.Rejected)
 }
 
 // takeWaiters removes and returns the waiters that match. Their messages stay in their batches, but one
 // that still waits to go in parts is dropped. Runs with mu held.
 func (b *Sender) takeWaiters(match func(*Waiter) bool) (taken []Waiter) {
 	b.eachBatch(func(x *batch) {
-		for _, ws := range [][]Waiter{x.messageWait, x.settleWait} {
+		for _, ws := range [][]Waiter{x.messageWaiters, x.settleWaiters} {
 			for i := range ws {
 				if ws[i].Confirm != nil && match(&ws[i]) {
 					taken = append(taken, ws[i])
@@ -91,5 +91,5 @@ func (b *Sender) takeWaiters(match func(*Waiter) bool) (taken []Waiter) {
 			}
 		}
 	})
-	return append(taken, b.giveUpLarge(match)...)
+	return append(taken, b.dropLarge(match)...)
 }

@@ -12,34 +12,34 @@ import (
 	"warren/mq"
 )
 
-func TestALeaderThatAnswersIsWaitedFor(t *testing.T) {
-	g, t0 := newPartsGroup(t), time.Now()
+func TestLeaderProgressResetsDeadline(t *testing.T) {
+	g, t0 := newFakeGroup(t), time.Now()
 	g.put(1)
 	g.b.Flush()
-	g.b.look(t0)
-	g.b.look(t0.Add(peer.AnswerDeadline * 2 / 3))
+	g.b.checkDeadlines(t0)
+	g.b.checkDeadlines(t0.Add(peer.AnswerDeadline * 2 / 3))
 	g.b.Missed(0, 1) // it says something new
-	g.b.look(t0.Add(peer.AnswerDeadline * 4 / 3))
-	g.b.look(t0.Add(peer.AnswerDeadline * 2))
+	g.b.checkDeadlines(t0.Add(peer.AnswerDeadline * 4 / 3))
+	g.b.checkDeadlines(t0.Add(peer.AnswerDeadline * 2))
 	if n := g.acks.count(); n > 0 {
 		t.Fatal("given up though a leader answers")
 	}
-	g.takeAll()
-	g.wantAnswers(map[uint64]mq.Outcome{0: mq.Confirmed})
-	g.b.look(t0.Add(time.Hour))
-	if g.b.looking || len(g.b.marks) > 0 {
+	g.applyAll()
+	g.checkOutcomes(map[uint64]mq.Outcome{0: mq.Confirmed})
+	g.b.checkDeadlines(t0.Add(time.Hour))
+	if g.b.timerArmed || len(g.b.checkpoints) > 0 {
 		t.Error("looks though all is answered")
 	}
 }
 
-func TestMarksOfALongOutageAreFew(t *testing.T) {
-	g, t0 := newPartsGroup(t), time.Now()
+func TestCheckpointsBoundedDuringOutage(t *testing.T) {
+	g, t0 := newFakeGroup(t), time.Now()
 	g.b.Leaderless("node")
 	for i := range 100 {
 		g.put(100)
 		g.b.Flush()
-		g.b.look(t0.Add(time.Duration(i) * peer.LookEvery))
-		if n := len(g.b.marks); n > int(peer.AnswerDeadline/peer.LookEvery)+1 {
+		g.b.checkDeadlines(t0.Add(time.Duration(i) * peer.LookEvery))
+		if n := len(g.b.checkpoints); n > int(peer.AnswerDeadline/peer.LookEvery)+1 {
 			t.Fatalf("%d marks", n)
 		}
 	}
@@ -56,39 +56,39 @@ func TestMarksOfALongOutageAreFew(t *testing.T) {
 }
 
 // A leader that only ever says what it misses would be waited for without end.
-func TestALeaderThatMissesTheSameForEverIsNotWaitedFor(t *testing.T) {
-	g, t0 := newPartsGroup(t), time.Now()
+func TestRepeatedGapDoesNotResetDeadline(t *testing.T) {
+	g, t0 := newFakeGroup(t), time.Now()
 	g.put(1)
 	g.b.Flush()
-	g.b.look(t0)
+	g.b.checkDeadlines(t0)
 	for i := range 8 {
 		g.b.Missed(0, 0)
-		g.b.look(t0.Add(time.Duration(i+1) * peer.LookEvery))
+		g.b.checkDeadlines(t0.Add(time.Duration(i+1) * peer.LookEvery))
 	}
-	g.wantAnswers(map[uint64]mq.Outcome{0: mq.Rejected})
+	g.checkOutcomes(map[uint64]mq.Outcome{0: mq.Rejected})
 }
 
-func TestMessagesThatGatherAreGivenUpInTime(t *testing.T) {
-	g, t0 := newPartsGroup(t), time.Now()
+func TestUnsentMessagesTimeOut(t *testing.T) {
+	g, t0 := newFakeGroup(t), time.Now()
 	g.b.Leaderless("node")
-	for range batchesMax {
+	for range maxBatchesInFlight {
 		g.put(1)
 		g.b.SendAll()
 	}
 	late := g.put(1) // there is no room for its batch
 	for i := range 2 + peer.AnswerDeadline/peer.LookEvery {
-		g.b.look(t0.Add(i * peer.LookEvery))
+		g.b.checkDeadlines(t0.Add(i * peer.LookEvery))
 		g.b.Settle(1, mq.Seq(i+1), mq.Seq(i+1), Waiter{})
 		g.b.SendAll() // settlements go on without it
 	}
-	if got := g.acks.of(late); got != mq.Rejected {
+	if got := g.acks.outcome(late); got != mq.Rejected {
 		t.Errorf("the last message has the answer %v, and %d have one", got, g.acks.count())
 	}
 }
 
-func TestAPublisherHearsInTimeThatNobodyAnswersAFullOutbox(t *testing.T) {
+func TestEnqueueOnFullOutboxTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, acks := New(1, Origin{1, 1}, &recordedLane{}, noParts), newConfirms()
+		b, acks := New(1, Origin{1, 1}, &countingLane{}, noParts), newConfirmRecorder()
 		m := &Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, outboxBytes)}
 		m.Content = append(m.Content, make([]byte, outboxBytes)...)
 		if err := b.Enqueue(t.Context(), m, Waiter{Confirm: acks}); err != nil {

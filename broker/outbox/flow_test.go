@@ -12,19 +12,19 @@ import (
 
 func TestBatchesInFlightDependOnLoadAndLatency(t *testing.T) {
 	for _, c := range []struct {
-		group   mq.GroupID
-		answers []time.Duration
-		want    int
+		group     mq.GroupID
+		latencies []time.Duration
+		want      int
 	}{
-		{1, []time.Duration{quickAnswer / 2}, batchesQuick},
-		{1, []time.Duration{0, quickAnswer}, batchesBusy},
+		{1, []time.Duration{fastResultLatency / 2}, fastBatchesInFlight},
+		{1, []time.Duration{0, fastResultLatency}, baseBatchesInFlight},
 		{1, []time.Duration{pipeline.Slow, 2 * pipeline.Slow}, pipeline.DepthMax},
-		{1, []time.Duration{pipeline.Slow, 0, pipeline.Slow}, batchesBusy},
-		{mq.LocalGroup(1), []time.Duration{0}, batchesBusy},
-		{mq.LocalGroup(1), []time.Duration{pipeline.Slow}, batchesBusy},
+		{1, []time.Duration{pipeline.Slow, 0, pipeline.Slow}, baseBatchesInFlight},
+		{mq.LocalGroup(1), []time.Duration{0}, baseBatchesInFlight},
+		{mq.LocalGroup(1), []time.Duration{pipeline.Slow}, baseBatchesInFlight},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			lane := &recordedLane{}
+			lane := &countingLane{}
 			b := New(c.group, Origin{1, 1}, lane, noParts)
 			b.Lead("node", 1)
 			put := func() {
@@ -34,9 +34,9 @@ func TestBatchesInFlightDependOnLoadAndLatency(t *testing.T) {
 				}
 				b.Flush()
 			}
-			for i, answer := range c.answers {
+			for i, latency := range c.latencies {
 				put()
-				<-time.After(answer)
+				<-time.After(latency)
 				b.Result(uint64(i+1), queue.Applied, nil)
 			}
 			lane.sent = 0
@@ -44,7 +44,7 @@ func TestBatchesInFlightDependOnLoadAndLatency(t *testing.T) {
 				put()
 			}
 			if lane.sent != c.want {
-				t.Errorf("group %d answers after %v: %d batches are on their way, want %d", c.group, c.answers, lane.sent, c.want)
+				t.Errorf("group %d answers after %v: %d batches are on their way, want %d", c.group, c.latencies, lane.sent, c.want)
 			}
 		})
 	}

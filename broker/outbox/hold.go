@@ -18,9 +18,9 @@ var ErrElsewhere = errors.New("a queue has moved to another group")
 
 // hold is what is kept for a queue that is about to leave.
 type hold struct {
-	attempt uint64
-	settled []Settled
-	later   []func()
+	attempt  uint64
+	settled  []Settled
+	deferred []func()
 }
 
 // Settled is a range of settled messages.
@@ -42,7 +42,7 @@ func (b *Sender) Hold(ctx context.Context, q mq.QueueID, attempt uint64) error {
 	} else {
 		b.holds[q] = &hold{attempt: attempt}
 	}
-	err := b.wait(ctx, func() bool { // parts of a message have been sent
+	err := b.waitWhile(ctx, func() bool { // parts of a message have been sent
 		return slices.ContainsFunc(b.large.waiting, func(x *largeMessage) bool { return slices.Contains(x.queues, q) })
 	})
 	b.mu.Unlock()
@@ -59,14 +59,14 @@ func (b *Sender) Later(q mq.QueueID, do func()) bool {
 	defer b.mu.Unlock()
 	h := b.holds[q]
 	if h != nil {
-		h.later = append(h.later, do)
+		h.deferred = append(h.deferred, do)
 	}
 	return h != nil
 }
 
 // Release ends what an attempt has held back: the queue stays in the group. What was settled goes there,
 // in one step. The rest is for the caller to do.
-func (b *Sender) Release(q mq.QueueID, attempt uint64) (later []func()) {
+func (b *Sender) Release(q mq.QueueID, attempt uint64) (deferred []func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	h := b.holds[q]
@@ -79,21 +79,21 @@ func (b *Sender) Release(q mq.QueueID, attempt uint64) (later []func()) {
 	}
 	b.send(false)
 	b.capacity.Broadcast()
-	return h.later
+	return h.deferred
 }
 
 // Left hears that a queue is in another group, and returns what was kept for it. Whoever
 // still has a message for it here is told to look where it is.
-func (b *Sender) Left(q mq.QueueID) (settled []Settled, later []func()) {
+func (b *Sender) Left(q mq.QueueID) (settled []Settled, deferred []func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if h := b.holds[q]; h != nil {
-		settled, later = h.settled, h.later
+		settled, deferred = h.settled, h.deferred
 		delete(b.holds, q)
 	}
 	b.markGone(q)
 	b.capacity.Broadcast()
-	return settled, later
+	return settled, deferred
 }
 
 // Expect hears that a queue may come to this group. No message for it is taken until Here.
@@ -105,10 +105,10 @@ func (b *Sender) Expect(q mq.QueueID) {
 
 // markGone runs with mu held.
 func (b *Sender) markGone(q mq.QueueID) {
-	if b.gone == nil {
-		b.gone = map[mq.QueueID]bool{}
+	if b.absent == nil {
+		b.absent = map[mq.QueueID]bool{}
 	}
-	b.gone[q] = true
+	b.absent[q] = true
 }
 
 // EachKept calls f with every range of settled messages that is kept. A new leader of the group
@@ -126,7 +126,7 @@ func (b *Sender) EachKept(f func(q mq.QueueID, s *Settled)) {
 // Here hears that a queue is in this group.
 func (b *Sender) Here(q mq.QueueID) {
 	b.mu.Lock()
-	delete(b.gone, q)
+	delete(b.absent, q)
 	b.capacity.Broadcast()
 	b.mu.Unlock()
 }
@@ -136,31 +136,31 @@ func (b *Sender) Forget(q mq.QueueID) {
 	b.mu.Lock()
 	h := b.holds[q]
 	delete(b.holds, q)
-	delete(b.gone, q)
+	delete(b.absent, q)
 	b.capacity.Broadcast()
 	b.mu.Unlock()
 	if h != nil {
-		h.tell(mq.Confirmed)
+		h.notify(mq.Confirmed)
 	}
 }
 
-func (h *hold) tell(o mq.Outcome) {
+func (h *hold) notify(o mq.Outcome) {
 	for _, s := range h.settled {
-		tell([]Waiter{s.W}, o)
+		notifyWaiters([]Waiter{s.W}, o)
 	}
 }
 
-// elsewhere reports whether one of some queues is in another group, or may be soon. Runs with mu held.
-func (b *Sender) elsewhere(queues []mq.QueueID) bool {
-	return len(b.holds)+len(b.gone) > 0 && slices.ContainsFunc(queues, func(q mq.QueueID) bool { return b.gone[q] || b.holds[q] != nil })
+// anyRelocating reports whether one of some queues is in another group, or may be soon. Runs with mu held.
+func (b *Sender) anyRelocating(queues []mq.QueueID) bool {
+	return len(b.holds)+len(b.absent) > 0 && slices.ContainsFunc(queues, func(q mq.QueueID) bool { return b.absent[q] || b.holds[q] != nil })
 }
 
 // awaitHolds waits until it is known where all queues are that a message is for. Runs with mu held.
 func (b *Sender) awaitHolds(ctx context.Context, queues []mq.QueueID) error {
-	err := b.wait(ctx, func() bool {
+	err := b.waitWhile(ctx, func() bool {
 		return slices.ContainsFunc(queues, func(q mq.QueueID) bool { return b.holds[q] != nil })
 	})
-	if err == nil && b.elsewhere(queues) {
+	if err == nil && b.anyRelocating(queues) {
 		return ErrElsewhere
 	}
 	return err

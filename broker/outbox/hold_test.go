@@ -8,9 +8,9 @@ import (
 	"warren/mq"
 )
 
-func TestWhatIsForAQueueThatLeavesWaitsForItsPlace(t *testing.T) {
+func TestHoldBlocksTrafficUntilQueueLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := New(1, Origin{1, 1}, &recordedLane{}, noParts)
+		b := New(1, Origin{1, 1}, &countingLane{}, noParts)
 		send := func(q mq.QueueID) <-chan error {
 			done := make(chan error, 1)
 			go func() { done <- b.Enqueue(t.Context(), &Message{Queues: []mq.QueueID{q}}, Waiter{}) }()
@@ -20,9 +20,9 @@ func TestWhatIsForAQueueThatLeavesWaitsForItsPlace(t *testing.T) {
 		if err := b.Hold(t.Context(), 7, 1); err != nil {
 			t.Fatal(err)
 		}
-		waits, other := send(7), send(8)
-		if len(waits) != 0 || len(other) != 1 {
-			t.Errorf("%d messages for the queue have gone, %d for another one", len(waits), len(other))
+		blocked, other := send(7), send(8)
+		if len(blocked) != 0 || len(other) != 1 {
+			t.Errorf("%d messages for the queue have gone, %d for another one", len(blocked), len(other))
 		}
 		if err := b.Forward(&Message{Queues: []mq.QueueID{7}}, Waiter{}); !errors.Is(err, ErrElsewhere) {
 			t.Errorf("a dead letter, which cannot wait, hears %v", err)
@@ -36,14 +36,14 @@ func TestWhatIsForAQueueThatLeavesWaitsForItsPlace(t *testing.T) {
 		}
 		b.Release(7, 2) // of another attempt
 		synctest.Wait()
-		if len(waits) != 0 {
+		if len(blocked) != 0 {
 			t.Error("the end of another attempt lets it go")
 		}
 		if settled, _ := b.Left(7); len(settled) != 1 || settled[0].First != 1 || settled[0].Last != 3 {
 			t.Errorf("kept are %+v", settled)
 		}
 		synctest.Wait()
-		if err := <-waits; !errors.Is(err, ErrElsewhere) {
+		if err := <-blocked; !errors.Is(err, ErrElsewhere) {
 			t.Errorf("the message that waited hears %v", err)
 		}
 		b.Here(7)
@@ -54,9 +54,9 @@ func TestWhatIsForAQueueThatLeavesWaitsForItsPlace(t *testing.T) {
 	})
 }
 
-func TestWhatWasKeptIsSentIfTheQueueStays(t *testing.T) {
+func TestReleaseSendsHeldSettlements(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := New(1, Origin{1, 1}, &recordedLane{}, noParts)
+		b := New(1, Origin{1, 1}, &countingLane{}, noParts)
 		if err := b.Hold(t.Context(), 7, 1); err != nil {
 			t.Fatal(err)
 		}
@@ -69,7 +69,7 @@ func TestWhatWasKeptIsSentIfTheQueueStays(t *testing.T) {
 	})
 }
 
-func TestWhoSettledInAQueueThatIsDeletedHears(t *testing.T) {
+func TestHeldSettlementOutcomeOnForgetOrEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
 			end  func(b *Sender)
@@ -77,13 +77,13 @@ func TestWhoSettledInAQueueThatIsDeletedHears(t *testing.T) {
 		}{
 			{func(b *Sender) { b.Forget(7) }, mq.Confirmed}, {func(b *Sender) { b.End(mq.Gone) }, mq.Confirmed}, {func(b *Sender) { b.End(mq.Rejected) }, mq.Rejected},
 		} {
-			b, acks := New(1, Origin{1, 1}, &recordedLane{}, noParts), newConfirms()
+			b, acks := New(1, Origin{1, 1}, &countingLane{}, noParts), newConfirmRecorder()
 			if err := b.Hold(t.Context(), 7, 1); err != nil {
 				t.Fatal(err)
 			}
 			b.Settle(7, 1, 3, Waiter{Confirm: acks, Tag: 1})
-			if c.end(b); acks.count() != 1 || acks.of(1) != c.want {
-				t.Errorf("%d answers, the first %v, want %v", acks.count(), acks.of(1), c.want)
+			if c.end(b); acks.count() != 1 || acks.outcome(1) != c.want {
+				t.Errorf("%d answers, the first %v, want %v", acks.count(), acks.outcome(1), c.want)
 			}
 			b.End(mq.Gone)
 		}

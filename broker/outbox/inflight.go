@@ -17,23 +17,23 @@ import (
 func (b *Sender) Lead(node mq.NodeID, term uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.to, b.term, b.path = node, term, pipeline.Path{}
+	b.leader, b.term, b.path = node, term, pipeline.Path{}
 	b.resend(0)
-	b.seal()
+	b.sealAll()
 }
 
 // Owes is how many bytes the group has not answered for.
 func (b *Sender) Owes() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.owed
+	return b.pendingBytes
 }
 
 // Leaderless stops sending until a leader is known again.
 func (b *Sender) Leaderless(node mq.NodeID) {
 	b.mu.Lock()
-	if b.to == node {
-		b.to = ""
+	if b.leader == node {
+		b.leader = ""
 	}
 	b.mu.Unlock()
 }
@@ -50,9 +50,9 @@ func (b *Sender) resend(after uint64) {
 func (b *Sender) Missed(term uint64, last uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if last > b.behind { // else the leader is there, and nothing moves
-		b.behind = last
-		b.noteAnswer()
+	if last > b.lastGap { // else the leader is there, and nothing moves
+		b.lastGap = last
+		b.recordProgress()
 	}
 	if term == b.term {
 		b.resend(last)
@@ -67,42 +67,42 @@ func (b *Sender) Result(seq uint64, code queue.Code, refused []queue.Span) {
 		return
 	}
 	b.mu.Lock()
-	b.noteAnswer()
-	done := b.answer(seq, refused)
-	b.feed()
+	b.recordProgress()
+	done := b.completeBatch(seq, refused)
+	b.sendParts()
 	b.send(false)
 	b.capacity.Broadcast()
 	b.mu.Unlock()
 	for i := range done {
-		done[i].tell()
+		done[i].notify()
 	}
-	b.reuse(done)
+	b.recycle(done)
 }
 
-// answer notes the answer to a batch, and returns those that need not be kept
+// completeBatch notes the answer to a batch, and returns those that need not be kept
 // any more. That a batch is committed says that those before it are, too, but
 // not what was refused of them: each waits for its own answer. If that was lost
 // with a connection, all is sent again anyway; if it was lost in any other way,
 // this asks for it. Runs with mu held.
-func (b *Sender) answer(seq uint64, refused []queue.Span) (done []sentBatch) {
+func (b *Sender) completeBatch(seq uint64, refused []queue.Span) (done []sentBatch) {
 	if len(b.window) == 0 || seq < b.window[0].seq || seq-b.window[0].seq >= uint64(len(b.window)) {
 		return nil
 	}
 	i := int(seq - b.window[0].seq)
-	if b.window[i].answered {
+	if b.window[i].hasResult {
 		return nil
 	}
-	b.window[i].answered, b.window[i].refused = true, refused
-	if i > 0 && !b.window[i-1].answered {
+	b.window[i].hasResult, b.window[i].refused = true, refused
+	if i > 0 && !b.window[i-1].hasResult {
 		for j := range b.window[:i] {
-			if !b.window[j].answered {
+			if !b.window[j].hasResult {
 				b.transmit(&b.window[j])
 			}
 		}
 	}
-	for len(b.window) > 0 && b.window[0].answered {
+	for len(b.window) > 0 && b.window[0].hasResult {
 		done = append(done, b.window[0])
-		b.forget(&b.window[0])
+		b.releaseBatch(&b.window[0])
 		b.window[0] = sentBatch{}
 		b.window = b.window[1:]
 	}
@@ -112,22 +112,22 @@ func (b *Sender) answer(seq uint64, refused []queue.Span) (done []sentBatch) {
 	return done
 }
 
-// forget takes a batch out of what is owed. Runs with mu held.
-func (b *Sender) forget(s *sentBatch) {
+// releaseBatch takes a batch out of what is owed. Runs with mu held.
+func (b *Sender) releaseBatch(s *sentBatch) {
 	b.charge(-s.size())
-	b.large.busy -= s.parts
+	b.large.inFlight -= s.parts
 	if s.count > 0 {
-		b.busy--
-		b.took = time.Since(s.sent)
-		b.path.Observe(b.took)
+		b.messageBatches--
+		b.latency = time.Since(s.sent)
+		b.path.Observe(b.latency)
 	}
 }
 
-// tell passes an answer on.
-func (s *sentBatch) tell() {
-	tell(s.settleWait, mq.Confirmed)
+// notify passes an answer on.
+func (s *sentBatch) notify() {
+	notifyWaiters(s.settleWaiters, mq.Confirmed)
 	ranges := s.refused
-	for _, w := range s.messageWait { // in the order of messages, as the ranges are
+	for _, w := range s.messageWaiters { // in the order of messages, as the ranges are
 		for len(ranges) > 0 && ranges[0].Last < w.message {
 			ranges = ranges[1:]
 		}
@@ -141,10 +141,10 @@ func (s *sentBatch) tell() {
 	}
 }
 
-func (b *Sender) reuse(done []sentBatch) {
+func (b *Sender) recycle(done []sentBatch) {
 	b.mu.Lock()
 	for i := range done {
-		if w := done[i].messageWait; cap(w) > 0 && cap(w) <= 4096 && len(b.free) < 4 {
+		if w := done[i].messageWaiters; cap(w) > 0 && cap(w) <= 4096 && len(b.free) < 4 {
 			clear(w)
 			b.free = append(b.free, w[:0])
 		}
@@ -165,14 +165,14 @@ func (b *Sender) End(o mq.Outcome) {
 	b.ended = true
 	var all []batch
 	b.eachBatch(func(x *batch) { all = append(all, *x) })
-	lined := b.endLarge()
+	queuedLarge := b.endLarge()
 	b.window, b.queued, b.batch = nil, nil, batch{}
-	b.charge(-b.owed)
+	b.charge(-b.pendingBytes)
 	b.endStall()
 	holds := b.holds
 	b.holds = nil
-	if b.looks != nil {
-		b.looks.Stop()
+	if b.deadlineTimer != nil {
+		b.deadlineTimer.Stop()
 	}
 	b.capacity.Broadcast()
 	b.mu.Unlock()
@@ -181,11 +181,11 @@ func (b *Sender) End(o mq.Outcome) {
 		settled = mq.Confirmed
 	}
 	for i := range all {
-		tell(all[i].settleWait, settled)
-		tell(all[i].messageWait, o)
+		notifyWaiters(all[i].settleWaiters, settled)
+		notifyWaiters(all[i].messageWaiters, o)
 	}
-	tell(lined, o)
+	notifyWaiters(queuedLarge, o)
 	for _, h := range holds {
-		h.tell(settled)
+		h.notify(settled)
 	}
 }

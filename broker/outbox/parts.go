@@ -15,16 +15,16 @@ import (
 // what the group answers for, what a queue may refuse, and what has a place in
 // the order of messages.
 //
-// One message after the other does so, with no more than partsBusy parts
+// One message after the other does so, with no more than maxPartsInFlight parts
 // unanswered. Whatever else the node has for the group goes in between.
 
 const (
 	// PartBytes is how much of a content goes in one part; what is not larger goes
 	// as a whole.
 	PartBytes = 256 << 10
-	// partsBusy is how many parts may be unanswered. It bounds what any other
+	// maxPartsInFlight is how many parts may be unanswered. It bounds what any other
 	// message has before it, here and at the leader.
-	partsBusy = 2
+	maxPartsInFlight = 2
 	// WholeBytesMax is the largest content that goes as a whole, while some node of
 	// the cluster does not know of parts: it has to fit a frame between nodes.
 	WholeBytesMax = 31 << 20
@@ -35,13 +35,13 @@ const (
 // own it is, and those of dead letters, which have a bound of their own
 // (deadLettersInFlightBytes); so the line needs none.
 type partsQueue struct {
-	waiting []*largeMessage
-	last    uint64 // how many have been in line
-	owed    int    // bytes that have not been put into batches
-	busy    int    // parts that are unanswered
+	waiting     []*largeMessage
+	total       uint64 // how many have been in line
+	unsentBytes int    // bytes that have not been put into batches
+	inFlight    int    // parts that are unanswered
 	// forwarded is how many of those waiting Sender.Forward has put there.
 	forwarded int
-	able      func() bool // whether all nodes know of parts
+	supported func() bool // whether all nodes know of parts
 	partBytes int         // PartBytes, or a lower limit
 }
 
@@ -49,16 +49,16 @@ type partsQueue struct {
 type largeMessage struct {
 	content   mq.Content // nil if it is not large: then end has it
 	queues    []mq.QueueID
-	at        int    // up to here it has been put into batches
+	offset    int    // up to here it has been put into batches
 	end       []byte // the operation that follows its last part
 	w         Waiter
 	forwarded bool
-	over      bool // it has been put to its end, or w was told that it will not be
+	done      bool // it has been put to its end, or w was told that it will not be
 }
 
-// takes reports whether a message goes in parts.
-func (l *partsQueue) takes(m *Message) bool {
-	return len(m.Content) > l.partBytes && l.able()
+// needsParts reports whether a message goes in parts.
+func (l *partsQueue) needsParts(m *Message) bool {
+	return len(m.Content) > l.partBytes && l.supported()
 }
 
 // remove takes a message out of the line. What has come of it to the state
@@ -66,36 +66,36 @@ func (l *partsQueue) takes(m *Message) bool {
 func (l *partsQueue) remove(x *largeMessage) {
 	if i := slices.Index(l.waiting, x); i >= 0 {
 		l.waiting = slices.Delete(l.waiting, i, i+1)
-		l.owed -= len(x.content) - x.at
+		l.unsentBytes -= len(x.content) - x.offset
 		if x.forwarded {
 			l.forwarded--
 		}
 	}
-	x.over, x.content = true, nil
+	x.done, x.content = true, nil
 }
 
 // enqueueLarge is enqueue of a message that goes in parts. It returns when the
 // end has its place among the messages, so that the next ones of its publisher
 // come after it. If ctx ends before that, the message does not go. Runs with mu held.
 func (b *Sender) enqueueLarge(ctx context.Context, m *Message, w Waiter) error {
-	x := b.line(m, w)
-	b.feed()
+	x := b.queueLarge(m, w)
+	b.sendParts()
 	b.send(false)
-	if err := b.wait(ctx, func() bool { return !x.over }); err != nil {
+	if err := b.waitWhile(ctx, func() bool { return !x.done }); err != nil {
 		b.large.remove(x)
-		b.feed()
+		b.sendParts()
 		b.send(false)
 		return err
 	}
 	return nil // also if the outbox has ended: then w was told
 }
 
-// line puts a message in line; feed follows. Runs with mu held.
-func (b *Sender) line(m *Message, w Waiter) *largeMessage {
+// queueLarge puts a message in line; feed follows. Runs with mu held.
+func (b *Sender) queueLarge(m *Message, w Waiter) *largeMessage {
 	l := &b.large
-	l.last++
+	l.total++
 	x := &largeMessage{queues: m.Queues, w: w}
-	if l.takes(m) {
+	if l.needsParts(m) {
 		x.content = m.Content
 		x.end = queue.AppendWhole(nil, len(m.Content), len(m.Content.Body()), appendMessage(nil, m, nil))
 	} else {
@@ -103,57 +103,57 @@ func (b *Sender) line(m *Message, w Waiter) *largeMessage {
 	}
 	x.end = appendPast(x.end, m)
 	l.waiting = append(l.waiting, x)
-	l.owed += len(x.content)
+	l.unsentBytes += len(x.content)
 	if w.Confirm != nil {
-		x.w = b.watch(w)
+		x.w = b.registerWaiter(w)
 	}
 	return x
 }
 
-// feed puts parts into batches until enough are unanswered. Runs with mu held.
-func (b *Sender) feed() {
+// sendParts puts parts into batches until enough are unanswered. Runs with mu held.
+func (b *Sender) sendParts() {
 	l := &b.large
-	for len(l.waiting) > 0 && l.busy < partsBusy {
+	for len(l.waiting) > 0 && l.inFlight < maxPartsInFlight {
 		x, before := l.waiting[0], b.size()
-		if n := min(l.partBytes, len(x.content)-x.at); n > 0 {
+		if n := min(l.partBytes, len(x.content)-x.offset); n > 0 {
 			b.growBuffer(n)
-			b.messages = queue.AppendPart(b.messages, x.at, len(x.content), x.content[x.at:x.at+n])
-			x.at += n
-			l.owed -= n
-			l.busy++
+			b.messages = queue.AppendPart(b.messages, x.offset, len(x.content), x.content[x.offset:x.offset+n])
+			x.offset += n
+			l.unsentBytes -= n
+			l.inFlight++
 			b.parts++
 		}
-		if x.at == len(x.content) {
+		if x.offset == len(x.content) {
 			b.messages = append(b.messages, x.end...)
-			b.awaitMessage(x.w)
+			b.countMessage(x.w)
 			l.remove(x)
 			b.capacity.Broadcast()
 		}
-		b.added(before)
+		b.afterAppend(before)
 	}
 }
 
-// giveUpLarge takes out the messages in line whose waiters match. Runs with mu held.
-func (b *Sender) giveUpLarge(match func(*Waiter) bool) (over []Waiter) {
+// dropLarge takes out the messages in line whose waiters match. Runs with mu held.
+func (b *Sender) dropLarge(match func(*Waiter) bool) (dropped []Waiter) {
 	for _, x := range slices.Clone(b.large.waiting) {
 		if x.w.Confirm != nil && match(&x.w) {
-			over = append(over, x.w)
+			dropped = append(dropped, x.w)
 			b.large.remove(x)
 		}
 	}
-	if len(over) > 0 {
-		b.feed()
+	if len(dropped) > 0 {
+		b.sendParts()
 		b.send(false)
 		b.capacity.Broadcast()
 	}
-	return over
+	return dropped
 }
 
 // endLarge empties the line. Runs with mu held.
-func (b *Sender) endLarge() (over []Waiter) {
+func (b *Sender) endLarge() (dropped []Waiter) {
 	for _, x := range slices.Clone(b.large.waiting) {
-		over = append(over, x.w)
+		dropped = append(dropped, x.w)
 		b.large.remove(x)
 	}
-	return over
+	return dropped
 }

@@ -16,49 +16,49 @@ import (
 	"warren/mq"
 )
 
-// partsGroup is a group for an outbox whose leader answers when the test says so.
-type partsGroup struct {
-	t       *testing.T
-	b       *Sender
-	state   *queue.State
-	frames  [][]byte // on their way to it
-	entered []string // bodies, as they enter the queue
-	acks    *confirms
-	tags    uint64
+// fakeGroup is a group for an outbox whose leader answers when the test says so.
+type fakeGroup struct {
+	t        *testing.T
+	b        *Sender
+	state    *queue.State
+	frames   [][]byte // on their way to it
+	enqueued []string // bodies, as they enter the queue
+	acks     *confirmRecorder
+	tags     uint64
 }
 
-func newPartsGroup(t *testing.T) *partsGroup {
-	g := &partsGroup{t: t, state: queue.New(), acks: newConfirms()}
+func newFakeGroup(t *testing.T) *fakeGroup {
+	g := &fakeGroup{t: t, state: queue.New(), acks: newConfirmRecorder()}
 	g.b = New(1, Origin{1, 1}, g, func() bool { return true })
 	g.b.Lead("node", 1)
 	return g
 }
 
-func (g *partsGroup) Self() mq.NodeID { return "node" }
+func (g *fakeGroup) Self() mq.NodeID { return "node" }
 
-func (g *partsGroup) Peers() []mq.NodeID { return nil }
+func (g *fakeGroup) Peers() []mq.NodeID { return nil }
 
-func (g *partsGroup) Dead(mq.NodeID) bool                  { return false }
-func (g *partsGroup) Give(to mq.NodeID, frame []byte) bool { return g.Send(to, frame) }
-func (*partsGroup) Buffers() *buffer.Pool                  { return nil }
-func (g *partsGroup) Away(mq.NodeID) time.Duration         { return 0 }
+func (g *fakeGroup) Dead(mq.NodeID) bool                  { return false }
+func (g *fakeGroup) Give(to mq.NodeID, frame []byte) bool { return g.Send(to, frame) }
+func (*fakeGroup) Buffers() *buffer.Pool                  { return nil }
+func (g *fakeGroup) Away(mq.NodeID) time.Duration         { return 0 }
 
-func (g *partsGroup) message(n int) *Message {
+func (g *fakeGroup) message(n int) *Message {
 	return &Message{Queues: []mq.QueueID{1}, Content: g.content(n)}
 }
 
-func (g *partsGroup) next() (body string) { return string(rune('a' + g.tags%26)) }
+func (g *fakeGroup) next() (body string) { return string(rune('a' + g.tags%26)) }
 
-func (g *partsGroup) content(n int) mq.Content { return stored(strings.Repeat(g.next(), n)) }
+func (g *fakeGroup) content(n int) mq.Content { return newContent(strings.Repeat(g.next(), n)) }
 
 // Send runs with the outbox's lock held.
-func (g *partsGroup) Send(_ mq.NodeID, frame []byte) bool {
+func (g *fakeGroup) Send(_ mq.NodeID, frame []byte) bool {
 	g.frames = append(g.frames, frame)
 	return true
 }
 
 // put puts in a message with a body of n bytes, without waiting.
-func (g *partsGroup) put(n int) (tag uint64) {
+func (g *fakeGroup) put(n int) (tag uint64) {
 	g.t.Helper()
 	w := Waiter{Confirm: g.acks, Tag: g.tags}
 	put := func(m *Message) error { return g.b.Forward(m, w) }
@@ -72,9 +72,9 @@ func (g *partsGroup) put(n int) (tag uint64) {
 	return w.Tag
 }
 
-// take applies the next frame, and answers it unless the answer is lost. With
+// applyNext applies the next frame, and answers it unless the answer is lost. With
 // void it cannot be read.
-func (g *partsGroup) take(lost, void bool) {
+func (g *fakeGroup) applyNext(lost, unreadable bool) {
 	g.t.Helper()
 	g.b.mu.Lock()
 	p := fields.Read(g.frames[0][1:])
@@ -86,7 +86,7 @@ func (g *partsGroup) take(lost, void bool) {
 	if err := queue.CheckOps(p.Rest(), nil); err != nil {
 		g.t.Fatal(err)
 	}
-	if void && !g.state.Seen(o) {
+	if unreadable && !g.state.Seen(o) {
 		g.b.Unreadable(o.Seq)
 		return
 	}
@@ -95,7 +95,7 @@ func (g *partsGroup) take(lost, void bool) {
 		g.t.Fatal(err)
 	}
 	for i := range fx.Enqueued {
-		g.entered = append(g.entered, string(mq.Content(fx.Enqueued[i].Content).Body()))
+		g.enqueued = append(g.enqueued, string(mq.Content(fx.Enqueued[i].Content).Body()))
 	}
 	switch r := fx.Results[0]; {
 	case lost:
@@ -106,53 +106,53 @@ func (g *partsGroup) take(lost, void bool) {
 	}
 }
 
-// takeAll answers until nothing is left.
-func (g *partsGroup) takeAll() {
+// applyAll answers until nothing is left.
+func (g *fakeGroup) applyAll() {
 	for g.b.SendAll(); len(g.frames) > 0; g.b.SendAll() {
-		g.take(false, false)
+		g.applyNext(false, false)
 	}
 }
 
-func (g *partsGroup) wantNothingLeft() {
+func (g *fakeGroup) checkDrained() {
 	g.t.Helper()
 	g.b.mu.Lock()
 	defer g.b.mu.Unlock()
 	b := g.b
-	if b.owed != 0 || b.busy != 0 || len(b.window) != 0 || b.large.owed != 0 || b.large.busy != 0 || len(b.large.waiting) != 0 {
+	if b.pendingBytes != 0 || b.messageBatches != 0 || len(b.window) != 0 || b.large.unsentBytes != 0 || b.large.inFlight != 0 || len(b.large.waiting) != 0 {
 		g.t.Errorf("left: %d bytes, %d busy, %d batches; in line %d messages, %d bytes, %d parts",
-			b.owed, b.busy, len(b.window), len(b.large.waiting), b.large.owed, b.large.busy)
+			b.pendingBytes, b.messageBatches, len(b.window), len(b.large.waiting), b.large.unsentBytes, b.large.inFlight)
 	}
 }
 
-func (g *partsGroup) wantAnswers(want map[uint64]mq.Outcome) {
+func (g *fakeGroup) checkOutcomes(want map[uint64]mq.Outcome) {
 	g.t.Helper()
 	if n := g.acks.count(); n != len(want) {
 		g.t.Errorf("%d answers, want %d", n, len(want))
 	}
 	for tag, o := range want {
-		if got := g.acks.of(tag); got != o {
+		if got := g.acks.outcome(tag); got != o {
 			g.t.Errorf("message %d was answered %v, want %v", tag, got, o)
 		}
 	}
 }
 
-func TestOtherMessagesGoBetweenTheParts(t *testing.T) {
-	g := newPartsGroup(t)
+func TestSmallMessagesInterleaveWithParts(t *testing.T) {
+	g := newFakeGroup(t)
 	big := g.put(20 * PartBytes)
-	if n := len(g.frames); n != partsBusy {
+	if n := len(g.frames); n != maxPartsInFlight {
 		t.Fatalf("%d parts are on their way", n)
 	}
 	small := g.put(1)
 	g.b.Flush()
-	if n := len(g.frames); n != partsBusy+1 {
+	if n := len(g.frames); n != maxPartsInFlight+1 {
 		t.Fatal("a message waits though only parts are on their way")
 	}
 	for range 3 {
-		g.take(false, false)
+		g.applyNext(false, false)
 	}
-	g.wantAnswers(map[uint64]mq.Outcome{small: mq.Confirmed})
+	g.checkOutcomes(map[uint64]mq.Outcome{small: mq.Confirmed})
 	for len(g.frames) > 0 {
-		if n := g.b.large.busy; n > partsBusy {
+		if n := g.b.large.inFlight; n > maxPartsInFlight {
 			t.Fatalf("%d parts are unanswered", n)
 		}
 		for _, f := range g.frames {
@@ -160,20 +160,20 @@ func TestOtherMessagesGoBetweenTheParts(t *testing.T) {
 				t.Fatalf("a frame of %d bytes", len(f))
 			}
 		}
-		g.take(false, false)
+		g.applyNext(false, false)
 	}
-	g.wantAnswers(map[uint64]mq.Outcome{small: mq.Confirmed, big: mq.Confirmed})
-	if want := []string{"b", strings.Repeat("a", 20*PartBytes)}; !slices.Equal(g.entered, want) {
-		t.Errorf("%d entered", len(g.entered))
+	g.checkOutcomes(map[uint64]mq.Outcome{small: mq.Confirmed, big: mq.Confirmed})
+	if want := []string{"b", strings.Repeat("a", 20*PartBytes)}; !slices.Equal(g.enqueued, want) {
+		t.Errorf("%d entered", len(g.enqueued))
 	}
-	g.wantNothingLeft()
+	g.checkDrained()
 }
 
 // Whatever is lost, sent twice or led by another: each message enters once, and
 // is answered once.
-func TestPartsComeTogetherWhateverIsLost(t *testing.T) {
+func TestPartsReassembleDespiteLoss(t *testing.T) {
 	for seed := range uint64(12) {
-		g, r := newPartsGroup(t), rand.New(rand.NewPCG(seed, 3))
+		g, r := newFakeGroup(t), rand.New(rand.NewPCG(seed, 3))
 		for range 50 {
 			switch r.IntN(6) {
 			case 0:
@@ -183,7 +183,7 @@ func TestPartsComeTogetherWhateverIsLost(t *testing.T) {
 				g.b.Flush()
 			case 2, 3, 4:
 				if len(g.frames) > 0 {
-					g.take(r.IntN(4) == 0, false)
+					g.applyNext(r.IntN(4) == 0, false)
 				}
 			case 5: // another leader, which may miss some, or have it twice
 				if r.IntN(2) == 0 {
@@ -193,56 +193,56 @@ func TestPartsComeTogetherWhateverIsLost(t *testing.T) {
 			}
 		}
 		g.b.Lead("node", 1)
-		g.takeAll()
-		g.wantNothingLeft()
+		g.applyAll()
+		g.checkDrained()
 		want := map[uint64]mq.Outcome{}
 		for tag := range g.tags {
 			want[tag] = mq.Confirmed
 		}
-		g.wantAnswers(want)
-		if uint64(len(g.entered)) != g.tags {
-			t.Fatalf("seed %d: %d of %d messages entered", seed, len(g.entered), g.tags)
+		g.checkOutcomes(want)
+		if uint64(len(g.enqueued)) != g.tags {
+			t.Fatalf("seed %d: %d of %d messages entered", seed, len(g.enqueued), g.tags)
 		}
 	}
 }
 
-func TestAPartThatCannotBeReadFailsItsMessageAndNoOther(t *testing.T) {
-	for void := range 5 {
-		g := newPartsGroup(t)
+func TestUnreadablePartFailsOnlyItsMessage(t *testing.T) {
+	for unreadable := range 5 {
+		g := newFakeGroup(t)
 		g.put(4 * PartBytes)
 		g.put(1)
 		g.b.Flush()
 		for i := 0; len(g.frames) > 0; i++ {
-			g.take(false, i == void)
+			g.applyNext(false, i == unreadable)
 		}
 		g.put(2 * PartBytes)
-		g.takeAll()
+		g.applyAll()
 		want := map[uint64]mq.Outcome{0: mq.Refused, 1: mq.Confirmed, 2: mq.Confirmed}
-		if void == 2 { // that was the small one's batch
+		if unreadable == 2 { // that was the small one's batch
 			want = map[uint64]mq.Outcome{0: mq.Confirmed, 1: mq.Rejected, 2: mq.Confirmed}
 		}
-		g.wantAnswers(want)
-		g.wantNothingLeft()
+		g.checkOutcomes(want)
+		g.checkDrained()
 	}
 }
 
 // publish is enqueue by a publisher who waits.
-func (g *partsGroup) publish(ctx context.Context, n int) (returned <-chan error) {
+func (g *fakeGroup) publish(ctx context.Context, n int) (returned <-chan error) {
 	w := Waiter{Confirm: g.acks, Tag: g.tags}
 	m := g.message(n)
 	g.tags++
-	done, before := make(chan error, 1), g.b.large.last
+	done, before := make(chan error, 1), g.b.large.total
 	go func() { done <- g.b.Enqueue(ctx, m, w) }()
 	eventually(g.t, "the message to be in line", func() bool {
 		g.b.mu.Lock()
 		defer g.b.mu.Unlock()
-		return g.b.large.last > before
+		return g.b.large.total > before
 	})
 	return done
 }
 
-func TestAPublisherWaitsUntilTheEndHasItsPlace(t *testing.T) {
-	g := newPartsGroup(t)
+func TestEnqueueLargeBlocksUntilLastPart(t *testing.T) {
+	g := newFakeGroup(t)
 	done := g.publish(t.Context(), 4*PartBytes)
 	for range 3 {
 		select {
@@ -250,97 +250,97 @@ func TestAPublisherWaitsUntilTheEndHasItsPlace(t *testing.T) {
 			t.Fatalf("it goes on while parts are missing: %v", err)
 		default:
 		}
-		g.take(false, false)
+		g.applyNext(false, false)
 	}
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
 	g.put(1)
-	g.takeAll()
-	if len(g.entered) != 2 || g.entered[1] != "b" {
+	g.applyAll()
+	if len(g.enqueued) != 2 || g.enqueued[1] != "b" {
 		t.Error("the next message has overtaken it")
 	}
 }
 
-func TestAMessageWhosePublisherHasGoneIsLeftOut(t *testing.T) {
+func TestCanceledLargeMessageIsDropped(t *testing.T) {
 	for taken := range 3 {
-		g := newPartsGroup(t)
+		g := newFakeGroup(t)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := g.publish(ctx, 5*PartBytes)
 		for range taken {
-			g.take(false, false)
+			g.applyNext(false, false)
 		}
 		next := g.publish(t.Context(), 5*PartBytes)
 		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) {
 			t.Fatalf("got %v", err)
 		}
-		g.takeAll()
+		g.applyAll()
 		if err := <-next; err != nil {
 			t.Fatal(err)
 		}
-		g.takeAll()
-		g.wantAnswers(map[uint64]mq.Outcome{1: mq.Confirmed})
-		if len(g.entered) != 1 || !strings.HasPrefix(g.entered[0], "bb") {
-			t.Errorf("%d messages entered", len(g.entered))
+		g.applyAll()
+		g.checkOutcomes(map[uint64]mq.Outcome{1: mq.Confirmed})
+		if len(g.enqueued) != 1 || !strings.HasPrefix(g.enqueued[0], "bb") {
+			t.Errorf("%d messages entered", len(g.enqueued))
 		}
-		g.wantNothingLeft()
+		g.checkDrained()
 	}
 }
 
-func TestWhoWaitsInLineHearsOfTheEndOfTheOutbox(t *testing.T) {
-	g := newPartsGroup(t)
+func TestEndNotifiesQueuedLargeMessages(t *testing.T) {
+	g := newFakeGroup(t)
 	a, b := g.publish(t.Context(), 5*PartBytes), g.publish(t.Context(), 5*PartBytes)
 	g.put(2 * PartBytes)
-	g.take(false, false)
+	g.applyNext(false, false)
 	g.b.End(mq.Gone)
 	if err := errors.Join(<-a, <-b); err != nil {
 		t.Fatal(err)
 	}
-	g.wantAnswers(map[uint64]mq.Outcome{0: mq.Gone, 1: mq.Gone, 2: mq.Gone})
+	g.checkOutcomes(map[uint64]mq.Outcome{0: mq.Gone, 1: mq.Gone, 2: mq.Gone})
 	if err := g.b.Enqueue(t.Context(), g.message(2*PartBytes), Waiter{}); !errors.Is(err, peer.ErrGroupGone) {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestWhoWaitsInLineHasADeadlineUnlessItIsADeadLetter(t *testing.T) {
-	g, t0 := newPartsGroup(t), time.Now()
+func TestQueuedLargeMessageTimesOutUnlessNoDeadline(t *testing.T) {
+	g, t0 := newFakeGroup(t), time.Now()
 	g.b.Leaderless("node")
 	a := g.publish(t.Context(), 5*PartBytes)
-	letters := newConfirms()
+	letters := newConfirmRecorder()
 	if err := g.b.Forward(g.message(5*PartBytes), Waiter{Confirm: letters, Patient: true}); err != nil {
 		t.Fatal(err)
 	}
-	g.b.look(t0)
+	g.b.checkDeadlines(t0)
 	later := g.publish(t.Context(), 5*PartBytes)
-	g.b.look(t0.Add(peer.AnswerDeadline - time.Second))
+	g.b.checkDeadlines(t0.Add(peer.AnswerDeadline - time.Second))
 	if g.acks.count() > 0 {
 		t.Fatal("given up too soon")
 	}
-	g.b.look(t0.Add(peer.AnswerDeadline))
+	g.b.checkDeadlines(t0.Add(peer.AnswerDeadline))
 	if err := <-a; err != nil {
 		t.Fatal(err)
 	}
-	g.wantAnswers(map[uint64]mq.Outcome{0: mq.Rejected})
+	g.checkOutcomes(map[uint64]mq.Outcome{0: mq.Rejected})
 	g.b.Lead("node", 2)
-	g.takeAll()
+	g.applyAll()
 	if err := <-later; err != nil {
 		t.Fatal(err)
 	}
-	g.takeAll()
-	g.wantAnswers(map[uint64]mq.Outcome{0: mq.Rejected, 1: mq.Confirmed})
-	if letters.count() != 1 || len(g.entered) != 2 {
-		t.Errorf("%d answers to the letter, %d messages", letters.count(), len(g.entered))
+	g.applyAll()
+	g.checkOutcomes(map[uint64]mq.Outcome{0: mq.Rejected, 1: mq.Confirmed})
+	if letters.count() != 1 || len(g.enqueued) != 2 {
+		t.Errorf("%d answers to the letter, %d messages", letters.count(), len(g.enqueued))
 	}
-	g.wantNothingLeft()
-	g.b.look(t0.Add(time.Hour))
-	if g.b.looking {
+	g.checkDrained()
+	g.b.checkDeadlines(t0.Add(time.Hour))
+	if g.b.timerArmed {
 		t.Error("looks though all is answered")
 	}
 }
 
-func TestCopiesForTheFirehoseAreLostBeforeTheLineGrows(t *testing.T) {
-	g := newPartsGroup(t)
+func TestOfferBoundsPartsQueue(t *testing.T) {
+	g := newFakeGroup(t)
 	m := g.message(outboxBytes / 4)
 	for range 10 {
 		g.b.Offer(m)

@@ -29,23 +29,23 @@ const (
 	batchBytes = 256 << 10
 	// operationBytes is what a batch says of a usual message beside its content.
 	operationBytes = 128
-	// batchesBusy is how many batches with messages are in flight before smaller
+	// baseBatchesInFlight is how many batches with messages are in flight before smaller
 	// ones gather (those of settlements alone are not in a hurry to be answered):
 	// batching without a timer.
-	batchesBusy = 1
-	// batchesQuick is batchesBusy while the leader answers within quickAnswer: it has
+	baseBatchesInFlight = 1
+	// fastBatchesInFlight is baseBatchesInFlight while the leader answers within fastResultLatency: it has
 	// them share an entry, whose pace is a part of the answer's time. Where it takes
 	// longer because of load, a few large batches cost all nodes less.
-	batchesQuick = 4
-	quickAnswer  = 4 * time.Millisecond
-	// batchesMax is how many may be in flight at all, but for those of
+	fastBatchesInFlight = 4
+	fastResultLatency   = 4 * time.Millisecond
+	// maxBatchesInFlight is how many may be in flight at all, but for those of
 	// settlements that cannot wait. Of those with messages there are never more:
 	// the state machine remembers what was refused of that many.
-	batchesMax = queue.RefusalsKept
+	maxBatchesInFlight = queue.RefusalsKept
 )
 
 // limits are the bounds in effect for one outbox: the constants of the same names, or lower values.
-type limits struct{ outboxBytes, batchBytes, batchesMax int }
+type limits struct{ outboxBytes, batchBytes, maxBatchesInFlight int }
 
 // Origin names an outbox in the state machines: they remember, per node, which
 // of its batches they have seen.
@@ -64,64 +64,64 @@ type Sender struct {
 	lane   peer.Lane
 	limits limits
 
-	mu       sync.Mutex
-	capacity *sync.Cond // signalled when owed falls or the outbox ends
-	ended    bool
-	to       mq.NodeID // leader; "" while there is none
-	term     uint64
-	next     uint64        // number of the next batch
-	batch                  // gathering
-	queued   []batch       // complete batches of messages that wait for a number, in order
-	taken    uint64        // calls of takeMessages
-	window   []sentBatch   // not all answered, in order
-	busy     int           // how many of them hold messages, and not only parts of one
-	took     time.Duration // from sending one of those to its answer
-	path     pipeline.Path // to the leader
-	owed     int           // bytes gathering, queued and in the window; charge changes it
-	memory   budget.Meter  // the same bytes, in the node's budget
-	large    partsQueue
-	losses   uint64               // how often all unanswered messages were dropped
-	free     [][]Waiter           // emptied slices to use again
-	usual    int                  // bytes of messages in the last batch
-	holds    map[mq.QueueID]*hold // queues that are about to leave the group; nil if none ever were
-	gone     map[mq.QueueID]bool  // queues that have, or that are expected and have not come
+	mu             sync.Mutex
+	capacity       *sync.Cond // signalled when owed falls or the outbox ends
+	ended          bool
+	leader         mq.NodeID // leader; "" while there is none
+	term           uint64
+	next           uint64        // number of the next batch
+	batch                        // gathering
+	queued         []batch       // complete batches of messages that wait for a number, in order
+	taken          uint64        // calls of takeMessages
+	window         []sentBatch   // not all answered, in order
+	messageBatches int           // how many of them hold messages, and not only parts of one
+	latency        time.Duration // from sending one of those to its answer
+	path           pipeline.Path // to the leader
+	pendingBytes   int           // bytes gathering, queued and in the window; charge changes it
+	memory         budget.Meter  // the same bytes, in the node's budget
+	large          partsQueue
+	losses         uint64               // how often all unanswered messages were dropped
+	free           [][]Waiter           // emptied slices to use again
+	lastBatchBytes int                  // bytes of messages in the last batch
+	holds          map[mq.QueueID]*hold // queues that are about to leave the group; nil if none ever were
+	absent         map[mq.QueueID]bool  // queues that have, or that are expected and have not come
 
-	stalled   bool                         // no leader has answered since the look before the last
-	listeners map[mq.HoldListener]struct{} // those that were told of the stall
-	lookCount uint32                       // looks so far
-	looking   bool                         // a timer will look for waiters whose time is over
-	looks     *time.Timer                  // that timer, once there was need of it
-	heard     bool                         // a leader has answered since the last look
-	silent    bool                         // none has for peer.AnswerDeadline
-	behind    uint64                       // how far the group was when it last missed batches
-	marks     []mark                       // of earlier looks, oldest first; at most peer.AnswerDeadline / peer.LookEvery + 1
+	stalled       bool                         // no leader has answered since the look before the last
+	listeners     map[mq.HoldListener]struct{} // those that were told of the stall
+	checkCount    uint32                       // looks so far
+	timerArmed    bool                         // a timer will look for waiters whose time is over
+	deadlineTimer *time.Timer                  // that timer, once there was need of it
+	progressed    bool                         // a leader has answered since the last look
+	unresponsive  bool                         // none has for peer.AnswerDeadline
+	lastGap       uint64                       // how far the group was when it last missed batches
+	checkpoints   []checkpoint                 // of earlier looks, oldest first; at most peer.AnswerDeadline / peer.LookEvery + 1
 }
 
 // batch is settlements and messages. They are apart because settlements can go
 // without the messages, never the other way round.
 type batch struct {
-	settles     []byte
-	settleWait  []Waiter
-	messages    []byte
-	messageWait []Waiter
-	count       uint32    // of messages
-	parts       int       // of messages that go in parts
-	since       time.Time // when its first operation was added
+	settles        []byte
+	settleWaiters  []Waiter
+	messages       []byte
+	messageWaiters []Waiter
+	count          uint32    // of messages
+	parts          int       // of messages that go in parts
+	since          time.Time // when its first operation was added
 }
 
 func (b *batch) size() int { return len(b.settles) + len(b.messages) }
 
 type sentBatch struct {
 	batch
-	seq      uint64
-	sent     time.Time // if it has messages
-	answered bool
-	refused  []queue.Span // of its messages, once answered
+	seq       uint64
+	sent      time.Time // if it has messages
+	hasResult bool
+	refused   []queue.Span // of its messages, once answered
 }
 
-// hurry is hurried if the batch is.
-func (s *sentBatch) hurry() uint64 {
-	if len(s.settleWait) > 0 {
+// urgentFlag is hurried if the batch is.
+func (s *sentBatch) urgentFlag() uint64 {
+	if len(s.settleWaiters) > 0 {
 		return peer.Urgent
 	}
 	return 0
@@ -130,7 +130,7 @@ func (s *sentBatch) hurry() uint64 {
 // New returns the way to a group. parts reports whether all nodes know of
 // messages that go in parts.
 func New(g mq.GroupID, o Origin, lane peer.Lane, parts func() bool) *Sender {
-	b := &Sender{group: g, Origin: o, lane: lane, next: 1, large: partsQueue{able: parts}}
+	b := &Sender{group: g, Origin: o, lane: lane, next: 1, large: partsQueue{supported: parts}}
 	b.capacity = sync.NewCond(&b.mu)
 	b.Tune(tuning.Limits{})
 	return b
@@ -139,9 +139,9 @@ func New(g mq.GroupID, o Origin, lane peer.Lane, parts func() bool) *Sender {
 // Tune sets the bounds of the outbox. It must be called before the outbox is used.
 func (b *Sender) Tune(l tuning.Limits) {
 	b.limits = limits{
-		outboxBytes: tuning.Lower(l.OutboxBytes, outboxBytes),
-		batchBytes:  tuning.Lower(l.BatchBytes, batchBytes),
-		batchesMax:  tuning.Lower(l.BatchesInFlight, batchesMax),
+		outboxBytes:        tuning.Lower(l.OutboxBytes, outboxBytes),
+		batchBytes:         tuning.Lower(l.BatchBytes, batchBytes),
+		maxBatchesInFlight: tuning.Lower(l.BatchesInFlight, maxBatchesInFlight),
 	}
 	b.large.partBytes = tuning.Lower(l.PartBytes, PartBytes)
 }
@@ -181,7 +181,7 @@ func (b *Sender) Enqueue(ctx context.Context, m *Message, w Waiter) error {
 			return err
 		}
 	}
-	if b.elsewhere(m.Queues) {
+	if b.anyRelocating(m.Queues) {
 		if err := b.awaitHolds(ctx, m.Queues); err != nil {
 			return err
 		}
@@ -189,7 +189,7 @@ func (b *Sender) Enqueue(ctx context.Context, m *Message, w Waiter) error {
 	if m.Chain != nil && !m.Chain.extend(b.losses) {
 		return ErrBroken
 	}
-	if !b.ended && b.large.takes(m) {
+	if !b.ended && b.large.needsParts(m) {
 		return b.enqueueLarge(ctx, m, w)
 	}
 	return b.put(m, w)
@@ -198,12 +198,12 @@ func (b *Sender) Enqueue(ctx context.Context, m *Message, w Waiter) error {
 // full reports whether publishers must wait. The outbox then owes something, so its own next result
 // ends the wait, whatever other outboxes do. Runs with mu held.
 func (b *Sender) full() bool {
-	return b.owed >= b.limits.outboxBytes || b.owed >= guaranteedBytes && b.memory.Account.Full()
+	return b.pendingBytes >= b.limits.outboxBytes || b.pendingBytes >= guaranteedBytes && b.memory.Account.Full()
 }
 
 // charge changes the bytes that are owed. Runs with mu held.
 func (b *Sender) charge(bytes int) {
-	if b.owed += bytes; bytes >= 0 {
+	if b.pendingBytes += bytes; bytes >= 0 {
 		b.memory.Add(int64(bytes))
 	} else {
 		b.memory.Release(int64(-bytes))
@@ -215,13 +215,13 @@ func (b *Sender) charge(bytes int) {
 func (b *Sender) Forward(m *Message, w Waiter) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.elsewhere(m.Queues) {
+	if b.anyRelocating(m.Queues) {
 		return ErrElsewhere
 	}
-	if !b.ended && (b.large.takes(m) || b.large.forwarded > 0) {
-		b.line(m, w).forwarded = true
+	if !b.ended && (b.large.needsParts(m) || b.large.forwarded > 0) {
+		b.queueLarge(m, w).forwarded = true
 		b.large.forwarded++
-		b.feed()
+		b.sendParts()
 		return nil
 	}
 	return b.put(m, w)
@@ -232,7 +232,7 @@ func (b *Sender) Forward(m *Message, w Waiter) error {
 func (b *Sender) Offer(m *Message) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.owed+b.large.owed < b.limits.outboxBytes && !b.full() && !b.elsewhere(m.Queues) && b.put(m, Waiter{}) == nil
+	return b.pendingBytes+b.large.unsentBytes < b.limits.outboxBytes && !b.full() && !b.anyRelocating(m.Queues) && b.put(m, Waiter{}) == nil
 }
 
 // put runs with mu held.
@@ -240,23 +240,23 @@ func (b *Sender) put(m *Message, w Waiter) error {
 	if b.ended {
 		return peer.ErrGroupGone
 	}
-	if b.large.takes(m) {
-		b.line(m, w)
-		b.feed()
+	if b.large.needsParts(m) {
+		b.queueLarge(m, w)
+		b.sendParts()
 		return nil
 	}
 	before := b.size()
 	b.growBuffer(len(m.Content))
 	b.messages = appendPast(appendMessage(b.messages, m, m.Content), m)
-	b.awaitMessage(w)
-	b.added(before)
+	b.countMessage(w)
+	b.afterAppend(before)
 	return nil
 }
 
 // growBuffer reserves buffer space for one more gathered message. Runs with mu held.
 func (b *Sender) growBuffer(contentBytes int) {
 	if n := contentBytes + operationBytes; n > cap(b.messages)-len(b.messages) {
-		b.messages = b.lane.Buffers().Grow(b.messages, max(n, b.usual-len(b.messages)))
+		b.messages = b.lane.Buffers().Grow(b.messages, max(n, b.lastBatchBytes-len(b.messages)))
 	}
 }
 
@@ -282,12 +282,12 @@ func appendPast(dst []byte, m *Message) []byte {
 	return queue.AppendPast(dst, *m.Past)
 }
 
-// awaitMessage counts a message that was put, and notes who waits for it. Runs
+// countMessage counts a message that was put, and notes who waits for it. Runs
 // with mu held.
-func (b *Sender) awaitMessage(w Waiter) {
+func (b *Sender) countMessage(w Waiter) {
 	if w.Confirm != nil {
 		w.message = b.count
-		b.messageWait = append(b.messageWait, b.watch(w))
+		b.messageWaiters = append(b.messageWaiters, b.registerWaiter(w))
 	}
 	b.count++
 }
@@ -322,13 +322,13 @@ func (b *Sender) settle(q mq.QueueID, s Settled) {
 		b.settles = queue.AppendSettle(b.settles, q, s.First, s.Last)
 	}
 	if s.W.Confirm != nil {
-		b.settleWait = append(b.settleWait, b.watch(s.W))
+		b.settleWaiters = append(b.settleWaiters, b.registerWaiter(s.W))
 	}
-	b.added(before)
+	b.afterAppend(before)
 }
 
-// added accounts for an operation, and completes the gathering batch if it is large enough. Runs with mu held.
-func (b *Sender) added(before int) {
+// afterAppend accounts for an operation, and completes the gathering batch if it is large enough. Runs with mu held.
+func (b *Sender) afterAppend(before int) {
 	if before == 0 {
 		b.since = time.Now()
 	}
@@ -347,13 +347,13 @@ func (b *Sender) added(before int) {
 
 // takeMessages removes the messages from the gathering batch. Runs with mu held.
 func (b *Sender) takeMessages() batch {
-	x := batch{messages: b.messages, messageWait: b.messageWait, count: b.count, parts: b.parts, since: b.since}
-	b.messages, b.messageWait, b.count, b.parts = nil, nil, 0, 0
+	x := batch{messages: b.messages, messageWaiters: b.messageWaiters, count: b.count, parts: b.parts, since: b.since}
+	b.messages, b.messageWaiters, b.count, b.parts = nil, nil, 0, 0
 	b.taken++
 	if n := len(b.free); n > 0 {
-		b.messageWait, b.free = b.free[n-1], b.free[:n-1]
+		b.messageWaiters, b.free = b.free[n-1], b.free[:n-1]
 	}
-	b.usual = min(len(x.messages), 3*b.limits.batchBytes/2)
+	b.lastBatchBytes = min(len(x.messages), 3*b.limits.batchBytes/2)
 	return x
 }
 
@@ -392,34 +392,34 @@ func (b *Sender) Flush() {
 // and as many batches with messages as may be unanswered.
 func (b *Sender) SendAll() {
 	b.mu.Lock()
-	b.seal()
+	b.sealAll()
 	b.mu.Unlock()
 }
 
 // send makes a batch of what has gathered and sends it. Runs with mu held.
 func (b *Sender) send(full bool) {
-	for len(b.queued) > 0 && len(b.window) < b.limits.batchesMax {
+	for len(b.queued) > 0 && len(b.window) < b.limits.maxBatchesInFlight {
 		b.sealOne()
 	}
-	if len(b.window) < b.limits.batchesMax && (full || len(b.messages) == 0 || b.busy < b.most()) {
+	if len(b.window) < b.limits.maxBatchesInFlight && (full || len(b.messages) == 0 || b.messageBatches < b.inFlightLimit()) {
 		b.sealOne()
 	}
 }
 
-// most is how many batches with messages may be in flight. Runs with mu held.
-func (b *Sender) most() int {
+// inFlightLimit is how many batches with messages may be in flight. Runs with mu held.
+func (b *Sender) inFlightLimit() int {
 	switch _, memory := b.group.Local(); {
 	case memory:
-		return batchesBusy
-	case b.took < quickAnswer:
-		return batchesQuick
+		return baseBatchesInFlight
+	case b.latency < fastResultLatency:
+		return fastBatchesInFlight
 	}
-	return b.path.Depth(batchesBusy)
+	return b.path.Depth(baseBatchesInFlight)
 }
 
-// seal is SendAll. Runs with mu held.
-func (b *Sender) seal() {
-	for len(b.queued) > 0 && b.busy < b.limits.batchesMax {
+// sealAll is SendAll. Runs with mu held.
+func (b *Sender) sealAll() {
+	for len(b.queued) > 0 && b.messageBatches < b.limits.maxBatchesInFlight {
 		b.sealOne()
 	}
 	b.sealOne()
@@ -430,20 +430,20 @@ func (b *Sender) seal() {
 func (b *Sender) sealOne() {
 	s := sentBatch{seq: b.next, batch: batch{since: b.since}}
 	switch {
-	case b.busy >= b.limits.batchesMax:
+	case b.messageBatches >= b.limits.maxBatchesInFlight:
 	case len(b.queued) > 0:
 		s.batch, b.queued[0] = b.queued[0], batch{}
 		b.queued = b.queued[1:]
 	case len(b.messages) > 0:
 		s.batch = b.takeMessages()
 	}
-	s.settles, s.settleWait = b.settles, b.settleWait
-	b.settles, b.settleWait = nil, nil
+	s.settles, s.settleWaiters = b.settles, b.settleWaiters
+	b.settles, b.settleWaiters = nil, nil
 	if s.size() == 0 {
 		return
 	}
 	if s.count > 0 { // nothing can be refused of parts, and no publisher waits for one
-		b.busy++
+		b.messageBatches++
 		s.sent = time.Now()
 	}
 	b.next++
@@ -454,16 +454,16 @@ func (b *Sender) sealOne() {
 // transmit puts one batch on the way if there is a leader. Runs with mu held,
 // which keeps batches in order on the lane.
 func (b *Sender) transmit(s *sentBatch) {
-	if b.to == "" {
+	if b.leader == "" {
 		return
 	}
 	f := b.lane.Buffers().Get(48 + s.size())
 	f = append(f, peer.FrameBatch)
 	f = fields.AppendUint(f, uint64(b.group))
 	f = fields.AppendUint(f, b.term)
-	f = fields.AppendUint(f, uint64(b.Origin.Node)|s.hurry())
+	f = fields.AppendUint(f, uint64(b.Origin.Node)|s.urgentFlag())
 	f = fields.AppendUint(f, uint64(b.Origin.Incarnation))
 	f = fields.AppendUint(f, s.seq)
 	f = append(f, s.settles...)
-	b.lane.Give(b.to, append(f, s.messages...))
+	b.lane.Give(b.leader, append(f, s.messages...))
 }

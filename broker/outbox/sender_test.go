@@ -11,10 +11,10 @@ import (
 )
 
 // A later batch's answer says nothing of what was refused of an earlier one.
-func TestEachBatchWaitsForItsOwnAnswer(t *testing.T) {
-	lane := &recordedLane{}
+func TestEachBatchNeedsItsOwnResult(t *testing.T) {
+	lane := &countingLane{}
 	b := New(1, Origin{1, 1}, lane, noParts)
-	acks := newConfirms()
+	acks := newConfirmRecorder()
 	to := Message{Queues: []mq.QueueID{1}, Flags: queue.Refusable, Content: mq.NewContent("", "q", nil, 0)}
 	for i := range 3 {
 		for k := range 2 {
@@ -36,37 +36,37 @@ func TestEachBatchWaitsForItsOwnAnswer(t *testing.T) {
 	b.Result(1, queue.Duplicate, nil)
 	var got []mq.Outcome
 	for tag := range uint64(6) {
-		got = append(got, acks.of(tag))
+		got = append(got, acks.outcome(tag))
 	}
-	if spell(got) != "-++-++" || lane.sent != 1 {
-		t.Fatalf("got %s; sent %d", spell(got), lane.sent)
+	if formatOutcomes(got) != "-++-++" || lane.sent != 1 {
+		t.Fatalf("got %s; sent %d", formatOutcomes(got), lane.sent)
 	}
 }
 
-func TestNoMoreBatchesWithMessagesAreUnansweredThanAreRemembered(t *testing.T) {
-	lane := &recordedLane{}
+func TestMessageBatchesInFlightAreLimited(t *testing.T) {
+	lane := &countingLane{}
 	b := New(1, Origin{1, 1}, lane, noParts)
-	acks := newConfirms()
+	acks := newConfirmRecorder()
 	to := Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}
 	put := func(tag uint64) {
 		if err := b.Forward(&to, Waiter{Confirm: acks, Tag: tag}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	const n = 2 * batchesMax
+	const n = 2 * maxBatchesInFlight
 	for i := range n {
 		put(uint64(2 * i))
 		b.Settle(1, mq.Seq(i), mq.Seq(i), Waiter{Confirm: acks, Tag: uint64(2*i + 1)})
 		b.SendAll() // the settlements cannot wait
 	}
-	loaded := 0
+	withMessages := 0
 	for i := range b.window {
 		if len(b.window[i].messages) > 0 {
-			loaded++
+			withMessages++
 		}
 	}
-	if loaded != batchesMax || len(b.window) != n || len(b.settles) > 0 {
-		t.Fatalf("%d batches with messages of %d", loaded, len(b.window))
+	if withMessages != maxBatchesInFlight || len(b.window) != n || len(b.settles) > 0 {
+		t.Fatalf("%d batches with messages of %d", withMessages, len(b.window))
 	}
 	waited := make(chan error, 1)
 	go func() { waited <- b.Answered(t.Context()) }()
@@ -81,39 +81,39 @@ func TestNoMoreBatchesWithMessagesAreUnansweredThanAreRemembered(t *testing.T) {
 	if err := <-waited; err != nil || acks.count() != 2*n {
 		t.Fatalf("%v, %d answers of %d", err, acks.count(), 2*n)
 	}
-	if b.owed != 0 || b.busy != 0 || len(b.window) != 0 {
-		t.Fatalf("%d bytes owed, %d busy, %d in the window", b.owed, b.busy, len(b.window))
+	if b.pendingBytes != 0 || b.messageBatches != 0 || len(b.window) != 0 {
+		t.Fatalf("%d bytes owed, %d busy, %d in the window", b.pendingBytes, b.messageBatches, len(b.window))
 	}
 }
 
-// recordedLane counts frames.
-type recordedLane struct{ sent int }
+// countingLane counts frames.
+type countingLane struct{ sent int }
 
-func (*recordedLane) Self() mq.NodeID { return "node" }
+func (*countingLane) Self() mq.NodeID { return "node" }
 
-func (l *recordedLane) Send(mq.NodeID, []byte) bool { l.sent++; return true }
+func (l *countingLane) Send(mq.NodeID, []byte) bool { l.sent++; return true }
 
-func (*recordedLane) Peers() []mq.NodeID { return nil }
+func (*countingLane) Peers() []mq.NodeID { return nil }
 
-func (*recordedLane) Dead(mq.NodeID) bool                    { return false }
-func (l *recordedLane) Give(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
-func (*recordedLane) Buffers() *buffer.Pool                  { return nil }
-func (*recordedLane) Away(mq.NodeID) time.Duration           { return 0 }
+func (*countingLane) Dead(mq.NodeID) bool                    { return false }
+func (l *countingLane) Give(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
+func (*countingLane) Buffers() *buffer.Pool                  { return nil }
+func (*countingLane) Away(mq.NodeID) time.Duration           { return 0 }
 
 // Whatever is used again for later batches: each answer comes once, and is that
 // of its own message.
-func TestOutboxAnswersEachMessageOnce(t *testing.T) {
+func TestEachMessageConfirmedOnce(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 3))
-		b := New(1, Origin{1, 1}, &recordedLane{}, noParts)
-		acks, to := newConfirms(), Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}
-		var told []mq.Outcome // by tag
-		answer := func(seq uint64) {
+		b := New(1, Origin{1, 1}, &countingLane{}, noParts)
+		acks, to := newConfirmRecorder(), Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}
+		var expected []mq.Outcome // by tag
+		sendResult := func(seq uint64) {
 			var runs []queue.Span
 			s := &b.window[seq-b.window[0].seq]
-			for _, w := range s.messageWait {
-				if told[w.Tag] = mq.Confirmed; r.IntN(2) == 0 {
-					told[w.Tag] = mq.Refused
+			for _, w := range s.messageWaiters {
+				if expected[w.Tag] = mq.Confirmed; r.IntN(2) == 0 {
+					expected[w.Tag] = mq.Refused
 					runs = append(runs, queue.Span{First: w.message, Last: w.message})
 				}
 			}
@@ -122,11 +122,11 @@ func TestOutboxAnswersEachMessageOnce(t *testing.T) {
 		for range 200 {
 			switch r.IntN(5) {
 			case 0, 1:
-				w := Waiter{Confirm: acks, Tag: uint64(len(told))}
+				w := Waiter{Confirm: acks, Tag: uint64(len(expected))}
 				if err := b.Forward(&to, w); err != nil {
 					t.Fatal(err)
 				}
-				told = append(told, mq.Pending)
+				expected = append(expected, mq.Pending)
 			case 2:
 				b.Settle(1, 1, 1, Waiter{})
 			case 3:
@@ -135,16 +135,16 @@ func TestOutboxAnswersEachMessageOnce(t *testing.T) {
 				}
 			case 4:
 				if len(b.window) > 0 {
-					answer(b.window[0].seq)
+					sendResult(b.window[0].seq)
 				}
 			}
 		}
 		for b.SendAll(); len(b.window) > 0; b.SendAll() {
-			answer(b.window[0].seq)
+			sendResult(b.window[0].seq)
 		}
-		for tag, want := range told {
-			if got := acks.of(uint64(tag)); got != want || got == mq.Pending {
-				t.Fatalf("seed %d: message %d of %d was told %v, want %v", seed, tag, len(told), got, want)
+		for tag, want := range expected {
+			if got := acks.outcome(uint64(tag)); got != want || got == mq.Pending {
+				t.Fatalf("seed %d: message %d of %d was told %v, want %v", seed, tag, len(expected), got, want)
 			}
 		}
 	}

@@ -111,7 +111,7 @@ func (s *Set) Bytes() (bytes int) {
 func (s *Set) Results(p *fields.Reader, unreadable func(mq.GroupID)) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
 	o := s.Get(g)
-	missed, behind := false, uint64(0) // one retransmission covers all gaps of a frame
+	gap, lastApplied := false, uint64(0) // one retransmission covers all gaps of a frame
 	for p.More() {
 		id, seq := mq.IncarnationID(p.Uint()), p.Uint()
 		code, last := p.Byte(), p.Uint()
@@ -124,7 +124,7 @@ func (s *Set) Results(p *fields.Reader, unreadable func(mq.GroupID)) {
 			return
 		case o == nil || o.Origin.Incarnation != id:
 		case queue.Code(code) == queue.Gap:
-			missed, behind = true, last
+			gap, lastApplied = true, last
 		case code == peer.BatchUnreadable:
 			o.Unreadable(seq)
 			unreadable(g)
@@ -132,8 +132,8 @@ func (s *Set) Results(p *fields.Reader, unreadable func(mq.GroupID)) {
 			o.Result(seq, queue.Code(code&^peer.SomeRefused), refused)
 		}
 	}
-	if missed {
-		o.Missed(term, behind)
+	if gap {
+		o.Missed(term, lastApplied)
 	}
 }
 

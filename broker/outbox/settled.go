@@ -11,7 +11,7 @@ import (
 func (b *Sender) SendSettled(ctx context.Context, q mq.QueueID) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	err := b.wait(ctx, func() bool { return b.holds[q] != nil })
-	b.seal()
+	err := b.waitWhile(ctx, func() bool { return b.holds[q] != nil })
+	b.sealAll()
 	return err
 }

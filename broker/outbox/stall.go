@@ -23,7 +23,7 @@ func (b *Sender) beginStall() {
 // eachMessageWaiter calls f for the waiters of all messages. Runs with mu held.
 func (b *Sender) eachMessageWaiter(f func(Waiter)) {
 	b.eachBatch(func(x *batch) {
-		for _, w := range x.messageWait {
+		for _, w := range x.messageWaiters {
 			f(w)
 		}
 	})
@@ -37,11 +37,11 @@ func (b *Sender) reportStall(w Waiter) {
 	if !w.Unconfirmed {
 		return
 	}
-	for j, joined := w.Confirm.(*joint); joined; j, joined = w.Confirm.(*joint) {
+	for j, joined := w.Confirm.(*joinedConfirmer); joined; j, joined = w.Confirm.(*joinedConfirmer) {
 		w = j.to
 	}
 	l, listens := w.Confirm.(mq.HoldListener)
-	if _, told := b.listeners[l]; !listens || told {
+	if _, notified := b.listeners[l]; !listens || notified {
 		return
 	}
 	if b.listeners == nil {
@@ -73,7 +73,7 @@ type Backlog struct {
 func (b *Sender) backlog() Backlog {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	all, now := Backlog{Group: b.group, Bytes: b.owed + b.large.owed}, time.Now()
+	all, now := Backlog{Group: b.group, Bytes: b.pendingBytes + b.large.unsentBytes}, time.Now()
 	b.eachBatch(func(x *batch) {
 		if x.size() > 0 {
 			all.Age = max(all.Age, now.Sub(x.since))
@@ -105,13 +105,13 @@ func (s *Set) FinishUnconfirmed(ctx context.Context) (abandoned int) {
 
 func (b *Sender) finishUnconfirmed(ctx context.Context) int {
 	b.mu.Lock()
-	b.seal()
-	_ = b.wait(ctx, func() (pending bool) { // after an error, the rest is abandoned
+	b.sealAll()
+	_ = b.waitWhile(ctx, func() (pending bool) { // after an error, the rest is abandoned
 		b.eachMessageWaiter(func(w Waiter) { pending = pending || w.Unconfirmed })
 		return pending
 	})
 	abandoned := b.takeWaiters(func(w *Waiter) bool { return w.Unconfirmed })
 	b.mu.Unlock()
-	tell(abandoned, mq.Rejected)
+	notifyWaiters(abandoned, mq.Rejected)
 	return len(abandoned)
 }

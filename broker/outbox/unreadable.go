@@ -32,24 +32,24 @@ func (b *Sender) Unreadable(seq uint64) {
 		return
 	}
 	i := int(seq - b.window[0].seq)
-	dropped := b.empty(&b.window[i])
+	dropped := b.clearBatch(&b.window[i])
 	if b.group.Streams() {
 		dropped = append(dropped, b.dropFrom(i+1)...)
 	}
 	// If it had a part, the state machine may miss that: then it refuses the end.
-	b.feed()
+	b.sendParts()
 	b.send(false)
 	b.capacity.Broadcast()
 	b.mu.Unlock()
-	tell(dropped, mq.Rejected)
+	notifyWaiters(dropped, mq.Rejected)
 }
 
-// empty replaces a batch with an empty one, and returns its waiters. Runs with mu held.
-func (b *Sender) empty(s *sentBatch) []Waiter {
-	waiters := append(s.settleWait, s.messageWait...)
-	b.forget(s)
+// clearBatch replaces a batch with an empty one, and returns its waiters. Runs with mu held.
+func (b *Sender) clearBatch(s *sentBatch) []Waiter {
+	waiters := append(s.settleWaiters, s.messageWaiters...)
+	b.releaseBatch(s)
 	s.batch = batch{}
-	if !s.answered {
+	if !s.hasResult {
 		b.transmit(s)
 	}
 	return waiters
@@ -60,12 +60,12 @@ func (b *Sender) empty(s *sentBatch) []Waiter {
 func (b *Sender) dropFrom(i int) (waiters []Waiter) {
 	b.losses++
 	for ; i < len(b.window); i++ {
-		waiters = append(waiters, b.empty(&b.window[i])...)
+		waiters = append(waiters, b.clearBatch(&b.window[i])...)
 	}
 	for _, x := range append(b.queued, b.batch) {
-		waiters = append(append(waiters, x.settleWait...), x.messageWait...)
+		waiters = append(append(waiters, x.settleWaiters...), x.messageWaiters...)
 		b.charge(-x.size())
-		b.large.busy -= x.parts
+		b.large.inFlight -= x.parts
 	}
 	b.queued, b.batch = nil, batch{}
 	return append(waiters, b.endLarge()...)

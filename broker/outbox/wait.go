@@ -17,13 +17,13 @@ var ErrSilent = errors.New("the publish buffer is full, and the group's leader d
 // answers. Another one would not hear it, and goes on waiting instead.
 func (b *Sender) awaitCapacity(ctx context.Context, w Waiter) error {
 	b.send(true)
-	stop := b.broadcastAt(ctx)
+	stop := b.broadcastOnDone(ctx)
 	defer stop()
 	for b.full() && !b.ended {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if b.silent && w.Confirm != nil && !w.Patient && !w.Unconfirmed {
+		if b.unresponsive && w.Confirm != nil && !w.Patient && !w.Unconfirmed {
 			return ErrSilent
 		}
 		if b.stalled {
@@ -40,12 +40,12 @@ func (b *Sender) Answered(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	unsent := b.watchUnsent()
-	err := b.wait(ctx, func() bool { b.seal(); return unsent() }) // too many batches are in flight
+	err := b.waitWhile(ctx, func() bool { b.sealAll(); return unsent() }) // too many batches are in flight
 	last := b.next - 1
 	if err != nil {
 		return err
 	}
-	return b.wait(ctx, func() bool { return len(b.window) > 0 && b.window[0].seq <= last })
+	return b.waitWhile(ctx, func() bool { return len(b.window) > 0 && b.window[0].seq <= last })
 }
 
 // Published returns once every message that is in the outbox now has been
@@ -57,7 +57,7 @@ func (b *Sender) Published(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	unsent, next := b.watchUnsent(), b.next // the next batch takes all settlements
-	err := b.wait(ctx, func() bool {        // too many batches are in flight
+	err := b.waitWhile(ctx, func() bool {   // too many batches are in flight
 		b.send(true)
 		return unsent() || len(b.settles) > 0 && b.next == next
 	})
@@ -65,28 +65,28 @@ func (b *Sender) Published(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return b.wait(ctx, func() bool { return b.owesMessages(last) })
+	return b.waitWhile(ctx, func() bool { return b.hasPendingMessages(last) })
 }
 
-// owesMessages reports whether a batch with messages, up to last, is
+// hasPendingMessages reports whether a batch with messages, up to last, is
 // unanswered. Runs with mu held.
-func (b *Sender) owesMessages(last uint64) bool {
+func (b *Sender) hasPendingMessages(last uint64) bool {
 	for i := range b.window {
-		if s := &b.window[i]; s.seq <= last && len(s.messages) > 0 && !s.answered {
+		if s := &b.window[i]; s.seq <= last && len(s.messages) > 0 && !s.hasResult {
 			return true
 		}
 	}
 	return false
 }
 
-// wait waits until something is over. Runs with mu held.
-func (b *Sender) wait(ctx context.Context, lasts func() bool) error {
-	if !lasts() {
+// waitWhile waits until something is over. Runs with mu held.
+func (b *Sender) waitWhile(ctx context.Context, cond func() bool) error {
+	if !cond() {
 		return nil
 	}
-	stop := b.broadcastAt(ctx)
+	stop := b.broadcastOnDone(ctx)
 	defer stop()
-	for lasts() && !b.ended {
+	for cond() && !b.ended {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -95,8 +95,8 @@ func (b *Sender) wait(ctx context.Context, lasts func() bool) error {
 	return nil
 }
 
-// broadcastAt makes waiters look at ctx when it ends.
-func (b *Sender) broadcastAt(ctx context.Context) (stop func() bool) {
+// broadcastOnDone makes waiters look at ctx when it ends.
+func (b *Sender) broadcastOnDone(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, func() {
 		b.mu.Lock()
 		b.capacity.Broadcast()

@@ -8,8 +8,8 @@ import (
 	"warren/mq"
 )
 
-func TestAGetComesAfterWhatItsNodePublishedAndSettled(t *testing.T) {
-	lane := &recordedLane{}
+func TestAwaitPublishes(t *testing.T) {
+	lane := &countingLane{}
 	b := New(1, Origin{1, 1}, lane, noParts)
 	b.Lead("node", 1)
 	ended, cancel := context.WithCancel(t.Context())
@@ -32,12 +32,12 @@ func TestAGetComesAfterWhatItsNodePublishedAndSettled(t *testing.T) {
 	wantWait("a message, and the settlement is answered", true, 2)
 	b.Result(2, queue.Applied, nil)
 	wantWait("all is answered", false, 2)
-	for i := range batchesMax {
+	for i := range maxBatchesInFlight {
 		b.Settle(1, mq.Seq(i), mq.Seq(i), Waiter{})
 		wantWait("settlements", false, 3+i)
 	}
 	b.Settle(1, 1, 1, Waiter{})
-	wantWait("more than may be in flight", true, 2+batchesMax)
+	wantWait("more than may be in flight", true, 2+maxBatchesInFlight)
 	b.Result(3, queue.Applied, nil) // which sends it
-	wantWait("room again", false, 3+batchesMax)
+	wantWait("room again", false, 3+maxBatchesInFlight)
 }

@@ -8,10 +8,10 @@ import (
 
 // Waiter is told once what becomes of one operation.
 type Waiter struct {
-	Confirm mq.Confirmer
-	Tag     uint64
-	message uint32 // which one of its batch it waits for
-	look    uint32 // Sender.lookCount at its arrival
+	Confirm      mq.Confirmer
+	Tag          uint64
+	message      uint32 // which one of its batch it waits for
+	arrivalCheck uint32 // Sender.checkCount at its arrival
 	// patient: it waits for as long as it takes. Dead letters do: they would only be
 	// sent once more, into the same outbox.
 	Patient bool
@@ -19,7 +19,7 @@ type Waiter struct {
 	Unconfirmed bool
 }
 
-func tell(ws []Waiter, o mq.Outcome) {
+func notifyWaiters(ws []Waiter, o mq.Outcome) {
 	for _, w := range ws {
 		if w.Confirm != nil { // or it was given up
 			w.Confirm.Confirm(w.Tag, o)
@@ -27,35 +27,35 @@ func tell(ws []Waiter, o mq.Outcome) {
 	}
 }
 
-// joint makes one confirm out of those of several groups. A queue that has ended
+// joinedConfirmer makes one confirm out of those of several groups. A queue that has ended
 // with its node owes nobody anything any more, as in RabbitMQ: what counts are
 // the others, if there are any.
-type joint struct {
-	left     atomic.Int32
-	rejected atomic.Bool
-	refused  atomic.Bool
-	taken    atomic.Bool // by a queue that is there
-	to       Waiter
+type joinedConfirmer struct {
+	remaining atomic.Int32
+	rejected  atomic.Bool
+	refused   atomic.Bool
+	confirmed atomic.Bool // by a queue that is there
+	to        Waiter
 }
 
 // Join is a waiter for each of n groups, which together tell to once.
 func Join(n int, to Waiter) Waiter {
-	j := &joint{to: to}
-	j.left.Store(int32(n))
+	j := &joinedConfirmer{to: to}
+	j.remaining.Store(int32(n))
 	return Waiter{Confirm: j, Patient: to.Patient, Unconfirmed: to.Unconfirmed}
 }
 
 // Confirm counts one group's answer.
-func (j *joint) Confirm(_ uint64, o mq.Outcome) {
+func (j *joinedConfirmer) Confirm(_ uint64, o mq.Outcome) {
 	switch o {
 	case mq.Rejected:
 		j.rejected.Store(true)
 	case mq.Refused:
 		j.refused.Store(true)
 	case mq.Confirmed:
-		j.taken.Store(true)
+		j.confirmed.Store(true)
 	}
-	if j.left.Add(-1) > 0 {
+	if j.remaining.Add(-1) > 0 {
 		return
 	}
 	switch {
@@ -63,7 +63,7 @@ func (j *joint) Confirm(_ uint64, o mq.Outcome) {
 		o = mq.Rejected
 	case j.refused.Load():
 		o = mq.Refused
-	case j.taken.Load():
+	case j.confirmed.Load():
 		o = mq.Confirmed
 	}
 	j.to.Confirm.Confirm(j.to.Tag, o)
