@@ -143,7 +143,7 @@ func TestFinishUnconfirmedRejectsOnlyUnconfirmed(t *testing.T) {
 }
 
 func TestAwaitIgnoresLaterMessages(t *testing.T) {
-	for name, wait := range map[string]func(*Sender, context.Context) error{"Answered": (*Sender).Answered, "Published": (*Sender).Published} {
+	for name, wait := range map[string]func(*Sender, context.Context) error{"AwaitResults": (*Sender).Answered, "AwaitPublishes": (*Sender).Published} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := New(1, Origin{1, 1}, &countingLane{}, noParts)

@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-// confirmRecorder is a publisher's ear.
+// confirmRecorder records outcomes by tag.
 type confirmRecorder struct {
 	mu   sync.Mutex
 	got  map[uint64]mq.Outcome
@@ -45,7 +45,7 @@ func (c *confirmRecorder) count() int {
 	return len(c.got)
 }
 
-// eventually waits for a condition that other goroutines bring about.
+// eventually polls until ok returns true.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(time.Minute)
@@ -53,7 +53,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	defer tick.Stop()
 	for !ok() {
 		if time.Now().After(deadline) {
-			t.Fatalf("not in time: %s", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 		<-tick.C
 	}

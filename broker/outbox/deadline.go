@@ -7,21 +7,19 @@ import (
 	"warren/mq"
 )
 
-// A publisher whose message got no answer hears "rejected", basic.nack, once
-// no leader of the group has answered anything for a while: most likely the
-// group has lost its majority. It means that nobody knows. The batch stays in
-// the outbox under its number, is sent to the next leader, and is committed
-// then, but of that nobody is told: a waiter is told once.
-// A publisher without confirms could not be told, so its messages have no deadline.
+// A publish is reported as rejected (basic.nack) once no leader of its group has responded for
+// peer.ResponseTimeout, most likely because the group has lost its majority. The real outcome is then
+// unknown: the batch stays in the outbox and is committed by the next leader, but a waiter is notified only
+// once. Publishes without confirms cannot be nacked, so they have no deadline.
 
-// checkpoint records when a look took place. The waiters that were present have a lower number.
+// checkpoint records the time of a deadline check. Waiters that arrived before it have a lower number.
 type checkpoint struct {
 	at     time.Time
 	number uint32
 }
 
-// registerWaiter starts the looks, and returns w with its time of arrival. Runs with mu held, for each
-// waiter: it must cost next to nothing.
+// registerWaiter stamps w with its arrival and starts the deadline timer. It runs with mu held for every
+// waiter, so it must be cheap.
 func (b *Sender) registerWaiter(w Waiter) Waiter {
 	w.arrivalCheck = b.checkCount
 	if b.stalled {
@@ -39,14 +37,14 @@ func (b *Sender) registerWaiter(w Waiter) Waiter {
 	return w
 }
 
-// recordProgress records that a leader makes progress. Runs with mu held.
+// recordProgress records that a leader has made progress. Runs with mu held.
 func (b *Sender) recordProgress() {
 	b.progressed, b.unresponsive = true, false
 	b.endStall()
 }
 
-// checkDeadlines gives up the waiters that were there an peer.AnswerDeadline ago, if no leader
-// has answered since, and goes on looking while anything is unanswered.
+// checkDeadlines rejects the waiters that arrived at least peer.ResponseTimeout ago, if no leader has
+// responded since. It reschedules itself while any result is outstanding.
 func (b *Sender) checkDeadlines(now time.Time) {
 	b.mu.Lock()
 	b.checkCount++
@@ -78,8 +76,8 @@ func (b *Sender) checkDeadlines(now time.Time) {
 	notifyWaiters(expired, mq.Rejected)
 }
 
-// takeWaiters removes and returns the waiters that match. Their messages stay in their batches, but one
-// that still waits to go in parts is dropped. Runs with mu held.
+// takeWaiters removes and returns the waiters that match. Their messages stay in their batches, except large
+// ones that are still queued, which are dropped. Runs with mu held.
 func (b *Sender) takeWaiters(match func(*Waiter) bool) (taken []Waiter) {
 	b.eachBatch(func(x *batch) {
 		for _, ws := range [][]Waiter{x.messageWaiters, x.settleWaiters} {

@@ -18,17 +18,17 @@ func TestLeaderProgressResetsDeadline(t *testing.T) {
 	g.b.Flush()
 	g.b.checkDeadlines(t0)
 	g.b.checkDeadlines(t0.Add(peer.AnswerDeadline * 2 / 3))
-	g.b.Missed(0, 1) // it says something new
+	g.b.Missed(0, 1) // a new gap counts as progress
 	g.b.checkDeadlines(t0.Add(peer.AnswerDeadline * 4 / 3))
 	g.b.checkDeadlines(t0.Add(peer.AnswerDeadline * 2))
 	if n := g.acks.count(); n > 0 {
-		t.Fatal("given up though a leader answers")
+		t.Fatal("waiter timed out although the leader made progress")
 	}
 	g.applyAll()
 	g.checkOutcomes(map[uint64]mq.Outcome{0: mq.Confirmed})
 	g.b.checkDeadlines(t0.Add(time.Hour))
 	if g.b.timerArmed || len(g.b.checkpoints) > 0 {
-		t.Error("looks though all is answered")
+		t.Error("deadline timer still armed with nothing pending")
 	}
 }
 
@@ -40,22 +40,22 @@ func TestCheckpointsBoundedDuringOutage(t *testing.T) {
 		g.b.Flush()
 		g.b.checkDeadlines(t0.Add(time.Duration(i) * peer.LookEvery))
 		if n := len(g.b.checkpoints); n > int(peer.AnswerDeadline/peer.LookEvery)+1 {
-			t.Fatalf("%d marks", n)
+			t.Fatalf("%d checkpoints", n)
 		}
 	}
 	if n := g.acks.count(); n < 90 {
-		t.Errorf("%d of 100 were given up", n)
+		t.Errorf("%d of 100 timed out", n)
 	}
 	g.b.End(mq.Rejected)
 	if n := g.acks.count(); n != 100 {
-		t.Errorf("%d of 100 were answered", n)
+		t.Errorf("%d of 100 have an outcome", n)
 	}
 	if err := g.b.Enqueue(t.Context(), g.message(1), Waiter{}); !errors.Is(err, peer.ErrGroupGone) {
 		t.Errorf("got %v", err)
 	}
 }
 
-// A leader that only ever says what it misses would be waited for without end.
+// Otherwise a leader that keeps reporting the same gap would block publishers forever.
 func TestRepeatedGapDoesNotResetDeadline(t *testing.T) {
 	g, t0 := newFakeGroup(t), time.Now()
 	g.put(1)
@@ -75,14 +75,14 @@ func TestUnsentMessagesTimeOut(t *testing.T) {
 		g.put(1)
 		g.b.SendAll()
 	}
-	late := g.put(1) // there is no room for its batch
+	late := g.put(1) // its batch exceeds the in-flight limit
 	for i := range 2 + peer.AnswerDeadline/peer.LookEvery {
 		g.b.checkDeadlines(t0.Add(i * peer.LookEvery))
 		g.b.Settle(1, mq.Seq(i+1), mq.Seq(i+1), Waiter{})
-		g.b.SendAll() // settlements go on without it
+		g.b.SendAll() // settlements are sent without it
 	}
 	if got := g.acks.outcome(late); got != mq.Rejected {
-		t.Errorf("the last message has the answer %v, and %d have one", got, g.acks.count())
+		t.Errorf("last outcome = %v, want Rejected (%d outcomes)", got, g.acks.count())
 	}
 }
 
@@ -107,11 +107,11 @@ func TestEnqueueOnFullOutboxTimesOut(t *testing.T) {
 		ctx, stop := context.WithTimeout(t.Context(), time.Hour)
 		defer stop()
 		if err := b.Enqueue(ctx, m, Waiter{}); !errors.Is(err, ctx.Err()) {
-			t.Errorf("whoever does not hear of it does not wait for room: %v", err)
+			t.Errorf("Enqueue without confirms = %v, want it to block until ctx ends", err)
 		}
 		b.Result(1, queue.Applied, nil)
 		if err := b.Enqueue(t.Context(), m, Waiter{Confirm: acks, Tag: 1}); err != nil {
-			t.Errorf("the group is back: %v", err)
+			t.Errorf("Enqueue after recovery: %v", err)
 		}
 		b.End(mq.Rejected)
 	})

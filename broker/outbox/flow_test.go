@@ -44,7 +44,7 @@ func TestBatchesInFlightDependOnLoadAndLatency(t *testing.T) {
 				put()
 			}
 			if lane.sent != c.want {
-				t.Errorf("group %d answers after %v: %d batches are on their way, want %d", c.group, c.latencies, lane.sent, c.want)
+				t.Errorf("group %d with latencies %v: %d batches in flight, want %d", c.group, c.latencies, lane.sent, c.want)
 			}
 		})
 	}

@@ -8,15 +8,15 @@ import (
 	"warren/mq"
 )
 
-// A queue can go to another group while clients use it. For the moment in which it does, its
-// nodes hold back what is for it: publishers wait, and settlements are kept. So nothing comes
-// too late at the group that it leaves, which would have to refuse it.
+// A queue can be relocated to another group while clients use it. During the switch, every node holds back
+// the queue's traffic: publishers wait, and settlements are buffered. Nothing therefore reaches the old group
+// too late, when it would have to be rejected.
 
-// ErrElsewhere says that a message is for a queue that is in another group by now, or about
-// to be: the metadata say where.
+// ErrRelocated means that a message's queue has moved, or is about to move, to another group. The metadata
+// has its location.
 var ErrElsewhere = errors.New("a queue has moved to another group")
 
-// hold is what is kept for a queue that is about to leave.
+// hold buffers the traffic of a queue that is about to be relocated.
 type hold struct {
 	attempt  uint64
 	settled  []Settled
@@ -26,23 +26,23 @@ type hold struct {
 // Settled is a range of settled messages.
 type Settled struct {
 	First, Last mq.Seq
-	Rejected    bool // without requeue, and not acknowledged; from feature level 9 on
+	Rejected    bool // rejected without requeue rather than acknowledged; from feature level 9 on
 	W           Waiter
 }
 
-// Hold keeps back what is for a queue, and returns once all that was sent before has been
-// answered. Release ends it, or Left.
+// Hold starts holding back a queue's traffic, and waits for the results of everything sent before. Release or
+// QueueLeft ends the hold.
 func (b *Sender) Hold(ctx context.Context, q mq.QueueID, attempt uint64) error {
 	b.mu.Lock()
 	if b.holds == nil {
 		b.holds = map[mq.QueueID]*hold{}
 	}
 	if h := b.holds[q]; h != nil {
-		h.attempt = attempt // the one before has ended
+		h.attempt = attempt // the previous attempt has ended
 	} else {
 		b.holds[q] = &hold{attempt: attempt}
 	}
-	err := b.waitWhile(ctx, func() bool { // parts of a message have been sent
+	err := b.waitWhile(ctx, func() bool { // wait for partly sent large messages
 		return slices.ContainsFunc(b.large.waiting, func(x *largeMessage) bool { return slices.Contains(x.queues, q) })
 	})
 	b.mu.Unlock()
@@ -52,8 +52,8 @@ func (b *Sender) Hold(ctx context.Context, q mq.QueueID, attempt uint64) error {
 	return b.Answered(ctx)
 }
 
-// Later keeps something that is to be done once it is known where a queue is. It returns false if
-// that is known.
+// DeferIfHeld defers do until the queue's hold ends. It returns false, without calling do, if the queue is
+// not held.
 func (b *Sender) Later(q mq.QueueID, do func()) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -64,8 +64,8 @@ func (b *Sender) Later(q mq.QueueID, do func()) bool {
 	return h != nil
 }
 
-// Release ends what an attempt has held back: the queue stays in the group. What was settled goes there,
-// in one step. The rest is for the caller to do.
+// Release ends the hold of a relocation attempt after which the queue stays in this group. It atomically adds
+// the buffered settlements, and returns the deferred functions for the caller to run.
 func (b *Sender) Release(q mq.QueueID, attempt uint64) (deferred []func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -82,8 +82,8 @@ func (b *Sender) Release(q mq.QueueID, attempt uint64) (deferred []func()) {
 	return h.deferred
 }
 
-// Left hears that a queue is in another group, and returns what was kept for it. Whoever
-// still has a message for it here is told to look where it is.
+// QueueLeft records that a queue has moved to another group, and returns what its hold buffered. Further
+// messages for the queue fail with ErrRelocated.
 func (b *Sender) Left(q mq.QueueID) (settled []Settled, deferred []func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -96,7 +96,7 @@ func (b *Sender) Left(q mq.QueueID) (settled []Settled, deferred []func()) {
 	return settled, deferred
 }
 
-// Expect hears that a queue may come to this group. No message for it is taken until Here.
+// ExpectQueue records that a queue may move to this group. Its messages are refused until QueueArrived.
 func (b *Sender) Expect(q mq.QueueID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -111,8 +111,8 @@ func (b *Sender) markGone(q mq.QueueID) {
 	b.absent[q] = true
 }
 
-// EachKept calls f with every range of settled messages that is kept. A new leader of the group
-// has to hear that somebody holds them.
+// EachHeldSettlement calls f for every buffered settlement. A new leader must be told that those messages are
+// still unacknowledged.
 func (b *Sender) EachKept(f func(q mq.QueueID, s *Settled)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -123,7 +123,7 @@ func (b *Sender) EachKept(f func(q mq.QueueID, s *Settled)) {
 	}
 }
 
-// Here hears that a queue is in this group.
+// QueueArrived records that a queue is in this group.
 func (b *Sender) Here(q mq.QueueID) {
 	b.mu.Lock()
 	delete(b.absent, q)
@@ -131,7 +131,7 @@ func (b *Sender) Here(q mq.QueueID) {
 	b.mu.Unlock()
 }
 
-// Forget hears that a queue was deleted, and with it what was settled.
+// Forget drops the state of a deleted queue, and confirms its buffered settlements.
 func (b *Sender) Forget(q mq.QueueID) {
 	b.mu.Lock()
 	h := b.holds[q]
@@ -150,12 +150,12 @@ func (h *hold) notify(o mq.Outcome) {
 	}
 }
 
-// anyRelocating reports whether one of some queues is in another group, or may be soon. Runs with mu held.
+// anyRelocating reports whether any of the queues is held, or is not in this group. Runs with mu held.
 func (b *Sender) anyRelocating(queues []mq.QueueID) bool {
 	return len(b.holds)+len(b.absent) > 0 && slices.ContainsFunc(queues, func(q mq.QueueID) bool { return b.absent[q] || b.holds[q] != nil })
 }
 
-// awaitHolds waits until it is known where all queues are that a message is for. Runs with mu held.
+// awaitHolds waits until none of the queues is held. Runs with mu held.
 func (b *Sender) awaitHolds(ctx context.Context, queues []mq.QueueID) error {
 	err := b.waitWhile(ctx, func() bool {
 		return slices.ContainsFunc(queues, func(q mq.QueueID) bool { return b.holds[q] != nil })

@@ -22,10 +22,10 @@ func TestHoldBlocksTrafficUntilQueueLeft(t *testing.T) {
 		}
 		blocked, other := send(7), send(8)
 		if len(blocked) != 0 || len(other) != 1 {
-			t.Errorf("%d messages for the queue have gone, %d for another one", len(blocked), len(other))
+			t.Errorf("enqueued %d for the held queue and %d for another, want 0 and 1", len(blocked), len(other))
 		}
 		if err := b.Forward(&Message{Queues: []mq.QueueID{7}}, Waiter{}); !errors.Is(err, ErrElsewhere) {
-			t.Errorf("a dead letter, which cannot wait, hears %v", err)
+			t.Errorf("Forward = %v, want ErrRelocated", err)
 		}
 		before := b.Owes()
 		b.Settle(7, 1, 3, Waiter{})
@@ -34,21 +34,21 @@ func TestHoldBlocksTrafficUntilQueueLeft(t *testing.T) {
 		if kept != 3 || b.Owes() != before {
 			t.Errorf("%d settled messages are kept, %d bytes were sent", kept, b.Owes()-before)
 		}
-		b.Release(7, 2) // of another attempt
+		b.Release(7, 2) // a different attempt
 		synctest.Wait()
 		if len(blocked) != 0 {
-			t.Error("the end of another attempt lets it go")
+			t.Error("Release of a different attempt ended the hold")
 		}
 		if settled, _ := b.Left(7); len(settled) != 1 || settled[0].First != 1 || settled[0].Last != 3 {
-			t.Errorf("kept are %+v", settled)
+			t.Errorf("held settlements = %+v", settled)
 		}
 		synctest.Wait()
 		if err := <-blocked; !errors.Is(err, ErrElsewhere) {
-			t.Errorf("the message that waited hears %v", err)
+			t.Errorf("blocked Enqueue = %v, want ErrRelocated", err)
 		}
 		b.Here(7)
 		if err := <-send(7); err != nil {
-			t.Errorf("the queue is back, and a message for it hears %v", err)
+			t.Errorf("Enqueue after the queue returned: %v", err)
 		}
 		b.End(mq.Gone)
 	})
@@ -63,7 +63,7 @@ func TestReleaseSendsHeldSettlements(t *testing.T) {
 		b.Settle(7, 1, 3, Waiter{})
 		b.Release(7, 1)
 		if b.Owes() == 0 {
-			t.Error("what was settled is forgotten")
+			t.Error("held settlement was lost")
 		}
 		b.End(mq.Gone)
 	})
@@ -83,7 +83,7 @@ func TestHeldSettlementOutcomeOnForgetOrEnd(t *testing.T) {
 			}
 			b.Settle(7, 1, 3, Waiter{Confirm: acks, Tag: 1})
 			if c.end(b); acks.count() != 1 || acks.outcome(1) != c.want {
-				t.Errorf("%d answers, the first %v, want %v", acks.count(), acks.outcome(1), c.want)
+				t.Errorf("%d outcomes, the first %v, want %v", acks.count(), acks.outcome(1), c.want)
 			}
 			b.End(mq.Gone)
 		}

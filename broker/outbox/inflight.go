@@ -8,12 +8,11 @@ import (
 	"warren/mq"
 )
 
-// This file handles batches that were sent: it resends them when the leader
-// changes and completes them when the leader answers.
+// This file handles sent batches: it resends them when the leader changes, and completes them when results
+// arrive.
 
-// Lead points the outbox at a leader and sends everything unanswered again,
-// and all that has gathered: what this node settled must be there before the
-// leader hears what it still holds, or it would hand it out once more.
+// Lead sets the leader, resends all batches without a result, and sends the current batch. This node's
+// settlements must reach the leader before its resume does, or the leader would redeliver those messages.
 func (b *Sender) Lead(node mq.NodeID, term uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -22,7 +21,7 @@ func (b *Sender) Lead(node mq.NodeID, term uint64) {
 	b.sealAll()
 }
 
-// Owes is how many bytes the group has not answered for.
+// PendingBytes returns the size of the operations that have no result yet.
 func (b *Sender) Owes() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -46,11 +45,11 @@ func (b *Sender) resend(after uint64) {
 	}
 }
 
-// Missed hears that the state machine misses batches after last.
+// HandleGap resends the batches after last, which the state machine reports as missing.
 func (b *Sender) Missed(term uint64, last uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if last > b.lastGap { // else the leader is there, and nothing moves
+	if last > b.lastGap { // repeating the same gap is not progress
 		b.lastGap = last
 		b.recordProgress()
 	}
@@ -59,11 +58,11 @@ func (b *Sender) Missed(term uint64, last uint64) {
 	}
 }
 
-// Result hears that a batch of this outbox is committed (or was before), and
-// which of its messages a full queue refused.
+// Result handles the result of a committed or duplicate batch. refused lists the messages that a full queue
+// rejected.
 func (b *Sender) Result(seq uint64, code queue.Code, refused []queue.Span) {
 	if code == queue.Ended {
-		b.End(mq.Rejected) // a later incarnation of this node writes to the group: this one is over
+		b.End(mq.Rejected) // a later incarnation of this node has superseded this one
 		return
 	}
 	b.mu.Lock()
@@ -79,11 +78,9 @@ func (b *Sender) Result(seq uint64, code queue.Code, refused []queue.Span) {
 	b.recycle(done)
 }
 
-// completeBatch notes the answer to a batch, and returns those that need not be kept
-// any more. That a batch is committed says that those before it are, too, but
-// not what was refused of them: each waits for its own answer. If that was lost
-// with a connection, all is sent again anyway; if it was lost in any other way,
-// this asks for it. Runs with mu held.
+// completeBatch records a batch's result, and returns the batches that leave the window. A commit implies
+// that earlier batches are committed too, but not which of their messages were refused, so each batch needs
+// its own result. Earlier batches without one are resent to obtain it. Runs with mu held.
 func (b *Sender) completeBatch(seq uint64, refused []queue.Span) (done []sentBatch) {
 	if len(b.window) == 0 || seq < b.window[0].seq || seq-b.window[0].seq >= uint64(len(b.window)) {
 		return nil
@@ -112,7 +109,7 @@ func (b *Sender) completeBatch(seq uint64, refused []queue.Span) (done []sentBat
 	return done
 }
 
-// releaseBatch takes a batch out of what is owed. Runs with mu held.
+// releaseBatch removes a batch from the in-flight accounting. Runs with mu held.
 func (b *Sender) releaseBatch(s *sentBatch) {
 	b.charge(-s.size())
 	b.large.inFlight -= s.parts
@@ -123,16 +120,16 @@ func (b *Sender) releaseBatch(s *sentBatch) {
 	}
 }
 
-// notify passes an answer on.
+// notify reports the batch's result to its waiters.
 func (s *sentBatch) notify() {
 	notifyWaiters(s.settleWaiters, mq.Confirmed)
 	ranges := s.refused
-	for _, w := range s.messageWaiters { // in the order of messages, as the ranges are
+	for _, w := range s.messageWaiters { // waiters and ranges are both in message order
 		for len(ranges) > 0 && ranges[0].Last < w.message {
 			ranges = ranges[1:]
 		}
 		switch {
-		case w.Confirm == nil: // it was given up
+		case w.Confirm == nil: // already timed out
 		case len(ranges) > 0 && ranges[0].First <= w.message:
 			w.Confirm.Confirm(w.Tag, mq.Refused)
 		default:
@@ -148,14 +145,13 @@ func (b *Sender) recycle(done []sentBatch) {
 			clear(w)
 			b.free = append(b.free, w[:0])
 		}
-		b.lane.Buffers().Put(done[i].messages) // frames have copies
+		b.lane.Buffers().Put(done[i].messages) // frames hold their own copies
 	}
 	b.mu.Unlock()
 }
 
-// End gives up: the group is gone for good (the node whose memory it was has
-// ended), or this incarnation of the node is over. What is unanswered has the
-// outcome o; but what was settled in a group that is gone is settled.
+// End closes the Sender, because its in-memory group or this node's incarnation has ended. Pending operations
+// get the outcome o, except that settlements for a group that is gone are confirmed.
 func (b *Sender) End(o mq.Outcome) {
 	b.mu.Lock()
 	if b.ended {

@@ -8,61 +8,56 @@ import (
 	"warren/mq"
 )
 
-// A message that is too large for one batch goes to its group in parts, each a
-// numbered operation like all others, so that whatever keeps batches in order,
-// sends them again and answers them does so for parts, too. The state machine
-// puts them together (queue.EnqueuePart), and their end is the message: it is
-// what the group answers for, what a queue may refuse, and what has a place in
-// the order of messages.
+// A message that is too large for one batch is sent in parts. Each part is an ordinary operation, so it is
+// ordered, resent and acknowledged like any other. The state machine reassembles them (queue.EnqueuePart).
+// The final operation represents the message: it gets the result, can be refused, and determines the
+// message's position in the queue.
 //
-// One message after the other does so, with no more than maxPartsInFlight parts
-// unanswered. Whatever else the node has for the group goes in between.
+// Large messages are sent one at a time, with at most maxPartsInFlight parts outstanding. Other traffic for
+// the group is interleaved with the parts.
 
 const (
-	// PartBytes is how much of a content goes in one part; what is not larger goes
-	// as a whole.
+	// PartBytes is the size of one part. A content up to this size is sent whole.
 	PartBytes = 256 << 10
-	// maxPartsInFlight is how many parts may be unanswered. It bounds what any other
-	// message has before it, here and at the leader.
+	// maxPartsInFlight limits the parts without a result, and so the data ahead of any other message, here
+	// and at the leader.
 	maxPartsInFlight = 2
-	// WholeBytesMax is the largest content that goes as a whole, while some node of
-	// the cluster does not know of parts: it has to fit a frame between nodes.
+	// WholeBytesMax is the largest content that can be sent whole while some node does not support parts. It
+	// must fit in a frame.
 	WholeBytesMax = 31 << 20
 )
 
-// partsQueue are the messages of an outbox that go in parts, in the order in
-// which they do. There is one for each publisher, who waits meanwhile and whose
-// own it is, and those of dead letters, which have a bound of their own
-// (deadLettersInFlightBytes); so the line needs none.
+// partsQueue is the FIFO of messages that are sent in parts. It needs no limit of its own: each publisher
+// blocks on its one message, and dead letters are bounded by deadLettersInFlightBytes.
 type partsQueue struct {
 	waiting     []*largeMessage
-	total       uint64 // how many have been in line
-	unsentBytes int    // bytes that have not been put into batches
-	inFlight    int    // parts that are unanswered
-	// forwarded is how many of those waiting Sender.Forward has put there.
+	total       uint64 // messages ever queued
+	unsentBytes int    // not yet added to batches
+	inFlight    int    // parts without a result
+	// forwarded counts the waiting messages that Sender.Forward queued.
 	forwarded int
-	supported func() bool // whether all nodes know of parts
+	supported func() bool // reports whether all nodes support parts
 	partBytes int         // PartBytes, or a lower limit
 }
 
-// largeMessage is a message that goes in parts, or one that comes after such a one.
+// largeMessage is a message that is sent in parts, or one that must stay behind such a message.
 type largeMessage struct {
-	content   mq.Content // nil if it is not large: then end has it
+	content   mq.Content // nil for a small message, which end contains
 	queues    []mq.QueueID
-	offset    int    // up to here it has been put into batches
+	offset    int    // bytes already added to batches
 	end       []byte // the operation that follows its last part
 	w         Waiter
 	forwarded bool
-	done      bool // it has been put to its end, or w was told that it will not be
+	done      bool // fully added to batches, or dropped
 }
 
-// needsParts reports whether a message goes in parts.
+// needsParts reports whether m is sent in parts.
 func (l *partsQueue) needsParts(m *Message) bool {
 	return len(m.Content) > l.partBytes && l.supported()
 }
 
-// remove takes a message out of the line. What has come of it to the state
-// machine goes with the next one, or the incarnation. Runs with Sender.mu held.
+// remove dequeues a message. The state machine discards its incomplete parts when the next message starts or
+// the incarnation ends. Runs with Sender.mu held.
 func (l *partsQueue) remove(x *largeMessage) {
 	if i := slices.Index(l.waiting, x); i >= 0 {
 		l.waiting = slices.Delete(l.waiting, i, i+1)
@@ -74,9 +69,9 @@ func (l *partsQueue) remove(x *largeMessage) {
 	x.done, x.content = true, nil
 }
 
-// enqueueLarge is enqueue of a message that goes in parts. It returns when the
-// end has its place among the messages, so that the next ones of its publisher
-// come after it. If ctx ends before that, the message does not go. Runs with mu held.
+// enqueueLarge is Enqueue for a message that is sent in parts. It returns once the final operation is in a
+// batch, so that the publisher's later messages follow it. If ctx ends first, the message is dropped. Runs
+// with mu held.
 func (b *Sender) enqueueLarge(ctx context.Context, m *Message, w Waiter) error {
 	x := b.queueLarge(m, w)
 	b.sendParts()
@@ -87,10 +82,10 @@ func (b *Sender) enqueueLarge(ctx context.Context, m *Message, w Waiter) error {
 		b.send(false)
 		return err
 	}
-	return nil // also if the outbox has ended: then w was told
+	return nil // if the outbox has ended, w has been notified
 }
 
-// queueLarge puts a message in line; feed follows. Runs with mu held.
+// queueLarge adds a message to the parts queue. The caller must then call sendParts. Runs with mu held.
 func (b *Sender) queueLarge(m *Message, w Waiter) *largeMessage {
 	l := &b.large
 	l.total++
@@ -110,7 +105,7 @@ func (b *Sender) queueLarge(m *Message, w Waiter) *largeMessage {
 	return x
 }
 
-// sendParts puts parts into batches until enough are unanswered. Runs with mu held.
+// sendParts adds parts to batches, up to maxPartsInFlight. Runs with mu held.
 func (b *Sender) sendParts() {
 	l := &b.large
 	for len(l.waiting) > 0 && l.inFlight < maxPartsInFlight {
@@ -133,7 +128,7 @@ func (b *Sender) sendParts() {
 	}
 }
 
-// dropLarge takes out the messages in line whose waiters match. Runs with mu held.
+// dropLarge removes the queued messages whose waiters match, and returns the waiters. Runs with mu held.
 func (b *Sender) dropLarge(match func(*Waiter) bool) (dropped []Waiter) {
 	for _, x := range slices.Clone(b.large.waiting) {
 		if x.w.Confirm != nil && match(&x.w) {
@@ -149,7 +144,7 @@ func (b *Sender) dropLarge(match func(*Waiter) bool) (dropped []Waiter) {
 	return dropped
 }
 
-// endLarge empties the line. Runs with mu held.
+// endLarge empties the parts queue and returns its waiters. Runs with mu held.
 func (b *Sender) endLarge() (dropped []Waiter) {
 	for _, x := range slices.Clone(b.large.waiting) {
 		dropped = append(dropped, x.w)

@@ -16,13 +16,13 @@ import (
 	"warren/mq"
 )
 
-// fakeGroup is a group for an outbox whose leader answers when the test says so.
+// fakeGroup is a group whose leader applies frames under the test's control.
 type fakeGroup struct {
 	t        *testing.T
 	b        *Sender
 	state    *queue.State
-	frames   [][]byte // on their way to it
-	enqueued []string // bodies, as they enter the queue
+	frames   [][]byte // sent but not yet applied
+	enqueued []string // bodies in queue order
 	acks     *confirmRecorder
 	tags     uint64
 }
@@ -57,7 +57,7 @@ func (g *fakeGroup) Send(_ mq.NodeID, frame []byte) bool {
 	return true
 }
 
-// put puts in a message with a body of n bytes, without waiting.
+// put adds a message with a body of n bytes, without blocking.
 func (g *fakeGroup) put(n int) (tag uint64) {
 	g.t.Helper()
 	w := Waiter{Confirm: g.acks, Tag: g.tags}
@@ -72,8 +72,8 @@ func (g *fakeGroup) put(n int) (tag uint64) {
 	return w.Tag
 }
 
-// applyNext applies the next frame, and answers it unless the answer is lost. With
-// void it cannot be read.
+// applyNext applies the next frame and delivers its result, unless lost is set. With unreadable, the leader
+// cannot decode the frame.
 func (g *fakeGroup) applyNext(lost, unreadable bool) {
 	g.t.Helper()
 	g.b.mu.Lock()
@@ -106,7 +106,7 @@ func (g *fakeGroup) applyNext(lost, unreadable bool) {
 	}
 }
 
-// applyAll answers until nothing is left.
+// applyAll applies frames until none is left.
 func (g *fakeGroup) applyAll() {
 	for g.b.SendAll(); len(g.frames) > 0; g.b.SendAll() {
 		g.applyNext(false, false)
@@ -119,7 +119,7 @@ func (g *fakeGroup) checkDrained() {
 	defer g.b.mu.Unlock()
 	b := g.b
 	if b.pendingBytes != 0 || b.messageBatches != 0 || len(b.window) != 0 || b.large.unsentBytes != 0 || b.large.inFlight != 0 || len(b.large.waiting) != 0 {
-		g.t.Errorf("left: %d bytes, %d busy, %d batches; in line %d messages, %d bytes, %d parts",
+		g.t.Errorf("left: %d bytes, %d busy, %d batches; parts queue: %d messages, %d bytes, %d parts",
 			b.pendingBytes, b.messageBatches, len(b.window), len(b.large.waiting), b.large.unsentBytes, b.large.inFlight)
 	}
 }
@@ -127,11 +127,11 @@ func (g *fakeGroup) checkDrained() {
 func (g *fakeGroup) checkOutcomes(want map[uint64]mq.Outcome) {
 	g.t.Helper()
 	if n := g.acks.count(); n != len(want) {
-		g.t.Errorf("%d answers, want %d", n, len(want))
+		g.t.Errorf("%d outcomes, want %d", n, len(want))
 	}
 	for tag, o := range want {
 		if got := g.acks.outcome(tag); got != o {
-			g.t.Errorf("message %d was answered %v, want %v", tag, got, o)
+			g.t.Errorf("message %d has outcome %v, want %v", tag, got, o)
 		}
 	}
 }
@@ -140,12 +140,12 @@ func TestSmallMessagesInterleaveWithParts(t *testing.T) {
 	g := newFakeGroup(t)
 	big := g.put(20 * PartBytes)
 	if n := len(g.frames); n != maxPartsInFlight {
-		t.Fatalf("%d parts are on their way", n)
+		t.Fatalf("%d parts are in flight", n)
 	}
 	small := g.put(1)
 	g.b.Flush()
 	if n := len(g.frames); n != maxPartsInFlight+1 {
-		t.Fatal("a message waits though only parts are on their way")
+		t.Fatal("small message is delayed by parts in flight")
 	}
 	for range 3 {
 		g.applyNext(false, false)
@@ -153,7 +153,7 @@ func TestSmallMessagesInterleaveWithParts(t *testing.T) {
 	g.checkOutcomes(map[uint64]mq.Outcome{small: mq.Confirmed})
 	for len(g.frames) > 0 {
 		if n := g.b.large.inFlight; n > maxPartsInFlight {
-			t.Fatalf("%d parts are unanswered", n)
+			t.Fatalf("%d parts are in flight", n)
 		}
 		for _, f := range g.frames {
 			if len(f) > PartBytes+200 {
@@ -164,13 +164,12 @@ func TestSmallMessagesInterleaveWithParts(t *testing.T) {
 	}
 	g.checkOutcomes(map[uint64]mq.Outcome{small: mq.Confirmed, big: mq.Confirmed})
 	if want := []string{"b", strings.Repeat("a", 20*PartBytes)}; !slices.Equal(g.enqueued, want) {
-		t.Errorf("%d entered", len(g.enqueued))
+		t.Errorf("%d messages enqueued, want the small and then the large one", len(g.enqueued))
 	}
 	g.checkDrained()
 }
 
-// Whatever is lost, sent twice or led by another: each message enters once, and
-// is answered once.
+// Despite lost frames, duplicates and leader changes, each message is enqueued and confirmed exactly once.
 func TestPartsReassembleDespiteLoss(t *testing.T) {
 	for seed := range uint64(12) {
 		g, r := newFakeGroup(t), rand.New(rand.NewPCG(seed, 3))
@@ -185,7 +184,7 @@ func TestPartsReassembleDespiteLoss(t *testing.T) {
 				if len(g.frames) > 0 {
 					g.applyNext(r.IntN(4) == 0, false)
 				}
-			case 5: // another leader, which may miss some, or have it twice
+			case 5: // a leader change, with lost or duplicated frames
 				if r.IntN(2) == 0 {
 					g.frames = nil
 				}
@@ -201,7 +200,7 @@ func TestPartsReassembleDespiteLoss(t *testing.T) {
 		}
 		g.checkOutcomes(want)
 		if uint64(len(g.enqueued)) != g.tags {
-			t.Fatalf("seed %d: %d of %d messages entered", seed, len(g.enqueued), g.tags)
+			t.Fatalf("seed %d: %d of %d messages enqueued", seed, len(g.enqueued), g.tags)
 		}
 	}
 }
@@ -218,7 +217,7 @@ func TestUnreadablePartFailsOnlyItsMessage(t *testing.T) {
 		g.put(2 * PartBytes)
 		g.applyAll()
 		want := map[uint64]mq.Outcome{0: mq.Refused, 1: mq.Confirmed, 2: mq.Confirmed}
-		if unreadable == 2 { // that was the small one's batch
+		if unreadable == 2 { // the small message's batch
 			want = map[uint64]mq.Outcome{0: mq.Confirmed, 1: mq.Rejected, 2: mq.Confirmed}
 		}
 		g.checkOutcomes(want)
@@ -226,14 +225,14 @@ func TestUnreadablePartFailsOnlyItsMessage(t *testing.T) {
 	}
 }
 
-// publish is enqueue by a publisher who waits.
+// publish calls Enqueue in a goroutine, and returns once the message is queued.
 func (g *fakeGroup) publish(ctx context.Context, n int) (returned <-chan error) {
 	w := Waiter{Confirm: g.acks, Tag: g.tags}
 	m := g.message(n)
 	g.tags++
 	done, before := make(chan error, 1), g.b.large.total
 	go func() { done <- g.b.Enqueue(ctx, m, w) }()
-	eventually(g.t, "the message to be in line", func() bool {
+	eventually(g.t, "the message to be queued", func() bool {
 		g.b.mu.Lock()
 		defer g.b.mu.Unlock()
 		return g.b.large.total > before
@@ -247,7 +246,7 @@ func TestEnqueueLargeBlocksUntilLastPart(t *testing.T) {
 	for range 3 {
 		select {
 		case err := <-done:
-			t.Fatalf("it goes on while parts are missing: %v", err)
+			t.Fatalf("Enqueue returned before the last part: %v", err)
 		default:
 		}
 		g.applyNext(false, false)
@@ -258,7 +257,7 @@ func TestEnqueueLargeBlocksUntilLastPart(t *testing.T) {
 	g.put(1)
 	g.applyAll()
 	if len(g.enqueued) != 2 || g.enqueued[1] != "b" {
-		t.Error("the next message has overtaken it")
+		t.Error("a later message overtook the large one")
 	}
 }
 
@@ -282,7 +281,7 @@ func TestCanceledLargeMessageIsDropped(t *testing.T) {
 		g.applyAll()
 		g.checkOutcomes(map[uint64]mq.Outcome{1: mq.Confirmed})
 		if len(g.enqueued) != 1 || !strings.HasPrefix(g.enqueued[0], "bb") {
-			t.Errorf("%d messages entered", len(g.enqueued))
+			t.Errorf("%d messages enqueued, want only the second", len(g.enqueued))
 		}
 		g.checkDrained()
 	}
@@ -315,7 +314,7 @@ func TestQueuedLargeMessageTimesOutUnlessNoDeadline(t *testing.T) {
 	later := g.publish(t.Context(), 5*PartBytes)
 	g.b.checkDeadlines(t0.Add(peer.AnswerDeadline - time.Second))
 	if g.acks.count() > 0 {
-		t.Fatal("given up too soon")
+		t.Fatal("waiter timed out too early")
 	}
 	g.b.checkDeadlines(t0.Add(peer.AnswerDeadline))
 	if err := <-a; err != nil {
@@ -330,12 +329,12 @@ func TestQueuedLargeMessageTimesOutUnlessNoDeadline(t *testing.T) {
 	g.applyAll()
 	g.checkOutcomes(map[uint64]mq.Outcome{0: mq.Rejected, 1: mq.Confirmed})
 	if letters.count() != 1 || len(g.enqueued) != 2 {
-		t.Errorf("%d answers to the letter, %d messages", letters.count(), len(g.enqueued))
+		t.Errorf("%d dead letter outcomes, %d messages", letters.count(), len(g.enqueued))
 	}
 	g.checkDrained()
 	g.b.checkDeadlines(t0.Add(time.Hour))
 	if g.b.timerArmed {
-		t.Error("looks though all is answered")
+		t.Error("deadline timer still armed with nothing pending")
 	}
 }
 
@@ -346,6 +345,6 @@ func TestOfferBoundsPartsQueue(t *testing.T) {
 		g.b.Offer(m)
 	}
 	if n := len(g.b.large.waiting); n > 5 {
-		t.Errorf("%d copies are in line", n)
+		t.Errorf("%d messages are queued, want at most 5", n)
 	}
 }

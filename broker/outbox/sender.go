@@ -16,48 +16,45 @@ import (
 
 // Bounds of an outbox.
 const (
-	// outboxBytes is how much a group may owe answers for before publishers wait.
+	// outboxBytes is the number of pending bytes at which publishers wait.
 	outboxBytes = 8 << 20
 	// memoryQueueGrowth is how many times its size a batch of small messages for many queues may take in them.
 	// Transient queues cannot page, and the memory alarm does not stop batches that were accepted before it.
 	memoryQueueGrowth = 12
-	// guaranteedBytes is how much it may owe even while the node's budget for outboxes is used up.
-	// Groups without a leader therefore cannot stop the others.
+	// guaranteedBytes may be pending even while the node's budget for outboxes is exhausted. Groups without a
+	// leader therefore cannot block the others.
 	guaranteedBytes = 64 << 10
-	// batchBytes is when a batch is complete, and is sent although others are in flight. Its messages
+	// batchBytes is the size at which a batch is full, and is sent even if others are in flight. Its messages
 	// and its settlements each exceed it by at most one operation, so every batch fits a frame.
 	batchBytes = 256 << 10
-	// operationBytes is what a batch says of a usual message beside its content.
+	// operationBytes is the typical overhead of a message in a batch.
 	operationBytes = 128
-	// baseBatchesInFlight is how many batches with messages are in flight before smaller
-	// ones gather (those of settlements alone are not in a hurry to be answered):
-	// batching without a timer.
+	// baseBatchesInFlight is the number of message batches in flight at which further messages accumulate.
+	// This batches without a timer. Settlement-only batches do not count, because their results are not
+	// urgent.
 	baseBatchesInFlight = 1
-	// fastBatchesInFlight is baseBatchesInFlight while the leader answers within fastResultLatency: it has
-	// them share an entry, whose pace is a part of the answer's time. Where it takes
-	// longer because of load, a few large batches cost all nodes less.
+	// fastBatchesInFlight replaces baseBatchesInFlight while results arrive within fastResultLatency. The
+	// leader then combines the batches into one entry, and its pacing is part of the latency. Under heavier
+	// load, fewer and larger batches are cheaper for all nodes.
 	fastBatchesInFlight = 4
 	fastResultLatency   = 4 * time.Millisecond
-	// maxBatchesInFlight is how many may be in flight at all, but for those of
-	// settlements that cannot wait. Of those with messages there are never more:
-	// the state machine remembers what was refused of that many.
+	// maxBatchesInFlight is the hard limit, which only urgent settlements may exceed. The state machine
+	// remembers the refusals of that many message batches.
 	maxBatchesInFlight = queue.RefusalsKept
 )
 
 // limits are the bounds in effect for one outbox: the constants of the same names, or lower values.
 type limits struct{ outboxBytes, batchBytes, maxBatchesInFlight int }
 
-// Origin names an outbox in the state machines: they remember, per node, which
-// of its batches they have seen.
+// Origin identifies an outbox to the state machines, which track the applied batches of each node.
 type Origin struct {
 	Node        uint32 // the node's number in the metadata
 	Incarnation mq.IncarnationID
 }
 
-// Sender is the way from this node to one group. It numbers batches of
-// enqueues and settlements, keeps each until the group's leader says that it is
-// committed, and after any doubt (a new leader, a lost connection) sends all
-// that is unanswered again, in order: the numbers make a second copy harmless.
+// Sender is this node's outbox for one group. It numbers batches of messages and settlements, and retains
+// each until the leader reports it as committed. After a leader change or a lost connection it resends all
+// pending batches in order; the numbers make duplicates harmless.
 type Sender struct {
 	group  mq.GroupID
 	Origin Origin
@@ -65,47 +62,47 @@ type Sender struct {
 	limits limits
 
 	mu             sync.Mutex
-	capacity       *sync.Cond // signalled when owed falls or the outbox ends
+	capacity       *sync.Cond // signaled when pendingBytes falls or the outbox ends
 	ended          bool
-	leader         mq.NodeID // leader; "" while there is none
+	leader         mq.NodeID // "" while there is none
 	term           uint64
 	next           uint64        // number of the next batch
-	batch                        // gathering
+	batch                        // the batch being filled
 	queued         []batch       // complete batches of messages that wait for a number, in order
 	taken          uint64        // calls of takeMessages
-	window         []sentBatch   // not all answered, in order
-	messageBatches int           // how many of them hold messages, and not only parts of one
-	latency        time.Duration // from sending one of those to its answer
+	window         []sentBatch   // sent batches, from the oldest without a result
+	messageBatches int           // batches in window that hold messages, not only parts
+	latency        time.Duration // from sending the latest such batch to its result
 	path           pipeline.Path // to the leader
-	pendingBytes   int           // bytes gathering, queued and in the window; charge changes it
+	pendingBytes   int           // in the current batch, queued and window; changed by charge
 	memory         budget.Meter  // the same bytes, in the node's budget
 	large          partsQueue
 	losses         uint64               // how often all unanswered messages were dropped
-	free           [][]Waiter           // emptied slices to use again
-	lastBatchBytes int                  // bytes of messages in the last batch
-	holds          map[mq.QueueID]*hold // queues that are about to leave the group; nil if none ever were
-	absent         map[mq.QueueID]bool  // queues that have, or that are expected and have not come
+	free           [][]Waiter           // slices for reuse
+	lastBatchBytes int                  // message bytes only
+	holds          map[mq.QueueID]*hold // queues that are about to leave the group; allocated on first use
+	absent         map[mq.QueueID]bool  // queues that have left, or are expected but have not arrived
 
-	stalled       bool                         // no leader has answered since the look before the last
-	listeners     map[mq.HoldListener]struct{} // those that were told of the stall
-	checkCount    uint32                       // looks so far
-	timerArmed    bool                         // a timer will look for waiters whose time is over
-	deadlineTimer *time.Timer                  // that timer, once there was need of it
-	progressed    bool                         // a leader has answered since the last look
-	unresponsive  bool                         // none has for peer.AnswerDeadline
-	lastGap       uint64                       // how far the group was when it last missed batches
-	checkpoints   []checkpoint                 // of earlier looks, oldest first; at most peer.AnswerDeadline / peer.LookEvery + 1
+	stalled       bool                         // no leader has responded for a whole check interval
+	listeners     map[mq.HoldListener]struct{} // notified of the stall
+	checkCount    uint32                       // deadline checks so far
+	timerArmed    bool                         // deadlineTimer is pending
+	deadlineTimer *time.Timer                  // created on first use
+	progressed    bool                         // a leader has responded since the last check
+	unresponsive  bool                         // no leader has responded for peer.ResponseTimeout
+	lastGap       uint64                       // the group's last applied batch at the latest gap
+	checkpoints   []checkpoint                 // oldest first; at most peer.ResponseTimeout / peer.DeadlineCheckInterval + 1
 }
 
-// batch is settlements and messages. They are apart because settlements can go
-// without the messages, never the other way round.
+// batch holds settlements and messages. They are separate because settlements may be sent without the
+// messages, but not vice versa.
 type batch struct {
 	settles        []byte
 	settleWaiters  []Waiter
 	messages       []byte
 	messageWaiters []Waiter
 	count          uint32    // of messages
-	parts          int       // of messages that go in parts
+	parts          int       // parts of large messages
 	since          time.Time // when its first operation was added
 }
 
@@ -116,10 +113,10 @@ type sentBatch struct {
 	seq       uint64
 	sent      time.Time // if it has messages
 	hasResult bool
-	refused   []queue.Span // of its messages, once answered
+	refused   []queue.Span // its refused messages, from the result
 }
 
-// urgentFlag is hurried if the batch is.
+// urgentFlag returns peer.Urgent if a client waits for one of the batch's settlements.
 func (s *sentBatch) urgentFlag() uint64 {
 	if len(s.settleWaiters) > 0 {
 		return peer.Urgent
@@ -127,8 +124,7 @@ func (s *sentBatch) urgentFlag() uint64 {
 	return 0
 }
 
-// New returns the way to a group. parts reports whether all nodes know of
-// messages that go in parts.
+// New returns a Sender for a group. parts reports whether all nodes support messages in parts.
 func New(g mq.GroupID, o Origin, lane peer.Lane, parts func() bool) *Sender {
 	b := &Sender{group: g, Origin: o, lane: lane, next: 1, large: partsQueue{supported: parts}}
 	b.capacity = sync.NewCond(&b.mu)
@@ -157,22 +153,22 @@ func (b *Sender) setAccount(a *budget.Account) {
 // Large reports whether a content is too large for one batch.
 func (b *Sender) Large(c mq.Content) bool { return len(c) > b.large.partBytes }
 
-// Message is a message on its way to queues of the group.
+// Message is a message for queues of the group.
 type Message struct {
 	Queues          []mq.QueueID
 	Flags, Priority uint8
 	ExpiryMs        int64
 	Content         mq.Content
-	Windows         []queue.Window  // memories that decide whether it enters its queues
+	Windows         []queue.Window  // deduplication windows
 	NowMs           int64           // set if there are any
-	Identity        *queue.Identity // of a message that another group hands over; nil of others
-	Claim           *mq.Claim       // of a message that a link publishes once; nil of others
-	Past            *queue.Past     // of a message out of a backup; nil of others
-	Chain           *Chain          // of a message to a stream group that must not outlive earlier ones; for Enqueue only
+	Identity        *queue.Identity // set for a handover from another group
+	Claim           *mq.Claim       // set for a message that a link publishes exactly once
+	Past            *queue.Past     // set for a message restored from a backup
+	Chain           *Chain          // set if a stream message must not be committed after an earlier one is dropped; Enqueue only
 }
 
-// Enqueue adds one message; it waits while the group owes too much. It keeps nothing of
-// the content: also a large one is in batches when it returns, or will never be.
+// Enqueue adds one message, and blocks while the outbox is full. It does not retain the content: on return,
+// even a large one has been copied into batches or dropped.
 func (b *Sender) Enqueue(ctx context.Context, m *Message, w Waiter) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -195,13 +191,13 @@ func (b *Sender) Enqueue(ctx context.Context, m *Message, w Waiter) error {
 	return b.put(m, w)
 }
 
-// full reports whether publishers must wait. The outbox then owes something, so its own next result
-// ends the wait, whatever other outboxes do. Runs with mu held.
+// full reports whether publishers must wait. A full outbox always has pending bytes, so its own next result
+// ends the wait, regardless of other outboxes. Runs with mu held.
 func (b *Sender) full() bool {
 	return b.pendingBytes >= b.limits.outboxBytes || b.pendingBytes >= guaranteedBytes && b.memory.Account.Full()
 }
 
-// charge changes the bytes that are owed. Runs with mu held.
+// charge adds bytes, which may be negative, to pendingBytes and the budget. Runs with mu held.
 func (b *Sender) charge(bytes int) {
 	if b.pendingBytes += bytes; bytes >= 0 {
 		b.memory.Add(int64(bytes))
@@ -210,8 +206,8 @@ func (b *Sender) charge(bytes int) {
 	}
 }
 
-// Forward is enqueue that never waits; its callers have a bound of their own.
-// What is forwarded keeps its order: behind what is in line it stands in line.
+// Forward is Enqueue that never blocks; its callers enforce their own limit. Forwarded messages keep their
+// order, so a small one queues behind a large one.
 func (b *Sender) Forward(m *Message, w Waiter) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -253,7 +249,7 @@ func (b *Sender) put(m *Message, w Waiter) error {
 	return nil
 }
 
-// growBuffer reserves buffer space for one more gathered message. Runs with mu held.
+// growBuffer reserves space for one more message in the current batch. Runs with mu held.
 func (b *Sender) growBuffer(contentBytes int) {
 	if n := contentBytes + operationBytes; n > cap(b.messages)-len(b.messages) {
 		b.messages = b.lane.Buffers().Grow(b.messages, max(n, b.lastBatchBytes-len(b.messages)))
@@ -274,7 +270,7 @@ func appendMessage(dst []byte, m *Message, content []byte) []byte {
 	return queue.AppendEnqueueOnce(dst, m.NowMs, m.Windows, m.Queues, m.Flags, m.Priority, m.ExpiryMs, content)
 }
 
-// appendPast appends what has to be in the same batch, right behind the message.
+// appendPast appends the message's delivery history, which must directly follow it in the same batch.
 func appendPast(dst []byte, m *Message) []byte {
 	if m.Past == nil {
 		return dst
@@ -282,8 +278,7 @@ func appendPast(dst []byte, m *Message) []byte {
 	return queue.AppendPast(dst, *m.Past)
 }
 
-// countMessage counts a message that was put, and notes who waits for it. Runs
-// with mu held.
+// countMessage counts an appended message and registers its waiter. Runs with mu held.
 func (b *Sender) countMessage(w Waiter) {
 	if w.Confirm != nil {
 		w.message = b.count
@@ -297,8 +292,8 @@ func (b *Sender) Settle(q mq.QueueID, first, last mq.Seq, w Waiter) bool {
 	return b.Add(q, Settled{First: first, Last: last, W: w})
 }
 
-// Add adds a settlement. It never waits: a settlement frees memory, and there
-// can be no more of them than there are deliveries.
+// Add adds a settlement. It never blocks: settlements free memory, and are bounded by the number of
+// deliveries.
 func (b *Sender) Add(q mq.QueueID, s Settled) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -313,7 +308,7 @@ func (b *Sender) Add(q mq.QueueID, s Settled) bool {
 	return true
 }
 
-// settle is Add for a queue that does not leave. Runs with mu held.
+// settle is Add for a queue that is not held. Runs with mu held.
 func (b *Sender) settle(q mq.QueueID, s Settled) {
 	before := b.size()
 	if s.Rejected {
@@ -327,7 +322,8 @@ func (b *Sender) settle(q mq.QueueID, s Settled) {
 	b.afterAppend(before)
 }
 
-// afterAppend accounts for an operation, and completes the gathering batch if it is large enough. Runs with mu held.
+// afterAppend accounts for an appended operation, and completes the current batch if it is full. Runs with mu
+// held.
 func (b *Sender) afterAppend(before int) {
 	if before == 0 {
 		b.since = time.Now()
@@ -345,7 +341,7 @@ func (b *Sender) afterAppend(before int) {
 	}
 }
 
-// takeMessages removes the messages from the gathering batch. Runs with mu held.
+// takeMessages removes the messages from the current batch. Runs with mu held.
 func (b *Sender) takeMessages() batch {
 	x := batch{messages: b.messages, messageWaiters: b.messageWaiters, count: b.count, parts: b.parts, since: b.since}
 	b.messages, b.messageWaiters, b.count, b.parts = nil, nil, 0, 0
@@ -380,23 +376,22 @@ func (b *Sender) eachBatch(f func(*batch)) {
 	f(&b.batch)
 }
 
-// Flush sends what has gathered unless enough is in flight; then the next
-// answer sends it.
+// Flush sends the current batch, unless enough batches are in flight. The next result then sends it.
 func (b *Sender) Flush() {
 	b.mu.Lock()
 	b.send(false)
 	b.mu.Unlock()
 }
 
-// SendAll sends what has gathered, however much is in flight: all settlements,
-// and as many batches with messages as may be unanswered.
+// SendAll sends all settlements immediately, and message batches up to maxBatchesInFlight.
 func (b *Sender) SendAll() {
 	b.mu.Lock()
 	b.sealAll()
 	b.mu.Unlock()
 }
 
-// send makes a batch of what has gathered and sends it. Runs with mu held.
+// send sends the queued batches and the current batch, as far as the in-flight limits allow. Runs with mu
+// held.
 func (b *Sender) send(full bool) {
 	for len(b.queued) > 0 && len(b.window) < b.limits.maxBatchesInFlight {
 		b.sealOne()
@@ -406,7 +401,7 @@ func (b *Sender) send(full bool) {
 	}
 }
 
-// inFlightLimit is how many batches with messages may be in flight. Runs with mu held.
+// inFlightLimit returns the current limit on message batches in flight. Runs with mu held.
 func (b *Sender) inFlightLimit() int {
 	switch _, memory := b.group.Local(); {
 	case memory:
@@ -417,7 +412,7 @@ func (b *Sender) inFlightLimit() int {
 	return b.path.Depth(baseBatchesInFlight)
 }
 
-// sealAll is SendAll. Runs with mu held.
+// sealAll implements SendAll. Runs with mu held.
 func (b *Sender) sealAll() {
 	for len(b.queued) > 0 && b.messageBatches < b.limits.maxBatchesInFlight {
 		b.sealOne()
@@ -425,8 +420,8 @@ func (b *Sender) sealAll() {
 	b.sealOne()
 }
 
-// sealOne numbers and sends one batch. It has all settlements, and the oldest unsent messages if one more
-// batch with messages may be unanswered. Runs with mu held.
+// sealOne numbers and sends one batch. It contains all settlements, and the oldest unsent messages if the
+// hard limit allows. Runs with mu held.
 func (b *Sender) sealOne() {
 	s := sentBatch{seq: b.next, batch: batch{since: b.since}}
 	switch {
@@ -442,7 +437,7 @@ func (b *Sender) sealOne() {
 	if s.size() == 0 {
 		return
 	}
-	if s.count > 0 { // nothing can be refused of parts, and no publisher waits for one
+	if s.count > 0 { // parts cannot be refused and have no waiters
 		b.messageBatches++
 		s.sent = time.Now()
 	}
@@ -451,8 +446,7 @@ func (b *Sender) sealOne() {
 	b.transmit(&s)
 }
 
-// transmit puts one batch on the way if there is a leader. Runs with mu held,
-// which keeps batches in order on the lane.
+// transmit sends one batch if there is a leader. Runs with mu held, which keeps batches in order on the lane.
 func (b *Sender) transmit(s *sentBatch) {
 	if b.leader == "" {
 		return

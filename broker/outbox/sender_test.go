@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// A later batch's answer says nothing of what was refused of an earlier one.
+// A later batch's result does not say which messages of an earlier batch were refused.
 func TestEachBatchNeedsItsOwnResult(t *testing.T) {
 	lane := &countingLane{}
 	b := New(1, Origin{1, 1}, lane, noParts)
@@ -28,7 +28,7 @@ func TestEachBatchNeedsItsOwnResult(t *testing.T) {
 	lane.sent = 0
 	b.Result(2, queue.Applied, []queue.Span{{First: 1, Last: 1}})
 	if acks.count() != 0 || lane.sent != 1 {
-		t.Fatalf("%d confirms, and the first batch was asked for %d times", acks.count(), lane.sent)
+		t.Fatalf("%d confirms, and the first batch was resent %d times", acks.count(), lane.sent)
 	}
 	b.Result(3, queue.Duplicate, nil)
 	b.Result(2, queue.Duplicate, nil)
@@ -57,7 +57,7 @@ func TestMessageBatchesInFlightAreLimited(t *testing.T) {
 	for i := range n {
 		put(uint64(2 * i))
 		b.Settle(1, mq.Seq(i), mq.Seq(i), Waiter{Confirm: acks, Tag: uint64(2*i + 1)})
-		b.SendAll() // the settlements cannot wait
+		b.SendAll() // settlements bypass the limit
 	}
 	withMessages := 0
 	for i := range b.window {
@@ -79,10 +79,10 @@ func TestMessageBatchesInFlightAreLimited(t *testing.T) {
 		b.Result(seq, queue.Applied, nil)
 	}
 	if err := <-waited; err != nil || acks.count() != 2*n {
-		t.Fatalf("%v, %d answers of %d", err, acks.count(), 2*n)
+		t.Fatalf("%v, %d outcomes of %d", err, acks.count(), 2*n)
 	}
 	if b.pendingBytes != 0 || b.messageBatches != 0 || len(b.window) != 0 {
-		t.Fatalf("%d bytes owed, %d busy, %d in the window", b.pendingBytes, b.messageBatches, len(b.window))
+		t.Fatalf("%d bytes pending, %d message batches, %d in the window", b.pendingBytes, b.messageBatches, len(b.window))
 	}
 }
 
@@ -100,8 +100,7 @@ func (l *countingLane) Give(to mq.NodeID, frame []byte) bool { return l.Send(to,
 func (*countingLane) Buffers() *buffer.Pool                  { return nil }
 func (*countingLane) Away(mq.NodeID) time.Duration           { return 0 }
 
-// Whatever is used again for later batches: each answer comes once, and is that
-// of its own message.
+// Although buffers are reused, each message gets exactly one outcome, and it is its own.
 func TestEachMessageConfirmedOnce(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 3))
@@ -144,7 +143,7 @@ func TestEachMessageConfirmedOnce(t *testing.T) {
 		}
 		for tag, want := range expected {
 			if got := acks.outcome(uint64(tag)); got != want || got == mq.Pending {
-				t.Fatalf("seed %d: message %d of %d was told %v, want %v", seed, tag, len(expected), got, want)
+				t.Fatalf("seed %d: message %d of %d has outcome %v, want %v", seed, tag, len(expected), got, want)
 			}
 		}
 	}

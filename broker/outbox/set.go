@@ -72,7 +72,7 @@ func (s *Set) Open(g mq.GroupID) (*Sender, error) {
 	return o, nil
 }
 
-// End removes the Sender of a group that is gone for good.
+// End closes and removes the Sender of a group that no longer exists.
 func (s *Set) End(g mq.GroupID) {
 	s.mu.Lock()
 	o := s.senders[g]

@@ -6,8 +6,7 @@ import (
 	"warren/mq"
 )
 
-// SendSettled sends all settlements of a queue. What is kept for it can be sent only once it is
-// known where the queue is, so it waits for that.
+// SendSettled sends all settlements of a queue. If the queue is held, it first waits for the hold to end.
 func (b *Sender) SendSettled(ctx context.Context, q mq.QueueID) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

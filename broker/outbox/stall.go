@@ -10,14 +10,14 @@ import (
 	"warren/mq"
 )
 
-// beginStall tells the publishers without confirms that their messages are held. Runs with mu held.
+// beginStall notifies publishers without confirms that their messages are held. Runs with mu held.
 func (b *Sender) beginStall() {
 	if b.stalled {
 		return
 	}
 	b.stalled = true
 	b.eachMessageWaiter(b.reportStall)
-	b.capacity.Broadcast() // for those that wait for capacity
+	b.capacity.Broadcast() // wake blocked publishers, so that they are notified too
 }
 
 // eachMessageWaiter calls f for the waiters of all messages. Runs with mu held.
@@ -32,7 +32,7 @@ func (b *Sender) eachMessageWaiter(f func(Waiter)) {
 	}
 }
 
-// reportStall tells a waiter's publisher of the stall, once. Runs with mu held.
+// reportStall notifies a waiter's publisher of the stall, once. Runs with mu held.
 func (b *Sender) reportStall(w Waiter) {
 	if !w.Unconfirmed {
 		return

@@ -23,8 +23,8 @@ func (c *Chain) extend(losses uint64) bool {
 	return c.losses == losses
 }
 
-// Unreadable hears that a batch cannot be read. Its answer follows, to what is sent
-// instead of it.
+// Unreadable handles a batch that the leader cannot decode. It rejects the batch's operations, and sends an
+// empty batch with the same number.
 func (b *Sender) Unreadable(seq uint64) {
 	b.mu.Lock()
 	if len(b.window) == 0 || seq < b.window[0].seq || seq-b.window[0].seq >= uint64(len(b.window)) {
@@ -36,7 +36,7 @@ func (b *Sender) Unreadable(seq uint64) {
 	if b.group.Streams() {
 		dropped = append(dropped, b.dropFrom(i+1)...)
 	}
-	// If it had a part, the state machine may miss that: then it refuses the end.
+	// If the batch contained a part, the state machine refuses the incomplete message.
 	b.sendParts()
 	b.send(false)
 	b.capacity.Broadcast()

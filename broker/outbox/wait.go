@@ -5,16 +5,13 @@ import (
 	"errors"
 )
 
-// What is here waits for an outbox.
-
-// ErrSilent refuses a message that does not fit into the outbox, since no leader of the group
-// has answered for a while.
+// ErrLeaderUnresponsive is returned when the outbox is full and no leader of the group has responded for
+// peer.ResponseTimeout.
 var ErrSilent = errors.New("the publish buffer is full, and the group's leader does not respond")
 
-// awaitCapacity runs with mu held. It sends what has gathered first, so that
-// waiting cannot be for something that only this caller would send. A publisher that
-// waits for a confirm hears within the same time as those before it that nobody
-// answers. Another one would not hear it, and goes on waiting instead.
+// awaitCapacity blocks while the outbox is full. It first sends the current batch, so that it never waits for
+// data that only this caller would send. A publisher with confirms times out together with the earlier
+// waiters. Other publishers could not be told, and keep waiting. Runs with mu held.
 func (b *Sender) awaitCapacity(ctx context.Context, w Waiter) error {
 	b.send(true)
 	stop := b.broadcastOnDone(ctx)
@@ -34,8 +31,8 @@ func (b *Sender) awaitCapacity(ctx context.Context, w Waiter) error {
 	return nil
 }
 
-// Answered returns once everything that is in the outbox now has been
-// answered: what a question to the leader must not overtake.
+// AwaitResults blocks until all operations now in the outbox have results, so that a following request to the
+// leader does not overtake them.
 func (b *Sender) Answered(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -48,11 +45,9 @@ func (b *Sender) Answered(ctx context.Context) error {
 	return b.waitWhile(ctx, func() bool { return len(b.window) > 0 && b.window[0].seq <= last })
 }
 
-// Published returns once every message that is in the outbox now has been
-// answered, and every settlement is on its way. That is enough for a question
-// that a leader does not answer before it has heard a resume in its term: it has
-// heard of the settlements by then, and what is settled is nobody's from that
-// moment on. Their commit may take its time.
+// AwaitPublishes blocks until all messages now in the outbox have results, and all settlements are sent. That
+// is enough before a request that a leader serves only after a resume in its term: the leader has received
+// the settlements by then, and they take effect before they are committed.
 func (b *Sender) Published(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -68,8 +63,7 @@ func (b *Sender) Published(ctx context.Context) error {
 	return b.waitWhile(ctx, func() bool { return b.hasPendingMessages(last) })
 }
 
-// hasPendingMessages reports whether a batch with messages, up to last, is
-// unanswered. Runs with mu held.
+// hasPendingMessages reports whether a message batch numbered up to last has no result. Runs with mu held.
 func (b *Sender) hasPendingMessages(last uint64) bool {
 	for i := range b.window {
 		if s := &b.window[i]; s.seq <= last && len(s.messages) > 0 && !s.hasResult {
@@ -79,7 +73,7 @@ func (b *Sender) hasPendingMessages(last uint64) bool {
 	return false
 }
 
-// waitWhile waits until something is over. Runs with mu held.
+// waitWhile blocks while cond is true, until ctx or the outbox ends. Runs with mu held.
 func (b *Sender) waitWhile(ctx context.Context, cond func() bool) error {
 	if !cond() {
 		return nil
@@ -95,7 +89,7 @@ func (b *Sender) waitWhile(ctx context.Context, cond func() bool) error {
 	return nil
 }
 
-// broadcastOnDone makes waiters look at ctx when it ends.
+// broadcastOnDone wakes blocked goroutines when ctx is done.
 func (b *Sender) broadcastOnDone(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, func() {
 		b.mu.Lock()

@@ -13,7 +13,7 @@ func TestAwaitPublishes(t *testing.T) {
 	b := New(1, Origin{1, 1}, lane, noParts)
 	b.Lead("node", 1)
 	ended, cancel := context.WithCancel(t.Context())
-	cancel() // so that who has to wait is told at once
+	cancel() // a call that would block fails immediately
 	wantWait := func(what string, wait bool, sent int) {
 		t.Helper()
 		if err := b.Published(ended); (err != nil) != wait || lane.sent != sent {
@@ -29,15 +29,15 @@ func TestAwaitPublishes(t *testing.T) {
 	}
 	wantWait("a message", true, 2)
 	b.Result(1, queue.Applied, nil)
-	wantWait("a message, and the settlement is answered", true, 2)
+	wantWait("a message, settlement committed", true, 2)
 	b.Result(2, queue.Applied, nil)
-	wantWait("all is answered", false, 2)
+	wantWait("all committed", false, 2)
 	for i := range maxBatchesInFlight {
 		b.Settle(1, mq.Seq(i), mq.Seq(i), Waiter{})
 		wantWait("settlements", false, 3+i)
 	}
 	b.Settle(1, 1, 1, Waiter{})
 	wantWait("more than may be in flight", true, 2+maxBatchesInFlight)
-	b.Result(3, queue.Applied, nil) // which sends it
-	wantWait("room again", false, 3+maxBatchesInFlight)
+	b.Result(3, queue.Applied, nil) // sends the last settlement
+	wantWait("below the limit again", false, 3+maxBatchesInFlight)
 }

@@ -6,14 +6,14 @@ import (
 	"warren/mq"
 )
 
-// Waiter is told once what becomes of one operation.
+// Waiter receives the outcome of one operation, once.
 type Waiter struct {
 	Confirm      mq.Confirmer
 	Tag          uint64
-	message      uint32 // which one of its batch it waits for
+	message      uint32 // index of its message in the batch
 	arrivalCheck uint32 // Sender.checkCount at its arrival
-	// patient: it waits for as long as it takes. Dead letters do: they would only be
-	// sent once more, into the same outbox.
+	// NoDeadline disables the timeout. Dead letters set it, because they would only be resent to the same
+	// outbox.
 	Patient bool
 	// Unconfirmed is mq.Publish.Unconfirmed. Such a waiter has no deadline either.
 	Unconfirmed bool
@@ -21,31 +21,30 @@ type Waiter struct {
 
 func notifyWaiters(ws []Waiter, o mq.Outcome) {
 	for _, w := range ws {
-		if w.Confirm != nil { // or it was given up
+		if w.Confirm != nil { // nil after a timeout
 			w.Confirm.Confirm(w.Tag, o)
 		}
 	}
 }
 
-// joinedConfirmer makes one confirm out of those of several groups. A queue that has ended
-// with its node owes nobody anything any more, as in RabbitMQ: what counts are
-// the others, if there are any.
+// joinedConfirmer combines the confirms of several groups. As in RabbitMQ, a queue that has ended with its
+// node is ignored if there are others.
 type joinedConfirmer struct {
 	remaining atomic.Int32
 	rejected  atomic.Bool
 	refused   atomic.Bool
-	confirmed atomic.Bool // by a queue that is there
+	confirmed atomic.Bool // by a queue that still exists
 	to        Waiter
 }
 
-// Join is a waiter for each of n groups, which together tell to once.
+// Join returns a Waiter for use with n groups. It notifies to once, after all n outcomes.
 func Join(n int, to Waiter) Waiter {
 	j := &joinedConfirmer{to: to}
 	j.remaining.Store(int32(n))
 	return Waiter{Confirm: j, Patient: to.Patient, Unconfirmed: to.Unconfirmed}
 }
 
-// Confirm counts one group's answer.
+// Confirm records one group's outcome.
 func (j *joinedConfirmer) Confirm(_ uint64, o mq.Outcome) {
 	switch o {
 	case mq.Rejected:
