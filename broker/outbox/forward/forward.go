@@ -38,15 +38,15 @@ func New(r *route.Router, outboxes *outbox.Set, tails *tail.Hub, view func() *me
 // Pack routes a message that leaves its queue for other queues.
 func (f *Forwarder) Pack(c meta.Current, x *route.Handover) (route.Parcel, error) {
 	p, err := f.router.Pack(c, x)
-	if f.tails.Active() && err == nil && passesNow(x, &p) {
+	if f.tails.Active() && err == nil && shouldTail(x, &p) {
 		f.tails.Routed(&route.Result{Targets: p.Targets, Trail: p.Trail}, p.Content)
 	}
 	return p, err
 }
 
-// passesNow reports whether a tail shows this attempt to route a handover. It does not show a
+// shouldTail reports whether a tail shows this attempt to route a handover. It does not show a
 // repetition, or an unroutable message that stays in its queue.
-func passesNow(x *route.Handover, p *route.Parcel) bool {
+func shouldTail(x *route.Handover, p *route.Parcel) bool {
 	return x.Owed == nil && !x.Shown && (len(p.Targets) > 0 || !x.AtLeastOnce && x.Why != address.Moved)
 }
 
@@ -57,7 +57,7 @@ func (f *Forwarder) Forward(parcels []route.Parcel, to route.ParcelConfirmer) {
 		p := &parcels[i]
 		w := outbox.Waiter{Confirm: to, Tag: p.Tag, Patient: true}
 		if len(p.Targets) > 1 {
-			w = outbox.Waiter{Patient: true, Confirm: &parcelConfirms{to: to, tag: p.Tag, targets: p.Targets, left: len(p.Targets)}}
+			w = outbox.Waiter{Patient: true, Confirm: &parcelConfirms{to: to, tag: p.Tag, targets: p.Targets, remaining: len(p.Targets)}}
 		}
 		for j := range p.Targets {
 			if len(p.Targets) > 1 {
@@ -156,33 +156,33 @@ type parcelConfirms struct {
 	tag     uint64
 	targets []route.Target
 
-	mu       sync.Mutex
-	left     int
-	accepted bool       // by at least one target
-	failed   mq.Outcome // Rejected if any is, else Refused if any is; 0 if none
-	owed     []mq.QueueID
+	mu          sync.Mutex
+	remaining   int
+	accepted    bool       // by at least one target
+	failed      mq.Outcome // Rejected if any is, else Refused if any is; 0 if none
+	undelivered []mq.QueueID
 }
 
 // Confirm records the outcome of target i.
 func (p *parcelConfirms) Confirm(i uint64, o mq.Outcome) {
 	p.mu.Lock()
 	if o.Nacked() {
-		p.owed = append(p.owed, p.targets[i].Queues...)
+		p.undelivered = append(p.undelivered, p.targets[i].Queues...)
 		if p.failed != mq.Rejected {
 			p.failed = o
 		}
 	} else {
 		p.accepted = true
 	}
-	p.left--
-	last := p.left == 0
+	p.remaining--
+	last := p.remaining == 0
 	p.mu.Unlock()
 	switch {
 	case !last:
-	case len(p.owed) == 0:
+	case len(p.undelivered) == 0:
 		p.to.Confirm(p.tag, mq.Confirmed)
 	case p.accepted:
-		p.to.Owed(p.tag, p.failed, p.owed)
+		p.to.Owed(p.tag, p.failed, p.undelivered)
 	default:
 		p.to.Confirm(p.tag, p.failed)
 	}

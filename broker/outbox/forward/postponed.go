@@ -21,17 +21,17 @@ const retryInterval = 5 * time.Millisecond
 func (f *Forwarder) hasPostponed(source mq.QueueID) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	_, waits := f.postponed[source]
-	return waits
+	_, ok := f.postponed[source]
+	return ok
 }
 
 // postpone puts a transfer behind the postponed ones of its source.
 func (f *Forwarder) postpone(source mq.QueueID, t transfer) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	line, waits := f.postponed[source]
-	f.postponed[source] = append(line, t)
-	if !waits {
+	pending, ok := f.postponed[source]
+	f.postponed[source] = append(pending, t)
+	if !ok {
 		f.retryLater(source, nil)
 	}
 }
@@ -40,22 +40,22 @@ func (f *Forwarder) postpone(source mq.QueueID, t transfer) {
 func (f *Forwarder) takePostponed(source mq.QueueID) []transfer {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	line := f.postponed[source]
-	if f.postponed[source] = nil; len(line) == 0 {
+	pending := f.postponed[source]
+	if f.postponed[source] = nil; len(pending) == 0 {
 		delete(f.postponed, source)
 	}
-	return line
+	return pending
 }
 
 // retryLater retries line and then the source's other transfers, until none is left or the node closes.
-func (f *Forwarder) retryLater(source mq.QueueID, line []transfer) {
+func (f *Forwarder) retryLater(source mq.QueueID, pending []transfer) {
 	time.AfterFunc(retryInterval, func() {
 		for !f.closed() {
-			if line = f.enqueueInOrder(line); len(line) > 0 {
-				f.retryLater(source, line)
+			if pending = f.enqueueInOrder(pending); len(pending) > 0 {
+				f.retryLater(source, pending)
 				return
 			}
-			if line = f.takePostponed(source); len(line) == 0 {
+			if pending = f.takePostponed(source); len(pending) == 0 {
 				return
 			}
 		}
@@ -63,11 +63,11 @@ func (f *Forwarder) retryLater(source mq.QueueID, line []transfer) {
 }
 
 // enqueueInOrder sends transfers to their queues' present groups, up to the first that has to wait.
-func (f *Forwarder) enqueueInOrder(line []transfer) (rest []transfer) {
+func (f *Forwarder) enqueueInOrder(pending []transfer) (rest []transfer) {
 	var touched []*outbox.Sender
-	for len(rest) == 0 && len(line) > 0 {
-		t := line[0]
-		line = line[1:]
+	for len(rest) == 0 && len(pending) > 0 {
+		t := pending[0]
+		pending = pending[1:]
 		parts, w := Split(f.view(), &t.target, t.waiter)
 		for _, target := range parts {
 			if part := (transfer{target, t.message, w}); !f.enqueue(&part, &touched) {
@@ -78,7 +78,7 @@ func (f *Forwarder) enqueueInOrder(line []transfer) (rest []transfer) {
 	for _, o := range touched {
 		o.Flush()
 	}
-	return append(rest, line...)
+	return append(rest, pending...)
 }
 
 // Split divides a target by the groups that its queues have in v. It also returns a waiter for each
