@@ -1,7 +1,7 @@
-// Package forward puts routed messages into outboxes. Its Forwarder sends the messages that have no
-// publisher to block: dead letters, delayed and moved messages, trace copies and events.
+// Package forward puts routed messages into outboxes. Its Forwarder sends the messages that have no publisher
+// to block: dead letters, delayed and moved messages, trace copies and events.
 //
-// It does not know clients, or why a message leaves its queue.
+// It is independent of clients, and of why a message leaves its queue.
 package forward
 
 import (
@@ -44,8 +44,8 @@ func (f *Forwarder) Pack(c meta.Current, x *route.Handover) (route.Parcel, error
 	return p, err
 }
 
-// shouldTail reports whether a tail shows this attempt to route a handover. It does not show a
-// repetition, or an unroutable message that stays in its queue.
+// shouldTail reports whether live tails see this attempt to route a handover. They do not see a retry, or an
+// unroutable message that stays in its queue.
 func shouldTail(x *route.Handover, p *route.Parcel) bool {
 	return x.Owed == nil && !x.Shown && (len(p.Targets) > 0 || !x.AtLeastOnce && x.Why != address.Moved)
 }

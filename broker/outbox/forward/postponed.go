@@ -47,7 +47,7 @@ func (f *Forwarder) takePostponed(source mq.QueueID) []transfer {
 	return pending
 }
 
-// retryLater retries line and then the source's other transfers, until none is left or the node closes.
+// retryLater retries pending and then the source's other transfers, until none is left or the node closes.
 func (f *Forwarder) retryLater(source mq.QueueID, pending []transfer) {
 	time.AfterFunc(retryInterval, func() {
 		for !f.closed() {
