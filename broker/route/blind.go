@@ -26,7 +26,7 @@ func (r *Router) ForDownstream(v *meta.View, q *meta.Queue, c mq.Content) mq.Con
 	if x == nil {
 		return hidden
 	}
-	compiled, err := r.exchanges.of(x)
+	compiled, err := r.exchanges.get(x)
 	if err != nil || compiled.rules.kind != "direct" && compiled.rules.kind != "topic" {
 		return hidden
 	}

@@ -9,10 +9,10 @@ import (
 	"warren/fsm/meta"
 )
 
-// routers keeps compiled exchanges. The first publish after bindings of an exchange
+// routerCache keeps compiled exchanges. The first publish after bindings of an exchange
 // changed makes a new router of the last one, by these changes. No publish waits for
 // another.
-type routers struct {
+type routerCache struct {
 	byName sync.Map // of *router by exchangeName
 	count  atomic.Int64
 }
@@ -25,7 +25,7 @@ type router struct {
 	rules    routingRules
 	match    exchange.Matcher[*meta.Binding]
 	byKey    bool // the routing key alone decides
-	costly   costlyMatches
+	costly   costlyMatchCache
 }
 
 // routingRules are what counts for an exchange's routing, beside its bindings. One
@@ -40,16 +40,16 @@ func routingRulesOf(x *meta.Exchange) routingRules {
 	return routingRules{arguments.RoutedAs(x), header, property, exchange.DownstreamOf(x.Args)}
 }
 
-// routersMax is how many compiled exchanges are kept; beyond it all are
+// maxCachedRouters is how many compiled exchanges are kept; beyond it all are
 // dropped and compiled again when needed.
-const routersMax = 10000
+const maxCachedRouters = 10000
 
-// of returns the router of x, a record of any View: a publish may still be on its way
+// get returns the router of x, a record of any View: a publish may still be on its way
 // by an older one than others.
-func (r *routers) of(x *meta.Exchange) (*router, error) {
+func (r *routerCache) get(x *meta.Exchange) (*router, error) {
 	key := exchangeName{x.VHost, x.Name}
-	kept, known := r.byName.Load(key)
-	last, _ := kept.(*router)
+	cached, known := r.byName.Load(key)
+	last, _ := cached.(*router)
 	if known && last.exchange.Version == x.Version {
 		return last, nil
 	}
@@ -57,7 +57,7 @@ func (r *routers) of(x *meta.Exchange) (*router, error) {
 	if err != nil || known && last.exchange.Version > x.Version {
 		return next, err
 	}
-	if !known && r.count.Add(1) > routersMax {
+	if !known && r.count.Add(1) > maxCachedRouters {
 		r.count.Store(1)
 		r.byName.Clear()
 	}

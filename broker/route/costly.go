@@ -11,17 +11,17 @@ import (
 const (
 	// costlyVisits is how much a match looks at whose result is kept.
 	costlyVisits = 256
-	// costlyMax is how many destinations and bytes of keys are kept.
-	costlyMax = 1 << 18
+	// maxCostlyCacheSize is how many destinations and bytes of keys are kept.
+	maxCostlyCacheSize = 1 << 18
 )
 
-// costlyMatches keeps where keys led that took long to match: a message may have
+// costlyMatchCache keeps where keys led that took long to match: a message may have
 // hundreds of them, and come again as a dead letter.
-type costlyMatches struct {
-	some atomic.Bool
-	mu   sync.RWMutex
-	kept map[string][]*meta.Binding
-	size int
+type costlyMatchCache struct {
+	nonEmpty atomic.Bool
+	mu       sync.RWMutex
+	entries  map[string][]*meta.Binding
+	size     int
 }
 
 // matchKeys is match, but what took long is not searched for again.
@@ -32,21 +32,21 @@ func (r *router) matchKeys(m exchange.Message[*meta.Binding], hit func(*meta.Bin
 		return
 	}
 	for _, key := range m.Keys() {
-		if !r.costly.hit(key, hit) && patterns.MatchKey(key, hit) >= costlyVisits {
+		if !r.costly.lookup(key, hit) && patterns.MatchKey(key, hit) >= costlyVisits {
 			var dests []*meta.Binding
 			patterns.MatchKey(key, func(b *meta.Binding) { dests = append(dests, b) })
-			r.costly.keep(key, dests)
+			r.costly.store(key, dests)
 		}
 	}
 }
 
-// hit calls hit for the destinations of a key, if they are kept.
-func (c *costlyMatches) hit(key []byte, hit func(*meta.Binding)) bool {
-	if !c.some.Load() {
+// lookup calls hit for the destinations of a key, if they are kept.
+func (c *costlyMatchCache) lookup(key []byte, hit func(*meta.Binding)) bool {
+	if !c.nonEmpty.Load() {
 		return false
 	}
 	c.mu.RLock()
-	dests, ok := c.kept[string(key)]
+	dests, ok := c.entries[string(key)]
 	c.mu.RUnlock()
 	for _, dest := range dests {
 		hit(dest)
@@ -54,12 +54,12 @@ func (c *costlyMatches) hit(key []byte, hit func(*meta.Binding)) bool {
 	return ok
 }
 
-func (c *costlyMatches) keep(key []byte, dests []*meta.Binding) {
+func (c *costlyMatchCache) store(key []byte, dests []*meta.Binding) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.size += len(key) + len(dests); c.size > costlyMax || c.kept == nil {
-		c.kept, c.size = map[string][]*meta.Binding{}, len(key)+len(dests)
+	if c.size += len(key) + len(dests); c.size > maxCostlyCacheSize || c.entries == nil {
+		c.entries, c.size = map[string][]*meta.Binding{}, len(key)+len(dests)
 	}
-	c.kept[string(key)] = dests
-	c.some.Store(true)
+	c.entries[string(key)] = dests
+	c.nonEmpty.Store(true)
 }

@@ -13,18 +13,18 @@ import (
 type slowPatterns struct {
 	exchange.Matcher[*meta.Binding]
 	visits int
-	asked  map[string]int
+	calls  map[string]int
 }
 
 func (s *slowPatterns) MatchKey(key []byte, hit func(*meta.Binding)) int {
-	s.asked[string(key)]++
+	s.calls[string(key)]++
 	hit(&meta.Binding{Key: string(key)})
 	return s.visits
 }
 
-func TestACostlyMatchIsNotSearchedForAgain(t *testing.T) {
-	for visits, most := range map[int]int{costlyVisits - 1: 5, costlyVisits: 2} {
-		slow := &slowPatterns{visits: visits, asked: map[string]int{}}
+func TestCostlyMatchIsCached(t *testing.T) {
+	for visits, want := range map[int]int{costlyVisits - 1: 5, costlyVisits: 2} {
+		slow := &slowPatterns{visits: visits, calls: map[string]int{}}
 		r := &router{match: slow}
 		for range 5 {
 			var got []string
@@ -33,18 +33,18 @@ func TestACostlyMatchIsNotSearchedForAgain(t *testing.T) {
 				t.Fatalf("got %v", got)
 			}
 		}
-		if slow.asked["a"] != most || slow.asked["bcd"] != most {
-			t.Errorf("after %d visits: asked %v times, want %d", visits, slow.asked, most)
+		if slow.calls["a"] != want || slow.calls["bcd"] != want {
+			t.Errorf("after %d visits: asked %v times, want %d", visits, slow.calls, want)
 		}
 	}
 }
 
-func TestWhatIsKeptOfCostlyMatchesIsBounded(t *testing.T) {
-	var l costlyMatches
+func TestCostlyMatchCacheIsBounded(t *testing.T) {
+	var l costlyMatchCache
 	for i := range 100 {
-		l.keep([]byte(fmt.Sprint(i)), make([]*meta.Binding, costlyMax/10))
+		l.store([]byte(fmt.Sprint(i)), make([]*meta.Binding, maxCostlyCacheSize/10))
 	}
-	if n := len(l.kept); n > 10 || !l.hit([]byte("99"), func(*meta.Binding) {}) {
+	if n := len(l.entries); n > 10 || !l.lookup([]byte("99"), func(*meta.Binding) {}) {
 		t.Errorf("%d keys are kept", n)
 	}
 }

@@ -12,10 +12,10 @@ import (
 	"warren/mq/format"
 )
 
-// filtersMax is how many exchanges filter a message on its way; more of them in
+// maxFilters is how many exchanges filter a message on its way; more of them in
 // a row let it through. It is less than what an enqueue can name, with the
 // queue's own memory and a dead letter's.
-const filtersMax = 32
+const maxFilters = 32
 
 // dedupKey is the key of a message that is to be filtered, and whether it is.
 func dedupKey(headers mq.Table) (k queue.Key, ok bool) {
@@ -23,10 +23,10 @@ func dedupKey(headers mq.Table) (k queue.Key, ok bool) {
 	return queue.Key(sum[:]), ok
 }
 
-// filter notes that what the walk reaches from here is filtered by an
-// exchange, unless filtersMax have been passed.
-func (w *walk) filter(x *meta.Exchange, id mq.QueueID) {
-	if len(w.windows) >= filtersMax {
+// addDedupWindow notes that what the walk reaches from here is filtered by an
+// exchange, unless maxFilters have been passed.
+func (w *walk) addDedupWindow(x *meta.Exchange, id mq.QueueID) {
+	if len(w.windows) >= maxFilters {
 		return
 	}
 	if window, ok := w.dedupWindow(x, id); ok {

@@ -66,7 +66,7 @@ type ParcelConfirmer interface {
 func (x *Handover) Window(level int, term uint64, keys int) []queue.Window {
 	w := queue.Window{ID: uint64(x.Group), Keys: uint32(keys), Key: x.identity()}
 	if _, local := x.Group.Local(); x.Why == address.Copied {
-		w.ID |= copies
+		w.ID |= copyWindowBit
 	} else if local {
 		return nil
 	}
@@ -98,7 +98,7 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 	var m republished
 	switch {
 	case x.To != nil:
-		m, err = carry(x.To, x.Flags, x.Content)
+		m, err = republishMoved(x.To, x.Flags, x.Content)
 	case x.Why == address.DelayOver:
 		m, err = undelay(x.Queue, x.Flags, x.Content)
 	default:
@@ -112,7 +112,7 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 	}
 	w := r.handoverWalk(v, x, &m)
 	if from := v.Exchange(x.VHost, m.exchange); from != nil {
-		if err := w.from(from); err != nil {
+		if err := w.run(from); err != nil {
 			return p, err
 		}
 	}
@@ -129,7 +129,7 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 
 func (r *Router) handoverWalk(v *meta.View, x *Handover, m *republished) *walk {
 	w := r.walk(v, x.VHost, m.content, m.keys)
-	w.avoid = func(queue string) bool { return cycles(m.deaths, queue) }
+	w.avoid = func(queue string) bool { return isCycle(m.deaths, queue) }
 	w.handover, w.deaths = x, m.deaths
 	w.seed(x.identity())
 	return w
@@ -148,9 +148,9 @@ func (w *walk) restrict(queues []mq.QueueID) {
 	}
 	for _, id := range queues {
 		if q := w.view.QueueByID(id); q != nil && q.Role == meta.ClientQueue {
-			w.reach(q)
+			w.addQueue(q)
 		} else if q != nil {
-			w.keep(w.view.Exchange(q.VHost, q.Name))
+			w.applyInternalQueue(w.view.Exchange(q.VHost, q.Name))
 		}
 	}
 }
@@ -163,8 +163,8 @@ func splitRefusable(targets []Target) (out []Target) {
 		if t.Flags&queue.Refusable != 0 {
 			step = 1
 		}
-		for some := range slices.Chunk(t.Queues, step) {
-			t.Queues = some
+		for queues := range slices.Chunk(t.Queues, step) {
+			t.Queues = queues
 			out = append(out, t)
 		}
 	}

@@ -10,13 +10,13 @@ import (
 // Values of target.KeepMs besides the time that a message is kept.
 const (
 	notKept     int64 = 0 // the target's queues are clients' queues
-	keptForGood int64 = -1
+	keptForever int64 = -1
 )
 
-// keep puts a message into the queue of an exchange that keeps messages, or
+// applyInternalQueue puts a message into the queue of an exchange that keeps messages, or
 // notes that what it reaches from here is to be filtered. It says whether the
 // message stays there and is not routed yet.
-func (w *walk) keep(x *meta.Exchange) (stays bool) {
+func (w *walk) applyInternalQueue(x *meta.Exchange) (delayed bool) {
 	k := arguments.InternalQueue(x.Type)
 	if k == meta.ClientQueue {
 		return false
@@ -29,28 +29,28 @@ func (w *walk) keep(x *meta.Exchange) (stays bool) {
 	switch k {
 	case meta.KeepsDelayed:
 		if delayMs, ok := format.Delay(w.Headers()); ok {
-			w.reachKept(q, delayMs)
+			w.addInternalQueue(q, delayMs)
 			return true
 		}
 	case meta.KeepsSeen:
-		w.filter(x, q.ID)
+		w.addDedupWindow(x, q.ID)
 	case meta.KeepsRecent:
-		if !storesNothing(w.Headers()) {
-			w.reachKept(q, keptForGood)
+		if !hasNoStoreHeader(w.Headers()) {
+			w.addInternalQueue(q, keptForever)
 		}
 	}
 	return false
 }
 
-func (w *walk) reachKept(q *meta.Queue, keepMs int64) {
+func (w *walk) addInternalQueue(q *meta.Queue, keepMs int64) {
 	if !w.seenQueue[q.ID] {
 		w.seenQueue[q.ID] = true
 		w.targets = append(w.targets, Target{Group: q.Group, ttlMs: -1, KeepMs: keepMs, Queues: []mq.QueueID{q.ID}, Windows: w.windowsOf(q, false)})
 	}
 }
 
-// storesNothing reports whether a message asks not to be kept.
-func storesNothing(headers mq.Table) bool {
+// hasNoStoreHeader reports whether a message asks not to be kept.
+func hasNoStoreHeader(headers mq.Table) bool {
 	v, _ := headers.Get(HistoryNoStore)
 	no, _ := v.(bool)
 	return no

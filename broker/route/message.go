@@ -37,13 +37,13 @@ func (w *walk) Property(name string) []byte {
 
 // seed derives the walk's random numbers from the identity of its message.
 func (w *walk) seed(identity [16]byte) {
-	w.chance = rand.New(rand.NewPCG(binary.BigEndian.Uint64(identity[:]), binary.BigEndian.Uint64(identity[8:])))
+	w.rng = rand.New(rand.NewPCG(binary.BigEndian.Uint64(identity[:]), binary.BigEndian.Uint64(identity[8:])))
 }
 
 // Random implements exchange.Message.
 func (w *walk) Random(n int) int {
-	if w.chance != nil {
-		return w.chance.IntN(n)
+	if w.rng != nil {
+		return w.rng.IntN(n)
 	}
 	return rand.IntN(n)
 }
@@ -57,7 +57,7 @@ func (w *walk) Place(b *meta.Binding) exchange.Place {
 	if q == nil {
 		return exchange.Elsewhere
 	}
-	return w.router.place(q)
+	return w.router.locality(q)
 }
 
 // Message is a message on its way to its queues.
@@ -76,7 +76,7 @@ func (m *Message) Expiry(t *Target, nowMs func() int64) int64 {
 	switch {
 	case t.KeepMs > 0:
 		return max(1, nowMs()+t.KeepMs)
-	case t.KeepMs == keptForGood:
+	case t.KeepMs == keptForever:
 		return 0
 	}
 	ttlMs := m.TTLMs
@@ -96,7 +96,7 @@ func (m *Message) Expiry(t *Target, nowMs func() int64) int64 {
 // it is unroutable then.
 func HistoryOnly(targets []Target) bool {
 	for i := range targets {
-		if targets[i].KeepMs != keptForGood {
+		if targets[i].KeepMs != keptForever {
 			return false
 		}
 	}

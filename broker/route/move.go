@@ -17,12 +17,12 @@ import (
 // for consumers to see, and do not count: a message that is brought back is not taken for
 // one that goes round for ever, and its next death is counted from 1.
 
-// copies is the bit of the ID of a window that remembers copies from a group. A message
+// copyWindowBit is the bit of the ID of a window that remembers copies from a group. A message
 // can be copied and be moved later, and both must arrive.
-const copies = 1 << 62
+const copyWindowBit = 1 << 62
 
-// carry makes the message that arrives.
-func carry(d *browse.Destination, flags uint8, c mq.Content) (republished, error) {
+// republishMoved makes the message that arrives.
+func republishMoved(d *browse.Destination, flags uint8, c mq.Content) (republished, error) {
 	p, err := format.Decode(c)
 	if err != nil {
 		return republished{}, fmt.Errorf("properties of a message that is moved: %w", err)

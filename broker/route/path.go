@@ -30,28 +30,28 @@ const (
 	NoDestination Why = "destination-is-not-there" // of a binding or a name
 )
 
-// pathMax is how many steps are told.
-const pathMax = 1000
+// maxPathSteps is how many steps are told.
+const maxPathSteps = 1000
 
 // Path follows a message from an exchange of a View, as Route does, and tells each step.
 // more says that there are others.
 func (r *Router) Path(v *meta.View, x *meta.Exchange, c mq.Content, keys [][]byte) (steps []Step, more bool, err error) {
 	w := r.walk(v, x.VHost, c, keys)
 	w.isEvent = x.Name == meta.EventExchange
-	w.tell = func(s Step) {
-		if len(steps) == pathMax {
+	w.onStep = func(s Step) {
+		if len(steps) == maxPathSteps {
 			more = true
 			return
 		}
 		steps = append(steps, s)
 	}
-	err = w.from(x)
+	err = w.run(x)
 	return steps, more, err
 }
 
-// step tells of a step to whoever asked for the path.
-func (w *walk) step(x *meta.Exchange, why Why, to string) {
-	if w.tell != nil {
-		w.tell(Step{From: x, Why: why, To: to, ToExchange: why == ByAlternate})
+// traceStep tells of a step to whoever asked for the path.
+func (w *walk) traceStep(x *meta.Exchange, why Why, to string) {
+	if w.onStep != nil {
+		w.onStep(Step{From: x, Why: why, To: to, ToExchange: why == ByAlternate})
 	}
 }

@@ -10,8 +10,8 @@ import (
 )
 
 // Every step of a message is told, also why it ends.
-func TestPathTellsEachStep(t *testing.T) {
-	r := newRouted(t)
+func TestPathReportsEachStep(t *testing.T) {
+	r := newFixture(t)
 	r.apply(
 		meta.ExchangeDeclare{VHost: "/", Name: "e", Type: "topic", Args: mq.Table{{Key: "alternate-exchange", Value: "rest"}}},
 		meta.ExchangeDeclare{VHost: "/", Name: "rest", Type: "fanout"},

@@ -29,13 +29,13 @@ type Target struct {
 // Router finds the queues that messages reach. Any number of goroutines may use it.
 type Router struct {
 	nowMs     func() int64
-	place     func(*meta.Queue) exchange.Place // where a queue is, as far as this node has heard
-	exchanges routers
+	locality  func(*meta.Queue) exchange.Place // where a queue is, as far as this node has heard
+	exchanges routerCache
 }
 
 // New returns a Router that has no exchange compiled yet.
-func New(nowMs func() int64, place func(*meta.Queue) exchange.Place) *Router {
-	return &Router{nowMs: nowMs, place: place}
+func New(nowMs func() int64, locality func(*meta.Queue) exchange.Place) *Router {
+	return &Router{nowMs: nowMs, locality: locality}
 }
 
 // Route finds the queues that a message reaches from an exchange of a View, by all of
@@ -52,7 +52,7 @@ func (r *Router) RouteSeeded(v *meta.View, x *meta.Exchange, c mq.Content, keys 
 		w.seed(seed)
 	}
 	w.isEvent = x.Name == meta.EventExchange // it is internal, so no client publishes to it
-	if err := w.from(x); err != nil {
+	if err := w.run(x); err != nil {
 		return to, false, err
 	}
 	return Result{w.targets, w.trail}, w.byKey, nil
@@ -61,7 +61,7 @@ func (r *Router) RouteSeeded(v *meta.View, x *meta.Exchange, c mq.Content, keys 
 // Through finds the queues that a message reaches through one binding.
 func (r *Router) Through(v *meta.View, b *meta.Binding, c mq.Content) ([]Target, error) {
 	w := r.walk(v, b.VHost, c, [][]byte{c.RoutingKey()})
-	err := errors.Join(w.follow(b), w.passFilters())
+	err := errors.Join(w.follow(b), w.visitFiltered())
 	return w.targets, err
 }
 
@@ -79,16 +79,16 @@ type walk struct {
 	byKey   bool                    // exchange and routing keys alone decide: the result may be kept
 	isEvent bool                    // the broker published the message to the event exchange
 
-	windows   []queue.Window // of exchanges on the way to where the walk is
-	filters   []filtering    // see passFilters
-	handover  *Handover      // nil for a client's message
-	deaths    format.Deaths  // of a dead letter: its x-death header
-	chance    *rand.Rand     // nil unless every attempt must draw the same; see seed
+	windows   []queue.Window  // of exchanges on the way to where the walk is
+	filters   []pendingFilter // see visitFiltered
+	handover  *Handover       // nil for a client's message
+	deaths    format.Deaths   // of a dead letter: its x-death header
+	rng       *rand.Rand      // nil unless every attempt must draw the same; see seed
 	trail     Trail
 	seenQueue map[mq.QueueID]bool
 	targets   []Target
 	byClass   map[targetClass][]int // places in targets, beyond the first targetsScanned
-	tell      func(Step)            // hears of each step; nil for messages
+	onStep    func(Step)            // hears of each step; nil for messages
 }
 
 func (r *Router) walk(v *meta.View, vhost string, c mq.Content, keys [][]byte) *walk {
@@ -98,26 +98,26 @@ func (r *Router) walk(v *meta.View, vhost string, c mq.Content, keys [][]byte) *
 	}
 }
 
-// from walks from the exchange that a message is published to.
-func (w *walk) from(x *meta.Exchange) error {
+// run walks from the exchange that a message is published to.
+func (w *walk) run(x *meta.Exchange) error {
 	if err := w.visit(x); err != nil {
 		return err
 	}
-	return w.passFilters()
+	return w.visitFiltered()
 }
 
-// filtering is an exchange that filters the message, with the windows of the path through it.
-type filtering struct {
+// pendingFilter is an exchange that filters the message, with the windows of the path through it.
+type pendingFilter struct {
 	exchange *meta.Exchange
 	windows  []queue.Window
 }
 
-// passFilters goes on behind the exchanges that filter the message. The first path to a queue
+// visitFiltered goes on behind the exchanges that filter the message. The first path to a queue
 // counts, and so that is one with the fewest filters.
-func (w *walk) passFilters() error {
+func (w *walk) visitFiltered() error {
 	for i := 0; i < len(w.filters); i++ {
 		w.windows = w.filters[i].windows
-		if err := w.through(w.filters[i].exchange); err != nil {
+		if err := w.followBindings(w.filters[i].exchange); err != nil {
 			return err
 		}
 	}
@@ -126,7 +126,7 @@ func (w *walk) passFilters() error {
 
 func (w *walk) visit(x *meta.Exchange) error {
 	if !w.trail.enter(x) {
-		w.step(x, BeenThere, "")
+		w.traceStep(x, BeenThere, "")
 		return nil
 	}
 	if x.Name == meta.EventExchange && !w.isEvent { // a binding, alternate exchange or dead letter could forge one
@@ -136,29 +136,29 @@ func (w *walk) visit(x *meta.Exchange) error {
 	if x.Name == "" {
 		for _, key := range w.keys {
 			if q := w.view.Queue(w.vhost, string(key)); q != nil {
-				w.step(x, ByName, q.Name)
-				w.reach(q)
+				w.traceStep(x, ByName, q.Name)
+				w.addQueue(q)
 			} else {
-				w.step(x, NoDestination, "")
+				w.traceStep(x, NoDestination, "")
 			}
 		}
 		return nil
 	}
 	before := w.windows
-	if w.keep(x) {
+	if w.applyInternalQueue(x) {
 		w.leave(x, StaysDelayed, "")
 		return nil
 	}
 	if len(w.windows) == len(before) {
-		return w.through(x)
+		return w.followBindings(x)
 	}
-	w.filters, w.windows = append(w.filters, filtering{x, w.windows}), before
+	w.filters, w.windows = append(w.filters, pendingFilter{x, w.windows}), before
 	return nil
 }
 
-// through follows the bindings of an exchange that match.
-func (w *walk) through(x *meta.Exchange) error {
-	r, err := w.router.exchanges.of(x)
+// followBindings follows the bindings of an exchange that match.
+func (w *walk) followBindings(x *meta.Exchange) error {
+	r, err := w.router.exchanges.get(x)
 	if err != nil {
 		return err
 	}
@@ -166,15 +166,15 @@ func (w *walk) through(x *meta.Exchange) error {
 	hit := false
 	r.matchKeys(w, func(b *meta.Binding) {
 		hit = true
-		if w.tell != nil {
-			w.tell(Step{From: x, Why: ByBinding, Binding: b, To: b.Destination, ToExchange: b.ToExchange})
+		if w.onStep != nil {
+			w.onStep(Step{From: x, Why: ByBinding, Binding: b, To: b.Destination, ToExchange: b.ToExchange})
 		}
 		if e := w.follow(b); e != nil {
 			err = e
 		}
 	})
 	if err == nil && !hit {
-		err = w.alternate(x)
+		err = w.followAlternate(x)
 	}
 	return err
 }
@@ -187,14 +187,14 @@ func (w *walk) follow(b *meta.Binding) error {
 		return nil
 	}
 	if q := w.view.Queue(w.vhost, b.Destination); q != nil {
-		w.reach(q)
+		w.addQueue(q)
 	}
 	return nil
 }
 
-// alternate goes on with the alternate exchange (RabbitMQ, "Alternate
+// followAlternate goes on with the alternate exchange (RabbitMQ, "Alternate
 // Exchanges"); one that does not exist is as good as none.
-func (w *walk) alternate(x *meta.Exchange) error {
+func (w *walk) followAlternate(x *meta.Exchange) error {
 	name, ok := x.Effective().String("alternate-exchange")
 	if !ok {
 		w.leave(x, NoMatch, "")
@@ -211,10 +211,10 @@ func (w *walk) alternate(x *meta.Exchange) error {
 // leave is the step of a message that follows no binding of x.
 func (w *walk) leave(x *meta.Exchange, why Why, to string) {
 	w.trail.leave(x, why)
-	w.step(x, why, to)
+	w.traceStep(x, why, to)
 }
 
-func (w *walk) reach(q *meta.Queue) {
+func (w *walk) addQueue(q *meta.Queue) {
 	if w.seenQueue[q.ID] || w.avoid != nil && w.avoid(q.Name) {
 		return
 	}

@@ -17,8 +17,8 @@ import (
 	"warren/mq"
 )
 
-// routed is a node's metadata and its routers, without the rest of the node.
-type routed struct {
+// fixture is a node's metadata and its routers, without the rest of the node.
+type fixture struct {
 	t      rapid.TB
 	router *Router
 	state  *meta.State
@@ -27,14 +27,14 @@ type routed struct {
 
 func testRouter() *Router { return New(func() int64 { return 0 }, nil) }
 
-func newRouted(t rapid.TB) *routed {
-	r := &routed{t: t, router: testRouter(), state: meta.New()}
+func newFixture(t rapid.TB) *fixture {
+	r := &fixture{t: t, router: testRouter(), state: meta.New()}
 	r.apply(meta.ClusterInit{ClusterID: "c", Groups: [][]mq.NodeID{{"n"}}, DefaultUser: "guest", DefaultVHost: "/"})
 	return r
 }
 
 // apply commits operations, as one entry.
-func (r *routed) apply(ops ...meta.Op) {
+func (r *fixture) apply(ops ...meta.Op) {
 	r.t.Helper()
 	for i, result := range r.try(ops...) {
 		if err := result.Error(); err != nil {
@@ -44,7 +44,7 @@ func (r *routed) apply(ops ...meta.Op) {
 }
 
 // try is apply for operations that may be refused.
-func (r *routed) try(ops ...meta.Op) []meta.Result {
+func (r *fixture) try(ops ...meta.Op) []meta.Result {
 	r.t.Helper()
 	r.index++
 	results, _, err := r.state.Apply(r.index, 1, meta.AppendEntry(nil, 1, 0, ops...))
@@ -54,8 +54,8 @@ func (r *routed) try(ops ...meta.Op) []meta.Result {
 	return results
 }
 
-// walk finds the way of a message from the exchange e, which is there.
-func (r *routed) walk(v *meta.View, key []byte) []Target {
+// route finds the way of a message from the exchange e, which is there.
+func (r *fixture) route(v *meta.View, key []byte) []Target {
 	to, _, err := r.router.Route(v, v.Exchange("/", "e"), mq.NewContent("e", string(key), []byte{0, 0}, 0), [][]byte{key})
 	if err != nil {
 		r.t.Error(err)
@@ -63,15 +63,15 @@ func (r *routed) walk(v *meta.View, key []byte) []Target {
 	return to.Targets
 }
 
-// reached are the queues that messages with some keys reach, by key.
-func (r *routed) reached(v *meta.View) map[string][]mq.QueueID {
+// queuesByKey are the queues that messages with some keys reach, by key.
+func (r *fixture) queuesByKey(v *meta.View) map[string][]mq.QueueID {
 	out := map[string][]mq.QueueID{}
 	if v.Exchange("/", "e") == nil {
 		return out
 	}
 	for i := range 12 {
 		key := fmt.Sprintf("device.%d.state", i)
-		for _, t := range r.walk(v, []byte(key)) {
+		for _, t := range r.route(v, []byte(key)) {
 			out[key] = append(out[key], t.Queues...)
 		}
 		slices.Sort(out[key])
@@ -79,8 +79,8 @@ func (r *routed) reached(v *meta.View) map[string][]mq.QueueID {
 	return out
 }
 
-// bound is the i-th of many bindings of an exchange of a type, which lead to as many queues.
-func bound(kind string, i int) meta.Binding {
+// nthBinding is the i-th of many bindings of an exchange of a type, which lead to as many queues.
+func nthBinding(kind string, i int) meta.Binding {
 	b := meta.Binding{VHost: "/", Source: "e", Destination: fmt.Sprint("q", i), Key: fmt.Sprintf("device.%d.state", i)}
 	switch kind {
 	case "topic":
@@ -94,11 +94,11 @@ func bound(kind string, i int) meta.Binding {
 }
 
 // bindMany declares the exchange e with n bindings, and one queue more.
-func (r *routed) bindMany(kind string, n int) {
+func (r *fixture) bindMany(kind string, n int) {
 	r.t.Helper()
 	r.apply(meta.ExchangeDeclare{VHost: "/", Name: "e", Type: kind})
 	for i := range n + 1 {
-		b := bound(kind, i)
+		b := nthBinding(kind, i)
 		r.apply(meta.QueueDeclare{VHost: "/", Name: b.Destination, Durable: true, Group: 1})
 		if i < n {
 			r.apply(meta.Bind{Binding: b})
@@ -114,7 +114,7 @@ var exchangeTypes = append([]string{"headers", "x-random"}, keyedTypes...)
 // drawChange draws what can happen to the exchange e and its bindings.
 func drawChange(t *rapid.T) meta.Op {
 	kind := rapid.SampledFrom(keyedTypes).Draw(t, "type")
-	b := bound(kind, rapid.IntRange(0, 11).Draw(t, "binding"))
+	b := nthBinding(kind, rapid.IntRange(0, 11).Draw(t, "binding"))
 	switch rapid.IntRange(0, 9).Draw(t, "change") {
 	case 0:
 		return meta.ExchangeDelete{VHost: "/", Name: "e"}
@@ -130,9 +130,9 @@ func drawChange(t *rapid.T) meta.Op {
 	return meta.Bind{Binding: b}
 }
 
-func TestARouterThatChangesWithItsExchangeIsOneThatIsMadeAnew(t *testing.T) {
+func TestIncrementalRouterEqualsRebuiltRouter(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		r := newRouted(t)
+		r := newFixture(t)
 		r.bindMany(rapid.SampledFrom(keyedTypes).Draw(t, "first type"), 12)
 		views := []*meta.View{r.state.View()}
 		for range rapid.IntRange(1, 20).Draw(t, "entries") {
@@ -149,8 +149,8 @@ func TestARouterThatChangesWithItsExchangeIsOneThatIsMadeAnew(t *testing.T) {
 			views = append(views, r.state.View())
 			// Some publishes are still on their way by an earlier View.
 			for _, v := range []*meta.View{views[len(views)-1], rapid.SampledFrom(views).Draw(t, "view")} {
-				anew := &routed{t: t, router: testRouter()}
-				if got, want := r.reached(v), anew.reached(v); !maps.EqualFunc(got, want, slices.Equal[[]mq.QueueID]) {
+				rebuilt := &fixture{t: t, router: testRouter()}
+				if got, want := r.queuesByKey(v), rebuilt.queuesByKey(v); !maps.EqualFunc(got, want, slices.Equal[[]mq.QueueID]) {
 					t.Fatalf("got  %v\nwant %v", got, want)
 				}
 			}
@@ -175,47 +175,47 @@ func (c countedMatcher) Change(changes iter.Seq2[exchange.Binding[*meta.Binding]
 	}), c.changes}
 }
 
-func TestARouterIsToldOfWhatHasChangedOnly(t *testing.T) {
+func TestRouterAppliesOnlyChangedBindings(t *testing.T) {
 	const bindings = 1000
 	for _, kind := range exchangeTypes {
-		r, changes := newRouted(t), 0
+		r, changes := newFixture(t), 0
 		r.bindMany(kind, bindings)
 		key := []byte("device.7.state")
-		r.walk(r.state.View(), key)
-		first, err := r.router.exchanges.of(r.state.View().Exchange("/", "e"))
+		r.route(r.state.View(), key)
+		first, err := r.router.exchanges.get(r.state.View().Exchange("/", "e"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		first.match = countedMatcher{first.match, &changes}
-		told := func(of string, want int) {
+		checkChanges := func(after string, want int) {
 			t.Helper()
-			r.walk(r.state.View(), key)
+			r.route(r.state.View(), key)
 			if changes != want {
-				t.Errorf("%s: told of %d changes after %s, want %d", kind, changes, of, want)
+				t.Errorf("%s: told of %d changes after %s, want %d", kind, changes, after, want)
 			}
 			changes = 0
 		}
-		r.apply(meta.Bind{Binding: bound(kind, bindings)})
-		told("a bind", 1)
-		r.apply(meta.Unbind{Binding: bound(kind, 5)})
-		told("an unbind", 1)
-		r.apply(meta.QueueDelete{VHost: "/", Name: bound(kind, 6).Destination})
-		told("the end of a queue", 1)
+		r.apply(meta.Bind{Binding: nthBinding(kind, bindings)})
+		checkChanges("a bind", 1)
+		r.apply(meta.Unbind{Binding: nthBinding(kind, 5)})
+		checkChanges("an unbind", 1)
+		r.apply(meta.QueueDelete{VHost: "/", Name: nthBinding(kind, 6).Destination})
+		checkChanges("the end of a queue", 1)
 		r.apply(meta.ExchangeDeclare{VHost: "/", Name: "other", Type: kind})
-		told("a change elsewhere", 0)
+		checkChanges("a change elsewhere", 0)
 		var many []meta.Op
 		for i := range 20 {
-			many = append(many, meta.Unbind{Binding: bound(kind, 10+i)})
+			many = append(many, meta.Unbind{Binding: nthBinding(kind, 10+i)})
 		}
 		r.apply(many...)
-		r.apply(meta.Bind{Binding: bound(kind, 10)})
-		told("many unbinds and a bind", 19)
+		r.apply(meta.Bind{Binding: nthBinding(kind, 10)})
+		checkChanges("many unbinds and a bind", 19)
 	}
 }
 
 // Others may change the exchange, and publish by its newer bindings, meanwhile.
-func TestAPublishRoutesByItsOwnView(t *testing.T) {
-	r := newRouted(t)
+func TestRouteUsesCallersView(t *testing.T) {
+	r := newFixture(t)
 	r.bindMany("fanout", 100)
 	var view atomic.Pointer[meta.View]
 	view.Store(r.state.View())
@@ -224,7 +224,7 @@ func TestAPublishRoutesByItsOwnView(t *testing.T) {
 		publishers.Go(func() {
 			for v := view.Load(); v != nil; v = view.Load() {
 				reached, want := 0, 0
-				for _, t := range r.walk(v, nil) {
+				for _, t := range r.route(v, nil) {
 					reached += len(t.Queues)
 				}
 				for range v.BindingsFrom("/", "e") {
@@ -238,7 +238,7 @@ func TestAPublishRoutesByItsOwnView(t *testing.T) {
 		})
 	}
 	for i := range 500 {
-		if b := bound("fanout", i*7%100); i%3 == 0 {
+		if b := nthBinding("fanout", i*7%100); i%3 == 0 {
 			r.apply(meta.Bind{Binding: b})
 		} else {
 			r.apply(meta.Unbind{Binding: b})
@@ -249,8 +249,8 @@ func TestAPublishRoutesByItsOwnView(t *testing.T) {
 	publishers.Wait()
 }
 
-func TestAMessageGoesThroughEachExchangeOfARingOnce(t *testing.T) {
-	r := newRouted(t)
+func TestExchangeCycleVisitedOnce(t *testing.T) {
+	r := newFixture(t)
 	r.apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
 	ring := []string{"e", "f", "g"}
 	for _, name := range ring {
@@ -262,7 +262,7 @@ func TestAMessageGoesThroughEachExchangeOfARingOnce(t *testing.T) {
 		}
 	}
 	r.apply(meta.Bind{Binding: meta.Binding{VHost: "/", Source: "g", Destination: "q"}})
-	if got := r.walk(r.state.View(), nil); len(got) != 1 || len(got[0].Queues) != 1 {
+	if got := r.route(r.state.View(), nil); len(got) != 1 || len(got[0].Queues) != 1 {
 		t.Errorf("got %+v", got)
 	}
 }
@@ -271,15 +271,15 @@ func TestAMessageGoesThroughEachExchangeOfARingOnce(t *testing.T) {
 // publish alone.
 func TestRoutingToQueuesWithManyTTLsIsLinear(t *testing.T) {
 	costtest.Linear(t, 12_800, func(n int) func() {
-		r := newRouted(t)
+		r := newFixture(t)
 		r.apply(meta.ExchangeDeclare{VHost: "/", Name: "e", Type: "fanout"})
 		for i := range n {
-			b := bound("fanout", i)
+			b := nthBinding("fanout", i)
 			r.apply(meta.QueueDeclare{VHost: "/", Name: b.Destination, Durable: true, Group: 1, Args: args("x-message-ttl", int64(i%(n/2)))}, meta.Bind{Binding: b})
 		}
-		r.walk(r.state.View(), nil) // compiles the exchange
+		r.route(r.state.View(), nil) // compiles the exchange
 		return func() {
-			if targets := r.walk(r.state.View(), nil); len(targets) != n/2 {
+			if targets := r.route(r.state.View(), nil); len(targets) != n/2 {
 				t.Fatalf("%d targets, want %d", len(targets), n/2)
 			}
 		}
@@ -290,10 +290,10 @@ func BenchmarkBind(b *testing.B) {
 	for _, kind := range exchangeTypes {
 		for _, n := range []int{1000, 20000} {
 			b.Run(fmt.Sprintf("%s-%d", kind, n), func(b *testing.B) {
-				r := newRouted(b)
+				r := newFixture(b)
 				r.bindMany(kind, n)
-				more, key := bound(kind, n), []byte("device.7.state")
-				r.walk(r.state.View(), key)
+				more, key := nthBinding(kind, n), []byte("device.7.state")
+				r.route(r.state.View(), key)
 				b.ReportAllocs()
 				for i := 0; b.Loop(); i++ {
 					if i%2 == 0 {
@@ -301,7 +301,7 @@ func BenchmarkBind(b *testing.B) {
 					} else {
 						r.apply(meta.Unbind{Binding: more})
 					}
-					r.walk(r.state.View(), key)
+					r.route(r.state.View(), key)
 				}
 			})
 		}
@@ -312,13 +312,13 @@ func BenchmarkWalk(b *testing.B) {
 	for _, kind := range exchangeTypes {
 		for _, n := range []int{10, 1000, 20000} {
 			b.Run(fmt.Sprintf("%s-%d", kind, n), func(b *testing.B) {
-				r := newRouted(b)
+				r := newFixture(b)
 				r.bindMany(kind, n)
 				key := []byte("device.7.state")
-				r.walk(r.state.View(), key)
+				r.route(r.state.View(), key)
 				b.ReportAllocs()
 				for b.Loop() {
-					r.walk(r.state.View(), key)
+					r.route(r.state.View(), key)
 				}
 			})
 		}

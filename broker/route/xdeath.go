@@ -45,9 +45,9 @@ func undelay(exchange string, flags uint8, c mq.Content) (republished, error) {
 	return republished{content: content, exchange: exchange, keys: keys, flags: flags, ttlMs: format.TTL(c)}, nil
 }
 
-// cycles reports whether a message returns to a queue that it died in, without a rejection
+// isCycle reports whether a message returns to a queue that it died in, without a rejection
 // since: no client would ever end that cycle.
-func cycles(deaths format.Deaths, queue string) bool {
+func isCycle(deaths format.Deaths, queue string) bool {
 	for i := range deaths {
 		if deaths.Reason(i) == string(address.Rejected) {
 			return false

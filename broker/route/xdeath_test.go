@@ -12,13 +12,13 @@ import (
 	"warren/mq/format"
 )
 
-const buriedMs = 1_700_000_000_999
+const deathMs = 1_700_000_000_999
 
-var buriedAt = time.Unix(1_700_000_000, 0).UTC()
+var deathTime = time.Unix(1_700_000_000, 0).UTC()
 
-// died is an x-death entry as RabbitMQ shows it.
-func died(count int64, why, queue, exchange string, keys ...any) mq.Table {
-	return args("count", count, "reason", why, "queue", queue, "time", buriedAt, "exchange", exchange, "routing-keys", keys)
+// deathEntry is an x-death entry as RabbitMQ shows it.
+func deathEntry(count int64, why, queue, exchange string, keys ...any) mq.Table {
+	return args("count", count, "reason", why, "queue", queue, "time", deathTime, "exchange", exchange, "routing-keys", keys)
 }
 
 func deadLetterQueue(name string, more ...any) *meta.Queue {
@@ -33,9 +33,9 @@ func withHeaders(kv ...any) format.Properties {
 	return format.Properties{Present: format.HasHeaders, Headers: args(kv...)}
 }
 
-func TestBurial(t *testing.T) {
+func TestRepublishDeadLetter(t *testing.T) {
 	byBroker := queue.BroughtByBroker | queue.Persistent
-	firstOf := func(q, why, x string) []any {
+	firstDeathHeaders := func(q, why, x string) []any {
 		return []any{"x-first-death-queue", q, "x-first-death-reason", why, "x-first-death-exchange", x,
 			"x-last-death-queue", q, "x-last-death-reason", why, "x-last-death-exchange", x}
 	}
@@ -54,7 +54,7 @@ func TestBurial(t *testing.T) {
 			name: "first death", queue: deadLetterQueue("q"), why: address.Rejected,
 			content: content("x", "k", format.Properties{}),
 			key:     "k", keys: []string{"k"},
-			headers: args(append(firstOf("q", "rejected", "x"), "x-death", []any{died(1, "rejected", "q", "x", "k")})...),
+			headers: args(append(firstDeathHeaders("q", "rejected", "x"), "x-death", []any{deathEntry(1, "rejected", "q", "x", "k")})...),
 			present: format.HasHeaders,
 		},
 		{
@@ -63,67 +63,67 @@ func TestBurial(t *testing.T) {
 				Present: format.HasExpiration | format.HasHeaders | format.HasPriority, Expiration: "250", Priority: 3, Headers: args("mine", "yes"),
 			}),
 			key: "q", keys: []string{"q"},
-			headers: args(append(append([]any{"mine", "yes"}, firstOf("q", "expired", "")...), "x-death",
-				[]any{append(args("original-expiration", "250"), died(1, "expired", "q", "", "q")...)})...),
+			headers: args(append(append([]any{"mine", "yes"}, firstDeathHeaders("q", "expired", "")...), "x-death",
+				[]any{append(args("original-expiration", "250"), deathEntry(1, "expired", "q", "", "q")...)})...),
 			present: format.HasHeaders | format.HasPriority,
 		},
 		{
 			name: "CC and BCC route, and x-death shows CC only", queue: deadLetterQueue("q"), why: address.TooMany,
 			content: content("x", "k", withHeaders("CC", []any{"c1", "c2"}, "BCC", []any{"b"})),
 			key:     "k", keys: []string{"k", "c1", "c2", "b"},
-			headers: args(append(append([]any{"CC", []any{"c1", "c2"}, "BCC", []any{"b"}}, firstOf("q", "maxlen", "x")...), "x-death",
-				[]any{died(1, "maxlen", "q", "x", "k", "c1", "c2")})...),
+			headers: args(append(append([]any{"CC", []any{"c1", "c2"}, "BCC", []any{"b"}}, firstDeathHeaders("q", "maxlen", "x")...), "x-death",
+				[]any{deathEntry(1, "maxlen", "q", "x", "k", "c1", "c2")})...),
 			present: format.HasHeaders,
 		},
 		{
 			name: "a routing key of the queue's replaces all", queue: deadLetterQueue("q", "x-dead-letter-routing-key", "dead"), why: address.Rejected,
 			content: content("x", "k", withHeaders("CC", []any{"c1"}, "BCC", []any{"b"})),
 			key:     "dead", keys: []string{"dead"},
-			headers: args(append(firstOf("q", "rejected", "x"), "x-death", []any{died(1, "rejected", "q", "x", "k", "c1")})...),
+			headers: args(append(firstDeathHeaders("q", "rejected", "x"), "x-death", []any{deathEntry(1, "rejected", "q", "x", "k", "c1")})...),
 			present: format.HasHeaders,
 		},
 		{
 			name: "second queue comes first", queue: deadLetterQueue("r"), why: address.TimedOut, flags: byBroker,
-			content: content("dlx", "k", withHeaders(append(firstOf("q", "rejected", "x"), "x-death", []any{died(2, "rejected", "q", "x", "k")})...)),
+			content: content("dlx", "k", withHeaders(append(firstDeathHeaders("q", "rejected", "x"), "x-death", []any{deathEntry(2, "rejected", "q", "x", "k")})...)),
 			key:     "k", keys: []string{"k"},
 			headers: args("x-first-death-queue", "q", "x-first-death-reason", "rejected", "x-first-death-exchange", "x",
 				"x-last-death-queue", "r", "x-last-death-reason", "expired", "x-last-death-exchange", "dlx",
-				"x-death", []any{died(1, "expired", "r", "dlx", "k"), died(2, "rejected", "q", "x", "k")}),
+				"x-death", []any{deathEntry(1, "expired", "r", "dlx", "k"), deathEntry(2, "rejected", "q", "x", "k")}),
 			present: format.HasHeaders,
 		},
 		{
 			name: "the same death again counts and moves to the front", queue: deadLetterQueue("q"), why: address.Rejected, flags: byBroker,
-			content: content("back", "k2", withHeaders(append(firstOf("q", "rejected", "x"), "x-death",
-				[]any{died(1, "expired", "r", "dlx", "k"), died(2, "rejected", "q", "x", "k")})...)),
+			content: content("back", "k2", withHeaders(append(firstDeathHeaders("q", "rejected", "x"), "x-death",
+				[]any{deathEntry(1, "expired", "r", "dlx", "k"), deathEntry(2, "rejected", "q", "x", "k")})...)),
 			key: "k2", keys: []string{"k2"},
 			headers: args("x-first-death-queue", "q", "x-first-death-reason", "rejected", "x-first-death-exchange", "x",
 				"x-last-death-queue", "q", "x-last-death-reason", "rejected", "x-last-death-exchange", "back",
-				"x-death", []any{died(3, "rejected", "q", "x", "k"), died(1, "expired", "r", "dlx", "k")}),
+				"x-death", []any{deathEntry(3, "rejected", "q", "x", "k"), deathEntry(1, "expired", "r", "dlx", "k")}),
 			present: format.HasHeaders,
 		},
 		{
 			name: "another reason in the same queue is another death", queue: deadLetterQueue("q"), why: address.TimedOut, flags: byBroker,
-			content: content("x", "k", withHeaders(append(firstOf("q", "rejected", "x"), "x-death", []any{died(1, "rejected", "q", "x", "k")})...)),
+			content: content("x", "k", withHeaders(append(firstDeathHeaders("q", "rejected", "x"), "x-death", []any{deathEntry(1, "rejected", "q", "x", "k")})...)),
 			key:     "k", keys: []string{"k"},
 			headers: args("x-first-death-queue", "q", "x-first-death-reason", "rejected", "x-first-death-exchange", "x",
 				"x-last-death-queue", "q", "x-last-death-reason", "expired", "x-last-death-exchange", "x",
-				"x-death", []any{died(1, "expired", "q", "x", "k"), died(1, "rejected", "q", "x", "k")}),
+				"x-death", []any{deathEntry(1, "expired", "q", "x", "k"), deathEntry(1, "rejected", "q", "x", "k")}),
 			present: format.HasHeaders,
 		},
 		{
 			name: "what a client calls x-death is not believed", queue: deadLetterQueue("q"), why: address.TimedOut,
-			content: content("x", "k", withHeaders("x-death", []any{died(9, "expired", "q", "x", "k")}, "x-first-death-queue", "forged", "x-last-death-queue", "forged")),
+			content: content("x", "k", withHeaders("x-death", []any{deathEntry(9, "expired", "q", "x", "k")}, "x-first-death-queue", "forged", "x-last-death-queue", "forged")),
 			key:     "k", keys: []string{"k"},
-			headers: args(append(firstOf("q", "expired", "x"), "x-death", []any{died(1, "expired", "q", "x", "k")})...),
+			headers: args(append(firstDeathHeaders("q", "expired", "x"), "x-death", []any{deathEntry(1, "expired", "q", "x", "k")})...),
 			present: format.HasHeaders,
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got, err := republish(address.DeadLetter(c.queue, c.why), c.flags, c.content, buriedMs)
+			got, err := republish(address.DeadLetter(c.queue, c.why), c.flags, c.content, deathMs)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, sound := mq.ParseContent(got.content); !sound {
+			if _, valid := mq.ParseContent(got.content); !valid {
 				t.Fatal("malformed content")
 			}
 			if b, x, k := string(got.content.Body()), string(got.content.Exchange()), string(got.content.RoutingKey()); b != "body" || x != "dlx" || k != c.key {
@@ -150,29 +150,29 @@ func TestBurial(t *testing.T) {
 	}
 }
 
-func TestCyclesAreThoseThatNobodyWanted(t *testing.T) {
+func TestIsCycle(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		deaths []any
 		want   bool
 	}{
-		{"a queue that it did not die in", []any{died(1, "expired", "r", "x")}, false},
-		{"expired there last", []any{died(1, "expired", "q", "x")}, true},
-		{"too many there last", []any{died(1, "maxlen", "q", "x")}, true},
-		{"rejected there last", []any{died(1, "rejected", "q", "x")}, false},
-		{"expired there, then elsewhere", []any{died(1, "expired", "r", "x"), died(1, "expired", "q", "x")}, true},
-		{"expired there, then rejected elsewhere", []any{died(1, "rejected", "r", "x"), died(1, "expired", "q", "x")}, false},
-		{"rejected before it came there", []any{died(1, "expired", "q", "x"), died(1, "rejected", "r", "x")}, true},
-		{"rejected there, then expired elsewhere", []any{died(1, "expired", "r", "x"), died(1, "rejected", "q", "x")}, false},
+		{"a queue that it did not die in", []any{deathEntry(1, "expired", "r", "x")}, false},
+		{"expired there last", []any{deathEntry(1, "expired", "q", "x")}, true},
+		{"too many there last", []any{deathEntry(1, "maxlen", "q", "x")}, true},
+		{"rejected there last", []any{deathEntry(1, "rejected", "q", "x")}, false},
+		{"expired there, then elsewhere", []any{deathEntry(1, "expired", "r", "x"), deathEntry(1, "expired", "q", "x")}, true},
+		{"expired there, then rejected elsewhere", []any{deathEntry(1, "rejected", "r", "x"), deathEntry(1, "expired", "q", "x")}, false},
+		{"rejected before it came there", []any{deathEntry(1, "expired", "q", "x"), deathEntry(1, "rejected", "r", "x")}, true},
+		{"rejected there, then expired elsewhere", []any{deathEntry(1, "expired", "r", "x"), deathEntry(1, "rejected", "q", "x")}, false},
 		{"nothing known", nil, false},
 	} {
-		if got := cycles(c.deaths, "q"); got != c.want {
+		if got := isCycle(c.deaths, "q"); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}
 }
 
-func TestDeadLetterKeepsThatItStatesPriorityZero(t *testing.T) {
+func TestDeadLetterKeepsExplicitPriorityZero(t *testing.T) {
 	b := republished{flags: queue.Persistent | queue.StatesPriority}
 	if m := b.outgoing(0); m.Flags&queue.StatesPriority == 0 {
 		t.Error("it is forgotten")
