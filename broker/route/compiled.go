@@ -9,27 +9,26 @@ import (
 	"warren/fsm/meta"
 )
 
-// routerCache keeps compiled exchanges. The first publish after bindings of an exchange
-// changed makes a new router of the last one, by these changes. No publish waits for
-// another.
+// routerCache caches compiled exchanges. The first publish after a binding change derives a new router from
+// the previous one incrementally. Publishes never wait for each other.
 type routerCache struct {
-	byName sync.Map // of *router by exchangeName
+	byName sync.Map // exchangeName to *router
 	count  atomic.Int64
 }
 
 type exchangeName struct{ vhost, name string }
 
-// router is one exchange, compiled. It does not change.
+// router is an immutable compiled exchange.
 type router struct {
-	exchange *meta.Exchange // as it was then
+	exchange *meta.Exchange // the version that was compiled
 	rules    routingRules
 	match    exchange.Matcher[*meta.Binding]
-	byKey    bool // the routing key alone decides
+	byKey    bool // routing depends only on the keys
 	costly   costlyMatchCache
 }
 
-// routingRules are what counts for an exchange's routing, beside its bindings. One
-// that is deleted and declared again may have others.
+// routingRules holds the settings, other than bindings, that affect an exchange's routing. They can change if
+// the exchange is deleted and redeclared.
 type routingRules struct {
 	kind, hashHeader, hashProperty string
 	downstream                     exchange.Downstream
@@ -40,12 +39,10 @@ func routingRulesOf(x *meta.Exchange) routingRules {
 	return routingRules{arguments.RoutedAs(x), header, property, exchange.DownstreamOf(x.Args)}
 }
 
-// maxCachedRouters is how many compiled exchanges are kept; beyond it all are
-// dropped and compiled again when needed.
+// maxCachedRouters limits the routerCache. A full cache is cleared.
 const maxCachedRouters = 10000
 
-// get returns the router of x, a record of any View: a publish may still be on its way
-// by an older one than others.
+// get returns the router of x. x may be from an older View than the cached router.
 func (r *routerCache) get(x *meta.Exchange) (*router, error) {
 	key := exchangeName{x.VHost, x.Name}
 	cached, known := r.byName.Load(key)
@@ -65,7 +62,7 @@ func (r *routerCache) get(x *meta.Exchange) (*router, error) {
 	return next, nil
 }
 
-// compile makes the router of x. last is one of the same exchange, or nil.
+// compile builds the router of x. last is an earlier router of the same exchange, or nil.
 func compile(x *meta.Exchange, last *router) (next *router, err error) {
 	next = &router{exchange: x, rules: routingRulesOf(x), byKey: exchange.ByKey(arguments.RoutedAs(x), x.Args)}
 	var since *meta.Exchange
@@ -84,8 +81,8 @@ func compile(x *meta.Exchange, last *router) (next *router, err error) {
 	return next, nil
 }
 
-// destinationName tells the destinations of an exchange apart. It is hashed:
-// it must stay as it is.
+// destinationName identifies a binding's destination. Its format must not change, because it is an input of
+// consistent hashing.
 func destinationName(b *meta.Binding) string {
 	if b.ToExchange {
 		return "exchange " + b.Destination

@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// costlyVisits is how much a match looks at whose result is kept.
+	// costlyVisits is the number of visited trie nodes from which a match result is cached.
 	costlyVisits = 256
-	// maxCostlyCacheSize is how many destinations and bytes of keys are kept.
+	// maxCostlyCacheSize limits the sum of cached destinations and key bytes.
 	maxCostlyCacheSize = 1 << 18
 )
 
-// costlyMatchCache keeps where keys led that took long to match: a message may have
-// hundreds of them, and come again as a dead letter.
+// costlyMatchCache caches the results of keys that were expensive to match. A message may have hundreds of
+// keys, and may be routed again as a dead letter.
 type costlyMatchCache struct {
 	nonEmpty atomic.Bool
 	mu       sync.RWMutex
@@ -24,7 +24,7 @@ type costlyMatchCache struct {
 	size     int
 }
 
-// matchKeys is match, but what took long is not searched for again.
+// matchKeys is Matcher.Match with caching of expensive keys.
 func (r *router) matchKeys(m exchange.Message[*meta.Binding], hit func(*meta.Binding)) {
 	patterns, ok := r.match.(exchange.Patterns[*meta.Binding])
 	if !ok {
@@ -40,7 +40,7 @@ func (r *router) matchKeys(m exchange.Message[*meta.Binding], hit func(*meta.Bin
 	}
 }
 
-// lookup calls hit for the destinations of a key, if they are kept.
+// lookup calls hit for the cached destinations of key, and reports whether key was cached.
 func (c *costlyMatchCache) lookup(key []byte, hit func(*meta.Binding)) bool {
 	if !c.nonEmpty.Load() {
 		return false

@@ -9,7 +9,7 @@ import (
 	"warren/fsm/meta"
 )
 
-// slowPatterns match every key, to a binding with it, and count how often they are asked.
+// slowPatterns matches every key with a fixed cost, and counts the calls per key.
 type slowPatterns struct {
 	exchange.Matcher[*meta.Binding]
 	visits int
@@ -34,7 +34,7 @@ func TestCostlyMatchIsCached(t *testing.T) {
 			}
 		}
 		if slow.calls["a"] != want || slow.calls["bcd"] != want {
-			t.Errorf("after %d visits: asked %v times, want %d", visits, slow.calls, want)
+			t.Errorf("after %d visits: calls = %v, want %d", visits, slow.calls, want)
 		}
 	}
 }
@@ -45,6 +45,6 @@ func TestCostlyMatchCacheIsBounded(t *testing.T) {
 		l.store([]byte(fmt.Sprint(i)), make([]*meta.Binding, maxCostlyCacheSize/10))
 	}
 	if n := len(l.entries); n > 10 || !l.lookup([]byte("99"), func(*meta.Binding) {}) {
-		t.Errorf("%d keys are kept", n)
+		t.Errorf("%d keys are cached", n)
 	}
 }

@@ -12,19 +12,18 @@ import (
 	"warren/mq/format"
 )
 
-// maxFilters is how many exchanges filter a message on its way; more of them in
-// a row let it through. It is less than what an enqueue can name, with the
-// queue's own memory and a dead letter's.
+// maxFilters limits the deduplication exchanges on a message's path; further ones do not filter it. Together
+// with the queue's own window and a dead letter's, it stays below the limit of an enqueue.
 const maxFilters = 32
 
-// dedupKey is the key of a message that is to be filtered, and whether it is.
+// dedupKey returns a message's deduplication key, if it has one.
 func dedupKey(headers mq.Table) (k queue.Key, ok bool) {
 	sum, ok := format.DedupKey(headers)
 	return queue.Key(sum[:]), ok
 }
 
-// addDedupWindow notes that what the walk reaches from here is filtered by an
-// exchange, unless maxFilters have been passed.
+// addDedupWindow applies a deduplication exchange to the queues reached from here, unless the path already
+// has maxFilters.
 func (w *walk) addDedupWindow(x *meta.Exchange, id mq.QueueID) {
 	if len(w.windows) >= maxFilters {
 		return
@@ -47,12 +46,12 @@ func (w *walk) dedupWindow(x *meta.Exchange, id mq.QueueID) (win queue.Window, o
 	return win, true
 }
 
-// windowsOf are the memories that decide whether a message enters q, which may
-// filter duplicates itself.
+// windowsOf returns the deduplication windows that apply to the message in q. filters reports whether q
+// itself filters duplicates.
 func (w *walk) windowsOf(q *meta.Queue, filters bool) []queue.Window {
-	// A message is never a duplicate of itself. An exchange's keys are remembered by the queues
-	// behind it, so they do not count in a queue that the message has been in; a message that
-	// an operator moves may have been in any.
+	// A message is never a duplicate of itself. An exchange's keys are stored by its destination queues, so
+	// they do not apply in a queue that the message has already been in. A moved message may have been in any
+	// queue.
 	windows, x := w.windows, w.handover
 	if x != nil && (x.Why == address.Moved || q.Role == meta.ClientQueue && len(windows) > 0 && w.diedIn(q)) {
 		windows = nil
@@ -74,7 +73,7 @@ func (w *walk) windowsOf(q *meta.Queue, filters bool) []queue.Window {
 	return append(slices.Clip(windows), own)
 }
 
-// diedIn reports whether a handover's message has died in q, also before a delayed exchange kept it.
+// diedIn reports whether the message was dead-lettered from q, even before it entered a delayed exchange.
 func (w *walk) diedIn(q *meta.Queue) bool {
 	deaths := w.deaths
 	if x := w.handover; x.Why == address.DelayOver && x.Flags&queue.BroughtByBroker != 0 {

@@ -11,8 +11,8 @@ import (
 	"warren/mq/format"
 )
 
-// DeadLettersRemembered is how many handovers without a ticket a queue remembers of one group.
-// The sender must keep the number of those that may be sent again below it.
+// DeadLettersRemembered is the number of handovers without a ticket that a queue remembers per source group.
+// The sender must keep fewer than that eligible for resending.
 const DeadLettersRemembered = 2048
 
 // Handover is a message that leaves its queue for other queues: a dead letter, a message whose
@@ -24,19 +24,19 @@ type Handover struct {
 	Seq             mq.Seq
 	Flags, Priority uint8
 	Content         mq.Content
-	// Owed are the queues that it was routed to and that do not have it yet; nil before it is routed.
+	// Owed lists the destination queues that do not have the message yet. It is nil before routing.
 	Owed []mq.QueueID
-	// Shown says that live tails have seen an earlier attempt, whose route was discarded.
+	// Shown is set if live tails have seen an earlier attempt, whose route was discarded.
 	Shown bool
 }
 
-// Parcel is a Handover that is routed: the message as it arrives, and its targets.
+// Parcel is a routed Handover: the message to enqueue, and its targets.
 type Parcel struct {
 	Message
 	Targets []Target
 	Trail   Trail
 	Source  mq.QueueID // parcels of one source keep their order
-	Tag     uint64     // of its confirm
+	Tag     uint64     // identifies its confirm
 }
 
 // Queues lists the queues of all targets.
@@ -52,17 +52,17 @@ func (p *Parcel) Refusable() bool {
 	return slices.ContainsFunc(p.Targets, func(t Target) bool { return t.Flags&queue.Refusable != 0 })
 }
 
-// ParcelConfirmer is told the outcome of each parcel once.
+// ParcelConfirmer receives the outcome of each parcel once.
 type ParcelConfirmer interface {
 	mq.Confirmer
 	// Owed replaces Confirm when some queues have the parcel and those in owed do not.
 	Owed(tag uint64, o mq.Outcome, owed []mq.QueueID)
 }
 
-// Window makes a handover without a ticket enter each of its queues once, however many leaders
-// send it. That serves copies, and all handovers below feature level 9. A group in a node's memory
-// has no second leader and needs none. The term keeps out a deposed leader's parcel that arrives
-// after its key was forgotten: the queue refuses it. keys is the size of the window.
+// Window returns the deduplication window, of size keys, that makes a handover without a ticket enter each
+// queue once, even if several leaders send it. It is used for copies, and for all handovers below feature
+// level 9. An in-memory group has only one leader and needs none. The term lets the queue refuse a deposed
+// leader's parcel that arrives after its key was evicted.
 func (x *Handover) Window(level int, term uint64, keys int) []queue.Window {
 	w := queue.Window{ID: uint64(x.Group), Keys: uint32(keys), Key: x.identity()}
 	if _, local := x.Group.Local(); x.Why == address.Copied {
@@ -76,7 +76,7 @@ func (x *Handover) Window(level int, term uint64, keys int) []queue.Window {
 	return []queue.Window{w}
 }
 
-// identity is the same for every leader that sends the message.
+// identity returns a key that is the same for every leader that sends the message.
 func (x *Handover) identity() (k queue.Key) {
 	if x.Why == address.Copied {
 		return x.copyKey()
@@ -86,10 +86,10 @@ func (x *Handover) identity() (k queue.Key) {
 	return k
 }
 
-// Pack makes the message that arrives, and finds its queues. If x.Owed is set they are those of
-// it that still exist, whatever the bindings are by now. There are no targets if the exchange
-// does not exist, no binding matches, a dead letter would cycle for ever, or the vhost of the
-// message was deleted and another has its name.
+// Pack builds the message to enqueue and finds its queues. If x.Owed is set, the targets are those of its
+// queues that still exist, regardless of current bindings. There are no targets if the exchange does not
+// exist, no binding matches, a dead letter would cycle forever, or the message's vhost was deleted and
+// recreated.
 func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 	v := c.View()
 	if v.VHostIsNewer(x.VHost, x.Source) {
@@ -135,9 +135,9 @@ func (r *Router) handoverWalk(v *meta.View, x *Handover, m *republished) *walk {
 	return w
 }
 
-// restrict makes the walk reach exactly those of some queues that exist.
+// restrict makes the walk's targets exactly the given queues that still exist.
 func (w *walk) restrict(queues []mq.QueueID) {
-	w.windows = nil // a queue that no binding reaches any more is behind no filter
+	w.windows = nil // no filter applies to a queue that is no longer bound
 	missing := make(map[mq.QueueID]bool, len(queues))
 	for _, id := range queues {
 		missing[id] = true
@@ -155,8 +155,8 @@ func (w *walk) restrict(queues []mq.QueueID) {
 	}
 }
 
-// splitRefusable gives each queue that may refuse a message a target of its own, so that it is
-// answered for separately. Targets without queues are left out.
+// splitRefusable gives each queue that may refuse a message its own target, so that it gets its own result.
+// Targets without queues are omitted.
 func splitRefusable(targets []Target) (out []Target) {
 	for _, t := range targets {
 		step := max(1, len(t.Queues))

@@ -7,21 +7,21 @@ import (
 	"warren/mq/format"
 )
 
-// Values of target.KeepMs besides the time that a message is kept.
+// Special values of Target.KeepMs.
 const (
-	notKept     int64 = 0 // the target's queues are clients' queues
+	notKept     int64 = 0 // the targets are client queues
 	keptForever int64 = -1
 )
 
-// applyInternalQueue puts a message into the queue of an exchange that keeps messages, or
-// notes that what it reaches from here is to be filtered. It says whether the
-// message stays there and is not routed yet.
+// applyInternalQueue handles an exchange that has an internal queue: it adds that queue as a target, or
+// applies the exchange's deduplication. It reports whether the message is delayed and must not be routed
+// further.
 func (w *walk) applyInternalQueue(x *meta.Exchange) (delayed bool) {
 	k := arguments.InternalQueue(x.Type)
 	if k == meta.ClientQueue {
 		return false
 	}
-	w.byKey = false // headers decide
+	w.byKey = false // the result depends on headers
 	q := w.view.InternalQueueOf(x.VHost, x.Name)
 	if q == nil {
 		return false
@@ -49,12 +49,12 @@ func (w *walk) addInternalQueue(q *meta.Queue, keepMs int64) {
 	}
 }
 
-// hasNoStoreHeader reports whether a message asks not to be kept.
+// hasNoStoreHeader reports whether HistoryNoStore is set to true.
 func hasNoStoreHeader(headers mq.Table) bool {
 	v, _ := headers.Get(HistoryNoStore)
 	no, _ := v.(bool)
 	return no
 }
 
-// HistoryNoStore is the header of a message that a history exchange is not to keep.
+// HistoryNoStore is the header that excludes a message from a history exchange.
 const HistoryNoStore = "x-recent-history-no-store"

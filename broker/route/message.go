@@ -60,18 +60,18 @@ func (w *walk) Place(b *meta.Binding) exchange.Place {
 	return w.router.locality(q)
 }
 
-// Message is a message on its way to its queues.
+// Message is a routed message.
 type Message struct {
 	Flags, Priority uint8
-	TTLMs           int64 // its own; negative means none
+	TTLMs           int64 // per-message TTL; negative means none
 	Content         mq.Content
-	Windows         []queue.Window // of the message, besides those of its targets
+	Windows         []queue.Window // in addition to the windows of its targets
 	NowMs           int64          // set if there are any
-	Receipt         *queue.Receipt // of a handover that has a ticket
-	Claim           *mq.Claim      // of a message that a link publishes once
+	Receipt         *queue.Receipt // set for a handover that has a ticket
+	Claim           *mq.Claim      // set for a message that a link publishes exactly once
 }
 
-// Expiry is when m expires in the queues of a target; 0 means never.
+// Expiry returns when m expires in the queues of a target; 0 means never.
 func (m *Message) Expiry(t *Target, nowMs func() int64) int64 {
 	switch {
 	case t.KeepMs > 0:
@@ -92,8 +92,7 @@ func (m *Message) Expiry(t *Target, nowMs func() int64) int64 {
 	return max(1, nowMs()+ttlMs)
 }
 
-// HistoryOnly reports whether all that a message reaches are copies for later:
-// it is unroutable then.
+// HistoryOnly reports whether all targets are history queues, in which case the message is unroutable.
 func HistoryOnly(targets []Target) bool {
 	for i := range targets {
 		if targets[i].KeepMs != keptForever {

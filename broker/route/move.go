@@ -11,17 +11,16 @@ import (
 	"warren/mq/format"
 )
 
-// An operator can have messages moved or copied. They go the way of dead letters, and
-// enter each of their queues once, but they did not die: they arrive like messages that a
-// client has published again, as RabbitMQ's shovel would. So their x-death headers stay
-// for consumers to see, and do not count: a message that is brought back is not taken for
-// one that goes round for ever, and its next death is counted from 1.
+// Messages that an operator moves or copies take the path of dead letters, and enter each queue once. They
+// arrive as if a client had republished them, as with RabbitMQ's shovel. Their x-death headers stay visible
+// to consumers but are no longer trusted: a returned message is not treated as a cycle, and its next death is
+// counted from 1.
 
-// copyWindowBit is the bit of the ID of a window that remembers copies from a group. A message
-// can be copied and be moved later, and both must arrive.
+// copyWindowBit marks the ID of the window for copies from a group. A message can be copied and later moved,
+// and both must arrive.
 const copyWindowBit = 1 << 62
 
-// republishMoved makes the message that arrives.
+// republishMoved builds the message that arrives at d.
 func republishMoved(d *browse.Destination, flags uint8, c mq.Content) (republished, error) {
 	p, err := format.Decode(c)
 	if err != nil {
@@ -46,7 +45,7 @@ func republishMoved(d *browse.Destination, flags uint8, c mq.Content) (republish
 	return b, nil
 }
 
-// copyKey is the identity of a copy.
+// copyKey returns the identity of a copy.
 func (x *Handover) copyKey() (k queue.Key) {
 	b := binary.BigEndian.AppendUint64(nil, x.To.Copy)
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(x.Source)), uint64(x.Seq))

@@ -5,36 +5,35 @@ import (
 	"warren/mq"
 )
 
-// Step is one way that a message takes from an exchange, or why it takes none.
+// Step is one hop of a message from an exchange, or the reason there is none.
 type Step struct {
 	From    *meta.Exchange
 	Why     Why
-	Binding *meta.Binding // of ByBinding
-	// To is the queue or the exchange that it comes to; "" if there is none.
+	Binding *meta.Binding // set for ByBinding
+	// To is the destination queue or exchange, or "" if there is none.
 	To         string
 	ToExchange bool
 }
 
-// Why says what a Step is.
+// Why is the reason for a Step.
 type Why string
 
-// What makes a message go on, or end.
+// The reasons why routing continues or ends.
 const (
 	ByBinding     Why = "binding"
 	ByName        Why = "name"                     // from the default exchange
 	ByAlternate   Why = "alternate-exchange"       // nothing else matched
-	NoMatch       Why = "no-match"                 // no binding does, and there is no alternate exchange
+	NoMatch       Why = "no-match"                 // no binding matches, and there is no alternate exchange
 	NoAlternate   Why = "no-such-alternate"        // its alternate exchange does not exist
-	BeenThere     Why = "been-there"               // the message has been at this exchange
+	BeenThere     Why = "been-there"               // the message has already passed this exchange
 	StaysDelayed  Why = "delayed"                  // it is routed when its delay is over
-	NoDestination Why = "destination-is-not-there" // of a binding or a name
+	NoDestination Why = "destination-is-not-there" // the bound or named destination does not exist
 )
 
-// maxPathSteps is how many steps are told.
 const maxPathSteps = 1000
 
-// Path follows a message from an exchange of a View, as Route does, and tells each step.
-// more says that there are others.
+// Path routes a message like Route, and returns each step. more reports whether steps beyond maxPathSteps
+// were omitted.
 func (r *Router) Path(v *meta.View, x *meta.Exchange, c mq.Content, keys [][]byte) (steps []Step, more bool, err error) {
 	w := r.walk(v, x.VHost, c, keys)
 	w.isEvent = x.Name == meta.EventExchange
@@ -49,7 +48,7 @@ func (r *Router) Path(v *meta.View, x *meta.Exchange, c mq.Content, keys [][]byt
 	return steps, more, err
 }
 
-// traceStep tells of a step to whoever asked for the path.
+// traceStep reports a step to the caller of Path, if there is one.
 func (w *walk) traceStep(x *meta.Exchange, why Why, to string) {
 	if w.onStep != nil {
 		w.onStep(Step{From: x, Why: why, To: to, ToExchange: why == ByAlternate})

@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-// Every step of a message is told, also why it ends.
+// Path reports every step, including the reason that routing ends.
 func TestPathReportsEachStep(t *testing.T) {
 	r := newFixture(t)
 	r.apply(

@@ -13,33 +13,32 @@ import (
 	"warren/mq/format"
 )
 
-// Target is the part of a message's destinations that lies in one group and
-// has one time to live.
+// Target is a set of a message's destination queues that share a group and a TTL.
 type Target struct {
 	Group  mq.GroupID
 	ttlMs  int64 // x-message-ttl of the queues; negative means none
-	KeepMs int64 // how long an exchange keeps the message in them; notKept for clients' queues
-	Flags  uint8 // of the message on its way there: refusable if one of the queues may be full
+	KeepMs int64 // how long an internal queue retains the message; notKept for client queues
+	Flags  uint8 // added to the message's flags: queue.Refusable if a queue may be full
 	Queues []mq.QueueID
-	// Windows are the memories of queues and of exchanges on the way that decide
-	// whether the message enters; none for most.
+	// Windows are the deduplication windows of the queues and of the exchanges on the path. Usually there are
+	// none.
 	Windows []queue.Window
 }
 
-// Router finds the queues that messages reach. Any number of goroutines may use it.
+// Router finds the queues that messages reach. It is safe for concurrent use.
 type Router struct {
 	nowMs     func() int64
-	locality  func(*meta.Queue) exchange.Place // where a queue is, as far as this node has heard
+	locality  func(*meta.Queue) exchange.Place // a queue's last known location
 	exchanges routerCache
 }
 
-// New returns a Router that has no exchange compiled yet.
+// New returns a Router with an empty cache.
 func New(nowMs func() int64, locality func(*meta.Queue) exchange.Place) *Router {
 	return &Router{nowMs: nowMs, locality: locality}
 }
 
-// Route finds the queues that a message reaches from an exchange of a View, by all of
-// keys. With byKey exchange and keys alone decide, as long as the View stays.
+// Route finds the queues that a message with the given keys reaches from x. byKey reports that the result
+// depends only on the View, the exchange and the keys.
 func (r *Router) Route(v *meta.View, x *meta.Exchange, c mq.Content, keys [][]byte) (to Result, byKey bool, err error) {
 	return r.RouteSeeded(v, x, c, keys, [16]byte{})
 }
@@ -65,30 +64,28 @@ func (r *Router) Through(v *meta.View, b *meta.Binding, c mq.Content) ([]Target,
 	return w.targets, err
 }
 
-// walk finds the queues that a message reaches from an exchange: through
-// bindings between exchanges (each exchange once, so cycles end), and where an
-// exchange routes it nowhere, through its alternate exchange. To the exchanges
-// it is the message (exchange.Message).
+// walk is the state of routing one message. It follows exchange-to-exchange bindings, visiting each exchange
+// once, and falls back to an exchange's alternate if nothing matches. It implements exchange.Message.
 type walk struct {
 	router  *Router
 	view    *meta.View
 	vhost   string
-	keys    [][]byte // the routing key, and others that count as well
+	keys    [][]byte // the routing key, then CC and BCC keys
 	content mq.Content
-	avoid   func(queue string) bool // queues that are not reached though bound; nil for none
-	byKey   bool                    // exchange and routing keys alone decide: the result may be kept
+	avoid   func(queue string) bool // excludes bound queues; may be nil
+	byKey   bool                    // the result depends only on exchange and keys, and may be cached
 	isEvent bool                    // the broker published the message to the event exchange
 
-	windows   []queue.Window  // of exchanges on the way to where the walk is
+	windows   []queue.Window  // of the exchanges on the current path
 	filters   []pendingFilter // see visitFiltered
 	handover  *Handover       // nil for a client's message
-	deaths    format.Deaths   // of a dead letter: its x-death header
-	rng       *rand.Rand      // nil unless every attempt must draw the same; see seed
+	deaths    format.Deaths   // a dead letter's x-death header
+	rng       *rand.Rand      // set if every attempt must make the same choices; see seed
 	trail     Trail
 	seenQueue map[mq.QueueID]bool
 	targets   []Target
-	byClass   map[targetClass][]int // places in targets, beyond the first targetsScanned
-	onStep    func(Step)            // hears of each step; nil for messages
+	byClass   map[targetClass][]int // indexes into targets, beyond the first targetsScanned
+	onStep    func(Step)            // set only by Path
 }
 
 func (r *Router) walk(v *meta.View, vhost string, c mq.Content, keys [][]byte) *walk {
@@ -98,7 +95,7 @@ func (r *Router) walk(v *meta.View, vhost string, c mq.Content, keys [][]byte) *
 	}
 }
 
-// run walks from the exchange that a message is published to.
+// run routes the message from the exchange to which it was published.
 func (w *walk) run(x *meta.Exchange) error {
 	if err := w.visit(x); err != nil {
 		return err
@@ -106,14 +103,15 @@ func (w *walk) run(x *meta.Exchange) error {
 	return w.visitFiltered()
 }
 
-// pendingFilter is an exchange that filters the message, with the windows of the path through it.
+// pendingFilter is a deduplication exchange whose bindings are not followed yet, with the windows of its
+// path.
 type pendingFilter struct {
 	exchange *meta.Exchange
 	windows  []queue.Window
 }
 
-// visitFiltered goes on behind the exchanges that filter the message. The first path to a queue
-// counts, and so that is one with the fewest filters.
+// visitFiltered continues routing from the deduplication exchanges. The first path to a queue wins, so
+// visiting them last selects a path with the fewest filters.
 func (w *walk) visitFiltered() error {
 	for i := 0; i < len(w.filters); i++ {
 		w.windows = w.filters[i].windows
@@ -156,7 +154,7 @@ func (w *walk) visit(x *meta.Exchange) error {
 	return nil
 }
 
-// followBindings follows the bindings of an exchange that match.
+// followBindings follows the matching bindings of an exchange.
 func (w *walk) followBindings(x *meta.Exchange) error {
 	r, err := w.router.exchanges.get(x)
 	if err != nil {
@@ -192,8 +190,8 @@ func (w *walk) follow(b *meta.Binding) error {
 	return nil
 }
 
-// followAlternate goes on with the alternate exchange (RabbitMQ, "Alternate
-// Exchanges"); one that does not exist is as good as none.
+// followAlternate continues with the alternate exchange (RabbitMQ, "Alternate Exchanges"). A missing one is
+// ignored.
 func (w *walk) followAlternate(x *meta.Exchange) error {
 	name, ok := x.Effective().String("alternate-exchange")
 	if !ok {
@@ -208,7 +206,7 @@ func (w *walk) followAlternate(x *meta.Exchange) error {
 	return nil
 }
 
-// leave is the step of a message that follows no binding of x.
+// leave records that the message follows no binding of x.
 func (w *walk) leave(x *meta.Exchange, why Why, to string) {
 	w.trail.leave(x, why)
 	w.traceStep(x, why, to)

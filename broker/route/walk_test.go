@@ -17,7 +17,7 @@ import (
 	"warren/mq"
 )
 
-// fixture is a node's metadata and its routers, without the rest of the node.
+// fixture holds metadata and a Router.
 type fixture struct {
 	t      rapid.TB
 	router *Router
@@ -54,7 +54,7 @@ func (r *fixture) try(ops ...meta.Op) []meta.Result {
 	return results
 }
 
-// route finds the way of a message from the exchange e, which is there.
+// route routes a message from exchange e, which must exist.
 func (r *fixture) route(v *meta.View, key []byte) []Target {
 	to, _, err := r.router.Route(v, v.Exchange("/", "e"), mq.NewContent("e", string(key), []byte{0, 0}, 0), [][]byte{key})
 	if err != nil {
@@ -63,7 +63,7 @@ func (r *fixture) route(v *meta.View, key []byte) []Target {
 	return to.Targets
 }
 
-// queuesByKey are the queues that messages with some keys reach, by key.
+// queuesByKey returns the queues reached by each of a fixed set of keys.
 func (r *fixture) queuesByKey(v *meta.View) map[string][]mq.QueueID {
 	out := map[string][]mq.QueueID{}
 	if v.Exchange("/", "e") == nil {
@@ -79,7 +79,7 @@ func (r *fixture) queuesByKey(v *meta.View) map[string][]mq.QueueID {
 	return out
 }
 
-// nthBinding is the i-th of many bindings of an exchange of a type, which lead to as many queues.
+// nthBinding returns the binding of exchange e to its i-th queue.
 func nthBinding(kind string, i int) meta.Binding {
 	b := meta.Binding{VHost: "/", Source: "e", Destination: fmt.Sprint("q", i), Key: fmt.Sprintf("device.%d.state", i)}
 	switch kind {
@@ -93,7 +93,7 @@ func nthBinding(kind string, i int) meta.Binding {
 	return b
 }
 
-// bindMany declares the exchange e with n bindings, and one queue more.
+// bindMany declares exchange e with n bindings, and one unbound queue.
 func (r *fixture) bindMany(kind string, n int) {
 	r.t.Helper()
 	r.apply(meta.ExchangeDeclare{VHost: "/", Name: "e", Type: kind})
@@ -111,7 +111,7 @@ var keyedTypes = []string{"direct", "fanout", "topic", "x-consistent-hash", "x-m
 
 var exchangeTypes = append([]string{"headers", "x-random"}, keyedTypes...)
 
-// drawChange draws what can happen to the exchange e and its bindings.
+// drawChange generates a change to exchange e or its bindings.
 func drawChange(t *rapid.T) meta.Op {
 	kind := rapid.SampledFrom(keyedTypes).Draw(t, "type")
 	b := nthBinding(kind, rapid.IntRange(0, 11).Draw(t, "binding"))
@@ -147,7 +147,7 @@ func TestIncrementalRouterEqualsRebuiltRouter(t *testing.T) {
 				}
 			}
 			views = append(views, r.state.View())
-			// Some publishes are still on their way by an earlier View.
+			// Some publishes still use an earlier View.
 			for _, v := range []*meta.View{views[len(views)-1], rapid.SampledFrom(views).Draw(t, "view")} {
 				rebuilt := &fixture{t: t, router: testRouter()}
 				if got, want := r.queuesByKey(v), rebuilt.queuesByKey(v); !maps.EqualFunc(got, want, slices.Equal[[]mq.QueueID]) {
@@ -158,7 +158,7 @@ func TestIncrementalRouterEqualsRebuiltRouter(t *testing.T) {
 	})
 }
 
-// countedMatcher counts the changes that it is told of.
+// countedMatcher counts the changes applied to it.
 type countedMatcher struct {
 	exchange.Matcher[*meta.Binding]
 	changes *int
@@ -191,7 +191,7 @@ func TestRouterAppliesOnlyChangedBindings(t *testing.T) {
 			t.Helper()
 			r.route(r.state.View(), key)
 			if changes != want {
-				t.Errorf("%s: told of %d changes after %s, want %d", kind, changes, after, want)
+				t.Errorf("%s: %d changes applied after %s, want %d", kind, changes, after, want)
 			}
 			changes = 0
 		}
@@ -200,7 +200,7 @@ func TestRouterAppliesOnlyChangedBindings(t *testing.T) {
 		r.apply(meta.Unbind{Binding: nthBinding(kind, 5)})
 		checkChanges("an unbind", 1)
 		r.apply(meta.QueueDelete{VHost: "/", Name: nthBinding(kind, 6).Destination})
-		checkChanges("the end of a queue", 1)
+		checkChanges("a queue deletion", 1)
 		r.apply(meta.ExchangeDeclare{VHost: "/", Name: "other", Type: kind})
 		checkChanges("a change elsewhere", 0)
 		var many []meta.Op
@@ -213,7 +213,7 @@ func TestRouterAppliesOnlyChangedBindings(t *testing.T) {
 	}
 }
 
-// Others may change the exchange, and publish by its newer bindings, meanwhile.
+// The exchange changes concurrently, and other publishers use newer bindings.
 func TestRouteUsesCallersView(t *testing.T) {
 	r := newFixture(t)
 	r.bindMany("fanout", 100)
@@ -267,8 +267,6 @@ func TestExchangeCycleVisitedOnce(t *testing.T) {
 	}
 }
 
-// BenchmarkBind is a bind or an unbind, and the next publish. BenchmarkWalk is the
-// publish alone.
 func TestRoutingToQueuesWithManyTTLsIsLinear(t *testing.T) {
 	costtest.Linear(t, 12_800, func(n int) func() {
 		r := newFixture(t)
@@ -286,6 +284,7 @@ func TestRoutingToQueuesWithManyTTLsIsLinear(t *testing.T) {
 	})
 }
 
+// BenchmarkBind measures a bind or unbind and the next publish. BenchmarkWalk measures the publish alone.
 func BenchmarkBind(b *testing.B) {
 	for _, kind := range exchangeTypes {
 		for _, n := range []int{1000, 20000} {

@@ -9,14 +9,14 @@ import (
 	"warren/mq/format"
 )
 
-// republished is a message as it goes to its dead-letter exchange.
+// republished is a message rewritten for a handover.
 type republished struct {
 	content  mq.Content
-	exchange string   // it is published to this one
-	keys     [][]byte // it is routed by all of these
+	exchange string   // the exchange that routes it
+	keys     [][]byte // all of its routing keys
 	deaths   format.Deaths
 	flags    uint8
-	ttlMs    int64 // its own; negative means none
+	ttlMs    int64 // per-message TTL; negative means none
 }
 
 // outgoing returns the message to enqueue, with the persistence and priority of the original.
@@ -24,7 +24,7 @@ func (b *republished) outgoing(priority uint8) Message {
 	return Message{Flags: b.flags & (queue.Persistent | queue.StatesPriority | queue.BroughtByBroker), Priority: priority, TTLMs: b.ttlMs, Content: b.content}
 }
 
-// republish makes the dead letter of a message.
+// republish builds the dead letter of a message.
 func republish(to *address.Address, flags uint8, c mq.Content, atMs int64) (republished, error) {
 	letter, err := format.WithDeath(c, &format.Death{
 		Queue: to.Queue, Reason: string(to.Why), AtMs: atMs, Exchange: to.Exchange, Key: to.Key, Rekey: to.Rekey,
@@ -36,7 +36,7 @@ func republish(to *address.Address, flags uint8, c mq.Content, atMs int64) (repu
 	return republished{content: letter.Content, exchange: to.Exchange, keys: letter.Keys, deaths: letter.Deaths, flags: flags | queue.BroughtByBroker, ttlMs: -1}, nil
 }
 
-// undelay makes the message that leaves a delayed exchange. Its time to live starts then.
+// undelay builds the message that leaves a delayed exchange. Its TTL starts then.
 func undelay(exchange string, flags uint8, c mq.Content) (republished, error) {
 	content, keys, err := format.WithDelayOver(c)
 	if err != nil {
@@ -45,8 +45,8 @@ func undelay(exchange string, flags uint8, c mq.Content) (republished, error) {
 	return republished{content: content, exchange: exchange, keys: keys, flags: flags, ttlMs: format.TTL(c)}, nil
 }
 
-// isCycle reports whether a message returns to a queue that it died in, without a rejection
-// since: no client would ever end that cycle.
+// isCycle reports whether a message would return to a queue that dead-lettered it, with no rejection since.
+// No client would ever end such a cycle.
 func isCycle(deaths format.Deaths, queue string) bool {
 	for i := range deaths {
 		if deaths.Reason(i) == string(address.Rejected) {

@@ -16,7 +16,7 @@ const deathMs = 1_700_000_000_999
 
 var deathTime = time.Unix(1_700_000_000, 0).UTC()
 
-// deathEntry is an x-death entry as RabbitMQ shows it.
+// deathEntry returns an x-death entry in RabbitMQ's format.
 func deathEntry(count int64, why, queue, exchange string, keys ...any) mq.Table {
 	return args("count", count, "reason", why, "queue", queue, "time", deathTime, "exchange", exchange, "routing-keys", keys)
 }
@@ -58,7 +58,7 @@ func TestRepublishDeadLetter(t *testing.T) {
 			present: format.HasHeaders,
 		},
 		{
-			name: "other properties stay, expiration is told", queue: deadLetterQueue("q"), why: address.TimedOut,
+			name: "other properties stay, expiration is recorded", queue: deadLetterQueue("q"), why: address.TimedOut,
 			content: content("", "q", format.Properties{
 				Present: format.HasExpiration | format.HasHeaders | format.HasPriority, Expiration: "250", Priority: 3, Headers: args("mine", "yes"),
 			}),
@@ -76,7 +76,7 @@ func TestRepublishDeadLetter(t *testing.T) {
 			present: format.HasHeaders,
 		},
 		{
-			name: "a routing key of the queue's replaces all", queue: deadLetterQueue("q", "x-dead-letter-routing-key", "dead"), why: address.Rejected,
+			name: "dead-letter routing key replaces all keys", queue: deadLetterQueue("q", "x-dead-letter-routing-key", "dead"), why: address.Rejected,
 			content: content("x", "k", withHeaders("CC", []any{"c1"}, "BCC", []any{"b"})),
 			key:     "dead", keys: []string{"dead"},
 			headers: args(append(firstDeathHeaders("q", "rejected", "x"), "x-death", []any{deathEntry(1, "rejected", "q", "x", "k", "c1")})...),
@@ -111,7 +111,7 @@ func TestRepublishDeadLetter(t *testing.T) {
 			present: format.HasHeaders,
 		},
 		{
-			name: "what a client calls x-death is not believed", queue: deadLetterQueue("q"), why: address.TimedOut,
+			name: "client-supplied x-death is not trusted", queue: deadLetterQueue("q"), why: address.TimedOut,
 			content: content("x", "k", withHeaders("x-death", []any{deathEntry(9, "expired", "q", "x", "k")}, "x-first-death-queue", "forged", "x-last-death-queue", "forged")),
 			key:     "k", keys: []string{"k"},
 			headers: args(append(firstDeathHeaders("q", "expired", "x"), "x-death", []any{deathEntry(1, "expired", "q", "x", "k")})...),
@@ -144,7 +144,7 @@ func TestRepublishDeadLetter(t *testing.T) {
 				t.Errorf("flags %x, headers\n%v\nwant %x\n%v", p.Present, p.Headers, c.present, c.headers)
 			}
 			if m := got.outgoing(3); m.Flags&^queue.Persistent != queue.BroughtByBroker || m.Flags&queue.Persistent != c.flags&queue.Persistent || m.TTLMs >= 0 {
-				t.Errorf("goes out with flags %d, ttl %d", m.Flags, m.TTLMs)
+				t.Errorf("outgoing message has flags %d, ttl %d", m.Flags, m.TTLMs)
 			}
 		})
 	}
@@ -164,7 +164,7 @@ func TestIsCycle(t *testing.T) {
 		{"expired there, then rejected elsewhere", []any{deathEntry(1, "rejected", "r", "x"), deathEntry(1, "expired", "q", "x")}, false},
 		{"rejected before it came there", []any{deathEntry(1, "expired", "q", "x"), deathEntry(1, "rejected", "r", "x")}, true},
 		{"rejected there, then expired elsewhere", []any{deathEntry(1, "expired", "r", "x"), deathEntry(1, "rejected", "q", "x")}, false},
-		{"nothing known", nil, false},
+		{"no deaths", nil, false},
 	} {
 		if got := isCycle(c.deaths, "q"); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
@@ -175,6 +175,6 @@ func TestIsCycle(t *testing.T) {
 func TestDeadLetterKeepsExplicitPriorityZero(t *testing.T) {
 	b := republished{flags: queue.Persistent | queue.StatesPriority}
 	if m := b.outgoing(0); m.Flags&queue.StatesPriority == 0 {
-		t.Error("it is forgotten")
+		t.Error("StatesPriority flag was lost")
 	}
 }
