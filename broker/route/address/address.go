@@ -1,5 +1,5 @@
-// Package address says why a message leaves its queue for other queues, and where it goes: to a
-// dead-letter exchange, on from a delayed exchange, or where an operator sends it.
+// Package address describes the reason and destination of a handover: to a dead-letter exchange, out of a
+// delayed exchange, or to an operator's chosen destination.
 //
 // It also lists the queues that dead letters can reach. It does not match routing keys or read messages.
 package address
@@ -15,7 +15,7 @@ import (
 // Reason is why a message leaves its queue for other queues.
 type Reason string
 
-// The reasons of dead letters, as their headers show them.
+// Dead-letter reasons, as they appear in headers.
 const (
 	Rejected Reason = "rejected"
 	TimedOut Reason = "expired"
@@ -30,9 +30,9 @@ const (
 	Copied    Reason = "copied" // the message itself stays
 )
 
-// Address says why a message leaves its queue for other queues, and where it goes. It is fixed
-// when the handover begins, and is complete without the source queue's record: a later policy,
-// or the deletion of that queue, does not change it. It is shared and never modified.
+// Address is the reason and destination of a handover. It is fixed when the handover begins, and does not
+// depend on the source queue's record: a later policy, or the deletion of that queue, does not change it. It
+// is immutable.
 type Address struct {
 	Why          Reason
 	VHost, Queue string // of the source; a delayed exchange's queue has the name of the exchange
@@ -43,7 +43,7 @@ type Address struct {
 	To            *browse.Destination // of a message that is moved or copied; nil otherwise
 }
 
-// DeadLetter is the address of a dead letter of q, or nil if q has no dead-letter exchange.
+// DeadLetter returns the address of a dead letter of q, or nil if q has no dead-letter exchange.
 func DeadLetter(q *meta.Queue, why Reason) *Address {
 	exchange, ok := q.Effective().String(arguments.DeadLetterExchange)
 	if !ok {
@@ -54,12 +54,12 @@ func DeadLetter(q *meta.Queue, why Reason) *Address {
 	return a
 }
 
-// Delay is the address of a message in a delayed exchange's queue whose delay is over.
+// Delay returns the address of a message in a delayed exchange's queue whose delay is over.
 func Delay(q *meta.Queue) *Address {
 	return &Address{Why: DelayOver, VHost: q.VHost, Queue: q.Name}
 }
 
-// Move is the address of a message of q that an operator moves or copies.
+// Move returns the address of a message of q that an operator moves or copies.
 func Move(q *meta.Queue, to browse.Destination) *Address {
 	a := &Address{Why: Moved, VHost: q.VHost, Queue: q.Name, To: &to}
 	if to.Copy != 0 {
@@ -86,7 +86,7 @@ func (a *Address) Append(b []byte, queues []mq.QueueID) []byte {
 	return b
 }
 
-// Parse decodes what Append wrote.
+// Parse decodes the output of Append.
 func Parse(b []byte) (a *Address, queues []mq.QueueID, err error) {
 	p := fields.Read(b)
 	a = &Address{Why: Reason(p.Text()), VHost: p.Text(), Queue: p.Text(), Exchange: p.Text(), Key: p.Text(), Rekey: p.Bool(), AtLeastOnce: p.Bool()}
