@@ -141,7 +141,7 @@ func (h *Hub) add(r Request) (Batch, error) {
 		return Batch{}, err
 	}
 	// Tokens start at random, so that the token of an expired tap does not continue this one.
-	t := &tap{subject: r.Subject, filter: r.Filter, matcher: matcher, asked: r.Token, last: Batch{Token: rand.Uint64()>>1 + 1}}
+	t := &tap{subject: r.Subject, filter: r.Filter, matcher: matcher, lastToken: r.Token, last: Batch{Token: rand.Uint64()>>1 + 1}}
 	t.expires, t.lease = time.Now().Add(Lease), time.AfterFunc(Lease, func() { h.expire(r.Owner) })
 	h.taps[r.Owner] = t
 	h.publish()

@@ -60,15 +60,15 @@ func TestFilterSelectsByPatternAndText(t *testing.T) {
 
 func TestExpensiveFiltersAreRefused(t *testing.T) {
 	for _, f := range []Filter{{Pattern: "#.a.#.b.#"}, {Pattern: strings.Repeat("a", 256)}, {Text: strings.Repeat("a", 1025)}} {
-		if h := New(nil); second(h.Read(Request{Filter: f})) == nil || h.Active() {
+		if h := New(nil); readErr(h.Read(Request{Filter: f})) == nil || h.Active() {
 			t.Errorf("%.40v was accepted", f)
 		}
 	}
 }
 
-func second(_ Batch, err error) error { return err }
+func readErr(_ Batch, err error) error { return err }
 
-func TestATapKeepsABoundedCopyWithoutBCC(t *testing.T) {
+func TestTapKeepsBoundedCopyWithoutBCC(t *testing.T) {
 	r := open(t, Filter{})
 	for _, headers := range []mq.Table{nil, {{Key: "BCC", Value: []any{"secret"}}}, {{Key: "secret", Value: strings.Repeat("h", propertiesBytesMax)}}} {
 		m := entry("k", strings.Repeat("b", 1<<20), headers)
@@ -89,7 +89,7 @@ func TestATapKeepsABoundedCopyWithoutBCC(t *testing.T) {
 	}
 }
 
-func TestMessagesBeyondALimitAreCounted(t *testing.T) {
+func TestMessagesOverLimitCountedAsSkipped(t *testing.T) {
 	const publishers, each = 4, 1000
 	large := strings.Repeat("b", BodyBytesMax)
 	for name, c := range map[string]struct {
@@ -127,7 +127,7 @@ func TestOtherQueuesAndRefusedMessagesAreNotShown(t *testing.T) {
 	}
 }
 
-func TestARepeatedReadLosesNothing(t *testing.T) {
+func TestRepeatedReadReturnsSameBatch(t *testing.T) {
 	r := open(t, Filter{})
 	r.hub.Enqueued(entry("first", "", nil))
 	token := r.Token
@@ -141,7 +141,7 @@ func TestARepeatedReadLosesNothing(t *testing.T) {
 	}
 }
 
-func TestACursorReachesNoTapOfAnotherUserOrSubject(t *testing.T) {
+func TestTokenBoundToUserAndSubject(t *testing.T) {
 	for name, change := range map[string]func(*Request){"user": func(r *Request) { r.User = "bob" }, "queue": func(r *Request) { r.Queue++ }} {
 		r := open(t, Filter{})
 		r.hub.Enqueued(entry("k", "", nil))
@@ -152,7 +152,7 @@ func TestACursorReachesNoTapOfAnotherUserOrSubject(t *testing.T) {
 	}
 }
 
-func TestATapEndsWithItsLease(t *testing.T) {
+func TestTapExpiresWithLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := open(t, Filter{})
 		for range 3 {
@@ -179,7 +179,7 @@ func TestTapsAreLimitedPerUserAndNode(t *testing.T) {
 	h, opened := New(nil), map[string]int{}
 	for i := range 2 * tapsMax {
 		user := fmt.Sprint(i / (tapsPerUserMax + 1))
-		if second(h.Read(Request{Owner: Owner{user, uint64(i)}})) == nil {
+		if readErr(h.Read(Request{Owner: Owner{user, uint64(i)}})) == nil {
 			opened[user]++
 		}
 	}

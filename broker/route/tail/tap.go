@@ -60,10 +60,10 @@ type tap struct {
 	matcher Matcher
 
 	// Guarded by Hub.mu.
-	lease   *time.Timer
-	expires time.Time
-	asked   uint64 // the token of the last read
-	last    Batch  // its result, for a reader that did not receive it
+	lease     *time.Timer
+	expires   time.Time
+	lastToken uint64 // the token of the last read
+	last      Batch  // its result, for a reader that did not receive it
 
 	full     atomic.Bool
 	searched atomic.Int64
@@ -118,7 +118,7 @@ func visiblePart(c mq.Content) (part mq.Content, noProperties bool) {
 
 // read returns the messages since the last read. A repeated token returns the last result again.
 func (t *tap) read(token uint64) Batch {
-	if token == t.asked {
+	if token == t.lastToken {
 		return t.last
 	}
 	b := Batch{Continues: token == t.last.Token, Token: t.last.Token + 1}
@@ -128,6 +128,6 @@ func (t *tap) read(token uint64) Batch {
 	t.full.Store(false)
 	t.mu.Unlock()
 	b.Skipped = t.skipped.Swap(0)
-	t.asked, t.last = token, b
+	t.lastToken, t.last = token, b
 	return b
 }
