@@ -1,6 +1,6 @@
-// Package tail copies the messages that enter a queue or pass an exchange on this node, for live
-// tails. A tail has one tap on each node. Taps are bounded, exist only in memory, and expire unless
-// they are read. The package does not know permissions or other nodes.
+// Package tail copies the messages that enter a queue or pass an exchange on this node, for live tails. A
+// tail has one tap on each node. Taps are bounded, exist only in memory, and expire unless they are read. The
+// caller checks permissions and contacts other nodes.
 package tail
 
 import (
@@ -17,7 +17,7 @@ import (
 // Lease is how long a tap stays open without a read.
 const Lease = 10 * time.Second
 
-// The numbers of taps that a node keeps open.
+// Limits on a node's open taps.
 const (
 	tapsMax        = 32
 	tapsPerUserMax = 8
@@ -167,7 +167,7 @@ func (h *Hub) checkLimits(user string) error {
 func (h *Hub) expire(o Owner) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if t := h.taps[o]; t != nil && !time.Now().Before(t.expires) { // a read may have overtaken the timer
+	if t := h.taps[o]; t != nil && !time.Now().Before(t.expires) { // a read may have renewed the lease after the timer fired
 		h.remove(o)
 	}
 }

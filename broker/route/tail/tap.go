@@ -95,7 +95,7 @@ func (t *tap) offer(c mq.Content, seq mq.Seq, state State, nowMs func() int64) {
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.atLimit() { // another publisher took the last place
+	if t.atLimit() { // a concurrent publisher filled the batch
 		t.skipped.Add(1)
 		return
 	}
