@@ -118,8 +118,8 @@ func ReadPage(b []byte) (g Page, err error) {
 			m.State, m.DueMs = m.State&^stateDue, int64(p.Uint())
 		}
 		m.Redelivered, m.Deliveries, m.BodyBytes = p.Bool(), uint32(p.Uint()), int(p.Uint())
-		c, sound := mq.ParseContent(p.Bytes())
-		if !sound {
+		c, valid := mq.ParseContent(p.Bytes())
+		if !valid {
 			return g, fmt.Errorf("message %d of an answer is malformed", m.Seq)
 		}
 		m.Content = c

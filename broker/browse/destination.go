@@ -29,13 +29,13 @@ func (d *Destination) Append(b []byte) []byte {
 	return fields.AppendUint(b, d.Copy)
 }
 
-// nameBytesMax is how long a name or a routing key of AMQP is at most.
-const nameBytesMax = 255
+// maxNameBytes is how long a name or a routing key of AMQP is at most.
+const maxNameBytes = 255
 
 // ReadDestination reads what Append wrote. Names that are too long for a message are malformed.
 func ReadDestination(p *fields.Reader) Destination {
 	d := Destination{Queue: p.Text(), Returns: p.Bool(), Exchange: p.Text(), Key: p.Text(), OwnKey: p.Bool(), Copy: p.Uint()}
-	if max(len(d.Queue), len(d.Exchange), len(d.Key)) > nameBytesMax {
+	if max(len(d.Queue), len(d.Exchange), len(d.Key)) > maxNameBytes {
 		p.Fail()
 	}
 	return d
@@ -102,10 +102,10 @@ func ReturnsWith(c mq.Content, queue string) (exchange, key string) {
 			continue
 		}
 		x, k, ok := deaths.Address(i)
-		if !ok || len(x) > nameBytesMax {
+		if !ok || len(x) > maxNameBytes {
 			break
 		}
-		if first, ok := k.(string); ok && len(first) <= nameBytesMax {
+		if first, ok := k.(string); ok && len(first) <= maxNameBytes {
 			return x, first
 		}
 	}
