@@ -9,28 +9,27 @@ import (
 	"warren/mq/format"
 )
 
-// Question is what is asked of a queue's messages. None of them changes for it.
+// Query selects messages of a queue to read. It does not change them.
 type Question struct {
-	From      mq.Seq // the first that may be answered; with Newest the last
-	Newest    bool   // the last one first
-	Skip      uint64 // so many that are ready are passed over
-	Count     uint64 // messages at most
-	BodyBytes uint64 // of each body at most
-	Search    string // in key, properties and body; "" finds all
-	// Bare asks for positions and states alone: no message is read for it. Nodes that do
-	// not know that answer more.
+	From      mq.Seq // the first position to return; with Newest, the last
+	Newest    bool   // return messages in descending order
+	Skip      uint64 // number of ready messages to skip
+	Count     uint64 // maximum number of messages
+	BodyBytes uint64 // maximum bytes of each body
+	Search    string // text to find in the key, properties or body; "" matches all
+	// Bare requests only positions and states, so no message is read. Older nodes ignore it.
 	Bare bool
-	// ByDue asks for what waits for its next attempt, by when that is. From is then how many
-	// of these are passed over. Nodes that do not know that answer by position, without times.
+	// ByDue requests the messages that wait for a retry, ordered by due time. From is then the number to
+	// skip. Older nodes respond by position, without times.
 	ByDue bool
-	// ToldDue says that the asker can read when a message is due. ReadQuestion sets it.
+	// SupportsDue reports that the requester can decode due times. ReadQuery sets it.
 	ToldDue bool
-	// Stored asks for what a move is checked by: the BCC header, which no user may be shown, and
-	// Message.DeadLetter. Nodes that do not know that answer without either.
+	// Stored requests the data needed to authorize a move: the BCC header, which must not be shown to users,
+	// and Message.DeadLetter. Older nodes omit both.
 	Stored bool
 }
 
-// Append writes it into a frame.
+// Append encodes the query.
 func (q *Question) Append(b []byte) []byte {
 	b = fields.AppendBool(fields.AppendUint(b, uint64(q.From)), q.Newest)
 	b = fields.AppendUint(fields.AppendUint(fields.AppendUint(b, q.Skip), q.Count), q.BodyBytes)
@@ -38,7 +37,7 @@ func (q *Question) Append(b []byte) []byte {
 	return fields.AppendBool(b, q.Stored)
 }
 
-// ReadQuestion reads what Append wrote.
+// ReadQuery decodes the output of Query.Append.
 func ReadQuestion(p *fields.Reader) Question {
 	q := Question{From: mq.Seq(p.Uint()), Newest: p.Bool(), Skip: p.Uint(), Count: p.Uint(), BodyBytes: p.Uint(), Search: p.Text()}
 	q.Bare = p.More() && p.Bool()
@@ -48,18 +47,18 @@ func ReadQuestion(p *fields.Reader) Question {
 	return q
 }
 
-// State is what is with a message that is in a queue.
+// State is the state of a message in a queue.
 type State uint8
 
 // The states.
 const (
 	Ready   State = iota
-	Unacked       // a consumer has it
-	Leaving       // acknowledged, expired or dead-lettered, and that is not committed yet
-	Waiting       // for its next attempt
+	Unacked       // delivered to a consumer
+	Leaving       // acknowledged, expired or dead-lettered, but not yet committed
+	Waiting       // waiting for a retry
 )
 
-// String is the state as operators see it.
+// String returns the name shown to operators.
 func (s State) String() string {
 	return [...]string{"ready", "unacknowledged", "leaving", "waiting"}[min(s, Waiting)]
 }
@@ -68,21 +67,21 @@ func (s State) String() string {
 type Message struct {
 	Seq         mq.Seq // its position
 	State       State
-	Redelivered bool   // as its consumer was told, or will be
-	Deliveries  uint32 // at least: only some queues count all
-	DueMs       int64  // when its next attempt is, if it waits for that; 0 if nobody says
-	BodyBytes   int    // of all its body
-	DeadLetter  bool   // the broker wrote its x-death header, not a publisher; only with Question.Stored
+	Redelivered bool   // the flag of its current or next delivery
+	Deliveries  uint32 // a lower bound: only some queues count every delivery
+	DueMs       int64  // time of its next attempt; 0 if none or unknown
+	BodyBytes   int    // size of the whole body
+	DeadLetter  bool   // the broker wrote its x-death header, not a publisher; only with Query.Stored
 	Content     mq.Content
 }
 
-// The flags in the state of a message.
+// Flags in the encoded state byte.
 const (
-	stateDue        = 0x80 // it is followed by when it is due
+	stateDue        = 0x80 // the due time follows
 	stateDeadLetter = 0x40
 )
 
-// Append writes it into a frame, with so much of its body.
+// Append encodes the message, with at most bodyBytes of its body.
 func (m *Message) Append(b []byte, bodyBytes uint64) []byte {
 	b = fields.AppendUint(b, uint64(m.Seq))
 	state := byte(m.State)
@@ -100,14 +99,14 @@ func (m *Message) Append(b []byte, bodyBytes uint64) []byte {
 	return fields.AppendBytes(b, m.Content[:cut])
 }
 
-// Page is an answer: some messages, and where to go on.
+// Page is the response to a Query.
 type Page struct {
 	Messages []Message
-	Next     mq.Seq // the From of the next question; 0 if there is nothing more
-	Scanned  uint64 // messages that were looked at
+	Next     mq.Seq // From for the next query; 0 at the end
+	Scanned  uint64 // number of messages examined
 }
 
-// ReadPage reads an answer: Next, Scanned and the messages.
+// ReadPage decodes a response: Next, Scanned and the messages.
 func ReadPage(b []byte) (g Page, err error) {
 	p := fields.Read(b)
 	g.Next, g.Scanned = mq.Seq(p.Uint()), p.Uint()
@@ -128,8 +127,8 @@ func ReadPage(b []byte) (g Page, err error) {
 	return g, p.Err()
 }
 
-// Match reports whether a text is in a message's routing key, in its properties with
-// their headers, or in its body. Capitals count.
+// Match reports whether text occurs in a message's routing key, properties, headers or body. It is
+// case-sensitive.
 func Match(c mq.Content, text string) bool {
 	b := []byte(text)
 	return len(b) == 0 || bytes.Contains(c.RoutingKey(), b) || bytes.Contains(c.Body(), b) || format.Contains(c, text)

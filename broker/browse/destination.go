@@ -8,31 +8,31 @@ import (
 	"warren/mq/format"
 )
 
-// Destination is where an operator has messages sent.
+// Destination is the target of a move or copy.
 type Destination struct {
-	// Queue is where they go, if it is not "". Returns says that they died there, and get
-	// back the exchange and key that they had; others keep those that they have.
+	// Queue, if not empty, is the target queue. Returns means that the messages were dead-lettered from it,
+	// and get back their original exchange and key; otherwise they keep their current ones.
 	Queue   string
 	Returns bool
-	// Exchange is where they are published otherwise, with Key, or with OwnKey each with
-	// the one that it has.
+	// Exchange is the target if Queue is empty. Messages are published with Key or, if OwnKey is set, with
+	// their own keys.
 	Exchange, Key string
 	OwnKey        bool
-	// Copy is a number of its own for whatever is copied once; 0 if it is moved.
+	// Copy is a unique ID of a copy operation, or 0 for a move.
 	Copy uint64
 }
 
-// Append writes it into frames and logs.
+// Append encodes the destination for frames and logs.
 func (d *Destination) Append(b []byte) []byte {
 	b = fields.AppendBool(fields.AppendString(b, d.Queue), d.Returns)
 	b = fields.AppendBool(fields.AppendString(fields.AppendString(b, d.Exchange), d.Key), d.OwnKey)
 	return fields.AppendUint(b, d.Copy)
 }
 
-// maxNameBytes is how long a name or a routing key of AMQP is at most.
+// maxNameBytes is the maximum length of an AMQP name or routing key.
 const maxNameBytes = 255
 
-// ReadDestination reads what Append wrote. Names that are too long for a message are malformed.
+// ReadDestination decodes the output of Append. It fails p if a name is too long for a message.
 func ReadDestination(p *fields.Reader) Destination {
 	d := Destination{Queue: p.Text(), Returns: p.Bool(), Exchange: p.Text(), Key: p.Text(), OwnKey: p.Bool(), Copy: p.Uint()}
 	if max(len(d.Queue), len(d.Exchange), len(d.Key)) > maxNameBytes {
@@ -41,8 +41,7 @@ func ReadDestination(p *fields.Reader) Destination {
 	return d
 }
 
-// Origin is the queue that a message was in before it came to the queue where it is: that
-// of its latest death elsewhere, "" if it has none.
+// Origin returns the queue, other than in, that most recently dead-lettered a message, or "".
 func Origin(c mq.Content, in string) string {
 	if cause, _, _ := Death(c, in); cause.Origin != in {
 		return cause.Origin
@@ -53,8 +52,8 @@ func Origin(c mq.Content, in string) string {
 // Cause is where and why a message was dead-lettered.
 type Cause struct{ Origin, Reason string }
 
-// Death returns the cause and time of the latest death of a message outside the queue that it is in, or else of
-// its latest death there. It does not know who wrote the x-death header: see Message.DeadLetter.
+// Death returns the cause and time of a message's latest death in a queue other than in, or else of its
+// latest death in that queue. It does not verify who wrote the x-death header: see Message.DeadLetter.
 func Death(c mq.Content, in string) (cause Cause, atMs int64, ok bool) {
 	deaths, at := format.ReadDeaths(format.Headers(c)), -1
 	for i := range deaths {
@@ -83,7 +82,7 @@ type DeadLetters struct {
 	First, Last mq.Seq
 }
 
-// Include reports whether a message of queue in is selected. It must have been read with Question.Stored; a
+// Include reports whether a message of queue in is selected. It must have been read with Query.Stored; a
 // leader that ignores that field marks no dead letter, so nothing is selected.
 func (d *DeadLetters) Include(m *Message, in string) bool {
 	if !m.DeadLetter || m.Seq < d.First || m.Seq > d.Last {
@@ -93,8 +92,8 @@ func (d *DeadLetters) Include(m *Message, in string) bool {
 	return ok && cause == d.Cause
 }
 
-// ReturnsWith is the exchange and the routing key that a message gets when it is moved back to a
-// queue: those that it had before its latest death there.
+// ReturnsWith returns the exchange and routing key for a message that is moved back to a queue: those it had
+// before its latest death there.
 func ReturnsWith(c mq.Content, queue string) (exchange, key string) {
 	deaths := format.ReadDeaths(format.Headers(c))
 	for i := range deaths {

@@ -1,4 +1,7 @@
-// Package browse is what an operator asks of the messages that are in a queue, and what
-// its leader answers, as it travels between nodes. It does not know where messages are,
-// nor who may see them.
+// Package browse defines the queries with which operators inspect a queue's messages, their responses, and
+// the destinations of moves, together with their encoding between nodes. It also reads a dead letter's origin
+// from its headers.
+//
+// The package has no state. It does not locate messages or check permissions. New query fields are appended
+// to the encoding, and older nodes ignore them.
 package browse
