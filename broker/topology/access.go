@@ -197,7 +197,7 @@ func (a *Access) Any(c meta.Current, kind, name string) error {
 	return a.checkAny(c.View(), kind, name)
 }
 
-// Shows reports whether a list for the user has a thing. It grants nothing, so any View will do.
+// Shows reports whether a resource is visible in the user's listings. It grants nothing, so any View will do.
 func (a *Access) Shows(v *meta.View, kind, name string) bool { return a.checkAny(v, kind, name) == nil }
 
 func (a *Access) checkAny(v *meta.View, kind, name string) error {
@@ -210,7 +210,7 @@ func (a *Access) checkAny(v *meta.View, kind, name string) error {
 
 func (a *Access) check(p *pattern, permission, kind, name string) error {
 	if kind == exchangeResource && name == "" {
-		name = "amq.default" // what permissions call it
+		name = "amq.default" // the default exchange's name in permissions
 	}
 	if a.all {
 		return nil
@@ -228,12 +228,11 @@ func (a *Access) check(p *pattern, permission, kind, name string) error {
 		permission, kind, name, a.vhost, a.user).Because("%s", why).About(name)
 }
 
-// maxCachedMatches bounds the names whose match a pattern remembers; a client that
-// uses more pays for the regular expression again.
+// maxCachedMatches limits the match results that a pattern caches.
 const maxCachedMatches = 512
 
-// maxCachedNameBytes is the longest name for which a permission is cached. No queue or exchange has a
-// longer one, but a client of the stream protocol can ask about it.
+// maxCachedNameBytes is the longest name for which a permission is cached. No queue or exchange has a longer
+// one, but stream protocol clients can send one.
 const maxCachedNameBytes = 255
 
 // pattern is a regular expression over names. It matches anywhere in a name,
@@ -254,11 +253,11 @@ func newPattern(s string) *pattern {
 	case "":
 		s = "^$"
 	}
-	re, _ := meta.CompilePattern(s) // what cannot be read grants nothing
+	re, _ := meta.CompilePattern(s) // an invalid pattern grants nothing
 	return &pattern{text: s, regexp: re, cache: map[string]bool{}}
 }
 
-// denialReason says why a name does not match.
+// denialReason explains why name does not match.
 func (p *pattern) denialReason(permission, name string) string {
 	if p.text == "" {
 		return "the user has no permissions in the vhost"

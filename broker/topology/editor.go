@@ -199,8 +199,8 @@ func (t *Editor) awaitDeletionVisible(ctx context.Context) error {
 	return t.meta.Seen(ctx, t.meta.View().Index())
 }
 
-// maxStaleRetries is how often a change is proposed that was decided in a term
-// that had just ended; more than a few in a row means that leaders come and go.
+// maxStaleRetries limits the attempts of a change whose term ended before it was committed. More than a few
+// in a row mean that leadership is unstable.
 const maxStaleRetries = 16
 
 func (t *Editor) propose(ctx context.Context, op meta.Op) (meta.Result, error) {
@@ -222,8 +222,8 @@ type proposals = combine.Calls[mq.Author, meta.Op, meta.Result]
 // sharedLimits lets each declaration of a small import keep its own audit.
 var sharedLimits = combine.Limits{Running: 32, Weight: maxChangeBytes}
 
-// withRestoreMarkCleared adds to the declaration of a new queue the removal of a mark that an interrupted restore has left
-// under its name. A later restore would take the queue for its own, and give it the bindings of the backup.
+// withRestoreMarkCleared extends a queue declaration to remove the mark that an interrupted restore left
+// under its name. Otherwise a later restore would adopt the queue and add the backup's bindings to it.
 func (t *Editor) withRestoreMarkCleared(op meta.Op) []meta.Op {
 	if d, declares := op.(meta.QueueDeclare); declares && !t.restoring {
 		mark := meta.Restoring(d.VHost, d.Name)

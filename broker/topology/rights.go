@@ -15,7 +15,7 @@ func (*Operator) Rights(v *meta.View, user, vhost, name, key string, report func
 	}
 	resource := name
 	if name == "" {
-		resource = "amq.default" // what permissions call it
+		resource = "amq.default" // the default exchange's name in permissions
 	}
 	add("configure", p.Configure, newPattern(p.Configure), resource)
 	add("write", p.Write, newPattern(p.Write), resource)
