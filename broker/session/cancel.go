@@ -22,9 +22,9 @@ import (
 // A delivery without ack cannot be returned: the leader settles it as it sends it. So Pause also
 // detaches such a consumer, and waits until all its deliveries have reached its sink.
 
-// formerLeaderWait is how long the end of a consumer without ack waits for a node that may
+// formerLeaderTimeout is how long the end of a consumer without ack waits for a node that may
 // have led its queue, and does not respond.
-const formerLeaderWait = time.Second
+const formerLeaderTimeout = time.Second
 
 // AwaitPublishes returns when this node's publishes are in a consumer's queue, and the leader has
 // delivered as many of them as consumers have credit for.
@@ -57,14 +57,14 @@ func (s *Session) Pause(ctx context.Context, id mq.ConsumerID) error {
 		return nil
 	}
 	if c.spec.NoAck {
-		c.set(&c.leaving)
+		c.setFlag(&c.leaving)
 	}
 	err := queueclient.UnlessDeleted(c.sendSettings(ctx)) // a leader obeys this even while it refuses to detach
 	if err == nil && c.spec.NoAck {
 		err = c.drain(ctx)
 	}
 	if err != nil {
-		c.unreached.Store(true)
+		c.leaderUnreachable.Store(true)
 	}
 	s.home.tracker.stopReceiving(c, err != nil || c.spec.NoAck)
 	return err
@@ -89,7 +89,7 @@ func (c *consumer) awaitSenders(ctx context.Context) {
 	if !led || c.resumed.Load() {
 		senders = append(peers.Peers(), peers.Self())
 	}
-	ctx, cancel := context.WithTimeout(ctx, formerLeaderWait)
+	ctx, cancel := context.WithTimeout(ctx, formerLeaderTimeout)
 	defer cancel()
 	var barriers sync.WaitGroup
 	for _, node := range senders {
@@ -111,14 +111,14 @@ func (s *Session) Cancel(ctx context.Context, id mq.ConsumerID) error {
 	}
 	err := s.Pause(ctx, id)
 	if !c.spec.NoAck {
-		c.set(&c.leaving)
-		if detached := c.detach(ctx, keepHeld); detached != nil {
-			c.unreached.Store(true)
-			err = detached
+		c.setFlag(&c.leaving)
+		if detachErr := c.detach(ctx, keepHeld); detachErr != nil {
+			c.leaderUnreachable.Store(true)
+			err = detachErr
 		}
 		s.home.tracker.stopReceiving(c, true)
 	}
-	if c.unreached.Load() {
+	if c.leaderUnreachable.Load() {
 		s.home.detacher.detachLater(c.asEnded(), keepHeld)
 	}
 	if c.idle() {
@@ -133,13 +133,13 @@ func (c *consumer) endWithSession(ctx context.Context) {
 		c.leaveStream(ctx)
 		return
 	}
-	how := requeueHeld
+	mode := requeueHeld
 	if !c.idle() {
-		how = failHeld
+		mode = failHeld
 	}
 	// A leader that was not reached is not waited for again, and a new one does not learn of the consumer.
-	if c.unreached.Load() || c.detach(ctx, how) != nil {
-		c.session.home.detacher.detachLater(c.asEnded(), how)
+	if c.leaderUnreachable.Load() || c.detach(ctx, mode) != nil {
+		c.session.home.detacher.detachLater(c.asEnded(), mode)
 	}
 }
 
@@ -154,7 +154,7 @@ func (c *consumer) endWithQueue() {
 	switch {
 	case !c.spec.NoAck:
 		end()
-	case c.is(&c.leaving): // drain is running, which is why an auto-delete queue goes
+	case c.hasFlag(&c.leaving): // drain is running, which is why an auto-delete queue goes
 	default: // the metadata may have overtaken its deliveries, also on this node's lane to itself
 		go func() { // ends with the fetches, which PieceWait bounds
 			c.awaitSenders(context.Background())
@@ -165,8 +165,8 @@ func (c *consumer) endWithQueue() {
 }
 
 // detach removes the consumer from its leader. A deleted queue is no error.
-func (c *consumer) detach(ctx context.Context, how onDetach) error {
-	return queueclient.UnlessDeleted(c.session.home.detacher.detach(ctx, c.asEnded(), how))
+func (c *consumer) detach(ctx context.Context, mode detachMode) error {
+	return queueclient.UnlessDeleted(c.session.home.detacher.detach(ctx, c.asEnded(), mode))
 }
 
 // detacher removes ended consumers from their leaders, and retries until a leader responds.
@@ -178,13 +178,13 @@ type detacher struct {
 	retrying sync.Map // the requests of detachLater that are in progress
 }
 
-// onDetach selects how a leader treats the messages that a detached consumer holds.
-type onDetach uint8
+// detachMode selects how a leader treats the messages that a detached consumer holds.
+type detachMode uint8
 
 const (
-	keepHeld    onDetach = iota // the client may still settle them
-	requeueHeld                 // they go back
-	failHeld                    // they go back as failed deliveries
+	keepHeld    detachMode = iota // the client may still settle them
+	requeueHeld                   // they go back
+	failHeld                      // they go back as failed deliveries
 )
 
 // endedConsumer is a consumer that has ended here, and that its leader may still have.
@@ -197,19 +197,19 @@ type endedConsumer struct {
 }
 
 // detach sends a peer.CallDetach. If the held messages go back, earlier settlements are sent first.
-func (d *detacher) detach(ctx context.Context, x endedConsumer, how onDetach) error {
+func (d *detacher) detach(ctx context.Context, x endedConsumer, mode detachMode) error {
 	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
 	defer cancel()
-	if o := d.outboxes.Get(d.queues.GroupOf(x.queue)); o != nil && (how != keepHeld || x.queue.AutoDelete) {
+	if o := d.outboxes.Get(d.queues.GroupOf(x.queue)); o != nil && (mode != keepHeld || x.queue.AutoDelete) {
 		if err := o.SendSettled(ctx, x.queue.ID); err != nil { // the leader would requeue settled messages, or delete rejected ones
 			return err
 		}
 	}
 	_, err := d.queues.AskQueue(ctx, peer.CallDetach, x.queue, func(incarnation mq.IncarnationID) []byte {
 		body := fields.AppendUint(fields.AppendUint(nil, uint64(x.queue.ID)), uint64(incarnation))
-		body = fields.AppendBool(fields.AppendUint(body, uint64(x.consumer)), how != keepHeld)
+		body = fields.AppendBool(fields.AppendUint(body, uint64(x.consumer)), mode != keepHeld)
 		body = fields.AppendBool(body, x.attached)
-		body = fields.AppendBool(fields.AppendBool(body, how == failHeld), x.late) // an older leader ignores these
+		body = fields.AppendBool(fields.AppendBool(body, mode == failHeld), x.late) // an older leader ignores these
 		return fields.AppendUint(body, x.endedAt)
 	}, nil)
 	return err
@@ -217,12 +217,12 @@ func (d *detacher) detach(ctx context.Context, x endedConsumer, how onDetach) er
 
 // detachLater is detach in the background. It does not give up: a paused consumer gets no delivery
 // that would show that its leader still has it.
-func (d *detacher) detachLater(x endedConsumer, how onDetach) {
+func (d *detacher) detachLater(x endedConsumer, mode detachMode) {
 	key := struct {
 		mq.ConsumerID
-		onDetach
+		detachMode
 		endedAt uint64 // the request of tracker.refuse has none, and alone would keep an auto-delete queue
-	}{x.consumer, how, x.endedAt}
+	}{x.consumer, mode, x.endedAt}
 	if _, running := d.retrying.LoadOrStore(key, true); running {
 		return
 	}
@@ -230,12 +230,12 @@ func (d *detacher) detachLater(x endedConsumer, how onDetach) {
 	go func() { // ends with a leader's response, or with the node
 		defer d.retrying.Delete(key)
 		for !d.closed() {
-			began := time.Now()
-			err := d.detach(context.Background(), x, how)
+			start := time.Now()
+			err := d.detach(context.Background(), x, mode)
 			if err != nil {
 				d.slog.Debug("consumer not detached", "queue", x.queue.Name, "err", err)
 			}
-			if err == nil || time.Since(began) < peer.ChangeWait { // an error before the timeout is a response
+			if err == nil || time.Since(start) < peer.ChangeWait { // an error before the timeout is a response
 				return
 			}
 		}

@@ -34,7 +34,7 @@ func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) 
 		if err != nil {
 			return 0, err
 		}
-		id, err := s.attach(ctx, &consumer{session: s, queue: q, spec: spec, prefetch: spec.Prefetch, credit: spec.Credit, sink: to, timeoutMs: timeoutMs, sending: make(chan struct{}, 1)})
+		id, err := s.attach(ctx, &consumer{session: s, queue: q, spec: spec, prefetch: spec.Prefetch, credit: spec.Credit, sink: to, timeoutMs: timeoutMs, settingsSem: make(chan struct{}, 1)})
 		if !s.topology.Vanished(q, err) {
 			return id, err
 		} // the queue may have been declared again meanwhile
@@ -83,13 +83,13 @@ func (c *consumer) requestAttach(ctx context.Context, resize bool) error {
 		body := fields.AppendUint(fields.AppendUint(nil, uint64(c.queue.ID)), uint64(incarnation))
 		return fields.AppendBool(new(c.attachment()).Append(body), resize)
 	}
-	ask := h.Queues.AskQueue
-	if c.is(&c.paused) {
-		ask = h.Queues.AskQueueAtOnce
+	call := h.Queues.AskQueue
+	if c.hasFlag(&c.paused) {
+		call = h.Queues.AskQueueAtOnce
 	}
 	for {
 		before := h.tracker.epochOf(c)
-		if _, err := ask(ctx, peer.CallAttach, c.queue, request, nil); err != nil {
+		if _, err := call(ctx, peer.CallAttach, c.queue, request, nil); err != nil {
 			return err
 		}
 		if done, err := h.tracker.confirmAttach(c, before, resize); done {
@@ -120,7 +120,7 @@ func (s *Session) Resize(ctx context.Context, id mq.ConsumerID, prefetch, credit
 func (c *consumer) updateLeader(ctx context.Context) {
 	h := c.session.home
 	err := c.sendSettings(ctx)
-	if err == nil || ctx.Err() == nil || c.is(&c.ended) || h.sessions.isClosed() || c.outdated.Swap(true) {
+	if err == nil || ctx.Err() == nil || c.hasFlag(&c.ended) || h.sessions.isClosed() || c.outdated.Swap(true) {
 		return
 	}
 	h.slog.Debug("consumer's settings not sent yet", "queue", c.queue.Name, "err", err)
@@ -137,11 +137,11 @@ func (c *consumer) updateLeader(ctx context.Context) {
 // settings last.
 func (c *consumer) sendSettings(ctx context.Context) error {
 	select {
-	case c.sending <- struct{}{}:
+	case c.settingsSem <- struct{}{}:
 	case <-ctx.Done():
 		return c.session.home.peers.Explain(ctx, c.group(), ctx.Err())
 	}
-	defer func() { <-c.sending }()
+	defer func() { <-c.settingsSem }()
 	return c.requestAttach(ctx, true)
 }
 

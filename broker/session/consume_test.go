@@ -12,33 +12,33 @@ import (
 	"warren/mq"
 )
 
-// yesLane is that of a node on its own, which says yes to all that it asks itself.
-type yesLane struct {
-	noLane
+// okLane is that of a node on its own, which says yes to all that it asks itself.
+type okLane struct {
+	nopLane
 	peers *peer.Peers
 }
 
-func (l *yesLane) Send(_ mq.NodeID, frame []byte) bool {
+func (l *okLane) Send(_ mq.NodeID, frame []byte) bool {
 	if frame[0] == peer.FrameCall {
 		p := fields.Read(frame[1:])
-		yes := fields.Read(append(fields.AppendUint(nil, p.Uint()), peer.AnswerOK))
-		go l.peers.Replied(&yes)
+		reply := fields.Read(append(fields.AppendUint(nil, p.Uint()), peer.AnswerOK))
+		go l.peers.Replied(&reply)
 	}
 	return true
 }
 
 // This node applies the deletion of a queue before its leader does, and just after a client's
 // question for the queue has found it.
-func TestNobodyConsumesFromAQueueThatIsGoneHereAndNotAtItsLeader(t *testing.T) {
+func TestAttachFailsForLocallyDeletedQueue(t *testing.T) {
 	log, now := slog.New(slog.DiscardHandler), func() int64 { return 0 }
-	lane := &yesLane{}
+	lane := &okLane{}
 	lane.peers = peer.New(lane, func(mq.GroupID) bool { return false })
 	lane.peers.Begin(1, 1)
 	lane.peers.Leads(1, lane.Self(), 1)
 	h := New(lane.peers, metadata.New(lane.peers, metadata.Options{NowMs: now, Log: log}), Options{NowMs: now, Log: log})
 	s := &Session{home: h, consumers: map[mq.ConsumerID]*consumer{}}
 	found := &meta.Queue{ID: 1, VHost: "/", Name: "q", Group: 1}
-	_, err := s.attach(t.Context(), &consumer{session: s, queue: found, sink: &recaller{}})
+	_, err := s.attach(t.Context(), &consumer{session: s, queue: found, sink: &recallSink{}})
 	if e := (*mq.Error)(nil); !errors.As(err, &e) || e.Code != mq.NotFound {
 		t.Errorf("consume: %v, want that there is no queue", err)
 	}

@@ -25,10 +25,10 @@ type consumer struct {
 	groupID atomic.Uint64 // its queue's group; changes with tracker.resuming held
 	arrived atomic.Uint64 // the queue's meta.Queue.Arrived; changes with groupID
 
-	sending   chan struct{} // cap 1: full while its settings are being sent to the leader
-	outdated  atomic.Bool   // its settings are being sent in the background
-	resumed   atomic.Bool   // more than one leader may have delivered to it
-	unreached atomic.Bool   // its leader did not respond when it was paused or cancelled
+	settingsSem       chan struct{} // cap 1: full while its settings are being sent to the leader
+	outdated          atomic.Bool   // its settings are being sent in the background
+	resumed           atomic.Bool   // more than one leader may have delivered to it
+	leaderUnreachable atomic.Bool   // its leader did not respond when it was paused or cancelled
 	// unreadSince is when the first delivery came since the socket last took any, in Unix nanoseconds, or 0.
 	unreadSince atomic.Int64
 
@@ -48,9 +48,9 @@ type consumer struct {
 	stopped   bool   // paused, and it accepts no more deliveries
 	leaving   bool   // being cancelled: a new leader need not attach it
 
-	// passing is held while a pending delivery goes to the sink, so that a recall does not come
+	// sinkMu is held while a pending delivery goes to the sink, so that a recall does not come
 	// between unacked and the sink.
-	passing sync.Mutex
+	sinkMu sync.Mutex
 }
 
 // group returns its queue's group.
@@ -74,16 +74,16 @@ func (c *consumer) isStalled(now time.Time) bool {
 // term is the sender's.
 func (c *consumer) deliver(d mq.Delivery, term uint64) bool {
 	c.mu.Lock()
-	accepted, waits := c.acceptLocked(&d, term, len(d.Content)), c.pending.Len() > 0
+	accepted, queued := c.acceptLocked(&d, term, len(d.Content)), c.pending.Len() > 0
 	switch {
 	case !accepted:
-	case waits:
+	case queued:
 		c.pending.Add(peer.NewInboundDelivery(d, nil, nil))
 	case !c.spec.NoAck:
 		c.unacked.Set(d.Seq, struct{}{})
 	}
 	c.mu.Unlock()
-	if accepted && !waits {
+	if accepted && !queued {
 		c.passToSink(d)
 	}
 	return accepted
@@ -93,9 +93,9 @@ func (c *consumer) deliver(d mq.Delivery, term uint64) bool {
 func (c *consumer) deliverRef(d mq.Delivery, term uint64, body *peer.Body) bool {
 	h := c.session.home
 	c.mu.Lock()
-	waits := c.pending.Len() > 0
+	queued := c.pending.Len() > 0
 	c.mu.Unlock()
-	if !waits && !h.peers.Flow.Account.Full() { // and pending stays empty: calls do not overlap
+	if !queued && !h.peers.Flow.Account.Full() { // and pending stays empty: calls do not overlap
 		if content, ok := h.peers.Own(body); ok {
 			d.Content = content
 			return c.deliver(d, term)
@@ -122,8 +122,8 @@ func (c *consumer) acceptLocked(d *mq.Delivery, term uint64, bytes int) bool {
 	if d.Group != c.group() {
 		term = 0 // from the group that the queue has left, whose terms do not compare
 	}
-	if now := (dispatch.Latest{Arrived: c.arrived.Load(), Term: term, Seq: d.Seq}); c.latest.Before(now) {
-		c.latest = now
+	if latest := (dispatch.Latest{Arrived: c.arrived.Load(), Term: term, Seq: d.Seq}); c.latest.Before(latest) {
+		c.latest = latest
 	}
 	c.unread.Add(bytes)
 	return true
@@ -177,15 +177,15 @@ func (c *consumer) release(first, last mq.Seq) {
 	c.mu.Unlock()
 }
 
-// set sets one of the flags that mu guards.
-func (c *consumer) set(flag *bool) {
+// setFlag sets one of the flags that mu guards.
+func (c *consumer) setFlag(flag *bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	*flag = true
 }
 
-// is reads one of the flags that mu guards.
-func (c *consumer) is(flag *bool) bool {
+// hasFlag reads one of the flags that mu guards.
+func (c *consumer) hasFlag(flag *bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return *flag

@@ -12,18 +12,18 @@ type discardingSink struct{ mq.Sink }
 func (discardingSink) Deliver(mq.Delivery) {}
 
 func TestOneHeldMessageDoesNotSlowLaterAcks(t *testing.T) {
-	const running = 20
+	const window = 20
 	costtest.Linear(t, 100_000, func(n int) func() {
 		c := &consumer{session: &Session{}, sink: discardingSink{}}
 		return func() {
 			for seq := mq.Seq(1); seq <= mq.Seq(n); seq++ {
 				c.deliver(mq.Delivery{Seq: seq}, 1)
-				if seq > running+1 {
-					c.release(seq-running, seq-running)
+				if seq > window+1 {
+					c.release(seq-window, seq-window)
 				}
 			}
-			if held := c.unsettledLocked(); held != running+1 {
-				t.Fatalf("%d messages are held, want %d", held, running+1)
+			if held := c.unsettledLocked(); held != window+1 {
+				t.Fatalf("%d messages are held, want %d", held, window+1)
 			}
 		}
 	})

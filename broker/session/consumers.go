@@ -67,8 +67,8 @@ func (r *consumers) joinGroupLocked(c *consumer, q *meta.Queue) {
 	r.byGroup.add(q.Group, c)
 }
 
-// regroup moves a queue's consumers to its new group, and returns them, the oldest first.
-func (r *consumers) regroup(q *meta.Queue) []*consumer {
+// relocateQueue moves a queue's consumers to its new group, and returns them, the oldest first.
+func (r *consumers) relocateQueue(q *meta.Queue) []*consumer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	moved := oldestFirst(r.byQueue[q.ID], nil)
@@ -113,14 +113,14 @@ func (r *consumers) ofQueue(id mq.QueueID) []*consumer {
 }
 
 // oldestFirst sorts by age, so that under a new leader too the oldest consumer is the next single active one.
-func oldestFirst(all map[mq.ConsumerID]*consumer, match func(*consumer) bool) (some []*consumer) {
+func oldestFirst(all map[mq.ConsumerID]*consumer, match func(*consumer) bool) (sorted []*consumer) {
 	for _, c := range all {
 		if match == nil || match(c) {
-			some = append(some, c)
+			sorted = append(sorted, c)
 		}
 	}
-	slices.SortFunc(some, func(a, b *consumer) int { return cmp.Compare(a.id, b.id) })
-	return some
+	slices.SortFunc(sorted, func(a, b *consumer) int { return cmp.Compare(a.id, b.id) })
+	return sorted
 }
 
 // Consumer describes a consumer for operators.

@@ -66,8 +66,8 @@ func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 // recallLocked forgets recalled deliveries, and reports the unacknowledged ones to the sink.
 func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq) {
 	seqs = slices.Sorted(slices.Values(seqs))
-	c.passing.Lock()
-	defer c.passing.Unlock()
+	c.sinkMu.Lock()
+	defer c.sinkMu.Unlock()
 	c.mu.Lock()
 	dropped := c.pending.Drop(func(d *peer.InboundDelivery) bool {
 		_, found := slices.BinarySearch(seqs, d.Seq)

@@ -25,8 +25,8 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 	for p.More() {
 		q, id, seq := mq.QueueID(p.Uint()), mq.ConsumerID(p.Uint()), mq.Seq(p.Uint())
 		redelivered, content := p.Bool(), p.Bytes()
-		body, sound := mq.ParseContent(content)
-		if p.Err() != nil || !sound {
+		body, valid := mq.ParseContent(content)
+		if p.Err() != nil || !valid {
 			t.slog.Error("dropped a malformed delivery", "peer", from, "group", g)
 			return
 		}
@@ -84,11 +84,11 @@ func (t *tracker) refuse(c *consumer, d *mq.Delivery) {
 	if t.meta.View().IsDeleted(d.Queue) {
 		return // the client still has its messages, and a leader that lags would expire them
 	}
-	how := keepHeld
+	mode := keepHeld
 	if c == nil {
-		how = requeueHeld
+		mode = requeueHeld
 	}
-	t.detacher.detachLater(endedConsumer{queue: &meta.Queue{ID: d.Queue, Group: d.Group}, consumer: d.Consumer, attached: true}, how)
+	t.detacher.detachLater(endedConsumer{queue: &meta.Queue{ID: d.Queue, Group: d.Group}, consumer: d.Consumer, attached: true}, mode)
 }
 
 // hold records a message of basic.get as held. It returns false if another node leads by now, or the
@@ -119,8 +119,8 @@ func (t *tracker) receivePending(c *consumer) {
 func (t *tracker) passPending(c *consumer, d *peer.InboundDelivery) {
 	t.resuming.RLock()
 	defer t.resuming.RUnlock()
-	c.passing.Lock()
-	defer c.passing.Unlock()
+	c.sinkMu.Lock()
+	defer c.sinkMu.Unlock()
 	c.mu.Lock()
 	if c.ended || c.pending.First() != d {
 		c.mu.Unlock()
@@ -161,8 +161,8 @@ func (t *tracker) abandonPending(c *consumer, d *peer.InboundDelivery, err error
 func (t *tracker) stopReceiving(c *consumer, end bool) {
 	t.resuming.RLock()
 	defer t.resuming.RUnlock()
-	c.passing.Lock()
-	defer c.passing.Unlock()
+	c.sinkMu.Lock()
+	defer c.sinkMu.Unlock()
 	c.mu.Lock()
 	c.stopped, c.ended = true, c.ended || end
 	dropped := c.pending.Drop(nil)

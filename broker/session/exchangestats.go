@@ -86,8 +86,8 @@ func (cs *ExchangeCounters) EachExchange(v *meta.View) (all []ExchangeStats) {
 	return all
 }
 
-// exchangeCacheMax is how many exchanges a Cache remembers.
-const exchangeCacheMax = 64
+// maxCachedExchanges is how many exchanges a Cache remembers.
+const maxCachedExchanges = 64
 
 // exchangeCounterCache lets one session count without a lock. Most clients publish to few exchanges.
 type exchangeCounterCache struct {
@@ -113,7 +113,7 @@ func (k *exchangeCounterCache) Count(cs *ExchangeCounters, vhost string, exchang
 		n := exchangeKey{vhost, string(exchange)}
 		c = cs.get(n)
 		next := map[string]*exchangeCounter{}
-		if known != nil && len(*known) < exchangeCacheMax {
+		if known != nil && len(*known) < maxCachedExchanges {
 			maps.Copy(next, *known)
 		}
 		next[n.exchange] = c

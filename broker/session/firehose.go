@@ -17,8 +17,8 @@ const traceExchange = "amq.rabbitmq.trace"
 
 // Bounds of the events that wait to be published. Further events are dropped: tracing never blocks.
 const (
-	eventsMax     = 4096
-	eventBytesMax = 16 << 20
+	maxTraceEvents = 4096
+	maxTraceBytes  = 16 << 20
 )
 
 // traceEvent is a publish or a delivery.
@@ -55,7 +55,7 @@ func (t *firehoseTracer) Trace(e traceEvent) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.waiting) >= eventsMax || int64(t.bytes) >= min(eventBytesMax, t.Account.Limit()/2) {
+	if len(t.waiting) >= maxTraceEvents || int64(t.bytes) >= min(maxTraceBytes, t.Account.Limit()/2) {
 		t.dropped++
 		return
 	}

@@ -13,11 +13,11 @@ func TestTracerDropsEventsBeyondItsBounds(t *testing.T) {
 	b.running = true // but no goroutine publishes
 	b.mu.Unlock()
 	c := append(mq.NewContent("", "q", []byte{0, 0}, 1), 'x')
-	for range eventsMax + 5 {
+	for range maxTraceEvents + 5 {
 		b.Trace(traceEvent{VHost: "/", Content: c})
 	}
-	big := append(mq.NewContent("", "q", []byte{0, 0}, eventBytesMax), strings.Repeat("x", eventBytesMax)...)
-	if b.mu.Lock(); len(b.waiting) != eventsMax || b.dropped != 5 {
+	big := append(mq.NewContent("", "q", []byte{0, 0}, maxTraceBytes), strings.Repeat("x", maxTraceBytes)...)
+	if b.mu.Lock(); len(b.waiting) != maxTraceEvents || b.dropped != 5 {
 		t.Errorf("%d wait, %d dropped", len(b.waiting), b.dropped)
 	}
 	b.waiting, b.bytes = nil, 0
@@ -27,6 +27,6 @@ func TestTracerDropsEventsBeyondItsBounds(t *testing.T) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.waiting) != 1 {
-		t.Errorf("%d messages of %d bytes wait", len(b.waiting), eventBytesMax)
+		t.Errorf("%d messages of %d bytes wait", len(b.waiting), maxTraceBytes)
 	}
 }

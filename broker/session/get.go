@@ -65,9 +65,9 @@ type getResult struct {
 // requestGet asks the leader for one message, and records it as held.
 func (s *Session) requestGet(ctx context.Context, q *meta.Queue, noAck bool) (r getResult, err error) {
 	h, c := s.home, s.getter(q)
-	asked := c.group()
+	requestGroup := c.group()
 	request := func(incarnation mq.IncarnationID) []byte {
-		asked = c.group()
+		requestGroup = c.group()
 		body := fields.AppendUint(fields.AppendUint(nil, uint64(q.ID)), uint64(incarnation))
 		return fields.AppendBool(fields.AppendUint(body, uint64(c.id)), noAck)
 	}
@@ -75,7 +75,7 @@ func (s *Session) requestGet(ctx context.Context, q *meta.Queue, noAck bool) (r 
 	on := &peer.OnReply{
 		Accept: func(from mq.NodeID, response []byte) bool {
 			r, malformed = readGetResult(c, from, response)
-			valid := !r.ok || noAck || h.tracker.hold(c, asked, from, r.d.Seq)
+			valid := !r.ok || noAck || h.tracker.hold(c, requestGroup, from, r.d.Seq)
 			if !valid && r.body != nil {
 				h.peers.Release(r.body)
 			}
@@ -84,7 +84,7 @@ func (s *Session) requestGet(ctx context.Context, q *meta.Queue, noAck bool) (r 
 		Late: func(from mq.NodeID, response []byte) {
 			if r, err := readGetResult(c, from, response); err == nil {
 				// A former leader's checkout is void, and c may hold the message from the present one.
-				r.ok = r.ok && !noAck && h.tracker.hold(c, asked, from, r.d.Seq)
+				r.ok = r.ok && !noAck && h.tracker.hold(c, requestGroup, from, r.d.Seq)
 				s.undoGet(c, &r, noAck)
 			}
 		},
@@ -118,13 +118,13 @@ func (s *Session) fetchBody(ctx context.Context, r *getResult, noAck bool) (err 
 
 // withoutDeadline returns a context that ends only if ctx is cancelled before its deadline.
 func withoutDeadline(ctx context.Context) (_ context.Context, stop func()) {
-	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	forget := context.AfterFunc(ctx, func() {
+	detached, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stopAfter := context.AfterFunc(ctx, func() {
 		if errors.Is(ctx.Err(), context.Canceled) {
 			cancel()
 		}
 	})
-	return longer, func() { forget(); cancel() }
+	return detached, func() { stopAfter(); cancel() }
 }
 
 // undoGet requeues a message that will not reach the client.
@@ -133,7 +133,7 @@ func (s *Session) undoGet(c *consumer, r *getResult, noAck bool) {
 		s.home.peers.Release(r.body)
 	}
 	if r.ok && !noAck {
-		s.home.tracker.giveBack(returned{peer.FrameReturn, c, []mq.Held{r.d.Held()}})
+		s.home.tracker.returnMessages(returnBatch{peer.FrameReturn, c, []mq.Held{r.d.Held()}})
 	}
 }
 

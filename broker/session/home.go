@@ -161,7 +161,7 @@ func (h *Home) Frame(from mq.NodeID, kind byte, frame []byte, p *fields.Reader) 
 	case peer.FrameLead:
 		h.tracker.handleLead(from, p)
 	case peer.FrameAgain:
-		h.tracker.handleAgain(from, p)
+		h.tracker.handleResend(from, p)
 	case peer.FrameResults:
 		if h.Outboxes.Results(p, func(g mq.GroupID) { h.tracker.resume(g, from) }); p.Err() != nil {
 			h.slog.Warn("dropped malformed publish results")
@@ -224,9 +224,9 @@ func (h *Home) Changed(c meta.Change) {
 		v := h.meta.View()
 		h.sessions.each(func(s *Session) { s.traced.Store(v.Tracing(s.vhost)) })
 	case meta.VHostDeleted:
-		h.sessions.force(func(s *Session) bool { return s.vhost == c.Name }, "vhost '%s' is down", c.Name)
+		h.sessions.closeMatching(func(s *Session) bool { return s.vhost == c.Name }, "vhost '%s' is down", c.Name)
 	case meta.UserDeleted:
-		h.sessions.force(func(s *Session) bool { return s.user == c.Name && !s.external.Load() }, "user '%s' is deleted", c.Name)
+		h.sessions.closeMatching(func(s *Session) bool { return s.user == c.Name && !s.external.Load() }, "user '%s' is deleted", c.Name)
 	}
 }
 
@@ -263,7 +263,7 @@ func (h *Home) Open(ctx context.Context, user mq.User, vhost string, forced func
 		return nil, err
 	}
 	s := &Session{
-		home: h, vhost: vhost, user: user.Name, forced: forced,
+		home: h, vhost: vhost, user: user.Name, closeConn: forced,
 		consumers: map[mq.ConsumerID]*consumer{}, getters: map[mq.QueueID]*consumer{}, exclusive: map[mq.QueueID]struct{}{},
 	}
 	if err := h.sessions.add(s, user); err != nil {

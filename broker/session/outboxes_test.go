@@ -14,20 +14,20 @@ import (
 	"warren/mq"
 )
 
-// noLane is that of a node on its own.
-type noLane struct{}
+// nopLane is that of a node on its own.
+type nopLane struct{}
 
-func (noLane) Self() mq.NodeID                        { return "node" }
-func (noLane) Send(mq.NodeID, []byte) bool            { return false }
-func (noLane) Peers() []mq.NodeID                     { return nil }
-func (noLane) Dead(mq.NodeID) bool                    { return false }
-func (l noLane) Give(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
-func (noLane) Buffers() *buffer.Pool                  { return nil }
-func (noLane) Away(mq.NodeID) time.Duration           { return 0 }
+func (nopLane) Self() mq.NodeID                        { return "node" }
+func (nopLane) Send(mq.NodeID, []byte) bool            { return false }
+func (nopLane) Peers() []mq.NodeID                     { return nil }
+func (nopLane) Dead(mq.NodeID) bool                    { return false }
+func (l nopLane) Give(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
+func (nopLane) Buffers() *buffer.Pool                  { return nil }
+func (nopLane) Away(mq.NodeID) time.Duration           { return 0 }
 
 func TestOutboxNeedsAnIncarnation(t *testing.T) {
 	log, now := slog.New(slog.DiscardHandler), func() int64 { return 0 }
-	peers := peer.New(noLane{}, func(mq.GroupID) bool { return false })
+	peers := peer.New(nopLane{}, func(mq.GroupID) bool { return false })
 	b := New(peers, metadata.New(peers, metadata.Options{NowMs: now, Log: log}), Options{NowMs: now, Log: log})
 	// A group can be led here, and have dead letters, before this node has an
 	// incarnation. All such nodes would count their batches under the same name.
@@ -39,13 +39,13 @@ func TestOutboxNeedsAnIncarnation(t *testing.T) {
 // Nothing would end such an outbox, and a dead letter in it would wait for ever.
 func TestOutboxNotCreatedForIncarnationThatEndsMeanwhile(t *testing.T) {
 	log, now := slog.New(slog.DiscardHandler), func() int64 { return 0 }
-	peers := peer.New(noLane{}, func(mq.GroupID) bool { return false })
+	peers := peer.New(nopLane{}, func(mq.GroupID) bool { return false })
 	m := metadata.New(peers, metadata.Options{NowMs: now, Log: log, Changed: func([]meta.Change) {}})
 	h := New(peers, m, Options{NowMs: now, Log: log})
 	h.Begin(1, 2)
 	h.tracker.resuming.RLock() // as during a delivery
-	made := make(chan error)
-	go func() { _, err := h.Outboxes.Open(mq.LocalGroup(1)); made <- err }()
+	result := make(chan error)
+	go func() { _, err := h.Outboxes.Open(mq.LocalGroup(1)); result <- err }()
 	for h.tracker.resuming.TryRLock() { // fails once the goroutine waits for the lock
 		h.tracker.resuming.RUnlock()
 		runtime.Gosched()
@@ -53,7 +53,7 @@ func TestOutboxNotCreatedForIncarnationThatEndsMeanwhile(t *testing.T) {
 	m.Apply([]peer.LogEntry{{Index: 1, Term: 1, Data: meta.AppendEntry(nil, 1, 0)}}) // a View without run 1
 	h.Changed(meta.IncarnationEnded{Incarnation: 1})
 	h.tracker.resuming.RUnlock()
-	if err := <-made; !errors.Is(err, peer.ErrGroupGone) {
+	if err := <-result; !errors.Is(err, peer.ErrGroupGone) {
 		t.Errorf("got %v, want that the group is gone", err)
 	}
 }

@@ -21,7 +21,7 @@ type Placer struct {
 	add   func(context.Context) error // see Options.AddStreamGroups
 
 	// With a shared counter, a client that alternates streams and queues would fill every second group.
-	queueTurn, streamTurn atomic.Uint32
+	queueCounter, streamCounter atomic.Uint32
 }
 
 // PrepareStreams adds the stream groups before the cluster's first stream.
@@ -61,9 +61,9 @@ func (p *Placer) awaitFirstLevel(ctx context.Context) *meta.View {
 // leads, so that a client's messages do not cross the network twice. With
 // x-queue-leader-locator=balanced it uses all groups that have a leader.
 func (p *Placer) GroupFor(_, _ string, args mq.Table) mq.GroupID {
-	groups, turn := meta.QueueGroups(p.view()), &p.queueTurn
+	groups, counter := meta.QueueGroups(p.view()), &p.queueCounter
 	if meta.DeclaresStream(args) {
-		groups, turn = meta.StreamGroups(p.view()), &p.streamTurn
+		groups, counter = meta.StreamGroups(p.view()), &p.streamCounter
 	}
 	if len(groups) == 0 {
 		return 0
@@ -72,19 +72,19 @@ func (p *Placer) GroupFor(_, _ string, args mq.Table) mq.GroupID {
 	if locator, _ := args.String("x-queue-leader-locator"); locator != "balanced" {
 		groups = p.prefer(groups, func(leader mq.NodeID) bool { return leader == p.peers.Self() })
 	}
-	return groups[int(turn.Add(1))%len(groups)].ID
+	return groups[int(counter.Add(1))%len(groups)].ID
 }
 
 // prefer returns the groups whose leader matches, or all groups if none does.
 func (p *Placer) prefer(groups []meta.Group, match func(leader mq.NodeID) bool) []meta.Group {
-	some := slices.DeleteFunc(slices.Clone(groups), func(g meta.Group) bool {
+	preferred := slices.DeleteFunc(slices.Clone(groups), func(g meta.Group) bool {
 		k, _ := p.peers.Leader(g.ID)
 		return !match(k.Node)
 	})
-	if len(some) == 0 {
+	if len(preferred) == 0 {
 		return groups
 	}
-	return some
+	return preferred
 }
 
 // locate reports where a queue is, relative to this node.

@@ -18,8 +18,8 @@ import (
 	"warren/mq/format"
 )
 
-// routeCacheMax is how many routes a session keeps.
-const routeCacheMax = 1024
+// maxCachedRoutes is how many routes a session keeps.
+const maxCachedRoutes = 1024
 
 // routeCache keeps where a session's messages went, for as long as the
 // metadata does not change.
@@ -53,8 +53,8 @@ func (c *routeCache) keyOf(p *mq.Publish) []byte {
 	return c.key
 }
 
-// forget has every route looked up again, and with it whether the user may publish there.
-func (c *routeCache) forget() {
+// reset has every route looked up again, and with it whether the user may publish there.
+func (c *routeCache) reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.view, c.known = nil, nil
@@ -66,7 +66,7 @@ func (c *routeCache) put(v *meta.View, p *mq.Publish, t route.Result) {
 	if c.view != v {
 		return
 	}
-	if len(c.known) >= routeCacheMax || c.known == nil {
+	if len(c.known) >= maxCachedRoutes || c.known == nil {
 		c.known = map[string]route.Result{}
 	}
 	c.known[string(c.keyOf(p))] = t
@@ -150,8 +150,8 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, sure, blockable bo
 		m.Flags |= queue.Persistent
 	}
 	w := outbox.Waiter{Confirm: p.Confirm, Tag: p.Tag, Unconfirmed: p.Unconfirmed}
-	nowhere := route.HistoryOnly(targets)
-	if nowhere {
+	historyOnly := route.HistoryOnly(targets)
+	if historyOnly {
 		w = outbox.Waiter{} // kept for later, but no queue gets it now
 	}
 	if len(targets) > 1 && w.Confirm != nil {
@@ -168,7 +168,7 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, sure, blockable bo
 			return 0, err
 		}
 	}
-	if nowhere {
+	if historyOnly {
 		return mq.Unroutable, nil
 	}
 	p.Copied = !traced && !replies // these two use it later
@@ -242,7 +242,7 @@ func (s *Session) route(ctx context.Context, p *mq.Publish, sure bool) (t route.
 		return t, more, err
 	}
 	if !known || len(more.Keys) > 0 {
-		t, err = s.lookUp(v, p, more.Keys)
+		t, err = s.findRoute(v, p, more.Keys)
 	}
 	if err != nil || len(t.Targets) > 0 || sure || !p.Mandatory || isReply(p, more.Keys) {
 		return t, more, err
@@ -256,13 +256,13 @@ func (s *Session) route(ctx context.Context, p *mq.Publish, sure bool) (t route.
 	if more, err = s.checkPublish(v, p, false); err != nil {
 		return t, more, err
 	}
-	t, err = s.lookUp(v, p, more.Keys)
+	t, err = s.findRoute(v, p, more.Keys)
 	return t, more, err
 }
 
-// lookUp walks from an exchange that is there. more are routing keys beside the message's own.
+// findRoute walks from an exchange that is there. more are routing keys beside the message's own.
 // The message has passed its checks as of v: a cached route stands for those of exchange and key.
-func (s *Session) lookUp(v *meta.View, p *mq.Publish, more [][]byte) (route.Result, error) {
+func (s *Session) findRoute(v *meta.View, p *mq.Publish, more [][]byte) (route.Result, error) {
 	x, key := v.Exchange(s.vhost, string(exchangeOf(p))), p.Content.RoutingKey()
 	if p.Direct() {
 		key = []byte(p.Mark.Queue)

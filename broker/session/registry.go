@@ -92,11 +92,11 @@ func (r *registry) each(visit func(*Session)) {
 	}
 }
 
-// force closes the connections of the sessions that match. why is RabbitMQ's text.
-func (r *registry) force(match func(*Session) bool, why, name string) {
+// closeMatching closes the connections of the sessions that match. why is RabbitMQ's text.
+func (r *registry) closeMatching(match func(*Session) bool, format, name string) {
 	r.each(func(s *Session) {
 		if match(s) {
-			s.force(mq.Errorf(mq.ConnectionForced, why, name))
+			s.forceClose(mq.Errorf(mq.ConnectionForced, format, name))
 		}
 	})
 }
@@ -123,19 +123,19 @@ type scope struct {
 func (r *registry) countLocked(s *Session, channels bool, n int64) {
 	for _, vhost := range slices.Compact([]string{"", s.vhost}) {
 		for _, user := range slices.Compact([]string{"", s.user}) {
-			of := scope{vhost, user, channels}
-			if r.counts[of] += n; r.counts[of] == 0 {
-				delete(r.counts, of)
+			key := scope{vhost, user, channels}
+			if r.counts[key] += n; r.counts[key] == 0 {
+				delete(r.counts, key)
 			}
 		}
 	}
 }
 
 // count counts on this node.
-func (r *registry) count(of scope) int64 {
+func (r *registry) count(key scope) int64 {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return r.counts[of]
+	return r.counts[key]
 }
 
 // countTimeout is how long other nodes have to report their counts. A silent node counts as zero.
@@ -143,12 +143,12 @@ const countTimeout = 500 * time.Millisecond
 
 // countCluster counts on all nodes. A caller adds its own connection or channel first, so a limit
 // is never exceeded. If several callers compete for the last place, all of them may be refused.
-func (r *registry) countCluster(ctx context.Context, of scope) int64 {
+func (r *registry) countCluster(ctx context.Context, key scope) int64 {
 	var n atomic.Int64
-	n.Store(r.count(of))
+	n.Store(r.count(key))
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
-	body := fields.AppendBool(fields.AppendString(fields.AppendString(nil, of.vhost), of.user), of.channels)
+	body := fields.AppendBool(fields.AppendString(fields.AppendString(nil, key.vhost), key.user), key.channels)
 	var requests sync.WaitGroup
 	for _, node := range r.peers.Peers() {
 		requests.Go(func() {
@@ -165,12 +165,12 @@ func (r *registry) countCluster(ctx context.Context, of scope) int64 {
 
 // serveCount responds to a peer.CallTally.
 func (r *registry) serveCount(a peer.Request, p *fields.Reader) {
-	of := scope{p.Text(), p.Text(), p.Bool()}
+	key := scope{p.Text(), p.Text(), p.Bool()}
 	if p.Err() != nil {
 		a.Fail(peer.ErrFrame)
 		return
 	}
-	a.OK(fields.AppendUint(nil, uint64(max(0, r.count(of)))))
+	a.OK(fields.AppendUint(nil, uint64(max(0, r.count(key)))))
 }
 
 // queueCreated gives an exclusive queue to its session. If the declare timed out and the session
@@ -216,9 +216,9 @@ func (r *registry) deleteOrphans(queues []mq.QueueID) {
 
 // deleteQueues deletes queues in as few metadata entries as possible.
 func (r *registry) deleteQueues(ctx context.Context, queues []mq.QueueID) error {
-	for some := range slices.Chunk(queues, meta.OpsMax) {
-		ops := make([]meta.Op, 0, len(some))
-		for _, id := range some {
+	for chunk := range slices.Chunk(queues, meta.OpsMax) {
+		ops := make([]meta.Op, 0, len(chunk))
+		for _, id := range chunk {
 			ops = append(ops, meta.QueueDelete{IfID: id})
 		}
 		if _, err := r.meta.Propose(ctx, ops...); err != nil {

@@ -34,7 +34,7 @@ func addSession(t *testing.T, h *Home) *Session {
 
 func TestCheckingLimitsDoesNotSlowWithOtherConnections(t *testing.T) {
 	costtest.Linear(t, 6400, func(n int) func() {
-		h := newHome(noLane{}, Rules{ConnectionMax: n, ChannelMax: n})
+		h := newHome(nopLane{}, Rules{ConnectionMax: n, ChannelMax: n})
 		return func() {
 			for range n {
 				s := addSession(t, h)
@@ -49,16 +49,16 @@ func TestCheckingLimitsDoesNotSlowWithOtherConnections(t *testing.T) {
 	})
 }
 
-func TestChannelsEndOnceWithTheirSession(t *testing.T) {
-	h := newHome(noLane{}, Rules{})
+func TestChannelCountReleasedOnceOnRemove(t *testing.T) {
+	h := newHome(nopLane{}, Rules{})
 	ending, other := addSession(t, h), addSession(t, h)
 	h.sessions.addChannels(ending, 2)
 	h.sessions.addChannels(other, 3)
 	h.sessions.remove(ending)
 	ending.CloseChannel()
-	for of, want := range map[scope]int64{{}: 1, {vhost: "/"}: 1, {user: "other"}: 0, {channels: true}: 3, {user: "guest", channels: true}: 3} {
-		if got := h.sessions.count(of); got != want {
-			t.Errorf("%+v: %d, want %d", of, got, want)
+	for key, want := range map[scope]int64{{}: 1, {vhost: "/"}: 1, {user: "other"}: 0, {channels: true}: 3, {user: "guest", channels: true}: 3} {
+		if got := h.sessions.count(key); got != want {
+			t.Errorf("%+v: %d, want %d", key, got, want)
 		}
 	}
 }

@@ -89,9 +89,9 @@ func (t *tracker) releaseHold(o *outbox.Sender, id mq.QueueID, attempt uint64) {
 	for _, r := range t.keptReturns.take(id) {
 		t.sendReturnedLocked(r)
 	}
-	later := o.Release(id, attempt)
+	deferred := o.Release(id, attempt)
 	t.resuming.Unlock()
-	for _, do := range later {
+	for _, do := range deferred {
 		do()
 	}
 }
@@ -113,11 +113,11 @@ func (t *tracker) moveEnded(c *meta.QueueRegrouped) {
 
 // followQueue resumes a moved queue's consumers in its new group. It returns callbacks that must run
 // without resuming.
-func (t *tracker) followQueue(q *meta.Queue, old, next *outbox.Sender) (later []func()) {
+func (t *tracker) followQueue(q *meta.Queue, old, next *outbox.Sender) (deferred []func()) {
 	t.resuming.Lock()
 	defer t.resuming.Unlock()
-	moved := t.consumers.regroup(q)
-	t.followed = max(t.followed, q.Arrived)
+	moved := t.consumers.relocateQueue(q)
+	t.lastRelocation = max(t.lastRelocation, q.Arrived)
 	t.resumes[q.Group]++ // concurrent attach requests are repeated
 	kept := t.keptReturns.take(q.ID)
 	returns := fields.AppendUint(nil, uint64(len(kept)))
@@ -127,7 +127,7 @@ func (t *tracker) followQueue(q *meta.Queue, old, next *outbox.Sender) (later []
 	if old == nil || next == nil {
 		return nil // this node has no incarnation, so its clients have nothing to settle
 	}
-	settled, later := old.Left(q.ID)
+	settled, deferred := old.Left(q.ID)
 	for _, s := range settled {
 		next.Add(q.ID, s)
 	}
@@ -140,18 +140,18 @@ func (t *tracker) followQueue(q *meta.Queue, old, next *outbox.Sender) (later []
 		// An older leader ignores the returns: it finds the messages ready, and counts no attempt.
 		t.peers.Send(k.Node, slices.Concat(f, unread, returns, tail))
 	}
-	return later
+	return deferred
 }
 
 // keepReturnLocked keeps a return if its queue is about to move, and reports whether it did.
-func (t *tracker) keepReturnLocked(r returned) bool {
+func (t *tracker) keepReturnLocked(r returnBatch) bool {
 	id, o := r.held[0].Queue, t.outboxes.Get(t.groupOfHeld(r.c, &r.held[0]))
 	switch {
 	case o == nil:
 		return false
 	case r.kind == peer.FrameReject: // it has no place to keep, and an older leader must not miss it
 		return o.Later(id, func() {
-			t.giveBack(r)
+			t.returnMessages(r)
 			r.c.forgetIfIdle()
 		})
 	case !o.Later(id, r.c.forgetIfIdle):
@@ -166,14 +166,14 @@ func (t *tracker) keepReturnLocked(r returned) bool {
 // of the settlements, publishes and requests that came after them.
 type keptReturns struct {
 	mu sync.Mutex
-	of map[mq.QueueID][]returned
+	of map[mq.QueueID][]returnBatch
 }
 
-func (k *keptReturns) add(id mq.QueueID, r returned) {
+func (k *keptReturns) add(id mq.QueueID, r returnBatch) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.of == nil {
-		k.of = map[mq.QueueID][]returned{}
+		k.of = map[mq.QueueID][]returnBatch{}
 	}
 	k.of[id] = append(k.of[id], r)
 }
@@ -184,7 +184,7 @@ func (k *keptReturns) has(id mq.QueueID) bool {
 	return len(k.of[id]) > 0
 }
 
-func (k *keptReturns) take(id mq.QueueID) []returned {
+func (k *keptReturns) take(id mq.QueueID) []returnBatch {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	kept := k.of[id]

@@ -44,8 +44,8 @@ func (s *Session) replay(ctx context.Context, x *meta.Exchange, to meta.Binding)
 	reached := map[mq.QueueID]bool{}
 	for p := fields.Read(r); p.More(); {
 		m := route.Message{Flags: p.Byte(), Priority: p.Byte()}
-		content, sound := mq.ParseContent(slices.Clone(p.Bytes()))
-		if !sound || p.Err() != nil {
+		content, valid := mq.ParseContent(slices.Clone(p.Bytes()))
+		if !valid || p.Err() != nil {
 			return peer.ErrFrame
 		}
 		m.Content, m.TTLMs = content, format.TTL(content)

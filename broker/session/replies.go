@@ -28,10 +28,10 @@ func (s *Session) Replies(to mq.Sink) (mq.ConsumerID, string, error) {
 // removeRequester ends a consumer of direct replies, if it belongs to this session.
 func (s *Session) removeRequester(id mq.ConsumerID) {
 	s.mu.Lock()
-	_, mine := s.requesters[id]
+	_, owned := s.requesters[id]
 	delete(s.requesters, id)
 	s.mu.Unlock()
-	if mine {
+	if owned {
 		s.home.Replies.Remove(id)
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"warren/mq"
 )
 
-// closeWait is how long Close waits for a session's consumers and exclusive queues to go.
-const closeWait = 5 * time.Second
+// closeTimeout is how long Close waits for a session's consumers and exclusive queues to go.
+const closeTimeout = 5 * time.Second
 
 var errSessionClosed = mq.Errorf(mq.ConnectionForced, "the connection is closed")
 
@@ -27,8 +27,8 @@ type Session struct {
 	conn         uint64
 	owner        uint64 // of its claims
 	topology     *topology.Editor
-	forced       func(*mq.Error) // closes the connection
-	forcing      sync.Once
+	closeConn    func(*mq.Error) // closes the connection
+	closeOnce    sync.Once
 	routes       routeCache
 	unrouted     unroutedQueue
 	exchanges    exchangeCounterCache
@@ -52,8 +52,8 @@ type Session struct {
 func (s *Session) start(conn uint64, user mq.User) {
 	h := s.home
 	s.conn, s.owner = conn, claimOwner(user.Name)
-	who := topology.Identity{User: user, VHost: s.vhost, Conn: conn, Incarnation: h.peers.IncarnationID}
-	s.topology = topology.New(h.meta, h.Queues, h.Placer, who, s.replay)
+	identity := topology.Identity{User: user, VHost: s.vhost, Conn: conn, Incarnation: h.peers.IncarnationID}
+	s.topology = topology.New(h.meta, h.Queues, h.Placer, identity, s.replay)
 	s.topology.LimitBy(func() (int, int) { q := h.rules.Load().Quota; return q.Queues, q.Exchanges })
 	s.setPermissions(user)
 }
@@ -80,7 +80,7 @@ func (s *Session) CheckConsumer(id mq.ConsumerID) error {
 func (s *Session) setPermissions(user mq.User) {
 	s.topology.Access().Renew(user)
 	s.external.Store(user.Rights != nil)
-	s.routes.forget()
+	s.routes.reset()
 }
 
 // scheduleExpiry closes the connection when its login expires.
@@ -95,24 +95,24 @@ func (s *Session) scheduleExpiry(user mq.User) {
 		return
 	}
 	s.expiry = time.AfterFunc(time.Until(user.Rights.Until()), func() {
-		s.force(mq.Errorf(mq.ConnectionForced, "the credentials of user '%s' have expired", s.user))
+		s.forceClose(mq.Errorf(mq.ConnectionForced, "the credentials of user '%s' have expired", s.user))
 	})
 }
 
-// force closes the client's connection. Only the first reason counts.
-func (s *Session) force(err *mq.Error) { s.forcing.Do(func() { s.forced(err) }) }
+// forceClose closes the client's connection. Only the first reason counts.
+func (s *Session) forceClose(err *mq.Error) { s.closeOnce.Do(func() { s.closeConn(err) }) }
 
 // checkConnectionLimits refuses a registered session that exceeds a limit.
 func (s *Session) checkConnectionLimits(ctx context.Context) error {
-	all := s.home.sessions
-	if limit := s.home.rules.Load().ConnectionMax; limit > 0 && all.count(scope{}) > int64(limit) {
+	sessions := s.home.sessions
+	if limit := s.home.rules.Load().ConnectionMax; limit > 0 && sessions.count(scope{}) > int64(limit) {
 		return mq.Errorf(mq.NotAllowed, "connection refused: node connection limit (%d) is reached", limit)
 	}
 	v := s.home.meta.View()
-	if limit, ok := v.VHostConnections(s.vhost); ok && all.countCluster(ctx, scope{vhost: s.vhost}) > limit {
+	if limit, ok := v.VHostConnections(s.vhost); ok && sessions.countCluster(ctx, scope{vhost: s.vhost}) > limit {
 		return mq.Errorf(mq.NotAllowed, "access to vhost '%s' refused for user '%s': connection limit (%d) is reached", s.vhost, s.user, limit)
 	}
-	if limit, ok := v.UserConnections(s.user); ok && all.countCluster(ctx, scope{user: s.user}) > limit {
+	if limit, ok := v.UserConnections(s.user); ok && sessions.countCluster(ctx, scope{user: s.user}) > limit {
 		return mq.Errorf(mq.NotAllowed, "connection refused for user '%s': user connection limit (%d) is reached", s.user, limit)
 	}
 	return nil
@@ -221,7 +221,7 @@ func (s *Session) Close() error {
 		s.removeRequester(id)
 	}
 	s.Flush()
-	ctx, cancel := context.WithTimeout(context.Background(), closeWait)
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	var detaching sync.WaitGroup
 	for _, c := range ending {

@@ -45,25 +45,25 @@ func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 }
 
 const (
-	// rangeMax is how many deliveries are settled as one range, and how many a session rejects or
+	// maxRangeLength is how many deliveries are settled as one range, and how many a session rejects or
 	// requeues before it waits for their leader.
-	rangeMax = 1 << 13
-	// paceWait bounds that wait, because settlements must proceed if the leader hangs.
-	paceWait = time.Second
+	maxRangeLength = 1 << 13
+	// paceTimeout bounds that wait, because settlements must proceed if the leader hangs.
+	paceTimeout = time.Second
 )
 
-// pace adds rejected or requeued messages of one consumer to a count. After every rangeMax it calls
+// pace adds rejected or requeued messages of one consumer to a count. After every maxRangeLength it calls
 // wait with their leader, if there is one. They are cheap to send, but the shard handles them one by
 // one while the work of other clients waits.
 func (s *Session) pace(ctx context.Context, count *atomic.Int64, held []mq.Held, wait func(context.Context, mq.NodeID, mq.GroupID)) {
-	if count.Add(int64(len(held))) < rangeMax {
+	if count.Add(int64(len(held))) < maxRangeLength {
 		return
 	}
 	count.Store(0)
 	h := s.home
 	g := h.tracker.groupOfHeld(h.consumers.get(held[0].Consumer), &held[0])
 	if leader, ok := h.peers.Leader(g); ok {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), paceWait) // a connection that ends has a short deadline
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), paceTimeout) // a connection that ends has a short deadline
 		defer cancel()
 		wait(ctx, leader.Node, g)
 	}
@@ -72,7 +72,7 @@ func (s *Session) pace(ctx context.Context, count *atomic.Int64, held []mq.Held,
 // rangeLength counts the leading deliveries that have one consumer and consecutive sequence numbers.
 func rangeLength(h []mq.Held) int {
 	n := 1
-	for n < min(len(h), rangeMax) && h[n].Consumer == h[0].Consumer && h[n].Queue == h[0].Queue && h[n].Seq == h[n-1].Seq+1 {
+	for n < min(len(h), maxRangeLength) && h[n].Consumer == h[0].Consumer && h[n].Queue == h[0].Queue && h[n].Seq == h[n-1].Seq+1 {
 		n++
 	}
 	return n
@@ -92,7 +92,7 @@ func (s *Session) settleRange(v mq.Verdict, held []mq.Held, w outbox.Waiter) *ou
 	rejected := v == mq.Discard && h.meta.View().Level() >= meta.LevelHandovers // the leader decides its fate
 	var o *outbox.Sender
 	if v == mq.Discard && !rejected && s.mayDeadLetter(first.Queue) {
-		h.tracker.giveBack(returned{peer.FrameReject, c, slices.Clone(held)})
+		h.tracker.returnMessages(returnBatch{peer.FrameReject, c, slices.Clone(held)})
 	} else {
 		o = h.tracker.settle(c, first, outbox.Settled{First: first.Seq, Last: held[len(held)-1].Seq, Rejected: rejected, W: w})
 	}
@@ -112,9 +112,9 @@ func (t *tracker) settle(c *consumer, first *mq.Held, r outbox.Settled) *outbox.
 	g := t.groupOfHeld(c, first)
 	o, err := t.outboxes.Open(g)
 	t.resuming.RLock()
-	for now := t.groupOfHeld(c, first); now != g; now = t.groupOfHeld(c, first) { // the queue has moved
+	for current := t.groupOfHeld(c, first); current != g; current = t.groupOfHeld(c, first) { // the queue has moved
 		t.resuming.RUnlock()
-		g = now
+		g = current
 		o, err = t.outboxes.Open(g)
 		t.resuming.RLock()
 	}
@@ -164,8 +164,8 @@ func (s *Session) returnFrame(v mq.Verdict) byte {
 	return 0
 }
 
-// returnsMax is how many messages go back in one frame.
-const returnsMax = 1 << 14
+// maxReturnsPerFrame is how many messages go back in one frame.
+const maxReturnsPerFrame = 1 << 14
 
 // requeue puts messages back to their place. The leader delivers after each frame, so the
 // messages go in the order of their queue, in as few frames as that allows.
@@ -175,26 +175,26 @@ func (s *Session) requeue(ctx context.Context, kind byte, held []mq.Held) {
 	})
 	for len(held) > 0 {
 		n := 1
-		for n < min(len(held), returnsMax) && held[n].Queue == held[0].Queue && held[n].Consumer == held[0].Consumer {
+		for n < min(len(held), maxReturnsPerFrame) && held[n].Queue == held[0].Queue && held[n].Consumer == held[0].Consumer {
 			n++
 		}
 		c := s.home.consumers.get(held[0].Consumer)
-		s.home.tracker.giveBack(returned{kind, c, held[:n]})
+		s.home.tracker.returnMessages(returnBatch{kind, c, held[:n]})
 		c.forgetIfIdle()
 		s.pace(ctx, &s.requeues, held[:n], s.home.peers.Barrier)
 		held = held[n:]
 	}
 }
 
-// returned are messages that one consumer gives back, with a kind of frame. c may be nil.
-type returned struct {
+// returnBatch are messages that one consumer gives back, with a kind of frame. c may be nil.
+type returnBatch struct {
 	kind byte
 	c    *consumer
 	held []mq.Held
 }
 
 // release ends the consumer's hold on the messages, and lists them for their leader.
-func (r returned) release() peer.Unacked {
+func (r returnBatch) release() peer.Unacked {
 	seqs := make([]mq.Seq, len(r.held))
 	for i := range r.held {
 		if seqs[i] = r.held[i].Seq; r.c != nil {
@@ -204,10 +204,10 @@ func (r returned) release() peer.Unacked {
 	return peer.Unacked{Queue: r.held[0].Queue, Consumer: r.held[0].Consumer, Seqs: seqs}
 }
 
-// giveBack returns messages to the leader, to be requeued or (FrameReject) dead-lettered. If there
+// returnMessages returns messages to the leader, to be requeued or (FrameReject) dead-lettered. If there
 // is no leader, or the frame is lost, the next resume does not list them and they become ready
 // again. A rejected message is then redelivered rather than lost.
-func (t *tracker) giveBack(r returned) {
+func (t *tracker) returnMessages(r returnBatch) {
 	t.resuming.RLock()
 	defer t.resuming.RUnlock()
 	if !t.keepReturnLocked(r) {
@@ -215,7 +215,7 @@ func (t *tracker) giveBack(r returned) {
 	}
 }
 
-func (t *tracker) sendReturnedLocked(r returned) {
+func (t *tracker) sendReturnedLocked(r returnBatch) {
 	u, g := r.release(), t.groupOfHeld(r.c, &r.held[0])
 	if k, ok := t.peers.Leader(g); ok {
 		t.sendReturn(r.kind, g, k, u)

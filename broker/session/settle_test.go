@@ -9,13 +9,13 @@ import (
 )
 
 // silentLane takes frames, and never has a response.
-type silentLane struct{ noLane }
+type silentLane struct{ nopLane }
 
 func (silentLane) Send(mq.NodeID, []byte) bool { return true }
 
-func TestManySettlementsWaitForTheirLeaderButNotForEver(t *testing.T) {
-	const n = 2 * returnsMax
-	for verdict, slice := range map[mq.Verdict]int{mq.Discard: rangeMax, mq.Requeue: returnsMax, mq.Ack: n} {
+func TestSettlePacingTimesOut(t *testing.T) {
+	const n = 2 * maxReturnsPerFrame
+	for verdict, slice := range map[mq.Verdict]int{mq.Discard: maxRangeLength, mq.Requeue: maxReturnsPerFrame, mq.Ack: n} {
 		synctest.Test(t, func(t *testing.T) {
 			h := newHome(silentLane{}, Rules{})
 			h.Begin(1, 1)
@@ -34,7 +34,7 @@ func TestManySettlementsWaitForTheirLeaderButNotForEver(t *testing.T) {
 				if _, left := c.prepareResume(); len(left) != want {
 					t.Errorf("verdict %v: %d messages are not sent, want %d", verdict, len(left), want)
 				}
-				<-time.After(paceWait)
+				<-time.After(paceTimeout)
 			}
 		})
 	}

@@ -79,7 +79,7 @@ func (s *Session) consumeStream(ctx context.Context, q *meta.Queue, spec mq.Cons
 		_ = c.requestAttach(attaching, false)
 	}()
 	reader.Start(c.id, h.peers.Flow, c.passToSink)
-	ctx, stop := c.briefly(ctx)
+	ctx, stop := c.withLeaderTimeout(ctx)
 	defer stop()
 	select {
 	case <-c.stream.attachEnded:
@@ -104,8 +104,8 @@ func (s *Session) addStreamConsumer(c *consumer) error {
 	return nil
 }
 
-// briefly limits a wait for the stream's leader to countWait, or to nothing if none is known.
-func (c *consumer) briefly(ctx context.Context) (context.Context, context.CancelFunc) {
+// withLeaderTimeout limits a wait for the stream's leader to countWait, or to nothing if none is known.
+func (c *consumer) withLeaderTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, known := c.session.home.peers.Leader(c.group()); !known {
 		return context.WithTimeout(ctx, 0)
 	}
@@ -123,7 +123,7 @@ func (c *consumer) cancelStream(ctx context.Context) {
 // on another node would otherwise miss.
 func (c *consumer) leaveStream(ctx context.Context) {
 	h := c.session.home
-	ctx, cancel := c.briefly(ctx)
+	ctx, cancel := c.withLeaderTimeout(ctx)
 	defer cancel()
 	<-c.stream.attachEnded // it is cancelled, and must not follow the detach
 	if c.stream.Tracks() {

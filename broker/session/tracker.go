@@ -30,9 +30,9 @@ type tracker struct {
 	// resuming is held for writing while a resume is built and sent, and for reading while a delivery,
 	// settlement or return changes the held messages. A new leader therefore learns of each message
 	// exactly once, as either held or settled.
-	resuming sync.RWMutex
-	resumes  map[mq.GroupID]uint64 // how many were sent to each group
-	followed uint64                // the metadata index of the last move whose consumers were resumed
+	resuming       sync.RWMutex
+	resumes        map[mq.GroupID]uint64 // how many were sent to each group
+	lastRelocation uint64                // the metadata index of the last move whose consumers were resumed
 }
 
 // beginIncarnation starts an incarnation, and resumes the consumers that exist (after a partition)
@@ -113,8 +113,8 @@ func (t *tracker) handleLead(from mq.NodeID, p *fields.Reader) {
 	}
 }
 
-// handleAgain sends the unanswered batches to the present leader again.
-func (t *tracker) handleAgain(from mq.NodeID, p *fields.Reader) {
+// handleResend sends the unanswered batches to the present leader again.
+func (t *tracker) handleResend(from mq.NodeID, p *fields.Reader) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
 	t.resuming.Lock()
 	defer t.resuming.Unlock()
@@ -154,7 +154,7 @@ func (t *tracker) sendResumeLocked(g mq.GroupID, to mq.NodeID, term uint64) {
 		}
 	}
 	f, unread, tail := t.appendHeldLocked(f, consumers, t.unsentSettlements(g))
-	f = fields.AppendUint(f, max(t.followed, t.meta.Followed()))
+	f = fields.AppendUint(f, max(t.lastRelocation, t.meta.Followed()))
 	t.peers.Send(to, slices.Concat(f, unread, tail))
 }
 

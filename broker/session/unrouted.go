@@ -110,8 +110,8 @@ func (set *unroutedSet) finish(ctx context.Context) int {
 func (s *Session) publishOrHold(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
 	lease := s.home.meta.Lease
 	if !s.unrouted.active.Load() {
-		brief, cancel := context.WithTimeout(ctx, holdAfter)
-		err := lease.Await(brief)
+		waitCtx, cancel := context.WithTimeout(ctx, holdAfter)
+		err := lease.Await(waitCtx)
 		if cancel(); err == nil {
 			return s.publish(ctx, p, true, true)
 		}
@@ -141,7 +141,7 @@ func (s *Session) hold(ctx context.Context, p *mq.Publish) (bool, error) {
 	if err != nil {
 		return false, nil
 	}
-	routed, err := s.lookUp(v, p, more.Keys)
+	routed, err := s.findRoute(v, p, more.Keys)
 	if err != nil || p.Mandatory && len(routed.Targets) == 0 {
 		return false, nil
 	}
