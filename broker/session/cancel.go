@@ -14,16 +14,16 @@ import (
 	"warren/mq"
 )
 
-// A consumer ends in three steps. Pause stops its deliveries, and it keeps its place in the
-// queue's list of consumers. Then its channel returns the messages that the client does not keep.
-// Only then does Cancel detach it. The lane keeps that order, so a single active consumer's successor
-// begins with the returned messages, and no returned message goes to a consumer that is ending.
+// A consumer ends in three steps. Pause stops its deliveries but leaves it in the queue's consumer list. Then
+// its channel returns the messages that the client does not keep. Finally Cancel detaches it. The lane
+// preserves that order, so a single active consumer's successor starts with the returned messages, and no
+// returned message goes to a consumer that is ending.
 //
-// A delivery without ack cannot be returned: the leader settles it as it sends it. So Pause also
-// detaches such a consumer, and waits until all its deliveries have reached its sink.
+// A no-ack delivery cannot be returned, because the leader settles it when sending it. Pause therefore also
+// detaches a no-ack consumer, and waits until all its deliveries have reached its sink.
 
-// formerLeaderTimeout is how long the end of a consumer without ack waits for a node that may
-// have led its queue, and does not respond.
+// formerLeaderTimeout is how long an ending no-ack consumer waits for an unresponsive node that may have led
+// its queue.
 const formerLeaderTimeout = time.Second
 
 // AwaitPublishes returns when this node's publishes are in a consumer's queue, and the leader has
@@ -42,11 +42,11 @@ func (s *Session) AwaitPublishes(ctx context.Context, id mq.ConsumerID) error {
 	if _, err := h.Queues.CallQueue(ctx, peer.CallBarrier, c.queue, nil); ctx.Err() != nil {
 		return err
 	}
-	return nil // a refusal is a response too: the queue is deleted, or its leader does not know the call
+	return nil // an error response is still a barrier: the queue is deleted, or its leader does not support the call
 }
 
-// Pause stops the deliveries to a consumer that is about to end. When it returns, each has
-// reached the sink or has gone back, and none follows, also after an error.
+// Pause stops the deliveries to a consumer that is about to end. On return, even with an error, every
+// delivery has reached the sink or been requeued, and no more follow.
 func (s *Session) Pause(ctx context.Context, id mq.ConsumerID) error {
 	c := s.consumer(id)
 	if c == nil || !c.pause() {
@@ -59,7 +59,7 @@ func (s *Session) Pause(ctx context.Context, id mq.ConsumerID) error {
 	if c.spec.NoAck {
 		c.setFlag(&c.leaving)
 	}
-	err := queueclient.UnlessDeleted(c.sendSettings(ctx)) // a leader obeys this even while it refuses to detach
+	err := queueclient.UnlessDeleted(c.sendSettings(ctx)) // a leader applies this even while it refuses to detach
 	if err == nil && c.spec.NoAck {
 		err = c.drain(ctx)
 	}
@@ -70,12 +70,12 @@ func (s *Session) Pause(ctx context.Context, id mq.ConsumerID) error {
 	return err
 }
 
-// drain detaches a consumer without ack, and waits for its deliveries in flight.
+// drain detaches a no-ack consumer, and waits for its deliveries in flight.
 func (c *consumer) drain(ctx context.Context) error {
 	if err := c.detach(ctx, keepHeld); err != nil {
 		return err
 	}
-	if c.resumed.Load() { // the response came behind the deliveries of the present leader only
+	if c.resumed.Load() { // the response is a barrier only for the current leader's deliveries
 		c.awaitSenders(ctx)
 	}
 	return c.awaitPending(ctx)
@@ -137,14 +137,14 @@ func (c *consumer) endWithSession(ctx context.Context) {
 	if !c.idle() {
 		mode = failHeld
 	}
-	// A leader that was not reached is not waited for again, and a new one does not learn of the consumer.
+	// Do not wait again for an unreachable leader. A new leader will not learn of the consumer.
 	if c.leaderUnreachable.Load() || c.detach(ctx, mode) != nil {
 		c.session.home.detacher.detachLater(c.asEnded(), mode)
 	}
 }
 
-// endWithQueue ends a consumer whose queue is deleted. Its deliveries without ack left the queue
-// before the deletion, and reach its sink first.
+// endWithQueue ends a consumer whose queue is deleted. Its no-ack deliveries left the queue before the
+// deletion, and reach its sink first.
 func (c *consumer) endWithQueue() {
 	end := func() {
 		if c.session.forget(c) { // a consumer that is still being attached gets a 404 instead
@@ -154,9 +154,9 @@ func (c *consumer) endWithQueue() {
 	switch {
 	case !c.spec.NoAck:
 		end()
-	case c.hasFlag(&c.leaving): // drain is running, which is why an auto-delete queue goes
+	case c.hasFlag(&c.leaving): // drain is running; its detach deleted the auto-delete queue
 	default: // the metadata may have overtaken its deliveries, also on this node's lane to itself
-		go func() { // ends with the fetches, which PieceWait bounds
+		go func() { // bounded by peer.PieceTimeout per fetched piece
 			c.awaitSenders(context.Background())
 			_ = c.awaitPending(context.Background())
 			end()
@@ -164,7 +164,7 @@ func (c *consumer) endWithQueue() {
 	}
 }
 
-// detach removes the consumer from its leader. A deleted queue is no error.
+// detach removes the consumer from its leader. A deleted queue is not an error.
 func (c *consumer) detach(ctx context.Context, mode detachMode) error {
 	return queueclient.UnlessDeleted(c.session.home.detacher.detach(ctx, c.asEnded(), mode))
 }
@@ -178,30 +178,30 @@ type detacher struct {
 	retrying sync.Map // the requests of detachLater that are in progress
 }
 
-// detachMode selects how a leader treats the messages that a detached consumer holds.
+// detachMode selects how a leader treats a detached consumer's unacknowledged messages.
 type detachMode uint8
 
 const (
 	keepHeld    detachMode = iota // the client may still settle them
-	requeueHeld                   // they go back
-	failHeld                      // they go back as failed deliveries
+	requeueHeld                   // requeue them
+	failHeld                      // requeue them as failed deliveries
 )
 
-// endedConsumer is a consumer that has ended here, and that its leader may still have.
+// endedConsumer is a consumer that has ended on this node, but may still be attached at its leader.
 type endedConsumer struct {
 	queue    *meta.Queue
 	consumer mq.ConsumerID
 	endedAt  uint64 // the metadata index at its end; 0 if that is not known
-	attached bool   // it certainly was a consumer of the queue
+	attached bool   // a leader is known to have attached it
 	late     bool   // the request is sent in the background, any time after the end
 }
 
-// detach sends a peer.CallDetach. If the held messages go back, earlier settlements are sent first.
+// detach sends a peer.CallDetach. If held messages are requeued, earlier settlements are sent first.
 func (d *detacher) detach(ctx context.Context, x endedConsumer, mode detachMode) error {
 	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
 	defer cancel()
 	if o := d.outboxes.Get(d.queues.GroupOf(x.queue)); o != nil && (mode != keepHeld || x.queue.AutoDelete) {
-		if err := o.SendSettled(ctx, x.queue.ID); err != nil { // the leader would requeue settled messages, or delete rejected ones
+		if err := o.SendSettled(ctx, x.queue.ID); err != nil { // otherwise the leader would requeue settled messages, or delete rejected ones
 			return err
 		}
 	}
@@ -215,13 +215,13 @@ func (d *detacher) detach(ctx context.Context, x endedConsumer, mode detachMode)
 	return err
 }
 
-// detachLater is detach in the background. It does not give up: a paused consumer gets no delivery
-// that would show that its leader still has it.
+// detachLater is detach in the background. It retries indefinitely, because a paused consumer gets no
+// delivery that would reveal that it is still attached.
 func (d *detacher) detachLater(x endedConsumer, mode detachMode) {
 	key := struct {
 		mq.ConsumerID
 		detachMode
-		endedAt uint64 // the request of tracker.refuse has none, and alone would keep an auto-delete queue
+		endedAt uint64 // 0 in tracker.refuse's request, which alone would not delete an auto-delete queue
 	}{x.consumer, mode, x.endedAt}
 	if _, running := d.retrying.LoadOrStore(key, true); running {
 		return

@@ -41,8 +41,8 @@ func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) 
 	}
 }
 
-// attach registers a consumer on this node and with its queue's leader. A consumer without ack gets
-// credit only when its start cannot fail any more, because its deliveries cannot be returned.
+// attach registers a consumer on this node and with its queue's leader. A no-ack consumer gets credit only
+// once its start can no longer fail, because its deliveries cannot be returned.
 func (s *Session) attach(ctx context.Context, c *consumer) (mq.ConsumerID, error) {
 	h := s.home
 	h.tracker.add(c)
@@ -127,13 +127,13 @@ func (c *consumer) updateLeader(ctx context.Context) {
 	go func() { // ends with the leader's response, the consumer or the node
 		ctx, cancel := context.WithTimeout(context.Background(), peer.ChangeWait)
 		defer cancel()
-		_ = c.sendSettings(ctx) // failures of other attempts meanwhile start no goroutine
+		_ = c.sendSettings(ctx) // concurrent failures start no further goroutine
 		c.outdated.Store(false)
-		c.updateLeader(ctx) // for those, and for a failure of this one
+		c.updateLeader(ctx) // covers those failures, and one of this attempt
 	}()
 }
 
-// sendSettings is one attempt of updateLeader. Attempts take turns, so the leader gets the newest
+// sendSettings is one attempt of updateLeader. Attempts are serialized, so the leader gets the newest
 // settings last.
 func (c *consumer) sendSettings(ctx context.Context) error {
 	select {

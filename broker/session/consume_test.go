@@ -12,7 +12,7 @@ import (
 	"warren/mq"
 )
 
-// okLane is that of a node on its own, which says yes to all that it asks itself.
+// okLane is a single-node lane that responds OK to every request.
 type okLane struct {
 	nopLane
 	peers *peer.Peers
@@ -27,8 +27,7 @@ func (l *okLane) Send(_ mq.NodeID, frame []byte) bool {
 	return true
 }
 
-// This node applies the deletion of a queue before its leader does, and just after a client's
-// question for the queue has found it.
+// This node applies a queue's deletion before the leader does, just after the client looked the queue up.
 func TestAttachFailsForLocallyDeletedQueue(t *testing.T) {
 	log, now := slog.New(slog.DiscardHandler), func() int64 { return 0 }
 	lane := &okLane{}
@@ -40,9 +39,9 @@ func TestAttachFailsForLocallyDeletedQueue(t *testing.T) {
 	found := &meta.Queue{ID: 1, VHost: "/", Name: "q", Group: 1}
 	_, err := s.attach(t.Context(), &consumer{session: s, queue: found, sink: &recallSink{}})
 	if e := (*mq.Error)(nil); !errors.As(err, &e) || e.Code != mq.NotFound {
-		t.Errorf("consume: %v, want that there is no queue", err)
+		t.Errorf("attach = %v, want NotFound", err)
 	}
 	if n := h.Stats().Consumers; n > 0 {
-		t.Errorf("%d consumers wait at a queue that is gone", n)
+		t.Errorf("%d consumers remain on the deleted queue", n)
 	}
 }

@@ -20,16 +20,17 @@ type consumer struct {
 	session *Session
 	queue   *meta.Queue
 	spec    mq.ConsumeSpec
-	sink    mq.Sink       // nil for the holder of the messages of basic.get
+	sink    mq.Sink       // nil for the pseudo-consumer of basic.get
 	stream  *streamReader // nil unless its queue is a stream
 	groupID atomic.Uint64 // its queue's group; changes with tracker.resuming held
 	arrived atomic.Uint64 // the queue's meta.Queue.Arrived; changes with groupID
 
-	settingsSem       chan struct{} // cap 1: full while its settings are being sent to the leader
+	settingsSem       chan struct{} // cap 1; held while its settings are sent to the leader
 	outdated          atomic.Bool   // its settings are being sent in the background
 	resumed           atomic.Bool   // more than one leader may have delivered to it
 	leaderUnreachable atomic.Bool   // its leader did not respond when it was paused or cancelled
-	// unreadSince is when the first delivery came since the socket last took any, in Unix nanoseconds, or 0.
+	// unreadSince is the arrival time of the first delivery since the last socket write, in Unix nanoseconds,
+	// or 0.
 	unreadSince atomic.Int64
 
 	mu        sync.Mutex
@@ -42,24 +43,25 @@ type consumer struct {
 	unread    peer.InboundCount             // pending, or in the sink and not yet written to the socket
 	latest    dispatch.Latest
 	endedAt   uint64 // the metadata index at which it began to end
-	attached  bool   // a leader has accepted it, so the next one must
+	attached  bool   // a leader has accepted it, so later leaders must too
 	ended     bool   // no delivery may reach the sink any more
 	paused    bool   // about to end: its leader must send nothing more
 	stopped   bool   // paused, and it accepts no more deliveries
 	leaving   bool   // being cancelled: a new leader need not attach it
 
-	// sinkMu is held while a pending delivery goes to the sink, so that a recall does not come
-	// between unacked and the sink.
+	// sinkMu is held while a pending delivery is passed to the sink, so that a recall cannot fall between its
+	// entry in unacked and its delivery.
 	sinkMu sync.Mutex
 }
 
 // group returns its queue's group.
 func (c *consumer) group() mq.GroupID { return mq.GroupID(c.groupID.Load()) }
 
-// stalledAfter is how long a consumer's socket may take nothing before the consumer counts as stalled.
+// stalledAfter is how long a consumer's socket may accept no data before the consumer counts as stalled.
 const stalledAfter = 50 * time.Millisecond
 
-// isStalled records that a delivery has arrived, and reports whether earlier ones have waited for long.
+// isStalled records the arrival of a delivery, and reports whether earlier ones have waited longer than
+// stalledAfter.
 func (c *consumer) isStalled(now time.Time) bool {
 	since := c.unreadSince.Load()
 	if since == 0 {
@@ -69,9 +71,9 @@ func (c *consumer) isStalled(now time.Time) bool {
 	return now.UnixNano()-since > int64(stalledAfter)
 }
 
-// deliver passes a message to the sink, behind the pending ones. It returns false if the consumer
-// has ended. Calls do not overlap: only the present leader's frames come this far, one at a time.
-// term is the sender's.
+// deliver passes a message to the sink, after any pending ones. It returns false if the consumer has ended.
+// Calls do not overlap, because only the current leader's frames get here, one at a time. term is the
+// sender's.
 func (c *consumer) deliver(d mq.Delivery, term uint64) bool {
 	c.mu.Lock()
 	accepted, queued := c.acceptLocked(&d, term, len(d.Content)), c.pending.Len() > 0
@@ -95,7 +97,7 @@ func (c *consumer) deliverRef(d mq.Delivery, term uint64, body *peer.Body) bool 
 	c.mu.Lock()
 	queued := c.pending.Len() > 0
 	c.mu.Unlock()
-	if !queued && !h.peers.Flow.Account.Full() { // and pending stays empty: calls do not overlap
+	if !queued && !h.peers.Flow.Account.Full() { // pending stays empty, because calls do not overlap
 		if content, ok := h.peers.Own(body); ok {
 			d.Content = content
 			return c.deliver(d, term)
@@ -114,13 +116,13 @@ func (c *consumer) deliverRef(d mq.Delivery, term uint64, body *peer.Body) bool 
 	return true
 }
 
-// acceptLocked counts a delivery, unless the consumer takes no more.
+// acceptLocked counts a delivery. It returns false if the consumer accepts no more.
 func (c *consumer) acceptLocked(d *mq.Delivery, term uint64, bytes int) bool {
 	if c.ended || c.stopped || c.sink == nil {
 		return false
 	}
 	if d.Group != c.group() {
-		term = 0 // from the group that the queue has left, whose terms do not compare
+		term = 0 // from the queue's former group, whose terms are not comparable
 	}
 	if latest := (dispatch.Latest{Arrived: c.arrived.Load(), Term: term, Seq: d.Seq}); c.latest.Before(latest) {
 		c.latest = latest
@@ -129,9 +131,9 @@ func (c *consumer) acceptLocked(d *mq.Delivery, term uint64, bytes int) bool {
 	return true
 }
 
-// acceptsLate reports whether a consumer, which may be nil, takes deliveries of a former leader.
-// Without ack that leader has settled the message, so this may be the only copy. If the settlement
-// was not committed, a duplicate follows; both are therefore marked as redelivered.
+// acceptsLate reports whether a consumer, which may be nil, accepts deliveries from a former leader. That
+// leader has already settled a no-ack message, so this may be the only copy. If the settlement was not
+// committed, a duplicate follows; both are therefore marked as redelivered.
 func (c *consumer) acceptsLate() bool { return c != nil && c.spec.NoAck }
 
 // passToSink must run without mu: the sink has a lock of its own, which it holds around settlements.
@@ -253,7 +255,7 @@ func (c *consumer) attachment() peer.Attachment {
 	return a
 }
 
-// limitLocked is how many unsettled deliveries the leader may send: dispatch.Consumer's Prefetch.
+// limitLocked returns how many unsettled deliveries the leader may send: dispatch.Consumer's Prefetch.
 func (c *consumer) limitLocked() uint32 {
 	switch {
 	case c.paused: // at any level, since a new cluster begins at 1; an older leader's deliveries are then refused
@@ -261,7 +263,7 @@ func (c *consumer) limitLocked() uint32 {
 	case c.spec.NoAck && !c.attached: // see Session.attach
 		return mq.NoCredit
 	case c.credit == mq.NoCredit && c.session.home.meta.View().Level() < meta.LevelUnsent:
-		return 1 // an older leader would take it for a large number
+		return 1 // an older leader would read NoCredit as a large limit
 	case c.credit == mq.NoCredit, c.prefetch == 0:
 		return c.credit
 	case c.credit == 0:
@@ -273,9 +275,8 @@ func (c *consumer) limitLocked() uint32 {
 // activeLocked reports whether a new leader has to attach the consumer.
 func (c *consumer) activeLocked() bool { return c.sink != nil && c.attached && !c.ended && !c.leaving }
 
-// prepareResume returns whether a new leader has to attach the consumer, and its unacknowledged
-// messages. It drops the pending deliveries, which that leader sends again, except those without
-// ack, which have left the queue.
+// prepareResume returns whether a new leader has to attach the consumer, and its unacknowledged messages. It
+// drops the pending deliveries, which that leader resends, except no-ack ones, which have left the queue.
 func (c *consumer) prepareResume() (active bool, held []mq.Seq) {
 	c.resumed.Store(true)
 	c.mu.Lock()

@@ -43,7 +43,7 @@ func (r *consumers) nextID() mq.ConsumerID {
 	return r.lastID
 }
 
-// add gives a consumer its ID and indexes it. q is the present record of its queue.
+// add assigns the consumer an ID and indexes it. q is the current record of its queue.
 func (r *consumers) add(c *consumer, q *meta.Queue) {
 	c.id = r.nextID()
 	r.mu.Lock()

@@ -37,8 +37,8 @@ func (c *consumer) refreshTimeout(q *meta.Queue) bool {
 	return before != ms
 }
 
-// handleRecall handles a peer.FrameRecall. A lost frame does no harm: the next resume lists the
-// messages, and the consumer gets them back unless another one holds them by then.
+// handleRecall handles a peer.FrameRecall. A lost frame is harmless: the next resume lists the messages, and
+// the consumer keeps them unless another one holds them by then.
 func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
 	recalled := peer.ReadUnacked(p)
@@ -49,11 +49,11 @@ func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 	t.resuming.RLock()
 	defer t.resuming.RUnlock()
 	if t.isFormerLeader(g, from, term) {
-		return // the resume to the present leader listed them as held
+		return // the resume to the current leader listed them as held
 	}
 	for _, u := range recalled {
 		c := t.consumers.get(u.Consumer)
-		if c == nil || c.queue.ID != u.Queue || c.group() != g { // so did the resume to its new group
+		if c == nil || c.queue.ID != u.Queue || c.group() != g { // after a relocation, the resume to the new group listed them
 			continue
 		}
 		t.recallLocked(c, u.Seqs)

@@ -17,14 +17,14 @@ func TestRecallReportsOnlyUnsettledDeliveries(t *testing.T) {
 	new(tracker).recallLocked(c, []mq.Seq{1, 2, 4, 9})
 	new(tracker).recallLocked(c, []mq.Seq{4})
 	if got := sink.recalled; !slices.Equal(got, []mq.Seq{1, 4}) {
-		t.Errorf("told of %v", got)
+		t.Errorf("recalled = %v, want [1 4]", got)
 	}
 	if held := c.unacked.Keys(); !slices.Equal(held, []mq.Seq{5}) {
-		t.Errorf("holds %v", held)
+		t.Errorf("unacked = %v, want [5]", held)
 	}
 }
 
-// recallSink is a sink that minds what is taken back.
+// recallSink records recalled deliveries.
 type recallSink struct{ recalled []mq.Seq }
 
 func (*recallSink) Deliver(mq.Delivery)      {}

@@ -35,11 +35,11 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 		}
 		late := former || c != nil && c.group() != g
 		if late && !c.acceptsLate() {
-			continue // the resume to the queue's present leader did not list it
+			continue // the resume to the queue's current leader did not list it
 		}
 		d := mq.Delivery{Consumer: id, Group: g, Queue: q, Seq: seq, Redelivered: redelivered || late, Content: body}
 		if c != nil && c.isStalled(now) {
-			d.Content = slices.Clone(body) // or a small message would keep the whole frame in memory
+			d.Content = slices.Clone(body) // otherwise a small message would pin the whole frame
 		} else {
 			d.Memory = memory
 			memory.Hold()
@@ -78,8 +78,8 @@ func (t *tracker) handleBodyRef(from mq.NodeID, p *fields.Reader) {
 	}
 }
 
-// refuse detaches a consumer that gets deliveries which it does not accept. c is nil if the
-// consumer is forgotten here: then no client can settle its messages.
+// refuse detaches a consumer that receives deliveries it does not accept. c is nil if this node no longer has
+// the consumer, in which case no client can settle its messages.
 func (t *tracker) refuse(c *consumer, d *mq.Delivery) {
 	if t.meta.View().IsDeleted(d.Queue) {
 		return // the client still has its messages, and a leader that lags would expire them
@@ -91,9 +91,9 @@ func (t *tracker) refuse(c *consumer, d *mq.Delivery) {
 	t.detacher.detachLater(endedConsumer{queue: &meta.Queue{ID: d.Queue, Group: d.Group}, consumer: d.Consumer, attached: true}, mode)
 }
 
-// hold records a message of basic.get as held. It returns false if another node leads by now, or the
-// queue has left g: the resume to that leader did not list the message, so it may be delivered again.
-// (A node sends no response of an earlier term after its later announcement.)
+// hold records a basic.get message as held. It returns false if the leader has changed or the queue has left
+// g: the resume to the new leader did not list the message, so it may be redelivered. A node never sends a
+// response of an earlier term after announcing a later one.
 func (t *tracker) hold(c *consumer, g mq.GroupID, from mq.NodeID, seq mq.Seq) bool {
 	t.resuming.RLock()
 	defer t.resuming.RUnlock()
@@ -137,8 +137,8 @@ func (t *tracker) passPending(c *consumer, d *peer.InboundDelivery) {
 	c.mu.Unlock()
 }
 
-// abandonPending handles a failed fetch. It returns the message and all behind it, which would
-// otherwise overtake it. Without ack only this message is lost, as it would be with a connection.
+// abandonPending handles a failed fetch. It requeues the message and all later ones, which would otherwise
+// overtake it. For a no-ack consumer only this message is lost, as it would be on a connection failure.
 func (t *tracker) abandonPending(c *consumer, d *peer.InboundDelivery, err error) {
 	t.resuming.RLock()
 	defer t.resuming.RUnlock()
@@ -170,7 +170,7 @@ func (t *tracker) stopReceiving(c *consumer, end bool) {
 	t.returnDroppedLocked(c, dropped)
 }
 
-// returnDroppedLocked returns deliveries that were pending, unless they were sent without ack.
+// returnDroppedLocked requeues dropped pending deliveries, unless they are no-ack.
 func (t *tracker) returnDroppedLocked(c *consumer, dropped []*peer.InboundDelivery) {
 	k, ok := t.peers.Leader(c.group())
 	if !ok || len(dropped) == 0 || c.spec.NoAck {

@@ -24,17 +24,17 @@ type exchangeKey struct{ vhost, exchange string }
 type exchangeCounter struct {
 	in, out           atomic.Uint64
 	dropped, returned atomic.Uint64
-	removed           atomic.Bool // from its Counters
-	listed            bool        // by EachExchange; guarded by Counters.mu
+	removed           atomic.Bool // from its ExchangeCounters
+	listed            bool        // by EachExchange; guarded by ExchangeCounters.mu
 }
 
-// ExchangeCounters holds the counts of a node.
+// ExchangeCounters counts the messages that this node's clients publish to each exchange. It does not include
+// other nodes' counts.
 type ExchangeCounters struct {
 	mu     sync.Mutex
 	byName map[exchangeKey]*exchangeCounter
 }
 
-// newExchangeCounters returns empty Counters.
 func newExchangeCounters() *ExchangeCounters {
 	return &ExchangeCounters{byName: map[exchangeKey]*exchangeCounter{}}
 }
@@ -86,7 +86,6 @@ func (cs *ExchangeCounters) EachExchange(v *meta.View) (all []ExchangeStats) {
 	return all
 }
 
-// maxCachedExchanges is how many exchanges a Cache remembers.
 const maxCachedExchanges = 64
 
 // exchangeCounterCache lets one session count without a lock. Most clients publish to few exchanges.
@@ -94,7 +93,7 @@ type exchangeCounterCache struct {
 	known atomic.Pointer[map[string]*exchangeCounter] // by exchange; the map is immutable
 }
 
-// Names returns the exchanges that the Cache remembers, sorted. It does not delay Count.
+// Names returns the cached exchanges, sorted. It does not block Count.
 func (k *exchangeCounterCache) Names() []string {
 	if known := k.known.Load(); known != nil {
 		return slices.Sorted(maps.Keys(*known))
@@ -102,7 +101,7 @@ func (k *exchangeCounterCache) Names() []string {
 	return nil
 }
 
-// Count adds a routed message to cs. All calls on a Cache name the same vhost.
+// Count adds a routed message to cs. All calls on one cache must use the same vhost.
 func (k *exchangeCounterCache) Count(cs *ExchangeCounters, vhost string, exchange []byte, to []route.Target) {
 	var c *exchangeCounter
 	known := k.known.Load()
@@ -129,8 +128,8 @@ func (k *exchangeCounterCache) Count(cs *ExchangeCounters, vhost string, exchang
 	c.out.Add(uint64(out))
 }
 
-// CountUnroutable notes that a message which Count has just added reached no queue. It misses the message
-// if a concurrent Count has evicted the exchange.
+// CountUnroutable records that the message just passed to Count reached no queue. It misses the message if a
+// concurrent Count has evicted the exchange.
 func (k *exchangeCounterCache) CountUnroutable(exchange []byte, mandatory bool) {
 	switch c := (*k.known.Load())[string(exchange)]; {
 	case c == nil:

@@ -30,15 +30,16 @@ type traceEvent struct {
 	Content     mq.Content
 }
 
-// firehoseTracer queues events and publishes them in order. It uses a goroutine of its own, because a
-// delivery holds locks that publishing takes.
+// firehoseTracer publishes a copy of each traced message to amq.rabbitmq.trace, with its metadata in the
+// headers (RabbitMQ, "Firehose"). The caller decides which vhosts are traced. Events are published in order
+// by a separate goroutine, because a delivery holds locks that publishing needs.
 type firehoseTracer struct {
 	View      func() *meta.View
 	NodeName  func() string
 	Forwarder *forward.Forwarder
 	Log       *slog.Logger
 	Account   *budget.Account // events take at most half of it, so that they do not stop handovers
-	// LowOnMemory reports whether the node that has a group has a memory alarm.
+	// LowOnMemory reports whether a group's leader has a memory alarm.
 	LowOnMemory func(mq.GroupID) bool
 
 	mu      sync.Mutex
@@ -51,7 +52,7 @@ type firehoseTracer struct {
 // Trace queues an event. It does not block.
 func (t *firehoseTracer) Trace(e traceEvent) {
 	if string(e.Content.Exchange()) == traceExchange {
-		return // or every copy would be copied
+		return // do not trace the copies themselves
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -98,8 +99,8 @@ func (t *firehoseTracer) release(e *traceEvent) {
 	e.Content = nil
 }
 
-// exceedsMemory reports whether a group is the memory of a node that has a memory alarm. Deliveries continue
-// during an alarm, so their copies would make it grow without a bound.
+// exceedsMemory reports whether g is the in-memory group of a node with a memory alarm. Deliveries continue
+// during an alarm, so their copies would make it grow without bound.
 func (t *firehoseTracer) exceedsMemory(g mq.GroupID) bool {
 	_, inMemory := g.Local()
 	return inMemory && t.LowOnMemory(g)

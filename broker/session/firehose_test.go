@@ -10,7 +10,7 @@ import (
 func TestTracerDropsEventsBeyondItsBounds(t *testing.T) {
 	b := &firehoseTracer{}
 	b.mu.Lock()
-	b.running = true // but no goroutine publishes
+	b.running = true // keeps the publishing goroutine from starting
 	b.mu.Unlock()
 	c := append(mq.NewContent("", "q", []byte{0, 0}, 1), 'x')
 	for range maxTraceEvents + 5 {
@@ -18,7 +18,7 @@ func TestTracerDropsEventsBeyondItsBounds(t *testing.T) {
 	}
 	big := append(mq.NewContent("", "q", []byte{0, 0}, maxTraceBytes), strings.Repeat("x", maxTraceBytes)...)
 	if b.mu.Lock(); len(b.waiting) != maxTraceEvents || b.dropped != 5 {
-		t.Errorf("%d wait, %d dropped", len(b.waiting), b.dropped)
+		t.Errorf("queued = %d, dropped = %d, want a full queue and 5", len(b.waiting), b.dropped)
 	}
 	b.waiting, b.bytes = nil, 0
 	b.mu.Unlock()
@@ -27,6 +27,6 @@ func TestTracerDropsEventsBeyondItsBounds(t *testing.T) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.waiting) != 1 {
-		t.Errorf("%d messages of %d bytes wait", len(b.waiting), maxTraceBytes)
+		t.Errorf("%d messages of %d bytes are queued, want 1", len(b.waiting), maxTraceBytes)
 	}
 }

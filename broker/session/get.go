@@ -98,13 +98,13 @@ func (s *Session) requestGet(ctx context.Context, q *meta.Queue, noAck bool) (r 
 	return r, malformed
 }
 
-// fetchBody completes a result whose body is on another node. After a failure the message is
-// requeued or, without ack, lost, as a response is with its connection.
+// fetchBody completes a result whose body is on another node. After a failure the message is requeued or,
+// with no-ack, lost, as it would be on a connection failure.
 func (s *Session) fetchBody(ctx context.Context, r *getResult, noAck bool) (err error) {
 	if r.body == nil {
 		return nil
 	}
-	if noAck { // a fetch that makes progress is worth more than the timeout
+	if noAck { // do not lose the message to a timeout while the fetch makes progress
 		var stop func()
 		ctx, stop = withoutDeadline(ctx)
 		defer stop()

@@ -25,8 +25,8 @@ import (
 	"warren/mq/format"
 )
 
-// Home assembles the client side of a node, and dispatches frames, requests and metadata changes
-// to its parts. It is safe for concurrent use.
+// Home assembles the client side of a node, and dispatches frames, requests and metadata changes to its
+// components. It is safe for concurrent use.
 type Home struct {
 	Alarms    *alarm.Table
 	Outboxes  *outbox.Set
@@ -230,14 +230,14 @@ func (h *Home) Changed(c meta.Change) {
 	}
 }
 
-// Stats are the figures of a node's clients.
+// Stats holds the client statistics of a node.
 type Stats struct {
 	directreply.Stats
 	Sessions, Consumers uint64
 	QueuesDeclared      uint64 // includes redeclarations, but not passive ones
 }
 
-// Stats sums up the clients.
+// Stats returns the current statistics.
 func (h *Home) Stats() Stats {
 	return Stats{h.Replies.Stats(), h.sessions.size(), h.consumers.count(), h.queuesDeclared.Load()}
 }

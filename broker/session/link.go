@@ -30,8 +30,8 @@ func (s *Session) claimOf(p *mq.Publish) *mq.Claim {
 	return &p.Mark.Claim
 }
 
-// linkFlag returns queue.FromLink for a link's publish to a single queue. With several queues, a refusal
-// by one would double the message in the others.
+// linkFlag returns queue.FromLink for a link's publish to a single queue. With several queues, a refusal by
+// one would duplicate the message in the others.
 func linkFlag(p *mq.Publish, targets []route.Target) uint8 {
 	if p.Mark != nil && len(targets) == 1 && len(targets[0].Queues) == 1 {
 		return queue.FromLink

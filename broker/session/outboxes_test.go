@@ -14,7 +14,7 @@ import (
 	"warren/mq"
 )
 
-// nopLane is that of a node on its own.
+// nopLane is a single-node lane that drops all frames.
 type nopLane struct{}
 
 func (nopLane) Self() mq.NodeID                        { return "node" }
@@ -29,14 +29,14 @@ func TestOutboxNeedsAnIncarnation(t *testing.T) {
 	log, now := slog.New(slog.DiscardHandler), func() int64 { return 0 }
 	peers := peer.New(nopLane{}, func(mq.GroupID) bool { return false })
 	b := New(peers, metadata.New(peers, metadata.Options{NowMs: now, Log: log}), Options{NowMs: now, Log: log})
-	// A group can be led here, and have dead letters, before this node has an
-	// incarnation. All such nodes would count their batches under the same name.
+	// A node can lead a group, and have dead letters, before it has an incarnation. All such nodes would
+	// number their batches under the same origin.
 	if o, err := b.Outboxes.Open(1); err == nil {
-		t.Fatalf("an outbox of %+v", o.Origin)
+		t.Fatalf("Open succeeded with origin %+v, want an error", o.Origin)
 	}
 }
 
-// Nothing would end such an outbox, and a dead letter in it would wait for ever.
+// Such an outbox would never be closed, and a dead letter in it would wait forever.
 func TestOutboxNotCreatedForIncarnationThatEndsMeanwhile(t *testing.T) {
 	log, now := slog.New(slog.DiscardHandler), func() int64 { return 0 }
 	peers := peer.New(nopLane{}, func(mq.GroupID) bool { return false })
@@ -50,10 +50,10 @@ func TestOutboxNotCreatedForIncarnationThatEndsMeanwhile(t *testing.T) {
 		h.tracker.resuming.RUnlock()
 		runtime.Gosched()
 	}
-	m.Apply([]peer.LogEntry{{Index: 1, Term: 1, Data: meta.AppendEntry(nil, 1, 0)}}) // a View without run 1
+	m.Apply([]peer.LogEntry{{Index: 1, Term: 1, Data: meta.AppendEntry(nil, 1, 0)}}) // a View without incarnation 1
 	h.Changed(meta.IncarnationEnded{Incarnation: 1})
 	h.tracker.resuming.RUnlock()
 	if err := <-result; !errors.Is(err, peer.ErrGroupGone) {
-		t.Errorf("got %v, want that the group is gone", err)
+		t.Errorf("got %v, want ErrGroupGone", err)
 	}
 }

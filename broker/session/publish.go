@@ -18,11 +18,9 @@ import (
 	"warren/mq/format"
 )
 
-// maxCachedRoutes is how many routes a session keeps.
 const maxCachedRoutes = 1024
 
-// routeCache keeps where a session's messages went, for as long as the
-// metadata does not change.
+// routeCache caches a session's routing results until the metadata changes.
 type routeCache struct {
 	mu    sync.Mutex
 	view  *meta.View
@@ -53,7 +51,7 @@ func (c *routeCache) keyOf(p *mq.Publish) []byte {
 	return c.key
 }
 
-// reset has every route looked up again, and with it whether the user may publish there.
+// reset clears the cache, so that routes and their permissions are checked again.
 func (c *routeCache) reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -79,7 +77,7 @@ func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 	switch {
 	case ok && !s.unrouted.active.Load():
 		return s.publish(ctx, p, sure, true)
-	case p.Prompt && !s.home.Alarms.Raised(): // an alarm holds the connection as a whole
+	case p.Prompt && !s.home.Alarms.Raised(): // an alarm blocks the whole connection
 		return mq.Postponed, nil
 	}
 	s.Flush() // earlier messages must not wait for this one
@@ -95,8 +93,8 @@ func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 	return s.publish(ctx, p, true, true)
 }
 
-// awaitRouting waits until a message with a confirm may be routed. It returns metadata.ErrNoView if a
-// leader is silent for too long.
+// awaitRouting waits until a message with a confirm may be routed. It returns metadata.ErrNoView if a leader
+// does not respond in time.
 func (s *Session) awaitRouting(ctx context.Context) error {
 	if s.unrouted.active.Load() {
 		if err := s.home.meta.Lease.Await(ctx); err != nil {
@@ -111,8 +109,8 @@ func (s *Session) awaitRouting(ctx context.Context) error {
 	return s.home.meta.Lease.Await(ctx)
 }
 
-// publish is Publish once the node may route. sure is that of the lease. If blockable is false, alarms
-// do not delay the message.
+// publish is Publish once the node may route. sure is the result of the lease check. If blockable is false,
+// alarms do not delay the message.
 func (s *Session) publish(ctx context.Context, p *mq.Publish, sure, blockable bool) (mq.Outcome, error) {
 	routed, more, err := s.route(ctx, p, sure)
 	if err != nil {
@@ -152,14 +150,14 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, sure, blockable bo
 	w := outbox.Waiter{Confirm: p.Confirm, Tag: p.Tag, Unconfirmed: p.Unconfirmed}
 	historyOnly := route.HistoryOnly(targets)
 	if historyOnly {
-		w = outbox.Waiter{} // kept for later, but no queue gets it now
+		w = outbox.Waiter{} // retained in a history, but still unroutable
 	}
 	if len(targets) > 1 && w.Confirm != nil {
 		w = outbox.Join(len(targets), w)
 	}
 	for i := range targets {
 		if m.Content = p.Content; len(whole) != len(p.Content) && (targets[i].KeepMs > 0 || s.home.meta.View().Level() >= meta.LevelBlindKeys) {
-			m.Content = whole // its blind keys route it again after a delay, or as a dead letter
+			m.Content = whole // its BCC keys are needed to route it after a delay, or as a dead letter
 		}
 		if len(targets[i].Windows) > 0 {
 			m.NowMs = s.home.nowMs()
@@ -171,7 +169,7 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, sure, blockable bo
 	if historyOnly {
 		return mq.Unroutable, nil
 	}
-	p.Copied = !traced && !replies // these two use it later
+	p.Copied = !traced && !replies // tracing and direct replies retain the content
 	return mq.Pending, nil
 }
 
@@ -198,7 +196,7 @@ func (s *Session) send(ctx context.Context, t *route.Target, m *route.Message, w
 		return s.sendSplit(ctx, t, m, w)
 	}
 	switch {
-	case errors.Is(err, peer.ErrGroupGone): // the node that held the queue ended a moment ago, and the queue with it
+	case errors.Is(err, peer.ErrGroupGone): // the queue has just ended with its node
 		if w.Confirm != nil {
 			w.Confirm.Confirm(w.Tag, mq.Gone)
 		}
@@ -214,7 +212,7 @@ func (s *Session) send(ctx context.Context, t *route.Target, m *route.Message, w
 
 // sendSplit sends a message to a target whose queues have moved since it was routed.
 func (s *Session) sendSplit(ctx context.Context, t *route.Target, m *route.Message, w outbox.Waiter) error {
-	if err := s.home.meta.AwaitFollowed(ctx); err != nil { // or the same outbox would refuse it again
+	if err := s.home.meta.AwaitFollowed(ctx); err != nil { // otherwise the same outbox would refuse it again
 		return err
 	}
 	parts, w := forward.Split(s.home.meta.View(), t, w)
@@ -226,14 +224,13 @@ func (s *Session) sendSplit(ctx context.Context, t *route.Target, m *route.Messa
 	return nil
 }
 
-// route returns the groups and queues that a message reaches, and the routing
-// keys that its sender added. It checks, in RabbitMQ's order, the user's permissions,
-// the exchange, and the message's properties. If the View is not sure, the metadata
-// leader has to confirm that a mandatory message is unroutable.
+// route returns the groups and queues that a message reaches, and its CC and BCC keys. It checks, in
+// RabbitMQ's order, the user's permissions, the exchange, and the message's properties. Unless sure is set,
+// the metadata leader must confirm that a mandatory message is unroutable.
 func (s *Session) route(ctx context.Context, p *mq.Publish, sure bool) (t route.Result, more format.SenderKeys, err error) {
 	v := s.home.meta.View()
 	t, known := s.routes.get(v, p)
-	if !known { // else it was admitted as of this very View
+	if !known { // a cached route was admitted under this View
 		if v, err = s.admit(ctx, v, string(exchangeOf(p))); err != nil {
 			return t, more, err
 		}
@@ -260,14 +257,14 @@ func (s *Session) route(ctx context.Context, p *mq.Publish, sure bool) (t route.
 	return t, more, err
 }
 
-// findRoute walks from an exchange that is there. more are routing keys beside the message's own.
-// The message has passed its checks as of v: a cached route stands for those of exchange and key.
+// findRoute routes a message from its exchange, which must exist. more holds additional routing keys. The
+// message must have passed its checks as of v, because a cached route skips those of exchange and key.
 func (s *Session) findRoute(v *meta.View, p *mq.Publish, more [][]byte) (route.Result, error) {
 	x, key := v.Exchange(s.vhost, string(exchangeOf(p))), p.Content.RoutingKey()
 	if p.Direct() {
 		key = []byte(p.Mark.Queue)
 	}
-	var seed [16]byte // a link's repetition must reach the queues that know its key
+	var seed [16]byte // a link's retry must reach the queues that have its claim
 	if p.Mark != nil {
 		seed = p.Mark.Claim.Key
 	}

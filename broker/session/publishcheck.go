@@ -42,8 +42,8 @@ func (s *Session) checkPublish(v *meta.View, p *mq.Publish, keyPassed bool) (for
 	return permit.Message(s.topology.Access(), v, p.Content, keyPassed)
 }
 
-// Check returns the error that Publish would return now, for a message that is
-// put off until a transaction commits.
+// Check returns the error that Publish would return now, for a message that is deferred until a transaction
+// commits.
 func (s *Session) Check(ctx context.Context, p *mq.Publish) error {
 	v, err := s.admit(ctx, s.home.meta.View(), string(exchangeOf(p)))
 	if err == nil {

@@ -92,7 +92,7 @@ func (r *registry) each(visit func(*Session)) {
 	}
 }
 
-// closeMatching closes the connections of the sessions that match. why is RabbitMQ's text.
+// closeMatching closes the connections of the sessions that match. format is RabbitMQ's error text.
 func (r *registry) closeMatching(match func(*Session) bool, format, name string) {
 	r.each(func(s *Session) {
 		if match(s) {
@@ -131,18 +131,18 @@ func (r *registry) countLocked(s *Session, channels bool, n int64) {
 	}
 }
 
-// count counts on this node.
+// count returns the count on this node.
 func (r *registry) count(key scope) int64 {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.counts[key]
 }
 
-// countTimeout is how long other nodes have to report their counts. A silent node counts as zero.
+// countTimeout is how long other nodes have to report their counts. An unresponsive node counts as zero.
 const countTimeout = 500 * time.Millisecond
 
-// countCluster counts on all nodes. A caller adds its own connection or channel first, so a limit
-// is never exceeded. If several callers compete for the last place, all of them may be refused.
+// countCluster returns the count over all nodes. A caller adds its own connection or channel first, so a
+// limit is never exceeded. If several callers compete for the last slot, all of them may be refused.
 func (r *registry) countCluster(ctx context.Context, key scope) int64 {
 	var n atomic.Int64
 	n.Store(r.count(key))
@@ -163,7 +163,7 @@ func (r *registry) countCluster(ctx context.Context, key scope) int64 {
 	return n.Load()
 }
 
-// serveCount responds to a peer.CallTally.
+// serveCount responds to a peer.CallCount.
 func (r *registry) serveCount(a peer.Request, p *fields.Reader) {
 	key := scope{p.Text(), p.Text(), p.Bool()}
 	if p.Err() != nil {
@@ -173,8 +173,8 @@ func (r *registry) serveCount(a peer.Request, p *fields.Reader) {
 	a.OK(fields.AppendUint(nil, uint64(max(0, r.count(key)))))
 }
 
-// queueCreated gives an exclusive queue to its session. If the declare timed out and the session
-// has closed, it deletes the queue.
+// queueCreated assigns an exclusive queue to its session. If the declare timed out and the session has
+// closed, it deletes the queue.
 func (r *registry) queueCreated(q *meta.Queue) {
 	if !q.Exclusive || q.Owner != r.peers.IncarnationID() {
 		return
@@ -184,7 +184,7 @@ func (r *registry) queueCreated(q *meta.Queue) {
 	}
 }
 
-// queueDeleted takes an exclusive queue from its session.
+// queueDeleted removes an exclusive queue from its session.
 func (r *registry) queueDeleted(q *meta.Queue) {
 	if s := r.get(q.OwnerConn); q.Exclusive && s != nil {
 		s.removeExclusive(q.ID)

@@ -13,9 +13,9 @@ import (
 	"warren/mq"
 )
 
-// A queue can move to another group while clients use it. During the last step of the move, this
-// node holds back its publishes, settlements and returns for the queue. When the metadata name the
-// outcome, it sends them, and resumes the queue's consumers with the new group's leader.
+// A queue can be relocated to another group while clients use it. During the last step, this node holds back
+// its publishes, settlements and returns for the queue. When the metadata records the outcome, it sends them,
+// and resumes the queue's consumers with the new group's leader.
 
 var errMoveEnded = errors.New("the queue's move was cancelled or has finished")
 
@@ -67,15 +67,15 @@ func (t *tracker) holdBack(id mq.QueueID, attempt uint64) error {
 	return err
 }
 
-// blockDestination closes the destination group's outbox to a queue's messages, until followQueue has
-// put the held-back settlements there. The View names the new group a moment before that, and a
-// publish that overtook an acknowledgement would be filtered as a duplicate of its message.
+// blockDestination closes the destination group's outbox to a queue's messages, until followQueue has added
+// the held-back settlements. The View shows the new group slightly earlier, and a publish that overtook an
+// acknowledgement would be filtered as a duplicate of its message.
 func (t *tracker) blockDestination(q *meta.Queue) error {
 	next, err := t.outboxes.Open(q.Leaving.To)
 	if err != nil {
 		return err
 	}
-	t.resuming.RLock() // followQueue comes afterwards, or the View has the end of the attempt
+	t.resuming.RLock() // either followQueue runs later, or the View shows that the attempt has ended
 	defer t.resuming.RUnlock()
 	if isMoving(t.meta.View().QueueByID(q.ID), q.Leaving.Attempt) {
 		next.Expect(q.ID)
@@ -83,7 +83,7 @@ func (t *tracker) blockDestination(q *meta.Queue) error {
 	return nil
 }
 
-// releaseHold sends all that was held back for a queue that stays. No resume comes between its steps.
+// releaseHold sends everything that was held back for a queue that stays, atomically with respect to resumes.
 func (t *tracker) releaseHold(o *outbox.Sender, id mq.QueueID, attempt uint64) {
 	t.resuming.Lock()
 	for _, r := range t.keptReturns.take(id) {
@@ -149,7 +149,7 @@ func (t *tracker) keepReturnLocked(r returnBatch) bool {
 	switch {
 	case o == nil:
 		return false
-	case r.kind == peer.FrameReject: // it has no place to keep, and an older leader must not miss it
+	case r.kind == peer.FrameReject: // its order does not matter, and an older leader must not miss it
 		return o.Later(id, func() {
 			t.returnMessages(r)
 			r.c.forgetIfIdle()
@@ -161,9 +161,9 @@ func (t *tracker) keepReturnLocked(r returnBatch) bool {
 	return true
 }
 
-// keptReturns are the returns to queues that are about to leave their group, whose log takes no more
-// counts. The messages stay held until the move ends. Then the returns reach the queue's leader ahead
-// of the settlements, publishes and requests that came after them.
+// keptReturns buffers the returns to queues that are about to leave their group, whose log accepts no more
+// delivery counts. The messages stay held until the move ends. The returns then reach the queue's leader
+// ahead of any later settlements, publishes and requests.
 type keptReturns struct {
 	mu sync.Mutex
 	of map[mq.QueueID][]returnBatch

@@ -66,8 +66,8 @@ func (s *Session) replay(ctx context.Context, x *meta.Exchange, to meta.Binding)
 	return s.awaitResultsFor(ctx, reached)
 }
 
-// awaitResultsFor waits for the messages that this node has sent to some queues. They are in the outboxes of
-// the groups that have the queues now, because a queue moves only when its former group has answered.
+// awaitResultsFor waits for the results of the messages that this node has sent to the queues. It checks
+// their current groups, because a queue moves only after its former group has returned all results.
 func (s *Session) awaitResultsFor(ctx context.Context, queues map[mq.QueueID]bool) error {
 	var groups []mq.GroupID
 	v := s.home.meta.View()

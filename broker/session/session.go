@@ -13,7 +13,7 @@ import (
 	"warren/mq"
 )
 
-// closeTimeout is how long Close waits for a session's consumers and exclusive queues to go.
+// closeTimeout is how long Close waits for the removal of a session's consumers and exclusive queues.
 const closeTimeout = 5 * time.Second
 
 var errSessionClosed = mq.Errorf(mq.ConnectionForced, "the connection is closed")
@@ -25,7 +25,7 @@ type Session struct {
 	user         string
 	external     atomic.Bool // the user comes from a backend outside the cluster
 	conn         uint64
-	owner        uint64 // of its claims
+	owner        uint64 // owner ID of its claims
 	topology     *topology.Editor
 	closeConn    func(*mq.Error) // closes the connection
 	closeOnce    sync.Once
@@ -99,7 +99,7 @@ func (s *Session) scheduleExpiry(user mq.User) {
 	})
 }
 
-// forceClose closes the client's connection. Only the first reason counts.
+// forceClose closes the client's connection. Only the first call has an effect.
 func (s *Session) forceClose(err *mq.Error) { s.closeOnce.Do(func() { s.closeConn(err) }) }
 
 // checkConnectionLimits refuses a registered session that exceeds a limit.
@@ -139,7 +139,7 @@ func (s *Session) CloseChannel() { s.home.sessions.addChannels(s, -1) }
 // Exchanges returns the exchanges that the session has published to.
 func (s *Session) Exchanges() []string { return s.exchanges.Names() }
 
-// Change carries out a topology change.
+// Change executes a topology change.
 func (s *Session) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 	if err := s.awaitHeld(ctx); err != nil {
 		return mq.Reply{}, err
@@ -182,7 +182,7 @@ func (s *Session) touch(o *outbox.Sender) {
 	}
 }
 
-// Flush sends the batches that Publish and Settle have gathered.
+// Flush sends the batches that Publish and Settle have filled.
 func (s *Session) Flush() {
 	s.mu.Lock()
 	if len(s.touched) == 0 {
@@ -229,7 +229,7 @@ func (s *Session) Close() error {
 		s.home.consumers.remove(c)
 		detaching.Go(func() { c.endWithSession(ctx) })
 	}
-	detaching.Wait() // so that the next client finds the messages, and no auto-delete queue of this one
+	detaching.Wait() // so that the next client sees the messages requeued and auto-delete queues deleted
 	err := s.deleteExclusive(ctx)
 	s.home.sessions.remove(s)
 	return err

@@ -53,8 +53,8 @@ const (
 )
 
 // pace adds rejected or requeued messages of one consumer to a count. After every maxRangeLength it calls
-// wait with their leader, if there is one. They are cheap to send, but the shard handles them one by
-// one while the work of other clients waits.
+// wait with their leader, if there is one. They are cheap to send, but the shard handles them one by one
+// while other clients wait.
 func (s *Session) pace(ctx context.Context, count *atomic.Int64, held []mq.Held, wait func(context.Context, mq.NodeID, mq.GroupID)) {
 	if count.Add(int64(len(held))) < maxRangeLength {
 		return
@@ -63,7 +63,7 @@ func (s *Session) pace(ctx context.Context, count *atomic.Int64, held []mq.Held,
 	h := s.home
 	g := h.tracker.groupOfHeld(h.consumers.get(held[0].Consumer), &held[0])
 	if leader, ok := h.peers.Leader(g); ok {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), paceTimeout) // a connection that ends has a short deadline
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), paceTimeout) // a closing connection has a short deadline
 		defer cancel()
 		wait(ctx, leader.Node, g)
 	}
@@ -85,11 +85,11 @@ func countRanges(h []mq.Held) (n int) {
 	return n
 }
 
-// settleRange returns the outbox that has the range, or nil.
+// settleRange settles one range, and returns the outbox that received it, or nil.
 func (s *Session) settleRange(v mq.Verdict, held []mq.Held, w outbox.Waiter) *outbox.Sender {
 	h, first := s.home, &held[0]
 	c := h.consumers.get(first.Consumer)
-	rejected := v == mq.Discard && h.meta.View().Level() >= meta.LevelHandovers // the leader decides its fate
+	rejected := v == mq.Discard && h.meta.View().Level() >= meta.LevelHandovers // the leader decides whether to dead-letter it
 	var o *outbox.Sender
 	if v == mq.Discard && !rejected && s.mayDeadLetter(first.Queue) {
 		h.tracker.returnMessages(returnBatch{peer.FrameReject, c, slices.Clone(held)})
@@ -128,7 +128,7 @@ func (t *tracker) settle(c *consumer, first *mq.Held, r outbox.Settled) *outbox.
 	return o
 }
 
-// groupOfHeld returns the present group of a delivery's queue. c is its consumer, which may be nil.
+// groupOfHeld returns the current group of a delivery's queue. c is its consumer, which may be nil.
 func (t *tracker) groupOfHeld(c *consumer, d *mq.Held) mq.GroupID {
 	if c != nil {
 		return c.group()
@@ -164,11 +164,10 @@ func (s *Session) returnFrame(v mq.Verdict) byte {
 	return 0
 }
 
-// maxReturnsPerFrame is how many messages go back in one frame.
 const maxReturnsPerFrame = 1 << 14
 
-// requeue puts messages back to their place. The leader delivers after each frame, so the
-// messages go in the order of their queue, in as few frames as that allows.
+// requeue returns messages to their original positions. The leader delivers after each frame, so the messages
+// are sent in queue order, in as few frames as that allows.
 func (s *Session) requeue(ctx context.Context, kind byte, held []mq.Held) {
 	held = slices.SortedFunc(slices.Values(held), func(a, b mq.Held) int {
 		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Seq, b.Seq))
@@ -186,7 +185,7 @@ func (s *Session) requeue(ctx context.Context, kind byte, held []mq.Held) {
 	}
 }
 
-// returnBatch are messages that one consumer gives back, with a kind of frame. c may be nil.
+// returnBatch holds messages that one consumer returns, and the frame kind to use. c may be nil.
 type returnBatch struct {
 	kind byte
 	c    *consumer
@@ -204,9 +203,9 @@ func (r returnBatch) release() peer.Unacked {
 	return peer.Unacked{Queue: r.held[0].Queue, Consumer: r.held[0].Consumer, Seqs: seqs}
 }
 
-// returnMessages returns messages to the leader, to be requeued or (FrameReject) dead-lettered. If there
-// is no leader, or the frame is lost, the next resume does not list them and they become ready
-// again. A rejected message is then redelivered rather than lost.
+// returnMessages returns messages to the leader, to be requeued or (FrameReject) dead-lettered. If there is
+// no leader, or the frame is lost, the next resume does not list them and they become ready again. A rejected
+// message is then redelivered rather than lost.
 func (t *tracker) returnMessages(r returnBatch) {
 	t.resuming.RLock()
 	defer t.resuming.RUnlock()

@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-// silentLane takes frames, and never has a response.
+// silentLane accepts frames and never responds.
 type silentLane struct{ nopLane }
 
 func (silentLane) Send(mq.NodeID, []byte) bool { return true }

@@ -104,7 +104,7 @@ func (s *Session) addStreamConsumer(c *consumer) error {
 	return nil
 }
 
-// withLeaderTimeout limits a wait for the stream's leader to countWait, or to nothing if none is known.
+// withLeaderTimeout limits a wait for the stream's leader to countWait, or to zero if no leader is known.
 func (c *consumer) withLeaderTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, known := c.session.home.peers.Leader(c.group()); !known {
 		return context.WithTimeout(ctx, 0)
@@ -125,7 +125,7 @@ func (c *consumer) leaveStream(ctx context.Context) {
 	h := c.session.home
 	ctx, cancel := c.withLeaderTimeout(ctx)
 	defer cancel()
-	<-c.stream.attachEnded // it is cancelled, and must not follow the detach
+	<-c.stream.attachEnded // already cancelled; it must not arrive after the detach
 	if c.stream.Tracks() {
 		_ = h.Outboxes.AwaitResults(ctx, c.group())
 	}
@@ -160,9 +160,9 @@ func (s *Session) settleStreams(st mq.Settlement) mq.Settlement {
 	return st
 }
 
-// countUnread replaces the length of a stream in the reply to a link's passive declaration. Its arguments
-// are those of the link's consumer, and the reply counts the messages which that has not acknowledged.
-// It also stores the start of a link without an offset.
+// countUnread replaces the stream length in the reply to a link's passive declaration with the number of
+// messages that the link has not acknowledged. The declaration has the arguments of the link's consumer. It
+// also stores the start position of a link that has no offset.
 func (s *Session) countUnread(ctx context.Context, d mq.QueueDeclare, r *mq.Reply) error {
 	name, _ := d.Args.String(mq.LinkOffsetArg)
 	if name == "" {

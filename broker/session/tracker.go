@@ -44,7 +44,7 @@ func (t *tracker) beginIncarnation(number uint32, id mq.IncarnationID) {
 	t.peers.Begin(number, id)
 	for _, c := range t.consumers.matching(nil) {
 		c.mu.Lock()
-		c.latest.Lapsed = c.latest.Seq > 0 // it came in an earlier incarnation
+		c.latest.Lapsed = c.latest.Seq > 0 // it was delivered in an earlier incarnation
 		c.mu.Unlock()
 	}
 	for _, n := range append(t.peers.Peers(), t.peers.Self()) {
@@ -54,7 +54,7 @@ func (t *tracker) beginIncarnation(number uint32, id mq.IncarnationID) {
 	}
 }
 
-// add registers a consumer under its queue's present group.
+// add registers a consumer under its queue's current group.
 func (t *tracker) add(c *consumer) {
 	t.resuming.RLock() // a concurrent move either finds the consumer, or is in the View
 	defer t.resuming.RUnlock()
@@ -85,8 +85,8 @@ func (t *tracker) confirmAttach(c *consumer, sent epoch, resize bool) (done bool
 	return done, err
 }
 
-// handleLead handles a leader's announcement. It sends the unanswered batches and a resume, before
-// any request from this node can find the new leader.
+// handleLead handles a leader's announcement. It sends the pending batches and a resume, before any request
+// from this node can reach the new leader.
 func (t *tracker) handleLead(from mq.NodeID, p *fields.Reader) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
 	if p.Err() != nil {
@@ -113,7 +113,7 @@ func (t *tracker) handleLead(from mq.NodeID, p *fields.Reader) {
 	}
 }
 
-// handleResend sends the unanswered batches to the present leader again.
+// handleResend resends the pending batches to the current leader.
 func (t *tracker) handleResend(from mq.NodeID, p *fields.Reader) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
 	t.resuming.Lock()
@@ -148,7 +148,7 @@ func (t *tracker) sendResumeLocked(g mq.GroupID, to mq.NodeID, term uint64) {
 	f := fields.AppendUint([]byte{peer.FrameResume}, uint64(g))
 	f = fields.AppendUint(f, term)
 	consumers := t.consumers.inGroup(g, nil)
-	for _, c := range consumers { // as with any return that a failover meets, the leader finds them ready
+	for _, c := range consumers { // as with any return lost in a failover, the messages become ready
 		for _, r := range t.keptReturns.take(c.queue.ID) {
 			r.release()
 		}
@@ -180,10 +180,10 @@ func (t *tracker) unsentSettlements(g mq.GroupID) (all []peer.Unacked) {
 	return all
 }
 
-// appendHeldLocked appends this node's incarnation, some consumers, their held messages, and the unsent
-// settlements. The other results belong at the end of the frame, which an older leader does not read:
-// unread has the counts that wait for clients; tail has which consumers were served, the holders'
-// timeouts, and the consumers' latest deliveries. It needs resuming for writing.
+// appendHeldLocked appends this node's incarnation, the consumers, their held messages, and the unsent
+// settlements. The other results belong at the end of the frame, which an older leader does not read: unread
+// has the counts not yet written to clients; tail has which consumers were served, the holders' timeouts, and
+// the consumers' latest deliveries. It needs resuming for writing.
 func (t *tracker) appendHeldLocked(f []byte, consumers []*consumer, unsent []peer.Unacked) (to, unread, tail []byte) {
 	f = fields.AppendUint(f, uint64(t.peers.IncarnationID()))
 	var attach, holds, served, timeouts, latest, senders, lapsed []byte

@@ -13,14 +13,14 @@ import (
 	"warren/mq"
 )
 
-// A node without contact with the metadata leader may not route. A publisher with confirms gets a nack
-// then. The messages of other publishers are held, and routed in their order when the contact returns,
-// even if their connection has ended.
+// A node that cannot reach the metadata leader may not route. Publishes with confirms are then nacked. Other
+// publishes are held, and routed in order once the leader is reachable, even if their connection has closed.
 
 const (
 	// holdAfter is how long a publish waits for the routing lease before it is held.
 	holdAfter = 500 * time.Millisecond
-	// holdNoticeAfter is how long messages are held before their publisher hears of it. An election is shorter.
+	// holdNoticeAfter is how long messages are held before their publisher is notified. An election is
+	// shorter.
 	holdNoticeAfter = 2 * time.Second
 	// unroutedBytesMax bounds the held messages of one session.
 	unroutedBytesMax = 8 << 20
@@ -30,7 +30,7 @@ const (
 	noMetadataLeader = "this node cannot reach a majority of the cluster; messages are held until it can"
 )
 
-// unroutedQueue has the held messages of one session.
+// unroutedQueue contains the held messages of one session.
 type unroutedQueue struct {
 	active atomic.Bool // some message is held; read for every publish
 
@@ -76,7 +76,7 @@ type unroutedSet struct {
 	cancel  context.CancelFunc
 
 	mu        sync.Mutex
-	queues    map[*unroutedQueue]int // the number of each one's goroutines
+	queues    map[*unroutedQueue]int // number of goroutines per queue
 	abandoned atomic.Int64           // messages that were held when ctx ended
 }
 
@@ -130,8 +130,8 @@ func (s *Session) publishOrHold(ctx context.Context, p *mq.Publish) (mq.Outcome,
 	return s.publish(ctx, p, true, true)
 }
 
-// hold keeps a message for routeHeld. It returns false if there is no memory for it, or if the last
-// known metadata would have it refused or returned, which its publisher must wait for.
+// hold queues a message for routeHeld. It returns false if there is no memory for it, or if the last known
+// metadata would refuse or return it; the publisher must then wait for the result.
 func (s *Session) hold(ctx context.Context, p *mq.Publish) (bool, error) {
 	v := s.home.meta.View()
 	if permit.Exchange(s.topology.Access(), v, string(exchangeOf(p))) != nil {
@@ -212,7 +212,8 @@ func (s *Session) publishHeld(p *mq.Publish) mq.Outcome {
 	return o
 }
 
-// awaitLease waits for the routing lease without a deadline, and tells p's publisher if that takes long.
+// awaitLease waits for the routing lease without a deadline, and notifies p's publisher after
+// holdNoticeAfter.
 func (s *Session) awaitLease(ctx context.Context, p *mq.Publish) error {
 	lease := s.home.meta.Lease
 	if l, listens := p.Confirm.(mq.HoldListener); listens {
