@@ -19,7 +19,7 @@ func FuzzReplyNameIsReadAsItWasWritten(f *testing.F) {
 	})
 }
 
-func TestPublishToAQueueAllocatesNoMoreForReplies(t *testing.T) {
+func TestIsReplyDoesNotAllocate(t *testing.T) {
 	c := mq.NewContent("", "some-queue-with-a-name-of-some-length", []byte{0, 0}, 0)
 	if n := testing.AllocsPerRun(100, func() { IsReply(c, nil) }); n > 0 {
 		t.Errorf("%v allocations", n)

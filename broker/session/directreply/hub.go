@@ -46,12 +46,12 @@ func New(peers *peer.Peers, view func() *meta.View, log *slog.Logger, l tuning.L
 // Add starts a requester and returns its reply-to name.
 func (h *Hub) Add(id mq.ConsumerID, vhost, user string, to mq.Sink) string {
 	number, _ := h.peers.Incarnation()
-	r := &requester{hub: h, at: address{node: number, consumer: id}, vhost: vhost, user: user, sink: to}
-	_, _ = rand.Read(r.at.key[:]) // crypto/rand never fails
+	r := &requester{hub: h, addr: address{node: number, consumer: id}, vhost: vhost, user: user, sink: to}
+	_, _ = rand.Read(r.addr.key[:]) // crypto/rand never fails
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.byID[id] = r
-	return r.at.String()
+	return r.addr.String()
 }
 
 // Remove ends a requester. No delivery to it follows.
@@ -74,7 +74,7 @@ func (h *Hub) get(id mq.ConsumerID) *requester {
 // find returns the requester of an address in a vhost, or nil.
 func (h *Hub) find(vhost string, id mq.ConsumerID, key []byte) *requester {
 	r := h.get(id)
-	if r == nil || r.vhost != vhost || subtle.ConstantTimeCompare(r.at.key[:], key) == 0 {
+	if r == nil || r.vhost != vhost || subtle.ConstantTimeCompare(r.addr.key[:], key) == 0 {
 		return nil
 	}
 	return r
@@ -184,13 +184,13 @@ func (h *Hub) Frame(from mq.NodeID, kind byte, bytes int, p *fields.Reader) {
 	}
 	var c mq.Content
 	var body *peer.Body
-	r, sound := h.readRequester(p), true
+	r, valid := h.readRequester(p), true
 	if kind == peer.FrameDirect {
-		c, sound = mq.ParseContent(p.Rest())
+		c, valid = mq.ParseContent(p.Rest())
 	} else if body = peer.ReadBody(from, p); p.Err() == nil {
 		bytes += body.BodyBytes
 	}
-	if p.Err() != nil || !sound {
+	if p.Err() != nil || !valid {
 		h.slog.Warn("dropped a malformed direct reply", "peer", from)
 		return
 	}

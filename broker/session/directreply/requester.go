@@ -26,7 +26,7 @@ const (
 // requester consumes direct replies for one channel.
 type requester struct {
 	hub         *Hub
-	at          address
+	addr        address
 	vhost, user string
 	sink        mq.Sink
 
@@ -42,7 +42,7 @@ type requester struct {
 
 // deliver passes a reply to the sink, behind the backlog. Either c or body is nil.
 func (r *requester) deliver(c mq.Content, body *peer.Body) {
-	d, bytes := mq.Delivery{Consumer: r.at.consumer, Content: c}, len(c)
+	d, bytes := mq.Delivery{Consumer: r.addr.consumer, Content: c}, len(c)
 	if body != nil {
 		bytes = body.Size()
 	}
