@@ -50,7 +50,7 @@ func parseAddress(name string) (a address, ok bool) {
 	return a, true
 }
 
-// append writes the address as Hub.readRequester reads it.
+// append encodes the address for Hub.readRequester.
 func (a *address) append(f []byte, vhost string) []byte {
 	f = fields.AppendUint(fields.AppendString(f, vhost), uint64(a.consumer))
 	return fields.AppendBytes(f, a.key[:])

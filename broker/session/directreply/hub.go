@@ -1,8 +1,8 @@
-// Package directreply implements RabbitMQ's "Direct Reply-To". A requester consumes Queue and gets
-// a reply-to name. A message published to that name goes from the publisher's node straight to the
-// requester's. It is never stored, and is lost with either node, their connection, or the requester.
+// Package directreply implements RabbitMQ's "Direct Reply-To". A requester consumes Queue and gets a reply-to
+// name. A message published to that name goes from the publisher's node straight to the requester's. It is
+// never stored, and is lost with either node, their connection, or the requester.
 //
-// The package does not know permissions, groups or logs.
+// The package does not check permissions, and uses no group or log.
 package directreply
 
 import (
@@ -107,7 +107,7 @@ func (h *Hub) Routable(name string) bool {
 	return node != ""
 }
 
-// Exists asks the node of a reply-to name whether it has the requester. No response means no.
+// Exists asks the node of a reply-to name whether it has the requester. It returns false on a timeout.
 func (h *Hub) Exists(ctx context.Context, vhost, name string) bool {
 	a, node := h.resolve(name)
 	switch node {
@@ -210,14 +210,14 @@ func (h *Hub) drop(body *peer.Body) {
 	}
 }
 
-// Stats are the figures of a Hub.
+// Stats holds the statistics of a Hub.
 type Stats struct {
 	Requesters          uint64
-	Replies, ReplyBytes uint64 // that requesters' sockets have yet to take
+	Replies, ReplyBytes uint64 // not yet written to requesters' sockets
 	RepliesDropped      uint64
 }
 
-// Stats sums up the requesters.
+// Stats returns the totals over all requesters.
 func (h *Hub) Stats() Stats {
 	h.mu.RLock()
 	defer h.mu.RUnlock()

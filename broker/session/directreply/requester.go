@@ -10,16 +10,16 @@ import (
 	"warren/mq"
 )
 
-// Replies go to the requester's connection at once, which spools what its client does not read. A requester
-// may always have as much unread as link credit gives any consumer. Beyond that a reply is dropped if the
-// requester has stopped reading, or has unreadBytesMax unread.
+// Replies are passed immediately to the requester's connection, which spools unread output. A requester may
+// always have as much unread as a consumer's link credit. Beyond that, replies are dropped if it has stopped
+// reading, or has unreadBytesMax unread.
 const (
 	creditMessages = dispatch.LinkMessages
 	creditBytes    = dispatch.LinkBytes
 	// unreadBytesMax bounds the disk space of one requester. Each reply counts overheadBytes more than its size.
 	unreadBytesMax = 256 << 20
 	overheadBytes  = 256
-	// stallTimeout is how long a socket may take no reply while its requester is beyond its credit.
+	// stallTimeout is how long a socket may accept no reply while its requester exceeds its credit.
 	stallTimeout = 30 * time.Second
 )
 
@@ -76,7 +76,7 @@ func (r *requester) advanceLocked() {
 	for r.backlog.Len() > 0 && !r.fetching {
 		if d := r.backlog.First(); d.Body != nil {
 			r.fetching = true
-			go r.fetch(d) // ends with the requester, or after PieceWait without progress
+			go r.fetch(d) // ends with the requester, or after peer.PieceTimeout without progress
 		} else {
 			r.sink.Deliver(r.backlog.Shift().Delivery)
 		}
