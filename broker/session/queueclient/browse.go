@@ -23,36 +23,36 @@ var errOldLeader = errors.New("the queue's leader runs an older version that can
 
 // Browse returns messages of a queue without affecting its consumers. It requests pages until it
 // has enough or reaches a bound. Then Next is the position to continue from, even if nothing matched.
-func (c *Client) Browse(ctx context.Context, q *meta.Queue, ask browse.Question) (all browse.Page, err error) {
+func (c *Client) Browse(ctx context.Context, q *meta.Queue, query browse.Question) (all browse.Page, err error) {
 	if q.IsStream() {
 		return all, q.NotForStreams(mq.NotImplemented, "basic.get")
 	}
 	if err := c.outboxes.AwaitResults(ctx, c.GroupOf(q)); err != nil {
 		return all, err
 	}
-	if ask.Newest && ask.From == 0 {
-		ask.From = ^mq.Seq(0)
+	if query.Newest && query.From == 0 {
+		query.From = ^mq.Seq(0)
 	}
-	began, bytes, wanted := time.Now(), 0, ask.Count
+	start, bytes, wanted := time.Now(), 0, query.Count
 	for {
-		some, err := c.browsePage(ctx, q, &ask)
+		page, err := c.browsePage(ctx, q, &query)
 		if err != nil {
 			return all, err
 		}
-		all.Messages, all.Next, all.Scanned = append(all.Messages, some.Messages...), some.Next, all.Scanned+some.Scanned
-		for i := range some.Messages {
-			bytes += len(some.Messages[i].Content)
+		all.Messages, all.Next, all.Scanned = append(all.Messages, page.Messages...), page.Next, all.Scanned+page.Scanned
+		for i := range page.Messages {
+			bytes += len(page.Messages[i].Content)
 		}
-		if all.Next == 0 || uint64(len(all.Messages)) >= wanted || bytes >= browseBytes || time.Since(began) >= browseTime {
+		if all.Next == 0 || uint64(len(all.Messages)) >= wanted || bytes >= browseBytes || time.Since(start) >= browseTime {
 			return all, nil
 		}
-		ask.From, ask.Skip, ask.Count = some.Next, 0, wanted-uint64(len(all.Messages))
+		query.From, query.Skip, query.Count = page.Next, 0, wanted-uint64(len(all.Messages))
 	}
 }
 
 // browsePage requests one page, and fetches it if it is too large for a frame.
-func (c *Client) browsePage(ctx context.Context, q *meta.Queue, ask *browse.Question) (browse.Page, error) {
-	request := ask.Append(fields.AppendUint(nil, uint64(q.ID)))
+func (c *Client) browsePage(ctx context.Context, q *meta.Queue, query *browse.Question) (browse.Page, error) {
+	request := query.Append(fields.AppendUint(nil, uint64(q.ID)))
 	var page []byte
 	var body *peer.Body
 	_, err := c.AskQueue(ctx, peer.CallBrowse, q, func(mq.IncarnationID) []byte { return request }, &peer.OnReply{

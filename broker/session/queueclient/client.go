@@ -97,8 +97,8 @@ func (c *Client) Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, e
 // statReason is the body of a CallStat. An older leader ignores passive.
 type statReason struct{ declare, deleting, passive bool }
 
-func (c *Client) stat(ctx context.Context, q *meta.Queue, why statReason) (peer.QueueStat, error) {
-	body := fields.AppendBool(fields.AppendBool(fields.AppendBool(nil, why.declare), why.deleting), why.passive)
+func (c *Client) stat(ctx context.Context, q *meta.Queue, reason statReason) (peer.QueueStat, error) {
+	body := fields.AppendBool(fields.AppendBool(fields.AppendBool(nil, reason.declare), reason.deleting), reason.passive)
 	p, err := c.callAfterResults(ctx, peer.CallStat, q, body)
 	if err != nil {
 		return peer.QueueStat{}, err

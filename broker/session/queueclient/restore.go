@@ -31,14 +31,14 @@ func (c *Client) Restore(ctx context.Context, q *meta.Queue, from uint64, all []
 	if c.meta.View().Level() < meta.LevelBackups {
 		return 0, mq.Errorf(mq.PreconditionFailed, "messages cannot be restored until all nodes are upgraded")
 	}
-	if now := c.meta.View().QueueByID(q.ID); now != nil {
-		q = now
+	if current := c.meta.View().QueueByID(q.ID); current != nil {
+		q = current
 	}
 	if q.IsStream() {
 		return 0, errNoQueue
 	}
 	entered, err = c.enqueueAll(ctx, q, len(all), func(i int) outbox.Message {
-		m := restored(from, &all[i])
+		m := restoredMessage(from, &all[i])
 		if c.meta.View().Level() < meta.LevelBlindKeys { // a leader of an older build would deliver them
 			m.Content = format.HideBlindKeys(m.Content)
 		}
@@ -61,7 +61,7 @@ func (c *Client) enqueueAll(ctx context.Context, q *meta.Queue, n int, message f
 	if err != nil {
 		return 0, err
 	}
-	result := &restoring{done: make(chan struct{}), left: n + 1}
+	result := &restoreConfirmer{done: make(chan struct{}), remaining: n + 1}
 	// Patient: if one message timed out and a later one did not, the queue's position
 	// would cover the missing one.
 	for i := range n {
@@ -98,24 +98,24 @@ func (c *Client) checkRestored(ctx context.Context, q *meta.Queue, refused bool)
 	if err != nil {
 		return err
 	}
-	switch now := current.View().QueueByID(q.ID); {
-	case now == nil:
+	switch latest := current.View().QueueByID(q.ID); {
+	case latest == nil:
 		return meta.NoQueue(q.VHost, q.Name)
-	case refused && now.Arrived != q.Arrived:
+	case refused && latest.Arrived != q.Arrived:
 		return errMoved
 	}
 	return nil
 }
 
-// sources is the bit of the ID of a window that remembers a queue in a backup: others are of
+// restoreWindowBit is the bit of the ID of a window that remembers a queue in a backup: others are of
 // groups.
-const sources = 1 << 63
+const restoreWindowBit = 1 << 63
 
-// restored is a message on its way back.
-func restored(from uint64, x *mq.Stored) outbox.Message {
+// restoredMessage is a message on its way back.
+func restoredMessage(from uint64, x *mq.Stored) outbox.Message {
 	m := outbox.Message{
 		Flags: x.Flags &^ (queue.Refusable | queue.FromLink | queue.StreamCommand), Priority: x.Priority, ExpiryMs: x.ExpiryMs, Content: x.Content,
-		Windows: []queue.Window{{ID: from | sources, Term: uint64(x.Seq)}},
+		Windows: []queue.Window{{ID: from | restoreWindowBit, Term: uint64(x.Seq)}},
 	}
 	binary.BigEndian.PutUint64(m.Windows[0].Key[:], uint64(x.Seq))
 	if x.Delivered {
@@ -124,18 +124,18 @@ func restored(from uint64, x *mq.Stored) outbox.Message {
 	return m
 }
 
-// restoring counts the outcomes of a Restore.
-type restoring struct {
+// restoreConfirmer counts the outcomes of a Restore.
+type restoreConfirmer struct {
 	done chan struct{}
 
-	mu      sync.Mutex
-	left    int
-	entered int
-	failed  bool
+	mu        sync.Mutex
+	remaining int
+	entered   int
+	failed    bool
 }
 
 // Confirm implements mq.Confirmer. A refused message is a duplicate, unless the queue has moved.
-func (c *restoring) Confirm(_ uint64, o mq.Outcome) {
+func (c *restoreConfirmer) Confirm(_ uint64, o mq.Outcome) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch o {
@@ -145,7 +145,7 @@ func (c *restoring) Confirm(_ uint64, o mq.Outcome) {
 	default:
 		c.failed = true
 	}
-	if c.left--; c.left == 0 {
+	if c.remaining--; c.remaining == 0 {
 		close(c.done)
 	}
 }
