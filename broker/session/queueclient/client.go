@@ -1,7 +1,5 @@
-// Package queueclient sends requests about a queue to its leader, which may be any node. A request
-// follows the queue through elections and moves between groups.
-//
-// It does not know permissions, consumers, or how a leader serves a request.
+// Package queueclient sends requests about a queue to its leader, which may be any node. A request follows
+// the queue through elections and relocations. The caller checks permissions.
 package queueclient
 
 import (
@@ -34,7 +32,7 @@ func New(peers *peer.Peers, m *metadata.Replica, outboxes *outbox.Set, alarms *a
 	return &Client{peers, m, outboxes, alarms, nowMs, returnsKept}
 }
 
-// GroupOf returns a queue's present group, which may have changed since q was looked up.
+// GroupOf returns a queue's current group, which may have changed since q was looked up.
 func (c *Client) GroupOf(q *meta.Queue) mq.GroupID {
 	return cmp.Or(c.meta.View().QueueByID(q.ID), q).Group
 }
@@ -51,7 +49,8 @@ func (c *Client) AwaitReturns(ctx context.Context, q *meta.Queue) error {
 	return nil
 }
 
-// AskQueue is peer.Peers.AskLeaderOf for a queue. The request follows the queue's kept returns.
+// CallQueueFunc is peer.Peers.CallLeaderOf for a queue. The request is sent after the queue's buffered
+// returns.
 func (c *Client) AskQueue(ctx context.Context, kind byte, q *meta.Queue, request func(mq.IncarnationID) []byte, on *peer.OnReply) ([]byte, error) {
 	if err := c.AwaitReturns(ctx, q); err != nil {
 		return nil, err
@@ -59,12 +58,12 @@ func (c *Client) AskQueue(ctx context.Context, kind byte, q *meta.Queue, request
 	return c.AskQueueAtOnce(ctx, kind, q, request, on)
 }
 
-// AskQueueAtOnce is AskQueue for a request that may overtake the kept returns.
+// CallQueueUnordered is CallQueueFunc for a request that may overtake the buffered returns.
 func (c *Client) AskQueueAtOnce(ctx context.Context, kind byte, q *meta.Queue, request func(mq.IncarnationID) []byte, on *peer.OnReply) ([]byte, error) {
 	return c.peers.AskLeaderOf(ctx, kind, func() mq.GroupID { return c.GroupOf(q) }, request, on)
 }
 
-// CallQueue is AskQueue for a request that consists of the queue's ID and more.
+// CallQueue is CallQueueFunc for a request that consists of the queue's ID followed by more.
 func (c *Client) CallQueue(ctx context.Context, kind byte, q *meta.Queue, more []byte) ([]byte, error) {
 	request := append(fields.AppendUint(nil, uint64(q.ID)), more...)
 	return c.AskQueue(ctx, kind, q, func(mq.IncarnationID) []byte { return request }, nil)
@@ -139,7 +138,7 @@ func (c *Client) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty bool
 	return ready, c.peers.Explain(ctx, mq.MetadataGroup, c.meta.Await(ctx, index))
 }
 
-// UnlessDeleted returns err, or nil if err means that the queue does not exist.
+// IgnoreNotFound returns err, or nil if err means that the queue does not exist.
 func UnlessDeleted(err error) error {
 	if e, ok := errors.AsType[*mq.Error](err); ok && e.Code == mq.NotFound {
 		return nil

@@ -14,7 +14,7 @@ import (
 type Delayed struct {
 	Seq        mq.Seq // identifies it in the exchange
 	DueMs      int64  // wall clock, milliseconds since 1970
-	Exchange   string // that it was published to
+	Exchange   string // to which it was published
 	RoutingKey string
 	BodyBytes  uint64
 }

@@ -22,11 +22,11 @@ var (
 
 var errNoQueue = errors.New("the messages of a queue cannot be restored into a stream")
 
-// Restore puts messages from a backup straight into a queue, in order, and returns how many entered
-// it once they are committed. It bypasses exchanges, refusals by length limit, and new TTLs.
+// Restore enqueues messages from a backup directly, in order, and returns how many entered the queue once
+// they are committed. It bypasses exchanges, length-limit refusals and new TTLs.
 //
-// from names the source queue. The destination remembers the last position that it took from each of
-// its latest 60 or so sources, so that a message enters once, however often it is restored.
+// from identifies the source queue. The destination remembers the last position of about 60 recent sources,
+// so that a message enters once, even if it is restored repeatedly.
 func (c *Client) Restore(ctx context.Context, q *meta.Queue, from uint64, all []mq.Stored) (entered int, err error) {
 	if c.meta.View().Level() < meta.LevelBackups {
 		return 0, mq.Errorf(mq.PreconditionFailed, "messages cannot be restored until all nodes are upgraded")
@@ -62,8 +62,8 @@ func (c *Client) enqueueAll(ctx context.Context, q *meta.Queue, n int, message f
 		return 0, err
 	}
 	result := &restoreConfirmer{done: make(chan struct{}), remaining: n + 1}
-	// Patient: if one message timed out and a later one did not, the queue's position
-	// would cover the missing one.
+	// No deadline: if one message timed out and a later one did not, the queue's position would cover the
+	// missing one.
 	for i := range n {
 		m := message(i)
 		m.Queues = targets[0].Queues
@@ -74,7 +74,7 @@ func (c *Client) enqueueAll(ctx context.Context, q *meta.Queue, n int, message f
 		}
 	}
 	o.Flush()
-	result.Confirm(0, mq.Refused) // the extra count in left
+	result.Confirm(0, mq.Refused) // the extra count in remaining
 	select {
 	case <-result.done:
 	case <-ctx.Done():
@@ -86,9 +86,8 @@ func (c *Client) enqueueAll(ctx context.Context, q *meta.Queue, n int, message f
 	return result.entered, nil
 }
 
-// checkRestored is nil if a group's responses mean that the messages are in a queue. A group takes
-// messages for a deleted queue, and refuses those for a queue that has left it just as it refuses
-// duplicates.
+// checkRestored verifies that a group's results mean that the messages are in the queue. A group accepts
+// messages for a deleted queue, and refuses those for a relocated queue just as it refuses duplicates.
 func (c *Client) checkRestored(ctx context.Context, q *meta.Queue, refused bool) error {
 	locate := c.meta.Current
 	if refused {
@@ -107,11 +106,10 @@ func (c *Client) checkRestored(ctx context.Context, q *meta.Queue, refused bool)
 	return nil
 }
 
-// restoreWindowBit is the bit of the ID of a window that remembers a queue in a backup: others are of
-// groups.
+// restoreWindowBit distinguishes the window IDs of backup sources from those of groups.
 const restoreWindowBit = 1 << 63
 
-// restoredMessage is a message on its way back.
+// restoredMessage converts a stored message to an outbox message.
 func restoredMessage(from uint64, x *mq.Stored) outbox.Message {
 	m := outbox.Message{
 		Flags: x.Flags &^ (queue.Refusable | queue.FromLink | queue.StreamCommand), Priority: x.Priority, ExpiryMs: x.ExpiryMs, Content: x.Content,
