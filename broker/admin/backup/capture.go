@@ -13,9 +13,9 @@ import (
 // ErrNotLead says that another node leads the group, or may.
 var ErrNotLead = errors.New("another node is the leader of this group")
 
-// memoryMax is how much of a capture may stay in memory. What is more goes to disk first:
+// maxMemoryBytes is how much of a capture may stay in memory. What is more goes to disk first:
 // a backup may take long, and its messages have left their queues meanwhile.
-const memoryMax = 64 << 20
+const maxMemoryBytes = 64 << 20
 
 // Capture is what was in the queues of a group at one index of its log.
 type Capture struct {
@@ -23,22 +23,22 @@ type Capture struct {
 	streams *streamlog.Export // of a stream group, which has none of the other fields
 
 	bodies *segment.View
-	queues map[mq.QueueID]standing
+	queues map[mq.QueueID]queueState
 	// Damaged hears that a message cannot be read.
-	damaged func(error)
+	onDamage func(error)
 	// queue and seq are where it is read, and look the messages there; nil if they are not read.
 	queue mq.QueueID
 	seq   mq.Seq
-	look  *segment.Look
+	chunk *segment.Look
 }
 
-// standing is what is known of a queue's messages besides what is stored with them.
-type standing struct {
+// queueState is what is known of a queue's messages besides what is stored with them.
+type queueState struct {
 	highWater mq.Seq
-	notes     map[mq.Seq]past
+	notes     map[mq.Seq]deliveryHistory
 }
 
-type past struct {
+type deliveryHistory struct {
 	queue.Note
 	dueMs int64
 }
@@ -47,49 +47,49 @@ type past struct {
 // goes to another group has something in both. To be called with the lock that guards both; it takes
 // as long as the state has chunks and notes. damaged hears later, without that lock, if a
 // message cannot be read.
-func Of(index uint64, state *queue.State, lives func(mq.QueueID) bool, bodies *segment.Store, damaged func(error)) *Capture {
-	c := &Capture{Index: index, bodies: bodies.View(), queues: map[mq.QueueID]standing{}, damaged: damaged}
+func Of(index uint64, state *queue.State, inGroup func(mq.QueueID) bool, bodies *segment.Store, onDamage func(error)) *Capture {
+	c := &Capture{Index: index, bodies: bodies.View(), queues: map[mq.QueueID]queueState{}, onDamage: onDamage}
 	for _, id := range state.Queues() {
 		q := state.Queue(id)
-		if q.Count() == 0 || !lives(id) {
+		if q.Count() == 0 || !inGroup(id) {
 			continue
 		}
-		s := standing{highWater: q.HighWater()}
+		s := queueState{highWater: q.HighWater()}
 		if q.Noted() {
-			s.notes = map[mq.Seq]past{}
-			q.EachNote(func(seq mq.Seq, n queue.Note) { s.notes[seq] = past{n, q.Due(seq)} })
+			s.notes = map[mq.Seq]deliveryHistory{}
+			q.EachNote(func(seq mq.Seq, n queue.Note) { s.notes[seq] = deliveryHistory{n, q.Due(seq)} })
 		}
 		c.queues[id] = s
 	}
 	return c
 }
 
-// settle makes the capture ready to be kept for long.
-func (c *Capture) settle() error {
+// prepare makes the capture ready to be kept for long.
+func (c *Capture) prepare() error {
 	if c.streams != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), captureWait)
+		ctx, cancel := context.WithTimeout(context.Background(), captureTimeout)
 		defer cancel()
 		return c.streams.Await(ctx)
 	}
-	if c.bodies.InMemory() <= memoryMax {
+	if c.bodies.InMemory() <= maxMemoryBytes {
 		return nil
 	}
-	return c.heard(c.bodies.Unload())
+	return c.reportDamage(c.bodies.Unload())
 }
 
-func (c *Capture) heard(err error) error {
+func (c *Capture) reportDamage(err error) error {
 	if errors.Is(err, segment.ErrDamaged) {
-		c.damaged(err)
+		c.onDamage(err)
 	}
 	return err
 }
 
-// begin goes to seq of queue q, and lets go of what comes before it: whoever asks for it has
+// seek goes to seq of queue q, and lets go of what comes before it: whoever asks for it has
 // that. It may be the same place as before.
-func (c *Capture) begin(q mq.QueueID, seq mq.Seq) {
+func (c *Capture) seek(q mq.QueueID, seq mq.Seq) {
 	c.bodies.Forget(uint64(q), uint64(seq))
 	if q != c.queue || seq != c.seq {
-		c.leave()
+		c.releaseChunk()
 		c.queue, c.seq = q, seq
 	}
 }
@@ -97,15 +97,15 @@ func (c *Capture) begin(q mq.QueueID, seq mq.Seq) {
 // next is the first message from there on; ok is false at the end.
 func (c *Capture) next() (q mq.QueueID, m mq.Stored, ok bool, err error) {
 	for {
-		for c.look != nil {
-			_, last := c.look.Span()
+		for c.chunk != nil {
+			_, last := c.chunk.Span()
 			if uint64(c.seq) > last {
-				c.leave()
+				c.releaseChunk()
 				break
 			}
 			at := c.seq
 			c.seq++
-			if c.look.Has(uint64(at)) && !c.queues[c.queue].notes[at].Buried { // else its publisher was told that it is refused
+			if c.chunk.Has(uint64(at)) && !c.queues[c.queue].notes[at].Buried { // else its publisher was told that it is refused
 				return c.queue, c.message(at), true, nil
 			}
 		}
@@ -118,19 +118,19 @@ func (c *Capture) next() (q mq.QueueID, m mq.Stored, ok bool, err error) {
 			l.Release()
 			continue
 		}
-		if err := c.heard(l.Load()); err != nil {
+		if err := c.reportDamage(l.Load()); err != nil {
 			l.Release()
 			return 0, m, false, err
 		}
-		c.look, c.queue, c.seq = l, mq.QueueID(l.Queue()), mq.Seq(at)
+		c.chunk, c.queue, c.seq = l, mq.QueueID(l.Queue()), mq.Seq(at)
 	}
 }
 
-// back makes the message that next has answered the next one again.
-func (c *Capture) back() { c.seq-- }
+// unread makes the message that next has answered the next one again.
+func (c *Capture) unread() { c.seq-- }
 
 func (c *Capture) message(seq mq.Seq) mq.Stored {
-	r, s := c.look.Record(uint64(seq)), c.queues[c.queue]
+	r, s := c.chunk.Record(uint64(seq)), c.queues[c.queue]
 	n := s.notes[seq]
 	return mq.Stored{
 		Seq: seq, Flags: r.Flags, Priority: r.Priority, ExpiryMs: r.ExpiryMs, Content: r.Body,
@@ -138,10 +138,10 @@ func (c *Capture) message(seq mq.Seq) mq.Stored {
 	}
 }
 
-func (c *Capture) leave() {
-	if c.look != nil {
-		c.look.Release()
-		c.look = nil
+func (c *Capture) releaseChunk() {
+	if c.chunk != nil {
+		c.chunk.Release()
+		c.chunk = nil
 	}
 }
 
@@ -151,6 +151,6 @@ func (c *Capture) release() {
 		c.streams.Release()
 		return
 	}
-	c.leave()
+	c.releaseChunk()
 	c.bodies.Release()
 }

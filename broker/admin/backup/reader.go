@@ -14,27 +14,27 @@ import (
 )
 
 const (
-	// captureWait is how long the leader of a group may take to capture it: an election,
+	// captureTimeout is how long the leader of a group may take to capture it: an election,
 	// and what is in its memory has to go to disk.
-	captureWait = 2 * time.Minute
-	// keepEvery is how often the nodes hear that their captures are needed.
-	keepEvery = idleMax / 6
-	// lostWait is how long a node may be out of reach, and lostRetry how soon it is asked again.
-	lostWait  = idleMax / 2
-	lostRetry = 200 * time.Millisecond
+	captureTimeout = 2 * time.Minute
+	// keepAliveInterval is how often the nodes hear that their captures are needed.
+	keepAliveInterval = idleTimeout / 6
+	// reconnectTimeout is how long a node may be out of reach, and reconnectDelay how soon it is asked again.
+	reconnectTimeout = idleTimeout / 2
+	reconnectDelay   = 200 * time.Millisecond
 )
 
 // Reader reads what was in the queues of some groups.
 type Reader struct {
-	peers *peer.Peers
-	all   []captured
-	homes *meta.View // says whose capture of a queue counts
-	stop  context.CancelFunc
-	kept  sync.WaitGroup
+	peers    *peer.Peers
+	captures []captureRef
+	view     *meta.View // says whose capture of a queue counts
+	stop     context.CancelFunc
+	wg       sync.WaitGroup
 }
 
-// captured is where a capture is.
-type captured struct {
+// captureRef is where a capture is.
+type captureRef struct {
 	group  mq.GroupID
 	node   mq.NodeID
 	number uint64
@@ -72,8 +72,8 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata) (*Reader, error) {
 			return nil, err
 		}
 		after, err := m.Located(ctx)
-		if err == nil && !regrouped(before.View(), after.View()) {
-			r.homes = after.View()
+		if err == nil && !anyRelocated(before.View(), after.View()) {
+			r.view = after.View()
 			return r, nil
 		}
 		if r.Close(ctx); err != nil {
@@ -83,8 +83,8 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata) (*Reader, error) {
 	}
 }
 
-// regrouped reports whether a queue has gone to another group since a View.
-func regrouped(since, now *meta.View) bool {
+// anyRelocated reports whether a queue has gone to another group since a View.
+func anyRelocated(since, now *meta.View) bool {
 	for q := range now.AllQueues() {
 		if q.Arrived > since.Index() {
 			return true
@@ -96,36 +96,36 @@ func regrouped(since, now *meta.View) bool {
 // captureAll has each group captured once.
 func captureAll(ctx context.Context, peers *peer.Peers, c meta.Current) (*Reader, error) {
 	groups := c.View().Groups()
-	wait, cancel := context.WithTimeout(ctx, captureWait)
+	captureCtx, cancel := context.WithTimeout(ctx, captureTimeout)
 	defer cancel()
-	r := &Reader{peers: peers, all: make([]captured, len(groups))}
+	r := &Reader{peers: peers, captures: make([]captureRef, len(groups))}
 	errs := make([]error, len(groups))
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, g := range groups {
-		asking.Go(func() {
-			b, err := peers.CallLeader(wait, peer.CallBackup, g.ID, []byte{askCapture})
+		wg.Go(func() {
+			b, err := peers.CallLeader(captureCtx, peer.CallBackup, g.ID, []byte{opCapture})
 			p := fields.Read(b)
 			if err == nil {
-				r.all[i] = captured{g.ID, mq.NodeID(p.Text()), p.Uint()}
+				r.captures[i] = captureRef{g.ID, mq.NodeID(p.Text()), p.Uint()}
 				err = p.Err()
 			}
 			errs[i] = err
 		})
 	}
-	asking.Wait()
-	keeping, stop := context.WithCancel(context.WithoutCancel(ctx))
+	wg.Wait()
+	keepCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	r.stop = stop
 	if err := errors.Join(errs...); err != nil {
 		r.Close(ctx)
 		return nil, err
 	}
-	r.kept.Go(func() { r.keep(keeping) })
+	r.wg.Go(func() { r.keepAlive(keepCtx) })
 	return r, nil
 }
 
-// keep tells the nodes that their captures are needed, until Close.
-func (r *Reader) keep(ctx context.Context) {
-	tick := time.NewTicker(keepEvery)
+// keepAlive tells the nodes that their captures are needed, until Close.
+func (r *Reader) keepAlive(ctx context.Context) {
+	tick := time.NewTicker(keepAliveInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -133,14 +133,14 @@ func (r *Reader) keep(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		for _, c := range r.all {
-			_, _ = r.tell(ctx, c, askKeep) // whoever reads on hears what is wrong
+		for _, c := range r.captures {
+			_, _ = r.sendControl(ctx, c, opKeepAlive) // whoever reads on hears what is wrong
 		}
 	}
 }
 
-func (r *Reader) tell(ctx context.Context, c captured, kind byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, keepEvery)
+func (r *Reader) sendControl(ctx context.Context, c captureRef, kind byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, keepAliveInterval)
 	defer cancel()
 	return r.peers.Ask(ctx, c.node, peer.CallBackup, fields.AppendUint([]byte{kind}, c.number))
 }
@@ -148,16 +148,16 @@ func (r *Reader) tell(ctx context.Context, c captured, kind byte) ([]byte, error
 // Close lets the nodes forget the captures.
 func (r *Reader) Close(ctx context.Context) {
 	r.stop()
-	r.kept.Wait()
-	for _, c := range r.all {
+	r.wg.Wait()
+	for _, c := range r.captures {
 		if c.node != "" {
-			_, _ = r.tell(context.WithoutCancel(ctx), c, askRelease) // or it does so by itself
+			_, _ = r.sendControl(context.WithoutCancel(ctx), c, opRelease) // or it does so by itself
 		}
 	}
 }
 
-// place is where a capture is read.
-type place struct {
+// position is where a capture is read.
+type position struct {
 	queue mq.QueueID
 	seq   mq.Seq
 }
@@ -165,30 +165,30 @@ type place struct {
 // Each calls f with every message of the queues, by group, queue and position, until f answers an error.
 // What f gets is its own.
 func (r *Reader) Each(ctx context.Context, f func(mq.QueueID, *mq.Stored) error) error {
-	for _, c := range r.all {
+	for _, c := range r.captures {
 		if c.group.Streams() {
 			continue
 		}
 		own := func(id mq.QueueID, m *mq.Stored) error {
-			if q := r.homes.QueueByID(id); q != nil && q.Group != c.group {
+			if q := r.view.QueueByID(id); q != nil && q.Group != c.group {
 				return nil // a copy of a queue that lives in another group
 			}
 			return f(id, m)
 		}
-		at, heard := place{}, time.Now()
+		at, lastProgress := position{}, time.Now()
 		for {
-			answer, err := r.page(ctx, c, at)
-			if err == nil && len(answer) == 0 {
+			response, err := r.fetchPage(ctx, c, at)
+			if err == nil && len(response) == 0 {
 				break
 			}
 			before := at
 			if err == nil {
-				err = r.read(ctx, c.node, answer, &at, own)
+				err = r.readPage(ctx, c.node, response, &at, own)
 			}
 			if at != before {
-				heard = time.Now()
+				lastProgress = time.Now()
 			}
-			if err = r.lost(ctx, err, heard); err != nil {
+			if err = r.backOff(ctx, err, lastProgress); err != nil {
 				return fmt.Errorf("group %d: %w", c.group, err)
 			}
 		}
@@ -196,42 +196,42 @@ func (r *Reader) Each(ctx context.Context, f func(mq.QueueID, *mq.Stored) error)
 	return ctx.Err()
 }
 
-// errLost says that a connection between two nodes was lost: what was asked may be asked again.
-type errLost struct{ error }
+// connectionError says that a connection between two nodes was lost: what was asked may be asked again.
+type connectionError struct{ error }
 
-// lost waits a little after an errLost, if that is worth it, and returns any other error.
-func (r *Reader) lost(ctx context.Context, err error, heard time.Time) error {
-	if _, is := errors.AsType[errLost](err); !is || time.Since(heard) > lostWait {
+// backOff waits a little after an connectionError, if that is worth it, and returns any other error.
+func (r *Reader) backOff(ctx context.Context, err error, lastProgress time.Time) error {
+	if _, ok := errors.AsType[connectionError](err); !ok || time.Since(lastProgress) > reconnectTimeout {
 		return err
 	}
-	again := time.NewTimer(lostRetry)
-	defer again.Stop()
+	timer := time.NewTimer(reconnectDelay)
+	defer timer.Stop()
 	select {
-	case <-again.C:
+	case <-timer.C:
 	case <-ctx.Done():
 	}
 	return ctx.Err()
 }
 
-// page asks for the messages from a place on.
-func (r *Reader) page(ctx context.Context, c captured, at place) ([]byte, error) {
-	ask := fields.AppendUint([]byte{askPage}, c.number)
-	ask = fields.AppendUint(fields.AppendUint(ask, uint64(at.queue)), uint64(at.seq))
-	b, err := r.peers.Ask(ctx, c.node, peer.CallBackup, ask)
-	return b, orLost(err)
+// fetchPage asks for the messages from a place on.
+func (r *Reader) fetchPage(ctx context.Context, c captureRef, at position) ([]byte, error) {
+	request := fields.AppendUint([]byte{opPage}, c.number)
+	request = fields.AppendUint(fields.AppendUint(request, uint64(at.queue)), uint64(at.seq))
+	b, err := r.peers.Ask(ctx, c.node, peer.CallBackup, request)
+	return b, classifyError(err)
 }
 
-// orLost is an error of asking another node: what it says itself, or that it was lost.
-func orLost(err error) error {
-	if told := (*mq.Error)(nil); err == nil || errors.As(err, &told) {
+// classifyError is an error of asking another node: what it says itself, or that it was lost.
+func classifyError(err error) error {
+	if remote := (*mq.Error)(nil); err == nil || errors.As(err, &remote) {
 		return err
 	}
-	return errLost{err}
+	return connectionError{err}
 }
 
-// read hands on the messages of an answer, and moves at behind each.
-func (r *Reader) read(ctx context.Context, from mq.NodeID, answer []byte, at *place, f func(mq.QueueID, *mq.Stored) error) error {
-	for p := fields.Read(answer); p.More(); {
+// readPage hands on the messages of an answer, and moves at behind each.
+func (r *Reader) readPage(ctx context.Context, from mq.NodeID, response []byte, at *position, f func(mq.QueueID, *mq.Stored) error) error {
+	for p := fields.Read(response); p.More(); {
 		q := mq.QueueID(p.Uint())
 		m, rest, ok := mq.ParseStored(p.Rest())
 		if !ok {
@@ -245,7 +245,7 @@ func (r *Reader) read(ctx context.Context, from mq.NodeID, answer []byte, at *pl
 			}
 			var err error
 			if m.Content, err = r.peers.Fetch(ctx, body); err != nil {
-				return errLost{err}
+				return connectionError{err}
 			}
 		} else if m.Content, ok = mq.ParseContent(p.Bytes()); !ok || p.Err() != nil {
 			return peer.ErrFrame
@@ -253,7 +253,7 @@ func (r *Reader) read(ctx context.Context, from mq.NodeID, answer []byte, at *pl
 		if err := f(q, &m); err != nil {
 			return err
 		}
-		*at = place{q, m.Seq + 1}
+		*at = position{q, m.Seq + 1}
 	}
 	return nil
 }

@@ -14,25 +14,25 @@ import (
 )
 
 const (
-	// atOnce is how many captures of a group there may be on a node. Each holds disk space.
-	atOnce = 4
-	// idleMax is how long a capture is kept that nobody asks for.
-	idleMax = time.Minute
+	// maxCapturesPerGroup is how many captures of a group there may be on a node. Each holds disk space.
+	maxCapturesPerGroup = 4
+	// idleTimeout is how long a capture is kept that nobody asks for.
+	idleTimeout = time.Minute
 	// pageBytes is how much is answered at once, but for a last message that is lent.
 	pageBytes = peer.LendAbove
 )
 
 // The questions of a peer.CallBackup.
 const (
-	askCapture = iota // of a leader: answered with a number, and which node has it
-	askPage           // uvarint number | uvarint queue | uvarint seq
-	askKeep           // uvarint number
-	askRelease        // uvarint number
+	opCapture   = iota // of a leader: answered with a number, and which node has it
+	opPage             // uvarint number | uvarint queue | uvarint seq
+	opKeepAlive        // uvarint number
+	opRelease          // uvarint number
 )
 
 var (
-	errGone = mq.Errorf(mq.NotFound, "a node discarded its part of the backup because it restarted or was unreachable for a minute: run the backup again")
-	errMany = mq.Errorf(mq.PreconditionFailed, "%d backups are already in progress: wait for one to finish", atOnce)
+	errCaptureGone    = mq.Errorf(mq.NotFound, "a node discarded its part of the backup because it restarted or was unreachable for a minute: run the backup again")
+	errTooManyBackups = mq.Errorf(mq.PreconditionFailed, "%d backups are already in progress: wait for one to finish", maxCapturesPerGroup)
 )
 
 // Server holds this node's captures, and serves their pages to the node that runs a backup.
@@ -42,11 +42,11 @@ type Server struct {
 	// pageBytes and lendAbove are the constants, or lower limits.
 	pageBytes, lendAbove int
 
-	mu   sync.Mutex
-	kept map[uint64]*kept
+	mu       sync.Mutex
+	captures map[uint64]*heldCapture
 }
 
-type kept struct {
+type heldCapture struct {
 	group mq.GroupID
 	idle  *time.Timer
 
@@ -59,7 +59,7 @@ type kept struct {
 // are the node's.
 func NewServer(capture func(mq.GroupID) (*Capture, error), lent *peer.Bodies, l tuning.Limits) *Server {
 	return &Server{
-		capture: capture, lent: lent, kept: map[uint64]*kept{},
+		capture: capture, lent: lent, captures: map[uint64]*heldCapture{},
 		pageBytes: tuning.Lower(l.BackupPageBytes, pageBytes), lendAbove: tuning.Lower(l.LendAboveBytes, peer.LendAbove),
 	}
 }
@@ -67,56 +67,56 @@ func NewServer(capture func(mq.GroupID) (*Capture, error), lent *peer.Bodies, l 
 // Serve answers a peer.CallBackup that names group g.
 func (s *Server) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 	kind := p.Byte()
-	if kind == askCapture {
-		go s.take(a, g) // ends with the disk
+	if kind == opCapture {
+		go s.serveCapture(a, g) // ends with the disk
 		return
 	}
 	number := p.Uint()
 	q, seq := mq.QueueID(0), mq.Seq(0)
-	if kind == askPage {
+	if kind == opPage {
 		q, seq = mq.QueueID(p.Uint()), mq.Seq(p.Uint())
 	}
-	if p.Err() != nil || kind > askRelease {
+	if p.Err() != nil || kind > opRelease {
 		a.Fail(peer.ErrFrame)
 		return
 	}
-	switch x := s.use(number); {
-	case kind == askRelease:
+	switch x := s.touch(number); {
+	case kind == opRelease:
 		go func() { // ends with the disk: an operator may give up while a page is read
 			s.release(number)
 			a.OK(nil)
 		}()
 	case x == nil:
-		a.Fail(errGone)
-	case kind == askKeep:
+		a.Fail(errCaptureGone)
+	case kind == opKeepAlive:
 		a.OK(nil)
 	default:
-		go s.page(a, x, q, seq) // ends with the disk
+		go s.servePage(a, x, q, seq) // ends with the disk
 	}
 }
 
-// use returns a capture and restarts its idle timer. It returns nil if the capture is gone or being released.
-func (s *Server) use(number uint64) *kept {
+// touch returns a capture and restarts its idle timer. It returns nil if the capture is gone or being released.
+func (s *Server) touch(number uint64) *heldCapture {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if x := s.kept[number]; x != nil && x.idle.Reset(idleMax) {
+	if x := s.captures[number]; x != nil && x.idle.Reset(idleTimeout) {
 		return x
 	}
 	return nil
 }
 
-// take captures a group.
-func (s *Server) take(a peer.Request, g mq.GroupID) {
+// serveCapture captures a group.
+func (s *Server) serveCapture(a peer.Request, g mq.GroupID) {
 	s.mu.Lock()
-	same := 0
-	for _, x := range s.kept {
+	count := 0
+	for _, x := range s.captures {
 		if x.group == g {
-			same++
+			count++
 		}
 	}
 	s.mu.Unlock()
-	if same >= atOnce {
-		a.Fail(errMany)
+	if count >= maxCapturesPerGroup {
+		a.Fail(errTooManyBackups)
 		return
 	}
 	c, err := s.capture(g)
@@ -128,7 +128,7 @@ func (s *Server) take(a peer.Request, g mq.GroupID) {
 		a.Fail(err)
 		return
 	}
-	if err := c.settle(); err != nil {
+	if err := c.prepare(); err != nil {
 		c.release()
 		a.Fail(err)
 		return
@@ -137,7 +137,7 @@ func (s *Server) take(a peer.Request, g mq.GroupID) {
 	rand.Read(b[:]) // never fails
 	number := binary.LittleEndian.Uint64(b[:])
 	s.mu.Lock()
-	s.kept[number] = &kept{group: g, capture: c, idle: time.AfterFunc(idleMax, func() { s.release(number) })}
+	s.captures[number] = &heldCapture{group: g, capture: c, idle: time.AfterFunc(idleTimeout, func() { s.release(number) })}
 	s.mu.Unlock()
 	if !a.OK(fields.AppendUint(fields.AppendString(nil, string(a.Lane.Self())), number)) {
 		s.release(number)
@@ -146,8 +146,8 @@ func (s *Server) take(a peer.Request, g mq.GroupID) {
 
 func (s *Server) release(number uint64) {
 	s.mu.Lock()
-	x := s.kept[number]
-	delete(s.kept, number)
+	x := s.captures[number]
+	delete(s.captures, number)
 	s.mu.Unlock()
 	if x == nil {
 		return
@@ -162,8 +162,8 @@ func (s *Server) release(number uint64) {
 // Close releases all captures.
 func (s *Server) Close() {
 	s.mu.Lock()
-	all := make([]uint64, 0, len(s.kept))
-	for number := range s.kept {
+	all := make([]uint64, 0, len(s.captures))
+	for number := range s.captures {
 		all = append(all, number)
 	}
 	s.mu.Unlock()
@@ -172,19 +172,19 @@ func (s *Server) Close() {
 	}
 }
 
-// page answers with the next messages: for each
+// servePage answers with the next messages: for each
 //
 //	uvarint queue | its mq.Stored without content | peer.GotWhole and its content, or peer.GotLent and a peer.Body
 //
 // None says that this is the end.
-func (s *Server) page(a peer.Request, x *kept, q mq.QueueID, seq mq.Seq) {
+func (s *Server) servePage(a peer.Request, x *heldCapture, q mq.QueueID, seq mq.Seq) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.capture == nil || x.capture.streams != nil {
-		a.Fail(errGone)
+		a.Fail(errCaptureGone)
 		return
 	}
-	x.capture.begin(q, seq)
+	x.capture.seek(q, seq)
 	out, lent := x.page[:0], uint64(0)
 	for len(out) < s.pageBytes && lent == 0 {
 		q, m, ok, err := x.capture.next()
@@ -196,7 +196,7 @@ func (s *Server) page(a peer.Request, x *kept, q mq.QueueID, seq mq.Seq) {
 			break
 		}
 		if len(out) > 0 && len(out)+len(m.Content) > s.pageBytes {
-			x.capture.back()
+			x.capture.unread()
 			break
 		}
 		out = m.AppendHead(fields.AppendUint(out, uint64(q)))

@@ -13,26 +13,26 @@ import (
 	"warren/storage/segment"
 )
 
-// answers counts the frames that are sent.
-type answers struct{ sent chan struct{} }
+// signalLane counts the frames that are sent.
+type signalLane struct{ sent chan struct{} }
 
-func (answers) Self() mq.NodeID                        { return "a" }
-func (answers) Peers() []mq.NodeID                     { return nil }
-func (answers) Dead(mq.NodeID) bool                    { return false }
-func (l answers) Give(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
-func (answers) Buffers() *buffer.Pool                  { return nil }
-func (answers) Away(mq.NodeID) time.Duration           { return 0 }
-func (l answers) Send(mq.NodeID, []byte) bool          { l.sent <- struct{}{}; return true }
+func (signalLane) Self() mq.NodeID                        { return "a" }
+func (signalLane) Peers() []mq.NodeID                     { return nil }
+func (signalLane) Dead(mq.NodeID) bool                    { return false }
+func (l signalLane) Give(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
+func (signalLane) Buffers() *buffer.Pool                  { return nil }
+func (signalLane) Away(mq.NodeID) time.Duration           { return 0 }
+func (l signalLane) Send(mq.NodeID, []byte) bool          { l.sent <- struct{}{}; return true }
 
-func TestFramesDoNotWaitForTheDiskWhenABackupIsGivenUp(t *testing.T) {
+func TestReleaseDoesNotBlockOnPageRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewServer(nil, nil, tuning.Limits{})
-		x := &kept{capture: &Capture{bodies: &segment.View{}}, idle: time.AfterFunc(time.Hour, func() {})}
-		s.kept[7] = x
+		x := &heldCapture{capture: &Capture{bodies: &segment.View{}}, idle: time.AfterFunc(time.Hour, func() {})}
+		s.captures[7] = x
 		x.mu.Lock() // a page is read
-		l := answers{make(chan struct{}, 1)}
-		ask := fields.Read(fields.AppendUint([]byte{askRelease}, 7))
-		s.Serve(peer.Request{Lane: l, From: "b"}, 1, &ask)
+		l := signalLane{make(chan struct{}, 1)}
+		request := fields.Read(fields.AppendUint([]byte{opRelease}, 7))
+		s.Serve(peer.Request{Lane: l, From: "b"}, 1, &request)
 		if len(l.sent) > 0 {
 			t.Error("it was let go of while it was read")
 		}

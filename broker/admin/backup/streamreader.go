@@ -16,7 +16,7 @@ import (
 // EachPart calls f with the parts of every stream, one stream after the other, until f returns an error.
 // A part is valid only during the call.
 func (r *Reader) EachPart(ctx context.Context, f func(mq.QueueID, stream.Part) error) error {
-	for _, c := range r.all {
+	for _, c := range r.captures {
 		if !c.group.Streams() {
 			continue
 		}
@@ -27,9 +27,9 @@ func (r *Reader) EachPart(ctx context.Context, f func(mq.QueueID, stream.Part) e
 	return ctx.Err()
 }
 
-func (r *Reader) eachStream(ctx context.Context, c captured, f func(mq.QueueID, stream.Part) error) error {
-	for s := (streamReader{Reader: r, at: c, yield: f}); ; s.id++ {
-		response, err := s.ask(ctx, askStream, 0)
+func (r *Reader) eachStream(ctx context.Context, c captureRef, f func(mq.QueueID, stream.Part) error) error {
+	for s := (streamReader{Reader: r, ref: c, yield: f}); ; s.id++ {
+		response, err := s.call(ctx, opStream, 0)
 		if err != nil || len(response) == 0 {
 			return err
 		}
@@ -39,11 +39,11 @@ func (r *Reader) eachStream(ctx context.Context, c captured, f func(mq.QueueID, 
 			return peer.ErrFrame
 		}
 		s.id, s.step = id, 0
-		q := r.homes.QueueByID(id)
+		q := r.view.QueueByID(id)
 		if q == nil {
 			continue // it was deleted during the backup
 		}
-		if err := s.parts(ctx, first, next); err != nil {
+		if err := s.emitParts(ctx, first, next); err != nil {
 			return fmt.Errorf("stream '%s' in vhost '%s': %w", q.Name, q.VHost, err)
 		}
 	}
@@ -52,22 +52,22 @@ func (r *Reader) eachStream(ctx context.Context, c captured, f func(mq.QueueID, 
 // streamReader reads one stream of a capture.
 type streamReader struct {
 	*Reader
-	at    captured
+	ref   captureRef
 	id    mq.QueueID
 	step  uint64
 	yield func(mq.QueueID, stream.Part) error
 }
 
-// ask repeats its question after a lost connection.
-func (s *streamReader) ask(ctx context.Context, question byte, position int64) ([]byte, error) {
-	request := fields.AppendUint(fields.AppendUint([]byte{question}, s.at.number), uint64(s.id))
+// call repeats its question after a lost connection.
+func (s *streamReader) call(ctx context.Context, op byte, position int64) ([]byte, error) {
+	request := fields.AppendUint(fields.AppendUint([]byte{op}, s.ref.number), uint64(s.id))
 	request = fields.AppendUint(request, uint64(position))
-	for began := time.Now(); ; {
-		response, err := s.peers.Ask(ctx, s.at.node, peer.CallStreamBackup, request)
+	for start := time.Now(); ; {
+		response, err := s.peers.Ask(ctx, s.ref.node, peer.CallStreamBackup, request)
 		if err == nil {
 			return response, nil
 		}
-		if err = s.lost(ctx, orLost(err), began); err != nil {
+		if err = s.backOff(ctx, classifyError(err), start); err != nil {
 			return nil, err
 		}
 	}
@@ -79,15 +79,15 @@ func (s *streamReader) emit(p stream.Part) error {
 	return s.yield(s.id, p)
 }
 
-// parts emits the stream in an order that is safe if its restore is incomplete. The stored offsets come
+// emitParts emits the stream in an order that is safe if its restore is incomplete. The stored offsets come
 // first: a consumer that found messages but not its offset would start after them. The publishing IDs
 // come last: they would turn a publisher's repetition of the missing messages into duplicates.
-func (s *streamReader) parts(ctx context.Context, first, next uint64) error {
-	sequences, err := s.offsets(ctx)
+func (s *streamReader) emitParts(ctx context.Context, first, next uint64) error {
+	sequences, err := s.emitOffsets(ctx)
 	if err != nil {
 		return err
 	}
-	if err := s.chunks(ctx, first, next); err != nil {
+	if err := s.emitChunks(ctx, first, next); err != nil {
 		return err
 	}
 	for _, names := range sequences {
@@ -98,14 +98,14 @@ func (s *streamReader) parts(ctx context.Context, first, next uint64) error {
 	return nil
 }
 
-// chunks emits the chunks from one offset up to another, and fails unless each is intact and follows
+// emitChunks emits the chunks from one offset up to another, and fails unless each is intact and follows
 // its predecessor. It holds one chunk and one page at a time.
-func (s *streamReader) chunks(ctx context.Context, offset, end uint64) error {
+func (s *streamReader) emitChunks(ctx context.Context, offset, end uint64) error {
 	var buf, unread []byte
 	for position := int64(0); offset < end; { // the position of unread
 		c, rest, err := chunk.Parse(unread)
 		if errors.Is(err, chunk.ErrShort) {
-			page, err := s.ask(ctx, askChunks, position+int64(len(unread)))
+			page, err := s.call(ctx, opChunks, position+int64(len(unread)))
 			if err != nil {
 				return err
 			}
@@ -119,8 +119,8 @@ func (s *streamReader) chunks(ctx context.Context, offset, end uint64) error {
 			}
 		}
 		if err != nil || c.Header().First != offset {
-			_, _ = s.ask(ctx, askVerify, position) // marks the replica, so that it is rebuilt
-			return fmt.Errorf("%w at offset %d on node %s: run the backup again when that replica has been rebuilt", chunk.ErrDamaged, offset, s.at.node)
+			_, _ = s.call(ctx, opVerify, position) // marks the replica, so that it is rebuilt
+			return fmt.Errorf("%w at offset %d on node %s: run the backup again when that replica has been rebuilt", chunk.ErrDamaged, offset, s.ref.node)
 		}
 		if err := s.emit(stream.Part{Chunk: c}); err != nil {
 			return err
@@ -130,10 +130,10 @@ func (s *streamReader) chunks(ctx context.Context, offset, end uint64) error {
 	return nil
 }
 
-// offsets emits the stored offsets, and returns the publishing IDs, of which there are at most stream.NamesMax.
-func (s *streamReader) offsets(ctx context.Context) (rest []stream.Names, _ error) {
+// emitOffsets emits the stored offsets, and returns the publishing IDs, of which there are at most stream.NamesMax.
+func (s *streamReader) emitOffsets(ctx context.Context) (rest []stream.Names, _ error) {
 	for i := int64(0); ; i++ {
-		names, err := s.ask(ctx, askNames, i)
+		names, err := s.call(ctx, opNames, i)
 		if err != nil || len(names) == 0 {
 			return rest, err
 		}

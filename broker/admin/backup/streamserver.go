@@ -17,10 +17,10 @@ import (
 //
 // An empty response marks the end.
 const (
-	askStream = iota // the first stream from that ID on: uvarint ID | uvarint first offset | uvarint next offset
-	askChunks        // bytes of the stream's concatenated chunks
-	askNames         // the stream.Names with the position as their index
-	askVerify        // the chunk at the position was wrong: check the file
+	opStream = iota // the first stream from that ID on: uvarint ID | uvarint first offset | uvarint next offset
+	opChunks        // bytes of the stream's concatenated chunks
+	opNames         // the stream.Names with the position as their index
+	opVerify        // the chunk at the position was wrong: check the file
 )
 
 // OfStreams returns the capture of a stream group, which releases streams in the end.
@@ -30,22 +30,22 @@ func OfStreams(index uint64, streams *streamlog.Export) *Capture {
 
 // ServeStreams responds to a peer.CallStreamBackup.
 func (s *Server) ServeStreams(a peer.Request, p *fields.Reader) {
-	question, number, id, position := p.Byte(), p.Uint(), mq.QueueID(p.Uint()), int64(p.UpTo(math.MaxInt64/2))
+	op, number, id, position := p.Byte(), p.Uint(), mq.QueueID(p.Uint()), int64(p.UpTo(math.MaxInt64/2))
 	if p.Err() != nil {
 		a.Fail(peer.ErrFrame)
 		return
 	}
-	x := s.use(number)
+	x := s.touch(number)
 	if x == nil {
-		a.Fail(errGone)
+		a.Fail(errCaptureGone)
 		return
 	}
 	go func() { // ends with the disk
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		if x.capture == nil || x.capture.streams == nil {
-			a.Fail(errGone)
-		} else if response, err := s.readStreams(x.capture.streams, question, id, position); err != nil {
+			a.Fail(errCaptureGone)
+		} else if response, err := s.readStreams(x.capture.streams, op, id, position); err != nil {
 			a.Fail(err)
 		} else {
 			a.OK(response)
@@ -53,27 +53,27 @@ func (s *Server) ServeStreams(a peer.Request, p *fields.Reader) {
 	}()
 }
 
-func (s *Server) readStreams(x *streamlog.Export, question byte, id mq.QueueID, position int64) ([]byte, error) {
+func (s *Server) readStreams(x *streamlog.Export, op byte, id mq.QueueID, position int64) ([]byte, error) {
 	i := sort.Search(len(x.Streams), func(i int) bool { return x.Streams[i].ID >= id })
-	if question == askStream && i == len(x.Streams) {
+	if op == opStream && i == len(x.Streams) {
 		return nil, nil
 	}
-	if i == len(x.Streams) || question != askStream && x.Streams[i].ID != id {
+	if i == len(x.Streams) || op != opStream && x.Streams[i].ID != id {
 		return nil, peer.ErrFrame
 	}
-	switch st := &x.Streams[i]; question {
-	case askStream:
+	switch st := &x.Streams[i]; op {
+	case opStream:
 		return fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, uint64(st.ID)), st.First), st.Next), nil
-	case askChunks:
+	case opChunks:
 		b := make([]byte, s.pageBytes)
 		n, err := x.ReadAt(st, position, b)
 		return b[:n], err
-	case askNames:
+	case opNames:
 		if position >= int64(len(st.Names)) {
 			return nil, nil
 		}
 		return st.Names[position], nil
-	case askVerify:
+	case opVerify:
 		return nil, x.Verify(st, position)
 	}
 	return nil, peer.ErrFrame
