@@ -10,29 +10,29 @@ import (
 	"warren/storage/segment"
 )
 
-// ErrNotLead says that another node leads the group, or may.
+// ErrNotLeader means that another node leads the group, or may do so.
 var ErrNotLead = errors.New("another node is the leader of this group")
 
-// maxMemoryBytes is how much of a capture may stay in memory. What is more goes to disk first:
-// a backup may take long, and its messages have left their queues meanwhile.
+// maxMemoryBytes limits the part of a capture that stays in memory. A larger one is written to disk first,
+// because a backup may outlast the messages' stay in their queues.
 const maxMemoryBytes = 64 << 20
 
-// Capture is what was in the queues of a group at one index of its log.
+// Capture is a snapshot of a group's queues at one log index.
 type Capture struct {
 	Index   uint64
-	streams *streamlog.Export // of a stream group, which has none of the other fields
+	streams *streamlog.Export // set for a stream group, which uses none of the fields below
 
 	bodies *segment.View
 	queues map[mq.QueueID]queueState
-	// Damaged hears that a message cannot be read.
+	// onDamage is called when a message cannot be read.
 	onDamage func(error)
-	// queue and seq are where it is read, and look the messages there; nil if they are not read.
+	// queue and seq are the read position. chunk holds the messages there, or is nil if they are not loaded.
 	queue mq.QueueID
 	seq   mq.Seq
 	chunk *segment.Look
 }
 
-// queueState is what is known of a queue's messages besides what is stored with them.
+// queueState is the delivery state of a queue's messages, which is not stored with their bodies.
 type queueState struct {
 	highWater mq.Seq
 	notes     map[mq.Seq]deliveryHistory
@@ -43,10 +43,10 @@ type deliveryHistory struct {
 	dueMs int64
 }
 
-// Of captures those queues of a state that lives says are the group's, and their bodies: one that
-// goes to another group has something in both. To be called with the lock that guards both; it takes
-// as long as the state has chunks and notes. damaged hears later, without that lock, if a
-// message cannot be read.
+// NewCapture captures the queues for which inGroup returns true, and their bodies. A queue that is being
+// relocated has data in both groups. The caller must hold the lock that guards state and bodies; the cost is
+// proportional to the number of chunks and notes. onDamage is called later, without that lock, if a message
+// cannot be read.
 func Of(index uint64, state *queue.State, inGroup func(mq.QueueID) bool, bodies *segment.Store, onDamage func(error)) *Capture {
 	c := &Capture{Index: index, bodies: bodies.View(), queues: map[mq.QueueID]queueState{}, onDamage: onDamage}
 	for _, id := range state.Queues() {
@@ -64,7 +64,7 @@ func Of(index uint64, state *queue.State, inGroup func(mq.QueueID) bool, bodies 
 	return c
 }
 
-// prepare makes the capture ready to be kept for long.
+// prepare makes the capture ready to be retained for a long time.
 func (c *Capture) prepare() error {
 	if c.streams != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), captureTimeout)
@@ -84,8 +84,8 @@ func (c *Capture) reportDamage(err error) error {
 	return err
 }
 
-// seek goes to seq of queue q, and lets go of what comes before it: whoever asks for it has
-// that. It may be the same place as before.
+// seek moves to seq of queue q, and releases the earlier messages, which the reader has received. The
+// position may be unchanged.
 func (c *Capture) seek(q mq.QueueID, seq mq.Seq) {
 	c.bodies.Forget(uint64(q), uint64(seq))
 	if q != c.queue || seq != c.seq {
@@ -94,7 +94,7 @@ func (c *Capture) seek(q mq.QueueID, seq mq.Seq) {
 	}
 }
 
-// next is the first message from there on; ok is false at the end.
+// next returns the next message. ok is false at the end.
 func (c *Capture) next() (q mq.QueueID, m mq.Stored, ok bool, err error) {
 	for {
 		for c.chunk != nil {
@@ -105,7 +105,7 @@ func (c *Capture) next() (q mq.QueueID, m mq.Stored, ok bool, err error) {
 			}
 			at := c.seq
 			c.seq++
-			if c.chunk.Has(uint64(at)) && !c.queues[c.queue].notes[at].Buried { // else its publisher was told that it is refused
+			if c.chunk.Has(uint64(at)) && !c.queues[c.queue].notes[at].Buried { // skip messages that were refused to their publisher
 				return c.queue, c.message(at), true, nil
 			}
 		}
@@ -126,7 +126,7 @@ func (c *Capture) next() (q mq.QueueID, m mq.Stored, ok bool, err error) {
 	}
 }
 
-// unread makes the message that next has answered the next one again.
+// unread makes next return its last message again.
 func (c *Capture) unread() { c.seq-- }
 
 func (c *Capture) message(seq mq.Seq) mq.Stored {
@@ -145,7 +145,7 @@ func (c *Capture) releaseChunk() {
 	}
 }
 
-// release lets go of what the capture holds.
+// release frees the capture's resources.
 func (c *Capture) release() {
 	if c.streams != nil {
 		c.streams.Release()

@@ -14,46 +14,46 @@ import (
 )
 
 const (
-	// captureTimeout is how long the leader of a group may take to capture it: an election,
-	// and what is in its memory has to go to disk.
+	// captureTimeout is how long a leader may take to capture its group. It allows for an election and for
+	// writing memory to disk.
 	captureTimeout = 2 * time.Minute
-	// keepAliveInterval is how often the nodes hear that their captures are needed.
+	// keepAliveInterval is how often a Reader renews its captures.
 	keepAliveInterval = idleTimeout / 6
-	// reconnectTimeout is how long a node may be out of reach, and reconnectDelay how soon it is asked again.
+	// reconnectTimeout is how long a node may be unreachable, and reconnectDelay the delay between attempts.
 	reconnectTimeout = idleTimeout / 2
 	reconnectDelay   = 200 * time.Millisecond
 )
 
-// Reader reads what was in the queues of some groups.
+// Reader reads the captures of all groups.
 type Reader struct {
 	peers    *peer.Peers
 	captures []captureRef
-	view     *meta.View // says whose capture of a queue counts
+	view     *meta.View // selects the group whose capture of a queue is used
 	stop     context.CancelFunc
 	wg       sync.WaitGroup
 }
 
-// captureRef is where a capture is.
+// captureRef identifies a capture on a node.
 type captureRef struct {
 	group  mq.GroupID
 	node   mq.NodeID
 	number uint64
 }
 
-// Metadata is what a backup asks of its node's replica of the metadata.
+// Metadata is the interface to this node's metadata replica.
 type Metadata interface {
-	// Located returns a View that has the end of every move that a group has acted on.
+	// Located returns a View that contains the end of every relocation that a group has acted on.
 	Located(ctx context.Context) (meta.Current, error)
-	// Seen returns once every live node has applied an index.
+	// AwaitVisible returns once every live node has applied an index.
 	Seen(ctx context.Context, index uint64) error
 }
 
-// Open has the leaders of all groups capture them, at about the same time. The Reader is to be
-// closed.
+// Open makes the leaders of all groups capture them, at about the same time. The caller must close the
+// Reader.
 //
-// A queue that moves meanwhile may be in the captures of both its groups, or in neither. So the
-// groups are captured again until no move has ended between a View from before and one from after.
-// Then each queue was whole in the group that the later View names.
+// A queue that is relocated meanwhile may be in the captures of both its groups, or in neither. The capture
+// is therefore repeated until no relocation ends between a View from before it and one from after. Each queue
+// is then complete in the group that the later View names.
 func Open(ctx context.Context, peers *peer.Peers, m Metadata) (*Reader, error) {
 	before, err := m.Located(ctx)
 	if err != nil {
@@ -63,7 +63,7 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata) (*Reader, error) {
 		return nil, mq.Errorf(mq.PreconditionFailed, "backups are unavailable until all nodes are upgraded")
 	}
 	for {
-		// Leaders of older builds capture the queues that their own View gives them.
+		// Leaders of older builds select the queues to capture by their own View.
 		if err := m.Seen(ctx, before.View().Index()); err != nil {
 			return nil, err
 		}
@@ -83,7 +83,7 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata) (*Reader, error) {
 	}
 }
 
-// anyRelocated reports whether a queue has gone to another group since a View.
+// anyRelocated reports whether a queue has moved to another group since a View.
 func anyRelocated(since, now *meta.View) bool {
 	for q := range now.AllQueues() {
 		if q.Arrived > since.Index() {
@@ -93,7 +93,7 @@ func anyRelocated(since, now *meta.View) bool {
 	return false
 }
 
-// captureAll has each group captured once.
+// captureAll captures each group once.
 func captureAll(ctx context.Context, peers *peer.Peers, c meta.Current) (*Reader, error) {
 	groups := c.View().Groups()
 	captureCtx, cancel := context.WithTimeout(ctx, captureTimeout)
@@ -123,7 +123,7 @@ func captureAll(ctx context.Context, peers *peer.Peers, c meta.Current) (*Reader
 	return r, nil
 }
 
-// keepAlive tells the nodes that their captures are needed, until Close.
+// keepAlive renews the captures until Close.
 func (r *Reader) keepAlive(ctx context.Context) {
 	tick := time.NewTicker(keepAliveInterval)
 	defer tick.Stop()
@@ -134,7 +134,7 @@ func (r *Reader) keepAlive(ctx context.Context) {
 		case <-tick.C:
 		}
 		for _, c := range r.captures {
-			_, _ = r.sendControl(ctx, c, opKeepAlive) // whoever reads on hears what is wrong
+			_, _ = r.sendControl(ctx, c, opKeepAlive) // the next read reports any error
 		}
 	}
 }
@@ -145,25 +145,25 @@ func (r *Reader) sendControl(ctx context.Context, c captureRef, kind byte) ([]by
 	return r.peers.Ask(ctx, c.node, peer.CallBackup, fields.AppendUint([]byte{kind}, c.number))
 }
 
-// Close lets the nodes forget the captures.
+// Close releases the captures.
 func (r *Reader) Close(ctx context.Context) {
 	r.stop()
 	r.wg.Wait()
 	for _, c := range r.captures {
 		if c.node != "" {
-			_, _ = r.sendControl(context.WithoutCancel(ctx), c, opRelease) // or it does so by itself
+			_, _ = r.sendControl(context.WithoutCancel(ctx), c, opRelease) // on failure, the capture expires
 		}
 	}
 }
 
-// position is where a capture is read.
+// position is a read position in a capture.
 type position struct {
 	queue mq.QueueID
 	seq   mq.Seq
 }
 
-// Each calls f with every message of the queues, by group, queue and position, until f answers an error.
-// What f gets is its own.
+// Each calls f with every queued message, ordered by group, queue and position, until f returns an error. f
+// may retain the message.
 func (r *Reader) Each(ctx context.Context, f func(mq.QueueID, *mq.Stored) error) error {
 	for _, c := range r.captures {
 		if c.group.Streams() {
@@ -196,10 +196,11 @@ func (r *Reader) Each(ctx context.Context, f func(mq.QueueID, *mq.Stored) error)
 	return ctx.Err()
 }
 
-// connectionError says that a connection between two nodes was lost: what was asked may be asked again.
+// connectionError wraps the loss of a connection. The request may be retried.
 type connectionError struct{ error }
 
-// backOff waits a little after an connectionError, if that is worth it, and returns any other error.
+// backOff waits before a retry if err is a connectionError and reconnectTimeout has not passed. Otherwise it
+// returns err.
 func (r *Reader) backOff(ctx context.Context, err error, lastProgress time.Time) error {
 	if _, ok := errors.AsType[connectionError](err); !ok || time.Since(lastProgress) > reconnectTimeout {
 		return err
@@ -213,7 +214,7 @@ func (r *Reader) backOff(ctx context.Context, err error, lastProgress time.Time)
 	return ctx.Err()
 }
 
-// fetchPage asks for the messages from a place on.
+// fetchPage requests the messages from a position on.
 func (r *Reader) fetchPage(ctx context.Context, c captureRef, at position) ([]byte, error) {
 	request := fields.AppendUint([]byte{opPage}, c.number)
 	request = fields.AppendUint(fields.AppendUint(request, uint64(at.queue)), uint64(at.seq))
@@ -221,7 +222,7 @@ func (r *Reader) fetchPage(ctx context.Context, c captureRef, at position) ([]by
 	return b, classifyError(err)
 }
 
-// classifyError is an error of asking another node: what it says itself, or that it was lost.
+// classifyError wraps err in a connectionError unless the remote node returned it.
 func classifyError(err error) error {
 	if remote := (*mq.Error)(nil); err == nil || errors.As(err, &remote) {
 		return err
@@ -229,7 +230,7 @@ func classifyError(err error) error {
 	return connectionError{err}
 }
 
-// readPage hands on the messages of an answer, and moves at behind each.
+// readPage calls f with each message of a response, and advances at past it.
 func (r *Reader) readPage(ctx context.Context, from mq.NodeID, response []byte, at *position, f func(mq.QueueID, *mq.Stored) error) error {
 	for p := fields.Read(response); p.More(); {
 		q := mq.QueueID(p.Uint())

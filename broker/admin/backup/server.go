@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	// maxCapturesPerGroup is how many captures of a group there may be on a node. Each holds disk space.
+	// maxCapturesPerGroup limits a node's captures of one group. Each holds disk space.
 	maxCapturesPerGroup = 4
-	// idleTimeout is how long a capture is kept that nobody asks for.
+	// idleTimeout is how long an unused capture is retained.
 	idleTimeout = time.Minute
-	// pageBytes is how much is answered at once, but for a last message that is lent.
+	// pageBytes is the size of one response, apart from a final message that is lent.
 	pageBytes = peer.LendAbove
 )
 
-// The questions of a peer.CallBackup.
+// The operations of a peer.CallBackup.
 const (
-	opCapture   = iota // of a leader: answered with a number, and which node has it
+	opCapture   = iota // to a leader; the response has its node ID and the capture's number
 	opPage             // uvarint number | uvarint queue | uvarint seq
 	opKeepAlive        // uvarint number
 	opRelease          // uvarint number
@@ -50,13 +50,13 @@ type heldCapture struct {
 	group mq.GroupID
 	idle  *time.Timer
 
-	mu      sync.Mutex // held while it is read, also from disk
+	mu      sync.Mutex // held during reads, including disk I/O
 	capture *Capture   // nil once it is released
 	page    []byte     // the buffer of the last page, which the next one reuses; guarded by mu
 }
 
-// NewServer returns a Server without captures. capture captures a group that this node leads; lent
-// are the node's.
+// NewServer returns a Server without captures. capture captures a group that this node leads, and lent holds
+// the node's lent bodies.
 func NewServer(capture func(mq.GroupID) (*Capture, error), lent *peer.Bodies, l tuning.Limits) *Server {
 	return &Server{
 		capture: capture, lent: lent, captures: map[uint64]*heldCapture{},
@@ -64,11 +64,11 @@ func NewServer(capture func(mq.GroupID) (*Capture, error), lent *peer.Bodies, l 
 	}
 }
 
-// Serve answers a peer.CallBackup that names group g.
+// Serve handles a peer.CallBackup for group g.
 func (s *Server) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 	kind := p.Byte()
 	if kind == opCapture {
-		go s.serveCapture(a, g) // ends with the disk
+		go s.serveCapture(a, g) // may block on disk I/O
 		return
 	}
 	number := p.Uint()
@@ -82,7 +82,7 @@ func (s *Server) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 	}
 	switch x := s.touch(number); {
 	case kind == opRelease:
-		go func() { // ends with the disk: an operator may give up while a page is read
+		go func() { // may wait for a page read, if the operator cancels during one
 			s.release(number)
 			a.OK(nil)
 		}()
@@ -91,7 +91,7 @@ func (s *Server) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 	case kind == opKeepAlive:
 		a.OK(nil)
 	default:
-		go s.servePage(a, x, q, seq) // ends with the disk
+		go s.servePage(a, x, q, seq) // may block on disk I/O
 	}
 }
 
@@ -172,11 +172,11 @@ func (s *Server) Close() {
 	}
 }
 
-// servePage answers with the next messages: for each
+// servePage responds with the next messages. Each is encoded as
 //
 //	uvarint queue | its mq.Stored without content | peer.GotWhole and its content, or peer.GotLent and a peer.Body
 //
-// None says that this is the end.
+// An empty response marks the end.
 func (s *Server) servePage(a peer.Request, x *heldCapture, q mq.QueueID, seq mq.Seq) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

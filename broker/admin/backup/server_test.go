@@ -13,7 +13,7 @@ import (
 	"warren/storage/segment"
 )
 
-// signalLane counts the frames that are sent.
+// signalLane signals each sent frame.
 type signalLane struct{ sent chan struct{} }
 
 func (signalLane) Self() mq.NodeID                        { return "a" }
@@ -29,17 +29,17 @@ func TestReleaseDoesNotBlockOnPageRead(t *testing.T) {
 		s := NewServer(nil, nil, tuning.Limits{})
 		x := &heldCapture{capture: &Capture{bodies: &segment.View{}}, idle: time.AfterFunc(time.Hour, func() {})}
 		s.captures[7] = x
-		x.mu.Lock() // a page is read
+		x.mu.Lock() // simulates a page read
 		l := signalLane{make(chan struct{}, 1)}
 		request := fields.Read(fields.AppendUint([]byte{opRelease}, 7))
 		s.Serve(peer.Request{Lane: l, From: "b"}, 1, &request)
 		if len(l.sent) > 0 {
-			t.Error("it was let go of while it was read")
+			t.Error("capture was released during a read")
 		}
 		x.mu.Unlock()
 		<-l.sent
 		if x.capture != nil {
-			t.Error("the capture is kept")
+			t.Error("capture was not released")
 		}
 	})
 }

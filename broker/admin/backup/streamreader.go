@@ -58,7 +58,7 @@ type streamReader struct {
 	yield func(mq.QueueID, stream.Part) error
 }
 
-// call repeats its question after a lost connection.
+// call sends a request, and retries after a lost connection.
 func (s *streamReader) call(ctx context.Context, op byte, position int64) ([]byte, error) {
 	request := fields.AppendUint(fields.AppendUint([]byte{op}, s.ref.number), uint64(s.id))
 	request = fields.AppendUint(request, uint64(position))

@@ -10,20 +10,20 @@ import (
 	"warren/mq"
 )
 
-// A peer.CallBackup takes, keeps and releases the capture of a stream group like any other. A
+// A peer.CallBackup creates, renews and releases the capture of a stream group like any other. A
 // peer.CallStreamBackup reads it, and may be repeated:
 //
-//	u8 question | uvarint number of the capture | uvarint stream | uvarint position
+//	u8 operation | uvarint number of the capture | uvarint stream | uvarint position
 //
 // An empty response marks the end.
 const (
 	opStream = iota // the first stream from that ID on: uvarint ID | uvarint first offset | uvarint next offset
 	opChunks        // bytes of the stream's concatenated chunks
 	opNames         // the stream.Names with the position as their index
-	opVerify        // the chunk at the position was wrong: check the file
+	opVerify        // the chunk at the position is corrupt: check the file
 )
 
-// OfStreams returns the capture of a stream group, which releases streams in the end.
+// NewStreamCapture returns the capture of a stream group. It takes ownership of streams.
 func OfStreams(index uint64, streams *streamlog.Export) *Capture {
 	return &Capture{Index: index, streams: streams}
 }
@@ -40,7 +40,7 @@ func (s *Server) ServeStreams(a peer.Request, p *fields.Reader) {
 		a.Fail(errCaptureGone)
 		return
 	}
-	go func() { // ends with the disk
+	go func() { // may block on disk I/O
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		if x.capture == nil || x.capture.streams == nil {
