@@ -21,13 +21,13 @@ const (
 	scanTime = time.Second
 	// scanTimeout is when a scan stops waiting for a leader.
 	scanTimeout = 4 * time.Second
-	// keptFor is how long the index of a queue outlives its last use.
-	keptFor = 2 * time.Minute
+	// indexTTL is how long the index of a queue outlives its last use.
+	indexTTL = 2 * time.Minute
 )
 
 // Queues sends requests to the leaders of queues.
 type Queues interface {
-	Browse(ctx context.Context, q *meta.Queue, ask browse.Question) (browse.Page, error)
+	Browse(ctx context.Context, q *meta.Queue, query browse.Question) (browse.Page, error)
 	Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
 }
 
@@ -88,8 +88,8 @@ func (in *Inbox) Scan(ctx context.Context, queues []*meta.Queue, isTarget map[mq
 	}
 	// One goroutine per Raft group: a group without a leader delays only its own queues.
 	var work sync.WaitGroup
-	for _, some := range byGroup {
-		work.Go(func() { in.scanGroup(ctx, some, until) })
+	for _, group := range byGroup {
+		work.Go(func() { in.scanGroup(ctx, group, until) })
 	}
 	work.Wait()
 	return reports
@@ -98,24 +98,24 @@ func (in *Inbox) Scan(ctx context.Context, queues []*meta.Queue, isTarget map[mq
 // scanGroup fills in the reports of one Raft group. Destinations of dead letters come first, and then the
 // queues that have waited longest, so that a large queue cannot starve the others.
 func (in *Inbox) scanGroup(ctx context.Context, reports []*Report, until time.Time) {
-	type turn struct {
+	type task struct {
 		report *Report
 		rank   int
 		lastNs int64
 	}
-	turns := make([]turn, len(reports))
+	tasks := make([]task, len(reports))
 	for i, r := range reports {
-		turns[i] = turn{report: r, rank: 1}
+		tasks[i] = task{report: r, rank: 1}
 		if r.Listed {
-			turns[i].rank = 0
+			tasks[i].rank = 0
 		}
 		if x := in.index(r.Queue.ID, false); x != nil {
-			turns[i].lastNs = x.updatedNs.Load()
+			tasks[i].lastNs = x.updatedNs.Load()
 		}
 	}
-	slices.SortStableFunc(turns, func(a, b turn) int { return cmp.Or(a.rank-b.rank, cmp.Compare(a.lastNs, b.lastNs)) })
+	slices.SortStableFunc(tasks, func(a, b task) int { return cmp.Or(a.rank-b.rank, cmp.Compare(a.lastNs, b.lastNs)) })
 	var timedOut error // the leader did not respond, so the earlier reports of its other queues are outdated
-	for _, t := range turns {
+	for _, t := range tasks {
 		r := t.report
 		if x := in.index(r.Queue.ID, time.Now().Before(until)); x != nil {
 			x.report(ctx, r, until)
@@ -135,12 +135,12 @@ func (in *Inbox) index(id mq.QueueID, create bool) *index {
 	x := in.indexes[id]
 	switch {
 	case x != nil && x.expiry.Stop():
-		x.expiry.Reset(keptFor)
+		x.expiry.Reset(indexTTL)
 	case !create:
 		return nil
 	default:
 		x = &index{inbox: in, busy: make(chan struct{}, 1)}
-		x.expiry, in.indexes[id] = time.AfterFunc(keptFor, func() { in.drop(id, x) }), x
+		x.expiry, in.indexes[id] = time.AfterFunc(indexTTL, func() { in.drop(id, x) }), x
 	}
 	return x
 }

@@ -17,8 +17,8 @@ import (
 	"warren/mq/format"
 )
 
-// leaders serves the queues "dead" and "silent", which dead letters reach, and "other", from memory.
-type leaders struct {
+// fakeQueues serves the queues "dead" and "silent", which dead letters reach, and "other", from memory.
+type fakeQueues struct {
 	view *meta.View
 	old  bool // ignores Question.Stored
 
@@ -30,7 +30,7 @@ type leaders struct {
 	body     uint64 // bytes of bodies that were requested
 }
 
-func newLeaders(t *testing.T) *leaders {
+func newFakeQueues(t *testing.T) *fakeQueues {
 	s := meta.New()
 	dlx := func(queue string) mq.Table {
 		return mq.Table{{Key: "x-dead-letter-exchange", Value: ""}, {Key: "x-dead-letter-routing-key", Value: queue}}
@@ -45,11 +45,11 @@ func newLeaders(t *testing.T) *leaders {
 			t.Fatal(err)
 		}
 	}
-	return &leaders{view: s.View(), messages: map[string][]browse.Message{}}
+	return &fakeQueues{view: s.View(), messages: map[string][]browse.Message{}}
 }
 
 // add appends n dead letters to a queue, one second apart.
-func (l *leaders) add(queue, origin, reason string, n int) {
+func (l *fakeQueues) add(queue, origin, reason string, n int) {
 	death := mq.Table{{Key: "queue", Value: origin}, {Key: "reason", Value: reason}, {Key: "time"}}
 	for range n {
 		l.last++
@@ -59,11 +59,11 @@ func (l *leaders) add(queue, origin, reason string, n int) {
 	}
 }
 
-func (l *leaders) Stat(_ context.Context, q *meta.Queue) (peer.QueueStat, error) {
+func (l *fakeQueues) Stat(_ context.Context, q *meta.Queue) (peer.QueueStat, error) {
 	return peer.QueueStat{Ready: uint64(len(l.messages[q.Name]))}, nil
 }
 
-func (l *leaders) Browse(ctx context.Context, q *meta.Queue, ask browse.Question) (page browse.Page, err error) {
+func (l *fakeQueues) Browse(ctx context.Context, q *meta.Queue, query browse.Question) (page browse.Page, err error) {
 	if q.Name == "silent" {
 		<-ctx.Done()
 		return page, ctx.Err()
@@ -71,18 +71,18 @@ func (l *leaders) Browse(ctx context.Context, q *meta.Queue, ask browse.Question
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all := l.messages[q.Name]
-	if ask.Newest {
+	if query.Newest {
 		return browse.Page{Messages: all[max(0, len(all)-1):]}, nil
 	}
-	at, _ := slices.BinarySearchFunc(all, ask.From, func(m browse.Message, seq mq.Seq) int { return int(m.Seq) - int(seq) })
-	if all = all[at:]; uint64(len(all)) > ask.Count {
-		all, page.Next = all[:ask.Count], all[ask.Count].Seq
+	at, _ := slices.BinarySearchFunc(all, query.From, func(m browse.Message, seq mq.Seq) int { return int(m.Seq) - int(seq) })
+	if all = all[at:]; uint64(len(all)) > query.Count {
+		all, page.Next = all[:query.Count], all[query.Count].Seq
 	}
 	for _, m := range all {
-		m.DeadLetter = ask.Stored && !l.old
+		m.DeadLetter = query.Stored && !l.old
 		page.Messages = append(page.Messages, m)
 	}
-	if l.body += ask.BodyBytes * uint64(len(all)); ask.Bare {
+	if l.body += query.BodyBytes * uint64(len(all)); query.Bare {
 		l.listed += len(all)
 	} else {
 		l.read += len(all)
@@ -90,7 +90,7 @@ func (l *leaders) Browse(ctx context.Context, q *meta.Queue, ask browse.Question
 	return page, nil
 }
 
-func (l *leaders) scan(t *testing.T, in *Inbox, names ...string) []Report {
+func (l *fakeQueues) scan(t *testing.T, in *Inbox, names ...string) []Report {
 	l.read, l.listed, l.body = 0, 0, 0
 	var queues []*meta.Queue
 	for _, name := range names {
@@ -115,7 +115,7 @@ func wantGroups(t *testing.T, r Report, complete bool, want ...string) {
 
 func TestEachMessageIsReadOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLeaders(t)
+		l := newFakeQueues(t)
 		in := New(l)
 		l.add("dead", "a", "expired", 5)
 		l.add("dead", "a", "rejected", 2500)
@@ -136,7 +136,7 @@ func TestEachMessageIsReadOnce(t *testing.T) {
 			t.Errorf("%d messages were read for one arrival", l.read)
 		}
 
-		<-time.After(keptFor + time.Second)
+		<-time.After(indexTTL + time.Second)
 		synctest.Wait()
 		if len(in.indexes) > 0 || in.entries.Load() != 0 {
 			t.Errorf("an unused inbox keeps %d indexes and %d entries", len(in.indexes), in.entries.Load())
@@ -144,9 +144,9 @@ func TestEachMessageIsReadOnce(t *testing.T) {
 	})
 }
 
-func TestABoundMakesCountsLowerBounds(t *testing.T) {
+func TestLimitsMakeReportIncomplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLeaders(t)
+		l := newFakeQueues(t)
 		l.add("dead", "a", "rejected", queueEntriesMax+1)
 		wantGroups(t, l.scan(t, New(l), "dead")[0], false, "a rejected: 100000 at 1-100000")
 
@@ -163,9 +163,9 @@ func TestABoundMakesCountsLowerBounds(t *testing.T) {
 	})
 }
 
-func TestAnUnavailableQueueHidesNoOther(t *testing.T) {
+func TestUnavailableQueueDoesNotAffectOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLeaders(t)
+		l := newFakeQueues(t)
 		l.add("dead", "a", "rejected", 2)
 		reports := l.scan(t, New(l), "silent", "dead")
 		if r := reports[0]; r.Err == nil || r.Complete || !r.Listed {
@@ -177,7 +177,7 @@ func TestAnUnavailableQueueHidesNoOther(t *testing.T) {
 
 func TestOtherQueuesAreProbedOncePerMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLeaders(t)
+		l := newFakeQueues(t)
 		in := New(l)
 		if r := l.scan(t, in, "other")[0]; r.Listed || !r.Complete {
 			t.Errorf("an empty queue: %+v", r)
@@ -186,14 +186,14 @@ func TestOtherQueuesAreProbedOncePerMinute(t *testing.T) {
 		if l.scan(t, in, "other"); l.read > 0 {
 			t.Errorf("%d messages were read before the next probe was due", l.read)
 		}
-		<-time.After(probeEvery)
+		<-time.After(probeInterval)
 		wantGroups(t, l.scan(t, in, "other")[0], true, "a maxlen: 20 at 1-20")
 	})
 }
 
-func TestAnOldLeadersDeadLettersAreUnverified(t *testing.T) {
+func TestDeadLettersFromOldLeaderAreUnverified(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLeaders(t)
+		l := newFakeQueues(t)
 		l.old = true
 		l.add("dead", "a", "rejected", 2)
 		if r := l.scan(t, New(l), "dead")[0]; len(r.Groups) > 0 || r.Unverified != 2 {

@@ -30,17 +30,17 @@ const (
 	positionsPage = 10_000 // messages per request for positions
 
 	// A queue that is no destination of dead letters can still hold some, after a change of policy. It is indexed
-	// if there is one among its probeMessages oldest messages, which are read once per probeEvery.
+	// if there is one among its probeMessages oldest messages, which are read once per probeInterval.
 	probeMessages = 10
-	probeEvery    = time.Minute
+	probeInterval = time.Minute
 
 	samplesMax  = 3 // per group
 	sampleBytes = 256
 
-	// After an update that took longer than slowUpdate, the index rests restFactor times as long. That bounds
+	// After an update that took longer than slowUpdate, the index rests backoffFactor times as long. That bounds
 	// the load on a leader, however many users watch.
-	slowUpdate = 250 * time.Millisecond
-	restFactor = 3
+	slowUpdate    = 250 * time.Millisecond
+	backoffFactor = 3
 )
 
 // entry is one message.
@@ -64,12 +64,12 @@ type index struct {
 	expiry    *time.Timer  // guarded by inbox.mu
 	updatedNs atomic.Int64 // the time of the last update
 
-	busy      chan struct{} // a lock for the other fields
-	entries   []entry       // by position, without omissions
-	extent    extent        // at which the entries were last verified
-	complete  bool          // the entries reach extent.newest
-	last      Report
-	restUntil time.Time
+	busy       chan struct{} // a lock for the other fields
+	entries    []entry       // by position, without omissions
+	extent     extent        // at which the entries were last verified
+	complete   bool          // the entries reach extent.newest
+	last       Report
+	nextUpdate time.Time
 }
 
 // report updates the index if that is due and there is time, and fills in r.
@@ -84,21 +84,21 @@ func (x *index) report(ctx context.Context, r *Report, until time.Time) {
 		}
 	}
 	defer func() { <-x.busy }()
-	q, isTarget, began := r.Queue, r.Listed, time.Now()
-	if began.Before(until) && (!began.Before(x.restUntil) || isTarget && !x.last.Listed) {
+	q, isTarget, start := r.Queue, r.Listed, time.Now()
+	if start.Before(until) && (!start.Before(x.nextUpdate) || isTarget && !x.last.Listed) {
 		next := x.update(ctx, q, isTarget, until)
 		if next.Err != nil && ctx.Err() == context.Canceled {
 			return // the caller has left, and the queue may be available
 		}
 		x.last = next
-		x.updatedNs.Store(began.UnixNano())
-		switch took := time.Since(began); {
+		x.updatedNs.Store(start.UnixNano())
+		switch took := time.Since(start); {
 		case !next.Listed && next.Err == nil:
-			x.restUntil = began.Add(probeEvery)
+			x.nextUpdate = start.Add(probeInterval)
 		case took > slowUpdate:
-			x.restUntil = time.Now().Add(restFactor * took)
+			x.nextUpdate = time.Now().Add(backoffFactor * took)
 		default:
-			x.restUntil = time.Time{}
+			x.nextUpdate = time.Time{}
 		}
 	}
 	if x.last.Listed || !isTarget {
@@ -109,8 +109,8 @@ func (x *index) report(ctx context.Context, r *Report, until time.Time) {
 
 // update returns a new report. After an error the entries remain valid for the next update.
 func (x *index) update(ctx context.Context, q *meta.Queue, isTarget bool, until time.Time) Report {
-	holds := func(e entry) bool { return e.dead }
-	if !isTarget && !slices.ContainsFunc(x.entries, holds) {
+	isDeadLetter := func(e entry) bool { return e.dead }
+	if !isTarget && !slices.ContainsFunc(x.entries, isDeadLetter) {
 		x.setEntries(nil)
 		page, err := x.inbox.queues.Browse(ctx, q, browse.Question{Count: probeMessages, Stored: true})
 		if err != nil || !slices.ContainsFunc(page.Messages, func(m browse.Message) bool { return m.DeadLetter }) {
@@ -120,7 +120,7 @@ func (x *index) update(ctx context.Context, q *meta.Queue, isTarget bool, until 
 	if err := x.synchronize(ctx, q, until); err != nil {
 		return Report{Listed: true, Err: err}
 	}
-	r := x.tally()
+	r := x.summarize()
 	if err := x.sample(ctx, q, r.Groups, until); err != nil {
 		return Report{Listed: true, Err: err}
 	}
@@ -142,11 +142,11 @@ func (x *index) synchronize(ctx context.Context, q *meta.Queue, until time.Time)
 	if err != nil {
 		return err
 	}
-	if now := (extent{page.Messages[0].Seq, st.Ready + st.Unacked}); now != x.extent {
+	if current := (extent{page.Messages[0].Seq, st.Ready + st.Unacked}); current != x.extent {
 		if err := x.prune(ctx, q); err != nil {
 			return err
 		}
-		x.extent = now
+		x.extent = current
 	}
 	return x.extend(ctx, q, until)
 }
@@ -200,8 +200,8 @@ func (x *index) extend(ctx context.Context, q *meta.Queue, until time.Time) erro
 			causes[e.cause] = true
 		}
 	}
-	for first := true; !x.complete && len(causes) <= causesMax && x.room() > 0 && (first || time.Now().Before(until)); first = false {
-		page, err := x.inbox.queues.Browse(ctx, q, browse.Question{From: x.lastSeq() + 1, Count: uint64(x.room()), Stored: true})
+	for first := true; !x.complete && len(causes) <= causesMax && x.remainingCapacity() > 0 && (first || time.Now().Before(until)); first = false {
+		page, err := x.inbox.queues.Browse(ctx, q, browse.Question{From: x.lastSeq() + 1, Count: uint64(x.remainingCapacity()), Stored: true})
 		if err != nil {
 			return err
 		}
@@ -222,8 +222,8 @@ func (x *index) extend(ctx context.Context, q *meta.Queue, until time.Time) erro
 	return nil
 }
 
-// room is the number of entries that the next request may add.
-func (x *index) room() int {
+// remainingCapacity is the number of entries that the next request may add.
+func (x *index) remainingCapacity() int {
 	if x.inbox.entries.Load() >= nodeEntriesMax {
 		return headersPage - len(x.entries)
 	}
@@ -241,8 +241,8 @@ func newEntry(m *browse.Message, queue string) entry {
 	return e
 }
 
-// tally groups the entries. Its samples have only a position and a time.
-func (x *index) tally() Report {
+// summarize groups the entries. Its samples have only a position and a time.
+func (x *index) summarize() Report {
 	r := Report{Listed: true, Complete: x.complete, Messages: x.extent.messages}
 	groups := map[unique.Handle[browse.Cause]]int{}
 	for _, e := range x.entries {
