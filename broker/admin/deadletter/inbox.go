@@ -1,5 +1,5 @@
-// Package deadletter counts the dead letters in queues, grouped by origin queue and reason. It uses only
-// the browse request, so it changes no queue and works with older leaders. It does not know permissions.
+// Package deadletter counts the dead letters in queues, grouped by origin queue and reason. It uses only the
+// browse request, so it changes no queue and works with older leaders. The caller checks permissions.
 package deadletter
 
 import (
@@ -76,7 +76,7 @@ type Sample struct {
 	BodyBytes int
 }
 
-// Scan returns a report for each of the queues. It counts those that isTarget has, and only probes the others.
+// Scan returns a report for each queue. It counts those in isTarget, and only probes the others.
 func (in *Inbox) Scan(ctx context.Context, queues []*meta.Queue, isTarget map[mq.QueueID]bool) []Report {
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()

@@ -17,10 +17,10 @@ import (
 	"warren/mq/format"
 )
 
-// fakeQueues serves the queues "dead" and "silent", which dead letters reach, and "other", from memory.
+// fakeQueues serves three queues from memory: the dead-letter destinations "dead" and "silent", and "other".
 type fakeQueues struct {
 	view *meta.View
-	old  bool // ignores Question.Stored
+	old  bool // ignores Query.Stored
 
 	mu       sync.Mutex
 	messages map[string][]browse.Message

@@ -29,16 +29,16 @@ const (
 	headersPage   = 1000   // messages per request for headers
 	positionsPage = 10_000 // messages per request for positions
 
-	// A queue that is no destination of dead letters can still hold some, after a change of policy. It is indexed
-	// if there is one among its probeMessages oldest messages, which are read once per probeInterval.
+	// A queue that is not a dead-letter destination can still hold dead letters, after a policy change. It is
+	// indexed if one is among its probeMessages oldest messages, which are read once per probeInterval.
 	probeMessages = 10
 	probeInterval = time.Minute
 
 	samplesMax  = 3 // per group
 	sampleBytes = 256
 
-	// After an update that took longer than slowUpdate, the index rests backoffFactor times as long. That bounds
-	// the load on a leader, however many users watch.
+	// After an update that took longer than slowUpdate, the next is delayed by backoffFactor times as long.
+	// That bounds the load on a leader, regardless of the number of users.
 	slowUpdate    = 250 * time.Millisecond
 	backoffFactor = 3
 )
@@ -88,7 +88,7 @@ func (x *index) report(ctx context.Context, r *Report, until time.Time) {
 	if start.Before(until) && (!start.Before(x.nextUpdate) || isTarget && !x.last.Listed) {
 		next := x.update(ctx, q, isTarget, until)
 		if next.Err != nil && ctx.Err() == context.Canceled {
-			return // the caller has left, and the queue may be available
+			return // the caller canceled; the queue may well be available
 		}
 		x.last = next
 		x.updatedNs.Store(start.UnixNano())
@@ -222,7 +222,7 @@ func (x *index) extend(ctx context.Context, q *meta.Queue, until time.Time) erro
 	return nil
 }
 
-// remainingCapacity is the number of entries that the next request may add.
+// remainingCapacity returns the number of entries that the next request may add.
 func (x *index) remainingCapacity() int {
 	if x.inbox.entries.Load() >= nodeEntriesMax {
 		return headersPage - len(x.entries)
