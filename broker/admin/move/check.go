@@ -61,7 +61,7 @@ func (o *Order) checkMessage(g *permit.Grant, m *browse.Message, to *browse.Dest
 }
 
 // permitted returns the messages of a pick that may go now. The others are noted. An error ends the order.
-func (o *Order) permitted(ctx context.Context, p *pick, note func(stays uint64, why string)) (seqs []mq.Seq, err error) {
+func (o *Order) permitted(ctx context.Context, p *batch, onSkip func(count uint64, why string)) (seqs []mq.Seq, err error) {
 	var g *permit.Grant
 	if o.Permit != nil {
 		if g, err = o.Check(ctx); err != nil {
@@ -71,7 +71,7 @@ func (o *Order) permitted(ctx context.Context, p *pick, note func(stays uint64, 
 	for _, m := range p.messages {
 		if o.checksMessages() {
 			if err := o.checkMessage(g, m, &p.to); err != nil {
-				note(1, reason(err))
+				onSkip(1, errorText(err))
 				continue
 			}
 		}
@@ -84,10 +84,10 @@ func (o *Order) checksMessages() bool {
 	return o.Permit != nil && !o.Permit.Unrestricted() && !o.Delete
 }
 
-// reason is the text of an error for operators.
-func reason(err error) string {
-	if told := (*mq.Error)(nil); errors.As(err, &told) {
-		return told.Text
+// errorText is the text of an error for operators.
+func errorText(err error) string {
+	if mqErr := (*mq.Error)(nil); errors.As(err, &mqErr) {
+		return mqErr.Text
 	}
 	return err.Error()
 }

@@ -15,22 +15,22 @@ import (
 )
 
 const (
-	// atOnceMax is how many orders a node works at.
-	atOnceMax = 4
-	// shownMax is how many orders are remembered when they have ended, and shownFor for
+	// maxRunningOrders is how many orders a node works at.
+	maxRunningOrders = 4
+	// maxFinishedOrders is how many orders are remembered when they have ended, and finishedOrderTTL for
 	// how long.
-	shownMax = 100
-	shownFor = 24 * time.Hour
+	maxFinishedOrders = 100
+	finishedOrderTTL  = 24 * time.Hour
 	// stepMessages is how many messages go at once.
 	stepMessages = 256
-	// stepTime is how long a step may take: longer than any election.
-	stepTime = time.Minute
-	// roomLook is how often an order that waits like publishers looks whether it has to.
-	roomLook = 250 * time.Millisecond
+	// stepTimeout is how long a step may take: longer than any election.
+	stepTimeout = time.Minute
+	// alarmPollInterval is how often an order that waits like publishers looks whether it has to.
+	alarmPollInterval = 250 * time.Millisecond
 )
 
 // ErrTooMany refuses an order.
-var ErrTooMany = mq.Errorf(mq.PreconditionFailed, "this node is already moving messages from %d queues: wait for one of these moves to finish, or cancel it", atOnceMax)
+var ErrTooMany = mq.Errorf(mq.PreconditionFailed, "this node is already moving messages from %d queues: wait for one of these moves to finish, or cancel it", maxRunningOrders)
 
 // Mover carries out the orders that this node was given. Any number of goroutines may
 // use it.
@@ -39,14 +39,14 @@ type Mover struct {
 	stepMax int // messages of one step
 	stop    context.CancelFunc
 	ctx     context.Context // ends with the node
-	work    sync.WaitGroup
+	wg      sync.WaitGroup
 
-	mu     sync.Mutex
-	last   uint64
-	orders []*order // the oldest first
+	mu         sync.Mutex
+	lastNumber uint64
+	orders     []*job // the oldest first
 }
 
-type order struct {
+type job struct {
 	Progress
 	cancelled chan struct{} // closed when somebody wants its end
 }
@@ -62,7 +62,7 @@ func New(queues Queues, l tuning.Limits) *Mover {
 // Close ends all orders, and waits for them. What was not moved is where it was.
 func (m *Mover) Close() {
 	m.stop()
-	m.work.Wait()
+	m.wg.Wait()
 }
 
 // Begin begins to carry out an order.
@@ -75,27 +75,27 @@ func (m *Mover) Begin(o *Order) (number uint64, err error) {
 			running++
 		}
 	}
-	if running >= atOnceMax {
+	if running >= maxRunningOrders {
 		return 0, ErrTooMany
 	}
-	m.last++
-	x := &order{Progress: Progress{Number: m.last, Order: o, State: Running, Total: o.Expected, Began: time.Now()}, cancelled: make(chan struct{})}
+	m.lastNumber++
+	x := &job{Progress: Progress{Number: m.lastNumber, Order: o, State: Running, Total: o.Expected, Began: time.Now()}, cancelled: make(chan struct{})}
 	m.orders = append(m.orders, x)
-	m.forget()
-	m.work.Go(func() { m.run(x) }) // ends with its messages, or with ctx
+	m.pruneLocked()
+	m.wg.Go(func() { m.run(x) }) // ends with its messages, or with ctx
 	return x.Number, nil
 }
 
-// forget drops what has ended long ago, or is too much. Runs with mu held.
-func (m *Mover) forget() {
+// pruneLocked drops what has ended long ago, or is too much. Runs with mu held.
+func (m *Mover) pruneLocked() {
 	ended := 0
 	for _, x := range slices.Backward(m.orders) {
 		if x.State != Running {
 			ended++
 		}
 	}
-	m.orders = slices.DeleteFunc(m.orders, func(x *order) bool {
-		if x.State == Running || ended <= shownMax && time.Since(x.Ended) < shownFor {
+	m.orders = slices.DeleteFunc(m.orders, func(x *job) bool {
+		if x.State == Running || ended <= maxFinishedOrders && time.Since(x.Ended) < finishedOrderTTL {
 			return false
 		}
 		ended--
@@ -107,7 +107,7 @@ func (m *Mover) forget() {
 func (m *Mover) All() (all []Progress) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.forget()
+	m.pruneLocked()
 	for _, x := range slices.Backward(m.orders) {
 		all = append(all, x.Progress)
 	}
@@ -129,7 +129,7 @@ func (m *Mover) Cancel(number uint64) bool {
 	return false
 }
 
-func (x *order) isCancelled() bool {
+func (x *job) isCancelled() bool {
 	select {
 	case <-x.cancelled:
 		return true
@@ -139,12 +139,12 @@ func (x *order) isCancelled() bool {
 }
 
 // run carries out an order, and notes its end.
-func (m *Mover) run(x *order) {
-	err := m.carryOut(x)
-	var told *mq.Error
-	refused := errors.As(err, &told) && (told.Code == mq.AccessRefused || told.Code == mq.NotAllowed)
+func (m *Mover) run(x *job) {
+	err := m.execute(x)
+	var mqErr *mq.Error
+	refused := errors.As(err, &mqErr) && (mqErr.Code == mq.AccessRefused || mqErr.Code == mq.NotAllowed)
 	if refused && x.Order.Refused != nil {
-		x.Order.Refused(told)
+		x.Order.Refused(mqErr)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -155,47 +155,47 @@ func (m *Mover) run(x *order) {
 	case x.isCancelled():
 		x.State = Cancelled
 	case refused:
-		x.State, x.Reason = Failed, told.Text
+		x.State, x.Reason = Failed, mqErr.Text
 	case err != nil:
-		x.State, x.Reason = Failed, cmp.Or(x.Reason, reason(err))
+		x.State, x.Reason = Failed, cmp.Or(x.Reason, errorText(err))
 	default:
 		x.State, x.Total = Done, x.Moved+x.Taken+x.Stayed
 	}
 }
 
-var errStuck = errors.New("the messages remain in the source queue")
+var errNoProgress = errors.New("the messages remain in the source queue")
 
-// carryOut moves message after message.
-func (m *Mover) carryOut(x *order) error {
-	next, err := m.chosen(x)
+// execute moves message after message.
+func (m *Mover) execute(x *job) error {
+	next, err := m.selectMessages(x)
 	if err != nil {
 		return err
 	}
 	for !x.isCancelled() {
-		some, err := next()
-		if err != nil || some == nil {
+		messages, err := next()
+		if err != nil || messages == nil {
 			return err
 		}
-		if !x.Order.Delete && !m.awaitRoom(x) {
+		if !x.Order.Delete && !m.awaitAlarms(x) {
 			return nil
 		}
-		began, before := time.Now(), m.done(x)
-		for _, p := range x.Order.sort(m.queues.View(), some, func(n uint64, why string) { m.note(x, Outcome{}, n, why) }) {
+		start, before := time.Now(), m.movedCount(x)
+		for _, p := range x.Order.groupByDestination(m.queues.View(), messages, func(n uint64, why string) { m.recordOutcome(x, Outcome{}, n, why) }) {
 			if err := m.step(x, p); err != nil {
 				return err
 			}
 		}
-		if m.pause(x, m.done(x)-before, time.Since(began)); m.ctx.Err() != nil {
+		if m.throttle(x, m.movedCount(x)-before, time.Since(start)); m.ctx.Err() != nil {
 			return m.ctx.Err()
 		}
 	}
 	return nil
 }
 
-// awaitRoom waits as long as publishers have to; false if the order ends meanwhile.
-func (m *Mover) awaitRoom(x *order) bool {
-	look := time.NewTicker(roomLook)
-	defer look.Stop()
+// awaitAlarms waits as long as publishers have to; false if the order ends meanwhile.
+func (m *Mover) awaitAlarms(x *job) bool {
+	ticker := time.NewTicker(alarmPollInterval)
+	defer ticker.Stop()
 	for {
 		why := m.queues.AnyAlarm()
 		m.mu.Lock()
@@ -205,7 +205,7 @@ func (m *Mover) awaitRoom(x *order) bool {
 			return true
 		}
 		select {
-		case <-look.C:
+		case <-ticker.C:
 		case <-x.cancelled:
 			return false
 		case <-m.ctx.Done():
@@ -215,11 +215,11 @@ func (m *Mover) awaitRoom(x *order) bool {
 }
 
 // step moves some messages to one place. It is an error if none of them can go there.
-func (m *Mover) step(x *order, p pick) error {
-	ctx, cancel := context.WithTimeout(m.ctx, stepTime)
+func (m *Mover) step(x *job, p batch) error {
+	ctx, cancel := context.WithTimeout(m.ctx, stepTimeout)
 	defer cancel()
 	o := x.Order
-	seqs, err := o.permitted(ctx, &p, func(n uint64, why string) { m.note(x, Outcome{}, n, why) })
+	seqs, err := o.permitted(ctx, &p, func(n uint64, why string) { m.recordOutcome(x, Outcome{}, n, why) })
 	if err != nil || len(seqs) == 0 {
 		return err
 	}
@@ -238,14 +238,14 @@ func (m *Mover) step(x *order, p pick) error {
 	case got.Held > 0:
 		why = "the messages are delivered to consumers and not yet acknowledged"
 	}
-	m.note(x, got, got.Held+got.Full+got.Nowhere+got.Waiting, why)
+	m.recordOutcome(x, got, got.Held+got.Full+got.Nowhere+got.Waiting, why)
 	if got.Full+got.Nowhere+got.Waiting > 0 && got.Moved == 0 && !o.Origin {
-		return errStuck // the next ones would, too
+		return errNoProgress // the next ones would, too
 	}
 	return nil
 }
 
-func (m *Mover) note(x *order, got Outcome, stayed uint64, why string) {
+func (m *Mover) recordOutcome(x *job, got Outcome, stayed uint64, why string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	x.Moved, x.Taken, x.Stayed = x.Moved+got.Moved, x.Taken+got.Taken, x.Stayed+stayed
@@ -253,14 +253,14 @@ func (m *Mover) note(x *order, got Outcome, stayed uint64, why string) {
 	x.Reason = cmp.Or(x.Reason, why)
 }
 
-func (m *Mover) done(x *order) uint64 {
+func (m *Mover) movedCount(x *job) uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return x.Moved
 }
 
-// pause keeps to the rate of an order.
-func (m *Mover) pause(x *order, moved uint64, took time.Duration) {
+// throttle keeps to the rate of an order.
+func (m *Mover) throttle(x *job, moved uint64, took time.Duration) {
 	if x.Order.Rate <= 0 {
 		return
 	}
@@ -275,22 +275,22 @@ func (m *Mover) pause(x *order, moved uint64, took time.Duration) {
 
 // stepSize is how many messages go at once: with a rate, what takes about a quarter of a
 // second.
-func (o *Order) stepSize(most int) int {
+func (o *Order) stepSize(limit int) int {
 	if o.Rate <= 0 {
-		return most
+		return limit
 	}
-	return min(most, max(1, o.Rate/4))
+	return min(limit, max(1, o.Rate/4))
 }
 
-// chosen finds the messages that an order is for. next returns some at a time, and nil
+// selectMessages finds the messages that an order is for. next returns some at a time, and nil
 // when there are no more.
-func (m *Mover) chosen(x *order) (next func() ([]browse.Message, error), err error) {
+func (m *Mover) selectMessages(x *job) (next func() ([]browse.Message, error), err error) {
 	o := x.Order
 	if o.Seqs != nil {
-		return m.named(x), nil
+		return m.selectBySeq(x), nil
 	}
 	// What comes in from now on is not meant: it may be what is moved to the same queue.
-	newest, err := m.look(o, browse.Question{Newest: true, Count: 1, Bare: true})
+	newest, err := m.browsePage(o, browse.Question{Newest: true, Count: 1, Bare: true})
 	if err != nil || len(newest.Messages) == 0 {
 		return func() ([]browse.Message, error) { return nil, err }, err
 	}
@@ -299,60 +299,60 @@ func (m *Mover) chosen(x *order) (next func() ([]browse.Message, error), err err
 	case o.DeadLetters != nil:
 		last, from = min(last, o.DeadLetters.Last), o.DeadLetters.First
 	case o.Search == "":
-		if err := m.count(x); err != nil {
+		if err := m.updateTotal(x); err != nil {
 			return nil, err
 		}
 	}
 	return func() ([]browse.Message, error) {
 		for from != 0 && from <= last && !x.isCancelled() {
-			page, err := m.look(o, browse.Question{From: from, Count: uint64(o.stepSize(m.stepMax)), Search: o.Search, Bare: o.Search == "" && !o.byContent()})
+			page, err := m.browsePage(o, browse.Question{From: from, Count: uint64(o.stepSize(m.stepMax)), Search: o.Search, Bare: o.Search == "" && !o.needsContent()})
 			if err != nil {
 				return nil, err
 			}
 			from = page.Next
-			some := slices.DeleteFunc(page.Messages, func(b browse.Message) bool {
+			messages := slices.DeleteFunc(page.Messages, func(b browse.Message) bool {
 				return b.Seq > last || b.State == browse.Leaving || o.DeadLetters != nil && !o.DeadLetters.Include(&b, o.Queue.Name)
 			})
-			if len(some) > 0 {
-				return some, nil
+			if len(messages) > 0 {
+				return messages, nil
 			}
 		}
 		return nil, nil
 	}, nil
 }
 
-// named returns messages by their positions.
-func (m *Mover) named(x *order) func() ([]browse.Message, error) {
+// selectBySeq returns messages by their positions.
+func (m *Mover) selectBySeq(x *job) func() ([]browse.Message, error) {
 	o := x.Order
 	seqs := slices.Compact(slices.Sorted(slices.Values(o.Seqs)))
 	m.mu.Lock()
 	x.Total = uint64(len(seqs))
 	m.mu.Unlock()
-	return func() (some []browse.Message, err error) {
-		for len(seqs) > 0 && len(some) < o.stepSize(m.stepMax) && !x.isCancelled() {
+	return func() (messages []browse.Message, err error) {
+		for len(seqs) > 0 && len(messages) < o.stepSize(m.stepMax) && !x.isCancelled() {
 			seq := seqs[0]
 			seqs = seqs[1:]
-			if !o.byContent() {
-				some = append(some, browse.Message{Seq: seq})
+			if !o.needsContent() {
+				messages = append(messages, browse.Message{Seq: seq})
 				continue
 			}
-			page, err := m.look(o, browse.Question{From: seq, Count: 1})
+			page, err := m.browsePage(o, browse.Question{From: seq, Count: 1})
 			if err != nil {
 				return nil, fmt.Errorf("read message %d: %w", seq, err)
 			}
 			if len(page.Messages) == 0 || page.Messages[0].Seq != seq {
-				m.note(x, Outcome{Taken: 1}, 0, "")
+				m.recordOutcome(x, Outcome{Taken: 1}, 0, "")
 				continue
 			}
-			some = append(some, page.Messages[0])
+			messages = append(messages, page.Messages[0])
 		}
-		return some, nil
+		return messages, nil
 	}
 }
 
-// count notes how many messages there are to move.
-func (m *Mover) count(x *order) error {
-	ctx, cancel := context.WithTimeout(m.ctx, stepTime)
+// updateTotal notes how many messages there are to move.
+func (m *Mover) updateTotal(x *job) error {
+	ctx, cancel := context.WithTimeout(m.ctx, stepTimeout)
 	defer cancel()
 	st, err := m.queues.Stat(ctx, x.Order.Queue)
 	m.mu.Lock()
@@ -361,9 +361,9 @@ func (m *Mover) count(x *order) error {
 	return err
 }
 
-func (m *Mover) look(o *Order, ask browse.Question) (browse.Page, error) {
-	ctx, cancel := context.WithTimeout(m.ctx, stepTime)
+func (m *Mover) browsePage(o *Order, query browse.Question) (browse.Page, error) {
+	ctx, cancel := context.WithTimeout(m.ctx, stepTimeout)
 	defer cancel()
-	ask.Stored = o.checksMessages() || o.DeadLetters != nil
-	return m.queues.Browse(ctx, o.Queue, ask)
+	query.Stored = o.checksMessages() || o.DeadLetters != nil
+	return m.queues.Browse(ctx, o.Queue, query)
 }

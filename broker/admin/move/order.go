@@ -35,8 +35,8 @@ type Order struct {
 	Refused func(*mq.Error)
 }
 
-// byContent reports whether a message has to be read to know where it goes, or whether it may.
-func (o *Order) byContent() bool { return o.Origin || o.DeadLetters != nil || o.checksMessages() }
+// needsContent reports whether a message has to be read to know where it goes, or whether it may.
+func (o *Order) needsContent() bool { return o.Origin || o.DeadLetters != nil || o.checksMessages() }
 
 // State is how far an order is.
 type State string
@@ -65,7 +65,7 @@ type Progress struct {
 // Queues is what orders need of the queues' leaders.
 type Queues interface {
 	// Browse shows messages. It asks for as long as ctx lasts.
-	Browse(ctx context.Context, q *meta.Queue, ask browse.Question) (browse.Page, error)
+	Browse(ctx context.Context, q *meta.Queue, query browse.Question) (browse.Page, error)
 	// Relocate moves, copies or deletes some messages, and says what became of each.
 	Relocate(ctx context.Context, q *meta.Queue, remove, copied bool, to browse.Destination, seqs []mq.Seq) (Outcome, error)
 	// Stat counts the messages of a queue.
@@ -84,14 +84,14 @@ type Outcome struct {
 	Waiting             uint64 // on their way until there is room
 }
 
-// pick is some messages that go to the same place.
-type pick struct {
+// batch is some messages that go to the same place.
+type batch struct {
 	to       browse.Destination
 	messages []*browse.Message
 }
 
-// sort finds out where messages go, and which have no destination.
-func (o *Order) sort(v *meta.View, all []browse.Message, note func(stays uint64, why string)) (picks []pick) {
+// groupByDestination finds out where messages go, and which have no destination.
+func (o *Order) groupByDestination(v *meta.View, all []browse.Message, onSkip func(count uint64, why string)) (batches []batch) {
 	for i := range all {
 		m := &all[i]
 		to := o.To
@@ -99,18 +99,18 @@ func (o *Order) sort(v *meta.View, all []browse.Message, note func(stays uint64,
 			to.Queue, to.Returns = browse.Origin(m.Content, o.Queue.Name), true
 			switch {
 			case to.Queue == "":
-				note(1, "a message is not a dead letter from another queue, so it has no origin to return to")
+				onSkip(1, "a message is not a dead letter from another queue, so it has no origin to return to")
 				continue
 			case v.Queue(o.Queue.VHost, to.Queue) == nil:
-				note(1, "queue '"+to.Queue+"', from which a message was dead-lettered, no longer exists")
+				onSkip(1, "queue '"+to.Queue+"', from which a message was dead-lettered, no longer exists")
 				continue
 			}
 		}
-		at := slices.IndexFunc(picks, func(p pick) bool { return p.to == to })
+		at := slices.IndexFunc(batches, func(p batch) bool { return p.to == to })
 		if at < 0 {
-			at, picks = len(picks), append(picks, pick{to: to})
+			at, batches = len(batches), append(batches, batch{to: to})
 		}
-		picks[at].messages = append(picks[at].messages, m)
+		batches[at].messages = append(batches[at].messages, m)
 	}
-	return picks
+	return batches
 }
