@@ -9,10 +9,10 @@ import (
 	"warren/mq"
 )
 
-// A move is a basic.get and a basic.publish by the operator, and needs the rights of both. They are
-// checked before each step, and before anything is withdrawn, so a refused message stays in its place.
+// A move is a basic.get and a basic.publish by the operator, and needs the permissions of both. They are
+// checked before each step, and before anything is removed, so a refused message stays where it is.
 
-// Check refuses an order that its operator may not begin or continue, whatever the messages are.
+// Check performs the permission checks of an order that do not depend on its messages.
 func (o *Order) Check(ctx context.Context) (*permit.Grant, error) {
 	g, err := o.Permit.Check(ctx)
 	if err != nil {
@@ -40,7 +40,7 @@ func (o *Order) Check(ctx context.Context) (*permit.Grant, error) {
 	return g, err
 }
 
-// checkMessage refuses a message that the operator could not publish to its destination.
+// checkMessage returns an error if the operator could not publish m to its destination.
 func (o *Order) checkMessage(g *permit.Grant, m *browse.Message, to *browse.Destination) error {
 	if to.Returns && !m.DeadLetter { // a publisher may have written x-death, with any exchange and key
 		if err := g.Label(browse.ReturnsWith(m.Content, to.Queue)); err != nil {
@@ -60,7 +60,8 @@ func (o *Order) checkMessage(g *permit.Grant, m *browse.Message, to *browse.Dest
 	return g.Publish(to.Exchange, to.Key, m.Content)
 }
 
-// permitted returns the messages of a pick that may go now. The others are noted. An error ends the order.
+// permitted returns the messages of a batch that may be moved now, and reports the others to onSkip. An error
+// ends the order.
 func (o *Order) permitted(ctx context.Context, p *batch, onSkip func(count uint64, why string)) (seqs []mq.Seq, err error) {
 	var g *permit.Grant
 	if o.Permit != nil {
@@ -84,7 +85,7 @@ func (o *Order) checksMessages() bool {
 	return o.Permit != nil && !o.Permit.Unrestricted() && !o.Delete
 }
 
-// errorText is the text of an error for operators.
+// errorText returns the text of an error for operators.
 func errorText(err error) string {
 	if mqErr := (*mq.Error)(nil); errors.As(err, &mqErr) {
 		return mqErr.Text

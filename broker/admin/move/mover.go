@@ -15,25 +15,22 @@ import (
 )
 
 const (
-	// maxRunningOrders is how many orders a node works at.
 	maxRunningOrders = 4
-	// maxFinishedOrders is how many orders are remembered when they have ended, and finishedOrderTTL for
-	// how long.
+	// maxFinishedOrders and finishedOrderTTL limit the history of finished orders.
 	maxFinishedOrders = 100
 	finishedOrderTTL  = 24 * time.Hour
-	// stepMessages is how many messages go at once.
+	// stepMessages is the number of messages per step.
 	stepMessages = 256
-	// stepTimeout is how long a step may take: longer than any election.
+	// stepTimeout is longer than any election.
 	stepTimeout = time.Minute
-	// alarmPollInterval is how often an order that waits like publishers looks whether it has to.
+	// alarmPollInterval is how often an order that is blocked by an alarm rechecks it.
 	alarmPollInterval = 250 * time.Millisecond
 )
 
-// ErrTooMany refuses an order.
+// ErrTooMany is returned when the node already runs maxRunningOrders orders.
 var ErrTooMany = mq.Errorf(mq.PreconditionFailed, "this node is already moving messages from %d queues: wait for one of these moves to finish, or cancel it", maxRunningOrders)
 
-// Mover carries out the orders that this node was given. Any number of goroutines may
-// use it.
+// Mover executes this node's orders. It is safe for concurrent use.
 type Mover struct {
 	queues  Queues
 	stepMax int // messages of one step
@@ -48,7 +45,7 @@ type Mover struct {
 
 type job struct {
 	Progress
-	cancelled chan struct{} // closed when somebody wants its end
+	cancelled chan struct{} // closed by Cancel
 }
 
 // New returns a Mover without orders.
@@ -59,13 +56,13 @@ func New(queues Queues, l tuning.Limits) *Mover {
 	return &Mover{queues: queues, stepMax: step, ctx: ctx, stop: stop}
 }
 
-// Close ends all orders, and waits for them. What was not moved is where it was.
+// Close stops all orders and waits for them. Messages not yet moved stay in their queues.
 func (m *Mover) Close() {
 	m.stop()
 	m.wg.Wait()
 }
 
-// Begin begins to carry out an order.
+// Begin starts an order and returns its number.
 func (m *Mover) Begin(o *Order) (number uint64, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -82,11 +79,11 @@ func (m *Mover) Begin(o *Order) (number uint64, err error) {
 	x := &job{Progress: Progress{Number: m.lastNumber, Order: o, State: Running, Total: o.Expected, Began: time.Now()}, cancelled: make(chan struct{})}
 	m.orders = append(m.orders, x)
 	m.pruneLocked()
-	m.wg.Go(func() { m.run(x) }) // ends with its messages, or with ctx
+	m.wg.Go(func() { m.run(x) }) // ends when the order is complete, or with ctx
 	return x.Number, nil
 }
 
-// pruneLocked drops what has ended long ago, or is too much. Runs with mu held.
+// pruneLocked drops finished orders that are too old or too many.
 func (m *Mover) pruneLocked() {
 	ended := 0
 	for _, x := range slices.Backward(m.orders) {
@@ -114,7 +111,7 @@ func (m *Mover) All() (all []Progress) {
 	return all
 }
 
-// Cancel ends an order after the step that it is at. False if there is none.
+// Cancel stops an order after its current step. It returns false if there is no such order.
 func (m *Mover) Cancel(number uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -138,7 +135,7 @@ func (x *job) isCancelled() bool {
 	}
 }
 
-// run carries out an order, and notes its end.
+// run executes an order and records its result.
 func (m *Mover) run(x *job) {
 	err := m.execute(x)
 	var mqErr *mq.Error
@@ -165,7 +162,7 @@ func (m *Mover) run(x *job) {
 
 var errNoProgress = errors.New("the messages remain in the source queue")
 
-// execute moves message after message.
+// execute processes the order's messages step by step.
 func (m *Mover) execute(x *job) error {
 	next, err := m.selectMessages(x)
 	if err != nil {
@@ -192,7 +189,7 @@ func (m *Mover) execute(x *job) error {
 	return nil
 }
 
-// awaitAlarms waits as long as publishers have to; false if the order ends meanwhile.
+// awaitAlarms blocks while a resource alarm is raised. It returns false if the order ends first.
 func (m *Mover) awaitAlarms(x *job) bool {
 	ticker := time.NewTicker(alarmPollInterval)
 	defer ticker.Stop()
@@ -214,7 +211,8 @@ func (m *Mover) awaitAlarms(x *job) bool {
 	}
 }
 
-// step moves some messages to one place. It is an error if none of them can go there.
+// step moves a batch of messages to one destination. It returns errNoProgress if the destination accepts
+// none.
 func (m *Mover) step(x *job, p batch) error {
 	ctx, cancel := context.WithTimeout(m.ctx, stepTimeout)
 	defer cancel()
@@ -240,7 +238,7 @@ func (m *Mover) step(x *job, p batch) error {
 	}
 	m.recordOutcome(x, got, got.Held+got.Full+got.Nowhere+got.Waiting, why)
 	if got.Full+got.Nowhere+got.Waiting > 0 && got.Moved == 0 && !o.Origin {
-		return errNoProgress // the next ones would, too
+		return errNoProgress // later messages would fail too
 	}
 	return nil
 }
@@ -259,7 +257,7 @@ func (m *Mover) movedCount(x *job) uint64 {
 	return x.Moved
 }
 
-// throttle keeps to the rate of an order.
+// throttle enforces the order's rate.
 func (m *Mover) throttle(x *job, moved uint64, took time.Duration) {
 	if x.Order.Rate <= 0 {
 		return
@@ -273,8 +271,7 @@ func (m *Mover) throttle(x *job, moved uint64, took time.Duration) {
 	}
 }
 
-// stepSize is how many messages go at once: with a rate, what takes about a quarter of a
-// second.
+// stepSize returns the number of messages per step. With a rate, a step takes about a quarter of a second.
 func (o *Order) stepSize(limit int) int {
 	if o.Rate <= 0 {
 		return limit
@@ -282,14 +279,14 @@ func (o *Order) stepSize(limit int) int {
 	return min(limit, max(1, o.Rate/4))
 }
 
-// selectMessages finds the messages that an order is for. next returns some at a time, and nil
-// when there are no more.
+// selectMessages returns an iterator over the order's messages. next returns one step at a time, and nil at
+// the end.
 func (m *Mover) selectMessages(x *job) (next func() ([]browse.Message, error), err error) {
 	o := x.Order
 	if o.Seqs != nil {
 		return m.selectBySeq(x), nil
 	}
-	// What comes in from now on is not meant: it may be what is moved to the same queue.
+	// Exclude later arrivals, which may be messages moved to the same queue.
 	newest, err := m.browsePage(o, browse.Question{Newest: true, Count: 1, Bare: true})
 	if err != nil || len(newest.Messages) == 0 {
 		return func() ([]browse.Message, error) { return nil, err }, err
@@ -321,7 +318,7 @@ func (m *Mover) selectMessages(x *job) (next func() ([]browse.Message, error), e
 	}, nil
 }
 
-// selectBySeq returns messages by their positions.
+// selectBySeq is selectMessages for an order that lists positions.
 func (m *Mover) selectBySeq(x *job) func() ([]browse.Message, error) {
 	o := x.Order
 	seqs := slices.Compact(slices.Sorted(slices.Values(o.Seqs)))
@@ -350,7 +347,7 @@ func (m *Mover) selectBySeq(x *job) func() ([]browse.Message, error) {
 	}
 }
 
-// updateTotal notes how many messages there are to move.
+// updateTotal sets the order's total to the queue's length.
 func (m *Mover) updateTotal(x *job) error {
 	ctx, cancel := context.WithTimeout(m.ctx, stepTimeout)
 	defer cancel()

@@ -12,33 +12,33 @@ import (
 	"warren/mq"
 )
 
-// Order is what an operator wants.
+// Order is an operator's request to move, copy or delete messages.
 type Order struct {
-	Queue  *meta.Queue // where the messages are
-	Seqs   []mq.Seq    // of the messages; nil for all that are there when it begins
-	Search string      // only those that have this text; "" for all
+	Queue  *meta.Queue // the source
+	Seqs   []mq.Seq    // the messages; nil for all that are present at the start
+	Search string      // only messages that contain this text; "" for all
 	// DeadLetters, if not nil, selects a group of dead letters instead, of which Expected were counted. This
 	// node applies the selection, and the leader gets positions, so an older leader cannot move other messages.
 	DeadLetters *browse.DeadLetters
 	Expected    uint64
 
-	Origin bool // to the queue where each has died
+	Origin bool // return each message to the queue that dead-lettered it
 	To     browse.Destination
 	Copy   bool
 	Delete bool
-	Rate   int // messages a second at most; 0 for as many as can be
+	Rate   int // maximum messages per second; 0 is unlimited
 
-	// Permit has the operator's rights. An order without one is the node's own, and is not checked.
+	// Permit holds the operator's rights. An order without one is internal, and is not checked.
 	Permit *permit.Permit
-	// By is the operator. Refused, if not nil, is called with the error that ends the order for lack of a right.
+	// By is the operator. Refused, if not nil, is called with the permission error that ends the order.
 	By      string
 	Refused func(*mq.Error)
 }
 
-// needsContent reports whether a message has to be read to know where it goes, or whether it may.
+// needsContent reports whether messages must be read to select, route or authorize them.
 func (o *Order) needsContent() bool { return o.Origin || o.DeadLetters != nil || o.checksMessages() }
 
-// State is how far an order is.
+// State is the status of an order.
 type State string
 
 // The states.
@@ -49,48 +49,48 @@ const (
 	Failed    State = "failed"
 )
 
-// Progress is how far an order is, and what became of it.
+// Progress is the status and result of an order.
 type Progress struct {
-	Number uint64 // among those of this node's run
+	Number uint64 // unique within this node's process
 	Order  *Order
 	State  State
-	// Total is how many messages there are to move, as far as is known. Of these some have
-	// moved, some stay where they were, and some were taken by others first.
+	// Total is the known number of messages to process. Moved were processed, Stayed remain in the source,
+	// and Taken had already left it.
 	Total, Moved, Stayed, Taken uint64
-	Reason                      string // why the first one stayed, or the order failed
-	Waits                       string // what it waits for, while it does
+	Reason                      string // why the first message stayed, or the order failed
+	Waits                       string // the alarm that currently blocks it
 	Began, Ended                time.Time
 }
 
-// Queues is what orders need of the queues' leaders.
+// Queues sends requests to queue leaders.
 type Queues interface {
-	// Browse shows messages. It asks for as long as ctx lasts.
+	// Browse returns messages. It retries until ctx is done.
 	Browse(ctx context.Context, q *meta.Queue, query browse.Question) (browse.Page, error)
-	// Relocate moves, copies or deletes some messages, and says what became of each.
+	// Relocate moves, copies or deletes messages, and returns their outcomes.
 	Relocate(ctx context.Context, q *meta.Queue, remove, copied bool, to browse.Destination, seqs []mq.Seq) (Outcome, error)
 	// Stat counts the messages of a queue.
 	Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
-	// AnyAlarm is why publishers have to wait, "" if they need not.
+	// AnyAlarm returns the reason of an active resource alarm, or "".
 	AnyAlarm() string
 	View() *meta.View
 }
 
-// Outcome is what became of some messages.
+// Outcome counts the results of one step.
 type Outcome struct {
 	Moved, Taken uint64
-	// Stayed are those that are where they were: a consumer has them, a queue where they
-	// should go is full, or there is none.
+	// These messages stay in the source: a consumer holds them, a destination is full, or there is no
+	// destination.
 	Held, Full, Nowhere uint64
-	Waiting             uint64 // on their way until there is room
+	Waiting             uint64 // in transfer until a full destination accepts them
 }
 
-// batch is some messages that go to the same place.
+// batch is a set of messages with the same destination.
 type batch struct {
 	to       browse.Destination
 	messages []*browse.Message
 }
 
-// groupByDestination finds out where messages go, and which have no destination.
+// groupByDestination splits messages into batches, and reports those without a destination to onSkip.
 func (o *Order) groupByDestination(v *meta.View, all []browse.Message, onSkip func(count uint64, why string)) (batches []batch) {
 	for i := range all {
 		m := &all[i]
