@@ -16,18 +16,18 @@ import (
 )
 
 const (
-	// stepWait is how long a step may take: longer than any election.
-	stepWait = 30 * time.Second
-	// leaveWait is how long each step may take while clients wait for the queue.
-	leaveWait = 2 * time.Second
+	// stepTimeout is how long a step may take: longer than any election.
+	stepTimeout = 30 * time.Second
+	// pausedStepTimeout is how long each step may take while clients wait for the queue.
+	pausedStepTimeout = 2 * time.Second
 	// bytesPerSecond is how fast messages are copied while clients use the queue.
 	bytesPerSecond = 64 << 20
-	// restBytes is how much may be left to copy while its clients wait, and roundsMax how often
+	// maxFinalCopyBytes is how much may be left to copy while its clients wait, and maxCopyRounds how often
 	// that is tried for a queue that grows as fast as it is copied.
-	restBytes = 1 << 20
-	roundsMax = 20
-	// endRetry is how soon it is tried again to say that a queue stays.
-	endRetry = 200 * time.Millisecond
+	maxFinalCopyBytes = 1 << 20
+	maxCopyRounds     = 20
+	// finishRetryDelay is how soon it is tried again to say that a queue stays.
+	finishRetryDelay = 200 * time.Millisecond
 )
 
 // Shard is a group's queues on the node that leads it.
@@ -39,7 +39,7 @@ type Shard interface {
 	GoOn(id mq.QueueID)
 	// Leave ends the life of a queue there that is paused, and returns what is known of it besides
 	// its messages.
-	Leave(ctx context.Context, id mq.QueueID, attempt uint64) (whole []byte, err error)
+	Leave(ctx context.Context, id mq.QueueID, attempt uint64) (state []byte, err error)
 }
 
 // Host is what a Regrouper asks of its node.
@@ -60,28 +60,28 @@ type Regrouper struct {
 	slog  *slog.Logger
 	ctx   context.Context // ends with the node
 	stop  context.CancelFunc
-	work  sync.WaitGroup
+	wg    sync.WaitGroup
 
-	mu    sync.Mutex
-	under map[mq.QueueID]*way
+	mu     sync.Mutex
+	active map[mq.QueueID]*relocation
 }
 
-// way is that of one queue.
-type way struct {
-	to    mq.GroupID
-	asked []peer.Request // who waits for its end
+// relocation is that of one queue.
+type relocation struct {
+	to       mq.GroupID
+	requests []peer.Request // who waits for its end
 }
 
 // New returns a Regrouper that has nothing to do.
 func New(host Host, peers *peer.Peers, log *slog.Logger) *Regrouper {
 	ctx, stop := context.WithCancel(context.Background())
-	return &Regrouper{host: host, peers: peers, slog: log, ctx: ctx, stop: stop, under: map[mq.QueueID]*way{}}
+	return &Regrouper{host: host, peers: peers, slog: log, ctx: ctx, stop: stop, active: map[mq.QueueID]*relocation{}}
 }
 
 // Close gives up what is under way, and waits for that: these queues stay where they are.
 func (r *Regrouper) Close() {
 	r.stop()
-	r.work.Wait()
+	r.wg.Wait()
 }
 
 // Serve answers a peer.CallRegroup once the queue is in the other group, or stays. The question may
@@ -99,35 +99,35 @@ func (r *Regrouper) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if w := r.under[id]; w != nil {
+	if w := r.active[id]; w != nil {
 		if w.to == to {
-			w.asked = append(w.asked, a)
+			w.requests = append(w.requests, a)
 		} else {
 			a.Fail(mq.Errorf(mq.PreconditionFailed, "the queue is already being moved to group %d", uint64(w.to)))
 		}
 		return
 	}
-	w := &way{to: to, asked: []peer.Request{a}}
-	r.under[id] = w
-	r.work.Go(func() { r.run(id, g, w, shard) }) // ends with its steps, or with ctx
+	w := &relocation{to: to, requests: []peer.Request{a}}
+	r.active[id] = w
+	r.wg.Go(func() { r.run(id, g, w, shard) }) // ends with its steps, or with ctx
 }
 
 var (
-	errDeleted = mq.Errorf(mq.NotFound, "queue was deleted")
-	errMoved   = errors.New("the queue is in another group")
-	errStays   = errors.New("another node cancelled the move")
+	errDeleted   = mq.Errorf(mq.NotFound, "queue was deleted")
+	errMoved     = errors.New("the queue is in another group")
+	errCancelled = errors.New("another node cancelled the move")
 )
 
 // run takes a queue to another group, and tells who waits for that.
-func (r *Regrouper) run(id mq.QueueID, from mq.GroupID, w *way, s Shard) {
+func (r *Regrouper) run(id mq.QueueID, from mq.GroupID, w *relocation, s Shard) {
 	q, err := r.begin(id, from, w.to)
 	if q != nil {
-		err = r.carry(q, s)
+		err = r.relocate(q, s)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.under, id)
-	for _, a := range w.asked {
+	delete(r.active, id)
+	for _, a := range w.requests {
 		switch {
 		case err == nil:
 			a.OK(nil)
@@ -146,7 +146,7 @@ func (r *Regrouper) begin(id mq.QueueID, from, to mq.GroupID) (*meta.Queue, erro
 	if err != nil {
 		return nil, err
 	}
-	q, err := toMove(current.View(), id, from, to)
+	q, err := queueToMove(current.View(), id, from, to)
 	if q == nil {
 		return nil, err
 	}
@@ -157,20 +157,20 @@ func (r *Regrouper) begin(id mq.QueueID, from, to mq.GroupID) (*meta.Queue, erro
 	// Another move may have come first. A queue cannot change its group during an attempt, so the
 	// record that has the attempt is right about both groups, however old this node's View is. The
 	// leader of the right group adopts or ends an attempt that was opened for it by mistake.
-	if q, err = toMove(r.host.View(), id, from, to); q == nil {
+	if q, err = queueToMove(r.host.View(), id, from, to); q == nil {
 		return nil, err
 	}
 	if err := result[0].Error(); err != nil {
 		return nil, err
 	}
 	if q.Leaving == nil || q.Leaving.To != to {
-		return nil, errStays
+		return nil, errCancelled
 	}
 	return q, nil
 }
 
-// toMove returns a queue that is in the source group; nil and no error if it is in the target.
-func toMove(v *meta.View, id mq.QueueID, from, to mq.GroupID) (*meta.Queue, error) {
+// queueToMove returns a queue that is in the source group; nil and no error if it is in the target.
+func queueToMove(v *meta.View, id mq.QueueID, from, to mq.GroupID) (*meta.Queue, error) {
 	switch q := v.QueueByID(id); {
 	case q == nil:
 		return nil, errDeleted
@@ -183,27 +183,27 @@ func toMove(v *meta.View, id mq.QueueID, from, to mq.GroupID) (*meta.Queue, erro
 	}
 }
 
-// carry is the attempt that q has. The metadata alone say whether the queue has gone: after any
+// relocate is the attempt that q has. The metadata alone say whether the queue has gone: after any
 // error, and any crash, it is in one group and whole.
-func (r *Regrouper) carry(q *meta.Queue, s Shard) error {
-	t := &trip{r: r, queue: q.ID, from: q.Group, to: q.Leaving.To, attempt: q.Leaving.Attempt, shard: s}
-	err := t.take()
-	switch gone := r.end(t, err != nil); {
-	case gone: // also if the answer that said so was lost
-		r.slog.Info("queue moved to another Raft group", "vhost", q.VHost, "queue", q.Name, "from", uint64(t.from), "to", uint64(t.to), "clients_waited", time.Since(t.held))
+func (r *Regrouper) relocate(q *meta.Queue, s Shard) error {
+	t := &relocationAttempt{r: r, queue: q.ID, from: q.Group, to: q.Leaving.To, attempt: q.Leaving.Attempt, shard: s}
+	err := t.transfer()
+	switch moved := r.finish(t, err != nil); {
+	case moved: // also if the answer that said so was lost
+		r.slog.Info("queue moved to another Raft group", "vhost", q.VHost, "queue", q.Name, "from", uint64(t.from), "to", uint64(t.to), "clients_waited", time.Since(t.pausedAt))
 		return nil
 	case r.host.View().QueueByID(q.ID) == nil:
 		return errDeleted
 	}
-	err = cmp.Or(err, errStays)
+	err = cmp.Or(err, errCancelled)
 	if r.ctx.Err() == nil {
 		r.slog.Warn("failed to move a queue to another Raft group", "vhost", q.VHost, "queue", q.Name, "group", uint64(q.Group), "err", err)
 	}
 	return err
 }
 
-// end says where the queue is, or finds out, and reports whether it has gone.
-func (r *Regrouper) end(t *trip, stays bool) (gone bool) {
+// finish says where the queue is, or finds out, and reports whether it has gone.
+func (r *Regrouper) finish(t *relocationAttempt, stays bool) (moved bool) {
 	for r.ctx.Err() == nil {
 		if q := r.host.View().QueueByID(t.queue); q == nil || q.Leaving == nil || q.Leaving.Attempt != t.attempt {
 			return q != nil && q.Group == t.to
@@ -211,7 +211,7 @@ func (r *Regrouper) end(t *trip, stays bool) (gone bool) {
 		_, err := r.host.Propose(r.ctx, meta.QueueRegroup{ID: t.queue, Attempt: t.attempt, Stays: stays})
 		stays = stays || err != nil // whichever was first is right
 		if err != nil {
-			t.pause(endRetry)
+			t.sleep(finishRetryDelay)
 		}
 	}
 	return false
@@ -227,7 +227,7 @@ func (r *Regrouper) EndAbandoned(ctx context.Context) error {
 		}
 		for q := range v.LeavingOf(g.ID) {
 			r.mu.Lock()
-			ours := r.under[q.ID] != nil
+			ours := r.active[q.ID] != nil
 			r.mu.Unlock()
 			if ours {
 				continue
@@ -240,13 +240,13 @@ func (r *Regrouper) EndAbandoned(ctx context.Context) error {
 	return nil
 }
 
-// trip is one attempt.
-type trip struct {
+// relocationAttempt is one attempt.
+type relocationAttempt struct {
 	r        *Regrouper
 	queue    mq.QueueID
 	from, to mq.GroupID
 	attempt  uint64
 	shard    Shard
 	next     mq.Seq    // the first message that has not been copied
-	held     time.Time // since when clients wait
+	pausedAt time.Time // since when clients wait
 }

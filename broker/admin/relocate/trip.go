@@ -12,12 +12,12 @@ import (
 	"warren/internal/fields"
 )
 
-var errLate = errors.New("a later attempt to move the queue has superseded this one")
+var errSuperseded = errors.New("a later attempt to move the queue has superseded this one")
 
-// take brings all of the queue to its new group. Once it returns nil nothing is missing there and
+// transfer brings all of the queue to its new group. Once it returns nil nothing is missing there and
 // nothing changes where it was, so that the metadata may say that it has gone.
-func (t *trip) take() error {
-	if err := t.step(queue.Expect, nil); err != nil {
+func (t *relocationAttempt) transfer() error {
+	if err := t.commitStep(queue.Expect, nil); err != nil {
 		return err
 	}
 	for round := 0; ; round++ {
@@ -25,10 +25,10 @@ func (t *trip) take() error {
 		if err != nil {
 			return err
 		}
-		if bytes <= restBytes {
+		if bytes <= maxFinalCopyBytes {
 			break
 		}
-		if round == roundsMax {
+		if round == maxCopyRounds {
 			return errors.New("messages are published faster than they can be copied")
 		}
 	}
@@ -36,26 +36,26 @@ func (t *trip) take() error {
 		return err
 	}
 	defer t.shard.GoOn(t.queue)
-	t.held = time.Now()
+	t.pausedAt = time.Now()
 	if err := t.holdAll(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(t.r.ctx, leaveWait)
+	ctx, cancel := context.WithTimeout(t.r.ctx, pausedStepTimeout)
 	defer cancel()
-	whole, err := t.shard.Leave(ctx, t.queue, t.attempt)
+	state, err := t.shard.Leave(ctx, t.queue, t.attempt)
 	if err != nil {
 		return err
 	}
 	if _, err := t.copyAll(false); err != nil {
 		return err
 	}
-	return t.step(queue.Arrive, whole)
+	return t.commitStep(queue.Arrive, state)
 }
 
 // copyAll copies what has not been copied, and says how much that was.
-func (t *trip) copyAll(slowly bool) (bytes int, err error) {
+func (t *relocationAttempt) copyAll(throttle bool) (bytes int, err error) {
 	for {
-		began := time.Now()
+		start := time.Now()
 		messages, next, err := t.shard.Copy(t.queue, t.next)
 		if err != nil {
 			return bytes, err
@@ -63,58 +63,58 @@ func (t *trip) copyAll(slowly bool) (bytes int, err error) {
 		if len(messages) == 0 {
 			return bytes, nil
 		}
-		if err := t.step(queue.Place, messages); err != nil {
+		if err := t.commitStep(queue.Place, messages); err != nil {
 			return bytes, err
 		}
 		bytes += len(messages)
 		t.next = next
-		if slowly {
-			t.pause(time.Duration(len(messages))*time.Second/bytesPerSecond - time.Since(began))
+		if throttle {
+			t.sleep(time.Duration(len(messages))*time.Second/bytesPerSecond - time.Since(start))
 		}
 	}
 }
 
-// step has the leader of the new group commit a step.
-func (t *trip) step(s queue.Step, what []byte) error {
-	wait := stepWait
-	if !t.held.IsZero() {
-		wait = leaveWait
+// commitStep has the leader of the new group commit a step.
+func (t *relocationAttempt) commitStep(s queue.Step, payload []byte) error {
+	timeout := stepTimeout
+	if !t.pausedAt.IsZero() {
+		timeout = pausedStepTimeout
 	}
-	ctx, cancel := context.WithTimeout(t.r.ctx, wait)
+	ctx, cancel := context.WithTimeout(t.r.ctx, timeout)
 	defer cancel()
-	question := queue.AppendStep(fields.AppendUint(nil, uint64(t.queue)), s, t.queue, t.attempt, what)
-	answer, err := t.r.peers.CallLeader(ctx, peer.CallStep, t.to, question)
+	request := queue.AppendStep(fields.AppendUint(nil, uint64(t.queue)), s, t.queue, t.attempt, payload)
+	response, err := t.r.peers.CallLeader(ctx, peer.CallStep, t.to, request)
 	if err != nil {
 		return err
 	}
-	if p := fields.Read(answer); !p.Bool() {
-		return errLate
+	if p := fields.Read(response); !p.Bool() {
+		return errSuperseded
 	}
 	return nil
 }
 
 // holdAll has all nodes keep back what is for the queue. One that does not answer may have
 // something on its way, so the queue goes only while all are there.
-func (t *trip) holdAll() error {
+func (t *relocationAttempt) holdAll() error {
 	ctx, cancel := context.WithTimeout(t.r.ctx, peer.HoldWait)
 	defer cancel()
-	question := fields.AppendUint(fields.AppendUint(nil, uint64(t.queue)), t.attempt)
+	request := fields.AppendUint(fields.AppendUint(nil, uint64(t.queue)), t.attempt)
 	nodes := t.r.host.View().Nodes()
 	errs := make([]error, len(nodes))
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, n := range nodes {
-		asking.Go(func() {
-			if _, err := t.r.peers.Ask(ctx, n.ID, peer.CallHold, question); err != nil {
+		wg.Go(func() {
+			if _, err := t.r.peers.Ask(ctx, n.ID, peer.CallHold, request); err != nil {
 				errs[i] = fmt.Errorf("node %s did not pause publishing to the queue: %w", n.Name, err)
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return errors.Join(errs...)
 }
 
-// pause waits, unless the node ends.
-func (t *trip) pause(d time.Duration) {
+// sleep waits, unless the node ends.
+func (t *relocationAttempt) sleep(d time.Duration) {
 	if d <= 0 {
 		return
 	}
