@@ -16,44 +16,44 @@ import (
 )
 
 const (
-	// stepTimeout is how long a step may take: longer than any election.
+	// stepTimeout is longer than any election.
 	stepTimeout = 30 * time.Second
-	// pausedStepTimeout is how long each step may take while clients wait for the queue.
+	// pausedStepTimeout replaces stepTimeout while the queue's clients are paused.
 	pausedStepTimeout = 2 * time.Second
-	// bytesPerSecond is how fast messages are copied while clients use the queue.
+	// bytesPerSecond limits the copy rate while clients use the queue.
 	bytesPerSecond = 64 << 20
-	// maxFinalCopyBytes is how much may be left to copy while its clients wait, and maxCopyRounds how often
-	// that is tried for a queue that grows as fast as it is copied.
+	// maxFinalCopyBytes is how much may remain to be copied while clients are paused. maxCopyRounds limits
+	// the attempts to get there, for a queue that grows as fast as it is copied.
 	maxFinalCopyBytes = 1 << 20
 	maxCopyRounds     = 20
-	// finishRetryDelay is how soon it is tried again to say that a queue stays.
+	// finishRetryDelay is the delay before the outcome is proposed again.
 	finishRetryDelay = 200 * time.Millisecond
 )
 
-// Shard is a group's queues on the node that leads it.
+// Shard is the leader's replica of the source group.
 type Shard interface {
-	// Copy reads messages from seq on, and says where to go on. None says that there are no more.
+	// Copy returns encoded messages from seq on, and the position to continue from. An empty result marks the
+	// end.
 	Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq, err error)
-	// Pause has a queue hand out nothing more, and GoOn ends that.
+	// Pause stops a queue's deliveries, and GoOn resumes them.
 	Pause(id mq.QueueID) error
 	GoOn(id mq.QueueID)
-	// Leave ends the life of a queue there that is paused, and returns what is known of it besides
-	// its messages.
+	// Leave closes a paused queue in this group, and returns its state apart from the messages.
 	Leave(ctx context.Context, id mq.QueueID, attempt uint64) (state []byte, err error)
 }
 
-// Host is what a Regrouper asks of its node.
+// Host is the interface to the Relocator's node.
 type Host interface {
 	View() *meta.View
 	// Current returns a View that has every change that was acknowledged before the call.
 	Current(ctx context.Context) (meta.Current, error)
 	// Propose returns when every live node has applied the changes.
 	Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, error)
-	// Leads returns this node's shard of a group that it leads, else nil.
+	// Leads returns this node's shard of a group if it is the leader, and nil otherwise.
 	Leads(g mq.GroupID) Shard
 }
 
-// Regrouper takes queues away from the groups that its node leads.
+// Relocator moves queues out of the groups that its node leads.
 type Regrouper struct {
 	host  Host
 	peers *peer.Peers
@@ -66,26 +66,26 @@ type Regrouper struct {
 	active map[mq.QueueID]*relocation
 }
 
-// relocation is that of one queue.
+// relocation is the move of one queue in progress.
 type relocation struct {
 	to       mq.GroupID
-	requests []peer.Request // who waits for its end
+	requests []peer.Request // waiting for the outcome
 }
 
-// New returns a Regrouper that has nothing to do.
+// New returns an idle Relocator.
 func New(host Host, peers *peer.Peers, log *slog.Logger) *Regrouper {
 	ctx, stop := context.WithCancel(context.Background())
 	return &Regrouper{host: host, peers: peers, slog: log, ctx: ctx, stop: stop, active: map[mq.QueueID]*relocation{}}
 }
 
-// Close gives up what is under way, and waits for that: these queues stay where they are.
+// Close aborts the relocations in progress and waits for them. Their queues stay in the source group.
 func (r *Regrouper) Close() {
 	r.stop()
 	r.wg.Wait()
 }
 
-// Serve answers a peer.CallRegroup once the queue is in the other group, or stays. The question may
-// be asked again while it is under way.
+// Serve handles a peer.CallRelocate, and responds when the relocation has ended. The request may be repeated
+// meanwhile.
 func (r *Regrouper) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 	id, to := mq.QueueID(p.Uint()), mq.GroupID(p.Uint())
 	shard := r.host.Leads(g)
@@ -118,7 +118,7 @@ var (
 	errCancelled = errors.New("another node cancelled the move")
 )
 
-// run takes a queue to another group, and tells who waits for that.
+// run relocates a queue and responds to the waiting requests.
 func (r *Regrouper) run(id mq.QueueID, from mq.GroupID, w *relocation, s Shard) {
 	q, err := r.begin(id, from, w.to)
 	if q != nil {
@@ -139,8 +139,8 @@ func (r *Regrouper) run(id mq.QueueID, from mq.GroupID, w *relocation, s Shard) 
 	}
 }
 
-// begin opens an attempt to move a queue between two groups, and returns the record that has it.
-// It returns nil and no error if the queue is in its new group already.
+// begin opens an attempt to move a queue between two groups, and returns the queue's record with that
+// attempt. It returns nil and no error if the queue is already in the target group.
 func (r *Regrouper) begin(id mq.QueueID, from, to mq.GroupID) (*meta.Queue, error) {
 	current, err := r.host.Current(r.ctx)
 	if err != nil {
@@ -154,9 +154,9 @@ func (r *Regrouper) begin(id mq.QueueID, from, to mq.GroupID) (*meta.Queue, erro
 	if err != nil {
 		return nil, err
 	}
-	// Another move may have come first. A queue cannot change its group during an attempt, so the
-	// record that has the attempt is right about both groups, however old this node's View is. The
-	// leader of the right group adopts or ends an attempt that was opened for it by mistake.
+	// Another move may have come first. A queue cannot change its group during an attempt, so a record with
+	// the attempt is correct about both groups, however old this node's View is. The leader of the actual
+	// source group adopts or ends an attempt that was opened by mistake.
 	if q, err = queueToMove(r.host.View(), id, from, to); q == nil {
 		return nil, err
 	}
@@ -169,7 +169,8 @@ func (r *Regrouper) begin(id mq.QueueID, from, to mq.GroupID) (*meta.Queue, erro
 	return q, nil
 }
 
-// queueToMove returns a queue that is in the source group; nil and no error if it is in the target.
+// queueToMove returns the queue if it is in the source group, and nil without an error if it is in the
+// target.
 func queueToMove(v *meta.View, id mq.QueueID, from, to mq.GroupID) (*meta.Queue, error) {
 	switch q := v.QueueByID(id); {
 	case q == nil:
@@ -183,13 +184,13 @@ func queueToMove(v *meta.View, id mq.QueueID, from, to mq.GroupID) (*meta.Queue,
 	}
 }
 
-// relocate is the attempt that q has. The metadata alone say whether the queue has gone: after any
-// error, and any crash, it is in one group and whole.
+// relocate executes q's open attempt. The metadata alone determines the outcome: after any error or crash,
+// the queue is complete in exactly one group.
 func (r *Regrouper) relocate(q *meta.Queue, s Shard) error {
 	t := &relocationAttempt{r: r, queue: q.ID, from: q.Group, to: q.Leaving.To, attempt: q.Leaving.Attempt, shard: s}
 	err := t.transfer()
 	switch moved := r.finish(t, err != nil); {
-	case moved: // also if the answer that said so was lost
+	case moved: // even if the response was lost
 		r.slog.Info("queue moved to another Raft group", "vhost", q.VHost, "queue", q.Name, "from", uint64(t.from), "to", uint64(t.to), "clients_waited", time.Since(t.pausedAt))
 		return nil
 	case r.host.View().QueueByID(q.ID) == nil:
@@ -202,14 +203,14 @@ func (r *Regrouper) relocate(q *meta.Queue, s Shard) error {
 	return err
 }
 
-// finish says where the queue is, or finds out, and reports whether it has gone.
+// finish commits the attempt's outcome unless one is already recorded, and reports whether the queue moved.
 func (r *Regrouper) finish(t *relocationAttempt, stays bool) (moved bool) {
 	for r.ctx.Err() == nil {
 		if q := r.host.View().QueueByID(t.queue); q == nil || q.Leaving == nil || q.Leaving.Attempt != t.attempt {
 			return q != nil && q.Group == t.to
 		}
 		_, err := r.host.Propose(r.ctx, meta.QueueRegroup{ID: t.queue, Attempt: t.attempt, Stays: stays})
-		stays = stays || err != nil // whichever was first is right
+		stays = stays || err != nil // the first proposal to commit wins
 		if err != nil {
 			t.sleep(finishRetryDelay)
 		}
@@ -217,8 +218,8 @@ func (r *Regrouper) finish(t *relocationAttempt, stays bool) (moved bool) {
 	return false
 }
 
-// EndAbandoned says that queues stay whose way nobody here goes on with: another node led their
-// group and has ended, or does not lead it any more. Call it every second or so.
+// EndAbandoned cancels the open attempts of groups led here that this node is not running, because an earlier
+// leader started them. It should be called about once per second.
 func (r *Regrouper) EndAbandoned(ctx context.Context) error {
 	v := r.host.View()
 	for _, g := range v.Groups() {
@@ -240,7 +241,7 @@ func (r *Regrouper) EndAbandoned(ctx context.Context) error {
 	return nil
 }
 
-// relocationAttempt is one attempt.
+// relocationAttempt is the state of one attempt.
 type relocationAttempt struct {
 	r        *Regrouper
 	queue    mq.QueueID
@@ -248,5 +249,5 @@ type relocationAttempt struct {
 	attempt  uint64
 	shard    Shard
 	next     mq.Seq    // the first message that has not been copied
-	pausedAt time.Time // since when clients wait
+	pausedAt time.Time // when the clients were paused
 }

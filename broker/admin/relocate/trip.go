@@ -14,8 +14,8 @@ import (
 
 var errSuperseded = errors.New("a later attempt to move the queue has superseded this one")
 
-// transfer brings all of the queue to its new group. Once it returns nil nothing is missing there and
-// nothing changes where it was, so that the metadata may say that it has gone.
+// transfer copies the whole queue to its new group. On success the copy is complete and the source no longer
+// changes, so the move may be committed.
 func (t *relocationAttempt) transfer() error {
 	if err := t.commitStep(queue.Expect, nil); err != nil {
 		return err
@@ -52,7 +52,7 @@ func (t *relocationAttempt) transfer() error {
 	return t.commitStep(queue.Arrive, state)
 }
 
-// copyAll copies what has not been copied, and says how much that was.
+// copyAll copies the remaining messages, and returns their size.
 func (t *relocationAttempt) copyAll(throttle bool) (bytes int, err error) {
 	for {
 		start := time.Now()
@@ -74,7 +74,7 @@ func (t *relocationAttempt) copyAll(throttle bool) (bytes int, err error) {
 	}
 }
 
-// commitStep has the leader of the new group commit a step.
+// commitStep commits a step through the leader of the new group.
 func (t *relocationAttempt) commitStep(s queue.Step, payload []byte) error {
 	timeout := stepTimeout
 	if !t.pausedAt.IsZero() {
@@ -93,8 +93,8 @@ func (t *relocationAttempt) commitStep(s queue.Step, payload []byte) error {
 	return nil
 }
 
-// holdAll has all nodes keep back what is for the queue. One that does not answer may have
-// something on its way, so the queue goes only while all are there.
+// holdAll makes all nodes hold back the queue's traffic. A node that does not respond may have traffic in
+// flight, so the move requires every node.
 func (t *relocationAttempt) holdAll() error {
 	ctx, cancel := context.WithTimeout(t.r.ctx, peer.HoldWait)
 	defer cancel()
@@ -113,7 +113,7 @@ func (t *relocationAttempt) holdAll() error {
 	return errors.Join(errs...)
 }
 
-// sleep waits, unless the node ends.
+// sleep waits for d, or until the Relocator is closed.
 func (t *relocationAttempt) sleep(d time.Duration) {
 	if d <= 0 {
 		return
