@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// checkEvery is the longest time between two checks.
-	checkEvery = 10 * time.Second
-	// checkPause is the shortest, so that small segments do not cause a check for each log entry.
-	checkPause = 100 * time.Millisecond
+	// maxCheckInterval is the longest time between two checks.
+	maxCheckInterval = 10 * time.Second
+	// minCheckInterval is the shortest, so that small segments do not cause a check for each log entry.
+	minCheckInterval = 100 * time.Millisecond
 )
 
 // Group is this node's replica of a stream group.
@@ -49,7 +49,7 @@ type Keeper struct {
 	meta  Metadata
 	nowMs func() int64
 	log   *slog.Logger
-	woken chan struct{}
+	wake  chan struct{}
 	stop  context.CancelFunc
 	done  chan struct{}
 }
@@ -57,7 +57,7 @@ type Keeper struct {
 // Start returns a Keeper that runs until Stop.
 func Start(id mq.GroupID, g Group, m Metadata, nowMs func() int64, log *slog.Logger) *Keeper {
 	ctx, stop := context.WithCancel(context.Background())
-	k := &Keeper{id: id, group: g, meta: m, nowMs: nowMs, log: log, woken: make(chan struct{}, 1), stop: stop, done: make(chan struct{})}
+	k := &Keeper{id: id, group: g, meta: m, nowMs: nowMs, log: log, wake: make(chan struct{}, 1), stop: stop, done: make(chan struct{})}
 	go k.run(ctx)
 	return k
 }
@@ -65,7 +65,7 @@ func Start(id mq.GroupID, g Group, m Metadata, nowMs func() int64, log *slog.Log
 // Wake causes a check, after a change of a stream's settings. It does not block.
 func (k *Keeper) Wake() {
 	select {
-	case k.woken <- struct{}{}:
+	case k.wake <- struct{}{}:
 	default:
 	}
 }
@@ -78,12 +78,12 @@ func (k *Keeper) Stop() {
 
 func (k *Keeper) run(ctx context.Context) {
 	defer close(k.done)
-	every := time.NewTicker(checkEvery)
-	defer every.Stop()
+	ticker := time.NewTicker(maxCheckInterval)
+	defer ticker.Stop()
 	for {
 		select {
-		case <-every.C:
-		case <-k.woken:
+		case <-ticker.C:
+		case <-k.wake:
 		case <-k.group.Sealed():
 		case <-ctx.Done():
 			return
@@ -92,7 +92,7 @@ func (k *Keeper) run(ctx context.Context) {
 			k.log.Info("failed to apply the settings of streams; retrying later", "group", uint64(k.id), "err", err)
 		}
 		select {
-		case <-time.After(checkPause):
+		case <-time.After(minCheckInterval):
 		case <-ctx.Done():
 			return
 		}
@@ -109,18 +109,18 @@ func (k *Keeper) check(ctx context.Context) error {
 	if !k.group.Leads() {
 		return nil
 	}
-	suspects := k.observe()
-	if len(suspects) == 0 {
+	candidates := k.observe()
+	if len(candidates) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, checkEvery)
+	ctx, cancel := context.WithTimeout(ctx, maxCheckInterval)
 	defer cancel()
 	c, err := k.meta.Current(ctx)
 	if err != nil {
 		return err
 	}
-	for _, o := range suspects {
-		if err := k.correct(c, o); err != nil {
+	for _, o := range candidates {
+		if err := k.sendCommands(c, o); err != nil {
 			return err
 		}
 	}
@@ -128,7 +128,7 @@ func (k *Keeper) check(ctx context.Context) error {
 }
 
 // observe returns the streams that need a command according to this node's View, which may be old.
-func (k *Keeper) observe() (suspects []observation) {
+func (k *Keeper) observe() (candidates []observation) {
 	nowMs := k.nowMs()
 	for q := range k.meta.View().QueuesOf(k.id) {
 		settings := arguments.OfStream(q)
@@ -137,16 +137,16 @@ func (k *Keeper) observe() (suspects []observation) {
 			if st != nil {
 				o.config, o.segments, o.bytes = st.Config(), st.Segments(), st.Stats().Bytes
 			}
-			if o.config != settings.Config || o.excess(settings) > 0 {
+			if o.config != settings.Config || o.excessSegments(settings) > 0 {
 				o.segments = slices.Clone(o.segments)
-				suspects = append(suspects, o)
+				candidates = append(candidates, o)
 			}
 		})
 	}
-	return suspects
+	return candidates
 }
 
-func (k *Keeper) correct(c meta.Current, o observation) error {
+func (k *Keeper) sendCommands(c meta.Current, o observation) error {
 	q := c.View().QueueByID(o.id)
 	if q == nil {
 		return nil
@@ -157,7 +157,7 @@ func (k *Keeper) correct(c meta.Current, o observation) error {
 			return err
 		}
 	}
-	if n := o.excess(settings); n > 0 {
+	if n := o.excessSegments(settings); n > 0 {
 		return k.group.Send(o.id, stream.Trim(o.segments[n].First))
 	}
 	return nil
@@ -172,9 +172,9 @@ type observation struct {
 	bytes    int64
 }
 
-// excess returns how many of the oldest segments must go. As in RabbitMQ, the rest fits the size limit,
+// excessSegments returns how many of the oldest segments must go. As in RabbitMQ, the rest fits the size limit,
 // a segment is as old as its newest message, and the last segment always stays.
-func (o observation) excess(s arguments.StreamSettings) (n int) {
+func (o observation) excessSegments(s arguments.StreamSettings) (n int) {
 	for bytes := o.bytes; n+1 < len(o.segments); n++ {
 		tooLarge := s.MaxBytes >= 0 && bytes > s.MaxBytes
 		tooOld := s.MaxAgeMs > 0 && o.nowMs-o.segments[n].LastMs > s.MaxAgeMs

@@ -136,7 +136,7 @@ func TestConfiguresByPolicy(t *testing.T) {
 	}
 }
 
-func TestIsQuietWithoutWork(t *testing.T) {
+func TestNoMetadataRequestWithoutWork(t *testing.T) {
 	f := newFixture(t)
 	f.setPolicy("max-age", "1h")
 	f.publish(3)
