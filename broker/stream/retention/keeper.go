@@ -172,8 +172,8 @@ type observation struct {
 	bytes    int64
 }
 
-// excessSegments returns how many of the oldest segments must go. As in RabbitMQ, the rest fits the size limit,
-// a segment is as old as its newest message, and the last segment always stays.
+// excessSegments returns how many of the oldest segments must be removed. As in RabbitMQ, the rest fits the
+// size limit, a segment is as old as its newest message, and the last segment always stays.
 func (o observation) excessSegments(s arguments.StreamSettings) (n int) {
 	for bytes := o.bytes; n+1 < len(o.segments); n++ {
 		tooLarge := s.MaxBytes >= 0 && bytes > s.MaxBytes
