@@ -79,12 +79,12 @@ type Group struct {
 
 // Groups returns the groups of a vhost in the whole cluster, ordered by stream and name.
 func (cl *Client) Groups(ctx context.Context, v *meta.View, vhost string) ([]Group, error) {
-	asked, groups := map[mq.GroupID]bool{}, map[groupKey]Group{}
+	queried, groups := map[mq.GroupID]bool{}, map[groupKey]Group{}
 	for q := range v.EachQueue(vhost) {
-		if !q.Group.Streams() || asked[q.Group] {
+		if !q.Group.Streams() || queried[q.Group] {
 			continue
 		}
-		asked[q.Group] = true
+		queried[q.Group] = true
 		response, err := cl.peers.CallLeader(ctx, peer.CallStreamActive, q.Group, []byte{callList})
 		if err != nil {
 			return nil, err
@@ -128,14 +128,14 @@ func (cl *Client) reportNowLocked(g mq.GroupID) *reporter {
 }
 
 func (r *reporter) run() {
-	for pause := reportEvery; ; {
+	for pause := reportInterval; ; {
 		select {
 		case <-r.due:
 		case <-time.After(pause):
 		case <-r.client.ctx.Done():
 			return
 		}
-		if pause = reportEvery; !r.report() {
+		if pause = reportInterval; !r.report() {
 			pause = peer.CallRetryMin
 		}
 		if r.retire() {
@@ -160,7 +160,7 @@ func (r *reporter) retire() bool {
 // applied, so each report reflects all grants that this node will ever use from earlier ones.
 func (r *reporter) report() (responded bool) {
 	cl := r.client
-	ctx, cancel := context.WithTimeout(cl.ctx, reportWait)
+	ctx, cancel := context.WithTimeout(cl.ctx, reportTimeout)
 	defer cancel()
 	var sent time.Time
 	var members []*member
@@ -183,7 +183,7 @@ func (r *reporter) report() (responded bool) {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
 	for i, m := range members {
-		m.applyLocked(verdicts[i], sent.Add(lease))
+		m.applyLocked(verdicts[i], sent.Add(leaseDuration))
 	}
 	return true
 }

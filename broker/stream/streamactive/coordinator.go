@@ -59,7 +59,7 @@ func (co *Coordinator) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 	if r == nil || r.term != term {
 		r = newRoster(term, began)
 		co.rosters[g] = r
-		if time.Since(began) <= leaseOver {
+		if time.Since(began) <= leaseWithMargin {
 			go co.readCluster(r, g)
 		}
 	}
@@ -85,7 +85,7 @@ func (co *Coordinator) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 // A node that is absent now holds no such lease. Peers.Dead does not prove that: the node may have
 // restarted since its crash, and have reached only the earlier leader.
 func (co *Coordinator) readCluster(r *roster, g mq.GroupID) {
-	ctx, cancel := context.WithDeadline(context.Background(), r.began.Add(leaseOver))
+	ctx, cancel := context.WithDeadline(context.Background(), r.began.Add(leaseWithMargin))
 	defer cancel()
 	c, err := co.current(ctx)
 	if err != nil {
@@ -116,7 +116,7 @@ func (co *Coordinator) list(r *roster) (response []byte) {
 
 // wake asks a node for a report. A lost request is repeated at the next report of any node.
 func (co *Coordinator) wake(id mq.NodeID, g mq.GroupID) {
-	ctx, cancel := context.WithTimeout(context.Background(), reportEvery)
+	ctx, cancel := context.WithTimeout(context.Background(), reportInterval)
 	defer cancel()
 	_, _ = co.peers.Ask(ctx, id, peer.CallStreamActive, fields.AppendUint([]byte{callWake}, uint64(g)))
 }

@@ -8,9 +8,9 @@ import (
 	"warren/mq"
 )
 
-// removedFor is how long a node may hold a lease after its removal from the cluster. An operator can
+// removalGracePeriod is how long a node may hold a lease after its removal from the cluster. An operator can
 // remove a node that is only cut off. The second period covers a leader that learns of the removal late.
-const removedFor = 2 * leaseOver
+const removalGracePeriod = 2 * leaseWithMargin
 
 // removals records when this node learnt of each removed node. It is safe for concurrent use.
 type removals struct {
@@ -29,7 +29,7 @@ func (r *removals) note(v *meta.View) (recent []mq.NodeID) {
 		if r.noted[id].IsZero() {
 			r.noted[id] = time.Now()
 		}
-		if time.Since(r.noted[id]) <= removedFor {
+		if time.Since(r.noted[id]) <= removalGracePeriod {
 			recent = append(recent, id)
 		}
 	}

@@ -8,15 +8,15 @@ import (
 )
 
 const (
-	// reportEvery is the longest time between two reports of a node that has consumers.
-	reportEvery = time.Second
-	// reportWait is how long a node waits for a response before it sends a new report.
-	reportWait = 2 * time.Second
-	// lease is how long a grant lasts from the sending of its report. It outlasts an election.
-	lease = 6 * time.Second
-	// leaseOver is how long after a report a leader assumes that its grants have ended. The margin
+	// reportInterval is the longest time between two reports of a node that has consumers.
+	reportInterval = time.Second
+	// reportTimeout is how long a node waits for a response before it sends a new report.
+	reportTimeout = 2 * time.Second
+	// leaseDuration is how long a grant lasts from the sending of its report. It outlasts an election.
+	leaseDuration = 6 * time.Second
+	// leaseWithMargin is how long after a report a leader assumes that its grants have ended. The margin
 	// covers clocks of different speed, and a delivery in progress.
-	leaseOver = lease + time.Second
+	leaseWithMargin = leaseDuration + time.Second
 )
 
 // The first byte of a peer.CallStreamActive.

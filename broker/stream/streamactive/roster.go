@@ -73,13 +73,13 @@ func (r *roster) groups() map[groupKey]group {
 
 // expire drops the reports of nodes whose leases are over.
 func (r *roster) expire(now time.Time, dead func(mq.NodeID) bool) {
-	maps.DeleteFunc(r.nodes, func(id mq.NodeID, n report) bool { return now.Sub(n.received) > leaseOver || dead(id) })
+	maps.DeleteFunc(r.nodes, func(id mq.NodeID, n report) bool { return now.Sub(n.received) > leaseWithMargin || dead(id) })
 }
 
 // missing returns the known nodes that may hold unreported leases of an earlier leader, and whether
 // there is certainly no such lease.
 func (r *roster) missing(now time.Time) (nodes []mq.NodeID, complete bool) {
-	if r.complete || now.Sub(r.began) > leaseOver {
+	if r.complete || now.Sub(r.began) > leaseWithMargin {
 		return nil, true
 	}
 	nodes = slices.DeleteFunc(slices.Clone(r.cluster), func(id mq.NodeID) bool { _, reported := r.nodes[id]; return reported })

@@ -20,16 +20,16 @@ func consumer(rank uint64, p phase) *Consumer {
 	return &Consumer{Partition: NoPartition, rank: rank, phase: p}
 }
 
-func TestNewLeaderWaitsForLeasesThatItDoesNotKnow(t *testing.T) {
+func TestNewLeaderWaitsForUnknownLeases(t *testing.T) {
 	r := newRoster(2, time.Now())
 	if granted, wake := submit(r, "a", 0, consumer(1, waiting)); granted || !slices.Equal(wake, []mq.NodeID{"b", "c"}) {
 		t.Errorf("before the other nodes have reported: granted %v, woke %v", granted, wake)
 	}
 	submit(r, "b", 0)
-	if granted, _ := submit(r, "a", lease, consumer(1, waiting)); granted {
+	if granted, _ := submit(r, "a", leaseDuration, consumer(1, waiting)); granted {
 		t.Error("granted while node c may hold a lease")
 	}
-	if granted, _ := submit(r, "a", leaseOver+1, consumer(1, waiting)); !granted {
+	if granted, _ := submit(r, "a", leaseWithMargin+1, consumer(1, waiting)); !granted {
 		t.Error("not granted after all earlier leases")
 	}
 }
