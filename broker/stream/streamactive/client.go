@@ -144,8 +144,8 @@ func (r *reporter) run() {
 	}
 }
 
-// retire removes a reporter that has nothing to report. If its last report was lost, the leader
-// drops the one before when the lease is over.
+// retire removes a reporter that has nothing to report. If its last report was lost, the leader drops the
+// previous one when its lease expires.
 func (r *reporter) retire() bool {
 	r.client.mu.Lock()
 	defer r.client.mu.Unlock()

@@ -16,7 +16,7 @@ import (
 // the node holds the group's lease, which proves that no other node grants anything.
 type Leadership func(mq.GroupID) (term uint64, began time.Time, ok bool)
 
-// Absence probes a node, and reports whether it certainly has no process.
+// Absence probes a node, and reports whether its process is certainly not running.
 type Absence func(context.Context, mq.NodeID) bool
 
 // Coordinator chooses the active consumers in the stream groups that this node leads. It has no
@@ -78,12 +78,12 @@ func (co *Coordinator) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 	}
 }
 
-// readCluster tells a new roster the nodes to wait for, and asks them for reports. It needs current
-// metadata, because an earlier leader may have granted a lease to a node that has just joined.
-// A node that has just been removed may hold one too.
+// readCluster sets the nodes that a new roster waits for, and asks them for reports. It needs current
+// metadata, because an earlier leader may have granted a lease to a node that has just joined. A node that
+// has just been removed may hold one too.
 //
-// A node that is absent now holds no such lease. Peers.Dead does not prove that: the node may have
-// restarted since its crash, and have reached only the earlier leader.
+// A node that is absent now holds no such lease. Peers.Dead does not prove that: the node may have restarted
+// since its crash, and have reached only the earlier leader.
 func (co *Coordinator) readCluster(r *roster, g mq.GroupID) {
 	ctx, cancel := context.WithDeadline(context.Background(), r.began.Add(leaseWithMargin))
 	defer cancel()

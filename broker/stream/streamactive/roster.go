@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-// roster is the state of one term of a leader: the latest report of each node.
+// roster is a leader's state for one term: the latest report of each node.
 type roster struct {
 	term     uint64
 	began    time.Time
@@ -86,8 +86,8 @@ func (r *roster) missing(now time.Time) (nodes []mq.NodeID, complete bool) {
 	return nodes, r.cluster != nil && len(nodes) == 0
 }
 
-// receive takes a node's report. It returns a verdict for each consumer, and the other nodes that
-// should report now.
+// receive records a node's report. It returns a verdict for each consumer, and the other nodes that should
+// report now.
 func (r *roster) receive(from mq.NodeID, consumers []*Consumer, now time.Time, dead func(mq.NodeID) bool) (verdicts []verdict, wake []mq.NodeID) {
 	r.expire(now, dead)
 	r.nodes[from] = report{now, consumers}
