@@ -50,8 +50,8 @@ func (s *Stream) Append(ctx context.Context, reference string, entries []mq.Stre
 	if err != nil {
 		return err
 	}
-	result := &joint{stream: s, to: c, tag: tag}
-	result.left.Store(1)
+	result := &appendConfirmer{stream: s, to: c, tag: tag}
+	result.remaining.Store(1)
 	for len(entries) > 0 {
 		n, bytes := split(entries)
 		if err := s.send(ctx, o, reference, entries[:n], bytes, result); err != nil {
@@ -125,7 +125,7 @@ func split(entries []mq.StreamEntry) (n, bytes int) {
 }
 
 // send enqueues one command.
-func (s *Stream) send(ctx context.Context, o *outbox.Sender, reference string, entries []mq.StreamEntry, bytes int, result *joint) error {
+func (s *Stream) send(ctx context.Context, o *outbox.Sender, reference string, entries []mq.StreamEntry, bytes int, result *appendConfirmer) error {
 	if s.failed.Load() {
 		return errEarlierFailure
 	}
@@ -133,7 +133,7 @@ func (s *Stream) send(ctx context.Context, o *outbox.Sender, reference string, e
 	m := s.message(stream.Publish(pool.Get(bytes+len(reference)+2*entryOverhead), reference, entries))
 	defer pool.Put(m.Content)
 	m.Chain, m.Claim = &s.chain, s.claim(s.sender, chunk.Hash(reference))
-	result.left.Add(1)
+	result.remaining.Add(1)
 	if !o.Large(m.Content) {
 		return o.Enqueue(ctx, m, outbox.Waiter{Confirm: result})
 	}
@@ -148,28 +148,28 @@ func (s *Stream) send(ctx context.Context, o *outbox.Sender, reference string, e
 	return err
 }
 
-// awaited receives one outcome.
-type awaited chan mq.Outcome
+// outcomeChan receives one outcome.
+type outcomeChan chan mq.Outcome
 
-func (a awaited) Confirm(_ uint64, o mq.Outcome) { a <- o }
+func (a outcomeChan) Confirm(_ uint64, o mq.Outcome) { a <- o }
 
-// joint joins the outcomes of the commands of one Append. Append itself counts as one of them, so
+// appendConfirmer joins the outcomes of the commands of one Append. Append itself counts as one of them, so
 // there is no outcome if it returns an error.
-type joint struct {
-	stream   *Stream
-	left     atomic.Int32
-	rejected atomic.Bool
-	to       mq.Confirmer // may be nil
-	tag      uint64
+type appendConfirmer struct {
+	stream    *Stream
+	remaining atomic.Int32
+	rejected  atomic.Bool
+	to        mq.Confirmer // may be nil
+	tag       uint64
 }
 
-func (j *joint) Confirm(_ uint64, o mq.Outcome) {
+func (j *appendConfirmer) Confirm(_ uint64, o mq.Outcome) {
 	if o != mq.Confirmed {
 		j.stream.failed.Store(true)
 		j.rejected.Store(true)
 	}
 	switch {
-	case j.left.Add(-1) > 0 || j.to == nil:
+	case j.remaining.Add(-1) > 0 || j.to == nil:
 	case j.rejected.Load():
 		j.to.Confirm(j.tag, mq.Rejected)
 	default:

@@ -14,21 +14,21 @@ import (
 )
 
 const (
-	// pollTime is how long one attempt waits at the end of a replica.
-	pollTime = time.Second
-	// answerTime is how long another node may take to respond, beyond pollTime.
-	answerTime = 2 * time.Second
-	// shunTime is how long a cursor does not return to a replica that has failed, if others work.
-	shunTime = 30 * time.Second
+	// pollTimeout is how long one attempt waits at the end of a replica.
+	pollTimeout = time.Second
+	// responseTimeout is how long another node may take to respond, beyond pollTimeout.
+	responseTimeout = 2 * time.Second
+	// failureBackoff is how long a cursor does not return to a replica that has failed, if others work.
+	failureBackoff = 30 * time.Second
 	// retryMin and retryMax bound the pause after all replicas have failed.
 	retryMin = 20 * time.Millisecond
 	retryMax = time.Second
 )
 
-// choice is the replica that a cursor reads.
-type choice struct {
+// replicaChoice is the replica that a cursor reads.
+type replicaChoice struct {
 	node     mq.NodeID
-	remote   remote
+	remote   remoteSource
 	reached  uint64 // the end of the replica for which it last left another
 	failures int    // since the last good chunk or quiet poll
 	failedAt map[mq.NodeID]time.Time
@@ -48,10 +48,10 @@ func (c *cursor) chooseFirst() {
 
 func (c *cursor) source() source {
 	if c.node == c.client.Peers.Self() {
-		return local{c.client, c.queue}
+		return localSource{c.client, c.queue}
 	}
 	if c.remote.node != c.node {
-		c.remote = remote{client: c.client, queue: c.queue, node: c.node}
+		c.remote = remoteSource{client: c.client, queue: c.queue, node: c.node}
 	}
 	return &c.remote
 }
@@ -61,14 +61,14 @@ func (c *cursor) use(node mq.NodeID) {
 	c.node = node
 }
 
-func (c *cursor) shuns(node mq.NodeID) bool {
+func (c *cursor) failedRecently(node mq.NodeID) bool {
 	at, failed := c.failedAt[node]
-	return failed && time.Since(at) < shunTime
+	return failed && time.Since(at) < failureBackoff
 }
 
 // preferLocal returns to this node's replica once that has caught up.
 func (c *cursor) preferLocal() {
-	if self := c.client.Peers.Self(); c.node != self && !c.shuns(self) {
+	if self := c.client.Peers.Self(); c.node != self && !c.failedRecently(self) {
 		if r := c.client.Replicas(c.queue.Group); r != nil && r.Extent(c.queue.ID).Next >= max(c.next.Load(), c.reached) {
 			c.use(self)
 		}
@@ -93,9 +93,9 @@ func (c *cursor) retry(ctx context.Context, step func(context.Context) error) er
 			c.discard() // a read may have filled only a part of it
 		case errors.Is(err, errIdle):
 			c.failures = 0
-			c.overtake()
+			c.switchIfBehind()
 		default:
-			if err := c.fail(ctx, err); err != nil {
+			if err := c.failOver(ctx, err); err != nil {
 				return err
 			}
 		}
@@ -109,12 +109,12 @@ func (c *cursor) interrupted(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// fail turns to the next replica. It pauses first if all have failed in a row.
-func (c *cursor) fail(ctx context.Context, cause error) error {
+// failOver turns to the next replica. It pauses first if all have failed in a row.
+func (c *cursor) failOver(ctx context.Context, cause error) error {
 	if c.failedAt == nil {
 		c.failedAt = map[mq.NodeID]time.Time{}
 	}
-	if !c.shuns(c.node) {
+	if !c.failedRecently(c.node) {
 		c.client.Log.Debug("failed to read a stream's replica", "vhost", c.queue.VHost, "stream", c.queue.Name, "peer", c.node, "err", cause)
 	}
 	c.failedAt[c.node] = time.Now()
@@ -123,7 +123,7 @@ func (c *cursor) fail(ctx context.Context, cause error) error {
 		next = all[(slices.Index(all, c.node)+1)%len(all)]
 	}
 	c.use(next)
-	c.remote = remote{}
+	c.remote = remoteSource{}
 	if c.failures++; c.failures < len(all) {
 		return nil
 	}
@@ -137,14 +137,14 @@ func (c *cursor) fail(ctx context.Context, cause error) error {
 	return c.interrupted(ctx)
 }
 
-// overtake leaves a replica that has had nothing for a poll, if another one has the next chunk. It
+// switchIfBehind leaves a replica that has had nothing for a poll, if another one has the next chunk. It
 // compares the replicas, so it also finds one that has a leader but cannot write or is being rebuilt.
-func (c *cursor) overtake() {
+func (c *cursor) switchIfBehind() {
 	best := mq.NodeID("")
-	for node, has := range c.client.extents(c.shared) {
-		ahead := has.Next > c.next.Load() && has.LastMs >= c.target.TimeMs
-		if ahead && node != c.node && (best == "" || c.shuns(best)) {
-			best, c.reached = node, has.Next
+	for node, extent := range c.client.extents(c.shared) {
+		ahead := extent.Next > c.next.Load() && extent.LastMs >= c.target.TimeMs
+		if ahead && node != c.node && (best == "" || c.failedRecently(best)) {
+			best, c.reached = node, extent.Next
 		}
 	}
 	if best != "" {
@@ -152,38 +152,38 @@ func (c *cursor) overtake() {
 	}
 }
 
-// survey has the ends of a stream's replicas. All cursors of the stream on this node share it, so
+// extentCache has the ends of a stream's replicas. All cursors of the stream on this node share it, so
 // that idle cursors cause one request a second to each replica.
-type survey struct {
-	mu      sync.Mutex
-	askedAt time.Time
-	extents map[mq.NodeID]streamlog.Extent
+type extentCache struct {
+	mu          sync.Mutex
+	refreshedAt time.Time
+	extents     map[mq.NodeID]streamlog.Extent
 }
 
 // extents returns the responses to the last survey, and begins the next one if that is old.
 func (c *Client) extents(s *shared) map[mq.NodeID]streamlog.Extent {
-	v := &s.survey
+	v := &s.extentCache
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	known := maps.Clone(v.extents)
-	if time.Since(v.askedAt) < pollTime {
+	if time.Since(v.refreshedAt) < pollTimeout {
 		return known
 	}
-	if v.askedAt = time.Now(); v.extents == nil {
+	if v.refreshedAt = time.Now(); v.extents == nil {
 		v.extents = map[mq.NodeID]streamlog.Extent{}
 	}
 	nodes := c.replicasOf(s.queue.Group)
 	maps.DeleteFunc(v.extents, func(node mq.NodeID, _ streamlog.Extent) bool { return !slices.Contains(nodes, node) })
 	for _, node := range nodes {
-		var from source = &remote{client: c, queue: s.queue, node: node}
+		var from source = &remoteSource{client: c, queue: s.queue, node: node}
 		if node == c.Peers.Self() {
-			from = local{c, s.queue}
+			from = localSource{c, s.queue}
 		}
-		go func() { // ends within answerTime
-			has, _ := from.extent(s.exists) // a failed replica has nothing
+		go func() { // ends within responseTimeout
+			extent, _ := from.extent(s.exists) // a failed replica has nothing
 			v.mu.Lock()
 			defer v.mu.Unlock()
-			v.extents[node] = has
+			v.extents[node] = extent
 		}()
 	}
 	return known

@@ -60,11 +60,11 @@ type Client struct {
 
 // shared is the state that the handles and cursors of one stream have in common.
 type shared struct {
-	queue  *meta.Queue
-	exists context.Context // ends with the stream
-	end    context.CancelFunc
-	users  int // guarded by Client.mu
-	survey survey
+	queue       *meta.Queue
+	exists      context.Context // ends with the stream
+	end         context.CancelFunc
+	users       int // guarded by Client.mu
+	extentCache extentCache
 }
 
 // New returns a Client without open streams.
@@ -131,11 +131,11 @@ func (c *Client) Lookup(ctx context.Context, vhost, name string) (*meta.Queue, e
 	if q := c.Meta.View().Queue(vhost, name); q != nil && q.Group.Streams() {
 		return q, nil
 	}
-	now, err := c.Meta.Current(ctx)
+	current, err := c.Meta.Current(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if q := now.View().Queue(vhost, name); q != nil && q.Group.Streams() {
+	if q := current.View().Queue(vhost, name); q != nil && q.Group.Streams() {
 		return q, nil
 	}
 	return nil, errNoStream(vhost, name)

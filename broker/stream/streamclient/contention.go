@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// waitMax is the mean wait of a runnable goroutine above which the node is short of CPU time.
-const waitMax = 500 * time.Microsecond
+// maxSchedLatency is the mean wait of a runnable goroutine above which the node is short of CPU time.
+const maxSchedLatency = 500 * time.Microsecond
 
 // Contention returns a function that reports whether, since its last call, the node has applied log
 // entries and has been short of CPU time. applied returns a number that changes with each entry.
@@ -20,7 +20,7 @@ func Contention(applied func() uint64) func() bool {
 	return func() bool {
 		metrics.Read(sample)
 		now, nowApplied := sumWaits(sample[0].Value.Float64Histogram()), applied()
-		contended := nowApplied != lastApplied && now.seconds-last.seconds > float64(now.count-last.count)*waitMax.Seconds()
+		contended := nowApplied != lastApplied && now.seconds-last.seconds > float64(now.count-last.count)*maxSchedLatency.Seconds()
 		last, lastApplied = now, nowApplied
 		return contended
 	}

@@ -24,17 +24,17 @@ type cursor struct {
 	start  uint64
 	next   atomic.Uint64 // the first offset that Next has neither returned nor skipped
 	closed bool
-	choice
+	replicaChoice
 	pacing
 	reservation
 
-	target   streamlog.Target   // of a seek
-	placed   bool               // at and expected are valid
-	at       streamlog.Position // of the first byte of unread
-	expected uint64             // the first offset of the chunk there
-	buf      []byte             // from the pool
-	bufBytes int                // the size that was requested for buf
-	unread   []byte             // the end of buf; all from one replica
+	target     streamlog.Target   // of a seek
+	positioned bool               // at and expected are valid
+	at         streamlog.Position // of the first byte of unread
+	expected   uint64             // the first offset of the chunk there
+	buf        []byte             // from the pool
+	bufBytes   int                // the size that was requested for buf
+	unread     []byte             // the end of buf; all from one replica
 }
 
 func (c *cursor) Start() uint64 { return c.start }
@@ -42,7 +42,7 @@ func (c *cursor) Start() uint64 { return c.start }
 // Rewind makes Next continue with the chunk of an offset.
 func (c *cursor) Rewind(offset uint64) {
 	c.discard()
-	c.placed, c.lacks = false, 0
+	c.positioned, c.needed = false, 0
 	c.next.Store(offset)
 }
 
@@ -92,8 +92,8 @@ func (c *cursor) nextChunk(ctx context.Context, unpacks bool) (chunk.Chunk, erro
 			err = c.retry(ctx, c.fill)
 		default:
 			c.source().verify(c.at.Segment)
-			c.placed = false
-			err = c.fail(ctx, fmt.Errorf("%s at byte %d: %w", c.at.Segment.FileName(), c.at.Byte, err))
+			c.positioned = false
+			err = c.failOver(ctx, fmt.Errorf("%s at byte %d: %w", c.at.Segment.FileName(), c.at.Byte, err))
 		}
 		if err != nil {
 			return nil, err
@@ -117,7 +117,7 @@ func (c *cursor) take(unpacks bool) (chunk.Chunk, error) {
 			return nil, err
 		}
 	}
-	c.unread, c.expected, c.failures, c.took, c.lacks = rest, h.Next(), 0, true, 0
+	c.unread, c.expected, c.failures, c.consumed, c.needed = rest, h.Next(), 0, true, 0
 	c.at.Byte += int64(len(next))
 	c.next.Store(h.Next())
 	return next, nil
@@ -128,7 +128,7 @@ func (c *cursor) seek(ctx context.Context) error {
 	c.target.Offset = c.next.Load()
 	at, first, err := c.source().seek(ctx, c.target)
 	if err == nil {
-		c.at, c.expected, c.placed = at, first, true
+		c.at, c.expected, c.positioned = at, first, true
 	}
 	return err
 }
@@ -142,12 +142,12 @@ func (c *cursor) fill(ctx context.Context) error {
 	if err := c.pace(ctx); err != nil {
 		return err
 	}
-	if !c.placed {
+	if !c.positioned {
 		if err := c.seek(ctx); err != nil {
 			return err
 		}
 	}
-	if c.took = false; c.lacks == 0 {
+	if c.consumed = false; c.needed == 0 {
 		c.readSize = c.client.fairReadSize()
 	}
 	if err := c.awaitSpace(ctx); err != nil {
@@ -160,12 +160,12 @@ func (c *cursor) fill(ctx context.Context) error {
 		return nil // the next fill waits
 	}
 	if err != nil {
-		c.lacks = 0
+		c.needed = 0
 	}
 	switch {
 	case errors.Is(err, streamlog.ErrSeek):
 		c.discard()
-		c.placed = false
+		c.positioned = false
 		return nil
 	case errors.Is(err, errIdle) && len(c.unread) > 0:
 		c.source().verify(c.at.Segment)

@@ -40,7 +40,7 @@ func (s *Stream) Fence(ctx context.Context, reference string) (err error) {
 // fence returns a new sender, once the stream refuses all earlier senders of a claim window.
 func (s *Stream) fence(ctx context.Context, window uint64) (*mq.Sender, error) {
 	for range fenceAttempts {
-		r, err := s.ask(ctx, "")
+		r, err := s.queryLeader(ctx, "")
 		if err != nil {
 			return nil, err
 		}
@@ -91,7 +91,7 @@ func (s *Stream) claim(sender *mq.Sender, window uint64) *mq.Claim {
 
 // commit sends a message, and waits for its outcome.
 func commit(ctx context.Context, o *outbox.Sender, m *outbox.Message) (outcome mq.Outcome, err error) {
-	result := make(awaited, 1)
+	result := make(outcomeChan, 1)
 	if err := o.Enqueue(ctx, m, outbox.Waiter{Confirm: result}); err != nil {
 		return outcome, err
 	}

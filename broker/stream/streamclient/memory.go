@@ -13,11 +13,11 @@ import (
 //   - A cursor that cannot reserve frees its buffer before it waits.
 //   - A cursor that has returned a chunk frees its buffer if others wait.
 //   - A reader that waits for its client is evicted if others wait and its grace is used up, and in any
-//     case after idleMax.
+//     case after idleTimeout.
 
 const (
-	// idleMax is how long a reader that waits for its client keeps its buffer.
-	idleMax = 5 * time.Second
+	// idleTimeout is how long a reader that waits for its client keeps its buffer.
+	idleTimeout = 5 * time.Second
 	// While cursors wait for the account, a reader may be idle for gracePerMiB of its buffer in total, and at
 	// least for graceMin. Without that, readers with a prefetch of 1 would read a chunk again for each message.
 	gracePerMiB, graceMin = 20 * time.Millisecond, time.Millisecond
@@ -31,19 +31,19 @@ var errNoSpace = errors.New("the memory for reading streams is full")
 // idleReaders are the readers that hold a buffer while they wait for their clients.
 type idleReaders struct {
 	mu        sync.Mutex
-	evictions map[*time.Timer]time.Time // those that are set to idleMax, and the end of their grace
-	wanting   int                       // cursors that wait for the account
+	evictions map[*time.Timer]time.Time // those that are set to idleTimeout, and the end of their grace
+	waiters   int                       // cursors that wait for the account
 }
 
 // add schedules the eviction of a reader. stop cancels it.
 func (r *idleReaders) add(grace time.Duration, evict func()) (stop func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.wanting > 0 {
+	if r.waiters > 0 {
 		timer := time.AfterFunc(grace, evict)
 		return func() { timer.Stop() }
 	}
-	timer := time.AfterFunc(idleMax, evict)
+	timer := time.AfterFunc(idleTimeout, evict)
 	r.evictions[timer] = time.Now().Add(grace)
 	return func() {
 		r.mu.Lock()
@@ -53,11 +53,11 @@ func (r *idleReaders) add(grace time.Duration, evict func()) (stop func()) {
 	}
 }
 
-// beginWanting evicts all idle readers, and those that become idle before endWanting, after their grace.
-func (r *idleReaders) beginWanting() {
+// addWaiter evicts all idle readers, and those that become idle before removeWaiter, after their grace.
+func (r *idleReaders) addWaiter() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.wanting++
+	r.waiters++
 	for timer, due := range r.evictions {
 		if timer.Stop() {
 			timer.Reset(time.Until(due))
@@ -66,19 +66,19 @@ func (r *idleReaders) beginWanting() {
 	}
 }
 
-func (r *idleReaders) endWanting() {
+func (r *idleReaders) removeWaiter() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.wanting--
+	r.waiters--
 }
 
 // reservation is a cursor's part of the account.
 type reservation struct {
 	reserved int
 	idleFor  time.Duration // since it reserved
-	lacks    int           // the reservation that its next chunk needs, if an attempt has failed
+	needed   int           // the reservation that its next chunk needs, if an attempt has failed
 	readSize int           // of one read from this node's replica
-	took     bool          // it has taken a chunk since the last read
+	consumed bool          // it has taken a chunk since the last read
 }
 
 // WhileIdle tells that the reader waits for its client, until it calls stop. If the cursor should free
@@ -87,11 +87,11 @@ func (c *cursor) WhileIdle(evict func()) (stop func()) {
 	if c.reserved == 0 {
 		return func() {}
 	}
-	began := time.Now()
+	start := time.Now()
 	cancel := c.client.idle.add(max(gracePerMiB*time.Duration(c.reserved)>>20-c.idleFor, graceMin), evict)
 	return func() {
 		cancel()
-		c.idleFor += time.Since(began)
+		c.idleFor += time.Since(start)
 	}
 }
 
@@ -111,7 +111,7 @@ func (c *cursor) tryReserve(bytes int) error {
 	}
 	if !c.client.Account.TryReserve(int64(bytes - c.reserved)) {
 		c.discard()
-		c.lacks = max(c.lacks, bytes)
+		c.needed = max(c.needed, bytes)
 		return errNoSpace
 	}
 	c.reserved = bytes
@@ -120,21 +120,21 @@ func (c *cursor) tryReserve(bytes int) error {
 
 // awaitSpace reserves what the last attempt lacked.
 func (c *cursor) awaitSpace(ctx context.Context) error {
-	if c.lacks == 0 || c.reserved > 0 {
+	if c.needed == 0 || c.reserved > 0 {
 		return nil
 	}
-	c.client.idle.beginWanting()
-	defer c.client.idle.endWanting()
-	err := c.client.Account.Reserve(ctx, int64(c.lacks))
+	c.client.idle.addWaiter()
+	defer c.client.idle.removeWaiter()
+	err := c.client.Account.Reserve(ctx, int64(c.needed))
 	if err == nil {
-		c.reserved = c.lacks
+		c.reserved = c.needed
 	}
 	return err
 }
 
 // shouldYield reports whether a cursor should free a buffer that ends with the start of a chunk.
 func (c *cursor) shouldYield() bool {
-	return c.took && (c.client.Account.Waiting() > 0 || c.reserved > 2*readBytes && c.client.Account.UnderPressure())
+	return c.consumed && (c.client.Account.Waiting() > 0 || c.reserved > 2*readBytes && c.client.Account.UnderPressure())
 }
 
 // fairReadSize returns the size of a read at which the buffers of all cursors fit the account. A buffer

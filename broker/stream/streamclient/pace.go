@@ -23,7 +23,7 @@ func (c *cursor) pace(ctx context.Context) error {
 	}
 	c.unpaced = 0
 	if c.limited {
-		if ok, err := c.catchesUp(ctx); !ok {
+		if ok, err := c.isCatchingUp(ctx); !ok {
 			return err
 		}
 	}
@@ -33,12 +33,12 @@ func (c *cursor) pace(ctx context.Context) error {
 	}
 	if !c.limited {
 		c.limited = true
-		if ok, err := c.catchesUp(ctx); !ok {
+		if ok, err := c.isCatchingUp(ctx); !ok {
 			return err
 		}
 	}
 	if c.client.Account.UnderPressure() { // others may need the buffer during the wait
-		if !c.took {
+		if !c.consumed {
 			return nil // within a chunk
 		}
 		c.discard()
@@ -51,23 +51,23 @@ func (c *cursor) pace(ctx context.Context) error {
 	}
 }
 
-// catchesUp reports whether the cursor is before the newest chunk, and closer to the end of the stream than
+// isCatchingUp reports whether the cursor is before the newest chunk, and closer to the end of the stream than
 // ever before. Pacing therefore neither delays a large new message, nor makes a reader of a fast stream
 // fall behind.
 //
 // Retention can remove old messages faster than new ones arrive, and so overtake a cursor whose lag falls.
 // Once it has begun, the cursor must therefore also be in the newer half of the stream.
-func (c *cursor) catchesUp(ctx context.Context) (bool, error) {
-	has, err := c.source().extent(ctx)
+func (c *cursor) isCatchingUp(ctx context.Context) (bool, error) {
+	extent, err := c.source().extent(ctx)
 	end := c.next.Load()
 	if h, err := chunk.ParseHeader(c.unread); err == nil {
 		end = h.Next()
 	}
-	if err != nil || has.Next <= end {
+	if err != nil || extent.Next <= end {
 		return false, err
 	}
-	lag := has.Next - c.next.Load()
-	nearRetention := has.First > 0 && c.next.Load() < has.First+lag
+	lag := extent.Next - c.next.Load()
+	nearRetention := extent.First > 0 && c.next.Load() < extent.First+lag
 	if nearRetention || c.leastLag != 0 && lag > c.leastLag {
 		return false, nil
 	}

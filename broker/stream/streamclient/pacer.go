@@ -12,8 +12,8 @@ const (
 	period = 100 * time.Millisecond
 	// growth multiplies the rate after each period without contention. Contention halves it.
 	growth = 1.25
-	// forgetAfter is the time without a read after which the limit is lifted.
-	forgetAfter = 5 * time.Second
+	// idleReset is the time without a read after which the limit is lifted.
+	idleReset = 5 * time.Second
 	// burst is the time for which unused rate is saved, so that late timers do not lower the rate.
 	burst = 20 * time.Millisecond
 	// delayMax bounds one wait. Readers that are cancelled while they wait would otherwise leave a debt
@@ -26,11 +26,11 @@ const (
 type Pacer struct {
 	contended func() bool
 
-	mu    sync.Mutex
-	rate  float64   // bytes per second; 0 is unlimited
-	due   time.Time // when the rate has paid for all reads so far
-	began time.Time // of this period
-	bytes int       // read in this period
+	mu          sync.Mutex
+	rate        float64   // bytes per second; 0 is unlimited
+	due         time.Time // when the rate has paid for all reads so far
+	periodStart time.Time // of this period
+	bytes       int       // read in this period
 }
 
 // NewPacer returns a Pacer without a limit. contended reports whether publishers have waited for a CPU
@@ -42,9 +42,9 @@ func (p *Pacer) Charge(bytes int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	if elapsed := now.Sub(p.began); elapsed >= period {
+	if elapsed := now.Sub(p.periodStart); elapsed >= period {
 		p.adjust(elapsed)
-		p.began, p.bytes = now, 0
+		p.periodStart, p.bytes = now, 0
 	}
 	p.bytes += bytes
 	if p.rate == 0 {
@@ -64,7 +64,7 @@ func (p *Pacer) Charge(bytes int) time.Duration {
 func (p *Pacer) adjust(elapsed time.Duration) {
 	contended, used := p.contended(), float64(p.bytes)/elapsed.Seconds()
 	switch {
-	case elapsed > forgetAfter:
+	case elapsed > idleReset:
 		p.rate = 0
 	case contended && p.rate == 0:
 		p.rate = max(RateMin, used/2)

@@ -13,13 +13,13 @@ import (
 const unpacedRate = 1 << 30
 
 // read reads for a time, and returns the bytes per second.
-func read(p *Pacer, lasts time.Duration) float64 {
+func read(p *Pacer, duration time.Duration) float64 {
 	const size = 256 << 10
-	began, bytes := time.Now(), 0
-	for ; time.Since(began) < lasts; bytes += size {
+	start, bytes := time.Now(), 0
+	for ; time.Since(start) < duration; bytes += size {
 		<-time.After(size*time.Second/unpacedRate + p.Charge(size))
 	}
-	return float64(bytes) / time.Since(began).Seconds()
+	return float64(bytes) / time.Since(start).Seconds()
 }
 
 func wantRate(t *testing.T, got, want float64) {
@@ -43,24 +43,24 @@ func TestRateFollowsContention(t *testing.T) {
 	})
 }
 
-func TestLimitEndsWithTheReaders(t *testing.T) {
+func TestLimitResetsAfterIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := NewPacer(func() bool { return true })
 		read(p, time.Second)
-		<-time.After(2 * forgetAfter)
+		<-time.After(2 * idleReset)
 		if delay := p.Charge(RateMin); delay != 0 {
 			t.Errorf("the first read after a pause waits %v", delay)
 		}
 	})
 }
 
-// saturate makes goroutines wait for each other, for several times waitMax.
+// saturate makes goroutines wait for each other, for several times maxSchedLatency.
 func saturate() {
 	var busy sync.WaitGroup
 	for range 8 * runtime.GOMAXPROCS(0) {
 		busy.Go(func() {
 			for range 16 { // the runtime samples one wait in 8
-				for began := time.Now(); time.Since(began) < waitMax; {
+				for began := time.Now(); time.Since(began) < maxSchedLatency; {
 				}
 				runtime.Gosched()
 			}

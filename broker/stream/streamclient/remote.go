@@ -34,21 +34,21 @@ const (
 	transfersMax = 8
 )
 
-// remote is another node's replica.
-type remote struct {
+// remoteSource is another node's replica.
+type remoteSource struct {
 	client *Client
 	queue  *meta.Queue
 	node   mq.NodeID
 	more   bool // the last response has left bytes behind
 }
 
-func (r *remote) request(op byte) []byte {
+func (r *remoteSource) request(op byte) []byte {
 	return fields.AppendUint(fields.AppendUint([]byte{op}, uint64(r.queue.Group)), uint64(r.queue.ID))
 }
 
 // call returns the results of a request.
-func (r *remote) call(ctx context.Context, request []byte, wait time.Duration) (*fields.Reader, error) {
-	ctx, cancel := context.WithTimeout(ctx, wait+answerTime)
+func (r *remoteSource) call(ctx context.Context, request []byte, wait time.Duration) (*fields.Reader, error) {
+	ctx, cancel := context.WithTimeout(ctx, wait+responseTimeout)
 	defer cancel()
 	response, err := r.client.Peers.Ask(ctx, r.node, peer.CallStreamRead, request)
 	if err != nil {
@@ -66,7 +66,7 @@ func (r *remote) call(ctx context.Context, request []byte, wait time.Duration) (
 	return nil, peer.ErrFrame
 }
 
-func (r *remote) extent(ctx context.Context) (streamlog.Extent, error) {
+func (r *remoteSource) extent(ctx context.Context) (streamlog.Extent, error) {
 	p, err := r.call(ctx, r.request(opExtent), 0)
 	if err != nil {
 		return streamlog.Extent{}, err
@@ -74,15 +74,15 @@ func (r *remote) extent(ctx context.Context) (streamlog.Extent, error) {
 	return streamlog.Extent{First: p.Uint(), Next: p.Uint(), LastMs: p.Int()}, p.Err()
 }
 
-func (r *remote) seek(ctx context.Context, t streamlog.Target) (streamlog.Position, uint64, error) {
-	p, err := r.call(ctx, fields.AppendInt(fields.AppendUint(r.request(opSeek), t.Offset), t.TimeMs), pollTime)
+func (r *remoteSource) seek(ctx context.Context, t streamlog.Target) (streamlog.Position, uint64, error) {
+	p, err := r.call(ctx, fields.AppendInt(fields.AppendUint(r.request(opSeek), t.Offset), t.TimeMs), pollTimeout)
 	if err != nil {
 		return streamlog.Position{}, 0, err
 	}
 	return readPosition(p, r.queue.ID), p.Uint(), p.Err()
 }
 
-func (r *remote) read(ctx context.Context, at streamlog.Position, into buffer) error {
+func (r *remoteSource) read(ctx context.Context, at streamlog.Position, into buffer) error {
 	op := byte(opPoll)
 	if r.more {
 		transfers := r.client.transfersFrom(r.node)
@@ -90,13 +90,13 @@ func (r *remote) read(ctx context.Context, at streamlog.Position, into buffer) e
 		case transfers <- struct{}{}:
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(pollTime + answerTime): // the node may be silent
+		case <-time.After(pollTimeout + responseTimeout): // the node may be silent
 			return context.DeadlineExceeded
 		}
 		defer func() { <-transfers }()
 		op, r.more = opRead, false
 	}
-	p, err := r.call(ctx, appendPosition(r.request(op), at), pollTime)
+	p, err := r.call(ctx, appendPosition(r.request(op), at), pollTimeout)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (r *remote) read(ctx context.Context, at streamlog.Position, into buffer) e
 	return err
 }
 
-func (r *remote) verify(id chunk.SegmentID) {
+func (r *remoteSource) verify(id chunk.SegmentID) {
 	to, request := *r, appendPosition(r.request(opVerify), streamlog.Position{Segment: id})
 	go func() { _, _ = to.call(context.Background(), request, 0) }() // if it is lost, the next reader reports the chunk
 }

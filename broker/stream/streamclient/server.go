@@ -20,8 +20,8 @@ const (
 	requestsMax = 8192
 	// readsMax bounds those that hold a buffer and wait for the disk.
 	readsMax = 16
-	// verifyEvery is the least time between two checks of one segment.
-	verifyEvery = time.Minute
+	// verifyInterval is the least time between two checks of one segment.
+	verifyInterval = time.Minute
 )
 
 // server serves the cursors of other nodes.
@@ -59,8 +59,8 @@ func (c *Client) Serve(a peer.Request, p *fields.Reader) {
 	case r == nil:
 		a.Fail(streamlog.ErrClosed)
 	case op == opExtent:
-		has := r.Extent(id)
-		a.OK(fields.AppendInt(fields.AppendUint(fields.AppendUint([]byte{statusOK}, has.First), has.Next), has.LastMs))
+		extent := r.Extent(id)
+		a.OK(fields.AppendInt(fields.AppendUint(fields.AppendUint([]byte{statusOK}, extent.First), extent.Next), extent.LastMs))
 	case op == opVerify:
 		s.verify(r, at.Segment)
 		a.OK([]byte{statusOK})
@@ -85,7 +85,7 @@ func (s *server) run(a peer.Request, serve func(context.Context) error) {
 	}
 	go func() {
 		defer func() { <-s.requests }()
-		ctx, cancel := context.WithTimeout(context.Background(), pollTime)
+		ctx, cancel := context.WithTimeout(context.Background(), pollTimeout)
 		defer cancel()
 		switch err := serve(ctx); {
 		case err == nil:
@@ -107,14 +107,14 @@ func (s *server) seek(ctx context.Context, a peer.Request, r *streamlog.Replica,
 	return err
 }
 
-func (s *server) read(ctx context.Context, a peer.Request, r *streamlog.Replica, at streamlog.Position, most int64) error {
+func (s *server) read(ctx context.Context, a peer.Request, r *streamlog.Replica, at streamlog.Position, limit int64) error {
 	available, err := r.Await(ctx, at)
 	if err != nil {
 		return err
 	}
 	s.reads <- struct{}{}
 	defer func() { <-s.reads }()
-	n, pool := int(min(available, most)), a.Lane.Buffers()
+	n, pool := int(min(available, limit)), a.Lane.Buffers()
 	s.account.Add(int64(n)) // without waiting: the cursors of two nodes would wait for each other
 	defer s.account.Release(int64(n))
 	b := fields.AppendUint(append(pool.Get(n+16), statusOK), uint64(available)-uint64(n))
@@ -129,7 +129,7 @@ func (s *server) read(ctx context.Context, a peer.Request, r *streamlog.Replica,
 func (s *server) verify(r *streamlog.Replica, id chunk.SegmentID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r == nil || s.verifying || s.verified == id && time.Since(s.verifiedAt) < verifyEvery {
+	if r == nil || s.verifying || s.verified == id && time.Since(s.verifiedAt) < verifyInterval {
 		return
 	}
 	s.verifying = true

@@ -9,7 +9,7 @@ import (
 	"warren/mq/chunk"
 )
 
-// errIdle means that a replica has had nothing new for pollTime.
+// errIdle means that a replica has had nothing new for pollTimeout.
 var errIdle = errors.New("the replica has no new chunk")
 
 // source is one replica of a stream. seek and read return errIdle at its end.
@@ -30,15 +30,15 @@ type buffer interface {
 	preferredSize() int
 }
 
-// local is this node's replica.
-type local struct {
+// localSource is this node's replica.
+type localSource struct {
 	client *Client
 	queue  *meta.Queue
 }
 
-func (l local) replica() *streamlog.Replica { return l.client.Replicas(l.queue.Group) }
+func (l localSource) replica() *streamlog.Replica { return l.client.Replicas(l.queue.Group) }
 
-func (l local) extent(context.Context) (streamlog.Extent, error) {
+func (l localSource) extent(context.Context) (streamlog.Extent, error) {
 	r := l.replica()
 	if r == nil {
 		return streamlog.Extent{}, streamlog.ErrClosed
@@ -46,27 +46,27 @@ func (l local) extent(context.Context) (streamlog.Extent, error) {
 	return r.Extent(l.queue.ID), nil
 }
 
-func (l local) seek(ctx context.Context, t streamlog.Target) (at streamlog.Position, first uint64, err error) {
+func (l localSource) seek(ctx context.Context, t streamlog.Target) (at streamlog.Position, first uint64, err error) {
 	r := l.replica()
 	if r == nil {
 		return at, 0, streamlog.ErrClosed
 	}
-	ctx, cancel := context.WithTimeout(ctx, pollTime)
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	at, h, err := r.Seek(ctx, l.queue.ID, t)
-	return at, h.First, idleIfLate(err)
+	return at, h.First, timeoutAsIdle(err)
 }
 
-func (l local) read(ctx context.Context, at streamlog.Position, into buffer) error {
+func (l localSource) read(ctx context.Context, at streamlog.Position, into buffer) error {
 	r := l.replica()
 	if r == nil {
 		return streamlog.ErrClosed
 	}
-	ctx, cancel := context.WithTimeout(ctx, pollTime)
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	available, err := r.Await(ctx, at)
 	if err != nil {
-		return idleIfLate(err)
+		return timeoutAsIdle(err)
 	}
 	b, err := into.extend(int(min(available, int64(into.preferredSize()))))
 	if err != nil {
@@ -75,7 +75,7 @@ func (l local) read(ctx context.Context, at streamlog.Position, into buffer) err
 	return readFull(ctx, r, at, b)
 }
 
-func (l local) verify(id chunk.SegmentID) { l.client.server.verify(l.replica(), id) }
+func (l localSource) verify(id chunk.SegmentID) { l.client.server.verify(l.replica(), id) }
 
 // readFull reads bytes that Await has reported.
 func readFull(ctx context.Context, r *streamlog.Replica, at streamlog.Position, b []byte) error {
@@ -86,7 +86,7 @@ func readFull(ctx context.Context, r *streamlog.Replica, at streamlog.Position, 
 	return err
 }
 
-func idleIfLate(err error) error {
+func timeoutAsIdle(err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return errIdle
 	}

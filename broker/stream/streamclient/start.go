@@ -48,20 +48,20 @@ func (s *Stream) openCursor(ctx context.Context, spec mq.StreamReadSpec) (c *cur
 // has. Only the leader knows the end of the stream.
 func (s *Stream) resolve(ctx context.Context, c *cursor, start mq.StreamStart) (uint64, error) {
 	if start.Kind != mq.StartNext && start.Kind != mq.StartLast {
-		var has streamlog.Extent
-		err := c.retry(ctx, func(ctx context.Context) (err error) { has, err = c.source().extent(ctx); return err })
+		var extent streamlog.Extent
+		err := c.retry(ctx, func(ctx context.Context) (err error) { extent, err = c.source().extent(ctx); return err })
 		switch {
 		case err != nil:
 			return 0, err
 		case start.Kind == mq.StartFirst:
-			return has.First, nil
-		case start.Kind == mq.StartOffset && start.Offset <= has.Next:
-			return max(start.Offset, has.First), nil
-		case start.Kind == mq.StartTime && has.First < has.Next && start.TimeMs <= has.LastMs:
+			return extent.First, nil
+		case start.Kind == mq.StartOffset && start.Offset <= extent.Next:
+			return max(start.Offset, extent.First), nil
+		case start.Kind == mq.StartTime && extent.First < extent.Next && start.TimeMs <= extent.LastMs:
 			return c.seekTime(ctx, start.TimeMs)
 		}
 	}
-	r, err := s.ask(ctx, "")
+	r, err := s.queryLeader(ctx, "")
 	switch stats := r.Stats; {
 	case err != nil:
 		return 0, err

@@ -28,11 +28,11 @@ type User struct {
 // Stream implements mq.Stream.
 type Stream struct {
 	*shared
-	client  *Client
-	user    User
-	life    context.Context // ends with the stream, and at Close
-	cancel  context.CancelFunc
-	closing sync.Once
+	client    *Client
+	user      User
+	life      context.Context // ends with the stream, and at Close
+	cancel    context.CancelFunc
+	closeOnce sync.Once
 
 	failed atomic.Bool // an Append has failed
 	chain  outbox.Chain
@@ -47,7 +47,7 @@ func (s *Stream) Done() <-chan struct{} { return s.life.Done() }
 
 // Close implements mq.Stream. Cursors stay open.
 func (s *Stream) Close() {
-	s.closing.Do(func() {
+	s.closeOnce.Do(func() {
 		s.cancel()
 		s.client.release(s.shared)
 	})
@@ -77,18 +77,18 @@ func (c *Client) Permit(ctx context.Context, u User, name string, access mq.Stre
 	if u.Access == nil {
 		return nil
 	}
-	now, err := c.Meta.Leased(ctx)
+	current, err := c.Meta.Leased(ctx)
 	if err != nil {
 		return err
 	}
 	if access == mq.StreamWrite {
-		return u.Access.Write(now, topology.QueueResource, name)
+		return u.Access.Write(current, topology.QueueResource, name)
 	}
-	return u.Access.Read(now, topology.QueueResource, name)
+	return u.Access.Read(current, topology.QueueResource, name)
 }
 
-// ask queries the leader, once it has applied all that this node has sent.
-func (s *Stream) ask(ctx context.Context, name string) (streamlog.Response, error) {
+// queryLeader queries the leader, once it has applied all that this node has sent.
+func (s *Stream) queryLeader(ctx context.Context, name string) (streamlog.Response, error) {
 	if err := s.client.Outboxes.AwaitResults(ctx, s.queue.Group); err != nil {
 		return streamlog.Response{}, err
 	}
@@ -104,7 +104,7 @@ func (s *Stream) query(ctx context.Context, access mq.StreamAccess, name string)
 	if err := s.admit(ctx, access); err != nil {
 		return streamlog.Response{}, err
 	}
-	return s.ask(ctx, name)
+	return s.queryLeader(ctx, name)
 }
 
 // Sequence implements mq.Stream.
@@ -112,7 +112,7 @@ func (s *Stream) Sequence(ctx context.Context, reference string) (uint64, bool, 
 	r, err := s.query(ctx, mq.StreamWrite, reference)
 	if err == nil && reference != "" && !r.HasSequence && r.Stats.Next == r.Imported.Next { // a restore could still add it
 		if err = s.fenceRestores(ctx); err == nil {
-			r, err = s.ask(ctx, reference)
+			r, err = s.queryLeader(ctx, reference)
 		}
 	}
 	return r.Sequence, r.HasSequence, err

@@ -53,20 +53,20 @@ func (s *Stream) Track(name string, offset uint64, c mq.Confirmer, tag uint64) e
 	}
 	return s.store(name, stream.RaiseOffset(name, offset), func(o *outbox.Sender, m *outbox.Message) error {
 		m.Claim = s.claim(&mq.Sender{Epoch: s.readAt.Load()}, offsetWindow(name))
-		return o.Forward(m, outbox.Waiter{Confirm: &tracked{s, name, offset, c}, Tag: tag, Patient: true})
+		return o.Forward(m, outbox.Waiter{Confirm: &trackConfirmer{s, name, offset, c}, Tag: tag, Patient: true})
 	})
 }
 
-// tracked receives the outcome of a Track. It repeats a refused store while the handle is open, because
+// trackConfirmer receives the outcome of a Track. It repeats a refused store while the handle is open, because
 // a running consumer must keep storing after a reset, and after another consumer has used its name.
-type tracked struct {
+type trackConfirmer struct {
 	stream *Stream
 	name   string
 	offset uint64
 	to     mq.Confirmer
 }
 
-func (t *tracked) Confirm(tag uint64, o mq.Outcome) {
+func (t *trackConfirmer) Confirm(tag uint64, o mq.Outcome) {
 	if o != mq.Refused {
 		t.to.Confirm(tag, o)
 		return
