@@ -27,10 +27,10 @@ var (
 
 // Append implements mq.Stream.
 //
-// No entry may be stored after an earlier one was lost: its ID would make the publisher's repetition
-// look like a duplicate. The outbox can give up a message in these ways:
+// No entry may be stored after an earlier one was lost: its ID would make the publisher's retry look like a
+// duplicate. The outbox can fail a message in these ways:
 //   - Enqueue returns an error, or the outbox ends. Nothing more is enqueued.
-//   - The deadline passes for a message in a batch. The batch keeps its place, so nothing is lost.
+//   - The deadline passes for a message in a batch. The batch stays in the outbox, so nothing is lost.
 //   - A message in parts is dropped or refused. The next command waits for its outcome.
 //   - The leader cannot read a batch. The outbox drops all later ones, and breaks the chain.
 //   - A later publisher has fenced this one. The stream refuses all later commands, too.
@@ -153,8 +153,8 @@ type outcomeChan chan mq.Outcome
 
 func (a outcomeChan) Confirm(_ uint64, o mq.Outcome) { a <- o }
 
-// appendConfirmer joins the outcomes of the commands of one Append. Append itself counts as one of them, so
-// there is no outcome if it returns an error.
+// appendConfirmer combines the outcomes of the commands of one Append. Append itself counts as one of them,
+// so there is no outcome if it returns an error.
 type appendConfirmer struct {
 	stream    *Stream
 	remaining atomic.Int32

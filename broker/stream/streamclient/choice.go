@@ -18,7 +18,7 @@ const (
 	pollTimeout = time.Second
 	// responseTimeout is how long another node may take to respond, beyond pollTimeout.
 	responseTimeout = 2 * time.Second
-	// failureBackoff is how long a cursor does not return to a replica that has failed, if others work.
+	// failureBackoff is how long a cursor avoids a failed replica, if others work.
 	failureBackoff = 30 * time.Second
 	// retryMin and retryMax bound the pause after all replicas have failed.
 	retryMin = 20 * time.Millisecond
@@ -29,8 +29,8 @@ const (
 type replicaChoice struct {
 	node     mq.NodeID
 	remote   remoteSource
-	reached  uint64 // the end of the replica for which it last left another
-	failures int    // since the last good chunk or quiet poll
+	reached  uint64 // the end of the replica to which it last switched
+	failures int    // since the last valid chunk or empty poll
 	failedAt map[mq.NodeID]time.Time
 }
 
@@ -109,7 +109,7 @@ func (c *cursor) interrupted(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// failOver turns to the next replica. It pauses first if all have failed in a row.
+// failOver switches to the next replica, and then pauses if all have failed in a row.
 func (c *cursor) failOver(ctx context.Context, cause error) error {
 	if c.failedAt == nil {
 		c.failedAt = map[mq.NodeID]time.Time{}
@@ -137,8 +137,8 @@ func (c *cursor) failOver(ctx context.Context, cause error) error {
 	return c.interrupted(ctx)
 }
 
-// switchIfBehind leaves a replica that has had nothing for a poll, if another one has the next chunk. It
-// compares the replicas, so it also finds one that has a leader but cannot write or is being rebuilt.
+// switchIfBehind leaves a replica after an empty poll, if another one has the next chunk. It compares the
+// replicas, so it also detects one that has a leader but cannot write or is being rebuilt.
 func (c *cursor) switchIfBehind() {
 	best := mq.NodeID("")
 	for node, extent := range c.client.extents(c.shared) {
@@ -152,15 +152,15 @@ func (c *cursor) switchIfBehind() {
 	}
 }
 
-// extentCache has the ends of a stream's replicas. All cursors of the stream on this node share it, so
-// that idle cursors cause one request a second to each replica.
+// extentCache holds the extents of a stream's replicas. All cursors of the stream on this node share it, so
+// that idle cursors cause one request per second to each replica.
 type extentCache struct {
 	mu          sync.Mutex
 	refreshedAt time.Time
 	extents     map[mq.NodeID]streamlog.Extent
 }
 
-// extents returns the responses to the last survey, and begins the next one if that is old.
+// extents returns the cached extents, and starts a refresh if they are old.
 func (c *Client) extents(s *shared) map[mq.NodeID]streamlog.Extent {
 	v := &s.extentCache
 	v.mu.Lock()
@@ -180,7 +180,7 @@ func (c *Client) extents(s *shared) map[mq.NodeID]streamlog.Extent {
 			from = localSource{c, s.queue}
 		}
 		go func() { // ends within responseTimeout
-			extent, _ := from.extent(s.exists) // a failed replica has nothing
+			extent, _ := from.extent(s.exists) // empty for a failed replica
 			v.mu.Lock()
 			defer v.mu.Unlock()
 			v.extents[node] = extent

@@ -1,8 +1,3 @@
-// Package streamclient is a node's access to streams. It implements mq.Stream and mq.StreamCursor,
-// and serves the cursors of other nodes from this node's replicas.
-//
-// Writes take the outbox, and queries go to the leader. Reads use any replica, because a replica has
-// only committed chunks. The package does not know protocols or the encodings of messages.
 package streamclient
 
 import (
@@ -29,7 +24,7 @@ import (
 // Replicas returns this node's replica of a stream group, or nil.
 type Replicas func(mq.GroupID) *streamlog.Replica
 
-// Options are the parts of a node that a Client uses.
+// Options holds the dependencies of a Client.
 type Options struct {
 	Peers    *peer.Peers
 	Meta     *metadata.Replica

@@ -12,14 +12,14 @@ import (
 	"warren/mq/chunk"
 )
 
-// An outbox keeps unanswered entries for as long as its node is isolated. Meanwhile the publisher may
-// continue on another node, with new messages after the sequence that it has queried there. If the old
-// entries were then applied, they would raise the sequence, and the new messages would be confirmed and
-// dropped as duplicates.
+// An outbox keeps pending entries for as long as its node is isolated. Meanwhile the publisher may continue
+// on another node, with new messages after the sequence that it has queried there. If the old entries were
+// then applied, they would raise the sequence, and the new messages would be confirmed and dropped as
+// duplicates.
 //
-// A named publisher's commands therefore carry an mq.Claim, as a link's messages do. The stream refuses
-// a sender once it has applied a command of a later one. Each declaration is a new sender, also on the
-// same node: a proxy can deliver the frames of a dead connection after its successor has begun.
+// A named publisher's commands therefore carry an mq.Claim, as a link's messages do. The stream refuses a
+// sender once it has applied a command of a later one. Each declaration is a new sender, even on the same
+// node: a proxy can deliver the frames of a dead connection after its successor has begun.
 
 // fenceAttempts bounds the races that a sender may lose against others.
 const fenceAttempts = 8
@@ -77,8 +77,8 @@ func (s *Stream) commitClaimed(ctx context.Context, command mq.Content, c *mq.Cl
 	return outcome == mq.Confirmed, nil
 }
 
-// claim returns the claim of a sender's next command, or nil without a sender. Its key is unique, or the stream
-// would take the command for a repetition.
+// claim returns the claim of a sender's next command, or nil without a sender. Its key must be unique, or the
+// stream would treat the command as a duplicate.
 func (s *Stream) claim(sender *mq.Sender, window uint64) *mq.Claim {
 	if sender == nil {
 		return nil

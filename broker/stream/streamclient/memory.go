@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// A cursor reserves its buffer from the node's account. Stream data can always be read again, so no
-// cursor keeps bytes that another one needs:
+// A cursor reserves its buffer from the node's account. Stream data can always be read again, so no cursor
+// keeps bytes that another one needs:
 //
 //   - A cursor that cannot reserve frees its buffer before it waits.
 //   - A cursor that has returned a chunk frees its buffer if others wait.
-//   - A reader that waits for its client is evicted if others wait and its grace is used up, and in any
-//     case after idleTimeout.
+//   - A reader that waits for its client is evicted if others wait and its grace is used up, and in any case
+//     after idleTimeout.
 
 const (
 	// idleTimeout is how long a reader that waits for its client keeps its buffer.
@@ -31,7 +31,7 @@ var errNoSpace = errors.New("the memory for reading streams is full")
 // idleReaders are the readers that hold a buffer while they wait for their clients.
 type idleReaders struct {
 	mu        sync.Mutex
-	evictions map[*time.Timer]time.Time // those that are set to idleTimeout, and the end of their grace
+	evictions map[*time.Timer]time.Time // timers set to idleTimeout, with the end of their grace
 	waiters   int                       // cursors that wait for the account
 }
 
@@ -81,8 +81,8 @@ type reservation struct {
 	consumed bool          // it has taken a chunk since the last read
 }
 
-// WhileIdle tells that the reader waits for its client, until it calls stop. If the cursor should free
-// its buffer meanwhile, evict is called in a goroutine of its own, and the reader calls Rewind.
+// WhileIdle marks the reader as waiting for its client, until it calls stop. If the cursor should free its
+// buffer meanwhile, evict is called in a separate goroutine, and the reader must call Rewind.
 func (c *cursor) WhileIdle(evict func()) (stop func()) {
 	if c.reserved == 0 {
 		return func() {}
@@ -118,7 +118,7 @@ func (c *cursor) tryReserve(bytes int) error {
 	return nil
 }
 
-// awaitSpace reserves what the last attempt lacked.
+// awaitSpace reserves the bytes that the last attempt could not.
 func (c *cursor) awaitSpace(ctx context.Context) error {
 	if c.needed == 0 || c.reserved > 0 {
 		return nil

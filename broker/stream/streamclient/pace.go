@@ -7,7 +7,7 @@ import (
 	"warren/mq/chunk"
 )
 
-// pacing is a cursor's state for the node's catchup.Pacer.
+// pacing is a cursor's state for the node's Pacer.
 type pacing struct {
 	unpaced  int    // bytes of the last reads that were full, so that more bytes probably follow
 	limited  bool   // the pacer has asked for a wait at least once

@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	// RateMin is the least rate that the readers of one node share, in bytes per second.
+	// RateMin is the minimum rate that the readers of one node share, in bytes per second.
 	RateMin = 16 << 20
-	// period is the least time between two adjustments of the rate.
+	// period is the minimum time between two adjustments of the rate.
 	period = 100 * time.Millisecond
 	// growth multiplies the rate after each period without contention. Contention halves it.
 	growth = 1.25
@@ -21,16 +21,17 @@ const (
 	delayMax = time.Second
 )
 
-// Pacer limits the total rate of a node's readers of old data. It has no goroutine, and is safe for
-// concurrent use.
+// Pacer limits the total rate of a node's readers of old data while publishers wait for a CPU. Such a reader
+// is limited only by the CPU, so a few of them would starve the publishers. Readers report their bytes and
+// get a delay. A Pacer has no goroutine, and is safe for concurrent use.
 type Pacer struct {
 	contended func() bool
 
 	mu          sync.Mutex
 	rate        float64   // bytes per second; 0 is unlimited
-	due         time.Time // when the rate has paid for all reads so far
-	periodStart time.Time // of this period
-	bytes       int       // read in this period
+	due         time.Time // when all reads so far are within the rate
+	periodStart time.Time
+	bytes       int // read in this period
 }
 
 // NewPacer returns a Pacer without a limit. contended reports whether publishers have waited for a CPU

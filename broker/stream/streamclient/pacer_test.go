@@ -54,7 +54,7 @@ func TestLimitResetsAfterIdle(t *testing.T) {
 	})
 }
 
-// saturate makes goroutines wait for each other, for several times maxSchedLatency.
+// saturate makes goroutines wait for a CPU, for several times maxSchedLatency.
 func saturate() {
 	var busy sync.WaitGroup
 	for range 8 * runtime.GOMAXPROCS(0) {

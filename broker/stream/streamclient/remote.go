@@ -39,7 +39,7 @@ type remoteSource struct {
 	client *Client
 	queue  *meta.Queue
 	node   mq.NodeID
-	more   bool // the last response has left bytes behind
+	more   bool // more bytes were available after the last response
 }
 
 func (r *remoteSource) request(op byte) []byte {
@@ -90,7 +90,7 @@ func (r *remoteSource) read(ctx context.Context, at streamlog.Position, into buf
 		case transfers <- struct{}{}:
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(pollTimeout + responseTimeout): // the node may be silent
+		case <-time.After(pollTimeout + responseTimeout): // the node may be unresponsive
 			return context.DeadlineExceeded
 		}
 		defer func() { <-transfers }()

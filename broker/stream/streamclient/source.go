@@ -9,7 +9,7 @@ import (
 	"warren/mq/chunk"
 )
 
-// errIdle means that a replica has had nothing new for pollTimeout.
+// errIdle means that a replica has had no new chunk for pollTimeout.
 var errIdle = errors.New("the replica has no new chunk")
 
 // source is one replica of a stream. seek and read return errIdle at its end.

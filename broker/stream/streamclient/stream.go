@@ -87,7 +87,7 @@ func (c *Client) Permit(ctx context.Context, u User, name string, access mq.Stre
 	return u.Access.Read(current, topology.QueueResource, name)
 }
 
-// queryLeader queries the leader, once it has applied all that this node has sent.
+// queryLeader sends a query, once the leader has applied all that this node has sent.
 func (s *Stream) queryLeader(ctx context.Context, name string) (streamlog.Response, error) {
 	if err := s.client.Outboxes.AwaitResults(ctx, s.queue.Group); err != nil {
 		return streamlog.Response{}, err
