@@ -60,10 +60,10 @@ func parse(q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (o options, err err
 }
 
 func startOf(args mq.Table, nowMs int64) (mq.StreamStart, bool) {
-	v, stated := args.Get(mq.StreamOffsetHeader)
+	v, present := args.Get(mq.StreamOffsetHeader)
 	switch v := v.(type) {
 	case nil:
-		return mq.StreamStart{Kind: mq.StartNext}, !stated
+		return mq.StreamStart{Kind: mq.StartNext}, !present
 	case string:
 		return startOfText(v, nowMs)
 	case []byte:
@@ -108,8 +108,8 @@ func filterOf(args mq.Table) (values []string, ok bool) {
 
 // offsetNameOf returns the name under which the consumer's offset is stored, or "" if it is not.
 func offsetNameOf(spec *mq.ConsumeSpec) (name, fault string) {
-	switch v, stated := spec.Args.Get(mq.StreamTrackingArg); {
-	case !stated:
+	switch v, present := spec.Args.Get(mq.StreamTrackingArg); {
+	case !present:
 		return spec.OffsetName, ""
 	case v == false || v == "false":
 		return "", ""

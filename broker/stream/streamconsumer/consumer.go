@@ -50,9 +50,9 @@ type Consumer struct {
 	maxMessageBytes int
 	flow            *peer.Flow // set by Start
 
-	// passing is held around a delivery, which takes the sink's lock. mu is not, because the sink may
+	// deliverMu is held around a delivery, which takes the sink's lock. mu is not, because the sink may
 	// hold its lock around a settlement.
-	passing sync.Mutex
+	deliverMu sync.Mutex
 
 	mu        sync.Mutex
 	changed   sync.Cond // there may be credit, or a reason to stop waiting for it
@@ -62,8 +62,8 @@ type Consumer struct {
 	rewind    bool   // the pass has ended, because a message was returned or the consumer has stalled
 	limit     uint32 // of unsettled deliveries; see SetLimit
 	unread    struct{ messages, bytes int }
-	ledger    ledger
-	tracker   tracker
+	offsets   offsetTracker
+	tracker   storeState
 }
 
 // Open checks a consumer's parameters and resolves its start. It closes s if it fails. Otherwise Stop
@@ -83,8 +83,8 @@ func Open(ctx context.Context, s Stream, u *convert.Unpacker, q *meta.Queue, spe
 		return nil, err
 	}
 	c := &Consumer{queue: q, stream: s, cursor: cursor.(rewinder), unpacker: u, maxMessageBytes: spec.MaxMessageBytes, interrupt: func() {}}
-	c.changed.L, c.ledger.next = &c.mu, cursor.Start()
-	c.tracker = tracker{name: o.offsetName, sent: cursor.Start()}
+	c.changed.L, c.offsets.next = &c.mu, cursor.Start()
+	c.tracker = storeState{name: o.offsetName, sent: cursor.Start()}
 	return c, nil
 }
 
@@ -109,8 +109,8 @@ func (c *Consumer) Stop() {
 	c.changed.Signal()
 	c.storeLocked()
 	c.mu.Unlock()
-	c.passing.Lock()
-	defer c.passing.Unlock()
+	c.deliverMu.Lock()
+	defer c.deliverMu.Unlock()
 }
 
 func (c *Consumer) close() {
@@ -138,7 +138,7 @@ func (c *Consumer) beginPass() (_ context.Context, ok bool) {
 	for ; !c.stopped; c.changed.Wait() {
 		if c.rewind {
 			c.rewind = false
-			c.cursor.Rewind(c.ledger.due())
+			c.cursor.Rewind(c.offsets.nextDue())
 		}
 		if c.hasCreditLocked() {
 			ctx, cancel := context.WithCancel(context.Background())
@@ -164,7 +164,7 @@ func (c *Consumer) endPassLocked() {
 
 // pass delivers messages until ctx ends or the stream is deleted.
 func (c *Consumer) pass(ctx context.Context, d mq.Delivery, deliver func(mq.Delivery)) error {
-	var turn timeslice.Counter
+	var slice timeslice.Counter
 	for {
 		from, ok := c.awaitChunkCredit()
 		if !ok {
@@ -190,7 +190,7 @@ func (c *Consumer) pass(ctx context.Context, d mq.Delivery, deliver func(mq.Deli
 			if err != nil {
 				return err
 			}
-			turn.Add(len(content) + messageCostBytes)
+			slice.Add(len(content) + messageCostBytes)
 		}
 	}
 }
@@ -205,7 +205,7 @@ func (c *Consumer) awaitCredit(offset uint64) (due, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for !c.stopped && !c.rewind {
-		if !c.ledger.reach(offset) {
+		if !c.offsets.advanceTo(offset) {
 			return false, true
 		}
 		if c.hasCreditLocked() {
@@ -223,7 +223,7 @@ func (c *Consumer) awaitChunkCredit() (due uint64, ok bool) {
 	defer c.mu.Unlock()
 	for ; !c.stopped && !c.rewind; c.waitIdleLocked() {
 		if c.hasCreditLocked() {
-			return c.ledger.due(), true
+			return c.offsets.nextDue(), true
 		}
 	}
 	return 0, false
@@ -236,20 +236,20 @@ func (c *Consumer) waitIdleLocked() {
 }
 
 func (c *Consumer) hasCreditLocked() bool {
-	return c.limit != mq.NoCredit && (c.limit == 0 || c.ledger.unsettled.Len() < int(c.limit)) &&
+	return c.limit != mq.NoCredit && (c.limit == 0 || c.offsets.unsettled.Len() < int(c.limit)) &&
 		c.unread.messages < dispatch.LinkMessages && c.unread.bytes < c.flow.LinkBytes()
 }
 
 // send delivers a message, unless the pass has ended meanwhile.
 func (c *Consumer) send(d mq.Delivery, deliver func(mq.Delivery)) {
-	c.passing.Lock()
-	defer c.passing.Unlock()
+	c.deliverMu.Lock()
+	defer c.deliverMu.Unlock()
 	c.mu.Lock()
 	if c.stopped || c.rewind {
 		c.mu.Unlock()
 		return
 	}
-	d.Redelivered = c.ledger.deliver(offsetOf(d.Seq))
+	d.Redelivered = c.offsets.deliver(offsetOf(d.Seq))
 	c.unread.messages++
 	c.unread.bytes += len(d.Content)
 	c.mu.Unlock()
@@ -276,7 +276,7 @@ func (c *Consumer) Drained(messages, bytes int) {
 func (c *Consumer) Unsettled() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.ledger.unsettled.Len()
+	return c.offsets.unsettled.Len()
 }
 
 // Settle returns the credit of deliveries. As in RabbitMQ, a requeue does no more than that. With
@@ -285,11 +285,11 @@ func (c *Consumer) Unsettled() int {
 func (c *Consumer) Settle(v mq.Verdict, held []mq.Held) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	again := v == mq.Unsent || c.tracker.name != "" && (v == mq.Requeue || v == mq.Fail)
+	redeliver := v == mq.Unsent || c.tracker.name != "" && (v == mq.Requeue || v == mq.Fail)
 	for i := range held {
 		offset := offsetOf(held[i].Seq)
-		if repeated, ok := c.ledger.settle(offset); ok && again {
-			c.ledger.repeat(offset, repeated || v != mq.Unsent)
+		if repeated, ok := c.offsets.settle(offset); ok && redeliver {
+			c.offsets.requeue(offset, repeated || v != mq.Unsent)
 			c.endPassLocked()
 		}
 	}

@@ -8,22 +8,22 @@ import (
 
 func TestRequeueInReverseIsLinear(t *testing.T) {
 	costtest.Linear(t, 64_000, func(n int) func() {
-		var l ledger
+		var l offsetTracker
 		for offset := range uint64(n) {
 			l.deliver(offset)
 		}
 		return func() {
 			for i := n - 2; i >= 0; i -= 2 {
 				l.settle(uint64(i))
-				l.repeat(uint64(i), true)
+				l.requeue(uint64(i), true)
 			}
 			for offset := uint64(0); offset < uint64(n); offset += 2 {
-				if l.due() != offset || !l.reach(offset) || !l.deliver(offset) {
+				if l.nextDue() != offset || !l.advanceTo(offset) || !l.deliver(offset) {
 					t.Fatalf("offset %d is not redelivered in its turn", offset)
 				}
 			}
-			if l.unsettled.Len() != n || l.floor() != 0 || l.due() != uint64(n) {
-				t.Fatalf("%d are unsettled from %d, and %d is due", l.unsettled.Len(), l.floor(), l.due())
+			if l.unsettled.Len() != n || l.floor() != 0 || l.nextDue() != uint64(n) {
+				t.Fatalf("%d are unsettled from %d, and %d is due", l.unsettled.Len(), l.floor(), l.nextDue())
 			}
 		}
 	})

@@ -11,8 +11,8 @@ import (
 // lost, which repeats messages. None is skipped, because every value that is sent was a floor, and the
 // start is committed before the first delivery.
 
-// tracker is the state of a consumer's stores.
-type tracker struct {
+// storeState is the state of a consumer's stores.
+type storeState struct {
 	name     string // empty without tracking
 	sent     uint64 // the last offset
 	inFlight int
@@ -47,7 +47,7 @@ func openCursor(ctx context.Context, s Stream, o options) (mq.StreamCursor, erro
 	if err != nil {
 		return nil, err
 	}
-	outcome := make(awaited, 1)
+	outcome := make(outcomeChan, 1)
 	if err = s.Track(o.offsetName, cursor.Start(), outcome, 0); err == nil {
 		select {
 		case got := <-outcome:
@@ -74,10 +74,10 @@ func storedStart(ctx context.Context, s Stream, o options) (mq.StreamStart, erro
 	return mq.StreamStart{Kind: mq.StartOffset, Offset: offset}, err
 }
 
-// awaited receives one outcome.
-type awaited chan mq.Outcome
+// outcomeChan receives one outcome.
+type outcomeChan chan mq.Outcome
 
-func (a awaited) Confirm(_ uint64, o mq.Outcome) { a <- o }
+func (a outcomeChan) Confirm(_ uint64, o mq.Outcome) { a <- o }
 
 // storeLocked sends the floor if it has risen. A running consumer has one store in flight. A stopped one
 // does not wait, so that its successor on this node finds the offset; its unsettled deliveries bound that.
@@ -86,7 +86,7 @@ func (c *Consumer) storeLocked() {
 	if t.name == "" || t.inFlight > 0 && !c.stopped {
 		return
 	}
-	if floor := c.ledger.floor(); floor > t.sent && c.stream.Track(t.name, floor, storeOutcome{c}, 0) == nil {
+	if floor := c.offsets.floor(); floor > t.sent && c.stream.Track(t.name, floor, storeOutcome{c}, 0) == nil {
 		t.sent = floor
 		t.inFlight++
 	}
@@ -95,7 +95,7 @@ func (c *Consumer) storeLocked() {
 // Store stores the floor, and gives the outcome to a confirmer. The caller bounds the calls that await one.
 func (c *Consumer) Store(to mq.Confirmer, tag uint64) {
 	c.mu.Lock()
-	floor := c.ledger.floor()
+	floor := c.offsets.floor()
 	c.mu.Unlock()
 	if !c.Tracks() {
 		to.Confirm(tag, mq.Confirmed)
