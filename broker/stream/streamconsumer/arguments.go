@@ -11,7 +11,7 @@ import (
 	"warren/mq/queuearg"
 )
 
-// The arguments of a stream's consumer, beside mq.StreamOffsetHeader.
+// The arguments of a stream's consumer, in addition to mq.StreamOffsetHeader.
 const (
 	filterArg     = "x-stream-filter"
 	unfilteredArg = "x-stream-match-unfiltered"
@@ -26,7 +26,8 @@ type options struct {
 	offsetName string // empty without tracking
 }
 
-// parse checks a consumer's parameters. It accepts what RabbitMQ accepts, and has its errors.
+// parse validates a consumer's parameters. It accepts the same values as RabbitMQ, and returns the same
+// errors.
 func parse(q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (o options, err error) {
 	for _, key := range [...]string{"x-priority", "x-consumer-timeout"} {
 		// A link may state a timeout for any source. A stream's consumer has none.

@@ -1,8 +1,8 @@
 // Package streamconsumer delivers a stream's messages one by one, to a consumer of a protocol that has
 // acknowledgements: AMQP 0-9-1 or STOMP. It applies prefetch and link credit, and tracks offsets.
 //
-// A consumer lives on its client's node alone, so an election does not affect it. The package does not
-// know replicas or protocols.
+// A consumer exists only on its client's node, so an election does not affect it. The package is independent
+// of replicas and protocols.
 package streamconsumer
 
 import (
@@ -56,7 +56,7 @@ type Consumer struct {
 
 	mu        sync.Mutex
 	changed   sync.Cond // there may be credit, or a reason to stop waiting for it
-	interrupt func()    // ends the present read
+	interrupt func()    // cancels the current read
 	started   bool
 	stopped   bool
 	rewind    bool   // the pass has ended, because a message was returned or the consumer has stalled

@@ -2,8 +2,8 @@ package streamconsumer
 
 import "warren/internal/ordered"
 
-// offsetTracker has the offsets that a consumer has not finished. All others below next are settled, filtered
-// out, or removed by retention. The values of its maps say whether the client has had a message before.
+// offsetTracker holds the offsets that a consumer has not finished. All others below next are settled,
+// filtered out, or removed by retention. The values of its maps are the redelivered flags.
 type offsetTracker struct {
 	next      uint64                    // the first offset that was never delivered
 	unsettled ordered.Map[uint64, bool] // delivered
@@ -18,7 +18,7 @@ func (l *offsetTracker) nextDue() uint64 {
 	return l.next
 }
 
-// floor returns the highest offset below which all is finished.
+// floor returns the lowest unfinished offset.
 func (l *offsetTracker) floor() uint64 {
 	if offset, _, ok := l.unsettled.First(); ok {
 		return min(offset, l.nextDue())
@@ -26,8 +26,8 @@ func (l *offsetTracker) floor() uint64 {
 	return l.nextDue()
 }
 
-// advanceTo reports whether a message is due. The cursor has come to it from due, so retention has removed
-// the messages in between.
+// advanceTo reports whether the message at offset is due. The cursor reached it from nextDue, so retention
+// has removed any messages in between.
 func (l *offsetTracker) advanceTo(offset uint64) bool {
 	if offset > l.nextDue() {
 		l.redeliver.DeleteRange(0, offset-1)
@@ -35,7 +35,7 @@ func (l *offsetTracker) advanceTo(offset uint64) bool {
 	return offset >= l.nextDue()
 }
 
-// deliver records the delivery of a due message, and reports whether the client has had it before.
+// deliver records the delivery of a due message, and reports whether it is a redelivery.
 func (l *offsetTracker) deliver(offset uint64) (repeated bool) {
 	if l.redeliver.Len() == 0 {
 		l.next = offset + 1
@@ -47,7 +47,7 @@ func (l *offsetTracker) deliver(offset uint64) (repeated bool) {
 	return repeated
 }
 
-// settle ends a delivery. ok is false if it has ended before.
+// settle ends a delivery. ok is false if it was already settled.
 func (l *offsetTracker) settle(offset uint64) (repeated, ok bool) {
 	repeated, ok = l.unsettled.Get(offset)
 	l.unsettled.Delete(offset)

@@ -7,8 +7,8 @@ import (
 	"warren/mq"
 )
 
-// With tracking, the stream stores the ledger's floor under the consumer's name. A store may be late or
-// lost, which repeats messages. None is skipped, because every value that is sent was a floor, and the
+// With tracking, the stream stores the offsetTracker's floor under the consumer's name. A store may be late
+// or lost, which repeats messages. None is skipped, because every value that is sent was a floor, and the
 // start is committed before the first delivery.
 
 // storeState is the state of a consumer's stores.
@@ -104,7 +104,7 @@ func (c *Consumer) Store(to mq.Confirmer, tag uint64) {
 	}
 }
 
-// storeOutcome receives the outcomes of a consumer's stores. A failed one is made up for by the next.
+// storeOutcome receives the outcomes of a consumer's stores. A failed store is superseded by the next.
 type storeOutcome struct{ *Consumer }
 
 func (c storeOutcome) Confirm(uint64, mq.Outcome) {
