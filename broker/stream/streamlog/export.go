@@ -86,7 +86,7 @@ func (x *Export) ReadAt(s *Exported, position int64, b []byte) (int, error) {
 	}
 	n, err := in.ReadAt(b[:min(int64(len(b)), in.End-at)], at)
 	if err != nil {
-		_ = x.replica.judge(in, err) // marks the replica, if it still has the file
+		_ = x.replica.classifyReadError(in, err) // marks the replica, if it still has the file
 	}
 	return n, err
 }

@@ -30,7 +30,7 @@ func (r *replica) importAll(x *Export) {
 	}
 }
 
-func TestAnExportOutlastsRetentionAndItsReplica(t *testing.T) {
+func TestExportSurvivesRetentionAndClose(t *testing.T) {
 	from, to := open(t, vfs.NewMem()), open(t, vfs.NewMem())
 	from.segmentBytes(1)
 	from.publish(8)
@@ -51,7 +51,7 @@ func TestAnExportOutlastsRetentionAndItsReplica(t *testing.T) {
 }
 
 // A publisher has its confirm before the Write.
-func TestAnExportWaitsForTheWriteOrTheDeletion(t *testing.T) {
+func TestExportAwaitsWriteOrDeletion(t *testing.T) {
 	for streams, deleted := range [][]mq.QueueID{{testStream}, nil} {
 		synctest.Test(t, func(t *testing.T) {
 			r := open(t, vfs.NewMem())
@@ -72,7 +72,7 @@ func TestAnExportWaitsForTheWriteOrTheDeletion(t *testing.T) {
 }
 
 // A backup can take hours, in which a stream with a size limit must not fill the disk.
-func TestAnExportKeepsNoLaterSegment(t *testing.T) {
+func TestExportDoesNotPinLaterSegments(t *testing.T) {
 	r := open(t, vfs.NewMem())
 	r.segmentBytes(1)
 	r.publish(2)

@@ -77,7 +77,7 @@ func start(t *testing.T, fs *vfs.Mem, older bool) (*replica, *snapshot.Store) {
 }
 
 // The log before the snapshot is not replayed, so the snapshot's files must have survived.
-func TestAPowerCutAtAnyMomentLosesNothing(t *testing.T) {
+func TestPowerCutLosesNoData(t *testing.T) {
 	random, fs := rand.New(rand.NewPCG(1, 2)), vfs.NewMem()
 	if err := fs.MkdirAll("/group"); err != nil || fs.SyncDir("/") != nil {
 		t.Fatal(err)

@@ -56,7 +56,7 @@ func (r *Replica) Seek(ctx context.Context, id mq.QueueID, t Target) (Position, 
 		if err == nil {
 			return Position{s.SegmentID, at}, h, nil
 		}
-		if err = r.judge(s, err); !errors.Is(err, ErrSeek) {
+		if err = r.classifyReadError(s, err); !errors.Is(err, ErrSeek) {
 			return Position{}, chunk.Header{}, err
 		}
 	}
@@ -135,7 +135,7 @@ func (r *Replica) ReadAt(ctx context.Context, at Position, b []byte) (int, error
 	}
 	b = b[:min(int64(len(b)), s.End-at.Byte)]
 	if err := s.folder.ReadAt(s.FileName(), b, at.Byte); err != nil {
-		return 0, r.judge(s, err)
+		return 0, r.classifyReadError(s, err)
 	}
 	return len(b), nil
 }
@@ -193,9 +193,9 @@ func (r *Replica) segmentLocked(id chunk.SegmentID) (stream.Segment, bool) {
 	return all[i], true
 }
 
-// judge explains a failed read. It returns ErrSeek if the file was removed or replaced meanwhile, and
+// classifyReadError explains a failed read. It returns ErrSeek if the file was removed or replaced meanwhile, and
 // marks the replica as damaged if the file lacks bytes or has wrong ones.
-func (r *Replica) judge(s span, err error) error {
+func (r *Replica) classifyReadError(s span, err error) error {
 	r.mu.Lock()
 	_, present := r.segmentLocked(s.SegmentID)
 	present = present && s.folder == r.folder && !r.closed
@@ -220,7 +220,7 @@ func (r *Replica) Verify(id chunk.SegmentID) error {
 		return nil
 	}
 	if err := chunk.CheckSegment(s, s.End, id.String()); err != nil {
-		return r.judge(s, err)
+		return r.classifyReadError(s, err)
 	}
 	return nil
 }
@@ -233,8 +233,8 @@ func (s span) ReadAt(b []byte, position int64) (int, error) {
 	return len(b), nil
 }
 
-// wait is the readers that wait for the next Write of one stream.
-type wait struct {
+// readWaiters is the readers that wait for the next Write of one stream.
+type readWaiters struct {
 	woken   chan struct{}
 	readers int
 }
@@ -249,7 +249,7 @@ func (r *Replica) await(ctx context.Context, id mq.QueueID, ready func() bool) e
 		}
 		w := r.waits[id]
 		if w == nil {
-			w = &wait{woken: make(chan struct{})}
+			w = &readWaiters{woken: make(chan struct{})}
 			r.waits[id] = w
 		}
 		w.readers++

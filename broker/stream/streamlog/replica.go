@@ -25,20 +25,20 @@ import (
 // changes no replicated state. It ends, because a disaster recovery can return to metadata that have the stream.
 const (
 	deletedMax = 1 << 14
-	deletedFor = 10 * time.Minute
+	deletedTTL = 10 * time.Minute
 )
 
 // Replica has the streams of one group. Apply, Write, Capture and Restore are called by the goroutine
 // that applies the log. The other methods are safe for concurrent use.
 type Replica struct {
-	cache   *streamfile.Cache // the node's
-	dir     string
-	log     *slog.Logger
-	damaged func(error) // called without mu
-	hurry   chan struct{}
-	seeks   chan struct{} // a semaphore
-	hurried sync.Once
-	sealed  chan struct{}
+	cache       *streamfile.Cache // the node's
+	dir         string
+	log         *slog.Logger
+	damaged     func(error) // called without mu
+	stopRetries chan struct{}
+	seeks       chan struct{} // a semaphore
+	stopOnce    sync.Once
+	sealed      chan struct{}
 
 	fx         stream.Effects // since the last Write
 	buf        []byte
@@ -50,7 +50,7 @@ type Replica struct {
 	folder  *streamfile.Folder
 	written map[mq.QueueID]extent
 	deleted recent.Map[mq.QueueID, struct{}]
-	waits   map[mq.QueueID]*wait
+	waits   map[mq.QueueID]*readWaiters
 	closed  bool
 }
 
@@ -60,9 +60,9 @@ func Open(cache *streamfile.Cache, dir string, log *slog.Logger) (*Replica, erro
 		return nil, fmt.Errorf("empty the folder of streams: %w", err)
 	}
 	r := &Replica{
-		cache: cache, dir: dir, log: log, damaged: func(error) {}, hurry: make(chan struct{}), sealed: make(chan struct{}, 1),
-		state: stream.New(), written: map[mq.QueueID]extent{}, waits: map[mq.QueueID]*wait{},
-		seeks: make(chan struct{}, seeksMax), deleted: recent.New[mq.QueueID, struct{}](deletedMax, deletedFor),
+		cache: cache, dir: dir, log: log, damaged: func(error) {}, stopRetries: make(chan struct{}), sealed: make(chan struct{}, 1),
+		state: stream.New(), written: map[mq.QueueID]extent{}, waits: map[mq.QueueID]*readWaiters{},
+		seeks: make(chan struct{}, seeksMax), deleted: recent.New[mq.QueueID, struct{}](deletedMax, deletedTTL),
 	}
 	var err error
 	r.folder, err = r.newFolder()
@@ -128,7 +128,7 @@ func (r *Replica) Bytes() int64 {
 }
 
 // Hurry permanently ends the retries of Write, because closing a group waits for it.
-func (r *Replica) Hurry() { r.hurried.Do(func() { close(r.hurry) }) }
+func (r *Replica) Hurry() { r.stopOnce.Do(func() { close(r.stopRetries) }) }
 
 // Close ends all reads and removes the files. Snapshots keep their own links to them.
 func (r *Replica) Close() {

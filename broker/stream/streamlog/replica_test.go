@@ -114,7 +114,7 @@ func TestSeekFindsEveryOffsetAndTime(t *testing.T) {
 	}
 }
 
-func TestAReaderThatRetentionOvertakesContinuesAtTheFirstChunk(t *testing.T) {
+func TestReaderResumesAtFirstChunkAfterTrim(t *testing.T) {
 	r := open(t, vfs.NewMem())
 	r.segmentBytes(1)
 	r.publish(5)
@@ -128,7 +128,7 @@ func TestAReaderThatRetentionOvertakesContinuesAtTheFirstChunk(t *testing.T) {
 	}
 }
 
-func TestAReaderWaitsForTheWrite(t *testing.T) {
+func TestSeekWaitsForWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := open(t, vfs.NewMem())
 		r.segmentBytes(1)
@@ -151,7 +151,7 @@ func TestAReaderWaitsForTheWrite(t *testing.T) {
 	})
 }
 
-func TestAnAbandonedWaitLeavesNothing(t *testing.T) {
+func TestCanceledSeekLeavesNoWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := open(t, vfs.NewMem())
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -174,7 +174,7 @@ func fillDisk(fs *vfs.Mem) (full *atomic.Bool) {
 	return full
 }
 
-func TestAWriteContinuesWhenTheDiskHasRoom(t *testing.T) {
+func TestWriteResumesAfterDiskFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := open(t, vfs.NewMem())
 		full := fillDisk(r.fs)
@@ -186,7 +186,7 @@ func TestAWriteContinuesWhenTheDiskHasRoom(t *testing.T) {
 	})
 }
 
-func TestAReplicaThatAbandonedAWriteTakesNoSnapshot(t *testing.T) {
+func TestCaptureFailsAfterAbandonedWrite(t *testing.T) {
 	r := open(t, vfs.NewMem())
 	full := fillDisk(r.fs)
 	r.Hurry()
@@ -198,7 +198,7 @@ func TestAReplicaThatAbandonedAWriteTakesNoSnapshot(t *testing.T) {
 	}
 }
 
-func TestVerifyReportsAWrongByte(t *testing.T) {
+func TestVerifyDetectsCorruption(t *testing.T) {
 	r := open(t, vfs.NewMem())
 	r.publish(3)
 	at, h, _ := r.Seek(t.Context(), testStream, Target{Offset: 1})
@@ -213,7 +213,7 @@ func TestVerifyReportsAWrongByte(t *testing.T) {
 	}
 }
 
-func TestACaptureKeepsFilesUntilItsRelease(t *testing.T) {
+func TestCapturePinsFilesUntilRelease(t *testing.T) {
 	r := open(t, vfs.NewMem())
 	r.publish(3)
 	c, err := r.Capture()

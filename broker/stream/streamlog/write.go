@@ -15,8 +15,8 @@ import (
 const (
 	// writeRetry is the delay before a failed write is repeated.
 	writeRetry = time.Second
-	// bufferKept bounds the write buffer that a replica keeps after a large message.
-	bufferKept = 2 << 20
+	// maxRetainedBuffer bounds the write buffer that a replica keeps after a large message.
+	maxRetainedBuffer = 2 << 20
 )
 
 // extent is the end of the written part of a stream. Earlier segments are complete.
@@ -76,7 +76,7 @@ func (r *Replica) Sealed() <-chan struct{} { return r.sealed }
 // not return, so the replica is marked as damaged, and applies the log without writing until it is rebuilt.
 func (r *Replica) write(w *stream.Write) error {
 	b := encode(r.buf[:0], w)
-	if cap(b) <= bufferKept {
+	if cap(b) <= maxRetainedBuffer {
 		r.buf = b
 	}
 	for failed := false; ; failed = true {
@@ -94,7 +94,7 @@ func (r *Replica) write(w *stream.Write) error {
 		}
 		select {
 		case <-time.After(writeRetry):
-		case <-r.hurry:
+		case <-r.stopRetries:
 			return wrapped
 		}
 	}
