@@ -60,7 +60,7 @@ func TestExportAwaitsWriteOrDeletion(t *testing.T) {
 			defer x.Release()
 			go func() { done <- x.Await(t.Context()) }()
 			if synctest.Wait(); len(done) > 0 {
-				t.Fatal("it did not wait")
+				t.Fatal("Await returned before the write")
 			}
 			r.Apply(stream.LogEntry{Term: 1, Index: 2}, &queue.Effects{Deleted: deleted})
 			r.Write()

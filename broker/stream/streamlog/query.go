@@ -8,8 +8,8 @@ import (
 	"warren/mq"
 )
 
-// Query asks a stream's leader for its figures, and for the numbers of one name. It is the body of a
-// peer.CallStream, after the stream's ID.
+// Query asks a stream's leader for its statistics, and for the publishing ID and offset stored under one
+// name. It is the body of a peer.CallStream, after the stream's ID.
 type Query struct{ Name string }
 
 // Response answers a Query.

@@ -23,7 +23,7 @@ var (
 	ErrClosed = errors.New("the replica is closed")
 )
 
-// Position is a place in a stream's files. It is valid on every replica.
+// Position is a location in a stream's files. It is valid on every replica.
 type Position struct {
 	Segment chunk.SegmentID
 	Byte    int64
@@ -193,8 +193,8 @@ func (r *Replica) segmentLocked(id chunk.SegmentID) (stream.Segment, bool) {
 	return all[i], true
 }
 
-// classifyReadError explains a failed read. It returns ErrSeek if the file was removed or replaced meanwhile, and
-// marks the replica as damaged if the file lacks bytes or has wrong ones.
+// classifyReadError returns ErrSeek if the file was removed or replaced during the read. Otherwise it marks
+// the replica as damaged if the file is truncated or corrupt.
 func (r *Replica) classifyReadError(s span, err error) error {
 	r.mu.Lock()
 	_, present := r.segmentLocked(s.SegmentID)
@@ -210,8 +210,8 @@ func (r *Replica) classifyReadError(s span, err error) error {
 	return err
 }
 
-// Verify checks a segment in which a reader has found a wrong chunk, and marks the replica as damaged
-// if the file is wrong. It reads the whole file.
+// Verify checks a segment in which a reader has found a corrupt chunk, and marks the replica as damaged if
+// the file is corrupt. It reads the whole file.
 func (r *Replica) Verify(id chunk.SegmentID) error {
 	r.mu.Lock()
 	s, ready, end := r.readableLocked(Position{Segment: id})
@@ -233,7 +233,7 @@ func (s span) ReadAt(b []byte, position int64) (int, error) {
 	return len(b), nil
 }
 
-// readWaiters is the readers that wait for the next Write of one stream.
+// readWaiters tracks the readers that wait for the next Write of one stream.
 type readWaiters struct {
 	woken   chan struct{}
 	readers int

@@ -1,7 +1,7 @@
-// Package streamlog is one node's replica of the streams of a group. It applies their messages and
-// commands to the replicated state, writes the segment files, and serves reads of committed bytes.
+// Package streamlog is one node's replica of the streams of a group. It applies their messages and commands
+// to the replicated state, writes the segment files, and serves reads of committed bytes.
 //
-// It does not know the leader, clients or the metadata. A shard drives it.
+// A shard drives it. It is independent of leadership, clients and the metadata.
 package streamlog
 
 import (
@@ -20,9 +20,10 @@ import (
 	"warren/storage/streamfile"
 )
 
-// A late batch begins a deleted stream again at offset 0, until a leader that knows of the deletion repeats
-// it. A replica therefore hides recently deleted streams from readers, whose metadata may be old too. That
-// changes no replicated state. It ends, because a disaster recovery can return to metadata that have the stream.
+// A late batch recreates a deleted stream at offset 0, until a leader that knows of the deletion repeats it.
+// A replica therefore hides recently deleted streams from readers, whose metadata may be stale too. That
+// changes no replicated state. The hiding expires, because disaster recovery can return to metadata that has
+// the stream.
 const (
 	deletedMax = 1 << 14
 	deletedTTL = 10 * time.Minute
@@ -107,7 +108,7 @@ func (r *Replica) Inspect(id mq.QueueID, f func(*stream.Stream)) {
 	f(r.state.Stream(id))
 }
 
-// Stats returns the figures of a stream, as far as this replica has applied the log.
+// Stats returns the statistics of a stream, as far as this replica has applied the log.
 func (r *Replica) Stats(id mq.QueueID) (stats mq.StreamStats) {
 	r.Inspect(id, func(st *stream.Stream) { stats = st.Stats() })
 	return stats
@@ -127,7 +128,7 @@ func (r *Replica) Bytes() int64 {
 	return r.state.Bytes()
 }
 
-// Hurry permanently ends the retries of Write, because closing a group waits for it.
+// StopRetries permanently ends the retries of Write, because closing a group waits for it.
 func (r *Replica) Hurry() { r.stopOnce.Do(func() { close(r.stopRetries) }) }
 
 // Close ends all reads and removes the files. Snapshots keep their own links to them.

@@ -71,9 +71,9 @@ func (r *Replica) Write() {
 // Sealed signals to one receiver that a segment was sealed.
 func (r *Replica) Sealed() <-chan struct{} { return r.sealed }
 
-// write writes one chunk or footer. It retries until Hurry, which holds up the group's log on this
-// node: a full disk loses nothing, and the replica continues when there is room. A missing file does
-// not return, so the replica is marked as damaged, and applies the log without writing until it is rebuilt.
+// write writes one chunk or footer. It retries until StopRetries, which blocks the group's log on this node:
+// a full disk loses nothing, and the replica continues when space is free. A missing file is permanent, so
+// the replica is marked as damaged, and applies the log without writing until it is rebuilt.
 func (r *Replica) write(w *stream.Write) error {
 	b := encode(r.buf[:0], w)
 	if cap(b) <= maxRetainedBuffer {
