@@ -1,7 +1,3 @@
-// Package streamlog is one node's replica of the streams of a group. It applies their messages and commands
-// to the replicated state, writes the segment files, and serves reads of committed bytes.
-//
-// A shard drives it. It is independent of leadership, clients and the metadata.
 package streamlog
 
 import (
