@@ -74,7 +74,8 @@ func (m *Replica) proposeOnce(ctx context.Context, ops []meta.Op) ([]meta.Result
 		// propose), and its response confirms that every live node has applied both.
 		requests := 0
 		response, err := m.peers.AskLeader(ctx, peer.CallPropose, mq.MetadataGroup, func(mq.IncarnationID) []byte {
-			if requests++; requests > 1 {
+			requests++
+			if requests > 1 {
 				return nil
 			}
 			return meta.AppendOps(nil, ops...)

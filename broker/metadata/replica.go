@@ -415,7 +415,8 @@ func (m *Replica) collectBatch(first proposal) (all []proposal, next *proposal) 
 	for ops, bytes := len(first.ops), first.bytes; ; {
 		select {
 		case w := <-m.proposals:
-			if ops, bytes = ops+len(w.ops), bytes+w.bytes; ops > meta.OpsMax || bytes > maxEntryBytes {
+			ops, bytes = ops+len(w.ops), bytes+w.bytes
+			if ops > meta.OpsMax || bytes > maxEntryBytes {
 				return all, &w
 			}
 			all = append(all, w)

@@ -63,7 +63,8 @@ func TestLocalGroupOutboxLimitAllowsForGrowth(t *testing.T) {
 		b := New(mq.LocalGroup(1), Origin{1, 1}, &countingLane{}, noParts)
 		b.setAccount(budget.NewAccount(limit))
 		defer b.End(mq.Gone)
-		if fill(t, b, Waiter{}); b.Owes() > limit/10 {
+		fill(t, b, Waiter{})
+		if b.Owes() > limit/10 {
 			t.Errorf("the outbox took %d bytes", b.Owes())
 		}
 	})
@@ -77,7 +78,8 @@ func TestOutboxesShareOneAccount(t *testing.T) {
 		for g := range mq.GroupID(groups) {
 			b := New(g+1, Origin{1, 1}, &countingLane{}, noParts)
 			b.memory.Account, all = account, append(all, b)
-			if fill(t, b, Waiter{}); b.Owes() < guaranteedBytes {
+			fill(t, b, Waiter{})
+			if b.Owes() < guaranteedBytes {
 				t.Errorf("group %d took only %d bytes beside stalled groups", g+1, b.Owes())
 			}
 		}
@@ -162,13 +164,15 @@ func TestAwaitIgnoresLaterMessages(t *testing.T) {
 				done := make(chan error, 1)
 				go func() { done <- wait(b, t.Context()) }()
 				for seq := uint64(1); seq <= earlier+maxBatchesInFlight; seq++ {
-					if synctest.Wait(); seq <= earlier && len(done) > 0 {
+					synctest.Wait()
+					if seq <= earlier && len(done) > 0 {
 						t.Fatalf("the wait ended before the result of batch %d", seq)
 					}
 					forwardBatch()
 					b.Result(seq, queue.Applied, nil)
 				}
-				if synctest.Wait(); len(done) == 0 {
+				synctest.Wait()
+				if len(done) == 0 {
 					t.Error("the wait lasts as long as further messages arrive")
 				}
 			})

@@ -82,7 +82,8 @@ func TestHeldSettlementOutcomeOnForgetOrEnd(t *testing.T) {
 				t.Fatal(err)
 			}
 			b.Settle(7, 1, 3, Waiter{Confirm: acks, Tag: 1})
-			if c.end(b); acks.count() != 1 || acks.outcome(1) != c.want {
+			c.end(b)
+			if acks.count() != 1 || acks.outcome(1) != c.want {
 				t.Errorf("%d outcomes, the first %v, want %v", acks.count(), acks.outcome(1), c.want)
 			}
 			b.End(mq.Gone)

@@ -199,7 +199,8 @@ func (b *Sender) full() bool {
 
 // charge adds bytes, which may be negative, to pendingBytes and the budget. Runs with mu held.
 func (b *Sender) charge(bytes int) {
-	if b.pendingBytes += bytes; bytes >= 0 {
+	b.pendingBytes += bytes
+	if bytes >= 0 {
 		b.memory.Add(int64(bytes))
 	} else {
 		b.memory.Release(int64(-bytes))

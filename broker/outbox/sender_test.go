@@ -111,7 +111,8 @@ func TestEachMessageConfirmedOnce(t *testing.T) {
 			var runs []queue.Span
 			s := &b.window[seq-b.window[0].seq]
 			for _, w := range s.messageWaiters {
-				if expected[w.Tag] = mq.Confirmed; r.IntN(2) == 0 {
+				expected[w.Tag] = mq.Confirmed
+				if r.IntN(2) == 0 {
 					expected[w.Tag] = mq.Refused
 					runs = append(runs, queue.Span{First: w.message, Last: w.message})
 				}
@@ -129,7 +130,8 @@ func TestEachMessageConfirmedOnce(t *testing.T) {
 			case 2:
 				b.Settle(1, 1, 1, Waiter{})
 			case 3:
-				if b.Flush(); r.IntN(2) == 0 {
+				b.Flush()
+				if r.IntN(2) == 0 {
 					b.SendAll()
 				}
 			case 4:

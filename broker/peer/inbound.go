@@ -84,7 +84,8 @@ func (q *InboundQueue) PinFirst() { q.pinned = q.items[0] }
 func (q *InboundQueue) Shift() *InboundDelivery {
 	d := q.items[0]
 	q.items[0], q.pinned = nil, nil
-	if q.items = q.items[1:]; len(q.items) == 0 {
+	q.items = q.items[1:]
+	if len(q.items) == 0 {
 		q.items = nil
 	}
 	return d

@@ -116,7 +116,8 @@ func (l *Bodies) endLoanLocked(number uint64) {
 	if x := l.loans[number]; x.window != nil {
 		x.window.add(-len(x.content))
 	}
-	if delete(l.loans, number); len(l.loans) == 0 {
+	delete(l.loans, number)
+	if len(l.loans) == 0 {
 		l.idle.Broadcast()
 	}
 }

@@ -180,7 +180,8 @@ func (c *calls) abandon(id uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w, ok := c.pending[id]
-	if delete(c.pending, id); ok && w.callbacks != nil {
+	delete(c.pending, id)
+	if ok && w.callbacks != nil {
 		c.pending[id] = pendingCall{to: w.to, callbacks: w.callbacks}
 	}
 	return ok

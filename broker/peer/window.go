@@ -77,7 +77,8 @@ func (w *Window) serveWaiters() {
 func (w *Window) nextWaiter() (turn func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.serving = w.used < w.limit && len(w.waiters) > 0; !w.serving {
+	w.serving = w.used < w.limit && len(w.waiters) > 0
+	if !w.serving {
 		return nil
 	}
 	turn, w.waiters[0] = w.waiters[0], nil

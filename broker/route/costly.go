@@ -57,7 +57,8 @@ func (c *costlyMatchCache) lookup(key []byte, hit func(*meta.Binding)) bool {
 func (c *costlyMatchCache) store(key []byte, dests []*meta.Binding) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.size += len(key) + len(dests); c.size > maxCostlyCacheSize || c.entries == nil {
+	c.size += len(key) + len(dests)
+	if c.size > maxCostlyCacheSize || c.entries == nil {
 		c.entries, c.size = map[string][]*meta.Binding{}, len(key)+len(dests)
 	}
 	c.entries[string(key)] = dests

@@ -40,7 +40,8 @@ func (w *walk) dedupWindow(x *meta.Exchange, id mq.QueueID) (win queue.Window, o
 	}
 	win.ID = uint64(id)
 	keys, ttlMs := arguments.DedupCache(x, headers)
-	if win.Keys = keys; ttlMs > 0 {
+	win.Keys = keys
+	if ttlMs > 0 {
 		win.ExpiresMs = w.router.nowMs() + min(ttlMs, math.MaxInt64/2)
 	}
 	return win, true

@@ -31,7 +31,8 @@ func (x index[Key]) add(key Key, c *consumer) {
 }
 
 func (x index[Key]) remove(key Key, c *consumer) {
-	if delete(x[key], c.id); len(x[key]) == 0 {
+	delete(x[key], c.id)
+	if len(x[key]) == 0 {
 		delete(x, key)
 	}
 }

@@ -17,7 +17,8 @@ func TestTracerDropsEventsBeyondItsBounds(t *testing.T) {
 		b.Trace(traceEvent{VHost: "/", Content: c})
 	}
 	big := append(mq.NewContent("", "q", []byte{0, 0}, maxTraceBytes), strings.Repeat("x", maxTraceBytes)...)
-	if b.mu.Lock(); len(b.waiting) != maxTraceEvents || b.dropped != 5 {
+	b.mu.Lock()
+	if len(b.waiting) != maxTraceEvents || b.dropped != 5 {
 		t.Errorf("queued = %d, dropped = %d, want a full queue and 5", len(b.waiting), b.dropped)
 	}
 	b.waiting, b.bytes = nil, 0

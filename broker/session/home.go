@@ -163,7 +163,8 @@ func (h *Home) Frame(from mq.NodeID, kind byte, frame []byte, p *fields.Reader) 
 	case peer.FrameAgain:
 		h.tracker.handleResend(from, p)
 	case peer.FrameResults:
-		if h.Outboxes.Results(p, func(g mq.GroupID) { h.tracker.resume(g, from) }); p.Err() != nil {
+		h.Outboxes.Results(p, func(g mq.GroupID) { h.tracker.resume(g, from) })
+		if p.Err() != nil {
 			h.slog.Warn("dropped malformed publish results")
 		}
 	case peer.FrameDeliver:

@@ -156,7 +156,8 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, sure, blockable bo
 		w = outbox.Join(len(targets), w)
 	}
 	for i := range targets {
-		if m.Content = p.Content; len(whole) != len(p.Content) && (targets[i].KeepMs > 0 || s.home.meta.View().Level() >= meta.LevelBlindKeys) {
+		m.Content = p.Content
+		if len(whole) != len(p.Content) && (targets[i].KeepMs > 0 || s.home.meta.View().Level() >= meta.LevelBlindKeys) {
 			m.Content = whole // its BCC keys are needed to route it after a delay, or as a dead letter
 		}
 		if len(targets[i].Windows) > 0 {

@@ -124,7 +124,8 @@ func (r *registry) countLocked(s *Session, channels bool, n int64) {
 	for _, vhost := range slices.Compact([]string{"", s.vhost}) {
 		for _, user := range slices.Compact([]string{"", s.user}) {
 			key := scope{vhost, user, channels}
-			if r.counts[key] += n; r.counts[key] == 0 {
+			r.counts[key] += n
+			if r.counts[key] == 0 {
 				delete(r.counts, key)
 			}
 		}

@@ -196,7 +196,8 @@ type returnBatch struct {
 func (r returnBatch) release() peer.Unacked {
 	seqs := make([]mq.Seq, len(r.held))
 	for i := range r.held {
-		if seqs[i] = r.held[i].Seq; r.c != nil {
+		seqs[i] = r.held[i].Seq
+		if r.c != nil {
 			r.c.release(seqs[i], seqs[i])
 		}
 	}

@@ -60,7 +60,8 @@ func (q *unroutedQueue) await(ctx context.Context) error {
 func (q *unroutedQueue) take() (all []*mq.Publish) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if all, q.waiting = q.waiting, nil; all == nil {
+	all, q.waiting = q.waiting, nil
+	if all == nil {
 		q.active.Store(false)
 		close(q.drained)
 	}
@@ -89,7 +90,8 @@ func newUnroutedSet(a *budget.Account) *unroutedSet {
 func (set *unroutedSet) track(q *unroutedQueue, change int) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	if set.queues[q] += change; set.queues[q] == 0 {
+	set.queues[q] += change
+	if set.queues[q] == 0 {
 		delete(set.queues, q)
 	}
 }
@@ -112,7 +114,8 @@ func (s *Session) publishOrHold(ctx context.Context, p *mq.Publish) (mq.Outcome,
 	if !s.unrouted.active.Load() {
 		waitCtx, cancel := context.WithTimeout(ctx, holdAfter)
 		err := lease.Await(waitCtx)
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			return s.publish(ctx, p, true, true)
 		}
 	}
@@ -157,7 +160,8 @@ func (s *Session) hold(ctx context.Context, p *mq.Publish) (bool, error) {
 		return false, nil
 	}
 	kept := *p
-	if kept.Waits = nil; p.Mark != nil {
+	kept.Waits = nil
+	if p.Mark != nil {
 		kept.Mark = new(*p.Mark)
 	}
 	q.waiting, q.bytes = append(q.waiting, &kept), q.bytes+heldBytes(p)

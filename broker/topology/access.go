@@ -52,7 +52,8 @@ func Login(ctx context.Context, m Catalog, passwords *PasswordChecker, c mq.Cred
 			return mq.User{}, err
 		}
 		if v := m.View(); u != nil && p.Hash != "" { // the password may have changed during a slow check
-			if u = v.User(c.User); u != nil && !passwords.Good(v, u, p) {
+			u = v.User(c.User)
+			if u != nil && !passwords.Good(v, u, p) {
 				p = meta.Password{}
 			}
 		}

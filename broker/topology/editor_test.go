@@ -530,7 +530,8 @@ func TestCheckDeclarationReportsPluginExchangeTypes(t *testing.T) {
 	for kind, want := range map[string]mq.Code{"x-jms-topic": mq.NotImplemented, "topci": mq.PreconditionFailed, "": mq.PreconditionFailed, "topic": 0} {
 		var refused *mq.Error
 		err := o.CheckDeclaration("/", mq.ExchangeDeclare{Name: "x", Type: kind})
-		if errors.As(err, &refused); refused == nil && want != 0 || refused != nil && refused.Code != want {
+		errors.As(err, &refused)
+		if refused == nil && want != 0 || refused != nil && refused.Code != want {
 			t.Errorf("type %q: %v, want %d", kind, err, want)
 		}
 	}

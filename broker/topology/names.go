@@ -66,7 +66,8 @@ func generateName(args mq.Table) (string, error) {
 	case !utf8.ValidString(prefix): // clients could not refer to the queue
 		return "", mq.Errorf(mq.PreconditionFailed, "invalid arg '%s': not UTF-8", namePrefixArg)
 	}
-	if prefix = Clean(prefix); prefix == "" {
+	prefix = Clean(prefix)
+	if prefix == "" {
 		prefix = generatedPrefix
 	}
 	if prefix != generatedPrefix {

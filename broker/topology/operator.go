@@ -147,11 +147,13 @@ func splitBatches(ops []meta.Op) iter.Seq[[]meta.Op] {
 			end, safeEnd := 0, 0
 			for size := 0; end < min(len(ops), maxBatchOps) && size < maxChangeBytes; {
 				size += len(meta.AppendOps(nil, ops[end]))
-				if end++; end == len(ops) || !arePoliciesOfOneVHost(ops[end-1], ops[end]) {
+				end++
+				if end == len(ops) || !arePoliciesOfOneVHost(ops[end-1], ops[end]) {
 					safeEnd = end
 				}
 			}
-			if end = cmp.Or(safeEnd, end); !yield(ops[:end:end]) {
+			end = cmp.Or(safeEnd, end)
+			if !yield(ops[:end:end]) {
 				return
 			}
 			ops = ops[end:]

@@ -26,7 +26,8 @@ func newCheckerFixture(t *testing.T) *checkerFixture {
 		if !p.Slow() {
 			return p.Is(password)
 		}
-		if b.slow++; b.onSlowCompare != nil {
+		b.slow++
+		if b.onSlowCompare != nil {
 			b.onSlowCompare()
 		}
 		return p.Hash == slowHash(password).Hash

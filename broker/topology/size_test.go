@@ -29,7 +29,8 @@ func TestSplitBatchesBySize(t *testing.T) {
 	ops := slices.Repeat([]meta.Op{meta.SettingPut{Name: "s", Value: strings.Repeat("v", maxSettingBytes)}}, 100)
 	n := 0
 	for batch := range splitBatches(ops) {
-		if n += len(batch); len(meta.AppendOps(nil, batch...)) > 2*maxChangeBytes {
+		n += len(batch)
+		if len(meta.AppendOps(nil, batch...)) > 2*maxChangeBytes {
 			t.Errorf("an entry has %d changes of %d bytes", len(batch), maxSettingBytes)
 		}
 	}

@@ -71,7 +71,8 @@ func undoOps(ops []meta.Op, results []meta.Result) (undo []meta.Op, failure erro
 			}
 		case meta.QueueDeclare:
 			d, _ := r.Value.(meta.Declared)
-			if created = d.Created; !created {
+			created = d.Created
+			if !created {
 				failure = firstError(failure, meta.NameTaken("queue", op.VHost, op.Name))
 			}
 		case meta.Bind:

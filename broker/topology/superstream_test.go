@@ -103,7 +103,8 @@ func TestDelayedDeleteKeepsRecreatedSuperStream(t *testing.T) {
 		hadQueue bool
 	}{{meta.LevelFreeNames - 1, false}, {meta.LevelFreeNames, false}, {meta.LevelFreeNames, true}} {
 		f, create := newSuperStream(t, c.level)
-		if create(); c.hadQueue {
+		create()
+		if c.hadQueue {
 			f.mustChange(mq.QueueBind{Exchange: "s", Queue: "q"})
 		}
 		refusal := deleteLate(t, f, func() { f.mustChange(mq.SuperStreamDelete{Name: "s"}); create() })

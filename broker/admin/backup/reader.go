@@ -76,7 +76,8 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata) (*Reader, error) {
 			r.view = after.View()
 			return r, nil
 		}
-		if r.Close(ctx); err != nil {
+		r.Close(ctx)
+		if err != nil {
 			return nil, err
 		}
 		before = after

@@ -75,14 +75,16 @@ func (l *fakeQueues) Browse(ctx context.Context, q *meta.Queue, query browse.Que
 		return browse.Page{Messages: all[max(0, len(all)-1):]}, nil
 	}
 	at, _ := slices.BinarySearchFunc(all, query.From, func(m browse.Message, seq mq.Seq) int { return int(m.Seq) - int(seq) })
-	if all = all[at:]; uint64(len(all)) > query.Count {
+	all = all[at:]
+	if uint64(len(all)) > query.Count {
 		all, page.Next = all[:query.Count], all[query.Count].Seq
 	}
 	for _, m := range all {
 		m.DeadLetter = query.Stored && !l.old
 		page.Messages = append(page.Messages, m)
 	}
-	if l.body += query.BodyBytes * uint64(len(all)); query.Bare {
+	l.body += query.BodyBytes * uint64(len(all))
+	if query.Bare {
 		l.listed += len(all)
 	} else {
 		l.read += len(all)
@@ -183,7 +185,8 @@ func TestOtherQueuesAreProbedOncePerMinute(t *testing.T) {
 			t.Errorf("an empty queue: %+v", r)
 		}
 		l.add("other", "a", "maxlen", 20)
-		if l.scan(t, in, "other"); l.read > 0 {
+		l.scan(t, in, "other")
+		if l.read > 0 {
 			t.Errorf("%d messages were read before the next probe was due", l.read)
 		}
 		<-time.After(probeInterval)

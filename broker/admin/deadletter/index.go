@@ -191,7 +191,8 @@ func compareSeq(e entry, seq mq.Seq) int { return cmp.Compare(e.seq, seq) }
 
 // extend reads the headers of the messages after the last entry, up to extent.newest or a bound.
 func (x *index) extend(ctx context.Context, q *meta.Queue, until time.Time) error {
-	if x.complete = x.lastSeq() >= x.extent.newest; x.complete {
+	x.complete = x.lastSeq() >= x.extent.newest
+	if x.complete {
 		return nil
 	}
 	causes := map[unique.Handle[browse.Cause]]bool{}
@@ -211,7 +212,8 @@ func (x *index) extend(ctx context.Context, q *meta.Queue, until time.Time) erro
 				break
 			}
 			if e.dead {
-				if causes[e.cause] = true; len(causes) > causesMax {
+				causes[e.cause] = true
+				if len(causes) > causesMax {
 					return nil
 				}
 			}
@@ -249,7 +251,8 @@ func (x *index) summarize() Report {
 		if e.leaving {
 			continue
 		}
-		if r.Scanned++; e.unverified {
+		r.Scanned++
+		if e.unverified {
 			r.Unverified++
 		}
 		if !e.dead {

@@ -182,7 +182,8 @@ func (m *Mover) execute(x *job) error {
 				return err
 			}
 		}
-		if m.throttle(x, m.movedCount(x)-before, time.Since(start)); m.ctx.Err() != nil {
+		m.throttle(x, m.movedCount(x)-before, time.Since(start))
+		if m.ctx.Err() != nil {
 			return m.ctx.Err()
 		}
 	}

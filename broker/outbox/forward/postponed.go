@@ -41,7 +41,8 @@ func (f *Forwarder) takePostponed(source mq.QueueID) []transfer {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	pending := f.postponed[source]
-	if f.postponed[source] = nil; len(pending) == 0 {
+	f.postponed[source] = nil
+	if len(pending) == 0 {
 		delete(f.postponed, source)
 	}
 	return pending
@@ -51,11 +52,13 @@ func (f *Forwarder) takePostponed(source mq.QueueID) []transfer {
 func (f *Forwarder) retryLater(source mq.QueueID, pending []transfer) {
 	time.AfterFunc(retryInterval, func() {
 		for !f.closed() {
-			if pending = f.enqueueInOrder(pending); len(pending) > 0 {
+			pending = f.enqueueInOrder(pending)
+			if len(pending) > 0 {
 				f.retryLater(source, pending)
 				return
 			}
-			if pending = f.takePostponed(source); len(pending) == 0 {
+			pending = f.takePostponed(source)
+			if len(pending) == 0 {
 				return
 			}
 		}

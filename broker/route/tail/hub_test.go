@@ -169,7 +169,8 @@ func TestTapExpiresWithLease(t *testing.T) {
 			t.Error("the interruption is not reported")
 		}
 		r.Close = true
-		if r.read(); r.hub.Active() {
+		r.read()
+		if r.hub.Active() {
 			t.Error("the tap is open after its last read")
 		}
 	})
@@ -205,7 +206,8 @@ func BenchmarkMessage(b *testing.B) {
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
 				if r.hub.Active() {
-					if r.hub.Enqueued(m); i%batchMax == 0 && !c.unread {
+					r.hub.Enqueued(m)
+					if i%batchMax == 0 && !c.unread {
 						r.read()
 					}
 				}

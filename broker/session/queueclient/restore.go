@@ -143,7 +143,8 @@ func (c *restoreConfirmer) Confirm(_ uint64, o mq.Outcome) {
 	default:
 		c.failed = true
 	}
-	if c.remaining--; c.remaining == 0 {
+	c.remaining--
+	if c.remaining == 0 {
 		close(c.done)
 	}
 }

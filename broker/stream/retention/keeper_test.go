@@ -66,7 +66,8 @@ func (f *fixture) check() { _ = f.keeper.check(f.t.Context()) }
 
 func (f *fixture) wantFirst(want uint64) {
 	f.t.Helper()
-	if f.check(); f.streams.Stream(f.id).Stats().First != want {
+	f.check()
+	if f.streams.Stream(f.id).Stats().First != want {
 		f.t.Errorf("got %+v, want the first offset %d", f.streams.Stream(f.id).Stats(), want)
 	}
 }
@@ -131,7 +132,8 @@ func TestKeepsSegmentsThatAreSealedDuringTheConfirmation(t *testing.T) {
 func TestConfiguresByPolicy(t *testing.T) {
 	f := newFixture(t)
 	f.setPolicy("stream-filter-size-bytes", int64(32))
-	if f.check(); f.streams.Stream(f.id).Config() != (stream.Config{SegmentBytes: 1, FilterBytes: 32}) {
+	f.check()
+	if f.streams.Stream(f.id).Config() != (stream.Config{SegmentBytes: 1, FilterBytes: 32}) {
 		t.Errorf("got %+v", f.streams.Stream(f.id).Config())
 	}
 }
@@ -143,7 +145,8 @@ func TestNoMetadataRequestWithoutWork(t *testing.T) {
 	f.requests = 0
 	f.check()
 	f.follows, f.nowMs = true, 1e9
-	if f.check(); f.requests != 0 {
+	f.check()
+	if f.requests != 0 {
 		t.Errorf("%d requests to the metadata leader", f.requests)
 	}
 }

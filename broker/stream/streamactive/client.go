@@ -135,7 +135,8 @@ func (r *reporter) run() {
 		case <-r.client.ctx.Done():
 			return
 		}
-		if pause = reportInterval; !r.report() {
+		pause = reportInterval
+		if !r.report() {
 			pause = peer.CallRetryMin
 		}
 		if r.retire() {

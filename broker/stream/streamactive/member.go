@@ -32,7 +32,8 @@ func (m *member) applyLocked(v verdict, until time.Time) {
 		return
 	}
 	if m.rank == 0 {
-		if m.rank = v.rank; v.rank == 0 {
+		m.rank = v.rank
+		if v.rank == 0 {
 			m.joined <- errOtherPartition
 			m.removeLocked()
 			return

@@ -62,7 +62,8 @@ func TestStoppingConsumerHoldsBackItsSuccessor(t *testing.T) {
 func TestLateRenewalStartsNoTurn(t *testing.T) {
 	m := &member{Consumer: *consumer(1, waiting), reported: active, turns: make(chan context.Context, 1), client: NewClient(nil, nil)}
 	defer m.client.Close()
-	if m.applyLocked(verdict{rank: 1, granted: true}, time.Now().Add(time.Hour)); m.Active() {
+	m.applyLocked(verdict{rank: 1, granted: true}, time.Now().Add(time.Hour))
+	if m.Active() {
 		t.Error("the consumer is active")
 	}
 }

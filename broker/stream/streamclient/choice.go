@@ -41,7 +41,8 @@ func (c *cursor) chooseFirst() {
 		return
 	}
 	up := c.client.Peers.Peers()
-	if up = slices.DeleteFunc(slices.Clone(c.client.replicasOf(c.queue.Group)), func(n mq.NodeID) bool { return !slices.Contains(up, n) }); len(up) > 0 {
+	up = slices.DeleteFunc(slices.Clone(c.client.replicasOf(c.queue.Group)), func(n mq.NodeID) bool { return !slices.Contains(up, n) })
+	if len(up) > 0 {
 		c.node = up[rand.IntN(len(up))]
 	}
 }
@@ -124,7 +125,8 @@ func (c *cursor) failOver(ctx context.Context, cause error) error {
 	}
 	c.use(next)
 	c.remote = remoteSource{}
-	if c.failures++; c.failures < len(all) {
+	c.failures++
+	if c.failures < len(all) {
 		return nil
 	}
 	pause := time.NewTimer(min(time.Duration(c.failures)*retryMin, retryMax))
@@ -169,7 +171,8 @@ func (c *Client) extents(s *shared) map[mq.NodeID]streamlog.Extent {
 	if time.Since(v.refreshedAt) < pollTimeout {
 		return known
 	}
-	if v.refreshedAt = time.Now(); v.extents == nil {
+	v.refreshedAt = time.Now()
+	if v.extents == nil {
 		v.extents = map[mq.NodeID]streamlog.Extent{}
 	}
 	nodes := c.replicasOf(s.queue.Group)

@@ -100,7 +100,8 @@ func (c *Client) acquire(q *meta.Queue) *shared {
 func (c *Client) release(s *shared) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s.users--; s.users == 0 {
+	s.users--
+	if s.users == 0 {
 		s.end()
 		delete(c.open, s.queue.ID)
 	}

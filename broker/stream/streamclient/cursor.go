@@ -147,7 +147,8 @@ func (c *cursor) fill(ctx context.Context) error {
 			return err
 		}
 	}
-	if c.consumed = false; c.needed == 0 {
+	c.consumed = false
+	if c.needed == 0 {
 		c.readSize = c.client.fairReadSize()
 	}
 	if err := c.awaitSpace(ctx); err != nil {
@@ -186,7 +187,8 @@ func (c *cursor) extend(n int) ([]byte, error) {
 		}
 		c.setBuffer(append(c.client.Peers.Buffers().Get(size), c.unread...), size)
 	}
-	if c.unpaced += n; n < c.readSize {
+	c.unpaced += n
+	if n < c.readSize {
 		c.unpaced = 0
 	}
 	c.unread = c.unread[:len(c.unread)+n]

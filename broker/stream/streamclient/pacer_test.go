@@ -73,11 +73,13 @@ func TestContentionNeedsEntriesAndWaits(t *testing.T) {
 	var applied atomic.Uint64
 	contended := Contention(applied.Load)
 	contended()
-	if saturate(); contended() {
+	saturate()
+	if contended() {
 		t.Error("a busy node that applies no entries reports contention")
 	}
 	applied.Add(1)
-	if saturate(); !contended() {
+	saturate()
+	if !contended() {
 		t.Error("a busy node that applies entries reports no contention")
 	}
 }

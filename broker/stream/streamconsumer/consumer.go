@@ -93,7 +93,8 @@ func (c *Consumer) Start(id mq.ConsumerID, flow *peer.Flow, deliver func(mq.Deli
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.flow = flow
-	if c.started = !c.stopped; c.started {
+	c.started = !c.stopped
+	if c.started {
 		go c.run(id, deliver)
 	}
 }

@@ -69,7 +69,8 @@ func (x *Export) Await(ctx context.Context) error {
 // locate maps a position in the concatenated chunks of a stream to a file. ok is false at the end.
 func (x *Export) locate(s *Exported, position int64) (in span, at int64, ok bool) {
 	for _, segment := range s.segments {
-		if at = position + int64(chunk.SegmentHeadBytes); at < segment.End {
+		at = position + int64(chunk.SegmentHeadBytes)
+		if at < segment.End {
 			return span{Segment: segment, folder: x.folder}, at, true
 		}
 		position = at - segment.End

@@ -59,7 +59,8 @@ func TestExportAwaitsWriteOrDeletion(t *testing.T) {
 			x, done := r.Export(), make(chan error, 1)
 			defer x.Release()
 			go func() { done <- x.Await(t.Context()) }()
-			if synctest.Wait(); len(done) > 0 {
+			synctest.Wait()
+			if len(done) > 0 {
 				t.Fatal("Await returned before the write")
 			}
 			r.Apply(stream.LogEntry{Term: 1, Index: 2}, &queue.Effects{Deleted: deleted})

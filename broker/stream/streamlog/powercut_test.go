@@ -57,7 +57,8 @@ func start(t *testing.T, fs *vfs.Mem, older bool) (*replica, *snapshot.Store) {
 	store, err := snapshot.Open(fs, "/group/snapshots", 2, slog.New(slog.DiscardHandler))
 	r.must(err)
 	all, err := store.List()
-	if r.must(err); len(all) == 0 {
+	r.must(err)
+	if len(all) == 0 {
 		return r, store
 	}
 	if older {

@@ -34,7 +34,8 @@ func (r *Replica) Serve(id mq.QueueID, query *fields.Reader) ([]byte, error) {
 	}
 	var x Response
 	r.Inspect(id, func(st *stream.Stream) {
-		if x.Stats, x.Applied = st.Stats(), r.applied; st != nil {
+		x.Stats, x.Applied = st.Stats(), r.applied
+		if st != nil {
 			x.Sequence, x.HasSequence = st.Sequence(name)
 			x.Offset, x.HasOffset = st.Offset(name)
 			x.Imported = st.Imported()

@@ -259,7 +259,8 @@ func (r *Replica) await(ctx context.Context, id mq.QueueID, ready func() bool) e
 		case <-ctx.Done():
 		}
 		r.mu.Lock()
-		if w.readers--; w.readers == 0 && r.waits[id] == w {
+		w.readers--
+		if w.readers == 0 && r.waits[id] == w {
 			delete(r.waits, id)
 		}
 	}

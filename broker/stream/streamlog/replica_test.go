@@ -145,7 +145,8 @@ func TestSeekWaitsForWrite(t *testing.T) {
 		synctest.Wait()
 		early := found.Load()
 		r.Write()
-		if synctest.Wait(); early != 0 || found.Load() != 2 || r.damage != nil {
+		synctest.Wait()
+		if early != 0 || found.Load() != 2 || r.damage != nil {
 			t.Errorf("%d found before the write, %d after; damage %v", early, found.Load(), r.damage)
 		}
 	})

@@ -26,7 +26,8 @@ func (d *direct[D]) add(e *cow.Edit, b *Binding[D]) {
 
 func (d *direct[D]) remove(e *cow.Edit, b *Binding[D]) {
 	dests, _ := d.byKey.get([]byte(b.Key))
-	if dests.Delete(e, b.Dest); dests.Len() > 0 {
+	dests.Delete(e, b.Dest)
+	if dests.Len() > 0 {
 		d.byKey.put(e, b.Key, dests)
 	} else {
 		d.byKey.delete(e, b.Key)

@@ -196,7 +196,8 @@ func TestTopicAgreesWithNaiveMatcher(t *testing.T) {
 		got := []int{}
 		m.Match(&message{keys: []string{key}}, func(d int) { got = append(got, d) })
 		slices.Sort(got)
-		if got = slices.Compact(got); !slices.Equal(got, want) {
+		got = slices.Compact(got)
+		if !slices.Equal(got, want) {
 			t.Fatalf("key %q: got %v, want %v of %v", key, got, want, bindings)
 		}
 	})

@@ -98,7 +98,8 @@ func (h *headers[D]) remove(e *cow.Edit, b *Binding[D]) {
 		if !known {
 			continue
 		}
-		if bindings.Delete(e, c); bindings.Len() > 0 {
+		bindings.Delete(e, c)
+		if bindings.Len() > 0 {
 			h.index.Put(e, at, bindings)
 		} else {
 			h.index.Delete(e, at)

@@ -39,7 +39,8 @@ func (r *localRandom[D]) Match(m Message[D], hit func(D)) {
 				nearest, seen = place, 0
 			}
 			// Reservoir sampling: the n-th candidate replaces the pick with probability 1/n.
-			if seen++; m.Random(seen) == 0 {
+			seen++
+			if m.Random(seen) == 0 {
 				pick = dest
 			}
 		}

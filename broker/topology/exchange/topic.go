@@ -101,7 +101,8 @@ func (m *topicMatch[D]) visit(n *topicNode[D], at uint64) {
 		return
 	}
 	for _, word := range n.words {
-		if at = m.follow(word, at); at == 0 {
+		at = m.follow(word, at)
+		if at == 0 {
 			return
 		}
 	}
@@ -111,7 +112,8 @@ func (m *topicMatch[D]) visit(n *topicNode[D], at uint64) {
 	if n.hash != nil {
 		m.visit(n.hash, m.follow(anyWords, at))
 	}
-	if at = m.follow(oneWord, at); at == 0 {
+	at = m.follow(oneWord, at)
+	if at == 0 {
 		return
 	}
 	if n.star != nil {

@@ -72,7 +72,8 @@ func (t *topic[D]) internWords(e *cow.Edit, pattern string, delta int) (ids []ui
 			t.lastWordID++
 			w.id = t.lastWordID
 		}
-		if w.refs += delta; w.refs > 0 {
+		w.refs += delta
+		if w.refs > 0 {
 			t.vocabulary.put(e, word, w)
 		} else {
 			t.vocabulary.delete(e, word)
@@ -134,7 +135,8 @@ func (t *topic[D]) insert(e *cow.Edit, n *topicNode[D], pattern []uint64, dest D
 		n = t.split(e, n, same)
 	}
 	n.needs &= needsOf(pattern)
-	if pattern = pattern[same:]; len(pattern) == 0 {
+	pattern = pattern[same:]
+	if len(pattern) == 0 {
 		n.dests.Put(e, dest)
 	} else {
 		n.setChild(e, pattern[0], t.insert(e, n.child(pattern[0]), pattern[1:], dest))
@@ -158,7 +160,8 @@ func (n *topicNode[D]) prune(e *cow.Edit, pattern []uint64, dest D) *topicNode[D
 		return n
 	}
 	n = n.mutable(e)
-	if pattern = pattern[len(n.words):]; len(pattern) == 0 {
+	pattern = pattern[len(n.words):]
+	if len(pattern) == 0 {
 		n.dests.Delete(e, dest)
 	} else {
 		n.setChild(e, pattern[0], n.child(pattern[0]).prune(e, pattern[1:], dest))
