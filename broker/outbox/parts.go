@@ -28,7 +28,7 @@ const (
 )
 
 // partsQueue is the FIFO of messages that are sent in parts. It needs no limit of its own: each publisher
-// blocks on its one message, and dead letters are bounded by deadLettersInFlightBytes.
+// blocks on its one message, and the senders of dead letters bound their bytes in flight.
 type partsQueue struct {
 	waiting     []*largeMessage
 	total       uint64 // messages ever queued
