@@ -110,12 +110,12 @@ func decode(b []byte, to any) error {
 
 // AskAll runs ask for all reachable peers concurrently, and returns when all have finished. It passes
 // each result to merge as it arrives, one at a time.
-func AskAll[T any](t Transport, ask func(peer string) (T, error), merge func(peer string, result T, err error)) {
+func AskAll[T any](t Transport, call func(peer string) (T, error), merge func(peer string, result T, err error)) {
 	var mu sync.Mutex
 	var calls sync.WaitGroup
 	for _, peer := range t.Peers() {
 		calls.Go(func() {
-			result, err := ask(peer)
+			result, err := call(peer)
 			mu.Lock()
 			defer mu.Unlock()
 			merge(peer, result, err)

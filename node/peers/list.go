@@ -73,8 +73,8 @@ func (l List[T]) Ask(ctx context.Context, t Transport, peer string, f Filter) ([
 
 // AppendAll appends the lists of all peers that respond to this node's own.
 func (l List[T]) AppendAll(ctx context.Context, n Network, own []T, f Filter) []T {
-	AskAll(n, func(peer string) ([]T, error) { return l.Ask(ctx, n, peer, f) }, func(peer string, theirs []T, err error) {
-		if own = append(own, theirs...); err != nil {
+	AskAll(n, func(peer string) ([]T, error) { return l.Ask(ctx, n, peer, f) }, func(peer string, items []T, err error) {
+		if own = append(own, items...); err != nil {
 			n.Log.Warn("a node did not respond and is omitted from the listing", "peer", peer, "err", err)
 		}
 	})
@@ -83,19 +83,19 @@ func (l List[T]) AppendAll(ctx context.Context, n Network, own []T, f Filter) []
 
 // Handle serves this node's list.
 func (l List[T]) Handle(t Transport, list func(context.Context, Filter) []T) {
-	type reading struct {
+	type pageKey struct {
 		peer string
 		listRequest
 	}
-	var remainders Remainders[reading, T]
+	var remainders Remainders[pageKey, T]
 	Call[listRequest, listPage[json.RawMessage]](l).Handle(t, func(ctx context.Context, from string, r listRequest) (p listPage[json.RawMessage], err error) {
-		rest := remainders.Take(reading{from, r}, func() []T {
+		rest := remainders.Take(pageKey{from, r}, func() []T {
 			all := list(ctx, r.Filter)
 			return all[min(r.After, uint64(len(all))):]
 		})
 		if p.Items, err = FillPage(len(rest), func(i int) any { return rest[i] }); err == nil && len(p.Items) < len(rest) {
 			p.Next = r.After + uint64(len(p.Items))
-			remainders.Keep(reading{from, listRequest{r.Filter, p.Next}}, rest[len(p.Items):])
+			remainders.Keep(pageKey{from, listRequest{r.Filter, p.Next}}, rest[len(p.Items):])
 		}
 		return p, err
 	})
