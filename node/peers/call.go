@@ -1,6 +1,6 @@
-// Package peers sends typed requests to the other nodes of a cluster, and handles theirs. It has the
-// numbers of all such requests, the concurrent call of all peers, and paging. It does not know what
-// a request means. Numbers and encodings never change, because old nodes work beside new ones.
+// Package peers sends typed requests to the other nodes of a cluster and serves their requests. It defines
+// the request numbers and provides concurrent fan-out and paging. It does not interpret requests. Numbers and
+// encodings never change, because a cluster can mix old and new builds.
 package peers
 
 import (
@@ -14,7 +14,7 @@ import (
 	"warren/cluster/rpc"
 )
 
-// The numbers of the requests. Add new ones at the end.
+// Request numbers. Add new ones at the end.
 const (
 	Applied         = rpc.KindNode + iota // the applied index of a group
 	Connections                           // a page of client connections
@@ -43,24 +43,24 @@ const (
 // ErrMalformed is the error for a request or a response that cannot be decoded.
 var ErrMalformed = errors.New("malformed request or response")
 
-// IsUnknown reports whether a peer runs an older build that lacks a request.
+// IsUnknown reports whether err means that the peer runs an older build that does not support the request.
 func IsUnknown(err error) bool { return rpc.IsUnknownCall(err) }
 
-// Transport carries requests between nodes. A *cluster.Cluster is one.
+// Transport carries requests between nodes. *cluster.Cluster implements it.
 type Transport interface {
 	Peers() []string
 	Call(ctx context.Context, peer string, kind uint8, request []byte) ([]byte, error)
 	OnCall(kind uint8, h rpc.Handler)
 }
 
-// Network is a Transport, and the log for peers that do not respond.
+// Network is a Transport with a logger for peers that do not respond.
 type Network struct {
 	Transport
 	Log *slog.Logger
 }
 
-// Call is the number of a request, with its types. Both are encoded as JSON, except that a []byte is
-// sent as it is.
+// Call is a request number with its request and response types. Both are encoded as JSON, except that a
+// []byte is sent unchanged.
 type Call[Request, Response any] uint8
 
 // Ask sends a request to one peer, and waits for the response.
@@ -108,7 +108,7 @@ func decode(b []byte, to any) error {
 	return json.Unmarshal(b, to)
 }
 
-// AskAll runs ask for all reachable peers concurrently, and returns when all have finished. It passes
+// CallAll runs call for all reachable peers concurrently and returns when all calls have finished. It passes
 // each result to merge as it arrives, one at a time.
 func AskAll[T any](t Transport, call func(peer string) (T, error), merge func(peer string, result T, err error)) {
 	var mu sync.Mutex

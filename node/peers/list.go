@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 )
 
-// PageBytesMax is the size of one page of a list: well below the limit of a response. A single item
-// may exceed it, such as a connection with a frame full of client properties.
+// PageBytesMax is the maximum size of a page, well below the response size limit. A single item may exceed
+// it, such as a connection with a frame full of client properties.
 const PageBytesMax = 1 << 20
 
-// ReadPages fetches pages from cursor 0 on, until the cursor stops advancing. The list may change
-// between two pages. After an error it returns the items that it has so far.
+// ReadPages fetches pages, starting at cursor 0, until the cursor stops advancing. The list may change
+// between pages. On error it also returns the items read so far.
 func ReadPages[T any](fetch func(after uint64) (items []T, next uint64, err error)) (all []T, err error) {
 	for after := uint64(0); ; {
 		items, next, err := fetch(after)
@@ -40,7 +40,7 @@ func FillPage(count int, item func(i int) any) (page []json.RawMessage, err erro
 	return page, nil
 }
 
-// List is the number of a request for a list of T, which is paged by position.
+// List is the request number for a list of T that is paged by position.
 type List[T any] uint8
 
 // Filter restricts a list to a vhost, or to one of its queues. Older builds ignore Queue.
@@ -71,7 +71,7 @@ func (l List[T]) Ask(ctx context.Context, t Transport, peer string, f Filter) ([
 	return all, nil
 }
 
-// AppendAll appends the lists of all peers that respond to this node's own.
+// AppendAll appends the lists of all responding peers to own, the local list.
 func (l List[T]) AppendAll(ctx context.Context, n Network, own []T, f Filter) []T {
 	AskAll(n, func(peer string) ([]T, error) { return l.Ask(ctx, n, peer, f) }, func(peer string, items []T, err error) {
 		if own = append(own, items...); err != nil {

@@ -12,9 +12,9 @@ import (
 	"warren/cluster/rpc"
 )
 
-// loopback has the peers "up", which is served by its own handlers, and "down", which fails.
+// loopback is a Transport with two peers: "up", served by the local handlers, and "down", which fails.
 type loopback struct {
-	// Wire has the requests to "up", each followed by its response.
+	// Wire records the requests to "up", each followed by its response.
 	Wire     []string
 	handlers [256]rpc.Handler
 }

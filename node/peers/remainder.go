@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// remainderTTL is how long the rest of a list waits for the request of its next page.
+// remainderTTL is how long the rest of a list is cached for the next page request.
 const remainderTTL = 2 * time.Second
 
-// Remainders keeps the unsent part of each list that a peer is reading. Building the list again for each
-// page would take quadratic time. K identifies the request for the next page, and its sender.
-// The zero value is ready, and safe for concurrent use.
+// Remainders caches the unsent part of each list that a peer is reading, because rebuilding the list for each
+// page would take quadratic time. K identifies the next page request and its sender. The zero value is ready
+// to use and safe for concurrent use.
 type Remainders[K comparable, T any] struct {
-	cache sync.Map // of []T by K
+	cache sync.Map // K -> []T
 }
 
 // Keep stores the rest of a list for one request.
