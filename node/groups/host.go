@@ -22,7 +22,7 @@ type host struct {
 
 // current confirms this node's metadata with their leader.
 func (h host) current(ctx context.Context) (meta.Current, error) {
-	ctx, cancel := context.WithTimeout(ctx, currentWait)
+	ctx, cancel := context.WithTimeout(ctx, currentTimeout)
 	defer cancel()
 	return h.broker.Current(ctx)
 }
@@ -39,7 +39,7 @@ func (h host) nodes(v *meta.View) (out []placement.Node) {
 	return out
 }
 
-func (h host) placed(v *meta.View) (out []placement.Group) {
+func (h host) placementGroups(v *meta.View) (out []placement.Group) {
 	for _, rec := range v.Groups() {
 		leader, _, _ := h.broker.Leader(rec.ID)
 		out = append(out, placement.Group{ID: uint64(rec.ID), Replicas: IDs(rec.Replicas), Leader: string(leader), Streams: rec.ID.Streams()})
@@ -47,11 +47,11 @@ func (h host) placed(v *meta.View) (out []placement.Group) {
 	return out
 }
 
-// leaving are the members of the cluster, and which of them are to give up their replicas: one that
+// nodesWithLeaving are the members of the cluster, and which of them are to give up their replicas: one that
 // has been down for a while, unless another one with replicas is down, too; and those that an operator takes out.
-func (h host) leaving(v *meta.View, after time.Duration) []placement.Node {
+func (h host) nodesWithLeaving(v *meta.View, after time.Duration) []placement.Node {
 	nodes := h.nodes(v)
-	lost := placement.Lost(nodes, h.placed(v))
+	lost := placement.Lost(nodes, h.placementGroups(v))
 	for i, n := range nodes {
 		if slices.Contains(lost, n.ID) && h.cluster.Silence(n.ID) > after {
 			nodes[i].Leaves = true
@@ -60,13 +60,13 @@ func (h host) leaving(v *meta.View, after time.Duration) []placement.Node {
 	return nodes
 }
 
-// awake are those of some nodes that are not in maintenance.
-func (h host) awake(ids []string) []string {
+// notInMaintenance are those of some nodes that are not in maintenance.
+func (h host) notInMaintenance(ids []string) []string {
 	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return h.broker.View().InMaintenance(mq.NodeID(id)) })
 }
 
-// names are those of some nodes, in order. One that is no member any more has its id only.
-func (h host) names(ids []string) []string {
+// nodeNames are those of some nodes, in order. One that is no member any more has its id only.
+func (h host) nodeNames(ids []string) []string {
 	names, v := slices.Clone(ids), h.broker.View()
 	for i, id := range ids {
 		if n := v.NodeByID(mq.NodeID(id)); n != nil {

@@ -8,18 +8,18 @@ import (
 	"time"
 )
 
-// leaderLogEvery is how often changes of leadership are summarized.
-const leaderLogEvery = time.Second
+// leaderLogInterval is how often changes of leadership are summarized.
+const leaderLogInterval = time.Second
 
 // LogLeadership logs the groups whose leadership this node has acquired or released, until ctx ends. A start or
 // a failover changes many groups at once, so they share a line. Each single change is logged at debug level.
 func (l *Leaders) LogLeadership(ctx context.Context) {
-	every := time.NewTicker(leaderLogEvery)
-	defer every.Stop()
+	ticker := time.NewTicker(leaderLogInterval)
+	defer ticker.Stop()
 	var before map[uint64]uint64
 	for {
 		select {
-		case <-every.C:
+		case <-ticker.C:
 		case <-ctx.Done():
 			return
 		}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestChangesOfLeadershipShareOneLogLine(t *testing.T) {
+func TestLeadershipChangesLoggedOnOneLine(t *testing.T) {
 	type led = map[uint64]uint64
 	for name, c := range map[string]struct {
 		before, now led

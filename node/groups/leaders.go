@@ -17,10 +17,10 @@ const (
 	// how long a node has to be connected without a break before it is given one:
 	// a flapping node would interrupt its queues.
 	LeaderHoldDown = 5 * time.Second
-	// transferMax is how long one leadership may take to change hands.
-	transferMax = 2 * time.Second
-	// heirsMax is how long the others may take to report whether they could lead a group.
-	heirsMax = time.Second
+	// transferTimeout is how long one leadership may take to change hands.
+	transferTimeout = 2 * time.Second
+	// candidateProbeTimeout is how long the others may take to report whether they could lead a group.
+	candidateProbeTimeout = time.Second
 )
 
 // Leaders transfers the leaderships of this node's replicas to other nodes.
@@ -36,18 +36,18 @@ func NewLeaders(r *Replicas) *Leaders { return &Leaders{r.host, r} }
 // leads too much.
 func (l *Leaders) Balance(ctx context.Context) {
 	v := l.broker.View() // an old one costs a needless transfer at worst
-	for _, m := range placement.Plan(l.nodes(v), l.placed(v), replication) {
+	for _, m := range placement.Plan(l.nodes(v), l.placementGroups(v), replicationFactor) {
 		group := l.replicas.Get(mq.GroupID(m.Group))
 		if m.Kind != placement.Transfer || group == nil {
 			continue
 		}
-		if _, leading := group.Leading(); !leading || group.LedFor() < LeaderHoldDown || !slices.Contains(l.votersBut(group), m.To) {
+		if _, leading := group.Leading(); !leading || group.LedFor() < LeaderHoldDown || !slices.Contains(l.otherReachableVoters(group), m.To) {
 			continue
 		}
 		if l.cluster.ConnectedFor(m.To) < LeaderHoldDown || !l.canLead(ctx, group, m.To) {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(ctx, transferMax)
+		ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 		err := group.TransferTo(ctx, m.To)
 		cancel()
 		if err != nil && !errors.Is(err, raftgroup.ErrTransferTried) {
@@ -70,20 +70,20 @@ func (l *Leaders) canLead(ctx context.Context, group *raftgroup.Group, id string
 // are intact. It reports whether no further transfer is possible.
 func (l *Leaders) TransferLeaderships(ctx context.Context) (done bool) {
 	done = true
-	rests := l.broker.View().InMaintenance(mq.NodeID(l.cluster.ID()))
+	inMaintenance := l.broker.View().InMaintenance(mq.NodeID(l.cluster.ID()))
 	turn := 0
 	for _, group := range l.replicas.All() {
-		if _, leading := group.Leading(); leading && (rests || l.replicas.Damage(mq.GroupID(group.ID())) != nil) {
-			ctx, cancel := context.WithTimeout(ctx, transferMax)
-			h := l.heirs(ctx, group, turn)
+		if _, leading := group.Leading(); leading && (inMaintenance || l.replicas.Damage(mq.GroupID(group.ID())) != nil) {
+			ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+			c := l.probeCandidates(ctx, group, turn)
 			turn++
-			able := l.awake(h.ready)
-			if len(able) == 0 {
-				able = l.awake(h.whole)
+			targets := l.notInMaintenance(c.ready)
+			if len(targets) == 0 {
+				targets = l.notInMaintenance(c.healthy)
 			}
-			if len(able) > 0 {
+			if len(targets) > 0 {
 				done = false // until it is seen not to lead
-				l.handOverOne(ctx, group, able)
+				l.transferToFirst(ctx, group, targets)
 			}
 			cancel()
 		}
@@ -98,57 +98,59 @@ func (l *Leaders) HandOver(ctx context.Context) {
 	turn := 0
 	for _, group := range l.replicas.All() {
 		if _, leading := group.Leading(); leading {
-			mine := turn
+			offset := turn
 			turn++
 			work.Go(func() {
-				h := l.heirs(ctx, group, mine)
-				l.handOverOne(ctx, group, slices.Concat(l.awake(h.ready), h.ready, l.awake(h.whole), h.whole, h.others))
+				c := l.probeCandidates(ctx, group, offset)
+				l.transferToFirst(ctx, group, slices.Concat(l.notInMaintenance(c.ready), c.ready, l.notInMaintenance(c.healthy), c.healthy, c.others))
 			})
 		}
 	}
 	work.Wait()
 }
 
-// heirs are the other voters of a group that can be reached.
-type heirs struct {
-	ready  []string // could lead at once; a node that is catching up would delay clients
-	whole  []string // report an intact replica, though it may be behind
-	others []string // report damage, or do not respond
+// transferCandidates are the other voters of a group that can be reached.
+type transferCandidates struct {
+	ready   []string // could lead at once; a node that is catching up would delay clients
+	healthy []string // report an intact replica, though it may be behind
+	others  []string // report damage, or do not respond
 }
 
-// heirs asks them concurrently, for heirsMax. The order rotates, so that no single node gets all
+// probeCandidates asks them concurrently, for candidateProbeTimeout. The order rotates, so that no single node gets all
 // leaderships.
-func (l *Leaders) heirs(ctx context.Context, group *raftgroup.Group, turn int) (h heirs) {
-	ctx, cancel := context.WithTimeout(ctx, heirsMax)
+func (l *Leaders) probeCandidates(ctx context.Context, group *raftgroup.Group, turn int) (c transferCandidates) {
+	ctx, cancel := context.WithTimeout(ctx, candidateProbeTimeout)
 	defer cancel()
-	all := slices.Sorted(slices.Values(l.votersBut(group)))
+	all := slices.Sorted(slices.Values(l.otherReachableVoters(group)))
 	if len(all) > 0 {
 		first := turn % len(all)
 		all = slices.Concat(all[first:], all[:first])
 	}
-	var asked sync.WaitGroup
-	asked.Go(func() { h.ready = those(all, func(id string) bool { return l.canLead(ctx, group, id) }) })
-	asked.Go(func() { h.whole = those(all, func(id string) bool { return l.cluster.Whole(ctx, id, group.ID()) }) })
-	asked.Wait()
-	h.others = slices.DeleteFunc(all, func(id string) bool { return slices.Contains(h.whole, id) })
-	return h
+	var wg sync.WaitGroup
+	wg.Go(func() { c.ready = filterParallel(all, func(id string) bool { return l.canLead(ctx, group, id) }) })
+	wg.Go(func() {
+		c.healthy = filterParallel(all, func(id string) bool { return l.cluster.Whole(ctx, id, group.ID()) })
+	})
+	wg.Wait()
+	c.others = slices.DeleteFunc(all, func(id string) bool { return slices.Contains(c.healthy, id) })
+	return c
 }
 
-func (l *Leaders) handOverOne(ctx context.Context, group *raftgroup.Group, heirs []string) {
-	for _, heir := range heirs {
-		err := group.HandOver(ctx, heir)
+func (l *Leaders) transferToFirst(ctx context.Context, group *raftgroup.Group, candidates []string) {
+	for _, candidate := range candidates {
+		err := group.HandOver(ctx, candidate)
 		if err == nil || ctx.Err() != nil {
 			return
 		}
 		if errors.Is(err, raftgroup.ErrTransferTried) {
 			continue
 		}
-		l.slog.Info("leadership transfer failed", "group", group.ID(), "to", heir, "err", err)
+		l.slog.Info("leadership transfer failed", "group", group.ID(), "to", candidate, "err", err)
 	}
 }
 
-// votersBut lists the other voters of a group that can be reached.
-func (l *Leaders) votersBut(group *raftgroup.Group) (out []string) {
+// otherReachableVoters lists the other voters of a group that can be reached.
+func (l *Leaders) otherReachableVoters(group *raftgroup.Group) (out []string) {
 	servers, _, err := group.Servers()
 	if err != nil {
 		return nil
@@ -169,8 +171,8 @@ func (l *Leaders) resign(ctx context.Context, group *raftgroup.Group, want []str
 	if group.LedFor() < LeaderHoldDown {
 		return
 	}
-	heirs := those(l.votersBut(group), func(id string) bool {
+	candidates := filterParallel(l.otherReachableVoters(group), func(id string) bool {
 		return slices.Contains(want, id) && l.cluster.ConnectedFor(id) >= LeaderHoldDown && l.canLead(ctx, group, id)
 	})
-	l.handOverOne(ctx, group, slices.Concat(l.awake(heirs), heirs))
+	l.transferToFirst(ctx, group, slices.Concat(l.notInMaintenance(candidates), candidates))
 }

@@ -17,7 +17,7 @@ type shardMachine struct{ *shard.Replica }
 // Apply hands committed entries on. The shard answers the nodes that sent
 // them itself, so there are no results.
 func (m shardMachine) Apply(batch []raftgroup.Entry) []any {
-	m.Replica.Apply(entries(batch))
+	m.Replica.Apply(toLogEntries(batch))
 	return make([]any, len(batch))
 }
 
@@ -28,12 +28,14 @@ func (m shardMachine) Snapshot() (raftgroup.Snapshot, error) { return m.Replica.
 type metadataMachine struct{ *metadata.Replica }
 
 // Apply hands committed entries on.
-func (m metadataMachine) Apply(batch []raftgroup.Entry) []any { return m.Replica.Apply(entries(batch)) }
+func (m metadataMachine) Apply(batch []raftgroup.Entry) []any {
+	return m.Replica.Apply(toLogEntries(batch))
+}
 
 // Snapshot captures the metadata.
 func (m metadataMachine) Snapshot() (raftgroup.Snapshot, error) { return m.Replica.Snapshot() }
 
-func entries(batch []raftgroup.Entry) []peer.LogEntry {
+func toLogEntries(batch []raftgroup.Entry) []peer.LogEntry {
 	out := make([]peer.LogEntry, len(batch))
 	for i, e := range batch {
 		out[i] = peer.LogEntry{Index: e.Index, Term: e.Term, Data: e.Data, Memory: e.Memory}

@@ -20,9 +20,9 @@ const (
 	votersMin = 3
 	// CatchUpEntries is how close a new member has to be before it may vote.
 	CatchUpEntries = 64
-	// changeMax is how long the look at one group may take: one that has lost
+	// changeTimeout is how long the look at one group may take: one that has lost
 	// its majority must not hold up the others.
-	changeMax = 2 * time.Second
+	changeTimeout = 2 * time.Second
 )
 
 // Members admits nodes to the cluster, and changes the Raft configurations of the groups that this node leads.
@@ -30,7 +30,7 @@ type Members struct {
 	host
 	replicas *Replicas
 	leaders  *Leaders
-	heard    map[string]member.Member // by ID, from gossip; owned by NoteUnserved
+	gossiped map[string]member.Member // by ID, from gossip; owned by NoteUnserved
 
 	mu       sync.Mutex
 	admitted map[string]member.Member // by ID: the nodes that this one has admitted, which gossip may not know yet
@@ -38,12 +38,12 @@ type Members struct {
 
 // NewMembers returns the Members for the replicas of l.
 func NewMembers(l *Leaders) *Members {
-	return &Members{host: l.host, replicas: l.replicas, leaders: l, heard: map[string]member.Member{}, admitted: map[string]member.Member{}}
+	return &Members{host: l.host, replicas: l.replicas, leaders: l, gossiped: map[string]member.Member{}, admitted: map[string]member.Member{}}
 }
 
 // Admit lets a node into the cluster: the metadata leader adds it to the
 // metadata group, through which it learns the rest.
-func (ms *Members) Admit(ctx context.Context, who member.Joiner) error {
+func (ms *Members) Admit(ctx context.Context, joiner member.Joiner) error {
 	group := ms.replicas.Get(Metadata)
 	if group == nil {
 		return &member.Redirect{}
@@ -56,25 +56,25 @@ func (ms *Members) Admit(ctx context.Context, who member.Joiner) error {
 	if err != nil {
 		return err
 	}
-	if err := meta.CheckLevel(c.View().Level(), cmp.Or(who.Level, meta.LevelUnsaid)); err != nil {
+	if err := meta.CheckLevel(c.View().Level(), cmp.Or(joiner.Level, meta.LevelUnsaid)); err != nil {
 		return &member.Refusal{Why: err.Error()}
 	}
 	servers, index, err := group.Servers()
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(servers, func(s raftgroup.Server) bool { return s.ID == who.ID }) {
-		if err := ms.checkName(ctx, c.View(), servers, who); err != nil {
+	if !slices.ContainsFunc(servers, func(s raftgroup.Server) bool { return s.ID == joiner.ID }) {
+		if err := ms.checkName(ctx, c.View(), servers, joiner); err != nil {
 			return err
 		}
-		if err := group.AddNonvoter(ctx, who.ID, index); err != nil {
+		if err := group.AddNonvoter(ctx, joiner.ID, index); err != nil {
 			return err
 		}
-		ms.slog.Info("node is joining the cluster", "id", who.ID, "name", who.Name, "addr", who.Addr)
+		ms.slog.Info("node is joining the cluster", "id", joiner.ID, "name", joiner.Name, "addr", joiner.Addr)
 	}
 	// The record precedes the response: a node that has joined does not ask again, and without a secret it would
 	// be refused after a restart of this one. It follows the commit, so that only members are recorded.
-	return ms.cluster.Remember(who.ID)
+	return ms.cluster.Remember(joiner.ID)
 }
 
 // EndDead ends the incarnations of nodes that are down.
@@ -103,7 +103,7 @@ func (ms *Members) RaiseLevel(ctx context.Context) error {
 
 // Follow brings the members of the groups that this node leads in line with
 // the metadata, one change at a time.
-func (ms *Members) Follow(ctx context.Context, w Wishes) error {
+func (ms *Members) Follow(ctx context.Context, cfg Wishes) error {
 	var errs []error
 	for _, group := range ms.replicas.All() {
 		if _, ok := group.Leading(); !ok {
@@ -114,7 +114,7 @@ func (ms *Members) Follow(ctx context.Context, w Wishes) error {
 			errs = append(errs, err)
 			continue
 		}
-		if m := ms.membership(ms.broker.View(), w, group.ID(), servers); m.next(func(string) bool { return true }).kind == changeNone {
+		if m := ms.newMembership(ms.broker.View(), cfg, group.ID(), servers); m.nextChange(func(string) bool { return true }).kind == changeNone {
 			continue
 		}
 		// The metadata are confirmed after the members were read, and the change is void if those have changed
@@ -123,17 +123,17 @@ func (ms *Members) Follow(ctx context.Context, w Wishes) error {
 		if err != nil {
 			return errors.Join(append(errs, err)...)
 		}
-		errs = append(errs, ms.changeMembers(ctx, c, w, group, servers, index))
+		errs = append(errs, ms.changeMembers(ctx, c, cfg, group, servers, index))
 	}
 	return errors.Join(errs...)
 }
 
 // changeMembers takes the next step from servers, the group's members as of index.
-func (ms *Members) changeMembers(ctx context.Context, c meta.Current, w Wishes, group *raftgroup.Group, servers []raftgroup.Server, index uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, changeMax)
+func (ms *Members) changeMembers(ctx context.Context, c meta.Current, cfg Wishes, group *raftgroup.Group, servers []raftgroup.Server, index uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	m := ms.membership(c.View(), w, group.ID(), servers)
-	switch step := m.next(func(id string) bool { return ms.replicas.caughtUp(ctx, group, id) }); step.kind {
+	m := ms.newMembership(c.View(), cfg, group.ID(), servers)
+	switch step := m.nextChange(func(id string) bool { return ms.replicas.caughtUp(ctx, group, id) }); step.kind {
 	case changeAdd:
 		return group.AddNonvoter(ctx, step.id, index)
 	case changePromote:
@@ -153,25 +153,25 @@ func (ms *Members) changeMembers(ctx context.Context, c meta.Current, w Wishes, 
 
 // membership has a group's actual and desired members.
 type membership struct {
-	servers   []raftgroup.Server
-	want      []string
-	self      string
-	votersMax int
-	grows     bool     // only the nodes in gone are removed
-	gone      []string // permanently removed from the cluster
-	up        []string // the others within reach
-	leaving   []string // being removed from the cluster by an operator
-	lost      []string // unreachable for long; they should have no vote
+	servers        []raftgroup.Server
+	want           []string
+	self           string
+	votersMax      int
+	removeOnlyGone bool     // only the nodes in gone are removed
+	gone           []string // permanently removed from the cluster
+	up             []string // the others within reach
+	leaving        []string // being removed from the cluster by an operator
+	lost           []string // unreachable for long; they should have no vote
 }
 
-func (ms *Members) membership(v *meta.View, w Wishes, id uint64, servers []raftgroup.Server) membership {
-	m := membership{servers: servers, self: ms.cluster.ID(), votersMax: replication, up: ms.cluster.Peers(), gone: IDs(slices.Collect(v.Forgotten()))}
+func (ms *Members) newMembership(v *meta.View, cfg Wishes, id uint64, servers []raftgroup.Server) membership {
+	m := membership{servers: servers, self: ms.cluster.ID(), votersMax: replicationFactor, up: ms.cluster.Peers(), gone: IDs(slices.Collect(v.Forgotten()))}
 	if id == uint64(Metadata) {
-		m.votersMax, m.grows = mq.VotersMax, true // a joining node is a member before the metadata knows it
+		m.votersMax, m.removeOnlyGone = mq.VotersMax, true // a joining node is a member before the metadata knows it
 		for _, n := range v.Nodes() {
 			m.want = append(m.want, string(n.ID))
 		}
-		for _, n := range ms.leaving(v, w.MoveAfter) { // a queue group gets others instead
+		for _, n := range ms.nodesWithLeaving(v, cfg.MoveAfter) { // a queue group gets others instead
 			if n.Leaves && !n.Alive {
 				m.lost = append(m.lost, n.ID)
 			}
@@ -206,26 +206,26 @@ const (
 	changeLeave // hand the leadership to a desired member, which then removes this node
 )
 
-// next finds the next step. The vote of a lost node goes first. No node is removed before all desired members vote,
+// nextChange finds the next step. The vote of a lost node goes first. No node is removed before all desired members vote,
 // and a node that is not wanted and leads hands over first. No vote is taken that the others still need. With no
 // wish at all nothing changes.
-func (m *membership) next(caughtUp func(id string) bool) change {
+func (m *membership) nextChange(caughtUp func(id string) bool) change {
 	voters := 0
-	is := map[string]bool{}
+	isVoter := map[string]bool{}
 	for _, s := range m.servers {
-		is[s.ID] = s.Voter
+		isVoter[s.ID] = s.Voter
 		if s.Voter && slices.Contains(m.want, s.ID) && !slices.Contains(m.lost, s.ID) {
 			voters++
 		}
 	}
 	for _, id := range m.lost {
-		if is[id] && voters >= votersMin && m.spares(id, caughtUp) {
+		if isVoter[id] && voters >= votersMin && m.canLoseVoter(id, caughtUp) {
 			return change{changeDemote, id}
 		}
 	}
-	waits := false
+	waiting := false
 	for _, id := range m.want {
-		voter, member := is[id]
+		voter, member := isVoter[id]
 		switch {
 		case slices.Contains(m.lost, id):
 		case !member:
@@ -233,24 +233,24 @@ func (m *membership) next(caughtUp func(id string) bool) change {
 		case voter || voters >= m.votersMax:
 		case caughtUp(id):
 			return change{changePromote, id}
-		case !m.grows || slices.Contains(m.up, id): // the metadata group does not wait for a node that is down
-			waits = true
+		case !m.removeOnlyGone || slices.Contains(m.up, id): // the metadata group does not wait for a node that is down
+			waiting = true
 		}
 	}
-	if waits || len(m.want) == 0 {
+	if waiting || len(m.want) == 0 {
 		return change{}
 	}
 	for _, s := range m.servers {
-		if slices.Contains(m.want, s.ID) || m.grows && !slices.Contains(m.gone, s.ID) {
+		if slices.Contains(m.want, s.ID) || m.removeOnlyGone && !slices.Contains(m.gone, s.ID) {
 			continue
 		}
 		if s.ID != m.self {
-			if s.Voter && (m.awaitsReplacement(s.ID) || !m.spares(s.ID, caughtUp)) {
+			if s.Voter && (m.awaitsReplacement(s.ID) || !m.canLoseVoter(s.ID, caughtUp)) {
 				continue
 			}
 			return change{changeRemove, s.ID}
 		}
-		if slices.ContainsFunc(m.want, func(id string) bool { return is[id] }) {
+		if slices.ContainsFunc(m.want, func(id string) bool { return isVoter[id] }) {
 			return change{kind: changeLeave}
 		}
 	}
@@ -263,35 +263,35 @@ func (m *membership) awaitsReplacement(id string) bool {
 	return len(m.want) < m.votersMax && slices.Contains(m.up, id) && !slices.Contains(m.leaving, id) && !slices.Contains(m.gone, id)
 }
 
-// spares reports whether a voter may go: a majority of those who stay has caught up. Otherwise nothing could be
+// canLoseVoter reports whether a voter may go: a majority of those who stay has caught up. Otherwise nothing could be
 // committed before they have, and until then a single node would have what is. One that was removed for good and is
 // down gives the group nothing by staying.
-func (m *membership) spares(id string, caughtUp func(id string) bool) bool {
+func (m *membership) canLoseVoter(id string, caughtUp func(id string) bool) bool {
 	if slices.Contains(m.gone, id) && !slices.Contains(m.up, id) {
 		return true
 	}
-	var stay []string
+	var remaining []string
 	for _, s := range m.servers {
 		if s.Voter && s.ID != id {
-			stay = append(stay, s.ID)
+			remaining = append(remaining, s.ID)
 		}
 	}
-	return isMajority(those(stay, func(id string) bool { return id == m.self || caughtUp(id) }), stay)
+	return isMajority(filterParallel(remaining, func(id string) bool { return id == m.self || caughtUp(id) }), remaining)
 }
 
 func isMajority(some, all []string) bool { return len(some) > len(all)/2 }
 
-// those returns the nodes that satisfy a test. The tests run concurrently, so several hung nodes cost no more
+// filterParallel returns the nodes that satisfy a test. The tests run concurrently, so several hung nodes cost no more
 // time than one.
-func those(ids []string, is func(id string) bool) (out []string) {
-	answers := make([]bool, len(ids))
-	var asked sync.WaitGroup
+func filterParallel(ids []string, keep func(id string) bool) (out []string) {
+	results := make([]bool, len(ids))
+	var wg sync.WaitGroup
 	for i, id := range ids {
-		asked.Go(func() { answers[i] = is(id) })
+		wg.Go(func() { results[i] = keep(id) })
 	}
-	asked.Wait()
+	wg.Wait()
 	for i, id := range ids {
-		if answers[i] {
+		if results[i] {
 			out = append(out, id)
 		}
 	}

@@ -7,19 +7,19 @@ import (
 	"warren/cluster/raftgroup"
 )
 
-// servers reads "a b-": b is a member that does not vote.
-func servers(s string) (out []raftgroup.Server) {
+// parseServers reads "a b-": b is a member that does not vote.
+func parseServers(s string) (out []raftgroup.Server) {
 	for _, id := range strings.Fields(s) {
 		out = append(out, raftgroup.Server{ID: strings.TrimSuffix(id, "-"), Voter: !strings.HasSuffix(id, "-")})
 	}
 	return out
 }
 
-func TestMembersChangeStepByStep(t *testing.T) {
+func TestMembershipNextChange(t *testing.T) {
 	for _, tt := range []struct {
 		name, has, want, caughtUp string
 		votersMax                 int
-		grows                     bool
+		removeOnlyGone            bool
 		next                      change
 	}{
 		{"all is as it should be", "a b c", "a b c", "", 3, false, change{}},
@@ -49,8 +49,8 @@ func TestMembersChangeStepByStep(t *testing.T) {
 		{"of three it may be needed again", "a b z", "a b z", "", 5, true, change{}},
 		{"but one that was removed for good", "a b c x", "a b c", "", 5, true, change{changeRemove, "x"}},
 	} {
-		m := membership{gone: []string{"x", "y"}, up: []string{"b", "c", "d", "e", "y"}, leaving: []string{"e"}, lost: []string{"z"}, servers: servers(tt.has), want: strings.Fields(tt.want), self: "a", votersMax: tt.votersMax, grows: tt.grows}
-		got := m.next(func(id string) bool { return strings.Contains(tt.caughtUp, id) })
+		m := membership{gone: []string{"x", "y"}, up: []string{"b", "c", "d", "e", "y"}, leaving: []string{"e"}, lost: []string{"z"}, servers: parseServers(tt.has), want: strings.Fields(tt.want), self: "a", votersMax: tt.votersMax, removeOnlyGone: tt.removeOnlyGone}
+		got := m.nextChange(func(id string) bool { return strings.Contains(tt.caughtUp, id) })
 		if got != tt.next {
 			t.Errorf("%s: got %v, want %v", tt.name, got, tt.next)
 		}

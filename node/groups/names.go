@@ -19,29 +19,29 @@ import (
 //
 // servers are the members of the metadata group. The caller adds the node only if they are still the same, so of two
 // nodes that ask at once the second one is checked against the first.
-func (ms *Members) checkName(ctx context.Context, v *meta.View, servers []raftgroup.Server, who member.Joiner) error {
+func (ms *Members) checkName(ctx context.Context, v *meta.View, servers []raftgroup.Server, joiner member.Joiner) error {
 	for _, s := range servers {
 		id := mq.NodeID(s.ID)
-		other, registered := ms.describe(v, s.ID)
-		if other.Name != who.Name || v.IsForgotten(id) {
+		other, registered := ms.lookupMember(v, s.ID)
+		if other.Name != joiner.Name || v.IsForgotten(id) {
 			continue
 		}
-		if ms.responds(ctx, s.ID) {
+		if ms.isRunning(ctx, s.ID) {
 			return other.NameInUse()
 		}
 		// One that has not registered is just starting, or NoteUnserved registers it as lost soon.
 		if !registered || slices.Contains(ms.cluster.Peers(), s.ID) {
-			return fmt.Errorf("node %s has the same name %q, and it is not known yet whether it is down", s.ID, who.Name)
+			return fmt.Errorf("node %s has the same name %q, and it is not known yet whether it is down", s.ID, joiner.Name)
 		}
 	}
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	ms.admitted[who.ID] = member.Member{ID: who.ID, Name: who.Name, Addr: who.Addr}
+	ms.admitted[joiner.ID] = member.Member{ID: joiner.ID, Name: joiner.Name, Addr: joiner.Addr}
 	return nil
 }
 
-// describe returns the name and address of a member, and whether it is in the metadata. A new member is not, until it has started.
-func (ms *Members) describe(v *meta.View, id string) (who member.Member, registered bool) {
+// lookupMember returns the name and address of a member, and whether it is in the metadata. A new member is not, until it has started.
+func (ms *Members) lookupMember(v *meta.View, id string) (info member.Member, registered bool) {
 	if n := v.NodeByID(mq.NodeID(id)); n != nil {
 		return member.Member{ID: id, Name: n.Name, Addr: n.Addr}, true
 	}
@@ -55,13 +55,13 @@ func (ms *Members) describe(v *meta.View, id string) (who member.Member, registe
 	return ms.admitted[id], false
 }
 
-// responds reports whether a node is running. An error that it sends proves that, too.
-func (ms *Members) responds(ctx context.Context, id string) bool {
+// isRunning reports whether a node is running. An error that it sends proves that, too.
+func (ms *Members) isRunning(ctx context.Context, id string) bool {
 	if id == ms.cluster.ID() {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeMax)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	_, err := ms.replicas.askApplied(ctx, id, uint64(Metadata))
+	_, err := ms.replicas.fetchAppliedIndex(ctx, id, uint64(Metadata))
 	return err == nil || errors.As(err, new(*rpc.RemoteError))
 }

@@ -33,14 +33,14 @@ func NewPlacer(r *Replicas) *Placer { return &Placer{host: r.host, replicas: r} 
 
 // Place changes who should replicate a group, or adds one: one change at a time, decided by the
 // metadata leader, and carried out by the group's.
-func (p *Placer) Place(ctx context.Context, w Wishes) error {
+func (p *Placer) Place(ctx context.Context, cfg Wishes) error {
 	return p.broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
 		v := c.View()
 		if ops := v.DropForgotten(); len(ops) > 0 {
 			p.slog.Info("deleting removed nodes from the member list and the Raft groups", "changes", len(ops))
 			return ops, nil
 		}
-		for _, m := range placement.Plan(p.leaving(v, w.MoveAfter), p.placed(v), replication) {
+		for _, m := range placement.Plan(p.nodesWithLeaving(v, cfg.MoveAfter), p.placementGroups(v), replicationFactor) {
 			if m.Kind == placement.Transfer {
 				continue // each group's leader looks after that itself
 			}
@@ -52,7 +52,7 @@ func (p *Placer) Place(ctx context.Context, w Wishes) error {
 			p.slog.Info("changing the replicas of a Raft group", "group", m.Group, "replicas", m.Replicas)
 			return []meta.Op{meta.GroupSet{ID: mq.GroupID(m.Group), Replicas: nodeIDs(m.Replicas)}}, nil
 		}
-		return p.add(ctx, v, w), nil
+		return p.addGroupOps(ctx, v, cfg), nil
 	})
 }
 
@@ -68,37 +68,37 @@ func (p *Placer) mayMove(ctx context.Context, v *meta.View, m placement.Move) (b
 		if err != nil {
 			return false, fmt.Errorf("move a replica of group %d: read the voters of group %d: %w", m.Group, g.ID, err)
 		}
-		if !settled(voters, IDs(g.Replicas), m.From) {
-			return false, p.stall.note(g.ID, p.names(voters), p.names(IDs(g.Replicas)), time.Now())
+		if !votersMatch(voters, IDs(g.Replicas), m.From) {
+			return false, p.stall.observe(g.ID, p.nodeNames(voters), p.nodeNames(IDs(g.Replicas)), time.Now())
 		}
 	}
 	p.stall = stall{}
-	if err := p.canSpare(ctx, m); err != nil {
+	if err := p.checkCanMove(ctx, m); err != nil {
 		return false, fmt.Errorf("move a replica of group %d off node %s: %w", m.Group, m.From, err)
 	}
 	return true, nil
 }
 
-// canSpare is nil if a group goes on while a replica of it moves. One on a node that is down does nothing for the group
+// checkCanMove is nil if a group goes on while a replica of it moves. One on a node that is down does nothing for the group
 // already, and stays a member until another one votes and has all that the leader has. So a whole leader is enough,
 // and a replica that is damaged can be rebuilt once there is another whole one.
-func (p *Placer) canSpare(ctx context.Context, m placement.Move) error {
+func (p *Placer) checkCanMove(ctx context.Context, m placement.Move) error {
 	if m.From == p.cluster.ID() || slices.Contains(p.cluster.Peers(), m.From) {
 		return p.cluster.CanDoWithout(ctx, m.Group, m.From)
 	}
-	if leader, _, _ := p.broker.Leader(mq.GroupID(m.Group)); !p.replicas.whole(ctx, string(leader), m.Group) {
+	if leader, _, _ := p.broker.Leader(mq.GroupID(m.Group)); !p.replicas.isHealthy(ctx, string(leader), m.Group) {
 		return errors.New("the group has no leader with an intact replica")
 	}
 	return nil
 }
 
-// settled reports whether those vote who should, and nobody else. One that goes may have been lost on its
+// votersMatch reports whether those vote who should, and nobody else. One that goes may have been lost on its
 // way into the group: whom it was to relieve votes instead of it.
-func settled(voters, replicas []string, goes string) bool {
-	missing, more := 0, 0
+func votersMatch(voters, replicas []string, departing string) bool {
+	missing, extra := 0, 0
 	for _, id := range replicas {
 		if !slices.Contains(voters, id) {
-			if id != goes {
+			if id != departing {
 				return false
 			}
 			missing++
@@ -106,23 +106,23 @@ func settled(voters, replicas []string, goes string) bool {
 	}
 	for _, id := range voters {
 		if !slices.Contains(replicas, id) {
-			more++
+			extra++
 		}
 	}
-	return more <= missing
+	return extra <= missing
 }
 
-// groupsForNode is how many groups there are for each node, at least and up to groupsOwnMax: then each
+// groupsPerNode is how many groups there are for each node, at least and up to autoGroupsMax: then each
 // node leads some, and can hand over one without handing over all.
 const (
-	groupsForNode = 2
-	groupsOwnMax  = 64
+	groupsPerNode = 2
+	autoGroupsMax = 64
 )
 
-// add returns the operations that begin another group if the cluster has grown. Its first members are in the metadata, so that
+// addGroupOps returns the operations that begin another group if the cluster has grown. Its first members are in the metadata, so that
 // they all begin with the same ones; as when a cluster is founded, whoever has begun once does not do
 // it again, and who comes later waits for the leader. That is why the metadata say when all have begun.
-func (p *Placer) add(ctx context.Context, v *meta.View, w Wishes) []meta.Op {
+func (p *Placer) addGroupOps(ctx context.Context, v *meta.View, cfg Wishes) []meta.Op {
 	nodes := p.nodes(v)
 	if v.Level() < meta.LevelPlaces || slices.ContainsFunc(nodes, func(n placement.Node) bool { return !n.Alive || n.Resting }) {
 		return nil
@@ -138,7 +138,7 @@ func (p *Placer) add(ctx context.Context, v *meta.View, w Wishes) []meta.Op {
 		}
 	}
 	groups := meta.QueueGroups(v)
-	if w.Groups > 0 || len(groups) >= min(groupsForNode*len(nodes), groupsOwnMax) {
+	if cfg.Groups > 0 || len(groups) >= min(groupsPerNode*len(nodes), autoGroupsMax) {
 		if len(meta.StreamGroups(v)) == 0 {
 			return nil
 		}
@@ -148,13 +148,13 @@ func (p *Placer) add(ctx context.Context, v *meta.View, w Wishes) []meta.Op {
 	for _, g := range groups {
 		last = max(last, g.ID)
 	}
-	first := nodeIDs(placement.First(nodes, p.placed(v), false, replication))
+	first := nodeIDs(placement.First(nodes, p.placementGroups(v), false, replicationFactor))
 	p.slog.Info("adding a Raft group", "group", last+1, "replicas", first)
 	return meta.AddGroup(last+1, first)
 }
 
 // Awaited are the nodes that one which leaves has to wait for: they are down or in maintenance.
-func (p *Placer) Awaited(leaves string) []string {
+func (p *Placer) Awaited(leaving string) []string {
 	v := p.broker.View()
-	return placement.Awaited(p.nodes(v), p.placed(v), leaves)
+	return placement.Awaited(p.nodes(v), p.placementGroups(v), leaving)
 }

@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-func TestReplicasMoveOnceThoseVoteWhoShould(t *testing.T) {
+func TestVotersMatch(t *testing.T) {
 	for _, tt := range []struct {
-		name, voters, replicas, goes string
-		want                         bool
+		name, voters, replicas, departing string
+		want                              bool
 	}{
 		{"all is as it should be", "a b c", "c b a", "a", true},
 		{"one is on its way in", "a b", "a b c", "a", false},
@@ -17,7 +17,7 @@ func TestReplicasMoveOnceThoseVoteWhoShould(t *testing.T) {
 		{"another one was", "a b x", "a b z", "a", false},
 		{"who goes votes, and another one is on its way out", "a b x z", "a b z", "z", false},
 	} {
-		if got := settled(strings.Fields(tt.voters), strings.Fields(tt.replicas), tt.goes); got != tt.want {
+		if got := votersMatch(strings.Fields(tt.voters), strings.Fields(tt.replicas), tt.departing); got != tt.want {
 			t.Errorf("%s: got %v", tt.name, got)
 		}
 	}

@@ -16,13 +16,13 @@ import (
 // Dependable asks a group's leader for its voters, and returns them with those that can keep the group going:
 // they replicate, are whole, and have applied nearly all that is committed. Without a leader there are none.
 // A node that is leaving the cluster is not one of them: it can lose its vote at any moment, without a successor.
-func (r *Replicas) Dependable(ctx context.Context, c meta.Current, id mq.GroupID) (voters, dependable []string) {
+func (r *Replicas) Dependable(ctx context.Context, c meta.Current, id mq.GroupID) (voters, reliable []string) {
 	voters, replicating, err := r.cluster.Replicating(ctx, uint64(id), r.leader(id))
 	if err != nil {
 		return nil, nil
 	}
 	others := slices.DeleteFunc(replicating, func(node string) bool { return node == r.cluster.ID() || c.View().Leaves(mq.NodeID(node)) })
-	return voters, those(others, func(node string) bool { return r.CaughtUp(ctx, id, node) })
+	return voters, filterParallel(others, func(node string) bool { return r.CaughtUp(ctx, id, node) })
 }
 
 // CaughtUp reports whether another node's replica of a group is whole and has what is committed. Only a node
@@ -32,18 +32,18 @@ func (r *Replicas) CaughtUp(ctx context.Context, id mq.GroupID, node string) boo
 	if group == nil || group.CommitIndex() == 0 {
 		return false
 	}
-	_, _, led := group.Leader()
-	return led && r.caughtUp(ctx, group, node)
+	_, _, hasLeader := group.Leader()
+	return hasLeader && r.caughtUp(ctx, group, node)
 }
 
 // caughtUp asks a member whether it has applied what is committed by now, but
 // for a few entries. What is committed meanwhile does not count: in a busy group
 // the answer would depend on how far away the member is.
 func (r *Replicas) caughtUp(ctx context.Context, group *raftgroup.Group, id string) bool {
-	ctx, cancel := context.WithTimeout(ctx, changeMax/2)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout/2)
 	defer cancel()
 	committed := group.CommitIndex()
-	applied, err := r.askApplied(ctx, id, group.ID())
+	applied, err := r.fetchAppliedIndex(ctx, id, group.ID())
 	return err == nil && applied+CatchUpEntries >= committed
 }
 
@@ -65,24 +65,24 @@ func (r *Replicas) CanDoWithout(ctx context.Context, id mq.GroupID, node string)
 	if err := r.cluster.CanDoWithout(ctx, uint64(id), node); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, changeMax)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	leader := r.leader(id)
 	voters, err := r.cluster.Voters(ctx, uint64(id), leader)
 	if err != nil {
 		return err
 	}
-	committed, err := r.askApplied(ctx, leader, uint64(id))
+	committed, err := r.fetchAppliedIndex(ctx, leader, uint64(id))
 	if err != nil {
 		return err
 	}
-	stay := slices.DeleteFunc(voters, func(v string) bool { return v == node })
-	ready := those(stay, func(v string) bool {
-		applied, err := r.askApplied(ctx, v, uint64(id))
+	remaining := slices.DeleteFunc(voters, func(v string) bool { return v == node })
+	ready := filterParallel(remaining, func(v string) bool {
+		applied, err := r.fetchAppliedIndex(ctx, v, uint64(id))
 		return err == nil && applied+CatchUpEntries >= committed
 	})
-	if !isMajority(ready, stay) {
-		return fmt.Errorf("%d of the %d other nodes have caught up, but a majority is required", len(ready), len(stay))
+	if !isMajority(ready, remaining) {
+		return fmt.Errorf("%d of the %d other nodes have caught up, but a majority is required", len(ready), len(remaining))
 	}
 	return nil
 }
@@ -98,8 +98,8 @@ func (r *Replicas) leader(id mq.GroupID) string {
 	return string(leader)
 }
 
-// whole reports whether a node's replica of a group may lead it, this node's included.
-func (r *Replicas) whole(ctx context.Context, id string, group uint64) bool {
+// isHealthy reports whether a node's replica of a group may lead it, this node's included.
+func (r *Replicas) isHealthy(ctx context.Context, id string, group uint64) bool {
 	if id != r.cluster.ID() {
 		return r.cluster.Whole(ctx, id, group)
 	}
@@ -112,7 +112,7 @@ func (r *Replicas) whole(ctx context.Context, id string, group uint64) bool {
 }
 
 // Stop makes this node ineligible for leadership transfers.
-func (r *Replicas) Stop() { r.stops.Store(true) }
+func (r *Replicas) Stop() { r.stopping.Store(true) }
 
 // OnApplied answers how far a group's log is applied here, unless this node stops: the caller might
 // transfer a leadership to it.
@@ -121,7 +121,7 @@ func (r *Replicas) OnApplied(_ context.Context, _ string, req []byte) ([]byte, e
 		return nil, peers.ErrMalformed
 	}
 	group := r.Get(mq.GroupID(binary.BigEndian.Uint64(req)))
-	if r.stops.Load() {
+	if r.stopping.Load() {
 		return nil, errors.New("this node is shutting down")
 	}
 	if group == nil || group.IsClosing() { // it may be on its way out, with all that it has applied
@@ -133,7 +133,7 @@ func (r *Replicas) OnApplied(_ context.Context, _ string, req []byte) ([]byte, e
 	return binary.BigEndian.AppendUint64(nil, group.AppliedIndex()), nil
 }
 
-func (r *Replicas) askApplied(ctx context.Context, id string, gid uint64) (uint64, error) {
+func (r *Replicas) fetchAppliedIndex(ctx context.Context, id string, gid uint64) (uint64, error) {
 	b, err := r.cluster.Call(ctx, id, peers.Applied, binary.BigEndian.AppendUint64(nil, gid))
 	if err != nil {
 		return 0, err

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// rebuildEvery is how often a node whose metadata is damaged looks whether the
+	// rebuildInterval is how often a node whose metadata is damaged looks whether the
 	// others can bring it up.
-	rebuildEvery = time.Second
+	rebuildInterval = time.Second
 	// LostReplicas is what an operator can do about a damaged replica that no
 	// majority of others can bring up.
 	LostReplicas = "start the nodes that have the other replicas; if they are permanently lost, restore this node's data directory from a copy"
@@ -24,27 +24,27 @@ const (
 func (r *Replicas) RebuildDamaged(ctx context.Context) {
 	for _, group := range r.All() {
 		id := mq.GroupID(group.ID())
-		why := r.Damage(id)
-		if why == nil {
+		damage := r.Damage(id)
+		if damage == nil {
 			continue
 		}
 		if _, leading := group.Leading(); leading {
 			continue // until TransferLeaderships has found a successor
 		}
-		if !r.mayRebuild(ctx, id, why) {
+		if !r.scheduleRebuild(ctx, id, damage) {
 			continue
 		}
 		if id == Metadata {
 			// Connected clients depend on this replica, so it cannot be emptied while the node runs.
-			r.fatal(fmt.Errorf("the metadata on this node is damaged and will be rebuilt at the next start: %w", why))
+			r.fatal(fmt.Errorf("the metadata on this node is damaged and will be rebuilt at the next start: %w", damage))
 			return
 		}
-		r.reopenEmpty(ctx, group)
+		r.closeForRebuild(ctx, group)
 	}
-	for id, why := range r.Refused() {
-		if r.mayRebuild(ctx, id, why) {
+	for id, damage := range r.Refused() {
+		if r.scheduleRebuild(ctx, id, damage) {
 			r.mu.Lock()
-			if f, still := r.failures[id]; still {
+			if f, ok := r.failures[id]; ok {
 				f.next = time.Time{} // sync opens it now
 				r.failures[id] = f
 			}
@@ -66,38 +66,38 @@ func (r *Replicas) Refused() map[mq.GroupID]error {
 	return out
 }
 
-// mayRebuild notes that a replica is to be rebuilt, if the others can do that.
-func (r *Replicas) mayRebuild(ctx context.Context, id mq.GroupID, why error) bool {
+// scheduleRebuild notes that a replica is to be rebuilt, if the others can do that.
+func (r *Replicas) scheduleRebuild(ctx context.Context, id mq.GroupID, damage error) bool {
 	err := r.cluster.CanRebuild(ctx, uint64(id))
 	if err == nil {
-		var begun bool
-		if begun, err = r.cluster.Rebuild(uint64(id), why); begun && err == nil {
+		var started bool
+		if started, err = r.cluster.Rebuild(uint64(id), damage); started && err == nil {
 			r.rebuilds.Add(1)
 		}
 	}
 	r.mu.Lock()
-	before := r.stuck[id]
-	if r.stuck[id] = err; err == nil {
-		delete(r.stuck, id)
+	before := r.rebuildErrs[id]
+	if r.rebuildErrs[id] = err; err == nil {
+		delete(r.rebuildErrs, id)
 	}
 	r.mu.Unlock()
 	if err != nil && (before == nil || before.Error() != err.Error()) {
-		r.slog.Error("a damaged replica cannot be rebuilt yet", "group", uint64(id), "damage", why, "err", err, "help", LostReplicas)
+		r.slog.Error("a damaged replica cannot be rebuilt yet", "group", uint64(id), "damage", damage, "err", err, "help", LostReplicas)
 	}
 	return err == nil
 }
 
-// reopenEmpty closes a replica that is to be rebuilt. Sync opens it again, and
+// closeForRebuild closes a replica that is to be rebuilt. Sync opens it again, and
 // finds the note.
-func (r *Replicas) reopenEmpty(ctx context.Context, group *raftgroup.Group) {
-	r.closeForGood(ctx, group)
-	r.forget(mq.GroupID(group.ID()))
+func (r *Replicas) closeForRebuild(ctx context.Context, group *raftgroup.Group) {
+	r.closeDiscarded(ctx, group)
+	r.unregister(mq.GroupID(group.ID()))
 }
 
-// closeForGood closes a replica whose data are not wanted any more. The group stays in the table of
+// closeDiscarded closes a replica whose data are not wanted any more. The group stays in the table of
 // open ones until forget, so that it is not opened meanwhile.
-func (r *Replicas) closeForGood(ctx context.Context, group *raftgroup.Group) {
-	ctx, cancel := context.WithTimeout(ctx, closeWait)
+func (r *Replicas) closeDiscarded(ctx context.Context, group *raftgroup.Group) {
+	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
 	id := mq.GroupID(group.ID())
 	if s := r.broker.Shard(id); s != nil {
@@ -107,7 +107,7 @@ func (r *Replicas) closeForGood(ctx context.Context, group *raftgroup.Group) {
 	r.broker.RemoveShard(id)
 }
 
-func (r *Replicas) forget(id mq.GroupID) {
+func (r *Replicas) unregister(id mq.GroupID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.open, id)
@@ -147,12 +147,12 @@ func (r *Replicas) Unfit(group *raftgroup.Group) error {
 // Explain adds to damage why it is still there.
 func (r *Replicas) Explain(id mq.GroupID, err error) error {
 	r.mu.Lock()
-	stuck := r.stuck[id]
+	blocked := r.rebuildErrs[id]
 	r.mu.Unlock()
-	if err == nil || stuck == nil {
+	if err == nil || blocked == nil {
 		return err
 	}
-	return fmt.Errorf("%w; it cannot be rebuilt yet: %w; %s", err, stuck, LostReplicas)
+	return fmt.Errorf("%w; it cannot be rebuilt yet: %w; %s", err, blocked, LostReplicas)
 }
 
 // openMetadata opens the metadata group. If it is damaged, that waits for the
@@ -164,15 +164,15 @@ func (r *Replicas) openMetadata(ctx context.Context, m metadataMachine, o raftgr
 			return group, err
 		}
 		r.mu.Lock()
-		news := r.failures[Metadata].err == nil || r.failures[Metadata].err.Error() != err.Error()
+		changed := r.failures[Metadata].err == nil || r.failures[Metadata].err.Error() != err.Error()
 		r.failures[Metadata] = openFailure{err: err}
 		r.mu.Unlock()
-		if news {
+		if changed {
 			r.slog.Error("the metadata on this node is damaged", "err", err)
 		}
-		r.mayRebuild(ctx, Metadata, err)
+		r.scheduleRebuild(ctx, Metadata, err)
 		select {
-		case <-time.After(rebuildEvery):
+		case <-time.After(rebuildInterval):
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}

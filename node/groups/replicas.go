@@ -43,18 +43,18 @@ const (
 	SegmentsDir = "segments"
 	// StreamsDir has the segments of a stream group, in its folder.
 	StreamsDir = "streams"
-	// replication is how many nodes hold a queue group.
-	replication = 3
+	// replicationFactor is how many nodes hold a queue group.
+	replicationFactor = 3
 	// Waits before a group that could not be opened is tried again: the first,
 	// and the longest.
 	reopenMin = time.Second
 	reopenMax = time.Minute
 	// openingMax is how many groups are opened at a time after a start.
 	openingMax = 4
-	// closeWait is how long a group may take to close.
-	closeWait = 10 * time.Second
-	// currentWait is how long a change waits for current metadata. The next round tries again.
-	currentWait = time.Second
+	// closeTimeout is how long a group may take to close.
+	closeTimeout = 10 * time.Second
+	// currentTimeout is how long a change waits for current metadata. The next round tries again.
+	currentTimeout = time.Second
 )
 
 // Replicas opens, rebuilds and removes this node's replicas, as the metadata assign them.
@@ -64,19 +64,19 @@ type Replicas struct {
 	files       vfs.FS
 	streamFiles *streamfile.Cache
 	fatal       func(error)
-	formed      member.Formation // set by Begin, before anything else runs
+	formation   member.Formation // set by Begin, before anything else runs
 
 	rebuilds atomic.Uint64 // that were begun
-	stops    atomic.Bool   // this node hands over all that it leads, and ends
+	stopping atomic.Bool   // this node hands over all that it leads, and ends
 
-	mu       sync.Mutex
-	meta     *raftgroup.Group
-	open     map[mq.GroupID]*raftgroup.Group
-	opening  map[mq.GroupID]bool // being opened or removed
-	failures map[mq.GroupID]openFailure
-	stuck    map[mq.GroupID]error // why damaged replicas are not rebuilt yet
-	given    map[mq.GroupID]bool  // replicas that were given up, and are not removed yet
-	noted    bool                 // the cluster has recorded that this node's first groups exist
+	mu           sync.Mutex
+	meta         *raftgroup.Group
+	open         map[mq.GroupID]*raftgroup.Group
+	opening      map[mq.GroupID]bool // being opened or removed
+	failures     map[mq.GroupID]openFailure
+	rebuildErrs  map[mq.GroupID]error // why damaged replicas are not rebuilt yet
+	retired      map[mq.GroupID]bool  // replicas that were given up, and are not removed yet
+	bootstrapped bool                 // the cluster has recorded that this node's first groups exist
 }
 
 // openFailure is why a group is not open, and when it is tried again.
@@ -92,17 +92,17 @@ func NewReplicas(c *cluster.Cluster, b *broker.Broker, p *segment.Pager, files v
 		host: host{c, b, log}, pager: p, files: files, fatal: fatal,
 		streamFiles: streamfile.NewCache(files, descriptors.Current().StreamFiles()),
 		open:        map[mq.GroupID]*raftgroup.Group{}, opening: map[mq.GroupID]bool{}, failures: map[mq.GroupID]openFailure{},
-		stuck: map[mq.GroupID]error{}, given: map[mq.GroupID]bool{},
+		rebuildErrs: map[mq.GroupID]error{}, retired: map[mq.GroupID]bool{},
 	}
 }
 
 // Begin opens the metadata group. Founders of a new cluster all begin it with
 // the same members; other nodes wait to be added.
-func (r *Replicas) Begin(ctx context.Context, formed member.Formation) error {
-	r.formed = formed
+func (r *Replicas) Begin(ctx context.Context, formation member.Formation) error {
+	r.formation = formation
 	var bootstrap []string
-	if formed.Bootstrap {
-		bootstrap = formed.Founders
+	if formation.Bootstrap {
+		bootstrap = formation.Founders
 	}
 	m := r.broker.Metadata()
 	group, err := r.openMetadata(ctx, metadataMachine{m}, raftgroup.Options{Bootstrap: bootstrap, Meta: true})
@@ -112,16 +112,16 @@ func (r *Replicas) Begin(ctx context.Context, formed member.Formation) error {
 	r.mu.Lock()
 	delete(r.failures, Metadata)
 	r.meta = group
-	r.noted = !formed.Bootstrap
+	r.bootstrapped = !formation.Bootstrap
 	r.mu.Unlock()
 	m.Start(group)
-	r.standIfAlone(group)
+	r.campaignIfAlone(group)
 	return nil
 }
 
-// standIfAlone spares a group whose only member is this node the wait for a
+// campaignIfAlone spares a group whose only member is this node the wait for a
 // leader, which no other node can become.
-func (r *Replicas) standIfAlone(group *raftgroup.Group) {
+func (r *Replicas) campaignIfAlone(group *raftgroup.Group) {
 	servers, _, err := group.Servers()
 	if err == nil && len(servers) == 1 && servers[0] == (raftgroup.Server{ID: r.cluster.ID(), Voter: true}) {
 		group.InjectTimeoutNow()
@@ -140,12 +140,12 @@ func (r *Replicas) Reopen(now time.Time) {
 		r.slog.Warn("failed to list the replicas in the data directory", "err", err)
 	}
 	for _, gid := range stored {
-		if first := uint64(mq.FirstStreamGroup); (gid < 1 || gid > Max) && (gid < first || gid >= first+groupsOwnMax) {
+		if first := uint64(mq.FirstStreamGroup); (gid < 1 || gid > Max) && (gid < first || gid >= first+autoGroupsMax) {
 			continue
 		}
 		id := mq.GroupID(gid)
 		if r.cluster.HasLeft(uint64(id)) { // a crash may have kept some of it
-			r.giveUp(id)
+			r.markRetired(id)
 			if err := r.removeReplica(id); err != nil {
 				r.slog.Warn("failed to delete the files of a removed replica", "group", uint64(id), "err", err)
 			}
@@ -166,56 +166,56 @@ func (r *Replicas) Reopen(now time.Time) {
 func (r *Replicas) Sync(ctx context.Context, now time.Time) error {
 	v := r.broker.View()
 	for _, rec := range v.Groups() {
-		if r.wants(rec) && r.Get(rec.ID) == nil && r.cluster.HasGroup(uint64(rec.ID)) {
+		if r.shouldOpen(rec) && r.Get(rec.ID) == nil && r.cluster.HasGroup(uint64(rec.ID)) {
 			r.tryOpen(rec.ID, now)
 		}
 	}
-	founding := v.Initialized() && !r.hasFounded()
-	if !founding && !slices.ContainsFunc(v.Groups(), func(rec meta.Group) bool { return r.lacks(v, rec) }) {
+	bootstrapping := v.Initialized() && !r.hasBootstrapped()
+	if !bootstrapping && !slices.ContainsFunc(v.Groups(), func(rec meta.Group) bool { return r.needsCreate(v, rec) }) {
 		return nil
 	}
 	c, err := r.current(ctx)
 	if err != nil {
 		return err
 	}
-	return r.create(ctx, c, now)
+	return r.createMissing(ctx, c, now)
 }
 
-func (r *Replicas) wants(rec meta.Group) bool {
-	return contains(rec, r.cluster.ID()) || r.Failure(rec.ID) != nil
+func (r *Replicas) shouldOpen(rec meta.Group) bool {
+	return hasReplicaOn(rec, r.cluster.ID()) || r.Failure(rec.ID) != nil
 }
 
-// lacks reports whether this node has to create its replica of a group. So it has if the replica was opened
+// needsCreate reports whether this node has to create its replica of a group. So it has if the replica was opened
 // after a crash that came before its first entry, and does not know the members that it begins with.
-func (r *Replicas) lacks(v *meta.View, rec meta.Group) bool {
-	if !r.wants(rec) {
+func (r *Replicas) needsCreate(v *meta.View, rec meta.Group) bool {
+	if !r.shouldOpen(rec) {
 		return false
 	}
 	group := r.Get(rec.ID)
 	if group == nil {
 		return !r.cluster.HasGroup(uint64(rec.ID))
 	}
-	if len(r.bootstrap(v, rec.ID)) == 0 {
+	if len(r.bootstrapMembers(v, rec.ID)) == 0 {
 		return false
 	}
 	servers, _, err := group.Servers()
 	return err == nil && len(servers) == 0
 }
 
-// create makes the replicas that this node lacks. By an old View it would bring back a replica that it has
+// createMissing makes the replicas that this node lacks. By an old View it would bring back a replica that it has
 // given up, or found a group for the second time.
-func (r *Replicas) create(ctx context.Context, c meta.Current, now time.Time) error {
+func (r *Replicas) createMissing(ctx context.Context, c meta.Current, now time.Time) error {
 	v, complete := c.View(), true
 	for _, rec := range v.Groups() {
-		if r.lacks(v, rec) {
+		if r.needsCreate(v, rec) {
 			if group := r.Get(rec.ID); group != nil {
-				r.reopenEmpty(context.WithoutCancel(ctx), group)
+				r.closeForRebuild(context.WithoutCancel(ctx), group)
 			}
-			r.tryOpenWith(rec.ID, r.bootstrap(v, rec.ID), now)
+			r.tryOpenWith(rec.ID, r.bootstrapMembers(v, rec.ID), now)
 		}
-		complete = complete && (!contains(rec, r.cluster.ID()) || r.Get(rec.ID) != nil)
+		complete = complete && (!hasReplicaOn(rec, r.cluster.ID()) || r.Get(rec.ID) != nil)
 	}
-	if !complete || !v.Initialized() || r.hasFounded() {
+	if !complete || !v.Initialized() || r.hasBootstrapped() {
 		return nil
 	}
 	// The groups which this node was to begin exist, and no later start may begin them again.
@@ -223,15 +223,15 @@ func (r *Replicas) create(ctx context.Context, c meta.Current, now time.Time) er
 		return err
 	}
 	r.mu.Lock()
-	r.noted = true
+	r.bootstrapped = true
 	r.mu.Unlock()
 	return nil
 }
 
-func (r *Replicas) hasFounded() bool {
+func (r *Replicas) hasBootstrapped() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.noted
+	return r.bootstrapped
 }
 
 // tryOpen opens a replica that is on disk. One that cannot be opened keeps no other from it, and
@@ -239,7 +239,7 @@ func (r *Replicas) hasFounded() bool {
 func (r *Replicas) tryOpen(id mq.GroupID, now time.Time) { r.tryOpenWith(id, nil, now) }
 
 // tryOpenWith is tryOpen for a replica that may be new. If it has no log, it begins with the members first.
-func (r *Replicas) tryOpenWith(id mq.GroupID, first []string, now time.Time) {
+func (r *Replicas) tryOpenWith(id mq.GroupID, initial []string, now time.Time) {
 	r.mu.Lock()
 	f := r.failures[id]
 	if r.open[id] != nil || r.opening[id] || now.Before(f.next) {
@@ -247,9 +247,9 @@ func (r *Replicas) tryOpenWith(id mq.GroupID, first []string, now time.Time) {
 		return
 	}
 	r.opening[id] = true // a second shard would take the place of the first one, and its files
-	delete(r.given, id)
+	delete(r.retired, id)
 	r.mu.Unlock()
-	group, err := r.openOne(id, first)
+	group, err := r.openOne(id, initial)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.opening, id)
@@ -263,12 +263,12 @@ func (r *Replicas) tryOpenWith(id mq.GroupID, first []string, now time.Time) {
 	r.open[id] = group
 }
 
-func (r *Replicas) openOne(id mq.GroupID, first []string) (*raftgroup.Group, error) {
+func (r *Replicas) openOne(id mq.GroupID, initial []string) (*raftgroup.Group, error) {
 	s, check, err := r.addShard(id)
 	if err != nil {
 		return nil, err
 	}
-	o := raftgroup.Options{Bootstrap: first, CheckFile: check}
+	o := raftgroup.Options{Bootstrap: initial, CheckFile: check}
 	if id.Streams() {
 		o.FollowerReads, o.Verifier = true, s.Streams().Verifier()
 	}
@@ -278,7 +278,7 @@ func (r *Replicas) openOne(id mq.GroupID, first []string) (*raftgroup.Group, err
 		return nil, err
 	}
 	s.Start(group)
-	r.standIfAlone(group)
+	r.campaignIfAlone(group)
 	return group, nil
 }
 
@@ -299,13 +299,13 @@ func (r *Replicas) addShard(id mq.GroupID) (*shard.Replica, snapshot.FileCheck, 
 	return r.broker.AddShard(id, folder), segment.CheckFile, nil
 }
 
-// bootstrap is what a group begins with on this node: its first members, if
+// bootstrapMembers is what a group begins with on this node: its first members, if
 // this node is one of them and has not begun with them before: those that founded the cluster, or those
 // that the metadata name for a group that was added. A member that
 // was added later begins with nothing, because the group's leader sends the configuration. The
 // current members do not matter: they begin in the log. As long as the metadata do not know
 // the group here, these cases look the same; see lacks.
-func (r *Replicas) bootstrap(v *meta.View, id mq.GroupID) []string {
+func (r *Replicas) bootstrapMembers(v *meta.View, id mq.GroupID) []string {
 	if v.Group(id) == nil {
 		return nil
 	}
@@ -314,10 +314,10 @@ func (r *Replicas) bootstrap(v *meta.View, id mq.GroupID) []string {
 	} else if added {
 		return nil
 	}
-	if r.hasFounded() || id < 1 {
+	if r.hasBootstrapped() || id < 1 {
 		return nil
 	}
-	first := placement.Spread(r.formed.Founders, int(id), replication)[id-1]
+	first := placement.Spread(r.formation.Founders, int(id), replicationFactor)[id-1]
 	if !slices.Contains(first, r.cluster.ID()) {
 		return nil
 	}
@@ -327,7 +327,7 @@ func (r *Replicas) bootstrap(v *meta.View, id mq.GroupID) []string {
 // Layout returns the replicas of each group of a new cluster.
 func (r *Replicas) Layout(count int) [][]mq.NodeID {
 	var out [][]mq.NodeID
-	for _, replicas := range placement.Spread(r.formed.Founders, count, replication) {
+	for _, replicas := range placement.Spread(r.formation.Founders, count, replicationFactor) {
 		out = append(out, nodeIDs(replicas))
 	}
 	return out
@@ -339,7 +339,7 @@ func (r *Replicas) Founds(c meta.Current) (bool, error) {
 	if c.View().Initialized() {
 		return false, nil
 	}
-	if len(r.formed.Founders) == 0 {
+	if len(r.formation.Founders) == 0 {
 		return false, errors.New("this node is the leader of a cluster without metadata, but is not one of its initial nodes")
 	}
 	return true, nil
@@ -355,7 +355,7 @@ func (r *Replicas) Propose(ctx context.Context, ops ...meta.Op) error {
 	return err
 }
 
-func contains(g meta.Group, id string) bool { return slices.Contains(g.Replicas, mq.NodeID(id)) }
+func hasReplicaOn(g meta.Group, id string) bool { return slices.Contains(g.Replicas, mq.NodeID(id)) }
 
 // IDs are the ids of nodes as texts.
 func IDs(ids []mq.NodeID) []string {
@@ -432,7 +432,7 @@ func (r *Replicas) closeOne(ctx context.Context, group *raftgroup.Group) {
 }
 
 // ClusterID is the id of the cluster that this node is part of. After Begin.
-func (r *Replicas) ClusterID() string { return r.formed.ClusterID }
+func (r *Replicas) ClusterID() string { return r.formation.ClusterID }
 
 // Rebuilds is how many rebuilds of replicas have begun.
 func (r *Replicas) Rebuilds() uint64 { return r.rebuilds.Load() }

@@ -11,7 +11,7 @@ import (
 
 // After a crash a node may have a group without an entry, and not know yet whether the cluster was founded
 // with it, or has got it since with other first members.
-func TestNoGroupBeginsBeforeTheMetadataKnowIt(t *testing.T) {
+func TestNoBootstrapForGroupMissingFromMetadata(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	c, err := cluster.New(cluster.Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0", Fatal: func(err error) { t.Error(err) }}, log)
 	if err != nil {
@@ -19,8 +19,8 @@ func TestNoGroupBeginsBeforeTheMetadataKnowIt(t *testing.T) {
 	}
 	defer c.Close(t.Context())
 	k := NewReplicas(c, broker.New(nil, broker.Options{Log: log}), nil, nil, nil, log)
-	k.formed = member.Formation{Founders: []string{c.ID()}, Bootstrap: true}
-	if got := k.bootstrap(k.broker.View(), 7); got != nil {
+	k.formation = member.Formation{Founders: []string{c.ID()}, Bootstrap: true}
+	if got := k.bootstrapMembers(k.broker.View(), 7); got != nil {
 		t.Errorf("it begins with %v", got)
 	}
 }

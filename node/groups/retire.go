@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// askMemberMax is how long a group's leader may take to report its members.
-	askMemberMax = time.Second
-	// closedMax is how long a replica stays closed while the leader is asked once more.
-	closedMax = 5 * time.Second
+	// memberQueryTimeout is how long a group's leader may take to report its members.
+	memberQueryTimeout = time.Second
+	// recheckTimeout is how long a replica stays closed while the leader is asked once more.
+	recheckTimeout = 5 * time.Second
 )
 
 // Retire removes this node's replicas of groups that go on without it. The metadata have the desired
@@ -28,7 +28,7 @@ const (
 // again when that can acknowledge nothing any more. Without a clear answer the replica opens again.
 func (r *Replicas) Retire(ctx context.Context) error {
 	v := r.broker.View()
-	if len(r.givenUp()) == 0 && !slices.ContainsFunc(r.All(), func(g *raftgroup.Group) bool { return r.unwanted(v, mq.GroupID(g.ID())) }) {
+	if len(r.retiredGroups()) == 0 && !slices.ContainsFunc(r.All(), func(g *raftgroup.Group) bool { return r.isUnassigned(v, mq.GroupID(g.ID())) }) {
 		return nil
 	}
 	c, err := r.current(ctx)
@@ -38,66 +38,66 @@ func (r *Replicas) Retire(ctx context.Context) error {
 	return r.retire(ctx, c)
 }
 
-// unwanted reports whether the metadata give a group to other nodes.
-func (r *Replicas) unwanted(v *meta.View, id mq.GroupID) bool {
+// isUnassigned reports whether the metadata give a group to other nodes.
+func (r *Replicas) isUnassigned(v *meta.View, id mq.GroupID) bool {
 	rec := v.Group(id)
-	return rec != nil && !contains(*rec, r.cluster.ID())
+	return rec != nil && !hasReplicaOn(*rec, r.cluster.ID())
 }
 
 func (r *Replicas) retire(ctx context.Context, c meta.Current) error {
 	for _, group := range r.All() {
 		id := mq.GroupID(group.ID())
-		if !r.unwanted(c.View(), id) || !r.outside(ctx, id) {
+		if !r.isUnassigned(c.View(), id) || !r.isConfirmedNonMember(ctx, id) {
 			continue
 		}
-		r.closeForGood(ctx, group)
-		over := time.Now().Add(closedMax)
-		for !r.outside(ctx, id) {
-			if time.Now().After(over) || !await.For(ctx, tryMemberAgain) {
-				r.forget(id)
+		r.closeDiscarded(ctx, group)
+		deadline := time.Now().Add(recheckTimeout)
+		for !r.isConfirmedNonMember(ctx, id) {
+			if time.Now().After(deadline) || !await.For(ctx, memberQueryInterval) {
+				r.unregister(id)
 				r.tryOpen(id, time.Now())
 				return ctx.Err()
 			}
 		}
-		r.giveUp(id)
-		r.forget(id)
+		r.markRetired(id)
+		r.unregister(id)
 	}
 	var errs []error // what a full disk keeps from it is tried again in the next round
-	for _, id := range r.givenUp() {
-		if rec := c.View().Group(id); rec == nil || !contains(*rec, r.cluster.ID()) {
+	for _, id := range r.retiredGroups() {
+		if rec := c.View().Group(id); rec == nil || !hasReplicaOn(*rec, r.cluster.ID()) {
 			errs = append(errs, r.removeReplica(id))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// tryMemberAgain is the pause between two questions of a replica that is closed.
-const tryMemberAgain = 100 * time.Millisecond
+// memberQueryInterval is the pause between two questions of a replica that is closed.
+const memberQueryInterval = 100 * time.Millisecond
 
-// giveUp notes that a closed replica is to be removed.
-func (r *Replicas) giveUp(id mq.GroupID) {
+// markRetired notes that a closed replica is to be removed.
+func (r *Replicas) markRetired(id mq.GroupID) {
 	r.mu.Lock()
-	r.given[id] = true
+	r.retired[id] = true
 	r.mu.Unlock()
 }
 
-// givenUp are the replicas that are to be removed.
-func (r *Replicas) givenUp() []mq.GroupID {
+// retiredGroups are the replicas that are to be removed.
+func (r *Replicas) retiredGroups() []mq.GroupID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Sorted(maps.Keys(r.given))
+	return slices.Sorted(maps.Keys(r.retired))
 }
 
 // removeReplica deletes what is left of a replica that was given up, unless that was opened again.
 func (r *Replicas) removeReplica(id mq.GroupID) error {
 	r.mu.Lock()
-	if !r.given[id] || r.opening[id] {
+	if !r.retired[id] || r.opening[id] {
 		r.mu.Unlock()
 		return nil
 	}
 	r.opening[id] = true // it must not be opened during the removal
 	r.mu.Unlock()
-	err := r.emptyFolder(id)
+	err := r.deleteShardFiles(id)
 	if err == nil {
 		err = r.cluster.LeaveGroup(uint64(id))
 	}
@@ -105,21 +105,21 @@ func (r *Replicas) removeReplica(id mq.GroupID) error {
 	defer r.mu.Unlock()
 	delete(r.opening, id)
 	if err == nil {
-		delete(r.given, id)
+		delete(r.retired, id)
 	}
 	return err
 }
 
-// outside reports whether a group's leader reports that this node is no member.
-func (r *Replicas) outside(ctx context.Context, id mq.GroupID) bool {
+// isConfirmedNonMember reports whether a group's leader reports that this node is no member.
+func (r *Replicas) isConfirmedNonMember(ctx context.Context, id mq.GroupID) bool {
 	leader, _, ok := r.broker.Leader(id)
 	if !ok || string(leader) == r.cluster.ID() {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, askMemberMax)
+	ctx, cancel := context.WithTimeout(ctx, memberQueryTimeout)
 	defer cancel()
-	answer, err := r.cluster.Call(ctx, string(leader), peers.Outside, binary.BigEndian.AppendUint64(nil, uint64(id)))
-	return err == nil && len(answer) == 1 && answer[0] == 1
+	resp, err := r.cluster.Call(ctx, string(leader), peers.Outside, binary.BigEndian.AppendUint64(nil, uint64(id)))
+	return err == nil && len(resp) == 1 && resp[0] == 1
 }
 
 // OnOutside answers whether the caller is certainly no member of a group that this node leads. What
@@ -144,8 +144,8 @@ func (r *Replicas) OnOutside(_ context.Context, from string, req []byte) ([]byte
 	return []byte{1}, nil
 }
 
-// emptyFolder removes the files that a group's shard has left.
-func (r *Replicas) emptyFolder(id mq.GroupID) error {
+// deleteShardFiles removes the files that a group's shard has left.
+func (r *Replicas) deleteShardFiles(id mq.GroupID) error {
 	dir := r.cluster.GroupDir(uint64(id))
 	if id.Streams() {
 		return r.files.Remove(filepath.Join(dir, StreamsDir))

@@ -11,8 +11,8 @@ import (
 	"warren/mq"
 )
 
-// regroupMax is how long a queue may take to go to another group: it may have many messages.
-const regroupMax = time.Hour
+// relocateTimeout is how long a queue may take to go to another group: it may have many messages.
+const relocateTimeout = time.Hour
 
 // Waits before another queue goes after one that did not: the first, and the longest.
 const (
@@ -24,14 +24,14 @@ const (
 type Spreader struct {
 	host
 
-	mu      sync.Mutex
-	view    *meta.View // as of which nothing was to be done
-	busy    bool       // a queue is on its way
-	begun   bool       // groups were far apart, and are not even yet
-	ordered string     // the last order to spread that is known
-	looked  bool
-	wait    time.Duration // after the last queue that did not go
-	next    time.Time     // not before
+	mu          sync.Mutex
+	view        *meta.View // as of which nothing was to be done
+	busy        bool       // a queue is on its way
+	active      bool       // groups were far apart, and are not even yet
+	lastOrder   string     // the last order to spread that is known
+	checkedOnce bool
+	wait        time.Duration // after the last queue that did not go
+	next        time.Time     // not before
 }
 
 // NewSpreader returns the Spreader of the node that has r.
@@ -51,33 +51,33 @@ func (s *Spreader) spreadOne(ctx context.Context, c meta.Current) []meta.Op {
 	v := c.View()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.busy || s.view == v || time.Now().Before(s.next) || v.Level() < meta.LevelRegroup || !s.allThere() {
+	if s.busy || s.view == v || time.Now().Before(s.next) || v.Level() < meta.LevelRegroup || !s.allNodesAvailable() {
 		return nil
 	}
-	if order := v.SpreadOrder(); order != s.ordered { // an older build's order is not marked as pending
-		s.begun = s.begun || s.looked // else it was for the metadata leader before
-		s.ordered = order
+	if order := v.SpreadOrder(); order != s.lastOrder { // an older build's order is not marked as pending
+		s.active = s.active || s.checkedOnce // else it was for the metadata leader before
+		s.lastOrder = order
 	}
-	s.looked = true
-	count := queuesOf(v)
+	s.checkedOnce = true
+	count := countQueues(v)
 	from, to, far := placement.Apart(count)
-	s.begun = (s.begun || far || v.SpreadPending()) && count[from]-count[to] > 1
-	if !s.begun && v.SpreadPending() {
+	s.active = (s.active || far || v.SpreadPending()) && count[from]-count[to] > 1
+	if !s.active && v.SpreadPending() {
 		return []meta.Op{meta.SpreadDone()}
 	}
-	if !s.begun {
+	if !s.active {
 		s.view = v
 		return nil
 	}
-	if q := anyOf(v, mq.GroupID(from), count[from]); q != nil {
+	if q := randomQueue(v, mq.GroupID(from), count[from]); q != nil {
 		s.busy = true
-		go s.regroup(ctx, q, mq.GroupID(to)) // ends after regroupMax at the latest
+		go s.relocateQueue(ctx, q, mq.GroupID(to)) // ends after relocateTimeout at the latest
 	}
 	return nil
 }
 
-// queuesOf counts the queues of each queue group, without those that exchanges keep.
-func queuesOf(v *meta.View) map[uint64]int {
+// countQueues counts the queues of each queue group, without those that exchanges keep.
+func countQueues(v *meta.View) map[uint64]int {
 	count := map[uint64]int{}
 	for _, g := range meta.QueueGroups(v) {
 		count[uint64(g.ID)] = 0
@@ -91,14 +91,14 @@ func queuesOf(v *meta.View) map[uint64]int {
 }
 
 // Emptiest is the group with the fewest queues besides one; 0 if there is no other.
-func Emptiest(v *meta.View, but mq.GroupID) mq.GroupID {
-	count := queuesOf(v)
-	delete(count, uint64(but))
+func Emptiest(v *meta.View, except mq.GroupID) mq.GroupID {
+	count := countQueues(v)
+	delete(count, uint64(except))
 	_, least, _ := placement.Apart(count)
 	return mq.GroupID(least)
 }
 
-func (s *Spreader) allThere() bool {
+func (s *Spreader) allNodesAvailable() bool {
 	for _, n := range s.nodes(s.broker.View()) {
 		if !n.Alive || n.Resting {
 			return false
@@ -107,8 +107,8 @@ func (s *Spreader) allThere() bool {
 	return true
 }
 
-// anyOf is any of the n queues of a group: one that cannot go must not keep the others.
-func anyOf(v *meta.View, g mq.GroupID, n int) *meta.Queue {
+// randomQueue is any of the n queues of a group: one that cannot go must not keep the others.
+func randomQueue(v *meta.View, g mq.GroupID, n int) *meta.Queue {
 	at := rand.IntN(n)
 	for q := range v.QueuesOf(g) {
 		if q.Role != meta.ClientQueue {
@@ -122,8 +122,8 @@ func anyOf(v *meta.View, g mq.GroupID, n int) *meta.Queue {
 	return nil
 }
 
-func (s *Spreader) regroup(ctx context.Context, q *meta.Queue, to mq.GroupID) {
-	ctx, cancel := context.WithTimeout(ctx, regroupMax)
+func (s *Spreader) relocateQueue(ctx context.Context, q *meta.Queue, to mq.GroupID) {
+	ctx, cancel := context.WithTimeout(ctx, relocateTimeout)
 	defer cancel()
 	err := s.broker.Regroup(ctx, q, to)
 	s.mu.Lock()

@@ -13,16 +13,16 @@ const stallAfter = time.Minute
 
 // stall is the change of a group's voters that other moves wait for.
 type stall struct {
-	what        string
+	desc        string
 	since, last time.Time // when it was noted
 }
 
-// note hears that a group has other voters than it should. It answers an error once that has been
+// observe hears that a group has other voters than it should. It answers an error once that has been
 // so, without any progress, for stallAfter.
-func (s *stall) note(group mq.GroupID, voters, replicas []string, now time.Time) error {
+func (s *stall) observe(group mq.GroupID, voters, replicas []string, now time.Time) error {
 	what := fmt.Sprintf("group %d has the voters %s, but should have %s", group, strings.Join(voters, ", "), strings.Join(replicas, ", "))
-	if what != s.what || now.Sub(s.last) >= stallAfter {
-		s.what, s.since = what, now
+	if what != s.desc || now.Sub(s.last) >= stallAfter {
+		s.desc, s.since = what, now
 	}
 	s.last = now
 	if waited := now.Sub(s.since); waited >= stallAfter {

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-func TestAMoveThatMakesNoProgressIsToldOf(t *testing.T) {
+func TestStalledMoveIsReported(t *testing.T) {
 	var s stall
-	began := time.Now()
+	start := time.Now()
 	for _, step := range []struct {
 		second       int
 		voters, want string
@@ -19,7 +19,7 @@ func TestAMoveThatMakesNoProgressIsToldOf(t *testing.T) {
 		{70, "a b c d", ""},  // progress
 		{500, "a b c d", ""}, // no move has waited here meanwhile
 	} {
-		err := s.note(2, strings.Fields(step.voters), []string{"a", "b", "d"}, began.Add(time.Duration(step.second)*time.Second))
+		err := s.observe(2, strings.Fields(step.voters), []string{"a", "b", "d"}, start.Add(time.Duration(step.second)*time.Second))
 		if (err == nil) != (step.want == "") || err != nil && !strings.Contains(err.Error(), step.want) {
 			t.Errorf("second %d: got %v, want %q", step.second, err, step.want)
 		}

@@ -114,7 +114,7 @@ func changeByte(files vfs.FS, path string) error {
 	return errors.Join(err, f.Close())
 }
 
-func TestASnapshotFindsThatASegmentIsLost(t *testing.T) {
+func TestSnapshotDetectsLostSegment(t *testing.T) {
 	for name, change := range map[string]func(vfs.FS, string) error{"removed": vfs.FS.Remove, "emptied": emptyFile} {
 		t.Run(name, func(t *testing.T) {
 			withStream(t, func(c *damageCluster) {
@@ -126,7 +126,7 @@ func TestASnapshotFindsThatASegmentIsLost(t *testing.T) {
 	}
 }
 
-func TestANewNodeDoesNotCopyADamagedSegment(t *testing.T) {
+func TestNewNodeDoesNotCopyDamagedSegment(t *testing.T) {
 	for name, change := range map[string]func(vfs.FS, string) error{"changed": changeByte, "emptied": emptyFile} {
 		t.Run(name, func(t *testing.T) {
 			withStream(t, func(c *damageCluster) {
@@ -139,7 +139,7 @@ func TestANewNodeDoesNotCopyADamagedSegment(t *testing.T) {
 }
 
 // A write that waited for a missing file would stop the leader's log, and with it the snapshot that finds the loss.
-func TestAWriteFindsThatASegmentIsLost(t *testing.T) {
+func TestWriteDetectsLostSegment(t *testing.T) {
 	withStream(t, func(c *damageCluster) {
 		c.damage(func(files vfs.FS, path string) error { return files.Remove(filepath.Dir(path)) })
 		c.publish(8)

@@ -25,15 +25,15 @@ func (p *Placer) addStreamGroups(ctx context.Context, c meta.Current) error {
 	if len(meta.StreamGroups(v)) > 0 {
 		return nil
 	}
-	if err := p.replicas.Propose(ctx, p.missingStreamGroups(v, p.withFounders(v))...); err != nil {
+	if err := p.replicas.Propose(ctx, p.missingStreamGroups(v, p.nodesWithUnregistered(v))...); err != nil {
 		return fmt.Errorf("add the stream groups: %w", err)
 	}
 	return nil
 }
 
-// withFounders returns the members, and the founders that have not registered yet. Without those, a stream
+// nodesWithUnregistered returns the members, and the founders that have not registered yet. Without those, a stream
 // that is declared during the cluster's first start would begin with fewer replicas than a queue.
-func (p *Placer) withFounders(v *meta.View) []placement.Node {
+func (p *Placer) nodesWithUnregistered(v *meta.View) []placement.Node {
 	nodes := p.nodes(v)
 	for _, g := range v.Groups() {
 		for _, id := range IDs(g.Replicas) {
@@ -47,9 +47,9 @@ func (p *Placer) withFounders(v *meta.View) []placement.Node {
 
 // missingStreamGroups returns the operations that add stream groups until there is one for each node.
 func (p *Placer) missingStreamGroups(v *meta.View, nodes []placement.Node) (ops []meta.Op) {
-	placed := p.placed(v)
-	for n := len(meta.StreamGroups(v)); n < min(len(nodes), groupsOwnMax); n++ {
-		id, first := mq.FirstStreamGroup+mq.GroupID(n), placement.First(nodes, placed, true, replication)
+	placed := p.placementGroups(v)
+	for n := len(meta.StreamGroups(v)); n < min(len(nodes), autoGroupsMax); n++ {
+		id, first := mq.FirstStreamGroup+mq.GroupID(n), placement.First(nodes, placed, true, replicationFactor)
 		p.slog.Info("adding a Raft group for streams", "group", id, "replicas", first)
 		placed = append(placed, placement.Group{ID: uint64(id), Replicas: first, Streams: true})
 		ops = append(ops, meta.StreamGroupAdd{ID: id, Replicas: nodeIDs(first)})

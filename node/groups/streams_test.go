@@ -61,13 +61,13 @@ func inject(t *testing.T, c *linktest.Cluster, f fault.Fault) {
 	}
 }
 
-func TestStreamGroupsFollowTheCluster(t *testing.T) {
+func TestStreamGroupsTrackMembershipChanges(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *linktest.Cluster) {
 		awaitStreamGroups(c, 0)
 		restart := c.Kill(c.Node(2))
 		c.DeclareQueue("q", nil) // waits for the metadata leader
 		var work sync.WaitGroup
-		began := time.Now()
+		start := time.Now()
 		for i := range 4 {
 			c.Via = i % 2
 			ch := c.Channel()
@@ -77,8 +77,8 @@ func TestStreamGroupsFollowTheCluster(t *testing.T) {
 				}
 			})
 		}
-		if work.Wait(); time.Since(began) > 1500*time.Millisecond {
-			t.Errorf("the first declarations took %v", time.Since(began))
+		if work.Wait(); time.Since(start) > 1500*time.Millisecond {
+			t.Errorf("the first declarations took %v", time.Since(start))
 		}
 		c.Via = 0
 		restart()
@@ -111,7 +111,7 @@ func TestStreamGroupsFollowTheCluster(t *testing.T) {
 	})
 }
 
-func TestRetentionOnACluster(t *testing.T) {
+func TestStreamRetentionInCluster(t *testing.T) {
 	onCluster(t, 3, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareQueue("sized", streamArgs("x-stream-max-segment-size-bytes", 1, "x-max-length-bytes", 2900))
 		c.DeclareQueue("aged", streamArgs("x-stream-max-segment-size-bytes", 1))
@@ -119,15 +119,15 @@ func TestRetentionOnACluster(t *testing.T) {
 			c.Publish("", "sized", strings.Repeat("m", 1000))
 			c.Publish("", "aged", "m")
 		}
-		promptly := func(queue string, count int) {
-			began := time.Now()
-			if c.AwaitReady(queue, count); time.Since(began) > time.Second {
-				t.Errorf("%s was trimmed after %v", queue, time.Since(began))
+		wantTrimmedSoon := func(queue string, count int) {
+			start := time.Now()
+			if c.AwaitReady(queue, count); time.Since(start) > time.Second {
+				t.Errorf("%s was trimmed after %v", queue, time.Since(start))
 			}
 		}
-		promptly("sized", 2)
+		wantTrimmedSoon("sized", 2)
 		c.SetPolicy("size", "^sized$", "streams", linktest.Object{"max-length-bytes": 0})
-		promptly("sized", 1)
+		wantTrimmedSoon("sized", 1)
 		c.SetPolicy("age", "^aged$", "queues", linktest.Object{"max-age": "1m"})
 		inject(t, c, fault.Fault{Kind: fault.RestartAll})
 		if got := c.Ready("aged"); got != 6 {
@@ -137,7 +137,7 @@ func TestRetentionOnACluster(t *testing.T) {
 	})
 }
 
-func TestMessagesReachAStreamAndQueuePoliciesDoNot(t *testing.T) {
+func TestStreamAcceptsHandoversAndIgnoresQueuePolicies(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareQueue("s", streamArgs())
 		c.SetPolicy("p", "^s$", "all", linktest.Object{"message-ttl": 0, "expires": 1, "max-length": 0, "overflow": "reject-publish"})
@@ -168,7 +168,7 @@ func wantRefusal(t *testing.T, err error, code int, text string) {
 }
 
 // The texts are those of RabbitMQ 4.3, except for the conditional deletions.
-func TestRefusals(t *testing.T) {
+func TestInvalidStreamOperationsRejected(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *linktest.Cluster) {
 		declare := func(name string, durable, autoDelete, exclusive bool, args ...any) error {
 			_, err := c.Channel().QueueDeclare(name, durable, autoDelete, exclusive, false, streamArgs(args...))
@@ -202,7 +202,7 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
-func TestDefaultTypeSurvivesAnExport(t *testing.T) {
+func TestDefaultQueueTypeSurvivesExport(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("older", nil)
 		c[0].Do(http.MethodPut, "/api/vhosts/%2F", linktest.Object{"default_queue_type": "stream"}, nil)
@@ -229,7 +229,7 @@ func TestStreamsCanBeDisabled(t *testing.T) {
 	})
 }
 
-func TestQueuesAreSpreadEvenlyBetweenStreams(t *testing.T) {
+func TestQueuePlacementUnaffectedByStreams(t *testing.T) {
 	linktest.RunWith(t, []int{1}, func(_ int, cfg *node.Config) { cfg.Groups = 2 }, func(t *testing.T, all []*linktest.Cluster) {
 		c := all[0]
 		for i := range 8 {
