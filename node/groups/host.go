@@ -13,14 +13,14 @@ import (
 	"warren/mq"
 )
 
-// host is the node that all types of this package work on. Its methods only read.
+// host holds the node's components that all types of this package share. Its methods are read-only.
 type host struct {
 	cluster *cluster.Cluster
 	broker  *broker.Broker
 	slog    *slog.Logger
 }
 
-// current confirms this node's metadata with their leader.
+// current returns a View that the metadata leader has confirmed as current.
 func (h host) current(ctx context.Context) (meta.Current, error) {
 	ctx, cancel := context.WithTimeout(ctx, currentTimeout)
 	defer cancel()
@@ -47,8 +47,9 @@ func (h host) placementGroups(v *meta.View) (out []placement.Group) {
 	return out
 }
 
-// nodesWithLeaving are the members of the cluster, and which of them are to give up their replicas: one that
-// has been down for a while, unless another one with replicas is down, too; and those that an operator takes out.
+// nodesWithLeaving returns the cluster members and marks those that must give up their replicas: nodes that
+// an operator is removing, and a node that has been down for longer than after, unless another node with
+// replicas is also down.
 func (h host) nodesWithLeaving(v *meta.View, after time.Duration) []placement.Node {
 	nodes := h.nodes(v)
 	lost := placement.Lost(nodes, h.placementGroups(v))
@@ -60,12 +61,12 @@ func (h host) nodesWithLeaving(v *meta.View, after time.Duration) []placement.No
 	return nodes
 }
 
-// notInMaintenance are those of some nodes that are not in maintenance.
+// notInMaintenance returns the ids of the nodes that are not in maintenance mode.
 func (h host) notInMaintenance(ids []string) []string {
 	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return h.broker.View().InMaintenance(mq.NodeID(id)) })
 }
 
-// nodeNames are those of some nodes, in order. One that is no member any more has its id only.
+// nodeNames returns the sorted names of the nodes. A former member is listed by its ID.
 func (h host) nodeNames(ids []string) []string {
 	names, v := slices.Clone(ids), h.broker.View()
 	for i, id := range ids {

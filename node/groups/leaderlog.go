@@ -11,8 +11,9 @@ import (
 // leaderLogInterval is how often changes of leadership are summarized.
 const leaderLogInterval = time.Second
 
-// LogLeadership logs the groups whose leadership this node has acquired or released, until ctx ends. A start or
-// a failover changes many groups at once, so they share a line. Each single change is logged at debug level.
+// LogLeadership logs the groups whose leadership this node has acquired or released, until ctx is done. A
+// start or a failover changes many groups at once, so they share a line. Individual changes are logged at
+// debug level.
 func (l *Leaders) LogLeadership(ctx context.Context) {
 	ticker := time.NewTicker(leaderLogInterval)
 	defer ticker.Stop()
@@ -34,7 +35,7 @@ func (l *Leaders) LogLeadership(ctx context.Context) {
 	}
 }
 
-// logLeadership logs the difference between two sets of led groups, each with the term that it is led in.
+// logLeadership logs the difference between two sets of led groups, which map group ID to term.
 func logLeadership(log *slog.Logger, before, now map[uint64]uint64) {
 	if maps.Equal(before, now) {
 		return

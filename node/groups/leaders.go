@@ -13,13 +13,12 @@ import (
 )
 
 const (
-	// LeaderHoldDown is how long a leadership is left where an election put it, and
-	// how long a node has to be connected without a break before it is given one:
-	// a flapping node would interrupt its queues.
+	// LeaderHoldDown is how long after an election a leadership is not moved, and how long a node must be
+	// continuously connected before it receives one. A flapping node would interrupt its queues.
 	LeaderHoldDown = 5 * time.Second
-	// transferTimeout is how long one leadership may take to change hands.
+	// transferTimeout limits one leadership transfer.
 	transferTimeout = 2 * time.Second
-	// candidateProbeTimeout is how long the others may take to report whether they could lead a group.
+	// candidateProbeTimeout is how long peers may take to report whether they can lead a group.
 	candidateProbeTimeout = time.Second
 )
 
@@ -29,13 +28,12 @@ type Leaders struct {
 	replicas *Replicas
 }
 
-// NewLeaders returns the Leaders for some replicas.
+// NewLeaders returns a Leaders for the replicas of r.
 func NewLeaders(r *Replicas) *Leaders { return &Leaders{r.host, r} }
 
-// Balance hands one leadership to a node that leads too little, if this node
-// leads too much.
+// Balance transfers one leadership to an underloaded node if this node leads too many groups.
 func (l *Leaders) Balance(ctx context.Context) {
-	v := l.broker.View() // an old one costs a needless transfer at worst
+	v := l.broker.View() // a stale View at worst causes an unnecessary transfer
 	for _, m := range placement.Plan(l.nodes(v), l.placementGroups(v), replicationFactor) {
 		group := l.replicas.Get(mq.GroupID(m.Group))
 		if m.Kind != placement.Transfer || group == nil {
@@ -57,17 +55,16 @@ func (l *Leaders) Balance(ctx context.Context) {
 	}
 }
 
-// canLead is whether a node could lead a group at once. The group's queues
-// wait for as long as the new leader lacks entries of theirs, or of the
-// metadata. A damaged replica does not answer.
+// canLead reports whether a node could lead a group immediately. The group's queues are blocked while a new
+// leader lacks entries of the group or of the metadata. A damaged replica does not report its progress.
 func (l *Leaders) canLead(ctx context.Context, group *raftgroup.Group, id string) bool {
 	metadata := l.replicas.Get(Metadata)
 	return metadata != nil && l.replicas.caughtUp(ctx, group, id) && l.replicas.caughtUp(ctx, metadata, id)
 }
 
-// TransferLeaderships hands over the leaderships of damaged replicas, and of a node in maintenance, to
-// whole replicas of others only. They lead until then, because most of their data
-// are intact. It reports whether no further transfer is possible.
+// TransferLeaderships transfers the leaderships of damaged replicas, or all leaderships of a node in
+// maintenance mode, to healthy replicas on other nodes. A damaged replica leads until then, because most of
+// its data is intact. It reports whether no further transfer is possible.
 func (l *Leaders) TransferLeaderships(ctx context.Context) (done bool) {
 	done = true
 	inMaintenance := l.broker.View().InMaintenance(mq.NodeID(l.cluster.ID()))
@@ -82,7 +79,7 @@ func (l *Leaders) TransferLeaderships(ctx context.Context) (done bool) {
 				targets = l.notInMaintenance(c.healthy)
 			}
 			if len(targets) > 0 {
-				done = false // until it is seen not to lead
+				done = false // until a later call finds that the replica is not the leader
 				l.transferToFirst(ctx, group, targets)
 			}
 			cancel()
@@ -91,8 +88,7 @@ func (l *Leaders) TransferLeaderships(ctx context.Context) (done bool) {
 	return done
 }
 
-// HandOver offers every leadership to another node before this one stops, to
-// the nodes by turns.
+// HandOver offers every leadership to another node, round-robin, before this node stops.
 func (l *Leaders) HandOver(ctx context.Context) {
 	var work sync.WaitGroup
 	turn := 0
@@ -109,15 +105,15 @@ func (l *Leaders) HandOver(ctx context.Context) {
 	work.Wait()
 }
 
-// transferCandidates are the other voters of a group that can be reached.
+// transferCandidates classifies the other reachable voters of a group.
 type transferCandidates struct {
-	ready   []string // could lead at once; a node that is catching up would delay clients
+	ready   []string // can lead immediately; a node that is catching up would delay clients
 	healthy []string // report an intact replica, though it may be behind
 	others  []string // report damage, or do not respond
 }
 
-// probeCandidates asks them concurrently, for candidateProbeTimeout. The order rotates, so that no single node gets all
-// leaderships.
+// probeCandidates queries the other voters concurrently, for at most candidateProbeTimeout. The order is
+// rotated by turn, so that no single node gets all leaderships.
 func (l *Leaders) probeCandidates(ctx context.Context, group *raftgroup.Group, turn int) (c transferCandidates) {
 	ctx, cancel := context.WithTimeout(ctx, candidateProbeTimeout)
 	defer cancel()

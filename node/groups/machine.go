@@ -11,23 +11,23 @@ import (
 
 // This file adapts the types of packages broker and cluster to each other.
 
-// shardMachine lets a Raft group drive a shard.
+// shardMachine adapts a shard to raftgroup.Machine.
 type shardMachine struct{ *shard.Replica }
 
-// Apply hands committed entries on. The shard answers the nodes that sent
-// them itself, so there are no results.
+// Apply applies committed entries. The results are nil, because the shard responds to the sending nodes
+// itself.
 func (m shardMachine) Apply(batch []raftgroup.Entry) []any {
 	m.Replica.Apply(toLogEntries(batch))
 	return make([]any, len(batch))
 }
 
-// Snapshot captures the shard.
+// Snapshot returns a snapshot of the shard.
 func (m shardMachine) Snapshot() (raftgroup.Snapshot, error) { return m.Replica.Snapshot() }
 
-// metadataMachine lets the metadata group drive this node's metadata.
+// metadataMachine adapts this node's metadata replica to raftgroup.Machine.
 type metadataMachine struct{ *metadata.Replica }
 
-// Apply hands committed entries on.
+// Apply applies committed entries.
 func (m metadataMachine) Apply(batch []raftgroup.Entry) []any {
 	return m.Replica.Apply(toLogEntries(batch))
 }

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// votersMin is how many have to vote on the metadata for a lost node's vote to be taken: it
-	// would only count against the others. With fewer it is needed when it is back.
+	// votersMin is the number of other voters that the metadata group needs before a lost node is demoted.
+	// The lost node's vote then only raises the quorum. With fewer voters it is needed when the node returns.
 	votersMin = 3
-	// CatchUpEntries is how close a new member has to be before it may vote.
+	// CatchUpEntries is the maximum lag, in entries, at which a new member is promoted to voter.
 	CatchUpEntries = 64
-	// changeTimeout is how long the look at one group may take: one that has lost
-	// its majority must not hold up the others.
+	// changeTimeout limits the time spent on one group, so that a group without a majority does not block the
+	// others.
 	changeTimeout = 2 * time.Second
 )
 
@@ -30,10 +30,10 @@ type Members struct {
 	host
 	replicas *Replicas
 	leaders  *Leaders
-	gossiped map[string]member.Member // by ID, from gossip; owned by NoteUnserved
+	gossiped map[string]member.Member // by ID; owned by RegisterUnreachable
 
 	mu       sync.Mutex
-	admitted map[string]member.Member // by ID: the nodes that this one has admitted, which gossip may not know yet
+	admitted map[string]member.Member // by ID; nodes admitted by this node, which gossip may not know yet
 }
 
 // NewMembers returns the Members for the replicas of l.
@@ -41,8 +41,8 @@ func NewMembers(l *Leaders) *Members {
 	return &Members{host: l.host, replicas: l.replicas, leaders: l, gossiped: map[string]member.Member{}, admitted: map[string]member.Member{}}
 }
 
-// Admit lets a node into the cluster: the metadata leader adds it to the
-// metadata group, through which it learns the rest.
+// Admit adds a joining node to the metadata group, from which the node learns everything else. On a node
+// other than the metadata leader it returns a redirect.
 func (ms *Members) Admit(ctx context.Context, joiner member.Joiner) error {
 	group := ms.replicas.Get(Metadata)
 	if group == nil {
@@ -72,8 +72,9 @@ func (ms *Members) Admit(ctx context.Context, joiner member.Joiner) error {
 		}
 		ms.slog.Info("node is joining the cluster", "id", joiner.ID, "name", joiner.Name, "addr", joiner.Addr)
 	}
-	// The record precedes the response: a node that has joined does not ask again, and without a secret it would
-	// be refused after a restart of this one. It follows the commit, so that only members are recorded.
+	// Record the node before responding: a node that has joined does not ask again, and without a secret it
+	// would be refused after this node restarts. Record it after the commit, so that only members are
+	// recorded.
 	return ms.cluster.Remember(joiner.ID)
 }
 
@@ -89,7 +90,7 @@ func (ms *Members) EndDead(ctx context.Context) error {
 	})
 }
 
-// RaiseLevel lets the cluster use what all of its members know.
+// RaiseLevel raises the cluster's feature level to the highest one that all members support.
 func (ms *Members) RaiseLevel(ctx context.Context) error {
 	m := ms.broker.Metadata()
 	return m.Decide(ctx, func(meta.Current) ([]meta.Op, error) {
@@ -101,8 +102,8 @@ func (ms *Members) RaiseLevel(ctx context.Context) error {
 	})
 }
 
-// Follow brings the members of the groups that this node leads in line with
-// the metadata, one change at a time.
+// Reconcile moves the Raft configuration of each group that this node leads toward the metadata, one change
+// at a time.
 func (ms *Members) Follow(ctx context.Context, cfg Wishes) error {
 	var errs []error
 	for _, group := range ms.replicas.All() {
@@ -117,8 +118,9 @@ func (ms *Members) Follow(ctx context.Context, cfg Wishes) error {
 		if m := ms.newMembership(ms.broker.View(), cfg, group.ID(), servers); m.nextChange(func(string) bool { return true }).kind == changeNone {
 			continue
 		}
-		// The metadata are confirmed after the members were read, and the change is void if those have changed
-		// since. So it never undoes what an earlier leader did by newer metadata.
+		// The metadata is confirmed after the members were read, and the change is rejected if they have
+		// changed since. It therefore never undoes a change that an earlier leader made based on newer
+		// metadata.
 		c, err := ms.current(ctx)
 		if err != nil {
 			return errors.Join(append(errs, err)...)
@@ -128,7 +130,7 @@ func (ms *Members) Follow(ctx context.Context, cfg Wishes) error {
 	return errors.Join(errs...)
 }
 
-// changeMembers takes the next step from servers, the group's members as of index.
+// changeMembers applies the next change to servers, the group's configuration at index.
 func (ms *Members) changeMembers(ctx context.Context, c meta.Current, cfg Wishes, group *raftgroup.Group, servers []raftgroup.Server, index uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -151,7 +153,7 @@ func (ms *Members) changeMembers(ctx context.Context, c meta.Current, cfg Wishes
 	return nil
 }
 
-// membership has a group's actual and desired members.
+// membership holds a group's actual and desired members.
 type membership struct {
 	servers        []raftgroup.Server
 	want           []string
@@ -159,19 +161,19 @@ type membership struct {
 	votersMax      int
 	removeOnlyGone bool     // only the nodes in gone are removed
 	gone           []string // permanently removed from the cluster
-	up             []string // the others within reach
+	up             []string // reachable peers
 	leaving        []string // being removed from the cluster by an operator
-	lost           []string // unreachable for long; they should have no vote
+	lost           []string // unreachable for a long time; must not vote
 }
 
 func (ms *Members) newMembership(v *meta.View, cfg Wishes, id uint64, servers []raftgroup.Server) membership {
 	m := membership{servers: servers, self: ms.cluster.ID(), votersMax: replicationFactor, up: ms.cluster.Peers(), gone: IDs(slices.Collect(v.Forgotten()))}
 	if id == uint64(Metadata) {
-		m.votersMax, m.removeOnlyGone = mq.VotersMax, true // a joining node is a member before the metadata knows it
+		m.votersMax, m.removeOnlyGone = mq.VotersMax, true // a joining node is a member before it is in the metadata
 		for _, n := range v.Nodes() {
 			m.want = append(m.want, string(n.ID))
 		}
-		for _, n := range ms.nodesWithLeaving(v, cfg.MoveAfter) { // a queue group gets others instead
+		for _, n := range ms.nodesWithLeaving(v, cfg.MoveAfter) { // queue groups replace such a node instead
 			if n.Leaves && !n.Alive {
 				m.lost = append(m.lost, n.ID)
 			}
@@ -189,7 +191,7 @@ func (ms *Members) newMembership(v *meta.View, cfg Wishes, id uint64, servers []
 	return m
 }
 
-// change is one step from the members that a group has to those it should have.
+// change is one step from a group's actual members toward its desired members.
 type change struct {
 	kind changeKind
 	id   string
@@ -203,12 +205,12 @@ const (
 	changePromote
 	changeDemote
 	changeRemove
-	changeLeave // hand the leadership to a desired member, which then removes this node
+	changeLeave // transfer the leadership to a desired member, which then removes this node
 )
 
-// nextChange finds the next step. The vote of a lost node goes first. No node is removed before all desired members vote,
-// and a node that is not wanted and leads hands over first. No vote is taken that the others still need. With no
-// wish at all nothing changes.
+// nextChange returns the next step. Lost nodes are demoted first. No node is removed before all desired
+// members are voters, and an unwanted leader transfers its leadership first. A voter that the others still
+// need is kept. If want is empty, nothing changes.
 func (m *membership) nextChange(caughtUp func(id string) bool) change {
 	voters := 0
 	isVoter := map[string]bool{}
@@ -257,15 +259,15 @@ func (m *membership) nextChange(caughtUp func(id string) bool) change {
 	return change{}
 }
 
-// awaitsReplacement reports whether a working voter has to stay, because the group has too few desired members.
-// That happens when the node that was to replace it is removed from the cluster during the move.
+// awaitsReplacement reports whether a working voter must stay because the group has too few desired members.
+// That happens when its replacement is removed from the cluster during the move.
 func (m *membership) awaitsReplacement(id string) bool {
 	return len(m.want) < m.votersMax && slices.Contains(m.up, id) && !slices.Contains(m.leaving, id) && !slices.Contains(m.gone, id)
 }
 
-// canLoseVoter reports whether a voter may go: a majority of those who stay has caught up. Otherwise nothing could be
-// committed before they have, and until then a single node would have what is. One that was removed for good and is
-// down gives the group nothing by staying.
+// canLoseVoter reports whether a voter can be removed or demoted, which requires that a majority of the
+// remaining voters has caught up. Otherwise nothing could be committed until they have, and a single node
+// would hold the committed entries meanwhile. A voter that is permanently removed and down can always go.
 func (m *membership) canLoseVoter(id string, caughtUp func(id string) bool) bool {
 	if slices.Contains(m.gone, id) && !slices.Contains(m.up, id) {
 		return true
@@ -281,8 +283,8 @@ func (m *membership) canLoseVoter(id string, caughtUp func(id string) bool) bool
 
 func isMajority(some, all []string) bool { return len(some) > len(all)/2 }
 
-// filterParallel returns the nodes that satisfy a test. The tests run concurrently, so several hung nodes cost no more
-// time than one.
+// filterParallel returns the nodes for which keep returns true. The calls run concurrently, so several hung
+// nodes take no longer than one.
 func filterParallel(ids []string, keep func(id string) bool) (out []string) {
 	results := make([]bool, len(ids))
 	var wg sync.WaitGroup
@@ -298,7 +300,8 @@ func filterParallel(ids []string, keep func(id string) bool) (out []string) {
 	return out
 }
 
-// MeetMembers has this node look for all other members. One that it has never met would never be missed.
+// TrackMembers makes this node track all other members. A member that is not tracked is never detected as
+// down.
 func (ms *Members) MeetMembers() (err error) {
 	for _, n := range ms.broker.View().Nodes() {
 		err = errors.Join(err, ms.cluster.Meet(string(n.ID)))

@@ -13,12 +13,13 @@ import (
 	"warren/mq"
 )
 
-// checkName refuses a new node that has the name of a running member. The name of a member that is down is free,
-// since that is how a lost node is replaced. A refusal makes the new node exit, so it needs proof that the member is
-// running. In doubt the error is an ordinary one, and the new node asks again.
+// checkName rejects a new node that has the name of a running member. The name of a member that is down can
+// be reused, since that is how a lost node is replaced. A refusal makes the new node exit, so it requires
+// proof that the member is running. Without proof checkName returns an ordinary error, and the new node
+// retries.
 //
-// servers are the members of the metadata group. The caller adds the node only if they are still the same, so of two
-// nodes that ask at once the second one is checked against the first.
+// servers is the configuration of the metadata group. The caller adds the node only if that is unchanged, so
+// of two nodes that join concurrently the second is checked against the first.
 func (ms *Members) checkName(ctx context.Context, v *meta.View, servers []raftgroup.Server, joiner member.Joiner) error {
 	for _, s := range servers {
 		id := mq.NodeID(s.ID)
@@ -29,7 +30,7 @@ func (ms *Members) checkName(ctx context.Context, v *meta.View, servers []raftgr
 		if ms.isRunning(ctx, s.ID) {
 			return other.NameInUse()
 		}
-		// One that has not registered is just starting, or NoteUnserved registers it as lost soon.
+		// An unregistered member is still starting, or RegisterUnreachable will soon register it as lost.
 		if !registered || slices.Contains(ms.cluster.Peers(), s.ID) {
 			return fmt.Errorf("node %s has the same name %q, and it is not known yet whether it is down", s.ID, joiner.Name)
 		}
@@ -40,7 +41,8 @@ func (ms *Members) checkName(ctx context.Context, v *meta.View, servers []raftgr
 	return nil
 }
 
-// lookupMember returns the name and address of a member, and whether it is in the metadata. A new member is not, until it has started.
+// lookupMember returns the name and address of a member, and whether it is in the metadata. A new member is
+// added to the metadata only once it has started.
 func (ms *Members) lookupMember(v *meta.View, id string) (info member.Member, registered bool) {
 	if n := v.NodeByID(mq.NodeID(id)); n != nil {
 		return member.Member{ID: id, Name: n.Name, Addr: n.Addr}, true
@@ -55,7 +57,7 @@ func (ms *Members) lookupMember(v *meta.View, id string) (info member.Member, re
 	return ms.admitted[id], false
 }
 
-// isRunning reports whether a node is running. An error that it sends proves that, too.
+// isRunning reports whether a node responds to a request. An error response counts.
 func (ms *Members) isRunning(ctx context.Context, id string) bool {
 	if id == ms.cluster.ID() {
 		return true

@@ -12,27 +12,27 @@ import (
 	"warren/mq"
 )
 
-// Wishes are what an operator says about groups and their replicas.
+// PlacementConfig holds the operator's settings for groups and their replicas.
 type Wishes struct {
-	// MoveAfter is how long a node has to be down for its replicas to be given to others.
+	// MoveAfter is how long a node must be down before its replicas move to other nodes.
 	MoveAfter time.Duration
-	// Groups is how many there are; 0 has them grow with the cluster.
+	// Groups is the number of queue groups. If it is 0, the number grows with the cluster.
 	Groups int
 }
 
-// Placer decides, on the metadata leader, which nodes replicate each group. It is for one goroutine, except for
-// Awaited and AddStreamGroups.
+// Placer decides, on the metadata leader, which nodes replicate each group. Only BlockingNodes and
+// AddStreamGroups are safe for concurrent use.
 type Placer struct {
 	host
 	replicas *Replicas
 	stall    stall
 }
 
-// NewPlacer returns the Placer of the node that has r.
+// NewPlacer returns a Placer for the node that owns r.
 func NewPlacer(r *Replicas) *Placer { return &Placer{host: r.host, replicas: r} }
 
-// Place changes who should replicate a group, or adds one: one change at a time, decided by the
-// metadata leader, and carried out by the group's.
+// Place changes the replica set of a group or adds a group, one change at a time. The metadata leader decides
+// the change, and the group's leader applies it.
 func (p *Placer) Place(ctx context.Context, cfg Wishes) error {
 	return p.broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
 		v := c.View()
@@ -42,7 +42,7 @@ func (p *Placer) Place(ctx context.Context, cfg Wishes) error {
 		}
 		for _, m := range placement.Plan(p.nodesWithLeaving(v, cfg.MoveAfter), p.placementGroups(v), replicationFactor) {
 			if m.Kind == placement.Transfer {
-				continue // each group's leader looks after that itself
+				continue // each group's leader balances leaderships itself
 			}
 			if m.From != "" {
 				if may, err := p.mayMove(ctx, v, m); !may {
@@ -56,11 +56,11 @@ func (p *Placer) Place(ctx context.Context, cfg Wishes) error {
 	})
 }
 
-// mayMove reports whether a replica may go: all earlier changes have come true, and the group can
-// spare this one. So one group moves at a time, and none while another is short of a replica.
+// mayMove reports whether a replica may move: all earlier changes have taken effect, and the group can do
+// without the replica. So one group moves at a time, and none moves while another lacks a replica.
 func (p *Placer) mayMove(ctx context.Context, v *meta.View, m placement.Move) (bool, error) {
 	if v.Level() < meta.LevelPlaces {
-		return false, nil // older nodes keep what they should give up
+		return false, nil // older builds do not delete the replicas that they lose
 	}
 	for _, g := range v.Groups() {
 		leader, _, _ := p.broker.Leader(g.ID)
@@ -79,9 +79,10 @@ func (p *Placer) mayMove(ctx context.Context, v *meta.View, m placement.Move) (b
 	return true, nil
 }
 
-// checkCanMove is nil if a group goes on while a replica of it moves. One on a node that is down does nothing for the group
-// already, and stays a member until another one votes and has all that the leader has. So a whole leader is enough,
-// and a replica that is damaged can be rebuilt once there is another whole one.
+// checkCanMove returns nil if a group stays available while one of its replicas moves. A replica on a node
+// that is down already contributes nothing, and remains a member until its replacement is a voter and has all
+// of the leader's entries. In that case a healthy leader is enough, and a damaged replica can be rebuilt once
+// there is a second healthy one.
 func (p *Placer) checkCanMove(ctx context.Context, m placement.Move) error {
 	if m.From == p.cluster.ID() || slices.Contains(p.cluster.Peers(), m.From) {
 		return p.cluster.CanDoWithout(ctx, m.Group, m.From)
@@ -92,8 +93,8 @@ func (p *Placer) checkCanMove(ctx context.Context, m placement.Move) error {
 	return nil
 }
 
-// votersMatch reports whether those vote who should, and nobody else. One that goes may have been lost on its
-// way into the group: whom it was to relieve votes instead of it.
+// votersMatch reports whether voters are exactly the desired replicas. The departing node is an exception: it
+// may have been lost while joining the group, and then the node that it was to replace still votes.
 func votersMatch(voters, replicas []string, departing string) bool {
 	missing, extra := 0, 0
 	for _, id := range replicas {
@@ -112,16 +113,17 @@ func votersMatch(voters, replicas []string, departing string) bool {
 	return extra <= missing
 }
 
-// groupsPerNode is how many groups there are for each node, at least and up to autoGroupsMax: then each
-// node leads some, and can hand over one without handing over all.
+// A cluster has at least groupsPerNode groups per node, up to autoGroupsMax in total. Each node then leads
+// several groups, and can transfer one without transferring all.
 const (
 	groupsPerNode = 2
 	autoGroupsMax = 64
 )
 
-// addGroupOps returns the operations that begin another group if the cluster has grown. Its first members are in the metadata, so that
-// they all begin with the same ones; as when a cluster is founded, whoever has begun once does not do
-// it again, and who comes later waits for the leader. That is why the metadata say when all have begun.
+// addGroupOps returns the operations that add a group if the cluster has grown. The group's initial members
+// are stored in the metadata, so that they all bootstrap with the same configuration. As with a new cluster,
+// a node bootstraps a group only once, and a node that joins later waits for the leader. The metadata
+// therefore also records when all initial members have bootstrapped.
 func (p *Placer) addGroupOps(ctx context.Context, v *meta.View, cfg Wishes) []meta.Op {
 	nodes := p.nodes(v)
 	if v.Level() < meta.LevelPlaces || slices.ContainsFunc(nodes, func(n placement.Node) bool { return !n.Alive || n.Resting }) {
@@ -129,7 +131,7 @@ func (p *Placer) addGroupOps(ctx context.Context, v *meta.View, cfg Wishes) []me
 	}
 	for _, g := range v.Groups() {
 		if first, _ := v.FirstMembers(g.ID); len(first) > 0 {
-			if slices.ContainsFunc(first, func(n mq.NodeID) bool { // whose replica has moved never begins
+			if slices.ContainsFunc(first, func(n mq.NodeID) bool { // a node whose replica has moved never bootstraps
 				return slices.Contains(g.Replicas, n) && !p.cluster.HasBegun(ctx, string(n), uint64(g.ID))
 			}) {
 				return nil
@@ -153,7 +155,8 @@ func (p *Placer) addGroupOps(ctx context.Context, v *meta.View, cfg Wishes) []me
 	return meta.AddGroup(last+1, first)
 }
 
-// Awaited are the nodes that one which leaves has to wait for: they are down or in maintenance.
+// BlockingNodes returns the nodes that a leaving node must wait for, because they are down or in maintenance
+// mode.
 func (p *Placer) Awaited(leaving string) []string {
 	v := p.broker.View()
 	return placement.Awaited(p.nodes(v), p.placementGroups(v), leaving)

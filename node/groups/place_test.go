@@ -10,15 +10,15 @@ func TestVotersMatch(t *testing.T) {
 		name, voters, replicas, departing string
 		want                              bool
 	}{
-		{"all is as it should be", "a b c", "c b a", "a", true},
-		{"one is on its way in", "a b", "a b c", "a", false},
-		{"one is on its way out", "a b c d", "a b c", "a", false},
-		{"who goes was lost on its way in, and relieves nobody", "a b x", "a b z", "z", true},
-		{"another one was", "a b x", "a b z", "a", false},
-		{"who goes votes, and another one is on its way out", "a b x z", "a b z", "z", false},
+		{"same members", "a b c", "c b a", "a", true},
+		{"addition pending", "a b", "a b c", "a", false},
+		{"removal pending", "a b c d", "a b c", "a", false},
+		{"departing node was lost while joining", "a b x", "a b z", "z", true},
+		{"another node was lost while joining", "a b x", "a b z", "a", false},
+		{"departing node votes and another removal is pending", "a b x z", "a b z", "z", false},
 	} {
 		if got := votersMatch(strings.Fields(tt.voters), strings.Fields(tt.replicas), tt.departing); got != tt.want {
-			t.Errorf("%s: got %v", tt.name, got)
+			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
 		}
 	}
 }

@@ -13,9 +13,10 @@ import (
 	"warren/node/peers"
 )
 
-// Dependable asks a group's leader for its voters, and returns them with those that can keep the group going:
-// they replicate, are whole, and have applied nearly all that is committed. Without a leader there are none.
-// A node that is leaving the cluster is not one of them: it can lose its vote at any moment, without a successor.
+// ReliableVoters queries a group's leader for its voters. It also returns the other nodes that can keep the
+// group available: they are replicating, healthy and nearly caught up. Without a leader both lists are empty.
+// A node that is leaving the cluster is not reliable, because it can lose its vote at any time without a
+// replacement.
 func (r *Replicas) Dependable(ctx context.Context, c meta.Current, id mq.GroupID) (voters, reliable []string) {
 	voters, replicating, err := r.cluster.Replicating(ctx, uint64(id), r.leader(id))
 	if err != nil {
@@ -25,8 +26,8 @@ func (r *Replicas) Dependable(ctx context.Context, c meta.Current, id mq.GroupID
 	return voters, filterParallel(others, func(node string) bool { return r.CaughtUp(ctx, id, node) })
 }
 
-// CaughtUp reports whether another node's replica of a group is whole and has what is committed. Only a node
-// that has the group, and hears from its leader, can tell.
+// CaughtUp reports whether another node's replica of a group is healthy and has the committed entries. It
+// returns false unless this node has a replica of the group and knows its leader.
 func (r *Replicas) CaughtUp(ctx context.Context, id mq.GroupID, node string) bool {
 	group := r.Get(id)
 	if group == nil || group.CommitIndex() == 0 {
@@ -36,9 +37,8 @@ func (r *Replicas) CaughtUp(ctx context.Context, id mq.GroupID, node string) boo
 	return hasLeader && r.caughtUp(ctx, group, node)
 }
 
-// caughtUp asks a member whether it has applied what is committed by now, but
-// for a few entries. What is committed meanwhile does not count: in a busy group
-// the answer would depend on how far away the member is.
+// caughtUp reports whether a member has applied all but CatchUpEntries of the entries committed before the
+// request. Later entries do not count, or the result for a busy group would depend on the member's latency.
 func (r *Replicas) caughtUp(ctx context.Context, group *raftgroup.Group, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout/2)
 	defer cancel()
@@ -47,9 +47,10 @@ func (r *Replicas) caughtUp(ctx context.Context, group *raftgroup.Group, id stri
 	return err == nil && applied+CatchUpEntries >= committed
 }
 
-// IsRemoved reports whether a node's removal is complete: the metadata have forgotten it, and a committed
-// configuration of their group has taken its vote. Between those two steps, the node must keep running and stay
-// connected: of two nodes, neither can be elected alone. Any View will do, because no removal is undone.
+// IsRemoved reports whether a node's removal is complete: the metadata marks it as forgotten, and it is not a
+// voter in the committed configuration of the metadata group. Between those two steps the node must keep
+// running and stay connected, because neither of two voters can be elected alone. A stale View is safe,
+// because a removal is never undone.
 func (r *Replicas) IsRemoved(id mq.NodeID) bool {
 	group := r.Get(Metadata)
 	if group == nil || !r.broker.View().IsForgotten(id) {
@@ -59,8 +60,9 @@ func (r *Replicas) IsRemoved(id mq.NodeID) bool {
 	return err == nil && !slices.Contains(servers, raftgroup.Server{ID: string(id), Voter: true})
 }
 
-// CanDoWithout is nil if a group goes on once a node is no member of it any more: a majority of those who stay is
-// whole, and has what is committed. Any node can tell, also one without the group.
+// CanDoWithout returns nil if a group stays available after a node is removed from it: a majority of the
+// remaining voters is healthy and has the committed entries. It also works on a node without a replica of the
+// group.
 func (r *Replicas) CanDoWithout(ctx context.Context, id mq.GroupID, node string) error {
 	if err := r.cluster.CanDoWithout(ctx, uint64(id), node); err != nil {
 		return err
@@ -98,7 +100,7 @@ func (r *Replicas) leader(id mq.GroupID) string {
 	return string(leader)
 }
 
-// isHealthy reports whether a node's replica of a group may lead it, this node's included.
+// isHealthy reports whether a node's replica of a group is fit to lead. The node may be the local one.
 func (r *Replicas) isHealthy(ctx context.Context, id string, group uint64) bool {
 	if id != r.cluster.ID() {
 		return r.cluster.Whole(ctx, id, group)
@@ -114,8 +116,8 @@ func (r *Replicas) isHealthy(ctx context.Context, id string, group uint64) bool 
 // Stop makes this node ineligible for leadership transfers.
 func (r *Replicas) Stop() { r.stopping.Store(true) }
 
-// OnApplied answers how far a group's log is applied here, unless this node stops: the caller might
-// transfer a leadership to it.
+// OnApplied handles a request for the applied index of a group. It fails while this node is stopping, because
+// the caller might transfer a leadership to it.
 func (r *Replicas) OnApplied(_ context.Context, _ string, req []byte) ([]byte, error) {
 	if len(req) != 8 {
 		return nil, peers.ErrMalformed
@@ -124,7 +126,7 @@ func (r *Replicas) OnApplied(_ context.Context, _ string, req []byte) ([]byte, e
 	if r.stopping.Load() {
 		return nil, errors.New("this node is shutting down")
 	}
-	if group == nil || group.IsClosing() { // it may be on its way out, with all that it has applied
+	if group == nil || group.IsClosing() { // a closing replica may be deleted, with everything that it has applied
 		return nil, errors.New("this node has no replica of the group")
 	}
 	if err := r.Unfit(group); err != nil {

@@ -11,16 +11,14 @@ import (
 )
 
 const (
-	// rebuildInterval is how often a node whose metadata is damaged looks whether the
-	// others can bring it up.
+	// rebuildInterval is how often a node with damaged metadata checks whether its peers can rebuild it.
 	rebuildInterval = time.Second
-	// LostReplicas is what an operator can do about a damaged replica that no
-	// majority of others can bring up.
+	// LostReplicasHelp is the advice for a damaged replica that has no majority of peers to be rebuilt from.
 	LostReplicas = "start the nodes that have the other replicas; if they are permanently lost, restore this node's data directory from a copy"
 )
 
-// RebuildDamaged rebuilds this node's damaged replicas from their peers, if a majority of peers is
-// available. The others stay as they are, and are logged.
+// RebuildDamaged rebuilds each damaged local replica for which a majority of peers is available. Other
+// damaged replicas are logged and left unchanged.
 func (r *Replicas) RebuildDamaged(ctx context.Context) {
 	for _, group := range r.All() {
 		id := mq.GroupID(group.ID())
@@ -45,7 +43,7 @@ func (r *Replicas) RebuildDamaged(ctx context.Context) {
 		if r.scheduleRebuild(ctx, id, damage) {
 			r.mu.Lock()
 			if f, ok := r.failures[id]; ok {
-				f.next = time.Time{} // sync opens it now
+				f.next = time.Time{} // the next Sync opens it
 				r.failures[id] = f
 			}
 			r.mu.Unlock()
@@ -53,7 +51,7 @@ func (r *Replicas) RebuildDamaged(ctx context.Context) {
 	}
 }
 
-// Refused are the groups that cannot be opened because they are damaged.
+// DamagedUnopened returns the groups that cannot be opened because they are damaged.
 func (r *Replicas) Refused() map[mq.GroupID]error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -66,7 +64,8 @@ func (r *Replicas) Refused() map[mq.GroupID]error {
 	return out
 }
 
-// scheduleRebuild notes that a replica is to be rebuilt, if the others can do that.
+// scheduleRebuild marks a replica for rebuilding if its peers can rebuild it, and reports whether it is
+// marked.
 func (r *Replicas) scheduleRebuild(ctx context.Context, id mq.GroupID, damage error) bool {
 	err := r.cluster.CanRebuild(ctx, uint64(id))
 	if err == nil {
@@ -87,15 +86,14 @@ func (r *Replicas) scheduleRebuild(ctx context.Context, id mq.GroupID, damage er
 	return err == nil
 }
 
-// closeForRebuild closes a replica that is to be rebuilt. Sync opens it again, and
-// finds the note.
+// closeForRebuild closes a replica that is to be rebuilt. Sync reopens it and finds the rebuild marker.
 func (r *Replicas) closeForRebuild(ctx context.Context, group *raftgroup.Group) {
 	r.closeDiscarded(ctx, group)
 	r.unregister(mq.GroupID(group.ID()))
 }
 
-// closeDiscarded closes a replica whose data are not wanted any more. The group stays in the table of
-// open ones until forget, so that it is not opened meanwhile.
+// closeDiscarded closes a replica whose data is no longer needed. The group stays in r.open until unregister
+// is called, so that it is not reopened meanwhile.
 func (r *Replicas) closeDiscarded(ctx context.Context, group *raftgroup.Group) {
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
@@ -114,7 +112,7 @@ func (r *Replicas) unregister(id mq.GroupID) {
 	delete(r.failures, id)
 }
 
-// Damage is why this node's replica of a group should not lead.
+// Damage returns the damage that makes the local replica of a group unfit to lead, or nil.
 func (r *Replicas) Damage(id mq.GroupID) error {
 	group := r.Get(id)
 	if group == nil {
@@ -135,7 +133,7 @@ func (r *Replicas) Damage(id mq.GroupID) error {
 	return group.Damaged()
 }
 
-// Unfit is why this node's replica of a group should not be relied on.
+// CheckUsable returns an error if the local replica of a group is damaged or being rebuilt.
 func (r *Replicas) Unfit(group *raftgroup.Group) error {
 	if group.Rebuilding() {
 		return errors.New("this replica is being rebuilt from its peers")
@@ -144,7 +142,7 @@ func (r *Replicas) Unfit(group *raftgroup.Group) error {
 	return r.Explain(id, r.Damage(id))
 }
 
-// Explain adds to damage why it is still there.
+// AnnotateDamage adds to err the reason why the damaged replica has not been rebuilt yet.
 func (r *Replicas) Explain(id mq.GroupID, err error) error {
 	r.mu.Lock()
 	blocked := r.rebuildErrs[id]
@@ -155,8 +153,7 @@ func (r *Replicas) Explain(id mq.GroupID, err error) error {
 	return fmt.Errorf("%w; it cannot be rebuilt yet: %w; %s", err, blocked, LostReplicas)
 }
 
-// openMetadata opens the metadata group. If it is damaged, that waits for the
-// others to bring it up.
+// openMetadata opens the metadata group. If the replica is damaged, it waits until the peers can rebuild it.
 func (r *Replicas) openMetadata(ctx context.Context, m metadataMachine, o raftgroup.Options) (*raftgroup.Group, error) {
 	for {
 		group, err := r.cluster.OpenGroup(uint64(Metadata), m, o)

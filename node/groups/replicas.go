@@ -1,10 +1,3 @@
-// Package groups reconciles a node's Raft groups with the metadata. Replicas opens the local replicas,
-// Members changes Raft configurations, Leaders transfers leaderships, Placer assigns replicas to nodes,
-// and Spreader assigns queues to groups. The package does not know the contents of a replica.
-//
-// The node's own View can be arbitrarily old, so it only shows whether there may be work. The work
-// is then decided on a meta.Current. An idle node therefore asks the metadata leader nothing, and its
-// open replicas elect leaders and serve clients without that leader.
 package groups
 
 import (
@@ -35,25 +28,24 @@ import (
 )
 
 const (
-	// Metadata is the number of the group that has the metadata.
+	// Metadata is the ID of the metadata group.
 	Metadata mq.GroupID = 0
-	// Max is how many groups of queues a cluster can have.
+	// Max is the maximum number of queue groups in a cluster.
 	Max = 1024
-	// SegmentsDir is where a group's bodies are paged out to, in its folder.
+	// SegmentsDir is the subdirectory of a group's directory that message bodies are paged out to.
 	SegmentsDir = "segments"
-	// StreamsDir has the segments of a stream group, in its folder.
+	// StreamsDir is the subdirectory of a stream group's directory that holds its segments.
 	StreamsDir = "streams"
-	// replicationFactor is how many nodes hold a queue group.
+	// replicationFactor is the number of replicas of a queue group.
 	replicationFactor = 3
-	// Waits before a group that could not be opened is tried again: the first,
-	// and the longest.
+	// reopenMin and reopenMax bound the backoff after a group fails to open.
 	reopenMin = time.Second
 	reopenMax = time.Minute
-	// openingMax is how many groups are opened at a time after a start.
+	// openingMax is the number of groups that are opened concurrently at startup.
 	openingMax = 4
 	// closeTimeout is how long a group may take to close.
 	closeTimeout = 10 * time.Second
-	// currentTimeout is how long a change waits for current metadata. The next round tries again.
+	// currentTimeout is how long a change waits for current metadata. The next round retries.
 	currentTimeout = time.Second
 )
 
@@ -64,10 +56,10 @@ type Replicas struct {
 	files       vfs.FS
 	streamFiles *streamfile.Cache
 	fatal       func(error)
-	formation   member.Formation // set by Begin, before anything else runs
+	formation   member.Formation // set by Start, before any other method is called
 
-	rebuilds atomic.Uint64 // that were begun
-	stopping atomic.Bool   // this node hands over all that it leads, and ends
+	rebuilds atomic.Uint64 // number of rebuilds started
+	stopping atomic.Bool   // the node is transferring its leaderships and shutting down
 
 	mu           sync.Mutex
 	meta         *raftgroup.Group
@@ -75,18 +67,18 @@ type Replicas struct {
 	opening      map[mq.GroupID]bool // being opened or removed
 	failures     map[mq.GroupID]openFailure
 	rebuildErrs  map[mq.GroupID]error // why damaged replicas are not rebuilt yet
-	retired      map[mq.GroupID]bool  // replicas that were given up, and are not removed yet
-	bootstrapped bool                 // the cluster has recorded that this node's first groups exist
+	retired      map[mq.GroupID]bool  // closed replicas whose files are not deleted yet
+	bootstrapped bool                 // the cluster has recorded that this node's initial groups exist
 }
 
-// openFailure is why a group is not open, and when it is tried again.
+// openFailure records why a group failed to open and when to retry.
 type openFailure struct {
 	err  error
 	wait time.Duration
 	next time.Time
 }
 
-// NewReplicas returns a node's Replicas. Begin opens the first one.
+// NewReplicas returns a node's Replicas. No replica is open until Start is called.
 func NewReplicas(c *cluster.Cluster, b *broker.Broker, p *segment.Pager, files vfs.FS, fatal func(error), log *slog.Logger) *Replicas {
 	return &Replicas{
 		host: host{c, b, log}, pager: p, files: files, fatal: fatal,
@@ -96,8 +88,8 @@ func NewReplicas(c *cluster.Cluster, b *broker.Broker, p *segment.Pager, files v
 	}
 }
 
-// Begin opens the metadata group. Founders of a new cluster all begin it with
-// the same members; other nodes wait to be added.
+// Start opens the metadata group. The initial members of a new cluster all bootstrap it with the same
+// configuration; other nodes wait to be added.
 func (r *Replicas) Begin(ctx context.Context, formation member.Formation) error {
 	r.formation = formation
 	var bootstrap []string
@@ -119,8 +111,8 @@ func (r *Replicas) Begin(ctx context.Context, formation member.Formation) error 
 	return nil
 }
 
-// campaignIfAlone spares a group whose only member is this node the wait for a
-// leader, which no other node can become.
+// campaignIfAlone starts an election immediately if this node is the group's only member, since no other node
+// can become leader.
 func (r *Replicas) campaignIfAlone(group *raftgroup.Group) {
 	servers, _, err := group.Servers()
 	if err == nil && len(servers) == 1 && servers[0] == (raftgroup.Server{ID: r.cluster.ID(), Voter: true}) {
@@ -128,15 +120,14 @@ func (r *Replicas) campaignIfAlone(group *raftgroup.Group) {
 	}
 }
 
-// Reopen opens the groups that this node had when it stopped, without waiting
-// for the metadata to say so again: their elections go on side by side with
-// the metadata's. To open one is mostly to wait for the disk.
+// Reopen opens the groups that this node had when it stopped. It does not wait for the metadata, so their
+// elections run concurrently with the metadata group's. Opening a group is mostly disk-bound.
 func (r *Replicas) Reopen(now time.Time) {
 	var work sync.WaitGroup
 	defer work.Wait()
 	slots := make(chan struct{}, openingMax)
 	stored, err := r.cluster.StoredGroups()
-	if err != nil { // Sync opens those that the metadata name
+	if err != nil { // Sync opens the groups listed in the metadata
 		r.slog.Warn("failed to list the replicas in the data directory", "err", err)
 	}
 	for _, gid := range stored {
@@ -144,7 +135,7 @@ func (r *Replicas) Reopen(now time.Time) {
 			continue
 		}
 		id := mq.GroupID(gid)
-		if r.cluster.HasLeft(uint64(id)) { // a crash may have kept some of it
+		if r.cluster.HasLeft(uint64(id)) { // a crash may have left some of its files
 			r.markRetired(id)
 			if err := r.removeReplica(id); err != nil {
 				r.slog.Warn("failed to delete the files of a removed replica", "group", uint64(id), "err", err)
@@ -161,8 +152,8 @@ func (r *Replicas) Reopen(now time.Time) {
 	}
 }
 
-// Sync opens the groups that the metadata gives to this node, and those that it has to give up and could
-// not open yet: see Retire. A replica that is on disk opens in any case; a new one needs current metadata.
+// Sync opens the groups that the metadata assigns to this node, and those that it must retire but has failed
+// to open (see Retire). A replica on disk is always opened; creating one requires current metadata.
 func (r *Replicas) Sync(ctx context.Context, now time.Time) error {
 	v := r.broker.View()
 	for _, rec := range v.Groups() {
@@ -185,8 +176,8 @@ func (r *Replicas) shouldOpen(rec meta.Group) bool {
 	return hasReplicaOn(rec, r.cluster.ID()) || r.Failure(rec.ID) != nil
 }
 
-// needsCreate reports whether this node has to create its replica of a group. So it has if the replica was opened
-// after a crash that came before its first entry, and does not know the members that it begins with.
+// needsCreate reports whether this node must create its replica of a group. That includes a replica that was
+// reopened after a crash before its first entry, and so does not know its initial members.
 func (r *Replicas) needsCreate(v *meta.View, rec meta.Group) bool {
 	if !r.shouldOpen(rec) {
 		return false
@@ -202,8 +193,8 @@ func (r *Replicas) needsCreate(v *meta.View, rec meta.Group) bool {
 	return err == nil && len(servers) == 0
 }
 
-// createMissing makes the replicas that this node lacks. By an old View it would bring back a replica that it has
-// given up, or found a group for the second time.
+// createMissing creates the missing replicas. It requires current metadata: with a stale View it could
+// recreate a retired replica or bootstrap a group twice.
 func (r *Replicas) createMissing(ctx context.Context, c meta.Current, now time.Time) error {
 	v, complete := c.View(), true
 	for _, rec := range v.Groups() {
@@ -218,7 +209,7 @@ func (r *Replicas) createMissing(ctx context.Context, c meta.Current, now time.T
 	if !complete || !v.Initialized() || r.hasBootstrapped() {
 		return nil
 	}
-	// The groups which this node was to begin exist, and no later start may begin them again.
+	// The groups that this node had to bootstrap exist. A later start must not bootstrap them again.
 	if err := r.cluster.Founded(); err != nil {
 		return err
 	}
@@ -234,11 +225,12 @@ func (r *Replicas) hasBootstrapped() bool {
 	return r.bootstrapped
 }
 
-// tryOpen opens a replica that is on disk. One that cannot be opened keeps no other from it, and
-// is tried again after a while.
+// tryOpen opens a replica that is on disk. A failure does not affect other replicas and is retried with
+// backoff.
 func (r *Replicas) tryOpen(id mq.GroupID, now time.Time) { r.tryOpenWith(id, nil, now) }
 
-// tryOpenWith is tryOpen for a replica that may be new. If it has no log, it begins with the members first.
+// tryOpenWith is tryOpen for a replica that may be new. A replica without a log is bootstrapped with the
+// members in initial.
 func (r *Replicas) tryOpenWith(id mq.GroupID, initial []string, now time.Time) {
 	r.mu.Lock()
 	f := r.failures[id]
@@ -246,7 +238,7 @@ func (r *Replicas) tryOpenWith(id mq.GroupID, initial []string, now time.Time) {
 		r.mu.Unlock()
 		return
 	}
-	r.opening[id] = true // a second shard would take the place of the first one, and its files
+	r.opening[id] = true // a second shard would replace the first and its files
 	delete(r.retired, id)
 	r.mu.Unlock()
 	group, err := r.openOne(id, initial)
@@ -282,7 +274,8 @@ func (r *Replicas) openOne(id mq.GroupID, initial []string) (*raftgroup.Group, e
 	return group, nil
 }
 
-// addShard adds an empty shard with an empty folder. It also returns the check for the group's kind of files.
+// addShard adds an empty shard with an empty directory. It also returns the check for the group's file
+// format.
 func (r *Replicas) addShard(id mq.GroupID) (*shard.Replica, snapshot.FileCheck, error) {
 	dir := r.cluster.GroupDir(uint64(id))
 	if id.Streams() {
@@ -299,12 +292,12 @@ func (r *Replicas) addShard(id mq.GroupID) (*shard.Replica, snapshot.FileCheck, 
 	return r.broker.AddShard(id, folder), segment.CheckFile, nil
 }
 
-// bootstrapMembers is what a group begins with on this node: its first members, if
-// this node is one of them and has not begun with them before: those that founded the cluster, or those
-// that the metadata name for a group that was added. A member that
-// was added later begins with nothing, because the group's leader sends the configuration. The
-// current members do not matter: they begin in the log. As long as the metadata do not know
-// the group here, these cases look the same; see lacks.
+// bootstrapMembers returns the configuration that this node bootstraps a group with, or nil. That is the
+// group's initial members, if this node is one of them and has not bootstrapped the group before. They derive
+// from the cluster's initial members or, for a group added later, are listed in the metadata. A member that
+// joined later gets nil, because the leader sends it the configuration. The current members do not matter,
+// since they are in the log. Until the local metadata contains the group, these cases cannot be
+// distinguished; see needsCreate.
 func (r *Replicas) bootstrapMembers(v *meta.View, id mq.GroupID) []string {
 	if v.Group(id) == nil {
 		return nil
@@ -333,8 +326,8 @@ func (r *Replicas) Layout(count int) [][]mq.NodeID {
 	return out
 }
 
-// Founds reports whether the metadata leader is to make the new cluster's metadata. Only founders
-// know the initial members.
+// ShouldInitialize reports whether the metadata leader must initialize the metadata of a new cluster. It
+// fails on a node that is not an initial member, because only those know the initial configuration.
 func (r *Replicas) Founds(c meta.Current) (bool, error) {
 	if c.View().Initialized() {
 		return false, nil
@@ -345,8 +338,8 @@ func (r *Replicas) Founds(c meta.Current) (bool, error) {
 	return true, nil
 }
 
-// Propose carries operations out, all of which have to succeed. It is for orders of operators; the
-// metadata leader's own decisions go through its Decide.
+// Propose commits ops and returns an error if any of them fails. It is for operator commands; the metadata
+// leader's own decisions go through its Decide.
 func (r *Replicas) Propose(ctx context.Context, ops ...meta.Op) error {
 	results, err := r.broker.Propose(ctx, ops...)
 	for i := range results {
@@ -357,7 +350,7 @@ func (r *Replicas) Propose(ctx context.Context, ops ...meta.Op) error {
 
 func hasReplicaOn(g meta.Group, id string) bool { return slices.Contains(g.Replicas, mq.NodeID(id)) }
 
-// IDs are the ids of nodes as texts.
+// IDs converts node IDs to strings.
 func IDs(ids []mq.NodeID) []string {
 	out := make([]string, len(ids))
 	for i, id := range ids {
@@ -374,7 +367,7 @@ func nodeIDs(ids []string) []mq.NodeID {
 	return out
 }
 
-// Get is the open replica of a group, or nil.
+// Get returns the open replica of a group, or nil.
 func (r *Replicas) Get(id mq.GroupID) *raftgroup.Group {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -384,7 +377,7 @@ func (r *Replicas) Get(id mq.GroupID) *raftgroup.Group {
 	return r.open[id]
 }
 
-// Failure is why a group is not open, nil if it was not tried.
+// Failure returns the error with which a group failed to open, or nil.
 func (r *Replicas) Failure(id mq.GroupID) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -410,8 +403,7 @@ func (r *Replicas) All() []*raftgroup.Group {
 	return out
 }
 
-// Close closes all groups at once, the metadata group last: the others use it
-// while they close.
+// Close closes all groups concurrently, and then the metadata group, which the others use while they close.
 func (r *Replicas) Close(ctx context.Context) {
 	var work sync.WaitGroup
 	for _, group := range r.All() {
@@ -431,8 +423,8 @@ func (r *Replicas) closeOne(ctx context.Context, group *raftgroup.Group) {
 	}
 }
 
-// ClusterID is the id of the cluster that this node is part of. After Begin.
+// ClusterID returns the ID of this node's cluster. It is valid after Start.
 func (r *Replicas) ClusterID() string { return r.formation.ClusterID }
 
-// Rebuilds is how many rebuilds of replicas have begun.
+// Rebuilds returns the number of replica rebuilds started.
 func (r *Replicas) Rebuilds() uint64 { return r.rebuilds.Load() }

@@ -9,8 +9,8 @@ import (
 	"warren/cluster/member"
 )
 
-// After a crash a node may have a group without an entry, and not know yet whether the cluster was founded
-// with it, or has got it since with other first members.
+// After a crash a node may have a group with an empty log. It cannot tell yet whether that is one of the
+// cluster's initial groups or was added later with other initial members.
 func TestNoBootstrapForGroupMissingFromMetadata(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	c, err := cluster.New(cluster.Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0", Fatal: func(err error) { t.Error(err) }}, log)
@@ -21,6 +21,6 @@ func TestNoBootstrapForGroupMissingFromMetadata(t *testing.T) {
 	k := NewReplicas(c, broker.New(nil, broker.Options{Log: log}), nil, nil, nil, log)
 	k.formation = member.Formation{Founders: []string{c.ID()}, Bootstrap: true}
 	if got := k.bootstrapMembers(k.broker.View(), 7); got != nil {
-		t.Errorf("it begins with %v", got)
+		t.Errorf("bootstrap members = %v, want none", got)
 	}
 }

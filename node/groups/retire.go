@@ -19,13 +19,14 @@ import (
 const (
 	// memberQueryTimeout is how long a group's leader may take to report its members.
 	memberQueryTimeout = time.Second
-	// recheckTimeout is how long a replica stays closed while the leader is asked once more.
+	// recheckTimeout is how long a replica stays closed while the leader is queried again.
 	recheckTimeout = 5 * time.Second
 )
 
-// Retire removes this node's replicas of groups that go on without it. The metadata have the desired
-// members, but only a group's leader knows the actual ones: it is asked before the replica is closed, and
-// again when that can acknowledge nothing any more. Without a clear answer the replica opens again.
+// Retire deletes the local replicas of groups that this node no longer belongs to. The metadata lists the
+// desired members, but only a group's leader knows the actual ones. The leader is queried before the replica
+// is closed, and again once the replica can no longer acknowledge entries. Without a clear response the
+// replica is reopened.
 func (r *Replicas) Retire(ctx context.Context) error {
 	v := r.broker.View()
 	if len(r.retiredGroups()) == 0 && !slices.ContainsFunc(r.All(), func(g *raftgroup.Group) bool { return r.isUnassigned(v, mq.GroupID(g.ID())) }) {
@@ -38,7 +39,7 @@ func (r *Replicas) Retire(ctx context.Context) error {
 	return r.retire(ctx, c)
 }
 
-// isUnassigned reports whether the metadata give a group to other nodes.
+// isUnassigned reports whether the metadata assigns a group only to other nodes.
 func (r *Replicas) isUnassigned(v *meta.View, id mq.GroupID) bool {
 	rec := v.Group(id)
 	return rec != nil && !hasReplicaOn(*rec, r.cluster.ID())
@@ -62,7 +63,7 @@ func (r *Replicas) retire(ctx context.Context, c meta.Current) error {
 		r.markRetired(id)
 		r.unregister(id)
 	}
-	var errs []error // what a full disk keeps from it is tried again in the next round
+	var errs []error // a deletion that fails on a full disk is retried in the next round
 	for _, id := range r.retiredGroups() {
 		if rec := c.View().Group(id); rec == nil || !hasReplicaOn(*rec, r.cluster.ID()) {
 			errs = append(errs, r.removeReplica(id))
@@ -71,24 +72,24 @@ func (r *Replicas) retire(ctx context.Context, c meta.Current) error {
 	return errors.Join(errs...)
 }
 
-// memberQueryInterval is the pause between two questions of a replica that is closed.
+// memberQueryInterval is the delay between membership queries while a replica is closed.
 const memberQueryInterval = 100 * time.Millisecond
 
-// markRetired notes that a closed replica is to be removed.
+// markRetired marks a closed replica for deletion.
 func (r *Replicas) markRetired(id mq.GroupID) {
 	r.mu.Lock()
 	r.retired[id] = true
 	r.mu.Unlock()
 }
 
-// retiredGroups are the replicas that are to be removed.
+// retiredGroups returns the replicas that are marked for deletion.
 func (r *Replicas) retiredGroups() []mq.GroupID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Sorted(maps.Keys(r.retired))
 }
 
-// removeReplica deletes what is left of a replica that was given up, unless that was opened again.
+// removeReplica deletes the files of a retired replica, unless it has been reopened.
 func (r *Replicas) removeReplica(id mq.GroupID) error {
 	r.mu.Lock()
 	if !r.retired[id] || r.opening[id] {
@@ -110,7 +111,7 @@ func (r *Replicas) removeReplica(id mq.GroupID) error {
 	return err
 }
 
-// isConfirmedNonMember reports whether a group's leader reports that this node is no member.
+// isConfirmedNonMember reports whether a group's leader confirms that this node is not a member.
 func (r *Replicas) isConfirmedNonMember(ctx context.Context, id mq.GroupID) bool {
 	leader, _, ok := r.broker.Leader(id)
 	if !ok || string(leader) == r.cluster.ID() {
@@ -122,8 +123,8 @@ func (r *Replicas) isConfirmedNonMember(ctx context.Context, id mq.GroupID) bool
 	return err == nil && len(resp) == 1 && resp[0] == 1
 }
 
-// OnOutside answers whether the caller is certainly no member of a group that this node leads. What
-// counts is the newest configuration that is committed; a leader has applied those of all before it.
+// OnNonMemberQuery responds whether the caller is definitely not a member of a group that this node leads. It
+// uses the latest committed configuration; a leader has applied those of all earlier leaders.
 func (r *Replicas) OnOutside(_ context.Context, from string, req []byte) ([]byte, error) {
 	if len(req) != 8 {
 		return nil, peers.ErrMalformed

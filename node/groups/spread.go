@@ -11,10 +11,10 @@ import (
 	"warren/mq"
 )
 
-// relocateTimeout is how long a queue may take to go to another group: it may have many messages.
+// relocateTimeout limits the move of a queue to another group. The queue may have many messages.
 const relocateTimeout = time.Hour
 
-// Waits before another queue goes after one that did not: the first, and the longest.
+// Bounds of the backoff after a queue fails to move.
 const (
 	spreadWaitMin = 5 * time.Second
 	spreadWaitMax = 10 * time.Minute
@@ -25,28 +25,29 @@ type Spreader struct {
 	host
 
 	mu          sync.Mutex
-	view        *meta.View // as of which nothing was to be done
-	busy        bool       // a queue is on its way
-	active      bool       // groups were far apart, and are not even yet
-	lastOrder   string     // the last order to spread that is known
+	view        *meta.View // the last View in which there was nothing to do
+	busy        bool       // a queue is being moved
+	active      bool       // an imbalance was found and is not resolved yet
+	lastOrder   string     // the latest known operator request to spread queues
 	checkedOnce bool
-	wait        time.Duration // after the last queue that did not go
-	next        time.Time     // not before
+	wait        time.Duration // backoff after the last failed move
+	next        time.Time     // earliest time of the next move
 }
 
-// NewSpreader returns the Spreader of the node that has r.
+// NewSpreader returns a Spreader for the node that owns r.
 func NewSpreader(r *Replicas) *Spreader { return &Spreader{host: r.host} }
 
-// SpreadQueues has queues go from the group that has most of them to the one that has least, if they are
-// far apart or an operator wants it: a cluster that has grown has new groups, which are empty. One
-// queue goes at a time, by the decision of the metadata leader, while all nodes are there.
+// SpreadQueues moves queues from the fullest group to the emptiest if the imbalance is large or an operator
+// requests it. A cluster that has grown has new, empty groups. The metadata leader moves one queue at a time,
+// and only while all nodes are available.
 func (s *Spreader) SpreadQueues(ctx context.Context) error {
 	return s.broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
 		return s.spreadOne(ctx, c), nil
 	})
 }
 
-// spreadOne begins the next move. If none is needed, it returns the operation that ends an operator's order.
+// spreadOne starts the next move. If none is needed, it returns the operation that completes an operator's
+// request.
 func (s *Spreader) spreadOne(ctx context.Context, c meta.Current) []meta.Op {
 	v := c.View()
 	s.mu.Lock()
@@ -54,8 +55,8 @@ func (s *Spreader) spreadOne(ctx context.Context, c meta.Current) []meta.Op {
 	if s.busy || s.view == v || time.Now().Before(s.next) || v.Level() < meta.LevelRegroup || !s.allNodesAvailable() {
 		return nil
 	}
-	if order := v.SpreadOrder(); order != s.lastOrder { // an older build's order is not marked as pending
-		s.active = s.active || s.checkedOnce // else it was for the metadata leader before
+	if order := v.SpreadOrder(); order != s.lastOrder { // older builds do not mark their request as pending
+		s.active = s.active || s.checkedOnce // otherwise the request was for the previous metadata leader
 		s.lastOrder = order
 	}
 	s.checkedOnce = true
@@ -71,12 +72,12 @@ func (s *Spreader) spreadOne(ctx context.Context, c meta.Current) []meta.Op {
 	}
 	if q := randomQueue(v, mq.GroupID(from), count[from]); q != nil {
 		s.busy = true
-		go s.relocateQueue(ctx, q, mq.GroupID(to)) // ends after relocateTimeout at the latest
+		go s.relocateQueue(ctx, q, mq.GroupID(to)) // ends within relocateTimeout
 	}
 	return nil
 }
 
-// countQueues counts the queues of each queue group, without those that exchanges keep.
+// countQueues returns the number of queues in each queue group, excluding the internal queues of exchanges.
 func countQueues(v *meta.View) map[uint64]int {
 	count := map[uint64]int{}
 	for _, g := range meta.QueueGroups(v) {
@@ -90,7 +91,7 @@ func countQueues(v *meta.View) map[uint64]int {
 	return count
 }
 
-// Emptiest is the group with the fewest queues besides one; 0 if there is no other.
+// Emptiest returns the group other than except that has the fewest queues, or 0 if there is none.
 func Emptiest(v *meta.View, except mq.GroupID) mq.GroupID {
 	count := countQueues(v)
 	delete(count, uint64(except))
@@ -107,7 +108,8 @@ func (s *Spreader) allNodesAvailable() bool {
 	return true
 }
 
-// randomQueue is any of the n queues of a group: one that cannot go must not keep the others.
+// randomQueue returns one of the n queues of a group at random, so that a queue that cannot move does not
+// block the others.
 func randomQueue(v *meta.View, g mq.GroupID, n int) *meta.Queue {
 	at := rand.IntN(n)
 	for q := range v.QueuesOf(g) {
@@ -132,7 +134,7 @@ func (s *Spreader) relocateQueue(ctx context.Context, q *meta.Queue, to mq.Group
 		s.wait = 0
 		return
 	}
-	s.wait = min(max(2*s.wait, spreadWaitMin), spreadWaitMax) // its clients have waited for nothing
+	s.wait = min(max(2*s.wait, spreadWaitMin), spreadWaitMax) // a failed move blocks the queue's clients in vain
 	s.next = time.Now().Add(s.wait)
 	if ctx.Err() == nil {
 		s.slog.Info("failed to move a queue to another Raft group; retrying later", "vhost", q.VHost, "queue", q.Name, "to", uint64(to), "retry", s.wait, "err", err)

@@ -8,17 +8,17 @@ import (
 	"warren/mq"
 )
 
-// stallAfter is how long one group may hold up the moves of all others before operators hear of it.
+// stallAfter is how long one group may block the moves of all others before that is reported.
 const stallAfter = time.Minute
 
-// stall is the change of a group's voters that other moves wait for.
+// stall tracks the pending voter change that blocks other moves.
 type stall struct {
 	desc        string
-	since, last time.Time // when it was noted
+	since, last time.Time // first and latest observation
 }
 
-// observe hears that a group has other voters than it should. It answers an error once that has been
-// so, without any progress, for stallAfter.
+// observe records that a group's voters differ from its desired replicas. It returns an error once they have
+// differed for stallAfter without progress.
 func (s *stall) observe(group mq.GroupID, voters, replicas []string, now time.Time) error {
 	what := fmt.Sprintf("group %d has the voters %s, but should have %s", group, strings.Join(voters, ", "), strings.Join(replicas, ", "))
 	if what != s.desc || now.Sub(s.last) >= stallAfter {

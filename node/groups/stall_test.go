@@ -17,7 +17,7 @@ func TestStalledMoveIsReported(t *testing.T) {
 		{59, "a b c", ""},
 		{60, "a b c", "pending for 1m0s: group 2 has the voters a, b, c, but should have a, b, d"},
 		{70, "a b c d", ""},  // progress
-		{500, "a b c d", ""}, // no move has waited here meanwhile
+		{500, "a b c d", ""}, // no move was blocked in between
 	} {
 		err := s.observe(2, strings.Fields(step.voters), []string{"a", "b", "d"}, start.Add(time.Duration(step.second)*time.Second))
 		if (err == nil) != (step.want == "") || err != nil && !strings.Contains(err.Error(), step.want) {

@@ -20,7 +20,7 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// damageCluster has one stream of several segments, which only snapshots can give to another node.
+// damageCluster has one stream of several segments, which can reach another node only through snapshots.
 type damageCluster struct {
 	*linktest.Cluster
 	t       *testing.T
@@ -64,7 +64,7 @@ func (c *damageCluster) publish(entries int) {
 	}
 }
 
-// damage changes the first segment of the leader.
+// damage applies change to the leader's first segment.
 func (c *damageCluster) damage(change func(files vfs.FS, path string) error) {
 	stored, _ := c.configs.Load(c.leader)
 	cfg := stored.(*node.Config)
@@ -138,7 +138,8 @@ func TestNewNodeDoesNotCopyDamagedSegment(t *testing.T) {
 	}
 }
 
-// A write that waited for a missing file would stop the leader's log, and with it the snapshot that finds the loss.
+// A write that waited for a missing file would block the leader's log, and so the snapshot that detects the
+// loss.
 func TestWriteDetectsLostSegment(t *testing.T) {
 	withStream(t, func(c *damageCluster) {
 		c.damage(func(files vfs.FS, path string) error { return files.Remove(filepath.Dir(path)) })

@@ -10,8 +10,8 @@ import (
 	"warren/mq"
 )
 
-// AddStreamGroups gives the cluster its first stream groups, also while nodes are down. Several nodes
-// may call it at once: see meta.StreamGroupAdd. The cluster must be at meta.LevelStreams.
+// AddStreamGroups creates the cluster's first stream groups, even while nodes are down. Several nodes may
+// call it concurrently; see meta.StreamGroupAdd. The cluster must be at meta.LevelStreams.
 func (p *Placer) AddStreamGroups(ctx context.Context) error {
 	c, err := p.broker.Current(ctx)
 	if err != nil {
@@ -31,8 +31,8 @@ func (p *Placer) addStreamGroups(ctx context.Context, c meta.Current) error {
 	return nil
 }
 
-// nodesWithUnregistered returns the members, and the founders that have not registered yet. Without those, a stream
-// that is declared during the cluster's first start would begin with fewer replicas than a queue.
+// nodesWithUnregistered returns the members, including initial members that have not registered yet. Without
+// those, a stream declared during the cluster's first start would get fewer replicas than a queue.
 func (p *Placer) nodesWithUnregistered(v *meta.View) []placement.Node {
 	nodes := p.nodes(v)
 	for _, g := range v.Groups() {

@@ -131,7 +131,7 @@ func TestStreamRetentionInCluster(t *testing.T) {
 		c.SetPolicy("age", "^aged$", "queues", linktest.Object{"max-age": "1m"})
 		inject(t, c, fault.Fault{Kind: fault.RestartAll})
 		if got := c.Ready("aged"); got != 6 {
-			t.Errorf("%d young messages are left, want 6", got)
+			t.Errorf("%d unexpired messages remain, want 6", got)
 		}
 		c.AwaitReady("aged", 1)
 	})
@@ -167,7 +167,7 @@ func wantRefusal(t *testing.T, err error, code int, text string) {
 	}
 }
 
-// The texts are those of RabbitMQ 4.3, except for the conditional deletions.
+// The error texts match RabbitMQ 4.3, except for the conditional deletions.
 func TestInvalidStreamOperationsRejected(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *linktest.Cluster) {
 		declare := func(name string, durable, autoDelete, exclusive bool, args ...any) error {
@@ -243,7 +243,7 @@ func TestQueuePlacementUnaffectedByStreams(t *testing.T) {
 			}
 		}
 		if counts := slices.Collect(maps.Values(queues)); !slices.Equal(counts, []int{4, 4}) {
-			t.Errorf("the queues of each group: %v", queues)
+			t.Errorf("queues per group = %v, want 4 in each of 2", queues)
 		}
 	})
 }

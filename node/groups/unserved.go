@@ -9,13 +9,13 @@ import (
 	"warren/mq"
 )
 
-// registerUnreachableAfter is how long a member has to be out of reach before it is noted though it has never
-// served clients.
+// registerUnreachableAfter is how long a member that has never served clients must be unreachable before it
+// is added to the metadata.
 const registerUnreachableAfter = 10 * time.Second
 
-// NoteUnserved notes members that were lost before they served clients for the first time, one of a
-// cluster's founders for example. They vote, and operators could not see, remove or replace them if the
-// metadata did not know them. It is for one goroutine.
+// RegisterUnreachable adds to the metadata the members that were lost before they first served clients, such
+// as an initial member of the cluster. They are voters, and operators could not otherwise see, remove or
+// replace them. It is not safe for concurrent use.
 func (ms *Members) NoteUnserved(ctx context.Context) error {
 	for _, m := range ms.cluster.Members() {
 		ms.gossiped[m.ID] = m
@@ -35,7 +35,7 @@ func (ms *Members) registerUnreachableOps(c meta.Current) ([]meta.Op, error) {
 		if v.NodeByID(id) != nil || v.IsForgotten(id) || s.ID == ms.cluster.ID() {
 			continue
 		}
-		_ = ms.cluster.Meet(s.ID) // or it would never be missed; the next call repeats a failed save
+		_ = ms.cluster.Meet(s.ID) // an untracked node is never detected as down; the next call retries a failed save
 		if ms.cluster.Silence(s.ID) > registerUnreachableAfter {
 			name := cmp.Or(ms.gossiped[s.ID].Name, s.ID)
 			ms.slog.Warn("a member became unreachable before it finished its first start", "peer", s.ID, "name", name)
