@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// doubtAfter is how long a node goes without metadata that it can rely on before it asks
+	// expulsionCheckDelay is how long a node goes without metadata that it can rely on before it asks
 	// the others whether it is still a member.
-	doubtAfter = 3 * time.Second
-	doubtEvery = 5 * time.Second
-	doubtMax   = time.Second // for one answer
+	expulsionCheckDelay    = 3 * time.Second
+	expulsionCheckInterval = 5 * time.Second
+	expulsionQueryTimeout  = time.Second // for one answer
 )
 
-const askExpelled = peers.Call[struct{}, bool](peers.Expelled)
+const expelledCall = peers.Call[struct{}, bool](peers.Expelled)
 
 // ErrExpelled is the error with which a removed node stops.
 var ErrExpelled = errors.New("this node was removed from its cluster")
@@ -28,17 +28,17 @@ var ErrExpelled = errors.New("this node was removed from its cluster")
 // ends. It asks while this node knows no metadata leader, because a leader sends nothing to a removed node.
 func (m *Manager) AwaitExpulsion(ctx context.Context) error {
 	removed := fmt.Errorf("%w: to rejoin as a new node, delete the data directory %s and start the node again", ErrExpelled, m.Config().DataDir)
-	every := time.NewTicker(doubtAfter)
-	defer every.Stop()
+	ticker := time.NewTicker(expulsionCheckDelay)
+	defer ticker.Stop()
 	for {
 		select {
-		case <-every.C:
+		case <-ticker.C:
 		case <-m.Cluster.Expelled():
 			return removed
 		case <-ctx.Done():
 			return nil
 		}
-		every.Reset(doubtEvery)
+		ticker.Reset(expulsionCheckInterval)
 		if g := m.Replicas.Get(groups.Metadata); g != nil && m.Serving() {
 			if _, _, ok := g.Leader(); ok {
 				continue
@@ -61,10 +61,10 @@ func (m *Manager) isExpelled(ctx context.Context) bool {
 		if peer.ID == m.Cluster.ID() {
 			continue
 		}
-		ask, cancel := context.WithTimeout(ctx, doubtMax)
-		gone, err := askExpelled.Ask(ask, m.Cluster, peer.ID, struct{}{})
+		callCtx, cancel := context.WithTimeout(ctx, expulsionQueryTimeout)
+		expelled, err := expelledCall.Ask(callCtx, m.Cluster, peer.ID, struct{}{})
 		cancel()
-		if err == nil && gone {
+		if err == nil && expelled {
 			return true
 		}
 	}
@@ -73,7 +73,7 @@ func (m *Manager) isExpelled(ctx context.Context) bool {
 
 // HandlePeers registers the handler for other nodes' AwaitExpulsion.
 func (m *Manager) HandlePeers() {
-	askExpelled.Handle(m.Cluster, func(_ context.Context, from string, _ struct{}) (bool, error) {
+	expelledCall.Handle(m.Cluster, func(_ context.Context, from string, _ struct{}) (bool, error) {
 		return m.Replicas.IsRemoved(mq.NodeID(from)), nil
 	})
 }

@@ -32,7 +32,7 @@ func (m *Manager) ForgetNode(ctx context.Context, node string) error {
 // awaitRemoval waits until forgotten nodes have lost their vote on the metadata. A leader does not tell a node
 // that its removal is committed, so this node asks the others about itself.
 func (m *Manager) awaitRemoval(ctx context.Context, node string, ids ...mq.NodeID) error {
-	votes := func(id mq.NodeID) bool {
+	isVoter := func(id mq.NodeID) bool {
 		if string(id) == m.Cluster.ID() {
 			return !m.isExpelled(ctx)
 		}
@@ -40,7 +40,7 @@ func (m *Manager) awaitRemoval(ctx context.Context, node string, ids ...mq.NodeI
 	}
 	tick := time.NewTicker(shrinkPoll)
 	defer tick.Stop()
-	for slices.ContainsFunc(ids, votes) {
+	for slices.ContainsFunc(ids, isVoter) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -62,7 +62,7 @@ func (m *Manager) forgetDown(ctx context.Context, node string) error {
 	case len(down) == 0 && len(up) > 0:
 		return api.Refused(api.ExitSoftware, "node %s is running: stop it first, or use shrink to move its replicas and remove it", node)
 	case len(down) == 0:
-		return api.Refused(api.ExitData, "there is no node %s in the cluster; the members are %s", node, strings.Join(m.names(nil), ", "))
+		return api.Refused(api.ExitData, "there is no node %s in the cluster; the members are %s", node, strings.Join(m.nodeNames(nil), ", "))
 	}
 	id := down[0]
 	for _, g := range m.Broker.View().Groups() {
@@ -70,15 +70,15 @@ func (m *Manager) forgetDown(ctx context.Context, node string) error {
 			continue
 		}
 		if err := m.Cluster.CanForget(ctx, uint64(g.ID), string(id)); err != nil {
-			return api.Refused(api.ExitUnavailable, "group %d still needs node %s: %s; %s", g.ID, node, err, remedy(err, m.names(g.Replicas)))
+			return api.Refused(api.ExitUnavailable, "group %d still needs node %s: %s; %s", g.ID, node, err, removalAdvice(err, m.nodeNames(g.Replicas)))
 		}
 	}
 	return m.forget(ctx, id, node)
 }
 
-// remedy returns advice for a group that cannot lose a member. It names warren recover only
+// removalAdvice returns advice for a group that cannot lose a member. It names warren recover only
 // for a group without a majority: for any other, recover refuses and names forget_cluster_node.
-func remedy(err error, replicas []string) string {
+func removalAdvice(err error, replicas []string) string {
 	nodes := strings.Join(replicas, ", ")
 	if errors.Is(err, cluster.ErrNoMajority) {
 		return "start more of the nodes " + nodes + "; if they are permanently lost too, stop the remaining nodes and use warren recover"
@@ -95,8 +95,8 @@ func (m *Manager) forget(ctx context.Context, id mq.NodeID, node string) error {
 	return nil
 }
 
-// warnOfReplacedEvery is how often the log repeats that a replaced member has to be removed.
-const warnOfReplacedEvery = 5 * time.Minute
+// replacedWarnInterval is how often the log repeats that a replaced member has to be removed.
+const replacedWarnInterval = 5 * time.Minute
 
 // WarnOfReplaced logs the members that were replaced but not removed, unless ReplaceLost will remove them.
 func (m *Manager) WarnOfReplaced() {
@@ -104,7 +104,7 @@ func (m *Manager) WarnOfReplaced() {
 		return
 	}
 	warnings := api.ReplacementWarnings(m.List(m.Broker.View()))
-	if len(warnings) > 0 && m.throttle.Due("replaced members", warnOfReplacedEvery) {
+	if len(warnings) > 0 && m.throttle.Due("replaced members", replacedWarnInterval) {
 		for _, warning := range warnings {
 			m.Log.Warn("a replaced node is still a member of the cluster", "warning", warning)
 		}

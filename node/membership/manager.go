@@ -64,8 +64,8 @@ func (m *Manager) findByName(node string) (up, down []mq.NodeID) {
 	return up, down
 }
 
-// names are the names of some nodes, or of all.
-func (m *Manager) names(ids []mq.NodeID) (out []string) {
+// nodeNames are the names of some nodes, or of all.
+func (m *Manager) nodeNames(ids []mq.NodeID) (out []string) {
 	for _, peer := range m.Broker.View().Nodes() {
 		if ids == nil || slices.Contains(ids, peer.ID) {
 			out = append(out, peer.Name)
@@ -77,7 +77,7 @@ func (m *Manager) names(ids []mq.NodeID) (out []string) {
 // SharedNames are the names of several running members. A node with the name of a running member cannot join, but a
 // member may be renamed, or return after a new node has joined in its place.
 func (m *Manager) SharedNames() (shared []string) {
-	for _, name := range m.names(nil) {
+	for _, name := range m.nodeNames(nil) {
 		if up, _ := m.findByName(name); len(up) > 1 && !slices.Contains(shared, name) {
 			shared = append(shared, name)
 		}

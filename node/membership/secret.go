@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	warnEvery  = time.Hour   // between two warnings about the cluster port in the log
-	confirmMax = time.Second // for SettleSecret to get current metadata
+	warnInterval   = time.Hour   // between two warnings about the cluster port in the log
+	confirmTimeout = time.Second // for SettleSecret to get current metadata
 )
 
 // Warnings are those of the configuration, and name the members that do not use this node's secret yet.
@@ -27,7 +27,7 @@ func (m *Manager) Warnings() []string {
 	}
 	if without := m.withoutSecret(m.Broker.View()); len(without) > 0 {
 		all = append(all, fmt.Sprintf("these nodes have not connected with this node's cluster secret: %s. "+
-			"Set the secret on them and restart them one at a time, or remove lost nodes with forget_cluster_node", strings.Join(m.names(without), ", ")))
+			"Set the secret on them and restart them one at a time, or remove lost nodes with forget_cluster_node", strings.Join(m.nodeNames(without), ", ")))
 	}
 	return all
 }
@@ -45,11 +45,11 @@ func (m *Manager) withoutSecret(v *meta.View) (ids []mq.NodeID) {
 // SettleSecret requires a secret that this node has adopted, once all members use it. It needs current
 // metadata: older ones may lack a member, which would be locked out.
 func (m *Manager) SettleSecret(ctx context.Context) error {
-	lacks := func(id string) bool { return !m.Cluster.UsesSecret(id) }
-	if !m.Cluster.AdoptsSecret() || len(m.withoutSecret(m.Broker.View())) > 0 || slices.ContainsFunc(m.Cluster.Peers(), lacks) {
+	lacksSecret := func(id string) bool { return !m.Cluster.UsesSecret(id) }
+	if !m.Cluster.AdoptsSecret() || len(m.withoutSecret(m.Broker.View())) > 0 || slices.ContainsFunc(m.Cluster.Peers(), lacksSecret) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, confirmMax)
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	c, err := m.Broker.Current(ctx)
 	if err == nil && len(m.withoutSecret(c.View())) == 0 {
@@ -60,7 +60,7 @@ func (m *Manager) SettleSecret(ctx context.Context) error {
 
 // RepeatWarnings logs the warnings until ctx ends.
 func (m *Manager) RepeatWarnings(ctx context.Context) {
-	for again := true; again; again = await.For(ctx, warnEvery) {
+	for again := true; again; again = await.For(ctx, warnInterval) {
 		for _, warning := range m.Warnings() {
 			m.Log.Warn("the cluster port is not fully protected", "warning", warning)
 		}

@@ -16,8 +16,8 @@ import (
 // shrinkPoll is how often the removal of a node checks its progress.
 const shrinkPoll = 200 * time.Millisecond
 
-// neededMax is how long Shrink may take to explain a timeout.
-const neededMax = time.Second
+// explainTimeout is how long Shrink may take to explain a timeout.
+const explainTimeout = time.Second
 
 // Shrink takes a node out of the cluster: others get its replicas as far as there are enough of them,
 // and then it is removed for good. It succeeds only when the node may be switched off.
@@ -38,7 +38,7 @@ func (m *Manager) Shrink(ctx context.Context, node string) error {
 		return api.Refused(api.ExitUnavailable, "the cluster has a node with an older version: upgrade it first, or stop %s and use forget_cluster_node", node)
 	}
 	id := up[0]
-	if soon, err := m.checkAwaited(id, node); !soon && err != nil {
+	if transient, err := m.checkBlockingNodes(id, node); !transient && err != nil {
 		return err
 	}
 	if err := m.Cluster.CanDoWithout(ctx, uint64(groups.Metadata), string(id)); err != nil {
@@ -48,64 +48,64 @@ func (m *Manager) Shrink(ctx context.Context, node string) error {
 		return err
 	}
 	m.Log.Info("moving replicas off a node before removing it", "id", id, "name", node)
-	if err := m.forgetOnceSpared(ctx, id, node); err != nil {
+	if err := m.forgetWhenUnneeded(ctx, id, node); err != nil {
 		return err
 	}
 	return m.awaitRemoval(ctx, node, id)
 }
 
-// forgetOnceSpared forgets a leaving node when it has no replica of a queue group, and the metadata group can spare it.
-func (m *Manager) forgetOnceSpared(ctx context.Context, id mq.NodeID, node string) error {
+// forgetWhenUnneeded forgets a leaving node when it has no replica of a queue group, and the metadata group can spare it.
+func (m *Manager) forgetWhenUnneeded(ctx context.Context, id mq.NodeID, node string) error {
 	tick := time.NewTicker(shrinkPoll)
 	defer tick.Stop()
 	for {
-		held, spared := m.countReplicas(ctx, id), m.Replicas.CanDoWithout(ctx, groups.Metadata, string(id))
+		replicas, neededErr := m.countReplicas(ctx, id), m.Replicas.CanDoWithout(ctx, groups.Metadata, string(id))
 		switch v := m.Broker.View(); {
 		case v.IsForgotten(id): // by another command
 			return nil
 		case !v.Leaves(id):
 			return api.Refused(api.ExitSoftware, "node %s was revived during the shrink", node)
-		case held == 0 && spared == nil:
+		case replicas == 0 && neededErr == nil:
 			return m.forget(ctx, id, node)
 		}
-		soon, waits := m.checkAwaited(id, node)
-		if !soon && waits != nil {
-			return waits
+		transient, blockedErr := m.checkBlockingNodes(id, node)
+		if !transient && blockedErr != nil {
+			return blockedErr
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			switch {
-			case held == 0:
-				return api.Refused(api.ExitUnavailable, "the metadata group still needs node %s: %s", node, spared)
-			case waits != nil:
-				return waits
+			case replicas == 0:
+				return api.Refused(api.ExitUnavailable, "the metadata group still needs node %s: %s", node, neededErr)
+			case blockedErr != nil:
+				return blockedErr
 			}
 			return api.Refused(api.ExitUnavailable, "node %s still has replicas of %d groups, which continue to move in the background%s: "+
-				"run this command again to wait, or run revive on that node to cancel", node, held, m.explainNeed(id))
+				"run this command again to wait, or run revive on that node to cancel", node, replicas, m.explainNeed(id))
 		}
 	}
 }
 
-// checkAwaited fails if a node's replicas cannot all move while other nodes are down or in maintenance.
+// checkBlockingNodes fails if a node's replicas cannot all move while other nodes are down or in maintenance.
 // soon is true if one of them has only just gone down, which usually is a restart.
-func (m *Manager) checkAwaited(id mq.NodeID, node string) (soon bool, err error) {
-	var needs []string
+func (m *Manager) checkBlockingNodes(id mq.NodeID, node string) (transient bool, err error) {
+	var blockers []string
 	for _, other := range m.Placer.Awaited(string(id)) {
-		name := strings.Join(m.names([]mq.NodeID{mq.NodeID(other)}), "")
-		switch silence := m.Cluster.Silence(other); {
-		case silence > replaceAfter:
-			needs = append(needs, name+" is down (start it, or remove it with forget_cluster_node if it is permanently lost)")
-		case silence == 0 && m.Broker.View().InMaintenance(mq.NodeID(other)):
-			needs = append(needs, name+" is in maintenance mode (revive it)")
+		name := strings.Join(m.nodeNames([]mq.NodeID{mq.NodeID(other)}), "")
+		switch downFor := m.Cluster.Silence(other); {
+		case downFor > replaceAfter:
+			blockers = append(blockers, name+" is down (start it, or remove it with forget_cluster_node if it is permanently lost)")
+		case downFor == 0 && m.Broker.View().InMaintenance(mq.NodeID(other)):
+			blockers = append(blockers, name+" is in maintenance mode (revive it)")
 		default:
-			needs, soon = append(needs, name+" is unavailable (wait for it to return)"), true
+			blockers, transient = append(blockers, name+" is unavailable (wait for it to return)"), true
 		}
 	}
-	if needs == nil {
+	if blockers == nil {
 		return false, nil
 	}
-	return soon, api.Refused(api.ExitUnavailable, "the replicas of %s cannot all be moved yet: %s; then run this command again", node, strings.Join(needs, "; "))
+	return transient, api.Refused(api.ExitUnavailable, "the replicas of %s cannot all be moved yet: %s; then run this command again", node, strings.Join(blockers, "; "))
 }
 
 // countReplicas counts the queue groups that have a node as a member. A leader may report a configuration that is
@@ -124,7 +124,7 @@ func (m *Manager) countReplicas(ctx context.Context, id mq.NodeID) (count int) {
 
 // explainNeed returns the reason why a queue group still needs a node, or "".
 func (m *Manager) explainNeed(id mq.NodeID) string {
-	ctx, cancel := context.WithTimeout(context.Background(), neededMax) // the command's own context has ended
+	ctx, cancel := context.WithTimeout(context.Background(), explainTimeout) // the command's own context has ended
 	defer cancel()
 	for _, g := range m.Broker.View().Groups() {
 		if err := m.Replicas.CanDoWithout(ctx, g.ID, string(id)); err != nil && ctx.Err() == nil {
