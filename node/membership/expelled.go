@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// expulsionCheckDelay is how long a node goes without metadata that it can rely on before it asks
-	// the others whether it is still a member.
+	// expulsionCheckDelay is how long a node waits before it first asks its peers whether it is still a
+	// member.
 	expulsionCheckDelay    = 3 * time.Second
 	expulsionCheckInterval = 5 * time.Second
-	expulsionQueryTimeout  = time.Second // for one answer
+	expulsionQueryTimeout  = time.Second // per peer
 )
 
 const expelledCall = peers.Call[struct{}, bool](peers.Expelled)
@@ -24,8 +24,9 @@ const expelledCall = peers.Call[struct{}, bool](peers.Expelled)
 // ErrExpelled is the error with which a removed node stops.
 var ErrExpelled = errors.New("this node was removed from its cluster")
 
-// AwaitExpulsion returns ErrExpelled when another node reports that this one was removed, or nil when ctx
-// ends. It asks while this node knows no metadata leader, because a leader sends nothing to a removed node.
+// AwaitExpulsion returns ErrExpelled when another node reports that this node was removed, or nil when ctx is
+// done. It polls the peers while no metadata leader is known, because a leader sends nothing to a removed
+// node.
 func (m *Manager) AwaitExpulsion(ctx context.Context) error {
 	removed := fmt.Errorf("%w: to rejoin as a new node, delete the data directory %s and start the node again", ErrExpelled, m.Config().DataDir)
 	ticker := time.NewTicker(expulsionCheckDelay)
@@ -50,7 +51,7 @@ func (m *Manager) AwaitExpulsion(ctx context.Context) error {
 	}
 }
 
-// isExpelled reports whether another node knows that this one's removal is complete.
+// isExpelled reports whether any peer confirms that this node's removal is complete.
 func (m *Manager) isExpelled(ctx context.Context) bool {
 	select {
 	case <-m.Cluster.Expelled():

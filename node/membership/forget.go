@@ -16,21 +16,22 @@ import (
 	"warren/node/recovery"
 )
 
-// ForgetNode removes a node that is permanently down, by its name or its ID. Its replicas move to other
-// nodes, as far as there are enough of them. A running node is refused, because Shrink can copy its data.
-// It succeeds only when the node no longer counts against the majority of the metadata group.
+// ForgetNode removes a node that is permanently down, given its name or ID. Its replicas move to other nodes
+// if there are enough of them. A running node is rejected, because Shrink can copy its data. ForgetNode
+// succeeds only once the node no longer counts toward the quorum of the metadata group.
 func (m *Manager) ForgetNode(ctx context.Context, node string) error {
 	up, down := m.findByName(node)
 	err := m.forgetDown(ctx, node)
 	if err != nil && len(up)+len(down) > 0 {
 		return err
 	}
-	// An unknown name may be that of a node which an interrupted command has forgotten. The metadata keep only its ID.
+	// An unknown name may belong to a node that an interrupted command has forgotten. The metadata keeps only
+	// its ID.
 	return cmp.Or(m.awaitRemoval(ctx, node, slices.Collect(m.Broker.View().Forgotten())...), err)
 }
 
-// awaitRemoval waits until forgotten nodes have lost their vote on the metadata. A leader does not tell a node
-// that its removal is committed, so this node asks the others about itself.
+// awaitRemoval waits until the forgotten nodes are no longer voters of the metadata group. A leader does not
+// notify a node that its removal is committed, so this node queries its peers about itself.
 func (m *Manager) awaitRemoval(ctx context.Context, node string, ids ...mq.NodeID) error {
 	isVoter := func(id mq.NodeID) bool {
 		if string(id) == m.Cluster.ID() {
@@ -51,11 +52,12 @@ func (m *Manager) awaitRemoval(ctx context.Context, node string, ids ...mq.NodeI
 	return nil
 }
 
-// forgetDown records the removal of a node that is down. The metadata leader takes its vote later.
+// forgetDown records the removal of a node that is down. The metadata leader removes it from the Raft
+// configuration later.
 func (m *Manager) forgetDown(ctx context.Context, node string) error {
 	up, down := m.findByName(node)
 	switch {
-	case !m.Recovered(): // the survivors would take the removal of a lost node for its last step
+	case !m.Recovered(): // the survivors would mistake the removal of a lost node for the last step of the recovery
 		return api.Refused(api.ExitUnavailable, "%s, which removes the lost nodes automatically", recovery.ErrUnfinished)
 	case len(down) > 1:
 		return api.Refused(api.ExitData, "several nodes that are down are named %s: specify one by its ID, %s", node, strings.Join(groups.IDs(down), " or "))
@@ -76,8 +78,8 @@ func (m *Manager) forgetDown(ctx context.Context, node string) error {
 	return m.forget(ctx, id, node)
 }
 
-// removalAdvice returns advice for a group that cannot lose a member. It names warren recover only
-// for a group without a majority: for any other, recover refuses and names forget_cluster_node.
+// removalAdvice returns advice for a group that cannot lose a member. It suggests warren recover only for a
+// group without a majority: in any other case recover refuses and suggests forget_cluster_node.
 func removalAdvice(err error, replicas []string) string {
 	nodes := strings.Join(replicas, ", ")
 	if errors.Is(err, cluster.ErrNoMajority) {
@@ -95,7 +97,7 @@ func (m *Manager) forget(ctx context.Context, id mq.NodeID, node string) error {
 	return nil
 }
 
-// replacedWarnInterval is how often the log repeats that a replaced member has to be removed.
+// replacedWarnInterval is how often the warning about a replaced member is repeated.
 const replacedWarnInterval = 5 * time.Minute
 
 // WarnOfReplaced logs the members that were replaced but not removed, unless ReplaceLost will remove them.
@@ -111,8 +113,8 @@ func (m *Manager) WarnOfReplaced() {
 	}
 }
 
-// ReplaceLost removes a member that is down if another node runs under its name, and the configuration
-// enables that. The metadata leader decides.
+// ReplaceLost removes a member that is down if another node is running under its name and the configuration
+// allows it. The metadata leader makes the decision.
 func (m *Manager) ReplaceLost(ctx context.Context) error {
 	if !m.Config().ReplaceLost {
 		return nil
@@ -131,12 +133,12 @@ func (m *Manager) forgetReplaced(ctx context.Context, c meta.Current) error {
 	}
 	for _, peer := range v.Nodes() {
 		if up[peer.Name] && !alive[string(peer.ID)] && m.Cluster.Silence(string(peer.ID)) > replaceAfter {
-			return m.forgetDown(ctx, string(peer.ID)) // must not wait: the same goroutine takes the vote
+			return m.forgetDown(ctx, string(peer.ID)) // must not wait: the same goroutine removes the voter
 		}
 	}
 	return nil
 }
 
-// replaceAfter is how long a node has to be down before another one of its name takes its place:
-// a node that is only restarted is back by then, or never has two processes.
+// replaceAfter is how long a node must be down before another node with its name replaces it. A node that is
+// only restarting is back by then, or never has two processes.
 const replaceAfter = 30 * time.Second

@@ -17,22 +17,23 @@ import (
 // drainPoll is how often Drain checks its progress.
 const drainPoll = 50 * time.Millisecond
 
-// Maintenance takes this node out of service and back. In maintenance mode a node replicates, but leads
-// nothing and has no clients, so it can stop unnoticed. The mode is in the metadata, and survives a restart.
+// Maintenance takes this node out of service and back. In maintenance mode a node replicates but leads no
+// group and has no clients, so stopping it affects no client. The mode is stored in the metadata and survives
+// a restart.
 type Maintenance struct {
 	id        mq.NodeID
 	view      func() *meta.View
 	replicas  *groups.Replicas
 	leaders   *groups.Leaders
 	clients   *frontend.Server
-	linksIdle func() bool // no link is running or stopping on this node
+	linksIdle func() bool // reports whether no link is running or stopping on this node
 	log       *slog.Logger
 
-	appStopped atomic.Bool   // by stop_app
+	appStopped atomic.Bool   // set by stop_app
 	applying   chan struct{} // cap 1: full while Apply runs
 }
 
-// NewMaintenance returns the Maintenance of the node that has m.
+// NewMaintenance returns a Maintenance for the node that owns m.
 func NewMaintenance(m *Manager, l *groups.Leaders, clients *frontend.Server, linksIdle func() bool) *Maintenance {
 	return &Maintenance{
 		id: mq.NodeID(m.Cluster.ID()), view: m.Broker.View, replicas: m.Replicas, leaders: l, clients: clients, log: m.Log,
@@ -40,10 +41,10 @@ func NewMaintenance(m *Manager, l *groups.Leaders, clients *frontend.Server, lin
 	}
 }
 
-// Drain enters maintenance mode. It returns when other nodes have taken all leaderships that they can,
-// and the clients have been disconnected.
+// Drain enters maintenance mode. It returns when all transferable leaderships have moved to other nodes and
+// the clients have been disconnected.
 func (m *Maintenance) Drain(ctx context.Context) error {
-	if m.AppStopped() { // its clients are gone while it still leads, which the loop below would take for the end
+	if m.AppStopped() { // clients are disconnected while the node still leads, which the loop below would mistake for completion
 		return api.Refused(api.ExitUsage, "%s", api.AppStopped)
 	}
 	if err := m.replicas.Propose(ctx, meta.Maintain(m.id)); err != nil {
@@ -66,7 +67,7 @@ func (m *Maintenance) Drain(ctx context.Context) error {
 	return nil
 }
 
-// Revive ends the maintenance.
+// Revive leaves maintenance mode.
 func (m *Maintenance) Revive(ctx context.Context) error {
 	if err := m.replicas.Propose(ctx, meta.EndMaintenance(m.id)...); err != nil {
 		return err
@@ -76,9 +77,9 @@ func (m *Maintenance) Revive(ctx context.Context) error {
 	return nil
 }
 
-// Apply drains or revives this node, as the metadata and stop_app require. Leaderships move first, so
-// that clients find their queues when they reconnect elsewhere. Links stop by themselves, and need their
-// local connections to do so in order.
+// Apply drains or revives this node, as the metadata and stop_app require. Leaderships move first, so that
+// clients find their queues when they reconnect elsewhere. Links stop on their own, and need their local
+// connections to shut down cleanly.
 func (m *Maintenance) Apply(ctx context.Context) {
 	select {
 	case m.applying <- struct{}{}:
@@ -86,7 +87,7 @@ func (m *Maintenance) Apply(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	if m.inMaintenance() && !m.clients.Draining() && m.leaders.TransferLeaderships(ctx) && m.linksIdle() && m.inMaintenance() { // which took a while
+	if m.inMaintenance() && !m.clients.Draining() && m.leaders.TransferLeaderships(ctx) && m.linksIdle() && m.inMaintenance() { // checked again because the transfers take time
 		m.clients.Drain("the node is in maintenance mode: connect to another node")
 	}
 	if m.AppStopped() {
@@ -96,8 +97,8 @@ func (m *Maintenance) Apply(ctx context.Context) {
 	}
 }
 
-// SetAppStopped closes the connections of clients and refuses new ones, or ends that. Unlike maintenance it
-// needs no majority and ends with the process, because scripts restart a node after stop_app.
+// SetAppStopped closes client connections and refuses new ones, or accepts them again. Unlike maintenance
+// mode it needs no majority and does not outlive the process, because scripts restart a node after stop_app.
 func (m *Maintenance) SetAppStopped(ctx context.Context, stopped bool) error {
 	m.appStopped.Store(stopped)
 	m.log.Info("received stop_app or start_app", "refuses_clients", stopped)
@@ -105,16 +106,16 @@ func (m *Maintenance) SetAppStopped(ctx context.Context, stopped bool) error {
 	return ctx.Err()
 }
 
-// AppStopped reports the state that SetAppStopped has set.
+// AppStopped returns the value last passed to SetAppStopped.
 func (m *Maintenance) AppStopped() bool { return m.appStopped.Load() }
 
-// inMaintenance is also true for a node that was removed from the cluster. The removal ends its
-// maintenance mode, but it must accept no client before it exits.
+// inMaintenance reports whether this node is in maintenance mode or was removed from the cluster. Removal
+// ends maintenance mode, but the node must not accept clients before it exits.
 func (m *Maintenance) inMaintenance() bool {
 	return m.view().InMaintenance(m.id) || m.view().IsForgotten(m.id)
 }
 
-// Reason returns why this node refuses clients on purpose, or nil.
+// Reason returns the reason why this node deliberately refuses clients, or nil.
 func (m *Maintenance) Reason() error {
 	if m.AppStopped() {
 		return errors.New(api.AppStopped)

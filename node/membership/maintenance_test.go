@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Handing over what a node leads takes seconds when another one is gone.
+// Leadership transfers take seconds when another node is down.
 func TestApplyStopsWaitingWhenContextEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &Maintenance{applying: make(chan struct{}, 1)}

@@ -1,6 +1,6 @@
-// Package membership carries out operators' changes to the members of a cluster: admitting, removing and
-// replacing nodes, adopting a cluster secret, and maintenance mode. It changes the metadata; package
-// groups then changes the Raft groups.
+// Package membership executes operator changes to the members of a cluster: admitting, removing and replacing
+// nodes, adopting a cluster secret, and maintenance mode. It changes the metadata; package groups then
+// changes the Raft groups.
 package membership
 
 import (
@@ -49,7 +49,8 @@ func (m *Manager) List(v *meta.View) (out []api.Member) {
 	return out
 }
 
-// findByName returns the nodes that have a name or an ID: those that are up, and those that are down.
+// findByName returns the nodes whose name or ID is node, split into those that are up and those that are
+// down.
 func (m *Manager) findByName(node string) (up, down []mq.NodeID) {
 	alive := append(m.Cluster.Peers(), m.Cluster.ID())
 	for _, peer := range m.Broker.View().Nodes() {
@@ -64,7 +65,7 @@ func (m *Manager) findByName(node string) (up, down []mq.NodeID) {
 	return up, down
 }
 
-// nodeNames are the names of some nodes, or of all.
+// nodeNames returns the names of the given nodes, or of all nodes if ids is nil.
 func (m *Manager) nodeNames(ids []mq.NodeID) (out []string) {
 	for _, peer := range m.Broker.View().Nodes() {
 		if ids == nil || slices.Contains(ids, peer.ID) {
@@ -74,8 +75,8 @@ func (m *Manager) nodeNames(ids []mq.NodeID) (out []string) {
 	return out
 }
 
-// SharedNames are the names of several running members. A node with the name of a running member cannot join, but a
-// member may be renamed, or return after a new node has joined in its place.
+// SharedNames returns the names used by more than one running member. A node cannot join under the name of a
+// running member, but a member may be renamed, or return after a new node has joined in its place.
 func (m *Manager) SharedNames() (shared []string) {
 	for _, name := range m.nodeNames(nil) {
 		if up, _ := m.findByName(name); len(up) > 1 && !slices.Contains(shared, name) {

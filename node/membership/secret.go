@@ -15,11 +15,12 @@ import (
 )
 
 const (
-	warnInterval   = time.Hour   // between two warnings about the cluster port in the log
-	confirmTimeout = time.Second // for SettleSecret to get current metadata
+	warnInterval   = time.Hour   // between log warnings about the cluster port
+	confirmTimeout = time.Second // for EnforceSecret to get current metadata
 )
 
-// Warnings are those of the configuration, and name the members that do not use this node's secret yet.
+// Warnings returns the configuration's warnings, and one that lists the members that do not use this node's
+// secret yet.
 func (m *Manager) Warnings() []string {
 	all := m.Config().Warnings()
 	if !m.Cluster.AdoptsSecret() && !m.Config().PreviouslyNone && len(m.Config().PreviousSecret) == 0 {
@@ -42,8 +43,8 @@ func (m *Manager) withoutSecret(v *meta.View) (ids []mq.NodeID) {
 	return ids
 }
 
-// SettleSecret requires a secret that this node has adopted, once all members use it. It needs current
-// metadata: older ones may lack a member, which would be locked out.
+// EnforceSecret makes a newly adopted secret mandatory once all members use it. It needs current metadata: a
+// stale View may lack a member, which would be locked out.
 func (m *Manager) SettleSecret(ctx context.Context) error {
 	lacksSecret := func(id string) bool { return !m.Cluster.UsesSecret(id) }
 	if !m.Cluster.AdoptsSecret() || len(m.withoutSecret(m.Broker.View())) > 0 || slices.ContainsFunc(m.Cluster.Peers(), lacksSecret) {
@@ -58,7 +59,7 @@ func (m *Manager) SettleSecret(ctx context.Context) error {
 	return err
 }
 
-// RepeatWarnings logs the warnings until ctx ends.
+// RepeatWarnings logs the warnings periodically until ctx is done.
 func (m *Manager) RepeatWarnings(ctx context.Context) {
 	for again := true; again; again = await.For(ctx, warnInterval) {
 		for _, warning := range m.Warnings() {
@@ -67,7 +68,7 @@ func (m *Manager) RepeatWarnings(ctx context.Context) {
 	}
 }
 
-// AllowJoin admits a node without a secret from a host, which is an address or a name, for an hour.
+// AllowJoin allows a node on host, an address or a name, to join without a secret for an hour.
 func (m *Manager) AllowJoin(ctx context.Context, host string) error {
 	hosts, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	if err != nil {

@@ -19,9 +19,9 @@ const shrinkPoll = 200 * time.Millisecond
 // explainTimeout is how long Shrink may take to explain a timeout.
 const explainTimeout = time.Second
 
-// Shrink takes a node out of the cluster: others get its replicas as far as there are enough of them,
-// and then it is removed for good. It succeeds only when the node may be switched off.
-// One that is down is removed as ForgetNode does it.
+// Shrink moves a node's replicas to other nodes, if there are enough of them, and then removes the node
+// permanently. It succeeds only once the node can be shut down safely. A node that is down is removed as by
+// ForgetNode.
 func (m *Manager) Shrink(ctx context.Context, node string) error {
 	if _, err := m.Broker.Current(ctx); err != nil { // the Views below are at least as new
 		return err
@@ -54,7 +54,8 @@ func (m *Manager) Shrink(ctx context.Context, node string) error {
 	return m.awaitRemoval(ctx, node, id)
 }
 
-// forgetWhenUnneeded forgets a leaving node when it has no replica of a queue group, and the metadata group can spare it.
+// forgetWhenUnneeded forgets a leaving node once it has no replica of a queue group and the metadata group
+// can do without it.
 func (m *Manager) forgetWhenUnneeded(ctx context.Context, id mq.NodeID, node string) error {
 	tick := time.NewTicker(shrinkPoll)
 	defer tick.Stop()
@@ -87,8 +88,8 @@ func (m *Manager) forgetWhenUnneeded(ctx context.Context, id mq.NodeID, node str
 	}
 }
 
-// checkBlockingNodes fails if a node's replicas cannot all move while other nodes are down or in maintenance.
-// soon is true if one of them has only just gone down, which usually is a restart.
+// checkBlockingNodes returns an error if a node's replicas cannot all move because other nodes are down or in
+// maintenance mode. transient is true if one of them went down recently, which usually means a restart.
 func (m *Manager) checkBlockingNodes(id mq.NodeID, node string) (transient bool, err error) {
 	var blockers []string
 	for _, other := range m.Placer.Awaited(string(id)) {
@@ -108,9 +109,9 @@ func (m *Manager) checkBlockingNodes(id mq.NodeID, node string) (transient bool,
 	return transient, api.Refused(api.ExitUnavailable, "the replicas of %s cannot all be moved yet: %s; then run this command again", node, strings.Join(blockers, "; "))
 }
 
-// countReplicas counts the queue groups that have a node as a member. A leader may report a configuration that is
-// not committed yet. So a replica also counts until the node has removed it, which follows that commit. A node
-// that is down cannot report this.
+// countReplicas returns the number of queue groups that have the node as a member. A leader may report an
+// uncommitted configuration, so a replica also counts until the node has deleted it, which happens after that
+// commit. A node that is down cannot report this.
 func (m *Manager) countReplicas(ctx context.Context, id mq.NodeID) (count int) {
 	for _, g := range m.Broker.View().Groups() {
 		leader, _, _ := m.Broker.Leader(g.ID)
