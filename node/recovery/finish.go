@@ -25,9 +25,9 @@ func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose Propo
 	if err := commitDeferred(ctx, view(), propose); err != nil {
 		return err
 	}
-	var first []mq.NodeID
+	var initial []mq.NodeID
 	for _, id := range p.Survivors[:min(membersMax, len(p.Survivors))] {
-		first = append(first, mq.NodeID(id))
+		initial = append(initial, mq.NodeID(id))
 	}
 	for _, o := range p.Groups {
 		id := mq.GroupID(o.Group)
@@ -41,12 +41,12 @@ func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose Propo
 		if !o.Gone || view().Group(id) == nil {
 			continue
 		}
-		if err := propose(ctx, meta.AddGroup(id, first)...); err != nil {
+		if err := propose(ctx, meta.AddGroup(id, initial)...); err != nil {
 			return err
 		}
 		for _, q := range slices.Collect(view().QueuesOf(id)) {
 			if declaredBy(q.ID, p.Metadata) {
-				if err := commitAll(ctx, renew(view(), q), view, propose); err != nil {
+				if err := commitAll(ctx, redeclareQueueOps(view(), q), view, propose); err != nil {
 					return err
 				}
 			}

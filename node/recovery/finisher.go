@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	askHasPlan = peers.Call[struct{}, bool](peers.Recovering)
-	askMax     = time.Second
+	hasPlanCall = peers.Call[struct{}, bool](peers.Recovering)
+	callTimeout = time.Second
 )
 
 // ErrUnfinished refuses a change of members before the node is Recovered.
@@ -38,7 +38,7 @@ type Finisher struct {
 
 // HandlePeers registers the handler for other nodes' requests.
 func (f *Finisher) HandlePeers() {
-	askHasPlan.Handle(f.Cluster, func(context.Context, string, struct{}) (bool, error) { return f.Plan != nil, nil })
+	hasPlanCall.Handle(f.Cluster, func(context.Context, string, struct{}) (bool, error) { return f.Plan != nil, nil })
 }
 
 // Pending returns the unfinished plan in a data directory, or nil. It fails if warren recover was interrupted.
@@ -82,18 +82,18 @@ func (f *Finisher) Advance(ctx context.Context) error {
 func (f *Finisher) Proposer(ctx context.Context) Propose {
 	switch {
 	case f.Broker.Metadata().Leads():
-		return f.decide
+		return f.proposeAsLeader
 	case f.leaderLacksPlan(ctx):
-		return f.propose
+		return f.proposeAsFollower
 	}
 	return nil
 }
 
 var errTakenOver = errors.New("another node has taken over the recovery")
 
-// decide commits a step of the plan, but only while this node leads and the plan is not done. A later
+// proposeAsLeader commits a step of the plan, but only while this node leads and the plan is not done. A later
 // leader may have finished it and accepted clients: a late step would delete an exchange with their messages.
-func (f *Finisher) decide(ctx context.Context, ops ...meta.Op) error {
+func (f *Finisher) proposeAsLeader(ctx context.Context, ops ...meta.Op) error {
 	refusal := errTakenOver
 	err := f.Broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
 		if f.Plan.Done(c.View()) {
@@ -105,9 +105,9 @@ func (f *Finisher) decide(ctx context.Context, ops ...meta.Op) error {
 	return cmp.Or(err, refusal)
 }
 
-// propose is decide for a follower. Its step can still be late, but a leader without a plan has
+// proposeAsFollower is decide for a follower. Its step can still be late, but a leader without a plan has
 // accepted clients from the start.
-func (f *Finisher) propose(ctx context.Context, ops ...meta.Op) error {
+func (f *Finisher) proposeAsFollower(ctx context.Context, ops ...meta.Op) error {
 	c, err := f.Broker.Current(ctx)
 	if err != nil {
 		return err
@@ -125,9 +125,9 @@ func (f *Finisher) leaderLacksPlan(ctx context.Context) bool {
 	if !ok || leader == f.Cluster.ID() || len(f.Plan.Lost) > 0 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, askMax)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	hasPlan, err := askHasPlan.Ask(ctx, f.Cluster, leader, struct{}{})
+	hasPlan, err := hasPlanCall.Ask(ctx, f.Cluster, leader, struct{}{})
 	var remote *rpc.RemoteError
 	return err == nil && !hasPlan || errors.As(err, &remote) && remote.Unknown()
 }

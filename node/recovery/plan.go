@@ -68,19 +68,19 @@ const termGap = 1 << 20
 
 // Decide says how the nodes go on that have given a report.
 func Decide(reports []Report) (*Plan, error) {
-	if err := belong(reports); err != nil {
+	if err := checkSameCluster(reports); err != nil {
 		return nil, err
 	}
 	p := &Plan{}
-	standings := map[uint64]map[string]raftgroup.Standing{}
+	states := map[uint64]map[string]raftgroup.Standing{}
 	sum := crc32.NewIEEE()
 	for _, r := range slices.SortedFunc(slices.Values(reports), func(a, b Report) int { return strings.Compare(a.Node, b.Node) }) {
 		p.Survivors = append(p.Survivors, r.Node)
 		for _, s := range r.Replicas {
-			if standings[s.Group] == nil {
-				standings[s.Group] = map[string]raftgroup.Standing{}
+			if states[s.Group] == nil {
+				states[s.Group] = map[string]raftgroup.Standing{}
 			}
-			standings[s.Group][r.Node] = s
+			states[s.Group][r.Node] = s
 			p.Term = max(p.Term, s.Term+termGap)
 			fmt.Fprintln(sum, r.Node, s.Group, s.LastTerm, s.LastIndex)
 		}
@@ -89,12 +89,12 @@ func Decide(reports []Report) (*Plan, error) {
 	if p.Incarnation = sum.Sum32(); p.Incarnation == reports[0].Incarnation {
 		p.Incarnation++
 	}
-	metadata, newest := outcome(Group{}, standings[0])
+	metadata, newest := decideOutcome(Group{}, states[0])
 	if metadata.Gone {
 		return nil, errors.New("none of these nodes has intact metadata: add the reports of more nodes")
 	}
 	best := reports[slices.IndexFunc(reports, func(r Report) bool { return r.Node == newest })]
-	if err := members(reports, best); err != nil {
+	if err := checkMembers(reports, best); err != nil {
 		return nil, err
 	}
 	p.Names, p.Groups, p.Metadata = best.Names, []Outcome{metadata}, best.Replicas[0].LastIndex
@@ -104,7 +104,7 @@ func Decide(reports []Report) (*Plan, error) {
 		}
 	}
 	for _, g := range best.Groups {
-		o, _ := outcome(g, standings[g.ID])
+		o, _ := decideOutcome(g, states[g.ID])
 		p.Groups = append(p.Groups, o)
 	}
 	if !slices.ContainsFunc(p.Groups, func(o Outcome) bool { return o.Gone || o.Old || o.Alone != "" }) {
@@ -114,8 +114,8 @@ func Decide(reports []Report) (*Plan, error) {
 	return p, nil
 }
 
-// belong refuses reports that are not of different nodes of one cluster.
-func belong(reports []Report) error {
+// checkSameCluster refuses reports that are not of different nodes of one cluster.
+func checkSameCluster(reports []Report) error {
 	seen := map[string]bool{}
 	for _, r := range reports {
 		switch first := reports[0]; {
@@ -135,9 +135,9 @@ func belong(reports []Report) error {
 	return nil
 }
 
-// members refuses reports of nodes that the newest metadata do not know. One that was removed from the cluster
+// checkMembers refuses reports of nodes that the newest metadata do not know. One that was removed from the cluster
 // has old data, and would not be let in.
-func members(reports []Report, newest Report) error {
+func checkMembers(reports []Report, newest Report) error {
 	for _, r := range reports {
 		if _, ok := newest.Names[r.Node]; !ok {
 			return fmt.Errorf("node %s with the data directory %s was removed from the cluster, according to node %s: run the recovery without it",
@@ -147,13 +147,13 @@ func members(reports []Report, newest Report) error {
 	return nil
 }
 
-// outcome finds the replica with the newest entry, which goes on alone unless a majority is there. Raft would elect
+// decideOutcome finds the replica with the newest entry, which goes on alone unless a majority is there. Raft would elect
 // that one, too: the other survivors have nothing that it lacks and that was committed.
-func outcome(g Group, have map[string]raftgroup.Standing) (o Outcome, newest string) {
+func decideOutcome(g Group, states map[string]raftgroup.Standing) (o Outcome, newest string) {
 	o = Outcome{Group: g.ID, Queues: g.Queues}
 	var best raftgroup.Standing
-	for _, node := range slices.Sorted(maps.Keys(have)) {
-		s := have[node]
+	for _, node := range slices.Sorted(maps.Keys(states)) {
+		s := states[node]
 		if s.Unfit == "" && (o.Alone == "" || s.LastTerm > best.LastTerm || s.LastTerm == best.LastTerm && s.LastIndex > best.LastIndex) {
 			o.Alone, best = node, s
 		}
@@ -163,14 +163,14 @@ func outcome(g Group, have map[string]raftgroup.Standing) (o Outcome, newest str
 		return o, ""
 	}
 	newest = o.Alone
-	o.Old = g.ID != 0 && !slices.ContainsFunc(g.Replicas, func(id string) bool { s, ok := have[id]; return ok && s.Unfit == "" })
-	there := 0
+	o.Old = g.ID != 0 && !slices.ContainsFunc(g.Replicas, func(id string) bool { s, ok := states[id]; return ok && s.Unfit == "" })
+	surviving := 0
 	for _, v := range best.Voters {
-		if s, ok := have[v]; ok && s.Unfit == "" {
-			there++
+		if s, ok := states[v]; ok && s.Unfit == "" {
+			surviving++
 		}
 	}
-	if 2*there > len(best.Voters) {
+	if 2*surviving > len(best.Voters) {
 		o.Alone = ""
 	}
 	return o, newest

@@ -8,15 +8,15 @@ import (
 	"warren/cluster/raftgroup"
 )
 
-var five = []string{"a", "b", "c", "d", "e"}
+var fiveNodes = []string{"a", "b", "c", "d", "e"}
 
 // report is of a node of five, which was in term 7. The standings are its own.
-func report(node string, standings ...raftgroup.Standing) Report {
+func report(node string, replicas ...raftgroup.Standing) Report {
 	r := Report{
 		Format: Format, Node: node, Cluster: "k", Names: map[string]string{"a": "A", "b": "B", "c": "C", "d": "D", "e": "E"},
 		Groups: []Group{{ID: 1, Replicas: []string{"a", "c", "d"}, Queues: 3}, {ID: 2, Replicas: []string{"c", "d", "e"}, Queues: 2}},
 	}
-	for _, s := range standings {
+	for _, s := range replicas {
 		s.Term = 7
 		r.Replicas = append(r.Replicas, s)
 	}
@@ -24,10 +24,10 @@ func report(node string, standings ...raftgroup.Standing) Report {
 }
 
 func metadata(lastTerm, lastIndex uint64) raftgroup.Standing {
-	return raftgroup.Standing{LastTerm: lastTerm, LastIndex: lastIndex, Voters: five}
+	return raftgroup.Standing{LastTerm: lastTerm, LastIndex: lastIndex, Voters: fiveNodes}
 }
 
-func TestTheNewestReplicaGoesOnWhateverTheOrderOfTheReports(t *testing.T) {
+func TestDecidePicksNewestReplicaInAnyReportOrder(t *testing.T) {
 	a := report("a", metadata(6, 100), raftgroup.Standing{Group: 1, LastTerm: 2, LastIndex: 9, Voters: []string{"a", "c", "d"}})
 	b := report("b", metadata(7, 90))
 	p, err := Decide([]Report{a, b})
@@ -47,7 +47,7 @@ func TestTheNewestReplicaGoesOnWhateverTheOrderOfTheReports(t *testing.T) {
 }
 
 // Of five nodes two are lost, and with them two of the three replicas of a group.
-func TestAGroupThatHasLostItsMajorityGoesOnThoughTheClusterHasOne(t *testing.T) {
+func TestDecideRecoversGroupWhenClusterHasMajority(t *testing.T) {
 	queues := func(group uint64, voters ...string) raftgroup.Standing {
 		return raftgroup.Standing{Group: group, LastTerm: 3, LastIndex: 5, Voters: voters}
 	}
@@ -71,7 +71,7 @@ func TestAGroupThatHasLostItsMajorityGoesOnThoughTheClusterHasOne(t *testing.T) 
 	}
 }
 
-func TestANodeThatWasRemovedIsNoSurvivor(t *testing.T) {
+func TestDecideRejectsRemovedNode(t *testing.T) {
 	a, b := report("a", metadata(7, 100)), report("b", metadata(6, 50), raftgroup.Standing{Group: 2, LastTerm: 2, LastIndex: 9, Voters: []string{"b", "c", "d"}})
 	delete(a.Names, "b")
 	b.Dir = "/old/disk"
@@ -82,7 +82,7 @@ func TestANodeThatWasRemovedIsNoSurvivor(t *testing.T) {
 	}
 }
 
-func TestWhatAGroupHadGivenUpIsSaidToBeOld(t *testing.T) {
+func TestDecideMarksRetiredReplicasOld(t *testing.T) {
 	two := func(voters ...string) raftgroup.Standing { // by the metadata this group is on c, d and e
 		return raftgroup.Standing{Group: 2, LastTerm: 2, LastIndex: 9, Voters: voters}
 	}
@@ -110,7 +110,7 @@ func TestWhatAGroupHadGivenUpIsSaidToBeOld(t *testing.T) {
 	}
 }
 
-func TestNodesWithDifferentReportsMakeDifferentClusters(t *testing.T) {
+func TestDifferentReportsYieldDifferentIncarnations(t *testing.T) {
 	a, b := report("a", metadata(7, 90)), report("b", metadata(7, 90))
 	one, err := Decide([]Report{a})
 	if err != nil {
@@ -122,17 +122,17 @@ func TestNodesWithDifferentReportsMakeDifferentClusters(t *testing.T) {
 	}
 }
 
-func TestARecoveryThatMakesNoSenseIsRefused(t *testing.T) {
-	whole := func(node string) Report { return report(node, metadata(7, 90)) }
-	old, foreign, apart := whole("b"), whole("b"), whole("b")
-	old.Format, foreign.Cluster, apart.Incarnation = 0, "other", 5
+func TestDecideRejectsInvalidReports(t *testing.T) {
+	healthy := func(node string) Report { return report(node, metadata(7, 90)) }
+	old, foreign, recovered := healthy("b"), healthy("b"), healthy("b")
+	old.Format, foreign.Cluster, recovered.Incarnation = 0, "other", 5
 	rebuilt := report("a", raftgroup.Standing{Unfit: "it is not whole"})
 	for want, reports := range map[string][]Report{
 		"none of these nodes has intact metadata": {rebuilt},
-		"has format 0":                    {whole("a"), old},
-		"belong to different clusters":    {whole("a"), foreign},
-		"only one of the nodes a and b":   {whole("a"), apart},
-		"there are two reports of node a": {whole("a"), whole("a")},
+		"has format 0":                    {healthy("a"), old},
+		"belong to different clusters":    {healthy("a"), foreign},
+		"only one of the nodes a and b":   {healthy("a"), recovered},
+		"there are two reports of node a": {healthy("a"), healthy("a")},
 		"node a is not in a cluster yet":  {{Format: Format, Node: "a"}},
 	} {
 		if _, err := Decide(reports); err == nil || !strings.Contains(err.Error(), want) {

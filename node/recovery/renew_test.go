@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-func TestARenewedQueueGetsWhatCameToItBefore(t *testing.T) {
+func TestRedeclaredQueueKeepsBindings(t *testing.T) {
 	s, index := meta.New(), uint64(0)
 	apply := func(ops ...meta.Op) {
 		t.Helper()
@@ -38,7 +38,7 @@ func TestARenewedQueueGetsWhatCameToItBefore(t *testing.T) {
 		to = meta.Binding{VHost: "/", Destination: name, ToExchange: true}
 	}
 	before := s.View().Queue("/", "q")
-	apply(renew(s.View(), before)...)
+	apply(redeclareQueueOps(s.View(), before)...)
 	if now := s.View().Queue("/", "q"); now == nil || now.ID == before.ID {
 		t.Errorf("the queue is %+v", now)
 	}
@@ -50,7 +50,7 @@ func TestARenewedQueueGetsWhatCameToItBefore(t *testing.T) {
 }
 
 // A survivor that takes the plan for done deletes it, and would not finish it as a later metadata leader.
-func TestARecoveryWithoutLostNodesIsNotDoneBeforeItsGroupsBeginAgain(t *testing.T) {
+func TestPlanWithoutLostNodesNotDoneBeforeFinish(t *testing.T) {
 	s, index := meta.New(), uint64(0)
 	propose := func(_ context.Context, ops ...meta.Op) error {
 		index++
@@ -73,7 +73,7 @@ func TestARecoveryWithoutLostNodesIsNotDoneBeforeItsGroupsBeginAgain(t *testing.
 	}
 }
 
-func TestARecoveryThatIsCutOffAfterEachEntryLosesNoBinding(t *testing.T) {
+func TestInterruptedFinishKeepsAllBindings(t *testing.T) {
 	s, index := meta.New(), uint64(0)
 	apply := func(ops ...meta.Op) {
 		t.Helper()

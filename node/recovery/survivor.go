@@ -41,7 +41,7 @@ func Look(ctx context.Context, dir string, fatal func(error), log *slog.Logger) 
 	if len(r.Replicas) == 0 || r.Replicas[0].Group != 0 || r.Replicas[0].Unfit != "" {
 		return r, nil // another survivor may have the metadata
 	}
-	m := &replayed{State: meta.New()}
+	m := &replayMachine{State: meta.New()}
 	if err := s.Replay(m); err != nil {
 		return r, fmt.Errorf("read the metadata: %w", err)
 	}
@@ -52,25 +52,25 @@ func Look(ctx context.Context, dir string, fatal func(error), log *slog.Logger) 
 		}
 	}
 	for _, g := range v.Groups() {
-		one := Group{ID: uint64(g.ID)}
+		group := Group{ID: uint64(g.ID)}
 		for _, id := range g.Replicas {
-			one.Replicas = append(one.Replicas, string(id))
+			group.Replicas = append(group.Replicas, string(id))
 		}
 		for range v.QueuesOf(g.ID) {
-			one.Queues++
+			group.Queues++
 		}
-		r.Groups = append(r.Groups, one)
+		r.Groups = append(r.Groups, group)
 	}
 	return r, m.err
 }
 
-// replayed is the metadata as a stopped node has them.
-type replayed struct {
+// replayMachine is the metadata as a stopped node has them.
+type replayMachine struct {
 	*meta.State
 	err error
 }
 
-func (m *replayed) Apply(batch []raftgroup.Entry) []any {
+func (m *replayMachine) Apply(batch []raftgroup.Entry) []any {
 	for _, e := range batch {
 		_, _, err := m.State.Apply(e.Index, e.Term, e.Data)
 		m.err = errors.Join(m.err, err)
@@ -78,7 +78,7 @@ func (m *replayed) Apply(batch []raftgroup.Entry) []any {
 	return make([]any, len(batch))
 }
 
-func (m *replayed) Restore(r io.Reader) error {
+func (m *replayMachine) Restore(r io.Reader) error {
 	b, err := io.ReadAll(r)
 	if err != nil {
 		return err
@@ -86,9 +86,9 @@ func (m *replayed) Restore(r io.Reader) error {
 	return m.State.Restore(b)
 }
 
-func (m *replayed) Snapshot() (raftgroup.Snapshot, error) { return nil, errors.ErrUnsupported }
-func (m *replayed) Lead(uint64)                           {}
-func (m *replayed) Follow()                               {}
+func (m *replayMachine) Snapshot() (raftgroup.Snapshot, error) { return nil, errors.ErrUnsupported }
+func (m *replayMachine) Lead(uint64)                           {}
+func (m *replayMachine) Follow()                               {}
 
 // CarryOut has a stopped node go by a plan. The plan is written down first: should this be cut off, the node
 // does not start, and CarryOut has to be called again with what Unfinished answers.
