@@ -9,9 +9,9 @@ import (
 	"warren/fsm/meta"
 )
 
-// A queue can have more bindings than one entry of the metadata holds operations, and after its deletion the
-// metadata no longer have them. So the entry that deletes it stores the operations that do not fit in settings, and
-// each setting is deleted by the entry that carries its operations. No crash or failover can lose a binding then.
+// A queue can have more bindings than fit into one metadata entry, and deleting the queue removes them from
+// the metadata. So the entry that deletes it stores the remaining operations in settings, and each setting is
+// deleted by the entry that applies its operations. A crash or failover therefore cannot lose a binding.
 
 const (
 	deferredPrefix = "recovery_deferred/"
@@ -19,7 +19,7 @@ const (
 	partOps = meta.OpsMax / 2
 )
 
-// commitAll commits any number of operations, in their order.
+// commitAll commits any number of operations, in order.
 func commitAll(ctx context.Context, ops []meta.Op, view func() *meta.View, propose Propose) error {
 	if len(ops) <= meta.OpsMax {
 		return propose(ctx, ops...)

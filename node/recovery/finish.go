@@ -9,15 +9,15 @@ import (
 	"warren/mq"
 )
 
-// membersMax is how many survivors begin a group again whose replicas are all lost.
+// membersMax is the number of survivors that bootstrap a group again after all its replicas were lost.
 const membersMax = 3
 
 // Propose commits operations in one entry, and returns once this node has applied them.
 type Propose func(context.Context, ...meta.Op) error
 
-// Finish changes the metadata once the survivors run: the lost nodes are no members any more, and queues that
-// nothing is left of are declared again, empty. One survivor calls it. It can be called again after any
-// part of it; what is declared anew has an id that is newer than the plan. Once it is Done it changes nothing.
+// Finish updates the metadata once the survivors are running: it removes the lost nodes, and redeclares,
+// empty, the queues that have no replica left. One survivor calls it. It can be repeated after a partial run,
+// because a redeclared queue has an ID newer than the plan. Once the plan is Done it changes nothing.
 func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose Propose) error {
 	if p.Done(view()) {
 		return nil
@@ -31,8 +31,8 @@ func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose Propo
 	}
 	for _, o := range p.Groups {
 		id := mq.GroupID(o.Group)
-		// First members that have no replica yet must wait for the one that goes on alone. If they began the
-		// group, they could elect a second leader.
+		// Initial members that have no replica yet must wait for the node that continues alone. If they
+		// bootstrapped the group, they could elect a second leader.
 		if pending, _ := view().FirstMembers(id); o.Alone != "" && len(pending) > 0 {
 			if err := propose(ctx, meta.GroupBegun(id)); err != nil {
 				return err
@@ -64,8 +64,8 @@ func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose Propo
 	return errors.Join(errs...)
 }
 
-// Done reports whether Finish has nothing more to do, here or on another node. It looks for the last step
-// of Finish: the removal of the lost nodes, or a note in the metadata if there are none.
+// Done reports whether Finish has completed, on this node or another. It checks for the last step of Finish:
+// the removal of the lost nodes or, if there are none, a marker in the metadata.
 func (p *Plan) Done(v *meta.View) bool {
 	if len(p.Lost) == 0 {
 		return v.IsRecovered(p.Term) || !slices.ContainsFunc(p.Groups, func(o Outcome) bool { return o.Gone || o.Alone != "" })

@@ -21,10 +21,10 @@ const (
 	callTimeout = time.Second
 )
 
-// ErrUnfinished refuses a change of members before the node is Recovered.
+// ErrUnfinished is returned for a membership change before the node is Recovered.
 var ErrUnfinished = errors.New("the cluster is finishing a recovery")
 
-// Finisher commits, on a running node, the metadata changes of the plan that warren recover has left.
+// Finisher commits, on a running node, the metadata changes of the plan written by warren recover.
 type Finisher struct {
 	Plan     *Plan // nil if there is none
 	DataDir  string
@@ -50,10 +50,11 @@ func Pending(dir string) (*Plan, error) {
 	return p, err
 }
 
-// Recovered reports whether the metadata have all changes of a recovery, or there was none.
+// Recovered reports whether the metadata contains all changes of the recovery, or there is no recovery.
 func (f *Finisher) Recovered() bool { return f.Plan == nil || f.Plan.Done(f.Broker.View()) }
 
-// Advance commits the remaining steps if that is up to this node, and records the end. It is for one goroutine.
+// Advance commits the remaining steps if this node is responsible for them, and records completion. It is not
+// safe for concurrent use.
 func (f *Finisher) Advance(ctx context.Context) error {
 	if f.Plan == nil || f.recorded {
 		return nil
@@ -77,8 +78,8 @@ func (f *Finisher) Advance(ctx context.Context) error {
 	return err
 }
 
-// Proposer returns how this node commits the steps of its plan, nil if another node does. That is the metadata
-// leader's task, so that one node does it at a time.
+// Proposer returns the function with which this node commits the steps of its plan, or nil if another node is
+// responsible. Normally that is the metadata leader, so that only one node commits steps at a time.
 func (f *Finisher) Proposer(ctx context.Context) Propose {
 	switch {
 	case f.Broker.Metadata().Leads():
@@ -91,8 +92,9 @@ func (f *Finisher) Proposer(ctx context.Context) Propose {
 
 var errTakenOver = errors.New("another node has taken over the recovery")
 
-// proposeAsLeader commits a step of the plan, but only while this node leads and the plan is not done. A later
-// leader may have finished it and accepted clients: a late step would delete an exchange with their messages.
+// proposeAsLeader commits a step of the plan, but only while this node leads and the plan is not done. A
+// later leader may have finished it and accepted clients, and a late step would delete an exchange with their
+// messages.
 func (f *Finisher) proposeAsLeader(ctx context.Context, ops ...meta.Op) error {
 	refusal := errTakenOver
 	err := f.Broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
@@ -105,8 +107,8 @@ func (f *Finisher) proposeAsLeader(ctx context.Context, ops ...meta.Op) error {
 	return cmp.Or(err, refusal)
 }
 
-// proposeAsFollower is decide for a follower. Its step can still be late, but a leader without a plan has
-// accepted clients from the start.
+// proposeAsFollower commits a step from a follower. The step can still be late, but a leader without a plan
+// has accepted clients from the start.
 func (f *Finisher) proposeAsFollower(ctx context.Context, ops ...meta.Op) error {
 	c, err := f.Broker.Current(ctx)
 	if err != nil {
@@ -118,8 +120,9 @@ func (f *Finisher) proposeAsFollower(ctx context.Context, ops ...meta.Op) error 
 	return f.Replicas.Propose(ctx, ops...)
 }
 
-// leaderLacksPlan reports whether the metadata leader has no plan, or does not know the request. Older builds drop a plan without
-// lost nodes, finished or not, and leave no note in the metadata: under such a leader the plan would never be done.
+// leaderLacksPlan reports whether the metadata leader has no plan or does not support the request. Older
+// builds discard a plan without lost nodes, finished or not, and write no marker to the metadata. Under such
+// a leader the plan would never be done.
 func (f *Finisher) leaderLacksPlan(ctx context.Context) bool {
 	leader, _, ok := f.Replicas.Get(groups.Metadata).Leader()
 	if !ok || leader == f.Cluster.ID() || len(f.Plan.Lost) > 0 {

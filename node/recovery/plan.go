@@ -1,6 +1,6 @@
-// Package recovery has what is left of a cluster go on after most nodes of it were lost for ever. It looks
-// at the survivors while they are stopped, decides who goes on with what, and remembers what is to be done
-// once they run. It does not know how a replica is stored, nor what is in a queue.
+// Package recovery restores a cluster after most of its nodes were permanently lost. It inspects the
+// surviving nodes while they are stopped, decides which replica continues each group, and saves the steps
+// that remain once they are running. It does not know how a replica is stored or what a queue contains.
 package recovery
 
 import (
@@ -18,26 +18,26 @@ import (
 // Format is the version of a Report.
 const Format = 1
 
-// Report is what one survivor has. Those of all survivors lead to the same Plan on each.
+// Report describes the state of one survivor. The reports of all survivors yield the same Plan on every node.
 type Report struct {
 	Format      int                  `json:"format"`
 	Node        string               `json:"node"`
-	Dir         string               `json:"dir,omitempty"` // its data directory; older builds do not say
+	Dir         string               `json:"dir,omitempty"` // data directory; omitted by older builds
 	Cluster     string               `json:"cluster"`
 	Incarnation uint32               `json:"incarnation"`
-	Names       map[string]string    `json:"names"`  // of the members, by id
-	Groups      []Group              `json:"groups"` // as the node's metadata have them
+	Names       map[string]string    `json:"names"`  // member names by ID
+	Groups      []Group              `json:"groups"` // according to the node's metadata
 	Replicas    []raftgroup.Standing `json:"replicas"`
 }
 
-// Group is a group of queues.
+// Group describes a queue group.
 type Group struct {
 	ID       uint64   `json:"id"`
 	Replicas []string `json:"replicas"`
 	Queues   int      `json:"queues"`
 }
 
-// Plan is how the survivors go on.
+// Plan describes how the survivors continue the cluster.
 type Plan struct {
 	Survivors   []string          `json:"survivors"`
 	Lost        []string          `json:"lost"`
@@ -45,15 +45,16 @@ type Plan struct {
 	Incarnation uint32            `json:"incarnation"`
 	Term        uint64            `json:"term"`
 	Groups      []Outcome         `json:"groups"`
-	// Metadata is where the newest entry of the metadata was: queues that were declared later are not lost.
+	// Metadata is the index of the last metadata entry. Queues declared later are not lost.
 	Metadata uint64 `json:"metadata"`
-	// Ready is whether this node can be started.
+	// Ready is true once this node can be started.
 	Ready bool `json:"ready"`
 }
 
-// Outcome is what becomes of a group. Alone is who goes on with it, and gets the others to follow; nobody if
-// a majority is there, which goes on by itself, or if all is Gone. Old says that what is left was given up by
-// the group: its replicas had moved, and none of the nodes that had them last is a survivor.
+// Outcome is the plan for one group. Alone is the node that continues the group as its only voter, and that
+// the others then follow. It is empty if a majority survived and needs no help, or if every replica is Gone.
+// Old is true if only retired replicas are left: the replicas had moved, and none of their latest hosts
+// survived.
 type Outcome struct {
 	Group  uint64 `json:"group"`
 	Alone  string `json:"alone,omitempty"`
@@ -62,11 +63,11 @@ type Outcome struct {
 	Queues int    `json:"queues"`
 }
 
-// termGap is how much newer the term of a recovery is than any that a survivor knows: a lost node can have
-// been in one that nobody else has heard of, but not in so many.
+// termGap is the distance between the recovery's term and the highest term that a survivor knows. A lost node
+// may have reached a term unknown to the survivors, but not one that far ahead.
 const termGap = 1 << 20
 
-// Decide says how the nodes go on that have given a report.
+// Decide computes the plan for the nodes that provided the reports.
 func Decide(reports []Report) (*Plan, error) {
 	if err := checkSameCluster(reports); err != nil {
 		return nil, err
@@ -85,7 +86,7 @@ func Decide(reports []Report) (*Plan, error) {
 			fmt.Fprintln(sum, r.Node, s.Group, s.LastTerm, s.LastIndex)
 		}
 	}
-	// Nodes with different reports make different clusters, which must not talk to each other.
+	// Different sets of reports yield different clusters, which must not communicate.
 	if p.Incarnation = sum.Sum32(); p.Incarnation == reports[0].Incarnation {
 		p.Incarnation++
 	}
@@ -114,7 +115,7 @@ func Decide(reports []Report) (*Plan, error) {
 	return p, nil
 }
 
-// checkSameCluster refuses reports that are not of different nodes of one cluster.
+// checkSameCluster returns an error unless the reports come from distinct nodes of one cluster.
 func checkSameCluster(reports []Report) error {
 	seen := map[string]bool{}
 	for _, r := range reports {
@@ -135,8 +136,8 @@ func checkSameCluster(reports []Report) error {
 	return nil
 }
 
-// checkMembers refuses reports of nodes that the newest metadata do not know. One that was removed from the cluster
-// has old data, and would not be let in.
+// checkMembers rejects reports of nodes that are not in the newest metadata. A node that was removed from the
+// cluster has stale data and would not be admitted.
 func checkMembers(reports []Report, newest Report) error {
 	for _, r := range reports {
 		if _, ok := newest.Names[r.Node]; !ok {
@@ -147,8 +148,8 @@ func checkMembers(reports []Report, newest Report) error {
 	return nil
 }
 
-// decideOutcome finds the replica with the newest entry, which goes on alone unless a majority is there. Raft would elect
-// that one, too: the other survivors have nothing that it lacks and that was committed.
+// decideOutcome finds the replica with the newest entry, which continues alone unless a majority survived.
+// Raft would elect the same replica: no other survivor has a committed entry that it lacks.
 func decideOutcome(g Group, states map[string]raftgroup.Standing) (o Outcome, newest string) {
 	o = Outcome{Group: g.ID, Queues: g.Queues}
 	var best raftgroup.Standing

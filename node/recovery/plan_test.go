@@ -10,7 +10,7 @@ import (
 
 var fiveNodes = []string{"a", "b", "c", "d", "e"}
 
-// report is of a node of five, which was in term 7. The standings are its own.
+// report returns the report of one of five nodes, with the given replicas in term 7.
 func report(node string, replicas ...raftgroup.Standing) Report {
 	r := Report{
 		Format: Format, Node: node, Cluster: "k", Names: map[string]string{"a": "A", "b": "B", "c": "C", "d": "D", "e": "E"},
@@ -36,7 +36,7 @@ func TestDecidePicksNewestReplicaInAnyReportOrder(t *testing.T) {
 	}
 	q, err := Decide([]Report{b, a})
 	if err != nil || q.Incarnation != p.Incarnation || q.Term != p.Term || !slices.Equal(q.Groups, p.Groups) {
-		t.Errorf("the other way round: %+v, %v", q, err)
+		t.Errorf("reversed reports: %+v, %v", q, err)
 	}
 	if want := []Outcome{{Alone: "b"}, {Group: 1, Alone: "a", Queues: 3}, {Group: 2, Gone: true, Queues: 2}}; !slices.Equal(p.Groups, want) {
 		t.Errorf("got %+v", p.Groups)
@@ -46,7 +46,7 @@ func TestDecidePicksNewestReplicaInAnyReportOrder(t *testing.T) {
 	}
 }
 
-// Of five nodes two are lost, and with them two of the three replicas of a group.
+// Two of five nodes are lost, and with them two of a group's three replicas.
 func TestDecideRecoversGroupWhenClusterHasMajority(t *testing.T) {
 	queues := func(group uint64, voters ...string) raftgroup.Standing {
 		return raftgroup.Standing{Group: group, LastTerm: 3, LastIndex: 5, Voters: voters}
@@ -83,7 +83,7 @@ func TestDecideRejectsRemovedNode(t *testing.T) {
 }
 
 func TestDecideMarksRetiredReplicasOld(t *testing.T) {
-	two := func(voters ...string) raftgroup.Standing { // by the metadata this group is on c, d and e
+	two := func(voters ...string) raftgroup.Standing { // the metadata places this group on c, d and e
 		return raftgroup.Standing{Group: 2, LastTerm: 2, LastIndex: 9, Voters: voters}
 	}
 	newer := two("c", "d", "e")
@@ -93,11 +93,11 @@ func TestDecideMarksRetiredReplicasOld(t *testing.T) {
 		all  []Report
 		want Outcome
 	}{
-		{"one that was away when its replica moved", []Report{report("a", metadata(7, 100), two("a", "c", "d")), report("b", metadata(7, 101))},
+		{"node was down when its replica moved", []Report{report("a", metadata(7, 100), two("a", "c", "d")), report("b", metadata(7, 101))},
 			Outcome{Group: 2, Alone: "a", Old: true, Queues: 2}},
-		{"two, who are a majority of those from before", []Report{report("a", metadata(7, 100), two("a", "b", "d")), report("b", metadata(7, 101), two("a", "b", "d"))},
+		{"majority of the former replicas", []Report{report("a", metadata(7, 100), two("a", "b", "d")), report("b", metadata(7, 101), two("a", "b", "d"))},
 			Outcome{Group: 2, Old: true, Queues: 2}},
-		{"one with a replica is left", []Report{report("a", metadata(7, 100), two("a", "c", "d")), report("c", metadata(7, 101), newer)},
+		{"one current replica survives", []Report{report("a", metadata(7, 100), two("a", "c", "d")), report("c", metadata(7, 101), newer)},
 			Outcome{Group: 2, Alone: "c", Queues: 2}},
 	} {
 		p, err := Decide(c.all)
@@ -118,7 +118,7 @@ func TestDifferentReportsYieldDifferentIncarnations(t *testing.T) {
 	}
 	other, err := Decide([]Report{b})
 	if err != nil || one.Incarnation == other.Incarnation || one.Incarnation == a.Incarnation {
-		t.Errorf("two halves could talk to each other: %d and %d, %v", one.Incarnation, other.Incarnation, err)
+		t.Errorf("incarnations = %d and %d, err = %v; want distinct new ones", one.Incarnation, other.Incarnation, err)
 	}
 }
 

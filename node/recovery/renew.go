@@ -7,9 +7,9 @@ import (
 	"warren/mq"
 )
 
-// redeclareQueueOps are the operations that declare a queue again, with its bindings, after its messages were lost with
-// all replicas of its group. It gets a new id: others remember by the old one what they got from it, and
-// would take its new messages for old ones. A queue that an exchange keeps is renewed with the exchange.
+// redeclareQueueOps returns the operations that redeclare a queue and its bindings after all replicas of its
+// group were lost. The queue gets a new ID, because other queues track what they received from it by ID and
+// would treat its new messages as duplicates. An exchange's internal queue is redeclared with the exchange.
 func redeclareQueueOps(v *meta.View, q *meta.Queue) []meta.Op {
 	if q.Role != meta.ClientQueue {
 		return redeclareExchangeOps(v, q)
@@ -22,7 +22,8 @@ func redeclareQueueOps(v *meta.View, q *meta.Queue) []meta.Op {
 	return append(ops, rebindOps(v, bound)...)
 }
 
-// declaredBy reports whether a queue was declared by an entry of the metadata's log up to index: its id says it.
+// declaredBy reports whether a queue was declared at or before index in the metadata log. A queue's ID
+// contains the index of its declaration.
 func declaredBy(q mq.QueueID, index uint64) bool { return uint64(q)>>12 <= index }
 
 func redeclareExchangeOps(v *meta.View, q *meta.Queue) []meta.Op {
@@ -32,7 +33,7 @@ func redeclareExchangeOps(v *meta.View, q *meta.Queue) []meta.Op {
 	}
 	bound := slices.Collect(v.BindingsFrom(x.VHost, x.Name))
 	for b := range v.BindingsToExchange(x.VHost, x.Name) {
-		if b.Source != x.Name { // that one is there already
+		if b.Source != x.Name { // a binding to itself is already listed
 			bound = append(bound, b)
 		}
 	}
@@ -42,11 +43,12 @@ func redeclareExchangeOps(v *meta.View, q *meta.Queue) []meta.Op {
 	return append(ops, rebindOps(v, bound)...)
 }
 
-// rebindOps adds bindings again, and first the exchanges that have gone with their last one. With such an
-// exchange those to it have gone, too, and may have been the last ones of others.
+// rebindOps returns the operations that restore bindings, preceded by those that redeclare the auto-delete
+// exchanges that were deleted with their last binding. The bindings to such an exchange were deleted too, and
+// may have been the last bindings of further exchanges.
 func rebindOps(v *meta.View, bound []*meta.Binding) (ops []meta.Op) {
 	declared := map[string]bool{}
-	for i := 0; i < len(bound); i++ { // there may be more on the way
+	for i := 0; i < len(bound); i++ { // bound grows during the loop
 		x := v.Exchange(bound[i].VHost, bound[i].Source)
 		if x == nil || !x.AutoDelete || declared[x.Name] {
 			continue

@@ -30,7 +30,7 @@ func TestRedeclaredQueueKeepsBindings(t *testing.T) {
 	apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
 	var want []meta.Binding
 	to := meta.Binding{VHost: "/", Destination: "q"}
-	for _, name := range []string{"last", "middle", "first"} { // all but the first one go with their last binding
+	for _, name := range []string{"last", "middle", "first"} { // all except "first" are auto-delete
 		apply(meta.ExchangeDeclare{VHost: "/", Name: name, Type: "fanout", Durable: true, AutoDelete: name != "first"})
 		to.Source = name
 		apply(meta.Bind{Binding: to})
@@ -40,16 +40,16 @@ func TestRedeclaredQueueKeepsBindings(t *testing.T) {
 	before := s.View().Queue("/", "q")
 	apply(redeclareQueueOps(s.View(), before)...)
 	if now := s.View().Queue("/", "q"); now == nil || now.ID == before.ID {
-		t.Errorf("the queue is %+v", now)
+		t.Errorf("queue = %+v, want a new ID", now)
 	}
 	for _, b := range want {
 		if !slices.ContainsFunc(slices.Collect(s.View().BindingsFrom("/", b.Source)), func(x *meta.Binding) bool { return x.Destination == b.Destination }) {
-			t.Errorf("nothing goes from %s to %s any more", b.Source, b.Destination)
+			t.Errorf("binding from %s to %s is missing", b.Source, b.Destination)
 		}
 	}
 }
 
-// A survivor that takes the plan for done deletes it, and would not finish it as a later metadata leader.
+// A survivor that considers the plan done deletes it, and would not finish it as a later metadata leader.
 func TestPlanWithoutLostNodesNotDoneBeforeFinish(t *testing.T) {
 	s, index := meta.New(), uint64(0)
 	propose := func(_ context.Context, ops ...meta.Op) error {
@@ -62,14 +62,14 @@ func TestPlanWithoutLostNodesNotDoneBeforeFinish(t *testing.T) {
 	}
 	p := &Plan{Survivors: []string{"a", "b"}, Term: termGap, Groups: []Outcome{{}, {Group: 1, Gone: true}}}
 	if p.Done(s.View()) {
-		t.Fatal("it is done before Finish")
+		t.Fatal("plan is done before Finish")
 	}
 	if err := p.Finish(t.Context(), s.View, propose); err != nil || !p.Done(s.View()) {
-		t.Fatalf("it is not done after Finish: %v", err)
+		t.Fatalf("plan is not done after Finish: %v", err)
 	}
 	before := index
 	if err := p.Finish(t.Context(), s.View, propose); err != nil || index != before {
-		t.Errorf("another survivor's Finish has proposed %d changes: %v", index-before, err)
+		t.Errorf("second Finish proposed %d changes: %v", index-before, err)
 	}
 }
 
@@ -90,14 +90,14 @@ func TestInterruptedFinishKeepsAllBindings(t *testing.T) {
 	}
 	p := &Plan{Survivors: []string{"a"}, Term: termGap, Metadata: index, Groups: []Outcome{{}, {Group: 1, Gone: true}}}
 	crash := func(_ context.Context, ops ...meta.Op) error {
-		if apply(ops...); len(ops) > 2 { // the beginning of the group is repeated each time
+		if apply(ops...); len(ops) > 2 { // the group is added again on each attempt
 			return errors.New("crash")
 		}
 		return nil
 	}
 	for p.Finish(t.Context(), s.View, crash) != nil {
 		if index > p.Metadata+100 {
-			t.Fatal("it makes no progress")
+			t.Fatal("Finish makes no progress")
 		}
 	}
 	if got := len(slices.Collect(s.View().BindingsToQueue("/", "q"))); got != bindings || declaredBy(s.View().Queue("/", "q").ID, p.Metadata) {

@@ -18,11 +18,11 @@ import (
 	"warren/storage/vfs"
 )
 
-// fileName is of the Plan that a node goes by, in its data directory, until all of it is done. Then the file
-// is kept under a name with the time.
+// fileName is the file in the data directory that holds the Plan until it is done. The file is then renamed
+// to a name with a timestamp.
 const fileName = "recovery.json"
 
-// Look reports what a stopped node has.
+// Inspect returns the report of a stopped node.
 func Look(ctx context.Context, dir string, fatal func(error), log *slog.Logger) (r Report, err error) {
 	s, err := cluster.Survive(dir, fatal, log)
 	if err != nil {
@@ -64,7 +64,7 @@ func Look(ctx context.Context, dir string, fatal func(error), log *slog.Logger) 
 	return r, m.err
 }
 
-// replayMachine is the metadata as a stopped node has them.
+// replayMachine rebuilds the metadata of a stopped node.
 type replayMachine struct {
 	*meta.State
 	err error
@@ -90,8 +90,8 @@ func (m *replayMachine) Snapshot() (raftgroup.Snapshot, error) { return nil, err
 func (m *replayMachine) Lead(uint64)                           {}
 func (m *replayMachine) Follow()                               {}
 
-// CarryOut has a stopped node go by a plan. The plan is written down first: should this be cut off, the node
-// does not start, and CarryOut has to be called again with what Unfinished answers.
+// ApplyPlan applies a plan to a stopped node. It saves the plan first. If it is interrupted, the node refuses
+// to start, and ApplyPlan must be called again with the plan that LoadPlan returns.
 func CarryOut(ctx context.Context, dir string, r Report, p *Plan, fatal func(error), log *slog.Logger) (err error) {
 	s, err := cluster.Survive(dir, fatal, log)
 	if err != nil {
@@ -135,7 +135,7 @@ func save(dir string, p *Plan) error {
 	return vfs.OS{}.SyncDir(dir)
 }
 
-// Unfinished is the plan that a node goes by, nil if there is none.
+// LoadPlan returns the unfinished plan in dir, or nil if there is none.
 func Unfinished(dir string) (*Plan, error) {
 	b, err := os.ReadFile(filepath.Join(dir, fileName))
 	if errors.Is(err, os.ErrNotExist) {
@@ -151,7 +151,7 @@ func Unfinished(dir string) (*Plan, error) {
 	return p, nil
 }
 
-// Finished keeps what was done under a name of its own, which it answers.
+// ArchivePlan renames the plan's file to a name with a timestamp, and returns the new path.
 func Finished(dir string, now time.Time) (string, error) {
 	path := filepath.Join(dir, "recovered-"+now.UTC().Format("20060102T150405Z")+".json")
 	if err := os.Rename(filepath.Join(dir, fileName), path); err != nil {
