@@ -18,7 +18,7 @@ import (
 func (s Messages) DeadLetters(ctx context.Context, by api.Caller, queues []*meta.Queue, named bool) (api.Inbox, error) {
 	out := api.Inbox{Groups: []api.DeadLetterGroup{}, Queues: []api.DeadLetterQueue{}, Complete: true}
 	queues = slices.DeleteFunc(slices.Clone(queues), (*meta.Queue).IsStream) // their messages cannot be taken out
-	readable, refused, err := s.readable(ctx, by, queues)
+	readable, refused, err := s.filterReadable(ctx, by, queues)
 	if err != nil {
 		return out, err
 	}
@@ -42,15 +42,15 @@ func (s Messages) DeadLetters(ctx context.Context, by api.Caller, queues []*meta
 	return out, nil
 }
 
-// readable returns the queues that the caller may read, and the number of those that its permissions exclude.
-func (s Messages) readable(ctx context.Context, by api.Caller, queues []*meta.Queue) (readable []*meta.Queue, refused int, err error) {
+// filterReadable returns the queues that the caller may read, and the number of those that its permissions exclude.
+func (s Messages) filterReadable(ctx context.Context, by api.Caller, queues []*meta.Queue) (readable []*meta.Queue, refused int, err error) {
 	var grant *permit.Grant
-	var ofVHost error
+	var vhostErr error
 	for i, q := range queues {
 		if i == 0 || q.VHost != queues[i-1].VHost {
-			grant, ofVHost = permitOf(s.Broker, by, q.VHost).Check(ctx)
+			grant, vhostErr = newPermit(s.Broker, by, q.VHost).Check(ctx)
 		}
-		if err = ofVHost; err == nil {
+		if err = vhostErr; err == nil {
 			err = grant.Take(ctx, q)
 		}
 		switch {

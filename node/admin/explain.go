@@ -40,8 +40,8 @@ func (e Explainer) Path(vhost, exchange, key string, headers mq.Table) (all []ap
 
 // Rights returns a user's permissions for an exchange or a queue of a name.
 func (e Explainer) Rights(user, vhost, name, key string) (all []api.Right) {
-	new(topology.Operator).Rights(e.Broker.View(), user, vhost, name, key, func(does, pattern string, granted bool) {
-		all = append(all, api.Right{Does: does, Pattern: pattern, Granted: granted})
+	new(topology.Operator).Rights(e.Broker.View(), user, vhost, name, key, func(action, pattern string, granted bool) {
+		all = append(all, api.Right{Does: action, Pattern: pattern, Granted: granted})
 	})
 	return all
 }

@@ -16,8 +16,8 @@ import (
 // Messages reads and publishes messages with a caller's permissions.
 type Messages struct{ Broker *broker.Broker }
 
-// permitOf returns the rights of a caller in a vhost.
-func permitOf(b *broker.Broker, by api.Caller, vhost string) *permit.Permit {
+// newPermit returns the rights of a caller in a vhost.
+func newPermit(b *broker.Broker, by api.Caller, vhost string) *permit.Permit {
 	h := permit.Holder{User: by.User, VHost: vhost, HasRole: role.Enters}
 	if by.Command {
 		h.Unrestricted, h.Local, h.HasRole = true, by.Local(), func(u *mq.User) bool { return u.Has("administrator") }
@@ -25,13 +25,13 @@ func permitOf(b *broker.Broker, by api.Caller, vhost string) *permit.Permit {
 	return permit.New(b.Operator(), h)
 }
 
-// allow runs the checks of a single request. An administrator's command needs none, and so it can
+// authorize runs the checks of a single request. An administrator's command needs none, and so it can
 // read without a majority.
-func (s Messages) allow(ctx context.Context, by api.Caller, vhost string, check func(*permit.Grant) error) error {
+func (s Messages) authorize(ctx context.Context, by api.Caller, vhost string, check func(*permit.Grant) error) error {
 	if by.Command && by.User.Has("administrator") {
 		return nil
 	}
-	g, err := permitOf(s.Broker, by, vhost).Check(ctx)
+	g, err := newPermit(s.Broker, by, vhost).Check(ctx)
 	if err != nil {
 		return err
 	}
@@ -39,13 +39,13 @@ func (s Messages) allow(ctx context.Context, by api.Caller, vhost string, check 
 }
 
 // Browse shows messages of a queue, and changes nothing for its consumers.
-func (s Messages) Browse(ctx context.Context, by api.Caller, q *meta.Queue, ask api.Browse) (api.Browsed, error) {
-	if err := s.allow(ctx, by, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) }); err != nil {
+func (s Messages) Browse(ctx context.Context, by api.Caller, q *meta.Queue, req api.Browse) (api.Browsed, error) {
+	if err := s.authorize(ctx, by, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) }); err != nil {
 		return api.Browsed{}, err
 	}
 	found, err := s.Broker.Browse(ctx, q, browse.Question{
-		From: mq.Seq(ask.From), Newest: ask.Newest, Skip: ask.Skip, Count: uint64(ask.Count), BodyBytes: uint64(ask.BodyBytes), Search: ask.Search,
-		ByDue: ask.ByDue,
+		From: mq.Seq(req.From), Newest: req.Newest, Skip: req.Skip, Count: uint64(req.Count), BodyBytes: uint64(req.BodyBytes), Search: req.Search,
+		ByDue: req.ByDue,
 	})
 	out := api.Browsed{Items: make([]api.Message, len(found.Messages)), Scanned: found.Scanned, QueueID: api.QueueID(q)}
 	if err != nil {
@@ -69,7 +69,7 @@ func (s Messages) Browse(ctx context.Context, by api.Caller, q *meta.Queue, ask 
 // RemoveMessage deletes one message, as a move does. It reports false if a consumer holds the message, or if the
 // message has left the queue.
 func (s Messages) RemoveMessage(ctx context.Context, by api.Caller, q *meta.Queue, position uint64) (bool, error) {
-	if err := s.allow(ctx, by, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) }); err != nil {
+	if err := s.authorize(ctx, by, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) }); err != nil {
 		return false, err
 	}
 	got, err := s.Broker.Relocate(ctx, q, true, false, browse.Destination{}, []mq.Seq{mq.Seq(position)})
@@ -78,12 +78,12 @@ func (s Messages) RemoveMessage(ctx context.Context, by api.Caller, q *meta.Queu
 
 // MayRead refuses a user who may not take messages from a queue.
 func (s Messages) MayRead(ctx context.Context, user mq.User, q *meta.Queue) error {
-	return s.allow(ctx, api.Caller{User: user}, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) })
+	return s.authorize(ctx, api.Caller{User: user}, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) })
 }
 
 // ListDelayed returns the messages of a delayed exchange that are due next.
 func (s Messages) ListDelayed(ctx context.Context, by api.Caller, x *meta.Exchange) (all []api.Delayed, err error) {
-	if err := s.allow(ctx, by, x.VHost, func(g *permit.Grant) error { return g.TakeKept(x.Name) }); err != nil {
+	if err := s.authorize(ctx, by, x.VHost, func(g *permit.Grant) error { return g.TakeKept(x.Name) }); err != nil {
 		return nil, err
 	}
 	next, err := s.Broker.NextDue(ctx, x.VHost, x.Name)
@@ -101,7 +101,7 @@ func (s Messages) EndDelay(ctx context.Context, by api.Caller, x *meta.Exchange,
 	if send {
 		write, take = (*permit.Grant).PublishTo, s.Broker.SendDelayed
 	}
-	if err := s.allow(ctx, by, x.VHost, func(g *permit.Grant) error { return cmp.Or(g.TakeKept(x.Name), write(g, x.Name)) }); err != nil {
+	if err := s.authorize(ctx, by, x.VHost, func(g *permit.Grant) error { return cmp.Or(g.TakeKept(x.Name), write(g, x.Name)) }); err != nil {
 		return false, err
 	}
 	return take(ctx, x.VHost, x.Name, mq.Seq(position))

@@ -34,7 +34,7 @@ type Mover struct {
 
 // HandlePeers registers the handlers for other nodes' requests.
 func (mv *Mover) HandlePeers() {
-	listMoves.Handle(mv.Peers, func(context.Context, peers.Filter) []api.Move { return mv.ownMoves() })
+	listMoves.Handle(mv.Peers, func(context.Context, peers.Filter) []api.Move { return mv.localMoves() })
 	cancelMove.Handle(mv.Peers, func(_ context.Context, _ string, number uint64) (bool, error) {
 		return mv.Broker.Mover().Cancel(number), nil
 	})
@@ -42,28 +42,28 @@ func (mv *Mover) HandlePeers() {
 
 // BeginMove begins to move messages of a queue. This node carries it out, for as long as the caller
 // has the rights.
-func (mv *Mover) BeginMove(ctx context.Context, by api.Caller, q *meta.Queue, want api.MoveOrder) (id string, err error) {
+func (mv *Mover) BeginMove(ctx context.Context, by api.Caller, q *meta.Queue, req api.MoveOrder) (id string, err error) {
 	o := move.Order{
-		Queue: q, Search: want.Search, Origin: want.Origin, Copy: want.Copy, Delete: want.Delete, Rate: want.Rate,
-		Permit: permitOf(mv.Broker, by, q.VHost), By: by.User.Name,
+		Queue: q, Search: req.Search, Origin: req.Origin, Copy: req.Copy, Delete: req.Delete, Rate: req.Rate,
+		Permit: newPermit(mv.Broker, by, q.VHost), By: by.User.Name,
 	}
-	for _, at := range want.Positions {
+	for _, at := range req.Positions {
 		o.Seqs = append(o.Seqs, mq.Seq(at))
 	}
-	if d := want.DeadLetters; d != nil {
+	if d := req.DeadLetters; d != nil {
 		cause := browse.Cause{Origin: d.Origin, Reason: d.Reason}
 		o.DeadLetters, o.Expected = &browse.DeadLetters{Cause: cause, First: mq.Seq(d.FirstPosition), Last: mq.Seq(d.LastPosition)}, d.Count
 	}
 	switch {
-	case want.Delete || want.Origin:
-	case want.Exchange != nil && want.RoutingKey != nil:
-		o.To = browse.Destination{Exchange: *want.Exchange, Key: *want.RoutingKey}
-	case want.Exchange != nil:
-		o.To = browse.Destination{Exchange: *want.Exchange, OwnKey: true}
-	case want.Queue == "":
+	case req.Delete || req.Origin:
+	case req.Exchange != nil && req.RoutingKey != nil:
+		o.To = browse.Destination{Exchange: *req.Exchange, Key: *req.RoutingKey}
+	case req.Exchange != nil:
+		o.To = browse.Destination{Exchange: *req.Exchange, OwnKey: true}
+	case req.Queue == "":
 		return "", mq.Errorf(mq.PreconditionFailed, "there is no queue '' in vhost '%s' to move messages to", q.VHost)
 	default:
-		o.To = browse.Destination{Queue: want.Queue}
+		o.To = browse.Destination{Queue: req.Queue}
 	}
 	if len(o.To.Exchange) > 255 {
 		return "", mq.Errorf(mq.PreconditionFailed, "exchange names are limited to 255 bytes")
@@ -80,12 +80,12 @@ func (mv *Mover) BeginMove(ctx context.Context, by api.Caller, q *meta.Queue, wa
 	if err != nil {
 		return "", err
 	}
-	mv.Log.Info("moving messages", "vhost", q.VHost, "queue", q.Name, "to", destination(&o), "move", number)
+	mv.Log.Info("moving messages", "vhost", q.VHost, "queue", q.Name, "to", describeDestination(&o), "move", number)
 	return mv.moveID(number), nil
 }
 
-// destination describes the target of a move.
-func destination(o *move.Order) string {
+// describeDestination describes the target of a move.
+func describeDestination(o *move.Order) string {
 	switch {
 	case o.Delete:
 		return "deleted"
@@ -109,16 +109,16 @@ func (mv *Mover) moveID(number uint64) string {
 
 // Moves returns the running and recent moves of all nodes that respond.
 func (mv *Mover) Moves(ctx context.Context) []api.Move {
-	return listMoves.AppendAll(ctx, mv.Peers, mv.ownMoves(), peers.Filter{})
+	return listMoves.AppendAll(ctx, mv.Peers, mv.localMoves(), peers.Filter{})
 }
 
-func (mv *Mover) ownMoves() (all []api.Move) {
+func (mv *Mover) localMoves() (all []api.Move) {
 	for _, p := range mv.Broker.Mover().All() {
 		if q := p.Order.Queue; mv.Broker.View().VHostIsNewer(q.VHost, q.ID) {
 			continue // the users of the new vhost must not see the queues of the deleted one
 		}
 		m := api.Move{
-			ID: mv.moveID(p.Number), VHost: p.Order.Queue.VHost, Queue: p.Order.Queue.Name, User: p.Order.By, Node: mv.Name, To: destination(p.Order), State: string(p.State),
+			ID: mv.moveID(p.Number), VHost: p.Order.Queue.VHost, Queue: p.Order.Queue.Name, User: p.Order.By, Node: mv.Name, To: describeDestination(p.Order), State: string(p.State),
 			Moved: p.Moved, Total: p.Total, Failed: p.Stayed, Taken: p.Taken, Reason: p.Reason, BeganMs: p.Began.UnixMilli(), Copy: p.Order.Copy,
 		}
 		if m.Ended() {
@@ -139,7 +139,7 @@ func (mv *Mover) Move(ctx context.Context, id string) (m api.Move, known bool) {
 		return m, false
 	}
 	node, running := mv.Broker.View().IncarnationNode(incarnation)
-	all := mv.ownMoves()
+	all := mv.localMoves()
 	var err error
 	switch {
 	case !running:

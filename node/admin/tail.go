@@ -63,19 +63,19 @@ type cursor struct {
 const cursorBytesMax = 4096
 
 // cursorFor returns the cursor of a poll, or a new one for the first.
-func cursorFor(ask *api.Tail) (c cursor, err error) {
-	if ask.Cursor == "" {
+func cursorFor(req *api.Tail) (c cursor, err error) {
+	if req.Cursor == "" {
 		c = cursor{ID: rand.Uint64()}
-		if ask.Queue != nil {
-			c.Queue = ask.Queue.ID
+		if req.Queue != nil {
+			c.Queue = req.Queue.ID
 		}
 		return c, nil
 	}
-	b, err := base64.RawURLEncoding.DecodeString(ask.Cursor)
-	if err != nil || len(b) > cursorBytesMax || json.Unmarshal(b, &c) != nil || (c.Queue == 0) != (ask.Queue == nil) {
+	b, err := base64.RawURLEncoding.DecodeString(req.Cursor)
+	if err != nil || len(b) > cursorBytesMax || json.Unmarshal(b, &c) != nil || (c.Queue == 0) != (req.Queue == nil) {
 		return c, mq.Errorf(mq.PreconditionFailed, "the cursor is not valid: use the cursor of the previous response, or none")
 	}
-	if q := ask.Queue; q != nil && q.ID != c.Queue {
+	if q := req.Queue; q != nil && q.ID != c.Queue {
 		return c, mq.Errorf(mq.NotFound, "queue '%s' in vhost '%s' was deleted and declared again: start a new tail", q.Name, q.VHost)
 	}
 	return c, nil
@@ -87,63 +87,63 @@ func (c *cursor) String() string {
 }
 
 // Tail returns the messages that a queue or an exchange has received since the previous poll.
-func (s Tails) Tail(ctx context.Context, by api.Caller, ask api.Tail) (out api.Tailed, err error) {
-	r := tail.Request{Filter: tail.Filter{Pattern: ask.Pattern, Text: ask.Search}, Close: ask.Close}
+func (s Tails) Tail(ctx context.Context, by api.Caller, req api.Tail) (out api.Tailed, err error) {
+	r := tail.Request{Filter: tail.Filter{Pattern: req.Pattern, Text: req.Search}, Close: req.Close}
 	matcher, err := r.Compile()
 	if err != nil {
 		return out, err
 	}
 	var topics *permit.Grant
-	if r.Subject, topics, err = s.admit(ctx, by, &ask); err != nil {
+	if r.Subject, topics, err = s.authorize(ctx, by, &req); err != nil {
 		return out, err
 	}
-	at, err := cursorFor(&ask)
+	cur, err := cursorFor(&req)
 	if err != nil {
 		return out, err
 	}
-	r.Owner = tail.Owner{User: by.User.Name, ID: at.ID}
+	r.Owner = tail.Owner{User: by.User.Name, ID: cur.ID}
 	show := func(mq.Content) (bool, error) { return true, nil }
 	if topics != nil {
 		// A tap cannot check permissions. If it filtered, its count of skipped messages would reveal
 		// the contents of messages that the user may not read.
 		r.Filter = tail.Filter{}
 		show = func(c mq.Content) (bool, error) {
-			return matcher.Match(c) && topics.ReadsTopic(ask.Exchange, string(c.RoutingKey())), ctx.Err()
+			return matcher.Match(c) && topics.ReadsTopic(req.Exchange, string(c.RoutingKey())), ctx.Err()
 		}
 	}
 	nodes := s.Broker.View().Nodes()
-	responses, err := s.readAll(ctx, nodes, r, &at)
+	responses, err := s.readAll(ctx, nodes, r, &cur)
 	if err != nil {
 		return out, err
 	}
 	out = api.Tailed{Items: []api.TailMessage{}, Gaps: []api.TailGap{}}
 	tokens := map[uint32]uint64{}
 	for i, n := range nodes {
-		tokens[n.Number] = cmp.Or(responses[i].Token, at.Tokens[n.Number])
-		if err := merge(&out, n.Name, &responses[i], ask.Cursor == "", show); err != nil {
+		tokens[n.Number] = cmp.Or(responses[i].Token, cur.Tokens[n.Number])
+		if err := mergeResponse(&out, n.Name, &responses[i], req.Cursor == "", show); err != nil {
 			return api.Tailed{}, err
 		}
 	}
 	sortby.StableFunc(out.Items, func(a, b api.TailMessage) int {
 		return cmp.Or(cmp.Compare(a.Position, b.Position), cmp.Compare(a.TimeMs, b.TimeMs))
 	})
-	at.Tokens = tokens
-	out.Cursor = at.String()
+	cur.Tokens = tokens
+	out.Cursor = cur.String()
 	return out, nil
 }
 
-// admit checks that the caller may read the subject of a poll. topics is set if topic permissions
+// authorize checks that the caller may read the subject of a poll. topics is set if topic permissions
 // may hide some of its messages.
-func (s Tails) admit(ctx context.Context, by api.Caller, ask *api.Tail) (subject tail.Subject, topics *permit.Grant, err error) {
+func (s Tails) authorize(ctx context.Context, by api.Caller, req *api.Tail) (subject tail.Subject, topics *permit.Grant, err error) {
 	messages := Messages{Broker: s.Broker}
-	if q := ask.Queue; q != nil {
-		return tail.Subject{Queue: q.ID}, nil, messages.allow(ctx, by, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) })
+	if q := req.Queue; q != nil {
+		return tail.Subject{Queue: q.ID}, nil, messages.authorize(ctx, by, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) })
 	}
-	x := ask.Exchange
+	x := req.Exchange
 	if x.Name == "" { // it would expose every queue of the vhost, and direct replies
 		return subject, nil, mq.Errorf(mq.PreconditionFailed, "the default exchange cannot be tailed: tail the destination queue instead")
 	}
-	err = messages.allow(ctx, by, x.VHost, func(g *permit.Grant) error {
+	err = messages.authorize(ctx, by, x.VHost, func(g *permit.Grant) error {
 		if g.LimitsTopics(x) {
 			topics = g
 		}
@@ -153,13 +153,13 @@ func (s Tails) admit(ctx context.Context, by api.Caller, ask *api.Tail) (subject
 }
 
 // readAll reads the tap of each node. This node is first, so that a tail beyond its limits opens no tap.
-func (s Tails) readAll(ctx context.Context, nodes []*meta.Node, r tail.Request, at *cursor) ([]tapResponse, error) {
+func (s Tails) readAll(ctx context.Context, nodes []*meta.Node, r tail.Request, cur *cursor) ([]tapResponse, error) {
 	responses := make([]tapResponse, len(nodes))
 	self := slices.IndexFunc(nodes, func(n *meta.Node) bool { return n.ID == s.ID })
 	if self < 0 {
 		return nil, errors.New("this node is not a member of the cluster: use another node")
 	}
-	r.Token = at.Tokens[nodes[self].Number]
+	r.Token = cur.Tokens[nodes[self].Number]
 	var err error
 	if responses[self].Batch, err = s.Broker.Tails.Read(r); err != nil {
 		return nil, err
@@ -170,7 +170,7 @@ func (s Tails) readAll(ctx context.Context, nodes []*meta.Node, r tail.Request, 
 	var calls sync.WaitGroup
 	for i, n := range nodes {
 		r := r
-		switch r.Token = at.Tokens[n.Number]; {
+		switch r.Token = cur.Tokens[n.Number]; {
 		case i == self:
 		case !slices.Contains(connected, string(n.ID)):
 			responses[i].Gap = api.GapUnreachable
@@ -193,8 +193,8 @@ func (s Tails) readPeer(ctx context.Context, id mq.NodeID, r tail.Request) tapRe
 	return response
 }
 
-// merge adds one node's response to the result of a poll.
-func merge(out *api.Tailed, node string, r *tapResponse, first bool, show func(mq.Content) (bool, error)) error {
+// mergeResponse adds one node's response to the result of a poll.
+func mergeResponse(out *api.Tailed, node string, r *tapResponse, first bool, show func(mq.Content) (bool, error)) error {
 	if r.Gap == "" && !r.Continues && !first {
 		r.Gap = api.GapInterrupted
 	}
@@ -204,7 +204,7 @@ func merge(out *api.Tailed, node string, r *tapResponse, first bool, show func(m
 	out.Skipped += r.Skipped
 	for i := range r.Messages {
 		m := &r.Messages[i]
-		if _, sound := mq.ParseContent(m.Content); !sound {
+		if _, valid := mq.ParseContent(m.Content); !valid {
 			return peers.ErrMalformed
 		}
 		if shown, err := show(m.Content); err != nil {

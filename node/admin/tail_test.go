@@ -13,12 +13,12 @@ import (
 	"warren/node/peers"
 )
 
-// unobserved is a cluster in which the node old has no tails, and the node silent does not respond.
-type unobserved struct{ peers.Transport }
+// failingTransport is a cluster in which the node old has no tails, and the node silent does not respond.
+type failingTransport struct{ peers.Transport }
 
-func (unobserved) Peers() []string { return []string{"old", "silent"} }
+func (failingTransport) Peers() []string { return []string{"old", "silent"} }
 
-func (unobserved) Call(ctx context.Context, peer string, kind uint8, request []byte) ([]byte, error) {
+func (failingTransport) Call(ctx context.Context, peer string, kind uint8, request []byte) ([]byte, error) {
 	if peer == "silent" {
 		return nil, context.DeadlineExceeded
 	}
@@ -26,8 +26,8 @@ func (unobserved) Call(ctx context.Context, peer string, kind uint8, request []b
 	return nil, &rpc.RemoteError{Text: err.Error()}
 }
 
-func TestATailReportsNodesThatItCannotObserve(t *testing.T) {
-	s := Tails{ID: "self", Broker: &broker.Broker{Home: &session.Home{Tails: tail.New(nil)}}, Peers: peers.Network{Transport: unobserved{}}}
+func TestTailReportsUnobservedNodes(t *testing.T) {
+	s := Tails{ID: "self", Broker: &broker.Broker{Home: &session.Home{Tails: tail.New(nil)}}, Peers: peers.Network{Transport: failingTransport{}}}
 	got, err := s.readAll(t.Context(), []*meta.Node{{ID: "old"}, {ID: "self"}, {ID: "silent"}, {ID: "down"}}, tail.Request{Close: true}, &cursor{})
 	if err != nil {
 		t.Fatal(err)
