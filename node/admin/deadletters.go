@@ -13,11 +13,11 @@ import (
 	"warren/mq"
 )
 
-// DeadLetters counts the dead letters in those of the queues that the caller may read. Unless named is
-// set, it only probes the queues that no dead-letter exchange reaches.
+// DeadLetters counts the dead letters in the given queues that the caller may read. Unless named is set,
+// queues that no dead-letter exchange routes to are only probed.
 func (s Messages) DeadLetters(ctx context.Context, by api.Caller, queues []*meta.Queue, named bool) (api.Inbox, error) {
 	out := api.Inbox{Groups: []api.DeadLetterGroup{}, Queues: []api.DeadLetterQueue{}, Complete: true}
-	queues = slices.DeleteFunc(slices.Clone(queues), (*meta.Queue).IsStream) // their messages cannot be taken out
+	queues = slices.DeleteFunc(slices.Clone(queues), (*meta.Queue).IsStream) // messages cannot be removed from a stream
 	readable, refused, err := s.filterReadable(ctx, by, queues)
 	if err != nil {
 		return out, err
@@ -42,7 +42,8 @@ func (s Messages) DeadLetters(ctx context.Context, by api.Caller, queues []*meta
 	return out, nil
 }
 
-// filterReadable returns the queues that the caller may read, and the number of those that its permissions exclude.
+// filterReadable returns the queues that the caller may read, and the number of queues that its permissions
+// exclude.
 func (s Messages) filterReadable(ctx context.Context, by api.Caller, queues []*meta.Queue) (readable []*meta.Queue, refused int, err error) {
 	var grant *permit.Grant
 	var vhostErr error

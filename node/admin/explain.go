@@ -14,7 +14,7 @@ type Explainer struct{ Broker *broker.Broker }
 
 // Path returns the route of a message from an exchange to its queues; more is true if steps are omitted.
 func (e Explainer) Path(vhost, exchange, key string, headers mq.Table) (all []api.Step, more bool, err error) {
-	if exchange == "amq.default" { // what operators call it
+	if exchange == "amq.default" { // the default exchange's name in the management API
 		exchange = ""
 	}
 	if len(exchange) > 255 || len(key) > 255 {
@@ -38,7 +38,7 @@ func (e Explainer) Path(vhost, exchange, key string, headers mq.Table) (all []ap
 	return all, more, err
 }
 
-// Rights returns a user's permissions for an exchange or a queue of a name.
+// Rights returns a user's permissions for an exchange or queue with the given name.
 func (e Explainer) Rights(user, vhost, name, key string) (all []api.Right) {
 	new(topology.Operator).Rights(e.Broker.View(), user, vhost, name, key, func(action, pattern string, granted bool) {
 		all = append(all, api.Right{Does: action, Pattern: pattern, Granted: granted})
@@ -46,7 +46,8 @@ func (e Explainer) Rights(user, vhost, name, key string) (all []api.Right) {
 	return all
 }
 
-// MayUse returns a test for the queues and exchanges of a vhost that a user may configure, write or read.
+// MayUse returns a function that reports whether a user may configure, write or read a queue or exchange of
+// the vhost.
 func (e Explainer) MayUse(user mq.User, vhost string) func(kind, name string) bool {
 	access := e.Broker.Operator().Access(user, vhost)
 	return func(kind, name string) bool { return access.Shows(e.Broker.View(), kind, name) }

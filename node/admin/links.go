@@ -10,9 +10,10 @@ import (
 )
 
 // CheckLink validates the parameter of a link. If the parameter has a User, that user needs the permissions
-// of the local ends. The result is the key of a local end without a login of its own, or "" if there is none.
+// for the link's local ends. It returns the key of a local end that has no credentials of its own, or "" if
+// there is none.
 //
-// Any View will do, because the check only reports an error early: local ends log in as the User.
+// A stale View is safe, because the check only reports an error early: local ends log in as the User.
 func (m Metadata) CheckLink(p meta.Parameter) (local string, err error) {
 	uses, err := m.Links.Check(p.Component, p.VHost, []byte(p.Value))
 	if err != nil {
@@ -36,7 +37,7 @@ func (m Metadata) CheckLink(p meta.Parameter) (local string, err error) {
 func (m Metadata) checkUse(user string, use api.LinkUse) error {
 	rights := Explainer{m.Broker}.Rights(user, use.VHost, use.Name, "")
 	switch {
-	case len(rights) == 0: // also for a missing vhost, whose absence the user may not know of
+	case len(rights) == 0: // also for a missing vhost, so as not to reveal that it does not exist
 		return mq.Errorf(mq.AccessRefused, "%s: access to vhost '%s' refused for user '%s'", use.Key, use.VHost, user)
 	case use.Resource != "" && !slices.ContainsFunc(rights, func(r api.Right) bool { return r.Does == use.Permission && r.Granted }):
 		return mq.Errorf(mq.AccessRefused, "%s: %s access to %s '%s' in vhost '%s' refused for user '%s'",

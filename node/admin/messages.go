@@ -16,7 +16,7 @@ import (
 // Messages reads and publishes messages with a caller's permissions.
 type Messages struct{ Broker *broker.Broker }
 
-// newPermit returns the rights of a caller in a vhost.
+// newPermit returns the permit of a caller in a vhost.
 func newPermit(b *broker.Broker, by api.Caller, vhost string) *permit.Permit {
 	h := permit.Holder{User: by.User, VHost: vhost, HasRole: role.Enters}
 	if by.Command {
@@ -25,7 +25,7 @@ func newPermit(b *broker.Broker, by api.Caller, vhost string) *permit.Permit {
 	return permit.New(b.Operator(), h)
 }
 
-// authorize runs the checks of a single request. An administrator's command needs none, and so it can
+// authorize runs the permission checks of a single request. An administrator's command needs none, so it can
 // read without a majority.
 func (s Messages) authorize(ctx context.Context, by api.Caller, vhost string, check func(*permit.Grant) error) error {
 	if by.Command && by.User.Has("administrator") {
@@ -38,7 +38,7 @@ func (s Messages) authorize(ctx context.Context, by api.Caller, vhost string, ch
 	return check(g)
 }
 
-// Browse shows messages of a queue, and changes nothing for its consumers.
+// Browse returns messages of a queue without affecting its consumers.
 func (s Messages) Browse(ctx context.Context, by api.Caller, q *meta.Queue, req api.Browse) (api.Browsed, error) {
 	if err := s.authorize(ctx, by, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) }); err != nil {
 		return api.Browsed{}, err
@@ -76,7 +76,7 @@ func (s Messages) RemoveMessage(ctx context.Context, by api.Caller, q *meta.Queu
 	return got.Moved == 1, err
 }
 
-// MayRead refuses a user who may not take messages from a queue.
+// MayRead returns an error if the user may not consume from the queue.
 func (s Messages) MayRead(ctx context.Context, user mq.User, q *meta.Queue) error {
 	return s.authorize(ctx, api.Caller{User: user}, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) })
 }
@@ -93,9 +93,9 @@ func (s Messages) ListDelayed(ctx context.Context, by api.Caller, x *meta.Exchan
 	return all, err
 }
 
-// EndDelay cancels a message that waits in a delayed exchange, or sends it now. It reports whether
-// the message was still there. The permission to read an exchange lets every consumer bind to it, so
-// cancelling needs the one to write, too.
+// EndDelay cancels a message that is waiting in a delayed exchange, or sends it immediately. It reports
+// whether the message was still there. Any consumer that binds to the exchange has read permission, so
+// cancelling also requires write permission.
 func (s Messages) EndDelay(ctx context.Context, by api.Caller, x *meta.Exchange, position uint64, send bool) (bool, error) {
 	write, take := (*permit.Grant).Write, s.Broker.CancelDelayed
 	if send {

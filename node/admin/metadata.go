@@ -1,6 +1,6 @@
-// Package admin carries out operators' requests on the broker: changes of the metadata, backups, and
-// operations on queues and messages. It converts between the types of management and of the broker.
-// It does not know how a request arrives.
+// Package admin executes operator requests on the broker: metadata changes, backups, and operations on queues
+// and messages. It converts between the types of management and of the broker. It does not know how a request
+// arrives.
 package admin
 
 import (
@@ -24,16 +24,16 @@ type Metadata struct {
 	Config func() *settings.Config
 }
 
-// View is the newest metadata that this node has applied.
+// View returns the latest metadata that this node has applied.
 func (m Metadata) View() *meta.View { return m.Broker.View() }
 
-// Current is metadata with every change that was acknowledged before the call.
+// Current returns metadata that includes every change acknowledged before the call.
 func (m Metadata) Current(ctx context.Context) (meta.Current, error) { return m.Broker.Current(ctx) }
 
 // Passwords returns the rules for new passwords.
 func (m Metadata) Passwords() *definitions.Passwords { return &m.Config().Passwords }
 
-// Declare makes a queue, an exchange or a binding for an operator.
+// Declare creates a queue, exchange or binding on behalf of an operator.
 func (m Metadata) Declare(ctx context.Context, operator, vhost string, op mq.Op) error {
 	return m.DeclareAs(ctx, operator, vhost, op)
 }
@@ -54,7 +54,7 @@ func (m Metadata) Capture(ctx context.Context) (api.Captured, error) {
 	return r, nil
 }
 
-// RestoreMessages puts messages out of a backup into a queue.
+// RestoreMessages imports messages from a backup into a queue.
 func (m Metadata) RestoreMessages(ctx context.Context, to *meta.Queue, from uint64, all []mq.Stored) (int, error) {
 	return m.Broker.Restore(ctx, to, from, all)
 }

@@ -40,8 +40,8 @@ func (mv *Mover) HandlePeers() {
 	})
 }
 
-// BeginMove begins to move messages of a queue. This node carries it out, for as long as the caller
-// has the rights.
+// BeginMove starts to move messages out of a queue. The move runs on this node for as long as the caller
+// keeps the required permissions.
 func (mv *Mover) BeginMove(ctx context.Context, by api.Caller, q *meta.Queue, req api.MoveOrder) (id string, err error) {
 	o := move.Order{
 		Queue: q, Search: req.Search, Origin: req.Origin, Copy: req.Copy, Delete: req.Delete, Rate: req.Rate,
@@ -84,7 +84,6 @@ func (mv *Mover) BeginMove(ctx context.Context, by api.Caller, q *meta.Queue, re
 	return mv.moveID(number), nil
 }
 
-// describeDestination describes the target of a move.
 func describeDestination(o *move.Order) string {
 	switch {
 	case o.Delete:
@@ -101,7 +100,7 @@ func describeDestination(o *move.Order) string {
 	return fmt.Sprintf("exchange %s with key %s", o.To.Exchange, o.To.Key)
 }
 
-// moveID identifies a move in the cluster. Incarnation IDs are never reused, so neither are these.
+// moveID returns a move's cluster-wide ID. It is unique because incarnation IDs are never reused.
 func (mv *Mover) moveID(number uint64) string {
 	incarnation, _ := mv.Broker.View().Incarnation(mv.ID)
 	return fmt.Sprintf("%d-%d", incarnation, number)
@@ -132,7 +131,7 @@ func (mv *Mover) localMoves() (all []api.Move) {
 	return all
 }
 
-// Move returns one of Moves. If its node has stopped, only that fact is known.
+// Move returns the move with the given ID. If its node has stopped, the result reports only that.
 func (mv *Mover) Move(ctx context.Context, id string) (m api.Move, known bool) {
 	incarnation, number, ok := parseMoveID(id)
 	if !ok || number == 0 || incarnation == 0 || uint64(incarnation) > mv.Broker.View().Index() {
@@ -154,7 +153,8 @@ func (mv *Mover) Move(ctx context.Context, id string) (m api.Move, known bool) {
 	if err != nil {
 		m.Reason = "the node that is moving these messages does not respond: the remaining messages are still in the source queue"
 	}
-	// A node that answers has forgotten the move or never begun it. That looks like a move which the caller may not see.
+	// If the node responded, it has discarded the move or never started it. That is reported like a move that
+	// the caller may not see.
 	return m, !running || err != nil
 }
 
@@ -168,8 +168,8 @@ func parseMoveID(id string) (incarnation mq.IncarnationID, number uint64, ok boo
 	return mq.IncarnationID(r), number, err == nil
 }
 
-// CancelMove ends a move on any node after its current batch. False means that there is
-// no such move, or that its node did not respond.
+// CancelMove stops a move on any node after its current batch. It returns false if there is no such move or
+// its node did not respond.
 func (mv *Mover) CancelMove(ctx context.Context, id string) bool {
 	incarnation, number, ok := parseMoveID(id)
 	if !ok {

@@ -16,8 +16,8 @@ type Queues struct {
 	Replicas *groups.Replicas
 }
 
-// RegroupQueue takes a durable queue to another group while clients use it; 0 is the one with the
-// fewest queues.
+// RegroupQueue moves a durable queue to another group while clients use it. Group 0 selects the group with
+// the fewest queues.
 func (s Queues) RegroupQueue(ctx context.Context, q *meta.Queue, group uint64) error {
 	if q.Owner != 0 {
 		return api.Refused(api.ExitData, "queue %s is not replicated: only durable queues belong to a group", q.Name)
@@ -59,7 +59,7 @@ func (s Queues) PurgeQueue(ctx context.Context, q *meta.Queue) (uint32, error) {
 	return s.Broker.Operator().PurgeQueue(ctx, q)
 }
 
-// Leader is the node that dispatches a queue, "" if none is known.
+// Leader returns the node that dispatches a queue, or "" if it is unknown.
 func (s Queues) Leader(q *meta.Queue) mq.NodeID {
 	leader, _, _ := s.Broker.Leader(q.Group)
 	return leader

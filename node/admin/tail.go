@@ -23,8 +23,8 @@ import (
 
 const readTap = peers.Call[tail.Request, tapResponse](peers.Tail)
 
-// tapTimeout is how long a poll waits for a node. It is well below tail.Lease, so that one silent
-// node does not make the taps of the others expire.
+// tapTimeout is how long a poll waits for a node. It is well below tail.Lease, so that one unresponsive node
+// does not make the taps of the others expire.
 const tapTimeout = 2 * time.Second
 
 // tapResponse is a node's part of a poll.
@@ -33,8 +33,8 @@ type tapResponse struct {
 	Gap string `json:"gap,omitempty"` // why the node is not observed
 }
 
-// Tails serves the polls of live tails. It keeps no state: the taps and the cursor have all of it,
-// so any node can serve the next poll.
+// Tails serves the polls of live tails. It is stateless: all state is in the taps and the cursor, so any node
+// can serve the next poll.
 type Tails struct {
 	ID     mq.NodeID
 	Broker *broker.Broker
@@ -52,8 +52,8 @@ func (s Tails) HandlePeers() {
 	})
 }
 
-// cursor is the reader's state. It grants nothing: each poll checks the permissions, and reaches
-// only the caller's own taps.
+// cursor is the reader's state. It grants no access: each poll checks the permissions and can reach only the
+// caller's own taps.
 type cursor struct {
 	ID     uint64            `json:"i"`
 	Queue  mq.QueueID        `json:"q,omitempty"`
@@ -82,7 +82,7 @@ func cursorFor(req *api.Tail) (c cursor, err error) {
 }
 
 func (c *cursor) String() string {
-	b, _ := json.Marshal(c) // numbers cannot fail
+	b, _ := json.Marshal(c) // encoding numbers cannot fail
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
@@ -132,8 +132,8 @@ func (s Tails) Tail(ctx context.Context, by api.Caller, req api.Tail) (out api.T
 	return out, nil
 }
 
-// authorize checks that the caller may read the subject of a poll. topics is set if topic permissions
-// may hide some of its messages.
+// authorize checks that the caller may read the subject of a poll. topics is set if topic permissions may
+// hide some of its messages.
 func (s Tails) authorize(ctx context.Context, by api.Caller, req *api.Tail) (subject tail.Subject, topics *permit.Grant, err error) {
 	messages := Messages{Broker: s.Broker}
 	if q := req.Queue; q != nil {

@@ -13,7 +13,7 @@ import (
 	"warren/node/peers"
 )
 
-// failingTransport is a cluster in which the node old has no tails, and the node silent does not respond.
+// failingTransport has two peers: "old" does not support tails, and "silent" does not respond.
 type failingTransport struct{ peers.Transport }
 
 func (failingTransport) Peers() []string { return []string{"old", "silent"} }
