@@ -14,7 +14,7 @@ const pageBytesMax = 4 << 20
 
 // Browse implements api.Streams. It ends at the last message that existed when it began, so it never
 // waits for a publisher.
-func (r *Reporter) Browse(ctx context.Context, q *meta.Queue, ask api.StreamBrowse) (api.StreamPage, error) {
+func (r *Reporter) Browse(ctx context.Context, q *meta.Queue, req api.StreamBrowse) (api.StreamPage, error) {
 	s := r.Broker.Streams.Open(q)
 	defer s.Close()
 	page := api.StreamPage{Items: []api.StreamMessage{}}
@@ -22,10 +22,10 @@ func (r *Reporter) Browse(ctx context.Context, q *meta.Queue, ask api.StreamBrow
 	if err != nil {
 		return page, err
 	}
-	if ask.Start == (mq.StreamStart{}) {
-		ask.Start = mq.StreamStart{Kind: mq.StartOffset, Offset: stats.Next - min(stats.Next, uint64(ask.Count))}
+	if req.Start == (mq.StreamStart{}) {
+		req.Start = mq.StreamStart{Kind: mq.StartOffset, Offset: stats.Next - min(stats.Next, uint64(req.Count))}
 	}
-	cursor, err := s.Read(ctx, mq.StreamReadSpec{Start: ask.Start})
+	cursor, err := s.Read(ctx, mq.StreamReadSpec{Start: req.Start})
 	if err != nil {
 		return page, err
 	}
@@ -42,11 +42,11 @@ func (r *Reporter) Browse(ctx context.Context, q *meta.Queue, ask api.StreamBrow
 				return page, ctx.Err()
 			case offset < next:
 				continue
-			case len(page.Items) == ask.Count || size >= pageBytesMax:
+			case len(page.Items) == req.Count || size >= pageBytesMax:
 				page.Next = &offset
 				return page, nil
 			}
-			m := describe(content, ask.BodyBytes)
+			m := toAPIMessage(content, req.BodyBytes)
 			m.Offset, m.TimeMs = offset, head.TimeMs
 			page.Items, size = append(page.Items, m), size+len(content.Head())+len(m.Payload)
 		}
@@ -55,8 +55,8 @@ func (r *Reporter) Browse(ctx context.Context, q *meta.Queue, ask api.StreamBrow
 	return page, nil
 }
 
-// describe copies a message, with at most bodyBytes of its body.
-func describe(c mq.Content, bodyBytes int) api.StreamMessage {
+// toAPIMessage copies a message, with at most bodyBytes of its body.
+func toAPIMessage(c mq.Content, bodyBytes int) api.StreamMessage {
 	body := c.Body()
 	m := api.StreamMessage{
 		Exchange: string(c.Exchange()), RoutingKey: string(c.RoutingKey()), Properties: api.MessageProperties(slices.Clone(c.Head())),

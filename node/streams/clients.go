@@ -15,12 +15,12 @@ import (
 // Clients implements api.Streams.
 func (r *Reporter) Clients(ctx context.Context, vhost, stream string) []api.StreamClient {
 	f := peers.Filter{VHost: vhost, Queue: stream}
-	asking, cancel := context.WithTimeout(ctx, peersWait)
+	callCtx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	all := r.ownClients(f)
+	all := r.localClients(f)
 	peers.AskAll(r.Peers, func(peer string) ([]api.StreamClient, error) {
-		return listClients.Ask(asking, r.Peers, peer, f)
-	}, func(_ string, theirs []api.StreamClient, _ error) { all = append(all, theirs...) })
+		return listClients.Ask(callCtx, r.Peers, peer, f)
+	}, func(_ string, remote []api.StreamClient, _ error) { all = append(all, remote...) })
 	sortby.StableFunc(all, func(a, b api.StreamClient) int {
 		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Node, b.Node))
 	})
@@ -47,8 +47,8 @@ func (r *Reporter) addLags(ctx context.Context, all []api.StreamClient) {
 	}
 }
 
-// ownClients returns the stream protocol's clients on this node, and then the readers of other protocols.
-func (r *Reporter) ownClients(f peers.Filter) (all []api.StreamClient) {
+// localClients returns the stream protocol's clients on this node, and then the readers of other protocols.
+func (r *Reporter) localClients(f peers.Filter) (all []api.StreamClient) {
 	for _, c := range r.Frontend.StreamClients() {
 		all = append(all, api.StreamClient{
 			VHost: c.VHost, Stream: c.Stream, Node: r.Name, Connection: c.Connection, Protocol: api.StreamProtocol, User: c.User,

@@ -18,16 +18,16 @@ import (
 )
 
 const (
-	askShares    = peers.Call[[]mq.QueueID, []api.StreamShare](peers.StreamShares)
+	sharesCall   = peers.Call[[]mq.QueueID, []api.StreamShare](peers.StreamShares)
 	listClients  = peers.List[api.StreamClient](peers.StreamClients)
 	listTracking = peers.List[api.StreamTracking](peers.StreamTracking)
 )
 
 const (
-	// peersWait is how long the other nodes may take to respond. A slower one is omitted.
-	peersWait = 2 * time.Second
-	// sharesAtOnce keeps a response below peers.PageBytesMax.
-	sharesAtOnce = 2000
+	// peerTimeout is how long the other nodes may take to respond. A slower one is omitted.
+	peerTimeout = 2 * time.Second
+	// streamsPerRequest keeps a response below peers.PageBytesMax.
+	streamsPerRequest = 2000
 )
 
 // Reporter implements api.Streams.
@@ -42,34 +42,34 @@ type Reporter struct {
 
 // HandlePeers registers the handlers for other nodes' requests.
 func (r *Reporter) HandlePeers() {
-	askShares.Handle(r.Peers, func(_ context.Context, _ string, ids []mq.QueueID) ([]api.StreamShare, error) {
+	sharesCall.Handle(r.Peers, func(_ context.Context, _ string, ids []mq.QueueID) ([]api.StreamShare, error) {
 		return r.OwnShares(ids), nil
 	})
-	listClients.Handle(r.Peers, func(_ context.Context, f peers.Filter) []api.StreamClient { return r.ownClients(f) })
+	listClients.Handle(r.Peers, func(_ context.Context, f peers.Filter) []api.StreamClient { return r.localClients(f) })
 	listTracking.Handle(r.Peers, func(_ context.Context, f peers.Filter) []api.StreamTracking {
-		return r.ownTracking(r.Broker.View().Queue(f.VHost, f.Queue))
+		return r.localTracking(r.Broker.View().Queue(f.VHost, f.Queue))
 	})
 }
 
 // Shares implements api.Streams.
 func (r *Reporter) Shares(ctx context.Context, streams []*meta.Queue) map[mq.QueueID]api.StreamShares {
-	ctx, cancel := context.WithTimeout(ctx, peersWait)
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	ids := make([]mq.QueueID, len(streams))
 	for i, q := range streams {
 		ids[i] = q.ID
 	}
 	all := r.OwnShares(ids)
-	peers.AskAll(r.Peers, func(peer string) (theirs []api.StreamShare, err error) {
-		for some := range slices.Chunk(ids, sharesAtOnce) {
-			more, err := askShares.Ask(ctx, r.Peers, peer, some)
+	peers.AskAll(r.Peers, func(peer string) (remote []api.StreamShare, err error) {
+		for batch := range slices.Chunk(ids, streamsPerRequest) {
+			more, err := sharesCall.Ask(ctx, r.Peers, peer, batch)
 			if err != nil {
-				return theirs, err
+				return remote, err
 			}
-			theirs = append(theirs, more...)
+			remote = append(remote, more...)
 		}
-		return theirs, nil
-	}, func(_ string, theirs []api.StreamShare, _ error) { all = append(all, theirs...) })
+		return remote, nil
+	}, func(_ string, remote []api.StreamShare, _ error) { all = append(all, remote...) })
 	sortby.Func(all, func(a, b api.StreamShare) int { return cmp.Compare(a.Node, b.Node) })
 	byStream := map[mq.QueueID]api.StreamShares{}
 	for _, s := range all {
@@ -81,7 +81,7 @@ func (r *Reporter) Shares(ctx context.Context, streams []*meta.Queue) map[mq.Que
 // OwnShares returns this node's shares of those streams of which it has a replica or a reader.
 func (r *Reporter) OwnShares(ids []mq.QueueID) (all []api.StreamShare) {
 	v, shares := r.Broker.View(), map[mq.QueueID]api.StreamShare{}
-	for _, c := range r.ownClients(peers.Filter{}) {
+	for _, c := range r.localClients(peers.Filter{}) {
 		q := v.Queue(c.VHost, c.Stream)
 		if q == nil || c.Publisher {
 			continue

@@ -26,12 +26,12 @@ func (r *Reporter) Tracking(ctx context.Context, q *meta.Queue) ([]api.StreamTra
 	case !ok:
 		return nil, mq.Errorf(mq.InternalError, "the stream has no leader; try again")
 	case leader == r.ID:
-		return r.ownTracking(q), nil
+		return r.localTracking(q), nil
 	}
 	return listTracking.Ask(ctx, r.Peers, string(leader), peers.Filter{VHost: q.VHost, Queue: q.Name})
 }
 
-func (r *Reporter) ownTracking(q *meta.Queue) (all []api.StreamTracking) {
+func (r *Reporter) localTracking(q *meta.Queue) (all []api.StreamTracking) {
 	if q == nil || !q.IsStream() {
 		return nil
 	}
