@@ -9,11 +9,12 @@ import (
 	"warren/mq"
 )
 
-// pageBytesMax ends a page. It counts the properties, and the shown parts of the payloads.
+// pageBytesMax is the size at which a page ends. It counts the properties and the returned parts of the
+// payloads.
 const pageBytesMax = 4 << 20
 
-// Browse implements api.Streams. It ends at the last message that existed when it began, so it never
-// waits for a publisher.
+// Browse implements api.Streams. It stops at the last message that existed when it started, so it never waits
+// for a publisher.
 func (r *Reporter) Browse(ctx context.Context, q *meta.Queue, req api.StreamBrowse) (api.StreamPage, error) {
 	s := r.Broker.Streams.Open(q)
 	defer s.Close()

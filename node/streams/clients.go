@@ -28,7 +28,8 @@ func (r *Reporter) Clients(ctx context.Context, vhost, stream string) []api.Stre
 	return all
 }
 
-// addLags asks for the ends of the streams after the readers' positions, so that no lag is understated.
+// addLags sets the lag of each reader. The stream ends are fetched after the readers' positions, so that no
+// lag is understated.
 func (r *Reporter) addLags(ctx context.Context, all []api.StreamClient) {
 	v, read := r.Broker.View(), make([]*meta.Queue, len(all))
 	for i := range all {

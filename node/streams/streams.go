@@ -24,7 +24,7 @@ const (
 )
 
 const (
-	// peerTimeout is how long the other nodes may take to respond. A slower one is omitted.
+	// peerTimeout is how long other nodes may take to respond. Slower nodes are omitted.
 	peerTimeout = 2 * time.Second
 	// streamsPerRequest keeps a response below peers.PageBytesMax.
 	streamsPerRequest = 2000
@@ -78,7 +78,7 @@ func (r *Reporter) Shares(ctx context.Context, streams []*meta.Queue) map[mq.Que
 	return byStream
 }
 
-// OwnShares returns this node's shares of those streams of which it has a replica or a reader.
+// LocalShares returns this node's state for each of the given streams that has a replica or a reader here.
 func (r *Reporter) OwnShares(ids []mq.QueueID) (all []api.StreamShare) {
 	v, shares := r.Broker.View(), map[mq.QueueID]api.StreamShare{}
 	for _, c := range r.localClients(peers.Filter{}) {
