@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	askAddresses = peers.Call[struct{}, Node](peers.StreamAddresses)
-	// askMax is how long a client waits for a node that does not respond.
-	askMax = time.Second
-	// ageMax is how long responses are reused, and so how long clients may be sent to a node that has failed.
-	ageMax = time.Second
+	addressesCall = peers.Call[struct{}, Node](peers.StreamAddresses)
+	// callTimeout is how long a client waits for a node that does not respond.
+	callTimeout = time.Second
+	// cacheTTL is how long responses are reused, and so how long clients may be sent to a node that has failed.
+	cacheTTL = time.Second
 )
 
 // Node has the addresses of one node. An address is zero unless the node advertises a host and accepts clients there.
@@ -42,23 +42,23 @@ type Directory struct {
 	Transport peers.Transport
 	Own       func() Node
 
-	mu    sync.Mutex
-	nodes []Node
-	asked time.Time
+	mu        sync.Mutex
+	nodes     []Node
+	fetchedAt time.Time
 }
 
 // HandlePeers registers the handler for the other nodes' directories.
 func (d *Directory) HandlePeers() {
-	askAddresses.Handle(d.Transport, func(context.Context, string, struct{}) (Node, error) { return d.Own(), nil })
+	addressesCall.Handle(d.Transport, func(context.Context, string, struct{}) (Node, error) { return d.Own(), nil })
 }
 
 // Peers implements stream.Peers. It omits the nodes that do not respond.
 func (d *Directory) Peers(ctx context.Context, tls bool) map[string]stream.Address {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if time.Since(d.asked) > ageMax {
-		d.nodes = d.ask(ctx)
-		d.asked = time.Now()
+	if time.Since(d.fetchedAt) > cacheTTL {
+		d.nodes = d.fetch(ctx)
+		d.fetchedAt = time.Now()
 	}
 	addresses := map[string]stream.Address{}
 	for _, n := range d.nodes {
@@ -73,12 +73,12 @@ func (d *Directory) Peers(ctx context.Context, tls bool) map[string]stream.Addre
 	return addresses
 }
 
-func (d *Directory) ask(ctx context.Context) (nodes []Node) {
+func (d *Directory) fetch(ctx context.Context) (nodes []Node) {
 	// Other clients use the result too, so it must not depend on this client's connection.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askMax)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
 	peers.AskAll(d.Transport, func(peer string) (Node, error) {
-		return askAddresses.Ask(ctx, d.Transport, peer, struct{}{})
+		return addressesCall.Ask(ctx, d.Transport, peer, struct{}{})
 	}, func(_ string, n Node, err error) {
 		if err == nil {
 			nodes = append(nodes, n)

@@ -29,7 +29,7 @@ func (n network) Call(ctx context.Context, peer string, _ uint8, request []byte)
 	return nil, ctx.Err()
 }
 
-func TestPeersAreTheNodesThatAdvertiseAHost(t *testing.T) {
+func TestPeersListsNodesWithAdvertisedHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		handlers := map[string]rpc.Handler{"frozen": nil}
 		for name, c := range map[string]stream.Config{
@@ -53,12 +53,12 @@ func TestPeersAreTheNodesThatAdvertiseAHost(t *testing.T) {
 		start := time.Now()
 		expect(false, map[string]stream.Address{"host": {Host: "a", Port: 5552}, "all": {Host: "b", Port: 1}})
 		expect(true, map[string]stream.Address{"host": {Host: "a", Port: 5551}, "all": {Host: "c", Port: 2}})
-		if waited := time.Since(start); waited != askMax {
+		if waited := time.Since(start); waited != callTimeout {
 			t.Errorf("two clients waited %v for a frozen node", waited)
 		}
 
 		delete(handlers, "all")
-		<-time.After(2 * ageMax)
+		<-time.After(2 * cacheTTL)
 		expect(false, map[string]stream.Address{"host": {Host: "a", Port: 5552}})
 	})
 }
