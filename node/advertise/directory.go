@@ -15,18 +15,19 @@ const (
 	addressesCall = peers.Call[struct{}, Node](peers.StreamAddresses)
 	// callTimeout is how long a client waits for a node that does not respond.
 	callTimeout = time.Second
-	// cacheTTL is how long responses are reused, and so how long clients may be sent to a node that has failed.
+	// cacheTTL is how long responses are reused, and so how long clients may be sent to a failed node.
 	cacheTTL = time.Second
 )
 
-// Node has the addresses of one node. An address is zero unless the node advertises a host and accepts clients there.
+// Node holds the addresses of one node. An address is zero unless the node advertises a host and has a
+// listener of that kind.
 type Node struct {
 	Name  string         `json:"name"`
 	Plain stream.Address `json:"plain"`
 	TLS   stream.Address `json:"tls"`
 }
 
-// Add adds a listener. The first one of its kind provides the port, unless that is configured.
+// Add adds a listener. The first listener of each kind provides the port, unless a port is configured.
 func (n *Node) Add(c stream.Config, tls bool, port int) {
 	address, configured := &n.Plain, c.Advertised
 	if tls {
@@ -37,7 +38,7 @@ func (n *Node) Add(c stream.Config, tls bool, port int) {
 	}
 }
 
-// Directory asks the other nodes for their addresses when a client needs them. It has no goroutine.
+// Directory fetches the addresses of other nodes on demand. It has no goroutine.
 type Directory struct {
 	Transport peers.Transport
 	Own       func() Node

@@ -12,7 +12,7 @@ import (
 	"warren/frontend/stream"
 )
 
-// network connects a directory to the handlers of its peers. A peer without one does not respond.
+// network connects a directory to the handlers of its peers. A peer without a handler does not respond.
 type network struct {
 	handlers map[string]rpc.Handler
 	own      string
