@@ -26,94 +26,94 @@ const (
 	ballastFile = "ballast"
 	ballastLog  = raftlog.WALFileBytes
 	ballastRest = 32 << 20
-	// ballastShare is the part of a small disk that it takes at most.
-	ballastShare = 0.02
+	// ballastMaxFraction is the part of a small disk that it takes at most.
+	ballastMaxFraction = 0.02
 	// ballastMin is not worth a file: less than the log takes at once.
 	ballastMin = 1 << 20
-	// ballastFree is the share of the disk below which the file goes.
-	ballastFree = 0.02
+	// ballastReleaseFraction is the share of the disk below which the file goes.
+	ballastReleaseFraction = 0.02
 	// ballastRetry is how soon the file is tried to be made again.
 	ballastRetry = time.Minute
 )
 
 // ballast is a file that reserves disk space.
 type ballast struct {
-	path string
-	most uint64 // the largest useful size
-	held uint64 // its size; 0 while it is not there
+	path    string
+	maxSize uint64 // the largest useful size
+	size    uint64 // its size; 0 while it is not there
 }
 
 // newBallast adopts the file of an earlier incarnation. bodyMemory is the memory for message bodies,
 // and limit the maximum size of the file, or 0.
 func newBallast(dir string, bodyMemory int64, limit uint64) ballast {
 	b := ballast{
-		path: filepath.Join(dir, ballastFile),
-		most: ballastLog + ballastRest + uint64(min(bodyMemory+bodyMemory/2, raftgroup.SnapshotBytes)), // paging out lets it go half over
+		path:    filepath.Join(dir, ballastFile),
+		maxSize: ballastLog + ballastRest + uint64(min(bodyMemory+bodyMemory/2, raftgroup.SnapshotBytes)), // paging out lets it go half over
 	}
 	if limit > 0 {
-		b.most = min(b.most, limit)
+		b.maxSize = min(b.maxSize, limit)
 	}
 	if info, err := os.Stat(b.path); err == nil {
-		b.held = uint64(info.Size())
+		b.size = uint64(info.Size())
 	}
 	return b
 }
 
-// bytes is how large the file is to be on a disk of some size; 0 for none.
-func (b *ballast) bytes(size uint64) uint64 {
-	n := min(b.most, uint64(ballastShare*float64(size)))
+// targetSize is how large the file is to be on a disk of some size; 0 for none.
+func (b *ballast) targetSize(diskSize uint64) uint64 {
+	n := min(b.maxSize, uint64(ballastMaxFraction*float64(diskSize)))
 	if n < ballastMin {
 		return 0
 	}
 	return n
 }
 
-// short reports whether the file is to go.
-func (b *ballast) short(free, size uint64) bool {
-	return b.held > 0 && float64(free) < ballastFree*float64(size)
+// shouldRelease reports whether the file is to go.
+func (b *ballast) shouldRelease(free, diskSize uint64) bool {
+	return b.size > 0 && float64(free) < ballastReleaseFraction*float64(diskSize)
 }
 
-// due reports whether the file is to be made, or to grow: it must leave more
+// shouldGrow reports whether the file is to be made, or to grow: it must leave more
 // than limit free, by a margin, so that it raises no alarm and does not go at once.
-func (b *ballast) due(free, size, limit uint64) bool {
-	want := b.bytes(size)
-	return b.held < want && float64(free) >= max(float64(limit), ballastFree*float64(size))/clearShare+float64(want-b.held)
+func (b *ballast) shouldGrow(free, diskSize, limit uint64) bool {
+	want := b.targetSize(diskSize)
+	return b.size < want && float64(free) >= max(float64(limit), ballastReleaseFraction*float64(diskSize))/clearFraction+float64(want-b.size)
 }
 
-func (b *ballast) drop() error {
+func (b *ballast) remove() error {
 	if err := os.Remove(b.path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("release the reserved disk space: %w", err)
 	}
-	b.held = 0
+	b.size = 0
 	return nil
 }
 
 // shrink truncates a file that an earlier incarnation made larger than its target size.
-func (b *ballast) shrink(size uint64) error {
-	want := b.bytes(size)
-	if b.held <= want {
+func (b *ballast) shrink(diskSize uint64) error {
+	want := b.targetSize(diskSize)
+	if b.size <= want {
 		return nil
 	}
 	if want == 0 {
-		return b.drop()
+		return b.remove()
 	}
 	if err := os.Truncate(b.path, int64(want)); err != nil {
 		return fmt.Errorf("release part of the reserved disk space: %w", err)
 	}
-	b.held = want
+	b.size = want
 	return nil
 }
 
-func (b *ballast) make(bytes uint64) error {
+func (b *ballast) allocate(bytes uint64) error {
 	f, err := os.OpenFile(b.path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return fmt.Errorf("reserve disk space: %w", err)
 	}
 	if err := errors.Join(vfs.Reserve(f, int64(bytes)), f.Close()); err != nil {
-		b.held = 0
+		b.size = 0
 		return errors.Join(fmt.Errorf("reserve disk space: %w", err), os.Remove(b.path))
 	}
-	b.held = bytes
+	b.size = bytes
 	return nil
 }
 
@@ -122,11 +122,11 @@ func (a *Monitor) ReleaseBallast() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	free, size, ok := a.DiskSpace(a.dir)
-	if !ok || !a.ballast.short(free, size) {
+	if !ok || !a.ballast.shouldRelease(free, size) {
 		return
 	}
-	bytes := a.ballast.held
-	if err := a.ballast.drop(); err != nil {
+	bytes := a.ballast.size
+	if err := a.ballast.remove(); err != nil {
 		a.slog.Error("disk is full", "err", err)
 		return
 	}
@@ -146,13 +146,13 @@ func (a *Monitor) refillBallast() {
 		a.slog.Warn("failed to shrink the reserved disk space", "err", err, "retry", ballastRetry)
 		return
 	}
-	if !a.ballast.due(free, size, a.diskLimitLocked(size)) {
+	if !a.ballast.shouldGrow(free, size, a.diskLimitLocked(size)) {
 		return
 	}
-	if err := a.ballast.make(a.ballast.bytes(size)); err != nil {
+	if err := a.ballast.allocate(a.ballast.targetSize(size)); err != nil {
 		a.ballastFailed = time.Now()
 		a.slog.Warn("failed to reserve disk space", "err", err, "retry", ballastRetry)
 		return
 	}
-	a.slog.Info("reserved disk space for emergencies", "free_mib", free>>20, "reserved_mib", a.ballast.held>>20)
+	a.slog.Info("reserved disk space for emergencies", "free_mib", free>>20, "reserved_mib", a.ballast.size>>20)
 }

@@ -8,7 +8,7 @@ import (
 // A file without blocks of its own would leave nothing behind.
 func TestBallastAllocatesBlocks(t *testing.T) {
 	b := newBallast(t.TempDir(), 1<<30, 0)
-	if err := b.make(4 << 20); err != nil {
+	if err := b.allocate(4 << 20); err != nil {
 		t.Skip(err)
 	}
 	var s syscall.Stat_t

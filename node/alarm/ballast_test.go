@@ -39,9 +39,9 @@ func TestBallastIsReleasedOnFullDiskAndRestored(t *testing.T) {
 			t.Fatalf("with %d MiB free: %v, want the ballast %v", c.freeMiB, info, c.want)
 		}
 	}
-	again := newBallast(dir, 1<<30, 0)
-	if again.held != 20*mib {
-		t.Errorf("the next incarnation finds %d bytes of ballast", again.held)
+	reopened := newBallast(dir, 1<<30, 0)
+	if reopened.size != 20*mib {
+		t.Errorf("the next incarnation finds %d bytes of ballast", reopened.size)
 	}
 }
 
@@ -55,7 +55,7 @@ func TestBallastFitsOneSnapshotAndOneLogFile(t *testing.T) {
 		{40 * mib, 6 << 30, 0},
 	} {
 		b := newBallast(t.TempDir(), int64(c.memory), 0)
-		if got := b.bytes(c.size); got != c.want {
+		if got := b.targetSize(c.size); got != c.want {
 			t.Errorf("on a disk of %d MiB, with %d MiB of bodies in memory: %d MiB, want %d", c.size/mib, c.memory/mib, got/mib, c.want/mib)
 		}
 	}
@@ -64,7 +64,7 @@ func TestBallastFitsOneSnapshotAndOneLogFile(t *testing.T) {
 // An earlier build, or another setting, has left one of another size.
 func TestBallastOfEarlierIncarnationIsResized(t *testing.T) {
 	const mib = 1 << 20
-	for _, c := range []struct{ left, free, want int64 }{
+	for _, c := range []struct{ existing, free, want int64 }{
 		{50, 0, 20}, // smaller it can be whatever is free
 		{20, 0, 20},
 		{15, 56, 15},
@@ -74,8 +74,8 @@ func TestBallastOfEarlierIncarnationIsResized(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		path := filepath.Join(dir, ballastFile)
-		if c.left > 0 {
-			if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, c.left*mib)); err != nil {
+		if c.existing > 0 {
+			if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, c.existing*mib)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -88,8 +88,8 @@ func TestBallastOfEarlierIncarnationIsResized(t *testing.T) {
 		if info, err := os.Stat(path); err == nil {
 			size = info.Size()
 		}
-		if size != c.want*mib || a.ballast.held != uint64(size) {
-			t.Errorf("of %d MiB, with %d free, %d became, and it takes itself for %d", c.left, c.free, size/mib, a.ballast.held/mib)
+		if size != c.want*mib || a.ballast.size != uint64(size) {
+			t.Errorf("of %d MiB, with %d free, %d became, and it takes itself for %d", c.existing, c.free, size/mib, a.ballast.size/mib)
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// growthEvery is how often memory is measured at most, while memory queues grow.
-	growthEvery = 5 * time.Millisecond
+	// growthCheckInterval is how often memory is measured at most, while memory queues grow.
+	growthCheckInterval = 5 * time.Millisecond
 	// growthMin is the least growth of the memory queues that is watched for.
 	growthMin = 1 << 20
 	// collectPause is how many times its own duration must pass between two collections.
@@ -31,10 +31,10 @@ func (a *Monitor) watchQueues(used, limit uint64) {
 // collector frees garbage above the memory limit. Go's collector runs only when memory is allocated,
 // which a node with blocked publishers hardly does, and it exceeds its soft limit while it is short of CPU time.
 type collector struct {
-	free   func()    // may be nil
-	next   time.Time // no collection begins before
-	needed bool      // there has been none since memory was last below the limit
-	held   int64     // the most that the budget's holders have had since the last one
+	free     func()    // may be nil
+	next     time.Time // no collection begins before
+	needed   bool      // there has been none since memory was last below the limit
+	peakUsed int64     // the most that the budget's holders have had since the last one
 }
 
 // collectGarbage keeps garbage from raising or sustaining the memory alarm.
@@ -44,24 +44,24 @@ func (a *Monitor) collectGarbage() {
 		return
 	}
 	a.mu.Lock()
-	used, read := a.MemoryUsed()
+	used, ok := a.MemoryUsed()
 	limit, limited := a.memoryLimitLocked()
 	raised := a.memory
 	a.mu.Unlock()
-	if !read || !limited || !raised && used <= limit {
+	if !ok || !limited || !raised && used <= limit {
 		c.needed = true
 		return
 	}
 	if !raised && uint64(a.Budget.Account(budget.MemoryQueues).Used()) > limit/4 {
 		return // they may be growing fast, so the alarm comes first
 	}
-	held := int64(0)
+	budgetUsed := int64(0)
 	for _, u := range a.Budget.Usage() {
-		held += u.Used
+		budgetUsed += u.Used
 	}
-	c.held = max(c.held, held)
-	if began := time.Now(); (c.needed || !raised || c.held-held >= collectAfter) && !began.Before(c.next) {
+	c.peakUsed = max(c.peakUsed, budgetUsed)
+	if start := time.Now(); (c.needed || !raised || c.peakUsed-budgetUsed >= collectAfter) && !start.Before(c.next) {
 		c.free()
-		c.next, c.needed, c.held = time.Now().Add(collectPause*time.Since(began)), false, held
+		c.next, c.needed, c.peakUsed = time.Now().Add(collectPause*time.Since(start)), false, budgetUsed
 	}
 }

@@ -40,7 +40,7 @@ func withProcess(t *testing.T, f func(t *testing.T, p *process)) {
 	})
 }
 
-func TestGrowingMemoryQueuesRaiseTheAlarmBetweenTicks(t *testing.T) {
+func TestMemoryQueueGrowthRaisesAlarmBetweenTicks(t *testing.T) {
 	withProcess(t, func(t *testing.T, p *process) {
 		for p.alarms.Load() == 0 {
 			p.queues.Add(1 << 20)
@@ -52,7 +52,7 @@ func TestGrowingMemoryQueuesRaiseTheAlarmBetweenTicks(t *testing.T) {
 	})
 }
 
-func TestAnIdleMonitorOnlyTicks(t *testing.T) {
+func TestIdleMonitorMeasuresOnlyOnTicks(t *testing.T) {
 	for _, mib := range []int64{0, 99, 200} {
 		withProcess(t, func(t *testing.T, p *process) {
 			p.queues.Add(mib << 20)
@@ -68,7 +68,7 @@ func TestGarbageRaisesNoAlarm(t *testing.T) {
 	withProcess(t, func(t *testing.T, p *process) {
 		for range 5 {
 			p.garbage.Store(200 << 20)
-			time.Sleep(checkEvery * 3 / 2)
+			time.Sleep(checkInterval * 3 / 2)
 		}
 		if n := p.alarms.Load(); n > 0 {
 			t.Errorf("%d alarms", n)
@@ -76,13 +76,13 @@ func TestGarbageRaisesNoAlarm(t *testing.T) {
 	})
 }
 
-func TestGarbageSustainsNoAlarm(t *testing.T) {
+func TestGarbageDoesNotKeepAlarmRaised(t *testing.T) {
 	withProcess(t, func(t *testing.T, p *process) {
 		p.queues.Add(200 << 20)
-		time.Sleep(checkEvery * 5 / 2)
+		time.Sleep(checkInterval * 5 / 2)
 		p.garbage.Store(200 << 20)
 		p.queues.Release(200 << 20)
-		time.Sleep(checkEvery)
+		time.Sleep(checkInterval)
 		if raised, _ := p.Raised(); raised || p.alarms.Load() != 1 {
 			t.Errorf("raised: %v, after %d alarms", raised, p.alarms.Load())
 		}

@@ -20,22 +20,22 @@ import (
 )
 
 const (
-	// checkEvery is how often the node looks at its memory and its disk.
-	checkEvery = time.Second
-	// clearShare is how far below its limit memory has to fall, and disk above,
+	// checkInterval is how often the node looks at its memory and its disk.
+	checkInterval = time.Second
+	// clearFraction is how far below its limit memory has to fall, and disk above,
 	// for an alarm to end: else it would come and go.
-	clearShare = 0.95
-	// diskFreeDefault and diskFreeShare are what has to stay free on the disk
+	clearFraction = 0.95
+	// diskFreeDefault and diskFreeFraction are what has to stay free on the disk
 	// by default: the smaller of the two.
-	diskFreeDefault = 2 << 30
-	diskFreeShare   = 0.05
-	// garbageShare of the limit of memory is where the collector begins to hurry.
+	diskFreeDefault  = 2 << 30
+	diskFreeFraction = 0.05
+	// softLimitFraction of the limit of memory is where the collector begins to hurry.
 	// One that waits until the heap has doubled takes twice what lives, and would
 	// raise the alarm by garbage.
-	garbageShare = 0.85
-	// garbageMin is the least such share for which it hurries: a limit below that
+	softLimitFraction = 0.85
+	// softLimitMin is the least such share for which it hurries: a limit below that
 	// is set to have publishers wait, and what counts is all that there is.
-	garbageMin = 64 << 20
+	softLimitMin = 64 << 20
 )
 
 // Monitor raises an alarm while this node is low on memory or disk space.
@@ -47,15 +47,15 @@ type Monitor struct {
 
 	garbage collector // owned by Run
 
-	mu            sync.Mutex
-	memoryShare   float64 // of total
-	memoryBytes   uint64  // instead of memoryShare, unless 0
-	diskFreeBytes uint64  // 0 stands for the default
-	shortages             // raised
-	reported      shortages
-	ballast       ballast
-	ballastFailed time.Time // when the ballast could not be made, which was logged
-	hold          func(bytes uint64)
+	mu             sync.Mutex
+	memoryFraction float64 // of total
+	memoryBytes    uint64  // instead of memoryFraction, unless 0
+	diskFreeBytes  uint64  // 0 stands for the default
+	alarmState             // raised
+	reported       alarmState
+	ballast        ballast
+	ballastFailed  time.Time // when the ballast could not be made, which was logged
+	setSoftLimit   func(bytes uint64)
 
 	// Budget is the node's memory for messages. It follows the memory high watermark.
 	Budget *budget.Budget
@@ -67,14 +67,14 @@ type Monitor struct {
 	Unwritten func() int64
 }
 
-// shortages are the raised alarms. unread is true while one stays raised because its measurement fails.
-type shortages struct{ memory, disk, unread bool }
+// alarmState are the raised alarms. unread is true while one stays raised because its measurement fails.
+type alarmState struct{ memory, disk, unmeasured bool }
 
 // New returns a Monitor with the limits of a configuration.
 func New(c *settings.Config, log *slog.Logger) *Monitor {
 	a := &Monitor{
 		dir: c.DataDir, slog: log, ballast: newBallast(c.DataDir, c.BodyMemory(), c.BallastBytes), total: c.TotalMemory(),
-		MemoryUsed: memory.Used, DiskSpace: diskFree, hold: c.HoldMemory, wake: make(chan struct{}, 1), Budget: budget.New(c.BudgetWatermark()),
+		MemoryUsed: memory.Used, DiskSpace: diskFree, setSoftLimit: c.HoldMemory, wake: make(chan struct{}, 1), Budget: budget.New(c.BudgetWatermark()),
 		garbage: collector{free: c.FreeMemory},
 	}
 	a.Configure(c)
@@ -104,7 +104,7 @@ func (a *Monitor) memoryLimitLocked() (bytes uint64, known bool) {
 	if a.memoryBytes > 0 {
 		return a.memoryBytes, true
 	}
-	return uint64(a.memoryShare * float64(a.total)), a.total > 0
+	return uint64(a.memoryFraction * float64(a.total)), a.total > 0
 }
 
 // poll measures, and returns the reason of the alarm or "". changed is true if the set of
@@ -113,37 +113,37 @@ func (a *Monitor) poll() (reason string, changed bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	reason = a.checkLocked()
-	changed, a.reported = a.shortages != a.reported, a.shortages
+	changed, a.reported = a.alarmState != a.reported, a.alarmState
 	return reason, changed
 }
 
 // checkLocked measures, and returns the reason of the alarm or "".
 func (a *Monitor) checkLocked() string {
 	var reasons []string
-	a.unread = false
-	used, read := a.MemoryUsed()
+	a.unmeasured = false
+	used, measured := a.MemoryUsed()
 	limit, limited := a.memoryLimitLocked()
-	if read && limited && a.Budget != nil {
+	if measured && limited && a.Budget != nil {
 		a.watchQueues(used, limit)
 	}
-	if a.updateLocked(&a.memory, read, limited, float64(used), float64(limit)) {
-		reasons = append(reasons, shortOf("memory", read, "%d MiB used, the limit is %d MiB", used, limit))
+	if a.updateLocked(&a.memory, measured, limited, float64(used), float64(limit)) {
+		reasons = append(reasons, formatReason("memory", measured, "%d MiB used, the limit is %d MiB", used, limit))
 	}
-	free, size, read := a.DiskSpace(a.dir)
+	free, size, measured := a.DiskSpace(a.dir)
 	if a.Unwritten != nil {
 		free -= min(free, uint64(max(a.Unwritten(), 0)))
 	}
 	limit = a.diskLimitLocked(size)
 	// Less free space is worse, so limit and value swap places.
-	if a.updateLocked(&a.disk, read, limit > 0 || !read, float64(limit), float64(free)) {
-		reasons = append(reasons, shortOf("disk", read, "%d MiB free, the minimum is %d MiB", free, limit))
+	if a.updateLocked(&a.disk, measured, limit > 0 || !measured, float64(limit), float64(free)) {
+		reasons = append(reasons, formatReason("disk", measured, "%d MiB free, the minimum is %d MiB", free, limit))
 	}
 	return strings.Join(reasons, "; ")
 }
 
-// shortOf formats one reason.
-func shortOf(resource string, read bool, format string, bytes, limit uint64) string {
-	if !read {
+// formatReason formats one reason.
+func formatReason(resource string, measured bool, format string, bytes, limit uint64) string {
+	if !measured {
 		return "low on " + resource + ", and the current amount cannot be read"
 	}
 	return "low on " + resource + ": " + fmt.Sprintf(format, bytes>>20, limit>>20)
@@ -154,19 +154,19 @@ func (a *Monitor) diskLimitLocked(size uint64) uint64 {
 	if a.diskFreeBytes > 0 {
 		return a.diskFreeBytes
 	}
-	return min(diskFreeDefault, uint64(diskFreeShare*float64(size)))
+	return min(diskFreeDefault, uint64(diskFreeFraction*float64(size)))
 }
 
-// updateLocked raises one alarm above its limit, and clears it below clearShare of the limit or when
+// updateLocked raises one alarm above its limit, and clears it below clearFraction of the limit or when
 // there is no limit. The alarm keeps its state while the measurement fails.
-func (a *Monitor) updateLocked(on *bool, read, limited bool, used, limit float64) bool {
+func (a *Monitor) updateLocked(on *bool, measured, limited bool, used, limit float64) bool {
 	switch {
 	case !limited:
 		*on = false
-	case !read:
-		a.unread = a.unread || *on
+	case !measured:
+		a.unmeasured = a.unmeasured || *on
 	case *on:
-		*on = used > clearShare*limit
+		*on = used > clearFraction*limit
 	default:
 		*on = used > limit
 	}
@@ -174,21 +174,21 @@ func (a *Monitor) updateLocked(on *bool, read, limited bool, used, limit float64
 }
 
 // setMemory changes the limit of memory, until the node ends.
-func (a *Monitor) setMemory(share float64, bytes uint64) {
+func (a *Monitor) setMemory(fraction float64, bytes uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.memoryShare, a.memoryBytes = share, bytes
+	a.memoryFraction, a.memoryBytes = fraction, bytes
 	limit, known := a.memoryLimitLocked()
 	if known {
 		a.Budget.SetWatermark(limit)
 	}
-	if a.hold == nil {
+	if a.setSoftLimit == nil {
 		return
 	}
-	if limit = uint64(garbageShare * float64(limit)); limit < garbageMin {
-		limit = uint64(garbageShare * float64(a.total))
+	if limit = uint64(softLimitFraction * float64(limit)); limit < softLimitMin {
+		limit = uint64(softLimitFraction * float64(a.total))
 	}
-	a.hold(limit)
+	a.setSoftLimit(limit)
 }
 
 // setDiskFree changes how much of the disk has to stay free, until the node ends.
@@ -199,18 +199,18 @@ func (a *Monitor) setDiskFree(bytes uint64) {
 }
 
 // Limits returns the limits in effect, with the default of the disk resolved.
-func (a *Monitor) Limits() (memoryShare float64, memoryBytes, diskFreeBytes uint64) {
+func (a *Monitor) Limits() (memoryFraction float64, memoryBytes, diskFreeBytes uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	_, size, _ := a.DiskSpace(a.dir)
-	return a.memoryShare, a.memoryBytes, a.diskLimitLocked(size)
+	return a.memoryFraction, a.memoryBytes, a.diskLimitLocked(size)
 }
 
 // Run checks memory and disk until ctx ends. It calls notify when the alarm is raised, changes its
 // cause, or is cleared; the reason is then empty.
 func (a *Monitor) Run(ctx context.Context, notify func(reason string)) {
-	every := time.NewTicker(checkEvery)
-	defer every.Stop()
+	ticker := time.NewTicker(checkInterval)
+	defer ticker.Stop()
 	for growing := false; ; {
 		if !growing {
 			a.ReleaseBallast()
@@ -220,12 +220,12 @@ func (a *Monitor) Run(ctx context.Context, notify func(reason string)) {
 		if reason, changed := a.poll(); changed {
 			notify(reason)
 		}
-		if growing && !await.For(ctx, growthEvery) {
+		if growing && !await.For(ctx, growthCheckInterval) {
 			return
 		}
 		growing = false
 		select {
-		case <-every.C:
+		case <-ticker.C:
 		case <-a.wake:
 		case <-a.Budget.Account(budget.MemoryQueues).Pressure():
 			growing = true
@@ -241,11 +241,11 @@ func (a *Monitor) Wake() { await.Wake(a.wake) }
 // SetMemoryHighWatermark changes, until the node ends, how much memory it may
 // use before publishers wait: a share of what there is, or with bytes other
 // than 0 so many bytes.
-func (a *Monitor) SetMemoryHighWatermark(share float64, bytes uint64) error {
-	if bytes == 0 && (share < 0 || share > 1 || math.IsNaN(share)) {
-		return fmt.Errorf("memory high watermark %v: must be 0 to 1", share)
+func (a *Monitor) SetMemoryHighWatermark(fraction float64, bytes uint64) error {
+	if bytes == 0 && (fraction < 0 || fraction > 1 || math.IsNaN(fraction)) {
+		return fmt.Errorf("memory high watermark %v: must be 0 to 1", fraction)
 	}
-	a.setMemory(share, bytes)
+	a.setMemory(fraction, bytes)
 	a.Wake()
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 func TestAlarmIgnoresChangingMeasurements(t *testing.T) {
 	used := uint64(700)
 	a := &Monitor{
-		total: 1000, memoryShare: 0.6,
+		total: 1000, memoryFraction: 0.6,
 		MemoryUsed: func() (uint64, bool) { return used, true },
 		DiskSpace:  func(string) (uint64, uint64, bool) { return 1 << 40, 1 << 40, true },
 	}
@@ -22,16 +22,16 @@ func TestAlarmIgnoresChangingMeasurements(t *testing.T) {
 		want bool
 	}{{700, true}, {710, false}, {900, false}, {100, true}, {200, false}} {
 		used = c.used
-		if _, news := a.poll(); news != c.want {
-			t.Errorf("with %d MemoryUsed: news %v, want %v", c.used, news, c.want)
+		if _, changed := a.poll(); changed != c.want {
+			t.Errorf("with %d MemoryUsed: news %v, want %v", c.used, changed, c.want)
 		}
 	}
 }
 
-func TestAlarmsBeginAtTheirLimitAndEndWellBelowIt(t *testing.T) {
+func TestAlarmHysteresis(t *testing.T) {
 	var used, free uint64
 	a := &Monitor{
-		total: 1000 << 20, memoryShare: 0.6,
+		total: 1000 << 20, memoryFraction: 0.6,
 		MemoryUsed: func() (uint64, bool) { return used, true },
 		DiskSpace:  func(string) (uint64, uint64, bool) { return free, 100 << 30, true },
 	}
@@ -50,22 +50,22 @@ func TestAlarmsBeginAtTheirLimitAndEndWellBelowIt(t *testing.T) {
 		{100, 2200, ""},
 	} {
 		used, free = c.usedMiB<<20, c.freeMiB<<20
-		if got := seen(a); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+		if got := pollReason(a); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("with %d MiB used and %d MiB free: %q, want %q", c.usedMiB, c.freeMiB, got, c.want)
 		}
 	}
 }
 
-func TestASmallDiskKeepsAShareFree(t *testing.T) {
+func TestDefaultLimitOnSmallDisk(t *testing.T) {
 	a := &Monitor{
 		MemoryUsed: func() (uint64, bool) { return 0, true },
 		DiskSpace:  func(string) (uint64, uint64, bool) { return 1 << 30, 10 << 30, true },
 	}
-	if got := seen(a); got != "" {
+	if got := pollReason(a); got != "" {
 		t.Errorf("with 1 of 10 GiB free: %s", got)
 	}
 	a.setDiskFree(2 << 30)
-	if got := seen(a); got == "" {
+	if got := pollReason(a); got == "" {
 		t.Error("no alarm under a limit that was set")
 	}
 }
@@ -76,16 +76,16 @@ func TestFailedMeasurementRaisesNoAlarm(t *testing.T) {
 		MemoryUsed: func() (uint64, bool) { return 0, false },
 		DiskSpace:  func(string) (uint64, uint64, bool) { return 0, 0, false },
 	}
-	if got := seen(a); got != "" {
+	if got := pollReason(a); got != "" {
 		t.Error(got)
 	}
 }
 
-func TestAnAlarmStaysUpWhileItsFigureCannotBeRead(t *testing.T) {
+func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 	var used, free uint64
 	read := true
 	a := &Monitor{
-		total: 1000 << 20, memoryShare: 0.6,
+		total: 1000 << 20, memoryFraction: 0.6,
 		MemoryUsed: func() (uint64, bool) { return used, read },
 		DiskSpace: func(string) (uint64, uint64, bool) {
 			if !read {
@@ -95,11 +95,11 @@ func TestAnAlarmStaysUpWhileItsFigureCannotBeRead(t *testing.T) {
 		},
 	}
 	for _, c := range []struct {
-		what             string
+		name             string
 		usedMiB, freeMiB uint64
 		read             bool
 		memory, disk     bool
-		news             bool
+		changed          bool
 	}{
 		{"all is well", 100, 5000, true, false, false, false},
 		{"unreadable", 900, 100, false, false, false, false},
@@ -111,12 +111,12 @@ func TestAnAlarmStaysUpWhileItsFigureCannotBeRead(t *testing.T) {
 		{"all is well", 100, 5000, true, false, false, true},
 	} {
 		used, free, read = c.usedMiB<<20, c.freeMiB<<20, c.read
-		reason, news := a.poll()
-		if memory, disk := strings.Contains(reason, "low on memory"), strings.Contains(reason, "low on disk"); memory != c.memory || disk != c.disk || news != c.news {
-			t.Errorf("%s: %q, news %v", c.what, reason, news)
+		reason, changed := a.poll()
+		if memory, disk := strings.Contains(reason, "low on memory"), strings.Contains(reason, "low on disk"); memory != c.memory || disk != c.disk || changed != c.changed {
+			t.Errorf("%s: %q, news %v", c.name, reason, changed)
 		}
 		if (reason != "" && !c.read) != strings.Contains(reason, "cannot be read") {
-			t.Errorf("%s: %q", c.what, reason)
+			t.Errorf("%s: %q", c.name, reason)
 		}
 	}
 	used, read = 700<<20, true
@@ -128,7 +128,7 @@ func TestAnAlarmStaysUpWhileItsFigureCannotBeRead(t *testing.T) {
 	}
 }
 
-func TestThisSystemKnowsItsMemoryAndDisk(t *testing.T) {
+func TestSystemMemoryAndDiskMeasurements(t *testing.T) {
 	if memory.Total() < 64<<20 {
 		t.Errorf("memory: %d", memory.Total())
 	}
@@ -140,13 +140,13 @@ func TestThisSystemKnowsItsMemoryAndDisk(t *testing.T) {
 	}
 }
 
-func TestGarbageIsHeldBelowTheLimitOfMemory(t *testing.T) {
-	held := uint64(1)
-	a := &Monitor{total: 2000 << 20, hold: func(bytes uint64) { held = bytes }}
+func TestSoftLimitFollowsMemoryLimit(t *testing.T) {
+	softLimit := uint64(1)
+	a := &Monitor{total: 2000 << 20, setSoftLimit: func(bytes uint64) { softLimit = bytes }}
 	for _, c := range []struct {
-		share   float64
-		bytes   uint64
-		wantMiB uint64
+		fraction float64
+		bytes    uint64
+		wantMiB  uint64
 	}{
 		{0.6, 0, 1020},
 		{0.6, 1000 << 20, 850},
@@ -154,19 +154,19 @@ func TestGarbageIsHeldBelowTheLimitOfMemory(t *testing.T) {
 		{0.6, 100 << 20, 85},
 		{0.6, 50 << 20, 1700},
 	} {
-		if a.setMemory(c.share, c.bytes); held>>20 != c.wantMiB {
-			t.Errorf("with a limit of %v or %d bytes it is held below %d MiB, want %d", c.share, c.bytes, held>>20, c.wantMiB)
+		if a.setMemory(c.fraction, c.bytes); softLimit>>20 != c.wantMiB {
+			t.Errorf("with a limit of %v or %d bytes it is held below %d MiB, want %d", c.fraction, c.bytes, softLimit>>20, c.wantMiB)
 		}
 	}
 }
 
-// seen is what an alarm sees.
-func seen(a *Monitor) string {
+// pollReason is what an alarm sees.
+func pollReason(a *Monitor) string {
 	reason, _ := a.poll()
 	return reason
 }
 
-func TestTheDisksLimitCanBeAMultipleOfTheMemory(t *testing.T) {
+func TestDiskLimitRelativeToMemory(t *testing.T) {
 	c := settings.Default()
 	c.DataDir, c.DiskFreeLimitMemory = t.TempDir(), 0.5
 	a := New(&c, nil)
