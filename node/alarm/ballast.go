@@ -12,27 +12,27 @@ import (
 	"warren/storage/vfs"
 )
 
-// ballastFile reserves the disk space that a node needs to recover from a full disk. Publishers
-// are blocked by then, and each log file has its own reserve for its truncation.
+// The ballast file reserves the disk space that a node needs to recover from a full disk. Publishers are
+// blocked by then, and each log file has its own reserve for its truncation.
 //
-//   - Consumers continue, and their settlements are logged. ballastLog, one log file, holds
-//     millions of them. They empty the queues, whose segments are then deleted.
-//   - A snapshot truncates the log. It writes the bodies that are only in memory: at most the bytes
-//     logged since the last snapshot, and at most the memory for bodies. Groups take snapshots
-//     one at a time. Bodies that a failed snapshot has written are not written again.
-//   - ballastRest is for data that a change rewrites: pages of the metadata log, terms and
-//     votes, and the state in a snapshot.
+//   - Consumers continue, and their settlements are logged. ballastLog, one log file, holds millions of them.
+//     They drain the queues, whose segments are then deleted.
+//   - A snapshot truncates the log. It writes the bodies that are only in memory: at most the bytes logged
+//     since the last snapshot, and at most the memory for bodies. Groups take snapshots one at a time. Bodies
+//     that a failed snapshot has written are not written again.
+//   - ballastRest is for data that is rewritten on change: pages of the metadata log, terms and votes, and
+//     the state in a snapshot.
 const (
 	ballastFile = "ballast"
 	ballastLog  = raftlog.WALFileBytes
 	ballastRest = 32 << 20
-	// ballastMaxFraction is the part of a small disk that it takes at most.
+	// ballastMaxFraction is the largest fraction of the disk that the ballast may use.
 	ballastMaxFraction = 0.02
-	// ballastMin is not worth a file: less than the log takes at once.
+	// ballastMin is the smallest useful ballast. The log allocates more than that at a time.
 	ballastMin = 1 << 20
-	// ballastReleaseFraction is the share of the disk below which the file goes.
+	// ballastReleaseFraction is the free fraction of the disk below which the ballast is deleted.
 	ballastReleaseFraction = 0.02
-	// ballastRetry is how soon the file is tried to be made again.
+	// ballastRetry is the delay after a failure to create or resize the file.
 	ballastRetry = time.Minute
 )
 
@@ -40,7 +40,7 @@ const (
 type ballast struct {
 	path    string
 	maxSize uint64 // the largest useful size
-	size    uint64 // its size; 0 while it is not there
+	size    uint64 // 0 if the file does not exist
 }
 
 // newBallast adopts the file of an earlier incarnation. bodyMemory is the memory for message bodies,
@@ -48,7 +48,7 @@ type ballast struct {
 func newBallast(dir string, bodyMemory int64, limit uint64) ballast {
 	b := ballast{
 		path:    filepath.Join(dir, ballastFile),
-		maxSize: ballastLog + ballastRest + uint64(min(bodyMemory+bodyMemory/2, raftgroup.SnapshotBytes)), // paging out lets it go half over
+		maxSize: ballastLog + ballastRest + uint64(min(bodyMemory+bodyMemory/2, raftgroup.SnapshotBytes)), // paging can exceed bodyMemory by half
 	}
 	if limit > 0 {
 		b.maxSize = min(b.maxSize, limit)
@@ -59,7 +59,7 @@ func newBallast(dir string, bodyMemory int64, limit uint64) ballast {
 	return b
 }
 
-// targetSize is how large the file is to be on a disk of some size; 0 for none.
+// targetSize returns the desired size of the file on a disk of diskSize bytes, or 0 for no file.
 func (b *ballast) targetSize(diskSize uint64) uint64 {
 	n := min(b.maxSize, uint64(ballastMaxFraction*float64(diskSize)))
 	if n < ballastMin {
@@ -68,13 +68,13 @@ func (b *ballast) targetSize(diskSize uint64) uint64 {
 	return n
 }
 
-// shouldRelease reports whether the file is to go.
+// shouldRelease reports whether the file must be deleted to free disk space.
 func (b *ballast) shouldRelease(free, diskSize uint64) bool {
 	return b.size > 0 && float64(free) < ballastReleaseFraction*float64(diskSize)
 }
 
-// shouldGrow reports whether the file is to be made, or to grow: it must leave more
-// than limit free, by a margin, so that it raises no alarm and does not go at once.
+// shouldGrow reports whether the file should be created or enlarged. The remaining free space must exceed
+// limit by a margin, so that the file neither raises an alarm nor is released immediately.
 func (b *ballast) shouldGrow(free, diskSize, limit uint64) bool {
 	want := b.targetSize(diskSize)
 	return b.size < want && float64(free) >= max(float64(limit), ballastReleaseFraction*float64(diskSize))/clearFraction+float64(want-b.size)

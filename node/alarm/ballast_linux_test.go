@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A file without blocks of its own would leave nothing behind.
+// Deleting a sparse file would free no space.
 func TestBallastAllocatesBlocks(t *testing.T) {
 	b := newBallast(t.TempDir(), 1<<30, 0)
 	if err := b.allocate(4 << 20); err != nil {
@@ -16,6 +16,6 @@ func TestBallastAllocatesBlocks(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s.Blocks*512 < 4<<20 {
-		t.Errorf("it takes %d bytes", s.Blocks*512)
+		t.Errorf("allocated %d bytes, want at least 4 MiB", s.Blocks*512)
 	}
 }

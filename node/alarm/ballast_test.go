@@ -21,13 +21,13 @@ func TestBallastIsReleasedOnFullDiskAndRestored(t *testing.T) {
 		freeMiB uint64
 		want    bool
 	}{
-		{60, false}, // 20 of ballast would leave 40: an alarm
-		{71, false}, // and 51 would not end one
+		{60, false}, // a 20 MiB ballast would leave 40 MiB and raise the alarm
+		{71, false}, // 51 MiB would not clear an alarm
 		{73, true},
 		{49, true},
 		{21, true},
 		{19, false},
-		{39, false}, // what it has made free is no reason to take it again
+		{39, false}, // the released space is not enough to create it again
 		{72, false},
 		{73, true},
 	} {
@@ -36,22 +36,22 @@ func TestBallastIsReleasedOnFullDiskAndRestored(t *testing.T) {
 		a.refillBallast()
 		info, err := os.Stat(path)
 		if (err == nil) != c.want || err == nil && info.Size() != 20*mib {
-			t.Fatalf("with %d MiB free: %v, want the ballast %v", c.freeMiB, info, c.want)
+			t.Fatalf("with %d MiB free: %v, want ballast present = %v", c.freeMiB, info, c.want)
 		}
 	}
 	reopened := newBallast(dir, 1<<30, 0)
 	if reopened.size != 20*mib {
-		t.Errorf("the next incarnation finds %d bytes of ballast", reopened.size)
+		t.Errorf("ballast size after restart = %d, want 20 MiB", reopened.size)
 	}
 }
 
 func TestBallastFitsOneSnapshotAndOneLogFile(t *testing.T) {
 	const mib = 1 << 20
 	for _, c := range []struct{ size, memory, want uint64 }{
-		{1 << 40, 6 << 30, 352 * mib}, // no more than is logged between two snapshots
+		{1 << 40, 6 << 30, 352 * mib}, // capped at the bytes logged between two snapshots
 		{1 << 40, 128 * mib, 288 * mib},
 		{1 << 40, mib, 97*mib + mib/2},
-		{10_000 * mib, 6 << 30, 200 * mib}, // a small share of a small disk
+		{10_000 * mib, 6 << 30, 200 * mib}, // a fraction of a small disk
 		{40 * mib, 6 << 30, 0},
 	} {
 		b := newBallast(t.TempDir(), int64(c.memory), 0)
@@ -61,14 +61,14 @@ func TestBallastFitsOneSnapshotAndOneLogFile(t *testing.T) {
 	}
 }
 
-// An earlier build, or another setting, has left one of another size.
+// An earlier build or a different setting left a file of another size.
 func TestBallastOfEarlierIncarnationIsResized(t *testing.T) {
 	const mib = 1 << 20
 	for _, c := range []struct{ existing, free, want int64 }{
-		{50, 0, 20}, // smaller it can be whatever is free
+		{50, 0, 20}, // shrinking needs no free space
 		{20, 0, 20},
 		{15, 56, 15},
-		{15, 58, 20}, // 5 more leave 53, which is over the limit by the margin
+		{15, 58, 20}, // growing by 5 leaves 53, which exceeds the limit by the margin
 		{0, 72, 0},
 		{0, 73, 20},
 	} {
@@ -89,7 +89,7 @@ func TestBallastOfEarlierIncarnationIsResized(t *testing.T) {
 			size = info.Size()
 		}
 		if size != c.want*mib || a.ballast.size != uint64(size) {
-			t.Errorf("of %d MiB, with %d free, %d became, and it takes itself for %d", c.existing, c.free, size/mib, a.ballast.size/mib)
+			t.Errorf("existing %d MiB, %d MiB free: file size = %d MiB, recorded size = %d MiB", c.existing, c.free, size/mib, a.ballast.size/mib)
 		}
 	}
 }

@@ -7,18 +7,20 @@ import (
 )
 
 const (
-	// growthCheckInterval is how often memory is measured at most, while memory queues grow.
+	// growthCheckInterval is the minimum interval between measurements while memory queues grow.
 	growthCheckInterval = 5 * time.Millisecond
-	// growthMin is the least growth of the memory queues that is watched for.
+	// growthMin is the smallest growth of the memory queues that triggers a measurement.
 	growthMin = 1 << 20
-	// collectPause is how many times its own duration must pass between two collections.
+	// collectPause is the minimum pause after a garbage collection, as a multiple of its duration.
 	collectPause = 3
-	// collectAfter is how much the budget's holders must free for another collection under an alarm.
+	// collectAfter is how many bytes the budget's accounts must release before another collection runs during
+	// an alarm.
 	collectAfter = 1 << 20
 )
 
-// watchQueues has the account of the memory queues signal pressure before they have grown by half of the memory
-// that is left. Nothing waits for that account, so only a timely alarm stops their publishers.
+// watchQueues sets the limit of the memory queues' account so that it signals pressure before the queues grow
+// by half of the remaining memory. Nothing blocks on that account, so only a timely alarm stops their
+// publishers.
 func (a *Monitor) watchQueues(used, limit uint64) {
 	queues := a.Budget.Account(budget.MemoryQueues)
 	left := int64(min(limit-min(used, limit), 1<<60))
@@ -28,13 +30,13 @@ func (a *Monitor) watchQueues(used, limit uint64) {
 	queues.SetLimit((queues.Used() + max(left/2, growthMin)) / 3 * 4) // pressure begins at three quarters
 }
 
-// collector frees garbage above the memory limit. Go's collector runs only when memory is allocated,
-// which a node with blocked publishers hardly does, and it exceeds its soft limit while it is short of CPU time.
+// collector forces garbage collections above the memory limit. Go's collector runs only on allocation, which
+// is rare on a node with blocked publishers, and it exceeds its soft limit when it is short of CPU time.
 type collector struct {
 	free     func()    // may be nil
-	next     time.Time // no collection begins before
-	needed   bool      // there has been none since memory was last below the limit
-	peakUsed int64     // the most that the budget's holders have had since the last one
+	next     time.Time // earliest time of the next collection
+	needed   bool      // no collection has run since memory was last below the limit
+	peakUsed int64     // peak budget usage since the last collection
 }
 
 // collectGarbage keeps garbage from raising or sustaining the memory alarm.
@@ -53,7 +55,7 @@ func (a *Monitor) collectGarbage() {
 		return
 	}
 	if !raised && uint64(a.Budget.Account(budget.MemoryQueues).Used()) > limit/4 {
-		return // they may be growing fast, so the alarm comes first
+		return // the queues may be growing fast, so raise the alarm first
 	}
 	budgetUsed := int64(0)
 	for _, u := range a.Budget.Usage() {

@@ -12,7 +12,8 @@ import (
 	"warren/node/settings"
 )
 
-// process is a running Monitor with a limit of 100 MiB, whose memory is its memory queues and garbage.
+// process is a running Monitor with a limit of 100 MiB. Its memory use is the sum of its memory queues and
+// garbage.
 type process struct {
 	*Monitor
 	queues                                 *budget.Account
@@ -47,7 +48,7 @@ func TestMemoryQueueGrowthRaisesAlarmBetweenTicks(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		if used := p.queues.Used(); used > 110<<20 {
-			t.Errorf("the alarm came at %d MiB", used>>20)
+			t.Errorf("alarm raised at %d MiB, want at most 110", used>>20)
 		}
 	})
 }
@@ -71,7 +72,7 @@ func TestGarbageRaisesNoAlarm(t *testing.T) {
 			time.Sleep(checkInterval * 3 / 2)
 		}
 		if n := p.alarms.Load(); n > 0 {
-			t.Errorf("%d alarms", n)
+			t.Errorf("got %d alarms, want 0", n)
 		}
 	})
 }

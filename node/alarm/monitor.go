@@ -20,41 +20,39 @@ import (
 )
 
 const (
-	// checkInterval is how often the node looks at its memory and its disk.
+	// checkInterval is how often memory and disk space are measured.
 	checkInterval = time.Second
-	// clearFraction is how far below its limit memory has to fall, and disk above,
-	// for an alarm to end: else it would come and go.
+	// clearFraction is the hysteresis that keeps an alarm from flapping. Memory use must fall below this
+	// fraction of its limit, and free disk space must rise correspondingly above its limit.
 	clearFraction = 0.95
-	// diskFreeDefault and diskFreeFraction are what has to stay free on the disk
-	// by default: the smaller of the two.
+	// By default, the smaller of diskFreeDefault and diskFreeFraction of the disk must stay free.
 	diskFreeDefault  = 2 << 30
 	diskFreeFraction = 0.05
-	// softLimitFraction of the limit of memory is where the collector begins to hurry.
-	// One that waits until the heap has doubled takes twice what lives, and would
-	// raise the alarm by garbage.
+	// softLimitFraction is the garbage collector's soft limit as a fraction of the memory limit. A collector
+	// that waits for the heap to double uses twice the live memory, so garbage alone would raise the alarm.
 	softLimitFraction = 0.85
-	// softLimitMin is the least such share for which it hurries: a limit below that
-	// is set to have publishers wait, and what counts is all that there is.
+	// softLimitMin is the smallest soft limit. A memory limit that low is set only to block publishers, so
+	// the soft limit is then derived from the total memory.
 	softLimitMin = 64 << 20
 )
 
 // Monitor raises an alarm while this node is low on memory or disk space.
 type Monitor struct {
-	dir   string // on the disk that counts
+	dir   string // a directory on the monitored disk
 	slog  *slog.Logger
-	total uint64        // memory that this process may use, in bytes; 0 if that is unknown
+	total uint64        // bytes of memory that this process may use; 0 if unknown
 	wake  chan struct{} // cap 1
 
 	garbage collector // owned by Run
 
 	mu             sync.Mutex
 	memoryFraction float64 // of total
-	memoryBytes    uint64  // instead of memoryFraction, unless 0
-	diskFreeBytes  uint64  // 0 stands for the default
-	alarmState             // raised
+	memoryBytes    uint64  // overrides memoryFraction unless 0
+	diskFreeBytes  uint64  // 0 selects the default
+	alarmState             // current
 	reported       alarmState
 	ballast        ballast
-	ballastFailed  time.Time // when the ballast could not be made, which was logged
+	ballastFailed  time.Time // when creating or resizing the ballast last failed
 	setSoftLimit   func(bytes uint64)
 
 	// Budget is the node's memory for messages. It follows the memory high watermark.
@@ -63,11 +61,13 @@ type Monitor struct {
 	// MemoryUsed and DiskSpace measure in bytes, and return false if they fail. Tests replace them before Run.
 	MemoryUsed func() (uint64, bool)
 	DiskSpace  func(dir string) (free, size uint64, ok bool)
-	// Unwritten, if set before Run, returns the disk space that accepted messages will still take.
+	// Unwritten, if set before Run, returns the disk space that accepted messages will need once they are
+	// written.
 	Unwritten func() int64
 }
 
-// alarmState are the raised alarms. unread is true while one stays raised because its measurement fails.
+// alarmState records which alarms are raised. unmeasured is true while an alarm stays raised because its
+// measurement fails.
 type alarmState struct{ memory, disk, unmeasured bool }
 
 // New returns a Monitor with the limits of a configuration.
@@ -92,8 +92,8 @@ func (a *Monitor) Configure(c *settings.Config) {
 	a.Wake()
 }
 
-// diskFree is what an ordinary user may still write on the disk of a folder,
-// and the disk's size, in bytes.
+// diskFree returns the bytes available to an unprivileged user on the disk that holds dir, and the disk's
+// size.
 func diskFree(dir string) (free, size uint64, ok bool) {
 	free, size, err := vfs.Space(dir)
 	return free, size, err == nil
@@ -107,8 +107,8 @@ func (a *Monitor) memoryLimitLocked() (bytes uint64, known bool) {
 	return uint64(a.memoryFraction * float64(a.total)), a.total > 0
 }
 
-// poll measures, and returns the reason of the alarm or "". changed is true if the set of
-// scarce resources differs from that of the last call.
+// poll measures the resources and returns the alarm's reason, or "". changed is true if the alarm state
+// differs from that of the previous call.
 func (a *Monitor) poll() (reason string, changed bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -117,7 +117,7 @@ func (a *Monitor) poll() (reason string, changed bool) {
 	return reason, changed
 }
 
-// checkLocked measures, and returns the reason of the alarm or "".
+// checkLocked measures the resources and returns the alarm's reason, or "".
 func (a *Monitor) checkLocked() string {
 	var reasons []string
 	a.unmeasured = false
@@ -141,7 +141,7 @@ func (a *Monitor) checkLocked() string {
 	return strings.Join(reasons, "; ")
 }
 
-// formatReason formats one reason.
+// formatReason formats the reason for one alarm.
 func formatReason(resource string, measured bool, format string, bytes, limit uint64) string {
 	if !measured {
 		return "low on " + resource + ", and the current amount cannot be read"
@@ -149,7 +149,7 @@ func formatReason(resource string, measured bool, format string, bytes, limit ui
 	return "low on " + resource + ": " + fmt.Sprintf(format, bytes>>20, limit>>20)
 }
 
-// diskLimitLocked returns the free bytes that a disk of a size must keep.
+// diskLimitLocked returns the number of bytes that must stay free on a disk of the given size.
 func (a *Monitor) diskLimitLocked(size uint64) uint64 {
 	if a.diskFreeBytes > 0 {
 		return a.diskFreeBytes
@@ -173,7 +173,7 @@ func (a *Monitor) updateLocked(on *bool, measured, limited bool, used, limit flo
 	return *on
 }
 
-// setMemory changes the limit of memory, until the node ends.
+// setMemory changes the memory limit until the node stops.
 func (a *Monitor) setMemory(fraction float64, bytes uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -191,14 +191,14 @@ func (a *Monitor) setMemory(fraction float64, bytes uint64) {
 	a.setSoftLimit(limit)
 }
 
-// setDiskFree changes how much of the disk has to stay free, until the node ends.
+// setDiskFree changes the minimum free disk space until the node stops.
 func (a *Monitor) setDiskFree(bytes uint64) {
 	a.mu.Lock()
 	a.diskFreeBytes = bytes
 	a.mu.Unlock()
 }
 
-// Limits returns the limits in effect, with the default of the disk resolved.
+// Limits returns the limits in effect, with the default disk limit resolved.
 func (a *Monitor) Limits() (memoryFraction float64, memoryBytes, diskFreeBytes uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -238,9 +238,8 @@ func (a *Monitor) Run(ctx context.Context, notify func(reason string)) {
 // Wake makes Run check before its next tick.
 func (a *Monitor) Wake() { await.Wake(a.wake) }
 
-// SetMemoryHighWatermark changes, until the node ends, how much memory it may
-// use before publishers wait: a share of what there is, or with bytes other
-// than 0 so many bytes.
+// SetMemoryHighWatermark sets the memory use above which publishers are blocked, until the node stops. The
+// limit is bytes if that is not 0, and otherwise a fraction of the total memory.
 func (a *Monitor) SetMemoryHighWatermark(fraction float64, bytes uint64) error {
 	if bytes == 0 && (fraction < 0 || fraction > 1 || math.IsNaN(fraction)) {
 		return fmt.Errorf("memory high watermark %v: must be 0 to 1", fraction)
@@ -250,8 +249,7 @@ func (a *Monitor) SetMemoryHighWatermark(fraction float64, bytes uint64) error {
 	return nil
 }
 
-// SetDiskFreeLimit changes, until the node ends, how many bytes have to stay
-// free on the disk; 0 stands for the default.
+// SetDiskFreeLimit sets the minimum free disk space, until the node stops. 0 selects the default.
 func (a *Monitor) SetDiskFreeLimit(bytes uint64) {
 	a.setDiskFree(bytes)
 	a.Wake()

@@ -23,7 +23,7 @@ func TestAlarmIgnoresChangingMeasurements(t *testing.T) {
 	}{{700, true}, {710, false}, {900, false}, {100, true}, {200, false}} {
 		used = c.used
 		if _, changed := a.poll(); changed != c.want {
-			t.Errorf("with %d MemoryUsed: news %v, want %v", c.used, changed, c.want)
+			t.Errorf("with %d bytes used: changed = %v, want %v", c.used, changed, c.want)
 		}
 	}
 }
@@ -66,7 +66,7 @@ func TestDefaultLimitOnSmallDisk(t *testing.T) {
 	}
 	a.setDiskFree(2 << 30)
 	if got := pollReason(a); got == "" {
-		t.Error("no alarm under a limit that was set")
+		t.Error("no alarm below the configured limit")
 	}
 }
 
@@ -101,19 +101,19 @@ func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 		memory, disk     bool
 		changed          bool
 	}{
-		{"all is well", 100, 5000, true, false, false, false},
+		{"within limits", 100, 5000, true, false, false, false},
 		{"unreadable", 900, 100, false, false, false, false},
-		{"memory is short", 700, 5000, true, true, false, true},
+		{"low memory", 700, 5000, true, true, false, true},
 		{"unreadable", 0, 0, false, true, false, true},
-		{"still", 0, 0, false, true, false, false},
-		{"the disk is short instead", 100, 100, true, false, true, true},
+		{"still unreadable", 0, 0, false, true, false, false},
+		{"low disk instead", 100, 100, true, false, true, true},
 		{"unreadable", 0, 0, false, false, true, true},
-		{"all is well", 100, 5000, true, false, false, true},
+		{"within limits", 100, 5000, true, false, false, true},
 	} {
 		used, free, read = c.usedMiB<<20, c.freeMiB<<20, c.read
 		reason, changed := a.poll()
 		if memory, disk := strings.Contains(reason, "low on memory"), strings.Contains(reason, "low on disk"); memory != c.memory || disk != c.disk || changed != c.changed {
-			t.Errorf("%s: %q, news %v", c.name, reason, changed)
+			t.Errorf("%s: %q, changed = %v", c.name, reason, changed)
 		}
 		if (reason != "" && !c.read) != strings.Contains(reason, "cannot be read") {
 			t.Errorf("%s: %q", c.name, reason)
@@ -122,7 +122,7 @@ func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 	used, read = 700<<20, true
 	a.poll()
 	read = false
-	a.total = 0 // there is no limit any more
+	a.total = 0 // removes the limit
 	if reason, _ := a.poll(); reason != "" {
 		t.Errorf("without a limit: %q", reason)
 	}
@@ -155,12 +155,11 @@ func TestSoftLimitFollowsMemoryLimit(t *testing.T) {
 		{0.6, 50 << 20, 1700},
 	} {
 		if a.setMemory(c.fraction, c.bytes); softLimit>>20 != c.wantMiB {
-			t.Errorf("with a limit of %v or %d bytes it is held below %d MiB, want %d", c.fraction, c.bytes, softLimit>>20, c.wantMiB)
+			t.Errorf("with a limit of %v or %d bytes: soft limit = %d MiB, want %d", c.fraction, c.bytes, softLimit>>20, c.wantMiB)
 		}
 	}
 }
 
-// pollReason is what an alarm sees.
 func pollReason(a *Monitor) string {
 	reason, _ := a.poll()
 	return reason
@@ -171,14 +170,14 @@ func TestDiskLimitRelativeToMemory(t *testing.T) {
 	c.DataDir, c.DiskFreeLimitMemory = t.TempDir(), 0.5
 	a := New(&c, nil)
 	if a.total == 0 {
-		t.Skip("nobody knows how much memory there is")
+		t.Skip("total memory is unknown")
 	}
 	if _, _, got := a.Limits(); got != a.total/2 {
-		t.Errorf("%d of %d bytes, want the half", got, a.total)
+		t.Errorf("disk limit = %d, want half of %d", got, a.total)
 	}
 	c.DiskFreeLimitBytes = 7
 	if _, _, got := New(&c, nil).Limits(); got != 7 {
-		t.Errorf("%d bytes, want the 7 that are said", got)
+		t.Errorf("disk limit = %d, want the configured 7", got)
 	}
 }
 
