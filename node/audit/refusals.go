@@ -25,15 +25,15 @@ func (t *Trail) Refusals() []api.Refusal {
 	return all
 }
 
-// remember keeps a refusal.
-func (t *Trail) remember(e *mq.Event, now time.Time) {
+// recordRefusal keeps a refusal.
+func (t *Trail) recordRefusal(e *mq.Event, now time.Time) {
 	r := api.Refusal{
 		TimeMs: now.UnixMilli(), Times: 1, Node: t.node, User: e.By.User, Address: e.By.Address, Via: e.By.Via,
 		Action: e.Action, VHost: e.VHost, Name: e.Object, Reason: e.Reason,
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if i := slices.IndexFunc(t.refusals, func(old api.Refusal) bool { return same(old, r) }); i >= 0 {
+	if i := slices.IndexFunc(t.refusals, func(old api.Refusal) bool { return isSameRefusal(old, r) }); i >= 0 {
 		r.Times += t.refusals[i].Times
 		t.refusals = slices.Delete(t.refusals, i, i+1)
 	}
@@ -43,8 +43,8 @@ func (t *Trail) remember(e *mq.Event, now time.Time) {
 	t.refusals = append(t.refusals, r)
 }
 
-// same reports whether b repeats a: at another time, and from another port of the same host.
-func same(a, b api.Refusal) bool {
+// isSameRefusal reports whether b repeats a: at another time, and from another port of the same host.
+func isSameRefusal(a, b api.Refusal) bool {
 	a.Address, _, _ = net.SplitHostPort(a.Address)
 	b.Address, _, _ = net.SplitHostPort(b.Address)
 	a.TimeMs, a.Times = b.TimeMs, b.Times

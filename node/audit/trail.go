@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// loginEvery is how often a log-in over HTTP is written for one user and address: most
+	// loginLogInterval is how often a log-in over HTTP is written for one user and address: most
 	// tools log in with each request.
-	loginEvery = time.Hour
-	loginsMax  = 1000 // that are remembered for it
+	loginLogInterval = time.Hour
+	loginsMax        = 1000 // that are remembered for it
 	// textBytesMax is how much is kept of each text that a client can choose.
 	textBytesMax = 1000
 )
@@ -28,7 +28,7 @@ const (
 // Trail writes events down, and remembers refusals. Any number of goroutines may use it.
 type Trail struct {
 	node string
-	to   io.Writer
+	w    io.Writer
 
 	mu       sync.Mutex          // guards what follows
 	logins   map[login]time.Time // over HTTP, when they were written last
@@ -38,8 +38,8 @@ type Trail struct {
 type login struct{ user, host string }
 
 // New returns the trail of a node. Each event is one Write; to is nil for none.
-func New(node string, to io.Writer) *Trail {
-	return &Trail{node: node, to: to, logins: map[login]time.Time{}}
+func New(node string, w io.Writer) *Trail {
+	return &Trail{node: node, w: w, logins: map[login]time.Time{}}
 }
 
 // line is an event as it is written.
@@ -61,12 +61,12 @@ type line struct {
 func (t *Trail) Note(e mq.Event) {
 	now := time.Now()
 	for _, text := range []*string{&e.By.User, &e.VHost, &e.Object, &e.Detail, &e.Reason} {
-		*text = cut(safetext.Redact(*text))
+		*text = truncate(safetext.Redact(*text))
 	}
 	if e.Result == mq.EventRefused {
-		t.remember(&e, now)
+		t.recordRefusal(&e, now)
 	}
-	if t.to == nil || t.repeats(&e, now) {
+	if t.w == nil || t.isRepeatedLogin(&e, now) {
 		return
 	}
 	var b bytes.Buffer
@@ -76,30 +76,30 @@ func (t *Trail) Note(e mq.Event) {
 		Time: now.UTC().Format("2006-01-02T15:04:05.000Z"), Node: t.node, What: e.Action, Who: e.By.User, Address: e.By.Address, Via: e.By.Via,
 		VHost: e.VHost, Object: e.Object, Detail: e.Detail, Outcome: e.Result, Reason: e.Reason,
 	})
-	_, _ = t.to.Write(b.Bytes()) // nobody could be told but the log, which is as likely to fail
+	_, _ = t.w.Write(b.Bytes()) // nobody could be told but the log, which is as likely to fail
 }
 
-// repeats reports whether an event is a log-in that was written of late.
-func (t *Trail) repeats(e *mq.Event, now time.Time) bool {
+// isRepeatedLogin reports whether an event is a log-in that was written of late.
+func (t *Trail) isRepeatedLogin(e *mq.Event, now time.Time) bool {
 	if e.Action != mq.ActionLogin || e.Result != mq.EventDone || e.By.Via != "http" {
 		return false
 	}
 	host, _, _ := net.SplitHostPort(e.By.Address)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	who := login{e.By.User, host}
-	if last, known := t.logins[who]; known && now.Sub(last) < loginEvery {
+	key := login{e.By.User, host}
+	if last, known := t.logins[key]; known && now.Sub(last) < loginLogInterval {
 		return true
 	}
 	if len(t.logins) >= loginsMax {
 		clear(t.logins)
 	}
-	t.logins[who] = now
+	t.logins[key] = now
 	return false
 }
 
-// cut shortens a text.
-func cut(s string) string {
+// truncate shortens a text.
+func truncate(s string) string {
 	if len(s) <= textBytesMax {
 		return s
 	}

@@ -9,10 +9,10 @@ import (
 )
 
 // A tool that logs in with each request fills no disk, and neither does a long name.
-func TestTheTrailIsAsShortAsItCanBe(t *testing.T) {
+func TestTrailSkipsRepeatedLoginsAndTruncatesText(t *testing.T) {
 	var b strings.Builder
 	trail := New("one", &b)
-	note := func(e mq.Event, lines int) {
+	record := func(e mq.Event, lines int) {
 		t.Helper()
 		before := strings.Count(b.String(), "\n")
 		if trail.Note(e); strings.Count(b.String(), "\n")-before != lines {
@@ -22,12 +22,12 @@ func TestTheTrailIsAsShortAsItCanBe(t *testing.T) {
 	login := func(via, address string, result mq.EventResult) mq.Event {
 		return mq.Event{Action: mq.ActionLogin, By: mq.Author{User: "ann", Address: address, Via: via}, Result: result}
 	}
-	note(login("http", "10.0.0.1:5", mq.EventDone), 1)
-	note(login("http", "10.0.0.1:6", mq.EventDone), 0)
-	note(login("http", "10.0.0.2:6", mq.EventDone), 1)
-	note(login("http", "10.0.0.1:5", mq.EventRefused), 1)
-	note(login("amqp", "10.0.0.1:5", mq.EventDone), 1)
-	note(login("amqp", "10.0.0.1:5", mq.EventDone), 1)
+	record(login("http", "10.0.0.1:5", mq.EventDone), 1)
+	record(login("http", "10.0.0.1:6", mq.EventDone), 0)
+	record(login("http", "10.0.0.2:6", mq.EventDone), 1)
+	record(login("http", "10.0.0.1:5", mq.EventRefused), 1)
+	record(login("amqp", "10.0.0.1:5", mq.EventDone), 1)
+	record(login("amqp", "10.0.0.1:5", mq.EventDone), 1)
 	for i := range 2 * loginsMax {
 		trail.Note(login("http", fmt.Sprintf("10.0.%d.%d:5", i/256, i%256), mq.EventDone))
 	}
@@ -35,14 +35,14 @@ func TestTheTrailIsAsShortAsItCanBe(t *testing.T) {
 		t.Errorf("%d log-ins are remembered", len(trail.logins))
 	}
 	b.Reset()
-	note(mq.Event{Object: strings.Repeat("é\n", 100_000)}, 1)
+	record(mq.Event{Object: strings.Repeat("é\n", 100_000)}, 1)
 	if len(b.String()) > 2*textBytesMax {
 		t.Errorf("a line has %d bytes", len(b.String()))
 	}
 }
 
 // A client that tries again and again hides nobody else's refusals.
-func TestTheLatestRefusalsAreRemembered(t *testing.T) {
+func TestTrailKeepsRecentRefusals(t *testing.T) {
 	trail := New("one", nil)
 	refuse := func(user, address string) {
 		trail.Note(mq.Event{Action: mq.ActionLogin, By: mq.Author{User: user, Address: address}, Result: mq.EventRefused, Reason: "why"})
