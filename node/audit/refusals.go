@@ -13,10 +13,10 @@ import (
 	"warren/node/peers"
 )
 
-// refusalsMax is how many refusals a node remembers: the latest. One that repeats counts as one.
+// refusalsMax is the number of recent refusals that a node keeps. Repeats of a refusal count as one.
 const refusalsMax = 200
 
-// Refusals are the latest, the last one first.
+// Refusals returns the recent refusals, newest first.
 func (t *Trail) Refusals() []api.Refusal {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -25,7 +25,7 @@ func (t *Trail) Refusals() []api.Refusal {
 	return all
 }
 
-// recordRefusal keeps a refusal.
+// recordRefusal adds a refusal to the recent ones, merging it with an earlier occurrence.
 func (t *Trail) recordRefusal(e *mq.Event, now time.Time) {
 	r := api.Refusal{
 		TimeMs: now.UnixMilli(), Times: 1, Node: t.node, User: e.By.User, Address: e.By.Address, Via: e.By.Via,
@@ -43,7 +43,7 @@ func (t *Trail) recordRefusal(e *mq.Event, now time.Time) {
 	t.refusals = append(t.refusals, r)
 }
 
-// isSameRefusal reports whether b repeats a: at another time, and from another port of the same host.
+// isSameRefusal reports whether a and b are equal except for their time, count and client port.
 func isSameRefusal(a, b api.Refusal) bool {
 	a.Address, _, _ = net.SplitHostPort(a.Address)
 	b.Address, _, _ = net.SplitHostPort(b.Address)
@@ -51,8 +51,8 @@ func isSameRefusal(a, b api.Refusal) bool {
 	return a == b
 }
 
-// ShareRefusals serves the trail's refusals to other nodes. The function that it returns lists those of
-// all nodes that respond, the latest first.
+// ShareRefusals serves the trail's refusals to other nodes. The returned function lists the refusals of all
+// responding nodes, newest first.
 func (t *Trail) ShareRefusals(n peers.Network) func(context.Context) []api.Refusal {
 	const list = peers.List[api.Refusal](peers.Refusals)
 	list.Handle(n, func(context.Context, peers.Filter) []api.Refusal { return t.Refusals() })

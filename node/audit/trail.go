@@ -1,5 +1,5 @@
-// Package audit keeps what a security team asks about: log-ins, refusals and changes. It does
-// not know where events come from, or which file they go to.
+// Package audit records security-relevant events: logins, refusals and changes. It does not know where events
+// come from or which file they are written to.
 package audit
 
 import (
@@ -17,32 +17,33 @@ import (
 )
 
 const (
-	// loginLogInterval is how often a log-in over HTTP is written for one user and address: most
-	// tools log in with each request.
+	// loginLogInterval is how often an HTTP login is written for the same user and address. Most tools log in
+	// with every request.
 	loginLogInterval = time.Hour
-	loginsMax        = 1000 // that are remembered for it
-	// textBytesMax is how much is kept of each text that a client can choose.
+	loginsMax        = 1000 // number of logins tracked for loginLogInterval
+	// textBytesMax is the maximum length of each client-controlled string.
 	textBytesMax = 1000
 )
 
-// Trail writes events down, and remembers refusals. Any number of goroutines may use it.
+// Trail writes audit events and keeps recent refusals. It is safe for concurrent use.
 type Trail struct {
 	node string
 	w    io.Writer
 
-	mu       sync.Mutex          // guards what follows
-	logins   map[login]time.Time // over HTTP, when they were written last
-	refusals []api.Refusal       // the oldest first
+	mu       sync.Mutex          // guards the fields below
+	logins   map[login]time.Time // when each HTTP login was last written
+	refusals []api.Refusal       // oldest first
 }
 
 type login struct{ user, host string }
 
-// New returns the trail of a node. Each event is one Write; to is nil for none.
+// New returns the trail of a node. Each event is written to w with one Write call. If w is nil, nothing is
+// written.
 func New(node string, w io.Writer) *Trail {
 	return &Trail{node: node, w: w, logins: map[login]time.Time{}}
 }
 
-// line is an event as it is written.
+// line is the JSON form of an event.
 type line struct {
 	Time    string         `json:"time"`
 	Node    string         `json:"node"`
@@ -57,7 +58,7 @@ type line struct {
 	Reason  string         `json:"reason,omitempty"`
 }
 
-// Note takes an event that happens now.
+// Record records an event with the current time.
 func (t *Trail) Note(e mq.Event) {
 	now := time.Now()
 	for _, text := range []*string{&e.By.User, &e.VHost, &e.Object, &e.Detail, &e.Reason} {
@@ -70,16 +71,16 @@ func (t *Trail) Note(e mq.Event) {
 		return
 	}
 	var b bytes.Buffer
-	enc := json.NewEncoder(&b) // which ends the line
+	enc := json.NewEncoder(&b) // Encode appends a newline
 	enc.SetEscapeHTML(false)
-	_ = enc.Encode(line{ // texts have a JSON form
+	_ = enc.Encode(line{ // encoding strings cannot fail
 		Time: now.UTC().Format("2006-01-02T15:04:05.000Z"), Node: t.node, What: e.Action, Who: e.By.User, Address: e.By.Address, Via: e.By.Via,
 		VHost: e.VHost, Object: e.Object, Detail: e.Detail, Outcome: e.Result, Reason: e.Reason,
 	})
-	_, _ = t.w.Write(b.Bytes()) // nobody could be told but the log, which is as likely to fail
+	_, _ = t.w.Write(b.Bytes()) // the error could only be logged, which is just as likely to fail
 }
 
-// isRepeatedLogin reports whether an event is a log-in that was written of late.
+// isRepeatedLogin reports whether e is a successful HTTP login that was written recently.
 func (t *Trail) isRepeatedLogin(e *mq.Event, now time.Time) bool {
 	if e.Action != mq.ActionLogin || e.Result != mq.EventDone || e.By.Via != "http" {
 		return false
@@ -98,7 +99,7 @@ func (t *Trail) isRepeatedLogin(e *mq.Event, now time.Time) bool {
 	return false
 }
 
-// truncate shortens a text.
+// truncate shortens s to textBytesMax bytes and marks the cut with an ellipsis.
 func truncate(s string) string {
 	if len(s) <= textBytesMax {
 		return s

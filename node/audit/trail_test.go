@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-// A tool that logs in with each request fills no disk, and neither does a long name.
+// Neither a tool that logs in with every request nor a long name may fill the disk.
 func TestTrailSkipsRepeatedLoginsAndTruncatesText(t *testing.T) {
 	var b strings.Builder
 	trail := New("one", &b)
@@ -32,7 +32,7 @@ func TestTrailSkipsRepeatedLoginsAndTruncatesText(t *testing.T) {
 		trail.Note(login("http", fmt.Sprintf("10.0.%d.%d:5", i/256, i%256), mq.EventDone))
 	}
 	if len(trail.logins) > loginsMax {
-		t.Errorf("%d log-ins are remembered", len(trail.logins))
+		t.Errorf("%d logins are tracked, want at most loginsMax", len(trail.logins))
 	}
 	b.Reset()
 	record(mq.Event{Object: strings.Repeat("é\n", 100_000)}, 1)
@@ -41,7 +41,7 @@ func TestTrailSkipsRepeatedLoginsAndTruncatesText(t *testing.T) {
 	}
 }
 
-// A client that tries again and again hides nobody else's refusals.
+// A client that keeps retrying must not evict the refusals of other clients.
 func TestTrailKeepsRecentRefusals(t *testing.T) {
 	trail := New("one", nil)
 	refuse := func(user, address string) {
@@ -60,6 +60,6 @@ func TestTrailKeepsRecentRefusals(t *testing.T) {
 		refuse(fmt.Sprint("user", i), "10.0.0.1:1")
 	}
 	if all := trail.Refusals(); len(all) != refusalsMax || all[0].User != fmt.Sprint("user", 2*refusalsMax-1) {
-		t.Errorf("%d are remembered, the last of %s", len(all), all[0].User)
+		t.Errorf("got %d refusals, the newest for %s", len(all), all[0].User)
 	}
 }
