@@ -25,15 +25,15 @@ const validFor = 365 * 24 * time.Hour
 // NewAuthority makes an authority that nobody else can sign for: its key is never written.
 func NewAuthority(name string) (*Authority, error) {
 	a := &Authority{}
-	template := template(name)
+	template := newTemplate(name)
 	template.IsCA, template.KeyUsage = true, x509.KeyUsageCertSign
 	var err error
 	a.cert, a.key, err = sign(template, template, nil)
 	return a, err
 }
 
-// template is a certificate for a name, from an hour ago on: clocks differ.
-func template(name string) *x509.Certificate {
+// newTemplate is a certificate for a name, from an hour ago on: clocks differ.
+func newTemplate(name string) *x509.Certificate {
 	now := time.Now()
 	return &x509.Certificate{
 		SerialNumber: new(big.Int).SetInt64(now.UnixNano()), Subject: pkix.Name{CommonName: name},
@@ -42,15 +42,15 @@ func template(name string) *x509.Certificate {
 }
 
 // sign makes a key for a certificate, and signs that with another one's, or with its own.
-func sign(c, by *x509.Certificate, with *ecdsa.PrivateKey) (*x509.Certificate, *ecdsa.PrivateKey, error) {
+func sign(c, parent *x509.Certificate, parentKey *ecdsa.PrivateKey) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, nil, err
 	}
-	if with == nil {
-		with = key
+	if parentKey == nil {
+		parentKey = key
 	}
-	der, err := x509.CreateCertificate(rand.Reader, c, by, key.Public(), with)
+	der, err := x509.CreateCertificate(rand.Reader, c, parent, key.Public(), parentKey)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -59,12 +59,12 @@ func sign(c, by *x509.Certificate, with *ecdsa.PrivateKey) (*x509.Certificate, *
 }
 
 // Write writes the authority's certificate, for those who are to trust it.
-func (a *Authority) Write(file string) error { return write(file, 0o644, "CERTIFICATE", a.cert.Raw) }
+func (a *Authority) Write(file string) error { return writePEM(file, 0o644, "CERTIFICATE", a.cert.Raw) }
 
 // Issue writes a certificate for a name, and its key. With hosts it is for a server at these
 // names and addresses, and else for a client.
 func (a *Authority) Issue(name string, hosts []string, to Pair) error {
-	c := template(name)
+	c := newTemplate(name)
 	c.KeyUsage, c.ExtKeyUsage = x509.KeyUsageDigitalSignature, []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	for _, host := range hosts {
 		c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
@@ -82,12 +82,12 @@ func (a *Authority) Issue(name string, hosts []string, to Pair) error {
 	if err != nil {
 		return err
 	}
-	if err := write(to.KeyFile, 0o600, "PRIVATE KEY", der); err != nil {
+	if err := writePEM(to.KeyFile, 0o600, "PRIVATE KEY", der); err != nil {
 		return err
 	}
-	return write(to.CertFile, 0o644, "CERTIFICATE", c.Raw)
+	return writePEM(to.CertFile, 0o644, "CERTIFICATE", c.Raw)
 }
 
-func write(file string, mode os.FileMode, kind string, der []byte) error {
+func writePEM(file string, mode os.FileMode, kind string, der []byte) error {
 	return os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), mode)
 }

@@ -11,22 +11,22 @@ import (
 
 // parseAuthorities returns the certificates in the text of a CA file.
 func parseAuthorities(name string, text []byte) ([]*x509.Certificate, error) {
-	all, err := parseAll(text)
+	all, err := parseCertificates(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return all, nil
 }
 
-// complete appends the issuers of a certificate that is alone in its file, up to the root, as
+// completeChain appends the issuers of a certificate that is alone in its file, up to the root, as
 // RabbitMQ does. A file with several certificates is a chain that the operator chose.
-func complete(cert *tls.Certificate, authorities []*x509.Certificate) {
+func completeChain(cert *tls.Certificate, authorities []*x509.Certificate) {
 	if len(cert.Certificate) > 1 {
 		return
 	}
 	unused := slices.Clone(authorities) // authorities that sign each other must not make a loop
 	for last := cert.Leaf; !isIssuer(last, last); {
-		if last = issuer(last, unused); last == nil {
+		if last = findIssuer(last, unused); last == nil {
 			return
 		}
 		unused = slices.DeleteFunc(unused, last.Equal)
@@ -34,23 +34,23 @@ func complete(cert *tls.Certificate, authorities []*x509.Certificate) {
 	}
 }
 
-// issuer returns the first of candidates that signed c and is valid now, or else the first that
+// findIssuer returns the first of candidates that signed c and is valid now, or else the first that
 // signed it, or nil. A renewed authority often stays in the file beside its expired certificate.
-func issuer(c *x509.Certificate, candidates []*x509.Certificate) (found *x509.Certificate) {
+func findIssuer(c *x509.Certificate, candidates []*x509.Certificate) (found *x509.Certificate) {
 	now := time.Now()
-	for _, by := range candidates {
+	for _, candidate := range candidates {
 		switch {
-		case !isIssuer(by, c):
-		case !now.Before(by.NotBefore) && !now.After(by.NotAfter):
-			return by
+		case !isIssuer(candidate, c):
+		case !now.Before(candidate.NotBefore) && !now.After(candidate.NotAfter):
+			return candidate
 		case found == nil:
-			found = by
+			found = candidate
 		}
 	}
 	return found
 }
 
 // isIssuer reports whether by signed c. Whether it was entitled to is for the peer to verify.
-func isIssuer(by, c *x509.Certificate) bool {
-	return bytes.Equal(c.RawIssuer, by.RawSubject) && by.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) == nil
+func isIssuer(parent, c *x509.Certificate) bool {
+	return bytes.Equal(c.RawIssuer, parent.RawSubject) && parent.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) == nil
 }

@@ -15,7 +15,7 @@ import (
 // intermediate makes an authority that a signs.
 func intermediate(t *testing.T, a *Authority, name string) *Authority {
 	t.Helper()
-	c := template(name)
+	c := newTemplate(name)
 	c.IsCA, c.KeyUsage = true, x509.KeyUsageCertSign
 	cert, key, err := sign(c, a.cert, a.key)
 	if err != nil {
@@ -25,10 +25,10 @@ func intermediate(t *testing.T, a *Authority, name string) *Authority {
 }
 
 // resign is the certificate of a, signed by another authority and with another end.
-func resign(t *testing.T, a, by *Authority, ends time.Time) *x509.Certificate {
+func resign(t *testing.T, a, by *Authority, notAfter time.Time) *x509.Certificate {
 	t.Helper()
 	c := *a.cert
-	c.NotAfter = ends
+	c.NotAfter = notAfter
 	der, err := x509.CreateCertificate(rand.Reader, &c, by.cert, a.key.Public(), by.key)
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +40,7 @@ func resign(t *testing.T, a, by *Authority, ends time.Time) *x509.Certificate {
 	return out
 }
 
-func writeAll(t *testing.T, file string, all ...*x509.Certificate) string {
+func writeCertificates(t *testing.T, file string, all ...*x509.Certificate) string {
 	t.Helper()
 	var text []byte
 	for _, c := range all {
@@ -60,27 +60,27 @@ func commonNames(all []*x509.Certificate) string {
 	return strings.Join(names, " ")
 }
 
-func TestAListenerSendsTheIssuersOfItsCertificateAndNoOthers(t *testing.T) {
-	f := newFiles(t)
+func TestListenerSendsOnlyItsOwnChain(t *testing.T) {
+	f := newTestPKI(t)
 	upper := intermediate(t, f.Authority, "upper")
 	lower := intermediate(t, upper, "lower")
-	namesake, other := intermediate(t, upper, "lower"), intermediate(t, f.Authority, "other")
+	sameName, other := intermediate(t, upper, "lower"), intermediate(t, f.Authority, "other")
 	expired := resign(t, lower, upper, time.Now().Add(-time.Minute))
 	pair := f.server.Pairs[0]
 	if err := lower.Issue("server", []string{"localhost"}, pair); err != nil {
 		t.Fatal(err)
 	}
-	f.server.CAFile = writeAll(t, f.name("bundle.pem"), other.cert, f.cert, namesake.cert, expired, upper.cert, lower.cert)
-	k := reloader(t, f.server, io.Discard)
-	sends := func(k *Reloader, want string) []*x509.Certificate {
+	f.server.CAFile = writeCertificates(t, f.path("bundle.pem"), other.cert, f.cert, sameName.cert, expired, upper.cert, lower.cert)
+	k := mustNewReloader(t, f.server, io.Discard)
+	wantChain := func(k *Reloader, want string) []*x509.Certificate {
 		t.Helper()
-		seen, _, err := meet(t, k, f.client(t))
+		seen, _, err := handshake(t, k, f.client(t))
 		if got := commonNames(seen.PeerCertificates); err != nil || got != want {
 			t.Fatalf("the client got %q, %v; want %q", got, err, want)
 		}
 		return seen.PeerCertificates
 	}
-	sends(k, "server lower upper authority")
+	wantChain(k, "server lower upper authority")
 
 	if err := other.Issue("server", []string{"localhost"}, pair); err != nil {
 		t.Fatal(err)
@@ -88,37 +88,37 @@ func TestAListenerSendsTheIssuersOfItsCertificateAndNoOthers(t *testing.T) {
 	if err := k.Reload(); err != nil {
 		t.Fatal(err)
 	}
-	chain := sends(k, "server other authority")
+	chain := wantChain(k, "server other authority")
 
-	borrowed := Options{Pairs: f.server.Pairs, IssuersFile: f.server.CAFile, CAFile: writeAll(t, f.name("clients.pem"), lower.cert), Verify: true}
-	sends(reloader(t, borrowed, io.Discard), "server other authority")
+	withIssuers := Options{Pairs: f.server.Pairs, IssuersFile: f.server.CAFile, CAFile: writeCertificates(t, f.path("clients.pem"), lower.cert), Verify: true}
+	wantChain(mustNewReloader(t, withIssuers, io.Discard), "server other authority")
 	client := f.client(t, f.issue(t, "client"))
 	client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &client.Certificates[0], nil }
-	if _, err, _ := meet(t, reloader(t, borrowed, io.Discard), client); err == nil {
+	if _, err, _ := handshake(t, mustNewReloader(t, withIssuers, io.Discard), client); err == nil {
 		t.Error("an authority of IssuersFile let a client in")
 	}
 
-	writeAll(t, pair.CertFile, chain[:2]...)
-	sends(reloader(t, f.server, io.Discard), "server other")
+	writeCertificates(t, pair.CertFile, chain[:2]...)
+	wantChain(mustNewReloader(t, f.server, io.Discard), "server other")
 }
 
-func TestAuthoritiesThatSignEachOtherAreSentOnce(t *testing.T) {
-	f := newFiles(t)
+func TestCrossSignedAuthoritiesSentOnce(t *testing.T) {
+	f := newTestPKI(t)
 	second := intermediate(t, f.Authority, "second")
 	cert, err := f.server.Pairs[0].read()
 	if err != nil {
 		t.Fatal(err)
 	}
-	complete(cert, []*x509.Certificate{resign(t, f.Authority, second, time.Now().Add(time.Hour)), second.cert})
+	completeChain(cert, []*x509.Certificate{resign(t, f.Authority, second, time.Now().Add(time.Hour)), second.cert})
 	if len(cert.Certificate) != 3 {
 		t.Errorf("the chain has %d certificates, want 3", len(cert.Certificate))
 	}
 }
 
-func TestAClientPresentsTheIssuersOfItsCertificate(t *testing.T) {
-	f := newFiles(t)
+func TestClientSendsItsChain(t *testing.T) {
+	f := newTestPKI(t)
 	between := intermediate(t, f.Authority, "between")
-	c := Client{Pair: f.pair("client"), CAFile: writeAll(t, f.name("bundle.pem"), f.cert, between.cert), ServerName: "localhost", Depth: 10}
+	c := Client{Pair: f.pair("client"), CAFile: writeCertificates(t, f.path("bundle.pem"), f.cert, between.cert), ServerName: "localhost", Depth: 10}
 	if err := between.Issue("client", nil, c.Pair); err != nil {
 		t.Fatal(err)
 	}
@@ -126,8 +126,8 @@ func TestAClientPresentsTheIssuersOfItsCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.server.CAFile, f.server.Verify, f.server.Require = f.name("ca.pem"), true, true
-	if _, server, client := meet(t, reloader(t, f.server, io.Discard), config); server != nil || client != nil {
+	f.server.CAFile, f.server.Verify, f.server.Require = f.path("ca.pem"), true, true
+	if _, server, client := handshake(t, mustNewReloader(t, f.server, io.Discard), config); server != nil || client != nil {
 		t.Errorf("a server that knows the root alone: %v; the client: %v", server, client)
 	}
 }

@@ -36,7 +36,7 @@ func (c *Client) Config() (*tls.Config, error) {
 		out.MinVersion, out.MaxVersion = slices.Min(c.Versions), slices.Max(c.Versions)
 	}
 	if c.CAFile != "" {
-		authorities, err := c.authorities()
+		authorities, err := c.readAuthorities()
 		if err != nil {
 			return nil, err
 		}
@@ -46,7 +46,7 @@ func (c *Client) Config() (*tls.Config, error) {
 		}
 	}
 	if !c.Anybody {
-		out.VerifyConnection = func(s tls.ConnectionState) error { return near(s.VerifiedChains, c.Depth) }
+		out.VerifyConnection = func(s tls.ConnectionState) error { return checkDepth(s.VerifiedChains, c.Depth) }
 	}
 	if c.Pair == (Pair{}) {
 		return out, nil
@@ -54,13 +54,13 @@ func (c *Client) Config() (*tls.Config, error) {
 	if c.Pair.CertFile == "" || c.Pair.KeyFile == "" {
 		return nil, errors.New("a certificate needs both certfile and keyfile")
 	}
-	out.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return c.chain() }
-	_, err := c.chain()
+	out.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return c.readChain() }
+	_, err := c.readChain()
 	return out, err
 }
 
-// authorities reads CAFile.
-func (c *Client) authorities() ([]*x509.Certificate, error) {
+// readAuthorities reads CAFile.
+func (c *Client) readAuthorities() ([]*x509.Certificate, error) {
 	text, err := textfile.Read(c.CAFile, fileBytesMax)
 	if err != nil {
 		return nil, fmt.Errorf("read %w", err)
@@ -68,14 +68,14 @@ func (c *Client) authorities() ([]*x509.Certificate, error) {
 	return parseAuthorities(c.CAFile, text)
 }
 
-// chain reads the node's certificate and its issuers. A new certificate may have new issuers.
-func (c *Client) chain() (*tls.Certificate, error) {
+// readChain reads the node's certificate and its issuers. A new certificate may have new issuers.
+func (c *Client) readChain() (*tls.Certificate, error) {
 	cert, err := c.Pair.read()
 	if err != nil || c.CAFile == "" || len(cert.Certificate) > 1 {
 		return cert, err
 	}
-	authorities, err := c.authorities()
-	complete(cert, authorities)
+	authorities, err := c.readAuthorities()
+	completeChain(cert, authorities)
 	return cert, err
 }
 
@@ -93,9 +93,9 @@ func (p *Pair) read() (*tls.Certificate, error) {
 	return &out, err
 }
 
-// near refuses a certificate if more than depth others stand between it and its authority, in
+// checkDepth refuses a certificate if more than depth others stand between it and its authority, in
 // each of its chains.
-func near(chains [][]*x509.Certificate, depth int) error {
+func checkDepth(chains [][]*x509.Certificate, depth int) error {
 	if slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool { return len(chain)-2 <= depth }) {
 		return nil
 	}

@@ -53,7 +53,7 @@ func (n Naming) Of(c *x509.Certificate) (string, error) {
 		}
 		return strings.Join(all, ","), nil
 	case SubjectAlternativeName:
-		names := n.alternatives(c)
+		names := n.alternativeNames(c)
 		if n.Index >= len(names) {
 			return "", fmt.Errorf("the certificate of %s has %d subject alternative names of type %s, so index %d (zero-based) does not exist",
 				Subject(c), len(names), n.Alternative, n.Index)
@@ -66,7 +66,7 @@ func (n Naming) Of(c *x509.Certificate) (string, error) {
 	return "", errors.New("the certificate has no subject to use as the username: set ssl_cert_login_from to another field")
 }
 
-func (n Naming) alternatives(c *x509.Certificate) (all []string) {
+func (n Naming) alternativeNames(c *x509.Certificate) (all []string) {
 	switch n.Alternative {
 	case IP:
 		for _, ip := range c.IPAddresses {
@@ -86,8 +86,8 @@ func (n Naming) alternatives(c *x509.Certificate) (all []string) {
 
 var oidCommonName = asn1.ObjectIdentifier{2, 5, 4, 3}
 
-// attributes are the short names of RFC 4514 and RabbitMQ.
-var attributes = map[string]string{
+// attributeNames are the short names of RFC 4514 and RabbitMQ.
+var attributeNames = map[string]string{
 	"2.5.4.3": "CN", "2.5.4.4": "SN", "2.5.4.5": "SERIALNUMBER", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.9": "STREET",
 	"2.5.4.10": "O", "2.5.4.11": "OU", "2.5.4.12": "TITLE", "2.5.4.42": "GIVENNAME", "2.5.4.43": "INITIALS",
 	"2.5.4.44": "GENERATIONQUALIFIER", "2.5.4.65": "PSEUDONYM", "1.2.840.113549.1.9.1": "EMAILADDRESS",
@@ -95,12 +95,12 @@ var attributes = map[string]string{
 }
 
 // Subject is whom a certificate is for, as RFC 4514 and RabbitMQ write it: CN=client,O=Example.
-func Subject(c *x509.Certificate) string { return distinguished(c.RawSubject) }
+func Subject(c *x509.Certificate) string { return formatDistinguishedName(c.RawSubject) }
 
 // Issuer is who has signed a certificate, in the same form.
-func Issuer(c *x509.Certificate) string { return distinguished(c.RawIssuer) }
+func Issuer(c *x509.Certificate) string { return formatDistinguishedName(c.RawIssuer) }
 
-func distinguished(raw []byte) string {
+func formatDistinguishedName(raw []byte) string {
 	var seq pkix.RDNSequence
 	if _, err := asn1.Unmarshal(raw, &seq); err != nil {
 		return "" // x509 has parsed the same bytes
@@ -110,7 +110,7 @@ func distinguished(raw []byte) string {
 		values := make([]string, len(set))
 		for j, a := range set {
 			name := a.Type.String()
-			if short, ok := attributes[name]; ok {
+			if short, ok := attributeNames[name]; ok {
 				name = short
 			}
 			values[j] = name + "=" + escape(fmt.Sprint(a.Value))

@@ -11,10 +11,10 @@ import (
 	"testing"
 )
 
-// named is a certificate of a subject with characters that names have to quote.
-func named(t *testing.T, f *files) *x509.Certificate {
+// certWithSpecialChars is a certificate of a subject with characters that names have to quote.
+func certWithSpecialChars(t *testing.T, f *testPKI) *x509.Certificate {
 	t.Helper()
-	c := template("ann, of #1")
+	c := newTemplate("ann, of #1")
 	c.Subject = pkix.Name{ExtraNames: []pkix.AttributeTypeAndValue{
 		{Type: asn1.ObjectIdentifier{2, 5, 4, 6}, Value: "DE"},
 		{Type: asn1.ObjectIdentifier{0, 9, 2342, 19200300, 100, 1, 25}, Value: "example"},
@@ -31,11 +31,11 @@ func named(t *testing.T, f *files) *x509.Certificate {
 	return c
 }
 
-func TestACertificateNamesItsUserAsConfigured(t *testing.T) {
-	c := named(t, newFiles(t))
+func TestNamingSelectsUserName(t *testing.T) {
+	c := certWithSpecialChars(t, newTestPKI(t))
 	for _, tt := range []struct {
-		by   Naming
-		want string
+		naming Naming
+		want   string
 	}{
 		{Naming{}, `CN=m\C3\BCller,CN=\#ann\, of 1\ ,O=Smith \"&\" Co,DC=example,C=DE`},
 		{Naming{From: CommonName}, "#ann, of 1 ,müller"},
@@ -45,8 +45,8 @@ func TestACertificateNamesItsUserAsConfigured(t *testing.T) {
 		{Naming{From: SubjectAlternativeName, Alternative: IP}, "10.0.0.1"},
 		{Naming{From: SubjectAlternativeName, Alternative: URI}, "spiffe://example.com/ann"},
 	} {
-		if got, err := tt.by.Of(c); got != tt.want {
-			t.Errorf("%+v: got %s (%v), want %s", tt.by, got, err, tt.want)
+		if got, err := tt.naming.Of(c); got != tt.want {
+			t.Errorf("%+v: got %s (%v), want %s", tt.naming, got, err, tt.want)
 		}
 	}
 	if got, err := (Naming{From: SubjectAlternativeName, Alternative: DNS, Index: 2}).Of(c); err == nil {
@@ -54,9 +54,9 @@ func TestACertificateNamesItsUserAsConfigured(t *testing.T) {
 	}
 }
 
-func TestACertificateWithoutASubjectNamesNobody(t *testing.T) {
-	f := newFiles(t)
-	c := template("")
+func TestNamingRejectsEmptySubject(t *testing.T) {
+	f := newTestPKI(t)
+	c := newTemplate("")
 	c.DNSNames = []string{"app.example.com"}
 	c, _, err := sign(c, f.cert, f.key)
 	if err != nil {
@@ -69,17 +69,17 @@ func TestACertificateWithoutASubjectNamesNobody(t *testing.T) {
 	}
 }
 
-func TestSubjectsAreWrittenAsOpenSSLWritesThem(t *testing.T) {
+func TestSubjectMatchesOpenSSL(t *testing.T) {
 	openssl, err := exec.LookPath("openssl")
 	if err != nil {
 		t.Skip("openssl is not installed")
 	}
-	f := newFiles(t)
-	c := named(t, f)
-	if err := write(f.name("ann.pem"), 0o644, "CERTIFICATE", c.Raw); err != nil {
+	f := newTestPKI(t)
+	c := certWithSpecialChars(t, f)
+	if err := writePEM(f.path("ann.pem"), 0o644, "CERTIFICATE", c.Raw); err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command(openssl, "x509", "-in", f.name("ann.pem"), "-nameopt", "RFC2253", "-subject", "-noout").CombinedOutput()
+	out, err := exec.Command(openssl, "x509", "-in", f.path("ann.pem"), "-nameopt", "RFC2253", "-subject", "-noout").CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

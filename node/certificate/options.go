@@ -74,9 +74,9 @@ func ParseVersion(name string) (uint16, error) {
 	return 0, fmt.Errorf("%q is neither tlsv1.2 nor tlsv1.3", name)
 }
 
-// strong are the ciphers of TLS 1.2 that are offered if nobody says: those with forward
+// defaultCipherSuites are the ciphers of TLS 1.2 that are offered if nobody says: those with forward
 // secrecy and authenticated encryption.
-func strong() []uint16 {
+func defaultCipherSuites() []uint16 {
 	var out []uint16
 	for _, c := range tls.CipherSuites() {
 		if slices.Contains(c.SupportedVersions, tls.VersionTLS12) && !strings.Contains(c.Name, "_CBC_") {

@@ -14,7 +14,7 @@ import (
 
 // parse makes a certificate out of what is in the files of p.
 func (p *Pair) parse(cert, key []byte) (tls.Certificate, error) {
-	chain, err := parseAll(cert)
+	chain, err := parseCertificates(cert)
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("%s: %w", p.CertFile, err)
 	}
@@ -33,8 +33,8 @@ func (p *Pair) parse(cert, key []byte) (tls.Certificate, error) {
 	return out, nil
 }
 
-// parseAll takes the certificates out of a PEM file; there is at least one.
-func parseAll(b []byte) (all []*x509.Certificate, err error) {
+// parseCertificates takes the certificates out of a PEM file; there is at least one.
+func parseCertificates(b []byte) (all []*x509.Certificate, err error) {
 	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "CERTIFICATE" {
 			continue
@@ -61,7 +61,7 @@ func parseKey(b []byte, password string) (crypto.Signer, error) {
 		if err != nil {
 			return nil, err
 		}
-		return signer(der)
+		return parseSigner(der)
 	}
 	return nil, errors.New("the file contains no private key; it must be in PEM format, with a line such as -----BEGIN PRIVATE KEY-----")
 }
@@ -93,7 +93,7 @@ func decrypt(block *pem.Block, password string) ([]byte, error) {
 	return der, nil
 }
 
-func signer(der []byte) (crypto.Signer, error) {
+func parseSigner(der []byte) (crypto.Signer, error) {
 	parsers := []func([]byte) (any, error){
 		x509.ParsePKCS8PrivateKey,
 		func(b []byte) (any, error) { return x509.ParsePKCS1PrivateKey(b) },

@@ -7,12 +7,12 @@ import (
 	"testing"
 )
 
-func TestKeysAreReadInEveryFormThatOpenSSLWrites(t *testing.T) {
+func TestParseOpenSSLKeyFormats(t *testing.T) {
 	openssl, err := exec.LookPath("openssl")
 	if err != nil {
 		t.Skip("openssl is not installed")
 	}
-	f := newFiles(t)
+	f := newTestPKI(t)
 	plain := f.server.Pairs[0].KeyFile
 	for name, args := range map[string][]string{
 		"PKCS 8 with a password":   {"pkcs8", "-topk8", "-in", plain, "-passout", "pass:secret"},
@@ -22,11 +22,11 @@ func TestKeysAreReadInEveryFormThatOpenSSLWrites(t *testing.T) {
 		"with the curve before it": {"ec", "-in", plain, "-param_enc", "named_curve"},
 	} {
 		o := f.server
-		o.Pairs = []Pair{{CertFile: o.Pairs[0].CertFile, KeyFile: f.name("key"), Password: "secret"}}
+		o.Pairs = []Pair{{CertFile: o.Pairs[0].CertFile, KeyFile: f.path("key"), Password: "secret"}}
 		if out, err := exec.Command(openssl, append(args, "-out", o.Pairs[0].KeyFile)...).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v: %s", name, err, out)
 		}
-		if _, _, err := meet(t, reloader(t, o, io.Discard), f.client(t)); err != nil {
+		if _, _, err := handshake(t, mustNewReloader(t, o, io.Discard), f.client(t)); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 		if !strings.Contains(name, "password") {

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// lookEvery is how soon new files count.
-	lookEvery    = 30 * time.Second
+	// pollInterval is how soon new files count.
+	pollInterval = 30 * time.Second
 	fileBytesMax = 1 << 20
 )
 
@@ -25,17 +25,17 @@ const (
 type Reloader struct {
 	options Options
 	log     *slog.Logger
-	now     atomic.Pointer[loaded]
+	current atomic.Pointer[loadedConfig]
 
 	mu      sync.Mutex // held while files are read
-	refused string     // what was last said to be wrong with them; guarded by mu
+	lastErr string     // what was last said to be wrong with them; guarded by mu
 }
 
-// loaded is what was in the files at one moment. It never changes.
-type loaded struct {
+// loadedConfig is what was in the files at one moment. It never changes.
+type loadedConfig struct {
 	files  [][]byte
 	config *tls.Config
-	shown  []api.Certificate
+	certs  []api.Certificate
 }
 
 // NewReloader reads the files of o for the first time.
@@ -43,29 +43,29 @@ func NewReloader(o Options, log *slog.Logger) (*Reloader, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	k := &Reloader{options: o, log: log}
-	return k, k.Reload()
+	r := &Reloader{options: o, log: log}
+	return r, r.Reload()
 }
 
 // Config is for the listener. What the files have is looked up for each connection.
-func (k *Reloader) Config() *tls.Config {
+func (r *Reloader) Config() *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12,
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return k.now.Load().config, nil },
+		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return r.current.Load().config, nil },
 	}
 }
 
 // Certificates are those that the listener shows, and those of the authorities of its clients.
-func (k *Reloader) Certificates() []api.Certificate { return k.now.Load().shown }
+func (r *Reloader) Certificates() []api.Certificate { return r.current.Load().certs }
 
 // Watch looks for new files until ctx ends. Connections that are there go on as they are.
-func (k *Reloader) Watch(ctx context.Context) {
-	every := time.NewTicker(lookEvery)
-	defer every.Stop()
+func (r *Reloader) Watch(ctx context.Context) {
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
 	for {
 		select {
-		case <-every.C:
-			_ = k.Reload() // it has said so
+		case <-ticker.C:
+			_ = r.Reload() // it has said so
 		case <-ctx.Done():
 			return
 		}
@@ -74,31 +74,31 @@ func (k *Reloader) Watch(ctx context.Context) {
 
 // Reload reads the files again. What it cannot use changes nothing, is an error, and is logged
 // once.
-func (k *Reloader) Reload() error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	old := k.now.Load()
-	next, err := k.options.load(old)
+func (r *Reloader) Reload() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	old := r.current.Load()
+	next, err := r.options.load(old)
 	if err != nil {
-		if old != nil && err.Error() != k.refused {
-			k.log.Warn("failed to load the new TLS files; the previous certificate remains in use", "err", err)
-			k.refused = err.Error()
+		if old != nil && err.Error() != r.lastErr {
+			r.log.Warn("failed to load the new TLS files; the previous certificate remains in use", "err", err)
+			r.lastErr = err.Error()
 		}
 		return err
 	}
-	k.refused = ""
+	r.lastErr = ""
 	if next == old {
 		return nil
 	}
-	k.now.Store(next)
+	r.current.Store(next)
 	if old != nil {
-		k.log.Info("reloaded the TLS certificate", "certificate", next.shown[0].Subject, "expires", next.shown[0].Ends)
+		r.log.Info("reloaded the TLS certificate", "certificate", next.certs[0].Subject, "expires", next.certs[0].Ends)
 	}
 	return nil
 }
 
 // load reads all files. It returns old if these are as they were.
-func (o *Options) load(old *loaded) (*loaded, error) {
+func (o *Options) load(old *loadedConfig) (*loadedConfig, error) {
 	names := make([]string, 0, 2*len(o.Pairs)+2)
 	for _, p := range o.Pairs {
 		names = append(names, p.CertFile, p.KeyFile)
@@ -108,7 +108,7 @@ func (o *Options) load(old *loaded) (*loaded, error) {
 			names = append(names, name)
 		}
 	}
-	l := &loaded{files: make([][]byte, len(names))}
+	l := &loadedConfig{files: make([][]byte, len(names))}
 	for i, name := range names {
 		var err error
 		if l.files[i], err = textfile.Read(name, fileBytesMax); err != nil {
@@ -125,7 +125,7 @@ func (o *Options) load(old *loaded) (*loaded, error) {
 		DynamicRecordSizingDisabled: true,
 	}
 	if len(o.Ciphers) == 0 {
-		l.config.CipherSuites = strong()
+		l.config.CipherSuites = defaultCipherSuites()
 	}
 	if len(o.Versions) > 0 {
 		l.config.MinVersion, l.config.MaxVersion = slices.Min(o.Versions), slices.Max(o.Versions)
@@ -143,22 +143,22 @@ func (o *Options) load(old *loaded) (*loaded, error) {
 		if err != nil {
 			return nil, err
 		}
-		complete(&cert, issuers)
+		completeChain(&cert, issuers)
 		l.config.Certificates = append(l.config.Certificates, cert)
-		l.shown = append(l.shown, api.Certificate{File: p.CertFile, Subject: Subject(cert.Leaf), Ends: cert.Leaf.NotAfter})
+		l.certs = append(l.certs, api.Certificate{File: p.CertFile, Subject: Subject(cert.Leaf), Ends: cert.Leaf.NotAfter})
 	}
 	if o.CAFile != "" {
-		o.trust(l, last)
+		o.configureClientAuth(l, last)
 	}
 	return l, nil
 }
 
-// trust has l ask clients for certificates, if o does.
-func (o *Options) trust(l *loaded, authorities []*x509.Certificate) {
+// configureClientAuth has l ask clients for certificates, if o does.
+func (o *Options) configureClientAuth(l *loadedConfig, authorities []*x509.Certificate) {
 	pool := x509.NewCertPool()
 	for _, c := range authorities {
 		pool.AddCert(c)
-		l.shown = append(l.shown, api.Certificate{File: o.CAFile, Subject: Subject(c), Ends: c.NotAfter, Authority: true})
+		l.certs = append(l.certs, api.Certificate{File: o.CAFile, Subject: Subject(c), Ends: c.NotAfter, Authority: true})
 	}
 	if !o.Verify {
 		return
@@ -174,6 +174,6 @@ func (o *Options) trust(l *loaded, authorities []*x509.Certificate) {
 		if len(s.PeerCertificates) == 0 {
 			return nil
 		}
-		return near(s.VerifiedChains, o.Depth)
+		return checkDepth(s.VerifiedChains, o.Depth)
 	}
 }

@@ -14,21 +14,21 @@ import (
 	"testing"
 )
 
-// files are an authority's, a server's and a client's, in a folder of their own.
-type files struct {
+// testPKI are an authority's, a server's and a client's, in a folder of their own.
+type testPKI struct {
 	*Authority
 	dir    string
 	server Options
 }
 
-func (f *files) name(file string) string { return filepath.Join(f.dir, file) }
+func (f *testPKI) path(file string) string { return filepath.Join(f.dir, file) }
 
-func (f *files) pair(name string) Pair {
-	return Pair{CertFile: f.name(name + ".pem"), KeyFile: f.name(name + ".key")}
+func (f *testPKI) pair(name string) Pair {
+	return Pair{CertFile: f.path(name + ".pem"), KeyFile: f.path(name + ".key")}
 }
 
 // issue makes a certificate, for a server if there are hosts.
-func (f *files) issue(t *testing.T, name string, hosts ...string) Pair {
+func (f *testPKI) issue(t *testing.T, name string, hosts ...string) Pair {
 	t.Helper()
 	p := f.pair(name)
 	if err := f.Issue(name, hosts, p); err != nil {
@@ -37,14 +37,14 @@ func (f *files) issue(t *testing.T, name string, hosts ...string) Pair {
 	return p
 }
 
-func newFiles(t *testing.T) *files {
+func newTestPKI(t *testing.T) *testPKI {
 	t.Helper()
 	a, err := NewAuthority("authority")
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &files{Authority: a, dir: t.TempDir()}
-	if err := a.Write(f.name("ca.pem")); err != nil {
+	f := &testPKI{Authority: a, dir: t.TempDir()}
+	if err := a.Write(f.path("ca.pem")); err != nil {
 		t.Fatal(err)
 	}
 	f.server = Options{Pairs: []Pair{f.issue(t, "server", "localhost")}, Depth: 10}
@@ -52,11 +52,11 @@ func newFiles(t *testing.T) *files {
 }
 
 // client trusts the authority, and shows a certificate if it is given a pair.
-func (f *files) client(t *testing.T, shows ...Pair) *tls.Config {
+func (f *testPKI) client(t *testing.T, pairs ...Pair) *tls.Config {
 	t.Helper()
 	c := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost"}
 	c.RootCAs.AddCert(f.cert)
-	for _, p := range shows {
+	for _, p := range pairs {
 		pair, err := tls.LoadX509KeyPair(p.CertFile, p.KeyFile)
 		if err != nil {
 			t.Fatal(err)
@@ -66,8 +66,8 @@ func (f *files) client(t *testing.T, shows ...Pair) *tls.Config {
 	return c
 }
 
-// meet has a client and a server shake hands, and returns what each got of it.
-func meet(t *testing.T, k *Reloader, client *tls.Config) (seen tls.ConnectionState, server, there error) {
+// handshake has a client and a server shake hands, and returns what each got of it.
+func handshake(t *testing.T, k *Reloader, client *tls.Config) (state tls.ConnectionState, serverErr, clientErr error) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -92,14 +92,14 @@ func meet(t *testing.T, k *Reloader, client *tls.Config) (seen tls.ConnectionSta
 	}
 	defer raw.Close()
 	c := tls.Client(raw, client)
-	if there = c.Handshake(); there == nil {
-		_, there = io.ReadFull(c, make([]byte, 1)) // with TLS 1.3 a refusal comes after the handshake
+	if clientErr = c.Handshake(); clientErr == nil {
+		_, clientErr = io.ReadFull(c, make([]byte, 1)) // with TLS 1.3 a refusal comes after the handshake
 	}
 	raw.Close()
-	return c.ConnectionState(), <-ended, there
+	return c.ConnectionState(), <-ended, clientErr
 }
 
-func reloader(t *testing.T, o Options, log io.Writer) *Reloader {
+func mustNewReloader(t *testing.T, o Options, log io.Writer) *Reloader {
 	t.Helper()
 	k, err := NewReloader(o, slog.New(slog.NewTextHandler(log, nil)))
 	if err != nil {
@@ -108,11 +108,11 @@ func reloader(t *testing.T, o Options, log io.Writer) *Reloader {
 	return k
 }
 
-func TestOnlySafeVersionsAndCiphersAreSpoken(t *testing.T) {
-	f := newFiles(t)
-	k := reloader(t, f.server, io.Discard)
+func TestInsecureVersionsAndCiphersRejected(t *testing.T) {
+	f := newTestPKI(t)
+	k := mustNewReloader(t, f.server, io.Discard)
 	for _, tt := range []struct {
-		what    string
+		name    string
 		version uint16
 		cipher  uint16
 		ok      bool
@@ -129,31 +129,31 @@ func TestOnlySafeVersionsAndCiphersAreSpoken(t *testing.T) {
 		if tt.cipher != 0 {
 			c.CipherSuites = []uint16{tt.cipher}
 		}
-		if _, _, err := meet(t, k, c); (err == nil) != tt.ok {
-			t.Errorf("%s: got %v, want it to be spoken: %v", tt.what, err, tt.ok)
+		if _, _, err := handshake(t, k, c); (err == nil) != tt.ok {
+			t.Errorf("%s: got %v, want it to be spoken: %v", tt.name, err, tt.ok)
 		}
 	}
 }
 
-func TestClientsAreAskedForCertificatesAsConfigured(t *testing.T) {
-	f, other := newFiles(t), newFiles(t)
-	known, stranger := f.issue(t, "known"), other.issue(t, "stranger")
+func TestClientCertificateVerification(t *testing.T) {
+	f, other := newTestPKI(t), newTestPKI(t)
+	trusted, untrusted := f.issue(t, "known"), other.issue(t, "stranger")
 	for _, tt := range []struct {
-		what            string
+		name            string
 		verify, require bool
-		shows           []Pair
+		pairs           []Pair
 		ok              bool
 	}{
 		{"none is wanted, none is shown", false, false, nil, true},
 		{"one is welcome, none is shown", true, false, nil, true},
-		{"one is welcome, a stranger's is shown", true, false, []Pair{stranger}, false},
+		{"one is welcome, a stranger's is shown", true, false, []Pair{untrusted}, false},
 		{"one is needed, none is shown", true, true, nil, false},
-		{"one is needed, a stranger's is shown", true, true, []Pair{stranger}, false},
-		{"one is needed, and shown", true, true, []Pair{known}, true},
+		{"one is needed, a stranger's is shown", true, true, []Pair{untrusted}, false},
+		{"one is needed, and shown", true, true, []Pair{trusted}, true},
 	} {
 		o := f.server
-		o.CAFile, o.Verify, o.Require = f.name("ca.pem"), tt.verify, tt.require
-		client := f.client(t, tt.shows...)
+		o.CAFile, o.Verify, o.Require = f.path("ca.pem"), tt.verify, tt.require
+		client := f.client(t, tt.pairs...)
 		// A client sends what the server's authorities vouch for, unless it has no choice.
 		client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			if len(client.Certificates) == 0 {
@@ -161,19 +161,19 @@ func TestClientsAreAskedForCertificatesAsConfigured(t *testing.T) {
 			}
 			return &client.Certificates[0], nil
 		}
-		if _, err, _ := meet(t, reloader(t, o, io.Discard), client); (err == nil) != tt.ok {
-			t.Errorf("%s: got %v, want it to pass: %v", tt.what, err, tt.ok)
+		if _, err, _ := handshake(t, mustNewReloader(t, o, io.Discard), client); (err == nil) != tt.ok {
+			t.Errorf("%s: got %v, want it to pass: %v", tt.name, err, tt.ok)
 		}
 	}
 }
 
-func TestNewFilesCountForNewConnections(t *testing.T) {
-	f := newFiles(t)
+func TestReloadAppliesToNewConnections(t *testing.T) {
+	f := newTestPKI(t)
 	var log bytes.Buffer
-	k := reloader(t, f.server, &log)
+	k := mustNewReloader(t, f.server, &log)
 	subject := func() string {
 		t.Helper()
-		s, _, err := meet(t, k, f.client(t))
+		s, _, err := handshake(t, k, f.client(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -207,15 +207,15 @@ func TestNewFilesCountForNewConnections(t *testing.T) {
 	}
 }
 
-func TestAClientGetsTheCertificateForTheHostThatItNames(t *testing.T) {
-	f := newFiles(t)
+func TestCertificateSelectedByServerName(t *testing.T) {
+	f := newTestPKI(t)
 	o := f.server
 	o.Pairs = append(o.Pairs, f.issue(t, "second", "second.example.com"))
-	k := reloader(t, o, io.Discard)
+	k := mustNewReloader(t, o, io.Discard)
 	for host, want := range map[string]string{"localhost": "CN=server", "second.example.com": "CN=second"} {
 		c := f.client(t)
 		c.ServerName = host
-		s, _, err := meet(t, k, c)
+		s, _, err := handshake(t, k, c)
 		if err != nil {
 			t.Fatalf("%s: %v", host, err)
 		}
@@ -225,10 +225,10 @@ func TestAClientGetsTheCertificateForTheHostThatItNames(t *testing.T) {
 	}
 }
 
-func TestWhatIsWrongWithFilesIsSaid(t *testing.T) {
-	f := newFiles(t)
+func TestNewReloaderErrors(t *testing.T) {
+	f := newTestPKI(t)
 	server := f.server.Pairs[0]
-	text := f.name("text")
+	text := f.path("text")
 	if err := os.WriteFile(text, []byte("hello"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -252,7 +252,7 @@ func TestWhatIsWrongWithFilesIsSaid(t *testing.T) {
 	}
 }
 
-func TestNamesOfCiphersAndVersionsAreThoseOfOpenSSLAndRabbitMQ(t *testing.T) {
+func TestParseCipherAndVersion(t *testing.T) {
 	for name, want := range map[string]uint16{
 		"ECDHE-RSA-AES256-GCM-SHA384":           tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
 		"TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384": tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,

@@ -13,13 +13,13 @@ func Show(s *tls.ConnectionState) (out api.ConnectionTLS) {
 	if s == nil {
 		return out
 	}
-	say := func(to **string, text string) { *to = &text }
-	say(&out.Protocol, strings.ToLower(strings.NewReplacer("TLS ", "tlsv").Replace(tls.VersionName(s.Version))))
+	set := func(to **string, text string) { *to = &text }
+	set(&out.Protocol, strings.ToLower(strings.NewReplacer("TLS ", "tlsv").Replace(tls.VersionName(s.Version))))
 	// TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, or TLS_AES_256_GCM_SHA384, whose keys are
 	// exchanged in one way alone.
 	name := strings.ToLower(strings.TrimPrefix(tls.CipherSuiteName(s.CipherSuite), "TLS_"))
-	exchange, cipher, apart := strings.Cut(name, "_with_")
-	if !apart {
+	exchange, cipher, found := strings.Cut(name, "_with_")
+	if !found {
 		exchange, cipher = "any", name
 	}
 	hash := "aead"
@@ -29,15 +29,15 @@ func Show(s *tls.ConnectionState) (out api.ConnectionTLS) {
 		}
 		cipher = cipher[:at]
 	}
-	say(&out.KeyExchange, exchange)
-	say(&out.Cipher, cipher)
-	say(&out.Hash, hash)
+	set(&out.KeyExchange, exchange)
+	set(&out.Cipher, cipher)
+	set(&out.Hash, hash)
 	if len(s.PeerCertificates) > 0 {
 		c := s.PeerCertificates[0]
-		say(&out.Subject, Subject(c))
-		say(&out.Issuer, Issuer(c))
-		say(&out.Validity, c.NotBefore.UTC().Format(time.RFC3339)+" - "+c.NotAfter.UTC().Format(time.RFC3339))
-		say(&out.Serial, c.SerialNumber.String())
+		set(&out.Subject, Subject(c))
+		set(&out.Issuer, Issuer(c))
+		set(&out.Validity, c.NotBefore.UTC().Format(time.RFC3339)+" - "+c.NotAfter.UTC().Format(time.RFC3339))
+		set(&out.Serial, c.SerialNumber.String())
 	}
 	return out
 }
