@@ -13,16 +13,16 @@ import (
 	"time"
 )
 
-// Authority signs certificates for a cluster that somebody tries out, and for tests.
+// Authority is a certificate authority for trial clusters and tests.
 type Authority struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-// validFor is how long its certificates last.
+// validFor is the lifetime of the certificates.
 const validFor = 365 * 24 * time.Hour
 
-// NewAuthority makes an authority that nobody else can sign for: its key is never written.
+// NewAuthority creates a self-signed authority. Its key is never written to disk.
 func NewAuthority(name string) (*Authority, error) {
 	a := &Authority{}
 	template := newTemplate(name)
@@ -32,7 +32,7 @@ func NewAuthority(name string) (*Authority, error) {
 	return a, err
 }
 
-// newTemplate is a certificate for a name, from an hour ago on: clocks differ.
+// newTemplate returns a certificate template for name. It is backdated by an hour to allow for clock skew.
 func newTemplate(name string) *x509.Certificate {
 	now := time.Now()
 	return &x509.Certificate{
@@ -41,7 +41,7 @@ func newTemplate(name string) *x509.Certificate {
 	}
 }
 
-// sign makes a key for a certificate, and signs that with another one's, or with its own.
+// sign generates a key for c and signs c with parentKey, or with the new key if parentKey is nil.
 func sign(c, parent *x509.Certificate, parentKey *ecdsa.PrivateKey) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -58,11 +58,11 @@ func sign(c, parent *x509.Certificate, parentKey *ecdsa.PrivateKey) (*x509.Certi
 	return c, key, err
 }
 
-// Write writes the authority's certificate, for those who are to trust it.
+// Write writes the authority's certificate to file.
 func (a *Authority) Write(file string) error { return writePEM(file, 0o644, "CERTIFICATE", a.cert.Raw) }
 
-// Issue writes a certificate for a name, and its key. With hosts it is for a server at these
-// names and addresses, and else for a client.
+// Issue writes a certificate for name and its key. It is a server certificate for the given host names and
+// addresses, or a client certificate if hosts is empty.
 func (a *Authority) Issue(name string, hosts []string, to Pair) error {
 	c := newTemplate(name)
 	c.KeyUsage, c.ExtKeyUsage = x509.KeyUsageDigitalSignature, []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}

@@ -18,13 +18,13 @@ func parseAuthorities(name string, text []byte) ([]*x509.Certificate, error) {
 	return all, nil
 }
 
-// completeChain appends the issuers of a certificate that is alone in its file, up to the root, as
-// RabbitMQ does. A file with several certificates is a chain that the operator chose.
+// completeChain appends the issuers of a certificate that is alone in its file, up to the root, as RabbitMQ
+// does. A file with several certificates is a chain that the operator chose.
 func completeChain(cert *tls.Certificate, authorities []*x509.Certificate) {
 	if len(cert.Certificate) > 1 {
 		return
 	}
-	unused := slices.Clone(authorities) // authorities that sign each other must not make a loop
+	unused := slices.Clone(authorities) // cross-signed authorities must not cause a loop
 	for last := cert.Leaf; !isIssuer(last, last); {
 		if last = findIssuer(last, unused); last == nil {
 			return
@@ -34,8 +34,8 @@ func completeChain(cert *tls.Certificate, authorities []*x509.Certificate) {
 	}
 }
 
-// findIssuer returns the first of candidates that signed c and is valid now, or else the first that
-// signed it, or nil. A renewed authority often stays in the file beside its expired certificate.
+// findIssuer returns the first currently valid candidate that signed c, or else the first that signed it, or
+// nil. A CA file often holds both the renewed and the expired certificate of an authority.
 func findIssuer(c *x509.Certificate, candidates []*x509.Certificate) (found *x509.Certificate) {
 	now := time.Now()
 	for _, candidate := range candidates {
@@ -50,7 +50,7 @@ func findIssuer(c *x509.Certificate, candidates []*x509.Certificate) (found *x50
 	return found
 }
 
-// isIssuer reports whether by signed c. Whether it was entitled to is for the peer to verify.
+// isIssuer reports whether parent signed c. The peer verifies whether it was entitled to.
 func isIssuer(parent, c *x509.Certificate) bool {
 	return bytes.Equal(c.RawIssuer, parent.RawSubject) && parent.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) == nil
 }

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// intermediate makes an authority that a signs.
+// intermediate returns a new authority signed by a.
 func intermediate(t *testing.T, a *Authority, name string) *Authority {
 	t.Helper()
 	c := newTemplate(name)
@@ -24,7 +24,7 @@ func intermediate(t *testing.T, a *Authority, name string) *Authority {
 	return &Authority{cert, key}
 }
 
-// resign is the certificate of a, signed by another authority and with another end.
+// resign returns the certificate of a with a different issuer and expiry time.
 func resign(t *testing.T, a, by *Authority, notAfter time.Time) *x509.Certificate {
 	t.Helper()
 	c := *a.cert
@@ -95,7 +95,7 @@ func TestListenerSendsOnlyItsOwnChain(t *testing.T) {
 	client := f.client(t, f.issue(t, "client"))
 	client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &client.Certificates[0], nil }
 	if _, err, _ := handshake(t, mustNewReloader(t, withIssuers, io.Discard), client); err == nil {
-		t.Error("an authority of IssuersFile let a client in")
+		t.Error("accepted a client certificate signed by an authority in IssuersFile")
 	}
 
 	writeCertificates(t, pair.CertFile, chain[:2]...)
@@ -128,6 +128,6 @@ func TestClientSendsItsChain(t *testing.T) {
 	}
 	f.server.CAFile, f.server.Verify, f.server.Require = f.path("ca.pem"), true, true
 	if _, server, client := handshake(t, mustNewReloader(t, f.server, io.Discard), config); server != nil || client != nil {
-		t.Errorf("a server that knows the root alone: %v; the client: %v", server, client)
+		t.Errorf("server trusting only the root: server error %v, client error %v", server, client)
 	}
 }

@@ -10,26 +10,25 @@ import (
 	"warren/internal/textfile"
 )
 
-// Client says what this node shows and trusts where it is itself the client, as of a server that
-// knows users.
+// Client configures TLS for this node's outgoing connections, such as those to an authentication server.
 type Client struct {
-	// Pair is shown to a server that asks for a certificate. Empty shows none.
+	// Pair is presented to a server that requests a certificate. If it is empty, none is presented.
 	Pair Pair
-	// CAFile has the authorities of the servers, and the issuers of Pair. Empty stands for those that
-	// this machine trusts.
+	// CAFile holds the servers' authorities and the issuers of Pair. If it is empty, the system roots are
+	// used.
 	CAFile string
-	// Anybody trusts every server, whatever its certificate says.
+	// SkipVerify disables the verification of the server's certificate.
 	Anybody bool
-	// ServerName is the name that the server's certificate has. Empty stands for the host that is
-	// connected to.
+	// ServerName is the name expected in the server's certificate. The default is the host that is dialed.
 	ServerName string
-	// Depth is how many certificates may stand between a server's and its authority's.
+	// Depth is the maximum number of intermediate certificates in a server's chain.
 	Depth int
-	// Versions and Ciphers are as for a listener.
+	// Versions and Ciphers are as in Options.
 	Versions, Ciphers []uint16
 }
 
-// Config reads the files. That of the node's own certificate is read again for each connection.
+// Config reads the files and returns the TLS configuration. The client certificate is reread for each
+// connection.
 func (c *Client) Config() (*tls.Config, error) {
 	out := &tls.Config{MinVersion: tls.VersionTLS12, CipherSuites: c.Ciphers, ServerName: c.ServerName, InsecureSkipVerify: c.Anybody}
 	if len(c.Versions) > 0 {
@@ -68,7 +67,7 @@ func (c *Client) readAuthorities() ([]*x509.Certificate, error) {
 	return parseAuthorities(c.CAFile, text)
 }
 
-// readChain reads the node's certificate and its issuers. A new certificate may have new issuers.
+// readChain reads the client certificate and its issuers. A new certificate may have new issuers.
 func (c *Client) readChain() (*tls.Certificate, error) {
 	cert, err := c.Pair.read()
 	if err != nil || c.CAFile == "" || len(cert.Certificate) > 1 {
@@ -79,7 +78,7 @@ func (c *Client) readChain() (*tls.Certificate, error) {
 	return cert, err
 }
 
-// read makes a certificate out of the files of p as they are now.
+// read loads the certificate and key from the files of p.
 func (p *Pair) read() (*tls.Certificate, error) {
 	cert, err := textfile.Read(p.CertFile, fileBytesMax)
 	if err != nil {
@@ -93,8 +92,7 @@ func (p *Pair) read() (*tls.Certificate, error) {
 	return &out, err
 }
 
-// checkDepth refuses a certificate if more than depth others stand between it and its authority, in
-// each of its chains.
+// checkDepth returns an error if every chain has more than depth intermediate certificates.
 func checkDepth(chains [][]*x509.Certificate, depth int) error {
 	if slices.ContainsFunc(chains, func(chain []*x509.Certificate) bool { return len(chain)-2 <= depth }) {
 		return nil

@@ -9,28 +9,28 @@ import (
 	"strings"
 )
 
-// Naming says which user a client's certificate stands for. The zero value takes its subject.
+// Naming selects the field of a client certificate that is the user name. The zero value uses the subject.
 type Naming struct {
 	From Part
-	// Index counts the names of kind Alternative from 0 on.
+	// Index is the zero-based position among the names of type Alternative.
 	Alternative Alternative
 	Index       int
 }
 
-// Part is a part of a certificate that can name a user, by RabbitMQ's word for it.
+// Part is a certificate field that can name a user. The values are RabbitMQ's.
 type Part string
 
-// The parts.
+// Supported values of Part.
 const (
 	DistinguishedName      Part = "distinguished_name"
 	CommonName             Part = "common_name"
 	SubjectAlternativeName Part = "subject_alternative_name"
 )
 
-// Alternative is a kind of subject alternative name, by RabbitMQ's word for it.
+// Alternative is a type of subject alternative name. The values are RabbitMQ's.
 type Alternative string
 
-// The kinds. RabbitMQ's other_name has no form that all agree on.
+// Supported values of Alternative. RabbitMQ's other_name is omitted because it has no standard format.
 const (
 	DNS   Alternative = "dns"
 	IP    Alternative = "ip"
@@ -38,7 +38,7 @@ const (
 	URI   Alternative = "uri"
 )
 
-// Of is the user that a certificate stands for.
+// UserName returns the user name in a certificate.
 func (n Naming) Of(c *x509.Certificate) (string, error) {
 	switch n.From {
 	case CommonName:
@@ -86,7 +86,7 @@ func (n Naming) alternativeNames(c *x509.Certificate) (all []string) {
 
 var oidCommonName = asn1.ObjectIdentifier{2, 5, 4, 3}
 
-// attributeNames are the short names of RFC 4514 and RabbitMQ.
+// attributeNames maps OIDs to the short names used by RFC 4514 and RabbitMQ.
 var attributeNames = map[string]string{
 	"2.5.4.3": "CN", "2.5.4.4": "SN", "2.5.4.5": "SERIALNUMBER", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.9": "STREET",
 	"2.5.4.10": "O", "2.5.4.11": "OU", "2.5.4.12": "TITLE", "2.5.4.42": "GIVENNAME", "2.5.4.43": "INITIALS",
@@ -94,10 +94,11 @@ var attributeNames = map[string]string{
 	"0.9.2342.19200300.100.1.25": "DC", "0.9.2342.19200300.100.1.1": "UID",
 }
 
-// Subject is whom a certificate is for, as RFC 4514 and RabbitMQ write it: CN=client,O=Example.
+// Subject returns a certificate's subject in the format of RFC 4514 and RabbitMQ, such as
+// CN=client,O=Example.
 func Subject(c *x509.Certificate) string { return formatDistinguishedName(c.RawSubject) }
 
-// Issuer is who has signed a certificate, in the same form.
+// Issuer returns a certificate's issuer in the same format as Subject.
 func Issuer(c *x509.Certificate) string { return formatDistinguishedName(c.RawIssuer) }
 
 func formatDistinguishedName(raw []byte) string {
@@ -120,8 +121,8 @@ func formatDistinguishedName(raw []byte) string {
 	return strings.Join(parts, ",")
 }
 
-// escape writes a value as in RFC 4514, section 2.4. Like RabbitMQ it shows what is not
-// printable ASCII by its bytes, as RFC 4514 allows.
+// escape escapes a value as in RFC 4514, section 2.4. Like RabbitMQ, it hex-encodes bytes that are not
+// printable ASCII, which RFC 4514 allows.
 func escape(v string) string {
 	var b strings.Builder
 	for i := range len(v) {

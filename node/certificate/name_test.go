@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// certWithSpecialChars is a certificate of a subject with characters that names have to quote.
+// certWithSpecialChars returns a certificate whose subject contains characters that must be escaped.
 func certWithSpecialChars(t *testing.T, f *testPKI) *x509.Certificate {
 	t.Helper()
 	c := newTemplate("ann, of #1")
@@ -50,7 +50,7 @@ func TestNamingSelectsUserName(t *testing.T) {
 		}
 	}
 	if got, err := (Naming{From: SubjectAlternativeName, Alternative: DNS, Index: 2}).Of(c); err == nil {
-		t.Errorf("a name that is not there: got %q", got)
+		t.Errorf("index out of range: got %q, want an error", got)
 	}
 }
 
@@ -64,7 +64,7 @@ func TestNamingRejectsEmptySubject(t *testing.T) {
 	}
 	for _, from := range []Part{"", DistinguishedName, CommonName} {
 		if got, err := (Naming{From: from}).Of(c); err == nil {
-			t.Errorf("by %q it names the user %q", from, got)
+			t.Errorf("from %q: got user %q, want an error", from, got)
 		}
 	}
 }
@@ -84,6 +84,6 @@ func TestSubjectMatchesOpenSSL(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	if got, want := strings.TrimSuffix(strings.TrimPrefix(string(out), "subject="), "\n"), Subject(c); got != want {
-		t.Errorf("openssl has %s, and we have %s", got, want)
+		t.Errorf("openssl prints %s, but Subject returns %s", got, want)
 	}
 }

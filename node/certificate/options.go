@@ -1,6 +1,6 @@
-// Package certificate has what a listener for TLS shows and asks for: it reads certificates, keys
-// and authorities from files, again whenever these change, and tells whom a client's certificate
-// names. It knows no listener and no protocol above TLS.
+// Package certificate provides the TLS configuration of listeners and outgoing connections. It loads
+// certificates, keys and authorities from files, reloads them when the files change, and extracts the user
+// name from a client certificate. It does not know listeners or the protocols above TLS.
 package certificate
 
 import (
@@ -11,33 +11,34 @@ import (
 	"strings"
 )
 
-// Options say what one listener speaks. The zero value is a listener without TLS.
+// Options configures TLS for one listener. The zero value disables TLS.
 type Options struct {
-	// Pairs are the listener's certificates. A client that names a host gets the first one
-	// for that host, and others the first of all.
+	// Pairs are the listener's certificates. A client that sends a server name gets the first certificate
+	// that matches it. Other clients get the first certificate.
 	Pairs []Pair
-	// CAFile has the authorities whose clients are let in, and the issuers of Pairs, in PEM.
+	// CAFile holds the trusted client authorities and the issuers of Pairs, in PEM format.
 	CAFile string
-	// IssuersFile has more issuers of Pairs. It lets no client in.
+	// IssuersFile holds further issuers of Pairs. They are not trusted for client certificates.
 	IssuersFile string
-	// Verify asks clients for a certificate; one that CAFile does not vouch for is refused.
-	// Require also refuses those that have none.
+	// Verify requests a client certificate and rejects one that CAFile does not validate. Require also
+	// rejects clients without a certificate.
 	Verify, Require bool
-	// Depth is how many certificates may stand between a client's and its authority's.
+	// Depth is the maximum number of intermediate certificates in a client's chain.
 	Depth int
-	// Versions are those of TLS that are spoken. None stands for all from 1.2 on.
+	// Versions are the enabled TLS versions. The default is 1.2 and later.
 	Versions []uint16
-	// Ciphers are those for TLS 1.2; 1.3 has none to choose. None stands for the usual ones.
+	// Ciphers are the cipher suites for TLS 1.2; those of TLS 1.3 are not configurable. The default is
+	// defaultCipherSuites.
 	Ciphers []uint16
 }
 
-// Pair is a certificate in a PEM file, with those between it and its authority, and its key.
+// Pair names the PEM files of a certificate, with its intermediates, and of its key.
 type Pair struct{ CertFile, KeyFile, Password string }
 
-// On reports whether there is anything to serve TLS with.
+// Enabled reports whether a certificate is configured.
 func (o *Options) On() bool { return len(o.Pairs) > 0 }
 
-// Validate reports what is wrong with o, before any file is read.
+// Validate checks o without reading any file.
 func (o *Options) Validate() error {
 	if !o.On() {
 		return errors.New("no certificate is configured: set certfile and keyfile, as in ssl_options.certfile = FILE")
@@ -56,14 +57,14 @@ func (o *Options) Validate() error {
 	return nil
 }
 
-// versions are the ones that can be spoken, by RabbitMQ's names. Older ones can be broken.
+// versions maps RabbitMQ's names to the supported TLS versions. Older versions are insecure.
 var versions = map[string]uint16{"tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.VersionTLS13}
 
-// ErrNotSpoken says that there is something of TLS, and not here: nearly always because it can
-// be broken.
+// ErrUnsupported is returned for an unsupported TLS version or cipher suite, which is nearly always an
+// insecure one.
 var ErrNotSpoken = errors.New("is not supported")
 
-// ParseVersion takes a version by RabbitMQ's name, such as tlsv1.3.
+// ParseVersion parses RabbitMQ's name for a TLS version, such as tlsv1.3.
 func ParseVersion(name string) (uint16, error) {
 	if v, ok := versions[name]; ok {
 		return v, nil
@@ -74,8 +75,8 @@ func ParseVersion(name string) (uint16, error) {
 	return 0, fmt.Errorf("%q is neither tlsv1.2 nor tlsv1.3", name)
 }
 
-// defaultCipherSuites are the ciphers of TLS 1.2 that are offered if nobody says: those with forward
-// secrecy and authenticated encryption.
+// defaultCipherSuites returns the TLS 1.2 cipher suites that have forward secrecy and authenticated
+// encryption.
 func defaultCipherSuites() []uint16 {
 	var out []uint16
 	for _, c := range tls.CipherSuites() {
@@ -86,9 +87,8 @@ func defaultCipherSuites() []uint16 {
 	return out
 }
 
-// ParseCipher takes a cipher by OpenSSL's name, such as ECDHE-RSA-AES256-GCM-SHA384, or by the
-// official one, such as TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384. Lists of ciphers in manuals have
-// many that are not spoken here.
+// ParseCipher parses a cipher suite's OpenSSL name, such as ECDHE-RSA-AES256-GCM-SHA384, or its IANA name,
+// such as TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384. The lists in common manuals include many unsupported suites.
 func ParseCipher(name string) (uint16, error) {
 	wanted := cipherKey(name)
 	for _, c := range tls.CipherSuites() {
@@ -99,7 +99,7 @@ func ParseCipher(name string) (uint16, error) {
 	return 0, fmt.Errorf("%s %w", name, ErrNotSpoken)
 }
 
-// cipherKey is what both names of a cipher have in common.
+// cipherKey normalizes a cipher suite's name, so that its OpenSSL and IANA names are equal.
 func cipherKey(name string) string {
 	return strings.NewReplacer("TLS_", "", "_WITH_", "", "_CBC_", "", "_", "", "-", "", "POLY1305_SHA256", "POLY1305").Replace(strings.ToUpper(name))
 }

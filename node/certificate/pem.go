@@ -12,7 +12,7 @@ import (
 	"github.com/youmark/pkcs8"
 )
 
-// parse makes a certificate out of what is in the files of p.
+// parse builds a certificate from the contents of the files of p.
 func (p *Pair) parse(cert, key []byte) (tls.Certificate, error) {
 	chain, err := parseCertificates(cert)
 	if err != nil {
@@ -33,7 +33,7 @@ func (p *Pair) parse(cert, key []byte) (tls.Certificate, error) {
 	return out, nil
 }
 
-// parseCertificates takes the certificates out of a PEM file; there is at least one.
+// parseCertificates returns the certificates in a PEM file. It fails if there is none.
 func parseCertificates(b []byte) (all []*x509.Certificate, err error) {
 	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "CERTIFICATE" {
@@ -51,11 +51,11 @@ func parseCertificates(b []byte) (all []*x509.Certificate, err error) {
 	return all, nil
 }
 
-// parseKey takes the private key out of a PEM file, in any of the forms that OpenSSL writes.
+// parseKey returns the private key in a PEM file, in any format that OpenSSL writes.
 func parseKey(b []byte, password string) (crypto.Signer, error) {
 	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
 		if !strings.HasSuffix(block.Type, "PRIVATE KEY") {
-			continue // OpenSSL writes parameters of curves before a key
+			continue // OpenSSL writes curve parameters before a key
 		}
 		der, err := decrypt(block, password)
 		if err != nil {
@@ -66,9 +66,9 @@ func parseKey(b []byte, password string) (crypto.Signer, error) {
 	return nil, errors.New("the file contains no private key; it must be in PEM format, with a line such as -----BEGIN PRIVATE KEY-----")
 }
 
-// decrypt is the plain key of a block.
+// decrypt returns the unencrypted key in a PEM block.
 func decrypt(block *pem.Block, password string) ([]byte, error) {
-	//lint:ignore SA1019 OpenSSL 1 has written such files, and whoever could change one could replace it
+	//lint:ignore SA1019 OpenSSL 1 writes such files, and an attacker who can modify one can also replace it
 	legacy := x509.IsEncryptedPEMBlock(block)
 	if !legacy && block.Type != "ENCRYPTED PRIVATE KEY" {
 		return block.Bytes, nil

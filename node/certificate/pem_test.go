@@ -35,7 +35,7 @@ func TestParseOpenSSLKeyFormats(t *testing.T) {
 		for password, want := range map[string]string{"": "set its password", "wrong": "cannot be decrypted"} {
 			o.Pairs[0].Password = password
 			if _, err := o.load(nil); err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("%s, and %q is set: got %v", name, password, err)
+				t.Errorf("%s, password %q: got %v", name, password, err)
 			}
 		}
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// pollInterval is how soon new files count.
+	// pollInterval is how often the files are checked for changes.
 	pollInterval = 30 * time.Second
 	fileBytesMax = 1 << 20
 )
@@ -28,17 +28,17 @@ type Reloader struct {
 	current atomic.Pointer[loadedConfig]
 
 	mu      sync.Mutex // held while files are read
-	lastErr string     // what was last said to be wrong with them; guarded by mu
+	lastErr string     // the last logged reload error; guarded by mu
 }
 
-// loadedConfig is what was in the files at one moment. It never changes.
+// loadedConfig is an immutable snapshot of the files and the configuration built from them.
 type loadedConfig struct {
 	files  [][]byte
 	config *tls.Config
 	certs  []api.Certificate
 }
 
-// NewReloader reads the files of o for the first time.
+// NewReloader validates o and loads its files.
 func NewReloader(o Options, log *slog.Logger) (*Reloader, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func NewReloader(o Options, log *slog.Logger) (*Reloader, error) {
 	return r, r.Reload()
 }
 
-// Config is for the listener. What the files have is looked up for each connection.
+// Config returns the listener's TLS configuration. Each connection uses the most recently loaded files.
 func (r *Reloader) Config() *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12,
@@ -55,25 +55,25 @@ func (r *Reloader) Config() *tls.Config {
 	}
 }
 
-// Certificates are those that the listener shows, and those of the authorities of its clients.
+// Certificates returns the listener's certificates and those of its client authorities.
 func (r *Reloader) Certificates() []api.Certificate { return r.current.Load().certs }
 
-// Watch looks for new files until ctx ends. Connections that are there go on as they are.
+// Watch reloads changed files until ctx is done. Existing connections are not affected.
 func (r *Reloader) Watch(ctx context.Context) {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ticker.C:
-			_ = r.Reload() // it has said so
+			_ = r.Reload() // Reload logs the error
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// Reload reads the files again. What it cannot use changes nothing, is an error, and is logged
-// once.
+// Reload rereads the files. If they are unusable, it keeps the previous configuration, logs the error once
+// and returns it.
 func (r *Reloader) Reload() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -97,7 +97,7 @@ func (r *Reloader) Reload() error {
 	return nil
 }
 
-// load reads all files. It returns old if these are as they were.
+// load reads all files. It returns old if they are unchanged.
 func (o *Options) load(old *loadedConfig) (*loadedConfig, error) {
 	names := make([]string, 0, 2*len(o.Pairs)+2)
 	for _, p := range o.Pairs {
@@ -121,7 +121,7 @@ func (o *Options) load(old *loadedConfig) (*loadedConfig, error) {
 	l.config = &tls.Config{
 		MinVersion:   tls.VersionTLS12,
 		CipherSuites: o.Ciphers,
-		// Frames are written many at a time, so that large records cost nobody time.
+		// Frames are written in batches, so large records add no latency.
 		DynamicRecordSizingDisabled: true,
 	}
 	if len(o.Ciphers) == 0 {
@@ -153,7 +153,8 @@ func (o *Options) load(old *loadedConfig) (*loadedConfig, error) {
 	return l, nil
 }
 
-// configureClientAuth has l ask clients for certificates, if o does.
+// configureClientAuth lists the authorities in l and, if o.Verify is set, enables client certificate
+// verification.
 func (o *Options) configureClientAuth(l *loadedConfig, authorities []*x509.Certificate) {
 	pool := x509.NewCertPool()
 	for _, c := range authorities {
@@ -167,8 +168,8 @@ func (o *Options) configureClientAuth(l *loadedConfig, authorities []*x509.Certi
 	if o.Require {
 		l.config.ClientAuth = tls.RequireAndVerifyClientCert
 	}
-	// A session that is resumed shows no certificate again: who was let in before the
-	// authorities changed would be let in after it, too.
+	// A resumed session presents no certificate, so a client that was accepted before the authorities changed
+	// would still be accepted afterwards.
 	l.config.SessionTicketsDisabled = true
 	l.config.VerifyConnection = func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {

@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-// testPKI are an authority's, a server's and a client's, in a folder of their own.
+// testPKI is an authority with its server and client certificates in a temporary directory.
 type testPKI struct {
 	*Authority
 	dir    string
@@ -27,7 +27,7 @@ func (f *testPKI) pair(name string) Pair {
 	return Pair{CertFile: f.path(name + ".pem"), KeyFile: f.path(name + ".key")}
 }
 
-// issue makes a certificate, for a server if there are hosts.
+// issue writes a certificate, which is for a server if hosts is not empty.
 func (f *testPKI) issue(t *testing.T, name string, hosts ...string) Pair {
 	t.Helper()
 	p := f.pair(name)
@@ -51,7 +51,7 @@ func newTestPKI(t *testing.T) *testPKI {
 	return f
 }
 
-// client trusts the authority, and shows a certificate if it is given a pair.
+// client returns a configuration that trusts the authority and presents the given certificates.
 func (f *testPKI) client(t *testing.T, pairs ...Pair) *tls.Config {
 	t.Helper()
 	c := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost"}
@@ -66,7 +66,7 @@ func (f *testPKI) client(t *testing.T, pairs ...Pair) *tls.Config {
 	return c
 }
 
-// handshake has a client and a server shake hands, and returns what each got of it.
+// handshake runs a TLS handshake and returns the client's connection state and the errors of both sides.
 func handshake(t *testing.T, k *Reloader, client *tls.Config) (state tls.ConnectionState, serverErr, clientErr error) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -93,7 +93,7 @@ func handshake(t *testing.T, k *Reloader, client *tls.Config) (state tls.Connect
 	defer raw.Close()
 	c := tls.Client(raw, client)
 	if clientErr = c.Handshake(); clientErr == nil {
-		_, clientErr = io.ReadFull(c, make([]byte, 1)) // with TLS 1.3 a refusal comes after the handshake
+		_, clientErr = io.ReadFull(c, make([]byte, 1)) // with TLS 1.3 a rejection arrives after the handshake
 	}
 	raw.Close()
 	return c.ConnectionState(), <-ended, clientErr
@@ -130,7 +130,7 @@ func TestInsecureVersionsAndCiphersRejected(t *testing.T) {
 			c.CipherSuites = []uint16{tt.cipher}
 		}
 		if _, _, err := handshake(t, k, c); (err == nil) != tt.ok {
-			t.Errorf("%s: got %v, want it to be spoken: %v", tt.name, err, tt.ok)
+			t.Errorf("%s: got %v, want success = %v", tt.name, err, tt.ok)
 		}
 	}
 }
@@ -144,17 +144,18 @@ func TestClientCertificateVerification(t *testing.T) {
 		pairs           []Pair
 		ok              bool
 	}{
-		{"none is wanted, none is shown", false, false, nil, true},
-		{"one is welcome, none is shown", true, false, nil, true},
-		{"one is welcome, a stranger's is shown", true, false, []Pair{untrusted}, false},
-		{"one is needed, none is shown", true, true, nil, false},
-		{"one is needed, a stranger's is shown", true, true, []Pair{untrusted}, false},
-		{"one is needed, and shown", true, true, []Pair{trusted}, true},
+		{"not requested, none sent", false, false, nil, true},
+		{"optional, none sent", true, false, nil, true},
+		{"optional, untrusted sent", true, false, []Pair{untrusted}, false},
+		{"required, none sent", true, true, nil, false},
+		{"required, untrusted sent", true, true, []Pair{untrusted}, false},
+		{"required, trusted sent", true, true, []Pair{trusted}, true},
 	} {
 		o := f.server
 		o.CAFile, o.Verify, o.Require = f.path("ca.pem"), tt.verify, tt.require
 		client := f.client(t, tt.pairs...)
-		// A client sends what the server's authorities vouch for, unless it has no choice.
+		// By default a client sends only a certificate from one of the server's authorities. Force it to send
+		// its own.
 		client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			if len(client.Certificates) == 0 {
 				return &tls.Certificate{}, nil
@@ -162,7 +163,7 @@ func TestClientCertificateVerification(t *testing.T) {
 			return &client.Certificates[0], nil
 		}
 		if _, err, _ := handshake(t, mustNewReloader(t, o, io.Discard), client); (err == nil) != tt.ok {
-			t.Errorf("%s: got %v, want it to pass: %v", tt.name, err, tt.ok)
+			t.Errorf("%s: got %v, want success = %v", tt.name, err, tt.ok)
 		}
 	}
 }
@@ -196,14 +197,14 @@ func TestReloadAppliesToNewConnections(t *testing.T) {
 	}
 	for range 2 {
 		if err := k.Reload(); err == nil {
-			t.Error("a broken key is no error")
+			t.Error("Reload with a corrupt key succeeded")
 		}
 	}
 	if got := subject(); got != "CN=next" {
 		t.Errorf("with a broken key: got %s", got)
 	}
 	if got := strings.Count(log.String(), "level=WARN"); got != 1 {
-		t.Errorf("the broken key is told %d times:\n%s", got, log.String())
+		t.Errorf("corrupt key logged %d times, want 1:\n%s", got, log.String())
 	}
 }
 
@@ -264,7 +265,7 @@ func TestParseCipherAndVersion(t *testing.T) {
 		}
 	}
 	if _, err := ParseCipher("DHE-RSA-AES128-SHA"); !errors.Is(err, ErrNotSpoken) {
-		t.Errorf("a cipher that is not there: got %v", err)
+		t.Errorf("unsupported cipher: got %v", err)
 	}
 	if _, err := ParseVersion("tlsv1.1"); !errors.Is(err, ErrNotSpoken) {
 		t.Errorf("tlsv1.1: got %v", err)

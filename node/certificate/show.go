@@ -8,15 +8,16 @@ import (
 	"warren/management/api"
 )
 
-// Show is what TLS has agreed on with a client, as operators see it; s is nil in the clear.
+// DescribeConnection returns a connection's negotiated TLS parameters for operators. s is nil for a plaintext
+// connection.
 func Show(s *tls.ConnectionState) (out api.ConnectionTLS) {
 	if s == nil {
 		return out
 	}
 	set := func(to **string, text string) { *to = &text }
 	set(&out.Protocol, strings.ToLower(strings.NewReplacer("TLS ", "tlsv").Replace(tls.VersionName(s.Version))))
-	// TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, or TLS_AES_256_GCM_SHA384, whose keys are
-	// exchanged in one way alone.
+	// The name has the form TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, or TLS_AES_256_GCM_SHA384 for suites that
+	// do not specify a key exchange.
 	name := strings.ToLower(strings.TrimPrefix(tls.CipherSuiteName(s.CipherSuite), "TLS_"))
 	exchange, cipher, found := strings.Cut(name, "_with_")
 	if !found {
