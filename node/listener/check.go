@@ -17,43 +17,43 @@ const privilegedPorts = 1024
 
 // Check reports why the ports of places could not be opened in their order, without listening at
 // any. A port that another process has is no error: that process may be the node itself.
-func Check(ctx context.Context, places []Place) error {
+func Check(ctx context.Context, endpoints []Place) error {
 	type bound struct {
 		*Place
-		at netip.AddrPort
+		addr netip.AddrPort
 	}
 	var all []bound
-	for i := range places {
-		p := &places[i]
+	for i := range endpoints {
+		p := &endpoints[i]
 		if p.TLS != nil {
 			if _, err := certificate.NewReloader(*p.TLS, slog.New(slog.DiscardHandler)); err != nil {
-				return p.failed(fmt.Errorf("TLS: %w", err))
+				return p.listenError(fmt.Errorf("TLS: %w", err))
 			}
 		}
 		if p.Network != nil {
 			continue
 		}
-		at, err := locate(ctx, p.Address)
+		addr, err := resolveBindAddr(ctx, p.Address)
 		if err != nil {
-			return p.failed(err)
+			return p.listenError(err)
 		}
 		for _, other := range all {
-			if p.Use != Metrics && overlap(at, other.at) { // Open does without a taken port for metrics
-				return p.failed(fmt.Errorf("the listener for %s on %s uses the same port: choose another one", other.Use, other.Address))
+			if p.Use != Metrics && addrsConflict(addr, other.addr) { // Open does without a taken port for metrics
+				return p.listenError(fmt.Errorf("the listener for %s on %s uses the same port: choose another one", other.Use, other.Address))
 			}
 		}
-		all = append(all, bound{p, at})
+		all = append(all, bound{p, addr})
 	}
 	return nil
 }
 
-func (p *Place) failed(err error) error {
+func (p *Place) listenError(err error) error {
 	return fmt.Errorf("cannot listen for %s on %s: %w", p.Use, p.Address, err)
 }
 
-// locate returns the address that a listener would have, if this process may bind to it. Only the
+// resolveBindAddr returns the address that a listener would have, if this process may bind to it. Only the
 // system knows that, so it is asked with a UDP socket, which accepts no client and sends nothing.
-func locate(ctx context.Context, address string) (netip.AddrPort, error) {
+func resolveBindAddr(ctx context.Context, address string) (netip.AddrPort, error) {
 	host, text, err := net.SplitHostPort(address)
 	if err != nil {
 		return netip.AddrPort{}, err
@@ -79,9 +79,9 @@ func locate(ctx context.Context, address string) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(probe.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap(), uint16(port)), nil
 }
 
-// overlap reports whether two listeners exclude each other. A listener on all interfaces has both
+// addrsConflict reports whether two listeners exclude each other. A listener on all interfaces has both
 // IP versions, and only Linux refuses one on a single interface beside it.
-func overlap(a, b netip.AddrPort) bool {
+func addrsConflict(a, b netip.AddrPort) bool {
 	if a.Port() != b.Port() || a.Port() == 0 {
 		return false
 	}

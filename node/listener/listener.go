@@ -91,9 +91,9 @@ type Set struct {
 // is for metrics, which are with the rest of HTTP too. Those for clients refuse them until
 // Admit: a node may wait for its cluster for a long time, and who tries several nodes must not
 // hang on this one meanwhile.
-func Open(places []Place, log *slog.Logger) (*Set, error) {
+func Open(endpoints []Place, log *slog.Logger) (*Set, error) {
 	s := &Set{}
-	for _, p := range places {
+	for _, p := range endpoints {
 		err := s.open(p, log)
 		if p.Use == Metrics && PortTaken(err) {
 			log.Warn("the metrics port is in use by another process; metrics remain available on the HTTP port", "address", p.Address)
@@ -107,7 +107,7 @@ func Open(places []Place, log *slog.Logger) (*Set, error) {
 		if PortTaken(err) {
 			hint = " (is another node or broker running? choose another port)"
 		}
-		return nil, fmt.Errorf("%w%s", p.failed(err), hint)
+		return nil, fmt.Errorf("%w%s", p.listenError(err), hint)
 	}
 	return s, nil
 }
@@ -131,7 +131,7 @@ func (s *Set) open(p Place, log *slog.Logger) error {
 	s.all = append(s.all, l)
 	plain := l.Listener
 	if p.Proxied {
-		l.Listener = behindProxy{plain}
+		l.Listener = proxyListener{plain}
 	}
 	if _, port, _ := net.SplitHostPort(p.Address); !p.Use.ForClients() || port == "0" || p.Network != nil {
 		return nil // a port that the system chose is lost when its socket does not listen
@@ -179,25 +179,25 @@ func (s *Set) Close() {
 
 // WatchCertificates looks for new files until ctx ends.
 func (s *Set) WatchCertificates(ctx context.Context) {
-	var watching sync.WaitGroup
-	defer watching.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	for _, l := range s.all {
 		if l.reloader != nil {
-			watching.Go(func() { l.reloader.Watch(ctx) })
+			wg.Go(func() { l.reloader.Watch(ctx) })
 		}
 	}
 }
 
 // ReloadCertificates takes new files now. Where these cannot be used, the old ones still count.
 func (s *Set) ReloadCertificates() error {
-	var failed []error
+	var errs []error
 	for _, l := range s.all {
 		if l.reloader == nil {
 			continue
 		}
 		if err := l.reloader.Reload(); err != nil {
-			failed = append(failed, fmt.Errorf("%s on %s: %w", l.Use, l.Address, err))
+			errs = append(errs, fmt.Errorf("%s on %s: %w", l.Use, l.Address, err))
 		}
 	}
-	return errors.Join(failed...)
+	return errors.Join(errs...)
 }

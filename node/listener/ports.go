@@ -31,26 +31,26 @@ func Recognize(ctx context.Context, addr string) string {
 	if _, err := io.WriteString(c, "HEAD / HTTP/1.0\r\n\r\n"); err != nil {
 		return ""
 	}
-	answer := make([]byte, 4)
-	if _, err := io.ReadFull(c, answer); err != nil {
+	reply := make([]byte, 4)
+	if _, err := io.ReadFull(c, reply); err != nil {
 		return ""
 	}
-	switch string(answer) {
+	switch string(reply) {
 	case "AMQP":
-		return wrongPort(addr, "AMQP", ClusterPortOffset)
+		return wrongPortHint(addr, "AMQP", ClusterPortOffset)
 	case "HTTP":
-		return wrongPort(addr, "HTTP", ClusterPortOffset-HTTPPortOffset)
+		return wrongPortHint(addr, "HTTP", ClusterPortOffset-HTTPPortOffset)
 	}
 	return ""
 }
 
-// wrongPort names the cluster port of a node whose ports are laid out as usual.
-func wrongPort(addr, protocol string, below int) string {
+// wrongPortHint names the cluster port of a node whose ports are laid out as usual.
+func wrongPortHint(addr, protocol string, offset int) string {
 	text := fmt.Sprintf("%s is an %s port, but nodes join through the cluster port", addr, protocol)
 	host, port, err := net.SplitHostPort(addr)
 	n, perr := strconv.Atoi(port)
-	if err != nil || perr != nil || n+below > 65535 {
+	if err != nil || perr != nil || n+offset > 65535 {
 		return text
 	}
-	return text + ": try " + net.JoinHostPort(host, strconv.Itoa(n+below))
+	return text + ": try " + net.JoinHostPort(host, strconv.Itoa(n+offset))
 }

@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-func TestTheClusterPortIsNamedAsPortsAreLaidOut(t *testing.T) {
+func TestWrongPortHint(t *testing.T) {
 	for got, want := range map[string]string{
-		wrongPort("a:5672", "AMQP", ClusterPortOffset):                     "try a:25672",
-		wrongPort("[::1]:15672", "HTTP", ClusterPortOffset-HTTPPortOffset): "try [::1]:25672",
-		wrongPort("a:60000", "AMQP", ClusterPortOffset):                    "nodes join through the cluster port",
+		wrongPortHint("a:5672", "AMQP", ClusterPortOffset):                     "try a:25672",
+		wrongPortHint("[::1]:15672", "HTTP", ClusterPortOffset-HTTPPortOffset): "try [::1]:25672",
+		wrongPortHint("a:60000", "AMQP", ClusterPortOffset):                    "nodes join through the cluster port",
 	} {
 		if !strings.HasSuffix(got, want) {
 			t.Errorf("got %q, want %q at its end", got, want)
@@ -20,7 +20,7 @@ func TestTheClusterPortIsNamedAsPortsAreLaidOut(t *testing.T) {
 	}
 }
 
-func TestAServerThatSaysNothingIsNotWaitedForLong(t *testing.T) {
+func TestDiagnoseWrongPortTimesOut(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -14,7 +14,7 @@ const backlog = 4096
 // refuse makes a listener refuse connections and keep its port, until admit. Linux
 // ends the listening of a socket that is shut down for reading, and leaves it bound.
 func refuse(ln net.Listener) (admit func() error, err error) {
-	err = onSocket(ln, func(fd int) error {
+	err = withSocketFD(ln, func(fd int) error {
 		// Without SO_REUSEADDR nobody else can bind the port meanwhile.
 		if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 0); err != nil {
 			return err
@@ -22,7 +22,7 @@ func refuse(ln net.Listener) (admit func() error, err error) {
 		return unix.Shutdown(fd, unix.SHUT_RD)
 	})
 	return func() error {
-		return onSocket(ln, func(fd int) error {
+		return withSocketFD(ln, func(fd int) error {
 			if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1); err != nil {
 				return err
 			}
@@ -31,7 +31,7 @@ func refuse(ln net.Listener) (admit func() error, err error) {
 	}, err
 }
 
-func onSocket(ln net.Listener, do func(fd int) error) error {
+func withSocketFD(ln net.Listener, fn func(fd int) error) error {
 	t, ok := ln.(*net.TCPListener)
 	if !ok {
 		return errors.New("not a TCP listener")
@@ -40,9 +40,9 @@ func onSocket(ln net.Listener, do func(fd int) error) error {
 	if err != nil {
 		return err
 	}
-	var failed error
-	if err := raw.Control(func(fd uintptr) { failed = do(int(fd)) }); err != nil {
+	var fnErr error
+	if err := raw.Control(func(fd uintptr) { fnErr = fn(int(fd)) }); err != nil {
 		return err
 	}
-	return failed
+	return fnErr
 }
