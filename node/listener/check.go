@@ -12,11 +12,11 @@ import (
 	"warren/node/certificate"
 )
 
-// privilegedPorts are those below it, which may need a permission.
+// privilegedPorts is the bound below which binding a port may require privileges.
 const privilegedPorts = 1024
 
-// Check reports why the ports of places could not be opened in their order, without listening at
-// any. A port that another process has is no error: that process may be the node itself.
+// Check returns the error that opening the endpoints in order would cause, without listening on any. A port
+// that is in use is not an error, because the node itself may be using it.
 func Check(ctx context.Context, endpoints []Place) error {
 	type bound struct {
 		*Place
@@ -38,7 +38,7 @@ func Check(ctx context.Context, endpoints []Place) error {
 			return p.listenError(err)
 		}
 		for _, other := range all {
-			if p.Use != Metrics && addrsConflict(addr, other.addr) { // Open does without a taken port for metrics
+			if p.Use != Metrics && addrsConflict(addr, other.addr) { // Open tolerates a metrics port that is in use
 				return p.listenError(fmt.Errorf("the listener for %s on %s uses the same port: choose another one", other.Use, other.Address))
 			}
 		}
@@ -52,7 +52,7 @@ func (p *Place) listenError(err error) error {
 }
 
 // resolveBindAddr returns the address that a listener would have, if this process may bind to it. Only the
-// system knows that, so it is asked with a UDP socket, which accepts no client and sends nothing.
+// operating system knows that, so it probes with a UDP socket, which accepts no client and sends nothing.
 func resolveBindAddr(ctx context.Context, address string) (netip.AddrPort, error) {
 	host, text, err := net.SplitHostPort(address)
 	if err != nil {
@@ -79,8 +79,8 @@ func resolveBindAddr(ctx context.Context, address string) (netip.AddrPort, error
 	return netip.AddrPortFrom(probe.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap(), uint16(port)), nil
 }
 
-// addrsConflict reports whether two listeners exclude each other. A listener on all interfaces has both
-// IP versions, and only Linux refuses one on a single interface beside it.
+// addrsConflict reports whether two listeners cannot both be bound. A wildcard listener covers both IP
+// versions, and only Linux rejects a listener on a single interface alongside it.
 func addrsConflict(a, b netip.AddrPort) bool {
 	if a.Port() != b.Port() || a.Port() == 0 {
 		return false

@@ -4,7 +4,7 @@ import (
 	"warren/management/api"
 )
 
-// HTTPOptions say how a node serves HTTP. The zero value of each field is its default.
+// HTTPOptions configures a node's HTTP listeners. The zero value of each field selects its default.
 type HTTPOptions struct {
 	// PathPrefix, Origins, PreflightSeconds and BodyBytesMax are for all management ports, and
 	// MetricsPath for all metrics ports; see api.HTTPPort.
@@ -12,7 +12,7 @@ type HTTPOptions struct {
 	Origins                 []string
 	PreflightSeconds        *int
 	BodyBytesMax            int
-	// These have the other options of each port. The public port has those of Management.
+	// These hold the remaining options of each port. The public port uses those of Management.
 	Management, ManagementTLS, Metrics, MetricsTLS api.HTTPPort
 }
 

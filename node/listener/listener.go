@@ -1,5 +1,5 @@
-// Package listener has the ports at which a node serves: it opens them all before anything else
-// is done, and keeps the certificates of those that speak TLS. It knows no protocol above that.
+// Package listener manages a node's listening ports. It opens all of them at the beginning of startup and
+// reloads the certificates of the TLS listeners. It does not know the protocols above TLS.
 package listener
 
 import (
@@ -17,10 +17,10 @@ import (
 	"warren/node/certificate"
 )
 
-// Use is what a port is for, as errors name it.
+// Use is the purpose of a port. Its value appears in error messages.
 type Use string
 
-// The uses.
+// Values of Use.
 const (
 	AMQP       Use = "AMQP"
 	STOMP      Use = "STOMP"
@@ -31,7 +31,7 @@ const (
 	PublicHTTP Use = "public HTTP"
 	Metrics    Use = "metrics"
 	Profiles   Use = "profiles"
-	Cluster    Use = "other nodes" // for Check alone: the cluster opens its own port
+	Cluster    Use = "other nodes" // only for Check: the cluster opens its own port
 )
 
 // ForClients reports whether a port serves a messaging protocol.
@@ -39,14 +39,14 @@ func (u Use) ForClients() bool {
 	return !slices.Contains([]Use{HTTP, PublicHTTP, Metrics, Profiles, Cluster}, u)
 }
 
-// Place is an address to listen at.
+// Endpoint describes an address to listen on.
 type Place struct {
 	Use     Use
 	Address string
-	TLS     *certificate.Options // nil in the clear
-	Proxied bool                 // behind a proxy that sends PROXY headers, below TLS
-	HTTP    api.HTTPPort         // of a port for HTTP
-	Network Network              // nil is the operating system's; another one has to refuse clients itself until Admit
+	TLS     *certificate.Options // nil for plaintext
+	Proxied bool                 // connections start with a PROXY header, before TLS
+	HTTP    api.HTTPPort         // options of an HTTP port
+	Network Network              // nil selects the operating system's; any other must itself refuse clients until Admit
 }
 
 // Network opens ports.
@@ -58,11 +58,11 @@ type Network interface {
 type Listener struct {
 	Place
 	net.Listener
-	reloader *certificate.Reloader // nil in the clear
+	reloader *certificate.Reloader // nil for plaintext
 }
 
-// Secure speaks TLS on what comes from ln, if the port is for that. ln may be the Listener
-// itself, or one that lets less through.
+// Secure wraps ln in TLS if this is a TLS port. ln may be the Listener itself or a wrapper that limits its
+// connections.
 func (l *Listener) Secure(ln net.Listener) net.Listener {
 	if l.reloader == nil {
 		return ln
@@ -70,10 +70,10 @@ func (l *Listener) Secure(ln net.Listener) net.Listener {
 	return tls.NewListener(ln, l.reloader.Config())
 }
 
-// HTTPOptions say how the port serves HTTP.
+// HTTPOptions returns the port's HTTP options.
 func (l *Listener) HTTPOptions() api.HTTPPort { return l.HTTP }
 
-// Certificates are those of a port for TLS.
+// Certificates returns the certificates of a TLS port, or nil.
 func (l *Listener) Certificates() []api.Certificate {
 	if l.reloader == nil {
 		return nil
@@ -81,16 +81,16 @@ func (l *Listener) Certificates() []api.Certificate {
 	return l.reloader.Certificates()
 }
 
-// Set is all that a node listens at.
+// Set is the set of a node's listeners.
 type Set struct {
 	all        []*Listener
-	admissions []func() error // one for each that refuses clients
+	admissions []func() error // one for each listener that is refusing clients
 }
 
-// Open opens ports. One that is taken ends the start at once, with nothing changed, unless it
-// is for metrics, which are with the rest of HTTP too. Those for clients refuse them until
-// Admit: a node may wait for its cluster for a long time, and who tries several nodes must not
-// hang on this one meanwhile.
+// Open opens the endpoints. If a port is in use it fails immediately and leaves nothing open, except for a
+// metrics port, because the management port serves metrics too. Client ports refuse connections until Admit:
+// a node may wait a long time for its cluster, and a client that tries several nodes must not hang on this
+// one.
 func Open(endpoints []Place, log *slog.Logger) (*Set, error) {
 	s := &Set{}
 	for _, p := range endpoints {
@@ -134,20 +134,20 @@ func (s *Set) open(p Place, log *slog.Logger) error {
 		l.Listener = proxyListener{plain}
 	}
 	if _, port, _ := net.SplitHostPort(p.Address); !p.Use.ForClients() || port == "0" || p.Network != nil {
-		return nil // a port that the system chose is lost when its socket does not listen
+		return nil // an ephemeral port is released when its socket stops listening
 	}
 	admit, err := refuse(plain)
 	s.admissions = append(s.admissions, admit)
 	return err
 }
 
-// PortTaken reports whether an error of a listener says that another one has its port.
+// PortTaken reports whether err means that the address is already in use.
 func PortTaken(err error) bool {
 	const onWindows = syscall.Errno(10048) // WSAEADDRINUSE
 	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, onWindows)
 }
 
-// Admit lets clients in.
+// Admit makes the client ports accept connections.
 func (s *Set) Admit() error {
 	for _, admit := range s.admissions {
 		if err := admit(); err != nil {
@@ -158,7 +158,7 @@ func (s *Set) Admit() error {
 	return nil
 }
 
-// For returns the ports for a use, those in the clear first.
+// For returns the listeners for a use, plaintext ones first.
 func (s *Set) For(u Use) (all []*Listener) {
 	for _, secure := range []bool{false, true} {
 		for _, l := range s.all {
@@ -177,7 +177,7 @@ func (s *Set) Close() {
 	}
 }
 
-// WatchCertificates looks for new files until ctx ends.
+// WatchCertificates reloads changed certificate files until ctx is done.
 func (s *Set) WatchCertificates(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -188,7 +188,8 @@ func (s *Set) WatchCertificates(ctx context.Context) {
 	}
 }
 
-// ReloadCertificates takes new files now. Where these cannot be used, the old ones still count.
+// ReloadCertificates reloads the certificate files immediately. A listener whose new files are unusable keeps
+// the old ones.
 func (s *Set) ReloadCertificates() error {
 	var errs []error
 	for _, l := range s.all {

@@ -8,18 +8,16 @@ import (
 	"strconv"
 )
 
-// Where the ports of a node are, above its AMQP port: as with RabbitMQ's 5672,
-// 15672 and 25672.
+// Offsets of a node's other ports from its AMQP port. They match RabbitMQ's 5672, 15672 and 25672.
 const (
 	HTTPPortOffset    = 10000
 	MetricsPortOffset = 10020
 	ClusterPortOffset = 20000
 )
 
-// Recognize looks whether an AMQP or an HTTP port listens at an address that was
-// given as a cluster port, and says which port was probably meant. A request of HTTP
-// is enough for both: a server of AMQP answers whatever is no header of its protocol
-// with the header that it speaks (AMQP 0-9-1 §4.2.2).
+// DiagnoseWrongPort checks whether an address given as a cluster port is an AMQP or HTTP port, and if so
+// returns a hint with the port that was probably meant. One HTTP request detects both, because an AMQP server
+// responds to an invalid protocol header with its own header (AMQP 0-9-1 §4.2.2).
 func Recognize(ctx context.Context, addr string) string {
 	var d net.Dialer
 	c, err := d.DialContext(ctx, "tcp", addr)
@@ -44,7 +42,7 @@ func Recognize(ctx context.Context, addr string) string {
 	return ""
 }
 
-// wrongPortHint names the cluster port of a node whose ports are laid out as usual.
+// wrongPortHint returns a message that suggests the cluster port, assuming the default port offsets.
 func wrongPortHint(addr, protocol string, offset int) string {
 	text := fmt.Sprintf("%s is an %s port, but nodes join through the cluster port", addr, protocol)
 	host, port, err := net.SplitHostPort(addr)

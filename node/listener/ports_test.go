@@ -15,7 +15,7 @@ func TestWrongPortHint(t *testing.T) {
 		wrongPortHint("a:60000", "AMQP", ClusterPortOffset):                    "nodes join through the cluster port",
 	} {
 		if !strings.HasSuffix(got, want) {
-			t.Errorf("got %q, want %q at its end", got, want)
+			t.Errorf("got %q, want suffix %q", got, want)
 		}
 	}
 }

@@ -10,12 +10,12 @@ import (
 	"github.com/pires/go-proxyproto"
 )
 
-// proxyListener is a port whose clients come through a proxy. It begins each connection with a
-// header that names the client (HAProxy's PROXY protocol, version 1 or 2).
+// proxyListener accepts connections from a proxy. Each connection starts with a header that identifies the
+// client (HAProxy's PROXY protocol, version 1 or 2).
 type proxyListener struct{ net.Listener }
 
-// Accept does not wait for the header: that is up to who reads from the connection, or asks for
-// its addresses, and to the deadline that it has set before.
+// Accept does not wait for the header. The first call to Read or to an address method reads it, subject to
+// the deadline that the caller has set.
 func (l proxyListener) Accept() (net.Conn, error) {
 	nc, err := l.Listener.Accept()
 	if err != nil {
@@ -24,23 +24,23 @@ func (l proxyListener) Accept() (net.Conn, error) {
 	return &proxyConn{Conn: nc}, nil
 }
 
-// proxyConn is a connection whose addresses are the client's, as the header has them.
+// proxyConn is a connection that reports the addresses from its PROXY header.
 type proxyConn struct {
-	net.Conn // the proxy's
+	net.Conn // the connection from the proxy
 	once     sync.Once
 	header   *proxyproto.Header
 	err      error
-	buffered *bufio.Reader // what came with the header; nil once it has been read
+	buffered *bufio.Reader // bytes received with the header; nil once they are consumed
 }
 
-// headerBytes is enough for the first version, which has to come at once. The second is read in
-// pieces.
+// headerBytes is large enough for a version 1 header, which must arrive in one read. A version 2 header is
+// read in pieces.
 const headerBytes = 256
 
 func (c *proxyConn) readHeader() {
 	c.once.Do(func() {
 		c.buffered = bufio.NewReaderSize(c.Conn, headerBytes)
-		if _, c.err = c.buffered.Peek(1); c.err != nil { // a client that is gone again, for one
+		if _, c.err = c.buffered.Peek(1); c.err != nil { // for example, the client has already disconnected
 			return
 		}
 		h, err := proxyproto.Read(c.buffered)
@@ -49,7 +49,7 @@ func (c *proxyConn) readHeader() {
 			c.err = errors.New("the client sent no PROXY header, but this port requires one (proxy_protocol)")
 		case err != nil:
 			c.err = fmt.Errorf("PROXY header: %w", err)
-		case h.Command.IsLocal(): // the proxy itself, to see whether the port is there
+		case h.Command.IsLocal(): // the proxy's own health check
 		default:
 			if c.err = checkClientAddr(h.SourceAddr, c.Conn.RemoteAddr()); c.err == nil {
 				c.header = h
@@ -58,7 +58,7 @@ func (c *proxyConn) readHeader() {
 	})
 }
 
-// checkClientAddr refuses clients that would pass for local ones and come from another machine.
+// checkClientAddr rejects a non-TCP client address, and a loopback client address reported by a remote proxy.
 func checkClientAddr(client, proxy net.Addr) error {
 	c, ok := client.(*net.TCPAddr)
 	if !ok {
@@ -70,7 +70,7 @@ func checkClientAddr(client, proxy net.Addr) error {
 	return nil
 }
 
-// Read returns what comes after the header.
+// Read reads the data after the header.
 func (c *proxyConn) Read(b []byte) (int, error) {
 	if c.readHeader(); c.err != nil {
 		return 0, c.err
@@ -84,7 +84,7 @@ func (c *proxyConn) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
-// RemoteAddr is the client's address; the proxy's if there is no good header.
+// RemoteAddr returns the client's address, or the proxy's if there is no valid header.
 func (c *proxyConn) RemoteAddr() net.Addr {
 	if c.readHeader(); c.header == nil {
 		return c.Conn.RemoteAddr()
@@ -92,7 +92,7 @@ func (c *proxyConn) RemoteAddr() net.Addr {
 	return c.header.SourceAddr
 }
 
-// LocalAddr is where the client has connected to.
+// LocalAddr returns the address that the client connected to.
 func (c *proxyConn) LocalAddr() net.Addr {
 	if c.readHeader(); c.header == nil {
 		return c.Conn.LocalAddr()
@@ -100,10 +100,10 @@ func (c *proxyConn) LocalAddr() net.Addr {
 	return c.header.DestinationAddr
 }
 
-// NetConn is the connection below, as that of a tls.Conn.
+// NetConn returns the underlying connection, like tls.Conn.NetConn.
 func (c *proxyConn) NetConn() net.Conn { return c.Conn }
 
-// CloseWrite lets the peer read the last bytes.
+// CloseWrite half-closes the connection, so that the peer can read the remaining bytes.
 func (c *proxyConn) CloseWrite() error {
 	if t, ok := c.Conn.(*net.TCPConn); ok {
 		return t.CloseWrite()

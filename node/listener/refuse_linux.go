@@ -7,15 +7,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// backlog is how many clients may wait to be accepted; the kernel takes the
-// lower of this and net.core.somaxconn.
+// backlog is the length of the accept queue. The kernel caps it at net.core.somaxconn.
 const backlog = 4096
 
-// refuse makes a listener refuse connections and keep its port, until admit. Linux
-// ends the listening of a socket that is shut down for reading, and leaves it bound.
+// refuse makes a listener refuse connections but keep its port until admit is called. On Linux, a socket that
+// is shut down for reading stops listening and stays bound.
 func refuse(ln net.Listener) (admit func() error, err error) {
 	err = withSocketFD(ln, func(fd int) error {
-		// Without SO_REUSEADDR nobody else can bind the port meanwhile.
+		// Without SO_REUSEADDR no other socket can bind the port meanwhile.
 		if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 0); err != nil {
 			return err
 		}

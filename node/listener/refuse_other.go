@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// refuse ends every connection to a listener at once, until admit: a port that is kept
-// without listening is for Linux alone.
+// refuse closes every connection to a listener immediately, until admit is called. Only Linux can keep a port
+// bound without listening.
 func refuse(ln net.Listener) (admit func() error, err error) {
 	t, ok := ln.(*net.TCPListener)
 	if !ok {
@@ -20,7 +20,7 @@ func refuse(ln net.Listener) (admit func() error, err error) {
 		defer close(ended)
 		for {
 			c, err := t.Accept()
-			if err != nil { // it is closed, or clients are to be let in
+			if err != nil { // the listener is closed, or admit was called
 				return
 			}
 			c.Close()
