@@ -24,11 +24,11 @@ type Rotation struct {
 // $M1D0 or $MLD0, where L is the last day. The empty one has no times.
 type Schedule string
 
-var scheduleForm = regexp.MustCompile(`^\$(?:W([0-6])|M([1-9]|[12][0-9]|3[01]|[lL]))?(?:D([01]?[0-9]|2[0-3]))?(?:H([0-5]?[0-9]))?$`)
+var schedulePattern = regexp.MustCompile(`^\$(?:W([0-6])|M([1-9]|[12][0-9]|3[01]|[lL]))?(?:D([01]?[0-9]|2[0-3]))?(?:H([0-5]?[0-9]))?$`)
 
 // ParseSchedule checks the notation.
 func ParseSchedule(text string) (Schedule, error) {
-	if text != "" && (text == "$" || !scheduleForm.MatchString(text)) {
+	if text != "" && (text == "$" || !schedulePattern.MatchString(text)) {
 		return "", fmt.Errorf("%q is not a time like $D0 (daily at midnight), $H30, $W0D23 or $M1D0", text)
 	}
 	return Schedule(text), nil
@@ -36,7 +36,7 @@ func ParseSchedule(text string) (Schedule, error) {
 
 // next returns the first time of the schedule after t; zero if there is none.
 func (s Schedule) next(t time.Time) time.Time {
-	found := scheduleForm.FindStringSubmatch(string(s))
+	found := schedulePattern.FindStringSubmatch(string(s))
 	if found == nil {
 		return time.Time{}
 	}
@@ -95,10 +95,10 @@ func (f *File) open() error {
 // Write appends lines, after a rotation if one is due. If the rotation fails, the file grows on until the
 // next one is due.
 func (f *File) Write(lines []byte) (int, error) {
-	var failed error
+	var rotateErr error
 	if f.rotation.Bytes > 0 && f.bytes >= f.rotation.Bytes || !f.due.IsZero() && !f.now().Before(f.due) {
 		_ = f.file.Close() // Windows renames no open file; each line was written at once
-		failed = f.archive()
+		rotateErr = f.archive()
 		if err := f.open(); err != nil { // the rotation stays due, so the next Write tries again
 			return 0, err
 		}
@@ -106,7 +106,7 @@ func (f *File) Write(lines []byte) (int, error) {
 	}
 	n, err := f.file.Write(lines)
 	f.bytes += int64(n)
-	return n, errors.Join(failed, err)
+	return n, errors.Join(rotateErr, err)
 }
 
 // Close closes the file, and waits for the compression of the last one.

@@ -47,19 +47,19 @@ func NewHandler(level *slog.LevelVar) *Handler {
 func (h *Handler) Configure(level slog.Level, o Options, console, file io.Writer) {
 	r := &routing{level: level, categories: o.Categories}
 	if console != nil {
-		r.outputs = append(r.outputs, output{level, formatter(console, o.ConsoleJSON)})
+		r.outputs = append(r.outputs, output{level, newFormatter(console, o.ConsoleJSON)})
 	}
 	if file != nil {
 		fileLevel := level
 		if o.FileLevel != nil {
 			fileLevel = *o.FileLevel
 		}
-		r.outputs = append(r.outputs, output{fileLevel, formatter(file, o.FileJSON)})
+		r.outputs = append(r.outputs, output{fileLevel, newFormatter(file, o.FileJSON)})
 	}
 	h.shared.routing.Store(r)
 }
 
-func formatter(w io.Writer, json bool) slog.Handler {
+func newFormatter(w io.Writer, json bool) slog.Handler {
 	if !json {
 		return slog.NewTextHandler(w, nil)
 	}
@@ -94,12 +94,12 @@ func (h *Handler) Handle(ctx context.Context, record slog.Record) (err error) {
 	overridden := h.shared.level.Level() != r.level
 	category := h.category
 	record.Attrs(func(a slog.Attr) bool { category = categoryWith(category, a.Key); return true })
-	least, filtered := r.categories[category]
+	minLevel, filtered := r.categories[category]
 	if !filtered {
-		least, filtered = r.categories[Default]
+		minLevel, filtered = r.categories[Default]
 	}
 	for _, o := range r.outputs {
-		if overridden || record.Level >= o.level && (!filtered || record.Level >= least) {
+		if overridden || record.Level >= o.level && (!filtered || record.Level >= minLevel) {
 			err = errors.Join(err, h.derive(o.format).Handle(ctx, record))
 		}
 	}

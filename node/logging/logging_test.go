@@ -38,7 +38,7 @@ func TestRecordsAreFilteredByOutputAndCategory(t *testing.T) {
 	}
 }
 
-func TestJSONHasRabbitMQsFields(t *testing.T) {
+func TestJSONFieldsMatchRabbitMQ(t *testing.T) {
 	var console strings.Builder
 	h := NewHandler(new(slog.LevelVar))
 	h.Configure(slog.LevelInfo, Options{ConsoleJSON: true}, &console, nil)
@@ -50,7 +50,7 @@ func TestJSONHasRabbitMQsFields(t *testing.T) {
 	}
 }
 
-func TestASchedulesNextTime(t *testing.T) {
+func TestScheduleNext(t *testing.T) {
 	thursday := time.Date(2024, 2, 15, 10, 30, 0, 0, time.UTC)
 	for text, want := range map[string]string{
 		"$H30": "02-15 11:30", "$H45": "02-15 10:45", "$D0": "02-16 00:00", "$D23H5": "02-15 23:05",
@@ -68,7 +68,7 @@ func TestASchedulesNextTime(t *testing.T) {
 	}
 }
 
-func TestAFileRotates(t *testing.T) {
+func TestFileRotation(t *testing.T) {
 	for name, c := range map[string]struct {
 		rotation Rotation
 		want     map[string]string
@@ -97,19 +97,19 @@ func TestAFileRotates(t *testing.T) {
 		if err := f.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if got := contents(t, dir); !reflect.DeepEqual(got, c.want) {
+		if got := readLogFiles(t, dir); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
 }
 
-func contents(t *testing.T, dir string) map[string]string {
+func readLogFiles(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		b, err := os.ReadFile(filepath.Join(dir, e.Name()))
-		if z, notZipped := gzip.NewReader(strings.NewReader(string(b))); notZipped == nil {
+		if z, gzipErr := gzip.NewReader(strings.NewReader(string(b))); gzipErr == nil {
 			b, err = io.ReadAll(z)
 		}
 		if err != nil {
