@@ -12,21 +12,21 @@ import (
 	"time"
 )
 
-// Rotation says when a log file is begun anew. The zero value never rotates.
+// Rotation configures when a log file is rotated. The zero value never rotates.
 type Rotation struct {
-	Bytes    int64    // the size at which it is rotated; 0 is any size
-	Schedule Schedule // the times at which it is rotated
-	Count    int      // how many earlier files are kept, as FILE.0 for the newest, FILE.1 and so on
-	Compress bool     // keeps them as FILE.0.gz
+	Bytes    int64    // size at which the file is rotated; 0 for no limit
+	Schedule Schedule // times at which the file is rotated
+	Count    int      // number of old files to keep: FILE.0 is the newest, then FILE.1 and so on
+	Compress bool     // keep old files as FILE.0.gz and so on
 }
 
-// Schedule is a time in each hour, day, week or month, in the notation of newsyslog: $H30, $D0, $W0D23,
-// $M1D0 or $MLD0, where L is the last day. The empty one has no times.
+// Schedule is an hourly, daily, weekly or monthly time in newsyslog notation: $H30, $D0, $W0D23, $M1D0 or
+// $MLD0, where L is the last day of the month. The empty Schedule never fires.
 type Schedule string
 
 var schedulePattern = regexp.MustCompile(`^\$(?:W([0-6])|M([1-9]|[12][0-9]|3[01]|[lL]))?(?:D([01]?[0-9]|2[0-3]))?(?:H([0-5]?[0-9]))?$`)
 
-// ParseSchedule checks the notation.
+// ParseSchedule validates text and returns it as a Schedule.
 func ParseSchedule(text string) (Schedule, error) {
 	if text != "" && (text == "$" || !schedulePattern.MatchString(text)) {
 		return "", fmt.Errorf("%q is not a time like $D0 (daily at midnight), $H30, $W0D23 or $M1D0", text)
@@ -63,12 +63,12 @@ type File struct {
 
 	file  *os.File
 	bytes int64
-	due   time.Time // zero if no time is
+	due   time.Time // next scheduled rotation; zero if there is none
 
 	compressing sync.WaitGroup
 }
 
-// Open opens a file to append to. Only a regular file is rotated, and not a link such as /dev/stdout.
+// Open opens a file for appending. Only a regular file is rotated, not a symlink such as /dev/stdout.
 func Open(path string, r Rotation) (*File, error) {
 	f := &File{path: path, rotation: r, now: time.Now}
 	if err := f.open(); err != nil {
@@ -77,7 +77,7 @@ func Open(path string, r Rotation) (*File, error) {
 	return f, nil
 }
 
-// open replaces the open file by the one at the path.
+// open opens the file at f.path and makes it the current file.
 func (f *File) open() error {
 	file, err := os.OpenFile(f.path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
 	if err != nil {
@@ -92,12 +92,12 @@ func (f *File) open() error {
 	return nil
 }
 
-// Write appends lines, after a rotation if one is due. If the rotation fails, the file grows on until the
-// next one is due.
+// Write appends lines, after rotating the file if that is due. If the rotation fails, the file keeps growing
+// until the next one is due.
 func (f *File) Write(lines []byte) (int, error) {
 	var rotateErr error
 	if f.rotation.Bytes > 0 && f.bytes >= f.rotation.Bytes || !f.due.IsZero() && !f.now().Before(f.due) {
-		_ = f.file.Close() // Windows renames no open file; each line was written at once
+		_ = f.file.Close() // Windows cannot rename an open file; writes are unbuffered
 		rotateErr = f.archive()
 		if err := f.open(); err != nil { // the rotation stays due, so the next Write tries again
 			return 0, err
@@ -115,7 +115,7 @@ func (f *File) Close() error {
 	return f.file.Close()
 }
 
-// archive moves the file out of the way, and drops the oldest one beyond Count.
+// archive renames the current file and discards the oldest file beyond Count.
 func (f *File) archive() error {
 	f.compressing.Wait()
 	if info, err := os.Stat(f.path); err != nil || info.Size() == 0 {
@@ -141,7 +141,7 @@ func (f *File) archive() error {
 	if !f.rotation.Compress {
 		return os.Rename(f.path, name(0))
 	}
-	// Compressing takes too long for a goroutine that logs.
+	// Compress in the background, so as not to block the goroutine that is logging.
 	plain := f.path + ".0"
 	if err := os.Rename(f.path, plain); err != nil {
 		return err
@@ -151,7 +151,7 @@ func (f *File) archive() error {
 	return nil
 }
 
-// compress replaces a file by a compressed one.
+// compress replaces the file from with a gzipped copy named to.
 func compress(from, to string) error {
 	in, err := os.Open(from)
 	if err != nil {

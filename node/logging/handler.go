@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 )
 
-// Handler writes records to a console and a file. Any goroutine may use it.
+// Handler writes records to a console and a file. It is safe for concurrent use.
 type Handler struct {
 	shared   *shared
 	category string
@@ -35,15 +35,15 @@ type output struct {
 	format slog.Handler
 }
 
-// NewHandler returns a Handler that writes nothing before Configure. While level differs from the
-// configured level of the console, an operator has set it, and it counts for all outputs and categories.
+// NewHandler returns a Handler that writes nothing until Configure is called. If level differs from the
+// configured console level, an operator has overridden it, and it applies to all outputs and categories.
 func NewHandler(level *slog.LevelVar) *Handler {
 	h := &Handler{shared: &shared{level: level}, derive: func(f slog.Handler) slog.Handler { return f }}
 	h.shared.routing.Store(&routing{})
 	return h
 }
 
-// Configure changes the outputs of h and of the handlers that derive from it. A nil writer is no output.
+// Configure changes the outputs of h and of the handlers derived from it. A nil writer disables that output.
 func (h *Handler) Configure(level slog.Level, o Options, console, file io.Writer) {
 	r := &routing{level: level, categories: o.Categories}
 	if console != nil {
@@ -67,7 +67,7 @@ func newFormatter(w io.Writer, json bool) slog.Handler {
 		if a.Value.Kind() == slog.KindDuration {
 			return slog.String(a.Key, a.Value.String())
 		}
-		if level, ok := a.Value.Any().(slog.Level); ok { // collectors know RabbitMQ's names
+		if level, ok := a.Value.Any().(slog.Level); ok { // log collectors expect RabbitMQ's level names
 			return slog.String(a.Key, strings.Replace(strings.ToLower(level.String()), "warn", "warning", 1))
 		}
 		return a
@@ -88,7 +88,7 @@ func (h *Handler) Enabled(_ context.Context, level slog.Level) bool {
 	return false
 }
 
-// Handle implements slog.Handler. An output that fails keeps the record from no other.
+// Handle implements slog.Handler. A failing output does not affect the others.
 func (h *Handler) Handle(ctx context.Context, record slog.Record) (err error) {
 	r := h.shared.routing.Load()
 	overridden := h.shared.level.Level() != r.level
@@ -106,7 +106,7 @@ func (h *Handler) Handle(ctx context.Context, record slog.Record) (err error) {
 	return err
 }
 
-// categoryWith returns the category of a record after one more of its attributes.
+// categoryWith returns a record's category after taking the attribute key into account.
 func categoryWith(category, key string) string {
 	switch {
 	case key == "chan":

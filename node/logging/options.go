@@ -4,7 +4,7 @@ package logging
 
 import "log/slog"
 
-// The categories of records. Default stands for the records whose category has no level.
+// Record categories. Default applies to records whose category has no level of its own.
 const (
 	Default    = "default"
 	Connection = "connection"
@@ -12,15 +12,16 @@ const (
 	Queue      = "queue"
 )
 
-// Options say how a log is written. The zero value writes text, to every output at the same level.
+// Options configures the log. The zero value writes text to every output at the same level.
 type Options struct {
 	// ConsoleJSON and FileJSON write a JSON object for each record.
 	ConsoleJSON, FileJSON bool
 	// Stdout makes standard output the console instead of standard error.
 	Stdout bool
-	// FileLevel is the least severe level in the file. Nil is that of the console.
+	// FileLevel is the minimum level for the file. Nil selects the console's level.
 	FileLevel *slog.Level
-	// Categories are the least severe levels by category. They filter in addition to those of the outputs.
+	// Categories holds the minimum level of each category. It applies in addition to the levels of the
+	// outputs.
 	Categories map[string]slog.Level
 	Rotation   Rotation
 }
