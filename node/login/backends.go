@@ -47,30 +47,30 @@ var _ auth.Uncached = internal{}
 // Backends is the chain of authentication backends that a configuration names.
 type Backends struct {
 	*auth.Guard
-	config *settings.Config
-	log    *slog.Logger
-	built  map[string]auth.Backend
-	own    *internal // see Attach
+	config   *settings.Config
+	log      *slog.Logger
+	built    map[string]auth.Backend
+	internal *internal // see Attach
 }
 
 // NewBackends builds the backends that c names.
 func NewBackends(c *settings.Config, log *slog.Logger) (*Backends, error) {
-	l := &Backends{config: c, log: log, own: &internal{}}
-	l.built = map[string]auth.Backend{settings.AuthInternal: l.own}
+	l := &Backends{config: c, log: log, internal: &internal{}}
+	l.built = map[string]auth.Backend{settings.AuthInternal: l.internal}
 	var chain auth.Chain
 	for _, s := range c.AuthSteps() {
-		step, err := l.step(s)
+		step, err := l.buildStep(s)
 		if err != nil {
 			return nil, err
 		}
 		chain = append(chain, step)
 	}
 	l.Guard = auth.NewGuard(chain)
-	l.Restrictions = l.own
+	l.Restrictions = l.internal
 	return l, nil
 }
 
-func (l *Backends) step(s settings.AuthStep) (auth.Step, error) {
+func (l *Backends) buildStep(s settings.AuthStep) (auth.Step, error) {
 	authn, err := l.backend(s.Authn)
 	authz, err2 := l.backend(s.Authz)
 	return auth.Step{Name: s.Authn, Authn: authn, Authz: authz}, errors.Join(err, err2)
@@ -94,14 +94,14 @@ func (l *Backends) build(name string) (auth.Backend, error) {
 	case settings.AuthOAuth:
 		return oauth.New(l.config.OAuth, l.log)
 	case settings.AuthHTTP:
-		secure, err := l.config.HTTPLogins.TLS.Config()
-		return web.New(l.config.HTTPLogins.Config, secure), err
+		tlsConfig, err := l.config.HTTPLogins.TLS.Config()
+		return web.New(l.config.HTTPLogins.Config, tlsConfig), err
 	case settings.AuthLDAP:
-		secure, err := l.config.LDAPLogins.TLS.Config()
-		return ldap.New(l.config.LDAPLogins.Config, secure, l.log), err
+		tlsConfig, err := l.config.LDAPLogins.TLS.Config()
+		return ldap.New(l.config.LDAPLogins.Config, tlsConfig, l.log), err
 	case settings.AuthCache:
 		c := &l.config.CachedLogins
-		step, err := l.step(c.Backend.Complete())
+		step, err := l.buildStep(c.Backend.Complete())
 		return auth.NewCache(step, c.TTL, c.Refusals), err
 	}
 	return nil, errors.New("unknown backend")
@@ -117,4 +117,4 @@ func (l *Backends) Close() {
 }
 
 // Attach gives the internal backend its broker. It must precede the first login.
-func (l *Backends) Attach(b *broker.Broker) { l.own.Broker = b }
+func (l *Backends) Attach(b *broker.Broker) { l.internal.Broker = b }

@@ -27,7 +27,7 @@ func (o *Operators) Login(ctx context.Context, c mq.Credentials) (mq.User, error
 	// During the import a user may exist without its topic permissions, or an exchange without its
 	// bindings. Without a metadata leader no import advances, and operators need to see why.
 	if g := o.Replicas.Get(groups.Metadata); g != nil && o.Importing() {
-		if _, _, led := g.Leader(); led {
+		if _, _, hasLeader := g.Leader(); hasLeader {
 			return mq.User{}, mq.Errorf(mq.InternalError, preload.NotLoaded)
 		}
 	}
@@ -56,14 +56,14 @@ func (o *Operators) SignIn() api.SignIn {
 }
 
 // LoginByCertificate logs in the user that a certificate names, if EXTERNAL is enabled.
-func (o *Operators) LoginByCertificate(ctx context.Context, shown *x509.Certificate, c mq.Credentials) (mq.User, error) {
+func (o *Operators) LoginByCertificate(ctx context.Context, cert *x509.Certificate, c mq.Credentials) (mq.User, error) {
 	c.Mechanism = "EXTERNAL"
-	now := o.Config()
-	if !slices.Contains(now.Mechanisms, c.Mechanism) {
+	config := o.Config()
+	if !slices.Contains(config.Mechanisms, c.Mechanism) {
 		return mq.User{}, mq.Errorf(mq.AccessRefused, "auth_mechanisms does not include EXTERNAL")
 	}
 	var err error
-	if c.User, err = now.Certificates.Of(shown); err != nil {
+	if c.User, err = config.Certificates.Of(cert); err != nil {
 		return mq.User{}, mq.Errorf(mq.AccessRefused, "%s", err)
 	}
 	return o.Login(ctx, c)
