@@ -19,10 +19,10 @@ import (
 	"warren/node/settings"
 )
 
-// internal are the cluster's own users.
+// internal is the backend for the users stored in the cluster's metadata.
 type internal struct{ *broker.Broker }
 
-// Authorize answers a user of the same name.
+// Authorize returns the internal user with the same name.
 func (i internal) Authorize(ctx context.Context, user mq.User, c mq.Credentials) (mq.User, error) {
 	return i.Broker.Login(ctx, mq.Credentials{Mechanism: "EXTERNAL", User: user.Name, Loopback: c.Loopback})
 }
@@ -44,7 +44,7 @@ func (internal) Uncached() {}
 
 var _ auth.Uncached = internal{}
 
-// Backends is the chain of authentication backends that a configuration names.
+// Backends is the configured chain of authentication backends.
 type Backends struct {
 	*auth.Guard
 	config   *settings.Config
@@ -53,7 +53,7 @@ type Backends struct {
 	internal *internal // see Attach
 }
 
-// NewBackends builds the backends that c names.
+// NewBackends builds the backends configured in c.
 func NewBackends(c *settings.Config, log *slog.Logger) (*Backends, error) {
 	l := &Backends{config: c, log: log, internal: &internal{}}
 	l.built = map[string]auth.Backend{settings.AuthInternal: l.internal}
@@ -76,7 +76,7 @@ func (l *Backends) buildStep(s settings.AuthStep) (auth.Step, error) {
 	return auth.Step{Name: s.Authn, Authn: authn, Authz: authz}, errors.Join(err, err2)
 }
 
-// backend returns the one of a name, and builds it once.
+// backend returns the named backend, building it on first use.
 func (l *Backends) backend(name string) (auth.Backend, error) {
 	if b, ok := l.built[name]; ok {
 		return b, nil
@@ -116,5 +116,5 @@ func (l *Backends) Close() {
 	}
 }
 
-// Attach gives the internal backend its broker. It must precede the first login.
+// Attach sets the broker of the internal backend. It must be called before the first login.
 func (l *Backends) Attach(b *broker.Broker) { l.internal.Broker = b }

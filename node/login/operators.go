@@ -21,11 +21,13 @@ type Operators struct {
 	Starting func() bool // true until the node serves clients or stops
 }
 
-// Login checks a name and a password. A move outlasts its request, so the user can repeat the login,
-// unless the metadata alone show whether the user still exists. Other protocols keep no password.
+// Login verifies a user name and password. A message move outlives its request, so the returned user can
+// repeat the login, unless the metadata alone shows whether the user still exists. Other protocols do not
+// retain the password.
 func (o *Operators) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
-	// During the import a user may exist without its topic permissions, or an exchange without its
-	// bindings. Without a metadata leader no import advances, and operators need to see why.
+	// During the import a user may exist without its topic permissions, or an exchange without its bindings.
+	// Without a metadata leader the import cannot proceed, and operators must be able to log in to find out
+	// why.
 	if g := o.Replicas.Get(groups.Metadata); g != nil && o.Importing() {
 		if _, _, hasLeader := g.Leader(); hasLeader {
 			return mq.User{}, mq.Errorf(mq.InternalError, preload.NotLoaded)
@@ -41,7 +43,7 @@ func (o *Operators) Login(ctx context.Context, c mq.Credentials) (mq.User, error
 // Importing reports whether the node has yet to load its definitions.
 func (o *Operators) Importing() bool { return o.Config().LoadDefinitions != "" && o.Starting() }
 
-// LoopbackUsers may log in only from this machine.
+// LoopbackUsers returns the users that may log in only from this machine.
 func (o *Operators) LoopbackUsers() []string { return o.Config().LoopbackUsers }
 
 // OwnUsers reports whether the internal backend both authenticates and authorizes users.
