@@ -7,11 +7,11 @@ import (
 	"testing"
 )
 
-func TestTheSmallestLimitOfAllControlGroupsCounts(t *testing.T) {
+func TestCgroupLimit(t *testing.T) {
 	const v2 = "30 23 0:26 ROOT MOUNT rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate"
 	const v1 = "36 32 0:33 ROOT MOUNT rw,relatime - cgroup cgroup rw,memory"
 	for _, c := range []struct {
-		what   string
+		name   string
 		mount  string // a line of mountinfo
 		root   string // what is mounted
 		groups string // of /proc/self/cgroup
@@ -34,7 +34,7 @@ func TestTheSmallestLimitOfAllControlGroupsCounts(t *testing.T) {
 		{"version 1, around it", v1, "/", "4:hugetlb,memory:/a/b/c", map[string]string{"a/b/c/memory.limit_in_bytes": "1000", "a/memory.limit_in_bytes": "500"}, 500},
 		{"no control groups", "23 1 8:1 / / rw - ext4 /dev/sda1 rw", "", "", nil, 0},
 	} {
-		t.Run(c.what, func(t *testing.T) {
+		t.Run(c.name, func(t *testing.T) {
 			proc, mount := t.TempDir(), filepath.Join(t.TempDir(), "control groups")
 			files := map[string]string{
 				filepath.Join(proc, "mountinfo"): strings.NewReplacer("ROOT", c.root, "MOUNT", strings.ReplaceAll(mount, " ", `\040`)).Replace(c.mount) + "\n",
@@ -51,7 +51,7 @@ func TestTheSmallestLimitOfAllControlGroupsCounts(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if got := groupLimit(proc); got != c.want {
+			if got := cgroupLimit(proc); got != c.want {
 				t.Errorf("the limit is %d, want %d", got, c.want)
 			}
 		})
