@@ -1,3 +1,3 @@
-// Package memory says how much memory a process may use, and how much it uses. It does not
-// know what for, or what follows when it runs short.
+// Package memory reports how much memory the process may use and how much it uses. It does not know what the
+// memory is used for or how a shortage is handled.
 package memory

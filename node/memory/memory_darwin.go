@@ -2,7 +2,7 @@ package memory
 
 import "golang.org/x/sys/unix"
 
-// Total is the memory of the machine; 0 if that is not known.
+// Total returns the machine's memory in bytes, or 0 if it is unknown.
 func Total() uint64 {
 	n, _ := unix.SysctlUint64("hw.memsize")
 	return n

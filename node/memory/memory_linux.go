@@ -8,16 +8,15 @@ import (
 	"strings"
 )
 
-// Total is what this process may use: the memory of the machine, or the
-// smallest limit of a control group that it is in; 0 if neither is known. Docker and
-// Kubernetes show a container its own group as the root, a systemd service sees all
-// those around its own, and each may have a limit.
+// Total returns the memory that this process may use: the machine's memory or the smallest limit of its
+// cgroups, or 0 if neither is known. Docker and Kubernetes present a container's cgroup as the root, whereas
+// a systemd service sees all its ancestors, each of which may have a limit.
 func Total() uint64 {
 	total, _ := readKilobytes("/proc/meminfo", "MemTotal:")
 	return minLimit(total, cgroupLimit("/proc/self"))
 }
 
-// minLimit is the smaller one of two limits, of which 0 is none.
+// minLimit returns the smaller of two limits, where 0 means no limit.
 func minLimit(a, b uint64) uint64 {
 	if a == 0 || b != 0 && b < a {
 		return b
@@ -25,8 +24,8 @@ func minLimit(a, b uint64) uint64 {
 	return a
 }
 
-// cgroupLimit is the smallest limit of memory of a process's control groups, of
-// version 1 or 2; 0 if there is none. proc is its folder in /proc.
+// cgroupLimit returns the smallest memory limit of a process's version 1 or version 2 cgroups, or 0 if there
+// is none. proc is the process's directory in /proc.
 func cgroupLimit(proc string) (smallest uint64) {
 	mounts, _ := os.ReadFile(path.Join(proc, "mountinfo"))
 	groups, _ := os.ReadFile(path.Join(proc, "cgroup"))
@@ -37,7 +36,7 @@ func cgroupLimit(proc string) (smallest uint64) {
 		}
 		for dir := m.cgroupDir(string(groups)); ; dir = path.Dir(dir) {
 			b, err := os.ReadFile(path.Join(dir, m.file))
-			if err == nil { // "max" is no number, and no limit
+			if err == nil { // "max" parses as 0, which means no limit
 				limit, _ := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64)
 				smallest = minLimit(smallest, limit)
 			}
@@ -49,15 +48,15 @@ func cgroupLimit(proc string) (smallest uint64) {
 	return smallest
 }
 
-// cgroupMount is where a hierarchy of control groups that may limit memory is mounted.
+// cgroupMount is the mount of a cgroup hierarchy that can limit memory.
 type cgroupMount struct {
-	root       string // the group that is mounted
+	root       string // the cgroup that is mounted
 	mountPoint string
-	controller string // as /proc/self/cgroup has it: empty in version 2
-	file       string // that has a group's limit
+	controller string // as listed in /proc/self/cgroup; empty in version 2
+	file       string // name of the file that holds a cgroup's limit
 }
 
-// parseCgroupMount reads a line of mountinfo; see proc_pid_mountinfo(5).
+// parseCgroupMount parses a line of mountinfo; see proc_pid_mountinfo(5).
 func parseCgroupMount(line string) (m cgroupMount, ok bool) {
 	before, after, _ := strings.Cut(line, " - ")
 	mount, fs := strings.Fields(before), strings.Fields(after)
@@ -76,11 +75,11 @@ func parseCgroupMount(line string) (m cgroupMount, ok bool) {
 	return m, true
 }
 
-// unescape reads a path of mountinfo, in which a space is \040.
+// unescape decodes a mountinfo path, in which a space is written as \040.
 func unescape(s string) string { return strings.ReplaceAll(s, `\040`, " ") }
 
-// cgroupDir is the folder of the process's group, given its /proc/self/cgroup; the
-// mount itself if the group is not below that.
+// cgroupDir returns the directory of the process's cgroup, given the contents of /proc/self/cgroup. It
+// returns the mount point if the cgroup is not below the mounted root.
 func (m cgroupMount) cgroupDir(groups string) string {
 	for line := range strings.Lines(groups) {
 		f := strings.SplitN(strings.TrimSuffix(line, "\n"), ":", 3)
@@ -94,16 +93,16 @@ func (m cgroupMount) cgroupDir(groups string) string {
 	return m.mountPoint
 }
 
-// Used is the memory of this process that no file can give back.
+// Used returns the anonymous resident memory of this process.
 func Used() (uint64, bool) { return readKilobytes("/proc/self/status", "RssAnon:") }
 
-// Mapped is how much of files this process has in memory: of its program, mostly.
+// Mapped returns the file-backed resident memory of this process, which is mostly its executable.
 func Mapped() uint64 {
 	n, _ := readKilobytes("/proc/self/status", "RssFile:")
 	return n
 }
 
-// readKilobytes reads a line of the form "name 123 kB", as bytes.
+// readKilobytes reads a line of the form "name 123 kB" from file and returns the value in bytes.
 func readKilobytes(file, name string) (uint64, bool) {
 	b, err := os.ReadFile(file)
 	if err != nil {

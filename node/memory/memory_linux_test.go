@@ -13,25 +13,25 @@ func TestCgroupLimit(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		mount  string // a line of mountinfo
-		root   string // what is mounted
+		root   string // the mounted cgroup
 		groups string // of /proc/self/cgroup
 		files  map[string]string
 		want   uint64
 	}{
 		{"a service with MemoryMax=", v2, "/", "0::/system.slice/warren.service",
 			map[string]string{"system.slice/warren.service/memory.max": "1000", "system.slice/memory.max": "max"}, 1000},
-		{"a slice around it that has less", v2, "/", "0::/system.slice/warren.service",
+		{"parent slice with a lower limit", v2, "/", "0::/system.slice/warren.service",
 			map[string]string{"system.slice/warren.service/memory.max": "1000", "system.slice/memory.max": "800"}, 800},
 		{"another service", v2, "/", "0::/system.slice/warren.service",
 			map[string]string{"system.slice/postgres.service/memory.max": "1000", "system.slice/memory.max": "max"}, 0},
 		{"a container that sees its own group only", v2, "/", "0::/", map[string]string{"memory.max": "700"}, 700},
-		{"a container that has its group mounted, and knows the whole name", v2, "/docker/ab12", "0::/docker/ab12/inner",
+		{"container with its group mounted and the full path", v2, "/docker/ab12", "0::/docker/ab12/inner",
 			map[string]string{"inner/memory.max": "900", "memory.max": "600"}, 600},
-		{"a group elsewhere", v2, "/docker/ab12", "0::/docker/ab123", map[string]string{"memory.max": "600"}, 600},
+		{"group outside the mount", v2, "/docker/ab12", "0::/docker/ab123", map[string]string{"memory.max": "600"}, 600},
 		{"a group above the root", v2, "/", "0::/../../other", map[string]string{"memory.max": "600"}, 600},
 		{"version 1", v1, "/", "5:cpu,cpuacct:/x\n4:memory:/system.slice/warren.service\n0::/",
 			map[string]string{"system.slice/warren.service/memory.limit_in_bytes": "1000", "memory.limit_in_bytes": "9223372036854771712"}, 1000},
-		{"version 1, around it", v1, "/", "4:hugetlb,memory:/a/b/c", map[string]string{"a/b/c/memory.limit_in_bytes": "1000", "a/memory.limit_in_bytes": "500"}, 500},
+		{"version 1 with a lower parent limit", v1, "/", "4:hugetlb,memory:/a/b/c", map[string]string{"a/b/c/memory.limit_in_bytes": "1000", "a/memory.limit_in_bytes": "500"}, 500},
 		{"no control groups", "23 1 8:1 / / rw - ext4 /dev/sda1 rw", "", "", nil, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {

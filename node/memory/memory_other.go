@@ -4,13 +4,12 @@ package memory
 
 import "runtime/metrics"
 
-// Used is the memory that Go has from the system: this process has next to none
-// besides that no file can give back.
+// Used returns the memory that the Go runtime holds. The process has almost no other anonymous memory.
 func Used() (uint64, bool) {
 	s := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 	metrics.Read(s)
 	return s[0].Value.Uint64() - s[1].Value.Uint64(), true
 }
 
-// Mapped is how much of files this process has in memory. Only Linux is asked for that.
+// Mapped returns the file-backed resident memory of this process. It is implemented only on Linux.
 func Mapped() uint64 { return 0 }

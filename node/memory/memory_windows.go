@@ -12,10 +12,10 @@ var globalMemoryStatus = windows.NewLazySystemDLL("kernel32.dll").NewProc("Globa
 type memoryStatus struct {
 	length, load uint32
 	total        uint64
-	_            [6]uint64 // what is free, and the same of the page file and of addresses
+	_            [6]uint64 // available memory, and the page file and address space counters
 }
 
-// Total is the memory of the machine; 0 if that is not known.
+// Total returns the machine's memory in bytes, or 0 if it is unknown.
 func Total() uint64 {
 	var s memoryStatus
 	s.length = uint32(unsafe.Sizeof(s))
