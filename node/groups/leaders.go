@@ -145,7 +145,7 @@ func (l *Leaders) transferToFirst(ctx context.Context, group *raftgroup.Group, c
 	}
 }
 
-// otherReachableVoters lists the other voters of a group that can be reached.
+// otherReachableVoters returns the reachable voters of a group, excluding this node.
 func (l *Leaders) otherReachableVoters(group *raftgroup.Group) (out []string) {
 	servers, _, err := group.Servers()
 	if err != nil {
@@ -160,9 +160,9 @@ func (l *Leaders) otherReachableVoters(group *raftgroup.Group) (out []string) {
 	return out
 }
 
-// resign hands a group that this node should not replicate to one of those who should. Clients wait while a
-// leadership changes hands, even if the transfer fails. So it skips nodes that have just connected or could not
-// lead at once, and does nothing soon after an election.
+// resign transfers the leadership of a group that this node should not replicate to one of the desired
+// replicas. Clients are blocked during a transfer, even if it fails, so resign skips nodes that have just
+// connected or cannot lead immediately, and does nothing shortly after an election.
 func (l *Leaders) resign(ctx context.Context, group *raftgroup.Group, want []string) {
 	if group.LedFor() < LeaderHoldDown {
 		return

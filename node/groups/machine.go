@@ -32,7 +32,7 @@ func (m metadataMachine) Apply(batch []raftgroup.Entry) []any {
 	return m.Replica.Apply(toLogEntries(batch))
 }
 
-// Snapshot captures the metadata.
+// Snapshot returns a snapshot of the metadata.
 func (m metadataMachine) Snapshot() (raftgroup.Snapshot, error) { return m.Replica.Snapshot() }
 
 func toLogEntries(batch []raftgroup.Entry) []peer.LogEntry {
