@@ -31,24 +31,24 @@ func (s *Sampler) Backlog(q *shard.QueueStats) *api.Backlog {
 		return nil
 	}
 	b := &api.Backlog{AgeMs: q.Oldest.AgeMs, LowerBound: !q.Oldest.Exact}
-	if b.Trend, b.Rate = trendOf(s.recentLevels(q)); b.Trend == api.Draining {
+	if b.Trend, b.Rate = trendOf(s.recentSamples(q)); b.Trend == api.Draining {
 		b.EmptyInSeconds = int64(math.Ceil(float64(q.Ready+q.Unacked) / -b.Rate))
 	}
 	return b
 }
 
-// level is one sample of a queue.
-type level struct{ depth, published int64 }
+// depthSample is one sample of a queue.
+type depthSample struct{ depth, published int64 }
 
-// recentLevels returns the samples of the trend's window that were taken in this term, the oldest first.
-func (s *Sampler) recentLevels(q *shard.QueueStats) []level {
+// recentSamples returns the samples of the trend's window that were taken in this term, the oldest first.
+func (s *Sampler) recentSamples(q *shard.QueueStats) []depthSample {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	from := q.Since.Unix()/tickSeconds + 1
-	all := make([]level, 0, trendTicks+1)
-	x := s.objects.reaching(key{Kind: byte(api.ObjectQueue), ID: uint64(q.ID)}, from, queueRowBefore(q))
-	x.at(s.tick, 1, int(max(0, min(trendTicks, s.tick-from)+1)), func(row []int64) {
-		all = append(all, level{depth: row[0] + row[1], published: row[2]}) // see queueNames
+	all := make([]depthSample, 0, trendTicks+1)
+	x := s.objects.extendedFrom(key{Kind: byte(api.ObjectQueue), ID: uint64(q.ID)}, from, queueRowBefore(q))
+	x.eachRow(s.tick, 1, int(max(0, min(trendTicks, s.tick-from)+1)), func(row []int64) {
+		all = append(all, depthSample{depth: row[0] + row[1], published: row[2]}) // see queueNames
 	})
 	slices.Reverse(all)
 	return all
@@ -56,7 +56,7 @@ func (s *Sampler) recentLevels(q *shard.QueueStats) []level {
 
 // trendOf returns the direction of a queue's depth, and its change per second. A single step, such as a burst
 // or a purge, has no direction. Growth is tested first, so that bursts which pile up do not count as draining.
-func trendOf(all []level) (trend string, rate float64) {
+func trendOf(all []depthSample) (trend string, rate float64) {
 	if len(all) <= drainingTicks {
 		return "", 0
 	}
@@ -69,10 +69,10 @@ func trendOf(all []level) (trend string, rate float64) {
 			high = i
 		}
 	}
-	if run := all[low:]; len(run) > growingTicks && movesThroughout(run, 1) {
+	if run := all[low:]; len(run) > growingTicks && isSustainedChange(run, 1) {
 		return api.Growing, slope(run[len(run)/3:]) // a step at the start, as after a move, is left out
 	}
-	if run := all[high:]; len(run) > drainingTicks && movesThroughout(run, -1) {
+	if run := all[high:]; len(run) > drainingTicks && isSustainedChange(run, -1) {
 		return api.Draining, slope(run[len(run)/3:])
 	}
 	if len(all) > growingTicks && math.Abs(float64(all[len(all)-1].depth-all[0].depth)) <= noise(all) {
@@ -81,9 +81,9 @@ func trendOf(all []level) (trend string, rate float64) {
 	return "", 0
 }
 
-// movesThroughout reports whether the depth rises (sign 1) or falls (sign -1) in each third of run, and by
+// isSustainedChange reports whether the depth rises (sign 1) or falls (sign -1) in each third of run, and by
 // more than noise. It compares the least advanced sample of each third, which ignores spikes.
-func movesThroughout(run []level, sign int64) bool {
+func isSustainedChange(run []depthSample, sign int64) bool {
 	var floors [3]int64
 	for i := range floors {
 		floors[i] = math.MaxInt64
@@ -97,12 +97,12 @@ func movesThroughout(run []level, sign int64) bool {
 
 // noise is how far the depth may drift by chance while consumers keep up: two standard deviations of
 // the number of messages that have passed through, and at least noiseMin.
-func noise(run []level) float64 {
+func noise(run []depthSample) float64 {
 	first, last := run[0], run[len(run)-1]
 	passed := last.published - first.published - max(0, last.depth-first.depth)
 	return max(noiseMin, 2*math.Sqrt(float64(max(0, passed))))
 }
 
-func slope(run []level) float64 {
+func slope(run []depthSample) float64 {
 	return float64(run[len(run)-1].depth-run[0].depth) / float64((len(run)-1)*tickSeconds)
 }

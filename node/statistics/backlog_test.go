@@ -10,32 +10,32 @@ import (
 	"warren/management/api"
 )
 
-// levels are samples of a queue that receives perTick messages in each tick.
-func levels(perTick int64, depths ...int64) (all []level) {
+// depthSamples are samples of a queue that receives perTick messages in each tick.
+func depthSamples(perTick int64, depths ...int64) (all []depthSample) {
 	for i, depth := range depths {
-		all = append(all, level{depth, int64(i) * perTick})
+		all = append(all, depthSample{depth, int64(i) * perTick})
 	}
 	return all
 }
 
-func TestTrendOfAQueue(t *testing.T) {
+func TestTrendOf(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
-		samples []level
+		samples []depthSample
 		trend   string
 		rate    float64
 	}{
-		{"slow consumer", levels(30, 100, 120, 140, 160, 180, 200, 220), api.Growing, 4},
-		{"a trickle without a consumer", levels(1, 30, 31, 32, 33, 34, 35, 36), api.Growing, 0.2},
-		{"too few samples", levels(30, 100, 120, 140, 160), "", 0},
-		{"one burst", levels(70, 0, 0, 0, 900, 900, 900, 900, 900, 900, 900, 900, 900, 900), "", 0},
-		{"bursts that pile up", levels(30, 0, 90, 80, 70, 160, 150, 140, 230, 220, 210, 300, 290, 280), api.Growing, 3},
-		{"growth after a move", levels(30, 0, 0, 0, 0, 9000, 9020, 9040, 9060, 9080, 9100, 9120, 9140, 9160), api.Growing, 4},
-		{"a burst is consumed", levels(0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 900, 850, 800, 750), api.Draining, -10},
-		{"a purge", levels(0, 900, 900, 900, 900, 900, 900, 900, 900, 5, 5, 5, 5, 5), "", 0},
-		{"the consumer has stopped", levels(0, 900, 850, 800, 750, 750, 750, 750, 750, 750, 750, 750, 750, 750), "", 0},
-		{"idle", levels(0, 7, 7, 7, 7, 7, 7, 7), api.Steady, 0},
-		{"drift within noise", levels(500, 1000, 1004, 1009, 1011, 1018, 1020, 1025), api.Steady, 0},
+		{"slow consumer", depthSamples(30, 100, 120, 140, 160, 180, 200, 220), api.Growing, 4},
+		{"a trickle without a consumer", depthSamples(1, 30, 31, 32, 33, 34, 35, 36), api.Growing, 0.2},
+		{"too few samples", depthSamples(30, 100, 120, 140, 160), "", 0},
+		{"one burst", depthSamples(70, 0, 0, 0, 900, 900, 900, 900, 900, 900, 900, 900, 900, 900), "", 0},
+		{"bursts that pile up", depthSamples(30, 0, 90, 80, 70, 160, 150, 140, 230, 220, 210, 300, 290, 280), api.Growing, 3},
+		{"growth after a move", depthSamples(30, 0, 0, 0, 0, 9000, 9020, 9040, 9060, 9080, 9100, 9120, 9140, 9160), api.Growing, 4},
+		{"a burst is consumed", depthSamples(0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 900, 850, 800, 750), api.Draining, -10},
+		{"a purge", depthSamples(0, 900, 900, 900, 900, 900, 900, 900, 900, 5, 5, 5, 5, 5), "", 0},
+		{"the consumer has stopped", depthSamples(0, 900, 850, 800, 750, 750, 750, 750, 750, 750, 750, 750, 750, 750), "", 0},
+		{"idle", depthSamples(0, 7, 7, 7, 7, 7, 7, 7), api.Steady, 0},
+		{"drift within noise", depthSamples(500, 1000, 1004, 1009, 1011, 1018, 1020, 1025), api.Steady, 0},
 	} {
 		if trend, rate := trendOf(tt.samples); trend != tt.trend || math.Abs(rate-tt.rate) > 0.01 {
 			t.Errorf("%s: %q at %.2f/s, want %q at %.2f/s", tt.name, trend, rate, tt.trend, tt.rate)
@@ -46,19 +46,19 @@ func TestTrendOfAQueue(t *testing.T) {
 func TestTrendDoesNotFlickerWithRandomArrivals(t *testing.T) {
 	const ticks, arrivals = 2000, 30
 	for _, tt := range []struct {
-		consumed    int64
-		least, most int // ticks in which the queue counts as growing
+		consumed        int64
+		atLeast, atMost int // ticks in which the queue counts as growing
 	}{{10, ticks, ticks}, {arrivals, 0, ticks / 50}} {
-		random, all, growing := rand.New(rand.NewPCG(1, 2)), []level{{depth: 10_000}}, 0
+		random, all, growing := rand.New(rand.NewPCG(1, 2)), []depthSample{{depth: 10_000}}, 0
 		for len(all) <= trendTicks+ticks-1 {
 			last, n := all[len(all)-1], arrivals+int64(math.Round(random.NormFloat64()*math.Sqrt(arrivals)))
-			if all = append(all, level{last.depth + n - tt.consumed, last.published + n}); len(all) > trendTicks {
+			if all = append(all, depthSample{last.depth + n - tt.consumed, last.published + n}); len(all) > trendTicks {
 				if trend, _ := trendOf(all[len(all)-trendTicks-1:]); trend == api.Growing {
 					growing++
 				}
 			}
 		}
-		if growing < tt.least || growing > tt.most {
+		if growing < tt.atLeast || growing > tt.atMost {
 			t.Errorf("%d in and %d out per tick: growing in %d of %d ticks", arrivals, tt.consumed, growing, ticks)
 		}
 	}

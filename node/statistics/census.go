@@ -8,52 +8,52 @@ import (
 	"warren/mq"
 )
 
-// census determines from the rosters of the nodes that responded which sums of their shares are complete.
-type census struct {
-	view   *meta.View
-	shares []share // this node's first
-	ranges *api.Ranges
+// coverageCheck determines from the rosters of the nodes that responded which sums of their shares are complete.
+type coverageCheck struct {
+	view    *meta.View
+	samples []nodeSample // this node's first
+	ranges  *api.Ranges
 
-	now     *moment
-	moments map[int64]*moment // by tick
-	unknown map[string]int    // by vhost, the queues that no share has now; "" is the cluster
+	now     *tickCoverage
+	byTick  map[int64]*tickCoverage // by tick
+	unknown map[string]int          // by vhost, the queues that no share has now; "" is the cluster
 }
 
-// moment summarises the rosters of one tick.
-type moment struct {
-	gap     api.Gap // of a sum over the nodes
-	present []bool  // for each share: it has a sample
-	leaders map[mq.GroupID]int
-	unled   bool // a group had no leader among the shares, or two
+// tickCoverage summarises the rosters of one tick.
+type tickCoverage struct {
+	gap           api.Gap // of a sum over the nodes
+	present       []bool  // for each share: it has a sample
+	leaders       map[mq.GroupID]int
+	leaderMissing bool // a group had no leader among the shares, or two
 }
 
-// noShare is the index of a missing share, and of the leader of a group without exactly one.
-const noShare = -1
+// noNode is the index of a missing share, and of the leader of a group without exactly one.
+const noNode = -1
 
-func newCensus(v *meta.View, shares []share, r *api.Ranges) *census {
-	c := &census{view: v, shares: shares, ranges: r, moments: map[int64]*moment{}, unknown: map[string]int{}}
-	rosters := make([]*roster, len(shares))
-	for i := range shares {
-		if shares[i].Coverage == nil {
-			shares[i].Coverage = shares[0].Coverage.of(shares[i].node)
+func newCoverageCheck(v *meta.View, samples []nodeSample, r *api.Ranges) *coverageCheck {
+	c := &coverageCheck{view: v, samples: samples, ranges: r, byTick: map[int64]*tickCoverage{}, unknown: map[string]int{}}
+	states := make([]*clusterState, len(samples))
+	for i := range samples {
+		if samples[i].Coverage == nil {
+			samples[i].Coverage = samples[0].Coverage.estimateFor(samples[i].node)
 		}
-		rosters[i] = &shares[i].Coverage.Now
+		states[i] = &samples[i].Coverage.Now
 	}
-	c.now = c.momentOf(rosters, 0)
+	c.now = c.summarize(states, 0)
 	c.countUnknown()
 	return c
 }
 
 // countUnknown counts the queues whose leader or owner has not responded.
-func (c *census) countUnknown() {
+func (c *coverageCheck) countUnknown() {
 	var groups []mq.GroupID
 	for _, g := range c.view.Groups() {
-		if c.now.leader(g.ID) == noShare {
+		if c.now.leader(g.ID) == noNode {
 			groups = append(groups, g.ID)
 		}
 	}
 	for _, n := range c.view.Nodes() {
-		if incarnation, runs := c.view.Incarnation(n.ID); runs && c.indexOf(string(n.ID)) == noShare {
+		if incarnation, running := c.view.Incarnation(n.ID); running && c.indexOf(string(n.ID)) == noNode {
 			groups = append(groups, mq.LocalGroup(incarnation))
 		}
 	}
@@ -67,43 +67,43 @@ func (c *census) countUnknown() {
 	}
 }
 
-func (c *census) indexOf(node string) int {
-	return slices.IndexFunc(c.shares, func(s share) bool { return s.node == node })
+func (c *coverageCheck) indexOf(node string) int {
+	return slices.IndexFunc(c.samples, func(s nodeSample) bool { return s.node == node })
 }
 
-func (c *census) at(tick int64) *moment {
-	if c.moments[tick] == nil {
-		rosters := make([]*roster, len(c.shares))
-		for i, s := range c.shares {
-			rosters[i] = s.Coverage.at(tick)
+func (c *coverageCheck) at(tick int64) *tickCoverage {
+	if c.byTick[tick] == nil {
+		states := make([]*clusterState, len(c.samples))
+		for i, s := range c.samples {
+			states[i] = s.Coverage.at(tick)
 		}
-		c.moments[tick] = c.momentOf(rosters, tick)
+		c.byTick[tick] = c.summarize(states, tick)
 	}
-	return c.moments[tick]
+	return c.byTick[tick]
 }
 
-// momentOf compares the rosters of the shares, of which some may be nil. A sum over the nodes is complete
+// summarize compares the rosters of the shares, of which some may be nil. A sum over the nodes is complete
 // if a majority was connected, and every node that any roster lists has a sample.
-func (c *census) momentOf(rosters []*roster, tick int64) *moment {
-	m := &moment{present: make([]bool, len(rosters)), leaders: map[mq.GroupID]int{}}
+func (c *coverageCheck) summarize(states []*clusterState, tick int64) *tickCoverage {
+	m := &tickCoverage{present: make([]bool, len(states)), leaders: map[mq.GroupID]int{}}
 	var groups []mq.GroupID
 	majority := false
-	for i, r := range rosters {
+	for i, r := range states {
 		if r == nil {
 			continue
 		}
 		m.present[i], majority, groups = true, majority || r.Majority, append(groups, r.Groups...)
 		for _, g := range r.Led {
 			if _, twice := m.leaders[g]; twice {
-				m.leaders[g] = noShare
+				m.leaders[g] = noNode
 			} else {
 				m.leaders[g] = i
 			}
 		}
 		for _, node := range r.Up {
 			switch j := c.indexOf(node); {
-			case j != noShare && rosters[j] != nil:
-			case j != noShare && tick > c.shares[j].Coverage.Started: // it was starting, or is late
+			case j != noNode && states[j] != nil:
+			case j != noNode && tick > c.samples[j].Coverage.Started: // it was starting, or is late
 				m.gap = max(m.gap, api.NotSampled)
 			default:
 				m.gap = api.NodeDown
@@ -115,28 +115,28 @@ func (c *census) momentOf(rosters []*roster, tick int64) *moment {
 	} else if !majority {
 		m.gap = api.NoMajority
 	}
-	m.unled = slices.ContainsFunc(groups, func(g mq.GroupID) bool { return m.leader(g) == noShare })
+	m.leaderMissing = slices.ContainsFunc(groups, func(g mq.GroupID) bool { return m.leader(g) == noNode })
 	return m
 }
 
 // leader returns the index of the share that led a group.
-func (m *moment) leader(g mq.GroupID) int {
+func (m *tickCoverage) leader(g mq.GroupID) int {
 	if i, ok := m.leaders[g]; ok {
 		return i
 	}
-	return noShare
+	return noNode
 }
 
 // leaderGap is the reason why no share has a group's sample.
-func (m *moment) leaderGap() api.Gap {
+func (m *tickCoverage) leaderGap() api.Gap {
 	if m.gap != 0 {
 		return m.gap
 	}
 	return api.NoLeader
 }
 
-// between is the gap of a counter's rise over all nodes, from an earlier moment to m.
-func (m *moment) between(earlier *moment) api.Gap {
+// gapSince is the gap of a counter's rise over all nodes, from an earlier moment to m.
+func (m *tickCoverage) gapSince(earlier *tickCoverage) api.Gap {
 	gap := max(m.gap, earlier.gap)
 	if gap == 0 && !slices.Equal(m.present, earlier.present) {
 		return api.NotSampled // a node joined
@@ -146,11 +146,11 @@ func (m *moment) between(earlier *moment) api.Gap {
 
 // leadersMoved reports whether one of the selected groups changed its leader within the ticks that
 // rates are taken from. The change of a length is then partly the handover of messages between nodes.
-func (c *census) leadersMoved(selects func(mq.GroupID) bool) bool {
-	for _, s := range c.shares {
-		for _, r := range []*roster{s.Coverage.at(s.Coverage.Last), s.Coverage.at(s.Coverage.Last - 1)} {
+func (c *coverageCheck) leadersMoved(match func(mq.GroupID) bool) bool {
+	for _, s := range c.samples {
+		for _, r := range []*clusterState{s.Coverage.at(s.Coverage.Last), s.Coverage.at(s.Coverage.Last - 1)} {
 			if r != nil && slices.ContainsFunc(r.Groups, func(g mq.GroupID) bool {
-				return selects(g) && slices.Contains(r.Led, g) != slices.Contains(s.Coverage.Now.Led, g)
+				return match(g) && slices.Contains(r.Led, g) != slices.Contains(s.Coverage.Now.Led, g)
 			}) {
 				return true
 			}

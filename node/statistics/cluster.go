@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	askTrends  = peers.Call[trendsRequest, share](peers.Trends)
-	askRanking = peers.Call[rankRequest, []byte](peers.Ranking)
-	// askMax is how long a request waits for other nodes.
-	askMax = 2 * time.Second
+	trendsCall  = peers.Call[trendsRequest, nodeSample](peers.Trends)
+	rankingCall = peers.Call[rankRequest, []byte](peers.Ranking)
+	// callTimeout is how long a request waits for other nodes.
+	callTimeout = 2 * time.Second
 	// refsMax is how many objects one request names: more than a page of the API has.
 	refsMax = 1000
 )
@@ -36,43 +36,43 @@ type trendsRequest struct {
 	Covered bool `json:"covered,omitempty"`
 }
 
-// share is one node's response to a trendsRequest. Without a coverage it is encoded as the list of
+// nodeSample is one node's response to a trendsRequest. Without a coverage it is encoded as the list of
 // trends alone, which is the format of older nodes.
-type share struct {
+type nodeSample struct {
 	node     string
 	Trends   []api.Trends `json:"trends"`
 	Coverage *coverage    `json:"coverage"`
 }
 
-// shareFields is a share with the default encoding.
-type shareFields share
+// nodeSampleFields is a share with the default encoding.
+type nodeSampleFields nodeSample
 
 // MarshalJSON implements json.Marshaler.
-func (s share) MarshalJSON() ([]byte, error) {
+func (s nodeSample) MarshalJSON() ([]byte, error) {
 	if s.Coverage == nil {
 		return json.Marshal(s.Trends)
 	}
-	return json.Marshal(shareFields(s))
+	return json.Marshal(nodeSampleFields(s))
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (s *share) UnmarshalJSON(b []byte) error {
+func (s *nodeSample) UnmarshalJSON(b []byte) error {
 	if bytes.HasPrefix(b, []byte("[")) {
 		return json.Unmarshal(b, &s.Trends)
 	}
-	return json.Unmarshal(b, (*shareFields)(s))
+	return json.Unmarshal(b, (*nodeSampleFields)(s))
 }
 
-// share returns this node's response to a request.
-func (s *Sampler) share(r *trendsRequest) share {
+// localSample returns this node's response to a request.
+func (s *Sampler) localSample(r *trendsRequest) nodeSample {
 	if !r.Covered {
-		return share{Trends: s.Trends(r.Refs, &r.Ranges)}
+		return nodeSample{Trends: s.Trends(r.Refs, &r.Ranges)}
 	}
 	// The coverage comes first, so that it claims no tick that the trends lack.
-	own := share{node: s.from.Node, Coverage: s.coverage(&r.Ranges)}
-	own.Trends = s.Trends(r.Refs, &r.Ranges)
-	own.Coverage.Now.keepLed(s.terms())
-	return own
+	local := nodeSample{node: s.src.Node, Coverage: s.coverage(&r.Ranges)}
+	local.Trends = s.Trends(r.Refs, &r.Ranges)
+	local.Coverage.Now.dropEndedTerms(s.ledTerms())
+	return local
 }
 
 // rankRequest asks for one column of the queues that a node leads, with an ID above After. The response is a
@@ -84,13 +84,13 @@ type rankRequest struct {
 
 // HandlePeers registers the handlers for other nodes' requests.
 func (h History) HandlePeers() {
-	askTrends.Handle(h.Peers, func(_ context.Context, _ string, r trendsRequest) (share, error) {
+	trendsCall.Handle(h.Peers, func(_ context.Context, _ string, r trendsRequest) (nodeSample, error) {
 		if len(r.Refs) > refsMax {
-			return share{}, peers.ErrMalformed
+			return nodeSample{}, peers.ErrMalformed
 		}
-		return h.Sampler.share(&r), nil
+		return h.Sampler.localSample(&r), nil
 	})
-	askRanking.Handle(h.Peers, func(_ context.Context, _ string, r rankRequest) ([]byte, error) {
+	rankingCall.Handle(h.Peers, func(_ context.Context, _ string, r rankRequest) ([]byte, error) {
 		all, _ := h.Sampler.Rank(r.Column)
 		return encodeRanking(all, r.After), nil
 	})
@@ -99,24 +99,24 @@ func (h History) HandlePeers() {
 // Trends returns one entry for each object, which is nil if no node knows the object. Values that lack
 // a node's share are marked: see api.Doubt.
 func (h History) Trends(ctx context.Context, refs []api.ObjectRef, r api.Ranges) []api.Trends {
-	ctx, cancel := context.WithTimeout(ctx, askMax)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	all := make([]api.Trends, 0, len(refs))
-	for some := range slices.Chunk(refs, refsMax) {
-		request := trendsRequest{Refs: some, Ranges: r, Covered: true}
-		shares := []share{h.Sampler.share(&request)}
-		peers.AskAll(h.Peers, func(peer string) (share, error) {
-			return askTrends.Ask(ctx, h.Peers, peer, request)
-		}, func(peer string, theirs share, err error) {
-			if err != nil || len(theirs.Trends) != len(some) {
+	for batch := range slices.Chunk(refs, refsMax) {
+		request := trendsRequest{Refs: batch, Ranges: r, Covered: true}
+		samples := []nodeSample{h.Sampler.localSample(&request)}
+		peers.AskAll(h.Peers, func(peer string) (nodeSample, error) {
+			return trendsCall.Ask(ctx, h.Peers, peer, request)
+		}, func(peer string, remote nodeSample, err error) {
+			if err != nil || len(remote.Trends) != len(batch) {
 				h.Peers.Log.Debug("node left out of the figures", "peer", peer, "err", cmp.Or(err, peers.ErrMalformed))
 				return
 			}
-			theirs.node = peer
-			shares = append(shares, theirs)
+			remote.node = peer
+			samples = append(samples, remote)
 		})
-		c := newCensus(h.Sampler.from.Broker.View(), shares, &r)
-		for i, ref := range some {
+		c := newCoverageCheck(h.Sampler.src.Broker.View(), samples, &r)
+		for i, ref := range batch {
 			all = append(all, c.merge(i, ref))
 		}
 	}
@@ -134,18 +134,18 @@ func (h History) Rank(ctx context.Context, column string) map[mq.QueueID]float64
 	if !ok {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, askMax)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	peers.AskAll(h.Peers, func(peer string) ([]Ranked, error) {
 		return peers.ReadPages(func(after uint64) ([]Ranked, uint64, error) {
-			b, err := askRanking.Ask(ctx, h.Peers, peer, rankRequest{column, after})
+			b, err := rankingCall.Ask(ctx, h.Peers, peer, rankRequest{column, after})
 			if err != nil {
 				return nil, 0, err
 			}
 			return decodeRanking(b, after)
 		})
-	}, func(peer string, theirs []Ranked, err error) {
-		if ranked = append(ranked, theirs...); err != nil {
+	}, func(peer string, remote []Ranked, err error) {
+		if ranked = append(ranked, remote...); err != nil {
 			h.Peers.Log.Debug("node left out of the order of queues", "peer", peer, "err", err)
 		}
 	})

@@ -26,8 +26,8 @@ func (s *Sampler) resetCoarse(level int, tick int64) {
 	s.coarse[level].since = tick
 }
 
-// noteCoarse copies rows from each store to the next coarser one, if an interval of that one has ended since the previous tick.
-func (s *Sampler) noteCoarse(previous int64) {
+// recordCoarse copies rows from each store to the next coarser one, if an interval of that one has ended since the previous tick.
+func (s *Sampler) recordCoarse(previous int64) {
 	finer := s.objects
 	for level, st := range s.coarse {
 		span := totalSpans[level+1].ticks
@@ -39,7 +39,7 @@ func (s *Sampler) noteCoarse(previous int64) {
 			s.resetCoarse(level, end)
 			st = s.coarse[level]
 		}
-		for k, x := range finer.of {
+		for k, x := range finer.byKey {
 			if level >= coarseLevels(k.Kind) {
 				continue
 			}
@@ -49,17 +49,17 @@ func (s *Sampler) noteCoarse(previous int64) {
 				st.add(k, end, before, row)
 			}
 		}
-		st.tidy(s.tick)
+		st.prune(s.tick)
 		finer = st
 	}
 }
 
 // storeFor returns the store for an object's samples that begin at the tick from and are step ticks apart. It also
 // returns the object's row in case that store has none. still is that row for the finest store.
-func (s *Sampler) storeFor(k key, from, step int64, still []int64) (*store, []int64) {
+func (s *Sampler) storeFor(k key, from, step int64, idleRow []int64) (*store, []int64) {
 	st := s.objects
 	if from >= s.tick-objectTicks {
-		return st, still
+		return st, idleRow
 	}
 	for level := range coarseLevels(k.Kind) {
 		span := totalSpans[level+1].ticks
@@ -67,9 +67,9 @@ func (s *Sampler) storeFor(k key, from, step int64, still []int64) (*store, []in
 			break
 		}
 		if x := st.get(k); x != nil {
-			still = x.rowAt(s.tick / span * span)
+			idleRow = x.rowAt(s.tick / span * span)
 		}
 		st = s.coarse[level]
 	}
-	return st, still
+	return st, idleRow
 }

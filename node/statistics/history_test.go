@@ -9,7 +9,7 @@ import (
 )
 
 // A series answers what a plain table of all rows would.
-func TestSeriesIsATable(t *testing.T) {
+func TestSeriesMatchesTable(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
 		var s series
@@ -24,15 +24,15 @@ func TestSeriesIsATable(t *testing.T) {
 			table[tick] = row
 			s.add(tick, row)
 		}
-		if forget := first + r.Int64N(end-first); r.IntN(2) == 0 {
-			s.forget(forget)
-			for tick := first; tick < forget; tick++ {
+		if cutoff := first + r.Int64N(end-first); r.IntN(2) == 0 {
+			s.trim(cutoff)
+			for tick := first; tick < cutoff; tick++ {
 				delete(table, tick)
 			}
 		}
 		until, step, n := end-1-r.Int64N(3), 1+r.Int64N(7), 1+r.IntN(30)
 		at := until
-		s.at(until, step, n, func(got []int64) {
+		s.eachRow(until, step, n, func(got []int64) {
 			if want, known := table[at]; known && !slices.Equal(got, want) {
 				t.Fatalf("at %d: got %v, want %v", at, got, want)
 			}
@@ -48,7 +48,7 @@ func TestSeriesIsATable(t *testing.T) {
 
 // However many objects change, a store keeps to its bytes, and still knows the latest rate
 // of each.
-func TestStoreKeepsToItsBytes(t *testing.T) {
+func TestStoreRespectsMemoryLimit(t *testing.T) {
 	const objects, bytesMax = 2000, 1 << 20
 	s := newStore(120, bytesMax)
 	for tick := int64(1); tick <= 130; tick++ {
@@ -61,7 +61,7 @@ func TestStoreKeepsToItsBytes(t *testing.T) {
 	}
 	for id := range uint64(objects) {
 		var rows []int64
-		s.get(key{ID: id}).at(130, 1, 2, func(row []int64) { rows = append(rows, row[0]) })
+		s.get(key{ID: id}).eachRow(130, 1, 2, func(row []int64) { rows = append(rows, row[0]) })
 		if !slices.Equal(rows, []int64{130_000, 129_000}) {
 			t.Fatalf("%d: %v", id, rows)
 		}
@@ -69,7 +69,7 @@ func TestStoreKeepsToItsBytes(t *testing.T) {
 }
 
 // Things that are too many for their latest rows are left out, and the others still known.
-func TestTooManyThingsAreLeftOut(t *testing.T) {
+func TestStoreDropsExcessObjects(t *testing.T) {
 	const bytesMax = 1 << 20
 	s := newStore(120, bytesMax)
 	for tick := int64(1); tick <= 5; tick++ {
@@ -80,53 +80,53 @@ func TestTooManyThingsAreLeftOut(t *testing.T) {
 		}
 	}
 	bytes := 0
-	for _, x := range s.of {
+	for _, x := range s.byKey {
 		bytes += x.bytes() + keyBytes
 	}
-	if len(s.of) < 2000 || bytes != s.bytes {
-		t.Errorf("%d objects are known, of %d bytes, which count as %d", len(s.of), bytes, s.bytes)
+	if len(s.byKey) < 2000 || bytes != s.bytes {
+		t.Errorf("%d objects are known, of %d bytes, which count as %d", len(s.byKey), bytes, s.bytes)
 	}
 }
 
 // What does not change any more is forgotten, with all that it took.
-func TestIdleThingsAreForgotten(t *testing.T) {
+func TestStoreRemovesIdleObjects(t *testing.T) {
 	s := newStore(10, 1<<20)
 	s.add(key{ID: 1}, 1, nil, []int64{1})
-	s.tidy(11)
+	s.prune(11)
 	if s.get(key{ID: 1}) == nil {
 		t.Fatal("forgotten too early")
 	}
-	s.tidy(12)
+	s.prune(12)
 	if s.get(key{ID: 1}) != nil || s.bytes != 0 {
 		t.Fatalf("%d bytes left", s.bytes)
 	}
 }
 
 // A clock that was far ahead, and is set right, does not end the rates until it is there again.
-func TestRatesGoOnWhenTheClockIsSetBack(t *testing.T) {
+func TestRatesSurviveClockSetBack(t *testing.T) {
 	s, queue := New(Sources{}), key{ID: 7}
 	count := int64(0)
-	note := func(tick int64) {
+	record := func(tick int64) {
 		count += 10 * tickSeconds
-		s.begin(tick, []int64{count})
-		s.note(queue, false, []int64{count})
+		s.beginTick(tick, []int64{count})
+		s.recordRow(queue, false, []int64{count})
 	}
 	rates := func() (all []float64) {
-		for _, of := range []finder{s.total, s.pastOf(queue, 0, nil, false)} {
-			all = append(all, s.trends(of, []string{"publish"}, []int64{count}, &api.Ranges{})["publish"].Rate)
+		for _, find := range []seriesFinder{s.totalSeries, s.finderFor(queue, 0, nil, false)} {
+			all = append(all, s.trends(find, []string{"publish"}, []int64{count}, &api.Ranges{})["publish"].Rate)
 		}
 		return all
 	}
-	for _, began := range []int64{1_000_000, 1000, 500_000} {
+	for _, start := range []int64{1_000_000, 1000, 500_000} {
 		for tick := range int64(5) {
-			note(began + tick)
+			record(start + tick)
 		}
 		if got := rates(); !slices.Equal(got, []float64{10, 10}) {
-			t.Errorf("from tick %d on the rates are %v", began, got)
+			t.Errorf("from tick %d on the rates are %v", start, got)
 		}
 	}
-	note(500_003) // a little back: what is known stays
-	note(500_005)
+	record(500_003) // a little back: what is known stays
+	record(500_005)
 	if got := rates(); s.totals[0].first > 500_000 || got[0] == 0 {
 		t.Errorf("after a small step back the rates are %v, and all is known from tick %d on", got, s.totals[0].first)
 	}
@@ -136,14 +136,16 @@ func TestRatesGoOnWhenTheClockIsSetBack(t *testing.T) {
 func TestIdleTimeHasSamples(t *testing.T) {
 	s := newStore(10, 1<<20)
 	s.since = 95
-	young, idle := key{ID: 1}, key{ID: 2}
-	s.add(young, 100, []int64{0}, []int64{7})
-	samples := func(k key, from int64) []int64 { return past(s.reaching(k, from, []int64{3}), 0, 101, 2, 10, false) }
+	recent, idle := key{ID: 1}, key{ID: 2}
+	s.add(recent, 100, []int64{0}, []int64{7})
+	samples := func(k key, from int64) []int64 {
+		return metricSamples(s.extendedFrom(k, from, []int64{3}), 0, 101, 2, 10, false)
+	}
 	for _, tt := range []struct {
 		name      string
 		got, want []int64
 	}{
-		{"young", samples(young, 0), []int64{7, 0, 0, 0}},
+		{"young", samples(recent, 0), []int64{7, 0, 0, 0}},
 		{"idle", samples(idle, 0), []int64{3, 3, 3, 3}},
 		{"led for a short time", samples(idle, 99), []int64{3, 3}},
 	} {

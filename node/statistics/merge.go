@@ -8,9 +8,9 @@ import (
 )
 
 // merge adds up the shares of the i-th object of a request, and marks the incomplete values.
-func (c *census) merge(i int, ref api.ObjectRef) api.Trends {
-	sum, parts := api.Trends{}, make([]api.Trends, len(c.shares))
-	for j, s := range c.shares {
+func (c *coverageCheck) merge(i int, ref api.ObjectRef) api.Trends {
+	sum, parts := api.Trends{}, make([]api.Trends, len(c.samples))
+	for j, s := range c.samples {
 		parts[j] = s.Trends[i]
 		sum.Add(parts[j])
 	}
@@ -33,8 +33,8 @@ func (c *census) merge(i int, ref api.ObjectRef) api.Trends {
 
 func isLength(name string) bool { return name == "messages_ready" || name == "messages_unacknowledged" }
 
-// eachSample sets the gap of each requested sample of t. gap gets the moments at the end and the start of its step.
-func (c *census) eachSample(t *api.Trend, name string, gap func(i int, end, start *moment) api.Gap) {
+// markSamples sets the gap of each requested sample of t. gap gets the moments at the end and the start of its step.
+func (c *coverageCheck) markSamples(t *api.Trend, name string, gap func(i int, end, start *tickCoverage) api.Gap) {
 	want := c.ranges.Of(name)
 	if want.Step == 0 {
 		return
@@ -54,7 +54,7 @@ func (c *census) eachSample(t *api.Trend, name string, gap func(i int, end, star
 }
 
 // markTotal marks a number to which every node contributes.
-func (c *census) markTotal(t *api.Trend, name string, ref api.ObjectRef, parts []api.Trends) {
+func (c *coverageCheck) markTotal(t *api.Trend, name string, ref api.ObjectRef, parts []api.Trends) {
 	t.Doubt.Now = c.now.gap
 	if isLength(name) {
 		// Lengths depend on the leaders alone, but a minority may not know all queues.
@@ -70,11 +70,11 @@ func (c *census) markTotal(t *api.Trend, name string, ref api.ObjectRef, parts [
 	}
 	t.Doubt.Rate = max(t.Doubt.Rate, t.Doubt.Now)
 	gauge := api.IsGauge(name)
-	c.eachSample(t, name, func(i int, end, start *moment) api.Gap {
+	c.markSamples(t, name, func(i int, end, start *tickCoverage) api.Gap {
 		gap := end.gap
 		if !gauge {
-			gap = end.between(start)
-		} else if gap == 0 && end.unled && isLength(name) {
+			gap = end.gapSince(start)
+		} else if gap == 0 && end.leaderMissing && isLength(name) {
 			gap = api.NoLeader
 		}
 		for j, part := range parts {
@@ -89,17 +89,17 @@ func (c *census) markTotal(t *api.Trend, name string, ref api.ObjectRef, parts [
 }
 
 // markQueue marks the numbers of a queue. Each length is taken from the node that led at its time.
-func (c *census) markQueue(sum api.Trends, g mq.GroupID, parts []api.Trends) {
+func (c *coverageCheck) markQueue(sum api.Trends, g mq.GroupID, parts []api.Trends) {
 	leader := slices.IndexFunc(parts, func(t api.Trends) bool { _, leads := t["consumers"]; return leads })
 	_, local := g.Local()
 	moved := c.leadersMoved(func(other mq.GroupID) bool { return other == g })
 	for _, name := range queueNames {
 		t, found := sum[name]
-		if leader != noShare && !found {
+		if leader != noNode && !found {
 			continue
 		}
 		switch {
-		case leader == noShare:
+		case leader == noNode:
 			t.Doubt = api.Doubt{Now: c.now.leaderGap(), Rate: c.now.leaderGap(), Queues: 1}
 		case isLength(name):
 			if t.Now, t.Rate = parts[leader][name].Now, parts[leader][name].Rate; moved {
@@ -107,12 +107,12 @@ func (c *census) markQueue(sum api.Trends, g mq.GroupID, parts []api.Trends) {
 			}
 		}
 		if !local {
-			c.eachSample(&t, name, func(i int, end, start *moment) api.Gap {
+			c.markSamples(&t, name, func(i int, end, start *tickCoverage) api.Gap {
 				j := end.leader(g)
 				switch {
-				case j == noShare:
+				case j == noNode:
 					return end.leaderGap()
-				case !isLength(name) && start.leader(g) == noShare:
+				case !isLength(name) && start.leader(g) == noNode:
 					return start.leaderGap()
 				case !isLength(name) && start.leader(g) != j, i >= len(parts[j][name].Past) && j != leader:
 					return api.LeaderChanged

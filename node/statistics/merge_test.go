@@ -35,134 +35,134 @@ func threeNodes() (v *meta.View, inGroup2 api.ObjectRef) {
 	return n.View(), api.ObjectRef{Kind: api.ObjectQueue, ID: uint64(n.View().Queue("billing", "q").ID)}
 }
 
-// saw is a roster. up has a letter for each node.
-func saw(from int64, up string, led ...mq.GroupID) roster {
-	return roster{From: from, Up: strings.Split(up, ""), Majority: len(up) > 1, Groups: []mq.GroupID{1, 2}, Led: led}
+// stateAt is a roster. up has a letter for each node.
+func stateAt(from int64, up string, led ...mq.GroupID) clusterState {
+	return clusterState{From: from, Up: strings.Split(up, ""), Majority: len(up) > 1, Groups: []mq.GroupID{1, 2}, Led: led}
 }
 
-// from is the share of a node whose last roster is still current.
-func from(node string, t api.Trends, rosters ...roster) share {
-	return share{node, []api.Trends{t}, &coverage{Now: rosters[len(rosters)-1], Past: rosters, Last: lastTick, Started: rosters[0].From - 1}}
+// sampleFrom is the share of a node whose last roster is still current.
+func sampleFrom(node string, t api.Trends, states ...clusterState) nodeSample {
+	return nodeSample{node, []api.Trends{t}, &coverage{Now: states[len(states)-1], Past: states, Last: lastTick, Started: states[0].From - 1}}
 }
 
 func ready(now int64, past ...int64) api.Trends {
 	return api.Trends{"messages_ready": {Now: now, Past: past}}
 }
 
-func published(now int64, rises ...int64) api.Trends {
-	return api.Trends{"publish": {Now: now, Past: rises}}
+func published(now int64, increases ...int64) api.Trends {
+	return api.Trends{"publish": {Now: now, Past: increases}}
 }
 
-func led(t api.Trends) api.Trends {
+func asLeader(t api.Trends) api.Trends {
 	t["consumers"] = api.Trend{}
 	return t
 }
 
-// text has the current value and the samples, with the reason in place of each unknown one.
-func text(t api.Trend) string {
-	one := func(value int64, gap api.Gap) string {
+// formatTrend has the current value and the samples, with the reason in place of each unknown one.
+func formatTrend(t api.Trend) string {
+	format := func(value int64, gap api.Gap) string {
 		if gap != 0 {
 			return gap.String()
 		}
 		return fmt.Sprint(value)
 	}
-	all := []string{one(t.Now, t.Doubt.Now) + ":"}
+	all := []string{format(t.Now, t.Doubt.Now) + ":"}
 	for i, value := range t.Past {
-		all = append(all, one(value, t.Doubt.At(i)))
+		all = append(all, format(value, t.Doubt.At(i)))
 	}
 	return strings.Join(all, " ")
 }
 
-func TestASumThatLacksAShareIsAGap(t *testing.T) {
+func TestMergeMarksIncompleteSums(t *testing.T) {
 	v, queue := threeNodes()
 	cluster, root := api.ObjectRef{Kind: api.ObjectCluster}, api.ObjectRef{Kind: api.ObjectVHost, VHost: "/"}
-	late := from("b", ready(3, 3, 3, 3, 3, 3), saw(0, "ab", 2))
+	late := sampleFrom("b", ready(3, 3, 3, 3, 3, 3), stateAt(0, "ab", 2))
 	late.Coverage.Last--
-	a := from("a", ready(4, 4, 4, 4, 4, 4), saw(0, "abc", 1))
+	a := sampleFrom("a", ready(4, 4, 4, 4, 4, 4), stateAt(0, "abc", 1))
 	a.Coverage.Past[0].leaders = map[mq.GroupID]string{1: "a", 2: "b"}
 	a.Coverage.Now = a.Coverage.Past[0]
 	for _, tt := range []struct {
-		name   string
-		ref    api.ObjectRef
-		number string
-		shares []share
-		want   string
+		name    string
+		ref     api.ObjectRef
+		metric  string
+		samples []nodeSample
+		want    string
 	}{
-		{"older nodes", cluster, "messages_ready", []share{
+		{"older nodes", cluster, "messages_ready", []nodeSample{
 			a, {node: "b", Trends: []api.Trends{ready(3, 3, 3, 3, 3, 3)}}, {node: "c", Trends: []api.Trends{ready(0, 0, 0, 0, 0)}},
 		}, "7: 7 7 7 7 not_sampled"},
-		{"a leader is lost", cluster, "messages_ready", []share{
-			from("a", ready(7, 7, 7, 4, 4, 4), saw(0, "abc", 1), saw(102, "ab", 1), saw(103, "ab", 1, 2)),
-			from("b", ready(0, 0, 0, 0, 0, 0), saw(0, "abc"), saw(102, "ab")),
+		{"a leader is lost", cluster, "messages_ready", []nodeSample{
+			sampleFrom("a", ready(7, 7, 7, 4, 4, 4), stateAt(0, "abc", 1), stateAt(102, "ab", 1), stateAt(103, "ab", 1, 2)),
+			sampleFrom("b", ready(0, 0, 0, 0, 0, 0), stateAt(0, "abc"), stateAt(102, "ab")),
 		}, "7: 7 7 no_leader node_down node_down"},
-		{"two nodes are lost", cluster, "messages_ready", []share{
-			from("a", ready(0, 0, 0, 4, 4, 4), saw(0, "abc", 1), saw(103, "a")),
+		{"two nodes are lost", cluster, "messages_ready", []nodeSample{
+			sampleFrom("a", ready(0, 0, 0, 4, 4, 4), stateAt(0, "abc", 1), stateAt(103, "a")),
 		}, "no_majority: no_majority no_majority node_down node_down node_down"},
-		{"a node restarts", cluster, "publish", []share{
-			from("a", published(90, 5, 5, 5, 5), saw(0, "ab", 1, 2)),
-			from("b", published(2, 1), saw(103, "ab")),
+		{"a node restarts", cluster, "publish", []nodeSample{
+			sampleFrom("a", published(90, 5, 5, 5, 5), stateAt(0, "ab", 1, 2)),
+			sampleFrom("b", published(2, 1), stateAt(103, "ab")),
 		}, "92: 6 node_down node_down node_down"},
-		{"a node joins", cluster, "publish", []share{
-			from("a", published(90, 5, 5, 5, 5), saw(0, "ab", 1, 2), saw(103, "abc", 1, 2)),
-			from("b", published(0, 0, 0, 0, 0), saw(0, "ab"), saw(103, "abc")), from("c", published(2, 1), saw(103, "abc")),
+		{"a node joins", cluster, "publish", []nodeSample{
+			sampleFrom("a", published(90, 5, 5, 5, 5), stateAt(0, "ab", 1, 2), stateAt(103, "abc", 1, 2)),
+			sampleFrom("b", published(0, 0, 0, 0, 0), stateAt(0, "ab"), stateAt(103, "abc")), sampleFrom("c", published(2, 1), stateAt(103, "abc")),
 		}, "92: 6 not_sampled 5 5"},
-		{"a connected node does not respond", cluster, "publish", []share{
-			from("a", published(9), saw(104, "abc", 1, 2)), from("b", published(9), saw(104, "abc")),
+		{"a connected node does not respond", cluster, "publish", []nodeSample{
+			sampleFrom("a", published(9), stateAt(104, "abc", 1, 2)), sampleFrom("b", published(9), stateAt(104, "abc")),
 		}, "node_down: node_down not_sampled not_sampled not_sampled"},
-		{"a node is late with its sample", cluster, "messages_ready", []share{
-			from("a", ready(4, 4, 4, 4, 4, 4), saw(0, "ab", 1)), late,
+		{"a node is late with its sample", cluster, "messages_ready", []nodeSample{
+			sampleFrom("a", ready(4, 4, 4, 4, 4, 4), stateAt(0, "ab", 1)), late,
 		}, "7: not_sampled 7 7 7 7"},
-		{"two nodes count a group", cluster, "messages_ready", []share{
-			from("a", ready(7, 7, 7, 7, 4, 4), saw(0, "ab", 1), saw(102, "ab", 1, 2)),
-			from("b", ready(0, 0, 0, 3, 3, 3), saw(0, "ab", 2), saw(103, "ab")),
+		{"two nodes count a group", cluster, "messages_ready", []nodeSample{
+			sampleFrom("a", ready(7, 7, 7, 7, 4, 4), stateAt(0, "ab", 1), stateAt(102, "ab", 1, 2)),
+			sampleFrom("b", ready(0, 0, 0, 3, 3, 3), stateAt(0, "ab", 2), stateAt(103, "ab")),
 		}, "7: 7 7 no_leader 7 7"},
-		{"only another vhost's group has no leader", root, "messages_ready", []share{
-			from("a", ready(4, 4), saw(104, "ab", 1)), from("b", ready(0, 0), saw(104, "ab")),
+		{"only another vhost's group has no leader", root, "messages_ready", []nodeSample{
+			sampleFrom("a", ready(4, 4), stateAt(104, "ab", 1)), sampleFrom("b", ready(0, 0), stateAt(104, "ab")),
 		}, "4: no_leader not_sampled not_sampled not_sampled not_sampled"},
-		{"a queue's leader moves", queue, "messages_ready", []share{
-			from("a", led(ready(9, 9, 8, 7)), saw(0, "ab", 1), saw(103, "ab", 1, 2)),
-			from("b", ready(0, 0, 0, 7, 6), saw(0, "ab", 2), saw(103, "ab")),
+		{"a queue's leader moves", queue, "messages_ready", []nodeSample{
+			sampleFrom("a", asLeader(ready(9, 9, 8, 7)), stateAt(0, "ab", 1), stateAt(103, "ab", 1, 2)),
+			sampleFrom("b", ready(0, 0, 0, 7, 6), stateAt(0, "ab", 2), stateAt(103, "ab")),
 		}, "9: 9 8 7 6 leader_changed"},
-		{"a queue's rate spans two leaders", queue, "publish", []share{
-			from("a", led(published(6, 5, 1)), saw(0, "ab", 1), saw(103, "ab", 1, 2)),
-			from("b", published(50, 0, 2, 5, 5), saw(0, "ab", 2), saw(103, "ab")),
+		{"a queue's rate spans two leaders", queue, "publish", []nodeSample{
+			sampleFrom("a", asLeader(published(6, 5, 1)), stateAt(0, "ab", 1), stateAt(103, "ab", 1, 2)),
+			sampleFrom("b", published(50, 0, 2, 5, 5), stateAt(0, "ab", 2), stateAt(103, "ab")),
 		}, "56: 5 leader_changed 5 5"},
-		{"only a former leader responds", queue, "messages_ready", []share{
-			from("a", ready(0, 0, 0, 7, 6, 5), saw(0, "abc", 2), saw(103, "a")),
+		{"only a former leader responds", queue, "messages_ready", []nodeSample{
+			sampleFrom("a", ready(0, 0, 0, 7, 6, 5), stateAt(0, "abc", 2), stateAt(103, "a")),
 		}, "no_majority: no_majority no_majority 7 6 5"},
 	} {
-		if got := text(newCensus(v, tt.shares, fiveSamples()).merge(0, tt.ref)[tt.number]); got != tt.want {
+		if got := formatTrend(newCoverageCheck(v, tt.samples, fiveSamples()).merge(0, tt.ref)[tt.metric]); got != tt.want {
 			t.Errorf("%s:\n got %s\nwant %s", tt.name, got, tt.want)
 		}
 	}
 }
 
-func TestQueuesWithoutALeaderAreCounted(t *testing.T) {
+func TestMergeCountsLeaderlessQueues(t *testing.T) {
 	v, _ := threeNodes()
-	shares := []share{from("a", ready(4), saw(0, "ab", 1)), from("b", ready(0), saw(0, "ab"))}
-	got := newCensus(v, shares, &api.Ranges{}).merge(0, api.ObjectRef{Kind: api.ObjectCluster})["messages_ready"]
+	samples := []nodeSample{sampleFrom("a", ready(4), stateAt(0, "ab", 1)), sampleFrom("b", ready(0), stateAt(0, "ab"))}
+	got := newCoverageCheck(v, samples, &api.Ranges{}).merge(0, api.ObjectRef{Kind: api.ObjectCluster})["messages_ready"]
 	if got.Now != 4 || got.Doubt.Now != api.NoLeader || got.Doubt.Queues != 1 {
 		t.Errorf("got %+v, want 4 known messages and 1 unknown queue", got)
 	}
 }
 
-func TestAFailoverIsNoRateOfTheLength(t *testing.T) {
+func TestLengthRateIsGapAfterFailover(t *testing.T) {
 	v, _ := threeNodes()
 	for since, want := range map[int64]api.Gap{lastTick: api.LeaderChanged, lastTick - 1: 0} {
-		shares := []share{from("a", ready(7), saw(0, "ab", 1), saw(since, "ab", 1, 2)), from("b", ready(0), saw(0, "ab"))}
-		if got := newCensus(v, shares, &api.Ranges{}).merge(0, api.ObjectRef{Kind: api.ObjectCluster})["messages_ready"].Doubt.Rate; got != want {
+		samples := []nodeSample{sampleFrom("a", ready(7), stateAt(0, "ab", 1), stateAt(since, "ab", 1, 2)), sampleFrom("b", ready(0), stateAt(0, "ab"))}
+		if got := newCoverageCheck(v, samples, &api.Ranges{}).merge(0, api.ObjectRef{Kind: api.ObjectCluster})["messages_ready"].Doubt.Rate; got != want {
 			t.Errorf("leader since tick %d: the rate's gap is %q, want %q", since, got, want)
 		}
 	}
 }
 
-func TestServedSamplesStay(t *testing.T) {
-	var s served
+func TestServedSamplesSurviveNodeLoss(t *testing.T) {
+	var s servedCache
 	r := fiveSamples()
 	serve := func(gaps []api.Gap, past ...int64) string {
 		all := api.Trends{"messages_ready": {Past: past, Doubt: api.Doubt{Past: gaps}}}
 		s.reconcile(api.ObjectRef{Kind: api.ObjectCluster}, all, r)
-		return text(all["messages_ready"])
+		return formatTrend(all["messages_ready"])
 	}
 	const down = api.NodeDown
 	serve([]api.Gap{0, 0, down, 0, 0}, 14, 13, 2, 11, 10)
@@ -170,14 +170,14 @@ func TestServedSamplesStay(t *testing.T) {
 	if got, want := serve([]api.Gap{0, down, down, 0, down}, 16, 5, 4, 3, 2), "0: 16 node_down 14 13 node_down"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	s.forget(func(_ servedKey, x *servedSamples) bool { return x.expired(lastTick + 20) })
-	if s.bytes != 0 || len(s.of) != 0 {
+	s.remove(func(_ servedKey, x *servedSamples) bool { return x.expired(lastTick + 20) })
+	if s.bytes != 0 || len(s.entries) != 0 {
 		t.Errorf("%d bytes remain after the last request", s.bytes)
 	}
 }
 
 func TestServedSamplesAreBounded(t *testing.T) {
-	var s served
+	var s servedCache
 	for id := range uint64(20_000) {
 		s.reconcile(api.ObjectRef{ID: id}, api.Trends{"publish": {Past: []int64{1}, Doubt: api.Doubt{Past: []api.Gap{0}}}}, fiveSamples())
 		if s.bytes > servedBytes {
@@ -186,61 +186,61 @@ func TestServedSamplesAreBounded(t *testing.T) {
 	}
 }
 
-func TestOlderNodesReadAndWriteShares(t *testing.T) {
+func TestNodeSampleEncodingIsBackwardCompatible(t *testing.T) {
 	var old []api.Trends
-	b, _ := json.Marshal(share{Trends: []api.Trends{ready(3)}})
+	b, _ := json.Marshal(nodeSample{Trends: []api.Trends{ready(3)}})
 	if err := json.Unmarshal(b, &old); err != nil || old[0]["messages_ready"].Now != 3 {
 		t.Fatalf("an older node cannot read %s: %v", b, err)
 	}
-	for _, sent := range []any{old, from("a", ready(3), saw(0, "ab"))} {
-		var got share
+	for _, sent := range []any{old, sampleFrom("a", ready(3), stateAt(0, "ab"))} {
+		var got nodeSample
 		b, _ := json.Marshal(sent)
-		_, covered := sent.(share)
+		_, covered := sent.(nodeSample)
 		if err := json.Unmarshal(b, &got); err != nil || got.Trends[0]["messages_ready"].Now != 3 || (got.Coverage != nil) != covered {
 			t.Errorf("%s is read as %+v: %v", b, got, err)
 		}
 	}
 }
 
-// sampling runs a Sampler from tick 0 to last, with the number of ready messages in the vhost "/".
-func sampling(last int64, ready func(tick int64) int64) *Sampler {
+// runSampler runs a Sampler from tick 0 to last, with the number of ready messages in the vhost "/".
+func runSampler(last int64, ready func(tick int64) int64) *Sampler {
 	s := New(Sources{})
 	s.reset(0)
 	for tick := range last + 1 {
 		previous, rows := s.tick, map[string][]int64{}
-		s.begin(tick, []int64{0})
+		s.beginTick(tick, []int64{0})
 		if n := ready(tick); n > 0 {
 			rows["/"] = append([]int64{n}, make([]int64, len(vhostNames)-1)...)
 		}
-		s.noteVHosts(rows)
-		s.noteCoarse(previous)
-		if tick%tidyTicks == 0 {
-			s.objects.tidy(tick)
+		s.recordVHosts(rows)
+		s.recordCoarse(previous)
+		if tick%pruneTicks == 0 {
+			s.objects.prune(tick)
 		}
 	}
 	return s
 }
 
 func vhostSamples(s *Sampler, want api.Range) []int64 {
-	of := s.pastOf(key{Kind: byte(api.ObjectVHost), VHost: "/"}, 0, s.latestOf("/"), true)
-	return s.trends(of, vhostNames, s.latestOf("/"), &api.Ranges{Until: s.tick * tickSeconds, Lengths: want})["messages_ready"].Past
+	find := s.finderFor(key{Kind: byte(api.ObjectVHost), VHost: "/"}, 0, s.latestVHostRow("/"), true)
+	return s.trends(find, vhostNames, s.latestVHostRow("/"), &api.Ranges{Until: s.tick * tickSeconds, Lengths: want})["messages_ready"].Past
 }
 
-func TestAVHostWhoseQueuesMoveAwayIsSampledAsEmpty(t *testing.T) {
-	s := sampling(3, func(tick int64) int64 { return []int64{0, 7, 7, 0}[tick] })
+func TestVHostSampledAsEmptyAfterQueuesMove(t *testing.T) {
+	s := runSampler(3, func(tick int64) int64 { return []int64{0, 7, 7, 0}[tick] })
 	if got := vhostSamples(s, api.Range{Age: 60, Step: 5}); !slices.Equal(got, []int64{0, 7, 7, 0}) {
 		t.Errorf("got %v", got)
 	}
 }
 
-func TestAVHostHasSamplesForADay(t *testing.T) {
+func TestVHostSamplesCoverOneDay(t *testing.T) {
 	const last = 91_850 / tickSeconds // 50 s after a full half hour
 	for name, ready := range map[string]func(int64) int64{
 		"growing":          func(tick int64) int64 { return tick },
 		"changed just now": func(tick int64) int64 { return 5 + tick/(last-1) },
 		"changed rarely":   func(tick int64) int64 { return tick / 1000 },
 	} {
-		s := sampling(last, ready)
+		s := runSampler(last, ready)
 		for _, r := range []api.Range{{Age: 600, Step: 5}, {Age: 3600, Step: 60}, {Age: 28800, Step: 600}, {Age: 86400, Step: 1800}} {
 			var want []int64
 			for i, step := int64(0), r.Step/tickSeconds; i <= r.Age/r.Step; i++ {
@@ -253,19 +253,19 @@ func TestAVHostHasSamplesForADay(t *testing.T) {
 	}
 }
 
-func TestANewVHostDoesNotInheritTheSamplesOfItsName(t *testing.T) {
-	n, s := &managementtest.Node{}, sampling(1000, func(tick int64) int64 { return 1000 - tick })
+func TestRecreatedVHostHasNoOldSamples(t *testing.T) {
+	n, s := &managementtest.Node{}, runSampler(1000, func(tick int64) int64 { return 1000 - tick })
 	n.Form()
-	hasPast := func() bool {
+	hasHistory := func() bool {
 		s.dropDeletedVHosts(n.View())
 		return slices.Max(vhostSamples(s, api.Range{Age: 3600, Step: 60})) > 0
 	}
-	hasPast()
-	if n.Apply(meta.VHostPut{Name: "/", Description: "changed"}); !hasPast() {
+	hasHistory()
+	if n.Apply(meta.VHostPut{Name: "/", Description: "changed"}); !hasHistory() {
 		t.Error("a changed vhost has lost its samples")
 	}
 	n.Apply(meta.VHostDelete{Name: "/"})
-	if n.Apply(meta.VHostPut{Name: "/"}); hasPast() {
+	if n.Apply(meta.VHostPut{Name: "/"}); hasHistory() {
 		t.Error("the new vhost has the samples of the deleted one")
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"warren/mq"
 )
 
-// numbersOf are the numbers of a queue that a column is the sum of.
-func numbersOf(column string) []string {
+// columnMetrics are the numbers of a queue that a column is the sum of.
+func columnMetrics(column string) []string {
 	column = strings.TrimSuffix(strings.TrimPrefix(column, "message_stats."), "_details.rate")
 	switch {
 	case column == "messages":
@@ -57,33 +57,33 @@ type Ranked struct {
 // if leaders know no such number.
 func (s *Sampler) Rank(column string) (all []Ranked, ok bool) {
 	if value := s.stateColumn(column); value != nil {
-		s.from.Broker.EachBusyQueue(changedAtOnce, func(q *shard.QueueStats) {
+		s.src.Broker.EachBusyQueue(queueBatchSize, func(q *shard.QueueStats) {
 			if v := value(q); v != 0 {
 				all = append(all, Ranked{q.ID, v})
 			}
 		})
-		return byID(all), true
+		return sortByID(all), true
 	}
-	var numbers []int
-	names := numbersOf(column)
+	var indexes []int
+	names := columnMetrics(column)
 	if names == nil {
 		return nil, false
 	}
 	for _, name := range names {
-		numbers = append(numbers, slices.Index(queueNames, name)) // -1 for a gauge
+		indexes = append(indexes, slices.Index(queueNames, name)) // -1 for a gauge
 	}
 	if strings.HasSuffix(column, ".rate") {
 		s.mu.Lock()
 		s.objects.each(byte(api.ObjectQueue), func(k key, x *series) {
-			if r := rate(x, s.tick, numbers...); r != 0 {
+			if r := latestRate(x, s.tick, indexes...); r != 0 {
 				all = append(all, Ranked{mq.QueueID(k.ID), int64(r * 1000)})
 			}
 		})
 		s.mu.Unlock()
 	} else {
-		s.from.Broker.EachBusyQueue(changedAtOnce, func(q *shard.QueueStats) {
+		s.src.Broker.EachBusyQueue(queueBatchSize, func(q *shard.QueueStats) {
 			row, sum := queueRow(q), int64(0)
-			for _, i := range numbers {
+			for _, i := range indexes {
 				if i < 0 {
 					sum += int64(queueGauges[names[0]](q))
 				} else {
@@ -95,10 +95,10 @@ func (s *Sampler) Rank(column string) (all []Ranked, ok bool) {
 			}
 		})
 	}
-	return byID(all), true
+	return sortByID(all), true
 }
 
-func byID(all []Ranked) []Ranked {
+func sortByID(all []Ranked) []Ranked {
 	sortby.Func(all, func(a, b Ranked) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }

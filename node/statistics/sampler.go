@@ -23,9 +23,9 @@ const (
 	// objectBytes. With coarseBytes, the samples of objects take at most 16 MiB.
 	objectTicks = 610 / tickSeconds
 	objectBytes = 13 << 20
-	tidyTicks   = 12
-	// changedAtOnce is how many queues are looked at while their group waits.
-	changedAtOnce = 256
+	pruneTicks  = 12
+	// queueBatchSize is how many queues are looked at while their group waits.
+	queueBatchSize = 256
 )
 
 // totalSpans are how far apart the rows of a node's own numbers are, and for how long
@@ -45,9 +45,9 @@ type Sources struct {
 
 // Sampler has the past of what a node counts. Any number of goroutines may use it.
 type Sampler struct {
-	from    Sources
+	src     Sources
 	started int64 // tick
-	served  served
+	served  servedCache
 
 	mu      sync.Mutex         // guards all below
 	tick    int64              // the latest one that was noted
@@ -55,27 +55,27 @@ type Sampler struct {
 	totals  [len(totalSpans)]series
 	objects *store
 	coarse  [len(coarseBytes)]*store
-	rosters []roster   // the oldest first
-	view    *meta.View // at the latest tick
-	indexes series     // of the metadata
+	states  []clusterState // the oldest first
+	view    *meta.View     // at the latest tick
+	indexes series         // of the metadata
 }
 
 // New returns a Sampler that knows nothing yet.
-func New(from Sources) *Sampler {
-	s := &Sampler{from: from, vhosts: map[string][]int64{}, started: time.Now().Unix() / tickSeconds}
+func New(src Sources) *Sampler {
+	s := &Sampler{src: src, vhosts: map[string][]int64{}, started: time.Now().Unix() / tickSeconds}
 	s.reset(s.started)
 	return s
 }
 
 // reset discards all samples.
 func (s *Sampler) reset(tick int64) {
-	s.totals, s.rosters, s.indexes = [len(totalSpans)]series{}, nil, series{}
+	s.totals, s.states, s.indexes = [len(totalSpans)]series{}, nil, series{}
 	s.objects = newStore(objectTicks, objectBytes)
 	s.objects.since = tick
 	for level := range s.coarse {
 		s.resetCoarse(level, tick)
 	}
-	s.served.forget(func(servedKey, *servedSamples) bool { return true })
+	s.served.remove(func(servedKey, *servedSamples) bool { return true })
 }
 
 // Names of the numbers in the rows of each kind of object.
@@ -163,59 +163,59 @@ func (s *Sampler) Run(ctx context.Context) {
 		next := time.Now().Unix()/tickSeconds + 1
 		select {
 		case <-time.After(time.Until(time.Unix(next*tickSeconds, 0))):
-			s.noteTick(next)
+			s.recordTick(next)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (s *Sampler) noteTick(tick int64) {
-	now := s.roster()
-	f := s.from.Figures()
+func (s *Sampler) recordTick(tick int64) {
+	now := s.currentState()
+	f := s.src.Figures()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	previous := s.tick
-	s.begin(tick, totalRow(&f))
-	s.noteQueues(&now)
-	for _, x := range s.from.Broker.EachExchange(s.from.Broker.View()) {
-		s.note(key{Kind: byte(api.ObjectExchange), VHost: x.VHost, Name: x.Name}, x.First, []int64{int64(x.In), int64(x.Out), int64(x.Dropped), int64(x.Returned)})
+	s.beginTick(tick, totalRow(&f))
+	s.recordQueues(&now)
+	for _, x := range s.src.Broker.EachExchange(s.src.Broker.View()) {
+		s.recordRow(key{Kind: byte(api.ObjectExchange), VHost: x.VHost, Name: x.Name}, x.First, []int64{int64(x.In), int64(x.Out), int64(x.Dropped), int64(x.Returned)})
 	}
-	of := s.vhostRows(true, func(t *frontend.Traffic) {
+	rows := s.vhostRows(true, func(t *frontend.Traffic) {
 		key, row := trafficRow(t)
-		s.note(key, t.First, row)
+		s.recordRow(key, t.First, row)
 	})
-	s.noteVHosts(of)
-	s.dropDeletedVHosts(s.from.Broker.View())
-	now.keepLed(s.terms())
-	s.noteRoster(previous, now)
-	s.noteCoarse(previous)
-	if tick%tidyTicks == 0 {
-		s.objects.tidy(tick)
-		s.forgetVHosts(s.from.Broker.View())
-		s.served.forget(func(_ servedKey, x *servedSamples) bool { return x.expired(tick) })
+	s.recordVHosts(rows)
+	s.dropDeletedVHosts(s.src.Broker.View())
+	now.dropEndedTerms(s.ledTerms())
+	s.recordState(previous, now)
+	s.recordCoarse(previous)
+	if tick%pruneTicks == 0 {
+		s.objects.prune(tick)
+		s.pruneVHosts(s.src.Broker.View())
+		s.served.remove(func(_ servedKey, x *servedSamples) bool { return x.expired(tick) })
 	}
 }
 
-// noteQueues adds a row of each queue that has changed, or whose leader this node has become.
-func (s *Sampler) noteQueues(now *roster) {
-	v := s.from.Broker.View()
+// recordQueues adds a row of each queue that has changed, or whose leader this node has become.
+func (s *Sampler) recordQueues(now *clusterState) {
+	v := s.src.Broker.View()
 	s.indexes.add(s.tick, []int64{int64(v.Index())})
-	s.indexes.forget(s.tick - totalSpans[1].keep)
-	term := func(id mq.QueueID, r *roster) uint64 {
+	s.indexes.trim(s.tick - totalSpans[1].keep)
+	term := func(id mq.QueueID, r *clusterState) uint64 {
 		if q := v.QueueByID(id); q != nil {
 			return r.terms[q.Group]
 		}
 		return 0
 	}
-	s.from.Broker.EachChangedQueue(changedAtOnce, func(q *shard.QueueStats) {
+	s.src.Broker.EachChangedQueue(queueBatchSize, func(q *shard.QueueStats) {
 		if q.Led {
 			s.objects.add(queueKey(q.ID), s.tick, queueRowBefore(q), queueRow(q))
 		} else if term(q.ID, now) == 0 { // a former leader does not know the length before this row
 			s.objects.add(queueKey(q.ID), s.tick, nil, queueRow(q))
 		}
 	})
-	if len(s.rosters) == 0 || maps.Equal(s.rosters[len(s.rosters)-1].terms, now.terms) {
+	if len(s.states) == 0 || maps.Equal(s.states[len(s.states)-1].terms, now.terms) {
 		return
 	}
 	// The rows of an earlier term end with a length of 0, which an idle queue would never correct.
@@ -223,13 +223,13 @@ func (s *Sampler) noteQueues(now *roster) {
 	for _, st := range []*store{s.objects, s.coarse[0]} {
 		st.each(byte(api.ObjectQueue), func(k key, _ *series) {
 			id := mq.QueueID(k.ID)
-			if t := term(id, now); t != 0 && t != term(id, &s.rosters[len(s.rosters)-1]) {
+			if t := term(id, now); t != 0 && t != term(id, &s.states[len(s.states)-1]) {
 				stale = append(stale, id)
 			}
 		})
 	}
-	for some := range slices.Chunk(stale, changedAtOnce) {
-		for id, q := range s.from.Broker.QueueStats(some) {
+	for batch := range slices.Chunk(stale, queueBatchSize) {
+		for id, q := range s.src.Broker.QueueStats(batch) {
 			s.objects.add(queueKey(id), s.tick, nil, queueRow(&q))
 		}
 	}
@@ -237,23 +237,23 @@ func (s *Sampler) noteQueues(now *roster) {
 
 func queueKey(id mq.QueueID) key { return key{Kind: byte(api.ObjectQueue), ID: uint64(id)} }
 
-// noteVHosts adds the rows that have changed. A vhost without a row has neither messages nor clients here.
-func (s *Sampler) noteVHosts(rows map[string][]int64) {
+// recordVHosts adds the rows that have changed. A vhost without a row has neither messages nor clients here.
+func (s *Sampler) recordVHosts(rows map[string][]int64) {
 	for vhost := range s.vhosts {
 		if rows[vhost] == nil {
 			rows[vhost] = make([]int64, len(vhostNames))
 		}
 	}
 	for vhost, row := range rows {
-		if before := s.latestOf(vhost); !slices.Equal(before, row) {
+		if before := s.latestVHostRow(vhost); !slices.Equal(before, row) {
 			s.objects.add(key{Kind: byte(api.ObjectVHost), VHost: vhost}, s.tick, before, row)
 			s.vhosts[vhost] = row
 		}
 	}
 }
 
-// latestOf returns the row of a vhost at the latest tick.
-func (s *Sampler) latestOf(vhost string) []int64 {
+// latestVHostRow returns the row of a vhost at the latest tick.
+func (s *Sampler) latestVHostRow(vhost string) []int64 {
 	if row := s.vhosts[vhost]; row != nil {
 		return row
 	}
@@ -262,9 +262,9 @@ func (s *Sampler) latestOf(vhost string) []int64 {
 
 // vhostRows are the rows of all vhosts that have any messages or had any clients here. each
 // hears of the traffic of each connection and channel on the way.
-func (s *Sampler) vhostRows(sample bool, each func(*frontend.Traffic)) map[string][]int64 {
+func (s *Sampler) vhostRows(sample bool, visit func(*frontend.Traffic)) map[string][]int64 {
 	sums := map[string]*frontend.Traffic{}
-	s.from.Clients.EachTraffic(sample, func(t *frontend.Traffic) {
+	s.src.Clients.EachTraffic(sample, func(t *frontend.Traffic) {
 		sum := sums[t.VHost]
 		if sum == nil {
 			sum = &frontend.Traffic{}
@@ -272,10 +272,10 @@ func (s *Sampler) vhostRows(sample bool, each func(*frontend.Traffic)) map[strin
 		}
 		sum.Add(t)
 		if t.Connection != "" {
-			each(t)
+			visit(t)
 		}
 	})
-	depths := s.from.Broker.VHostDepths()
+	depths := s.src.Broker.VHostDepths()
 	rows := make(map[string][]int64, len(sums))
 	for vhost := range depths {
 		if sums[vhost] == nil {
@@ -283,8 +283,8 @@ func (s *Sampler) vhostRows(sample bool, each func(*frontend.Traffic)) map[strin
 		}
 	}
 	for vhost, t := range sums {
-		held := depths[vhost]
-		rows[vhost] = append([]int64{int64(held.Ready), int64(held.Unacked), int64(t.BytesReceived), int64(t.BytesSent)}, messageRow(&t.Messages)...)
+		depth := depths[vhost]
+		rows[vhost] = append([]int64{int64(depth.Ready), int64(depth.Unacked), int64(t.BytesReceived), int64(t.BytesSent)}, messageRow(&t.Messages)...)
 	}
 	return rows
 }
@@ -306,39 +306,39 @@ func (s *Sampler) dropDeletedVHosts(v *meta.View) {
 		return
 	}
 	for _, st := range append(s.coarse[:], s.objects) {
-		for k := range st.of {
+		for k := range st.byKey {
 			if deleted[k.VHost] {
 				st.remove(k)
 			}
 		}
 	}
-	s.served.forget(func(k servedKey, _ *servedSamples) bool { return deleted[k.VHost] })
+	s.served.remove(func(k servedKey, _ *servedSamples) bool { return deleted[k.VHost] })
 }
 
-// forgetVHosts forgets those that are not in a View any more.
-func (s *Sampler) forgetVHosts(v *meta.View) {
+// pruneVHosts forgets those that are not in a View any more.
+func (s *Sampler) pruneVHosts(v *meta.View) {
 	gone := func(vhost string) bool { return v.VHost(vhost) == nil }
 	maps.DeleteFunc(s.vhosts, func(vhost string, _ []int64) bool { return gone(vhost) })
-	s.from.Clients.ForgetVHosts(gone)
+	s.src.Clients.ForgetVHosts(gone)
 }
 
-// begin begins a tick with the node's own numbers. If the clock was set back by more than a
+// beginTick begins a tick with the node's own numbers. If the clock was set back by more than a
 // little, all that is known is of a time to come: nothing could be noted before that.
-func (s *Sampler) begin(tick int64, total []int64) {
-	if tick < s.tick-tidyTicks {
+func (s *Sampler) beginTick(tick int64, total []int64) {
+	if tick < s.tick-pruneTicks {
 		s.reset(tick)
 	}
 	s.tick = tick
 	for i, span := range totalSpans {
 		if x := &s.totals[i]; x.empty() || tick%span.ticks == 0 {
 			x.add(tick, total)
-			x.forget(tick - span.keep)
+			x.trim(tick - span.keep)
 		}
 	}
 }
 
-// note adds a row of an object. The numbers of a new one were 0 before.
-func (s *Sampler) note(k key, first bool, row []int64) {
+// recordRow adds a row of an object. The numbers of a new one were 0 before.
+func (s *Sampler) recordRow(k key, first bool, row []int64) {
 	var before []int64
 	if first {
 		before = make([]int64, len(row))

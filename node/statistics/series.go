@@ -13,14 +13,14 @@ type series struct {
 	since       int64   // if it is not 0, the row at first has counted from this earlier tick on
 	oldest      []int64 // the row at first
 	newest      []int64 // the row at last
-	later       []byte  // the rows after the first: ticks since the one before, and the differences
+	deltas      []byte  // the rows after the first: ticks since the one before, and the differences
 }
 
 // seriesBytes is what a series takes beside its numbers and rows.
 const seriesBytes = 96
 
 // bytes is the memory that it takes.
-func (s *series) bytes() int { return seriesBytes + 16*len(s.newest) + cap(s.later) }
+func (s *series) bytes() int { return seriesBytes + 16*len(s.newest) + cap(s.deltas) }
 
 // add notes a row. Ticks ascend, and all rows have as many numbers as the first one.
 func (s *series) add(tick int64, row []int64) {
@@ -33,9 +33,9 @@ func (s *series) add(tick int64, row []int64) {
 	if tick <= s.last || slices.Equal(row, s.newest) {
 		return
 	}
-	s.later = binary.AppendUvarint(s.later, uint64(tick-s.last))
+	s.deltas = binary.AppendUvarint(s.deltas, uint64(tick-s.last))
 	for i, v := range row {
-		s.later = binary.AppendVarint(s.later, v-s.newest[i])
+		s.deltas = binary.AppendVarint(s.deltas, v-s.newest[i])
 	}
 	s.last = tick
 	copy(s.newest, row)
@@ -44,24 +44,24 @@ func (s *series) add(tick int64, row []int64) {
 // empty reports whether there is no row.
 func (s *series) empty() bool { return s.newest == nil }
 
-// forget drops the rows that do not count any more at a tick or later.
-func (s *series) forget(before int64) {
-	rest := s.later
+// trim drops the rows that do not count any more at a tick or later.
+func (s *series) trim(before int64) {
+	rest := s.deltas
 	for len(rest) > 0 {
 		ticks, size := binary.Uvarint(rest)
 		if s.first+int64(ticks) > before {
 			break
 		}
 		s.first += int64(ticks)
-		rest = addRow(s.oldest, rest[size:])
+		rest = applyDeltas(s.oldest, rest[size:])
 	}
-	if len(rest) < len(s.later) {
-		s.later = slices.Clone(rest) // so that the memory is free
+	if len(rest) < len(s.deltas) {
+		s.deltas = slices.Clone(rest) // so that the memory is free
 	}
 }
 
-// addRow adds the differences at the beginning of b to a row, and returns the rest.
-func addRow(row []int64, b []byte) []byte {
+// applyDeltas adds the differences at the beginning of b to a row, and returns the rest.
+func applyDeltas(row []int64, b []byte) []byte {
 	for i := range row {
 		d, n := binary.Varint(b)
 		row[i] += d
@@ -76,13 +76,13 @@ func (s *series) rowAt(tick int64) (row []int64) {
 	if tick >= s.last {
 		return s.newest
 	}
-	s.at(max(tick, s.first), 1, 1, func(r []int64) { row = slices.Clone(r) })
+	s.eachRow(max(tick, s.first), 1, 1, func(r []int64) { row = slices.Clone(r) })
 	return row
 }
 
-// at calls f with the row that counted at each of the ticks until-0*step, until-1*step and
+// eachRow calls f with the row that counted at each of the ticks until-0*step, until-1*step and
 // so on, n at most and the latest first, back to the first that is known. f must not keep the row.
-func (s *series) at(until, step int64, n int, f func(row []int64)) {
+func (s *series) eachRow(until, step int64, n int, f func(row []int64)) {
 	if s.newest == nil {
 		return
 	}
@@ -95,7 +95,7 @@ func (s *series) at(until, step int64, n int, f func(row []int64)) {
 	}
 	width := len(s.newest)
 	rows := make([]int64, 0, known*width)
-	row, at, rest := slices.Clone(s.oldest), s.first, s.later
+	row, at, rest := slices.Clone(s.oldest), s.first, s.deltas
 	for i := known - 1; i >= 0; i-- {
 		for want := until - int64(i)*step; len(rest) > 0; {
 			ticks, size := binary.Uvarint(rest)
@@ -103,7 +103,7 @@ func (s *series) at(until, step int64, n int, f func(row []int64)) {
 				break
 			}
 			at += int64(ticks)
-			rest = addRow(row, rest[size:])
+			rest = applyDeltas(row, rest[size:])
 		}
 		rows = append(rows, row...)
 	}

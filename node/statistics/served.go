@@ -18,18 +18,18 @@ const (
 	unserved = math.MinInt64
 )
 
-// served keeps the complete samples that this node has returned, so that they survive the loss of a node that
+// servedCache keeps the complete samples that this node has returned, so that they survive the loss of a node that
 // had a share in them. It is empty while no client requests samples. Any number of goroutines may use it.
-type served struct {
-	mu    sync.Mutex // guards all below
-	of    map[servedKey]*servedSamples
-	bytes int
-	uses  uint64
+type servedCache struct {
+	mu      sync.Mutex // guards all below
+	entries map[servedKey]*servedSamples
+	bytes   int
+	uses    uint64
 }
 
 type servedKey struct {
 	api.ObjectRef
-	number string
+	metric string
 	step   int64 // ticks
 }
 
@@ -46,7 +46,7 @@ func (x *servedSamples) bytes() int { return 2*keyBytes + 8*cap(x.values) }
 func (x *servedSamples) expired(tick int64) bool { return x.until+int64(len(x.values))*x.step < tick }
 
 // reconcile replaces the samples of an object by those that were served before, and keeps the new complete ones.
-func (s *served) reconcile(ref api.ObjectRef, all api.Trends, r *api.Ranges) {
+func (s *servedCache) reconcile(ref api.ObjectRef, all api.Trends, r *api.Ranges) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name, t := range all {
@@ -70,14 +70,14 @@ func (s *served) reconcile(ref api.ObjectRef, all api.Trends, r *api.Ranges) {
 }
 
 // advance returns the samples of a key, with room for n that end at the tick until.
-func (s *served) advance(k servedKey, until int64, n int) *servedSamples {
-	x := s.of[k]
+func (s *servedCache) advance(k servedKey, until int64, n int) *servedSamples {
+	x := s.entries[k]
 	if x == nil {
-		if s.of == nil {
-			s.of = map[servedKey]*servedSamples{}
+		if s.entries == nil {
+			s.entries = map[servedKey]*servedSamples{}
 		}
 		x = &servedSamples{until: until, step: k.step}
-		s.of[k], s.bytes = x, s.bytes+x.bytes()
+		s.entries[k], s.bytes = x, s.bytes+x.bytes()
 	}
 	if until > x.until || n > len(x.values) {
 		values := slices.Repeat([]int64{unserved}, max(n, len(x.values)))
@@ -93,25 +93,25 @@ func (s *served) advance(k servedKey, until int64, n int) *servedSamples {
 }
 
 // evict discards the less recently used half.
-func (s *served) evict() {
+func (s *servedCache) evict() {
 	var uses []uint64
-	for _, x := range s.of {
+	for _, x := range s.entries {
 		uses = append(uses, x.used)
 	}
 	slices.Sort(uses)
-	s.remove(func(_ servedKey, x *servedSamples) bool { return x.used < uses[len(uses)/2] })
+	s.removeLocked(func(_ servedKey, x *servedSamples) bool { return x.used < uses[len(uses)/2] })
 }
 
-// forget discards the selected samples.
-func (s *served) forget(selects func(servedKey, *servedSamples) bool) {
+// remove discards the selected samples.
+func (s *servedCache) remove(match func(servedKey, *servedSamples) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.remove(selects)
+	s.removeLocked(match)
 }
 
-func (s *served) remove(selects func(servedKey, *servedSamples) bool) {
-	maps.DeleteFunc(s.of, func(k servedKey, x *servedSamples) bool {
-		if !selects(k, x) {
+func (s *servedCache) removeLocked(match func(servedKey, *servedSamples) bool) {
+	maps.DeleteFunc(s.entries, func(k servedKey, x *servedSamples) bool {
+		if !match(k, x) {
 			return false
 		}
 		s.bytes -= x.bytes()

@@ -23,7 +23,7 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 			queues = append(queues, mq.QueueID(t.ID))
 		}
 	}
-	led := s.from.Broker.QueueStats(queues)
+	led := s.src.Broker.QueueStats(queues)
 	clients := s.clientRows(objects)
 	var vhosts map[string][]int64
 	if slices.ContainsFunc(objects, func(t api.ObjectRef) bool { return t.Kind == api.ObjectVHost }) {
@@ -32,14 +32,14 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 	all := make([]api.Trends, len(objects))
 	for i, t := range objects {
 		k := key{Kind: byte(t.Kind), ID: t.ID, VHost: t.VHost, Name: t.Name}
-		own := func(names []string, row []int64) api.Trends {
-			return s.trends(s.pastOf(k, 0, row, ranges.Idle), names, row, ranges)
+		trendsOf := func(names []string, row []int64) api.Trends {
+			return s.trends(s.finderFor(k, 0, row, ranges.Idle), names, row, ranges)
 		}
 		switch t.Kind {
 		case api.ObjectCluster, api.ObjectNode:
-			if t.Kind == api.ObjectCluster || t.Name == s.from.Node {
-				f := s.from.Figures()
-				all[i] = s.trends(s.total, totalNames, totalRow(&f), ranges)
+			if t.Kind == api.ObjectCluster || t.Name == s.src.Node {
+				f := s.src.Figures()
+				all[i] = s.trends(s.totalSeries, totalNames, totalRow(&f), ranges)
 			}
 			if t.Kind == api.ObjectNode { // messages are of the cluster
 				maps.DeleteFunc(all[i], func(name string, _ api.Trend) bool { return api.IsOfMessages(name) })
@@ -49,16 +49,16 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 				all[i] = s.queueTrends(k, &q, ranges)
 			}
 		case api.ObjectExchange:
-			in, out := s.from.Broker.ExchangeStats(t.VHost, t.Name)
-			dropped, returned := s.from.Broker.ExchangeUnroutable(t.VHost, t.Name)
-			all[i] = own(exchangeNames, []int64{int64(in), int64(out), int64(dropped), int64(returned)})
+			in, out := s.src.Broker.ExchangeStats(t.VHost, t.Name)
+			dropped, returned := s.src.Broker.ExchangeUnroutable(t.VHost, t.Name)
+			all[i] = trendsOf(exchangeNames, []int64{int64(in), int64(out), int64(dropped), int64(returned)})
 		case api.ObjectVHost:
 			row := vhosts[t.VHost]
 			if row == nil {
 				row = make([]int64, len(vhostNames))
 			}
 			all[i] = s.trends(func(from, step int64) *series {
-				return s.pastOf(k, 0, s.latestOf(t.VHost), ranges.Idle)(from, step)
+				return s.finderFor(k, 0, s.latestVHostRow(t.VHost), ranges.Idle)(from, step)
 			}, vhostNames, row, ranges)
 		case api.ObjectConnection, api.ObjectChannel:
 			names := connectionNames
@@ -66,7 +66,7 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 				names = messageNames
 			}
 			if row := clients[k]; row != nil {
-				all[i] = own(names, row)
+				all[i] = trendsOf(names, row)
 			}
 		}
 	}
@@ -75,15 +75,15 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 
 func (s *Sampler) queueTrends(k key, q *shard.QueueStats, r *api.Ranges) api.Trends {
 	// The samples from before this node led are those of the former leader.
-	from := max((q.Since.Unix()+tickSeconds-1)/tickSeconds, s.arrivalOf(q.ID))
-	all := s.trends(s.pastOf(k, from, queueRowBefore(q), r.Idle && q.Led), queueNames, queueRow(q), r)
+	from := max((q.Since.Unix()+tickSeconds-1)/tickSeconds, s.arrivalTick(q.ID))
+	all := s.trends(s.finderFor(k, from, queueRowBefore(q), r.Idle && q.Led), queueNames, queueRow(q), r)
 	if q.Led { // by these we know that its leader has answered
 		for name, value := range queueGauges {
 			all[name] = api.Trend{Now: int64(value(q))}
 		}
 		state := StateOf(q)
 		state.Backlog = s.Backlog(q)
-		state.IdleSinceMs = s.from.Broker.IdleSinceMs(q, tickSeconds*time.Second)
+		state.IdleSinceMs = s.src.Broker.IdleSinceMs(q, tickSeconds*time.Second)
 		all["consumers"] = api.Trend{Now: int64(q.Consumers), State: &state}
 	}
 	if q.Counted {
@@ -92,9 +92,9 @@ func (s *Sampler) queueTrends(k key, q *shard.QueueStats, r *api.Ranges) api.Tre
 	return all
 }
 
-// arrivalOf returns the tick from which a queue has been in its present group, or 0 if no sample is older.
-func (s *Sampler) arrivalOf(id mq.QueueID) int64 {
-	q := s.from.Broker.View().QueueByID(id)
+// arrivalTick returns the tick from which a queue has been in its present group, or 0 if no sample is older.
+func (s *Sampler) arrivalTick(id mq.QueueID) int64 {
+	q := s.src.Broker.View().QueueByID(id)
 	if q == nil || q.Arrived == 0 {
 		return 0
 	}
@@ -104,7 +104,7 @@ func (s *Sampler) arrivalOf(id mq.QueueID) int64 {
 		return 0
 	}
 	from := s.tick + 1
-	s.indexes.at(s.tick, 1, int(totalSpans[1].keep), func(index []int64) {
+	s.indexes.eachRow(s.tick, 1, int(totalSpans[1].keep), func(index []int64) {
 		if index[0] >= int64(q.Arrived) {
 			from--
 		}
@@ -112,20 +112,20 @@ func (s *Sampler) arrivalOf(id mq.QueueID) int64 {
 	return from
 }
 
-// pastOf returns the function that finds the past of an object, with mu held. With idle, that
+// finderFor returns the function that finds the past of an object, with mu held. With idle, that
 // includes the time without changes: see store.reaching.
-func (s *Sampler) pastOf(k key, since int64, still []int64, idle bool) finder {
+func (s *Sampler) finderFor(k key, since int64, idleRow []int64, idle bool) seriesFinder {
 	return func(from, step int64) *series {
-		st, row := s.storeFor(k, from, step, still)
+		st, row := s.storeFor(k, from, step, idleRow)
 		if !idle {
 			return st.get(k)
 		}
-		return st.reaching(k, since, row)
+		return st.extendedFrom(k, since, row)
 	}
 }
 
-// finder returns the best series for samples that begin at the tick from, and are step ticks apart.
-type finder func(from, step int64) *series
+// seriesFinder returns the best series for samples that begin at the tick from, and are step ticks apart.
+type seriesFinder func(from, step int64) *series
 
 // clientRows returns the numbers of this node's connections that the objects name, and of their channels.
 func (s *Sampler) clientRows(objects []api.ObjectRef) map[key][]int64 {
@@ -133,7 +133,7 @@ func (s *Sampler) clientRows(objects []api.ObjectRef) map[key][]int64 {
 	for _, t := range objects {
 		if (t.Kind == api.ObjectConnection || t.Kind == api.ObjectChannel) && !visited[t.Name] {
 			visited[t.Name] = true
-			s.from.Clients.TrafficOf(t.Name, func(t *frontend.Traffic) {
+			s.src.Clients.TrafficOf(t.Name, func(t *frontend.Traffic) {
 				k, row := trafficRow(t)
 				rows[k] = row
 			})
@@ -143,20 +143,20 @@ func (s *Sampler) clientRows(objects []api.ObjectRef) map[key][]int64 {
 }
 
 // trends puts the past of an object to its numbers.
-func (s *Sampler) trends(of finder, names []string, row []int64, r *api.Ranges) api.Trends {
+func (s *Sampler) trends(find seriesFinder, names []string, row []int64, r *api.Ranges) api.Trends {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := api.Trends{}
 	for i, name := range names {
 		t := api.Trend{Now: row[i]}
-		if x := of(s.tick-1, 1); x != nil {
-			t.Rate = rate(x, s.tick, i)
+		if x := find(s.tick-1, 1); x != nil {
+			t.Rate = latestRate(x, s.tick, i)
 		}
 		if want := r.Of(name); want.Step > 0 {
 			until, step, n := ticksOf(r, want)
-			if x := of(until-int64(n)*step, step); x != nil {
-				t.Past = past(x, i, until, step, n, !api.IsGauge(name))
-				if latest := past(x, i, until, step, 1, false); len(latest) == 1 && !api.IsGauge(name) {
+			if x := find(until-int64(n)*step, step); x != nil {
+				t.Past = metricSamples(x, i, until, step, n, !api.IsGauge(name))
+				if latest := metricSamples(x, i, until, step, 1, false); len(latest) == 1 && !api.IsGauge(name) {
 					t.Late = row[i] - latest[0]
 				}
 			}
@@ -172,9 +172,9 @@ func ticksOf(r *api.Ranges, want api.Range) (until, step int64, n int) {
 	return r.Until / tickSeconds / step * step, step, int(min(want.Age/(step*tickSeconds)+1, samplesMax))
 }
 
-// total is the finest of this node's series that knows what was at a tick, or the finest
+// totalSeries is the finest of this node's series that knows what was at a tick, or the finest
 // of those that know the most.
-func (s *Sampler) total(tick, _ int64) *series {
+func (s *Sampler) totalSeries(tick, _ int64) *series {
 	best := &s.totals[0]
 	for i := range s.totals {
 		x := &s.totals[i]
@@ -188,21 +188,21 @@ func (s *Sampler) total(tick, _ int64) *series {
 	return best
 }
 
-// rate is by how much some numbers have changed in a second, lately.
-func rate(x *series, tick int64, numbers ...int) (sum float64) {
-	for _, i := range numbers {
-		if p := past(x, i, tick, 1, 2, false); len(p) == 2 {
+// latestRate is by how much some numbers have changed in a second, lately.
+func latestRate(x *series, tick int64, indexes ...int) (sum float64) {
+	for _, i := range indexes {
+		if p := metricSamples(x, i, tick, 1, 2, false); len(p) == 2 {
 			sum += float64(p[0]-p[1]) / tickSeconds
 		}
 	}
 	return sum
 }
 
-// past is what one number was at n moments, or with steps, by how much it rose between them.
-func past(x *series, number int, until, step int64, n int, steps bool) []int64 {
+// metricSamples is what one number was at n moments, or with steps, by how much it rose between them.
+func metricSamples(x *series, index int, until, step int64, n int, increases bool) []int64 {
 	var all []int64
-	x.at(until, step, n, func(row []int64) { all = append(all, row[number]) })
-	if !steps || len(all) == 0 {
+	x.eachRow(until, step, n, func(row []int64) { all = append(all, row[index]) })
+	if !increases || len(all) == 0 {
 		return all
 	}
 	for i := range len(all) - 1 {
