@@ -14,11 +14,11 @@ const (
 	// growingTicks and drainingTicks are how long a queue must have changed in one direction.
 	growingTicks  = 30 / tickSeconds
 	drainingTicks = 15 / tickSeconds
-	// noiseMin is a change in messages that is never a trend.
+	// noiseMin is the change in depth up to which there is never a trend.
 	noiseMin = 2
 )
 
-// backlogColumns are the numbers of an api.Backlog that queues can be sorted by, in thousandths.
+// backlogColumns maps sortable columns to the values of an api.Backlog, in thousandths.
 var backlogColumns = map[string]func(*api.Backlog) int64{
 	"oldest_message_age": func(b *api.Backlog) int64 { return b.AgeMs },
 	"backlog_rate":       func(b *api.Backlog) int64 { return int64(b.Rate * 1000) },
@@ -40,7 +40,7 @@ func (s *Sampler) Backlog(q *shard.QueueStats) *api.Backlog {
 // depthSample is one sample of a queue.
 type depthSample struct{ depth, published int64 }
 
-// recentSamples returns the samples of the trend's window that were taken in this term, the oldest first.
+// recentSamples returns the samples in the trend window that were taken in the current term, oldest first.
 func (s *Sampler) recentSamples(q *shard.QueueStats) []depthSample {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -54,13 +54,13 @@ func (s *Sampler) recentSamples(q *shard.QueueStats) []depthSample {
 	return all
 }
 
-// trendOf returns the direction of a queue's depth, and its change per second. A single step, such as a burst
-// or a purge, has no direction. Growth is tested first, so that bursts which pile up do not count as draining.
+// trendOf returns the direction of a queue's depth and its change per second. A single step, such as a burst
+// or a purge, has no direction. Growth is tested first, so that accumulating bursts do not count as draining.
 func trendOf(all []depthSample) (trend string, rate float64) {
 	if len(all) <= drainingTicks {
 		return "", 0
 	}
-	low, high := 0, 0 // the latest of the lowest and of the highest samples
+	low, high := 0, 0 // the latest minimum and the latest maximum
 	for i, x := range all {
 		if x.depth <= all[low].depth {
 			low = i
@@ -70,7 +70,7 @@ func trendOf(all []depthSample) (trend string, rate float64) {
 		}
 	}
 	if run := all[low:]; len(run) > growingTicks && isSustainedChange(run, 1) {
-		return api.Growing, slope(run[len(run)/3:]) // a step at the start, as after a move, is left out
+		return api.Growing, slope(run[len(run)/3:]) // skips an initial step, such as after a move
 	}
 	if run := all[high:]; len(run) > drainingTicks && isSustainedChange(run, -1) {
 		return api.Draining, slope(run[len(run)/3:])

@@ -10,7 +10,7 @@ import (
 	"warren/management/api"
 )
 
-// depthSamples are samples of a queue that receives perTick messages in each tick.
+// depthSamples returns the samples of a queue that receives perTick messages per tick.
 func depthSamples(perTick int64, depths ...int64) (all []depthSample) {
 	for i, depth := range depths {
 		all = append(all, depthSample{depth, int64(i) * perTick})
@@ -78,7 +78,7 @@ func TestBacklogUsesOnlySamplesOfTheCurrentTerm(t *testing.T) {
 	}
 	q.Since = time.Unix((now-2)*tickSeconds, 0)
 	if got := s.Backlog(&q); got.Trend != "" {
-		t.Errorf("a leader of 10 s reports %+v", *got)
+		t.Errorf("after 10 s as leader: got %+v, want no trend", *got)
 	}
 	if q.Ready = 0; s.Backlog(&q) != nil {
 		t.Error("an empty queue has a backlog")

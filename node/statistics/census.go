@@ -8,26 +8,28 @@ import (
 	"warren/mq"
 )
 
-// coverageCheck determines from the rosters of the nodes that responded which sums of their shares are complete.
+// coverageCheck uses the cluster states reported by the responding nodes to determine which sums of their
+// samples are complete.
 type coverageCheck struct {
 	view    *meta.View
-	samples []nodeSample // this node's first
+	samples []nodeSample // the local node's is first
 	ranges  *api.Ranges
 
 	now     *tickCoverage
-	byTick  map[int64]*tickCoverage // by tick
-	unknown map[string]int          // by vhost, the queues that no share has now; "" is the cluster
+	byTick  map[int64]*tickCoverage
+	unknown map[string]int // number of queues that no sample currently covers, by vhost; "" is the whole cluster
 }
 
-// tickCoverage summarises the rosters of one tick.
+// tickCoverage summarizes the cluster states of one tick.
 type tickCoverage struct {
-	gap           api.Gap // of a sum over the nodes
-	present       []bool  // for each share: it has a sample
+	gap           api.Gap // the gap of a sum over all nodes
+	present       []bool  // whether each node has a sample for the tick
 	leaders       map[mq.GroupID]int
-	leaderMissing bool // a group had no leader among the shares, or two
+	leaderMissing bool // some group had no leader, or two, among the responding nodes
 }
 
-// noNode is the index of a missing share, and of the leader of a group without exactly one.
+// noNode is the index of a node that did not respond, and of the leader of a group that does not have exactly
+// one.
 const noNode = -1
 
 func newCoverageCheck(v *meta.View, samples []nodeSample, r *api.Ranges) *coverageCheck {
@@ -82,8 +84,8 @@ func (c *coverageCheck) at(tick int64) *tickCoverage {
 	return c.byTick[tick]
 }
 
-// summarize compares the rosters of the shares, of which some may be nil. A sum over the nodes is complete
-// if a majority was connected, and every node that any roster lists has a sample.
+// summarize compares the nodes' cluster states, some of which may be nil. A sum over all nodes is complete if
+// a majority was connected and every node that any state lists has a sample.
 func (c *coverageCheck) summarize(states []*clusterState, tick int64) *tickCoverage {
 	m := &tickCoverage{present: make([]bool, len(states)), leaders: map[mq.GroupID]int{}}
 	var groups []mq.GroupID
@@ -103,7 +105,7 @@ func (c *coverageCheck) summarize(states []*clusterState, tick int64) *tickCover
 		for _, node := range r.Up {
 			switch j := c.indexOf(node); {
 			case j != noNode && states[j] != nil:
-			case j != noNode && tick > c.samples[j].Coverage.Started: // it was starting, or is late
+			case j != noNode && tick > c.samples[j].Coverage.Started: // the node was starting, or its sample is late
 				m.gap = max(m.gap, api.NotSampled)
 			default:
 				m.gap = api.NodeDown
@@ -119,7 +121,7 @@ func (c *coverageCheck) summarize(states []*clusterState, tick int64) *tickCover
 	return m
 }
 
-// leader returns the index of the share that led a group.
+// leader returns the index of the node that led a group.
 func (m *tickCoverage) leader(g mq.GroupID) int {
 	if i, ok := m.leaders[g]; ok {
 		return i
@@ -127,7 +129,7 @@ func (m *tickCoverage) leader(g mq.GroupID) int {
 	return noNode
 }
 
-// leaderGap is the reason why no share has a group's sample.
+// leaderGap returns the reason why no node has a group's sample.
 func (m *tickCoverage) leaderGap() api.Gap {
 	if m.gap != 0 {
 		return m.gap
@@ -135,7 +137,7 @@ func (m *tickCoverage) leaderGap() api.Gap {
 	return api.NoLeader
 }
 
-// gapSince is the gap of a counter's rise over all nodes, from an earlier moment to m.
+// gapSince returns the gap of a counter's increase over all nodes, from an earlier tick to m.
 func (m *tickCoverage) gapSince(earlier *tickCoverage) api.Gap {
 	gap := max(m.gap, earlier.gap)
 	if gap == 0 && !slices.Equal(m.present, earlier.present) {
@@ -144,8 +146,8 @@ func (m *tickCoverage) gapSince(earlier *tickCoverage) api.Gap {
 	return gap
 }
 
-// leadersMoved reports whether one of the selected groups changed its leader within the ticks that
-// rates are taken from. The change of a length is then partly the handover of messages between nodes.
+// leadersMoved reports whether a matching group changed its leader within the ticks that rates are computed
+// from. Part of a change in queue length is then due to messages being counted by a different node.
 func (c *coverageCheck) leadersMoved(match func(mq.GroupID) bool) bool {
 	for _, s := range c.samples {
 		for _, r := range []*clusterState{s.Coverage.at(s.Coverage.Last), s.Coverage.at(s.Coverage.Last - 1)} {

@@ -19,7 +19,7 @@ const (
 	rankingCall = peers.Call[rankRequest, []byte](peers.Ranking)
 	// callTimeout is how long a request waits for other nodes.
 	callTimeout = 2 * time.Second
-	// refsMax is how many objects one request names: more than a page of the API has.
+	// refsMax is the maximum number of objects in one request. It exceeds the page size of the API.
 	refsMax = 1000
 )
 
@@ -36,15 +36,15 @@ type trendsRequest struct {
 	Covered bool `json:"covered,omitempty"`
 }
 
-// nodeSample is one node's response to a trendsRequest. Without a coverage it is encoded as the list of
-// trends alone, which is the format of older nodes.
+// nodeSample is one node's response to a trendsRequest. Without a coverage it is encoded as a plain list of
+// trends, which is the format of older nodes.
 type nodeSample struct {
 	node     string
 	Trends   []api.Trends `json:"trends"`
 	Coverage *coverage    `json:"coverage"`
 }
 
-// nodeSampleFields is a share with the default encoding.
+// nodeSampleFields is a nodeSample with the default encoding.
 type nodeSampleFields nodeSample
 
 // MarshalJSON implements json.Marshaler.
@@ -68,15 +68,16 @@ func (s *Sampler) localSample(r *trendsRequest) nodeSample {
 	if !r.Covered {
 		return nodeSample{Trends: s.Trends(r.Refs, &r.Ranges)}
 	}
-	// The coverage comes first, so that it claims no tick that the trends lack.
+	// Read the coverage first, so that it includes no tick that the trends lack.
 	local := nodeSample{node: s.src.Node, Coverage: s.coverage(&r.Ranges)}
 	local.Trends = s.Trends(r.Refs, &r.Ranges)
 	local.Coverage.Now.dropEndedTerms(s.ledTerms())
 	return local
 }
 
-// rankRequest asks for one column of the queues that a node leads, with an ID above After. The response is a
-// flag for more pages, then ID deltas and values as varints: a few bytes for each queue whose value is not 0.
+// rankRequest requests one column of the queues that a node leads, for IDs above After. The response is a
+// flag for more pages, followed by ID deltas and values as varints: a few bytes for each queue with a nonzero
+// value.
 type rankRequest struct {
 	Column string `json:"column"`
 	After  uint64 `json:"after,omitempty"`
@@ -96,8 +97,8 @@ func (h History) HandlePeers() {
 	})
 }
 
-// Trends returns one entry for each object, which is nil if no node knows the object. Values that lack
-// a node's share are marked: see api.Doubt.
+// Trends returns one entry for each object, which is nil if no node knows the object. Values that lack a
+// node's contribution are marked as gaps.
 func (h History) Trends(ctx context.Context, refs []api.ObjectRef, r api.Ranges) []api.Trends {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -128,7 +129,7 @@ func (h History) Trends(ctx context.Context, refs []api.ObjectRef, r api.Ranges)
 	return all
 }
 
-// Rank returns a column's value for each queue where it is not 0, or nil if leaders do not know the column.
+// Rank returns a column's nonzero values by queue, or nil if the column is not one that queue leaders report.
 func (h History) Rank(ctx context.Context, column string) map[mq.QueueID]float64 {
 	ranked, ok := h.Sampler.Rank(column)
 	if !ok {
@@ -160,7 +161,7 @@ func encodeRanking(all []Ranked, after uint64) []byte {
 	b := fields.AppendBool(nil, false)
 	for _, q := range slices.DeleteFunc(all, func(q Ranked) bool { return uint64(q.ID) <= after }) {
 		if len(b) > peers.PageBytesMax {
-			b[0] = 1 // there are more
+			b[0] = 1 // more pages follow
 			break
 		}
 		b = fields.AppendInt(fields.AppendUint(b, uint64(q.ID)-after), q.Value)

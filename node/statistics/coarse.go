@@ -10,7 +10,7 @@ import (
 // interval and the retention of totalSpans[i+1].
 var coarseBytes = [...]int{2 << 20, 512 << 10, 512 << 10}
 
-// coarseLevels is the number of coarse stores that keep a kind of object.
+// coarseLevels returns the number of coarse stores that keep a kind of object.
 func coarseLevels(kind byte) int {
 	switch api.ObjectKind(kind) {
 	case api.ObjectVHost:
@@ -26,7 +26,8 @@ func (s *Sampler) resetCoarse(level int, tick int64) {
 	s.coarse[level].since = tick
 }
 
-// recordCoarse copies rows from each store to the next coarser one, if an interval of that one has ended since the previous tick.
+// recordCoarse copies rows from each store to the next coarser one, if an interval of the coarser store has
+// ended since the previous tick.
 func (s *Sampler) recordCoarse(previous int64) {
 	finer := s.objects
 	for level, st := range s.coarse {
@@ -54,8 +55,9 @@ func (s *Sampler) recordCoarse(previous int64) {
 	}
 }
 
-// storeFor returns the store for an object's samples that begin at the tick from and are step ticks apart. It also
-// returns the object's row in case that store has none. still is that row for the finest store.
+// storeFor returns the store for an object's samples that start at tick from and are step ticks apart. It
+// also returns the row to use if that store has none for the object. idleRow is that row for the finest
+// store.
 func (s *Sampler) storeFor(k key, from, step int64, idleRow []int64) (*store, []int64) {
 	st := s.objects
 	if from >= s.tick-objectTicks {

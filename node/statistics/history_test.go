@@ -8,7 +8,7 @@ import (
 	"warren/management/api"
 )
 
-// A series answers what a plain table of all rows would.
+// A series must return the same rows as a plain table.
 func TestSeriesMatchesTable(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
@@ -41,13 +41,12 @@ func TestSeriesMatchesTable(t *testing.T) {
 			n--
 		})
 		if _, known := table[at]; known && n > 0 {
-			t.Fatalf("nothing said of %d, which is known", at)
+			t.Fatalf("no row returned for known tick %d", at)
 		}
 	}
 }
 
-// However many objects change, a store keeps to its bytes, and still knows the latest rate
-// of each.
+// A store stays within its memory limit however many objects change, and keeps the latest rate of each.
 func TestStoreRespectsMemoryLimit(t *testing.T) {
 	const objects, bytesMax = 2000, 1 << 20
 	s := newStore(120, bytesMax)
@@ -68,7 +67,7 @@ func TestStoreRespectsMemoryLimit(t *testing.T) {
 	}
 }
 
-// Things that are too many for their latest rows are left out, and the others still known.
+// If even the latest rows do not fit, some objects are dropped and the rest are kept.
 func TestStoreDropsExcessObjects(t *testing.T) {
 	const bytesMax = 1 << 20
 	s := newStore(120, bytesMax)
@@ -84,17 +83,17 @@ func TestStoreDropsExcessObjects(t *testing.T) {
 		bytes += x.bytes() + keyBytes
 	}
 	if len(s.byKey) < 2000 || bytes != s.bytes {
-		t.Errorf("%d objects are known, of %d bytes, which count as %d", len(s.byKey), bytes, s.bytes)
+		t.Errorf("store has %d objects of %d bytes, but accounts for %d bytes", len(s.byKey), bytes, s.bytes)
 	}
 }
 
-// What does not change any more is forgotten, with all that it took.
+// An object that stops changing is removed and its memory is released.
 func TestStoreRemovesIdleObjects(t *testing.T) {
 	s := newStore(10, 1<<20)
 	s.add(key{ID: 1}, 1, nil, []int64{1})
 	s.prune(11)
 	if s.get(key{ID: 1}) == nil {
-		t.Fatal("forgotten too early")
+		t.Fatal("object removed too early")
 	}
 	s.prune(12)
 	if s.get(key{ID: 1}) != nil || s.bytes != 0 {
@@ -102,7 +101,7 @@ func TestStoreRemovesIdleObjects(t *testing.T) {
 	}
 }
 
-// A clock that was far ahead, and is set right, does not end the rates until it is there again.
+// When a clock that was far ahead is corrected, rates must not stall until it reaches the old time again.
 func TestRatesSurviveClockSetBack(t *testing.T) {
 	s, queue := New(Sources{}), key{ID: 7}
 	count := int64(0)
@@ -122,17 +121,18 @@ func TestRatesSurviveClockSetBack(t *testing.T) {
 			record(start + tick)
 		}
 		if got := rates(); !slices.Equal(got, []float64{10, 10}) {
-			t.Errorf("from tick %d on the rates are %v", start, got)
+			t.Errorf("starting at tick %d: rates = %v, want [10 10]", start, got)
 		}
 	}
-	record(500_003) // a little back: what is known stays
+	record(500_003) // a small step back keeps the samples
 	record(500_005)
 	if got := rates(); s.totals[0].first > 500_000 || got[0] == 0 {
-		t.Errorf("after a small step back the rates are %v, and all is known from tick %d on", got, s.totals[0].first)
+		t.Errorf("after a small step back: rates = %v, first tick = %d", got, s.totals[0].first)
 	}
 }
 
-// An object has samples of the time before its first change, as far back as the store would know of one.
+// An object has samples for the time before its first change, as far back as the store would have recorded a
+// change.
 func TestIdleTimeHasSamples(t *testing.T) {
 	s := newStore(10, 1<<20)
 	s.since = 95
@@ -145,7 +145,7 @@ func TestIdleTimeHasSamples(t *testing.T) {
 		name      string
 		got, want []int64
 	}{
-		{"young", samples(recent, 0), []int64{7, 0, 0, 0}},
+		{"recently changed", samples(recent, 0), []int64{7, 0, 0, 0}},
 		{"idle", samples(idle, 0), []int64{3, 3, 3, 3}},
 		{"led for a short time", samples(idle, 99), []int64{3, 3}},
 	} {
@@ -156,6 +156,6 @@ func TestIdleTimeHasSamples(t *testing.T) {
 	s.bytesMax = 0
 	s.add(idle, 101, nil, []int64{4})
 	if got := samples(idle, 0); len(got) > 0 {
-		t.Errorf("a change that had no room left the samples %v", got)
+		t.Errorf("after a dropped change: samples = %v, want none", got)
 	}
 }

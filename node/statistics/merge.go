@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-// merge adds up the shares of the i-th object of a request, and marks the incomplete values.
+// merge sums the nodes' samples for the i-th object of a request, and marks the incomplete values.
 func (c *coverageCheck) merge(i int, ref api.ObjectRef) api.Trends {
 	sum, parts := api.Trends{}, make([]api.Trends, len(c.samples))
 	for j, s := range c.samples {
@@ -33,7 +33,8 @@ func (c *coverageCheck) merge(i int, ref api.ObjectRef) api.Trends {
 
 func isLength(name string) bool { return name == "messages_ready" || name == "messages_unacknowledged" }
 
-// markSamples sets the gap of each requested sample of t. gap gets the moments at the end and the start of its step.
+// markSamples sets the gap of each requested sample of t. gap receives the coverage at the end and at the
+// start of the sample's step.
 func (c *coverageCheck) markSamples(t *api.Trend, name string, gap func(i int, end, start *tickCoverage) api.Gap) {
 	want := c.ranges.Of(name)
 	if want.Step == 0 {
@@ -44,7 +45,7 @@ func (c *coverageCheck) markSamples(t *api.Trend, name string, gap func(i int, e
 		n-- // the steps between the samples
 		t.Doubt.Late = gap(-1, c.now, c.at(until))
 	}
-	if c.ranges.Idle && n > len(t.Past) { // the shares with the rest may be lost
+	if c.ranges.Idle && n > len(t.Past) { // the nodes that had the remaining samples may be lost
 		t.Past = append(t.Past, make([]int64, n-len(t.Past))...)
 	}
 	t.Doubt.Past = make([]api.Gap, len(t.Past))
@@ -53,11 +54,11 @@ func (c *coverageCheck) markSamples(t *api.Trend, name string, gap func(i int, e
 	}
 }
 
-// markTotal marks a number to which every node contributes.
+// markTotal marks the gaps of a metric to which every node contributes.
 func (c *coverageCheck) markTotal(t *api.Trend, name string, ref api.ObjectRef, parts []api.Trends) {
 	t.Doubt.Now = c.now.gap
 	if isLength(name) {
-		// Lengths depend on the leaders alone, but a minority may not know all queues.
+		// Lengths depend only on the leaders, but a minority may not know all queues.
 		if t.Doubt.Queues = c.unknown[ref.VHost]; c.now.gap != api.NoMajority {
 			t.Doubt.Now = 0
 		}
@@ -78,7 +79,7 @@ func (c *coverageCheck) markTotal(t *api.Trend, name string, ref api.ObjectRef, 
 			gap = api.NoLeader
 		}
 		for j, part := range parts {
-			// In a long list, a node sends no samples of the time in which its share did not change.
+			// For a long list, a node omits the samples of periods in which its value did not change.
 			idle := !c.ranges.Idle && (!gauge || part[name].Now == 0)
 			if end.present[j] && i >= len(part[name].Past) && !idle {
 				gap = max(gap, api.NotSampled)
@@ -88,7 +89,8 @@ func (c *coverageCheck) markTotal(t *api.Trend, name string, ref api.ObjectRef, 
 	})
 }
 
-// markQueue marks the numbers of a queue. Each length is taken from the node that led at its time.
+// markQueue marks the gaps in a queue's metrics. Each length is taken from the node that was leader at the
+// time.
 func (c *coverageCheck) markQueue(sum api.Trends, g mq.GroupID, parts []api.Trends) {
 	leader := slices.IndexFunc(parts, func(t api.Trends) bool { _, leads := t["consumers"]; return leads })
 	_, local := g.Local()

@@ -21,7 +21,8 @@ func fiveSamples() *api.Ranges {
 	return &api.Ranges{Until: lastTick * tickSeconds, Lengths: want, Rates: want, Idle: true}
 }
 
-// threeNodes has the nodes a, b and c, a queue of "/" in group 1, and a queue of "billing" in group 2.
+// threeNodes returns metadata with the nodes a, b and c, a queue of "/" in group 1, and a queue of "billing"
+// in group 2.
 func threeNodes() (v *meta.View, inGroup2 api.ObjectRef) {
 	n := &managementtest.Node{State: meta.New()}
 	all := []mq.NodeID{"a", "b", "c"}
@@ -35,12 +36,12 @@ func threeNodes() (v *meta.View, inGroup2 api.ObjectRef) {
 	return n.View(), api.ObjectRef{Kind: api.ObjectQueue, ID: uint64(n.View().Queue("billing", "q").ID)}
 }
 
-// stateAt is a roster. up has a letter for each node.
+// stateAt returns a clusterState. up has one letter for each reachable node.
 func stateAt(from int64, up string, led ...mq.GroupID) clusterState {
 	return clusterState{From: from, Up: strings.Split(up, ""), Majority: len(up) > 1, Groups: []mq.GroupID{1, 2}, Led: led}
 }
 
-// sampleFrom is the share of a node whose last roster is still current.
+// sampleFrom returns the sample of a node whose last state is still current.
 func sampleFrom(node string, t api.Trends, states ...clusterState) nodeSample {
 	return nodeSample{node, []api.Trends{t}, &coverage{Now: states[len(states)-1], Past: states, Last: lastTick, Started: states[0].From - 1}}
 }
@@ -58,7 +59,8 @@ func asLeader(t api.Trends) api.Trends {
 	return t
 }
 
-// formatTrend has the current value and the samples, with the reason in place of each unknown one.
+// formatTrend formats the current value and the samples, with the gap's reason in place of each unknown
+// value.
 func formatTrend(t api.Trend) string {
 	format := func(value int64, gap api.Gap) string {
 		if gap != 0 {
@@ -202,7 +204,7 @@ func TestNodeSampleEncodingIsBackwardCompatible(t *testing.T) {
 	}
 }
 
-// runSampler runs a Sampler from tick 0 to last, with the number of ready messages in the vhost "/".
+// runSampler runs a Sampler from tick 0 to last. ready returns the number of ready messages in the vhost "/".
 func runSampler(last int64, ready func(tick int64) int64) *Sampler {
 	s := New(Sources{})
 	s.reset(0)

@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-// columnMetrics are the numbers of a queue that a column is the sum of.
+// columnMetrics returns the queue metrics whose sum is the column.
 func columnMetrics(column string) []string {
 	column = strings.TrimSuffix(strings.TrimPrefix(column, "message_stats."), "_details.rate")
 	switch {
@@ -25,7 +25,7 @@ func columnMetrics(column string) []string {
 	return nil
 }
 
-// stateColumns are the numbers of an api.QueueState that queues can be sorted by, in thousandths.
+// stateColumns maps sortable columns to the values of an api.QueueState, in thousandths.
 var stateColumns = map[string]func(*shard.QueueStats) int64{
 	"memory":                 func(q *shard.QueueStats) int64 { return int64(q.Memory) * 1000 },
 	"consumer_utilisation":   func(q *shard.QueueStats) int64 { return int64(q.Utilisation * 1000) },
@@ -47,14 +47,14 @@ func (s *Sampler) stateColumn(column string) func(*shard.QueueStats) int64 {
 	}
 }
 
-// Ranked is a queue with a number of it, in thousandths.
+// Ranked is a queue's value in a column, in thousandths.
 type Ranked struct {
 	ID    mq.QueueID
 	Value int64
 }
 
-// Rank is a column of the queues that this node leads and that have it, by id. It is not ok
-// if leaders know no such number.
+// Rank returns a column's nonzero values for the queues that this node leads, sorted by ID. ok is false if
+// the column is not one that queue leaders report.
 func (s *Sampler) Rank(column string) (all []Ranked, ok bool) {
 	if value := s.stateColumn(column); value != nil {
 		s.src.Broker.EachBusyQueue(queueBatchSize, func(q *shard.QueueStats) {

@@ -10,31 +10,30 @@ import (
 	"warren/mq"
 )
 
-// statesMax is how many changes of the roster a node keeps. Earlier samples become unknown.
+// statesMax is the number of cluster state changes that a node keeps. Earlier samples become unknown.
 const statesMax = 512
 
-// clusterState is the cluster as one node saw it, from a tick until the next roster.
+// clusterState is the cluster as one node saw it, from a tick until the next state.
 type clusterState struct {
 	From     int64        `json:"t"`
-	Up       []string     `json:"u,omitempty"` // the members that it reached, and itself; empty if it took no sample
+	Up       []string     `json:"u,omitempty"` // the reachable members, including the node; empty if it took no sample
 	Majority bool         `json:"m,omitempty"` // Up is a majority of the members
 	Groups   []mq.GroupID `json:"g,omitempty"` // the replicated groups that had queues or a leader
 	Led      []mq.GroupID `json:"l,omitempty"` // the groups whose queues are in its samples
 
-	terms   map[mq.GroupID]uint64 // of Led
-	leaders map[mq.GroupID]string // as far as it knew them
+	terms   map[mq.GroupID]uint64 // the term of each group in Led
+	leaders map[mq.GroupID]string // the leaders known to the node
 }
 
-// coverage describes the nodes and groups behind a node's share.
+// coverage describes which nodes and groups a nodeSample accounts for.
 type coverage struct {
 	Now  clusterState   `json:"n"`
-	Past []clusterState `json:"p,omitempty"` // the oldest first
+	Past []clusterState `json:"p,omitempty"` // oldest first
 	Last int64          `json:"t"`           // the latest tick
 	// Started is the latest tick before the node's process started.
 	Started int64 `json:"s"`
 }
 
-// currentState returns the current roster.
 func (s *Sampler) currentState() clusterState {
 	v := s.src.Broker.View()
 	r := clusterState{terms: s.ledTerms(), leaders: map[mq.GroupID]string{}}
@@ -78,8 +77,8 @@ func (s *Sampler) ledTerms() map[mq.GroupID]uint64 {
 	return terms
 }
 
-// dropEndedTerms removes the groups whose term has ended since the roster was taken: the values that were
-// read in between may lack their queues.
+// dropEndedTerms removes the groups whose term has ended since the state was captured. Values read in between
+// may lack their queues.
 func (r *clusterState) dropEndedTerms(terms map[mq.GroupID]uint64) {
 	r.Led = slices.DeleteFunc(r.Led, func(g mq.GroupID) bool { return terms[g] != r.terms[g] })
 }
@@ -89,7 +88,8 @@ func (r *clusterState) equal(o *clusterState) bool {
 		maps.Equal(r.terms, o.terms) && maps.Equal(r.leaders, o.leaders)
 }
 
-// recordState records the roster of the current tick, and an empty one for ticks that were skipped since previous.
+// recordState records the cluster state of the current tick, and an empty state for ticks skipped since
+// previous.
 func (s *Sampler) recordState(previous int64, now clusterState) {
 	if n := len(s.states); n > 0 && s.tick <= s.states[n-1].From {
 		return // the clock was set back
@@ -104,7 +104,7 @@ func (s *Sampler) recordState(previous int64, now clusterState) {
 	s.states = slices.Delete(s.states, 0, max(0, len(s.states)-statesMax))
 }
 
-// coverage returns the rosters for the ranges of a request, and for the current rates.
+// coverage returns the cluster states needed for the ranges of a request and for the current rates.
 func (s *Sampler) coverage(r *api.Ranges) *coverage {
 	c := &coverage{Now: s.currentState(), Started: s.started}
 	s.mu.Lock()
@@ -120,12 +120,12 @@ func (s *Sampler) coverage(r *api.Ranges) *coverage {
 	return c
 }
 
-// indexAt returns the index of the roster that applies at a tick, or -1.
+// indexAt returns the index of the state in effect at a tick, or -1.
 func indexAt(all []clusterState, tick int64) int {
 	return sort.Search(len(all), func(i int) bool { return all[i].From > tick }) - 1
 }
 
-// at returns the roster at a tick, or nil if the node has no sample of that tick.
+// at returns the state at a tick, or nil if the node has no sample for that tick.
 func (c *coverage) at(tick int64) *clusterState {
 	i := indexAt(c.Past, tick)
 	if i < 0 || tick > c.Last || len(c.Past[i].Up) == 0 {
@@ -134,7 +134,7 @@ func (c *coverage) at(tick int64) *clusterState {
 	return &c.Past[i]
 }
 
-// estimateFor estimates the coverage of an older node, which reports none, from this node's own.
+// estimateFor derives the coverage of an older node, which reports none, from the local coverage.
 func (c *coverage) estimateFor(node string) *coverage {
 	convert := func(r clusterState) clusterState {
 		state := clusterState{From: r.From}

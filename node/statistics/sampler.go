@@ -15,26 +15,26 @@ import (
 	"warren/mq"
 )
 
-// Counters are kept where objects happen. Every tick this node notes those that have
-// changed, for rates and charts: what is idle costs nothing.
+// Counters are kept where the events occur. At every tick the node records those that have changed, for rates
+// and charts, so idle objects cost nothing.
 const (
 	tickSeconds = api.TickSeconds
-	// objectTicks is how far back every tick of an object is known, while that fits into
-	// objectBytes. With coarseBytes, the samples of objects take at most 16 MiB.
+	// objectTicks is how long an object's samples are kept at full resolution, as long as they fit into
+	// objectBytes. Together with coarseBytes, the samples of objects use at most 16 MiB.
 	objectTicks = 610 / tickSeconds
 	objectBytes = 13 << 20
 	pruneTicks  = 12
-	// queueBatchSize is how many queues are looked at while their group waits.
+	// queueBatchSize is the number of queues read at a time while their group is locked.
 	queueBatchSize = 256
 )
 
-// totalSpans are how far apart the rows of a node's own numbers are, and for how long
-// they are kept: as RabbitMQ's charts have it, for 10 minutes, an hour, 8 hours and a day.
+// totalSpans holds the interval and the retention of each series of node totals. They match RabbitMQ's charts
+// for 10 minutes, an hour, 8 hours and a day.
 var totalSpans = [...]struct{ ticks, keep int64 }{
 	{1, 610 / tickSeconds}, {60 / tickSeconds, 3700 / tickSeconds}, {600 / tickSeconds, 30_000 / tickSeconds}, {1800 / tickSeconds, 90_000 / tickSeconds},
 }
 
-// Sources are what is counted.
+// Sources are the inputs of a Sampler.
 type Sources struct {
 	Node    string // this node's id
 	Figures func() api.NodeInfo
@@ -43,24 +43,24 @@ type Sources struct {
 	Clients *frontend.Server
 }
 
-// Sampler has the past of what a node counts. Any number of goroutines may use it.
+// Sampler records the history of a node's metrics. It is safe for concurrent use.
 type Sampler struct {
 	src     Sources
 	started int64 // tick
 	served  servedCache
 
-	mu      sync.Mutex         // guards all below
-	tick    int64              // the latest one that was noted
-	vhosts  map[string][]int64 // the latest row of each
+	mu      sync.Mutex         // guards the fields below
+	tick    int64              // the latest recorded tick
+	vhosts  map[string][]int64 // the latest row of each vhost
 	totals  [len(totalSpans)]series
 	objects *store
 	coarse  [len(coarseBytes)]*store
-	states  []clusterState // the oldest first
+	states  []clusterState // oldest first
 	view    *meta.View     // at the latest tick
-	indexes series         // of the metadata
+	indexes series         // metadata log index at each tick
 }
 
-// New returns a Sampler that knows nothing yet.
+// New returns a Sampler without samples.
 func New(src Sources) *Sampler {
 	s := &Sampler{src: src, vhosts: map[string][]int64{}, started: time.Now().Unix() / tickSeconds}
 	s.reset(s.started)
@@ -78,12 +78,12 @@ func (s *Sampler) reset(tick int64) {
 	s.served.remove(func(servedKey, *servedSamples) bool { return true })
 }
 
-// Names of the numbers in the rows of each kind of object.
+// Metric names for the rows of each kind of object.
 var (
 	messageNames = []string{
 		"publish", "confirm", "return_unroutable", "drop_unroutable", "deliver", "deliver_no_ack", "get", "get_no_ack", "get_empty", "redeliver", "ack",
 	}
-	// Queues confirm nothing, and nothing is unroutable there.
+	// Queues have no confirm or unroutable counters.
 	queueNames = []string{
 		"messages_ready", "messages_unacknowledged", "publish", "deliver", "deliver_no_ack", "get", "get_no_ack", "get_empty", "redeliver", "ack",
 	}
@@ -96,7 +96,7 @@ var (
 	}, messageNames...)
 )
 
-// queueGauges are the numbers of a queue that only its leader knows, and that have no past.
+// queueGauges are the queue metrics that only the leader knows and that have no history.
 var queueGauges = map[string]func(*shard.QueueStats) uint64{
 	"consumers":                    func(q *shard.QueueStats) uint64 { return uint64(q.Consumers) },
 	"message_bytes":                func(q *shard.QueueStats) uint64 { return q.Bytes.Ready + q.Bytes.Unacked },
@@ -121,12 +121,12 @@ func queueRow(q *shard.QueueStats) []int64 {
 	}
 }
 
-// queueRowBefore is the row of a queue before the changes that have not been noted.
+// queueRowBefore returns a queue's row without the changes that have not been recorded yet.
 func queueRowBefore(q *shard.QueueStats) []int64 {
 	return queueRow(&shard.QueueStats{Ready: q.Before.Ready, Unacked: q.Before.Unacked, Messages: q.Before.Messages})
 }
 
-// StateOf is the state of a queue that this node leads, but for the time since when it is idle.
+// StateOf returns the state of a queue that this node leads, without its idle time.
 func StateOf(q *shard.QueueStats) api.QueueState {
 	x := api.QueueState{Memory: q.Memory, Utilisation: q.Utilisation, UnackedInMemory: q.Bytes.UnackedInMemory, HeadUnread: !q.Head.Known}
 	if q.Head.Stamped {
@@ -135,7 +135,7 @@ func StateOf(q *shard.QueueStats) api.QueueState {
 	return x
 }
 
-// trafficRow is the row of a connection or a channel.
+// trafficRow returns the key and row of a connection or channel.
 func trafficRow(t *frontend.Traffic) (key, []int64) {
 	if t.Channel == 0 {
 		return key{Kind: byte(api.ObjectConnection), Name: t.Connection}, []int64{int64(t.BytesReceived), int64(t.BytesSent)}
@@ -156,7 +156,7 @@ func totalRow(f *api.NodeInfo) []int64 {
 	})...)
 }
 
-// Run notes what has changed, every tick of the wall clock, so that all nodes note it
+// Run records changes at every tick until ctx is done. Ticks follow the wall clock, so that all nodes sample
 // at about the same time.
 func (s *Sampler) Run(ctx context.Context) {
 	for {
@@ -197,7 +197,7 @@ func (s *Sampler) recordTick(tick int64) {
 	}
 }
 
-// recordQueues adds a row of each queue that has changed, or whose leader this node has become.
+// recordQueues adds a row for each queue that has changed, or that this node has started to lead.
 func (s *Sampler) recordQueues(now *clusterState) {
 	v := s.src.Broker.View()
 	s.indexes.add(s.tick, []int64{int64(v.Index())})
@@ -237,7 +237,8 @@ func (s *Sampler) recordQueues(now *clusterState) {
 
 func queueKey(id mq.QueueID) key { return key{Kind: byte(api.ObjectQueue), ID: uint64(id)} }
 
-// recordVHosts adds the rows that have changed. A vhost without a row has neither messages nor clients here.
+// recordVHosts adds the rows that have changed. A vhost without a row has no messages or clients on this
+// node.
 func (s *Sampler) recordVHosts(rows map[string][]int64) {
 	for vhost := range s.vhosts {
 		if rows[vhost] == nil {
@@ -260,8 +261,8 @@ func (s *Sampler) latestVHostRow(vhost string) []int64 {
 	return make([]int64, len(vhostNames))
 }
 
-// vhostRows are the rows of all vhosts that have any messages or had any clients here. each
-// hears of the traffic of each connection and channel on the way.
+// vhostRows returns the rows of all vhosts that have messages or have had clients on this node. It also calls
+// visit with the traffic of each connection and channel.
 func (s *Sampler) vhostRows(sample bool, visit func(*frontend.Traffic)) map[string][]int64 {
 	sums := map[string]*frontend.Traffic{}
 	s.src.Clients.EachTraffic(sample, func(t *frontend.Traffic) {
@@ -315,15 +316,15 @@ func (s *Sampler) dropDeletedVHosts(v *meta.View) {
 	s.served.remove(func(k servedKey, _ *servedSamples) bool { return deleted[k.VHost] })
 }
 
-// pruneVHosts forgets those that are not in a View any more.
+// pruneVHosts discards the rows and traffic counters of vhosts that are not in v.
 func (s *Sampler) pruneVHosts(v *meta.View) {
 	gone := func(vhost string) bool { return v.VHost(vhost) == nil }
 	maps.DeleteFunc(s.vhosts, func(vhost string, _ []int64) bool { return gone(vhost) })
 	s.src.Clients.ForgetVHosts(gone)
 }
 
-// beginTick begins a tick with the node's own numbers. If the clock was set back by more than a
-// little, all that is known is of a time to come: nothing could be noted before that.
+// beginTick starts a tick and records the node totals. If the clock was set back by more than pruneTicks, it
+// discards all samples: they lie in the future, and no earlier tick could be recorded.
 func (s *Sampler) beginTick(tick int64, total []int64) {
 	if tick < s.tick-pruneTicks {
 		s.reset(tick)
@@ -337,7 +338,7 @@ func (s *Sampler) beginTick(tick int64, total []int64) {
 	}
 }
 
-// recordRow adds a row of an object. The numbers of a new one were 0 before.
+// recordRow adds a row for an object. If first is set, the object is new and its values were 0 before.
 func (s *Sampler) recordRow(k key, first bool, row []int64) {
 	var before []int64
 	if first {

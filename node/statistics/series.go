@@ -5,24 +5,23 @@ import (
 	"slices"
 )
 
-// series is the past of some numbers that are read together, at moments that are counted
-// in ticks. A row is kept only when a number has changed, as its differences from the row
-// before: 10 to 30 bytes for most.
+// series is the history of a row of values that are sampled together, indexed by tick. A row is stored only
+// when a value has changed, as deltas from the previous row: typically 10 to 30 bytes.
 type series struct {
 	first, last int64   // ticks
-	since       int64   // if it is not 0, the row at first has counted from this earlier tick on
+	since       int64   // if not 0, the row at first also applies from this earlier tick on
 	oldest      []int64 // the row at first
 	newest      []int64 // the row at last
-	deltas      []byte  // the rows after the first: ticks since the one before, and the differences
+	deltas      []byte  // the rows after the first: for each, the tick delta and the value deltas
 }
 
-// seriesBytes is what a series takes beside its numbers and rows.
+// seriesBytes is the fixed overhead of a series.
 const seriesBytes = 96
 
-// bytes is the memory that it takes.
+// bytes returns the memory used by s.
 func (s *series) bytes() int { return seriesBytes + 16*len(s.newest) + cap(s.deltas) }
 
-// add notes a row. Ticks ascend, and all rows have as many numbers as the first one.
+// add appends a row. Ticks must ascend, and all rows must have the same length.
 func (s *series) add(tick int64, row []int64) {
 	if s.newest == nil {
 		both := append(append(make([]int64, 0, 2*len(row)), row...), row...)
@@ -44,7 +43,7 @@ func (s *series) add(tick int64, row []int64) {
 // empty reports whether there is no row.
 func (s *series) empty() bool { return s.newest == nil }
 
-// trim drops the rows that do not count any more at a tick or later.
+// trim drops the rows that are not in effect at tick before or later.
 func (s *series) trim(before int64) {
 	rest := s.deltas
 	for len(rest) > 0 {
@@ -56,11 +55,11 @@ func (s *series) trim(before int64) {
 		rest = applyDeltas(s.oldest, rest[size:])
 	}
 	if len(rest) < len(s.deltas) {
-		s.deltas = slices.Clone(rest) // so that the memory is free
+		s.deltas = slices.Clone(rest) // copy to release the memory
 	}
 }
 
-// applyDeltas adds the differences at the beginning of b to a row, and returns the rest.
+// applyDeltas adds the deltas at the start of b to row, and returns the rest of b.
 func applyDeltas(row []int64, b []byte) []byte {
 	for i := range row {
 		d, n := binary.Varint(b)
@@ -70,8 +69,8 @@ func applyDeltas(row []int64, b []byte) []byte {
 	return b
 }
 
-// rowAt returns the row that counted at a tick, or the oldest row if the tick is earlier. The
-// caller must not keep or change it.
+// rowAt returns the row in effect at a tick, or the oldest row if the tick is earlier. The caller must not
+// retain or modify it.
 func (s *series) rowAt(tick int64) (row []int64) {
 	if tick >= s.last {
 		return s.newest
@@ -80,8 +79,8 @@ func (s *series) rowAt(tick int64) (row []int64) {
 	return row
 }
 
-// eachRow calls f with the row that counted at each of the ticks until-0*step, until-1*step and
-// so on, n at most and the latest first, back to the first that is known. f must not keep the row.
+// eachRow calls f with the row in effect at each of the ticks until, until-step, until-2*step and so on,
+// latest first. It stops after n rows or at the first known tick. f must not retain the row.
 func (s *series) eachRow(until, step int64, n int, f func(row []int64)) {
 	if s.newest == nil {
 		return

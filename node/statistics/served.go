@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	// servedBytes bounds the samples that a node keeps after serving them.
+	// servedBytes limits the memory of the servedCache.
 	servedBytes = 2 << 20
-	// servedObjectsMax is the size of the largest request whose samples are kept: a page of a list.
+	// servedObjectsMax is the size of the largest request whose samples are cached: one page of a list.
 	servedObjectsMax = 128
-	// unserved stands for a sample that has not been complete in any response.
+	// unserved marks a sample that has not been complete in any response.
 	unserved = math.MinInt64
 )
 
-// servedCache keeps the complete samples that this node has returned, so that they survive the loss of a node that
-// had a share in them. It is empty while no client requests samples. Any number of goroutines may use it.
+// servedCache holds the complete samples that this node has returned, so that they survive the loss of a node
+// that contributed to them. It is empty while no client requests samples. It is safe for concurrent use.
 type servedCache struct {
-	mu      sync.Mutex // guards all below
+	mu      sync.Mutex // guards the fields below
 	entries map[servedKey]*servedSamples
 	bytes   int
 	uses    uint64
@@ -33,11 +33,11 @@ type servedKey struct {
 	step   int64 // ticks
 }
 
-// servedSamples are like api.Trend.Past.
+// servedSamples holds samples in the layout of api.Trend.Past.
 type servedSamples struct {
 	until, step int64
 	values      []int64
-	used        uint64 // served.uses at the latest request
+	used        uint64 // servedCache.uses at the latest request
 }
 
 func (x *servedSamples) bytes() int { return 2*keyBytes + 8*cap(x.values) }
@@ -45,7 +45,7 @@ func (x *servedSamples) bytes() int { return 2*keyBytes + 8*cap(x.values) }
 // expired reports whether the latest sample has left the range that was requested.
 func (x *servedSamples) expired(tick int64) bool { return x.until+int64(len(x.values))*x.step < tick }
 
-// reconcile replaces the samples of an object by those that were served before, and keeps the new complete ones.
+// reconcile replaces an object's samples with those served earlier, and caches the new complete ones.
 func (s *servedCache) reconcile(ref api.ObjectRef, all api.Trends, r *api.Ranges) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -69,7 +69,7 @@ func (s *servedCache) reconcile(ref api.ObjectRef, all api.Trends, r *api.Ranges
 	}
 }
 
-// advance returns the samples of a key, with room for n that end at the tick until.
+// advance returns the entry for k, extended to hold n samples that end at tick until.
 func (s *servedCache) advance(k servedKey, until int64, n int) *servedSamples {
 	x := s.entries[k]
 	if x == nil {
@@ -102,7 +102,7 @@ func (s *servedCache) evict() {
 	s.removeLocked(func(_ servedKey, x *servedSamples) bool { return x.used < uses[len(uses)/2] })
 }
 
-// remove discards the selected samples.
+// remove discards the matching entries.
 func (s *servedCache) remove(match func(servedKey, *servedSamples) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

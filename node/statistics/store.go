@@ -2,38 +2,39 @@ package statistics
 
 import "math"
 
-// key names one of the objects whose past a store has.
+// key identifies an object in a store.
 type key struct {
 	Kind        byte
 	ID          uint64
 	VHost, Name string
 }
 
-// store has a series of each object that changes, in a bound of bytes. While they do not
-// fit, it remembers less far back. It belongs to one goroutine at a time.
+// store holds a series for each object that changes, within a memory limit. It shortens its retention while
+// the series do not fit. It is not safe for concurrent use.
 type store struct {
 	byKey           map[key]*series
 	bytes, bytesMax int
-	ticks, ticksMax int64 // how far back it remembers now, and at most
-	prunedAt        int64 // the tick for which there was room made last
-	// since is the tick from which on it has every change: an object without a row has had none.
+	ticks, ticksMax int64 // current and maximum retention
+	prunedAt        int64 // the last tick at which add pruned the store
+	// since is the tick from which the store has every change. An object without a row has not changed since
+	// then.
 	since int64
 }
 
-// keyBytes is about what an object takes in the map.
+// keyBytes is the approximate size of a map entry.
 const keyBytes = 96
 
-// headroomBytes is more than one row takes, of an object that is new.
+// headroomBytes is an upper bound on the size of a new object's row.
 const headroomBytes = 1 << 10
 
-// newStore returns a store that remembers ticks and takes at most about some bytes.
+// newStore returns a store with a retention of ticks and an approximate memory limit of bytes.
 func newStore(ticks int64, bytes int) *store {
 	return &store{byKey: map[key]*series{}, bytesMax: bytes, ticks: ticks, ticksMax: ticks}
 }
 
-// add notes a row of an object. before is what counted until then, for the first row of a
-// object that is new; nil if nobody knows. If there is no room even for the latest rows of
-// all, those that come later in a tick are left out.
+// add records a row for an object. For a new object, before is the row that was in effect until then, or nil
+// if that is unknown. If even the latest rows of all objects do not fit, those added later in a tick are
+// dropped.
 func (s *store) add(k key, tick int64, before, row []int64) {
 	if s.bytes > s.bytesMax-headroomBytes && s.prunedAt != tick {
 		s.prunedAt = tick
@@ -42,7 +43,7 @@ func (s *store) add(k key, tick int64, before, row []int64) {
 	x := s.byKey[k]
 	if s.bytes > s.bytesMax-headroomBytes {
 		s.since = max(s.since, tick+1)
-		s.remove(k) // it would seem to stand still
+		s.remove(k) // a stale series would look idle
 		return
 	}
 	if x == nil {
@@ -59,7 +60,7 @@ func (s *store) add(k key, tick int64, before, row []int64) {
 	s.bytes += x.bytes()
 }
 
-// remove discards the past of an object.
+// remove discards the history of an object.
 func (s *store) remove(k key) {
 	if x := s.byKey[k]; x != nil {
 		s.bytes -= x.bytes() + keyBytes
@@ -67,11 +68,12 @@ func (s *store) remove(k key) {
 	}
 }
 
-// get is the past of an object, nil if nothing is known.
+// get returns the history of an object, or nil.
 func (s *store) get(k key) *series { return s.byKey[k] }
 
-// extendedFrom is the past of an object from a tick on, or from as early as the store knows. Before its
-// first row an object was as that row says. One without a row has been as still says.
+// extendedFrom returns the history of an object, extended back to tick from or as far as the store is
+// complete. Before its first row an object has the values of that row. An object without a row has the values
+// of idleRow.
 func (s *store) extendedFrom(k key, from int64, idleRow []int64) *series {
 	var x series
 	if known := s.byKey[k]; known != nil {
@@ -83,7 +85,7 @@ func (s *store) extendedFrom(k key, from int64, idleRow []int64) *series {
 	return &x
 }
 
-// each tells of all objects of a kind.
+// each calls visit for every object of a kind.
 func (s *store) each(kind byte, visit func(key, *series)) {
 	for k, x := range s.byKey {
 		if k.Kind == kind {
@@ -92,8 +94,7 @@ func (s *store) each(kind byte, visit func(key, *series)) {
 	}
 }
 
-// prune forgets what is older than the store remembers, and objects that have not changed
-// since then.
+// prune drops rows that are older than the retention, and objects that have not changed within it.
 func (s *store) prune(now int64) {
 	if s.bytes < s.bytesMax/4 {
 		s.ticks = min(2*s.ticks, s.ticksMax)

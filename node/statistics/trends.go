@@ -11,11 +11,11 @@ import (
 	"warren/mq"
 )
 
-// samplesMax is how many samples there are of a number at most.
+// samplesMax is the maximum number of samples returned for a metric.
 const samplesMax = 400
 
-// Trends are the numbers of some objects and their past, as this node knows them. They are
-// in the same order, and nil for what it does not know.
+// Trends returns the local values and history of the objects, in the same order. The entry for an unknown
+// object is nil.
 func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Trends {
 	var queues []mq.QueueID
 	for _, t := range objects {
@@ -41,7 +41,7 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 				f := s.src.Figures()
 				all[i] = s.trends(s.totalSeries, totalNames, totalRow(&f), ranges)
 			}
-			if t.Kind == api.ObjectNode { // messages are of the cluster
+			if t.Kind == api.ObjectNode { // message metrics are reported for the cluster
 				maps.DeleteFunc(all[i], func(name string, _ api.Trend) bool { return api.IsOfMessages(name) })
 			}
 		case api.ObjectQueue:
@@ -77,7 +77,7 @@ func (s *Sampler) queueTrends(k key, q *shard.QueueStats, r *api.Ranges) api.Tre
 	// The samples from before this node led are those of the former leader.
 	from := max((q.Since.Unix()+tickSeconds-1)/tickSeconds, s.arrivalTick(q.ID))
 	all := s.trends(s.finderFor(k, from, queueRowBefore(q), r.Idle && q.Led), queueNames, queueRow(q), r)
-	if q.Led { // by these we know that its leader has answered
+	if q.Led { // the gauges also show that the leader has responded
 		for name, value := range queueGauges {
 			all[name] = api.Trend{Now: int64(value(q))}
 		}
@@ -92,7 +92,7 @@ func (s *Sampler) queueTrends(k key, q *shard.QueueStats, r *api.Ranges) api.Tre
 	return all
 }
 
-// arrivalTick returns the tick from which a queue has been in its present group, or 0 if no sample is older.
+// arrivalTick returns the tick from which a queue has been in its current group, or 0 if no sample is older.
 func (s *Sampler) arrivalTick(id mq.QueueID) int64 {
 	q := s.src.Broker.View().QueueByID(id)
 	if q == nil || q.Arrived == 0 {
@@ -112,8 +112,8 @@ func (s *Sampler) arrivalTick(id mq.QueueID) int64 {
 	return from
 }
 
-// finderFor returns the function that finds the past of an object, with mu held. With idle, that
-// includes the time without changes: see store.reaching.
+// finderFor returns a seriesFinder for an object, which must be called with s.mu held. If idle is set, the
+// series includes the time without changes; see store.extendedFrom.
 func (s *Sampler) finderFor(k key, since int64, idleRow []int64, idle bool) seriesFinder {
 	return func(from, step int64) *series {
 		st, row := s.storeFor(k, from, step, idleRow)
@@ -124,10 +124,10 @@ func (s *Sampler) finderFor(k key, since int64, idleRow []int64, idle bool) seri
 	}
 }
 
-// seriesFinder returns the best series for samples that begin at the tick from, and are step ticks apart.
+// seriesFinder returns the best series for samples that start at tick from and are step ticks apart.
 type seriesFinder func(from, step int64) *series
 
-// clientRows returns the numbers of this node's connections that the objects name, and of their channels.
+// clientRows returns the rows of the local connections that objects refers to, and of their channels.
 func (s *Sampler) clientRows(objects []api.ObjectRef) map[key][]int64 {
 	rows, visited := map[key][]int64{}, map[string]bool{}
 	for _, t := range objects {
@@ -142,7 +142,7 @@ func (s *Sampler) clientRows(objects []api.ObjectRef) map[key][]int64 {
 	return rows
 }
 
-// trends puts the past of an object to its numbers.
+// trends combines an object's current values with its history.
 func (s *Sampler) trends(find seriesFinder, names []string, row []int64, r *api.Ranges) api.Trends {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -172,8 +172,8 @@ func ticksOf(r *api.Ranges, want api.Range) (until, step int64, n int) {
 	return r.Until / tickSeconds / step * step, step, int(min(want.Age/(step*tickSeconds)+1, samplesMax))
 }
 
-// totalSeries is the finest of this node's series that knows what was at a tick, or the finest
-// of those that know the most.
+// totalSeries returns the finest series of node totals that reaches back to tick, or else the finest of those
+// that reach back furthest.
 func (s *Sampler) totalSeries(tick, _ int64) *series {
 	best := &s.totals[0]
 	for i := range s.totals {
@@ -188,7 +188,7 @@ func (s *Sampler) totalSeries(tick, _ int64) *series {
 	return best
 }
 
-// latestRate is by how much some numbers have changed in a second, lately.
+// latestRate returns the per-second change of the sum of the given metrics over the last tick.
 func latestRate(x *series, tick int64, indexes ...int) (sum float64) {
 	for _, i := range indexes {
 		if p := metricSamples(x, i, tick, 1, 2, false); len(p) == 2 {
@@ -198,7 +198,8 @@ func latestRate(x *series, tick int64, indexes ...int) (sum float64) {
 	return sum
 }
 
-// metricSamples is what one number was at n moments, or with steps, by how much it rose between them.
+// metricSamples returns the values of one metric at n ticks or, if increases is set, the increases between
+// them.
 func metricSamples(x *series, index int, until, step int64, n int, increases bool) []int64 {
 	var all []int64
 	x.eachRow(until, step, n, func(row []int64) { all = append(all, row[index]) })
