@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	askConnections  = peers.Call[connectionsRequest, connectionsPage](peers.Connections)
+	connectionsCall = peers.Call[connectionsRequest, connectionsPage](peers.Connections)
 	closeConnection = peers.Call[closeRequest, bool](peers.CloseConnection)
 	listChannels    = peers.List[api.Channel](peers.Channels)
 	listConsumers   = peers.List[api.Consumer](peers.Consumers)
@@ -49,16 +49,16 @@ type Clients struct {
 
 // HandlePeers registers the handlers for other nodes' requests.
 func (cs *Clients) HandlePeers() {
-	type reading struct {
+	type pageKey struct {
 		peer string
 		connectionsRequest
 	}
-	var remainders peers.Remainders[reading, frontend.ConnectionInfo]
-	askConnections.Handle(cs.Peers, func(_ context.Context, from string, r connectionsRequest) (connectionsPage, error) {
-		all := remainders.Take(reading{from, r}, cs.Frontend.Connections)
+	var remainders peers.Remainders[pageKey, frontend.ConnectionInfo]
+	connectionsCall.Handle(cs.Peers, func(_ context.Context, from string, r connectionsRequest) (connectionsPage, error) {
+		all := remainders.Take(pageKey{from, r}, cs.Frontend.Connections)
 		p, rest, err := cs.fillPage(all, r)
 		if p.Next != 0 {
-			remainders.Keep(reading{from, connectionsRequest{r.Name, p.Next}}, rest)
+			remainders.Keep(pageKey{from, connectionsRequest{r.Name, p.Next}}, rest)
 		}
 		return p, err
 	})
@@ -67,13 +67,13 @@ func (cs *Clients) HandlePeers() {
 	})
 	listChannels.Handle(cs.Peers, func(context.Context, peers.Filter) []api.Channel { return cs.OwnChannels() })
 	listConsumers.Handle(cs.Peers, func(ctx context.Context, f peers.Filter) []api.Consumer {
-		return cs.ownConsumers(ctx, f.VHost, f.Queue)
+		return cs.localConsumers(ctx, f.VHost, f.Queue)
 	})
 }
 
 // Connections returns all connections, or those of a name. The search for a name ends at the first node that has it.
 func (cs *Clients) Connections(ctx context.Context, name string) []api.Connection {
-	all := cs.ownConnections(name)
+	all := cs.localConnections(name)
 	found := func() bool { return name != "" && len(all) > 0 }
 	if found() {
 		return all
@@ -82,9 +82,9 @@ func (cs *Clients) Connections(ctx context.Context, name string) []api.Connectio
 	defer cancel()
 	peers.AskAll(cs.Peers, func(peer string) ([]api.Connection, error) {
 		return cs.connectionsOf(ctx, peer, name)
-	}, func(peer string, theirs []api.Connection, err error) {
+	}, func(peer string, remote []api.Connection, err error) {
 		if err == nil {
-			all = append(all, theirs...)
+			all = append(all, remote...)
 		}
 		if found() {
 			cancel()
@@ -97,7 +97,7 @@ func (cs *Clients) Connections(ctx context.Context, name string) []api.Connectio
 
 func (cs *Clients) connectionsOf(ctx context.Context, peer, name string) ([]api.Connection, error) {
 	return peers.ReadPages(func(after uint64) (all []api.Connection, next uint64, err error) {
-		p, err := askConnections.Ask(ctx, cs.Peers, peer, connectionsRequest{name, after})
+		p, err := connectionsCall.Ask(ctx, cs.Peers, peer, connectionsRequest{name, after})
 		for _, raw := range p.Connections {
 			c := api.Connection{NodeID: peer}
 			err = cmp.Or(err, json.Unmarshal(raw, &c))
@@ -110,7 +110,7 @@ func (cs *Clients) connectionsOf(ctx context.Context, peer, name string) ([]api.
 // fillPage returns the requested page of all, which is sorted by ID, and the connections after it.
 func (cs *Clients) fillPage(all []frontend.ConnectionInfo, r connectionsRequest) (p connectionsPage, rest []frontend.ConnectionInfo, err error) {
 	all = slices.DeleteFunc(all, func(c frontend.ConnectionInfo) bool { return c.ID <= r.After || r.Name != "" && r.Name != c.Name })
-	p.Connections, err = peers.FillPage(len(all), func(i int) any { return cs.describe(&all[i]) })
+	p.Connections, err = peers.FillPage(len(all), func(i int) any { return cs.toAPIConnection(&all[i]) })
 	if err == nil && len(p.Connections) < len(all) {
 		p.Next, rest = all[len(p.Connections)-1].ID, all[len(p.Connections):]
 	}
@@ -136,24 +136,24 @@ func (cs *Clients) Channels(ctx context.Context) []api.Channel {
 
 // Consumers returns the consumers in a vhost, or those of one of its queues.
 func (cs *Clients) Consumers(ctx context.Context, vhost, queue string) []api.Consumer {
-	all := listConsumers.AppendAll(ctx, cs.Peers, cs.ownConsumers(ctx, vhost, queue), peers.Filter{VHost: vhost, Queue: queue})
+	all := listConsumers.AppendAll(ctx, cs.Peers, cs.localConsumers(ctx, vhost, queue), peers.Filter{VHost: vhost, Queue: queue})
 	return slices.DeleteFunc(all, func(c api.Consumer) bool { return queue != "" && c.Queue != queue })
 }
 
 // OwnConnections returns the connections to this node.
-func (cs *Clients) OwnConnections() []api.Connection { return cs.ownConnections("") }
+func (cs *Clients) OwnConnections() []api.Connection { return cs.localConnections("") }
 
-func (cs *Clients) ownConnections(name string) (all []api.Connection) {
+func (cs *Clients) localConnections(name string) (all []api.Connection) {
 	for _, c := range cs.Frontend.Connections() {
 		if name == "" || c.Name == name {
-			all = append(all, cs.describe(&c))
+			all = append(all, cs.toAPIConnection(&c))
 		}
 	}
 	return all
 }
 
-// describe converts a connection for the API.
-func (cs *Clients) describe(c *frontend.ConnectionInfo) api.Connection {
+// toAPIConnection converts a connection for the API.
+func (cs *Clients) toAPIConnection(c *frontend.ConnectionInfo) api.Connection {
 	return api.Connection{
 		Name: c.Name, Protocol: c.Protocol, UserProvidedName: c.ClientName(), User: c.User, VHost: c.VHost,
 		Node: cs.Name, NodeID: cs.ID, State: c.State, Channels: c.Channels,
@@ -178,15 +178,15 @@ func (cs *Clients) OwnChannels() (out []api.Channel) {
 	return out
 }
 
-// ownConsumers joins the broker's consumers on this node with the tags that their connections know.
-func (cs *Clients) ownConsumers(ctx context.Context, vhost, queue string) (out []api.Consumer) {
-	of := cs.Broker.Consumers(ctx, vhost, queue)
+// localConsumers joins the broker's consumers on this node with the tags that their connections know.
+func (cs *Clients) localConsumers(ctx context.Context, vhost, queue string) (out []api.Consumer) {
+	consumers := cs.Broker.Consumers(ctx, vhost, queue)
 	tags := map[mq.ConsumerID]int{}
 	all := cs.Frontend.Consumers()
 	for i := range all {
 		tags[all[i].ID] = i
 	}
-	for _, c := range of {
+	for _, c := range consumers {
 		i, known := tags[c.ID]
 		if !known {
 			continue // it has just ended
@@ -194,7 +194,7 @@ func (cs *Clients) ownConsumers(ctx context.Context, vhost, queue string) (out [
 		out = append(out, api.Consumer{
 			VHost: c.Queue.VHost, Queue: c.Queue.Name, Connection: all[i].Connection, Node: cs.Name, User: all[i].User, Channel: all[i].Channel, Tag: all[i].Tag,
 			AckRequired: !c.NoAck, Prefetch: c.Prefetch, Active: c.Active, Arguments: api.Arguments(c.Args),
-			Exclusive: new(c.Exclusive), TimeoutMs: new(c.TimeoutMs), Status: activity(c.Single, c.Active),
+			Exclusive: new(c.Exclusive), TimeoutMs: new(c.TimeoutMs), Status: activityStatus(c.Single, c.Active),
 			Client: all[i].Client, Unacked: new(c.Unacked),
 		})
 	}
@@ -219,8 +219,8 @@ func (cs *Clients) describeSubscription(c *frontend.StreamClient) api.Consumer {
 	}
 }
 
-// activity is RabbitMQ's word for whether a consumer gets messages.
-func activity(single, active bool) string {
+// activityStatus is RabbitMQ's word for whether a consumer gets messages.
+func activityStatus(single, active bool) string {
 	switch {
 	case !single:
 		return "up"

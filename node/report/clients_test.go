@@ -20,8 +20,8 @@ func TestConnectionsArePagedByID(t *testing.T) {
 	}
 	var got []string
 	pages := 0
-	for ask := (connectionsRequest{}); ; pages++ {
-		p, _, err := cs.fillPage(slices.Clone(all), ask)
+	for req := (connectionsRequest{}); ; pages++ {
+		p, _, err := cs.fillPage(slices.Clone(all), req)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -37,7 +37,7 @@ func TestConnectionsArePagedByID(t *testing.T) {
 		if size > peers.PageBytesMax {
 			t.Errorf("a page of %d bytes", size)
 		}
-		if ask.After = p.Next; ask.After == 0 {
+		if req.After = p.Next; req.After == 0 {
 			break
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"warren/node/peers"
 )
 
-// flowsWait is how long a map waits for the clients of other nodes.
-const flowsWait = 2 * time.Second
+// flowsTimeout is how long a map waits for the clients of other nodes.
+const flowsTimeout = 2 * time.Second
 
 // flowsPage is the response to peers.Flows. There is only one page, because a map is bounded.
 type flowsPage[T any] struct {
@@ -35,7 +35,7 @@ type Flows struct {
 func (f Flows) HandlePeers() {
 	peers.Call[peers.Filter, flowsPage[json.RawMessage]](peers.Flows).Handle(f.Peers,
 		func(ctx context.Context, _ string, r peers.Filter) (flowsPage[json.RawMessage], error) {
-			all, complete := f.own(ctx, r.VHost)
+			all, complete := f.localClients(ctx, r.VHost)
 			page, err := peers.FillPage(len(all), func(i int) any { return all[i] })
 			return flowsPage[json.RawMessage]{page, !complete || len(page) < len(all)}, err
 		})
@@ -43,26 +43,26 @@ func (f Flows) HandlePeers() {
 
 // List implements flowmap.Clients. An older node refuses the request, which makes the list incomplete.
 func (f Flows) List(ctx context.Context, vhost string) ([]flowmap.Client, bool) {
-	ctx, cancel := context.WithTimeout(ctx, flowsWait)
+	ctx, cancel := context.WithTimeout(ctx, flowsTimeout)
 	defer cancel()
-	all, complete := f.own(ctx, vhost)
+	all, complete := f.localClients(ctx, vhost)
 	responded := 1
 	peers.AskAll(f.Peers, func(peer string) (flowsPage[flowmap.Client], error) {
 		return peers.Call[peers.Filter, flowsPage[flowmap.Client]](peers.Flows).Ask(ctx, f.Peers, peer, peers.Filter{VHost: vhost})
-	}, func(peer string, theirs flowsPage[flowmap.Client], err error) {
+	}, func(peer string, remote flowsPage[flowmap.Client], err error) {
 		if err != nil {
 			f.Peers.Log.Debug("a node did not respond, and its clients are omitted from the map", "peer", peer, "err", err)
 			return
 		}
-		all, complete, responded = append(all, theirs.Clients...), complete && !theirs.More, responded+1
+		all, complete, responded = append(all, remote.Clients...), complete && !remote.More, responded+1
 	})
 	return all, complete && responded >= f.Members()
 }
 
-// own returns the oldest clients on this node.
-func (f Flows) own(ctx context.Context, vhost string) (all []flowmap.Client, complete bool) {
+// localClients returns the oldest clients on this node.
+func (f Flows) localClients(ctx context.Context, vhost string) (all []flowmap.Client, complete bool) {
 	queues := map[api.ObjectRef][]string{} // by channel
-	for _, c := range f.ownConsumers(ctx, vhost, "") {
+	for _, c := range f.localConsumers(ctx, vhost, "") {
 		channel := channelRef(c.Connection, c.Channel)
 		queues[channel] = append(queues[channel], c.Queue)
 	}

@@ -21,60 +21,60 @@ import (
 )
 
 const (
-	askInfo = peers.Call[struct{}, api.NodeInfo](peers.NodeInfo)
-	// infoMax is how long Figures waits for other nodes.
-	infoMax = 2 * time.Second
+	infoCall = peers.Call[struct{}, api.NodeInfo](peers.NodeInfo)
+	// infoTimeout is how long Figures waits for other nodes.
+	infoTimeout = 2 * time.Second
 )
 
 // HandlePeers registers the handler for other nodes' Figures.
 func (r *Reporter) HandlePeers() {
-	askInfo.Handle(r.Peers, func(context.Context, string, struct{}) (api.NodeInfo, error) { return r.Info(), nil })
+	infoCall.Handle(r.Peers, func(context.Context, string, struct{}) (api.NodeInfo, error) { return r.Info(), nil })
 }
 
 // Figures describes all nodes that respond, this one first.
 func (r *Reporter) Figures(ctx context.Context) []api.NodeInfo {
-	ctx, cancel := context.WithTimeout(ctx, infoMax)
+	ctx, cancel := context.WithTimeout(ctx, infoTimeout)
 	defer cancel()
 	all := []api.NodeInfo{r.Info()}
 	peers.AskAll(r.Peers, func(peer string) (api.NodeInfo, error) {
-		return askInfo.Ask(ctx, r.Peers, peer, struct{}{})
-	}, func(peer string, theirs api.NodeInfo, err error) {
+		return infoCall.Ask(ctx, r.Peers, peer, struct{}{})
+	}, func(peer string, remote api.NodeInfo, err error) {
 		if err != nil {
 			r.Peers.Log.Debug("node left out of the figures", "peer", peer, "err", err)
 			return
 		}
-		all = append(all, theirs)
+		all = append(all, remote)
 	})
 	return all
 }
 
 // Info describes this node.
 func (r *Reporter) Info() api.NodeInfo {
-	f := api.NodeInfo{
+	info := api.NodeInfo{
 		Stats: r.Stats(), UptimeMs: time.Since(r.Started).Milliseconds(), PID: os.Getpid(), Version: r.Version,
 		Processors: runtime.NumCPU(), Goroutines: runtime.NumGoroutine(), DataDir: r.Config().DataDir,
-		Listeners: r.Listeners(), Runtime: runtimeFigures(), Warnings: r.Members.Warnings(), Budget: r.budgetAccounts(),
+		Listeners: r.Listeners(), Runtime: readRuntimeStats(), Warnings: r.Members.Warnings(), Budget: r.budgetAccounts(),
 	}
-	f.Files, f.FilesMax = openFiles()
-	clients, now := r.Frontend.Stats(), r.Config()
-	f.Scheduler = &api.Scheduler{Runnable: runnable(), Switches: contextSwitches()}
-	f.Logins = &api.Logins{Succeeded: clients.Logins, Failed: clients.LoginsFailed}
-	f.Mechanisms, f.DefaultQueueType = now.Mechanisms, now.NewVHosts.QueueType
-	if len(f.Mechanisms) == 0 {
-		f.Mechanisms = amqp.DefaultMechanisms()
+	info.Files, info.FilesMax = openFiles()
+	clients, config := r.Frontend.Stats(), r.Config()
+	info.Scheduler = &api.Scheduler{Runnable: runnableGoroutines(), Switches: contextSwitches()}
+	info.Logins = &api.Logins{Succeeded: clients.Logins, Failed: clients.LoginsFailed}
+	info.Mechanisms, info.DefaultQueueType = config.Mechanisms, config.NewVHosts.QueueType
+	if len(info.Mechanisms) == 0 {
+		info.Mechanisms = amqp.DefaultMechanisms()
 	}
-	if now.LogFile != "" {
-		f.LogFiles = append(f.LogFiles, now.LogFile)
+	if config.LogFile != "" {
+		info.LogFiles = append(info.LogFiles, config.LogFile)
 	}
 	switch {
-	case now.NoConsoleLog:
-	case now.Log.Stdout:
-		f.LogFiles = append(f.LogFiles, "<stdout>")
+	case config.NoConsoleLog:
+	case config.Log.Stdout:
+		info.LogFiles = append(info.LogFiles, "<stdout>")
 	default:
-		f.LogFiles = append(f.LogFiles, "<stderr>")
+		info.LogFiles = append(info.LogFiles, "<stderr>")
 	}
-	r.Alarm.Describe(&f)
-	return f
+	r.Alarm.Describe(&info)
+	return info
 }
 
 // budgetAccounts returns the use of this node's memory budget.
@@ -87,15 +87,15 @@ func (r *Reporter) budgetAccounts() (all []api.BudgetAccount) {
 	return all
 }
 
-// runnable is how many goroutines wait for a CPU.
-func runnable() uint64 {
-	one := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
-	metrics.Read(one)
-	return one[0].Value.Uint64()
+// runnableGoroutines is how many goroutines wait for a CPU.
+func runnableGoroutines() uint64 {
+	samples := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
+	metrics.Read(samples)
+	return samples[0].Value.Uint64()
 }
 
-// runtimeFigures reads them without stopping the world.
-func runtimeFigures() api.Runtime {
+// readRuntimeStats reads them without stopping the world.
+func readRuntimeStats() api.Runtime {
 	all := []metrics.Sample{
 		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/unused:bytes"},
 		{Name: "/memory/classes/heap/stacks:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
@@ -116,15 +116,15 @@ func runtimeFigures() api.Runtime {
 
 // OwnFigures is Info with the breakdown of memory.
 func (r *Reporter) OwnFigures() api.NodeInfo {
-	f, c := r.Info(), r.Cluster.Stats()
-	f.Held = api.Held{
+	info, c := r.Info(), r.Cluster.Stats()
+	info.Held = api.Held{
 		Transient: uint64(r.Broker.TransientBytes()), Outboxes: uint64(r.Broker.OutboxBytes()),
 		Connections: uint64(r.Frontend.BufferBytes()), Peers: uint64(c.Lane.WaitingBytes), Program: memory.Mapped(),
 	}
 	for _, g := range c.Groups {
-		f.Held.LogCache += uint64(g.CachedBytes)
+		info.Held.LogCache += uint64(g.CachedBytes)
 	}
-	return f
+	return info
 }
 
 // OwnExchange is how many messages clients of this node have published to an exchange.
@@ -133,12 +133,12 @@ func (r *Reporter) OwnExchange(vhost, name string) uint64 {
 	return in
 }
 
-// queuesAtOnce is how many queues are looked at while their group waits.
-const queuesAtOnce = 256
+// queueBatchSize is how many queues are looked at while their group waits.
+const queueBatchSize = 256
 
 // OwnQueues visits the queues that this node leads.
 func (l Local) OwnQueues(visit func(*api.LedQueue)) {
-	l.Reporter.Broker.EachLedQueue(queuesAtOnce, func(q *meta.Queue, st *shard.QueueStats) {
+	l.Reporter.Broker.EachLedQueue(queueBatchSize, func(q *meta.Queue, st *shard.QueueStats) {
 		x := api.LedQueue{
 			VHost: q.VHost, Name: q.Name, Type: "classic", Ready: st.Ready, Unacked: st.Unacked, Consumers: st.Consumers, Messages: st.Messages,
 			Bytes:      api.QueueBytes{Ready: st.Bytes.Ready, Unacked: st.Bytes.Unacked, InMemory: st.Bytes.InMemory, MessagesInMemory: st.Bytes.MessagesInMemory},
@@ -173,7 +173,7 @@ func (r *Reporter) Stats() api.Stats {
 		Redelivered: a.Redelivered, Acknowledged: a.Acked,
 		Refused: b.Shards.Refused, Deduplicated: b.Shards.Deduplicated, Recalled: b.Shards.Recalled, RepliesDropped: b.RepliesDropped,
 		LettersDropped: b.Shards.LettersDropped, Letters: b.Shards.Letters, LettersTaken: b.Shards.DeadLettered,
-		QueueUnackedBytes: b.UnackedBytes, BytesReceived: a.BytesReceived, BytesSent: a.BytesSent, PeersUnreachable: r.unreachable(v),
+		QueueUnackedBytes: b.UnackedBytes, BytesReceived: a.BytesReceived, BytesSent: a.BytesSent, PeersUnreachable: r.countUnreachable(v),
 	}
 	s.QueuesWithoutLeader, s.EventsDropped = r.queuesWithoutLeader(v), r.EventsDropped()
 	if v.Level() >= meta.LevelHandovers {
@@ -194,8 +194,8 @@ func (r *Reporter) Stats() api.Stats {
 	s.SnapshotPulledBytes, s.SnapshotSkippedBytes = pull.FetchedBytes, pull.SkippedBytes
 	s.SnapshotServedBytes, s.SnapshotsRefused = pull.ServedBytes, pull.Refused
 	s.StateMismatches, s.DamagedConnections = r.Broker.Mismatches(), r.Cluster.WrongSums()
-	_, detours, carried := r.Cluster.Detours()
-	s.PeerDetours, s.PeerCarried = uint64(detours), uint64(carried)
+	_, detours, relayed := r.Cluster.Detours()
+	s.PeerDetours, s.PeerCarried = uint64(detours), uint64(relayed)
 	for _, g := range r.Replicas.All() {
 		st := g.Stats()
 		_, leads := g.Leading()
@@ -233,8 +233,8 @@ func (r *Reporter) queuesWithoutLeader(v *meta.View) (count uint64) {
 	return count
 }
 
-// unreachable is how many members this node has no connection to.
-func (r *Reporter) unreachable(v *meta.View) (count uint64) {
+// countUnreachable is how many members this node has no connection to.
+func (r *Reporter) countUnreachable(v *meta.View) (count uint64) {
 	up := append(r.Cluster.Peers(), r.Cluster.ID())
 	for _, m := range v.Nodes() {
 		if !slices.Contains(up, string(m.ID)) {

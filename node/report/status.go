@@ -112,13 +112,13 @@ func (r *Reporter) lostMajority(v *meta.View, g *meta.Group) bool {
 	if g == nil { // the metadata
 		return false
 	}
-	up, there := r.Cluster.Peers(), 0
+	up, alive := r.Cluster.Peers(), 0
 	for _, id := range g.Replicas {
-		if _, runs := v.Incarnation(id); runs || slices.Contains(up, string(id)) {
-			there++
+		if _, running := v.Incarnation(id); running || slices.Contains(up, string(id)) {
+			alive++
 		}
 	}
-	return there <= len(g.Replicas)/2
+	return alive <= len(g.Replicas)/2
 }
 
 // Status is the cluster as this node sees it.
@@ -146,40 +146,40 @@ func (r *Reporter) Status(ctx context.Context, maxQueues int) (api.Status, error
 }
 
 const (
-	// criticalMax is how long other nodes may take to report on their replicas.
-	criticalMax = 5 * time.Second
-	// criticalConfirmMax is how much of that the confirmation of the metadata may take.
-	criticalConfirmMax = 2 * time.Second
+	// criticalTimeout is how long other nodes may take to report on their replicas.
+	criticalTimeout = 5 * time.Second
+	// criticalConfirmTimeout is how much of that the confirmation of the metadata may take.
+	criticalConfirmTimeout = 2 * time.Second
 )
 
 // Critical are the groups that lose their majority if this node ends now. Another node counts only on
 // evidence that it replicates and stays (groups.Replicas.Dependable), so none does without current metadata.
 func (r *Reporter) Critical(ctx context.Context) ([]uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, criticalMax)
+	ctx, cancel := context.WithTimeout(ctx, criticalTimeout)
 	defer cancel()
-	confirming, stop := context.WithTimeout(ctx, criticalConfirmMax)
-	c, unconfirmed := r.Broker.Current(confirming)
+	confirmCtx, stop := context.WithTimeout(ctx, criticalConfirmTimeout)
+	c, confirmErr := r.Broker.Current(confirmCtx)
 	stop()
 	s, err := r.Status(ctx, 0)
-	dependable := map[uint64][]string{}
+	reliable := map[uint64][]string{}
 	var mu sync.Mutex
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	for i := range s.Groups {
 		g := &s.Groups[i]
-		if unconfirmed != nil || g.Voters == nil && !slices.Contains(g.Replicas, s.NodeID) {
+		if confirmErr != nil || g.Voters == nil && !slices.Contains(g.Replicas, s.NodeID) {
 			continue
 		}
-		asked.Go(func() {
+		wg.Go(func() {
 			voters, ids := r.Replicas.Dependable(ctx, c, mq.GroupID(g.ID))
 			mu.Lock()
 			defer mu.Unlock()
 			if voters != nil { // this node's replica may not know of its own vote yet
-				g.Voters, dependable[g.ID] = voters, ids
+				g.Voters, reliable[g.ID] = voters, ids
 			}
 		})
 	}
-	asked.Wait()
-	return s.Critical(func(id string, group uint64) bool { return slices.Contains(dependable[group], id) }), err
+	wg.Wait()
+	return s.Critical(func(id string, group uint64) bool { return slices.Contains(reliable[group], id) }), err
 }
 
 func (r *Reporter) groupStatus(v *meta.View) []api.Group {
