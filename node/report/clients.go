@@ -23,7 +23,7 @@ const (
 	listConsumers   = peers.List[api.Consumer](peers.Consumers)
 )
 
-// connectionsRequest asks for the connections with an ID above After, and of a name if it has one.
+// connectionsRequest requests the connections with an ID above After, restricted to Name if that is set.
 type connectionsRequest struct {
 	Name  string `json:"name,omitempty"`
 	After uint64 `json:"after,omitempty"`
@@ -71,7 +71,8 @@ func (cs *Clients) HandlePeers() {
 	})
 }
 
-// Connections returns all connections, or those of a name. The search for a name ends at the first node that has it.
+// Connections returns all connections, or those with the given name. The search for a name stops at the first
+// node that has it.
 func (cs *Clients) Connections(ctx context.Context, name string) []api.Connection {
 	all := cs.localConnections(name)
 	found := func() bool { return name != "" && len(all) > 0 }
@@ -152,7 +153,6 @@ func (cs *Clients) localConnections(name string) (all []api.Connection) {
 	return all
 }
 
-// toAPIConnection converts a connection for the API.
 func (cs *Clients) toAPIConnection(c *frontend.ConnectionInfo) api.Connection {
 	return api.Connection{
 		Name: c.Name, Protocol: c.Protocol, UserProvidedName: c.ClientName(), User: c.User, VHost: c.VHost,
@@ -178,7 +178,7 @@ func (cs *Clients) OwnChannels() (out []api.Channel) {
 	return out
 }
 
-// localConsumers joins the broker's consumers on this node with the tags that their connections know.
+// localConsumers joins the broker's consumers on this node with the consumer tags from their connections.
 func (cs *Clients) localConsumers(ctx context.Context, vhost, queue string) (out []api.Consumer) {
 	consumers := cs.Broker.Consumers(ctx, vhost, queue)
 	tags := map[mq.ConsumerID]int{}
@@ -189,7 +189,7 @@ func (cs *Clients) localConsumers(ctx context.Context, vhost, queue string) (out
 	for _, c := range consumers {
 		i, known := tags[c.ID]
 		if !known {
-			continue // it has just ended
+			continue // the consumer has just ended
 		}
 		out = append(out, api.Consumer{
 			VHost: c.Queue.VHost, Queue: c.Queue.Name, Connection: all[i].Connection, Node: cs.Name, User: all[i].User, Channel: all[i].Channel, Tag: all[i].Tag,
@@ -212,14 +212,14 @@ func (cs *Clients) describeSubscription(c *frontend.StreamClient) api.Consumer {
 	for _, key := range slices.Sorted(maps.Keys(c.Properties)) {
 		arguments = append(arguments, [3]any{key, "longstr", c.Properties[key]})
 	}
-	encoded, _ := json.Marshal(arguments) // texts have a JSON form
+	encoded, _ := json.Marshal(arguments) // encoding strings cannot fail
 	return api.Consumer{
 		VHost: c.VHost, Queue: c.Stream, Connection: c.Connection, Node: cs.Name, User: c.User, Tag: fmt.Sprint("stream.subid-", c.ID),
 		Active: c.Active, Arguments: encoded, Exclusive: new(false), TimeoutMs: new(uint64(0)), Status: c.Status,
 	}
 }
 
-// activityStatus is RabbitMQ's word for whether a consumer gets messages.
+// activityStatus returns RabbitMQ's activity status for a consumer.
 func activityStatus(single, active bool) string {
 	switch {
 	case !single:

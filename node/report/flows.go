@@ -14,16 +14,16 @@ import (
 	"warren/node/peers"
 )
 
-// flowsTimeout is how long a map waits for the clients of other nodes.
+// flowsTimeout is how long a flow map waits for the clients of other nodes.
 const flowsTimeout = 2 * time.Second
 
-// flowsPage is the response to peers.Flows. There is only one page, because a map is bounded.
+// flowsPage is the response to peers.Flows. There is only one page, because a flow map is bounded.
 type flowsPage[T any] struct {
 	Clients []T  `json:"clients"`
 	More    bool `json:"more,omitempty"`
 }
 
-// Flows lists the publishers and consumers of a vhost for its map.
+// Flows lists the publishers and consumers of a vhost for its flow map.
 type Flows struct {
 	*Clients
 	// Trends returns this node's samples, and Members the number of nodes in the cluster.

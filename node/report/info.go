@@ -22,11 +22,11 @@ import (
 
 const (
 	infoCall = peers.Call[struct{}, api.NodeInfo](peers.NodeInfo)
-	// infoTimeout is how long Figures waits for other nodes.
+	// infoTimeout is how long a request for NodeInfo waits for other nodes.
 	infoTimeout = 2 * time.Second
 )
 
-// HandlePeers registers the handler for other nodes' Figures.
+// HandlePeers registers the handler for other nodes' requests for NodeInfo.
 func (r *Reporter) HandlePeers() {
 	infoCall.Handle(r.Peers, func(context.Context, string, struct{}) (api.NodeInfo, error) { return r.Info(), nil })
 }
@@ -87,14 +87,14 @@ func (r *Reporter) budgetAccounts() (all []api.BudgetAccount) {
 	return all
 }
 
-// runnableGoroutines is how many goroutines wait for a CPU.
+// runnableGoroutines returns the number of goroutines waiting for a CPU.
 func runnableGoroutines() uint64 {
 	samples := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
 	metrics.Read(samples)
 	return samples[0].Value.Uint64()
 }
 
-// readRuntimeStats reads them without stopping the world.
+// readRuntimeStats reads the Go runtime's memory statistics without stopping the world.
 func readRuntimeStats() api.Runtime {
 	all := []metrics.Sample{
 		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/unused:bytes"},
@@ -114,7 +114,7 @@ func readRuntimeStats() api.Runtime {
 	}
 }
 
-// OwnFigures is Info with the breakdown of memory.
+// OwnFigures returns Info with a breakdown of memory use.
 func (r *Reporter) OwnFigures() api.NodeInfo {
 	info, c := r.Info(), r.Cluster.Stats()
 	info.Held = api.Held{
@@ -127,13 +127,13 @@ func (r *Reporter) OwnFigures() api.NodeInfo {
 	return info
 }
 
-// OwnExchange is how many messages clients of this node have published to an exchange.
+// OwnExchange returns the number of messages that this node's clients have published to an exchange.
 func (r *Reporter) OwnExchange(vhost, name string) uint64 {
 	in, _ := r.Broker.ExchangeStats(vhost, name)
 	return in
 }
 
-// queueBatchSize is how many queues are looked at while their group waits.
+// queueBatchSize is the number of queues read at a time while their group is locked.
 const queueBatchSize = 256
 
 // OwnQueues visits the queues that this node leads.
@@ -233,7 +233,7 @@ func (r *Reporter) queuesWithoutLeader(v *meta.View) (count uint64) {
 	return count
 }
 
-// countUnreachable is how many members this node has no connection to.
+// countUnreachable returns the number of members that this node is not connected to.
 func (r *Reporter) countUnreachable(v *meta.View) (count uint64) {
 	up := append(r.Cluster.Peers(), r.Cluster.ID())
 	for _, m := range v.Nodes() {
@@ -244,7 +244,7 @@ func (r *Reporter) countUnreachable(v *meta.View) (count uint64) {
 	return count
 }
 
-// Local is the source of the metrics, which cover this node alone.
+// Local is the source of the metrics, which cover only this node.
 type Local struct {
 	*Reporter
 	*Clients
@@ -252,8 +252,8 @@ type Local struct {
 	Streams *streams.Reporter
 }
 
-// OwnShares returns this node's replicas and readers of some streams.
+// OwnShares returns this node's replicas and readers of the given streams.
 func (l Local) OwnShares(ids []mq.QueueID) []api.StreamShare { return l.Streams.OwnShares(ids) }
 
-// View is the newest metadata that this node has applied.
+// View returns the latest metadata that this node has applied.
 func (l Local) View() *meta.View { return l.Reporter.Broker.View() }

@@ -1,5 +1,5 @@
-// Package report describes a node and its cluster to operators: readiness, status, counters, and the lists of
-// clients. It converts to the types of management/api, and does not know how they are shown.
+// Package report describes a node and its cluster to operators: readiness, status, counters and client lists.
+// It converts to the types of management/api and does not know how they are displayed.
 package report
 
 import (
@@ -27,8 +27,8 @@ import (
 	"warren/storage/segment"
 )
 
-// catchUpSlack is how many entries a replica may be behind and still count as
-// caught up: on a busy node the last ones are always on their way.
+// catchUpSlack is how many entries a replica may lag and still count as caught up. On a busy node the latest
+// entries are always in flight.
 const catchUpSlack = 4096
 
 // Reporter reports the state of this node and of its cluster.
@@ -51,11 +51,11 @@ type Reporter struct {
 	Started       time.Time
 }
 
-// Ready returns the reason why this node should get no clients, or nil.
+// Ready returns the reason why this node should not receive clients, or nil.
 func (r *Reporter) Ready() error { return cmp.Or(r.CaughtUp(), r.Maintenance.Reason()) }
 
-// CaughtUp is nil when clients can be served, and every group on this node has a leader and has
-// caught up. Groups that have lost their majority do not count: the remaining nodes serve the others.
+// CaughtUp returns nil if clients can be served and every group on this node has a leader and has caught up.
+// Groups that have lost their majority are ignored, because the remaining nodes can serve the other groups.
 func (r *Reporter) CaughtUp() error {
 	v := r.Broker.View()
 	if err := r.Replicas.Failure(groups.Metadata); err != nil {
@@ -85,13 +85,13 @@ func (r *Reporter) CaughtUp() error {
 		}
 		rec := v.Group(mq.GroupID(g.ID()))
 		if r.lostMajority(v, rec) || rec != nil && !slices.Contains(rec.Replicas, mq.NodeID(r.Cluster.ID())) {
-			continue // the second will be given up
+			continue // in the second case the replica will be retired
 		}
 		if _, _, ok := g.Leader(); !ok {
 			return fmt.Errorf("group %d has no leader", g.ID())
 		}
 		applied, committed := g.AppliedIndex(), g.CommitIndex()
-		if committed == 0 { // every leader begins with an entry
+		if committed == 0 { // every leader starts its term with an entry
 			return fmt.Errorf("group %d has not received the commit index from its leader yet", g.ID())
 		}
 		if applied+catchUpSlack < committed {
@@ -106,10 +106,11 @@ func (r *Reporter) CaughtUp() error {
 	return nil
 }
 
-// lostMajority reports whether the nodes of most replicas of a queue group have stopped. A starting node
-// has no incarnation yet, and an unreachable one keeps its own for a while.
+// lostMajority reports whether a queue group lacks a majority of running nodes. Both incarnations and
+// connections count: a starting node has no incarnation yet, and an unreachable node keeps its incarnation
+// for a while.
 func (r *Reporter) lostMajority(v *meta.View, g *meta.Group) bool {
-	if g == nil { // the metadata
+	if g == nil { // the metadata group
 		return false
 	}
 	up, alive := r.Cluster.Peers(), 0
@@ -121,7 +122,7 @@ func (r *Reporter) lostMajority(v *meta.View, g *meta.Group) bool {
 	return alive <= len(g.Replicas)/2
 }
 
-// Status is the cluster as this node sees it.
+// Status returns the state of the cluster as this node sees it.
 func (r *Reporter) Status(ctx context.Context, maxQueues int) (api.Status, error) {
 	v := r.Broker.View()
 	s := api.Status{
@@ -148,12 +149,13 @@ func (r *Reporter) Status(ctx context.Context, maxQueues int) (api.Status, error
 const (
 	// criticalTimeout is how long other nodes may take to report on their replicas.
 	criticalTimeout = 5 * time.Second
-	// criticalConfirmTimeout is how much of that the confirmation of the metadata may take.
+	// criticalConfirmTimeout is the part of that time allowed for confirming the metadata.
 	criticalConfirmTimeout = 2 * time.Second
 )
 
-// Critical are the groups that lose their majority if this node ends now. Another node counts only on
-// evidence that it replicates and stays (groups.Replicas.Dependable), so none does without current metadata.
+// Critical returns the groups that would lose their majority if this node stopped. Another node counts only
+// if it is known to be replicating and is not leaving (see groups.Replicas.ReliableVoters), so none counts
+// without current metadata.
 func (r *Reporter) Critical(ctx context.Context) ([]uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, criticalTimeout)
 	defer cancel()
@@ -173,7 +175,7 @@ func (r *Reporter) Critical(ctx context.Context) ([]uint64, error) {
 			voters, ids := r.Replicas.Dependable(ctx, c, mq.GroupID(g.ID))
 			mu.Lock()
 			defer mu.Unlock()
-			if voters != nil { // this node's replica may not know of its own vote yet
+			if voters != nil { // the local replica may not know yet that it is a voter
 				g.Voters, reliable[g.ID] = voters, ids
 			}
 		})
@@ -221,8 +223,7 @@ func votersOf(g *raftgroup.Group) (ids []string) {
 	return ids
 }
 
-// ClusterName is the name that an operator gave the cluster, or the configured
-// one.
+// ClusterName returns the name that an operator gave the cluster, or else the configured name.
 func (r *Reporter) ClusterName() string {
 	if name, ok := r.Broker.View().ClusterName(); ok {
 		return name
@@ -230,8 +231,8 @@ func (r *Reporter) ClusterName() string {
 	return r.Config().ClusterName
 }
 
-// UniqueClusterName is the name by which AMQP peers know the cluster. Federation names queues and detects
-// loops by it, so the default name is extended by the cluster's ID.
+// UniqueClusterName returns the cluster name shown to AMQP peers. Federation uses it to name queues and
+// detect loops, so the cluster ID is appended to the default name.
 func (r *Reporter) UniqueClusterName() string {
 	name := r.ClusterName()
 	if name == settings.DefaultClusterName {

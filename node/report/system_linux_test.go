@@ -15,7 +15,7 @@ func TestOpenFilesAreCounted(t *testing.T) {
 		}
 		defer f.Close()
 	}
-	if now, _ := openFiles(); before == 0 || now < before+more/2 { // tests before this one may still close theirs
-		t.Errorf("%d files are open, and after %d more %d", before, more, now)
+	if now, _ := openFiles(); before == 0 || now < before+more/2 { // earlier tests may still be closing files
+		t.Errorf("open files = %d, and after opening %d more = %d", before, more, now)
 	}
 }

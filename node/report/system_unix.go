@@ -7,11 +7,11 @@ import (
 	"syscall"
 )
 
-// openFiles is how many files and sockets this process has open, and how many it may. It is 0
-// on systems without /proc.
+// openFiles returns the number of files and sockets that this process has open, and its limit. open is 0 on
+// systems without /proc.
 func openFiles() (open int, maxOpen uint64) {
 	const fdDir = "/proc/self/fd"
-	if d, err := os.Stat(fdDir); err == nil && d.Size() > 0 { // from Linux 6.2 on, how many there are
+	if d, err := os.Stat(fdDir); err == nil && d.Size() > 0 { // since Linux 6.2 the size is the number of descriptors
 		open = int(d.Size())
 	} else if files, err := os.ReadDir(fdDir); err == nil {
 		open = len(files)
@@ -23,7 +23,7 @@ func openFiles() (open int, maxOpen uint64) {
 	return open, maxOpen
 }
 
-// contextSwitches is how often the threads of this process have left a CPU.
+// contextSwitches returns the number of context switches of this process's threads.
 func contextSwitches() uint64 {
 	var usage syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &usage) != nil {

@@ -1,7 +1,7 @@
 package report
 
-// openFiles is not known on this system.
+// openFiles is not implemented on Windows.
 func openFiles() (open int, maxOpen uint64) { return 0, 0 }
 
-// contextSwitches is not known on this system.
+// contextSwitches is not implemented on Windows.
 func contextSwitches() uint64 { return 0 }
