@@ -13,39 +13,39 @@ import (
 
 // Observe publishes an activity of one of this node's clients. It does not block.
 func (p *Publisher) Observe(a frontend.Activity) {
-	if p.wanted() {
-		p.publish(p.describe(&a))
+	if p.hasSubscribers() {
+		p.publish(p.activityEvent(&a))
 	}
 }
 
-func (p *Publisher) describe(a *frontend.Activity) (key string, h headers) {
+func (p *Publisher) activityEvent(a *frontend.Activity) (key string, h headers) {
 	c := a.Connection
 	channel := p.pid(c, a.Channel)
 	switch a.Kind {
 	case frontend.LoginAccepted:
-		return "user.authentication.success", login(c)
+		return "user.authentication.success", loginHeaders(c)
 	case frontend.LoginRefused:
-		h = login(c)
+		h = loginHeaders(c)
 		h["error"] = a.Reason
 		return "user.authentication.failure", h
 	case frontend.ConnectionOpened:
-		return "connection.created", p.openedConnection(c)
+		return "connection.created", p.openedConnectionHeaders(c)
 	case frontend.ConnectionClosed:
-		return "connection.closed", p.connection(c)
+		return "connection.closed", p.connectionHeaders(c)
 	case frontend.ChannelOpened:
 		return "channel.created", headers{
 			"pid": channel, "connection": p.pid(c, 0), "name": fmt.Sprintf("%s (%d)", c.Name, a.Channel), "number": int64(a.Channel),
-			"user": c.User, "vhost": c.VHost, actor: c.User,
+			"user": c.User, "vhost": c.VHost, actorHeader: c.User,
 		}
 	case frontend.ChannelClosed:
-		return "channel.closed", headers{"pid": channel, "consumer_count": int64(0), actor: c.User}
+		return "channel.closed", headers{"pid": channel, "consumer_count": int64(0), actorHeader: c.User}
 	}
 	spec := &a.Consumer
-	h = headers{"channel": channel, "consumer_tag": a.Tag, "queue": spec.Queue, "vhost": c.VHost, actor: c.User}
+	h = headers{"channel": channel, "consumer_tag": a.Tag, "queue": spec.Queue, "vhost": c.VHost, actorHeader: c.User}
 	if a.Kind == frontend.ConsumerEnded {
 		return "consumer.deleted", h
 	}
-	h["ack_required"], h["exclusive"], h["prefetch_count"], h["arguments"] = !spec.NoAck, spec.Exclusive, int64(spec.Prefetch), terms(spec.Args)
+	h["ack_required"], h["exclusive"], h["prefetch_count"], h["arguments"] = !spec.NoAck, spec.Exclusive, int64(spec.Prefetch), erlangTerms(spec.Args)
 	return "consumer.created", h
 }
 
@@ -54,24 +54,24 @@ func (p *Publisher) pid(c *frontend.ConnectionInfo, channel uint16) string {
 	return fmt.Sprintf("<%s.%d.%d.%d>", p.Config().Name, p.Started.UnixMilli(), c.ID, channel)
 }
 
-func login(c *frontend.ConnectionInfo) headers {
+func loginHeaders(c *frontend.ConnectionInfo) headers {
 	h := headers{"name": c.User, "connection_name": c.Name, "connection_type": "network"}
 	addTransport(h, c)
 	return h
 }
 
-func (p *Publisher) connection(c *frontend.ConnectionInfo) headers {
-	h := headers{"pid": p.pid(c, 0), "name": c.Name, "node": p.Config().Name, "client_properties": terms(c.ClientProperties)}
+func (p *Publisher) connectionHeaders(c *frontend.ConnectionInfo) headers {
+	h := headers{"pid": p.pid(c, 0), "name": c.Name, "node": p.Config().Name, "client_properties": erlangTerms(c.ClientProperties)}
 	if name := c.ClientName(); name != "" {
 		h["user_provided_name"] = name
 	}
 	return h
 }
 
-func (p *Publisher) openedConnection(c *frontend.ConnectionInfo) headers {
-	h := p.connection(c)
+func (p *Publisher) openedConnectionHeaders(c *frontend.ConnectionInfo) headers {
+	h := p.connectionHeaders(c)
 	addTransport(h, c)
-	h["type"], h["user"], h["vhost"], h[actor] = "network", c.User, c.VHost, c.User
+	h["type"], h["user"], h["vhost"], h[actorHeader] = "network", c.User, c.VHost, c.User
 	h["port"], h["connected_at"] = int64(c.Port), c.OpenedAt.UnixMilli()
 	h["channel_max"], h["frame_max"], h["timeout"] = int64(c.ChannelMax), int64(c.FrameMax), int64(c.Heartbeat.Seconds())
 	tls := certificate.Show(c.TLS)

@@ -32,9 +32,9 @@ const (
 	vhostHeaders   = "default_queue_type description name protected_from_deletion? tags[] tracing? by"
 )
 
-// shapes are the headers that RabbitMQ 4.3 publishes, except for those that the manual lists as
+// wantHeaders are the headers that RabbitMQ 4.3 publishes, except for those that the manual lists as
 // missing. A suffix marks each type but string, and "by" is user_who_performed_action.
-var shapes = map[string]string{
+var wantHeaders = map[string]string{
 	"alarm.set": "node source", "alarm.cleared": "node source",
 	"binding.created": bindingHeaders, "binding.deleted": bindingHeaders,
 	"channel.created":   "connection name number# pid user vhost by",
@@ -58,7 +58,7 @@ var shapes = map[string]string{
 	"vhost.created": vhostHeaders, "vhost.updated": vhostHeaders, "vhost.deleted": "name by",
 }
 
-func shapeOf(h amqp091.Table) (shape []string) {
+func headerTypes(h amqp091.Table) (shape []string) {
 	suffixes := map[string]string{"string": "", "int64": "#", "bool": "?", "[]interface {}": "[]", "amqp091.Table": "{}"}
 	for name, value := range h {
 		suffix, known := suffixes[fmt.Sprintf("%T", value)]
@@ -103,9 +103,9 @@ func (w *watcher) take() (events []string) {
 		if check(err); !ok {
 			return events
 		}
-		if shape, known := shapes[d.RoutingKey]; known {
+		if shape, known := wantHeaders[d.RoutingKey]; known {
 			want := slices.Sorted(strings.FieldsSeq(shape + " timestamp_in_ms#"))
-			if got := shapeOf(d.Headers); !slices.Equal(got, want) {
+			if got := headerTypes(d.Headers); !slices.Equal(got, want) {
 				w.t.Errorf("%s has the headers\n%v, want\n%v", d.RoutingKey, got, want)
 			}
 		}
@@ -153,7 +153,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func TestTopologyIncludesImplicitDeletions(t *testing.T) {
+func TestTopologyEventsIncludeImplicitDeletions(t *testing.T) {
 	watch(t, 1, "queue.# exchange.# binding.#", func(w *watcher) {
 		conn := w.Connect()
 		ch := must(conn.Channel())
@@ -177,7 +177,7 @@ func TestTopologyIncludesImplicitDeletions(t *testing.T) {
 	})
 }
 
-func TestAdministration(t *testing.T) {
+func TestAdministrativeEvents(t *testing.T) {
 	watch(t, 1, "#", func(w *watcher) {
 		w.put("vhosts/v", linktest.Object{})
 		if got := w.take(); !slices.Contains(got, "vhost.created v guest") || !slices.Contains(got, "exchange.created amq.topic guest") {
@@ -221,7 +221,7 @@ func TestAdministration(t *testing.T) {
 	})
 }
 
-func TestAlarms(t *testing.T) {
+func TestAlarmEvents(t *testing.T) {
 	watch(t, 1, "alarm.*", func(w *watcher) {
 		limit := func(size string) {
 			w.Do(http.MethodPost, api.ControlPath, api.Request{Verb: "set_disk_free_limit", Args: []string{size}}, nil)
@@ -233,7 +233,7 @@ func TestAlarms(t *testing.T) {
 	})
 }
 
-func TestClientsOfBothProtocols(t *testing.T) {
+func TestAMQPAndSTOMPClientEvents(t *testing.T) {
 	watch(t, 1, "user.# connection.* channel.* consumer.*", func(w *watcher) {
 		must(w.ch.QueueDeclare("q", true, false, false, false, nil))
 		lifetime := []string{
@@ -302,7 +302,7 @@ func TestEachChangeIsPublishedOnceAcrossRestarts(t *testing.T) {
 	})
 }
 
-func TestExchangeExistsOnlyWhereItIsEnabled(t *testing.T) {
+func TestExchangeCreatedOnlyWhenEnabled(t *testing.T) {
 	configure := func(cluster int, c *settings.Config) { c.Events, c.EventVHost = cluster == 1, "audit" }
 	linktest.RunWith(t, []int{1, 1}, configure, func(t *testing.T, c []*linktest.Cluster) {
 		vhosts := func(c *linktest.Cluster) string {

@@ -24,7 +24,7 @@ func (p *Publisher) Prepare(ctx context.Context) error {
 	}
 	await.Until(ctx, pollInterval, p.initialized)
 	c, err := p.Broker.Current(ctx)
-	if err != nil || p.exists(c.View()) {
+	if err != nil || p.exchangeExists(c.View()) {
 		return err
 	}
 	if c.View().VHost(p.vhost()) == nil {
@@ -42,7 +42,7 @@ func (p *Publisher) Prepare(ctx context.Context) error {
 // Declare lets the metadata leader create a missing exchange: after a reload has enabled events, or
 // after the vhost was created again. It does not bring back a vhost that an operator has deleted.
 func (p *Publisher) Declare(ctx context.Context) error {
-	if !p.Enabled() || p.exists(p.Broker.View()) {
+	if !p.Enabled() || p.exchangeExists(p.Broker.View()) {
 		return nil
 	}
 	return p.Broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
@@ -55,7 +55,7 @@ func (p *Publisher) Declare(ctx context.Context) error {
 
 func (p *Publisher) initialized() bool { return p.Broker.View().Initialized() }
 
-func (p *Publisher) exists(v *meta.View) bool {
+func (p *Publisher) exchangeExists(v *meta.View) bool {
 	return v.Exchange(p.vhost(), meta.EventExchange) != nil
 }
 

@@ -22,7 +22,7 @@ const (
 	eventBytesMax = 8000
 	persistent    = 2 // as a delivery mode
 	masked        = "********"
-	actor         = "user_who_performed_action"
+	actorHeader   = "user_who_performed_action"
 )
 
 // headers are those of one event. Integers are int64, as in RabbitMQ.
@@ -43,7 +43,7 @@ func encode(key string, h headers, now time.Time) mq.Content {
 		if len(event) <= eventBytesMax {
 			return event
 		}
-		largest := slices.MaxFunc(table, func(a, b mq.Field) int { return cmp.Compare(size(a), size(b)) })
+		largest := slices.MaxFunc(table, func(a, b mq.Field) int { return cmp.Compare(encodedSize(a), encodedSize(b)) })
 		table = slices.DeleteFunc(table, func(f mq.Field) bool { return f.Key == largest.Key })
 		if !truncated {
 			table = append(table, mq.Field{Key: "truncated", Value: true})
@@ -51,7 +51,7 @@ func encode(key string, h headers, now time.Time) mq.Content {
 	}
 }
 
-func size(f mq.Field) int { return len(fieldtable.Append(nil, mq.Table{f})) }
+func encodedSize(f mq.Field) int { return len(fieldtable.Append(nil, mq.Table{f})) }
 
 // redact returns a copy of a value without the passwords of URLs, and without the values of keys that
 // are named like secrets.
@@ -79,9 +79,9 @@ func redact(value any) any {
 	return value
 }
 
-// terms returns arguments or client properties as RabbitMQ's events have them: an array of Erlang terms,
+// erlangTerms returns arguments or client properties as RabbitMQ's events have them: an array of Erlang terms,
 // such as {<<"x-max-length">>,signedint,5}.
-func terms(t mq.Table) []any {
+func erlangTerms(t mq.Table) []any {
 	out := []any{}
 	for _, f := range redact(t).(mq.Table) {
 		out = append(out, fieldTerm(f))
@@ -90,10 +90,10 @@ func terms(t mq.Table) []any {
 }
 
 func fieldTerm(f mq.Field) string {
-	return "{" + term(f.Key) + "," + mq.TypeName(f.Value) + "," + term(f.Value) + "}"
+	return "{" + erlangTerm(f.Key) + "," + mq.TypeName(f.Value) + "," + erlangTerm(f.Value) + "}"
 }
 
-func term(value any) string {
+func erlangTerm(value any) string {
 	var items []string
 	switch v := value.(type) {
 	case nil:
@@ -110,7 +110,7 @@ func term(value any) string {
 		}
 	case []any:
 		for _, item := range v {
-			items = append(items, "{"+mq.TypeName(item)+","+term(item)+"}")
+			items = append(items, "{"+mq.TypeName(item)+","+erlangTerm(item)+"}")
 		}
 	default:
 		return fmt.Sprint(v)
@@ -118,7 +118,7 @@ func term(value any) string {
 	return "[" + strings.Join(items, ",") + "]"
 }
 
-func array(texts []string) []any {
+func toFieldArray(texts []string) []any {
 	out := make([]any, len(texts))
 	for i, text := range texts {
 		out[i] = text

@@ -12,8 +12,8 @@ import (
 	"warren/node/settings"
 )
 
-func TestTermsAreRabbitMQs(t *testing.T) {
-	got := terms(mq.Table{
+func TestErlangTermsMatchRabbitMQ(t *testing.T) {
+	got := erlangTerms(mq.Table{
 		{Key: "x-max-length", Value: int32(5)}, {Key: "a", Value: "b"},
 		{Key: "capabilities", Value: mq.Table{{Key: "basic.nack", Value: true}, {Key: "list", Value: []any{int64(1), nil}}}},
 	})
@@ -36,12 +36,12 @@ func TestSecretsInTablesAreMasked(t *testing.T) {
 		{Key: "uri", Value: "amqp://u:s3cret@host"}, {Key: "bytes", Value: []byte("amqp://u:s3cret@host")},
 		{Key: "nested", Value: []any{mq.Table{{Key: "api_token", Value: "s3cret"}}}},
 	}
-	if event := encode("k", headers{"arguments": terms(table), "definition": table}, time.Now()); bytes.Contains(event, []byte("s3cret")) {
+	if event := encode("k", headers{"arguments": erlangTerms(table), "definition": table}, time.Now()); bytes.Contains(event, []byte("s3cret")) {
 		t.Errorf("the event has the secret: %q", event)
 	}
 }
 
-func TestLargeEventLosesItsLargestHeaders(t *testing.T) {
+func TestOversizedEventDropsLargestHeaders(t *testing.T) {
 	large := strings.Repeat("x", eventBytesMax)
 	p, err := format.Decode(encode("k", headers{"a": large, "name": "q", "z": large}, time.UnixMilli(7)))
 	want := mq.Table{{Key: "name", Value: "q"}, {Key: "timestamp_in_ms", Value: int64(7)}, {Key: "truncated", Value: true}}

@@ -17,32 +17,32 @@ const internalUser = "rmq-internal"
 
 // Changed publishes the edits among the changes of the metadata. It does not block.
 func (p *Publisher) Changed(changes []meta.Change) {
-	if !p.wanted() {
+	if !p.hasSubscribers() {
 		return
 	}
 	for _, change := range changes {
 		switch c := change.(type) {
 		case meta.Edited[meta.VHost]:
-			p.by(c.By).vhost(c.Old, c.New, p.Broker.View())
+			p.emitterFor(c.By).vhost(c.Old, c.New, p.Broker.View())
 		case meta.Edited[meta.User]:
-			p.by(c.By).user(c.Old, c.New)
+			p.emitterFor(c.By).user(c.Old, c.New)
 		case meta.Edited[meta.Permission]:
-			p.by(c.By).permission(c.Old, c.New)
+			p.emitterFor(c.By).permission(c.Old, c.New)
 		case meta.Edited[meta.TopicPermission]:
-			p.by(c.By).topicPermission(c.Old, c.New)
+			p.emitterFor(c.By).topicPermission(c.Old, c.New)
 		case meta.Edited[meta.Exchange]:
-			p.by(c.By).exchange(c.Old, c.New)
+			p.emitterFor(c.By).exchange(c.Old, c.New)
 		case meta.Edited[meta.Queue]:
-			p.by(c.By).queue(c.Old, c.New)
+			p.emitterFor(c.By).queue(c.Old, c.New)
 		case meta.Edited[meta.Binding]:
-			p.by(c.By).binding(c.Old, c.New)
+			p.emitterFor(c.By).binding(c.Old, c.New)
 		case meta.Edited[meta.Policy]:
-			p.by(c.By).policy(c.Old, c.New)
+			p.emitterFor(c.By).policy(c.Old, c.New)
 		case meta.Edited[meta.Parameter]:
 			param := cmp.Or(c.New, c.Old)
-			p.by(c.By).parameter(c.New != nil, headers{"vhost": param.VHost, "component": param.Component, "name": param.Name})
+			p.emitterFor(c.By).parameter(c.New != nil, headers{"vhost": param.VHost, "component": param.Component, "name": param.Name})
 		case meta.Edited[meta.Setting]:
-			p.by(c.By).setting(c.Old, c.New)
+			p.emitterFor(c.By).setting(c.Old, c.New)
 		}
 	}
 }
@@ -51,9 +51,9 @@ func (p *Publisher) Changed(changes []meta.Change) {
 // of which one may be nil.
 type emitter func(key string, h headers)
 
-func (p *Publisher) by(user string) emitter {
+func (p *Publisher) emitterFor(user string) emitter {
 	return func(key string, h headers) {
-		h[actor] = cmp.Or(user, internalUser)
+		h[actorHeader] = cmp.Or(user, internalUser)
 		p.publish(key, h)
 	}
 }
@@ -71,7 +71,7 @@ func (emit emitter) vhost(old, v *meta.VHost, view *meta.View) {
 		key = "vhost.updated"
 	}
 	emit(key, headers{
-		"name": v.Name, "description": v.Description, "tags": array(v.Tags), "default_queue_type": cmp.Or(v.DefaultQueueType, "classic"),
+		"name": v.Name, "description": v.Description, "tags": toFieldArray(v.Tags), "default_queue_type": cmp.Or(v.DefaultQueueType, "classic"),
 		"protected_from_deletion": v.Protected(), "tracing": view.Tracing(v.Name),
 	})
 }
@@ -91,7 +91,7 @@ func (emit emitter) user(old, u *meta.User) {
 		emit("user.password.changed", headers{"name": u.Name})
 	}
 	if !slices.Equal(old.Tags, u.Tags) {
-		emit("user.tags.set", headers{"name": u.Name, "tags": array(u.Tags)})
+		emit("user.tags.set", headers{"name": u.Name, "tags": toFieldArray(u.Tags)})
 	}
 }
 
@@ -124,7 +124,7 @@ func (emit emitter) exchange(old, x *meta.Exchange) {
 		}
 		emit("exchange.created", headers{
 			"vhost": x.VHost, "name": x.Name, "type": x.Type, "durable": x.Durable, "auto_delete": x.AutoDelete, "internal": x.Internal,
-			"arguments": terms(x.Args), "policy": policy,
+			"arguments": erlangTerms(x.Args), "policy": policy,
 		})
 	}
 }
@@ -137,13 +137,13 @@ func (emit emitter) queue(old, next *meta.Queue) {
 	case next == nil:
 		emit("queue.deleted", h)
 	case old == nil:
-		h["durable"], h["auto_delete"], h["exclusive"], h["arguments"] = q.Durable, q.AutoDelete, q.Exclusive, terms(definitions.GivenArguments(q))
+		h["durable"], h["auto_delete"], h["exclusive"], h["arguments"] = q.Durable, q.AutoDelete, q.Exclusive, erlangTerms(definitions.GivenArguments(q))
 		emit("queue.created", h)
 	case old.Policy() == q.Policy() && old.OperatorPolicy() == q.OperatorPolicy():
 	case policy == nil:
 		emit("queue.policy.cleared", h)
 	default:
-		emit("queue.policy.updated", with(h, policyFields(policy)))
+		emit("queue.policy.updated", addFields(h, policyFields(policy)))
 	}
 }
 
@@ -157,7 +157,7 @@ func (emit emitter) binding(old, next *meta.Binding) {
 	}
 	emit(key, headers{
 		"vhost": b.VHost, "source_name": b.Source, "source_kind": "exchange", "destination_name": b.Destination, "destination_kind": kind,
-		"routing_key": b.Key, "arguments": terms(b.Args),
+		"routing_key": b.Key, "arguments": erlangTerms(b.Args),
 	})
 }
 
@@ -173,7 +173,7 @@ func (emit emitter) policy(old, next *meta.Policy) {
 	}
 	switch {
 	case next != nil:
-		emit("policy.set", with(h, policyFields(p)))
+		emit("policy.set", addFields(h, policyFields(p)))
 	case p.Operator:
 		emit("operator.policy.cleared", h)
 	default:
@@ -214,11 +214,11 @@ func (emit emitter) setting(old, next *meta.Setting) {
 	}
 }
 
-func (emit emitter) limits(of string, s *meta.Setting, h headers) {
+func (emit emitter) limits(scope string, s *meta.Setting, h headers) {
 	if h["name"] = "limits"; s == nil {
-		emit(of+".limits.cleared", h)
+		emit(scope+".limits.cleared", h)
 	} else {
-		emit(of+".limits.set", with(h, limitFields(s)))
+		emit(scope+".limits.set", addFields(h, limitFields(s)))
 	}
 }
 
@@ -231,7 +231,7 @@ func limitFields(s *meta.Setting) (fields mq.Table) {
 	return fields
 }
 
-func with(h headers, fields mq.Table) headers {
+func addFields(h headers, fields mq.Table) headers {
 	for _, f := range fields {
 		h[f.Key] = f.Value
 	}

@@ -51,8 +51,8 @@ func (p *Publisher) Enabled() bool { return p.Config().Events }
 // Dropped returns the number of events that at least one bound queue was not sent.
 func (p *Publisher) Dropped() uint64 { return p.dropped.Load() }
 
-// wanted reports whether events are enabled and their exchange has a binding.
-func (p *Publisher) wanted() bool {
+// hasSubscribers reports whether events are enabled and their exchange has a binding.
+func (p *Publisher) hasSubscribers() bool {
 	if p.Enabled() {
 		for range p.Broker.View().BindingsFrom(p.vhost(), meta.EventExchange) {
 			return true
@@ -69,7 +69,7 @@ func (p *Publisher) SetAlarms(memory, disk bool) {
 	p.alarms = now
 	p.mu.Unlock()
 	for source, raised := range now {
-		if raised == before[source] || !p.wanted() {
+		if raised == before[source] || !p.hasSubscribers() {
 			continue
 		}
 		key := "alarm.cleared"
@@ -100,7 +100,7 @@ func (p *Publisher) publish(key string, h headers) {
 func (p *Publisher) drain() {
 	dropped := p.Dropped()
 	cause := errTooMany
-	for batch := p.take(); len(batch) > 0; batch = p.take() {
+	for batch := p.takeWaiting(); len(batch) > 0; batch = p.takeWaiting() {
 		for _, event := range batch {
 			if err := p.route(event); err != nil {
 				p.dropped.Add(1)
@@ -114,7 +114,7 @@ func (p *Publisher) drain() {
 	}
 }
 
-func (p *Publisher) take() (batch []mq.Content) {
+func (p *Publisher) takeWaiting() (batch []mq.Content) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	batch, p.waiting, p.bytes = p.waiting, nil, 0
