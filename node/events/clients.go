@@ -11,7 +11,7 @@ import (
 	"warren/node/certificate"
 )
 
-// Observe publishes an activity of one of this node's clients. It does not block.
+// Observe publishes an event for the activity of a local client. It does not block.
 func (p *Publisher) Observe(a frontend.Activity) {
 	if p.hasSubscribers() {
 		p.publish(p.activityEvent(&a))
@@ -49,7 +49,8 @@ func (p *Publisher) activityEvent(a *frontend.Activity) (key string, h headers) 
 	return "consumer.created", h
 }
 
-// pid identifies a channel, or its connection if the number is 0, in the form of an Erlang process.
+// pid returns an identifier in the format of an Erlang PID for a channel, or for its connection if channel is
+// 0.
 func (p *Publisher) pid(c *frontend.ConnectionInfo, channel uint16) string {
 	return fmt.Sprintf("<%s.%d.%d.%d>", p.Config().Name, p.Started.UnixMilli(), c.ID, channel)
 }

@@ -32,8 +32,8 @@ const (
 	vhostHeaders   = "default_queue_type description name protected_from_deletion? tags[] tracing? by"
 )
 
-// wantHeaders are the headers that RabbitMQ 4.3 publishes, except for those that the manual lists as
-// missing. A suffix marks each type but string, and "by" is user_who_performed_action.
+// wantHeaders lists the headers that RabbitMQ 4.3 publishes, except those that the manual lists as missing. A
+// suffix marks each type other than string, and "by" stands for user_who_performed_action.
 var wantHeaders = map[string]string{
 	"alarm.set": "node source", "alarm.cleared": "node source",
 	"binding.created": bindingHeaders, "binding.deleted": bindingHeaders,
@@ -70,7 +70,7 @@ func headerTypes(h amqp091.Table) (shape []string) {
 	return slices.Sorted(slices.Values(shape))
 }
 
-// watcher reads the queue "events" through a connection of its own.
+// watcher reads the queue "events" on a separate connection.
 type watcher struct {
 	*linktest.Cluster
 	t    *testing.T
@@ -84,7 +84,7 @@ func watch(t *testing.T, nodes int, keys string, test func(w *watcher)) {
 	}
 	linktest.RunWith(t, []int{nodes}, configure, func(t *testing.T, c []*linktest.Cluster) {
 		w := &watcher{Cluster: c[0], t: t, ch: c[0].Channel(), last: map[string]amqp091.Table{}}
-		<-time.After(5 * time.Second) // the feature level rises
+		<-time.After(5 * time.Second) // wait for the feature level to be raised
 		must(w.ch.QueueDeclare("events", true, false, false, false, nil))
 		for key := range strings.FieldsSeq(keys) {
 			check(w.ch.QueueBind("events", key, meta.EventExchange, false, nil))
@@ -94,7 +94,7 @@ func watch(t *testing.T, nodes int, keys string, test func(w *watcher)) {
 	})
 }
 
-// take returns the events so far as "KEY OBJECT ACTOR", and checks the form of each.
+// take returns the events so far as "KEY OBJECT ACTOR", and checks the format of each.
 func (w *watcher) take() (events []string) {
 	w.t.Helper()
 	<-time.After(time.Second)
@@ -285,7 +285,7 @@ func TestClientsCannotForgeEvents(t *testing.T) {
 	})
 }
 
-// Each node is the metadata leader or a follower at its restart, and replays the log.
+// Each node restarts, as the metadata leader or as a follower, and replays the log.
 func TestEachChangeIsPublishedOnceAcrossRestarts(t *testing.T) {
 	watch(t, 3, "queue.created", func(w *watcher) {
 		var want []string

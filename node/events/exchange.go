@@ -39,8 +39,8 @@ func (p *Publisher) Prepare(ctx context.Context) error {
 	return results[0].Error()
 }
 
-// Declare lets the metadata leader create a missing exchange: after a reload has enabled events, or
-// after the vhost was created again. It does not bring back a vhost that an operator has deleted.
+// Declare creates a missing exchange if this node is the metadata leader: after a reload has enabled events,
+// or after the vhost was recreated. It does not recreate a vhost that an operator has deleted.
 func (p *Publisher) Declare(ctx context.Context) error {
 	if !p.Enabled() || p.exchangeExists(p.Broker.View()) {
 		return nil
@@ -59,7 +59,8 @@ func (p *Publisher) exchangeExists(v *meta.View) bool {
 	return v.Exchange(p.vhost(), meta.EventExchange) != nil
 }
 
-// declaration is idempotent, and readable at every feature level.
+// declaration returns the operation that declares the exchange. It is idempotent and valid at every feature
+// level.
 func (p *Publisher) declaration() meta.ExchangeDeclare {
 	return meta.ExchangeDeclare{VHost: p.vhost(), Name: meta.EventExchange, Type: "topic", Durable: true, Internal: true}
 }

@@ -20,16 +20,16 @@ const (
 	// eventBytesMax keeps an event within one frame of 8 KiB, the smallest frame_max of RabbitMQ's
 	// clients. A client with large properties could otherwise break the consumers of events.
 	eventBytesMax = 8000
-	persistent    = 2 // as a delivery mode
+	persistent    = 2 // delivery mode
 	masked        = "********"
 	actorHeader   = "user_who_performed_action"
 )
 
-// headers are those of one event. Integers are int64, as in RabbitMQ.
+// headers are the headers of one event. Integers are int64, as in RabbitMQ.
 type headers map[string]any
 
-// encode builds the message of an event. If it is too large, it loses its largest headers, and gains
-// the header "truncated".
+// encode builds the message for an event. If the message is too large, encode drops its largest headers and
+// adds the header "truncated".
 func encode(key string, h headers, now time.Time) mq.Content {
 	h["timestamp_in_ms"] = now.UnixMilli()
 	var table mq.Table
@@ -79,8 +79,8 @@ func redact(value any) any {
 	return value
 }
 
-// erlangTerms returns arguments or client properties as RabbitMQ's events have them: an array of Erlang terms,
-// such as {<<"x-max-length">>,signedint,5}.
+// erlangTerms formats arguments or client properties as in RabbitMQ's events: an array of Erlang terms, such
+// as {<<"x-max-length">>,signedint,5}.
 func erlangTerms(t mq.Table) []any {
 	out := []any{}
 	for _, f := range redact(t).(mq.Table) {

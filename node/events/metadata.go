@@ -12,10 +12,10 @@ import (
 	"warren/mq"
 )
 
-// internalUser is RabbitMQ's actor for the changes that no user asked for.
+// internalUser is RabbitMQ's actor for changes that no user requested.
 const internalUser = "rmq-internal"
 
-// Changed publishes the edits among the changes of the metadata. It does not block.
+// Changed publishes an event for each edit among the metadata changes. It does not block.
 func (p *Publisher) Changed(changes []meta.Change) {
 	if !p.hasSubscribers() {
 		return
@@ -188,7 +188,8 @@ func policyFields(p *meta.Policy) mq.Table {
 	}
 }
 
-// parameter has a value only for limits and operator policies. Other values may contain credentials.
+// parameter publishes a parameter event. It includes a value only for limits and operator policies, because
+// other values may contain credentials.
 func (emit emitter) parameter(set bool, h headers) {
 	if set {
 		emit("parameter.set", h)

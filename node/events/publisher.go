@@ -1,8 +1,8 @@
-// Package events publishes the changes of a cluster and the activities of its clients to the exchange
-// amq.rabbitmq.event, with RabbitMQ's routing keys and headers.
+// Package events publishes cluster changes and client activity to the exchange amq.rabbitmq.event, with
+// RabbitMQ's routing keys and headers.
 //
-// Each event has one publisher: the node of the client or the alarm, or the metadata leader that
-// proposed the change. An event is published at most once, and nothing waits for it.
+// Each event has one publisher: the node of the client or the alarm, or the metadata leader that proposed the
+// change. An event is published at most once, and publishing never blocks the caller.
 package events
 
 import (
@@ -48,7 +48,7 @@ type Publisher struct {
 // Enabled reports whether the configuration turns events on.
 func (p *Publisher) Enabled() bool { return p.Config().Events }
 
-// Dropped returns the number of events that at least one bound queue was not sent.
+// Dropped returns the number of events that were not sent to at least one bound queue.
 func (p *Publisher) Dropped() uint64 { return p.dropped.Load() }
 
 // hasSubscribers reports whether events are enabled and their exchange has a binding.
