@@ -30,14 +30,14 @@ func (all Files) Check(a Assumed) error {
 		s.passwords.Algorithm = meta.HashSHA256 // slow hashes would be computed in vain
 	}
 	s.Operator.Catalog = catalog{state: s.state}
-	first := []meta.Op{meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(a.Level)}}
+	setup := []meta.Op{meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(a.Level)}}
 	for _, name := range a.VHosts {
-		first = append(first, meta.VHostPut{Name: name})
+		setup = append(setup, meta.VHostPut{Name: name})
 	}
 	for _, name := range a.Users {
-		first = append(first, meta.UserPut{Name: name})
+		setup = append(setup, meta.UserPut{Name: name})
 	}
-	if _, err := s.AdministerAll(context.Background(), first); err != nil {
+	if _, err := s.AdministerAll(context.Background(), setup); err != nil {
 		return err
 	}
 	for _, f := range all {
@@ -67,7 +67,7 @@ func (c catalog) View() *meta.View { return c.state.View() }
 func (s *scratch) View() *meta.View                  { return s.state.View() }
 func (s *scratch) Passwords() *definitions.Passwords { return &s.passwords }
 
-func (s *scratch) AdministerAll(_ context.Context, all []meta.Op) (made int, err error) {
+func (s *scratch) AdministerAll(_ context.Context, all []meta.Op) (applied int, err error) {
 	const term = 1
 	for i, op := range all {
 		s.index++
@@ -118,7 +118,7 @@ func CheckConfigured(c *settings.Config) (advice []string, err error) {
 		return advice, nil
 	}
 	// An existing cluster may have the users and vhosts that the files lack.
-	if _, absent := os.Stat(filepath.Join(c.DataDir, identity.FileName)); absent == nil || len(c.Join) > 0 {
+	if _, statErr := os.Stat(filepath.Join(c.DataDir, identity.FileName)); statErr == nil || len(c.Join) > 0 {
 		advice = append(advice, "a new cluster would not start with these definitions, because they refer to users or vhosts that they do not define")
 		err = checkAtLevel(c, files, meta.LevelNewest)
 	}

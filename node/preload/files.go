@@ -72,15 +72,15 @@ func (all Files) Names() (sum definitions.Names) {
 	return sum
 }
 
-// usefulLevel returns the feature level below which an import may skip links or streams of the files.
-func (all Files) usefulLevel() int {
-	mention := func(text string) bool {
+// requiredLevel returns the feature level below which an import may skip links or streams of the files.
+func (all Files) requiredLevel() int {
+	contains := func(text string) bool {
 		return slices.ContainsFunc(all, func(f File) bool { return bytes.Contains(f.Content, []byte(text)) })
 	}
 	switch {
-	case mention(`"stream`), mention(`"max-age"`), mention(`"initial-cluster-size"`):
+	case contains(`"stream`), contains(`"max-age"`), contains(`"initial-cluster-size"`):
 		return meta.LevelStreams
-	case mention(`"shovel"`), mention(`"federation-upstream`):
+	case contains(`"shovel"`), contains(`"federation-upstream`):
 		return meta.LevelLinks
 	}
 	return 0

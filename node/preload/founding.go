@@ -11,16 +11,16 @@ import (
 
 // Found commits a new cluster's first metadata, if that is up to this node.
 func (l *Loader) Found(ctx context.Context) error {
-	var unfit error
-	decide := func(c meta.Current) (first []meta.Op, err error) {
-		if ours, err := l.Replicas.Founds(c); err != nil || !ours {
+	var buildErr error
+	decide := func(c meta.Current) (ops []meta.Op, err error) {
+		if ok, err := l.Replicas.Founds(c); err != nil || !ok {
 			return nil, err
 		}
-		first, unfit = l.firstMetadata()
-		return first, unfit
+		ops, buildErr = l.initialOps()
+		return ops, buildErr
 	}
 	err := l.Broker.Metadata().Decide(ctx, decide)
-	if unfit == nil {
+	if buildErr == nil {
 		return err
 	}
 	if err := l.Members.RaiseLevel(ctx); err != nil { // regular expressions may need a feature level that is not reached yet
@@ -29,12 +29,12 @@ func (l *Loader) Found(ctx context.Context) error {
 	return l.Broker.Metadata().Decide(ctx, decide)
 }
 
-// firstMetadata returns the operations that found a cluster. They are one log entry, so no node sees a
+// initialOps returns the operations that found a cluster. They are one log entry, so no node sees a
 // part of them, and a duplicate of the entry changes nothing. Every released build knows all of them,
 // because founders and joining nodes may be older.
-func (l *Loader) firstMetadata() ([]meta.Op, error) {
+func (l *Loader) initialOps() ([]meta.Op, error) {
 	c := l.Config()
-	first := meta.ClusterInit{ClusterID: l.Replicas.ClusterID(), Groups: l.Replicas.Layout(c.GroupCount()), DefaultVHost: c.DefaultVHost}
+	clusterInit := meta.ClusterInit{ClusterID: l.Replicas.ClusterID(), Groups: l.Replicas.Layout(c.GroupCount()), DefaultVHost: c.DefaultVHost}
 	defaults, err := c.VHostDefaults()
 	if err != nil {
 		return nil, err
@@ -47,45 +47,45 @@ func (l *Loader) firstMetadata() ([]meta.Op, error) {
 		more = append(more, meta.VHostPut{Name: c.DefaultVHost, DefaultQueueType: kind})
 	}
 	if c.CreatesDefaultUser() {
-		more = append(more, l.defaultUser(c, &first)...)
+		more = append(more, l.defaultUserOps(c, &clusterInit)...)
 	} else {
 		// ClusterInit always makes a user. It is deleted in the same entry, so that no crash can leave it
 		// behind. Its name is empty, which no other user's can be: a duplicate of the entry deletes nothing.
-		more = append(more, meta.UserDelete{Name: first.DefaultUser})
+		more = append(more, meta.UserDelete{Name: clusterInit.DefaultUser})
 	}
 	for _, op := range more {
 		err = cmp.Or(err, l.Broker.Operator().CheckChange(op))
 	}
-	return append([]meta.Op{first}, more...), err
+	return append([]meta.Op{clusterInit}, more...), err
 }
 
-// defaultUser puts the default user into the founding operation, and returns the operations that
+// defaultUserOps puts the default user into the founding operation, and returns the operations that
 // complete the user.
-func (l *Loader) defaultUser(c *settings.Config, first *meta.ClusterInit) (more []meta.Op) {
-	first.DefaultUser = c.DefaultUser
+func (l *Loader) defaultUserOps(c *settings.Config, clusterInit *meta.ClusterInit) (more []meta.Op) {
+	clusterInit.DefaultUser = c.DefaultUser
 	password, err := c.Passwords.New(c.DefaultPass)
 	if err != nil {
 		l.Log.Warn("the default user has no password: set one with 'warren ctl change_password'", "user", c.DefaultUser, "reason", err)
 	}
 	switch password.Algorithm {
 	case "", meta.HashSHA256:
-		first.DefaultPass = password.Hash
+		clusterInit.DefaultPass = password.Hash
 	default: // which ClusterInit cannot say
 		more = append(more, meta.UserPassword{Name: c.DefaultUser, PasswordHash: password.Hash, Algorithm: password.Algorithm})
 	}
-	may := c.DefaultPermissions
+	perms := c.DefaultPermissions
 	return append(more, meta.UserTags{Name: c.DefaultUser, Tags: c.DefaultUserTags},
-		meta.PermissionSet{User: c.DefaultUser, VHost: c.DefaultVHost, Configure: may.Configure, Write: may.Write, Read: may.Read})
+		meta.PermissionSet{User: c.DefaultUser, VHost: c.DefaultVHost, Configure: perms.Configure, Write: perms.Write, Read: perms.Read})
 }
 
 // WarnOfGuest warns of a default user that an earlier configuration, or another founder's, has
 // left behind.
 func (l *Loader) WarnOfGuest() {
-	usual, c := settings.Default(), l.Config()
-	if c.CreatesDefaultUser() && c.DefaultUser == usual.DefaultUser && c.DefaultPass == usual.DefaultPass || slices.Contains(c.LoopbackUsers, usual.DefaultUser) {
+	defaults, c := settings.Default(), l.Config()
+	if c.CreatesDefaultUser() && c.DefaultUser == defaults.DefaultUser && c.DefaultPass == defaults.DefaultPass || slices.Contains(c.LoopbackUsers, defaults.DefaultUser) {
 		return
 	}
-	if u := l.Broker.View().User(usual.DefaultUser); u != nil && u.CheckPassword(usual.DefaultPass) {
+	if u := l.Broker.View().User(defaults.DefaultUser); u != nil && u.CheckPassword(defaults.DefaultPass) {
 		l.Log.Warn("user guest can log in from any host with the password guest: unless that is intended, run 'warren ctl delete_user guest'")
 	}
 }

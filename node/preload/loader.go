@@ -25,17 +25,17 @@ const (
 	// importRefusalsMax is how often the cluster may refuse the definitions before the node
 	// gives up. One refusal can come from a concurrent change, such as another node's import.
 	importRefusalsMax = 3
-	// importWait is how long one attempt may take.
-	importWait = 10 * time.Minute
+	// importTimeout is how long one attempt may take.
+	importTimeout = 10 * time.Minute
 	// leadersWait is how long the first import waits for the leaders of the queue groups.
 	leadersWait = 3 * time.Second
 	// definitionsDigest is the setting that identifies the files of the last complete import.
 	definitionsDigest = "definitions_digest"
 	// levelWait is how long an attempt waits for a higher feature level.
 	levelWait = 2 * time.Second
-	// foundersWait is how long the import of streams waits for a new cluster's first feature level.
-	foundersWait = time.Minute
-	pollEvery    = 50 * time.Millisecond
+	// initialLevelWait is how long the import of streams waits for a new cluster's first feature level.
+	initialLevelWait = time.Minute
+	pollInterval     = 50 * time.Millisecond
 )
 
 var errNoLevel = errors.New("streams need a feature level, which requires all nodes to be running")
@@ -72,13 +72,13 @@ func (l *Loader) Import(ctx context.Context) error {
 	l.awaitGroups(ctx)
 	// A new cluster is about to reach the level of links and streams. One that is being upgraded needs
 	// this node to become ready first, so the import then goes on without them.
-	if level := files.usefulLevel(); l.Broker.View().Level() < level {
+	if level := files.requiredLevel(); l.Broker.View().Level() < level {
 		l.awaitLevelAbove(ctx, level-1)
 	}
-	for refusals, began := 0, time.Now(); ; {
+	for refusals, start := 0, time.Now(); ; {
 		level := l.Broker.View().Level()
 		// Without its streams and their bindings, a new cluster (at level 1) would drop the messages of its first clients.
-		err := l.importFiles(ctx, files, level == 1 && time.Since(began) < foundersWait)
+		err := l.importFiles(ctx, files, level == 1 && time.Since(start) < initialLevelWait)
 		if err == nil {
 			l.loading.Store(nil)
 			return nil
@@ -115,26 +115,26 @@ func (l *Loader) awaitLevelAbove(ctx context.Context, level int) {
 	ctx, cancel := context.WithTimeout(ctx, levelWait)
 	defer cancel()
 	l.throttle.WarnFailed(l.Log, "raising the feature level", l.Members.RaiseLevel(ctx))
-	await.Until(ctx, pollEvery, func() bool { return l.Broker.View().Level() > level })
+	await.Until(ctx, pollInterval, func() bool { return l.Broker.View().Level() > level })
 }
 
 // awaitGroups waits for the founding entry, which would overwrite an earlier import's user and
 // vhost. The first import then waits briefly for leaders, because new queues go to groups that have one.
 func (l *Loader) awaitGroups(ctx context.Context) {
-	await.Until(ctx, pollEvery, func() bool { return l.Broker.View().Initialized() })
+	await.Until(ctx, pollInterval, func() bool { return l.Broker.View().Initialized() })
 	if l.Broker.View().QueueCount() > 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, leadersWait)
 	defer cancel()
-	await.Until(ctx, pollEvery, func() bool {
-		return !slices.ContainsFunc(l.Broker.View().Groups(), func(g meta.Group) bool { _, _, led := l.Broker.Leader(g.ID); return !led })
+	await.Until(ctx, pollInterval, func() bool {
+		return !slices.ContainsFunc(l.Broker.View().Groups(), func(g meta.Group) bool { _, _, ok := l.Broker.Leader(g.ID); return !ok })
 	})
 }
 
 // importFiles makes one attempt. With needStreams it fails if it has to skip streams.
 func (l *Loader) importFiles(ctx context.Context, files Files, needStreams bool) error {
-	ctx, cancel := context.WithTimeout(ctx, importWait)
+	ctx, cancel := context.WithTimeout(ctx, importTimeout)
 	defer cancel()
 	c, err := l.Broker.Current(ctx) // the import compares the files with Views that are at least as new
 	if err != nil {

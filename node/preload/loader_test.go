@@ -7,7 +7,7 @@ import (
 	"warren/node/settings"
 )
 
-func TestALowFeatureLevelIsNoErrorOfTheFile(t *testing.T) {
+func TestNeedsHigherLevel(t *testing.T) {
 	l := &Loader{Config: func() *settings.Config { return new(settings.Default()) }}
 	const shop = `{"users":[{"name":"app","password":"app","tags":"administrator"}],"vhosts":[{"name":"shop"}],
 "permissions":[{"user":"app","vhost":"shop","configure":"^(?!amq)","write":".*","read":".*"}],
