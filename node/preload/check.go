@@ -16,7 +16,7 @@ import (
 	"warren/node/settings"
 )
 
-// Assumed is the cluster that files are checked against.
+// AssumedCluster describes the cluster that files are checked against.
 type Assumed struct {
 	Level         int
 	Users, VHosts []string
@@ -27,7 +27,7 @@ type Assumed struct {
 func (all Files) Check(a Assumed) error {
 	s := &scratch{state: meta.New(), passwords: a.Passwords}
 	if a.Level >= meta.LevelPasswords {
-		s.passwords.Algorithm = meta.HashSHA256 // slow hashes would be computed in vain
+		s.passwords.Algorithm = meta.HashSHA256 // avoid computing slow hashes that are discarded
 	}
 	s.Operator.Catalog = catalog{state: s.state}
 	setup := []meta.Op{meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(a.Level)}}
@@ -48,7 +48,7 @@ func (all Files) Check(a Assumed) error {
 	return nil
 }
 
-// scratch is a definitions.Cluster in memory, with the checks of a real one.
+// scratch is an in-memory definitions.Cluster that applies the same checks as a real one.
 type scratch struct {
 	topology.Operator
 	state     *meta.State
@@ -56,7 +56,7 @@ type scratch struct {
 	passwords definitions.Passwords
 }
 
-// catalog has the one method that the checks of an Operator call.
+// catalog implements the only method that an Operator's checks call.
 type catalog struct {
 	topology.Catalog
 	state *meta.State
@@ -82,15 +82,15 @@ func (s *scratch) AdministerAll(_ context.Context, all []meta.Op) (applied int, 
 	return len(all), nil
 }
 
-// CheckLink accepts every link: the import at the start skips an invalid one with a warning.
+// CheckLink accepts every link, because the import at startup skips an invalid one with a warning.
 func (*scratch) CheckLink(meta.Parameter) (string, error) { return "", nil }
 
-// Declare does nothing: the plan has checked queues and exchanges, and a later file is not
-// refused for the lack of one.
+// Declare does nothing: the import plan has checked the queues and exchanges, and a later file is not
+// rejected because one is missing.
 func (*scratch) Declare(context.Context, string, string, mq.Op) error { return nil }
 
-// CheckConfigured returns the errors in LoadDefinitions that can be found without a cluster,
-// and advice.
+// CheckConfigured checks the files in LoadDefinitions as far as is possible without a cluster. It returns
+// advice for the operator and the first error.
 func CheckConfigured(c *settings.Config) (advice []string, err error) {
 	if c.LoadDefinitions == "" {
 		return nil, nil

@@ -1,5 +1,5 @@
-// Package preload gives a cluster its configured initial contents: the default user and vhost, and the
-// definitions files, which it can also check without a cluster. It does not know when a node loads them.
+// Package preload loads a cluster's configured initial contents: the default user and vhost, and the
+// definitions files, which it can also check without a cluster. It does not decide when a node loads them.
 package preload
 
 import (
@@ -21,7 +21,7 @@ type File struct {
 	Content []byte
 }
 
-// Files are imported in their order.
+// Files is a list of definitions files, in import order.
 type Files []File
 
 // Read reads a file, or the .json files of a directory in the order of their names.
@@ -54,7 +54,7 @@ func Read(path string) (Files, error) {
 	return all, nil
 }
 
-// Digest identifies the contents of the files.
+// Digest returns a hash of the files' contents.
 func (all Files) Digest() string {
 	h := sha256.New()
 	for _, f := range all {
@@ -63,7 +63,7 @@ func (all Files) Digest() string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// Names collects the names of all files.
+// Names returns the user and vhost names in all files.
 func (all Files) Names() (sum definitions.Names) {
 	for _, f := range all {
 		n := definitions.NamesOf(f.Content)

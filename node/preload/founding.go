@@ -9,7 +9,7 @@ import (
 	"warren/node/settings"
 )
 
-// Found commits a new cluster's first metadata, if that is up to this node.
+// Bootstrap commits a new cluster's initial metadata, if this node is responsible for that.
 func (l *Loader) Found(ctx context.Context) error {
 	var buildErr error
 	decide := func(c meta.Current) (ops []meta.Op, err error) {
@@ -29,9 +29,9 @@ func (l *Loader) Found(ctx context.Context) error {
 	return l.Broker.Metadata().Decide(ctx, decide)
 }
 
-// initialOps returns the operations that found a cluster. They are one log entry, so no node sees a
-// part of them, and a duplicate of the entry changes nothing. Every released build knows all of them,
-// because founders and joining nodes may be older.
+// initialOps returns the operations that bootstrap a cluster. They form one log entry, so no node sees only
+// part of them, and a duplicate of the entry changes nothing. Every released build supports all of them,
+// because initial members and joining nodes may be older.
 func (l *Loader) initialOps() ([]meta.Op, error) {
 	c := l.Config()
 	clusterInit := meta.ClusterInit{ClusterID: l.Replicas.ClusterID(), Groups: l.Replicas.Layout(c.GroupCount()), DefaultVHost: c.DefaultVHost}
@@ -49,8 +49,9 @@ func (l *Loader) initialOps() ([]meta.Op, error) {
 	if c.CreatesDefaultUser() {
 		more = append(more, l.defaultUserOps(c, &clusterInit)...)
 	} else {
-		// ClusterInit always makes a user. It is deleted in the same entry, so that no crash can leave it
-		// behind. Its name is empty, which no other user's can be: a duplicate of the entry deletes nothing.
+		// ClusterInit always creates a user. It is deleted in the same entry, so that a crash cannot leave it
+		// behind. Its name is empty, which is invalid for any other user, so a duplicate of the entry deletes
+		// nothing.
 		more = append(more, meta.UserDelete{Name: clusterInit.DefaultUser})
 	}
 	for _, op := range more {
@@ -59,8 +60,7 @@ func (l *Loader) initialOps() ([]meta.Op, error) {
 	return append([]meta.Op{clusterInit}, more...), err
 }
 
-// defaultUserOps puts the default user into the founding operation, and returns the operations that
-// complete the user.
+// defaultUserOps sets the default user in clusterInit, and returns the operations that complete the user.
 func (l *Loader) defaultUserOps(c *settings.Config, clusterInit *meta.ClusterInit) (more []meta.Op) {
 	clusterInit.DefaultUser = c.DefaultUser
 	password, err := c.Passwords.New(c.DefaultPass)
@@ -70,7 +70,7 @@ func (l *Loader) defaultUserOps(c *settings.Config, clusterInit *meta.ClusterIni
 	switch password.Algorithm {
 	case "", meta.HashSHA256:
 		clusterInit.DefaultPass = password.Hash
-	default: // which ClusterInit cannot say
+	default: // ClusterInit cannot express other algorithms
 		more = append(more, meta.UserPassword{Name: c.DefaultUser, PasswordHash: password.Hash, Algorithm: password.Algorithm})
 	}
 	perms := c.DefaultPermissions
@@ -78,8 +78,8 @@ func (l *Loader) defaultUserOps(c *settings.Config, clusterInit *meta.ClusterIni
 		meta.PermissionSet{User: c.DefaultUser, VHost: c.DefaultVHost, Configure: perms.Configure, Write: perms.Write, Read: perms.Read})
 }
 
-// WarnOfGuest warns of a default user that an earlier configuration, or another founder's, has
-// left behind.
+// WarnOfGuest warns about a guest user left over from an earlier configuration, or from that of another
+// initial member.
 func (l *Loader) WarnOfGuest() {
 	defaults, c := settings.Default(), l.Config()
 	if c.CreatesDefaultUser() && c.DefaultUser == defaults.DefaultUser && c.DefaultPass == defaults.DefaultPass || slices.Contains(c.LoopbackUsers, defaults.DefaultUser) {

@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	// importRetry is the pause between two attempts to import the definitions.
+	// importRetry is the delay between attempts to import the definitions.
 	importRetry = 250 * time.Millisecond
-	// importRefusalsMax is how often the cluster may refuse the definitions before the node
-	// gives up. One refusal can come from a concurrent change, such as another node's import.
+	// importRefusalsMax is how many times the cluster may reject the definitions before the node gives up. A
+	// single rejection can result from a concurrent change, such as another node's import.
 	importRefusalsMax = 3
 	// importTimeout is how long one attempt may take.
 	importTimeout = 10 * time.Minute
@@ -40,7 +40,7 @@ const (
 
 var errNoLevel = errors.New("streams need a feature level, which requires all nodes to be running")
 
-// Loader writes the configured initial contents to the metadata: the founding entry, and the definitions.
+// Loader writes the configured initial contents to the metadata: the bootstrap entry and the definitions.
 type Loader struct {
 	Target   definitions.Cluster
 	Broker   *broker.Broker
@@ -53,13 +53,12 @@ type Loader struct {
 	throttle logging.Throttle
 }
 
-// Progress returns the state of a running Import, as the reason why the node is not ready; otherwise nil.
+// Progress returns the state of a running Import, phrased as the reason why the node is not ready, or nil.
 func (l *Loader) Progress() *string { return l.loading.Load() }
 
-// Import imports the configured definitions, before the node lets clients in. It waits for
-// as long as the cluster is unavailable or its feature level is too low, and fails if the cluster
-// refuses the files. Every node may import them at every start: an import that a crash has
-// interrupted is completed by the next one.
+// Import imports the configured definitions before the node accepts clients. It waits while the cluster is
+// unavailable or its feature level is too low, and fails if the cluster rejects the files. Every node may
+// import them at every start, so the next start completes an import that a crash interrupted.
 func (l *Loader) Import(ctx context.Context) error {
 	if l.Config().LoadDefinitions == "" {
 		return nil
@@ -70,8 +69,8 @@ func (l *Loader) Import(ctx context.Context) error {
 	}
 	l.loading.Store(new(NotLoaded))
 	l.awaitGroups(ctx)
-	// A new cluster is about to reach the level of links and streams. One that is being upgraded needs
-	// this node to become ready first, so the import then goes on without them.
+	// A new cluster soon reaches the level that links and streams need. A cluster that is being upgraded
+	// needs this node to become ready first, so the import then proceeds without them.
 	if level := files.requiredLevel(); l.Broker.View().Level() < level {
 		l.awaitLevelAbove(ctx, level-1)
 	}
@@ -105,7 +104,7 @@ func (l *Loader) Import(ctx context.Context) error {
 	}
 }
 
-// needsHigherLevel reports whether files, which CheckConfigured has accepted, are refused at a level.
+// needsHigherLevel reports whether files that CheckConfigured has accepted are rejected at the given level.
 func (l *Loader) needsHigherLevel(files Files, level int) bool {
 	return level < meta.LevelNewest && checkAtLevel(l.Config(), files, level) != nil
 }
@@ -118,8 +117,8 @@ func (l *Loader) awaitLevelAbove(ctx context.Context, level int) {
 	await.Until(ctx, pollInterval, func() bool { return l.Broker.View().Level() > level })
 }
 
-// awaitGroups waits for the founding entry, which would overwrite an earlier import's user and
-// vhost. The first import then waits briefly for leaders, because new queues go to groups that have one.
+// awaitGroups waits for the bootstrap entry, which would overwrite the user and vhost of an earlier import.
+// The first import then waits briefly for leaders, because new queues are placed in groups that have one.
 func (l *Loader) awaitGroups(ctx context.Context) {
 	await.Until(ctx, pollInterval, func() bool { return l.Broker.View().Initialized() })
 	if l.Broker.View().QueueCount() > 0 {
@@ -158,7 +157,7 @@ func (l *Loader) importFiles(ctx context.Context, files Files, needStreams bool)
 			l.Log.Warn("skipped part of the definitions", "file", f.Path, "skipped", what)
 		}
 		if len(plan.HeldLinks) > 0 || plan.HeldStreams {
-			digest = "" // the next start tries again, at a higher feature level or with other keys for links
+			digest = "" // the next start retries, at a higher feature level or with different keys for links
 		}
 		l.Log.Info("definitions loaded", "file", f.Path)
 	}
@@ -170,5 +169,5 @@ func (l *Loader) importFiles(ctx context.Context, files Files, needStreams bool)
 	return l.Replicas.Propose(ctx, meta.SettingPut{Name: definitionsDigest, Value: digest})
 }
 
-// NotLoaded is why a node with definitions is not ready at first.
+// NotLoaded is the reason why a node is not ready until it has imported its definitions.
 const NotLoaded = "this node has not loaded its definitions yet"

@@ -15,7 +15,7 @@ func TestNeedsHigherLevel(t *testing.T) {
 "bindings":[{"source":"amq.fanout","vhost":"shop","destination":"orders"}]}`
 	for text, want := range map[string]bool{shop: true, `{"queues":[{"name":"q","vhost":"nowhere"}]}`: false} {
 		if got := l.needsHigherLevel(Files{{Content: []byte(text)}}, meta.LevelLookAround-1); got != want {
-			t.Errorf("%s: got %v", text, got)
+			t.Errorf("%s: got %v, want %v", text, got, want)
 		}
 	}
 }
