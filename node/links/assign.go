@@ -28,7 +28,7 @@ func (m *Manager) offer() mq.IncarnationID {
 // incarnation has ended, by which time the owner is dead or its lease has expired.
 type assigner struct {
 	*Manager
-	settled *linkSet // the last set that had no free link
+	lastComplete *linkSet // the last set that had no free link
 }
 
 func (a *assigner) step(ctx context.Context, set *linkSet) error {
@@ -38,23 +38,23 @@ func (a *assigner) step(ctx context.Context, set *linkSet) error {
 	if err := a.cfg.EndDead(ctx); err != nil { // the node does this too, but only once a second
 		return err
 	}
-	if set == a.settled || len(set.free()) == 0 {
-		a.settled = set
+	if set == a.lastComplete || len(set.freeLinks()) == 0 {
+		a.lastComplete = set
 		return nil
 	}
 	offers := a.collectOffers(ctx)
 	return a.cfg.Metadata.Decide(ctx, func(c meta.Current) ([]meta.Op, error) { return a.plan(c, offers), nil })
 }
 
-// free returns the links that need an owner, and the ownerless records of former links.
-func (s *linkSet) free() (ids []meta.LinkID) {
+// freeLinks returns the links that need an owner, and the ownerless records of former links.
+func (s *linkSet) freeLinks() (ids []meta.LinkID) {
 	for id := range s.links {
 		if s.view.Link(id) == nil {
 			ids = append(ids, id)
 		}
 	}
 	for record := range s.view.Links() {
-		if _, owned := owner(s.view, record); !owned {
+		if _, owned := ownerNode(s.view, record); !owned {
 			ids = append(ids, record.ID)
 		}
 	}
@@ -64,7 +64,7 @@ func (s *linkSet) free() (ids []meta.LinkID) {
 
 // collectOffers returns the incarnations of the nodes that respond and can take links.
 func (a *assigner) collectOffers(ctx context.Context) map[mq.NodeID]mq.IncarnationID {
-	ctx, cancel := context.WithTimeout(ctx, requestWait)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	offers := map[mq.NodeID]mq.IncarnationID{a.cfg.ID: a.offer()}
 	peers.AskAll(a.cfg.Peers,
@@ -75,9 +75,9 @@ func (a *assigner) collectOffers(ctx context.Context) map[mq.NodeID]mq.Incarnati
 
 // plan returns the operations that assign the free links to the nodes that have made an offer.
 func (a *assigner) plan(c meta.Current, offers map[mq.NodeID]mq.IncarnationID) (ops []meta.Op) {
-	set := a.wanted.at(c.View())
-	load := loads(set.view, offers)
-	for _, id := range set.free() {
+	set := a.linkSets.at(c.View())
+	load := linksPerNode(set.view, offers)
+	for _, id := range set.freeLinks() {
 		var epoch uint64
 		if record := set.view.Link(id); record != nil {
 			epoch = record.Epoch
@@ -85,11 +85,11 @@ func (a *assigner) plan(c meta.Current, offers map[mq.NodeID]mq.IncarnationID) (
 		var node mq.NodeID
 		switch link, former := set.links[id], set.formerOf(id); {
 		case link != nil:
-			node = choose(load, a.leaderOf(set.view, id.VHost, link.Queue))
+			node = chooseNode(load, a.leaderOf(set.view, id.VHost, link.Queue))
 		case former != nil && former.Remove != nil:
 			node = a.cfg.ID // which is known to have the definition
 		case former == nil:
-			a.logOf(id).Warn("a link was deleted while its node was down; queues that it has declared at its peer may remain")
+			a.linkLogger(id).Warn("a link was deleted while its node was down; queues that it has declared at its peer may remain")
 			fallthrough
 		default:
 			ops = append(ops, meta.LinkDrop{ID: id, Epoch: epoch})
@@ -105,23 +105,23 @@ func (a *assigner) plan(c meta.Current, offers map[mq.NodeID]mq.IncarnationID) (
 	return ops
 }
 
-// loads returns the number of links of each node whose offer is valid.
-func loads(v *meta.View, offers map[mq.NodeID]mq.IncarnationID) map[mq.NodeID]int {
+// linksPerNode returns the number of links of each node whose offer is valid.
+func linksPerNode(v *meta.View, offers map[mq.NodeID]mq.IncarnationID) map[mq.NodeID]int {
 	owned := map[mq.IncarnationID]int{}
 	for record := range v.Links() {
 		owned[record.Owner]++
 	}
 	load := map[mq.NodeID]int{}
 	for node, offer := range offers {
-		if present, ok := v.Incarnation(node); ok && present == offer && !v.InMaintenance(node) {
+		if current, ok := v.Incarnation(node); ok && current == offer && !v.InMaintenance(node) {
 			load[node] = owned[offer]
 		}
 	}
 	return load
 }
 
-// choose returns the node with the fewest links, unless preferred is among the nodes or there are none.
-func choose(load map[mq.NodeID]int, preferred mq.NodeID) mq.NodeID {
+// chooseNode returns the node with the fewest links, unless preferred is among the nodes or there are none.
+func chooseNode(load map[mq.NodeID]int, preferred mq.NodeID) mq.NodeID {
 	if _, ok := load[preferred]; ok || len(load) == 0 {
 		return preferred
 	}

@@ -60,7 +60,7 @@ func countRunners(t *testing.T, peer *linktest.Cluster) (stop func() []int) {
 	}
 }
 
-func TestOneNodeRunsALinkUnderFaults(t *testing.T) {
+func TestLinkHasSingleRunnerUnderFaults(t *testing.T) {
 	withShovel(t, func(t *testing.T, home, peer *linktest.Cluster) {
 		kinds := []fault.Kind{fault.Isolate}
 		mayStay := map[fault.Kind]bool{fault.AllApart: true, fault.KillAll: true, fault.Recover: true}
@@ -86,7 +86,7 @@ func TestOneNodeRunsALinkUnderFaults(t *testing.T) {
 	})
 }
 
-func TestMessagesFlowWithinThreeSecondsOfKillingTheMetadataLeader(t *testing.T) {
+func TestLinkFailoverTimeAfterMetadataLeaderKilled(t *testing.T) {
 	withShovel(t, func(t *testing.T, home, peer *linktest.Cluster) {
 		owner := ownerOf(home)
 		restart := home.Kill(home.Node(owner + 2)) // so the drained node can hand the metadata only to the owner

@@ -20,9 +20,9 @@ import (
 	"warren/node/peers"
 )
 
-// world is three Managers with one log of metadata, and links that record their calls.
+// fakeCluster is three Managers with one log of metadata, and links that record their calls.
 // Each shovel parameter is a link, whose definition is the value.
-type world struct {
+type fakeCluster struct {
 	t     *testing.T
 	nodes map[string]*fakeNode
 
@@ -34,12 +34,12 @@ type world struct {
 	hosts       map[string]bridge.Host // of the runs that have not returned, by link
 	derived     int                    // calls of Config.Links
 	log         strings.Builder
-	behave      func(ctx context.Context, h bridge.Host, value string) error // of Run; nil runs until stopped
+	runFunc     func(ctx context.Context, h bridge.Host, value string) error // of Run; nil runs until stopped
 	remove      func(ctx context.Context) error
 }
 
 type fakeNode struct {
-	*world
+	*fakeCluster
 	name    string
 	manager *Manager
 	stop    func()
@@ -47,19 +47,19 @@ type fakeNode struct {
 	// The remaining fields are guarded by world.mu.
 	incarnation mq.IncarnationID
 	view        *meta.View
-	moved       chan struct{}
-	cut         bool // it reaches no other node, and its View stays as it is
+	changed     chan struct{}
+	isolated    bool // it reaches no other node, and its View stays as it is
 	refusing    bool
 	loseSave    bool      // the next LinkSave gets no response, and stays in flight
 	inFlight    []meta.Op // applied before the node's next proposal
 	handlers    map[uint8]rpc.Handler
 }
 
-func inWorld(t *testing.T, test func(w *world)) {
+func withFakeCluster(t *testing.T, test func(w *fakeCluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, state: meta.New(), leader: "n1", nodes: map[string]*fakeNode{}, hosts: map[string]bridge.Host{}}
+		w := &fakeCluster{t: t, state: meta.New(), leader: "n1", nodes: map[string]*fakeNode{}, hosts: map[string]bridge.Host{}}
 		for _, name := range []string{"n1", "n2", "n3"} {
-			w.nodes[name] = &fakeNode{world: w, name: name, moved: make(chan struct{}), handlers: map[uint8]rpc.Handler{}}
+			w.nodes[name] = &fakeNode{fakeCluster: w, name: name, changed: make(chan struct{}), handlers: map[uint8]rpc.Handler{}}
 		}
 		w.apply(meta.ClusterInit{ClusterID: "c", DefaultVHost: "/", DefaultUser: "guest"}, meta.GroupSet{ID: 1},
 			meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
@@ -73,13 +73,13 @@ func inWorld(t *testing.T, test func(w *world)) {
 
 // start begins a process of the node.
 func (n *fakeNode) start() {
-	n.begin()
+	n.beginIncarnation()
 	n.manager = New(Config{
-		ID: mq.NodeID(n.name), Name: n.name, Metadata: n, Peers: peers.Network{Transport: n}, Log: slog.New(slog.NewTextHandler(n.world, nil)),
+		ID: mq.NodeID(n.name), Name: n.name, Metadata: n, Peers: peers.Network{Transport: n}, Log: slog.New(slog.NewTextHandler(n.fakeCluster, nil)),
 		Links:       n.links,
-		Incarnation: func() mq.IncarnationID { return read(n.world, &n.incarnation) },
-		Serving:     func() bool { return !read(n.world, &n.refusing) },
-		Leader:      func(mq.GroupID) (mq.NodeID, uint64, bool) { return read(n.world, &n.queueLeader), 1, true },
+		Incarnation: func() mq.IncarnationID { return readLocked(n.fakeCluster, &n.incarnation) },
+		Serving:     func() bool { return !readLocked(n.fakeCluster, &n.refusing) },
+		Leader:      func(mq.GroupID) (mq.NodeID, uint64, bool) { return readLocked(n.fakeCluster, &n.queueLeader), 1, true },
 		EndDead:     func(context.Context) error { return nil },
 	})
 	n.manager.HandlePeers()
@@ -87,49 +87,49 @@ func (n *fakeNode) start() {
 	var running sync.WaitGroup
 	running.Go(func() { n.manager.Run(ctx) })
 	n.stop = func() {
-		write(n.world, &n.refusing, true)
+		writeLocked(n.fakeCluster, &n.refusing, true)
 		cancel()
 		running.Wait()
 	}
 }
 
-func (n *fakeNode) begin() {
+func (n *fakeNode) beginIncarnation() {
 	r := n.apply(meta.NodePut{ID: mq.NodeID(n.name), Name: n.name}, meta.IncarnationBegin{Node: mq.NodeID(n.name)})
-	write(n.world, &n.incarnation, r[1].Value.(mq.IncarnationID))
+	writeLocked(n.fakeCluster, &n.incarnation, r[1].Value.(mq.IncarnationID))
 }
 
 // kill ends the node's process and its incarnation.
 func (n *fakeNode) kill() {
-	write(n.world, &n.cut, true)
+	writeLocked(n.fakeCluster, &n.isolated, true)
 	n.stop()
 	n.apply(meta.IncarnationEnd{Incarnation: n.incarnation})
 }
 
-func read[T any](w *world, field *T) T {
+func readLocked[T any](w *fakeCluster, field *T) T {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return *field
 }
 
-func write[T any](w *world, field *T, value T) {
+func writeLocked[T any](w *fakeCluster, field *T, value T) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	*field = value
 }
 
-func (w *world) Write(b []byte) (int, error) {
+func (w *fakeCluster) Write(b []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.log.Write(b)
 }
 
-func (w *world) logged() string {
+func (w *fakeCluster) logged() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.log.String()
 }
 
-func (w *world) apply(ops ...meta.Op) []meta.Result {
+func (w *fakeCluster) apply(ops ...meta.Op) []meta.Result {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	results, _, err := w.state.Apply(w.state.View().Index()+1, 1, meta.AppendEntry(nil, 1, 0, ops...))
@@ -137,9 +137,9 @@ func (w *world) apply(ops ...meta.Op) []meta.Result {
 		panic(err)
 	}
 	for _, n := range w.nodes {
-		if !n.cut {
-			close(n.moved)
-			n.view, n.moved = w.state.View(), make(chan struct{})
+		if !n.isolated {
+			close(n.changed)
+			n.view, n.changed = w.state.View(), make(chan struct{})
 		}
 	}
 	return results
@@ -147,11 +147,11 @@ func (w *world) apply(ops ...meta.Op) []meta.Result {
 
 func idOf(name string) meta.LinkID { return meta.LinkID{Kind: "shovel", VHost: "/", Name: name} }
 
-func set(name, value string) meta.Op {
+func setShovel(name, value string) meta.Op {
 	return meta.ParameterSet{Parameter: meta.Parameter{VHost: "/", Component: "shovel", Name: name, Value: value}}
 }
 
-func unset(name string) meta.Op {
+func clearShovel(name string) meta.Op {
 	return meta.ParameterClear{VHost: "/", Component: "shovel", Name: name}
 }
 
@@ -168,9 +168,9 @@ func (n *fakeNode) links(v *meta.View) (all []bridge.Link) {
 		if p.Value == "once" {
 			l.ReconnectDelay = 0
 		}
-		if remove := read(n.world, &n.remove); remove != nil {
+		if remove := readLocked(n.fakeCluster, &n.remove); remove != nil {
 			l.Remove = func(ctx context.Context, _ bridge.Host) error {
-				n.note("%s removes %s", n.name, p.Name)
+				n.recordEvent("%s removes %s", n.name, p.Name)
 				return remove(ctx)
 			}
 		}
@@ -185,32 +185,32 @@ func (n *fakeNode) run(ctx context.Context, h bridge.Host, p *meta.Parameter) er
 		n.t.Errorf("%s starts %s, which is still running", n.name, p.Name)
 	}
 	n.hosts[p.Name] = h
-	behave := n.behave
+	runFunc := n.runFunc
 	n.mu.Unlock()
 	defer func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		delete(n.hosts, p.Name)
 	}()
-	n.note("%s runs %s=%s", n.name, p.Name, p.Value)
-	if behave != nil {
-		return behave(ctx, h, p.Value)
+	n.recordEvent("%s runs %s=%s", n.name, p.Name, p.Value)
+	if runFunc != nil {
+		return runFunc(ctx, h, p.Value)
 	}
 	h.Report(func(p *bridge.Progress) { p.Running = true })
 	<-ctx.Done()
 	<-time.After(300 * time.Millisecond) // an orderly stop takes time
-	n.note("%s stops %s", n.name, p.Name)
+	n.recordEvent("%s stops %s", n.name, p.Name)
 	return ctx.Err()
 }
 
-func (w *world) note(format string, args ...any) {
+func (w *fakeCluster) recordEvent(format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.events = append(w.events, fmt.Sprintf(format, args...))
 }
 
-// after lets time pass, and returns the events since its last call.
-func (w *world) after(d time.Duration) []string {
+// eventsAfter lets time pass, and returns the events since its last call.
+func (w *fakeCluster) eventsAfter(d time.Duration) []string {
 	<-time.After(d)
 	synctest.Wait()
 	w.mu.Lock()
@@ -220,35 +220,35 @@ func (w *world) after(d time.Duration) []string {
 	return events
 }
 
-func (w *world) expect(within time.Duration, want ...string) {
+func (w *fakeCluster) expect(within time.Duration, want ...string) {
 	w.t.Helper()
-	if got := w.after(within); !slices.Equal(got, want) {
+	if got := w.eventsAfter(within); !slices.Equal(got, want) {
 		w.t.Fatalf("within %v: got %q, want %q\n%s", within, got, want, w.logged())
 	}
 }
 
 // runOn creates the link s on a node.
-func (w *world) runOn(node string) {
+func (w *fakeCluster) runOn(node string) {
 	w.t.Helper()
-	write(w, &w.queueLeader, mq.NodeID(node))
-	w.apply(set("s", "1"))
+	writeLocked(w, &w.queueLeader, mq.NodeID(node))
+	w.apply(setShovel("s", "1"))
 	w.expect(100*time.Millisecond, node+" runs s=1")
 }
 
-func (w *world) host() bridge.Host {
+func (w *fakeCluster) host() bridge.Host {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.hosts["s"]
 }
 
-func (w *world) current() *meta.View {
+func (w *fakeCluster) latestView() *meta.View {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.state.View()
 }
 
 // status returns the status of the only link, as n1 lists it.
-func (w *world) status() api.LinkStatus {
+func (w *fakeCluster) status() api.LinkStatus {
 	w.t.Helper()
 	all, err := w.nodes["n1"].manager.List(w.t.Context())
 	if err != nil || len(all) != 1 {
@@ -257,31 +257,31 @@ func (w *world) status() api.LinkStatus {
 	return all[0]
 }
 
-func (n *fakeNode) View() *meta.View { return read(n.world, &n.view) }
+func (n *fakeNode) View() *meta.View { return readLocked(n.fakeCluster, &n.view) }
 
 func (n *fakeNode) Watch() (*meta.View, <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.view, n.moved
+	return n.view, n.changed
 }
 
-// reach hangs until ctx ends if the node is cut off.
-func (n *fakeNode) reach(ctx context.Context) error {
-	if read(n.world, &n.cut) {
+// blockIfIsolated hangs until ctx ends if the node is cut off.
+func (n *fakeNode) blockIfIsolated(ctx context.Context) error {
+	if readLocked(n.fakeCluster, &n.isolated) {
 		<-ctx.Done()
 	}
 	return ctx.Err()
 }
 
 func (n *fakeNode) Current(ctx context.Context) (meta.Current, error) {
-	if err := n.reach(ctx); err != nil {
+	if err := n.blockIfIsolated(ctx); err != nil {
 		return meta.Current{}, err
 	}
 	return meta.Certify(n.View()), nil
 }
 
 func (n *fakeNode) Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {
-	if err := n.reach(ctx); err != nil {
+	if err := n.blockIfIsolated(ctx); err != nil {
 		return nil, err
 	}
 	n.mu.Lock()
@@ -296,7 +296,7 @@ func (n *fakeNode) Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, 
 	return n.apply(append(earlier, ops...)...)[len(earlier):], nil
 }
 
-func (n *fakeNode) Leads() bool { return read(n.world, &n.leader) == n.name }
+func (n *fakeNode) Leads() bool { return readLocked(n.fakeCluster, &n.leader) == n.name }
 
 func (n *fakeNode) Decide(ctx context.Context, decide func(meta.Current) ([]meta.Op, error)) error {
 	c, err := n.Current(ctx)
@@ -321,9 +321,9 @@ func (n *fakeNode) Peers() (all []string) {
 
 func (n *fakeNode) Call(ctx context.Context, peer string, kind uint8, request []byte) ([]byte, error) {
 	n.mu.Lock()
-	handle, cut := n.nodes[peer].handlers[kind], n.cut || n.nodes[peer].cut
+	handle, isolated := n.nodes[peer].handlers[kind], n.isolated || n.nodes[peer].isolated
 	n.mu.Unlock()
-	if cut {
+	if isolated {
 		return nil, errors.New("unreachable")
 	}
 	return handle(ctx, n.name, request)

@@ -17,8 +17,8 @@ type host struct {
 	valid context.Context // ends when the call has returned or has been abandoned
 }
 
-// bound returns a context that also ends with the host's validity.
-func (h *host) bound(ctx context.Context) (context.Context, context.CancelFunc) {
+// bindContext returns a context that also ends with the host's validity.
+func (h *host) bindContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	if h.valid.Err() != nil {
 		cancel()
@@ -32,8 +32,8 @@ func (h *host) bound(ctx context.Context) (context.Context, context.CancelFunc) 
 
 // Dial implements bridge.Host.
 func (h *host) Dial(ctx context.Context, uris []uri.URI) (*client.Conn, uri.URI, error) {
-	ctx, cancel := h.bound(ctx)
-	conn, used, err := h.cfg.Dial(ctx, uris, dial.As{User: h.link.User, Name: describe(h.id)})
+	ctx, cancel := h.bindContext(ctx)
+	conn, used, err := h.cfg.Dial(ctx, uris, dial.As{User: h.link.User, Name: describeLink(h.id)})
 	if err != nil {
 		cancel()
 		return nil, used, err
@@ -64,12 +64,12 @@ func (h *host) Epoch() uint64 { return h.epoch }
 
 // Confirm implements bridge.Host.
 func (h *host) Confirm(ctx context.Context) error {
-	ctx, cancel := h.bound(ctx)
+	ctx, cancel := h.bindContext(ctx)
 	defer cancel()
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	_, err := h.confirm(ctx)
+	_, err := h.confirmAssignment(ctx)
 	return err
 }
 
@@ -83,7 +83,7 @@ func (h *host) State() []byte {
 
 // Save implements bridge.Host. When it succeeds, State returns the new bytes.
 func (h *host) Save(ctx context.Context, state []byte) error {
-	ctx, cancel := h.bound(ctx)
+	ctx, cancel := h.bindContext(ctx)
 	defer cancel()
 	if err := ctx.Err(); err != nil {
 		return err
@@ -96,7 +96,7 @@ func (h *host) Save(ctx context.Context, state []byte) error {
 
 // Report implements bridge.Host.
 func (h *host) Report(update func(*bridge.Progress)) {
-	if h.valid.Err() == nil && h.status.report(update) && h.status.logs.Due("running", logEvery) {
+	if h.valid.Err() == nil && h.status.report(update) && h.status.logs.Due("running", logInterval) {
 		h.log.Info("link is running")
 	}
 }

@@ -7,11 +7,11 @@ import (
 )
 
 const (
-	// leaseTerm is how long links run after the node last knew its metadata to be current.
+	// leaseDuration is how long links run after the node last knew its metadata to be current.
 	// Together with stopGrace it is less than the 10 s of silence after which the metadata
 	// leader ends an incarnation, and so assigns its links to other nodes.
-	leaseTerm  = 5 * time.Second
-	renewEvery = time.Second
+	leaseDuration = 5 * time.Second
+	renewInterval = time.Second
 )
 
 var errNoLeader = errors.New("this node has no contact with the metadata leader")
@@ -26,9 +26,9 @@ type lease struct {
 
 // renew extends the lease from asked, the time before the metadata were confirmed.
 // After an expiry it begins a new context.
-func (l *lease) renew(parent context.Context, asked time.Time) {
-	left := leaseTerm - time.Since(asked)
-	l.renewed = asked
+func (l *lease) renew(parent context.Context, requestedAt time.Time) {
+	left := leaseDuration - time.Since(requestedAt)
+	l.renewed = requestedAt
 	if l.timer != nil && l.timer.Stop() {
 		l.timer.Reset(left)
 		return
@@ -37,4 +37,4 @@ func (l *lease) renew(parent context.Context, asked time.Time) {
 	l.ctx, l.timer = ctx, time.AfterFunc(left, func() { expire(errNoLeader) })
 }
 
-func (l *lease) isDue() bool { return time.Since(l.renewed) >= renewEvery }
+func (l *lease) needsRenewal() bool { return time.Since(l.renewed) >= renewInterval }

@@ -27,11 +27,11 @@ import (
 )
 
 const (
-	// tickEvery is how often the loops check the inputs that no View announces: leadership,
+	// tickInterval is how often the loops check the inputs that no View announces: leadership,
 	// dead nodes and the lease. They do not tick in a cluster without links.
-	tickEvery = 200 * time.Millisecond
-	// requestWait bounds a loop's requests to other nodes. The next round repeats them.
-	requestWait = time.Second
+	tickInterval = 200 * time.Millisecond
+	// requestTimeout bounds a loop's requests to other nodes. The next round repeats them.
+	requestTimeout = time.Second
 	// opsMax keeps an entry below 1 MiB.
 	opsMax = 1000
 )
@@ -77,7 +77,7 @@ type Config struct {
 // Manager assigns, runs and reports links. It implements api.Links, and is safe for concurrent use.
 type Manager struct {
 	cfg      Config
-	wanted   wanted
+	linkSets linkSetCache
 	throttle logging.Throttle
 	tasks    atomic.Int64  // that have not ended
 	wake     chan struct{} // cap 1: a task has ended
@@ -88,7 +88,7 @@ type Manager struct {
 
 // New returns a Manager that runs no link yet.
 func New(cfg Config) *Manager {
-	return &Manager{cfg: cfg, wanted: wanted{derive: cfg.Links}, wake: make(chan struct{}, 1), hosted: map[meta.LinkID]*status{}}
+	return &Manager{cfg: cfg, linkSets: linkSetCache{derive: cfg.Links}, wake: make(chan struct{}, 1), hosted: map[meta.LinkID]*status{}}
 }
 
 // HandlePeers registers the handlers for the requests of other nodes.
@@ -103,43 +103,43 @@ func (m *Manager) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	a, s := assigner{Manager: m}, supervisor{Manager: m, running: map[meta.LinkID]*task{}}
-	loops.Go(func() { m.repeat(ctx, nil, "assigning links", a.step) })
-	m.repeat(ctx, m.wake, "supervising links", s.step)
-	s.handOver(context.WithoutCancel(ctx))
+	loops.Go(func() { m.runLoop(ctx, nil, "assigning links", a.step) })
+	m.runLoop(ctx, m.wake, "supervising links", s.step)
+	s.stopAndRelease(context.WithoutCancel(ctx))
 }
 
 // Idle reports whether no link is running or stopping on this node.
 func (m *Manager) Idle() bool { return m.tasks.Load() == 0 }
 
-// repeat calls step after changes of the metadata, ticks and signals on wake, until ctx ends.
-func (m *Manager) repeat(ctx context.Context, wake <-chan struct{}, name string, step func(context.Context, *linkSet) error) {
+// runLoop calls step after changes of the metadata, ticks and signals on wake, until ctx ends.
+func (m *Manager) runLoop(ctx context.Context, wake <-chan struct{}, name string, step func(context.Context, *linkSet) error) {
 	for ctx.Err() == nil {
-		set := m.wanted.at(m.cfg.Metadata.View())
+		set := m.linkSets.at(m.cfg.Metadata.View())
 		m.throttle.WarnFailed(m.cfg.Log, name, step(ctx, set))
-		m.await(ctx, wake, set)
+		m.awaitNextStep(ctx, wake, set)
 	}
 }
 
-// await returns when another step is due. A changed parameter or policy makes it due at once.
+// awaitNextStep returns when another step is due. A changed parameter or policy makes it due at once.
 // Other changes wait for the set's pause, so that a churn of queues costs a bounded share of a CPU.
-func (m *Manager) await(ctx context.Context, wake <-chan struct{}, set *linkSet) {
-	began := time.Now()
-	timer := time.NewTimer(max(tickEvery, set.pause))
+func (m *Manager) awaitNextStep(ctx context.Context, wake <-chan struct{}, set *linkSet) {
+	start := time.Now()
+	timer := time.NewTimer(max(tickInterval, set.pause))
 	defer timer.Stop()
 	if !set.view.HasLinks() {
 		timer.Stop()
 	}
 	for changed := false; ; {
-		v, moved := m.cfg.Metadata.Watch()
+		v, updated := m.cfg.Metadata.Watch()
 		if rules, _ := meta.LinkChanges(set.view, v); rules && v.HasLinks() || v.HasLinks() != set.view.HasLinks() {
 			return
 		}
 		if !changed && v != set.view && v.HasLinks() {
 			changed = true
-			timer.Reset(set.pause - time.Since(began))
+			timer.Reset(set.pause - time.Since(start))
 		}
 		select {
-		case <-moved:
+		case <-updated:
 			continue
 		case <-timer.C:
 		case <-wake:
@@ -171,12 +171,12 @@ func (m *Manager) Restart(ctx context.Context, id api.LinkID) error {
 	if err != nil {
 		return err
 	}
-	set := m.wanted.at(c.View())
+	set := m.linkSets.at(c.View())
 	if set.links[id] == nil {
-		return mq.Errorf(mq.NotFound, "there is no %s", describe(id))
+		return mq.Errorf(mq.NotFound, "there is no %s", describeLink(id))
 	}
 	record := set.view.Link(id)
-	if _, owned := owner(set.view, record); !owned {
+	if _, owned := ownerNode(set.view, record); !owned {
 		return nil // it starts when it is assigned
 	}
 	if err := m.commit(ctx, meta.LinkAssign{ID: id, Epoch: record.Epoch, Owner: record.Owner}); !errors.Is(err, errReassigned) {
@@ -205,24 +205,24 @@ func (m *Manager) Check(component, vhost string, value []byte) (uses []api.LinkU
 	return uses, nil
 }
 
-// owner returns the node that owns a link, or false if the link is free. record may be nil.
-func owner(v *meta.View, record *meta.Link) (mq.NodeID, bool) {
+// ownerNode returns the node that owns a link, or false if the link is free. record may be nil.
+func ownerNode(v *meta.View, record *meta.Link) (mq.NodeID, bool) {
 	if record == nil {
 		return "", false
 	}
 	return v.IncarnationNode(record.Owner)
 }
 
-// describe names a link for people.
-func describe(id meta.LinkID) string {
+// describeLink names a link for people.
+func describeLink(id meta.LinkID) string {
 	if id.Upstream != "" {
 		return fmt.Sprintf("%s '%s' from '%s' in vhost '%s'", id.Kind, id.Name, id.Upstream, id.VHost)
 	}
 	return fmt.Sprintf("%s '%s' in vhost '%s'", id.Kind, id.Name, id.VHost)
 }
 
-// logOf returns a logger whose lines name a link.
-func (m *Manager) logOf(id meta.LinkID) *slog.Logger {
+// linkLogger returns a logger whose lines name a link.
+func (m *Manager) linkLogger(id meta.LinkID) *slog.Logger {
 	log := m.cfg.Log.With("kind", id.Kind, "vhost", id.VHost, "link", id.Name)
 	if id.Upstream != "" {
 		return log.With("upstream", id.Upstream)

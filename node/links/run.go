@@ -21,18 +21,18 @@ const (
 	quickDelay   = 100 * time.Millisecond
 	stableAfter  = 5 * time.Second
 
-	// logEvery is how often a link that keeps failing is logged.
-	logEvery = time.Minute
+	// logInterval is how often a link that keeps failing is logged.
+	logInterval = time.Minute
 
-	removeWait     = 30 * time.Second // for one attempt
-	removeDelayMax = time.Minute
-	removePatience = time.Hour
+	removeAttemptTimeout = 30 * time.Second // for one attempt
+	removeDelayMax       = time.Minute
+	removeGiveUpAfter    = time.Hour
 )
 
 // runner carries out one order for a link.
 type runner struct {
 	*Manager
-	order
+	assignment
 	id     meta.LinkID
 	link   *bridge.Link // nil for a former link that this node has never seen
 	status *status
@@ -42,14 +42,14 @@ type runner struct {
 // run runs the link and reconnects it, until it finishes or ctx ends.
 func (r *runner) run(ctx context.Context) {
 	for failures := 0; ; failures++ {
-		r.status.begin()
-		err := r.call(ctx, r.link.Run)
+		r.status.beginAttempt()
+		err := r.callWithHost(ctx, r.link.Run)
 		if ctx.Err() != nil {
-			r.stopped(context.Cause(ctx))
+			r.onStopped(context.Cause(ctx))
 			return
 		}
 		if errors.Is(err, bridge.ErrFinished) {
-			r.status.end(err.Error(), false)
+			r.status.endAttempt(err.Error(), false)
 			r.log.Info("link has finished")
 			r.finish(ctx)
 			return
@@ -57,7 +57,7 @@ func (r *runner) run(ctx context.Context) {
 		if r.status.runningFor() >= stableAfter {
 			failures = 0
 		}
-		r.failed(err)
+		r.onFailed(err)
 		delay := r.reconnectDelay
 		if failures < quickRetries {
 			delay = min(delay, quickDelay<<failures)
@@ -68,30 +68,30 @@ func (r *runner) run(ctx context.Context) {
 	}
 }
 
-func (r *runner) stopped(cause error) {
+func (r *runner) onStopped(cause error) {
 	if errors.Is(cause, errNoLeader) {
-		r.failed(cause)
+		r.onFailed(cause)
 		return
 	}
-	r.status.end("", false)
+	r.status.endAttempt("", false)
 	r.log.Info("link stopped")
 }
 
-func (r *runner) failed(err error) {
+func (r *runner) onFailed(err error) {
 	reason := "the link ended unexpectedly"
 	if err != nil {
 		reason = safetext.Redact(err.Error())
 	}
-	r.status.end(reason, true)
-	if r.status.logs.Due("failed", logEvery) {
+	r.status.endAttempt(reason, true)
+	if r.status.logs.Due("failed", logInterval) {
 		r.log.Warn("link failed", "err", reason, "reconnect_delay", r.reconnectDelay)
 	}
 }
 
-// call calls Run or Remove with a Host that is valid until call returns. After the end of ctx it
+// callWithHost calls Run or Remove with a Host that is valid until call returns. After the end of ctx it
 // waits for stopGrace at most, so a link that hangs can delay neither its deletion nor its node.
-func (r *runner) call(ctx context.Context, f func(context.Context, bridge.Host) error) error {
-	if err := r.settle(ctx); err != nil {
+func (r *runner) callWithHost(ctx context.Context, f func(context.Context, bridge.Host) error) error {
+	if err := r.awaitPendingSave(ctx); err != nil {
 		return err
 	}
 	valid, revoke := context.WithCancel(context.WithoutCancel(ctx))
@@ -116,9 +116,9 @@ func (r *runner) call(ctx context.Context, f func(context.Context, bridge.Host) 
 	}
 }
 
-// settle waits for the outcome of a Save that got no response, which could otherwise change the
+// awaitPendingSave waits for the outcome of a Save that got no response, which could otherwise change the
 // state after the next attempt has read it. An empty proposal is applied behind that Save.
-func (r *runner) settle(ctx context.Context) error {
+func (r *runner) awaitPendingSave(ctx context.Context) error {
 	if !r.status.saving.Load() {
 		return nil
 	}
@@ -134,14 +134,14 @@ func (r *runner) finish(ctx context.Context) {
 		if !errors.Is(err, errReassigned) {
 			r.throttle.WarnFailed(r.log, "deleting a finished link", err)
 		}
-		if err == nil || !sleep(ctx, requestWait) {
+		if err == nil || !sleep(ctx, requestTimeout) {
 			return
 		}
 	}
 }
 
 func (r *runner) deleteParameter(ctx context.Context) error {
-	v, err := r.confirm(ctx)
+	v, err := r.confirmAssignment(ctx)
 	if err != nil {
 		return err
 	}
@@ -152,15 +152,15 @@ func (r *runner) deleteParameter(ctx context.Context) error {
 	return r.commit(ctx, meta.LinkFinish{ID: r.id, Epoch: r.epoch, Expected: p.Value})
 }
 
-// confirm returns current metadata if they still have the runner's order.
-func (r *runner) confirm(ctx context.Context) (*meta.View, error) {
+// confirmAssignment returns current metadata if they still have the runner's order.
+func (r *runner) confirmAssignment(ctx context.Context) (*meta.View, error) {
 	c, err := r.cfg.Metadata.Current(ctx)
 	if err != nil {
 		return nil, err
 	}
-	set := r.wanted.at(c.View())
+	set := r.linkSets.at(c.View())
 	record := set.view.Link(r.id)
-	if _, owned := owner(set.view, record); !owned || set.orderOf(record) != r.order {
+	if _, owned := ownerNode(set.view, record); !owned || set.assignmentOf(record) != r.assignment {
 		return nil, errReassigned
 	}
 	return set.view, nil
@@ -173,27 +173,27 @@ func (r *runner) remove(ctx context.Context) {
 		r.removeResources(ctx)
 	}
 	for ctx.Err() == nil && r.commit(ctx, meta.LinkDrop{ID: r.id, Epoch: r.epoch}) != nil {
-		sleep(ctx, requestWait)
+		sleep(ctx, requestTimeout)
 	}
 }
 
 func (r *runner) removeResources(ctx context.Context) {
-	began := time.Now()
+	start := time.Now()
 	for delay := time.Second; ; delay = min(2*delay, removeDelayMax) {
-		attempt, cancel := context.WithTimeout(ctx, removeWait)
-		_, err := r.confirm(attempt)
+		attempt, cancel := context.WithTimeout(ctx, removeAttemptTimeout)
+		_, err := r.confirmAssignment(attempt)
 		if err == nil {
-			err = r.call(attempt, r.link.Remove)
+			err = r.callWithHost(attempt, r.link.Remove)
 		}
 		cancel()
 		switch {
 		case err == nil || ctx.Err() != nil:
 			return
-		case time.Since(began) >= removePatience:
+		case time.Since(start) >= removeGiveUpAfter:
 			r.log.Warn("gave up removing the queues of a deleted link; delete them at its peer", "err", safetext.Redact(err.Error()))
 			return
-		case !errors.Is(err, errReassigned) && r.status.logs.Due("remove", removePatience):
-			r.log.Warn("failed to remove the queues of a deleted link; retrying", "err", safetext.Redact(err.Error()), "for", removePatience)
+		case !errors.Is(err, errReassigned) && r.status.logs.Due("remove", removeGiveUpAfter):
+			r.log.Warn("failed to remove the queues of a deleted link; retrying", "err", safetext.Redact(err.Error()), "for", removeGiveUpAfter)
 		}
 		if !sleep(ctx, delay) {
 			return

@@ -19,8 +19,8 @@ import (
 
 const (
 	statusCall = peers.List[api.LinkStatus](peers.Links)
-	// statusWait is how long a listing waits for the nodes that own links.
-	statusWait = 3 * time.Second
+	// statusTimeout is how long a listing waits for the nodes that own links.
+	statusTimeout = 3 * time.Second
 )
 
 // status is what this node knows of a link during one epoch, across reconnects and changes of
@@ -31,7 +31,7 @@ type status struct {
 	saving atomic.Bool // the outcome of the last Save is unknown
 
 	mu       sync.Mutex
-	shown    api.LinkStatus // without the parts that progress has
+	base     api.LinkStatus // without the parts that progress has
 	progress bridge.Progress
 }
 
@@ -41,56 +41,56 @@ func (m *Manager) statusOf(id meta.LinkID, epoch uint64, link *bridge.Link) *sta
 	defer m.mu.Unlock()
 	s := m.hosted[id]
 	if s == nil {
-		s = &status{epoch: epoch, shown: api.LinkStatus{ID: id, Node: m.cfg.Name, Since: time.Now()}}
+		s = &status{epoch: epoch, base: api.LinkStatus{ID: id, Node: m.cfg.Name, Since: time.Now()}}
 		m.hosted[id] = s
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.shown.Reason, s.shown.Fields = "", link.Fields
-	s.reset(api.LinkStarting)
+	s.base.Reason, s.base.Fields = "", link.Fields
+	s.resetLocked(api.LinkStarting)
 	return s
 }
 
-// begin notes an attempt to connect. The reason of the last failure stays until the link runs.
-func (s *status) begin() {
+// beginAttempt notes an attempt to connect. The reason of the last failure stays until the link runs.
+func (s *status) beginAttempt() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.reset(api.LinkStarting)
+	s.resetLocked(api.LinkStarting)
 }
 
-// end notes that an attempt has ended.
-func (s *status) end(reason string, failed bool) {
+// endAttempt notes that an attempt has ended.
+func (s *status) endAttempt(reason string, failed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.reset(api.LinkTerminated)
-	if s.shown.Reason = reason; reason == "" {
-		s.shown.State = api.LinkStarting // with another definition, or on another node
+	s.resetLocked(api.LinkTerminated)
+	if s.base.Reason = reason; reason == "" {
+		s.base.State = api.LinkStarting // with another definition, or on another node
 	}
 	if failed {
-		s.shown.LastError, s.shown.LastErrorAt = reason, time.Now()
+		s.base.LastError, s.base.LastErrorAt = reason, time.Now()
 	}
 }
 
-// reset enters a state other than running. It is called with mu held.
-func (s *status) reset(state string) {
-	if s.shown.State == api.LinkRunning {
-		s.shown.Since = time.Now()
+// resetLocked enters a state other than running. It is called with mu held.
+func (s *status) resetLocked(state string) {
+	if s.base.State == api.LinkRunning {
+		s.base.Since = time.Now()
 	}
-	s.shown.State = state
+	s.base.State = state
 	s.progress = bridge.Progress{Forwarded: s.progress.Forwarded, InDoubt: s.progress.InDoubt, Backlog: -1, Remaining: -1}
 }
 
 // report applies an update of the link. It returns true if the link has just begun to run.
-func (s *status) report(update func(*bridge.Progress)) (began bool) {
+func (s *status) report(update func(*bridge.Progress)) (started bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	update(&s.progress)
-	if s.progress.Running == (s.shown.State == api.LinkRunning) {
+	if s.progress.Running == (s.base.State == api.LinkRunning) {
 		return false
 	}
-	s.shown.State, s.shown.Since, s.shown.Reason = api.LinkStarting, time.Now(), ""
+	s.base.State, s.base.Since, s.base.Reason = api.LinkStarting, time.Now(), ""
 	if s.progress.Running {
-		s.shown.State = api.LinkRunning
+		s.base.State = api.LinkRunning
 	}
 	return s.progress.Running
 }
@@ -99,24 +99,24 @@ func (s *status) report(update func(*bridge.Progress)) (began bool) {
 func (s *status) runningFor() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.shown.State != api.LinkRunning {
+	if s.base.State != api.LinkRunning {
 		return 0
 	}
-	return time.Since(s.shown.Since)
+	return time.Since(s.base.Since)
 }
 
 func (s *status) snapshot() api.LinkStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	shown, p := s.shown, &s.progress
-	shown.Fields = map[string]string{}
-	maps.Copy(shown.Fields, s.shown.Fields)
-	maps.Copy(shown.Fields, p.Fields)
-	shown.Progress = api.LinkProgress{
+	out, p := s.base, &s.progress
+	out.Fields = map[string]string{}
+	maps.Copy(out.Fields, s.base.Fields)
+	maps.Copy(out.Fields, p.Fields)
+	out.Progress = api.LinkProgress{
 		Blocked: p.Blocked, Forwarded: p.Forwarded, Pending: p.Pending, Oldest: p.Oldest,
 		Backlog: p.Backlog, Remaining: p.Remaining, Once: p.Once, InDoubt: p.InDoubt,
 	}
-	return shown
+	return out
 }
 
 // Local returns the status of the links that this node owns.
@@ -133,13 +133,13 @@ func (m *Manager) Local() (all []api.LinkStatus) {
 
 // List returns the status of every link that this node's metadata ask for.
 func (m *Manager) List(ctx context.Context) (all []api.LinkStatus, err error) {
-	set := m.wanted.at(m.cfg.Metadata.View())
+	set := m.linkSets.at(m.cfg.Metadata.View())
 	reports := m.collectReports(ctx, set.view)
 	for _, id := range slices.SortedFunc(maps.Keys(set.links), compareIDs) {
 		s := api.LinkStatus{
 			ID: id, State: api.LinkStarting, Fields: maps.Clone(set.links[id].Fields), Progress: api.LinkProgress{Backlog: -1, Remaining: -1},
 		}
-		node, owned := owner(set.view, set.view.Link(id))
+		node, owned := ownerNode(set.view, set.view.Link(id))
 		if n := set.view.NodeByID(node); n != nil {
 			s.Node = n.Name
 		}
@@ -159,7 +159,7 @@ func (m *Manager) List(ctx context.Context) (all []api.LinkStatus, err error) {
 func (m *Manager) collectReports(ctx context.Context, v *meta.View) map[mq.NodeID]map[meta.LinkID]api.LinkStatus {
 	owners := map[mq.NodeID]bool{}
 	for record := range v.Links() {
-		node, _ := owner(v, record)
+		node, _ := ownerNode(v, record)
 		owners[node] = true
 	}
 	reports := map[mq.NodeID]map[meta.LinkID]api.LinkStatus{}
@@ -173,7 +173,7 @@ func (m *Manager) collectReports(ctx context.Context, v *meta.View) map[mq.NodeI
 		}
 	}
 	merge(string(m.cfg.ID), m.Local(), nil)
-	ctx, cancel := context.WithTimeout(ctx, statusWait)
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	peers.AskAll(m.cfg.Peers, func(peer string) ([]api.LinkStatus, error) {
 		if !owners[mq.NodeID(peer)] {

@@ -17,22 +17,22 @@ type supervisor struct {
 	running map[meta.LinkID]*task
 	lease   lease
 
-	// orders are derived from set.
-	orders map[meta.LinkID]order
-	set    *linkSet
+	// assignments are derived from set.
+	assignments map[meta.LinkID]assignment
+	set         *linkSet
 }
 
-// order is what the metadata ask of this node for one link. The link's task is replaced when it changes.
-type order struct {
+// assignment is what the metadata ask of this node for one link. The link's task is replaced when it changes.
+type assignment struct {
 	epoch            uint64
-	gone             bool // the link is to be removed
+	removed          bool // the link is to be removed
 	definition, user string
 	reconnectDelay   time.Duration
 }
 
 // task carries out an order until it is stopped.
 type task struct {
-	order
+	assignment
 	ctx  context.Context
 	stop context.CancelFunc
 	done chan struct{}
@@ -40,59 +40,61 @@ type task struct {
 
 func (s *supervisor) step(ctx context.Context, set *linkSet) error {
 	serving := s.offer() != 0
-	s.read(set)
+	s.updateAssignments(set)
 	s.stopOutdated(serving)
 	if !serving {
 		return s.release(ctx)
 	}
-	if len(s.orders) == 0 || !s.lease.isDue() && len(s.waiting()) == 0 {
+	if len(s.assignments) == 0 || !s.lease.needsRenewal() && len(s.unstarted()) == 0 {
 		return nil
 	}
-	asked := time.Now()
-	asking, cancel := context.WithTimeout(ctx, requestWait)
+	requestedAt := time.Now()
+	callCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	c, err := s.cfg.Metadata.Current(asking)
+	c, err := s.cfg.Metadata.Current(callCtx)
 	if err != nil {
-		if asked.Sub(s.lease.renewed) < leaseTerm { // an election is no reason for a warning
+		if requestedAt.Sub(s.lease.renewed) < leaseDuration { // an election is no reason for a warning
 			return nil
 		}
 		return err
 	}
-	s.lease.renew(ctx, asked)
-	s.startWaiting(c)
+	s.lease.renew(ctx, requestedAt)
+	s.startTasks(c)
 	return nil
 }
 
-// read derives this node's orders from a set, and discards the status of links that have none.
-func (s *supervisor) read(set *linkSet) {
+// updateAssignments derives this node's orders from a set, and discards the status of links that have none.
+func (s *supervisor) updateAssignments(set *linkSet) {
 	self := s.cfg.Incarnation()
 	if _, live := set.view.IncarnationNode(self); !live {
-		s.set, s.orders = nil, nil
+		s.set, s.assignments = nil, nil
 	} else if set != s.set {
-		s.set, s.orders = set, map[meta.LinkID]order{}
+		s.set, s.assignments = set, map[meta.LinkID]assignment{}
 		for record := range set.view.Links() {
 			if record.Owner == self {
-				s.orders[record.ID] = set.orderOf(record)
+				s.assignments[record.ID] = set.assignmentOf(record)
 			}
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.hosted, func(id meta.LinkID, st *status) bool { return s.orders[id].gone || s.orders[id].epoch != st.epoch })
+	maps.DeleteFunc(s.hosted, func(id meta.LinkID, st *status) bool {
+		return s.assignments[id].removed || s.assignments[id].epoch != st.epoch
+	})
 }
 
-func (s *linkSet) orderOf(record *meta.Link) order {
+func (s *linkSet) assignmentOf(record *meta.Link) assignment {
 	l := s.links[record.ID]
 	if l == nil {
-		return order{epoch: record.Epoch, gone: true}
+		return assignment{epoch: record.Epoch, removed: true}
 	}
-	return order{epoch: record.Epoch, definition: l.Definition, user: l.User, reconnectDelay: l.ReconnectDelay}
+	return assignment{epoch: record.Epoch, definition: l.Definition, user: l.User, reconnectDelay: l.ReconnectDelay}
 }
 
 // stopOutdated stops the tasks whose orders have changed, and forgets those that have stopped.
 func (s *supervisor) stopOutdated(serving bool) {
 	for id, t := range s.running {
-		if !serving || t.order != s.orders[id] {
+		if !serving || t.assignment != s.assignments[id] {
 			t.stop()
 		}
 		select {
@@ -103,9 +105,9 @@ func (s *supervisor) stopOutdated(serving bool) {
 	}
 }
 
-// waiting returns the links that have an order but no task, not even one that is stopping.
-func (s *supervisor) waiting() (ids []meta.LinkID) {
-	for id := range s.orders {
+// unstarted returns the links that have an order but no task, not even one that is stopping.
+func (s *supervisor) unstarted() (ids []meta.LinkID) {
+	for id := range s.assignments {
 		if s.running[id] == nil {
 			ids = append(ids, id)
 		}
@@ -113,16 +115,16 @@ func (s *supervisor) waiting() (ids []meta.LinkID) {
 	return ids
 }
 
-func (s *supervisor) startWaiting(c meta.Current) {
-	set := s.wanted.at(c.View())
-	s.read(set)
+func (s *supervisor) startTasks(c meta.Current) {
+	set := s.linkSets.at(c.View())
+	s.updateAssignments(set)
 	s.stopOutdated(true)
-	for _, id := range s.waiting() {
-		t := &task{order: s.orders[id], done: make(chan struct{})}
+	for _, id := range s.unstarted() {
+		t := &task{assignment: s.assignments[id], done: make(chan struct{})}
 		t.ctx, t.stop = context.WithCancel(s.lease.ctx)
-		r := &runner{Manager: s.Manager, id: id, order: t.order, log: s.logOf(id)}
+		r := &runner{Manager: s.Manager, id: id, assignment: t.assignment, log: s.linkLogger(id)}
 		work := r.remove
-		if t.gone {
+		if t.removed {
 			r.link, r.status = set.formerOf(id), &status{}
 		} else {
 			r.link, work = set.links[id], r.run
@@ -130,11 +132,11 @@ func (s *supervisor) startWaiting(c meta.Current) {
 		}
 		s.running[id] = t
 		s.tasks.Add(1)
-		go s.carryOut(t, work)
+		go s.runTask(t, work)
 	}
 }
 
-func (m *Manager) carryOut(t *task, work func(context.Context)) {
+func (m *Manager) runTask(t *task, work func(context.Context)) {
 	work(t.ctx)
 	<-t.ctx.Done() // a link that has ended by itself must not start again
 	close(t.done)
@@ -147,12 +149,12 @@ func (m *Manager) carryOut(t *task, work func(context.Context)) {
 
 // release frees the links that have stopped, so that the leader assigns them to other nodes.
 func (s *supervisor) release(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, requestWait)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	for ids := range slices.Chunk(s.waiting(), opsMax) {
+	for ids := range slices.Chunk(s.unstarted(), opsMax) {
 		var ops []meta.Op
 		for _, id := range ids {
-			ops = append(ops, meta.LinkAssign{ID: id, Epoch: s.orders[id].epoch})
+			ops = append(ops, meta.LinkAssign{ID: id, Epoch: s.assignments[id].epoch})
 		}
 		if err := s.commit(ctx, ops...); err != nil && !errors.Is(err, errReassigned) {
 			return err
@@ -161,14 +163,14 @@ func (s *supervisor) release(ctx context.Context) error {
 	return nil
 }
 
-// handOver stops all links and frees them. If that fails, the end of the incarnation frees them.
-func (s *supervisor) handOver(ctx context.Context) {
+// stopAndRelease stops all links and frees them. If that fails, the end of the incarnation frees them.
+func (s *supervisor) stopAndRelease(ctx context.Context) {
 	s.stopOutdated(false)
 	for _, t := range s.running {
 		<-t.done
 	}
 	clear(s.running)
-	s.read(s.wanted.at(s.cfg.Metadata.View()))
+	s.updateAssignments(s.linkSets.at(s.cfg.Metadata.View()))
 	if err := s.release(ctx); err != nil {
 		s.cfg.Log.Info("failed to hand over links; other nodes take them when this node has stopped", "err", err)
 	}

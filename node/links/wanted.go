@@ -28,8 +28,8 @@ type linkSet struct {
 	pause       time.Duration // before the next change of the topology is looked at
 }
 
-// wanted caches the newest linkSet.
-type wanted struct {
+// linkSetCache caches the newest linkSet.
+type linkSetCache struct {
 	derive func(*meta.View) []bridge.Link
 
 	mu   sync.Mutex
@@ -37,7 +37,7 @@ type wanted struct {
 }
 
 // at returns the links of v, or those of a newer View. It derives them only if their inputs have changed.
-func (w *wanted) at(v *meta.View) *linkSet {
+func (w *linkSetCache) at(v *meta.View) *linkSet {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	old := w.last
@@ -57,8 +57,8 @@ func (w *wanted) at(v *meta.View) *linkSet {
 		w.last.links, w.last.topological = old.links, old.topological
 		old = &linkSet{former: old.former} // no link has gone
 	}
-	w.last.remember(old.former)
-	w.last.remember(old.links)
+	w.last.addFormer(old.former)
+	w.last.addFormer(old.links)
 	return w.last
 }
 
@@ -68,14 +68,14 @@ func (s *linkSet) isOutdated(v *meta.View) bool {
 }
 
 func (s *linkSet) fill(derive func(*meta.View) []bridge.Link) {
-	began := time.Now()
+	start := time.Now()
 	all := derive(s.view)
 	s.links = make(map[meta.LinkID]*bridge.Link, len(all))
 	for i, l := range all {
 		s.links[meta.LinkID{Kind: string(l.ID.Kind), VHost: l.ID.VHost, Name: l.ID.Name, Upstream: l.ID.Upstream}] = &all[i]
 	}
 	s.topological = catalog.DependsOnTopology(s.view)
-	s.pause = min(max(pauseMin, pauseFactor*time.Since(began)), pauseMax)
+	s.pause = min(max(pauseMin, pauseFactor*time.Since(start)), pauseMax)
 }
 
 // formerOf returns the link that cleans up after a deleted one, or nil if it is unknown.
@@ -89,8 +89,8 @@ func (s *linkSet) formerOf(id meta.LinkID) *bridge.Link {
 	return s.former[id]
 }
 
-// remember adds to former those of some earlier links that belong there.
-func (s *linkSet) remember(earlier map[meta.LinkID]*bridge.Link) {
+// addFormer adds to former those of some earlier links that belong there.
+func (s *linkSet) addFormer(earlier map[meta.LinkID]*bridge.Link) {
 	for id, l := range earlier {
 		if s.links[id] == nil && s.view.Link(id) != nil {
 			if s.former == nil {
