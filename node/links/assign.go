@@ -12,7 +12,7 @@ import (
 	"warren/node/peers"
 )
 
-// offerCall asks a node for the incarnation that can take links. The response is 0 if it takes none.
+// offerCall requests the incarnation of a node that can run links. The response is 0 if it cannot.
 const offerCall = peers.Call[struct{}, mq.IncarnationID](peers.LinkOffer)
 
 // offer returns this node's incarnation if it can run links, and otherwise 0.
@@ -23,9 +23,9 @@ func (m *Manager) offer() mq.IncarnationID {
 	return m.cfg.Incarnation()
 }
 
-// assigner gives free links to nodes while this node leads the metadata. It never takes a link
-// from its owner: a link becomes free when the owner has stopped it, or when the owner's
-// incarnation has ended, by which time the owner is dead or its lease has expired.
+// assigner assigns free links to nodes while this node leads the metadata. It never takes a link from its
+// owner. A link becomes free when the owner has stopped it, or when the owner's incarnation has ended, by
+// which time the owner is dead or its lease has expired.
 type assigner struct {
 	*Manager
 	lastComplete *linkSet // the last set that had no free link
@@ -35,7 +35,7 @@ func (a *assigner) step(ctx context.Context, set *linkSet) error {
 	if !set.view.HasLinks() || !a.cfg.Metadata.Leads() {
 		return nil
 	}
-	if err := a.cfg.EndDead(ctx); err != nil { // the node does this too, but only once a second
+	if err := a.cfg.EndDead(ctx); err != nil { // the node's reconcile loop does this too, but only once a second
 		return err
 	}
 	if set == a.lastComplete || len(set.freeLinks()) == 0 {
@@ -62,7 +62,7 @@ func (s *linkSet) freeLinks() (ids []meta.LinkID) {
 	return ids
 }
 
-// collectOffers returns the incarnations of the nodes that respond and can take links.
+// collectOffers returns the incarnations of the responding nodes that can run links.
 func (a *assigner) collectOffers(ctx context.Context) map[mq.NodeID]mq.IncarnationID {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -87,7 +87,7 @@ func (a *assigner) plan(c meta.Current, offers map[mq.NodeID]mq.IncarnationID) (
 		case link != nil:
 			node = chooseNode(load, a.leaderOf(set.view, id.VHost, link.Queue))
 		case former != nil && former.Remove != nil:
-			node = a.cfg.ID // which is known to have the definition
+			node = a.cfg.ID // this node is known to have the definition
 		case former == nil:
 			a.linkLogger(id).Warn("a link was deleted while its node was down; queues that it has declared at its peer may remain")
 			fallthrough
@@ -120,7 +120,8 @@ func linksPerNode(v *meta.View, offers map[mq.NodeID]mq.IncarnationID) map[mq.No
 	return load
 }
 
-// chooseNode returns the node with the fewest links, unless preferred is among the nodes or there are none.
+// chooseNode returns preferred if it is in load or load is empty, and otherwise the node with the fewest
+// links.
 func chooseNode(load map[mq.NodeID]int, preferred mq.NodeID) mq.NodeID {
 	if _, ok := load[preferred]; ok || len(load) == 0 {
 		return preferred

@@ -89,7 +89,7 @@ func TestLinkHasSingleRunnerUnderFaults(t *testing.T) {
 func TestLinkFailoverTimeAfterMetadataLeaderKilled(t *testing.T) {
 	withShovel(t, func(t *testing.T, home, peer *linktest.Cluster) {
 		owner := ownerOf(home)
-		restart := home.Kill(home.Node(owner + 2)) // so the drained node can hand the metadata only to the owner
+		restart := home.Kill(home.Node(owner + 2)) // so that the drained node can transfer the metadata leadership only to the owner
 		<-time.After(2 * time.Second)
 		home.Inject(fault.Fault{Kind: fault.Drain, Node: owner + 1, Lasts: time.Second})
 		restart()

@@ -20,8 +20,8 @@ import (
 	"warren/node/peers"
 )
 
-// fakeCluster is three Managers with one log of metadata, and links that record their calls.
-// Each shovel parameter is a link, whose definition is the value.
+// fakeCluster is three Managers that share one metadata log, with links that record their calls. Each shovel
+// parameter is a link whose definition is the parameter's value.
 type fakeCluster struct {
 	t     *testing.T
 	nodes map[string]*fakeNode
@@ -31,10 +31,10 @@ type fakeCluster struct {
 	leader      string
 	queueLeader mq.NodeID
 	events      []string
-	hosts       map[string]bridge.Host // of the runs that have not returned, by link
+	hosts       map[string]bridge.Host // by link; for the Run calls that have not returned
 	derived     int                    // calls of Config.Links
 	log         strings.Builder
-	runFunc     func(ctx context.Context, h bridge.Host, value string) error // of Run; nil runs until stopped
+	runFunc     func(ctx context.Context, h bridge.Host, value string) error // replaces Run; nil runs until stopped
 	remove      func(ctx context.Context) error
 }
 
@@ -44,11 +44,11 @@ type fakeNode struct {
 	manager *Manager
 	stop    func()
 
-	// The remaining fields are guarded by world.mu.
+	// The remaining fields are guarded by fakeCluster.mu.
 	incarnation mq.IncarnationID
 	view        *meta.View
 	changed     chan struct{}
-	isolated    bool // it reaches no other node, and its View stays as it is
+	isolated    bool // reaches no other node, and its View is not updated
 	refusing    bool
 	loseSave    bool      // the next LinkSave gets no response, and stays in flight
 	inFlight    []meta.Op // applied before the node's next proposal
@@ -71,7 +71,7 @@ func withFakeCluster(t *testing.T, test func(w *fakeCluster)) {
 	})
 }
 
-// start begins a process of the node.
+// start starts a new process of the node.
 func (n *fakeNode) start() {
 	n.beginIncarnation()
 	n.manager = New(Config{
@@ -209,7 +209,7 @@ func (w *fakeCluster) recordEvent(format string, args ...any) {
 	w.events = append(w.events, fmt.Sprintf(format, args...))
 }
 
-// eventsAfter lets time pass, and returns the events since its last call.
+// eventsAfter advances the clock by d and returns the events since the previous call.
 func (w *fakeCluster) eventsAfter(d time.Duration) []string {
 	<-time.After(d)
 	synctest.Wait()
@@ -265,7 +265,7 @@ func (n *fakeNode) Watch() (*meta.View, <-chan struct{}) {
 	return n.view, n.changed
 }
 
-// blockIfIsolated hangs until ctx ends if the node is cut off.
+// blockIfIsolated blocks until ctx is done if the node is isolated.
 func (n *fakeNode) blockIfIsolated(ctx context.Context) error {
 	if readLocked(n.fakeCluster, &n.isolated) {
 		<-ctx.Done()

@@ -14,10 +14,10 @@ import (
 // host implements bridge.Host for one call of Run or Remove.
 type host struct {
 	*runner
-	valid context.Context // ends when the call has returned or has been abandoned
+	valid context.Context // canceled when the call has returned or has been abandoned
 }
 
-// bindContext returns a context that also ends with the host's validity.
+// bindContext returns a context that is also canceled when the host becomes invalid.
 func (h *host) bindContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	if h.valid.Err() != nil {

@@ -7,25 +7,25 @@ import (
 )
 
 const (
-	// leaseDuration is how long links run after the node last knew its metadata to be current.
-	// Together with stopGrace it is less than the 10 s of silence after which the metadata
-	// leader ends an incarnation, and so assigns its links to other nodes.
+	// leaseDuration is how long links keep running after the node last confirmed that its metadata is
+	// current. Together with stopGrace it is less than the 10 s of unreachability after which the metadata
+	// leader ends an incarnation and assigns its links to other nodes.
 	leaseDuration = 5 * time.Second
 	renewInterval = time.Second
 )
 
 var errNoLeader = errors.New("this node has no contact with the metadata leader")
 
-// lease is a context that ends unless it is renewed. It ends by its own timer, also while the
-// supervisor waits for a response. The zero value has expired.
+// lease is a context that is canceled unless it is renewed. It has its own timer, so it also expires while
+// the supervisor waits for a response. The zero value is expired.
 type lease struct {
 	ctx     context.Context
 	timer   *time.Timer
 	renewed time.Time
 }
 
-// renew extends the lease from asked, the time before the metadata were confirmed.
-// After an expiry it begins a new context.
+// renew extends the lease from requestedAt, the time just before the metadata was confirmed. If the lease has
+// expired, it creates a new context.
 func (l *lease) renew(parent context.Context, requestedAt time.Time) {
 	left := leaseDuration - time.Since(requestedAt)
 	l.renewed = requestedAt

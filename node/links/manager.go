@@ -1,8 +1,3 @@
-// Package links runs each shovel, federation link and migration link on exactly one node.
-//
-// The metadata say which links should run, and have a record of each link's owner. The metadata
-// leader assigns free links (assign.go). Each node supervises the links that it owns
-// (supervise.go), and reports on them (status.go). See ADR 48.
 package links
 
 import (
@@ -27,16 +22,16 @@ import (
 )
 
 const (
-	// tickInterval is how often the loops check the inputs that no View announces: leadership,
-	// dead nodes and the lease. They do not tick in a cluster without links.
+	// tickInterval is how often the loops check the inputs that do not change the View: leadership, dead
+	// nodes and the lease. They do not tick in a cluster without links.
 	tickInterval = 200 * time.Millisecond
-	// requestTimeout bounds a loop's requests to other nodes. The next round repeats them.
+	// requestTimeout limits a loop's requests to other nodes. The next round retries them.
 	requestTimeout = time.Second
 	// opsMax keeps an entry below 1 MiB.
 	opsMax = 1000
 )
 
-// Metadata is this node's replica of the metadata. A *metadata.Replica is one.
+// Metadata is this node's replica of the metadata. *metadata.Replica implements it.
 type Metadata interface {
 	View() *meta.View
 	Watch() (*meta.View, <-chan struct{})
@@ -46,16 +41,16 @@ type Metadata interface {
 	Decide(context.Context, func(meta.Current) ([]meta.Op, error)) error
 }
 
-// Config is what a Manager needs of its node.
+// Config holds the dependencies of a Manager.
 type Config struct {
 	ID       mq.NodeID
 	Name     string
 	Metadata Metadata
 	Peers    peers.Network
 	Log      *slog.Logger
-	// Links returns the links that a View asks for.
+	// Links returns the links that a View defines.
 	Links func(*meta.View) []bridge.Link
-	// Incarnation returns this node's present incarnation.
+	// Incarnation returns this node's current incarnation.
 	Incarnation func() mq.IncarnationID
 	// Serving reports whether the node accepts clients, and so can run links.
 	Serving func() bool
@@ -63,9 +58,9 @@ type Config struct {
 	Leader func(mq.GroupID) (node mq.NodeID, term uint64, known bool)
 	// EndDead ends the incarnations of nodes that are down.
 	EndDead func(context.Context) error
-	// Dial connects a link. The connection closes when ctx ends.
+	// Dial opens a link's connection, which is closed when ctx is done.
 	Dial func(ctx context.Context, uris []uri.URI, as dial.As) (*client.Conn, uri.URI, error)
-	// CheckURI refuses a URI whose host or files links may not use.
+	// CheckURI rejects a URI whose host or files links may not use.
 	CheckURI func(uri.URI) error
 	// ClusterName identifies this cluster to its peers.
 	ClusterName func() string
@@ -79,11 +74,11 @@ type Manager struct {
 	cfg      Config
 	linkSets linkSetCache
 	throttle logging.Throttle
-	tasks    atomic.Int64  // that have not ended
+	tasks    atomic.Int64  // number of tasks that have not ended
 	wake     chan struct{} // cap 1: a task has ended
 
 	mu     sync.Mutex
-	hosted map[meta.LinkID]*status // of the links that this node owns
+	hosted map[meta.LinkID]*status // status of the links that this node owns
 }
 
 // New returns a Manager that runs no link yet.
@@ -97,8 +92,8 @@ func (m *Manager) HandlePeers() {
 	statusCall.Handle(m.cfg.Peers, func(context.Context, peers.Filter) []api.LinkStatus { return m.Local() })
 }
 
-// Run assigns and runs links until ctx ends. It then stops this node's links and hands them over.
-// It must be called after the node has begun an incarnation.
+// Run assigns and runs links until ctx is done. It then stops this node's links and releases them. It must be
+// called after the node has started an incarnation.
 func (m *Manager) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
@@ -111,7 +106,7 @@ func (m *Manager) Run(ctx context.Context) {
 // Idle reports whether no link is running or stopping on this node.
 func (m *Manager) Idle() bool { return m.tasks.Load() == 0 }
 
-// runLoop calls step after changes of the metadata, ticks and signals on wake, until ctx ends.
+// runLoop calls step after each metadata change, tick and signal on wake, until ctx is done.
 func (m *Manager) runLoop(ctx context.Context, wake <-chan struct{}, name string, step func(context.Context, *linkSet) error) {
 	for ctx.Err() == nil {
 		set := m.linkSets.at(m.cfg.Metadata.View())
@@ -120,8 +115,8 @@ func (m *Manager) runLoop(ctx context.Context, wake <-chan struct{}, name string
 	}
 }
 
-// awaitNextStep returns when another step is due. A changed parameter or policy makes it due at once.
-// Other changes wait for the set's pause, so that a churn of queues costs a bounded share of a CPU.
+// awaitNextStep returns when another step is due. A changed parameter or policy makes it due immediately.
+// Other changes wait for the set's pause, so that queue churn costs a bounded fraction of a CPU.
 func (m *Manager) awaitNextStep(ctx context.Context, wake <-chan struct{}, set *linkSet) {
 	start := time.Now()
 	timer := time.NewTimer(max(tickInterval, set.pause))
@@ -213,7 +208,7 @@ func ownerNode(v *meta.View, record *meta.Link) (mq.NodeID, bool) {
 	return v.IncarnationNode(record.Owner)
 }
 
-// describeLink names a link for people.
+// describeLink returns a human-readable name for a link.
 func describeLink(id meta.LinkID) string {
 	if id.Upstream != "" {
 		return fmt.Sprintf("%s '%s' from '%s' in vhost '%s'", id.Kind, id.Name, id.Upstream, id.VHost)
@@ -221,7 +216,7 @@ func describeLink(id meta.LinkID) string {
 	return fmt.Sprintf("%s '%s' in vhost '%s'", id.Kind, id.Name, id.VHost)
 }
 
-// linkLogger returns a logger whose lines name a link.
+// linkLogger returns a logger with the attributes that identify a link.
 func (m *Manager) linkLogger(id meta.LinkID) *slog.Logger {
 	log := m.cfg.Log.With("kind", id.Kind, "vhost", id.VHost, "link", id.Name)
 	if id.Upstream != "" {

@@ -74,7 +74,7 @@ func TestTakeoverPreservesState(t *testing.T) {
 					t.Errorf("state %q, epoch %d after %d", h.State(), h.Epoch(), old.Epoch())
 				}
 				if !w.nodes["n2"].manager.Idle() || w.nodes["n1"].manager.Idle() {
-					t.Error("Idle does not follow the link")
+					t.Error("want n2 idle and n1 busy after the takeover")
 				}
 			})
 		})

@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// stopGrace is how long a link may take to stop in order. Its connections are then closed.
+	// stopGrace is how long a link may take to stop cleanly. Its connections are then closed.
 	stopGrace = 4500 * time.Millisecond
 
-	// Most failures are a failover at one end, so the first retries do not wait for the link's
-	// reconnect delay. They double from quickDelay, and begin again after an attempt of stableAfter.
+	// Most failures are a failover at one end, so the first retries do not wait for the link's reconnect
+	// delay. Their delay doubles from quickDelay, and resets after the link has run for stableAfter.
 	quickRetries = 4
 	quickDelay   = 100 * time.Millisecond
 	stableAfter  = 5 * time.Second
@@ -24,12 +24,12 @@ const (
 	// logInterval is how often a link that keeps failing is logged.
 	logInterval = time.Minute
 
-	removeAttemptTimeout = 30 * time.Second // for one attempt
+	removeAttemptTimeout = 30 * time.Second
 	removeDelayMax       = time.Minute
 	removeGiveUpAfter    = time.Hour
 )
 
-// runner carries out one order for a link.
+// runner executes one assignment for a link.
 type runner struct {
 	*Manager
 	assignment
@@ -88,8 +88,8 @@ func (r *runner) onFailed(err error) {
 	}
 }
 
-// callWithHost calls Run or Remove with a Host that is valid until call returns. After the end of ctx it
-// waits for stopGrace at most, so a link that hangs can delay neither its deletion nor its node.
+// callWithHost calls Run or Remove with a Host that is valid until callWithHost returns. After ctx is done it
+// waits for at most stopGrace, so that a hung link cannot delay its deletion or its node.
 func (r *runner) callWithHost(ctx context.Context, f func(context.Context, bridge.Host) error) error {
 	if err := r.awaitPendingSave(ctx); err != nil {
 		return err
@@ -117,7 +117,7 @@ func (r *runner) callWithHost(ctx context.Context, f func(context.Context, bridg
 }
 
 // awaitPendingSave waits for the outcome of a Save that got no response, which could otherwise change the
-// state after the next attempt has read it. An empty proposal is applied behind that Save.
+// state after the next attempt has read it. It commits an empty proposal, which is applied after that Save.
 func (r *runner) awaitPendingSave(ctx context.Context) error {
 	if !r.status.saving.Load() {
 		return nil
@@ -127,7 +127,7 @@ func (r *runner) awaitPendingSave(ctx context.Context) error {
 	return err
 }
 
-// finish deletes the parameter of a link that has done its work.
+// finish deletes the parameter of a link that has completed its work.
 func (r *runner) finish(ctx context.Context) {
 	for {
 		err := r.deleteParameter(ctx)
@@ -152,7 +152,7 @@ func (r *runner) deleteParameter(ctx context.Context) error {
 	return r.commit(ctx, meta.LinkFinish{ID: r.id, Epoch: r.epoch, Expected: p.Value})
 }
 
-// confirmAssignment returns current metadata if they still have the runner's order.
+// confirmAssignment returns current metadata, or errReassigned if the runner's assignment has changed.
 func (r *runner) confirmAssignment(ctx context.Context) (*meta.View, error) {
 	c, err := r.cfg.Metadata.Current(ctx)
 	if err != nil {
@@ -166,8 +166,8 @@ func (r *runner) confirmAssignment(ctx context.Context) (*meta.View, error) {
 	return set.view, nil
 }
 
-// remove deletes a former link's resources at its peer, and then its record. While the record
-// exists, a link that is created again belongs to this node, and starts only after remove has returned.
+// remove deletes a former link's resources at its peer, and then its record. While the record exists, a
+// recreated link belongs to this node and starts only after remove has returned.
 func (r *runner) remove(ctx context.Context) {
 	if r.link != nil && r.link.Remove != nil {
 		r.removeResources(ctx)

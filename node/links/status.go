@@ -23,15 +23,14 @@ const (
 	statusTimeout = 3 * time.Second
 )
 
-// status is what this node knows of a link during one epoch, across reconnects and changes of
-// its definition.
+// status is this node's status of a link during one epoch, across reconnects and definition changes.
 type status struct {
 	epoch  uint64
 	logs   logging.Throttle
 	saving atomic.Bool // the outcome of the last Save is unknown
 
 	mu       sync.Mutex
-	base     api.LinkStatus // without the parts that progress has
+	base     api.LinkStatus // without the fields that come from progress
 	progress bridge.Progress
 }
 
@@ -51,27 +50,27 @@ func (m *Manager) statusOf(id meta.LinkID, epoch uint64, link *bridge.Link) *sta
 	return s
 }
 
-// beginAttempt notes an attempt to connect. The reason of the last failure stays until the link runs.
+// beginAttempt records a connection attempt. The reason for the last failure is kept until the link runs.
 func (s *status) beginAttempt() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resetLocked(api.LinkStarting)
 }
 
-// endAttempt notes that an attempt has ended.
+// endAttempt records the end of an attempt.
 func (s *status) endAttempt(reason string, failed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resetLocked(api.LinkTerminated)
 	if s.base.Reason = reason; reason == "" {
-		s.base.State = api.LinkStarting // with another definition, or on another node
+		s.base.State = api.LinkStarting // it restarts with another definition or on another node
 	}
 	if failed {
 		s.base.LastError, s.base.LastErrorAt = reason, time.Now()
 	}
 }
 
-// resetLocked enters a state other than running. It is called with mu held.
+// resetLocked enters a state other than running. The caller must hold s.mu.
 func (s *status) resetLocked(state string) {
 	if s.base.State == api.LinkRunning {
 		s.base.Since = time.Now()
@@ -80,7 +79,7 @@ func (s *status) resetLocked(state string) {
 	s.progress = bridge.Progress{Forwarded: s.progress.Forwarded, InDoubt: s.progress.InDoubt, Backlog: -1, Remaining: -1}
 }
 
-// report applies an update of the link. It returns true if the link has just begun to run.
+// report applies a progress update from the link. It reports whether the link has just started running.
 func (s *status) report(update func(*bridge.Progress)) (started bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -95,7 +94,7 @@ func (s *status) report(update func(*bridge.Progress)) (started bool) {
 	return s.progress.Running
 }
 
-// runningFor returns for how long the link has been running, or 0.
+// runningFor returns how long the link has been running, or 0.
 func (s *status) runningFor() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -131,7 +130,7 @@ func (m *Manager) Local() (all []api.LinkStatus) {
 	return all
 }
 
-// List returns the status of every link that this node's metadata ask for.
+// List returns the status of every link defined in this node's metadata.
 func (m *Manager) List(ctx context.Context) (all []api.LinkStatus, err error) {
 	set := m.linkSets.at(m.cfg.Metadata.View())
 	reports := m.collectReports(ctx, set.view)
@@ -155,7 +154,7 @@ func (m *Manager) List(ctx context.Context) (all []api.LinkStatus, err error) {
 	return all, ctx.Err()
 }
 
-// collectReports asks the nodes that own links. The result has no entry for one that does not respond.
+// collectReports queries the nodes that own links. A node that does not respond has no entry in the result.
 func (m *Manager) collectReports(ctx context.Context, v *meta.View) map[mq.NodeID]map[meta.LinkID]api.LinkStatus {
 	owners := map[mq.NodeID]bool{}
 	for record := range v.Links() {

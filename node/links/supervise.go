@@ -10,8 +10,8 @@ import (
 	"warren/fsm/meta"
 )
 
-// supervisor keeps one task for each record that this node owns. It stops tasks by any View,
-// because stopping is always safe, and starts them only by current metadata.
+// supervisor keeps one task for each record that this node owns. It stops tasks based on any View, because
+// stopping is always safe, but starts them only based on current metadata.
 type supervisor struct {
 	*Manager
 	running map[meta.LinkID]*task
@@ -22,15 +22,16 @@ type supervisor struct {
 	set         *linkSet
 }
 
-// assignment is what the metadata ask of this node for one link. The link's task is replaced when it changes.
+// assignment is what the metadata requires of this node for one link. When it changes, the link's task is
+// replaced.
 type assignment struct {
 	epoch            uint64
-	removed          bool // the link is to be removed
+	removed          bool // the link was deleted and must be cleaned up
 	definition, user string
 	reconnectDelay   time.Duration
 }
 
-// task carries out an order until it is stopped.
+// task executes an assignment until it is stopped.
 type task struct {
 	assignment
 	ctx  context.Context
@@ -53,7 +54,7 @@ func (s *supervisor) step(ctx context.Context, set *linkSet) error {
 	defer cancel()
 	c, err := s.cfg.Metadata.Current(callCtx)
 	if err != nil {
-		if requestedAt.Sub(s.lease.renewed) < leaseDuration { // an election is no reason for a warning
+		if requestedAt.Sub(s.lease.renewed) < leaseDuration { // a brief election does not warrant a warning
 			return nil
 		}
 		return err
@@ -63,7 +64,8 @@ func (s *supervisor) step(ctx context.Context, set *linkSet) error {
 	return nil
 }
 
-// updateAssignments derives this node's orders from a set, and discards the status of links that have none.
+// updateAssignments derives this node's assignments from set, and discards the status of links that have
+// none.
 func (s *supervisor) updateAssignments(set *linkSet) {
 	self := s.cfg.Incarnation()
 	if _, live := set.view.IncarnationNode(self); !live {
@@ -91,7 +93,7 @@ func (s *linkSet) assignmentOf(record *meta.Link) assignment {
 	return assignment{epoch: record.Epoch, definition: l.Definition, user: l.User, reconnectDelay: l.ReconnectDelay}
 }
 
-// stopOutdated stops the tasks whose orders have changed, and forgets those that have stopped.
+// stopOutdated stops the tasks whose assignments have changed, and removes those that have stopped.
 func (s *supervisor) stopOutdated(serving bool) {
 	for id, t := range s.running {
 		if !serving || t.assignment != s.assignments[id] {
@@ -105,7 +107,7 @@ func (s *supervisor) stopOutdated(serving bool) {
 	}
 }
 
-// unstarted returns the links that have an order but no task, not even one that is stopping.
+// unstarted returns the links that have an assignment but no task, not even one that is stopping.
 func (s *supervisor) unstarted() (ids []meta.LinkID) {
 	for id := range s.assignments {
 		if s.running[id] == nil {
@@ -138,7 +140,7 @@ func (s *supervisor) startTasks(c meta.Current) {
 
 func (m *Manager) runTask(t *task, work func(context.Context)) {
 	work(t.ctx)
-	<-t.ctx.Done() // a link that has ended by itself must not start again
+	<-t.ctx.Done() // a link that ended on its own must not be restarted
 	close(t.done)
 	m.tasks.Add(-1)
 	select {

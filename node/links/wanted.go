@@ -9,23 +9,23 @@ import (
 	"warren/fsm/meta"
 )
 
-// After it has derived the links, a loop pauses pauseFactor times as long as that took.
+// After deriving the links, a loop pauses for pauseFactor times as long as that took.
 const (
 	pauseFactor = 20
 	pauseMin    = 20 * time.Millisecond
 	pauseMax    = time.Second
 )
 
-// linkSet is the links of one View. It never changes.
+// linkSet holds the links of one View. It is immutable.
 type linkSet struct {
 	view *meta.View
-	// links are the links that the View asks for.
+	// links are the links that the View defines.
 	links map[meta.LinkID]*bridge.Link
-	// former are the links that it no longer asks for, but that still have a record. They are the
-	// last definitions that this node has seen, which may be out of date. See formerOf.
+	// former are deleted links that still have a record. They are the last definitions that this node has
+	// seen, which may be out of date. See formerOf.
 	former      map[meta.LinkID]*bridge.Link
 	topological bool          // the links depend on queues, exchanges and bindings
-	pause       time.Duration // before the next change of the topology is looked at
+	pause       time.Duration // delay before the next topology change is processed
 }
 
 // linkSetCache caches the newest linkSet.
@@ -55,7 +55,7 @@ func (w *linkSetCache) at(v *meta.View) *linkSet {
 		w.last.fill(w.derive)
 	} else {
 		w.last.links, w.last.topological = old.links, old.topological
-		old = &linkSet{former: old.former} // no link has gone
+		old = &linkSet{former: old.former} // no link was deleted
 	}
 	w.last.addFormer(old.former)
 	w.last.addFormer(old.links)
@@ -78,8 +78,8 @@ func (s *linkSet) fill(derive func(*meta.View) []bridge.Link) {
 	s.pause = min(max(pauseMin, pauseFactor*time.Since(start)), pauseMax)
 }
 
-// formerOf returns the link that cleans up after a deleted one, or nil if it is unknown.
-// It prefers the link's record to this node's memory.
+// formerOf returns the link that cleans up after a deleted one, or nil if it is unknown. It prefers the
+// link's record to the definition cached on this node.
 func (s *linkSet) formerOf(id meta.LinkID) *bridge.Link {
 	if record := s.view.Link(id); record != nil && s.links[id] == nil {
 		if link := catalog.Former(record); link != nil {
@@ -89,7 +89,7 @@ func (s *linkSet) formerOf(id meta.LinkID) *bridge.Link {
 	return s.former[id]
 }
 
-// addFormer adds to former those of some earlier links that belong there.
+// addFormer adds to s.former the earlier links that were deleted but still have a record.
 func (s *linkSet) addFormer(earlier map[meta.LinkID]*bridge.Link) {
 	for id, l := range earlier {
 		if s.links[id] == nil && s.view.Link(id) != nil {
