@@ -79,21 +79,21 @@ func (c *Config) UsesOwnUsers() bool {
 }
 
 func (r *Reader) backendRows(c *Config) []Row {
-	steps, cache := r.step(setBoth), &c.CachedLogins
+	steps, cache := r.authStep(setBoth), &c.CachedLogins
 	for i, s := range c.AuthSteps() {
-		steps = steps.andStep(strconv.Itoa(i+1), s)
+		steps = steps.withStepLines(strconv.Itoa(i+1), s)
 	}
 	return slices.Concat([]Row{
 		{Key: "auth_mechanisms.N", Value: list(r, "auth_mechanisms", &c.Mechanisms, parseMechanism), Effect: ForNewConnections, Unset: "`PLAIN` and `AMQPLAIN`", Example: "EXTERNAL",
 			Text: "A SASL mechanism to offer: `PLAIN`, `AMQPLAIN` or `EXTERNAL`. `EXTERNAL` logs in with a client certificate, and is offered only over TLS. If it is the only mechanism, STOMP clients cannot use passwords either."},
 		{Key: "auth_backends.N", Value: steps, Unset: "only `internal`", Example: "http",
 			Text: "A backend that authenticates and authorizes users: `internal`, `ldap`, `http`, `oauth2` (also `oauth`) or `cache`. Backends are tried in numerical order until one accepts the login. RabbitMQ's module names, such as `rabbit_auth_backend_http`, also work."},
-		{Key: "auth_backends.N.authn", Value: r.step(setAuthn), Example: "http",
+		{Key: "auth_backends.N.authn", Value: r.authStep(setAuthn), Example: "http",
 			Text: "The backend that authenticates, if a different one authorizes."},
-		{Key: "auth_backends.N.authz", Value: r.step(setAuthz), Example: "http",
+		{Key: "auth_backends.N.authz", Value: r.authStep(setAuthz), Example: "http",
 			Text: "The backend that provides the tags and permissions of the users that `auth_backends.N.authn` accepts."},
 	}, printIf(cache.Backend != AuthStep{}, []Row{
-		{Key: "auth_cache.cached_backend", Value: cachedStep(&cache.Backend, setBoth).andStep("", cache.Backend.Complete()), Example: "http",
+		{Key: "auth_cache.cached_backend", Value: cachedStep(&cache.Backend, setBoth).withStepLines("", cache.Backend.Complete()), Example: "http",
 			Text: "The backend whose responses the `cache` backend stores. Each node stores up to 20,000 responses. Responses of `internal` are never cached."},
 		{Key: "auth_cache.cached_backend.authn", Value: cachedStep(&cache.Backend, setAuthn), Example: "http",
 			Text: "The cached backend for authentication only."},
@@ -129,18 +129,18 @@ func setAuthn(s *AuthStep, backend string) { s.Authn = backend }
 func setAuthz(s *AuthStep, backend string) { s.Authz = backend }
 func setBoth(s *AuthStep, backend string)  { *s = AuthStep{backend, backend} }
 
-// andStep prints a step: with one key if both of its backends are the same.
-func (v value) andStep(name string, s AuthStep) value {
+// withStepLines prints a step: with one key if both of its backends are the same.
+func (v value) withStepLines(name string, s AuthStep) value {
 	if s.Authn == s.Authz {
-		return v.and(name, s.Authn)
+		return v.withLine(name, s.Authn)
 	}
-	return v.and(name+".authn", s.Authn).and(name+".authz", s.Authz)
+	return v.withLine(name+".authn", s.Authn).withLine(name+".authz", s.Authz)
 }
 
-// step is for AuthBackends, which it sorts by the numbers in their keys. A later line may replace an
+// authStep is for AuthBackends, which it sorts by the numbers in their keys. A later line may replace an
 // unsupported backend, so only Check refuses one.
-func (r *Reader) step(assign func(*AuthStep, string)) value {
-	return named(nil, func(name, text string) error {
+func (r *Reader) authStep(assign func(*AuthStep, string)) value {
+	return namedSetter(nil, func(name, text string) error {
 		s := r.steps[name]
 		assign(&s, backendName(text))
 		r.steps[name] = s
@@ -150,7 +150,7 @@ func (r *Reader) step(assign func(*AuthStep, string)) value {
 			r.config.AuthBackends = append(r.config.AuthBackends, r.steps[name])
 		}
 		return nil
-	}).only(hasNoDot)
+	}).withNameFilter(hasNoDot)
 }
 
 // byNumber orders the names of a list's entries. Those that are not numbers come last.

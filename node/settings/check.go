@@ -77,17 +77,17 @@ func (r *Reader) checkTLSLists(use tlsUse) error {
 		return fmt.Errorf("%sciphers: no listed cipher is supported: add one such as ECDHE-RSA-AES256-GCM-SHA384, or remove the list", use.prefix)
 	}
 	allows := func(version uint16) bool { return len(*use.versions) == 0 || slices.Contains(*use.versions, version) }
-	of13 := []uint16{tls.TLS_AES_128_GCM_SHA256, tls.TLS_AES_256_GCM_SHA384, tls.TLS_CHACHA20_POLY1305_SHA256}
-	missing := slices.DeleteFunc(slices.Clone(of13), func(c uint16) bool { return slices.Contains(use.ciphers, c) })
-	if !allows(tls.VersionTLS13) || len(missing) == 0 || len(missing) == len(of13) {
+	tls13Ciphers := []uint16{tls.TLS_AES_128_GCM_SHA256, tls.TLS_AES_256_GCM_SHA384, tls.TLS_CHACHA20_POLY1305_SHA256}
+	missing := slices.DeleteFunc(slices.Clone(tls13Ciphers), func(c uint16) bool { return slices.Contains(use.ciphers, c) })
+	if !allows(tls.VersionTLS13) || len(missing) == 0 || len(missing) == len(tls13Ciphers) {
 		return nil
 	}
-	why := use.prefix + "ciphers: TLS 1.3 ciphers cannot be disabled individually, and the list omits " + tls.CipherSuiteName(missing[0])
-	if !allows(tls.VersionTLS12) || !slices.ContainsFunc(use.ciphers, func(c uint16) bool { return !slices.Contains(of13, c) }) {
-		return errors.New(why + ": add it, or allow tlsv1.2 and a cipher for it")
+	msg := use.prefix + "ciphers: TLS 1.3 ciphers cannot be disabled individually, and the list omits " + tls.CipherSuiteName(missing[0])
+	if !allows(tls.VersionTLS12) || !slices.ContainsFunc(use.ciphers, func(c uint16) bool { return !slices.Contains(tls13Ciphers, c) }) {
+		return errors.New(msg + ": add it, or allow tlsv1.2 and a cipher for it")
 	}
 	*use.versions = []uint16{tls.VersionTLS12}
-	r.advise(why + ", so only TLS 1.2 is enabled")
+	r.addAdvice(msg + ", so only TLS 1.2 is enabled")
 	return nil
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 func clientRows(c *Config) []Row {
-	socketBuffer := word("infinity 0", 0, parseLimit)
+	socketBuffer := withKeywords("infinity 0", 0, parseLimit)
 	return []Row{
 		{Key: "frame_max", Env: "WARREN_FRAME_MAX", Value: number(&c.FrameMax, clamp(zeroMeans(frameBytesMax, parseBytes), frameBytesMin, frameBytesMax)), Effect: ForNewConnections, Default: "131072", Example: "65536",
 			Text: "The largest AMQP frame in bytes, from 8 KiB to 16 MiB. 0 means 16 MiB."},
@@ -20,7 +20,7 @@ func clientRows(c *Config) []Row {
 			Text: "The heartbeat timeout in seconds that the node proposes to clients. 0 proposes no heartbeats."},
 		{Key: "max_message_size", Env: "WARREN_MAX_MESSAGE_SIZE", Value: number(&c.MaxMessageBytes, clamp(parsePositive, 1, messageBytesMax)), Effect: ForNewConnections, Default: "16777216", Example: "134217728",
 			Text: "The largest message body in bytes. The upper limit is 134217728 (128 MiB)."},
-		{Key: "consumer_timeout", Env: "WARREN_CONSUMER_TIMEOUT", Value: number(&c.ConsumerTimeoutMs, word("undefined infinity false", 0, parseNatural)), Effect: OnReload, Default: "0", Example: "1800000",
+		{Key: "consumer_timeout", Env: "WARREN_CONSUMER_TIMEOUT", Value: number(&c.ConsumerTimeoutMs, withKeywords("undefined infinity false", 0, parseNatural)), Effect: OnReload, Default: "0", Example: "1800000",
 			Text: "The time in milliseconds that a consumer has to acknowledge a delivery, unless the consumer or its queue sets a timeout. 0 means no limit."},
 		{Key: "connection_max", Aliases: "max_connections", Env: "WARREN_CONNECTION_MAX", Value: limit(&c.ConnectionMax), Effect: OnReload, Default: "infinity", Example: "10000",
 			Text: "The maximum number of AMQP connections to this node."},
@@ -79,5 +79,5 @@ func stampMode(p *stamp.Mode) value {
 			return stamp.Overwrite, err
 		}
 		return stamp.Keep, err
-	}).as(strconv.FormatBool(*p == stamp.Overwrite)).ifSet()
+	}).printAs(strconv.FormatBool(*p == stamp.Overwrite)).ifSet()
 }

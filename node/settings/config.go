@@ -210,8 +210,8 @@ func Default() Config {
 const (
 	bodyMemoryFloor  = 1 << 20
 	unknownWatermark = 2 << 30 // sizes the memory budget if the amount of memory is unknown
-	// bodyMemoryCeilingShare is above the memory alarm's usual threshold, and below the process's limit.
-	bodyMemoryCeilingShare = 0.75
+	// bodyMemoryCeilingFraction is above the memory alarm's usual threshold, and below the process's limit.
+	bodyMemoryCeilingFraction = 0.75
 )
 
 // GroupCount returns Groups, or its computed default.
@@ -234,7 +234,7 @@ func (c *Config) TotalMemory() uint64 {
 // BodyMemoryCeiling returns the memory that bodies may take while none can be written to disk. With 0,
 // the pager allows a little more than BodyMemory.
 func (c *Config) BodyMemoryCeiling() int64 {
-	return int64(bodyMemoryCeilingShare * float64(c.TotalMemory()))
+	return int64(bodyMemoryCeilingFraction * float64(c.TotalMemory()))
 }
 
 // BodyMemory returns BodyMemoryBytes, or its default at the configured memory high watermark.

@@ -17,10 +17,10 @@ import (
 func (r *Reader) httpRows(c *Config) []Row {
 	return slices.Concat(restrictionRows(&c.Restrictions), lenient(slices.Concat(
 		r.servingRows(&c.HTTP),
-		under("management.tcp.", portRows(&c.HTTP.Management)),
-		under("management.ssl.", c.managementTLS().opens(portRows(&c.HTTP.ManagementTLS))),
-		under("prometheus.tcp.", portRows(&c.HTTP.Metrics)),
-		under("prometheus.ssl.", c.metricsTLS().opens(portRows(&c.HTTP.MetricsTLS))),
+		withPrefix("management.tcp.", portRows(&c.HTTP.Management)),
+		withPrefix("management.ssl.", c.managementTLS().enabledBy(portRows(&c.HTTP.ManagementTLS))),
+		withPrefix("prometheus.tcp.", portRows(&c.HTTP.Metrics)),
+		withPrefix("prometheus.ssl.", c.metricsTLS().enabledBy(portRows(&c.HTTP.MetricsTLS))),
 	)))
 }
 
@@ -66,7 +66,7 @@ func (r *Reader) servingRows(o *listener.HTTPOptions) []Row {
 			Text: "A path under which the web UI, the HTTP API, `/healthz` and `/readyz` are also served. Unlike in RabbitMQ, they remain available at the root."},
 		{Key: "prometheus.path", Value: parsed(&o.MetricsPath, parsePath).ifSet(), Example: "/prometheus",
 			Text: "An additional path for `/metrics` on the metrics ports."},
-		{Key: "management.cors.allow_origins", Value: none(&o.Origins, "; add an origin with "+origins+".1").then(func() { delete(r.lists, origins) }), Example: "none",
+		{Key: "management.cors.allow_origins", Value: none(&o.Origins, "; add an origin with "+origins+".1").afterSet(func() { delete(r.lists, origins) }), Example: "none",
 			Text: "The only value is `none`, which clears the list of origins."},
 		{Key: "management.cors.allow_origins.N", Value: list(r, origins, &o.Origins, parseOrigin), Example: "https://app.example.com",
 			Text: "An origin whose web pages may call the HTTP API. `*` allows every origin, so any site that an operator visits can try passwords."},
@@ -74,7 +74,7 @@ func (r *Reader) servingRows(o *listener.HTTPOptions) []Row {
 			Text: "How long a browser may cache the response to a preflight request, in seconds."},
 		{Key: "management.http.max_body_size", Value: count(&o.BodyBytesMax).ifSet(), Unset: "10 MB", Example: "20000000",
 			Text: "The largest request body of the HTTP API, in bytes."},
-		{Key: "management.listener.server.OPTION", Value: named(nil, keepForLoader).only(IsPortOption),
+		{Key: "management.listener.server.OPTION", Value: namedSetter(nil, keepForLoader).withNameFilter(IsPortOption),
 			Text: "The legacy form of the limits and timeouts under `management.tcp`."},
 	}
 }
@@ -117,8 +117,8 @@ func sessionTimeout(p *time.Duration) value {
 		if err == nil && minutes == 0 {
 			err = warning("= 0 is ignored: sessions expire as they do by default")
 		}
-		return time.Duration(min(minutes, int64(forever.Minutes()))) * time.Minute, err
-	}).as(strconv.Itoa(int(p.Minutes())))
+		return time.Duration(min(minutes, int64(durationMax.Minutes()))) * time.Minute, err
+	}).printAs(strconv.Itoa(int(p.Minutes())))
 }
 
 func count(p *int) value { return number(p, parseCount) }
@@ -149,6 +149,6 @@ func parseOrigin(v string) (string, error) {
 	if err != nil || u.Scheme == "" || u.Host == "" || u.Path != "" && u.Path != "/" || strings.Contains(u.Host, "*") {
 		return "", fmt.Errorf("%q must be * or an origin, such as https://app.example.com", v)
 	}
-	usual := map[string]string{"http": ":80", "https": ":443"}[u.Scheme]
-	return u.Scheme + "://" + strings.TrimSuffix(u.Host, usual), nil
+	defaultPort := map[string]string{"http": ":80", "https": ":443"}[u.Scheme]
+	return u.Scheme + "://" + strings.TrimSuffix(u.Host, defaultPort), nil
 }

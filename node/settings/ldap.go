@@ -25,7 +25,7 @@ func (r *Reader) ldapRows(l *LDAPLogins) []Row {
 			Text: "How long an idle connection stays open, in milliseconds."},
 		{Key: "auth_ldap.connection_pool_size", Value: number(&l.PoolSize, parsePositive), Default: "64", Example: "16",
 			Text: "The size of the connection pool."},
-		{Key: "auth_ldap.user_dn_pattern", Value: textOr("none", &l.UserDN).as(l.UserDN), Default: "${username}", Example: "uid=${username},ou=People,dc=example,dc=com",
+		{Key: "auth_ldap.user_dn_pattern", Value: textOr("none", &l.UserDN).printAs(l.UserDN), Default: "${username}", Example: "uid=${username},ou=People,dc=example,dc=com",
 			Text: "The pattern that turns a user name into a distinguished name (DN)."},
 		{Key: "auth_ldap.user_bind_pattern", Value: textOr("none", &l.UserBind), Example: "${username}@example.com",
 			Text: "The pattern of the name to bind with, if it differs from the DN."},
@@ -61,16 +61,16 @@ func bindRows(key string, b *ldap.Bind, purpose string) []Row {
 	})
 	withHint.lines = choice(&b.Anonymous, "as_user anon", false, true).lines
 	return []Row{
-		{Key: key, Value: withHint.when(b.DN == ""), Default: "as_user", Example: "anon", Text: purpose},
+		{Key: key, Value: withHint.printWhen(b.DN == ""), Default: "as_user", Example: "anon", Text: purpose},
 		{Key: key + ".user_dn", Value: textOr("none", &b.DN).ifSet(), Example: "cn=warren,dc=example,dc=com",
 			Text: "The DN of a service account that is used instead of `" + key + "`."},
-		{Key: key + ".password", Value: textOr("none", &b.Password).secret().when(b.DN != ""), Example: "s3cret",
+		{Key: key + ".password", Value: textOr("none", &b.Password).secret().printWhen(b.DN != ""), Example: "s3cret",
 			Text: "The password of the service account in `" + key + ".user_dn`."},
 	}
 }
 
 func query[T fmt.Stringer](p *T, parse func(string) (T, error)) value {
-	return parsed(p, parse).when((*p).String() != "")
+	return parsed(p, parse).printWhen((*p).String() != "")
 }
 
 // parseFinite reads a timeout. It ignores infinity, because a node never waits indefinitely.

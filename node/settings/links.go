@@ -11,7 +11,7 @@ func linkRows(r *dial.Rules) []Row {
 		}
 		return v
 	}
-	return under("links.", []Row{
+	return withPrefix("links.", []Row{
 		{Key: "allowed_hosts", Value: hosts(&r.AllowedHosts), Effect: ForNewConnections, Unset: "all hosts", Example: "*.mq.example.com,10.0.0.0/8:5671",
 			Text: "The hosts that links may connect to, separated by commas, or `none`. Each is a name, `*.DOMAIN`, an IP address or a network, with an optional `:PORT`."},
 		{Key: "files_dir", Value: text(&r.FilesDir).ifSet(), Effect: ForNewConnections, Example: "/etc/warren/links",

@@ -48,13 +48,13 @@ func logOptionRows(o *logging.Options) []Row {
 			Text: "The log file's format: `plaintext` or `json`."},
 		{Key: "log.file.level", Value: optional(&o.FileLevel, level), Effect: OnReload, Unset: "the console's level", Example: "warning",
 			Text: "The log level of the log file."},
-		{Key: "log.file.rotation.size", Value: integer(&o.Rotation.Bytes, 63).when(rotates), Effect: OnReload, Example: "10485760",
+		{Key: "log.file.rotation.size", Value: integer(&o.Rotation.Bytes, 63).printWhen(rotates), Effect: OnReload, Example: "10485760",
 			Text: "Rotates the log file at this size in bytes. A file that is also the audit log is never rotated."},
 		{Key: "log.file.rotation.date", Value: parsed(&o.Rotation.Schedule, parseSchedule).ifSet(), Effect: OnReload, Example: "$D0",
 			Text: "Rotates the log file on a schedule. `$D0` is daily at 0:00, `$H30` hourly at minute 30, and `$W0D23` on Sundays at 23:00. `$M1D0` and `$MLD0` are the first and the last day of each month."},
-		{Key: "log.file.rotation.count", Value: integer(&o.Rotation.Count, 31).when(rotates), Effect: OnReload, Default: "0", Example: "5",
+		{Key: "log.file.rotation.count", Value: integer(&o.Rotation.Count, 31).printWhen(rotates), Effect: OnReload, Default: "0", Example: "5",
 			Text: "The number of rotated files to keep, named `FILE.0`, `FILE.1` and so on. With 0, a rotation deletes the log, as in RabbitMQ."},
-		{Key: "log.file.rotation.compress", Value: boolean(&o.Rotation.Compress).when(rotates), Effect: OnReload, Default: "false", Example: "true",
+		{Key: "log.file.rotation.compress", Value: boolean(&o.Rotation.Compress).printWhen(rotates), Effect: OnReload, Default: "false", Example: "true",
 			Text: "Compresses rotated files."},
 		{Key: "log.default.level", Value: inMap(&o.Categories, logging.Default, level), Effect: OnReload, Example: "warning",
 			Text: "The log level of the records whose category has no level of its own."},
@@ -83,5 +83,5 @@ func level(p *slog.Level) value {
 			return levels[at], nil
 		}
 		return 0, fmt.Errorf("%q must be debug, info, warning, error or none", v)
-	}).as(names[current][0])
+	}).printAs(names[current][0])
 }

@@ -73,7 +73,7 @@ func clusterRows(c *Config) []Row {
 			Text: "The cluster name that clients and metrics show. It applies until an operator runs `warren ctl set_cluster_name`. Over AMQP, the cluster's ID is appended to the default."},
 		{Key: "cluster_tags.NAME", Value: labels(c, "cluster_tags."), Effect: OnReload, Example: "eu-west-1",
 			Text: "A label of the cluster in `/api/overview`. Labels are not replicated, so set them on all nodes."},
-		{Key: "cluster.listen", Value: address(&c.ClusterListen).as(c.ClusterListen), Default: ":25672", Example: "10.0.0.1:25672",
+		{Key: "cluster.listen", Value: address(&c.ClusterListen).printAs(c.ClusterListen), Default: ":25672", Example: "10.0.0.1:25672",
 			Env: "WARREN_CLUSTER_LISTEN", Flag: "cluster-listen", Help: "`address` for traffic between nodes, TCP and UDP",
 			Text: "The address of the cluster port, which carries all traffic between nodes over TCP and UDP."},
 		{Key: "distribution.listener.interface", Value: checked(parseIP), Unset: "all interfaces", Example: "10.0.0.1",
@@ -85,7 +85,7 @@ func clusterRows(c *Config) []Row {
 			Text: "With `auto`, a new node replaces a member of the same name that has been down for 30 seconds. With `manual`, an operator runs `warren ctl forget_cluster_node`."},
 		{Key: "cluster.move_replicas_after", Env: "WARREN_MOVE_REPLICAS_AFTER", Value: duration(&c.MoveReplicasAfter), Effect: OnReload, Default: "10m", Example: "1h",
 			Text: "How long a node must be down before its replicas move to other nodes. The metadata leader's value applies, so set it on all nodes."},
-		{Key: "raft.log_thread", Value: boolean(&c.LogThread).when(!c.LogThread), Unset: "enabled", Example: "false",
+		{Key: "raft.log_thread", Value: boolean(&c.LogThread).printWhen(!c.LogThread), Unset: "enabled", Example: "false",
 			Text: "On Linux, writes the Raft log from a dedicated thread, which saves CPU time. Durability is the same either way."},
 		{Key: "raft.log_store", Value: text(&c.LogStore), Default: "wal", Example: "boltdb",
 			Env: "WARREN_RAFT_LOG_STORE", Flag: "raft-log-store", Help: "storage `type` of the Raft logs: wal (one log per node) or boltdb (one file per Raft group) (default wal)",
@@ -118,7 +118,7 @@ func (r *Reader) formationRows(c *Config) []Row {
 }
 
 func secretRows(c *Config) []Row {
-	secret := parsed(&c.Secret, func(v string) ([]byte, error) { return []byte(v), nil }).as(string(c.Secret)).secret().when(len(c.Secret) > 0)
+	secret := parsed(&c.Secret, func(v string) ([]byte, error) { return []byte(v), nil }).printAs(string(c.Secret)).secret().printWhen(len(c.Secret) > 0)
 	return []Row{
 		{Key: "cluster.secret", Env: "WARREN_SECRET", Value: secret, Unset: "the Erlang cookie, if a variable sets one", Example: "9f8c1d7e5b3a2c4d6e8f0a1b",
 			Text: "The [cluster secret](../security/cluster-secret.md), at least 16 bytes and the same on all nodes. It encrypts and authenticates the traffic between nodes."},
@@ -135,18 +135,18 @@ func secretRows(c *Config) []Row {
 }
 
 func memoryRows(c *Config) []Row {
-	fraction := parsed(&c.MemoryHighWatermark, clamp(ParseFloat, 0, 1)).then(func() { c.MemoryHighWatermarkBytes = 0 })
+	fraction := parsed(&c.MemoryHighWatermark, clamp(ParseFloat, 0, 1)).afterSet(func() { c.MemoryHighWatermarkBytes = 0 })
 	diskIsRelative := c.DiskFreeLimitBytes == 0 && c.DiskFreeLimitMemory > 0
 	return []Row{
-		{Key: "vm_memory_high_watermark.relative", Env: "WARREN_VM_MEMORY_HIGH_WATERMARK", Value: fraction.when(c.MemoryHighWatermarkBytes == 0), Effect: OnReload, Default: "0.6", Example: "0.4",
+		{Key: "vm_memory_high_watermark.relative", Env: "WARREN_VM_MEMORY_HIGH_WATERMARK", Value: fraction.printWhen(c.MemoryHighWatermarkBytes == 0), Effect: OnReload, Default: "0.6", Example: "0.4",
 			Text: "The memory alarm's threshold, as a fraction of the memory of the machine or container. Publishers are blocked while the node uses more."},
 		{Key: "vm_memory_high_watermark.absolute", Value: size(&c.MemoryHighWatermarkBytes).ifSet(), Effect: OnReload, Example: "2GiB",
 			Text: "The memory alarm's threshold as a size. It takes precedence over the relative threshold."},
 		{Key: "total_memory_available_override_value", Value: size(&c.TotalMemoryBytes), Example: "4GiB",
 			Text: "A size that replaces the detected amount of memory, if it is smaller."},
-		{Key: "disk_free_limit.absolute", Env: "WARREN_DISK_FREE_LIMIT", Value: parsed(&c.DiskFreeLimitBytes, parseDiskLimit).when(!diskIsRelative), Effect: OnReload, Unset: "2 GiB or 5% of the disk, whichever is smaller", Example: "5GB",
+		{Key: "disk_free_limit.absolute", Env: "WARREN_DISK_FREE_LIMIT", Value: parsed(&c.DiskFreeLimitBytes, parseDiskLimit).printWhen(!diskIsRelative), Effect: OnReload, Unset: "2 GiB or 5% of the disk, whichever is smaller", Example: "5GB",
 			Text: "The disk alarm's threshold. Publishers are blocked while the data directory's disk has less free space. It takes precedence over the relative threshold, and 0 means one byte."},
-		{Key: "disk_free_limit.relative", Value: parsed(&c.DiskFreeLimitMemory, clamp(parseMultiple, 0.0001, 1000)).when(diskIsRelative), Effect: OnReload, Example: "1.5",
+		{Key: "disk_free_limit.relative", Value: parsed(&c.DiskFreeLimitMemory, clamp(parseMultiple, 0.0001, 1000)).printWhen(diskIsRelative), Effect: OnReload, Example: "1.5",
 			Text: "The disk alarm's threshold, as a multiple of the memory size."},
 		{Key: "disk_ballast", Value: size(&c.BallastBytes), Unset: "up to 352 MiB or 2% of the disk", Example: "128MiB",
 			Env: "WARREN_DISK_BALLAST", Flag: "disk-ballast", Help: "maximum `size` of the reserved disk space, which the node frees when the disk is almost full (default 2% of the disk, at most 352MiB)",
@@ -182,7 +182,7 @@ func label(c *Config, key string) value {
 	})
 	for _, s := range c.Labels {
 		if name, ok := strings.CutPrefix(s.Key, key); ok {
-			v = v.and(name, s.Value)
+			v = v.withLine(name, s.Value)
 		}
 	}
 	return v
@@ -190,7 +190,7 @@ func label(c *Config, key string) value {
 
 // labels is for the labels whose keys have a prefix.
 func labels(c *Config, prefix string) value {
-	v := named(&c.Labels, func(name, text string) error { return label(c, prefix+name).set(nil, text) }).only(hasNoDot)
+	v := namedSetter(&c.Labels, func(name, text string) error { return label(c, prefix+name).set(nil, text) }).withNameFilter(hasNoDot)
 	v.lines = label(c, prefix).lines
 	return v
 }
@@ -211,9 +211,9 @@ func previousSecret(c *Config) value {
 		return nil
 	})
 	if c.PreviouslyNone {
-		return v.as("none")
+		return v.printAs("none")
 	}
-	return v.as(string(c.PreviousSecret)).secret().when(len(c.PreviousSecret) > 0)
+	return v.printAs(string(c.PreviousSecret)).secret().printWhen(len(c.PreviousSecret) > 0)
 }
 
 // fromFile takes the path of a file that contains the text for another value.

@@ -42,8 +42,8 @@ func (r *Reader) oauthRows(o *oauth.Options) []Row {
 		},
 	}
 	return slices.Concat(
-		under(oauthPrefix, firstElement(&o.Servers, create, r.firstServerRows)), servers.under(oauthPrefix+"resource_servers.NAME."),
-		under(oauthPrefix, firstElement(&o.Providers, create, r.providerRows)), providers.under(oauthPrefix+"oauth_providers.NAME."),
+		withPrefix(oauthPrefix, firstElement(&o.Servers, create, r.firstServerRows)), servers.rowsWithPrefix(oauthPrefix+"resource_servers.NAME."),
+		withPrefix(oauthPrefix, firstElement(&o.Providers, create, r.providerRows)), providers.rowsWithPrefix(oauthPrefix+"oauth_providers.NAME."),
 		printIf(o.SignIn.Enabled, signInRows(&o.SignIn)))
 }
 
@@ -81,7 +81,7 @@ func (r *Reader) namedServerRows(s *oauth.Server) []Row {
 func (r *Reader) serverRows(s *oauth.Server) []Row {
 	aliases := r.aliasPart(s, "alias")
 	for i, name := range slices.Sorted(maps.Keys(s.Aliases)) {
-		aliases = aliases.and(strconv.Itoa(i+1)+".alias", name).and(strconv.Itoa(i+1)+".scope", strings.Join(s.Aliases[name], " "))
+		aliases = aliases.withLine(strconv.Itoa(i+1)+".alias", name).withLine(strconv.Itoa(i+1)+".scope", strings.Join(s.Aliases[name], " "))
 	}
 	return []Row{
 		{Key: "resource_server_type", Value: text(&s.Type).ifSet(), Example: "rabbitmq",
@@ -162,7 +162,7 @@ func signInRows(s *oauth.SignInOptions) []Row {
 
 // aliasPart records the name or the scopes of a numbered alias, and adds the alias when it has both.
 func (r *Reader) aliasPart(s *oauth.Server, part string) value {
-	return named(nil, func(number, text string) error {
+	return namedSetter(nil, func(number, text string) error {
 		key := oauthPrefix + s.ID + ".scope_aliases." + number
 		r.put(key+"."+part, "", text)
 		name, granted := r.List(key+".alias"), r.List(key+".scope")
@@ -180,7 +180,7 @@ func scopes(p *[]string) value {
 // parameters is for a URL's query, with one value for each name.
 func parameters(query *url.Values) value {
 	return byName(query, func(p *[]string) value {
-		return parsed(p, func(v string) ([]string, error) { return []string{v}, nil }).as(strings.Join(*p, ""))
+		return parsed(p, func(v string) ([]string, error) { return []string{v}, nil }).printAs(strings.Join(*p, ""))
 	})
 }
 
@@ -189,7 +189,7 @@ func (r *Reader) parseAlgorithm(v string) (string, error) {
 	case oauth.KnowsAlgorithm(v):
 		return v, nil
 	case strings.HasPrefix(v, "HS"):
-		r.advise(oauthPrefix + "algorithms: tokens signed with " + v + " are refused, because the secret that verifies them can also forge them")
+		r.addAdvice(oauthPrefix + "algorithms: tokens signed with " + v + " are refused, because the secret that verifies them can also forge them")
 		return "", errSkipped
 	}
 	return "", errors.New(v + " is not a known signature algorithm: use one such as RS256 or ES256")

@@ -12,8 +12,8 @@ import (
 	"warren/management/api"
 )
 
-// word extends a parser by some words, separated by spaces, that stand for one value.
-func word[T any](words string, value T, parse func(string) (T, error)) func(string) (T, error) {
+// withKeywords extends a parser by some words, separated by spaces, that stand for one value.
+func withKeywords[T any](words string, value T, parse func(string) (T, error)) func(string) (T, error) {
 	return func(v string) (T, error) {
 		if slices.Contains(strings.Fields(words), v) {
 			return value, nil
@@ -34,12 +34,12 @@ func zeroMeans(other int64, parse func(string) (int64, error)) func(string) (int
 }
 
 // clamp makes a parser move a number into a range, with a warning.
-func clamp[N int64 | float64](parse func(string) (N, error), least, most N) func(string) (N, error) {
+func clamp[N int64 | float64](parse func(string) (N, error), lo, hi N) func(string) (N, error) {
 	return func(v string) (N, error) {
 		n, err := parse(v)
-		within := min(max(n, least), most)
+		within := min(max(n, lo), hi)
 		if err == nil && within != n {
-			err = warning(fmt.Sprintf("is set to %v instead of %v: the supported range is %v to %v", within, n, least, most))
+			err = warning(fmt.Sprintf("is set to %v instead of %v: the supported range is %v to %v", within, n, lo, hi))
 		}
 		return within, err
 	}

@@ -46,27 +46,27 @@ func (c *Config) Places() (all []listener.Place) {
 
 func (c *Config) addressErrors() (errs []error) {
 	taken := make(map[string]string)
-	check := func(what, address string) {
+	check := func(name, address string) {
 		if err := checkAddress(address, false); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", what, err))
+			errs = append(errs, fmt.Errorf("%s: %w", name, err))
 			return
 		}
 		if other, ok := taken[address]; ok && !strings.HasSuffix(address, ":0") {
-			errs = append(errs, fmt.Errorf("%s: %s is also the %s", what, address, other))
+			errs = append(errs, fmt.Errorf("%s: %s is also the %s", name, address, other))
 		}
-		taken[address] = what
+		taken[address] = name
 	}
 	check("cluster listen address", c.ClusterListen)
 	clients := false
 	for _, p := range c.Places() {
-		what := string(p.Use) + " listen address"
+		name := string(p.Use) + " listen address"
 		if p.TLS != nil {
-			what += " for TLS"
+			name += " for TLS"
 			if err := p.TLS.Validate(); err != nil {
 				errs = append(errs, fmt.Errorf("TLS on %s: %w", p.Address, err))
 			}
 		}
-		check(what, p.Address)
+		check(name, p.Address)
 		clients = clients || p.Use.ForClients()
 	}
 	if !clients {

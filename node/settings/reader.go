@@ -44,10 +44,10 @@ func (w warning) Error() string { return string(w) }
 func (r *Reader) Set(key, text string) error {
 	for i := range r.Rows {
 		row := &r.Rows[i]
-		names, ok := match(row.Key, key, row.Value.accepts)
+		names, ok := matchKey(row.Key, key, row.Value.accepts)
 		for alias := range strings.FieldsSeq(row.Aliases) {
 			if !ok {
-				names, ok = match(alias, key, row.Value.accepts)
+				names, ok = matchKey(alias, key, row.Value.accepts)
 			}
 		}
 		if !ok {
@@ -56,26 +56,26 @@ func (r *Reader) Set(key, text string) error {
 		if row.before != nil {
 			row.before()
 		}
-		return r.report(row, key, row.Value.set(names, text))
+		return r.handleResult(row, key, row.Value.set(names, text))
 	}
 	return ErrUnknownKey
 }
 
 // SetRow applies the value of a row's variable or flag.
 func (r *Reader) SetRow(row *Row, text string) error {
-	return r.report(row, row.Key, row.Value.set(nil, text))
+	return r.handleResult(row, row.Key, row.Value.set(nil, text))
 }
 
-// report records the results that do not stop a node from starting, and returns any other.
-func (r *Reader) report(row *Row, key string, err error) error {
+// handleResult records the results that do not stop a node from starting, and returns any other.
+func (r *Reader) handleResult(row *Row, key string, err error) error {
 	var adjusted warning
 	switch {
 	case errors.Is(err, errIgnored):
 		r.config.Ignore(key)
 	case errors.As(err, &adjusted):
-		r.advise(row.Key + " " + string(adjusted))
+		r.addAdvice(row.Key + " " + string(adjusted))
 	case err != nil && row.Lenient:
-		r.advise(fmt.Sprintf("%s is ignored: %v", key, err))
+		r.addAdvice(fmt.Sprintf("%s is ignored: %v", key, err))
 	default:
 		return err
 	}
@@ -89,22 +89,22 @@ func (c *Config) Ignore(key string) {
 	}
 }
 
-// advise adds a warning, once.
-func (r *Reader) advise(text string) {
+// addAdvice adds a warning, once.
+func (r *Reader) addAdvice(text string) {
 	if !slices.Contains(r.config.Advice, text) {
 		r.config.Advice = append(r.config.Advice, text)
 	}
 }
 
-// match returns the names that a key has in place of a pattern's placeholders.
-func match(pattern, key string, accepts []func(string) bool) (names []string, ok bool) {
+// matchKey returns the names that a key has in place of a pattern's placeholders.
+func matchKey(pattern, key string, accepts []func(string) bool) (names []string, ok bool) {
 	before, after, found := cutPlaceholder(pattern)
 	rest, ok := strings.CutPrefix(key, before)
 	if !ok || !found {
 		return nil, ok && rest == ""
 	}
 	for end := 1; end <= len(rest); end++ {
-		if more, ok := match(after, rest[end:], accepts[1:]); ok && accepts[0](rest[:end]) {
+		if more, ok := matchKey(after, rest[end:], accepts[1:]); ok && accepts[0](rest[:end]) {
 			return append([]string{rest[:end]}, more...), true
 		}
 	}

@@ -39,7 +39,7 @@ func (r *Reader) stompRows(c *Config) []Row {
 			Text: "The port or address for STOMP without TLS, or `none`. Separate several addresses with commas."},
 		{Key: "stomp.listeners.ssl", Value: none(&s.TLSListen, "; set an address with stomp.listeners.ssl.default"), Example: "none",
 			Text: "The only value is `none`, which disables STOMP over TLS."},
-		{Key: "stomp.listeners.ssl.NAME", Value: r.addresses("stomp.listeners.ssl", &s.TLSListen).and("default", s.TLSListen).ifSet(), Example: "61614",
+		{Key: "stomp.listeners.ssl.NAME", Value: r.addresses("stomp.listeners.ssl", &s.TLSListen).withLine("default", s.TLSListen).ifSet(), Example: "61614",
 			Text: "A port or address for STOMP over TLS, which uses `ssl_options`. There can be any number of them."},
 		{Key: "stomp.proxy_protocol", Value: boolean(&s.ProxyProtocol), Default: "false", Example: "true",
 			Text: "Like `proxy_protocol`, for the ports under `stomp.listeners`."},
@@ -98,16 +98,16 @@ func (r *Reader) webSocketOptionRows(prefix string, w *WebSocket, port string) [
 			w.AllowOrigins = nil
 		}
 	}
-	return under(prefix, []Row{
+	return withPrefix(prefix, []Row{
 		{Key: "tcp.ip", Value: hostOf(&w.Listen, port), Unset: "all interfaces", Example: "127.0.0.1",
 			Text: "Sets only the IP address of `tcp.listen`. The port is then 15674 for STOMP and 15678 for AMQP, unless it is set."},
 		{Key: "ssl.port", Value: portOf(&w.TLS.Listen), Example: "8443",
 			Text: "Sets only the port of `ssl.listen`. If only `ssl.ip` is set, the port is 15673 for STOMP and 15677 for AMQP."},
 		{Key: "ws_path", Value: parsed(&w.Path, parseWebSocketPath), Default: websocket.DefaultPath, Example: "/messages",
 			Text: "The URL path of the WebSocket endpoint."},
-		{Key: "allow_origins", Value: none(&w.AllowOrigins, "; add an origin with "+origins+".1").then(func() { delete(r.lists, origins) }), Example: "none",
+		{Key: "allow_origins", Value: none(&w.AllowOrigins, "; add an origin with "+origins+".1").afterSet(func() { delete(r.lists, origins) }), Example: "none",
 			Text: "The only value is `none`, which clears the list, and so allows all origins."},
-		{Key: "allow_origins.N", Value: list(r, origins, &w.AllowOrigins, word("null", "null", parseOrigin)).then(allowAllForStar), Unset: "all origins", Example: "https://app.example.com",
+		{Key: "allow_origins.N", Value: list(r, origins, &w.AllowOrigins, withKeywords("null", "null", parseOrigin)).afterSet(allowAllForStar), Unset: "all origins", Example: "https://app.example.com",
 			Text: "An origin whose web pages may connect, or `*` for all. A request without an `Origin` header does not come from a browser, and is always accepted."},
 		{Key: "max_connections", Value: limit(&w.ConnectionMax), Default: "infinity", Example: "1000",
 			Text: "The most connections on each WebSocket port of this protocol. Further requests get the HTTP status 503."},

@@ -27,7 +27,7 @@ func (r *Reader) streamRows(c *Config) []Row {
 			Text: "The port or address for the stream protocol without TLS, or `none`. Separate several addresses with commas."},
 		{Key: "stream.listeners.ssl", Value: none(&s.TLSListen, "; set an address with stream.listeners.ssl.default"), Example: "none",
 			Text: "The only value is `none`, which disables the stream protocol over TLS."},
-		{Key: "stream.listeners.ssl.NAME", Value: r.addresses("stream.listeners.ssl", &s.TLSListen).and("default", s.TLSListen).ifSet(), Example: "5551",
+		{Key: "stream.listeners.ssl.NAME", Value: r.addresses("stream.listeners.ssl", &s.TLSListen).withLine("default", s.TLSListen).ifSet(), Example: "5551",
 			Text: "A port or address for the stream protocol over TLS, which uses `ssl_options`. There can be any number of them."},
 		{Key: "stream.proxy_protocol", Value: boolean(&s.ProxyProtocol), Default: "false", Example: "true",
 			Text: "Like `proxy_protocol`, for the ports under `stream.listeners`."},
@@ -39,26 +39,26 @@ func (r *Reader) streamRows(c *Config) []Row {
 			Text: "Like `stream.advertised_host`, for TLS."},
 		{Key: "stream.advertised_tls_port", Value: port(&s.AdvertisedTLS.Port), Unset: "the port that the client reached", Example: "15551",
 			Text: "Like `stream.advertised_port`, for TLS."},
-		{Key: "stream.frame_max", Value: orOff(&s.FrameBytesMax, frameBytesMin, messageBytesMax), Default: "1048576", Example: "4194304",
+		{Key: "stream.frame_max", Value: numberOrOff(&s.FrameBytesMax, frameBytesMin, messageBytesMax), Default: "1048576", Example: "4194304",
 			Text: "The largest frame in bytes that the node proposes to clients. With 0, only `max_message_size` limits a frame."},
 		{Key: "stream.initial_frame_max", Value: number(&s.InitialFrameBytesMax, clamp(parseFirstFrame, frameBytesMin, firstFrameBytesMax)), Default: "8192", Example: "32768",
 			Text: "Like `initial_frame_max`, until a stream client has opened its vhost."},
-		{Key: "stream.heartbeat", Value: orOff(&s.HeartbeatSeconds, 1, math.MaxUint16), Default: "60", Example: "30",
+		{Key: "stream.heartbeat", Value: numberOrOff(&s.HeartbeatSeconds, 1, math.MaxUint16), Default: "60", Example: "30",
 			Text: "Like `heartbeat`, for stream clients."},
 		{Key: "stream.max_connections", Value: limit(&s.ConnectionMax), Default: "infinity", Example: "1000",
 			Text: "The most connections of stream clients to this node."},
-		{Key: "stream.max_super_stream_partitions", Value: number(&s.PartitionMax, word("infinity", math.MaxInt32, parseLimit)), Default: "1000", Example: "100",
+		{Key: "stream.max_super_stream_partitions", Value: number(&s.PartitionMax, withKeywords("infinity", math.MaxInt32, parseLimit)), Default: "1000", Example: "100",
 			Text: "The most partitions of a super stream that a stream client creates. No super stream can have more than 1000."},
 		{Key: "stream.max_uncompressed_sub_entry_batch_size", Value: number(&s.BatchBytesMax, parseLimit), Default: "67108864", Example: "1048576",
 			Text: "The largest size in bytes of a sub-batch before compression. `max_message_size` also limits it."},
 	})
 }
 
-// orOff takes a number within bounds, or 0, which is stored as stream.Off.
-func orOff(p *int, least, most int64) value {
-	v := number(p, word("0", stream.Off, clamp(parseNatural, least, most)))
+// numberOrOff takes a number within bounds, or 0, which is stored as stream.Off.
+func numberOrOff(p *int, lo, hi int64) value {
+	v := number(p, withKeywords("0", stream.Off, clamp(parseNatural, lo, hi)))
 	if *p == stream.Off {
-		return v.as("0")
+		return v.printAs("0")
 	}
 	return v
 }

@@ -153,8 +153,8 @@ func cutPlaceholder(key string) (before, after string, found bool) {
 	return key, "", false
 }
 
-// under adds a prefix to the keys of rows.
-func under(prefix string, rows []Row) []Row {
+// withPrefix adds a prefix to the keys of rows.
+func withPrefix(prefix string, rows []Row) []Row {
 	for i := range rows {
 		rows[i].Key = prefix + rows[i].Key
 		aliases := strings.Fields(rows[i].Aliases)
@@ -169,7 +169,7 @@ func under(prefix string, rows []Row) []Row {
 // printIf omits rows from the printed settings unless a condition holds.
 func printIf(condition bool, rows []Row) []Row {
 	for i := range rows {
-		rows[i].Value = rows[i].Value.when(condition)
+		rows[i].Value = rows[i].Value.printWhen(condition)
 	}
 	return rows
 }
@@ -191,9 +191,9 @@ type collection[T any] struct {
 	rows     func(*T) []Row
 }
 
-// under returns the rows of all elements. The prefix has a placeholder for an element's name.
-func (c collection[T]) under(prefix string) []Row {
-	all := under(prefix, c.rows(new(T)))
+// rowsWithPrefix returns the rows of all elements. The prefix has a placeholder for an element's name.
+func (c collection[T]) rowsWithPrefix(prefix string) []Row {
+	all := withPrefix(prefix, c.rows(new(T)))
 	for i := range all {
 		all[i].Value = value{
 			accepts: append([]func(string) bool{c.accepts}, all[i].Value.accepts...),

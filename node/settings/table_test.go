@@ -28,7 +28,7 @@ func TestRowsAreWellFormed(t *testing.T) {
 	}
 }
 
-func TestDurationsHaveUnits(t *testing.T) {
+func TestParseDuration(t *testing.T) {
 	for v, want := range map[string]int64{"1500": 1500, "1500ms": 1500, "1.5s": 1500, "1H30M": 5400000, "1w2d": 777600000, "1f": 1209600000, "0": 0} {
 		if got, err := parseDuration(v); err != nil || got != want {
 			t.Errorf("%s = %d ms (%v), want %d", v, got, err, want)

@@ -39,8 +39,8 @@ func (c *Config) tlsListeners() []tlsListener {
 	}
 }
 
-// opens makes each of some keys enable an implicit listener on its default port.
-func (l tlsListener) opens(rows []Row) []Row {
+// enabledBy makes each of some keys enable an implicit listener on its default port.
+func (l tlsListener) enabledBy(rows []Row) []Row {
 	for i := range rows {
 		rows[i].before = func() {
 			if l.Listen == "" && l.implicit {
@@ -79,9 +79,9 @@ func (r *Reader) tlsRows(c *Config) []Row {
 			Text: "Sets only the port of `prometheus.ssl.listen`."},
 		{Key: "management.listener.ssl", Value: checked(ParseBool), Default: "false", Example: "true",
 			Text: "Reads the legacy `management.listener` keys as `management.ssl` keys, with 15672 as the default port."},
-		{Key: "management.listener.ssl_opts.OPTION", Value: named(nil, keepForLoader),
+		{Key: "management.listener.ssl_opts.OPTION", Value: namedSetter(nil, keepForLoader),
 			Text: "The legacy form of the TLS options under `management.ssl`. It needs `management.listener.ssl = true`."},
-		{Key: "ssl_cert_login_from", Value: parsed(&naming.From, parseLoginFrom).as(string(cmp.Or(naming.From, certificate.DistinguishedName))), Effect: ForNewConnections, Default: "distinguished_name", Example: "common_name",
+		{Key: "ssl_cert_login_from", Value: parsed(&naming.From, parseLoginFrom).printAs(string(cmp.Or(naming.From, certificate.DistinguishedName))), Effect: ForNewConnections, Default: "distinguished_name", Example: "common_name",
 			Text: "The part of a client certificate that is used as the user name: `distinguished_name` (in RFC 2253 form, such as `CN=app,O=Example`), `common_name` or `subject_alternative_name`. With `distinguished_name`, a certificate without a subject is refused."},
 		{Key: "ssl_cert_login_san_type", Value: choice(&naming.Alternative, "dns ip email uri", certificate.DNS, certificate.IP, certificate.Email, certificate.URI), Effect: ForNewConnections, Default: "dns", Example: "email",
 			Text: "The type of subject alternative name that is used as the user name: `dns`, `ip`, `email` or `uri`."},
@@ -93,12 +93,12 @@ func (r *Reader) tlsRows(c *Config) []Row {
 		{Key: "ssl_options.keyfile", Value: c.AMQPTLS.pairValue(0, keyFile), Example: "/etc/warren/server.key",
 			Env: "WARREN_TLS_KEY", Flag: "tls-key", Help: "PEM `file` with the certificate's private key",
 			Text: "The private key of the node's certificate."},
-		{Key: "ssl_options.cacertfile", Value: text(&c.AMQPTLS.CAFile).when(c.AMQPTLS.On()), Example: "/etc/warren/ca.pem",
+		{Key: "ssl_options.cacertfile", Value: text(&c.AMQPTLS.CAFile).printWhen(c.AMQPTLS.On()), Example: "/etc/warren/ca.pem",
 			Env: "WARREN_TLS_CA", Flag: "tls-ca", Help: "PEM `file` with the CA certificates that verify clients",
 			Text: "The CA certificates that verify AMQP clients, and the issuers of the node's own certificate."},
 	}
 	for _, l := range c.tlsListeners() {
-		all = append(all, under(l.prefix, slices.Concat(printIf(l.On(), l.opens(l.optionRows())), r.tlsListRows(l)))...)
+		all = append(all, withPrefix(l.prefix, slices.Concat(printIf(l.On(), l.enabledBy(l.optionRows())), r.tlsListRows(l)))...)
 	}
 	return all
 }
@@ -133,7 +133,7 @@ func (l tlsListener) optionRows() (all []Row) {
 // tlsListRows are the options of a TLS listener that are lists.
 func (r *Reader) tlsListRows(l tlsListener) []Row {
 	additional := func(part func(*certificate.Pair) *string) value {
-		return named(nil, func(name, text string) error {
+		return namedSetter(nil, func(name, text string) error {
 			return l.pairValue(1+r.put(l.prefix+"certificates", UnescapeDots(name), ""), part).set(nil, text)
 		})
 	}
@@ -153,7 +153,7 @@ func (r *Reader) tlsListRows(l tlsListener) []Row {
 
 // tlsClientRows are the options of the node's TLS connections to a backend.
 func (r *Reader) tlsClientRows(prefix string, c *certificate.Client) []Row {
-	return under(prefix, []Row{
+	return withPrefix(prefix, []Row{
 		{Key: "cacertfile", Value: text(&c.CAFile).ifSet(), Unset: "the system's CAs", Example: "/etc/warren/ca.pem",
 			Text: "The CA certificates that verify the server."},
 		{Key: "certfile", Value: text(&c.Pair.CertFile).ifSet(), Example: "/etc/warren/client.pem",
@@ -181,7 +181,7 @@ func (r *Reader) tlsList(key string, p *[]uint16, parse func(string) (uint16, er
 	return list(r, key, p, func(v string) (uint16, error) {
 		n, err := parse(v)
 		if errors.Is(err, certificate.ErrNotSpoken) {
-			r.advise(key + ": " + err.Error())
+			r.addAdvice(key + ": " + err.Error())
 			return 0, errSkipped
 		}
 		return n, err
@@ -202,7 +202,7 @@ func (s *Secure) pairValue(at int, part func(*certificate.Pair) *string) value {
 		return nil
 	})
 	if at < len(s.Pairs) {
-		return v.as(*part(&s.Pairs[at]))
+		return v.printAs(*part(&s.Pairs[at]))
 	}
 	return v
 }

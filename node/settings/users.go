@@ -39,23 +39,23 @@ func (r *Reader) userRows(c *Config) []Row {
 			Text: "The minimum password length in bytes, for `rabbit_credential_validator_min_password_length`."},
 		{Key: "credential_validator.regexp", Value: text(&c.Passwords.Regexp), Effect: OnReload, Example: "^.{12,}$",
 			Text: "The regular expression that passwords must match, for `rabbit_credential_validator_password_regexp`."},
-		{Key: "loopback_users", Env: "WARREN_LOOPBACK_USERS", Value: parsed(&c.LoopbackUsers, word("none", nil, parseUserNames)).as(cmp.Or(strings.Join(c.LoopbackUsers, ","), "none")), Effect: OnReload, Default: "guest", Example: "guest,monitor",
+		{Key: "loopback_users", Env: "WARREN_LOOPBACK_USERS", Value: parsed(&c.LoopbackUsers, withKeywords("none", nil, parseUserNames)).printAs(cmp.Or(strings.Join(c.LoopbackUsers, ","), "none")), Effect: OnReload, Default: "guest", Example: "guest,monitor",
 			Text: "The users who may log in only from the node's own machine, separated by commas, or `none`."},
-		{Key: "loopback_users.NAME", Value: named(&c.LoopbackUsers, loopbackUser), Effect: OnReload, Unset: "`true` for `guest`", Example: "true",
+		{Key: "loopback_users.NAME", Value: namedSetter(&c.LoopbackUsers, loopbackUser), Effect: OnReload, Unset: "`true` for `guest`", Example: "true",
 			Text: "Adds one user to `loopback_users`, or removes the user with `false`. `loopback_users.guest = false`, which the container image sets, lets `guest` log in from any host."},
 	}
 }
 
 // userTags replaces the default tags when the first one is set.
 func (r *Reader) userTags(p *[]string) value {
-	v := named(p, func(tag, text string) error {
+	v := namedSetter(p, func(tag, text string) error {
 		if !r.tagged {
 			r.tagged, *p = true, nil
 		}
 		return setMember(p, tag, text)
 	})
 	for _, tag := range *p {
-		v = v.and(tag, "true")
+		v = v.withLine(tag, "true")
 	}
 	return v
 }
@@ -65,8 +65,8 @@ var listedName = regexp.MustCompile(`^[\pL\pN._@+$\\-]+$`)
 
 func parseUserNames(v string) ([]string, error) {
 	users := api.ParseList(v)
-	noName := func(u string) bool { return u == "true" || u == "false" || !listedName.MatchString(u) }
-	if len(users) == 0 || slices.ContainsFunc(users, noName) { // or a typo would lift the restriction of guest
+	invalid := func(u string) bool { return u == "true" || u == "false" || !listedName.MatchString(u) }
+	if len(users) == 0 || slices.ContainsFunc(users, invalid) { // or a typo would lift the restriction of guest
 		return nil, fmt.Errorf("%q must be none or a comma-separated list of user names; to add one user, write loopback_users.NAME = true", v)
 	}
 	return users, nil

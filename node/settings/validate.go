@@ -104,18 +104,18 @@ func (c *Config) clientErrors() (errs []error) {
 
 // defaultsErrors checks the defaults of new clusters and vhosts.
 func (c *Config) defaultsErrors() (errs []error) {
-	check := func(what string, err error) {
+	check := func(name string, err error) {
 		if err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", what, err))
+			errs = append(errs, fmt.Errorf("%s: %w", name, err))
 		}
 	}
-	patterns := func(what string, all ...string) {
+	patterns := func(name string, all ...string) {
 		for _, p := range all {
-			check(what, arguments.CheckPattern(p))
+			check(name, arguments.CheckPattern(p))
 		}
 	}
-	may := c.DefaultPermissions
-	patterns("default permissions", may.Configure, may.Write, may.Read)
+	perms := c.DefaultPermissions
+	patterns("default permissions", perms.Configure, perms.Write, perms.Read)
 	switch c.NewVHosts.QueueType {
 	case "", "classic", "quorum", "stream":
 	default:
@@ -146,20 +146,20 @@ func (c *Config) loginErrors() (errs []error) {
 		}
 		steps = append(steps, cached)
 	}
-	names := func(backend string) (named, authorizes bool) {
+	usage := func(backend string) (named, authorizes bool) {
 		for _, s := range steps {
 			named = named || s.uses(backend)
 			authorizes = authorizes || s.Authz == backend
 		}
 		return named, authorizes
 	}
-	if named, authorizes := names(AuthHTTP); named {
+	if named, authorizes := usage(AuthHTTP); named {
 		errs = append(errs, c.HTTPLogins.Validate(authorizes))
 	}
-	if named, _ := names(AuthLDAP); named {
+	if named, _ := usage(AuthLDAP); named {
 		errs = append(errs, c.LDAPLogins.Validate())
 	}
-	if named, _ := names(AuthOAuth); named {
+	if named, _ := usage(AuthOAuth); named {
 		errs = append(errs, c.OAuth.Validate())
 	}
 	return errs

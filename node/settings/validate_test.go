@@ -17,7 +17,7 @@ func TestDefaultConfigIsValid(t *testing.T) {
 	}
 }
 
-func TestValidateSaysWhatIsWrong(t *testing.T) {
+func TestValidateErrors(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		change func(*Config)
@@ -64,7 +64,7 @@ func TestValidateReportsAllErrorsAtOnce(t *testing.T) {
 	}
 }
 
-func TestGroupsAreTwiceTheBootstrapSizeAndAtLeastTwo(t *testing.T) {
+func TestGroupCount(t *testing.T) {
 	for _, tt := range []struct{ groups, expect, want int }{{0, 0, 2}, {0, 1, 2}, {0, 3, 6}, {5, 3, 5}} {
 		c := Config{Groups: tt.groups, BootstrapExpect: tt.expect}
 		if got := c.GroupCount(); got != tt.want {
@@ -73,7 +73,7 @@ func TestGroupsAreTwiceTheBootstrapSizeAndAtLeastTwo(t *testing.T) {
 	}
 }
 
-func TestTheEnvironmentShowsNoSecret(t *testing.T) {
+func TestEnvironmentMasksSecrets(t *testing.T) {
 	c := Default()
 	c.Secret, c.DefaultPass = []byte("0123456789abcdef"), "hunter2"
 	all := c.Environment()

@@ -33,20 +33,20 @@ type line struct {
 	hidden, secret bool
 }
 
-// as prints the field as text.
-func (v value) as(text string) value {
+// printAs prints the field as text.
+func (v value) printAs(text string) value {
 	v.lines = nil
-	return v.and("", text)
+	return v.withLine("", text)
 }
 
-// and adds a printed setting.
-func (v value) and(suffix, text string) value {
+// withLine adds a printed setting.
+func (v value) withLine(suffix, text string) value {
 	v.lines = append(v.lines, line{Setting: api.Setting{Key: suffix, Value: text}})
 	return v
 }
 
-// when prints the field only if a condition holds.
-func (v value) when(condition bool) value {
+// printWhen prints the field only if a condition holds.
+func (v value) printWhen(condition bool) value {
 	if !condition {
 		v.lines = slices.Clone(v.lines)
 		for i := range v.lines {
@@ -57,10 +57,10 @@ func (v value) when(condition bool) value {
 }
 
 // ifSet prints the field unless it has the zero value.
-func (v value) ifSet() value { return v.when(!reflect.ValueOf(v.field).Elem().IsZero()) }
+func (v value) ifSet() value { return v.printWhen(!reflect.ValueOf(v.field).Elem().IsZero()) }
 
 // unprinted never prints the field.
-func (v value) unprinted() value { return v.when(false) }
+func (v value) unprinted() value { return v.printWhen(false) }
 
 // secret masks the field.
 func (v value) secret() value {
@@ -68,14 +68,14 @@ func (v value) secret() value {
 	return v
 }
 
-// only restricts the name in the key.
-func (v value) only(accepts func(name string) bool) value {
+// withNameFilter restricts the name in the key.
+func (v value) withNameFilter(accepts func(name string) bool) value {
 	v.accepts = []func(string) bool{accepts}
 	return v
 }
 
-// then calls after whenever the field has been set.
-func (v value) then(after func()) value {
+// afterSet calls after whenever the field has been set.
+func (v value) afterSet(after func()) value {
 	set := v.set
 	v.set = func(names []string, text string) error {
 		err := set(names, text)
@@ -98,9 +98,9 @@ func setter(field any, set func(text string) error) value {
 	return value{field: field, set: func(_ []string, text string) error { return set(text) }}
 }
 
-// named is setter for a key with a placeholder.
-func named(field any, set func(name, text string) error) value {
-	return value{field: field, set: func(names []string, text string) error { return set(names[0], text) }}.only(anyName)
+// namedSetter is setter for a key with a placeholder.
+func namedSetter(field any, set func(name, text string) error) value {
+	return value{field: field, set: func(names []string, text string) error { return set(names[0], text) }}.withNameFilter(anyName)
 }
 
 // parsed makes a value of a parser. It prints the field with fmt.
@@ -111,7 +111,7 @@ func parsed[T any](p *T, parse func(string) (T, error)) value {
 			*p = v
 		}
 		return err
-	}).as(fmt.Sprint(*p))
+	}).printAs(fmt.Sprint(*p))
 }
 
 // checked only validates a value. The loader reads the key when it has all sources.
@@ -129,7 +129,7 @@ func refused(advice string) value {
 
 // ignored accepts the options in a list, and any key below them, without an effect.
 func ignored(options []string) value {
-	return named(nil, func(_, _ string) error { return errIgnored }).only(func(name string) bool {
+	return namedSetter(nil, func(_, _ string) error { return errIgnored }).withNameFilter(func(name string) bool {
 		first, _, _ := strings.Cut(name, ".")
 		return slices.Contains(options, first) || slices.Contains(options, name)
 	})
@@ -139,11 +139,11 @@ func text(p *string) value { return parsed(p, parseText) }
 
 // textOr takes a word, such as none, for the empty text.
 func textOr(empty string, p *string) value {
-	return parsed(p, word(empty, "", parseText)).as(cmp.Or(*p, empty))
+	return parsed(p, withKeywords(empty, "", parseText)).printAs(cmp.Or(*p, empty))
 }
 
 func commaList(p *[]string) value {
-	return parsed(p, func(v string) ([]string, error) { return api.ParseList(v), nil }).as(strings.Join(*p, ","))
+	return parsed(p, func(v string) ([]string, error) { return api.ParseList(v), nil }).printAs(strings.Join(*p, ","))
 }
 
 func boolean(p *bool) value { return parsed(p, ParseBool) }
@@ -153,7 +153,7 @@ func negated(p *bool) value {
 	return parsed(p, func(v string) (bool, error) {
 		on, err := ParseBool(v)
 		return !on, err
-	}).as(strconv.FormatBool(!*p))
+	}).printAs(strconv.FormatBool(!*p))
 }
 
 // choice takes one of some words, and stores the value at the same position.
@@ -164,7 +164,7 @@ func choice[T comparable](p *T, words string, values ...T) value {
 			return values[at], nil
 		}
 		return *p, fmt.Errorf("%q must be %s or %s", v, strings.Join(all[:len(all)-1], ", "), all[len(all)-1])
-	}).as(all[max(0, slices.Index(values, *p))])
+	}).printAs(all[max(0, slices.Index(values, *p))])
 }
 
 type numeric interface {
@@ -187,30 +187,30 @@ func size(p *uint64) value { return parsed(p, api.ParseSize) }
 
 // limit takes a positive number, or infinity, which is stored as 0.
 func limit(p *int) value {
-	v := number(p, word("infinity", 0, parseLimit))
+	v := number(p, withKeywords("infinity", 0, parseLimit))
 	if *p == 0 {
-		return v.as("infinity")
+		return v.printAs("infinity")
 	}
 	return v
 }
 
-// forever is the longest time that a key can set. A Duration does not hold every number of milliseconds.
-const forever = 365 * 24 * time.Hour
+// durationMax is the longest time that a key can set. A Duration does not hold every number of milliseconds.
+const durationMax = 365 * 24 * time.Hour
 
 func milliseconds(p *time.Duration, parse func(string) (int64, error)) value {
 	return parsed(p, func(v string) (time.Duration, error) {
 		ms, err := parse(v)
-		return time.Duration(min(ms, forever.Milliseconds())) * time.Millisecond, err
-	}).as(strconv.FormatInt(p.Milliseconds(), 10))
+		return time.Duration(min(ms, durationMax.Milliseconds())) * time.Millisecond, err
+	}).printAs(strconv.FormatInt(p.Milliseconds(), 10))
 }
 
 // timeout takes milliseconds, or infinity.
 func timeout(p *time.Duration) value {
-	return milliseconds(p, word("infinity", math.MaxInt64, parsePositive))
+	return milliseconds(p, withKeywords("infinity", math.MaxInt64, parsePositive))
 }
 
 func address(p *string) value {
-	return parsed(p, func(v string) (string, error) { return parseAddress(v), nil }).as(cmp.Or(*p, "none"))
+	return parsed(p, func(v string) (string, error) { return parseAddress(v), nil }).printAs(cmp.Or(*p, "none"))
 }
 
 // portOf changes only the port of an address.
@@ -245,17 +245,17 @@ func none[T any](p *T, hint string) value {
 }
 
 // optional is for a pointer that is nil unless the key is set.
-func optional[T any](p **T, of func(*T) value) value {
+func optional[T any](p **T, newValue func(*T) value) value {
 	v := *cmp.Or(*p, new(T))
-	out := of(&v).when(*p != nil).then(func() { *p = new(v) })
+	out := newValue(&v).printWhen(*p != nil).afterSet(func() { *p = new(v) })
 	out.field = p
 	return out
 }
 
 // inMap is for one entry of a map.
-func inMap[M ~map[string]V, V any](m *M, key string, of func(*V) value) value {
+func inMap[M ~map[string]V, V any](m *M, key string, newValue func(*V) value) value {
 	v, ok := (*m)[key]
-	out := of(&v).when(ok).then(func() {
+	out := newValue(&v).printWhen(ok).afterSet(func() {
 		if *m == nil {
 			*m = M{}
 		}
@@ -266,10 +266,10 @@ func inMap[M ~map[string]V, V any](m *M, key string, of func(*V) value) value {
 }
 
 // byName is for all entries of a map, whose keys are the names in KEY.NAME.
-func byName[M ~map[string]V, V any](m *M, of func(*V) value) value {
-	v := named(m, func(name, text string) error { return inMap(m, UnescapeDots(name), of).set(nil, text) })
+func byName[M ~map[string]V, V any](m *M, newValue func(*V) value) value {
+	v := namedSetter(m, func(name, text string) error { return inMap(m, UnescapeDots(name), newValue).set(nil, text) })
 	for _, name := range slices.Sorted(maps.Keys(*m)) {
-		l := inMap(m, name, of).lines[0]
+		l := inMap(m, name, newValue).lines[0]
 		l.Key = strings.ReplaceAll(name, ".", `\.`)
 		v.lines = append(v.lines, l)
 	}
@@ -281,7 +281,7 @@ var errSkipped = errors.New("skipped")
 
 // list is for a slice whose elements are the values of the keys KEY.N. It omits the entries that do not parse.
 func list[T any](r *Reader, key string, p *[]T, parse func(string) (T, error)) value {
-	v := named(p, func(name, text string) error {
+	v := namedSetter(p, func(name, text string) error {
 		r.put(key, name, text)
 		*p = nil
 		for _, entry := range r.List(key) {
@@ -295,14 +295,14 @@ func list[T any](r *Reader, key string, p *[]T, parse func(string) (T, error)) v
 		return nil
 	})
 	for i, element := range *p {
-		v = v.and(strconv.Itoa(i+1), fmt.Sprint(element))
+		v = v.withLine(strconv.Itoa(i+1), fmt.Sprint(element))
 	}
 	return v
 }
 
 // addresses is for the comma-separated addresses that the keys KEY.NAME set.
 func (r *Reader) addresses(key string, p *string) value {
-	return named(p, func(name, text string) error {
+	return namedSetter(p, func(name, text string) error {
 		r.put(key, name, parseAddress(text))
 		*p = strings.Join(slices.DeleteFunc(slices.Clone(r.List(key)), func(a string) bool { return a == "" }), ",")
 		return nil

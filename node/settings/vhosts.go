@@ -55,9 +55,9 @@ func vhostRows(h *NewVHosts) []Row {
 		{Key: "vhost_max", Value: limit(&h.Most), Default: "infinity", Example: "100",
 			Text: "The maximum number of vhosts in the cluster."},
 	},
-		namedElements(&h.Limits, func(l *DefaultLimits) *string { return &l.Name }, limitRows).under("default_limits.vhosts.ID."),
-		policies.under("default_policies.operator.NAME."),
-		namedElements(&h.Users, func(u *DefaultUser) *string { return &u.Name }, vhostUserRows).under("default_users.NAME."))
+		namedElements(&h.Limits, func(l *DefaultLimits) *string { return &l.Name }, limitRows).rowsWithPrefix("default_limits.vhosts.ID."),
+		policies.rowsWithPrefix("default_policies.operator.NAME."),
+		namedElements(&h.Users, func(u *DefaultUser) *string { return &u.Name }, vhostUserRows).rowsWithPrefix("default_users.NAME."))
 }
 
 func limitRows(l *DefaultLimits) []Row {
@@ -134,7 +134,7 @@ func queueType(p *string) value {
 	return setter(p, func(text string) error {
 		*p = strings.TrimSuffix(strings.TrimPrefix(text, "rabbit_"), "_queue")
 		return nil
-	}).as(*p)
+	}).printAs(*p)
 }
 
 // VHostDefaults converts NewVHosts for the broker, and hashes its passwords.
