@@ -18,7 +18,7 @@ import (
 // name is empty, the other backend does both.
 type AuthStep struct{ Authn, Authz string }
 
-// The backends, by RabbitMQ's short names.
+// Backend names, which are RabbitMQ's short names.
 const (
 	AuthInternal = "internal" // the cluster's own users
 	AuthOAuth    = "oauth2"
@@ -45,7 +45,7 @@ type LDAPLogins struct {
 type CachedLogins struct {
 	Backend  AuthStep
 	TTL      time.Duration
-	Refusals bool // are also cached
+	Refusals bool // also cache refused logins
 }
 
 // Complete returns s with both names set.
@@ -129,7 +129,7 @@ func setAuthn(s *AuthStep, backend string) { s.Authn = backend }
 func setAuthz(s *AuthStep, backend string) { s.Authz = backend }
 func setBoth(s *AuthStep, backend string)  { *s = AuthStep{backend, backend} }
 
-// withStepLines prints a step: with one key if both of its backends are the same.
+// withStepLines prints a step, with a single key if both of its backends are the same.
 func (v value) withStepLines(name string, s AuthStep) value {
 	if s.Authn == s.Authz {
 		return v.withLine(name, s.Authn)
@@ -137,8 +137,8 @@ func (v value) withStepLines(name string, s AuthStep) value {
 	return v.withLine(name+".authn", s.Authn).withLine(name+".authz", s.Authz)
 }
 
-// authStep is for AuthBackends, which it sorts by the numbers in their keys. A later line may replace an
-// unsupported backend, so only Check refuses one.
+// authStep returns the value for AuthBackends, which it sorts by the numbers in the keys. A later line may
+// replace an unsupported backend, so only Check rejects one.
 func (r *Reader) authStep(assign func(*AuthStep, string)) value {
 	return namedSetter(nil, func(name, text string) error {
 		s := r.steps[name]
@@ -153,7 +153,7 @@ func (r *Reader) authStep(assign func(*AuthStep, string)) value {
 	}).withNameFilter(hasNoDot)
 }
 
-// byNumber orders the names of a list's entries. Those that are not numbers come last.
+// byNumber orders list entries by their numeric names. Other names come last.
 func byNumber(a, b string) int {
 	number := func(name string) int {
 		if n, err := strconv.Atoi(name); err == nil {
@@ -175,7 +175,7 @@ func cachedStep(p *AuthStep, assign func(*AuthStep, string)) value {
 	})
 }
 
-// backendName returns the short name for an alternative one, or for that of RabbitMQ's module.
+// backendName returns the short name for an alternative name or a RabbitMQ module name.
 func backendName(name string) string {
 	if name == "oauth" {
 		return AuthOAuth

@@ -11,7 +11,7 @@ import (
 	"warren/node/certificate"
 )
 
-// tlsUse has the lists of one use of TLS, as a listener or as a client.
+// tlsUse holds the version and cipher lists of one TLS listener or client.
 type tlsUse struct {
 	prefix   string
 	enabled  bool
@@ -29,7 +29,8 @@ func (c *Config) tlsUses() (all []tlsUse) {
 		tlsUse{"auth_ldap.ssl_options.", c.UsesBackend(AuthLDAP) && (l.UseSSL || l.StartTLS), &l.TLS.Versions, l.TLS.Ciphers})
 }
 
-// SetTLSVersions gives the versions of Erlang's ssl application to each use of TLS that lists none.
+// SetTLSVersions applies the versions of Erlang's ssl application to each TLS listener or client that lists
+// none.
 func (r *Reader) SetTLSVersions(versions []string) error {
 	for _, use := range r.config.tlsUses() {
 		if r.List(use.prefix+"versions") != nil {
@@ -44,8 +45,8 @@ func (r *Reader) SetTLSVersions(versions []string) error {
 	return nil
 }
 
-// Check runs after all sources have been read, and refuses settings that would allow more than they state.
-// A list loses its unsupported entries, but an empty list means the default.
+// Check runs after all sources have been read. It rejects settings that would allow more than they state:
+// unsupported entries are dropped from a list, but an empty list selects the default.
 func (r *Reader) Check() error {
 	c := r.config
 	var errs []error
@@ -67,8 +68,9 @@ func (r *Reader) Check() error {
 // isEmptied reports whether a list has entries, and none of them was kept.
 func (r *Reader) isEmptied(list string, kept int) bool { return r.List(list) != nil && kept == 0 }
 
-// checkTLSLists checks one pair of lists. crypto/tls cannot leave out a cipher of TLS 1.3, so a list that
-// has some of them and not all disables that version. A list with none of them is about TLS 1.2 alone.
+// checkTLSLists checks one pair of version and cipher lists. crypto/tls cannot disable individual TLS 1.3
+// ciphers, so a list with some but not all of them disables TLS 1.3. A list with none of them applies only to
+// TLS 1.2.
 func (r *Reader) checkTLSLists(use tlsUse) error {
 	if r.isEmptied(use.prefix+"versions", len(*use.versions)) {
 		return fmt.Errorf("%sversions: no listed version is supported: add tlsv1.2 or tlsv1.3", use.prefix)
@@ -91,7 +93,7 @@ func (r *Reader) checkTLSLists(use tlsUse) error {
 	return nil
 }
 
-// checkBackends refuses a backend that is not supported: without it, another one would decide.
+// checkBackends rejects an unsupported backend, because skipping it would let another backend decide.
 func (c *Config) checkBackends() error {
 	for _, s := range c.AuthSteps() {
 		for _, name := range []string{s.Authn, s.Authz} {
@@ -106,8 +108,8 @@ func (c *Config) checkBackends() error {
 	return nil
 }
 
-// checkEncrypted refuses secrets that RabbitMQ would decrypt: the ciphertext is often public, and must not
-// serve as a password. RabbitMQ does not have the keys of the cluster secret.
+// checkEncrypted rejects secrets that RabbitMQ would decrypt: the ciphertext is often public, and must not be
+// used as a password. The cluster secret is exempt, because its keys do not exist in RabbitMQ.
 func (c *Config) checkEncrypted() error {
 	var errs []error
 	check := func(key, secret string) {

@@ -65,13 +65,13 @@ func clientRows(c *Config) []Row {
 	}
 }
 
-// parseFirstFrame raises a small size without a warning: it was RabbitMQ's default.
+// parseFirstFrame raises a small size without a warning, because RabbitMQ's default was smaller.
 func parseFirstFrame(v string) (int64, error) {
 	n, err := parseBytes(v)
 	return max(n, frameBytesMin), err
 }
 
-// stampMode enables a stamp, and takes whether it overwrites the publisher's value.
+// stampMode enables a stamp. The Boolean value selects whether it overwrites the publisher's value.
 func stampMode(p *stamp.Mode) value {
 	return parsed(p, func(v string) (stamp.Mode, error) {
 		overwrite, err := ParseBool(v)

@@ -1,6 +1,6 @@
-// Package settings defines a node's configuration: the struct Config, and a table with one row for each
-// configuration key. Parsing, defaults, variables, flags, printing, masking, reloading and the reference
-// page all follow from the rows. The package does not locate or parse configuration files.
+// Package settings defines a node's configuration: the Config struct, and a table with one row for each
+// configuration key. Parsing, defaults, variables, flags, printing, masking, reloading and the reference page
+// are all derived from the rows. The package does not locate or parse configuration files.
 package settings
 
 import (
@@ -26,8 +26,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// Config is the whole configuration of a node. Default creates it, a Reader changes it, and Validate
-// checks it. The row of each field has its key, its default and its full description.
+// Config is the complete configuration of a node. Default creates it, a Reader modifies it, and Validate
+// checks it. Each field's row has its key, its default and its full description.
 type Config struct {
 	// DataDir holds the node's persistent state.
 	DataDir string
@@ -180,8 +180,8 @@ type Config struct {
 	LogLevelVar *slog.LevelVar
 	// Audit receives the audit log, one line of JSON per Write.
 	Audit io.Writer
-	// HoldMemory sets a soft limit on the process's memory; 0 removes it. The node calls it at the
-	// start, and when the memory alarm's threshold changes.
+	// HoldMemory sets the process's soft memory limit; 0 removes it. The node calls it at startup and when
+	// the memory alarm's threshold changes.
 	HoldMemory func(bytes uint64)
 	// FreeMemory collects garbage and returns it to the operating system. The node calls it above the
 	// memory alarm's threshold.
@@ -192,9 +192,9 @@ type Config struct {
 	// Fatal replaces os.Exit after an error such as a failed fsync. If it returns, the node must
 	// have no further effect on any other process.
 	Fatal func(error)
-	// Begun is called once, when the node looks for its cluster. Calls of reload must not overlap.
+	// Begun is called once, when the node starts looking for its cluster. Calls to reload must not overlap.
 	Begun func(reload func(Config))
-	// Served is called once, when the node accepts clients.
+	// Served is called once, when the node starts accepting clients.
 	Served func()
 	// Tuning is for tests.
 	Tuning tuning.Tuning
@@ -257,7 +257,7 @@ func (c *Config) BudgetWatermark() uint64 {
 	return unknownWatermark
 }
 
-// Warnings describe how the cluster port is less protected than a good secret would make it.
+// Warnings returns warnings about a cluster port that is not protected by a strong secret.
 func (c *Config) Warnings() []string { return c.Access.Warnings(c.ClusterListen) }
 
 // CreatesDefaultUser reports whether a new cluster has DefaultUser. As in RabbitMQ, definitions

@@ -105,12 +105,12 @@ func IsPortOption(name string) bool {
 // keepForLoader accepts a key under LegacyPrefix.
 func keepForLoader(_, _ string) error { return nil }
 
-// headerText joins the lines of a header's value.
+// headerText returns a value for an HTTP header, which collapses line breaks and other white space.
 func headerText(p *string) value {
 	return parsed(p, func(v string) (string, error) { return strings.Join(strings.Fields(v), " "), nil }).ifSet()
 }
 
-// sessionTimeout takes minutes.
+// sessionTimeout returns a value that is given in minutes.
 func sessionTimeout(p *time.Duration) value {
 	return parsed(p, func(v string) (time.Duration, error) {
 		minutes, err := parseNatural(v)
@@ -135,12 +135,12 @@ func parseCount(v string) (int64, error) {
 	return int64(min(n, math.MaxInt32)), nil
 }
 
-// parsePath gives a path a leading slash and no trailing one. The root is empty.
+// parsePath normalizes a path to have a leading slash and no trailing slash. The root becomes "".
 func parsePath(v string) (string, error) {
 	return strings.TrimSuffix(path.Clean("/"+strings.Trim(v, `"`)), "/"), nil
 }
 
-// parseOrigin reads * or an origin, and spells it as browsers do.
+// parseOrigin parses * or an origin, and normalizes it to the form that browsers send.
 func parseOrigin(v string) (string, error) {
 	if v = strings.Trim(v, `"`); v == "*" {
 		return v, nil

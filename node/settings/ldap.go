@@ -50,7 +50,7 @@ func (r *Reader) ldapRows(l *LDAPLogins) []Row {
 		printIf(l.UseSSL || l.StartTLS, r.tlsClientRows("auth_ldap.ssl_options.", &l.TLS))))
 }
 
-// bindRows select the identity for one kind of request.
+// bindRows returns the rows that select the bind identity for one kind of request.
 func bindRows(key string, b *ldap.Bind, purpose string) []Row {
 	kind := choice(b, "as_user anon", ldap.Bind{}, ldap.Bind{Anonymous: true})
 	withHint := setter(b, func(text string) error {

@@ -34,7 +34,7 @@ func eventRows(c *Config) []Row {
 	}
 }
 
-// logOptionRows are the options that a node can run without.
+// logOptionRows returns the logging options that a node can run without.
 func logOptionRows(o *logging.Options) []Row {
 	rotates := o.Rotation.Bytes > 0 || o.Rotation.Schedule != ""
 	all := []Row{
@@ -73,7 +73,8 @@ func parseSchedule(v string) (logging.Schedule, error) {
 // levelNone is above every level that is logged.
 const levelNone = slog.Level(1000)
 
-// level takes the least severe level that is logged. Erlang has more levels than a node.
+// level returns a value for a minimum log level. It maps Erlang's additional levels to the nearest supported
+// one.
 func level(p *slog.Level) value {
 	names := [][]string{{"debug", "=debug"}, {"info", "notice"}, {"warning", "warn"}, {"error", "critical", "alert", "emergency"}, {"none"}}
 	levels := []slog.Level{slog.LevelDebug, slog.LevelInfo, slog.LevelWarn, slog.LevelError, levelNone}

@@ -13,8 +13,8 @@ import (
 	"warren/management/api"
 )
 
-// LegacyPrefix begins the keys of the single management listener of RabbitMQ before 3.7.9. The loader
-// translates them after it has read whether that listener uses TLS.
+// LegacyPrefix is the key prefix of the single management listener of RabbitMQ before 3.7.9. The loader
+// translates these keys once it knows whether that listener uses TLS.
 const LegacyPrefix = "management.listener."
 
 func (r *Reader) nodeRows(c *Config) []Row {
@@ -93,7 +93,7 @@ func clusterRows(c *Config) []Row {
 	}
 }
 
-// FormationNodes is the list of peers in RabbitMQ's classic_config.
+// FormationNodes is the key of the peer list in RabbitMQ's classic_config.
 const FormationNodes = "cluster_formation.classic_config.nodes"
 
 func (r *Reader) formationRows(c *Config) []Row {
@@ -157,8 +157,8 @@ func memoryRows(c *Config) []Row {
 	}
 }
 
-// definitionRows refuse a source that is not supported: the cluster would begin with the default user
-// instead of the users in the definitions.
+// definitionRows returns the rows for importing definitions. An unsupported source is rejected, because the
+// cluster would start with the default user instead of the users in the definitions.
 func definitionRows(c *Config) []Row {
 	return printIf(c.LoadDefinitions != "", []Row{
 		{Key: "load_definitions", Aliases: "definitions.local.path management.load_definitions", Env: "WARREN_LOAD_DEFINITIONS", Value: parsed(&c.LoadDefinitions, parseExistingPath), Example: "/etc/warren/definitions.json",
@@ -173,7 +173,7 @@ func definitionRows(c *Config) []Row {
 	})
 }
 
-// label is for one of Config.Labels.
+// label returns the value for one entry of Config.Labels.
 func label(c *Config, key string) value {
 	v := setter(&c.Labels, func(text string) error {
 		others := slices.DeleteFunc(c.Labels, func(s api.Setting) bool { return s.Key == key })
@@ -188,7 +188,7 @@ func label(c *Config, key string) value {
 	return v
 }
 
-// labels is for the labels whose keys have a prefix.
+// labels returns the value for the labels whose keys have the given prefix.
 func labels(c *Config, prefix string) value {
 	v := namedSetter(&c.Labels, func(name, text string) error { return label(c, prefix+name).set(nil, text) }).withNameFilter(hasNoDot)
 	v.lines = label(c, prefix).lines
@@ -202,7 +202,7 @@ func duration(p *time.Duration) value {
 	})
 }
 
-// previousSecret takes a secret, or none for nodes that have no secret.
+// previousSecret returns a value that accepts a secret, or "none" for nodes that have no secret.
 func previousSecret(c *Config) value {
 	v := setter(nil, func(text string) error {
 		if c.PreviousSecret, c.PreviouslyNone = []byte(text), text == "none"; c.PreviouslyNone {
@@ -216,7 +216,7 @@ func previousSecret(c *Config) value {
 	return v.printAs(string(c.PreviousSecret)).secret().printWhen(len(c.PreviousSecret) > 0)
 }
 
-// fromFile takes the path of a file that contains the text for another value.
+// fromFile returns a value that accepts a file path and sets v to the file's contents.
 func fromFile(v value) value {
 	return setter(v.field, func(path string) error {
 		secret, err := ReadSecret(path)
@@ -245,7 +245,7 @@ func parseIP(v string) (string, error) {
 	return v, nil
 }
 
-// parseDiskLimit reads 0 as one byte, because a Config takes 0 for the default.
+// parseDiskLimit parses 0 as one byte, because 0 selects the default in a Config.
 func parseDiskLimit(v string) (uint64, error) {
 	n, err := api.ParseSize(v)
 	return max(n, 1), err
@@ -276,5 +276,5 @@ func parseImportBackend(v string) (string, error) {
 	return "", fmt.Errorf("%q must be local_filesystem", v)
 }
 
-// DefaultClusterName is the name of every cluster whose operator has chosen none.
+// DefaultClusterName is the name of a cluster that has not been given one.
 const DefaultClusterName = "warren"

@@ -18,7 +18,7 @@ var IgnoredOAuthOptions = strings.Fields(`opaque_token_signing_key introspection
 	introspection_client_secret introspection_client_auth_method proxy https.hostname_verification
 	https.fail_if_no_peer_cert end_session_endpoint`)
 
-// oauthRows put the top-level resource server and provider first in their slices.
+// oauthRows returns the OAuth 2 rows. The top-level resource server and provider come first in their slices.
 func (r *Reader) oauthRows(o *oauth.Options) []Row {
 	create := func() {
 		if len(o.Servers) == 0 {
@@ -138,7 +138,7 @@ func (r *Reader) providerRows(p *oauth.Provider) []Row {
 	}
 }
 
-// signInRows configure the web UI's login through the provider.
+// signInRows returns the rows for the web UI's login through the provider.
 func signInRows(s *oauth.SignInOptions) []Row {
 	return []Row{
 		{Key: "management.oauth_enabled", Value: boolean(&s.Enabled), Default: "false", Example: "true",
@@ -177,7 +177,7 @@ func scopes(p *[]string) value {
 	return parsed(p, func(v string) ([]string, error) { return strings.Fields(v), nil })
 }
 
-// parameters is for a URL's query, with one value for each name.
+// parameters returns the value for a URL query, with one value for each name.
 func parameters(query *url.Values) value {
 	return byName(query, func(p *[]string) value {
 		return parsed(p, func(v string) ([]string, error) { return []string{v}, nil }).printAs(strings.Join(*p, ""))

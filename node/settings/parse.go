@@ -12,7 +12,7 @@ import (
 	"warren/management/api"
 )
 
-// withKeywords extends a parser by some words, separated by spaces, that stand for one value.
+// withKeywords extends a parser with space-separated keywords that all parse to value.
 func withKeywords[T any](words string, value T, parse func(string) (T, error)) func(string) (T, error) {
 	return func(v string) (T, error) {
 		if slices.Contains(strings.Fields(words), v) {
@@ -22,7 +22,7 @@ func withKeywords[T any](words string, value T, parse func(string) (T, error)) f
 	}
 }
 
-// zeroMeans makes a parser return another number for 0.
+// zeroMeans wraps a parser so that it returns other instead of 0.
 func zeroMeans(other int64, parse func(string) (int64, error)) func(string) (int64, error) {
 	return func(v string) (int64, error) {
 		n, err := parse(v)
@@ -33,7 +33,7 @@ func zeroMeans(other int64, parse func(string) (int64, error)) func(string) (int
 	}
 }
 
-// clamp makes a parser move a number into a range, with a warning.
+// clamp wraps a parser so that it clamps a number to a range, with a warning.
 func clamp[N int64 | float64](parse func(string) (N, error), lo, hi N) func(string) (N, error) {
 	return func(v string) (N, error) {
 		n, err := parse(v)
@@ -47,10 +47,10 @@ func clamp[N int64 | float64](parse func(string) (N, error), lo, hi N) func(stri
 
 func parseText(v string) (string, error) { return v, nil }
 
-// UnescapeDots reads a name that is part of a key, where RabbitMQ needs a backslash before a dot.
+// UnescapeDots unescapes a name that is part of a key, where RabbitMQ requires a backslash before a dot.
 func UnescapeDots(name string) string { return strings.ReplaceAll(name, `\.`, ".") }
 
-// ParseBool reads true, false, on or off.
+// ParseBool parses true, false, on or off.
 func ParseBool(v string) (bool, error) {
 	switch v {
 	case "on":
@@ -65,7 +65,7 @@ func ParseBool(v string) (bool, error) {
 	return on, nil
 }
 
-// ParseWhole reads a non-negative integer that fits into some bits.
+// ParseWhole parses a non-negative integer that fits in the given number of bits.
 func ParseWhole(v string, bits int) (uint64, error) {
 	n, err := strconv.ParseUint(strings.TrimPrefix(v, "+"), 10, bits)
 	switch {
@@ -90,13 +90,13 @@ func parsePositive(v string) (int64, error) {
 	return n, nil
 }
 
-// parseLimit reads a positive number, and lowers it to 31 bits.
+// parseLimit parses a positive integer and caps it at math.MaxInt32.
 func parseLimit(v string) (int64, error) {
 	n, err := parsePositive(v)
 	return min(n, math.MaxInt32), err
 }
 
-// ParseFloat reads a non-negative number. Erlang also takes a comma for the point.
+// ParseFloat parses a non-negative number. Like Erlang, it accepts a decimal comma.
 func ParseFloat(v string) (float64, error) {
 	n, err := strconv.ParseFloat(strings.Replace(v, ",", ".", 1), 64)
 	if err != nil || !(n >= 0) || math.IsInf(n, 0) {
@@ -105,11 +105,11 @@ func ParseFloat(v string) (float64, error) {
 	return n, nil
 }
 
-// binaryUnit matches a unit that is a power of 1024 in parseBytes, and one of 1000 in api.ParseSize.
+// binaryUnit matches a unit that is a power of 1024 in parseBytes, but a power of 1000 in api.ParseSize.
 var binaryUnit = regexp.MustCompile(`(?i)([kmgt])b?$`)
 
-// parseBytes reads the size of a frame or in a policy, such as 131072 or 128KB. Unlike in the limits of
-// memory and disk, all units are powers of 1024.
+// parseBytes parses a frame size or a size in a policy, such as 131072 or 128KB. Unlike in the memory and
+// disk limits, all units are powers of 1024.
 func parseBytes(v string) (int64, error) {
 	n, err := api.ParseSize(binaryUnit.ReplaceAllString(strings.TrimPrefix(v, "+"), "${1}i"))
 	if err != nil {
@@ -118,7 +118,7 @@ func parseBytes(v string) (int64, error) {
 	return int64(n), nil
 }
 
-// durationUnitsMs are those of keys that have a duration: a fortnight, a week, …
+// durationUnitsMs maps duration units to milliseconds. "f" is a fortnight.
 var durationUnitsMs = map[string]float64{
 	"f": 14 * 86400e3, "w": 7 * 86400e3, "d": 86400e3, "h": 3600e3, "m": 60e3, "s": 1e3, "ms": 1,
 }
@@ -128,7 +128,7 @@ var (
 	durationPart = regexp.MustCompile(`([0-9.]+)(f|w|d|h|ms|m|s)`)
 )
 
-// parseDuration reads a duration like 1h30m, or a number of milliseconds.
+// parseDuration parses a duration such as 1h30m, or a number of milliseconds.
 func parseDuration(v string) (ms int64, err error) {
 	v = strings.ToLower(v)
 	if n, err := ParseWhole(v, 63); err == nil {
@@ -145,7 +145,7 @@ func parseDuration(v string) (ms int64, err error) {
 	return int64(math.Round(sum)), nil
 }
 
-// parseAddress reads host:port, a port alone, or none. An IPv6 address needs no brackets.
+// parseAddress parses host:port, a bare port, or "none". An IPv6 address needs no brackets.
 func parseAddress(v string) string {
 	at := strings.LastIndex(v, ":")
 	switch n, err := ParseWhole(v, 16); {

@@ -11,7 +11,7 @@ import (
 	"warren/node/listener"
 )
 
-// Places returns the listeners of a node, except for the cluster port.
+// Places returns the node's listen endpoints, except for the cluster port.
 func (c *Config) Places() (all []listener.Place) {
 	proxied := map[listener.Use]bool{
 		listener.AMQP: c.ProxyProtocol, listener.STOMP: c.STOMP.ProxyProtocol, listener.WebSTOMP: c.WebSTOMP.ProxyProtocol, listener.WebAMQP: c.WebAMQP.ProxyProtocol,
@@ -80,8 +80,8 @@ func (c *Config) addressErrors() (errs []error) {
 	return errs
 }
 
-// checkAddress checks host:port. A remote address needs a host and a port; a
-// local one may do without a host, and port 0 asks the system for one.
+// checkAddress validates host:port. A remote address needs a host and a port. A local address may omit the
+// host, and port 0 selects an ephemeral port.
 func checkAddress(addr string, remote bool) error {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {

@@ -21,7 +21,7 @@ type Reader struct {
 // entries are the values of the keys LIST.NAME, in the order in which their names first appeared.
 type entries struct{ names, values []string }
 
-// NewReader returns a Reader that changes c.
+// NewReader returns a Reader that modifies c.
 func NewReader(c *Config) *Reader {
 	r := &Reader{config: c, lists: map[string]*entries{}, steps: map[string]AuthStep{}}
 	r.Rows = r.table()
@@ -66,7 +66,8 @@ func (r *Reader) SetRow(row *Row, text string) error {
 	return r.handleResult(row, row.Key, row.Value.set(nil, text))
 }
 
-// handleResult records the results that do not stop a node from starting, and returns any other.
+// handleResult records warnings and ignored keys, and returns only errors that must stop the node from
+// starting.
 func (r *Reader) handleResult(row *Row, key string, err error) error {
 	var adjusted warning
 	switch {
@@ -89,14 +90,14 @@ func (c *Config) Ignore(key string) {
 	}
 }
 
-// addAdvice adds a warning, once.
+// addAdvice adds a warning to Advice, once.
 func (r *Reader) addAdvice(text string) {
 	if !slices.Contains(r.config.Advice, text) {
 		r.config.Advice = append(r.config.Advice, text)
 	}
 }
 
-// matchKey returns the names that a key has in place of a pattern's placeholders.
+// matchKey reports whether key matches pattern, and returns the names in place of the pattern's placeholders.
 func matchKey(pattern, key string, accepts []func(string) bool) (names []string, ok bool) {
 	before, after, found := cutPlaceholder(pattern)
 	rest, ok := strings.CutPrefix(key, before)
@@ -127,7 +128,7 @@ func (r *Reader) put(list, name, text string) int {
 	return at
 }
 
-// List returns the values that the keys list.NAME have been given.
+// List returns the values of the keys list.NAME.
 func (r *Reader) List(list string) []string {
 	if l := r.lists[list]; l != nil {
 		return l.values

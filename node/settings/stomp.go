@@ -90,7 +90,7 @@ func (r *Reader) webSocketRows(c *Config) []Row {
 	}, r.webSocketOptionRows("web_amqp.", a, "15678")...)))
 }
 
-// webSocketOptionRows are the same for each protocol.
+// webSocketOptionRows returns the options that all WebSocket protocols share.
 func (r *Reader) webSocketOptionRows(prefix string, w *WebSocket, port string) []Row {
 	origins := prefix + "allow_origins"
 	allowAllForStar := func() {
@@ -118,7 +118,7 @@ func (r *Reader) webSocketOptionRows(prefix string, w *WebSocket, port string) [
 
 func parseWebSocketPath(v string) (string, error) { return "/" + strings.Trim(v, `"/`), nil }
 
-// parseNonEmpty is for a field whose empty value would select the default.
+// parseNonEmpty rejects an empty value, for a field where it would select the default.
 func parseNonEmpty(v string) (string, error) {
 	if v == "" {
 		return "", errors.New("the value must not be empty")

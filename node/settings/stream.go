@@ -54,7 +54,7 @@ func (r *Reader) streamRows(c *Config) []Row {
 	})
 }
 
-// numberOrOff takes a number within bounds, or 0, which is stored as stream.Off.
+// numberOrOff returns a value that accepts a number within bounds, or 0, which is stored as stream.Off.
 func numberOrOff(p *int, lo, hi int64) value {
 	v := number(p, withKeywords("0", stream.Off, clamp(parseNatural, lo, hi)))
 	if *p == stream.Off {

@@ -13,10 +13,11 @@ import (
 
 // Row defines one configuration key.
 type Row struct {
-	// Key is RabbitMQ's where the meaning is the same. A part in capitals, such as NAME or N, is a
+	// Key is the same as in RabbitMQ if the meaning is the same. An uppercase part, such as NAME or N, is a
 	// placeholder for a name that the operator chooses.
 	Key string
-	// Aliases are other keys, and Env are variables, of which the last one wins. Spaces separate them.
+	// Aliases lists alternative keys and Env lists environment variables, separated by spaces. The last
+	// variable wins.
 	Aliases, Env string
 	Flag, Help   string
 	// Value binds the key to its field.
@@ -34,10 +35,10 @@ type Row struct {
 	before func() // runs when a file sets the key
 }
 
-// Effect is the moment at which a change of a key applies.
+// Effect specifies when a change to a key takes effect.
 type Effect int
 
-// The effects.
+// Values of Effect.
 const (
 	AtRestart Effect = iota
 	OnReload
@@ -47,7 +48,7 @@ const (
 	ForNewVHosts
 )
 
-// table returns all rows. The first row that matches a key reads it.
+// table returns all rows. A key is handled by the first row that matches it.
 func (r *Reader) table() []Row {
 	c, all := r.config, make([]Row, 0, 512)
 	add := func(topic string, rows []Row) {
@@ -99,7 +100,8 @@ func (c *Config) Reload(next *Config) {
 	}
 }
 
-// masked replaces a secret. It is too short for a cluster secret, so a node that is given it does not start.
+// masked replaces a secret in output. It is too short to be a cluster secret, so a node configured with it
+// does not start.
 const masked = "********"
 
 // urlKey matches the keys whose values are URLs, even if their scheme is missing.
@@ -153,7 +155,7 @@ func cutPlaceholder(key string) (before, after string, found bool) {
 	return key, "", false
 }
 
-// withPrefix adds a prefix to the keys of rows.
+// withPrefix adds a prefix to the keys and aliases of rows.
 func withPrefix(prefix string, rows []Row) []Row {
 	for i := range rows {
 		rows[i].Key = prefix + rows[i].Key
@@ -206,7 +208,7 @@ func (c collection[T]) rowsWithPrefix(prefix string) []Row {
 	return all
 }
 
-// firstElement returns the rows of a slice's first element, which create makes when a key is set.
+// firstElement returns the rows of a slice's first element. Setting any of their keys first calls create.
 func firstElement[T any](elements *[]T, create func(), rows func(*T) []Row) []Row {
 	all := rows(new(T))
 	if len(*elements) > 0 {

@@ -36,7 +36,7 @@ func TestParseDuration(t *testing.T) {
 	}
 	for _, v := range []string{"", "-1", "1x", "s", "1.s", "1e9d", "99999999999999999999w"} {
 		if got, err := parseDuration(v); err == nil {
-			t.Errorf("%q = %d ms", v, got)
+			t.Errorf("%q = %d ms, want an error", v, got)
 		}
 	}
 }

@@ -10,7 +10,8 @@ import (
 	"warren/node/certificate"
 )
 
-// Secure is a TLS listener. Listen has its addresses, separated by commas, and is empty if it is disabled.
+// Secure configures a TLS listener. Listen holds its comma-separated addresses, and is empty if the listener
+// is disabled.
 type Secure struct {
 	Listen string
 	certificate.Options
@@ -20,7 +21,7 @@ type Secure struct {
 type tlsListener struct {
 	*Secure
 	prefix, port string
-	implicit     bool // any of its keys enables it, not only those of its address
+	implicit     bool // any of its keys enables it, not only the address keys
 }
 
 func (c *Config) managementTLS() tlsListener {
@@ -31,7 +32,8 @@ func (c *Config) metricsTLS() tlsListener {
 	return tlsListener{&c.MetricsTLS, "prometheus.ssl.", "15691", true}
 }
 
-// tlsListeners begins with AMQP's, which has no default port: listeners.ssl has its addresses.
+// tlsListeners returns all TLS listeners. The first is AMQP's, which has no default port: listeners.ssl sets
+// its addresses.
 func (c *Config) tlsListeners() []tlsListener {
 	return []tlsListener{
 		{&c.AMQPTLS, "ssl_options.", "", false}, c.managementTLS(), c.metricsTLS(),
@@ -39,7 +41,7 @@ func (c *Config) tlsListeners() []tlsListener {
 	}
 }
 
-// enabledBy makes each of some keys enable an implicit listener on its default port.
+// enabledBy makes each of the rows enable an implicit listener on its default port.
 func (l tlsListener) enabledBy(rows []Row) []Row {
 	for i := range rows {
 		rows[i].before = func() {
@@ -103,7 +105,7 @@ func (r *Reader) tlsRows(c *Config) []Row {
 	return all
 }
 
-// optionRows are the options of a TLS listener that have one value.
+// optionRows returns the single-valued options of a TLS listener.
 func (l tlsListener) optionRows() (all []Row) {
 	if l.port != "" {
 		all = []Row{
@@ -130,7 +132,7 @@ func (l tlsListener) optionRows() (all []Row) {
 	}...)
 }
 
-// tlsListRows are the options of a TLS listener that are lists.
+// tlsListRows returns the list-valued options of a TLS listener.
 func (r *Reader) tlsListRows(l tlsListener) []Row {
 	additional := func(part func(*certificate.Pair) *string) value {
 		return namedSetter(nil, func(name, text string) error {
@@ -151,7 +153,7 @@ func (r *Reader) tlsListRows(l tlsListener) []Row {
 	}
 }
 
-// tlsClientRows are the options of the node's TLS connections to a backend.
+// tlsClientRows returns the options of the node's TLS connections to a backend.
 func (r *Reader) tlsClientRows(prefix string, c *certificate.Client) []Row {
 	return withPrefix(prefix, []Row{
 		{Key: "cacertfile", Value: text(&c.CAFile).ifSet(), Unset: "the system's CAs", Example: "/etc/warren/ca.pem",
@@ -176,7 +178,8 @@ func (r *Reader) tlsClientRows(prefix string, c *certificate.Client) []Row {
 	})
 }
 
-// tlsList omits unsupported versions or ciphers with a warning. Check refuses a list that loses all entries.
+// tlsList returns a list value that drops unsupported versions or ciphers with a warning. Check rejects a
+// list that loses all entries.
 func (r *Reader) tlsList(key string, p *[]uint16, parse func(string) (uint16, error)) value {
 	return list(r, key, p, func(v string) (uint16, error) {
 		n, err := parse(v)
@@ -192,7 +195,7 @@ func certFile(p *certificate.Pair) *string    { return &p.CertFile }
 func keyFile(p *certificate.Pair) *string     { return &p.KeyFile }
 func keyPassword(p *certificate.Pair) *string { return &p.Password }
 
-// pairValue is for a part of the certificate at an index. Setting it creates the certificate.
+// pairValue returns the value for one field of the certificate pair at an index. Setting it creates the pair.
 func (s *Secure) pairValue(at int, part func(*certificate.Pair) *string) value {
 	v := setter(nil, func(text string) error {
 		for len(s.Pairs) <= at {
@@ -211,7 +214,7 @@ func parseLoginFrom(v string) (certificate.Part, error) {
 	switch from := certificate.Part(v); from {
 	case certificate.DistinguishedName, certificate.CommonName, certificate.SubjectAlternativeName:
 		return from, nil
-	case "subject_alt_name": // RabbitMQ's older word
+	case "subject_alt_name": // RabbitMQ's older name
 		return certificate.SubjectAlternativeName, nil
 	}
 	return "", fmt.Errorf("%q must be distinguished_name, common_name or subject_alternative_name", v)

@@ -46,7 +46,7 @@ func (r *Reader) userRows(c *Config) []Row {
 	}
 }
 
-// userTags replaces the default tags when the first one is set.
+// userTags returns the value for the default user's tags. Setting the first tag discards the default ones.
 func (r *Reader) userTags(p *[]string) value {
 	v := namedSetter(p, func(tag, text string) error {
 		if !r.tagged {
@@ -66,13 +66,13 @@ var listedName = regexp.MustCompile(`^[\pL\pN._@+$\\-]+$`)
 func parseUserNames(v string) ([]string, error) {
 	users := api.ParseList(v)
 	invalid := func(u string) bool { return u == "true" || u == "false" || !listedName.MatchString(u) }
-	if len(users) == 0 || slices.ContainsFunc(users, invalid) { // or a typo would lift the restriction of guest
+	if len(users) == 0 || slices.ContainsFunc(users, invalid) { // otherwise a typo would lift the restriction on guest
 		return nil, fmt.Errorf("%q must be none or a comma-separated list of user names; to add one user, write loopback_users.NAME = true", v)
 	}
 	return users, nil
 }
 
-// SetLoopbackUser adds a user to LoopbackUsers, or removes the user, according to a Boolean text.
+// SetLoopbackUser adds a user to LoopbackUsers if text parses as true, and removes the user otherwise.
 func (c *Config) SetLoopbackUser(name, text string) error {
 	if strings.IndexAny(name, `"'`) == 0 {
 		return fmt.Errorf("write the name %s without quotes", name)

@@ -13,11 +13,11 @@ import (
 	"warren/node/groups"
 )
 
-// Bounds of the fields, which are RabbitMQ's where it has any.
+// Bounds of the fields. They match RabbitMQ's where it has any.
 const (
 	frameBytesMin      = 8192
 	frameBytesMax      = 16 << 20  // one frame is one read buffer
-	firstFrameBytesMax = 128 << 10 // of a client that has not logged in
+	firstFrameBytesMax = 128 << 10 // before a client has logged in
 	messageBytesMax    = 128 << 20 // queue.BodyBytesMax
 	bootstrapExpectMax = 64
 	joinMax            = 256

@@ -86,6 +86,6 @@ func TestEnvironmentMasksSecrets(t *testing.T) {
 		t.Errorf("a secret is in the environment: %s", s)
 	}
 	if a := (cluster.Access{Secret: []byte(masked)}); a.Validate() == nil {
-		t.Errorf("%s would do for a secret", masked)
+		t.Errorf("the mask %s is accepted as a cluster secret", masked)
 	}
 }

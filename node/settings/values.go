@@ -16,14 +16,15 @@ import (
 	"warren/management/api"
 )
 
-// value reads and prints a field of a Config. The functions in this file make one for each kind of field.
+// value parses and prints a field of a Config. The functions in this file construct one for each kind of
+// field.
 type value struct {
 	field any // a pointer to the data that a reload copies
-	// set parses text into the field. It gets a name for each placeholder in the row's key.
+	// set parses text into the field. It receives a name for each placeholder in the row's key.
 	set func(names []string, text string) error
-	// accepts has a test for each of those names.
+	// accepts holds a predicate for each of those names.
 	accepts []func(name string) bool
-	// lines are the field's settings at the time when the value was made.
+	// lines are the field's printed settings at the time when the value was created.
 	lines []line
 }
 
@@ -68,13 +69,13 @@ func (v value) secret() value {
 	return v
 }
 
-// withNameFilter restricts the name in the key.
+// withNameFilter restricts the names that match the key's placeholder.
 func (v value) withNameFilter(accepts func(name string) bool) value {
 	v.accepts = []func(string) bool{accepts}
 	return v
 }
 
-// afterSet calls after whenever the field has been set.
+// afterSet calls after each time the field has been set.
 func (v value) afterSet(after func()) value {
 	set := v.set
 	v.set = func(names []string, text string) error {
@@ -93,17 +94,17 @@ func anyName(string) bool { return true }
 
 func hasNoDot(name string) bool { return !strings.Contains(name, ".") }
 
-// setter makes a value that prints nothing.
+// setter returns a value that prints nothing.
 func setter(field any, set func(text string) error) value {
 	return value{field: field, set: func(_ []string, text string) error { return set(text) }}
 }
 
-// namedSetter is setter for a key with a placeholder.
+// namedSetter is like setter, for a key with a placeholder.
 func namedSetter(field any, set func(name, text string) error) value {
 	return value{field: field, set: func(names []string, text string) error { return set(names[0], text) }}.withNameFilter(anyName)
 }
 
-// parsed makes a value of a parser. It prints the field with fmt.
+// parsed returns a value that sets the field with parse and prints it with fmt.
 func parsed[T any](p *T, parse func(string) (T, error)) value {
 	return setter(p, func(text string) error {
 		v, err := parse(text)
@@ -114,7 +115,7 @@ func parsed[T any](p *T, parse func(string) (T, error)) value {
 	}).printAs(fmt.Sprint(*p))
 }
 
-// checked only validates a value. The loader reads the key when it has all sources.
+// checked returns a value that only validates its text. The loader reads the key once it has all sources.
 func checked[T any](parse func(string) (T, error)) value {
 	return setter(nil, func(text string) error {
 		_, err := parse(text)
@@ -122,12 +123,12 @@ func checked[T any](parse func(string) (T, error)) value {
 	})
 }
 
-// refused rejects any value with advice.
+// refused returns a value that rejects any text with the given advice.
 func refused(advice string) value {
 	return setter(nil, func(string) error { return errors.New(advice) })
 }
 
-// ignored accepts the options in a list, and any key below them, without an effect.
+// ignored returns a value that accepts the listed options, and any key below them, without effect.
 func ignored(options []string) value {
 	return namedSetter(nil, func(_, _ string) error { return errIgnored }).withNameFilter(func(name string) bool {
 		first, _, _ := strings.Cut(name, ".")
@@ -137,7 +138,7 @@ func ignored(options []string) value {
 
 func text(p *string) value { return parsed(p, parseText) }
 
-// textOr takes a word, such as none, for the empty text.
+// textOr is like text, with a keyword such as "none" for the empty string.
 func textOr(empty string, p *string) value {
 	return parsed(p, withKeywords(empty, "", parseText)).printAs(cmp.Or(*p, empty))
 }
@@ -148,7 +149,7 @@ func commaList(p *[]string) value {
 
 func boolean(p *bool) value { return parsed(p, ParseBool) }
 
-// negated is boolean for a field that holds the opposite of its key.
+// negated is like boolean, for a field that holds the opposite of its key.
 func negated(p *bool) value {
 	return parsed(p, func(v string) (bool, error) {
 		on, err := ParseBool(v)
@@ -156,7 +157,8 @@ func negated(p *bool) value {
 	}).printAs(strconv.FormatBool(!*p))
 }
 
-// choice takes one of some words, and stores the value at the same position.
+// choice returns a value that accepts one of the space-separated words, and stores the element of values at
+// the same index.
 func choice[T comparable](p *T, words string, values ...T) value {
 	all := strings.Fields(words)
 	return parsed(p, func(v string) (T, error) {
@@ -178,14 +180,14 @@ func number[T, N numeric](p *T, parse func(string) (N, error)) value {
 	})
 }
 
-// integer takes a number that fits into some bits.
+// integer returns a value for a non-negative integer that fits in the given number of bits.
 func integer[T numeric](p *T, bits int) value {
 	return number(p, func(v string) (uint64, error) { return ParseWhole(v, bits) })
 }
 
 func size(p *uint64) value { return parsed(p, api.ParseSize) }
 
-// limit takes a positive number, or infinity, which is stored as 0.
+// limit returns a value that accepts a positive number, or "infinity", which is stored as 0.
 func limit(p *int) value {
 	v := number(p, withKeywords("infinity", 0, parseLimit))
 	if *p == 0 {
@@ -194,7 +196,8 @@ func limit(p *int) value {
 	return v
 }
 
-// durationMax is the longest time that a key can set. A Duration does not hold every number of milliseconds.
+// durationMax is the longest duration that a key can set. A Duration cannot hold every number of
+// milliseconds.
 const durationMax = 365 * 24 * time.Hour
 
 func milliseconds(p *time.Duration, parse func(string) (int64, error)) value {
@@ -204,7 +207,7 @@ func milliseconds(p *time.Duration, parse func(string) (int64, error)) value {
 	}).printAs(strconv.FormatInt(p.Milliseconds(), 10))
 }
 
-// timeout takes milliseconds, or infinity.
+// timeout returns a value that accepts milliseconds or "infinity".
 func timeout(p *time.Duration) value {
 	return milliseconds(p, withKeywords("infinity", math.MaxInt64, parsePositive))
 }
@@ -213,7 +216,7 @@ func address(p *string) value {
 	return parsed(p, func(v string) (string, error) { return parseAddress(v), nil }).printAs(cmp.Or(*p, "none"))
 }
 
-// portOf changes only the port of an address.
+// portOf returns a value that sets only the port of an address.
 func portOf(p *string) value {
 	return setter(p, func(text string) error {
 		host, _, _ := net.SplitHostPort(*p) // empty for an address that is not set
@@ -222,7 +225,7 @@ func portOf(p *string) value {
 	})
 }
 
-// hostOf changes only the host of an address.
+// hostOf returns a value that sets only the host of an address.
 func hostOf(p *string, defaultPort string) value {
 	return setter(p, func(text string) error {
 		_, port, err := net.SplitHostPort(*p)
@@ -234,7 +237,8 @@ func hostOf(p *string, defaultPort string) value {
 	})
 }
 
-// none takes only that word, which resets the field. The hint continues the error.
+// none returns a value that accepts only "none", which resets the field. hint is appended to the error
+// message.
 func none[T any](p *T, hint string) value {
 	return parsed(p, func(v string) (zero T, err error) {
 		if v != "none" {
@@ -244,7 +248,7 @@ func none[T any](p *T, hint string) value {
 	}).unprinted()
 }
 
-// optional is for a pointer that is nil unless the key is set.
+// optional returns the value for a pointer that is nil unless the key is set.
 func optional[T any](p **T, newValue func(*T) value) value {
 	v := *cmp.Or(*p, new(T))
 	out := newValue(&v).printWhen(*p != nil).afterSet(func() { *p = new(v) })
@@ -252,7 +256,7 @@ func optional[T any](p **T, newValue func(*T) value) value {
 	return out
 }
 
-// inMap is for one entry of a map.
+// inMap returns the value for one entry of a map.
 func inMap[M ~map[string]V, V any](m *M, key string, newValue func(*V) value) value {
 	v, ok := (*m)[key]
 	out := newValue(&v).printWhen(ok).afterSet(func() {
@@ -265,7 +269,7 @@ func inMap[M ~map[string]V, V any](m *M, key string, newValue func(*V) value) va
 	return out
 }
 
-// byName is for all entries of a map, whose keys are the names in KEY.NAME.
+// byName returns the value for all entries of a map, whose keys are the names in KEY.NAME.
 func byName[M ~map[string]V, V any](m *M, newValue func(*V) value) value {
 	v := namedSetter(m, func(name, text string) error { return inMap(m, UnescapeDots(name), newValue).set(nil, text) })
 	for _, name := range slices.Sorted(maps.Keys(*m)) {
@@ -279,7 +283,8 @@ func byName[M ~map[string]V, V any](m *M, newValue func(*V) value) value {
 // errSkipped omits an entry from a list.
 var errSkipped = errors.New("skipped")
 
-// list is for a slice whose elements are the values of the keys KEY.N. It omits the entries that do not parse.
+// list returns the value for a slice whose elements come from the keys KEY.N. It omits entries that do not
+// parse.
 func list[T any](r *Reader, key string, p *[]T, parse func(string) (T, error)) value {
 	v := namedSetter(p, func(name, text string) error {
 		r.put(key, name, text)
@@ -300,7 +305,7 @@ func list[T any](r *Reader, key string, p *[]T, parse func(string) (T, error)) v
 	return v
 }
 
-// addresses is for the comma-separated addresses that the keys KEY.NAME set.
+// addresses returns the value for a comma-separated list of the addresses in the keys KEY.NAME.
 func (r *Reader) addresses(key string, p *string) value {
 	return namedSetter(p, func(name, text string) error {
 		r.put(key, name, parseAddress(text))
@@ -309,7 +314,7 @@ func (r *Reader) addresses(key string, p *string) value {
 	})
 }
 
-// setMember adds a name to a set, or removes it, according to a Boolean text.
+// setMember adds name to a set if text parses as true, and removes it otherwise.
 func setMember(set *[]string, name, text string) error {
 	on, err := ParseBool(text)
 	*set = slices.DeleteFunc(slices.Clone(*set), func(member string) bool { return member == name })

@@ -12,7 +12,8 @@ import (
 	"warren/mq"
 )
 
-// NewVHosts are the defaults of new vhosts. Each VHostPattern is a regular expression over their names.
+// NewVHosts holds the defaults for new vhosts. Each VHostPattern is a regular expression that matches vhost
+// names.
 type NewVHosts struct {
 	// QueueType is the default queue type of a vhost that is created without one.
 	QueueType string
@@ -48,7 +49,7 @@ type DefaultUser struct {
 
 func vhostRows(h *NewVHosts) []Row {
 	policies := namedElements(&h.Policies, func(p *DefaultPolicy) *string { return &p.Name }, policyRows)
-	policies.accepts = func(name string) bool { return !strings.HasSuffix(name, ".classic_queues") } // RabbitMQ's options of mirroring
+	policies.accepts = func(name string) bool { return !strings.HasSuffix(name, ".classic_queues") } // RabbitMQ's mirroring options
 	return slices.Concat([]Row{
 		{Key: "default_queue_type", Env: "WARREN_DEFAULT_QUEUE_TYPE", Value: queueType(&h.QueueType).ifSet(), Effect: ForNewVHosts, Example: "quorum",
 			Text: "The default queue type of a vhost that is created without one: `classic`, `quorum` or `stream`. A durable queue without a type gets it, unless it is exclusive or auto-delete."},
@@ -124,12 +125,12 @@ func namedElements[T any](p *[]T, nameOf func(*T) *string, rows func(*T) []Row) 
 	return collection[T]{elements: *p, nameOf: func(i int) string { return *nameOf(&(*p)[i]) }, accepts: anyName, find: find, rows: rows}
 }
 
-// argument is for a number in a policy's definition or in a vhost's limits.
+// argument returns the value for a number in a policy's definition or in a vhost's limits.
 func argument(m *map[string]int64, name string, parse func(string) (int64, error)) value {
 	return inMap(m, name, func(p *int64) value { return parsed(p, parse) })
 }
 
-// queueType takes a queue type by its name, or by that of RabbitMQ's module.
+// queueType returns a value that accepts a queue type or the name of its RabbitMQ module.
 func queueType(p *string) value {
 	return setter(p, func(text string) error {
 		*p = strings.TrimSuffix(strings.TrimPrefix(text, "rabbit_"), "_queue")
