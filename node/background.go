@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// openGroups makes a new cluster's metadata, and opens the groups that the
+// openGroupsLoop makes a new cluster's metadata, and opens the groups that the
 // metadata gives to this node, until ctx ends.
-func (n *Node) openGroups(ctx context.Context) {
-	every := time.NewTicker(openEvery)
-	defer every.Stop()
+func (n *Node) openGroupsLoop(ctx context.Context) {
+	ticker := time.NewTicker(openInterval)
+	defer ticker.Stop()
 	n.groups.Reopen(time.Now())
 	for {
 		if !n.broker.View().Initialized() {
@@ -19,10 +19,10 @@ func (n *Node) openGroups(ctx context.Context) {
 			n.warnFailed("creating replicas", n.groups.Sync(ctx, time.Now()))
 		}
 		if n.serving.Load() {
-			every.Reset(tendEvery) // what comes now is not urgent, and a node at rest is quiet
+			ticker.Reset(reconcileInterval) // what comes now is not urgent, and a node at rest is quiet
 		}
 		select {
-		case <-every.C:
+		case <-ticker.C:
 		case <-n.broker.GroupsChanged(): // the declaration of the first stream waits for its group
 		case <-ctx.Done():
 			return
@@ -30,18 +30,18 @@ func (n *Node) openGroups(ctx context.Context) {
 	}
 }
 
-// tend reconciles replicas, leaders and incarnations until ctx ends. A task that fails is retried
+// reconcileLoop reconciles replicas, leaders and incarnations until ctx ends. A task that fails is retried
 // in the next round.
-func (n *Node) tend(ctx context.Context) {
-	every := time.NewTicker(tendEvery)
-	defer every.Stop()
-	sweep := time.NewTicker(sweepEvery)
+func (n *Node) reconcileLoop(ctx context.Context) {
+	ticker := time.NewTicker(reconcileInterval)
+	defer ticker.Stop()
+	sweep := time.NewTicker(sweepInterval)
 	defer sweep.Stop()
 	for {
 		select {
 		case <-sweep.C:
 			n.broker.Sweep()
-		case <-every.C:
+		case <-ticker.C:
 			if !n.broker.View().Initialized() {
 				continue
 			}
@@ -58,8 +58,8 @@ func (n *Node) tend(ctx context.Context) {
 			n.warnFailed("expiring old passwords", n.metadata.ExpireOldPasswords(ctx))
 			n.warnFailed("declaring the event exchange", n.events.Declare(ctx))
 			n.warnFailed("saving the feature level", n.cluster.NoteLevel(n.broker.View().Level()))
-			n.warnFailed("placing groups", n.placer.Place(ctx, n.wishes()))
-			n.warnFailed("changing a group's members", n.raftMembers.Follow(ctx, n.wishes()))
+			n.warnFailed("placing groups", n.placer.Place(ctx, n.placementConfig()))
+			n.warnFailed("changing a group's members", n.raftMembers.Follow(ctx, n.placementConfig()))
 			n.warnFailed("removing a replica", n.groups.Retire(ctx))
 			n.leaders.TransferLeaderships(ctx)
 			n.maintenance.Apply(ctx)
@@ -72,14 +72,14 @@ func (n *Node) tend(ctx context.Context) {
 	}
 }
 
-// compare compares this node's replicas with those of others until ctx ends.
+// compareReplicasLoop compares this node's replicas with those of others until ctx ends.
 // It is not part of tend, which must not wait for a node that hangs.
-func (n *Node) compare(ctx context.Context) {
-	every := time.NewTicker(tendEvery)
-	defer every.Stop()
+func (n *Node) compareReplicasLoop(ctx context.Context) {
+	ticker := time.NewTicker(reconcileInterval)
+	defer ticker.Stop()
 	for {
 		select {
-		case <-every.C:
+		case <-ticker.C:
 			n.broker.Compare(ctx)
 		case <-ctx.Done():
 			return

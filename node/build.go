@@ -48,8 +48,8 @@ import (
 // spoolFile is the name of the spool.Spool in the data directory.
 const spoolFile = "spool"
 
-// prepared is a node as far as it can be built without a side effect.
-type prepared struct {
+// preparedNode is a node as far as it can be built without a side effect.
+type preparedNode struct {
 	node     *Node
 	cluster  cluster.Config
 	defaults topology.VHostDefaults
@@ -59,20 +59,20 @@ type prepared struct {
 
 // prepare is all of Check and the first step of Run. Each value and each file of a configuration
 // is refused here if at all, so that the two agree.
-func prepare(cfg Config, log *slog.Logger) (*prepared, error) {
+func prepare(cfg Config, log *slog.Logger) (*preparedNode, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
 	n := &Node{cfg: cfg, slog: log.With("node", cfg.Name), started: time.Now(), ports: &listener.Set{}}
-	n.now.Store(&n.cfg) // reload stores a copy
-	p := &prepared{node: n, cluster: cluster.Config{
+	n.liveCfg.Store(&n.cfg) // reload stores a copy
+	p := &preparedNode{node: n, cluster: cluster.Config{
 		Retains: func(gid uint64) bool { return mq.GroupID(gid).Streams() },
 		DataDir: cfg.DataDir, Name: cfg.Name, Listen: cfg.ClusterListen, Advertise: cfg.ClusterAdvertise,
 		Join: cfg.Join, BootstrapExpect: cfg.BootstrapExpect, Access: cfg.Access, LogStore: cfg.LogStore, LogThread: cfg.LogThread,
-		Recognize: recognize(&cfg), Level: FeatureLevel, ShortLeases: meta.LevelShortLeases, Stamps: meta.LevelStamps, Network: cfg.Network, Files: cfg.Files, Fatal: n.fatal,
+		Recognize: wrongPortProbe(&cfg), Level: FeatureLevel, ShortLeases: meta.LevelShortLeases, Stamps: meta.LevelStamps, Network: cfg.Network, Files: cfg.Files, Fatal: n.fatal,
 		Tuning: cfg.Tuning,
 	}}
-	err := checkPlaces(&cfg)
+	err := checkPortsAndLogFiles(&cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -94,13 +94,13 @@ func prepare(cfg Config, log *slog.Logger) (*prepared, error) {
 
 // build assembles the node. Nothing runs yet, but the data directory is
 // locked: run unlocks it.
-func (p *prepared) build() (*Node, error) {
+func (p *preparedNode) build() (*Node, error) {
 	n, cfg := p.node, p.node.cfg
 	n.audit = audit.New(cfg.Name, cfg.Audit)
 	n.alarm = alarm.New(&cfg, n.slog)
 	cfg.Advice = append(p.advice, cfg.Advice...)
 	n.slog.Info("starting Warren", "version", Version, "config", cmp.Or(strings.Join(cfg.ConfigFiles, ","), "none"), "data_dir", cfg.DataDir)
-	n.advise(&cfg)
+	n.logConfigWarnings(&cfg)
 	n.alarm.ReleaseBallast() // the log needs free bytes to start
 	p.cluster.LogMemory = n.alarm.Budget.Account(budget.RaftLog)
 	c, err := cluster.New(p.cluster, n.slog)
@@ -110,8 +110,8 @@ func (p *prepared) build() (*Node, error) {
 	n.cluster = c
 	n.alarm.Budget.Lower(budget.Deliveries, cfg.Tuning.Limits.DeliveryMemoryBytes)
 	n.spool = spool.New(filepath.Join(cfg.DataDir, spoolFile), n.alarm.Budget.Account(budget.Deliveries), n.slog)
-	n.events = &events.Publisher{Config: n.now.Load, Started: n.started, Log: n.slog}
-	n.broker = broker.New(lane{c, n.leadsMetadata}, broker.Options{
+	n.events = &events.Publisher{Config: n.liveCfg.Load, Started: n.started, Log: n.slog}
+	n.broker = broker.New(lane{c, n.metadataLedFor}, broker.Options{
 		NowMs: n.cfg.Tuning.NowMs, Limits: cfg.Tuning.Limits, Budget: n.alarm.Budget, SpooledBytes: n.spool.Bytes,
 		Rules: brokerRules(&cfg), VHosts: p.defaults, Log: n.slog, Fatal: n.fatal, Note: n.audit.Note, Watcher: n.events,
 		AddStreamGroups: func(ctx context.Context) error { return n.placer.AddStreamGroups(ctx) },
@@ -126,7 +126,7 @@ func (p *prepared) build() (*Node, error) {
 	n.raftMembers = groups.NewMembers(n.leaders)
 	n.logins.Attach(n.broker)
 	n.clients = frontend.New(clientBroker{n.broker, n.logins.Guard}, n.frontendConfig(&cfg), n.slog)
-	c.Handle(frames{n.broker})
+	c.Handle(frameHandler{n.broker})
 	c.OnJoin(n.admit)
 	c.OnCall(peers.Applied, n.groups.OnApplied)
 	c.OnCall(peers.Outside, n.groups.OnOutside)
@@ -152,7 +152,7 @@ func (n *Node) newPager(files vfs.FS) *segment.Pager {
 
 // buildServices builds the types that serve operators and other nodes, on the parts that build has made.
 func (n *Node) buildServices(plan *recovery.Plan) {
-	c, b, config, network := n.cluster, n.broker, n.now.Load, peers.Network{Transport: n.cluster, Log: n.slog}
+	c, b, config, network := n.cluster, n.broker, n.liveCfg.Load, peers.Network{Transport: n.cluster, Log: n.slog}
 	queues, messages, explainer := admin.Queues{Broker: b, Replicas: n.groups}, admin.Messages{Broker: b}, admin.Explainer{Broker: b}
 	migrator := &migration.Service{Dialer: n.newDialer()}
 	n.links = n.newLinks(network, migrator)
@@ -165,7 +165,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	n.maintenance = membership.NewMaintenance(n.members, n.leaders, n.clients, n.links.Idle)
 	n.reporter = &report.Reporter{
 		Broker: b, Frontend: n.clients, Peers: network, Cluster: c, Replicas: n.groups, Pager: n.pager, Alarm: n.alarm, Members: n.members,
-		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listening, Phase: n.phase, Version: Version, Started: n.started,
+		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listenerInfos, Phase: n.phase, Version: Version, Started: n.started,
 		EventsDropped: n.events.Dropped,
 	}
 	n.statistics = statistics.New(statistics.Sources{Node: c.ID(), Figures: n.reporter.Info, Peers: c.Peers, Broker: b, Clients: n.clients})

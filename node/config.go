@@ -29,15 +29,15 @@ func Default() Config { return settings.Default() }
 // InUse reports whether another process has a data directory.
 func InUse(dir string) bool { return identity.InUse(dir) }
 
-// wishes returns the settings for groups and their replicas.
-func (n *Node) wishes() groups.Wishes {
-	c := n.now.Load()
+// placementConfig returns the settings for groups and their replicas.
+func (n *Node) placementConfig() groups.Wishes {
+	c := n.liveCfg.Load()
 	return groups.Wishes{MoveAfter: c.MoveReplicasAfter, Groups: c.Groups}
 }
 
 // Environment returns the settings that are in effect, under their configuration keys.
 func (n *Node) Environment() []api.Setting {
-	c := *n.now.Load()
+	c := *n.liveCfg.Load()
 	c.ClusterName = n.reporter.ClusterName()
 	c.ClusterAdvertise = n.cluster.Advertised()
 	c.Groups, c.BodyMemoryBytes = c.GroupCount(), uint64(n.pager.Stats().BudgetBytes)
@@ -49,7 +49,7 @@ func (n *Node) Environment() []api.Setting {
 }
 
 // Restrictions narrow what this node allows over HTTP.
-func (n *Node) Restrictions() api.Restrictions { return n.now.Load().Restrictions }
+func (n *Node) Restrictions() api.Restrictions { return n.liveCfg.Load().Restrictions }
 
 // brokerRules returns the settings that the broker applies.
 func brokerRules(c *Config) session.Rules {
@@ -59,8 +59,8 @@ func brokerRules(c *Config) session.Rules {
 	}
 }
 
-// advise logs the ignored keys and the warnings of a configuration.
-func (n *Node) advise(c *Config) {
+// logConfigWarnings logs the ignored keys and the warnings of a configuration.
+func (n *Node) logConfigWarnings(c *Config) {
 	if len(c.Unused) > 0 {
 		n.slog.Warn("ignoring unsupported configuration keys", "keys", strings.Join(c.Unused, ", "))
 	}
@@ -69,8 +69,8 @@ func (n *Node) advise(c *Config) {
 	}
 }
 
-// checkPlaces reports why a port or a log file of c could not be opened.
-func checkPlaces(c *Config) error {
+// checkPortsAndLogFiles reports why a port or a log file of c could not be opened.
+func checkPortsAndLogFiles(c *Config) error {
 	for _, f := range [][2]string{{"log.file", c.LogFile}, {"log.audit.file", c.AuditFile}} {
 		if f[1] == "" {
 			continue
@@ -82,8 +82,8 @@ func checkPlaces(c *Config) error {
 	return listener.Check(context.Background(), append(c.Places(), listener.Place{Use: listener.Cluster, Address: c.ClusterListen, Network: c.Network}))
 }
 
-// recognize returns the probe that identifies the service at a wrong address, or nil on a simulated network.
-func recognize(c *Config) func(ctx context.Context, addr string) string {
+// wrongPortProbe returns the probe that identifies the service at a wrong address, or nil on a simulated network.
+func wrongPortProbe(c *Config) func(ctx context.Context, addr string) string {
 	if c.Network != nil {
 		return nil
 	}

@@ -15,16 +15,16 @@ import (
 	"warren/storage/vfs"
 )
 
-// openControl creates the secret of this incarnation, and writes it atomically with the node's address
+// writeControlFile creates the secret of this incarnation, and writes it atomically with the node's address
 // to the data directory, for the owner alone. On a full disk the node starts without the file, and
-// retries. closeControl deletes it.
-func (n *Node) openControl(web net.Addr) (closeControl func(), err error) {
+// retries. removeControlFile deletes it.
+func (n *Node) writeControlFile(web net.Addr) (remove func(), err error) {
 	var secret [32]byte
 	if _, err := rand.Read(secret[:]); err != nil {
 		return nil, err
 	}
 	n.secret = hex.EncodeToString(secret[:])
-	b, err := json.Marshal(api.ControlFile{Node: n.cfg.Name, URL: "http://" + reachable(web), Secret: n.secret})
+	b, err := json.Marshal(api.ControlFile{Node: n.cfg.Name, URL: "http://" + localDialAddr(web), Secret: n.secret})
 	if err != nil {
 		return nil, err
 	}
@@ -50,12 +50,12 @@ func (n *Node) openControl(web net.Addr) (closeControl func(), err error) {
 const controlRetry = time.Second
 
 func (n *Node) retryOnFullDisk(write func() error, stop <-chan struct{}) {
-	again := time.NewTicker(controlRetry)
-	defer again.Stop()
+	ticker := time.NewTicker(controlRetry)
+	defer ticker.Stop()
 	for err := write(); err != nil; err = write() {
 		n.warnFailed("writing the credentials file for local commands; until then 'warren ctl' needs --user", err)
 		select {
-		case <-again.C:
+		case <-ticker.C:
 		case <-stop:
 			return
 		}
@@ -75,8 +75,8 @@ func replaceFile(path string, b []byte) error {
 		return err
 	}
 	_, err = f.Write(b)
-	if closed := f.Close(); err == nil {
-		err = closed
+	if closeErr := f.Close(); err == nil {
+		err = closeErr
 	}
 	if err != nil {
 		return err
@@ -84,8 +84,8 @@ func replaceFile(path string, b []byte) error {
 	return os.Rename(next, path)
 }
 
-// reachable is an address of a listener as one dials it on this machine.
-func reachable(a net.Addr) string {
+// localDialAddr is an address of a listener as one dials it on this machine.
+func localDialAddr(a net.Addr) string {
 	t, ok := a.(*net.TCPAddr)
 	if !ok || !t.IP.IsUnspecified() {
 		return a.String()

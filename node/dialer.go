@@ -21,7 +21,7 @@ const chainDepthDefault = 10
 func (n *Node) newDialer() *dial.Dialer {
 	protocol := amqpProtocol(n)
 	return &dial.Dialer{
-		Rules:   func() dial.Rules { return n.now.Load().Links },
+		Rules:   func() dial.Rules { return n.liveCfg.Load().Links },
 		Serve:   func(nc net.Conn) { n.clients.ServeConn(context.Background(), nc, protocol) },
 		TLS:     linkTLS,
 		Network: n.cfg.Network,

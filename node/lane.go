@@ -12,12 +12,12 @@ import (
 // lane is the cluster's lane with the broker's names for nodes.
 type lane struct {
 	c *cluster.Cluster
-	// leads is for how long this node has led the metadata; 0 if it does not.
-	leads func() time.Duration
+	// ledFor is for how long this node has led the metadata; 0 if it does not.
+	ledFor func() time.Duration
 }
 
-// silentMax is how long a node may be out of reach before it is counted as ended.
-const silentMax = 10 * time.Second
+// deadAfter is how long a node may be out of reach before it is counted as ended.
+const deadAfter = 10 * time.Second
 
 // Self is this node.
 func (l lane) Self() mq.NodeID { return mq.NodeID(l.c.ID()) }
@@ -33,9 +33,9 @@ func (l lane) Buffers() *buffer.Pool { return l.c.Buffers() }
 
 // Dead says that a node has ended, or counts as ended: its machine may have lost its
 // power, or it ended before this node could notice. The leader of the metadata,
-// which has a majority, counts it out after silentMax without any way to it.
+// which has a majority, counts it out after deadAfter without any way to it.
 func (l lane) Dead(id mq.NodeID) bool {
-	return l.c.Dead(string(id)) || min(l.c.Silence(string(id)), l.leads()) >= silentMax
+	return l.c.Dead(string(id)) || min(l.c.Silence(string(id)), l.ledFor()) >= deadAfter
 }
 
 // Away is for how long a node has found no way to this one.
@@ -51,14 +51,14 @@ func (l lane) Peers() []mq.NodeID {
 	return out
 }
 
-// frames hands what comes over the lane to the broker.
-type frames struct{ b *broker.Broker }
+// frameHandler hands what comes over the lane to the broker.
+type frameHandler struct{ b *broker.Broker }
 
 // PeerUp says that a node can be reached.
-func (f frames) PeerUp(id string) { f.b.PeerUp(mq.NodeID(id)) }
+func (f frameHandler) PeerUp(id string) { f.b.PeerUp(mq.NodeID(id)) }
 
 // PeerDown says that it cannot any more.
-func (f frames) PeerDown(id string) { f.b.PeerDown(mq.NodeID(id)) }
+func (f frameHandler) PeerDown(id string) { f.b.PeerDown(mq.NodeID(id)) }
 
 // Frame takes one frame.
-func (f frames) Frame(from string, frame []byte) { f.b.Frame(mq.NodeID(from), frame) }
+func (f frameHandler) Frame(from string, frame []byte) { f.b.Frame(mq.NodeID(from), frame) }

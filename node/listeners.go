@@ -39,7 +39,7 @@ var clientListeners = []clientListener{
 
 func amqpProtocol(n *Node) frontend.Protocol {
 	return amqp.New(func() amqp.Config {
-		c := n.now.Load()
+		c := n.liveCfg.Load()
 		return amqp.Config{
 			ClusterName: n.reporter.UniqueClusterName, FrameMax: c.FrameMax, FirstFrameMax: c.FirstFrameMax, ChannelMax: c.ChannelMax, Mechanisms: c.Mechanisms,
 			Heartbeat: heartbeat(c.HeartbeatSeconds), Lineage: n.lineage(),
@@ -127,8 +127,8 @@ func (n *Node) serveAll(ctx context.Context) (first error) {
 	return first
 }
 
-// listening are the ports of this node.
-func (n *Node) listening() (all []api.Listener) {
+// listenerInfos are the ports of this node.
+func (n *Node) listenerInfos() (all []api.Listener) {
 	add := func(address string, l api.Listener) {
 		host, port, err := net.SplitHostPort(address)
 		number, perr := net.LookupPort("tcp", port)
@@ -140,12 +140,12 @@ func (n *Node) listening() (all []api.Listener) {
 	for _, kind := range append(slices.Clone(clientListeners),
 		clientListener{use: listener.HTTP, name: "http", tlsName: "https"}, clientListener{use: listener.Metrics, name: "http/prometheus", tlsName: "https/prometheus"}) {
 		for _, l := range n.ports.For(kind.use) {
-			shown := api.Listener{Protocol: kind.name}
+			info := api.Listener{Protocol: kind.name}
 			if l.TLS != nil {
-				shown = api.Listener{Protocol: kind.tlsName, TLS: true, Certificates: l.Certificates()}
+				info = api.Listener{Protocol: kind.tlsName, TLS: true, Certificates: l.Certificates()}
 			}
-			shown.PathPrefix = l.HTTP.PathPrefix
-			add(l.Addr().String(), shown)
+			info.PathPrefix = l.HTTP.PathPrefix
+			add(l.Addr().String(), info)
 		}
 	}
 	add(n.cluster.Advertised(), api.Listener{Protocol: "clustering", TLS: len(n.cfg.Secret) > 0})
@@ -161,7 +161,7 @@ func (n *Node) logListeners() {
 	}
 	for _, use := range []listener.Use{listener.HTTP, listener.PublicHTTP} {
 		for _, l := range n.ports.For(use) {
-			n.slog.Info("serving the web UI and the HTTP API", "address", l.Addr().String(), "url", origin(l)+l.HTTP.PathPrefix+"/")
+			n.slog.Info("serving the web UI and the HTTP API", "address", l.Addr().String(), "url", localOrigin(l)+l.HTTP.PathPrefix+"/")
 		}
 	}
 	for _, l := range n.ports.For(listener.Metrics) {
@@ -172,17 +172,17 @@ func (n *Node) logListeners() {
 	}
 }
 
-// origin is the URL, without a path, at which a browser on this machine reaches an HTTP port.
-func origin(l *listener.Listener) string {
+// localOrigin is the URL, without a path, at which a browser on this machine reaches an HTTP port.
+func localOrigin(l *listener.Listener) string {
 	if l.TLS != nil {
-		return "https://" + reachable(l.Addr())
+		return "https://" + localDialAddr(l.Addr())
 	}
-	return "http://" + reachable(l.Addr())
+	return "http://" + localDialAddr(l.Addr())
 }
 
-// announce logs the lines of RabbitMQ that Testcontainers waits for, once the node is ready.
-func (n *Node) announce(ctx context.Context) {
-	poll.Until(ctx, pollEvery, func() bool { return n.reporter.CaughtUp() == nil })
+// logReady logs the lines of RabbitMQ that Testcontainers waits for, once the node is ready.
+func (n *Node) logReady(ctx context.Context) {
+	poll.Until(ctx, pollInterval, func() bool { return n.reporter.CaughtUp() == nil })
 	if ctx.Err() != nil {
 		return
 	}

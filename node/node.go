@@ -44,22 +44,22 @@ const FeatureLevel = meta.LevelNewest
 
 // Timing of a node's own work.
 const (
-	openEvery     = 100 * time.Millisecond // how often the metadata is asked for groups to open
-	tendEvery     = time.Second            // how often members, leaders and incarnations are reconciled
-	sweepEvery    = time.Minute
-	handOverWait  = 3 * time.Second // for leaderships, when the node stops
-	leaveWait     = time.Second     // for the end of its incarnation; the others also detect it
-	clientsWait   = 5 * time.Second // for connections to end
-	publishesWait = 3 * time.Second // for the results of publishes without confirms
-	loansWait     = 3 * time.Second // for other nodes to fetch the large messages of their clients
-	closeWait     = 10 * time.Second
-	pollEvery     = 50 * time.Millisecond // for the conditions of the start
+	openInterval      = 100 * time.Millisecond // how often the metadata is asked for groups to open
+	reconcileInterval = time.Second            // how often members, leaders and incarnations are reconciled
+	sweepInterval     = time.Minute
+	handOverWait      = 3 * time.Second // for leaderships, when the node stops
+	leaveWait         = time.Second     // for the end of its incarnation; the others also detect it
+	clientsWait       = 5 * time.Second // for connections to end
+	publishesWait     = 3 * time.Second // for the results of publishes without confirms
+	loansWait         = 3 * time.Second // for other nodes to fetch the large messages of their clients
+	closeWait         = 10 * time.Second
+	pollInterval      = 50 * time.Millisecond // for the conditions of the start
 )
 
 // Node assembles, starts and stops the parts of one Warren node.
 type Node struct {
 	cfg     Config                 // as it was at the start
-	now     atomic.Pointer[Config] // with the changes of reload
+	liveCfg atomic.Pointer[Config] // with the changes of reload
 	slog    *slog.Logger
 	started time.Time
 
@@ -90,12 +90,12 @@ type Node struct {
 	statistics  *statistics.Sampler
 	source      management.Source
 
-	ports    *listener.Set // empty before run
-	secret   string        // set by openControl
-	end      func()        // ends run
-	serving  atomic.Bool   // clients can connect
-	stopping atomic.Bool
-	throttle logging.Throttle
+	ports     *listener.Set // empty before run
+	secret    string        // set by writeControlFile
+	cancelRun func()        // ends run
+	serving   atomic.Bool   // clients can connect
+	stopping  atomic.Bool
+	throttle  logging.Throttle
 }
 
 // Run starts a node, and returns when ctx ends and all of it has stopped, or
@@ -131,8 +131,8 @@ func Check(cfg Config) (advice []string, err error) {
 // supervisor should wait a while before it starts the node again.
 const exitDiskHung = 75
 
-// leadsMetadata is for how long this node has led the metadata; 0 if it does not.
-func (n *Node) leadsMetadata() time.Duration {
+// metadataLedFor is for how long this node has led the metadata; 0 if it does not.
+func (n *Node) metadataLedFor() time.Duration {
 	if g := n.groups.Get(groups.Metadata); g != nil {
 		return g.LedFor()
 	}
@@ -157,10 +157,10 @@ func (n *Node) fatal(err error) {
 // progress.
 func (n *Node) run(ctx context.Context, ports *listener.Set) error {
 	n.ports = ports
-	web, stopWeb := context.WithCancel(context.WithoutCancel(ctx))
-	ctx, end := context.WithCancelCause(ctx)
-	n.end = func() { end(nil) } // before commands are taken
-	defer n.end()
+	webCtx, stopWeb := context.WithCancel(context.WithoutCancel(ctx))
+	ctx, cancel := context.WithCancelCause(ctx)
+	n.cancelRun = func() { cancel(nil) } // before commands are taken
+	defer n.cancelRun()
 	var work sync.WaitGroup
 	defer n.logins.Close()
 	defer work.Wait()
@@ -168,27 +168,27 @@ func (n *Node) run(ctx context.Context, ports *listener.Set) error {
 	defer n.closeCluster()
 	s := management.NewServer(n.source, Version, n.slog)
 	if http := ports.For(listener.HTTP); len(http) > 0 {
-		closeControl, err := n.openControl(http[0].Addr())
+		removeControlFile, err := n.writeControlFile(http[0].Addr())
 		if err != nil {
 			return err
 		}
-		defer closeControl()
+		defer removeControlFile()
 		for _, l := range http {
-			work.Go(func() { n.logStopError("http", s.Run(web, l)) })
+			work.Go(func() { n.logStopError("http", s.Run(webCtx, l)) })
 		}
 	}
 	for _, l := range ports.For(listener.PublicHTTP) {
-		work.Go(func() { n.logStopError("public http", s.RunPublic(web, l)) })
+		work.Go(func() { n.logStopError("public http", s.RunPublic(webCtx, l)) })
 	}
 	for _, l := range ports.For(listener.Metrics) {
-		work.Go(func() { n.logStopError("metrics", management.RunMetrics(web, l, n.source, Version, n.slog)) })
+		work.Go(func() { n.logStopError("metrics", management.RunMetrics(webCtx, l, n.source, Version, n.slog)) })
 	}
 	for _, l := range ports.For(listener.Profiles) {
-		work.Go(func() { n.logStopError("pprof", management.RunPprof(web, l, n.slog)) })
+		work.Go(func() { n.logStopError("pprof", management.RunPprof(webCtx, l, n.slog)) })
 	}
-	work.Go(func() { ports.WatchCertificates(web) })
-	work.Go(func() { n.spool.Run(web) })
-	err := n.live(ctx, end)
+	work.Go(func() { ports.WatchCertificates(webCtx) })
+	work.Go(func() { n.spool.Run(webCtx) })
+	err := n.joinAndServe(ctx, cancel)
 	if ctx.Err() == nil {
 		return err
 	}
@@ -207,30 +207,30 @@ func (n *Node) logStopError(component string, err error) {
 	}
 }
 
-// live makes the node part of its cluster, which is formed or found, and
+// joinAndServe makes the node part of its cluster, which is formed or found, and
 // serves until ctx ends. It calls end if the cluster has removed the node.
-func (n *Node) live(ctx context.Context, end func(error)) error {
+func (n *Node) joinAndServe(ctx context.Context, cancel func(error)) error {
 	if err := n.cluster.Start(ctx); err != nil {
 		return err
 	}
-	var asking sync.WaitGroup
-	defer asking.Wait()
-	asks, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	monitorCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	asking.Go(func() { n.members.RepeatWarnings(asks) })
-	asking.Go(func() {
-		if err := n.members.AwaitExpulsion(asks); err != nil {
-			end(err)
+	wg.Go(func() { n.members.RepeatWarnings(monitorCtx) })
+	wg.Go(func() {
+		if err := n.members.AwaitExpulsion(monitorCtx); err != nil {
+			cancel(err)
 		}
 	})
 	if n.cfg.Begun != nil {
 		n.cfg.Begun(n.reload)
 	}
-	formed, err := n.cluster.Formed(ctx)
+	formation, err := n.cluster.Formed(ctx)
 	if err != nil {
 		return err
 	}
-	if err := n.groups.Begin(ctx, formed); err != nil {
+	if err := n.groups.Begin(ctx, formation); err != nil {
 		return err
 	}
 	return n.serve(ctx)
@@ -239,40 +239,40 @@ func (n *Node) live(ctx context.Context, end func(error)) error {
 // serve runs the background tasks, begins an incarnation and serves clients, until ctx ends.
 func (n *Node) serve(ctx context.Context) error {
 	background := context.WithoutCancel(ctx)
-	looking, stopLooking := context.WithCancel(background)
-	var looks sync.WaitGroup
-	looks.Go(func() { n.openGroups(looking) })
-	looks.Go(func() { n.tend(looking) })
-	looks.Go(func() { n.renewIncarnation(looking) })
-	looks.Go(func() { n.alarm.Run(looking, n.onAlarm) })
-	looks.Go(func() { n.compare(looking) })
-	looks.Go(func() { n.statistics.Run(looking) })
+	tasksCtx, stopTasks := context.WithCancel(background)
+	var tasks sync.WaitGroup
+	tasks.Go(func() { n.openGroupsLoop(tasksCtx) })
+	tasks.Go(func() { n.reconcileLoop(tasksCtx) })
+	tasks.Go(func() { n.renewIncarnation(tasksCtx) })
+	tasks.Go(func() { n.alarm.Run(tasksCtx, n.onAlarm) })
+	tasks.Go(func() { n.compareReplicasLoop(tasksCtx) })
+	tasks.Go(func() { n.statistics.Run(tasksCtx) })
 	// Clients must not connect before a recovery ends: it deletes the queues of lost groups and declares
 	// them again, and a message for a deleted queue is confirmed.
-	poll.Until(ctx, openEvery, n.recovery.Recovered)
+	poll.Until(ctx, openInterval, n.recovery.Recovered)
 	err := n.broker.BeginIncarnation(ctx, n.cfg.Name, n.cluster.Advertised())
 
 	var serving sync.WaitGroup
 	defer serving.Wait()
-	clients, stopClients := context.WithCancel(background)
+	clientsCtx, stopClients := context.WithCancel(background)
 	defer stopClients()
 	ended := make(chan struct{})
 	if err == nil {
-		looks.Go(func() { n.links.Run(looking) })
+		tasks.Go(func() { n.links.Run(tasksCtx) })
 		err = n.admitClients(ctx)
 	}
 	if err == nil {
 		serving.Go(func() {
 			defer close(ended)
-			err = n.serveAll(clients)
+			err = n.serveAll(clientsCtx)
 		})
 		n.serving.Store(true)
 		if n.cfg.Served != nil {
 			n.cfg.Served()
 		}
 		n.logListeners()
-		looks.Go(func() { n.announce(looking) })
-		looks.Go(func() { n.leaders.LogLeadership(looking) })
+		tasks.Go(func() { n.logReady(tasksCtx) })
+		tasks.Go(func() { n.leaders.LogLeadership(tasksCtx) })
 		select {
 		case <-ctx.Done():
 		case <-ended:
@@ -283,9 +283,9 @@ func (n *Node) serve(ctx context.Context) error {
 	n.stopping.Store(true)
 	n.serving.Store(false)
 	n.slog.Info("shutting down")
-	stopLooking() // or it would take back what is handed over, and begin a new incarnation for the one that ends
-	looks.Wait()
-	n.stop(stopClients, ended)
+	stopTasks() // or it would take back what is handed over, and begin a new incarnation for the one that ends
+	tasks.Wait()
+	n.shutdown(stopClients, ended)
 	serving.Wait()
 	if err != nil {
 		return fmt.Errorf("serve clients: %w", err)
@@ -301,7 +301,7 @@ func (n *Node) admitClients(ctx context.Context) error {
 	if err := n.loader.Import(ctx); err != nil {
 		return err
 	}
-	poll.Until(ctx, pollEvery, func() bool { return n.broker.View().Initialized() }) // or a new cluster would refuse its default user
+	poll.Until(ctx, pollInterval, func() bool { return n.broker.View().Initialized() }) // or a new cluster would refuse its default user
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -311,7 +311,7 @@ func (n *Node) admitClients(ctx context.Context) error {
 }
 
 // Stop begins the end of this node.
-func (n *Node) Stop() { n.end() }
+func (n *Node) Stop() { n.cancelRun() }
 
 // starting reports whether the node has neither served clients nor begun to stop.
 func (n *Node) starting() bool { return !n.serving.Load() && !n.stopping.Load() }
@@ -329,28 +329,28 @@ func (n *Node) phase() error {
 	return nil
 }
 
-// stop takes the node out of its cluster in the order that clients feel the
+// shutdown takes the node out of its cluster in the order that clients feel the
 // least: leaderships first, then connections, then the incarnation.
-func (n *Node) stop(stopClients func(), ended <-chan struct{}) {
+func (n *Node) shutdown(stopClients func(), ended <-chan struct{}) {
 	n.groups.Stop()
-	n.leaders.HandOver(within(handOverWait))
+	n.leaders.HandOver(shutdownContext(handOverWait))
 	stopClients()
 	select {
 	case <-ended:
 	case <-time.After(clientsWait):
 		n.slog.Warn("timed out waiting for client connections to close")
 	}
-	n.broker.FinishPublishes(within(publishesWait))
-	n.broker.AwaitLoans(within(loansWait))
+	n.broker.FinishPublishes(shutdownContext(publishesWait))
+	n.broker.AwaitLoans(shutdownContext(loansWait))
 	n.broker.Close()
-	n.raftMembers.EndIncarnation(within(leaveWait))
+	n.raftMembers.EndIncarnation(shutdownContext(leaveWait))
 	n.pager.Hurry()
-	n.groups.Close(within(closeWait))
+	n.groups.Close(shutdownContext(closeWait))
 }
 
-// within is a context for the last steps, which the end of the node's
+// shutdownContext is a context for the last steps, which the end of the node's
 // own context must not cut short.
-func within(d time.Duration) context.Context {
+func shutdownContext(d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	context.AfterFunc(ctx, cancel)
 	return ctx
@@ -358,6 +358,6 @@ func within(d time.Duration) context.Context {
 
 func (n *Node) closeCluster() {
 	n.pager.Hurry()
-	n.logStopError("cluster", n.cluster.Close(within(closeWait)))
+	n.logStopError("cluster", n.cluster.Close(shutdownContext(closeWait)))
 	n.pager.Close()
 }

@@ -260,7 +260,7 @@ func TestANodeGoesOnWithoutThePortForMetricsThatAnotherProcessHas(t *testing.T) 
 	second := alone(t, "second")
 	second.MetricsListen = l.For(listener.Metrics)[0].Addr().String()
 	n := start(t, second).awaitReady()
-	for _, port := range n.listening() {
+	for _, port := range n.listenerInfos() {
 		if port.Protocol == "http/prometheus" {
 			t.Errorf("the node says that it listens at %+v", port)
 		}

@@ -192,7 +192,7 @@ func TestAMessageThatANewNodeConfirmsDuringARecoveryIsKept(t *testing.T) {
 	n.loseGroup(n.broker.View().Queue("/", "q").Group)
 
 	n = start(t, n.cfg)
-	await(t, "a leader of the metadata", func() bool { return n.leadsMetadata() > 0 })
+	await(t, "a leader of the metadata", func() bool { return n.metadataLedFor() > 0 })
 	cfg := joining(t, "new")
 	cfg.Join = []string{n.cluster.Advertised()} // the metadata still have its former port
 	added := start(t, cfg)
@@ -295,7 +295,7 @@ func TestForgettingALostNodeDoesNotCutARecoveryShort(t *testing.T) {
 	n.loseGroup(old.Group)
 
 	n = start(t, n.cfg)
-	await(t, "a leader of the metadata", func() bool { return n.leadsMetadata() > 0 })
+	await(t, "a leader of the metadata", func() bool { return n.metadataLedFor() > 0 })
 	t.Log("forget_cluster_node:", n.members.ForgetNode(t.Context(), "lost"))
 	await(t, "the recovery to end", n.recovery.Recovered)
 	if n.broker.View().Queue("/", "q").ID == old.ID {

@@ -12,26 +12,26 @@ import (
 // and those that need a restart.
 func (n *Node) reload(next Config) {
 	before := n.Environment()
-	now := *n.now.Load()
-	now.Reload(&next)
-	n.now.Store(&now)
-	if now.LogLevelVar != nil {
-		now.LogLevelVar.Set(now.LogLevel)
+	cfg := *n.liveCfg.Load()
+	cfg.Reload(&next)
+	n.liveCfg.Store(&cfg)
+	if cfg.LogLevelVar != nil {
+		cfg.LogLevelVar.Set(cfg.LogLevel)
 	}
-	n.alarm.Configure(&now)
-	n.broker.SetRules(brokerRules(&now))
-	n.clients.Configure(n.frontendConfig(&now)) // for connections that begin later
+	n.alarm.Configure(&cfg)
+	n.broker.SetRules(brokerRules(&cfg))
+	n.clients.Configure(n.frontendConfig(&cfg)) // for connections that begin later
 
 	_ = n.ReloadCertificates() // it logs its errors
 
-	n.advise(&next)
+	n.logConfigWarnings(&next)
 	n.slog.Info("configuration reloaded",
-		"changed", differing(before, n.Environment()),
-		"after_restart", differing(now.Unmasked(), next.Unmasked()))
+		"changed", changedKeys(before, n.Environment()),
+		"after_restart", changedKeys(cfg.Unmasked(), next.Unmasked()))
 }
 
-// differing lists the keys that one of two configurations has alone or with another value.
-func differing(a, b []api.Setting) string {
+// changedKeys lists the keys that one of two configurations has alone or with another value.
+func changedKeys(a, b []api.Setting) string {
 	var keys []string
 	for _, pair := range [][2][]api.Setting{{a, b}, {b, a}} {
 		for _, s := range pair[0] {

@@ -217,7 +217,7 @@ func TestNewCertificatesAreTakenWithoutClosingAConnection(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	for _, l := range s.listening() {
+	for _, l := range s.listenerInfos() {
 		if l.TLS && l.Certificates[0].Subject != "CN=next" {
 			t.Errorf("operators see %+v", l)
 		}
