@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// openGroupsLoop makes a new cluster's metadata, and opens the groups that the
-// metadata gives to this node, until ctx ends.
+// openGroupsLoop initializes the metadata of a new cluster and opens the groups that the metadata assigns to
+// this node, until ctx is done.
 func (n *Node) openGroupsLoop(ctx context.Context) {
 	ticker := time.NewTicker(openInterval)
 	defer ticker.Stop()
@@ -15,11 +15,11 @@ func (n *Node) openGroupsLoop(ctx context.Context) {
 		if !n.broker.View().Initialized() {
 			n.warnFailed("initializing the cluster metadata", n.loader.Found(ctx))
 		}
-		if n.recovery.Recovered() { // until then the metadata can name lost nodes as the first members of a group
+		if n.recovery.Recovered() { // until then the metadata can list lost nodes as a group's initial members
 			n.warnFailed("creating replicas", n.groups.Sync(ctx, time.Now()))
 		}
 		if n.serving.Load() {
-			ticker.Reset(reconcileInterval) // what comes now is not urgent, and a node at rest is quiet
+			ticker.Reset(reconcileInterval) // later changes are not urgent, and an idle node should wake up rarely
 		}
 		select {
 		case <-ticker.C:
@@ -30,8 +30,8 @@ func (n *Node) openGroupsLoop(ctx context.Context) {
 	}
 }
 
-// reconcileLoop reconciles replicas, leaders and incarnations until ctx ends. A task that fails is retried
-// in the next round.
+// reconcileLoop reconciles replicas, leaders and incarnations until ctx is done. A failed task is retried in
+// the next round.
 func (n *Node) reconcileLoop(ctx context.Context) {
 	ticker := time.NewTicker(reconcileInterval)
 	defer ticker.Stop()
@@ -72,8 +72,8 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 	}
 }
 
-// compareReplicasLoop compares this node's replicas with those of others until ctx ends.
-// It is not part of tend, which must not wait for a node that hangs.
+// compareReplicasLoop compares this node's replicas with those of other nodes until ctx is done. It is
+// separate from reconcileLoop, which must not wait for a hung node.
 func (n *Node) compareReplicasLoop(ctx context.Context) {
 	ticker := time.NewTicker(reconcileInterval)
 	defer ticker.Stop()
@@ -87,7 +87,7 @@ func (n *Node) compareReplicasLoop(ctx context.Context) {
 	}
 }
 
-// renewIncarnation begins a new incarnation when the cluster has ended this one.
+// renewIncarnation starts a new incarnation whenever the cluster has ended the current one.
 func (n *Node) renewIncarnation(ctx context.Context) {
 	for {
 		select {

@@ -48,17 +48,17 @@ import (
 // spoolFile is the name of the spool.Spool in the data directory.
 const spoolFile = "spool"
 
-// preparedNode is a node as far as it can be built without a side effect.
+// preparedNode is the part of a node that can be built without side effects.
 type preparedNode struct {
 	node     *Node
 	cluster  cluster.Config
 	defaults topology.VHostDefaults
-	plan     *recovery.Plan // unfinished at the start, or nil
-	advice   []string       // beside that of the configuration
+	plan     *recovery.Plan // the unfinished recovery plan, or nil
+	advice   []string       // in addition to Config.Advice
 }
 
-// prepare is all of Check and the first step of Run. Each value and each file of a configuration
-// is refused here if at all, so that the two agree.
+// prepare implements Check and the first step of Run. It does all validation of the configuration's values
+// and files, so that the two agree.
 func prepare(cfg Config, log *slog.Logger) (*preparedNode, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -82,7 +82,7 @@ func prepare(cfg Config, log *slog.Logger) (*preparedNode, error) {
 	if p.plan, err = recovery.Pending(cfg.DataDir); err != nil {
 		return nil, err
 	}
-	if p.advice, err = preload.CheckConfigured(&cfg); err != nil { // before the node founds or joins a cluster
+	if p.advice, err = preload.CheckConfigured(&cfg); err != nil { // before the node bootstraps or joins a cluster
 		return nil, err
 	}
 	if p.defaults, err = cfg.VHostDefaults(); err != nil {
@@ -92,8 +92,7 @@ func prepare(cfg Config, log *slog.Logger) (*preparedNode, error) {
 	return p, err
 }
 
-// build assembles the node. Nothing runs yet, but the data directory is
-// locked: run unlocks it.
+// build assembles the node. It starts nothing, but locks the data directory, which run unlocks.
 func (p *preparedNode) build() (*Node, error) {
 	n, cfg := p.node, p.node.cfg
 	n.audit = audit.New(cfg.Name, cfg.Audit)
@@ -101,7 +100,7 @@ func (p *preparedNode) build() (*Node, error) {
 	cfg.Advice = append(p.advice, cfg.Advice...)
 	n.slog.Info("starting Warren", "version", Version, "config", cmp.Or(strings.Join(cfg.ConfigFiles, ","), "none"), "data_dir", cfg.DataDir)
 	n.logConfigWarnings(&cfg)
-	n.alarm.ReleaseBallast() // the log needs free bytes to start
+	n.alarm.ReleaseBallast() // the log needs free space to open
 	p.cluster.LogMemory = n.alarm.Budget.Account(budget.RaftLog)
 	c, err := cluster.New(p.cluster, n.slog)
 	if err != nil {
@@ -150,7 +149,8 @@ func (n *Node) newPager(files vfs.FS) *segment.Pager {
 	return p
 }
 
-// buildServices builds the types that serve operators and other nodes, on the parts that build has made.
+// buildServices builds the components that serve operators and other nodes, on top of those that build has
+// created.
 func (n *Node) buildServices(plan *recovery.Plan) {
 	c, b, config, network := n.cluster, n.broker, n.liveCfg.Load, peers.Network{Transport: n.cluster, Log: n.slog}
 	queues, messages, explainer := admin.Queues{Broker: b, Replicas: n.groups}, admin.Messages{Broker: b}, admin.Explainer{Broker: b}
@@ -214,8 +214,8 @@ func (n *Node) newLinks(network peers.Network, migrator *migration.Service) *lin
 	})
 }
 
-// admit lets a node join once this one is recovered. A new node has no plan: it would accept clients too early
-// (see serve), and would not finish the recovery as the metadata leader.
+// admit lets a node join once this node has recovered. A new node has no recovery plan, so it would accept
+// clients too early (see serve), and would not finish the recovery if it became the metadata leader.
 func (n *Node) admit(ctx context.Context, joiner member.Joiner) error {
 	if !n.recovery.Recovered() {
 		return recovery.ErrUnfinished

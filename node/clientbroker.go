@@ -9,13 +9,13 @@ import (
 	"warren/mq"
 )
 
-// clientBroker is the broker as package frontend sees it.
+// clientBroker adapts the broker to package frontend.
 type clientBroker struct {
 	*broker.Broker
 	logins *auth.Guard
 }
 
-// Login asks the authentication backends.
+// Login authenticates a client with the configured backends.
 func (b clientBroker) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 	return b.logins.Login(ctx, c)
 }

@@ -17,7 +17,7 @@ import (
 	"warren/storage/vfs"
 )
 
-// Config is the whole configuration of a node.
+// Config is the complete configuration of a node.
 type Config = settings.Config
 
 // Access selects the nodes that may use the cluster port.
@@ -26,7 +26,7 @@ type Access = cluster.Access
 // Default returns the configuration of a single node without any settings.
 func Default() Config { return settings.Default() }
 
-// InUse reports whether another process has a data directory.
+// InUse reports whether another process has locked a data directory.
 func InUse(dir string) bool { return identity.InUse(dir) }
 
 // placementConfig returns the settings for groups and their replicas.
@@ -48,7 +48,7 @@ func (n *Node) Environment() []api.Setting {
 	return c.Environment()
 }
 
-// Restrictions narrow what this node allows over HTTP.
+// Restrictions returns the restrictions on this node's HTTP API.
 func (n *Node) Restrictions() api.Restrictions { return n.liveCfg.Load().Restrictions }
 
 // brokerRules returns the settings that the broker applies.
@@ -69,7 +69,7 @@ func (n *Node) logConfigWarnings(c *Config) {
 	}
 }
 
-// checkPortsAndLogFiles reports why a port or a log file of c could not be opened.
+// checkPortsAndLogFiles returns an error if a port or a log file of c could not be opened.
 func checkPortsAndLogFiles(c *Config) error {
 	for _, f := range [][2]string{{"log.file", c.LogFile}, {"log.audit.file", c.AuditFile}} {
 		if f[1] == "" {
@@ -90,8 +90,7 @@ func wrongPortProbe(c *Config) func(ctx context.Context, addr string) string {
 	return listener.Recognize
 }
 
-// SetLogLevel changes the least severe level that is logged, until this node
-// ends.
+// SetLogLevel changes the minimum log level until the node stops.
 func (n *Node) SetLogLevel(level slog.Level) error {
 	if n.cfg.LogLevelVar == nil {
 		return errors.New("this node's log level cannot be changed")
@@ -100,5 +99,5 @@ func (n *Node) SetLogLevel(level slog.Level) error {
 	return nil
 }
 
-// ReloadCertificates takes new files for TLS now.
+// ReloadCertificates reloads the TLS files immediately.
 func (n *Node) ReloadCertificates() error { return n.ports.ReloadCertificates() }

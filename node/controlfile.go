@@ -15,9 +15,9 @@ import (
 	"warren/storage/vfs"
 )
 
-// writeControlFile creates the secret of this incarnation, and writes it atomically with the node's address
-// to the data directory, for the owner alone. On a full disk the node starts without the file, and
-// retries. removeControlFile deletes it.
+// writeControlFile generates this incarnation's secret for local commands, and writes it atomically with the
+// node's address to a file in the data directory that only the owner can read. If the disk is full, the node
+// starts without the file and retries in the background. The returned function deletes the file.
 func (n *Node) writeControlFile(web net.Addr) (remove func(), err error) {
 	var secret [32]byte
 	if _, err := rand.Read(secret[:]); err != nil {
@@ -46,7 +46,7 @@ func (n *Node) writeControlFile(web net.Addr) (remove func(), err error) {
 	}, nil
 }
 
-// controlRetry is how soon the file for local commands is tried again on a full disk.
+// controlRetry is the delay between attempts to write the control file on a full disk.
 const controlRetry = time.Second
 
 func (n *Node) retryOnFullDisk(write func() error, stop <-chan struct{}) {
@@ -62,7 +62,8 @@ func (n *Node) retryOnFullDisk(write func() error, stop <-chan struct{}) {
 	}
 }
 
-// replaceFile removes the old file first: it belongs to an earlier incarnation, and a full disk needs its block.
+// replaceFile writes b to path. It removes the old file first, because that belongs to an earlier incarnation
+// and a full disk needs its block.
 func replaceFile(path string, b []byte) error {
 	next := path + ".new"
 	for _, old := range []string{path, next} {
@@ -84,7 +85,7 @@ func replaceFile(path string, b []byte) error {
 	return os.Rename(next, path)
 }
 
-// localDialAddr is an address of a listener as one dials it on this machine.
+// localDialAddr returns the address at which a listener can be dialed from this machine.
 func localDialAddr(a net.Addr) string {
 	t, ok := a.(*net.TCPAddr)
 	if !ok || !t.IP.IsUnspecified() {

@@ -13,7 +13,7 @@ import (
 	"warren/node/certificate"
 )
 
-// chainDepthDefault is the default of ssl_options.depth, which links share.
+// chainDepthDefault is the default of ssl_options.depth, which also applies to links.
 const chainDepthDefault = 10
 
 // newDialer returns the dialer of this node's links. A local connection ends when its link closes

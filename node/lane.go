@@ -9,39 +9,39 @@ import (
 	"warren/mq"
 )
 
-// lane is the cluster's lane with the broker's names for nodes.
+// lane adapts the cluster's lane to the broker's node ID type.
 type lane struct {
 	c *cluster.Cluster
-	// ledFor is for how long this node has led the metadata; 0 if it does not.
+	// ledFor returns how long this node has led the metadata, or 0 if it is not the leader.
 	ledFor func() time.Duration
 }
 
-// deadAfter is how long a node may be out of reach before it is counted as ended.
+// deadAfter is how long a node may be unreachable before it is considered dead.
 const deadAfter = 10 * time.Second
 
-// Self is this node.
+// Self returns this node's ID.
 func (l lane) Self() mq.NodeID { return mq.NodeID(l.c.ID()) }
 
-// Send puts a frame on the way.
+// Send queues a frame for a peer.
 func (l lane) Send(to mq.NodeID, frame []byte) bool { return l.c.Send(string(to), frame) }
 
-// Give puts a frame on the way whose memory is used again.
+// Give is like Send, but the frame's buffer is reused afterwards.
 func (l lane) Give(to mq.NodeID, frame []byte) bool { return l.c.Give(string(to), frame) }
 
-// Buffers has memory for frames.
+// Buffers returns the pool for frame buffers.
 func (l lane) Buffers() *buffer.Pool { return l.c.Buffers() }
 
-// Dead says that a node has ended, or counts as ended: its machine may have lost its
-// power, or it ended before this node could notice. The leader of the metadata,
-// which has a majority, counts it out after deadAfter without any way to it.
+// Dead reports whether a node has stopped or is presumed dead. Its machine may have lost power, or it stopped
+// before this node could detect that. The metadata leader, which has a majority, presumes a node dead after
+// it has been unreachable for deadAfter.
 func (l lane) Dead(id mq.NodeID) bool {
 	return l.c.Dead(string(id)) || min(l.c.Silence(string(id)), l.ledFor()) >= deadAfter
 }
 
-// Away is for how long a node has found no way to this one.
+// Away returns how long a node has been unable to reach this one.
 func (l lane) Away(id mq.NodeID) time.Duration { return l.c.Away(string(id)) }
 
-// Peers are the nodes that can be reached.
+// Peers returns the reachable nodes.
 func (l lane) Peers() []mq.NodeID {
 	ids := l.c.Peers()
 	out := make([]mq.NodeID, len(ids))
@@ -51,14 +51,14 @@ func (l lane) Peers() []mq.NodeID {
 	return out
 }
 
-// frameHandler hands what comes over the lane to the broker.
+// frameHandler forwards the lane's frames and events to the broker.
 type frameHandler struct{ b *broker.Broker }
 
-// PeerUp says that a node can be reached.
+// PeerUp is called when a node becomes reachable.
 func (f frameHandler) PeerUp(id string) { f.b.PeerUp(mq.NodeID(id)) }
 
-// PeerDown says that it cannot any more.
+// PeerDown is called when a node becomes unreachable.
 func (f frameHandler) PeerDown(id string) { f.b.PeerDown(mq.NodeID(id)) }
 
-// Frame takes one frame.
+// Frame is called for each received frame.
 func (f frameHandler) Frame(from string, frame []byte) { f.b.Frame(mq.NodeID(from), frame) }

@@ -20,15 +20,15 @@ import (
 	"warren/node/listener"
 )
 
-// clientListener is a kind of port for clients.
+// clientListener describes one kind of client port.
 type clientListener struct {
 	use           listener.Use
-	name, tlsName string // RabbitMQ's names for it in lists of listeners
+	name, tlsName string // RabbitMQ's protocol names in listener lists
 	protocol      func(*Node) frontend.Protocol
 	wrap          func(*Config, net.Listener) net.Listener // adds a transport above TLS; may be nil
 }
 
-// clientListeners is the only place where a node names a client protocol.
+// clientListeners is the only place where a node lists the client protocols.
 var clientListeners = []clientListener{
 	{use: listener.AMQP, name: "amqp", tlsName: "amqp/ssl", protocol: amqpProtocol},
 	{use: listener.STOMP, name: "stomp", tlsName: "stomp/ssl", protocol: stompProtocol},
@@ -127,7 +127,7 @@ func (n *Node) serveAll(ctx context.Context) (first error) {
 	return first
 }
 
-// listenerInfos are the ports of this node.
+// listenerInfos describes this node's ports for the API.
 func (n *Node) listenerInfos() (all []api.Listener) {
 	add := func(address string, l api.Listener) {
 		host, port, err := net.SplitHostPort(address)
@@ -172,7 +172,7 @@ func (n *Node) logListeners() {
 	}
 }
 
-// localOrigin is the URL, without a path, at which a browser on this machine reaches an HTTP port.
+// localOrigin returns the URL, without a path, at which a browser on this machine reaches an HTTP port.
 func localOrigin(l *listener.Listener) string {
 	if l.TLS != nil {
 		return "https://" + localDialAddr(l.Addr())
@@ -180,7 +180,7 @@ func localOrigin(l *listener.Listener) string {
 	return "http://" + localDialAddr(l.Addr())
 }
 
-// logReady logs the lines of RabbitMQ that Testcontainers waits for, once the node is ready.
+// logReady waits until the node is ready, and logs the RabbitMQ startup lines that Testcontainers waits for.
 func (n *Node) logReady(ctx context.Context) {
 	poll.Until(ctx, pollInterval, func() bool { return n.reporter.CaughtUp() == nil })
 	if ctx.Err() != nil {

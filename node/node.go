@@ -36,30 +36,30 @@ import (
 	"warren/storage/segment"
 )
 
-// Version is reported to clients and in metrics. A release is linked with its own.
+// Version is reported to clients and in metrics. Release builds set it at link time.
 var Version = "0.1.0"
 
-// FeatureLevel is the newest that this build knows.
+// FeatureLevel is the highest feature level that this build supports.
 const FeatureLevel = meta.LevelNewest
 
-// Timing of a node's own work.
+// Intervals and timeouts.
 const (
-	openInterval      = 100 * time.Millisecond // how often the metadata is asked for groups to open
+	openInterval      = 100 * time.Millisecond // how often the metadata is checked for groups to open
 	reconcileInterval = time.Second            // how often members, leaders and incarnations are reconciled
 	sweepInterval     = time.Minute
-	handOverWait      = 3 * time.Second // for leaderships, when the node stops
-	leaveWait         = time.Second     // for the end of its incarnation; the others also detect it
+	handOverWait      = 3 * time.Second // for leadership transfers at shutdown
+	leaveWait         = time.Second     // for ending the incarnation; other nodes also detect the shutdown
 	clientsWait       = 5 * time.Second // for connections to end
 	publishesWait     = 3 * time.Second // for the results of publishes without confirms
 	loansWait         = 3 * time.Second // for other nodes to fetch the large messages of their clients
 	closeWait         = 10 * time.Second
-	pollInterval      = 50 * time.Millisecond // for the conditions of the start
+	pollInterval      = 50 * time.Millisecond // for conditions during startup
 )
 
 // Node assembles, starts and stops the parts of one Warren node.
 type Node struct {
-	cfg     Config                 // as it was at the start
-	liveCfg atomic.Pointer[Config] // with the changes of reload
+	cfg     Config                 // the configuration at startup
+	liveCfg atomic.Pointer[Config] // cfg with the changes from reloads
 	slog    *slog.Logger
 	started time.Time
 
@@ -92,14 +92,14 @@ type Node struct {
 
 	ports     *listener.Set // empty before run
 	secret    string        // set by writeControlFile
-	cancelRun func()        // ends run
+	cancelRun func()        // makes run return
 	serving   atomic.Bool   // clients can connect
 	stopping  atomic.Bool
 	throttle  logging.Throttle
 }
 
-// Run starts a node, and returns when ctx ends and all of it has stopped, or
-// with the error that kept it from running.
+// Run starts a node. It returns after ctx is done and the node has stopped completely, or with the error that
+// prevented the node from running.
 func Run(ctx context.Context, cfg Config, log *slog.Logger) error {
 	p, err := prepare(cfg, log)
 	if err != nil {
@@ -117,8 +117,8 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) error {
 	return n.run(ctx, ports)
 }
 
-// Check reports why Run would refuse cfg, and returns more advice on it. It writes nothing and
-// listens nowhere.
+// Check returns the error with which Run would reject cfg, and additional advice about cfg. It writes nothing
+// and opens no listener.
 func Check(cfg Config) (advice []string, err error) {
 	p, err := prepare(cfg, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -127,11 +127,11 @@ func Check(cfg Config) (advice []string, err error) {
 	return p.advice, nil
 }
 
-// exitDiskHung is the exit code after a disk that does not answer: a
-// supervisor should wait a while before it starts the node again.
+// exitDiskHung is the exit code when the disk does not respond. A supervisor should wait a while before it
+// restarts the node.
 const exitDiskHung = 75
 
-// metadataLedFor is for how long this node has led the metadata; 0 if it does not.
+// metadataLedFor returns how long this node has led the metadata, or 0 if it is not the leader.
 func (n *Node) metadataLedFor() time.Duration {
 	if g := n.groups.Get(groups.Metadata); g != nil {
 		return g.LedFor()
@@ -139,7 +139,8 @@ func (n *Node) metadataLedFor() time.Duration {
 	return 0
 }
 
-// fatal ends the process: to go on after a failed fsync would break promises.
+// fatal exits the process. Continuing after an error such as a failed fsync would violate durability
+// guarantees.
 func (n *Node) fatal(err error) {
 	n.slog.Error("fatal error; the node is exiting", "err", err)
 	if n.cfg.Fatal != nil {
@@ -152,14 +153,13 @@ func (n *Node) fatal(err error) {
 	os.Exit(1)
 }
 
-// run brings the node up step by step, serves, and takes it down in the
-// opposite order. The HTTP side comes first and goes last: it reports the
-// progress.
+// run starts the node's components, serves, and stops them in reverse order. The HTTP servers start first and
+// stop last, because they report the progress.
 func (n *Node) run(ctx context.Context, ports *listener.Set) error {
 	n.ports = ports
 	webCtx, stopWeb := context.WithCancel(context.WithoutCancel(ctx))
 	ctx, cancel := context.WithCancelCause(ctx)
-	n.cancelRun = func() { cancel(nil) } // before commands are taken
+	n.cancelRun = func() { cancel(nil) } // set before commands are accepted
 	defer n.cancelRun()
 	var work sync.WaitGroup
 	defer n.logins.Close()
@@ -198,7 +198,7 @@ func (n *Node) run(ctx context.Context, ports *listener.Set) error {
 	if err != nil && !errors.Is(err, ctx.Err()) {
 		n.slog.Warn("error during shutdown", "err", err)
 	}
-	return nil // asked to stop
+	return nil // requested shutdown
 }
 
 func (n *Node) logStopError(component string, err error) {
@@ -207,8 +207,8 @@ func (n *Node) logStopError(component string, err error) {
 	}
 }
 
-// joinAndServe makes the node part of its cluster, which is formed or found, and
-// serves until ctx ends. It calls end if the cluster has removed the node.
+// joinAndServe bootstraps or joins the cluster and serves until ctx is done. It calls cancel if the cluster
+// has removed the node.
 func (n *Node) joinAndServe(ctx context.Context, cancel func(error)) error {
 	if err := n.cluster.Start(ctx); err != nil {
 		return err
@@ -236,7 +236,7 @@ func (n *Node) joinAndServe(ctx context.Context, cancel func(error)) error {
 	return n.serve(ctx)
 }
 
-// serve runs the background tasks, begins an incarnation and serves clients, until ctx ends.
+// serve runs the background tasks, starts an incarnation and serves clients, until ctx is done.
 func (n *Node) serve(ctx context.Context) error {
 	background := context.WithoutCancel(ctx)
 	tasksCtx, stopTasks := context.WithCancel(background)
@@ -247,8 +247,8 @@ func (n *Node) serve(ctx context.Context) error {
 	tasks.Go(func() { n.alarm.Run(tasksCtx, n.onAlarm) })
 	tasks.Go(func() { n.compareReplicasLoop(tasksCtx) })
 	tasks.Go(func() { n.statistics.Run(tasksCtx) })
-	// Clients must not connect before a recovery ends: it deletes the queues of lost groups and declares
-	// them again, and a message for a deleted queue is confirmed.
+	// Clients must not connect before a recovery has finished. It deletes and redeclares the queues of lost
+	// groups, and a message for a deleted queue is confirmed.
 	poll.Until(ctx, openInterval, n.recovery.Recovered)
 	err := n.broker.BeginIncarnation(ctx, n.cfg.Name, n.cluster.Advertised())
 
@@ -283,7 +283,7 @@ func (n *Node) serve(ctx context.Context) error {
 	n.stopping.Store(true)
 	n.serving.Store(false)
 	n.slog.Info("shutting down")
-	stopTasks() // or it would take back what is handed over, and begin a new incarnation for the one that ends
+	stopTasks() // otherwise they would take back the transferred leaderships and start a new incarnation
 	tasks.Wait()
 	n.shutdown(stopClients, ended)
 	serving.Wait()
@@ -293,30 +293,31 @@ func (n *Node) serve(ctx context.Context) error {
 	return nil
 }
 
-// admitClients does what must precede the first client, and opens the ports.
+// admitClients completes the steps that must precede the first client, and opens the client ports.
 func (n *Node) admitClients(ctx context.Context) error {
-	// Or a new cluster would refuse its first clients what all of its nodes can do.
+	// Otherwise a new cluster would refuse its first clients features that all of its nodes support.
 	n.warnFailed("raising the feature level", n.raftMembers.RaiseLevel(ctx))
 	n.warnFailed("declaring the event exchange", n.events.Prepare(ctx)) // first, because definitions may bind to it
 	if err := n.loader.Import(ctx); err != nil {
 		return err
 	}
-	poll.Until(ctx, pollInterval, func() bool { return n.broker.View().Initialized() }) // or a new cluster would refuse its default user
+	poll.Until(ctx, pollInterval, func() bool { return n.broker.View().Initialized() }) // otherwise a new cluster would reject its default user
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	n.loader.WarnOfGuest()
-	n.maintenance.Apply(ctx) // or clients would be let in, and sent away
+	n.maintenance.Apply(ctx) // otherwise clients would be accepted and then disconnected
 	return n.ports.Admit()
 }
 
-// Stop begins the end of this node.
+// Stop initiates the node's shutdown.
 func (n *Node) Stop() { n.cancelRun() }
 
-// starting reports whether the node has neither served clients nor begun to stop.
+// starting reports whether the node has neither served clients nor started to shut down.
 func (n *Node) starting() bool { return !n.serving.Load() && !n.stopping.Load() }
 
-// phase returns nil while the node serves clients, and otherwise the step of its start or shutdown.
+// phase returns nil while the node serves clients, and otherwise an error that describes the current startup
+// or shutdown step.
 func (n *Node) phase() error {
 	switch loading := n.loader.Progress(); {
 	case n.stopping.Load():
@@ -329,8 +330,8 @@ func (n *Node) phase() error {
 	return nil
 }
 
-// shutdown takes the node out of its cluster in the order that clients feel the
-// least: leaderships first, then connections, then the incarnation.
+// shutdown takes the node out of its cluster in the order that disrupts clients least: first leaderships,
+// then connections, then the incarnation.
 func (n *Node) shutdown(stopClients func(), ended <-chan struct{}) {
 	n.groups.Stop()
 	n.leaders.HandOver(shutdownContext(handOverWait))
@@ -348,8 +349,8 @@ func (n *Node) shutdown(stopClients func(), ended <-chan struct{}) {
 	n.groups.Close(shutdownContext(closeWait))
 }
 
-// shutdownContext is a context for the last steps, which the end of the node's
-// own context must not cut short.
+// shutdownContext returns a context with timeout d for a shutdown step. It is independent of the node's own
+// context, which is already canceled.
 func shutdownContext(d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	context.AfterFunc(ctx, cancel)

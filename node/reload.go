@@ -8,8 +8,8 @@ import (
 	"warren/management/api"
 )
 
-// reload applies the settings that can change without a restart. It logs the keys that it has changed,
-// and those that need a restart.
+// reload applies the settings that can change without a restart. It logs the keys that changed and those that
+// need a restart.
 func (n *Node) reload(next Config) {
 	before := n.Environment()
 	cfg := *n.liveCfg.Load()
@@ -20,7 +20,7 @@ func (n *Node) reload(next Config) {
 	}
 	n.alarm.Configure(&cfg)
 	n.broker.SetRules(brokerRules(&cfg))
-	n.clients.Configure(n.frontendConfig(&cfg)) // for connections that begin later
+	n.clients.Configure(n.frontendConfig(&cfg)) // applies to new connections
 
 	_ = n.ReloadCertificates() // it logs its errors
 
@@ -30,7 +30,7 @@ func (n *Node) reload(next Config) {
 		"after_restart", changedKeys(cfg.Unmasked(), next.Unmasked()))
 }
 
-// changedKeys lists the keys that one of two configurations has alone or with another value.
+// changedKeys lists the keys that differ between a and b, or that are in only one of them.
 func changedKeys(a, b []api.Setting) string {
 	var keys []string
 	for _, pair := range [][2][]api.Setting{{a, b}, {b, a}} {
