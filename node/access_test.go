@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func statusWarnings(t *testing.T, n *running) string {
+func statusWarnings(t *testing.T, n *testNode) string {
 	t.Helper()
 	s, err := n.reporter.Status(t.Context(), 0)
 	if err != nil {
@@ -14,21 +14,21 @@ func statusWarnings(t *testing.T, n *running) string {
 	return strings.Join(s.Warnings, "\n")
 }
 
-// withSecret restarts a node with a secret, at its cluster address.
-func withSecret(t *testing.T, n *running) *running {
+// restartWithSecret restarts a node with a secret, at its cluster address.
+func restartWithSecret(t *testing.T, n *testNode) *testNode {
 	cfg := n.cfg
 	cfg.ClusterListen, cfg.Secret = n.address(), []byte("0123456789abcdef")
 	n.stop()
 	return start(t, cfg)
 }
 
-func TestASecretIsRequiredOnlyWhenAllMembersUseIt(t *testing.T) {
+func TestSecretEnforcedOnlyWhenAllMembersUseIt(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	one := start(t, alone(t, "one")).awaitReady()
-	two := start(t, joining(t, "two", one)).awaitReady()
-	await(t, "two voters", func() bool { return len(voters(t, []*running{one, two}, 0)) == 2 })
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
+	two := start(t, joinConfig(t, "two", one)).awaitReady()
+	await(t, "two voters", func() bool { return len(voters(t, []*testNode{one, two}, 0)) == 2 })
 
-	one = withSecret(t, one).awaitReady()
+	one = restartWithSecret(t, one).awaitReady()
 	if err := one.members.SettleSecret(t.Context()); err != nil || !one.cluster.AdoptsSecret() {
 		t.Fatalf("the secret is required before the other member has it: %v", err)
 	}
@@ -36,7 +36,7 @@ func TestASecretIsRequiredOnlyWhenAllMembersUseIt(t *testing.T) {
 		t.Errorf("the status warns: %q", got)
 	}
 
-	two = withSecret(t, two).awaitReady()
+	two = restartWithSecret(t, two).awaitReady()
 	await(t, "the secret is required", func() bool { return !one.cluster.AdoptsSecret() && !two.cluster.AdoptsSecret() })
 	if got := statusWarnings(t, one); got != "" {
 		t.Errorf("the status warns: %q", got)
@@ -44,13 +44,13 @@ func TestASecretIsRequiredOnlyWhenAllMembersUseIt(t *testing.T) {
 }
 
 // A node that starts without a majority has not applied its log, so its view lacks the other member.
-func TestOldMetadataDoNotMakeASecretRequired(t *testing.T) {
+func TestSecretNotEnforcedOnStaleMetadata(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	one := start(t, alone(t, "one")).awaitReady()
-	two := start(t, joining(t, "two", one)).awaitReady()
-	await(t, "two voters", func() bool { return len(voters(t, []*running{one, two}, 0)) == 2 })
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
+	two := start(t, joinConfig(t, "two", one)).awaitReady()
+	await(t, "two voters", func() bool { return len(voters(t, []*testNode{one, two}, 0)) == 2 })
 	two.stop()
-	one = withSecret(t, one)
+	one = restartWithSecret(t, one)
 	await(t, "the replica of the metadata", func() bool { return one.groups.Get(0) != nil })
 	_ = one.members.SettleSecret(t.Context()) // it fails, or finds the other member
 	if !one.cluster.AdoptsSecret() {
@@ -58,8 +58,8 @@ func TestOldMetadataDoNotMakeASecretRequired(t *testing.T) {
 	}
 }
 
-func TestTheStatusWarnsOfAClusterPortWithoutASecret(t *testing.T) {
-	n := startWith(t, alone(t, "one"), func(n *Node) { n.cfg.ClusterListen = ":25672" }).awaitReady() // the port itself stays on loopback
+func TestStatusWarnsOfMissingSecret(t *testing.T) {
+	n := startWith(t, singleNodeConfig(t, "one"), func(n *Node) { n.cfg.ClusterListen = ":25672" }).awaitReady() // the port itself stays on loopback
 	if got := statusWarnings(t, n); !strings.Contains(got, "the cluster port :25672 has no secret") {
 		t.Errorf("the status warns: %q", got)
 	}
@@ -68,8 +68,8 @@ func TestTheStatusWarnsOfAClusterPortWithoutASecret(t *testing.T) {
 	}
 }
 
-func TestAllowJoinRefusesWhatIsNoHost(t *testing.T) {
-	n := start(t, alone(t, "one")).awaitReady()
+func TestAllowJoinRejectsInvalidHost(t *testing.T) {
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	for _, host := range []string{"", "10.0.0.7:25672", "10.0.0.0/8"} {
 		if err := n.members.AllowJoin(t.Context(), host); err == nil {
 			t.Errorf("%q is allowed", host)

@@ -10,28 +10,28 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 )
 
-// aged is the age of a queue in the HTTP API and in ctl.
-type aged struct {
+// queueAge is the age of a queue in the HTTP API and in ctl.
+type queueAge struct {
 	Name       string
 	Seconds    *int64 `json:"oldest_message_age"`
 	LowerBound bool   `json:"oldest_message_age_lower_bound"`
 }
 
-// is compares whole hours, which the test's own duration does not reach.
-func (a aged) is(hours int64, lowerBound bool) bool {
+// matches compares whole hours, which the test's own duration does not reach.
+func (a queueAge) matches(hours int64, lowerBound bool) bool {
 	return a.Seconds != nil && *a.Seconds/3600 == hours && a.LowerBound == lowerBound
 }
 
-func (r *running) awaitAge(what string, hours int64, lowerBound bool) {
+func (r *testNode) awaitAge(what string, hours int64, lowerBound bool) {
 	r.t.Helper()
 	await(r.t, what, func() bool {
-		var all []aged
+		var all []queueAge
 		getJSON(r.t, r.http+"/api/queues?sort=oldest_message_age&sort_reverse=true", &all)
-		return all[0].Name == "q" && all[0].is(hours, lowerBound)
+		return all[0].Name == "q" && all[0].matches(hours, lowerBound)
 	})
 }
 
-func TestTheAgeOfTheOldestMessageIsTrueOrALowerBound(t *testing.T) {
+func TestOldestMessageAgeIsExactOrLowerBound(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	var offset atomic.Int64
 	tuned := func(c Config) Config {
@@ -39,8 +39,8 @@ func TestTheAgeOfTheOldestMessageIsTrueOrALowerBound(t *testing.T) {
 		c.Tuning.ClockOffset = func() time.Duration { return time.Duration(offset.Load()) }
 		return c
 	}
-	one := start(t, tuned(alone(t, "one"))).awaitReady()
-	nodes := []*running{one, start(t, tuned(joining(t, "two", one))), start(t, tuned(joining(t, "three", one)))}
+	one := start(t, tuned(singleNodeConfig(t, "one"))).awaitReady()
+	nodes := []*testNode{one, start(t, tuned(joinConfig(t, "two", one))), start(t, tuned(joinConfig(t, "three", one)))}
 	await(t, "three voters", func() bool {
 		return len(voters(t, nodes, 0)) == 3 && len(voters(t, nodes, 1)) == 3 && len(voters(t, nodes, 2)) == 3
 	})
@@ -73,18 +73,18 @@ func TestTheAgeOfTheOldestMessageIsTrueOrALowerBound(t *testing.T) {
 	one.awaitAge("the age of a requeued message", 2, false)
 
 	await(t, "the move", func() bool {
-		_, err := one.operate("move_queue", nil, "q")
+		_, err := one.runCtl("move_queue", nil, "q")
 		return err == nil
 	})
 	offset.Add(int64(time.Hour + time.Second))
 	one.awaitAge("a lower bound after a move", 1, true)
 	await(t, "the same from list_queues", func() bool {
 		var rows []json.RawMessage // the empty queue has texts in these columns
-		var q aged
-		said, err := one.operate("list_queues", map[string]string{"formatter": "json"}, "name", "oldest_message_age", "oldest_message_age_lower_bound")
+		var q queueAge
+		out, err := one.runCtl("list_queues", map[string]string{"formatter": "json"}, "name", "oldest_message_age", "oldest_message_age_lower_bound")
 		must(err)
-		must(json.Unmarshal([]byte(said), &rows))
-		return json.Unmarshal(rows[1], &q) == nil && q.is(1, true)
+		must(json.Unmarshal([]byte(out), &rows))
+		return json.Unmarshal(rows[1], &q) == nil && q.matches(1, true)
 	})
 
 	ch = one.channel()
@@ -95,7 +95,7 @@ func TestTheAgeOfTheOldestMessageIsTrueOrALowerBound(t *testing.T) {
 	at := -1
 	await(t, "a leader", func() bool {
 		leader := one.source.API.Queues.Leader(one.broker.View().Queue("/", "q"))
-		at = slices.IndexFunc(nodes, func(n *running) bool { return n.cluster.ID() == string(leader) })
+		at = slices.IndexFunc(nodes, func(n *testNode) bool { return n.cluster.ID() == string(leader) })
 		return at >= 0
 	})
 	nodes[at].stop()

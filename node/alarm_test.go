@@ -9,10 +9,10 @@ import (
 )
 
 // A client that waits is not told again, as in RabbitMQ: it waits all the same.
-func TestAnAlarmSaysWhatIsShortNow(t *testing.T) {
+func TestBlockedReasonReflectsCurrentAlarms(t *testing.T) {
 	var used, free atomic.Uint64
 	free.Store(100 << 30)
-	n := startWith(t, alone(t, "one"), func(n *Node) {
+	n := startWith(t, singleNodeConfig(t, "one"), func(n *Node) {
 		n.alarm.SetDiskFreeLimit(2 << 30)
 		if err := n.alarm.SetMemoryHighWatermark(0, 600<<20); err != nil {
 			t.Fatal(err)
@@ -20,8 +20,8 @@ func TestAnAlarmSaysWhatIsShortNow(t *testing.T) {
 		n.alarm.MemoryUsed = func() (uint64, bool) { return used.Load(), true }
 		n.alarm.DiskSpace = func(string) (uint64, uint64, bool) { return free.Load(), 1 << 40, true }
 	}).awaitReady()
-	// told publishes anew until a publisher hears of that reason.
-	told := func(want string) (blocked chan amqp091.Blocking) {
+	// awaitBlocked publishes anew until a publisher hears of that reason.
+	awaitBlocked := func(want string) (blocked chan amqp091.Blocking) {
 		t.Helper()
 		n.alarm.Wake()
 		await(t, want, func() bool {
@@ -45,11 +45,11 @@ func TestAnAlarmSaysWhatIsShortNow(t *testing.T) {
 	}
 	const memory, disk = "low on memory: 700 MiB used, the limit is 600 MiB", "low on disk: 1024 MiB free, the minimum is 2048 MiB"
 	used.Store(700 << 20)
-	waiting := []chan amqp091.Blocking{told(memory)}
+	waiting := []chan amqp091.Blocking{awaitBlocked(memory)}
 	free.Store(1 << 30)
-	waiting = append(waiting, told(memory+"; "+disk))
+	waiting = append(waiting, awaitBlocked(memory+"; "+disk))
 	used.Store(0)
-	waiting = append(waiting, told(disk))
+	waiting = append(waiting, awaitBlocked(disk))
 	free.Store(100 << 30)
 	n.alarm.Wake()
 	for _, blocked := range waiting {

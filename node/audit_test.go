@@ -12,8 +12,8 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// events are the lines of an audit trail in short.
-func (l *logged) events(t *testing.T) (all []string) {
+// auditEvents are the lines of an audit trail in short.
+func (l *logBuffer) auditEvents(t *testing.T) (all []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for s := range strings.Lines(l.text.String()) {
@@ -26,10 +26,10 @@ func (l *logged) events(t *testing.T) (all []string) {
 	return all
 }
 
-// ask sends a request as a user whose password is its name and "-secret", and answers the status and all that came.
-func ask(t *testing.T, user, method, at, body string) (code int, answer string) {
+// requestAs sends a request as a user whose password is its name and "-secret", and answers the status and all that came.
+func requestAs(t *testing.T, user, method, url, body string) (code int, response string) {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), method, at, strings.NewReader(body))
+	r, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,15 +49,15 @@ func ask(t *testing.T, user, method, at, body string) (code int, answer string) 
 
 // A security team reads who logged in, who was refused what and why, and who changed what. The
 // clients hear no reason.
-func TestTheAuditTrailSaysWhoDidWhatAndWhyNot(t *testing.T) {
-	var trail logged
-	cfg := alone(t, "one")
+func TestAuditTrailRecordsActionsAndRefusals(t *testing.T) {
+	var trail logBuffer
+	cfg := singleNodeConfig(t, "one")
 	cfg.Audit, cfg.DefaultUser, cfg.DefaultPass = &trail, "ann", "ann-secret"
 	n := start(t, cfg).awaitReady()
 	dial := func(user, vhost string) (*amqp091.Connection, error) {
 		return amqp091.Dial("amqp://" + user + ":" + user + "-secret@" + n.amqp + "/" + vhost)
 	}
-	told := ""
+	clientOutput := ""
 	for _, r := range []struct {
 		user, method, path, body string
 		code                     int
@@ -67,13 +67,13 @@ func TestTheAuditTrailSaysWhoDidWhatAndWhyNot(t *testing.T) {
 		{"bob", "PUT", "/api/vhosts/v", "", 401},
 		{"eve", "GET", "/api/overview", "", 401},
 	} {
-		code, answer := ask(t, r.user, r.method, n.http+r.path, r.body)
-		if told += answer; code != r.code {
-			t.Errorf("%+v: %d %s", r, code, answer)
+		code, response := requestAs(t, r.user, r.method, n.http+r.path, r.body)
+		if clientOutput += response; code != r.code {
+			t.Errorf("%+v: %d %s", r, code, response)
 		}
 	}
 	_, err := dial("bob", "v")
-	told += fmt.Sprint(err)
+	clientOutput += fmt.Sprint(err)
 	c, err := dial("bob", "")
 	if err != nil {
 		t.Fatal(err)
@@ -85,7 +85,7 @@ func TestTheAuditTrailSaysWhoDidWhatAndWhyNot(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = ch.QueueDeclare(queue, true, false, false, false, nil)
-		told += fmt.Sprint(err)
+		clientOutput += fmt.Sprint(err)
 	}
 	const noUser, pattern = "internal: the user does not exist", "the user's configure permission is '^bob', which does not match 'anns'"
 	want := []string{
@@ -96,24 +96,24 @@ func TestTheAuditTrailSaysWhoDidWhatAndWhyNot(t *testing.T) {
 		"bob amqp connection.open v| refused vhost v not found",
 		"bob amqp login /| ok", "bob amqp queue.declare /|bobs ok", "bob amqp queue.declare /|anns refused " + pattern,
 	}
-	if got := trail.events(t); !slices.Equal(got, want) {
+	if got := trail.auditEvents(t); !slices.Equal(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	if strings.Contains(trail.text.String(), "secret") {
 		t.Error("the trail has a password")
 	}
 	for _, secret := range []string{noUser, pattern} {
-		if strings.Contains(told, secret) {
+		if strings.Contains(clientOutput, secret) {
 			t.Errorf("a client is told %q", secret)
 		}
 	}
 	// An administrator who asks is told, at any node, and nobody else.
-	two := start(t, joining(t, "two", n)).awaitReady()
-	code, answer := ask(t, "ann", "GET", two.http+"/api/warren/refusals?user=bob", "")
-	if last, first := strings.Index(answer, pattern), strings.Index(answer, "vhost v not found"); code != 200 || last < 0 || first < last || strings.Contains(answer, noUser) {
-		t.Errorf("ann hears %d %s", code, answer)
+	two := start(t, joinConfig(t, "two", n)).awaitReady()
+	code, response := requestAs(t, "ann", "GET", two.http+"/api/warren/refusals?user=bob", "")
+	if last, first := strings.Index(response, pattern), strings.Index(response, "vhost v not found"); code != 200 || last < 0 || first < last || strings.Contains(response, noUser) {
+		t.Errorf("ann hears %d %s", code, response)
 	}
-	if code, answer := ask(t, "bob", "GET", two.http+"/api/warren/refusals", ""); code != 401 || strings.Contains(answer, pattern) {
-		t.Errorf("bob hears %d %s", code, answer)
+	if code, response := requestAs(t, "bob", "GET", two.http+"/api/warren/refusals", ""); code != 401 || strings.Contains(response, pattern) {
+		t.Errorf("bob hears %d %s", code, response)
 	}
 }

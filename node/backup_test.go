@@ -24,8 +24,8 @@ import (
 	"warren/node/admin"
 )
 
-// operate runs a command line at the node's machine, and returns what it says.
-func (r *running) operate(name string, options map[string]string, args ...string) (said string, err error) {
+// runCtl runs a command line at the node's machine, and returns what it says.
+func (r *testNode) runCtl(name string, options map[string]string, args ...string) (output string, err error) {
 	var out bytes.Buffer
 	l := command.Line{
 		Command: command.Find(name), Args: args, Options: map[string]string{"vhost": "/", "quiet": "false", "silent": "false", "dry-run": "false"},
@@ -39,8 +39,8 @@ func (r *running) operate(name string, options map[string]string, args ...string
 	return out.String(), err
 }
 
-// flood publishes numbers to a queue until ctx ends, and tells the last that was confirmed.
-func flood(ctx context.Context, ch *amqp091.Channel, queue string, confirmed chan<- int) {
+// publishContinuously publishes numbers to a queue until ctx ends, and tells the last that was confirmed.
+func publishContinuously(ctx context.Context, ch *amqp091.Channel, queue string, confirmed chan<- int) {
 	defer close(confirmed)
 	for i := 0; ctx.Err() == nil; i++ {
 		d, err := ch.PublishWithDeferredConfirm("", queue, true, false, amqp091.Publishing{Body: fmt.Append(nil, i)})
@@ -54,8 +54,8 @@ func flood(ctx context.Context, ch *amqp091.Channel, queue string, confirmed cha
 	}
 }
 
-// mixture are messages of different kinds, in a queue with priorities.
-func mixture() []amqp091.Publishing {
+// mixedMessages are messages of different kinds, in a queue with priorities.
+func mixedMessages() []amqp091.Publishing {
 	return []amqp091.Publishing{
 		{Body: []byte("low"), Priority: 1, Headers: amqp091.Table{"region": "eu"}, Expiration: "3600000", MessageId: "7"},
 		{Body: []byte("high"), Priority: 4, ContentType: "text/plain", DeliveryMode: amqp091.Persistent},
@@ -63,8 +63,8 @@ func mixture() []amqp091.Publishing {
 	}
 }
 
-// mix makes queues and a delayed exchange, and fills them.
-func mix(t *testing.T, ch *amqp091.Channel) {
+// setUpMixed makes queues and a delayed exchange, and fills them.
+func setUpMixed(t *testing.T, ch *amqp091.Channel) {
 	t.Helper()
 	declare(t, ch, "busy")
 	if _, err := ch.QueueDeclare("mixed", true, false, false, false, amqp091.Table{"x-max-priority": int32(5)}); err != nil {
@@ -73,7 +73,7 @@ func mix(t *testing.T, ch *amqp091.Channel) {
 	if err := ch.ExchangeDeclare("later", "x-delayed-message", true, false, false, false, amqp091.Table{"x-delayed-type": "fanout"}); err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range mixture() {
+	for _, m := range mixedMessages() {
 		if d, err := ch.PublishWithDeferredConfirm("", "mixed", true, false, m); err != nil || !d.Wait() {
 			t.Fatal(err)
 		}
@@ -84,11 +84,11 @@ func mix(t *testing.T, ch *amqp091.Channel) {
 }
 
 // wantMixed looks whether what mix has made at some time is there.
-func (r *running) wantMixed(ch *amqp091.Channel, made time.Time) {
+func (r *testNode) wantMixed(ch *amqp091.Channel, createdAt time.Time) {
 	r.t.Helper()
 	for _, i := range []int{1, 0, 2} {
 		d, ok, err := ch.Get("mixed", true)
-		want := mixture()[i]
+		want := mixedMessages()[i]
 		if err != nil || !ok || !bytes.Equal(d.Body, want.Body) || d.Priority != want.Priority || d.Headers["region"] != want.Headers["region"] ||
 			d.Expiration != want.Expiration || d.MessageId != want.MessageId || d.ContentType != want.ContentType || d.DeliveryMode != want.DeliveryMode || d.Redelivered {
 			r.t.Errorf("%d of mixed is %+v, %v", i, d, err)
@@ -98,21 +98,21 @@ func (r *running) wantMixed(ch *amqp091.Channel, made time.Time) {
 	if x == nil {
 		r.t.Fatal("the exchange is not there")
 	}
-	if all, err := r.broker.NextDue(r.t.Context(), x.VHost, x.Name); err != nil || len(all) != 1 || time.UnixMilli(all[0].DueMs).Sub(made.Add(time.Hour)).Abs() > time.Minute {
+	if all, err := r.broker.NextDue(r.t.Context(), x.VHost, x.Name); err != nil || len(all) != 1 || time.UnixMilli(all[0].DueMs).Sub(createdAt.Add(time.Hour)).Abs() > time.Minute {
 		r.t.Errorf("delayed: %+v, %v", all, err)
 	}
 }
 
-func TestABackupOfThreeBusyNodesBecomesAnotherCluster(t *testing.T) {
+func TestBackupOfBusyClusterRestoresElsewhere(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	one := start(t, alone(t, "one")).awaitReady()
-	nodes := []*running{one, start(t, joining(t, "two", one)).awaitReady(), start(t, joining(t, "three", one)).awaitReady()}
-	ch, began := one.channel(), time.Now()
-	mix(t, ch)
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
+	nodes := []*testNode{one, start(t, joinConfig(t, "two", one)).awaitReady(), start(t, joinConfig(t, "three", one)).awaitReady()}
+	ch, setUpAt := one.channel(), time.Now()
+	setUpMixed(t, ch)
 	publishing, stop := context.WithCancel(t.Context())
 	defer stop()
 	confirmed := make(chan int)
-	go flood(publishing, nodes[1].channel(), "busy", confirmed)
+	go publishContinuously(publishing, nodes[1].channel(), "busy", confirmed)
 	<-confirmed
 	if held, ok, err := ch.Get("busy", false); err != nil || !ok || string(held.Body) != "0" {
 		t.Fatalf("got %q, %v", held.Body, err)
@@ -122,21 +122,21 @@ func TestABackupOfThreeBusyNodesBecomesAnotherCluster(t *testing.T) {
 	before := 0
 	await(t, "all nodes to know that they can make backups", func() bool {
 		before = <-confirmed
-		_, err := nodes[2].operate("backup", nil, file)
+		_, err := nodes[2].runCtl("backup", nil, file)
 		return err == nil
 	})
 	after := <-confirmed
 	stop()
 
-	lonely := start(t, alone(t, "elsewhere")).awaitReady()
-	await(t, "the restore", func() bool { _, err := lonely.operate("restore", nil, file); return err == nil })
-	if said, err := lonely.operate("restore", nil, file); err != nil || !strings.Contains("\n"+said, "\n0 messages restored") {
-		t.Errorf("the second time: %q, %v", said, err)
+	target := start(t, singleNodeConfig(t, "elsewhere")).awaitReady()
+	await(t, "the restore", func() bool { _, err := target.runCtl("restore", nil, file); return err == nil })
+	if out, err := target.runCtl("restore", nil, file); err != nil || !strings.Contains("\n"+out, "\n0 messages restored") {
+		t.Errorf("the second time: %q, %v", out, err)
 	}
-	back := lonely.channel()
-	lonely.wantMixed(back, began)
+	targetCh := target.channel()
+	target.wantMixed(targetCh, setUpAt)
 	for i := 0; ; i++ {
-		d, ok, err := back.Get("busy", true)
+		d, ok, err := targetCh.Get("busy", true)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -152,8 +152,8 @@ func TestABackupOfThreeBusyNodesBecomesAnotherCluster(t *testing.T) {
 	}
 }
 
-func TestAVHostThatMayHaveNoMoreQueuesIsRestoredWithAllOfThem(t *testing.T) {
-	from, to := start(t, alone(t, "full")).awaitReady(), start(t, alone(t, "empty")).awaitReady()
+func TestRestoreIgnoresVHostQueueLimit(t *testing.T) {
+	from, to := start(t, singleNodeConfig(t, "full")).awaitReady(), start(t, singleNodeConfig(t, "empty")).awaitReady()
 	await(t, "both clusters to know backups", func() bool { return min(from.broker.View().Level(), to.broker.View().Level()) >= meta.LevelBackups })
 	ch := from.channel()
 	for _, q := range []string{"a", "b", "c"} {
@@ -164,27 +164,27 @@ func TestAVHostThatMayHaveNoMoreQueuesIsRestoredWithAllOfThem(t *testing.T) {
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "x")
-	if _, err := from.operate("backup", nil, file); err != nil {
+	if _, err := from.runCtl("backup", nil, file); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 { // it may be restored again, too
-		if _, err := to.operate("restore", nil, file); err != nil {
+		if _, err := to.runCtl("restore", nil, file); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if most, limited := to.broker.View().VHostQueues("/"); !limited || most != 0 {
-		t.Errorf("the vhost may have %d queues, limited: %v", most, limited)
+	if limit, limited := to.broker.View().VHostQueues("/"); !limited || limit != 0 {
+		t.Errorf("the vhost may have %d queues, limited: %v", limit, limited)
 	}
-	back := to.channel()
+	targetCh := to.channel()
 	for _, q := range []string{"a", "b", "c"} {
-		if d, ok, err := back.Get(q, true); err != nil || !ok || string(d.Body) != "in "+q {
+		if d, ok, err := targetCh.Get(q, true); err != nil || !ok || string(d.Body) != "in "+q {
 			t.Errorf("%s has %q, %v", q, d.Body, err)
 		}
 	}
 }
 
-func TestADurableQueueThatTheServerNamedIsRestored(t *testing.T) {
-	n := start(t, alone(t, "one")).awaitReady()
+func TestRestoreServerNamedDurableQueue(t *testing.T) {
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	await(t, "the cluster to know backups", func() bool { return n.broker.View().Level() >= meta.LevelBackups })
 	ch := n.channel()
 	q, err := ch.QueueDeclare("", true, false, false, false, nil)
@@ -193,14 +193,14 @@ func TestADurableQueueThatTheServerNamedIsRestored(t *testing.T) {
 	}
 	publish(t, ch, q.Name, "m")
 	file := filepath.Join(t.TempDir(), "x")
-	if _, err := n.operate("backup", nil, file); err != nil {
+	if _, err := n.runCtl("backup", nil, file); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := ch.QueueDelete(q.Name, false, false, false); err != nil {
 		t.Fatal(err)
 	}
-	if said, err := n.operate("restore", nil, file); err != nil {
-		t.Fatal(said, err)
+	if out, err := n.runCtl("restore", nil, file); err != nil {
+		t.Fatal(out, err)
 	}
 	if d, ok, err := ch.Get(q.Name, true); err != nil || !ok || string(d.Body) != "m" {
 		t.Errorf("the queue has %q, %v", d.Body, err)
@@ -211,7 +211,7 @@ func TestABackupWithMoreDefinitionsThanARequestHoldsIsRestored(t *testing.T) {
 	if testing.Short() {
 		t.Skip("restores 70 MB of definitions")
 	}
-	to := start(t, alone(t, "empty")).awaitReady()
+	to := start(t, singleNodeConfig(t, "empty")).awaitReady()
 	await(t, "the cluster to know backups", func() bool { return to.broker.View().Level() >= meta.LevelBackups })
 	const queues = 600
 	write := func(lastType string) string {
@@ -236,7 +236,7 @@ func TestABackupWithMoreDefinitionsThanARequestHoldsIsRestored(t *testing.T) {
 		}
 		return file
 	}
-	if _, err := to.operate("restore", nil, write("no such type")); err == nil || to.broker.View().VHost("shop") != nil {
+	if _, err := to.runCtl("restore", nil, write("no such type")); err == nil || to.broker.View().VHost("shop") != nil {
 		t.Fatalf("a fault in the last queue must change nothing: %v", err)
 	}
 	file := write("classic")
@@ -245,7 +245,7 @@ func TestABackupWithMoreDefinitionsThanARequestHoldsIsRestored(t *testing.T) {
 		queues  []string
 		want    int
 	}{{map[string]string{"vhost": "shop"}, []string{"q7"}, 1}, {nil, nil, queues}} {
-		if _, err := to.operate("restore", c.options, append([]string{file}, c.queues...)...); err != nil {
+		if _, err := to.runCtl("restore", c.options, append([]string{file}, c.queues...)...); err != nil {
 			t.Fatal(err)
 		}
 		d := definitions.Of(to.broker.View())
@@ -255,8 +255,8 @@ func TestABackupWithMoreDefinitionsThanARequestHoldsIsRestored(t *testing.T) {
 	}
 }
 
-func TestARestoreThatWasCutOffGivesNoBindingsToAnotherQueueOfTheName(t *testing.T) {
-	n := start(t, alone(t, "one")).awaitReady()
+func TestInterruptedRestoreDoesNotBindRecreatedQueue(t *testing.T) {
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	await(t, "the cluster to know backups", func() bool { return n.broker.View().Level() >= meta.LevelBackups })
 	ch := n.channel()
 	must := func(_ any, err error) {
@@ -268,7 +268,7 @@ func TestARestoreThatWasCutOffGivesNoBindingsToAnotherQueueOfTheName(t *testing.
 	declare(t, ch, "q")
 	must(nil, ch.QueueBind("q", "key", "amq.direct", false, nil))
 	file := filepath.Join(t.TempDir(), "x")
-	must(n.operate("backup", nil, file))
+	must(n.runCtl("backup", nil, file))
 	for _, tt := range []struct {
 		name      string
 		meanwhile func()
@@ -280,7 +280,7 @@ func TestARestoreThatWasCutOffGivesNoBindingsToAnotherQueueOfTheName(t *testing.
 		must(ch.QueueDelete("q", false, false, false))
 		part, err := definitions.Part(definitionsOf(t, file), n.broker.View(), "/", []string{"q"})
 		must(nil, err)
-		plan, err := definitions.ReadBackup(part, beforeBindings{n.metadata}, "/")
+		plan, err := definitions.ReadBackup(part, failOnBind{n.metadata}, "/")
 		must(nil, err)
 		marks, _ := definitions.Marks(n.broker.View(), "/", []string{"q"})
 		must(n.metadata.AdministerAll(t.Context(), marks))
@@ -288,17 +288,17 @@ func TestARestoreThatWasCutOffGivesNoBindingsToAnotherQueueOfTheName(t *testing.
 			t.Fatalf("the restore was not cut off after its queue: %v", err)
 		}
 		tt.meanwhile()
-		must(n.operate("restore", nil, file, "q"))
+		must(n.runCtl("restore", nil, file, "q"))
 		if got := len(slices.Collect(n.broker.View().BindingsToQueue("/", "q"))); got != tt.bindings {
 			t.Errorf("%s has %d bindings, want %d", tt.name, got, tt.bindings)
 		}
 	}
 }
 
-// beforeBindings is a node at which an import is cut off before its first binding.
-type beforeBindings struct{ admin.Metadata }
+// failOnBind is a node at which an import is cut off before its first binding.
+type failOnBind struct{ admin.Metadata }
 
-func (n beforeBindings) Declare(ctx context.Context, operator, vhost string, op mq.Op) error {
+func (n failOnBind) Declare(ctx context.Context, operator, vhost string, op mq.Op) error {
 	if _, binds := op.(mq.QueueBind); binds {
 		return context.Canceled
 	}

@@ -21,12 +21,12 @@ import (
 	"warren/mq/chunk"
 )
 
-// savedStreams makes a backup, and returns its file and the parts of each stream.
-func (r *running) savedStreams() (file string, parts map[string][]stream.Part) {
+// backUpStreams makes a backup, and returns its file and the parts of each stream.
+func (r *testNode) backUpStreams() (file string, parts map[string][]stream.Part) {
 	r.t.Helper()
 	file, parts = filepath.Join(r.t.TempDir(), "all.backup"), map[string][]stream.Part{}
-	if said, err := r.operate("backup", map[string]string{"rate": "0"}, file); err != nil {
-		r.t.Fatal(said, err)
+	if out, err := r.runCtl("backup", map[string]string{"rate": "0"}, file); err != nil {
+		r.t.Fatal(out, err)
 	}
 	b, _ := os.ReadFile(file) // NewReader refuses an empty file
 	in, err := backup.NewReader(bytes.NewReader(b))
@@ -44,7 +44,7 @@ func (r *running) savedStreams() (file string, parts map[string][]stream.Part) {
 	return file, parts
 }
 
-func (r *running) declareStream(name string, args amqp091.Table) mq.Stream {
+func (r *testNode) declareStream(name string, args amqp091.Table) mq.Stream {
 	r.t.Helper()
 	await(r.t, "the cluster to know streams", func() bool { return r.broker.View().Level() >= meta.LevelStreams })
 	args["x-queue-type"] = "stream"
@@ -70,7 +70,7 @@ func appendTo(ctx context.Context, s mq.Stream, sizes ...int) error {
 	return err
 }
 
-func TestStreamsAreRestoredAsTheyWereOrReportedAsSkipped(t *testing.T) {
+func TestRestoreStreamsOrReportConflicts(t *testing.T) {
 	t.Parallel()
 	must := func(err error) {
 		t.Helper()
@@ -78,7 +78,7 @@ func TestStreamsAreRestoredAsTheyWereOrReportedAsSkipped(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ctx, one := t.Context(), start(t, alone(t, "one")).awaitReady()
+	ctx, one := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady()
 	long := one.declareStream("long", amqp091.Table{})
 	must(appendTo(ctx, long, 10, 3<<20, 1<<20, 100, 1<<20)) // more than a page, a part of the log, and a piece
 	publish(t, one.channel(), "long", "over 0-9-1")
@@ -94,25 +94,25 @@ func TestStreamsAreRestoredAsTheyWereOrReportedAsSkipped(t *testing.T) {
 	publish(t, one.channel(), "now a stream", "m")
 	_, _, err = long.StoredOffset(ctx, "reader")
 	must(err)
-	file, want := one.savedStreams()
+	file, want := one.backUpStreams()
 	if len(want["long"]) != 8 || want["trimmed"][0].Chunk.Header().First != 500 {
 		t.Fatalf("the backup has %d parts of the long stream, and the trimmed one from %+v", len(want["long"]), want["trimmed"][0].Chunk.Header())
 	}
 
-	other := start(t, alone(t, "other")).awaitReady() // its feature level may still be low
-	if said, err := other.operate("restore", nil, file, "long"); err != nil || !strings.Contains(said, "6 messages restored") {
-		t.Fatal(said, err)
+	other := start(t, singleNodeConfig(t, "other")).awaitReady() // its feature level may still be low
+	if out, err := other.runCtl("restore", nil, file, "long"); err != nil || !strings.Contains(out, "6 messages restored") {
+		t.Fatal(out, err)
 	}
 	must(appendTo(ctx, other.declareStream("taken", amqp091.Table{}), 2))
 	other.declareStream("now a stream", amqp091.Table{})
 	declare(t, other.channel(), "now a queue")
-	said, err := other.operate("restore", nil, file)
+	out, err := other.runCtl("restore", nil, file)
 	for _, conflict := range []string{"'taken' in vhost '/': it has messages", "'now a queue' in vhost '/': the cluster has a queue", "'now a stream' in vhost '/': the cluster has a stream", "not restored twice"} {
-		if err == nil || !strings.Contains(err.Error(), conflict) || !strings.Contains(said, "6 skipped") {
-			t.Errorf("said %q and %v, want %q", said, err, conflict)
+		if err == nil || !strings.Contains(err.Error(), conflict) || !strings.Contains(out, "6 skipped") {
+			t.Errorf("said %q and %v, want %q", out, err, conflict)
 		}
 	}
-	_, got := other.savedStreams()
+	_, got := other.backUpStreams()
 	for _, name := range []string{"long", "trimmed"} {
 		if !reflect.DeepEqual(got[name], want[name]) {
 			t.Errorf("the %s stream has changed", name)
@@ -124,14 +124,14 @@ func TestStreamsAreRestoredAsTheyWereOrReportedAsSkipped(t *testing.T) {
 }
 
 // Consumers reconnect as soon as their stream exists, which is long before it has all of its messages.
-func TestAConsumerThatConnectsDuringARestoreSkipsNothing(t *testing.T) {
+func TestConsumerDuringRestoreSkipsNoMessages(t *testing.T) {
 	t.Parallel()
-	ctx, n := t.Context(), start(t, alone(t, "one")).awaitReady()
+	ctx, n := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady()
 	original := n.declareStream("original", amqp091.Table{})
 	if err := errors.Join(original.StoreOffset(ctx, "reader", 1), appendTo(ctx, original, 1, 1, 1, 1, 1)); err != nil {
 		t.Fatal(err)
 	}
-	_, saved := n.savedStreams()
+	_, saved := n.backUpStreams()
 	n.declareStream("restored", amqp091.Table{})
 	restore := func(parts []stream.Part) {
 		if _, complete, err := n.broker.RestoreStream(ctx, n.broker.View().Queue("/", "restored"), 1, parts); !complete {
@@ -154,14 +154,14 @@ func TestAConsumerThatConnectsDuringARestoreSkipsNothing(t *testing.T) {
 }
 
 // After an abandoned restore, a publisher sends the missing messages again.
-func TestAnIncompleteRestoreDropsNoMessageAsADuplicate(t *testing.T) {
+func TestPartialRestoreCausesNoFalseDuplicates(t *testing.T) {
 	t.Parallel()
-	ctx, n := t.Context(), start(t, alone(t, "one")).awaitReady()
+	ctx, n := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady()
 	original := n.declareStream("original", amqp091.Table{})
 	if err := errors.Join(original.StoreOffset(ctx, "reader", 1), appendTo(ctx, original, 1, 1, 1)); err != nil {
 		t.Fatal(err)
 	}
-	_, saved := n.savedStreams()
+	_, saved := n.backUpStreams()
 	restored := n.declareStream("restored", amqp091.Table{})
 	if _, _, err := n.broker.RestoreStream(ctx, n.broker.View().Queue("/", "restored"), 1, saved["original"][:3]); err != nil {
 		t.Fatal(err)
@@ -176,30 +176,30 @@ func TestAnIncompleteRestoreDropsNoMessageAsADuplicate(t *testing.T) {
 
 // The operator must delete a stream that is in conflict, and restore it again. A link would meanwhile move
 // messages from its source into that stream, and its first message would end the next restore too.
-func TestLinksAreNotRestoredUntilTheStreamsAre(t *testing.T) {
+func TestLinksRestoredOnlyAfterStreams(t *testing.T) {
 	t.Parallel()
-	ctx, one, other := t.Context(), start(t, alone(t, "one")).awaitReady(), start(t, alone(t, "other")).awaitReady()
-	for _, n := range []*running{one, other} {
+	ctx, one, other := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady(), start(t, singleNodeConfig(t, "other")).awaitReady()
+	for _, n := range []*testNode{one, other} {
 		if err := appendTo(ctx, n.declareStream("s", amqp091.Table{}), 1); err != nil {
 			t.Fatal(err)
 		}
 		declare(t, n.channel(), "in")
 	}
 	const shovel = `{"src-uri":"amqp://","src-queue":"in","dest-uri":"amqp://","dest-queue":"s"}`
-	if said, err := one.operate("set_parameter", nil, "shovel", "feed", shovel); err != nil {
-		t.Fatal(said, err)
+	if out, err := one.runCtl("set_parameter", nil, "shovel", "feed", shovel); err != nil {
+		t.Fatal(out, err)
 	}
-	file, _ := one.savedStreams()
+	file, _ := one.backUpStreams()
 	publish(t, other.channel(), "in", "m")
 	links := map[string]string{"links": "true"}
-	if said, err := other.operate("restore", links, file); err == nil || other.broker.View().Parameter("/", "shovel", "feed") != nil {
-		t.Fatalf("the shovel feeds a stream that must be deleted: %s: %v", said, err)
+	if out, err := other.runCtl("restore", links, file); err == nil || other.broker.View().Parameter("/", "shovel", "feed") != nil {
+		t.Fatalf("the shovel feeds a stream that must be deleted: %s: %v", out, err)
 	}
 	if _, err := other.channel().QueueDelete("s", false, false, false); err != nil {
 		t.Fatal(err)
 	}
-	if said, err := other.operate("restore", links, file); err != nil {
-		t.Fatal(said, err)
+	if out, err := other.runCtl("restore", links, file); err != nil {
+		t.Fatal(out, err)
 	}
 	s := other.declareStream("s", amqp091.Table{})
 	await(t, "the restored message and the shovel's", func() bool { stats, _ := s.Stats(ctx); return stats.Next == 2 })

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-func TestAnImportWithAnInvalidBindingChangesNothing(t *testing.T) {
-	b := &rolesBench{running: start(t, alone(t, "one")).awaitReady()}
+func TestImportWithInvalidBindingChangesNothing(t *testing.T) {
+	b := &rolesFixture{testNode: start(t, singleNodeConfig(t, "one")).awaitReady()}
 	file := func(binding string) string {
 		return `{"vhosts":[{"name":"v"}],"queues":[{"vhost":"v","name":"q"},{"vhost":"v","name":"qq","arguments":{"x-queue-type":"quorum"}}],
 			"exchanges":[{"vhost":"v","name":"hash","type":"x-consistent-hash"},{"vhost":"v","name":"local","type":"x-local-random"},

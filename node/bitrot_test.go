@@ -20,7 +20,7 @@ import (
 )
 
 // How many trials a run has: TRIALS says so, for more than every day's.
-func rotTrials(t *testing.T) int {
+func bitrotTrials(t *testing.T) int {
 	if n, err := strconv.Atoi(os.Getenv("TRIALS")); err == nil && n > 0 {
 		return n
 	}
@@ -31,17 +31,17 @@ func rotTrials(t *testing.T) int {
 }
 
 const (
-	rotQueues  = 3
-	rotBacklog = 900 // messages of 1 KiB that a queue has at least, more than memory takes
+	bitrotQueues  = 3
+	bitrotBacklog = 900 // messages of 1 KiB that a queue has at least, more than memory takes
 )
 
-// rot is a cluster of three nodes whose files go bad.
-type rot struct {
+// bitrotCluster is a cluster of three nodes whose files go bad.
+type bitrotCluster struct {
 	t     *testing.T
 	rnd   *rand.Rand
-	nodes []*running
+	nodes []*testNode
 	// Of each queue: what comes next out of it, and what was confirmed.
-	next, confirmed [rotQueues]int
+	next, confirmed [bitrotQueues]int
 	rebuilds        uint64 // by nodes that have ended since
 }
 
@@ -51,11 +51,11 @@ func TestFlippedBitsInEveryFileOfANodeLoseNothing(t *testing.T) {
 		seed = rand.Uint64()
 	}
 	t.Logf("seed %d", seed)
-	r := &rot{t: t, rnd: rand.New(rand.NewPCG(seed, 0))}
-	cfg := alone(t, "one")
+	r := &bitrotCluster{t: t, rnd: rand.New(rand.NewPCG(seed, 0))}
+	cfg := singleNodeConfig(t, "one")
 	cfg.Groups, cfg.BodyMemoryBytes = 2, 1<<20
 	one := start(t, cfg).awaitReady()
-	r.nodes = []*running{one, start(t, joining(t, "two", one)), start(t, joining(t, "three", one))}
+	r.nodes = []*testNode{one, start(t, joinConfig(t, "two", one)), start(t, joinConfig(t, "three", one))}
 	for id := range mq.GroupID(cfg.Groups + 1) {
 		await(t, "three voters", func() bool { return len(voters(t, r.nodes, id)) == 3 })
 	}
@@ -63,18 +63,18 @@ func TestFlippedBitsInEveryFileOfANodeLoseNothing(t *testing.T) {
 		n.awaitReady()
 	}
 	ch := one.channel()
-	for q := range rotQueues {
-		declare(t, ch, rotName(q))
+	for q := range bitrotQueues {
+		declare(t, ch, bitrotQueueName(q))
 	}
-	r.publish(one, rotBacklog)
-	for trial := range rotTrials(t) {
-		r.trial(trial)
+	r.publish(one, bitrotBacklog)
+	for trial := range bitrotTrials(t) {
+		r.runTrial(trial)
 	}
-	for q := range rotQueues {
-		r.take(r.nodes[r.rnd.IntN(3)], q, r.confirmed[q]-r.next[q])
-		look := r.nodes[0].channel()
-		await(t, rotName(q)+" is empty", func() bool { // the last acknowledgement is on its way
-			m, err := look.QueueDeclarePassive(rotName(q), true, false, false, false, nil)
+	for q := range bitrotQueues {
+		r.consume(r.nodes[r.rnd.IntN(3)], q, r.confirmed[q]-r.next[q])
+		inspect := r.nodes[0].channel()
+		await(t, bitrotQueueName(q)+" is empty", func() bool { // the last acknowledgement is on its way
+			m, err := inspect.QueueDeclarePassive(bitrotQueueName(q), true, false, false, false, nil)
 			return err == nil && m.Messages == 0
 		})
 	}
@@ -84,10 +84,10 @@ func TestFlippedBitsInEveryFileOfANodeLoseNothing(t *testing.T) {
 	t.Logf("%d replicas were rebuilt", r.rebuilds)
 }
 
-func rotName(q int) string { return fmt.Sprintf("rot.%d", q) }
+func bitrotQueueName(q int) string { return fmt.Sprintf("rot.%d", q) }
 
-// rotBody is message number n of a queue: no two are alike.
-func rotBody(q, n int) []byte {
+// bitrotBody is message number n of a queue: no two are alike.
+func bitrotBody(q, n int) []byte {
 	b := fmt.Appendf(nil, "%d %d ", q, n)
 	r := rand.New(rand.NewPCG(uint64(q), uint64(n)))
 	for len(b) < 1024 {
@@ -96,8 +96,8 @@ func rotBody(q, n int) []byte {
 	return b
 }
 
-// trial damages one node while it is stopped, and has it healthy again.
-func (r *rot) trial(trial int) {
+// runTrial damages one node while it is stopped, and has it healthy again.
+func (r *bitrotCluster) runTrial(trial int) {
 	victim := r.rnd.IntN(3)
 	n := r.nodes[victim]
 	for _, g := range n.groups.All() {
@@ -110,14 +110,14 @@ func (r *rot) trial(trial int) {
 	r.publish(r.nodes[r.rnd.IntN(3)], 1+r.rnd.IntN(60))
 	n.stop()
 	r.rebuilds += n.groups.Rebuilds()
-	flipped := r.flip(n.cfg.DataDir)
+	flipped := r.flipBits(n.cfg.DataDir)
 	other := r.nodes[(victim+1)%3]
 	r.publish(other, 1+r.rnd.IntN(30))
 
 	cfg := n.cfg
 	cfg.Join = []string{other.address(), r.nodes[(victim+2)%3].address()}
 	cfg.ClusterListen = "127.0.0.1:0"
-	began := time.Now()
+	restartedAt := time.Now()
 	n = start(r.t, cfg)
 	r.nodes[victim] = n
 	defer func() {
@@ -132,11 +132,11 @@ func (r *rot) trial(trial int) {
 		}
 	}
 	r.t.Logf("trial %d: bits flipped in %d files of %s; ready after %v, %d replicas rebuilt", trial, flipped, cfg.Name,
-		time.Since(began).Round(time.Millisecond), n.groups.Rebuilds())
-	r.lead(n)
-	for q := range rotQueues {
-		r.take(r.nodes[r.rnd.IntN(3)], q, r.rnd.IntN(max(1, r.confirmed[q]-r.next[q]-rotBacklog/2)))
-		for r.confirmed[q]-r.next[q] < rotBacklog {
+		time.Since(restartedAt).Round(time.Millisecond), n.groups.Rebuilds())
+	r.transferLeadershipTo(n)
+	for q := range bitrotQueues {
+		r.consume(r.nodes[r.rnd.IntN(3)], q, r.rnd.IntN(max(1, r.confirmed[q]-r.next[q]-bitrotBacklog/2)))
+		for r.confirmed[q]-r.next[q] < bitrotBacklog {
 			r.publish(n, 100)
 		}
 	}
@@ -144,11 +144,11 @@ func (r *rot) trial(trial int) {
 
 // awaitReady waits until every node is ready: a busy machine may take long for
 // a rebuild.
-func (r *rot) awaitReady() {
+func (r *bitrotCluster) awaitReady() {
 	r.t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(4 * patience); ; <-tick.C {
+	for end := time.Now().Add(4 * waitTimeout); ; <-tick.C {
 		var last error
 		for _, n := range r.nodes {
 			last = errors.Join(last, n.reporter.Ready())
@@ -162,9 +162,9 @@ func (r *rot) awaitReady() {
 	}
 }
 
-// flip turns one bit in every file below dir: in every second of them one of a
+// flipBits turns one bit in every file below dir: in every second of them one of a
 // byte that is not zero, since most of the log is not written yet.
-func (r *rot) flip(dir string) (files int) {
+func (r *bitrotCluster) flipBits(dir string) (files int) {
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || !e.Type().IsRegular() {
 			return err
@@ -192,15 +192,15 @@ func (r *rot) flip(dir string) (files int) {
 	return files
 }
 
-func (r *rot) publish(n *running, count int) {
+func (r *bitrotCluster) publish(n *testNode, count int) {
 	r.t.Helper()
 	ch := n.channel()
 	defer ch.Close()
-	for q := range rotQueues {
+	for q := range bitrotQueues {
 		var last *amqp091.DeferredConfirmation
 		for range count {
-			d, err := ch.PublishWithDeferredConfirm("", rotName(q), true, false, amqp091.Publishing{
-				DeliveryMode: amqp091.Persistent, Body: rotBody(q, r.confirmed[q]),
+			d, err := ch.PublishWithDeferredConfirm("", bitrotQueueName(q), true, false, amqp091.Publishing{
+				DeliveryMode: amqp091.Persistent, Body: bitrotBody(q, r.confirmed[q]),
 			})
 			if err != nil {
 				r.t.Fatal(err)
@@ -214,22 +214,22 @@ func (r *rot) publish(n *running, count int) {
 	}
 }
 
-func (r *rot) confirm(d *amqp091.DeferredConfirmation) {
+func (r *bitrotCluster) confirm(d *amqp091.DeferredConfirmation) {
 	r.t.Helper()
 	if ok, err := d.WaitContext(r.t.Context()); err != nil || !ok {
 		r.t.Fatalf("not confirmed: %v", err)
 	}
 }
 
-// take consumes the next messages of a queue, and looks at every byte of them.
-func (r *rot) take(n *running, q, count int) {
+// consume consumes the next messages of a queue, and looks at every byte of them.
+func (r *bitrotCluster) consume(n *testNode, q, count int) {
 	r.t.Helper()
 	ch := n.channel()
 	defer ch.Close() // what was delivered beyond count goes back
 	if err := ch.Qos(50, 0, false); err != nil {
 		r.t.Fatal(err)
 	}
-	deliveries, err := ch.Consume(rotName(q), "", false, false, false, false, nil)
+	deliveries, err := ch.Consume(bitrotQueueName(q), "", false, false, false, false, nil)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -239,23 +239,23 @@ func (r *rot) take(n *running, q, count int) {
 			if !ok {
 				r.t.Fatal("the consumer was cancelled")
 			}
-			r.look(q, &d)
-		case <-time.After(patience):
-			r.t.Fatalf("message %d of %d is not in %s", r.next[q], r.confirmed[q], rotName(q))
+			r.verifyDelivery(q, &d)
+		case <-time.After(waitTimeout):
+			r.t.Fatalf("message %d of %d is not in %s", r.next[q], r.confirmed[q], bitrotQueueName(q))
 		}
 	}
 }
 
-func (r *rot) look(q int, d *amqp091.Delivery) {
+func (r *bitrotCluster) verifyDelivery(q int, d *amqp091.Delivery) {
 	r.t.Helper()
 	_, rest, _ := strings.Cut(string(d.Body), " ")
 	text, _, _ := strings.Cut(rest, " ")
 	number, err := strconv.Atoi(text)
-	if err != nil || !bytes.Equal(d.Body, rotBody(q, number)) {
-		r.t.Fatalf("wrong bytes in place of message %d of %s: %.40q", r.next[q], rotName(q), d.Body)
+	if err != nil || !bytes.Equal(d.Body, bitrotBody(q, number)) {
+		r.t.Fatalf("wrong bytes in place of message %d of %s: %.40q", r.next[q], bitrotQueueName(q), d.Body)
 	}
 	if number > r.next[q] || number < r.next[q] && !d.Redelivered {
-		r.t.Fatalf("message %d of %s came in place of %d", number, rotName(q), r.next[q])
+		r.t.Fatalf("message %d of %s came in place of %d", number, bitrotQueueName(q), r.next[q])
 	}
 	if err := d.Ack(false); err != nil {
 		r.t.Fatal(err)
@@ -265,9 +265,9 @@ func (r *rot) look(q int, d *amqp091.Delivery) {
 	}
 }
 
-// lead has a node lead the queue groups, if that can be had at once: what it
+// transferLeadershipTo has a node lead the queue groups, if that can be had at once: what it
 // hands out then is what was rebuilt.
-func (r *rot) lead(to *running) {
+func (r *bitrotCluster) transferLeadershipTo(to *testNode) {
 	for _, n := range r.nodes {
 		for _, g := range n.groups.All() {
 			if _, leads := g.Leading(); leads && n != to && g.ID() != uint64(groups.Metadata) {

@@ -9,8 +9,8 @@ import (
 	"warren/management/api"
 )
 
-// rows runs a command that lists something.
-func rows(t *testing.T, n *running, verb string) []api.Row {
+// listRows runs a command that lists something.
+func listRows(t *testing.T, n *testNode, verb string) []api.Row {
 	t.Helper()
 	b, err := json.Marshal(api.Request{Verb: verb, VHost: "/"})
 	if err != nil {
@@ -34,9 +34,9 @@ func rows(t *testing.T, n *running, verb string) []api.Row {
 	return reply.Rows
 }
 
-func TestAnyNodeListsTheChannelsAndConsumersOfAll(t *testing.T) {
-	one := start(t, alone(t, "one")).awaitReady()
-	two := start(t, joining(t, "two", one)).awaitReady()
+func TestChannelsAndConsumersListedClusterWide(t *testing.T) {
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
+	two := start(t, joinConfig(t, "two", one)).awaitReady()
 	here, there := one.channel(), two.channel()
 	declare(t, here, "q")
 	if _, err := here.Consume("q", "here", false, false, false, false, nil); err != nil {
@@ -45,10 +45,10 @@ func TestAnyNodeListsTheChannelsAndConsumersOfAll(t *testing.T) {
 	if _, err := there.Consume("q", "there", false, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range []*running{one, two} {
+	for _, n := range []*testNode{one, two} {
 		await(t, "the consumers of both at "+n.cfg.Name, func() bool {
 			tags := map[any]bool{}
-			for _, r := range rows(t, n, "list_consumers") {
+			for _, r := range listRows(t, n, "list_consumers") {
 				tags[r["consumer_tag"]] = true
 			}
 			return len(tags) == 2 && tags["here"] && tags["there"]
@@ -60,7 +60,7 @@ func TestAnyNodeListsTheChannelsAndConsumersOfAll(t *testing.T) {
 			t.Errorf("%s lists %+v for another queue", n.cfg.Name, all)
 		}
 		nodes := map[any]bool{}
-		for _, r := range rows(t, n, "list_channels") {
+		for _, r := range listRows(t, n, "list_channels") {
 			nodes[r["node"]] = true
 		}
 		if !nodes["one"] || !nodes["two"] {

@@ -11,11 +11,11 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 )
 
-// shown is the value at a path of field names in a response of the HTTP API, nil if there is none.
+// apiField is the value at a path of field names in a response of the HTTP API, nil if there is none.
 // Of a list it takes the first item.
-func (r *running) shown(path, fields string) (v any) {
+func (r *testNode) apiField(path, fields string) (v any) {
 	r.t.Helper()
-	code, body := call(r.t, http.MethodGet, r.http+path, "guest")
+	code, body := httpCall(r.t, http.MethodGet, r.http+path, "guest")
 	if err := json.Unmarshal(body, &v); code != http.StatusOK || err != nil {
 		r.t.Fatalf("GET %s: %d %s", path, code, body)
 	}
@@ -29,10 +29,10 @@ func (r *running) shown(path, fields string) (v any) {
 	return v
 }
 
-func TestEachQueueCountsOnceInTheChurnOfACluster(t *testing.T) {
+func TestClusterChurnCountsEachQueueOnce(t *testing.T) {
 	t.Parallel()
-	one := start(t, alone(t, "one")).awaitReady()
-	two := start(t, joining(t, "two", one)).awaitReady()
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
+	two := start(t, joinConfig(t, "two", one)).awaitReady()
 	ch := two.channel()
 	for _, name := range []string{"a", "a", "b"} {
 		declare(t, ch, name)
@@ -40,19 +40,19 @@ func TestEachQueueCountsOnceInTheChurnOfACluster(t *testing.T) {
 	if _, err := ch.QueueDeclarePassive("a", true, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}
-	if code, body := call(t, http.MethodDelete, one.http+"/api/queues/%2F/b", "guest"); code != http.StatusNoContent {
+	if code, body := httpCall(t, http.MethodDelete, one.http+"/api/queues/%2F/b", "guest"); code != http.StatusNoContent {
 		t.Fatalf("%d %s", code, body)
 	}
 	for name, want := range map[string]float64{"queue_declared": 3, "queue_created": 2, "queue_deleted": 1, "connection_created": 1, "channel_created": 1} {
-		if got := two.shown("/api/overview", "churn_rates "+name); got != want {
+		if got := two.apiField("/api/overview", "churn_rates "+name); got != want {
 			t.Errorf("%s is %v, want %v", name, got, want)
 		}
 	}
 }
 
-func TestARestartCreatesNoQueues(t *testing.T) {
+func TestRestartDoesNotCountQueuesAsCreated(t *testing.T) {
 	t.Parallel()
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	n := start(t, cfg).awaitReady()
 	declare(t, n.channel(), "q")
 	n.stop()
@@ -61,30 +61,30 @@ func TestARestartCreatesNoQueues(t *testing.T) {
 	}
 }
 
-func TestContextsNameTheManagementPort(t *testing.T) {
+func TestContextsListManagementPort(t *testing.T) {
 	t.Parallel()
-	n := start(t, alone(t, "one")).awaitReady()
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	for _, path := range []string{"/api/overview", "/api/nodes"} {
-		if port, _ := n.shown(path, "contexts port").(string); !strings.HasSuffix(n.http, ":"+port) {
+		if port, _ := n.apiField(path, "contexts port").(string); !strings.HasSuffix(n.http, ":"+port) {
 			t.Errorf("%s has the port %q for %s", path, port, n.http)
 		}
 	}
 }
 
-func TestAVHostDoesNotRunOnAStoppedNode(t *testing.T) {
+func TestVHostStateOnStoppedNode(t *testing.T) {
 	t.Parallel()
-	one := start(t, alone(t, "one")).awaitReady()
-	start(t, joining(t, "two", one)).awaitReady()
-	start(t, joining(t, "three", one)).awaitReady().stop()
-	await(t, "the node to be shown as down", func() bool { return one.shown("/api/vhosts", "cluster_state three") == "nodedown" })
-	if got := one.shown("/api/vhosts/%2F", "cluster_state two"); got != "running" {
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
+	start(t, joinConfig(t, "two", one)).awaitReady()
+	start(t, joinConfig(t, "three", one)).awaitReady().stop()
+	await(t, "the node to be shown as down", func() bool { return one.apiField("/api/vhosts", "cluster_state three") == "nodedown" })
+	if got := one.apiField("/api/vhosts/%2F", "cluster_state two"); got != "running" {
 		t.Errorf("the state on a running node is %v", got)
 	}
 }
 
-func TestConsumersAndTransactionsAreShownAsTheyAre(t *testing.T) {
+func TestConsumerAndTransactionFields(t *testing.T) {
 	t.Parallel()
-	n := start(t, alone(t, "one")).awaitReady()
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	ch, err := n.dial("only").Channel()
 	if err != nil {
 		t.Fatal(err)
@@ -105,14 +105,14 @@ func TestConsumersAndTransactionsAreShownAsTheyAre(t *testing.T) {
 		{"/api/consumers", "exclusive", true}, {"/api/consumers", "consumer_timeout", 90_000.0},
 		{"/api/queues/%2F/q", "exclusive_consumer_tag", "sole"}, {"/api/queues", "head_message_timestamp", 1234.0},
 	} {
-		if got := n.shown(tt.path, tt.field); got != tt.want {
+		if got := n.apiField(tt.path, tt.field); got != tt.want {
 			t.Errorf("%s of %s is %v, want %v", tt.field, tt.path, got, tt.want)
 		}
 	}
 	if err := ch.TxRollback(); err != nil {
 		t.Fatal(err)
 	}
-	if got := n.shown("/api/channels", "messages_uncommitted"); got != 0.0 {
+	if got := n.apiField("/api/channels", "messages_uncommitted"); got != 0.0 {
 		t.Errorf("%v messages are uncommitted after a rollback", got)
 	}
 }

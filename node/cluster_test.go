@@ -20,9 +20,9 @@ import (
 	"warren/node/groups"
 )
 
-// joining is the configuration of a node that joins others.
-func joining(t *testing.T, name string, to ...*running) Config {
-	cfg := alone(t, name)
+// joinConfig is the configuration of a node that joins others.
+func joinConfig(t *testing.T, name string, to ...*testNode) Config {
+	cfg := singleNodeConfig(t, name)
 	cfg.BootstrapExpect = 0
 	for _, n := range to {
 		cfg.Join = append(cfg.Join, n.address())
@@ -31,7 +31,7 @@ func joining(t *testing.T, name string, to ...*running) Config {
 }
 
 // voters are the voting members of a group, from its leader's node.
-func voters(t *testing.T, nodes []*running, id mq.GroupID) (out []string) {
+func voters(t *testing.T, nodes []*testNode, id mq.GroupID) (out []string) {
 	t.Helper()
 	for _, n := range nodes {
 		g := n.groups.Get(id)
@@ -55,15 +55,15 @@ func voters(t *testing.T, nodes []*running, id mq.GroupID) (out []string) {
 	return nil
 }
 
-func TestASingleNodeGrowsToThreeAndAFourthJoins(t *testing.T) {
+func TestGrowFromOneToFourNodes(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	one := start(t, alone(t, "one")).awaitReady()
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	ch := one.channel()
 	declare(t, ch, "kept")
 	for i := range 20 {
 		publish(t, ch, "kept", fmt.Sprint(i))
 	}
-	nodes := []*running{one, start(t, joining(t, "two", one)), start(t, joining(t, "three", one))}
+	nodes := []*testNode{one, start(t, joinConfig(t, "two", one)), start(t, joinConfig(t, "three", one))}
 	for _, n := range nodes {
 		n.awaitReady()
 	}
@@ -76,7 +76,7 @@ func TestASingleNodeGrowsToThreeAndAFourthJoins(t *testing.T) {
 		}
 		return true
 	})
-	four := start(t, joining(t, "four", nodes[1], nodes[2])).awaitReady()
+	four := start(t, joinConfig(t, "four", nodes[1], nodes[2])).awaitReady()
 	nodes = append(nodes, four)
 	await(t, "the fourth to vote on the metadata", func() bool { return slices.Contains(voters(t, nodes, groups.Metadata), four.cluster.ID()) })
 	for _, n := range nodes {
@@ -86,24 +86,24 @@ func TestASingleNodeGrowsToThreeAndAFourthJoins(t *testing.T) {
 	}
 
 	// The first node, which had everything, goes; nothing is lost.
-	far := four.channel()
+	fourCh := four.channel()
 	one.stop()
 	for i := range 20 {
-		if got := get(t, far, "kept"); got != fmt.Sprint(i) {
+		if got := get(t, fourCh, "kept"); got != fmt.Sprint(i) {
 			t.Fatalf("message %d is %q", i, got)
 		}
 	}
-	declare(t, far, "new")
-	publish(t, far, "new", "x")
+	declare(t, fourCh, "new")
+	publish(t, fourCh, "new", "x")
 	one = start(t, one.cfg).awaitReady()
 	if got := get(t, one.channel(), "new"); got != "x" {
 		t.Errorf("got %q", got)
 	}
 }
 
-func call(t *testing.T, method, at, user string) (int, []byte) {
+func httpCall(t *testing.T, method, target, user string) (int, []byte) {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), method, at, nil)
+	r, err := http.NewRequestWithContext(t.Context(), method, target, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,13 +121,13 @@ func call(t *testing.T, method, at, user string) (int, []byte) {
 	return resp.StatusCode, b
 }
 
-func TestAnyNodeListsAndClosesTheConnectionsOfAll(t *testing.T) {
-	one := start(t, alone(t, "one")).awaitReady()
-	two := start(t, joining(t, "two", one)).awaitReady()
+func TestConnectionsListedAndClosedClusterWide(t *testing.T) {
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
+	two := start(t, joinConfig(t, "two", one)).awaitReady()
 	here, there := one.dial("here"), two.dial("there")
 	closed := there.NotifyClose(make(chan *amqp091.Error, 1))
-	list := func(n *running) (names []string) {
-		code, body := call(t, "GET", n.http+"/api/connections/", "guest")
+	list := func(n *testNode) (names []string) {
+		code, body := httpCall(t, "GET", n.http+"/api/connections/", "guest")
 		var got []struct {
 			Node             string `json:"node"`
 			ClientProperties struct {
@@ -143,14 +143,14 @@ func TestAnyNodeListsAndClosesTheConnectionsOfAll(t *testing.T) {
 		slices.Sort(names)
 		return names
 	}
-	for _, n := range []*running{one, two} {
+	for _, n := range []*testNode{one, two} {
 		await(t, "both to be listed by "+n.cfg.Name, func() bool { return slices.Equal(list(n), []string{"here on one", "there on two"}) })
 	}
 	name := there.LocalAddr().String() + " -> " + two.amqp
-	if code, body := call(t, "GET", one.http+"/api/connections/"+url.PathEscape(name), "guest"); code != 200 || !bytes.Contains(body, []byte(`"node":"two"`)) {
+	if code, body := httpCall(t, "GET", one.http+"/api/connections/"+url.PathEscape(name), "guest"); code != 200 || !bytes.Contains(body, []byte(`"node":"two"`)) {
 		t.Errorf("the other node's connection: %d %s", code, body)
 	}
-	if code, body := call(t, "DELETE", one.http+"/api/connections/"+url.PathEscape(name), "guest"); code != 204 {
+	if code, body := httpCall(t, "DELETE", one.http+"/api/connections/"+url.PathEscape(name), "guest"); code != 204 {
 		t.Fatalf("closing it: %d %s", code, body)
 	}
 	select {
@@ -158,14 +158,14 @@ func TestAnyNodeListsAndClosesTheConnectionsOfAll(t *testing.T) {
 		if e == nil || e.Code != 320 || e.Reason != "CONNECTION_FORCED - Closed via management plugin" {
 			t.Errorf("the client heard %v", e)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("the client heard nothing")
 	}
 	if here.IsClosed() {
 		t.Error("the other connection was closed too")
 	}
 	await(t, "it to be gone", func() bool { return slices.Equal(list(two), []string{"here on one"}) })
-	if code, _ := call(t, "DELETE", one.http+"/api/connections/"+url.PathEscape(name), "guest"); code != 404 {
+	if code, _ := httpCall(t, "DELETE", one.http+"/api/connections/"+url.PathEscape(name), "guest"); code != 404 {
 		t.Errorf("closing it again: %d, want 404", code)
 	}
 	two.stop()
@@ -174,8 +174,8 @@ func TestAnyNodeListsAndClosesTheConnectionsOfAll(t *testing.T) {
 	}
 }
 
-func TestOperatorsAreTheBrokersUsersWithTags(t *testing.T) {
-	n := start(t, alone(t, "one")).awaitReady()
+func TestHTTPLoginRequiresTaggedUser(t *testing.T) {
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	hash := func(name string) string { return meta.HashPassword([4]byte{1, 2, 3, 4}, name) }
 	err := n.groups.Propose(t.Context(),
 		meta.UserPut{Name: "plain", PasswordHash: hash("plain")},
@@ -184,7 +184,7 @@ func TestOperatorsAreTheBrokersUsersWithTags(t *testing.T) {
 		t.Fatal(err)
 	}
 	for user, want := range map[string]int{"guest": 200, "watch": 200, "plain": 401, "nobody": 401} {
-		if code, body := call(t, "GET", n.http+"/api/connections", user); code != want {
+		if code, body := httpCall(t, "GET", n.http+"/api/connections", user); code != want {
 			t.Errorf("%s: %d %s, want %d", user, code, body, want)
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	"warren/mq/format"
 )
 
-// filled declares a durable queue with the messages 1 to n, each with padding after its number.
-func filled(t *testing.T, ch *amqp091.Channel, queue string, args amqp091.Table, n, padding int) {
+// declareFilledQueue declares a durable queue with the messages 1 to n, each with padding after its number.
+func declareFilledQueue(t *testing.T, ch *amqp091.Channel, queue string, args amqp091.Table, n, padding int) {
 	t.Helper()
 	if _, err := ch.QueueDeclare(queue, true, false, false, false, args); err != nil {
 		t.Fatal(err)
@@ -26,8 +26,8 @@ func filled(t *testing.T, ch *amqp091.Channel, queue string, args amqp091.Table,
 	}
 }
 
-// prefetching starts a consumer with acks.
-func prefetching(t *testing.T, ch *amqp091.Channel, queue string, prefetch int) <-chan amqp091.Delivery {
+// consumeWithPrefetch starts a consumer with acks.
+func consumeWithPrefetch(t *testing.T, ch *amqp091.Channel, queue string, prefetch int) <-chan amqp091.Delivery {
 	t.Helper()
 	if err := ch.Qos(prefetch, 0, false); err != nil {
 		t.Fatal(err)
@@ -46,14 +46,14 @@ func nextBodies(t *testing.T, ds <-chan amqp091.Delivery, n int) (bodies string)
 		select {
 		case d := <-ds:
 			bodies += string(d.Body)
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatalf("got only %q", bodies)
 		}
 	}
 	return bodies
 }
 
-func readyIn(t *testing.T, ch *amqp091.Channel, queue string) int {
+func readyCount(t *testing.T, ch *amqp091.Channel, queue string) int {
 	t.Helper()
 	q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
 	if err != nil {
@@ -63,7 +63,7 @@ func readyIn(t *testing.T, ch *amqp091.Channel, queue string) int {
 }
 
 // rawClient is a client with channel 1 open that sees every frame.
-func (r *running) rawClient(t *testing.T) *amqptest.Client {
+func (r *testNode) rawClient(t *testing.T) *amqptest.Client {
 	t.Helper()
 	nc, err := net.Dial("tcp", r.amqp)
 	if err != nil {
@@ -86,8 +86,8 @@ func deliveriesBefore[M any](c *amqptest.Client) (n int) {
 	}
 }
 
-func TestASuccessorBeginsWithWhatAClosedChannelHeld(t *testing.T) {
-	n := start(t, alone(t, "one")).awaitReady()
+func TestNextActiveConsumerGetsRequeuedMessagesFirst(t *testing.T) {
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	for how, end := range map[string]func(*amqp091.Connection, *amqp091.Channel){
 		"close":      func(_ *amqp091.Connection, ch *amqp091.Channel) { _ = ch.Close() },
 		"error":      func(_ *amqp091.Connection, ch *amqp091.Channel) { _ = ch.Ack(99, false) },
@@ -100,10 +100,10 @@ func TestASuccessorBeginsWithWhatAClosedChannelHeld(t *testing.T) {
 				t.Fatal(err)
 			}
 			args["x-single-active-consumer"] = true
-			filled(t, n.channel(), queue, args, 6, 0)
-			nextBodies(t, prefetching(t, ch, queue, 3), 3)
-			prefetching(t, ch, queue, 3) // ends with the channel: it must not cost the messages another attempt
-			next := prefetching(t, n.channel(), queue, 0)
+			declareFilledQueue(t, n.channel(), queue, args, 6, 0)
+			nextBodies(t, consumeWithPrefetch(t, ch, queue, 3), 3)
+			consumeWithPrefetch(t, ch, queue, 3) // ends with the channel: it must not cost the messages another attempt
+			next := consumeWithPrefetch(t, n.channel(), queue, 0)
 			end(c, ch)
 			if got := nextBodies(t, next, 6); got != "123456" {
 				t.Errorf("%s: the successor got %s, want 123456", queue, got)
@@ -112,8 +112,8 @@ func TestASuccessorBeginsWithWhatAClosedChannelHeld(t *testing.T) {
 	}
 }
 
-func TestCancelComesAfterTheEarlierPublishesOfItsChannel(t *testing.T) {
-	n := start(t, alone(t, "one")).awaitReady()
+func TestCancelOrderedAfterEarlierPublishes(t *testing.T) {
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	c, ch := n.rawClient(t), n.channel()
 	for i := range 10 {
 		queue := fmt.Sprint("q", i)
@@ -130,69 +130,69 @@ func TestCancelComesAfterTheEarlierPublishesOfItsChannel(t *testing.T) {
 	}
 }
 
-func TestAConnectionThatTheBrokerClosesHasNotFailed(t *testing.T) {
-	for how, end := range map[string]func(*testing.T, *running) *running{
-		"stop": func(t *testing.T, n *running) *running {
+func TestBrokerCloseDoesNotCountAsFailedDelivery(t *testing.T) {
+	for how, end := range map[string]func(*testing.T, *testNode) *testNode{
+		"stop": func(t *testing.T, n *testNode) *testNode {
 			n.stop()
 			return start(t, n.cfg).awaitReady()
 		},
-		"drain": func(t *testing.T, n *running) *running {
+		"drain": func(t *testing.T, n *testNode) *testNode {
 			n.Node.clients.Drain("maintenance")
 			n.Node.clients.Revive()
 			return n
 		},
 	} {
 		t.Run(how, func(t *testing.T) {
-			n := start(t, alone(t, "one")).awaitReady()
+			n := start(t, singleNodeConfig(t, "one")).awaitReady()
 			ch := n.channel()
-			filled(t, ch, "q", amqp091.Table{"x-delivery-limit": 0}, 4, 0)
-			ds := prefetching(t, ch, "q", 2)
+			declareFilledQueue(t, ch, "q", amqp091.Table{"x-delivery-limit": 0}, 4, 0)
+			ds := consumeWithPrefetch(t, ch, "q", 2)
 			nextBodies(t, ds, 2)
 			get(t, ch, "q") // acknowledged
 			n = end(t, n)
 			for range ds { // until the connection is closed
 			}
-			if got := readyIn(t, n.channel(), "q"); got != 3 {
+			if got := readyCount(t, n.channel(), "q"); got != 3 {
 				t.Errorf("%d messages are left, want 3", got)
 			}
 		})
 	}
 }
 
-func TestWithoutAckEachMessageIsWrittenOrStaysWhenItsConsumerEnds(t *testing.T) {
-	one := start(t, alone(t, "one")).awaitReady()
-	two := start(t, joining(t, "two", one)).awaitReady()
+func TestNoAckConsumerEndLosesNoMessages(t *testing.T) {
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
+	two := start(t, joinConfig(t, "two", one)).awaitReady()
 	await(t, "the level at which bodies are lent", func() bool { return one.broker.View().Level() >= meta.LevelParts })
 	ch := one.channel()
-	for how, end := range map[string]func(*amqptest.Client, *running) int{
-		"cancel": func(c *amqptest.Client, _ *running) int {
+	for how, end := range map[string]func(*amqptest.Client, *testNode) int{
+		"cancel": func(c *amqptest.Client, _ *testNode) int {
 			c.Send(1, &wire.BasicCancel{ConsumerTag: "t"})
 			return deliveriesBefore[wire.BasicCancelOk](c)
 		},
-		"channel.close": func(c *amqptest.Client, _ *running) int {
+		"channel.close": func(c *amqptest.Client, _ *testNode) int {
 			c.Send(1, &wire.ChannelClose{})
 			return deliveriesBefore[wire.ChannelCloseOk](c)
 		},
-		"channel error": func(c *amqptest.Client, _ *running) int {
+		"channel error": func(c *amqptest.Client, _ *testNode) int {
 			c.Send(1, &wire.BasicAck{DeliveryTag: 1 << 40})
 			return deliveriesBefore[wire.ChannelClose](c)
 		},
-		"connection.close": func(c *amqptest.Client, _ *running) int {
+		"connection.close": func(c *amqptest.Client, _ *testNode) int {
 			c.Send(0, &wire.ConnectionClose{})
 			return deliveriesBefore[wire.ConnectionCloseOk](c)
 		},
-		"drain": func(c *amqptest.Client, n *running) int {
+		"drain": func(c *amqptest.Client, n *testNode) int {
 			n.Node.clients.Drain("maintenance")
 			n.Node.clients.Revive()
 			return deliveriesBefore[wire.ConnectionClose](c)
 		},
 	} {
 		const messages = 12
-		filled(t, ch, how, nil, messages, 300_000) // led by one, so two fetches the bodies
+		declareFilledQueue(t, ch, how, nil, messages, 300_000) // led by one, so two fetches the bodies
 		c := two.rawClient(t)
 		c.Send(1, &wire.BasicConsume{Queue: how, ConsumerTag: "t", NoAck: true})
 		amqptest.Expect[wire.BasicConsumeOk](c)
-		if got, left := end(c, two), readyIn(t, ch, how); got+left != messages {
+		if got, left := end(c, two), readyCount(t, ch, how); got+left != messages {
 			t.Errorf("%s: of %d messages %d were delivered and %d are in the queue", how, messages, got, left)
 		}
 	}

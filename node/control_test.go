@@ -8,8 +8,8 @@ import (
 	"warren/management/api"
 )
 
-func TestACommandEndsTheNodeAndIsAnswered(t *testing.T) {
-	n := start(t, alone(t, "a")).awaitReady()
+func TestStopCommandRespondsAndStopsNode(t *testing.T) {
+	n := start(t, singleNodeConfig(t, "a")).awaitReady()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, n.http+api.ControlPath, strings.NewReader(`{"verb":"stop"}`))
 	if err != nil {
 		t.Fatal(err)

@@ -12,42 +12,42 @@ import (
 	"warren/storage/vfs"
 )
 
-// refusingLog is a file system on which writes to the shared log can be made to fail.
-type refusingLog struct {
+// failingLogFS is a file system on which writes to the shared log can be made to fail.
+type failingLogFS struct {
 	vfs.OS
-	refuses atomic.Bool
+	failing atomic.Bool
 }
 
-type refusingLogFile struct {
+type failingLogFile struct {
 	vfs.File
-	refuses *atomic.Bool
+	failing *atomic.Bool
 }
 
-func (d *refusingLog) Create(name string) (vfs.File, error) {
+func (d *failingLogFS) Create(name string) (vfs.File, error) {
 	f, err := d.OS.Create(name)
 	if err != nil || !strings.Contains(name, "wal") {
 		return f, err
 	}
-	return refusingLogFile{f, &d.refuses}, nil
+	return failingLogFile{f, &d.failing}, nil
 }
 
-func (f refusingLogFile) WriteAt(b []byte, off int64) (int, error) {
-	if f.refuses.Load() {
+func (f failingLogFile) WriteAt(b []byte, off int64) (int, error) {
+	if f.failing.Load() {
 		return 0, syscall.ENOSPC
 	}
 	return f.File.WriteAt(b, off)
 }
 
-// threeWithRefusingLogs is a cluster of three nodes that all vote on the metadata and in its one queue group.
-func threeWithRefusingLogs(t *testing.T) []*running {
-	steady := func(c Config) Config { c.Groups, c.Files = 1, new(refusingLog); return c }
-	one := start(t, steady(alone(t, "one"))).awaitReady()
-	nodes := []*running{one, start(t, steady(joining(t, "two", one))).awaitReady(), start(t, steady(joining(t, "three", one))).awaitReady()}
+// startThreeWithFailingLogFS is a cluster of three nodes that all vote on the metadata and in its one queue group.
+func startThreeWithFailingLogFS(t *testing.T) []*testNode {
+	configure := func(c Config) Config { c.Groups, c.Files = 1, new(failingLogFS); return c }
+	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
+	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))).awaitReady(), start(t, configure(joinConfig(t, "three", one))).awaitReady()}
 	await(t, "three voters", func() bool { return len(voters(t, nodes, 1)) == 3 && len(voters(t, nodes, groups.Metadata)) == 3 })
 	return nodes
 }
 
-func (r *running) critical() []uint64 {
+func (r *testNode) criticalGroups() []uint64 {
 	r.t.Helper()
 	ids, err := r.reporter.Critical(r.t.Context())
 	if err != nil {
@@ -57,48 +57,48 @@ func (r *running) critical() []uint64 {
 }
 
 // The follower answers heartbeats and is a single entry behind.
-func TestANodeIsCriticalWhileAnotherVoterAcceptsNoEntries(t *testing.T) {
+func TestCriticalWhileOtherVoterCannotAppend(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes := threeWithRefusingLogs(t)
+	nodes := startThreeWithFailingLogFS(t)
 	ch := nodes[0].channel()
 	declare(t, ch, "q")
 	await(t, "every node to be dispensable", func() bool {
-		return !slices.ContainsFunc(nodes, func(n *running) bool { return len(n.critical()) > 0 })
+		return !slices.ContainsFunc(nodes, func(n *testNode) bool { return len(n.criticalGroups()) > 0 })
 	})
-	stuck := nodes[slices.IndexFunc(nodes, func(n *running) bool { _, leads := n.groups.Get(1).Leading(); return !leads })]
-	stuck.cfg.Files.(*refusingLog).refuses.Store(true)
+	stuck := nodes[slices.IndexFunc(nodes, func(n *testNode) bool { _, leads := n.groups.Get(1).Leading(); return !leads })]
+	stuck.cfg.Files.(*failingLogFS).failing.Store(true)
 	publish(t, ch, "q", "on two of three")
 	for _, n := range nodes {
-		if got := n.critical(); slices.Contains(got, 1) != (n != stuck) {
+		if got := n.criticalGroups(); slices.Contains(got, 1) != (n != stuck) {
 			t.Errorf("%s accepts no entries, and %s is critical for the groups %v", stuck.cfg.Name, n.cfg.Name, got)
 		}
 	}
-	stuck.cfg.Files.(*refusingLog).refuses.Store(false)
+	stuck.cfg.Files.(*failingLogFS).failing.Store(false)
 	await(t, "the follower to replicate again", func() bool {
-		return !slices.ContainsFunc(nodes, func(n *running) bool { return len(n.critical()) > 0 })
+		return !slices.ContainsFunc(nodes, func(n *testNode) bool { return len(n.criticalGroups()) > 0 })
 	})
 }
 
-func TestTheFirstNodeIsCriticalAsSoonAsASecondOneHasJoined(t *testing.T) {
+func TestFirstNodeCriticalOnceSecondJoins(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	steady := func(c Config) Config { c.Groups = 1; return c }
-	one := start(t, steady(alone(t, "one"))).awaitReady()
-	if got := one.critical(); len(got) > 0 {
+	configure := func(c Config) Config { c.Groups = 1; return c }
+	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
+	if got := one.criticalGroups(); len(got) > 0 {
 		t.Errorf("a single node is critical for the groups %v", got)
 	}
-	start(t, steady(joining(t, "two", one)))
+	start(t, configure(joinConfig(t, "two", one)))
 	await(t, "the second node to be a member", func() bool { return len(one.broker.View().Nodes()) == 2 })
-	if got := one.critical(); !slices.Equal(got, []uint64{0, 1}) {
+	if got := one.criticalGroups(); !slices.Equal(got, []uint64{0, 1}) {
 		t.Errorf("critical for the groups %v, want both", got)
 	}
 }
 
 // warren recover refuses while a majority of every group is there, and names forget_cluster_node.
-func TestForgettingANodeAdvisesRecoveryOnlyWithoutAMajority(t *testing.T) {
+func TestForgetNodeSuggestsRecoveryOnlyWithoutMajority(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes := threeWithRefusingLogs(t)
+	nodes := startThreeWithFailingLogFS(t)
 	one, two := nodes[0], nodes[1]
-	await(t, "the others to replicate", func() bool { return len(nodes[2].critical()) == 0 })
+	await(t, "the others to replicate", func() bool { return len(nodes[2].criticalGroups()) == 0 })
 	nodes[2].stop()
 	await(t, "a leader among the others", func() bool { return len(one.cluster.Peers()) == 1 && len(voters(t, nodes[:2], 1)) == 3 })
 	follower := one

@@ -9,8 +9,8 @@ import (
 	"warren/node/settings"
 )
 
-func TestANewClusterBeginsWithWhatIsConfigured(t *testing.T) {
-	cfg := alone(t, "one")
+func TestNewClusterAppliesConfiguredDefaults(t *testing.T) {
+	cfg := singleNodeConfig(t, "one")
 	cfg.DefaultUser, cfg.DefaultPass, cfg.DefaultVHost = "boss", "s3cret", "main"
 	cfg.DefaultUserTags, cfg.DefaultPermissions = []string{"monitoring"}, settings.Permissions{Configure: "^a", Write: "^b", Read: "^(?!secret)"}
 	cfg.NewVHosts = settings.NewVHosts{
@@ -37,8 +37,8 @@ func TestANewClusterBeginsWithWhatIsConfigured(t *testing.T) {
 	if u := v.User("app"); u == nil || !u.CheckPassword("pass") || v.Permission("app", "main").Configure != "" || v.User("other") != nil {
 		t.Errorf("users %+v, %+v", u, v.User("other"))
 	}
-	if most, _ := v.VHostConnections("main"); most != 50 {
-		t.Errorf("%d connections, want 50", most)
+	if limit, _ := v.VHostConnections("main"); limit != 50 {
+		t.Errorf("%d connections, want 50", limit)
 	}
 	if got := len(slices.Collect(v.OperatorPolicies("main"))); got != 1 {
 		t.Errorf("%d policies, want 1", got)
@@ -52,7 +52,7 @@ func TestANewClusterBeginsWithWhatIsConfigured(t *testing.T) {
 	}
 }
 
-func TestWrongDefaultsAreSaid(t *testing.T) {
+func TestInvalidDefaultsReported(t *testing.T) {
 	c := Default()
 	c.DefaultPermissions.Read = "("
 	c.NewVHosts = settings.NewVHosts{

@@ -12,8 +12,8 @@ import (
 	"warren/fsm/meta"
 )
 
-// shop needs a feature level for its look-around.
-const shop = `{"users":[{"name":"app","password":"app","tags":"administrator"}],"vhosts":[{"name":"shop"}],
+// shopDefinitions needs a feature level for its look-around.
+const shopDefinitions = `{"users":[{"name":"app","password":"app","tags":"administrator"}],"vhosts":[{"name":"shop"}],
 "permissions":[{"user":"app","vhost":"shop","configure":"^(?!amq)","write":".*","read":".*"}],
 "queues":[{"name":"orders","vhost":"shop"}],
 "bindings":[{"source":"amq.fanout","vhost":"shop","destination":"orders"}]}`
@@ -38,11 +38,11 @@ func userNames(v *meta.View) (names []string) {
 	return names
 }
 
-func TestFoundersLetClientsInAfterTheImport(t *testing.T) {
-	var nodes []*running
+func TestInitialNodesAdmitClientsAfterImport(t *testing.T) {
+	var nodes []*testNode
 	served := make(chan *meta.View, 3)
-	for _, cfg := range founders(t, "one", "two", "three") {
-		cfg = withDefinitions(t, cfg, shop, `{"queues":[{"name":"late","vhost":"shop"}]}`)
+	for _, cfg := range bootstrapConfigs(t, "one", "two", "three") {
+		cfg = withDefinitions(t, cfg, shopDefinitions, `{"queues":[{"name":"late","vhost":"shop"}]}`)
 		nodes = append(nodes, startWith(t, cfg, func(n *Node) { n.cfg.Served = func() { served <- n.broker.View() } }))
 	}
 	for _, n := range nodes {
@@ -55,8 +55,8 @@ func TestFoundersLetClientsInAfterTheImport(t *testing.T) {
 }
 
 // The founding entry alone is what a crash before the import leaves.
-func TestTheFoundingEntryHasNoDefaultUserBesideDefinitions(t *testing.T) {
-	cfg := withDefinitions(t, alone(t, "one"), `{}`)
+func TestBootstrapWithDefinitionsOmitsDefaultUser(t *testing.T) {
+	cfg := withDefinitions(t, singleNodeConfig(t, "one"), `{}`)
 	cfg.DefaultUser = "boss"
 	if got := userNames(start(t, cfg).awaitReady().broker.View()); len(got) > 0 {
 		t.Errorf("users %q, want none", got)
@@ -67,7 +67,7 @@ func TestTheFoundingEntryHasNoDefaultUserBesideDefinitions(t *testing.T) {
 	}
 }
 
-func TestBrokenDefinitionsAreFoundWithoutACluster(t *testing.T) {
+func TestInvalidDefinitionsRejectedBeforeBootstrap(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"users":[`: "2.json: Failed to parse", ``: "2.json: Failed to parse",
 		`{"queues":[{"name":"q","vhost":"nowhere"}]}`:                                             "vhost 'nowhere' exists neither",
@@ -75,7 +75,7 @@ func TestBrokenDefinitionsAreFoundWithoutACluster(t *testing.T) {
 		`{"permissions":[{"user":"app","vhost":"shop","configure":"(","write":"","read":""}]}`:    "permissions of user 'app'",
 		`{"queues":[{"name":"q","vhost":"shop","arguments":{"x-message-ttl":"a little while"}}]}`: "x-message-ttl",
 	} {
-		cfg := withDefinitions(t, alone(t, "one"), shop, text)
+		cfg := withDefinitions(t, singleNodeConfig(t, "one"), shopDefinitions, text)
 		if err := Run(t.Context(), cfg, newLog(t)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
 		}
@@ -85,8 +85,8 @@ func TestBrokenDefinitionsAreFoundWithoutACluster(t *testing.T) {
 	}
 }
 
-func TestARestartChecksDefinitionsAgainstTheCluster(t *testing.T) {
-	cfg := withDefinitions(t, alone(t, "one"), shop)
+func TestRestartChecksDefinitionsAgainstCluster(t *testing.T) {
+	cfg := withDefinitions(t, singleNodeConfig(t, "one"), shopDefinitions)
 	start(t, cfg).awaitReady().stop()
 
 	n := start(t, withDefinitions(t, cfg, `{"queues":[{"name":"more","vhost":"shop"}]}`)).awaitReady()
@@ -103,7 +103,7 @@ func TestARestartChecksDefinitionsAgainstTheCluster(t *testing.T) {
 }
 
 func TestUnchangedDefinitionsCanBeSkipped(t *testing.T) {
-	cfg := withDefinitions(t, alone(t, "one"), shop)
+	cfg := withDefinitions(t, singleNodeConfig(t, "one"), shopDefinitions)
 	cfg.SkipUnchangedDefinitions = true
 	n := start(t, cfg).awaitReady()
 	if _, err := n.metadata.Administer(t.Context(), meta.UserDelete{Name: "app"}); err != nil {
@@ -114,33 +114,33 @@ func TestUnchangedDefinitionsCanBeSkipped(t *testing.T) {
 		t.Error("a deleted user is back")
 	}
 	n.stop()
-	if start(t, withDefinitions(t, cfg, shop+"\n")).awaitReady().broker.View().User("app") == nil {
+	if start(t, withDefinitions(t, cfg, shopDefinitions+"\n")).awaitReady().broker.View().User("app") == nil {
 		t.Error("a changed file was skipped")
 	}
 }
 
-func TestADrainedNodeLoadsItsDefinitions(t *testing.T) {
-	cfg := alone(t, "one")
+func TestDrainedNodeLoadsDefinitions(t *testing.T) {
+	cfg := singleNodeConfig(t, "one")
 	n := start(t, cfg).awaitReady()
 	if err := n.maintenance.Drain(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	n.stop()
-	n = start(t, withDefinitions(t, cfg, shop))
+	n = start(t, withDefinitions(t, cfg, shopDefinitions))
 	await(t, "the end of the start", n.serving.Load)
 	if n.broker.View().Queue("shop", "orders") == nil || !n.Node.clients.Draining() {
 		t.Error("the node lacks its definitions, or takes clients")
 	}
 }
 
-func TestHTTPLoginsWaitForTheImport(t *testing.T) {
-	n := start(t, withDefinitions(t, alone(t, "one"), shop)).awaitReady()
+func TestHTTPLoginUnavailableDuringImport(t *testing.T) {
+	n := start(t, withDefinitions(t, singleNodeConfig(t, "one"), shopDefinitions)).awaitReady()
 	for _, c := range []struct {
 		imported bool
 		want     int
 	}{{false, http.StatusServiceUnavailable}, {true, http.StatusOK}} {
 		n.serving.Store(c.imported)
-		if got, body := call(t, "GET", n.http+"/api/whoami", "app"); got != c.want {
+		if got, body := httpCall(t, "GET", n.http+"/api/whoami", "app"); got != c.want {
 			t.Errorf("got %d %s, want %d", got, body, c.want)
 		}
 	}

@@ -14,14 +14,14 @@ import (
 	"warren/storage/vfs"
 )
 
-// fatalChild is set, to what its disk does, in the process that
+// fatalChildEnv is set, to what its disk does, in the process that
 // TestADiskThatFailsEndsTheProcess starts.
-const fatalChild = "WARREN_TEST_DISK"
+const fatalChildEnv = "WARREN_TEST_DISK"
 
 // TestFatalChild stores something on a disk that does not answer, or answers
 // with an error.
 func TestFatalChild(t *testing.T) {
-	disk := os.Getenv(fatalChild)
+	disk := os.Getenv(fatalChildEnv)
 	if disk == "" {
 		t.Skip("only for TestADiskThatFailsEndsTheProcess")
 	}
@@ -53,19 +53,19 @@ func TestFatalChild(t *testing.T) {
 func TestADiskThatFailsEndsTheProcess(t *testing.T) {
 	for disk, want := range map[string]struct {
 		code int
-		says []string
+		logs []string
 	}{
 		"hung":   {75, []string{"slow disk", "the disk has not responded for 500ms"}},
 		"broken": {1, []string{"fatal error", "input/output error"}},
 	} {
 		cmd := exec.Command(os.Args[0], "-test.run", "^TestFatalChild$")
-		cmd.Env = append(os.Environ(), fatalChild+"="+disk)
+		cmd.Env = append(os.Environ(), fatalChildEnv+"="+disk)
 		out, err := cmd.CombinedOutput()
 		var exit *exec.ExitError
 		if !errors.As(err, &exit) || exit.ExitCode() != want.code {
 			t.Errorf("a disk that is %s: %v, want the exit code %d\n%s", disk, err, want.code, out)
 		}
-		for _, text := range want.says {
+		for _, text := range want.logs {
 			if !strings.Contains(string(out), text) {
 				t.Errorf("a disk that is %s: the log does not say %q:\n%s", disk, text, out)
 			}

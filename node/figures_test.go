@@ -9,10 +9,10 @@ import (
 	"warren/management/api"
 )
 
-func TestMemoryIsCountedForThoseWhoHoldIt(t *testing.T) {
+func TestMemoryBreakdownByOwner(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	const bodyBytes = 100_000
-	n := start(t, alone(t, "one")).awaitReady()
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	ch := n.channel()
 	declare(t, ch, "durable")
 	if _, err := ch.QueueDeclare("transient", false, false, true, false, nil); err != nil {
@@ -34,9 +34,9 @@ func TestMemoryIsCountedForThoseWhoHoldIt(t *testing.T) {
 	}
 }
 
-func TestTheBudgetIsReportedByHolder(t *testing.T) {
+func TestBudgetReportedByAccount(t *testing.T) {
 	t.Parallel()
-	n := start(t, alone(t, "one")).awaitReady()
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	links := n.alarm.Budget.Account(budget.Links)
 	links.Add(1234)
 	want := api.BudgetAccount{Holder: "links", Used: 1234, Limit: links.Limit()}

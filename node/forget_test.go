@@ -15,15 +15,15 @@ import (
 	"warren/test/harness"
 )
 
-func TestALostNodeIsForgottenAndReplacedByANewOne(t *testing.T) {
-	t.Parallel()                                               // it waits most of its time
-	steady := func(c Config) Config { c.Groups = 2; return c } // or some would just begin when they are looked at
-	one := start(t, steady(alone(t, "one"))).awaitReady()
-	two := start(t, steady(joining(t, "two", one))).awaitReady()
-	threeConfig := steady(joining(t, "three", one))
+func TestForgetAndReplaceLostNode(t *testing.T) {
+	t.Parallel()                                                  // it waits most of its time
+	configure := func(c Config) Config { c.Groups = 2; return c } // or some would just begin when they are looked at
+	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
+	two := start(t, configure(joinConfig(t, "two", one))).awaitReady()
+	threeConfig := configure(joinConfig(t, "three", one))
 	three := start(t, threeConfig).awaitReady()
-	left := []*running{one, two}
-	voteThree := func(nodes []*running, with string) func() bool {
+	left := []*testNode{one, two}
+	hasThreeVoters := func(nodes []*testNode, with string) func() bool {
 		return func() bool {
 			for _, g := range one.broker.View().Groups() {
 				if v := voters(t, nodes, g.ID); len(v) != 3 || !slices.Contains(v, with) {
@@ -33,8 +33,8 @@ func TestALostNodeIsForgottenAndReplacedByANewOne(t *testing.T) {
 			return len(voters(t, nodes, groups.Metadata)) == 3
 		}
 	}
-	all := []*running{one, two, three}
-	await(t, "three replicas of everything", voteThree(all, three.cluster.ID()))
+	all := []*testNode{one, two, three}
+	await(t, "three replicas of everything", hasThreeVoters(all, three.cluster.ID()))
 	lost := three.cluster.ID()
 	if err := one.members.ForgetNode(t.Context(), "three"); err == nil || !strings.Contains(err.Error(), "is running: stop it first") {
 		t.Errorf("a node that runs: got %v", err)
@@ -56,7 +56,7 @@ func TestALostNodeIsForgottenAndReplacedByANewOne(t *testing.T) {
 		}
 		return true
 	})
-	four := start(t, steady(joining(t, "three", one))).awaitReady() // with an empty data folder, under the old name
+	four := start(t, configure(joinConfig(t, "three", one))).awaitReady() // with an empty data folder, under the old name
 	// Whoever should vote one day does not count yet.
 	await(t, "no queue to depend on one node", func() bool {
 		critical, err := one.reporter.Critical(t.Context())
@@ -67,9 +67,9 @@ func TestALostNodeIsForgottenAndReplacedByANewOne(t *testing.T) {
 			t.Errorf("group %d has the voters %v, and is said to spare one", g.ID, v)
 		}
 	}
-	await(t, "the new node to have replicas of everything", voteThree(append(left, four), four.cluster.ID()))
+	await(t, "the new node to have replicas of everything", hasThreeVoters(append(left, four), four.cluster.ID()))
 
-	comesBack(t, threeConfig)
+	wantExpelledOnRestart(t, threeConfig)
 	for _, m := range one.broker.View().Nodes() {
 		if string(m.ID) == lost {
 			t.Error("it has made itself a member again")
@@ -77,8 +77,8 @@ func TestALostNodeIsForgottenAndReplacedByANewOne(t *testing.T) {
 	}
 }
 
-// comesBack starts a lost node again with what it had, and expects it to hear that it was removed.
-func comesBack(t *testing.T, cfg Config) {
+// wantExpelledOnRestart starts a lost node again with what it had, and expects it to hear that it was removed.
+func wantExpelledOnRestart(t *testing.T, cfg Config) {
 	t.Helper()
 	log := newLog(t)
 	ports, err := listener.Open(cfg.Places(), log)
@@ -86,26 +86,26 @@ func comesBack(t *testing.T, cfg Config) {
 		t.Fatal(err)
 	}
 	defer ports.Close()
-	back, err := build(cfg, log)
+	n, err := build(cfg, log)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	if err := back.run(ctx, ports); !errors.Is(err, membership.ErrExpelled) || !strings.Contains(err.Error(), cfg.DataDir) {
+	if err := n.run(ctx, ports); !errors.Is(err, membership.ErrExpelled) || !strings.Contains(err.Error(), cfg.DataDir) {
 		t.Errorf("the lost node comes back, and hears %v", err)
 	}
 }
 
 // A node is repaired while another one joins and is lost.
-func TestAMemberThatWasLostBeforeANodeMetItIsMissedThere(t *testing.T) {
+func TestNeverContactedMemberDetectedAsDown(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	one := start(t, alone(t, "one")).awaitReady()
-	two := start(t, joining(t, "two", one)).awaitReady()
-	three := start(t, joining(t, "three", one)).awaitReady()
-	await(t, "three to vote on the metadata", func() bool { return len(voters(t, []*running{one, two, three}, groups.Metadata)) == 3 })
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
+	two := start(t, joinConfig(t, "two", one)).awaitReady()
+	three := start(t, joinConfig(t, "three", one)).awaitReady()
+	await(t, "three to vote on the metadata", func() bool { return len(voters(t, []*testNode{one, two, three}, groups.Metadata)) == 3 })
 	three.stop()
-	four := start(t, joining(t, "four", one)).awaitReady()
+	four := start(t, joinConfig(t, "four", one)).awaitReady()
 	lost := four.cluster.ID()
 	four.stop()
 	three = start(t, three.cfg)
@@ -115,13 +115,13 @@ func TestAMemberThatWasLostBeforeANodeMetItIsMissedThere(t *testing.T) {
 	await(t, "it to be missed there", func() bool { return three.cluster.Silence(lost) > 0 })
 }
 
-// founders are configurations of fresh nodes that found a cluster together.
-func founders(t *testing.T, names ...string) (all []Config) {
+// bootstrapConfigs are configurations of fresh nodes that found a cluster together.
+func bootstrapConfigs(t *testing.T, names ...string) (all []Config) {
 	t.Helper()
 	var addresses []string
 	for _, name := range names {
 		addresses = append(addresses, harness.FreeAddress(t))
-		all = append(all, alone(t, name))
+		all = append(all, singleNodeConfig(t, name))
 	}
 	for i := range all {
 		all[i].ClusterListen, all[i].BootstrapExpect, all[i].Join = addresses[i], len(names), addresses
@@ -129,9 +129,9 @@ func founders(t *testing.T, names ...string) (all []Config) {
 	return all
 }
 
-func TestAFounderThatWasLostBeforeItServedIsForgotten(t *testing.T) {
+func TestForgetInitialNodeLostBeforeServing(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	configs := founders(t, "one", "two", "three")
+	configs := bootstrapConfigs(t, "one", "two", "three")
 	one, two := start(t, configs[0]), start(t, configs[1])
 	lost, err := build(configs[2], newLog(t))
 	if err != nil {
@@ -150,14 +150,14 @@ func TestAFounderThatWasLostBeforeItServedIsForgotten(t *testing.T) {
 	two.awaitReady()
 	await(t, "the lost node to be forgotten", func() bool { return one.members.ForgetNode(t.Context(), "three") == nil })
 	await(t, "it to have no vote", func() bool {
-		return !slices.Contains(voters(t, []*running{one, two}, groups.Metadata), lost.cluster.ID())
+		return !slices.Contains(voters(t, []*testNode{one, two}, groups.Metadata), lost.cluster.ID())
 	})
 }
 
 // The operations that remove a node name all remaining replicas of its groups, as of the View that they were made of.
-func TestNodesThatAreForgottenAtOnceAreBothTakenOutOfTheirGroup(t *testing.T) {
+func TestConcurrentlyForgottenNodesBothLeaveGroup(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	n := start(t, alone(t, "one")).awaitReady()
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	self := mq.NodeID(n.cluster.ID())
 	propose := func(ops ...meta.Op) {
 		if err := n.groups.Propose(t.Context(), ops...); err != nil {
@@ -171,9 +171,9 @@ func TestNodesThatAreForgottenAtOnceAreBothTakenOutOfTheirGroup(t *testing.T) {
 	await(t, "the group to be without both", func() bool { return slices.Equal(n.broker.View().Group(1).Replicas, []mq.NodeID{self}) })
 }
 
-// listRemoved leaves a node among the members that was removed. A leader of an older build does so if the node
+// addForgottenMember leaves a node among the members that was removed. A leader of an older build does so if the node
 // starts while it is removed.
-func (r *running) listRemoved(id mq.NodeID) {
+func (r *testNode) addForgottenMember(id mq.NodeID) {
 	r.t.Helper()
 	ops := r.broker.View().ForgetNode(id)
 	ops[0] = meta.NodePut{ID: id, Name: string(id)} // in place of the NodeRemove
@@ -182,23 +182,23 @@ func (r *running) listRemoved(id mq.NodeID) {
 	}
 }
 
-func TestARemovedNodeThatTheMetadataStillListIsTakenOut(t *testing.T) {
+func TestForgottenNodeDroppedFromMemberList(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	n := start(t, alone(t, "one")).awaitReady()
-	n.listRemoved("a")
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
+	n.addForgottenMember("a")
 	await(t, "the node to be no member", func() bool { return n.broker.View().NodeByID("a") == nil })
 }
 
 // The metadata have given the node's replica to another one, and the group has lost its majority before it followed.
-func TestANodeIsNotForgottenWhileAGroupStillNeedsItsVote(t *testing.T) {
+func TestForgetNodeRejectedWhileGroupNeedsItsVote(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	steady := func(c Config) Config { c.Groups = 1; return c }
-	nodes := []*running{start(t, steady(alone(t, "n0"))).awaitReady()}
+	configure := func(c Config) Config { c.Groups = 1; return c }
+	nodes := []*testNode{start(t, configure(singleNodeConfig(t, "n0"))).awaitReady()}
 	for _, name := range []string{"n1", "n2", "n3", "n4"} {
-		nodes = append(nodes, start(t, steady(joining(t, name, nodes[0]))).awaitReady())
+		nodes = append(nodes, start(t, configure(joinConfig(t, name, nodes[0]))).awaitReady())
 	}
 	await(t, "all votes", func() bool { return len(voters(t, nodes, groups.Metadata)) == 5 && len(voters(t, nodes, 1)) == 3 })
-	var with, without []*running
+	var with, without []*testNode
 	for _, n := range nodes {
 		if n.groups.Get(1) != nil {
 			with = append(with, n)
@@ -209,7 +209,7 @@ func TestANodeIsNotForgottenWhileAGroupStillNeedsItsVote(t *testing.T) {
 	with[1].stop()
 	with[2].stop()
 	moved := meta.GroupSet{ID: 1}
-	for _, n := range []*running{with[0], with[1], without[0]} {
+	for _, n := range []*testNode{with[0], with[1], without[0]} {
 		moved.Replicas = append(moved.Replicas, mq.NodeID(n.cluster.ID()))
 	}
 	at := without[1]

@@ -18,20 +18,20 @@ import (
 	"warren/storage/vfs"
 )
 
-// ownDiskDir is set in a test's child process: where it mounts a disk that no other process sees.
-const ownDiskDir = "NODE_OWN_DISK"
+// smallDiskEnv is set in a test's child process: where it mounts a disk that no other process sees.
+const smallDiskEnv = "NODE_OWN_DISK"
 
-// ownDiskBytes has room for two files of the WAL. On a smaller tmpfs the attempt to allocate one takes
+// smallDiskBytes has room for two files of the WAL. On a smaller tmpfs the attempt to allocate one takes
 // all space until it fails, and a first start that creates another file in that moment fails too.
-const ownDiskBytes = 192 << 20
+const smallDiskBytes = 192 << 20
 
-// ownDisk is a small disk in the test's child process. In the parent it runs that child, and returns "".
-func ownDisk(t *testing.T) (disk string) {
+// mountSmallDisk is a small disk in the test's child process. In the parent it runs that child, and returns "".
+func mountSmallDisk(t *testing.T) (disk string) {
 	t.Helper()
-	disk = os.Getenv(ownDiskDir)
+	disk = os.Getenv(smallDiskEnv)
 	if disk == "" {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=2m")
-		cmd.Env = append(os.Environ(), ownDiskDir+"="+t.TempDir())
+		cmd.Env = append(os.Environ(), smallDiskEnv+"="+t.TempDir())
 		cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
 		if out, err := cmd.CombinedOutput(); errors.Is(err, syscall.EPERM) {
 			t.Skipf("a disk of its own: %v", err)
@@ -40,32 +40,32 @@ func ownDisk(t *testing.T) (disk string) {
 		}
 		return ""
 	}
-	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, fmt.Sprint("size=", ownDiskBytes)); err != nil {
+	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, fmt.Sprint("size=", smallDiskBytes)); err != nil {
 		t.Skipf("mount a small disk: %v", err)
 	}
 	return disk
 }
 
-// fill takes all free space of that disk, and returns the file that has it.
-func fill(t *testing.T, disk string) string {
+// fillDisk takes all free space of that disk, and returns the file that has it.
+func fillDisk(t *testing.T, disk string) string {
 	t.Helper()
 	other := filepath.Join(disk, "other")
-	if err := os.WriteFile(other, make([]byte, ownDiskBytes), 0o600); !vfs.IsFull(err) {
+	if err := os.WriteFile(other, make([]byte, smallDiskBytes), 0o600); !vfs.IsFull(err) {
 		t.Fatalf("filling the disk: %v", err)
 	}
 	return other
 }
 
-func TestANodeStartsOnADiskWithoutFreeSpace(t *testing.T) {
-	disk := ownDisk(t)
+func TestStartOnFullDisk(t *testing.T) {
+	disk := mountSmallDisk(t)
 	if disk == "" {
 		return
 	}
 	for _, store := range []string{"wal", "boltdb"} {
-		cfg := alone(t, "a")
+		cfg := singleNodeConfig(t, "a")
 		cfg.DataDir, cfg.LogStore, cfg.BallastBytes = filepath.Join(disk, store), store, 1
 		start(t, cfg).awaitReady().stop()
-		other := fill(t, disk)
+		other := fillDisk(t, disk)
 		n := start(t, cfg).awaitReady()
 		if err := os.Remove(other); err != nil {
 			t.Fatal(err)
@@ -82,18 +82,18 @@ func TestANodeStartsOnADiskWithoutFreeSpace(t *testing.T) {
 }
 
 // Consumers are the way out of a full disk, and they need a leader of the metadata.
-func TestAConsumerConnectsAfterAFullDiskHasRefusedADeclaration(t *testing.T) {
-	disk := ownDisk(t)
+func TestConsumerConnectsAfterDeclarationFailsOnFullDisk(t *testing.T) {
+	disk := mountSmallDisk(t)
 	if disk == "" {
 		return
 	}
-	cfg := alone(t, "a")
+	cfg := singleNodeConfig(t, "a")
 	cfg.DataDir, cfg.BallastBytes, cfg.Groups = filepath.Join(disk, "data"), 1, 1
 	n := start(t, cfg).awaitReady()
 	ch := n.channel()
 	declare(t, ch, "q")
 	publish(t, ch, "q", "kept")
-	other := fill(t, disk)
+	other := fillDisk(t, disk)
 	var enough atomic.Bool
 	declared := make(chan error, 1)
 	go func() {

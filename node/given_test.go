@@ -10,43 +10,43 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// givenTable is a table that is sent over HTTP, and the field of a response that must repeat it.
-type givenTable struct{ method, path, more, field, table string }
+// tableCase is a table that is sent over HTTP, and the field of a response that must repeat it.
+type tableCase struct{ method, path, more, field, table string }
 
-func givenTables() (all []givenTable) {
+func tableCases() (all []tableCase) {
 	for _, vhost := range []string{"usual", "quorum"} {
-		queue := func(name, table string) givenTable {
-			return givenTable{"PUT", "/api/queues/" + vhost + "/" + name, `"durable":true`, "arguments", table}
+		queue := func(name, table string) tableCase {
+			return tableCase{"PUT", "/api/queues/" + vhost + "/" + name, `"durable":true`, "arguments", table}
 		}
 		all = append(all,
 			queue("plain", `{}`),
 			queue("typed", `{"x-queue-type":"classic"}`),
 			queue("text", `{"x-max-length":"2","x-overflow":"reject-publish","expires":"7"}`),
 			queue("mixed", `{"x-message-ttl":60000,"x-expires":" 3600000"}`),
-			givenTable{"PUT", "/api/exchanges/" + vhost + "/x", `"type":"headers"`, "arguments", `{"x-max-length":"5"}`},
-			givenTable{"POST", "/api/bindings/" + vhost + "/e/x/q/plain", `"routing_key":""`, "arguments", `{"expires":"5","x-match":"all"}`},
-			givenTable{"PUT", "/api/policies/" + vhost + "/p", `"pattern":"^mixed"`, "definition", `{"max-length":"1","ha-mode":"all"}`},
-			givenTable{"PUT", "/api/operator-policies/" + vhost + "/o", `"pattern":"^mixed"`, "definition", `{"overflow":"reject-publish","message-ttl":"50000"}`},
+			tableCase{"PUT", "/api/exchanges/" + vhost + "/x", `"type":"headers"`, "arguments", `{"x-max-length":"5"}`},
+			tableCase{"POST", "/api/bindings/" + vhost + "/e/x/q/plain", `"routing_key":""`, "arguments", `{"expires":"5","x-match":"all"}`},
+			tableCase{"PUT", "/api/policies/" + vhost + "/p", `"pattern":"^mixed"`, "definition", `{"max-length":"1","ha-mode":"all"}`},
+			tableCase{"PUT", "/api/operator-policies/" + vhost + "/o", `"pattern":"^mixed"`, "definition", `{"overflow":"reject-publish","message-ttl":"50000"}`},
 		)
 	}
 	return all
 }
 
 // Terraform replaces a queue, and loses its messages, when it reads other arguments than it has sent.
-func TestTablesComeBackAsTheyWereGiven(t *testing.T) {
-	b := &rolesBench{running: start(t, alone(t, "one")).awaitReady()}
+func TestTablesRoundTripOverHTTP(t *testing.T) {
+	b := &rolesFixture{testNode: start(t, singleNodeConfig(t, "one")).awaitReady()}
 	b.must("PUT", "/api/vhosts/usual", `{}`)
 	b.must("PUT", "/api/vhosts/quorum", `{"default_queue_type":"quorum"}`)
-	for _, g := range givenTables() {
+	for _, g := range tableCases() {
 		b.must(g.method, g.path, fmt.Sprintf(`{%s,%q:%s}`, g.more, g.field, g.table))
 	}
-	checkGiven(t, b, "declared")
+	checkTables(t, b, "declared")
 
 	file := b.must("GET", "/api/definitions", "")
 	b.must("DELETE", "/api/vhosts/usual", "")
 	b.must("DELETE", "/api/vhosts/quorum", "")
 	b.must("POST", "/api/definitions", file)
-	checkGiven(t, b, "imported")
+	checkTables(t, b, "imported")
 
 	for _, path := range []string{"/api/definitions", "/api/queues", "/api/policies", "/api/warren/changes"} {
 		if body := b.must("GET", path, ""); strings.Contains(body, "x-warren") {
@@ -55,9 +55,9 @@ func TestTablesComeBackAsTheyWereGiven(t *testing.T) {
 	}
 }
 
-func checkGiven(t *testing.T, b *rolesBench, when string) {
+func checkTables(t *testing.T, b *rolesFixture, when string) {
 	t.Helper()
-	for _, g := range givenTables() {
+	for _, g := range tableCases() {
 		var got map[string]any
 		var want any
 		if err := json.Unmarshal([]byte(strings.Trim(b.must("GET", g.path, ""), "[]\n")), &got); err != nil {

@@ -11,8 +11,8 @@ import (
 	"warren/management/api"
 )
 
-func TestTheInboxAndEditsFollowTheUsersPermissions(t *testing.T) {
-	b := startMoveBench(t)
+func TestDeadLetterInboxAndResendCheckPermissions(t *testing.T) {
+	b := startMoveFixture(t)
 	_, err := b.guest.QueueDeclare("origin", true, false, false, false, amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "from"})
 	b.must(err)
 	for range 2 {
@@ -45,15 +45,15 @@ func TestTheInboxAndEditsFollowTheUsersPermissions(t *testing.T) {
 	b.request("POST", resend, edit, 401)
 	b.request("POST", movesOfFrom, retry, 401)
 	b.grant(".*", ".*")
-	if why := b.request("POST", resend, `{"exchange":"","routing_key":"to"}`, 400); !strings.Contains(string(why), "user_id") {
-		t.Errorf("another user's user_id: %s", why)
+	if body := b.request("POST", resend, `{"exchange":"","routing_key":"to"}`, 400); !strings.Contains(string(body), "user_id") {
+		t.Errorf("another user's user_id: %s", body)
 	}
 	b.request("POST", resend, `{"exchange":"amq.direct","routing_key":"unbound","remove_properties":["user_id"]}`, 400)
 	b.wantReady(2, 0)
 
 	b.request("POST", resend, edit, 200)
 	b.wantReady(1, 1)
-	if m := b.end(b.begin(retry)); m.Moved != 1 || m.To != "queue origin" || b.ready("origin") != 1 {
+	if m := b.awaitMoveEnd(b.startMove(retry)); m.Moved != 1 || m.To != "queue origin" || b.ready("origin") != 1 {
 		t.Errorf("the retry: %+v", m)
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"warren/node/peers"
 )
 
-// leads counts the groups of queues that a node leads, of the first three.
-func leads(n *running) (count int) {
+// countLedGroups counts the groups of queues that a node leads, of the first three.
+func countLedGroups(n *testNode) (count int) {
 	for id := mq.GroupID(1); id <= 3; id++ {
 		if g := n.groups.Get(id); g != nil {
 			if _, ok := g.Leading(); ok {
@@ -24,18 +24,18 @@ func leads(n *running) (count int) {
 	return count
 }
 
-func TestANodeThatJustCameBackIsHandedNoLeadership(t *testing.T) {
+func TestNoLeadershipTransferToRecentlyRestartedNode(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	cfg.Groups = 3
 	one := start(t, cfg).awaitReady()
-	two := start(t, joining(t, "two", one)).awaitReady()
-	three := start(t, joining(t, "three", one)).awaitReady()
-	await(t, "each to lead one group", func() bool { return leads(one) == 1 && leads(two) == 1 && leads(three) == 1 })
+	two := start(t, joinConfig(t, "two", one)).awaitReady()
+	three := start(t, joinConfig(t, "three", one)).awaitReady()
+	await(t, "each to lead one group", func() bool { return countLedGroups(one) == 1 && countLedGroups(two) == 1 && countLedGroups(three) == 1 })
 	three.stop()
 	await(t, "the others to have led all groups for long enough", func() bool {
 		count := 0
-		for _, n := range []*running{one, two} {
+		for _, n := range []*testNode{one, two} {
 			for id := mq.GroupID(1); id <= 3; id++ {
 				if n.groups.Get(id).LedFor() >= groups.LeaderHoldDown {
 					count++
@@ -45,15 +45,15 @@ func TestANodeThatJustCameBackIsHandedNoLeadership(t *testing.T) {
 		return count == 3
 	})
 	three = start(t, three.cfg).awaitReady()
-	await(t, "the third to lead again", func() bool { return leads(three) == 1 })
-	if back := max(one.cluster.ConnectedFor(three.cluster.ID()), two.cluster.ConnectedFor(three.cluster.ID())); back < groups.LeaderHoldDown {
-		t.Errorf("it was handed a leadership %v after it came back", back)
+	await(t, "the third to lead again", func() bool { return countLedGroups(three) == 1 })
+	if connectedFor := max(one.cluster.ConnectedFor(three.cluster.ID()), two.cluster.ConnectedFor(three.cluster.ID())); connectedFor < groups.LeaderHoldDown {
+		t.Errorf("it was handed a leadership %v after it came back", connectedFor)
 	}
 }
 
-func TestANodeWhoseMetadataAreBehindIsHandedNoLeadership(t *testing.T) {
+func TestNoLeadershipTransferToNodeWithLaggingMetadata(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	cfg.Groups = 2
 	one := start(t, cfg).awaitReady()
 	ch := one.channel()
@@ -62,7 +62,7 @@ func TestANodeWhoseMetadataAreBehindIsHandedNoLeadership(t *testing.T) {
 	}
 	var behind atomic.Bool
 	behind.Store(true)
-	two := startWith(t, joining(t, "two", one), func(n *Node) {
+	two := startWith(t, joinConfig(t, "two", one), func(n *Node) {
 		n.cluster.OnCall(peers.Applied, func(ctx context.Context, from string, req []byte) ([]byte, error) {
 			if binary.BigEndian.Uint64(req) == uint64(groups.Metadata) && behind.Load() {
 				return make([]byte, 8), nil
@@ -72,16 +72,16 @@ func TestANodeWhoseMetadataAreBehindIsHandedNoLeadership(t *testing.T) {
 	})
 	await(t, "two to vote in both groups, which one has led for long enough", func() bool {
 		for id := mq.GroupID(1); id <= 2; id++ {
-			if len(voters(t, []*running{one, two}, id)) != 2 || one.groups.Get(id).LedFor() < groups.LeaderHoldDown {
+			if len(voters(t, []*testNode{one, two}, id)) != 2 || one.groups.Get(id).LedFor() < groups.LeaderHoldDown {
 				return false
 			}
 		}
 		return true
 	})
 	one.leaders.Balance(context.Background())
-	if leads(one) != 2 {
+	if countLedGroups(one) != 2 {
 		t.Fatal("a node that is behind was handed a leadership")
 	}
 	behind.Store(false)
-	await(t, "each to lead one group", func() bool { return leads(one) == 1 && leads(two) == 1 })
+	await(t, "each to lead one group", func() bool { return countLedGroups(one) == 1 && countLedGroups(two) == 1 })
 }

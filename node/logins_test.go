@@ -12,11 +12,11 @@ import (
 	"warren/node/settings"
 )
 
-// startAsking starts a node that asks an HTTP server first, which knows ann. She may do all with
+// startWithHTTPBackend starts a node that asks an HTTP server first, which knows ann. She may do all with
 // what has her name.
-func startAsking(t *testing.T) (*running, *httptest.Server) {
+func startWithHTTPBackend(t *testing.T) (*testNode, *httptest.Server) {
 	t.Helper()
-	book := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		q := r.URL.Query()
 		ok := q.Get("username") == "ann"
 		switch r.URL.Path {
@@ -29,20 +29,20 @@ func startAsking(t *testing.T) (*running, *httptest.Server) {
 		}
 		fmt.Fprint(w, map[bool]string{true: "allow", false: "deny it is not ann's"}[ok])
 	}))
-	t.Cleanup(book.Close)
-	cfg := alone(t, "asking")
+	t.Cleanup(backend.Close)
+	cfg := singleNodeConfig(t, "asking")
 	cfg.AuthBackends = []settings.AuthStep{{Authn: settings.AuthCache}, {Authn: settings.AuthInternal}}
 	cfg.CachedLogins.Backend = settings.AuthStep{Authn: settings.AuthHTTP}
-	cfg.HTTPLogins.User, cfg.HTTPLogins.VHost = book.URL+"/user", book.URL+"/vhost"
-	cfg.HTTPLogins.Resource, cfg.HTTPLogins.Topic = book.URL+"/resource", book.URL+"/topic"
+	cfg.HTTPLogins.User, cfg.HTTPLogins.VHost = backend.URL+"/user", backend.URL+"/vhost"
+	cfg.HTTPLogins.Resource, cfg.HTTPLogins.Topic = backend.URL+"/resource", backend.URL+"/topic"
 	if err := cfg.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	return start(t, cfg).awaitReady(), book
+	return start(t, cfg).awaitReady(), backend
 }
 
-func TestAnHTTPServerSaysWhoAClientIsAndWhatItMay(t *testing.T) {
-	n, _ := startAsking(t)
+func TestHTTPBackendAuthenticatesAndAuthorizes(t *testing.T) {
+	n, _ := startWithHTTPBackend(t)
 	c, err := amqp091.Dial("amqp://ann:secret@" + n.amqp)
 	if err != nil {
 		t.Fatal(err)
@@ -63,14 +63,14 @@ func TestAnHTTPServerSaysWhoAClientIsAndWhatItMay(t *testing.T) {
 	}
 }
 
-func TestAServerOfUsersThatIsDownHurtsNobodyElse(t *testing.T) {
-	n, book := startAsking(t)
+func TestHTTPBackendOutageAffectsOnlyItsLogins(t *testing.T) {
+	n, backend := startWithHTTPBackend(t)
 	ann, err := amqp091.Dial("amqp://ann:secret@" + n.amqp)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ann.Close()
-	book.Close()
+	backend.Close()
 	if _, err := amqp091.Dial("amqp://ann:other@" + n.amqp); err == nil || !strings.Contains(err.Error(), "403") {
 		t.Errorf("got %v, want a refusal", err)
 	}
@@ -85,22 +85,22 @@ func TestAServerOfUsersThatIsDownHurtsNobodyElse(t *testing.T) {
 	}
 }
 
-func TestTheClustersOwnUsersAreThoseThatNobodyElseIsAskedAbout(t *testing.T) {
-	own, outside := settings.AuthStep{Authn: settings.AuthInternal}, settings.AuthStep{Authn: settings.AuthLDAP}
-	half, cache := settings.AuthStep{Authn: settings.AuthLDAP, Authz: settings.AuthInternal}, settings.AuthStep{Authn: settings.AuthCache}
+func TestUsesOwnUsers(t *testing.T) {
+	internal, external := settings.AuthStep{Authn: settings.AuthInternal}, settings.AuthStep{Authn: settings.AuthLDAP}
+	mixed, cache := settings.AuthStep{Authn: settings.AuthLDAP, Authz: settings.AuthInternal}, settings.AuthStep{Authn: settings.AuthCache}
 	for _, tt := range []struct {
 		steps  []settings.AuthStep
 		cached settings.AuthStep
 		want   bool
 	}{
 		{nil, settings.AuthStep{}, true},
-		{[]settings.AuthStep{outside, own}, settings.AuthStep{}, true},
-		{[]settings.AuthStep{outside}, settings.AuthStep{}, false},
-		{[]settings.AuthStep{half}, settings.AuthStep{}, false},
+		{[]settings.AuthStep{external, internal}, settings.AuthStep{}, true},
+		{[]settings.AuthStep{external}, settings.AuthStep{}, false},
+		{[]settings.AuthStep{mixed}, settings.AuthStep{}, false},
 		{[]settings.AuthStep{{Authn: settings.AuthInternal, Authz: settings.AuthLDAP}}, settings.AuthStep{}, false},
-		{[]settings.AuthStep{cache}, own, true},
-		{[]settings.AuthStep{cache}, half, false},
-		{[]settings.AuthStep{outside}, own, false},
+		{[]settings.AuthStep{cache}, internal, true},
+		{[]settings.AuthStep{cache}, mixed, false},
+		{[]settings.AuthStep{external}, internal, false},
 	} {
 		c := Config{AuthBackends: tt.steps, CachedLogins: settings.CachedLogins{Backend: tt.cached}}
 		if got := c.UsesOwnUsers(); got != tt.want {

@@ -13,8 +13,8 @@ import (
 
 func TestANodeInMaintenanceLeadsNothingAndHasNoClientsAlsoAfterARestart(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	one := start(t, alone(t, "one")).awaitReady()
-	nodes := []*running{one, start(t, joining(t, "two", one)), start(t, joining(t, "three", one))}
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
+	nodes := []*testNode{one, start(t, joinConfig(t, "two", one)), start(t, joinConfig(t, "three", one))}
 	for _, n := range nodes {
 		n.awaitReady()
 	}
@@ -44,7 +44,7 @@ func TestANodeInMaintenanceLeadsNothingAndHasNoClientsAlsoAfterARestart(t *testi
 	if e := <-closed; e == nil || e.Code != amqp091.ConnectionForced {
 		t.Errorf("the client heard %v", e)
 	}
-	leads := func(n *running) (count int) {
+	countLed := func(n *testNode) (count int) {
 		for _, g := range n.groups.All() {
 			if _, leading := g.Leading(); leading {
 				count++
@@ -52,34 +52,34 @@ func TestANodeInMaintenanceLeadsNothingAndHasNoClientsAlsoAfterARestart(t *testi
 		}
 		return count
 	}
-	resting := func(when string) {
+	wantMaintenance := func(when string) {
 		t.Helper()
 		// A slow machine can cause an election at any time. If the node wins it, it hands the group over again.
-		await(t, when+" the node to lead no group", func() bool { return leads(one) == 0 })
+		await(t, when+" the node to lead no group", func() bool { return countLed(one) == 0 })
 		if c, err := amqp091.Dial("amqp://" + one.amqp); err == nil {
 			c.Close()
 			t.Errorf("%s it lets clients in", when)
 		}
 		await(t, when+" nothing else to keep it from being ready", func() bool { err := one.reporter.Ready(); return err != nil && err.Error() == api.InMaintenance })
 	}
-	resting("in maintenance")
+	wantMaintenance("in maintenance")
 	declare(t, nodes[1].channel(), "q")
 
 	one.stop()
 	one = start(t, one.cfg)
 	await(t, "the node to be back", func() bool { return one.reporter.CaughtUp() == nil && one.amqp != "" && one.Node.clients.Draining() })
-	resting("after a restart")
+	wantMaintenance("after a restart")
 	if err := one.maintenance.Revive(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	publish(t, one.awaitReady().channel(), "q", "x")
 }
 
-func TestANodeInMaintenanceAsksNobodyToLeadWhoCatchesUp(t *testing.T) {
+func TestDrainSkipsLaggingTransferTarget(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes, behind := threeOneBehind(t)
+	nodes, behind := startThreeWithLaggingNode(t)
 	leader, others := nodes[0], nodes[1:]
-	slices.SortFunc(others, func(a, b *running) int { return strings.Compare(a.cluster.ID(), b.cluster.ID()) })
+	slices.SortFunc(others, func(a, b *testNode) int { return strings.Compare(a.cluster.ID(), b.cluster.ID()) })
 	if _, both := leader.groups.Get(groups.Metadata).Leading(); both { // by turns, the second is the first for its second group
 		slices.Reverse(others)
 	}
@@ -87,8 +87,8 @@ func TestANodeInMaintenanceAsksNobodyToLeadWhoCatchesUp(t *testing.T) {
 	if err := leader.maintenance.Drain(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "another one to lead", func() bool { return leads(others[0])+leads(others[1]) == 1 })
-	if leads(others[0]) == 1 {
+	await(t, "another one to lead", func() bool { return countLedGroups(others[0])+countLedGroups(others[1]) == 1 })
+	if countLedGroups(others[0]) == 1 {
 		t.Error("the one that is behind leads")
 	}
 }

@@ -20,8 +20,8 @@ import (
 	"warren/management/objects"
 )
 
-// unmoved matches figures that are measured, but that the workload of one healthy node does not change.
-var unmoved = regexp.MustCompile(`^(` + strings.Join([]string{
+// unexercised matches figures that are measured, but that the workload of one healthy node does not change.
+var unexercised = regexp.MustCompile(`^(` + strings.Join([]string{
 	// Settings, limits and names.
 	`\S+ (.*\.)?(port|peer_port|number|channel_max|frame_max|timeout|processors|group|groups_led|(fd|sockets)_total|(mem|disk_free)_limit)`,
 	`\S+ (.*\.)?(arguments.*|tags|effective_policy_definition|object_totals\.exchanges)`,
@@ -42,39 +42,39 @@ var unmoved = regexp.MustCompile(`^(` + strings.Join([]string{
 	`metrics .*(_run_queue|_pending_packets|_unconfirmed|_available_bytes|_process_(network|virtual).*)`,
 }, "|") + `)$`)
 
-// observed has the values that each figure has had, by the kind of response and the figure's name.
-type observed map[string]map[string]bool
+// observations has the values that each figure has had, by the kind of response and the figure's name.
+type observations map[string]map[string]bool
 
 // emptiness is the value of a list or an object.
 type emptiness bool
 
-func (o observed) note(name string, value any) {
+func (o observations) record(name string, value any) {
 	if o[name] == nil {
 		o[name] = map[string]bool{}
 	}
 	o[name][fmt.Sprintf("%T %[1]v", value)] = true
 }
 
-func (o observed) walk(name string, v any) {
+func (o observations) walk(name string, v any) {
 	switch v := v.(type) {
 	case []any:
-		o.note(name, emptiness(len(v) == 0))
+		o.record(name, emptiness(len(v) == 0))
 		for _, item := range v {
 			if _, isText := item.(string); !isText {
 				o.walk(name, item)
 			}
 		}
 	case map[string]any:
-		o.note(name, emptiness(len(v) == 0))
+		o.record(name, emptiness(len(v) == 0))
 		for key, item := range v {
 			o.walk(strings.Replace(name+"."+key, " .", " ", 1), item)
 		}
 	default:
-		o.note(name, v)
+		o.record(name, v)
 	}
 }
 
-func (o observed) look(n *running) {
+func (o observations) scrape(n *testNode) {
 	n.t.Helper()
 	var channel string
 	for _, p := range []string{
@@ -85,7 +85,7 @@ func (o observed) look(n *running) {
 			p += strings.NewReplacer(" ", "%20", ">", "%3E").Replace(channel)
 		}
 		var v any
-		if code, body := call(n.t, http.MethodGet, n.http+"/api/"+p, "guest"); code == http.StatusOK && json.Unmarshal(body, &v) == nil {
+		if code, body := httpCall(n.t, http.MethodGet, n.http+"/api/"+p, "guest"); code == http.StatusOK && json.Unmarshal(body, &v) == nil {
 			o.walk(strings.FieldsFunc(p, func(c rune) bool { return c == '/' || c == '?' })[0]+" ", v)
 		}
 		if all, _ := v.([]any); p == "channels" && len(all) > 0 {
@@ -93,23 +93,23 @@ func (o observed) look(n *running) {
 		}
 	}
 	for _, p := range []string{"", "/per-object", "/detailed?family=vhost_status&family=exchange_names"} {
-		_, body := call(n.t, http.MethodGet, n.http+"/metrics"+p, "guest")
+		_, body := httpCall(n.t, http.MethodGet, n.http+"/metrics"+p, "guest")
 		for line := range strings.Lines(string(body)) {
 			if strings.HasPrefix(line, "rabbitmq_") || strings.HasPrefix(line, "warren_") {
 				var value float64
 				fmt.Sscan(line[strings.LastIndexByte(line, ' '):], &value)
-				o.note("metrics "+line[:strings.IndexAny(line, "{ ")], value)
+				o.record("metrics "+line[:strings.IndexAny(line, "{ ")], value)
 			}
 		}
 	}
 }
 
-// still are the numbers that have had one value only, and the lists and objects that have always been empty.
-func (o observed) still(documented []string) (names []string) {
+// unchanged are the numbers that have had one value only, and the lists and objects that have always been empty.
+func (o observations) unchanged(documented []string) (names []string) {
 	for name, values := range o {
 		only := slices.Collect(maps.Keys(values))
-		if len(only) == 1 && (strings.HasPrefix(only[0], "float64") || only[0] == "node.emptiness true") && !unmoved.MatchString(name) &&
-			!slices.ContainsFunc(documented, func(pattern string) bool { return like(pattern, name) }) {
+		if len(only) == 1 && (strings.HasPrefix(only[0], "float64") || only[0] == "node.emptiness true") && !unexercised.MatchString(name) &&
+			!slices.ContainsFunc(documented, func(pattern string) bool { return matchesGlob(pattern, name) }) {
 			names = append(names, name)
 		}
 	}
@@ -117,7 +117,7 @@ func (o observed) still(documented []string) (names []string) {
 	return names
 }
 
-func like(pattern, name string) bool {
+func matchesGlob(pattern, name string) bool {
 	ok, _ := path.Match(pattern, name)
 	return ok
 }
@@ -143,26 +143,26 @@ func documentedConstants(t *testing.T) (all []string) {
 	return all
 }
 
-func TestEveryFigureIsMeasuredOrDocumentedAsConstant(t *testing.T) {
+func TestEveryFieldIsMeasuredOrDocumentedAsConstant(t *testing.T) {
 	t.Parallel() // it waits for a sample, for the rates
-	n := start(t, alone(t, "one")).awaitReady()
-	seen, documented := observed{}, documentedConstants(t)
-	seen.look(n)
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
+	seen, documented := observations{}, documentedConstants(t)
+	seen.scrape(n)
 	// A rate covers only the latest sample, and on a busy machine a round spans several samples. So the
 	// test also looks just after the sample that follows each round, and limits rounds instead of time.
-	for round := 0; round < 2 || round < 12 && len(seen.still(documented)) > 0; round++ {
-		useEverything(t, n, round, func() { seen.look(n) })
+	for round := 0; round < 2 || round < 12 && len(seen.unchanged(documented)) > 0; round++ {
+		runWorkload(t, n, round, func() { seen.scrape(n) })
 		const interval = api.TickSeconds * time.Second
 		<-time.After(time.Until(time.Now().Truncate(interval).Add(interval + 200*time.Millisecond)))
-		seen.look(n)
+		seen.scrape(n)
 	}
-	if names := seen.still(documented); len(names) > 0 {
+	if names := seen.unchanged(documented); len(names) > 0 {
 		t.Errorf("these never change, and docs/reference/http-api.md does not list them as constant:\n%s", strings.Join(names, "\n"))
 	}
 	for _, pattern := range documented {
 		found := false
 		for name, values := range seen {
-			if !like(pattern, name) {
+			if !matchesGlob(pattern, name) {
 				continue
 			}
 			if found = true; len(values) > 1 {
@@ -175,8 +175,8 @@ func TestEveryFigureIsMeasuredOrDocumentedAsConstant(t *testing.T) {
 	}
 }
 
-// useEverything does what each figure counts, and calls look while messages and a transaction are open.
-func useEverything(t *testing.T, n *running, round int, look func()) {
+// runWorkload does what each figure counts, and calls look while messages and a transaction are open.
+func runWorkload(t *testing.T, n *testNode, round int, observe func()) {
 	t.Helper()
 	check := func(err error) {
 		t.Helper()
@@ -187,10 +187,10 @@ func useEverything(t *testing.T, n *running, round int, look func()) {
 	if _, err := amqp091.Dial("amqp://guest:wrong@" + n.amqp); err == nil {
 		t.Fatal("a wrong password was accepted")
 	}
-	passing := n.dial("passing")
-	tx, err := passing.Channel()
+	shortLived := n.dial("passing")
+	tx, err := shortLived.Channel()
 	check(err)
-	_, err = passing.Channel()
+	_, err = shortLived.Channel()
 	check(err)
 	ch := n.channel() // stays open
 	check(ch.Qos(1+round, 0, false))
@@ -233,12 +233,12 @@ func useEverything(t *testing.T, n *running, round int, look func()) {
 	_, err = tx.QueueDelete("gone", false, false, false)
 	check(err)
 	runtime.GC()
-	look()
+	observe()
 	check(ch.Cancel("auto", false))
-	check(passing.Close())
+	check(shortLived.Close())
 }
 
-func TestEveryMetricIsInTheReference(t *testing.T) {
+func TestEveryMetricIsDocumented(t *testing.T) {
 	page, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
@@ -249,10 +249,10 @@ func TestEveryMetricIsInTheReference(t *testing.T) {
 			documented[name+" "+row[2]] = true
 		}
 	}
-	n := start(t, alone(t, "one")).awaitReady()
-	useEverything(t, n, 0, func() {
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
+	runWorkload(t, n, 0, func() {
 		for _, p := range []string{"", "/per-object", "/memory-breakdown", "/detailed?family=" + strings.Join(objects.Families(), "&family=")} {
-			code, body := call(t, http.MethodGet, n.http+"/metrics"+p, "guest")
+			code, body := httpCall(t, http.MethodGet, n.http+"/metrics"+p, "guest")
 			found := regexp.MustCompile(`(?m)^# TYPE (.*)$`).FindAllStringSubmatch(string(body), -1)
 			if code != http.StatusOK || len(found) == 0 {
 				t.Errorf("/metrics%s: status %d with %d metrics", p, code, len(found))

@@ -18,9 +18,9 @@ import (
 
 // A replica that nobody else has stays as it is, whatever is wrong with it; the
 // node says what can be done, and its other groups go on.
-func TestADamagedReplicaThatNobodyElseHasIsLeftAlone(t *testing.T) {
+func TestDamagedSoleReplicaIsKept(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	cfg.Groups = 2
 	n := start(t, cfg).awaitReady()
 	ch := n.channel()
@@ -68,11 +68,11 @@ func TestADamagedReplicaThatNobodyElseHasIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestANodeIsCriticalWhileAnotherOneHasADamagedReplica(t *testing.T) {
+func TestCriticalWhileOtherReplicaDamaged(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	steady := func(c Config) Config { c.Groups = 1; return c }
-	one := start(t, steady(alone(t, "one"))).awaitReady()
-	nodes := []*running{one, start(t, steady(joining(t, "two", one))).awaitReady(), start(t, steady(joining(t, "three", one))).awaitReady()}
+	configure := func(c Config) Config { c.Groups = 1; return c }
+	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
+	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))).awaitReady(), start(t, configure(joinConfig(t, "three", one))).awaitReady()}
 	critical := func() []uint64 {
 		ids, err := one.reporter.Critical(t.Context())
 		if err != nil {
@@ -80,8 +80,8 @@ func TestANodeIsCriticalWhileAnotherOneHasADamagedReplica(t *testing.T) {
 		}
 		return ids
 	}
-	spare := func() bool { return len(voters(t, nodes, 1)) == 3 && len(critical()) == 0 }
-	await(t, "the others to do without it", spare)
+	nonCritical := func() bool { return len(voters(t, nodes, 1)) == 3 && len(critical()) == 0 }
+	await(t, "the others to do without it", nonCritical)
 	other := nodes[1]
 	if _, leads := other.groups.Get(1).Leading(); leads {
 		other = nodes[2]
@@ -90,26 +90,26 @@ func TestANodeIsCriticalWhileAnotherOneHasADamagedReplica(t *testing.T) {
 	if got := critical(); !slices.Equal(got, []uint64{1}) {
 		t.Errorf("one of three replicas is damaged, and the groups %v cannot do without a second one", got)
 	}
-	await(t, "the replica to be rebuilt", spare)
+	await(t, "the replica to be rebuilt", nonCritical)
 }
 
 // The node was down for so long that others have got its replica.
-func TestADamagedReplicaThatIsWantedNoMoreGoes(t *testing.T) {
+func TestDamagedUnassignedReplicaIsDeleted(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	steady := func(c Config) Config { c.Groups, c.MoveReplicasAfter = 1, 0; return c }
-	one := start(t, steady(alone(t, "one"))).awaitReady()
-	nodes := []*running{one, start(t, steady(joining(t, "two", one))).awaitReady(), start(t, steady(joining(t, "three", one))).awaitReady()}
+	configure := func(c Config) Config { c.Groups, c.MoveReplicasAfter = 1, 0; return c }
+	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
+	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))).awaitReady(), start(t, configure(joinConfig(t, "three", one))).awaitReady()}
 	await(t, "three to vote", func() bool { return len(voters(t, nodes, 1)) == 3 && len(voters(t, nodes, groups.Metadata)) == 3 })
 	ch := one.channel()
 	declare(t, ch, "kept")
 	publish(t, ch, "kept", "the message")
-	nodes = append(nodes, start(t, steady(joining(t, "four", one))).awaitReady())
+	nodes = append(nodes, start(t, configure(joinConfig(t, "four", one))).awaitReady())
 	three := nodes[2]
 	await(t, "the third to have the message", func() bool { return three.groups.Get(1).AppliedIndex() >= one.groups.Get(1).AppliedIndex() })
 	three.stop()
 	await(t, "the fourth to vote instead of the third", func() bool {
-		who := voters(t, []*running{one, nodes[1], nodes[3]}, 1)
-		return len(who) == 3 && !slices.Contains(who, three.cluster.ID())
+		ids := voters(t, []*testNode{one, nodes[1], nodes[3]}, 1)
+		return len(ids) == 3 && !slices.Contains(ids, three.cluster.ID())
 	})
 	flipText(t, filepath.Join(three.cfg.DataDir, "wal", "*.wal"), "the message")
 	three = start(t, three.cfg)
@@ -119,13 +119,13 @@ func TestADamagedReplicaThatIsWantedNoMoreGoes(t *testing.T) {
 }
 
 // Only the metadata say who was removed, and they are what the node has lost.
-func TestALostVoteIsMadeUpForWithoutNodesThatWereRemoved(t *testing.T) {
+func TestMetadataRebuildDoesNotWaitForRemovedNodes(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	steady := func(c Config) Config { c.Groups = 1; return c }
-	one := start(t, steady(alone(t, "one"))).awaitReady()
-	nodes := []*running{one}
+	configure := func(c Config) Config { c.Groups = 1; return c }
+	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
+	nodes := []*testNode{one}
 	for _, name := range []string{"two", "three", "four", "five"} {
-		nodes = append(nodes, start(t, steady(joining(t, name, one))).awaitReady())
+		nodes = append(nodes, start(t, configure(joinConfig(t, name, one))).awaitReady())
 	}
 	await(t, "five to vote on the metadata", func() bool { return len(voters(t, nodes, groups.Metadata)) == 5 })
 	damaged, removed := nodes[3], nodes[4]
@@ -136,8 +136,8 @@ func TestALostVoteIsMadeUpForWithoutNodesThatWereRemoved(t *testing.T) {
 	if err := os.WriteFile(log, bytes.Repeat([]byte{0xff}, 64<<10), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if back := start(t, damaged.cfg).awaitReady(); back.reporter.Stats().Rebuilds != 1 {
-		t.Errorf("%d replicas were rebuilt, want that of the metadata", back.reporter.Stats().Rebuilds)
+	if restarted := start(t, damaged.cfg).awaitReady(); restarted.reporter.Stats().Rebuilds != 1 {
+		t.Errorf("%d replicas were rebuilt, want that of the metadata", restarted.reporter.Stats().Rebuilds)
 	}
 }
 
@@ -168,9 +168,9 @@ func flipText(t *testing.T, pattern, text string) {
 	}
 }
 
-func TestAGroupIsOpenedOnce(t *testing.T) {
+func TestGroupIsOpenedOnce(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	one := start(t, alone(t, "one")).awaitReady()
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	ch := one.channel()
 	declare(t, ch, "kept")
 	one.groups.Reopen(time.Now()) // as when two look after a group that comes back at once

@@ -14,9 +14,9 @@ import (
 )
 
 // post sends a request with a body, and wants a status.
-func post(t *testing.T, at, body string, want int, answer any) {
+func post(t *testing.T, target, body string, want int, out any) {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), "POST", at, strings.NewReader(body))
+	r, err := http.NewRequestWithContext(t.Context(), "POST", target, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,24 +29,24 @@ func post(t *testing.T, at, body string, want int, answer any) {
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode != want {
-		t.Fatalf("%s %s: %d %s, %v; want %d", at, body, resp.StatusCode, b, err, want)
+		t.Fatalf("%s %s: %d %s, %v; want %d", target, body, resp.StatusCode, b, err, want)
 	}
-	if err := json.Unmarshal(b, answer); err != nil {
-		t.Fatalf("%s: %v in %s", at, err, b)
+	if err := json.Unmarshal(b, out); err != nil {
+		t.Fatalf("%s: %v in %s", target, err, b)
 	}
 }
 
-func getJSON(t *testing.T, at string, answer any) {
+func getJSON(t *testing.T, target string, out any) {
 	t.Helper()
-	code, b := call(t, "GET", at, "guest")
-	if err := json.Unmarshal(b, answer); err != nil || code != http.StatusOK {
-		t.Fatalf("%s: %d %s, %v", at, code, b, err)
+	code, b := httpCall(t, "GET", target, "guest")
+	if err := json.Unmarshal(b, out); err != nil || code != http.StatusOK {
+		t.Fatalf("%s: %d %s, %v", target, code, b, err)
 	}
 }
 
-func TestDeadLettersAreSeenAndBroughtBackFromAnyNode(t *testing.T) {
-	one := start(t, alone(t, "one")).awaitReady()
-	two := start(t, joining(t, "two", one)).awaitReady()
+func TestBrowseAndMoveDeadLettersFromAnyNode(t *testing.T) {
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
+	two := start(t, joinConfig(t, "two", one)).awaitReady()
 	ch := one.channel()
 	declare(t, ch, "dead")
 	if _, err := ch.QueueDeclare("work", true, false, false, false, amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}); err != nil {
@@ -66,14 +66,14 @@ func TestDeadLettersAreSeenAndBroughtBackFromAnyNode(t *testing.T) {
 		t.Errorf("message %+v", m)
 	}
 
-	var begun struct {
+	var started struct {
 		ID string `json:"id"`
 	}
 	await(t, "the level of the cluster", func() bool { return two.broker.View().Level() >= 5 })
-	post(t, two.http+"/api/warren/queues/%2F/dead/moves", `{"to":{"origin":true}}`, 200, &begun)
+	post(t, two.http+"/api/warren/queues/%2F/dead/moves", `{"to":{"origin":true}}`, 200, &started)
 	var m api.Move
 	await(t, "the end of the move", func() bool {
-		getJSON(t, one.http+"/api/warren/moves/"+url.PathEscape(begun.ID), &m)
+		getJSON(t, one.http+"/api/warren/moves/"+url.PathEscape(started.ID), &m)
 		return m.Ended()
 	})
 	if m.State != "done" || m.Moved != 1 || m.Node != "two" {
@@ -87,14 +87,14 @@ func TestDeadLettersAreSeenAndBroughtBackFromAnyNode(t *testing.T) {
 	for range 20 {
 		publish(t, ch, "work", "x")
 	}
-	post(t, two.http+"/api/warren/queues/%2F/work/moves", `{"to":{"queue":"dead"},"rate":1}`, 200, &begun)
+	post(t, two.http+"/api/warren/queues/%2F/work/moves", `{"to":{"queue":"dead"},"rate":1}`, 200, &started)
 	await(t, "the first to move", func() bool {
-		getJSON(t, one.http+"/api/warren/moves/"+begun.ID, &m)
+		getJSON(t, one.http+"/api/warren/moves/"+started.ID, &m)
 		return m.Moved > 0
 	})
 	two.stop()
 	await(t, "the move to be told as failed", func() bool {
-		getJSON(t, one.http+"/api/warren/moves/"+begun.ID, &m)
+		getJSON(t, one.http+"/api/warren/moves/"+started.ID, &m)
 		return m.State == "failed" && strings.Contains(m.Reason, "still in the source queue")
 	})
 }

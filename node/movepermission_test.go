@@ -19,52 +19,52 @@ import (
 	"warren/node/settings"
 )
 
-// moveBench is a node with the queues from and to, on which the operator ann moves messages.
-type moveBench struct {
-	*running
+// moveFixture is a node with the queues from and to, on which the operator ann moves messages.
+type moveFixture struct {
+	*testNode
 	t        *testing.T
 	guest    *amqp091.Channel
 	password string // ann's
 }
 
-func newMoveBench(t *testing.T, n *running) *moveBench {
+func newMoveFixture(t *testing.T, n *testNode) *moveFixture {
 	await(t, "the level of the cluster", func() bool { return n.broker.View().Level() >= meta.LevelBlindKeys })
-	b := &moveBench{running: n, t: t, guest: n.channel(), password: "ann"}
+	b := &moveFixture{testNode: n, t: t, guest: n.channel(), password: "ann"}
 	declare(t, b.guest, "from")
 	declare(t, b.guest, "to")
 	return b
 }
 
-func startMoveBench(t *testing.T) *moveBench {
-	b := newMoveBench(t, start(t, alone(t, "one")).awaitReady())
+func startMoveFixture(t *testing.T) *moveFixture {
+	b := newMoveFixture(t, start(t, singleNodeConfig(t, "one")).awaitReady())
 	b.addAnn("management")
 	return b
 }
 
-func (b *moveBench) addAnn(tags ...string) {
-	b.change(meta.UserPut{Name: "ann", PasswordHash: b.metadata.Passwords().Hash("ann").Hash, Tags: tags})
+func (b *moveFixture) addAnn(tags ...string) {
+	b.administer(meta.UserPut{Name: "ann", PasswordHash: b.metadata.Passwords().Hash("ann").Hash, Tags: tags})
 	b.grant(".*", ".*")
 }
 
-func (b *moveBench) must(err error) {
+func (b *moveFixture) must(err error) {
 	b.t.Helper()
 	if err != nil {
 		b.t.Fatal(err)
 	}
 }
 
-func (b *moveBench) change(op meta.Op) {
+func (b *moveFixture) administer(op meta.Op) {
 	b.t.Helper()
 	_, err := b.metadata.Administer(b.t.Context(), op)
 	b.must(err)
 }
 
-func (b *moveBench) grant(write, read string) {
-	b.change(meta.PermissionSet{User: "ann", VHost: "/", Write: write, Read: read})
+func (b *moveFixture) grant(write, read string) {
+	b.administer(meta.PermissionSet{User: "ann", VHost: "/", Write: write, Read: read})
 }
 
 // send publishes as guest, and waits for the confirm.
-func (b *moveBench) send(exchange, key string, m amqp091.Publishing) {
+func (b *moveFixture) send(exchange, key string, m amqp091.Publishing) {
 	b.t.Helper()
 	d, err := b.guest.PublishWithDeferredConfirm(exchange, key, false, false, m)
 	b.must(err)
@@ -73,14 +73,14 @@ func (b *moveBench) send(exchange, key string, m amqp091.Publishing) {
 	}
 }
 
-func (b *moveBench) ready(queue string) int {
+func (b *moveFixture) ready(queue string) int {
 	b.t.Helper()
 	q, err := b.guest.QueueDeclarePassive(queue, true, false, false, false, nil)
 	b.must(err)
 	return q.Messages
 }
 
-func (b *moveBench) wantReady(from, to int) {
+func (b *moveFixture) wantReady(from, to int) {
 	b.t.Helper()
 	if f, t := b.ready("from"), b.ready("to"); f != from || t != to {
 		b.t.Errorf("from has %d messages and to has %d, want %d and %d", f, t, from, to)
@@ -88,7 +88,7 @@ func (b *moveBench) wantReady(from, to int) {
 }
 
 // request sends a request as ann, and wants a status.
-func (b *moveBench) request(method, path, body string, want int) []byte {
+func (b *moveFixture) request(method, path, body string, want int) []byte {
 	b.t.Helper()
 	r, err := http.NewRequestWithContext(b.t.Context(), method, b.http+path, strings.NewReader(body))
 	b.must(err)
@@ -107,14 +107,14 @@ func (b *moveBench) request(method, path, body string, want int) []byte {
 
 const movesOfFrom = "/api/warren/queues/%2F/from/moves"
 
-func (b *moveBench) begin(order string) (id string) {
+func (b *moveFixture) startMove(order string) (id string) {
 	b.t.Helper()
 	var m api.Move
 	b.must(json.Unmarshal(b.request("POST", movesOfFrom, order, 200), &m))
 	return m.ID
 }
 
-func (b *moveBench) end(id string) (m api.Move) {
+func (b *moveFixture) awaitMoveEnd(id string) (m api.Move) {
 	b.t.Helper()
 	await(b.t, "the end of the move", func() bool {
 		m, _ = b.source.API.Moves.Move(b.t.Context(), id)
@@ -123,9 +123,9 @@ func (b *moveBench) end(id string) (m api.Move) {
 	return m
 }
 
-func (b *moveBench) wantMove(order string, moved, stayed uint64) api.Move {
+func (b *moveFixture) wantMove(order string, moved, stayed uint64) api.Move {
 	b.t.Helper()
-	m := b.end(b.begin(order))
+	m := b.awaitMoveEnd(b.startMove(order))
 	if m.State != "done" || m.Moved != moved || m.Failed != stayed {
 		b.t.Errorf("%s: %+v, want %d moved and %d left", order, m, moved, stayed)
 	}
@@ -133,7 +133,7 @@ func (b *moveBench) wantMove(order string, moved, stayed uint64) api.Move {
 }
 
 // wantStop fills the queue, begins a slow move, revokes its right, and wants it to fail without a loss.
-func (b *moveBench) wantStop(begin func() (id string), revoke func()) {
+func (b *moveFixture) wantStop(begin func() (id string), revoke func()) {
 	b.t.Helper()
 	const count = 300
 	for range count {
@@ -143,18 +143,18 @@ func (b *moveBench) wantStop(begin func() (id string), revoke func()) {
 	id := begin()
 	await(b.t, "the first step", func() bool { return b.ready("to") > 0 })
 	revoke()
-	m := b.end(id)
+	m := b.awaitMoveEnd(id)
 	if m.State != "failed" || !strings.Contains(m.Reason, "refused") {
 		b.t.Errorf("the move ended as %+v", m)
 	}
 	b.wantReady(count-int(m.Moved), int(m.Moved))
 }
 
-func (b *moveBench) beginSlowly() string { return b.begin(`{"to":{"queue":"to"},"rate":20}`) }
+func (b *moveFixture) startSlowMove() string { return b.startMove(`{"to":{"queue":"to"},"rate":20}`) }
 
-func TestAMoveNeedsTheTopicPermissionForEveryKeyOfAMessage(t *testing.T) {
-	b := startMoveBench(t)
-	b.change(meta.TopicPermissionSet{User: "ann", VHost: "/", Exchange: "amq.topic", Write: "^(from|open)$"})
+func TestMoveChecksTopicPermissionForEveryKey(t *testing.T) {
+	b := startMoveFixture(t)
+	b.administer(meta.TopicPermissionSet{User: "ann", VHost: "/", Exchange: "amq.topic", Write: "^(from|open)$"})
 	b.must(b.guest.QueueBind("to", "#", "amq.topic", false, nil))
 	b.send("", "from", amqp091.Publishing{Headers: amqp091.Table{"BCC": []any{"secret"}}})
 	b.send("", "from", amqp091.Publishing{Headers: amqp091.Table{"CC": []any{"closed"}}})
@@ -168,8 +168,8 @@ func TestAMoveNeedsTheTopicPermissionForEveryKeyOfAMessage(t *testing.T) {
 	}
 }
 
-func TestOnlyAnImpersonatorChoosesWhereAnotherUsersMessageGoes(t *testing.T) {
-	b := startMoveBench(t)
+func TestMoveOfOtherUsersMessageRequiresImpersonator(t *testing.T) {
+	b := startMoveFixture(t)
 	b.must(b.guest.QueueBind("to", "", "amq.fanout", false, nil))
 	b.send("", "from", amqp091.Publishing{UserId: "guest"})
 	for _, order := range []string{
@@ -179,12 +179,12 @@ func TestOnlyAnImpersonatorChoosesWhereAnotherUsersMessageGoes(t *testing.T) {
 		b.wantMove(order, 0, 1)
 	}
 	b.wantReady(1, 0)
-	b.change(meta.UserTags{Name: "ann", Tags: []string{"management", "impersonator"}})
+	b.administer(meta.UserTags{Name: "ann", Tags: []string{"management", "impersonator"}})
 	b.wantMove(`{"to":{"queue":"to"}}`, 1, 0)
 }
 
-func TestADeadLetterGoesBackWithThePermissionForTheDefaultExchange(t *testing.T) {
-	b := startMoveBench(t)
+func TestMoveToOriginNeedsOnlyDefaultExchangePermission(t *testing.T) {
+	b := startMoveFixture(t)
 	b.grant(`^amq\.default$`, "^from$")
 	_, err := b.guest.QueueDeclare("work", true, false, false, false, amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "from"})
 	b.must(err)
@@ -201,22 +201,22 @@ func TestADeadLetterGoesBackWithThePermissionForTheDefaultExchange(t *testing.T)
 	}
 }
 
-func TestAForgedDeathGivesNoExchangeOrKeyThatTheOperatorMayNotUse(t *testing.T) {
-	b := startMoveBench(t)
+func TestForgedDeathHeaderDoesNotBypassPermissions(t *testing.T) {
+	b := startMoveFixture(t)
 	death := amqp091.Table{"queue": "to", "exchange": "amq.topic", "routing-keys": []any{"pay.out"}}
 	b.send("", "from", amqp091.Publishing{Headers: amqp091.Table{"x-death": []any{death}}})
 	const order = `{"to":{"origin":true}}`
 	b.grant(`^amq\.default$`, ".*")
 	b.wantMove(order, 0, 1)
 	b.grant(".*", ".*")
-	b.change(meta.TopicPermissionSet{User: "ann", VHost: "/", Exchange: "amq.topic", Write: "^open$"})
+	b.administer(meta.TopicPermissionSet{User: "ann", VHost: "/", Exchange: "amq.topic", Write: "^open$"})
 	b.wantMove(order, 0, 1)
-	b.change(meta.TopicPermissionClear{User: "ann", VHost: "/", All: true})
+	b.administer(meta.TopicPermissionClear{User: "ann", VHost: "/", All: true})
 	b.wantMove(order, 1, 0)
 }
 
-func TestAnExclusiveQueueIsLockedForBrowsingAndMoving(t *testing.T) {
-	b := startMoveBench(t)
+func TestExclusiveQueueRejectsBrowseAndMove(t *testing.T) {
+	b := startMoveFixture(t)
 	_, err := b.guest.QueueDeclare("own", false, false, true, false, nil)
 	b.must(err)
 	publish(t, b.guest, "own", "private")
@@ -231,8 +231,8 @@ func TestAnExclusiveQueueIsLockedForBrowsingAndMoving(t *testing.T) {
 	}
 }
 
-func TestARefusedMoveDoesNotShowWhetherItsDestinationExists(t *testing.T) {
-	b := startMoveBench(t)
+func TestRefusedMoveDoesNotRevealDestination(t *testing.T) {
+	b := startMoveFixture(t)
 	b.must(b.guest.ExchangeDeclare("inner", "fanout", true, false, true, false, nil))
 	b.request("POST", movesOfFrom, `{"to":{"exchange":"inner"}}`, 401)
 	b.grant("", ".*")
@@ -241,37 +241,37 @@ func TestARefusedMoveDoesNotShowWhetherItsDestinationExists(t *testing.T) {
 	}
 }
 
-func TestAMoveThatAnotherNodeHasNotBegunIsUnknown(t *testing.T) {
-	one := start(t, alone(t, "one")).awaitReady()
-	two := start(t, joining(t, "two", one)).awaitReady()
+func TestUnstartedMoveOnOtherNodeIsUnknown(t *testing.T) {
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
+	two := start(t, joinConfig(t, "two", one)).awaitReady()
 	await(t, "the answer of the other node", func() bool {
 		_, known := one.source.API.Moves.Move(t.Context(), two.moveID(1))
 		return !known
 	})
 }
 
-func TestTheMovesOfADeletedVHostAreNotListed(t *testing.T) {
-	b := startMoveBench(t)
+func TestMovesOfDeletedVHostNotListed(t *testing.T) {
+	b := startMoveFixture(t)
 	b.wantMove(`{"delete":true}`, 0, 0)
-	b.change(meta.VHostDelete{Name: "/"})
-	b.change(meta.VHostPut{Name: "/"})
+	b.administer(meta.VHostDelete{Name: "/"})
+	b.administer(meta.VHostPut{Name: "/"})
 	if all := b.source.API.Moves.Moves(t.Context()); len(all) > 0 {
 		t.Errorf("the new vhost has %+v", all)
 	}
 }
 
-func TestAMoveStopsWhenItsUserLosesARight(t *testing.T) {
-	for name, revoke := range map[string]func(*moveBench){
-		"user":        func(b *moveBench) { b.change(meta.UserDelete{Name: "ann"}) },
-		"same name":   func(b *moveBench) { b.change(meta.UserDelete{Name: "ann"}); b.addAnn("management") },
-		"permissions": func(b *moveBench) { b.change(meta.PermissionClear{User: "ann", VHost: "/"}) },
-		"read":        func(b *moveBench) { b.grant(".*", "") },
-		"write":       func(b *moveBench) { b.grant("", ".*") },
-		"tag":         func(b *moveBench) { b.change(meta.UserTags{Name: "ann"}) },
+func TestMoveStopsWhenPermissionRevoked(t *testing.T) {
+	for name, revoke := range map[string]func(*moveFixture){
+		"user":        func(b *moveFixture) { b.administer(meta.UserDelete{Name: "ann"}) },
+		"same name":   func(b *moveFixture) { b.administer(meta.UserDelete{Name: "ann"}); b.addAnn("management") },
+		"permissions": func(b *moveFixture) { b.administer(meta.PermissionClear{User: "ann", VHost: "/"}) },
+		"read":        func(b *moveFixture) { b.grant(".*", "") },
+		"write":       func(b *moveFixture) { b.grant("", ".*") },
+		"tag":         func(b *moveFixture) { b.administer(meta.UserTags{Name: "ann"}) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := startMoveBench(t)
-			b.wantStop(b.beginSlowly, func() { revoke(b) })
+			b := startMoveFixture(t)
+			b.wantStop(b.startSlowMove, func() { revoke(b) })
 			if all := b.source.API.Refusals(t.Context()); len(all) != 1 || all[0].User != "ann" || all[0].Action != "move" {
 				t.Errorf("the refusals are %+v", all)
 			}
@@ -279,27 +279,27 @@ func TestAMoveStopsWhenItsUserLosesARight(t *testing.T) {
 	}
 }
 
-func TestTheMoveOfACommandStopsWhenItsUserIsNoAdministrator(t *testing.T) {
-	b := startMoveBench(t)
+func TestCommandMoveStopsWhenAdministratorTagRemoved(t *testing.T) {
+	b := startMoveFixture(t)
 	b.addAnn("administrator")
 	b.wantStop(func() string {
 		b.request("POST", api.ControlPath, `{"verb":"move_messages","vhost":"/","args":["from"],"options":{"to-queue":"to","rate":"20","no-wait":"true"}}`, 200)
 		return b.moveID(1)
-	}, func() { b.change(meta.UserTags{Name: "ann", Tags: []string{"management"}}) })
+	}, func() { b.administer(meta.UserTags{Name: "ann", Tags: []string{"management"}}) })
 }
 
-func TestAMoveStopsWhenItsTokenExpires(t *testing.T) {
+func TestMoveStopsWhenTokenExpires(t *testing.T) {
 	n, provider := startWithTokens(t)
-	b := newMoveBench(t, n)
+	b := newMoveFixture(t, n)
 	b.wantStop(func() string {
 		b.password = provider.Token(map[string]any{
 			"sub": "ann", "exp": time.Now().Add(4 * time.Second).Unix(), "scope": "rabbitmq.tag:management rabbitmq.read:*/* rabbitmq.write:*/*",
 		})
-		return b.beginSlowly()
+		return b.startSlowMove()
 	}, func() {})
 }
 
-func TestAMoveStopsWhenAnExternalBackendRefuses(t *testing.T) {
+func TestMoveStopsWhenExternalBackendRefuses(t *testing.T) {
 	for name, c := range map[string]struct{ path, response string }{
 		"user": {"/user", "deny"}, "tag": {"/user", "allow"}, "vhost": {"/vhost", "deny"}, "resource": {"/resource", "deny"},
 	} {
@@ -316,18 +316,18 @@ func TestAMoveStopsWhenAnExternalBackendRefuses(t *testing.T) {
 				}
 			}))
 			t.Cleanup(backend.Close)
-			cfg := alone(t, "one")
+			cfg := singleNodeConfig(t, "one")
 			cfg.AuthBackends = []settings.AuthStep{{Authn: settings.AuthInternal}, {Authn: settings.AuthHTTP}}
 			cfg.HTTPLogins.User, cfg.HTTPLogins.VHost = backend.URL+"/user", backend.URL+"/vhost"
 			cfg.HTTPLogins.Resource, cfg.HTTPLogins.Topic = backend.URL+"/resource", backend.URL+"/topic"
-			b := newMoveBench(t, start(t, cfg).awaitReady())
-			b.wantStop(b.beginSlowly, func() { revoked.Store(true) })
+			b := newMoveFixture(t, start(t, cfg).awaitReady())
+			b.wantStop(b.startSlowMove, func() { revoked.Store(true) })
 		})
 	}
 }
 
-func TestDelayedMessagesAreCancelledAndSentWithReadAndWritePermission(t *testing.T) {
-	b := startMoveBench(t)
+func TestCancelOrSendDelayedRequiresReadAndWrite(t *testing.T) {
+	b := startMoveFixture(t)
 	delayed := amqp091.Table{"x-delayed-type": "fanout"}
 	b.must(b.guest.ExchangeDeclare("later", "x-delayed-message", true, false, false, false, delayed))
 	b.must(b.guest.ExchangeDeclare("inner", "x-delayed-message", true, false, true, false, delayed))
@@ -349,7 +349,7 @@ func TestDelayedMessagesAreCancelledAndSentWithReadAndWritePermission(t *testing
 }
 
 // moveID is the ID of a node's nth move.
-func (r *running) moveID(n int) string {
+func (r *testNode) moveID(n int) string {
 	incarnation, _ := r.broker.View().Incarnation(mq.NodeID(r.cluster.ID()))
 	return fmt.Sprintf("%d-%d", incarnation, n)
 }

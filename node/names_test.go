@@ -12,14 +12,14 @@ import (
 )
 
 // awaitNameRefusal waits until one of some nodes exits because its name is in use, and returns the others.
-func awaitNameRefusal(t *testing.T, nodes ...*running) (others []*running) {
+func awaitNameRefusal(t *testing.T, nodes ...*testNode) (others []*testNode) {
 	t.Helper()
 	at := -1
 	await(t, "a node to be refused", func() bool {
-		if !slices.ContainsFunc(nodes, func(r *running) bool { return r.reporter.Ready() != nil }) {
+		if !slices.ContainsFunc(nodes, func(r *testNode) bool { return r.reporter.Ready() != nil }) {
 			t.Fatal("all nodes were admitted")
 		}
-		at = slices.IndexFunc(nodes, func(r *running) bool { return len(r.ended) > 0 })
+		at = slices.IndexFunc(nodes, func(r *testNode) bool { return len(r.ended) > 0 })
 		return at >= 0
 	})
 	r := nodes[at]
@@ -31,13 +31,13 @@ func awaitNameRefusal(t *testing.T, nodes ...*running) (others []*running) {
 	return slices.Delete(slices.Clone(nodes), at, at+1)
 }
 
-func TestANodeWithTheNameOfARunningMemberIsRefused(t *testing.T) {
+func TestJoinRejectedWithNameOfRunningMember(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	one := start(t, alone(t, "one")).awaitReady()
-	two := start(t, joining(t, "two", one)).awaitReady()
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
+	two := start(t, joinConfig(t, "two", one)).awaitReady()
 	var cfg Config
 	for _, name := range []string{"one", "two"} { // the metadata leader, and a follower
-		cfg = joining(t, name, two)
+		cfg = joinConfig(t, name, two)
 		awaitNameRefusal(t, start(t, cfg))
 	}
 	if servers, _, err := one.groups.Get(groups.Metadata).Servers(); err != nil || len(servers) != 2 {
@@ -47,37 +47,37 @@ func TestANodeWithTheNameOfARunningMemberIsRefused(t *testing.T) {
 	start(t, cfg).awaitReady()
 }
 
-func TestOneOfTwoNodesThatJoinWithOneNameIsRefused(t *testing.T) {
+func TestConcurrentJoinsWithSameName(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	one := start(t, alone(t, "one")).awaitReady()
-	a, b := joining(t, "twin", one), joining(t, "twin", one)
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
+	a, b := joinConfig(t, "twin", one), joinConfig(t, "twin", one)
 	awaitNameRefusal(t, start(t, a), start(t, b))[0].awaitReady()
 }
 
-func TestOneOfTwoInitialNodesWithOneNameIsRefused(t *testing.T) {
+func TestInitialNodesWithSameName(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	configs := founders(t, "twin", "twin", "other")
-	twins := []*running{start(t, configs[0]), start(t, configs[1])}
+	configs := bootstrapConfigs(t, "twin", "twin", "other")
+	twins := []*testNode{start(t, configs[0]), start(t, configs[1])}
 	other := start(t, configs[2])
 	left := awaitNameRefusal(t, twins...)[0]
 	cfg := configs[1-slices.Index(twins, left)]
 	cfg.Name = "renamed"
-	for _, n := range []*running{start(t, cfg), left, other} {
+	for _, n := range []*testNode{start(t, cfg), left, other} {
 		n.awaitReady()
 	}
 }
 
-func TestANodeJoinsWithTheNameOfAMemberThatIsDown(t *testing.T) {
+func TestJoinWithNameOfDownMember(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	steady := func(c Config) Config { c.Groups = 1; return c }
-	one := start(t, steady(alone(t, "one"))).awaitReady()
-	two := start(t, steady(joining(t, "two", one))).awaitReady()
-	old := start(t, steady(joining(t, "three", one))).awaitReady()
-	all := []*running{one, two, old}
+	configure := func(c Config) Config { c.Groups = 1; return c }
+	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
+	two := start(t, configure(joinConfig(t, "two", one))).awaitReady()
+	old := start(t, configure(joinConfig(t, "three", one))).awaitReady()
+	all := []*testNode{one, two, old}
 	await(t, "three voters", func() bool { return len(voters(t, all, groups.Metadata)) == 3 && len(voters(t, all, 1)) == 3 })
 	old.stop()
 	log := new(clustertest.Logged)
-	replacement := startWith(t, steady(joining(t, "three", one)), func(n *Node) { n.members.Log = slog.New(slog.NewTextHandler(log, nil)) }).awaitReady()
+	replacement := startWith(t, configure(joinConfig(t, "three", one)), func(n *Node) { n.members.Log = slog.New(slog.NewTextHandler(log, nil)) }).awaitReady()
 	const advice = "warren ctl forget_cluster_node three"
 	await(t, "the advice in the status and the log", func() bool { return strings.Contains(statusWarnings(t, one), advice) && log.Has(advice) })
 	replacement.members.WarnOfReplaced()

@@ -20,8 +20,8 @@ import (
 	"warren/test/harness"
 )
 
-func TestAConfirmedMessageOutlivesTheNode(t *testing.T) {
-	cfg := alone(t, "one")
+func TestConfirmedMessageSurvivesRestart(t *testing.T) {
+	cfg := singleNodeConfig(t, "one")
 	n := start(t, cfg).awaitReady()
 	ch := n.channel()
 	declare(t, ch, "kept")
@@ -50,9 +50,9 @@ func TestAConfirmedMessageOutlivesTheNode(t *testing.T) {
 	}
 }
 
-func TestAllGoroutinesEndWithTheContext(t *testing.T) {
+func TestNoGoroutineLeakAfterStop(t *testing.T) {
 	before := runtime.NumGoroutine()
-	n := start(t, alone(t, "one")).awaitReady()
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	client := n.dial("left open")
 	ch, err := client.Channel()
 	if err != nil {
@@ -69,13 +69,13 @@ func TestAllGoroutinesEndWithTheContext(t *testing.T) {
 		}
 	}
 	client.Close()
-	goroutinesBackTo(t, before)
+	awaitGoroutineCount(t, before)
 }
 
-func TestTheStartCanBeCalledOffAtAnyMoment(t *testing.T) {
+func TestStartupCanBeCanceledAtAnyTime(t *testing.T) {
 	before := runtime.NumGoroutine()
-	fresh := alone(t, "one")
-	waiting := alone(t, "two")
+	fresh := singleNodeConfig(t, "one")
+	waiting := singleNodeConfig(t, "two")
 	waiting.BootstrapExpect, waiting.Join = 3, []string{"127.0.0.1:1"}
 	for _, after := range []time.Duration{0, time.Millisecond, 10 * time.Millisecond, 50 * time.Millisecond, 150 * time.Millisecond, 400 * time.Millisecond} {
 		for _, cfg := range []Config{fresh, waiting} {
@@ -87,19 +87,19 @@ func TestTheStartCanBeCalledOffAtAnyMoment(t *testing.T) {
 			if err != nil {
 				t.Errorf("%s called off after %v: %v, want nil", cfg.Name, after, err)
 			}
-			if took := time.Since(from); took > after+patience {
+			if took := time.Since(from); took > after+waitTimeout {
 				t.Errorf("%s called off after %v took %v", cfg.Name, after, took)
 			}
 		}
 	}
 	start(t, fresh).awaitReady().stop() // none of it did any harm
-	goroutinesBackTo(t, before)
+	awaitGoroutineCount(t, before)
 }
 
-func TestATakenPortEndsTheStart(t *testing.T) {
+func TestStartFailsOnPortInUse(t *testing.T) {
 	before := runtime.NumGoroutine()
 	for _, tt := range []struct {
-		what string
+		name string
 		take func(*Config, string)
 	}{
 		{"AMQP", func(c *Config, addr string) { c.AMQPListen = addr }},
@@ -111,25 +111,25 @@ func TestATakenPortEndsTheStart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		cfg := alone(t, "one")
+		cfg := singleNodeConfig(t, "one")
 		log := newLog(t)
 		good := cfg
 		tt.take(&cfg, ln.Addr().String())
 		err = Run(t.Context(), cfg, log)
-		if !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), tt.what) || !strings.Contains(err.Error(), ln.Addr().String()) {
-			t.Errorf("%s port taken: %v", tt.what, err)
+		if !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), tt.name) || !strings.Contains(err.Error(), ln.Addr().String()) {
+			t.Errorf("%s port taken: %v", tt.name, err)
 		}
-		if files, _ := os.ReadDir(cfg.DataDir); tt.what != "cluster" && len(files) > 0 {
-			t.Errorf("%s port taken, and still the data directory was written to: %v", tt.what, files)
+		if files, _ := os.ReadDir(cfg.DataDir); tt.name != "cluster" && len(files) > 0 {
+			t.Errorf("%s port taken, and still the data directory was written to: %v", tt.name, files)
 		}
 		ln.Close()
 		start(t, good).awaitReady().stop() // the data directory is not locked any more
 	}
-	goroutinesBackTo(t, before)
+	awaitGoroutineCount(t, before)
 }
 
-func TestADataDirectoryInUseEndsTheStart(t *testing.T) {
-	cfg := alone(t, "one")
+func TestStartFailsOnLockedDataDir(t *testing.T) {
+	cfg := singleNodeConfig(t, "one")
 	start(t, cfg)
 	log := newLog(t)
 	if err := Run(t.Context(), cfg, log); err == nil || !strings.Contains(err.Error(), "in use by another process") {
@@ -138,7 +138,7 @@ func TestADataDirectoryInUseEndsTheStart(t *testing.T) {
 }
 
 func TestClientsAreRefusedUntilTheNodeServes(t *testing.T) {
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	cfg.AMQPListen = harness.FreeAddress(t)
 	cfg.BootstrapExpect, cfg.Join = 2, []string{"127.0.0.1:1"}
 	n := start(t, cfg)
@@ -148,8 +148,8 @@ func TestClientsAreRefusedUntilTheNodeServes(t *testing.T) {
 	if _, err := net.Listen("tcp", n.amqp); !errors.Is(err, syscall.EADDRINUSE) {
 		t.Errorf("taking its port: %v, want in use", err)
 	}
-	await(t, "the HTTP side", func() bool { return health(n.http+"/healthz") == 200 })
-	if code := health(n.http + "/readyz"); code != 503 {
+	await(t, "the HTTP side", func() bool { return httpStatus(n.http+"/healthz") == 200 })
+	if code := httpStatus(n.http + "/readyz"); code != 503 {
 		t.Errorf("/readyz = %d, want 503", code)
 	}
 	await(t, "the status to count the initial nodes", func() bool {
@@ -161,7 +161,7 @@ func TestClientsAreRefusedUntilTheNodeServes(t *testing.T) {
 	declare(t, n.channel(), "q")
 }
 
-func health(url string) int {
+func httpStatus(url string) int {
 	resp, err := http.Get(url)
 	if err != nil {
 		return 0
@@ -171,8 +171,8 @@ func health(url string) int {
 	return resp.StatusCode
 }
 
-func TestStatusTellsTheTruth(t *testing.T) {
-	cfg := alone(t, "one")
+func TestStatusOfSingleNode(t *testing.T) {
+	cfg := singleNodeConfig(t, "one")
 	cfg.Groups = 3
 	n := start(t, cfg).awaitReady()
 	ch := n.channel()
@@ -213,8 +213,8 @@ func TestStatusTellsTheTruth(t *testing.T) {
 	}
 }
 
-func TestAGroupThatCannotBeOpenedIsToldAndTriedAgain(t *testing.T) {
-	cfg := alone(t, "one")
+func TestGroupOpenFailureReportedAndRetried(t *testing.T) {
+	cfg := singleNodeConfig(t, "one")
 	cfg.Groups = 3
 	n := start(t, cfg).awaitReady()
 	n.stop()
@@ -249,15 +249,15 @@ func TestHeartbeatZeroMeansNone(t *testing.T) {
 	}
 }
 
-func TestANodeGoesOnWithoutThePortForMetricsThatAnotherProcessHas(t *testing.T) {
-	cfg := alone(t, "first")
+func TestStartSucceedsWithMetricsPortInUse(t *testing.T) {
+	cfg := singleNodeConfig(t, "first")
 	cfg.MetricsListen = "127.0.0.1:0"
 	l, err := listener.Open(cfg.Places(), newLog(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	second := alone(t, "second")
+	second := singleNodeConfig(t, "second")
 	second.MetricsListen = l.For(listener.Metrics)[0].Addr().String()
 	n := start(t, second).awaitReady()
 	for _, port := range n.listenerInfos() {
@@ -267,8 +267,8 @@ func TestANodeGoesOnWithoutThePortForMetricsThatAnotherProcessHas(t *testing.T) 
 	}
 }
 
-func TestANodeTellsHowItIsBeforeItsClusterPortIsOpen(t *testing.T) {
-	cfg := alone(t, "early")
+func TestStatusAvailableBeforeClusterStarts(t *testing.T) {
+	cfg := singleNodeConfig(t, "early")
 	n, err := build(cfg, newLog(t))
 	if err != nil {
 		t.Fatal(err)

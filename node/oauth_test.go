@@ -20,13 +20,13 @@ import (
 
 // startWithTokens starts a node that lets in whoever has a token of a provider, and the
 // cluster's own users.
-func startWithTokens(t *testing.T) (*running, *oauthtest.Provider) {
+func startWithTokens(t *testing.T) (*testNode, *oauthtest.Provider) {
 	t.Helper()
 	p := oauthtest.New("")
 	web := httptest.NewServer(p)
 	t.Cleanup(web.Close)
 	p.Issuer = web.URL
-	cfg := alone(t, "oauth")
+	cfg := singleNodeConfig(t, "oauth")
 	cfg.AuthBackends = []settings.AuthStep{{Authn: settings.AuthOAuth}, {Authn: settings.AuthInternal}}
 	cfg.OAuth = oauth.Options{
 		Servers: []oauth.Server{{ID: "rabbitmq"}}, Providers: []oauth.Provider{{Issuer: web.URL}},
@@ -35,17 +35,17 @@ func startWithTokens(t *testing.T) (*running, *oauthtest.Provider) {
 	return start(t, cfg).awaitReady(), p
 }
 
-// dialWith logs in with a token.
-func (r *running) dialWith(token string) (*amqp091.Connection, error) {
+// dialWithToken logs in with a token.
+func (r *testNode) dialWithToken(token string) (*amqp091.Connection, error) {
 	return amqp091.DialConfig("amqp://"+r.amqp+"/", amqp091.Config{SASL: []amqp091.Authentication{&amqp091.PlainAuth{Username: "", Password: token}}})
 }
 
-func TestClientsLogInWithATokenAndRenewIt(t *testing.T) {
+func TestTokenLoginAndRenewal(t *testing.T) {
 	r, p := startWithTokens(t)
 	token := func(sub string, life time.Duration, scope string) string {
 		return p.Token(map[string]any{"sub": sub, "exp": time.Now().Add(life).Unix(), "scope": scope})
 	}
-	c, err := r.dialWith(token("app", time.Hour, "rabbitmq.configure:*/app.* rabbitmq.write:*/app.*"))
+	c, err := r.dialWithToken(token("app", time.Hour, "rabbitmq.configure:*/app.* rabbitmq.write:*/app.*"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,7 @@ func TestClientsLogInWithATokenAndRenewIt(t *testing.T) {
 }
 
 // As in RabbitMQ 4.3, a new token ends the consumers that it does not permit, or the connection.
-func TestANewTokenAppliesToRunningConsumers(t *testing.T) {
+func TestRenewedTokenAppliesToRunningConsumers(t *testing.T) {
 	t.Parallel()
 	r, p := startWithTokens(t)
 	must := func(err error) {
@@ -102,7 +102,7 @@ func TestANewTokenAppliesToRunningConsumers(t *testing.T) {
 		return p.Token(map[string]any{"sub": "app", "exp": time.Now().Add(time.Hour).Unix(), "scope": scope})
 	}
 	r.declareStream("stream", amqp091.Table{})
-	c, err := r.dialWith(token("rabbitmq.configure:*/* rabbitmq.write:*/* rabbitmq.read:*/*"))
+	c, err := r.dialWithToken(token("rabbitmq.configure:*/* rabbitmq.write:*/* rabbitmq.read:*/*"))
 	must(err)
 	defer c.Close()
 	ch, err := c.Channel()
@@ -141,18 +141,18 @@ func TestANewTokenAppliesToRunningConsumers(t *testing.T) {
 	}
 }
 
-func TestAConnectionEndsWithItsToken(t *testing.T) {
+func TestConnectionClosedOnTokenExpiry(t *testing.T) {
 	r, p := startWithTokens(t)
 	for life := 2 * time.Second; ; life *= 2 { // a busy machine may take longer to log in
-		c, err := r.dialWith(p.Token(map[string]any{"exp": time.Now().Add(life).Unix(), "scope": "rabbitmq.read:*/*"}))
-		if err != nil && life < patience {
+		c, err := r.dialWithToken(p.Token(map[string]any{"exp": time.Now().Add(life).Unix(), "scope": "rabbitmq.read:*/*"}))
+		if err != nil && life < waitTimeout {
 			continue
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 		e := <-c.NotifyClose(make(chan *amqp091.Error, 1))
-		if e == nil && life < patience { // it has ended before anybody listened
+		if e == nil && life < waitTimeout { // it has ended before anybody listened
 			continue
 		}
 		if e == nil || e.Code != amqp091.ConnectionForced {
@@ -162,7 +162,7 @@ func TestAConnectionEndsWithItsToken(t *testing.T) {
 	}
 }
 
-func TestOperatorsLogInAtTheProvider(t *testing.T) {
+func TestWebUILoginThroughProvider(t *testing.T) {
 	r, p := startWithTokens(t)
 	jar, err := cookiejar.New(nil)
 	if err != nil {
@@ -183,12 +183,12 @@ func TestOperatorsLogInAtTheProvider(t *testing.T) {
 		return resp.Request.URL, resp.StatusCode, string(b)
 	}
 	signIn := "/api/warren/session/provider?from=" + url.QueryEscape(r.http+"/#/queues")
-	for _, tt := range []struct{ what, tag, want string }{
+	for _, tt := range []struct{ name, tag, want string }{
 		{"without a tag", "", "/?login=untagged"}, {"with one", "rabbitmq.tag:monitoring", "/#/queues"},
 	} {
 		p.Claims = map[string]any{"sub": "ann", "scope": tt.tag, "exp": time.Now().Add(time.Hour).Unix()}
 		if at, _, _ := get(signIn); at.String() != r.http+tt.want {
-			t.Errorf("%s: the browser is at %s, want %s", tt.what, at, tt.want)
+			t.Errorf("%s: the browser is at %s, want %s", tt.name, at, tt.want)
 		}
 	}
 	if _, code, text := get("/api/whoami"); code != 200 || !strings.Contains(text, `"name":"ann"`) {

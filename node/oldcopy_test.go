@@ -10,10 +10,10 @@ import (
 )
 
 // The two nodes that lack the messages elect a leader before the one that has them is back.
-func TestMessagesThatAnOldCopyOfANodeErasesCanBeRecovered(t *testing.T) {
+func TestEntriesOverwrittenAfterStaleRestoreAreRecoverable(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	var nodes []*running
-	for _, cfg := range founders(t, "witness", "absent", "restored") {
+	var nodes []*testNode
+	for _, cfg := range bootstrapConfigs(t, "witness", "absent", "restored") {
 		cfg.Groups = 1
 		nodes = append(nodes, start(t, cfg))
 	}
@@ -41,7 +41,7 @@ func TestMessagesThatAnOldCopyOfANodeErasesCanBeRecovered(t *testing.T) {
 	restored.awaitReady()
 	witness = start(t, witness.cfg).awaitReady()
 	await(t, "the witness to follow", func() bool { return witness.groups.Get(1).AppliedIndex() == absent.groups.Get(1).AppliedIndex() })
-	for _, n := range []*running{witness, absent, restored} {
+	for _, n := range []*testNode{witness, absent, restored} {
 		n.stop()
 	}
 
@@ -61,7 +61,7 @@ func TestMessagesThatAnOldCopyOfANodeErasesCanBeRecovered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg := alone(t, "witness")
+	cfg := singleNodeConfig(t, "witness")
 	cfg.DataDir, cfg.LogStore = saved[0], "boltdb"
 	ch = start(t, cfg).awaitReady().channel()
 	for i := range 20 {

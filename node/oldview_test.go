@@ -9,40 +9,40 @@ import (
 	"warren/node/groups"
 )
 
-// atSamePort is the configuration with which a node starts again where its peers know it.
-func (r *running) atSamePort() Config {
+// restartConfig is the configuration with which a node starts again where its peers know it.
+func (r *testNode) restartConfig() Config {
 	cfg := r.cfg
 	cfg.ClusterListen = r.address()
 	return cfg
 }
 
-// grownAfterSnapshot is a cluster of four nodes and four groups. The first node's snapshot of the
+// startClusterWithStaleSnapshot is a cluster of four nodes and four groups. The first node's snapshot of the
 // metadata says that it is the only member of every group.
-func grownAfterSnapshot(t *testing.T) (nodes []*running, configs []Config) {
+func startClusterWithStaleSnapshot(t *testing.T) (nodes []*testNode, configs []Config) {
 	t.Helper()
-	steady := func(c Config) Config { c.Groups = 4; return c }
-	one := start(t, steady(alone(t, "one"))).awaitReady()
+	configure := func(c Config) Config { c.Groups = 4; return c }
+	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	one.snapshot(groups.Metadata)
-	nodes = []*running{one}
+	nodes = []*testNode{one}
 	for _, name := range []string{"two", "three", "four"} {
-		nodes = append(nodes, start(t, steady(joining(t, name, one))).awaitReady())
+		nodes = append(nodes, start(t, configure(joinConfig(t, name, one))).awaitReady())
 	}
 	await(t, "each node to have three groups, and all to vote on the metadata", func() bool {
-		each, _ := replicas(t, nodes)
+		each, _ := countVotes(t, nodes)
 		return slices.Min(each) == 3 && slices.Max(each) == 3 && len(voters(t, nodes, groups.Metadata)) == 4 &&
-			!slices.ContainsFunc(nodes, func(n *running) bool { return len(n.groups.All()) != 1+3 })
+			!slices.ContainsFunc(nodes, func(n *testNode) bool { return len(n.groups.All()) != 1+3 })
 	})
 	for _, n := range nodes {
-		configs = append(configs, n.atSamePort())
+		configs = append(configs, n.restartConfig())
 	}
 	return nodes, configs
 }
 
 // Two of four nodes are a majority of a queue group, but not of the metadata: the first node keeps
 // the View of its snapshot.
-func TestAnOldViewChangesNoReplicasAfterARestart(t *testing.T) {
+func TestStaleViewChangesNoReplicasAfterRestart(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes, configs := grownAfterSnapshot(t)
+	nodes, configs := startClusterWithStaleSnapshot(t)
 	var shared, left mq.GroupID
 	for id := mq.GroupID(1); id <= 4; id++ {
 		if nodes[0].groups.Get(id) == nil {

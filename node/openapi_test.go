@@ -16,10 +16,10 @@ import (
 )
 
 // apiCall is a request for an operation of the OpenAPI document. more is the query of a GET, or the body of
-// another method. Names in braces are those of rolesBench.fill.
+// another method. Names in braces are those of rolesFixture.fill.
 type apiCall struct {
-	pattern, more string
-	status        int
+	pattern, input string
+	status         int
 }
 
 func apiCalls() []apiCall {
@@ -70,8 +70,8 @@ func apiCalls() []apiCall {
 }
 
 func TestResponsesMatchTheOpenAPIDocument(t *testing.T) {
-	d, b := openapitest.Load(t), startRolesBench(t)
-	b.must("POST", b.fill("/api/exchanges/{vhost}/{first}.x/publish", home()), // a second delayed message: one is sent, one deleted
+	d, b := openapitest.Load(t), startRolesFixture(t)
+	b.must("POST", b.expand("/api/exchanges/{vhost}/{first}.x/publish", homeScope()), // a second delayed message: one is sent, one deleted
 		`{"routing_key":"k","properties":{"headers":{"x-delay":3600000}},"payload":"","payload_encoding":"string"}`)
 	untested := d.Operations()
 	for _, c := range apiCalls() {
@@ -80,7 +80,7 @@ func TestResponsesMatchTheOpenAPIDocument(t *testing.T) {
 			t.Fatalf("%s is not documented", c.pattern)
 		}
 		untested = slices.DeleteFunc(untested, func(other *openapitest.Operation) bool { return other == o })
-		target, body := b.http+b.fill(o.Path, home()), b.fill(c.more, home())
+		target, body := b.http+b.expand(o.Path, homeScope()), b.expand(c.input, homeScope())
 		if o.Method == http.MethodGet {
 			target, body = target+"?"+body, ""
 		}
@@ -147,8 +147,8 @@ func checkResponse(t *testing.T, d *openapitest.Document, o *openapitest.Operati
 	}
 }
 
-func TestTheOpenAPIServerURLsAreCorrectBelowAPathPrefix(t *testing.T) {
-	cfg := alone(t, "one")
+func TestOpenAPIServerURLsWithPathPrefix(t *testing.T) {
+	cfg := singleNodeConfig(t, "one")
 	cfg.HTTP.PathPrefix = "/mq/warren"
 	d, n := openapitest.Load(t), start(t, cfg).awaitReady()
 	location, err := url.Parse(n.http + "/mq/warren/api/warren/openapi.json")
@@ -157,7 +157,7 @@ func TestTheOpenAPIServerURLsAreCorrectBelowAPathPrefix(t *testing.T) {
 	}
 	for _, c := range apiCalls() {
 		o := d.Operation(c.pattern)
-		if o.Method != http.MethodGet || c.more != "" || strings.Contains(o.Path, "{") {
+		if o.Method != http.MethodGet || c.input != "" || strings.Contains(o.Path, "{") {
 			continue
 		}
 		base, err := location.Parse(append(o.Servers, d.Servers...)[0].URL)

@@ -13,8 +13,8 @@ import (
 	"warren/node/groups"
 )
 
-// deepQueue publishes count messages of 1 KiB, which begin with their number.
-func deepQueue(t *testing.T, ch *amqp091.Channel, queue string, count int) {
+// fillNumbered publishes count messages of 1 KiB, which begin with their number.
+func fillNumbered(t *testing.T, ch *amqp091.Channel, queue string, count int) {
 	t.Helper()
 	declare(t, ch, queue)
 	pad := strings.Repeat("x", 1024)
@@ -46,7 +46,7 @@ func wantNumbers(t *testing.T, ch *amqp091.Channel, queue string, first, last in
 	}
 }
 
-func (r *running) segments() []string {
+func (r *testNode) segments() []string {
 	names, err := filepath.Glob(filepath.Join(r.cfg.DataDir, "groups", "*", groups.SegmentsDir, "*.seg"))
 	if err != nil {
 		r.t.Fatal(err)
@@ -56,14 +56,14 @@ func (r *running) segments() []string {
 
 func TestADamagedReplicaHandsItsLeadershipOverAndIsRebuilt(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20
 	one := start(t, cfg).awaitReady()
-	nodes := []*running{one, start(t, joining(t, "two", one)), start(t, joining(t, "three", one))}
+	nodes := []*testNode{one, start(t, joinConfig(t, "two", one)), start(t, joinConfig(t, "three", one))}
 	await(t, "three voters", func() bool { return len(voters(t, nodes, 1)) == 3 })
 	const count = 4000
-	deepQueue(t, nodes[1].channel(), "q", count)
-	var leader *running
+	fillNumbered(t, nodes[1].channel(), "q", count)
+	var leader *testNode
 	await(t, "a leader with bodies on disk", func() bool {
 		for _, n := range nodes {
 			n.awaitReady()
@@ -96,7 +96,7 @@ func TestADamagedReplicaHandsItsLeadershipOverAndIsRebuilt(t *testing.T) {
 	if s := leader.broker.Shard(mq.GroupID(1)); s.Damaged() != nil {
 		t.Errorf("after that it says %v", s.Damaged())
 	}
-	deepQueue(t, nodes[1].channel(), "again", 100)
+	fillNumbered(t, nodes[1].channel(), "again", 100)
 	await(t, "it leads again", func() bool {
 		for _, n := range nodes {
 			if _, leads := n.groups.Get(1).Leading(); leads && n != leader {

@@ -12,8 +12,8 @@ import (
 	"warren/mq"
 )
 
-func TestANewClusterMayHaveSlowHashes(t *testing.T) {
-	cfg := alone(t, "one")
+func TestBootstrapWithPBKDF2(t *testing.T) {
+	cfg := singleNodeConfig(t, "one")
 	cfg.Passwords = definitions.Passwords{Algorithm: meta.HashPBKDF2, Validator: definitions.MinLength, BytesMin: 5}
 	n := start(t, cfg).awaitReady()
 	if u := n.broker.View().User("guest"); u.Algorithm != meta.HashPBKDF2 {
@@ -29,8 +29,8 @@ func TestANewClusterMayHaveSlowHashes(t *testing.T) {
 	}
 }
 
-func TestAnOldPasswordLetsClientsInUntilItsTime(t *testing.T) {
-	n := start(t, alone(t, "one")).awaitReady()
+func TestOldPasswordValidUntilExpiry(t *testing.T) {
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	await(t, "the level of old passwords", func() bool { return n.broker.View().Level() >= meta.LevelPasswords })
 	next := n.metadata.Passwords().Hash("next")
 	end := time.Now().Add(5 * time.Second)
@@ -53,8 +53,8 @@ func TestAnOldPasswordLetsClientsInUntilItsTime(t *testing.T) {
 	}
 }
 
-func TestAFirstPasswordThatBreaksTheRulesLetsNobodyIn(t *testing.T) {
-	cfg := alone(t, "one")
+func TestInvalidDefaultPasswordIsNotSet(t *testing.T) {
+	cfg := singleNodeConfig(t, "one")
 	cfg.Passwords = definitions.Passwords{Validator: definitions.MinLength, BytesMin: 6}
 	n := start(t, cfg).awaitReady()
 	if u := n.broker.View().User("guest"); u == nil || u.PasswordHash != "" {

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-func TestExpressionsThatExpandTooFarAreRefused(t *testing.T) {
-	b := &rolesBench{running: start(t, alone(t, "one")).awaitReady()}
+func TestOversizedRegexpsRejected(t *testing.T) {
+	b := &rolesFixture{testNode: start(t, singleNodeConfig(t, "one")).awaitReady()}
 	large := "(?:" + strings.Repeat("a?", 50) + "){1000}"
 	for expression, refused := range map[string]bool{
 		large: true, "((" + strings.Repeat("a?", 50) + "){30,}){1,30}": true, "^(?!" + large + ")": true,

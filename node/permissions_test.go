@@ -16,15 +16,15 @@ import (
 	"warren/fsm/meta"
 )
 
-// need is a row of the table of permissions in docs/reference/permissions.md.
-type need struct {
+// permissionRow is a row of the table of permissions in docs/reference/permissions.md.
+type permissionRow struct {
 	methods []string
 	variant string
 	on      [3]string // which things configure, write and read are needed for; "" for none
 	any     bool      // one of them is enough
 }
 
-func readNeeds(t *testing.T) (all []need) {
+func readPermissionRows(t *testing.T) (all []permissionRow) {
 	t.Helper()
 	b, err := os.ReadFile("../docs/reference/permissions.md")
 	if err != nil {
@@ -35,7 +35,7 @@ func readNeeds(t *testing.T) (all []need) {
 	method := regexp.MustCompile("`([a-z]+\\.[a-z-]+)`,? ?")
 	for row := range strings.Lines(text) {
 		cells := strings.Split(row, "|")
-		n := need{variant: strings.TrimSpace(method.ReplaceAllString(cells[1], ""))}
+		n := permissionRow{variant: strings.TrimSpace(method.ReplaceAllString(cells[1], ""))}
 		for _, m := range method.FindAllStringSubmatch(cells[1], -1) {
 			n.methods = append(n.methods, m[1])
 		}
@@ -50,29 +50,29 @@ func readNeeds(t *testing.T) (all []need) {
 }
 
 // grants are permissions that are just enough, and others that are not.
-func (n *need) grants() (enough, less [][3]string) {
+func (n *permissionRow) grants() (sufficient, insufficient [][3]string) {
 	none := [3]string{}
 	if n.any {
 		for i := range n.on {
 			one := none
 			one[i] = n.on[i]
-			enough = append(enough, one)
+			sufficient = append(sufficient, one)
 		}
-		return enough, [][3]string{none}
+		return sufficient, [][3]string{none}
 	}
 	for i := range n.on {
 		if n.on[i] != "" {
 			without := n.on
 			without[i] = ""
-			less = append(less, without)
+			insufficient = append(insufficient, without)
 		}
 	}
-	return [][3]string{n.on}, less
+	return [][3]string{n.on}, insufficient
 }
 
-// methods carry each method out that needs a permission, by its name and variant. Things are
+// amqpMethods carry each method out that needs a permission, by its name and variant. Things are
 // called what the table calls them.
-func methods() map[string]func(*amqp091.Channel) error {
+func amqpMethods() map[string]func(*amqp091.Channel) error {
 	queue := func(args amqp091.Table) func(*amqp091.Channel) error {
 		return func(ch *amqp091.Channel) error {
 			_, err := ch.QueueDeclare("queue", false, false, false, false, args)
@@ -116,49 +116,49 @@ func methods() map[string]func(*amqp091.Channel) error {
 	}
 }
 
-// bench is where methods are tried by the user app, whose permissions change.
-type bench struct {
-	n      *running
-	app    *amqp091.Connection
-	things *amqp091.Channel // of a user who may do everything
+// permissionFixture is where methods are tried by the user app, whose permissions change.
+type permissionFixture struct {
+	n     *testNode
+	app   *amqp091.Connection
+	admin *amqp091.Channel // of a user who may do everything
 }
 
-func (b *bench) must(_ any, err error) {
+func (b *permissionFixture) must(_ any, err error) {
 	b.n.t.Helper()
 	if err != nil {
 		b.n.t.Fatal(err)
 	}
 }
 
-func startBench(t *testing.T) *bench {
-	b := &bench{n: start(t, alone(t, "one")).awaitReady()}
+func startPermissionFixture(t *testing.T) *permissionFixture {
+	b := &permissionFixture{n: start(t, singleNodeConfig(t, "one")).awaitReady()}
 	b.must(b.n.metadata.Administer(t.Context(), meta.UserPut{Name: "app", PasswordHash: b.n.metadata.Passwords().Hash("app").Hash}))
 	b.must(b.n.metadata.Administer(t.Context(), meta.PermissionSet{User: "app", VHost: "/"}))
 	var err error
 	b.app, err = amqp091.Dial("amqp://app:app@" + b.n.amqp)
 	b.must(nil, err)
 	t.Cleanup(func() { b.app.Close() })
-	b.things, err = b.n.dial("root").Channel()
+	b.admin, err = b.n.dial("root").Channel()
 	b.must(nil, err)
-	b.must(nil, b.things.ExchangeDeclare("other exchange", "direct", false, false, false, false, nil))
+	b.must(nil, b.admin.ExchangeDeclare("other exchange", "direct", false, false, false, false, nil))
 	return b
 }
 
-func (b *bench) clear() {
-	_, err := b.things.QueueDelete("queue", false, false, false)
-	b.must(nil, errors.Join(err, b.things.ExchangeDelete("exchange", false, false)))
+func (b *permissionFixture) clear() {
+	_, err := b.admin.QueueDelete("queue", false, false, false)
+	b.must(nil, errors.Join(err, b.admin.ExchangeDelete("exchange", false, false)))
 }
 
 // try carries a method out with permissions for things of these names, and answers the code
 // of its refusal. What is fresh makes the queue or the exchange with arguments of its own.
-func (b *bench) try(do func(*amqp091.Channel) error, fresh bool, on [3]string) (code int) {
+func (b *permissionFixture) try(do func(*amqp091.Channel) error, fresh bool, on [3]string) (code int) {
 	b.n.t.Helper()
 	if fresh {
 		b.clear()
 		defer b.clear()
 	} else {
-		_, err := b.things.QueueDeclare("queue", false, false, false, false, nil)
-		b.must(nil, errors.Join(err, b.things.ExchangeDeclare("exchange", "direct", false, false, false, false, nil)))
+		_, err := b.admin.QueueDeclare("queue", false, false, false, false, nil)
+		b.must(nil, errors.Join(err, b.admin.ExchangeDeclare("exchange", "direct", false, false, false, false, nil)))
 	}
 	for i := range on {
 		if on[i] != "" {
@@ -177,10 +177,10 @@ func (b *bench) try(do func(*amqp091.Channel) error, fresh bool, on [3]string) (
 }
 
 // Each method works with the permissions in the table, and with none less.
-func TestMethodsNeedThePermissionsThatTheTableSays(t *testing.T) {
-	b, known := startBench(t), methods()
-	for _, row := range readNeeds(t) {
-		enough, less := row.grants()
+func TestMethodPermissionsMatchDocs(t *testing.T) {
+	b, known := startPermissionFixture(t), amqpMethods()
+	for _, row := range readPermissionRows(t) {
+		sufficient, insufficient := row.grants()
 		for _, m := range row.methods {
 			key := strings.TrimSpace(m + " " + row.variant)
 			do := known[key]
@@ -191,12 +191,12 @@ func TestMethodsNeedThePermissionsThatTheTableSays(t *testing.T) {
 				continue
 			}
 			fresh := strings.HasPrefix(row.variant, "with ")
-			for _, on := range enough {
+			for _, on := range sufficient {
 				if code := b.try(do, fresh, on); code != 0 {
 					t.Errorf("%s with %q: %d", key, on, code)
 				}
 			}
-			for _, on := range less {
+			for _, on := range insufficient {
 				if code := b.try(do, fresh, on); code != amqp091.AccessRefused {
 					t.Errorf("%s with %q alone: %d", key, on, code)
 				}
@@ -208,30 +208,30 @@ func TestMethodsNeedThePermissionsThatTheTableSays(t *testing.T) {
 	}
 }
 
-func TestTheTableOfPermissionsHasEveryMethodOfClients(t *testing.T) {
-	said := []string{"basic.deliver", "basic.return", "basic.get-empty", "connection.start", "connection.secure", "connection.tune", "connection.blocked", "connection.unblocked"} // servers'
-	for _, row := range readNeeds(t) {
-		said = append(said, row.methods...)
+func TestPermissionsTableListsEveryClientMethod(t *testing.T) {
+	covered := []string{"basic.deliver", "basic.return", "basic.get-empty", "connection.start", "connection.secure", "connection.tune", "connection.blocked", "connection.unblocked"} // servers'
+	for _, row := range readPermissionRows(t) {
+		covered = append(covered, row.methods...)
 	}
 	for id := range uint32(100 << 8) {
 		m := wire.MethodName(uint16(id>>8), uint16(id&0xff))
-		if m[0] >= 'a' && !strings.HasSuffix(m, "-ok") && !slices.Contains(said, m) {
+		if m[0] >= 'a' && !strings.HasSuffix(m, "-ok") && !slices.Contains(covered, m) {
 			t.Errorf("the table lacks %s", m)
 		}
 	}
 }
 
 // Three empty patterns let a user see queues with their counts, and neither take nor change anything.
-func TestAUserCanSeeQueuesWithoutTakingMessages(t *testing.T) {
-	b := startBench(t)
+func TestEmptyPermissionsAllowListingOnly(t *testing.T) {
+	b := startPermissionFixture(t)
 	b.must(b.n.metadata.Administer(t.Context(), meta.UserTags{Name: "app", Tags: []string{"management"}}))
-	b.must(b.things.QueueDeclare("queue", false, false, false, false, nil))
+	b.must(b.admin.QueueDeclare("queue", false, false, false, false, nil))
 	const at = "/api/queues/%2F/queue"
-	if code, body := call(t, "GET", b.n.http+"/api/queues", "app"); code != http.StatusOK || !strings.Contains(string(body), `"messages_ready":0`) {
+	if code, body := httpCall(t, "GET", b.n.http+"/api/queues", "app"); code != http.StatusOK || !strings.Contains(string(body), `"messages_ready":0`) {
 		t.Errorf("the list answers %d %s", code, body)
 	}
 	for _, r := range [][2]string{{"GET", "/api/warren/queues/%2F/queue/messages"}, {"DELETE", at + "/contents"}, {"DELETE", at}} {
-		if code, body := call(t, r[0], b.n.http+r[1], "app"); !strings.Contains(string(body), "refused for user 'app'") {
+		if code, body := httpCall(t, r[0], b.n.http+r[1], "app"); !strings.Contains(string(body), "refused for user 'app'") {
 			t.Errorf("%q answers %d %s", r, code, body)
 		}
 	}

@@ -17,28 +17,28 @@ import (
 	"warren/node/membership"
 )
 
-// replicas counts the groups of queues that each of some nodes votes in, and all groups.
-func replicas(t *testing.T, nodes []*running) (each []int, all int) {
+// countVotes counts the groups of queues that each of some nodes votes in, and all groups.
+func countVotes(t *testing.T, nodes []*testNode) (perNode []int, groupCount int) {
 	t.Helper()
-	each = make([]int, len(nodes))
+	perNode = make([]int, len(nodes))
 	for _, g := range nodes[0].broker.View().Groups() {
-		all++
-		who := voters(t, nodes, g.ID)
+		groupCount++
+		ids := voters(t, nodes, g.ID)
 		for i, n := range nodes {
-			if slices.Contains(who, n.cluster.ID()) {
-				each[i]++
+			if slices.Contains(ids, n.cluster.ID()) {
+				perNode[i]++
 			}
 		}
 	}
-	return each, all
+	return perNode, groupCount
 }
 
-func TestAClusterThatGrowsHasMoreGroups(t *testing.T) {
+func TestGroupsAddedAsClusterGrows(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	one := start(t, alone(t, "one")).awaitReady()
-	nodes := []*running{one, start(t, joining(t, "two", one)).awaitReady()}
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
+	nodes := []*testNode{one, start(t, joinConfig(t, "two", one)).awaitReady()}
 	await(t, "two groups for each node, with replicas on both", func() bool {
-		each, all := replicas(t, nodes)
+		each, all := countVotes(t, nodes)
 		return all == 4 && slices.Min(each) == 4
 	})
 	for _, n := range nodes {
@@ -46,9 +46,9 @@ func TestAClusterThatGrowsHasMoreGroups(t *testing.T) {
 	}
 }
 
-func TestANodeLeavesAndOthersHaveAllThatItHad(t *testing.T) {
+func TestShrinkMovesAllReplicas(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes := fourWithFourGroups(t)
+	nodes := startFourWithFourGroups(t)
 	one, four := nodes[0], nodes[3]
 	ch := one.channel()
 	declare(t, ch, "kept")
@@ -70,11 +70,11 @@ func TestANodeLeavesAndOthersHaveAllThatItHad(t *testing.T) {
 	}
 	close(four.ended)
 	for _, g := range one.broker.View().Groups() {
-		var who []string // only a leader reports them, and leaderships are being balanced
-		await(t, "a leader of each group", func() bool { who = voters(t, nodes[:3], g.ID); return who != nil })
+		var ids []string // only a leader reports them, and leaderships are being balanced
+		await(t, "a leader of each group", func() bool { ids = voters(t, nodes[:3], g.ID); return ids != nil })
 		for _, n := range nodes[:3] {
-			if !slices.Contains(who, n.cluster.ID()) {
-				t.Errorf("group %d has the voters %v, without %s", g.ID, who, n.cluster.ID())
+			if !slices.Contains(ids, n.cluster.ID()) {
+				t.Errorf("group %d has the voters %v, without %s", g.ID, ids, n.cluster.ID())
 			}
 		}
 	}
@@ -85,13 +85,13 @@ func TestANodeLeavesAndOthersHaveAllThatItHad(t *testing.T) {
 	}
 }
 
-func TestANodeStaysWhileTheOnlyOneThatCouldHaveItsReplicasRests(t *testing.T) {
+func TestShrinkRejectedWhileOnlyTargetInMaintenance(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	steady := func(c Config) Config { c.Groups = 1; return c }
-	one := start(t, steady(alone(t, "one"))).awaitReady()
-	nodes := []*running{one, start(t, steady(joining(t, "two", one))), start(t, steady(joining(t, "three", one)))}
+	configure := func(c Config) Config { c.Groups = 1; return c }
+	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
+	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))), start(t, configure(joinConfig(t, "three", one)))}
 	await(t, "three to vote", func() bool { return len(voters(t, nodes, 1)) == 3 })
-	four := start(t, steady(joining(t, "four", one))).awaitReady()
+	four := start(t, configure(joinConfig(t, "four", one))).awaitReady()
 	if err := four.maintenance.Drain(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -105,14 +105,14 @@ func TestANodeStaysWhileTheOnlyOneThatCouldHaveItsReplicasRests(t *testing.T) {
 }
 
 // The first of those who should have the group is down.
-func TestALeaderGivesUpItsReplicaToWhoeverCanLead(t *testing.T) {
+func TestUnassignedLeaderTransfersToAvailableReplica(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	steady := func(c Config) Config { c.Groups, c.MoveReplicasAfter = 1, time.Hour; return c }
-	one := start(t, steady(alone(t, "one"))).awaitReady()
-	nodes := []*running{one, start(t, steady(joining(t, "two", one))), start(t, steady(joining(t, "three", one)))}
+	configure := func(c Config) Config { c.Groups, c.MoveReplicasAfter = 1, time.Hour; return c }
+	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
+	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))), start(t, configure(joinConfig(t, "three", one)))}
 	await(t, "three to vote", func() bool { return len(voters(t, nodes, 1)) == 3 && len(voters(t, nodes, groups.Metadata)) == 3 })
-	nodes = append(nodes, start(t, steady(joining(t, "four", one))).awaitReady())
-	slices.SortStableFunc(nodes[:3], func(a, b *running) int { return leads(b) - leads(a) })
+	nodes = append(nodes, start(t, configure(joinConfig(t, "four", one))).awaitReady())
+	slices.SortStableFunc(nodes[:3], func(a, b *testNode) int { return countLedGroups(b) - countLedGroups(a) })
 	var to []mq.NodeID
 	for _, n := range nodes[1:] {
 		to = append(to, mq.NodeID(n.cluster.ID()))
@@ -122,51 +122,51 @@ func TestALeaderGivesUpItsReplicaToWhoeverCanLead(t *testing.T) {
 		t.Fatal(err)
 	}
 	await(t, "the leader to have gone", func() bool {
-		who := voters(t, []*running{nodes[0], nodes[2], nodes[3]}, 1)
-		return len(who) == 3 && !slices.Contains(who, nodes[0].cluster.ID())
+		ids := voters(t, []*testNode{nodes[0], nodes[2], nodes[3]}, 1)
+		return len(ids) == 3 && !slices.Contains(ids, nodes[0].cluster.ID())
 	})
 }
 
-// fourWithFourGroups is a cluster in which each node has three of four groups.
-func fourWithFourGroups(t *testing.T) []*running {
+// startFourWithFourGroups is a cluster in which each node has three of four groups.
+func startFourWithFourGroups(t *testing.T) []*testNode {
 	t.Helper()
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	cfg.Groups = 4
-	nodes := []*running{start(t, cfg).awaitReady()}
+	nodes := []*testNode{start(t, cfg).awaitReady()}
 	for _, name := range []string{"two", "three", "four"} {
-		cfg := joining(t, name, nodes[0])
+		cfg := joinConfig(t, name, nodes[0])
 		cfg.Groups = 4
 		nodes = append(nodes, start(t, cfg).awaitReady())
 	}
 	await(t, "each node to lack one group", func() bool {
-		each, all := replicas(t, nodes)
+		each, all := countVotes(t, nodes)
 		return all == 4 && slices.Min(each) == 3 && slices.Max(each) == 3
 	})
 	return nodes
 }
 
-func TestReplicasOfALostNodeMoveAndItGivesThemUpWhenItIsBack(t *testing.T) {
+func TestLostNodeReplicasMoveAndAreDeletedOnReturn(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	cfg.Groups, cfg.MoveReplicasAfter = 1, 0
 	one := start(t, cfg).awaitReady()
-	nodes := []*running{one}
+	nodes := []*testNode{one}
 	for _, name := range []string{"two", "three"} {
-		cfg := joining(t, name, one)
+		cfg := joinConfig(t, name, one)
 		cfg.Groups, cfg.MoveReplicasAfter = 1, 0
 		nodes = append(nodes, start(t, cfg).awaitReady())
 	}
 	queues := mq.GroupID(1)
 	await(t, "three to vote", func() bool { return len(voters(t, nodes, queues)) == 3 })
-	cfg = joining(t, "four", one)
+	cfg = joinConfig(t, "four", one)
 	cfg.Groups, cfg.MoveReplicasAfter = 1, 0
 	nodes = append(nodes, start(t, cfg).awaitReady())
 	three := nodes[2]
 	three.stop()
-	left := []*running{one, nodes[1], nodes[3]}
+	left := []*testNode{one, nodes[1], nodes[3]}
 	await(t, "the fourth to vote instead of the third", func() bool {
-		who := voters(t, left, queues)
-		return len(who) == 3 && slices.Contains(who, nodes[3].cluster.ID()) && !slices.Contains(who, three.cluster.ID())
+		ids := voters(t, left, queues)
+		return len(ids) == 3 && slices.Contains(ids, nodes[3].cluster.ID()) && !slices.Contains(ids, three.cluster.ID())
 	})
 	three = start(t, three.cfg)
 	await(t, "the third to have given up its replica", func() bool {
@@ -175,13 +175,13 @@ func TestReplicasOfALostNodeMoveAndItGivesThemUpWhenItIsBack(t *testing.T) {
 	three.awaitReady()
 }
 
-// threeVoters are nodes that vote on everything, and steady gives others the same configuration. A lost node's replicas
+// startThreeVoters are nodes that vote on everything, and steady gives others the same configuration. A lost node's replicas
 // move at once.
-func threeVoters(t *testing.T, count int) (nodes []*running, steady func(Config) Config) {
+func startThreeVoters(t *testing.T, count int) (nodes []*testNode, configure func(Config) Config) {
 	t.Helper()
-	steady = func(c Config) Config { c.Groups, c.MoveReplicasAfter = count, 0; return c }
-	one := start(t, steady(alone(t, "one"))).awaitReady()
-	nodes = []*running{one, start(t, steady(joining(t, "two", one))), start(t, steady(joining(t, "three", one)))}
+	configure = func(c Config) Config { c.Groups, c.MoveReplicasAfter = count, 0; return c }
+	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
+	nodes = []*testNode{one, start(t, configure(joinConfig(t, "two", one))), start(t, configure(joinConfig(t, "three", one)))}
 	await(t, "three to vote", func() bool {
 		for id := groups.Metadata; id <= mq.GroupID(count); id++ {
 			if len(voters(t, nodes, id)) != 3 {
@@ -190,13 +190,13 @@ func threeVoters(t *testing.T, count int) (nodes []*running, steady func(Config)
 		}
 		return one.broker.View().Level() >= meta.LevelPlaces
 	})
-	return nodes, steady
+	return nodes, configure
 }
 
 // The damaged one can only be rebuilt when there is another whole one beside the leader's.
-func TestALostReplicaIsReplacedThoughAnotherOneIsDamaged(t *testing.T) {
+func TestLostReplicaReplacedWhileAnotherIsDamaged(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes, steady := threeVoters(t, 2)
+	nodes, configure := startThreeVoters(t, 2)
 	nodes[2].stop()
 	left := nodes[:2:2]
 	await(t, "the others to lead", func() bool { return len(voters(t, left, 1)) == 3 && len(voters(t, left, 2)) == 3 })
@@ -205,12 +205,12 @@ func TestALostReplicaIsReplacedThoughAnotherOneIsDamaged(t *testing.T) {
 		follower = left[0]
 	}
 	follower.groups.Get(1).MarkDamaged(errors.New("a message that cannot be read"))
-	four := start(t, steady(joining(t, "four", left[0])))
+	four := start(t, configure(joinConfig(t, "four", left[0])))
 	left = append(left, four)
 	await(t, "the fourth to vote instead of the third", func() bool {
 		for id := mq.GroupID(1); id <= 2; id++ {
-			who := voters(t, left, id)
-			if len(who) != 3 || !slices.Contains(who, four.cluster.ID()) || slices.Contains(who, nodes[2].cluster.ID()) {
+			ids := voters(t, left, id)
+			if len(ids) != 3 || !slices.Contains(ids, four.cluster.ID()) || slices.Contains(ids, nodes[2].cluster.ID()) {
 				return false
 			}
 		}
@@ -226,34 +226,34 @@ func TestALostReplicaIsReplacedThoughAnotherOneIsDamaged(t *testing.T) {
 }
 
 // Nobody forgets the first one, whose replica has moved.
-func TestASecondLostNodeIsMadeUpFor(t *testing.T) {
+func TestSecondLostNodeIsReplaced(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes, steady := threeVoters(t, 1)
+	nodes, configure := startThreeVoters(t, 1)
 	for _, name := range []string{"four", "five"} {
-		nodes = append(nodes, start(t, steady(joining(t, name, nodes[0]))))
+		nodes = append(nodes, start(t, configure(joinConfig(t, name, nodes[0]))))
 	}
 	await(t, "five to vote on the metadata", func() bool { return len(voters(t, nodes, groups.Metadata)) == 5 })
-	for _, lost := range []*running{nodes[2], nodes[1]} {
+	for _, lost := range []*testNode{nodes[2], nodes[1]} {
 		lost.stop()
-		nodes = slices.DeleteFunc(nodes, func(n *running) bool { return n == lost })
+		nodes = slices.DeleteFunc(nodes, func(n *testNode) bool { return n == lost })
 		await(t, "another node to vote instead of "+lost.cfg.Name, func() bool {
-			who := voters(t, nodes, 1)
-			return len(who) == 3 && !slices.Contains(who, lost.cluster.ID())
+			ids := voters(t, nodes, 1)
+			return len(ids) == 3 && !slices.Contains(ids, lost.cluster.ID())
 		})
 	}
 }
 
-func TestAReplicaThatCouldNotBeRemovedGoesLater(t *testing.T) {
+func TestFailedReplicaDeletionIsRetried(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	steady := func(c Config) Config { c.Groups, c.MoveReplicasAfter = 1, time.Hour; return c }
-	one := start(t, steady(alone(t, "one"))).awaitReady()
-	nodes := []*running{one, start(t, steady(joining(t, "two", one))), start(t, steady(joining(t, "three", one)))}
+	configure := func(c Config) Config { c.Groups, c.MoveReplicasAfter = 1, time.Hour; return c }
+	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
+	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))), start(t, configure(joinConfig(t, "three", one)))}
 	await(t, "three to vote", func() bool { return len(voters(t, nodes, 1)) == 3 })
-	four := start(t, steady(joining(t, "four", one))).awaitReady()
+	four := start(t, configure(joinConfig(t, "four", one))).awaitReady()
 	three := nodes[2]
 	// Like a full disk, this keeps the node from writing down that it leaves the group.
-	inTheWay := filepath.Join(three.cluster.GroupDir(1), "rebuild.tmp")
-	if err := os.Mkdir(inTheWay, 0o700); err != nil {
+	obstacle := filepath.Join(three.cluster.GroupDir(1), "rebuild.tmp")
+	if err := os.Mkdir(obstacle, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	to := []mq.NodeID{mq.NodeID(one.cluster.ID()), mq.NodeID(nodes[1].cluster.ID()), mq.NodeID(four.cluster.ID())}
@@ -264,29 +264,29 @@ func TestAReplicaThatCouldNotBeRemovedGoesLater(t *testing.T) {
 	if !three.cluster.HasGroup(1) {
 		t.Fatal("nothing was in the way")
 	}
-	if err := os.Remove(inTheWay); err != nil {
+	if err := os.Remove(obstacle); err != nil {
 		t.Fatal(err)
 	}
 	await(t, "the replica to be removed", func() bool { return !three.cluster.HasGroup(1) })
 }
 
 // The node that leaves leads the metadata, and the command runs there.
-func TestOneOfTwoNodesLeaves(t *testing.T) {
+func TestShrinkTwoNodesToOne(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	cfg.Groups = 1
 	one := start(t, cfg).awaitReady()
-	cfg = joining(t, "two", one)
+	cfg = joinConfig(t, "two", one)
 	cfg.Groups = 1
 	two := start(t, cfg).awaitReady()
-	nodes := []*running{one, two}
+	nodes := []*testNode{one, two}
 	await(t, "both to vote on everything", func() bool {
 		return len(voters(t, nodes, groups.Metadata)) == 2 && len(voters(t, nodes, 1)) == 2
 	})
 	ch := two.channel()
 	declare(t, ch, "kept")
 	publish(t, ch, "kept", "before")
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := one.members.Shrink(ctx, "one"); err != nil {
 		t.Fatal(err)
@@ -305,9 +305,9 @@ func TestOneOfTwoNodesLeaves(t *testing.T) {
 	publish(t, ch, "new", "after")
 }
 
-func TestGroupsAreAddedThoughAFirstMemberHasGone(t *testing.T) {
+func TestGroupAddCompletesWithoutDepartedInitialMember(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	one := start(t, alone(t, "one")).awaitReady()
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	await(t, "groups to be added", func() bool { return one.broker.View().Level() >= meta.LevelPlaces })
 	id := mq.GroupID(9)
 	ops := append(meta.AddGroup(id, []mq.NodeID{"gone"}), meta.GroupSet{ID: id, Replicas: []mq.NodeID{mq.NodeID(one.cluster.ID())}})

@@ -13,11 +13,11 @@ import (
 	"warren/node/listener"
 )
 
-// header is what a proxy sends for a client on another machine.
-const header = "PROXY TCP4 203.0.113.9 192.0.2.1 4711 5672\r\n"
+// remoteProxyHeader is what a proxy sends for a client on another machine.
+const remoteProxyHeader = "PROXY TCP4 203.0.113.9 192.0.2.1 4711 5672\r\n"
 
 // dialProxied connects as a proxy does that says first.
-func dialProxied(address, first, user string, secure *tls.Config) (*amqp091.Connection, error) {
+func dialProxied(address, header, user string, secure *tls.Config) (*amqp091.Connection, error) {
 	scheme := "amqp://"
 	if secure != nil {
 		scheme = "amqps://"
@@ -29,23 +29,23 @@ func dialProxied(address, first, user string, secure *tls.Config) (*amqp091.Conn
 			if err != nil {
 				return nil, err
 			}
-			_ = c.SetDeadline(time.Now().Add(patience))
-			_, err = io.WriteString(c, first)
+			_ = c.SetDeadline(time.Now().Add(waitTimeout))
+			_, err = io.WriteString(c, header)
 			return c, err
 		},
 	})
 }
 
-func TestBehindAProxyAClientHasItsOwnAddress(t *testing.T) {
-	s := startSecuredWith(t, func(c *Config) { c.ProxyProtocol = true })
-	s.add(meta.UserPut{Name: "bob", PasswordHash: meta.HashPassword([4]byte{1}, "bob")})
+func TestProxyProtocolReportsClientAddress(t *testing.T) {
+	s := startTLSNodeWith(t, func(c *Config) { c.ProxyProtocol = true })
+	s.addUserWithAllPermissions(meta.UserPut{Name: "bob", PasswordHash: meta.HashPassword([4]byte{1}, "bob")})
 	for _, port := range s.ports.For(listener.AMQP) {
 		var secure *tls.Config
 		if port.TLS != nil {
 			secure = s.client()
 		}
 		address := port.Addr().String()
-		c, err := dialProxied(address, header, "bob", secure)
+		c, err := dialProxied(address, remoteProxyHeader, "bob", secure)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +55,7 @@ func TestBehindAProxyAClientHasItsOwnAddress(t *testing.T) {
 		}
 		c.Close()
 		await(t, "the end of the connection", func() bool { return len(s.source.Metrics.OwnConnections()) == 0 })
-		if _, err := dialProxied(address, header, "guest", secure); err == nil {
+		if _, err := dialProxied(address, remoteProxyHeader, "guest", secure); err == nil {
 			t.Error("guest logs in from another machine")
 		}
 		if _, err := dialProxied(address, "", "bob", secure); err == nil {
@@ -64,8 +64,8 @@ func TestBehindAProxyAClientHasItsOwnAddress(t *testing.T) {
 	}
 }
 
-func TestAHeaderThatDoesNotComeEndsWithTheHandshake(t *testing.T) {
-	cfg := alone(t, "one")
+func TestMissingProxyHeaderTimesOut(t *testing.T) {
+	cfg := singleNodeConfig(t, "one")
 	cfg.ProxyProtocol, cfg.HandshakeTimeout = true, 50*time.Millisecond
 	n := start(t, cfg).awaitReady()
 	for _, first := range []string{"", "\r\n\r\n\x00\r\nQUIT\n\x21"} {
@@ -74,7 +74,7 @@ func TestAHeaderThatDoesNotComeEndsWithTheHandshake(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		_ = c.SetReadDeadline(time.Now().Add(patience))
+		_ = c.SetReadDeadline(time.Now().Add(waitTimeout))
 		if _, err := io.WriteString(c, first); err != nil {
 			t.Fatal(err)
 		}

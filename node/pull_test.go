@@ -11,11 +11,11 @@ import (
 	"warren/cluster/transport"
 )
 
-// outrun publishes and takes snapshots until the log of the first group begins
+// truncateLogPast publishes and takes snapshots until the log of the first group begins
 // behind what a node that is down has of it, on all that are up.
-func outrun(t *testing.T, up []*running, ch *amqp091.Channel, queue string, next int, down uint64) (after int) {
+func truncateLogPast(t *testing.T, up []*testNode, ch *amqp091.Channel, queue string, next int, down uint64) (after int) {
 	t.Helper()
-	behind := func(n *running) bool { return n.groups.Get(1).Stats().FirstIndex <= down }
+	behind := func(n *testNode) bool { return n.groups.Get(1).Stats().FirstIndex <= down }
 	for behind(up[0]) || behind(up[1]) {
 		for range 100 { // each an entry of its own
 			publish(t, ch, queue, fmt.Sprintf("%d x", next))
@@ -29,7 +29,7 @@ func outrun(t *testing.T, up []*running, ch *amqp091.Channel, queue string, next
 }
 
 // leadFirstGroup makes a node lead the first group, which one of others leads.
-func (r *running) leadFirstGroup(others []*running) {
+func (r *testNode) leadFirstGroup(others []*testNode) {
 	r.t.Helper()
 	await(r.t, r.cfg.Name+" to lead the first group", func() bool {
 		for _, o := range others {
@@ -43,19 +43,19 @@ func (r *running) leadFirstGroup(others []*running) {
 }
 
 // wantDelivered consumes messages from number 0 on, in order.
-func wantDelivered(t *testing.T, from *running, queue string, count int) {
+func wantDelivered(t *testing.T, from *testNode, queue string, count int) {
 	t.Helper()
-	came, err := from.channel().ConsumeWithContext(t.Context(), queue, "", true, false, false, false, nil)
+	deliveries, err := from.channel().ConsumeWithContext(t.Context(), queue, "", true, false, false, false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range count {
 		select {
-		case d := <-came:
+		case d := <-deliveries:
 			if number, _, _ := strings.Cut(string(d.Body), " "); number != fmt.Sprint(i) {
 				t.Fatalf("%s: got message %s, want %d", queue, number, i)
 			}
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatalf("%s: message %d does not come", queue, i)
 		}
 	}
@@ -63,13 +63,13 @@ func wantDelivered(t *testing.T, from *running, queue string, count int) {
 
 func TestANodeThatWasDownPullsBodiesAndLeadsWithThem(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20
 	one := start(t, cfg).awaitReady()
-	two := joining(t, "two", one)
-	three := joining(t, "three", one)
+	two := joinConfig(t, "two", one)
+	three := joinConfig(t, "three", one)
 	two.BodyMemoryBytes, three.BodyMemoryBytes = 1<<20, 1<<20
-	up := []*running{one, start(t, two)}
+	up := []*testNode{one, start(t, two)}
 	last := start(t, three).awaitReady()
 	await(t, "three voters", func() bool { return len(voters(t, append(up, last), 1)) == 3 })
 	const deepCount = 1500 // more than memory takes
@@ -79,9 +79,9 @@ func TestANodeThatWasDownPullsBodiesAndLeadsWithThem(t *testing.T) {
 		down := last.groups.Get(1).LastIndex()
 		last.stop()
 		ch := up[0].channel()
-		deepQueue(t, ch, fmt.Sprint("deep", len(pulled)), deepCount)
+		fillNumbered(t, ch, fmt.Sprint("deep", len(pulled)), deepCount)
 		declare(t, ch, "q")
-		next = outrun(t, up, ch, "q", next, down)
+		next = truncateLogPast(t, up, ch, "q", next, down)
 		last = start(t, three).awaitReady()
 		await(t, "a snapshot from the others", func() bool { return last.groups.Get(1).AppliedIndex() > down })
 		pulled = append(pulled, last.cluster.FetchStats())

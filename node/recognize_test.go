@@ -7,8 +7,8 @@ import (
 	"warren/node/listener"
 )
 
-func TestANodeKnowsAnotherOnesPortsByTheirAnswers(t *testing.T) {
-	n := start(t, alone(t, "one")).awaitReady()
+func TestWrongPortDetection(t *testing.T) {
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	for addr, want := range map[string]string{
 		n.amqp:                                "is an AMQP port",
 		strings.TrimPrefix(n.http, "http://"): "is an HTTP port",

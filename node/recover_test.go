@@ -18,9 +18,9 @@ import (
 	"warren/node/recovery"
 )
 
-func TestTheLastOfFourNodesGoesOnAlone(t *testing.T) {
+func TestRecoverFromOneOfFourNodes(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes := fourWithFourGroups(t)
+	nodes := startFourWithFourGroups(t)
 	ch := nodes[3].channel()
 	for i := range 8 {
 		queue := fmt.Sprint("q", i)
@@ -57,7 +57,7 @@ func TestTheLastOfFourNodesGoesOnAlone(t *testing.T) {
 		switch {
 		case err != nil:
 			t.Fatal(err)
-		case !ok && four.has(plan, queue):
+		case !ok && four.isInSurvivingGroup(plan, queue):
 			t.Errorf("%s has lost its message", queue)
 		case !ok:
 			gone++
@@ -73,24 +73,24 @@ func TestTheLastOfFourNodesGoesOnAlone(t *testing.T) {
 		t.Error("no queue was in the group that is gone")
 	}
 
-	start(t, joining(t, "new", four)).awaitReady()
+	start(t, joinConfig(t, "new", four)).awaitReady()
 }
 
-// has reports whether a queue is in a group that the plan could save.
-func (r *running) has(p *recovery.Plan, queue string) bool {
+// isInSurvivingGroup reports whether a queue is in a group that the plan could save.
+func (r *testNode) isInSurvivingGroup(p *recovery.Plan, queue string) bool {
 	q := r.broker.View().Queue("/", queue)
 	return !slices.ContainsFunc(p.Groups, func(o recovery.Outcome) bool { return o.Gone && o.Group == uint64(q.Group) })
 }
 
-func TestANodeDoesNotStartInTheMiddleOfARecovery(t *testing.T) {
-	cfg := alone(t, "one")
+func TestStartFailsAfterInterruptedRecovery(t *testing.T) {
+	cfg := singleNodeConfig(t, "one")
 	start(t, cfg).awaitReady().stop()
 	report, err := recovery.Look(t.Context(), cfg.DataDir, func(err error) { t.Error(err) }, newLog(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	stranger := &recovery.Plan{Survivors: []string{report.Node}, Groups: []recovery.Outcome{{Alone: report.Node, Group: 0}}} // an old term
-	if err := recovery.CarryOut(t.Context(), cfg.DataDir, report, stranger, func(err error) { t.Error(err) }, newLog(t)); err == nil {
+	stalePlan := &recovery.Plan{Survivors: []string{report.Node}, Groups: []recovery.Outcome{{Alone: report.Node, Group: 0}}} // an old term
+	if err := recovery.CarryOut(t.Context(), cfg.DataDir, report, stalePlan, func(err error) { t.Error(err) }, newLog(t)); err == nil {
 		t.Fatal("it was carried out")
 	}
 	if _, err := build(cfg, newLog(t)); err == nil || !strings.Contains(err.Error(), "run warren recover") {
@@ -123,7 +123,7 @@ func recoverFrom(t *testing.T, dirs ...string) (plan *recovery.Plan) {
 }
 
 // loseReplica marks a replica of a stopped node as damaged.
-func (r *running) loseReplica(id mq.GroupID) {
+func (r *testNode) loseReplica(id mq.GroupID) {
 	r.t.Helper()
 	if _, err := r.cluster.Rebuild(uint64(id), errors.New("lost")); err != nil {
 		r.t.Fatal(err)
@@ -131,14 +131,14 @@ func (r *running) loseReplica(id mq.GroupID) {
 }
 
 // loseGroup stops a node, and recovers it without the only replica of a group.
-func (r *running) loseGroup(id mq.GroupID) {
+func (r *testNode) loseGroup(id mq.GroupID) {
 	r.t.Helper()
 	r.stop()
 	r.loseReplica(id)
 	recoverFrom(r.t, r.cfg.DataDir)
 }
 
-func (r *running) awaitRecovered() *running {
+func (r *testNode) awaitRecovered() *testNode {
 	r.t.Helper()
 	await(r.t, "the recovery to be over", func() bool {
 		p, err := recovery.Unfinished(r.cfg.DataDir)
@@ -148,9 +148,9 @@ func (r *running) awaitRecovered() *running {
 }
 
 // The queues of a lost group are deleted and declared again, and a deletion takes the messages along.
-func TestAMessageThatIsConfirmedRightAfterARecoveryIsKept(t *testing.T) {
+func TestMessageConfirmedRightAfterRecoveryIsKept(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	n := start(t, alone(t, "one")).awaitReady()
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	declare(t, n.channel(), "q")
 	n.loseGroup(n.broker.View().Queue("/", "q").Group)
 
@@ -162,9 +162,9 @@ func TestAMessageThatIsConfirmedRightAfterARecoveryIsKept(t *testing.T) {
 	get(t, ch, "q")
 }
 
-func TestALostGroupBeginsAgainWithoutItsFormerFirstMembers(t *testing.T) {
+func TestLostGroupBootstrapsWithoutFormerInitialMembers(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	n := start(t, alone(t, "one")).awaitReady()
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	const added = 3
 	if err := n.groups.Propose(t.Context(), meta.AddGroup(added, []mq.NodeID{mq.NodeID(n.cluster.ID()), "lost", "lost too"})...); err != nil {
 		t.Fatal(err)
@@ -174,9 +174,9 @@ func TestALostGroupBeginsAgainWithoutItsFormerFirstMembers(t *testing.T) {
 	start(t, n.cfg).awaitRecovered()
 }
 
-func TestAGroupThatIsLostTwiceBeginsAgainTwice(t *testing.T) {
+func TestGroupRecoveredTwice(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	n := start(t, alone(t, "one")).awaitReady()
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	for range 2 {
 		await(t, "the metadata to note that the group has begun", func() bool { first, _ := n.broker.View().FirstMembers(1); return len(first) == 0 })
 		n.loseGroup(1)
@@ -185,15 +185,15 @@ func TestAGroupThatIsLostTwiceBeginsAgainTwice(t *testing.T) {
 }
 
 // A new node has no plan that would keep it from accepting clients.
-func TestAMessageThatANewNodeConfirmsDuringARecoveryIsKept(t *testing.T) {
+func TestMessageConfirmedByNewNodeDuringRecoveryIsKept(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	n := start(t, alone(t, "one")).awaitReady()
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	declare(t, n.channel(), "q")
 	n.loseGroup(n.broker.View().Queue("/", "q").Group)
 
 	n = start(t, n.cfg)
 	await(t, "a leader of the metadata", func() bool { return n.metadataLedFor() > 0 })
-	cfg := joining(t, "new")
+	cfg := joinConfig(t, "new")
 	cfg.Join = []string{n.cluster.Advertised()} // the metadata still have its former port
 	added := start(t, cfg)
 	await(t, "clients to be admitted", added.serving.Load)
@@ -204,9 +204,9 @@ func TestAMessageThatANewNodeConfirmsDuringARecoveryIsKept(t *testing.T) {
 }
 
 // Older builds take a plan without lost nodes for done at once, and leave no note of it in the metadata.
-func TestASurvivorFinishesARecoveryThatTheLeaderHasDropped(t *testing.T) {
+func TestFollowerFinishesRecoveryDroppedByLeader(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	configs := founders(t, "one", "two")
+	configs := bootstrapConfigs(t, "one", "two")
 	one, two := start(t, configs[0]), start(t, configs[1])
 	declare(t, one.awaitReady().channel(), "q")
 	two.awaitReady().stop()
@@ -225,9 +225,9 @@ func TestASurvivorFinishesARecoveryThatTheLeaderHasDropped(t *testing.T) {
 }
 
 // Deletion, declaration and bindings are more operations than one entry of the metadata holds.
-func TestARecoveryRenewsAQueueWithThousandsOfBindings(t *testing.T) {
+func TestRecoveryRedeclaresQueueWithManyBindings(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	n := start(t, alone(t, "one")).awaitReady()
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	declare(t, n.channel(), "q")
 	var binds []meta.Op
 	for i := range meta.OpsMax {
@@ -245,9 +245,9 @@ func TestARecoveryRenewsAQueueWithThousandsOfBindings(t *testing.T) {
 }
 
 // A leader that was paused or cut off goes on with its View from before another leader finished the recovery.
-func TestALateStepOfARecoveryDeletesNoDelayedMessages(t *testing.T) {
+func TestLateRecoveryStepKeepsDelayedMessages(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	n := start(t, alone(t, "one")).awaitReady()
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	if err := n.channel().ExchangeDeclare("x", "x-delayed-message", true, false, false, false, amqp091.Table{"x-delayed-type": "direct"}); err != nil {
 		t.Fatal(err)
 	}
@@ -262,9 +262,9 @@ func TestALateStepOfARecoveryDeletesNoDelayedMessages(t *testing.T) {
 	}
 }
 
-func TestASurvivorRecoversAgainIfTheOtherOneNeverStarts(t *testing.T) {
+func TestRecoverAgainIfOtherSurvivorNeverStarts(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	configs := founders(t, "one", "two")
+	configs := bootstrapConfigs(t, "one", "two")
 	one, two := start(t, configs[0]), start(t, configs[1])
 	declare(t, one.awaitReady().channel(), "q")
 	two.awaitReady().stop()
@@ -284,9 +284,9 @@ func TestASurvivorRecoversAgainIfTheOtherOneNeverStarts(t *testing.T) {
 }
 
 // The removal of the lost nodes is the last step of a recovery, and tells the survivors that it is finished.
-func TestForgettingALostNodeDoesNotCutARecoveryShort(t *testing.T) {
+func TestForgetNodeDoesNotEndRecoveryEarly(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	n := start(t, alone(t, "one")).awaitReady()
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	declare(t, n.channel(), "q")
 	if err := n.groups.Propose(t.Context(), meta.NodePut{ID: "lost", Name: "lost"}); err != nil {
 		t.Fatal(err)
@@ -304,12 +304,12 @@ func TestForgettingALostNodeDoesNotCutARecoveryShort(t *testing.T) {
 }
 
 // Older builds can leave a node among the members that was removed. It must not be the plan's last step.
-func TestARemovedNodeThatIsStillListedDoesNotCutARecoveryShort(t *testing.T) {
+func TestListedRemovedNodeDoesNotEndRecoveryEarly(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	n := start(t, alone(t, "one")).awaitReady()
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	declare(t, n.channel(), "q")
 	old := n.broker.View().Queue("/", "q")
-	n.listRemoved("removed")
+	n.addForgottenMember("removed")
 	n.loseGroup(old.Group)
 
 	n = start(t, n.cfg)
@@ -320,12 +320,12 @@ func TestARemovedNodeThatIsStillListedDoesNotCutARecoveryShort(t *testing.T) {
 }
 
 // The two others would be a majority of the first members, and confirm messages that the first one then overwrites.
-func TestAGroupThatGoesOnAloneIsNotBegunByItsOtherFirstMembers(t *testing.T) {
+func TestRecoveredGroupNotBootstrappedByOtherInitialMembers(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	const added = 100
-	var nodes []*running
+	var nodes []*testNode
 	var first []mq.NodeID
-	for _, cfg := range founders(t, "one", "two", "three") {
+	for _, cfg := range bootstrapConfigs(t, "one", "two", "three") {
 		nodes = append(nodes, start(t, cfg))
 	}
 	for _, n := range nodes {
@@ -350,7 +350,7 @@ func TestAGroupThatGoesOnAloneIsNotBegunByItsOtherFirstMembers(t *testing.T) {
 	one.stop()
 	recoverFrom(t, one.cfg.DataDir, late[0].cfg.DataDir, late[1].cfg.DataDir)
 
-	late = []*running{start(t, late[0].cfg), start(t, late[1].cfg)}
+	late = []*testNode{start(t, late[0].cfg), start(t, late[1].cfg)}
 	for _, n := range late {
 		await(t, "the replica", func() bool { return n.groups.Get(added) != nil })
 		if servers, _, err := n.groups.Get(added).Servers(); err != nil || len(servers) > 0 {

@@ -11,8 +11,8 @@ import (
 	"warren/management/api"
 )
 
-func TestARunningNodeTakesWhatItCanOfAnotherConfiguration(t *testing.T) {
-	cfg := alone(t, "one")
+func TestReloadAppliesOnlyReloadableSettings(t *testing.T) {
+	cfg := singleNodeConfig(t, "one")
 	cfg.LogLevelVar = new(slog.LevelVar)
 	n := start(t, cfg).awaitReady()
 	publish := func() error {
@@ -25,14 +25,14 @@ func TestARunningNodeTakesWhatItCanOfAnotherConfiguration(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		gone := ch.NotifyClose(make(chan *amqp091.Error, 1))
+		closed := ch.NotifyClose(make(chan *amqp091.Error, 1))
 		if err := ch.Publish("", "nowhere", false, false, amqp091.Publishing{Body: make([]byte, 11)}); err != nil {
 			t.Fatal(err)
 		}
 		if err := ch.Close(); err != nil {
 			return err
 		}
-		if e := <-gone; e != nil {
+		if e := <-closed; e != nil {
 			return e
 		}
 		return nil
@@ -66,10 +66,10 @@ func TestARunningNodeTakesWhatItCanOfAnotherConfiguration(t *testing.T) {
 	}
 }
 
-func TestTheLogSaysWhatAReloadChangedAndWhatWaits(t *testing.T) {
-	cfg := alone(t, "one")
+func TestReloadLogsChangedAndPendingKeys(t *testing.T) {
+	cfg := singleNodeConfig(t, "one")
 	cfg.Secret = []byte("0123456789abcdef")
-	var log logged // the cluster goes on writing to it
+	var log logBuffer // the cluster goes on writing to it
 	n, err := build(cfg, slog.New(slog.NewTextHandler(&log, nil)))
 	if err != nil {
 		t.Fatal(err)

@@ -20,8 +20,8 @@ type removals struct {
 	Reasons                    map[string]uint64
 }
 
-// is reports whether the account has one message present, and n removed for one reason.
-func (r *removals) is(reason string, n uint64) bool {
+// matches reports whether the account has one message present, and n removed for one reason.
+func (r *removals) matches(reason string, n uint64) bool {
 	if r == nil {
 		return false
 	}
@@ -32,7 +32,7 @@ func (r *removals) is(reason string, n uint64) bool {
 
 // removeForEveryReason declares a queue for each reason, named after it, removes two messages from it
 // for that reason and leaves one in it. It returns the names; queue_deleted is not among them.
-func removeForEveryReason(t *testing.T, n *running) (queues []string) {
+func removeForEveryReason(t *testing.T, n *testNode) (queues []string) {
 	t.Helper()
 	ch := n.channel()
 	must := func(err error) {
@@ -60,7 +60,7 @@ func removeForEveryReason(t *testing.T, n *running) (queues []string) {
 	keyed := amqp091.Publishing{Headers: amqp091.Table{"x-deduplication-header": "key"}}
 	declare(t, ch, "sink")
 	for _, c := range []struct {
-		why    mq.Removal
+		reason mq.Removal
 		args   amqp091.Table
 		remove func(queue string)
 	}{
@@ -84,7 +84,7 @@ func removeForEveryReason(t *testing.T, n *running) (queues []string) {
 		{mq.DeadLettered, amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "sink"}, reject},
 		{mq.Undelivered, amqp091.Table{"x-dead-letter-exchange": "amq.fanout"}, reject},
 	} {
-		q := c.why.String()
+		q := c.reason.String()
 		_, err := ch.QueueDeclare(q, true, false, false, false, c.args)
 		must(err)
 		c.remove(q)
@@ -101,17 +101,17 @@ func removeForEveryReason(t *testing.T, n *running) (queues []string) {
 }
 
 // removalsOf is nil if the queue's object has none.
-func (r *running) removalsOf(queue string) *removals {
+func (r *testNode) removalsOf(queue string) *removals {
 	var o struct{ Removals *removals }
 	getJSON(r.t, r.http+"/api/queues/%2F/"+queue, &o)
 	return o.Removals
 }
 
-// scraped is the sum of a series over some nodes.
-func scraped(t *testing.T, nodes []*running, path, series string) (sum uint64) {
+// sumMetric is the sum of a series over some nodes.
+func sumMetric(t *testing.T, nodes []*testNode, path, series string) (sum uint64) {
 	t.Helper()
 	for _, n := range nodes {
-		_, b := call(t, "GET", n.http+path, "guest")
+		_, b := httpCall(t, "GET", n.http+path, "guest")
 		if _, rest, ok := strings.Cut(string(b), "\n"+series+" "); ok {
 			var value uint64
 			if _, err := fmt.Sscan(rest, &value); err != nil {
@@ -125,11 +125,11 @@ func scraped(t *testing.T, nodes []*running, path, series string) (sum uint64) {
 
 // wantRemovals checks what removeForEveryReason has left, in the HTTP API, ctl and the queues' metrics.
 // A queue reports no removals while it changes its group or leader, and a young cluster balances both.
-func wantRemovals(t *testing.T, nodes []*running, queues []string) {
+func wantRemovals(t *testing.T, nodes []*testNode, queues []string) {
 	t.Helper()
 	for _, n := range nodes {
 		for _, q := range queues {
-			await(t, "two removals from "+q+" at "+n.cfg.Name, func() bool { return n.removalsOf(q).is(q, 2) })
+			await(t, "two removals from "+q+" at "+n.cfg.Name, func() bool { return n.removalsOf(q).matches(q, 2) })
 		}
 		await(t, "the same in the list of queues at "+n.cfg.Name, func() bool {
 			type listed struct {
@@ -140,65 +140,65 @@ func wantRemovals(t *testing.T, nodes []*running, queues []string) {
 			var all []listed
 			getJSON(t, n.http+"/api/queues", &all)
 			return len(all) >= len(queues) && !slices.ContainsFunc(all, func(q listed) bool {
-				return slices.Contains(queues, q.Name) && (!q.Removals.is(q.Name, 2) || q.Messages != 1)
+				return slices.Contains(queues, q.Name) && (!q.Removals.matches(q.Name, 2) || q.Messages != 1)
 			})
 		})
 		for _, q := range queues {
 			await(t, "the same from list_removals "+q+" at "+n.cfg.Name, func() bool {
 				var rows []removals
-				said, err := n.operate("list_removals", map[string]string{"formatter": "json"}, q)
-				if err != nil || json.Unmarshal([]byte(said), &rows) != nil || len(rows) != 1 {
-					t.Fatalf("list_removals %s at %s: %s, %v", q, n.cfg.Name, said, err)
+				out, err := n.runCtl("list_removals", map[string]string{"formatter": "json"}, q)
+				if err != nil || json.Unmarshal([]byte(out), &rows) != nil || len(rows) != 1 {
+					t.Fatalf("list_removals %s at %s: %s, %v", q, n.cfg.Name, out, err)
 				}
-				return rows[0].is(q, 2)
+				return rows[0].matches(q, 2)
 			})
 		}
 	}
 	for _, q := range queues {
 		labels := `{vhost="/",queue="` + q + `"`
 		await(t, "2 removed of 3 in the metrics of "+q, func() bool {
-			return scraped(t, nodes, "/metrics/per-object", "warren_queue_messages_removed_total"+labels+`,reason="`+q+`"}`) == 2 &&
-				scraped(t, nodes, "/metrics/detailed?family=queue_removal_metrics", "warren_detailed_queue_messages_enqueued_total"+labels+"}") == 3
+			return sumMetric(t, nodes, "/metrics/per-object", "warren_queue_messages_removed_total"+labels+`,reason="`+q+`"}`) == 2 &&
+				sumMetric(t, nodes, "/metrics/detailed?family=queue_removal_metrics", "warren_detailed_queue_messages_enqueued_total"+labels+"}") == 3
 		})
 	}
 }
 
 func TestEveryRemovalIsReportedWithItsReason(t *testing.T) {
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	one := start(t, cfg).awaitReady()
 	await(t, "the level", func() bool { return one.broker.View().Level() >= meta.LevelHandovers })
 	queues := removeForEveryReason(t, one)
-	nodes := []*running{one}
+	nodes := []*testNode{one}
 	wantRemovals(t, nodes, queues)
-	for why := range len(mq.Removals{}) {
-		series := `warren_messages_removed_total{reason="` + mq.Removal(why).String() + `"}`
-		await(t, series+" to be 2", func() bool { return scraped(t, nodes, "/metrics", series) == 2 })
+	for reason := range len(mq.Removals{}) {
+		series := `warren_messages_removed_total{reason="` + mq.Removal(reason).String() + `"}`
+		await(t, series+" to be 2", func() bool { return sumMetric(t, nodes, "/metrics", series) == 2 })
 	}
 
 	one.stop()
 	one = start(t, cfg).awaitReady()
-	wantRemovals(t, []*running{one}, queues)
+	wantRemovals(t, []*testNode{one}, queues)
 }
 
-func TestEveryNodeReportsTheSameRemovalsAfterAFailover(t *testing.T) {
-	nodes, _ := threeVoters(t, 3)
+func TestRemovalsConsistentAfterFailover(t *testing.T) {
+	nodes, _ := startThreeVoters(t, 3)
 	await(t, "the level", func() bool { return nodes[0].broker.View().Level() >= meta.LevelHandovers })
 	queues := removeForEveryReason(t, nodes[0])
 	wantRemovals(t, nodes, queues)
 
 	leader := nodes[0].source.API.Queues.Leader(nodes[0].broker.View().Queue("/", queues[0]))
-	at := slices.IndexFunc(nodes, func(n *running) bool { return n.cluster.ID() == string(leader) })
+	at := slices.IndexFunc(nodes, func(n *testNode) bool { return n.cluster.ID() == string(leader) })
 	nodes[at].stop()
 	wantRemovals(t, slices.Delete(nodes, at, at+1), queues)
 }
 
 // Acknowledgements leave `messages` when they arrive, and enter `removed` when they are committed.
-func TestEnqueuedNeverFallsWhileAcknowledgementsAreInFlight(t *testing.T) {
-	n := start(t, alone(t, "one")).awaitReady()
+func TestEnqueuedStableWithAcksInFlight(t *testing.T) {
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	ch := n.channel()
 	const count = 200
-	filled(t, ch, "q", nil, count, 0)
-	deliveries := prefetching(t, ch, "q", 10)
+	declareFilledQueue(t, ch, "q", nil, count, 0)
+	deliveries := consumeWithPrefetch(t, ch, "q", 10)
 	for range count {
 		if err := (<-deliveries).Ack(false); err != nil {
 			t.Fatal(err)

@@ -18,7 +18,7 @@ import (
 )
 
 // send makes an HTTP request, to which prepare adds the credentials.
-func (r *running) send(method, path, body string, prepare func(*http.Request)) (*http.Response, string) {
+func (r *testNode) send(method, path, body string, prepare func(*http.Request)) (*http.Response, string) {
 	r.t.Helper()
 	req, err := http.NewRequestWithContext(r.t.Context(), method, r.http+path, strings.NewReader(body))
 	if err != nil {
@@ -41,18 +41,18 @@ func (r *running) send(method, path, body string, prepare func(*http.Request)) (
 
 func anonymous(*http.Request) {}
 
-// twoVoters is a cluster that has no majority without either node.
-func twoVoters(t *testing.T, first Config) (one, two *running) {
+// startTwoVoters is a cluster that has no majority without either node.
+func startTwoVoters(t *testing.T, first Config) (one, two *testNode) {
 	t.Helper()
 	one = start(t, first).awaitReady()
-	two = start(t, joining(t, "two", one)).awaitReady()
-	await(t, "both to vote", func() bool { return len(voters(t, []*running{one, two}, groups.Metadata)) == 2 })
+	two = start(t, joinConfig(t, "two", one)).awaitReady()
+	await(t, "both to vote", func() bool { return len(voters(t, []*testNode{one, two}, groups.Metadata)) == 2 })
 	return one, two
 }
 
-func TestAUserWhoWasDeletedAfterTheSnapshotStaysOut(t *testing.T) {
+func TestUserDeletedAfterSnapshotCannotLogIn(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	one, two := twoVoters(t, alone(t, "one"))
+	one, two := startTwoVoters(t, singleNodeConfig(t, "one"))
 	user := meta.UserPut{Name: "gone", PasswordHash: meta.HashPassword([4]byte{1}, "gone"), Tags: []string{"administrator"}}
 	if _, err := one.metadata.Administer(t.Context(), user); err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func TestAUserWhoWasDeletedAfterTheSnapshotStaysOut(t *testing.T) {
 	if _, err := one.metadata.Administer(t.Context(), meta.UserDelete{Name: "gone"}); err != nil {
 		t.Fatal(err)
 	}
-	first, second := one.atSamePort(), two.atSamePort()
+	first, second := one.restartConfig(), two.restartConfig()
 	two.stop()
 	one.stop()
 
@@ -85,7 +85,7 @@ func TestAUserWhoWasDeletedAfterTheSnapshotStaysOut(t *testing.T) {
 			t.Errorf("%s without a majority: %d %.200s, want 503 and the reason", r.name, resp.StatusCode, body)
 		}
 	}
-	if code := health(one.http + "/healthz"); code != 200 {
+	if code := httpStatus(one.http + "/healthz"); code != 200 {
 		t.Errorf("/healthz: %d", code)
 	}
 	list := func() (code int, reply struct{ Rows, Stale any }) {
@@ -109,35 +109,35 @@ func TestAUserWhoWasDeletedAfterTheSnapshotStaysOut(t *testing.T) {
 	await(t, "a local command to find the metadata current", func() bool { _, reply := list(); return reply.Stale == nil })
 }
 
-func TestAClientIsToldWhyANodeWithoutAMajorityRefusesIt(t *testing.T) {
+func TestLoginWithoutMajorityReportsReason(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	one, two := twoVoters(t, alone(t, "one"))
+	one, two := startTwoVoters(t, singleNodeConfig(t, "one"))
 	two.stop()
 	await(t, "the metadata to have no leader", func() bool { return !one.broker.Metadata().Leads() })
-	await(t, "the lease to end", func() bool { _, sure := one.broker.Metadata().Lease.Holds(); return !sure })
-	began := time.Now()
+	await(t, "the lease to end", func() bool { _, valid := one.broker.Metadata().Lease.Holds(); return !valid })
+	dialedAt := time.Now()
 	c, err := amqp091.Dial("amqp://guest:guest@" + one.amqp)
 	if err == nil {
 		c.Close()
 		t.Fatal("the client has logged in")
 	}
-	if refused := (*amqp091.Error)(nil); !errors.As(err, &refused) || refused.Code != 541 || !strings.Contains(refused.Reason, "majority") || time.Since(began) > 8*time.Second {
-		t.Errorf("got %v after %v", err, time.Since(began))
+	if refused := (*amqp091.Error)(nil); !errors.As(err, &refused) || refused.Code != 541 || !strings.Contains(refused.Reason, "majority") || time.Since(dialedAt) > 8*time.Second {
+		t.Errorf("got %v after %v", err, time.Since(dialedAt))
 	}
 }
 
-func TestTheCacheOfLoginsKeepsNoUserOfTheCluster(t *testing.T) {
-	cfg := alone(t, "one")
+func TestLoginCacheSkipsInternalUsers(t *testing.T) {
+	cfg := singleNodeConfig(t, "one")
 	cfg.AuthBackends = []settings.AuthStep{{Authn: settings.AuthCache}}
 	cfg.CachedLogins = settings.CachedLogins{Backend: settings.AuthStep{Authn: settings.AuthInternal}, TTL: time.Hour}
 	n := start(t, cfg).awaitReady()
-	if code, body := call(t, "GET", n.http+"/api/whoami", "guest"); code != 200 {
+	if code, body := httpCall(t, "GET", n.http+"/api/whoami", "guest"); code != 200 {
 		t.Fatal(code, string(body))
 	}
 	if _, err := n.metadata.Administer(t.Context(), meta.UserDelete{Name: "guest"}); err != nil {
 		t.Fatal(err)
 	}
-	if code, body := call(t, "GET", n.http+"/api/whoami", "guest"); code != 401 {
+	if code, body := httpCall(t, "GET", n.http+"/api/whoami", "guest"); code != 401 {
 		t.Errorf("the deleted user got %d %s", code, body)
 	}
 }

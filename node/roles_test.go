@@ -22,7 +22,7 @@ type operation struct {
 	expectation
 }
 
-func (o operation) String() string { return strings.TrimSpace(o.method + " " + o.path + " " + o.more) }
+func (o operation) String() string { return strings.TrimSpace(o.method + " " + o.path + " " + o.input) }
 
 // operations are all routes and commands. The routes come from the table in docs/reference/permissions.md, which a test
 // of package resource keeps equal to the router's.
@@ -35,7 +35,7 @@ func operations(t *testing.T) (all []operation) {
 	add := func(o operation, reserved bool) {
 		name := strings.TrimSpace(o.method + " " + o.path)
 		if reserved {
-			o.needs = persona.anywhere
+			o.needs = persona.always
 			all = append(all, o)
 			return
 		}
@@ -55,8 +55,8 @@ func operations(t *testing.T) (all []operation) {
 		}
 	}
 	rows := map[string]string{} // of the table of commands, by tag
-	for who, tags := range map[string]string{"with `administrator:VHOST`": "administrator:VHOST", "with any management tag": "any"} {
-		rows[tags] = string(regexp.MustCompile("(?m)^\\| " + who + ".*").Find(docs))
+	for label, tags := range map[string]string{"with `administrator:VHOST`": "administrator:VHOST", "with any management tag": "any"} {
+		rows[tags] = string(regexp.MustCompile("(?m)^\\| " + label + ".*").Find(docs))
 	}
 	for _, c := range command.All() {
 		o := operation{path: c.Name, tags: "administrator", changes: c.Changes()}
@@ -65,7 +65,7 @@ func operations(t *testing.T) (all []operation) {
 				o.tags = tags
 			}
 		}
-		add(o, o.tags == "administrator" && slices.Contains(strings.Fields(administratorsCommands), c.Name))
+		add(o, o.tags == "administrator" && slices.Contains(strings.Fields(adminOnlyCommands), c.Name))
 	}
 	for name := range known {
 		t.Errorf("%s has an expectation, and is neither a route nor a command", name)
@@ -73,53 +73,53 @@ func operations(t *testing.T) (all []operation) {
 	return all
 }
 
-// places are those that make a difference to the operation.
-func (o operation) places() []place {
-	text := o.path + o.more + o.shows
+// scopes are those that make a difference to the operation.
+func (o operation) scopes() []scope {
+	text := o.path + o.input + o.shows
 	has := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return strings.Contains(text, name) })
 	}
 	first, second := has("{first}", "{exchange}", "{source}", "{id}"), has("{queue}", "{stream}", "{destination}")
 	switch {
-	case second && strings.Contains(o.path+o.more, "{first}") || has("{source}"):
-		return []place{home(), side(), far(), hidden(), {"homevh", "own1", "hidden"}, {"homevh", "hidden", "own1"}}
+	case second && strings.Contains(o.path+o.input, "{first}") || has("{source}"):
+		return []scope{homeScope(), sideScope(), farScope(), hiddenScope(), {"homevh", "own1", "hidden"}, {"homevh", "hidden", "own1"}}
 	case first || second:
-		return []place{home(), side(), far(), hidden()}
+		return []scope{homeScope(), sideScope(), farScope(), hiddenScope()}
 	case o.method == "" || has("{vhost}", "{user}", "{name}"):
-		return []place{home(), side(), far()}
+		return []scope{homeScope(), sideScope(), farScope()}
 	}
-	return []place{home()}
+	return []scope{homeScope()}
 }
 
 // admits reports whether a role has a tag that the operation is for.
-func (o operation) admits(who persona, p place) bool {
+func (o operation) admits(who persona, p scope) bool {
 	tags := strings.Split(o.tags, ", ")
 	named := o.method == "" || strings.Contains(o.path, "{vhost}")
-	return o.tags == "no login" || who.admin() || who.tag != "" && (o.tags == "any" || slices.Contains(tags, who.tag)) ||
-		slices.Contains(tags, "administrator:VHOST") && who.administers(home()) && (!named || who.administers(p))
+	return o.tags == "no login" || who.isAdmin() || who.tag != "" && (o.tags == "any" || slices.Contains(tags, who.tag)) ||
+		slices.Contains(tags, "administrator:VHOST") && who.canAdminister(homeScope()) && (!named || who.canAdminister(p))
 }
 
 // attempt is an operation that a role tries in a place.
 type attempt struct {
 	operation
 	who persona
-	place
+	scope
 }
 
 func (a attempt) String() string {
-	return fmt.Sprintf("%s: %v in %v", a.who.name, a.operation, a.place)
+	return fmt.Sprintf("%s: %v in %v", a.who.name, a.operation, a.scope)
 }
 
-func (a attempt) allowed() bool { return a.admits(a.who, a.place) && a.needs(a.who, a.place) }
+func (a attempt) allowed() bool { return a.admits(a.who, a.scope) && a.needs(a.who, a.scope) }
 
 func attempts(t *testing.T) (all []attempt) {
 	for _, o := range operations(t) {
 		for _, who := range personas() {
-			places := o.places()
-			if !o.admits(who, home()) { // the tag decides before any object does
-				places = places[:1]
+			scopes := o.scopes()
+			if !o.admits(who, homeScope()) { // the tag decides before any object does
+				scopes = scopes[:1]
 			}
-			for _, p := range places {
+			for _, p := range scopes {
 				all = append(all, attempt{o, who, p})
 			}
 		}
@@ -128,9 +128,9 @@ func attempts(t *testing.T) (all []attempt) {
 }
 
 // try sends an attempt, and checks that the response names nothing outside the role's reach but what the request named.
-func (b *rolesBench) try(a attempt) response {
+func (b *rolesFixture) try(a attempt) response {
 	b.t.Helper()
-	method, path, body := a.method, b.fill(a.path, a.place), b.fill(a.more, a.place)
+	method, path, body := a.method, b.expand(a.path, a.scope), b.expand(a.input, a.scope)
 	switch method {
 	case "GET":
 		path, body = path+"?"+body, ""
@@ -143,16 +143,16 @@ func (b *rolesBench) try(a attempt) response {
 		method, path, body = "POST", api.ControlPath, string(text)
 	}
 	got := b.send(a.who.name, method, path, body)
-	ofClients := strings.Contains(a.path, "/channels") || strings.Contains(a.path, "/consumers") || strings.Contains(a.path, "/publishers")
-	for _, p := range []place{home(), side(), hidden(), far()} {
-		for name, mayHear := range map[string]bool{
-			p.vhost:             a.who.knows(p),
-			p.first + ".":       a.who.shown(p) || ofClients && a.who.monitors(),
-			p.vhost + "-policy": a.who.sees(p),
-			p.vhost + "-client": a.who.watches(p),
+	listsClients := strings.Contains(a.path, "/channels") || strings.Contains(a.path, "/consumers") || strings.Contains(a.path, "/publishers")
+	for _, p := range []scope{homeScope(), sideScope(), hiddenScope(), farScope()} {
+		for name, maySee := range map[string]bool{
+			p.vhost:             a.who.canListVHost(p),
+			p.first + ".":       a.who.canSeeObjects(p) || listsClients && a.who.isMonitor(),
+			p.vhost + "-policy": a.who.canAccessVHost(p),
+			p.vhost + "-client": a.who.canSeeClients(p),
 		} {
 			echo := strings.Contains(path+body, name) && (got.status >= 400 || a.path == "/api/warren/access")
-			if !mayHear && !echo && strings.Contains(got.body, name) {
+			if !maySee && !echo && strings.Contains(got.body, name) {
 				b.t.Errorf("%v: the response names %s: %.400s", a, name, got.body)
 			}
 		}
@@ -161,19 +161,19 @@ func (b *rolesBench) try(a attempt) response {
 }
 
 // checkRefused judges the response to an attempt outside the role's reach.
-func (b *rolesBench) checkRefused(a attempt, got response) {
+func (b *rolesFixture) checkRefused(a attempt, got response) {
 	switch {
-	case !a.admits(a.who, a.place) && got.status == 401:
-	case a.admits(a.who, a.place) && slices.Contains([]int{400, 401, 404}, got.status):
-	case a.admits(a.who, a.place) && a.empty && (got.status == 204 || strings.TrimSpace(got.body) == "[]"):
+	case !a.admits(a.who, a.scope) && got.status == 401:
+	case a.admits(a.who, a.scope) && slices.Contains([]int{400, 401, 404}, got.status):
+	case a.admits(a.who, a.scope) && a.empty && (got.status == 204 || strings.TrimSpace(got.body) == "[]"):
 	default:
 		b.t.Errorf("%v is not refused: %.400s", a, got)
 	}
 }
 
 // checkServed judges the response to an attempt inside the role's reach.
-func (b *rolesBench) checkServed(a attempt, got response) {
-	want, to := 204, a.to
+func (b *rolesFixture) checkServed(a attempt, got response) {
+	want, to := 204, a.shownTo
 	if a.method == "GET" || a.method == "" {
 		want = 200
 	}
@@ -182,13 +182,13 @@ func (b *rolesBench) checkServed(a attempt, got response) {
 	}
 	if want = cmp.Or(a.status, want); got.status != want {
 		b.t.Errorf("%v: %.400s, want status %d", a, got, want)
-	} else if text := b.fill(a.shows, a.place); text != "" && strings.Contains(got.body, text) != to(a.who, a.place) {
-		b.t.Errorf("%v: %s should be shown: %t; got %.400s", a, text, to(a.who, a.place), got.body)
+	} else if text := b.expand(a.shows, a.scope); text != "" && strings.Contains(got.body, text) != to(a.who, a.scope) {
+		b.t.Errorf("%v: %s should be shown: %t; got %.400s", a, text, to(a.who, a.scope), got.body)
 	}
 }
 
-// survey sends some attempts, none of which may change anything.
-func (b *rolesBench) survey(all []attempt) []response {
+// tryReadOnly sends some attempts, none of which may change anything.
+func (b *rolesFixture) tryReadOnly(all []attempt) []response {
 	before := b.state()
 	got := make([]response, len(all))
 	for i, a := range all {
@@ -200,45 +200,45 @@ func (b *rolesBench) survey(all []attempt) []response {
 	return got
 }
 
-func attemptsWhere(all []attempt, counts func(attempt) bool) []attempt {
-	return slices.DeleteFunc(slices.Clone(all), func(a attempt) bool { return !counts(a) })
+func filterAttempts(all []attempt, keep func(attempt) bool) []attempt {
+	return slices.DeleteFunc(slices.Clone(all), func(a attempt) bool { return !keep(a) })
 }
 
 // checkInvisible checks that some attempts get the same responses before and after objects are made.
-func (b *rolesBench) checkInvisible(all []attempt, makeObjects func()) {
-	all = attemptsWhere(all, func(a attempt) bool {
+func (b *rolesFixture) checkInvisible(all []attempt, makeObjects func()) {
+	all = filterAttempts(all, func(a attempt) bool {
 		// A failed link leaves the list of state/down during each attempt to reconnect.
-		return !a.tells && a.path != "/api/warren/refusals" && !strings.HasSuffix(a.path, "/state/down") && a.admits(a.who, home())
+		return !a.revealsExistence && a.path != "/api/warren/refusals" && !strings.HasSuffix(a.path, "/state/down") && a.admits(a.who, homeScope())
 	})
-	before := b.survey(all)
+	before := b.tryReadOnly(all)
 	makeObjects()
-	for i, after := range b.survey(all) {
-		if was, is := steady(before[i], all[i]), steady(after, all[i]); was != is {
+	for i, after := range b.tryReadOnly(all) {
+		if was, is := normalize(before[i], all[i]), normalize(after, all[i]); was != is {
 			b.t.Errorf("%v depends on objects outside the role's reach:\nwithout them %v\nwith them    %v", all[i], was, is)
 		}
 	}
 }
 
 // Every route and command is sent by every role, about objects inside and outside its reach.
-func TestEachRoleReachesWhatTheDocsSay(t *testing.T) {
-	all, b := attempts(t), startRolesBench(t)
+func TestRoleAccessMatchesDocs(t *testing.T) {
+	all, b := attempts(t), startRolesFixture(t)
 	b.must("PUT", "/api/global-parameters/shared", `{"value":1}`)
 	b.connect("restricted", "homevh", "own1.idle")
-	harmless := attemptsWhere(all, func(a attempt) bool { return !a.allowed() || !a.changes && a.tags != "administrator" })
+	harmless := filterAttempts(all, func(a attempt) bool { return !a.allowed() || !a.changes && a.tags != "administrator" })
 
-	b.checkInvisible(attemptsWhere(harmless, func(a attempt) bool {
-		return !a.who.monitors() || !a.who.admin() && a.vhost == "farvh" && !a.allowed()
-	}), func() { b.furnish(far()) })
-	b.checkInvisible(attemptsWhere(harmless, func(a attempt) bool { return a.who.restricted() }), func() {
-		b.furnish(hidden())
+	b.checkInvisible(filterAttempts(harmless, func(a attempt) bool {
+		return !a.who.isMonitor() || !a.who.isAdmin() && a.vhost == "farvh" && !a.allowed()
+	}), func() { b.populate(farScope()) })
+	b.checkInvisible(filterAttempts(harmless, func(a attempt) bool { return a.who.isRestricted() }), func() {
+		b.populate(hiddenScope())
 		for _, ends := range []string{"own1.x/q/hidden.q", "hidden.x/q/own1.q", "own1.x/e/hidden.y", "hidden.x/e/own1.y"} {
 			b.must("POST", "/api/bindings/homevh/e/"+ends, `{"routing_key":"k"}`)
 		}
 	})
 
-	b.move(home(), `{"search":"no such text","to":{"queue":"hidden.q"}}`)
-	b.move(home(), `{"search":"no such text","to":{"exchange":"hidden.y"}}`)
-	for i, got := range b.survey(harmless) {
+	b.move(homeScope(), `{"search":"no such text","to":{"queue":"hidden.q"}}`)
+	b.move(homeScope(), `{"search":"no such text","to":{"exchange":"hidden.y"}}`)
+	for i, got := range b.tryReadOnly(harmless) {
 		if a := harmless[i]; a.allowed() {
 			b.checkServed(a, got)
 		} else {
@@ -246,7 +246,7 @@ func TestEachRoleReachesWhatTheDocsSay(t *testing.T) {
 		}
 	}
 
-	for _, a := range attemptsWhere(all, func(a attempt) bool {
+	for _, a := range filterAttempts(all, func(a attempt) bool {
 		return a.allowed() && a.changes && a.tags != "administrator" && a.first == a.second
 	}) {
 		b.checkServed(a, b.try(a))
@@ -255,7 +255,7 @@ func TestEachRoleReachesWhatTheDocsSay(t *testing.T) {
 }
 
 // restore makes again what an attempt has removed.
-func (b *rolesBench) restore(a attempt) {
+func (b *rolesFixture) restore(a attempt) {
 	if a.method == "DELETE" && strings.HasPrefix(a.path, "/api/connections/") {
 		await(b.t, fmt.Sprint(a, " to close the connection"), b.clients[a.first].IsClosed)
 	}
@@ -266,8 +266,8 @@ func (b *rolesBench) restore(a attempt) {
 	case strings.Contains(a.path, "global-parameters"):
 		b.must("PUT", "/api/global-parameters/shared", `{"value":1}`)
 	case strings.Contains(a.path, "/super-streams/"):
-		b.must("DELETE", b.fill("/api/exchanges/{vhost}/{first}.super", a.place), "")
-		b.must("DELETE", b.fill("/api/queues/{vhost}/{first}.super-0", a.place), "")
+		b.must("DELETE", b.expand("/api/exchanges/{vhost}/{first}.super", a.scope), "")
+		b.must("DELETE", b.expand("/api/queues/{vhost}/{first}.super-0", a.scope), "")
 	case a.method == "POST" && strings.HasSuffix(a.path, "/moves"):
 		await(b.t, "the move to end", func() bool {
 			return !slices.ContainsFunc(b.source.API.Moves.Moves(b.t.Context()), func(m api.Move) bool { return !m.Ended() })
@@ -275,19 +275,19 @@ func (b *rolesBench) restore(a attempt) {
 		delete(b.moves, a.first) // a node forgets the oldest
 		fallthrough
 	case a.method == "DELETE" || strings.HasPrefix(a.path, "clear_") || strings.HasSuffix(a.path, "/send") || strings.HasSuffix(a.path, "/restart"):
-		b.furnish(a.place)
+		b.populate(a.scope)
 	}
 }
 
 // An administrator is let through to the routes that are reserved for it. Their bodies are invalid and their objects missing.
-func TestAnAdministratorIsAdmittedToEveryRoute(t *testing.T) {
-	b := startRolesBench(t)
+func TestAdministratorAdmittedToEveryRoute(t *testing.T) {
+	b := startRolesFixture(t)
 	for _, o := range operations(t) {
 		for _, user := range []string{"root", "out-root"} {
 			if o.method == "" || o.tags != "administrator" {
 				continue
 			}
-			if got := b.send(user, o.method, b.fill(o.path, far()), "["); got.status == 401 || got.status >= 500 {
+			if got := b.send(user, o.method, b.expand(o.path, farScope()), "["); got.status == 401 || got.status >= 500 {
 				t.Errorf("%s: %v: %v", user, o, got)
 			}
 		}
@@ -295,17 +295,17 @@ func TestAnAdministratorIsAdmittedToEveryRoute(t *testing.T) {
 }
 
 // Only the default exchange has an empty name. Any other would stand for all vhosts, or all connections.
-func TestAnEmptyNameInAPathIsNotFound(t *testing.T) {
-	b := startRolesBench(t)
+func TestEmptyPathSegmentNotFound(t *testing.T) {
+	b := startRolesFixture(t)
 	before := b.state()
 	for _, o := range operations(t) {
 		for _, name := range regexp.MustCompile(`\{\w+\}`).FindAllString(o.path, -1) {
 			if slices.Contains([]string{"{exchange}", "{source}", "{destination}"}, name) {
 				continue
 			}
-			path := b.fill(strings.Replace(o.path, name, "", 1), home()) + "/"
+			path := b.expand(strings.Replace(o.path, name, "", 1), homeScope()) + "/"
 			for _, user := range []string{"root", "keeper", "manager"} {
-				if got := b.send(user, o.method, path, b.fill(o.more, home())); got.status != 404 {
+				if got := b.send(user, o.method, path, b.expand(o.input, homeScope())); got.status != 404 {
 					t.Errorf("%s: %s %s: %.200s", user, o.method, path, got)
 				}
 			}
@@ -317,19 +317,19 @@ func TestAnEmptyNameInAPathIsNotFound(t *testing.T) {
 	b.must("GET", "/api/exchanges/homevh//bindings/source", "")
 }
 
-func TestAdministratorsAreOutOfReachOfAVHostsAdministrator(t *testing.T) {
-	b := startRolesBench(t)
+func TestVHostAdministratorCannotAffectAdministrators(t *testing.T) {
+	b := startRolesFixture(t)
 	b.must("PUT", "/api/topic-permissions/homevh/root", `{"exchange":"amq.topic","write":"","read":""}`)
 	own := b.connect("root", "homevh", "own1.idle")
 	outside := b.connect("out-root", "homevh", "own1.idle")
 	before := b.state()
 	for _, a := range attempts(t) {
-		if !a.changes || !strings.HasSuffix(a.who.name, "keeper") || a.place != home() || !strings.Contains(a.path+a.more, "{user}") {
+		if !a.changes || !strings.HasSuffix(a.who.name, "keeper") || a.scope != homeScope() || !strings.Contains(a.path+a.input, "{user}") {
 			continue
 		}
 		for _, user := range []string{"root", "out-root"} {
 			against := a
-			against.path, against.more = strings.ReplaceAll(a.path, "{user}", user), strings.ReplaceAll(a.more, "{user}", user)
+			against.path, against.input = strings.ReplaceAll(a.path, "{user}", user), strings.ReplaceAll(a.input, "{user}", user)
 			b.try(against)
 		}
 	}
@@ -351,28 +351,28 @@ func TestAdministratorsAreOutOfReachOfAVHostsAdministrator(t *testing.T) {
 	}
 }
 
-func TestThePastOfADeletedVHostIsNotThatOfItsNamesake(t *testing.T) {
-	b := startRolesBench(t)
-	hears := func(user, list string) bool {
+func TestRecreatedVHostHidesOldHistory(t *testing.T) {
+	b := startRolesFixture(t)
+	sees := func(user, list string) bool {
 		return strings.Contains(b.send(user, "GET", "/api/warren/"+list, "").body, "hidden.q")
 	}
-	b.furnish(hidden())
+	b.populate(hiddenScope())
 	b.send("restricted", "PUT", "/api/queues/homevh/hidden.q", "{}")
-	if !hears("keeper", "changes") || !hears("keeper", "refusals") {
+	if !sees("keeper", "changes") || !sees("keeper", "refusals") {
 		t.Fatal("the vhost's administrator is not told of its vhost")
 	}
 	b.must("DELETE", "/api/vhosts/homevh", "")
 	b.must("PUT", "/api/vhosts/homevh", "{}")
 	b.must("PUT", "/api/permissions/homevh/keeper", `{"configure":".*","write":".*","read":".*"}`)
 	for _, list := range []string{"changes", "refusals"} {
-		if hears("keeper", list) || !hears("root", list) {
-			t.Errorf("%s of the deleted vhost: keeper hears %t, root %t", list, hears("keeper", list), hears("root", list))
+		if sees("keeper", list) || !sees("root", list) {
+			t.Errorf("%s of the deleted vhost: keeper hears %t, root %t", list, sees("keeper", list), sees("root", list))
 		}
 	}
 }
 
-func TestAConsumerDoesNotNameAQueueThatHasBecomeHidden(t *testing.T) {
-	b := startRolesBench(t)
+func TestConsumerListOmitsHiddenQueue(t *testing.T) {
+	b := startRolesFixture(t)
 	c := b.connect("restricted", "homevh", "own1.idle")
 	for _, shown := range []bool{true, false} {
 		for _, path := range []string{"consumers", "consumers/homevh", "channels/" + connectionName(c) + "%20(1)"} {
@@ -384,8 +384,8 @@ func TestAConsumerDoesNotNameAQueueThatHasBecomeHidden(t *testing.T) {
 	}
 }
 
-func TestTheAuthorOfALinkNeedsThePermissionsOfItsLocalEnds(t *testing.T) {
-	b := startRolesBench(t)
+func TestLinkAuthorNeedsPermissionsForLocalEnds(t *testing.T) {
+	b := startRolesFixture(t)
 	b.must("PUT", "/api/permissions/homevh/maker", `{"configure":"^own","write":"^(own|amq.default$)","read":"^own"}`)
 	const shovel = `{"value":{"src-uri":"amqp:///%s","src-queue":%q,"dest-uri":"amqp:///homevh","dest-queue":"own1.idle"}}`
 	for _, tt := range []struct{ user, component, body, refusal string }{

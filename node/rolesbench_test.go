@@ -24,7 +24,7 @@ import (
 // and sidevh and none in farvh. The permissions of a restricted one match the names that begin with "own".
 type persona struct {
 	name, tag string
-	outside   bool // an HTTP backend knows the user, and the cluster does not
+	external  bool // an HTTP backend knows the user, and the cluster does not
 }
 
 func personas() []persona {
@@ -36,85 +36,85 @@ func personas() []persona {
 	}
 }
 
-// place is what a request is about: a vhost, and the prefixes of the names of one or two objects in it.
-type place struct{ vhost, first, second string }
+// scope is what a request is about: a vhost, and the prefixes of the names of one or two objects in it.
+type scope struct{ vhost, first, second string }
 
-func home() place   { return place{"homevh", "own1", "own1"} }
-func side() place   { return place{"sidevh", "own2", "own2"} }
-func hidden() place { return place{"homevh", "hidden", "hidden"} }
-func far() place    { return place{"farvh", "far", "far"} }
+func homeScope() scope   { return scope{"homevh", "own1", "own1"} }
+func sideScope() scope   { return scope{"sidevh", "own2", "own2"} }
+func hiddenScope() scope { return scope{"homevh", "hidden", "hidden"} }
+func farScope() scope    { return scope{"farvh", "far", "far"} }
 
 // The reach of each role, as docs/reference/http-api.md and docs/reference/permissions.md describe it.
 
-func (r persona) admin() bool      { return r.tag == "administrator" }
-func (r persona) monitors() bool   { return r.admin() || r.tag == "monitoring" }
-func (r persona) restricted() bool { return r.tag == "restricted-management" }
+func (r persona) isAdmin() bool      { return r.tag == "administrator" }
+func (r persona) isMonitor() bool    { return r.isAdmin() || r.tag == "monitoring" }
+func (r persona) isRestricted() bool { return r.tag == "restricted-management" }
 
-func (r persona) anywhere(place) bool      { return true }
-func (r persona) sees(p place) bool        { return r.admin() || p.vhost != "farvh" }
-func (r persona) knows(p place) bool       { return r.monitors() || r.sees(p) }
-func (r persona) administers(p place) bool { return r.admin() || r.tag == "administrator:"+p.vhost }
-func (r persona) watches(p place) bool     { return r.monitors() || r.administers(p) }
-func (r persona) follows(p place) bool     { return r.watches(p) && r.sees(p) }
-func (r persona) uses(p place) bool        { return r.shown(p) && p.vhost != "farvh" }
+func (r persona) always(scope) bool           { return true }
+func (r persona) canAccessVHost(p scope) bool { return r.isAdmin() || p.vhost != "farvh" }
+func (r persona) canListVHost(p scope) bool   { return r.isMonitor() || r.canAccessVHost(p) }
+func (r persona) canAdminister(p scope) bool  { return r.isAdmin() || r.tag == "administrator:"+p.vhost }
+func (r persona) canSeeClients(p scope) bool  { return r.isMonitor() || r.canAdminister(p) }
+func (r persona) canAudit(p scope) bool       { return r.canSeeClients(p) && r.canAccessVHost(p) }
+func (r persona) canUseObjects(p scope) bool  { return r.canSeeObjects(p) && p.vhost != "farvh" }
 
-func (r persona) regulates(p place) bool {
-	return r.administers(p) || r.tag == "policymaker" && r.sees(p)
+func (r persona) canSetPolicies(p scope) bool {
+	return r.canAdminister(p) || r.tag == "policymaker" && r.canAccessVHost(p)
 }
 
-func (r persona) traces(p place) bool { return r.sees(p) && !r.restricted() }
+func (r persona) canTrace(p scope) bool { return r.canAccessVHost(p) && !r.isRestricted() }
 
-func (r persona) shown(p place) bool {
-	return r.sees(p) && (!r.restricted() || p.first != "hidden" && p.second != "hidden")
+func (r persona) canSeeObjects(p scope) bool {
+	return r.canAccessVHost(p) && (!r.isRestricted() || p.first != "hidden" && p.second != "hidden")
 }
 
-// rolesBench is a node with the personas and the objects of some places.
-type rolesBench struct {
-	*running
+// rolesFixture is a node with the personas and the objects of some places.
+type rolesFixture struct {
+	*testNode
 	clients map[string]*amqp091.Connection // by the first prefix of a place
 	moves   map[string]string              // IDs, by the same
 	streams map[string]net.Conn            // of the stream protocol, by the same
 }
 
-// answerForOutsiders is the HTTP backend of the personas from outside.
-func answerForOutsiders(w http.ResponseWriter, r *http.Request) {
-	q, answer := r.URL.Query(), "deny"
+// externalBackend is the HTTP backend of the personas from outside.
+func externalBackend(w http.ResponseWriter, r *http.Request) {
+	q, reply := r.URL.Query(), "deny"
 	for _, who := range personas() {
 		name := q.Get("name")
 		switch {
-		case !who.outside || who.name != q.Get("username") || q.Get("vhost") == "farvh":
+		case !who.external || who.name != q.Get("username") || q.Get("vhost") == "farvh":
 		case r.URL.Path == "/user":
-			answer = "allow " + who.tag
-		case r.URL.Path != "/resource" || !who.restricted() || strings.HasPrefix(name, "own") || name == "amq.default":
-			answer = "allow"
+			reply = "allow " + who.tag
+		case r.URL.Path != "/resource" || !who.isRestricted() || strings.HasPrefix(name, "own") || name == "amq.default":
+			reply = "allow"
 		}
 	}
-	fmt.Fprint(w, answer)
+	fmt.Fprint(w, reply)
 }
 
-func startRolesBench(t *testing.T) *rolesBench {
-	backend := httptest.NewServer(http.HandlerFunc(answerForOutsiders))
+func startRolesFixture(t *testing.T) *rolesFixture {
+	backend := httptest.NewServer(http.HandlerFunc(externalBackend))
 	t.Cleanup(backend.Close)
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	cfg.AuthBackends = []settings.AuthStep{{Authn: settings.AuthInternal}, {Authn: settings.AuthCache}}
 	cfg.CachedLogins.Backend = settings.AuthStep{Authn: settings.AuthHTTP}
 	cfg.HTTPLogins.User, cfg.HTTPLogins.VHost = backend.URL+"/user", backend.URL+"/vhost"
 	cfg.HTTPLogins.Resource, cfg.HTTPLogins.Topic = backend.URL+"/resource", backend.URL+"/topic"
 	cfg.Stream.Listen = "127.0.0.1:0"
-	b := &rolesBench{start(t, cfg).awaitReady(), map[string]*amqp091.Connection{}, map[string]string{}, map[string]net.Conn{}}
-	b.furnish(home())
-	b.furnish(side())
+	b := &rolesFixture{start(t, cfg).awaitReady(), map[string]*amqp091.Connection{}, map[string]string{}, map[string]net.Conn{}}
+	b.populate(homeScope())
+	b.populate(sideScope())
 	for _, who := range personas() {
-		if who.outside {
+		if who.external {
 			continue
 		}
-		may := ".*"
-		if who.restricted() {
-			may = "^(own|amq.default$)"
+		pattern := ".*"
+		if who.isRestricted() {
+			pattern = "^(own|amq.default$)"
 		}
 		b.must("PUT", "/api/users/"+who.name, fmt.Sprintf(`{"password":%q,"tags":%q}`, who.name, who.tag))
-		for _, p := range []place{home(), side()} {
-			b.must("PUT", "/api/permissions/"+p.vhost+"/"+who.name, fmt.Sprintf(`{"configure":%[1]q,"write":%[1]q,"read":%[1]q}`, may))
+		for _, p := range []scope{homeScope(), sideScope()} {
+			b.must("PUT", "/api/permissions/"+p.vhost+"/"+who.name, fmt.Sprintf(`{"configure":%[1]q,"write":%[1]q,"read":%[1]q}`, pattern))
 		}
 	}
 	return b
@@ -128,7 +128,7 @@ type response struct {
 
 func (r response) String() string { return fmt.Sprint(r.status, " ", r.body) }
 
-func (b *rolesBench) send(user, method, path, body string) response {
+func (b *rolesFixture) send(user, method, path, body string) response {
 	b.t.Helper()
 	r, err := http.NewRequestWithContext(b.t.Context(), method, b.http+path, strings.NewReader(body))
 	if err != nil {
@@ -148,7 +148,7 @@ func (b *rolesBench) send(user, method, path, body string) response {
 }
 
 // must sends a request as guest, an administrator with all permissions.
-func (b *rolesBench) must(method, path, body string) string {
+func (b *rolesFixture) must(method, path, body string) string {
 	b.t.Helper()
 	got := b.send("guest", method, path, body)
 	if got.status >= 300 {
@@ -157,8 +157,8 @@ func (b *rolesBench) must(method, path, body string) string {
 	return got.body
 }
 
-// furniture is a definitions file with the objects of a place.
-const furniture = `{
+// scopeDefinitions is a definitions file with the objects of a place.
+const scopeDefinitions = `{
 "vhosts": [{"name": "{vhost}"}],
 "permissions": [
 	{"user": "guest", "vhost": "{vhost}", "configure": ".*", "write": ".*", "read": ".*"},
@@ -185,14 +185,14 @@ const furniture = `{
 	{"vhost": "{vhost}", "source": "{first}.y", "destination": "{first}.q", "destination_type": "queue", "routing_key": "k", "arguments": {}},
 	{"vhost": "{vhost}", "source": "{first}.x", "destination": "{first}.y", "destination_type": "exchange", "routing_key": "k", "arguments": {}}]}`
 
-// furnish makes what a place lacks: its definitions, a message, a delayed message, a move, and a client with a consumer.
-func (b *rolesBench) furnish(p place) {
+// populate makes what a place lacks: its definitions, a message, a delayed message, a move, and a client with a consumer.
+func (b *rolesFixture) populate(p scope) {
 	b.t.Helper()
-	must := func(method, path, body string) string { return b.must(method, b.fill(path, p), b.fill(body, p)) }
+	must := func(method, path, body string) string { return b.must(method, b.expand(path, p), b.expand(body, p)) }
 	if b.broker.View().User(p.vhost+"-client") == nil {
 		must("PUT", "/api/users/{user}", `{"password":"{user}","tags":""}`)
 	}
-	must("POST", "/api/definitions", furniture)
+	must("POST", "/api/definitions", scopeDefinitions)
 	await(b.t, "the links to fail", func() bool { // so that they have their errors
 		return strings.Count(must("GET", "/api/warren/links/{vhost}?columns=state", ""), api.LinkTerminated) == 2
 	})
@@ -209,20 +209,20 @@ func (b *rolesBench) furnish(p place) {
 		b.clients[p.first] = b.connect(p.vhost+"-client", p.vhost, p.first+".idle")
 	}
 	if b.streams[p.first] == nil {
-		b.streams[p.first] = b.useStream(p)
+		b.streams[p.first] = b.openStreamClient(p)
 	}
 }
 
 // move runs a move from the queue of a place to its end.
-func (b *rolesBench) move(p place, body string) (id string) {
+func (b *rolesFixture) move(p scope, body string) (id string) {
 	var m api.Move
-	b.decode(b.must("POST", b.fill("/api/warren/queues/{vhost}/{first}.q/moves", p), body), &m)
+	b.decode(b.must("POST", b.expand("/api/warren/queues/{vhost}/{first}.q/moves", p), body), &m)
 	await(b.t, "the move to end", func() bool { now, _ := b.source.API.Moves.Move(b.t.Context(), m.ID); return now.Ended() })
 	return m.ID
 }
 
 // connect opens a connection with a consumer.
-func (b *rolesBench) connect(user, vhost, queue string) *amqp091.Connection {
+func (b *rolesFixture) connect(user, vhost, queue string) *amqp091.Connection {
 	b.t.Helper()
 	c, err := amqp091.Dial(fmt.Sprintf("amqp://%[1]s:%[1]s@%s/%s", user, b.amqp, vhost))
 	if err != nil {
@@ -239,7 +239,7 @@ func (b *rolesBench) connect(user, vhost, queue string) *amqp091.Connection {
 	return c
 }
 
-func (b *rolesBench) decode(text string, into any) {
+func (b *rolesFixture) decode(text string, into any) {
 	b.t.Helper()
 	if err := json.Unmarshal([]byte(text), into); err != nil {
 		b.t.Fatalf("%v in %s", err, text)
@@ -247,7 +247,7 @@ func (b *rolesBench) decode(text string, into any) {
 }
 
 // position is that of the first message, or delayed message, of a place; "" if it has none.
-func (b *rolesBench) position(p place, delayed bool) string {
+func (b *rolesFixture) position(p scope, delayed bool) string {
 	path := "/api/warren/queues/" + p.vhost + "/" + p.first + ".q/messages"
 	if delayed {
 		path = "/api/warren/delayed/" + p.vhost + "/" + p.first + ".x"
@@ -274,8 +274,8 @@ func connectionName(c *amqp091.Connection) string {
 	return url.PathEscape(c.LocalAddr().String() + " -> " + c.RemoteAddr().String())
 }
 
-// fill replaces the names in braces by those of a place.
-func (b *rolesBench) fill(text string, p place) string {
+// expand replaces the names in braces by those of a place.
+func (b *rolesFixture) expand(text string, p scope) string {
 	if !strings.Contains(text, "{") {
 		return text
 	}
@@ -300,27 +300,27 @@ func (b *rolesBench) fill(text string, p place) string {
 }
 
 // state is all that a refused request could have changed.
-func (b *rolesBench) state() string {
+func (b *rolesFixture) state() string {
 	all := []string{fmt.Sprint(len(b.broker.View().Audits()))}
 	for _, path := range []string{"definitions", "queues?columns=name,messages", "connections?columns=name", "warren/moves"} {
 		all = append(all, b.must("GET", "/api/"+path, ""))
 	}
-	for _, p := range []place{home(), side(), hidden(), far()} {
+	for _, p := range []scope{homeScope(), sideScope(), hiddenScope(), farScope()} {
 		all = append(all, b.position(p, false), b.position(p, true))
 	}
 	return strings.Join(all, "\n")
 }
 
-// steady removes from a response what changes with time, and the cluster's churn, which RabbitMQ shows to every role.
-func steady(r response, a attempt) response {
+// normalize removes from a response what changes with time, and the cluster's churn, which RabbitMQ shows to every role.
+func normalize(r response, a attempt) response {
 	var v any
 	if json.Unmarshal([]byte(r.body), &v) != nil {
 		return r
 	}
-	unsteady := []string{"connection_created", "connection_closed", "channel_created", "channel_closed", "Commit Index", "Last Applied", "Last Log Index", "Last Written",
+	volatile := []string{"connection_created", "connection_closed", "channel_created", "channel_closed", "Commit Index", "Last Applied", "Last Log Index", "Last Written",
 		"idle_since", "consumer_utilisation", "consumer_capacity", "oldest_message_age", "backlog_trend", "backlog_rate", "time_to_empty", "cursor", "rate_out"}
-	if !a.who.restricted() || strings.Contains(a.path, "/connections") {
-		unsteady = append(unsteady, "churn_rates", "recv_oct", "send_oct")
+	if !a.who.isRestricted() || strings.Contains(a.path, "/connections") {
+		volatile = append(volatile, "churn_rates", "recv_oct", "send_oct")
 	}
 	var prune func(any)
 	prune = func(v any) {
@@ -339,7 +339,7 @@ func steady(r response, a attempt) response {
 				}
 			}
 			for key, item := range v {
-				if prune(item); key == "rate" || slices.Contains(unsteady, key) {
+				if prune(item); key == "rate" || slices.Contains(volatile, key) {
 					delete(v, key)
 				}
 			}

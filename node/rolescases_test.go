@@ -2,19 +2,19 @@ package node
 
 import "strings"
 
-// reach reports whether a role reaches a place.
-type reach func(persona, place) bool
+// accessRule reports whether a role reaches a place.
+type accessRule func(persona, scope) bool
 
 // expectation says what a route or a command gives to a role that has the tag which docs/reference/permissions.md asks for.
 type expectation struct {
-	needs  reach  // without it the request is refused, or with empty, answered with nothing
-	shows  string // a text that the response has for each place that the role reaches by to, and for no other
-	to     reach  // nil: as needs
-	more   string // the query of a GET, the body of another method, or the arguments of a command
-	status int    // of success, if it is not 200 for GET and commands or 204 for others
-	empty  bool
-	// tells says that a refusal differs from the response about a missing object, as in RabbitMQ.
-	tells bool
+	needs   accessRule // without it the request is refused, or with empty, answered with nothing
+	shows   string     // a text that the response has for each place that the role reaches by to, and for no other
+	shownTo accessRule // nil: as needs
+	input   string     // the query of a GET, the body of another method, or the arguments of a command
+	status  int        // of success, if it is not 200 for GET and commands or 204 for others
+	empty   bool
+	// revealsExistence says that a refusal differs from the response about a missing object, as in RabbitMQ.
+	revealsExistence bool
 }
 
 // expectations are by the pattern of a route or the name of a command. Routes that docs/reference/permissions.md
@@ -31,170 +31,170 @@ func (all expectations) add(e expectation, names ...string) {
 
 func allExpectations() expectations {
 	all := expectations{}
-	all.ofTheCluster()
-	all.ofVHosts()
-	all.ofObjects()
-	all.ofMessages()
-	all.ofClients()
-	all.ofStreams()
-	all.ofLinks()
-	all.ofCommands()
+	all.addClusterRoutes()
+	all.addVHostRoutes()
+	all.addObjectRoutes()
+	all.addMessageRoutes()
+	all.addClientRoutes()
+	all.addStreamRoutes()
+	all.addLinkRoutes()
+	all.addCommands()
 	return all
 }
 
-func (all expectations) ofTheCluster() {
-	all.add(expectation{needs: persona.anywhere},
+func (all expectations) addClusterRoutes() {
+	all.add(expectation{needs: persona.always},
 		"GET auth/attempts/{node}", "GET auth/attempts/{node}/source", "DELETE auth/attempts/{node}", "DELETE auth/attempts/{node}/source",
 		"GET cluster-name", "GET deprecated-features", "GET deprecated-features/used", "GET extensions", "GET feature-flags", "GET global-parameters",
 		"GET global-parameters/{name}", "DELETE global-parameters/{name}", "GET healthchecks/node", "GET healthchecks/node/{node}", "DELETE login",
 		"GET nodes", "GET nodes/{node}", "GET nodes/{node}/memory", "GET nodes/{node}/memory/relative", "GET overview", "GET version",
 		"GET warren/findings", "GET warren/groups", "GET warren/administrators", "GET warren/openapi.json", "GET warren/refusals", "GET whoami")
-	all.add(expectation{needs: persona.anywhere, more: "disable_stats=true&enable_queue_totals=true"}, "GET overview", "GET vhosts")
-	all.add(expectation{needs: persona.anywhere, status: 200}, "POST login")
-	all.add(expectation{needs: persona.anywhere, more: `{"value":1}`}, "PUT global-parameters/{name}")
+	all.add(expectation{needs: persona.always, input: "disable_stats=true&enable_queue_totals=true"}, "GET overview", "GET vhosts")
+	all.add(expectation{needs: persona.always, status: 200}, "POST login")
+	all.add(expectation{needs: persona.always, input: `{"value":1}`}, "PUT global-parameters/{name}")
 	for _, check := range strings.Fields(`alarms below-node-connection-limit certificate-expiration/{within}/{unit} is-in-service local-alarms
 		metadata-store/initialized metadata-store/initialized/with-data node-is-mirror-sync-critical node-is-quorum-critical port-listener/{port}
 		protocol-listener/{protocol} reached-target-cluster-size reached-target-cluster-size/{size} ready-to-serve-clients virtual-hosts
 		quorum-queues-without-elected-leaders/all-vhosts quorum-queues-without-elected-leaders/all-vhosts/pattern/{pattern}
 		quorum-queues-without-elected-leaders/vhost/{vhost} quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/{pattern}`) {
-		all.add(expectation{needs: persona.anywhere}, "GET health/checks/"+check)
+		all.add(expectation{needs: persona.always}, "GET health/checks/"+check)
 	}
 }
 
-func (all expectations) ofVHosts() {
+func (all expectations) addVHostRoutes() {
 	const named, policy = `"vhost":"{vhost}"`, `{"vhost":"{vhost}","name":"p","pattern":"none","definition":{"max-length":5}}`
-	all.add(expectation{needs: persona.anywhere, shows: `"name":"{vhost}"`, to: persona.knows}, "GET vhosts")
-	all.add(expectation{needs: persona.knows, shows: `"name":"{vhost}"`}, "GET vhosts/{vhost}")
-	all.add(expectation{needs: persona.anywhere, shows: named, to: persona.knows}, "GET vhost-limits")
-	all.add(expectation{needs: persona.knows, shows: named}, "GET vhost-limits/{vhost}")
-	all.add(expectation{needs: persona.anywhere, shows: named, to: persona.sees}, "GET policies", "GET operator-policies")
-	all.add(expectation{needs: persona.sees, shows: named},
+	all.add(expectation{needs: persona.always, shows: `"name":"{vhost}"`, shownTo: persona.canListVHost}, "GET vhosts")
+	all.add(expectation{needs: persona.canListVHost, shows: `"name":"{vhost}"`}, "GET vhosts/{vhost}")
+	all.add(expectation{needs: persona.always, shows: named, shownTo: persona.canListVHost}, "GET vhost-limits")
+	all.add(expectation{needs: persona.canListVHost, shows: named}, "GET vhost-limits/{vhost}")
+	all.add(expectation{needs: persona.always, shows: named, shownTo: persona.canAccessVHost}, "GET policies", "GET operator-policies")
+	all.add(expectation{needs: persona.canAccessVHost, shows: named},
 		"GET policies/{vhost}", "GET policies/{vhost}/{name}", "GET operator-policies/{vhost}", "GET operator-policies/{vhost}/{name}")
-	all.add(expectation{needs: persona.anywhere, shows: named, to: persona.regulates}, "GET parameters", "GET parameters/{component}")
-	all.add(expectation{needs: persona.regulates, shows: named}, "GET parameters/{component}/{vhost}", "GET parameters/{component}/{vhost}/{name}")
-	all.add(expectation{needs: persona.regulates}, "DELETE parameters/{component}/{vhost}/{name}", "DELETE policies/{vhost}/{name}")
-	all.add(expectation{needs: persona.regulates, more: `{"value":{"max-queues":98}}`}, "PUT parameters/{component}/{vhost}/{name}")
-	all.add(expectation{needs: persona.regulates, more: policy}, "PUT policies/{vhost}/{name}")
-	all.add(expectation{needs: persona.regulates, more: policy, status: 200}, "POST warren/policies/preview")
+	all.add(expectation{needs: persona.always, shows: named, shownTo: persona.canSetPolicies}, "GET parameters", "GET parameters/{component}")
+	all.add(expectation{needs: persona.canSetPolicies, shows: named}, "GET parameters/{component}/{vhost}", "GET parameters/{component}/{vhost}/{name}")
+	all.add(expectation{needs: persona.canSetPolicies}, "DELETE parameters/{component}/{vhost}/{name}", "DELETE policies/{vhost}/{name}")
+	all.add(expectation{needs: persona.canSetPolicies, input: `{"value":{"max-queues":98}}`}, "PUT parameters/{component}/{vhost}/{name}")
+	all.add(expectation{needs: persona.canSetPolicies, input: policy}, "PUT policies/{vhost}/{name}")
+	all.add(expectation{needs: persona.canSetPolicies, input: policy, status: 200}, "POST warren/policies/preview")
 
-	all.add(expectation{needs: persona.anywhere, shows: named, to: persona.administers}, "GET permissions", "GET topic-permissions")
-	all.add(expectation{needs: persona.administers, shows: "{user}"}, "GET permissions/{vhost}/{user}", "GET topic-permissions/{vhost}/{user}",
+	all.add(expectation{needs: persona.always, shows: named, shownTo: persona.canAdminister}, "GET permissions", "GET topic-permissions")
+	all.add(expectation{needs: persona.canAdminister, shows: "{user}"}, "GET permissions/{vhost}/{user}", "GET topic-permissions/{vhost}/{user}",
 		"GET vhosts/{vhost}/permissions", "GET vhosts/{vhost}/topic-permissions")
-	all.add(expectation{needs: persona.administers, more: `{"exchange":"amq.topic","configure":"","write":"","read":".*","value":98}`},
+	all.add(expectation{needs: persona.canAdminister, input: `{"exchange":"amq.topic","configure":"","write":"","read":".*","value":98}`},
 		"PUT permissions/{vhost}/{user}", "PUT topic-permissions/{vhost}/{user}", "PUT vhost-limits/{vhost}/{limit}", "DELETE vhost-limits/{vhost}/{limit}",
 		"DELETE permissions/{vhost}/{user}", "DELETE topic-permissions/{vhost}/{user}", "DELETE topic-permissions/{vhost}/{user}/{exchange}")
 
-	all.add(expectation{needs: persona.anywhere, shows: "{first}.q", to: persona.follows}, "GET warren/changes")
-	all.add(expectation{needs: persona.anywhere, shows: "vhost-limits:{vhost}", to: persona.watches, more: "vhost={vhost}"}, "GET warren/changes")
-	all.add(expectation{needs: persona.follows, shows: `"has_access":true`, more: "vhost={vhost}&user={user}&name={first}.q"}, "GET warren/access")
+	all.add(expectation{needs: persona.always, shows: "{first}.q", shownTo: persona.canAudit}, "GET warren/changes")
+	all.add(expectation{needs: persona.always, shows: "vhost-limits:{vhost}", shownTo: persona.canSeeClients, input: "vhost={vhost}"}, "GET warren/changes")
+	all.add(expectation{needs: persona.canAudit, shows: `"has_access":true`, input: "vhost={vhost}&user={user}&name={first}.q"}, "GET warren/access")
 	all.add(expectation{
-		needs: func(r persona, p place) bool { return r.sees(p) && !r.outside }, more: "vhost={vhost}&name={first}.q",
+		needs: func(r persona, p scope) bool { return r.canAccessVHost(p) && !r.external }, input: "vhost={vhost}&name={first}.q",
 	}, "GET warren/access")
-	all.add(expectation{needs: persona.traces, shows: "{first}.q", more: "vhost={vhost}&exchange={first}.y"}, "GET warren/route")
+	all.add(expectation{needs: persona.canTrace, shows: "{first}.q", input: "vhost={vhost}&exchange={first}.y"}, "GET warren/route")
 }
 
-func (all expectations) ofObjects() {
+func (all expectations) addObjectRoutes() {
 	const toQueue, toExchange = "bindings/{vhost}/e/{source}/q/{queue}", "bindings/{vhost}/e/{source}/e/{destination}"
-	all.add(expectation{needs: persona.anywhere, shows: "{first}.q", to: persona.shown}, "GET queues", "GET queues/detailed", "GET bindings")
-	all.add(expectation{needs: persona.sees, shows: "{first}.q", to: persona.shown}, "GET queues/{vhost}", "GET bindings/{vhost}", "GET warren/map/{vhost}")
-	all.add(expectation{needs: persona.sees, shows: "{first}.q", to: persona.shown, more: "page=1&sort=messages"}, "GET queues/{vhost}")
-	all.add(expectation{needs: persona.anywhere, shows: "{first}.x", to: persona.shown}, "GET exchanges")
-	all.add(expectation{needs: persona.sees, shows: "{first}.x", to: persona.shown}, "GET exchanges/{vhost}")
-	all.add(expectation{needs: persona.shown, shows: "{first}."},
+	all.add(expectation{needs: persona.always, shows: "{first}.q", shownTo: persona.canSeeObjects}, "GET queues", "GET queues/detailed", "GET bindings")
+	all.add(expectation{needs: persona.canAccessVHost, shows: "{first}.q", shownTo: persona.canSeeObjects}, "GET queues/{vhost}", "GET bindings/{vhost}", "GET warren/map/{vhost}")
+	all.add(expectation{needs: persona.canAccessVHost, shows: "{first}.q", shownTo: persona.canSeeObjects, input: "page=1&sort=messages"}, "GET queues/{vhost}")
+	all.add(expectation{needs: persona.always, shows: "{first}.x", shownTo: persona.canSeeObjects}, "GET exchanges")
+	all.add(expectation{needs: persona.canAccessVHost, shows: "{first}.x", shownTo: persona.canSeeObjects}, "GET exchanges/{vhost}")
+	all.add(expectation{needs: persona.canSeeObjects, shows: "{first}."},
 		"GET queues/{vhost}/{queue}", "GET exchanges/{vhost}/{exchange}", "GET "+toQueue+"/{key}", "GET "+toExchange+"/{key}")
-	all.add(expectation{needs: persona.shown, shows: "{first}.", empty: true},
+	all.add(expectation{needs: persona.canSeeObjects, shows: "{first}.", empty: true},
 		"GET queues/{vhost}/{queue}/bindings", "GET exchanges/{vhost}/{exchange}/bindings/source", "GET "+toQueue, "GET "+toExchange)
-	all.add(expectation{needs: persona.shown, empty: true}, "GET exchanges/{vhost}/{exchange}/bindings/destination")
-	all.add(expectation{needs: persona.shown}, "GET queues/quorum/{vhost}/{queue}/status")
-	all.add(expectation{needs: persona.shown, more: `{"action":"sync"}`}, "POST queues/{vhost}/{queue}/actions")
-	all.add(expectation{needs: persona.uses}, "DELETE queues/{vhost}/{queue}", "DELETE exchanges/{vhost}/{exchange}", "DELETE "+toQueue+"/{key}", "DELETE "+toExchange+"/{key}")
-	all.add(expectation{needs: persona.uses, more: `{"durable":true,"arguments":{"x-queue-type":"quorum"}}`}, "PUT queues/{vhost}/{queue}")
-	all.add(expectation{needs: persona.uses, more: `{"durable":true,"type":"x-delayed-message","arguments":{"x-delayed-type":"direct"}}`}, "PUT exchanges/{vhost}/{exchange}")
-	all.add(expectation{needs: persona.uses, more: `{"partitions":1}`}, "PUT stream/super-streams/{vhost}/{name}")
-	all.add(expectation{needs: persona.uses, more: `{"routing_key":"k"}`, status: 201}, "POST "+toQueue, "POST "+toExchange)
+	all.add(expectation{needs: persona.canSeeObjects, empty: true}, "GET exchanges/{vhost}/{exchange}/bindings/destination")
+	all.add(expectation{needs: persona.canSeeObjects}, "GET queues/quorum/{vhost}/{queue}/status")
+	all.add(expectation{needs: persona.canSeeObjects, input: `{"action":"sync"}`}, "POST queues/{vhost}/{queue}/actions")
+	all.add(expectation{needs: persona.canUseObjects}, "DELETE queues/{vhost}/{queue}", "DELETE exchanges/{vhost}/{exchange}", "DELETE "+toQueue+"/{key}", "DELETE "+toExchange+"/{key}")
+	all.add(expectation{needs: persona.canUseObjects, input: `{"durable":true,"arguments":{"x-queue-type":"quorum"}}`}, "PUT queues/{vhost}/{queue}")
+	all.add(expectation{needs: persona.canUseObjects, input: `{"durable":true,"type":"x-delayed-message","arguments":{"x-delayed-type":"direct"}}`}, "PUT exchanges/{vhost}/{exchange}")
+	all.add(expectation{needs: persona.canUseObjects, input: `{"partitions":1}`}, "PUT stream/super-streams/{vhost}/{name}")
+	all.add(expectation{needs: persona.canUseObjects, input: `{"routing_key":"k"}`, status: 201}, "POST "+toQueue, "POST "+toExchange)
 }
 
-func (all expectations) ofMessages() {
+func (all expectations) addMessageRoutes() {
 	const queue, delayed = "warren/queues/{vhost}/{queue}/", "warren/delayed/{vhost}/{exchange}"
-	all.add(expectation{needs: persona.knows}, "GET aliveness-test/{vhost}")
-	all.add(expectation{needs: persona.uses, more: `{"routing_key":"none","properties":{},"payload":"","payload_encoding":"string"}`, status: 200},
+	all.add(expectation{needs: persona.canListVHost}, "GET aliveness-test/{vhost}")
+	all.add(expectation{needs: persona.canUseObjects, input: `{"routing_key":"none","properties":{},"payload":"","payload_encoding":"string"}`, status: 200},
 		"POST exchanges/{vhost}/{exchange}/publish")
-	all.add(expectation{needs: persona.uses, shows: "{first}.text", more: `{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}`, status: 200},
+	all.add(expectation{needs: persona.canUseObjects, shows: "{first}.text", input: `{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}`, status: 200},
 		"POST queues/{vhost}/{queue}/get")
-	all.add(expectation{needs: persona.uses, shows: "{first}.text"}, "GET "+queue+"messages", "GET "+queue+"messages/{position}")
-	all.add(expectation{needs: persona.uses, more: "close=true"}, "GET "+queue+"tail", "GET warren/exchanges/{vhost}/{exchange}/tail")
-	all.add(expectation{needs: persona.uses, shows: "{first}.key"}, "GET "+delayed)
-	all.add(expectation{needs: persona.uses}, "DELETE queues/{vhost}/{queue}/contents", "DELETE "+delayed+"/{position}", "POST "+delayed+"/{position}/send")
+	all.add(expectation{needs: persona.canUseObjects, shows: "{first}.text"}, "GET "+queue+"messages", "GET "+queue+"messages/{position}")
+	all.add(expectation{needs: persona.canUseObjects, input: "close=true"}, "GET "+queue+"tail", "GET warren/exchanges/{vhost}/{exchange}/tail")
+	all.add(expectation{needs: persona.canUseObjects, shows: "{first}.key"}, "GET "+delayed)
+	all.add(expectation{needs: persona.canUseObjects}, "DELETE queues/{vhost}/{queue}/contents", "DELETE "+delayed+"/{position}", "POST "+delayed+"/{position}/send")
 	for _, to := range []string{`{"queue":"{first}.idle"}`, `{"exchange":"{first}.y"}`} {
-		all.add(expectation{needs: persona.uses, more: `{"search":"no such text","to":` + to + `}`, status: 200}, "POST "+queue+"moves")
+		all.add(expectation{needs: persona.canUseObjects, input: `{"search":"no such text","to":` + to + `}`, status: 200}, "POST "+queue+"moves")
 	}
-	all.add(expectation{needs: persona.uses, more: `{"exchange":"","routing_key":"{queue}"}`, status: 200}, "POST "+queue+"messages/{position}/resend")
-	all.add(expectation{needs: persona.anywhere}, "GET warren/dead-letters")
-	all.add(expectation{needs: persona.sees}, "GET warren/dead-letters/{vhost}")
-	all.add(expectation{needs: persona.anywhere, shows: "{first}.q", to: persona.shown}, "GET warren/moves")
-	all.add(expectation{needs: persona.shown, shows: "{first}.q"}, "GET warren/moves/{id}")
-	all.add(expectation{needs: persona.uses}, "DELETE warren/moves/{id}")
+	all.add(expectation{needs: persona.canUseObjects, input: `{"exchange":"","routing_key":"{queue}"}`, status: 200}, "POST "+queue+"messages/{position}/resend")
+	all.add(expectation{needs: persona.always}, "GET warren/dead-letters")
+	all.add(expectation{needs: persona.canAccessVHost}, "GET warren/dead-letters/{vhost}")
+	all.add(expectation{needs: persona.always, shows: "{first}.q", shownTo: persona.canSeeObjects}, "GET warren/moves")
+	all.add(expectation{needs: persona.canSeeObjects, shows: "{first}.q"}, "GET warren/moves/{id}")
+	all.add(expectation{needs: persona.canUseObjects}, "DELETE warren/moves/{id}")
 }
 
-func (all expectations) ofClients() {
-	all.add(expectation{needs: persona.anywhere, shows: "{user}", to: persona.watches},
+func (all expectations) addClientRoutes() {
+	all.add(expectation{needs: persona.always, shows: "{user}", shownTo: persona.canSeeClients},
 		"GET connections", "GET channels", "GET consumers", "GET connections/username/{user}", "GET connections/{name}/channels")
-	all.add(expectation{needs: persona.sees, shows: "{user}", to: persona.watches}, "GET vhosts/{vhost}/connections", "GET vhosts/{vhost}/channels")
-	all.add(expectation{needs: persona.knows, shows: "{user}", to: persona.watches}, "GET consumers/{vhost}")
-	all.add(expectation{needs: persona.watches, shows: "{user}", tells: true}, "GET connections/{name}", "GET channels/{name}")
-	all.add(expectation{needs: persona.watches, status: 400, tells: true}, "GET connections/{name}/sessions")
-	all.add(expectation{needs: persona.administers, tells: true}, "DELETE connections/{name}")
-	all.add(expectation{needs: persona.administers, empty: true}, "DELETE connections/username/{user}")
+	all.add(expectation{needs: persona.canAccessVHost, shows: "{user}", shownTo: persona.canSeeClients}, "GET vhosts/{vhost}/connections", "GET vhosts/{vhost}/channels")
+	all.add(expectation{needs: persona.canListVHost, shows: "{user}", shownTo: persona.canSeeClients}, "GET consumers/{vhost}")
+	all.add(expectation{needs: persona.canSeeClients, shows: "{user}", revealsExistence: true}, "GET connections/{name}", "GET channels/{name}")
+	all.add(expectation{needs: persona.canSeeClients, status: 400, revealsExistence: true}, "GET connections/{name}/sessions")
+	all.add(expectation{needs: persona.canAdminister, revealsExistence: true}, "DELETE connections/{name}")
+	all.add(expectation{needs: persona.canAdminister, empty: true}, "DELETE connections/username/{user}")
 }
 
-func (all expectations) ofStreams() {
+func (all expectations) addStreamRoutes() {
 	const connection, stream = "stream/connections/{vhost}/{connection}", "warren/streams/{vhost}/{stream}/"
-	all.add(expectation{needs: persona.anywhere, shows: "{user}", to: persona.watches}, "GET stream/connections", "GET stream/publishers", "GET stream/consumers")
-	all.add(expectation{needs: persona.knows, shows: "{user}", to: persona.watches},
+	all.add(expectation{needs: persona.always, shows: "{user}", shownTo: persona.canSeeClients}, "GET stream/connections", "GET stream/publishers", "GET stream/consumers")
+	all.add(expectation{needs: persona.canListVHost, shows: "{user}", shownTo: persona.canSeeClients},
 		"GET stream/connections/{vhost}", "GET stream/publishers/{vhost}", "GET stream/consumers/{vhost}")
-	all.add(expectation{needs: func(r persona, p place) bool { return r.monitors() || r.shown(p) }, shows: "{user}", to: persona.watches},
+	all.add(expectation{needs: func(r persona, p scope) bool { return r.isMonitor() || r.canSeeObjects(p) }, shows: "{user}", shownTo: persona.canSeeClients},
 		"GET stream/publishers/{vhost}/{stream}", "GET stream/consumers/{vhost}/{stream}")
-	all.add(expectation{needs: persona.watches, shows: "{user}", tells: true}, "GET "+connection, "GET "+connection+"/publishers", "GET "+connection+"/consumers")
-	all.add(expectation{needs: persona.administers, tells: true}, "DELETE "+connection)
-	all.add(expectation{needs: persona.uses, shows: "{first}.name"}, "GET stream/{vhost}/{stream}/tracking")
-	all.add(expectation{needs: persona.uses, shows: "{first}.text"}, "GET "+stream+"messages")
-	all.add(expectation{needs: persona.shown, shows: "{user}", to: persona.watches}, "GET "+stream+"readers")
+	all.add(expectation{needs: persona.canSeeClients, shows: "{user}", revealsExistence: true}, "GET "+connection, "GET "+connection+"/publishers", "GET "+connection+"/consumers")
+	all.add(expectation{needs: persona.canAdminister, revealsExistence: true}, "DELETE "+connection)
+	all.add(expectation{needs: persona.canUseObjects, shows: "{first}.name"}, "GET stream/{vhost}/{stream}/tracking")
+	all.add(expectation{needs: persona.canUseObjects, shows: "{first}.text"}, "GET "+stream+"messages")
+	all.add(expectation{needs: persona.canSeeObjects, shows: "{user}", shownTo: persona.canSeeClients}, "GET "+stream+"readers")
 }
 
-func (all expectations) ofLinks() {
+func (all expectations) addLinkRoutes() {
 	const named = `"vhost":"{vhost}"`
-	oversees := func(r persona, p place) bool { return r.follows(p) || r.regulates(p) }
-	all.add(expectation{needs: persona.anywhere, shows: named, to: persona.follows}, "GET shovels", "GET federation-links")
-	all.add(expectation{needs: persona.follows, shows: named}, "GET shovels/{vhost}", "GET shovels/vhost/{vhost}/{name}", "GET federation-links/{vhost}")
-	all.add(expectation{needs: persona.anywhere}, "GET federation-links/state/down")
-	all.add(expectation{needs: persona.follows}, "GET federation-links/{vhost}/state/down")
-	all.add(expectation{needs: persona.anywhere, shows: named, to: oversees}, "GET warren/links")
-	all.add(expectation{needs: persona.sees, shows: named, to: oversees}, "GET warren/links/{vhost}")
-	all.add(expectation{needs: persona.regulates}, "DELETE shovels/vhost/{vhost}/{name}", "DELETE shovels/vhost/{vhost}/{name}/restart",
+	canSeeLinks := func(r persona, p scope) bool { return r.canAudit(p) || r.canSetPolicies(p) }
+	all.add(expectation{needs: persona.always, shows: named, shownTo: persona.canAudit}, "GET shovels", "GET federation-links")
+	all.add(expectation{needs: persona.canAudit, shows: named}, "GET shovels/{vhost}", "GET shovels/vhost/{vhost}/{name}", "GET federation-links/{vhost}")
+	all.add(expectation{needs: persona.always}, "GET federation-links/state/down")
+	all.add(expectation{needs: persona.canAudit}, "GET federation-links/{vhost}/state/down")
+	all.add(expectation{needs: persona.always, shows: named, shownTo: canSeeLinks}, "GET warren/links")
+	all.add(expectation{needs: persona.canAccessVHost, shows: named, shownTo: canSeeLinks}, "GET warren/links/{vhost}")
+	all.add(expectation{needs: persona.canSetPolicies}, "DELETE shovels/vhost/{vhost}/{name}", "DELETE shovels/vhost/{vhost}/{name}/restart",
 		"DELETE federation-links/vhost/{vhost}/{link}/{node}/restart", "POST warren/links/{vhost}/{link}/restart")
 }
 
-func (all expectations) ofCommands() {
-	all.add(expectation{needs: persona.sees}, "doctor")
-	all.add(expectation{needs: persona.sees, shows: "{first}.q", to: persona.shown}, "list_queues", "list_removals", "list_bindings")
-	all.add(expectation{needs: persona.sees, shows: "{first}.q", to: persona.shown, more: "name message_bytes"}, "list_queues")
-	all.add(expectation{needs: persona.shown, shows: "{first}.q", more: "{first}.q"}, "list_removals")
-	all.add(expectation{needs: persona.sees, shows: "{first}.x", to: persona.shown}, "list_exchanges")
-	all.add(expectation{needs: persona.sees, shows: "{vhost}-policy"}, "list_policies", "list_operator_policies")
-	all.add(expectation{needs: persona.sees, shows: "max-queues"}, "list_vhost_limits")
-	all.add(expectation{needs: func(r persona, _ place) bool { return r.admin() }, more: "--global"}, "list_vhost_limits")
-	all.add(expectation{needs: persona.administers, shows: "{user}"}, "list_permissions", "list_topic_permissions")
-	all.add(expectation{needs: persona.administers, more: "{user} a b .*"}, "set_permissions")
-	all.add(expectation{needs: persona.administers, more: "{user} amq.topic b c"}, "set_topic_permissions")
-	all.add(expectation{needs: persona.administers, more: "{user}"}, "clear_permissions", "clear_topic_permissions")
-	all.add(expectation{needs: persona.administers, more: `{name} none {"max-length":6}`}, "set_policy")
-	all.add(expectation{needs: persona.administers, more: "{name}"}, "clear_policy")
-	all.add(expectation{needs: persona.administers, more: `{"max-queues":98}`}, "set_vhost_limits")
-	all.add(expectation{needs: persona.administers}, "clear_vhost_limits")
+func (all expectations) addCommands() {
+	all.add(expectation{needs: persona.canAccessVHost}, "doctor")
+	all.add(expectation{needs: persona.canAccessVHost, shows: "{first}.q", shownTo: persona.canSeeObjects}, "list_queues", "list_removals", "list_bindings")
+	all.add(expectation{needs: persona.canAccessVHost, shows: "{first}.q", shownTo: persona.canSeeObjects, input: "name message_bytes"}, "list_queues")
+	all.add(expectation{needs: persona.canSeeObjects, shows: "{first}.q", input: "{first}.q"}, "list_removals")
+	all.add(expectation{needs: persona.canAccessVHost, shows: "{first}.x", shownTo: persona.canSeeObjects}, "list_exchanges")
+	all.add(expectation{needs: persona.canAccessVHost, shows: "{vhost}-policy"}, "list_policies", "list_operator_policies")
+	all.add(expectation{needs: persona.canAccessVHost, shows: "max-queues"}, "list_vhost_limits")
+	all.add(expectation{needs: func(r persona, _ scope) bool { return r.isAdmin() }, input: "--global"}, "list_vhost_limits")
+	all.add(expectation{needs: persona.canAdminister, shows: "{user}"}, "list_permissions", "list_topic_permissions")
+	all.add(expectation{needs: persona.canAdminister, input: "{user} a b .*"}, "set_permissions")
+	all.add(expectation{needs: persona.canAdminister, input: "{user} amq.topic b c"}, "set_topic_permissions")
+	all.add(expectation{needs: persona.canAdminister, input: "{user}"}, "clear_permissions", "clear_topic_permissions")
+	all.add(expectation{needs: persona.canAdminister, input: `{name} none {"max-length":6}`}, "set_policy")
+	all.add(expectation{needs: persona.canAdminister, input: "{name}"}, "clear_policy")
+	all.add(expectation{needs: persona.canAdminister, input: `{"max-queues":98}`}, "set_vhost_limits")
+	all.add(expectation{needs: persona.canAdminister}, "clear_vhost_limits")
 }
 
-// administratorsCommands are refused to every other role.
-const administratorsCommands = `
+// adminOnlyCommands are refused to every other role.
+const adminOnlyCommands = `
 add_user add_vhost allow_join authenticate_user await_online_nodes await_online_quorum_plus_one await_startup backup cancel_delayed_message
 cancel_move change_password check_if_node_is_quorum_critical clear_global_parameter clear_old_password clear_operator_policy clear_parameter
 clear_password clear_user_limits close_all_connections close_all_user_connections close_connection cluster_status delete_queue delete_user

@@ -9,9 +9,9 @@ import (
 	"warren/mq/chunk"
 )
 
-// useStream opens a connection of the stream protocol with a publisher and a subscription. The place's
+// openStreamClient opens a connection of the stream protocol with a publisher and a subscription. The place's
 // stream then has a message and a stored offset.
-func (b *rolesBench) useStream(p place) net.Conn {
+func (b *rolesFixture) openStreamClient(p scope) net.Conn {
 	b.t.Helper()
 	must := func(_ any, err error) {
 		b.t.Helper()
@@ -45,12 +45,12 @@ func streamConnectionName(c net.Conn) string {
 }
 
 // forgetClosedStreamClient waits for the end of a connection of the stream protocol, if an attempt has closed it.
-func (b *rolesBench) forgetClosedStreamClient(a attempt) {
+func (b *rolesFixture) forgetClosedStreamClient(a attempt) {
 	if a.path == "/api/connections/{name}" {
 		return
 	}
 	await(b.t, "the connection of the stream protocol to close", func() bool {
-		return b.send("guest", "GET", b.fill("/api/stream/connections/{vhost}/{connection}", a.place), "").status == 404
+		return b.send("guest", "GET", b.expand("/api/stream/connections/{vhost}/{connection}", a.scope), "").status == 404
 	})
 	delete(b.streams, a.first)
 }

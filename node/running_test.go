@@ -15,35 +15,35 @@ import (
 	"warren/node/listener"
 )
 
-// patience is how long a test waits for anything.
-const patience = time.Minute
+// waitTimeout is how long a test waits for anything.
+const waitTimeout = time.Minute
 
 // await waits for a condition.
 func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(patience); !ok(); <-tick.C {
+	for end := time.Now().Add(waitTimeout); !ok(); <-tick.C {
 		if time.Now().After(end) {
 			t.Fatalf("waited in vain for %s", what)
 		}
 	}
 }
 
-// logged is a log that a failed test shows.
-type logged struct {
+// logBuffer is a log that a failed test shows.
+type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (l *logged) Write(b []byte) (int, error) {
+func (l *logBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(b)
 }
 
 // take is what was written since the last take.
-func (l *logged) take() string {
+func (l *logBuffer) take() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	defer l.text.Reset()
@@ -51,7 +51,7 @@ func (l *logged) take() string {
 }
 
 func newLog(t *testing.T) *slog.Logger {
-	l := &logged{}
+	l := &logBuffer{}
 	t.Cleanup(func() {
 		if t.Failed() {
 			l.mu.Lock() // memberlist may still write
@@ -62,8 +62,8 @@ func newLog(t *testing.T) *slog.Logger {
 	return slog.New(slog.NewTextHandler(l, nil))
 }
 
-// alone is the configuration of a node with any free ports and no data.
-func alone(t *testing.T, name string) Config {
+// singleNodeConfig is the configuration of a node with any free ports and no data.
+func singleNodeConfig(t *testing.T, name string) Config {
 	c := Default()
 	c.DataDir, c.Name = t.TempDir(), name
 	c.AMQPListen, c.HTTPListen, c.ClusterListen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
@@ -71,8 +71,8 @@ func alone(t *testing.T, name string) Config {
 	return c
 }
 
-// running is a node that runs.
-type running struct {
+// testNode is a node that runs.
+type testNode struct {
 	*Node
 	t      *testing.T
 	amqp   string
@@ -83,13 +83,13 @@ type running struct {
 }
 
 // start runs a node until stop, or the end of the test.
-func start(t *testing.T, cfg Config) *running {
+func start(t *testing.T, cfg Config) *testNode {
 	t.Helper()
 	return startWith(t, cfg, func(*Node) {})
 }
 
 // startWith is start of a node that something was done to.
-func startWith(t *testing.T, cfg Config, change func(*Node)) *running {
+func startWith(t *testing.T, cfg Config, change func(*Node)) *testNode {
 	t.Helper()
 	log := newLog(t)
 	l, err := listener.Open(cfg.Places(), log)
@@ -102,7 +102,7 @@ func startWith(t *testing.T, cfg Config, change func(*Node)) *running {
 		t.Fatal(err)
 	}
 	change(n)
-	r := &running{Node: n, t: t, amqp: l.For(listener.AMQP)[0].Addr().String(), http: "http://" + l.For(listener.HTTP)[0].Addr().String(), ended: make(chan error, 1)}
+	r := &testNode{Node: n, t: t, amqp: l.For(listener.AMQP)[0].Addr().String(), http: "http://" + l.For(listener.HTTP)[0].Addr().String(), ended: make(chan error, 1)}
 	for _, port := range l.For(listener.Stream) {
 		r.stream = port.Addr().String()
 	}
@@ -117,7 +117,7 @@ func startWith(t *testing.T, cfg Config, change func(*Node)) *running {
 }
 
 // stop ends the node and waits for that; a second time it does nothing.
-func (r *running) stop() {
+func (r *testNode) stop() {
 	r.t.Helper()
 	r.cancel()
 	select {
@@ -128,13 +128,13 @@ func (r *running) stop() {
 		if err != nil {
 			r.t.Errorf("%s ended with %v", r.cfg.Name, err)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		buf := make([]byte, 1<<20)
 		r.t.Fatalf("%s does not stop:\n%s", r.cfg.Name, buf[:runtime.Stack(buf, true)])
 	}
 }
 
-func (r *running) awaitReady() *running {
+func (r *testNode) awaitReady() *testNode {
 	r.t.Helper()
 	var last error
 	defer func() {
@@ -146,7 +146,7 @@ func (r *running) awaitReady() *running {
 	return r
 }
 
-func (r *running) status() api.Status {
+func (r *testNode) status() api.Status {
 	r.t.Helper()
 	s, err := r.reporter.Status(r.t.Context(), 1000)
 	if err != nil {
@@ -156,7 +156,7 @@ func (r *running) status() api.Status {
 }
 
 // address is where other nodes find this one.
-func (r *running) address() string {
+func (r *testNode) address() string {
 	r.t.Helper()
 	for _, m := range r.status().Members {
 		if m.ID == r.cluster.ID() {
@@ -167,7 +167,7 @@ func (r *running) address() string {
 	return ""
 }
 
-func (r *running) dial(name string) *amqp091.Connection {
+func (r *testNode) dial(name string) *amqp091.Connection {
 	r.t.Helper()
 	p := amqp091.NewConnectionProperties()
 	p.SetClientConnectionName(name)
@@ -179,7 +179,7 @@ func (r *running) dial(name string) *amqp091.Connection {
 	return c
 }
 
-func (r *running) channel() *amqp091.Channel {
+func (r *testNode) channel() *amqp091.Channel {
 	r.t.Helper()
 	ch, err := r.dial(r.t.Name()).Channel()
 	if err != nil {
@@ -205,7 +205,7 @@ func publish(t *testing.T, ch *amqp091.Channel, queue, body string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if ok, err := d.WaitContext(ctx); err != nil || !ok {
 		t.Fatalf("%q is not confirmed: %v", body, err)
@@ -221,10 +221,10 @@ func get(t *testing.T, ch *amqp091.Channel, queue string) string {
 	return string(d.Body)
 }
 
-// goroutinesBackTo waits until no more goroutines run than before.
-func goroutinesBackTo(t *testing.T, before int) {
+// awaitGoroutineCount waits until no more goroutines run than before.
+func awaitGoroutineCount(t *testing.T, before int) {
 	t.Helper()
-	end := time.Now().Add(patience)
+	end := time.Now().Add(waitTimeout)
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for ; runtime.NumGoroutine() > before; <-tick.C {

@@ -17,15 +17,15 @@ import (
 	"warren/node/peers"
 )
 
-// allNodes stands for the IDs of all nodes in threeOneBehind.
+// allNodes stands for the IDs of all nodes in startThreeWithLaggingNode.
 const allNodes = "*"
 
-// threeOneBehind is a cluster of three nodes that vote on everything. The first leads the queues, and the one whose id
+// startThreeWithLaggingNode is a cluster of three nodes that vote on everything. The first leads the queues, and the one whose id
 // is in behind says that it has applied no entry yet. The metadata log is still too short for that to matter.
-func threeOneBehind(t *testing.T) (nodes []*running, behind *atomic.Value) {
+func startThreeWithLaggingNode(t *testing.T) (nodes []*testNode, behind *atomic.Value) {
 	t.Helper()
 	behind = new(atomic.Value)
-	begin := func(cfg Config) *running {
+	startNode := func(cfg Config) *testNode {
 		cfg.Groups, cfg.MoveReplicasAfter = 1, time.Hour
 		return startWith(t, cfg, func(n *Node) {
 			n.cluster.OnCall(peers.Applied, func(ctx context.Context, from string, req []byte) ([]byte, error) {
@@ -36,12 +36,12 @@ func threeOneBehind(t *testing.T) (nodes []*running, behind *atomic.Value) {
 			})
 		}).awaitReady()
 	}
-	one := begin(alone(t, "one"))
-	nodes = []*running{one, begin(joining(t, "two", one)), begin(joining(t, "three", one))}
+	one := startNode(singleNodeConfig(t, "one"))
+	nodes = []*testNode{one, startNode(joinConfig(t, "two", one)), startNode(joinConfig(t, "three", one))}
 	await(t, "three to vote", func() bool {
 		return len(voters(t, nodes, groups.Metadata)) == 3 && len(voters(t, nodes, 1)) == 3
 	})
-	slices.SortStableFunc(nodes, func(a, b *running) int { return leads(b) - leads(a) })
+	slices.SortStableFunc(nodes, func(a, b *testNode) int { return countLedGroups(b) - countLedGroups(a) })
 	ch := nodes[0].channel()
 	declare(t, ch, "q")
 	for range 2 * groups.CatchUpEntries {
@@ -50,84 +50,84 @@ func threeOneBehind(t *testing.T) (nodes []*running, behind *atomic.Value) {
 	return nodes, behind
 }
 
-func TestANodeLeavesOnlyWhenTheOthersHaveCaughtUp(t *testing.T) {
+func TestShrinkWaitsForOthersToCatchUp(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes, behind := threeOneBehind(t)
-	leader, goes := nodes[0], nodes[2]
+	nodes, behind := startThreeWithLaggingNode(t)
+	leader, leaving := nodes[0], nodes[2]
 	behind.Store(nodes[1].cluster.ID())
-	soon, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	if err := leader.members.Shrink(soon, goes.cfg.Name); err == nil || !strings.Contains(err.Error(), "1 of the 2 other nodes have caught up") {
+	if err := leader.members.Shrink(ctx, leaving.cfg.Name); err == nil || !strings.Contains(err.Error(), "1 of the 2 other nodes have caught up") {
 		t.Errorf("while one of them catches up: %v", err)
 	}
-	if rec := leader.broker.View().Group(1); slices.Contains(rec.Replicas, mq.NodeID(goes.cluster.ID())) {
+	if rec := leader.broker.View().Group(1); slices.Contains(rec.Replicas, mq.NodeID(leaving.cluster.ID())) {
 		t.Error("nobody has tried to take its vote")
 	}
-	if !slices.Contains(voters(t, nodes, 1), goes.cluster.ID()) {
+	if !slices.Contains(voters(t, nodes, 1), leaving.cluster.ID()) {
 		t.Fatal("the node has no vote any more, and one of the others is behind")
 	}
 	behind.Store("")
-	if err := leader.members.Shrink(t.Context(), goes.cfg.Name); err != nil {
+	if err := leader.members.Shrink(t.Context(), leaving.cfg.Name); err != nil {
 		t.Error(err)
 	}
-	if slices.Contains(voters(t, nodes[:2], groups.Metadata), goes.cluster.ID()) {
+	if slices.Contains(voters(t, nodes[:2], groups.Metadata), leaving.cluster.ID()) {
 		t.Error("the command has ended, but the node still votes on the metadata")
 	}
-	<-goes.ended // it was removed
-	close(goes.ended)
+	<-leaving.ended // it was removed
+	close(leaving.ended)
 }
 
 // The metadata record a removal before their group takes the node's vote. Until then, the others may need it.
-func TestAForgottenNodeMustKeepRunningWhileItVotes(t *testing.T) {
+func TestForgottenNodeNotExpelledWhileVoter(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes, behind := threeOneBehind(t)
+	nodes, behind := startThreeWithLaggingNode(t)
 	ch := nodes[0].channel()
 	for i := range 2 * groups.CatchUpEntries {
 		declare(t, ch, fmt.Sprint("q", i))
 	}
-	stays, goes := nodes[0], nodes[2]
+	remaining, leaving := nodes[0], nodes[2]
 	behind.Store(allNodes) // so that no leader takes the vote
-	if err := stays.broker.Operator().ForgetNode(t.Context(), mq.NodeID(goes.cluster.ID())); err != nil {
+	if err := remaining.broker.Operator().ForgetNode(t.Context(), mq.NodeID(leaving.cluster.ID())); err != nil {
 		t.Fatal(err)
 	}
-	if gone, err := peers.Call[struct{}, bool](peers.Expelled).Ask(t.Context(), goes.cluster, stays.cluster.ID(), struct{}{}); gone || err != nil {
+	if gone, err := peers.Call[struct{}, bool](peers.Expelled).Ask(t.Context(), leaving.cluster, remaining.cluster.ID(), struct{}{}); gone || err != nil {
 		t.Errorf("the node is told to exit: %v, %v", gone, err)
 	}
-	soon, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	if err := stays.members.Shrink(soon, goes.cfg.Name); err == nil || !strings.Contains(err.Error(), "keep it running") {
+	if err := remaining.members.Shrink(ctx, leaving.cfg.Name); err == nil || !strings.Contains(err.Error(), "keep it running") {
 		t.Errorf("a repeated shrink: %v", err)
 	}
 	behind.Store("")
-	if err := <-goes.ended; !errors.Is(err, membership.ErrExpelled) {
+	if err := <-leaving.ended; !errors.Is(err, membership.ErrExpelled) {
 		t.Errorf("the node ends with %v", err)
 	}
-	close(goes.ended)
+	close(leaving.ended)
 }
 
 // The vote of the node that leaves can go at any moment, and the two others then need each other.
-func TestANodeThatLeavesMakesNoOtherDispensable(t *testing.T) {
+func TestCriticalIgnoresLeavingNode(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes := threeWithRefusingLogs(t)
-	await(t, "the first node to be dispensable", func() bool { return len(nodes[0].critical()) == 0 })
+	nodes := startThreeWithFailingLogFS(t)
+	await(t, "the first node to be dispensable", func() bool { return len(nodes[0].criticalGroups()) == 0 })
 	if err := nodes[0].groups.Propose(t.Context(), meta.Leave(mq.NodeID(nodes[2].cluster.ID()))...); err != nil {
 		t.Fatal(err)
 	}
-	if got := nodes[0].critical(); !slices.Equal(got, []uint64{0, 1}) {
+	if got := nodes[0].criticalGroups(); !slices.Equal(got, []uint64{0, 1}) {
 		t.Errorf("critical for the groups %v, want both", got)
 	}
 }
 
 func TestShrinkSucceedsIfAnotherCommandRemovesTheNode(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	nodes, behind := threeOneBehind(t)
-	leader, goes := nodes[0], nodes[2]
+	nodes, behind := startThreeWithLaggingNode(t)
+	leader, leaving := nodes[0], nodes[2]
 	behind.Store(nodes[1].cluster.ID()) // so that it waits
 	ended := make(chan error, 1)
-	go func() { ended <- leader.members.Shrink(t.Context(), goes.cfg.Name) }()
-	await(t, "the node to be leaving", func() bool { return leader.broker.View().Leaves(mq.NodeID(goes.cluster.ID())) })
-	goes.stop()
-	await(t, "it to be forgotten", func() bool { return leader.members.ForgetNode(t.Context(), goes.cfg.Name) == nil })
+	go func() { ended <- leader.members.Shrink(t.Context(), leaving.cfg.Name) }()
+	await(t, "the node to be leaving", func() bool { return leader.broker.View().Leaves(mq.NodeID(leaving.cluster.ID())) })
+	leaving.stop()
+	await(t, "it to be forgotten", func() bool { return leader.members.ForgetNode(t.Context(), leaving.cfg.Name) == nil })
 	if err := <-ended; err != nil {
 		t.Error(err)
 	}

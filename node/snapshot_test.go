@@ -8,8 +8,8 @@ import (
 	"warren/mq"
 )
 
-// linked are the segments in the snapshots of all groups.
-func (r *running) linked() []string {
+// snapshotSegments are the segments in the snapshots of all groups.
+func (r *testNode) snapshotSegments() []string {
 	names, err := filepath.Glob(filepath.Join(r.cfg.DataDir, "groups", "*", "snapshots", "*", "*.seg"))
 	if err != nil {
 		r.t.Fatal(err)
@@ -17,7 +17,7 @@ func (r *running) linked() []string {
 	return names
 }
 
-func (r *running) snapshot(id mq.GroupID) {
+func (r *testNode) snapshot(id mq.GroupID) {
 	r.t.Helper()
 	if err := r.groups.Get(id).Snapshot(r.t.Context()); err != nil {
 		r.t.Fatal(err)
@@ -26,13 +26,13 @@ func (r *running) snapshot(id mq.GroupID) {
 
 func TestANodeRestartsFromASnapshotWithoutReadingBodies(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20
 	n := start(t, cfg).awaitReady()
 	const count = 2400
-	deepQueue(t, n.channel(), "q", count)
+	fillNumbered(t, n.channel(), "q", count)
 	n.snapshot(1)
-	if len(n.linked()) == 0 {
+	if len(n.snapshotSegments()) == 0 {
 		t.Fatal("no segment is linked")
 	}
 	ch := n.channel()
@@ -64,16 +64,16 @@ func TestANodeRestartsFromASnapshotWithoutReadingBodies(t *testing.T) {
 
 func TestAFollowerThatLagsBehindTheLogGetsTheBodiesOfASnapshot(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20
 	one := start(t, cfg).awaitReady()
-	two, three := start(t, joining(t, "two", one)), joining(t, "three", one)
+	two, three := start(t, joinConfig(t, "two", one)), joinConfig(t, "three", one)
 	late := start(t, three)
-	nodes := []*running{one, two, late}
+	nodes := []*testNode{one, two, late}
 	await(t, "three voters", func() bool { return len(voters(t, nodes, 1)) == 3 })
 	late.stop()
 	const count = 500
-	deepQueue(t, two.channel(), "q", count)
+	fillNumbered(t, two.channel(), "q", count)
 	ch := two.channel()
 	for range 300 { // more entries than the log keeps behind a snapshot
 		publish(t, ch, "q", "more")
@@ -101,7 +101,7 @@ func TestAFollowerThatLagsBehindTheLogGetsTheBodiesOfASnapshot(t *testing.T) {
 }
 
 // mustLead has others hand a group's leadership to r.
-func (r *running) mustLead(id mq.GroupID, others ...*running) {
+func (r *testNode) mustLead(id mq.GroupID, others ...*testNode) {
 	r.t.Helper()
 	await(r.t, "the leadership to be handed over", func() bool {
 		if _, leads := r.groups.Get(id).Leading(); leads {
@@ -116,7 +116,7 @@ func (r *running) mustLead(id mq.GroupID, others ...*running) {
 	})
 }
 
-func handOverTo(r *running, g *raftgroup.Group) {
+func handOverTo(r *testNode, g *raftgroup.Group) {
 	if _, leads := g.Leading(); leads {
 		_ = g.TransferTo(r.t.Context(), r.cluster.ID()) // or the next round does
 	}

@@ -12,11 +12,11 @@ import (
 )
 
 func TestExternalUsersAreRestrictedUnderEverySpelling(t *testing.T) {
-	book := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "allow") }))
-	defer book.Close()
-	cfg := alone(t, "spellings")
+	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "allow") }))
+	defer backend.Close()
+	cfg := singleNodeConfig(t, "spellings")
 	cfg.AuthBackends = []settings.AuthStep{{Authn: settings.AuthHTTP}}
-	cfg.HTTPLogins.User, cfg.HTTPLogins.VHost, cfg.HTTPLogins.Resource, cfg.HTTPLogins.Topic = book.URL, book.URL, book.URL, book.URL
+	cfg.HTTPLogins.User, cfg.HTTPLogins.VHost, cfg.HTTPLogins.Resource, cfg.HTTPLogins.Topic = backend.URL, backend.URL, backend.URL, backend.URL
 	n := start(t, cfg).awaitReady()
 	for _, op := range []meta.Op{meta.UserPut{Name: "ann"}, meta.SettingPut{Name: meta.UserLimits("ann"), Value: `{"max-connections":1}`}} {
 		if _, err := n.metadata.Administer(t.Context(), op); err != nil {

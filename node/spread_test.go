@@ -9,9 +9,9 @@ import (
 	"warren/mq"
 )
 
-func TestAnOrderToRebalanceOutlivesTheMetadataLeader(t *testing.T) {
+func TestRebalanceRequestSurvivesLeaderRestart(t *testing.T) {
 	t.Parallel() // it waits most of its time
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	cfg.Groups = 2
 	n := start(t, cfg).awaitReady()
 	ops := []meta.Op{meta.Maintain(n.broker.View().Nodes()[0].ID)} // no queue moves meanwhile

@@ -10,17 +10,17 @@ import (
 	"warren/fsm/meta"
 )
 
-func (r *running) propose(ops ...meta.Op) {
+func (r *testNode) propose(ops ...meta.Op) {
 	r.t.Helper()
 	if err := r.groups.Propose(r.t.Context(), ops...); err != nil {
 		r.t.Fatal(err)
 	}
 }
 
-// heldAtLevel returns the configuration of a stopped node whose definitions have the stream "s". Its cluster
+// configStuckAtLevel returns the configuration of a stopped node whose definitions have the stream "s". Its cluster
 // stays at a feature level until the member "silent" is removed.
-func heldAtLevel(t *testing.T, level int) Config {
-	cfg := alone(t, "one")
+func configStuckAtLevel(t *testing.T, level int) Config {
+	cfg := singleNodeConfig(t, "one")
 	cfg.NewVHosts.QueueType, cfg.SkipUnchangedDefinitions = "stream", true
 	n := start(t, cfg).awaitReady()
 	n.propose(meta.NodePut{ID: "silent", Name: "silent"}, meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)})
@@ -28,9 +28,9 @@ func heldAtLevel(t *testing.T, level int) Config {
 	return withDefinitions(t, cfg, `{"queues":[{"name":"s","vhost":"/"}]}`)
 }
 
-func TestANewClusterAdmitsClientsOnlyWithTheStreamsOfItsDefinitions(t *testing.T) {
+func TestNewClusterImportsStreamsBeforeAdmittingClients(t *testing.T) {
 	t.Parallel()
-	n := start(t, heldAtLevel(t, 1))
+	n := start(t, configStuckAtLevel(t, 1))
 	await(t, "the first import", func() bool {
 		progress := n.loader.Progress()
 		return n.serving.Load() || progress != nil && strings.Contains(*progress, "feature level")
@@ -41,9 +41,9 @@ func TestANewClusterAdmitsClientsOnlyWithTheStreamsOfItsDefinitions(t *testing.T
 	}
 }
 
-func TestStreamsThatAnUpgradeSkippedAreImportedAtTheNextStart(t *testing.T) {
+func TestSkippedStreamsImportedAtNextStart(t *testing.T) {
 	t.Parallel()
-	cfg := heldAtLevel(t, meta.LevelStreams-1)
+	cfg := configStuckAtLevel(t, meta.LevelStreams-1)
 	n := start(t, cfg)
 	await(t, "the end of the start", n.serving.Load)
 	n.propose(meta.NodeRemove{ID: "silent"})
@@ -55,9 +55,9 @@ func TestStreamsThatAnUpgradeSkippedAreImportedAtTheNextStart(t *testing.T) {
 }
 
 // A follower of a new cluster can admit clients before the leader's next round raises the level.
-func TestTheFirstStreamWaitsForTheFirstFeatureLevel(t *testing.T) {
+func TestFirstStreamWaitsForFeatureLevel(t *testing.T) {
 	t.Parallel()
-	n := start(t, alone(t, "one")).awaitReady()
+	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	ch := n.channel()
 	n.propose(meta.SettingDelete{Name: meta.LevelSetting})
 	if _, err := ch.QueueDeclare("s", true, false, false, false, amqp091.Table{"x-queue-type": "stream"}); err != nil {

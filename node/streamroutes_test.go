@@ -9,8 +9,8 @@ import (
 	"warren/management/api"
 )
 
-func TestOperatorsSeeAStreamButNoBacklog(t *testing.T) {
-	b := startRolesBench(t) // own1.s has one message, and a subscription at its end with credit for one chunk
+func TestStreamReportedWithoutBacklog(t *testing.T) {
+	b := startRolesFixture(t) // own1.s has one message, and a subscription at its end with credit for one chunk
 	want := func(path, text string) {
 		t.Helper()
 		if got := b.must("GET", path, ""); !strings.Contains(got, text) {

@@ -14,15 +14,15 @@ import (
 const tailOfFrom, tailOfTopic = "/api/warren/queues/%2F/from/tail?", "/api/warren/exchanges/%2F/amq.topic/tail?"
 
 // pollTail polls as ann.
-func (b *moveBench) pollTail(path, cursor string) (got api.Tailed) {
+func (b *moveFixture) pollTail(path, cursor string) (got api.Tailed) {
 	b.t.Helper()
 	b.must(json.Unmarshal(b.request("GET", path+"&cursor="+cursor, "", 200), &got))
 	return got
 }
 
-func TestATailObeysPermissionsAtEachPoll(t *testing.T) {
-	b := startMoveBench(t)
-	b.change(meta.TopicPermissionSet{User: "ann", VHost: "/", Exchange: "amq.topic", Read: "^open"})
+func TestTailChecksPermissionsOnEachPoll(t *testing.T) {
+	b := startMoveFixture(t)
+	b.administer(meta.TopicPermissionSet{User: "ann", VHost: "/", Exchange: "amq.topic", Read: "^open"})
 	cursor := b.pollTail(tailOfTopic+"search=acme", "").Cursor
 	for _, m := range [][2]string{{"open.1", "acme"}, {"closed.1", "acme"}, {"open.2", "other"}} {
 		b.send("amq.topic", m[0], amqp091.Publishing{Body: []byte(m[1])})
@@ -56,11 +56,11 @@ func TestATailObeysPermissionsAtEachPoll(t *testing.T) {
 	b.request("GET", tailOfTopic+"cursor="+cursor, "", 401)
 }
 
-func TestReplacingATopicExchangeDoesNotRevealItsHiddenMessages(t *testing.T) {
+func TestTailHidesMessagesAfterTopicExchangeReplaced(t *testing.T) {
 	const path = "/api/warren/exchanges/%2F/events/tail?"
-	b := startMoveBench(t)
+	b := startMoveFixture(t)
 	b.must(b.guest.ExchangeDeclare("events", "topic", true, false, false, false, nil))
-	b.change(meta.TopicPermissionSet{User: "ann", VHost: "/", Exchange: "events", Read: "^open"})
+	b.administer(meta.TopicPermissionSet{User: "ann", VHost: "/", Exchange: "events", Read: "^open"})
 	cursor := b.pollTail(path, "").Cursor
 	b.send("events", "closed.1", amqp091.Publishing{})
 	b.must(b.guest.ExchangeDelete("events", false, false))
@@ -70,12 +70,12 @@ func TestReplacingATopicExchangeDoesNotRevealItsHiddenMessages(t *testing.T) {
 	}
 }
 
-func TestATailContinuesOnAnyNodeAndReportsGaps(t *testing.T) {
-	one := start(t, alone(t, "one")).awaitReady()
-	two := start(t, joining(t, "two", one)).awaitReady()
-	b := newMoveBench(t, one)
+func TestTailContinuesOnAnyNodeAndReportsGaps(t *testing.T) {
+	one := start(t, singleNodeConfig(t, "one")).awaitReady()
+	two := start(t, joinConfig(t, "two", one)).awaitReady()
+	b := newMoveFixture(t, one)
 	b.addAnn("management")
-	other := newMoveBench(t, two)
+	other := newMoveFixture(t, two)
 
 	cursor := b.pollTail(tailOfTopic, "").Cursor
 	b.send("amq.topic", "a", amqp091.Publishing{})

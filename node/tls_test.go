@@ -20,9 +20,9 @@ import (
 	"warren/node/settings"
 )
 
-// secured is a node that serves over TLS, and what a client needs to reach it.
-type secured struct {
-	*running
+// tlsNode is a node that serves over TLS, and what a client needs to reach it.
+type tlsNode struct {
+	*testNode
 	authority   *certificate.Authority
 	server, ann certificate.Pair
 	amqps       string // host:port
@@ -30,21 +30,21 @@ type secured struct {
 	roots       *x509.CertPool
 }
 
-// startSecured starts one that lets clients in who show a certificate, and others too.
-func startSecured(t *testing.T) *secured {
+// startTLSNode starts one that lets clients in who show a certificate, and others too.
+func startTLSNode(t *testing.T) *tlsNode {
 	t.Helper()
-	return startSecuredWith(t, func(*Config) {})
+	return startTLSNodeWith(t, func(*Config) {})
 }
 
-// startSecuredWith is startSecured with another configuration.
-func startSecuredWith(t *testing.T, change func(*Config)) *secured {
+// startTLSNodeWith is startTLSNode with another configuration.
+func startTLSNodeWith(t *testing.T, change func(*Config)) *tlsNode {
 	t.Helper()
 	dir := t.TempDir()
 	pair := func(name string) certificate.Pair {
 		return certificate.Pair{CertFile: filepath.Join(dir, name+".pem"), KeyFile: filepath.Join(dir, name+".key")}
 	}
 	a, err := certificate.NewAuthority("authority")
-	s := &secured{authority: a, server: pair("server"), ann: pair("ann"), roots: x509.NewCertPool()}
+	s := &tlsNode{authority: a, server: pair("server"), ann: pair("ann"), roots: x509.NewCertPool()}
 	ca := filepath.Join(dir, "ca.pem")
 	if err := errors.Join(err, a.Write(ca), a.Issue("server", []string{"127.0.0.1"}, s.server), a.Issue("ann", nil, s.ann)); err != nil {
 		t.Fatal(err)
@@ -53,19 +53,19 @@ func startSecuredWith(t *testing.T, change func(*Config)) *secured {
 	if err != nil || !s.roots.AppendCertsFromPEM(text) {
 		t.Fatal("the authority's certificate cannot be read", err)
 	}
-	cfg := alone(t, "secured")
+	cfg := singleNodeConfig(t, "secured")
 	cfg.AMQPTLS = settings.Secure{Listen: "127.0.0.1:0", Options: certificate.Options{Pairs: []certificate.Pair{s.server}, CAFile: ca, Verify: true, Depth: 1}}
 	cfg.HTTPTLS = cfg.AMQPTLS
 	cfg.Mechanisms, cfg.Certificates = []string{"PLAIN", "EXTERNAL"}, certificate.Naming{From: certificate.CommonName}
 	change(&cfg)
-	s.running = start(t, cfg).awaitReady()
+	s.testNode = start(t, cfg).awaitReady()
 	s.amqps = s.ports.For(listener.AMQP)[1].Addr().String()
 	s.https = "https://" + s.ports.For(listener.HTTP)[1].Addr().String()
 	return s
 }
 
 // client trusts the authority, and shows the certificates of pairs.
-func (s *secured) client(pairs ...certificate.Pair) *tls.Config {
+func (s *tlsNode) client(pairs ...certificate.Pair) *tls.Config {
 	s.t.Helper()
 	c := &tls.Config{RootCAs: s.roots}
 	for _, p := range pairs {
@@ -78,13 +78,13 @@ func (s *secured) client(pairs ...certificate.Pair) *tls.Config {
 	return c
 }
 
-func (s *secured) addUser(name string, tags ...string) {
+func (s *tlsNode) addUser(name string, tags ...string) {
 	s.t.Helper()
-	s.add(meta.UserPut{Name: name, Tags: tags})
+	s.addUserWithAllPermissions(meta.UserPut{Name: name, Tags: tags})
 }
 
-// add adds a user who may do everything.
-func (r *running) add(user meta.UserPut) {
+// addUserWithAllPermissions adds a user who may do everything.
+func (r *testNode) addUserWithAllPermissions(user meta.UserPut) {
 	r.t.Helper()
 	for _, op := range []meta.Op{
 		user,
@@ -96,12 +96,12 @@ func (r *running) add(user meta.UserPut) {
 	}
 }
 
-func (s *secured) dial(by amqp091.Authentication, conf *tls.Config) (*amqp091.Connection, error) {
-	return amqp091.DialConfig("amqps://"+s.amqps, amqp091.Config{TLSClientConfig: conf, SASL: []amqp091.Authentication{by}})
+func (s *tlsNode) dial(auth amqp091.Authentication, conf *tls.Config) (*amqp091.Connection, error) {
+	return amqp091.DialConfig("amqps://"+s.amqps, amqp091.Config{TLSClientConfig: conf, SASL: []amqp091.Authentication{auth}})
 }
 
-func TestAClientLogsInWithItsCertificate(t *testing.T) {
-	s := startSecured(t)
+func TestAMQPCertificateLogin(t *testing.T) {
+	s := startTLSNode(t)
 	if _, err := s.dial(&amqp091.ExternalAuth{}, s.client(s.ann)); err == nil {
 		t.Fatal("a certificate of nobody lets a client in")
 	}
@@ -132,8 +132,8 @@ func TestAClientLogsInWithItsCertificate(t *testing.T) {
 	p.Close()
 }
 
-func TestAnOperatorLogsInWithACertificate(t *testing.T) {
-	s := startSecured(t)
+func TestHTTPCertificateLogin(t *testing.T) {
+	s := startTLSNode(t)
 	s.addUser("ann", "monitoring")
 	whoami := func(conf *tls.Config) (int, string) {
 		t.Helper()
@@ -158,8 +158,8 @@ func TestAnOperatorLogsInWithACertificate(t *testing.T) {
 	}
 }
 
-func TestWhoTakesTheWrongPortDisturbsNobody(t *testing.T) {
-	s := startSecured(t)
+func TestWrongProtocolDoesNotAffectOtherClients(t *testing.T) {
+	s := startTLSNode(t)
 	other, err := s.dial(&amqp091.PlainAuth{Username: "guest", Password: "guest"}, s.client())
 	if err != nil {
 		t.Fatal(err)
@@ -190,8 +190,8 @@ func TestWhoTakesTheWrongPortDisturbsNobody(t *testing.T) {
 	}
 }
 
-func TestNewCertificatesAreTakenWithoutClosingAConnection(t *testing.T) {
-	s := startSecured(t)
+func TestCertificateReloadKeepsConnections(t *testing.T) {
+	s := startTLSNode(t)
 	guest := &amqp091.PlainAuth{Username: "guest", Password: "guest"}
 	old, err := s.dial(guest, s.client())
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 	"warren/mq"
 )
 
-func TestLimitsMakeSnapshotsCutShortLogs(t *testing.T) {
+func TestTuningLimitsTriggerSnapshots(t *testing.T) {
 	t.Parallel()
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	cfg.Groups = 1
 	cfg.Tuning.Limits = tuning.Limits{MetaSnapshotEntries: 2, QueueSnapshotEntries: 2, MetaTrailingEntries: 1, QueueTrailingEntries: 1}
 	n := start(t, cfg).awaitReady()
@@ -35,20 +35,20 @@ func TestLimitsMakeSnapshotsCutShortLogs(t *testing.T) {
 	}
 }
 
-func TestLimitsMakeAFewMessagesPageOut(t *testing.T) {
+func TestTuningLimitsTriggerPaging(t *testing.T) {
 	t.Parallel()
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	cfg.Tuning.Limits = tuning.Limits{BodyMemoryBytes: 1, ChunkBytes: 1}
 	n := start(t, cfg).awaitReady()
 	const count = 30
-	deepQueue(t, n.channel(), "q", count)
+	fillNumbered(t, n.channel(), "q", count)
 	await(t, "a chunk on disk for each message", func() bool { return n.pager.Stats().ChunksOut >= count })
 	wantNumbers(t, n.channel(), "q", 0, count-1)
 }
 
-func TestBeforeApplyPrecedesEntriesAndTheirReplay(t *testing.T) {
+func TestBeforeApplyHookBlocksReplay(t *testing.T) {
 	t.Parallel()
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	cfg.Groups = 1
 	n := start(t, cfg).awaitReady()
 	ch := n.channel()
@@ -78,10 +78,10 @@ func TestBeforeApplyPrecedesEntriesAndTheirReplay(t *testing.T) {
 	}
 }
 
-func TestClockOffsetExpiresMessagesAndDatesTheirDeath(t *testing.T) {
+func TestClockOffsetAffectsExpiryAndDeathTime(t *testing.T) {
 	t.Parallel()
 	var offset atomic.Int64
-	cfg := alone(t, "one")
+	cfg := singleNodeConfig(t, "one")
 	cfg.Tuning.ClockOffset = func() time.Duration { return time.Duration(offset.Load()) }
 	ch := start(t, cfg).awaitReady().channel()
 	declare(t, ch, "dead")

@@ -10,9 +10,9 @@ import (
 	"warren/node/settings"
 )
 
-func TestNoPasswordOfAURLIsShown(t *testing.T) {
+func TestURLPasswordsAreMasked(t *testing.T) {
 	for _, address := range []string{"https://svc:hidden@host/a", "https://svc:hidden %/@host", "svc:hidden@host", "https://host/a?password=hidden"} {
-		cfg := alone(t, "urls")
+		cfg := singleNodeConfig(t, "urls")
 		cfg.AuthBackends = []settings.AuthStep{{Authn: settings.AuthHTTP}, {Authn: settings.AuthOAuth}}
 		cfg.HTTPLogins.User = address
 		cfg.OAuth.Servers = []oauth.Server{{ID: "warren"}}

@@ -36,7 +36,7 @@ func (c *webSocketClient) Write(b []byte) (int, error) {
 	return len(b), wsutil.WriteClientBinary(c.Conn, b)
 }
 
-func dialWebSocket(t *testing.T, n *secured, url, subprotocol string) io.ReadWriteCloser {
+func dialWebSocket(t *testing.T, n *tlsNode, url, subprotocol string) io.ReadWriteCloser {
 	t.Helper()
 	dialer := ws.Dialer{Protocols: []string{subprotocol}, TLSConfig: &tls.Config{RootCAs: n.roots}}
 	nc, _, handshake, err := dialer.Dial(t.Context(), url)
@@ -49,7 +49,7 @@ func dialWebSocket(t *testing.T, n *secured, url, subprotocol string) io.ReadWri
 
 func TestWebSocketCarriesAMQPAndSTOMP(t *testing.T) {
 	t.Parallel()
-	n := startSecuredWith(t, func(c *Config) {
+	n := startTLSNodeWith(t, func(c *Config) {
 		c.WebAMQP.Listen, c.WebAMQP.TLS, c.WebAMQP.Path = "127.0.0.1:0", c.AMQPTLS, "/amqp"
 		c.WebSTOMP.Listen, c.WebSTOMP.TLS, c.WebSTOMP.Binary = "127.0.0.1:0", c.AMQPTLS, true
 	})
