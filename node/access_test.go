@@ -14,7 +14,7 @@ func statusWarnings(t *testing.T, n *testNode) string {
 	return strings.Join(s.Warnings, "\n")
 }
 
-// restartWithSecret restarts a node with a secret, at its cluster address.
+// restartWithSecret restarts a node at the same cluster address, with a secret.
 func restartWithSecret(t *testing.T, n *testNode) *testNode {
 	cfg := n.cfg
 	cfg.ClusterListen, cfg.Secret = n.address(), []byte("0123456789abcdef")
@@ -33,17 +33,17 @@ func TestSecretEnforcedOnlyWhenAllMembersUseIt(t *testing.T) {
 		t.Fatalf("the secret is required before the other member has it: %v", err)
 	}
 	if got := statusWarnings(t, one); !strings.Contains(got, "have not connected with this node's cluster secret: two") {
-		t.Errorf("the status warns: %q", got)
+		t.Errorf("status warnings = %q", got)
 	}
 
 	two = restartWithSecret(t, two).awaitReady()
-	await(t, "the secret is required", func() bool { return !one.cluster.AdoptsSecret() && !two.cluster.AdoptsSecret() })
+	await(t, "the secret to be required", func() bool { return !one.cluster.AdoptsSecret() && !two.cluster.AdoptsSecret() })
 	if got := statusWarnings(t, one); got != "" {
-		t.Errorf("the status warns: %q", got)
+		t.Errorf("status warnings = %q, want none", got)
 	}
 }
 
-// A node that starts without a majority has not applied its log, so its view lacks the other member.
+// A node that starts without a majority has not applied its log, so its View lacks the other member.
 func TestSecretNotEnforcedOnStaleMetadata(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
@@ -52,7 +52,7 @@ func TestSecretNotEnforcedOnStaleMetadata(t *testing.T) {
 	two.stop()
 	one = restartWithSecret(t, one)
 	await(t, "the replica of the metadata", func() bool { return one.groups.Get(0) != nil })
-	_ = one.members.SettleSecret(t.Context()) // it fails, or finds the other member
+	_ = one.members.SettleSecret(t.Context()) // fails, or finds the other member
 	if !one.cluster.AdoptsSecret() {
 		t.Error("the secret is required, and the other member is locked out")
 	}
@@ -61,10 +61,10 @@ func TestSecretNotEnforcedOnStaleMetadata(t *testing.T) {
 func TestStatusWarnsOfMissingSecret(t *testing.T) {
 	n := startWith(t, singleNodeConfig(t, "one"), func(n *Node) { n.cfg.ClusterListen = ":25672" }).awaitReady() // the port itself stays on loopback
 	if got := statusWarnings(t, n); !strings.Contains(got, "the cluster port :25672 has no secret") {
-		t.Errorf("the status warns: %q", got)
+		t.Errorf("status warnings = %q", got)
 	}
 	if got := n.reporter.OwnFigures().Warnings; len(got) != 1 {
-		t.Errorf("the figures warn: %q", got)
+		t.Errorf("node info warnings = %q, want one", got)
 	}
 }
 

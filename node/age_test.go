@@ -10,14 +10,14 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 )
 
-// queueAge is the age of a queue in the HTTP API and in ctl.
+// queueAge is the age of a queue's oldest message, as the HTTP API and ctl report it.
 type queueAge struct {
 	Name       string
 	Seconds    *int64 `json:"oldest_message_age"`
 	LowerBound bool   `json:"oldest_message_age_lower_bound"`
 }
 
-// matches compares whole hours, which the test's own duration does not reach.
+// matches compares whole hours, so the test's own run time does not matter.
 func (a queueAge) matches(hours int64, lowerBound bool) bool {
 	return a.Seconds != nil && *a.Seconds/3600 == hours && a.LowerBound == lowerBound
 }
@@ -79,7 +79,7 @@ func TestOldestMessageAgeIsExactOrLowerBound(t *testing.T) {
 	offset.Add(int64(time.Hour + time.Second))
 	one.awaitAge("a lower bound after a move", 1, true)
 	await(t, "the same from list_queues", func() bool {
-		var rows []json.RawMessage // the empty queue has texts in these columns
+		var rows []json.RawMessage // the empty queue has strings in these columns
 		var q queueAge
 		out, err := one.runCtl("list_queues", map[string]string{"formatter": "json"}, "name", "oldest_message_age", "oldest_message_age_lower_bound")
 		must(err)

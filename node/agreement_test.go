@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-// padLog commits so many entries that only take indexes of a group's log.
+// padLog commits entries whose only purpose is to advance a group's log index.
 func padLog(t *testing.T, nodes []*testNode, id mq.GroupID, entries int) {
 	t.Helper()
 	await(t, "entries to be committed", func() bool {
@@ -58,14 +58,14 @@ func TestReplicaComparisonDetectsMismatch(t *testing.T) {
 		}
 	}
 
-	// One takes an entry that is in nobody's log.
+	// Apply an entry on one follower that is not in any log.
 	s := follower.broker.Shard(1)
 	s.Apply([]peer.LogEntry{{Index: s.Applied(), Term: 1, Data: queue.AppendReserve(queue.AppendEntry(nil, 1, 1), 1<<41, 1)}})
 	padLog(t, nodes, 1, 1000)
 	await(t, "the difference to be found", func() bool { return follower.broker.Mismatches() > 0 })
 	const metric = "\nwarren_state_hash_mismatches_total "
 	if code, body := httpCall(t, "GET", follower.http+"/metrics", "guest"); code != 200 || !bytes.Contains(body, []byte(metric)) || bytes.Contains(body, []byte(metric+"0\n")) {
-		t.Errorf("its metrics: %d", code)
+		t.Errorf("mismatch metric is missing or zero (status %d)", code)
 	}
 	if got := get(t, ch, "q"); got != "m" {
 		t.Errorf("got %q", got)

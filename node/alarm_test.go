@@ -8,7 +8,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// A client that waits is not told again, as in RabbitMQ: it waits all the same.
+// As in RabbitMQ, a client that is already blocked is not notified of a new reason.
 func TestBlockedReasonReflectsCurrentAlarms(t *testing.T) {
 	var used, free atomic.Uint64
 	free.Store(100 << 30)
@@ -20,7 +20,7 @@ func TestBlockedReasonReflectsCurrentAlarms(t *testing.T) {
 		n.alarm.MemoryUsed = func() (uint64, bool) { return used.Load(), true }
 		n.alarm.DiskSpace = func(string) (uint64, uint64, bool) { return free.Load(), 1 << 40, true }
 	}).awaitReady()
-	// awaitBlocked publishes anew until a publisher hears of that reason.
+	// awaitBlocked publishes on new connections until one is blocked with the given reason.
 	awaitBlocked := func(want string) (blocked chan amqp091.Blocking) {
 		t.Helper()
 		n.alarm.Wake()
@@ -54,7 +54,7 @@ func TestBlockedReasonReflectsCurrentAlarms(t *testing.T) {
 	n.alarm.Wake()
 	for _, blocked := range waiting {
 		if b := <-blocked; b.Active {
-			t.Errorf("one that waits was told %q as well", b.Reason)
+			t.Errorf("blocked client got a second notification: %q", b.Reason)
 		}
 	}
 }

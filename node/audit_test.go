@@ -12,7 +12,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// auditEvents are the lines of an audit trail in short.
+// auditEvents returns a summary of each line of an audit trail.
 func (l *logBuffer) auditEvents(t *testing.T) (all []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -26,7 +26,8 @@ func (l *logBuffer) auditEvents(t *testing.T) (all []string) {
 	return all
 }
 
-// requestAs sends a request as a user whose password is its name and "-secret", and answers the status and all that came.
+// requestAs sends a request as a user whose password is the name followed by "-secret". It returns the
+// status, and the body with the headers.
 func requestAs(t *testing.T, user, method, url, body string) (code int, response string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
@@ -47,8 +48,7 @@ func requestAs(t *testing.T, user, method, url, body string) (code int, response
 	return resp.StatusCode, fmt.Sprint(string(b), resp.Header)
 }
 
-// A security team reads who logged in, who was refused what and why, and who changed what. The
-// clients hear no reason.
+// The audit trail records logins, changes, and refusals with their reasons. Clients do not see the reasons.
 func TestAuditTrailRecordsActionsAndRefusals(t *testing.T) {
 	var trail logBuffer
 	cfg := singleNodeConfig(t, "one")
@@ -104,16 +104,16 @@ func TestAuditTrailRecordsActionsAndRefusals(t *testing.T) {
 	}
 	for _, secret := range []string{noUser, pattern} {
 		if strings.Contains(clientOutput, secret) {
-			t.Errorf("a client is told %q", secret)
+			t.Errorf("a client response contains %q", secret)
 		}
 	}
-	// An administrator who asks is told, at any node, and nobody else.
+	// Only an administrator can list the reasons, on any node.
 	two := start(t, joinConfig(t, "two", n)).awaitReady()
 	code, response := requestAs(t, "ann", "GET", two.http+"/api/warren/refusals?user=bob", "")
 	if last, first := strings.Index(response, pattern), strings.Index(response, "vhost v not found"); code != 200 || last < 0 || first < last || strings.Contains(response, noUser) {
-		t.Errorf("ann hears %d %s", code, response)
+		t.Errorf("ann got %d %s", code, response)
 	}
 	if code, response := requestAs(t, "bob", "GET", two.http+"/api/warren/refusals", ""); code != 401 || strings.Contains(response, pattern) {
-		t.Errorf("bob hears %d %s", code, response)
+		t.Errorf("bob got %d %s", code, response)
 	}
 }

@@ -24,7 +24,7 @@ import (
 	"warren/node/admin"
 )
 
-// runCtl runs a command line at the node's machine, and returns what it says.
+// runCtl runs a ctl command locally on the node, and returns its output.
 func (r *testNode) runCtl(name string, options map[string]string, args ...string) (output string, err error) {
 	var out bytes.Buffer
 	l := command.Line{
@@ -39,7 +39,8 @@ func (r *testNode) runCtl(name string, options map[string]string, args ...string
 	return out.String(), err
 }
 
-// publishContinuously publishes numbers to a queue until ctx ends, and tells the last that was confirmed.
+// publishContinuously publishes numbers to a queue until ctx is done, and offers each confirmed number on
+// confirmed.
 func publishContinuously(ctx context.Context, ch *amqp091.Channel, queue string, confirmed chan<- int) {
 	defer close(confirmed)
 	for i := 0; ctx.Err() == nil; i++ {
@@ -49,12 +50,12 @@ func publishContinuously(ctx context.Context, ch *amqp091.Channel, queue string,
 		}
 		select {
 		case confirmed <- i:
-		default: // nobody wants to know now
+		default: // no receiver is waiting
 		}
 	}
 }
 
-// mixedMessages are messages of different kinds, in a queue with priorities.
+// mixedMessages returns messages of different kinds, for a priority queue.
 func mixedMessages() []amqp091.Publishing {
 	return []amqp091.Publishing{
 		{Body: []byte("low"), Priority: 1, Headers: amqp091.Table{"region": "eu"}, Expiration: "3600000", MessageId: "7"},
@@ -63,7 +64,7 @@ func mixedMessages() []amqp091.Publishing {
 	}
 }
 
-// setUpMixed makes queues and a delayed exchange, and fills them.
+// setUpMixed declares queues and a delayed exchange, and publishes to them.
 func setUpMixed(t *testing.T, ch *amqp091.Channel) {
 	t.Helper()
 	declare(t, ch, "busy")
@@ -83,7 +84,7 @@ func setUpMixed(t *testing.T, ch *amqp091.Channel) {
 	}
 }
 
-// wantMixed looks whether what mix has made at some time is there.
+// wantMixed checks that the objects and messages that setUpMixed created at the given time exist.
 func (r *testNode) wantMixed(ch *amqp091.Channel, createdAt time.Time) {
 	r.t.Helper()
 	for _, i := range []int{1, 0, 2} {
@@ -96,7 +97,7 @@ func (r *testNode) wantMixed(ch *amqp091.Channel, createdAt time.Time) {
 	}
 	x := r.broker.View().Exchange("/", "later")
 	if x == nil {
-		r.t.Fatal("the exchange is not there")
+		r.t.Fatal("the exchange is missing")
 	}
 	if all, err := r.broker.NextDue(r.t.Context(), x.VHost, x.Name); err != nil || len(all) != 1 || time.UnixMilli(all[0].DueMs).Sub(createdAt.Add(time.Hour)).Abs() > time.Minute {
 		r.t.Errorf("delayed: %+v, %v", all, err)
@@ -120,7 +121,7 @@ func TestBackupOfBusyClusterRestoresElsewhere(t *testing.T) {
 
 	file := filepath.Join(t.TempDir(), "all.backup")
 	before := 0
-	await(t, "all nodes to know that they can make backups", func() bool {
+	await(t, "all nodes to support backups", func() bool {
 		before = <-confirmed
 		_, err := nodes[2].runCtl("backup", nil, file)
 		return err == nil
@@ -142,7 +143,7 @@ func TestBackupOfBusyClusterRestoresElsewhere(t *testing.T) {
 		}
 		if !ok {
 			if i <= before || i > after+1 {
-				t.Errorf("%d messages are back, want from %d to %d", i, before+1, after+1)
+				t.Errorf("%d messages were restored, want from %d to %d", i, before+1, after+1)
 			}
 			return
 		}
@@ -154,7 +155,7 @@ func TestBackupOfBusyClusterRestoresElsewhere(t *testing.T) {
 
 func TestRestoreIgnoresVHostQueueLimit(t *testing.T) {
 	from, to := start(t, singleNodeConfig(t, "full")).awaitReady(), start(t, singleNodeConfig(t, "empty")).awaitReady()
-	await(t, "both clusters to know backups", func() bool { return min(from.broker.View().Level(), to.broker.View().Level()) >= meta.LevelBackups })
+	await(t, "both clusters to support backups", func() bool { return min(from.broker.View().Level(), to.broker.View().Level()) >= meta.LevelBackups })
 	ch := from.channel()
 	for _, q := range []string{"a", "b", "c"} {
 		declare(t, ch, q)
@@ -167,7 +168,7 @@ func TestRestoreIgnoresVHostQueueLimit(t *testing.T) {
 	if _, err := from.runCtl("backup", nil, file); err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // it may be restored again, too
+	for range 2 { // a restore can be repeated
 		if _, err := to.runCtl("restore", nil, file); err != nil {
 			t.Fatal(err)
 		}
@@ -185,7 +186,7 @@ func TestRestoreIgnoresVHostQueueLimit(t *testing.T) {
 
 func TestRestoreServerNamedDurableQueue(t *testing.T) {
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	await(t, "the cluster to know backups", func() bool { return n.broker.View().Level() >= meta.LevelBackups })
+	await(t, "the cluster to support backups", func() bool { return n.broker.View().Level() >= meta.LevelBackups })
 	ch := n.channel()
 	q, err := ch.QueueDeclare("", true, false, false, false, nil)
 	if err != nil {
@@ -212,7 +213,7 @@ func TestABackupWithMoreDefinitionsThanARequestHoldsIsRestored(t *testing.T) {
 		t.Skip("restores 70 MB of definitions")
 	}
 	to := start(t, singleNodeConfig(t, "empty")).awaitReady()
-	await(t, "the cluster to know backups", func() bool { return to.broker.View().Level() >= meta.LevelBackups })
+	await(t, "the cluster to support backups", func() bool { return to.broker.View().Level() >= meta.LevelBackups })
 	const queues = 600
 	write := func(lastType string) string {
 		d := map[string][]map[string]any{
@@ -237,7 +238,7 @@ func TestABackupWithMoreDefinitionsThanARequestHoldsIsRestored(t *testing.T) {
 		return file
 	}
 	if _, err := to.runCtl("restore", nil, write("no such type")); err == nil || to.broker.View().VHost("shop") != nil {
-		t.Fatalf("a fault in the last queue must change nothing: %v", err)
+		t.Fatalf("an error in the last queue must change nothing: %v", err)
 	}
 	file := write("classic")
 	for _, c := range []struct {
@@ -257,7 +258,7 @@ func TestABackupWithMoreDefinitionsThanARequestHoldsIsRestored(t *testing.T) {
 
 func TestInterruptedRestoreDoesNotBindRecreatedQueue(t *testing.T) {
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	await(t, "the cluster to know backups", func() bool { return n.broker.View().Level() >= meta.LevelBackups })
+	await(t, "the cluster to support backups", func() bool { return n.broker.View().Level() >= meta.LevelBackups })
 	ch := n.channel()
 	must := func(_ any, err error) {
 		t.Helper()
@@ -285,7 +286,7 @@ func TestInterruptedRestoreDoesNotBindRecreatedQueue(t *testing.T) {
 		marks, _ := definitions.Marks(n.broker.View(), "/", []string{"q"})
 		must(n.metadata.AdministerAll(t.Context(), marks))
 		if err := plan.CarryOut(t.Context(), "guest"); err == nil || n.broker.View().Queue("/", "q") == nil {
-			t.Fatalf("the restore was not cut off after its queue: %v", err)
+			t.Fatalf("the restore was not interrupted after its queue: %v", err)
 		}
 		tt.meanwhile()
 		must(n.runCtl("restore", nil, file, "q"))
@@ -295,7 +296,7 @@ func TestInterruptedRestoreDoesNotBindRecreatedQueue(t *testing.T) {
 	}
 }
 
-// failOnBind is a node at which an import is cut off before its first binding.
+// failOnBind interrupts an import at its first binding.
 type failOnBind struct{ admin.Metadata }
 
 func (n failOnBind) Declare(ctx context.Context, operator, vhost string, op mq.Op) error {

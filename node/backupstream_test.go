@@ -46,7 +46,7 @@ func (r *testNode) backUpStreams() (file string, parts map[string][]stream.Part)
 
 func (r *testNode) declareStream(name string, args amqp091.Table) mq.Stream {
 	r.t.Helper()
-	await(r.t, "the cluster to know streams", func() bool { return r.broker.View().Level() >= meta.LevelStreams })
+	await(r.t, "the cluster to support streams", func() bool { return r.broker.View().Level() >= meta.LevelStreams })
 	args["x-queue-type"] = "stream"
 	if _, err := r.channel().QueueDeclare(name, true, false, false, false, args); err != nil {
 		r.t.Fatal(err)
@@ -109,7 +109,7 @@ func TestRestoreStreamsOrReportConflicts(t *testing.T) {
 	out, err := other.runCtl("restore", nil, file)
 	for _, conflict := range []string{"'taken' in vhost '/': it has messages", "'now a queue' in vhost '/': the cluster has a queue", "'now a stream' in vhost '/': the cluster has a stream", "not restored twice"} {
 		if err == nil || !strings.Contains(err.Error(), conflict) || !strings.Contains(out, "6 skipped") {
-			t.Errorf("said %q and %v, want %q", out, err, conflict)
+			t.Errorf("got output %q and error %v, want %q", out, err, conflict)
 		}
 	}
 	_, got := other.backUpStreams()
@@ -174,8 +174,8 @@ func TestPartialRestoreCausesNoFalseDuplicates(t *testing.T) {
 	}
 }
 
-// The operator must delete a stream that is in conflict, and restore it again. A link would meanwhile move
-// messages from its source into that stream, and its first message would end the next restore too.
+// The operator must delete a conflicting stream and restore it again. A link would meanwhile move messages
+// from its source into that stream, and its first message would make the next restore fail too.
 func TestLinksRestoredOnlyAfterStreams(t *testing.T) {
 	t.Parallel()
 	ctx, one, other := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady(), start(t, singleNodeConfig(t, "other")).awaitReady()

@@ -26,10 +26,10 @@ func TestImportWithInvalidBindingChangesNothing(t *testing.T) {
 			t.Errorf("%s: %v, want 400 and %q", c.binding, got, c.want)
 		}
 		if b.send("guest", "DELETE", "/api/vhosts/v", "").status != http.StatusNotFound {
-			t.Errorf("%s: the import has begun", c.binding)
+			t.Errorf("%s: the import was partly applied", c.binding)
 		}
 	}
-	// Like any other missing exchange, one with a reserved name only leaves its binding out.
+	// A missing exchange with a reserved name is like any other missing exchange: its binding is skipped.
 	if got := b.send("guest", "POST", "/api/definitions", file(`"source":"amq.none","destination":"q"`)); got.status >= 300 {
 		t.Errorf("a binding from a missing exchange: %v", got)
 	}

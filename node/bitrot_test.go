@@ -19,30 +19,30 @@ import (
 	"warren/node/groups"
 )
 
-// How many trials a run has: TRIALS says so, for more than every day's.
+// bitrotTrials returns the number of trials. Set TRIALS for a longer run.
 func bitrotTrials(t *testing.T) int {
 	if n, err := strconv.Atoi(os.Getenv("TRIALS")); err == nil && n > 0 {
 		return n
 	}
 	if testing.Short() {
-		t.Skip("three nodes, restarted again and again")
+		t.Skip("restarts the nodes of a cluster repeatedly")
 	}
 	return 2
 }
 
 const (
 	bitrotQueues  = 3
-	bitrotBacklog = 900 // messages of 1 KiB that a queue has at least, more than memory takes
+	bitrotBacklog = 900 // minimum number of 1 KiB messages per queue; more than fits in memory
 )
 
-// bitrotCluster is a cluster of three nodes whose files go bad.
+// bitrotCluster is a three-node cluster whose files are corrupted.
 type bitrotCluster struct {
 	t     *testing.T
 	rnd   *rand.Rand
 	nodes []*testNode
-	// Of each queue: what comes next out of it, and what was confirmed.
+	// For each queue: the next message expected from it, and the number of confirmed messages.
 	next, confirmed [bitrotQueues]int
-	rebuilds        uint64 // by nodes that have ended since
+	rebuilds        uint64 // by nodes that have since stopped
 }
 
 func TestFlippedBitsInEveryFileOfANodeLoseNothing(t *testing.T) {
@@ -73,7 +73,7 @@ func TestFlippedBitsInEveryFileOfANodeLoseNothing(t *testing.T) {
 	for q := range bitrotQueues {
 		r.consume(r.nodes[r.rnd.IntN(3)], q, r.confirmed[q]-r.next[q])
 		inspect := r.nodes[0].channel()
-		await(t, bitrotQueueName(q)+" is empty", func() bool { // the last acknowledgement is on its way
+		await(t, bitrotQueueName(q)+" is empty", func() bool { // the last acknowledgement may be in flight
 			m, err := inspect.QueueDeclarePassive(bitrotQueueName(q), true, false, false, false, nil)
 			return err == nil && m.Messages == 0
 		})
@@ -86,7 +86,7 @@ func TestFlippedBitsInEveryFileOfANodeLoseNothing(t *testing.T) {
 
 func bitrotQueueName(q int) string { return fmt.Sprintf("rot.%d", q) }
 
-// bitrotBody is message number n of a queue: no two are alike.
+// bitrotBody returns the unique body of message n of a queue.
 func bitrotBody(q, n int) []byte {
 	b := fmt.Appendf(nil, "%d %d ", q, n)
 	r := rand.New(rand.NewPCG(uint64(q), uint64(n)))
@@ -96,7 +96,7 @@ func bitrotBody(q, n int) []byte {
 	return b
 }
 
-// runTrial damages one node while it is stopped, and has it healthy again.
+// runTrial corrupts one node while it is stopped, restarts it, and waits until it is healthy.
 func (r *bitrotCluster) runTrial(trial int) {
 	victim := r.rnd.IntN(3)
 	n := r.nodes[victim]
@@ -128,7 +128,7 @@ func (r *bitrotCluster) runTrial(trial int) {
 	r.awaitReady()
 	for id := range mq.GroupID(3) {
 		if g := n.groups.Get(id); g == nil || g.Damaged() != nil || g.Rebuilding() {
-			r.t.Fatalf("trial %d: group %d of a node that is ready is not whole", trial, id)
+			r.t.Fatalf("trial %d: group %d of a node that is ready is not healthy", trial, id)
 		}
 	}
 	r.t.Logf("trial %d: bits flipped in %d files of %s; ready after %v, %d replicas rebuilt", trial, flipped, cfg.Name,
@@ -142,8 +142,7 @@ func (r *bitrotCluster) runTrial(trial int) {
 	}
 }
 
-// awaitReady waits until every node is ready: a busy machine may take long for
-// a rebuild.
+// awaitReady waits until every node is ready. A rebuild can take long on a busy machine.
 func (r *bitrotCluster) awaitReady() {
 	r.t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
@@ -162,8 +161,8 @@ func (r *bitrotCluster) awaitReady() {
 	}
 }
 
-// flipBits turns one bit in every file below dir: in every second of them one of a
-// byte that is not zero, since most of the log is not written yet.
+// flipBits flips one bit in every file below dir. Half of the time it picks a byte before the trailing zeros,
+// because most of a log file is not written yet.
 func (r *bitrotCluster) flipBits(dir string) (files int) {
 	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || !e.Type().IsRegular() {
@@ -221,11 +220,11 @@ func (r *bitrotCluster) confirm(d *amqp091.DeferredConfirmation) {
 	}
 }
 
-// consume consumes the next messages of a queue, and looks at every byte of them.
+// consume consumes the next messages of a queue and verifies their bodies.
 func (r *bitrotCluster) consume(n *testNode, q, count int) {
 	r.t.Helper()
 	ch := n.channel()
-	defer ch.Close() // what was delivered beyond count goes back
+	defer ch.Close() // requeues deliveries beyond count
 	if err := ch.Qos(50, 0, false); err != nil {
 		r.t.Fatal(err)
 	}
@@ -265,8 +264,8 @@ func (r *bitrotCluster) verifyDelivery(q int, d *amqp091.Delivery) {
 	}
 }
 
-// transferLeadershipTo has a node lead the queue groups, if that can be had at once: what it
-// hands out then is what was rebuilt.
+// transferLeadershipTo tries once to make a node lead the queue groups, so that deliveries come from the
+// rebuilt replicas.
 func (r *bitrotCluster) transferLeadershipTo(to *testNode) {
 	for _, n := range r.nodes {
 		for _, g := range n.groups.All() {

@@ -2,7 +2,7 @@ package node
 
 import "log/slog"
 
-// build is Run up to the locked data directory, for tests that open the ports themselves.
+// build does the part of Run up to locking the data directory, for tests that open the ports themselves.
 func build(cfg Config, log *slog.Logger) (*Node, error) {
 	p, err := prepare(cfg, log)
 	if err != nil {

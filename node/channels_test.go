@@ -9,7 +9,7 @@ import (
 	"warren/management/api"
 )
 
-// listRows runs a command that lists something.
+// listRows runs a list command and returns its rows.
 func listRows(t *testing.T, n *testNode, verb string) []api.Row {
 	t.Helper()
 	b, err := json.Marshal(api.Request{Verb: verb, VHost: "/"})

@@ -11,8 +11,8 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 )
 
-// apiField is the value at a path of field names in a response of the HTTP API, nil if there is none.
-// Of a list it takes the first item.
+// apiField returns the value at a path of field names in an HTTP API response, or nil if there is none. In a
+// list it follows the first item.
 func (r *testNode) apiField(path, fields string) (v any) {
 	r.t.Helper()
 	code, body := httpCall(r.t, http.MethodGet, r.http+path, "guest")

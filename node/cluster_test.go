@@ -20,7 +20,7 @@ import (
 	"warren/node/groups"
 )
 
-// joinConfig is the configuration of a node that joins others.
+// joinConfig returns the configuration of a node that joins the given nodes.
 func joinConfig(t *testing.T, name string, to ...*testNode) Config {
 	cfg := singleNodeConfig(t, name)
 	cfg.BootstrapExpect = 0
@@ -30,7 +30,7 @@ func joinConfig(t *testing.T, name string, to ...*testNode) Config {
 	return cfg
 }
 
-// voters are the voting members of a group, from its leader's node.
+// voters returns the voters of a group according to its leader, or nil if none of the nodes leads it.
 func voters(t *testing.T, nodes []*testNode, id mq.GroupID) (out []string) {
 	t.Helper()
 	for _, n := range nodes {
@@ -85,7 +85,7 @@ func TestGrowFromOneToFourNodes(t *testing.T) {
 		}
 	}
 
-	// The first node, which had everything, goes; nothing is lost.
+	// Stop the first node, which originally had all data. Nothing may be lost.
 	fourCh := four.channel()
 	one.stop()
 	for i := range 20 {
@@ -156,15 +156,15 @@ func TestConnectionsListedAndClosedClusterWide(t *testing.T) {
 	select {
 	case e := <-closed:
 		if e == nil || e.Code != 320 || e.Reason != "CONNECTION_FORCED - Closed via management plugin" {
-			t.Errorf("the client heard %v", e)
+			t.Errorf("the client was closed with %v", e)
 		}
 	case <-time.After(waitTimeout):
-		t.Fatal("the client heard nothing")
+		t.Fatal("the client got no close notification")
 	}
 	if here.IsClosed() {
 		t.Error("the other connection was closed too")
 	}
-	await(t, "it to be gone", func() bool { return slices.Equal(list(two), []string{"here on one"}) })
+	await(t, "the connection to be unlisted", func() bool { return slices.Equal(list(two), []string{"here on one"}) })
 	if code, _ := httpCall(t, "DELETE", one.http+"/api/connections/"+url.PathEscape(name), "guest"); code != 404 {
 		t.Errorf("closing it again: %d, want 404", code)
 	}

@@ -26,7 +26,7 @@ func declareFilledQueue(t *testing.T, ch *amqp091.Channel, queue string, args am
 	}
 }
 
-// consumeWithPrefetch starts a consumer with acks.
+// consumeWithPrefetch starts a consumer with manual acks.
 func consumeWithPrefetch(t *testing.T, ch *amqp091.Channel, queue string, prefetch int) <-chan amqp091.Delivery {
 	t.Helper()
 	if err := ch.Qos(prefetch, 0, false); err != nil {
@@ -62,7 +62,7 @@ func readyCount(t *testing.T, ch *amqp091.Channel, queue string) int {
 	return q.Messages
 }
 
-// rawClient is a client with channel 1 open that sees every frame.
+// rawClient returns a frame-level client with channel 1 open.
 func (r *testNode) rawClient(t *testing.T) *amqptest.Client {
 	t.Helper()
 	nc, err := net.Dial("tcp", r.amqp)
@@ -73,7 +73,7 @@ func (r *testNode) rawClient(t *testing.T) *amqptest.Client {
 	return amqptest.NewClient(t, nc).Open(1)
 }
 
-// deliveriesBefore counts the deliveries that come before a method.
+// deliveriesBefore counts the deliveries that arrive before a method of type M.
 func deliveriesBefore[M any](c *amqptest.Client) (n int) {
 	for {
 		_, got := c.Next()
@@ -102,7 +102,7 @@ func TestNextActiveConsumerGetsRequeuedMessagesFirst(t *testing.T) {
 			args["x-single-active-consumer"] = true
 			declareFilledQueue(t, n.channel(), queue, args, 6, 0)
 			nextBodies(t, consumeWithPrefetch(t, ch, queue, 3), 3)
-			consumeWithPrefetch(t, ch, queue, 3) // ends with the channel: it must not cost the messages another attempt
+			consumeWithPrefetch(t, ch, queue, 3) // closed with the channel; must not use up another delivery attempt
 			next := consumeWithPrefetch(t, n.channel(), queue, 0)
 			end(c, ch)
 			if got := nextBodies(t, next, 6); got != "123456" {
@@ -162,7 +162,7 @@ func TestBrokerCloseDoesNotCountAsFailedDelivery(t *testing.T) {
 func TestNoAckConsumerEndLosesNoMessages(t *testing.T) {
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	two := start(t, joinConfig(t, "two", one)).awaitReady()
-	await(t, "the level at which bodies are lent", func() bool { return one.broker.View().Level() >= meta.LevelParts })
+	await(t, "the feature level for fetching large bodies", func() bool { return one.broker.View().Level() >= meta.LevelParts })
 	ch := one.channel()
 	for how, end := range map[string]func(*amqptest.Client, *testNode) int{
 		"cancel": func(c *amqptest.Client, _ *testNode) int {
@@ -188,7 +188,7 @@ func TestNoAckConsumerEndLosesNoMessages(t *testing.T) {
 		},
 	} {
 		const messages = 12
-		declareFilledQueue(t, ch, how, nil, messages, 300_000) // led by one, so two fetches the bodies
+		declareFilledQueue(t, ch, how, nil, messages, 300_000) // node one leads, so node two fetches the bodies
 		c := two.rawClient(t)
 		c.Send(1, &wire.BasicConsume{Queue: how, ConsumerTag: "t", NoAck: true})
 		amqptest.Expect[wire.BasicConsumeOk](c)

@@ -21,8 +21,8 @@ func TestStopCommandRespondsAndStopsNode(t *testing.T) {
 	}
 	resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		t.Errorf("the command is answered %s", resp.Status)
+		t.Errorf("status = %s, want 200", resp.Status)
 	}
-	await(t, "the node to end by itself", func() bool { return len(n.ended) > 0 })
-	n.stop() // which finds that it ended without an error
+	await(t, "the node to stop", func() bool { return len(n.ended) > 0 })
+	n.stop() // checks that the node stopped without an error
 }

@@ -38,7 +38,8 @@ func (f failingLogFile) WriteAt(b []byte, off int64) (int, error) {
 	return f.File.WriteAt(b, off)
 }
 
-// startThreeWithFailingLogFS is a cluster of three nodes that all vote on the metadata and in its one queue group.
+// startThreeWithFailingLogFS starts three nodes that all vote in the metadata group and in the only queue
+// group.
 func startThreeWithFailingLogFS(t *testing.T) []*testNode {
 	configure := func(c Config) Config { c.Groups, c.Files = 1, new(failingLogFS); return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
@@ -56,13 +57,13 @@ func (r *testNode) criticalGroups() []uint64 {
 	return ids
 }
 
-// The follower answers heartbeats and is a single entry behind.
+// The follower responds to heartbeats and lags by a single entry.
 func TestCriticalWhileOtherVoterCannotAppend(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	nodes := startThreeWithFailingLogFS(t)
 	ch := nodes[0].channel()
 	declare(t, ch, "q")
-	await(t, "every node to be dispensable", func() bool {
+	await(t, "every node to be non-critical", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *testNode) bool { return len(n.criticalGroups()) > 0 })
 	})
 	stuck := nodes[slices.IndexFunc(nodes, func(n *testNode) bool { _, leads := n.groups.Get(1).Leading(); return !leads })]
@@ -93,7 +94,7 @@ func TestFirstNodeCriticalOnceSecondJoins(t *testing.T) {
 	}
 }
 
-// warren recover refuses while a majority of every group is there, and names forget_cluster_node.
+// While every group has a majority, warren recover refuses to run and suggests forget_cluster_node.
 func TestForgetNodeSuggestsRecoveryOnlyWithoutMajority(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	nodes := startThreeWithFailingLogFS(t)

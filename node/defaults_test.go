@@ -32,7 +32,7 @@ func TestNewClusterAppliesConfiguredDefaults(t *testing.T) {
 		t.Errorf("default user %+v", u)
 	}
 	if p := v.Permission("boss", "main"); *p != (meta.Permission{User: "boss", VHost: "main", Configure: "^a", Write: "^b", Read: "^(?!secret)"}) {
-		t.Errorf("its permissions %+v", p)
+		t.Errorf("default user's permissions %+v", p)
 	}
 	if u := v.User("app"); u == nil || !u.CheckPassword("pass") || v.Permission("app", "main").Configure != "" || v.User("other") != nil {
 		t.Errorf("users %+v, %+v", u, v.User("other"))

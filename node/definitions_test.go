@@ -12,13 +12,13 @@ import (
 	"warren/fsm/meta"
 )
 
-// shopDefinitions needs a feature level for its look-around.
+// shopDefinitions needs a feature level, because a permission pattern has a look-around.
 const shopDefinitions = `{"users":[{"name":"app","password":"app","tags":"administrator"}],"vhosts":[{"name":"shop"}],
 "permissions":[{"user":"app","vhost":"shop","configure":"^(?!amq)","write":".*","read":".*"}],
 "queues":[{"name":"orders","vhost":"shop"}],
 "bindings":[{"source":"amq.fanout","vhost":"shop","destination":"orders"}]}`
 
-// withDefinitions gives a configuration a directory of files.
+// withDefinitions writes files to a directory and returns cfg with LoadDefinitions set to it.
 func withDefinitions(t *testing.T, cfg Config, files ...string) Config {
 	t.Helper()
 	cfg.LoadDefinitions = t.TempDir()
@@ -54,7 +54,7 @@ func TestInitialNodesAdmitClientsAfterImport(t *testing.T) {
 	}
 }
 
-// The founding entry alone is what a crash before the import leaves.
+// A crash before the import leaves only the bootstrap entry.
 func TestBootstrapWithDefinitionsOmitsDefaultUser(t *testing.T) {
 	cfg := withDefinitions(t, singleNodeConfig(t, "one"), `{}`)
 	cfg.DefaultUser = "boss"
@@ -96,7 +96,7 @@ func TestRestartChecksDefinitionsAgainstCluster(t *testing.T) {
 	n.stop()
 
 	cfg = withDefinitions(t, cfg, `{"queues":[{"name":"q","vhost":"nowhere"}]}`)
-	cfg.Served = func() { t.Error("the node lets clients in") }
+	cfg.Served = func() { t.Error("the node admitted clients") }
 	if err := Run(t.Context(), cfg, newLog(t)); err == nil || !strings.Contains(err.Error(), "vhost 'nowhere' exists neither") {
 		t.Errorf("got %v", err)
 	}
@@ -111,7 +111,7 @@ func TestUnchangedDefinitionsCanBeSkipped(t *testing.T) {
 	}
 	n.stop()
 	if n = start(t, cfg).awaitReady(); n.broker.View().User("app") != nil {
-		t.Error("a deleted user is back")
+		t.Error("a deleted user was imported again")
 	}
 	n.stop()
 	if start(t, withDefinitions(t, cfg, shopDefinitions+"\n")).awaitReady().broker.View().User("app") == nil {
@@ -127,9 +127,9 @@ func TestDrainedNodeLoadsDefinitions(t *testing.T) {
 	}
 	n.stop()
 	n = start(t, withDefinitions(t, cfg, shopDefinitions))
-	await(t, "the end of the start", n.serving.Load)
+	await(t, "startup to finish", n.serving.Load)
 	if n.broker.View().Queue("shop", "orders") == nil || !n.Node.clients.Draining() {
-		t.Error("the node lacks its definitions, or takes clients")
+		t.Error("the node lacks its definitions, or accepts clients")
 	}
 }
 

@@ -14,12 +14,11 @@ import (
 	"warren/storage/vfs"
 )
 
-// fatalChildEnv is set, to what its disk does, in the process that
-// TestADiskThatFailsEndsTheProcess starts.
+// fatalChildEnv holds the disk's failure mode in the child process that TestADiskThatFailsEndsTheProcess
+// starts.
 const fatalChildEnv = "WARREN_TEST_DISK"
 
-// TestFatalChild stores something on a disk that does not answer, or answers
-// with an error.
+// TestFatalChild writes to a disk that hangs or returns an error.
 func TestFatalChild(t *testing.T) {
 	disk := os.Getenv(fatalChildEnv)
 	if disk == "" {
@@ -49,7 +48,7 @@ func TestFatalChild(t *testing.T) {
 	_ = w.Close() // the last write
 }
 
-// A supervisor can tell a disk that hangs from other ends by the exit code.
+// The exit code lets a supervisor distinguish a hung disk from other failures.
 func TestADiskThatFailsEndsTheProcess(t *testing.T) {
 	for disk, want := range map[string]struct {
 		code int
@@ -63,11 +62,11 @@ func TestADiskThatFailsEndsTheProcess(t *testing.T) {
 		out, err := cmd.CombinedOutput()
 		var exit *exec.ExitError
 		if !errors.As(err, &exit) || exit.ExitCode() != want.code {
-			t.Errorf("a disk that is %s: %v, want the exit code %d\n%s", disk, err, want.code, out)
+			t.Errorf("%s disk: %v, want the exit code %d\n%s", disk, err, want.code, out)
 		}
 		for _, text := range want.logs {
 			if !strings.Contains(string(out), text) {
-				t.Errorf("a disk that is %s: the log does not say %q:\n%s", disk, text, out)
+				t.Errorf("%s disk: the log does not contain %q:\n%s", disk, text, out)
 			}
 		}
 	}

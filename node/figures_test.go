@@ -45,6 +45,6 @@ func TestBudgetReportedByAccount(t *testing.T) {
 		t.Errorf("the status has %+v, %v, want %+v among them", status.Budget, err, want)
 	}
 	if got := n.reporter.Info().Budget; !slices.Contains(got, want) {
-		t.Errorf("the node's figures have %+v, want %+v among them", got, want)
+		t.Errorf("the node info has %+v, want %+v among them", got, want)
 	}
 }

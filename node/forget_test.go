@@ -17,7 +17,7 @@ import (
 
 func TestForgetAndReplaceLostNode(t *testing.T) {
 	t.Parallel()                                                  // it waits most of its time
-	configure := func(c Config) Config { c.Groups = 2; return c } // or some would just begin when they are looked at
+	configure := func(c Config) Config { c.Groups = 2; return c } // otherwise new groups could be starting when they are checked
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	two := start(t, configure(joinConfig(t, "two", one))).awaitReady()
 	threeConfig := configure(joinConfig(t, "three", one))
@@ -37,14 +37,14 @@ func TestForgetAndReplaceLostNode(t *testing.T) {
 	await(t, "three replicas of everything", hasThreeVoters(all, three.cluster.ID()))
 	lost := three.cluster.ID()
 	if err := one.members.ForgetNode(t.Context(), "three"); err == nil || !strings.Contains(err.Error(), "is running: stop it first") {
-		t.Errorf("a node that runs: got %v", err)
+		t.Errorf("running node: got %v", err)
 	}
 	three.stop()
 	await(t, "the node to be down", func() bool { return len(one.cluster.Peers()) == 1 })
 	if err := one.members.ForgetNode(t.Context(), "four"); err == nil || !strings.Contains(err.Error(), "there is no node four") {
-		t.Errorf("a node that never was: got %v", err)
+		t.Errorf("unknown node: got %v", err)
 	}
-	await(t, "the others to lead all that it led, and to do without it", func() bool { return one.members.ForgetNode(t.Context(), "three") == nil })
+	await(t, "ForgetNode to succeed after the failover", func() bool { return one.members.ForgetNode(t.Context(), "three") == nil })
 	await(t, "the lost node to be in no group", func() bool {
 		for _, g := range append(one.groups.All(), two.groups.All()...) {
 			servers, _, err := g.Servers()
@@ -56,15 +56,15 @@ func TestForgetAndReplaceLostNode(t *testing.T) {
 		}
 		return true
 	})
-	four := start(t, configure(joinConfig(t, "three", one))).awaitReady() // with an empty data folder, under the old name
-	// Whoever should vote one day does not count yet.
+	four := start(t, configure(joinConfig(t, "three", one))).awaitReady() // with an empty data directory, under the old name
+	// A replica that is not a voter yet must not count.
 	await(t, "no queue to depend on one node", func() bool {
 		critical, err := one.reporter.Critical(t.Context())
 		return err == nil && len(critical) == 0
 	})
 	for _, g := range one.broker.View().Groups() {
 		if v := voters(t, append(left, four), g.ID); len(v) != 3 {
-			t.Errorf("group %d has the voters %v, and is said to spare one", g.ID, v)
+			t.Errorf("group %d has the voters %v, but the node is not reported as critical", g.ID, v)
 		}
 	}
 	await(t, "the new node to have replicas of everything", hasThreeVoters(append(left, four), four.cluster.ID()))
@@ -72,12 +72,12 @@ func TestForgetAndReplaceLostNode(t *testing.T) {
 	wantExpelledOnRestart(t, threeConfig)
 	for _, m := range one.broker.View().Nodes() {
 		if string(m.ID) == lost {
-			t.Error("it has made itself a member again")
+			t.Error("the removed node is a member again")
 		}
 	}
 }
 
-// wantExpelledOnRestart starts a lost node again with what it had, and expects it to hear that it was removed.
+// wantExpelledOnRestart restarts a lost node with its old data, and expects it to exit with ErrExpelled.
 func wantExpelledOnRestart(t *testing.T, cfg Config) {
 	t.Helper()
 	log := newLog(t)
@@ -93,11 +93,11 @@ func wantExpelledOnRestart(t *testing.T, cfg Config) {
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	if err := n.run(ctx, ports); !errors.Is(err, membership.ErrExpelled) || !strings.Contains(err.Error(), cfg.DataDir) {
-		t.Errorf("the lost node comes back, and hears %v", err)
+		t.Errorf("restarted lost node returned %v, want ErrExpelled with its data directory", err)
 	}
 }
 
-// A node is repaired while another one joins and is lost.
+// One node is down while another joins and is then lost.
 func TestNeverContactedMemberDetectedAsDown(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
@@ -109,13 +109,13 @@ func TestNeverContactedMemberDetectedAsDown(t *testing.T) {
 	lost := four.cluster.ID()
 	four.stop()
 	three = start(t, three.cfg)
-	await(t, "the lost one to be a member there", func() bool {
+	await(t, "node three to list the lost member", func() bool {
 		return slices.ContainsFunc(three.broker.View().Nodes(), func(n *meta.Node) bool { return string(n.ID) == lost })
 	})
-	await(t, "it to be missed there", func() bool { return three.cluster.Silence(lost) > 0 })
+	await(t, "node three to detect it as unreachable", func() bool { return three.cluster.Silence(lost) > 0 })
 }
 
-// bootstrapConfigs are configurations of fresh nodes that found a cluster together.
+// bootstrapConfigs returns the configurations of new nodes that bootstrap a cluster together.
 func bootstrapConfigs(t *testing.T, names ...string) (all []Config) {
 	t.Helper()
 	var addresses []string
@@ -143,18 +143,19 @@ func TestForgetInitialNodeLostBeforeServing(t *testing.T) {
 	if _, err := lost.cluster.Formed(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := lost.cluster.Close(t.Context()); err != nil { // for ever
+	if err := lost.cluster.Close(t.Context()); err != nil { // permanently
 		t.Fatal(err)
 	}
 	one.awaitReady()
 	two.awaitReady()
 	await(t, "the lost node to be forgotten", func() bool { return one.members.ForgetNode(t.Context(), "three") == nil })
-	await(t, "it to have no vote", func() bool {
+	await(t, "the lost node to be removed as a voter", func() bool {
 		return !slices.Contains(voters(t, []*testNode{one, two}, groups.Metadata), lost.cluster.ID())
 	})
 }
 
-// The operations that remove a node name all remaining replicas of its groups, as of the View that they were made of.
+// The operations that remove a node list all remaining replicas of its groups, as of the View that they were
+// built from.
 func TestConcurrentlyForgottenNodesBothLeaveGroup(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
@@ -171,8 +172,8 @@ func TestConcurrentlyForgottenNodesBothLeaveGroup(t *testing.T) {
 	await(t, "the group to be without both", func() bool { return slices.Equal(n.broker.View().Group(1).Replicas, []mq.NodeID{self}) })
 }
 
-// addForgottenMember leaves a node among the members that was removed. A leader of an older build does so if the node
-// starts while it is removed.
+// addForgottenMember leaves a removed node in the member list. A leader of an older build does that if the
+// node starts while it is being removed.
 func (r *testNode) addForgottenMember(id mq.NodeID) {
 	r.t.Helper()
 	ops := r.broker.View().ForgetNode(id)
@@ -186,10 +187,10 @@ func TestForgottenNodeDroppedFromMemberList(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	n.addForgottenMember("a")
-	await(t, "the node to be no member", func() bool { return n.broker.View().NodeByID("a") == nil })
+	await(t, "the node to leave the member list", func() bool { return n.broker.View().NodeByID("a") == nil })
 }
 
-// The metadata have given the node's replica to another one, and the group has lost its majority before it followed.
+// The metadata has reassigned the node's replica, but the group lost its majority before applying the change.
 func TestForgetNodeRejectedWhileGroupNeedsItsVote(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	configure := func(c Config) Config { c.Groups = 1; return c }
@@ -213,7 +214,7 @@ func TestForgetNodeRejectedWhileGroupNeedsItsVote(t *testing.T) {
 		moved.Replicas = append(moved.Replicas, mq.NodeID(n.cluster.ID()))
 	}
 	at := without[1]
-	await(t, "the replica to be given away", func() bool { return at.groups.Propose(t.Context(), moved) == nil })
+	await(t, "the replica to be reassigned", func() bool { return at.groups.Propose(t.Context(), moved) == nil })
 	await(t, "both to be down", func() bool { return len(at.cluster.Peers()) == 2 })
 	if err := at.members.ForgetNode(t.Context(), with[2].cfg.Name); err == nil || !strings.Contains(err.Error(), "group 1 still needs") {
 		t.Errorf("got %v", err)

@@ -18,14 +18,15 @@ import (
 	"warren/storage/vfs"
 )
 
-// smallDiskEnv is set in a test's child process: where it mounts a disk that no other process sees.
+// smallDiskEnv holds, in a test's child process, the directory at which it mounts a private disk.
 const smallDiskEnv = "NODE_OWN_DISK"
 
-// smallDiskBytes has room for two files of the WAL. On a smaller tmpfs the attempt to allocate one takes
-// all space until it fails, and a first start that creates another file in that moment fails too.
+// smallDiskBytes is enough for two WAL files. On a smaller tmpfs the attempt to allocate one takes all space
+// until it fails, and a first start that creates another file at that moment fails too.
 const smallDiskBytes = 192 << 20
 
-// mountSmallDisk is a small disk in the test's child process. In the parent it runs that child, and returns "".
+// mountSmallDisk mounts a small disk in the test's child process and returns its path. In the parent process
+// it runs the child and returns "".
 func mountSmallDisk(t *testing.T) (disk string) {
 	t.Helper()
 	disk = os.Getenv(smallDiskEnv)
@@ -34,7 +35,7 @@ func mountSmallDisk(t *testing.T) (disk string) {
 		cmd.Env = append(os.Environ(), smallDiskEnv+"="+t.TempDir())
 		cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
 		if out, err := cmd.CombinedOutput(); errors.Is(err, syscall.EPERM) {
-			t.Skipf("a disk of its own: %v", err)
+			t.Skipf("create a mount namespace: %v", err)
 		} else if err != nil {
 			t.Errorf("%v\n%s", err, out)
 		}
@@ -46,7 +47,7 @@ func mountSmallDisk(t *testing.T) (disk string) {
 	return disk
 }
 
-// fillDisk takes all free space of that disk, and returns the file that has it.
+// fillDisk writes a file that takes all free space of the disk, and returns its path.
 func fillDisk(t *testing.T, disk string) string {
 	t.Helper()
 	other := filepath.Join(disk, "other")
@@ -81,7 +82,7 @@ func TestStartOnFullDisk(t *testing.T) {
 	}
 }
 
-// Consumers are the way out of a full disk, and they need a leader of the metadata.
+// Consumers are needed to free a full disk, and they need a metadata leader.
 func TestConsumerConnectsAfterDeclarationFailsOnFullDisk(t *testing.T) {
 	disk := mountSmallDisk(t)
 	if disk == "" {
@@ -108,10 +109,10 @@ func TestConsumerConnectsAfterDeclarationFailsOnFullDisk(t *testing.T) {
 	await(t, "a refused declaration", func() bool { return metadata.Stats().ProposalErrors > 0 })
 	get(t, n.channel(), "q")
 	if now, _ := metadata.Leading(); now != term {
-		t.Errorf("the node leads the metadata in term %d, and led them in term %d", now, term)
+		t.Errorf("metadata term = %d, want %d", now, term)
 	}
 	enough.Store(true)
 	if err := errors.Join(os.Remove(other), <-declared); err != nil {
-		t.Errorf("with room again: %v", err)
+		t.Errorf("after freeing space: %v", err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// tableCase is a table that is sent over HTTP, and the field of a response that must repeat it.
+// tableCase is a table that is sent over HTTP, and the response field that must return it unchanged.
 type tableCase struct{ method, path, more, field, table string }
 
 func tableCases() (all []tableCase) {
@@ -32,7 +32,7 @@ func tableCases() (all []tableCase) {
 	return all
 }
 
-// Terraform replaces a queue, and loses its messages, when it reads other arguments than it has sent.
+// Terraform replaces a queue, losing its messages, if it reads back different arguments than it sent.
 func TestTablesRoundTripOverHTTP(t *testing.T) {
 	b := &rolesFixture{testNode: start(t, singleNodeConfig(t, "one")).awaitReady()}
 	b.must("PUT", "/api/vhosts/usual", `{}`)
@@ -50,7 +50,7 @@ func TestTablesRoundTripOverHTTP(t *testing.T) {
 
 	for _, path := range []string{"/api/definitions", "/api/queues", "/api/policies", "/api/warren/changes"} {
 		if body := b.must("GET", path, ""); strings.Contains(body, "x-warren") {
-			t.Errorf("%s shows the stored note: %s", path, body)
+			t.Errorf("%s exposes an internal argument: %s", path, body)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"warren/node/peers"
 )
 
-// countLedGroups counts the groups of queues that a node leads, of the first three.
+// countLedGroups returns how many of the first three queue groups a node leads.
 func countLedGroups(n *testNode) (count int) {
 	for id := mq.GroupID(1); id <= 3; id++ {
 		if g := n.groups.Get(id); g != nil {
@@ -47,7 +47,7 @@ func TestNoLeadershipTransferToRecentlyRestartedNode(t *testing.T) {
 	three = start(t, three.cfg).awaitReady()
 	await(t, "the third to lead again", func() bool { return countLedGroups(three) == 1 })
 	if connectedFor := max(one.cluster.ConnectedFor(three.cluster.ID()), two.cluster.ConnectedFor(three.cluster.ID())); connectedFor < groups.LeaderHoldDown {
-		t.Errorf("it was handed a leadership %v after it came back", connectedFor)
+		t.Errorf("node received a leadership %v after reconnecting, before the hold-down ended", connectedFor)
 	}
 }
 
@@ -80,7 +80,7 @@ func TestNoLeadershipTransferToNodeWithLaggingMetadata(t *testing.T) {
 	})
 	one.leaders.Balance(context.Background())
 	if countLedGroups(one) != 2 {
-		t.Fatal("a node that is behind was handed a leadership")
+		t.Fatal("a lagging node received a leadership")
 	}
 	behind.Store(false)
 	await(t, "each to lead one group", func() bool { return countLedGroups(one) == 1 && countLedGroups(two) == 1 })

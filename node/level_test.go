@@ -18,17 +18,17 @@ func TestJoinRejectedBelowFeatureLevel(t *testing.T) {
 		err := n.raftMembers.Admit(t.Context(), member.Joiner{ID: "00000000000000ab", Name: "b", Level: c.level})
 		var refusal *member.Refusal
 		if admitted := err == nil; admitted != c.admitted || !admitted && !errors.As(err, &refusal) {
-			t.Errorf("a node that knows level %d: %v", c.level, err)
+			t.Errorf("joiner with feature level %d: %v", c.level, err)
 		}
 	}
 }
 
-// Or its first clients would be refused what all of its nodes can do.
+// Otherwise the first clients would be refused features that all nodes support.
 func TestFeatureLevelRaisedBeforeFirstClient(t *testing.T) {
 	served := make(chan int, 1)
 	startWith(t, singleNodeConfig(t, "a"), func(n *Node) { n.cfg.Served = func() { served <- n.broker.View().Level() } })
 	if got := <-served; got != meta.LevelNewest {
-		t.Errorf("clients are let in at feature level %d, want %d", got, meta.LevelNewest)
+		t.Errorf("clients are admitted at feature level %d, want %d", got, meta.LevelNewest)
 	}
 }
 
@@ -36,6 +36,6 @@ func TestDefaultUserExistsBeforeFirstClient(t *testing.T) {
 	served := make(chan bool, 1)
 	startWith(t, singleNodeConfig(t, "a"), func(n *Node) { n.cfg.Served = func() { served <- n.broker.View().User("guest") != nil } })
 	if !<-served {
-		t.Error("clients are let in before the default user exists")
+		t.Error("clients are admitted before the default user exists")
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"warren/node/settings"
 )
 
-// startWithHTTPBackend starts a node that asks an HTTP server first, which knows ann. She may do all with
-// what has her name.
+// startWithHTTPBackend starts a node whose first backend is an HTTP server. That server knows the user ann,
+// and allows her every resource whose name starts with "ann".
 func startWithHTTPBackend(t *testing.T) (*testNode, *httptest.Server) {
 	t.Helper()
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -59,7 +59,7 @@ func TestHTTPBackendAuthenticatesAndAuthorizes(t *testing.T) {
 		}
 	}
 	if _, err := amqp091.Dial("amqp://ann:wrong@" + n.amqp); err == nil {
-		t.Error("a wrong password lets ann in")
+		t.Error("ann logged in with a wrong password")
 	}
 }
 
@@ -76,12 +76,12 @@ func TestHTTPBackendOutageAffectsOnlyItsLogins(t *testing.T) {
 	}
 	guest, err := amqp091.Dial("amqp://guest:guest@" + n.amqp)
 	if err != nil {
-		t.Errorf("the cluster's own user: %v", err)
+		t.Errorf("internal user: %v", err)
 	} else {
 		guest.Close()
 	}
 	if _, err := ann.Channel(); err != nil {
-		t.Errorf("who was there already: %v", err)
+		t.Errorf("existing connection: %v", err)
 	}
 }
 

@@ -42,7 +42,7 @@ func TestANodeInMaintenanceLeadsNothingAndHasNoClientsAlsoAfterARestart(t *testi
 		t.Fatal(err)
 	}
 	if e := <-closed; e == nil || e.Code != amqp091.ConnectionForced {
-		t.Errorf("the client heard %v", e)
+		t.Errorf("the client was closed with %v", e)
 	}
 	countLed := func(n *testNode) (count int) {
 		for _, g := range n.groups.All() {
@@ -54,13 +54,14 @@ func TestANodeInMaintenanceLeadsNothingAndHasNoClientsAlsoAfterARestart(t *testi
 	}
 	wantMaintenance := func(when string) {
 		t.Helper()
-		// A slow machine can cause an election at any time. If the node wins it, it hands the group over again.
+		// A slow machine can cause an election at any time. If the node wins it, it transfers the leadership
+		// again.
 		await(t, when+" the node to lead no group", func() bool { return countLed(one) == 0 })
 		if c, err := amqp091.Dial("amqp://" + one.amqp); err == nil {
 			c.Close()
-			t.Errorf("%s it lets clients in", when)
+			t.Errorf("%s: the node accepts clients", when)
 		}
-		await(t, when+" nothing else to keep it from being ready", func() bool { err := one.reporter.Ready(); return err != nil && err.Error() == api.InMaintenance })
+		await(t, when+" maintenance to be the only reason for not being ready", func() bool { err := one.reporter.Ready(); return err != nil && err.Error() == api.InMaintenance })
 	}
 	wantMaintenance("in maintenance")
 	declare(t, nodes[1].channel(), "q")
@@ -80,15 +81,15 @@ func TestDrainSkipsLaggingTransferTarget(t *testing.T) {
 	nodes, behind := startThreeWithLaggingNode(t)
 	leader, others := nodes[0], nodes[1:]
 	slices.SortFunc(others, func(a, b *testNode) int { return strings.Compare(a.cluster.ID(), b.cluster.ID()) })
-	if _, both := leader.groups.Get(groups.Metadata).Leading(); both { // by turns, the second is the first for its second group
+	if _, both := leader.groups.Get(groups.Metadata).Leading(); both { // candidates rotate, so the second node comes first for the second group
 		slices.Reverse(others)
 	}
 	behind.Store(others[0].cluster.ID())
 	if err := leader.maintenance.Drain(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "another one to lead", func() bool { return countLedGroups(others[0])+countLedGroups(others[1]) == 1 })
+	await(t, "another node to lead", func() bool { return countLedGroups(others[0])+countLedGroups(others[1]) == 1 })
 	if countLedGroups(others[0]) == 1 {
-		t.Error("the one that is behind leads")
+		t.Error("the lagging node became leader")
 	}
 }

@@ -20,7 +20,8 @@ import (
 	"warren/management/objects"
 )
 
-// unexercised matches figures that are measured, but that the workload of one healthy node does not change.
+// unexercised matches the values that are measured, but that the workload on one healthy node does not
+// change.
 var unexercised = regexp.MustCompile(`^(` + strings.Join([]string{
 	// Settings, limits and names.
 	`\S+ (.*\.)?(port|peer_port|number|channel_max|frame_max|timeout|processors|group|groups_led|(fd|sockets)_total|(mem|disk_free)_limit)`,
@@ -37,15 +38,15 @@ var unexercised = regexp.MustCompile(`^(` + strings.Join([]string{
 	`metrics rabbitmq_(federation_links|shovel_dynamic)`, `metrics warren_events_dropped_total`,
 	// Trends need 30 s of samples, and a lower bound needs a restart or a move.
 	`queues (backlog_rate|time_to_empty)`, `metrics warren_queue_(backlog_growth_per_second|oldest_message_age_lower_bound)`,
-	// States that last too short a time to be seen reliably, or that depend on the system.
+	// States that are too brief to be observed reliably, or that depend on the system.
 	`\S+ (.*\.)?(run_queue|send_pend|messages_unconfirmed|(disk_free|fd_used|sockets_used|proc_used|mem_used)_details\.rate|disk_free|memory\.(total\..*|other_system|other_proc|allocated_unused))`,
 	`metrics .*(_run_queue|_pending_packets|_unconfirmed|_available_bytes|_process_(network|virtual).*)`,
 }, "|") + `)$`)
 
-// observations has the values that each figure has had, by the kind of response and the figure's name.
+// observations holds the values seen for each field, keyed by the kind of response and the field's name.
 type observations map[string]map[string]bool
 
-// emptiness is the value of a list or an object.
+// emptiness is the value recorded for a list or an object.
 type emptiness bool
 
 func (o observations) record(name string, value any) {
@@ -104,7 +105,8 @@ func (o observations) scrape(n *testNode) {
 	}
 }
 
-// unchanged are the numbers that have had one value only, and the lists and objects that have always been empty.
+// unchanged returns the numbers that have had only one value, and the lists and objects that have always been
+// empty.
 func (o observations) unchanged(documented []string) (names []string) {
 	for name, values := range o {
 		only := slices.Collect(maps.Keys(values))
@@ -122,7 +124,7 @@ func matchesGlob(pattern, name string) bool {
 	return ok
 }
 
-// documentedConstants are the patterns in the table of docs/reference/http-api.md.
+// documentedConstants returns the patterns in the table of constant fields in docs/reference/http-api.md.
 func documentedConstants(t *testing.T) (all []string) {
 	text, err := os.ReadFile("../docs/reference/http-api.md")
 	if err != nil {
@@ -144,12 +146,12 @@ func documentedConstants(t *testing.T) (all []string) {
 }
 
 func TestEveryFieldIsMeasuredOrDocumentedAsConstant(t *testing.T) {
-	t.Parallel() // it waits for a sample, for the rates
+	t.Parallel() // waits for a sample, for the rates
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	seen, documented := observations{}, documentedConstants(t)
 	seen.scrape(n)
-	// A rate covers only the latest sample, and on a busy machine a round spans several samples. So the
-	// test also looks just after the sample that follows each round, and limits rounds instead of time.
+	// A rate covers only the latest sample, and on a busy machine a round spans several samples. So the test
+	// also scrapes just after the sample that follows each round, and limits rounds instead of time.
 	for round := 0; round < 2 || round < 12 && len(seen.unchanged(documented)) > 0; round++ {
 		runWorkload(t, n, round, func() { seen.scrape(n) })
 		const interval = api.TickSeconds * time.Second
@@ -175,7 +177,7 @@ func TestEveryFieldIsMeasuredOrDocumentedAsConstant(t *testing.T) {
 	}
 }
 
-// runWorkload does what each figure counts, and calls look while messages and a transaction are open.
+// runWorkload exercises every counter, and calls observe while messages and a transaction are outstanding.
 func runWorkload(t *testing.T, n *testNode, round int, observe func()) {
 	t.Helper()
 	check := func(err error) {

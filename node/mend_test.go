@@ -16,8 +16,8 @@ import (
 	"warren/node/groups"
 )
 
-// A replica that nobody else has stays as it is, whatever is wrong with it; the
-// node says what can be done, and its other groups go on.
+// A damaged replica that has no peer is left unchanged. The node reports what the operator can do, and its
+// other groups keep working.
 func TestDamagedSoleReplicaIsKept(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	cfg := singleNodeConfig(t, "one")
@@ -37,14 +37,14 @@ func TestDamagedSoleReplicaIsKept(t *testing.T) {
 	n.stop()
 	flipText(t, filepath.Join(cfg.DataDir, "wal", "*.wal"), "the message of "+bad)
 
-	for range 2 { // it is found again, because nothing was removed
+	for range 2 { // the damage is detected again, because nothing was deleted
 		n = start(t, cfg)
-		await(t, "the node says what is wrong", func() bool {
+		await(t, "the node to report the damage", func() bool {
 			err := n.reporter.Ready()
 			return err != nil && strings.Contains(err.Error(), "group 1") && strings.Contains(err.Error(), "damaged") &&
 				strings.Contains(err.Error(), "no leader with an intact replica") && strings.Contains(err.Error(), groups.LostReplicas)
 		})
-		await(t, "the other group is led", func() bool {
+		await(t, "the other group to have a leader", func() bool {
 			g := n.groups.Get(2)
 			if g == nil {
 				return false
@@ -62,7 +62,7 @@ func TestDamagedSoleReplicaIsKept(t *testing.T) {
 			damaged = damaged || g.Group == 1 && g.Damaged
 		}
 		if !damaged || n.reporter.Stats().Rebuilds != 0 {
-			t.Errorf("its figures are %+v", n.reporter.Stats().Groups)
+			t.Errorf("group stats = %+v, want group 1 damaged and no rebuilds", n.reporter.Stats().Groups)
 		}
 		n.stop()
 	}
@@ -81,19 +81,19 @@ func TestCriticalWhileOtherReplicaDamaged(t *testing.T) {
 		return ids
 	}
 	nonCritical := func() bool { return len(voters(t, nodes, 1)) == 3 && len(critical()) == 0 }
-	await(t, "the others to do without it", nonCritical)
+	await(t, "the node to be non-critical", nonCritical)
 	other := nodes[1]
 	if _, leads := other.groups.Get(1).Leading(); leads {
 		other = nodes[2]
 	}
 	other.groups.Get(1).MarkDamaged(errors.New("for the test"))
 	if got := critical(); !slices.Equal(got, []uint64{1}) {
-		t.Errorf("one of three replicas is damaged, and the groups %v cannot do without a second one", got)
+		t.Errorf("with one of three replicas damaged: critical groups = %v, want [1]", got)
 	}
 	await(t, "the replica to be rebuilt", nonCritical)
 }
 
-// The node was down for so long that others have got its replica.
+// The node was down for so long that its replica moved to another node.
 func TestDamagedUnassignedReplicaIsDeleted(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	configure := func(c Config) Config { c.Groups, c.MoveReplicasAfter = 1, 0; return c }
@@ -113,12 +113,12 @@ func TestDamagedUnassignedReplicaIsDeleted(t *testing.T) {
 	})
 	flipText(t, filepath.Join(three.cfg.DataDir, "wal", "*.wal"), "the message")
 	three = start(t, three.cfg)
-	await(t, "nothing to be left of its replica", func() bool {
+	await(t, "its replica to be deleted", func() bool {
 		return three.serving.Load() && len(three.groups.Refused()) == 0 && !three.cluster.HasGroup(1)
 	})
 }
 
-// Only the metadata say who was removed, and they are what the node has lost.
+// Only the metadata records which nodes were removed, and the metadata is what the node has lost.
 func TestMetadataRebuildDoesNotWaitForRemovedNodes(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	configure := func(c Config) Config { c.Groups = 1; return c }
@@ -141,7 +141,7 @@ func TestMetadataRebuildDoesNotWaitForRemovedNodes(t *testing.T) {
 	}
 }
 
-// flipText changes a byte wherever text is in the files that a pattern names.
+// flipText corrupts one byte of each occurrence of text in the files that match pattern.
 func flipText(t *testing.T, pattern, text string) {
 	t.Helper()
 	names, err := filepath.Glob(pattern)
@@ -173,7 +173,7 @@ func TestGroupIsOpenedOnce(t *testing.T) {
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	ch := one.channel()
 	declare(t, ch, "kept")
-	one.groups.Reopen(time.Now()) // as when two look after a group that comes back at once
+	one.groups.Reopen(time.Now()) // as when two goroutines open the same group concurrently
 	publish(t, ch, "kept", "a message")
 	if got := get(t, ch, "kept"); got != "a message" {
 		t.Errorf("got %q", got)
@@ -181,6 +181,6 @@ func TestGroupIsOpenedOnce(t *testing.T) {
 	group := one.groups.Get(1)
 	one.groups.Close(t.Context())
 	if _, err := one.groups.OnApplied(t.Context(), "", binary.BigEndian.AppendUint64(nil, group.ID())); err == nil {
-		t.Error("a replica that is closed says how far it is")
+		t.Error("a closed replica reported its applied index")
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"warren/management/api"
 )
 
-// post sends a request with a body, and wants a status.
+// post sends a POST request, checks the status, and decodes the response into out.
 func post(t *testing.T, target, body string, want int, out any) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), "POST", target, strings.NewReader(body))
@@ -83,7 +83,7 @@ func TestBrowseAndMoveDeadLettersFromAnyNode(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 
-	// What is left of a node's moves when it has ended.
+	// Check how a move is reported after its node has stopped.
 	for range 20 {
 		publish(t, ch, "work", "x")
 	}
@@ -93,7 +93,7 @@ func TestBrowseAndMoveDeadLettersFromAnyNode(t *testing.T) {
 		return m.Moved > 0
 	})
 	two.stop()
-	await(t, "the move to be told as failed", func() bool {
+	await(t, "the move to be reported as failed", func() bool {
 		getJSON(t, one.http+"/api/warren/moves/"+started.ID, &m)
 		return m.State == "failed" && strings.Contains(m.Reason, "still in the source queue")
 	})

@@ -19,7 +19,7 @@ import (
 	"warren/node/settings"
 )
 
-// moveFixture is a node with the queues from and to, on which the operator ann moves messages.
+// moveFixture is a node with the queues "from" and "to", on which the operator ann moves messages.
 type moveFixture struct {
 	*testNode
 	t        *testing.T
@@ -87,7 +87,7 @@ func (b *moveFixture) wantReady(from, to int) {
 	}
 }
 
-// request sends a request as ann, and wants a status.
+// request sends a request as ann and checks the status.
 func (b *moveFixture) request(method, path, body string, want int) []byte {
 	b.t.Helper()
 	r, err := http.NewRequestWithContext(b.t.Context(), method, b.http+path, strings.NewReader(body))
@@ -132,7 +132,8 @@ func (b *moveFixture) wantMove(order string, moved, stayed uint64) api.Move {
 	return m
 }
 
-// wantStop fills the queue, begins a slow move, revokes its right, and wants it to fail without a loss.
+// wantStop fills the queue, starts a slow move and revokes its permission. The move must fail without losing
+// a message.
 func (b *moveFixture) wantStop(begin func() (id string), revoke func()) {
 	b.t.Helper()
 	const count = 300
@@ -197,7 +198,7 @@ func TestMoveToOriginNeedsOnlyDefaultExchangePermission(t *testing.T) {
 	b.wantMove(`{"to":{"origin":true},"copy":true}`, 0, 1)
 	b.wantMove(`{"to":{"origin":true}}`, 1, 0)
 	if d, _, err = b.guest.Get("work", true); err != nil || d.UserId != "guest" || d.Exchange != "amq.topic" || d.RoutingKey != "pay.out" {
-		t.Errorf("it came back as %+v, %v", d, err)
+		t.Errorf("returned message is %+v, %v", d, err)
 	}
 }
 
@@ -244,7 +245,7 @@ func TestRefusedMoveDoesNotRevealDestination(t *testing.T) {
 func TestUnstartedMoveOnOtherNodeIsUnknown(t *testing.T) {
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	two := start(t, joinConfig(t, "two", one)).awaitReady()
-	await(t, "the answer of the other node", func() bool {
+	await(t, "the response of the other node", func() bool {
 		_, known := one.source.API.Moves.Move(t.Context(), two.moveID(1))
 		return !known
 	})
@@ -348,7 +349,7 @@ func TestCancelOrSendDelayedRequiresReadAndWrite(t *testing.T) {
 	b.request("POST", "/api/warren/delayed/%2F/inner/1/send", "", 401)
 }
 
-// moveID is the ID of a node's nth move.
+// moveID returns the ID of a node's nth move.
 func (r *testNode) moveID(n int) string {
 	incarnation, _ := r.broker.View().Incarnation(mq.NodeID(r.cluster.ID()))
 	return fmt.Sprintf("%d-%d", incarnation, n)

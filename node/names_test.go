@@ -11,7 +11,7 @@ import (
 	"warren/node/groups"
 )
 
-// awaitNameRefusal waits until one of some nodes exits because its name is in use, and returns the others.
+// awaitNameRefusal waits until one of the nodes exits because its name is in use, and returns the others.
 func awaitNameRefusal(t *testing.T, nodes ...*testNode) (others []*testNode) {
 	t.Helper()
 	at := -1
@@ -85,7 +85,7 @@ func TestJoinWithNameOfDownMember(t *testing.T) {
 		t.Errorf("the advice was logged %d times", count)
 	}
 
-	// The old node returns. A member always starts, whatever its name is.
+	// The old node returns. An existing member always starts, whatever its name.
 	old = start(t, old.cfg).awaitReady()
 	await(t, "a warning about the shared name", func() bool { return slices.Equal(one.members.SharedNames(), []string{"three"}) })
 	old.stop()

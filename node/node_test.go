@@ -39,7 +39,7 @@ func TestConfirmedMessageSurvivesRestart(t *testing.T) {
 	ch = again.channel()
 	declare(t, ch, "kept")
 	d, ok, err := ch.Get("kept", true)
-	if ok && string(d.Body) == "first" && d.Redelivered { // that it was taken may not have been kept
+	if ok && string(d.Body) == "first" && d.Redelivered { // its removal may not have been persisted
 		d, ok, err = ch.Get("kept", true)
 	}
 	if err != nil || !ok || string(d.Body) != "second" {
@@ -85,14 +85,14 @@ func TestStartupCanBeCanceledAtAnyTime(t *testing.T) {
 			err := Run(ctx, cfg, log)
 			cancel()
 			if err != nil {
-				t.Errorf("%s called off after %v: %v, want nil", cfg.Name, after, err)
+				t.Errorf("%s canceled after %v: %v, want nil", cfg.Name, after, err)
 			}
 			if took := time.Since(from); took > after+waitTimeout {
-				t.Errorf("%s called off after %v took %v", cfg.Name, after, took)
+				t.Errorf("%s canceled after %v took %v", cfg.Name, after, took)
 			}
 		}
 	}
-	start(t, fresh).awaitReady().stop() // none of it did any harm
+	start(t, fresh).awaitReady().stop() // the canceled starts left the data directory usable
 	awaitGoroutineCount(t, before)
 }
 
@@ -120,10 +120,10 @@ func TestStartFailsOnPortInUse(t *testing.T) {
 			t.Errorf("%s port taken: %v", tt.name, err)
 		}
 		if files, _ := os.ReadDir(cfg.DataDir); tt.name != "cluster" && len(files) > 0 {
-			t.Errorf("%s port taken, and still the data directory was written to: %v", tt.name, files)
+			t.Errorf("%s port taken, but the data directory was written to: %v", tt.name, files)
 		}
 		ln.Close()
-		start(t, good).awaitReady().stop() // the data directory is not locked any more
+		start(t, good).awaitReady().stop() // the data directory is unlocked again
 	}
 	awaitGoroutineCount(t, before)
 }
@@ -148,7 +148,7 @@ func TestClientsAreRefusedUntilTheNodeServes(t *testing.T) {
 	if _, err := net.Listen("tcp", n.amqp); !errors.Is(err, syscall.EADDRINUSE) {
 		t.Errorf("taking its port: %v, want in use", err)
 	}
-	await(t, "the HTTP side", func() bool { return httpStatus(n.http+"/healthz") == 200 })
+	await(t, "the HTTP server", func() bool { return httpStatus(n.http+"/healthz") == 200 })
 	if code := httpStatus(n.http + "/readyz"); code != 503 {
 		t.Errorf("/readyz = %d, want 503", code)
 	}
@@ -156,7 +156,7 @@ func TestClientsAreRefusedUntilTheNodeServes(t *testing.T) {
 		return strings.Contains(n.status().NotReady, "not formed yet: found 1 of 2 initial nodes")
 	})
 	n.stop()
-	cfg.BootstrapExpect, cfg.Join, cfg.AMQPListen = 1, nil, "127.0.0.1:0" // the old port may be somebody's by now
+	cfg.BootstrapExpect, cfg.Join, cfg.AMQPListen = 1, nil, "127.0.0.1:0" // another process may have taken the old port
 	n = start(t, cfg).awaitReady()
 	declare(t, n.channel(), "q")
 }
@@ -180,7 +180,7 @@ func TestStatusOfSingleNode(t *testing.T) {
 	publish(t, ch, "q", "a")
 	publish(t, ch, "q", "b")
 	id := n.cluster.ID()
-	await(t, "all that is committed to be applied", func() bool {
+	await(t, "all committed entries to be applied", func() bool {
 		return !slices.ContainsFunc(n.status().Groups, func(g api.Group) bool { return g.AppliedIndex != g.CommitIndex })
 	})
 	await(t, "the level of this build", func() bool { return n.status().Level == meta.LevelNewest })
@@ -209,7 +209,7 @@ func TestStatusOfSingleNode(t *testing.T) {
 	}
 	n.stop()
 	if err := n.reporter.Ready(); err == nil || !strings.Contains(err.Error(), "stopping") {
-		t.Errorf("ready after the end: %v", err)
+		t.Errorf("Ready after stop: %v", err)
 	}
 }
 
@@ -222,11 +222,11 @@ func TestGroupOpenFailureReportedAndRetried(t *testing.T) {
 	if err := os.Rename(dir, dir+".away"); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(dir, nil, 0o600); err != nil { // a file is no folder
+	if err := os.WriteFile(dir, nil, 0o600); err != nil { // a file in place of the directory
 		t.Fatal(err)
 	}
 	n = start(t, cfg)
-	await(t, "the fault to be told", func() bool {
+	await(t, "the failure to be reported", func() bool {
 		err := n.reporter.Ready()
 		return err != nil && strings.Contains(err.Error(), "group 2 cannot be opened")
 	})
@@ -262,7 +262,7 @@ func TestStartSucceedsWithMetricsPortInUse(t *testing.T) {
 	n := start(t, second).awaitReady()
 	for _, port := range n.listenerInfos() {
 		if port.Protocol == "http/prometheus" {
-			t.Errorf("the node says that it listens at %+v", port)
+			t.Errorf("the node reports the listener %+v", port)
 		}
 	}
 }
@@ -278,7 +278,7 @@ func TestStatusAvailableBeforeClusterStarts(t *testing.T) {
 		t.Errorf("got %+v", f)
 	}
 	if len(n.Environment()) == 0 {
-		t.Error("it goes by nothing")
+		t.Error("Environment is empty")
 	}
 	if s, err := n.reporter.Status(t.Context(), 10); err != nil || s.NotReady == "" {
 		t.Errorf("got %+v, %v", s, err)

@@ -18,8 +18,7 @@ import (
 	"warren/node/settings"
 )
 
-// startWithTokens starts a node that lets in whoever has a token of a provider, and the
-// cluster's own users.
+// startWithTokens starts a node that accepts a provider's tokens and the internal users.
 func startWithTokens(t *testing.T) (*testNode, *oauthtest.Provider) {
 	t.Helper()
 	p := oauthtest.New("")
@@ -64,31 +63,31 @@ func TestTokenLoginAndRenewal(t *testing.T) {
 		return errors.As(err, &e) && e.Code == amqp091.AccessRefused
 	}
 	if err := declare("app.q"); err != nil {
-		t.Errorf("what a scope grants: %v", err)
+		t.Errorf("queue within the scope: %v", err)
 	}
 	if err := declare("other.q"); !refused(err) {
-		t.Errorf("what no scope grants: got %v", err)
+		t.Errorf("queue outside the scope: got %v", err)
 	}
 	if err := c.UpdateSecret(token("app", time.Hour, "rabbitmq.configure:*/other.*"), "renewed"); err != nil {
 		t.Fatal(err)
 	}
 	if err := declare("other.q"); err != nil {
-		t.Errorf("what the new token grants: %v", err)
+		t.Errorf("queue within the new scope: %v", err)
 	}
 	if err := declare("app.p"); !refused(err) {
-		t.Errorf("what the old one granted: got %v", err)
+		t.Errorf("queue within the old scope: got %v", err)
 	}
 	if err := c.UpdateSecret(token("root", time.Hour, "rabbitmq.configure:*/*"), "another user's"); err == nil || !c.IsClosed() {
-		t.Errorf("another user's token was taken: %v", err)
+		t.Errorf("another user's token was accepted: %v", err)
 	}
 	if c, err := amqp091.Dial("amqp://guest:guest@" + r.amqp); err != nil {
-		t.Errorf("a user of the cluster: %v", err)
+		t.Errorf("internal user: %v", err)
 	} else {
 		c.Close()
 	}
 }
 
-// As in RabbitMQ 4.3, a new token ends the consumers that it does not permit, or the connection.
+// As in RabbitMQ 4.3, a new token cancels the consumers that it does not permit, or closes the connection.
 func TestRenewedTokenAppliesToRunningConsumers(t *testing.T) {
 	t.Parallel()
 	r, p := startWithTokens(t)
@@ -152,11 +151,11 @@ func TestConnectionClosedOnTokenExpiry(t *testing.T) {
 			t.Fatal(err)
 		}
 		e := <-c.NotifyClose(make(chan *amqp091.Error, 1))
-		if e == nil && life < waitTimeout { // it has ended before anybody listened
+		if e == nil && life < waitTimeout { // it was closed before NotifyClose was called
 			continue
 		}
 		if e == nil || e.Code != amqp091.ConnectionForced {
-			t.Errorf("got %v, want that the connection was closed by force", e)
+			t.Errorf("got %v, want a forced close", e)
 		}
 		return
 	}
@@ -195,10 +194,10 @@ func TestWebUILoginThroughProvider(t *testing.T) {
 		t.Errorf("after the login: %d %s", code, text)
 	}
 	if at, _, _ := get("/js/oidc-oauth/login-callback.html?code=x&state=y"); at.RawQuery != "login=again" {
-		t.Errorf("a code that nobody asked for leads to %s", at)
+		t.Errorf("an unsolicited code redirects to %s", at)
 	}
 	p.Claims["exp"] = time.Now().Add(-time.Hour).Unix()
 	if at, _, _ := get(signIn); at.RawQuery != "login=refused" {
-		t.Errorf("a token that has ended leads to %s", at)
+		t.Errorf("an expired token redirects to %s", at)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"warren/node/recovery"
 )
 
-// The two nodes that lack the messages elect a leader before the one that has them is back.
+// The two nodes that lack the messages elect a leader before the node that has them returns.
 func TestEntriesOverwrittenAfterStaleRestoreAreRecoverable(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	var nodes []*testNode

@@ -9,15 +9,15 @@ import (
 	"warren/node/groups"
 )
 
-// restartConfig is the configuration with which a node starts again where its peers know it.
+// restartConfig returns a configuration that restarts a node at the address that its peers know.
 func (r *testNode) restartConfig() Config {
 	cfg := r.cfg
 	cfg.ClusterListen = r.address()
 	return cfg
 }
 
-// startClusterWithStaleSnapshot is a cluster of four nodes and four groups. The first node's snapshot of the
-// metadata says that it is the only member of every group.
+// startClusterWithStaleSnapshot starts a cluster of four nodes and four groups. In the first node's metadata
+// snapshot, that node is the only member of every group.
 func startClusterWithStaleSnapshot(t *testing.T) (nodes []*testNode, configs []Config) {
 	t.Helper()
 	configure := func(c Config) Config { c.Groups = 4; return c }
@@ -38,7 +38,7 @@ func startClusterWithStaleSnapshot(t *testing.T) (nodes []*testNode, configs []C
 	return nodes, configs
 }
 
-// Two of four nodes are a majority of a queue group, but not of the metadata: the first node keeps
+// Two of four nodes are a majority of a queue group, but not of the metadata group, so the first node keeps
 // the View of its snapshot.
 func TestStaleViewChangesNoReplicasAfterRestart(t *testing.T) {
 	t.Parallel() // it waits most of its time

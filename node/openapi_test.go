@@ -15,8 +15,8 @@ import (
 	"warren/management/openapi/openapitest"
 )
 
-// apiCall is a request for an operation of the OpenAPI document. more is the query of a GET, or the body of
-// another method. Names in braces are those of rolesFixture.fill.
+// apiCall is a request for an operation of the OpenAPI document. input is the query of a GET, or the body of
+// another method. Names in braces are expanded by rolesFixture.expand.
 type apiCall struct {
 	pattern, input string
 	status         int

@@ -13,7 +13,7 @@ import (
 	"warren/node/groups"
 )
 
-// fillNumbered publishes count messages of 1 KiB, which begin with their number.
+// fillNumbered declares a queue and publishes count messages of 1 KiB, each starting with its number.
 func fillNumbered(t *testing.T, ch *amqp091.Channel, queue string, count int) {
 	t.Helper()
 	declare(t, ch, queue)
@@ -31,8 +31,8 @@ func fillNumbered(t *testing.T, ch *amqp091.Channel, queue string, count int) {
 	}
 }
 
-// wantNumbers gets messages until the number after last, in order. It acknowledges them: without
-// that, one is lost with the lane that it is on, which happens when the machine stands still.
+// wantNumbers gets the messages first to last and checks their order. It uses manual acks, because otherwise
+// a message is lost if its lane is reset, which happens when the machine stalls.
 func wantNumbers(t *testing.T, ch *amqp091.Channel, queue string, first, last int) {
 	t.Helper()
 	for i := first; i <= last; i++ {
@@ -92,15 +92,15 @@ func TestADamagedReplicaHandsItsLeadershipOverAndIsRebuilt(t *testing.T) {
 		}
 	}
 	wantNumbers(t, nodes[1].channel(), "q", 0, count-1) // the client sees a pause at most
-	await(t, "the replica is rebuilt", func() bool { return leader.groups.Rebuilds() == 1 && leader.reporter.Ready() == nil })
+	await(t, "the replica to be rebuilt", func() bool { return leader.groups.Rebuilds() == 1 && leader.reporter.Ready() == nil })
 	if s := leader.broker.Shard(mq.GroupID(1)); s.Damaged() != nil {
-		t.Errorf("after that it says %v", s.Damaged())
+		t.Errorf("damage after the rebuild: %v", s.Damaged())
 	}
 	fillNumbered(t, nodes[1].channel(), "again", 100)
-	await(t, "it leads again", func() bool {
+	await(t, "the rebuilt replica to lead again", func() bool {
 		for _, n := range nodes {
 			if _, leads := n.groups.Get(1).Leading(); leads && n != leader {
-				_ = n.groups.Get(1).TransferTo(t.Context(), leader.cluster.ID()) // once in a term; balancing does the same
+				_ = n.groups.Get(1).TransferTo(t.Context(), leader.cluster.ID()) // tried once per term; balancing does the same
 			}
 		}
 		_, leads := leader.groups.Get(1).Leading()

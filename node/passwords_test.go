@@ -25,7 +25,7 @@ func TestBootstrapWithPBKDF2(t *testing.T) {
 	}
 	c.Close()
 	if _, err := amqp091.Dial("amqp://guest:guess@" + n.amqp); err == nil {
-		t.Error("a wrong password is right")
+		t.Error("a wrong password was accepted")
 	}
 }
 
@@ -42,14 +42,14 @@ func TestOldPasswordValidUntilExpiry(t *testing.T) {
 		return err
 	}
 	if err := try("guest"); err != nil && time.Now().Before(end) {
-		t.Errorf("the old one: %v", err)
+		t.Errorf("old password: %v", err)
 	}
-	await(t, "the end of the old one", func() bool { return len(n.broker.View().ForgetOldPasswords(math.MaxInt64)) == 0 })
+	await(t, "the old password to expire", func() bool { return len(n.broker.View().ForgetOldPasswords(math.MaxInt64)) == 0 })
 	if err := try("guest"); err == nil || time.Now().Before(end) {
-		t.Errorf("the old one at its end: %v", err)
+		t.Errorf("old password after its expiry: %v", err)
 	}
 	if err := try("next"); err != nil {
-		t.Errorf("the new one: %v", err)
+		t.Errorf("new password: %v", err)
 	}
 }
 

@@ -16,12 +16,12 @@ import (
 	"warren/fsm/meta"
 )
 
-// permissionRow is a row of the table of permissions in docs/reference/permissions.md.
+// permissionRow is a row of the permissions table in docs/reference/permissions.md.
 type permissionRow struct {
 	methods []string
 	variant string
-	on      [3]string // which things configure, write and read are needed for; "" for none
-	any     bool      // one of them is enough
+	on      [3]string // the objects that configure, write and read are needed for; "" for none
+	any     bool      // any one of them is sufficient
 }
 
 func readPermissionRows(t *testing.T) (all []permissionRow) {
@@ -49,7 +49,7 @@ func readPermissionRows(t *testing.T) (all []permissionRow) {
 	return all
 }
 
-// grants are permissions that are just enough, and others that are not.
+// grants returns the minimal sufficient permissions, and some insufficient ones.
 func (n *permissionRow) grants() (sufficient, insufficient [][3]string) {
 	none := [3]string{}
 	if n.any {
@@ -70,8 +70,8 @@ func (n *permissionRow) grants() (sufficient, insufficient [][3]string) {
 	return [][3]string{n.on}, insufficient
 }
 
-// amqpMethods carry each method out that needs a permission, by its name and variant. Things are
-// called what the table calls them.
+// amqpMethods returns a function for each method that needs a permission, by name and variant. Objects have
+// the names used in the table.
 func amqpMethods() map[string]func(*amqp091.Channel) error {
 	queue := func(args amqp091.Table) func(*amqp091.Channel) error {
 		return func(ch *amqp091.Channel) error {
@@ -106,7 +106,7 @@ func amqpMethods() map[string]func(*amqp091.Channel) error {
 			return ch.ExchangeUnbind("other exchange", "k", "exchange", false, nil)
 		},
 		"basic.publish": func(ch *amqp091.Channel) error {
-			return errors.Join(ch.Publish("exchange", "k", false, false, amqp091.Publishing{}), ch.Qos(1, 0, false)) // which is answered after it
+			return errors.Join(ch.Publish("exchange", "k", false, false, amqp091.Publishing{}), ch.Qos(1, 0, false)) // Qos waits until the publish has been processed
 		},
 		"basic.get": func(ch *amqp091.Channel) error { _, _, err := ch.Get("queue", true); return err },
 		"basic.consume": func(ch *amqp091.Channel) error {
@@ -116,11 +116,11 @@ func amqpMethods() map[string]func(*amqp091.Channel) error {
 	}
 }
 
-// permissionFixture is where methods are tried by the user app, whose permissions change.
+// permissionFixture runs methods as the user app, whose permissions change.
 type permissionFixture struct {
 	n     *testNode
 	app   *amqp091.Connection
-	admin *amqp091.Channel // of a user who may do everything
+	admin *amqp091.Channel // of a user with all permissions
 }
 
 func (b *permissionFixture) must(_ any, err error) {
@@ -149,8 +149,8 @@ func (b *permissionFixture) clear() {
 	b.must(nil, errors.Join(err, b.admin.ExchangeDelete("exchange", false, false)))
 }
 
-// try carries a method out with permissions for things of these names, and answers the code
-// of its refusal. What is fresh makes the queue or the exchange with arguments of its own.
+// try runs a method with permissions for the named objects, and returns the error code, or 0. If fresh is
+// set, the method itself declares the queue or exchange, with its own arguments.
 func (b *permissionFixture) try(do func(*amqp091.Channel) error, fresh bool, on [3]string) (code int) {
 	b.n.t.Helper()
 	if fresh {
@@ -176,7 +176,7 @@ func (b *permissionFixture) try(do func(*amqp091.Channel) error, fresh bool, on 
 	return 0
 }
 
-// Each method works with the permissions in the table, and with none less.
+// Each method succeeds with the permissions in the table, and fails with fewer.
 func TestMethodPermissionsMatchDocs(t *testing.T) {
 	b, known := startPermissionFixture(t), amqpMethods()
 	for _, row := range readPermissionRows(t) {
@@ -209,7 +209,7 @@ func TestMethodPermissionsMatchDocs(t *testing.T) {
 }
 
 func TestPermissionsTableListsEveryClientMethod(t *testing.T) {
-	covered := []string{"basic.deliver", "basic.return", "basic.get-empty", "connection.start", "connection.secure", "connection.tune", "connection.blocked", "connection.unblocked"} // servers'
+	covered := []string{"basic.deliver", "basic.return", "basic.get-empty", "connection.start", "connection.secure", "connection.tune", "connection.blocked", "connection.unblocked"} // sent by servers
 	for _, row := range readPermissionRows(t) {
 		covered = append(covered, row.methods...)
 	}
@@ -221,18 +221,18 @@ func TestPermissionsTableListsEveryClientMethod(t *testing.T) {
 	}
 }
 
-// Three empty patterns let a user see queues with their counts, and neither take nor change anything.
+// With three empty patterns a user can list queues and their counts, but cannot consume or change anything.
 func TestEmptyPermissionsAllowListingOnly(t *testing.T) {
 	b := startPermissionFixture(t)
 	b.must(b.n.metadata.Administer(t.Context(), meta.UserTags{Name: "app", Tags: []string{"management"}}))
 	b.must(b.admin.QueueDeclare("queue", false, false, false, false, nil))
 	const at = "/api/queues/%2F/queue"
 	if code, body := httpCall(t, "GET", b.n.http+"/api/queues", "app"); code != http.StatusOK || !strings.Contains(string(body), `"messages_ready":0`) {
-		t.Errorf("the list answers %d %s", code, body)
+		t.Errorf("listing queues returned %d %s", code, body)
 	}
 	for _, r := range [][2]string{{"GET", "/api/warren/queues/%2F/queue/messages"}, {"DELETE", at + "/contents"}, {"DELETE", at}} {
 		if code, body := httpCall(t, r[0], b.n.http+r[1], "app"); !strings.Contains(string(body), "refused for user 'app'") {
-			t.Errorf("%q answers %d %s", r, code, body)
+			t.Errorf("%q returned %d %s", r, code, body)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"warren/node/membership"
 )
 
-// countVotes counts the groups of queues that each of some nodes votes in, and all groups.
+// countVotes returns the number of queue groups in which each node votes, and the total number of groups.
 func countVotes(t *testing.T, nodes []*testNode) (perNode []int, groupCount int) {
 	t.Helper()
 	perNode = make([]int, len(nodes))
@@ -59,14 +59,14 @@ func TestShrinkMovesAllReplicas(t *testing.T) {
 		t.Fatal(err)
 	}
 	await(t, "the node that was removed to close its clients", four.Node.clients.Draining)
-	await(t, "the node that was removed to end, and to let nobody in until then", func() bool {
+	await(t, "the removed node to exit without accepting clients", func() bool {
 		if !four.Node.clients.Draining() {
-			t.Fatal("a node that was removed lets clients in")
+			t.Fatal("the removed node accepts clients")
 		}
 		return len(four.ended) > 0
 	})
 	if err := <-four.ended; !errors.Is(err, membership.ErrExpelled) {
-		t.Errorf("the node that was removed ends with %v", err)
+		t.Errorf("the removed node exited with %v", err)
 	}
 	close(four.ended)
 	for _, g := range one.broker.View().Groups() {
@@ -97,14 +97,14 @@ func TestShrinkRejectedWhileOnlyTargetInMaintenance(t *testing.T) {
 	}
 	await(t, "the others to know", func() bool { return one.broker.View().InMaintenance(mq.NodeID(four.cluster.ID())) })
 	if err := one.members.Shrink(t.Context(), "two"); err == nil || !strings.Contains(err.Error(), "four is in maintenance") {
-		t.Errorf("while the fourth node rests: %v", err)
+		t.Errorf("while the fourth node is in maintenance: %v", err)
 	}
 	if two := mq.NodeID(nodes[1].cluster.ID()); one.broker.View().Leaves(two) {
-		t.Error("it is on its way out, though the command was refused")
+		t.Error("the node is marked as leaving, although the command was refused")
 	}
 }
 
-// The first of those who should have the group is down.
+// The first of the group's desired replicas is down.
 func TestUnassignedLeaderTransfersToAvailableReplica(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	configure := func(c Config) Config { c.Groups, c.MoveReplicasAfter = 1, time.Hour; return c }
@@ -121,13 +121,13 @@ func TestUnassignedLeaderTransfersToAvailableReplica(t *testing.T) {
 	if err := nodes[0].groups.Propose(t.Context(), meta.GroupSet{ID: 1, Replicas: to}); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the leader to have gone", func() bool {
+	await(t, "the leader to be removed from the group", func() bool {
 		ids := voters(t, []*testNode{nodes[0], nodes[2], nodes[3]}, 1)
 		return len(ids) == 3 && !slices.Contains(ids, nodes[0].cluster.ID())
 	})
 }
 
-// startFourWithFourGroups is a cluster in which each node has three of four groups.
+// startFourWithFourGroups starts four nodes, each of which has three of the four groups.
 func startFourWithFourGroups(t *testing.T) []*testNode {
 	t.Helper()
 	cfg := singleNodeConfig(t, "one")
@@ -169,14 +169,14 @@ func TestLostNodeReplicasMoveAndAreDeletedOnReturn(t *testing.T) {
 		return len(ids) == 3 && slices.Contains(ids, nodes[3].cluster.ID()) && !slices.Contains(ids, three.cluster.ID())
 	})
 	three = start(t, three.cfg)
-	await(t, "the third to have given up its replica", func() bool {
+	await(t, "the third to delete its replica", func() bool {
 		return three.groups.Get(queues) == nil && !three.cluster.HasGroup(uint64(queues))
 	})
 	three.awaitReady()
 }
 
-// startThreeVoters are nodes that vote on everything, and steady gives others the same configuration. A lost node's replicas
-// move at once.
+// startThreeVoters starts three nodes that vote in every group. configure applies the same settings to
+// further nodes. A lost node's replicas move immediately.
 func startThreeVoters(t *testing.T, count int) (nodes []*testNode, configure func(Config) Config) {
 	t.Helper()
 	configure = func(c Config) Config { c.Groups, c.MoveReplicasAfter = count, 0; return c }
@@ -193,7 +193,7 @@ func startThreeVoters(t *testing.T, count int) (nodes []*testNode, configure fun
 	return nodes, configure
 }
 
-// The damaged one can only be rebuilt when there is another whole one beside the leader's.
+// The damaged replica can be rebuilt only once there is a healthy replica besides the leader's.
 func TestLostReplicaReplacedWhileAnotherIsDamaged(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	nodes, configure := startThreeVoters(t, 2)
@@ -225,7 +225,7 @@ func TestLostReplicaReplacedWhileAnotherIsDamaged(t *testing.T) {
 	}
 }
 
-// Nobody forgets the first one, whose replica has moved.
+// The first lost node is not forgotten after its replica has moved.
 func TestSecondLostNodeIsReplaced(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	nodes, configure := startThreeVoters(t, 1)
@@ -251,7 +251,7 @@ func TestFailedReplicaDeletionIsRetried(t *testing.T) {
 	await(t, "three to vote", func() bool { return len(voters(t, nodes, 1)) == 3 })
 	four := start(t, configure(joinConfig(t, "four", one))).awaitReady()
 	three := nodes[2]
-	// Like a full disk, this keeps the node from writing down that it leaves the group.
+	// Like a full disk, this prevents the node from recording that it leaves the group.
 	obstacle := filepath.Join(three.cluster.GroupDir(1), "rebuild.tmp")
 	if err := os.Mkdir(obstacle, 0o700); err != nil {
 		t.Fatal(err)
@@ -262,7 +262,7 @@ func TestFailedReplicaDeletionIsRetried(t *testing.T) {
 	}
 	await(t, "the replica to be closed", func() bool { return three.groups.Get(1) == nil })
 	if !three.cluster.HasGroup(1) {
-		t.Fatal("nothing was in the way")
+		t.Fatal("the replica was deleted despite the obstacle")
 	}
 	if err := os.Remove(obstacle); err != nil {
 		t.Fatal(err)
@@ -292,10 +292,10 @@ func TestShrinkTwoNodesToOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := <-one.ended; !errors.Is(err, membership.ErrExpelled) {
-		t.Errorf("the node that was removed ends with %v", err)
+		t.Errorf("the removed node exited with %v", err)
 	}
 	close(one.ended)
-	await(t, "the other one to go on alone", func() bool {
+	await(t, "the remaining node to be the only voter", func() bool {
 		return len(voters(t, nodes[1:], groups.Metadata)) == 1 && len(voters(t, nodes[1:], 1)) == 1
 	})
 	if got := get(t, ch, "kept"); got != "before" {
@@ -314,7 +314,7 @@ func TestGroupAddCompletesWithoutDepartedInitialMember(t *testing.T) {
 	if err := one.groups.Propose(t.Context(), ops...); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "nobody to wait for it", func() bool {
+	await(t, "the group to be marked as bootstrapped", func() bool {
 		first, added := one.broker.View().FirstMembers(id)
 		return added && len(first) == 0
 	})

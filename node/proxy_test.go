@@ -13,10 +13,10 @@ import (
 	"warren/node/listener"
 )
 
-// remoteProxyHeader is what a proxy sends for a client on another machine.
+// remoteProxyHeader is the header that a proxy sends for a client on another machine.
 const remoteProxyHeader = "PROXY TCP4 203.0.113.9 192.0.2.1 4711 5672\r\n"
 
-// dialProxied connects as a proxy does that says first.
+// dialProxied connects like a proxy that sends header first.
 func dialProxied(address, header, user string, secure *tls.Config) (*amqp091.Connection, error) {
 	scheme := "amqp://"
 	if secure != nil {
@@ -51,7 +51,7 @@ func TestProxyProtocolReportsClientAddress(t *testing.T) {
 		}
 		await(t, "the connection in the list", func() bool { return len(s.source.Metrics.OwnConnections()) == 1 })
 		if seen := s.source.Metrics.OwnConnections(); seen[0].PeerHost != "203.0.113.9" || seen[0].Name != "203.0.113.9:4711 -> 192.0.2.1:5672" {
-			t.Errorf("operators see %+v", seen)
+			t.Errorf("listed connections = %+v", seen)
 		}
 		c.Close()
 		await(t, "the end of the connection", func() bool { return len(s.source.Metrics.OwnConnections()) == 0 })
@@ -59,7 +59,7 @@ func TestProxyProtocolReportsClientAddress(t *testing.T) {
 			t.Error("guest logs in from another machine")
 		}
 		if _, err := dialProxied(address, "", "bob", secure); err == nil {
-			t.Error("a client without a header is let in")
+			t.Error("a client without a header was accepted")
 		}
 	}
 }

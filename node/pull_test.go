@@ -11,13 +11,13 @@ import (
 	"warren/cluster/transport"
 )
 
-// truncateLogPast publishes and takes snapshots until the log of the first group begins
-// behind what a node that is down has of it, on all that are up.
+// truncateLogPast publishes and takes snapshots until, on all running nodes, the first group's log starts
+// after index down, the last index of a stopped node.
 func truncateLogPast(t *testing.T, up []*testNode, ch *amqp091.Channel, queue string, next int, down uint64) (after int) {
 	t.Helper()
 	behind := func(n *testNode) bool { return n.groups.Get(1).Stats().FirstIndex <= down }
 	for behind(up[0]) || behind(up[1]) {
-		for range 100 { // each an entry of its own
+		for range 100 { // one entry each
 			publish(t, ch, queue, fmt.Sprintf("%d x", next))
 			next++
 		}
@@ -28,13 +28,13 @@ func truncateLogPast(t *testing.T, up []*testNode, ch *amqp091.Channel, queue st
 	return next
 }
 
-// leadFirstGroup makes a node lead the first group, which one of others leads.
+// leadFirstGroup transfers the leadership of the first group to r from one of others.
 func (r *testNode) leadFirstGroup(others []*testNode) {
 	r.t.Helper()
 	await(r.t, r.cfg.Name+" to lead the first group", func() bool {
 		for _, o := range others {
 			if g := o.groups.Get(1); g.LedFor() > 0 {
-				_ = g.TransferTo(r.t.Context(), r.cluster.ID()) // again in the next term, if it comes to that
+				_ = g.TransferTo(r.t.Context(), r.cluster.ID()) // retried in the next term if necessary
 			}
 		}
 		_, leads := r.groups.Get(1).Leading()
@@ -42,7 +42,7 @@ func (r *testNode) leadFirstGroup(others []*testNode) {
 	})
 }
 
-// wantDelivered consumes messages from number 0 on, in order.
+// wantDelivered consumes count messages and checks that they are numbered from 0, in order.
 func wantDelivered(t *testing.T, from *testNode, queue string, count int) {
 	t.Helper()
 	deliveries, err := from.channel().ConsumeWithContext(t.Context(), queue, "", true, false, false, false, nil)
@@ -56,7 +56,7 @@ func wantDelivered(t *testing.T, from *testNode, queue string, count int) {
 				t.Fatalf("%s: got message %s, want %d", queue, number, i)
 			}
 		case <-time.After(waitTimeout):
-			t.Fatalf("%s: message %d does not come", queue, i)
+			t.Fatalf("%s: message %d was not delivered", queue, i)
 		}
 	}
 }
@@ -72,7 +72,7 @@ func TestANodeThatWasDownPullsBodiesAndLeadsWithThem(t *testing.T) {
 	up := []*testNode{one, start(t, two)}
 	last := start(t, three).awaitReady()
 	await(t, "three voters", func() bool { return len(voters(t, append(up, last), 1)) == 3 })
-	const deepCount = 1500 // more than memory takes
+	const deepCount = 1500 // more than fits in memory
 	var pulled []transport.FetchStats
 	next := 0
 	for range 2 {

@@ -44,7 +44,7 @@ func TestRecoverFromOneOfFourNodes(t *testing.T) {
 		return len(kept) == 1 && four.reporter.Ready() == nil
 	})
 	if index := four.broker.View().Index(); index < plan.Metadata+1000 {
-		t.Errorf("a new queue could have the id of one that only lost nodes know: the metadata are at %d, and were at %d", index, plan.Metadata)
+		t.Errorf("a new queue could have the id of one that only lost nodes know: metadata index is %d, was %d", index, plan.Metadata)
 	}
 	if n := four.broker.View().Nodes(); len(n) != 1 {
 		t.Errorf("the members are %v", n)
@@ -67,7 +67,7 @@ func TestRecoverFromOneOfFourNodes(t *testing.T) {
 		if err := ch.PublishWithContext(t.Context(), "amq.topic", "to."+queue, false, false, amqp091.Publishing{Body: []byte("new")}); err != nil {
 			t.Fatal(err)
 		}
-		await(t, "what is published by a binding from before", func() bool { got, ok, err := ch.Get(queue, true); return err == nil && ok && string(got.Body) == "new" })
+		await(t, "a message routed by a restored binding", func() bool { got, ok, err := ch.Get(queue, true); return err == nil && ok && string(got.Body) == "new" })
 	}
 	if gone == 0 {
 		t.Error("no queue was in the group that is gone")
@@ -91,7 +91,7 @@ func TestStartFailsAfterInterruptedRecovery(t *testing.T) {
 	}
 	stalePlan := &recovery.Plan{Survivors: []string{report.Node}, Groups: []recovery.Outcome{{Alone: report.Node, Group: 0}}} // an old term
 	if err := recovery.CarryOut(t.Context(), cfg.DataDir, report, stalePlan, func(err error) { t.Error(err) }, newLog(t)); err == nil {
-		t.Fatal("it was carried out")
+		t.Fatal("the stale plan was applied")
 	}
 	if _, err := build(cfg, newLog(t)); err == nil || !strings.Contains(err.Error(), "run warren recover") {
 		t.Errorf("got %v", err)
@@ -147,7 +147,7 @@ func (r *testNode) awaitRecovered() *testNode {
 	return r.awaitReady()
 }
 
-// The queues of a lost group are deleted and declared again, and a deletion takes the messages along.
+// The queues of a lost group are deleted and redeclared, and the deletion discards their messages.
 func TestMessageConfirmedRightAfterRecoveryIsKept(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
@@ -178,7 +178,7 @@ func TestGroupRecoveredTwice(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	for range 2 {
-		await(t, "the metadata to note that the group has begun", func() bool { first, _ := n.broker.View().FirstMembers(1); return len(first) == 0 })
+		await(t, "the metadata to mark the group as bootstrapped", func() bool { first, _ := n.broker.View().FirstMembers(1); return len(first) == 0 })
 		n.loseGroup(1)
 		n = start(t, n.cfg).awaitRecovered()
 	}
@@ -194,7 +194,7 @@ func TestMessageConfirmedByNewNodeDuringRecoveryIsKept(t *testing.T) {
 	n = start(t, n.cfg)
 	await(t, "a leader of the metadata", func() bool { return n.metadataLedFor() > 0 })
 	cfg := joinConfig(t, "new")
-	cfg.Join = []string{n.cluster.Advertised()} // the metadata still have its former port
+	cfg.Join = []string{n.cluster.Advertised()} // the metadata still has its former port
 	added := start(t, cfg)
 	await(t, "clients to be admitted", added.serving.Load)
 	ch := added.channel()
@@ -203,7 +203,7 @@ func TestMessageConfirmedByNewNodeDuringRecoveryIsKept(t *testing.T) {
 	get(t, ch, "q")
 }
 
-// Older builds take a plan without lost nodes for done at once, and leave no note of it in the metadata.
+// Older builds immediately consider a plan without lost nodes done, and write no marker to the metadata.
 func TestFollowerFinishesRecoveryDroppedByLeader(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	configs := bootstrapConfigs(t, "one", "two")
@@ -214,7 +214,7 @@ func TestFollowerFinishesRecoveryDroppedByLeader(t *testing.T) {
 	lost := one.broker.View().Queue("/", "q").Group
 	one.loseReplica(lost)
 	two.loseReplica(lost)
-	two.loseReplica(groups.Metadata) // so the other one leads them
+	two.loseReplica(groups.Metadata) // so that the other node leads the metadata
 	recoverFrom(t, one.cfg.DataDir, two.cfg.DataDir)
 	if _, err := recovery.Finished(one.cfg.DataDir, time.Now()); err != nil {
 		t.Fatal(err)
@@ -224,7 +224,7 @@ func TestFollowerFinishesRecoveryDroppedByLeader(t *testing.T) {
 	publish(t, start(t, two.cfg).awaitRecovered().channel(), "q", "first")
 }
 
-// Deletion, declaration and bindings are more operations than one entry of the metadata holds.
+// The deletion, declaration and bindings are more operations than fit into one metadata entry.
 func TestRecoveryRedeclaresQueueWithManyBindings(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
@@ -244,7 +244,8 @@ func TestRecoveryRedeclaresQueueWithManyBindings(t *testing.T) {
 	}
 }
 
-// A leader that was paused or cut off goes on with its View from before another leader finished the recovery.
+// A leader that was paused or isolated continues with its View from before another leader finished the
+// recovery.
 func TestLateRecoveryStepKeepsDelayedMessages(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
@@ -283,7 +284,7 @@ func TestRecoverAgainIfOtherSurvivorNeverStarts(t *testing.T) {
 	get(t, ch, "q")
 }
 
-// The removal of the lost nodes is the last step of a recovery, and tells the survivors that it is finished.
+// Removing the lost nodes is the last step of a recovery, and signals to the survivors that it is finished.
 func TestForgetNodeDoesNotEndRecoveryEarly(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
@@ -303,7 +304,8 @@ func TestForgetNodeDoesNotEndRecoveryEarly(t *testing.T) {
 	}
 }
 
-// Older builds can leave a node among the members that was removed. It must not be the plan's last step.
+// Older builds can leave a removed node in the member list. Its removal must not count as the plan's last
+// step.
 func TestListedRemovedNodeDoesNotEndRecoveryEarly(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
@@ -319,7 +321,8 @@ func TestListedRemovedNodeDoesNotEndRecoveryEarly(t *testing.T) {
 	}
 }
 
-// The two others would be a majority of the first members, and confirm messages that the first one then overwrites.
+// The other two nodes would be a majority of the initial members, and confirm messages that the first node
+// then overwrites.
 func TestRecoveredGroupNotBootstrappedByOtherInitialMembers(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	const added = 100
@@ -354,7 +357,7 @@ func TestRecoveredGroupNotBootstrappedByOtherInitialMembers(t *testing.T) {
 	for _, n := range late {
 		await(t, "the replica", func() bool { return n.groups.Get(added) != nil })
 		if servers, _, err := n.groups.Get(added).Servers(); err != nil || len(servers) > 0 {
-			t.Fatalf("%s has begun the group a second time, with %v (%v)", n.cfg.Name, servers, err)
+			t.Fatalf("%s bootstrapped the group a second time, with %v (%v)", n.cfg.Name, servers, err)
 		}
 	}
 	nodes = append(late, start(t, one.cfg))

@@ -58,18 +58,18 @@ func TestReloadAppliesOnlyReloadableSettings(t *testing.T) {
 		{Key: "heartbeat", Value: "7"}, {Key: "consumer_timeout", Value: "60000"}, {Key: "loopback_users", Value: "none"},
 	} {
 		if !slices.Contains(all, want) {
-			t.Errorf("the node does not go by %v: %v", want, all)
+			t.Errorf("the environment lacks %v: %v", want, all)
 		}
 	}
 	if slices.Contains(all, api.Setting{Key: "body_memory", Value: "1073741824"}) {
-		t.Error("the node claims to go by what needs a restart")
+		t.Error("the environment shows a setting that needs a restart")
 	}
 }
 
 func TestReloadLogsChangedAndPendingKeys(t *testing.T) {
 	cfg := singleNodeConfig(t, "one")
 	cfg.Secret = []byte("0123456789abcdef")
-	var log logBuffer // the cluster goes on writing to it
+	var log logBuffer // the cluster writes to it concurrently
 	n, err := build(cfg, slog.New(slog.NewTextHandler(&log, nil)))
 	if err != nil {
 		t.Fatal(err)

@@ -14,13 +14,13 @@ import (
 	"warren/mq"
 )
 
-// removals is a queue's account in the HTTP API and in ctl.
+// removals holds a queue's removal counters, as the HTTP API and ctl report them.
 type removals struct {
 	Enqueued, Present, Removed uint64
 	Reasons                    map[string]uint64
 }
 
-// matches reports whether the account has one message present, and n removed for one reason.
+// matches reports whether one message is present, and n were removed, all for the given reason.
 func (r *removals) matches(reason string, n uint64) bool {
 	if r == nil {
 		return false
@@ -100,14 +100,14 @@ func removeForEveryReason(t *testing.T, n *testNode) (queues []string) {
 	return queues
 }
 
-// removalsOf is nil if the queue's object has none.
+// removalsOf returns a queue's removal counters, or nil if the API reports none.
 func (r *testNode) removalsOf(queue string) *removals {
 	var o struct{ Removals *removals }
 	getJSON(r.t, r.http+"/api/queues/%2F/"+queue, &o)
 	return o.Removals
 }
 
-// sumMetric is the sum of a series over some nodes.
+// sumMetric returns the sum of a metric series over the nodes.
 func sumMetric(t *testing.T, nodes []*testNode, path, series string) (sum uint64) {
 	t.Helper()
 	for _, n := range nodes {
@@ -123,8 +123,9 @@ func sumMetric(t *testing.T, nodes []*testNode, path, series string) (sum uint64
 	return sum
 }
 
-// wantRemovals checks what removeForEveryReason has left, in the HTTP API, ctl and the queues' metrics.
-// A queue reports no removals while it changes its group or leader, and a young cluster balances both.
+// wantRemovals checks the result of removeForEveryReason in the HTTP API, ctl and the queues' metrics. It
+// polls, because a queue reports no removals while it changes its group or leader, and a new cluster
+// rebalances both.
 func wantRemovals(t *testing.T, nodes []*testNode, queues []string) {
 	t.Helper()
 	for _, n := range nodes {
@@ -204,7 +205,7 @@ func TestEnqueuedStableWithAcksInFlight(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r := n.removalsOf("q"); r == nil || r.Enqueued != count || r.Present+r.Reasons["acknowledged"] != count {
-			t.Fatalf("%+v, want an account of %d messages", r, count)
+			t.Fatalf("%+v, want counters for %d messages", r, count)
 		}
 	}
 }

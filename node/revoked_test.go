@@ -41,7 +41,7 @@ func (r *testNode) send(method, path, body string, prepare func(*http.Request)) 
 
 func anonymous(*http.Request) {}
 
-// startTwoVoters is a cluster that has no majority without either node.
+// startTwoVoters starts a cluster that needs both nodes for a majority.
 func startTwoVoters(t *testing.T, first Config) (one, two *testNode) {
 	t.Helper()
 	one = start(t, first).awaitReady()

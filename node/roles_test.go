@@ -14,9 +14,9 @@ import (
 	"warren/management/command"
 )
 
-// operation is a route or a command, with the tags that it is for and one expectation.
+// operation is a route or a command, with the tags that may use it and one expectation.
 type operation struct {
-	method, path string // a command has no method, and its name for a path
+	method, path string // for a command, method is empty and path is its name
 	tags         string // as in the table of docs/reference/permissions.md
 	changes      bool
 	expectation
@@ -24,8 +24,8 @@ type operation struct {
 
 func (o operation) String() string { return strings.TrimSpace(o.method + " " + o.path + " " + o.input) }
 
-// operations are all routes and commands. The routes come from the table in docs/reference/permissions.md, which a test
-// of package resource keeps equal to the router's.
+// operations returns all routes and commands. The routes come from the table in
+// docs/reference/permissions.md, which a test in package resource keeps in sync with the router.
 func operations(t *testing.T) (all []operation) {
 	docs, err := os.ReadFile("../docs/reference/permissions.md")
 	if err != nil {
@@ -73,7 +73,7 @@ func operations(t *testing.T) (all []operation) {
 	return all
 }
 
-// scopes are those that make a difference to the operation.
+// scopes returns the scopes that can affect the result of the operation.
 func (o operation) scopes() []scope {
 	text := o.path + o.input + o.shows
 	has := func(names ...string) bool {
@@ -91,7 +91,7 @@ func (o operation) scopes() []scope {
 	return []scope{homeScope()}
 }
 
-// admits reports whether a role has a tag that the operation is for.
+// admits reports whether a persona has a tag that the operation accepts.
 func (o operation) admits(who persona, p scope) bool {
 	tags := strings.Split(o.tags, ", ")
 	named := o.method == "" || strings.Contains(o.path, "{vhost}")
@@ -99,7 +99,7 @@ func (o operation) admits(who persona, p scope) bool {
 		slices.Contains(tags, "administrator:VHOST") && who.canAdminister(homeScope()) && (!named || who.canAdminister(p))
 }
 
-// attempt is an operation that a role tries in a place.
+// attempt is an operation that a persona tries in a scope.
 type attempt struct {
 	operation
 	who persona
@@ -116,7 +116,7 @@ func attempts(t *testing.T) (all []attempt) {
 	for _, o := range operations(t) {
 		for _, who := range personas() {
 			scopes := o.scopes()
-			if !o.admits(who, homeScope()) { // the tag decides before any object does
+			if !o.admits(who, homeScope()) { // the tag is checked before any object
 				scopes = scopes[:1]
 			}
 			for _, p := range scopes {
@@ -127,7 +127,8 @@ func attempts(t *testing.T) (all []attempt) {
 	return all
 }
 
-// try sends an attempt, and checks that the response names nothing outside the role's reach but what the request named.
+// try sends an attempt. The response must not name anything that the persona may not see, except what the
+// request itself named.
 func (b *rolesFixture) try(a attempt) response {
 	b.t.Helper()
 	method, path, body := a.method, b.expand(a.path, a.scope), b.expand(a.input, a.scope)
@@ -139,7 +140,7 @@ func (b *rolesFixture) try(a attempt) response {
 		if body == "--global" {
 			r.Args, r.Options = nil, map[string]string{"global": "true"}
 		}
-		text, _ := json.Marshal(r) // texts have a JSON form
+		text, _ := json.Marshal(r) // encoding strings cannot fail
 		method, path, body = "POST", api.ControlPath, string(text)
 	}
 	got := b.send(a.who.name, method, path, body)
@@ -160,7 +161,7 @@ func (b *rolesFixture) try(a attempt) response {
 	return got
 }
 
-// checkRefused judges the response to an attempt outside the role's reach.
+// checkRefused checks the response to an attempt that is not allowed.
 func (b *rolesFixture) checkRefused(a attempt, got response) {
 	switch {
 	case !a.admits(a.who, a.scope) && got.status == 401:
@@ -171,7 +172,7 @@ func (b *rolesFixture) checkRefused(a attempt, got response) {
 	}
 }
 
-// checkServed judges the response to an attempt inside the role's reach.
+// checkServed checks the response to an attempt that is allowed.
 func (b *rolesFixture) checkServed(a attempt, got response) {
 	want, to := 204, a.shownTo
 	if a.method == "GET" || a.method == "" {
@@ -187,7 +188,7 @@ func (b *rolesFixture) checkServed(a attempt, got response) {
 	}
 }
 
-// tryReadOnly sends some attempts, none of which may change anything.
+// tryReadOnly sends attempts, and checks that none of them changes anything.
 func (b *rolesFixture) tryReadOnly(all []attempt) []response {
 	before := b.state()
 	got := make([]response, len(all))
@@ -204,7 +205,7 @@ func filterAttempts(all []attempt, keep func(attempt) bool) []attempt {
 	return slices.DeleteFunc(slices.Clone(all), func(a attempt) bool { return !keep(a) })
 }
 
-// checkInvisible checks that some attempts get the same responses before and after objects are made.
+// checkInvisible checks that attempts get the same responses before and after makeObjects.
 func (b *rolesFixture) checkInvisible(all []attempt, makeObjects func()) {
 	all = filterAttempts(all, func(a attempt) bool {
 		// A failed link leaves the list of state/down during each attempt to reconnect.
@@ -214,12 +215,12 @@ func (b *rolesFixture) checkInvisible(all []attempt, makeObjects func()) {
 	makeObjects()
 	for i, after := range b.tryReadOnly(all) {
 		if was, is := normalize(before[i], all[i]), normalize(after, all[i]); was != is {
-			b.t.Errorf("%v depends on objects outside the role's reach:\nwithout them %v\nwith them    %v", all[i], was, is)
+			b.t.Errorf("%v depends on objects hidden from the role:\nwithout them %v\nwith them    %v", all[i], was, is)
 		}
 	}
 }
 
-// Every route and command is sent by every role, about objects inside and outside its reach.
+// Every role sends every route and command, for objects that it may and may not access.
 func TestRoleAccessMatchesDocs(t *testing.T) {
 	all, b := attempts(t), startRolesFixture(t)
 	b.must("PUT", "/api/global-parameters/shared", `{"value":1}`)
@@ -254,7 +255,7 @@ func TestRoleAccessMatchesDocs(t *testing.T) {
 	}
 }
 
-// restore makes again what an attempt has removed.
+// restore recreates the objects that an attempt has removed.
 func (b *rolesFixture) restore(a attempt) {
 	if a.method == "DELETE" && strings.HasPrefix(a.path, "/api/connections/") {
 		await(b.t, fmt.Sprint(a, " to close the connection"), b.clients[a.first].IsClosed)
@@ -272,14 +273,15 @@ func (b *rolesFixture) restore(a attempt) {
 		await(b.t, "the move to end", func() bool {
 			return !slices.ContainsFunc(b.source.API.Moves.Moves(b.t.Context()), func(m api.Move) bool { return !m.Ended() })
 		})
-		delete(b.moves, a.first) // a node forgets the oldest
+		delete(b.moves, a.first) // a node discards its oldest moves
 		fallthrough
 	case a.method == "DELETE" || strings.HasPrefix(a.path, "clear_") || strings.HasSuffix(a.path, "/send") || strings.HasSuffix(a.path, "/restart"):
 		b.populate(a.scope)
 	}
 }
 
-// An administrator is let through to the routes that are reserved for it. Their bodies are invalid and their objects missing.
+// An administrator is admitted to the routes reserved for administrators. The requests have invalid bodies
+// and name missing objects.
 func TestAdministratorAdmittedToEveryRoute(t *testing.T) {
 	b := startRolesFixture(t)
 	for _, o := range operations(t) {
@@ -294,7 +296,8 @@ func TestAdministratorAdmittedToEveryRoute(t *testing.T) {
 	}
 }
 
-// Only the default exchange has an empty name. Any other would stand for all vhosts, or all connections.
+// Only the default exchange has an empty name. Any other empty name would select all vhosts or all
+// connections.
 func TestEmptyPathSegmentNotFound(t *testing.T) {
 	b := startRolesFixture(t)
 	before := b.state()
@@ -346,7 +349,7 @@ func TestVHostAdministratorCannotAffectAdministrators(t *testing.T) {
 	client := b.connect("out-restricted", "homevh", "own1.idle")
 	for user, name := range map[string]string{"keeper": connectionName(client), "root": connectionName(outside)} {
 		if got := b.send(user, "DELETE", "/api/connections/"+name, ""); got.status != 204 {
-			t.Errorf("%s cannot close a connection from outside: %v", user, got)
+			t.Errorf("%s cannot close an external user's connection: %v", user, got)
 		}
 	}
 }
@@ -359,14 +362,14 @@ func TestRecreatedVHostHidesOldHistory(t *testing.T) {
 	b.populate(hiddenScope())
 	b.send("restricted", "PUT", "/api/queues/homevh/hidden.q", "{}")
 	if !sees("keeper", "changes") || !sees("keeper", "refusals") {
-		t.Fatal("the vhost's administrator is not told of its vhost")
+		t.Fatal("the vhost's administrator cannot see the vhost's history")
 	}
 	b.must("DELETE", "/api/vhosts/homevh", "")
 	b.must("PUT", "/api/vhosts/homevh", "{}")
 	b.must("PUT", "/api/permissions/homevh/keeper", `{"configure":".*","write":".*","read":".*"}`)
 	for _, list := range []string{"changes", "refusals"} {
 		if sees("keeper", list) || !sees("root", list) {
-			t.Errorf("%s of the deleted vhost: keeper hears %t, root %t", list, sees("keeper", list), sees("root", list))
+			t.Errorf("%s of the deleted vhost: keeper sees %t, root %t", list, sees("keeper", list), sees("root", list))
 		}
 	}
 }

@@ -20,11 +20,11 @@ import (
 	"warren/node/settings"
 )
 
-// persona is a user with one tag. Its password is its name. All personas have permissions in homevh
-// and sidevh and none in farvh. The permissions of a restricted one match the names that begin with "own".
+// persona is a user with one tag. Its password is its name. All personas have permissions in homevh and
+// sidevh, and none in farvh. A restricted persona's permissions match the names that start with "own".
 type persona struct {
 	name, tag string
-	external  bool // an HTTP backend knows the user, and the cluster does not
+	external  bool // known to an HTTP backend, not to the cluster
 }
 
 func personas() []persona {
@@ -36,7 +36,7 @@ func personas() []persona {
 	}
 }
 
-// scope is what a request is about: a vhost, and the prefixes of the names of one or two objects in it.
+// scope is the target of a request: a vhost, and the name prefixes of one or two objects in it.
 type scope struct{ vhost, first, second string }
 
 func homeScope() scope   { return scope{"homevh", "own1", "own1"} }
@@ -44,7 +44,7 @@ func sideScope() scope   { return scope{"sidevh", "own2", "own2"} }
 func hiddenScope() scope { return scope{"homevh", "hidden", "hidden"} }
 func farScope() scope    { return scope{"farvh", "far", "far"} }
 
-// The reach of each role, as docs/reference/http-api.md and docs/reference/permissions.md describe it.
+// The access of each role, as described in docs/reference/http-api.md and docs/reference/permissions.md.
 
 func (r persona) isAdmin() bool      { return r.tag == "administrator" }
 func (r persona) isMonitor() bool    { return r.isAdmin() || r.tag == "monitoring" }
@@ -68,15 +68,15 @@ func (r persona) canSeeObjects(p scope) bool {
 	return r.canAccessVHost(p) && (!r.isRestricted() || p.first != "hidden" && p.second != "hidden")
 }
 
-// rolesFixture is a node with the personas and the objects of some places.
+// rolesFixture is a node with the personas and the objects of some scopes.
 type rolesFixture struct {
 	*testNode
-	clients map[string]*amqp091.Connection // by the first prefix of a place
-	moves   map[string]string              // IDs, by the same
-	streams map[string]net.Conn            // of the stream protocol, by the same
+	clients map[string]*amqp091.Connection // by a scope's first prefix
+	moves   map[string]string              // move IDs, by the same key
+	streams map[string]net.Conn            // stream protocol connections, by the same key
 }
 
-// externalBackend is the HTTP backend of the personas from outside.
+// externalBackend is the HTTP backend for the external personas.
 func externalBackend(w http.ResponseWriter, r *http.Request) {
 	q, reply := r.URL.Query(), "deny"
 	for _, who := range personas() {
@@ -157,7 +157,7 @@ func (b *rolesFixture) must(method, path, body string) string {
 	return got.body
 }
 
-// scopeDefinitions is a definitions file with the objects of a place.
+// scopeDefinitions is a definitions file with the objects of a scope.
 const scopeDefinitions = `{
 "vhosts": [{"name": "{vhost}"}],
 "permissions": [
@@ -185,7 +185,8 @@ const scopeDefinitions = `{
 	{"vhost": "{vhost}", "source": "{first}.y", "destination": "{first}.q", "destination_type": "queue", "routing_key": "k", "arguments": {}},
 	{"vhost": "{vhost}", "source": "{first}.x", "destination": "{first}.y", "destination_type": "exchange", "routing_key": "k", "arguments": {}}]}`
 
-// populate makes what a place lacks: its definitions, a message, a delayed message, a move, and a client with a consumer.
+// populate creates whatever a scope lacks: its definitions, a message, a delayed message, a move, and a
+// client with a consumer.
 func (b *rolesFixture) populate(p scope) {
 	b.t.Helper()
 	must := func(method, path, body string) string { return b.must(method, b.expand(path, p), b.expand(body, p)) }
@@ -193,7 +194,7 @@ func (b *rolesFixture) populate(p scope) {
 		must("PUT", "/api/users/{user}", `{"password":"{user}","tags":""}`)
 	}
 	must("POST", "/api/definitions", scopeDefinitions)
-	await(b.t, "the links to fail", func() bool { // so that they have their errors
+	await(b.t, "the links to fail", func() bool { // so that their errors are recorded
 		return strings.Count(must("GET", "/api/warren/links/{vhost}?columns=state", ""), api.LinkTerminated) == 2
 	})
 	if b.position(p, false) == "" {
@@ -213,7 +214,7 @@ func (b *rolesFixture) populate(p scope) {
 	}
 }
 
-// move runs a move from the queue of a place to its end.
+// move runs a move from a scope's queue to completion.
 func (b *rolesFixture) move(p scope, body string) (id string) {
 	var m api.Move
 	b.decode(b.must("POST", b.expand("/api/warren/queues/{vhost}/{first}.q/moves", p), body), &m)
@@ -246,7 +247,7 @@ func (b *rolesFixture) decode(text string, into any) {
 	}
 }
 
-// position is that of the first message, or delayed message, of a place; "" if it has none.
+// position returns the position of a scope's first message or delayed message, or "" if it has none.
 func (b *rolesFixture) position(p scope, delayed bool) string {
 	path := "/api/warren/queues/" + p.vhost + "/" + p.first + ".q/messages"
 	if delayed {
@@ -274,7 +275,7 @@ func connectionName(c *amqp091.Connection) string {
 	return url.PathEscape(c.LocalAddr().String() + " -> " + c.RemoteAddr().String())
 }
 
-// expand replaces the names in braces by those of a place.
+// expand replaces the placeholders in braces with a scope's names.
 func (b *rolesFixture) expand(text string, p scope) string {
 	if !strings.Contains(text, "{") {
 		return text
@@ -299,7 +300,7 @@ func (b *rolesFixture) expand(text string, p scope) string {
 	).Replace(text))
 }
 
-// state is all that a refused request could have changed.
+// state returns everything that a refused request could have changed.
 func (b *rolesFixture) state() string {
 	all := []string{fmt.Sprint(len(b.broker.View().Audits()))}
 	for _, path := range []string{"definitions", "queues?columns=name,messages", "connections?columns=name", "warren/moves"} {
@@ -311,7 +312,8 @@ func (b *rolesFixture) state() string {
 	return strings.Join(all, "\n")
 }
 
-// normalize removes from a response what changes with time, and the cluster's churn, which RabbitMQ shows to every role.
+// normalize removes from a response the fields that change over time, and the cluster's churn, which RabbitMQ
+// shows to every role.
 func normalize(r response, a attempt) response {
 	var v any
 	if json.Unmarshal([]byte(r.body), &v) != nil {
@@ -330,7 +332,7 @@ func normalize(r response, a attempt) response {
 				prune(item)
 			}
 		case map[string]any:
-			if v["headline"] != nil { // a diagnosis depends on the last minute's samples throughout
+			if v["headline"] != nil { // a whole diagnosis depends on the last minute's samples
 				clear(v)
 			}
 			if v["in_doubt"] != nil { // a failed link changes its state with each attempt to reconnect

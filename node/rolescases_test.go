@@ -2,26 +2,27 @@ package node
 
 import "strings"
 
-// accessRule reports whether a role reaches a place.
+// accessRule reports whether a persona has access to a scope.
 type accessRule func(persona, scope) bool
 
-// expectation says what a route or a command gives to a role that has the tag which docs/reference/permissions.md asks for.
+// expectation describes the result of a route or command for a role that has the tag required by
+// docs/reference/permissions.md.
 type expectation struct {
-	needs   accessRule // without it the request is refused, or with empty, answered with nothing
-	shows   string     // a text that the response has for each place that the role reaches by to, and for no other
-	shownTo accessRule // nil: as needs
+	needs   accessRule // without it the request is refused or, if empty is set, has an empty response
+	shows   string     // text that is in the response exactly for the scopes that shownTo allows
+	shownTo accessRule // nil selects needs
 	input   string     // the query of a GET, the body of another method, or the arguments of a command
-	status  int        // of success, if it is not 200 for GET and commands or 204 for others
+	status  int        // the success status, unless it is 200 for GET and commands or 204 for other methods
 	empty   bool
-	// revealsExistence says that a refusal differs from the response about a missing object, as in RabbitMQ.
+	// revealsExistence is set if a refusal differs from the response for a missing object, as in RabbitMQ.
 	revealsExistence bool
 }
 
-// expectations are by the pattern of a route or the name of a command. Routes that docs/reference/permissions.md
-// reserves for the tag administrator need none.
+// expectations is keyed by route pattern or command name. Routes that docs/reference/permissions.md reserves
+// for the administrator tag need no entry.
 type expectations map[string][]expectation
 
-// add gives an expectation to some routes, each a method and a path below /api/, or to some commands.
+// add adds an expectation for commands or routes. A route is a method and a path below /api/.
 func (all expectations) add(e expectation, names ...string) {
 	for _, name := range names {
 		name = strings.Replace(name, " ", " /api/", 1)

@@ -9,8 +9,8 @@ import (
 	"warren/mq/chunk"
 )
 
-// openStreamClient opens a connection of the stream protocol with a publisher and a subscription. The place's
-// stream then has a message and a stored offset.
+// openStreamClient opens a stream protocol connection with a publisher and a subscription. The scope's stream
+// then has a message and a stored offset.
 func (b *rolesFixture) openStreamClient(p scope) net.Conn {
 	b.t.Helper()
 	must := func(_ any, err error) {
@@ -44,7 +44,8 @@ func streamConnectionName(c net.Conn) string {
 	return c.LocalAddr().String() + " -> " + c.RemoteAddr().String()
 }
 
-// forgetClosedStreamClient waits for the end of a connection of the stream protocol, if an attempt has closed it.
+// forgetClosedStreamClient waits until a stream protocol connection that an attempt has closed is gone, and
+// removes it from the fixture.
 func (b *rolesFixture) forgetClosedStreamClient(a attempt) {
 	if a.path == "/api/connections/{name}" {
 		return

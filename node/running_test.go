@@ -15,7 +15,7 @@ import (
 	"warren/node/listener"
 )
 
-// waitTimeout is how long a test waits for anything.
+// waitTimeout is how long a test waits for any condition.
 const waitTimeout = time.Minute
 
 // await waits for a condition.
@@ -25,12 +25,12 @@ func await(t *testing.T, what string, ok func() bool) {
 	defer tick.Stop()
 	for end := time.Now().Add(waitTimeout); !ok(); <-tick.C {
 		if time.Now().After(end) {
-			t.Fatalf("waited in vain for %s", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }
 
-// logBuffer is a log that a failed test shows.
+// logBuffer collects log output. It is safe for concurrent use.
 type logBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -42,7 +42,7 @@ func (l *logBuffer) Write(b []byte) (int, error) {
 	return l.text.Write(b)
 }
 
-// take is what was written since the last take.
+// take returns and clears the buffered output.
 func (l *logBuffer) take() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -62,7 +62,7 @@ func newLog(t *testing.T) *slog.Logger {
 	return slog.New(slog.NewTextHandler(l, nil))
 }
 
-// singleNodeConfig is the configuration of a node with any free ports and no data.
+// singleNodeConfig returns the configuration of a node with ephemeral ports and an empty data directory.
 func singleNodeConfig(t *testing.T, name string) Config {
 	c := Default()
 	c.DataDir, c.Name = t.TempDir(), name
@@ -71,7 +71,7 @@ func singleNodeConfig(t *testing.T, name string) Config {
 	return c
 }
 
-// testNode is a node that runs.
+// testNode is a running node.
 type testNode struct {
 	*Node
 	t      *testing.T
@@ -82,13 +82,13 @@ type testNode struct {
 	ended  chan error
 }
 
-// start runs a node until stop, or the end of the test.
+// start runs a node until stop is called or the test ends.
 func start(t *testing.T, cfg Config) *testNode {
 	t.Helper()
 	return startWith(t, cfg, func(*Node) {})
 }
 
-// startWith is start of a node that something was done to.
+// startWith is like start, but calls change on the node before running it.
 func startWith(t *testing.T, cfg Config, change func(*Node)) *testNode {
 	t.Helper()
 	log := newLog(t)
@@ -116,7 +116,7 @@ func startWith(t *testing.T, cfg Config, change func(*Node)) *testNode {
 	return r
 }
 
-// stop ends the node and waits for that; a second time it does nothing.
+// stop stops the node and waits for it to exit. It is idempotent.
 func (r *testNode) stop() {
 	r.t.Helper()
 	r.cancel()
@@ -126,7 +126,7 @@ func (r *testNode) stop() {
 			close(r.ended)
 		}
 		if err != nil {
-			r.t.Errorf("%s ended with %v", r.cfg.Name, err)
+			r.t.Errorf("%s exited with %v", r.cfg.Name, err)
 		}
 	case <-time.After(waitTimeout):
 		buf := make([]byte, 1<<20)
@@ -155,7 +155,7 @@ func (r *testNode) status() api.Status {
 	return s
 }
 
-// address is where other nodes find this one.
+// address returns the node's cluster address.
 func (r *testNode) address() string {
 	r.t.Helper()
 	for _, m := range r.status().Members {
@@ -230,7 +230,7 @@ func awaitGoroutineCount(t *testing.T, before int) {
 	for ; runtime.NumGoroutine() > before; <-tick.C {
 		if time.Now().After(end) {
 			buf := make([]byte, 1<<20)
-			t.Fatalf("%d goroutines, before it were %d:\n%s", runtime.NumGoroutine(), before, buf[:runtime.Stack(buf, true)])
+			t.Fatalf("%d goroutines, want at most %d:\n%s", runtime.NumGoroutine(), before, buf[:runtime.Stack(buf, true)])
 		}
 	}
 }

@@ -17,11 +17,12 @@ import (
 	"warren/node/peers"
 )
 
-// allNodes stands for the IDs of all nodes in startThreeWithLaggingNode.
+// allNodes selects every node in startThreeWithLaggingNode.
 const allNodes = "*"
 
-// startThreeWithLaggingNode is a cluster of three nodes that vote on everything. The first leads the queues, and the one whose id
-// is in behind says that it has applied no entry yet. The metadata log is still too short for that to matter.
+// startThreeWithLaggingNode starts three nodes that vote in every group. The first leads the queue group. The
+// node whose ID is stored in behind reports an applied index of 0. The metadata log is still too short for
+// that to matter.
 func startThreeWithLaggingNode(t *testing.T) (nodes []*testNode, behind *atomic.Value) {
 	t.Helper()
 	behind = new(atomic.Value)
@@ -61,10 +62,10 @@ func TestShrinkWaitsForOthersToCatchUp(t *testing.T) {
 		t.Errorf("while one of them catches up: %v", err)
 	}
 	if rec := leader.broker.View().Group(1); slices.Contains(rec.Replicas, mq.NodeID(leaving.cluster.ID())) {
-		t.Error("nobody has tried to take its vote")
+		t.Error("the node's replica was not reassigned")
 	}
 	if !slices.Contains(voters(t, nodes, 1), leaving.cluster.ID()) {
-		t.Fatal("the node has no vote any more, and one of the others is behind")
+		t.Fatal("the node lost its vote while one of the others is behind")
 	}
 	behind.Store("")
 	if err := leader.members.Shrink(t.Context(), leaving.cfg.Name); err != nil {
@@ -77,7 +78,8 @@ func TestShrinkWaitsForOthersToCatchUp(t *testing.T) {
 	close(leaving.ended)
 }
 
-// The metadata record a removal before their group takes the node's vote. Until then, the others may need it.
+// The metadata records a removal before the metadata group removes the voter. Until then, the others may need
+// its vote.
 func TestForgottenNodeNotExpelledWhileVoter(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	nodes, behind := startThreeWithLaggingNode(t)
@@ -86,12 +88,12 @@ func TestForgottenNodeNotExpelledWhileVoter(t *testing.T) {
 		declare(t, ch, fmt.Sprint("q", i))
 	}
 	remaining, leaving := nodes[0], nodes[2]
-	behind.Store(allNodes) // so that no leader takes the vote
+	behind.Store(allNodes) // so that no leader removes the voter
 	if err := remaining.broker.Operator().ForgetNode(t.Context(), mq.NodeID(leaving.cluster.ID())); err != nil {
 		t.Fatal(err)
 	}
 	if gone, err := peers.Call[struct{}, bool](peers.Expelled).Ask(t.Context(), leaving.cluster, remaining.cluster.ID(), struct{}{}); gone || err != nil {
-		t.Errorf("the node is told to exit: %v, %v", gone, err)
+		t.Errorf("expelled = %v, %v; want false", gone, err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
@@ -100,16 +102,16 @@ func TestForgottenNodeNotExpelledWhileVoter(t *testing.T) {
 	}
 	behind.Store("")
 	if err := <-leaving.ended; !errors.Is(err, membership.ErrExpelled) {
-		t.Errorf("the node ends with %v", err)
+		t.Errorf("the node exited with %v", err)
 	}
 	close(leaving.ended)
 }
 
-// The vote of the node that leaves can go at any moment, and the two others then need each other.
+// A leaving node can lose its vote at any time, and the other two then need each other.
 func TestCriticalIgnoresLeavingNode(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	nodes := startThreeWithFailingLogFS(t)
-	await(t, "the first node to be dispensable", func() bool { return len(nodes[0].criticalGroups()) == 0 })
+	await(t, "the first node to be non-critical", func() bool { return len(nodes[0].criticalGroups()) == 0 })
 	if err := nodes[0].groups.Propose(t.Context(), meta.Leave(mq.NodeID(nodes[2].cluster.ID()))...); err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +124,7 @@ func TestShrinkSucceedsIfAnotherCommandRemovesTheNode(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	nodes, behind := startThreeWithLaggingNode(t)
 	leader, leaving := nodes[0], nodes[2]
-	behind.Store(nodes[1].cluster.ID()) // so that it waits
+	behind.Store(nodes[1].cluster.ID()) // so that Shrink waits
 	ended := make(chan error, 1)
 	go func() { ended <- leader.members.Shrink(t.Context(), leaving.cfg.Name) }()
 	await(t, "the node to be leaving", func() bool { return leader.broker.View().Leaves(mq.NodeID(leaving.cluster.ID())) })

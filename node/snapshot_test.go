@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-// snapshotSegments are the segments in the snapshots of all groups.
+// snapshotSegments returns the segments in the snapshots of all groups.
 func (r *testNode) snapshotSegments() []string {
 	names, err := filepath.Glob(filepath.Join(r.cfg.DataDir, "groups", "*", "snapshots", "*", "*.seg"))
 	if err != nil {
@@ -49,8 +49,8 @@ func TestANodeRestartsFromASnapshotWithoutReadingBodies(t *testing.T) {
 	}
 	ch = n.channel()
 	wantNumbers(t, ch, "q", 0, 1199)
-	publish(t, ch, "q", "more") // its confirm says that what was settled before it is
-	n.snapshot(1)               // from what was linked back, and what has gone since
+	publish(t, ch, "q", "more") // its confirm implies that the earlier settlements are committed
+	n.snapshot(1)               // covers the restored segments and the removals since
 	n.stop()
 	n = start(t, cfg).awaitReady()
 	ch = n.channel()
@@ -82,13 +82,13 @@ func TestAFollowerThatLagsBehindTheLogGetsTheBodiesOfASnapshot(t *testing.T) {
 	two.snapshot(1)
 
 	late = start(t, three).awaitReady()
-	await(t, "the late one to catch up", func() bool {
+	await(t, "the lagging node to catch up", func() bool {
 		g, leader := late.groups.Get(1), one.groups.Get(1)
 		return g != nil && g.AppliedIndex() >= leader.AppliedIndex()
 	})
 	states, err := filepath.Glob(filepath.Join(three.DataDir, "groups", "00000001", "snapshots", "*", "state.bin"))
 	if err != nil || len(states) == 0 {
-		t.Errorf("it has got no snapshot, %v", err)
+		t.Errorf("the lagging node has no snapshot (%v)", err)
 	}
 	late.mustLead(1, one, two)
 	ch = late.channel()
@@ -100,7 +100,7 @@ func TestAFollowerThatLagsBehindTheLogGetsTheBodiesOfASnapshot(t *testing.T) {
 	}
 }
 
-// mustLead has others hand a group's leadership to r.
+// mustLead transfers a group's leadership from one of others to r.
 func (r *testNode) mustLead(id mq.GroupID, others ...*testNode) {
 	r.t.Helper()
 	await(r.t, "the leadership to be handed over", func() bool {
@@ -118,6 +118,6 @@ func (r *testNode) mustLead(id mq.GroupID, others ...*testNode) {
 
 func handOverTo(r *testNode, g *raftgroup.Group) {
 	if _, leads := g.Leading(); leads {
-		_ = g.TransferTo(r.t.Context(), r.cluster.ID()) // or the next round does
+		_ = g.TransferTo(r.t.Context(), r.cluster.ID()) // the next round retries
 	}
 }

@@ -45,7 +45,7 @@ func TestSkippedStreamsImportedAtNextStart(t *testing.T) {
 	t.Parallel()
 	cfg := configStuckAtLevel(t, meta.LevelStreams-1)
 	n := start(t, cfg)
-	await(t, "the end of the start", n.serving.Load)
+	await(t, "startup to finish", n.serving.Load)
 	n.propose(meta.NodeRemove{ID: "silent"})
 	await(t, "the level of streams", func() bool { return n.broker.View().Level() >= meta.LevelStreams })
 	n.stop()

@@ -20,7 +20,7 @@ import (
 	"warren/node/settings"
 )
 
-// tlsNode is a node that serves over TLS, and what a client needs to reach it.
+// tlsNode is a node that serves TLS, with the certificates that clients need.
 type tlsNode struct {
 	*testNode
 	authority   *certificate.Authority
@@ -30,13 +30,13 @@ type tlsNode struct {
 	roots       *x509.CertPool
 }
 
-// startTLSNode starts one that lets clients in who show a certificate, and others too.
+// startTLSNode starts a node for which client certificates are optional.
 func startTLSNode(t *testing.T) *tlsNode {
 	t.Helper()
 	return startTLSNodeWith(t, func(*Config) {})
 }
 
-// startTLSNodeWith is startTLSNode with another configuration.
+// startTLSNodeWith is like startTLSNode, but calls change on the configuration.
 func startTLSNodeWith(t *testing.T, change func(*Config)) *tlsNode {
 	t.Helper()
 	dir := t.TempDir()
@@ -64,7 +64,7 @@ func startTLSNodeWith(t *testing.T, change func(*Config)) *tlsNode {
 	return s
 }
 
-// client trusts the authority, and shows the certificates of pairs.
+// client returns a configuration that trusts the authority and presents the given certificates.
 func (s *tlsNode) client(pairs ...certificate.Pair) *tls.Config {
 	s.t.Helper()
 	c := &tls.Config{RootCAs: s.roots}
@@ -83,7 +83,6 @@ func (s *tlsNode) addUser(name string, tags ...string) {
 	s.addUserWithAllPermissions(meta.UserPut{Name: name, Tags: tags})
 }
 
-// addUserWithAllPermissions adds a user who may do everything.
 func (r *testNode) addUserWithAllPermissions(user meta.UserPut) {
 	r.t.Helper()
 	for _, op := range []meta.Op{
@@ -103,7 +102,7 @@ func (s *tlsNode) dial(auth amqp091.Authentication, conf *tls.Config) (*amqp091.
 func TestAMQPCertificateLogin(t *testing.T) {
 	s := startTLSNode(t)
 	if _, err := s.dial(&amqp091.ExternalAuth{}, s.client(s.ann)); err == nil {
-		t.Fatal("a certificate of nobody lets a client in")
+		t.Fatal("login succeeded with the certificate of an unknown user")
 	}
 	s.addUser("ann", "monitoring")
 	c, err := s.dial(&amqp091.ExternalAuth{}, s.client(s.ann))
@@ -120,10 +119,10 @@ func TestAMQPCertificateLogin(t *testing.T) {
 	}
 	seen := s.source.Metrics.OwnConnections()[0]
 	if seen.User != "ann" || !seen.SSL || seen.AuthMechanism != "EXTERNAL" || *seen.Subject != "CN=ann" || *seen.ConnectionTLS.Protocol != "tlsv1.3" || *seen.Hash != "aead" {
-		t.Errorf("operators see %+v", seen)
+		t.Errorf("listed connection = %+v", seen)
 	}
 	if _, err := s.dial(&amqp091.ExternalAuth{}, s.client()); err == nil {
-		t.Error("who shows no certificate is let in as well")
+		t.Error("EXTERNAL login succeeded without a certificate")
 	}
 	p, err := s.dial(&amqp091.PlainAuth{Username: "guest", Password: "guest"}, s.client())
 	if err != nil {
@@ -166,24 +165,24 @@ func TestWrongProtocolDoesNotAffectOtherClients(t *testing.T) {
 	}
 	defer other.Close()
 	if _, err := amqp091.Dial("amqp://" + s.amqps); err == nil {
-		t.Error("the port for TLS speaks AMQP in the clear")
+		t.Error("the TLS port accepted plaintext AMQP")
 	}
 	if _, err := amqp091.DialTLS("amqps://"+s.amqp, s.client()); err == nil {
-		t.Error("the port in the clear speaks TLS")
+		t.Error("the plaintext port accepted TLS")
 	}
 	for _, hello := range []string{"", "\x16", "\x16\x03\x01\x00\x05\x01", "\x16\x03\x01\xff\xff" + strings.Repeat("x", 70000), "GET / HTTP/1.1\r\n\r\n"} {
 		c, err := net.Dial("tcp", s.amqps)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, _ = io.WriteString(c, hello) // the node may have had enough before its end
+		_, _ = io.WriteString(c, hello) // the node may close the connection early
 		_ = c.(*net.TCPConn).CloseWrite()
 		_, _ = io.Copy(io.Discard, c)
 		c.Close()
 	}
 	ch, err := other.Channel()
 	if err != nil {
-		t.Fatalf("the connection that was there: %v", err)
+		t.Fatalf("existing connection: %v", err)
 	}
 	if _, err := ch.QueueDeclare("q", false, true, false, false, nil); err != nil {
 		t.Error(err)
@@ -219,7 +218,7 @@ func TestCertificateReloadKeepsConnections(t *testing.T) {
 	}
 	for _, l := range s.listenerInfos() {
 		if l.TLS && l.Certificates[0].Subject != "CN=next" {
-			t.Errorf("operators see %+v", l)
+			t.Errorf("listener still reports the old certificate: %+v", l)
 		}
 	}
 }

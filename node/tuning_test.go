@@ -100,6 +100,6 @@ func TestClockOffsetAffectsExpiryAndDeathTime(t *testing.T) {
 		return ok
 	})
 	if died := letter.Headers["x-death"].([]any)[0].(amqp091.Table)["time"].(time.Time); time.Until(died) < time.Hour {
-		t.Errorf("x-death says %v", died)
+		t.Errorf("x-death time = %v, want it to include the offset", died)
 	}
 }
