@@ -11,7 +11,7 @@ import (
 	"warren/node/groups"
 )
 
-func TestANodeInMaintenanceLeadsNothingAndHasNoClientsAlsoAfterARestart(t *testing.T) {
+func TestDrainedNodeStaysDrainedAfterRestart(t *testing.T) {
 	t.Parallel() // it waits most of its time
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	nodes := []*testNode{one, start(t, joinConfig(t, "two", one)), start(t, joinConfig(t, "three", one))}
