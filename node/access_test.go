@@ -23,7 +23,7 @@ func restartWithSecret(t *testing.T, n *testNode) *testNode {
 }
 
 func TestSecretEnforcedOnlyWhenAllMembersUseIt(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	two := start(t, joinConfig(t, "two", one)).awaitReady()
 	await(t, "two voters", func() bool { return len(voters(t, []*testNode{one, two}, 0)) == 2 })
@@ -45,7 +45,7 @@ func TestSecretEnforcedOnlyWhenAllMembersUseIt(t *testing.T) {
 
 // A node that starts without a majority has not applied its log, so its View lacks the other member.
 func TestSecretNotEnforcedOnStaleMetadata(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	two := start(t, joinConfig(t, "two", one)).awaitReady()
 	await(t, "two voters", func() bool { return len(voters(t, []*testNode{one, two}, 0)) == 2 })

@@ -32,7 +32,7 @@ func (r *testNode) awaitAge(what string, hours int64, lowerBound bool) {
 }
 
 func TestOldestMessageAgeIsExactOrLowerBound(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	var offset atomic.Int64
 	tuned := func(c Config) Config {
 		c.Groups, c.MoveReplicasAfter = 2, 0

@@ -34,7 +34,7 @@ func padLog(t *testing.T, nodes []*testNode, id mq.GroupID, entries int) {
 }
 
 func TestReplicaComparisonDetectsMismatch(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	cfg := singleNodeConfig(t, "one")
 	cfg.Groups = 1
 	one := start(t, cfg).awaitReady()

@@ -105,7 +105,7 @@ func (r *testNode) wantMixed(ch *amqp091.Channel, createdAt time.Time) {
 }
 
 func TestBackupOfBusyClusterRestoresElsewhere(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	nodes := []*testNode{one, start(t, joinConfig(t, "two", one)).awaitReady(), start(t, joinConfig(t, "three", one)).awaitReady()}
 	ch, setUpAt := one.channel(), time.Now()

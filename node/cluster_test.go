@@ -56,7 +56,7 @@ func voters(t *testing.T, nodes []*testNode, id mq.GroupID) (out []string) {
 }
 
 func TestGrowFromOneToFourNodes(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	ch := one.channel()
 	declare(t, ch, "kept")

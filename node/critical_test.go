@@ -59,7 +59,7 @@ func (r *testNode) criticalGroups() []uint64 {
 
 // The follower responds to heartbeats and lags by a single entry.
 func TestCriticalWhileOtherVoterCannotAppend(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	nodes := startThreeWithFailingLogFS(t)
 	ch := nodes[0].channel()
 	declare(t, ch, "q")
@@ -81,7 +81,7 @@ func TestCriticalWhileOtherVoterCannotAppend(t *testing.T) {
 }
 
 func TestFirstNodeCriticalOnceSecondJoins(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	configure := func(c Config) Config { c.Groups = 1; return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	if got := one.criticalGroups(); len(got) > 0 {
@@ -96,7 +96,7 @@ func TestFirstNodeCriticalOnceSecondJoins(t *testing.T) {
 
 // While every group has a majority, warren recover refuses to run and suggests forget_cluster_node.
 func TestForgetNodeSuggestsRecoveryOnlyWithoutMajority(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	nodes := startThreeWithFailingLogFS(t)
 	one, two := nodes[0], nodes[1]
 	await(t, "the others to replicate", func() bool { return len(nodes[2].criticalGroups()) == 0 })

@@ -10,7 +10,7 @@ import (
 )
 
 func TestMemoryBreakdownByOwner(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	const bodyBytes = 100_000
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	ch := n.channel()

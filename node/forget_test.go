@@ -16,7 +16,7 @@ import (
 )
 
 func TestForgetAndReplaceLostNode(t *testing.T) {
-	t.Parallel()                                                  // it waits most of its time
+	t.Parallel()                                                  // mostly waiting
 	configure := func(c Config) Config { c.Groups = 2; return c } // otherwise new groups could be starting when they are checked
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	two := start(t, configure(joinConfig(t, "two", one))).awaitReady()
@@ -99,7 +99,7 @@ func wantExpelledOnRestart(t *testing.T, cfg Config) {
 
 // One node is down while another joins and is then lost.
 func TestNeverContactedMemberDetectedAsDown(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	two := start(t, joinConfig(t, "two", one)).awaitReady()
 	three := start(t, joinConfig(t, "three", one)).awaitReady()
@@ -130,7 +130,7 @@ func bootstrapConfigs(t *testing.T, names ...string) (all []Config) {
 }
 
 func TestForgetInitialNodeLostBeforeServing(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	configs := bootstrapConfigs(t, "one", "two", "three")
 	one, two := start(t, configs[0]), start(t, configs[1])
 	lost, err := build(configs[2], newLog(t))
@@ -157,7 +157,7 @@ func TestForgetInitialNodeLostBeforeServing(t *testing.T) {
 // The operations that remove a node list all remaining replicas of its groups, as of the View that they were
 // built from.
 func TestConcurrentlyForgottenNodesBothLeaveGroup(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	self := mq.NodeID(n.cluster.ID())
 	propose := func(ops ...meta.Op) {
@@ -184,7 +184,7 @@ func (r *testNode) addForgottenMember(id mq.NodeID) {
 }
 
 func TestForgottenNodeDroppedFromMemberList(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	n.addForgottenMember("a")
 	await(t, "the node to leave the member list", func() bool { return n.broker.View().NodeByID("a") == nil })
@@ -192,7 +192,7 @@ func TestForgottenNodeDroppedFromMemberList(t *testing.T) {
 
 // The metadata has reassigned the node's replica, but the group lost its majority before applying the change.
 func TestForgetNodeRejectedWhileGroupNeedsItsVote(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	configure := func(c Config) Config { c.Groups = 1; return c }
 	nodes := []*testNode{start(t, configure(singleNodeConfig(t, "n0"))).awaitReady()}
 	for _, name := range []string{"n1", "n2", "n3", "n4"} {

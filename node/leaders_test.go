@@ -25,7 +25,7 @@ func countLedGroups(n *testNode) (count int) {
 }
 
 func TestNoLeadershipTransferToRecentlyRestartedNode(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	cfg := singleNodeConfig(t, "one")
 	cfg.Groups = 3
 	one := start(t, cfg).awaitReady()
@@ -52,7 +52,7 @@ func TestNoLeadershipTransferToRecentlyRestartedNode(t *testing.T) {
 }
 
 func TestNoLeadershipTransferToNodeWithLaggingMetadata(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	cfg := singleNodeConfig(t, "one")
 	cfg.Groups = 2
 	one := start(t, cfg).awaitReady()

@@ -12,7 +12,7 @@ import (
 )
 
 func TestDrainedNodeStaysDrainedAfterRestart(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	nodes := []*testNode{one, start(t, joinConfig(t, "two", one)), start(t, joinConfig(t, "three", one))}
 	for _, n := range nodes {
@@ -77,7 +77,7 @@ func TestDrainedNodeStaysDrainedAfterRestart(t *testing.T) {
 }
 
 func TestDrainSkipsLaggingTransferTarget(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	nodes, behind := startThreeWithLaggingNode(t)
 	leader, others := nodes[0], nodes[1:]
 	slices.SortFunc(others, func(a, b *testNode) int { return strings.Compare(a.cluster.ID(), b.cluster.ID()) })

@@ -19,7 +19,7 @@ import (
 // A damaged replica that has no peer is left unchanged. The node reports what the operator can do, and its
 // other groups keep working.
 func TestDamagedSoleReplicaIsKept(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	cfg := singleNodeConfig(t, "one")
 	cfg.Groups = 2
 	n := start(t, cfg).awaitReady()
@@ -69,7 +69,7 @@ func TestDamagedSoleReplicaIsKept(t *testing.T) {
 }
 
 func TestCriticalWhileOtherReplicaDamaged(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	configure := func(c Config) Config { c.Groups = 1; return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))).awaitReady(), start(t, configure(joinConfig(t, "three", one))).awaitReady()}
@@ -95,7 +95,7 @@ func TestCriticalWhileOtherReplicaDamaged(t *testing.T) {
 
 // The node was down for so long that its replica moved to another node.
 func TestDamagedUnassignedReplicaIsDeleted(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	configure := func(c Config) Config { c.Groups, c.MoveReplicasAfter = 1, 0; return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))).awaitReady(), start(t, configure(joinConfig(t, "three", one))).awaitReady()}
@@ -120,7 +120,7 @@ func TestDamagedUnassignedReplicaIsDeleted(t *testing.T) {
 
 // Only the metadata records which nodes were removed, and the metadata is what the node has lost.
 func TestMetadataRebuildDoesNotWaitForRemovedNodes(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	configure := func(c Config) Config { c.Groups = 1; return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	nodes := []*testNode{one}
@@ -169,7 +169,7 @@ func flipText(t *testing.T, pattern, text string) {
 }
 
 func TestGroupIsOpenedOnce(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	ch := one.channel()
 	declare(t, ch, "kept")

@@ -32,7 +32,7 @@ func awaitNameRefusal(t *testing.T, nodes ...*testNode) (others []*testNode) {
 }
 
 func TestJoinRejectedWithNameOfRunningMember(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	two := start(t, joinConfig(t, "two", one)).awaitReady()
 	var cfg Config
@@ -48,14 +48,14 @@ func TestJoinRejectedWithNameOfRunningMember(t *testing.T) {
 }
 
 func TestConcurrentJoinsWithSameName(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	a, b := joinConfig(t, "twin", one), joinConfig(t, "twin", one)
 	awaitNameRefusal(t, start(t, a), start(t, b))[0].awaitReady()
 }
 
 func TestInitialNodesWithSameName(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	configs := bootstrapConfigs(t, "twin", "twin", "other")
 	twins := []*testNode{start(t, configs[0]), start(t, configs[1])}
 	other := start(t, configs[2])
@@ -68,7 +68,7 @@ func TestInitialNodesWithSameName(t *testing.T) {
 }
 
 func TestJoinWithNameOfDownMember(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	configure := func(c Config) Config { c.Groups = 1; return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	two := start(t, configure(joinConfig(t, "two", one))).awaitReady()

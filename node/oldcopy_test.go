@@ -11,7 +11,7 @@ import (
 
 // The two nodes that lack the messages elect a leader before the node that has them returns.
 func TestEntriesOverwrittenAfterStaleRestoreAreRecoverable(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	var nodes []*testNode
 	for _, cfg := range bootstrapConfigs(t, "witness", "absent", "restored") {
 		cfg.Groups = 1

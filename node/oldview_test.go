@@ -41,7 +41,7 @@ func startClusterWithStaleSnapshot(t *testing.T) (nodes []*testNode, configs []C
 // Two of four nodes are a majority of a queue group, but not of the metadata group, so the first node keeps
 // the View of its snapshot.
 func TestStaleViewChangesNoReplicasAfterRestart(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	nodes, configs := startClusterWithStaleSnapshot(t)
 	var shared, left mq.GroupID
 	for id := mq.GroupID(1); id <= 4; id++ {

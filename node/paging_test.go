@@ -55,7 +55,7 @@ func (r *testNode) segments() []string {
 }
 
 func TestADamagedReplicaHandsItsLeadershipOverAndIsRebuilt(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	cfg := singleNodeConfig(t, "one")
 	cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20
 	one := start(t, cfg).awaitReady()

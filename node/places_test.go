@@ -34,7 +34,7 @@ func countVotes(t *testing.T, nodes []*testNode) (perNode []int, groupCount int)
 }
 
 func TestGroupsAddedAsClusterGrows(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	nodes := []*testNode{one, start(t, joinConfig(t, "two", one)).awaitReady()}
 	await(t, "two groups for each node, with replicas on both", func() bool {
@@ -47,7 +47,7 @@ func TestGroupsAddedAsClusterGrows(t *testing.T) {
 }
 
 func TestShrinkMovesAllReplicas(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	nodes := startFourWithFourGroups(t)
 	one, four := nodes[0], nodes[3]
 	ch := one.channel()
@@ -86,7 +86,7 @@ func TestShrinkMovesAllReplicas(t *testing.T) {
 }
 
 func TestShrinkRejectedWhileOnlyTargetInMaintenance(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	configure := func(c Config) Config { c.Groups = 1; return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))), start(t, configure(joinConfig(t, "three", one)))}
@@ -106,7 +106,7 @@ func TestShrinkRejectedWhileOnlyTargetInMaintenance(t *testing.T) {
 
 // The first of the group's desired replicas is down.
 func TestUnassignedLeaderTransfersToAvailableReplica(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	configure := func(c Config) Config { c.Groups, c.MoveReplicasAfter = 1, time.Hour; return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))), start(t, configure(joinConfig(t, "three", one)))}
@@ -146,7 +146,7 @@ func startFourWithFourGroups(t *testing.T) []*testNode {
 }
 
 func TestLostNodeReplicasMoveAndAreDeletedOnReturn(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	cfg := singleNodeConfig(t, "one")
 	cfg.Groups, cfg.MoveReplicasAfter = 1, 0
 	one := start(t, cfg).awaitReady()
@@ -195,7 +195,7 @@ func startThreeVoters(t *testing.T, count int) (nodes []*testNode, configure fun
 
 // The damaged replica can be rebuilt only once there is a healthy replica besides the leader's.
 func TestLostReplicaReplacedWhileAnotherIsDamaged(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	nodes, configure := startThreeVoters(t, 2)
 	nodes[2].stop()
 	left := nodes[:2:2]
@@ -227,7 +227,7 @@ func TestLostReplicaReplacedWhileAnotherIsDamaged(t *testing.T) {
 
 // The first lost node is not forgotten after its replica has moved.
 func TestSecondLostNodeIsReplaced(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	nodes, configure := startThreeVoters(t, 1)
 	for _, name := range []string{"four", "five"} {
 		nodes = append(nodes, start(t, configure(joinConfig(t, name, nodes[0]))))
@@ -244,7 +244,7 @@ func TestSecondLostNodeIsReplaced(t *testing.T) {
 }
 
 func TestFailedReplicaDeletionIsRetried(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	configure := func(c Config) Config { c.Groups, c.MoveReplicasAfter = 1, time.Hour; return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))), start(t, configure(joinConfig(t, "three", one)))}
@@ -272,7 +272,7 @@ func TestFailedReplicaDeletionIsRetried(t *testing.T) {
 
 // The node that leaves leads the metadata, and the command runs there.
 func TestShrinkTwoNodesToOne(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	cfg := singleNodeConfig(t, "one")
 	cfg.Groups = 1
 	one := start(t, cfg).awaitReady()
@@ -306,7 +306,7 @@ func TestShrinkTwoNodesToOne(t *testing.T) {
 }
 
 func TestGroupAddCompletesWithoutDepartedInitialMember(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	await(t, "groups to be added", func() bool { return one.broker.View().Level() >= meta.LevelPlaces })
 	id := mq.GroupID(9)

@@ -62,7 +62,7 @@ func wantDelivered(t *testing.T, from *testNode, queue string, count int) {
 }
 
 func TestANodeThatWasDownPullsBodiesAndLeadsWithThem(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	cfg := singleNodeConfig(t, "one")
 	cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20
 	one := start(t, cfg).awaitReady()

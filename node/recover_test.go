@@ -19,7 +19,7 @@ import (
 )
 
 func TestRecoverFromOneOfFourNodes(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	nodes := startFourWithFourGroups(t)
 	ch := nodes[3].channel()
 	for i := range 8 {
@@ -149,7 +149,7 @@ func (r *testNode) awaitRecovered() *testNode {
 
 // The queues of a lost group are deleted and redeclared, and the deletion discards their messages.
 func TestMessageConfirmedRightAfterRecoveryIsKept(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	declare(t, n.channel(), "q")
 	n.loseGroup(n.broker.View().Queue("/", "q").Group)
@@ -163,7 +163,7 @@ func TestMessageConfirmedRightAfterRecoveryIsKept(t *testing.T) {
 }
 
 func TestLostGroupBootstrapsWithoutFormerInitialMembers(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	const added = 3
 	if err := n.groups.Propose(t.Context(), meta.AddGroup(added, []mq.NodeID{mq.NodeID(n.cluster.ID()), "lost", "lost too"})...); err != nil {
@@ -175,7 +175,7 @@ func TestLostGroupBootstrapsWithoutFormerInitialMembers(t *testing.T) {
 }
 
 func TestGroupRecoveredTwice(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	for range 2 {
 		await(t, "the metadata to mark the group as bootstrapped", func() bool { first, _ := n.broker.View().FirstMembers(1); return len(first) == 0 })
@@ -186,7 +186,7 @@ func TestGroupRecoveredTwice(t *testing.T) {
 
 // A new node has no plan that would keep it from accepting clients.
 func TestMessageConfirmedByNewNodeDuringRecoveryIsKept(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	declare(t, n.channel(), "q")
 	n.loseGroup(n.broker.View().Queue("/", "q").Group)
@@ -205,7 +205,7 @@ func TestMessageConfirmedByNewNodeDuringRecoveryIsKept(t *testing.T) {
 
 // Older builds immediately consider a plan without lost nodes done, and write no marker to the metadata.
 func TestFollowerFinishesRecoveryDroppedByLeader(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	configs := bootstrapConfigs(t, "one", "two")
 	one, two := start(t, configs[0]), start(t, configs[1])
 	declare(t, one.awaitReady().channel(), "q")
@@ -226,7 +226,7 @@ func TestFollowerFinishesRecoveryDroppedByLeader(t *testing.T) {
 
 // The deletion, declaration and bindings are more operations than fit into one metadata entry.
 func TestRecoveryRedeclaresQueueWithManyBindings(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	declare(t, n.channel(), "q")
 	var binds []meta.Op
@@ -247,7 +247,7 @@ func TestRecoveryRedeclaresQueueWithManyBindings(t *testing.T) {
 // A leader that was paused or isolated continues with its View from before another leader finished the
 // recovery.
 func TestLateRecoveryStepKeepsDelayedMessages(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	if err := n.channel().ExchangeDeclare("x", "x-delayed-message", true, false, false, false, amqp091.Table{"x-delayed-type": "direct"}); err != nil {
 		t.Fatal(err)
@@ -264,7 +264,7 @@ func TestLateRecoveryStepKeepsDelayedMessages(t *testing.T) {
 }
 
 func TestRecoverAgainIfOtherSurvivorNeverStarts(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	configs := bootstrapConfigs(t, "one", "two")
 	one, two := start(t, configs[0]), start(t, configs[1])
 	declare(t, one.awaitReady().channel(), "q")
@@ -286,7 +286,7 @@ func TestRecoverAgainIfOtherSurvivorNeverStarts(t *testing.T) {
 
 // Removing the lost nodes is the last step of a recovery, and signals to the survivors that it is finished.
 func TestForgetNodeDoesNotEndRecoveryEarly(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	declare(t, n.channel(), "q")
 	if err := n.groups.Propose(t.Context(), meta.NodePut{ID: "lost", Name: "lost"}); err != nil {
@@ -307,7 +307,7 @@ func TestForgetNodeDoesNotEndRecoveryEarly(t *testing.T) {
 // Older builds can leave a removed node in the member list. Its removal must not count as the plan's last
 // step.
 func TestListedRemovedNodeDoesNotEndRecoveryEarly(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	declare(t, n.channel(), "q")
 	old := n.broker.View().Queue("/", "q")
@@ -324,7 +324,7 @@ func TestListedRemovedNodeDoesNotEndRecoveryEarly(t *testing.T) {
 // The other two nodes would be a majority of the initial members, and confirm messages that the first node
 // then overwrites.
 func TestRecoveredGroupNotBootstrappedByOtherInitialMembers(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	const added = 100
 	var nodes []*testNode
 	var first []mq.NodeID

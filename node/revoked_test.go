@@ -51,7 +51,7 @@ func startTwoVoters(t *testing.T, first Config) (one, two *testNode) {
 }
 
 func TestUserDeletedAfterSnapshotCannotLogIn(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	one, two := startTwoVoters(t, singleNodeConfig(t, "one"))
 	user := meta.UserPut{Name: "gone", PasswordHash: meta.HashPassword([4]byte{1}, "gone"), Tags: []string{"administrator"}}
 	if _, err := one.metadata.Administer(t.Context(), user); err != nil {
@@ -110,7 +110,7 @@ func TestUserDeletedAfterSnapshotCannotLogIn(t *testing.T) {
 }
 
 func TestLoginWithoutMajorityReportsReason(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	one, two := startTwoVoters(t, singleNodeConfig(t, "one"))
 	two.stop()
 	await(t, "the metadata to have no leader", func() bool { return !one.broker.Metadata().Leads() })

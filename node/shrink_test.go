@@ -52,7 +52,7 @@ func startThreeWithLaggingNode(t *testing.T) (nodes []*testNode, behind *atomic.
 }
 
 func TestShrinkWaitsForOthersToCatchUp(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	nodes, behind := startThreeWithLaggingNode(t)
 	leader, leaving := nodes[0], nodes[2]
 	behind.Store(nodes[1].cluster.ID())
@@ -81,7 +81,7 @@ func TestShrinkWaitsForOthersToCatchUp(t *testing.T) {
 // The metadata records a removal before the metadata group removes the voter. Until then, the others may need
 // its vote.
 func TestForgottenNodeNotExpelledWhileVoter(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	nodes, behind := startThreeWithLaggingNode(t)
 	ch := nodes[0].channel()
 	for i := range 2 * groups.CatchUpEntries {
@@ -109,7 +109,7 @@ func TestForgottenNodeNotExpelledWhileVoter(t *testing.T) {
 
 // A leaving node can lose its vote at any time, and the other two then need each other.
 func TestCriticalIgnoresLeavingNode(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	nodes := startThreeWithFailingLogFS(t)
 	await(t, "the first node to be non-critical", func() bool { return len(nodes[0].criticalGroups()) == 0 })
 	if err := nodes[0].groups.Propose(t.Context(), meta.Leave(mq.NodeID(nodes[2].cluster.ID()))...); err != nil {
@@ -121,7 +121,7 @@ func TestCriticalIgnoresLeavingNode(t *testing.T) {
 }
 
 func TestShrinkSucceedsIfAnotherCommandRemovesTheNode(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	nodes, behind := startThreeWithLaggingNode(t)
 	leader, leaving := nodes[0], nodes[2]
 	behind.Store(nodes[1].cluster.ID()) // so that Shrink waits

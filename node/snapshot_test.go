@@ -25,7 +25,7 @@ func (r *testNode) snapshot(id mq.GroupID) {
 }
 
 func TestANodeRestartsFromASnapshotWithoutReadingBodies(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	cfg := singleNodeConfig(t, "one")
 	cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20
 	n := start(t, cfg).awaitReady()
@@ -63,7 +63,7 @@ func TestANodeRestartsFromASnapshotWithoutReadingBodies(t *testing.T) {
 }
 
 func TestAFollowerThatLagsBehindTheLogGetsTheBodiesOfASnapshot(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	cfg := singleNodeConfig(t, "one")
 	cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20
 	one := start(t, cfg).awaitReady()

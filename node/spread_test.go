@@ -10,7 +10,7 @@ import (
 )
 
 func TestRebalanceRequestSurvivesLeaderRestart(t *testing.T) {
-	t.Parallel() // it waits most of its time
+	t.Parallel() // mostly waiting
 	cfg := singleNodeConfig(t, "one")
 	cfg.Groups = 2
 	n := start(t, cfg).awaitReady()
