@@ -205,7 +205,8 @@ func (r *bitrotCluster) publish(n *testNode, count int) {
 				r.t.Fatal(err)
 			}
 			r.confirmed[q]++
-			if last = d; r.confirmed[q]%200 == 0 {
+			last = d
+			if r.confirmed[q]%200 == 0 {
 				r.confirm(last)
 			}
 		}

@@ -110,7 +110,8 @@ func TestUnchangedDefinitionsCanBeSkipped(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.stop()
-	if n = start(t, cfg).awaitReady(); n.broker.View().User("app") != nil {
+	n = start(t, cfg).awaitReady()
+	if n.broker.View().User("app") != nil {
 		t.Error("a deleted user was imported again")
 	}
 	n.stop()

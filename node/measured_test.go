@@ -167,7 +167,8 @@ func TestEveryFieldIsMeasuredOrDocumentedAsConstant(t *testing.T) {
 			if !matchesGlob(pattern, name) {
 				continue
 			}
-			if found = true; len(values) > 1 {
+			found = true
+			if len(values) > 1 {
 				t.Errorf("%s is documented as constant, and has been %v", name, slices.Sorted(maps.Keys(values)))
 			}
 		}

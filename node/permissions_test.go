@@ -184,7 +184,8 @@ func TestMethodPermissionsMatchDocs(t *testing.T) {
 		for _, m := range row.methods {
 			key := strings.TrimSpace(m + " " + row.variant)
 			do := known[key]
-			if delete(known, key); do == nil {
+			delete(known, key)
+			if do == nil {
 				if row.on != [3]string{} {
 					t.Errorf("%s is not tried", key)
 				}

@@ -181,7 +181,8 @@ func (b *rolesFixture) checkServed(a attempt, got response) {
 	if to == nil {
 		to = a.needs
 	}
-	if want = cmp.Or(a.status, want); got.status != want {
+	want = cmp.Or(a.status, want)
+	if got.status != want {
 		b.t.Errorf("%v: %.400s, want status %d", a, got, want)
 	} else if text := b.expand(a.shows, a.scope); text != "" && strings.Contains(got.body, text) != to(a.who, a.scope) {
 		b.t.Errorf("%v: %s should be shown: %t; got %.400s", a, text, to(a.who, a.scope), got.body)

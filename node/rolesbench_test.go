@@ -341,7 +341,8 @@ func normalize(r response, a attempt) response {
 				}
 			}
 			for key, item := range v {
-				if prune(item); key == "rate" || slices.Contains(volatile, key) {
+				prune(item)
+				if key == "rate" || slices.Contains(volatile, key) {
 					delete(v, key)
 				}
 			}

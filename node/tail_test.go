@@ -85,7 +85,8 @@ func TestTailContinuesOnAnyNodeAndReportsGaps(t *testing.T) {
 	for _, m := range got.Items {
 		seen = append(seen, m.RoutingKey+" "+m.Node+" "+m.State)
 	}
-	if slices.Sort(seen); !slices.Equal(seen, []string{"a one unroutable", "b two unroutable"}) || len(got.Gaps) > 0 {
+	slices.Sort(seen)
+	if !slices.Equal(seen, []string{"a one unroutable", "b two unroutable"}) || len(got.Gaps) > 0 {
 		t.Errorf("shown %q, with the gaps %v", seen, got.Gaps)
 	}
 

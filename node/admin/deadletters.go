@@ -31,7 +31,8 @@ func (s Messages) DeadLetters(ctx context.Context, by api.Caller, queues []*meta
 		if hasCode(r.Err, mq.NotFound) && s.Broker.View().QueueByID(r.Queue.ID) == nil {
 			continue // deleted during the scan
 		}
-		if out.Complete = out.Complete && r.Complete; !r.Listed {
+		out.Complete = out.Complete && r.Complete
+		if !r.Listed {
 			continue
 		}
 		out.Queues = append(out.Queues, deadLetterQueue(&r))

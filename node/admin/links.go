@@ -24,7 +24,8 @@ func (m Metadata) CheckLink(p meta.Parameter) (local string, err error) {
 		return "", mq.Errorf(mq.PreconditionFailed, "Validation failed\n\n%s\n", text)
 	}
 	for _, use := range uses {
-		if local = use.Key; p.User == "" {
+		local = use.Key
+		if p.User == "" {
 			break
 		}
 		if err := m.checkUse(p.User, use); err != nil {

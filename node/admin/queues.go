@@ -30,7 +30,8 @@ func (s Queues) RegroupQueue(ctx context.Context, q *meta.Queue, group uint64) e
 		return api.Refused(api.ExitData, "group %d holds only streams", group)
 	}
 	if group == 0 {
-		if to = groups.Emptiest(s.Broker.View(), q.Group); to == 0 {
+		to = groups.Emptiest(s.Broker.View(), q.Group)
+		if to == 0 {
 			return api.Refused(api.ExitUnavailable, "there is no other group")
 		}
 	}

@@ -185,7 +185,8 @@ func (a *Monitor) setMemory(fraction float64, bytes uint64) {
 	if a.setSoftLimit == nil {
 		return
 	}
-	if limit = uint64(softLimitFraction * float64(limit)); limit < softLimitMin {
+	limit = uint64(softLimitFraction * float64(limit))
+	if limit < softLimitMin {
 		limit = uint64(softLimitFraction * float64(a.total))
 	}
 	a.setSoftLimit(limit)

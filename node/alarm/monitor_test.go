@@ -154,7 +154,8 @@ func TestSoftLimitFollowsMemoryLimit(t *testing.T) {
 		{0.6, 100 << 20, 85},
 		{0.6, 50 << 20, 1700},
 	} {
-		if a.setMemory(c.fraction, c.bytes); softLimit>>20 != c.wantMiB {
+		a.setMemory(c.fraction, c.bytes)
+		if softLimit>>20 != c.wantMiB {
 			t.Errorf("with a limit of %v or %d bytes: soft limit = %d MiB, want %d", c.fraction, c.bytes, softLimit>>20, c.wantMiB)
 		}
 	}

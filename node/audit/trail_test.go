@@ -15,7 +15,8 @@ func TestTrailSkipsRepeatedLoginsAndTruncatesText(t *testing.T) {
 	record := func(e mq.Event, lines int) {
 		t.Helper()
 		before := strings.Count(b.String(), "\n")
-		if trail.Note(e); strings.Count(b.String(), "\n")-before != lines {
+		trail.Note(e)
+		if strings.Count(b.String(), "\n")-before != lines {
 			t.Errorf("%+v: %s", e, b.String())
 		}
 	}

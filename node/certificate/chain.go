@@ -26,7 +26,8 @@ func completeChain(cert *tls.Certificate, authorities []*x509.Certificate) {
 	}
 	unused := slices.Clone(authorities) // cross-signed authorities must not cause a loop
 	for last := cert.Leaf; !isIssuer(last, last); {
-		if last = findIssuer(last, unused); last == nil {
+		last = findIssuer(last, unused)
+		if last == nil {
 			return
 		}
 		unused = slices.DeleteFunc(unused, last.Equal)

@@ -80,7 +80,8 @@ func (p *Publisher) openedConnectionHeaders(c *frontend.ConnectionInfo) headers 
 		"ssl_protocol": tls.Protocol, "ssl_key_exchange": tls.KeyExchange, "ssl_cipher": tls.Cipher, "ssl_hash": tls.Hash,
 		"peer_cert_subject": tls.Subject, "peer_cert_issuer": tls.Issuer, "peer_cert_validity": tls.Validity, "peer_cert_serial_number": tls.Serial,
 	} {
-		if h[name] = ""; value != nil {
+		h[name] = ""
+		if value != nil {
 			h[name] = *value
 		}
 	}

@@ -100,7 +100,8 @@ func (w *watcher) take() (events []string) {
 	<-time.After(time.Second)
 	for {
 		d, ok, err := w.ch.Get("events", true)
-		if check(err); !ok {
+		check(err)
+		if !ok {
 			return events
 		}
 		if shape, known := wantHeaders[d.RoutingKey]; known {

@@ -70,7 +70,8 @@ func redact(value any) any {
 	case mq.Table:
 		out := make(mq.Table, len(v))
 		for i, f := range v {
-			if out[i] = (mq.Field{Key: f.Key, Value: masked}); !safetext.IsSecretParameter(f.Key) {
+			out[i] = (mq.Field{Key: f.Key, Value: masked})
+			if !safetext.IsSecretParameter(f.Key) {
 				out[i].Value = redact(f.Value)
 			}
 		}

@@ -216,7 +216,8 @@ func (emit emitter) setting(old, next *meta.Setting) {
 }
 
 func (emit emitter) limits(scope string, s *meta.Setting, h headers) {
-	if h["name"] = "limits"; s == nil {
+	h["name"] = "limits"
+	if s == nil {
 		emit(scope+".limits.cleared", h)
 	} else {
 		emit(scope+".limits.set", addFields(h, limitFields(s)))

@@ -76,7 +76,8 @@ func (r *Replicas) scheduleRebuild(ctx context.Context, id mq.GroupID, damage er
 	}
 	r.mu.Lock()
 	before := r.rebuildErrs[id]
-	if r.rebuildErrs[id] = err; err == nil {
+	r.rebuildErrs[id] = err
+	if err == nil {
 		delete(r.rebuildErrs, id)
 	}
 	r.mu.Unlock()

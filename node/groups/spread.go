@@ -130,7 +130,8 @@ func (s *Spreader) relocateQueue(ctx context.Context, q *meta.Queue, to mq.Group
 	err := s.broker.Regroup(ctx, q, to)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.busy = false; err == nil {
+	s.busy = false
+	if err == nil {
 		s.wait = 0
 		return
 	}

@@ -45,7 +45,8 @@ func awaitStreamGroups(c *linktest.Cluster, count int) {
 		groups, leaders := 0, map[string]bool{}
 		for _, g := range status(c).Groups {
 			if mq.GroupID(g.ID).Streams() {
-				if groups++; g.Leader != "" && len(g.Replicas) == 3 {
+				groups++
+				if g.Leader != "" && len(g.Replicas) == 3 {
 					leaders[g.Leader] = true
 				}
 			}
@@ -77,7 +78,8 @@ func TestStreamGroupsTrackMembershipChanges(t *testing.T) {
 				}
 			})
 		}
-		if work.Wait(); time.Since(start) > 1500*time.Millisecond {
+		work.Wait()
+		if time.Since(start) > 1500*time.Millisecond {
 			t.Errorf("the first declarations took %v", time.Since(start))
 		}
 		c.Via = 0
@@ -95,7 +97,8 @@ func TestStreamGroupsTrackMembershipChanges(t *testing.T) {
 			for i := range 4 {
 				c.Publish("", fmt.Sprint("s", i), "m")
 			}
-			if inject(t, c, step.fault); step.groups > 0 {
+			inject(t, c, step.fault)
+			if step.groups > 0 {
 				awaitStreamGroups(c, step.groups)
 			}
 			for i := range 4 {
@@ -121,7 +124,8 @@ func TestStreamRetentionInCluster(t *testing.T) {
 		}
 		wantTrimmedSoon := func(queue string, count int) {
 			start := time.Now()
-			if c.AwaitReady(queue, count); time.Since(start) > time.Second {
+			c.AwaitReady(queue, count)
+			if time.Since(start) > time.Second {
 				t.Errorf("%s was trimmed after %v", queue, time.Since(start))
 			}
 		}

@@ -46,7 +46,8 @@ func countRunners(t *testing.T, peer *linktest.Cluster) (stop func() []int) {
 		for q := (amqp091.Queue{}); err == nil; <-time.After(100 * time.Millisecond) {
 			last := ctx.Err() != nil
 			q, err = ch.QueueDeclarePassive("in", true, false, false, false, nil)
-			if counts = append(counts, q.Consumers); last {
+			counts = append(counts, q.Consumers)
+			if last {
 				return
 			}
 		}
@@ -108,7 +109,8 @@ func TestLinkFailoverTimeAfterMetadataLeaderKilled(t *testing.T) {
 		peer.Publish("", "in", "m")
 		peer.Drain("out", 1)
 		took := time.Since(killed)
-		if t.Logf("the message took %v", took); took > 3*time.Second {
+		t.Logf("the message took %v", took)
+		if took > 3*time.Second {
 			t.Fail()
 		}
 	})

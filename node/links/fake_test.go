@@ -286,7 +286,8 @@ func (n *fakeNode) Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, 
 	}
 	n.mu.Lock()
 	earlier, lost := n.inFlight, n.loseSave
-	if n.inFlight, n.loseSave = nil, false; lost {
+	n.inFlight, n.loseSave = nil, false
+	if lost {
 		n.inFlight = ops
 	}
 	n.mu.Unlock()

@@ -262,7 +262,8 @@ func TestRemoveGivesUp(t *testing.T) {
 		w.nodes["n3"].stop()
 		w.runOn("n1")
 		w.apply(clearShovel("s"))
-		if w.eventsAfter(removeGiveUpAfter + 2*removeDelayMax); w.latestView().HasLinks() || !strings.Contains(w.logged(), "gave up") {
+		w.eventsAfter(removeGiveUpAfter + 2*removeDelayMax)
+		if w.latestView().HasLinks() || !strings.Contains(w.logged(), "gave up") {
 			t.Errorf("record %v, log:\n%s", w.latestView().Link(idOf("s")), w.logged())
 		}
 	})
@@ -299,7 +300,8 @@ func TestRemoveNotRetriedOnStaleView(t *testing.T) {
 func TestUnknownLinkRecordDropped(t *testing.T) {
 	withFakeCluster(t, func(w *fakeCluster) {
 		w.apply(meta.LinkAssign{ID: idOf("s")})
-		if w.eventsAfter(shortWait); w.latestView().HasLinks() || !strings.Contains(w.logged(), "may remain") {
+		w.eventsAfter(shortWait)
+		if w.latestView().HasLinks() || !strings.Contains(w.logged(), "may remain") {
 			t.Errorf("record %v, log:\n%s", w.latestView().Link(idOf("s")), w.logged())
 		}
 	})

@@ -62,7 +62,8 @@ func (s *status) endAttempt(reason string, failed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resetLocked(api.LinkTerminated)
-	if s.base.Reason = reason; reason == "" {
+	s.base.Reason = reason
+	if reason == "" {
 		s.base.State = api.LinkStarting // it restarts with another definition or on another node
 	}
 	if failed {

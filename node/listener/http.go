@@ -20,12 +20,14 @@ type HTTPOptions struct {
 func (o *HTTPOptions) Port(use Use, secure bool) (p api.HTTPPort) {
 	switch use {
 	case HTTP, PublicHTTP:
-		if p = o.Management; secure {
+		p = o.Management
+		if secure {
 			p = o.ManagementTLS
 		}
 		p.PathPrefix, p.Origins, p.PreflightSeconds, p.BodyBytesMax = o.PathPrefix, o.Origins, o.PreflightSeconds, o.BodyBytesMax
 	case Metrics:
-		if p = o.Metrics; secure {
+		p = o.Metrics
+		if secure {
 			p = o.MetricsTLS
 		}
 		p.MetricsPath = o.MetricsPath

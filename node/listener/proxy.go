@@ -72,7 +72,8 @@ func checkClientAddr(client, proxy net.Addr) error {
 
 // Read reads the data after the header.
 func (c *proxyConn) Read(b []byte) (int, error) {
-	if c.readHeader(); c.err != nil {
+	c.readHeader()
+	if c.err != nil {
 		return 0, c.err
 	}
 	if c.buffered != nil {
@@ -86,7 +87,8 @@ func (c *proxyConn) Read(b []byte) (int, error) {
 
 // RemoteAddr returns the client's address, or the proxy's if there is no valid header.
 func (c *proxyConn) RemoteAddr() net.Addr {
-	if c.readHeader(); c.header == nil {
+	c.readHeader()
+	if c.header == nil {
 		return c.Conn.RemoteAddr()
 	}
 	return c.header.SourceAddr
@@ -94,7 +96,8 @@ func (c *proxyConn) RemoteAddr() net.Addr {
 
 // LocalAddr returns the address that the client connected to.
 func (c *proxyConn) LocalAddr() net.Addr {
-	if c.readHeader(); c.header == nil {
+	c.readHeader()
+	if c.header == nil {
 		return c.Conn.LocalAddr()
 	}
 	return c.header.DestinationAddr

@@ -17,7 +17,8 @@ func ReadPages[T any](fetch func(after uint64) (items []T, next uint64, err erro
 		if err != nil {
 			return all, err
 		}
-		if all = append(all, items...); next <= after {
+		all = append(all, items...)
+		if next <= after {
 			return all, nil
 		}
 		after = next
@@ -74,7 +75,8 @@ func (l List[T]) Ask(ctx context.Context, t Transport, peer string, f Filter) ([
 // AppendAll appends the lists of all responding peers to own, the local list.
 func (l List[T]) AppendAll(ctx context.Context, n Network, own []T, f Filter) []T {
 	AskAll(n, func(peer string) ([]T, error) { return l.Ask(ctx, n, peer, f) }, func(peer string, items []T, err error) {
-		if own = append(own, items...); err != nil {
+		own = append(own, items...)
+		if err != nil {
 			n.Log.Warn("a node did not respond and is omitted from the listing", "peer", peer, "err", err)
 		}
 	})

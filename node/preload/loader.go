@@ -90,7 +90,8 @@ func (l *Loader) Import(ctx context.Context) error {
 		case l.needsHigherLevel(files, level):
 			l.loading.Store(new(NotLoaded + ": they need a higher feature level, which requires all nodes to be upgraded and running"))
 		default:
-			if refusals++; refusals == importRefusalsMax {
+			refusals++
+			if refusals == importRefusalsMax {
 				return fmt.Errorf("load_definitions: %w", err)
 			}
 		}

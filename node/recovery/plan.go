@@ -87,7 +87,8 @@ func Decide(reports []Report) (*Plan, error) {
 		}
 	}
 	// Different sets of reports yield different clusters, which must not communicate.
-	if p.Incarnation = sum.Sum32(); p.Incarnation == reports[0].Incarnation {
+	p.Incarnation = sum.Sum32()
+	if p.Incarnation == reports[0].Incarnation {
 		p.Incarnation++
 	}
 	metadata, newest := decideOutcome(Group{}, states[0])

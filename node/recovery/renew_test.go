@@ -90,7 +90,8 @@ func TestInterruptedFinishKeepsAllBindings(t *testing.T) {
 	}
 	p := &Plan{Survivors: []string{"a"}, Term: termGap, Metadata: index, Groups: []Outcome{{}, {Group: 1, Gone: true}}}
 	crash := func(_ context.Context, ops ...meta.Op) error {
-		if apply(ops...); len(ops) > 2 { // the group is added again on each attempt
+		apply(ops...)
+		if len(ops) > 2 { // the group is added again on each attempt
 			return errors.New("crash")
 		}
 		return nil

@@ -37,7 +37,8 @@ func TestConnectionsArePagedByID(t *testing.T) {
 		if size > peers.PageBytesMax {
 			t.Errorf("a page of %d bytes", size)
 		}
-		if req.After = p.Next; req.After == 0 {
+		req.After = p.Next
+		if req.After == 0 {
 			break
 		}
 	}

@@ -142,7 +142,8 @@ func parsePath(v string) (string, error) {
 
 // parseOrigin parses * or an origin, and normalizes it to the form that browsers send.
 func parseOrigin(v string) (string, error) {
-	if v = strings.Trim(v, `"`); v == "*" {
+	v = strings.Trim(v, `"`)
+	if v == "*" {
 		return v, nil
 	}
 	u, err := url.Parse(strings.ToLower(v))

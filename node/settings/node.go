@@ -205,7 +205,8 @@ func duration(p *time.Duration) value {
 // previousSecret returns a value that accepts a secret, or "none" for nodes that have no secret.
 func previousSecret(c *Config) value {
 	v := setter(nil, func(text string) error {
-		if c.PreviousSecret, c.PreviouslyNone = []byte(text), text == "none"; c.PreviouslyNone {
+		c.PreviousSecret, c.PreviouslyNone = []byte(text), text == "none"
+		if c.PreviouslyNone {
 			c.PreviousSecret = nil
 		}
 		return nil

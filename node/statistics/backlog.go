@@ -31,7 +31,8 @@ func (s *Sampler) Backlog(q *shard.QueueStats) *api.Backlog {
 		return nil
 	}
 	b := &api.Backlog{AgeMs: q.Oldest.AgeMs, LowerBound: !q.Oldest.Exact}
-	if b.Trend, b.Rate = trendOf(s.recentSamples(q)); b.Trend == api.Draining {
+	b.Trend, b.Rate = trendOf(s.recentSamples(q))
+	if b.Trend == api.Draining {
 		b.EmptyInSeconds = int64(math.Ceil(float64(q.Ready+q.Unacked) / -b.Rate))
 	}
 	return b

@@ -52,7 +52,8 @@ func TestTrendDoesNotFlickerWithRandomArrivals(t *testing.T) {
 		random, all, growing := rand.New(rand.NewPCG(1, 2)), []depthSample{{depth: 10_000}}, 0
 		for len(all) <= trendTicks+ticks-1 {
 			last, n := all[len(all)-1], arrivals+int64(math.Round(random.NormFloat64()*math.Sqrt(arrivals)))
-			if all = append(all, depthSample{last.depth + n - tt.consumed, last.published + n}); len(all) > trendTicks {
+			all = append(all, depthSample{last.depth + n - tt.consumed, last.published + n})
+			if len(all) > trendTicks {
 				if trend, _ := trendOf(all[len(all)-trendTicks-1:]); trend == api.Growing {
 					growing++
 				}
@@ -80,7 +81,8 @@ func TestBacklogUsesOnlySamplesOfTheCurrentTerm(t *testing.T) {
 	if got := s.Backlog(&q); got.Trend != "" {
 		t.Errorf("after 10 s as leader: got %+v, want no trend", *got)
 	}
-	if q.Ready = 0; s.Backlog(&q) != nil {
+	q.Ready = 0
+	if s.Backlog(&q) != nil {
 		t.Error("an empty queue has a backlog")
 	}
 }

@@ -146,7 +146,8 @@ func (h History) Rank(ctx context.Context, column string) map[mq.QueueID]float64
 			return decodeRanking(b, after)
 		})
 	}, func(peer string, remote []Ranked, err error) {
-		if ranked = append(ranked, remote...); err != nil {
+		ranked = append(ranked, remote...)
+		if err != nil {
 			h.Peers.Log.Debug("node left out of the order of queues", "peer", peer, "err", err)
 		}
 	})

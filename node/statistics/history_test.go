@@ -73,7 +73,8 @@ func TestStoreDropsExcessObjects(t *testing.T) {
 	s := newStore(120, bytesMax)
 	for tick := int64(1); tick <= 5; tick++ {
 		for id := range uint64(20_000) {
-			if s.add(key{ID: id}, tick, nil, []int64{tick}); s.bytes > bytesMax {
+			s.add(key{ID: id}, tick, nil, []int64{tick})
+			if s.bytes > bytesMax {
 				t.Fatalf("%d bytes at tick %d", s.bytes, tick)
 			}
 		}

@@ -59,7 +59,8 @@ func (c *coverageCheck) markTotal(t *api.Trend, name string, ref api.ObjectRef, 
 	t.Doubt.Now = c.now.gap
 	if isLength(name) {
 		// Lengths depend only on the leaders, but a minority may not know all queues.
-		if t.Doubt.Queues = c.unknown[ref.VHost]; c.now.gap != api.NoMajority {
+		t.Doubt.Queues = c.unknown[ref.VHost]
+		if c.now.gap != api.NoMajority {
 			t.Doubt.Now = 0
 		}
 		if t.Doubt.Queues > 0 {
@@ -104,7 +105,8 @@ func (c *coverageCheck) markQueue(sum api.Trends, g mq.GroupID, parts []api.Tren
 		case leader == noNode:
 			t.Doubt = api.Doubt{Now: c.now.leaderGap(), Rate: c.now.leaderGap(), Queues: 1}
 		case isLength(name):
-			if t.Now, t.Rate = parts[leader][name].Now, parts[leader][name].Rate; moved {
+			t.Now, t.Rate = parts[leader][name].Now, parts[leader][name].Rate
+			if moved {
 				t.Doubt.Rate = api.LeaderChanged
 			}
 		}

@@ -263,11 +263,13 @@ func TestRecreatedVHostHasNoOldSamples(t *testing.T) {
 		return slices.Max(vhostSamples(s, api.Range{Age: 3600, Step: 60})) > 0
 	}
 	hasHistory()
-	if n.Apply(meta.VHostPut{Name: "/", Description: "changed"}); !hasHistory() {
+	n.Apply(meta.VHostPut{Name: "/", Description: "changed"})
+	if !hasHistory() {
 		t.Error("a changed vhost has lost its samples")
 	}
 	n.Apply(meta.VHostDelete{Name: "/"})
-	if n.Apply(meta.VHostPut{Name: "/"}); hasHistory() {
+	n.Apply(meta.VHostPut{Name: "/"})
+	if hasHistory() {
 		t.Error("the new vhost has the samples of the deleted one")
 	}
 }

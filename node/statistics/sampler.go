@@ -294,7 +294,8 @@ func (s *Sampler) vhostRows(sample bool, visit func(*frontend.Traffic)) map[stri
 // exchanges. A new vhost with the same name may belong to other users.
 func (s *Sampler) dropDeletedVHosts(v *meta.View) {
 	previous := s.view
-	if s.view = v; previous == nil || previous == v {
+	s.view = v
+	if previous == nil || previous == v {
 		return
 	}
 	deleted := map[string]bool{}

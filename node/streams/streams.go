@@ -87,7 +87,8 @@ func (r *Reporter) OwnShares(ids []mq.QueueID) (all []api.StreamShare) {
 			continue
 		}
 		s := shares[q.ID]
-		if s.Readers++; c.Active() && (s.Slowest == nil || c.Next < *s.Slowest) {
+		s.Readers++
+		if c.Active() && (s.Slowest == nil || c.Next < *s.Slowest) {
 			s.Slowest = new(c.Next)
 		}
 		shares[q.ID] = s
