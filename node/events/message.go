@@ -70,7 +70,7 @@ func redact(value any) any {
 	case mq.Table:
 		out := make(mq.Table, len(v))
 		for i, f := range v {
-			out[i] = (mq.Field{Key: f.Key, Value: masked})
+			out[i] = mq.Field{Key: f.Key, Value: masked}
 			if !safetext.IsSecretParameter(f.Key) {
 				out[i].Value = redact(f.Value)
 			}

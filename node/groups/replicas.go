@@ -49,7 +49,7 @@ const (
 	currentTimeout = time.Second
 )
 
-// Replicas opens, rebuilds and removes this node's replicas, as the metadata assign them.
+// Replicas opens, rebuilds and removes this node's replicas, as the metadata assigns them.
 type Replicas struct {
 	host
 	pager       *segment.Pager

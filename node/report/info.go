@@ -31,7 +31,7 @@ func (r *Reporter) HandlePeers() {
 	infoCall.Handle(r.Peers, func(context.Context, string, struct{}) (api.NodeInfo, error) { return r.Info(), nil })
 }
 
-// Figures describes all nodes that respond, this one first.
+// Figures returns the NodeInfo of all responding nodes, starting with the local one.
 func (r *Reporter) Figures(ctx context.Context) []api.NodeInfo {
 	ctx, cancel := context.WithTimeout(ctx, infoTimeout)
 	defer cancel()
