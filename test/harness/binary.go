@@ -19,10 +19,10 @@ const (
 // Main is for TestMain of packages that use the harness: it sees to a binary,
 // runs the tests and returns what the process should exit with. In short runs
 // such tests skip themselves, and nothing is built.
-func Main(m Runner) int { return mainWith(m.Run) }
+func Main(m Runner) int { return runWithBinary(m.Run) }
 
-// mainWith calls run once there is a binary.
-func mainWith(run func() int) int {
+// runWithBinary calls run once there is a binary.
+func runWithBinary(run func() int) int {
 	flag.Parse()
 	if testing.Short() || os.Getenv(BinaryEnv) != "" {
 		return run()

@@ -14,18 +14,18 @@ import (
 
 const (
 	// Patience is how long the harness waits for anything before the test fails.
-	Patience   = 2 * time.Minute
-	poll       = 20 * time.Millisecond
-	askTimeout = 20 * time.Second
-	askBytes   = 64 << 20 // of an answer that are read
+	Patience         = 2 * time.Minute
+	pollInterval     = 20 * time.Millisecond
+	requestTimeout   = 20 * time.Second
+	maxResponseBytes = 64 << 20 // of an answer that are read
 )
 
 // Cluster is some nodes of one test. Nodes are counted from 1, as their names
 // are: node1, node2, ...
 type Cluster struct {
-	t     testing.TB
-	nodes []*Node
-	shown bool // logs, if the test fails: they go with its folder
+	t        testing.TB
+	nodes    []*Node
+	dumpLogs bool // logs, if the test fails: they go with its folder
 }
 
 // New makes ready a cluster of n nodes, none of them started, with flags for
@@ -38,7 +38,7 @@ func New(t testing.TB, n int, flags ...string) *Cluster {
 		hosts[i] = Loopback(t)
 	}
 	c := NewOn(t, hosts, t.TempDir(), flags...)
-	c.shown = true
+	c.dumpLogs = true
 	return c
 }
 
@@ -65,10 +65,10 @@ func NewOn(t testing.TB, hosts []Host, dir string, flags ...string) *Cluster {
 	}
 	t.Cleanup(func() {
 		for _, node := range c.nodes {
-			node.end()
+			node.cleanup()
 		}
 		launch.close()
-		if c.shown && t.Failed() {
+		if c.dumpLogs && t.Failed() {
 			for _, node := range c.nodes {
 				node.showLog()
 			}
@@ -186,16 +186,16 @@ func leaderOf(st api.Status, queue string) int {
 
 // Await asks until the answer is true, and fails the test when Patience runs
 // out; seen may then tell what there was instead.
-func Await(t testing.TB, what string, ask func() bool, seen func() string) {
+func Await(t testing.TB, what string, cond func() bool, describe func() string) {
 	t.Helper()
 	deadline := time.Now().Add(Patience)
-	tick := time.NewTicker(poll)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	for !ask() {
+	for !cond() {
 		if time.Now().After(deadline) {
 			last := ""
-			if seen != nil {
-				last = "; last: " + seen()
+			if describe != nil {
+				last = "; last: " + describe()
 			}
 			t.Fatalf("waited %v in vain until %s%s", Patience, what, last)
 		}

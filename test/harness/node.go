@@ -102,11 +102,11 @@ func (n *Node) Start() {
 	}
 	n.cmd, n.err = cmd, nil
 	n.exited, n.expected = make(chan struct{}), make(chan struct{})
-	go n.await(cmd, n.exited, n.expected)
+	go n.waitForExit(cmd, n.exited, n.expected)
 }
 
-// await notices the end of a process.
-func (n *Node) await(cmd *exec.Cmd, exited, expected chan struct{}) {
+// waitForExit notices the end of a process.
+func (n *Node) waitForExit(cmd *exec.Cmd, exited, expected chan struct{}) {
 	err := cmd.Wait()
 	select {
 	case <-expected:
@@ -120,14 +120,14 @@ func (n *Node) await(cmd *exec.Cmd, exited, expected chan struct{}) {
 // Kill ends the process at once, as kill -9 does, and waits for that.
 func (n *Node) Kill() {
 	n.t.Helper()
-	n.signalLast(syscall.SIGKILL)
+	n.terminate(syscall.SIGKILL)
 	<-n.exited
 }
 
 // Stop asks the process to stop and waits until it has, without an error.
 func (n *Node) Stop() {
 	n.t.Helper()
-	n.signalLast(syscall.SIGTERM)
+	n.terminate(syscall.SIGTERM)
 	select {
 	case <-n.exited:
 	case <-time.After(Patience):
@@ -185,8 +185,8 @@ func stopped(pid int) bool {
 // Resume lets a paused process go on.
 func (n *Node) Resume() { n.t.Helper(); n.signal(resume) }
 
-// signalLast sends the last signal that the process is to get.
-func (n *Node) signalLast(s syscall.Signal) {
+// terminate sends the last signal that the process is to get.
+func (n *Node) terminate(s syscall.Signal) {
 	n.t.Helper()
 	if !n.running() {
 		n.t.Fatalf("%s does not run", n.name)
@@ -214,8 +214,8 @@ func (n *Node) running() bool {
 	}
 }
 
-// end kills what runs, at the end of the test.
-func (n *Node) end() {
+// cleanup kills what runs, at the end of the test.
+func (n *Node) cleanup() {
 	if n.running() {
 		select {
 		case <-n.expected:

@@ -36,7 +36,7 @@ func (a *allocator) address(t testing.TB) string {
 			a.next = portFirst
 		}
 		addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-		if free(addr) {
+		if isFree(addr) {
 			return addr
 		}
 	}
@@ -58,7 +58,7 @@ func BasePort(t testing.TB, n int) int {
 	for base := 2000 + os.Getpid()*61%9000; base < 12000; base += n {
 		all := true
 		for i := range 3 * n {
-			all = all && free(net.JoinHostPort("127.0.0.1", strconv.Itoa(base+i%n+i/n*10000)))
+			all = all && isFree(net.JoinHostPort("127.0.0.1", strconv.Itoa(base+i%n+i/n*10000)))
 		}
 		if all {
 			return base
@@ -68,7 +68,7 @@ func BasePort(t testing.TB, n int) int {
 	return 0
 }
 
-func free(addr string) bool {
+func isFree(addr string) bool {
 	tcp, err := net.Listen("tcp", addr)
 	if err != nil {
 		return false

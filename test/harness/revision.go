@@ -46,8 +46,8 @@ func Revision(t testing.TB, rev string, edits ...func(string) string) string {
 	dir := t.TempDir()
 	archive := exec.Command("git", "-C", doctest.Root(t), "archive", rev)
 	unpack := exec.Command("tar", "-x", "-C", dir)
-	var said bytes.Buffer
-	archive.Stderr, unpack.Stderr = &said, &said
+	var stderr bytes.Buffer
+	archive.Stderr, unpack.Stderr = &stderr, &stderr
 	out, err := archive.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +57,7 @@ func Revision(t testing.TB, rev string, edits ...func(string) string) string {
 		t.Fatal(err)
 	}
 	if err := errors.Join(unpack.Run(), archive.Wait()); err != nil {
-		t.Fatalf("take revision %s out of git: %v\n%s", rev, err, &said)
+		t.Fatalf("take revision %s out of git: %v\n%s", rev, err, &stderr)
 	}
 	for _, edit := range edits {
 		rewrite(t, dir, edit)

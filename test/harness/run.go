@@ -20,12 +20,12 @@ func MainWith(m Runner, n int, env string) int {
 	if os.Getenv(env) != "" {
 		return m.Run()
 	}
-	return mainWith(func() int {
+	return runWithBinary(func() int {
 		if testing.Short() || flag.Lookup("test.list").Value.String() != "" {
 			return m.Run()
 		}
 		run := &runTB{}
-		defer run.end()
+		defer run.runCleanups()
 		os.Setenv(env, strings.Join(Start(run, n).URLs(), ","))
 		code := m.Run()
 		run.failed = run.failed || code != 0
@@ -68,7 +68,7 @@ func (r *runTB) Fatal(args ...any) { r.Fatalf("%s", fmt.Sprint(args...)) }
 // Fatalf ends the run.
 func (r *runTB) Fatalf(format string, args ...any) {
 	r.Errorf(format, args...)
-	r.end()
+	r.runCleanups()
 	os.Exit(1)
 }
 
@@ -82,8 +82,8 @@ func (r *runTB) TempDir() string {
 	return dir
 }
 
-// end cleans up, the last thing first.
-func (r *runTB) end() {
+// runCleanups cleans up, the last thing first.
+func (r *runTB) runCleanups() {
 	for len(r.cleanups) > 0 {
 		last := len(r.cleanups) - 1
 		f := r.cleanups[last]

@@ -19,7 +19,7 @@ type Site struct {
 
 // Get asks for a path.
 func (s Site) Get(path string) (code int, body []byte, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), askTimeout) // also after the test's own context
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout) // also after the test's own context
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.URL+path, nil)
 	if err != nil {
@@ -30,7 +30,7 @@ func (s Site) Get(path string) (code int, body []byte, err error) {
 		return 0, nil, err
 	}
 	defer resp.Body.Close()
-	body, err = io.ReadAll(io.LimitReader(resp.Body, askBytes))
+	body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	return resp.StatusCode, body, err
 }
 

@@ -11,9 +11,9 @@ import (
 // know which came first.
 const CloseTogether = 50 * time.Millisecond
 
-// refusedBy is how long it takes at most until a queue that is full has refused a
+// maxRefusalDelay is how long it takes at most until a queue that is full has refused a
 // message. A later nack says that nobody knows.
-const refusedBy = 10 * time.Second
+const maxRefusalDelay = 10 * time.Second
 
 // Check holds what clients saw against the promises that hold whatever is done to
 // nodes: what was confirmed comes, what was refused or not committed never does,
@@ -31,19 +31,19 @@ func (j *Journal) Check(flows []Flow, kept func(m *Message, acked, again *Delive
 		j.checkRedelivered(m)
 		j.checkAcks(m, kept)
 	}
-	j.checkUrgent()
+	j.checkPriority()
 	unsorted := map[string]bool{}
 	for _, f := range flows {
 		unsorted[f.Queue] = f.Unsorted
-		if f.single() {
+		if f.isSingleActive() {
 			j.checkSingleActive(f.Queue)
 		}
 	}
 	j.checkOrder(unsorted)
 }
 
-// inTurn is in which time two consumers that are both active get messages in turn.
-const inTurn = 300 * time.Millisecond
+// alternationWindow is in which time two consumers that are both active get messages in turn.
+const alternationWindow = 300 * time.Millisecond
 
 // checkSingleActive looks for two consumers of a queue with a single active one that get
 // messages in turn. What a client reads late was sent while it was the active one.
@@ -60,7 +60,7 @@ func (j *Journal) checkSingleActive(queue string) {
 		if i < 2 || got[i-1].Consumer == d.Consumer {
 			continue
 		}
-		for k := i - 2; k >= 0 && d.At.Sub(got[k].At) < inTurn; k-- {
+		for k := i - 2; k >= 0 && d.At.Sub(got[k].At) < alternationWindow; k-- {
 			if got[k].Consumer == d.Consumer {
 				j.Broke("one consumer is active", "%s and %s at %s", d.Consumer, got[i-1].Consumer, Clock(d.At))
 				return
@@ -82,13 +82,13 @@ func (j *Journal) checkSent(m *Message) {
 	}
 }
 
-// checkUrgent sees to it that basic.get takes the most urgent message that there is.
+// checkPriority sees to it that basic.get takes the most urgent message that there is.
 // A message is there for certain from its confirm until somebody asks and gets it.
-func (j *Journal) checkUrgent() {
-	there := map[string][]*Message{} // by queue
+func (j *Journal) checkPriority() {
+	available := map[string][]*Message{} // by queue
 	for _, m := range j.Messages {
 		if m.Priority > 0 && !m.Confirmed.IsZero() && len(m.Handed) > 0 && !m.Handed[0].Redelivered {
-			there[m.Queue] = append(there[m.Queue], m)
+			available[m.Queue] = append(available[m.Queue], m)
 		}
 	}
 	for _, m := range j.Messages {
@@ -96,7 +96,7 @@ func (j *Journal) checkUrgent() {
 			if d.Asked.IsZero() {
 				continue
 			}
-			for _, other := range there[m.Queue] {
+			for _, other := range available[m.Queue] {
 				if other.Priority > m.Priority && other.Confirmed.Before(d.Asked) && other.Handed[0].Asked.After(d.At) {
 					j.Broke("the most urgent comes first", "%s got %v of priority %d before %v of priority %d", d.Consumer, m, m.Priority, other, other.Priority)
 					return
@@ -172,8 +172,8 @@ func (j *Journal) checkOrder(unsorted map[string]bool) {
 	}
 }
 
-// breachesShown is how many breaches of each promise a failed run lists.
-const breachesShown = 4
+// maxViolationsShown is how many breaches of each promise a failed run lists.
+const maxViolationsShown = 4
 
 // Report fails the test for each promise that was broken, and says how many were.
 // The mutex is held.
@@ -190,7 +190,7 @@ func (j *Journal) Report(t testing.TB) (broken int) {
 	slices.Sort(promises)
 	for _, promise := range promises {
 		cases := byPromise[promise]
-		t.Errorf("VIOLATION of %q, %d times:\n  %s", promise, len(cases), strings.Join(cases[:min(breachesShown, len(cases))], "\n  "))
+		t.Errorf("VIOLATION of %q, %d times:\n  %s", promise, len(cases), strings.Join(cases[:min(maxViolationsShown, len(cases))], "\n  "))
 	}
 	return len(promises)
 }
@@ -216,7 +216,7 @@ func (j *Journal) Refused() (n int) {
 }
 
 func (m *Message) refused() bool {
-	return m.Limited && !m.Rejected.IsZero() && m.Rejected.Sub(m.Sent) < refusedBy
+	return m.Limited && !m.Rejected.IsZero() && m.Rejected.Sub(m.Sent) < maxRefusalDelay
 }
 
 // Redelivered is how many deliveries were. The mutex is held.

@@ -9,29 +9,29 @@ import (
 // at is a time of a test, in milliseconds.
 func at(ms int) time.Time { return time.UnixMilli(int64(ms)) }
 
-// got is a delivery that was acknowledged at once.
-func got(consumer string, ms int) *Delivery {
+// delivered is a delivery that was acknowledged at once.
+func delivered(consumer string, ms int) *Delivery {
 	return &Delivery{At: at(ms), Consumer: consumer, Acked: at(ms)}
 }
 
-// again is got for a message that says so.
-func again(consumer string, ms int) *Delivery {
-	d := got(consumer, ms)
+// redelivered is got for a message that says so.
+func redelivered(consumer string, ms int) *Delivery {
+	d := delivered(consumer, ms)
 	d.Redelivered = true
 	return d
 }
 
-// asked is got for basic.get.
-func asked(consumer string, ms int) *Delivery {
-	d := got(consumer, ms)
+// fetched is got for basic.get.
+func fetched(consumer string, ms int) *Delivery {
+	d := delivered(consumer, ms)
 	d.Asked = at(ms - 1)
 	return d
 }
 
-func TestChecksFindWhatBreaksAPromise(t *testing.T) {
+func TestCheckDetectsViolations(t *testing.T) {
 	flows := []Flow{{Queue: "q"}, {Queue: "single", Args: map[string]any{"x-single-active-consumer": true}}}
-	sent := func(m Message, handed ...*Delivery) *Message {
-		m.Publisher, m.Sent, m.Handed = "p", at(0), handed
+	sent := func(m Message, deliveries ...*Delivery) *Message {
+		m.Publisher, m.Sent, m.Handed = "p", at(0), deliveries
 		if m.Queue == "" {
 			m.Queue = "q"
 		}
@@ -45,35 +45,35 @@ func TestChecksFindWhatBreaksAPromise(t *testing.T) {
 		late     string // consumer that reads what its node sent earlier
 		broken   string
 	}{
-		{name: "all is well", messages: []*Message{sent(confirmed, got("a", 20)), sent(Message{Rejected: at(30)}), sent(Message{}, got("a", 40))}},
+		{name: "all is well", messages: []*Message{sent(confirmed, delivered("a", 20)), sent(Message{Rejected: at(30)}), sent(Message{}, delivered("a", 40))}},
 		{name: "a confirmed message is lost", messages: []*Message{sent(confirmed)}, broken: "confirmed is kept"},
-		{name: "a message comes again", messages: []*Message{sent(confirmed, &Delivery{At: at(20), Consumer: "a"}, got("b", 900))}, broken: "redelivered tells the truth"},
-		{name: "a message comes back", messages: []*Message{sent(confirmed, got("a", 20), again("b", 900))}, broken: "an ack is not undone"},
-		{name: "a delayed message is early", messages: []*Message{sent(Message{Delay: time.Second}, got("a", 800))}, broken: "delayed is delayed"},
-		{name: "a message was rolled back", messages: []*Message{sent(Message{Undone: true}, got("a", 20))}, broken: "what is not committed is not sent"},
-		{name: "a full queue refused a message", messages: []*Message{sent(Message{Limited: true, Rejected: at(15)}, got("a", 20))}, broken: "what is refused is not kept"},
-		{name: "nobody answered for a message to a full queue", messages: []*Message{sent(Message{Limited: true, Rejected: at(20_000)}, got("a", 21_000))}},
+		{name: "a message comes again", messages: []*Message{sent(confirmed, &Delivery{At: at(20), Consumer: "a"}, delivered("b", 900))}, broken: "redelivered tells the truth"},
+		{name: "a message comes back", messages: []*Message{sent(confirmed, delivered("a", 20), redelivered("b", 900))}, broken: "an ack is not undone"},
+		{name: "a delayed message is early", messages: []*Message{sent(Message{Delay: time.Second}, delivered("a", 800))}, broken: "delayed is delayed"},
+		{name: "a message was rolled back", messages: []*Message{sent(Message{Undone: true}, delivered("a", 20))}, broken: "what is not committed is not sent"},
+		{name: "a full queue refused a message", messages: []*Message{sent(Message{Limited: true, Rejected: at(15)}, delivered("a", 20))}, broken: "what is refused is not kept"},
+		{name: "nobody answered for a message to a full queue", messages: []*Message{sent(Message{Limited: true, Rejected: at(20_000)}, delivered("a", 21_000))}},
 		{
 			name:     "an urgent message waits",
-			messages: []*Message{sent(Message{Confirmed: at(10), Priority: 3}, asked("a", 900)), sent(confirmed, asked("a", 20))},
+			messages: []*Message{sent(Message{Confirmed: at(10), Priority: 3}, fetched("a", 900)), sent(confirmed, fetched("a", 20))},
 			broken:   "the most urgent comes first",
 		},
 		{
 			name:     "an urgent message comes later",
-			messages: []*Message{sent(Message{Confirmed: at(25), Priority: 3}, asked("a", 900)), sent(confirmed, asked("a", 20))},
+			messages: []*Message{sent(Message{Confirmed: at(25), Priority: 3}, fetched("a", 900)), sent(confirmed, fetched("a", 20))},
 		},
 		{
 			name:     "two consumers are active",
-			messages: []*Message{sent(single, got("a", 20)), sent(single, got("b", 30)), sent(single, got("a", 40))},
+			messages: []*Message{sent(single, delivered("a", 20)), sent(single, delivered("b", 30)), sent(single, delivered("a", 40))},
 			broken:   "one consumer is active",
 		},
 		{
 			name:     "another consumer becomes active",
-			messages: []*Message{sent(single, got("a", 20)), sent(single, got("a", 30)), sent(single, got("b", 40))},
+			messages: []*Message{sent(single, delivered("a", 20)), sent(single, delivered("a", 30)), sent(single, delivered("b", 40))},
 		},
 		{
 			name:     "the last active consumer reads late",
-			messages: []*Message{sent(single, got("a", 20)), sent(single, got("b", 30)), sent(single, got("a", 40))},
+			messages: []*Message{sent(single, delivered("a", 20)), sent(single, delivered("b", 30)), sent(single, delivered("a", 40))},
 			late:     "a",
 		},
 	} {

@@ -14,7 +14,7 @@ func Connect(t testing.TB, url string, heartbeat time.Duration) *amqp091.Connect
 	if err != nil {
 		t.Fatalf("dial %s: %v", url, err)
 	}
-	t.Cleanup(func() { _ = conn.CloseDeadline(time.Now().Add(goodbyeMax)) })
+	t.Cleanup(func() { _ = conn.CloseDeadline(time.Now().Add(closeTimeout)) })
 	return conn
 }
 
@@ -45,11 +45,11 @@ func Declare(t testing.TB, ch *amqp091.Channel, queue string, args amqp091.Table
 	}
 }
 
-// arrivalMax is how long a confirmed message may take to be there for a basic.get once all
+// arrivalTimeout is how long a confirmed message may take to be there for a basic.get once all
 // is well.
-const arrivalMax = 5 * time.Second
+const arrivalTimeout = 5 * time.Second
 
-// TakeAll empties a queue, and keeps polling for up to arrivalMax until enough returns true.
+// TakeAll empties a queue, and keeps polling for up to arrivalTimeout until enough returns true.
 // It acknowledges manually, so a duplicate in the result was a duplicate in the queue. With automatic
 // acknowledgement, a leader change may repeat the last messages.
 func TakeAll(t testing.TB, ch *amqp091.Channel, queue string, enough func(got []amqp091.Delivery) bool) (got []amqp091.Delivery) {
@@ -64,7 +64,7 @@ func TakeAll(t testing.TB, ch *amqp091.Channel, queue string, enough func(got []
 			t.Fatalf("get from %s: %v", queue, err)
 		case ok:
 			got = append(got, d)
-		case enough(got) || time.Since(began) > arrivalMax:
+		case enough(got) || time.Since(began) > arrivalTimeout:
 			return got
 		default:
 			Pause(t.Context(), getPause)

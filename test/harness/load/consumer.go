@@ -16,25 +16,25 @@ const (
 
 // consume takes messages of a flow at a node until consuming ends.
 func (w *World) consume(node int, f Flow) {
-	rnd := w.chance("c"+f.Queue, node)
-	w.visit(w.consuming, "c"+f.Queue, node, func(g *Guest) error {
+	rnd := w.newRand("c"+f.Queue, node)
+	w.runClient(w.consuming, "c"+f.Queue, node, func(g *Guest) error {
 		if f.Get {
 			return g.getAll(f)
 		}
 		if err := g.Channel.Qos(f.Prefetch, 0, false); err != nil {
 			return err
 		}
-		var commits chan taken
+		var commits chan pendingAck
 		if f.Tx {
 			if err := g.Channel.Tx(); err != nil {
 				return err
 			}
 			// While a commit waits, the next message is noted when it comes.
-			commits = make(chan taken, f.Prefetch)
+			commits = make(chan pendingAck, f.Prefetch)
 			defer close(commits)
 			w.consumers.Go(func() { g.commitAll(commits) })
 		}
-		go g.hearCancels(g.Channel.NotifyCancel(make(chan string, 1)))
+		go g.watchCancels(g.Channel.NotifyCancel(make(chan string, 1)))
 		deliveries, err := g.Channel.Consume(w.Prefix+f.Queue, g.String(), false, false, false, false, nil)
 		if err != nil {
 			return fmt.Errorf("consume: %w", err)
@@ -45,9 +45,9 @@ func (w *World) consume(node int, f Flow) {
 				if !ok {
 					return nil
 				}
-				got := g.note(f, d)
+				got := g.recordDelivery(f, d)
 				if f.Tx {
-					commits <- taken{got, d}
+					commits <- pendingAck{got, d}
 				} else {
 					g.settle(f, d, got, rnd)
 				}
@@ -58,18 +58,18 @@ func (w *World) consume(node int, f Flow) {
 	})
 }
 
-// note notes a delivery.
-func (g *Guest) note(f Flow, d amqp091.Delivery) *Delivery {
+// recordDelivery notes a delivery.
+func (g *Guest) recordDelivery(f Flow, d amqp091.Delivery) *Delivery {
 	got := &Delivery{At: time.Now(), Consumer: g.String(), Node: g.node, Redelivered: d.Redelivered}
-	g.w.Handed(d.MessageId, f.Queue, g.client(), got)
+	g.w.Handed(d.MessageId, f.Queue, g.clientName(), got)
 	return got
 }
 
 // settle settles a delivery, now or later.
 func (g *Guest) settle(f Flow, d amqp091.Delivery, got *Delivery, rnd *rand.Rand) {
-	settle := func() { _ = g.w.mark(&got.Acked, func() error { return d.Ack(false) }) } // it fails with its connection
+	settle := func() { _ = g.w.timestampOnSuccess(&got.Acked, func() error { return d.Ack(false) }) } // it fails with its connection
 	if rnd.Float64() < f.Requeue {
-		settle = func() { _ = g.w.mark(&got.Requeued, func() error { return d.Nack(false, true) }) }
+		settle = func() { _ = g.w.timestampOnSuccess(&got.Requeued, func() error { return d.Nack(false, true) }) }
 	}
 	if rnd.Float64() < f.Hold {
 		time.AfterFunc(holdMin+time.Duration(rnd.Int64N(int64(holdMax-holdMin))), settle)
@@ -88,15 +88,15 @@ func (g *Guest) getAll(f Flow) error {
 		}
 		if ok {
 			got := &Delivery{At: time.Now(), Asked: asked, Consumer: g.String(), Node: g.node, Redelivered: d.Redelivered}
-			g.w.Handed(d.MessageId, f.Queue, g.client(), got)
-			if err := g.w.mark(&got.Acked, func() error { return d.Ack(false) }); err != nil {
+			g.w.Handed(d.MessageId, f.Queue, g.clientName(), got)
+			if err := g.w.timestampOnSuccess(&got.Acked, func() error { return d.Ack(false) }); err != nil {
 				return fmt.Errorf("ack: %w", err)
 			}
 		} else {
-			g.w.empty(g.client(), g.node, f.Queue)
+			g.w.recordEmpty(g.clientName(), g.node, f.Queue)
 		}
 		if !ok || g.w.publishing.Err() == nil { // what is left in the end is wanted at once
-			Pause(g.w.consuming, g.w.slow(getPause))
+			Pause(g.w.consuming, g.w.scaleInterval(getPause))
 		}
 	}
 	return nil

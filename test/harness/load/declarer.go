@@ -9,12 +9,12 @@ import (
 
 const declarePeriod = time.Second
 
-// declareOften declares durable queues at a node, and asks another node for each
+// declareLoop declares durable queues at a node, and asks another node for each
 // as soon as it is there.
-func (w *World) declareOften(node int) {
-	rnd := w.chance("declare", node)
+func (w *World) declareLoop(node int) {
+	rnd := w.newRand("declare", node)
 	number := 0
-	w.visit(w.publishing, "declare", node, func(g *Guest) error {
+	w.runClient(w.publishing, "declare", node, func(g *Guest) error {
 		for w.publishing.Err() == nil {
 			number++
 			name := fmt.Sprintf("%sdeclared.%d.%d", w.Prefix, node, number)
@@ -25,23 +25,23 @@ func (w *World) declareOften(node int) {
 			w.Mu.Lock()
 			w.Declared = append(w.Declared, name)
 			w.Mu.Unlock()
-			w.lookFor(name, node, 1+rnd.IntN(len(w.urls)), at)
-			period := w.slow(declarePeriod)
+			w.checkVisible(name, node, 1+rnd.IntN(len(w.urls)), at)
+			period := w.scaleInterval(declarePeriod)
 			Pause(w.publishing, period*7/10+time.Duration(rnd.Int64N(int64(period*8/10))))
 		}
 		return nil
 	})
 }
 
-// lookFor asks a node for a queue that another has just declared.
-func (w *World) lookFor(name string, declarer, node int, declared time.Time) {
+// checkVisible asks a node for a queue that another has just declared.
+func (w *World) checkVisible(name string, declarer, node int, declared time.Time) {
 	g, err := w.Visit(node, "look")
 	defer g.Leave()
 	if err != nil {
 		return
 	}
 	_, err = g.Channel.QueueDeclarePassive(name, true, false, false, false, nil)
-	if code(err) == amqp091.NotFound {
+	if replyCode(err) == amqp091.NotFound {
 		now := time.Now()
 		w.Breach("declared is visible", "%s was declared at node%d at %s, and is not found at node%d (%s): %v",
 			name, declarer, Clock(declared), node, w.rules.Tell(node, now.Add(-time.Second), now), err)

@@ -9,40 +9,40 @@ import (
 )
 
 const (
-	// drainMax is how long consumers may go without getting any further with what is in
+	// drainStallTimeout is how long consumers may go without getting any further with what is in
 	// queues once publishers have ended.
-	drainMax  = 30 * time.Second
-	drainLook = 100 * time.Millisecond
+	drainStallTimeout = 30 * time.Second
+	drainPollInterval = 100 * time.Millisecond
 )
 
 // Drain waits until consumers have got everything that was confirmed, and have settled
 // it. Ask is how a node sees the cluster.
-func (w *World) Drain(ask func() (api.Status, error)) {
+func (w *World) Drain(status func() (api.Status, error)) {
 	least, since := 0, time.Now()
 	for first := true; ; first = false {
-		count, left := w.left(ask)
+		count, left := w.remaining(status)
 		if count == 0 {
 			return
 		}
 		if first || count < least {
 			least, since = count, time.Now()
 		}
-		if time.Since(since) > drainMax {
-			w.Breach("confirmed is kept", "in %v without publishers it got no better than this: %s", drainMax, left)
+		if time.Since(since) > drainStallTimeout {
+			w.Breach("confirmed is kept", "in %v without publishers it got no better than this: %s", drainStallTimeout, left)
 			return
 		}
-		Pause(w.t.Context(), drainLook)
+		Pause(w.t.Context(), drainPollInterval)
 	}
 }
 
-// left counts what has not come or is not settled yet, and says what it is.
-func (w *World) left(ask func() (api.Status, error)) (count int, what string) {
+// remaining counts what has not come or is not settled yet, and says what it is.
+func (w *World) remaining(status func() (api.Status, error)) (count int, what string) {
 	var all []string
 	if missing, oldest := w.Outstanding(); missing > 0 {
 		count = missing
 		all = append(all, fmt.Sprintf("%d messages were confirmed and have not come, such as %s", missing, oldest))
 	}
-	st, err := ask()
+	st, err := status()
 	if err != nil {
 		return count + 1, err.Error()
 	}

@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	exclusivePeriod = 200 * time.Millisecond
-	exclusiveLast   = 15 * time.Second // for what is under way at the end
+	exclusivePeriod       = 200 * time.Millisecond
+	exclusiveDrainTimeout = 15 * time.Second // for what is under way at the end
 )
 
-// exclusively keeps an exclusive queue at a node, and publishes to it from there.
-func (w *World) exclusively(node int) {
-	w.visit(w.publishing, "exclusive", node, func(g *Guest) error {
+// runExclusiveClient keeps an exclusive queue at a node, and publishes to it from there.
+func (w *World) runExclusiveClient(node int) {
+	w.runClient(w.publishing, "exclusive", node, func(g *Guest) error {
 		q, err := g.Channel.QueueDeclare("", false, false, true, false, nil)
 		if err != nil {
 			return fmt.Errorf("declare: %w", err)
 		}
-		go g.hearCancels(g.Channel.NotifyCancel(make(chan string, 1)))
+		go g.watchCancels(g.Channel.NotifyCancel(make(chan string, 1)))
 		deliveries, err := g.Channel.Consume(q.Name, "", true, true, false, false, nil)
 		if err != nil {
 			return fmt.Errorf("consume: %w", err)
@@ -28,35 +28,35 @@ func (w *World) exclusively(node int) {
 		if err := g.Channel.Confirm(false); err != nil {
 			return err
 		}
-		go g.hearEnd(g.Channel.NotifyReturn(make(chan amqp091.Return, 1)))
+		go g.watchExclusiveReturns(g.Channel.NotifyReturn(make(chan amqp091.Return, 1)))
 		return g.echo(q.Name, deliveries)
 	})
 }
 
-// hearEnd notes it when the queue has gone under its client.
-func (g *Guest) hearEnd(returns <-chan amqp091.Return) {
+// watchExclusiveReturns notes it when the queue has gone under its client.
+func (g *Guest) watchExclusiveReturns(returns <-chan amqp091.Return) {
 	for r := range returns {
-		if g.promised() {
+		if g.serviceGuaranteed() {
 			g.w.Breach("exclusive queues live on", "message %s was returned to %s: %d %s", r.MessageId, g, r.ReplyCode, r.ReplyText)
 		}
 		go g.Leave() // and comes back with another queue; the client ends only if somebody reads here meanwhile
 	}
 }
 
-// backBy is how long a node may take, once its links are whole, to serve its clients again.
-const backBy = 2 * time.Second
+// recoveryTime is how long a node may take, once its links are whole, to serve its clients again.
+const recoveryTime = 2 * time.Second
 
-// letter is a message to an exclusive queue.
-type letter struct {
-	sent    time.Time
-	confirm *amqp091.DeferredConfirmation
-	came    bool
+// echoMessage is a message to an exclusive queue.
+type echoMessage struct {
+	sent     time.Time
+	confirm  *amqp091.DeferredConfirmation
+	received bool
 }
 
 // echo sends to the queue what is to come out of it again.
 func (g *Guest) echo(queue string, deliveries <-chan amqp091.Delivery) error {
-	var letters []*letter
-	tick := time.NewTicker(g.w.slow(exclusivePeriod))
+	var messages []*echoMessage
+	tick := time.NewTicker(g.w.scaleInterval(exclusivePeriod))
 	defer tick.Stop()
 	var end time.Time
 	for {
@@ -66,23 +66,23 @@ func (g *Guest) echo(queue string, deliveries <-chan amqp091.Delivery) error {
 				return nil
 			}
 			number, err := strconv.Atoi(d.MessageId)
-			if err != nil || letters[number].came {
+			if err != nil || messages[number].received {
 				g.w.Breach("exclusive queues live on", "%s got %s twice", g, d.MessageId)
 				continue
 			}
-			letters[number].came = true
+			messages[number].received = true
 		case <-tick.C:
 			switch {
 			case g.w.publishing.Err() == nil:
-				confirm, err := g.Channel.PublishWithDeferredConfirm("", queue, true, false, amqp091.Publishing{MessageId: fmt.Sprint(len(letters))})
+				confirm, err := g.Channel.PublishWithDeferredConfirm("", queue, true, false, amqp091.Publishing{MessageId: fmt.Sprint(len(messages))})
 				if err != nil {
 					return nil // the connection has ended
 				}
-				letters = append(letters, &letter{sent: time.Now(), confirm: confirm})
+				messages = append(messages, &echoMessage{sent: time.Now(), confirm: confirm})
 			case end.IsZero():
-				end = time.Now().Add(exclusiveLast)
+				end = time.Now().Add(exclusiveDrainTimeout)
 			default:
-				if last := time.Now().After(end); !g.miss(letters, last) || last {
+				if last := time.Now().After(end); !g.checkMissing(messages, last) || last {
 					return nil
 				}
 			}
@@ -90,15 +90,15 @@ func (g *Guest) echo(queue string, deliveries <-chan amqp091.Delivery) error {
 	}
 }
 
-// miss tells whether something is missing that was promised. In the end it is a breach.
-func (g *Guest) miss(letters []*letter, last bool) bool {
-	for i, m := range letters {
+// checkMissing tells whether something is missing that was promised. In the end it is a breach.
+func (g *Guest) checkMissing(messages []*echoMessage, last bool) bool {
+	for i, m := range messages {
 		// A node that was in a minority for long may have refused what was sent then, and until it was back.
-		if m.came || !g.promised() || !g.w.rules.Serves(g.node, m.sent.Add(-backBy), time.Now()) {
+		if m.received || !g.serviceGuaranteed() || !g.w.rules.Serves(g.node, m.sent.Add(-recoveryTime), time.Now()) {
 			continue
 		}
 		if last {
-			g.w.Breach("exclusive queues live on", "%s: message %d of %d never came; confirmed: %v", g, i, len(letters), m.confirm.Acked())
+			g.w.Breach("exclusive queues live on", "%s: message %d of %d never came; confirmed: %v", g, i, len(messages), m.confirm.Acked())
 		}
 		return true
 	}

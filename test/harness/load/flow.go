@@ -37,12 +37,12 @@ type Flow struct {
 }
 
 const (
-	bytesUsual   = 120
-	dedupes      = "dedup" // exchange that drops what it has seen
-	delays       = "delay" // exchange that keeps messages back
-	deadLetters  = "D"     // queue for what has expired
-	dedupeHeader = "x-deduplication-header"
-	ttl          = 700 * time.Millisecond // of a queue
+	defaultBodyBytes = 120
+	dedupExchange    = "dedup" // exchange that drops what it has seen
+	delayExchange    = "delay" // exchange that keeps messages back
+	deadLetterQueue  = "D"     // queue for what has expired
+	dedupeHeader     = "x-deduplication-header"
+	ttl              = 700 * time.Millisecond // of a queue
 )
 
 // Flows are queues of each kind, with a load that leaves a cluster mostly idle.
@@ -56,23 +56,26 @@ func (w *World) Flows() []Flow {
 		{Queue: "urgent", Args: amqp091.Table{"x-max-priority": int32(3)}, Ranks: 4, Period: 1200 * time.Millisecond, Burst: 20, Get: true},
 		{Queue: "short", Args: amqp091.Table{"x-max-length": int32(8), "x-overflow": "reject-publish"}, Limited: true, Period: time.Second, Burst: 20, Prefetch: 2, Hold: 0.2, Rare: true},
 		{Queue: "tx", Tx: true, Period: 200 * time.Millisecond, Prefetch: 10, Rare: true},
-		{Queue: "ttl", Args: amqp091.Table{"x-message-ttl": int32(ttl.Milliseconds()), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": w.Prefix + deadLetters}, TTL: ttl, Period: 60 * time.Millisecond, Timed: true},
-		{Queue: deadLetters, Prefetch: 10, Hold: 0.1, Timed: true},
-		{Queue: "once", Period: 120 * time.Millisecond, Exchange: dedupes, Copies: true, Prefetch: 10, Hold: 0.1, Rare: true, Unsorted: true},
-		{Queue: "late", Period: 120 * time.Millisecond, Exchange: delays, DelayMax: 2 * time.Second, Prefetch: 10, Hold: 0.1, Unsorted: true, Timed: true},
+		{Queue: "ttl", Args: amqp091.Table{"x-message-ttl": int32(ttl.Milliseconds()), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": w.Prefix + deadLetterQueue}, TTL: ttl, Period: 60 * time.Millisecond, Timed: true},
+		{Queue: deadLetterQueue, Prefetch: 10, Hold: 0.1, Timed: true},
+		{Queue: "once", Period: 120 * time.Millisecond, Exchange: dedupExchange, Copies: true, Prefetch: 10, Hold: 0.1, Rare: true, Unsorted: true},
+		{Queue: "late", Period: 120 * time.Millisecond, Exchange: delayExchange, DelayMax: 2 * time.Second, Prefetch: 10, Hold: 0.1, Unsorted: true, Timed: true},
 	}
 }
 
-// lands is the queue that consumers get a message from that was sent to another.
-func (f Flow) lands() string {
+// destination is the queue that consumers get a message from that was sent to another.
+func (f Flow) destination() string {
 	if f.TTL > 0 {
-		return deadLetters
+		return deadLetterQueue
 	}
 	return f.Queue
 }
 
-// single tells whether the queue has a single active consumer.
-func (f Flow) single() bool { single, _ := f.Args["x-single-active-consumer"].(bool); return single }
+// isSingleActive tells whether the queue has a single active consumer.
+func (f Flow) isSingleActive() bool {
+	single, _ := f.Args["x-single-active-consumer"].(bool)
+	return single
+}
 
 // Declare makes the queues and exchanges of flows.
 func (w *World) Declare(flows []Flow) error {
@@ -83,10 +86,10 @@ func (w *World) Declare(flows []Flow) error {
 	defer setup.Leave()
 	ch := setup.Channel
 	for name, args := range map[string]amqp091.Table{
-		dedupes: {"x-cache-size": int32(100_000)},
-		delays:  {"x-delayed-type": "direct"},
+		dedupExchange: {"x-cache-size": int32(100_000)},
+		delayExchange: {"x-delayed-type": "direct"},
 	} {
-		kind := map[string]string{dedupes: "x-message-deduplication", delays: "x-delayed-message"}[name]
+		kind := map[string]string{dedupExchange: "x-message-deduplication", delayExchange: "x-delayed-message"}[name]
 		if err := ch.ExchangeDeclare(w.Prefix+name, kind, true, false, false, false, args); err != nil {
 			return fmt.Errorf("declare exchange %s: %w", name, err)
 		}

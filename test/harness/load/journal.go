@@ -44,13 +44,13 @@ type Delivery struct {
 func (m *Message) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s at node%d: sent %s", m.ID, m.Node, Clock(m.Sent))
-	tell := func(what string, at time.Time) {
+	addTime := func(what string, at time.Time) {
 		if !at.IsZero() {
 			fmt.Fprintf(&b, " %s %s", what, Clock(at))
 		}
 	}
-	tell("confirmed", m.Confirmed)
-	tell("rejected", m.Rejected)
+	addTime("confirmed", m.Confirmed)
+	addTime("rejected", m.Rejected)
 	if m.Returned {
 		b.WriteString(" returned")
 	}
@@ -62,8 +62,8 @@ func (m *Message) String() string {
 		if d.Redelivered {
 			b.WriteString(" redelivered")
 		}
-		tell("acked", d.Acked)
-		tell("requeued", d.Requeued)
+		addTime("acked", d.Acked)
+		addTime("requeued", d.Requeued)
 	}
 	return b.String()
 }
@@ -126,8 +126,8 @@ func (j *Journal) Sending(m *Message) *Message {
 	return m
 }
 
-// answered notes what became of a message.
-func (j *Journal) answered(m *Message, ack bool) {
+// recordConfirm notes what became of a message.
+func (j *Journal) recordConfirm(m *Message, ack bool) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
 	switch now := time.Now(); {
@@ -138,7 +138,7 @@ func (j *Journal) answered(m *Message, ack bool) {
 	}
 }
 
-func (j *Journal) returned(id string) {
+func (j *Journal) recordReturn(id string) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
 	if m := j.Messages[id]; m != nil {
@@ -161,18 +161,18 @@ func (j *Journal) Handed(id, queue, base string, d *Delivery) {
 	if !d.Redelivered {
 		j.First[d.Consumer] = append(j.First[d.Consumer], m)
 	}
-	j.served(base, d.Node, queue, d.At)
+	j.recordActivity(base, d.Node, queue, d.At)
 }
 
-// empty notes that a consumer has heard that its queue is empty.
-func (j *Journal) empty(base string, node int, queue string) {
+// recordEmpty notes that a consumer has heard that its queue is empty.
+func (j *Journal) recordEmpty(base string, node int, queue string) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
-	j.served(base, node, queue, time.Now())
+	j.recordActivity(base, node, queue, time.Now())
 }
 
-// served notes that a consumer has heard of its queue. The mutex is held.
-func (j *Journal) served(base string, node int, queue string, at time.Time) {
+// recordActivity notes that a consumer has heard of its queue. The mutex is held.
+func (j *Journal) recordActivity(base string, node int, queue string, at time.Time) {
 	if last, ok := j.Last[base]; ok && at.Sub(last) > SilenceMin {
 		j.Silences = append(j.Silences, Silence{base, node, queue, last, at})
 	}
@@ -182,8 +182,8 @@ func (j *Journal) served(base string, node int, queue string, at time.Time) {
 // SilenceMin is from where on a time without deliveries is worth a note.
 const SilenceMin = 500 * time.Millisecond
 
-// mark sets a time of a delivery, unless doing what it stands for fails.
-func (j *Journal) mark(at *time.Time, do func() error) error {
+// timestampOnSuccess sets a time of a delivery, unless doing what it stands for fails.
+func (j *Journal) timestampOnSuccess(at *time.Time, do func() error) error {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
 	if err := do(); err != nil {

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// answerMax is how long a message may be unanswered once all is well again.
-	answerMax = 45 * time.Second
+	// confirmTimeout is how long a message may be unanswered once all is well again.
+	confirmTimeout = 45 * time.Second
 	// copyPeriod is how often there is a new message of those that all send.
 	copyPeriod = 250 * time.Millisecond
 	delayMin   = 200 * time.Millisecond
@@ -20,87 +20,87 @@ const (
 
 // publish publishes to a flow from a node, with confirms, until publishing ends.
 func (w *World) publish(node int, f Flow) {
-	rnd := w.chance("p"+f.Queue, node)
+	rnd := w.newRand("p"+f.Queue, node)
 	number := 0
-	w.visit(w.publishing, "p"+f.Queue, node, func(g *Guest) error {
+	w.runClient(w.publishing, "p"+f.Queue, node, func(g *Guest) error {
 		if f.Tx {
 			return g.transactAll(f, &number, rnd)
 		}
 		if err := g.Channel.Confirm(false); err != nil {
 			return err
 		}
-		go g.hearReturns(g.Channel.NotifyReturn(make(chan amqp091.Return, 1)))
-		var answers sync.WaitGroup
+		go g.watchReturns(g.Channel.NotifyReturn(make(chan amqp091.Return, 1)))
+		var confirms sync.WaitGroup
 		for w.publishing.Err() == nil {
-			if err := g.publishSome(f, &number, rnd, &answers); err != nil {
+			if err := g.publishBurst(f, &number, rnd, &confirms); err != nil {
 				break // the connection has ended
 			}
-			g.rest(f, rnd)
+			g.pace(f, rnd)
 		}
 		if w.publishing.Err() != nil && g.alive() {
-			defer g.impatient()()
+			defer g.startConfirmTimer()()
 		} else {
 			g.Leave() // which answers all
 		}
-		answers.Wait()
+		confirms.Wait()
 		return nil
 	})
 }
 
-// rest is the time between two messages of a flow.
-func (g *Guest) rest(f Flow, rnd *rand.Rand) {
-	period := g.w.slow(f.Period) * time.Duration(len(g.w.urls)) / 3 // the same load whatever the number of nodes
+// pace is the time between two messages of a flow.
+func (g *Guest) pace(f Flow, rnd *rand.Rand) {
+	period := g.w.scaleInterval(f.Period) * time.Duration(len(g.w.urls)) / 3 // the same load whatever the number of nodes
 	Pause(g.w.publishing, period/2+time.Duration(rnd.Int64N(int64(period))))
 }
 
-// impatient waits no longer for answers than they may take, until it is told that
+// startConfirmTimer waits no longer for answers than they may take, until it is told that
 // all have come.
-func (g *Guest) impatient() (answered func()) {
-	late := time.AfterFunc(answerMax, func() {
-		if g.promised() { // a node whose disk is full may take no more
-			g.w.Breach("every message is answered", "%v has waited %v for answers", g, answerMax)
+func (g *Guest) startConfirmTimer() (stop func()) {
+	late := time.AfterFunc(confirmTimeout, func() {
+		if g.serviceGuaranteed() { // a node whose disk is full may take no more
+			g.w.Breach("every message is answered", "%v has waited %v for answers", g, confirmTimeout)
 		}
 		g.Leave()
 	})
 	return func() { late.Stop() }
 }
 
-// publishSome publishes what a flow has at a time.
-func (g *Guest) publishSome(f Flow, number *int, rnd *rand.Rand, answers *sync.WaitGroup) error {
+// publishBurst publishes what a flow has at a time.
+func (g *Guest) publishBurst(f Flow, number *int, rnd *rand.Rand, confirms *sync.WaitGroup) error {
 	for range max(f.Burst, 1) {
 		*number++
-		if err := g.publishOne(f, *number, rnd, answers); err != nil {
+		if err := g.publishOne(f, *number, rnd, confirms); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (g *Guest) publishOne(f Flow, number int, rnd *rand.Rand, answers *sync.WaitGroup) error {
-	m, p := g.write(f, number, rnd)
+func (g *Guest) publishOne(f Flow, number int, rnd *rand.Rand, confirms *sync.WaitGroup) error {
+	m, p := g.newMessage(f, number, rnd)
 	confirm, err := g.send(f, p)
 	if err != nil {
 		return err
 	}
-	answers.Go(func() {
+	confirms.Go(func() {
 		<-confirm.Done()
 		if ack := confirm.Acked(); ack || g.alive() {
-			g.w.answered(m, ack)
+			g.w.recordConfirm(m, ack)
 		}
 	})
 	return nil
 }
 
-// write makes a message of a flow, and notes it.
-func (g *Guest) write(f Flow, number int, rnd *rand.Rand) (*Message, amqp091.Publishing) {
+// newMessage makes a message of a flow, and notes it.
+func (g *Guest) newMessage(f Flow, number int, rnd *rand.Rand) (*Message, amqp091.Publishing) {
 	m := &Message{
-		ID: fmt.Sprintf("%s/%v/%d", f.Queue, g, number), Queue: f.lands(),
-		Publisher: g.client(), Session: g.session, Number: number, Node: g.node, Sent: time.Now(),
+		ID: fmt.Sprintf("%s/%v/%d", f.Queue, g, number), Queue: f.destination(),
+		Publisher: g.clientName(), Session: g.session, Number: number, Node: g.node, Sent: time.Now(),
 		Limited: f.Limited, Delay: f.TTL,
 	}
 	size := f.Bytes
 	if size == 0 {
-		size = bytesUsual
+		size = defaultBodyBytes
 	}
 	p := amqp091.Publishing{DeliveryMode: amqp091.Persistent, Body: make([]byte, size/2+rnd.IntN(size)), Headers: amqp091.Table{}}
 	if f.DelayMax > 0 {
@@ -116,7 +116,7 @@ func (g *Guest) write(f Flow, number int, rnd *rand.Rand) (*Message, amqp091.Pub
 		p.Priority = m.Priority
 	}
 	if f.Copies {
-		m.ID, m.Copies = fmt.Sprintf("%s/%d", f.Queue, m.Sent.UnixNano()/int64(g.w.slow(copyPeriod))), true
+		m.ID, m.Copies = fmt.Sprintf("%s/%d", f.Queue, m.Sent.UnixNano()/int64(g.w.scaleInterval(copyPeriod))), true
 		p.Headers[dedupeHeader] = m.ID
 	}
 	p.MessageId = m.ID
@@ -133,10 +133,10 @@ func (g *Guest) send(f Flow, p amqp091.Publishing) (*amqp091.DeferredConfirmatio
 	return g.Channel.PublishWithDeferredConfirmWithContext(context.Background(), exchange, key, mandatory, false, p)
 }
 
-// hearReturns notes what a node found no queue for: there is one for everything.
-func (g *Guest) hearReturns(returns <-chan amqp091.Return) {
+// watchReturns notes what a node found no queue for: there is one for everything.
+func (g *Guest) watchReturns(returns <-chan amqp091.Return) {
 	for r := range returns {
-		g.w.returned(r.MessageId)
+		g.w.recordReturn(r.MessageId)
 		g.w.Breach("what is declared is routed to", "%s was returned to %v: %d %s", r.MessageId, g, r.ReplyCode, r.ReplyText)
 	}
 }

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	txMessages = 4   // of one transaction, at most
-	txUndone   = 0.2 // how often one is rolled back
+	maxTxMessages       = 4   // of one transaction, at most
+	rollbackProbability = 0.2 // how often one is rolled back
 )
 
 // transactAll publishes in transactions until publishing ends.
@@ -17,12 +17,12 @@ func (g *Guest) transactAll(f Flow, number *int, rnd *rand.Rand) error {
 	if err := g.Channel.Tx(); err != nil {
 		return err
 	}
-	go g.hearReturns(g.Channel.NotifyReturn(make(chan amqp091.Return, 1)))
+	go g.watchReturns(g.Channel.NotifyReturn(make(chan amqp091.Return, 1)))
 	for g.w.publishing.Err() == nil {
 		if err := g.transact(f, number, rnd); err != nil {
 			return err
 		}
-		g.rest(f, rnd)
+		g.pace(f, rnd)
 	}
 	return nil
 }
@@ -30,41 +30,41 @@ func (g *Guest) transactAll(f Flow, number *int, rnd *rand.Rand) error {
 // transact publishes some messages in one transaction, and commits them or not.
 func (g *Guest) transact(f Flow, number *int, rnd *rand.Rand) error {
 	var sent []*Message
-	undo := rnd.Float64() < txUndone
-	for range 1 + rnd.IntN(txMessages) {
+	rollback := rnd.Float64() < rollbackProbability
+	for range 1 + rnd.IntN(maxTxMessages) {
 		*number++
-		m, p := g.write(f, *number, rnd)
+		m, p := g.newMessage(f, *number, rnd)
 		g.w.Mu.Lock()
-		m.Undone = undo
+		m.Undone = rollback
 		g.w.Mu.Unlock()
 		if _, err := g.send(f, p); err != nil {
 			return err
 		}
 		sent = append(sent, m)
 	}
-	defer g.impatient()()
-	if undo {
+	defer g.startConfirmTimer()()
+	if rollback {
 		return g.Channel.TxRollback()
 	}
 	if err := g.Channel.TxCommit(); err != nil {
 		return err // nobody knows
 	}
 	for _, m := range sent {
-		g.w.answered(m, true)
+		g.w.recordConfirm(m, true)
 	}
 	return nil
 }
 
-// taken is a delivery that waits for its ack.
-type taken struct {
+// pendingAck is a delivery that waits for its ack.
+type pendingAck struct {
 	got *Delivery
 	d   amqp091.Delivery
 }
 
 // commitAll acknowledges deliveries, in one transaction what has come during the last one.
-func (g *Guest) commitAll(deliveries <-chan taken) {
+func (g *Guest) commitAll(deliveries <-chan pendingAck) {
 	for first := range deliveries {
-		all := []taken{first}
+		all := []pendingAck{first}
 		for len(deliveries) > 0 {
 			next, ok := <-deliveries
 			if !ok {
@@ -83,7 +83,7 @@ func (g *Guest) commitAll(deliveries <-chan taken) {
 	}
 }
 
-func (g *Guest) commit(all []taken) error {
+func (g *Guest) commit(all []pendingAck) error {
 	for _, t := range all {
 		if err := t.d.Ack(false); err != nil {
 			return err

@@ -36,7 +36,7 @@ type World struct {
 	publishing, consuming         context.Context
 	stopPublishing, stopConsuming context.CancelFunc
 	publishers, consumers         sync.WaitGroup
-	stocks                        []Flow // that have no consumers yet
+	backlogs                      []Flow // that have no consumers yet
 }
 
 // HeartbeatUsual is what clients ask for unless a World says something else.
@@ -63,12 +63,12 @@ func (w *World) Begin(flows []Flow) {
 				w.consumers.Go(func() { w.consume(i, f) })
 			}
 		}
-		w.publishers.Go(func() { w.exclusively(i) })
-		w.publishers.Go(func() { w.declareOften(i) })
+		w.publishers.Go(func() { w.runExclusiveClient(i) })
+		w.publishers.Go(func() { w.declareLoop(i) })
 	}
 	for _, f := range flows {
 		if f.Stock {
-			w.stocks = append(w.stocks, f)
+			w.backlogs = append(w.backlogs, f)
 		}
 	}
 }
@@ -83,12 +83,12 @@ func (w *World) StopPublishing() {
 
 // Sell has consumers come for what is in stock.
 func (w *World) Sell() {
-	for _, f := range w.stocks {
+	for _, f := range w.backlogs {
 		for i := 1; i <= len(w.urls); i++ {
 			w.consumers.Go(func() { w.consume(i, f) })
 		}
 	}
-	w.stocks = nil
+	w.backlogs = nil
 }
 
 // StopConsuming returns when consumers have gone.
@@ -100,12 +100,12 @@ func (w *World) StopConsuming() {
 // Visit is one more connection at a node, whose end nobody judges.
 func (w *World) Visit(node int, name string) (*Guest, error) {
 	g := &Guest{w: w, base: name, node: node}
-	g.leaving.Store(true)
-	return g, g.arrive()
+	g.closing.Store(true)
+	return g, g.connect()
 }
 
-// chance is a client's own, so that it does not depend on what the others do.
-func (w *World) chance(name string, node int) *rand.Rand {
+// newRand is a client's own, so that it does not depend on what the others do.
+func (w *World) newRand(name string, node int) *rand.Rand {
 	sum := uint64(node)
 	for _, c := range []byte(name) {
 		sum = sum*31 + uint64(c)
@@ -113,8 +113,8 @@ func (w *World) chance(name string, node int) *rand.Rand {
 	return rand.New(rand.NewPCG(w.seed, sum))
 }
 
-// slow is a time between two things that clients do.
-func (w *World) slow(usual time.Duration) time.Duration { return usual * time.Duration(w.Slowness) }
+// scaleInterval is a time between two things that clients do.
+func (w *World) scaleInterval(d time.Duration) time.Duration { return d * time.Duration(w.Slowness) }
 
 // Pause waits; it is for the pace of a load or of faults, never for a condition.
 func Pause(ctx context.Context, d time.Duration) {

@@ -22,8 +22,8 @@ const (
 	reportFile = "report.txt"
 )
 
-// apart tells whether this process has network and mounts of its own.
-func apart() bool { return os.Getenv(dirEnv) != "" }
+// inNamespaces tells whether this process has network and mounts of its own.
+func inNamespaces() bool { return os.Getenv(dirEnv) != "" }
 
 // Main is for TestMain of packages whose burrows have networks of their own: the tests run
 // where nobody else sees these.
@@ -31,10 +31,10 @@ func Main(m harness.Runner) int {
 	if Missing() != "" {
 		return harness.Main(m)
 	}
-	if !apart() {
-		return harness.Main(elsewhere{m})
+	if !inNamespaces() {
+		return harness.Main(namespaceRunner{m})
 	}
-	if err := mountNames(); err != nil {
+	if err := mountNetnsDir(); err != nil {
 		fmt.Fprintln(os.Stderr, "make room for the names of namespaces:", err)
 		return 1
 	}
@@ -57,14 +57,14 @@ func Missing() string {
 	return ""
 }
 
-// elsewhere runs the tests in a second process of this program, whose network
+// namespaceRunner runs the tests in a second process of this program, whose network
 // and mounts are its own. All that is made there, links and the names of further
 // namespaces, goes with its last process, however that ends; nothing of it is
 // ever seen on the host, and any number of runs can go beside each other.
-type elsewhere struct{ m harness.Runner }
+type namespaceRunner struct{ m harness.Runner }
 
 // Run is what the harness calls when there is a binary.
-func (e elsewhere) Run() int {
+func (e namespaceRunner) Run() int {
 	if testing.Short() {
 		return e.m.Run()
 	}
@@ -73,7 +73,7 @@ func (e elsewhere) Run() int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
-	defer tidyUp(dir)
+	defer removePassedTests(dir)
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Env = append(os.Environ(), dirEnv+"="+dir, "WARREN_LOOPBACK_USERS=none", // clients have a host of their own
 		"WARREN_DISK_FREE_LIMIT=1") // what else is on the disk is not judged here
@@ -103,8 +103,8 @@ func (e elsewhere) Run() int {
 	return 1
 }
 
-// tidyUp removes what tests left in the folder of a run, but for those that failed.
-func tidyUp(dir string) {
+// removePassedTests removes what tests left in the folder of a run, but for those that failed.
+func removePassedTests(dir string) {
 	tests, _ := os.ReadDir(dir)
 	for _, test := range tests {
 		path := filepath.Join(dir, test.Name())

@@ -13,18 +13,18 @@ import (
 // While a link is cut, TCP waits twice as long before each attempt to send again. When the link is
 // whole, nothing arrives on its connections until the next attempt. Only the kernel knows when that is.
 
-// apply has the network do what links say, and notes until when clients wait for TCP.
-func (b *Burrow) apply() {
+// applyLinks has the network do what links say, and notes until when clients wait for TCP.
+func (b *Burrow) applyLinks() {
 	b.t.Helper()
-	cut := b.net.withoutClients()
+	cut := b.net.nodesCutFromClients()
 	b.net.set(b.links)
 	for _, node := range cut {
-		b.past.Wait(node, b.net.resumes(node))
+		b.history.Wait(node, b.net.retransmitDeadline(node))
 	}
 }
 
-// withoutClients are the nodes that clients can't talk with.
-func (n *network) withoutClients() (nodes []int) {
+// nodesCutFromClients are the nodes that clients can't talk with.
+func (n *network) nodesCutFromClients() (nodes []int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for i := 1; i <= n.nodes; i++ {
@@ -35,16 +35,16 @@ func (n *network) withoutClients() (nodes []int) {
 	return nodes
 }
 
-// resumes is when TCP has sent again on all connections between a node and its clients.
-func (n *network) resumes(node int) time.Time {
+// retransmitDeadline is when TCP has sent again on all connections between a node and its clients.
+func (n *network) retransmitDeadline(node int) time.Time {
 	n.t.Helper()
 	var longest time.Duration
 	read := func() error {
 		table, err := os.ReadFile("/proc/thread-self/net/tcp")
-		longest = max(longest, nextAttempt(string(table), n.address(node), n.address(Clients)))
+		longest = max(longest, longestRetransmitTimer(string(table), n.address(node), n.address(Clients)))
 		return err
 	}
-	for _, err := range []error{read(), within(n.hostName(node), read)} {
+	for _, err := range []error{read(), inNetns(n.hostName(node), read)} {
 		if err != nil {
 			n.t.Fatalf("when TCP sends again: %v", err)
 		}
@@ -52,9 +52,9 @@ func (n *network) resumes(node int) time.Time {
 	return time.Now().Add(longest)
 }
 
-// nextAttempt is how long it takes until the last of the connections between two hosts sends again
+// longestRetransmitTimer is how long it takes until the last of the connections between two hosts sends again
 // what was not acknowledged, by the kernel's table of connections.
-func nextAttempt(table, a, b string) (longest time.Duration) {
+func longestRetransmitTimer(table, a, b string) (longest time.Duration) {
 	const established, retransmits = "01", "01"
 	hosts := []string{kernelAddress(a), kernelAddress(b)}
 	for line := range strings.Lines(table) {

@@ -23,20 +23,20 @@ type Burrow struct {
 	t       *testing.T
 	n       int      // nodes that are or were started
 	net     *network // nil for a cluster on loopback
-	past    *past.Record
-	machine *machine
+	history *past.Record
+	machine *latencyMonitor
 	dir     string
 	disks   []*Disk // small ones of the nodes, if they have any
 
 	// Owned by the test's goroutine.
-	nodes []past.Condition // what was done to each: not what follows from links
-	links map[Link]Verdict
-	ahead map[int]time.Duration // that clocks of nodes are
-	far   bool                  // nodes are from each other
+	nodes        []past.Condition // what was done to each: not what follows from links
+	links        map[Link]Verdict
+	clockOffsets map[int]time.Duration // that clocks of nodes are
+	delayed      bool                  // nodes are from each other
 }
 
-// ground is what a burrow is dug in.
-type ground struct {
+// testbedConfig is what a burrow is dug in.
+type testbedConfig struct {
 	loopback bool // and no network of its own
 	flags    []string
 	env      []string
@@ -48,30 +48,30 @@ type ground struct {
 // the test fails, and the test says where.
 func Dig(t *testing.T, n int, flags ...string) *Burrow {
 	t.Helper()
-	return dig(t, n, ground{flags: flags})
+	return startTestbed(t, n, testbedConfig{flags: flags})
 }
 
-func dig(t *testing.T, n int, g ground) *Burrow {
+func startTestbed(t *testing.T, n int, cfg testbedConfig) *Burrow {
 	t.Helper()
-	b := &Burrow{t: t, n: n, past: &past.Record{}, nodes: make([]past.Condition, n+1), links: map[Link]Verdict{}, ahead: map[int]time.Duration{}}
-	b.place(g)
+	b := &Burrow{t: t, n: n, history: &past.Record{}, nodes: make([]past.Condition, n+1), links: map[Link]Verdict{}, clockOffsets: map[int]time.Duration{}}
+	b.createCluster(cfg)
 	for i := 1; i <= n; i++ {
 		node := b.Cluster.Node(i)
-		node.Env(g.env...)
-		if g.exe != "" {
-			node.Use(g.exe)
+		node.Env(cfg.env...)
+		if cfg.exe != "" {
+			node.Use(cfg.exe)
 		}
-		if g.disk != "" {
-			b.disks = append(b.disks, SmallDisk(t, filepath.Join(node.Dir(), g.disk)))
+		if cfg.disk != "" {
+			b.disks = append(b.disks, SmallDisk(t, filepath.Join(node.Dir(), cfg.disk)))
 		}
-		if g.disk == wholeDisk {
-			logElsewhere(t, node)
+		if cfg.disk == wholeDisk {
+			redirectLog(t, node)
 		}
 		node.Start()
 		b.nodes[i] = past.Well
 	}
 	b.Cluster.WaitReady()
-	harness.Await(t, "the cluster is whole", func() bool { return b.ailing() == "" }, b.ailing)
+	harness.Await(t, "the cluster is whole", func() bool { return b.healthProblem() == "" }, b.healthProblem)
 	// Some promises hold from the first raise on, which a network that fails at once would prevent.
 	harness.Await(t, "the feature level has risen", func() bool {
 		for i := 1; i <= n; i++ {
@@ -81,18 +81,18 @@ func dig(t *testing.T, n int, g ground) *Burrow {
 		}
 		return true
 	}, func() string { return "a node has no level yet" })
-	b.note("all is well")
+	b.record("all is well")
 	return b
 }
 
-// place finds room for the nodes.
-func (b *Burrow) place(g ground) {
+// createCluster finds room for the nodes.
+func (b *Burrow) createCluster(cfg testbedConfig) {
 	b.t.Helper()
-	b.t.Cleanup(b.leave)
-	if g.loopback {
-		b.Cluster = harness.New(b.t, b.n, g.flags...)
+	b.t.Cleanup(b.cleanup)
+	if cfg.loopback {
+		b.Cluster = harness.New(b.t, b.n, cfg.flags...)
 		b.dir = filepath.Dir(b.Cluster.Node(1).Dir())
-		b.machine = watch(b.t, echoHere(b.t), b.dir)
+		b.machine = startLatencyMonitor(b.t, loopbackEcho(b.t), b.dir)
 		return
 	}
 	b.net = newNetwork(b.t, b.n+1)
@@ -100,45 +100,45 @@ func (b *Burrow) place(g ground) {
 	if err := os.MkdirAll(b.dir, 0o755); err != nil {
 		b.t.Fatal(err)
 	}
-	b.machine = watch(b.t, b.net.echoTo(Clients, b.net.witness()), b.dir)
+	b.machine = startLatencyMonitor(b.t, b.net.echoTo(Clients, b.net.witness()), b.dir)
 	hosts := make([]harness.Host, b.n+1) // the last is for a node that joins later
 	for i := range hosts {
 		hosts[i] = b.net.host(i + 1)
 	}
-	b.Cluster = harness.NewOn(b.t, hosts, b.dir, append([]string{"--bootstrap-expect", strconv.Itoa(b.n)}, g.flags...)...)
+	b.Cluster = harness.NewOn(b.t, hosts, b.dir, append([]string{"--bootstrap-expect", strconv.Itoa(b.n)}, cfg.flags...)...)
 }
 
-// leave removes the data of a test that went well. Of one that failed it says
+// cleanup removes the data of a test that went well. Of one that failed it says
 // where they are, and what was done when.
-func (b *Burrow) leave() {
+func (b *Burrow) cleanup() {
 	if !b.t.Failed() {
 		if b.net != nil {
 			os.RemoveAll(b.dir)
 		}
 		return
 	}
-	b.t.Logf("what was done:\n%s", b.past)
+	b.t.Logf("what was done:\n%s", b.history)
 	if b.net == nil {
 		return
 	}
-	report := fmt.Sprintf("%s\ndata and logs of the nodes (NODE/warren.log) are in %s\n", b.past, b.dir)
+	report := fmt.Sprintf("%s\ndata and logs of the nodes (NODE/warren.log) are in %s\n", b.history, b.dir)
 	b.t.Logf("data and logs of the nodes (NODE/warren.log) are in %s", b.dir)
 	if err := os.WriteFile(filepath.Join(b.dir, reportFile), []byte(report), 0o644); err != nil {
 		b.t.Log(err)
 	}
 }
 
-// join starts one more node, which there is room for once.
-func (b *Burrow) join() {
+// addNode starts one more node, which there is room for once.
+func (b *Burrow) addNode() {
 	b.t.Helper()
 	b.n++
 	b.nodes = append(b.nodes, past.Dead)
 	b.Start(b.n)
 }
 
-func (b *Burrow) note(format string, args ...any) {
+func (b *Burrow) record(format string, args ...any) {
 	links := map[Link]past.Fault{}
-	if b.far { // and what this process has no time to carry is lost
+	if b.delayed { // and what this process has no time to carry is lost
 		for _, l := range b.linksOf(fault.SlowLinks, 0, 0) {
 			links[l] = past.Loss
 		}
@@ -150,7 +150,7 @@ func (b *Burrow) note(format string, args ...any) {
 			links[l] = past.Loss
 		}
 	}
-	b.past.Note(fmt.Sprintf(format, args...), b.nodes, links)
+	b.history.Note(fmt.Sprintf(format, args...), b.nodes, links)
 }
 
 // Pause lets things be for a while.
@@ -165,22 +165,22 @@ func (b *Burrow) Set(what string, v Verdict, links ...Link) {
 	for _, l := range links {
 		b.links[l] = v
 	}
-	b.apply()
-	b.note("%s: %v", what, v)
+	b.applyLinks()
+	b.record("%s: %v", what, v)
 }
 
 // heal lets all through again.
 func (b *Burrow) heal() {
 	b.t.Helper()
 	clear(b.links)
-	b.note("the network is whole") // before something is confirmed that could not be until now
+	b.record("the network is whole") // before something is confirmed that could not be until now
 	if b.net != nil {
-		b.apply()
+		b.applyLinks()
 	}
 }
 
-// only is Set with all other links whole.
-func (b *Burrow) only(what string, v Verdict, links ...Link) {
+// setOnly is Set with all other links whole.
+func (b *Burrow) setOnly(what string, v Verdict, links ...Link) {
 	b.t.Helper()
 	clear(b.links)
 	b.Set(what, v, links...)
@@ -193,7 +193,7 @@ func (b *Burrow) Kill(nodes ...int) {
 	for _, i := range nodes {
 		b.nodes[i] = past.Resting // the signal is on its way, and until it arrives they may confirm something
 	}
-	b.note("kill %v", nodes)
+	b.record("kill %v", nodes)
 	for _, i := range nodes {
 		dying.Go(b.Cluster.Node(i).Kill)
 	}
@@ -201,17 +201,17 @@ func (b *Burrow) Kill(nodes ...int) {
 	for _, i := range nodes {
 		b.nodes[i] = past.Dead
 	}
-	b.note("%v are dead", nodes)
+	b.record("%v are dead", nodes)
 }
 
 // Stop ends a node in order. It answers until it has ended.
 func (b *Burrow) Stop(node int) {
 	b.t.Helper()
 	b.nodes[node] = past.Resting
-	b.note("stop %d", node)
+	b.record("stop %d", node)
 	b.Cluster.Node(node).Stop()
 	b.nodes[node] = past.Dead
-	b.note("%d has stopped", node)
+	b.record("%d has stopped", node)
 }
 
 // Start starts nodes that have ended.
@@ -221,10 +221,10 @@ func (b *Burrow) Start(nodes ...int) {
 		b.Cluster.Node(i).Start()
 		b.nodes[i] = past.Well
 	}
-	b.note("start %v", nodes)
+	b.record("start %v", nodes)
 	for _, i := range nodes {
-		if b.ahead[i] != 0 {
-			b.shift(i, b.ahead[i])
+		if b.clockOffsets[i] != 0 {
+			b.setClockOffset(i, b.clockOffsets[i])
 		}
 	}
 }
@@ -233,7 +233,7 @@ func (b *Burrow) Start(nodes ...int) {
 func (b *Burrow) Freeze(node int) {
 	b.t.Helper()
 	b.nodes[node] = past.Frozen
-	b.note("freeze %d", node)
+	b.record("freeze %d", node)
 	b.Cluster.Node(node).Pause()
 }
 
@@ -241,7 +241,7 @@ func (b *Burrow) Freeze(node int) {
 func (b *Burrow) Thaw(node int) {
 	b.t.Helper()
 	b.nodes[node] = past.Well
-	b.note("%d goes on", node)
+	b.record("%d goes on", node)
 	b.Cluster.Node(node).Resume()
 }
 

@@ -11,12 +11,12 @@ import (
 
 // How long things may take, and be noted after they were.
 const (
-	underWay    = 100 * time.Millisecond  // of an ack to the leader of its queue
-	healing     = 300 * time.Millisecond  // until rules are loaded and a connection tries again
+	ackTransit  = 100 * time.Millisecond  // of an ack to the leader of its queue
+	healDelay   = 300 * time.Millisecond  // until rules are loaded and a connection tries again
 	leaseMax    = 2100 * time.Millisecond // for which a node that lost touch may go on as before
-	silentMax   = 2500 * time.Millisecond // for a consumer of a busy queue, once all is well
+	maxSilence  = 2500 * time.Millisecond // for a consumer of a busy queue, once all is well
 	rejectAfter = 20 * time.Second        // a message that cannot be confirmed
-	settled     = 2 * time.Second         // after healing, when an ack is safe again, and nodes route
+	settleTime  = 2 * time.Second         // after healing, when an ack is safe again, and nodes route
 )
 
 // check holds what clients saw against what Warren promises.
@@ -35,24 +35,24 @@ func (r *Run) check() {
 }
 
 func (r *Run) checkConfirm(m *load.Message) {
-	record := r.past
+	record := r.history
 	if m.Copies || m.Publisher == "" {
 		return
 	}
 	replicas := r.replicasOf(m)
 	if !m.Confirmed.IsZero() && replicas != nil && record.During(m.Node, m.Sent, m.Confirmed)&past.Coming == 0 {
 		possible := false
-		record.Between(m.Sent, m.Confirmed.Add(healing), func(at past.Moment) { possible = possible || at.Replicated(m.Node, replicas) })
+		record.Between(m.Sent, m.Confirmed.Add(healDelay), func(at past.Moment) { possible = possible || at.Replicated(m.Node, replicas) })
 		if !possible {
 			r.Broke("confirmed means on a majority", "replicas on %v: %v", replicas, m)
 		}
 	}
-	if !m.Confirmed.IsZero() && record.During(m.Node, m.Sent.Add(-leaseMax), m.Confirmed.Add(healing)) == past.Minority && !r.votesMoved(m) {
+	if !m.Confirmed.IsZero() && record.During(m.Node, m.Sent.Add(-leaseMax), m.Confirmed.Add(healDelay)) == past.Minority && !r.votesMoved(m) {
 		r.Broke("who lost touch confirms nothing", "%v", m)
 	}
 	if !m.Rejected.IsZero() && !m.Limited {
-		late, _ := r.machine.lateness(span{m.Sent.Add(-settled), m.Rejected})
-		if m.Rejected.Sub(m.Sent) > outageSteps*late && record.Served(m.Node, replicas, m.Sent.Add(-settled-outageSteps*late), m.Sent.Add(rejectAfter)) {
+		late, _ := r.machine.lateness(span{m.Sent.Add(-settleTime), m.Rejected})
+		if m.Rejected.Sub(m.Sent) > outageSteps*late && record.Served(m.Node, replicas, m.Sent.Add(-settleTime-outageSteps*late), m.Sent.Add(rejectAfter)) {
 			r.Broke("a majority serves its clients", "rejected: %v", m)
 		}
 	}
@@ -62,7 +62,7 @@ func (r *Run) checkConfirm(m *load.Message) {
 // votes of dead ones.
 func (r *Run) votesMoved(m *load.Message) (moved bool) {
 	if r.kind.moves > 0 {
-		r.past.Between(m.Sent, m.Confirmed, func(at past.Moment) { moved = moved || at.OutvotesLiving(m.Node) })
+		r.history.Between(m.Sent, m.Confirmed, func(at past.Moment) { moved = moved || at.OutvotesLiving(m.Node) })
 	}
 	return moved
 }
@@ -81,16 +81,16 @@ func (r *Run) ackKept(m *load.Message, d, again *load.Delivery) bool {
 	if d.Committed {
 		return r.arrived(d.Acked, again.At, 1)
 	}
-	calm := d.Acked.Before(r.fault.from.Add(-settled/2)) || d.Acked.After(r.healed.Add(settled)) &&
-		(r.restart.IsZero() || d.Acked.Before(r.restart.Add(-settled/2)))
-	untouched := r.past.Served(d.Node, r.replicas[m.Queue], r.fault.from, again.At) && r.past.During(d.Node, r.fault.from, again.At)&past.Lossy == 0
-	return calm || untouched && r.arrived(d.Acked, again.At, outageSteps)
+	faultFree := d.Acked.Before(r.fault.from.Add(-settleTime/2)) || d.Acked.After(r.healed.Add(settleTime)) &&
+		(r.restart.IsZero() || d.Acked.Before(r.restart.Add(-settleTime/2)))
+	untouched := r.history.Served(d.Node, r.replicas[m.Queue], r.fault.from, again.At) && r.history.During(d.Node, r.fault.from, again.At)&past.Lossy == 0
+	return faultFree || untouched && r.arrived(d.Acked, again.At, outageSteps)
 }
 
 // arrived tells whether what was sent at one time was there at another, over so many steps.
 func (r *Run) arrived(sent, then time.Time, steps time.Duration) bool {
 	late, _ := r.machine.lateness(span{sent, then})
-	return then.Sub(sent) > underWay+steps*late
+	return then.Sub(sent) > ackTransit+steps*late
 }
 
 // checkLimits looks for a queue that holds more than it may. What consumers held and gave back
@@ -119,8 +119,8 @@ func (r *Run) checkSilence() {
 		}
 		for i := 1; i <= r.homes; i++ {
 			name := fmt.Sprintf("c%s@%d", f.Queue, i)
-			if last := r.Last[name]; r.calm.Sub(last) > silentMax {
-				r.Broke("consumers live on", "%s last heard of its queue at %s, and publishers went on until %s", name, load.Clock(last), load.Clock(r.calm))
+			if last := r.Last[name]; r.publishEnd.Sub(last) > maxSilence {
+				r.Broke("consumers live on", "%s last heard of its queue at %s, and publishers went on until %s", name, load.Clock(last), load.Clock(r.publishEnd))
 			}
 		}
 	}

@@ -16,8 +16,8 @@ import (
 // maps into each process. So the node's copy of that code gets a detour: to a
 // system call, and an addition to what it says of the wall clock.
 
-// detour is what clock_gettime does now; the seconds to add come after it.
-var detour = []byte{
+// trampoline is what clock_gettime does now; the seconds to add come after it.
+var trampoline = []byte{
 	0xb8, 228, 0, 0, 0, // mov eax, SYS_clock_gettime
 	0x0f, 0x05, // syscall
 	0x85, 0xff, // test edi, edi: CLOCK_REALTIME is 0
@@ -29,9 +29,9 @@ var detour = []byte{
 }
 
 const (
-	detourBytes = 32 // with the seconds
-	jump        = 0xe9
-	jumpBytes   = 5
+	trampolineBytes = 32 // with the seconds
+	jump            = 0xe9
+	jumpBytes       = 5
 )
 
 // shiftClock sets the wall clock of a process that the test has started.
@@ -50,23 +50,23 @@ func shiftClock(pid int, ahead time.Duration) error {
 		return fmt.Errorf("read the vDSO: %w", err)
 	}
 	seconds := binary.LittleEndian.AppendUint64(nil, uint64(int64(ahead/time.Second)))
-	if at := bytes.Index(code, detour); at >= 0 {
-		_, err := memory.WriteAt(seconds, begin+int64(at+len(detour)))
+	if at := bytes.Index(code, trampoline); at >= 0 {
+		_, err := memory.WriteAt(seconds, begin+int64(at+len(trampoline)))
 		return err
 	}
 	function, err := clockGettime(code)
 	if err != nil {
 		return err
 	}
-	room := (len(code) - detourBytes) &^ 7
-	if len(bytes.Trim(code[room:], "\x00")) > 0 {
+	offset := (len(code) - trampolineBytes) &^ 7
+	if len(bytes.Trim(code[offset:], "\x00")) > 0 {
 		return errors.New("the vDSO has no room at its end")
 	}
-	if _, err := memory.WriteAt(append(bytes.Clone(detour), seconds...), begin+int64(room)); err != nil {
+	if _, err := memory.WriteAt(append(bytes.Clone(trampoline), seconds...), begin+int64(offset)); err != nil {
 		return fmt.Errorf("write to the vDSO: %w", err)
 	}
-	way := binary.LittleEndian.AppendUint32([]byte{jump}, uint32(room-function-jumpBytes))
-	_, err = memory.WriteAt(way, begin+int64(function))
+	jumpCode := binary.LittleEndian.AppendUint32([]byte{jump}, uint32(offset-function-jumpBytes))
+	_, err = memory.WriteAt(jumpCode, begin+int64(function))
 	return err
 }
 

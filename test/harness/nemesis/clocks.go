@@ -10,11 +10,11 @@ import (
 	"warren/test/harness"
 )
 
-// shift sets a node's wall clock so much ahead of this machine's, or behind. It
+// setClockOffset sets a node's wall clock so much ahead of this machine's, or behind. It
 // stays so through restarts. Timers do not notice.
-func (b *Burrow) shift(node int, ahead time.Duration) {
+func (b *Burrow) setClockOffset(node int, ahead time.Duration) {
 	b.t.Helper()
-	b.ahead[node] = ahead
+	b.clockOffsets[node] = ahead
 	pid := b.Cluster.Node(node).PID()
 	harness.Await(b.t, "the process is the node's", func() bool {
 		exe, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
@@ -28,29 +28,29 @@ func (b *Burrow) shift(node int, ahead time.Duration) {
 	} else if err != nil {
 		b.t.Fatalf("set the clock of node%d: %v", node, err)
 	}
-	b.note("the clock of node%d is %v ahead", node, ahead)
+	b.record("the clock of node%d is %v ahead", node, ahead)
 }
 
-// clocksApart has clocks that differ by hours while leaders change.
-func clocksApart(r *Run, rnd *rand.Rand) {
+// skewClocks has clocks that differ by hours while leaders change.
+func skewClocks(r *Run, rnd *rand.Rand) {
 	for i := 1; i <= r.n; i++ {
-		r.shift(i, some(rnd, -5*3600_000, 5*3600_000).Truncate(time.Second))
+		r.setClockOffset(i, randDuration(rnd, -5*3600_000, 5*3600_000).Truncate(time.Second))
 	}
 	r.Pause(3 * time.Second)
 	for range 2 {
-		x, _, _ := r.someone(rnd)
-		r.killFor(some(rnd, 300, 1500), x)
-		r.Pause(some(rnd, 3000, 5000))
+		x, _, _ := r.pickNodes(rnd)
+		r.killFor(randDuration(rnd, 300, 1500), x)
+		r.Pause(randDuration(rnd, 3000, 5000))
 	}
 }
 
 // clockJumps has one clock after another jump, by minutes, there and back.
 func clockJumps(r *Run, rnd *rand.Rand) {
 	for range 3 {
-		x, _, _ := r.someone(rnd)
-		r.shift(x, some(rnd, -900_000, 900_000).Truncate(time.Second))
-		r.Pause(some(rnd, 1500, 3500))
-		r.shift(x, 0)
-		r.Pause(some(rnd, 500, 1500))
+		x, _, _ := r.pickNodes(rnd)
+		r.setClockOffset(x, randDuration(rnd, -900_000, 900_000).Truncate(time.Second))
+		r.Pause(randDuration(rnd, 1500, 3500))
+		r.setClockOffset(x, 0)
+		r.Pause(randDuration(rnd, 500, 1500))
 	}
 }

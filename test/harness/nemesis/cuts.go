@@ -7,78 +7,78 @@ import (
 	"warren/test/harness/fault"
 )
 
-// someone draws nodes, all different.
-func (r *Run) someone(rnd *rand.Rand) (x, y, z int) {
+// pickNodes draws nodes, all different.
+func (r *Run) pickNodes(rnd *rand.Rand) (x, y, z int) {
 	order := rnd.Perm(r.n)
 	return order[0] + 1, order[1] + 1, order[2] + 1
 }
 
-// some draws a time between two, given in milliseconds.
-func some(rnd *rand.Rand, fromMs, toMs int) time.Duration {
+// randDuration draws a time between two, given in milliseconds.
+func randDuration(rnd *rand.Rand, fromMs, toMs int) time.Duration {
 	return time.Duration(fromMs+rnd.IntN(toMs-fromMs+1)) * time.Millisecond
 }
 
-// wall draws what a cut is like.
-func wall(rnd *rand.Rand) Verdict { return []Verdict{Dropped, Refused}[rnd.IntN(2)] }
+// randCut draws what a cut is like.
+func randCut(rnd *rand.Rand) Verdict { return []Verdict{Dropped, Refused}[rnd.IntN(2)] }
 
 // isolation cuts one node off from the others.
 func isolation(v Verdict, fromMs, toMs int) func(*Run, *rand.Rand) {
 	return func(r *Run, rnd *rand.Rand) {
-		x, _, _ := r.someone(rnd)
+		x, _, _ := r.pickNodes(rnd)
 		r.Set("one alone", v, r.Around(x)...)
-		r.Pause(some(rnd, fromMs, toMs))
+		r.Pause(randDuration(rnd, fromMs, toMs))
 	}
 }
 
-// deafness has one node hear nothing, and be heard.
-func deafness(r *Run, rnd *rand.Rand) {
-	x, _, _ := r.someone(rnd)
+// dropInbound has one node hear nothing, and be heard.
+func dropInbound(r *Run, rnd *rand.Rand) {
+	x, _, _ := r.pickNodes(rnd)
 	r.Set("one hears nothing", Dropped, r.linksOf(fault.Deaf, x, 0)...)
-	r.Pause(some(rnd, 6000, 12000))
+	r.Pause(randDuration(rnd, 6000, 12000))
 }
 
-// muteness has one node hear, and not be heard.
-func muteness(r *Run, rnd *rand.Rand) {
-	x, _, _ := r.someone(rnd)
+// dropOutbound has one node hear, and not be heard.
+func dropOutbound(r *Run, rnd *rand.Rand) {
+	x, _, _ := r.pickNodes(rnd)
 	r.Set("one is not heard", Dropped, r.OutOf(x)...)
-	r.Pause(some(rnd, 6000, 12000))
+	r.Pause(randDuration(rnd, 6000, 12000))
 }
 
 // brokenLink cuts two nodes off from each other; all have a majority.
 func brokenLink(v Verdict, fromMs, toMs int) func(*Run, *rand.Rand) {
 	return func(r *Run, rnd *rand.Rand) {
-		x, y, _ := r.someone(rnd)
+		x, y, _ := r.pickNodes(rnd)
 		r.Set("one link", v, Both(x, y)...)
-		r.Pause(some(rnd, fromMs, toMs))
+		r.Pause(randDuration(rnd, fromMs, toMs))
 	}
 }
 
 func oneWay(r *Run, rnd *rand.Rand) {
-	x, y, _ := r.someone(rnd)
+	x, y, _ := r.pickNodes(rnd)
 	r.Set("one direction", Dropped, r.linksOf(fault.OneWay, x, y)...)
-	r.Pause(some(rnd, 7000, 14000))
+	r.Pause(randDuration(rnd, 7000, 14000))
 }
 
 // flapping cuts one node off again and again.
 func flapping(r *Run, rnd *rand.Rand) {
-	x, _, _ := r.someone(rnd)
-	v := wall(rnd)
+	x, _, _ := r.pickNodes(rnd)
+	v := randCut(rnd)
 	for left := 9 * time.Second; left > 0; {
-		away, back := some(rnd, 150, 750), some(rnd, 100, 700)
+		down, up := randDuration(rnd, 150, 750), randDuration(rnd, 100, 700)
 		r.Set("one alone", v, r.Around(x)...)
-		r.Pause(away)
+		r.Pause(down)
 		r.heal()
-		r.Pause(back)
-		left -= away + back
+		r.Pause(up)
+		left -= down + up
 	}
 }
 
 // flappingLinks cuts one link after another; all have a majority all the time.
 func flappingLinks(r *Run, rnd *rand.Rand) {
 	for left := 9 * time.Second; left > 0; {
-		x, y, _ := r.someone(rnd)
-		r.only("one link", wall(rnd), Both(x, y)...)
-		rest := some(rnd, 100, 800)
+		x, y, _ := r.pickNodes(rnd)
+		r.setOnly("one link", randCut(rnd), Both(x, y)...)
+		rest := randDuration(rnd, 100, 800)
 		r.Pause(rest)
 		left -= rest
 	}
@@ -92,48 +92,48 @@ func lossyLinks(r *Run, rnd *rand.Rand) {
 // rotation cuts off one node after another.
 func rotation(r *Run, rnd *rand.Rand) {
 	for range 4 {
-		x, _, _ := r.someone(rnd)
-		r.only("one alone", wall(rnd), r.Around(x)...)
-		r.Pause(some(rnd, 1500, 4500))
+		x, _, _ := r.pickNodes(rnd)
+		r.setOnly("one alone", randCut(rnd), r.Around(x)...)
+		r.Pause(randDuration(rnd, 1500, 4500))
 	}
 }
 
 // swap has a node of the majority change places with the one that is alone.
 func swap(r *Run, rnd *rand.Rand) {
-	x, y, _ := r.someone(rnd)
+	x, y, _ := r.pickNodes(rnd)
 	r.Set("one alone", Dropped, r.Around(x)...)
-	r.Pause(some(rnd, 3000, 6000))
-	r.only("another alone", Dropped, r.Around(y)...)
-	r.Pause(some(rnd, 4000, 7000))
+	r.Pause(randDuration(rnd, 3000, 6000))
+	r.setOnly("another alone", Dropped, r.Around(y)...)
+	r.Pause(randDuration(rnd, 4000, 7000))
 }
 
-func allApart(r *Run, rnd *rand.Rand) {
+func isolateAll(r *Run, rnd *rand.Rand) {
 	r.Set("all apart", Dropped, r.linksOf(fault.AllApart, 0, 0)...)
-	r.Pause(some(rnd, 3000, 9000))
+	r.Pause(randDuration(rnd, 3000, 9000))
 }
 
-// blips are short outages of the whole network.
-func blips(r *Run, rnd *rand.Rand) {
+// briefOutages are short outages of the whole network.
+func briefOutages(r *Run, rnd *rand.Rand) {
 	for range 8 {
-		r.Set("all apart", wall(rnd), r.linksOf(fault.AllApart, 0, 0)...)
-		r.Pause(some(rnd, 50, 350))
+		r.Set("all apart", randCut(rnd), r.linksOf(fault.AllApart, 0, 0)...)
+		r.Pause(randDuration(rnd, 50, 350))
 		r.heal()
-		r.Pause(some(rnd, 200, 1400))
+		r.Pause(randDuration(rnd, 200, 1400))
 	}
 }
 
-// refusals are short: of one link, or all around one node.
-func refusals(r *Run, rnd *rand.Rand) {
+// briefRejects are short: of one link, or all around one node.
+func briefRejects(r *Run, rnd *rand.Rand) {
 	for range 6 {
-		x, y, _ := r.someone(rnd)
+		x, y, _ := r.pickNodes(rnd)
 		links := Both(x, y)
 		if rnd.IntN(2) == 0 {
 			links = r.Around(x)
 		}
 		r.Set("some links", Refused, links...)
-		r.Pause(some(rnd, 300, 1800))
+		r.Pause(randDuration(rnd, 300, 1800))
 		r.heal()
-		r.Pause(some(rnd, 500, 2500))
+		r.Pause(randDuration(rnd, 500, 2500))
 	}
 }
 
@@ -141,7 +141,7 @@ func refusals(r *Run, rnd *rand.Rand) {
 // have a majority all the time.
 func firewall(r *Run, rnd *rand.Rand) {
 	for range 8 {
-		x, y, _ := r.someone(rnd)
+		x, y, _ := r.pickNodes(rnd)
 		r.Set("one direction", Refused, r.linksOf(fault.OneWay, x, y)...)
 		r.Pause(900 * time.Millisecond)
 		r.heal()
@@ -152,34 +152,34 @@ func firewall(r *Run, rnd *rand.Rand) {
 // lostClients cuts clients off from one node, which ends their connections when
 // it has missed their heartbeats.
 func lostClients(r *Run, rnd *rand.Rand) {
-	x, _, _ := r.someone(rnd)
+	x, _, _ := r.pickNodes(rnd)
 	r.Set("clients and one node", Dropped, Both(Clients, x)...)
-	r.Pause(some(rnd, 1000, 12000))
+	r.Pause(randDuration(rnd, 1000, 12000))
 }
 
-// joining has a node join while another one is alone.
-func joining(r *Run, rnd *rand.Rand) {
-	x, _, _ := r.someone(rnd)
-	r.Set("one alone", wall(rnd), append(r.Around(x), Both(x, r.n+1)...)...)
-	r.Pause(some(rnd, 0, 3000))
-	r.join()
-	r.Pause(some(rnd, 2000, 8000))
+// joinDuringIsolation has a node join while another one is alone.
+func joinDuringIsolation(r *Run, rnd *rand.Rand) {
+	x, _, _ := r.pickNodes(rnd)
+	r.Set("one alone", randCut(rnd), append(r.Around(x), Both(x, r.n+1)...)...)
+	r.Pause(randDuration(rnd, 0, 3000))
+	r.addNode()
+	r.Pause(randDuration(rnd, 2000, 8000))
 }
 
-// joiningApart has a node join that reaches only one of the others.
-func joiningApart(r *Run, rnd *rand.Rand) {
-	x, _, _ := r.someone(rnd)
+// joinPartitioned has a node join that reaches only one of the others.
+func joinPartitioned(r *Run, rnd *rand.Rand) {
+	x, _, _ := r.pickNodes(rnd)
 	for i := 1; i <= r.n; i++ {
 		if i != x {
 			r.Set("the newcomer and one", Dropped, Both(i, r.n+1)...)
 		}
 	}
-	r.join()
-	r.Pause(some(rnd, 3000, 8000))
+	r.addNode()
+	r.Pause(randDuration(rnd, 3000, 8000))
 }
 
-// sides draws a side of two nodes, and all the others.
-func (r *Run) sides(rnd *rand.Rand) (few, many []int) {
+// pickSides draws a side of two nodes, and all the others.
+func (r *Run) pickSides(rnd *rand.Rand) (few, many []int) {
 	order := rnd.Perm(r.n)
 	for i := range order {
 		order[i]++
@@ -189,16 +189,16 @@ func (r *Run) sides(rnd *rand.Rand) (few, many []int) {
 
 // halves cuts two nodes off from the others.
 func halves(r *Run, rnd *rand.Rand) {
-	few, many := r.sides(rnd)
+	few, many := r.pickSides(rnd)
 	r.Set("two sides", Dropped, Between(few, many)...)
-	r.Pause(some(rnd, 7000, 13000))
+	r.Pause(randDuration(rnd, 7000, 13000))
 }
 
 // bridgedHalves leaves one node that sees both sides; all have a majority.
 func bridgedHalves(r *Run, rnd *rand.Rand) {
-	few, many := r.sides(rnd)
-	r.Set("two sides and a bridge", wall(rnd), Between(few, many[1:])...)
-	r.Pause(some(rnd, 8000, 14000))
+	few, many := r.pickSides(rnd)
+	r.Set("two sides and a bridge", randCut(rnd), Between(few, many[1:])...)
+	r.Pause(randDuration(rnd, 8000, 14000))
 }
 
 // ring leaves each node its two neighbours; all have a majority.
@@ -213,5 +213,5 @@ func ring(r *Run, rnd *rand.Rand) {
 		}
 	}
 	r.Set("a ring", Dropped, links...)
-	r.Pause(some(rnd, 8000, 14000))
+	r.Pause(randDuration(rnd, 8000, 14000))
 }

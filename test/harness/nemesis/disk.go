@@ -15,8 +15,8 @@ import (
 const (
 	smallDiskMiB = 300 // room for the log's files, and little more
 	fillerFile   = "filler"
-	fillPatience = 4 * time.Minute
-	fillLook     = 50 * time.Millisecond
+	fillTimeout  = 4 * time.Minute
+	fillInterval = 50 * time.Millisecond
 )
 
 // Disk is a small one that has a folder for itself, until the end of the test.
@@ -42,8 +42,8 @@ func SmallDisk(t testing.TB, dir string) *Disk {
 	return &Disk{t, dir}
 }
 
-// logElsewhere has a node log beside its folder, where the disk is not full.
-func logElsewhere(t testing.TB, n *harness.Node) {
+// redirectLog has a node log beside its folder, where the disk is not full.
+func redirectLog(t testing.TB, n *harness.Node) {
 	t.Helper()
 	if err := os.Symlink(n.Dir()+".log", filepath.Join(n.Dir(), harness.LogFile)); err != nil {
 		t.Fatal(err)
@@ -80,18 +80,18 @@ func (d *Disk) Free() {
 // FullAt keeps a disk full until a node says so: its log has room for some messages yet.
 func (d *Disk) FullAt(n *harness.Node) {
 	d.t.Helper()
-	look := time.NewTicker(fillLook)
-	defer look.Stop()
-	deadline := time.After(fillPatience)
+	ticker := time.NewTicker(fillInterval)
+	defer ticker.Stop()
+	deadline := time.After(fillTimeout)
 	for {
 		d.Fill() // also what the node has let go of
 		if b, err := os.ReadFile(filepath.Join(n.Dir(), harness.LogFile)); err == nil && bytes.Contains(b, []byte(`msg="disk is full"`)) {
 			return
 		}
 		select {
-		case <-look.C:
+		case <-ticker.C:
 		case <-deadline:
-			d.t.Fatalf("%s has not met its full disk in %v", n.Name(), fillPatience)
+			d.t.Fatalf("%s has not met its full disk in %v", n.Name(), fillTimeout)
 		}
 	}
 }
@@ -101,9 +101,9 @@ const metadataFile = "groups/00000000/log.bolt"
 
 // Damage changes a byte wherever text is in a node's log of the metadata, which may be in
 // use. It returns that file as it was.
-func Damage(t testing.TB, n *harness.Node, text string) (whole []byte) {
+func Damage(t testing.TB, n *harness.Node, text string) (original []byte) {
 	t.Helper()
-	whole, err := os.ReadFile(filepath.Join(n.Dir(), metadataFile))
+	original, err := os.ReadFile(filepath.Join(n.Dir(), metadataFile))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +114,7 @@ func Damage(t testing.TB, n *harness.Node, text string) (whole []byte) {
 	defer f.Close()
 	found := false
 	for at := 0; ; at++ {
-		next := bytes.Index(whole[at:], []byte(text))
+		next := bytes.Index(original[at:], []byte(text))
 		if next < 0 {
 			break
 		}
@@ -126,13 +126,13 @@ func Damage(t testing.TB, n *harness.Node, text string) (whole []byte) {
 	if !found {
 		t.Fatalf("%q is not in the metadata of %s", text, n.Name())
 	}
-	return whole
+	return original
 }
 
 // Repair gives a node that does not run its log of the metadata back, as Damage returned it.
-func Repair(t testing.TB, n *harness.Node, whole []byte) {
+func Repair(t testing.TB, n *harness.Node, original []byte) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(n.Dir(), metadataFile), whole, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(n.Dir(), metadataFile), original, 0o600); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -14,57 +14,57 @@ const (
 	wholeDisk = "."
 )
 
-// bulk makes the files of the log full within seconds.
-func bulk() []load.Flow {
+// bulkFlows makes the files of the log full within seconds.
+func bulkFlows() []load.Flow {
 	return []load.Flow{{Queue: "bulk", Period: 25 * time.Millisecond, Bytes: 256 << 10, Prefetch: 100, Rare: true}}
 }
 
-// fill takes a node's disk until the node says so.
-func (r *Run) fill(node int) {
+// fillDisk takes a node's disk until the node says so.
+func (r *Run) fillDisk(node int) {
 	r.t.Helper()
 	r.nodes[node] = past.Full
-	r.note("the disk of %d gets full", node)
+	r.record("the disk of %d gets full", node)
 	r.disks[node-1].FullAt(r.Cluster.Node(node))
-	r.note("%d says that its disk is full", node)
+	r.record("%d says that its disk is full", node)
 }
 
-// allFull is for how long no disk has room: clients go on, and are refused.
-const allFull = 3 * time.Second
+// allFullDuration is for how long no disk has room: clients go on, and are refused.
+const allFullDuration = 3 * time.Second
 
 // fullLogs has the disk of the logs full on one node that leads queues, then on all of them,
 // and gives the room back. Nobody's alarm helps here: appends are refused.
 func fullLogs(r *Run, _ *rand.Rand) {
 	leader := r.Cluster.Leader(1, r.Prefix+"bulk")
-	r.fill(leader)
+	r.fillDisk(leader)
 	r.awaitService("one disk is full")
 	next := leader%r.n + 1
-	r.fill(next) // while there is a leader that sends it something
+	r.fillDisk(next) // while there is a leader that sends it something
 	for i := range r.disks {
 		if i != leader-1 && i != next-1 {
 			r.nodes[i+1] = past.Full
-			r.note("the disk of %d is full", i+1)
+			r.record("the disk of %d is full", i+1)
 			r.disks[i].Fill()
 		}
 	}
-	r.Pause(allFull)
+	r.Pause(allFullDuration)
 	for i, d := range r.disks {
 		d.Free()
 		r.nodes[i+1] = past.Well
 	}
-	r.note("all disks have room again")
+	r.record("all disks have room again")
 	r.awaitService("all disks have room again")
 }
 
 // damage changes bytes in the metadata of a node that has been killed. The others bring it
 // up to what they have.
 func damage(r *Run, rnd *rand.Rand) {
-	x, _, _ := r.someone(rnd)
+	x, _, _ := r.pickNodes(rnd)
 	r.Kill(x)
 	r.rebuilt = true
 	Damage(r.t, r.Cluster.Node(x), r.Prefix+"A")
-	weather(r, rnd)
+	maybeNetworkFault(r, rnd)
 	r.nodes[x] = past.Coming
-	r.note("%d starts on damaged metadata", x)
+	r.record("%d starts on damaged metadata", x)
 	r.Cluster.Node(x).Start()
-	r.joined(x)
+	r.awaitJoined(x)
 }

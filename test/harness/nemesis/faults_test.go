@@ -36,16 +36,16 @@ func TestAWallClockCanBeSet(t *testing.T) {
 
 func TestLinksCutAndHeal(t *testing.T) {
 	n := newNetwork(t, 2)
-	there := n.echoTo(Clients, 1)
-	answers := func() bool {
-		_ = there.SetDeadline(time.Now().Add(time.Second))
-		return echoed(there) == nil
+	conn := n.echoTo(Clients, 1)
+	responds := func() bool {
+		_ = conn.SetDeadline(time.Now().Add(time.Second))
+		return roundTrip(conn) == nil
 	}
-	if !answers() {
+	if !responds() {
 		t.Error("no echo over a whole link")
 	}
 	n.set(map[Link]Verdict{{From: Clients, To: 1}: Dropped})
-	if answers() {
+	if responds() {
 		t.Error("an echo over a link that is cut")
 	}
 	n.set(map[Link]Verdict{{From: Clients, To: 1}: Refused})
@@ -53,30 +53,30 @@ func TestLinksCutAndHeal(t *testing.T) {
 		t.Errorf("a link that refuses: %v", err)
 	}
 	n.heal()
-	if fresh := n.echoTo(Clients, 1); echoed(fresh) != nil {
+	if fresh := n.echoTo(Clients, 1); roundTrip(fresh) != nil {
 		t.Error("no echo over a link that was healed")
 	}
 }
 
 // The kernel says when it sends again, and what was under way arrives then, not before.
-func TestAfterACutClientsWaitForTCP(t *testing.T) {
+func TestRetransmitDeadlineAfterCut(t *testing.T) {
 	n := newNetwork(t, 1)
-	there := n.echoTo(Clients, 1)
-	if err := echoed(there); err != nil {
+	conn := n.echoTo(Clients, 1)
+	if err := roundTrip(conn); err != nil {
 		t.Fatal(err)
 	}
 	n.set(map[Link]Verdict{{From: Clients, To: 1}: Dropped})
-	_ = there.SetDeadline(time.Now().Add(time.Second))
-	if err := echoed(there); !errors.Is(err, os.ErrDeadlineExceeded) {
+	_ = conn.SetDeadline(time.Now().Add(time.Second))
+	if err := roundTrip(conn); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("an echo over a link that is cut: %v", err)
 	}
 	n.heal()
-	resumes := n.resumes(1)
+	resumes := n.retransmitDeadline(1)
 	if wait := time.Until(resumes); wait < 100*time.Millisecond {
 		t.Fatalf("TCP sends again in %s", wait)
 	}
-	_ = there.SetDeadline(resumes.Add(10 * time.Second))
-	if _, err := there.Read(make([]byte, 1)); err != nil {
+	_ = conn.SetDeadline(resumes.Add(10 * time.Second))
+	if _, err := conn.Read(make([]byte, 1)); err != nil {
 		t.Fatal(err)
 	}
 	if early := time.Until(resumes); early > 20*time.Millisecond {
@@ -84,32 +84,32 @@ func TestAfterACutClientsWaitForTCP(t *testing.T) {
 	}
 }
 
-func TestSlowLinksKeepFramesBetweenNodesOnly(t *testing.T) {
-	const each = 10 * time.Millisecond // on the way from a node to the bridge, and from there to one
+func TestSlowLinksDelayOnlyNodeTraffic(t *testing.T) {
+	const hopDelay = 10 * time.Millisecond // on the way from a node to the bridge, and from there to one
 	n := newNetwork(t, 2)
 	between, client := n.echoTo(2, 1), n.echoTo(Clients, 2)
 	for i := 1; i <= 2; i++ {
-		w, err := n.lay(i, delay{least: each})
+		w, err := n.addWire(i, delay{least: hopDelay})
 		if err != nil {
 			t.Skipf("no delays on this machine: %v", err)
 		}
-		defer n.lift(i, w)
+		defer n.removeWire(i, w)
 	}
-	took := func(conn net.Conn) (least time.Duration) {
+	minRoundTrip := func(conn net.Conn) (least time.Duration) {
 		least = time.Minute
 		for range 10 {
 			began := time.Now()
-			if err := echoed(conn); err != nil {
+			if err := roundTrip(conn); err != nil {
 				t.Fatal(err)
 			}
 			least = min(least, time.Since(began))
 		}
 		return least
 	}
-	if got := took(between); got < 4*each || got > 8*each {
-		t.Errorf("an echo between nodes takes %v, want %v", got, 4*each)
+	if got := minRoundTrip(between); got < 4*hopDelay || got > 8*hopDelay {
+		t.Errorf("an echo between nodes takes %v, want %v", got, 4*hopDelay)
 	}
-	if got := took(client); got > 2*each {
+	if got := minRoundTrip(client); got > 2*hopDelay {
 		t.Errorf("an echo to a client takes %v, and should not be kept", got)
 	}
 }

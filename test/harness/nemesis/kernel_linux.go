@@ -14,8 +14,8 @@ func ownNamespaces() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
 }
 
-// mountNames gives this process a folder of its own for the names of namespaces.
-func mountNames() error {
+// mountNetnsDir gives this process a folder of its own for the names of namespaces.
+func mountNetnsDir() error {
 	if err := os.MkdirAll(namesDir, 0o755); err != nil {
 		return err
 	}
@@ -29,9 +29,9 @@ func mountDisk(dir string, mib int) error {
 
 func unmount(dir string) error { return unix.Unmount(dir, unix.MNT_DETACH) }
 
-// within calls f on a thread in a host's network: sockets that f makes belong
+// inNetns calls f on a thread in a host's network: sockets that f makes belong
 // there for good.
-func within(host string, f func() error) error {
+func inNetns(host string, f func() error) error {
 	done := make(chan error)
 	go func() {
 		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine

@@ -23,35 +23,35 @@ func (r *Run) freezeFor(d time.Duration, node int) {
 	r.Thaw(node)
 }
 
-// killAlone kills the node that is cut off, and starts it while it still is.
-func killAlone(r *Run, rnd *rand.Rand) {
-	x, _, _ := r.someone(rnd)
+// killIsolated kills the node that is cut off, and starts it while it still is.
+func killIsolated(r *Run, rnd *rand.Rand) {
+	x, _, _ := r.pickNodes(rnd)
 	r.Set("one alone", Dropped, r.Around(x)...)
-	r.Pause(some(rnd, 2000, 4000))
-	r.killFor(some(rnd, 500, 2000), x)
-	r.Pause(some(rnd, 2000, 5000))
+	r.Pause(randDuration(rnd, 2000, 4000))
+	r.killFor(randDuration(rnd, 500, 2000), x)
+	r.Pause(randDuration(rnd, 2000, 5000))
 }
 
 // killOther kills a node of the majority, and starts it again.
 func killOther(r *Run, rnd *rand.Rand) {
-	x, y, _ := r.someone(rnd)
+	x, y, _ := r.pickNodes(rnd)
 	r.Set("one alone", Dropped, r.Around(x)...)
-	r.Pause(some(rnd, 1000, 4000))
-	r.killFor(some(rnd, 300, 1800), y)
-	r.Pause(some(rnd, 4000, 8000))
+	r.Pause(randDuration(rnd, 1000, 4000))
+	r.killFor(randDuration(rnd, 300, 1800), y)
+	r.Pause(randDuration(rnd, 4000, 8000))
 }
 
 func freezeOther(r *Run, rnd *rand.Rand) {
-	x, y, _ := r.someone(rnd)
+	x, y, _ := r.pickNodes(rnd)
 	r.Set("one alone", Dropped, r.Around(x)...)
-	r.Pause(some(rnd, 1000, 4000))
-	r.freezeFor(some(rnd, 1000, 5000), y)
-	r.Pause(some(rnd, 3000, 6000))
+	r.Pause(randDuration(rnd, 1000, 4000))
+	r.freezeFor(randDuration(rnd, 1000, 5000), y)
+	r.Pause(randDuration(rnd, 3000, 6000))
 }
 
-func killAllApart(r *Run, rnd *rand.Rand) {
+func killAllIsolated(r *Run, rnd *rand.Rand) {
 	r.Set("all apart", Dropped, r.linksOf(fault.AllApart, 0, 0)...)
-	r.Pause(some(rnd, 1000, 3000))
+	r.Pause(randDuration(rnd, 1000, 3000))
 	r.Kill(r.All()...)
 	r.Start(r.All()...)
 	r.Pause(2 * time.Second)
@@ -59,43 +59,43 @@ func killAllApart(r *Run, rnd *rand.Rand) {
 
 // freezeBridge freezes the node that sees two that do not see each other.
 func freezeBridge(r *Run, rnd *rand.Rand) {
-	x, y, z := r.someone(rnd)
+	x, y, z := r.pickNodes(rnd)
 	r.Set("one link", Dropped, Both(x, y)...)
-	r.Pause(some(rnd, 2000, 4000))
-	r.freezeFor(some(rnd, 1000, 4000), z)
-	r.Pause(some(rnd, 3000, 6000))
+	r.Pause(randDuration(rnd, 2000, 4000))
+	r.freezeFor(randDuration(rnd, 1000, 4000), z)
+	r.Pause(randDuration(rnd, 3000, 6000))
 }
 
 func killBridge(r *Run, rnd *rand.Rand) {
-	x, y, z := r.someone(rnd)
+	x, y, z := r.pickNodes(rnd)
 	r.Set("one link", Dropped, Both(x, y)...)
-	r.Pause(some(rnd, 2000, 4000))
-	r.killFor(some(rnd, 500, 2000), z)
-	r.Pause(some(rnd, 4000, 7000))
+	r.Pause(randDuration(rnd, 2000, 4000))
+	r.killFor(randDuration(rnd, 500, 2000), z)
+	r.Pause(randDuration(rnd, 4000, 7000))
 }
 
 // killTwo has no fault of the network at all.
 func killTwo(r *Run, rnd *rand.Rand) {
-	x, y, _ := r.someone(rnd)
+	x, y, _ := r.pickNodes(rnd)
 	r.Kill(x, y)
-	r.Pause(some(rnd, 0, 1000))
+	r.Pause(randDuration(rnd, 0, 1000))
 	r.Start(x, y)
 	r.Pause(6 * time.Second)
 }
 
 // killInMajority kills one of the three that are left.
 func killInMajority(r *Run, rnd *rand.Rand) {
-	few, many := r.sides(rnd)
+	few, many := r.pickSides(rnd)
 	r.Set("two sides", Dropped, Between(few, many)...)
-	r.Pause(some(rnd, 2000, 4000))
-	r.killFor(some(rnd, 1000, 2000), many[0])
-	r.Pause(some(rnd, 5000, 8000))
+	r.Pause(randDuration(rnd, 2000, 4000))
+	r.killFor(randDuration(rnd, 1000, 2000), many[0])
+	r.Pause(randDuration(rnd, 5000, 8000))
 }
 
-// anything is one small fault after another, some of them at the same time.
-func anything(r *Run, rnd *rand.Rand) {
+// randomFaults is one small fault after another, some of them at the same time.
+func randomFaults(r *Run, rnd *rand.Rand) {
 	for range 9 {
-		x, y, _ := r.someone(rnd)
+		x, y, _ := r.pickNodes(rnd)
 		switch rnd.IntN(6) {
 		case 0:
 			r.Set("one alone", Dropped, r.Around(x)...)
@@ -106,16 +106,16 @@ func anything(r *Run, rnd *rand.Rand) {
 		case 3:
 			r.heal()
 		case 4:
-			r.killFor(some(rnd, 100, 600), x)
+			r.killFor(randDuration(rnd, 100, 600), x)
 		case 5:
-			r.freezeFor(some(rnd, 300, 2300), x)
+			r.freezeFor(randDuration(rnd, 300, 2300), x)
 		}
-		r.Pause(some(rnd, 200, 1700))
+		r.Pause(randDuration(rnd, 200, 1700))
 	}
 }
 
-// momentMax is how long after a confirm a kill comes, at most.
-const momentMax = 80
+// maxKillDelayMs is how long after a confirm a kill comes, at most.
+const maxKillDelayMs = 80
 
 // killInTurn kills one node after the other, and then all at once. These start in any order,
 // the last one now and then when the others are at work.
@@ -123,14 +123,14 @@ func killInTurn(r *Run, rnd *rand.Rand) {
 	for range r.rounds {
 		for _, i := range r.All() {
 			r.awaitService("all nodes are up")
-			r.Pause(some(rnd, 0, momentMax))
+			r.Pause(randDuration(rnd, 0, maxKillDelayMs))
 			r.Kill(i)
 			r.awaitService("a node is dead")
 			r.Start(i)
 			r.Cluster.WaitReady()
 		}
 		r.awaitService("all nodes are up")
-		r.Pause(some(rnd, 0, momentMax))
+		r.Pause(randDuration(rnd, 0, maxKillDelayMs))
 		r.Kill(r.All()...)
 		late := rnd.IntN(2) == 0
 		for at, i := range rnd.Perm(r.n) {

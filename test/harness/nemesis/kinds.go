@@ -41,11 +41,11 @@ type Kind struct {
 // ones change what old seeds do.
 func kinds() []Kind {
 	return []Kind{
-		{Name: "nothing", nodesMin: 3, run: nothing},
+		{Name: "nothing", nodesMin: 3, run: noFault},
 		{Name: string(fault.Isolate), nodesMin: 3, run: isolation(Dropped, 6000, 12000)},
 		{Name: "isolate-reject", nodesMin: 3, run: isolation(Refused, 5000, 11000)},
-		{Name: string(fault.Deaf), nodesMin: 3, run: deafness},
-		{Name: string(fault.Mute), nodesMin: 3, run: muteness},
+		{Name: string(fault.Deaf), nodesMin: 3, run: dropInbound},
+		{Name: string(fault.Mute), nodesMin: 3, run: dropOutbound},
 		{Name: string(fault.CutPair), nodesMin: 3, run: brokenLink(Dropped, 7000, 14000)},
 		{Name: "pair-reject", nodesMin: 3, run: brokenLink(Refused, 7000, 14000)},
 		{Name: string(fault.OneWay), nodesMin: 3, run: oneWay},
@@ -53,32 +53,32 @@ func kinds() []Kind {
 		{Name: "flap-pairs", nodesMin: 3, run: flappingLinks},
 		{Name: string(fault.LossyLinks), nodesMin: 3, run: lossyLinks},
 		{Name: "rotate", nodesMin: 3, run: rotation},
-		{Name: "cut-kill-cut", nodesMin: 3, run: killAlone},
+		{Name: "cut-kill-cut", nodesMin: 3, run: killIsolated},
 		{Name: "cut-kill-other", nodesMin: 3, run: killOther},
 		{Name: "cut-freeze-other", nodesMin: 3, run: freezeOther},
 		{Name: "swap", nodesMin: 3, run: swap},
-		{Name: string(fault.AllApart), nodesMin: 3, run: allApart},
-		{Name: "all-apart-kill", nodesMin: 3, run: killAllApart},
+		{Name: string(fault.AllApart), nodesMin: 3, run: isolateAll},
+		{Name: "all-apart-kill", nodesMin: 3, run: killAllIsolated},
 		{Name: "pair-freeze-bridge", nodesMin: 3, run: freezeBridge},
 		{Name: "pair-kill-bridge", nodesMin: 3, run: killBridge},
-		{Name: "blips", nodesMin: 3, run: blips},
+		{Name: "blips", nodesMin: 3, run: briefOutages},
 		{Name: "long-pair", nodesMin: 3, run: brokenLink(Dropped, 40_000, 40_000)},
 		{Name: "short-reject", nodesMin: 3, run: brokenLink(Refused, 700, 700)},
-		{Name: "reject-storm", nodesMin: 3, run: refusals},
+		{Name: "reject-storm", nodesMin: 3, run: briefRejects},
 		{Name: "reject-oneway", nodesMin: 3, run: firewall},
 		{Name: "kill-two", nodesMin: 3, run: killTwo},
 		{Name: "long-isolate", nodesMin: 3, run: isolation(Dropped, 36_000, 36_000)},
-		{Name: "anything", nodesMin: 3, run: anything},
-		{Name: string(fault.SlowLinks), nodesMin: 3, run: slowness, slow: true},
+		{Name: "anything", nodesMin: 3, run: randomFaults},
+		{Name: string(fault.SlowLinks), nodesMin: 3, run: slowLinks, slow: true},
 		{Name: "slow-isolate", nodesMin: 3, run: slowIsolation, slow: true},
-		{Name: "clocks-apart", nodesMin: 3, run: clocksApart, clocks: true},
+		{Name: "clocks-apart", nodesMin: 3, run: skewClocks, clocks: true},
 		{Name: "clock-jumps", nodesMin: 3, run: clockJumps, clocks: true},
 		{Name: "clients-cut", nodesMin: 3, run: lostClients, heartbeat: 4 * time.Second},
-		{Name: "join-cut", nodesMin: 3, run: joining},
-		{Name: "join-apart", nodesMin: 3, run: joiningApart},
+		{Name: "join-cut", nodesMin: 3, run: joinDuringIsolation},
+		{Name: "join-apart", nodesMin: 3, run: joinPartitioned},
 		{Name: string(fault.Drain), nodesMin: 3, run: maintenance},
 		{Name: "rolling-restart", nodesMin: 3, run: rollingRestart, Long: true},
-		{Name: "shrink-join", nodesMin: 3, run: leaving, moves: 4, Long: true},
+		{Name: "shrink-join", nodesMin: 3, run: shrinkAndJoin, moves: 4, Long: true},
 		{Name: "lost-replaced", nodesMin: 3, run: replacement, moves: 4, Long: true},
 		{Name: "replicas-move", nodesMin: 3, run: movingReplicas, moves: 3, Long: true},
 		{Name: "operators", nodesMin: 3, run: operators, moves: 4, Long: true},
@@ -87,8 +87,8 @@ func kinds() []Kind {
 		{Name: "stop-in-turn", nodesMin: 3, run: stopInTurn, Long: true},
 		{Name: "freeze-leader", nodesMin: 3, run: freezeLeader},
 		{Name: "damage", nodesMin: 3, run: damage},
-		{Name: "full-logs", nodesMin: 3, run: fullLogs, disk: logDisk, flows: bulk(), Long: true},
-		{Name: "full-logs-boltdb", nodesMin: 3, run: fullLogs, disk: wholeDisk, flows: bulk(), Long: true,
+		{Name: "full-logs", nodesMin: 3, run: fullLogs, disk: logDisk, flows: bulkFlows(), Long: true},
+		{Name: "full-logs-boltdb", nodesMin: 3, run: fullLogs, disk: wholeDisk, flows: bulkFlows(), Long: true,
 			flags: []string{"--raft-log-store", "boltdb"}, env: []string{"WARREN_DISK_FREE_LIMIT=1"}},
 		{Name: "halves", nodesMin: 5, run: halves},
 		{Name: "halves-bridge", nodesMin: 5, run: bridgedHalves},
@@ -97,7 +97,7 @@ func kinds() []Kind {
 	}
 }
 
-func nothing(r *Run, _ *rand.Rand) { r.Pause(3 * time.Second) }
+func noFault(r *Run, _ *rand.Rand) { r.Pause(3 * time.Second) }
 
 // Kinds are those that a cluster of n nodes can have, or that a list of names says.
 func Kinds(n int, names string) []Kind {

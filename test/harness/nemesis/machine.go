@@ -18,23 +18,23 @@ import (
 )
 
 const (
-	pulsePeriod = 20 * time.Millisecond
+	probePeriod = 20 * time.Millisecond
 	syncPeriod  = 100 * time.Millisecond // of a file, which costs a disk more
 	echoPort    = "7"
 )
 
-// machine watches how long this computer takes for what nodes and clients need
+// latencyMonitor watches how long this computer takes for what nodes and clients need
 // all the time, and have no part in: a timer, a byte to another host and back,
 // a write that is synced. What is late by itself is no fault of a node's.
-type machine struct {
+type latencyMonitor struct {
 	mu   sync.Mutex
 	late map[string][]span // what took a while, by what it was
 }
 
-// watch begins to watch, until the test ends. No fault touches the echo.
-func watch(t testing.TB, conn net.Conn, dir string) *machine {
+// startLatencyMonitor begins to watch, until the test ends. No fault touches the echo.
+func startLatencyMonitor(t testing.TB, conn net.Conn, dir string) *latencyMonitor {
 	t.Helper()
-	m := &machine{late: map[string][]span{}}
+	m := &latencyMonitor{late: map[string][]span{}}
 	file, err := os.Create(filepath.Join(dir, "synced"))
 	if err != nil {
 		t.Fatal(err)
@@ -45,8 +45,8 @@ func watch(t testing.TB, conn net.Conn, dir string) *machine {
 		period time.Duration
 		do     func() error
 	}{
-		"timer": {pulsePeriod, func() error { return nil }},
-		"echo":  {pulsePeriod, func() error { return echoed(conn) }},
+		"timer": {probePeriod, func() error { return nil }},
+		"echo":  {probePeriod, func() error { return roundTrip(conn) }},
 		"sync": {syncPeriod, func() error {
 			if _, err := file.WriteAt(page, 0); err != nil {
 				return err
@@ -54,7 +54,7 @@ func watch(t testing.TB, conn net.Conn, dir string) *machine {
 			return file.Sync()
 		}},
 	} {
-		watching.Go(func() { m.repeat(t, what, probe.period, probe.do) })
+		watching.Go(func() { m.runProbe(t, what, probe.period, probe.do) })
 	}
 	t.Cleanup(func() {
 		conn.Close()
@@ -67,16 +67,16 @@ func watch(t testing.TB, conn net.Conn, dir string) *machine {
 // rules are what a burrow's clients can count on, on this machine.
 type rules struct {
 	*past.Record
-	machine *machine
+	machine *latencyMonitor
 }
 
-// lateMin is from where on heartbeats may be missed because of the machine alone.
-const lateMin = time.Second
+// heartbeatMissDelay is from where on heartbeats may be missed because of the machine alone.
+const heartbeatMissDelay = time.Second
 
 // MayClose is one of load.Rules.
 func (r rules) MayClose(node int, what string, err *amqp091.Error, from, to time.Time) bool {
 	late, _ := r.machine.lateness(span{from, to})
-	return r.Record.MayClose(node, what, err, from, to) || late > lateMin && strings.Contains(err.Reason, "i/o timeout")
+	return r.Record.MayClose(node, what, err, from, to) || late > heartbeatMissDelay && strings.Contains(err.Reason, "i/o timeout")
 }
 
 // echoTo is a connection from one host to another that sends back what it gets.
@@ -86,13 +86,13 @@ func (n *network) echoTo(from, host int) net.Conn {
 		if host == Clients {
 			return do()
 		}
-		return within(n.hostName(host), do)
+		return inNetns(n.hostName(host), do)
 	}
 	return echo(n.t, n.address(host)+":"+echoPort, func(do func() error) error { return on(host, do) }, func(do func() error) error { return on(from, do) })
 }
 
-// echoHere is an echo on this host.
-func echoHere(t testing.TB) net.Conn {
+// loopbackEcho is an echo on this host.
+func loopbackEcho(t testing.TB) net.Conn {
 	t.Helper()
 	here := func(do func() error) error { return do() }
 	return echo(t, "127.0.0.1:0", here, here)
@@ -100,31 +100,31 @@ func echoHere(t testing.TB) net.Conn {
 
 // echo is a connection to what listens at an address for this one alone. There and here
 // do something at its ends.
-func echo(t testing.TB, address string, there, here func(do func() error) error) (conn net.Conn) {
+func echo(t testing.TB, address string, onServer, onClient func(do func() error) error) (conn net.Conn) {
 	t.Helper()
 	var l net.Listener
-	err := there(func() (err error) { l, err = net.Listen("tcp", address); return err })
+	err := onServer(func() (err error) { l, err = net.Listen("tcp", address); return err })
 	if err != nil {
 		t.Fatalf("listen on %s: %v", address, err)
 	}
 	defer l.Close()
-	if err := here(func() (err error) { conn, err = net.Dial("tcp", l.Addr().String()); return err }); err != nil {
+	if err := onClient(func() (err error) { conn, err = net.Dial("tcp", l.Addr().String()); return err }); err != nil {
 		t.Fatalf("dial %s: %v", address, err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	far, err := l.Accept()
+	server, err := l.Accept()
 	if err != nil {
 		t.Fatalf("accept on %s: %v", address, err)
 	}
 	go func() {
-		_, _ = io.Copy(far, far) // until the connection is closed
-		far.Close()
+		_, _ = io.Copy(server, server) // until the connection is closed
+		server.Close()
 	}()
 	return conn
 }
 
-// echoed sends a byte to an echo and waits for it to come back.
-func echoed(conn net.Conn) error {
+// roundTrip sends a byte to an echo and waits for it to come back.
+func roundTrip(conn net.Conn) error {
 	b := []byte{0}
 	if _, err := conn.Write(b); err != nil {
 		return err
@@ -133,8 +133,8 @@ func echoed(conn net.Conn) error {
 	return err
 }
 
-// repeat does something in a period, and notes how late it was done.
-func (m *machine) repeat(t testing.TB, what string, period time.Duration, do func() error) {
+// runProbe does something in a period, and notes how late it was done.
+func (m *latencyMonitor) runProbe(t testing.TB, what string, period time.Duration, do func() error) {
 	for t.Context().Err() == nil {
 		due := time.Now().Add(period)
 		load.Pause(t.Context(), period)
@@ -150,7 +150,7 @@ func (m *machine) repeat(t testing.TB, what string, period time.Duration, do fun
 
 // lateness is how long the computer held up whatever was done in a span, at
 // worst, and by what.
-func (m *machine) lateness(s span) (sum time.Duration, why string) {
+func (m *latencyMonitor) lateness(s span) (sum time.Duration, why string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, what := range []string{"timer", "echo", "sync"} {

@@ -52,28 +52,28 @@ type Link = past.Link
 // network is a bridge with a host for each node and one for all clients, and
 // what becomes of packets between them. Several can be beside each other.
 type network struct {
-	t     testing.TB
-	lot   int // in 10.99.lot.0, and in the names of all that is made
-	nodes int
+	t      testing.TB
+	subnet int // in 10.99.lot.0, and in the names of all that is made
+	nodes  int
 
 	mu     sync.Mutex
 	links  map[Link]Verdict // the others let everything through
 	loaded map[int]string   // the rules that each host has
 }
 
-// lotsMax is how many networks there can be beside each other.
-const lotsMax = 250
+// maxSubnets is how many networks there can be beside each other.
+const maxSubnets = 250
 
 func (n *network) address(host int) string {
 	if host == Clients {
 		host = 100
 	}
-	return fmt.Sprintf("10.99.%d.%d", n.lot, host)
+	return fmt.Sprintf("10.99.%d.%d", n.subnet, host)
 }
 
 // name is that of something that a host has, or of the whole network for host 0.
 func (n *network) name(what string, host int) string {
-	return fmt.Sprintf("%s%d.%d", what, n.lot, host)
+	return fmt.Sprintf("%s%d.%d", what, n.subnet, host)
 }
 
 func (n *network) bridge() string { return n.name("bridge", 0) }
@@ -86,11 +86,11 @@ func newNetwork(t testing.TB, nodes int) *network {
 	if testing.Short() {
 		t.Skip("starts real processes")
 	}
-	if !apart() {
+	if !inNamespaces() {
 		t.Skip(Missing())
 	}
 	n := &network{t: t, nodes: nodes, links: map[Link]Verdict{}, loaded: map[int]string{}}
-	n.settle()
+	n.allocateSubnet()
 	n.ip("link set lo up")
 	n.ip("addr add " + n.address(Clients) + "/24 dev " + n.bridge())
 	n.ip("link set " + n.bridge() + " up")
@@ -107,17 +107,17 @@ func newNetwork(t testing.TB, nodes int) *network {
 	return n
 }
 
-// settle finds a number that no other network has: who makes its bridge has it.
-func (n *network) settle() {
+// allocateSubnet finds a number that no other network has: who makes its bridge has it.
+func (n *network) allocateSubnet() {
 	n.t.Helper()
-	var said []byte
-	for n.lot = range lotsMax {
+	var out []byte
+	for n.subnet = range maxSubnets {
 		var err error
-		if said, err = exec.Command("ip", "link", "add", n.bridge(), "type", "bridge").CombinedOutput(); err == nil {
+		if out, err = exec.Command("ip", "link", "add", n.bridge(), "type", "bridge").CombinedOutput(); err == nil {
 			return
 		}
 	}
-	n.t.Fatalf("there is no room for a network: %s", said)
+	n.t.Fatalf("there is no room for a network: %s", out)
 }
 
 // witness is one more host, whose links are always whole.
@@ -134,10 +134,10 @@ func (n *network) remove() {
 }
 
 // ip runs iproute2 with words that have no spaces in them.
-func (n *network) ip(words string) {
+func (n *network) ip(args string) {
 	n.t.Helper()
-	if out, err := exec.Command("ip", strings.Fields(words)...).CombinedOutput(); err != nil {
-		n.t.Fatalf("ip %s: %v: %s", words, err, out)
+	if out, err := exec.Command("ip", strings.Fields(args)...).CombinedOutput(); err != nil {
+		n.t.Fatalf("ip %s: %v: %s", args, err, out)
 	}
 }
 
@@ -145,9 +145,9 @@ func (n *network) ip(words string) {
 func (n *network) host(i int) harness.Host {
 	return harness.Host{
 		AMQP: n.address(i) + ":5672", HTTP: "127.0.0.1:15672", Cluster: n.address(i) + ":25672",
-		Run: n.enter(i),
+		Run: n.execPrefix(i),
 		Dial: func(ctx context.Context, network, address string) (conn net.Conn, err error) {
-			err = within(n.hostName(i), func() error {
+			err = inNetns(n.hostName(i), func() error {
 				conn, err = (&net.Dialer{}).DialContext(ctx, network, address)
 				return err
 			})
@@ -171,7 +171,7 @@ func (n *network) set(links map[Link]Verdict) {
 		}
 		n.loaded[to] = rules
 		loading.Go(func() {
-			line := slices.Concat(n.enter(to), []string{"nft", "-f", "-"})
+			line := slices.Concat(n.execPrefix(to), []string{"nft", "-f", "-"})
 			cmd := exec.Command(line[0], line[1:]...)
 			cmd.Stdin = strings.NewReader(rules)
 			if out, err := cmd.CombinedOutput(); err != nil {
@@ -185,8 +185,8 @@ func (n *network) set(links map[Link]Verdict) {
 // heal lets everything through.
 func (n *network) heal() { n.t.Helper(); n.set(nil) }
 
-// enter are the words that run a command on a host.
-func (n *network) enter(host int) []string {
+// execPrefix are the words that run a command on a host.
+func (n *network) execPrefix(host int) []string {
 	if host == Clients {
 		return nil
 	}
@@ -197,7 +197,7 @@ func (n *network) enter(host int) []string {
 // ones before at once.
 func (n *network) rules(to int) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "add table inet cut%[1]d\ndelete table inet cut%[1]d\ntable inet cut%[1]d {\n chain input {\n  type filter hook input priority 0; policy accept;\n", n.lot)
+	fmt.Fprintf(&b, "add table inet cut%[1]d\ndelete table inet cut%[1]d\ntable inet cut%[1]d {\n chain input {\n  type filter hook input priority 0; policy accept;\n", n.subnet)
 	for from := 0; from <= n.nodes; from++ {
 		switch v := n.links[Link{From: from, To: to}]; v {
 		case "":

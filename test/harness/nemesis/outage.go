@@ -27,7 +27,7 @@ func (o outage) String() string {
 // a consumer heard nothing. The first is the longest.
 func (r *Run) findOutages() (all []outage) {
 	add := func(node int, replicas []int, s span, what string) {
-		if s.to.After(r.fault.from) && s.to.Before(r.calm) && r.past.Served(node, replicas, s.from, s.to) {
+		if s.to.After(r.fault.from) && s.to.Before(r.publishEnd) && r.history.Served(node, replicas, s.from, s.to) {
 			all = append(all, outage{s, what})
 		}
 	}
@@ -63,7 +63,7 @@ const (
 func (r *Run) checkOutages() {
 	for _, o := range r.outages {
 		late, why := r.machine.lateness(o.span)
-		if o.to.Sub(r.past.Change(o.from, o.to)) > outageMax+outageSteps*late && r.past.Whole(r.fault.from, o.to) {
+		if o.to.Sub(r.history.Change(o.from, o.to)) > outageMax+outageSteps*late && r.history.Whole(r.fault.from, o.to) {
 			r.Breach("a majority serves its clients within 2 s", "%v (%s)", o, why)
 			return
 		}

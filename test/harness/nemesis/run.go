@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	calmBefore  = 1500 * time.Millisecond // with clients, before anything fails
-	calmAfter   = 4 * time.Second         // with clients, after all is well again
-	healMax     = 30 * time.Second
-	clientsSlow = 2 // times less than usual clients do: rather more schedules at once
-	restartRuns = 4 // of so many runs one ends with a restart of all nodes
-	look        = 250 * time.Millisecond
+	warmUp             = 1500 * time.Millisecond // with clients, before anything fails
+	coolDown           = 4 * time.Second         // with clients, after all is well again
+	healTimeout        = 30 * time.Second
+	clientSlowdown     = 2 // times less than usual clients do: rather more schedules at once
+	restartRuns        = 4 // of so many runs one ends with a restart of all nodes
+	healthPollInterval = 250 * time.Millisecond
 )
 
 // span is from when to when something was so.
@@ -40,18 +40,18 @@ type Schedule struct {
 type Run struct {
 	*load.World
 	*Burrow
-	kind     Kind
-	rounds   int
-	homes    int // nodes that have clients
-	flows    []load.Flow
-	replicas map[string][]int // nodes that have a queue
-	fault    span             // until the network was whole again
-	healed   time.Time        // when all was well
-	calm     time.Time        // when publishers were told to end
-	drained  time.Time        // when nothing was in queues any more
-	restart  time.Time        // of all nodes at once; zero if there was none
-	rebuilt  bool             // a replica, on purpose
-	outages  []outage         // the longest first
+	kind       Kind
+	rounds     int
+	homes      int // nodes that have clients
+	flows      []load.Flow
+	replicas   map[string][]int // nodes that have a queue
+	fault      span             // until the network was whole again
+	healed     time.Time        // when all was well
+	publishEnd time.Time        // when publishers were told to end
+	drained    time.Time        // when nothing was in queues any more
+	restart    time.Time        // of all nodes at once; zero if there was none
+	rebuilt    bool             // a replica, on purpose
+	outages    []outage         // the longest first
 }
 
 // Live lives through a schedule, and holds what clients saw against what Warren promises.
@@ -59,15 +59,15 @@ func (s Schedule) Live(t *testing.T) Outcome {
 	t.Helper()
 	began := time.Now()
 	r := s.begin(t)
-	r.Pause(calmBefore)
+	r.Pause(warmUp)
 	r.fault.from = time.Now()
-	r.note("%s begins; groups are led by nodes %v", r.kind.Name, r.groupLeaders())
+	r.record("%s begins; groups are led by nodes %v", r.kind.Name, r.groupLeaders())
 	r.kind.run(r, rand.New(rand.NewPCG(s.Seed, 0)))
 	r.heal()
 	r.fault.to = time.Now()
-	r.awaitWell()
-	r.Pause(calmAfter)
-	r.calm = time.Now()
+	r.awaitHealthy()
+	r.Pause(coolDown)
+	r.publishEnd = time.Now()
 	r.checkLimits()
 	r.StopPublishing()
 	r.Drain(func() (api.Status, error) { return r.Cluster.Status(1) })
@@ -85,28 +85,28 @@ func (s Schedule) Live(t *testing.T) Outcome {
 	return r.report(began)
 }
 
-// stock is what lies in a queue until the end.
-var stock = load.Flow{Queue: "stock", Period: 60 * time.Millisecond, Prefetch: 100, Stock: true}
+// backlogFlow is what lies in a queue until the end.
+var backlogFlow = load.Flow{Queue: "stock", Period: 60 * time.Millisecond, Prefetch: 100, Stock: true}
 
 // begin starts a cluster and all clients.
 func (s Schedule) begin(t *testing.T) *Run {
 	t.Helper()
 	k := s.Kind
-	g := ground{loopback: s.Loopback, flags: slices.Concat(secretly(t, s.Seed), k.flags), env: k.env, disk: k.disk}
+	g := testbedConfig{loopback: s.Loopback, flags: slices.Concat(randomTLSFlags(t, s.Seed), k.flags), env: k.env, disk: k.disk}
 	moves := k.moves > 0 && s.Nodes >= k.moves
 	if moves {
 		g.env = append(g.env, "WARREN_MOVE_REPLICAS_AFTER="+moveAfter.String())
 	}
 	if k.older {
-		g.exe = landed(t)
+		g.exe = releasedBinary(t)
 	}
-	b := dig(t, s.Nodes, g)
-	w := load.NewWorld(t, b.Cluster.URLs()[:s.Nodes], rules{b.past, b.machine}, fmt.Sprintf("run%d.", s.Seed), s.Seed)
+	b := startTestbed(t, s.Nodes, g)
+	w := load.NewWorld(t, b.Cluster.URLs()[:s.Nodes], rules{b.history, b.machine}, fmt.Sprintf("run%d.", s.Seed), s.Seed)
 	w.Heartbeat = cmp.Or(k.heartbeat, w.Heartbeat)
-	w.Late = b.past.Late
-	w.Slowness = clientsSlow
+	w.Late = b.history.Late
+	w.Slowness = clientSlowdown
 	r := &Run{World: w, Burrow: b, kind: k, rounds: max(s.Rounds, 1), homes: s.Nodes, replicas: map[string][]int{}}
-	r.flows = append(w.Flows(), stock)
+	r.flows = append(w.Flows(), backlogFlow)
 	r.flows = append(r.flows, k.flows...)
 	if k.clocks {
 		r.flows = slices.DeleteFunc(r.flows, func(f load.Flow) bool { return f.Timed })
@@ -121,8 +121,8 @@ func (s Schedule) begin(t *testing.T) *Run {
 	return r
 }
 
-// secretly has every other seed's nodes talk by TLS.
-func secretly(t *testing.T, seed uint64) (flags []string) {
+// randomTLSFlags has every other seed's nodes talk by TLS.
+func randomTLSFlags(t *testing.T, seed uint64) (flags []string) {
 	if rand.New(rand.NewPCG(seed, 1)).IntN(2) == 0 {
 		return nil
 	}
@@ -139,7 +139,7 @@ func (r *Run) findReplicas() {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	node := numbers(st)
+	node := nodeNumbers(st)
 	of := map[uint64][]int{}
 	for _, g := range st.Groups {
 		for _, id := range g.Replicas {
@@ -155,26 +155,26 @@ func (r *Run) findReplicas() {
 	}
 }
 
-// awaitWell waits until the cluster is well.
-func (r *Run) awaitWell() {
-	why, said := r.ailing(), ""
-	for why != "" && r.mayAil(r.fault.to) {
-		if why != said {
+// awaitHealthy waits until the cluster is well.
+func (r *Run) awaitHealthy() {
+	why, logged := r.healthProblem(), ""
+	for why != "" && r.withinHealTimeout(r.fault.to) {
+		if why != logged {
 			r.t.Logf("%s not well yet: %s", load.Clock(time.Now()), why)
-			said = why
+			logged = why
 		}
-		r.Pause(look)
-		why = r.ailing()
+		r.Pause(healthPollInterval)
+		why = r.healthProblem()
 	}
-	if r.healed = time.Now(); !r.mayAil(r.fault.to) {
+	if r.healed = time.Now(); !r.withinHealTimeout(r.fault.to) {
 		r.Breach("all heals within 30 s", "%v after the last fault: %s", time.Since(r.fault.to), cmp.Or(why, "all is well only now"))
 	}
 }
 
-// mayAil tells whether it is not yet too long ago that faults ended, for this machine.
-func (r *Run) mayAil(since time.Time) bool {
+// withinHealTimeout tells whether it is not yet too long ago that faults ended, for this machine.
+func (r *Run) withinHealTimeout(since time.Time) bool {
 	late, _ := r.machine.lateness(span{since, time.Now()})
-	return time.Since(since) < healMax+outageSteps*late
+	return time.Since(since) < healTimeout+outageSteps*late
 }
 
 const (
@@ -213,11 +213,11 @@ func (r *Run) restartAll() {
 	r.restart = time.Now()
 	r.Kill(r.All()...)
 	r.Start(r.All()...)
-	harness.Await(r.t, "all is well after a restart of all nodes", func() bool { return r.ailing() == "" }, r.ailing)
-	if !r.mayAil(r.restart) {
+	harness.Await(r.t, "all is well after a restart of all nodes", func() bool { return r.healthProblem() == "" }, r.healthProblem)
+	if !r.withinHealTimeout(r.restart) {
 		r.Breach("all heals within 30 s", "%v after all nodes were killed and started", time.Since(r.restart))
 	}
-	r.Pause(calmBefore)
+	r.Pause(warmUp)
 }
 
 // report fails the test for each promise that was broken, and says what came of
@@ -237,6 +237,6 @@ func (r *Run) report(began time.Time) Outcome {
 	}
 	r.t.Logf("%s: %d confirmed, %d refused, %d redelivered, %s", r.kind.Name, o.confirmed, r.Refused(), r.Redelivered(), longest)
 	r.t.Logf("%s began after %s, took %s and healed in %s; queues were empty after %s; %s in all", r.kind.Name,
-		seconds(r.fault.from.Sub(began)), seconds(r.fault.to.Sub(r.fault.from)), seconds(o.healed), seconds(r.drained.Sub(r.calm)), seconds(time.Since(began)))
+		seconds(r.fault.from.Sub(began)), seconds(r.fault.to.Sub(r.fault.from)), seconds(o.healed), seconds(r.drained.Sub(r.publishEnd)), seconds(time.Since(began)))
 	return o
 }

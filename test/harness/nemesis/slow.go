@@ -34,19 +34,19 @@ type frame struct {
 
 // wire carries frames between two taps.
 type wire struct {
-	n       *network
-	ends    [2]*os.File
-	carries sync.WaitGroup
+	n          *network
+	ends       [2]*os.File
+	forwarders sync.WaitGroup
 }
 
-// lay makes the wire of a node.
-func (n *network) lay(node int, d delay) (*wire, error) {
+// addWire makes the wire of a node.
+func (n *network) addWire(node int, d delay) (*wire, error) {
 	w := &wire{n: n}
 	near, far, own := n.name("near", node), n.name("far", node), n.name("own", node)
 	for i, name := range []string{near, far} {
 		tap, err := openTap(name)
 		if err != nil {
-			w.cut()
+			w.close()
 			return nil, fmt.Errorf("open tap %s: %w", name, err)
 		}
 		w.ends[i] = tap
@@ -56,31 +56,31 @@ func (n *network) lay(node int, d delay) (*wire, error) {
 	n.ip(fmt.Sprintf("link set %s master %s txqueuelen %d up", near, own, wireFrames))
 	n.ip(fmt.Sprintf("link set %s master %s txqueuelen %d up", far, n.bridge(), wireFrames))
 	n.ip("link set " + n.name("port", node) + " master " + own)
-	w.carries.Go(func() { w.carry(w.ends[0], w.ends[1], d) })
-	w.carries.Go(func() { w.carry(w.ends[1], w.ends[0], d) })
+	w.forwarders.Go(func() { w.forward(w.ends[0], w.ends[1], d) })
+	w.forwarders.Go(func() { w.forward(w.ends[1], w.ends[0], d) })
 	return w, nil
 }
 
-// lift takes the wire of a node away.
-func (n *network) lift(node int, w *wire) {
+// removeWire takes the wire of a node away.
+func (n *network) removeWire(node int, w *wire) {
 	n.ip("link set " + n.name("port", node) + " master " + n.bridge())
-	w.cut()
+	w.close()
 	n.ip("link del " + n.name("own", node))
 }
 
-// cut ends a wire; its taps go with their files.
-func (w *wire) cut() {
+// close ends a wire; its taps go with their files.
+func (w *wire) close() {
 	for _, end := range w.ends {
 		if end != nil {
 			end.Close()
 		}
 	}
-	w.carries.Wait()
+	w.forwarders.Wait()
 }
 
-// carry takes frames from one end to the other, in their order, until the wire
+// forward takes frames from one end to the other, in their order, until the wire
 // is cut. What clients send and get is not kept.
-func (w *wire) carry(from, to *os.File, d delay) {
+func (w *wire) forward(from, to *os.File, d delay) {
 	late := make(chan frame, wireFrames)
 	var delivering sync.WaitGroup
 	delivering.Go(func() {
@@ -128,14 +128,14 @@ func (n *network) betweenNodes(octets []byte) bool {
 	return [4]byte(octets[ipv4From:ipv4To]) != clients && [4]byte(octets[ipv4To:ipv4End]) != clients
 }
 
-// slow keeps everything between nodes for a while, and returns what ends that.
-func (b *Burrow) slow(d delay) (whole func()) {
+// delayLinks keeps everything between nodes for a while, and returns what ends that.
+func (b *Burrow) delayLinks(d delay) (restore func()) {
 	b.t.Helper()
-	b.far = true
-	b.note("each node is %v to %v away from the bridge", d.least, d.least+d.jitter)
+	b.delayed = true
+	b.record("each node is %v to %v away from the bridge", d.least, d.least+d.jitter)
 	wires := make([]*wire, b.n+1)
 	for i := 1; i <= b.n; i++ {
-		w, err := b.net.lay(i, d)
+		w, err := b.net.addWire(i, d)
 		if err != nil {
 			b.t.Skipf("no delays on this machine: %v", err)
 		}
@@ -143,28 +143,30 @@ func (b *Burrow) slow(d delay) (whole func()) {
 	}
 	return func() {
 		for i := 1; i <= b.n; i++ {
-			b.net.lift(i, wires[i])
+			b.net.removeWire(i, wires[i])
 		}
-		b.far = false
-		b.note("the network is fast again")
+		b.delayed = false
+		b.record("the network is fast again")
 	}
 }
 
-// distance is that between sites: up to 80 ms there and back. Above that the
+// randSiteDelay is that between sites: up to 80 ms there and back. Above that the
 // clients here publish more large messages than the links take.
-func distance(rnd *rand.Rand) delay { return delay{some(rnd, 1, 10), some(rnd, 0, 10)} }
+func randSiteDelay(rnd *rand.Rand) delay {
+	return delay{randDuration(rnd, 1, 10), randDuration(rnd, 0, 10)}
+}
 
-// slowness is all links, as between sites.
-func slowness(r *Run, rnd *rand.Rand) {
-	defer r.slow(distance(rnd))()
-	r.Pause(some(rnd, 7000, 12000))
+// slowLinks is all links, as between sites.
+func slowLinks(r *Run, rnd *rand.Rand) {
+	defer r.delayLinks(randSiteDelay(rnd))()
+	r.Pause(randDuration(rnd, 7000, 12000))
 }
 
 // slowIsolation cuts one node off where all links are slow.
 func slowIsolation(r *Run, rnd *rand.Rand) {
-	defer r.slow(distance(rnd))()
+	defer r.delayLinks(randSiteDelay(rnd))()
 	r.Pause(2 * time.Second)
-	isolation(wall(rnd), 5000, 9000)(r, rnd)
+	isolation(randCut(rnd), 5000, 9000)(r, rnd)
 	r.heal()
 	r.Pause(3 * time.Second)
 }

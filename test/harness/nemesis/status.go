@@ -10,8 +10,8 @@ import (
 	"warren/test/harness/load"
 )
 
-// ailing says what is still wrong with a cluster whose network is whole; "" for nothing.
-func (b *Burrow) ailing() string {
+// healthProblem says what is still wrong with a cluster whose network is whole; "" for nothing.
+func (b *Burrow) healthProblem() string {
 	var nodes []harness.Site
 	for i := 1; i <= b.n; i++ {
 		nodes = append(nodes, b.Cluster.Node(i).Site())
@@ -19,8 +19,8 @@ func (b *Burrow) ailing() string {
 	return harness.Ailing(nodes)
 }
 
-// numbers are those of nodes, by their ids.
-func numbers(st api.Status) map[string]int {
+// nodeNumbers are those of nodes, by their ids.
+func nodeNumbers(st api.Status) map[string]int {
 	node := map[string]int{}
 	for _, m := range st.Members {
 		node[m.ID], _ = strconv.Atoi(strings.TrimPrefix(m.Name, "node"))
@@ -36,7 +36,7 @@ func (b *Burrow) groupLeaders() (leaders []int) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	node := numbers(st)
+	node := nodeNumbers(st)
 	for _, g := range st.Groups {
 		leaders = append(leaders, node[g.Leader])
 	}
@@ -51,7 +51,7 @@ func (b *Burrow) Replicas(queue string) (nodes []int) {
 		if err != nil {
 			return false
 		}
-		node := numbers(st)
+		node := nodeNumbers(st)
 		for _, q := range st.Queues {
 			for _, g := range st.Groups {
 				if q.Name != queue || g.ID != q.Group {
@@ -76,7 +76,7 @@ func (b *Burrow) Leaders() (metadata, queues, third int) {
 		if err != nil {
 			return false
 		}
-		node := numbers(st)
+		node := nodeNumbers(st)
 		metadata, queues = 0, 0
 		for _, g := range st.Groups {
 			switch leader := node[g.Leader]; {
@@ -98,5 +98,5 @@ func (b *Burrow) Leaders() (metadata, queues, third int) {
 func (b *Burrow) Whole() {
 	b.t.Helper()
 	b.heal()
-	harness.Await(b.t, "all is well again", func() bool { return b.ailing() == "" }, b.ailing)
+	harness.Await(b.t, "all is well again", func() bool { return b.healthProblem() == "" }, b.healthProblem)
 }

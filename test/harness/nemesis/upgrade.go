@@ -9,11 +9,11 @@ import (
 	"warren/test/harness"
 )
 
-// landed is the binary of the last revision that was landed, built once for all schedules of
+// releasedBinary is the binary of the last revision that was landed, built once for all schedules of
 // a run.
-func landed(t *testing.T) string {
+func releasedBinary(t *testing.T) string {
 	t.Helper()
-	exe := filepath.Join(os.Getenv(dirEnv), landedFile)
+	exe := filepath.Join(os.Getenv(dirEnv), releasedBinaryFile)
 	if _, err := os.Stat(exe); err == nil {
 		return exe
 	}
@@ -24,35 +24,35 @@ func landed(t *testing.T) string {
 	return exe
 }
 
-// landedFile is in the folder of a run.
-const landedFile = "warren.landed"
+// releasedBinaryFile is in the folder of a run.
+const releasedBinaryFile = "warren.landed"
 
 // upgrade replaces nodes by the build under test, one by one, while other things go wrong.
 // Who upgrades waits until the cluster can do without the next node.
 func upgrade(r *Run, rnd *rand.Rand) {
 	for _, i := range rnd.Perm(r.n) {
 		x := i + 1
-		mishap(r, rnd, x)
-		r.settled()
+		maybeFault(r, rnd, x)
+		r.awaitRedundancy()
 		r.Stop(x)
 		r.Cluster.Node(x).Use(harness.Binary(r.t))
-		weather(r, rnd)
+		maybeNetworkFault(r, rnd)
 		r.Start(x)
-		weather(r, rnd)
+		maybeNetworkFault(r, rnd)
 	}
-	r.settled()
-	r.note("all nodes are upgraded")
-	mishap(r, rnd, 1+rnd.IntN(r.n))
+	r.awaitRedundancy()
+	r.record("all nodes are upgraded")
+	maybeFault(r, rnd, 1+rnd.IntN(r.n))
 }
 
-// mishap is something that happens to a node, to its links, or to nobody.
-func mishap(r *Run, rnd *rand.Rand, x int) {
+// maybeFault is something that happens to a node, to its links, or to nobody.
+func maybeFault(r *Run, rnd *rand.Rand, x int) {
 	switch rnd.IntN(4) {
 	case 0:
-		r.killFor(some(rnd, 100, 1000), x)
+		r.killFor(randDuration(rnd, 100, 1000), x)
 	case 1:
-		r.freezeFor(some(rnd, 300, 2300), x)
+		r.freezeFor(randDuration(rnd, 300, 2300), x)
 	default:
-		weather(r, rnd)
+		maybeNetworkFault(r, rnd)
 	}
 }

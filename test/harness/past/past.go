@@ -77,8 +77,8 @@ func (m Moment) reaches(a, b int) bool {
 		(a == b || m.links[Link{From: a, To: b}] != Cut && m.links[Link{From: b, To: a}] != Cut)
 }
 
-// company is how many nodes a node reaches, itself among them.
-func (m Moment) company(a int) (n int) {
+// reachableCount is how many nodes a node reaches, itself among them.
+func (m Moment) reachableCount(a int) (n int) {
 	for b := 1; b < len(m.nodes); b++ {
 		if m.reaches(a, b) {
 			n++
@@ -87,7 +87,7 @@ func (m Moment) company(a int) (n int) {
 	return n
 }
 
-func (m Moment) majority(a int) bool { return m.company(a) > (len(m.nodes)-1)/2 }
+func (m Moment) majority(a int) bool { return m.reachableCount(a) > (len(m.nodes)-1)/2 }
 
 // OutvotesLiving reports whether a node reaches most of those that are not dead. They may
 // be a majority by themselves where the votes of a dead node move to others.
@@ -98,11 +98,11 @@ func (m Moment) OutvotesLiving(a int) bool {
 			living++
 		}
 	}
-	return m.company(a) > living/2
+	return m.reachableCount(a) > living/2
 }
 
-// conclude works out the condition of a node.
-func (m Moment) conclude(a int) Condition {
+// effectiveCondition works out the condition of a node.
+func (m Moment) effectiveCondition(a int) Condition {
 	if m.nodes[a] != Well {
 		return m.nodes[a]
 	}
@@ -124,9 +124,9 @@ func (m Moment) conclude(a int) Condition {
 	return c
 }
 
-// joins tells whether connections between two nodes have a way: their link, or
+// connected tells whether connections between two nodes have a way: their link, or
 // another node that reaches both.
-func (m Moment) joins(a, b int) bool {
+func (m Moment) connected(a, b int) bool {
 	for c := 1; c < len(m.nodes); c++ {
 		if m.reaches(a, c) && m.reaches(c, b) {
 			return true
@@ -140,16 +140,16 @@ func (m Moment) joins(a, b int) bool {
 // Where the replicas are not known, they are all nodes.
 func (m Moment) Replicated(home int, replicas []int) bool {
 	if replicas == nil {
-		return m.company(home) == len(m.nodes)-1
+		return m.reachableCount(home) == len(m.nodes)-1
 	}
 	for _, leader := range replicas {
 		n := 0
 		for _, r := range replicas {
-			if m.joins(leader, r) {
+			if m.connected(leader, r) {
 				n++
 			}
 		}
-		if m.joins(home, leader) && n > len(replicas)/2 {
+		if m.connected(home, leader) && n > len(replicas)/2 {
 			return true
 		}
 	}
@@ -182,7 +182,7 @@ func (p *Record) Wait(node int, until time.Time) {
 func (p *Record) Note(event string, nodes []Condition, links map[Link]Fault) {
 	m := Moment{at: time.Now(), event: event, nodes: slices.Clone(nodes), links: links, result: make([]Condition, len(nodes))}
 	for i := 1; i < len(nodes); i++ {
-		m.result[i] = m.conclude(i)
+		m.result[i] = m.effectiveCondition(i)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-func TestClientsAreCutOffUntilTCPSendsAgain(t *testing.T) {
+func TestServesDuringTCPBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p Record
-		well, whole := []Condition{0, Well, Well}, map[Link]Fault{}
+		healthy, noFaults := []Condition{0, Well, Well}, map[Link]Fault{}
 		began := time.Now()
-		p.Note("all is well", well, whole)
+		p.Note("all is well", healthy, noFaults)
 		<-time.After(10 * time.Second)
 		p.Wait(1, time.Now().Add(3*time.Second))
 		<-time.After(10 * time.Second)
