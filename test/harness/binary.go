@@ -16,12 +16,11 @@ const (
 	RaceEnv   = "WARREN_RACE"
 )
 
-// Main is for TestMain of packages that use the harness: it sees to a binary,
-// runs the tests and returns what the process should exit with. In short runs
-// such tests skip themselves, and nothing is built.
+// Main is called from TestMain. It builds the binary if necessary, runs the tests and returns the exit code.
+// With -short, tests that need the binary are skipped and nothing is built.
 func Main(m Runner) int { return runWithBinary(m.Run) }
 
-// runWithBinary calls run once there is a binary.
+// runWithBinary builds the binary if necessary and calls run.
 func runWithBinary(run func() int) int {
 	flag.Parse()
 	if testing.Short() || os.Getenv(BinaryEnv) != "" {
@@ -46,7 +45,7 @@ func runWithBinary(run func() int) int {
 	return run()
 }
 
-// Binary is the path of the binary under test.
+// Binary returns the path of the binary under test.
 func Binary(t testing.TB) string {
 	t.Helper()
 	if testing.Short() {

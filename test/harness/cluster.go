@@ -13,24 +13,22 @@ import (
 )
 
 const (
-	// Patience is how long the harness waits for anything before the test fails.
+	// WaitTimeout bounds every wait in the harness.
 	Patience         = 2 * time.Minute
 	pollInterval     = 20 * time.Millisecond
 	requestTimeout   = 20 * time.Second
-	maxResponseBytes = 64 << 20 // of an answer that are read
+	maxResponseBytes = 64 << 20
 )
 
-// Cluster is some nodes of one test. Nodes are counted from 1, as their names
-// are: node1, node2, ...
+// Cluster is the set of nodes of one test. Nodes are numbered from 1, matching their names: node1, node2, ...
 type Cluster struct {
 	t        testing.TB
 	nodes    []*Node
-	dumpLogs bool // logs, if the test fails: they go with its folder
+	dumpLogs bool // print the logs on failure, since they are deleted with the test's directory
 }
 
-// New makes ready a cluster of n nodes, none of them started, with flags for
-// all of them besides the harness's own. At the end of the test the nodes are
-// killed, and their logs are shown if it failed.
+// New creates a cluster of n nodes without starting them. The flags are passed to every node in addition to
+// the harness's own. When the test ends the nodes are killed, and their logs are printed if it failed.
 func New(t testing.TB, n int, flags ...string) *Cluster {
 	t.Helper()
 	hosts := make([]Host, n)
@@ -42,8 +40,8 @@ func New(t testing.TB, n int, flags ...string) *Cluster {
 	return c
 }
 
-// NewOn is New with a node on each of the hosts, which keep their data and logs in
-// folders of dir. That is the caller's, and so is what becomes of the logs.
+// NewOn is like New with one node on each host. Data and logs are stored under dir, which the caller owns.
+// Logs are not printed on failure.
 func NewOn(t testing.TB, hosts []Host, dir string, flags ...string) *Cluster {
 	t.Helper()
 	exe := Binary(t)
@@ -77,7 +75,7 @@ func NewOn(t testing.TB, hosts []Host, dir string, flags ...string) *Cluster {
 	return c
 }
 
-// Start is a running, ready cluster of n nodes.
+// Start starts a cluster of n nodes and waits until it is ready.
 func Start(t testing.TB, n int, flags ...string) *Cluster {
 	t.Helper()
 	c := New(t, n, flags...)
@@ -88,10 +86,10 @@ func Start(t testing.TB, n int, flags ...string) *Cluster {
 	return c
 }
 
-// Node is the i-th node, from 1.
+// Node returns node i, counting from 1.
 func (c *Cluster) Node(i int) *Node { return c.nodes[i-1] }
 
-// Running are the numbers of the nodes that have a process.
+// Running returns the numbers of the running nodes.
 func (c *Cluster) Running() (nodes []int) {
 	for i, n := range c.nodes {
 		if n.running() {
@@ -101,7 +99,7 @@ func (c *Cluster) Running() (nodes []int) {
 	return nodes
 }
 
-// URLs are the AMQP addresses of all nodes, running or not.
+// URLs returns the AMQP URLs of all nodes, running or not.
 func (c *Cluster) URLs() []string {
 	var out []string
 	for _, n := range c.nodes {
@@ -120,7 +118,7 @@ func (c *Cluster) WaitReady() {
 	}
 }
 
-// WaitAlive waits until node i answers, ready or not.
+// WaitAlive waits until node i responds, ready or not.
 func (c *Cluster) WaitAlive(i int) {
 	c.t.Helper()
 	c.await(c.Node(i), "/healthz")
@@ -132,7 +130,7 @@ func (c *Cluster) await(n *Node, path string) {
 	Await(c.t, n.name+" answers "+path+" with 200", func() bool {
 		select {
 		case <-n.exited:
-			c.t.Fatalf("%s ended while it was waited for: %v", n.name, n.err)
+			c.t.Fatalf("%s exited unexpectedly: %v", n.name, n.err)
 		default:
 		}
 		code, body, err := n.Site().Get(path)
@@ -143,16 +141,15 @@ func (c *Cluster) await(n *Node, path string) {
 	}, func() string { return last })
 }
 
-// Readiness is what node i answers to /readyz.
+// Readiness returns node i's response to /readyz.
 func (c *Cluster) Readiness(i int) (code int, reason string, err error) {
 	return c.Node(i).Site().Readiness()
 }
 
-// Status is the cluster as node i sees it.
+// Status returns the cluster status reported by node i.
 func (c *Cluster) Status(i int) (api.Status, error) { return c.Node(i).Site().Status() }
 
-// Leader waits until node i knows who leads a queue, and returns that node's
-// number.
+// Leader waits until node i knows the leader of a queue, and returns the leader's number.
 func (c *Cluster) Leader(i int, queue string) (leader int) {
 	c.t.Helper()
 	var last any
@@ -168,7 +165,7 @@ func (c *Cluster) Leader(i int, queue string) (leader int) {
 	return leader
 }
 
-// leaderOf is the number of the node that leads a queue; 0 if that is not known.
+// leaderOf returns the number of the node that leads a queue, or 0 if unknown.
 func leaderOf(st api.Status, queue string) int {
 	var id string
 	for _, q := range st.Queues {
@@ -184,8 +181,8 @@ func leaderOf(st api.Status, queue string) int {
 	return 0
 }
 
-// Await asks until the answer is true, and fails the test when Patience runs
-// out; seen may then tell what there was instead.
+// Await polls cond until it returns true, and fails the test after WaitTimeout. If describe is not nil, its
+// result is added to the failure message.
 func Await(t testing.TB, what string, cond func() bool, describe func() string) {
 	t.Helper()
 	deadline := time.Now().Add(Patience)
@@ -197,7 +194,7 @@ func Await(t testing.TB, what string, cond func() bool, describe func() string) 
 			if describe != nil {
 				last = "; last: " + describe()
 			}
-			t.Fatalf("waited %v in vain until %s%s", Patience, what, last)
+			t.Fatalf("timed out after %v waiting for: %s%s", Patience, what, last)
 		}
 		<-tick.C
 	}

@@ -7,27 +7,27 @@ import (
 	"testing"
 )
 
-// Host is where a node runs: on ports of loopback for most tests, on a machine
-// of its own for those that hurt the network between nodes.
+// Host describes where a node runs: on loopback ports for most tests, or in its own network namespace for
+// tests that inject network faults.
 type Host struct {
 	AMQP    string // host:port that the node listens on, like the next two
 	HTTP    string
 	Cluster string
 
-	// Run are the words before a command that run it on the host; none run it here.
+	// Run is the command prefix that runs a command on the host. If empty, commands run locally.
 	Run []string
-	// Dial connects from the host itself, which the node's HTTP side trusts
-	// more than others; nil connects from here.
+	// Dial connects from the host itself, because the HTTP API gives loopback clients more access. If nil,
+	// connections are made locally.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Loopback is a host with ports of this machine that are free.
+// Loopback returns a Host with free loopback ports.
 func Loopback(t testing.TB) Host {
 	t.Helper()
 	return Host{AMQP: ports.address(t), HTTP: ports.address(t), Cluster: ports.address(t)}
 }
 
-// client asks the HTTP side of a node on the host.
+// client returns an HTTP client for a node on the host.
 func (h Host) client() *http.Client {
 	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: h.Dial}}
 }

@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// Metric is the sum of what node i says of a metric, over all its labels.
+// Metric returns the value of a metric at node i, summed over all labels.
 func (c *Cluster) Metric(i int, name string) (sum float64, err error) {
 	return c.Node(i).Site().Metric(name)
 }
 
-// Metric is the sum of what the node says of a metric, over all its labels.
+// Metric returns the value of a metric, summed over all labels.
 func (s Site) Metric(name string) (sum float64, err error) {
 	code, body, err := s.Get("/metrics")
 	if err != nil {

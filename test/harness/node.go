@@ -15,73 +15,72 @@ import (
 	"time"
 )
 
-// Node is one node of a Cluster: the same data folder and addresses through
-// any number of processes.
+// Node is a member of a Cluster. It keeps its data directory and addresses across restarts.
 type Node struct {
 	t      testing.TB
 	exe    string
 	launch *launcher
 	args   []string
-	env    []string // besides that of the test
+	env    []string // added to the test's environment
 	host   Host
-	web    *http.Client // asks its HTTP side
+	web    *http.Client // client for the HTTP API
 	name   string
 	dir    string
 
-	cmd      *exec.Cmd     // of the last process; nil before the first
+	cmd      *exec.Cmd     // most recent process; nil before the first
 	exited   chan struct{} // closed when that process has ended
-	err      error         // of its Wait, once exited is closed
-	expected chan struct{} // closed when it is all right that it ends
+	err      error         // result of Wait, valid once exited is closed
+	expected chan struct{} // closed when the process is allowed to exit
 }
 
-// URL is the node's AMQP address.
+// URL returns the node's AMQP URL.
 func (n *Node) URL() string { return "amqp://guest:guest@" + n.host.AMQP + "/" }
 
-// AMQP is the host:port of the node's AMQP listener.
+// AMQP returns the host:port of the node's AMQP listener.
 func (n *Node) AMQP() string { return n.host.AMQP }
 
-// HTTP is the address of the node's HTTP side.
+// HTTP returns the base URL of the node's HTTP API.
 func (n *Node) HTTP() string { return "http://" + n.host.HTTP }
 
-// Site is the node's HTTP side.
+// Site returns a client for the node's HTTP API.
 func (n *Node) Site() Site { return Site{URL: n.HTTP(), Web: n.web} }
 
-// Cluster is the address that other nodes join.
+// Cluster returns the address that other nodes join.
 func (n *Node) Cluster() string { return n.host.Cluster }
 
-// Name is the node's name.
+// Name returns the node's name.
 func (n *Node) Name() string { return n.name }
 
-// Dir is the node's data folder.
+// Dir returns the node's data directory.
 func (n *Node) Dir() string { return n.dir }
 
-// PID is the last process's.
+// PID returns the ID of the most recent process.
 func (n *Node) PID() int { return n.cmd.Process.Pid }
 
-// Use has further processes run another binary.
+// Use sets the binary for subsequent starts.
 func (n *Node) Use(exe string) { n.exe = exe }
 
-// Exe is the binary that further processes run.
+// Exe returns the binary for subsequent starts.
 func (n *Node) Exe() string { return n.exe }
 
-// Env adds variables, as in A=b, to the environment of further processes.
+// Env adds variables of the form A=b for subsequent starts.
 func (n *Node) Env(variables ...string) { n.env = append(n.env, variables...) }
 
-// Flags adds flags for further processes. The last of a name counts.
+// Flags adds flags for subsequent starts. If a flag is repeated, the last value wins.
 func (n *Node) Flags(flags ...string) { n.args = append(n.args, flags...) }
 
-// Ctl runs a command of operators, of the node's own build, and returns what that says.
+// Ctl runs `warren ctl` with the node's binary and returns the combined output.
 func (n *Node) Ctl(args ...string) (string, error) {
 	line := slices.Concat(n.host.Run, []string{n.exe, "ctl", "--data-dir", n.dir}, args)
 	out, err := exec.Command(line[0], line[1:]...).CombinedOutput()
 	return string(out), err
 }
 
-// Start starts a process. If that ends before the test ends it, the test fails.
+// Start starts the node's process. The test fails if the process exits unexpectedly.
 func (n *Node) Start() {
 	n.t.Helper()
 	if n.running() {
-		n.t.Fatalf("%s runs already", n.name)
+		n.t.Fatalf("%s is already running", n.name)
 	}
 	if err := os.MkdirAll(n.dir, 0o750); err != nil {
 		n.t.Fatal(err)
@@ -90,12 +89,12 @@ func (n *Node) Start() {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	defer log.Close() // the process has its own
+	defer log.Close() // the child has its own descriptor
 	fmt.Fprintf(log, "--- %s started by the test\n", time.Now().Format(time.StampMilli))
 	line := slices.Concat(n.host.Run, []string{n.exe}, n.args)
 	cmd := exec.Command(line[0], line[1:]...)
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.Env = slices.Concat([]string{"WARREN_METRICS_LISTEN=none"}, os.Environ(), n.env) // nodes would want the same port
+	cmd.Env = slices.Concat([]string{"WARREN_METRICS_LISTEN=none"}, os.Environ(), n.env) // avoid conflicts on the metrics port
 	cmd.SysProcAttr = processAttributes()
 	if err := n.launch.start(cmd); err != nil {
 		n.t.Fatalf("start %s: %v", n.name, err)
@@ -105,26 +104,25 @@ func (n *Node) Start() {
 	go n.waitForExit(cmd, n.exited, n.expected)
 }
 
-// waitForExit notices the end of a process.
 func (n *Node) waitForExit(cmd *exec.Cmd, exited, expected chan struct{}) {
 	err := cmd.Wait()
 	select {
 	case <-expected:
 	default:
-		n.t.Errorf("%s ended by itself: %v", n.name, err)
+		n.t.Errorf("%s exited unexpectedly: %v", n.name, err)
 	}
 	n.err = err
 	close(exited)
 }
 
-// Kill ends the process at once, as kill -9 does, and waits for that.
+// Kill sends SIGKILL and waits for the process to exit.
 func (n *Node) Kill() {
 	n.t.Helper()
 	n.terminate(syscall.SIGKILL)
 	<-n.exited
 }
 
-// Stop asks the process to stop and waits until it has, without an error.
+// Stop sends SIGTERM and waits for a clean exit.
 func (n *Node) Stop() {
 	n.t.Helper()
 	n.terminate(syscall.SIGTERM)
@@ -138,23 +136,23 @@ func (n *Node) Stop() {
 	}
 }
 
-// MayEnd says that the process may end by itself from now on: a test waits for
-// that with AwaitEnd, and does not stop it.
+// AllowExit permits the process to exit on its own. The test must then call AwaitExit instead of Stop or
+// Kill.
 func (n *Node) MayEnd() { close(n.expected) }
 
-// AwaitEnd waits for a process that ends by itself, and returns its exit code.
+// AwaitExit waits for the process to exit on its own and returns its exit code.
 func (n *Node) AwaitEnd() int {
 	n.t.Helper()
 	select {
 	case <-n.exited:
 		return n.cmd.ProcessState.ExitCode()
 	case <-time.After(Patience):
-		n.t.Fatalf("%s has not ended by itself within %v", n.name, Patience)
+		n.t.Fatalf("%s did not exit within %v", n.name, Patience)
 		return 0
 	}
 }
 
-// Log is all that the node's processes have logged.
+// Log returns the log output of all of the node's processes.
 func (n *Node) Log() string {
 	n.t.Helper()
 	b, err := os.ReadFile(n.logPath())
@@ -164,32 +162,32 @@ func (n *Node) Log() string {
 	return string(b)
 }
 
-// Pause freezes the process; its sockets stay open and say nothing.
+// Pause suspends the process. Its sockets stay open.
 func (n *Node) Pause() {
 	n.t.Helper()
 	n.signal(pause)
 	Await(n.t, n.name+" has stopped", func() bool { return stopped(n.PID()) }, nil)
 }
 
-// stopped reports whether no thread of a process runs any more, where the system tells. On
-// a busy machine threads go on for some milliseconds after the signal was sent.
+// stopped reports whether all threads of a process are stopped, or true without /proc. On a busy machine,
+// threads keep running for a few milliseconds after the signal is sent.
 func stopped(pid int) bool {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	return !slices.ContainsFunc(threads, func(file string) bool {
 		b, err := os.ReadFile(file)
-		_, state, _ := strings.Cut(string(b), ") ") // behind the name
+		_, state, _ := strings.Cut(string(b), ") ") // the state follows the name
 		return err == nil && !strings.HasPrefix(state, "T")
 	})
 }
 
-// Resume lets a paused process go on.
+// Resume resumes a paused process.
 func (n *Node) Resume() { n.t.Helper(); n.signal(resume) }
 
-// terminate sends the last signal that the process is to get.
+// terminate marks the exit as expected and sends s.
 func (n *Node) terminate(s syscall.Signal) {
 	n.t.Helper()
 	if !n.running() {
-		n.t.Fatalf("%s does not run", n.name)
+		n.t.Fatalf("%s is not running", n.name)
 	}
 	close(n.expected)
 	n.signal(s)
@@ -214,7 +212,7 @@ func (n *Node) running() bool {
 	}
 }
 
-// cleanup kills what runs, at the end of the test.
+// cleanup kills the process at the end of the test.
 func (n *Node) cleanup() {
 	if n.running() {
 		select {
@@ -222,12 +220,12 @@ func (n *Node) cleanup() {
 		default:
 			close(n.expected)
 		}
-		_ = n.cmd.Process.Kill() // it may have ended just now
+		_ = n.cmd.Process.Kill() // it may have just exited
 		<-n.exited
 	}
 }
 
-// LogFile is what a node's processes log to, in its data folder.
+// LogFile is the name of the log file in a node's data directory.
 const LogFile = "warren.log"
 
 func (n *Node) logPath() string { return filepath.Join(n.dir, LogFile) }
@@ -250,9 +248,8 @@ func (n *Node) showLog() {
 	n.t.Logf("end of the log of %s:\n%s", n.name, b)
 }
 
-// launcher starts processes from one thread that lives until the test is over:
-// Linux kills the nodes with the thread that started them, which is how none
-// outlives a test process that dies.
+// launcher starts processes from a single thread that lives until the test ends. Linux kills a node when the
+// thread that started it exits, so no node outlives a crashed test process.
 type launcher struct {
 	jobs chan launchJob
 }

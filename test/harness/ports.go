@@ -8,24 +8,24 @@ import (
 	"testing"
 )
 
-// Ports are taken from below what Linux gives to outgoing connections (32768
-// and up), so that a node that is down for a moment gets its ports back.
+// Ports are allocated below Linux's ephemeral range (32768 and up), so that a restarting node gets its ports
+// back.
 const (
 	portFirst = 20000
 	portEnd   = 32000
 )
 
-// allocator hands out ports of loopback that were free a moment ago.
+// allocator allocates loopback ports that were free when checked.
 type allocator struct {
 	mu   sync.Mutex
 	next int
 }
 
-// ports are this process's, so that clusters that are made at the same time get
-// different ones. They begin at a place that differs from process to process.
+// ports is shared by all clusters of this process, so that they get distinct ports. The starting port differs
+// between processes.
 var ports = &allocator{next: portFirst + os.Getpid()*61%(portEnd-portFirst)}
 
-// address is a free host:port, for TCP and UDP.
+// address returns a host:port that is free for TCP and UDP.
 func (a *allocator) address(t testing.TB) string {
 	t.Helper()
 	a.mu.Lock()
@@ -51,8 +51,8 @@ func FreeAddress(t testing.TB) string {
 	return ports.address(t)
 }
 
-// BasePort is a port for `warren up --base-port`: those of n nodes are free, and so
-// are these nodes' others, 10000 and 20000 above.
+// BasePort returns a value for `warren up --base-port` such that n consecutive ports are free there and at
+// offsets 10000 and 20000.
 func BasePort(t testing.TB, n int) int {
 	t.Helper()
 	for base := 2000 + os.Getpid()*61%9000; base < 12000; base += n {

@@ -2,7 +2,7 @@ package harness
 
 import "syscall"
 
-// What a test does to a node's process. On Linux it also ends with the test.
+// Signals that suspend and resume a node's process.
 const (
 	pause  = syscall.SIGSTOP
 	resume = syscall.SIGCONT

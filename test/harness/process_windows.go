@@ -2,7 +2,7 @@ package harness
 
 import "syscall"
 
-// Windows has no such signals: a test that sends one fails and says so.
+// Windows does not support these signals, so a test that sends one fails.
 const (
 	pause  = syscall.Signal(0x13)
 	resume = syscall.Signal(0x12)

@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// FromEnv names the revision to upgrade from, instead of the last one that was landed.
+	// FromEnv overrides the revision to upgrade from.
 	FromEnv = "FROM"
 	// landedFile names the last released revision, and make landed renews it.
 	// A tag or a branch would not do: a clone may have neither.
 	landedFile = "test/faults/upgrade/testdata/landed"
 )
 
-// From is the revision to upgrade from.
+// BaseRevision returns the revision to upgrade from.
 func From(t testing.TB) string {
 	t.Helper()
 	if rev := os.Getenv(FromEnv); rev != "" {
@@ -34,11 +34,11 @@ func From(t testing.TB) string {
 	return strings.TrimSpace(string(b))
 }
 
-// Revision builds the binary of a revision of this repository. Without the revision, as in a
-// shallow clone, the test is skipped. Edits change its source before.
+// Revision builds a revision of this repository, after applying edits to its Go files, and returns the
+// binary's path. The test is skipped if the revision is missing, as in a shallow clone.
 func Revision(t testing.TB, rev string, edits ...func(string) string) string {
 	t.Helper()
-	Binary(t) // or it is a short run
+	Binary(t) // skips the test with -short
 	git := exec.Command("git", "rev-parse", "--verify", "--quiet", rev+"^{commit}")
 	if err := git.Run(); err != nil {
 		t.Skipf("revision %s is not in this clone; git fetch --unshallow gets it", rev)
@@ -63,7 +63,7 @@ func Revision(t testing.TB, rev string, edits ...func(string) string) string {
 		rewrite(t, dir, edit)
 	}
 	exe := filepath.Join(dir, "warren-"+rev)
-	compile := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", exe, "./cmd/warren") // which finds in the cache what another folder had
+	compile := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", exe, "./cmd/warren") // -trimpath shares the build cache between directories
 	compile.Dir = dir
 	if out, err := compile.CombinedOutput(); err != nil {
 		t.Fatalf("build revision %s: %v\n%s", rev, err, out)
@@ -71,7 +71,7 @@ func Revision(t testing.TB, rev string, edits ...func(string) string) string {
 	return exe
 }
 
-// rewrite edits the Go files in a folder and below.
+// rewrite applies edit to all Go files under dir.
 func rewrite(t testing.TB, dir string, edit func(string) string) {
 	t.Helper()
 	changed := false

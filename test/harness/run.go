@@ -8,13 +8,12 @@ import (
 	"testing"
 )
 
-// Runner is what runs all tests of a package: a *testing.M, or what wraps one.
+// Runner runs all tests of a package. It is a *testing.M or a wrapper around one.
 type Runner interface{ Run() int }
 
-// MainWith is Main for packages whose tests share one cluster of n nodes. It
-// hands their addresses, separated by commas, to the tests in the environment
-// variable env; if that is set already, the tests are for a broker that runs,
-// and nothing is built or started.
+// MainWith is like Main for packages whose tests share one cluster of n nodes. It sets the environment
+// variable env to their comma-separated URLs. If env is already set, the tests use that broker and nothing is
+// built or started.
 func MainWith(m Runner, n int, env string) int {
 	flag.Parse()
 	if os.Getenv(env) != "" {
@@ -30,33 +29,33 @@ func MainWith(m Runner, n int, env string) int {
 		code := m.Run()
 		run.failed = run.failed || code != 0
 		if run.failed && code == 0 {
-			code = 1 // a node ended by itself
+			code = 1 // a node exited unexpectedly
 		}
 		return code
 	})
 }
 
-// runTB lets a cluster belong to a whole run of tests instead of one of them.
-// It has what the harness calls, and panics at anything else.
+// runTB is a testing.TB that spans a whole test run. It implements only the methods that the harness calls;
+// others panic.
 type runTB struct {
 	testing.TB
 	failed   bool
 	cleanups []func()
 }
 
-// Helper does nothing: there is no test whose line could be shown.
+// Helper does nothing.
 func (r *runTB) Helper() {}
 
-// Failed tells whether something has gone wrong.
+// Failed reports whether the run has failed.
 func (r *runTB) Failed() bool { return r.failed }
 
-// Cleanup keeps f for the end of the run.
+// Cleanup registers f to be called at the end of the run.
 func (r *runTB) Cleanup(f func()) { r.cleanups = append(r.cleanups, f) }
 
-// Logf writes to where a test's output goes.
+// Logf prints to standard output.
 func (r *runTB) Logf(format string, args ...any) { fmt.Printf(format+"\n", args...) }
 
-// Errorf is Logf for what makes the run fail.
+// Errorf logs a message and marks the run as failed.
 func (r *runTB) Errorf(format string, args ...any) {
 	r.failed = true
 	r.Logf(format, args...)
@@ -72,7 +71,7 @@ func (r *runTB) Fatalf(format string, args ...any) {
 	os.Exit(1)
 }
 
-// TempDir makes a folder that goes at the end of the run.
+// TempDir creates a directory that is removed at the end of the run.
 func (r *runTB) TempDir() string {
 	dir, err := os.MkdirTemp("", "warren-run-")
 	if err != nil {
@@ -82,7 +81,7 @@ func (r *runTB) TempDir() string {
 	return dir
 }
 
-// runCleanups cleans up, the last thing first.
+// runCleanups calls the cleanup functions in reverse order.
 func (r *runTB) runCleanups() {
 	for len(r.cleanups) > 0 {
 		last := len(r.cleanups) - 1

@@ -11,15 +11,15 @@ import (
 	"warren/management/api"
 )
 
-// Site is a node's HTTP side.
+// Site is a client for a node's HTTP API.
 type Site struct {
 	URL string // without a path
 	Web *http.Client
 }
 
-// Get asks for a path.
+// Get sends a GET request and returns the status code and body.
 func (s Site) Get(path string) (code int, body []byte, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout) // also after the test's own context
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout) // must work after the test's context is canceled
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.URL+path, nil)
 	if err != nil {
@@ -34,13 +34,13 @@ func (s Site) Get(path string) (code int, body []byte, err error) {
 	return resp.StatusCode, body, err
 }
 
-// Readiness is what the node answers to /readyz.
+// Readiness returns the node's response to /readyz.
 func (s Site) Readiness() (code int, reason string, err error) {
 	code, body, err := s.Get("/readyz")
 	return code, strings.TrimSpace(string(body)), err
 }
 
-// Status is the cluster as the node sees it.
+// Status returns the cluster status reported by the node.
 func (s Site) Status() (api.Status, error) {
 	var st api.Status
 	code, body, err := s.Get("/api/warren/status")
@@ -53,8 +53,8 @@ func (s Site) Status() (api.Status, error) {
 	return st, err
 }
 
-// Ailing says what is wrong with a cluster of these nodes; "" when all are ready, know each
-// other and know a leader of each group.
+// HealthProblem describes why a cluster is unhealthy. It returns "" if all nodes are ready, see each other
+// alive and know a leader for every group.
 func Ailing(nodes []Site) string {
 	for i, n := range nodes {
 		if code, reason, err := n.Readiness(); err != nil || code != http.StatusOK {
@@ -68,7 +68,7 @@ func Ailing(nodes []Site) string {
 		}
 		for _, m := range st.Members {
 			if !m.Alive {
-				return fmt.Sprintf("node%d thinks that %s is down", i+1, m.Name)
+				return fmt.Sprintf("node%d reports that %s is down", i+1, m.Name)
 			}
 		}
 		for _, g := range st.Groups {

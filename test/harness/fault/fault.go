@@ -24,7 +24,7 @@ const (
 	SlowLinks  Kind = "slow"         // all links have a latency of Amount
 	LossyLinks Kind = "loss"         // all links lose Percent of their packets
 	HoldLink   Kind = "pair-delayed" // bytes from Node to Peer are held back, and connections stay
-	// ResetLinks has Percent of the writes of Node lose their data and reset their connection.
+	// ResetLinks makes Percent of Node's writes lose their data and reset the connection.
 	ResetLinks Kind = "reset"
 )
 
@@ -34,11 +34,11 @@ const (
 	KillAll     Kind = "kill-all"      // all are killed at once, and start Amount apart
 	PowerOff    Kind = "power-off"     // Node loses its power, and writes that were not synced
 	PowerOffAll Kind = "power-off-all" // all lose their power at once, and start Amount apart
-	Restart     Kind = "restart"       // Node stops in order
-	RestartAll  Kind = "restart-all"   // all stop in order, and start Amount apart
+	Restart     Kind = "restart"       // Node shuts down gracefully
+	RestartAll  Kind = "restart-all"   // all shut down gracefully, and start Amount apart
 	StallDisk   Kind = "stall-disk"    // syncs of Node wait, for less than a node tolerates
-	HangDisk    Kind = "hang-disk"     // syncs of Node wait until it ends itself
-	FailSync    Kind = "fail-sync"     // the next sync of Node fails, and it ends itself
+	HangDisk    Kind = "hang-disk"     // Node's syncs block until it exits
+	FailSync    Kind = "fail-sync"     // Node's next sync fails, and it exits
 )
 
 // Outages. Nodes stay down until each group that has a running majority has shown that it works.
@@ -55,13 +55,13 @@ const (
 const (
 	LagMetadata Kind = "lag-metadata" // Node waits Amount before it applies entries of the metadata log
 	LagGroup    Kind = "lag-group"    // the same for the log of Group
-	// RestartLagging restarts Node, or all nodes, and has LagMetadata begin with the replay.
+	// RestartLagging restarts Node, or all nodes, with LagMetadata in effect during replay.
 	RestartLagging Kind = "restart-lagging"
 	// ClockJump moves the wall clock of Node by Amount, which may be negative, and back at the end.
 	ClockJump Kind = "clock-jump"
 )
 
-// Actions of operators. Commands are sent to Peer, except those of Drain.
+// Operator actions. Commands are sent to Peer, except those of Drain.
 const (
 	Drain  Kind = "drain"  // Node is drained, and then revived
 	Grow   Kind = "grow"   // a new node joins
@@ -117,9 +117,10 @@ type Fault struct {
 	Percent int `json:"percent,omitempty"`
 	// All extends lags to all nodes, HoldLink and ResetLinks to both directions, and Outage to a minority.
 	All bool `json:"all,omitempty"`
-	// Orderly has RestartLagging, outages and Recover stop the nodes that return, instead of killing them.
+	// Orderly makes RestartLagging, outages and Recover shut down the nodes that return gracefully, instead
+	// of killing them.
 	Orderly bool `json:"orderly,omitempty"`
-	// Torn has a loss of power keep a random part of the unsynced writes, instead of none.
+	// Torn makes a power loss keep a random part of the unsynced writes, instead of none.
 	Torn bool `json:"torn,omitempty"`
 	// When, if set, defers the fault until an event.
 	When Trigger `json:"when,omitzero"`
@@ -149,8 +150,8 @@ func (f Fault) String() string {
 // groupsDrawn is a multiple of the usual numbers of groups, so that each is equally likely.
 const groupsDrawn = 12
 
-// Draw returns a random fault of a kind for a cluster of so many nodes. Most last
-// between 50 ms and 4 s, and some up to 10 s.
+// Draw returns a random fault of the given kind for a cluster of the given size. Most faults last between 50
+// ms and 4 s, and some up to 10 s.
 func Draw(rnd *rand.Rand, kind Kind, nodes int) Fault {
 	f := Fault{Kind: kind, Node: rnd.IntN(max(1, nodes)), Lasts: drawLasts(rnd)}
 	if slices.Contains([]Kind{CutPair, OneWay, HoldLink, OutageInTurn, Shrink, Forget, Rebalance}, kind) && nodes > 1 {
@@ -224,7 +225,7 @@ type Disturbance struct {
 	From, To time.Time
 	// Ended has the numbers of the nodes whose process or session ended, or whose clients were closed.
 	Ended []int
-	// LosesData says that entries committed before To may be lost or come back.
+	// LosesData means that entries committed before To may be lost or reappear.
 	LosesData bool
 	// ClockShift is how far the wall clock of a node was off.
 	ClockShift time.Duration

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Event is a step of the Raft protocol. The states after it are short, and a fault at a random
-// time rarely meets them.
+// Event is a step of the Raft protocol. The states that follow it are brief, so a randomly timed fault rarely
+// hits them.
 type Event string
 
 // The events.
@@ -24,10 +24,10 @@ type Trigger struct {
 	Event Event `json:"event"`
 	// Metadata selects the events of the metadata group, instead of those of the queue groups.
 	Metadata bool `json:"metadata,omitempty"`
-	// Skip is how many of these events pass first.
+	// Skip is the number of events to ignore first.
 	Skip  int           `json:"skip,omitempty"`
 	Delay time.Duration `json:"delay,omitempty"`
-	// There has the fault's Node and Peer count from the node of the event.
+	// There makes the fault's Node and Peer relative to the node where the event occurred.
 	There bool `json:"there,omitempty"`
 }
 

@@ -7,25 +7,23 @@ import (
 	"time"
 )
 
-// CloseTogether is how close two notes of different clients may be for nobody to
-// know which came first.
+// OrderingTolerance is the interval within which the order of two clients' observations is unknown.
 const CloseTogether = 50 * time.Millisecond
 
-// maxRefusalDelay is how long it takes at most until a queue that is full has refused a
-// message. A later nack says that nobody knows.
+// maxRefusalDelay is the longest that a full queue takes to refuse a message. A later nack means that the
+// outcome is unknown.
 const maxRefusalDelay = 10 * time.Second
 
-// Check holds what clients saw against the promises that hold whatever is done to
-// nodes: what was confirmed comes, what was refused or not committed never does,
-// nothing comes too early or twice without saying so, and all in the order of its
-// publisher, the most urgent first. An ack must not be undone if kept says so of a
-// message, the acknowledged delivery and a later one. Flows say what their queues are
-// like; others are like any. The mutex is held.
+// Check verifies the guarantees that hold under any fault: confirmed messages are delivered, refused and
+// uncommitted messages are not, no message is early or repeated without the redelivered flag, and publish
+// order and priority are respected. kept reports whether the ack of a delivery must have been durable by the
+// time of a later delivery. Queues that are not in flows are treated as plain queues. The caller must hold
+// Mu.
 func (j *Journal) Check(flows []Flow, kept func(m *Message, acked, again *Delivery) bool) {
 	for _, m := range j.Messages {
 		slices.SortStableFunc(m.Handed, func(a, b *Delivery) int { return a.At.Compare(b.At) })
 		if !m.Confirmed.IsZero() && len(m.Handed) == 0 && !m.Returned {
-			j.Broke("confirmed is kept", "never came: %v", m)
+			j.Broke("confirmed is kept", "never delivered: %v", m)
 		}
 		j.checkSent(m)
 		j.checkRedelivered(m)
@@ -42,11 +40,11 @@ func (j *Journal) Check(flows []Flow, kept func(m *Message, acked, again *Delive
 	j.checkOrder(unsorted)
 }
 
-// alternationWindow is in which time two consumers that are both active get messages in turn.
+// alternationWindow is the interval within which two active consumers would alternate.
 const alternationWindow = 300 * time.Millisecond
 
-// checkSingleActive looks for two consumers of a queue with a single active one that get
-// messages in turn. What a client reads late was sent while it was the active one.
+// checkSingleActive reports consumers of a single-active-consumer queue that receive messages alternately.
+// Late deliveries are ignored, because they were sent while their consumer was still active.
 func (j *Journal) checkSingleActive(queue string) {
 	var got []*Delivery
 	for _, m := range j.Messages {
@@ -69,7 +67,7 @@ func (j *Journal) checkSingleActive(queue string) {
 	}
 }
 
-// checkSent looks for a message that should not have come, or not yet.
+// checkSent reports a message that was delivered too early or should not have been delivered.
 func (j *Journal) checkSent(m *Message) {
 	switch {
 	case len(m.Handed) == 0:
@@ -82,8 +80,8 @@ func (j *Journal) checkSent(m *Message) {
 	}
 }
 
-// checkPriority sees to it that basic.get takes the most urgent message that there is.
-// A message is there for certain from its confirm until somebody asks and gets it.
+// checkPriority verifies that basic.get returns the available message with the highest priority. A message is
+// known to be available from its confirm until the request that returns it.
 func (j *Journal) checkPriority() {
 	available := map[string][]*Message{} // by queue
 	for _, m := range j.Messages {
@@ -122,8 +120,8 @@ func (j *Journal) checkRedelivered(m *Message) {
 
 func (j *Journal) late(d *Delivery) bool { return j.Late != nil && j.Late(d) }
 
-// checkAcks looks for messages that came back after they were acknowledged. No
-// answer tells a client that an ack is kept, so it takes kept to know.
+// checkAcks reports messages that were redelivered after an ack. Acks are not confirmed, so kept decides
+// whether an ack must have been durable.
 func (j *Journal) checkAcks(m *Message, kept func(m *Message, acked, again *Delivery) bool) {
 	for i, again := range m.Handed {
 		if j.late(again) {
@@ -138,8 +136,8 @@ func (j *Journal) checkAcks(m *Message, kept func(m *Message, acked, again *Deli
 	}
 }
 
-// checkOrder sees to it that a consumer gets what a publisher sent in its order. What
-// an earlier session sent and nobody confirmed may come late.
+// checkOrder verifies that each consumer receives a publisher's messages in order. Unconfirmed messages from
+// an earlier session may arrive late.
 func (j *Journal) checkOrder(unsorted map[string]bool) {
 	type publisher struct {
 		name     string
@@ -172,11 +170,10 @@ func (j *Journal) checkOrder(unsorted map[string]bool) {
 	}
 }
 
-// maxViolationsShown is how many breaches of each promise a failed run lists.
+// maxViolationsShown limits the violations that are listed per guarantee.
 const maxViolationsShown = 4
 
-// Report fails the test for each promise that was broken, and says how many were.
-// The mutex is held.
+// Report fails the test for each violated guarantee and returns their number. The caller must hold Mu.
 func (j *Journal) Report(t testing.TB) (broken int) {
 	t.Helper()
 	byPromise := map[string][]string{}
@@ -195,7 +192,7 @@ func (j *Journal) Report(t testing.TB) (broken int) {
 	return len(promises)
 }
 
-// Confirmed is how many messages were. The mutex is held.
+// Confirmed returns the number of confirmed messages. The caller must hold Mu.
 func (j *Journal) Confirmed() (n int) {
 	for _, m := range j.Messages {
 		if !m.Confirmed.IsZero() {
@@ -205,7 +202,7 @@ func (j *Journal) Confirmed() (n int) {
 	return n
 }
 
-// Refused is how many messages were, by queues that had no room for them. The mutex is held.
+// Refused returns the number of messages refused by full queues. The caller must hold Mu.
 func (j *Journal) Refused() (n int) {
 	for _, m := range j.Messages {
 		if m.refused() {
@@ -219,7 +216,7 @@ func (m *Message) refused() bool {
 	return m.Limited && !m.Rejected.IsZero() && m.Rejected.Sub(m.Sent) < maxRefusalDelay
 }
 
-// Redelivered is how many deliveries were. The mutex is held.
+// Redelivered returns the number of redeliveries. The caller must hold Mu.
 func (j *Journal) Redelivered() (n int) {
 	for _, m := range j.Messages {
 		for _, d := range m.Handed {
@@ -231,11 +228,11 @@ func (j *Journal) Redelivered() (n int) {
 	return n
 }
 
-// Gap is a time without something.
+// Gap is an interval without events.
 type Gap struct{ From, To time.Time }
 
-// LongestGap is the longest time between two confirms of messages that come out of a
-// queue, whoever published them. The mutex is held.
+// LongestGap returns the longest interval between two confirms for a queue, across all publishers. The caller
+// must hold Mu.
 func (j *Journal) LongestGap(queue string) (longest Gap) {
 	var at []time.Time
 	for _, m := range j.Messages {
@@ -252,7 +249,7 @@ func (j *Journal) LongestGap(queue string) (longest Gap) {
 	return longest
 }
 
-// LongestWait is the message whose confirm took the longest. The mutex is held.
+// LongestWait returns the message with the highest confirm latency. The caller must hold Mu.
 func (j *Journal) LongestWait() *Message {
 	longest := &Message{}
 	for _, m := range j.Messages {

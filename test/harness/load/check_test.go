@@ -6,22 +6,22 @@ import (
 	"time"
 )
 
-// at is a time of a test, in milliseconds.
+// at returns the test time at ms milliseconds.
 func at(ms int) time.Time { return time.UnixMilli(int64(ms)) }
 
-// delivered is a delivery that was acknowledged at once.
+// delivered returns a delivery that was acknowledged immediately.
 func delivered(consumer string, ms int) *Delivery {
 	return &Delivery{At: at(ms), Consumer: consumer, Acked: at(ms)}
 }
 
-// redelivered is got for a message that says so.
+// redelivered is like delivered, with the redelivered flag set.
 func redelivered(consumer string, ms int) *Delivery {
 	d := delivered(consumer, ms)
 	d.Redelivered = true
 	return d
 }
 
-// fetched is got for basic.get.
+// fetched is like delivered, for basic.get.
 func fetched(consumer string, ms int) *Delivery {
 	d := delivered(consumer, ms)
 	d.Asked = at(ms - 1)
@@ -42,24 +42,24 @@ func TestCheckDetectsViolations(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		messages []*Message
-		late     string // consumer that reads what its node sent earlier
+		late     string // consumer whose deliveries count as late
 		broken   string
 	}{
-		{name: "all is well", messages: []*Message{sent(confirmed, delivered("a", 20)), sent(Message{Rejected: at(30)}), sent(Message{}, delivered("a", 40))}},
+		{name: "no violation", messages: []*Message{sent(confirmed, delivered("a", 20)), sent(Message{Rejected: at(30)}), sent(Message{}, delivered("a", 40))}},
 		{name: "a confirmed message is lost", messages: []*Message{sent(confirmed)}, broken: "confirmed is kept"},
-		{name: "a message comes again", messages: []*Message{sent(confirmed, &Delivery{At: at(20), Consumer: "a"}, delivered("b", 900))}, broken: "redelivered tells the truth"},
-		{name: "a message comes back", messages: []*Message{sent(confirmed, delivered("a", 20), redelivered("b", 900))}, broken: "an ack is not undone"},
+		{name: "duplicate without redelivered flag", messages: []*Message{sent(confirmed, &Delivery{At: at(20), Consumer: "a"}, delivered("b", 900))}, broken: "redelivered tells the truth"},
+		{name: "redelivery after ack", messages: []*Message{sent(confirmed, delivered("a", 20), redelivered("b", 900))}, broken: "an ack is not undone"},
 		{name: "a delayed message is early", messages: []*Message{sent(Message{Delay: time.Second}, delivered("a", 800))}, broken: "delayed is delayed"},
 		{name: "a message was rolled back", messages: []*Message{sent(Message{Undone: true}, delivered("a", 20))}, broken: "what is not committed is not sent"},
 		{name: "a full queue refused a message", messages: []*Message{sent(Message{Limited: true, Rejected: at(15)}, delivered("a", 20))}, broken: "what is refused is not kept"},
-		{name: "nobody answered for a message to a full queue", messages: []*Message{sent(Message{Limited: true, Rejected: at(20_000)}, delivered("a", 21_000))}},
+		{name: "late nack from a full queue", messages: []*Message{sent(Message{Limited: true, Rejected: at(20_000)}, delivered("a", 21_000))}},
 		{
-			name:     "an urgent message waits",
+			name:     "higher priority skipped",
 			messages: []*Message{sent(Message{Confirmed: at(10), Priority: 3}, fetched("a", 900)), sent(confirmed, fetched("a", 20))},
 			broken:   "the most urgent comes first",
 		},
 		{
-			name:     "an urgent message comes later",
+			name:     "higher priority confirmed later",
 			messages: []*Message{sent(Message{Confirmed: at(25), Priority: 3}, fetched("a", 900)), sent(confirmed, fetched("a", 20))},
 		},
 		{
@@ -90,7 +90,7 @@ func TestCheckDetectsViolations(t *testing.T) {
 				broken = append(broken, b.Promise)
 			}
 			if want := []string{c.broken}; c.broken != "" && !slices.Equal(broken, want) || c.broken == "" && len(broken) > 0 {
-				t.Errorf("broken: %q, want %q", broken, c.broken)
+				t.Errorf("violations = %q, want %q", broken, c.broken)
 			}
 		})
 	}

@@ -7,7 +7,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// Connect opens a connection that ends with the test.
+// Connect opens a connection that is closed when the test ends.
 func Connect(t testing.TB, url string, heartbeat time.Duration) *amqp091.Connection {
 	t.Helper()
 	conn, err := amqp091.DialConfig(url, amqp091.Config{Heartbeat: heartbeat, Dial: amqp091.DefaultDial(DialTimeout)})
@@ -18,7 +18,7 @@ func Connect(t testing.TB, url string, heartbeat time.Duration) *amqp091.Connect
 	return conn
 }
 
-// Channel opens a channel with confirms, on a connection of its own that ends with the test.
+// Channel opens a channel in confirm mode on a new connection, which is closed when the test ends.
 func Channel(t testing.TB, url string) *amqp091.Channel {
 	t.Helper()
 	return ChannelOn(t, Connect(t, url, HeartbeatUsual))
@@ -37,7 +37,7 @@ func ChannelOn(t testing.TB, conn *amqp091.Connection) *amqp091.Channel {
 	return ch
 }
 
-// Declare makes a durable queue.
+// Declare declares a durable queue.
 func Declare(t testing.TB, ch *amqp091.Channel, queue string, args amqp091.Table) {
 	t.Helper()
 	if _, err := ch.QueueDeclare(queue, true, false, false, false, args); err != nil {
@@ -45,12 +45,12 @@ func Declare(t testing.TB, ch *amqp091.Channel, queue string, args amqp091.Table
 	}
 }
 
-// arrivalTimeout is how long a confirmed message may take to be there for a basic.get once all
-// is well.
+// arrivalTimeout is how long a confirmed message may take to become visible to basic.get in a healthy
+// cluster.
 const arrivalTimeout = 5 * time.Second
 
-// TakeAll empties a queue, and keeps polling for up to arrivalTimeout until enough returns true.
-// It acknowledges manually, so a duplicate in the result was a duplicate in the queue. With automatic
+// TakeAll empties a queue, and keeps polling for up to arrivalTimeout until enough returns true. It
+// acknowledges manually, so a duplicate in the result was a duplicate in the queue. With automatic
 // acknowledgement, a leader change may repeat the last messages.
 func TakeAll(t testing.TB, ch *amqp091.Channel, queue string, enough func(got []amqp091.Delivery) bool) (got []amqp091.Delivery) {
 	t.Helper()

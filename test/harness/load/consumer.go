@@ -14,7 +14,7 @@ const (
 	holdMax  = 1500 * time.Millisecond
 )
 
-// consume takes messages of a flow at a node until consuming ends.
+// consume consumes a flow's messages at a node until consuming is stopped.
 func (w *World) consume(node int, f Flow) {
 	rnd := w.newRand("c"+f.Queue, node)
 	w.runClient(w.consuming, "c"+f.Queue, node, func(g *Guest) error {
@@ -29,7 +29,7 @@ func (w *World) consume(node int, f Flow) {
 			if err := g.Channel.Tx(); err != nil {
 				return err
 			}
-			// While a commit waits, the next message is noted when it comes.
+			// Commit in the background, so that deliveries are recorded as they arrive.
 			commits = make(chan pendingAck, f.Prefetch)
 			defer close(commits)
 			w.consumers.Go(func() { g.commitAll(commits) })
@@ -58,16 +58,15 @@ func (w *World) consume(node int, f Flow) {
 	})
 }
 
-// recordDelivery notes a delivery.
 func (g *Guest) recordDelivery(f Flow, d amqp091.Delivery) *Delivery {
 	got := &Delivery{At: time.Now(), Consumer: g.String(), Node: g.node, Redelivered: d.Redelivered}
 	g.w.Handed(d.MessageId, f.Queue, g.clientName(), got)
 	return got
 }
 
-// settle settles a delivery, now or later.
+// settle acks or requeues a delivery, immediately or after a random delay.
 func (g *Guest) settle(f Flow, d amqp091.Delivery, got *Delivery, rnd *rand.Rand) {
-	settle := func() { _ = g.w.timestampOnSuccess(&got.Acked, func() error { return d.Ack(false) }) } // it fails with its connection
+	settle := func() { _ = g.w.timestampOnSuccess(&got.Acked, func() error { return d.Ack(false) }) } // fails only if the connection has closed
 	if rnd.Float64() < f.Requeue {
 		settle = func() { _ = g.w.timestampOnSuccess(&got.Requeued, func() error { return d.Nack(false, true) }) }
 	}
@@ -78,7 +77,7 @@ func (g *Guest) settle(f Flow, d amqp091.Delivery, got *Delivery, rnd *rand.Rand
 	settle()
 }
 
-// getAll takes messages with basic.get.
+// getAll polls the flow's queue with basic.get.
 func (g *Guest) getAll(f Flow) error {
 	for g.w.consuming.Err() == nil {
 		asked := time.Now()
@@ -95,7 +94,7 @@ func (g *Guest) getAll(f Flow) error {
 		} else {
 			g.w.recordEmpty(g.clientName(), g.node, f.Queue)
 		}
-		if !ok || g.w.publishing.Err() == nil { // what is left in the end is wanted at once
+		if !ok || g.w.publishing.Err() == nil { // drain without pausing once publishing has stopped
 			Pause(g.w.consuming, g.w.scaleInterval(getPause))
 		}
 	}

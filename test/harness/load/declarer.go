@@ -9,8 +9,8 @@ import (
 
 const declarePeriod = time.Second
 
-// declareLoop declares durable queues at a node, and asks another node for each
-// as soon as it is there.
+// declareLoop declares durable queues at a node, and checks that each is immediately visible at a random
+// node.
 func (w *World) declareLoop(node int) {
 	rnd := w.newRand("declare", node)
 	number := 0
@@ -33,7 +33,7 @@ func (w *World) declareLoop(node int) {
 	})
 }
 
-// checkVisible asks a node for a queue that another has just declared.
+// checkVisible verifies that a newly declared queue exists at node.
 func (w *World) checkVisible(name string, declarer, node int, declared time.Time) {
 	g, err := w.Visit(node, "look")
 	defer g.Leave()
@@ -48,14 +48,14 @@ func (w *World) checkVisible(name string, declarer, node int, declared time.Time
 	}
 }
 
-// CheckDeclared looks for each queue that somebody was told is declared.
+// CheckDeclared verifies that every successfully declared queue still exists.
 func (w *World) CheckDeclared() {
 	var g *Guest
 	for _, name := range w.Declared {
-		if g == nil || !g.alive() { // its channel ends when it finds nothing
+		if g == nil || !g.alive() { // a failed passive declare closes the channel
 			var err error
 			if g, err = w.Visit(1, "look"); err != nil {
-				w.t.Errorf("look for queues: %v", err)
+				w.t.Errorf("check declared queues: %v", err)
 				return
 			}
 			defer g.Leave()

@@ -1,5 +1,4 @@
-// Package load has clients at every node of a cluster publish and consume, writes
-// down what they saw, and holds that against what Warren promises whatever is done
-// to the nodes. It knows AMQP's client side. What is done to nodes it learns from
-// Rules, and nothing of it by itself.
+// Package load runs publishers and consumers at every node of a cluster, records what they observe, and
+// checks the record against Warren's guarantees. It is only an AMQP client, and learns about injected faults
+// through Rules.
 package load

@@ -9,14 +9,13 @@ import (
 )
 
 const (
-	// drainStallTimeout is how long consumers may go without getting any further with what is in
-	// queues once publishers have ended.
+	// drainStallTimeout is how long consumers may make no progress after publishing has stopped.
 	drainStallTimeout = 30 * time.Second
 	drainPollInterval = 100 * time.Millisecond
 )
 
-// Drain waits until consumers have got everything that was confirmed, and have settled
-// it. Ask is how a node sees the cluster.
+// Drain waits until consumers have received and settled every confirmed message. status returns the cluster
+// status of any node.
 func (w *World) Drain(status func() (api.Status, error)) {
 	least, since := 0, time.Now()
 	for first := true; ; first = false {
@@ -28,19 +27,19 @@ func (w *World) Drain(status func() (api.Status, error)) {
 			least, since = count, time.Now()
 		}
 		if time.Since(since) > drainStallTimeout {
-			w.Breach("confirmed is kept", "in %v without publishers it got no better than this: %s", drainStallTimeout, left)
+			w.Breach("confirmed is kept", "no progress for %v after publishing stopped: %s", drainStallTimeout, left)
 			return
 		}
 		Pause(w.t.Context(), drainPollInterval)
 	}
 }
 
-// remaining counts what has not come or is not settled yet, and says what it is.
+// remaining counts and describes the messages that are undelivered or unsettled.
 func (w *World) remaining(status func() (api.Status, error)) (count int, what string) {
 	var all []string
 	if missing, oldest := w.Outstanding(); missing > 0 {
 		count = missing
-		all = append(all, fmt.Sprintf("%d messages were confirmed and have not come, such as %s", missing, oldest))
+		all = append(all, fmt.Sprintf("%d messages were confirmed and not delivered, such as %s", missing, oldest))
 	}
 	st, err := status()
 	if err != nil {

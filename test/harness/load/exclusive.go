@@ -10,10 +10,10 @@ import (
 
 const (
 	exclusivePeriod       = 200 * time.Millisecond
-	exclusiveDrainTimeout = 15 * time.Second // for what is under way at the end
+	exclusiveDrainTimeout = 15 * time.Second // for messages in flight at the end
 )
 
-// runExclusiveClient keeps an exclusive queue at a node, and publishes to it from there.
+// runExclusiveClient declares an exclusive queue at a node, and publishes to and consumes from it.
 func (w *World) runExclusiveClient(node int) {
 	w.runClient(w.publishing, "exclusive", node, func(g *Guest) error {
 		q, err := g.Channel.QueueDeclare("", false, false, true, false, nil)
@@ -33,27 +33,27 @@ func (w *World) runExclusiveClient(node int) {
 	})
 }
 
-// watchExclusiveReturns notes it when the queue has gone under its client.
+// watchExclusiveReturns records a violation if the exclusive queue disappears while its client is connected.
 func (g *Guest) watchExclusiveReturns(returns <-chan amqp091.Return) {
 	for r := range returns {
 		if g.serviceGuaranteed() {
 			g.w.Breach("exclusive queues live on", "message %s was returned to %s: %d %s", r.MessageId, g, r.ReplyCode, r.ReplyText)
 		}
-		go g.Leave() // and comes back with another queue; the client ends only if somebody reads here meanwhile
+		go g.Leave() // reconnect with a new queue; closing blocks unless this loop keeps reading
 	}
 }
 
-// recoveryTime is how long a node may take, once its links are whole, to serve its clients again.
+// recoveryTime is how long a node may take to serve clients again after its links are restored.
 const recoveryTime = 2 * time.Second
 
-// echoMessage is a message to an exclusive queue.
+// echoMessage is a message published to an exclusive queue.
 type echoMessage struct {
 	sent     time.Time
 	confirm  *amqp091.DeferredConfirmation
 	received bool
 }
 
-// echo sends to the queue what is to come out of it again.
+// echo publishes to the queue and expects each message back exactly once.
 func (g *Guest) echo(queue string, deliveries <-chan amqp091.Delivery) error {
 	var messages []*echoMessage
 	tick := time.NewTicker(g.w.scaleInterval(exclusivePeriod))
@@ -90,15 +90,16 @@ func (g *Guest) echo(queue string, deliveries <-chan amqp091.Delivery) error {
 	}
 }
 
-// checkMissing tells whether something is missing that was promised. In the end it is a breach.
+// checkMissing reports whether a guaranteed message has not been delivered. If last is set, it records a
+// violation.
 func (g *Guest) checkMissing(messages []*echoMessage, last bool) bool {
 	for i, m := range messages {
-		// A node that was in a minority for long may have refused what was sent then, and until it was back.
+		// A node that was in a minority for long may have refused messages until it recovered.
 		if m.received || !g.serviceGuaranteed() || !g.w.rules.Serves(g.node, m.sent.Add(-recoveryTime), time.Now()) {
 			continue
 		}
 		if last {
-			g.w.Breach("exclusive queues live on", "%s: message %d of %d never came; confirmed: %v", g, i, len(messages), m.confirm.Acked())
+			g.w.Breach("exclusive queues live on", "%s: message %d of %d never delivered; confirmed: %v", g, i, len(messages), m.confirm.Acked())
 		}
 		return true
 	}

@@ -7,45 +7,44 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// Flow is a durable queue, and what publishers and consumers at each node do
-// with it.
+// Flow describes a durable queue and the behavior of its publishers and consumers at each node.
 type Flow struct {
 	Queue string
 	Args  amqp091.Table
 
 	// Publishers. With a period of 0 there are none.
-	Period   time.Duration // between two messages of one, on average, with three nodes
-	Burst    int           // messages instead of each one; 0 is 1
-	Exchange string        // without the World's prefix; "" sends to the queue by its name
-	Bytes    int           // of a body, on average
-	DelayMax time.Duration // that a message is kept back for
-	Copies   bool          // all publishers send the same messages, and one of each is kept
-	TTL      time.Duration // after which messages go to the dead letters
-	Ranks    int           // priorities of messages, from 0 on
-	Limited  bool          // the queue refuses what it has no room for
-	Tx       bool          // publishers and consumers have transactions
+	Period   time.Duration // mean interval between one publisher's messages, with three nodes
+	Burst    int           // messages per interval; 0 means 1
+	Exchange string        // without the Workload's prefix; "" is the default exchange
+	Bytes    int           // mean body size
+	DelayMax time.Duration // maximum delivery delay
+	Copies   bool          // all publishers send the same messages, which are deduplicated
+	TTL      time.Duration // time until messages are dead-lettered
+	Ranks    int           // number of message priorities, starting at 0
+	Limited  bool          // the queue rejects publishes when full
+	Tx       bool          // publishers and consumers use transactions
 
 	// Consumers.
 	Prefetch int
-	Hold     float64 // how often a message is held for a while
-	Requeue  float64 // how often one goes back
-	Get      bool    // with basic.get
-	Stock    bool    // consumers come once publishers have ended
-	Rare     bool    // a consumer may well get nothing for seconds
-	Unsorted bool    // by what it does to the order
-	Timed    bool    // by the time of day
+	Hold     float64 // probability of delaying the settlement
+	Requeue  float64 // probability of requeuing
+	Get      bool    // poll with basic.get
+	Stock    bool    // consumers start after publishing has stopped
+	Rare     bool    // a consumer may receive nothing for seconds
+	Unsorted bool    // publish order is not preserved
+	Timed    bool    // depends on the wall clock
 }
 
 const (
 	defaultBodyBytes = 120
-	dedupExchange    = "dedup" // exchange that drops what it has seen
-	delayExchange    = "delay" // exchange that keeps messages back
-	deadLetterQueue  = "D"     // queue for what has expired
+	dedupExchange    = "dedup" // drops duplicates
+	delayExchange    = "delay" // delays messages
+	deadLetterQueue  = "D"     // receives expired messages
 	dedupeHeader     = "x-deduplication-header"
-	ttl              = 700 * time.Millisecond // of a queue
+	ttl              = 700 * time.Millisecond // queue-level message TTL
 )
 
-// Flows are queues of each kind, with a load that leaves a cluster mostly idle.
+// Flows returns a flow for each kind of queue, with a load that leaves the cluster mostly idle.
 func (w *World) Flows() []Flow {
 	return []Flow{
 		{Queue: "A", Period: 40 * time.Millisecond, Prefetch: 20, Hold: 0.1},
@@ -63,7 +62,7 @@ func (w *World) Flows() []Flow {
 	}
 }
 
-// destination is the queue that consumers get a message from that was sent to another.
+// destination returns the queue from which the flow's messages are consumed.
 func (f Flow) destination() string {
 	if f.TTL > 0 {
 		return deadLetterQueue
@@ -71,13 +70,12 @@ func (f Flow) destination() string {
 	return f.Queue
 }
 
-// isSingleActive tells whether the queue has a single active consumer.
 func (f Flow) isSingleActive() bool {
 	single, _ := f.Args["x-single-active-consumer"].(bool)
 	return single
 }
 
-// Declare makes the queues and exchanges of flows.
+// Declare declares the queues and exchanges of flows.
 func (w *World) Declare(flows []Flow) error {
 	setup, err := w.Visit(1, "setup")
 	if err != nil {

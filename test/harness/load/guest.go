@@ -11,22 +11,21 @@ import (
 )
 
 const (
-	// DialTimeout is for a whole handshake.
+	// DialTimeout covers the whole handshake.
 	DialTimeout  = 8 * time.Second
 	redialPause  = 100 * time.Millisecond
-	closeTimeout = 2 * time.Second // for closing a connection in order
-	// faultWindow is how long after a fault it may still end a connection or channel:
-	// what was asked in a minority is refused 15 s later.
+	closeTimeout = 2 * time.Second // for a graceful close
+	// faultWindow is how long after a fault a connection or channel may still be closed because of it. A
+	// request made in a minority is refused 15 s later.
 	faultWindow = 20 * time.Second
 )
 
-// Guest is one connection with one channel of a client that comes back whenever
-// they end.
+// Session is one connection and channel of a client that reconnects whenever they close.
 type Guest struct {
 	Channel *amqp091.Channel
 
 	w        *World
-	base     string // its name, without the node and the number of the connection
+	base     string // client name without the node and session number
 	session  int
 	node     int
 	conn     *amqp091.Connection
@@ -34,13 +33,13 @@ type Guest struct {
 	closing  atomic.Bool
 }
 
-// String is its name with its node and the number of the connection.
+// String returns the client name, node and session number.
 func (g *Guest) String() string { return fmt.Sprintf("%s@%d#%d", g.base, g.node, g.session) }
 
-// clientName is the name of whoever has one connection after another.
+// clientName returns the name that is shared by all sessions of the client.
 func (g *Guest) clientName() string { return fmt.Sprintf("%s@%d", g.base, g.node) }
 
-// runClient has a client use one connection after another until ctx ends.
+// runClient calls use with a new session, and reconnects whenever it returns, until ctx is done.
 func (w *World) runClient(ctx context.Context, name string, node int, use func(*Guest) error) {
 	for count := 0; ctx.Err() == nil; count++ {
 		g := &Guest{w: w, base: name, session: count, node: node}
@@ -83,7 +82,7 @@ func (g *Guest) connect() error {
 	return nil
 }
 
-// checkClose judges the end of a connection or channel that its client did not want.
+// checkClose records a violation if no fault explains the unexpected close of a connection or channel.
 func (g *Guest) checkClose(what string, err *amqp091.Error) {
 	if g.closing.Load() {
 		return
@@ -94,7 +93,7 @@ func (g *Guest) checkClose(what string, err *amqp091.Error) {
 	}
 }
 
-// recentWindow is the time in which a fault can have had to do with what happens now.
+// recentWindow returns the interval in which a fault could still affect the session.
 func (g *Guest) recentWindow() (from, now time.Time) {
 	now = time.Now()
 	if from = now.Add(-faultWindow); g.openedAt.After(from) {
@@ -103,8 +102,8 @@ func (g *Guest) recentWindow() (from, now time.Time) {
 	return from, now
 }
 
-// serviceGuaranteed tells whether the node has served the client all the time lately, or
-// should have: exclusive queues may end with a node that was out of touch.
+// serviceGuaranteed reports whether the node had to serve the session throughout recentWindow. A node that
+// was partitioned may lose its exclusive queues.
 func (g *Guest) serviceGuaranteed() bool {
 	from, now := g.recentWindow()
 	return g.w.rules.Serves(g.node, from, now)
@@ -112,15 +111,15 @@ func (g *Guest) serviceGuaranteed() bool {
 
 func (g *Guest) alive() bool { return g.Channel != nil && !g.Channel.IsClosed() }
 
-// Leave closes the connection, if it has not ended by itself.
+// Close closes the connection if it is still open.
 func (g *Guest) Leave() {
 	g.closing.Store(true)
 	if g.conn != nil {
-		_ = g.conn.CloseDeadline(time.Now().Add(closeTimeout)) // it may have ended by itself
+		_ = g.conn.CloseDeadline(time.Now().Add(closeTimeout)) // it may already be closed
 	}
 }
 
-// watchCancels notes it when the node ends the consumer.
+// watchCancels records a violation if the node cancels the consumer without cause.
 func (g *Guest) watchCancels(cancels <-chan string) {
 	for tag := range cancels {
 		if !g.closing.Load() && g.serviceGuaranteed() {
@@ -129,7 +128,7 @@ func (g *Guest) watchCancels(cancels <-chan string) {
 	}
 }
 
-// replyCode is the reply code of an AMQP error; 0 for others.
+// replyCode returns the reply code of an AMQP error, or 0 for other errors.
 func replyCode(err error) int {
 	var e *amqp091.Error
 	if errors.As(err, &e) {

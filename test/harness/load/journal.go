@@ -7,40 +7,40 @@ import (
 	"time"
 )
 
-// Message is all that clients know of one message.
+// Message is the history of one message as observed by clients.
 type Message struct {
 	ID        string
-	Queue     string // that it comes out of, without the prefix of its World
+	Queue     string // queue that delivers it, without the Workload's prefix
 	Publisher string
-	Session   int // of the publisher: its connections are counted from 0
-	Number    int // of the publisher's messages, through all sessions
-	Node      int // that it was published at
+	Session   int // publisher's connection number, from 0
+	Number    int // publisher's sequence number, across sessions
+	Node      int // node at which it was published
 
 	Sent      time.Time
-	Confirmed time.Time // zero if it was not
+	Confirmed time.Time // zero if unconfirmed
 	Rejected  time.Time
 	Returned  bool
-	Delay     time.Duration // that it was to be kept back for
-	Copies    bool          // several publishers send the same one, and one is kept
+	Delay     time.Duration // requested delivery delay
+	Copies    bool          // sent by several publishers and deduplicated
 	Priority  uint8
-	Limited   bool // its queue refuses what it has no room for
-	Undone    bool // it was published in a transaction that nobody committed
+	Limited   bool // its queue rejects publishes when full
+	Undone    bool // published in a transaction that was not committed
 	Handed    []*Delivery
 }
 
-// Delivery is one time that a message was handed to a consumer.
+// Delivery is one delivery of a message to a consumer.
 type Delivery struct {
 	At          time.Time
-	Consumer    string // with the number of its connection
+	Consumer    string // includes the session number
 	Node        int
 	Redelivered bool
-	Asked       time.Time // with basic.get; zero if it came by itself
-	Acked       time.Time // sent; zero if it was not
-	Committed   bool      // the ack, in a transaction whose end was answered
+	Asked       time.Time // time of the basic.get; zero for basic.deliver
+	Acked       time.Time // when the ack was sent; zero if it was not
+	Committed   bool      // the ack's transaction was committed
 	Requeued    time.Time
 }
 
-// String is the history of a message.
+// String returns the history of the message.
 func (m *Message) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s at node%d: sent %s", m.ID, m.Node, Clock(m.Sent))
@@ -68,25 +68,25 @@ func (m *Message) String() string {
 	return b.String()
 }
 
-// Clock is a time as it stands in nodes' logs.
+// FormatTime formats t as in node logs.
 func Clock(t time.Time) string { return t.Format("15:04:05.000") }
 
-// Journal is what clients saw in one run.
+// Journal records what clients observed in one run.
 type Journal struct {
-	Mu       sync.Mutex // for all that follows, while there are clients
+	Mu       sync.Mutex // guards the fields below while clients run
 	Messages map[string]*Message
-	First    map[string][]*Message // what each consumer got that was not redelivered, in order
-	Last     map[string]time.Time  // when each consumer, whatever its connection, last heard of its queue
+	First    map[string][]*Message // first deliveries in order, by consumer
+	Last     map[string]time.Time  // time of the last response from the queue, by client name
 	Silences []Silence
 	Declared []string // queues
 	Breaches []Breach
 
-	// Late tells whether a client may have read a delivery long after its node sent it, as
-	// when that was about to stop. Then it says little that others read it before. nil: none.
+	// Late reports whether a client may have read a delivery long after its node sent it, for example just
+	// before the node stopped. The order of such a delivery is not checked. It may be nil.
 	Late func(*Delivery) bool
 }
 
-// Silence is a time in which a consumer heard nothing of its queue.
+// Silence is an interval in which a consumer received nothing from its queue.
 type Silence struct {
 	Consumer string
 	Node     int
@@ -94,28 +94,28 @@ type Silence struct {
 	From, To time.Time
 }
 
-// Breach is something that Warren promises not to do.
+// Violation is a failure of one of Warren's guarantees.
 type Breach struct{ Promise, What string }
 
-// NewJournal makes an empty one.
+// NewJournal returns an empty Journal.
 func NewJournal() *Journal {
 	return &Journal{Messages: map[string]*Message{}, First: map[string][]*Message{}, Last: map[string]time.Time{}}
 }
 
-// Breach notes that a promise was broken.
+// AddViolation records a violation with the current time.
 func (j *Journal) Breach(promise, format string, args ...any) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
 	j.Broke(promise, "%s", Clock(time.Now())+" "+fmt.Sprintf(format, args...))
 }
 
-// Broke is Breach for those who hold the mutex.
+// AddViolationLocked records a violation. The caller must hold Mu.
 func (j *Journal) Broke(promise, format string, args ...any) {
 	j.Breaches = append(j.Breaches, Breach{promise, fmt.Sprintf(format, args...)})
 }
 
-// Sending notes a message before it is sent. If another publisher has sent the
-// same one, that is returned.
+// RecordPublish records a message before it is sent. If another publisher has sent the same ID, it returns
+// the existing record.
 func (j *Journal) Sending(m *Message) *Message {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
@@ -126,7 +126,7 @@ func (j *Journal) Sending(m *Message) *Message {
 	return m
 }
 
-// recordConfirm notes what became of a message.
+// recordConfirm records the broker's ack or nack of a message.
 func (j *Journal) recordConfirm(m *Message, ack bool) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
@@ -146,8 +146,7 @@ func (j *Journal) recordReturn(id string) {
 	}
 }
 
-// Handed notes a delivery of the message id to a consumer, whose name without
-// its connection is base.
+// RecordDelivery records a delivery of message id. base is the consumer's name without the session number.
 func (j *Journal) Handed(id, queue, base string, d *Delivery) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
@@ -164,14 +163,14 @@ func (j *Journal) Handed(id, queue, base string, d *Delivery) {
 	j.recordActivity(base, d.Node, queue, d.At)
 }
 
-// recordEmpty notes that a consumer has heard that its queue is empty.
+// recordEmpty records a basic.get-empty response.
 func (j *Journal) recordEmpty(base string, node int, queue string) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
 	j.recordActivity(base, node, queue, time.Now())
 }
 
-// recordActivity notes that a consumer has heard of its queue. The mutex is held.
+// recordActivity records a response from a consumer's queue. The caller must hold Mu.
 func (j *Journal) recordActivity(base string, node int, queue string, at time.Time) {
 	if last, ok := j.Last[base]; ok && at.Sub(last) > SilenceMin {
 		j.Silences = append(j.Silences, Silence{base, node, queue, last, at})
@@ -179,10 +178,10 @@ func (j *Journal) recordActivity(base string, node int, queue string, at time.Ti
 	j.Last[base] = at
 }
 
-// SilenceMin is from where on a time without deliveries is worth a note.
+// SilenceMin is the shortest interval without deliveries that is recorded.
 const SilenceMin = 500 * time.Millisecond
 
-// timestampOnSuccess sets a time of a delivery, unless doing what it stands for fails.
+// timestampOnSuccess calls do and, if it succeeds, sets *at to the current time.
 func (j *Journal) timestampOnSuccess(at *time.Time, do func() error) error {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
@@ -193,8 +192,8 @@ func (j *Journal) timestampOnSuccess(at *time.Time, do func() error) error {
 	return nil
 }
 
-// ConfirmedSince counts the messages that were sent after a time and are confirmed. An
-// empty queue stands for all.
+// ConfirmedSince counts the confirmed messages that were sent after the given time. An empty queue name
+// matches all queues.
 func (j *Journal) ConfirmedSince(queue string, sent time.Time) (n int) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
@@ -206,8 +205,7 @@ func (j *Journal) ConfirmedSince(queue string, sent time.Time) (n int) {
 	return n
 }
 
-// Outstanding counts the messages that were confirmed and have not come, and has
-// the history of the oldest.
+// Outstanding returns the number of confirmed but undelivered messages, and the history of the oldest.
 func (j *Journal) Outstanding() (missing int, oldest string) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()

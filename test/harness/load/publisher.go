@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// confirmTimeout is how long a message may be unanswered once all is well again.
+	// confirmTimeout is how long a message may stay unconfirmed after the cluster has recovered.
 	confirmTimeout = 45 * time.Second
-	// copyPeriod is how often there is a new message of those that all send.
+	// copyPeriod is the interval between distinct messages of a deduplicated flow.
 	copyPeriod = 250 * time.Millisecond
 	delayMin   = 200 * time.Millisecond
 )
@@ -40,32 +40,30 @@ func (w *World) publish(node int, f Flow) {
 		if w.publishing.Err() != nil && g.alive() {
 			defer g.startConfirmTimer()()
 		} else {
-			g.Leave() // which answers all
+			g.Leave() // resolves all pending confirms
 		}
 		confirms.Wait()
 		return nil
 	})
 }
 
-// pace is the time between two messages of a flow.
+// pace sleeps for a random interval around the flow's period.
 func (g *Guest) pace(f Flow, rnd *rand.Rand) {
-	period := g.w.scaleInterval(f.Period) * time.Duration(len(g.w.urls)) / 3 // the same load whatever the number of nodes
+	period := g.w.scaleInterval(f.Period) * time.Duration(len(g.w.urls)) / 3 // the total load is independent of the number of nodes
 	Pause(g.w.publishing, period/2+time.Duration(rnd.Int64N(int64(period))))
 }
 
-// startConfirmTimer waits no longer for answers than they may take, until it is told that
-// all have come.
+// startConfirmTimer closes the session unless stop is called within confirmTimeout.
 func (g *Guest) startConfirmTimer() (stop func()) {
 	late := time.AfterFunc(confirmTimeout, func() {
-		if g.serviceGuaranteed() { // a node whose disk is full may take no more
-			g.w.Breach("every message is answered", "%v has waited %v for answers", g, confirmTimeout)
+		if g.serviceGuaranteed() { // a node with a full disk may stop accepting messages
+			g.w.Breach("every message is answered", "%v has waited %v for confirms", g, confirmTimeout)
 		}
 		g.Leave()
 	})
 	return func() { late.Stop() }
 }
 
-// publishBurst publishes what a flow has at a time.
 func (g *Guest) publishBurst(f Flow, number *int, rnd *rand.Rand, confirms *sync.WaitGroup) error {
 	for range max(f.Burst, 1) {
 		*number++
@@ -91,7 +89,7 @@ func (g *Guest) publishOne(f Flow, number int, rnd *rand.Rand, confirms *sync.Wa
 	return nil
 }
 
-// newMessage makes a message of a flow, and notes it.
+// newMessage creates and records a message of a flow.
 func (g *Guest) newMessage(f Flow, number int, rnd *rand.Rand) (*Message, amqp091.Publishing) {
 	m := &Message{
 		ID: fmt.Sprintf("%s/%v/%d", f.Queue, g, number), Queue: f.destination(),
@@ -107,7 +105,7 @@ func (g *Guest) newMessage(f Flow, number int, rnd *rand.Rand) (*Message, amqp09
 		m.Delay = (delayMin + time.Duration(rnd.Int64N(int64(f.DelayMax)))).Truncate(time.Millisecond)
 		p.Headers["x-delay"] = int32(m.Delay.Milliseconds())
 	}
-	if f.TTL > 0 && rnd.IntN(2) == 0 { // its own, which is shorter
+	if f.TTL > 0 && rnd.IntN(2) == 0 { // a shorter per-message TTL
 		m.Delay = f.TTL / 2
 		p.Expiration = fmt.Sprint(m.Delay.Milliseconds())
 	}
@@ -123,17 +121,17 @@ func (g *Guest) newMessage(f Flow, number int, rnd *rand.Rand) (*Message, amqp09
 	return g.w.Sending(m), p
 }
 
-// send publishes to where a flow does.
+// send publishes p to the flow's exchange or queue.
 func (g *Guest) send(f Flow, p amqp091.Publishing) (*amqp091.DeferredConfirmation, error) {
 	exchange, key := "", g.w.Prefix+f.Queue
 	if f.Exchange != "" {
 		exchange, key = g.w.Prefix+f.Exchange, f.Queue
 	}
-	mandatory := !f.Copies // what is dropped as a copy reaches no queue
+	mandatory := !f.Copies // a dropped duplicate reaches no queue
 	return g.Channel.PublishWithDeferredConfirmWithContext(context.Background(), exchange, key, mandatory, false, p)
 }
 
-// watchReturns notes what a node found no queue for: there is one for everything.
+// watchReturns records each returned message as a violation, since all messages are routable.
 func (g *Guest) watchReturns(returns <-chan amqp091.Return) {
 	for r := range returns {
 		g.w.recordReturn(r.MessageId)

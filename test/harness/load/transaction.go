@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	maxTxMessages       = 4   // of one transaction, at most
-	rollbackProbability = 0.2 // how often one is rolled back
+	maxTxMessages       = 4
+	rollbackProbability = 0.2
 )
 
 // transactAll publishes in transactions until publishing ends.
@@ -27,7 +27,7 @@ func (g *Guest) transactAll(f Flow, number *int, rnd *rand.Rand) error {
 	return nil
 }
 
-// transact publishes some messages in one transaction, and commits them or not.
+// transact publishes a few messages in one transaction, and commits or rolls it back.
 func (g *Guest) transact(f Flow, number *int, rnd *rand.Rand) error {
 	var sent []*Message
 	rollback := rnd.Float64() < rollbackProbability
@@ -47,7 +47,7 @@ func (g *Guest) transact(f Flow, number *int, rnd *rand.Rand) error {
 		return g.Channel.TxRollback()
 	}
 	if err := g.Channel.TxCommit(); err != nil {
-		return err // nobody knows
+		return err // outcome unknown
 	}
 	for _, m := range sent {
 		g.w.recordConfirm(m, true)
@@ -55,13 +55,14 @@ func (g *Guest) transact(f Flow, number *int, rnd *rand.Rand) error {
 	return nil
 }
 
-// pendingAck is a delivery that waits for its ack.
+// pendingAck is a delivery that has not been acknowledged yet.
 type pendingAck struct {
 	got *Delivery
 	d   amqp091.Delivery
 }
 
-// commitAll acknowledges deliveries, in one transaction what has come during the last one.
+// commitAll acknowledges deliveries in transactions. Each covers the deliveries that arrived during the
+// previous commit.
 func (g *Guest) commitAll(deliveries <-chan pendingAck) {
 	for first := range deliveries {
 		all := []pendingAck{first}
@@ -73,7 +74,7 @@ func (g *Guest) commitAll(deliveries <-chan pendingAck) {
 			all = append(all, next)
 		}
 		if err := g.commit(all); err != nil {
-			continue // nobody knows
+			continue // outcome unknown
 		}
 		g.w.Mu.Lock()
 		for _, t := range all {

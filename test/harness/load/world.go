@@ -10,23 +10,23 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// Rules say what clients of a node could count on, from one time to another. They
-// know what was done to the nodes. Clients call them at any time.
+// Rules reports what a node's clients could rely on during an interval, given the injected faults.
+// Implementations must be safe for concurrent use.
 type Rules interface {
-	// MayClose tells whether a "connection" or "channel" may end so.
+	// MayClose reports whether a "connection" or "channel" may close with err.
 	MayClose(node int, what string, err *amqp091.Error, from, to time.Time) bool
-	// Serves tells whether the node was to serve its clients all the while.
+	// Serves reports whether the node had to serve its clients throughout the interval.
 	Serves(node int, from, to time.Time) bool
-	// Tell is how the node was, for people.
+	// Describe returns the node's state during the interval, for failure messages.
 	Tell(node int, from, to time.Time) string
 }
 
-// World is all clients of one run, and what they saw.
+// Workload holds all clients of one run and their Journal.
 type World struct {
 	*Journal
-	Prefix    string        // of the names of queues and exchanges
-	Heartbeat time.Duration // that clients ask for
-	Slowness  int           // how many times less than usual clients do
+	Prefix    string        // prefix of queue and exchange names
+	Heartbeat time.Duration // heartbeat interval that clients request
+	Slowness  int           // factor by which client intervals are stretched
 
 	t     testing.TB
 	urls  []string // of nodes that have clients
@@ -36,14 +36,14 @@ type World struct {
 	publishing, consuming         context.Context
 	stopPublishing, stopConsuming context.CancelFunc
 	publishers, consumers         sync.WaitGroup
-	backlogs                      []Flow // that have no consumers yet
+	backlogs                      []Flow // flows whose consumers have not started
 }
 
-// HeartbeatUsual is what clients ask for unless a World says something else.
+// DefaultHeartbeat is the default of Workload.Heartbeat.
 const HeartbeatUsual = 10 * time.Second
 
-// NewWorld makes one without clients, for the nodes at urls. What clients do by
-// chance depends on seed.
+// NewWorkload returns a Workload for the nodes at urls, without starting clients. seed determines the
+// clients' random choices.
 func NewWorld(t testing.TB, urls []string, rules Rules, prefix string, seed uint64) *World {
 	w := &World{Journal: NewJournal(), t: t, urls: urls, rules: rules, Prefix: prefix, Heartbeat: HeartbeatUsual, Slowness: 1, seed: seed}
 	w.publishing, w.stopPublishing = context.WithCancel(t.Context())
@@ -51,8 +51,8 @@ func NewWorld(t testing.TB, urls []string, rules Rules, prefix string, seed uint
 	return w
 }
 
-// Begin has clients of each flow at every node, and some that declare queues and
-// have exclusive ones.
+// Begin starts clients at every node: those of each flow, one that declares queues and one with an exclusive
+// queue.
 func (w *World) Begin(flows []Flow) {
 	for i := 1; i <= len(w.urls); i++ {
 		for _, f := range flows {
@@ -73,15 +73,14 @@ func (w *World) Begin(flows []Flow) {
 	}
 }
 
-// StopPublishing returns when everything that was published is answered. What was kept
-// in stock until now has consumers then.
+// StopPublishing stops the publishers, waits for outstanding confirms, and starts the backlog consumers.
 func (w *World) StopPublishing() {
 	w.stopPublishing()
 	w.publishers.Wait()
 	w.Sell()
 }
 
-// Sell has consumers come for what is in stock.
+// ConsumeBacklogs starts the consumers of flows with Backlog set.
 func (w *World) Sell() {
 	for _, f := range w.backlogs {
 		for i := 1; i <= len(w.urls); i++ {
@@ -91,20 +90,20 @@ func (w *World) Sell() {
 	w.backlogs = nil
 }
 
-// StopConsuming returns when consumers have gone.
+// StopConsuming stops the consumers and waits for them.
 func (w *World) StopConsuming() {
 	w.stopConsuming()
 	w.consumers.Wait()
 }
 
-// Visit is one more connection at a node, whose end nobody judges.
+// OpenSession opens an extra connection to a node. Its closing is never a violation.
 func (w *World) Visit(node int, name string) (*Guest, error) {
 	g := &Guest{w: w, base: name, node: node}
 	g.closing.Store(true)
 	return g, g.connect()
 }
 
-// newRand is a client's own, so that it does not depend on what the others do.
+// newRand returns a random source for one client, so that its choices are independent of other clients.
 func (w *World) newRand(name string, node int) *rand.Rand {
 	sum := uint64(node)
 	for _, c := range []byte(name) {
@@ -113,10 +112,9 @@ func (w *World) newRand(name string, node int) *rand.Rand {
 	return rand.New(rand.NewPCG(w.seed, sum))
 }
 
-// scaleInterval is a time between two things that clients do.
 func (w *World) scaleInterval(d time.Duration) time.Duration { return d * time.Duration(w.Slowness) }
 
-// Pause waits; it is for the pace of a load or of faults, never for a condition.
+// Pause sleeps for d or until ctx is done. Use it to pace load or faults, never to wait for a condition.
 func Pause(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()

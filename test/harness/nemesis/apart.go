@@ -15,18 +15,17 @@ import (
 )
 
 const (
-	// dirEnv is the folder of a run, and says that this process is in namespaces
-	// of its own.
+	// dirEnv holds the run's directory. It is set only in the process that has its own namespaces.
 	dirEnv = "WARREN_PARTITION_DIR"
-	// reportFile is in the folder of a test that failed, and keeps that.
+	// reportFile is written to the directory of a failed test, and prevents its removal.
 	reportFile = "report.txt"
 )
 
-// inNamespaces tells whether this process has network and mounts of its own.
+// inNamespaces reports whether this process has its own network and mount namespaces.
 func inNamespaces() bool { return os.Getenv(dirEnv) != "" }
 
-// Main is for TestMain of packages whose burrows have networks of their own: the tests run
-// where nobody else sees these.
+// Main is called from TestMain of packages whose testbeds need virtual networks. It runs the tests in private
+// namespaces.
 func Main(m harness.Runner) int {
 	if Missing() != "" {
 		return harness.Main(m)
@@ -35,16 +34,16 @@ func Main(m harness.Runner) int {
 		return harness.Main(namespaceRunner{m})
 	}
 	if err := mountNetnsDir(); err != nil {
-		fmt.Fprintln(os.Stderr, "make room for the names of namespaces:", err)
+		fmt.Fprintln(os.Stderr, "mount the namespace directory:", err)
 		return 1
 	}
 	return harness.Main(m)
 }
 
-// Missing is what networks of nodes need and this machine lacks; "" if there can be some.
+// MissingRequirement returns the reason why this machine cannot create virtual networks, or "" if it can.
 func Missing() string {
 	if runtime.GOOS != "linux" {
-		return "network namespaces are Linux's"
+		return "network namespaces require Linux"
 	}
 	if os.Geteuid() != 0 {
 		return "network namespaces need root"
@@ -57,13 +56,12 @@ func Missing() string {
 	return ""
 }
 
-// namespaceRunner runs the tests in a second process of this program, whose network
-// and mounts are its own. All that is made there, links and the names of further
-// namespaces, goes with its last process, however that ends; nothing of it is
-// ever seen on the host, and any number of runs can go beside each other.
+// namespaceRunner runs the tests in a child process with its own network and mount namespaces. The links and
+// namespace names created there disappear with the last process, however it exits. They are invisible on the
+// host, so runs can be concurrent.
 type namespaceRunner struct{ m harness.Runner }
 
-// Run is what the harness calls when there is a binary.
+// Run implements harness.Runner.
 func (e namespaceRunner) Run() int {
 	if testing.Short() {
 		return e.m.Run()
@@ -75,13 +73,13 @@ func (e namespaceRunner) Run() int {
 	}
 	defer removePassedTests(dir)
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
-	cmd.Env = append(os.Environ(), dirEnv+"="+dir, "WARREN_LOOPBACK_USERS=none", // clients have a host of their own
-		"WARREN_DISK_FREE_LIMIT=1") // what else is on the disk is not judged here
+	cmd.Env = append(os.Environ(), dirEnv+"="+dir, "WARREN_LOOPBACK_USERS=none", // clients connect from another host
+		"WARREN_DISK_FREE_LIMIT=1") // ignore other usage of the disk
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	cmd.SysProcAttr = ownNamespaces()
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
-	runtime.LockOSThread() // it dies with the thread that started it
+	runtime.LockOSThread() // the child is killed when this thread exits
 	if err := cmd.Start(); err != nil {
 		fmt.Fprintf(os.Stderr, "start the tests in namespaces of their own: %v\n", err)
 		return 1
@@ -103,7 +101,7 @@ func (e namespaceRunner) Run() int {
 	return 1
 }
 
-// removePassedTests removes what tests left in the folder of a run, but for those that failed.
+// removePassedTests removes the directories of all tests that did not fail.
 func removePassedTests(dir string) {
 	tests, _ := os.ReadDir(dir)
 	for _, test := range tests {
@@ -112,5 +110,5 @@ func removePassedTests(dir string) {
 			os.RemoveAll(path)
 		}
 	}
-	os.Remove(dir) // if there is nothing in it
+	os.Remove(dir) // succeeds only if it is empty
 }

@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// While a link is cut, TCP waits twice as long before each attempt to send again. When the link is
-// whole, nothing arrives on its connections until the next attempt. Only the kernel knows when that is.
+// While a link is cut, TCP doubles its retransmission timeout after each attempt. After the link is restored,
+// its connections stay silent until the next attempt, whose time must be read from the kernel.
 
-// applyLinks has the network do what links say, and notes until when clients wait for TCP.
+// applyLinks applies b.links to the network and records how long clients must wait for TCP to retransmit.
 func (b *Burrow) applyLinks() {
 	b.t.Helper()
 	cut := b.net.nodesCutFromClients()
@@ -23,7 +23,7 @@ func (b *Burrow) applyLinks() {
 	}
 }
 
-// nodesCutFromClients are the nodes that clients can't talk with.
+// nodesCutFromClients returns the nodes that clients cannot reach.
 func (n *network) nodesCutFromClients() (nodes []int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -35,7 +35,8 @@ func (n *network) nodesCutFromClients() (nodes []int) {
 	return nodes
 }
 
-// retransmitDeadline is when TCP has sent again on all connections between a node and its clients.
+// retransmitDeadline returns the time by which TCP will have retransmitted on all connections between a node
+// and its clients.
 func (n *network) retransmitDeadline(node int) time.Time {
 	n.t.Helper()
 	var longest time.Duration
@@ -46,14 +47,14 @@ func (n *network) retransmitDeadline(node int) time.Time {
 	}
 	for _, err := range []error{read(), inNetns(n.hostName(node), read)} {
 		if err != nil {
-			n.t.Fatalf("when TCP sends again: %v", err)
+			n.t.Fatalf("read TCP timers: %v", err)
 		}
 	}
 	return time.Now().Add(longest)
 }
 
-// longestRetransmitTimer is how long it takes until the last of the connections between two hosts sends again
-// what was not acknowledged, by the kernel's table of connections.
+// longestRetransmitTimer parses /proc/net/tcp and returns the longest pending retransmission timer of the
+// connections between hosts a and b.
 func longestRetransmitTimer(table, a, b string) (longest time.Duration) {
 	const established, retransmits = "01", "01"
 	hosts := []string{kernelAddress(a), kernelAddress(b)}
@@ -75,7 +76,7 @@ func longestRetransmitTimer(table, a, b string) (longest time.Duration) {
 	return longest
 }
 
-// kernelAddress is an IPv4 address as the kernel's table has it.
+// kernelAddress formats an IPv4 address as in /proc/net/tcp.
 func kernelAddress(ip string) string {
 	b := netip.MustParseAddr(ip).As4()
 	return fmt.Sprintf("%08X", binary.NativeEndian.Uint32(b[:]))

@@ -16,36 +16,35 @@ import (
 	"warren/test/harness/past"
 )
 
-// Burrow is a cluster, and what a test does to it.
+// Testbed is a cluster together with the faults that a test injects into it.
 type Burrow struct {
 	Cluster *harness.Cluster
 
 	t       *testing.T
-	n       int      // nodes that are or were started
+	n       int      // number of nodes started so far
 	net     *network // nil for a cluster on loopback
 	history *past.Record
 	machine *latencyMonitor
 	dir     string
-	disks   []*Disk // small ones of the nodes, if they have any
+	disks   []*Disk // size-limited disks of the nodes, if any
 
 	// Owned by the test's goroutine.
-	nodes        []past.Condition // what was done to each: not what follows from links
+	nodes        []past.Condition // injected state of each node, without the effects of link faults
 	links        map[Link]Verdict
-	clockOffsets map[int]time.Duration // that clocks of nodes are
-	delayed      bool                  // nodes are from each other
+	clockOffsets map[int]time.Duration // wall clock offset by node
+	delayed      bool                  // links between nodes have added latency
 }
 
-// testbedConfig is what a burrow is dug in.
 type testbedConfig struct {
-	loopback bool // and no network of its own
+	loopback bool // use loopback instead of a virtual network
 	flags    []string
 	env      []string
-	exe      string // that nodes begin with; "" is the one under test
-	disk     string // folder of a node that has a small disk of its own; "" is none
+	exe      string // initial binary; "" is the binary under test
+	disk     string // subdirectory of each node to put on a small disk; "" for none
 }
 
-// Dig starts a cluster of n nodes on a network of its own. What it leaves on disk is kept if
-// the test fails, and the test says where.
+// NewTestbed starts a cluster of n nodes on a virtual network. If the test fails, the nodes' data is kept and
+// its path is logged.
 func Dig(t *testing.T, n int, flags ...string) *Burrow {
 	t.Helper()
 	return startTestbed(t, n, testbedConfig{flags: flags})
@@ -71,8 +70,9 @@ func startTestbed(t *testing.T, n int, cfg testbedConfig) *Burrow {
 		b.nodes[i] = past.Well
 	}
 	b.Cluster.WaitReady()
-	harness.Await(t, "the cluster is whole", func() bool { return b.healthProblem() == "" }, b.healthProblem)
-	// Some promises hold from the first raise on, which a network that fails at once would prevent.
+	harness.Await(t, "the cluster is healthy", func() bool { return b.healthProblem() == "" }, b.healthProblem)
+	// Some guarantees hold only after the feature level is first raised, which an immediate network fault
+	// would prevent.
 	harness.Await(t, "the feature level has risen", func() bool {
 		for i := 1; i <= n; i++ {
 			if st, err := b.Cluster.Status(i); err != nil || st.Level <= 1 {
@@ -81,11 +81,11 @@ func startTestbed(t *testing.T, n int, cfg testbedConfig) *Burrow {
 		}
 		return true
 	}, func() string { return "a node has no level yet" })
-	b.record("all is well")
+	b.record("cluster healthy")
 	return b
 }
 
-// createCluster finds room for the nodes.
+// createCluster creates the network, directory and cluster without starting nodes.
 func (b *Burrow) createCluster(cfg testbedConfig) {
 	b.t.Helper()
 	b.t.Cleanup(b.cleanup)
@@ -108,8 +108,8 @@ func (b *Burrow) createCluster(cfg testbedConfig) {
 	b.Cluster = harness.NewOn(b.t, hosts, b.dir, append([]string{"--bootstrap-expect", strconv.Itoa(b.n)}, cfg.flags...)...)
 }
 
-// cleanup removes the data of a test that went well. Of one that failed it says
-// where they are, and what was done when.
+// cleanup removes the data of a passed test. For a failed test it logs the data directory and the fault
+// history.
 func (b *Burrow) cleanup() {
 	if !b.t.Failed() {
 		if b.net != nil {
@@ -117,7 +117,7 @@ func (b *Burrow) cleanup() {
 		}
 		return
 	}
-	b.t.Logf("what was done:\n%s", b.history)
+	b.t.Logf("fault history:\n%s", b.history)
 	if b.net == nil {
 		return
 	}
@@ -128,7 +128,7 @@ func (b *Burrow) cleanup() {
 	}
 }
 
-// addNode starts one more node, which there is room for once.
+// addNode starts an additional node. The network has only one spare host.
 func (b *Burrow) addNode() {
 	b.t.Helper()
 	b.n++
@@ -138,7 +138,7 @@ func (b *Burrow) addNode() {
 
 func (b *Burrow) record(format string, args ...any) {
 	links := map[Link]past.Fault{}
-	if b.delayed { // and what this process has no time to carry is lost
+	if b.delayed { // frames are lost if this process cannot forward them in time
 		for _, l := range b.linksOf(fault.SlowLinks, 0, 0) {
 			links[l] = past.Loss
 		}
@@ -153,10 +153,10 @@ func (b *Burrow) record(format string, args ...any) {
 	b.history.Note(fmt.Sprintf(format, args...), b.nodes, links)
 }
 
-// Pause lets things be for a while.
+// Pause sleeps for d or until the test ends.
 func (b *Burrow) Pause(d time.Duration) { load.Pause(b.t.Context(), d) }
 
-// Set says what becomes of packets of some links, and leaves the others as they are.
+// Set applies a verdict to the given links and leaves the others unchanged.
 func (b *Burrow) Set(what string, v Verdict, links ...Link) {
 	b.t.Helper()
 	if b.net == nil {
@@ -169,29 +169,29 @@ func (b *Burrow) Set(what string, v Verdict, links ...Link) {
 	b.record("%s: %v", what, v)
 }
 
-// heal lets all through again.
+// heal restores all links.
 func (b *Burrow) heal() {
 	b.t.Helper()
 	clear(b.links)
-	b.record("the network is whole") // before something is confirmed that could not be until now
+	b.record("network restored") // record first, so that no confirm precedes the record
 	if b.net != nil {
 		b.applyLinks()
 	}
 }
 
-// setOnly is Set with all other links whole.
+// setOnly is like Set but restores all other links.
 func (b *Burrow) setOnly(what string, v Verdict, links ...Link) {
 	b.t.Helper()
 	clear(b.links)
 	b.Set(what, v, links...)
 }
 
-// Kill ends nodes as kill -9 does, all at once.
+// Kill sends SIGKILL to the nodes concurrently.
 func (b *Burrow) Kill(nodes ...int) {
 	b.t.Helper()
 	var dying sync.WaitGroup
 	for _, i := range nodes {
-		b.nodes[i] = past.Resting // the signal is on its way, and until it arrives they may confirm something
+		b.nodes[i] = past.Resting // they may confirm messages until the signal arrives
 	}
 	b.record("kill %v", nodes)
 	for _, i := range nodes {
@@ -204,7 +204,7 @@ func (b *Burrow) Kill(nodes ...int) {
 	b.record("%v are dead", nodes)
 }
 
-// Stop ends a node in order. It answers until it has ended.
+// Stop shuts a node down gracefully. The node responds until it exits.
 func (b *Burrow) Stop(node int) {
 	b.t.Helper()
 	b.nodes[node] = past.Resting
@@ -214,7 +214,7 @@ func (b *Burrow) Stop(node int) {
 	b.record("%d has stopped", node)
 }
 
-// Start starts nodes that have ended.
+// Start restarts stopped nodes.
 func (b *Burrow) Start(nodes ...int) {
 	b.t.Helper()
 	for _, i := range nodes {
@@ -229,7 +229,7 @@ func (b *Burrow) Start(nodes ...int) {
 	}
 }
 
-// Freeze stops a node where it is; its sockets stay open and say nothing.
+// Freeze suspends a node's process. Its sockets stay open.
 func (b *Burrow) Freeze(node int) {
 	b.t.Helper()
 	b.nodes[node] = past.Frozen
@@ -237,18 +237,18 @@ func (b *Burrow) Freeze(node int) {
 	b.Cluster.Node(node).Pause()
 }
 
-// Thaw lets a frozen node go on.
+// Thaw resumes a frozen node.
 func (b *Burrow) Thaw(node int) {
 	b.t.Helper()
 	b.nodes[node] = past.Well
-	b.record("%d goes on", node)
+	b.record("resume %d", node)
 	b.Cluster.Node(node).Resume()
 }
 
-// Both are the two directions between two hosts.
+// Both returns the links in both directions between two hosts.
 func Both(a, b int) []Link { return fault.CutPair.Links(a, b, []int{a, b}) }
 
-// Between are all links between two sides.
+// Between returns all links between two sets of hosts.
 func Between(side, other []int) (links []Link) {
 	for _, a := range side {
 		for _, b := range other {
@@ -269,7 +269,7 @@ func (b *Burrow) linksOf(kind fault.Kind, node, peer int) []Link {
 	return kind.Links(node, peer, b.All())
 }
 
-// All are the numbers of all nodes.
+// All returns the numbers of all nodes.
 func (b *Burrow) All() (nodes []int) {
 	for i := 1; i <= b.n; i++ {
 		nodes = append(nodes, i)

@@ -9,17 +9,17 @@ import (
 	"warren/test/harness/past"
 )
 
-// How long things may take, and be noted after they were.
+// Time limits and tolerances of the checks.
 const (
-	ackTransit  = 100 * time.Millisecond  // of an ack to the leader of its queue
-	healDelay   = 300 * time.Millisecond  // until rules are loaded and a connection tries again
-	leaseMax    = 2100 * time.Millisecond // for which a node that lost touch may go on as before
-	maxSilence  = 2500 * time.Millisecond // for a consumer of a busy queue, once all is well
-	rejectAfter = 20 * time.Second        // a message that cannot be confirmed
-	settleTime  = 2 * time.Second         // after healing, when an ack is safe again, and nodes route
+	ackTransit  = 100 * time.Millisecond  // for an ack to reach the queue's leader
+	healDelay   = 300 * time.Millisecond  // for rules to load and a connection to retry
+	leaseMax    = 2100 * time.Millisecond // for which a partitioned node may keep serving
+	maxSilence  = 2500 * time.Millisecond // for a consumer of a busy queue in a healthy cluster
+	rejectAfter = 20 * time.Second        // until a message that cannot be confirmed is rejected
+	settleTime  = 2 * time.Second         // after healing, until acks are durable and nodes route again
 )
 
-// check holds what clients saw against what Warren promises.
+// check verifies the clients' observations against Warren's guarantees.
 func (r *Run) check() {
 	r.Mu.Lock()
 	defer r.Mu.Unlock()
@@ -29,7 +29,7 @@ func (r *Run) check() {
 	}
 	r.checkSilence()
 	if r.Refused() == 0 {
-		r.Broke("a queue keeps its limit", "none has refused a message, and publishers send more than there is room for")
+		r.Broke("a queue keeps its limit", "no message was refused although publishers exceed the limit")
 	}
 	r.outages = r.findOutages()
 }
@@ -58,8 +58,7 @@ func (r *Run) checkConfirm(m *load.Message) {
 	}
 }
 
-// votesMoved reports whether the nodes that a message was confirmed by may have got the
-// votes of dead ones.
+// votesMoved reports whether the votes of dead nodes may have moved to the nodes that confirmed m.
 func (r *Run) votesMoved(m *load.Message) (moved bool) {
 	if r.kind.moves > 0 {
 		r.history.Between(m.Sent, m.Confirmed, func(at past.Moment) { moved = moved || at.OutvotesLiving(m.Node) })
@@ -67,16 +66,15 @@ func (r *Run) votesMoved(m *load.Message) (moved bool) {
 	return moved
 }
 
-// replicasOf are those of the queue that a message was sent to.
+// replicasOf returns the replicas of the queue that m was published to.
 func (r *Run) replicasOf(m *load.Message) []int {
 	queue, _, _ := strings.Cut(m.ID, "/")
 	return r.replicas[queue]
 }
 
-// ackKept tells whether an ack had to be kept that was sent before a message came
-// again. That is so if nothing was wrong when it was sent, or if no fault has ever
-// touched the node or its way to the queue and the ack had time to arrive. What was
-// committed is kept whatever fails.
+// ackKept reports whether the ack of d must have been durable before the redelivery again. That holds if no
+// fault was active when the ack was sent, or if no fault affected the node or its path to the queue and the
+// ack had time to arrive. A committed ack survives any fault.
 func (r *Run) ackKept(m *load.Message, d, again *load.Delivery) bool {
 	if d.Committed {
 		return r.arrived(d.Acked, again.At, 1)
@@ -87,18 +85,17 @@ func (r *Run) ackKept(m *load.Message, d, again *load.Delivery) bool {
 	return faultFree || untouched && r.arrived(d.Acked, again.At, outageSteps)
 }
 
-// arrived tells whether what was sent at one time was there at another, over so many steps.
+// arrived reports whether a message sent at sent must have arrived by then, over the given number of steps.
 func (r *Run) arrived(sent, then time.Time, steps time.Duration) bool {
 	late, _ := r.machine.lateness(span{sent, then})
 	return then.Sub(sent) > ackTransit+steps*late
 }
 
-// checkLimits looks for a queue that holds more than it may. What consumers held and gave back
-// comes on top.
+// checkLimits reports queues that exceed their length limit. Requeued messages may exceed it.
 func (r *Run) checkLimits() {
 	st, err := r.Cluster.Status(1)
 	if err != nil {
-		r.t.Errorf("how much is in queues: %v", err)
+		r.t.Errorf("get queue lengths: %v", err)
 		return
 	}
 	for _, f := range r.flows {
@@ -111,7 +108,7 @@ func (r *Run) checkLimits() {
 	}
 }
 
-// checkSilence looks for consumers of busy queues that got nothing any more.
+// checkSilence reports consumers of busy queues that stopped receiving messages.
 func (r *Run) checkSilence() {
 	for _, f := range r.flows {
 		if f.Rare || f.Stock || f.Prefetch == 0 && !f.Get {
@@ -120,7 +117,7 @@ func (r *Run) checkSilence() {
 		for i := 1; i <= r.homes; i++ {
 			name := fmt.Sprintf("c%s@%d", f.Queue, i)
 			if last := r.Last[name]; r.publishEnd.Sub(last) > maxSilence {
-				r.Broke("consumers live on", "%s last heard of its queue at %s, and publishers went on until %s", name, load.Clock(last), load.Clock(r.publishEnd))
+				r.Broke("consumers live on", "%s last received a response at %s, but publishing continued until %s", name, load.Clock(last), load.Clock(r.publishEnd))
 			}
 		}
 	}

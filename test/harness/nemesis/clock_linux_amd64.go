@@ -11,12 +11,11 @@ import (
 	"time"
 )
 
-// A time namespace has no wall clock of its own, and libfaketime stands between a
-// program and a libc that Go does not use: it asks the vDSO, code that the kernel
-// maps into each process. So the node's copy of that code gets a detour: to a
-// system call, and an addition to what it says of the wall clock.
+// Time namespaces do not virtualize the wall clock, and libfaketime intercepts libc, which Go does not use.
+// Go calls the vDSO, which the kernel maps into each process. The node's copy of the vDSO is therefore
+// patched to make the system call and add an offset to the wall clock.
 
-// trampoline is what clock_gettime does now; the seconds to add come after it.
+// trampoline replaces clock_gettime. The offset in seconds is stored after it.
 var trampoline = []byte{
 	0xb8, 228, 0, 0, 0, // mov eax, SYS_clock_gettime
 	0x0f, 0x05, // syscall
@@ -29,7 +28,7 @@ var trampoline = []byte{
 }
 
 const (
-	trampolineBytes = 32 // with the seconds
+	trampolineBytes = 32 // including the offset
 	jump            = 0xe9
 	jumpBytes       = 5
 )
@@ -60,7 +59,7 @@ func shiftClock(pid int, ahead time.Duration) error {
 	}
 	offset := (len(code) - trampolineBytes) &^ 7
 	if len(bytes.Trim(code[offset:], "\x00")) > 0 {
-		return errors.New("the vDSO has no room at its end")
+		return errors.New("the vDSO has no free space at its end")
 	}
 	if _, err := memory.WriteAt(append(bytes.Clone(trampoline), seconds...), begin+int64(offset)); err != nil {
 		return fmt.Errorf("write to the vDSO: %w", err)
@@ -70,7 +69,7 @@ func shiftClock(pid int, ahead time.Duration) error {
 	return err
 }
 
-// findVDSO is where a process has it.
+// findVDSO returns the address range of a process's vDSO.
 func findVDSO(pid int) (begin, end int64, err error) {
 	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
 	if err != nil {
@@ -85,7 +84,7 @@ func findVDSO(pid int) (begin, end int64, err error) {
 	return 0, 0, fmt.Errorf("process %d has no vDSO", pid)
 }
 
-// clockGettime is where the function begins that Go reads clocks with.
+// clockGettime returns the offset of clock_gettime in the vDSO.
 func clockGettime(code []byte) (int, error) {
 	file, err := elf.NewFile(bytes.NewReader(code))
 	if err != nil {

@@ -10,16 +10,15 @@ import (
 	"warren/test/harness"
 )
 
-// setClockOffset sets a node's wall clock so much ahead of this machine's, or behind. It
-// stays so through restarts. Timers do not notice.
+// setClockOffset offsets a node's wall clock from this machine's. The offset persists across restarts and
+// does not affect timers.
 func (b *Burrow) setClockOffset(node int, ahead time.Duration) {
 	b.t.Helper()
 	b.clockOffsets[node] = ahead
 	pid := b.Cluster.Node(node).PID()
-	harness.Await(b.t, "the process is the node's", func() bool {
+	harness.Await(b.t, "the node's binary is running", func() bool {
 		exe, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
-		// It is not the program any more that started it. The kernel names the new one before it has
-		// mapped the vDSO, and its arguments afterwards.
+		// Wait for exec to finish. The kernel updates exe before it maps the vDSO, and cmdline afterwards.
 		args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 		return exe == harness.Binary(b.t) && len(args) > 0
 	}, nil)
@@ -31,7 +30,7 @@ func (b *Burrow) setClockOffset(node int, ahead time.Duration) {
 	b.record("the clock of node%d is %v ahead", node, ahead)
 }
 
-// skewClocks has clocks that differ by hours while leaders change.
+// skewClocks sets the clocks hours apart while leaders change.
 func skewClocks(r *Run, rnd *rand.Rand) {
 	for i := 1; i <= r.n; i++ {
 		r.setClockOffset(i, randDuration(rnd, -5*3600_000, 5*3600_000).Truncate(time.Second))
@@ -44,7 +43,7 @@ func skewClocks(r *Run, rnd *rand.Rand) {
 	}
 }
 
-// clockJumps has one clock after another jump, by minutes, there and back.
+// clockJumps moves one clock at a time by several minutes, and back.
 func clockJumps(r *Run, rnd *rand.Rand) {
 	for range 3 {
 		x, _, _ := r.pickNodes(rnd)

@@ -7,18 +7,18 @@ import (
 	"warren/test/harness/fault"
 )
 
-// pickNodes draws nodes, all different.
+// pickNodes returns three distinct random nodes.
 func (r *Run) pickNodes(rnd *rand.Rand) (x, y, z int) {
 	order := rnd.Perm(r.n)
 	return order[0] + 1, order[1] + 1, order[2] + 1
 }
 
-// randDuration draws a time between two, given in milliseconds.
+// randDuration returns a random duration between fromMs and toMs milliseconds.
 func randDuration(rnd *rand.Rand, fromMs, toMs int) time.Duration {
 	return time.Duration(fromMs+rnd.IntN(toMs-fromMs+1)) * time.Millisecond
 }
 
-// randCut draws what a cut is like.
+// randCut returns Dropped or Refused at random.
 func randCut(rnd *rand.Rand) Verdict { return []Verdict{Dropped, Refused}[rnd.IntN(2)] }
 
 // isolation cuts one node off from the others.
@@ -30,21 +30,21 @@ func isolation(v Verdict, fromMs, toMs int) func(*Run, *rand.Rand) {
 	}
 }
 
-// dropInbound has one node hear nothing, and be heard.
+// dropInbound drops all packets from other nodes to one node.
 func dropInbound(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
-	r.Set("one hears nothing", Dropped, r.linksOf(fault.Deaf, x, 0)...)
+	r.Set("inbound links", Dropped, r.linksOf(fault.Deaf, x, 0)...)
 	r.Pause(randDuration(rnd, 6000, 12000))
 }
 
-// dropOutbound has one node hear, and not be heard.
+// dropOutbound drops all packets from one node to the others.
 func dropOutbound(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
-	r.Set("one is not heard", Dropped, r.OutOf(x)...)
+	r.Set("outbound links", Dropped, r.OutOf(x)...)
 	r.Pause(randDuration(rnd, 6000, 12000))
 }
 
-// brokenLink cuts two nodes off from each other; all have a majority.
+// brokenLink cuts the link between two nodes. Every node still reaches a majority.
 func brokenLink(v Verdict, fromMs, toMs int) func(*Run, *rand.Rand) {
 	return func(r *Run, rnd *rand.Rand) {
 		x, y, _ := r.pickNodes(rnd)
@@ -59,7 +59,7 @@ func oneWay(r *Run, rnd *rand.Rand) {
 	r.Pause(randDuration(rnd, 7000, 14000))
 }
 
-// flapping cuts one node off again and again.
+// flapping isolates one node repeatedly.
 func flapping(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
 	v := randCut(rnd)
@@ -73,7 +73,7 @@ func flapping(r *Run, rnd *rand.Rand) {
 	}
 }
 
-// flappingLinks cuts one link after another; all have a majority all the time.
+// flappingLinks cuts one link at a time. Every node always reaches a majority.
 func flappingLinks(r *Run, rnd *rand.Rand) {
 	for left := 9 * time.Second; left > 0; {
 		x, y, _ := r.pickNodes(rnd)
@@ -98,12 +98,12 @@ func rotation(r *Run, rnd *rand.Rand) {
 	}
 }
 
-// swap has a node of the majority change places with the one that is alone.
+// swap isolates one node, then isolates another instead.
 func swap(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
-	r.Set("one alone", Dropped, r.Around(x)...)
+	r.Set("isolate one node", Dropped, r.Around(x)...)
 	r.Pause(randDuration(rnd, 3000, 6000))
-	r.setOnly("another alone", Dropped, r.Around(y)...)
+	r.setOnly("isolate another node", Dropped, r.Around(y)...)
 	r.Pause(randDuration(rnd, 4000, 7000))
 }
 
@@ -112,7 +112,7 @@ func isolateAll(r *Run, rnd *rand.Rand) {
 	r.Pause(randDuration(rnd, 3000, 9000))
 }
 
-// briefOutages are short outages of the whole network.
+// briefOutages cuts the whole network repeatedly for a short time.
 func briefOutages(r *Run, rnd *rand.Rand) {
 	for range 8 {
 		r.Set("all apart", randCut(rnd), r.linksOf(fault.AllApart, 0, 0)...)
@@ -122,7 +122,7 @@ func briefOutages(r *Run, rnd *rand.Rand) {
 	}
 }
 
-// briefRejects are short: of one link, or all around one node.
+// briefRejects briefly rejects packets on one link or on all links of one node.
 func briefRejects(r *Run, rnd *rand.Rand) {
 	for range 6 {
 		x, y, _ := r.pickNodes(rnd)
@@ -137,8 +137,7 @@ func briefRejects(r *Run, rnd *rand.Rand) {
 	}
 }
 
-// firewall has one node refuse what comes from another, again and again; all
-// have a majority all the time.
+// firewall repeatedly makes one node reject packets from another. Every node always reaches a majority.
 func firewall(r *Run, rnd *rand.Rand) {
 	for range 8 {
 		x, y, _ := r.pickNodes(rnd)
@@ -149,15 +148,14 @@ func firewall(r *Run, rnd *rand.Rand) {
 	}
 }
 
-// lostClients cuts clients off from one node, which ends their connections when
-// it has missed their heartbeats.
+// lostClients cuts clients off from one node, which closes their connections after missed heartbeats.
 func lostClients(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
 	r.Set("clients and one node", Dropped, Both(Clients, x)...)
 	r.Pause(randDuration(rnd, 1000, 12000))
 }
 
-// joinDuringIsolation has a node join while another one is alone.
+// joinDuringIsolation adds a node while another is isolated.
 func joinDuringIsolation(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
 	r.Set("one alone", randCut(rnd), append(r.Around(x), Both(x, r.n+1)...)...)
@@ -166,7 +164,7 @@ func joinDuringIsolation(r *Run, rnd *rand.Rand) {
 	r.Pause(randDuration(rnd, 2000, 8000))
 }
 
-// joinPartitioned has a node join that reaches only one of the others.
+// joinPartitioned adds a node that can reach only one member.
 func joinPartitioned(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
 	for i := 1; i <= r.n; i++ {
@@ -178,7 +176,7 @@ func joinPartitioned(r *Run, rnd *rand.Rand) {
 	r.Pause(randDuration(rnd, 3000, 8000))
 }
 
-// pickSides draws a side of two nodes, and all the others.
+// pickSides splits the nodes at random into two nodes and the rest.
 func (r *Run) pickSides(rnd *rand.Rand) (few, many []int) {
 	order := rnd.Perm(r.n)
 	for i := range order {
@@ -194,14 +192,15 @@ func halves(r *Run, rnd *rand.Rand) {
 	r.Pause(randDuration(rnd, 7000, 13000))
 }
 
-// bridgedHalves leaves one node that sees both sides; all have a majority.
+// bridgedHalves partitions the cluster except for one node that reaches both sides. Every node reaches a
+// majority.
 func bridgedHalves(r *Run, rnd *rand.Rand) {
 	few, many := r.pickSides(rnd)
 	r.Set("two sides and a bridge", randCut(rnd), Between(few, many[1:])...)
 	r.Pause(randDuration(rnd, 8000, 14000))
 }
 
-// ring leaves each node its two neighbours; all have a majority.
+// ring connects each node only to its two neighbors. Every node reaches a majority.
 func ring(r *Run, rnd *rand.Rand) {
 	order := rnd.Perm(r.n)
 	var links []Link

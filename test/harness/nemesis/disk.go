@@ -13,19 +13,19 @@ import (
 )
 
 const (
-	smallDiskMiB = 300 // room for the log's files, and little more
+	smallDiskMiB = 300 // slightly more than the log's files need
 	fillerFile   = "filler"
 	fillTimeout  = 4 * time.Minute
 	fillInterval = 50 * time.Millisecond
 )
 
-// Disk is a small one that has a folder for itself, until the end of the test.
+// Disk is a small file system that is mounted on a directory until the test ends.
 type Disk struct {
 	t   testing.TB
 	dir string
 }
 
-// SmallDisk puts a small disk under a folder, which only root can do, and only on Linux.
+// SmallDisk mounts a small file system on dir. It requires root on Linux.
 func SmallDisk(t testing.TB, dir string) *Disk {
 	t.Helper()
 	if err := os.MkdirAll(dir, 0o750); err != nil {
@@ -35,14 +35,14 @@ func SmallDisk(t testing.TB, dir string) *Disk {
 		t.Skipf("mount a small disk: %v", err)
 	}
 	t.Cleanup(func() {
-		if err := unmount(dir); err != nil { // a node may still be about to end
+		if err := unmount(dir); err != nil { // a node may still be exiting
 			t.Error(err)
 		}
 	})
 	return &Disk{t, dir}
 }
 
-// redirectLog has a node log beside its folder, where the disk is not full.
+// redirectLog moves a node's log file out of its data directory, whose disk will be filled.
 func redirectLog(t testing.TB, n *harness.Node) {
 	t.Helper()
 	if err := os.Symlink(n.Dir()+".log", filepath.Join(n.Dir(), harness.LogFile)); err != nil {
@@ -50,7 +50,7 @@ func redirectLog(t testing.TB, n *harness.Node) {
 	}
 }
 
-// Fill takes all the room that there is.
+// Fill uses up all free space.
 func (d *Disk) Fill() {
 	d.t.Helper()
 	f, err := os.OpenFile(filepath.Join(d.dir, fillerFile), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
@@ -69,7 +69,7 @@ func (d *Disk) Fill() {
 	}
 }
 
-// Free gives that room back.
+// Free releases the space taken by Fill.
 func (d *Disk) Free() {
 	d.t.Helper()
 	if err := os.Remove(filepath.Join(d.dir, fillerFile)); err != nil {
@@ -77,30 +77,31 @@ func (d *Disk) Free() {
 	}
 }
 
-// FullAt keeps a disk full until a node says so: its log has room for some messages yet.
+// FillUntilReported keeps the disk full until the node logs that it is. The node's Raft log has space for
+// some more messages at first.
 func (d *Disk) FullAt(n *harness.Node) {
 	d.t.Helper()
 	ticker := time.NewTicker(fillInterval)
 	defer ticker.Stop()
 	deadline := time.After(fillTimeout)
 	for {
-		d.Fill() // also what the node has let go of
+		d.Fill() // including space that the node has freed
 		if b, err := os.ReadFile(filepath.Join(n.Dir(), harness.LogFile)); err == nil && bytes.Contains(b, []byte(`msg="disk is full"`)) {
 			return
 		}
 		select {
 		case <-ticker.C:
 		case <-deadline:
-			d.t.Fatalf("%s has not met its full disk in %v", n.Name(), fillTimeout)
+			d.t.Fatalf("%s did not report a full disk within %v", n.Name(), fillTimeout)
 		}
 	}
 }
 
-// metadataFile is where a node has its log of the metadata.
+// metadataFile is the path of the metadata log in a data directory.
 const metadataFile = "groups/00000000/log.bolt"
 
-// Damage changes a byte wherever text is in a node's log of the metadata, which may be in
-// use. It returns that file as it was.
+// Damage flips a bit in each occurrence of text in a node's metadata log, which may be in use. It returns the
+// original contents.
 func Damage(t testing.TB, n *harness.Node, text string) (original []byte) {
 	t.Helper()
 	original, err := os.ReadFile(filepath.Join(n.Dir(), metadataFile))
@@ -129,7 +130,7 @@ func Damage(t testing.TB, n *harness.Node, text string) (original []byte) {
 	return original
 }
 
-// Repair gives a node that does not run its log of the metadata back, as Damage returned it.
+// Repair restores a stopped node's metadata log to the contents returned by Damage.
 func Repair(t testing.TB, n *harness.Node, original []byte) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(n.Dir(), metadataFile), original, 0o600); err != nil {

@@ -8,37 +8,37 @@ import (
 	"warren/test/harness/past"
 )
 
-// What can be on a small disk: the log of a node's queues, or all that it has.
+// Directories that can be put on a small disk: the queue log or the whole data directory.
 const (
 	logDisk   = "wal"
 	wholeDisk = "."
 )
 
-// bulkFlows makes the files of the log full within seconds.
+// bulkFlows returns a flow that fills the log's files within seconds.
 func bulkFlows() []load.Flow {
 	return []load.Flow{{Queue: "bulk", Period: 25 * time.Millisecond, Bytes: 256 << 10, Prefetch: 100, Rare: true}}
 }
 
-// fillDisk takes a node's disk until the node says so.
+// fillDisk fills a node's disk until the node reports it.
 func (r *Run) fillDisk(node int) {
 	r.t.Helper()
 	r.nodes[node] = past.Full
 	r.record("the disk of %d gets full", node)
 	r.disks[node-1].FullAt(r.Cluster.Node(node))
-	r.record("%d says that its disk is full", node)
+	r.record("%d reports that its disk is full", node)
 }
 
-// allFullDuration is for how long no disk has room: clients go on, and are refused.
+// allFullDuration is how long all disks stay full. Clients keep publishing and are refused.
 const allFullDuration = 3 * time.Second
 
-// fullLogs has the disk of the logs full on one node that leads queues, then on all of them,
-// and gives the room back. Nobody's alarm helps here: appends are refused.
+// fullLogs fills the log disk of a queue leader, then of all nodes, and frees the space again. No disk alarm
+// intervenes, so appends fail.
 func fullLogs(r *Run, _ *rand.Rand) {
 	leader := r.Cluster.Leader(1, r.Prefix+"bulk")
 	r.fillDisk(leader)
 	r.awaitService("one disk is full")
 	next := leader%r.n + 1
-	r.fillDisk(next) // while there is a leader that sends it something
+	r.fillDisk(next) // while a leader still replicates to it
 	for i := range r.disks {
 		if i != leader-1 && i != next-1 {
 			r.nodes[i+1] = past.Full
@@ -51,12 +51,11 @@ func fullLogs(r *Run, _ *rand.Rand) {
 		d.Free()
 		r.nodes[i+1] = past.Well
 	}
-	r.record("all disks have room again")
-	r.awaitService("all disks have room again")
+	r.record("all disks have free space again")
+	r.awaitService("all disks have free space again")
 }
 
-// damage changes bytes in the metadata of a node that has been killed. The others bring it
-// up to what they have.
+// damage corrupts the metadata of a killed node, which must then be rebuilt from the other nodes.
 func damage(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
 	r.Kill(x)

@@ -1,8 +1,7 @@
-// Package nemesis does to clusters what may happen to them: their processes are killed,
-// stopped, frozen and replaced by other builds, disks are full or damaged, clocks differ,
-// and the network between nodes is cut, refuses, loses packets or is slow. Its table of
-// kinds (kinds.go) says what goes wrong in which order; clients at every node publish and
-// consume meanwhile (test/harness/load), and what they saw is held against what Warren promises
-// (checks.go). It knows AMQP's client side, nftables and the harness, and of the inside of
-// a node only where its files are.
+// Package nemesis injects faults into clusters of real nodes. It kills, stops, freezes and upgrades
+// processes, fills and corrupts disks, skews clocks, and drops, rejects or delays packets between nodes.
+//
+// The table in kinds.go lists the fault schedules. While a schedule runs, clients at every node publish and
+// consume (test/harness/load), and checks.go verifies their observations against Warren's guarantees. The
+// package uses AMQP, nftables and the harness. Of a node's internals it knows only the file paths.
 package nemesis

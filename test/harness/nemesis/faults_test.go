@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestAWallClockCanBeSet sets this process's, for a moment.
+// TestAWallClockCanBeSet briefly shifts the wall clock of the test process.
 func TestAWallClockCanBeSet(t *testing.T) {
 	const ahead = 5 * time.Hour
 	before := time.Now()
@@ -24,10 +24,10 @@ func TestAWallClockCanBeSet(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := after.Round(0).Sub(before.Round(0)); got < ahead || got > ahead+time.Minute {
-		t.Errorf("the time of day went on by %v, want %v", got, ahead)
+		t.Errorf("wall clock advanced by %v, want %v", got, ahead)
 	}
 	if got := after.Sub(before); got > time.Minute {
-		t.Errorf("timers went on by %v", got)
+		t.Errorf("monotonic clock advanced by %v", got)
 	}
 	if got := time.Now().Round(0).Sub(before.Round(0)); got > time.Minute {
 		t.Errorf("the clock is still %v ahead", got)
@@ -42,15 +42,15 @@ func TestLinksCutAndHeal(t *testing.T) {
 		return roundTrip(conn) == nil
 	}
 	if !responds() {
-		t.Error("no echo over a whole link")
+		t.Error("no echo over a healthy link")
 	}
 	n.set(map[Link]Verdict{{From: Clients, To: 1}: Dropped})
 	if responds() {
-		t.Error("an echo over a link that is cut")
+		t.Error("echo succeeded over a cut link")
 	}
 	n.set(map[Link]Verdict{{From: Clients, To: 1}: Refused})
 	if _, err := net.DialTimeout("tcp", n.address(1)+":"+echoPort, time.Second); err == nil || os.IsTimeout(err) {
-		t.Errorf("a link that refuses: %v", err)
+		t.Errorf("dial over a rejecting link = %v, want refusal", err)
 	}
 	n.heal()
 	if fresh := n.echoTo(Clients, 1); roundTrip(fresh) != nil {
@@ -58,7 +58,7 @@ func TestLinksCutAndHeal(t *testing.T) {
 	}
 }
 
-// The kernel says when it sends again, and what was under way arrives then, not before.
+// Data in flight arrives at the kernel's retransmission time, not before.
 func TestRetransmitDeadlineAfterCut(t *testing.T) {
 	n := newNetwork(t, 1)
 	conn := n.echoTo(Clients, 1)
@@ -68,24 +68,24 @@ func TestRetransmitDeadlineAfterCut(t *testing.T) {
 	n.set(map[Link]Verdict{{From: Clients, To: 1}: Dropped})
 	_ = conn.SetDeadline(time.Now().Add(time.Second))
 	if err := roundTrip(conn); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatalf("an echo over a link that is cut: %v", err)
+		t.Fatalf("echo over a cut link = %v, want timeout", err)
 	}
 	n.heal()
 	resumes := n.retransmitDeadline(1)
 	if wait := time.Until(resumes); wait < 100*time.Millisecond {
-		t.Fatalf("TCP sends again in %s", wait)
+		t.Fatalf("retransmission in %s, want at least 100ms", wait)
 	}
 	_ = conn.SetDeadline(resumes.Add(10 * time.Second))
 	if _, err := conn.Read(make([]byte, 1)); err != nil {
 		t.Fatal(err)
 	}
 	if early := time.Until(resumes); early > 20*time.Millisecond {
-		t.Errorf("the echo came %s before TCP was to send again", early)
+		t.Errorf("the echo arrived %s before the retransmission", early)
 	}
 }
 
 func TestSlowLinksDelayOnlyNodeTraffic(t *testing.T) {
-	const hopDelay = 10 * time.Millisecond // on the way from a node to the bridge, and from there to one
+	const hopDelay = 10 * time.Millisecond // between a node and the bridge, in each direction
 	n := newNetwork(t, 2)
 	between, client := n.echoTo(2, 1), n.echoTo(Clients, 2)
 	for i := 1; i <= 2; i++ {
@@ -110,6 +110,6 @@ func TestSlowLinksDelayOnlyNodeTraffic(t *testing.T) {
 		t.Errorf("an echo between nodes takes %v, want %v", got, 4*hopDelay)
 	}
 	if got := minRoundTrip(client); got > 2*hopDelay {
-		t.Errorf("an echo to a client takes %v, and should not be kept", got)
+		t.Errorf("an echo to a client takes %v, want no added delay", got)
 	}
 }

@@ -9,12 +9,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ownNamespaces are the attributes of a process with network and mounts of its own.
+// ownNamespaces returns attributes that give a process its own network and mount namespaces.
 func ownNamespaces() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
 }
 
-// mountNetnsDir gives this process a folder of its own for the names of namespaces.
+// mountNetnsDir mounts a private directory for namespace names.
 func mountNetnsDir() error {
 	if err := os.MkdirAll(namesDir, 0o755); err != nil {
 		return err
@@ -22,15 +22,14 @@ func mountNetnsDir() error {
 	return unix.Mount("none", namesDir, "tmpfs", 0, "")
 }
 
-// mountDisk puts a disk of its own under a folder.
+// mountDisk mounts a size-limited tmpfs on dir.
 func mountDisk(dir string, mib int) error {
 	return unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%dm,mode=700", mib))
 }
 
 func unmount(dir string) error { return unix.Unmount(dir, unix.MNT_DETACH) }
 
-// inNetns calls f on a thread in a host's network: sockets that f makes belong
-// there for good.
+// inNetns calls f on a thread in a host's network namespace. Sockets that f creates stay in that namespace.
 func inNetns(host string, f func() error) error {
 	done := make(chan error)
 	go func() {
@@ -50,8 +49,7 @@ func inNetns(host string, f func() error) error {
 	return <-done
 }
 
-// openTap makes a link whose frames are read from and written to a file, and
-// that lasts as long as the file is open.
+// openTap creates a TAP device, which exists until the returned file is closed.
 func openTap(name string) (*os.File, error) {
 	request, err := unix.NewIfreq(name)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"warren/test/harness/fault"
 )
 
-// killFor has a node be away for a while.
+// killFor kills a node and restarts it after d.
 func (r *Run) killFor(d time.Duration, node int) {
 	r.t.Helper()
 	r.Kill(node)
@@ -15,7 +15,7 @@ func (r *Run) killFor(d time.Duration, node int) {
 	r.Start(node)
 }
 
-// freezeFor has a node hang for a while.
+// freezeFor freezes a node for d.
 func (r *Run) freezeFor(d time.Duration, node int) {
 	r.t.Helper()
 	r.Freeze(node)
@@ -23,7 +23,7 @@ func (r *Run) freezeFor(d time.Duration, node int) {
 	r.Thaw(node)
 }
 
-// killIsolated kills the node that is cut off, and starts it while it still is.
+// killIsolated kills and restarts a node while it is isolated.
 func killIsolated(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
 	r.Set("one alone", Dropped, r.Around(x)...)
@@ -57,7 +57,7 @@ func killAllIsolated(r *Run, rnd *rand.Rand) {
 	r.Pause(2 * time.Second)
 }
 
-// freezeBridge freezes the node that sees two that do not see each other.
+// freezeBridge cuts the link between two nodes and freezes a third that reaches both.
 func freezeBridge(r *Run, rnd *rand.Rand) {
 	x, y, z := r.pickNodes(rnd)
 	r.Set("one link", Dropped, Both(x, y)...)
@@ -74,7 +74,7 @@ func killBridge(r *Run, rnd *rand.Rand) {
 	r.Pause(randDuration(rnd, 4000, 7000))
 }
 
-// killTwo has no fault of the network at all.
+// killTwo kills two nodes without any network fault.
 func killTwo(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
 	r.Kill(x, y)
@@ -83,7 +83,7 @@ func killTwo(r *Run, rnd *rand.Rand) {
 	r.Pause(6 * time.Second)
 }
 
-// killInMajority kills one of the three that are left.
+// killInMajority partitions the cluster and kills a node on the majority side.
 func killInMajority(r *Run, rnd *rand.Rand) {
 	few, many := r.pickSides(rnd)
 	r.Set("two sides", Dropped, Between(few, many)...)
@@ -92,7 +92,7 @@ func killInMajority(r *Run, rnd *rand.Rand) {
 	r.Pause(randDuration(rnd, 5000, 8000))
 }
 
-// randomFaults is one small fault after another, some of them at the same time.
+// randomFaults injects a sequence of small faults, some of which overlap.
 func randomFaults(r *Run, rnd *rand.Rand) {
 	for range 9 {
 		x, y, _ := r.pickNodes(rnd)
@@ -114,11 +114,11 @@ func randomFaults(r *Run, rnd *rand.Rand) {
 	}
 }
 
-// maxKillDelayMs is how long after a confirm a kill comes, at most.
+// maxKillDelayMs is the maximum delay between a confirm and a kill.
 const maxKillDelayMs = 80
 
-// killInTurn kills one node after the other, and then all at once. These start in any order,
-// the last one now and then when the others are at work.
+// killInTurn kills each node in turn and then all at once. They restart in random order, the last sometimes
+// only after the others are serving.
 func killInTurn(r *Run, rnd *rand.Rand) {
 	for range r.rounds {
 		for _, i := range r.All() {
@@ -144,7 +144,7 @@ func killInTurn(r *Run, rnd *rand.Rand) {
 	}
 }
 
-// stopInTurn stops one node after the other in order.
+// stopInTurn gracefully restarts each node in turn.
 func stopInTurn(r *Run, _ *rand.Rand) {
 	for _, i := range r.All() {
 		r.awaitService("all nodes are up")

@@ -10,35 +10,33 @@ import (
 	"warren/test/harness/load"
 )
 
-// Kind is a kind of schedule: something that goes wrong, in an order and with
-// pauses that a seed fixes.
+// Kind is a kind of fault schedule. A seed determines its order and timing.
 type Kind struct {
 	Name string
-	// Long ones are left out where nobody says how many schedules there are to be, as in CI.
+	// Long kinds are omitted unless the number of schedules is given explicitly, and so do not run in CI.
 	Long     bool
 	nodesMin int
 	run      func(*Run, *rand.Rand)
-	// heartbeat is what clients ask for; the usual one if it is 0.
+	// heartbeat is the interval that clients request; 0 means the default.
 	heartbeat time.Duration
-	// clocks are set: what goes by the time of day, expiry and delays, is off by
-	// as much as they differ, and left out.
+	// clocks is set if the schedule skews clocks. Flows with expiry or delays are then omitted.
 	clocks bool
-	// slow links make all take longer, and a busy machine makes them slower than they
-	// say: no time without service is too long.
+	// slow is set if the schedule delays links. Outage lengths are then not checked, because a busy machine
+	// adds to the delay.
 	slow bool
-	// moves is with how many nodes or more replicas move, and nobody knows where they are.
+	// moves is the cluster size from which replicas move, so that their placement is unknown.
 	moves int
-	// older nodes are there at the beginning: of the last revision that was landed.
+	// older starts the nodes on the last released revision.
 	older bool
-	// disk is the folder of each node that has a small disk of its own.
+	// disk is the subdirectory of each node to put on a small disk.
 	disk string
-	// What nodes and clients have besides the usual.
+	// Additional node settings and client flows.
 	flags, env []string
 	flows      []load.Flow
 }
 
-// kinds are all there are. A seed stands for the kind at its remainder, so new
-// ones change what old seeds do.
+// kinds returns all kinds. A seed selects a kind by its remainder, so adding a kind changes the meaning of
+// existing seeds.
 func kinds() []Kind {
 	return []Kind{
 		{Name: "nothing", nodesMin: 3, run: noFault},
@@ -99,7 +97,7 @@ func kinds() []Kind {
 
 func noFault(r *Run, _ *rand.Rand) { r.Pause(3 * time.Second) }
 
-// Kinds are those that a cluster of n nodes can have, or that a list of names says.
+// Kinds returns the kinds in the comma-separated list names or, if it is empty, all kinds that suit n nodes.
 func Kinds(n int, names string) []Kind {
 	return slices.DeleteFunc(kinds(), func(k Kind) bool {
 		if names != "" {

@@ -19,19 +19,19 @@ import (
 
 const (
 	probePeriod = 20 * time.Millisecond
-	syncPeriod  = 100 * time.Millisecond // of a file, which costs a disk more
+	syncPeriod  = 100 * time.Millisecond // longer, because fsync loads the disk
 	echoPort    = "7"
 )
 
-// latencyMonitor watches how long this computer takes for what nodes and clients need
-// all the time, and have no part in: a timer, a byte to another host and back,
-// a write that is synced. What is late by itself is no fault of a node's.
+// latencyMonitor measures this machine's latency for a timer, a network round trip and an fsync. Delays
+// caused by the machine are not blamed on the nodes.
 type latencyMonitor struct {
 	mu   sync.Mutex
-	late map[string][]span // what took a while, by what it was
+	late map[string][]span // measured delays, by probe
 }
 
-// startLatencyMonitor begins to watch, until the test ends. No fault touches the echo.
+// startLatencyMonitor runs the probes until the test ends. conn must be an echo connection that no fault
+// affects.
 func startLatencyMonitor(t testing.TB, conn net.Conn, dir string) *latencyMonitor {
 	t.Helper()
 	m := &latencyMonitor{late: map[string][]span{}}
@@ -64,22 +64,22 @@ func startLatencyMonitor(t testing.TB, conn net.Conn, dir string) *latencyMonito
 	return m
 }
 
-// rules are what a burrow's clients can count on, on this machine.
+// rules implements load.Rules for a testbed, allowing for machine latency.
 type rules struct {
 	*past.Record
 	machine *latencyMonitor
 }
 
-// heartbeatMissDelay is from where on heartbeats may be missed because of the machine alone.
+// heartbeatMissDelay is the machine latency above which heartbeats may be missed without any fault.
 const heartbeatMissDelay = time.Second
 
-// MayClose is one of load.Rules.
+// MayClose implements load.Rules.
 func (r rules) MayClose(node int, what string, err *amqp091.Error, from, to time.Time) bool {
 	late, _ := r.machine.lateness(span{from, to})
 	return r.Record.MayClose(node, what, err, from, to) || late > heartbeatMissDelay && strings.Contains(err.Reason, "i/o timeout")
 }
 
-// echoTo is a connection from one host to another that sends back what it gets.
+// echoTo returns a connection from one host to an echo server on another.
 func (n *network) echoTo(from, host int) net.Conn {
 	n.t.Helper()
 	on := func(host int, do func() error) error {
@@ -91,15 +91,15 @@ func (n *network) echoTo(from, host int) net.Conn {
 	return echo(n.t, n.address(host)+":"+echoPort, func(do func() error) error { return on(host, do) }, func(do func() error) error { return on(from, do) })
 }
 
-// loopbackEcho is an echo on this host.
+// loopbackEcho returns a connection to an echo server on loopback.
 func loopbackEcho(t testing.TB) net.Conn {
 	t.Helper()
 	here := func(do func() error) error { return do() }
 	return echo(t, "127.0.0.1:0", here, here)
 }
 
-// echo is a connection to what listens at an address for this one alone. There and here
-// do something at its ends.
+// echo starts an echo server for a single connection and dials it. onServer and onClient run a function on
+// the respective host.
 func echo(t testing.TB, address string, onServer, onClient func(do func() error) error) (conn net.Conn) {
 	t.Helper()
 	var l net.Listener
@@ -123,7 +123,7 @@ func echo(t testing.TB, address string, onServer, onClient func(do func() error)
 	return conn
 }
 
-// roundTrip sends a byte to an echo and waits for it to come back.
+// roundTrip sends a byte to an echo server and waits for the reply.
 func roundTrip(conn net.Conn) error {
 	b := []byte{0}
 	if _, err := conn.Write(b); err != nil {
@@ -133,7 +133,7 @@ func roundTrip(conn net.Conn) error {
 	return err
 }
 
-// runProbe does something in a period, and notes how late it was done.
+// runProbe calls do periodically and records how late each call completes.
 func (m *latencyMonitor) runProbe(t testing.TB, what string, period time.Duration, do func() error) {
 	for t.Context().Err() == nil {
 		due := time.Now().Add(period)
@@ -148,8 +148,7 @@ func (m *latencyMonitor) runProbe(t testing.TB, what string, period time.Duratio
 	}
 }
 
-// lateness is how long the computer held up whatever was done in a span, at
-// worst, and by what.
+// lateness returns the sum of each probe's worst delay during s, and a description.
 func (m *latencyMonitor) lateness(s span) (sum time.Duration, why string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

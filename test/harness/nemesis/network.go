@@ -26,19 +26,19 @@ type Verdict string
 
 // How a link is cut.
 const (
-	Dropped Verdict = "drop"   // as a cable that is cut
-	Refused Verdict = "reject" // as a firewall, or a port nobody listens on
+	Dropped Verdict = "drop"   // like a cut cable
+	Refused Verdict = "reject" // like a firewall or a closed port
 )
 
-// lossy loses some packets in a hundred.
+// lossy returns a verdict that drops the given percentage of packets.
 func lossy(percent int) Verdict {
 	return Verdict(fmt.Sprintf("numgen random mod 100 < %d drop", percent))
 }
 
-// cuts tells whether nothing gets through.
+// cuts reports whether v blocks all packets.
 func (v Verdict) cuts() bool { return v == Dropped || v == Refused }
 
-// String is for people.
+// String returns a readable form of v.
 func (v Verdict) String() string {
 	if percent, ok := strings.CutPrefix(string(v), "numgen random mod 100 < "); ok {
 		return "loses " + strings.TrimSuffix(percent, " drop") + " %"
@@ -49,19 +49,19 @@ func (v Verdict) String() string {
 // Link is one direction between two hosts.
 type Link = past.Link
 
-// network is a bridge with a host for each node and one for all clients, and
-// what becomes of packets between them. Several can be beside each other.
+// network is a bridge with one host per node and one for all clients, and the packet filters between them.
+// Several networks can coexist.
 type network struct {
 	t      testing.TB
-	subnet int // in 10.99.lot.0, and in the names of all that is made
+	subnet int // N in 10.99.N.0, also used in device and namespace names
 	nodes  int
 
 	mu     sync.Mutex
-	links  map[Link]Verdict // the others let everything through
-	loaded map[int]string   // the rules that each host has
+	links  map[Link]Verdict // links without an entry pass all packets
+	loaded map[int]string   // current rules of each host
 }
 
-// maxSubnets is how many networks there can be beside each other.
+// maxSubnets is the maximum number of concurrent networks.
 const maxSubnets = 250
 
 func (n *network) address(host int) string {
@@ -71,7 +71,7 @@ func (n *network) address(host int) string {
 	return fmt.Sprintf("10.99.%d.%d", n.subnet, host)
 }
 
-// name is that of something that a host has, or of the whole network for host 0.
+// name returns the name of a host's resource, or of a network-wide resource for host 0.
 func (n *network) name(what string, host int) string {
 	return fmt.Sprintf("%s%d.%d", what, n.subnet, host)
 }
@@ -80,7 +80,7 @@ func (n *network) bridge() string { return n.name("bridge", 0) }
 
 func (n *network) hostName(host int) string { return n.name("host", host) }
 
-// newNetwork lays a network for a test.
+// newNetwork creates a network that is removed when the test ends.
 func newNetwork(t testing.TB, nodes int) *network {
 	t.Helper()
 	if testing.Short() {
@@ -107,7 +107,7 @@ func newNetwork(t testing.TB, nodes int) *network {
 	return n
 }
 
-// allocateSubnet finds a number that no other network has: who makes its bridge has it.
+// allocateSubnet claims an unused subnet number by creating its bridge.
 func (n *network) allocateSubnet() {
 	n.t.Helper()
 	var out []byte
@@ -117,23 +117,23 @@ func (n *network) allocateSubnet() {
 			return
 		}
 	}
-	n.t.Fatalf("there is no room for a network: %s", out)
+	n.t.Fatalf("no free subnet: %s", out)
 }
 
-// witness is one more host, whose links are always whole.
+// witness returns an extra host whose links are never faulted.
 func (n *network) witness() int { return n.nodes + 1 }
 
-// remove makes way for the network of another test.
+// remove deletes the network and frees its subnet.
 func (n *network) remove() {
 	n.heal()
 	for i := 1; i <= n.witness(); i++ {
-		n.ip("link del " + n.name("port", i)) // a namespace takes its time to go
+		n.ip("link del " + n.name("port", i)) // namespaces are deleted asynchronously
 		n.ip("netns del " + n.hostName(i))
 	}
 	n.ip("link del " + n.bridge())
 }
 
-// ip runs iproute2 with words that have no spaces in them.
+// ip runs iproute2 with space-separated arguments.
 func (n *network) ip(args string) {
 	n.t.Helper()
 	if out, err := exec.Command("ip", strings.Fields(args)...).CombinedOutput(); err != nil {
@@ -141,7 +141,7 @@ func (n *network) ip(args string) {
 	}
 }
 
-// host is where the harness starts node i.
+// host returns the harness.Host of node i.
 func (n *network) host(i int) harness.Host {
 	return harness.Host{
 		AMQP: n.address(i) + ":5672", HTTP: "127.0.0.1:15672", Cluster: n.address(i) + ":25672",
@@ -156,7 +156,7 @@ func (n *network) host(i int) harness.Host {
 	}
 }
 
-// set says what becomes of packets of some links from now on, and of no others.
+// set replaces the verdicts of all links.
 func (n *network) set(links map[Link]Verdict) {
 	n.t.Helper()
 	n.mu.Lock()
@@ -182,10 +182,10 @@ func (n *network) set(links map[Link]Verdict) {
 	loading.Wait()
 }
 
-// heal lets everything through.
+// heal restores all links.
 func (n *network) heal() { n.t.Helper(); n.set(nil) }
 
-// execPrefix are the words that run a command on a host.
+// execPrefix returns the command prefix that runs a command on a host.
 func (n *network) execPrefix(host int) []string {
 	if host == Clients {
 		return nil
@@ -193,8 +193,7 @@ func (n *network) execPrefix(host int) []string {
 	return []string{"ip", "netns", "exec", n.hostName(host)}
 }
 
-// rules are what a host does with what comes from the others. They replace the
-// ones before at once.
+// rules returns the nftables script for a host's inbound packets. It replaces the previous rules atomically.
 func (n *network) rules(to int) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "add table inet cut%[1]d\ndelete table inet cut%[1]d\ntable inet cut%[1]d {\n chain input {\n  type filter hook input priority 0; policy accept;\n", n.subnet)

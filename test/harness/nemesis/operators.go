@@ -12,11 +12,10 @@ import (
 	"warren/test/harness/past"
 )
 
-// commandTimeout is how long an operator tries a command again.
+// commandTimeout is how long an operator command is retried.
 const commandTimeout = 2 * time.Minute
 
-// runCtl runs a command of operators on a node, again until it succeeds, and does
-// something else meanwhile.
+// runCtl retries a `warren ctl` command on a node until it succeeds, and runs meanwhile concurrently.
 func (r *Run) runCtl(meanwhile func(*Run, *rand.Rand), rnd *rand.Rand, node int, args ...string) {
 	r.t.Helper()
 	command := strings.Join(args, " ")
@@ -30,7 +29,7 @@ func (r *Run) runCtl(meanwhile func(*Run, *rand.Rand), rnd *rand.Rand, node int,
 		var last result
 		for end := time.Now().Add(commandTimeout); !last.ok && time.Now().Before(end); {
 			output, err := r.Cluster.Node(node).Ctl(args...)
-			last = result{output, err == nil || strings.Contains(output, "there is no node")} // an answer was lost
+			last = result{output, err == nil || strings.Contains(output, "there is no node")} // an earlier attempt succeeded but its response was lost
 		}
 		done <- last
 	}()
@@ -41,7 +40,7 @@ func (r *Run) runCtl(meanwhile func(*Run, *rand.Rand), rnd *rand.Rand, node int,
 	r.record("%s on %d has succeeded", command, node)
 }
 
-// maybeNetworkFault is a short fault of the network, or none.
+// maybeNetworkFault injects a short network fault or just pauses.
 func maybeNetworkFault(r *Run, rnd *rand.Rand) {
 	if r.net == nil {
 		r.Pause(randDuration(rnd, 0, 1000))
@@ -65,11 +64,11 @@ func maybeNetworkFault(r *Run, rnd *rand.Rand) {
 	r.heal()
 }
 
-// awaitRedundancy waits until the cluster can do without any one node.
+// awaitRedundancy waits until the cluster can tolerate the loss of any one node.
 func (r *Run) awaitRedundancy() {
 	r.t.Helper()
 	var reason string
-	harness.Await(r.t, "the cluster can do without any one node", func() bool {
+	harness.Await(r.t, "the cluster tolerates the loss of any one node", func() bool {
 		if reason = r.healthProblem(); reason != "" {
 			return false
 		}
@@ -84,8 +83,8 @@ func (r *Run) awaitRedundancy() {
 	}, func() string { return reason })
 }
 
-// startEmpty starts a node without data that has the name and the address of one that has gone.
-// It counts for no majority until it has joined, and only its own links may fail until then.
+// startEmpty starts a node without data under the name and address of a removed node. Until it has joined, it
+// counts toward no majority and only its own links may fail.
 func (r *Run) startEmpty(node int) {
 	r.t.Helper()
 	n := r.Cluster.Node(node)
@@ -97,7 +96,7 @@ func (r *Run) startEmpty(node int) {
 	n.Start()
 }
 
-// maybeCutLinkOf is a fault of a link that a newcomer has, or none.
+// maybeCutLinkOf returns a step that briefly cuts one of node's links, half of the time.
 func maybeCutLinkOf(node int) func(*Run, *rand.Rand) {
 	return func(r *Run, rnd *rand.Rand) {
 		if rnd.IntN(2) == 0 {
@@ -109,7 +108,7 @@ func maybeCutLinkOf(node int) func(*Run, *rand.Rand) {
 	}
 }
 
-// awaitJoined waits until a newcomer counts as the others do.
+// awaitJoined waits until a new node is a full member.
 func (r *Run) awaitJoined(node int) {
 	r.t.Helper()
 	r.awaitRedundancy()
@@ -117,7 +116,7 @@ func (r *Run) awaitJoined(node int) {
 	r.record("the new %d has joined", node)
 }
 
-// pickOther draws a node besides one.
+// pickOther returns a random node other than except.
 func (r *Run) pickOther(rnd *rand.Rand, except int) int { return (except+rnd.IntN(r.n-1))%r.n + 1 }
 
 // maintenance drains a node and revives it.
@@ -131,7 +130,7 @@ func maintenance(r *Run, rnd *rand.Rand) {
 	r.record("%d is back", x)
 }
 
-// rollingRestart stops one node after another in order, as for an upgrade.
+// rollingRestart gracefully restarts each node in turn, as in an upgrade.
 func rollingRestart(r *Run, rnd *rand.Rand) {
 	for _, i := range rnd.Perm(r.n) {
 		r.Stop(i + 1)
@@ -141,7 +140,7 @@ func rollingRestart(r *Run, rnd *rand.Rand) {
 	}
 }
 
-// shrinkAndJoin has a node leave for good, and another one come.
+// shrinkAndJoin removes a node permanently and adds a new one.
 func shrinkAndJoin(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
 	n := r.Cluster.Node(x)
@@ -149,7 +148,7 @@ func shrinkAndJoin(r *Run, rnd *rand.Rand) {
 	r.nodes[x] = past.Resting
 	r.runCtl(maybeNetworkFault, rnd, y, "shrink", n.Name())
 	if code := n.AwaitEnd(); code == 0 {
-		r.t.Errorf("%s was removed, and ends as if it had been stopped", n.Name())
+		r.t.Errorf("%s was removed, but exited with code 0", n.Name())
 	}
 	r.nodes[x] = past.Dead
 	r.record("%d has left", x)
@@ -160,7 +159,7 @@ func shrinkAndJoin(r *Run, rnd *rand.Rand) {
 	maybeNetworkFault(r, rnd)
 }
 
-// replacement has a node lost for ever, and another one come before or after that is said.
+// replacement loses a node permanently and adds a new one, before or after forget_cluster_node.
 func replacement(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
 	r.Kill(x)
@@ -178,11 +177,11 @@ func replacement(r *Run, rnd *rand.Rand) {
 	maybeNetworkFault(r, rnd)
 }
 
-// moveAfter is how long a node is down before its replicas move, where that is wanted.
+// moveAfter is how long a node must be down before its replicas move, in schedules that enable moves.
 const moveAfter = time.Second
 
-// movingReplicas has one node more than there are replicas, and each in turn down for so
-// long that others get what it has.
+// movingReplicas adds a node, so that there are more nodes than replicas, and then keeps random nodes down
+// long enough for their replicas to move.
 func movingReplicas(r *Run, rnd *rand.Rand) {
 	r.addNode()
 	r.awaitRedundancy()
@@ -197,7 +196,7 @@ func movingReplicas(r *Run, rnd *rand.Rand) {
 	}
 }
 
-// operators do several of these things, one after the other.
+// operators runs three random operator procedures in sequence.
 func operators(r *Run, rnd *rand.Rand) {
 	operations := []func(*Run, *rand.Rand){maintenance, rollingRestart, shrinkAndJoin, replacement}
 	for range 3 {

@@ -9,7 +9,7 @@ import (
 	"warren/test/harness/load"
 )
 
-// outage is a time in which clients that were promised service had none.
+// outage is an interval in which clients that were guaranteed service received none.
 type outage struct {
 	span
 	what string
@@ -17,14 +17,12 @@ type outage struct {
 
 func (o outage) length() time.Duration { return o.to.Sub(o.from) }
 
-// String is for people.
 func (o outage) String() string {
 	return fmt.Sprintf("%s from %s to %s: %s", seconds(o.length()), load.Clock(o.from), load.Clock(o.to), o.what)
 }
 
-// findOutages are times without service of clients whose node had a majority, and
-// whose queue could have one, all the while: a message waited for its confirm, or
-// a consumer heard nothing. The first is the longest.
+// findOutages returns, longest first, the intervals in which a confirm was pending or a consumer received
+// nothing, although the client's node and queue could reach a majority throughout.
 func (r *Run) findOutages() (all []outage) {
 	add := func(node int, replicas []int, s span, what string) {
 		if s.to.After(r.fault.from) && s.to.Before(r.publishEnd) && r.history.Served(node, replicas, s.from, s.to) {
@@ -42,7 +40,7 @@ func (r *Run) findOutages() (all []outage) {
 	}
 	for _, s := range r.Silences {
 		if busy[s.Queue] {
-			add(s.Node, r.replicas[s.Queue], span{s.From, s.To}, s.Consumer+" heard nothing")
+			add(s.Node, r.replicas[s.Queue], span{s.From, s.To}, s.Consumer+" received nothing")
 		}
 	}
 	slices.SortFunc(all, func(a, b outage) int { return cmp.Compare(b.length(), a.length()) })
@@ -50,16 +48,15 @@ func (r *Run) findOutages() (all []outage) {
 }
 
 const (
-	// outageMax is how long clients may go without service after a fault that has
-	// taken no node's majority. Where links break again and again, it counts from the
-	// last time.
+	// outageMax is the longest allowed outage after a fault that left every node with a majority. If links
+	// fail repeatedly, it is measured from the last change.
 	outageMax = 2 * time.Second
-	// outageSteps is how many times what the machine was late by comes on top: that
-	// many things are done one after the other until there is service again.
+	// outageSteps is the number of sequential steps needed to restore service. The machine's latency is
+	// allowed once per step.
 	outageSteps = 5
 )
 
-// checkOutages looks for times without service that are too long.
+// checkOutages reports outages that exceed the limit.
 func (r *Run) checkOutages() {
 	for _, o := range r.outages {
 		late, why := r.machine.lateness(o.span)

@@ -16,27 +16,27 @@ import (
 )
 
 const (
-	warmUp             = 1500 * time.Millisecond // with clients, before anything fails
-	coolDown           = 4 * time.Second         // with clients, after all is well again
+	warmUp             = 1500 * time.Millisecond // load before the first fault
+	coolDown           = 4 * time.Second         // load after recovery
 	healTimeout        = 30 * time.Second
-	clientSlowdown     = 2 // times less than usual clients do: rather more schedules at once
-	restartRuns        = 4 // of so many runs one ends with a restart of all nodes
+	clientSlowdown     = 2 // reduces load so that more schedules can run concurrently
+	restartRuns        = 4 // one run in this many ends with a restart of all nodes
 	healthPollInterval = 250 * time.Millisecond
 )
 
-// span is from when to when something was so.
+// span is a time interval.
 type span struct{ from, to time.Time }
 
-// Schedule is a life of a cluster that clients at every node live through.
+// Schedule is one fault scenario, run with clients at every node.
 type Schedule struct {
 	Kind     Kind
 	Nodes    int
 	Seed     uint64
-	Rounds   int  // of kinds that do the same again and again; 0 is 1
-	Loopback bool // for kinds that do nothing to a network
+	Rounds   int  // repetitions, for kinds that repeat; 0 means 1
+	Loopback bool // for kinds without network faults
 }
 
-// Run is a schedule that runs, and when its parts were.
+// Run is the state and timeline of a running schedule.
 type Run struct {
 	*load.World
 	*Burrow
@@ -44,17 +44,17 @@ type Run struct {
 	rounds     int
 	homes      int // nodes that have clients
 	flows      []load.Flow
-	replicas   map[string][]int // nodes that have a queue
-	fault      span             // until the network was whole again
-	healed     time.Time        // when all was well
-	publishEnd time.Time        // when publishers were told to end
-	drained    time.Time        // when nothing was in queues any more
+	replicas   map[string][]int // replica nodes, by queue
+	fault      span             // from the first fault until the network was restored
+	healed     time.Time        // when the cluster was healthy again
+	publishEnd time.Time        // when publishers were stopped
+	drained    time.Time        // when all queues were empty
 	restart    time.Time        // of all nodes at once; zero if there was none
-	rebuilt    bool             // a replica, on purpose
+	rebuilt    bool             // a replica was deliberately made to rebuild
 	outages    []outage         // the longest first
 }
 
-// Live lives through a schedule, and holds what clients saw against what Warren promises.
+// Execute runs the schedule and checks the clients' observations against Warren's guarantees.
 func (s Schedule) Live(t *testing.T) Outcome {
 	t.Helper()
 	began := time.Now()
@@ -73,7 +73,7 @@ func (s Schedule) Live(t *testing.T) Outcome {
 	r.Drain(func() (api.Status, error) { return r.Cluster.Status(1) })
 	r.drained = time.Now()
 	r.compareReplicas()
-	if s.Seed%restartRuns == restartRuns-1 && r.kind.disk == "" { // a node needs room to start
+	if s.Seed%restartRuns == restartRuns-1 && r.kind.disk == "" { // a node needs free space to start
 		r.restartAll()
 	}
 	r.StopConsuming()
@@ -85,7 +85,7 @@ func (s Schedule) Live(t *testing.T) Outcome {
 	return r.report(began)
 }
 
-// backlogFlow is what lies in a queue until the end.
+// backlogFlow accumulates messages until the end of the run.
 var backlogFlow = load.Flow{Queue: "stock", Period: 60 * time.Millisecond, Prefetch: 100, Stock: true}
 
 // begin starts a cluster and all clients.
@@ -121,7 +121,7 @@ func (s Schedule) begin(t *testing.T) *Run {
 	return r
 }
 
-// randomTLSFlags has every other seed's nodes talk by TLS.
+// randomTLSFlags returns flags that enable TLS between nodes for about half of all seeds.
 func randomTLSFlags(t *testing.T, seed uint64) (flags []string) {
 	if rand.New(rand.NewPCG(seed, 1)).IntN(2) == 0 {
 		return nil
@@ -133,7 +133,7 @@ func randomTLSFlags(t *testing.T, seed uint64) (flags []string) {
 	return []string{"--secret-file", path}
 }
 
-// findReplicas notes which nodes have the queues that are published to by name.
+// findReplicas records the replica nodes of the queues that use the default exchange.
 func (r *Run) findReplicas() {
 	st, err := r.Cluster.Status(1)
 	if err != nil {
@@ -155,34 +155,34 @@ func (r *Run) findReplicas() {
 	}
 }
 
-// awaitHealthy waits until the cluster is well.
 func (r *Run) awaitHealthy() {
 	why, logged := r.healthProblem(), ""
 	for why != "" && r.withinHealTimeout(r.fault.to) {
 		if why != logged {
-			r.t.Logf("%s not well yet: %s", load.Clock(time.Now()), why)
+			r.t.Logf("%s not healthy yet: %s", load.Clock(time.Now()), why)
 			logged = why
 		}
 		r.Pause(healthPollInterval)
 		why = r.healthProblem()
 	}
 	if r.healed = time.Now(); !r.withinHealTimeout(r.fault.to) {
-		r.Breach("all heals within 30 s", "%v after the last fault: %s", time.Since(r.fault.to), cmp.Or(why, "all is well only now"))
+		r.Breach("all heals within 30 s", "%v after the last fault: %s", time.Since(r.fault.to), cmp.Or(why, "recovered too late"))
 	}
 }
 
-// withinHealTimeout tells whether it is not yet too long ago that faults ended, for this machine.
+// withinHealTimeout reports whether the cluster may still be recovering from a fault that ended at since,
+// allowing for machine latency.
 func (r *Run) withinHealTimeout(since time.Time) bool {
 	late, _ := r.machine.lateness(span{since, time.Now()})
 	return time.Since(since) < healTimeout+outageSteps*late
 }
 
 const (
-	// served is how many messages of clients have to be confirmed to say that there is service.
+	// servedCount is the number of confirms that shows that the cluster is serving.
 	servedCount = 100
 )
 
-// awaitService waits until messages are confirmed that were sent after now.
+// awaitService waits until servedCount newly published messages are confirmed.
 func (r *Run) awaitService(when string) {
 	r.t.Helper()
 	began, n := time.Now(), 0
@@ -193,7 +193,7 @@ func (r *Run) awaitService(when string) {
 	r.t.Logf("%s %s, %d messages were confirmed after %s", load.Clock(time.Now()), when, n, seconds(time.Since(began)))
 }
 
-// compareReplicas looks at what the nodes found when they compared theirs.
+// compareReplicas checks the nodes' metrics for replica mismatches, corruption and rebuilds.
 func (r *Run) compareReplicas() {
 	bad := []string{"warren_state_hash_mismatches_total", "warren_raft_damaged", "warren_raft_rebuilds_total"}
 	if r.rebuilt {
@@ -208,26 +208,25 @@ func (r *Run) compareReplicas() {
 	}
 }
 
-// restartAll kills all nodes at once: what was acknowledged stays so.
+// restartAll kills and restarts all nodes at once. Acks must survive this.
 func (r *Run) restartAll() {
 	r.restart = time.Now()
 	r.Kill(r.All()...)
 	r.Start(r.All()...)
-	harness.Await(r.t, "all is well after a restart of all nodes", func() bool { return r.healthProblem() == "" }, r.healthProblem)
+	harness.Await(r.t, "the cluster is healthy after a restart of all nodes", func() bool { return r.healthProblem() == "" }, r.healthProblem)
 	if !r.withinHealTimeout(r.restart) {
 		r.Breach("all heals within 30 s", "%v after all nodes were killed and started", time.Since(r.restart))
 	}
 	r.Pause(warmUp)
 }
 
-// report fails the test for each promise that was broken, and says what came of
-// the run.
+// report fails the test for each violated guarantee and returns the outcome.
 func (r *Run) report(began time.Time) Outcome {
 	r.Mu.Lock()
 	defer r.Mu.Unlock()
 	o := Outcome{kind: r.kind.Name, broken: r.Report(r.t), confirmed: r.Confirmed(), healed: r.healed.Sub(r.fault.to)}
 	if o.broken == 0 && r.t.Failed() {
-		o.broken = 1 // a node ended by itself
+		o.broken = 1 // a node exited unexpectedly
 	}
 	longest := "no outage"
 	if len(r.outages) > 0 {

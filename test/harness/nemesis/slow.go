@@ -9,37 +9,35 @@ import (
 	"time"
 )
 
-// Linux delays packets with netem, which not every kernel has. Here frames
-// between a node and the others go through this process, which keeps them for a
-// while: the node's port moves to a bridge of its own, and a wire joins that to
-// the common one.
+// Not every kernel has netem, so this process delays the frames between nodes itself. The node's port is
+// moved to a separate bridge, which a wire connects to the shared bridge.
 
 const (
 	frameBytes  = 64 << 10
-	wireFrames  = 4096 // under way in one direction; more are lost, as on a real one
-	ipv4From    = 26   // octets before a frame's sender, with 14 of Ethernet
+	wireFrames  = 4096 // frames in flight per direction; any more are dropped
+	ipv4From    = 26   // offset of the source address, including the 14-byte Ethernet header
 	ipv4To      = 30
 	ipv4End     = 34
 	etherIPv4At = 12
 )
 
-// delay is how long a frame is kept: at least, and how much longer at most.
+// delay is a minimum frame delay plus a maximum random jitter.
 type delay struct{ least, jitter time.Duration }
 
-// frame is one that is under way.
+// frame is an Ethernet frame in flight.
 type frame struct {
 	octets []byte
 	due    time.Time
 }
 
-// wire carries frames between two taps.
+// wire forwards frames between two TAP devices.
 type wire struct {
 	n          *network
 	ends       [2]*os.File
 	forwarders sync.WaitGroup
 }
 
-// addWire makes the wire of a node.
+// addWire routes a node's traffic through a new wire.
 func (n *network) addWire(node int, d delay) (*wire, error) {
 	w := &wire{n: n}
 	near, far, own := n.name("near", node), n.name("far", node), n.name("own", node)
@@ -61,14 +59,14 @@ func (n *network) addWire(node int, d delay) (*wire, error) {
 	return w, nil
 }
 
-// removeWire takes the wire of a node away.
+// removeWire reconnects a node directly to the shared bridge.
 func (n *network) removeWire(node int, w *wire) {
 	n.ip("link set " + n.name("port", node) + " master " + n.bridge())
 	w.close()
 	n.ip("link del " + n.name("own", node))
 }
 
-// close ends a wire; its taps go with their files.
+// close closes the wire's files, which removes its TAP devices.
 func (w *wire) close() {
 	for _, end := range w.ends {
 		if end != nil {
@@ -78,8 +76,7 @@ func (w *wire) close() {
 	w.forwarders.Wait()
 }
 
-// forward takes frames from one end to the other, in their order, until the wire
-// is cut. What clients send and get is not kept.
+// forward copies frames in order until the wire is closed. Client traffic is not delayed.
 func (w *wire) forward(from, to *os.File, d delay) {
 	late := make(chan frame, wireFrames)
 	var delivering sync.WaitGroup
@@ -91,7 +88,7 @@ func (w *wire) forward(from, to *os.File, d delay) {
 				timer.Reset(left)
 				<-timer.C
 			}
-			_, _ = to.Write(f.octets) // the wire may be cut by now
+			_, _ = to.Write(f.octets) // the wire may already be closed
 		}
 	})
 	defer delivering.Wait()
@@ -119,7 +116,7 @@ func (w *wire) forward(from, to *os.File, d delay) {
 	}
 }
 
-// betweenNodes tells whether a frame has IPv4 and no client at either end.
+// betweenNodes reports whether a frame is IPv4 traffic between two nodes.
 func (n *network) betweenNodes(octets []byte) bool {
 	if len(octets) < ipv4End || octets[etherIPv4At] != 8 || octets[etherIPv4At+1] != 0 {
 		return false
@@ -128,7 +125,7 @@ func (n *network) betweenNodes(octets []byte) bool {
 	return [4]byte(octets[ipv4From:ipv4To]) != clients && [4]byte(octets[ipv4To:ipv4End]) != clients
 }
 
-// delayLinks keeps everything between nodes for a while, and returns what ends that.
+// delayLinks delays all traffic between nodes until restore is called.
 func (b *Burrow) delayLinks(d delay) (restore func()) {
 	b.t.Helper()
 	b.delayed = true
@@ -150,19 +147,19 @@ func (b *Burrow) delayLinks(d delay) (restore func()) {
 	}
 }
 
-// randSiteDelay is that between sites: up to 80 ms there and back. Above that the
-// clients here publish more large messages than the links take.
+// randSiteDelay returns a delay typical between sites, with a round trip of up to 80 ms. Above that, the
+// clients' large messages would saturate the links.
 func randSiteDelay(rnd *rand.Rand) delay {
 	return delay{randDuration(rnd, 1, 10), randDuration(rnd, 0, 10)}
 }
 
-// slowLinks is all links, as between sites.
+// slowLinks delays all links.
 func slowLinks(r *Run, rnd *rand.Rand) {
 	defer r.delayLinks(randSiteDelay(rnd))()
 	r.Pause(randDuration(rnd, 7000, 12000))
 }
 
-// slowIsolation cuts one node off where all links are slow.
+// slowIsolation isolates one node while all links are delayed.
 func slowIsolation(r *Run, rnd *rand.Rand) {
 	defer r.delayLinks(randSiteDelay(rnd))()
 	r.Pause(2 * time.Second)

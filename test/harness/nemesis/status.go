@@ -10,7 +10,7 @@ import (
 	"warren/test/harness/load"
 )
 
-// healthProblem says what is still wrong with a cluster whose network is whole; "" for nothing.
+// healthProblem describes why the cluster is unhealthy, or returns "".
 func (b *Burrow) healthProblem() string {
 	var nodes []harness.Site
 	for i := 1; i <= b.n; i++ {
@@ -19,7 +19,7 @@ func (b *Burrow) healthProblem() string {
 	return harness.Ailing(nodes)
 }
 
-// nodeNumbers are those of nodes, by their ids.
+// nodeNumbers maps node IDs to node numbers.
 func nodeNumbers(st api.Status) map[string]int {
 	node := map[string]int{}
 	for _, m := range st.Members {
@@ -28,8 +28,8 @@ func nodeNumbers(st api.Status) map[string]int {
 	return node
 }
 
-// groupLeaders are the nodes that lead the metadata and each group of queues, as
-// node 1 sees it; 0 where it knows none.
+// groupLeaders returns the leader of the metadata group and of each queue group, as reported by node 1. An
+// unknown leader is 0.
 func (b *Burrow) groupLeaders() (leaders []int) {
 	b.t.Helper()
 	st, err := b.Cluster.Status(1)
@@ -43,7 +43,7 @@ func (b *Burrow) groupLeaders() (leaders []int) {
 	return leaders
 }
 
-// replicas are the nodes that have a queue.
+// Replicas returns the nodes that hold a replica of a queue.
 func (b *Burrow) Replicas(queue string) (nodes []int) {
 	b.t.Helper()
 	harness.Await(b.t, "replicas of "+queue, func() bool {
@@ -67,8 +67,7 @@ func (b *Burrow) Replicas(queue string) (nodes []int) {
 	return nodes
 }
 
-// leaders are three nodes: one that leads the metadata, one that leads queues
-// and not the metadata, and another.
+// Leaders returns the metadata leader, a different node that leads queues, and a third node.
 func (b *Burrow) Leaders() (metadata, queues, third int) {
 	b.t.Helper()
 	harness.Await(b.t, "one node leads the metadata and another one queues", func() bool {
@@ -94,9 +93,9 @@ func (b *Burrow) Leaders() (metadata, queues, third int) {
 	return metadata, queues, third
 }
 
-// whole heals the network and waits until all is well.
+// HealAndWait restores the network and waits until the cluster is healthy.
 func (b *Burrow) Whole() {
 	b.t.Helper()
 	b.heal()
-	harness.Await(b.t, "all is well again", func() bool { return b.healthProblem() == "" }, b.healthProblem)
+	harness.Await(b.t, "the cluster is healthy", func() bool { return b.healthProblem() == "" }, b.healthProblem)
 }

@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// Outcome is what came of one schedule.
+// Outcome is the result of one schedule.
 type Outcome struct {
 	kind      string
 	confirmed int
-	broken    int           // promises
-	outage    time.Duration // the longest, of clients that were promised service
+	broken    int           // violated guarantees
+	outage    time.Duration // longest outage for clients that were guaranteed service
 	healed    time.Duration
 }
 
-// Table sums up many.
+// Table summarizes the outcomes of several schedules.
 type Table []Outcome
 
-// String has a line for each kind.
+// String formats the table with one line per kind.
 func (t Table) String() string {
 	byKind := map[string]Table{}
 	var names []string
@@ -57,5 +57,5 @@ func (t Table) String() string {
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%.2f s", d.Seconds()) }
 
-// Broken is the outcome of a schedule that does not come to an end.
+// Broken returns the outcome of a schedule that did not finish.
 func Broken(k Kind) Outcome { return Outcome{kind: k.Name, broken: 1} }

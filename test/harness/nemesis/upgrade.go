@@ -9,8 +9,7 @@ import (
 	"warren/test/harness"
 )
 
-// releasedBinary is the binary of the last revision that was landed, built once for all schedules of
-// a run.
+// releasedBinary returns the binary of the last released revision. It is built once per run.
 func releasedBinary(t *testing.T) string {
 	t.Helper()
 	exe := filepath.Join(os.Getenv(dirEnv), releasedBinaryFile)
@@ -24,11 +23,11 @@ func releasedBinary(t *testing.T) string {
 	return exe
 }
 
-// releasedBinaryFile is in the folder of a run.
+// releasedBinaryFile is relative to the run's directory.
 const releasedBinaryFile = "warren.landed"
 
-// upgrade replaces nodes by the build under test, one by one, while other things go wrong.
-// Who upgrades waits until the cluster can do without the next node.
+// upgrade replaces the nodes with the build under test one at a time, while injecting faults. Before each
+// step it waits until the cluster can tolerate the loss of a node.
 func upgrade(r *Run, rnd *rand.Rand) {
 	for _, i := range rnd.Perm(r.n) {
 		x := i + 1
@@ -45,7 +44,7 @@ func upgrade(r *Run, rnd *rand.Rand) {
 	maybeFault(r, rnd, 1+rnd.IntN(r.n))
 }
 
-// maybeFault is something that happens to a node, to its links, or to nobody.
+// maybeFault kills or freezes node x, injects a network fault, or does nothing.
 func maybeFault(r *Run, rnd *rand.Rand, x int) {
 	switch rnd.IntN(4) {
 	case 0:

@@ -1,5 +1,5 @@
-// Package past is what was done to the nodes of a cluster and to the links between them, and
-// what their clients could count on at any time. It does not do these things itself.
+// Package past records the faults injected into a cluster's nodes and links, and derives what clients could
+// rely on at any time. It does not inject faults.
 package past
 
 import (
@@ -15,26 +15,26 @@ import (
 	"warren/test/harness/load"
 )
 
-// Condition is what a node was in at some time; a set of them, over a while.
+// Condition is the state of a node at an instant, or the set of its states over an interval.
 type Condition uint16
 
 // The conditions.
 const (
 	Well     Condition = 1 << iota
 	Lossy              // some packets from other nodes are lost
-	Partial            // it has a majority, and lacks a node that has one too
+	Partial            // reaches a majority, but not some other node that also does
 	Minority           // it reaches less than half of the others
 	Frozen
 	Dead
-	Resting // it runs, and was told to have no clients
-	Coming  // it is new, and may not be a member yet
-	Full    // its disk is
+	Resting // running, but told to serve no clients
+	Coming  // new, and possibly not a member yet
+	Full    // its disk is full
 )
 
-// served are the conditions in which clients of a node are promised service.
+// served is the set of conditions in which a node's clients are guaranteed service.
 const served = Well | Lossy | Partial
 
-// String is for people.
+// String returns the condition names joined by "+".
 func (c Condition) String() string {
 	var words []string
 	for i, name := range []string{"well", "lossy", "partial", "minority", "frozen", "dead", "resting", "coming", "full"} {
@@ -51,33 +51,33 @@ type Link = fault.Link
 // Clients is the host of all clients.
 const Clients = 0
 
-// Fault is what is wrong with a Link; 0 stands for nothing.
+// Fault is the state of a Link. The zero value is a healthy link.
 type Fault uint8
 
 // The faults.
 const (
-	Loss Fault = 1 + iota // of some packets
-	Cut                   // nothing comes through
+	Loss Fault = 1 + iota // some packets are lost
+	Cut                   // all packets are lost
 )
 
-// Moment is how things stood from a time on.
+// Moment is the state of the cluster from one event until the next.
 type Moment struct {
 	at     time.Time
-	event  string      // what was done then
-	nodes  []Condition // of each node, from 1: well, frozen, dead, resting or coming
+	event  string      // description of the event
+	nodes  []Condition // injected state of each node, from 1
 	links  map[Link]Fault
-	result []Condition // of each node, from 1, with all that follows from links
+	result []Condition // state of each node, from 1, including the effects of link faults
 }
 
 func (m Moment) runs(a int) bool { return m.nodes[a]&(Well|Resting|Full) != 0 }
 
-// reaches tells whether packets go both ways between two nodes that run.
+// reaches reports whether two running nodes can exchange packets in both directions.
 func (m Moment) reaches(a, b int) bool {
 	return m.runs(a) && m.runs(b) &&
 		(a == b || m.links[Link{From: a, To: b}] != Cut && m.links[Link{From: b, To: a}] != Cut)
 }
 
-// reachableCount is how many nodes a node reaches, itself among them.
+// reachableCount returns the number of nodes that a reaches, including itself.
 func (m Moment) reachableCount(a int) (n int) {
 	for b := 1; b < len(m.nodes); b++ {
 		if m.reaches(a, b) {
@@ -89,8 +89,8 @@ func (m Moment) reachableCount(a int) (n int) {
 
 func (m Moment) majority(a int) bool { return m.reachableCount(a) > (len(m.nodes)-1)/2 }
 
-// OutvotesLiving reports whether a node reaches most of those that are not dead. They may
-// be a majority by themselves where the votes of a dead node move to others.
+// OutvotesLiving reports whether a node reaches a majority of the nodes that are not dead. Those can form a
+// quorum if a dead node's votes move to other nodes.
 func (m Moment) OutvotesLiving(a int) bool {
 	living := 0
 	for _, c := range m.nodes[1:] {
@@ -101,7 +101,7 @@ func (m Moment) OutvotesLiving(a int) bool {
 	return m.reachableCount(a) > living/2
 }
 
-// effectiveCondition works out the condition of a node.
+// effectiveCondition derives a node's condition from its injected state and its links.
 func (m Moment) effectiveCondition(a int) Condition {
 	if m.nodes[a] != Well {
 		return m.nodes[a]
@@ -124,8 +124,7 @@ func (m Moment) effectiveCondition(a int) Condition {
 	return c
 }
 
-// connected tells whether connections between two nodes have a way: their link, or
-// another node that reaches both.
+// connected reports whether two nodes can communicate directly or through a third.
 func (m Moment) connected(a, b int) bool {
 	for c := 1; c < len(m.nodes); c++ {
 		if m.reaches(a, c) && m.reaches(c, b) {
@@ -135,9 +134,8 @@ func (m Moment) connected(a, b int) bool {
 	return false
 }
 
-// Replicated tells whether a node could have a message confirmed by the
-// replicas of a queue: one that it has a way to has ways to a majority of them.
-// Where the replicas are not known, they are all nodes.
+// Replicated reports whether a message published at home could be confirmed: home is connected to a replica
+// that is connected to a majority of the replicas. If replicas is nil, home must reach all nodes.
 func (m Moment) Replicated(home int, replicas []int) bool {
 	if replicas == nil {
 		return m.reachableCount(home) == len(m.nodes)-1
@@ -156,22 +154,21 @@ func (m Moment) Replicated(home int, replicas []int) bool {
 	return false
 }
 
-// Record is what was done to a cluster, and how its nodes were at any time. Safe for
-// concurrent use.
+// Record is the fault history of a cluster. It is safe for concurrent use.
 type Record struct {
 	mu      sync.Mutex
 	moments []Moment
 	waits   []wait
 }
 
-// wait is a time in which nothing comes through between a node and its clients,
-// although their link is whole again.
+// wait is an interval in which TCP backoff blocks traffic between a node and its clients after their link was
+// restored.
 type wait struct {
 	node     int
 	from, to time.Time
 }
 
-// Wait notes until when TCP sends nothing yet between a node and its clients.
+// Wait records that TCP backoff blocks a node's clients until the given time.
 func (p *Record) Wait(node int, until time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -189,7 +186,7 @@ func (p *Record) Note(event string, nodes []Condition, links map[Link]Fault) {
 	p.moments = append(p.moments, m)
 }
 
-// Between calls f for what was true at some time from one time to another.
+// Between calls f for each moment that overlaps the interval.
 func (p *Record) Between(from, to time.Time, f func(Moment)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -203,7 +200,7 @@ func (p *Record) Between(from, to time.Time, f func(Moment)) {
 	}
 }
 
-// Change is when something was last done in a span; its beginning, if nothing was.
+// LastChange returns the time of the last event in the interval, or from if there was none.
 func (p *Record) Change(from, to time.Time) time.Time {
 	at := from
 	p.Between(from, to, func(m Moment) {
@@ -214,14 +211,14 @@ func (p *Record) Change(from, to time.Time) time.Time {
 	return at
 }
 
-// During is every condition that a node was in from one time to another.
+// During returns the set of a node's conditions during the interval.
 func (p *Record) During(node int, from, to time.Time) (c Condition) {
 	p.Between(from, to, func(m Moment) { c |= m.result[node] })
 	return c
 }
 
-// Served tells whether clients of a node were promised that a queue with these
-// replicas goes on, all the time from one time to another.
+// Served reports whether a node's clients were guaranteed service from a queue with these replicas throughout
+// the interval.
 func (p *Record) Served(node int, replicas []int, from, to time.Time) bool {
 	ok := true
 	p.Between(from, to, func(m Moment) {
@@ -230,8 +227,8 @@ func (p *Record) Served(node int, replicas []int, from, to time.Time) bool {
 	return ok && !p.cutOff(node, from, to)
 }
 
-// Whole tells whether every node ran and had a majority, and no packets were
-// lost on links that are not cut, from one time to another.
+// AllQuorate reports whether, throughout the interval, every node ran and reached a majority, and no uncut
+// link lost packets.
 func (p *Record) Whole(from, to time.Time) bool {
 	ok := true
 	p.Between(from, to, func(m Moment) {
@@ -242,7 +239,7 @@ func (p *Record) Whole(from, to time.Time) bool {
 	return ok
 }
 
-// String tells what was done when.
+// String returns the history with one event per line.
 func (p *Record) String() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -253,7 +250,7 @@ func (p *Record) String() string {
 	return b.String()
 }
 
-// cutOff tells whether clients and a node could not talk at some time.
+// cutOff reports whether clients could not reach a node at some point in the interval.
 func (p *Record) cutOff(node int, from, to time.Time) (cut bool) {
 	p.Between(from, to, func(m Moment) {
 		cut = cut || m.links[Link{From: Clients, To: node}] == Cut || m.links[Link{From: node, To: Clients}] == Cut
@@ -265,25 +262,25 @@ func (p *Record) cutOff(node int, from, to time.Time) (cut bool) {
 	})
 }
 
-// readLate is how long after its node has sent it a client may read a delivery.
+// readLate is the maximum delay between a node sending a delivery and the client reading it.
 const readLate = 2 * time.Second
 
-// Late tells whether a delivery may have waited, at its client or in a node that hung, while
-// that node was gone for others, and the message somebody else's.
+// Late reports whether a delivery may have been buffered, in the client or in a frozen node, while the
+// cluster considered the node gone and reassigned the message.
 func (p *Record) Late(d *load.Delivery) bool {
 	return p.During(d.Node, d.At.Add(-readLate), d.At)&(Resting|Dead|Frozen) != 0
 }
 
-// MayClose is one of load.Rules.
+// MayClose implements load.Rules.
 func (p *Record) MayClose(node int, what string, err *amqp091.Error, from, to time.Time) bool {
 	c := p.During(node, from, to)
 	return c&(Dead|Frozen|Resting|Coming) != 0 || p.cutOff(node, from, to) || c&Minority != 0 && what == "channel" && err.Code == amqp091.InternalError
 }
 
-// Serves is one of load.Rules.
+// Serves implements load.Rules.
 func (p *Record) Serves(node int, from, to time.Time) bool {
 	return p.During(node, from, to)&^served == 0 && !p.cutOff(node, from, to)
 }
 
-// Tell is one of load.Rules.
+// Describe implements load.Rules.
 func (p *Record) Tell(node int, from, to time.Time) string { return p.During(node, from, to).String() }
