@@ -39,8 +39,8 @@ func metadataLeader(t *testing.T, c *harness.Cluster, i int) (leader int) {
 	return leader
 }
 
-// says waits until a node is not ready for all of these reasons.
-func says(t *testing.T, c *harness.Cluster, i int, reasons ...string) {
+// awaitNotReady waits until a node is not ready for all of these reasons.
+func awaitNotReady(t *testing.T, c *harness.Cluster, i int, reasons ...string) {
 	t.Helper()
 	var last string
 	harness.Await(t, c.Node(i).Name()+" to say what is wrong", func() bool {
@@ -54,14 +54,14 @@ func says(t *testing.T, c *harness.Cluster, i int, reasons ...string) {
 // The metadata is what clients are told: it is not taken away from under them.
 // Whoever finds its log damaged ends its process, and whoever starts that again
 // has a whole node.
-func TestANodeWhoseMetadataGoesBadEndsAndIsRebuiltWhenItIsStartedAgain(t *testing.T) {
+func TestCorruptMetadataExitsAndRebuildsOnRestart(t *testing.T) {
 	t.Parallel()
 	const queue = "chaos.damage.metadata"
 	c := harness.Start(t, 3)
 	leader := metadataLeader(t, c, 1)
-	late, other := leader%3+1, (leader+1)%3+1
+	lagging, other := leader%3+1, (leader+1)%3+1
 	url := c.Node(other).URL()
-	c.Node(late).Stop()
+	c.Node(lagging).Stop()
 	load.Declare(t, load.Channel(t, url), queue, nil)
 	conn := load.Connect(t, url, load.HeartbeatUsual)
 	ch, err := conn.Channel()
@@ -77,7 +77,7 @@ func TestANodeWhoseMetadataGoesBadEndsAndIsRebuiltWhenItIsStartedAgain(t *testin
 	bad := c.Node(leader)
 	nemesis.Damage(t, bad, queue+".pad0")
 	bad.MayEnd()
-	c.Node(late).Start() // who has to get that from the leader
+	c.Node(lagging).Start() // who has to get that from the leader
 	if code := bad.AwaitEnd(); code != 1 {
 		t.Errorf("it has ended with exit code %d", code)
 	}
@@ -100,7 +100,7 @@ func TestANodeWhoseMetadataGoesBadEndsAndIsRebuiltWhenItIsStartedAgain(t *testin
 
 // Of what two of three have lost, the third may lack the newest. Nobody goes on
 // from that without being told to: the nodes wait, and say for what.
-func TestMetadataThatIsBadOnTwoOfThreeWaitsForAnOperator(t *testing.T) {
+func TestCorruptMetadataOnMajorityWaitsForOperator(t *testing.T) {
 	t.Parallel()
 	const queue = "chaos.damage.two"
 	c := harness.Start(t, 3)
@@ -109,17 +109,17 @@ func TestMetadataThatIsBadOnTwoOfThreeWaitsForAnOperator(t *testing.T) {
 		c.Node(i + 1).Stop()
 	}
 	nemesis.Damage(t, c.Node(1), queue)
-	whole := nemesis.Damage(t, c.Node(2), queue)
+	original := nemesis.Damage(t, c.Node(2), queue)
 	for i := range 3 {
 		c.Node(i + 1).Start()
 	}
 	for i := 1; i <= 2; i++ {
-		says(t, c, i, "metadata", "damaged", "cannot be rebuilt yet", "restore this node's data directory from a copy")
+		awaitNotReady(t, c, i, "metadata", "damaged", "cannot be rebuilt yet", "restore this node's data directory from a copy")
 	}
-	says(t, c, 3, "no leader")
+	awaitNotReady(t, c, 3, "no leader")
 
 	c.Node(2).Kill()
-	nemesis.Repair(t, c.Node(2), whole)
+	nemesis.Repair(t, c.Node(2), original)
 	c.Node(2).Start()
 	c.WaitReady() // node 1 as well: the two others can bring it up
 	load.Declare(t, load.Channel(t, c.Node(1).URL()), queue+".after", nil)

@@ -17,7 +17,7 @@ import (
 
 // The disk of one node is full. Its alarm keeps publishers waiting, and
 // consumers go on, until there is room again.
-func TestAFullDiskBlocksPublishersOnly(t *testing.T) {
+func TestFullDiskBlocksOnlyPublishers(t *testing.T) {
 	t.Parallel()
 	const backlog = 300
 	c := harness.New(t, 3)
@@ -35,29 +35,29 @@ func TestAFullDiskBlocksPublishersOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.Begin(flows)
-	served := func(count int, when string) {
+	awaitConfirms := func(count int, when string) {
 		t.Helper()
 		since := time.Now()
 		harness.Await(t, "messages are confirmed, "+when, func() bool { return w.ConfirmedSince("q", since) >= count }, nil)
 	}
-	served(backlog, "before the disk is full")
+	awaitConfirms(backlog, "before the disk is full")
 
 	watcher := load.Connect(t, node.URL(), load.HeartbeatUsual)
-	told := blocking(t, watcher)
+	awaitBlocked := watchBlocking(t, watcher)
 	ballast := filepath.Join(node.Dir(), "ballast")
 	if _, err := os.Stat(ballast); err != nil {
 		t.Error(err)
 	}
 	disk.Fill()
-	told(true)
+	awaitBlocked(true)
 	harness.Await(t, "the ballast is let go of", func() bool { _, err := os.Stat(ballast); return err != nil }, nil)
 	disk.Fill() // what that has left, too
 	w.Sell()
 	harness.Await(t, "consumers get what there is, while the disk is full", func() bool { missing, _ := w.Outstanding(); return missing == 0 }, nil)
 
 	disk.Free()
-	told(false)
-	served(backlog, "once there is room again")
+	awaitBlocked(false)
+	awaitConfirms(backlog, "once there is room again")
 	w.StopPublishing()
 	w.Drain(func() (api.Status, error) { return c.Status(1) })
 	w.StopConsuming()
@@ -68,9 +68,9 @@ func TestAFullDiskBlocksPublishersOnly(t *testing.T) {
 	harness.Await(t, "the ballast is there again", func() bool { _, err := os.Stat(ballast); return err == nil }, nil)
 }
 
-// blocking has a client publish, and returns what waits until it is told that it has to wait,
+// watchBlocking has a client publish, and returns what waits until it is told that it has to wait,
 // or may go on.
-func blocking(t *testing.T, conn *amqp091.Connection) (told func(active bool)) {
+func watchBlocking(t *testing.T, conn *amqp091.Connection) (awaitBlocked func(active bool)) {
 	t.Helper()
 	blocked := conn.NotifyBlocked(make(chan amqp091.Blocking, 8))
 	ch := load.ChannelOn(t, conn)
@@ -83,9 +83,9 @@ func blocking(t *testing.T, conn *amqp091.Connection) (told func(active bool)) {
 				}
 			}
 			select {
-			case word := <-blocked:
-				if word.Active != active {
-					t.Fatalf("told that it has to wait: %v", word.Active)
+			case notice := <-blocked:
+				if notice.Active != active {
+					t.Fatalf("told that it has to wait: %v", notice.Active)
 				}
 				return true
 			default:

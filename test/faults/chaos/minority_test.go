@@ -14,11 +14,11 @@ import (
 	"warren/test/harness/load"
 )
 
-// refusalPatience is how long a declare in the minority may take to be refused.
-const refusalPatience = 90 * time.Second
+// refusalTimeout is how long a declare in the minority may take to be refused.
+const refusalTimeout = 90 * time.Second
 
-// lateWait is how long a confirm is given to come that must not come.
-const lateWait = 2 * time.Second
+// noConfirmWait is how long a confirm is given to come that must not come.
+const noConfirmWait = 2 * time.Second
 
 func TestMinorityRefusesAndHeals(t *testing.T) {
 	t.Parallel()
@@ -37,15 +37,15 @@ func TestMinorityRefusesAndHeals(t *testing.T) {
 		}
 		return d
 	}
-	if !acked(t, publish()) {
+	if !awaitAck(t, publish()) {
 		t.Fatal("a message was rejected with all nodes up")
 	}
 	c.Node(2).Pause()
 	c.Node(3).Pause()
 	early := publish() // the leader may still hold its lease
-	refused(t, conn)
+	expectDeclareRefused(t, conn)
 	late := publish() // now it certainly has none
-	load.Pause(t.Context(), lateWait)
+	load.Pause(t.Context(), noConfirmWait)
 	for what, d := range map[string]*amqp091.DeferredConfirmation{"right after the cut": early, "long after it": late} {
 		select {
 		case <-d.Done():
@@ -60,7 +60,7 @@ func TestMinorityRefusesAndHeals(t *testing.T) {
 	c.WaitReady()
 	kept := 1
 	for _, d := range []*amqp091.DeferredConfirmation{early, late, publish()} {
-		if acked(t, d) {
+		if awaitAck(t, d) {
 			kept++
 		}
 	}
@@ -76,7 +76,7 @@ func TestMinorityRefusesAndHeals(t *testing.T) {
 	}
 }
 
-func TestThreeOfFiveNodesServeTheQueuesThatAreLeft(t *testing.T) {
+func TestThreeOfFiveNodesStayReady(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, 5) // some groups have two of their three replicas on the two that go
 	c.Node(4).Kill()
@@ -92,8 +92,8 @@ func TestThreeOfFiveNodesServeTheQueuesThatAreLeft(t *testing.T) {
 	c.WaitReady()
 }
 
-// acked waits for a confirm.
-func acked(t testing.TB, d *amqp091.DeferredConfirmation) bool {
+// awaitAck waits for a confirm.
+func awaitAck(t testing.TB, d *amqp091.DeferredConfirmation) bool {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
 	defer cancel()
@@ -104,27 +104,27 @@ func acked(t testing.TB, d *amqp091.DeferredConfirmation) bool {
 	return ok
 }
 
-// refused declares a queue that must not come to be, on a channel of its own.
-func refused(t testing.TB, conn *amqp091.Connection) {
+// expectDeclareRefused declares a queue that must not come to be, on a channel of its own.
+func expectDeclareRefused(t testing.TB, conn *amqp091.Connection) {
 	t.Helper()
 	ch, err := conn.Channel()
 	if err != nil {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	answer := make(chan error, 1)
+	result := make(chan error, 1)
 	go func() {
 		_, err := ch.QueueDeclare("chaos.refused", true, false, false, false, nil)
-		answer <- err
+		result <- err
 	}()
 	select {
-	case err := <-answer:
+	case err := <-result:
 		var e *amqp091.Error
 		if !errors.As(err, &e) {
 			t.Fatalf("a declare without a majority was answered with %v, want an AMQP error", err)
 		}
 		t.Logf("refused after %v: %v", time.Since(began).Round(time.Millisecond), e)
-	case <-time.After(refusalPatience):
-		t.Fatalf("a declare without a majority got no answer in %v", refusalPatience)
+	case <-time.After(refusalTimeout):
+		t.Fatalf("a declare without a majority got no answer in %v", refusalTimeout)
 	}
 }

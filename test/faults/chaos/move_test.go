@@ -15,10 +15,10 @@ import (
 	"warren/test/harness/load"
 )
 
-// ask sends a request to a node's API; false if it does not answer with a 200.
-func ask(t *testing.T, method, at, body string, answer any) bool {
+// requestJSON sends a request to a node's API; false if it does not answer with a 200.
+func requestJSON(t *testing.T, method, url, body string, response any) bool {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), method, at, strings.NewReader(body))
+	r, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,13 +30,13 @@ func ask(t *testing.T, method, at, body string, answer any) bool {
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
 	if resp.StatusCode != http.StatusOK {
-		t.Logf("%s %s: %d %s", method, at, resp.StatusCode, b)
+		t.Logf("%s %s: %d %s", method, url, resp.StatusCode, b)
 	}
-	return err == nil && resp.StatusCode == http.StatusOK && json.Unmarshal(b, answer) == nil
+	return err == nil && resp.StatusCode == http.StatusOK && json.Unmarshal(b, response) == nil
 }
 
-// numbered publishes so many messages, each with its number, and waits until they are kept.
-func numbered(t *testing.T, url, queue string, count int) {
+// publishNumbered publishes so many messages, each with its number, and waits until they are kept.
+func publishNumbered(t *testing.T, url, queue string, count int) {
 	t.Helper()
 	ch := load.Channel(t, url)
 	var last *amqp091.DeferredConfirmation
@@ -51,30 +51,30 @@ func numbered(t *testing.T, url, queue string, count int) {
 	}
 }
 
-func TestAMoveWhoseLeadersAreKilledMovesEachMessageOnce(t *testing.T) {
+func TestMoveIsExactlyOnceAcrossLeaderKills(t *testing.T) {
 	t.Parallel()
 	const count = 10_000
 	c := harness.Start(t, 3)
 	urls := c.URLs()
 	load.Declare(t, load.Channel(t, urls[0]), "from", nil)
 	load.Declare(t, load.Channel(t, urls[1]), "to", nil)
-	numbered(t, urls[2], "from", count)
+	publishNumbered(t, urls[2], "from", count)
 	harness.Await(t, "the nodes of a new cluster to know that all can move messages", func() bool {
 		st, err := c.Status(3)
 		return err == nil && st.Level > 1
 	}, nil)
 	home := c.Node(3).HTTP()
-	var begun struct {
+	var started struct {
 		ID string `json:"id"`
 	}
 	harness.Await(t, "a move to begin", func() bool {
-		return ask(t, "POST", home+"/api/warren/queues/%2F/from/moves", `{"to":{"queue":"to"},"rate":2000}`, &begun)
+		return requestJSON(t, "POST", home+"/api/warren/queues/%2F/from/moves", `{"to":{"queue":"to"},"rate":2000}`, &started)
 	}, func() string { return "" })
 	var m api.Move
-	look := func() bool { return ask(t, "GET", home+"/api/warren/moves/"+begun.ID, "", &m) }
+	refresh := func() bool { return requestJSON(t, "GET", home+"/api/warren/moves/"+started.ID, "", &m) }
 	for kills := 0; ; kills++ {
 		before := m.Moved
-		harness.Await(t, "progress", func() bool { return look() && (m.Moved >= before+500 || m.Ended()) }, func() string { return m.State })
+		harness.Await(t, "progress", func() bool { return refresh() && (m.Moved >= before+500 || m.Ended()) }, func() string { return m.State })
 		if m.Ended() {
 			t.Logf("%d leaders killed: %d moved, %d stayed, %d taken", kills, m.Moved, m.Failed, m.Taken)
 			break

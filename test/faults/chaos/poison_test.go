@@ -13,7 +13,7 @@ import (
 
 // What nobody can handle goes to the dead letters after as many attempts as it
 // may have, also if leaders are killed meanwhile, and no message is lost.
-func TestPoisonIsDeadLetteredWhateverIsKilled(t *testing.T) {
+func TestPoisonMessagesDeadLetteredAcrossLeaderKill(t *testing.T) {
 	t.Parallel()
 	const (
 		queue, dead = "chaos.poison", "chaos.dead"
@@ -25,7 +25,7 @@ func TestPoisonIsDeadLetteredWhateverIsKilled(t *testing.T) {
 	load.Declare(t, load.Channel(t, urls[1]), dead, nil)
 	args := amqp091.Table{"x-delivery-limit": limit, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead}
 	load.Declare(t, load.Channel(t, urls[0]), queue, args)
-	numbered(t, urls[0], queue, messages)
+	publishNumbered(t, urls[0], queue, messages)
 	leader := c.Leader(1, queue)
 	home := leader%3 + 1 // of the consumer: it outlives the leader
 	ctx, stop := context.WithCancel(t.Context())

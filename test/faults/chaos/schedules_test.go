@@ -9,22 +9,22 @@ import (
 
 // What was confirmed outlives killed nodes, and a queue that is full says the truth whatever
 // is killed. Clients of the other nodes keep their connections and consumers.
-func TestConfirmedMessagesOutliveKilledNodes(t *testing.T) { live(t, "kill-in-turn") }
+func TestConfirmedMessagesSurviveKills(t *testing.T) { runSchedule(t, "kill-in-turn") }
 
-func TestStoppedNodesHandOverAndComeBack(t *testing.T) { live(t, "stop-in-turn") }
+func TestGracefulStopAndRestart(t *testing.T) { runSchedule(t, "stop-in-turn") }
 
-func TestClusterGoesOnWhenALeaderHangs(t *testing.T) { live(t, "freeze-leader") }
+func TestFrozenLeaderFailsOver(t *testing.T) { runSchedule(t, "freeze-leader") }
 
 // The disk of the logs is full on one node, then on all of them, and has room again.
-func TestAFullLogDiskLosesNothingAndHeals(t *testing.T) {
-	t.Run("wal", func(t *testing.T) { live(t, "full-logs") })
+func TestFullLogDiskRecoversWithoutLoss(t *testing.T) {
+	t.Run("wal", func(t *testing.T) { runSchedule(t, "full-logs") })
 	if *roundsFlag >= manyRounds {
-		t.Run("boltdb", func(t *testing.T) { live(t, "full-logs-boltdb") })
+		t.Run("boltdb", func(t *testing.T) { runSchedule(t, "full-logs-boltdb") })
 	}
 }
 
-// live lives through a schedule that does nothing to a network.
-func live(t *testing.T, kind string) {
+// runSchedule lives through a schedule that does nothing to a network.
+func runSchedule(t *testing.T, kind string) {
 	t.Parallel()
 	seed := *seedFlag
 	if seed == 0 {

@@ -174,7 +174,7 @@ func (c *consumer) record(d delivery) {
 		s.sink = d.origin
 	}
 	awaitsDeadLetter := c.acks == rejecting && r.load.Dead != none
-	if !awaitsDeadLetter && r.ledger.arrive(s.sink, d.number) || r.repeats.Add(1) <= repeatsMax*int64(r.load.Messages*r.load.sinks()) {
+	if !awaitsDeadLetter && r.tracker.recordArrival(s.sink, d.number) || r.repeats.Add(1) <= repeatsMax*int64(r.load.Messages*r.load.sinks()) {
 		r.advance()
 	}
 	if c.acks == automatic {

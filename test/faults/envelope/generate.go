@@ -93,14 +93,14 @@ func Generate(seed uint64) Load {
 }
 
 func (c chooser) largeDimensions() (large []dimension) {
-	var urn []dimension
+	var weighted []dimension
 	for _, d := range dimensions {
-		urn = append(urn, slices.Repeat([]dimension{d}, d.weight)...)
+		weighted = append(weighted, slices.Repeat([]dimension{d}, d.weight)...)
 	}
 	for range 2 + c.IntN(2) {
-		d := urn[c.IntN(len(urn))]
+		d := weighted[c.IntN(len(weighted))]
 		large = append(large, d)
-		urn = slices.DeleteFunc(urn, func(other dimension) bool { return other.name == d.name })
+		weighted = slices.DeleteFunc(weighted, func(other dimension) bool { return other.name == d.name })
 	}
 	return large
 }

@@ -29,24 +29,24 @@ func (s bitset) without(other bitset) (count, first int) {
 	return count, first
 }
 
-// ledger records which messages the broker has accepted, and which have arrived. It is safe for concurrent use.
-type ledger struct {
+// messageTracker records which messages the broker has accepted, and which have arrived. It is safe for concurrent use.
+type messageTracker struct {
 	load     Load
 	accepted bitset
 	arrived  []bitset // for each sink, including its dead letters
 	arrivals atomic.Int64
 }
 
-func newLedger(l Load) *ledger {
-	g := &ledger{load: l, accepted: newBitset(l.Messages), arrived: make([]bitset, l.sinks())}
+func newMessageTracker(l Load) *messageTracker {
+	g := &messageTracker{load: l, accepted: newBitset(l.Messages), arrived: make([]bitset, l.sinks())}
 	for i := range g.arrived {
 		g.arrived[i] = newBitset(l.Messages)
 	}
 	return g
 }
 
-// arrive records a delivery, and reports whether it is the first of this message in the sink.
-func (g *ledger) arrive(sink, number int) bool {
+// recordArrival records a delivery, and reports whether it is the first of this message in the sink.
+func (g *messageTracker) recordArrival(sink, number int) bool {
 	first := g.arrived[sink].add(number)
 	if first {
 		g.arrivals.Add(1)
@@ -67,7 +67,7 @@ func (r removals) total() (sum int) {
 }
 
 // deficit describes the accepted messages that have neither arrived nor a valid removal reason. It is empty if there are none.
-func (g *ledger) deficit(removed removals) string {
+func (g *messageTracker) deficit(removed removals) string {
 	var total, sinks int
 	var example string
 	for sink, arrived := range g.arrived {

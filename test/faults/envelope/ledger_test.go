@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestDeficitNeedsAValidReasonForEachMissingMessage(t *testing.T) {
+func TestDeficitRequiresRemovalReason(t *testing.T) {
 	const messages, missing = 100, 70 // the first sink lacks this one and the next
 	for _, c := range []struct {
 		load      string
@@ -29,13 +29,13 @@ func TestDeficitNeedsAValidReasonForEachMissingMessage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		g := newLedger(l)
+		g := newMessageTracker(l)
 		for number := range messages { // the last message is not accepted, and need not arrive
 			g.accepted.add(number)
 			for sink := range l.sinks() {
 				if sink > 0 || number != missing && number != missing+1 {
-					g.arrive(sink, number)
-					g.arrive(sink, number) // a duplicate does not replace another message
+					g.recordArrival(sink, number)
+					g.recordArrival(sink, number) // a duplicate does not replace another message
 				}
 			}
 		}
@@ -45,12 +45,12 @@ func TestDeficitNeedsAValidReasonForEachMissingMessage(t *testing.T) {
 	}
 }
 
-func TestDeletionExcusesOnlyTheDeletedQueues(t *testing.T) {
+func TestDeficitIgnoresOnlyDeletedQueues(t *testing.T) {
 	l, err := Parse("queues=2 event=delete")
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := newLedger(l)
+	g := newMessageTracker(l)
 	g.accepted.add(0)
 	if deficit := g.deficit(nil); !strings.Contains(deficit, "q1 lacks 1") {
 		t.Errorf("the deficit is %q", deficit)

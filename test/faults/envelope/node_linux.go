@@ -37,8 +37,8 @@ type node struct {
 	lastError        atomic.Pointer[string] // of the bystander or ctl
 }
 
-// files returns a limit of open files that has room for the connections with work, but not for many idle ones.
-func (l Load) files() int {
+// fileLimit returns a limit of open files that has room for the connections with work, but not for many idle ones.
+func (l Load) fileLimit() int {
 	return max(filesMin, filesMin/2+2*(l.consumerConnections()+l.Publishers)/l.Nodes)
 }
 
@@ -51,7 +51,7 @@ func (r *run) createNodes(binary string) {
 	hosts := make([]harness.Host, r.load.Nodes)
 	for i := range hosts {
 		hosts[i] = harness.Loopback(r)
-		hosts[i].Run = []string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, r.load.files()), "sh"}
+		hosts[i].Run = []string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, r.load.fileLimit()), "sh"}
 	}
 	cluster := harness.NewOn(r, hosts, r.dir, "--config", config, "--disk-ballast", "1MiB")
 	for i := range hosts {

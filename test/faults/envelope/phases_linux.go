@@ -101,7 +101,7 @@ func (r *run) openIdleConnections() (closeAll func()) {
 		for _, n := range r.nodes {
 			r.await(func() bool {
 				open, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", n.pid.Load()))
-				return r.load.Connections == r.load.consumerConnections() || len(open) < r.load.files()*2/3
+				return r.load.Connections == r.load.consumerConnections() || len(open) < r.load.fileLimit()*2/3
 			})
 		}
 	}
@@ -126,7 +126,7 @@ func (r *run) fill() {
 	}
 	r.awaitQuiet()
 	if !l.inMemory() {
-		r.obstacle.Store(&Violation{Kind: "alarm", Detail: "an alarm stays although the backlog can be paged out"})
+		r.stallReason.Store(&Violation{Kind: "alarm", Detail: "an alarm stays although the backlog can be paged out"})
 		r.await(func() bool { return r.alarm() == "" })
 	}
 }
@@ -190,30 +190,30 @@ func (r *run) drain() {
 	var arrivals int64
 	removedMax := 0
 	r.await(func() bool {
-		if n := r.ledger.arrivals.Load(); n != arrivals {
+		if n := r.tracker.arrivals.Load(); n != arrivals {
 			arrivals = n
 			return false // metrics cost CPU time, so they are read only between deliveries
 		}
 		state, err := r.readQueues()
 		if err != nil {
-			r.obstacle.Store(&Violation{Kind: "service", Detail: err.Error()})
+			r.stallReason.Store(&Violation{Kind: "service", Detail: err.Error()})
 			return false
 		}
 		if n := state.removed.total(); n > removedMax {
 			removedMax = n
 			r.advance()
 		}
-		deficit := r.ledger.deficit(state.removed)
+		deficit := r.tracker.deficit(state.removed)
 		switch {
 		case deficit == "" && state.messages == 0:
 			return true
 		case deficit == "":
 			r.release()
-			r.obstacle.Store(&Violation{Kind: "progress", Detail: fmt.Sprintf("all messages arrived, but the queues still hold %d", state.messages)})
+			r.stallReason.Store(&Violation{Kind: "progress", Detail: fmt.Sprintf("all messages arrived, but the queues still hold %d", state.messages)})
 		case state.messages == 0 && r.load.Kind != stream:
-			r.obstacle.Store(&Violation{Kind: "conservation", Detail: "the queues are empty, but " + deficit})
+			r.stallReason.Store(&Violation{Kind: "conservation", Detail: "the queues are empty, but " + deficit})
 		default:
-			r.obstacle.Store(&Violation{Kind: "progress", Detail: fmt.Sprintf("the queues hold %d messages; %s", state.messages, deficit)})
+			r.stallReason.Store(&Violation{Kind: "progress", Detail: fmt.Sprintf("the queues hold %d messages; %s", state.messages, deficit)})
 		}
 		sleep(r.ctx, min(time.Second, time.Duration(r.load.Queues)*time.Millisecond))
 		return false
@@ -252,13 +252,13 @@ func (r *run) cleanUp() {
 				lowest = mib
 				r.advance()
 			}
-			r.obstacle.Store(&Violation{Kind: "release", Detail: fmt.Sprintf("%s keeps %d MiB of memory and %d MiB of disk without messages", n.Name(), memory>>20, disk>>20)})
+			r.stallReason.Store(&Violation{Kind: "release", Detail: fmt.Sprintf("%s keeps %d MiB of memory and %d MiB of disk without messages", n.Name(), memory>>20, disk>>20)})
 			return memory <= idleMemoryMax && disk <= idleDiskMax
 		})
 	}
-	r.obstacle.Store(&Violation{Kind: "alarm", Detail: "an alarm stays without messages"})
+	r.stallReason.Store(&Violation{Kind: "alarm", Detail: "an alarm stays without messages"})
 	r.await(func() bool { return r.alarm() == "" })
-	r.obstacle.Store(&Violation{Kind: "service", Detail: "an unrelated client stays blocked without an alarm"})
+	r.stallReason.Store(&Violation{Kind: "service", Detail: "an unrelated client stays blocked without an alarm"})
 	for _, n := range r.nodes {
 		r.await(func() bool { return !n.blocked.Load() })
 	}

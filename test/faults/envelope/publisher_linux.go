@@ -142,7 +142,7 @@ func (w *receipts) read(s sender) error {
 		for sequence := from; sequence <= got.sequence; sequence++ {
 			if settled.add(sequence) {
 				if added++; binding && !got.refused {
-					r.ledger.accepted.add(w.first + sequence - 1)
+					r.tracker.accepted.add(w.first + sequence - 1)
 				}
 			}
 		}

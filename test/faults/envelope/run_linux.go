@@ -73,7 +73,7 @@ type run struct {
 	testing.TB
 	load      Load
 	messages  messages
-	ledger    *ledger
+	tracker   *messageTracker
 	dir       string // has the nodes' data
 	reportDir string
 	nodes     []*node
@@ -92,14 +92,14 @@ type run struct {
 	peakMemory                    atomic.Int64
 	disrupted                     atomic.Bool // a node has failed, so clients may get errors
 	phase, clientError            atomic.Pointer[string]
-	obstacle                      atomic.Pointer[Violation] // is reported if the phase makes no more progress
+	stallReason                   atomic.Pointer[Violation] // is reported if the phase makes no more progress
 	violation                     atomic.Pointer[Violation]
 }
 
 // Run runs a load on nodes of a binary. After a violation, reportDir has the nodes' logs, metrics and profiles.
 func Run(t testing.TB, binary string, l Load, reportDir string) Result {
 	for attempt := 1; ; attempt++ {
-		r := &run{TB: t, load: l, messages: newMessages(l), ledger: newLedger(l), reportDir: reportDir,
+		r := &run{TB: t, load: l, messages: newMessages(l), tracker: newMessageTracker(l), reportDir: reportDir,
 			publishing: newGate(), consuming: newGate(), deleting: newGate(), deleted: newGate(), draining: newGate(), releasing: newGate()}
 		r.ctx, r.stop = context.WithCancel(t.Context())
 		r.clientCtx, r.stopClients = context.WithCancel(r.ctx)
@@ -131,7 +131,7 @@ func (r *run) execute(binary string) {
 			return
 		}
 		r.phase.Store(&p.name)
-		r.obstacle.Store(nil)
+		r.stallReason.Store(nil)
 		r.advance()
 		p.run()
 	}

@@ -19,9 +19,9 @@ const (
 	bystanderQueue  = "bystander"
 
 	// These two are measured on the run's clock.
-	progressPatience = 20 * time.Second
-	servicePatience  = 15 * time.Second
-	slowdownMax      = 8 // of that clock, which also ends the waits for a peak
+	progressTimeout = 20 * time.Second
+	serviceTimeout  = 15 * time.Second
+	slowdownMax     = 8 // of that clock, which also ends the waits for a peak
 
 	// The nodes may use cpuFactor times the estimated CPU time, and cpuSlack. Idle nodes and the checks use idleShare of a CPU.
 	cpuFactor, cpuSlack, idleShare = 6, 4 * time.Second, 0.1
@@ -31,8 +31,8 @@ const (
 // A busy machine therefore extends all deadlines.
 func (r *run) now() time.Duration { return time.Duration(r.clock.Load()) }
 
-// unhindered returns the part of an interval that counts on the run's clock, given a node's CPU time and waiting time in it.
-func unhindered(interval, used, waited time.Duration) time.Duration {
+// countedTime returns the part of an interval that counts on the run's clock, given a node's CPU time and waiting time in it.
+func countedTime(interval, used, waited time.Duration) time.Duration {
 	interval = min(interval, 2*clockPeriod) // the rest was a delay of the suite itself
 	if waited <= 0 {
 		return interval
@@ -67,14 +67,14 @@ func (r *run) watchProgress() {
 			pid := int(n.pid.Load())
 			if now := (usage{harness.CPUTime(pid), harness.CPUWait(pid)}); now.used > 0 {
 				used += now.used - seen[pid].used
-				counted = min(counted, unhindered(interval, now.used-seen[pid].used, now.waited-seen[pid].waited))
+				counted = min(counted, countedTime(interval, now.used-seen[pid].used, now.waited-seen[pid].waited))
 				seen[pid] = now
 			}
 		}
 		r.clock.Add(int64(max(counted, min(interval, 2*clockPeriod)/slowdownMax)))
 		if p := r.progress.Load(); p != progress {
 			progress, progressAt = p, r.now()
-		} else if r.now()-progressAt > progressPatience {
+		} else if r.now()-progressAt > progressTimeout {
 			r.failStalled()
 		}
 		idle := time.Duration(idleShare * float64(r.load.Nodes) * float64(r.now()))
@@ -85,8 +85,8 @@ func (r *run) watchProgress() {
 }
 
 func (r *run) failStalled() {
-	kind, detail := "progress", fmt.Sprintf("%d of %d messages are sent, and %d deliveries arrived", r.sent.Load(), r.load.Messages, r.ledger.arrivals.Load())
-	if v := r.obstacle.Load(); v != nil {
+	kind, detail := "progress", fmt.Sprintf("%d of %d messages are sent, and %d deliveries arrived", r.sent.Load(), r.load.Messages, r.tracker.arrivals.Load())
+	if v := r.stallReason.Load(); v != nil {
 		kind, detail = v.Kind, v.Detail
 	}
 	if name := r.alarm(); name != "" {
@@ -95,7 +95,7 @@ func (r *run) failStalled() {
 	if err := r.clientError.Load(); err != nil {
 		detail += "; the last client error was: " + *err
 	}
-	r.fail(kind, "no progress for %v: %s", progressPatience, detail)
+	r.fail(kind, "no progress for %v: %s", progressTimeout, detail)
 }
 
 // watchService fails the run if a node does not serve ctl, or does not serve the bystander although there is no alarm.
@@ -106,13 +106,13 @@ func (r *run) watchService(n *node) {
 			n.answered.Store(int64(now))
 		}
 		waited := now - time.Duration(n.served.Load())
-		if n.down.Load() || n.blocked.Load() || waited > servicePatience/3 && r.alarm() != "" {
+		if n.down.Load() || n.blocked.Load() || waited > serviceTimeout/3 && r.alarm() != "" {
 			n.served.Store(int64(now))
-		} else if waited > servicePatience {
-			r.fail("service", "%s has not served an unrelated client for %v, without an alarm; last error: %s", n.Name(), servicePatience, *n.lastError.Load())
+		} else if waited > serviceTimeout {
+			r.fail("service", "%s has not served an unrelated client for %v, without an alarm; last error: %s", n.Name(), serviceTimeout, *n.lastError.Load())
 		}
-		if now-time.Duration(n.answered.Load()) > servicePatience+ctlPeriod {
-			r.fail("service", "%s has not answered ctl for %v; last error: %s", n.Name(), servicePatience, *n.lastError.Load())
+		if now-time.Duration(n.answered.Load()) > serviceTimeout+ctlPeriod {
+			r.fail("service", "%s has not answered ctl for %v; last error: %s", n.Name(), serviceTimeout, *n.lastError.Load())
 		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestClockOmitsTheTimeWithoutACPU(t *testing.T) {
+func TestClockExcludesCPUWait(t *testing.T) {
 	const ms = time.Millisecond
 	for name, c := range map[string]struct{ interval, used, waited, want time.Duration }{
 		"idle node":                  {200 * ms, 0, 0, 200 * ms},
@@ -14,7 +14,7 @@ func TestClockOmitsTheTimeWithoutACPU(t *testing.T) {
 		"busy node, busy machine":    {200 * ms, 100 * ms, 300 * ms, 50 * ms},
 		"the whole machine is stuck": {time.Minute, 0, 0, 400 * ms},
 	} {
-		if got := unhindered(c.interval, c.used, c.waited); got != c.want {
+		if got := countedTime(c.interval, c.used, c.waited); got != c.want {
 			t.Errorf("%s: %v count instead of %v", name, got, c.want)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 // A node that led everything would take all queues along.
-func TestEachNodeOfANewClusterLeadsAsManyGroups(t *testing.T) {
+func TestNewClusterBalancesLeaders(t *testing.T) {
 	c := harness.Start(t, 3)
 	st, err := c.Status(1)
 	if err != nil {
@@ -32,7 +32,7 @@ func TestEachNodeOfANewClusterLeadsAsManyGroups(t *testing.T) {
 
 func TestFailover(t *testing.T) {
 	c := harness.Start(t, 3)
-	from := func(do func(*harness.Node)) func(int) time.Time {
+	timed := func(do func(*harness.Node)) func(int) time.Time {
 		return func(node int) time.Time {
 			began := time.Now()
 			do(c.Node(node))
@@ -46,10 +46,10 @@ func TestFailover(t *testing.T) {
 		}
 	}
 	for _, f := range []Fault{
-		{Name: "kill -9", Do: from((*harness.Node).Kill), Undo: start, Half: 40 * time.Millisecond, All: 200 * time.Millisecond},
-		{Name: "SIGSTOP", Do: from((*harness.Node).Pause), Undo: func(node int) { c.Node(node).Resume() }, Half: 1500 * time.Millisecond, All: 2 * time.Second},
-		{Name: "SIGTERM", Polite: true, Do: from((*harness.Node).Stop), Undo: start, Half: 20 * time.Millisecond, All: 200 * time.Millisecond},
-		{Name: "ctl drain", Polite: true, Do: from(func(n *harness.Node) { ctl(n, "drain") }), Undo: func(node int) { ctl(c.Node(node), "revive") }, Half: 20 * time.Millisecond, All: 200 * time.Millisecond},
+		{Name: "kill -9", Do: timed((*harness.Node).Kill), Undo: start, Half: 40 * time.Millisecond, All: 200 * time.Millisecond},
+		{Name: "SIGSTOP", Do: timed((*harness.Node).Pause), Undo: func(node int) { c.Node(node).Resume() }, Half: 1500 * time.Millisecond, All: 2 * time.Second},
+		{Name: "SIGTERM", Polite: true, Do: timed((*harness.Node).Stop), Undo: start, Half: 20 * time.Millisecond, All: 200 * time.Millisecond},
+		{Name: "ctl drain", Polite: true, Do: timed(func(n *harness.Node) { ctl(n, "drain") }), Undo: func(node int) { ctl(c.Node(node), "revive") }, Half: 20 * time.Millisecond, All: 200 * time.Millisecond},
 	} {
 		Measure(t, c, f)
 	}

@@ -34,7 +34,7 @@ type traffic struct {
 }
 
 // message is one that was sent. Answered is zero until it is confirmed.
-type message struct{ sent, answered time.Time }
+type message struct{ sent, confirmed time.Time }
 
 // declare makes durable queues on all groups, and returns their names.
 func declare(t testing.TB, c *harness.Cluster, count int) (queues []string) {
@@ -64,13 +64,13 @@ func dial(t testing.TB, c *harness.Cluster, node int) (*amqp091.Connection, *amq
 	return conn, ch
 }
 
-// begin has clients at all nodes but one publish to the queues and consume.
-func begin(t testing.TB, c *harness.Cluster, but int, queues []string) *traffic {
+// startTraffic has clients at all nodes but one publish to the queues and consume.
+func startTraffic(t testing.TB, c *harness.Cluster, except int, queues []string) *traffic {
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
 	tr := &traffic{t: t, stop: stop, sent: map[string][]*message{}}
 	for _, node := range c.Running() {
-		if node == but {
+		if node == except {
 			continue
 		}
 		consuming, from := dial(t, c, node)
@@ -113,7 +113,7 @@ func (tr *traffic) publish(ctx context.Context, ch *amqp091.Channel, queues []st
 			tr.mu.Unlock()
 			tr.work.Go(func() {
 				<-confirm.Done()
-				tr.answered(m, confirm.Acked())
+				tr.recordConfirm(m, confirm.Acked())
 			})
 		}
 		select {
@@ -124,7 +124,7 @@ func (tr *traffic) publish(ctx context.Context, ch *amqp091.Channel, queues []st
 	}
 }
 
-func (tr *traffic) answered(m *message, ack bool) {
+func (tr *traffic) recordConfirm(m *message, ack bool) {
 	now := time.Now()
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -132,18 +132,18 @@ func (tr *traffic) answered(m *message, ack bool) {
 		tr.nacks++
 		return
 	}
-	m.answered = now
+	m.confirmed = now
 }
 
-// await waits until each of the queues has confirmed a message that was sent after a fault
+// awaitRecovery waits until each of the queues has confirmed a message that was sent after a fault
 // was done, and returns how long each kept publishers waiting.
-func (tr *traffic) await(queues []string, fault, done time.Time, polite bool) (waits []time.Duration) {
+func (tr *traffic) awaitRecovery(queues []string, fault, done time.Time, graceful bool) (waits []time.Duration) {
 	tr.t.Helper()
 	for _, q := range queues {
 		harness.Await(tr.t, q+" confirms again", func() bool { return !tr.firstConfirm(q, done).IsZero() }, nil)
 	}
 	for _, q := range queues {
-		if polite {
+		if graceful {
 			waits = append(waits, tr.longestWait(q, fault))
 		} else {
 			waits = append(waits, tr.firstConfirm(q, fault).Sub(fault))
@@ -158,8 +158,8 @@ func (tr *traffic) firstConfirm(queue string, after time.Time) (first time.Time)
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	for _, m := range tr.sent[queue] {
-		if m.sent.After(after) && !m.answered.IsZero() && (first.IsZero() || m.answered.Before(first)) {
-			first = m.answered
+		if m.sent.After(after) && !m.confirmed.IsZero() && (first.IsZero() || m.confirmed.Before(first)) {
+			first = m.confirmed
 		}
 	}
 	return first
@@ -170,15 +170,15 @@ func (tr *traffic) longestWait(queue string, after time.Time) (longest time.Dura
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	for _, m := range tr.sent[queue] {
-		if m.answered.After(after) {
-			longest = max(longest, m.answered.Sub(m.sent))
+		if m.confirmed.After(after) {
+			longest = max(longest, m.confirmed.Sub(m.sent))
 		}
 	}
 	return longest
 }
 
-// end waits for the answers to all messages, and returns how many were rejected.
-func (tr *traffic) end() (nacks int) {
+// finish waits for the answers to all messages, and returns how many were rejected.
+func (tr *traffic) finish() (nacks int) {
 	tr.t.Helper()
 	tr.stop()
 	ended := make(chan struct{})

@@ -40,16 +40,16 @@ type Fault struct {
 func Measure(t testing.TB, c *harness.Cluster, f Fault) {
 	t.Helper()
 	c.WaitReady()
-	trials, queues := amount(trialsEnv, 2), declare(t, c, amount(queuesEnv, 10))
+	trials, queues := envInt(trialsEnv, 2), declare(t, c, envInt(queuesEnv, 10))
 	var waits []time.Duration
 	nacks := 0
 	for range trials {
-		node, led := victim(t, c)
-		tr := begin(t, c, node, queues)
+		node, led := pickVictim(t, c)
+		tr := startTraffic(t, c, node, queues)
 		load.Pause(t.Context(), warmUp)
 		fault := f.Do(node)
-		w := tr.await(led, fault, time.Now(), f.Polite)
-		nacks += tr.end()
+		w := tr.awaitRecovery(led, fault, time.Now(), f.Polite)
+		nacks += tr.finish()
 		t.Logf("%s %s: %s, which led %d queues: %v at most", load.Clock(fault), f.Name, c.Node(node).Name(), len(led), slices.Max(w).Round(time.Millisecond/10))
 		waits = append(waits, w...)
 		f.Undo(node)
@@ -63,18 +63,18 @@ func Measure(t testing.TB, c *harness.Cluster, f Fault) {
 		f.Name, trials, len(waits), at(0.5), f.Half, at(0.9), at(1), f.All, nacks)
 }
 
-// victim is the node that leads most queues, and these. It waits until all is well.
-func victim(t testing.TB, c *harness.Cluster) (node int, led []string) {
+// pickVictim is the node that leads most queues, and these. It waits until all is well.
+func pickVictim(t testing.TB, c *harness.Cluster) (node int, led []string) {
 	t.Helper()
 	var why string
 	harness.Await(t, "the cluster is whole", func() bool {
-		node, led, why = mostLed(c)
+		node, led, why = busiestLeader(c)
 		return why == ""
 	}, func() string { return why })
 	return node, led
 }
 
-func mostLed(c *harness.Cluster) (node int, led []string, why string) {
+func busiestLeader(c *harness.Cluster) (node int, led []string, why string) {
 	var st api.Status
 	nodes := c.Running()
 	for _, i := range nodes {
@@ -82,7 +82,7 @@ func mostLed(c *harness.Cluster) (node int, led []string, why string) {
 		if st, err = c.Status(i); err != nil {
 			return 0, nil, err.Error()
 		}
-		if why := ailing(&st); why != "" {
+		if why := healthProblem(&st); why != "" {
 			return 0, nil, fmt.Sprintf("node%d: %s", i, why)
 		}
 	}
@@ -103,8 +103,8 @@ func mostLed(c *harness.Cluster) (node int, led []string, why string) {
 	return node, led, ""
 }
 
-// ailing is what a node finds wrong with the cluster; "" if that is nothing.
-func ailing(st *api.Status) string {
+// healthProblem is what a node finds wrong with the cluster; "" if that is nothing.
+func healthProblem(st *api.Status) string {
 	if st.NotReady != "" {
 		return st.NotReady
 	}
@@ -121,10 +121,10 @@ func ailing(st *api.Status) string {
 	return ""
 }
 
-// amount is a number from the environment, or what an ordinary run takes.
-func amount(env string, ordinary int) int {
+// envInt is a number from the environment, or what an ordinary run takes.
+func envInt(env string, fallback int) int {
 	if n, err := strconv.Atoi(os.Getenv(env)); err == nil && n > 0 {
 		return n
 	}
-	return ordinary
+	return fallback
 }

@@ -16,38 +16,38 @@ const (
 	queues   = "16"
 	loadTime = "8s"
 	rounds   = 9
-	// shareLeast is what the grown cluster has to reach of the other one's throughput, since they are
+	// minThroughputRatio is what the grown cluster has to reach of the other one's throughput, since they are
 	// measured one after the other.
-	shareLeast = 0.85
+	minThroughputRatio = 0.85
 )
 
 // Queues that were declared on the first node of a cluster use all nodes once it has grown.
-func TestQueuesOfAGrownClusterTakeAsMuchAsThoseOfOneFoundedAtItsSize(t *testing.T) {
+func TestGrownClusterMatchesBootstrappedThroughput(t *testing.T) {
 	grown := harness.New(t, 3)
 	grown.Node(1).Flags("--join", "", "--bootstrap-expect", "1")
 	grown.Node(1).Start()
 	grown.WaitAlive(1)
 	ctl(t, grown, "await_startup")
-	bench(t, grown.URLs()[:1], "--time", "1s")
+	runBench(t, grown.URLs()[:1], "--time", "1s")
 	for i := 2; i <= 3; i++ {
 		grown.Node(i).Flags("--join", grown.Node(1).Cluster(), "--bootstrap-expect", "0")
 		grown.Node(i).Start()
 	}
-	awaitEven(t, grown, 3)
+	awaitBalanced(t, grown, 3)
 	awaitSpread(t, grown)
 
-	founded := harness.Start(t, 3)
-	bench(t, founded.URLs(), "--time", "1s")
+	bootstrapped := harness.Start(t, 3)
+	runBench(t, bootstrapped.URLs(), "--time", "1s")
 	var a, b []float64
 	for range rounds {
-		a = append(a, bench(t, grown.URLs(), "--time", loadTime))
-		b = append(b, bench(t, founded.URLs(), "--time", loadTime))
+		a = append(a, runBench(t, grown.URLs(), "--time", loadTime))
+		b = append(b, runBench(t, bootstrapped.URLs(), "--time", loadTime))
 	}
 	slices.Sort(a)
 	slices.Sort(b)
 	got, want := a[rounds/2], b[rounds/2]
 	t.Logf("%s queues take %.0f messages a second on the grown cluster, and %.0f on the other one", queues, got, want)
-	if got < shareLeast*want {
+	if got < minThroughputRatio*want {
 		t.Errorf("the grown cluster reaches %.2f of the other one", got/want)
 	}
 }
@@ -56,7 +56,7 @@ func TestQueuesOfAGrownClusterTakeAsMuchAsThoseOfOneFoundedAtItsSize(t *testing.
 func awaitSpread(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	began := time.Now()
-	for ; time.Since(began) < evenMax; load.Pause(t.Context(), look) {
+	for ; time.Since(began) < balanceTimeout; load.Pause(t.Context(), pollInterval) {
 		out, err := c.Node(1).Ctl("list_queues", "--silent", "group")
 		if err != nil {
 			t.Fatalf("%v\n%s", err, out)
@@ -77,10 +77,10 @@ func awaitSpread(t *testing.T, c *harness.Cluster) {
 	t.Fatal("queues stay where they were")
 }
 
-// bench has every queue take messages, and returns how many a second came out of them.
-func bench(t *testing.T, urls []string, more ...string) float64 {
+// runBench has every queue take messages, and returns how many a second came out of them.
+func runBench(t *testing.T, urls []string, extraArgs ...string) float64 {
 	t.Helper()
-	args := append([]string{"bench", "--json", "--keep", "--queues", queues, "--publishers", queues, "--consumers", queues, "--url", strings.Join(urls, ",")}, more...)
+	args := append([]string{"bench", "--json", "--keep", "--queues", queues, "--publishers", queues, "--consumers", queues, "--url", strings.Join(urls, ",")}, extraArgs...)
 	out, err := exec.Command(harness.Binary(t), args...).Output()
 	var r struct {
 		Consumed uint64

@@ -18,11 +18,11 @@ import (
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 const (
-	evenMax = time.Minute // for replicas and leaders to be spread over all nodes
-	look    = 200 * time.Millisecond
+	balanceTimeout = time.Minute // for replicas and leaders to be spread over all nodes
+	pollInterval   = 200 * time.Millisecond
 )
 
-func TestClientsNoticeNothingOfAClusterThatGrowsAndShrinks(t *testing.T) {
+func TestGrowAndShrinkUnderLoad(t *testing.T) {
 	c := harness.New(t, 5)
 	c.Node(1).Flags("--join", "", "--bootstrap-expect", "1")
 	for i := 2; i <= 5; i++ {
@@ -52,7 +52,7 @@ func TestClientsNoticeNothingOfAClusterThatGrowsAndShrinks(t *testing.T) {
 		c.Node(i).AwaitEnd()
 		t.Logf("%s has left after %v", c.Node(i).Name(), time.Since(began).Round(time.Second))
 	}
-	awaitEven(t, c, 3)
+	awaitBalanced(t, c, 3)
 
 	w.StopPublishing()
 	w.Drain(func() (api.Status, error) { return c.Status(1) })
@@ -83,51 +83,53 @@ func grow(t *testing.T, c *harness.Cluster, nodes int) {
 	for i := len(st.Members) + 1; i <= nodes; i++ {
 		c.Node(i).Start()
 	}
-	awaitEven(t, c, nodes)
+	awaitBalanced(t, c, nodes)
 }
 
-// awaitEven waits until each group has three replicas, and each node its share of them and of the leaders.
-func awaitEven(t *testing.T, c *harness.Cluster, nodes int) {
+// awaitBalanced waits until each group has three replicas, and each node its share of them and of the leaders.
+func awaitBalanced(t *testing.T, c *harness.Cluster, nodes int) {
 	t.Helper()
 	began, seen := time.Now(), ""
-	for ; time.Since(began) < evenMax; load.Pause(t.Context(), look) {
+	for ; time.Since(began) < balanceTimeout; load.Pause(t.Context(), pollInterval) {
 		st, err := c.Status(1)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var even bool
-		if seen, even = spread(st, nodes); even {
+		if seen, even = checkBalance(st, nodes); even {
 			t.Logf("%d nodes after %v: %s", nodes, time.Since(began).Round(time.Second), seen)
 			return
 		}
 	}
-	t.Fatalf("%d nodes are not even after %v: %s", nodes, evenMax, seen)
+	t.Fatalf("%d nodes are not even after %v: %s", nodes, balanceTimeout, seen)
 }
 
-func spread(st api.Status, nodes int) (seen string, even bool) {
+func checkBalance(st api.Status, nodes int) (summary string, balanced bool) {
 	replicas, leaders := map[string]int{}, map[string]int{}
-	groups, whole := 0, true
+	groups, replicated := 0, true
 	for _, g := range st.Groups {
 		if g.ID == 0 {
 			continue
 		}
 		groups++
 		leaders[g.Leader]++
-		whole = whole && len(g.Replicas) == min(3, nodes)
+		replicated = replicated && len(g.Replicas) == min(3, nodes)
 		for _, r := range g.Replicas {
 			replicas[r]++
 		}
 	}
-	even = whole && len(st.Members) == nodes && groups >= 2*nodes
+	balanced = replicated && len(st.Members) == nodes && groups >= 2*nodes
 	for _, m := range st.Members {
-		seen += fmt.Sprintf("%s has %d and leads %d; ", m.Name, replicas[m.ID], leaders[m.ID])
-		even = even && near(replicas[m.ID], min(3, nodes)*groups, nodes) && fair(leaders[m.ID], groups, nodes)
+		summary += fmt.Sprintf("%s has %d and leads %d; ", m.Name, replicas[m.ID], leaders[m.ID])
+		balanced = balanced && withinOneOfMean(replicas[m.ID], min(3, nodes)*groups, nodes) && isRoundedMean(leaders[m.ID], groups, nodes)
 	}
-	return fmt.Sprintf("%d groups; %s", groups, seen), even
+	return fmt.Sprintf("%d groups; %s", groups, summary), balanced
 }
 
-// near is whether one share of all differs from the mean by at most one.
-func near(share, all, nodes int) bool { return share >= all/nodes-1 && share*nodes <= all+nodes }
+// withinOneOfMean is whether one share of all differs from the mean by at most one.
+func withinOneOfMean(share, all, nodes int) bool {
+	return share >= all/nodes-1 && share*nodes <= all+nodes
+}
 
-// fair is whether one share of all is the mean, or next to it if the mean is no whole number.
-func fair(share, all, nodes int) bool { return share >= all/nodes && share*nodes < all+nodes }
+// isRoundedMean is whether one share of all is the mean, or next to it if the mean is no whole number.
+func isRoundedMean(share, all, nodes int) bool { return share >= all/nodes && share*nodes < all+nodes }

@@ -18,15 +18,15 @@ import (
 )
 
 const (
-	bodyBytes = 16 << 10
-	window    = 64 // messages of one publisher that are not confirmed yet
-	calm      = 10 * time.Second
-	replacing = 5 * time.Minute // at most, for a node that has 1 GiB
+	bodyBytes      = 16 << 10
+	window         = 64 // messages of one publisher that are not confirmed yet
+	baselineTime   = 10 * time.Second
+	maxReplaceTime = 5 * time.Minute // at most, for a node that has 1 GiB
 )
 
-// TestReplicasOfALostNodeAreReplaced kills one of four nodes that has MIB of messages, and measures how long it
+// TestLostNodeReplicasReplaced kills one of four nodes that has MIB of messages, and measures how long it
 // takes until the others have all replicas again, and what publishers get confirmed meanwhile.
-func TestReplicasOfALostNodeAreReplaced(t *testing.T) {
+func TestLostNodeReplicasReplaced(t *testing.T) {
 	mib, err := strconv.Atoi(os.Getenv("MIB"))
 	if err != nil {
 		mib = 64
@@ -36,9 +36,9 @@ func TestReplicasOfALostNodeAreReplaced(t *testing.T) {
 	p := publishers{t: t, body: make([]byte, bodyBytes)}
 	// Of four nodes each has three quarters of all messages.
 	p.fill(c.URLs()[:3], mib<<20/bodyBytes*4/3)
-	p.begin(c.URLs()[:3])
-	load.Pause(t.Context(), calm)
-	before := p.rate(calm)
+	p.start(c.URLs()[:3])
+	load.Pause(t.Context(), baselineTime)
+	before := p.rate(baselineTime)
 	c.Node(4).Kill()
 	began, count := time.Now(), p.confirmed.Load()
 	harness.Await(t, "the others to notice", func() bool {
@@ -50,10 +50,10 @@ func TestReplicasOfALostNodeAreReplaced(t *testing.T) {
 	}
 	took := time.Since(began)
 	during := float64(p.confirmed.Load()-count) / took.Seconds()
-	p.end()
+	p.stop()
 	t.Logf("%d MiB on the lost node: replaced after %v; %.0f messages a second were confirmed before, %.0f meanwhile", mib, took.Round(time.Second), before, during)
-	if took > replacing {
-		t.Errorf("that is more than %v", replacing)
+	if took > maxReplaceTime {
+		t.Errorf("that is more than %v", maxReplaceTime)
 	}
 }
 
@@ -62,7 +62,7 @@ type publishers struct {
 	t         *testing.T
 	body      []byte
 	confirmed atomic.Int64
-	over      atomic.Bool
+	stopped   atomic.Bool
 	work      sync.WaitGroup
 }
 
@@ -89,10 +89,10 @@ func (p *publishers) open(url, queue string) *amqp091.Channel {
 
 // publish sends until more says that it is enough, and waits for all confirms.
 func (p *publishers) publish(ch *amqp091.Channel, queue string, more func(sent int) bool) {
-	room := make(chan *amqp091.DeferredConfirmation, window)
+	pending := make(chan *amqp091.DeferredConfirmation, window)
 	var confirms sync.WaitGroup
 	confirms.Go(func() {
-		for d := range room {
+		for d := range pending {
 			if !d.Wait() {
 				p.t.Errorf("a message to %s was refused", queue)
 			}
@@ -105,20 +105,20 @@ func (p *publishers) publish(ch *amqp091.Channel, queue string, more func(sent i
 			p.t.Errorf("publish to %s: %v", queue, err)
 			break
 		}
-		room <- d
+		pending <- d
 	}
-	close(room)
+	close(pending)
 	confirms.Wait()
 }
 
-// queuesEach is how many queues are filled from each node.
-const queuesEach = 4
+// queuesPerNode is how many queues are filled from each node.
+const queuesPerNode = 4
 
 func (p *publishers) fill(urls []string, messages int) {
 	p.t.Helper()
-	each := messages / len(urls) / queuesEach
+	each := messages / len(urls) / queuesPerNode
 	var work sync.WaitGroup
-	for i := range len(urls) * queuesEach {
+	for i := range len(urls) * queuesPerNode {
 		queue := fmt.Sprint("full.", i)
 		ch := p.open(urls[i%len(urls)], queue)
 		work.Go(func() { p.publish(ch, queue, func(sent int) bool { return sent < each }) })
@@ -126,7 +126,7 @@ func (p *publishers) fill(urls []string, messages int) {
 	work.Wait()
 }
 
-func (p *publishers) begin(urls []string) {
+func (p *publishers) start(urls []string) {
 	p.t.Helper()
 	for i, url := range urls {
 		queue := fmt.Sprint("busy.", i)
@@ -140,7 +140,7 @@ func (p *publishers) begin(urls []string) {
 			for range deliveries {
 			}
 		}()
-		p.work.Go(func() { p.publish(ch, queue, func(int) bool { return !p.over.Load() }) })
+		p.work.Go(func() { p.publish(ch, queue, func(int) bool { return !p.stopped.Load() }) })
 	}
 }
 
@@ -151,7 +151,7 @@ func (p *publishers) rate(over time.Duration) float64 {
 	return float64(p.confirmed.Load()-before) / over.Seconds()
 }
 
-func (p *publishers) end() {
-	p.over.Store(true)
+func (p *publishers) stop() {
+	p.stopped.Store(true)
 	p.work.Wait()
 }

@@ -33,7 +33,7 @@ func must[T any](v T, err error) T {
 }
 
 // The shovel's node also leads its source queue at first, and leads everything in the second round.
-func TestAShovelSurvivesTheKillOfItsNode(t *testing.T) {
+func TestShovelSurvivesNodeKill(t *testing.T) {
 	source, destination := harness.Start(t, 3), harness.Start(t, 1, "--join", "")
 	arrived := consume(t, destination.Node(1).URL())
 	must(channel(t, source.Node(1).URL()).QueueDeclare("in", true, false, false, false, nil))

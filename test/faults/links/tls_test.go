@@ -11,7 +11,7 @@ import (
 	"warren/test/harness"
 )
 
-func TestAShovelLogsInWithItsCertificate(t *testing.T) {
+func TestShovelClientCertificateAuth(t *testing.T) {
 	node, peer := startWithTLS(t)
 	arrived := consume(t, node.URL())
 	setShovel(node, peer+"&cacertfile=ca.pem")
@@ -22,7 +22,7 @@ func TestAShovelLogsInWithItsCertificate(t *testing.T) {
 	arrived.check(t, sent)
 }
 
-func TestAShovelRefusesAPeerOfAnotherAuthority(t *testing.T) {
+func TestShovelRejectsUntrustedCA(t *testing.T) {
 	node, peer := startWithTLS(t)
 	setShovel(node, peer+"&cacertfile=other.pem")
 	var status string

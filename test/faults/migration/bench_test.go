@@ -22,21 +22,21 @@ const (
 	vhost = "migration-test"
 	user  = "migration-test"
 	// password needs escaping in a URI, and must appear in no output.
-	password = "s3cr3t/@#word"
-	patience = 15 * time.Minute
+	password    = "s3cr3t/@#word"
+	waitTimeout = 15 * time.Minute
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-func size(name string, otherwise int) int {
+func envInt(name string, fallback int) int {
 	if n, err := strconv.Atoi(os.Getenv(name)); err == nil {
 		return n
 	}
-	return otherwise
+	return fallback
 }
 
-// bench is a source broker and a Warren cluster. The test's clients use node 1, which is never killed.
-type bench struct {
+// testbed is a source broker and a Warren cluster. The test's clients use node 1, which is never killed.
+type testbed struct {
 	t          *testing.T
 	sourceAMQP []*url.URL
 	sourceHTTP []string
@@ -45,8 +45,8 @@ type bench struct {
 	kills      int
 }
 
-func newBench(t *testing.T) *bench {
-	b := &bench{t: t, cluster: harness.Start(t, 3)}
+func newTestbed(t *testing.T) *testbed {
+	b := &testbed{t: t, cluster: harness.Start(t, 3)}
 	uris, addresses := os.Getenv("RABBITMQ_URL"), os.Getenv("RABBITMQ_HTTP")
 	if uris == "" {
 		source := harness.Start(t, 1, "--join", "").Node(1)
@@ -72,7 +72,7 @@ func newBench(t *testing.T) *bench {
 }
 
 // request calls the source's management API.
-func (b *bench) request(method, path string, body any) {
+func (b *testbed) request(method, path string, body any) {
 	b.t.Helper()
 	text, _ := json.Marshal(body)
 	r, err := http.NewRequest(method, b.sourceHTTP[0]+path, bytes.NewReader(text))
@@ -87,7 +87,7 @@ func (b *bench) request(method, path string, body any) {
 	}
 }
 
-func (b *bench) connect(address string) *amqp.Connection {
+func (b *testbed) connect(address string) *amqp.Connection {
 	b.t.Helper()
 	conn, err := amqp.DialConfig("amqp://"+address, amqp.Config{Vhost: vhost, SASL: []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: password}}})
 	check(b.t, err)
@@ -96,7 +96,7 @@ func (b *bench) connect(address string) *amqp.Connection {
 }
 
 // source returns the arguments of plan and start. The links connect through the cutter.
-func (b *bench) source() (args []string) {
+func (b *testbed) source() (args []string) {
 	for _, u := range b.sourceAMQP {
 		args = append(args, "--amqp", "amqp://"+b.cutter.listen(b.t, u.Host))
 	}
@@ -106,8 +106,8 @@ func (b *bench) source() (args []string) {
 	return args
 }
 
-// try runs warren migrate.
-func (b *bench) try(args ...string) (string, error) {
+// tryMigrate runs warren migrate.
+func (b *testbed) tryMigrate(args ...string) (string, error) {
 	b.t.Helper()
 	node := b.cluster.Node(1)
 	cmd := exec.Command(node.Exe(), append([]string{"migrate", "--data-dir", node.Dir()}, args...)...)
@@ -117,7 +117,7 @@ func (b *bench) try(args ...string) (string, error) {
 	return string(out), err
 }
 
-func (b *bench) wantNoPassword(where, text string) {
+func (b *testbed) wantNoPassword(where, text string) {
 	b.t.Helper()
 	if strings.Contains(text, password[:6]) {
 		b.t.Errorf("the password is in %s", where)
@@ -125,27 +125,27 @@ func (b *bench) wantNoPassword(where, text string) {
 }
 
 // migrate repeats a command until it succeeds, because a failover or old statistics can make it fail.
-func (b *bench) migrate(args ...string) (out string) {
+func (b *testbed) migrate(args ...string) (out string) {
 	b.t.Helper()
 	harness.Await(b.t, "warren migrate "+args[0], func() bool {
 		var err error
-		out, err = b.try(args...)
+		out, err = b.tryMigrate(args...)
 		return err == nil
 	}, func() string { return out })
 	return out
 }
 
-func (b *bench) status() (status api.MigrationStatus) {
+func (b *testbed) status() (status api.MigrationStatus) {
 	b.t.Helper()
 	check(b.t, json.Unmarshal([]byte(b.migrate("status", "--json")), &status))
 	return status
 }
 
 // await polls until ok holds. It kills a node every ten seconds while the cutter is armed.
-func (b *bench) await(what string, ok func() bool) {
+func (b *testbed) await(what string, ok func() bool) {
 	b.t.Helper()
 	for began, killed := time.Now(), time.Now(); !ok(); <-time.After(200 * time.Millisecond) {
-		if deadline, _ := b.t.Deadline(); time.Since(began) > patience || time.Until(deadline).Abs() < 20*time.Second {
+		if deadline, _ := b.t.Deadline(); time.Since(began) > waitTimeout || time.Until(deadline).Abs() < 20*time.Second {
 			b.t.Fatalf("timed out waiting until %s:\n%s", what, b.migrate("status"))
 		}
 		if b.cutter.armed.Load() && time.Since(killed) > 10*time.Second {
@@ -156,7 +156,7 @@ func (b *bench) await(what string, ok func() bool) {
 }
 
 // awaitQueues waits until the links of all queues run, and satisfy ok.
-func (b *bench) awaitQueues(what string, ok func(api.MigrationQueue) bool) {
+func (b *testbed) awaitQueues(what string, ok func(api.MigrationQueue) bool) {
 	b.t.Helper()
 	passed := map[string]bool{} // cuts keep the links from all running at once
 	b.await(what, func() bool {
@@ -171,7 +171,7 @@ func (b *bench) awaitQueues(what string, ok func(api.MigrationQueue) bool) {
 }
 
 // kill kills node 2 or node 3, in turn, and starts it again.
-func (b *bench) kill() {
+func (b *testbed) kill() {
 	b.cluster.WaitReady()
 	node := b.cluster.Node(2 + b.kills%2)
 	node.Kill()

@@ -26,7 +26,7 @@ type queue struct {
 	pace time.Duration // between two messages of a client
 	// overlaps says that the consumer moves before the side does, so the link is not the only consumer.
 	overlaps                    bool
-	hurry                       atomic.Bool
+	unthrottled                 atomic.Bool
 	stopPublisher, stopConsumer func()
 
 	mu                             sync.Mutex
@@ -41,7 +41,7 @@ func newQueue(t *testing.T, name string, queues int, overlaps bool) *queue {
 	}
 }
 
-func (q *queue) note(counts map[string]int, body string) {
+func (q *queue) count(counts map[string]int, body string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	counts[strings.TrimSpace(body)]++
@@ -55,7 +55,7 @@ func (q *queue) publish(ch *amqp.Channel, n int) error {
 		if q.number++; q.number%3 != 0 {
 			body = fmt.Sprint(q.number)
 		}
-		q.note(q.published, body)
+		q.count(q.published, body)
 		confirm, err := ch.PublishWithDeferredConfirm(exchange, q.name, false, false,
 			amqp.Publishing{DeliveryMode: amqp.Persistent, Body: fmt.Appendf(nil, "%-*s", bodyBytes, body)})
 		if err != nil {
@@ -65,7 +65,7 @@ func (q *queue) publish(ch *amqp.Channel, n int) error {
 	}
 	for confirm, body := range confirms {
 		if confirm.Wait() {
-			q.note(q.confirmed, body)
+			q.count(q.confirmed, body)
 		}
 	}
 	return nil
@@ -118,8 +118,8 @@ func (q *queue) moveConsumer(to *amqp.Connection) {
 				if !open {
 					return nil
 				}
-				q.note(q.received, string(d.Body))
-				if err = d.Ack(false); stop != nil && !q.hurry.Load() {
+				q.count(q.received, string(d.Body))
+				if err = d.Ack(false); stop != nil && !q.unthrottled.Load() {
 					<-time.After(q.pace)
 				}
 			}
@@ -138,20 +138,20 @@ func (q *queue) drain(ch *amqp.Channel) {
 		if check(q.t, err); !ok {
 			return
 		}
-		q.note(q.received, string(d.Body))
+		q.count(q.received, string(d.Body))
 	}
 }
 
-func (q *queue) tally() (confirmed, lost, doubled int) {
+func (q *queue) tally() (confirmed, lost, duplicated int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for body, n := range q.confirmed {
 		confirmed, lost = confirmed+n, lost+max(0, n-q.received[body])
 	}
 	for body, n := range q.received {
-		doubled += max(0, n-q.published[body])
+		duplicated += max(0, n-q.published[body])
 	}
-	return confirmed, lost, doubled
+	return confirmed, lost, duplicated
 }
 
 func channel(t *testing.T, conn *amqp.Connection) *amqp.Channel {

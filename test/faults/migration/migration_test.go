@@ -12,9 +12,9 @@ import (
 	"warren/management/api"
 )
 
-func TestThereAndBackUnderLoadWithCutsAndKills(t *testing.T) {
-	b := newBench(t)
-	count, messages := size("QUEUES", 8), size("MESSAGES", 2400)
+func TestMigrateAndRollBackUnderFaults(t *testing.T) {
+	b := newTestbed(t)
+	count, messages := envInt("QUEUES", 8), envInt("MESSAGES", 2400)
 	b.cutter.spacing = int64(messages / count * bodyBytes * 4)
 	source := b.connect(b.sourceAMQP[0].Host)
 	queues := fill(t, source, count, messages/count)
@@ -30,7 +30,7 @@ func TestThereAndBackUnderLoadWithCutsAndKills(t *testing.T) {
 	b.migrate(append([]string{"start"}, from...)...)
 	warren := b.connect(b.cluster.Node(1).AMQP())
 	b.awaitQueues("the links run", func(api.MigrationQueue) bool { return true })
-	if out, err := b.try("finish"); err == nil || !strings.Contains(out, "still in use") {
+	if out, err := b.tryMigrate("finish"); err == nil || !strings.Contains(out, "still in use") {
 		t.Fatalf("finish did not refuse while the source has clients and messages:\n%s", out)
 	}
 
@@ -40,10 +40,10 @@ func TestThereAndBackUnderLoadWithCutsAndKills(t *testing.T) {
 	b.cutter.armed.Store(false)
 
 	inDoubt := b.drain(queues, source, warren)
-	var confirmed, lost, doubled int
+	var confirmed, lost, duplicated int
 	for _, q := range queues {
 		c, l, d := q.tally()
-		if confirmed, lost, doubled = confirmed+c, lost+l, doubled+d; l > 0 || d > 0 && !q.overlaps || d > inDoubt[q.name] {
+		if confirmed, lost, duplicated = confirmed+c, lost+l, duplicated+d; l > 0 || d > 0 && !q.overlaps || d > inDoubt[q.name] {
 			t.Errorf("%s: %d lost, %d doubled, %d reported as possible duplicates", q.name, l, d, inDoubt[q.name])
 		} else if inDoubt[q.name] > 0 {
 			t.Logf("%s: %d possible duplicates; a consumer competed with the link: %t", q.name, inDoubt[q.name], q.overlaps)
@@ -53,7 +53,7 @@ func TestThereAndBackUnderLoadWithCutsAndKills(t *testing.T) {
 		t.Error("no connection was cut")
 	}
 	source.Close()
-	t.Logf("%d confirmed, %d lost, %d doubled; %d cuts, %d kills\n%s", confirmed, lost, doubled, b.cutter.cuts.Load(), b.kills, b.migrate("finish"))
+	t.Logf("%d confirmed, %d lost, %d doubled; %d cuts, %d kills\n%s", confirmed, lost, duplicated, b.cutter.cuts.Load(), b.kills, b.migrate("finish"))
 	for i := 1; i <= 3; i++ {
 		b.wantNoPassword("a node's log", b.cluster.Node(i).Log())
 	}
@@ -78,7 +78,7 @@ func fill(t *testing.T, conn *amqp.Connection, count, backlog int) (queues []*qu
 
 // move takes the clients and the backlog of all queues to one side. Some publishers move before their
 // consumer, and some after it.
-func (b *bench) move(queues []*queue, command, side string, to *amqp.Connection) {
+func (b *testbed) move(queues []*queue, command, side string, to *amqp.Connection) {
 	began, args := time.Now(), []string{command, "--vhost", vhost}
 	each(queues, func(q *queue) { q.stopConsumer() })
 	for i, q := range queues {
@@ -116,10 +116,10 @@ func (b *bench) move(queues []*queue, command, side string, to *amqp.Connection)
 
 // drain stops the clients once all confirmed messages have arrived, and then collects any duplicates.
 // It returns the number of possible duplicates that the status reports for each queue.
-func (b *bench) drain(queues []*queue, brokers ...*amqp.Connection) map[string]int {
+func (b *testbed) drain(queues []*queue, brokers ...*amqp.Connection) map[string]int {
 	each(queues, func(q *queue) {
 		q.stopPublisher()
-		q.hurry.Store(true)
+		q.unthrottled.Store(true)
 	})
 	missing, progressed := -1, time.Now()
 	b.await("the consumers have all messages", func() bool {

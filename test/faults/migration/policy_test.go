@@ -11,12 +11,12 @@ import (
 )
 
 // RabbitMQ applies a policy with stream-filter-size-bytes to classic queues too, and Warren does not.
-func TestALinkObeysTheLimitOfAPolicyThatWasMeantForStreams(t *testing.T) {
+func TestLinkRespectsStreamPolicyLimit(t *testing.T) {
 	fillUnderPolicy(t, "q", "^q", map[string]int{"max-length-bytes": 4000, "stream-filter-size-bytes": 32})
 }
 
 // RabbitMQ matches the bytes of a name, and Warren its characters.
-func TestALinkObeysTheLimitOfAPolicyThatCountsBytes(t *testing.T) {
+func TestLinkRespectsByteMatchedPolicyLimit(t *testing.T) {
 	fillUnderPolicy(t, "größe", "^.{6,}$", map[string]int{"max-length-bytes": 4000})
 }
 
@@ -25,7 +25,7 @@ func fillUnderPolicy(t *testing.T, name, pattern string, definition map[string]i
 	if os.Getenv("RABBITMQ_URL") == "" {
 		t.Skip("only RabbitMQ applies the policy to the queue")
 	}
-	b, q := newBench(t), newQueue(t, name, 1, false)
+	b, q := newTestbed(t), newQueue(t, name, 1, false)
 	b.cutter.spacing = 1
 	b.request(http.MethodPut, "/api/policies/"+vhost+"/retention", map[string]any{"pattern": pattern, "apply-to": "queues", "definition": definition})
 	source := channel(t, b.connect(b.sourceAMQP[0].Host))

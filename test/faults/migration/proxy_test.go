@@ -25,19 +25,19 @@ func (c *cutter) listen(t *testing.T, target string) string {
 	t.Cleanup(func() { ln.Close() })
 	go func() {
 		for {
-			near, err := ln.Accept()
+			client, err := ln.Accept()
 			if err != nil {
 				return
 			}
-			far, err := net.Dial("tcp", target)
+			server, err := net.Dial("tcp", target)
 			if err != nil {
-				near.Close()
+				client.Close()
 				continue
 			}
 			var budget atomic.Int64
 			budget.Store(1 + rand.Int64N(c.spacing))
-			go c.copy(near, far, &budget)
-			go c.copy(far, near, &budget)
+			go c.copy(client, server, &budget)
+			go c.copy(server, client, &budget)
 		}
 	}()
 	return ln.Addr().String()
@@ -55,7 +55,7 @@ func (c *cutter) copy(to, from net.Conn, budget *atomic.Int64) {
 				n, err = n+int(left), net.ErrClosed
 			}
 		}
-		if _, failed := to.Write(buffer[:n]); err != nil || failed != nil {
+		if _, writeErr := to.Write(buffer[:n]); err != nil || writeErr != nil {
 			return
 		}
 	}

@@ -13,12 +13,12 @@ import (
 )
 
 // The renewal of a quorum queue holds a message for a moment, so a full queue seems to have room.
-func TestARenewalDisplacesNoMessageFromAFullQueue(t *testing.T) {
+func TestRenewalDropsNothingFromFullQueue(t *testing.T) {
 	if os.Getenv("RABBITMQ_URL") == "" {
 		t.Skip("only RabbitMQ's quorum queues are renewed by a consumer")
 	}
 	const count, limit = 5, 3
-	b := newBench(t)
+	b := newTestbed(t)
 	b.cutter.spacing, b.cutter.latency = 1, 100*time.Millisecond
 	source := channel(t, b.connect(b.sourceAMQP[0].Host))
 	check(t, source.ExchangeDeclare(exchange, "direct", true, false, false, false, nil))

@@ -11,7 +11,7 @@ import (
 // TestFailover measures how long publishers wait when a leader is cut off from the other
 // nodes and from clients.
 func TestFailover(t *testing.T) {
-	b := dig(t, 3)
+	b := newTestbed(t, 3)
 	failover.Measure(t, b.Cluster, failover.Fault{
 		Name: "cut off", Half: 1500 * time.Millisecond, All: 2 * time.Second,
 		Do: func(node int) time.Time {

@@ -12,29 +12,29 @@ import (
 )
 
 const (
-	answerMax = 45 * time.Second // for which a message may be unanswered once all is well again
+	confirmTimeout = 45 * time.Second // for which a message may be unanswered once all is well again
 )
 
-// burrow is a cluster that a test hurts, and has clients at.
-type burrow struct {
+// testbed is a cluster that a test hurts, and has clients at.
+type testbed struct {
 	*nemesis.Burrow
 	t *testing.T
 	n int // nodes
 }
 
-func dig(t *testing.T, n int) *burrow {
+func newTestbed(t *testing.T, n int) *testbed {
 	t.Helper()
-	return &burrow{nemesis.Dig(t, n), t, n}
+	return &testbed{nemesis.Dig(t, n), t, n}
 }
 
 // channel opens a channel with confirms at a node, on a connection of its own
 // that ends with the test.
-func (b *burrow) channel(node int) *amqp091.Channel {
+func (b *testbed) channel(node int) *amqp091.Channel {
 	b.t.Helper()
-	return b.channelWith(node, load.HeartbeatUsual)
+	return b.channelWithHeartbeat(node, load.HeartbeatUsual)
 }
 
-func (b *burrow) channelWith(node int, heartbeat time.Duration) *amqp091.Channel {
+func (b *testbed) channelWithHeartbeat(node int, heartbeat time.Duration) *amqp091.Channel {
 	b.t.Helper()
 	return load.ChannelOn(b.t, load.Connect(b.t, b.Cluster.Node(node).URL(), heartbeat))
 }
@@ -46,36 +46,36 @@ func bind(t testing.TB, ch *amqp091.Channel, queue, key, exchange string) {
 	}
 }
 
-// letters are messages of one publisher, and what it hears of them.
-type letters struct {
-	t    testing.TB
-	ch   *amqp091.Channel
-	back <-chan amqp091.Return
-	sent []letter
+// publisher are messages of one publisher, and what it hears of them.
+type publisher struct {
+	t       testing.TB
+	ch      *amqp091.Channel
+	returns <-chan amqp091.Return
+	sent    []sentMessage
 }
 
-type letter struct {
+type sentMessage struct {
 	id      string
 	queues  []string // that it must be in if it is confirmed
 	confirm *amqp091.DeferredConfirmation
 }
 
-func newLetters(t testing.TB, ch *amqp091.Channel) *letters {
-	return &letters{t: t, ch: ch, back: ch.NotifyReturn(make(chan amqp091.Return, 100))}
+func newPublisher(t testing.TB, ch *amqp091.Channel) *publisher {
+	return &publisher{t: t, ch: ch, returns: ch.NotifyReturn(make(chan amqp091.Return, 100))}
 }
 
 // send publishes a message that belongs in some queues.
-func (l *letters) send(id, exchange, key string, mandatory bool, queues ...string) {
+func (l *publisher) send(id, exchange, key string, mandatory bool, queues ...string) {
 	l.t.Helper()
 	confirm, err := l.ch.PublishWithDeferredConfirm(exchange, key, mandatory, false, amqp091.Publishing{MessageId: id, DeliveryMode: amqp091.Persistent})
 	if err != nil {
 		l.t.Fatalf("publish %s: %v", id, err)
 	}
-	l.sent = append(l.sent, letter{id, queues, confirm})
+	l.sent = append(l.sent, sentMessage{id, queues, confirm})
 }
 
-// answered waits until all messages are confirmed.
-func (l *letters) answered() {
+// awaitConfirms waits until all messages are confirmed.
+func (l *publisher) awaitConfirms() {
 	l.t.Helper()
 	for _, m := range l.sent {
 		select {
@@ -83,22 +83,22 @@ func (l *letters) answered() {
 			if !m.confirm.Acked() {
 				l.t.Errorf("%s was rejected", m.id)
 			}
-		case <-time.After(answerMax):
-			l.t.Fatalf("%s was not confirmed in %v", m.id, answerMax)
+		case <-time.After(confirmTimeout):
+			l.t.Fatalf("%s was not confirmed in %v", m.id, confirmTimeout)
 		}
 	}
 }
 
-// kept waits for all answers, and fails the test for each message that was
+// checkConfirmedStored waits for all answers, and fails the test for each message that was
 // confirmed and is not in a queue that it belongs in.
-func (l *letters) kept(at *amqp091.Channel) {
+func (l *publisher) checkConfirmedStored(ch *amqp091.Channel) {
 	l.t.Helper()
 	want := map[string][]string{}
 	for _, m := range l.sent {
 		select {
 		case <-m.confirm.Done():
-		case <-time.After(answerMax):
-			l.t.Errorf("%s was neither confirmed nor rejected in %v", m.id, answerMax)
+		case <-time.After(confirmTimeout):
+			l.t.Errorf("%s was neither confirmed nor rejected in %v", m.id, confirmTimeout)
 			continue
 		}
 		l.t.Logf("%s was confirmed: %v", m.id, m.confirm.Acked())
@@ -111,7 +111,7 @@ func (l *letters) kept(at *amqp091.Channel) {
 	}
 	for {
 		select {
-		case r := <-l.back:
+		case r := <-l.returns:
 			l.t.Errorf("%s was returned though its queue is declared: %d %s", r.MessageId, r.ReplyCode, r.ReplyText)
 			continue
 		default:
@@ -121,7 +121,7 @@ func (l *letters) kept(at *amqp091.Channel) {
 	for q, ids := range want {
 		ids = slices.DeleteFunc(ids, func(id string) bool { return id == "" })
 		var lost []string
-		load.TakeAll(l.t, at, q, func(got []amqp091.Delivery) bool {
+		load.TakeAll(l.t, ch, q, func(got []amqp091.Delivery) bool {
 			lost = slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
 				return slices.ContainsFunc(got, func(d amqp091.Delivery) bool { return d.MessageId == id })
 			})
@@ -138,5 +138,5 @@ func without[T comparable](ids, others []T) []T {
 	return slices.DeleteFunc(slices.Clone(ids), func(id T) bool { return slices.Contains(others, id) })
 }
 
-// arrivalMax is how long a consumer may wait for what is ready.
-const arrivalMax = 5 * time.Second
+// arrivalTimeout is how long a consumer may wait for what is ready.
+const arrivalTimeout = 5 * time.Second

@@ -8,21 +8,21 @@ import (
 	"warren/test/harness/nemesis"
 )
 
-func TestWhatALostClientHeldGoesToAnother(t *testing.T) {
+func TestUnackedRedeliveredAfterClientPartition(t *testing.T) {
 	t.Parallel()
-	const beat, messages = 2 * time.Second, 10
-	b := dig(t, 3)
-	lost, other := b.channelWith(1, beat), b.channel(2)
+	const heartbeat, messages = 2 * time.Second, 10
+	b := newTestbed(t, 3)
+	lost, other := b.channelWithHeartbeat(1, heartbeat), b.channel(2)
 	load.Declare(t, lost, "held", nil)
 	held, err := lost.Consume("held", "", false, false, false, false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sent := newLetters(t, other)
+	sent := newPublisher(t, other)
 	for range messages {
 		sent.send("letter", "", "held", true)
 	}
-	sent.answered()
+	sent.awaitConfirms()
 	for range messages {
 		<-held
 	}
@@ -38,9 +38,9 @@ func TestWhatALostClientHeldGoesToAnother(t *testing.T) {
 			if !d.Redelivered {
 				t.Errorf("%s comes as if nobody had had it", d.MessageId)
 			}
-		case <-time.After(4 * beat):
+		case <-time.After(4 * heartbeat):
 			t.Fatalf("what a client held that has been silent for %v does not go to another", time.Since(began))
 		}
 	}
-	t.Logf("with a heartbeat of %v, what a client held went to another %v after it was cut off", beat, time.Since(began).Round(time.Millisecond))
+	t.Logf("with a heartbeat of %v, what a client held went to another %v after it was cut off", heartbeat, time.Since(began).Round(time.Millisecond))
 }

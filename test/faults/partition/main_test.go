@@ -26,11 +26,11 @@ const (
 
 func TestMain(m *testing.M) { os.Exit(nemesis.Main(m)) }
 
-// number is what an environment variable says, or else what there is without.
-func number(name string, otherwise int) int {
+// envInt is what an environment variable says, or else what there is without.
+func envInt(name string, fallback int) int {
 	text := os.Getenv(name)
 	if text == "" {
-		return otherwise
+		return fallback
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil {

@@ -11,38 +11,38 @@ import (
 	"warren/test/harness/nemesis"
 )
 
-// TestTwoOfFiveNodesConfirmNothingAndTheirConsumersGoOn cuts off two nodes that have two of
+// TestMinorityDeliversButDoesNotConfirm cuts off two nodes that have two of
 // a queue's three replicas: its consumers there go on, and nobody's messages to
 // it are confirmed before the network is whole.
-func TestTwoOfFiveNodesConfirmNothingAndTheirConsumersGoOn(t *testing.T) {
+func TestMinorityDeliversButDoesNotConfirm(t *testing.T) {
 	t.Parallel()
-	b := dig(t, 5)
+	b := newTestbed(t, 5)
 	ch := b.channel(1)
 	load.Declare(t, ch, "there", nil)
 	replicas := b.Replicas("there")
-	few := replicas[:2]
-	many := without(b.All(), few)
-	here := b.queueOn(ch, many)
-	t.Logf("%v are cut off from %v; replicas of a queue are on %v", few, many, replicas)
+	minority := replicas[:2]
+	majority := without(b.All(), minority)
+	majorityQueue := b.queueOn(ch, majority)
+	t.Logf("%v are cut off from %v; replicas of a queue are on %v", minority, majority, replicas)
 
-	inFew, inMany := b.channel(few[0]), b.channel(many[0])
+	minorityCh, majorityCh := b.channel(minority[0]), b.channel(majority[0])
 	const before = 10
-	ready := newLetters(t, inMany)
+	ready := newPublisher(t, majorityCh)
 	for i := range before {
 		ready.send(fmt.Sprint(i), "", "there", true)
 	}
-	ready.answered()
+	ready.awaitConfirms()
 	// A minority accepts no permission, so the consumer begins before the cut. It gets all
 	// messages but the first one afterwards.
-	if err := inFew.Qos(1, 0, false); err != nil {
+	if err := minorityCh.Qos(1, 0, false); err != nil {
 		t.Fatal(err)
 	}
-	deliveries, err := inFew.Consume("there", "", false, false, false, false, nil)
+	deliveries, err := minorityCh.Consume("there", "", false, false, false, false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.Set("two sides", nemesis.Dropped, nemesis.Between(few, many)...)
-	b.Pause(countedOut)
+	b.Set("two sides", nemesis.Dropped, nemesis.Between(minority, majority)...)
+	b.Pause(exclusionDelay)
 
 	for i := range before {
 		select {
@@ -50,17 +50,17 @@ func TestTwoOfFiveNodesConfirmNothingAndTheirConsumersGoOn(t *testing.T) {
 			if err := d.Ack(false); err != nil {
 				t.Fatal(err)
 			}
-		case <-time.After(arrivalMax):
+		case <-time.After(arrivalTimeout):
 			t.Fatalf("in the smaller part, message %d of a queue with a majority of its replicas there does not come", i)
 		}
 	}
-	fromFew, fromMany, well := newLetters(t, inFew), newLetters(t, inMany), newLetters(t, b.channel(many[1]))
-	fromFew.send("from the smaller part", "", "there", true)
-	fromMany.send("from the larger part", "", "there", true)
-	well.send("within the larger part", "", here, true, here)
-	well.answered()
-	b.Pause(lateAnswer)
-	for _, l := range []*letters{fromFew, fromMany} {
+	fromMinority, fromMajority, unaffected := newPublisher(t, minorityCh), newPublisher(t, majorityCh), newPublisher(t, b.channel(majority[1]))
+	fromMinority.send("from the smaller part", "", "there", true)
+	fromMajority.send("from the larger part", "", "there", true)
+	unaffected.send("within the larger part", "", majorityQueue, true, majorityQueue)
+	unaffected.awaitConfirms()
+	b.Pause(noConfirmWait)
+	for _, l := range []*publisher{fromMinority, fromMajority} {
 		select {
 		case <-l.sent[0].confirm.Done():
 			t.Errorf("%s, a message was answered before the network was whole; confirmed: %v", l.sent[0].id, l.sent[0].confirm.Acked())
@@ -68,23 +68,23 @@ func TestTwoOfFiveNodesConfirmNothingAndTheirConsumersGoOn(t *testing.T) {
 		}
 	}
 	b.Whole()
-	fromFew.answered()
-	fromMany.answered()
+	fromMinority.awaitConfirms()
+	fromMajority.awaitConfirms()
 	for range 2 {
 		select {
 		case d := <-deliveries:
 			if err := d.Ack(false); err != nil {
 				t.Fatal(err)
 			}
-		case <-time.After(arrivalMax):
+		case <-time.After(arrivalTimeout):
 			t.Fatal("the consumer does not get what was published meanwhile")
 		}
 	}
-	well.kept(inMany)
+	unaffected.checkConfirmedStored(majorityCh)
 }
 
 // queueOn declares queues until one has a majority of its replicas on some nodes.
-func (b *burrow) queueOn(ch *amqp091.Channel, nodes []int) string {
+func (b *testbed) queueOn(ch *amqp091.Channel, nodes []int) string {
 	b.t.Helper()
 	for i := range 50 {
 		name := fmt.Sprintf("here.%d", i)

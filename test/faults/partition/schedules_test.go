@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// timeUsual is how long schedules are begun where nobody says how many.
-	timeUsual = 3 * time.Minute
-	// jobsUsual is how many run beside each other: they wait most of their time.
-	jobsUsual = 3
+	// defaultDuration is how long schedules are begun where nobody says how many.
+	defaultDuration = 3 * time.Minute
+	// defaultJobs is how many run beside each other: they wait most of their time.
+	defaultJobs = 3
 )
 
 // TestSchedules has the network and the nodes of clusters fail in ways that
@@ -25,12 +25,12 @@ func TestSchedules(t *testing.T) {
 	if why := nemesis.Missing(); why != "" || testing.Short() {
 		t.Skip(why)
 	}
-	s := draw(t)
+	s := newSeries(t)
 	var work sync.WaitGroup
-	for range number(jobsEnv, jobsUsual) {
+	for range envInt(jobsEnv, defaultJobs) {
 		work.Go(func() {
 			for seed, ok := s.next(); ok; seed, ok = s.next() {
-				s.live(t, seed)
+				s.run(t, seed)
 			}
 		})
 	}
@@ -44,14 +44,14 @@ type series struct {
 	until               time.Time
 	pool                []nemesis.Kind
 
-	mu    sync.Mutex
-	begun int
-	done  nemesis.Table
+	mu      sync.Mutex
+	started int
+	done    nemesis.Table
 }
 
-// draw makes the series that the environment asks for.
-func draw(t *testing.T) *series {
-	s := &series{nodes: number(nodesEnv, 3), count: number(seedsEnv, 0), first: number(seedEnv, 0), until: time.Now().Add(timeUsual)}
+// newSeries makes the series that the environment asks for.
+func newSeries(t *testing.T) *series {
+	s := &series{nodes: envInt(nodesEnv, 3), count: envInt(seedsEnv, 0), first: envInt(seedEnv, 0), until: time.Now().Add(defaultDuration)}
 	if s.first == 0 {
 		s.first = 1 + rand.IntN(1_000_000)
 	}
@@ -76,14 +76,14 @@ func draw(t *testing.T) *series {
 func (s *series) next() (seed int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.count > 0 && s.begun == s.count || s.count == 0 && time.Now().After(s.until) {
+	if s.count > 0 && s.started == s.count || s.count == 0 && time.Now().After(s.until) {
 		return 0, false
 	}
-	s.begun++
-	return s.first + s.begun - 1, true
+	s.started++
+	return s.first + s.started - 1, true
 }
 
-func (s *series) live(t *testing.T, seed int) {
+func (s *series) run(t *testing.T, seed int) {
 	k := s.pool[seed%len(s.pool)]
 	t.Run(fmt.Sprintf("%s/seed=%d", k.Name, seed), func(t *testing.T) {
 		o := nemesis.Broken(k) // unless it comes to an end

@@ -11,24 +11,24 @@ import (
 	"warren/test/harness/nemesis"
 )
 
-func TestConsumersGoOnWhenTheOtherTwoNodesRestart(t *testing.T) {
+func TestConsumersSurviveMajorityRestart(t *testing.T) {
 	t.Parallel()
-	b := dig(t, 3)
+	b := newTestbed(t, 3)
 	for round := range 4 {
-		consumersOutlive(b, fmt.Sprintf("round%d", round), func() {
+		checkConsumersSurvive(b, fmt.Sprintf("round%d", round), func() {
 			b.Kill(1, 2)
 			b.Start(1, 2)
 		})
 	}
 }
 
-func TestConsumersGoOnWhenTheBridgeBetweenNodesRestarts(t *testing.T) {
+func TestConsumersSurviveBridgeNodeRestart(t *testing.T) {
 	t.Parallel()
-	b := dig(t, 3)
+	b := newTestbed(t, 3)
 	for round := range 3 {
-		consumersOutlive(b, fmt.Sprintf("round%d", round), func() {
+		checkConsumersSurvive(b, fmt.Sprintf("round%d", round), func() {
 			b.Set("one link", nemesis.Dropped, nemesis.Both(2, 3)...)
-			b.Pause(countedOut)
+			b.Pause(exclusionDelay)
 			b.Kill(1)
 			b.Start(1)
 			b.Pause(7 * time.Second)
@@ -36,9 +36,9 @@ func TestConsumersGoOnWhenTheBridgeBetweenNodesRestarts(t *testing.T) {
 	}
 }
 
-// consumersOutlive has consumers at node 3, of queues in all groups, and sees to
+// checkConsumersSurvive has consumers at node 3, of queues in all groups, and sees to
 // it that they get messages after something was done to the cluster.
-func consumersOutlive(b *burrow, prefix string, harm func()) {
+func checkConsumersSurvive(b *testbed, prefix string, injectFault func()) {
 	b.t.Helper()
 	const queues = 6
 	ch := b.channel(3)
@@ -56,7 +56,7 @@ func consumersOutlive(b *burrow, prefix string, harm func()) {
 			}
 		}()
 	}
-	harm()
+	injectFault()
 	b.Whole()
 	publisher := b.channel(3)
 	silent := map[string]bool{}

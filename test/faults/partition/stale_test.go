@@ -11,31 +11,31 @@ import (
 	"warren/test/harness/nemesis"
 )
 
-// countedOut is longer than it takes until a node that does not answer is
+// exclusionDelay is longer than it takes until a node that does not answer is
 // counted out of declarations.
-const countedOut = 3 * time.Second
+const exclusionDelay = 3 * time.Second
 
-// lateAnswer is how long a cut goes on after something was published that must
+// noConfirmWait is how long a cut goes on after something was published that must
 // not be confirmed yet.
-const lateAnswer = 4 * time.Second
+const noConfirmWait = 4 * time.Second
 
-func TestConfirmsMeanNewQueuesTooWhereTheMetadataLeaderIsOutOfReach(t *testing.T) {
+func TestConfirmCoversNewQueueWithoutMetadataLeader(t *testing.T) {
 	t.Parallel()
-	b := dig(t, 3)
+	b := newTestbed(t, 3)
 	metadata, home, third := b.Leaders()
-	confirmsWhileStale(b, home, third, nemesis.Both(home, metadata))
+	checkConfirmsWithStaleView(b, home, third, nemesis.Both(home, metadata))
 }
 
-func TestConfirmsMeanNewQueuesTooInAMinority(t *testing.T) {
+func TestConfirmCoversNewQueueInMinority(t *testing.T) {
 	t.Parallel()
-	b := dig(t, 3)
+	b := newTestbed(t, 3)
 	_, home, third := b.Leaders()
-	confirmsWhileStale(b, home, third, b.Around(home))
+	checkConfirmsWithStaleView(b, home, third, b.Around(home))
 }
 
-// confirmsWhileStale publishes at a node that cannot know of a queue that was
+// checkConfirmsWithStaleView publishes at a node that cannot know of a queue that was
 // declared at another one meanwhile.
-func confirmsWhileStale(b *burrow, home, other int, cut []nemesis.Link) {
+func checkConfirmsWithStaleView(b *testbed, home, other int, cut []nemesis.Link) {
 	b.t.Helper()
 	t, publisher := b.t, b.channel(home)
 	if err := publisher.ExchangeDeclare("copies", "fanout", true, false, false, false, nil); err != nil {
@@ -44,24 +44,24 @@ func confirmsWhileStale(b *burrow, home, other int, cut []nemesis.Link) {
 	load.Declare(t, publisher, "old", nil)
 	bind(t, publisher, "old", "", "copies")
 	b.Set("the publisher's node", nemesis.Dropped, cut...)
-	b.Pause(countedOut)
+	b.Pause(exclusionDelay)
 	declarer := b.channel(other)
 	load.Declare(t, declarer, "new", nil)
 	bind(t, declarer, "new", "key", "amq.direct")
 	bind(t, declarer, "new", "", "copies")
-	sent := newLetters(t, publisher)
+	sent := newPublisher(t, publisher)
 	sent.send("by the queue's name", "", "new", false, "new")
 	sent.send("by a binding", "amq.direct", "key", false, "new")
 	sent.send("to an old queue and a new one", "copies", "", true, "old", "new")
 	sent.send("mandatory", "", "new", true, "new")
-	b.Pause(lateAnswer)
+	b.Pause(noConfirmWait)
 	b.Whole()
-	sent.kept(b.channel(other))
+	sent.checkConfirmedStored(b.channel(other))
 }
 
-func TestDeadLettersReachAQueueDeclaredDuringACut(t *testing.T) {
+func TestDeadLettersReachQueueDeclaredDuringPartition(t *testing.T) {
 	t.Parallel()
-	b := dig(t, 3)
+	b := newTestbed(t, 3)
 	metadata, leader, third := b.Leaders()
 	ch := b.channel(leader)
 	if err := ch.ExchangeDeclare("expired", "fanout", true, false, false, false, nil); err != nil {
@@ -72,43 +72,43 @@ func TestDeadLettersReachAQueueDeclaredDuringACut(t *testing.T) {
 		t.Fatalf("node%d leads a queue that was declared at node%d, which leads a group", got, leader)
 	}
 	b.Set("the leader of the queue and that of the metadata", nemesis.Dropped, nemesis.Both(leader, metadata)...)
-	b.Pause(countedOut)
+	b.Pause(exclusionDelay)
 	other := b.channel(third)
 	load.Declare(t, other, "dead", nil)
 	bind(t, other, "dead", "", "expired")
-	sent := newLetters(t, other)
+	sent := newPublisher(t, other)
 	for i := range 5 {
 		sent.send(fmt.Sprint("letter ", i), "", "short", true, "dead")
 	}
-	b.Pause(lateAnswer)
+	b.Pause(noConfirmWait)
 	b.Whole()
-	sent.kept(b.channel(third))
+	sent.checkConfirmedStored(b.channel(third))
 }
 
-func TestConfirmsMeanNewQueuesTooAfterAFreeze(t *testing.T) {
+func TestConfirmCoversNewQueueAfterFreeze(t *testing.T) {
 	t.Parallel()
-	b := dig(t, 3)
+	b := newTestbed(t, 3)
 	for i := range 12 {
 		_, home, other := b.Leaders()
 		publisher, declarer := b.channel(home), b.channel(other)
 		name := fmt.Sprintf("declared.%d", i)
-		sent := newLetters(t, publisher)
+		sent := newPublisher(t, publisher)
 		b.Freeze(home)
 		load.Declare(t, declarer, name, nil)
 		sent.send(fmt.Sprint("letter ", i), "", name, false, name) // waits in the node's socket
 		b.Thaw(home)
-		sent.kept(declarer)
+		sent.checkConfirmedStored(declarer)
 	}
 }
 
-func TestADeclaredQueueIsFoundWhereTheMetadataWereLed(t *testing.T) {
+func TestDeclaredQueueVisibleAtFormerMetadataLeader(t *testing.T) {
 	t.Parallel()
-	b := dig(t, 3)
+	b := newTestbed(t, 3)
 	for range 4 {
 		metadata, _, _ := b.Leaders()
-		deceived, declarer := metadata%3+1, (metadata+1)%3+1
+		follower, declarer := metadata%3+1, (metadata+1)%3+1
 		ch, old := b.channel(declarer), b.channel(metadata)
-		b.Set("one direction", nemesis.Refused, nemesis.Link{From: deceived, To: metadata}) // as if the leader's process had gone
+		b.Set("one direction", nemesis.Refused, nemesis.Link{From: follower, To: metadata}) // as if the leader's process had gone
 		for i, began := 0, time.Now(); time.Since(began) < 2*time.Second; i++ {
 			name := fmt.Sprintf("seen.%d", time.Now().UnixNano())
 			load.Declare(t, ch, name, nil)

@@ -10,37 +10,37 @@ import (
 	"warren/test/harness/nemesis"
 )
 
-const ownMessages = 10 // in each exclusive queue
+const exclusiveMessages = 10 // in each exclusive queue
 
-func TestExclusiveQueuesOutliveALinkThatRefuses(t *testing.T) {
+func TestExclusiveQueuesSurviveRejectingLink(t *testing.T) {
 	t.Parallel()
-	b := dig(t, 3)
+	b := newTestbed(t, 3)
 	for range 3 {
 		metadata, other, _ := b.Leaders()
-		chs, queues := b.own(ownMessages)
+		chs, queues := b.declareExclusiveQueues(exclusiveMessages)
 		b.Set("one direction", nemesis.Refused, nemesis.Link{From: metadata, To: other})
 		b.Pause(2 * time.Second)
 		b.Whole()
-		b.stillOwn(chs, queues, ownMessages)
+		b.checkExclusiveQueues(chs, queues, exclusiveMessages)
 	}
 }
 
-func TestAMetadataLeaderThatIsCutOffEndsNobodysSession(t *testing.T) {
+func TestPartitionedMetadataLeaderEndsNoSession(t *testing.T) {
 	t.Parallel()
-	b := dig(t, 3)
+	b := newTestbed(t, 3)
 	for range 3 {
 		metadata, _, _ := b.Leaders()
-		chs, queues := b.own(ownMessages)
+		chs, queues := b.declareExclusiveQueues(exclusiveMessages)
 		b.Set("what the metadata leader sends", nemesis.Refused, b.OutOf(metadata)...)
 		b.Pause(1200 * time.Millisecond)
 		b.Whole()
 		b.Pause(2500 * time.Millisecond) // for a verdict that is carried out late
-		b.stillOwn(chs, queues, ownMessages)
+		b.checkExclusiveQueues(chs, queues, exclusiveMessages)
 	}
 }
 
-// own makes an exclusive queue at each node, with some confirmed messages in it.
-func (b *burrow) own(messages int) (chs []*amqp091.Channel, queues []string) {
+// declareExclusiveQueues makes an exclusive queue at each node, with some confirmed messages in it.
+func (b *testbed) declareExclusiveQueues(messages int) (chs []*amqp091.Channel, queues []string) {
 	b.t.Helper()
 	for i := 1; i <= b.n; i++ {
 		ch := b.channel(i)
@@ -59,8 +59,8 @@ func (b *burrow) own(messages int) (chs []*amqp091.Channel, queues []string) {
 	return chs, queues
 }
 
-// stillOwn fails the test for each exclusive queue that has lost something.
-func (b *burrow) stillOwn(chs []*amqp091.Channel, queues []string, messages int) {
+// checkExclusiveQueues fails the test for each exclusive queue that has lost something.
+func (b *testbed) checkExclusiveQueues(chs []*amqp091.Channel, queues []string, messages int) {
 	b.t.Helper()
 	for i, ch := range chs {
 		q, err := ch.QueueDeclarePassive(queues[i], false, false, true, false, nil)

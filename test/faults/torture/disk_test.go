@@ -18,17 +18,17 @@ type loss int
 const (
 	loseNothing loss = iota // the process was killed, or the power came back at once
 	loseAll
-	loseSome // any sectors of any writes, and any changes of names
-	losses   // how many there are
+	loseSome     // any sectors of any writes, and any changes of names
+	numLossModes // how many there are
 )
 
 func (l loss) String() string { return [...]string{"killed", "all lost", "torn"}[l] }
 
 // inode is a file or a folder, with what of it is durable.
 type inode struct {
-	kids, durable map[string]*inode // of a folder
-	changes       []change          // of a file
-	synced        int               // so many of them are durable
+	children, durable map[string]*inode // of a folder
+	changes           []change          // of a file
+	synced            int               // so many of them are durable
 }
 
 // change is a write, or a new size of a file.
@@ -39,13 +39,13 @@ type change struct {
 	grows bool
 }
 
-func newFolder() *inode { return &inode{kids: map[string]*inode{}, durable: map[string]*inode{}} }
+func newDirInode() *inode { return &inode{children: map[string]*inode{}, durable: map[string]*inode{}} }
 
 // disk is a node's folder at a moment of its past.
 type disk struct {
-	root *inode
-	open map[handle]*inode
-	at   map[handle]int64 // where a write without a place goes
+	root    *inode
+	open    map[handle]*inode
+	offsets map[handle]int64 // where a write without a place goes
 	// syncing is what a sync that has begun will make durable.
 	syncing map[int]syncing
 }
@@ -57,13 +57,13 @@ type handle struct {
 }
 
 type syncing struct {
-	of      *inode
-	changes int
-	kids    map[string]*inode
+	node     *inode
+	changes  int
+	children map[string]*inode
 }
 
 func newDisk() *disk {
-	return &disk{root: newFolder(), open: map[handle]*inode{}, at: map[handle]int64{}, syncing: map[int]syncing{}}
+	return &disk{root: newDirInode(), open: map[handle]*inode{}, offsets: map[handle]int64{}, syncing: map[int]syncing{}}
 }
 
 // find is the folder that a name is in, and its last part. The root is in
@@ -72,8 +72,8 @@ func (d *disk) find(name string) (dir *inode, base string) {
 	parts := strings.Split(strings.Trim(name, "/"), "/")
 	dir = d.root
 	for _, p := range parts[:len(parts)-1] {
-		if dir = dir.kids[p]; dir == nil {
-			return newFolder(), "" // of something that is not recorded
+		if dir = dir.children[p]; dir == nil {
+			return newDirInode(), "" // of something that is not recorded
 		}
 	}
 	return dir, parts[len(parts)-1]
@@ -84,20 +84,20 @@ func (d *disk) get(name string) *inode {
 	if base == "" {
 		return dir
 	}
-	return dir.kids[base]
+	return dir.children[base]
 }
 
-// begin notes what a sync covers; end makes it durable.
-func (d *disk) begin(thread int, of *inode) {
-	d.syncing[thread] = syncing{of, len(of.changes), maps.Clone(of.kids)}
+// beginSync notes what a sync covers; end makes it durable.
+func (d *disk) beginSync(thread int, node *inode) {
+	d.syncing[thread] = syncing{node, len(node.changes), maps.Clone(node.children)}
 }
 
-func (d *disk) end(thread int) {
+func (d *disk) endSync(thread int) {
 	s := d.syncing[thread]
-	if s.of.kids != nil {
-		s.of.durable = s.kids
+	if s.node.children != nil {
+		s.node.durable = s.children
 	}
-	s.of.synced = max(s.of.synced, s.changes)
+	s.node.synced = max(s.node.synced, s.changes)
 }
 
 // crash is what is being left of a disk.
@@ -107,10 +107,10 @@ type crash struct {
 	paths map[*inode]string // where each survivor is
 }
 
-// leave makes the folder that a crash leaves.
-func (d *disk) leave(dir string, l loss, r *rand.Rand) error {
+// writeCrashImage makes the folder that a crash leaves.
+func (d *disk) writeCrashImage(dir string, l loss, r *rand.Rand) error {
 	c := crash{l, r, map[*inode]string{}}
-	return c.folder(d.root, dir)
+	return c.writeDir(d.root, dir)
 }
 
 // survives decides over one change that was not synced.
@@ -118,47 +118,47 @@ func (c *crash) survives() bool {
 	return c.loss == loseNothing || c.loss == loseSome && c.r.IntN(2) == 0
 }
 
-// folder leaves a folder. What was moved within it has one of its names at least.
-func (c *crash) folder(n *inode, path string) error {
+// writeDir leaves a folder. What was moved within it has one of its names at least.
+func (c *crash) writeDir(n *inode, path string) error {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return err
 	}
-	left := map[string]*inode{}
-	names := slices.Concat(slices.Collect(maps.Keys(n.kids)), slices.Collect(maps.Keys(n.durable)))
+	surviving := map[string]*inode{}
+	names := slices.Concat(slices.Collect(maps.Keys(n.children)), slices.Collect(maps.Keys(n.durable)))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		kid := n.durable[name]
-		if n.kids[name] != kid && c.survives() {
-			kid = n.kids[name]
+		child := n.durable[name]
+		if n.children[name] != child && c.survives() {
+			child = n.children[name]
 		}
-		if kid != nil {
-			left[name] = kid
+		if child != nil {
+			surviving[name] = child
 		}
 	}
-	there := slices.Collect(maps.Values(left))
+	present := slices.Collect(maps.Values(surviving))
 	for _, name := range slices.Sorted(maps.Keys(n.durable)) {
-		kid := n.durable[name]
-		if !slices.Contains(there, kid) && slices.Contains(slices.Collect(maps.Values(n.kids)), kid) {
-			left[name] = kid
+		child := n.durable[name]
+		if !slices.Contains(present, child) && slices.Contains(slices.Collect(maps.Values(n.children)), child) {
+			surviving[name] = child
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(left)) {
-		if err := c.keep(left[name], filepath.Join(path, name)); err != nil {
+	for _, name := range slices.Sorted(maps.Keys(surviving)) {
+		if err := c.writeInode(surviving[name], filepath.Join(path, name)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *crash) keep(n *inode, path string) error {
+func (c *crash) writeInode(n *inode, path string) error {
 	old, twice := c.paths[n]
 	switch c.paths[n] = path; {
-	case twice && n.kids != nil:
+	case twice && n.children != nil:
 		return nil // no file system gives a folder two names
 	case twice:
 		return os.Link(old, path)
-	case n.kids != nil:
-		return c.folder(n, path)
+	case n.children != nil:
+		return c.writeDir(n, path)
 	}
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR|os.O_EXCL, 0o600)
 	if err != nil {

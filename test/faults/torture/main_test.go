@@ -21,8 +21,8 @@ const (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// length is how long a test goes on.
-func length(t *testing.T) time.Duration {
+// testDuration is how long a test goes on.
+func testDuration(t *testing.T) time.Duration {
 	t.Helper()
 	s := os.Getenv(timeEnv)
 	if s == "" {

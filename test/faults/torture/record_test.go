@@ -24,29 +24,29 @@ const tracedNode = `#!/bin/sh
 exec strace -D -f --seccomp-bpf -ttt -y -s 16777216 -e trace=%s -o '%s'/"$3.$$" '%s' "$@"
 `
 
-// confirmed is a message that a publisher was answered for.
-type confirmed struct {
+// confirmedMessage is a message that a publisher was answered for.
+type confirmedMessage struct {
 	body string
 	at   time.Time
 }
 
-// past is what nodes did, and what others were told meanwhile.
-type past struct {
-	nodes    [][]step
-	declared time.Time
-	kept     []confirmed
+// recording is what nodes did, and what others were told meanwhile.
+type recording struct {
+	nodes     [][]step
+	declared  time.Time
+	confirmed []confirmedMessage
 }
 
 // recorder runs a cluster whose past is to be known.
 type recorder struct {
-	t       *testing.T
-	cluster *harness.Cluster
-	traces  string
-	past    past
+	t         *testing.T
+	cluster   *harness.Cluster
+	traces    string
+	recording recording
 }
 
 // record runs a cluster of n nodes under strace, and what life does with it.
-func record(t *testing.T, n int, life func(*recorder), flags ...string) past {
+func record(t *testing.T, n int, scenario func(*recorder), flags ...string) recording {
 	t.Helper()
 	r := &recorder{t: t, traces: t.TempDir()}
 	script := filepath.Join(r.traces, "node.sh")
@@ -56,12 +56,12 @@ func record(t *testing.T, n int, life func(*recorder), flags ...string) past {
 	}
 	t.Setenv(harness.BinaryEnv, script)
 	r.cluster = harness.New(t, n, flags...)
-	life(r)
+	scenario(r)
 	for i := range n {
 		r.cluster.Node(i + 1).Kill()
-		r.past.nodes = append(r.past.nodes, r.read(i+1))
+		r.recording.nodes = append(r.recording.nodes, r.read(i+1))
 	}
-	return r.past
+	return r.recording
 }
 
 // read returns what all processes of a node did.
@@ -72,20 +72,20 @@ func (r *recorder) read(node int) (steps []step) {
 		r.t.Fatalf("no trace of %s: %v", n.Name(), err)
 	}
 	for _, path := range traces {
-		harness.Await(r.t, "the end of "+path, func() bool { return ended(path) }, nil)
-		some, err := readTrace(path, n.Dir())
+		harness.Await(r.t, "the end of "+path, func() bool { return traceComplete(path) }, nil)
+		processSteps, err := readTrace(path, n.Dir())
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		steps = append(steps, some...)
+		steps = append(steps, processSteps...)
 	}
 	slices.SortStableFunc(steps, func(a, b step) int { return a.at.Compare(b.at) })
 	return steps
 }
 
-// ended reports whether strace has written all of a trace. Its name ends with the
+// traceComplete reports whether strace has written all of a trace. Its name ends with the
 // process, which outlives its other threads.
-func ended(path string) bool {
+func traceComplete(path string) bool {
 	b, err := os.ReadFile(path)
 	last := b[bytes.LastIndexByte(bytes.TrimSpace(b), '\n')+1:]
 	return err == nil && bytes.HasPrefix(last, []byte(filepath.Ext(path)[1:]+" ")) && bytes.Contains(last, []byte("+++ "))
@@ -94,7 +94,7 @@ func ended(path string) bool {
 func (r *recorder) declare() {
 	r.t.Helper()
 	declare(r.t, channel(r.t, r.cluster.Node(1)))
-	r.past.declared = time.Now()
+	r.recording.declared = time.Now()
 }
 
 // declare creates and binds the queue and the stream. A segment of the stream holds a few messages.
@@ -118,13 +118,13 @@ func (r *recorder) publish(node, count int) {
 		r.t.Fatal(err)
 	}
 	for range count {
-		body := fmt.Sprintf("message %d", len(r.past.kept))
-		confirm(r.t, ch, body)
-		r.past.kept = append(r.past.kept, confirmed{body, time.Now()})
+		body := fmt.Sprintf("message %d", len(r.recording.confirmed))
+		publishConfirmed(r.t, ch, body)
+		r.recording.confirmed = append(r.recording.confirmed, confirmedMessage{body, time.Now()})
 	}
 }
 
-func confirm(t testing.TB, ch *amqp091.Channel, body string) {
+func publishConfirmed(t testing.TB, ch *amqp091.Channel, body string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
 	defer cancel()

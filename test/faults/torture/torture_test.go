@@ -34,8 +34,8 @@ func TestTortureOfOneNode(t *testing.T) {
 // So does a cluster whose nodes all lose their power at once: while they found it,
 // while it elects new leaders, and while another node joins.
 func TestTortureOfACluster(t *testing.T) {
-	torture(t, founders+1, func(r *recorder) {
-		for i := range founders {
+	torture(t, initialMembers+1, func(r *recorder) {
+		for i := range initialMembers {
 			r.cluster.Node(i + 1).Start()
 		}
 		r.cluster.WaitReady()
@@ -43,60 +43,60 @@ func TestTortureOfACluster(t *testing.T) {
 		r.publish(1, 10)
 		leader := r.cluster.Leader(1, queue)
 		r.cluster.Node(leader).Kill()
-		r.publish(leader%founders+1, 10)
+		r.publish(leader%initialMembers+1, 10)
 		r.cluster.Node(leader).Start()
 		r.cluster.WaitReady()
-		r.cluster.Node(founders + 1).Start()
+		r.cluster.Node(initialMembers + 1).Start()
 		r.cluster.WaitReady()
-		r.publish(founders+1, 10)
+		r.publish(initialMembers+1, 10)
 	}, "--bootstrap-expect", "3")
 }
 
 const (
-	founders = 3 // of a cluster
-	atOnce   = 3 // crashes that are looked at side by side: nodes wait for much of their start
+	initialMembers  = 3 // of a cluster
+	parallelCrashes = 3 // crashes that are looked at side by side: nodes wait for much of their start
 )
 
 // torture records a life, and starts nodes on what crashes at any moment of it
 // leave, until the time is up.
-func torture(t *testing.T, n int, life func(*recorder), flags ...string) {
+func torture(t *testing.T, n int, scenario func(*recorder), flags ...string) {
 	harness.Binary(t) // or it is skipped
 	if err := exec.Command("strace", "-f", "--seccomp-bpf", "-o", os.DevNull, "true").Run(); err != nil {
 		t.Skipf("strace does not work here: %v", err)
 	}
-	var p past
-	t.Run("record", func(t *testing.T) { p = record(t, n, life, flags...) })
+	var p recording
+	t.Run("record", func(t *testing.T) { p = record(t, n, scenario, flags...) })
 	if t.Failed() {
 		return
 	}
-	moments := p.moments()
-	tried, l, end := 0, loss(rand.IntN(int(losses))), time.Now().Add(length(t))
+	moments := p.crashTimes()
+	tried, l, end := 0, loss(rand.IntN(int(numLossModes))), time.Now().Add(testDuration(t))
 	for time.Now().Before(end) && !t.Failed() {
 		t.Run("crashes", func(t *testing.T) {
-			for range atOnce {
-				c := crashed{at: moments[tried%len(moments)], loss: l, seed: rand.Uint64()}
+			for range parallelCrashes {
+				c := crashPoint{at: moments[tried%len(moments)], loss: l, seed: rand.Uint64()}
 				t.Run(fmt.Sprint(tried), func(t *testing.T) {
 					t.Parallel()
-					p.crash(t, c, flags)
+					p.recoverAndCheck(t, c, flags)
 				})
 				tried++
 			}
 		})
-		l = (l + 1) % losses
+		l = (l + 1) % numLossModes
 	}
 	t.Logf("%d crashes, and there are %d moments for one", tried, len(moments))
 }
 
-// crashed is a moment, and what is lost then.
-type crashed struct {
+// crashPoint is a moment, and what is lost then.
+type crashPoint struct {
 	at   time.Time
 	loss loss
 	seed uint64
 }
 
-// moments are all at which something changed on a disk, in no order. Each fourth
+// crashTimes are all at which something changed on a disk, in no order. Each fourth
 // is one at which a message has just been confirmed: then most can be missing.
-func (p past) moments() (moments []time.Time) {
+func (p recording) crashTimes() (moments []time.Time) {
 	for _, steps := range p.nodes {
 		for _, s := range steps {
 			if s.changes {
@@ -106,26 +106,26 @@ func (p past) moments() (moments []time.Time) {
 	}
 	rand.Shuffle(len(moments), func(i, j int) { moments[i], moments[j] = moments[j], moments[i] })
 	for i := 0; i < len(moments); i += 4 {
-		moments = slices.Insert(moments, i, p.kept[rand.IntN(len(p.kept))].at.Add(time.Microsecond))
+		moments = slices.Insert(moments, i, p.confirmed[rand.IntN(len(p.confirmed))].at.Add(time.Microsecond))
 	}
 	return moments
 }
 
-// leave makes the folder of a node after a crash, and says what it did last.
-func (c crashed) leave(steps []step, dir string) (did string, err error) {
+// writeCrashImage makes the folder of a node after a crash, and says what it did last.
+func (c crashPoint) writeCrashImage(steps []step, dir string) (summary string, err error) {
 	d, last := newDisk(), 0
 	for ; last < len(steps) && !steps[last].at.After(c.at); last++ {
 		steps[last].do(d)
 	}
-	did = fmt.Sprintf("%s after step %d", c.loss, last)
+	summary = fmt.Sprintf("%s after step %d", c.loss, last)
 	for _, s := range steps[max(0, last-5):last] {
-		did += "\n\t" + s.at.Format("05.000000 ") + s.text
+		summary += "\n\t" + s.at.Format("05.000000 ") + s.text
 	}
-	return did, d.leave(dir, c.loss, rand.New(rand.NewPCG(c.seed, 0)))
+	return summary, d.writeCrashImage(dir, c.loss, rand.New(rand.NewPCG(c.seed, 0)))
 }
 
-// show keeps what a failed test began with for whoever looks into it.
-func (p past) show(t *testing.T, crash crashed) {
+// saveOnFailure keeps what a failed test began with for whoever looks into it.
+func (p recording) saveOnFailure(t *testing.T, crash crashPoint) {
 	if !t.Failed() {
 		return
 	}
@@ -134,22 +134,22 @@ func (p past) show(t *testing.T, crash crashed) {
 		t.Error(err)
 	}
 	for i, steps := range p.nodes {
-		did, err := crash.leave(steps, filepath.Join(dir, fmt.Sprint("node", i+1)))
-		t.Logf("%s/node%d: %s (%v)", dir, i+1, did, err)
+		summary, err := crash.writeCrashImage(steps, filepath.Join(dir, fmt.Sprint("node", i+1)))
+		t.Logf("%s/node%d: %s (%v)", dir, i+1, summary, err)
 	}
 }
 
-// crash starts the nodes on what a crash leaves, and checks that all is there.
-func (p past) crash(t *testing.T, crash crashed, flags []string) {
-	t.Cleanup(func() { p.show(t, crash) })
+// recoverAndCheck starts the nodes on what a crash leaves, and checks that all is there.
+func (p recording) recoverAndCheck(t *testing.T, crash crashPoint, flags []string) {
+	t.Cleanup(func() { p.saveOnFailure(t, crash) })
 	c := harness.New(t, len(p.nodes), flags...)
 	for i, steps := range p.nodes {
-		if _, err := crash.leave(steps, c.Node(i+1).Dir()); err != nil {
+		if _, err := crash.writeCrashImage(steps, c.Node(i+1).Dir()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for i := range p.nodes {
-		if i == founders { // it joined them
+		if i == initialMembers { // it joined them
 			c.WaitReady()
 		}
 		c.Node(i + 1).Start()
@@ -160,7 +160,7 @@ func (p past) crash(t *testing.T, crash crashed, flags []string) {
 	if err := ch.Confirm(false); err != nil {
 		t.Fatal(err)
 	}
-	confirm(t, ch, lastBody)
+	publishConfirmed(t, ch, lastBody)
 	p.check(t, crash, ch, queue, nil)
 	for i := range p.nodes { // a replica reads its own files
 		p.check(t, crash, channel(t, c.Node(i+1)), stream, amqp091.Table{"x-stream-offset": "first"})
@@ -171,8 +171,8 @@ func (p past) crash(t *testing.T, crash crashed, flags []string) {
 const lastBody = "the last one"
 
 // check reads a queue or a stream. It must have each message that was confirmed before the crash, once.
-func (p past) check(t *testing.T, crash crashed, ch *amqp091.Channel, name string, args amqp091.Table) {
-	if err := ch.Qos(len(p.kept)+1, 0, false); err != nil {
+func (p recording) check(t *testing.T, crash crashPoint, ch *amqp091.Channel, name string, args amqp091.Table) {
+	if err := ch.Qos(len(p.confirmed)+1, 0, false); err != nil {
 		t.Fatal(err)
 	}
 	deliveries, err := ch.Consume(name, "", false, false, false, false, args)
@@ -186,7 +186,7 @@ func (p past) check(t *testing.T, crash crashed, ch *amqp091.Channel, name strin
 		}
 		got = append(got, string(d.Body))
 	}
-	for i, m := range p.kept {
+	for i, m := range p.confirmed {
 		if m.at.Before(crash.at) && (i >= len(got) || got[i] != m.body) {
 			t.Fatalf("%q was confirmed, and %s has %q", m.body, name, got)
 		}

@@ -16,8 +16,8 @@ import (
 const tracedCalls = "openat,write,pwrite64,writev,pwritev,pwritev2,copy_file_range,splice,sendfile,lseek,ftruncate,fallocate," +
 	"fsync,fdatasync,renameat,renameat2,linkat,unlinkat,mkdirat"
 
-// notKept are files of a node that hold nothing which it must not forget.
-var notKept = []string{"LOCK", "ballast", "warren.log"}
+// ignoredFiles are files of a node that hold nothing which it must not forget.
+var ignoredFiles = []string{"LOCK", "ballast", "warren.log"}
 
 // step is one change of a node's folder.
 type step struct {
@@ -30,11 +30,11 @@ type step struct {
 
 // tracer reads what strace has written of one process.
 type tracer struct {
-	process string
-	dir     string         // the node's
-	begun   map[int]string // calls that others came in between, by thread
-	steps   []step
-	err     error
+	process    string
+	dir        string         // the node's
+	unfinished map[int]string // calls that others came in between, by thread
+	steps      []step
+	err        error
 }
 
 // readTrace returns what a process did to the folder dir.
@@ -44,19 +44,19 @@ func readTrace(path, dir string) ([]step, error) {
 		return nil, err
 	}
 	defer f.Close()
-	t := &tracer{process: path, dir: dir, begun: map[int]string{}}
+	t := &tracer{process: path, dir: dir, unfinished: map[int]string{}}
 	lines := bufio.NewScanner(f)
 	lines.Buffer(nil, 64<<20)
 	for n := 1; lines.Scan(); n++ {
-		if t.line(lines.Text()); t.err != nil {
+		if t.parseLine(lines.Text()); t.err != nil {
 			return nil, fmt.Errorf("%s:%d: %w: %.300s", path, n, t.err, lines.Text())
 		}
 	}
 	return t.steps, lines.Err()
 }
 
-// line takes "thread seconds call(arguments) = result", or a half of it.
-func (t *tracer) line(s string) {
+// parseLine takes "thread seconds call(arguments) = result", or a half of it.
+func (t *tracer) parseLine(s string) {
 	id, s, _ := strings.Cut(s, " ")
 	clock, s, ok := strings.Cut(strings.TrimLeft(s, " "), " ")
 	thread, err := strconv.Atoi(id)
@@ -72,21 +72,21 @@ func (t *tracer) line(s string) {
 		return
 	}
 	if rest, half := strings.CutSuffix(s, " <unfinished ...>"); half {
-		t.begun[thread] = rest
+		t.unfinished[thread] = rest
 		if c, ok := t.parse(rest + ") = 0"); ok && strings.HasSuffix(c.name, "sync") {
 			t.add(at, c, func(d *disk) { c.sync(d, thread, true, false) })
 		}
 		return
 	}
 	if _, rest, half := strings.Cut(s, " resumed>"); half && strings.HasPrefix(s, "<... ") {
-		s = t.begun[thread] + rest
+		s = t.unfinished[thread] + rest
 		if c, ok := t.parse(s); ok && strings.HasSuffix(c.name, "sync") {
 			t.add(at, c, func(d *disk) { c.sync(d, thread, false, true) })
 			return
 		}
 	}
 	if c, ok := t.parse(s); ok {
-		t.call(at, thread, c)
+		t.addCall(at, thread, c)
 	}
 }
 
@@ -100,7 +100,7 @@ type call struct {
 	name   string
 	args   []string
 	result int64
-	of     handle
+	file   handle
 	path   string // in the node's folder; of what a handle is of, or the first name
 	text   string
 }
@@ -118,7 +118,7 @@ func (t *tracer) parse(s string) (c call, ok bool) {
 		return c, false
 	}
 	result := strings.Fields(strings.TrimLeft(rest[end:], ") ="))
-	c = call{name: name, args: split(rest[:end]), text: fmt.Sprintf("%.150s", s)}
+	c = call{name: name, args: splitArgs(rest[:end]), text: fmt.Sprintf("%.150s", s)}
 	if len(result) == 0 || result[0] == "?" { // it was killed meanwhile
 		return c, false
 	}
@@ -127,24 +127,24 @@ func (t *tracer) parse(s string) (c call, ok bool) {
 	if c.result, err = strconv.ParseInt(number, 0, 64); err != nil || c.result < 0 {
 		return c, false
 	}
-	if c.of, c.path = t.handle(c.args[0]); len(c.args) > 1 && strings.HasPrefix(c.args[1], `"`) && strings.Contains(name, "at") {
-		c.path = t.name(c.args[0], c.args[1])
+	if c.file, c.path = t.parseHandle(c.args[0]); len(c.args) > 1 && strings.HasPrefix(c.args[1], `"`) && strings.Contains(name, "at") {
+		c.path = t.resolvePath(c.args[0], c.args[1])
 	}
 	inside := c.path == t.dir || strings.HasPrefix(c.path, t.dir+"/")
 	c.path = strings.TrimPrefix(c.path, t.dir)
-	return c, inside && !slices.Contains(notKept, strings.Trim(c.path, "/"))
+	return c, inside && !slices.Contains(ignoredFiles, strings.Trim(c.path, "/"))
 }
 
-// handle reads "9</a/file>".
-func (t *tracer) handle(s string) (handle, string) {
+// parseHandle reads "9</a/file>".
+func (t *tracer) parseHandle(s string) (handle, string) {
 	fd, path, _ := strings.Cut(s, "<")
 	n, _ := strconv.Atoi(fd)
 	return handle{t.process, n}, strings.TrimSuffix(strings.TrimSuffix(path, ">"), " (deleted)")
 }
 
-// name reads a folder's handle and a name in it.
-func (t *tracer) name(dir, name string) string {
-	_, in := t.handle(dir)
+// resolvePath reads a folder's handle and a name in it.
+func (t *tracer) resolvePath(dir, name string) string {
+	_, in := t.parseHandle(dir)
 	s := string(unquote(name))
 	if filepath.IsAbs(s) {
 		return s
@@ -152,41 +152,41 @@ func (t *tracer) name(dir, name string) string {
 	return filepath.Join(in, s)
 }
 
-// call adds what a call did.
-func (t *tracer) call(at time.Time, thread int, c call) {
+// addCall adds what a call did.
+func (t *tracer) addCall(at time.Time, thread int, c call) {
 	number := func(i int) int64 { n, _ := strconv.ParseInt(c.args[i], 0, 64); return n }
 	var do func(*disk)
 	switch c.name {
 	case "openat":
-		c.of.fd = int(c.result)
+		c.file.fd = int(c.result)
 		do = c.open
 	case "mkdirat":
-		do = func(d *disk) { dir, base := d.find(c.path); dir.kids[base] = newFolder() }
+		do = func(d *disk) { dir, base := d.find(c.path); dir.children[base] = newDirInode() }
 	case "write":
 		data := unquote(c.args[1])[:c.result]
-		do = func(d *disk) { d.write(c.of, d.at[c.of], data); d.at[c.of] += int64(len(data)) }
+		do = func(d *disk) { d.write(c.file, d.offsets[c.file], data); d.offsets[c.file] += int64(len(data)) }
 	case "pwrite64":
 		data, off := unquote(c.args[1])[:c.result], number(3)
-		do = func(d *disk) { d.write(c.of, off, data) }
+		do = func(d *disk) { d.write(c.file, off, data) }
 	case "lseek":
-		do = func(d *disk) { d.at[c.of] = c.result }
+		do = func(d *disk) { d.offsets[c.file] = c.result }
 	case "ftruncate":
 		size := number(1)
-		do = func(d *disk) { d.change(c.of, change{size: size}) }
+		do = func(d *disk) { d.change(c.file, change{size: size}) }
 	case "fallocate":
 		if c.args[1] != "0" {
 			t.err = fmt.Errorf("an unknown mode")
 			return
 		}
 		size := number(2) + number(3)
-		do = func(d *disk) { d.change(c.of, change{size: size, grows: true}) }
+		do = func(d *disk) { d.change(c.file, change{size: size, grows: true}) }
 	case "fsync", "fdatasync":
 		do = func(d *disk) { c.sync(d, thread, true, true) }
 	case "unlinkat":
-		do = func(d *disk) { dir, base := d.find(c.path); delete(dir.kids, base) }
+		do = func(d *disk) { dir, base := d.find(c.path); delete(dir.children, base) }
 	case "renameat", "renameat2", "linkat":
-		to := strings.TrimPrefix(t.name(c.args[2], c.args[3]), t.dir)
-		do = func(d *disk) { d.name(c.path, to, c.name == "linkat") }
+		to := strings.TrimPrefix(t.resolvePath(c.args[2], c.args[3]), t.dir)
+		do = func(d *disk) { d.renameOrLink(c.path, to, c.name == "linkat") }
 	default:
 		t.err = fmt.Errorf("nobody knows what %s does", c.name)
 		return
@@ -202,20 +202,20 @@ func (c call) open(d *disk) {
 		n = &inode{}
 	case n == nil:
 		n = &inode{}
-		dir.kids[base] = n
+		dir.children[base] = n
 	case strings.Contains(flags, "O_TRUNC"):
 		n.changes = append(n.changes, change{size: 0})
 	}
-	d.open[c.of], d.at[c.of] = n, 0
+	d.open[c.file], d.offsets[c.file] = n, 0
 }
 
 // sync begins a sync, or ends it, or both.
 func (c call) sync(d *disk, thread int, begin, end bool) {
 	if begin {
-		d.begin(thread, d.open[c.of])
+		d.beginSync(thread, d.open[c.file])
 	}
 	if end {
-		d.end(thread)
+		d.endSync(thread)
 	}
 }
 
@@ -227,18 +227,18 @@ func (d *disk) write(to handle, at int64, data []byte) {
 
 func (d *disk) change(of handle, c change) { d.open[of].changes = append(d.open[of].changes, c) }
 
-func (d *disk) name(from, to string, link bool) {
+func (d *disk) renameOrLink(from, to string, link bool) {
 	old, base := d.find(from)
 	dir, name := d.find(to)
-	n := old.kids[base]
+	n := old.children[base]
 	if !link {
-		delete(old.kids, base)
+		delete(old.children, base)
 	}
-	dir.kids[name] = n
+	dir.children[name] = n
 }
 
-// split splits arguments at the commas between them.
-func split(s string) (args []string) {
+// splitArgs splits arguments at the commas between them.
+func splitArgs(s string) (args []string) {
 	quoted, from := false, 0
 	for i := 0; i < len(s); i++ {
 		switch {

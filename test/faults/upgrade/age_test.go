@@ -16,19 +16,19 @@ const advice = `(start a newer one here|run a newer version of Warren)`
 // tooOld is a landed revision that knows a lower feature level than this build, for when the last one does not.
 const tooOld = "a41cd84"
 
-// goBack has nodes of an older build where the feature level has risen.
-func goBack(t *testing.T, older string) {
+// testOldNodeRejected has nodes of an older build where the feature level has risen.
+func testOldNodeRejected(t *testing.T, older string) {
 	newer := harness.Binary(t)
-	was, is := knows(t, harness.From(t)), knows(t, "")
-	if was == is {
-		older, was = harness.Revision(t, tooOld), knows(t, tooOld)
+	oldLevel, newLevel := newestLevel(t, harness.From(t)), newestLevel(t, "")
+	if oldLevel == newLevel {
+		older, oldLevel = harness.Revision(t, tooOld), newestLevel(t, tooOld)
 	}
 	c := harness.New(t, 2)
-	n, late := c.Node(1), c.Node(2)
+	n, joiner := c.Node(1), c.Node(2)
 	n.Flags("--join", "", "--bootstrap-expect", "1")
 	n.Start()
 	c.WaitReady()
-	harness.Await(t, "the node uses its own level", func() bool { st, err := c.Status(1); return err == nil && st.Level == is }, nil)
+	harness.Await(t, "the node uses its own level", func() bool { st, err := c.Status(1); return err == nil && st.Level == newLevel }, nil)
 	ch := connect(t, n.URL())
 	if _, err := ch.QueueDeclare("q", true, false, false, false, nil); err != nil {
 		t.Fatal(err)
@@ -39,12 +39,12 @@ func goBack(t *testing.T, older string) {
 	}
 
 	// A fresh node of the older build asks to be let in.
-	late.Use(older)
-	late.Start()
-	late.MayEnd()
-	refusal := regexp.MustCompile(fmt.Sprintf(`the cluster uses feature level %d, .* only (level )?%d: %s`, is, was, advice))
-	harness.Await(t, "the older node says that it is too old", func() bool { return refusal.MatchString(late.Log()) }, late.Log)
-	if code := late.AwaitEnd(); code == 0 {
+	joiner.Use(older)
+	joiner.Start()
+	joiner.MayEnd()
+	refusal := regexp.MustCompile(fmt.Sprintf(`the cluster uses feature level %d, .* only (level )?%d: %s`, newLevel, oldLevel, advice))
+	harness.Await(t, "the older node says that it is too old", func() bool { return refusal.MatchString(joiner.Log()) }, joiner.Log)
+	if code := joiner.AwaitEnd(); code == 0 {
 		t.Error("it has ended as if it had been stopped")
 	}
 	st, err := c.Status(1)

@@ -24,12 +24,12 @@ const (
 	partBytes    = 64 << 10 // what is empty is left out in such pieces
 )
 
-// unpacked are files of a data folder that a node makes again at each start, or that
+// excludedFiles are files of a data folder that a node makes again at each start, or that
 // the harness has there. A spare is what is left of a log file.
-var unpacked = []string{"ballast", "LOCK", "control.json", "warren.log", "*.spare"}
+var excludedFiles = []string{"ballast", "LOCK", "control.json", "warren.log", "*.spare"}
 
-func isUnpacked(name string) bool {
-	return slices.ContainsFunc(unpacked, func(pattern string) bool { ok, _ := filepath.Match(pattern, name); return ok })
+func isExcluded(name string) bool {
+	return slices.ContainsFunc(excludedFiles, func(pattern string) bool { ok, _ := filepath.Match(pattern, name); return ok })
 }
 
 // pack writes a data folder into an archive.
@@ -43,7 +43,7 @@ func pack(t testing.TB, dir, archive string) {
 	w := tar.NewWriter(packer)
 	packed := map[string]os.FileInfo{}
 	err = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
-		if err != nil || isUnpacked(e.Name()) {
+		if err != nil || isExcluded(e.Name()) {
 			return err
 		}
 		name, err := filepath.Rel(dir, path)

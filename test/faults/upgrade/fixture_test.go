@@ -26,19 +26,19 @@ func TestMakeFixtures(t *testing.T) {
 	}
 	c := harness.New(t, 1, "--join", "")
 	n := c.Node(1)
-	n.Use(harness.Revision(t, rev, snapshotSoon))
+	n.Use(harness.Revision(t, rev, lowerSnapshotThreshold))
 	dir := filepath.Dir(n.Dir())
 	n.Start()
 	c.WaitReady()
-	f := &filler{t: t, n: n, stock: &stock{Queues: map[string][]item{}, Passwords: map[string]string{}}}
+	f := &fixtureBuilder{t: t, n: n, manifest: &manifest{Queues: map[string][]expectedMessage{}, Passwords: map[string]string{}}}
 	f.administer()
 	f.declare()
 	f.fill("first")
 	f.awaitSnapshots()
 	f.fill("second") // the log has this after the snapshot
-	f.hold()
-	f.stock.Definitions = definitions(t, n)
-	f.stock.write(t, dir)
+	f.leaveUnacked()
+	f.manifest.Definitions = exportDefinitions(t, n)
+	f.manifest.write(t, dir)
 	n.Stop()
 	pack(t, dir, fixture(rev, "stopped"))
 
@@ -46,9 +46,9 @@ func TestMakeFixtures(t *testing.T) {
 	c.WaitReady()
 	f.ch = connect(t, n.URL())
 	f.fill("third")
-	f.hold()
-	f.stock.Definitions = definitions(t, n)
-	f.stock.write(t, dir)
+	f.leaveUnacked()
+	f.manifest.Definitions = exportDefinitions(t, n)
+	f.manifest.write(t, dir)
 	n.Kill()
 	pack(t, dir, fixture(rev, "killed"))
 }
@@ -56,21 +56,21 @@ func TestMakeFixtures(t *testing.T) {
 // fixture is the archive of a data folder.
 func fixture(rev, end string) string { return filepath.Join("testdata", rev+"."+end+archiveExt) }
 
-// snapshotSoon has a build take snapshots after 32 KiB of log instead of 256 MiB.
-func snapshotSoon(text string) string {
+// lowerSnapshotThreshold has a build take snapshots after 32 KiB of log instead of 256 MiB.
+func lowerSnapshotThreshold(text string) string {
 	return strings.Replace(text, "SnapshotBytes = 256 << 20", "SnapshotBytes = 32 << 10", 1)
 }
 
-// filler gives a node what a fixture has, and writes it down.
-type filler struct {
-	t     testing.TB
-	n     *harness.Node
-	ch    *amqp091.Channel
-	stock *stock
+// fixtureBuilder gives a node what a fixture has, and writes it down.
+type fixtureBuilder struct {
+	t        testing.TB
+	n        *harness.Node
+	ch       *amqp091.Channel
+	manifest *manifest
 }
 
 // administer makes all that operators do.
-func (f *filler) administer() {
+func (f *fixtureBuilder) administer() {
 	for _, command := range [][]string{
 		{"add_vhost", "shop"},
 		{"add_user", "ann", "ann's password"},
@@ -86,13 +86,13 @@ func (f *filler) administer() {
 	} {
 		ctl(f.t, f.n, command...)
 	}
-	f.stock.Passwords["ann"] = "ann's password"
-	f.stock.Passwords["guest"] = "guest"
+	f.manifest.Passwords["ann"] = "ann's password"
+	f.manifest.Passwords["guest"] = "guest"
 	f.ch = connect(f.t, f.n.URL())
 }
 
-// queues are those of each kind.
-func queues() map[string]amqp091.Table {
+// queueArgs are those of each kind.
+func queueArgs() map[string]amqp091.Table {
 	return map[string]amqp091.Table{
 		"classic":  {"x-queue-type": "classic"},
 		"quorum":   {"x-queue-type": "quorum", "x-delivery-limit": int32(20)},
@@ -110,13 +110,13 @@ func queues() map[string]amqp091.Table {
 }
 
 // exchanges are those of each kind, with a queue each.
-func (f *filler) declare() {
+func (f *fixtureBuilder) declare() {
 	f.t.Helper()
-	for name, args := range queues() {
+	for name, args := range queueArgs() {
 		if _, err := f.ch.QueueDeclare(name, true, false, false, false, args); err != nil {
 			f.t.Fatal(err)
 		}
-		f.stock.Queues[name] = nil
+		f.manifest.Queues[name] = nil
 	}
 	for _, e := range []struct {
 		name, kind, queue string
@@ -141,18 +141,18 @@ func (f *filler) declare() {
 }
 
 const (
-	archiveExt   = ".tar.gz"
-	dedupeHeader = "x-deduplication-header"
-	someMessages = 6
-	bodyBytes    = 6 << 10
-	largeBytes   = 3 << 20 // travels in parts
-	delay        = 1500 * time.Millisecond
+	archiveExt       = ".tar.gz"
+	dedupeHeader     = "x-deduplication-header"
+	messagesPerRound = 6
+	bodyBytes        = 6 << 10
+	largeBytes       = 3 << 20 // travels in parts
+	delay            = 1500 * time.Millisecond
 )
 
 // fill publishes to each queue, takes some of it, and gives some back.
-func (f *filler) fill(round string) {
+func (f *fixtureBuilder) fill(round string) {
 	f.t.Helper()
-	for i := range someMessages {
+	for i := range messagesPerRound {
 		for _, queue := range []string{"classic", "quorum", "priority", "capped", "single", "routed"} {
 			exchange, key := "", queue
 			if queue == "routed" {
@@ -169,19 +169,19 @@ func (f *filler) fill(round string) {
 	f.publish("", "brief", "dead", amqp091.Publishing{MessageId: round})
 	f.publish("", "large", "large", amqp091.Publishing{MessageId: round, Body: make([]byte, largeBytes)})
 	f.publish("once", "1", "once", amqp091.Publishing{MessageId: round, Headers: amqp091.Table{dedupeHeader: round}})
-	f.stock.Seen = round
+	f.manifest.Seen = round
 	f.publish("late", "1", "late", amqp091.Publishing{MessageId: round, Headers: amqp091.Table{"x-delay": int32(delay.Milliseconds())}})
 	for _, queue := range []string{"classic", "quorum", "priority"} {
-		f.take(queue)
+		f.ackAndRequeue(queue)
 	}
 	harness.Await(f.t, "expired messages are where they belong", func() bool {
 		q, err := f.ch.QueueDeclarePassive("dead", true, false, false, false, nil)
-		return err == nil && q.Messages == len(f.stock.Queues["dead"])
+		return err == nil && q.Messages == len(f.manifest.Queues["dead"])
 	}, nil)
 }
 
 // publish has a message confirmed that is in queue then.
-func (f *filler) publish(exchange, key, queue string, p amqp091.Publishing) {
+func (f *fixtureBuilder) publish(exchange, key, queue string, p amqp091.Publishing) {
 	f.t.Helper()
 	p.DeliveryMode, p.Type, p.Timestamp = amqp091.Persistent, "fixture", time.Unix(1_000_000_000, 0)
 	if p.Headers == nil {
@@ -191,15 +191,15 @@ func (f *filler) publish(exchange, key, queue string, p amqp091.Publishing) {
 	if err != nil || !confirm.Wait() {
 		f.t.Fatalf("%s to %s was not confirmed: %v", p.MessageId, queue, err)
 	}
-	all := append(f.stock.Queues[queue], item{Text: describe(p.MessageId, p.Type, p.Priority, p.Timestamp, p.Headers, p.Body), Priority: p.Priority})
+	all := append(f.manifest.Queues[queue], expectedMessage{Text: describe(p.MessageId, p.Type, p.Priority, p.Timestamp, p.Headers, p.Body), Priority: p.Priority})
 	if queue == "priority" {
-		slices.SortStableFunc(all, func(a, b item) int { return int(b.Priority) - int(a.Priority) })
+		slices.SortStableFunc(all, func(a, b expectedMessage) int { return int(b.Priority) - int(a.Priority) })
 	}
-	f.stock.Queues[queue] = all
+	f.manifest.Queues[queue] = all
 }
 
 // get has the next message of a queue without acknowledging it.
-func (f *filler) get(queue string) amqp091.Delivery {
+func (f *fixtureBuilder) get(queue string) amqp091.Delivery {
 	f.t.Helper()
 	d, ok, err := f.ch.Get(queue, false)
 	if err != nil || !ok {
@@ -208,8 +208,8 @@ func (f *filler) get(queue string) amqp091.Delivery {
 	return d
 }
 
-// take takes the first message out of a queue, and has the next one go back to its place.
-func (f *filler) take(queue string) {
+// ackAndRequeue takes the first message out of a queue, and has the next one go back to its place.
+func (f *fixtureBuilder) ackAndRequeue(queue string) {
 	f.t.Helper()
 	if err := f.get(queue).Ack(false); err != nil {
 		f.t.Fatal(err)
@@ -221,23 +221,23 @@ func (f *filler) take(queue string) {
 	if _, err := f.ch.QueueDeclarePassive(queue, true, false, false, false, nil); err != nil {
 		f.t.Fatal(err)
 	}
-	f.stock.Queues[queue] = f.stock.Queues[queue][1:]
-	f.stock.Queues[queue][0].Held = true
+	f.manifest.Queues[queue] = f.manifest.Queues[queue][1:]
+	f.manifest.Queues[queue][0].Held = true
 }
 
-// hold has a consumer that holds something when the node ends.
-func (f *filler) hold() {
+// leaveUnacked has a consumer that holds something when the node ends.
+func (f *fixtureBuilder) leaveUnacked() {
 	f.t.Helper()
 	for _, queue := range []string{"capped", "priority"} {
 		for i := range 2 {
 			f.get(queue)
-			f.stock.Queues[queue][i].Held = true
+			f.manifest.Queues[queue][i].Held = true
 		}
 	}
 }
 
 // awaitSnapshots waits until each group has one.
-func (f *filler) awaitSnapshots() {
+func (f *fixtureBuilder) awaitSnapshots() {
 	f.t.Helper()
 	without := func() (groups []string) {
 		all, _ := filepath.Glob(filepath.Join(f.n.Dir(), "groups", "*"))

@@ -15,39 +15,39 @@ import (
 	"warren/test/harness"
 )
 
-func TestDataFoldersOfEachLandedFormatOpen(t *testing.T) {
+func TestOpenReleasedDataDirectories(t *testing.T) {
 	harness.Binary(t) // or it is a short run
 	archives, err := filepath.Glob(fixture("*", "*"))
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("there are none: make fixtures FROM=REV makes some (%v)", err)
 	}
 	for _, archive := range archives {
-		t.Run(strings.TrimSuffix(filepath.Base(archive), archiveExt), func(t *testing.T) { open(t, archive) })
+		t.Run(strings.TrimSuffix(filepath.Base(archive), archiveExt), func(t *testing.T) { checkFixture(t, archive) })
 	}
 }
 
-// open starts a node of the build under test on a copy of a data folder, and looks for
+// checkFixture starts a node of the build under test on a copy of a data folder, and looks for
 // all that its own build had.
-func open(t *testing.T, archive string) {
+func checkFixture(t *testing.T, archive string) {
 	c := harness.New(t, 1, "--join", "")
 	n := c.Node(1)
 	unpack(t, archive, filepath.Dir(n.Dir()))
-	s := readStock(t, filepath.Dir(n.Dir()))
+	s := readManifest(t, filepath.Dir(n.Dir()))
 	n.Start()
 	c.WaitReady()
 
-	var was, is map[string]any
-	if err := json.Unmarshal(s.Definitions, &was); err != nil {
+	var want, got map[string]any
+	if err := json.Unmarshal(s.Definitions, &want); err != nil {
 		t.Fatal(err)
 	}
-	if err := json.Unmarshal(definitions(t, n), &is); err != nil {
+	if err := json.Unmarshal(exportDefinitions(t, n), &got); err != nil {
 		t.Fatal(err)
 	}
 	for _, kind := range topology {
-		if was[kind] == nil {
+		if want[kind] == nil {
 			t.Errorf("the fixture has no %s", kind)
 		}
-		if missing := lacks(is[kind], was[kind]); missing != "" {
+		if missing := findMissing(got[kind], want[kind]); missing != "" {
 			t.Errorf("%s: %s", kind, missing)
 		}
 	}
@@ -61,11 +61,11 @@ func open(t *testing.T, archive string) {
 	}
 
 	for queue, want := range s.Queues {
-		t.Run(queue, func(t *testing.T) { drain(t, n, queue, want) })
+		t.Run(queue, func(t *testing.T) { checkQueue(t, n, queue, want) })
 	}
 	ch := connect(t, n.URL())
-	again := amqp091.Publishing{Headers: amqp091.Table{dedupeHeader: s.Seen}}
-	for _, p := range []amqp091.Publishing{again, {MessageId: "new", Headers: amqp091.Table{dedupeHeader: "new"}}} {
+	duplicate := amqp091.Publishing{Headers: amqp091.Table{dedupeHeader: s.Seen}}
+	for _, p := range []amqp091.Publishing{duplicate, {MessageId: "new", Headers: amqp091.Table{dedupeHeader: "new"}}} {
 		if confirm, err := ch.PublishWithDeferredConfirm("once", "1", false, false, p); err != nil || !confirm.Wait() {
 			t.Fatalf("publish: %v, %v", confirm, err)
 		}
@@ -80,34 +80,34 @@ var topology = []string{
 	"vhosts", "users", "permissions", "topic_permissions", "policies", "global_parameters", "exchanges", "queues", "bindings",
 }
 
-// lacks says what of one JSON value is not in another. Later builds may have more in it.
-func lacks(is, was any) string {
-	switch was := was.(type) {
+// findMissing says what of one JSON value is not in another. Later builds may have more in it.
+func findMissing(got, want any) string {
+	switch was := want.(type) {
 	case map[string]any:
-		now, _ := is.(map[string]any)
+		now, _ := got.(map[string]any)
 		for key, value := range was {
-			if missing := lacks(now[key], value); missing != "" {
+			if missing := findMissing(now[key], value); missing != "" {
 				return key + ": " + missing
 			}
 		}
 		return ""
 	case []any:
-		now, _ := is.([]any)
+		now, _ := got.([]any)
 		for _, value := range was {
-			if !slices.ContainsFunc(now, func(other any) bool { return lacks(other, value) == "" }) {
+			if !slices.ContainsFunc(now, func(other any) bool { return findMissing(other, value) == "" }) {
 				return fmt.Sprintf("%v is not in %v", value, now)
 			}
 		}
 		return ""
 	}
-	if !reflect.DeepEqual(is, was) {
-		return fmt.Sprintf("got %v, want %v", is, was)
+	if !reflect.DeepEqual(got, want) {
+		return fmt.Sprintf("got %v, want %v", got, want)
 	}
 	return ""
 }
 
-// drain takes all out of a queue, and compares it with what there was.
-func drain(t *testing.T, n *harness.Node, queue string, want []item) {
+// checkQueue takes all out of a queue, and compares it with what there was.
+func checkQueue(t *testing.T, n *harness.Node, queue string, want []expectedMessage) {
 	ch, have := connect(t, n.URL()), 0
 	harness.Await(t, fmt.Sprintf("%s has %d messages", queue, len(want)), func() bool { // some are kept back at first
 		q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)

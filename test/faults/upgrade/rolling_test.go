@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	calm = 1500 * time.Millisecond // with clients, before the first restart and after the last
+	steadyTime = 1500 * time.Millisecond // with clients, before the first restart and after the last
 	// ackFlight is how long before the end of its node a client may send an ack that the
 	// node does not read any more.
 	ackFlight = time.Second
@@ -23,18 +23,18 @@ const (
 // flood makes about 5000 messages a second, with what other flows send.
 var flood = load.Flow{Queue: "flood", Period: 20 * time.Millisecond, Burst: 50, Prefetch: 250}
 
-// tour is a cluster of three under load whose nodes are restarted one by one.
-type tour struct {
+// rollingRun is a cluster of three under load whose nodes are restarted one by one.
+type rollingRun struct {
 	*load.World
 	t       *testing.T
 	cluster *harness.Cluster
-	past    *past.Record
+	history *past.Record
 	flows   []load.Flow
 	began   time.Time
 }
 
-// begin starts a cluster of a build with some environment variables, and clients at each node.
-func begin(t *testing.T, exe string, env ...string) *tour {
+// startRollingRun starts a cluster of a build with some environment variables, and clients at each node.
+func startRollingRun(t *testing.T, exe string, env ...string) *rollingRun {
 	t.Helper()
 	c := harness.New(t, 3)
 	for i := 1; i <= 3; i++ {
@@ -45,49 +45,49 @@ func begin(t *testing.T, exe string, env ...string) *tour {
 	c.WaitReady()
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
-	tr := &tour{t: t, cluster: c, past: &past.Record{}}
-	tr.note(0, "all are well")
-	tr.World = load.NewWorld(t, c.URLs(), tr.past, "tour.", seed)
-	tr.Late = tr.past.Late
+	tr := &rollingRun{t: t, cluster: c, history: &past.Record{}}
+	tr.recordUnavailable(0, "all are well")
+	tr.World = load.NewWorld(t, c.URLs(), tr.history, "tour.", seed)
+	tr.Late = tr.history.Late
 	tr.flows = append(tr.Flows(), flood)
 	if err := tr.Declare(tr.flows); err != nil {
 		t.Fatal(err)
 	}
 	tr.began = time.Now()
 	tr.Begin(tr.flows)
-	load.Pause(t.Context(), calm)
+	load.Pause(t.Context(), steadyTime)
 	return tr
 }
 
 // restart goes around a node as docs/operate/upgrading.md says, and starts exe in its place.
-func (r *tour) restart(node int, exe string) {
+func (r *rollingRun) restart(node int, exe string) {
 	r.t.Helper()
 	n := r.cluster.Node(node)
-	r.operate(node, "await_online_quorum_plus_one")
+	r.runCtl(node, "await_online_quorum_plus_one")
 	began := time.Now()
-	r.note(node, n.Name()+" is restarted")
+	r.recordUnavailable(node, n.Name()+" is restarted")
 	n.Stop()
 	stopped := time.Now()
 	n.Use(exe)
 	n.Start()
-	r.operate(node, "await_startup")
-	r.note(0, n.Name()+" serves clients")
+	r.runCtl(node, "await_startup")
+	r.recordUnavailable(0, n.Name()+" serves clients")
 	r.t.Logf("%s %s: stopped in %v, serves clients %v later; feature level %d", load.Clock(began), n.Name(),
 		stopped.Sub(began).Round(time.Millisecond), time.Since(stopped).Round(time.Millisecond), r.level(node))
 }
 
-// note keeps which node was not there for its clients from now on; 0 is none.
-func (r *tour) note(node int, event string) {
+// recordUnavailable keeps which node was not there for its clients from now on; 0 is none.
+func (r *rollingRun) recordUnavailable(node int, event string) {
 	nodes := []past.Condition{0, past.Well, past.Well, past.Well}
 	if node > 0 {
 		nodes[node] = past.Resting
 	}
-	r.past.Note(event, nodes, nil)
+	r.history.Note(event, nodes, nil)
 }
 
-// operate runs a command of operators. Builds that do not have it yet say nothing of it
+// runCtl runs a command of operators. Builds that do not have it yet say nothing of it
 // in their manual either.
-func (r *tour) operate(node int, command string) {
+func (r *rollingRun) runCtl(node int, command string) {
 	r.t.Helper()
 	n := r.cluster.Node(node)
 	if all, err := n.Ctl("--help"); err != nil || !strings.Contains(all, command) {
@@ -99,7 +99,7 @@ func (r *tour) operate(node int, command string) {
 	}
 }
 
-func (r *tour) level(node int) int {
+func (r *rollingRun) level(node int) int {
 	r.t.Helper()
 	st, err := r.cluster.Status(node)
 	if err != nil {
@@ -108,8 +108,8 @@ func (r *tour) level(node int) int {
 	return st.Level
 }
 
-// await waits until all nodes use a feature level.
-func (r *tour) await(level int) {
+// awaitLevel waits until all nodes use a feature level.
+func (r *rollingRun) awaitLevel(level int) {
 	r.t.Helper()
 	harness.Await(r.t, fmt.Sprintf("the cluster uses feature level %d", level), func() bool {
 		for i := 1; i <= 3; i++ {
@@ -121,10 +121,10 @@ func (r *tour) await(level int) {
 	}, nil)
 }
 
-// end has clients finish, and holds what they saw against what Warren promises.
-func (r *tour) end() {
+// finish has clients finish, and holds what they saw against what Warren promises.
+func (r *rollingRun) finish() {
 	r.t.Helper()
-	load.Pause(r.t.Context(), calm)
+	load.Pause(r.t.Context(), steadyTime)
 	r.StopPublishing()
 	took := time.Since(r.began)
 	r.Drain(func() (api.Status, error) { return r.cluster.Status(1) })
@@ -133,7 +133,7 @@ func (r *tour) end() {
 	r.Mu.Lock()
 	defer r.Mu.Unlock()
 	r.Check(r.flows, func(_ *load.Message, acked, _ *load.Delivery) bool {
-		return acked.Committed || r.past.Serves(acked.Node, acked.Acked, acked.Acked.Add(ackFlight))
+		return acked.Committed || r.history.Serves(acked.Node, acked.Acked, acked.Acked.Add(ackFlight))
 	})
 	for _, m := range r.Messages {
 		if !m.Rejected.IsZero() && !m.Limited {
@@ -146,7 +146,7 @@ func (r *tour) end() {
 }
 
 // reportGaps says how long clients had to wait.
-func (r *tour) reportGaps() {
+func (r *rollingRun) reportGaps() {
 	gap := r.LongestGap(flood.Queue)
 	r.t.Logf("longest gap between confirms of the busiest queue: %v, from %s on", gap.To.Sub(gap.From).Round(time.Millisecond), load.Clock(gap.From))
 	m := r.LongestWait()

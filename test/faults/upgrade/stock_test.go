@@ -17,19 +17,19 @@ import (
 	"warren/test/harness"
 )
 
-// stockFile is beside the data folder in an archive.
-const stockFile = "stock.json"
+// manifestFile is beside the data folder in an archive.
+const manifestFile = "stock.json"
 
-// stock is what a data folder has, as its own build and its clients know it.
-type stock struct {
-	Definitions json.RawMessage   // that the build has exported
-	Queues      map[string][]item // durable ones, each in its order
-	Passwords   map[string]string // of users
-	Seen        string            // by the exchange that drops what it has seen
+// manifest is what a data folder has, as its own build and its clients know it.
+type manifest struct {
+	Definitions json.RawMessage              // that the build has exported
+	Queues      map[string][]expectedMessage // durable ones, each in its order
+	Passwords   map[string]string            // of users
+	Seen        string                       // by the exchange that drops what it has seen
 }
 
-// item is a message in a queue.
-type item struct {
+// expectedMessage is a message in a queue.
+type expectedMessage struct {
 	Text     string // all that its publisher said
 	Priority uint8
 	Held     bool // a consumer had it when the node ended, so it comes as redelivered
@@ -44,20 +44,20 @@ func describe(id, kind string, priority uint8, at time.Time, headers amqp091.Tab
 	return fmt.Sprintf("%s %s, priority %d, at %d, %v, %d bytes %08x", id, kind, priority, at.Unix(), own, len(body), crc32.ChecksumIEEE(body))
 }
 
-func (s *stock) write(t testing.TB, dir string) {
+func (s *manifest) write(t testing.TB, dir string) {
 	t.Helper()
 	b, err := json.MarshalIndent(s, "", " ")
 	if err == nil {
-		err = os.WriteFile(filepath.Join(dir, stockFile), b, 0o644)
+		err = os.WriteFile(filepath.Join(dir, manifestFile), b, 0o644)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-func readStock(t testing.TB, dir string) (s *stock) {
+func readManifest(t testing.TB, dir string) (s *manifest) {
 	t.Helper()
-	b, err := os.ReadFile(filepath.Join(dir, stockFile))
+	b, err := os.ReadFile(filepath.Join(dir, manifestFile))
 	if err == nil {
 		err = json.Unmarshal(b, &s)
 	}
@@ -67,8 +67,8 @@ func readStock(t testing.TB, dir string) (s *stock) {
 	return s
 }
 
-// definitions are what a node exports.
-func definitions(t testing.TB, n *harness.Node) json.RawMessage {
+// exportDefinitions are what a node exports.
+func exportDefinitions(t testing.TB, n *harness.Node) json.RawMessage {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "definitions.json")
 	ctl(t, n, "export_definitions", file)
