@@ -13,15 +13,14 @@ import (
 	"warren/test/harness/nemesis"
 )
 
-// paddedQueues with padBytes of arguments each are more than a node keeps of
-// its metadata's log in memory.
+// paddedQueues queues with padBytes of arguments each exceed the part of the metadata log that is cached in
+// memory.
 const (
 	paddedQueues = 60
 	padBytes     = 100 << 10
 )
 
-// metadataLeader waits until node i knows who leads the metadata, and returns
-// that node's number.
+// metadataLeader waits until node i knows the metadata leader, and returns the leader's number.
 func metadataLeader(t *testing.T, c *harness.Cluster, i int) (leader int) {
 	t.Helper()
 	harness.Await(t, "a leader of the metadata", func() bool {
@@ -39,11 +38,11 @@ func metadataLeader(t *testing.T, c *harness.Cluster, i int) (leader int) {
 	return leader
 }
 
-// awaitNotReady waits until a node is not ready for all of these reasons.
+// awaitNotReady waits until node i reports that it is not ready for all of the given reasons.
 func awaitNotReady(t *testing.T, c *harness.Cluster, i int, reasons ...string) {
 	t.Helper()
 	var last string
-	harness.Await(t, c.Node(i).Name()+" to say what is wrong", func() bool {
+	harness.Await(t, c.Node(i).Name()+" reports why it is not ready", func() bool {
 		code, reason, err := c.Readiness(i)
 		last = reason
 		return err == nil && code == http.StatusServiceUnavailable &&
@@ -51,9 +50,8 @@ func awaitNotReady(t *testing.T, c *harness.Cluster, i int, reasons ...string) {
 	}, func() string { return last })
 }
 
-// The metadata is what clients are told: it is not taken away from under them.
-// Whoever finds its log damaged ends its process, and whoever starts that again
-// has a whole node.
+// Metadata cannot be replaced while clients use it, so a node that finds its metadata log corrupt exits, and
+// is rebuilt at its next start.
 func TestCorruptMetadataExitsAndRebuildsOnRestart(t *testing.T) {
 	t.Parallel()
 	const queue = "chaos.damage.metadata"
@@ -77,14 +75,14 @@ func TestCorruptMetadataExitsAndRebuildsOnRestart(t *testing.T) {
 	bad := c.Node(leader)
 	nemesis.Damage(t, bad, queue+".pad0")
 	bad.MayEnd()
-	c.Node(lagging).Start() // who has to get that from the leader
+	c.Node(lagging).Start() // makes the leader read the corrupt entry
 	if code := bad.AwaitEnd(); code != 1 {
-		t.Errorf("it has ended with exit code %d", code)
+		t.Errorf("exit code = %d, want 1", code)
 	}
 	if log := bad.Log(); !strings.Contains(log, "will be rebuilt at the next start") {
-		t.Error("it has not said why")
+		t.Error("log does not announce the rebuild")
 	}
-	c.WaitReady() // the others
+	c.WaitReady() // the remaining nodes
 	if conn.IsClosed() {
 		t.Error("a connection to another node was closed")
 	}
@@ -98,8 +96,8 @@ func TestCorruptMetadataExitsAndRebuildsOnRestart(t *testing.T) {
 	}
 }
 
-// Of what two of three have lost, the third may lack the newest. Nobody goes on
-// from that without being told to: the nodes wait, and say for what.
+// If two of three nodes lose their metadata, the third may lack the newest entries. The nodes must wait for
+// an operator and report why.
 func TestCorruptMetadataOnMajorityWaitsForOperator(t *testing.T) {
 	t.Parallel()
 	const queue = "chaos.damage.two"
@@ -121,7 +119,7 @@ func TestCorruptMetadataOnMajorityWaitsForOperator(t *testing.T) {
 	c.Node(2).Kill()
 	nemesis.Repair(t, c.Node(2), original)
 	c.Node(2).Start()
-	c.WaitReady() // node 1 as well: the two others can bring it up
+	c.WaitReady() // includes node 1, which the other two can rebuild
 	load.Declare(t, load.Channel(t, c.Node(1).URL()), queue+".after", nil)
 	for i := range 3 {
 		if _, err := load.Channel(t, c.Node(i+1).URL()).QueueDeclarePassive(queue, true, false, false, false, nil); err != nil {

@@ -15,8 +15,7 @@ import (
 	"warren/test/harness/past"
 )
 
-// The disk of one node is full. Its alarm keeps publishers waiting, and
-// consumers go on, until there is room again.
+// When a node's disk is full, its alarm blocks publishers but not consumers until space is freed.
 func TestFullDiskBlocksOnlyPublishers(t *testing.T) {
 	t.Parallel()
 	const backlog = 300
@@ -27,7 +26,7 @@ func TestFullDiskBlocksOnlyPublishers(t *testing.T) {
 		c.Node(i + 1).Start()
 	}
 	c.WaitReady()
-	var refusing past.Record // the node may end what its clients do, but for publishing and consuming
+	var refusing past.Record // the node may refuse operations other than publishing and consuming
 	refusing.Note("its disk is about to be full", []past.Condition{0, past.Resting}, nil)
 	w := load.NewWorld(t, []string{node.URL()}, &refusing, "chaos.full.", 0)
 	flows := []load.Flow{{Queue: "q", Period: 10 * time.Millisecond, Prefetch: 50, Stock: true}}
@@ -50,14 +49,14 @@ func TestFullDiskBlocksOnlyPublishers(t *testing.T) {
 	}
 	disk.Fill()
 	awaitBlocked(true)
-	harness.Await(t, "the ballast is let go of", func() bool { _, err := os.Stat(ballast); return err != nil }, nil)
-	disk.Fill() // what that has left, too
+	harness.Await(t, "the ballast is released", func() bool { _, err := os.Stat(ballast); return err != nil }, nil)
+	disk.Fill() // fill the space that the ballast freed
 	w.Sell()
-	harness.Await(t, "consumers get what there is, while the disk is full", func() bool { missing, _ := w.Outstanding(); return missing == 0 }, nil)
+	harness.Await(t, "consumers drain the queue while the disk is full", func() bool { missing, _ := w.Outstanding(); return missing == 0 }, nil)
 
 	disk.Free()
 	awaitBlocked(false)
-	awaitConfirms(backlog, "once there is room again")
+	awaitConfirms(backlog, "after space is freed")
 	w.StopPublishing()
 	w.Drain(func() (api.Status, error) { return c.Status(1) })
 	w.StopConsuming()
@@ -65,18 +64,18 @@ func TestFullDiskBlocksOnlyPublishers(t *testing.T) {
 	defer w.Mu.Unlock()
 	w.Check(flows, func(*load.Message, *load.Delivery, *load.Delivery) bool { return true })
 	w.Report(t)
-	harness.Await(t, "the ballast is there again", func() bool { _, err := os.Stat(ballast); return err == nil }, nil)
+	harness.Await(t, "the ballast is restored", func() bool { _, err := os.Stat(ballast); return err == nil }, nil)
 }
 
-// watchBlocking has a client publish, and returns what waits until it is told that it has to wait,
-// or may go on.
+// watchBlocking returns a function that waits for connection.blocked, publishing to trigger it, or for
+// connection.unblocked.
 func watchBlocking(t *testing.T, conn *amqp091.Connection) (awaitBlocked func(active bool)) {
 	t.Helper()
 	blocked := conn.NotifyBlocked(make(chan amqp091.Blocking, 8))
 	ch := load.ChannelOn(t, conn)
 	return func(active bool) {
 		t.Helper()
-		harness.Await(t, "who publishes is told what its node does", func() bool { // it looks at its disk now and then
+		harness.Await(t, "a blocked or unblocked notification", func() bool { // the node checks its disk periodically
 			if active {
 				if err := ch.Publish("", "nowhere", false, false, amqp091.Publishing{}); err != nil {
 					t.Fatal(err)
@@ -85,7 +84,7 @@ func watchBlocking(t *testing.T, conn *amqp091.Connection) (awaitBlocked func(ac
 			select {
 			case notice := <-blocked:
 				if notice.Active != active {
-					t.Fatalf("told that it has to wait: %v", notice.Active)
+					t.Fatalf("unexpected notification: blocked = %v", notice.Active)
 				}
 				return true
 			default:

@@ -1,6 +1,5 @@
-// Package chaos holds what must be true of a cluster of real processes while
-// they are killed, frozen and restarted. It knows AMQP's client side and the
-// harness, and nothing inside a node.
+// Package chaos tests a cluster of real processes while they are killed, frozen and restarted. It uses only
+// AMQP clients and the harness.
 package chaos
 
 import (
@@ -12,12 +11,12 @@ import (
 	"warren/test/harness"
 )
 
-// How long the runs are: more rounds find more, fewer are for every day.
+// Run length. More rounds find more bugs; the default suits routine runs.
 const (
 	roundsEnv     = "ROUNDS"
 	roundsDefault = 3
-	manyRounds    = 20     // from here on each test is run in all its variants
-	seedEnv       = "SEED" // of the random moments; drawn anew if there is none
+	manyRounds    = 20     // at this many rounds, all test variants run
+	seedEnv       = "SEED" // seeds the fault timing; random if unset
 )
 
 var (

@@ -14,10 +14,10 @@ import (
 	"warren/test/harness/load"
 )
 
-// refusalTimeout is how long a declare in the minority may take to be refused.
+// refusalTimeout is how long a node in the minority may take to refuse a declare.
 const refusalTimeout = 90 * time.Second
 
-// noConfirmWait is how long a confirm is given to come that must not come.
+// noConfirmWait is how long the test waits to verify that no confirm arrives.
 const noConfirmWait = 2 * time.Second
 
 func TestMinorityRefusesAndHeals(t *testing.T) {
@@ -44,7 +44,7 @@ func TestMinorityRefusesAndHeals(t *testing.T) {
 	c.Node(3).Pause()
 	early := publish() // the leader may still hold its lease
 	expectDeclareRefused(t, conn)
-	late := publish() // now it certainly has none
+	late := publish() // the lease has expired
 	load.Pause(t.Context(), noConfirmWait)
 	for what, d := range map[string]*amqp091.DeferredConfirmation{"right after the cut": early, "long after it": late} {
 		select {
@@ -72,13 +72,13 @@ func TestMinorityRefusesAndHeals(t *testing.T) {
 	}
 	load.Declare(t, load.Channel(t, urls[0]), queue+".new", nil)
 	if out := load.TakeAll(t, load.Channel(t, urls[1]), queue, func(got []amqp091.Delivery) bool { return len(got) >= kept }); len(out) < kept || len(out) > 4 {
-		t.Errorf("%d messages are there, of which %d were confirmed", len(out), kept)
+		t.Errorf("queue has %d messages, want between %d and 4", len(out), kept)
 	}
 }
 
 func TestThreeOfFiveNodesStayReady(t *testing.T) {
 	t.Parallel()
-	c := harness.Start(t, 5) // some groups have two of their three replicas on the two that go
+	c := harness.Start(t, 5) // some groups have two of three replicas on the killed nodes
 	c.Node(4).Kill()
 	c.Node(5).Kill()
 	harness.Await(t, "a group has no leader any more", func() bool {
@@ -92,7 +92,7 @@ func TestThreeOfFiveNodesStayReady(t *testing.T) {
 	c.WaitReady()
 }
 
-// awaitAck waits for a confirm.
+// awaitAck waits for a confirm and reports whether it is an ack.
 func awaitAck(t testing.TB, d *amqp091.DeferredConfirmation) bool {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
@@ -104,7 +104,7 @@ func awaitAck(t testing.TB, d *amqp091.DeferredConfirmation) bool {
 	return ok
 }
 
-// expectDeclareRefused declares a queue that must not come to be, on a channel of its own.
+// expectDeclareRefused declares a queue on a new channel and expects an AMQP error.
 func expectDeclareRefused(t testing.TB, conn *amqp091.Connection) {
 	t.Helper()
 	ch, err := conn.Channel()
@@ -121,10 +121,10 @@ func expectDeclareRefused(t testing.TB, conn *amqp091.Connection) {
 	case err := <-result:
 		var e *amqp091.Error
 		if !errors.As(err, &e) {
-			t.Fatalf("a declare without a majority was answered with %v, want an AMQP error", err)
+			t.Fatalf("declare without a majority = %v, want an AMQP error", err)
 		}
 		t.Logf("refused after %v: %v", time.Since(began).Round(time.Millisecond), e)
 	case <-time.After(refusalTimeout):
-		t.Fatalf("a declare without a majority got no answer in %v", refusalTimeout)
+		t.Fatalf("declare without a majority got no response within %v", refusalTimeout)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"warren/test/harness/load"
 )
 
-// requestJSON sends a request to a node's API; false if it does not answer with a 200.
+// requestJSON sends an API request and reports whether it returned 200 with a valid JSON body.
 func requestJSON(t *testing.T, method, url, body string, response any) bool {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
@@ -35,7 +35,7 @@ func requestJSON(t *testing.T, method, url, body string, response any) bool {
 	return err == nil && resp.StatusCode == http.StatusOK && json.Unmarshal(b, response) == nil
 }
 
-// publishNumbered publishes so many messages, each with its number, and waits until they are kept.
+// publishNumbered publishes count numbered messages and waits for the last confirm.
 func publishNumbered(t *testing.T, url, queue string, count int) {
 	t.Helper()
 	ch := load.Channel(t, url)
@@ -59,7 +59,7 @@ func TestMoveIsExactlyOnceAcrossLeaderKills(t *testing.T) {
 	load.Declare(t, load.Channel(t, urls[0]), "from", nil)
 	load.Declare(t, load.Channel(t, urls[1]), "to", nil)
 	publishNumbered(t, urls[2], "from", count)
-	harness.Await(t, "the nodes of a new cluster to know that all can move messages", func() bool {
+	harness.Await(t, "the feature level allows moves", func() bool {
 		st, err := c.Status(3)
 		return err == nil && st.Level > 1
 	}, nil)
@@ -81,7 +81,7 @@ func TestMoveIsExactlyOnceAcrossLeaderKills(t *testing.T) {
 		}
 		queue := []string{"from", "to"}[kills%2]
 		leader := c.Leader(3, queue)
-		if leader == 3 { // it carries out the move
+		if leader == 3 { // node 3 runs the move
 			leader = 1 + kills%2
 		}
 		c.Node(leader).Kill()
@@ -89,7 +89,7 @@ func TestMoveIsExactlyOnceAcrossLeaderKills(t *testing.T) {
 		c.WaitReady()
 	}
 	if m.State != "done" || m.Moved != count {
-		t.Fatalf("%+v", m)
+		t.Fatalf("move = %+v, want done with all messages moved", m)
 	}
 	seen := map[string]int{}
 	for _, queue := range []string{"to", "from"} {
@@ -99,7 +99,7 @@ func TestMoveIsExactlyOnceAcrossLeaderKills(t *testing.T) {
 	}
 	for i := range count {
 		if n := seen[strconv.Itoa(i)]; n != 1 {
-			t.Errorf("message %d is there %d times", i, n)
+			t.Errorf("message %d has %d copies, want 1", i, n)
 		}
 	}
 }

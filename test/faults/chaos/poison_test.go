@@ -11,8 +11,7 @@ import (
 	"warren/test/harness/load"
 )
 
-// What nobody can handle goes to the dead letters after as many attempts as it
-// may have, also if leaders are killed meanwhile, and no message is lost.
+// Messages that reach the delivery limit are dead-lettered without loss, even if the leader is killed.
 func TestPoisonMessagesDeadLetteredAcrossLeaderKill(t *testing.T) {
 	t.Parallel()
 	const (
@@ -27,7 +26,7 @@ func TestPoisonMessagesDeadLetteredAcrossLeaderKill(t *testing.T) {
 	load.Declare(t, load.Channel(t, urls[0]), queue, args)
 	publishNumbered(t, urls[0], queue, messages)
 	leader := c.Leader(1, queue)
-	home := leader%3 + 1 // of the consumer: it outlives the leader
+	home := leader%3 + 1 // the consumer's node, which is not killed
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	consumer, out := load.Channel(t, urls[home-1]), load.Channel(t, urls[home-1])
@@ -39,13 +38,13 @@ func TestPoisonMessagesDeadLetteredAcrossLeaderKill(t *testing.T) {
 		}
 		return q.Messages
 	}
-	// The killed leader may have handed over letters whose originals it had not
-	// dropped yet: these are in the queue once more, and are rejected again.
-	harness.Await(t, "every message has died", func() bool {
+	// The killed leader may have handed over dead letters without removing the originals. Those are delivered
+	// and rejected again.
+	harness.Await(t, "all messages are dead-lettered", func() bool {
 		return t.Failed() || count(queue) == 0 && count(dead) >= messages
 	}, func() string { return fmt.Sprint(count(queue), " ready, ", count(dead), " dead") })
 	if n := count(dead); n != messages {
-		t.Errorf("%d dead letters of %d messages", n, messages)
+		t.Errorf("got %d dead letters, want %d", n, messages)
 	}
 	arrived := map[string]bool{}
 	for len(arrived) < messages && !t.Failed() {
@@ -54,18 +53,17 @@ func TestPoisonMessagesDeadLetteredAcrossLeaderKill(t *testing.T) {
 			t.Fatalf("%d of %d arrived; %v", len(arrived), messages, err)
 		}
 		if why := d.Headers["x-last-death-reason"]; why != "delivery_limit" {
-			t.Errorf("died of %v", why)
+			t.Errorf("death reason = %v, want delivery_limit", why)
 		}
 		n := string(d.Body)
 		if arrived[n] {
-			t.Errorf("message %s died twice", n)
+			t.Errorf("message %s was dead-lettered twice", n)
 		}
 		arrived[n] = true
 	}
 }
 
-// rejectAll is a consumer that fails at every message; meanwhile does something
-// at one of the failures.
+// rejectAll rejects and requeues every delivery, and calls meanwhile after rejection number at.
 func rejectAll(t *testing.T, ctx context.Context, ch *amqp091.Channel, queue string, at int, meanwhile func()) {
 	if err := ch.Qos(20, 0, false); err != nil {
 		t.Error(err)
@@ -78,7 +76,7 @@ func rejectAll(t *testing.T, ctx context.Context, ch *amqp091.Channel, queue str
 	}
 	for d := range ds {
 		if n, _ := d.Headers["x-delivery-count"].(int64); n > 4 {
-			t.Errorf("handed out after %d failures", n)
+			t.Errorf("delivered after %d failures, want at most 4", n)
 		}
 		if err := d.Reject(true); err != nil {
 			return // the test has ended

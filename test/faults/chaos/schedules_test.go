@@ -7,15 +7,15 @@ import (
 	"warren/test/harness/nemesis"
 )
 
-// What was confirmed outlives killed nodes, and a queue that is full says the truth whatever
-// is killed. Clients of the other nodes keep their connections and consumers.
+// Confirmed messages survive node kills, and messages refused by a full queue are never delivered. Clients of
+// the other nodes keep their connections and consumers.
 func TestConfirmedMessagesSurviveKills(t *testing.T) { runSchedule(t, "kill-in-turn") }
 
 func TestGracefulStopAndRestart(t *testing.T) { runSchedule(t, "stop-in-turn") }
 
 func TestFrozenLeaderFailsOver(t *testing.T) { runSchedule(t, "freeze-leader") }
 
-// The disk of the logs is full on one node, then on all of them, and has room again.
+// The log disk fills up on one node, then on all nodes, and is then freed.
 func TestFullLogDiskRecoversWithoutLoss(t *testing.T) {
 	t.Run("wal", func(t *testing.T) { runSchedule(t, "full-logs") })
 	if *roundsFlag >= manyRounds {
@@ -23,7 +23,7 @@ func TestFullLogDiskRecoversWithoutLoss(t *testing.T) {
 	}
 }
 
-// runSchedule lives through a schedule that does nothing to a network.
+// runSchedule runs a schedule that needs no network faults.
 func runSchedule(t *testing.T, kind string) {
 	t.Parallel()
 	seed := *seedFlag

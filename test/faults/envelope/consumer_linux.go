@@ -14,10 +14,10 @@ import (
 const (
 	deadQueue    = -1
 	slowPause    = 5 * time.Millisecond // after each delivery
-	leavingShare = 50                   // leaving consumers take one delivery in so many
+	leavingShare = 50                   // leaving consumers take one in this many deliveries
 	deadPrefetch = 1000
 	heldMax      = 20
-	repeatsMax   = 4 // times that each delivery can be repeated and still count as progress
+	repeatsMax   = 4 // redeliveries per message that still count as progress
 )
 
 // receiver is a consumer's protocol.
@@ -54,7 +54,7 @@ type consumer struct {
 	prefetch       int
 	subscriptions  []subscription
 	ready          func() // reports that publishing can start
-	unconfirmed    int    // subscriptions
+	unconfirmed    int    // subscriptions that await a response
 
 	mu       sync.Mutex
 	socket   net.Conn
@@ -70,7 +70,7 @@ var errReconnect = errors.New("the consumer reconnects")
 func (r *run) startConsumers() {
 	l := r.load
 	for i := range l.consumerConnections() {
-		// The offset puts the only consumer on another node than the only publisher.
+		// The offset puts a single consumer on a different node from a single publisher.
 		r.consumers = append(r.consumers, &consumer{run: r, node: (i + 1) % l.Nodes, protocol: l.Protocol, acks: l.Acks, prefetch: l.Prefetch})
 	}
 	for i := range l.consumers() {
@@ -152,7 +152,7 @@ func (c *consumer) subscribe(ctx context.Context) error {
 
 // subscribed is called for the response to each subscription.
 func (c *consumer) subscribed() {
-	if !c.run.disrupted.Load() { // or a consumer that reconnects forever would make progress
+	if !c.run.disrupted.Load() { // otherwise endless reconnects would count as progress
 		c.run.advance()
 	}
 	if c.unconfirmed--; c.unconfirmed == 0 {
@@ -204,7 +204,7 @@ func (c *consumer) heldMax() int {
 	return min(heldMax, c.prefetch/2)
 }
 
-// pace applies the load's way of reading after a delivery.
+// pace applies the load's Reading mode after a delivery.
 func (c *consumer) pace(ctx context.Context, taken int, wasDraining bool) error {
 	r, l := c.run, &c.run.load
 	switch {
@@ -218,7 +218,7 @@ func (c *consumer) pace(ctx context.Context, taken int, wasDraining bool) error 
 	case l.Reading != leaving:
 		sleep(ctx, slowPause*time.Duration(1+len(r.consumers)/20))
 	case taken > l.Messages*l.sinks()/len(r.consumers)/leavingShare:
-		_ = c.acknowledge() // what it fails to acknowledge is redelivered
+		_ = c.acknowledge() // unacknowledged messages are redelivered
 		c.socket.Close()
 		r.draining.wait(ctx)
 		return errReconnect

@@ -20,7 +20,7 @@ const (
 	waitingLimitMin  = 100       // see feasible
 )
 
-// dimension is a number that a seed can make large.
+// dimension is a numeric field of a Load that the generator can make large.
 type dimension struct {
 	name               string
 	of                 func(*Load) *int
@@ -39,7 +39,7 @@ var dimensions = []dimension{
 
 type chooser struct{ *rand.Rand }
 
-// between draws a number on a logarithmic scale. Both ends are more likely than their neighbours, because limits are there.
+// between returns a random number on a logarithmic scale. The bounds are favored, because limits lie there.
 func (c chooser) between(least, most int) int {
 	share := min(max(c.Float64()*1.2-0.1, 0), 1)
 	return int(math.Round(float64(least) * math.Pow(float64(most)/float64(least), share)))
@@ -57,14 +57,15 @@ func Generate(seed uint64) Load {
 	for _, d := range dimensions {
 		*d.of(&l) = c.between(1, d.small)
 	}
-	l.Messages = max(l.Messages, c.between(1, 300)) // a single message shows little
+	l.Messages = max(l.Messages, c.between(1, 300)) // a single message tests little
 	if c.oneIn(10) {
 		l.Size = 0
 	}
 	large := c.largeDimensions()
 	if c.oneIn(4) {
-		// An unlimited prefetch is the second large dimension. The first then comes from the upper half of its scale,
-		// and is often the number of messages, which cannot get there beside another one.
+		// Use an unlimited prefetch as the second large dimension. The first is then drawn from the upper
+		// half of its range, and is often the message count, which cannot get that high together with another
+		// large dimension.
 		d := large[0]
 		if c.oneIn(2) {
 			d = dimensions[slices.IndexFunc(dimensions, func(d dimension) bool { return d.name == "messages" })]

@@ -16,7 +16,7 @@ func TestGeneratedLoadsAreFeasibleAndCheap(t *testing.T) {
 			t.Fatalf("seed %d: %q costs %v", seed, l, l.cost())
 		}
 		if Generate(seed) != l {
-			t.Fatalf("seed %d has more than one load", seed)
+			t.Fatalf("Generate(%d) is not deterministic", seed)
 		}
 	}
 }

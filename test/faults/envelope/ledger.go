@@ -29,7 +29,8 @@ func (s bitset) without(other bitset) (count, first int) {
 	return count, first
 }
 
-// messageTracker records which messages the broker has accepted, and which have arrived. It is safe for concurrent use.
+// messageTracker records which messages the broker has accepted and which have been delivered. It is safe for
+// concurrent use.
 type messageTracker struct {
 	load     Load
 	accepted bitset
@@ -66,7 +67,8 @@ func (r removals) total() (sum int) {
 	return sum
 }
 
-// deficit describes the accepted messages that have neither arrived nor a valid removal reason. It is empty if there are none.
+// deficit describes the accepted messages that were neither delivered nor removed for a valid reason. It
+// returns "" if there are none.
 func (g *messageTracker) deficit(removed removals) string {
 	var total, sinks int
 	var example string

@@ -40,7 +40,7 @@ func TestDeficitRequiresRemovalReason(t *testing.T) {
 			}
 		}
 		if deficit := g.deficit(c.removed); (deficit == "") != c.explained || !c.explained && !strings.Contains(deficit, "from message 70") {
-			t.Errorf("%q with removals %v: the deficit is %q", c.load, c.removed, deficit)
+			t.Errorf("load %q, removals %v: unexpected deficit %q", c.load, c.removed, deficit)
 		}
 	}
 }
@@ -53,7 +53,7 @@ func TestDeficitIgnoresOnlyDeletedQueues(t *testing.T) {
 	g := newMessageTracker(l)
 	g.accepted.add(0)
 	if deficit := g.deficit(nil); !strings.Contains(deficit, "q1 lacks 1") {
-		t.Errorf("the deficit is %q", deficit)
+		t.Errorf("deficit = %q, want one message missing in q1", deficit)
 	}
 }
 
@@ -65,7 +65,7 @@ func TestOrderIsPerSubscriptionAndPublisher(t *testing.T) {
 	for publisher := range l.Publishers {
 		for number := l.firstMessage(publisher); number < l.firstMessage(publisher+1); number++ {
 			if got := l.publisherOf(number); got != publisher {
-				t.Errorf("message %d is of publisher %d, not %d", number, publisher, got)
+				t.Errorf("message %d: want publisher %d, got %d", number, publisher, got)
 			}
 		}
 	}
@@ -75,7 +75,7 @@ func TestOrderIsPerSubscriptionAndPublisher(t *testing.T) {
 		want                 bool
 	}{{0, 9, true}, {0, 0, true}, {0, 2, true}, {1, 1, true}, {0, 1, false}, {1, 1, false}} {
 		if o.follows(d.subscription, d.number) != d.want {
-			t.Errorf("%+v has the opposite result", d)
+			t.Errorf("follows returned the wrong result for %+v", d)
 		}
 	}
 }

@@ -19,7 +19,7 @@ type Load struct {
 	Publishers  int
 	Prefetch    int // 0 is unlimited
 	Batch       int // messages in a transaction
-	Urgent      int // one message in so many has a high priority; 0 disables priorities
+	Urgent      int // one in this many messages has high priority; 0 disables priorities
 	TTL         int // in milliseconds; 0 for none
 	Limit       int // of each queue's length; 0 for none
 	Delay       int // in milliseconds; 0 for none

@@ -101,7 +101,7 @@ func (m messages) checkSize(number, size int) error {
 	return nil
 }
 
-// corruption is an error that no node failure excuses.
+// corruption is an error that is a violation even after a node failure.
 type corruption string
 
 func (c corruption) Error() string { return string(c) }

@@ -23,7 +23,7 @@ const (
 	dumpTimeout = 5 * time.Second
 )
 
-// node is a node of the harness, with what the suite observes of it.
+// node is a harness node and the state that the suite observes.
 type node struct {
 	*harness.Node
 	listeners map[string]string // by protocol
@@ -31,13 +31,13 @@ type node struct {
 	pid       atomic.Int64 // 0 while it has no process
 	down      atomic.Bool  // the event has stopped it, and it is not ready again
 
-	// The times on the run's clock at which the bystander and ctl were last served or excused.
+	// The run clock times at which the bystander and ctl last succeeded or were exempt.
 	served, answered atomic.Int64
 	blocked          atomic.Bool            // the bystander has received connection.blocked
 	lastError        atomic.Pointer[string] // of the bystander or ctl
 }
 
-// fileLimit returns a limit of open files that has room for the connections with work, but not for many idle ones.
+// fileLimit returns an open-file limit that suffices for the active connections, but not for many idle ones.
 func (l Load) fileLimit() int {
 	return max(filesMin, filesMin/2+2*(l.consumerConnections()+l.Publishers)/l.Nodes)
 }
@@ -176,7 +176,7 @@ func (n *node) saveState(dir string) {
 		if err != nil {
 			return
 		}
-		content, _ := io.ReadAll(response.Body) // a part is better than nothing
+		content, _ := io.ReadAll(response.Body) // keep partial content
 		response.Body.Close()
 		_ = os.WriteFile(filepath.Join(dir, n.Name()+"-"+file[0]), content, 0o600)
 	}

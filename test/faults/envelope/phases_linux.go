@@ -107,7 +107,8 @@ func (r *run) openIdleConnections() (closeAll func()) {
 	}
 }
 
-// fill starts what is late, and lets the nodes work until their buffers are as full as the consumers allow.
+// fill starts the late consumers and shovels, and waits until the nodes' buffers are as full as the consumers
+// allow.
 func (r *run) fill() {
 	l := r.load
 	if l.Link == shovel && l.Start == late {

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 )
 
-const writeBytes = 64 << 10 // a publisher writes when it has encoded so much
+const writeBytes = 64 << 10 // buffered bytes that trigger a write
 
 // sender is a publisher's protocol. One goroutine appends while another calls nextReceipt.
 // Sequence numbers count the messages of a connection, from 1.
@@ -119,10 +119,10 @@ type receipts struct {
 	changed      chan struct{}
 }
 
-// read enters receipts in the ledger until all messages have one.
+// read records receipts in the tracker until every message has one.
 func (w *receipts) read(s sender) error {
 	r, settled, lowest := w.run, newBitset(w.count+1), 1
-	// Closing a channel does not promise that its unconfirmed messages survive a crash.
+	// Closing a channel does not guarantee that its unconfirmed messages survive a crash.
 	binding := r.load.Publishing != unconfirmed || r.load.Event != restart && r.load.Event != restartAll
 	for int(w.settled.Load()) < w.count {
 		got, err := s.nextReceipt()

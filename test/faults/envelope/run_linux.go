@@ -74,7 +74,7 @@ type run struct {
 	load      Load
 	messages  messages
 	tracker   *messageTracker
-	dir       string // has the nodes' data
+	dir       string // holds the nodes' data
 	reportDir string
 	nodes     []*node
 	consumers []*consumer
@@ -92,7 +92,7 @@ type run struct {
 	peakMemory                    atomic.Int64
 	disrupted                     atomic.Bool // a node has failed, so clients may get errors
 	phase, clientError            atomic.Pointer[string]
-	stallReason                   atomic.Pointer[Violation] // is reported if the phase makes no more progress
+	stallReason                   atomic.Pointer[Violation] // reported if the phase stalls
 	violation                     atomic.Pointer[Violation]
 }
 

@@ -21,7 +21,7 @@ const (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// TestLoads is make envelope.
+// TestLoads is run by make envelope.
 func TestLoads(t *testing.T) {
 	s := newSuite(t, "envelope")
 	s.each(func(l Load, reportDir string) (string, *Violation) {
@@ -30,7 +30,8 @@ func TestLoads(t *testing.T) {
 	})
 }
 
-// TestGrowth is make envelope-growth. It compares each load with those that have a tenth of one large dimension.
+// TestGrowth is run by make envelope-growth. It compares each load with variants in which one large dimension
+// is reduced to a tenth.
 func TestGrowth(t *testing.T) {
 	s := newSuite(t, "envelope-growth")
 	s.each(func(l Load, reportDir string) (summary string, _ *Violation) {
@@ -69,9 +70,9 @@ func TestGrowth(t *testing.T) {
 // suite hands out seeds to jobs, as the environment specifies, and reports their results.
 type suite struct {
 	t       *testing.T
-	target  string // of make
+	target  string // make target
 	binary  string
-	options string // that the command to repeat a load needs
+	options string // extra arguments of the command that reproduces a load
 	given   *Load  // replaces the generated loads
 
 	mu                sync.Mutex

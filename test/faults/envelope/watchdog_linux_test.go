@@ -15,7 +15,7 @@ func TestClockExcludesCPUWait(t *testing.T) {
 		"the whole machine is stuck": {time.Minute, 0, 0, 400 * ms},
 	} {
 		if got := countedTime(c.interval, c.used, c.waited); got != c.want {
-			t.Errorf("%s: %v count instead of %v", name, got, c.want)
+			t.Errorf("%s: countedTime = %v, want %v", name, got, c.want)
 		}
 	}
 }

@@ -1,6 +1,5 @@
-// Package failover measures how long publishers at the other nodes wait when a node that
-// leads queues is killed, hangs, is cut off, stops or is drained. It knows AMQP's client side
-// and the harness. What is done to a node, and undone, it is told: test/faults/partition does what
-// needs a network of its own. By themselves the tests run with little; `make failover` says
-// how much.
+// Package failover measures how long publishers at other nodes wait when a queue leader is killed, frozen,
+// partitioned, stopped or drained. It uses only AMQP clients and the harness. Callers supply the faults;
+// those that need a virtual network are in test/faults/partition. The tests default to a small size, and
+// `make failover` runs them at full size.
 package failover

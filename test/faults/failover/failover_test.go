@@ -10,7 +10,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// A node that led everything would take all queues along.
+// If one node led all groups, its failure would interrupt all queues.
 func TestNewClusterBalancesLeaders(t *testing.T) {
 	c := harness.Start(t, 3)
 	st, err := c.Status(1)

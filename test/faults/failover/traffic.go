@@ -13,15 +13,14 @@ import (
 )
 
 const (
-	// tick is how often each publisher sends, to a share of the queues: each gets a message
-	// of each publisher in tick*shares.
-	tick   = 5 * time.Millisecond
-	shares = 10
-	// bodyBytes is what a message has.
+	// tick is the interval at which each publisher sends to a subset of the queues. Each queue receives one
+	// message per publisher every tick*shares.
+	tick      = 5 * time.Millisecond
+	shares    = 10
 	bodyBytes = 200
 )
 
-// traffic is clients at all nodes but one, and how their messages fared.
+// traffic runs clients at all nodes but one and records their confirm times.
 type traffic struct {
 	t     testing.TB
 	stop  context.CancelFunc
@@ -33,10 +32,10 @@ type traffic struct {
 	nacks int
 }
 
-// message is one that was sent. Answered is zero until it is confirmed.
+// message is a published message. confirmed is zero until it is acked.
 type message struct{ sent, confirmed time.Time }
 
-// declare makes durable queues on all groups, and returns their names.
+// declare declares durable queues across all groups and returns their names.
 func declare(t testing.TB, c *harness.Cluster, count int) (queues []string) {
 	t.Helper()
 	conn, ch := dial(t, c, 1)
@@ -64,7 +63,7 @@ func dial(t testing.TB, c *harness.Cluster, node int) (*amqp091.Connection, *amq
 	return conn, ch
 }
 
-// startTraffic has clients at all nodes but one publish to the queues and consume.
+// startTraffic starts a publisher and consumers at every running node other than except.
 func startTraffic(t testing.TB, c *harness.Cluster, except int, queues []string) *traffic {
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
@@ -87,7 +86,7 @@ func startTraffic(t testing.TB, c *harness.Cluster, except int, queues []string)
 			}()
 		}
 		if err := to.Confirm(false); err != nil {
-			t.Fatalf("ask for confirms: %v", err)
+			t.Fatalf("enable confirms: %v", err)
 		}
 		tr.work.Go(func() { tr.publish(ctx, to, queues) })
 	}
@@ -104,7 +103,7 @@ func (tr *traffic) publish(ctx context.Context, ch *amqp091.Channel, queues []st
 				amqp091.Publishing{DeliveryMode: amqp091.Persistent, Body: make([]byte, bodyBytes)})
 			if err != nil {
 				if ctx.Err() == nil {
-					tr.t.Errorf("publish at a node that is well: %v", err)
+					tr.t.Errorf("publish at a healthy node: %v", err)
 				}
 				return
 			}
@@ -135,8 +134,8 @@ func (tr *traffic) recordConfirm(m *message, ack bool) {
 	m.confirmed = now
 }
 
-// awaitRecovery waits until each of the queues has confirmed a message that was sent after a fault
-// was done, and returns how long each kept publishers waiting.
+// awaitRecovery waits until each queue confirms a message sent after done, and returns each queue's publisher
+// wait.
 func (tr *traffic) awaitRecovery(queues []string, fault, done time.Time, graceful bool) (waits []time.Duration) {
 	tr.t.Helper()
 	for _, q := range queues {
@@ -152,8 +151,7 @@ func (tr *traffic) awaitRecovery(queues []string, fault, done time.Time, gracefu
 	return waits
 }
 
-// firstConfirm is when the first message was confirmed of those sent after a time; zero if
-// none was.
+// firstConfirm returns the earliest confirm of a message sent after the given time, or zero if there is none.
 func (tr *traffic) firstConfirm(queue string, after time.Time) (first time.Time) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -165,7 +163,7 @@ func (tr *traffic) firstConfirm(queue string, after time.Time) (first time.Time)
 	return first
 }
 
-// longestWait is that of the messages that were confirmed after a time.
+// longestWait returns the highest latency among messages confirmed after the given time.
 func (tr *traffic) longestWait(queue string, after time.Time) (longest time.Duration) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -177,7 +175,7 @@ func (tr *traffic) longestWait(queue string, after time.Time) (longest time.Dura
 	return longest
 }
 
-// finish waits for the answers to all messages, and returns how many were rejected.
+// finish waits for all confirms, closes the connections and returns the number of nacks.
 func (tr *traffic) finish() (nacks int) {
 	tr.t.Helper()
 	tr.stop()
@@ -186,14 +184,14 @@ func (tr *traffic) finish() (nacks int) {
 	select {
 	case <-ended:
 	case <-time.After(harness.Patience):
-		tr.t.Errorf("messages are unanswered after %v", harness.Patience)
+		tr.t.Errorf("messages still unconfirmed after %v", harness.Patience)
 	}
 	tr.mu.Lock()
-	nacks = tr.nacks // before connections end, which answers what is left
+	nacks = tr.nacks // read first, because closing a connection nacks its pending messages
 	tr.mu.Unlock()
 	for _, conn := range tr.conns {
 		if err := conn.Close(); err != nil {
-			tr.t.Errorf("close a connection to a node that is well: %v", err)
+			tr.t.Errorf("close a connection to a healthy node: %v", err)
 		}
 	}
 	return nacks

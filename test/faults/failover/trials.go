@@ -14,29 +14,28 @@ import (
 )
 
 const (
-	trialsEnv = "TRIALS" // of each fault
+	trialsEnv = "TRIALS" // trials per fault
 	queuesEnv = "QUEUES"
-	// warmUp is how long there is load before each fault.
+	// warmUp is the duration of load before each fault.
 	warmUp = 500 * time.Millisecond
 )
 
-// Fault is something done to a node that leads queues.
+// Fault is a failure that is injected into a queue leader.
 type Fault struct {
 	Name string
-	// Polite is a node that hands over before it goes. Then what counts is how long messages
-	// wait at most, since the node goes on meanwhile. Else it is the time from the fault to the
-	// first confirm of a message that was sent after it.
+	// Graceful is set if the node transfers leadership before it stops. It keeps serving meanwhile, so the
+	// measurement is the highest confirm latency. Otherwise it is the time from the fault to the first
+	// confirm of a message sent after it.
 	Polite bool
-	// Do returns when it is done, and says when it began to count.
+	// Do injects the fault and returns the time from which to measure.
 	Do   func(node int) time.Time
 	Undo func(node int)
-	// What is expected of half of the queues, and of all.
+	// Target waits for the median queue and for the slowest.
 	Half, All time.Duration
 }
 
-// Measure does a fault to a node of a running cluster many times, each time to the one that
-// leads most queues, and logs how long those queues confirmed nothing. It fails only for
-// what is wrong however slow the machine is: a queue that confirms nothing any more.
+// Measure repeatedly injects a fault into the node that leads the most queues, and logs how long those queues
+// confirmed nothing. Slow recovery does not fail the test, but a queue that never recovers does.
 func Measure(t testing.TB, c *harness.Cluster, f Fault) {
 	t.Helper()
 	c.WaitReady()
@@ -63,11 +62,12 @@ func Measure(t testing.TB, c *harness.Cluster, f Fault) {
 		f.Name, trials, len(waits), at(0.5), f.Half, at(0.9), at(1), f.All, nacks)
 }
 
-// pickVictim is the node that leads most queues, and these. It waits until all is well.
+// pickVictim waits until the cluster is healthy, and returns the node that leads the most queues, and those
+// queues.
 func pickVictim(t testing.TB, c *harness.Cluster) (node int, led []string) {
 	t.Helper()
 	var why string
-	harness.Await(t, "the cluster is whole", func() bool {
+	harness.Await(t, "the cluster is healthy", func() bool {
 		node, led, why = busiestLeader(c)
 		return why == ""
 	}, func() string { return why })
@@ -98,30 +98,30 @@ func busiestLeader(c *harness.Cluster) (node int, led []string, why string) {
 		}
 	}
 	if node == 0 {
-		return 0, nil, "nobody leads queues"
+		return 0, nil, "no queue has a leader"
 	}
 	return node, led, ""
 }
 
-// healthProblem is what a node finds wrong with the cluster; "" if that is nothing.
+// healthProblem describes why the cluster is unhealthy, or returns "".
 func healthProblem(st *api.Status) string {
 	if st.NotReady != "" {
 		return st.NotReady
 	}
 	for _, m := range st.Members {
 		if !m.Alive || m.Resting {
-			return m.Name + " is away"
+			return m.Name + " is down or drained"
 		}
 	}
 	for _, g := range st.Groups {
 		if g.Leader == "" {
-			return fmt.Sprintf("nobody leads group %d", g.ID)
+			return fmt.Sprintf("group %d has no leader", g.ID)
 		}
 	}
 	return ""
 }
 
-// envInt is a number from the environment, or what an ordinary run takes.
+// envInt returns the positive integer in an environment variable, or fallback.
 func envInt(env string, fallback int) int {
 	if n, err := strconv.Atoi(os.Getenv(env)); err == nil && n > 0 {
 		return n

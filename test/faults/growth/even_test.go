@@ -16,8 +16,8 @@ const (
 	queues   = "16"
 	loadTime = "8s"
 	rounds   = 9
-	// minThroughputRatio is what the grown cluster has to reach of the other one's throughput, since they are
-	// measured one after the other.
+	// minThroughputRatio is the fraction of the bootstrapped cluster's throughput that the grown cluster must
+	// reach. It is below 1 because they are measured at different times.
 	minThroughputRatio = 0.85
 )
 
@@ -46,13 +46,13 @@ func TestGrownClusterMatchesBootstrappedThroughput(t *testing.T) {
 	slices.Sort(a)
 	slices.Sort(b)
 	got, want := a[rounds/2], b[rounds/2]
-	t.Logf("%s queues take %.0f messages a second on the grown cluster, and %.0f on the other one", queues, got, want)
+	t.Logf("%s queues: %.0f msg/s on the grown cluster, %.0f on the bootstrapped cluster", queues, got, want)
 	if got < minThroughputRatio*want {
-		t.Errorf("the grown cluster reaches %.2f of the other one", got/want)
+		t.Errorf("throughput ratio = %.2f, below the minimum", got/want)
 	}
 }
 
-// awaitSpread waits until no group has two queues more than another.
+// awaitSpread waits until the groups' queue counts differ by at most one.
 func awaitSpread(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	began := time.Now()
@@ -74,10 +74,10 @@ func awaitSpread(t *testing.T, c *harness.Cluster) {
 			return
 		}
 	}
-	t.Fatal("queues stay where they were")
+	t.Fatal("queues were not rebalanced")
 }
 
-// runBench has every queue take messages, and returns how many a second came out of them.
+// runBench runs warren bench on all queues and returns the messages consumed per second.
 func runBench(t *testing.T, urls []string, extraArgs ...string) float64 {
 	t.Helper()
 	args := append([]string{"bench", "--json", "--keep", "--queues", queues, "--publishers", queues, "--consumers", queues, "--url", strings.Join(urls, ",")}, extraArgs...)
@@ -90,7 +90,7 @@ func runBench(t *testing.T, urls []string, extraArgs ...string) float64 {
 		err = json.Unmarshal(out, &r)
 	}
 	if err != nil || r.Consumed == 0 {
-		t.Fatalf("warren bench took nothing: %v\n%s", err, out)
+		t.Fatalf("warren bench consumed nothing: %v\n%s", err, out)
 	}
 	return float64(r.Consumed) / r.Seconds
 }

@@ -1,5 +1,5 @@
-// Package growth has a cluster grow from one node to five under load, and shrink to three. It knows AMQP's
-// client side, the commands of operators and the harness, and nothing inside a node.
+// Package growth tests growing a cluster from one node to five under load, and shrinking it to three. It uses
+// only AMQP clients, operator commands and the harness.
 package growth
 
 import (
@@ -34,7 +34,7 @@ func TestGrowAndShrinkUnderLoad(t *testing.T) {
 
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
-	// Nothing is ever done to the node that has clients.
+	// No fault affects the node that has clients.
 	w := load.NewWorld(t, c.URLs()[:1], &past.Record{}, "growth.", seed)
 	flows := append(w.Flows(), load.Flow{Queue: "flood", Period: 20 * time.Millisecond, Burst: 20, Prefetch: 250})
 	if err := w.Declare(flows); err != nil {
@@ -73,7 +73,7 @@ func ctl(t *testing.T, c *harness.Cluster, args ...string) {
 	}
 }
 
-// grow starts nodes until there are so many.
+// grow starts nodes until the cluster has the given size.
 func grow(t *testing.T, c *harness.Cluster, nodes int) {
 	t.Helper()
 	st, err := c.Status(1)
@@ -86,7 +86,7 @@ func grow(t *testing.T, c *harness.Cluster, nodes int) {
 	awaitBalanced(t, c, nodes)
 }
 
-// awaitBalanced waits until each group has three replicas, and each node its share of them and of the leaders.
+// awaitBalanced waits until each group has three replicas, and replicas and leaders are evenly distributed.
 func awaitBalanced(t *testing.T, c *harness.Cluster, nodes int) {
 	t.Helper()
 	began, seen := time.Now(), ""
@@ -101,7 +101,7 @@ func awaitBalanced(t *testing.T, c *harness.Cluster, nodes int) {
 			return
 		}
 	}
-	t.Fatalf("%d nodes are not even after %v: %s", nodes, balanceTimeout, seen)
+	t.Fatalf("%d nodes are not balanced after %v: %s", nodes, balanceTimeout, seen)
 }
 
 func checkBalance(st api.Status, nodes int) (summary string, balanced bool) {
@@ -126,10 +126,10 @@ func checkBalance(st api.Status, nodes int) (summary string, balanced bool) {
 	return fmt.Sprintf("%d groups; %s", groups, summary), balanced
 }
 
-// withinOneOfMean is whether one share of all differs from the mean by at most one.
+// withinOneOfMean reports whether share differs from all/nodes by at most one.
 func withinOneOfMean(share, all, nodes int) bool {
 	return share >= all/nodes-1 && share*nodes <= all+nodes
 }
 
-// isRoundedMean is whether one share of all is the mean, or next to it if the mean is no whole number.
+// isRoundedMean reports whether share is all/nodes, rounded up or down.
 func isRoundedMean(share, all, nodes int) bool { return share >= all/nodes && share*nodes < all+nodes }

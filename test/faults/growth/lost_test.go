@@ -19,13 +19,13 @@ import (
 
 const (
 	bodyBytes      = 16 << 10
-	window         = 64 // messages of one publisher that are not confirmed yet
+	window         = 64 // unconfirmed messages per publisher
 	baselineTime   = 10 * time.Second
-	maxReplaceTime = 5 * time.Minute // at most, for a node that has 1 GiB
+	maxReplaceTime = 5 * time.Minute // for a node that holds 1 GiB
 )
 
-// TestLostNodeReplicasReplaced kills one of four nodes that has MIB of messages, and measures how long it
-// takes until the others have all replicas again, and what publishers get confirmed meanwhile.
+// TestLostNodeReplicasReplaced kills one of four nodes, which holds MIB mebibytes of messages. It measures
+// the time until all replicas are replaced, and the confirm rate during that time.
 func TestLostNodeReplicasReplaced(t *testing.T) {
 	mib, err := strconv.Atoi(os.Getenv("MIB"))
 	if err != nil {
@@ -34,14 +34,14 @@ func TestLostNodeReplicasReplaced(t *testing.T) {
 	t.Setenv("WARREN_MOVE_REPLICAS_AFTER", "0s")
 	c := harness.Start(t, 4)
 	p := publishers{t: t, body: make([]byte, bodyBytes)}
-	// Of four nodes each has three quarters of all messages.
+	// Each of the four nodes holds three quarters of the messages.
 	p.fill(c.URLs()[:3], mib<<20/bodyBytes*4/3)
 	p.start(c.URLs()[:3])
 	load.Pause(t.Context(), baselineTime)
 	before := p.rate(baselineTime)
 	c.Node(4).Kill()
 	began, count := time.Now(), p.confirmed.Load()
-	harness.Await(t, "the others to notice", func() bool {
+	harness.Await(t, "the node is reported down", func() bool {
 		st, err := c.Status(1)
 		return err == nil && slices.ContainsFunc(st.Members, func(m api.Member) bool { return !m.Alive })
 	}, nil)
@@ -53,11 +53,11 @@ func TestLostNodeReplicasReplaced(t *testing.T) {
 	p.stop()
 	t.Logf("%d MiB on the lost node: replaced after %v; %.0f messages a second were confirmed before, %.0f meanwhile", mib, took.Round(time.Second), before, during)
 	if took > maxReplaceTime {
-		t.Errorf("that is more than %v", maxReplaceTime)
+		t.Errorf("replacement took longer than %v", maxReplaceTime)
 	}
 }
 
-// publishers have one queue each at some nodes, and send as fast as they get confirms.
+// publishers publish to one queue each, as fast as confirms allow.
 type publishers struct {
 	t         *testing.T
 	body      []byte
@@ -77,7 +77,7 @@ func (p *publishers) open(url, queue string) *amqp091.Channel {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	// Balanced, so that all groups have some.
+	// Spread the queues over all groups.
 	if _, err := ch.QueueDeclare(queue, true, false, false, false, amqp091.Table{"x-queue-leader-locator": "balanced"}); err != nil {
 		p.t.Fatal(err)
 	}
@@ -87,7 +87,7 @@ func (p *publishers) open(url, queue string) *amqp091.Channel {
 	return ch
 }
 
-// publish sends until more says that it is enough, and waits for all confirms.
+// publish sends messages while more returns true, and waits for all confirms.
 func (p *publishers) publish(ch *amqp091.Channel, queue string, more func(sent int) bool) {
 	pending := make(chan *amqp091.DeferredConfirmation, window)
 	var confirms sync.WaitGroup
@@ -111,7 +111,6 @@ func (p *publishers) publish(ch *amqp091.Channel, queue string, more func(sent i
 	confirms.Wait()
 }
 
-// queuesPerNode is how many queues are filled from each node.
 const queuesPerNode = 4
 
 func (p *publishers) fill(urls []string, messages int) {
@@ -144,7 +143,7 @@ func (p *publishers) start(urls []string) {
 	}
 }
 
-// rate is how many messages are confirmed in a second.
+// rate measures the confirms per second over the given duration.
 func (p *publishers) rate(over time.Duration) float64 {
 	before := p.confirmed.Load()
 	load.Pause(p.t.Context(), over)

@@ -62,7 +62,7 @@ func TestShovelSurvivesNodeKill(t *testing.T) {
 		gap := arrived.takeGap()
 		t.Logf("kill -9 of the shovel's node, %s: messages stopped for %v", role, gap.Round(time.Millisecond))
 		if gap > gapMax {
-			t.Errorf("the limit is %v", gapMax)
+			t.Errorf("gap exceeds the limit of %v", gapMax)
 		}
 		if !leadsAll {
 			source.Node(owner).Start()
@@ -202,6 +202,6 @@ func (a *arrivals) check(t *testing.T, sent int) {
 		}
 	}
 	if t.Logf("%d messages were confirmed", sent); wrong > 0 {
-		t.Errorf("%d of them were lost or duplicated", wrong)
+		t.Errorf("%d messages were lost or duplicated", wrong)
 	}
 }

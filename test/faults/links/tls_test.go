@@ -32,8 +32,8 @@ func TestShovelRejectsUntrustedCA(t *testing.T) {
 	}, func() string { return status })
 }
 
-// startWithTLS starts a node whose TLS listener requires a client certificate. The URI reaches that
-// listener with guest's certificate, and names no authority.
+// startWithTLS starts a node whose TLS listener requires a client certificate. The returned URI uses guest's
+// certificate and specifies no CA.
 func startWithTLS(t *testing.T) (node *harness.Node, uri string) {
 	dir, port := t.TempDir(), harness.BasePort(t, 1)
 	in := func(name string) string { return filepath.Join(dir, name) }

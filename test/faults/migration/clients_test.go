@@ -24,7 +24,8 @@ type queue struct {
 	t    *testing.T
 	name string
 	pace time.Duration // between two messages of a client
-	// overlaps says that the consumer moves before the side does, so the link is not the only consumer.
+	// overlaps is set if the consumer moves before the queue's side is switched, so that it competes with the
+	// link.
 	overlaps                    bool
 	unthrottled                 atomic.Bool
 	stopPublisher, stopConsumer func()
@@ -71,7 +72,7 @@ func (q *queue) publish(ch *amqp.Channel, n int) error {
 	return nil
 }
 
-// start runs a client on a new channel, and returns the function that stops it in order.
+// start runs a client on a new channel, and returns a function that stops it gracefully.
 func (q *queue) start(conn *amqp.Connection, run func(ch *amqp.Channel, stop <-chan struct{}) error) func() {
 	ch := channel(q.t, conn)
 	stop, done := make(chan struct{}), make(chan struct{})

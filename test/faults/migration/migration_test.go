@@ -44,7 +44,7 @@ func TestMigrateAndRollBackUnderFaults(t *testing.T) {
 	for _, q := range queues {
 		c, l, d := q.tally()
 		if confirmed, lost, duplicated = confirmed+c, lost+l, duplicated+d; l > 0 || d > 0 && !q.overlaps || d > inDoubt[q.name] {
-			t.Errorf("%s: %d lost, %d doubled, %d reported as possible duplicates", q.name, l, d, inDoubt[q.name])
+			t.Errorf("%s: %d lost, %d duplicated, %d reported as possible duplicates", q.name, l, d, inDoubt[q.name])
 		} else if inDoubt[q.name] > 0 {
 			t.Logf("%s: %d possible duplicates; a consumer competed with the link: %t", q.name, inDoubt[q.name], q.overlaps)
 		}
@@ -102,7 +102,7 @@ func (b *testbed) move(queues []*queue, command, side string, to *amqp.Connectio
 		return false
 	})
 	b.kill()
-	b.awaitQueues("the links have turned", func(q api.MigrationQueue) bool { return q.Side == side })
+	b.awaitQueues("the links have switched direction", func(q api.MigrationQueue) bool { return q.Side == side })
 	for _, q := range queues {
 		if !q.overlaps {
 			q.moveConsumer(to)

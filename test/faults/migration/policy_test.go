@@ -37,7 +37,7 @@ func fillUnderPolicy(t *testing.T, name, pattern string, definition map[string]i
 	b.awaitQueues("the link runs", func(api.MigrationQueue) bool { return true })
 	warren := channel(t, b.connect(b.cluster.Node(1).AMQP()))
 	check(t, q.publish(warren, 1000))
-	b.await("the link rests", func() bool {
+	b.await("the link is paused or done", func() bool {
 		link := b.status().Queues[0]
 		return link.Reason != "" || link.Moved == 1000
 	})

@@ -10,7 +10,7 @@ import (
 
 // cutter proxies connections. While it is armed, it cuts each one at a random byte.
 type cutter struct {
-	spacing int64 // the most bytes that a connection carries
+	spacing int64 // maximum bytes per connection before a cut
 	latency time.Duration
 	armed   atomic.Bool
 	cuts    atomic.Int64

@@ -12,7 +12,7 @@ import (
 	"warren/management/api"
 )
 
-// The renewal of a quorum queue holds a message for a moment, so a full queue seems to have room.
+// Renewing a quorum queue briefly holds one message, so a full queue appears to have capacity.
 func TestRenewalDropsNothingFromFullQueue(t *testing.T) {
 	if os.Getenv("RABBITMQ_URL") == "" {
 		t.Skip("only RabbitMQ's quorum queues are renewed by a consumer")

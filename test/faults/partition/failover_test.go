@@ -16,7 +16,7 @@ func TestFailover(t *testing.T) {
 		Name: "cut off", Half: 1500 * time.Millisecond, All: 2 * time.Second,
 		Do: func(node int) time.Time {
 			b.Set("a leader is cut off", nemesis.Dropped, append(b.Around(node), nemesis.Both(nemesis.Clients, node)...)...)
-			return time.Now() // it took a while
+			return time.Now() // applying the rules takes time
 		},
 		Undo: func(int) { b.Whole() },
 	})

@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	confirmTimeout = 45 * time.Second // for which a message may be unanswered once all is well again
+	confirmTimeout = 45 * time.Second // after the cluster has recovered
 )
 
-// testbed is a cluster that a test hurts, and has clients at.
+// testbed adds client helpers to nemesis.Testbed.
 type testbed struct {
 	*nemesis.Burrow
 	t *testing.T
@@ -27,8 +27,7 @@ func newTestbed(t *testing.T, n int) *testbed {
 	return &testbed{nemesis.Dig(t, n), t, n}
 }
 
-// channel opens a channel with confirms at a node, on a connection of its own
-// that ends with the test.
+// channel opens a channel in confirm mode on a new connection to a node. It is closed when the test ends.
 func (b *testbed) channel(node int) *amqp091.Channel {
 	b.t.Helper()
 	return b.channelWithHeartbeat(node, load.HeartbeatUsual)
@@ -46,7 +45,7 @@ func bind(t testing.TB, ch *amqp091.Channel, queue, key, exchange string) {
 	}
 }
 
-// publisher are messages of one publisher, and what it hears of them.
+// publisher publishes messages and tracks their confirms and returns.
 type publisher struct {
 	t       testing.TB
 	ch      *amqp091.Channel
@@ -56,7 +55,7 @@ type publisher struct {
 
 type sentMessage struct {
 	id      string
-	queues  []string // that it must be in if it is confirmed
+	queues  []string // queues that must hold it if it is confirmed
 	confirm *amqp091.DeferredConfirmation
 }
 
@@ -64,7 +63,7 @@ func newPublisher(t testing.TB, ch *amqp091.Channel) *publisher {
 	return &publisher{t: t, ch: ch, returns: ch.NotifyReturn(make(chan amqp091.Return, 100))}
 }
 
-// send publishes a message that belongs in some queues.
+// send publishes a message that should be routed to queues.
 func (l *publisher) send(id, exchange, key string, mandatory bool, queues ...string) {
 	l.t.Helper()
 	confirm, err := l.ch.PublishWithDeferredConfirm(exchange, key, mandatory, false, amqp091.Publishing{MessageId: id, DeliveryMode: amqp091.Persistent})
@@ -89,8 +88,8 @@ func (l *publisher) awaitConfirms() {
 	}
 }
 
-// checkConfirmedStored waits for all answers, and fails the test for each message that was
-// confirmed and is not in a queue that it belongs in.
+// checkConfirmedStored waits for all confirms, and fails the test for each confirmed message that is missing
+// from one of its queues.
 func (l *publisher) checkConfirmedStored(ch *amqp091.Channel) {
 	l.t.Helper()
 	want := map[string][]string{}
@@ -103,7 +102,7 @@ func (l *publisher) checkConfirmedStored(ch *amqp091.Channel) {
 		}
 		l.t.Logf("%s was confirmed: %v", m.id, m.confirm.Acked())
 		for _, q := range m.queues {
-			want[q] = append(want[q], "") // so that the queue is looked at
+			want[q] = append(want[q], "") // check the queue even if nothing was confirmed
 			if m.confirm.Acked() {
 				want[q] = append(want[q], m.id)
 			}
@@ -128,15 +127,15 @@ func (l *publisher) checkConfirmedStored(ch *amqp091.Channel) {
 			return len(lost) == 0
 		})
 		if len(lost) > 0 {
-			l.t.Errorf("%v were confirmed and are not in %s", lost, q)
+			l.t.Errorf("confirmed messages %v are missing from %s", lost, q)
 		}
 	}
 }
 
-// without are those of ids that others lacks.
+// without returns the elements of ids that are not in others.
 func without[T comparable](ids, others []T) []T {
 	return slices.DeleteFunc(slices.Clone(ids), func(id T) bool { return slices.Contains(others, id) })
 }
 
-// arrivalTimeout is how long a consumer may wait for what is ready.
+// arrivalTimeout is how long a consumer may wait for a ready message.
 const arrivalTimeout = 5 * time.Second

@@ -36,11 +36,11 @@ func TestUnackedRedeliveredAfterClientPartition(t *testing.T) {
 		select {
 		case d := <-got:
 			if !d.Redelivered {
-				t.Errorf("%s comes as if nobody had had it", d.MessageId)
+				t.Errorf("%s is not marked redelivered", d.MessageId)
 			}
 		case <-time.After(4 * heartbeat):
-			t.Fatalf("what a client held that has been silent for %v does not go to another", time.Since(began))
+			t.Fatalf("no redelivery %v after the client was partitioned", time.Since(began))
 		}
 	}
-	t.Logf("with a heartbeat of %v, what a client held went to another %v after it was cut off", heartbeat, time.Since(began).Round(time.Millisecond))
+	t.Logf("heartbeat %v: messages redelivered %v after the partition", heartbeat, time.Since(began).Round(time.Millisecond))
 }

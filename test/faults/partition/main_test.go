@@ -1,8 +1,6 @@
-// Package partition holds what must be true of a cluster while the network
-// between its nodes is cut, refuses, loses packets or is slow, and while nodes
-// are killed, frozen and replaced meanwhile: minimal cases, and schedules of
-// all kinds that test/harness/nemesis has. It knows AMQP's client side, and nothing
-// inside a node.
+// Package partition tests a cluster whose network drops, rejects or delays packets, while nodes are also
+// killed, frozen and replaced. It contains minimal regression cases and runs all schedules of
+// test/harness/nemesis. It uses only AMQP clients.
 package partition
 
 import (
@@ -14,19 +12,19 @@ import (
 	"warren/test/harness/nemesis"
 )
 
-// What a run of TestSchedules is made of.
+// Environment variables of TestSchedules.
 const (
-	seedEnv  = "SEED"           // of the first schedule; the next has the next
-	seedsEnv = "SEEDS"          // how many schedules
-	jobsEnv  = "JOBS"           // how many of them run beside each other
-	nodesEnv = "NODES"          // of the cluster
-	kindsEnv = "KINDS"          // of schedules, separated by commas; all if there is none
-	timeEnv  = "PARTITION_TIME" // after which no further schedule begins, as in 3m
+	seedEnv  = "SEED"           // first seed; later schedules increment it
+	seedsEnv = "SEEDS"          // number of schedules
+	jobsEnv  = "JOBS"           // number of concurrent schedules
+	nodesEnv = "NODES"          // cluster size
+	kindsEnv = "KINDS"          // comma-separated schedule kinds; all if unset
+	timeEnv  = "PARTITION_TIME" // duration after which no schedule is started, such as 3m
 )
 
 func TestMain(m *testing.M) { os.Exit(nemesis.Main(m)) }
 
-// envInt is what an environment variable says, or else what there is without.
+// envInt returns the integer in an environment variable, or fallback if it is unset.
 func envInt(name string, fallback int) int {
 	text := os.Getenv(name)
 	if text == "" {

@@ -11,9 +11,9 @@ import (
 	"warren/test/harness/nemesis"
 )
 
-// TestMinorityDeliversButDoesNotConfirm cuts off two nodes that have two of
-// a queue's three replicas: its consumers there go on, and nobody's messages to
-// it are confirmed before the network is whole.
+// TestMinorityDeliversButDoesNotConfirm partitions two of five nodes that hold two of a queue's three
+// replicas. Consumers on those nodes keep receiving, but no publish to the queue is confirmed until the
+// partition heals.
 func TestMinorityDeliversButDoesNotConfirm(t *testing.T) {
 	t.Parallel()
 	b := newTestbed(t, 5)
@@ -32,8 +32,8 @@ func TestMinorityDeliversButDoesNotConfirm(t *testing.T) {
 		ready.send(fmt.Sprint(i), "", "there", true)
 	}
 	ready.awaitConfirms()
-	// A minority accepts no permission, so the consumer begins before the cut. It gets all
-	// messages but the first one afterwards.
+	// A minority cannot authorize a consumer, so subscribe before the partition. With a prefetch of 1, all
+	// messages but the first are delivered after it.
 	if err := minorityCh.Qos(1, 0, false); err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestMinorityDeliversButDoesNotConfirm(t *testing.T) {
 				t.Fatal(err)
 			}
 		case <-time.After(arrivalTimeout):
-			t.Fatalf("in the smaller part, message %d of a queue with a majority of its replicas there does not come", i)
+			t.Fatalf("message %d not delivered in the minority, which holds a quorum of the queue's replicas", i)
 		}
 	}
 	fromMinority, fromMajority, unaffected := newPublisher(t, minorityCh), newPublisher(t, majorityCh), newPublisher(t, b.channel(majority[1]))
@@ -63,7 +63,7 @@ func TestMinorityDeliversButDoesNotConfirm(t *testing.T) {
 	for _, l := range []*publisher{fromMinority, fromMajority} {
 		select {
 		case <-l.sent[0].confirm.Done():
-			t.Errorf("%s, a message was answered before the network was whole; confirmed: %v", l.sent[0].id, l.sent[0].confirm.Acked())
+			t.Errorf("message %s was resolved during the partition; acked = %v", l.sent[0].id, l.sent[0].confirm.Acked())
 		default:
 		}
 	}
@@ -77,13 +77,13 @@ func TestMinorityDeliversButDoesNotConfirm(t *testing.T) {
 				t.Fatal(err)
 			}
 		case <-time.After(arrivalTimeout):
-			t.Fatal("the consumer does not get what was published meanwhile")
+			t.Fatal("message published during the partition was not delivered")
 		}
 	}
 	unaffected.checkConfirmedStored(majorityCh)
 }
 
-// queueOn declares queues until one has a majority of its replicas on some nodes.
+// queueOn declares queues until one has a majority of its replicas on nodes, and returns its name.
 func (b *testbed) queueOn(ch *amqp091.Channel, nodes []int) string {
 	b.t.Helper()
 	for i := range 50 {

@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// defaultDuration is how long schedules are begun where nobody says how many.
+	// defaultDuration is how long schedules are started if no count is given.
 	defaultDuration = 3 * time.Minute
-	// defaultJobs is how many run beside each other: they wait most of their time.
+	// defaultJobs is the number of concurrent schedules. They are mostly idle.
 	defaultJobs = 3
 )
 
-// TestSchedules has the network and the nodes of clusters fail in ways that
-// seeds fix, and holds what clients saw against what Warren promises.
+// TestSchedules injects seeded network and node faults, and checks the clients' observations against Warren's
+// guarantees.
 func TestSchedules(t *testing.T) {
 	if why := nemesis.Missing(); why != "" || testing.Short() {
 		t.Skip(why)
@@ -38,9 +38,9 @@ func TestSchedules(t *testing.T) {
 	t.Logf("%d schedules on %d nodes, from seed %d on\n%s", len(s.done), s.nodes, s.first, s.done)
 }
 
-// series are schedules with one seed after another.
+// series is a sequence of schedules with consecutive seeds.
 type series struct {
-	nodes, first, count int // a count of 0 is as many as begin until a time
+	nodes, first, count int // a count of 0 runs schedules until the deadline
 	until               time.Time
 	pool                []nemesis.Kind
 
@@ -49,7 +49,7 @@ type series struct {
 	done    nemesis.Table
 }
 
-// newSeries makes the series that the environment asks for.
+// newSeries configures a series from the environment.
 func newSeries(t *testing.T) *series {
 	s := &series{nodes: envInt(nodesEnv, 3), count: envInt(seedsEnv, 0), first: envInt(seedEnv, 0), until: time.Now().Add(defaultDuration)}
 	if s.first == 0 {
@@ -72,7 +72,7 @@ func newSeries(t *testing.T) *series {
 	return s
 }
 
-// next is the seed of the next schedule, if there is to be one.
+// next returns the next seed, or false when the series is complete.
 func (s *series) next() (seed int, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,7 +86,7 @@ func (s *series) next() (seed int, ok bool) {
 func (s *series) run(t *testing.T, seed int) {
 	k := s.pool[seed%len(s.pool)]
 	t.Run(fmt.Sprintf("%s/seed=%d", k.Name, seed), func(t *testing.T) {
-		o := nemesis.Broken(k) // unless it comes to an end
+		o := nemesis.Broken(k) // replaced if the schedule finishes
 		defer func() {
 			if !t.Skipped() {
 				s.mu.Lock()

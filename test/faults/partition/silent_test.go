@@ -36,8 +36,8 @@ func TestConsumersSurviveBridgeNodeRestart(t *testing.T) {
 	}
 }
 
-// checkConsumersSurvive has consumers at node 3, of queues in all groups, and sees to
-// it that they get messages after something was done to the cluster.
+// checkConsumersSurvive subscribes at node 3 to queues in all groups, injects a fault, and verifies that the
+// consumers still receive messages.
 func checkConsumersSurvive(b *testbed, prefix string, injectFault func()) {
 	b.t.Helper()
 	const queues = 6
@@ -72,7 +72,7 @@ func checkConsumersSurvive(b *testbed, prefix string, injectFault func()) {
 		case name := <-got:
 			delete(silent, name)
 		case <-end:
-			b.t.Errorf("consumers of %v get nothing; their connection has ended: %v", silent, ch.IsClosed())
+			b.t.Errorf("consumers of %v received nothing; channel closed = %v", silent, ch.IsClosed())
 			return
 		}
 	}

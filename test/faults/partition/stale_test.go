@@ -11,12 +11,10 @@ import (
 	"warren/test/harness/nemesis"
 )
 
-// exclusionDelay is longer than it takes until a node that does not answer is
-// counted out of declarations.
+// exclusionDelay exceeds the time after which declarations stop waiting for an unresponsive node.
 const exclusionDelay = 3 * time.Second
 
-// noConfirmWait is how long a cut goes on after something was published that must
-// not be confirmed yet.
+// noConfirmWait is how long a partition continues after a publish that must not be confirmed yet.
 const noConfirmWait = 4 * time.Second
 
 func TestConfirmCoversNewQueueWithoutMetadataLeader(t *testing.T) {
@@ -33,8 +31,8 @@ func TestConfirmCoversNewQueueInMinority(t *testing.T) {
 	checkConfirmsWithStaleView(b, home, third, b.Around(home))
 }
 
-// checkConfirmsWithStaleView publishes at a node that cannot know of a queue that was
-// declared at another one meanwhile.
+// checkConfirmsWithStaleView publishes at a partitioned node that cannot know about a queue declared
+// elsewhere.
 func checkConfirmsWithStaleView(b *testbed, home, other int, cut []nemesis.Link) {
 	b.t.Helper()
 	t, publisher := b.t, b.channel(home)
@@ -69,7 +67,7 @@ func TestDeadLettersReachQueueDeclaredDuringPartition(t *testing.T) {
 	}
 	load.Declare(t, ch, "short", amqp091.Table{"x-message-ttl": int32(1000), "x-dead-letter-exchange": "expired"})
 	if got := b.Cluster.Leader(third, "short"); got != leader {
-		t.Fatalf("node%d leads a queue that was declared at node%d, which leads a group", got, leader)
+		t.Fatalf("queue leader = node%d, want the declaring node%d", got, leader)
 	}
 	b.Set("the leader of the queue and that of the metadata", nemesis.Dropped, nemesis.Both(leader, metadata)...)
 	b.Pause(exclusionDelay)
@@ -108,7 +106,7 @@ func TestDeclaredQueueVisibleAtFormerMetadataLeader(t *testing.T) {
 		metadata, _, _ := b.Leaders()
 		follower, declarer := metadata%3+1, (metadata+1)%3+1
 		ch, old := b.channel(declarer), b.channel(metadata)
-		b.Set("one direction", nemesis.Refused, nemesis.Link{From: follower, To: metadata}) // as if the leader's process had gone
+		b.Set("one direction", nemesis.Refused, nemesis.Link{From: follower, To: metadata}) // looks like a crash of the leader
 		for i, began := 0, time.Now(); time.Since(began) < 2*time.Second; i++ {
 			name := fmt.Sprintf("seen.%d", time.Now().UnixNano())
 			load.Declare(t, ch, name, nil)

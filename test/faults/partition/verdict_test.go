@@ -31,15 +31,15 @@ func TestPartitionedMetadataLeaderEndsNoSession(t *testing.T) {
 	for range 3 {
 		metadata, _, _ := b.Leaders()
 		chs, queues := b.declareExclusiveQueues(exclusiveMessages)
-		b.Set("what the metadata leader sends", nemesis.Refused, b.OutOf(metadata)...)
+		b.Set("outbound links of the metadata leader", nemesis.Refused, b.OutOf(metadata)...)
 		b.Pause(1200 * time.Millisecond)
 		b.Whole()
-		b.Pause(2500 * time.Millisecond) // for a verdict that is carried out late
+		b.Pause(2500 * time.Millisecond) // allow a delayed session expiry to take effect
 		b.checkExclusiveQueues(chs, queues, exclusiveMessages)
 	}
 }
 
-// declareExclusiveQueues makes an exclusive queue at each node, with some confirmed messages in it.
+// declareExclusiveQueues declares an exclusive queue at each node and fills it with confirmed messages.
 func (b *testbed) declareExclusiveQueues(messages int) (chs []*amqp091.Channel, queues []string) {
 	b.t.Helper()
 	for i := 1; i <= b.n; i++ {
@@ -59,7 +59,7 @@ func (b *testbed) declareExclusiveQueues(messages int) (chs []*amqp091.Channel, 
 	return chs, queues
 }
 
-// checkExclusiveQueues fails the test for each exclusive queue that has lost something.
+// checkExclusiveQueues fails the test if an exclusive queue is gone or has lost messages.
 func (b *testbed) checkExclusiveQueues(chs []*amqp091.Channel, queues []string, messages int) {
 	b.t.Helper()
 	for i, ch := range chs {

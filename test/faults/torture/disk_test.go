@@ -9,44 +9,44 @@ import (
 	"strings"
 )
 
-// sectorBytes is what a disk writes whole or not at all.
+// sectorBytes is the unit of atomic disk writes.
 const sectorBytes = 512
 
-// loss is what a crash takes of what was not synced.
+// loss selects which unsynced changes a crash discards.
 type loss int
 
 const (
-	loseNothing loss = iota // the process was killed, or the power came back at once
+	loseNothing loss = iota // the process was killed, but the OS kept its cache
 	loseAll
-	loseSome     // any sectors of any writes, and any changes of names
-	numLossModes // how many there are
+	loseSome // random sectors and directory changes
+	numLossModes
 )
 
 func (l loss) String() string { return [...]string{"killed", "all lost", "torn"}[l] }
 
-// inode is a file or a folder, with what of it is durable.
+// inode is a file or directory, with its current and durable state.
 type inode struct {
-	children, durable map[string]*inode // of a folder
-	changes           []change          // of a file
-	synced            int               // so many of them are durable
+	children, durable map[string]*inode // current and durable entries of a directory
+	changes           []change          // history of a file
+	synced            int               // number of durable changes
 }
 
-// change is a write, or a new size of a file.
+// change is a write or a resize of a file.
 type change struct {
 	at    int64
 	data  []byte
-	size  int64 // if there is no data; at least that if grows
+	size  int64 // new size if data is nil; a minimum if grows is set
 	grows bool
 }
 
 func newDirInode() *inode { return &inode{children: map[string]*inode{}, durable: map[string]*inode{}} }
 
-// disk is a node's folder at a moment of its past.
+// disk models a node's data directory at one point of a trace.
 type disk struct {
 	root    *inode
 	open    map[handle]*inode
-	offsets map[handle]int64 // where a write without a place goes
-	// syncing is what a sync that has begun will make durable.
+	offsets map[handle]int64 // file offsets for write(2)
+	// syncing holds, by thread, the state that a sync in progress will make durable.
 	syncing map[int]syncing
 }
 
@@ -66,14 +66,13 @@ func newDisk() *disk {
 	return &disk{root: newDirInode(), open: map[handle]*inode{}, offsets: map[handle]int64{}, syncing: map[int]syncing{}}
 }
 
-// find is the folder that a name is in, and its last part. The root is in
-// itself, without a name.
+// find returns the parent directory and base name of a path. For the root it returns the root and "".
 func (d *disk) find(name string) (dir *inode, base string) {
 	parts := strings.Split(strings.Trim(name, "/"), "/")
 	dir = d.root
 	for _, p := range parts[:len(parts)-1] {
 		if dir = dir.children[p]; dir == nil {
-			return newDirInode(), "" // of something that is not recorded
+			return newDirInode(), "" // the parent is not in the trace
 		}
 	}
 	return dir, parts[len(parts)-1]
@@ -87,7 +86,7 @@ func (d *disk) get(name string) *inode {
 	return dir.children[base]
 }
 
-// beginSync notes what a sync covers; end makes it durable.
+// beginSync captures the state that a sync covers, and endSync makes it durable.
 func (d *disk) beginSync(thread int, node *inode) {
 	d.syncing[thread] = syncing{node, len(node.changes), maps.Clone(node.children)}
 }
@@ -100,25 +99,25 @@ func (d *disk) endSync(thread int) {
 	s.node.synced = max(s.node.synced, s.changes)
 }
 
-// crash is what is being left of a disk.
+// crash writes the files that survive a simulated crash.
 type crash struct {
 	loss  loss
 	r     *rand.Rand
-	paths map[*inode]string // where each survivor is
+	paths map[*inode]string // output path of each surviving inode
 }
 
-// writeCrashImage makes the folder that a crash leaves.
+// writeCrashImage writes to dir the files that survive a crash.
 func (d *disk) writeCrashImage(dir string, l loss, r *rand.Rand) error {
 	c := crash{l, r, map[*inode]string{}}
 	return c.writeDir(d.root, dir)
 }
 
-// survives decides over one change that was not synced.
+// survives decides whether an unsynced change is kept.
 func (c *crash) survives() bool {
 	return c.loss == loseNothing || c.loss == loseSome && c.r.IntN(2) == 0
 }
 
-// writeDir leaves a folder. What was moved within it has one of its names at least.
+// writeDir writes a directory. An entry renamed within it keeps at least one of its names.
 func (c *crash) writeDir(n *inode, path string) error {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return err
@@ -154,7 +153,7 @@ func (c *crash) writeInode(n *inode, path string) error {
 	old, twice := c.paths[n]
 	switch c.paths[n] = path; {
 	case twice && n.children != nil:
-		return nil // no file system gives a folder two names
+		return nil // directories cannot be hard-linked
 	case twice:
 		return os.Link(old, path)
 	case n.children != nil:

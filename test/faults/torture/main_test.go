@@ -1,9 +1,7 @@
-// Package torture cuts the power of whole nodes, and kills them, at any write,
-// sync and change of a name that they do: as they found a cluster, elect, join
-// and store messages. Their system calls are recorded once; from these it makes
-// the folders that a crash at any moment may leave, and starts real nodes on
-// them. It knows AMQP's client side and the harness, and nothing of what is in a
-// node's files.
+// Package torture simulates power loss and kills of whole nodes at any write, sync or rename, while they
+// bootstrap a cluster, elect leaders, join and store messages. It records the nodes' system calls once,
+// reconstructs the data directories that a crash at any moment could leave, and starts real nodes on them. It
+// uses only AMQP clients and the harness, and does not parse the nodes' files.
 package torture
 
 import (
@@ -15,13 +13,12 @@ import (
 )
 
 const (
-	timeEnv     = "TORTURE_TIME" // how long each test goes on, as 1h
+	timeEnv     = "TORTURE_TIME" // duration of each test, such as 1h
 	timeDefault = 10 * time.Second
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// testDuration is how long a test goes on.
 func testDuration(t *testing.T) time.Duration {
 	t.Helper()
 	s := os.Getenv(timeEnv)

@@ -18,26 +18,26 @@ import (
 // Each message goes through the exchange to both the queue and the stream.
 const exchange, queue, stream = "amq.fanout", "torture", "torture-stream"
 
-// tracedNode runs a node under strace, which is a process of its own: the one
-// that the harness knows is the node's.
+// tracedNode is a script that runs a node under strace. With -D, strace runs as a separate process, so the
+// harness's child is the node itself.
 const tracedNode = `#!/bin/sh
 exec strace -D -f --seccomp-bpf -ttt -y -s 16777216 -e trace=%s -o '%s'/"$3.$$" '%s' "$@"
 `
 
-// confirmedMessage is a message that a publisher was answered for.
+// confirmedMessage is a message and the time of its confirm.
 type confirmedMessage struct {
 	body string
 	at   time.Time
 }
 
-// recording is what nodes did, and what others were told meanwhile.
+// recording holds the nodes' file operations and the responses that clients received.
 type recording struct {
 	nodes     [][]step
 	declared  time.Time
 	confirmed []confirmedMessage
 }
 
-// recorder runs a cluster whose past is to be known.
+// recorder runs a cluster under strace to produce a recording.
 type recorder struct {
 	t         *testing.T
 	cluster   *harness.Cluster
@@ -45,7 +45,7 @@ type recorder struct {
 	recording recording
 }
 
-// record runs a cluster of n nodes under strace, and what life does with it.
+// record runs scenario on a traced cluster of n nodes.
 func record(t *testing.T, n int, scenario func(*recorder), flags ...string) recording {
 	t.Helper()
 	r := &recorder{t: t, traces: t.TempDir()}
@@ -64,7 +64,7 @@ func record(t *testing.T, n int, scenario func(*recorder), flags ...string) reco
 	return r.recording
 }
 
-// read returns what all processes of a node did.
+// read returns the steps of all of a node's processes in time order.
 func (r *recorder) read(node int) (steps []step) {
 	n := r.cluster.Node(node)
 	traces, err := filepath.Glob(filepath.Join(r.traces, n.Name()+".*"))
@@ -83,8 +83,8 @@ func (r *recorder) read(node int) (steps []step) {
 	return steps
 }
 
-// traceComplete reports whether strace has written all of a trace. Its name ends with the
-// process, which outlives its other threads.
+// traceComplete reports whether strace has finished a trace. The file's extension is the PID of the main
+// thread, which exits last.
 func traceComplete(path string) bool {
 	b, err := os.ReadFile(path)
 	last := b[bytes.LastIndexByte(bytes.TrimSpace(b), '\n')+1:]
@@ -110,7 +110,7 @@ func declare(t testing.TB, ch *amqp091.Channel) {
 	}
 }
 
-// publish has so many messages confirmed, one after the other.
+// publish publishes count messages and waits for each confirm.
 func (r *recorder) publish(node, count int) {
 	r.t.Helper()
 	ch := channel(r.t, r.cluster.Node(node))

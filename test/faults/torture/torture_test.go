@@ -15,8 +15,8 @@ import (
 	"warren/test/harness"
 )
 
-// A node that is alone has all that it has confirmed, and is what it was, whatever
-// moment of its life a crash ends: its first start, and the next ones.
+// A single node keeps its identity and all confirmed messages after a crash at any moment of its first or a
+// later run.
 func TestTortureOfOneNode(t *testing.T) {
 	torture(t, 1, func(r *recorder) {
 		n := r.cluster.Node(1)
@@ -31,8 +31,8 @@ func TestTortureOfOneNode(t *testing.T) {
 	}, "--join", "")
 }
 
-// So does a cluster whose nodes all lose their power at once: while they found it,
-// while it elects new leaders, and while another node joins.
+// A cluster keeps all confirmed messages if all nodes lose power at once during bootstrap, an election or a
+// join.
 func TestTortureOfACluster(t *testing.T) {
 	torture(t, initialMembers+1, func(r *recorder) {
 		for i := range initialMembers {
@@ -53,14 +53,13 @@ func TestTortureOfACluster(t *testing.T) {
 }
 
 const (
-	initialMembers  = 3 // of a cluster
-	parallelCrashes = 3 // crashes that are looked at side by side: nodes wait for much of their start
+	initialMembers  = 3
+	parallelCrashes = 3 // nodes are idle for much of their startup
 )
 
-// torture records a life, and starts nodes on what crashes at any moment of it
-// leave, until the time is up.
+// torture records a scenario, and then restarts nodes from random crash points until the time is up.
 func torture(t *testing.T, n int, scenario func(*recorder), flags ...string) {
-	harness.Binary(t) // or it is skipped
+	harness.Binary(t) // skips the test with -short
 	if err := exec.Command("strace", "-f", "--seccomp-bpf", "-o", os.DevNull, "true").Run(); err != nil {
 		t.Skipf("strace does not work here: %v", err)
 	}
@@ -84,18 +83,18 @@ func torture(t *testing.T, n int, scenario func(*recorder), flags ...string) {
 		})
 		l = (l + 1) % numLossModes
 	}
-	t.Logf("%d crashes, and there are %d moments for one", tried, len(moments))
+	t.Logf("tested %d of %d crash points", tried, len(moments))
 }
 
-// crashPoint is a moment, and what is lost then.
+// crashPoint is the time of a crash and its loss mode.
 type crashPoint struct {
 	at   time.Time
 	loss loss
 	seed uint64
 }
 
-// crashTimes are all at which something changed on a disk, in no order. Each fourth
-// is one at which a message has just been confirmed: then most can be missing.
+// crashTimes returns the times of all disk changes in random order. Every fourth entry is instead just after
+// a confirm, when the risk of loss is highest.
 func (p recording) crashTimes() (moments []time.Time) {
 	for _, steps := range p.nodes {
 		for _, s := range steps {
@@ -111,7 +110,7 @@ func (p recording) crashTimes() (moments []time.Time) {
 	return moments
 }
 
-// writeCrashImage makes the folder of a node after a crash, and says what it did last.
+// writeCrashImage writes a node's directory as of the crash, and describes the last steps before it.
 func (c crashPoint) writeCrashImage(steps []step, dir string) (summary string, err error) {
 	d, last := newDisk(), 0
 	for ; last < len(steps) && !steps[last].at.After(c.at); last++ {
@@ -124,7 +123,7 @@ func (c crashPoint) writeCrashImage(steps []step, dir string) (summary string, e
 	return summary, d.writeCrashImage(dir, c.loss, rand.New(rand.NewPCG(c.seed, 0)))
 }
 
-// saveOnFailure keeps what a failed test began with for whoever looks into it.
+// saveOnFailure saves the crash images of a failed test for debugging.
 func (p recording) saveOnFailure(t *testing.T, crash crashPoint) {
 	if !t.Failed() {
 		return
@@ -139,7 +138,7 @@ func (p recording) saveOnFailure(t *testing.T, crash crashPoint) {
 	}
 }
 
-// recoverAndCheck starts the nodes on what a crash leaves, and checks that all is there.
+// recoverAndCheck starts the nodes on their crash images and checks that no confirmed message is lost.
 func (p recording) recoverAndCheck(t *testing.T, crash crashPoint, flags []string) {
 	t.Cleanup(func() { p.saveOnFailure(t, crash) })
 	c := harness.New(t, len(p.nodes), flags...)
@@ -149,7 +148,7 @@ func (p recording) recoverAndCheck(t *testing.T, crash crashPoint, flags []strin
 		}
 	}
 	for i := range p.nodes {
-		if i == initialMembers { // it joined them
+		if i == initialMembers { // this node joined after bootstrap
 			c.WaitReady()
 		}
 		c.Node(i + 1).Start()
@@ -188,7 +187,7 @@ func (p recording) check(t *testing.T, crash crashPoint, ch *amqp091.Channel, na
 	}
 	for i, m := range p.confirmed {
 		if m.at.Before(crash.at) && (i >= len(got) || got[i] != m.body) {
-			t.Fatalf("%q was confirmed, and %s has %q", m.body, name, got)
+			t.Fatalf("confirmed message %q is missing: %s has %q", m.body, name, got)
 		}
 	}
 	if slices.Sort(got); len(slices.Compact(slices.Clone(got))) != len(got) {

@@ -11,33 +11,33 @@ import (
 	"time"
 )
 
-// tracedCalls are those that may change a folder. What is not understood of them
-// fails the test.
+// tracedCalls are the system calls that can change a directory. A call that the tracer cannot model fails the
+// test.
 const tracedCalls = "openat,write,pwrite64,writev,pwritev,pwritev2,copy_file_range,splice,sendfile,lseek,ftruncate,fallocate," +
 	"fsync,fdatasync,renameat,renameat2,linkat,unlinkat,mkdirat"
 
-// ignoredFiles are files of a node that hold nothing which it must not forget.
+// ignoredFiles hold no state that must be durable.
 var ignoredFiles = []string{"LOCK", "ballast", "warren.log"}
 
-// step is one change of a node's folder.
+// step is one operation on a node's data directory.
 type step struct {
 	at   time.Time
-	text string // for people
-	// changes is false for what only tells later steps which file they are about.
+	text string // for failure messages
+	// changes is false for steps that only update file descriptor state.
 	changes bool
 	do      func(*disk)
 }
 
-// tracer reads what strace has written of one process.
+// tracer parses the strace output of one process.
 type tracer struct {
 	process    string
-	dir        string         // the node's
-	unfinished map[int]string // calls that others came in between, by thread
+	dir        string         // the node's data directory
+	unfinished map[int]string // calls interrupted by other threads' output, by thread
 	steps      []step
 	err        error
 }
 
-// readTrace returns what a process did to the folder dir.
+// readTrace returns a process's operations on dir.
 func readTrace(path, dir string) ([]step, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -55,7 +55,7 @@ func readTrace(path, dir string) ([]step, error) {
 	return t.steps, lines.Err()
 }
 
-// parseLine takes "thread seconds call(arguments) = result", or a half of it.
+// parseLine parses "thread seconds call(arguments) = result", or its unfinished or resumed half.
 func (t *tracer) parseLine(s string) {
 	id, s, _ := strings.Cut(s, " ")
 	clock, s, ok := strings.Cut(strings.TrimLeft(s, " "), " ")
@@ -64,7 +64,7 @@ func (t *tracer) parseLine(s string) {
 	sec, err1 := strconv.ParseInt(seconds, 10, 64)
 	usec, err2 := strconv.ParseInt(micros, 10, 64)
 	if !ok || err != nil || err1 != nil || err2 != nil {
-		t.err = fmt.Errorf("no line of a trace")
+		t.err = fmt.Errorf("malformed trace line")
 		return
 	}
 	at := time.Unix(sec, usec*1000)
@@ -95,31 +95,30 @@ func (t *tracer) add(at time.Time, c call, do func(*disk)) {
 	t.steps = append(t.steps, step{at, c.text, !reads, do})
 }
 
-// call is a system call that did something to a file of the node.
+// call is a system call on one of the node's files.
 type call struct {
 	name   string
 	args   []string
 	result int64
 	file   handle
-	path   string // in the node's folder; of what a handle is of, or the first name
+	path   string // relative to the data directory; from the descriptor or the first path argument
 	text   string
 }
 
-// parse takes a whole call. ok is false if it failed, or is none of a file that
-// is to be kept.
+// parse parses a complete call. ok is false if the call failed or concerns an irrelevant file.
 func (t *tracer) parse(s string) (c call, ok bool) {
 	name, rest, _ := strings.Cut(s, "(")
 	end := strings.LastIndex(rest, ") = ")
 	if end < 0 {
-		end = strings.LastIndex(rest, ")") // strace aligns short ones
+		end = strings.LastIndex(rest, ")") // strace pads short calls
 	}
 	if end < 0 {
-		t.err = fmt.Errorf("no call")
+		t.err = fmt.Errorf("malformed system call")
 		return c, false
 	}
 	result := strings.Fields(strings.TrimLeft(rest[end:], ") ="))
 	c = call{name: name, args: splitArgs(rest[:end]), text: fmt.Sprintf("%.150s", s)}
-	if len(result) == 0 || result[0] == "?" { // it was killed meanwhile
+	if len(result) == 0 || result[0] == "?" { // the process was killed during the call
 		return c, false
 	}
 	number, _, _ := strings.Cut(result[0], "<")
@@ -135,14 +134,14 @@ func (t *tracer) parse(s string) (c call, ok bool) {
 	return c, inside && !slices.Contains(ignoredFiles, strings.Trim(c.path, "/"))
 }
 
-// parseHandle reads "9</a/file>".
+// parseHandle parses "9</a/file>".
 func (t *tracer) parseHandle(s string) (handle, string) {
 	fd, path, _ := strings.Cut(s, "<")
 	n, _ := strconv.Atoi(fd)
 	return handle{t.process, n}, strings.TrimSuffix(strings.TrimSuffix(path, ">"), " (deleted)")
 }
 
-// resolvePath reads a folder's handle and a name in it.
+// resolvePath joins a directory descriptor and a path argument.
 func (t *tracer) resolvePath(dir, name string) string {
 	_, in := t.parseHandle(dir)
 	s := string(unquote(name))
@@ -152,7 +151,7 @@ func (t *tracer) resolvePath(dir, name string) string {
 	return filepath.Join(in, s)
 }
 
-// addCall adds what a call did.
+// addCall appends the step that models c.
 func (t *tracer) addCall(at time.Time, thread int, c call) {
 	number := func(i int) int64 { n, _ := strconv.ParseInt(c.args[i], 0, 64); return n }
 	var do func(*disk)
@@ -175,7 +174,7 @@ func (t *tracer) addCall(at time.Time, thread int, c call) {
 		do = func(d *disk) { d.change(c.file, change{size: size}) }
 	case "fallocate":
 		if c.args[1] != "0" {
-			t.err = fmt.Errorf("an unknown mode")
+			t.err = fmt.Errorf("unsupported fallocate mode")
 			return
 		}
 		size := number(2) + number(3)
@@ -188,7 +187,7 @@ func (t *tracer) addCall(at time.Time, thread int, c call) {
 		to := strings.TrimPrefix(t.resolvePath(c.args[2], c.args[3]), t.dir)
 		do = func(d *disk) { d.renameOrLink(c.path, to, c.name == "linkat") }
 	default:
-		t.err = fmt.Errorf("nobody knows what %s does", c.name)
+		t.err = fmt.Errorf("unsupported system call %s", c.name)
 		return
 	}
 	t.add(at, c, do)
@@ -237,7 +236,7 @@ func (d *disk) renameOrLink(from, to string, link bool) {
 	dir.children[name] = n
 }
 
-// splitArgs splits arguments at the commas between them.
+// splitArgs splits an argument list at unquoted commas.
 func splitArgs(s string) (args []string) {
 	quoted, from := false, 0
 	for i := 0; i < len(s); i++ {
@@ -254,7 +253,7 @@ func splitArgs(s string) (args []string) {
 	return append(args, strings.TrimSpace(s[from:]))
 }
 
-// unquote reads a string of strace's, which are C's.
+// unquote decodes a C string literal printed by strace.
 func unquote(s string) []byte {
 	s = s[1 : len(s)-1]
 	out := make([]byte, 0, len(s))

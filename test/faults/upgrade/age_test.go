@@ -13,10 +13,11 @@ import (
 // advice matches the error of a node that is too old for its cluster, in the wording of any version.
 const advice = `(start a newer one here|run a newer version of Warren)`
 
-// tooOld is a landed revision that knows a lower feature level than this build, for when the last one does not.
+// tooOld is a released revision with a lower feature level than this build. It is used if the last release
+// has the same level.
 const tooOld = "a41cd84"
 
-// testOldNodeRejected has nodes of an older build where the feature level has risen.
+// testOldNodeRejected starts an older build after the feature level has been raised.
 func testOldNodeRejected(t *testing.T, older string) {
 	newer := harness.Binary(t)
 	oldLevel, newLevel := newestLevel(t, harness.From(t)), newestLevel(t, "")
@@ -38,21 +39,21 @@ func testOldNodeRejected(t *testing.T, older string) {
 		t.Fatalf("publish: %v", err)
 	}
 
-	// A fresh node of the older build asks to be let in.
+	// A new node with the older build tries to join.
 	joiner.Use(older)
 	joiner.Start()
 	joiner.MayEnd()
 	refusal := regexp.MustCompile(fmt.Sprintf(`the cluster uses feature level %d, .* only (level )?%d: %s`, newLevel, oldLevel, advice))
-	harness.Await(t, "the older node says that it is too old", func() bool { return refusal.MatchString(joiner.Log()) }, joiner.Log)
+	harness.Await(t, "the older node logs that it is too old", func() bool { return refusal.MatchString(joiner.Log()) }, joiner.Log)
 	if code := joiner.AwaitEnd(); code == 0 {
-		t.Error("it has ended as if it had been stopped")
+		t.Error("older node exited with code 0, want an error")
 	}
 	st, err := c.Status(1)
 	if err != nil || len(st.Members) != 1 {
-		t.Errorf("the members are %+v, %v", st.Members, err)
+		t.Errorf("members = %+v, %v; want one member", st.Members, err)
 	}
 
-	// The node itself goes back.
+	// Downgrade the existing node.
 	n.Stop()
 	n.Use(older)
 	n.Start()
@@ -64,6 +65,6 @@ func testOldNodeRejected(t *testing.T, older string) {
 	n.Start()
 	c.WaitReady()
 	if d, ok, err := connect(t, n.URL()).Get("q", true); err != nil || !ok || string(d.Body) != "kept" {
-		t.Errorf("after the way back and forth: %q, %v, %v", d.Body, ok, err)
+		t.Errorf("Get after downgrade and upgrade = %q, %v, %v; want the stored message", d.Body, ok, err)
 	}
 }

@@ -14,25 +14,23 @@ import (
 	"testing"
 )
 
-// A data folder has much room that nothing is in yet: a log file is 64 MiB from the
-// beginning. So an archive has the parts of a file that are not empty, each with its
-// place and the size of the whole file. Snapshots are links to the files of queues, and
-// stay links.
+// Data directories are sparse: a log file is preallocated at 64 MiB. An archive therefore stores only the
+// nonzero parts of a file, each with its offset and the file's size. Snapshots are hard links to queue files,
+// and are stored as links.
 const (
 	offsetRecord = "WARREN.offset"
 	sizeRecord   = "WARREN.size"
-	partBytes    = 64 << 10 // what is empty is left out in such pieces
+	partBytes    = 64 << 10 // granularity at which zeros are omitted
 )
 
-// excludedFiles are files of a data folder that a node makes again at each start, or that
-// the harness has there. A spare is what is left of a log file.
+// excludedFiles are recreated at each start or belong to the harness. A .spare file is a recycled log file.
 var excludedFiles = []string{"ballast", "LOCK", "control.json", "warren.log", "*.spare"}
 
 func isExcluded(name string) bool {
 	return slices.ContainsFunc(excludedFiles, func(pattern string) bool { ok, _ := filepath.Match(pattern, name); return ok })
 }
 
-// pack writes a data folder into an archive.
+// pack archives a data directory.
 func pack(t testing.TB, dir, archive string) {
 	t.Helper()
 	var buf bytes.Buffer
@@ -79,7 +77,7 @@ func pack(t testing.TB, dir, archive string) {
 	t.Logf("%s: %d KiB", archive, buf.Len()>>10)
 }
 
-// packFile writes the parts of a file that are not empty, and the first in any case.
+// packFile writes the nonzero parts of a file. The first part is always written.
 func packFile(w *tar.Writer, name string, b []byte) error {
 	for at := 0; at == 0 || at < len(b); at += partBytes {
 		part := b[at:min(at+partBytes, len(b))]
@@ -99,7 +97,7 @@ func packFile(w *tar.Writer, name string, b []byte) error {
 	return nil
 }
 
-// unpack makes a data folder of an archive.
+// unpack extracts an archive into dir.
 func unpack(t testing.TB, archive, dir string) {
 	t.Helper()
 	f, err := os.Open(archive)

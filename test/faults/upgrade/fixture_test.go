@@ -14,11 +14,11 @@ import (
 	"warren/test/harness"
 )
 
-// makeEnv names a revision to make the fixtures of.
+// makeEnv names the revision to create fixtures for.
 const makeEnv = "FIXTURES"
 
-// TestMakeFixtures has a node of a revision leave two data folders: of one that was
-// stopped, and of one that was killed later.
+// TestMakeFixtures archives two data directories of a revision: one after a graceful stop and one after a
+// later kill.
 func TestMakeFixtures(t *testing.T) {
 	rev := os.Getenv(makeEnv)
 	if rev == "" {
@@ -35,7 +35,7 @@ func TestMakeFixtures(t *testing.T) {
 	f.declare()
 	f.fill("first")
 	f.awaitSnapshots()
-	f.fill("second") // the log has this after the snapshot
+	f.fill("second") // these stay in the log after the snapshot
 	f.leaveUnacked()
 	f.manifest.Definitions = exportDefinitions(t, n)
 	f.manifest.write(t, dir)
@@ -53,15 +53,15 @@ func TestMakeFixtures(t *testing.T) {
 	pack(t, dir, fixture(rev, "killed"))
 }
 
-// fixture is the archive of a data folder.
+// fixture returns the path of a fixture archive.
 func fixture(rev, end string) string { return filepath.Join("testdata", rev+"."+end+archiveExt) }
 
-// lowerSnapshotThreshold has a build take snapshots after 32 KiB of log instead of 256 MiB.
+// lowerSnapshotThreshold edits the source to snapshot after 32 KiB of log instead of 256 MiB.
 func lowerSnapshotThreshold(text string) string {
 	return strings.Replace(text, "SnapshotBytes = 256 << 20", "SnapshotBytes = 32 << 10", 1)
 }
 
-// fixtureBuilder gives a node what a fixture has, and writes it down.
+// fixtureBuilder populates a node and records the expected contents in a manifest.
 type fixtureBuilder struct {
 	t        testing.TB
 	n        *harness.Node
@@ -69,7 +69,7 @@ type fixtureBuilder struct {
 	manifest *manifest
 }
 
-// administer makes all that operators do.
+// administer creates vhosts, users, permissions, policies, limits and parameters.
 func (f *fixtureBuilder) administer() {
 	for _, command := range [][]string{
 		{"add_vhost", "shop"},
@@ -82,7 +82,7 @@ func (f *fixtureBuilder) administer() {
 		{"set_operator_policy", "cap", "^capped$", `{"max-length":100000}`},
 		{"set_vhost_limits", "--vhost", "shop", `{"max-queues":50}`},
 		{"set_user_limits", "ann", `{"max-connections":20}`},
-		{"set_global_parameter", "padding", `"` + strings.Repeat("p", 40<<10) + `"`}, // more than a snapshot waits for
+		{"set_global_parameter", "padding", `"` + strings.Repeat("p", 40<<10) + `"`}, // exceeds the snapshot threshold
 	} {
 		ctl(f.t, f.n, command...)
 	}
@@ -91,7 +91,7 @@ func (f *fixtureBuilder) administer() {
 	f.ch = connect(f.t, f.n.URL())
 }
 
-// queueArgs are those of each kind.
+// queueArgs returns the arguments of each fixture queue, by name.
 func queueArgs() map[string]amqp091.Table {
 	return map[string]amqp091.Table{
 		"classic":  {"x-queue-type": "classic"},
@@ -109,7 +109,7 @@ func queueArgs() map[string]amqp091.Table {
 	}
 }
 
-// exchanges are those of each kind, with a queue each.
+// declare declares the queues, and an exchange of each type with a binding.
 func (f *fixtureBuilder) declare() {
 	f.t.Helper()
 	for name, args := range queueArgs() {
@@ -145,11 +145,11 @@ const (
 	dedupeHeader     = "x-deduplication-header"
 	messagesPerRound = 6
 	bodyBytes        = 6 << 10
-	largeBytes       = 3 << 20 // travels in parts
+	largeBytes       = 3 << 20 // transferred in several parts
 	delay            = 1500 * time.Millisecond
 )
 
-// fill publishes to each queue, takes some of it, and gives some back.
+// fill publishes to each queue, and acks and requeues some messages.
 func (f *fixtureBuilder) fill(round string) {
 	f.t.Helper()
 	for i := range messagesPerRound {
@@ -159,7 +159,7 @@ func (f *fixtureBuilder) fill(round string) {
 				exchange, key = []string{"topics", "headers", "hash"}[i%3], "1"
 			}
 			p := amqp091.Publishing{MessageId: fmt.Sprint(round, i), Body: []byte(strings.Repeat(fmt.Sprint(queue, round, i), bodyBytes/16))}
-			if queue == "priority" { // other builds may understand it elsewhere, too
+			if queue == "priority" { // other builds may honor priorities in other queues too
 				p.Priority = uint8(i % 5)
 			}
 			f.publish(exchange, key, queue, p)
@@ -174,13 +174,13 @@ func (f *fixtureBuilder) fill(round string) {
 	for _, queue := range []string{"classic", "quorum", "priority"} {
 		f.ackAndRequeue(queue)
 	}
-	harness.Await(f.t, "expired messages are where they belong", func() bool {
+	harness.Await(f.t, "expired messages are dead-lettered", func() bool {
 		q, err := f.ch.QueueDeclarePassive("dead", true, false, false, false, nil)
 		return err == nil && q.Messages == len(f.manifest.Queues["dead"])
 	}, nil)
 }
 
-// publish has a message confirmed that is in queue then.
+// publish publishes a message, waits for its confirm and records it under queue.
 func (f *fixtureBuilder) publish(exchange, key, queue string, p amqp091.Publishing) {
 	f.t.Helper()
 	p.DeliveryMode, p.Type, p.Timestamp = amqp091.Persistent, "fixture", time.Unix(1_000_000_000, 0)
@@ -198,17 +198,17 @@ func (f *fixtureBuilder) publish(exchange, key, queue string, p amqp091.Publishi
 	f.manifest.Queues[queue] = all
 }
 
-// get has the next message of a queue without acknowledging it.
+// get fetches the next message of a queue without acknowledging it.
 func (f *fixtureBuilder) get(queue string) amqp091.Delivery {
 	f.t.Helper()
 	d, ok, err := f.ch.Get(queue, false)
 	if err != nil || !ok {
-		f.t.Fatalf("nothing in %s: %v", queue, err)
+		f.t.Fatalf("get from %s returned no message: %v", queue, err)
 	}
 	return d
 }
 
-// ackAndRequeue takes the first message out of a queue, and has the next one go back to its place.
+// ackAndRequeue acks the first message of a queue and requeues the second.
 func (f *fixtureBuilder) ackAndRequeue(queue string) {
 	f.t.Helper()
 	if err := f.get(queue).Ack(false); err != nil {
@@ -217,7 +217,7 @@ func (f *fixtureBuilder) ackAndRequeue(queue string) {
 	if err := f.get(queue).Reject(true); err != nil {
 		f.t.Fatal(err)
 	}
-	// It is answered after what came before it.
+	// This round trip waits for the preceding settlements.
 	if _, err := f.ch.QueueDeclarePassive(queue, true, false, false, false, nil); err != nil {
 		f.t.Fatal(err)
 	}
@@ -225,7 +225,7 @@ func (f *fixtureBuilder) ackAndRequeue(queue string) {
 	f.manifest.Queues[queue][0].Held = true
 }
 
-// leaveUnacked has a consumer that holds something when the node ends.
+// leaveUnacked fetches messages that stay unacknowledged until the node exits.
 func (f *fixtureBuilder) leaveUnacked() {
 	f.t.Helper()
 	for _, queue := range []string{"capped", "priority"} {
@@ -236,7 +236,7 @@ func (f *fixtureBuilder) leaveUnacked() {
 	}
 }
 
-// awaitSnapshots waits until each group has one.
+// awaitSnapshots waits until each group has a snapshot.
 func (f *fixtureBuilder) awaitSnapshots() {
 	f.t.Helper()
 	without := func() (groups []string) {

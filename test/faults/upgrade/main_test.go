@@ -1,7 +1,5 @@
-// Package upgrade holds what must be true while the nodes of a cluster are restarted
-// and replaced by other builds, one after the other, and of data folders that older
-// builds have left. It knows the revisions that were landed (testdata/landed), AMQP's
-// client side and the harness, and nothing inside a node.
+// Package upgrade tests rolling restarts and upgrades of a cluster, and opening the data directories of older
+// builds. It uses the released revisions (testdata/landed), AMQP clients and the harness.
 package upgrade
 
 import (

@@ -16,18 +16,18 @@ import (
 )
 
 func TestOpenReleasedDataDirectories(t *testing.T) {
-	harness.Binary(t) // or it is a short run
+	harness.Binary(t) // skips the test with -short
 	archives, err := filepath.Glob(fixture("*", "*"))
 	if err != nil || len(archives) == 0 {
-		t.Fatalf("there are none: make fixtures FROM=REV makes some (%v)", err)
+		t.Fatalf("no fixtures; create them with make fixtures FROM=REV (%v)", err)
 	}
 	for _, archive := range archives {
 		t.Run(strings.TrimSuffix(filepath.Base(archive), archiveExt), func(t *testing.T) { checkFixture(t, archive) })
 	}
 }
 
-// checkFixture starts a node of the build under test on a copy of a data folder, and looks for
-// all that its own build had.
+// checkFixture starts the build under test on a copy of an archived data directory, and compares its contents
+// with the manifest.
 func checkFixture(t *testing.T, archive string) {
 	c := harness.New(t, 1, "--join", "")
 	n := c.Node(1)
@@ -54,7 +54,7 @@ func checkFixture(t *testing.T, archive string) {
 	for user, password := range s.Passwords {
 		conn, err := amqp091.Dial(fmt.Sprintf("amqp://%s@%s/", url.UserPassword(user, password), n.AMQP()))
 		if err != nil {
-			t.Errorf("%s logs in: %v", user, err)
+			t.Errorf("log in as %s: %v", user, err)
 			continue
 		}
 		conn.Close()
@@ -71,16 +71,17 @@ func checkFixture(t *testing.T, archive string) {
 		}
 	}
 	if d, ok, err := ch.Get("once", true); err != nil || !ok || d.MessageId != "new" {
-		t.Errorf("after a message that was seen before, and a new one: %q, %v, %v", d.MessageId, ok, err)
+		t.Errorf("Get after a duplicate and a new message = %q, %v, %v; want the new one", d.MessageId, ok, err)
 	}
 }
 
-// topology are the parts of definitions that a fixture has something of.
+// topology lists the sections of the definitions that every fixture populates.
 var topology = []string{
 	"vhosts", "users", "permissions", "topic_permissions", "policies", "global_parameters", "exchanges", "queues", "bindings",
 }
 
-// findMissing says what of one JSON value is not in another. Later builds may have more in it.
+// findMissing describes a part of the JSON value want that is missing from got. Later builds may add fields
+// and elements.
 func findMissing(got, want any) string {
 	switch was := want.(type) {
 	case map[string]any:
@@ -106,10 +107,10 @@ func findMissing(got, want any) string {
 	return ""
 }
 
-// checkQueue takes all out of a queue, and compares it with what there was.
+// checkQueue consumes a queue and compares its messages with want.
 func checkQueue(t *testing.T, n *harness.Node, queue string, want []expectedMessage) {
 	ch, have := connect(t, n.URL()), 0
-	harness.Await(t, fmt.Sprintf("%s has %d messages", queue, len(want)), func() bool { // some are kept back at first
+	harness.Await(t, fmt.Sprintf("%s has %d messages", queue, len(want)), func() bool { // some messages are delayed
 		q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
 		have = q.Messages
 		return err == nil && have == len(want)
@@ -127,7 +128,7 @@ func checkQueue(t *testing.T, n *harness.Node, queue string, want []expectedMess
 			t.Errorf("message %d:\n got %s\nwant %s", i, got, w.Text)
 		}
 		if w.Held && !d.Redelivered {
-			t.Errorf("message %d comes as if nobody had got it before: %s", i, w.Text)
+			t.Errorf("message %d is not marked redelivered: %s", i, w.Text)
 		}
 	}
 }

@@ -14,16 +14,15 @@ import (
 )
 
 const (
-	steadyTime = 1500 * time.Millisecond // with clients, before the first restart and after the last
-	// ackFlight is how long before the end of its node a client may send an ack that the
-	// node does not read any more.
+	steadyTime = 1500 * time.Millisecond // load before the first restart and after the last
+	// ackFlight is the interval before a node stops in which a client's ack may be lost.
 	ackFlight = time.Second
 )
 
-// flood makes about 5000 messages a second, with what other flows send.
+// flood brings the total load to about 5000 messages per second.
 var flood = load.Flow{Queue: "flood", Period: 20 * time.Millisecond, Burst: 50, Prefetch: 250}
 
-// rollingRun is a cluster of three under load whose nodes are restarted one by one.
+// rollingRun is a three-node cluster under load whose nodes are restarted one by one.
 type rollingRun struct {
 	*load.World
 	t       *testing.T
@@ -33,7 +32,7 @@ type rollingRun struct {
 	began   time.Time
 }
 
-// startRollingRun starts a cluster of a build with some environment variables, and clients at each node.
+// startRollingRun starts a cluster of exe with the given environment, and clients at each node.
 func startRollingRun(t *testing.T, exe string, env ...string) *rollingRun {
 	t.Helper()
 	c := harness.New(t, 3)
@@ -46,7 +45,7 @@ func startRollingRun(t *testing.T, exe string, env ...string) *rollingRun {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	tr := &rollingRun{t: t, cluster: c, history: &past.Record{}}
-	tr.recordUnavailable(0, "all are well")
+	tr.recordUnavailable(0, "all nodes healthy")
 	tr.World = load.NewWorld(t, c.URLs(), tr.history, "tour.", seed)
 	tr.Late = tr.history.Late
 	tr.flows = append(tr.Flows(), flood)
@@ -59,7 +58,7 @@ func startRollingRun(t *testing.T, exe string, env ...string) *rollingRun {
 	return tr
 }
 
-// restart goes around a node as docs/operate/upgrading.md says, and starts exe in its place.
+// restart restarts a node with exe, following docs/operate/upgrading.md.
 func (r *rollingRun) restart(node int, exe string) {
 	r.t.Helper()
 	n := r.cluster.Node(node)
@@ -76,7 +75,7 @@ func (r *rollingRun) restart(node int, exe string) {
 		stopped.Sub(began).Round(time.Millisecond), time.Since(stopped).Round(time.Millisecond), r.level(node))
 }
 
-// recordUnavailable keeps which node was not there for its clients from now on; 0 is none.
+// recordUnavailable records that node stops serving clients, or with 0 that all nodes serve.
 func (r *rollingRun) recordUnavailable(node int, event string) {
 	nodes := []past.Condition{0, past.Well, past.Well, past.Well}
 	if node > 0 {
@@ -85,8 +84,7 @@ func (r *rollingRun) recordUnavailable(node int, event string) {
 	r.history.Note(event, nodes, nil)
 }
 
-// runCtl runs a command of operators. Builds that do not have it yet say nothing of it
-// in their manual either.
+// runCtl runs a `warren ctl` command. For a build that lacks the command, it waits for readiness instead.
 func (r *rollingRun) runCtl(node int, command string) {
 	r.t.Helper()
 	n := r.cluster.Node(node)
@@ -121,7 +119,7 @@ func (r *rollingRun) awaitLevel(level int) {
 	}, nil)
 }
 
-// finish has clients finish, and holds what they saw against what Warren promises.
+// finish stops the clients and checks their observations against Warren's guarantees.
 func (r *rollingRun) finish() {
 	r.t.Helper()
 	load.Pause(r.t.Context(), steadyTime)
@@ -145,7 +143,7 @@ func (r *rollingRun) finish() {
 	r.reportGaps()
 }
 
-// reportGaps says how long clients had to wait.
+// reportGaps logs the longest waits for confirms.
 func (r *rollingRun) reportGaps() {
 	gap := r.LongestGap(flood.Queue)
 	r.t.Logf("longest gap between confirms of the busiest queue: %v, from %s on", gap.To.Sub(gap.From).Round(time.Millisecond), load.Clock(gap.From))

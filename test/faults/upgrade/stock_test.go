@@ -17,25 +17,24 @@ import (
 	"warren/test/harness"
 )
 
-// manifestFile is beside the data folder in an archive.
+// manifestFile is stored next to the data directory in an archive.
 const manifestFile = "stock.json"
 
-// manifest is what a data folder has, as its own build and its clients know it.
+// manifest describes the expected contents of a data directory.
 type manifest struct {
-	Definitions json.RawMessage              // that the build has exported
-	Queues      map[string][]expectedMessage // durable ones, each in its order
-	Passwords   map[string]string            // of users
-	Seen        string                       // by the exchange that drops what it has seen
+	Definitions json.RawMessage              // as exported by the original build
+	Queues      map[string][]expectedMessage // messages of each durable queue, in order
+	Passwords   map[string]string            // by user
+	Seen        string                       // a key in the deduplication exchange's cache
 }
 
-// expectedMessage is a message in a queue.
 type expectedMessage struct {
-	Text     string // all that its publisher said
+	Text     string // result of describe
 	Priority uint8
-	Held     bool // a consumer had it when the node ended, so it comes as redelivered
+	Held     bool // was delivered before, so it must be marked redelivered
 }
 
-// describe has all of a message that must not change.
+// describe formats the parts of a message that must not change.
 func describe(id, kind string, priority uint8, at time.Time, headers amqp091.Table, body []byte) string {
 	own := maps.Clone(headers)
 	maps.DeleteFunc(own, func(name string, _ any) bool {
@@ -67,7 +66,7 @@ func readManifest(t testing.TB, dir string) (s *manifest) {
 	return s
 }
 
-// exportDefinitions are what a node exports.
+// exportDefinitions returns a node's definitions.
 func exportDefinitions(t testing.TB, n *harness.Node) json.RawMessage {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "definitions.json")
@@ -86,7 +85,7 @@ func ctl(t testing.TB, n *harness.Node, args ...string) {
 	}
 }
 
-// connect opens a channel with confirms that ends with the test.
+// connect opens a channel in confirm mode that is closed when the test ends.
 func connect(t testing.TB, url string) *amqp091.Channel {
 	t.Helper()
 	conn, err := amqp091.Dial(url)

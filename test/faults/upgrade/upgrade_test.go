@@ -22,11 +22,11 @@ func TestRollingRestartAffectsOnlyLocalClients(t *testing.T) {
 
 func TestUpgradeFromOlderRevision(t *testing.T) {
 	older := harness.Revision(t, harness.From(t))
-	t.Run("a rolling upgrade is noticed by the clients of the node alone", func(t *testing.T) { testRollingUpgrade(t, older) })
-	t.Run("a cluster with a secret upgrades", func(t *testing.T) {
+	t.Run("rolling upgrade", func(t *testing.T) { testRollingUpgrade(t, older) })
+	t.Run("with cluster secret", func(t *testing.T) {
 		upgradeOnce(t, older, "WARREN_SECRET=the secret of this cluster")
 	})
-	t.Run("a cluster takes up the cookie that it has ignored", func(t *testing.T) {
+	t.Run("previously ignored cookie is adopted", func(t *testing.T) {
 		if exec.Command("git", "cat-file", "-e", harness.From(t)+":cluster/admission").Run() == nil {
 			t.Skip("the older revision uses the cookie")
 		}
@@ -35,11 +35,11 @@ func TestUpgradeFromOlderRevision(t *testing.T) {
 			return strings.Contains(r.cluster.Node(1).Log(), "all members use the cluster secret")
 		}, nil)
 	})
-	t.Run("a node too old for its cluster ends and leaves it alone", func(t *testing.T) { testOldNodeRejected(t, older) })
+	t.Run("too old node exits", func(t *testing.T) { testOldNodeRejected(t, older) })
 }
 
-// testRollingUpgrade replaces nodes one by one. The cluster keeps its feature level, and with it the
-// way back, until the last node has the newer build.
+// testRollingUpgrade upgrades nodes one by one. The cluster keeps its feature level, and so allows a
+// downgrade, until the last node is upgraded.
 func testRollingUpgrade(t *testing.T, older string) {
 	newer := harness.Binary(t)
 	r := startRollingRun(t, older)
@@ -67,8 +67,8 @@ func upgradeOnce(t *testing.T, older string, env ...string) *rollingRun {
 	return r
 }
 
-// newestLevel is the newest feature level that a build of this source knows, or of an older
-// revision. 0: it is from before nodes said what they use.
+// newestLevel returns the highest feature level of a revision, or of the working tree if rev is "". It
+// returns 0 for revisions that predate feature levels.
 func newestLevel(t *testing.T, rev string) int {
 	t.Helper()
 	source, err := os.ReadFile("../../../" + levelSourceFile)
