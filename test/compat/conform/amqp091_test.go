@@ -20,8 +20,8 @@ import (
 
 const amqp091Module = "github.com/rabbitmq/amqp091-go"
 
-// notForWarren are amqp091-go's tests that may be skipped or fail, and why.
-var notForWarren = map[string]string{
+// allowedFailures are amqp091-go's tests that may be skipped or fail, and why.
+var allowedFailures = map[string]string{
 	"TestPlaintextDialTLS": "skips itself unless its address has RabbitMQ's default port",
 }
 
@@ -74,7 +74,7 @@ func TestAMQP091GoIntegration(t *testing.T) {
 // listTests returns the names of the tests and examples of the copied module in dir.
 func listTests(t *testing.T, dir string, args ...string) []string {
 	t.Helper()
-	out, err := integrationTests(t, dir, append(args, "-list", ".")...).Output()
+	out, err := goTestCommand(t, dir, append(args, "-list", ".")...).Output()
 	if err != nil {
 		t.Fatalf("list the tests of %s: %v\n%s", amqp091Module, err, out)
 	}
@@ -83,8 +83,8 @@ func listTests(t *testing.T, dir string, args ...string) []string {
 	})
 }
 
-// integrationTests is `go test` of the copied module in dir.
-func integrationTests(t *testing.T, dir string, args ...string) *exec.Cmd {
+// goTestCommand is `go test` of the copied module in dir.
+func goTestCommand(t *testing.T, dir string, args ...string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{"test", "-tags", "integration", "-count=1", "-timeout", "15m"}, append(args, ".")...)...)
 	cmd.Dir, cmd.Stderr = dir, os.Stderr
@@ -109,7 +109,7 @@ func runIntegrationTests(t *testing.T, tests []string, args ...string) {
 	if err := os.Symlink(harness.Binary(t), ctl); err != nil {
 		t.Fatal(err)
 	}
-	cmd := integrationTests(t, dir, append(args, "-json", "-run", "^("+strings.Join(tests, "|")+")$")...)
+	cmd := goTestCommand(t, dir, append(args, "-json", "-run", "^("+strings.Join(tests, "|")+")$")...)
 	cmd.Env = append(cmd.Env, "AMQP_URL=amqp://guest:guest@"+c.Node(2).AMQP()+"/",
 		"RABBITMQ_RABBITMQCTL_PATH="+ctl, "WARREN_DATA_DIR="+c.Node(2).Dir())
 	out, err := cmd.StdoutPipe()
@@ -129,7 +129,7 @@ func runIntegrationTests(t *testing.T, tests []string, args ...string) {
 			t.Errorf("%s did not run", test)
 		}
 	}
-	results.judge(t)
+	results.check(t)
 }
 
 // unfinished is the outcome of a test that began and did not end: it hung, or
@@ -190,8 +190,8 @@ func (r *results) output(test string) string {
 	return s
 }
 
-// judge fails unless all passed but the named ones, and says how many those were.
-func (r *results) judge(t *testing.T) {
+// check fails unless all passed but the named ones, and says how many those were.
+func (r *results) check(t *testing.T) {
 	t.Helper()
 	excused := 0
 	failed := false
@@ -201,7 +201,7 @@ func (r *results) judge(t *testing.T) {
 			continue
 		}
 		top, _, _ := strings.Cut(test, "/")
-		if why, ok := notForWarren[top]; ok {
+		if why, ok := allowedFailures[top]; ok {
 			t.Logf("%s: %s, excused: it %s", test, outcome, why)
 			excused++
 			continue

@@ -11,14 +11,14 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// notYet are the features that Warren does not have, by the names that tests
+// unsupportedFeatures are the features that Warren does not have, by the names that tests
 // give to begin. Their tests are skipped on Warren, and nowhere else: when a
 // feature is there, its line goes.
-var notYet = []string{}
+var unsupportedFeatures = []string{}
 
-// claim is one behaviour under test: its names, its connections, and what it
+// fixture is one behaviour under test: its names, its connections, and what it
 // has to clean up.
-type claim struct {
+type fixture struct {
 	*testing.T
 	id        string // in all its names
 	dialled   int    // connections so far
@@ -26,51 +26,51 @@ type claim struct {
 	exchanges []string
 }
 
-// begin begins the test of one behaviour, beside others. source says who asks
-// for it; feature is its name in notYet, for what came later.
-func begin(t *testing.T, source string, feature ...string) *claim {
+// newFixture begins the test of one behaviour, beside others. source says who asks
+// for it; feature is its name in unsupportedFeatures, for what came later.
+func newFixture(t *testing.T, source string, feature ...string) *fixture {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("needs a broker")
 	}
 	t.Attr("source", source)
 	for _, f := range feature {
-		if onWarren() && slices.Contains(notYet, f) {
+		if onWarren() && slices.Contains(unsupportedFeatures, f) {
 			t.Skipf("Warren has no %s yet", f)
 		}
 	}
 	t.Parallel()
-	c := &claim{T: t, id: unique()}
-	first := fnv.New32()
-	first.Write([]byte(t.Name()))
-	c.dialled = int(first.Sum32() % 1024) // tests begin at different nodes
-	t.Cleanup(c.clean)
+	c := &fixture{T: t, id: uniqueID()}
+	hash := fnv.New32()
+	hash.Write([]byte(t.Name()))
+	c.dialled = int(hash.Sum32() % 1024) // tests begin at different nodes
+	t.Cleanup(c.cleanup)
 	return c
 }
 
-// unique is in the names of one test, and in those of no other nor of another run.
-func unique() string {
+// uniqueID is in the names of one test, and in those of no other nor of another run.
+func uniqueID() string {
 	var b [6]byte
 	_, _ = rand.Read(b[:]) // never fails
 	return hex.EncodeToString(b[:])
 }
 
 // name is a name for something that only this test knows.
-func (c *claim) name(what string) string { return "conform-" + what + "-" + c.id }
+func (c *fixture) name(what string) string { return "conform-" + what + "-" + c.id }
 
-// address is that of the next node in turn.
-func (c *claim) address() string {
+// nextAddress is that of the next node in turn.
+func (c *fixture) nextAddress() string {
 	all := addresses()
 	c.dialled++
 	return all[c.dialled%len(all)]
 }
 
-// clean deletes what was declared.
-func (c *claim) clean() {
+// cleanup deletes what was declared.
+func (c *fixture) cleanup() {
 	if len(c.queues)+len(c.exchanges) == 0 {
 		return
 	}
-	conn, err := amqp.Dial(c.address())
+	conn, err := amqp.Dial(c.nextAddress())
 	if err != nil {
 		c.Errorf("clean up: %v", err)
 		return

@@ -9,51 +9,51 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-func TestTheServerMakesAConsumerTagIfThereIsNone(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.8.3.3.2")
-	tag, _ := shortString(c.raw().call(basicConsume(c.queue("q", nil), "", 0, nil), 60, 21).rest)
+func TestServerGeneratesConsumerTag(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.8.3.3.2")
+	tag, _ := shortString(c.openRaw().call(basicConsume(c.queue("q", nil), "", 0, nil), 60, 21).rest)
 	if !strings.HasPrefix(tag, "amq.ctag-") {
 		t.Errorf("got %q", tag)
 	}
 }
 
-func TestTheSameConsumerTagIsFineOnAnotherChannel(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.8.3.3.2")
-	conn, q := c.conn(), c.queue("q", nil)
-	c.linkOn(conn).consume(q, "tag", true, nil)
-	c.linkOn(conn).consume(q, "tag", true, nil)
+func TestConsumerTagScopedToChannel(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.8.3.3.2")
+	conn, q := c.dial(), c.queue("q", nil)
+	c.channelOn(conn).consume(q, "tag", true, nil)
+	c.channelOn(conn).consume(q, "tag", true, nil)
 }
 
-func TestAConsumerTagMayBeUsedAgainAfterCancel(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.8.3.5")
+func TestConsumerTagReusableAfterCancel(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.8.3.5")
 	q := c.queue("q", nil)
-	r := c.raw()
+	r := c.openRaw()
 	r.call(basicConsume(q, "tag", 0, nil), 60, 21)
 	r.call(basicCancel("tag"), 60, 31)
 	r.call(basicConsume(q, "tag", 0, nil), 60, 21)
 }
 
-func TestCancelOfAnUnknownTagIsAnswered(t *testing.T) {
-	r := begin(t, "AMQP 0-9-1 §1.8.3.5").raw()
+func TestCancelUnknownTagSucceeds(t *testing.T) {
+	r := newFixture(t, "AMQP 0-9-1 §1.8.3.5").openRaw()
 	tag, _ := shortString(r.call(basicCancel("nobody"), 60, 31).rest)
 	equal(t, "tag", tag, "nobody")
 }
 
-func TestConsumeOkComesBeforeTheFirstDelivery(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.8.3.4")
+func TestConsumeOkPrecedesFirstDelivery(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.8.3.4")
 	q := c.queue("q", nil)
-	c.link().texts("", q, "1", "2")
-	r := c.raw()
+	c.channel().sendBodies("", q, "1", "2")
+	r := c.openRaw()
 	r.call(basicConsume(q, "tag", 0, nil), 60, 21)
 	r.want(60, 60)
 }
 
-func TestADeliveryTellsItsConsumerTagExchangeAndKey(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.8.3.8")
+func TestDeliveryFields(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.8.3.8")
 	x := c.exchange("x", "topic", nil)
-	q := c.bound("q", x, "#", nil)
-	d := c.link().consume(q, "tag", true, nil)
-	c.link().texts(x, "a.key", "m")
+	q := c.boundQueue("q", x, "#", nil)
+	d := c.channel().consume(q, "tag", true, nil)
+	c.channel().sendBodies(x, "a.key", "m")
 	got := next(t, d)
 	equal(t, "consumer", got.ConsumerTag, "tag")
 	equal(t, "exchange", got.Exchange, x)
@@ -62,26 +62,26 @@ func TestADeliveryTellsItsConsumerTagExchangeAndKey(t *testing.T) {
 	equal(t, "delivery tag", got.DeliveryTag, 1)
 }
 
-func TestDeliveryTagsCountFromOneOnEachChannelForAllItsConsumersAndGets(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.1.1")
+func TestDeliveryTagsSharedByConsumeAndGet(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.1.1")
 	a, b := c.queue("a", nil), c.queue("b", nil)
-	l := c.link()
-	l.texts("", b, "m")
+	l := c.channel()
+	l.sendBodies("", b, "m")
 	equal(t, "first", l.fetch(b, false).DeliveryTag, 1)
 	d := l.consume(a, "", false, nil)
-	c.link().texts("", a, "m", "m")
+	c.channel().sendBodies("", a, "m", "m")
 	equal(t, "second", next(t, d).DeliveryTag, 2)
 	equal(t, "third", next(t, d).DeliveryTag, 3)
 }
 
-func TestConsumersOfAQueueTakeTurns(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §3.1.4")
+func TestConsumersRoundRobin(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §3.1.4")
 	q := c.queue("q", nil)
-	a := c.link().consume(q, "", true, nil)
-	b := c.link().consume(q, "", true, nil)
-	l := c.link()
+	a := c.channel().consume(q, "", true, nil)
+	b := c.channel().consume(q, "", true, nil)
+	l := c.channel()
 	for i := range 10 {
-		l.texts("", q, fmt.Sprint(i))
+		l.sendBodies("", q, fmt.Sprint(i))
 	}
 	for range 5 {
 		next(t, a)
@@ -89,71 +89,71 @@ func TestConsumersOfAQueueTakeTurns(t *testing.T) {
 	}
 }
 
-func TestPrefetchHoldsBackWhatIsBeyondIt(t *testing.T) {
-	c := begin(t, `RabbitMQ "Consumer Prefetch"`)
+func TestPrefetchLimitsDeliveries(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Consumer Prefetch"`)
 	q := c.queue("q", nil)
-	c.link().texts("", q, "1", "2", "3")
-	d := c.link().prefetch(2).consume(q, "", false, nil)
+	c.channel().sendBodies("", q, "1", "2", "3")
+	d := c.channel().prefetch(2).consume(q, "", false, nil)
 	first := next(t, d)
 	next(t, d)
-	quiet(t, d)
+	wantNothing(t, d)
 	c.must(first.Ack(false))
 	equal(t, "after an ack", string(next(t, d).Body), "3")
 }
 
-func TestPrefetchIsForEachConsumer(t *testing.T) {
-	c := begin(t, `RabbitMQ "Consumer Prefetch"`)
+func TestPrefetchIsPerConsumer(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Consumer Prefetch"`)
 	a, b := c.queue("a", nil), c.queue("b", nil)
-	c.link().texts("", a, "1", "2")
-	c.link().texts("", b, "1", "2")
-	l := c.link().prefetch(1)
+	c.channel().sendBodies("", a, "1", "2")
+	c.channel().sendBodies("", b, "1", "2")
+	l := c.channel().prefetch(1)
 	da, db := l.consume(a, "", false, nil), l.consume(b, "", false, nil)
 	next(t, da)
 	next(t, db)
-	quiet(t, da)
-	quiet(t, db)
+	wantNothing(t, da)
+	wantNothing(t, db)
 }
 
-func TestPrefetchOfLaterQosIsForLaterConsumers(t *testing.T) {
-	c := begin(t, `RabbitMQ "Consumer Prefetch"`)
+func TestPrefetchChangeWithExistingConsumer(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Consumer Prefetch"`)
 	q := c.queue("q", nil)
-	l := c.link().prefetch(1)
+	l := c.channel().prefetch(1)
 	d := l.consume(q, "", false, nil)
 	l.prefetch(3)
-	c.link().texts("", q, "1", "2")
+	c.channel().sendBodies("", q, "1", "2")
 	next(t, d)
 	if differs(t, false, true, "without global, consumers with ack take the new count at once") {
 		next(t, d)
 		return
 	}
-	quiet(t, d)
+	wantNothing(t, d)
 }
 
-func TestPrefetchDoesNotHoldBackConsumersWithoutAcks(t *testing.T) {
-	c := begin(t, `RabbitMQ "Consumer Prefetch"`)
+func TestPrefetchIgnoredWithAutoAck(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Consumer Prefetch"`)
 	q := c.queue("q", nil)
-	c.link().texts("", q, "1", "2", "3")
-	d := c.link().prefetch(1).consume(q, "", true, nil)
+	c.channel().sendBodies("", q, "1", "2", "3")
+	d := c.channel().prefetch(1).consume(q, "", true, nil)
 	for range 3 {
 		next(t, d)
 	}
 }
 
-func TestPrefetchDoesNotHoldBackGet(t *testing.T) {
-	c := begin(t, `RabbitMQ "Consumer Prefetch"`)
+func TestPrefetchIgnoredByGet(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Consumer Prefetch"`)
 	q := c.queue("q", nil)
-	l := c.link().prefetch(1)
-	l.texts("", q, "1", "2")
+	l := c.channel().prefetch(1)
+	l.sendBodies("", q, "1", "2")
 	l.fetch(q, false)
 	l.fetch(q, false)
 }
 
-func TestGlobalPrefetchIsForTheChannel(t *testing.T) {
-	c := begin(t, `RabbitMQ "Consumer Prefetch"`)
+func TestGlobalPrefetch(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Consumer Prefetch"`)
 	a, b := c.queue("a", nil), c.queue("b", nil)
-	c.link().texts("", a, "1", "2")
-	c.link().texts("", b, "1", "2")
-	l := c.link()
+	c.channel().sendBodies("", a, "1", "2")
+	c.channel().sendBodies("", b, "1", "2")
+	l := c.channel()
 	c.must(l.Qos(3, 0, true))
 	da, db := l.consume(a, "", false, nil), l.consume(b, "", false, nil)
 	either := func() {
@@ -161,7 +161,7 @@ func TestGlobalPrefetchIsForTheChannel(t *testing.T) {
 		select {
 		case <-da:
 		case <-db:
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			t.Fatal("nothing came")
 		}
 	}
@@ -172,59 +172,59 @@ func TestGlobalPrefetchIsForTheChannel(t *testing.T) {
 		either()
 		return
 	}
-	quiet(t, da)
-	quiet(t, db)
+	wantNothing(t, da)
+	wantNothing(t, db)
 }
 
-func TestConsumersWithHigherPriorityComeFirst(t *testing.T) {
-	c := begin(t, `RabbitMQ "Consumer Priorities"`)
+func TestConsumerPriorities(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Consumer Priorities"`)
 	q := c.queue("q", nil)
-	low := c.link().consume(q, "", true, amqp.Table{"x-priority": -1})
-	high := c.link().prefetch(2).consume(q, "", false, amqp.Table{"x-priority": 10})
-	middle := c.link().prefetch(1).consume(q, "", false, nil)
-	l := c.link()
-	l.texts("", q, "1", "2", "3", "4")
+	low := c.channel().consume(q, "", true, amqp.Table{"x-priority": -1})
+	high := c.channel().prefetch(2).consume(q, "", false, amqp.Table{"x-priority": 10})
+	middle := c.channel().prefetch(1).consume(q, "", false, nil)
+	l := c.channel()
+	l.sendBodies("", q, "1", "2", "3", "4")
 	equal(t, "high", string(next(t, high).Body)+string(next(t, high).Body), "12")
 	equal(t, "middle", string(next(t, middle).Body), "3")
 	equal(t, "low", string(next(t, low).Body), "4")
 }
 
-func TestASingleActiveConsumerGetsAllUntilItGoes(t *testing.T) {
-	for name, end := range map[string]func(l *link) error{
-		"by cancel":           func(l *link) error { return l.Cancel("first", false) },
-		"with its channel":    func(l *link) error { return l.Close() },
+func TestSingleActiveConsumerFailover(t *testing.T) {
+	for name, end := range map[string]func(l *testChannel) error{
+		"by cancel":           func(l *testChannel) error { return l.Cancel("first", false) },
+		"with its channel":    func(l *testChannel) error { return l.Close() },
 		"with its connection": nil,
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := begin(t, `RabbitMQ "Consumers": single active consumer`)
+			c := newFixture(t, `RabbitMQ "Consumers": single active consumer`)
 			q := c.queue("q", amqp.Table{"x-single-active-consumer": true})
-			conn := c.conn()
-			first := c.linkOn(conn)
+			conn := c.dial()
+			first := c.channelOn(conn)
 			a := first.consume(q, "first", true, nil)
-			b := c.link().consume(q, "second", true, nil)
-			l := c.link()
-			l.texts("", q, "1", "2")
+			b := c.channel().consume(q, "second", true, nil)
+			l := c.channel()
+			l.sendBodies("", q, "1", "2")
 			next(t, a)
 			next(t, a)
-			quiet(t, b)
+			wantNothing(t, b)
 			if end == nil {
 				c.must(conn.Close())
 			} else {
 				c.must(end(first))
 			}
-			l.texts("", q, "3")
+			l.sendBodies("", q, "3")
 			equal(t, "the second gets", string(next(t, b).Body), "3")
 		})
 	}
 }
 
-func TestTheNextSingleActiveConsumerGetsWhatTheLastHadNotAcked(t *testing.T) {
-	c := begin(t, `RabbitMQ "Consumers": single active consumer`)
+func TestSingleActiveConsumerFailoverRedeliversUnacked(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Consumers": single active consumer`)
 	q := c.queue("q", amqp.Table{"x-single-active-consumer": true})
-	first := c.link()
+	first := c.channel()
 	a := first.consume(q, "", false, nil)
-	b := c.link().consume(q, "", true, nil)
-	c.link().texts("", q, "1", "2")
+	b := c.channel().consume(q, "", true, nil)
+	c.channel().sendBodies("", q, "1", "2")
 	c.must(next(t, a).Ack(false))
 	next(t, a)
 	c.must(first.Close())
@@ -233,18 +233,18 @@ func TestTheNextSingleActiveConsumerGetsWhatTheLastHadNotAcked(t *testing.T) {
 	equal(t, "redelivered", again.Redelivered, true)
 }
 
-func TestASingleActiveConsumerGivesWayToAHigherPriorityOnceItHasAcked(t *testing.T) {
-	c := begin(t, `RabbitMQ "Quorum Queues": single active consumer`)
+func TestSingleActiveConsumerPreemptedAfterAck(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Quorum Queues": single active consumer`)
 	q := c.queue("q", amqp.Table{"x-single-active-consumer": true, "x-queue-type": "quorum"})
-	low := c.link().consume(q, "", false, nil)
-	l := c.link()
-	l.texts("", q, "1")
+	low := c.channel().consume(q, "", false, nil)
+	l := c.channel()
+	l.sendBodies("", q, "1")
 	d := next(t, low)
-	high := c.link().consume(q, "", true, amqp.Table{"x-priority": 1})
-	quiet(t, high)
+	high := c.channel().consume(q, "", true, amqp.Table{"x-priority": 1})
+	wantNothing(t, high)
 	c.must(d.Ack(false))
 	c.await("a message to the higher one", func() bool {
-		l.texts("", q, "2")
+		l.sendBodies("", q, "2")
 		select {
 		case <-high:
 			return true
@@ -254,98 +254,98 @@ func TestASingleActiveConsumerGivesWayToAHigherPriorityOnceItHasAcked(t *testing
 	})
 }
 
-func TestAnExclusiveConsumerLeavesRoomWhenItGoes(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.8.3.3.5")
+func TestConsumeAfterExclusiveConsumerCancelled(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.8.3.3.5")
 	q := c.queue("q", nil)
-	r := c.raw()
+	r := c.openRaw()
 	r.call(basicConsume(q, "one", exclusiveConsume, nil), 60, 21)
 	r.call(basicCancel("one"), 60, 31)
-	c.link().consume(q, "", true, nil)
+	c.channel().consume(q, "", true, nil)
 }
 
-func TestGetWorksBesideAnExclusiveConsumer(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.8.3.3.5")
+func TestGetWithExclusiveConsumer(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.8.3.3.5")
 	q := c.queue("q", nil)
-	r := c.raw()
+	r := c.openRaw()
 	r.call(basicConsume(q, "one", exclusiveConsume, nil), 60, 21)
-	c.raw().call(basicGet(q, true), 60, 72)
+	c.openRaw().call(basicGet(q, true), 60, 72)
 }
 
-func TestACancelledConsumerKeepsWhatItHas(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.8.3.5")
+func TestCancelKeepsUnackedMessages(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.8.3.5")
 	q := c.queue("q", nil)
-	c.link().texts("", q, "1")
-	l := c.link().prefetch(1)
+	c.channel().sendBodies("", q, "1")
+	l := c.channel().prefetch(1)
 	d := next(t, l.consume(q, "tag", false, nil))
 	c.must(l.Cancel("tag", false))
-	c.link().isEmpty(q)
+	c.channel().wantEmpty(q)
 	c.must(d.Ack(false))
 	c.must(l.Close())
-	c.link().isEmpty(q)
+	c.channel().wantEmpty(q)
 }
 
-func TestAConsumerHearsThatItsQueueWasDeleted(t *testing.T) {
-	c := begin(t, `RabbitMQ "Consumer Cancel Notification"`)
+func TestQueueDeleteCancelsConsumer(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Consumer Cancel Notification"`)
 	q := c.queue("q", nil)
-	r := c.raw()
+	r := c.openRaw()
 	r.call(basicConsume(q, "tag", 0, nil), 60, 21)
-	_, err := c.link().QueueDelete(q, false, false, false)
+	_, err := c.channel().QueueDelete(q, false, false, false)
 	c.must(err)
 	tag, _ := shortString(r.want(60, 30).rest)
 	equal(t, "tag", tag, "tag")
 	r.call(basicQos(0, 1, false), 60, 11)
 }
 
-func TestAConsumerThatDoesNotKnowCancelsHearsNothingOfItsQueuesEnd(t *testing.T) {
-	c := begin(t, `RabbitMQ "Consumer Cancel Notification"`)
+func TestNoCancelNotificationWithoutCapability(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Consumer Cancel Notification"`)
 	q := c.queue("q", nil)
-	r := c.rawAs(amqp.Table{})
+	r := c.openRawWithCapabilities(amqp.Table{})
 	r.call(basicConsume(q, "tag", 0, nil), 60, 21)
-	_, err := c.link().QueueDelete(q, false, false, false)
+	_, err := c.channel().QueueDelete(q, false, false, false)
 	c.must(err)
-	r.quiet()
+	r.wantNothing()
 	r.call(basicCancel("tag"), 60, 31)
 }
 
-func TestAConsumerWithoutWaitingIsThere(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.8.3.3.6")
+func TestConsumeNoWait(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.8.3.3.6")
 	q := c.queue("q", nil)
-	r := c.raw()
+	r := c.openRaw()
 	r.send(basicConsume(q, "tag", 8, nil))
-	c.link().texts("", q, "m")
+	c.channel().sendBodies("", q, "m")
 	r.want(60, 60)
 }
 
-func TestNoLocalIsNotLookedAt(t *testing.T) {
-	c := begin(t, `RabbitMQ "Specification": no-local`)
+func TestNoLocalIgnored(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Specification": no-local`)
 	q := c.queue("q", nil)
-	r := c.raw()
+	r := c.openRaw()
 	r.call(basicConsume(q, "tag", noLocal|noAck, nil), 60, 21)
-	r.publish("", q, 0, text("own"))
+	r.publish("", q, 0, textMessage("own"))
 	r.want(60, 60)
 }
 
-func TestGetTellsHowManyMessagesAreLeft(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.8.3.11.5")
+func TestGetReportsMessageCount(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.8.3.11.5")
 	q := c.queue("q", nil)
-	l := c.link()
-	l.texts("", q, "1", "2", "3")
+	l := c.channel()
+	l.sendBodies("", q, "1", "2", "3")
 	equal(t, "left", l.take(q).MessageCount, 2)
 	equal(t, "left", l.take(q).MessageCount, 1)
 }
 
-func TestGetFromAnEmptyQueueIsEmpty(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.8.3.12")
-	c.raw().call(basicGet(c.queue("q", nil), true), 60, 72)
+func TestGetFromEmptyQueue(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.8.3.12")
+	c.openRaw().call(basicGet(c.queue("q", nil), true), 60, 72)
 }
 
 // replyTo is the queue that stands for a client's own replies.
 const replyTo = "amq.rabbitmq.reply-to"
 
-func TestDirectReplyToBringsTheReplyToTheRequester(t *testing.T) {
-	c := begin(t, `RabbitMQ "Direct Reply-to"`, "direct reply-to")
+func TestDirectReplyTo(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Direct Reply-to"`, "direct reply-to")
 	q := c.queue("q", nil)
-	client, server := c.link(), c.link()
+	client, server := c.channel(), c.channel()
 	replies := client.consume(replyTo, "", true, nil)
 	c.must(client.Publish("", q, false, false, amqp.Publishing{ReplyTo: replyTo, CorrelationId: "7", Body: []byte("question")}))
 	request := server.take(q)
@@ -359,10 +359,10 @@ func TestDirectReplyToBringsTheReplyToTheRequester(t *testing.T) {
 	equal(t, "routing key", got.RoutingKey, request.ReplyTo)
 }
 
-func TestDirectReplyToTellsWhetherTheRequesterIsThere(t *testing.T) {
-	c := begin(t, `RabbitMQ "Direct Reply-to"`, "direct reply-to")
+func TestDirectReplyToPassiveDeclare(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Direct Reply-to"`, "direct reply-to")
 	q := c.queue("q", nil)
-	client, server := c.link(), c.link()
+	client, server := c.channel(), c.channel()
 	client.consume(replyTo, "", true, nil)
 	c.must(client.Publish("", q, false, false, amqp.Publishing{ReplyTo: replyTo}))
 	to := server.take(q).ReplyTo
@@ -370,34 +370,34 @@ func TestDirectReplyToTellsWhetherTheRequesterIsThere(t *testing.T) {
 	c.must(err)
 	c.must(client.Close())
 	c.await("the end of the requester", func() bool {
-		_, err := c.link().QueueDeclarePassive(to, false, false, false, false, nil)
+		_, err := c.channel().QueueDeclarePassive(to, false, false, false, false, nil)
 		return err != nil
 	})
 }
 
-func TestDirectReplyToDropsALateReplyInSilence(t *testing.T) {
-	c := begin(t, `RabbitMQ "Direct Reply-to"`, "direct reply-to")
+func TestDirectReplyToDropsLateReply(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Direct Reply-to"`, "direct reply-to")
 	q := c.queue("q", nil)
-	client, server := c.link(), c.link()
+	client, server := c.channel(), c.channel()
 	client.consume(replyTo, "", true, nil)
 	c.must(client.Publish("", q, false, false, amqp.Publishing{ReplyTo: replyTo}))
 	to := server.take(q).ReplyTo
 	c.must(client.Close())
-	c.must(server.Publish("", to, true, false, text("late")))
-	quiet(t, server.returned)
+	c.must(server.Publish("", to, true, false, textMessage("late")))
+	wantNothing(t, server.returned)
 }
 
-func TestWhatAConsumerHoldsTooLongIsTakenBack(t *testing.T) {
-	c := begin(t, `RabbitMQ "Consumers": acknowledgement timeout`, "x-consumer-timeout")
+func TestConsumerTimeoutRedelivers(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Consumers": acknowledgement timeout`, "x-consumer-timeout")
 	q := c.queue("q", amqp.Table{"x-queue-type": "quorum", "x-consumer-timeout": 1000})
-	c.link().texts("", q, "m")
-	r := c.raw()
+	c.channel().sendBodies("", q, "m")
+	r := c.openRaw()
 	r.call(basicConsume(q, "tag", 0, nil), 60, 21)
 	r.want(60, 60)
-	r.content()
+	r.readContent()
 	if differs(t, true, false, "a slow message does not end the consumer") {
 		r.want(60, 30)
-		equal(t, "redelivered", c.link().take(q).Redelivered, true)
+		equal(t, "redelivered", c.channel().take(q).Redelivered, true)
 		return
 	}
 	tag, rest := shortString(r.want(60, 60).rest)

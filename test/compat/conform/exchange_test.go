@@ -8,157 +8,157 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-func TestThePredeclaredExchangesAreThere(t *testing.T) {
+func TestPredeclaredExchanges(t *testing.T) {
 	for name, kind := range map[string]string{
 		"amq.direct": "direct", "amq.fanout": "fanout", "amq.topic": "topic",
 		"amq.headers": "headers", "amq.match": "headers",
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := begin(t, "AMQP 0-9-1 §3.1.3")
-			c.must(c.link().ExchangeDeclare(name, kind, true, false, false, false, nil))
+			c := newFixture(t, "AMQP 0-9-1 §3.1.3")
+			c.must(c.channel().ExchangeDeclare(name, kind, true, false, false, false, nil))
 		})
 	}
 }
 
-func TestAnExchangeDeclaredTwiceAlikeIsFine(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.6.2.1")
+func TestExchangeRedeclareEquivalent(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.6.2.1")
 	x := c.exchange("x", "topic", nil)
-	c.must(c.link().ExchangeDeclare(x, "topic", true, false, false, false, nil))
-	c.must(c.link().ExchangeDeclarePassive(x, "topic", true, false, false, false, nil))
+	c.must(c.channel().ExchangeDeclare(x, "topic", true, false, false, false, nil))
+	c.must(c.channel().ExchangeDeclarePassive(x, "topic", true, false, false, false, nil))
 }
 
-func TestUnknownArgumentsOfAnExchangeDoNotCountWhenItIsDeclaredAgain(t *testing.T) {
-	c := begin(t, `RabbitMQ "Exchanges"`)
+func TestExchangeRedeclareIgnoresUnknownArguments(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Exchanges"`)
 	x := c.exchange("x", "direct", amqp.Table{"x-mine": 1})
-	c.must(c.link().ExchangeDeclare(x, "direct", true, false, false, false, amqp.Table{"x-yours": 2}))
+	c.must(c.channel().ExchangeDeclare(x, "direct", true, false, false, false, amqp.Table{"x-yours": 2}))
 }
 
-func TestDeletingAnExchangeThatIsNotThereIsFine(t *testing.T) {
-	c := begin(t, `RabbitMQ "Specification": exchange.delete`)
-	c.must(c.link().ExchangeDelete(c.name("x"), false, false))
+func TestDeleteMissingExchange(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Specification": exchange.delete`)
+	c.must(c.channel().ExchangeDelete(c.name("x"), false, false))
 }
 
-func TestAnUnusedExchangeCanBeDeletedIfUnused(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.6.2.3.2")
-	c.must(c.link().ExchangeDelete(c.exchange("x", "direct", nil), true, false))
+func TestExchangeDeleteIfUnused(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.6.2.3.2")
+	c.must(c.channel().ExchangeDelete(c.exchange("x", "direct", nil), true, false))
 }
 
-func TestADeletedExchangeTakesItsBindingsAlong(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.6.2.3")
+func TestExchangeDeleteRemovesBindings(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.6.2.3")
 	x := c.exchange("x", "fanout", nil)
-	q := c.bound("q", x, "", nil)
-	c.must(c.link().ExchangeDelete(x, false, false))
-	c.must(c.link().ExchangeDeclare(x, "fanout", true, false, false, false, nil))
-	l := c.link()
-	l.texts(x, "", "nobody hears this")
-	l.isEmpty(q)
+	q := c.boundQueue("q", x, "", nil)
+	c.must(c.channel().ExchangeDelete(x, false, false))
+	c.must(c.channel().ExchangeDeclare(x, "fanout", true, false, false, false, nil))
+	l := c.channel()
+	l.sendBodies(x, "", "nobody hears this")
+	l.wantEmpty(q)
 }
 
-func TestLineEndsAreTakenOutOfAnExchangesName(t *testing.T) {
-	c := begin(t, "RabbitMQ: rabbit_channel strip_cr_lf")
+func TestExchangeNameStripsNewlines(t *testing.T) {
+	c := newFixture(t, "RabbitMQ: rabbit_channel strip_cr_lf")
 	x := c.exchange("x", "direct", nil)
-	c.must(c.link().ExchangeDeclarePassive(x[:5]+"\r\n"+x[5:], "direct", true, false, false, false, nil))
+	c.must(c.channel().ExchangeDeclarePassive(x[:5]+"\r\n"+x[5:], "direct", true, false, false, false, nil))
 }
 
-func TestAnAutoDeleteExchangeGoesWithItsLastBinding(t *testing.T) {
-	c := begin(t, `RabbitMQ "Exchanges"`)
-	l, x, q := c.link(), c.name("x"), c.queue("q", nil)
+func TestAutoDeleteExchangeDeletedOnLastUnbind(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Exchanges"`)
+	l, x, q := c.channel(), c.name("x"), c.queue("q", nil)
 	c.must(l.ExchangeDeclare(x, "direct", true, true, false, false, nil))
 	c.bind(q, x, "1", nil)
 	c.bind(q, x, "2", nil)
 	c.must(l.QueueUnbind(q, "1", x, nil))
 	c.must(l.ExchangeDeclarePassive(x, "direct", true, true, false, false, nil))
 	c.must(l.QueueUnbind(q, "2", x, nil))
-	refusedWith(t, c.link().ExchangeDeclarePassive(x, "direct", true, true, false, false, nil), 404)
+	wantErrorCode(t, c.channel().ExchangeDeclarePassive(x, "direct", true, true, false, false, nil), 404)
 }
 
-func TestAnAutoDeleteExchangeGoesWithTheQueueThatItWasLastBoundTo(t *testing.T) {
-	c := begin(t, `RabbitMQ "Exchanges"`)
-	l, x, q := c.link(), c.name("x"), c.queue("q", nil)
+func TestAutoDeleteExchangeDeletedWithLastQueue(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Exchanges"`)
+	l, x, q := c.channel(), c.name("x"), c.queue("q", nil)
 	c.must(l.ExchangeDeclare(x, "direct", true, true, false, false, nil))
 	c.bind(q, x, "1", nil)
 	if _, err := l.QueueDelete(q, false, false, false); err != nil {
 		t.Fatal(err)
 	}
-	refusedWith(t, l.ExchangeDeclarePassive(x, "direct", true, true, false, false, nil), 404)
+	wantErrorCode(t, l.ExchangeDeclarePassive(x, "direct", true, true, false, false, nil), 404)
 }
 
-func TestAnAutoDeleteExchangeThatWasNeverBoundStays(t *testing.T) {
-	c := begin(t, `RabbitMQ "Exchanges"`)
-	l, x := c.link(), c.name("x")
+func TestAutoDeleteExchangeKeptIfNeverBound(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Exchanges"`)
+	l, x := c.channel(), c.name("x")
 	c.must(l.ExchangeDeclare(x, "direct", true, true, false, false, nil))
 	c.exchanges = append(c.exchanges, x)
 	c.must(l.QueueUnbind(c.queue("q", nil), "k", x, nil))
 	c.must(l.ExchangeDeclarePassive(x, "direct", true, true, false, false, nil))
 }
 
-func TestTheDefaultExchangeRoutesToTheQueueOfThatName(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §3.1.3.1")
+func TestDefaultExchangeRouting(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §3.1.3.1")
 	q := c.queue("q", nil)
-	c.link().texts("", q, "m")
-	d := c.link().take(q)
+	c.channel().sendBodies("", q, "m")
+	d := c.channel().take(q)
 	equal(t, "exchange", d.Exchange, "")
 	equal(t, "routing key", d.RoutingKey, q)
 }
 
-func TestADirectExchangeRoutesByTheWholeKey(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §3.1.3.1")
+func TestDirectExchangeRouting(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §3.1.3.1")
 	x := c.exchange("x", "direct", nil)
-	q := c.bound("q", x, "a.b", nil)
-	l := c.link()
+	q := c.boundQueue("q", x, "a.b", nil)
+	l := c.channel()
 	for _, key := range []string{"a", "a.b", "a.*", "#", "A.B", "a.b.c"} {
-		l.texts(x, key, key)
+		l.sendBodies(x, key, key)
 	}
 	equal(t, "routed", string(l.take(q).Body), "a.b")
-	l.isEmpty(q)
+	l.wantEmpty(q)
 }
 
-func TestAFanoutExchangeRoutesToAllWhateverTheKey(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §3.1.3.2")
+func TestFanoutExchangeRouting(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §3.1.3.2")
 	x := c.exchange("x", "fanout", nil)
-	a, b := c.bound("a", x, "one", nil), c.bound("b", x, "two", nil)
-	l := c.link()
-	l.texts(x, "three", "m")
+	a, b := c.boundQueue("a", x, "one", nil), c.boundQueue("b", x, "two", nil)
+	l := c.channel()
+	l.sendBodies(x, "three", "m")
 	equal(t, "in a", string(l.take(a).Body), "m")
 	equal(t, "in b", string(l.take(b).Body), "m")
 }
 
-func TestAQueueBoundTwiceGetsOneCopy(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.7.2.3")
+func TestMultipleBindingsDeliverOnce(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.7.2.3")
 	x := c.exchange("x", "topic", nil)
-	q := c.bound("q", x, "a.*", nil)
+	q := c.boundQueue("q", x, "a.*", nil)
 	c.bind(q, x, "*.b", nil)
-	l := c.link()
-	l.texts(x, "a.b", "m")
+	l := c.channel()
+	l.sendBodies(x, "a.b", "m")
 	l.take(q)
-	l.isEmpty(q)
+	l.wantEmpty(q)
 }
 
-func TestABindingMadeTwiceIsGoneAfterOneUnbind(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.7.2.3")
+func TestBindIsIdempotent(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.7.2.3")
 	x := c.exchange("x", "direct", nil)
-	q := c.bound("q", x, "k", nil)
+	q := c.boundQueue("q", x, "k", nil)
 	c.bind(q, x, "k", nil)
-	l := c.link()
+	l := c.channel()
 	c.must(l.QueueUnbind(q, "k", x, nil))
-	l.texts(x, "k", "m")
-	l.isEmpty(q)
+	l.sendBodies(x, "k", "m")
+	l.wantEmpty(q)
 }
 
-func TestABindingIsToldFromOthersByItsArguments(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.7.2.5")
+func TestBindingsDistinguishedByArguments(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.7.2.5")
 	x := c.exchange("x", "direct", nil)
-	q := c.bound("q", x, "k", amqp.Table{"n": 1})
+	q := c.boundQueue("q", x, "k", amqp.Table{"n": 1})
 	c.bind(q, x, "k", amqp.Table{"n": 2})
-	l := c.link()
+	l := c.channel()
 	c.must(l.QueueUnbind(q, "k", x, amqp.Table{"n": 1}))
-	l.texts(x, "k", "m")
+	l.sendBodies(x, "k", "m")
 	equal(t, "still routed", string(l.take(q).Body), "m")
 }
 
-func TestUnbindingWhatIsNotBoundIsFine(t *testing.T) {
-	c := begin(t, `RabbitMQ "Specification": queue.unbind`)
-	c.must(c.link().QueueUnbind(c.queue("q", nil), "k", c.exchange("x", "direct", nil), nil))
+func TestUnbindMissingBinding(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Specification": queue.unbind`)
+	c.must(c.channel().QueueUnbind(c.queue("q", nil), "k", c.exchange("x", "direct", nil), nil))
 }
 
 func TestTopicPatterns(t *testing.T) {
@@ -180,15 +180,15 @@ func TestTopicPatterns(t *testing.T) {
 		{"a.b#", "a.b#", "a.b a.bc"},
 	} {
 		t.Run(f.pattern, func(t *testing.T) {
-			c := begin(t, "AMQP 0-9-1 §3.1.3.3")
+			c := newFixture(t, "AMQP 0-9-1 §3.1.3.3")
 			x := c.exchange("x", "topic", nil)
-			q := c.bound("q", x, f.pattern, nil)
-			l := c.link()
+			q := c.boundQueue("q", x, f.pattern, nil)
+			l := c.channel()
 			for _, key := range append(strings.Fields(f.no), strings.Fields(f.yes)...) {
-				l.texts(x, strings.TrimSuffix(key, "-"), key)
+				l.sendBodies(x, strings.TrimSuffix(key, "-"), key)
 			}
-			equal(t, "routed", fmt.Sprint(l.bodies(q, len(strings.Fields(f.yes)))), fmt.Sprint(strings.Fields(f.yes)))
-			l.isEmpty(q)
+			equal(t, "routed", fmt.Sprint(l.takeBodies(q, len(strings.Fields(f.yes)))), fmt.Sprint(strings.Fields(f.yes)))
+			l.wantEmpty(q)
 		})
 	}
 }
@@ -217,13 +217,13 @@ func TestHeadersMatch(t *testing.T) {
 		{"texts are told apart by case", amqp.Table{"a": "x"}, tables{{"a": "x"}}, tables{{"a": "X"}, {"A": "x"}}},
 	} {
 		t.Run(f.name, func(t *testing.T) {
-			c := begin(t, "AMQP 0-9-1 §3.1.3.4")
+			c := newFixture(t, "AMQP 0-9-1 §3.1.3.4")
 			x := c.exchange("x", "headers", nil)
-			q := c.bound("q", x, "key that says nothing", f.binding)
-			l := c.link()
+			q := c.boundQueue("q", x, "key that says nothing", f.binding)
+			l := c.channel()
 			send := func(prefix string, all tables) (sent []string) {
 				for i, headers := range all {
-					p := text(fmt.Sprint(prefix, i))
+					p := textMessage(fmt.Sprint(prefix, i))
 					p.Headers = headers
 					l.send(x, "k", p)
 					sent = append(sent, string(p.Body))
@@ -232,20 +232,20 @@ func TestHeadersMatch(t *testing.T) {
 			}
 			send("no ", f.no)
 			want := send("yes ", f.yes)
-			equal(t, "routed", fmt.Sprint(l.bodies(q, len(want))), fmt.Sprint(want))
-			l.isEmpty(q)
+			equal(t, "routed", fmt.Sprint(l.takeBodies(q, len(want))), fmt.Sprint(want))
+			l.wantEmpty(q)
 		})
 	}
 }
 
-func TestNumbersOfOtherWidthInHeaders(t *testing.T) {
+func TestHeadersMatchIgnoresIntegerWidth(t *testing.T) {
 	for name, header := range map[string]any{"int8": int8(1), "int16": int16(1), "int64": int64(1)} {
 		t.Run(name, func(t *testing.T) {
-			c := begin(t, "AMQP 0-9-1 §3.1.3.4")
+			c := newFixture(t, "AMQP 0-9-1 §3.1.3.4")
 			x := c.exchange("x", "headers", nil)
-			q := c.bound("q", x, "", amqp.Table{"a": int32(1)})
-			l := c.link()
-			p := text("m")
+			q := c.boundQueue("q", x, "", amqp.Table{"a": int32(1)})
+			l := c.channel()
+			p := textMessage("m")
 			p.Headers = amqp.Table{"a": header}
 			l.send(x, "", p)
 			equal(t, "routed", string(l.take(q).Body), "m")

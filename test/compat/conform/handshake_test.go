@@ -9,10 +9,10 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// saysWhy is why Warren closes in a handshake where RabbitMQ goes without a word.
-const saysWhy = "an error in the handshake is said in connection.close, not only in the log"
+// handshakeErrorReason is why Warren closes in a handshake where RabbitMQ goes without a word.
+const handshakeErrorReason = "an error in the handshake is said in connection.close, not only in the log"
 
-func TestAnUnknownProtocolHeaderIsAnsweredWithTheRightOne(t *testing.T) {
+func TestUnknownProtocolHeader(t *testing.T) {
 	for name, header := range map[string]string{
 		"HTTP":                 "GET / HT",
 		"AMQP 0-8":             "AMQP\x01\x01\x08\x00",
@@ -20,7 +20,7 @@ func TestAnUnknownProtocolHeaderIsAnsweredWithTheRightOne(t *testing.T) {
 		"not quite AMQP 0-9-1": "AMQP\x00\x00\x09\x02",
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := begin(t, "AMQP 0-9-1 §4.2.2")
+			c := newFixture(t, "AMQP 0-9-1 §4.2.2")
 			r := c.dialRaw()
 			r.write([]byte(header))
 			got := make([]byte, 8)
@@ -32,20 +32,20 @@ func TestAnUnknownProtocolHeaderIsAnsweredWithTheRightOne(t *testing.T) {
 				want = differs(t, "AMQP\x03\x01\x00\x00", want, "there is no AMQP 1.0")
 			}
 			equal(t, "answer", fmt.Sprintf("%q", got), fmt.Sprintf("%q", want))
-			r.wantEnd()
+			r.wantSocketClosed()
 		})
 	}
 }
 
-func TestTheHeaderOfAMQP09IsTakenFor091(t *testing.T) {
-	r := begin(t, "RabbitMQ: rabbit_reader").dialRaw()
+func TestAMQP09HeaderAccepted(t *testing.T) {
+	r := newFixture(t, "RabbitMQ: rabbit_reader").dialRaw()
 	r.write([]byte("AMQP\x01\x01\x00\x09"))
 	r.want(10, 10)
 }
 
-func TestStartOffersVersion09AndPLAINAndEnUS(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.4.2.1")
-	start := c.dialRaw().hello()
+func TestConnectionStartFields(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.4.2.1")
+	start := c.dialRaw().sendProtocolHeader()
 	if start.rest[0] != 0 || start.rest[1] != 9 {
 		t.Errorf("version %d-%d, want 0-9", start.rest[0], start.rest[1])
 	}
@@ -57,28 +57,28 @@ func TestStartOffersVersion09AndPLAINAndEnUS(t *testing.T) {
 	equal(t, "locales", string(rest[4:]), "en_US")
 }
 
-func TestTheServerHasTheCapabilitiesThatClientsAskFor(t *testing.T) {
+func TestServerCapabilities(t *testing.T) {
 	for _, capability := range []string{
 		"publisher_confirms", "exchange_exchange_bindings", "basic.nack", "consumer_cancel_notify",
 		"connection.blocked", "consumer_priorities", "authentication_failure_close", "per_consumer_qos",
 	} {
 		t.Run(capability, func(t *testing.T) {
-			c := begin(t, `RabbitMQ "AMQP 0-9-1 Extensions"`)
-			all, _ := c.conn().Properties["capabilities"].(amqp.Table)
+			c := newFixture(t, `RabbitMQ "AMQP 0-9-1 Extensions"`)
+			all, _ := c.dial().Properties["capabilities"].(amqp.Table)
 			equal[any](t, capability, all[capability], true)
 		})
 	}
 }
 
-func TestTheServerHasTheCapabilityDirectReplyTo(t *testing.T) {
-	c := begin(t, `RabbitMQ "Direct Reply-to"`, "direct reply-to")
-	all, _ := c.conn().Properties["capabilities"].(amqp.Table)
+func TestDirectReplyToCapability(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Direct Reply-to"`, "direct reply-to")
+	all, _ := c.dial().Properties["capabilities"].(amqp.Table)
 	equal[any](t, "direct_reply_to", all["direct_reply_to"], true)
 }
 
-func TestTheServerTellsItsProductVersionPlatformAndCluster(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.4.2.1.3")
-	about := c.conn().Properties
+func TestServerProperties(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.4.2.1.3")
+	about := c.dial().Properties
 	for _, key := range []string{"product", "version", "platform", "copyright", "information", "cluster_name"} {
 		if s, ok := about[key].(string); !ok || s == "" {
 			t.Errorf("%s: got %v, want a text", key, about[key])
@@ -86,10 +86,10 @@ func TestTheServerTellsItsProductVersionPlatformAndCluster(t *testing.T) {
 	}
 }
 
-func TestTuneOffers2047ChannelsAnd128KiBFramesAndAMinuteOfHeartbeat(t *testing.T) {
-	r := begin(t, "AMQP 0-9-1 §1.4.2.5").dialRaw()
-	r.hello()
-	r.sendOn(0, r.startOk("PLAIN", r.plain(), allCapabilities()))
+func TestConnectionTuneDefaults(t *testing.T) {
+	r := newFixture(t, "AMQP 0-9-1 §1.4.2.5").dialRaw()
+	r.sendProtocolHeader()
+	r.sendOn(0, r.startOk("PLAIN", r.plainResponse(), allCapabilities()))
 	tune := r.want(10, 30).rest
 	equal(t, "channel-max", binary.BigEndian.Uint16(tune), 2047)
 	equal(t, "frame-max", binary.BigEndian.Uint32(tune[2:]), 131072)
@@ -102,31 +102,31 @@ func TestLoginsAreRefused(t *testing.T) {
 		{"with a wrong password", "PLAIN", "\x00guest\x00wrong", refused, refused},
 		{"of a user that is not there", "PLAIN", "\x00nobody\x00guest", refused, refused},
 		{"with an empty password", "PLAIN", "\x00guest\x00", refused, refused},
-		{"with an unknown mechanism", "SCRAM", "", withoutAWord, "connection 503 0.0 COMMAND_INVALID - unknown authentication mechanism 'SCRAM'"},
-		{"with half a response", "PLAIN", "guest", withoutAWord, "connection 502 0.0 SYNTAX_ERROR - invalid PLAIN response"},
+		{"with an unknown mechanism", "SCRAM", "", socketClosed, "connection 503 0.0 COMMAND_INVALID - unknown authentication mechanism 'SCRAM'"},
+		{"with half a response", "PLAIN", "guest", socketClosed, "connection 502 0.0 SYNTAX_ERROR - invalid PLAIN response"},
 	} {
 		t.Run(f.name, func(t *testing.T) {
-			r := begin(t, `RabbitMQ "Authentication Failure Notifications"`).dialRaw()
-			r.hello()
+			r := newFixture(t, `RabbitMQ "Authentication Failure Notifications"`).dialRaw()
+			r.sendProtocolHeader()
 			r.sendOn(0, r.startOk(f.mechanism, f.response, allCapabilities()))
 			if f.warren != f.want {
-				f.want = differs(t, f.want, f.warren, saysWhy)
+				f.want = differs(t, f.want, f.warren, handshakeErrorReason)
 			}
 			r.wantRefusal(f.want)
 		})
 	}
 }
 
-func TestAClientThatDoesNotKnowTheCloseIsJustCutOffAtAWrongPassword(t *testing.T) {
-	r := begin(t, `RabbitMQ "Authentication Failure Notifications"`).dialRaw()
-	r.hello()
+func TestLoginFailureWithoutCapabilityClosesSocket(t *testing.T) {
+	r := newFixture(t, `RabbitMQ "Authentication Failure Notifications"`).dialRaw()
+	r.sendProtocolHeader()
 	r.sendOn(0, r.startOk("PLAIN", "\x00guest\x00wrong", amqp.Table{}))
-	equal(t, "answer", r.refusal(), "the socket is closed without a word")
+	equal(t, "answer", r.readRefusal(), "the socket is closed without a word")
 }
 
-func TestAMQPLAINLogsIn(t *testing.T) {
-	r := begin(t, `RabbitMQ "Access Control"`).dialRaw()
-	r.hello()
+func TestAMQPLAINLogin(t *testing.T) {
+	r := newFixture(t, `RabbitMQ "Access Control"`).dialRaw()
+	r.sendProtocolHeader()
 	response := payload(nil).table(amqp.Table{"LOGIN": "guest", "PASSWORD": "guest"})
 	r.sendOn(0, r.startOk("AMQPLAIN", string(response[4:]), allCapabilities()))
 	r.want(10, 30)
@@ -144,24 +144,24 @@ func TestTuneOkOutOfRangeIsRefused(t *testing.T) {
 		{"frames too small", 2047, 4095, "connection 530 0.0 NOT_ALLOWED - negotiated frame_max = 4095 is lower than the minimum allowed value (8192)"},
 	} {
 		t.Run(f.name, func(t *testing.T) {
-			r := begin(t, "AMQP 0-9-1 §1.4.2.6").dialRaw()
-			r.hello()
-			r.sendOn(0, r.startOk("PLAIN", r.plain(), allCapabilities()))
+			r := newFixture(t, "AMQP 0-9-1 §1.4.2.6").dialRaw()
+			r.sendProtocolHeader()
+			r.sendOn(0, r.startOk("PLAIN", r.plainResponse(), allCapabilities()))
 			r.want(10, 30)
 			r.sendOn(0, tuneOk(f.channels, f.frameMax, 60))
-			r.wantRefusal(differs(t, withoutAWord, f.warren, saysWhy))
+			r.wantRefusal(differs(t, socketClosed, f.warren, handshakeErrorReason))
 		})
 	}
 }
 
-func TestZeroInTuneOkIsNoLimitOfTheClient(t *testing.T) {
+func TestTuneOkZeroMeansNoLimit(t *testing.T) {
 	for name, tuned := range map[string]payload{
 		"channel-max": tuneOk(0, 131072, 0), "frame-max": tuneOk(2047, 0, 0),
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := begin(t, "AMQP 0-9-1 §1.4.2.6").dialRaw()
-			r.hello()
-			r.sendOn(0, r.startOk("PLAIN", r.plain(), allCapabilities()))
+			r := newFixture(t, "AMQP 0-9-1 §1.4.2.6").dialRaw()
+			r.sendProtocolHeader()
+			r.sendOn(0, r.startOk("PLAIN", r.plainResponse(), allCapabilities()))
 			r.want(10, 30)
 			r.sendOn(0, tuned)
 			if differs(t, false, true, "0 is the specification's 'no limit'") {
@@ -169,52 +169,52 @@ func TestZeroInTuneOkIsNoLimitOfTheClient(t *testing.T) {
 				r.want(10, 41)
 				return
 			}
-			r.wantRefusal(withoutAWord)
+			r.wantRefusal(socketClosed)
 		})
 	}
 }
 
-func TestAVHostThatIsNotThereIsRefused(t *testing.T) {
-	r := begin(t, "AMQP 0-9-1 §1.4.2.7").dialRaw()
-	r.hello()
-	r.sendOn(0, r.startOk("PLAIN", r.plain(), allCapabilities()))
+func TestMissingVHostRefused(t *testing.T) {
+	r := newFixture(t, "AMQP 0-9-1 §1.4.2.7").dialRaw()
+	r.sendProtocolHeader()
+	r.sendOn(0, r.startOk("PLAIN", r.plainResponse(), allCapabilities()))
 	r.want(10, 30)
 	r.sendOn(0, tuneOk(2047, 131072, 0), connectionOpen("nowhere"))
 	r.wantRefusal("connection 530 10.40 NOT_ALLOWED - vhost nowhere not found")
 }
 
-func TestAMethodBeforeItsTimeInTheHandshakeIsRefused(t *testing.T) {
-	r := begin(t, "AMQP 0-9-1 §2.2.4").dialRaw()
-	r.hello()
+func TestOutOfOrderHandshakeMethodRefused(t *testing.T) {
+	r := newFixture(t, "AMQP 0-9-1 §2.2.4").dialRaw()
+	r.sendProtocolHeader()
 	r.sendOn(0, connectionOpen("/"))
-	r.wantRefusal(differs(t, withoutAWord, "connection 504 0.0 CHANNEL_ERROR - unexpected method in connection state starting", saysWhy))
+	r.wantRefusal(differs(t, socketClosed, "connection 504 0.0 CHANNEL_ERROR - unexpected method in connection state starting", handshakeErrorReason))
 }
 
-func TestAChannelMethodBeforeTheHandshakeEndsIsRefused(t *testing.T) {
-	r := begin(t, "AMQP 0-9-1 §2.2.4").dialRaw()
-	r.hello()
+func TestChannelMethodDuringHandshakeRefused(t *testing.T) {
+	r := newFixture(t, "AMQP 0-9-1 §2.2.4").dialRaw()
+	r.sendProtocolHeader()
 	r.send(channelOpen())
-	r.wantRefusal(differs(t, withoutAWord, "connection 505 0.0 UNEXPECTED_FRAME - type 1 on channel 1 in connection state starting", saysWhy))
+	r.wantRefusal(differs(t, socketClosed, "connection 505 0.0 UNEXPECTED_FRAME - type 1 on channel 1 in connection state starting", handshakeErrorReason))
 }
 
-func TestConnectionCloseIsAnswered(t *testing.T) {
-	r := begin(t, "AMQP 0-9-1 §1.4.2.9").raw()
+func TestConnectionClose(t *testing.T) {
+	r := newFixture(t, "AMQP 0-9-1 §1.4.2.9").openRaw()
 	r.sendOn(0, connectionClose())
 	r.want(10, 51)
 }
 
-func TestAnythingAfterConnectionCloseButItsAnswerIsNotSaid(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.4.2.9")
-	r := c.raw()
+func TestMethodsAfterConnectionCloseIgnored(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.4.2.9")
+	r := c.openRaw()
 	r.sendOn(0, connectionClose())
 	r.send(basicQos(0, 1, false))
 	r.want(10, 51)
 }
 
-func TestHeartbeatsComeAsAgreed(t *testing.T) {
-	r := begin(t, "AMQP 0-9-1 §4.2.7").dialRaw()
-	r.hello()
-	r.sendOn(0, r.startOk("PLAIN", r.plain(), allCapabilities()))
+func TestServerSendsHeartbeats(t *testing.T) {
+	r := newFixture(t, "AMQP 0-9-1 §4.2.7").dialRaw()
+	r.sendProtocolHeader()
+	r.sendOn(0, r.startOk("PLAIN", r.plainResponse(), allCapabilities()))
 	r.want(10, 30)
 	r.sendOn(0, tuneOk(2047, 131072, 1), connectionOpen("/"))
 	r.want(10, 41)
@@ -225,31 +225,31 @@ func TestHeartbeatsComeAsAgreed(t *testing.T) {
 	equal(t, "heartbeat", string(head), "\x08\x00\x00\x00\x00\x00\x00\xce")
 }
 
-func TestAClientThatIsSilentForTwoHeartbeatsIsCutOff(t *testing.T) {
-	r := begin(t, "AMQP 0-9-1 §4.2.7").dialRaw()
-	r.hello()
-	r.sendOn(0, r.startOk("PLAIN", r.plain(), allCapabilities()))
+func TestMissedHeartbeatsCloseConnection(t *testing.T) {
+	r := newFixture(t, "AMQP 0-9-1 §4.2.7").dialRaw()
+	r.sendProtocolHeader()
+	r.sendOn(0, r.startOk("PLAIN", r.plainResponse(), allCapabilities()))
 	r.want(10, 30)
 	r.sendOn(0, tuneOk(2047, 131072, 1), connectionOpen("/"))
 	r.want(10, 41)
-	r.wantEnd()
+	r.wantSocketClosed()
 }
 
-func TestAMQPLAINMayHaveItsTextsAsByteArrays(t *testing.T) {
-	r := begin(t, `RabbitMQ "Access Control"`).dialRaw()
-	r.hello()
+func TestAMQPLAINAcceptsByteArrays(t *testing.T) {
+	r := newFixture(t, `RabbitMQ "Access Control"`).dialRaw()
+	r.sendProtocolHeader()
 	response := payload(nil).table(amqp.Table{"LOGIN": []byte("guest"), "PASSWORD": []byte("guest")})
 	r.sendOn(0, r.startOk("AMQPLAIN", string(response[4:]), allCapabilities()))
 	r.want(10, 30)
 }
 
-func TestANewSecretIsTakenAndNotComparedWithThePassword(t *testing.T) {
+func TestUpdateSecretIgnoresPassword(t *testing.T) {
 	for _, secret := range []string{"guest", "not the password", ""} {
 		t.Run(secret, func(t *testing.T) {
-			c := begin(t, `RabbitMQ "AMQP 0-9-1 Extensions"`)
-			conn := c.conn()
+			c := newFixture(t, `RabbitMQ "AMQP 0-9-1 Extensions"`)
+			conn := c.dial()
 			c.must(conn.UpdateSecret(secret, "to try it"))
-			c.linkOn(conn).isThere("conform-none") // and it goes on
+			c.channelOn(conn).queueExists("conform-none") // and it goes on
 		})
 	}
 }

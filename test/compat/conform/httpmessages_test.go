@@ -11,9 +11,9 @@ import (
 	"warren/test/harness"
 )
 
-// askAPI sends a request to a node as guest, and returns the answer if it has the status that
+// apiRequest sends a request to a node as guest, and returns the answer if it has the status that
 // is wanted.
-func askAPI(t *testing.T, n *harness.Node, method, path, body string, want int) string {
+func apiRequest(t *testing.T, n *harness.Node, method, path, body string, want int) string {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, n.HTTP()+"/api"+path, bytes.NewBufferString(body))
 	if err != nil {
@@ -32,23 +32,23 @@ func askAPI(t *testing.T, n *harness.Node, method, path, body string, want int) 
 	return string(bytes.TrimSpace(b))
 }
 
-// TestMessagesArePublishedAndTakenOverHTTP asks each node of a cluster.
-func TestMessagesArePublishedAndTakenOverHTTP(t *testing.T) {
+// TestHTTPPublishAndGet asks each node of a cluster.
+func TestHTTPPublishAndGet(t *testing.T) {
 	if !onWarren() || os.Getenv(harness.BinaryEnv) == "" {
 		t.Skip("is for a Warren of its own")
 	}
 	t.Parallel()
 	c := harness.Start(t, 3)
-	ask := func(node int, method, path, body string, want int) string {
+	request := func(node int, method, path, body string, want int) string {
 		t.Helper()
-		return askAPI(t, c.Node(node), method, path, body, want)
+		return apiRequest(t, c.Node(node), method, path, body, want)
 	}
-	ask(1, "PUT", "/queues/%2F/q", `{"durable":true}`, 201)
+	request(1, "PUT", "/queues/%2F/q", `{"durable":true}`, 201)
 	const message = `{"properties":{"delivery_mode":2,"headers":{"n":1}},"routing_key":"%s","payload":"aGk=","payload_encoding":"base64"}`
-	if got := ask(2, "POST", "/exchanges/%2F/amq.default/publish", string(bytes.Replace([]byte(message), []byte("%s"), []byte("q"), 1)), 200); got != `{"routed":true}` {
+	if got := request(2, "POST", "/exchanges/%2F/amq.default/publish", string(bytes.Replace([]byte(message), []byte("%s"), []byte("q"), 1)), 200); got != `{"routed":true}` {
 		t.Errorf("published: %s", got)
 	}
-	if got := ask(2, "POST", "/exchanges/%2F/amq.default/publish", string(bytes.Replace([]byte(message), []byte("%s"), []byte("nowhere"), 1)), 200); got != `{"routed":false}` {
+	if got := request(2, "POST", "/exchanges/%2F/amq.default/publish", string(bytes.Replace([]byte(message), []byte("%s"), []byte("nowhere"), 1)), 200); got != `{"routed":false}` {
 		t.Errorf("published to no queue: %s", got)
 	}
 	for _, tt := range []struct {
@@ -65,7 +65,7 @@ func TestMessagesArePublishedAndTakenOverHTTP(t *testing.T) {
 				Headers map[string]int `json:"headers"`
 			}
 		}
-		text := ask(3, "POST", "/queues/%2F/q/get", `{"count":5,"ackmode":"`+tt.mode+`","encoding":"auto"}`, 200)
+		text := request(3, "POST", "/queues/%2F/q/get", `{"count":5,"ackmode":"`+tt.mode+`","encoding":"auto"}`, 200)
 		if err := json.Unmarshal([]byte(text), &got); err != nil || len(got) != tt.count {
 			t.Fatalf("%s: %s (%v), want %d messages", tt.mode, text, err, tt.count)
 		}
@@ -73,5 +73,5 @@ func TestMessagesArePublishedAndTakenOverHTTP(t *testing.T) {
 			t.Errorf("%s: %s", tt.mode, text)
 		}
 	}
-	ask(3, "POST", "/queues/%2F/q/get", `{"count":1}`, 400)
+	request(3, "POST", "/queues/%2F/q/get", `{"count":1}`, 400)
 }

@@ -10,13 +10,13 @@ import (
 )
 
 // samplesOf are the samples at a place in an answer, the latest first.
-func samplesOf(t *testing.T, answer, place string) (all []float64) {
+func samplesOf(t *testing.T, response, field string) (all []float64) {
 	t.Helper()
 	var v any
-	if err := json.Unmarshal([]byte(answer), &v); err != nil {
+	if err := json.Unmarshal([]byte(response), &v); err != nil {
 		t.Fatal(err)
 	}
-	for name := range strings.SplitSeq(place+"_details.samples", ".") {
+	for name := range strings.SplitSeq(field+"_details.samples", ".") {
 		o, _ := v.(map[string]any)
 		v = o[name]
 	}
@@ -27,21 +27,21 @@ func samplesOf(t *testing.T, answer, place string) (all []float64) {
 	return all
 }
 
-// TestEveryNodeTellsWhatAllNodesCounted publishes through each of three nodes. Five seconds
+// TestHTTPStatsAggregateAllNodes publishes through each of three nodes. Five seconds
 // later every one of them has samples of all that.
-func TestEveryNodeTellsWhatAllNodesCounted(t *testing.T) {
+func TestHTTPStatsAggregateAllNodes(t *testing.T) {
 	if !onWarren() || os.Getenv(harness.BinaryEnv) == "" {
 		t.Skip("is for a Warren of its own")
 	}
 	t.Parallel()
 	c := harness.Start(t, 3)
-	askAPI(t, c.Node(1), "PUT", "/queues/%2F/q", `{"durable":true}`, 201)
+	apiRequest(t, c.Node(1), "PUT", "/queues/%2F/q", `{"durable":true}`, 201)
 	const count = 12
 	for i := range count {
-		askAPI(t, c.Node(1+i%3), "POST", "/exchanges/%2F/amq.default/publish", `{"properties":{},"routing_key":"q","payload":"a","payload_encoding":"string"}`, 200)
+		apiRequest(t, c.Node(1+i%3), "POST", "/exchanges/%2F/amq.default/publish", `{"properties":{},"routing_key":"q","payload":"a","payload_encoding":"string"}`, 200)
 	}
 	for _, tt := range []struct {
-		path, place string
+		path, field string
 		counter     bool // it was 0 before
 	}{
 		{"/queues/%2F/q", "message_stats.publish", true},
@@ -51,12 +51,12 @@ func TestEveryNodeTellsWhatAllNodesCounted(t *testing.T) {
 		{"/overview", "queue_totals.messages_ready", false},
 	} {
 		for node := 1; node <= 3; node++ {
-			answer := ""
+			response := ""
 			harness.Await(t, "samples", func() bool {
-				answer = askAPI(t, c.Node(node), "GET", tt.path+"?lengths_age=60&lengths_incr=5&msg_rates_age=60&msg_rates_incr=5", "", 200)
-				s := samplesOf(t, answer, tt.place)
+				response = apiRequest(t, c.Node(node), "GET", tt.path+"?lengths_age=60&lengths_incr=5&msg_rates_age=60&msg_rates_incr=5", "", 200)
+				s := samplesOf(t, response, tt.field)
 				return len(s) > 0 && s[0] == count && (!tt.counter || s[len(s)-1] == 0)
-			}, func() string { return tt.place + " of " + answer })
+			}, func() string { return tt.field + " of " + response })
 		}
 	}
 }

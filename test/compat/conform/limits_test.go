@@ -14,294 +14,294 @@ const (
 	prioritySource = `RabbitMQ "Priority Queues"`
 )
 
-// lasting is a message with a time to live.
-func lasting(body, ms string) amqp.Publishing {
-	p := text(body)
+// expiringMessage is a message with a time to live.
+func expiringMessage(body, ms string) amqp.Publishing {
+	p := textMessage(body)
 	p.Expiration = ms
 	return p
 }
 
-// runsEmpty waits until a queue is empty.
-func (c *claim) runsEmpty(queue string) {
+// awaitEmpty waits until a queue is empty.
+func (c *fixture) awaitEmpty(queue string) {
 	c.Helper()
-	l := c.link()
+	l := c.channel()
 	c.await("the end of what is in "+queue, func() bool { return l.depth(queue) == 0 })
-	l.isEmpty(queue)
+	l.wantEmpty(queue)
 }
 
-func TestTimeToLiveOfAQueueEndsItsMessages(t *testing.T) {
-	c := begin(t, ttlSource)
+func TestQueueTTL(t *testing.T) {
+	c := newFixture(t, ttlSource)
 	q := c.queue("q", amqp.Table{"x-message-ttl": 100})
-	c.link().texts("", q, "1", "2")
-	c.runsEmpty(q)
+	c.channel().sendBodies("", q, "1", "2")
+	c.awaitEmpty(q)
 }
 
-func TestTimeToLiveOfAMessageEndsIt(t *testing.T) {
-	c := begin(t, ttlSource)
+func TestMessageTTL(t *testing.T) {
+	c := newFixture(t, ttlSource)
 	q := c.queue("q", nil)
-	c.link().send("", q, lasting("m", "100"))
-	c.runsEmpty(q)
+	c.channel().send("", q, expiringMessage("m", "100"))
+	c.awaitEmpty(q)
 }
 
-func TestTimeToLiveOfTheQueueCountsIfItIsShorter(t *testing.T) {
-	c := begin(t, ttlSource)
+func TestShorterQueueTTLWins(t *testing.T) {
+	c := newFixture(t, ttlSource)
 	q := c.queue("q", amqp.Table{"x-message-ttl": 100})
-	c.link().send("", q, lasting("m", "600000"))
-	c.runsEmpty(q)
+	c.channel().send("", q, expiringMessage("m", "600000"))
+	c.awaitEmpty(q)
 }
 
-func TestTimeToLiveOfTheMessageCountsIfItIsShorter(t *testing.T) {
-	c := begin(t, ttlSource)
+func TestShorterMessageTTLWins(t *testing.T) {
+	c := newFixture(t, ttlSource)
 	q := c.queue("q", amqp.Table{"x-message-ttl": 600000})
-	c.link().send("", q, lasting("m", "100"))
-	c.runsEmpty(q)
+	c.channel().send("", q, expiringMessage("m", "100"))
+	c.awaitEmpty(q)
 }
 
-func TestTimeToLiveDoesNotEndWhatIsUnacknowledged(t *testing.T) {
-	c := begin(t, ttlSource)
+func TestTTLDoesNotExpireUnacked(t *testing.T) {
+	c := newFixture(t, ttlSource)
 	q := c.queue("q", amqp.Table{"x-message-ttl": 5000})
 	marker := c.queue("marker", amqp.Table{"x-message-ttl": 5500})
-	l := c.link()
-	l.texts("", q, "m")
+	l := c.channel()
+	l.sendBodies("", q, "m")
 	d := l.fetch(q, false)
-	l.texts("", marker, "m")
-	c.runsEmpty(marker)
+	l.sendBodies("", marker, "m")
+	c.awaitEmpty(marker)
 	c.must(d.Ack(false))
 	c.must(l.Close())
-	c.link().isEmpty(q)
+	c.channel().wantEmpty(q)
 }
 
-func TestTimeToLiveEndsWhatIsGivenBackAfterIt(t *testing.T) {
-	c := begin(t, ttlSource)
+func TestTTLExpiresOnRequeue(t *testing.T) {
+	c := newFixture(t, ttlSource)
 	q := c.queue("q", amqp.Table{"x-message-ttl": 5000})
 	marker := c.queue("marker", amqp.Table{"x-message-ttl": 5500})
-	l := c.link()
-	l.texts("", q, "m")
+	l := c.channel()
+	l.sendBodies("", q, "m")
 	d := l.fetch(q, false)
-	l.texts("", marker, "m")
-	c.runsEmpty(marker)
+	l.sendBodies("", marker, "m")
+	c.awaitEmpty(marker)
 	c.must(d.Nack(false, true))
-	c.runsEmpty(q)
+	c.awaitEmpty(q)
 }
 
-func TestTimeToLiveOfZeroDeliversToWhoWaits(t *testing.T) {
-	c := begin(t, ttlSource)
+func TestZeroTTLDeliversToWaitingConsumer(t *testing.T) {
+	c := newFixture(t, ttlSource)
 	q := c.queue("q", amqp.Table{"x-message-ttl": 0})
-	d := c.link().consume(q, "", true, nil)
-	c.link().texts("", q, "m")
+	d := c.channel().consume(q, "", true, nil)
+	c.channel().sendBodies("", q, "m")
 	equal(t, "body", string(next(t, d).Body), "m")
 }
 
-func TestTimeToLiveOfZeroDropsWhatNobodyWaitsFor(t *testing.T) {
-	c := begin(t, ttlSource)
+func TestZeroQueueTTLDropsWithoutConsumer(t *testing.T) {
+	c := newFixture(t, ttlSource)
 	q := c.queue("q", amqp.Table{"x-message-ttl": 0})
-	c.link().texts("", q, "m")
-	c.runsEmpty(q)
+	c.channel().sendBodies("", q, "m")
+	c.awaitEmpty(q)
 }
 
-func TestTimeToLiveOfAMessageOfZeroDropsItLikewise(t *testing.T) {
-	c := begin(t, ttlSource)
+func TestZeroMessageTTLDropsWithoutConsumer(t *testing.T) {
+	c := newFixture(t, ttlSource)
 	q := c.queue("q", nil)
-	c.link().send("", q, lasting("m", "0"))
-	c.runsEmpty(q)
+	c.channel().send("", q, expiringMessage("m", "0"))
+	c.awaitEmpty(q)
 }
 
-func TestTimeToLiveWaitsBehindALongerOne(t *testing.T) {
-	c := begin(t, ttlSource)
+func TestTTLExpiresOnlyAtQueueHead(t *testing.T) {
+	c := newFixture(t, ttlSource)
 	q, marker := c.queue("q", nil), c.queue("marker", nil)
-	l := c.link()
-	l.texts("", q, "forever")
-	l.send("", q, lasting("short", "50"))
-	l.send("", marker, lasting("m", "300"))
-	c.runsEmpty(marker)
+	l := c.channel()
+	l.sendBodies("", q, "forever")
+	l.send("", q, expiringMessage("short", "50"))
+	l.send("", marker, expiringMessage("m", "300"))
+	c.awaitEmpty(marker)
 	equal(t, "counted", l.depth(q), 2)
 	equal(t, "first", string(l.take(q).Body), "forever")
-	c.runsEmpty(q)
+	c.awaitEmpty(q)
 }
 
-func TestTimeToLiveKeepsTheExpirationPropertyOfWhatLives(t *testing.T) {
-	c := begin(t, ttlSource)
+func TestExpirationPropertyPreserved(t *testing.T) {
+	c := newFixture(t, ttlSource)
 	q := c.queue("q", nil)
-	l := c.link()
-	l.send("", q, lasting("m", "600000"))
+	l := c.channel()
+	l.send("", q, expiringMessage("m", "600000"))
 	equal(t, "expiration", l.take(q).Expiration, "600000")
 }
 
-func TestLengthLimitsDropTheHead(t *testing.T) {
-	c := begin(t, limitSource)
+func TestMaxLengthDropsHead(t *testing.T) {
+	c := newFixture(t, limitSource)
 	q := c.queue("q", amqp.Table{"x-max-length": 2})
-	l := c.link()
-	l.texts("", q, "1", "2", "3", "4")
-	equal(t, "left", fmt.Sprint(l.bodies(q, 2)), "[3 4]")
-	l.isEmpty(q)
+	l := c.channel()
+	l.sendBodies("", q, "1", "2", "3", "4")
+	equal(t, "left", fmt.Sprint(l.takeBodies(q, 2)), "[3 4]")
+	l.wantEmpty(q)
 }
 
-func TestLengthLimitsInBytesCountBodies(t *testing.T) {
-	c := begin(t, limitSource)
+func TestMaxLengthBytesCountsOnlyBodies(t *testing.T) {
+	c := newFixture(t, limitSource)
 	q := c.queue("q", amqp.Table{"x-max-length-bytes": 20})
-	l := c.link()
-	p := text(strings.Repeat("a", 10))
+	l := c.channel()
+	p := textMessage(strings.Repeat("a", 10))
 	p.Headers = amqp.Table{"long": strings.Repeat("x", 100)}
 	l.send("", q, p, p)
 	equal(t, "both fit", l.depth(q), 2)
-	l.texts("", q, "b")
+	l.sendBodies("", q, "b")
 	equal(t, "one had to go", l.depth(q), 2)
 }
 
-func TestLengthLimitsBothCount(t *testing.T) {
-	c := begin(t, limitSource)
+func TestMaxLengthAndBytesBothApply(t *testing.T) {
+	c := newFixture(t, limitSource)
 	q := c.queue("q", amqp.Table{"x-max-length": 10, "x-max-length-bytes": 5})
-	l := c.link()
-	l.texts("", q, "aaa", "bbb")
+	l := c.channel()
+	l.sendBodies("", q, "aaa", "bbb")
 	equal(t, "left", l.depth(q), 1)
 }
 
-func TestLengthLimitsOfZeroKeepNothing(t *testing.T) {
-	c := begin(t, limitSource)
+func TestZeroMaxLengthDropsAll(t *testing.T) {
+	c := newFixture(t, limitSource)
 	q := c.queue("q", amqp.Table{"x-max-length": 0})
-	l := c.link()
-	l.texts("", q, "m")
+	l := c.channel()
+	l.sendBodies("", q, "m")
 	c.await("an empty queue", func() bool { return l.depth(q) == 0 })
 }
 
-func TestLengthLimitsOfZeroDeliverToWhoWaits(t *testing.T) {
-	c := begin(t, limitSource)
+func TestZeroMaxLengthDeliversToWaitingConsumer(t *testing.T) {
+	c := newFixture(t, limitSource)
 	q := c.queue("q", amqp.Table{"x-max-length": 0})
-	d := c.link().consume(q, "", true, nil)
-	c.link().texts("", q, "m")
+	d := c.channel().consume(q, "", true, nil)
+	c.channel().sendBodies("", q, "m")
 	equal(t, "body", string(next(t, d).Body), "m")
 }
 
-func TestLengthLimitsDoNotCountWhatIsUnacknowledged(t *testing.T) {
-	c := begin(t, limitSource)
+func TestMaxLengthExcludesUnacked(t *testing.T) {
+	c := newFixture(t, limitSource)
 	q := c.queue("q", amqp.Table{"x-max-length": 1})
-	l := c.link()
-	l.texts("", q, "1")
+	l := c.channel()
+	l.sendBodies("", q, "1")
 	l.fetch(q, false)
-	l.texts("", q, "2")
+	l.sendBodies("", q, "2")
 	equal(t, "body", string(l.take(q).Body), "2")
 }
 
-func TestLengthLimitsDropWhatARequeueMakesTooMuch(t *testing.T) {
-	c := begin(t, limitSource)
+func TestMaxLengthEnforcedOnRequeue(t *testing.T) {
+	c := newFixture(t, limitSource)
 	q := c.queue("q", amqp.Table{"x-max-length": 1})
-	l := c.link()
-	l.texts("", q, "1")
+	l := c.channel()
+	l.sendBodies("", q, "1")
 	d := l.fetch(q, false)
-	l.texts("", q, "2")
+	l.sendBodies("", q, "2")
 	c.must(d.Nack(false, true))
 	c.await("one message", func() bool { return l.depth(q) == 1 })
 	equal(t, "left", string(l.take(q).Body), "2")
 }
 
-func TestLengthLimitsDeadLetterWhatTheyDrop(t *testing.T) {
-	c := begin(t, limitSource)
+func TestMaxLengthDeadLettersDropped(t *testing.T) {
+	c := newFixture(t, limitSource)
 	dead := c.queue("dead", nil)
 	q := c.queue("q", amqp.Table{"x-max-length": 1, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead})
-	l := c.link()
-	l.texts("", q, "1", "2")
+	l := c.channel()
+	l.sendBodies("", q, "1", "2")
 	d := l.take(dead)
 	equal(t, "dropped", string(d.Body), "1")
 	equal[any](t, "reason", d.Headers["x-first-death-reason"], "maxlen")
 }
 
-func TestLengthLimitsRejectPublishes(t *testing.T) {
-	c := begin(t, limitSource, "reject-publish")
+func TestRejectPublish(t *testing.T) {
+	c := newFixture(t, limitSource, "reject-publish")
 	q := c.queue("q", amqp.Table{"x-max-length": 1, "x-overflow": "reject-publish"})
-	l := c.link()
-	equal(t, "first", l.try("", q, text("1")), true)
-	equal(t, "second", l.try("", q, text("2")), false)
+	l := c.channel()
+	equal(t, "first", l.trySend("", q, textMessage("1")), true)
+	equal(t, "second", l.trySend("", q, textMessage("2")), false)
 	equal(t, "left", string(l.take(q).Body), "1")
-	equal(t, "third", l.try("", q, text("3")), true)
+	equal(t, "third", l.trySend("", q, textMessage("3")), true)
 }
 
-func TestLengthLimitsRejectPublishesInSilenceWithoutConfirms(t *testing.T) {
-	c := begin(t, limitSource, "reject-publish")
+func TestRejectPublishWithoutConfirms(t *testing.T) {
+	c := newFixture(t, limitSource, "reject-publish")
 	q := c.queue("q", amqp.Table{"x-max-length": 1, "x-overflow": "reject-publish"})
-	c.link().texts("", q, "1")
-	r := c.raw()
-	r.publish("", q, 0, text("2"))
-	r.quiet()
-	equal(t, "depth", c.link().depth(q), 1)
+	c.channel().sendBodies("", q, "1")
+	r := c.openRaw()
+	r.publish("", q, 0, textMessage("2"))
+	r.wantNothing()
+	equal(t, "depth", c.channel().depth(q), 1)
 }
 
-func TestLengthLimitsRejectWhatOneOfSeveralQueuesHasNoRoomFor(t *testing.T) {
-	c := begin(t, limitSource, "reject-publish")
+func TestRejectPublishWithOneFullQueue(t *testing.T) {
+	c := newFixture(t, limitSource, "reject-publish")
 	x := c.exchange("x", "fanout", nil)
 	full := c.queue("full", amqp.Table{"x-max-length": 1, "x-overflow": "reject-publish"})
-	c.link().texts("", full, "1")
+	c.channel().sendBodies("", full, "1")
 	c.bind(full, x, "", nil)
-	roomy := c.bound("roomy", x, "", nil)
-	l := c.link()
-	equal(t, "confirmed", l.try(x, "", text("2")), false)
-	equal(t, "in the other", string(l.take(roomy).Body), "2")
+	unlimited := c.boundQueue("roomy", x, "", nil)
+	l := c.channel()
+	equal(t, "confirmed", l.trySend(x, "", textMessage("2")), false)
+	equal(t, "in the other", string(l.take(unlimited).Body), "2")
 }
 
-func TestLengthLimitsRejectPublishesAndDeadLetterThem(t *testing.T) {
-	c := begin(t, limitSource, "reject-publish-dlx")
+func TestRejectPublishDLX(t *testing.T) {
+	c := newFixture(t, limitSource, "reject-publish-dlx")
 	dead := c.queue("dead", nil)
 	q := c.queue("q", amqp.Table{"x-max-length": 1, "x-overflow": "reject-publish-dlx",
 		"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead})
-	l := c.link()
-	equal(t, "first", l.try("", q, text("1")), true)
-	equal(t, "second", l.try("", q, text("2")), false)
+	l := c.channel()
+	equal(t, "first", l.trySend("", q, textMessage("1")), true)
+	equal(t, "second", l.trySend("", q, textMessage("2")), false)
 	d := l.take(dead)
 	equal(t, "dead", string(d.Body), "2")
 	equal[any](t, "reason", d.Headers["x-first-death-reason"], "maxlen")
 }
 
-// inOrder sends messages with these priorities, and returns their numbers in
+// deliveryOrder sends messages with these priorities, and returns their numbers in
 // the order in which they come.
-func inOrder(c *claim, queue string, priorities ...uint8) string {
+func deliveryOrder(c *fixture, queue string, priorities ...uint8) string {
 	c.Helper()
-	l := c.link()
+	l := c.channel()
 	for i, p := range priorities {
-		m := text(fmt.Sprint(i))
+		m := textMessage(fmt.Sprint(i))
 		m.Priority = p
 		l.send("", queue, m)
 	}
-	return fmt.Sprint(l.bodies(queue, len(priorities)))
+	return fmt.Sprint(l.takeBodies(queue, len(priorities)))
 }
 
-func TestPrioritiesGoFirst(t *testing.T) {
-	c := begin(t, prioritySource, "x-max-priority")
-	equal(t, "order", inOrder(c, c.queue("q", amqp.Table{"x-max-priority": 5}), 0, 1, 5, 3), "[2 3 1 0]")
+func TestPriorityOrder(t *testing.T) {
+	c := newFixture(t, prioritySource, "x-max-priority")
+	equal(t, "order", deliveryOrder(c, c.queue("q", amqp.Table{"x-max-priority": 5}), 0, 1, 5, 3), "[2 3 1 0]")
 }
 
-func TestPrioritiesKeepTheOrderAmongEquals(t *testing.T) {
-	c := begin(t, prioritySource, "x-max-priority")
-	equal(t, "order", inOrder(c, c.queue("q", amqp.Table{"x-max-priority": 5}), 1, 2, 1, 2), "[1 3 0 2]")
+func TestEqualPrioritiesAreFIFO(t *testing.T) {
+	c := newFixture(t, prioritySource, "x-max-priority")
+	equal(t, "order", deliveryOrder(c, c.queue("q", amqp.Table{"x-max-priority": 5}), 1, 2, 1, 2), "[1 3 0 2]")
 }
 
-func TestPrioritiesAboveTheMaximumAreTheMaximum(t *testing.T) {
-	c := begin(t, prioritySource, "x-max-priority")
-	equal(t, "order", inOrder(c, c.queue("q", amqp.Table{"x-max-priority": 2}), 2, 9, 2), "[0 1 2]")
+func TestPriorityCappedAtMaximum(t *testing.T) {
+	c := newFixture(t, prioritySource, "x-max-priority")
+	equal(t, "order", deliveryOrder(c, c.queue("q", amqp.Table{"x-max-priority": 2}), 2, 9, 2), "[0 1 2]")
 }
 
-func TestPrioritiesDoNotCountInAQueueWithoutThem(t *testing.T) {
-	c := begin(t, prioritySource)
-	equal(t, "order", inOrder(c, c.queue("q", nil), 0, 9, 5), "[0 1 2]")
+func TestPriorityIgnoredWithoutMaxPriority(t *testing.T) {
+	c := newFixture(t, prioritySource)
+	equal(t, "order", deliveryOrder(c, c.queue("q", nil), 0, 9, 5), "[0 1 2]")
 }
 
-func TestPrioritiesComeBackToTheirPlace(t *testing.T) {
-	c := begin(t, prioritySource, "x-max-priority")
+func TestRequeueKeepsPriority(t *testing.T) {
+	c := newFixture(t, prioritySource, "x-max-priority")
 	q := c.queue("q", amqp.Table{"x-max-priority": 5})
-	l := c.link()
-	high := text("high")
+	l := c.channel()
+	high := textMessage("high")
 	high.Priority = 5
-	l.texts("", q, "low")
+	l.sendBodies("", q, "low")
 	l.send("", q, high)
 	c.must(l.fetch(q, false).Nack(false, true))
-	equal(t, "order", fmt.Sprint(l.bodies(q, 2)), "[high low]")
+	equal(t, "order", fmt.Sprint(l.takeBodies(q, 2)), "[high low]")
 }
 
-func TestPrioritiesThatAreHighestAreTheHeadThatALengthLimitDrops(t *testing.T) {
-	c := begin(t, prioritySource, "x-max-priority")
+func TestMaxLengthDropsHighestPriority(t *testing.T) {
+	c := newFixture(t, prioritySource, "x-max-priority")
 	q := c.queue("q", amqp.Table{"x-max-priority": 5, "x-max-length": 1})
-	l := c.link()
-	high := text("high")
+	l := c.channel()
+	high := textMessage("high")
 	high.Priority = 5
 	l.send("", q, high)
-	l.texts("", q, "low")
+	l.sendBodies("", q, "low")
 	equal(t, "left", string(l.take(q).Body), "low")
 }

@@ -27,8 +27,8 @@ const (
 	addressEnv = "CONFORM_AMQP"
 	// productEnv has the name by which that broker calls itself.
 	productEnv = "CONFORM_PRODUCT"
-	// together is how many tests run at once: they wait much and work little.
-	together = "24"
+	// defaultParallelism is how many tests run at once: they wait much and work little.
+	defaultParallelism = "24"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.MainWith(suite{m}, 3, addressEnv)) }
@@ -49,7 +49,7 @@ func (s suite) Run() int {
 	set := false
 	flag.Visit(func(f *flag.Flag) { set = set || f.Name == "test.parallel" })
 	if !set {
-		if err := flag.Set("test.parallel", together); err != nil {
+		if err := flag.Set("test.parallel", defaultParallelism); err != nil {
 			panic(err) // the testing package has no such flag any more
 		}
 	}

@@ -11,9 +11,9 @@ import (
 	"warren/test/harness"
 )
 
-// rabbitmqadmin finds RabbitMQ's tool for its HTTP API that is a Python script: the one
+// findRabbitmqadmin finds RabbitMQ's tool for its HTTP API that is a Python script: the one
 // that is installed, or else the one in Debian's package of RabbitMQ.
-func rabbitmqadmin(t *testing.T) string {
+func findRabbitmqadmin(t *testing.T) string {
 	t.Helper()
 	isScript := func(path string) bool {
 		b, err := os.ReadFile(path)
@@ -38,12 +38,12 @@ func rabbitmqadmin(t *testing.T) string {
 	return ""
 }
 
-func TestRabbitmqadminDrivesEveryNoun(t *testing.T) {
+func TestRabbitmqadminCommands(t *testing.T) {
 	if !onWarren() || os.Getenv(harness.BinaryEnv) == "" {
 		t.Skip("is for a Warren of its own")
 	}
 	t.Parallel()
-	script := rabbitmqadmin(t)
+	script := findRabbitmqadmin(t)
 	host := strings.TrimPrefix(harness.Start(t, 3).Node(3).HTTP(), "http://")
 	port := host[strings.LastIndex(host, ":")+1:]
 	file := filepath.Join(t.TempDir(), "definitions.json")

@@ -14,16 +14,16 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// raw is a client that sends what it is told and shows what comes: for what a
+// rawClient is a client that sends what it is told and shows what comes: for what a
 // library will not send, and what it does not show.
-type raw struct {
-	c  *claim
+type rawClient struct {
+	c  *fixture
 	nc net.Conn
 	in *bufio.Reader
 }
 
-// incoming is a frame that came.
-type incoming struct {
+// receivedFrame is a frame that came.
+type receivedFrame struct {
 	kind    uint8
 	channel uint16
 	class   uint16 // of a method
@@ -31,25 +31,25 @@ type incoming struct {
 	rest    []byte // payload; of a method, its arguments
 }
 
-func (f incoming) String() string {
+func (f receivedFrame) String() string {
 	switch {
 	case f.isClose():
-		return f.refusal()
+		return f.formatClose()
 	case f.kind == frameMethod:
 		return fmt.Sprintf("method %d.%d on channel %d", f.class, f.method, f.channel)
 	}
 	return fmt.Sprintf("frame of type %d on channel %d", f.kind, f.channel)
 }
 
-func (f incoming) is(class, method uint16) bool {
+func (f receivedFrame) is(class, method uint16) bool {
 	return f.kind == frameMethod && f.class == class && f.method == method
 }
 
-func (f incoming) isClose() bool { return f.is(10, 50) || f.is(20, 40) }
+func (f receivedFrame) isClose() bool { return f.is(10, 50) || f.is(20, 40) }
 
-// refusal shows a close like "channel 404 50.10 NOT_FOUND - ...": what is
+// formatClose shows a close like "channel 404 50.10 NOT_FOUND - ...": what is
 // closed, why, and the method that is to blame.
-func (f incoming) refusal() string {
+func (f receivedFrame) formatClose() string {
 	what := "channel"
 	if f.class == 10 {
 		what = "connection"
@@ -66,24 +66,24 @@ func shortString(b []byte) (string, []byte) {
 }
 
 // dialRaw connects and says nothing.
-func (c *claim) dialRaw() *raw {
+func (c *fixture) dialRaw() *rawClient {
 	c.Helper()
-	uri, err := amqp.ParseURI(c.address())
+	uri, err := amqp.ParseURI(c.nextAddress())
 	c.must(err)
 	nc, err := net.Dial("tcp", net.JoinHostPort(uri.Host, fmt.Sprint(uri.Port)))
 	c.must(err)
 	c.Cleanup(func() { nc.Close() })
-	return &raw{c: c, nc: nc, in: bufio.NewReader(nc)}
+	return &rawClient{c: c, nc: nc, in: bufio.NewReader(nc)}
 }
 
-// raw is a raw client with channel 1 open.
-func (c *claim) raw() *raw {
+// openRaw is a raw client with channel 1 open.
+func (c *fixture) openRaw() *rawClient {
 	c.Helper()
-	return c.rawAs(allCapabilities())
+	return c.openRawWithCapabilities(allCapabilities())
 }
 
-// rawAs is a raw client that has told its capabilities, with channel 1 open.
-func (c *claim) rawAs(capabilities amqp.Table) *raw {
+// openRawWithCapabilities is a raw client that has told its capabilities, with channel 1 open.
+func (c *fixture) openRawWithCapabilities(capabilities amqp.Table) *rawClient {
 	c.Helper()
 	r := c.dialRaw()
 	r.handshake(capabilities)
@@ -97,30 +97,30 @@ func allCapabilities() amqp.Table {
 }
 
 // handshake takes the connection from the protocol header to open-ok.
-func (r *raw) handshake(capabilities amqp.Table) {
+func (r *rawClient) handshake(capabilities amqp.Table) {
 	r.c.Helper()
-	r.hello()
-	r.sendOn(0, r.startOk("PLAIN", r.plain(), capabilities))
+	r.sendProtocolHeader()
+	r.sendOn(0, r.startOk("PLAIN", r.plainResponse(), capabilities))
 	r.want(10, 30)
 	r.sendOn(0, tuneOk(2047, 131072, 0), connectionOpen("/"))
 	r.want(10, 41)
 }
 
-// hello sends the protocol header and reads connection.start.
-func (r *raw) hello() incoming {
+// sendProtocolHeader sends the protocol header and reads connection.start.
+func (r *rawClient) sendProtocolHeader() receivedFrame {
 	r.c.Helper()
 	r.write([]byte("AMQP\x00\x00\x09\x01"))
 	return r.want(10, 10)
 }
 
-// plain is the response of the mechanism PLAIN.
-func (r *raw) plain() string {
+// plainResponse is the response of the mechanism PLAIN.
+func (r *rawClient) plainResponse() string {
 	uri, err := amqp.ParseURI(addresses()[0])
 	r.c.must(err)
 	return "\x00" + uri.Username + "\x00" + uri.Password
 }
 
-func (r *raw) startOk(mechanism, response string, capabilities amqp.Table) payload {
+func (r *rawClient) startOk(mechanism, response string, capabilities amqp.Table) payload {
 	return method(10, 11).table(amqp.Table{"capabilities": capabilities}).str(mechanism).longstr(response).str("en_US")
 }
 
@@ -130,7 +130,7 @@ func tuneOk(channels uint16, frameMax uint32, heartbeat uint16) payload {
 
 func connectionOpen(vhost string) payload { return method(10, 40).str(vhost).str("").octet(0) }
 
-func (r *raw) write(b []byte) {
+func (r *rawClient) write(b []byte) {
 	r.c.Helper()
 	if _, err := r.nc.Write(b); err != nil {
 		r.c.Fatalf("write: %v", err)
@@ -138,12 +138,12 @@ func (r *raw) write(b []byte) {
 }
 
 // send sends methods on channel 1.
-func (r *raw) send(methods ...payload) {
+func (r *rawClient) send(methods ...payload) {
 	r.c.Helper()
 	r.sendOn(1, methods...)
 }
 
-func (r *raw) sendOn(channel uint16, methods ...payload) {
+func (r *rawClient) sendOn(channel uint16, methods ...payload) {
 	r.c.Helper()
 	var all []byte
 	for _, m := range methods {
@@ -153,7 +153,7 @@ func (r *raw) sendOn(channel uint16, methods ...payload) {
 }
 
 // publish sends a whole message on channel 1.
-func (r *raw) publish(exchange, key string, flags uint8, p amqp.Publishing) {
+func (r *rawClient) publish(exchange, key string, flags uint8, p amqp.Publishing) {
 	r.c.Helper()
 	b := frame(frameMethod, 1, basicPublish(exchange, key, flags))
 	b = append(b, frame(frameHeader, 1, contentHeader(60, uint64(len(p.Body)), properties(p)))...)
@@ -164,18 +164,18 @@ func (r *raw) publish(exchange, key string, flags uint8, p amqp.Publishing) {
 }
 
 // read is the next frame that is not a heartbeat.
-func (r *raw) read() (incoming, error) {
+func (r *rawClient) read() (receivedFrame, error) {
 	for {
 		var head [7]byte
-		_ = r.nc.SetReadDeadline(time.Now().Add(patience)) // reading tells
+		_ = r.nc.SetReadDeadline(time.Now().Add(waitTimeout)) // reading tells
 		if _, err := io.ReadFull(r.in, head[:]); err != nil {
-			return incoming{}, err
+			return receivedFrame{}, err
 		}
 		body := make([]byte, binary.BigEndian.Uint32(head[3:])+1)
 		if _, err := io.ReadFull(r.in, body); err != nil {
-			return incoming{}, err
+			return receivedFrame{}, err
 		}
-		f := incoming{kind: head[0], channel: binary.BigEndian.Uint16(head[1:]), rest: body[:len(body)-1]}
+		f := receivedFrame{kind: head[0], channel: binary.BigEndian.Uint16(head[1:]), rest: body[:len(body)-1]}
 		if f.kind == frameMethod {
 			f.class, f.method = binary.BigEndian.Uint16(f.rest), binary.BigEndian.Uint16(f.rest[2:])
 			f.rest = f.rest[4:]
@@ -187,7 +187,7 @@ func (r *raw) read() (incoming, error) {
 }
 
 // next is the next frame; there must be one.
-func (r *raw) next() incoming {
+func (r *rawClient) next() receivedFrame {
 	r.c.Helper()
 	f, err := r.read()
 	if err != nil {
@@ -197,7 +197,7 @@ func (r *raw) next() incoming {
 }
 
 // want is the next frame, which must be this method.
-func (r *raw) want(class, method uint16) incoming {
+func (r *rawClient) want(class, method uint16) receivedFrame {
 	r.c.Helper()
 	f := r.next()
 	if !f.is(class, method) {
@@ -207,14 +207,14 @@ func (r *raw) want(class, method uint16) incoming {
 }
 
 // call sends a method on channel 1 and wants this answer.
-func (r *raw) call(m payload, class, method uint16) incoming {
+func (r *rawClient) call(m payload, class, method uint16) receivedFrame {
 	r.c.Helper()
 	r.send(m)
 	return r.want(class, method)
 }
 
-// content reads the rest of a message after its method.
-func (r *raw) content() string {
+// readContent reads the rest of a message after its method.
+func (r *rawClient) readContent() string {
 	r.c.Helper()
 	head := r.next()
 	if head.kind != frameHeader {
@@ -227,19 +227,19 @@ func (r *raw) content() string {
 	return body.String()
 }
 
-// withoutAWord is the refusal of a broker that just goes.
-const withoutAWord = "the socket is closed without a word"
+// socketClosed is the refusal of a broker that just goes.
+const socketClosed = "the socket is closed without a word"
 
-// refusal skips all until the broker closes the channel or the connection,
+// readRefusal skips all until the broker closes the channel or the connection,
 // answers that, and checks that nothing else was hurt: after a channel's close
 // the connection works, after the connection's the socket is closed.
-func (r *raw) refusal() string {
+func (r *rawClient) readRefusal() string {
 	r.c.Helper()
 	for {
 		f, err := r.read()
 		switch {
 		case errors.Is(err, io.EOF) || isReset(err):
-			return withoutAWord
+			return socketClosed
 		case err != nil:
 			r.c.Fatalf("wait for a close: %v", err)
 		case f.is(20, 40):
@@ -248,17 +248,17 @@ func (r *raw) refusal() string {
 			if again := r.next(); !again.is(20, 11) || again.channel != f.channel {
 				r.c.Errorf("open channel %d again: %v", f.channel, again)
 			}
-			return f.refusal()
+			return f.formatClose()
 		case f.is(10, 50):
 			r.sendOn(0, method(10, 51))
-			r.wantEnd()
-			return f.refusal()
+			r.wantSocketClosed()
+			return f.formatClose()
 		}
 	}
 }
 
-// wantEnd checks that the broker closes the socket.
-func (r *raw) wantEnd() {
+// wantSocketClosed checks that the broker closes the socket.
+func (r *rawClient) wantSocketClosed() {
 	r.c.Helper()
 	if f, err := r.read(); err == nil || !errors.Is(err, io.EOF) && !isReset(err) {
 		r.c.Errorf("got %v, %v, want the socket to be closed", f, err)
@@ -270,8 +270,8 @@ func isReset(err error) bool {
 	return errors.As(err, &op) && !op.Timeout()
 }
 
-// quiet checks that nothing comes, then that the channel still answers.
-func (r *raw) quiet() {
+// wantNothing checks that nothing comes, then that the channel still answers.
+func (r *rawClient) wantNothing() {
 	r.c.Helper()
 	_ = r.nc.SetReadDeadline(time.Now().Add(quietTime)) // reading tells
 	if b, err := r.in.Peek(8); err == nil || !isTimeout(err) {
@@ -284,17 +284,17 @@ func isTimeout(err error) bool {
 	return errors.As(err, &n) && n.Timeout()
 }
 
-// refused sends methods on channel 1 and checks how they are refused. ID in
+// sendAndWantRefusal sends methods on channel 1 and checks how they are refused. ID in
 // want stands for the end of the test's own names.
-func (r *raw) refused(want string, methods ...payload) {
+func (r *rawClient) sendAndWantRefusal(want string, methods ...payload) {
 	r.c.Helper()
 	r.send(methods...)
 	r.wantRefusal(want)
 }
 
-func (r *raw) wantRefusal(want string) {
+func (r *rawClient) wantRefusal(want string) {
 	r.c.Helper()
-	got := strings.ReplaceAll(r.refusal(), r.c.id, "ID")
+	got := strings.ReplaceAll(r.readRefusal(), r.c.id, "ID")
 	if got != want {
 		r.c.Errorf("refused with\n got  %s\n want %s", cmp.Or(got, "nothing"), want)
 	}

@@ -10,16 +10,16 @@ import (
 type refusal struct {
 	name    string // the claim
 	source  string
-	feature string // in notYet, if it came later
-	// ask is sent on channel 1; the last of it is refused.
-	ask  func(c *claim) []payload
-	want string // as incoming.refusal shows it; ID is the end of the test's names
+	feature string // in unsupportedFeatures, if it came later
+	// requests is sent on channel 1; the last of it is refused.
+	requests func(c *fixture) []payload
+	want     string // as incoming.refusal shows it; ID is the end of the test's names
 
 	warren, why string // what Warren says where it means to differ, and why
 }
 
-// refuse tests refusals, each on a connection of its own.
-func refuse(t *testing.T, all []refusal) {
+// testRefusals tests refusals, each on a connection of its own.
+func testRefusals(t *testing.T, all []refusal) {
 	t.Helper()
 	for _, f := range all {
 		t.Run(f.name, func(t *testing.T) {
@@ -27,24 +27,24 @@ func refuse(t *testing.T, all []refusal) {
 			if f.feature != "" {
 				features = append(features, f.feature)
 			}
-			c := begin(t, f.source, features...)
+			c := newFixture(t, f.source, features...)
 			want := f.want
 			if f.why != "" {
 				want = differs(t, f.want, f.warren, f.why)
 			}
-			c.raw().refused(want, f.ask(c)...)
+			c.openRaw().sendAndWantRefusal(want, f.requests(c)...)
 		})
 	}
 }
 
-// asks is for what needs nothing but its own name.
-func asks(m func(name string) payload) func(*claim) []payload {
-	return func(c *claim) []payload { return []payload{m(c.name("x"))} }
+// withUniqueName is for what needs nothing but its own name.
+func withUniqueName(m func(name string) payload) func(*fixture) []payload {
+	return func(c *fixture) []payload { return []payload{m(c.name("x"))} }
 }
 
-// redeclares is for a queue that is declared once more in another way.
-func redeclares(flags uint8, args amqp.Table) func(*claim) []payload {
-	return func(c *claim) []payload {
+// redeclareWith is for a queue that is declared once more in another way.
+func redeclareWith(flags uint8, args amqp.Table) func(*fixture) []payload {
+	return func(c *fixture) []payload {
 		return []payload{queueDeclare(c.queue("q", nil), flags, args)}
 	}
 }

@@ -8,12 +8,12 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// taken is three messages that a channel holds unacknowledged.
-func (c *claim) taken() (queue string, l *link, held []amqp.Delivery) {
+// fetchThreeUnacked is three messages that a channel holds unacknowledged.
+func (c *fixture) fetchThreeUnacked() (queue string, l *testChannel, held []amqp.Delivery) {
 	c.Helper()
 	queue = c.queue("q", nil)
-	l = c.link()
-	l.texts("", queue, "1", "2", "3")
+	l = c.channel()
+	l.sendBodies("", queue, "1", "2", "3")
 	for range 3 {
 		held = append(held, l.fetch(queue, false))
 	}
@@ -23,105 +23,105 @@ func (c *claim) taken() (queue string, l *link, held []amqp.Delivery) {
 func TestAcks(t *testing.T) {
 	for _, f := range []struct {
 		name string
-		do   func(l *link, held []amqp.Delivery) error
+		do   func(l *testChannel, held []amqp.Delivery) error
 		left []string // after the channel closes
 	}{
-		{"one", func(_ *link, h []amqp.Delivery) error { return h[1].Ack(false) }, []string{"1", "3"}},
-		{"all up to one", func(_ *link, h []amqp.Delivery) error { return h[1].Ack(true) }, []string{"3"}},
-		{"all by tag 0", func(l *link, _ []amqp.Delivery) error { return l.Ack(0, true) }, nil},
-		{"none", func(*link, []amqp.Delivery) error { return nil }, []string{"1", "2", "3"}},
-		{"reject one without requeue", func(_ *link, h []amqp.Delivery) error { return h[1].Reject(false) }, []string{"1", "3"}},
-		{"reject one with requeue", func(_ *link, h []amqp.Delivery) error { return h[1].Reject(true) }, []string{"1", "2", "3"}},
-		{"nack one without requeue", func(_ *link, h []amqp.Delivery) error { return h[0].Nack(false, false) }, []string{"2", "3"}},
-		{"nack all up to one without requeue", func(_ *link, h []amqp.Delivery) error { return h[1].Nack(true, false) }, []string{"3"}},
-		{"nack all by tag 0 without requeue", func(l *link, _ []amqp.Delivery) error { return l.Nack(0, true, false) }, nil},
-		{"nack all by tag 0 with requeue", func(l *link, _ []amqp.Delivery) error { return l.Nack(0, true, true) }, []string{"1", "2", "3"}},
+		{"one", func(_ *testChannel, h []amqp.Delivery) error { return h[1].Ack(false) }, []string{"1", "3"}},
+		{"all up to one", func(_ *testChannel, h []amqp.Delivery) error { return h[1].Ack(true) }, []string{"3"}},
+		{"all by tag 0", func(l *testChannel, _ []amqp.Delivery) error { return l.Ack(0, true) }, nil},
+		{"none", func(*testChannel, []amqp.Delivery) error { return nil }, []string{"1", "2", "3"}},
+		{"reject one without requeue", func(_ *testChannel, h []amqp.Delivery) error { return h[1].Reject(false) }, []string{"1", "3"}},
+		{"reject one with requeue", func(_ *testChannel, h []amqp.Delivery) error { return h[1].Reject(true) }, []string{"1", "2", "3"}},
+		{"nack one without requeue", func(_ *testChannel, h []amqp.Delivery) error { return h[0].Nack(false, false) }, []string{"2", "3"}},
+		{"nack all up to one without requeue", func(_ *testChannel, h []amqp.Delivery) error { return h[1].Nack(true, false) }, []string{"3"}},
+		{"nack all by tag 0 without requeue", func(l *testChannel, _ []amqp.Delivery) error { return l.Nack(0, true, false) }, nil},
+		{"nack all by tag 0 with requeue", func(l *testChannel, _ []amqp.Delivery) error { return l.Nack(0, true, true) }, []string{"1", "2", "3"}},
 	} {
 		t.Run(f.name, func(t *testing.T) {
-			c := begin(t, "AMQP 0-9-1 §1.8.3.13")
-			q, l, held := c.taken()
+			c := newFixture(t, "AMQP 0-9-1 §1.8.3.13")
+			q, l, held := c.fetchThreeUnacked()
 			c.must(f.do(l, held))
 			c.must(l.Close())
-			other := c.link()
-			equal(t, "left", fmt.Sprint(other.bodies(q, len(f.left))), fmt.Sprint(f.left))
-			other.isEmpty(q)
+			other := c.channel()
+			equal(t, "left", fmt.Sprint(other.takeBodies(q, len(f.left))), fmt.Sprint(f.left))
+			other.wantEmpty(q)
 		})
 	}
 }
 
-func TestMultipleAckOfTagZeroIsFineWhenNothingIsHeld(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.8.3.13.1")
-	r := c.raw()
+func TestMultipleAckTagZeroWithNothingUnacked(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.8.3.13.1")
+	r := c.openRaw()
 	r.send(basicAck(0, true))
 	r.call(basicQos(0, 1, false), 60, 11)
 }
 
-func TestARequeuedMessageGoesBackToItsPlace(t *testing.T) {
-	c := begin(t, `RabbitMQ "Negative Acknowledgements"`)
-	q, l, held := c.taken()
-	l.texts("", q, "4")
+func TestRequeueRestoresOrder(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Negative Acknowledgements"`)
+	q, l, held := c.fetchThreeUnacked()
+	l.sendBodies("", q, "4")
 	for _, i := range []int{2, 0, 1} {
 		c.must(held[i].Nack(false, true))
 	}
-	equal(t, "order", fmt.Sprint(l.bodies(q, 4)), "[1 2 3 4]")
+	equal(t, "order", fmt.Sprint(l.takeBodies(q, 4)), "[1 2 3 4]")
 }
 
-func TestRedeliveredIsSetOnWhatWasDeliveredBefore(t *testing.T) {
-	for name, f := range map[string]func(l *link, d amqp.Delivery) error{
-		"after nack":                  func(_ *link, d amqp.Delivery) error { return d.Nack(false, true) },
-		"after reject":                func(_ *link, d amqp.Delivery) error { return d.Reject(true) },
-		"after the end of a channel":  func(l *link, _ amqp.Delivery) error { return l.Close() },
+func TestRedeliveredFlag(t *testing.T) {
+	for name, f := range map[string]func(l *testChannel, d amqp.Delivery) error{
+		"after nack":                  func(_ *testChannel, d amqp.Delivery) error { return d.Nack(false, true) },
+		"after reject":                func(_ *testChannel, d amqp.Delivery) error { return d.Reject(true) },
+		"after the end of a channel":  func(l *testChannel, _ amqp.Delivery) error { return l.Close() },
 		"but not on what comes first": nil,
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := begin(t, "AMQP 0-9-1 §1.1.1: redelivered")
+			c := newFixture(t, "AMQP 0-9-1 §1.1.1: redelivered")
 			q := c.queue("q", nil)
-			l := c.link()
-			l.texts("", q, "m")
+			l := c.channel()
+			l.sendBodies("", q, "m")
 			if f != nil {
 				d := l.fetch(q, false)
 				equal(t, "at first", d.Redelivered, false)
 				c.must(f(l, d))
 			}
-			equal(t, "redelivered", c.link().take(q).Redelivered, f != nil)
+			equal(t, "redelivered", c.channel().take(q).Redelivered, f != nil)
 		})
 	}
 }
 
-func TestTheEndOfAConnectionGivesItsMessagesBack(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.8.3.3")
+func TestConnectionCloseRequeues(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.8.3.3")
 	q := c.queue("q", nil)
-	conn := c.conn()
-	l := c.linkOn(conn)
-	l.texts("", q, "1", "2")
+	conn := c.dial()
+	l := c.channelOn(conn)
+	l.sendBodies("", q, "1", "2")
 	d := l.consume(q, "", false, nil)
 	next(t, d)
 	next(t, d)
 	c.must(conn.Close())
-	equal(t, "order", fmt.Sprint(c.link().bodies(q, 2)), "[1 2]")
+	equal(t, "order", fmt.Sprint(c.channel().takeBodies(q, 2)), "[1 2]")
 }
 
-func TestASocketThatIsCutGivesItsMessagesBack(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.8.3.3")
+func TestSocketCloseRequeues(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.8.3.3")
 	q := c.queue("q", nil)
-	c.link().texts("", q, "m")
-	r := c.raw()
+	c.channel().sendBodies("", q, "m")
+	r := c.openRaw()
 	r.call(basicGet(q, false), 60, 71)
 	r.nc.Close()
-	equal(t, "redelivered", c.link().take(q).Redelivered, true)
+	equal(t, "redelivered", c.channel().take(q).Redelivered, true)
 }
 
-func TestRecoverGivesAllOfTheChannelBackAndIsAnswered(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.8.3.16")
+func TestRecoverRequeuesAllUnacked(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.8.3.16")
 	q := c.queue("q", nil)
-	c.link().texts("", q, "1", "2")
-	r := c.raw()
+	c.channel().sendBodies("", q, "1", "2")
+	r := c.openRaw()
 	r.call(basicGet(q, false), 60, 71)
-	r.content()
+	r.readContent()
 	r.call(basicGet(q, false), 60, 71)
-	r.content()
+	r.readContent()
 	r.call(basicRecover(true), 60, 111)
-	l := c.link()
+	l := c.channel()
 	for _, want := range []string{"1", "2"} {
 		d := l.take(q)
 		equal(t, "body", string(d.Body), want)
@@ -129,56 +129,56 @@ func TestRecoverGivesAllOfTheChannelBackAndIsAnswered(t *testing.T) {
 	}
 }
 
-func TestRecoverAsyncIsNotAnswered(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.8.3.15")
-	r := c.raw()
+func TestRecoverAsyncHasNoResponse(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.8.3.15")
+	r := c.openRaw()
 	r.send(basicRecoverAsync(true))
 	r.call(basicQos(0, 1, false), 60, 11)
 }
 
-func TestAckWithoutConsumersIsNotNeededAfterAutoAck(t *testing.T) {
-	c := begin(t, "AMQP 0-9-1 §1.8.3.3.4")
+func TestAutoAckNotRequeuedOnClose(t *testing.T) {
+	c := newFixture(t, "AMQP 0-9-1 §1.8.3.3.4")
 	q := c.queue("q", nil)
-	conn := c.conn()
-	l := c.linkOn(conn)
+	conn := c.dial()
+	l := c.channelOn(conn)
 	d := l.consume(q, "", true, nil)
-	l.texts("", q, "m")
+	l.sendBodies("", q, "m")
 	next(t, d)
 	c.must(conn.Close())
-	c.link().isEmpty(q)
+	c.channel().wantEmpty(q)
 }
 
-func TestARequeuedMessageGoesToAnotherConsumerIfThisOneIsFull(t *testing.T) {
-	c := begin(t, `RabbitMQ "Negative Acknowledgements"`)
+func TestRequeueDeliversToOtherConsumer(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Negative Acknowledgements"`)
 	q := c.queue("q", nil)
-	a := c.link().prefetch(2).consume(q, "", false, nil)
-	l := c.link()
-	l.texts("", q, "1", "2")
+	a := c.channel().prefetch(2).consume(q, "", false, nil)
+	l := c.channel()
+	l.sendBodies("", q, "1", "2")
 	first := next(t, a)
 	next(t, a)
-	b := c.link().prefetch(1).consume(q, "", false, amqp.Table{"x-priority": 5})
+	b := c.channel().prefetch(1).consume(q, "", false, amqp.Table{"x-priority": 5})
 	c.must(first.Nack(false, true))
 	equal(t, "the other gets", string(next(t, b).Body), "1")
 }
 
-func TestADeliveryLimitDropsWhatComesBackTooOften(t *testing.T) {
-	c := begin(t, `RabbitMQ "Quorum Queues": poison messages`, "x-delivery-limit")
+func TestDeliveryLimitDrops(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Quorum Queues": poison messages`, "x-delivery-limit")
 	q := c.queue("q", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 2})
-	l := c.link()
-	l.texts("", q, "m")
+	l := c.channel()
+	l.sendBodies("", q, "m")
 	for range 3 {
 		c.must(l.fetch(q, false).Reject(true))
 	}
 	c.await("the end of the message", func() bool { _, ok, err := l.Get(q, false); c.must(err); return !ok })
 }
 
-func TestADeliveryLimitDeadLetters(t *testing.T) {
-	c := begin(t, `RabbitMQ "Quorum Queues": poison messages`, "x-delivery-limit")
+func TestDeliveryLimitDeadLetters(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Quorum Queues": poison messages`, "x-delivery-limit")
 	dead := c.queue("dead", nil)
 	q := c.queue("q", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 1,
 		"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead})
-	l := c.link()
-	l.texts("", q, "m")
+	l := c.channel()
+	l.sendBodies("", q, "m")
 	for range 2 {
 		c.must(l.fetch(q, false).Reject(true))
 	}
@@ -187,41 +187,41 @@ func TestADeliveryLimitDeadLetters(t *testing.T) {
 
 func TestDeliveryCount(t *testing.T) {
 	for _, f := range []struct {
-		name string
-		back func(l *link, d amqp.Delivery) error
-		want any
+		name    string
+		requeue func(l *testChannel, d amqp.Delivery) error
+		want    any
 	}{
-		{"after reject", func(_ *link, d amqp.Delivery) error { return d.Reject(true) }, int64(1)},
-		{"after the end of a channel", func(l *link, _ amqp.Delivery) error { return l.Close() }, int64(1)},
-		{"after nack", func(_ *link, d amqp.Delivery) error { return d.Nack(false, true) }, nil},
+		{"after reject", func(_ *testChannel, d amqp.Delivery) error { return d.Reject(true) }, int64(1)},
+		{"after the end of a channel", func(l *testChannel, _ amqp.Delivery) error { return l.Close() }, int64(1)},
+		{"after nack", func(_ *testChannel, d amqp.Delivery) error { return d.Nack(false, true) }, nil},
 	} {
 		t.Run(f.name, func(t *testing.T) {
-			c := begin(t, `RabbitMQ "Quorum Queues": poison messages`, "x-delivery-limit")
+			c := newFixture(t, `RabbitMQ "Quorum Queues": poison messages`, "x-delivery-limit")
 			q := c.queue("q", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 5})
-			l := c.link()
-			l.texts("", q, "m")
+			l := c.channel()
+			l.sendBodies("", q, "m")
 			d := l.fetch(q, false)
 			equal[any](t, "at first", d.Headers["x-delivery-count"], nil)
-			c.must(f.back(l, d))
-			again := c.link().take(q)
+			c.must(f.requeue(l, d))
+			again := c.channel().take(q)
 			equal(t, "x-delivery-count", again.Headers["x-delivery-count"], f.want)
 			equal(t, "redelivered", again.Redelivered, true)
 		})
 	}
 }
 
-func TestNacksDoNotCountForADeliveryLimit(t *testing.T) {
-	c := begin(t, `RabbitMQ "Quorum Queues": poison messages`, "x-delivery-limit")
+func TestDeliveryLimitIgnoresNacks(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Quorum Queues": poison messages`, "x-delivery-limit")
 	q := c.queue("q", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 1})
-	l := c.link()
-	l.texts("", q, "m")
+	l := c.channel()
+	l.sendBodies("", q, "m")
 	for range 4 {
 		c.must(l.fetch(q, false).Nack(false, true))
 	}
 	equal(t, "body", string(l.take(q).Body), "m")
 }
 
-func TestDelayedRetryHoldsBackWhatComesBack(t *testing.T) {
+func TestDelayedRetry(t *testing.T) {
 	const delay = 6 * time.Second // nothing else takes as long
 	for _, f := range []struct {
 		kind           string
@@ -236,24 +236,24 @@ func TestDelayedRetryHoldsBackWhatComesBack(t *testing.T) {
 			name = f.kind + " on reject"
 		}
 		t.Run(name, func(t *testing.T) {
-			c := begin(t, `RabbitMQ "Quorum Queues": delayed retry`, "delayed retry")
+			c := newFixture(t, `RabbitMQ "Quorum Queues": delayed retry`, "delayed retry")
 			q := c.queue("q", amqp.Table{"x-queue-type": "quorum", "x-delayed-retry-type": f.kind,
 				"x-delayed-retry-min": delay.Milliseconds(), "x-delayed-retry-max": delay.Milliseconds()})
-			l := c.link()
-			l.texts("", q, "m")
+			l := c.channel()
+			l.sendBodies("", q, "m")
 			d := l.fetch(q, false)
-			begun := time.Now().Truncate(time.Millisecond) // as brokers count
+			start := time.Now().Truncate(time.Millisecond) // as brokers count
 			if f.reject {
 				c.must(d.Reject(true))
 			} else {
 				c.must(d.Nack(false, true))
 			}
 			if f.delays {
-				l.isEmpty(q)
+				l.wantEmpty(q)
 			}
 			again := l.take(q)
 			equal(t, "redelivered", again.Redelivered, true)
-			equal(t, "delayed", time.Since(begun) >= delay, f.delays)
+			equal(t, "delayed", time.Since(start) >= delay, f.delays)
 		})
 	}
 }

@@ -15,34 +15,34 @@ import (
 	"warren/test/harness"
 )
 
-// asker asks one broker.
-type asker struct {
-	t       *testing.T
-	api     string
-	metrics string            // where RabbitMQ has those on a port of their own
-	asked   int               // see secondAsks
-	names   *strings.Replacer // puts in what each broker names by itself, in paths
-	shown   *strings.Replacer // takes it out of answers
+// client asks one broker.
+type client struct {
+	t         *testing.T
+	api       string
+	metrics   string            // where RabbitMQ has those on a port of their own
+	retries   int               // see maxRetries
+	expand    *strings.Replacer // puts in what each broker names by itself, in paths
+	normalize *strings.Replacer // takes it out of answers
 }
 
-func newAsker(t *testing.T, api string) *asker {
-	return &asker{t: t, api: api, metrics: api, names: strings.NewReplacer(), shown: strings.NewReplacer()}
+func newClient(t *testing.T, api string) *client {
+	return &client{t: t, api: api, metrics: api, expand: strings.NewReplacer(), normalize: strings.NewReplacer()}
 }
 
-// shownHeaders are those of an answer that the contract is about. Each answer has Allow,
+// comparedHeaders are those of an answer that the contract is about. Each answer has Allow,
 // but it is written down where somebody asks for it only.
-var shownHeaders = []string{"Allow", "Content-Type", "Content-Disposition", "Etag", "Location", "Www-Authenticate"}
+var comparedHeaders = []string{"Allow", "Content-Type", "Content-Disposition", "Etag", "Location", "Www-Authenticate"}
 
-func (a *asker) ask(t *testing.T, q *question) answer {
+func (a *client) do(t *testing.T, q *request) response {
 	t.Helper()
-	resp, body := a.send(t, q.method, a.names.Replace(q.path), q.user, q.header, q.body)
-	out := answer{status: resp.StatusCode}
+	resp, body := a.send(t, q.method, a.expand.Replace(q.path), q.user, q.header, q.body)
+	out := response{status: resp.StatusCode}
 	if strings.HasPrefix(q.path, "/metrics") {
 		out.fields = shapeOfMetrics(string(body))
 		return out
 	}
-	out.fields = shapeOf(body, a.shown)
-	for _, h := range shownHeaders {
+	out.fields = shapeOf(body, a.normalize)
+	for _, h := range comparedHeaders {
 		v := resp.Header.Get(h)
 		switch {
 		case v == "", h == "Allow" && q.method != "OPTIONS" && out.status != http.StatusMethodNotAllowed, v == "application/json":
@@ -55,7 +55,7 @@ func (a *asker) ask(t *testing.T, q *question) answer {
 	return out
 }
 
-func (a *asker) send(t *testing.T, method, path, user string, header [2]string, body string) (*http.Response, []byte) {
+func (a *client) send(t *testing.T, method, path, user string, header [2]string, body string) (*http.Response, []byte) {
 	t.Helper()
 	api := a.api
 	if strings.HasPrefix(path, "/metrics") {
@@ -94,7 +94,7 @@ var users = [][2]string{{"admin", "administrator"}, {"watch", "monitoring"}, {"p
 var vhosts = []string{"contract", "a%2Fb%20c"}
 
 // clean takes away what an earlier run has left.
-func (a *asker) clean() {
+func (a *client) clean() {
 	a.t.Helper()
 	for _, v := range vhosts {
 		a.send(a.t, "DELETE", "/api/vhosts/"+v, "guest", [2]string{}, "")
@@ -104,8 +104,8 @@ func (a *asker) clean() {
 	}
 }
 
-// must sends a request that has to succeed.
-func (a *asker) must(method, path, body string) []byte {
+// mustSend sends a request that has to succeed.
+func (a *client) mustSend(method, path, body string) []byte {
 	a.t.Helper()
 	resp, b := a.send(a.t, method, path, "guest", [2]string{}, body)
 	if resp.StatusCode >= 300 {
@@ -115,15 +115,15 @@ func (a *asker) must(method, path, body string) []byte {
 }
 
 // setUp makes what the questions are about.
-func (a *asker) setUp() {
+func (a *client) setUp() {
 	a.t.Helper()
 	for _, u := range users {
-		a.must("PUT", "/api/users/"+u[0], `{"password":"`+u[0]+`","tags":"`+u[1]+`"}`)
+		a.mustSend("PUT", "/api/users/"+u[0], `{"password":"`+u[0]+`","tags":"`+u[1]+`"}`)
 	}
 	for _, v := range vhosts {
-		a.must("PUT", "/api/vhosts/"+v, `{"description":"of the contract","tags":["test"]}`)
-		a.must("PUT", "/api/permissions/"+v+"/guest", `{"configure":".*","write":".*","read":".*"}`)
-		a.must("PUT", "/api/permissions/"+v+"/admin", `{"configure":".*","write":".*","read":".*"}`)
+		a.mustSend("PUT", "/api/vhosts/"+v, `{"description":"of the contract","tags":["test"]}`)
+		a.mustSend("PUT", "/api/permissions/"+v+"/guest", `{"configure":".*","write":".*","read":".*"}`)
+		a.mustSend("PUT", "/api/permissions/"+v+"/admin", `{"configure":".*","write":".*","read":".*"}`)
 	}
 	for _, x := range [][2]string{
 		{"permissions/%2F/admin", `{"configure":".*","write":".*","read":".*"}`},
@@ -143,19 +143,19 @@ func (a *asker) setUp() {
 		{"cluster-name", `{"name":"contract"}`},
 		{"global-parameters/contract", `{"value":{"a":1}}`},
 	} {
-		a.must("PUT", "/api/"+x[0], x[1])
+		a.mustSend("PUT", "/api/"+x[0], x[1])
 	}
 	for _, x := range [][2]string{
 		{"orders/q/orders", `{"routing_key":"new.#"}`}, {"orders/q/classic", `{"routing_key":"old.*","arguments":{"x":1}}`},
 		{"amq.direct/e/orders", `{"routing_key":"through"}`},
 	} {
-		a.must("POST", "/api/bindings/contract/e/"+x[0], x[1])
+		a.mustSend("POST", "/api/bindings/contract/e/"+x[0], x[1])
 	}
 	a.connect()
 }
 
 // connect has a client with two channels and three consumers, and messages in queues.
-func (a *asker) connect() {
+func (a *client) connect() {
 	a.t.Helper()
 	var o struct {
 		Node      string
@@ -164,7 +164,7 @@ func (a *asker) connect() {
 			Port     int
 		}
 	}
-	if err := json.Unmarshal(a.must("GET", "/api/overview", ""), &o); err != nil {
+	if err := json.Unmarshal(a.mustSend("GET", "/api/overview", ""), &o); err != nil {
 		a.t.Fatal(err)
 	}
 	port := 0
@@ -210,57 +210,57 @@ func (a *asker) connect() {
 		_, err := second.Consume(q, "of "+q, false, false, false, false, amqp.Table{"of": q})
 		check(err)
 	}
-	a.await()
-	name := a.connection()
-	a.names = strings.NewReplacer("{node}", url.PathEscape(o.Node), "{port}", strconv.Itoa(port), "{connection}", url.PathEscape(name), "{channel}", url.PathEscape(name)+"%20(2)")
+	a.awaitStats()
+	name := a.connectionName()
+	a.expand = strings.NewReplacer("{node}", url.PathEscape(o.Node), "{port}", strconv.Itoa(port), "{connection}", url.PathEscape(name), "{channel}", url.PathEscape(name)+"%20(2)")
 	var nodes []struct{ Name string }
-	if err := json.Unmarshal(a.must("GET", "/api/nodes", ""), &nodes); err != nil {
+	if err := json.Unmarshal(a.mustSend("GET", "/api/nodes", ""), &nodes); err != nil {
 		a.t.Fatal(err)
 	}
-	shown := []string{name, "{connection}"}
+	replacements := []string{name, "{connection}"}
 	for _, n := range nodes {
-		shown = append(shown, n.Name, "{node}")
+		replacements = append(replacements, n.Name, "{node}")
 	}
-	a.shown = strings.NewReplacer(shown...)
+	a.normalize = strings.NewReplacer(replacements...)
 }
 
-// counted are what answers have in them once the broker has counted what connect did.
+// expectedStats are what answers have in them once the broker has counted what connect did.
 // Those of RabbitMQ get their fields one after the other, for some seconds.
-var counted = []struct{ path, text string }{
+var expectedStats = []struct{ path, text string }{
 	{"queues/contract/orders", `"messages":3`}, {"queues/contract/orders", `"messages_unacknowledged":1`}, {"queues/contract/orders", `"consumers":1`},
 	{"connections", "the contract"}, {"channels", `"consumer_count":3`},
 }
 
-var countedByRabbitMQ = []struct{ path, text string }{
+var expectedRabbitMQStats = []struct{ path, text string }{
 	{"queues/contract/orders", "message_stats"}, {"queues/contract/classic", "message_stats"}, {"queues/contract/exclusive", "message_bytes"},
 	{"queues/contract/temporary", "message_bytes"}, {"queues/a%2Fb%20c", "message_bytes"},
 	{"connections", "recv_oct_details"}, {"channels", "message_stats"}, {"nodes", "cluster_links"}, {"overview", "deliver_get"}, {"vhosts", "recv_oct"},
 }
 
-// await waits until the broker has counted what connect did.
-func (a *asker) await() {
+// awaitStats waits until the broker has counted what connect did.
+func (a *client) awaitStats() {
 	a.t.Helper()
-	all := counted
-	if bytes.Contains(a.must("GET", "/api/overview", ""), []byte("RabbitMQ")) {
-		all = append(all, countedByRabbitMQ...)
+	all := expectedStats
+	if bytes.Contains(a.mustSend("GET", "/api/overview", ""), []byte("RabbitMQ")) {
+		all = append(all, expectedRabbitMQStats...)
 	}
 	for _, c := range all {
 		var last []byte
 		harness.Await(a.t, c.text+" is in "+c.path, func() bool {
-			last = a.must("GET", "/api/"+c.path, "")
+			last = a.mustSend("GET", "/api/"+c.path, "")
 			return bytes.Contains(last, []byte(c.text))
 		}, func() string { return string(last) })
 	}
 }
 
-// connection is the name of the connection.
-func (a *asker) connection() string {
+// connectionName is the name of the connection.
+func (a *client) connectionName() string {
 	a.t.Helper()
 	var all []struct {
 		Name  string
 		VHost string
 	}
-	if err := json.Unmarshal(a.must("GET", "/api/connections", ""), &all); err != nil {
+	if err := json.Unmarshal(a.mustSend("GET", "/api/connections", ""), &all); err != nil {
 		a.t.Fatal(err)
 	}
 	for _, c := range all {

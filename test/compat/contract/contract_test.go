@@ -23,17 +23,17 @@ const rabbitEnv = "CONTRACT_RABBITMQ"
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-func TestWarrenAnswersAsRabbitMQDoes(t *testing.T) {
+func TestHTTPAPIMatchesRabbitMQ(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("%d files of questions, %v", len(files), err)
 	}
 	rabbit := strings.TrimSuffix(os.Getenv(rabbitEnv), "/")
-	var a *asker
+	var a *client
 	if rabbit != "" {
-		a = newAsker(t, rabbit)
+		a = newClient(t, rabbit)
 	} else {
-		a = newAsker(t, harness.Start(t, 3).Node(2).HTTP())
+		a = newClient(t, harness.Start(t, 3).Node(2).HTTP())
 	}
 	a.clean()
 	a.setUp()
@@ -49,14 +49,14 @@ func TestWarrenAnswersAsRabbitMQDoes(t *testing.T) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			for i := range all {
 				if rabbit != "" {
-					all[i].want = a.ask(t, &all[i])
-				} else if faults := a.compare(t, &all[i]); len(faults) > 0 {
-					t.Errorf("%s\n  %s", all[i].line, strings.Join(faults, "\n  "))
+					all[i].want = a.do(t, &all[i])
+				} else if diffs := a.compare(t, &all[i]); len(diffs) > 0 {
+					t.Errorf("%s\n  %s", all[i].line, strings.Join(diffs, "\n  "))
 				}
 			}
 		})
 		if rabbit != "" {
-			if err := os.WriteFile(file, []byte(written(all)), 0o644); err != nil {
+			if err := os.WriteFile(file, []byte(formatFile(all)), 0o644); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -66,8 +66,8 @@ func TestWarrenAnswersAsRabbitMQDoes(t *testing.T) {
 	}
 }
 
-// question is a request, and what was answered.
-type question struct {
+// request is a request, and what was answered.
+type request struct {
 	before string // comments and empty lines
 	line   string
 	method string
@@ -75,11 +75,11 @@ type question struct {
 	user   string // "" for no login
 	header [2]string
 	body   string
-	want   answer
+	want   response
 }
 
-// answer is the part of an answer that the contract is about.
-type answer struct {
+// response is the part of an answer that the contract is about.
+type response struct {
 	status  int
 	headers []string // as "Name: value"
 	fields  fields
@@ -91,16 +91,16 @@ type answer struct {
 //
 // of which all but the method and the path may be missing. Its answer follows: the status
 // with some headers, then the fields of the body.
-func parse(text string) (all []question, err error) {
+func parse(text string) (all []request, err error) {
 	before := ""
-	var q *question
+	var q *request
 	for line := range strings.Lines(text) {
 		bare := strings.TrimRight(line, "\n")
 		switch {
 		case strings.HasPrefix(bare, "> "):
-			all = append(all, question{before: before, line: strings.TrimPrefix(bare, "> "), user: "admin"})
+			all = append(all, request{before: before, line: strings.TrimPrefix(bare, "> "), user: "admin"})
 			q, before = &all[len(all)-1], ""
-			if err := q.read(strings.TrimPrefix(bare, "> ")); err != nil {
+			if err := q.parseLine(strings.TrimPrefix(bare, "> ")); err != nil {
 				return nil, err
 			}
 		case bare == "" || strings.HasPrefix(bare, "#"):
@@ -122,15 +122,15 @@ func parse(text string) (all []question, err error) {
 	return all, nil
 }
 
-func (q *question) read(line string) error {
+func (q *request) parseLine(line string) error {
 	var rest string
 	q.method, rest, _ = strings.Cut(line, " ")
 	q.path, rest, _ = strings.Cut(rest, " ")
 	if !strings.HasPrefix(q.path, "/") {
 		return fmt.Errorf("%q has no path", line)
 	}
-	if who, ok := strings.CutPrefix(rest, "as "); ok {
-		q.user, rest, _ = strings.Cut(who, " ")
+	if user, ok := strings.CutPrefix(rest, "as "); ok {
+		q.user, rest, _ = strings.Cut(user, " ")
 		if q.user == "nobody" {
 			q.user = ""
 		}
@@ -143,8 +143,8 @@ func (q *question) read(line string) error {
 	return nil
 }
 
-// written is a file of questions with what was answered.
-func written(all []question) string {
+// formatFile is a file of questions with what was answered.
+func formatFile(all []request) string {
 	var b bytes.Buffer
 	for _, q := range all {
 		fmt.Fprintf(&b, "%s%s\n%d", q.before, "> "+q.line, q.want.status)
@@ -156,42 +156,42 @@ func written(all []question) string {
 	return b.String()
 }
 
-// secondAsks is how often a run may ask again, a little later: on a busy machine a group can
+// maxRetries is how often a run may ask again, a little later: on a busy machine a group can
 // be without a leader for a moment, and a health check then says so.
-const secondAsks = 50
+const maxRetries = 50
 
 // compare asks a question, and says how the answer differs.
-func (a *asker) compare(t *testing.T, q *question) []string {
+func (a *client) compare(t *testing.T, q *request) []string {
 	t.Helper()
-	later := time.NewTicker(100 * time.Millisecond)
-	defer later.Stop()
+	ticker := time.NewTicker(100 * time.Millisecond)
+	defer ticker.Stop()
 	for {
-		faults := compare(q, a.ask(t, q))
-		if len(faults) == 0 || q.method != http.MethodGet || a.asked >= secondAsks {
-			return faults
+		diffs := compare(q, a.do(t, q))
+		if len(diffs) == 0 || q.method != http.MethodGet || a.retries >= maxRetries {
+			return diffs
 		}
-		a.asked++
-		<-later.C
+		a.retries++
+		<-ticker.C
 	}
 }
 
 // compare says how an answer differs from the one that is written down, but for what is
 // known to be different.
-func compare(q *question, got answer) (faults []string) {
+func compare(q *request, got response) (diffs []string) {
 	want := q.want
 	if want.status == http.StatusInternalServerError { // nobody should copy that RabbitMQ has stumbled
 		if got.status >= want.status {
-			faults = append(faults, fmt.Sprintf("status %d", got.status))
+			diffs = append(diffs, fmt.Sprintf("status %d", got.status))
 		}
-		return faults
+		return diffs
 	}
-	if got.status != want.status && !excused(q.line, "HTTP status") {
+	if got.status != want.status && !isKnownDifference(q.line, "HTTP status") {
 		return []string{fmt.Sprintf("status %d, want %d: %s", got.status, want.status, strings.TrimSpace(got.fields.String()))}
 	}
 	for _, h := range want.headers {
-		if !slices.Contains(got.headers, h) && !excused(q.line, h) {
-			faults = append(faults, fmt.Sprintf("headers %q, want %q", got.headers, h))
+		if !slices.Contains(got.headers, h) && !isKnownDifference(q.line, h) {
+			diffs = append(diffs, fmt.Sprintf("headers %q, want %q", got.headers, h))
 		}
 	}
-	return append(faults, want.fields.compare(got.fields, func(key string) bool { return excused(q.line, key) })...)
+	return append(diffs, want.fields.compare(got.fields, func(key string) bool { return isKnownDifference(q.line, key) })...)
 }

@@ -2,9 +2,9 @@ package contract
 
 import "regexp"
 
-// varies matches fields that differ from run to run, or from machine to machine: only
+// variableFields matches fields that differ from run to run, or from machine to machine: only
 // their type is compared.
-var varies = regexp.MustCompile(`_details\.|_stats\.|churn_rates\.|(^|[.\]])(` +
+var variableFields = regexp.MustCompile(`_details\.|_stats\.|churn_rates\.|(^|[.\]])(` +
 	`leader|members|online|.*_at|.*_since|timestamp|.*_timestamp|uptime|os_pid|peer_port|port|sock_.*|default_queue_type|description|ip_address` +
 	`|mem_.*|disk_.*|fd_.*|sockets_.*|proc_.*|processors|run_queue|context_switches|gc_.*|.*_bytes|bytes|memory|.*_version|.*_oct|.*_cnt|.*_pend` +
 	`|(queue|channel|connection)_(created|declared|deleted|closed)|password_hash|db_dir|log_files|config_files|ok|user_who_performed_action` +
@@ -12,17 +12,17 @@ var varies = regexp.MustCompile(`_details\.|_stats\.|churn_rates\.|(^|[.\]])(` +
 	`|Term|Machine_Version|Raft_State|Commit_Index|Last_.*` +
 	`)(\[\])?$|^$|^memory\.|metrics_gc_queue_length`)
 
-// left matches what stays out of the contract, since it is about Erlang's inside.
-var left = regexp.MustCompile(`(^|[.\]])(` +
+// ignoredFields matches what stays out of the contract, since it is about Erlang's inside.
+var ignoredFields = regexp.MustCompile(`(^|[.\]])(` +
 	`garbage_collection|reductions|reductions_details|cached_segments|pending_raft_commands|ra_open_file_metrics|open_files|storage_version` +
 	`|crypto_lib_version|socket_opts|cowboy_opts|ssl_opts|contexts|cluster_links|ets_tables_memory|applications|net_ticktime` +
 	`)$`)
 
 // A difference is known and meant.
 type difference struct {
-	question string // expressions: the questions and the fields or headers that it is about
-	field    string
-	why      string
+	request string // expressions: the questions and the fields or headers that it is about
+	field   string
+	why     string
 }
 
 const (
@@ -99,9 +99,9 @@ var differences = []difference{
 	{`.*/health/checks/(protocol-listener|reached-target|node-is-mirror).*`, all, "answers and paths of RabbitMQ 3 are kept"},
 }
 
-func excused(question, field string) bool {
+func isKnownDifference(request, field string) bool {
 	for _, d := range differences {
-		if matches(d.question, question) && matches(d.field, field) {
+		if matches(d.request, request) && matches(d.field, field) {
 			return true
 		}
 	}

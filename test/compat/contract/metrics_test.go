@@ -10,9 +10,9 @@ import (
 var (
 	sampleLine = regexp.MustCompile(`^([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{(.*)\})? \S+$`)
 	labelName  = regexp.MustCompile(`([a-zA-Z_][a-zA-Z0-9_]*)="(?:[^"\\]|\\.)*"`)
-	// leftMetrics stay out of the contract: they are about Erlang, RabbitMQ's files and its
+	// ignoredMetrics stay out of the contract: they are about Erlang, RabbitMQ's files and its
 	// library for Raft.
-	leftMetrics = regexp.MustCompile(`_(erlang|raft|io|schema_db|msg_store|queue_index|stream)_|_reductions_total$|_(count|sum|bucket)$`)
+	ignoredMetrics = regexp.MustCompile(`_(erlang|raft|io|schema_db|msg_store|queue_index|stream)_|_reductions_total$|_(count|sum|bucket)$`)
 )
 
 // shapeOfMetrics are the metrics of an answer to Prometheus, with their types and labels.
@@ -25,7 +25,7 @@ func shapeOfMetrics(body string) (all fields) {
 			types[name] = kind
 		}
 		m := sampleLine.FindStringSubmatch(line)
-		if m == nil || !strings.HasPrefix(m[1], "rabbitmq_") || leftMetrics.MatchString(m[1]) {
+		if m == nil || !strings.HasPrefix(m[1], "rabbitmq_") || ignoredMetrics.MatchString(m[1]) {
 			continue
 		}
 		var labels []string

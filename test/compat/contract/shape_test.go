@@ -37,7 +37,7 @@ func shapeOf(body []byte, names *strings.Replacer) fields {
 	s.walk("", v)
 	var all fields
 	for _, key := range slices.Sorted(maps.Keys(s.found)) {
-		all = append(all, field{key, merged(slices.Sorted(maps.Keys(s.found[key])))})
+		all = append(all, field{key, mergeValues(slices.Sorted(maps.Keys(s.found[key])))})
 	}
 	return all
 }
@@ -49,13 +49,13 @@ type shape struct {
 }
 
 func (s *shape) walk(key string, v any) {
-	if left.MatchString(key) {
+	if ignoredFields.MatchString(key) {
 		return
 	}
 	if key == "reason" || strings.HasSuffix(key, ".reason") {
 		v = "" // for people to read; RabbitMQ's are terms of Erlang's at times
 	}
-	note := func(value string) {
+	add := func(value string) {
 		if s.found[key] == nil {
 			s.found[key] = map[string]bool{}
 		}
@@ -64,43 +64,43 @@ func (s *shape) walk(key string, v any) {
 	switch v := v.(type) {
 	case map[string]any:
 		if len(v) == 0 {
-			note("{}")
+			add("{}")
 		}
 		for name, inner := range v {
 			s.walk(strings.TrimPrefix(key+"."+strings.ReplaceAll(s.names.Replace(name), " ", "_"), "."), inner)
 		}
 	case []any:
 		if len(v) == 0 {
-			note("[]")
+			add("[]")
 		}
 		for _, inner := range v {
 			s.walk(key+"[]", inner)
 		}
 	case string:
 		v = s.names.Replace(v)
-		if varies.MatchString(key) || len(v) > textMax || erlang.MatchString(v) {
-			note("text")
+		if variableFields.MatchString(key) || len(v) > textMax || erlangTerm.MatchString(v) {
+			add("text")
 			break
 		}
 		var b bytes.Buffer
 		e := json.NewEncoder(&b)
 		e.SetEscapeHTML(false)
 		_ = e.Encode(v) // a text always can be
-		note(strings.TrimSpace(b.String()))
+		add(strings.TrimSpace(b.String()))
 	case json.Number:
-		if varies.MatchString(key) {
-			note("number")
+		if variableFields.MatchString(key) {
+			add("number")
 			break
 		}
-		note(v.String())
+		add(v.String())
 	default:
 		b, _ := json.Marshal(v)
-		note(string(b))
+		add(string(b))
 	}
 }
 
-// merged is one text for all values that the elements of a list have.
-func merged(values []string) string {
+// mergeValues is one text for all values that the elements of a list have.
+func mergeValues(values []string) string {
 	if len(values) == 1 {
 		return values[0]
 	}
@@ -111,8 +111,8 @@ func merged(values []string) string {
 	return strings.Join(slices.Sorted(maps.Keys(types)), "|")
 }
 
-// erlang matches a text with a term of Erlang's: its type is enough.
-var erlang = regexp.MustCompile(`<<|\{[a-z_]+,`)
+// erlangTerm matches a text with a term of Erlang's: its type is enough.
+var erlangTerm = regexp.MustCompile(`<<|\{[a-z_]+,`)
 
 func typeOf(value string) string {
 	if strings.HasPrefix(value, `"`) {
@@ -151,21 +151,21 @@ func (all fields) String() string {
 	return b.String()
 }
 
-// word is a field in a line: its key, then a JSON text or what has no space.
-var word = regexp.MustCompile(`([^\s:"]*):("(?:[^"\\]|\\.)*"|\S+)`)
+// fieldPattern is a field in a line: its key, then a JSON text or what has no space.
+var fieldPattern = regexp.MustCompile(`([^\s:"]*):("(?:[^"\\]|\\.)*"|\S+)`)
 
 func parseFields(line string) (all fields) {
-	for _, m := range word.FindAllStringSubmatch(line, -1) {
+	for _, m := range fieldPattern.FindAllStringSubmatch(line, -1) {
 		all = append(all, field{m[1], m[2]})
 	}
 	return all
 }
 
-// alike are values that Erlang writes as others, since it has one word for both.
-var alike = map[string]string{"[]": "{}", `""`: "null", "0.0": "0"}
+// equivalentValues are values that Erlang writes as others, since it has one word for both.
+var equivalentValues = map[string]string{"[]": "{}", `""`: "null", "0.0": "0"}
 
 // compare says which fields differ.
-func (all fields) compare(got fields, excused func(string) bool) (faults []string) {
+func (all fields) compare(got fields, excused func(string) bool) (diffs []string) {
 	has := map[string]string{}
 	for _, f := range got {
 		has[f.key] = f.value
@@ -175,17 +175,17 @@ func (all fields) compare(got fields, excused func(string) bool) (faults []strin
 		wanted[f.key] = true
 		value, ok := has[f.key]
 		switch {
-		case ok && (value == f.value || alike[f.value] == value) || excused(f.key):
+		case ok && (value == f.value || equivalentValues[f.value] == value) || excused(f.key):
 		case !ok:
-			faults = append(faults, fmt.Sprintf("lacks %s:%s", f.key, f.value))
+			diffs = append(diffs, fmt.Sprintf("lacks %s:%s", f.key, f.value))
 		default:
-			faults = append(faults, fmt.Sprintf("%s is %s, want %s", f.key, value, f.value))
+			diffs = append(diffs, fmt.Sprintf("%s is %s, want %s", f.key, value, f.value))
 		}
 	}
 	for _, f := range got {
 		if !wanted[f.key] && !excused(f.key) {
-			faults = append(faults, fmt.Sprintf("has also %s:%s", f.key, f.value))
+			diffs = append(diffs, fmt.Sprintf("has also %s:%s", f.key, f.value))
 		}
 	}
-	return faults
+	return diffs
 }

@@ -34,8 +34,8 @@ type broker struct {
 	conn  *amqp091.Connection
 }
 
-// brokers starts a Warren node with the given flags, and creates a vhost of the same name at both brokers.
-func brokers(t *testing.T, flags ...string) (rabbit, warren *broker) {
+// newBrokers starts a Warren node with the given flags, and creates a vhost of the same name at both brokers.
+func newBrokers(t *testing.T, flags ...string) (rabbit, warren *broker) {
 	amqp, web := os.Getenv("RABBITMQ_URL"), os.Getenv("RABBITMQ_HTTP")
 	if amqp == "" || web == "" {
 		t.Skip("needs RABBITMQ_URL and RABBITMQ_HTTP")
@@ -67,8 +67,8 @@ func newBroker(t *testing.T, amqp, web, vhost string) *broker {
 	return b
 }
 
-// local returns the URI under which the broker's own links reach the vhost.
-func (b *broker) local() string { return "amqp:///" + b.vhost }
+// localURI returns the URI under which the broker's own links reach the vhost.
+func (b *broker) localURI() string { return "amqp:///" + b.vhost }
 
 func (b *broker) check(err error) {
 	b.t.Helper()
@@ -129,8 +129,8 @@ func (b *broker) awaitStatus(resource string, ok func(object) bool) {
 	}, func() string { return fmt.Sprint(all) })
 }
 
-// with calls do with a new channel.
-func (b *broker) with(do func(ch *amqp091.Channel) error) {
+// withChannel calls do with a new channel.
+func (b *broker) withChannel(do func(ch *amqp091.Channel) error) {
 	b.t.Helper()
 	ch, err := b.conn.Channel()
 	b.check(err)
@@ -140,7 +140,7 @@ func (b *broker) with(do func(ch *amqp091.Channel) error) {
 
 func (b *broker) declareQueue(name string, args amqp091.Table) {
 	b.t.Helper()
-	b.with(func(ch *amqp091.Channel) error {
+	b.withChannel(func(ch *amqp091.Channel) error {
 		_, err := ch.QueueDeclare(name, true, false, false, false, args)
 		return err
 	})
@@ -149,7 +149,7 @@ func (b *broker) declareQueue(name string, args amqp091.Table) {
 // publish publishes messages, and waits until all are confirmed.
 func (b *broker) publish(exchange, key string, messages ...amqp091.Publishing) {
 	b.t.Helper()
-	b.with(func(ch *amqp091.Channel) error {
+	b.withChannel(func(ch *amqp091.Channel) error {
 		b.check(ch.Confirm(false))
 		confirms := ch.NotifyPublish(make(chan amqp091.Confirmation, len(messages)))
 		for _, m := range messages {
@@ -164,10 +164,10 @@ func (b *broker) publish(exchange, key string, messages ...amqp091.Publishing) {
 	})
 }
 
-// ready returns the number of ready messages in a queue, or -1 if the queue does not exist.
-func (b *broker) ready(queue string) (count int) {
+// readyCount returns the number of ready messages in a queue, or -1 if the queue does not exist.
+func (b *broker) readyCount(queue string) (count int) {
 	b.t.Helper()
-	b.with(func(ch *amqp091.Channel) error {
+	b.withChannel(func(ch *amqp091.Channel) error {
 		q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
 		count = q.Messages
 		if refusal, ok := errors.AsType[*amqp091.Error](err); ok && refusal.Code == amqp091.NotFound {
@@ -181,14 +181,14 @@ func (b *broker) ready(queue string) (count int) {
 func (b *broker) awaitReady(queue string, count int) {
 	b.t.Helper()
 	harness.Await(b.t, fmt.Sprintf("%d ready messages in %s", count, queue),
-		func() bool { return b.ready(queue) == count }, func() string { return fmt.Sprint(b.ready(queue)) })
+		func() bool { return b.readyCount(queue) == count }, func() string { return fmt.Sprint(b.readyCount(queue)) })
 }
 
 // take waits until a queue has exactly count ready messages, and removes them.
 func (b *broker) take(queue string, count int) (all []amqp091.Delivery) {
 	b.t.Helper()
 	b.awaitReady(queue, count)
-	b.with(func(ch *amqp091.Channel) error {
+	b.withChannel(func(ch *amqp091.Channel) error {
 		for range count {
 			d, ok, err := ch.Get(queue, true)
 			if !ok {

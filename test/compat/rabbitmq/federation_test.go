@@ -26,11 +26,11 @@ func federate(down, up *broker, pattern string, settings object) {
 
 func eachDirection(t *testing.T, test func(t *testing.T, up, down *broker)) {
 	t.Run("from RabbitMQ", func(t *testing.T) {
-		rabbit, warren := brokers(t)
+		rabbit, warren := newBrokers(t)
 		test(t, rabbit, warren)
 	})
 	t.Run("from Warren", func(t *testing.T) {
-		rabbit, warren := brokers(t)
+		rabbit, warren := newBrokers(t)
 		test(t, warren, rabbit)
 	})
 }
@@ -41,7 +41,7 @@ func (b *broker) clusterName() string { return b.conn.Properties["cluster_name"]
 func (b *broker) subscribe(key string) {
 	b.t.Helper()
 	b.declareQueue("out", nil)
-	b.with(func(ch *amqp091.Channel) error { return ch.QueueBind("out", key, "amq.topic", false, nil) })
+	b.withChannel(func(ch *amqp091.Channel) error { return ch.QueueBind("out", key, "amq.topic", false, nil) })
 }
 
 // awaitRelayed waits until the bindings from amq.topic to other exchanges have the given keys, and returns them.
@@ -61,14 +61,14 @@ func (b *broker) awaitRelayed(want ...string) (relayed []object) {
 	return relayed
 }
 
-// anonymous returns a value as text, with the types of its parts and without the names of two brokers.
-func anonymous(v any, up, down *broker) string {
+// formatAnonymized returns a value as text, with the types of its parts and without the names of two brokers.
+func formatAnonymized(v any, up, down *broker) string {
 	address, _ := url.Parse(up.uri)
 	return strings.NewReplacer(up.clusterName(), "UP", down.clusterName(), "DOWN", address.Host, "HOST", up.vhost, "VHOST").Replace(fmt.Sprintf("%#v", v))
 }
 
-// expectAlike requires that the links of both brokers have left the same traces.
-func expectAlike(t *testing.T, traces []string) {
+// expectSameTraces requires that the links of both brokers have left the same traces.
+func expectSameTraces(t *testing.T, traces []string) {
 	t.Helper()
 	if len(traces) == 2 && traces[0] != traces[1] {
 		t.Errorf("Warren's link left\n%s\nRabbitMQ's link left\n%s", traces[0], traces[1])
@@ -81,7 +81,7 @@ func TestFederatedExchange(t *testing.T) {
 		down.subscribe("old")
 		federate(down, up, `^amq\.topic$`, object{"max-hops": 2, "expires": 600_000, "message-ttl": 300_000, "queue-type": "quorum"})
 		down.subscribe("new.*")
-		down.with(func(ch *amqp091.Channel) error { return ch.QueueUnbind("out", "old", "amq.topic", nil) })
+		down.withChannel(func(ch *amqp091.Channel) error { return ch.QueueUnbind("out", "old", "amq.topic", nil) })
 		binding := up.awaitRelayed("new.*")[0]
 
 		up.publish("amq.topic", "old", numbered(1)...)
@@ -97,7 +97,7 @@ func TestFederatedExchange(t *testing.T) {
 		var queue, relay object
 		up.do(http.MethodGet, "/api/queues/"+up.vhost+"/"+url.PathEscape(name), nil, &queue)
 		up.do(http.MethodGet, "/api/exchanges/"+up.vhost+"/"+url.PathEscape(name+" B"), nil, &relay)
-		traces = append(traces, anonymous([]any{
+		traces = append(traces, formatAnonymized([]any{
 			d.Exchange, d.RoutingKey, d.UserId, d.Headers["x-received-from"], binding["destination"], binding["arguments"], queue["durable"], queue["arguments"],
 			relay["type"], relay["durable"], relay["auto_delete"], relay["internal"], relay["arguments"],
 		}, up, down))
@@ -105,24 +105,24 @@ func TestFederatedExchange(t *testing.T) {
 		down.do(http.MethodDelete, "/api/policies/"+down.vhost+"/federate", nil, nil)
 		up.awaitRelayed()
 	})
-	expectAlike(t, traces)
+	expectSameTraces(t, traces)
 }
 
 // RabbitMQ needs the plugin rabbitmq_recent_history_exchange.
 func TestFederatedHistoryIsNotRepeated(t *testing.T) {
-	up, down := brokers(t)
+	up, down := newBrokers(t)
 	for _, b := range []*broker{up, down} {
-		b.with(func(ch *amqp091.Channel) error {
+		b.withChannel(func(ch *amqp091.Channel) error {
 			return ch.ExchangeDeclare("x", "x-recent-history", true, false, false, false, nil)
 		})
 	}
 	down.declareQueue("out", nil)
-	down.with(func(ch *amqp091.Channel) error { return ch.QueueBind("out", "a", "x", false, nil) })
+	down.withChannel(func(ch *amqp091.Channel) error { return ch.QueueBind("out", "a", "x", false, nil) })
 	federate(down, up, "^x$", object{"bind-nowait": true})
 	up.publish("x", "a", numbered(3)...)
 	down.awaitReady("out", 3)
 	down.declareQueue("late", nil)
-	down.with(func(ch *amqp091.Channel) error { return ch.QueueBind("late", "b", "x", false, nil) })
+	down.withChannel(func(ch *amqp091.Channel) error { return ch.QueueBind("late", "b", "x", false, nil) })
 	harness.Await(t, "the next relay", func() bool {
 		var relayed []object
 		up.do(http.MethodGet, "/api/exchanges/"+up.vhost+"/x/bindings/source", nil, &relayed)
@@ -134,17 +134,17 @@ func TestFederatedHistoryIsNotRepeated(t *testing.T) {
 	}
 }
 
-func TestFederatedExchangeIsBoundAgainAfterItsDeletion(t *testing.T) {
-	up, down := brokers(t)
+func TestFederatedExchangeReboundAfterDeletion(t *testing.T) {
+	up, down := newBrokers(t)
 	declare := func(ch *amqp091.Channel) error {
 		return ch.ExchangeDeclare("x", "topic", true, false, false, false, nil)
 	}
-	down.with(declare)
+	down.withChannel(declare)
 	down.declareQueue("out", nil)
-	down.with(func(ch *amqp091.Channel) error { return ch.QueueBind("out", "k", "x", false, nil) })
+	down.withChannel(func(ch *amqp091.Channel) error { return ch.QueueBind("out", "k", "x", false, nil) })
 	federate(down, up, "^x$", object{})
-	up.with(func(ch *amqp091.Channel) error { return ch.ExchangeDelete("x", false, false) })
-	up.with(declare)
+	up.withChannel(func(ch *amqp091.Channel) error { return ch.ExchangeDelete("x", false, false) })
+	up.withChannel(declare)
 	harness.Await(t, "the binding", func() bool {
 		var relayed []object
 		up.do(http.MethodGet, "/api/exchanges/"+up.vhost+"/x/bindings/source", nil, &relayed)
@@ -154,16 +154,16 @@ func TestFederatedExchangeIsBoundAgainAfterItsDeletion(t *testing.T) {
 	up.awaitReady("federation: x -> "+down.clusterName(), -1)
 }
 
-func TestFederatedQueueKeepsAnAutoDeleteUpstream(t *testing.T) {
-	up, down := brokers(t)
-	up.with(func(ch *amqp091.Channel) error {
+func TestFederatedQueueKeepsAutoDeleteUpstream(t *testing.T) {
+	up, down := newBrokers(t)
+	up.withChannel(func(ch *amqp091.Channel) error {
 		_, err := ch.QueueDeclare("out", true, true, false, false, nil)
 		return err
 	})
 	up.publish("", "out", numbered(200)...)
 	down.declareQueue("out", nil)
 	federate(down, up, "^out$", object{"prefetch-count": 2})
-	down.with(func(ch *amqp091.Channel) error {
+	down.withChannel(func(ch *amqp091.Channel) error {
 		down.check(ch.Qos(1, 0, false))
 		deliveries, err := ch.Consume("out", "", false, false, false, false, nil)
 		for i := 0; i < 200 && err == nil; i++ {
@@ -192,7 +192,7 @@ func TestFederatedQueue(t *testing.T) {
 		up.awaitReady("out", count+1)
 
 		var got []amqp091.Delivery
-		down.with(func(ch *amqp091.Channel) error {
+		down.withChannel(func(ch *amqp091.Channel) error {
 			down.check(ch.Qos(10, 0, false))
 			deliveries, err := ch.Consume("out", "", false, false, false, false, nil)
 			for err == nil && len(got) <= count {
@@ -211,14 +211,14 @@ func TestFederatedQueue(t *testing.T) {
 		for key := range everyField().Headers {
 			delete(d.Headers, key)
 		}
-		traces = append(traces, anonymous([]any{d.Exchange, d.RoutingKey, d.UserId, d.Headers}, up, down))
+		traces = append(traces, formatAnonymized([]any{d.Exchange, d.RoutingKey, d.UserId, d.Headers}, up, down))
 	})
-	expectAlike(t, traces)
+	expectSameTraces(t, traces)
 }
 
 // The limit of hops would let messages and bindings return, so only the clusters' names stop them.
 func TestFederatedPairHasNoLoop(t *testing.T) {
-	rabbit, warren := brokers(t)
+	rabbit, warren := newBrokers(t)
 	pair := []*broker{rabbit, warren}
 	for i, b := range pair {
 		b.subscribe("#")

@@ -20,7 +20,7 @@ func setShovel(host, from, to *broker, more object) {
 	host.t.Helper()
 	uri := func(b *broker) string {
 		if b == host {
-			return b.local()
+			return b.localURI()
 		}
 		return b.uri
 	}
@@ -36,7 +36,7 @@ func setShovel(host, from, to *broker, more object) {
 func TestShovelKeepsOrderAndEveryField(t *testing.T) {
 	for _, name := range []string{"Warren pushes", "Warren pulls", "RabbitMQ pushes", "RabbitMQ pulls"} {
 		t.Run(name, func(t *testing.T) {
-			peer, host := brokers(t)
+			peer, host := newBrokers(t)
 			if strings.HasPrefix(name, "RabbitMQ") {
 				host, peer = peer, host
 			}
@@ -59,8 +59,8 @@ func TestShovelKeepsOrderAndEveryField(t *testing.T) {
 	}
 }
 
-func TestShovelsOfBothBrokersWriteTheSameForwardHeader(t *testing.T) {
-	rabbit, warren := brokers(t)
+func TestShovelForwardHeaderMatchesRabbitMQ(t *testing.T) {
+	rabbit, warren := newBrokers(t)
 	var entries []amqp091.Table
 	for _, b := range []*broker{rabbit, warren} {
 		setShovel(b, b, b, object{"src-queue": nil, "src-exchange": "amq.topic", "src-exchange-key": "#", "add-forward-headers": true})
@@ -75,8 +75,8 @@ func TestShovelsOfBothBrokersWriteTheSameForwardHeader(t *testing.T) {
 	}
 }
 
-func TestFailingShovelDoesNotUseUpRabbitMQsDeliveryLimit(t *testing.T) {
-	rabbit, warren := brokers(t)
+func TestFailingShovelPreservesDeliveryLimit(t *testing.T) {
+	rabbit, warren := newBrokers(t)
 	rabbit.declareQueue("in", amqp091.Table{"x-queue-type": "quorum", "x-delivery-limit": 2})
 	rabbit.publish("", "in", numbered(50)...)
 	setShovel(warren, rabbit, warren, object{"dest-queue": nil, "dest-exchange": "late", "reconnect-delay": 0.05})
@@ -91,8 +91,8 @@ func TestFailingShovelDoesNotUseUpRabbitMQsDeliveryLimit(t *testing.T) {
 	checkNumbered(t, warren.take("out", 50))
 }
 
-func TestShovelWaitsForRoomInRabbitMQsQueue(t *testing.T) {
-	rabbit, warren := brokers(t)
+func TestShovelWaitsForFullDestination(t *testing.T) {
+	rabbit, warren := newBrokers(t)
 	rabbit.declareQueue("out", amqp091.Table{"x-max-length": 10, "x-overflow": "reject-publish"})
 	warren.declareQueue("in", nil)
 	warren.publish("", "in", numbered(30)...)
@@ -108,8 +108,8 @@ func TestShovelWaitsForRoomInRabbitMQsQueue(t *testing.T) {
 	}
 }
 
-func TestShovelLosesNothingWhenRabbitMQsQueueIsDeleted(t *testing.T) {
-	rabbit, warren := brokers(t)
+func TestShovelSurvivesDestinationDeletion(t *testing.T) {
+	rabbit, warren := newBrokers(t)
 	setShovel(warren, warren, rabbit, object{"reconnect-delay": 1})
 	warren.awaitStatus("shovels", func(s object) bool { return s["state"] == "running" })
 	rabbit.do(http.MethodDelete, "/api/queues/"+rabbit.vhost+"/out", nil, nil)
@@ -117,21 +117,21 @@ func TestShovelLosesNothingWhenRabbitMQsQueueIsDeleted(t *testing.T) {
 	checkNumbered(t, rabbit.take("out", 100))
 }
 
-func TestShovelTakesACountFromRabbitMQAndFiltersByDedupKey(t *testing.T) {
-	rabbit, warren := brokers(t)
+func TestShovelDeleteAfterWithDedupKey(t *testing.T) {
+	rabbit, warren := newBrokers(t)
 	rabbit.declareQueue("in", quorum)
 	rabbit.publish("", "in", append(numbered(100), numbered(150)...)...)
 	setShovel(warren, rabbit, warren, object{"dedup-key": "message-id", "src-delete-after": 220})
 	harness.Await(t, "the shovel to delete itself", func() bool {
 		status, _ := warren.request(http.MethodGet, warren.parameterPath("shovel", "s"), nil)
 		return status == http.StatusNotFound
-	}, func() string { return fmt.Sprint(warren.ready("out")) })
+	}, func() string { return fmt.Sprint(warren.readyCount("out")) })
 	checkNumbered(t, warren.take("out", 120))
 	rabbit.awaitReady("in", 30)
 }
 
-func TestShovelDeletesItsQueueAtRabbitMQ(t *testing.T) {
-	rabbit, warren := brokers(t)
+func TestShovelDeletesSourceQueue(t *testing.T) {
+	rabbit, warren := newBrokers(t)
 	setShovel(warren, rabbit, warren, object{"src-queue": nil, "src-exchange": "amq.fanout"})
 	var queue string
 	rabbit.awaitStatus("queues", func(q object) bool {
@@ -143,10 +143,10 @@ func TestShovelDeletesItsQueueAtRabbitMQ(t *testing.T) {
 }
 
 // RabbitMQ deletes only classic queues on a condition.
-func TestShovelForwardsItsBacklogAtRabbitMQAfterAnEdit(t *testing.T) {
+func TestShovelForwardsBacklogAfterEdit(t *testing.T) {
 	for kind, left := range map[string]int{"classic": -1, "quorum": 0} {
 		t.Run(kind, func(t *testing.T) {
-			rabbit, warren := brokers(t)
+			rabbit, warren := newBrokers(t)
 			setShovel(warren, rabbit, warren, object{
 				"src-queue": nil, "src-exchange": "amq.fanout", "src-queue-args": object{"x-queue-type": kind}, "dest-uri": "amqp:///missing",
 			})
