@@ -20,28 +20,27 @@ import (
 
 const amqp091Module = "github.com/rabbitmq/amqp091-go"
 
-// allowedFailures are amqp091-go's tests that may be skipped or fail, and why.
+// allowedFailures lists the amqp091-go tests that may be skipped or fail, with the reason.
 var allowedFailures = map[string]string{
 	"TestPlaintextDialTLS": "skips itself unless its address has RabbitMQ's default port",
 }
 
-// otherTests are those of amqp091-go that are not of its recovery.
+// otherTests names the group of amqp091-go tests that do not test recovery.
 const otherTests = "all but recovery"
 
-// amqp091LogBytes is how much of the output of a failed test is shown.
+// amqp091LogBytes limits the output shown for a failed test.
 const amqp091LogBytes = 4 << 10
 
-// TestAMQP091GoIntegration runs the client library's own tests, unmodified but
-// for the port of the management API and the broker's name, through node 2 of a
-// cluster. Those of its recovery wait most of their time, so that they run
-// beside the others, in two halves, each with a cluster of its own. A call of the
-// library that is refused may hang, or take the answer of the channel.open that
-// recovers its channel: it looks for where answers come in only when it has sent
-// its request (Channel.call), and by then the channel may have been made anew. On
-// a busy machine that was seen; on one processor what sends goes on to look.
+// TestAMQP091GoIntegration runs the client library's own tests against node 2 of a cluster. Only the
+// management port and the broker's name are patched. The recovery tests mostly wait, so they run in two
+// parallel groups, each with its own cluster.
+//
+// The recovery tests run on one CPU to avoid a race in the library. Channel.call reads its response channel
+// only after sending the request, and recovery may have replaced the channel by then. A refused call can then
+// hang, or consume the response to the recovery's channel.open.
 func TestAMQP091GoIntegration(t *testing.T) {
 	if !onWarren() || os.Getenv(harness.BinaryEnv) == "" {
-		t.Skip("is for a Warren of its own")
+		t.Skip("needs to start its own Warren cluster")
 	}
 	dir := copyModule(t, amqp091Module)
 	// The unit tests do not use the broker, and some of them fail on a busy machine.
@@ -83,7 +82,7 @@ func listTests(t *testing.T, dir string, args ...string) []string {
 	})
 }
 
-// goTestCommand is `go test` of the copied module in dir.
+// goTestCommand returns a `go test` command for the copied module in dir.
 func goTestCommand(t *testing.T, dir string, args ...string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{"test", "-tags", "integration", "-count=1", "-timeout", "15m"}, append(args, ".")...)...)
@@ -103,9 +102,9 @@ func runIntegrationTests(t *testing.T, tests []string, args ...string) {
 	}
 	replaceInTree(t, dir, "localhost:15672", api)
 	replaceInTree(t, dir, `"15672"`, `"`+port+`"`)
-	replaceInTree(t, dir, `== "RabbitMQ"`, `== "Warren"`) // or three tests ask nothing, and leave their connections open
+	replaceInTree(t, dir, `== "RabbitMQ"`, `== "Warren"`) // otherwise three tests do nothing and leak their connections
 
-	ctl := filepath.Join(t.TempDir(), "rabbitmqctl") // the binary under that name is one
+	ctl := filepath.Join(t.TempDir(), "rabbitmqctl") // under this name the binary acts as rabbitmqctl
 	if err := os.Symlink(harness.Binary(t), ctl); err != nil {
 		t.Fatal(err)
 	}
@@ -132,8 +131,7 @@ func runIntegrationTests(t *testing.T, tests []string, args ...string) {
 	results.check(t)
 }
 
-// unfinished is the outcome of a test that began and did not end: it hung, or
-// the process died in it.
+// unfinished is the outcome of a test that hung or crashed the process.
 const unfinished = "did not end"
 
 // results are the outcomes of a run of `go test -json`.
@@ -155,7 +153,7 @@ func readResults(t *testing.T, r io.Reader) *results {
 			Elapsed              float64
 		}
 		if json.Unmarshal(lines.Bytes(), &e) != nil {
-			e.Action, e.Output = "output", lines.Text()+"\n" // the go command's own words
+			e.Action, e.Output = "output", lines.Text()+"\n" // plain output of the go command
 		}
 		switch e.Action {
 		case "output", "build-output":
@@ -190,7 +188,7 @@ func (r *results) output(test string) string {
 	return s
 }
 
-// check fails unless all passed but the named ones, and says how many those were.
+// check fails t unless all tests outside allowedFailures passed, and logs the counts.
 func (r *results) check(t *testing.T) {
 	t.Helper()
 	excused := 0
@@ -216,7 +214,7 @@ func (r *results) check(t *testing.T) {
 	r.showSlowest(t)
 }
 
-// slowestShown is how many of the slowest tests a run names.
+// slowestShown is the number of slowest tests that are logged.
 const slowestShown = 5
 
 func (r *results) showSlowest(t *testing.T) {
@@ -243,7 +241,7 @@ func copyModule(t *testing.T, module string) string {
 	return to
 }
 
-// copyTree copies a folder that nobody may write to.
+// copyTree makes a writable copy of a read-only directory.
 func copyTree(t *testing.T, from, to string) {
 	t.Helper()
 	err := filepath.WalkDir(from, func(path string, d fs.DirEntry, err error) error {
@@ -268,7 +266,7 @@ func copyTree(t *testing.T, from, to string) {
 	}
 }
 
-// replaceInTree replaces a text in the Go files of a folder; it must be there.
+// replaceInTree replaces old in the Go files under dir. It fails if there is no match.
 func replaceInTree(t *testing.T, dir, old, with string) {
 	t.Helper()
 	found := 0

@@ -7,7 +7,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// publishRefusal is a publish that is not to be taken.
+// publishRefusal is a publish that the broker must refuse.
 type publishRefusal struct {
 	name, source, feature string
 	exchange, key         string
@@ -18,16 +18,16 @@ type publishRefusal struct {
 
 func TestPublishIsRefused(t *testing.T) {
 	for _, f := range []publishRefusal{
-		{name: "to an exchange that is not there", source: "AMQP 0-9-1 §1.8.3.7.1", exchange: "conform-none", want: "channel 404 60.40 NOT_FOUND - no exchange 'conform-none' in vhost '/'"},
+		{name: "to a missing exchange", source: "AMQP 0-9-1 §1.8.3.7.1", exchange: "conform-none", want: "channel 404 60.40 NOT_FOUND - no exchange 'conform-none' in vhost '/'"},
 		{name: "immediate", source: `RabbitMQ "Specification": immediate`, flags: immediate, want: "connection 540 60.40 NOT_IMPLEMENTED - immediate=true"},
-		{name: "in somebody else's name", source: `RabbitMQ "Validated User-ID"`, p: amqp.Publishing{UserId: "mallory"}, want: "channel 406 60.40 PRECONDITION_FAILED - user_id property set to 'mallory' but authenticated user was 'guest'"},
-		{name: "with an expiration that is no number", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "soon"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration 'soon': no_integer"},
+		{name: "with another user's ID", source: `RabbitMQ "Validated User-ID"`, p: amqp.Publishing{UserId: "mallory"}, want: "channel 406 60.40 PRECONDITION_FAILED - user_id property set to 'mallory' but authenticated user was 'guest'"},
+		{name: "with a non-numeric expiration", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "soon"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration 'soon': no_integer"},
 		{name: "with a negative expiration", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "-1"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration '-1': {value_negative,-1}"},
 		{name: "with an expiration with a unit", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "10s"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration '10s': {leftover_string,\"s\"}"},
-		{name: "with an expiration of ages", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "315360000001"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration '315360000001': {value_too_large,315360000001}"},
-		{name: "with a CC that is no array", source: `RabbitMQ "Sender-selected Distribution"`, feature: "CC and BCC",
+		{name: "with a too large expiration", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "315360000001"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration '315360000001': {value_too_large,315360000001}"},
+		{name: "with a non-array CC", source: `RabbitMQ "Sender-selected Distribution"`, feature: "CC and BCC",
 			exchange: "amq.direct", p: amqp.Publishing{Headers: amqp.Table{"CC": "q"}}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid message: {unacceptable_type_in_header,\"CC\",longstr}"},
-		{name: "with a reply-to of nobody", source: `RabbitMQ "Direct Reply-to"`, feature: "direct reply-to",
+		{name: "with reply-to but no reply consumer", source: `RabbitMQ "Direct Reply-to"`, feature: "direct reply-to",
 			exchange: "amq.direct", p: amqp.Publishing{ReplyTo: "amq.rabbitmq.reply-to"}, want: "channel 406 60.40 PRECONDITION_FAILED - fast reply consumer does not exist"},
 	} {
 		t.Run(f.name, func(t *testing.T) {
@@ -61,29 +61,29 @@ func TestConsumeIsRefused(t *testing.T) {
 		}
 	}
 	testRefusals(t, []refusal{
-		{name: "with a tag that the channel has", source: "AMQP 0-9-1 §1.8.3.3.2",
+		{name: "with a duplicate tag", source: "AMQP 0-9-1 §1.8.3.3.2",
 			requests: twice(func(q string) payload { return basicConsume(q, "one", 0, nil) }), want: "connection 530 60.20 NOT_ALLOWED - attempt to reuse consumer tag 'one'"},
-		{name: "exclusively beside another", source: "AMQP 0-9-1 §1.8.3.3.5",
+		{name: "exclusive with an existing consumer", source: "AMQP 0-9-1 §1.8.3.3.5",
 			requests: twice(func(q string) payload { return basicConsume(q, "two", exclusiveConsume, nil) }), want: "channel 403 60.20 ACCESS_REFUSED - queue 'conform-q-ID' in vhost '/' in exclusive use"},
-		{name: "beside an exclusive one", source: "AMQP 0-9-1 §1.8.3.3.5", requests: func(c *fixture) []payload {
+		{name: "with an existing exclusive consumer", source: "AMQP 0-9-1 §1.8.3.3.5", requests: func(c *fixture) []payload {
 			q := c.queue("q", nil)
 			c.openRaw().call(basicConsume(q, "one", exclusiveConsume, nil), 60, 21)
 			return []payload{basicConsume(q, "two", 0, nil)}
 		}, want: "channel 403 60.20 ACCESS_REFUSED - queue 'conform-q-ID' in vhost '/' in exclusive use"},
-		{name: "with a priority that is a text", source: `RabbitMQ "Consumer Priorities"`, requests: func(c *fixture) []payload {
+		{name: "with a string priority", source: `RabbitMQ "Consumer Priorities"`, requests: func(c *fixture) []payload {
 			return []payload{basicConsume(c.queue("q", nil), "", 0, amqp.Table{"x-priority": "high"})}
 		}, want: "channel 406 60.20 PRECONDITION_FAILED - invalid arg 'x-priority' for queue 'conform-q-ID' in vhost '/': \"expected integer, got longstr\""},
-		{name: "with a size for prefetch", source: `RabbitMQ "Consumer Prefetch"`,
+		{name: "with a prefetch size", source: `RabbitMQ "Consumer Prefetch"`,
 			requests: withUniqueName(func(string) payload { return basicQos(1, 0, false) }), want: "connection 540 60.10 NOT_IMPLEMENTED - prefetch_size!=0 (1)"},
 		{name: "for replies with acks", source: `RabbitMQ "Direct Reply-to"`, feature: "direct reply-to",
 			requests: withUniqueName(func(string) payload { return basicConsume("amq.rabbitmq.reply-to", "", 0, nil) }), want: "channel 406 60.20 PRECONDITION_FAILED - reply consumer cannot acknowledge"},
 		{name: "exclusively from a queue with a single active consumer", source: `RabbitMQ "Consumers": single active consumer`, requests: func(c *fixture) []payload {
 			return []payload{basicConsume(c.queue("q", amqp.Table{"x-single-active-consumer": true}), "", exclusiveConsume, nil)}
 		}, want: "channel 403 60.20 ACCESS_REFUSED - queue 'conform-q-ID' in vhost '/' in exclusive use"},
-		{name: "with a timeout that is a text", source: `RabbitMQ "Consumers": timeout`, requests: func(c *fixture) []payload {
+		{name: "with a string timeout", source: `RabbitMQ "Consumers": timeout`, requests: func(c *fixture) []payload {
 			return []payload{basicConsume(c.queue("q", amqp.Table{"x-queue-type": "quorum"}), "", 0, amqp.Table{"x-consumer-timeout": "soon"})}
 		}, want: "channel 406 60.20 PRECONDITION_FAILED - invalid arg 'x-consumer-timeout' for queue 'conform-q-ID' in vhost '/': \"expected integer, got longstr\""},
-		{name: "with a timeout below zero", source: `RabbitMQ "Consumers": timeout`, requests: func(c *fixture) []payload {
+		{name: "with a negative timeout", source: `RabbitMQ "Consumers": timeout`, requests: func(c *fixture) []payload {
 			return []payload{basicConsume(c.queue("q", amqp.Table{"x-queue-type": "quorum"}), "", 0, amqp.Table{"x-consumer-timeout": -1})}
 		}, want: "channel 406 60.20 PRECONDITION_FAILED - invalid arg 'x-consumer-timeout' for queue 'conform-q-ID' in vhost '/': {value_negative,-1}"},
 		{name: "for replies twice", source: `RabbitMQ "Direct Reply-to"`, feature: "direct reply-to", requests: func(*fixture) []payload {
@@ -104,7 +104,7 @@ func TestGetIsRefused(t *testing.T) {
 }
 
 func TestSettlementsAreRefused(t *testing.T) {
-	// afterGet is for settling message 1 of a channel.
+	// afterGet sends methods after fetching a message with delivery tag 1.
 	afterGet := func(then ...payload) func(*fixture) []payload {
 		return func(c *fixture) []payload {
 			q := c.queue("q", nil)
@@ -121,7 +121,7 @@ func TestSettlementsAreRefused(t *testing.T) {
 		{name: "reject of an unknown tag", source: "AMQP 0-9-1 §1.8.3.14.1", requests: withoutDelivery(basicReject(42, true)), want: "channel 406 60.90 PRECONDITION_FAILED - unknown delivery tag 42"},
 		{name: "ack twice", source: "AMQP 0-9-1 §1.8.3.13", requests: afterGet(basicAck(1, false), basicAck(1, false)), want: "channel 406 60.80 PRECONDITION_FAILED - unknown delivery tag 1"},
 		{name: "reject after ack", source: "AMQP 0-9-1 §1.8.3.14", requests: afterGet(basicAck(1, false), basicReject(1, true)), want: "channel 406 60.90 PRECONDITION_FAILED - unknown delivery tag 1"},
-		{name: "ack of what needs none", source: "AMQP 0-9-1 §1.8.3.13.1", requests: func(c *fixture) []payload {
+		{name: "ack of an auto-acked message", source: "AMQP 0-9-1 §1.8.3.13.1", requests: func(c *fixture) []payload {
 			q := c.queue("q", nil)
 			c.channel().sendBodies("", q, "m")
 			return []payload{basicGet(q, true), basicAck(1, false)}

@@ -11,7 +11,7 @@ const (
 	alternateSource = `RabbitMQ "Alternate Exchanges"`
 )
 
-// alternate is the argument that names an alternate exchange.
+// alternate returns the arguments that set an alternate exchange.
 func alternate(name string) amqp.Table { return amqp.Table{"alternate-exchange": name} }
 
 func TestExchangeBindingRoutes(t *testing.T) {

@@ -11,23 +11,21 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// unsupportedFeatures are the features that Warren does not have, by the names that tests
-// give to begin. Their tests are skipped on Warren, and nowhere else: when a
-// feature is there, its line goes.
+// unsupportedFeatures lists the features that Warren lacks, as named in calls to newFixture. Their tests are
+// skipped on Warren only.
 var unsupportedFeatures = []string{}
 
-// fixture is one behaviour under test: its names, its connections, and what it
-// has to clean up.
+// fixture holds the resource names, connections and cleanup of one test.
 type fixture struct {
 	*testing.T
-	id        string // in all its names
+	id        string // suffix of all resource names
 	dialled   int    // connections so far
 	queues    []string
 	exchanges []string
 }
 
-// newFixture begins the test of one behaviour, beside others. source says who asks
-// for it; feature is its name in unsupportedFeatures, for what came later.
+// newFixture marks t as parallel and returns its fixture. source cites the specification of the behavior, and
+// feature names any entries in unsupportedFeatures that it depends on.
 func newFixture(t *testing.T, source string, feature ...string) *fixture {
 	t.Helper()
 	if testing.Short() {
@@ -43,29 +41,29 @@ func newFixture(t *testing.T, source string, feature ...string) *fixture {
 	c := &fixture{T: t, id: uniqueID()}
 	hash := fnv.New32()
 	hash.Write([]byte(t.Name()))
-	c.dialled = int(hash.Sum32() % 1024) // tests begin at different nodes
+	c.dialled = int(hash.Sum32() % 1024) // spread the tests' first connections over the nodes
 	t.Cleanup(c.cleanup)
 	return c
 }
 
-// uniqueID is in the names of one test, and in those of no other nor of another run.
+// uniqueID returns a random suffix that is unique across tests and runs.
 func uniqueID() string {
 	var b [6]byte
 	_, _ = rand.Read(b[:]) // never fails
 	return hex.EncodeToString(b[:])
 }
 
-// name is a name for something that only this test knows.
+// name returns a resource name that is private to this test.
 func (c *fixture) name(what string) string { return "conform-" + what + "-" + c.id }
 
-// nextAddress is that of the next node in turn.
+// nextAddress returns the node addresses in round-robin order.
 func (c *fixture) nextAddress() string {
 	all := addresses()
 	c.dialled++
 	return all[c.dialled%len(all)]
 }
 
-// cleanup deletes what was declared.
+// cleanup deletes the declared queues and exchanges.
 func (c *fixture) cleanup() {
 	if len(c.queues)+len(c.exchanges) == 0 {
 		return
@@ -95,8 +93,8 @@ func (c *fixture) cleanup() {
 
 func onWarren() bool { return os.Getenv(productEnv) == "Warren" }
 
-// differs is what to expect where Warren means to differ from RabbitMQ;
-// docs/reference/compatibility.md has the reason.
+// differs returns the expected value for the broker under test where Warren deliberately differs from
+// RabbitMQ. See docs/reference/compatibility.md.
 func differs[T any](t testing.TB, rabbit, warren T, reason string) T {
 	t.Helper()
 	if onWarren() {

@@ -10,15 +10,14 @@ import (
 )
 
 const (
-	// waitTimeout is how long a test waits for what must come.
+	// waitTimeout bounds the wait for an expected event.
 	waitTimeout = time.Minute
-	// quietTime is how long a test waits for what must not come.
-	quietTime = 250 * time.Millisecond
-	// pollInterval is between two questions to a broker.
+	// quietTime is how long a test waits to verify that nothing arrives.
+	quietTime    = 250 * time.Millisecond
 	pollInterval = 20 * time.Millisecond
 )
 
-// dial is a connection of its own, to the next node.
+// dial opens a new connection to the next node.
 func (c *fixture) dial() *amqp.Connection {
 	c.Helper()
 	conn, err := amqp.Dial(c.nextAddress())
@@ -29,7 +28,7 @@ func (c *fixture) dial() *amqp.Connection {
 	return conn
 }
 
-// testChannel is a channel on a connection of its own, with the claim's patience.
+// testChannel is an AMQP channel whose helpers fail the test on errors.
 type testChannel struct {
 	*amqp.Channel
 	c          *fixture
@@ -38,7 +37,7 @@ type testChannel struct {
 	confirming bool // the channel is in confirm mode
 }
 
-// channel is a channel on a connection of its own, to the next node.
+// channel opens a channel on a new connection to the next node.
 func (c *fixture) channel() *testChannel {
 	c.Helper()
 	return c.channelOn(c.dial())
@@ -56,7 +55,7 @@ func (c *fixture) channelOn(conn *amqp.Connection) *testChannel {
 	return l
 }
 
-// queue declares a durable queue with a name of the test's own.
+// queue declares a durable queue with a name private to the test.
 func (c *fixture) queue(what string, args amqp.Table) string {
 	c.Helper()
 	name := c.name(what)
@@ -72,7 +71,7 @@ func (c *fixture) declare(name string, args amqp.Table) {
 	c.queues = append(c.queues, name)
 }
 
-// exchange declares a durable exchange with a name of the test's own.
+// exchange declares a durable exchange with a name private to the test.
 func (c *fixture) exchange(what, kind string, args amqp.Table) string {
 	c.Helper()
 	name := c.name(what)
@@ -98,12 +97,12 @@ func (c *fixture) bind(queue, exchange, key string, args amqp.Table) {
 	}
 }
 
-// textMessage is a persistent message.
+// textMessage returns a persistent message.
 func textMessage(body string) amqp.Publishing {
 	return amqp.Publishing{Body: []byte(body), DeliveryMode: amqp.Persistent}
 }
 
-// send publishes and waits until the broker has the messages.
+// send publishes messages and waits for their confirms.
 func (l *testChannel) send(exchange, key string, ps ...amqp.Publishing) {
 	l.c.Helper()
 	for _, p := range ps {
@@ -113,14 +112,14 @@ func (l *testChannel) send(exchange, key string, ps ...amqp.Publishing) {
 	}
 }
 
-// trySend publishes one message and tells whether it was confirmed with an ack.
+// trySend publishes a message and reports whether it was acked.
 func (l *testChannel) trySend(exchange, key string, p amqp.Publishing) bool {
 	l.c.Helper()
 	return l.publish(exchange, key, false, p)
 }
 
-// queueExists finds out whether a queue is there without being a use of it, as a
-// declare would be: by a mandatory message.
+// queueExists probes a queue with a mandatory message. Unlike a declare, this does not count as using the
+// queue.
 func (l *testChannel) queueExists(queue string) bool {
 	l.c.Helper()
 	l.publish("", queue, true, textMessage("are you there?"))
@@ -151,7 +150,7 @@ func (l *testChannel) publish(exchange, key string, mandatory bool, p amqp.Publi
 	return acked
 }
 
-// sendBodies sends messages with these bodies.
+// sendBodies sends a message for each body.
 func (l *testChannel) sendBodies(exchange, key string, bodies ...string) {
 	l.c.Helper()
 	for _, b := range bodies {
@@ -159,13 +158,13 @@ func (l *testChannel) sendBodies(exchange, key string, bodies ...string) {
 	}
 }
 
-// take gets one message from a queue without having to ack it, waiting for it.
+// take waits for a message and fetches it with auto-ack.
 func (l *testChannel) take(queue string) amqp.Delivery {
 	l.c.Helper()
 	return l.fetch(queue, true)
 }
 
-// fetch gets one message from a queue, waiting for it.
+// fetch polls a queue with basic.get until it returns a message.
 func (l *testChannel) fetch(queue string, autoAck bool) amqp.Delivery {
 	l.c.Helper()
 	var d amqp.Delivery
@@ -189,7 +188,7 @@ func (l *testChannel) takeBodies(queue string, n int) (all []string) {
 	return all
 }
 
-// wantEmpty checks that nothing can be got from a queue now.
+// wantEmpty checks that basic.get returns no message.
 func (l *testChannel) wantEmpty(queue string) {
 	l.c.Helper()
 	if d, ok, err := l.Get(queue, true); err != nil || ok {
@@ -197,7 +196,7 @@ func (l *testChannel) wantEmpty(queue string) {
 	}
 }
 
-// depth is the number of ready messages that a passive declare tells.
+// depth returns the number of ready messages, from a passive declare.
 func (l *testChannel) depth(queue string) int {
 	l.c.Helper()
 	q, err := l.QueueDeclarePassive(queue, true, false, false, false, nil)
@@ -207,7 +206,6 @@ func (l *testChannel) depth(queue string) int {
 	return q.Messages
 }
 
-// consume starts a consumer.
 func (l *testChannel) consume(queue, tag string, autoAck bool, args amqp.Table) <-chan amqp.Delivery {
 	l.c.Helper()
 	ds, err := l.Consume(queue, tag, autoAck, false, false, false, args)
@@ -217,7 +215,7 @@ func (l *testChannel) consume(queue, tag string, autoAck bool, args amqp.Table) 
 	return ds
 }
 
-// prefetch limits the consumers to come.
+// prefetch sets the prefetch count of subsequent consumers.
 func (l *testChannel) prefetch(n int) *testChannel {
 	l.c.Helper()
 	if err := l.Qos(n, 0, false); err != nil {
@@ -226,7 +224,7 @@ func (l *testChannel) prefetch(n int) *testChannel {
 	return l
 }
 
-// next is the next thing from a Go channel, waiting for it.
+// next waits for a value from a Go channel.
 func next[T any](t testing.TB, from <-chan T) (v T) {
 	t.Helper()
 	select {
@@ -236,12 +234,12 @@ func next[T any](t testing.TB, from <-chan T) (v T) {
 		}
 		return v
 	case <-time.After(waitTimeout):
-		t.Fatalf("nothing came within %v", waitTimeout)
+		t.Fatalf("received nothing within %v", waitTimeout)
 	}
 	return v
 }
 
-// wantNothing checks that nothing comes.
+// wantNothing checks that no value arrives within quietTime.
 func wantNothing[T any](t testing.TB, from <-chan T) {
 	t.Helper()
 	select {
@@ -253,7 +251,7 @@ func wantNothing[T any](t testing.TB, from <-chan T) {
 	}
 }
 
-// await asks until the answer is yes.
+// await polls cond until it returns true.
 func (c *fixture) await(what string, cond func() bool) {
 	c.Helper()
 	deadline := time.Now().Add(waitTimeout)
@@ -261,13 +259,13 @@ func (c *fixture) await(what string, cond func() bool) {
 	defer tick.Stop()
 	for !cond() {
 		if time.Now().After(deadline) {
-			c.Fatalf("waited %v in vain for %s", waitTimeout, what)
+			c.Fatalf("timed out after %v waiting for %s", waitTimeout, what)
 		}
 		<-tick.C
 	}
 }
 
-// must stops a test at an error that it is not about.
+// must fails the test on an unexpected error.
 func (c *fixture) must(err error) {
 	c.Helper()
 	if err != nil {
@@ -275,7 +273,6 @@ func (c *fixture) must(err error) {
 	}
 }
 
-// equal compares.
 func equal[T comparable](t testing.TB, what string, got, want T) {
 	t.Helper()
 	if got != want {
@@ -283,11 +280,11 @@ func equal[T comparable](t testing.TB, what string, got, want T) {
 	}
 }
 
-// wantErrorCode checks the code of a refusal.
+// wantErrorCode checks that err is an AMQP error with the given reply code.
 func wantErrorCode(t testing.TB, err error, code int) {
 	t.Helper()
 	var e *amqp.Error
 	if !errors.As(err, &e) || e.Code != code {
-		t.Errorf("got %v, want a refusal with %d", err, code)
+		t.Errorf("got %v, want reply code %d", err, code)
 	}
 }

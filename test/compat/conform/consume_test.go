@@ -13,7 +13,7 @@ func TestServerGeneratesConsumerTag(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.8.3.3.2")
 	tag, _ := shortString(c.openRaw().call(basicConsume(c.queue("q", nil), "", 0, nil), 60, 21).rest)
 	if !strings.HasPrefix(tag, "amq.ctag-") {
-		t.Errorf("got %q", tag)
+		t.Errorf("consumer tag = %q, want prefix amq.ctag-", tag)
 	}
 }
 
@@ -162,7 +162,7 @@ func TestGlobalPrefetch(t *testing.T) {
 		case <-da:
 		case <-db:
 		case <-time.After(waitTimeout):
-			t.Fatal("nothing came")
+			t.Fatal("received no delivery")
 		}
 	}
 	for range 3 {
@@ -213,7 +213,7 @@ func TestSingleActiveConsumerFailover(t *testing.T) {
 				c.must(end(first))
 			}
 			l.sendBodies("", q, "3")
-			equal(t, "the second gets", string(next(t, b).Body), "3")
+			equal(t, "second consumer's body", string(next(t, b).Body), "3")
 		})
 	}
 }
@@ -243,7 +243,7 @@ func TestSingleActiveConsumerPreemptedAfterAck(t *testing.T) {
 	high := c.channel().consume(q, "", true, amqp.Table{"x-priority": 1})
 	wantNothing(t, high)
 	c.must(d.Ack(false))
-	c.await("a message to the higher one", func() bool {
+	c.await("a delivery to the higher-priority consumer", func() bool {
 		l.sendBodies("", q, "2")
 		select {
 		case <-high:
@@ -339,7 +339,7 @@ func TestGetFromEmptyQueue(t *testing.T) {
 	c.openRaw().call(basicGet(c.queue("q", nil), true), 60, 72)
 }
 
-// replyTo is the queue that stands for a client's own replies.
+// replyTo is the pseudo-queue of direct reply-to.
 const replyTo = "amq.rabbitmq.reply-to"
 
 func TestDirectReplyTo(t *testing.T) {
@@ -369,7 +369,7 @@ func TestDirectReplyToPassiveDeclare(t *testing.T) {
 	_, err := server.QueueDeclarePassive(to, false, false, false, false, nil)
 	c.must(err)
 	c.must(client.Close())
-	c.await("the end of the requester", func() bool {
+	c.await("the reply queue to disappear", func() bool {
 		_, err := c.channel().QueueDeclarePassive(to, false, false, false, false, nil)
 		return err != nil
 	})

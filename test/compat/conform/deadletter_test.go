@@ -13,7 +13,7 @@ import (
 
 const dlxSource = `RabbitMQ "Dead Letter Exchanges"`
 
-// deadLetterTo has dead letters go to a queue.
+// deadLetterTo returns queue arguments that route dead letters to queue.
 func deadLetterTo(queue string, more ...amqp.Table) amqp.Table {
 	args := amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": queue}
 	for _, m := range more {
@@ -22,7 +22,7 @@ func deadLetterTo(queue string, more ...amqp.Table) amqp.Table {
 	return args
 }
 
-// formatDeaths shows x-death but for its times, which it checks.
+// formatDeaths formats the x-death header without its timestamps, which it checks separately.
 func formatDeaths(t testing.TB, d amqp.Delivery) string {
 	t.Helper()
 	entries, _ := d.Headers["x-death"].([]any)
@@ -44,7 +44,7 @@ func formatDeaths(t testing.TB, d amqp.Delivery) string {
 	return strings.Join(all, "; ")
 }
 
-// formatDeath is how deaths shows one.
+// formatDeath formats one entry as formatDeaths does.
 func formatDeath(count int, exchange, queue, reason string, keys ...any) string {
 	return fmt.Sprintf("count=%d(int64) exchange=%s(string) queue=%s(string) reason=%s(string) routing-keys=%v([]interface {})",
 		count, exchange, queue, reason, keys)
@@ -80,7 +80,7 @@ func TestDeadLetters(t *testing.T) {
 			equal(t, "routing key", d.RoutingKey, dead)
 			wantRedelivered := false
 			if f.name == "of reject" {
-				wantRedelivered = differs(t, true, false, "it was not handed out from there")
+				wantRedelivered = differs(t, true, false, "the dead-letter queue has not delivered it before")
 			}
 			equal(t, "redelivered", d.Redelivered, wantRedelivered)
 			equal(t, "headers", len(d.Headers), 7)
@@ -167,8 +167,8 @@ func TestDeadLetterCycleWithoutRejectIsDropped(t *testing.T) {
 	c.declare(other, deadLetterTo(q, amqp.Table{"x-message-ttl": 50}))
 	l := c.channel()
 	l.sendBodies("", q, "m")
-	empty := 0 // looks in a row: it may be on its way from one to the other
-	c.await("the end of the message", func() bool {
+	empty := 0 // consecutive empty polls; the message may be in transit between the queues
+	c.await("the message to be dropped", func() bool {
 		if empty++; l.depth(q)+l.depth(other) > 0 {
 			empty = 0
 		}

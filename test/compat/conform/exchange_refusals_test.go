@@ -13,17 +13,17 @@ func TestExchangeDeclareIsRefused(t *testing.T) {
 		}
 	}
 	testRefusals(t, []refusal{
-		{name: "with the server's prefix", source: "AMQP 0-9-1 §1.6.2.1.3",
+		{name: "with a reserved prefix", source: "AMQP 0-9-1 §1.6.2.1.3",
 			requests: withUniqueName(func(string) payload { return exchangeDeclare("amq.mine", "direct", durable, nil) }), want: "channel 403 40.10 ACCESS_REFUSED - exchange name 'amq.mine' contains reserved prefix 'amq.*'"},
 		{name: "of the default exchange", source: "AMQP 0-9-1 §3.1.3.1",
 			requests: withUniqueName(func(string) payload { return exchangeDeclare("", "direct", durable, nil) }), want: "channel 403 40.10 ACCESS_REFUSED - operation not permitted on the default exchange"},
 		{name: "passively of the default exchange", source: "AMQP 0-9-1 §3.1.3.1",
 			requests: withUniqueName(func(string) payload { return exchangeDeclare("", "direct", passive, nil) }), want: "channel 403 40.10 ACCESS_REFUSED - operation not permitted on the default exchange"},
-		{name: "passively if it is not there", source: "AMQP 0-9-1 §1.6.2.1.5",
+		{name: "passively if missing", source: "AMQP 0-9-1 §1.6.2.1.5",
 			requests: withUniqueName(func(x string) payload { return exchangeDeclare(x, "direct", passive, nil) }), want: "channel 404 40.10 NOT_FOUND - no exchange 'conform-x-ID' in vhost '/'"},
 		{name: "of an unknown type", source: "AMQP 0-9-1 §1.6.2.1.4",
 			requests: withUniqueName(func(x string) payload { return exchangeDeclare(x, "x-magic", durable, nil) }), want: "channel 406 40.10 PRECONDITION_FAILED - unknown exchange type 'x-magic'"},
-		{name: "of no type", source: "AMQP 0-9-1 §1.6.2.1.4",
+		{name: "with an empty type", source: "AMQP 0-9-1 §1.6.2.1.4",
 			requests: withUniqueName(func(x string) payload { return exchangeDeclare(x, "", durable, nil) }), want: "channel 406 40.10 PRECONDITION_FAILED - invalid exchange type ''"},
 		{name: "again as another type", source: "AMQP 0-9-1 §1.6.2.1.4", requests: redeclare("fanout", durable, nil), want: "channel 406 40.10 PRECONDITION_FAILED - inequivalent arg 'type' for exchange 'conform-x-ID' in vhost '/': received 'fanout' but current is 'direct'"},
 		{name: "again as transient", source: "AMQP 0-9-1 §1.6.2.1.6", requests: redeclare("direct", 0, nil), want: "channel 406 40.10 PRECONDITION_FAILED - inequivalent arg 'durable' for exchange 'conform-x-ID' in vhost '/': received 'false' but current is 'true'"},
@@ -33,11 +33,11 @@ func TestExchangeDeclareIsRefused(t *testing.T) {
 			requests: redeclare("direct", durable, amqp.Table{"alternate-exchange": "other"}), want: "channel 406 40.10 PRECONDITION_FAILED - inequivalent arg 'alternate-exchange' for exchange 'conform-x-ID' in vhost '/': received the value 'other' of type 'longstr' but current is none"},
 		{name: "of a predeclared one as another type", source: "AMQP 0-9-1 §3.1.3.1",
 			requests: withUniqueName(func(string) payload { return exchangeDeclare("amq.direct", "fanout", durable, nil) }), want: "channel 406 40.10 PRECONDITION_FAILED - inequivalent arg 'type' for exchange 'amq.direct' in vhost '/': received 'fanout' but current is 'direct'"},
-		{name: "with an alternate exchange that is a number", source: `RabbitMQ "Alternate Exchanges"`,
+		{name: "with a numeric alternate exchange", source: `RabbitMQ "Alternate Exchanges"`,
 			requests: withUniqueName(func(x string) payload {
 				return exchangeDeclare(x, "direct", durable, amqp.Table{"alternate-exchange": 1})
 			}), want: "channel 406 40.10 PRECONDITION_FAILED - invalid type 'signedint' for arg 'alternate-exchange' in exchange 'conform-x-ID' in vhost '/'"},
-		{name: "with a history length that is a text", source: `RabbitMQ "Recent History Exchange"`, feature: "x-recent-history",
+		{name: "with a string history length", source: `RabbitMQ "Recent History Exchange"`, feature: "x-recent-history",
 			requests: withUniqueName(func(x string) payload {
 				return exchangeDeclare(x, "x-recent-history", durable, amqp.Table{"x-recent-history-length": "many"})
 			}), want: "channel 406 40.10 PRECONDITION_FAILED - Invalid argument <<\"many\">>, 'x-recent-history-length' must be a positive integer"},
@@ -58,7 +58,7 @@ func TestExchangeDeleteIsRefused(t *testing.T) {
 			requests: withUniqueName(func(string) payload { return exchangeDelete("amq.direct", 0) }), want: "channel 403 40.20 ACCESS_REFUSED - deletion of system exchange 'amq.direct' in vhost '/' not allowed"},
 		{name: "of the default exchange", source: "AMQP 0-9-1 §3.1.3.1",
 			requests: withUniqueName(func(string) payload { return exchangeDelete("", 0) }), want: "channel 403 40.20 ACCESS_REFUSED - operation not permitted on the default exchange"},
-		{name: "with the server's prefix", source: "AMQP 0-9-1 §1.6.2.3",
+		{name: "with a reserved prefix", source: "AMQP 0-9-1 §1.6.2.3",
 			requests: withUniqueName(func(string) payload { return exchangeDelete("amq.none", 0) }), want: "channel 403 40.20 ACCESS_REFUSED - deletion of system exchange 'amq.none' in vhost '/' not allowed"},
 		{name: "if-unused with a binding", source: "AMQP 0-9-1 §1.6.2.3.2", requests: func(c *fixture) []payload {
 			x := c.exchange("x", "direct", nil)
@@ -75,13 +75,13 @@ func TestExchangeDeleteIsRefused(t *testing.T) {
 func TestExchangeBindIsRefused(t *testing.T) {
 	const source = `RabbitMQ "Exchange to Exchange Bindings"`
 	testRefusals(t, []refusal{
-		{name: "if the source is not there", source: source, requests: func(c *fixture) []payload {
+		{name: "missing source", source: source, requests: func(c *fixture) []payload {
 			return []payload{exchangeBind(c.exchange("x", "direct", nil), c.name("none"), "k")}
 		}, want: "channel 404 40.30 NOT_FOUND - no exchange 'conform-none-ID' in vhost '/'"},
-		{name: "if the destination is not there", source: source, requests: func(c *fixture) []payload {
+		{name: "missing destination", source: source, requests: func(c *fixture) []payload {
 			return []payload{exchangeBind(c.name("none"), c.exchange("x", "direct", nil), "k")}
 		}, want: "channel 404 40.30 NOT_FOUND - no exchange 'conform-none-ID' in vhost '/'"},
-		{name: "if both are not there", source: source, requests: func(c *fixture) []payload {
+		{name: "missing source and destination", source: source, requests: func(c *fixture) []payload {
 			return []payload{exchangeBind(c.name("none"), c.name("nor"), "k")}
 		}, want: "channel 404 40.30 NOT_FOUND - no exchange 'conform-nor-ID' in vhost '/'"},
 		{name: "from the default exchange", source: source, requests: func(c *fixture) []payload {

@@ -202,19 +202,19 @@ func TestHeadersMatch(t *testing.T) {
 	}{
 		{"all is the default", amqp.Table{"a": 1, "b": "x"},
 			tables{{"a": 1, "b": "x"}, {"a": 1, "b": "x", "c": true}}, tables{{"a": 1}, {"b": "x"}, {"a": 2, "b": "x"}, {}}},
-		{"all wants all", amqp.Table{"x-match": "all", "a": 1, "b": 2}, tables{{"a": 1, "b": 2}}, tables{{"a": 1}, {}}},
-		{"any wants one", amqp.Table{"x-match": "any", "a": 1, "b": 2}, tables{{"a": 1}, {"b": 2, "a": 9}}, tables{{"a": 2}, {"c": 1}, {}}},
-		{"all of nothing is everything", amqp.Table{"x-match": "all"}, tables{{}, {"a": 1}}, nil},
-		{"any of nothing is nothing", amqp.Table{"x-match": "any"}, nil, tables{{}, {"a": 1}}},
-		{"no arguments are all of nothing", nil, tables{{}, {"a": 1}}, nil},
+		{"all requires every header", amqp.Table{"x-match": "all", "a": 1, "b": 2}, tables{{"a": 1, "b": 2}}, tables{{"a": 1}, {}}},
+		{"any requires one header", amqp.Table{"x-match": "any", "a": 1, "b": 2}, tables{{"a": 1}, {"b": 2, "a": 9}}, tables{{"a": 2}, {"c": 1}, {}}},
+		{"empty all matches everything", amqp.Table{"x-match": "all"}, tables{{}, {"a": 1}}, nil},
+		{"empty any matches nothing", amqp.Table{"x-match": "any"}, nil, tables{{}, {"a": 1}}},
+		{"no arguments match everything", nil, tables{{}, {"a": 1}}, nil},
 		{"x- keys do not count for all", amqp.Table{"x-match": "all", "x-a": 1, "b": 2}, tables{{"b": 2}, {"x-a": 9, "b": 2}}, tables{{"x-a": 1}}},
 		{"x- keys do not count for any", amqp.Table{"x-match": "any", "x-a": 1, "b": 2}, tables{{"b": 2}}, tables{{"x-a": 1}}},
 		{"x- keys count for all-with-x", amqp.Table{"x-match": "all-with-x", "x-a": 1, "b": 2}, tables{{"x-a": 1, "b": 2}}, tables{{"b": 2}, {"x-a": 1}}},
 		{"x- keys count for any-with-x", amqp.Table{"x-match": "any-with-x", "x-a": 1, "b": 2}, tables{{"x-a": 1}, {"b": 2}}, tables{{"x-a": 2}}},
-		{"void asks for presence", amqp.Table{"a": nil}, tables{{"a": 1}, {"a": "x"}, {"a": true}}, tables{{"b": 1}, {}}},
-		{"a text is not a number", amqp.Table{"a": "1"}, tables{{"a": "1"}}, tables{{"a": int32(1)}, {"a": int64(1)}}},
-		{"a truth is not a number", amqp.Table{"a": true}, tables{{"a": true}}, tables{{"a": 1}, {"a": "true"}, {"a": false}}},
-		{"texts are told apart by case", amqp.Table{"a": "x"}, tables{{"a": "x"}}, tables{{"a": "X"}, {"A": "x"}}},
+		{"void tests for presence", amqp.Table{"a": nil}, tables{{"a": 1}, {"a": "x"}, {"a": true}}, tables{{"b": 1}, {}}},
+		{"string does not match number", amqp.Table{"a": "1"}, tables{{"a": "1"}}, tables{{"a": int32(1)}, {"a": int64(1)}}},
+		{"bool does not match number", amqp.Table{"a": true}, tables{{"a": true}}, tables{{"a": 1}, {"a": "true"}, {"a": false}}},
+		{"matching is case-sensitive", amqp.Table{"a": "x"}, tables{{"a": "x"}}, tables{{"a": "X"}, {"A": "x"}}},
 	} {
 		t.Run(f.name, func(t *testing.T) {
 			c := newFixture(t, "AMQP 0-9-1 §3.1.3.4")

@@ -9,8 +9,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// fieldTypes has a value of each type that RabbitMQ knows in a table, by
-// RabbitMQ's name of it ("AMQP 0-9-1 Errata").
+// fieldTypes returns a value of each table field type, keyed by RabbitMQ's name for the type ("AMQP 0-9-1
+// Errata").
 func fieldTypes() map[string]any {
 	return map[string]any{
 		"byte": int8(-5), "unsignedbyte": uint8(200), "short": int16(-300), "unsignedshort": uint16(60000),
@@ -20,7 +20,7 @@ func fieldTypes() map[string]any {
 	}
 }
 
-// readHeaders are the headers of the message that comes next, as they were sent.
+// readHeaders reads the next message and returns its encoded headers.
 func (r *rawClient) readHeaders(class, method uint16) string {
 	r.c.Helper()
 	r.want(class, method)
@@ -75,7 +75,7 @@ func TestIntegerArgumentTypes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newFixture(t, `RabbitMQ "Queues": optional arguments`)
 			args := amqp.Table{"x-message-ttl": v, "x-expires": v, "x-max-length": v, "x-max-length-bytes": v, "x-max-priority": v}
-			args["x-expires"] = int64(60_000) // it must live through the test
+			args["x-expires"] = int64(60_000) // long enough to outlast the test
 			r, q := c.openRaw(), c.name("q")
 			r.call(queueDeclare(q, durable, args), 50, 11)
 			c.queues = append(c.queues, q)
@@ -105,7 +105,7 @@ func TestIntegerArgumentTypes(t *testing.T) {
 	}
 }
 
-// headerMatches tells whether a headers exchange takes a header for that of a binding.
+// headerMatches reports whether a headers exchange matches the value sent with the value bound.
 func (c *fixture) headerMatches(bound, sent any) bool {
 	c.Helper()
 	x := c.exchange("x", "headers", nil)
@@ -119,23 +119,23 @@ func (c *fixture) headerMatches(bound, sent any) bool {
 }
 
 func TestHeadersMatchAcrossTypes(t *testing.T) {
-	const why = "RabbitMQ compares the seconds of the one with the milliseconds of the other"
+	const why = "RabbitMQ compares one value in seconds with the other in milliseconds"
 	for _, f := range []struct {
 		name        string
 		bound, sent any
 		want        bool
 	}{
 		{"a float of another width", 1.5, float32(1.5), true},
-		{"a whole float and a whole number", int32(5), 5.0, false},
-		{"a whole number and a whole float", 5.0, int64(5), false},
+		{"integer and float", int32(5), 5.0, false},
+		{"float and integer", 5.0, int64(5), false},
 		{"unsigned and signed", uint8(5), int64(5), true},
-		{"bytes and a text", []byte("z"), "z", true},
-		{"a number and its digits", int32(5), "5", false},
-		{"a truth and a number", true, int32(1), false},
+		{"bytes and string", []byte("z"), "z", true},
+		{"integer and numeric string", int32(5), "5", false},
+		{"bool and integer", true, int32(1), false},
 		{"decimals", amqp.Decimal{Scale: 1, Value: 15}, amqp.Decimal{Scale: 1, Value: 15}, true},
 		{"a decimal and a float", amqp.Decimal{Scale: 1, Value: 15}, 1.5, false},
-		{"nothing and anything", nil, "z", true},
-		{"something and nothing", "z", nil, false},
+		{"void and string", nil, "z", true},
+		{"string and void", "z", nil, false},
 	} {
 		t.Run(f.name, func(t *testing.T) {
 			equal(t, "routed", newFixture(t, `RabbitMQ "Exchanges": headers`).headerMatches(f.bound, f.sent), f.want)

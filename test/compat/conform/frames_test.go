@@ -110,7 +110,7 @@ func TestMaxMessageSizeEnforced(t *testing.T) {
 	r.send(basicPublish("", "q", 0))
 	const size = 16<<20 + 1
 	r.write(frame(frameHeader, 1, contentHeader(60, size, []byte{0, 0})))
-	if !onWarren() { // it says so only when it has all of it
+	if !onWarren() { // RabbitMQ refuses only after reading the whole body
 		for left := size; left > 0; left -= 100_000 {
 			r.write(frame(frameBody, 1, make([]byte, min(left, 100_000))))
 		}
@@ -156,7 +156,7 @@ func TestContentOnUnopenedChannelRefused(t *testing.T) {
 	r.wantRefusal("connection 505 0.0 UNEXPECTED_FRAME - expected method frame, got non method frame instead")
 }
 
-// Threads that share a connection send on a channel that another one closes.
+// A thread may still send on a channel that another thread is closing.
 func TestFramesAfterChannelCloseIgnored(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.5.2.5")
 	r, q := c.openRaw(), c.queue("q", nil)

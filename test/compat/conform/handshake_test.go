@@ -9,15 +9,15 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// handshakeErrorReason is why Warren closes in a handshake where RabbitMQ goes without a word.
-const handshakeErrorReason = "an error in the handshake is said in connection.close, not only in the log"
+// handshakeErrorReason explains why Warren sends connection.close where RabbitMQ only closes the socket.
+const handshakeErrorReason = "a handshake error is reported in connection.close, not only in the log"
 
 func TestUnknownProtocolHeader(t *testing.T) {
 	for name, header := range map[string]string{
-		"HTTP":                 "GET / HT",
-		"AMQP 0-8":             "AMQP\x01\x01\x08\x00",
-		"AMQP of the future":   "AMQP\x00\x00\x0a\x00",
-		"not quite AMQP 0-9-1": "AMQP\x00\x00\x09\x02",
+		"HTTP":                "GET / HT",
+		"AMQP 0-8":            "AMQP\x01\x01\x08\x00",
+		"future AMQP version": "AMQP\x00\x00\x0a\x00",
+		"AMQP 0-9-2":          "AMQP\x00\x00\x09\x02",
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newFixture(t, "AMQP 0-9-1 §4.2.2")
@@ -81,7 +81,7 @@ func TestServerProperties(t *testing.T) {
 	about := c.dial().Properties
 	for _, key := range []string{"product", "version", "platform", "copyright", "information", "cluster_name"} {
 		if s, ok := about[key].(string); !ok || s == "" {
-			t.Errorf("%s: got %v, want a text", key, about[key])
+			t.Errorf("%s: got %v, want a non-empty string", key, about[key])
 		}
 	}
 }
@@ -100,10 +100,10 @@ func TestLoginsAreRefused(t *testing.T) {
 	const refused = "connection 403 0.0 ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN. For details see the broker logfile."
 	for _, f := range []struct{ name, mechanism, response, want, warren string }{
 		{"with a wrong password", "PLAIN", "\x00guest\x00wrong", refused, refused},
-		{"of a user that is not there", "PLAIN", "\x00nobody\x00guest", refused, refused},
+		{"of an unknown user", "PLAIN", "\x00nobody\x00guest", refused, refused},
 		{"with an empty password", "PLAIN", "\x00guest\x00", refused, refused},
 		{"with an unknown mechanism", "SCRAM", "", socketClosed, "connection 503 0.0 COMMAND_INVALID - unknown authentication mechanism 'SCRAM'"},
-		{"with half a response", "PLAIN", "guest", socketClosed, "connection 502 0.0 SYNTAX_ERROR - invalid PLAIN response"},
+		{"with a malformed response", "PLAIN", "guest", socketClosed, "connection 502 0.0 SYNTAX_ERROR - invalid PLAIN response"},
 	} {
 		t.Run(f.name, func(t *testing.T) {
 			r := newFixture(t, `RabbitMQ "Authentication Failure Notifications"`).dialRaw()
@@ -249,7 +249,7 @@ func TestUpdateSecretIgnoresPassword(t *testing.T) {
 			c := newFixture(t, `RabbitMQ "AMQP 0-9-1 Extensions"`)
 			conn := c.dial()
 			c.must(conn.UpdateSecret(secret, "to try it"))
-			c.channelOn(conn).queueExists("conform-none") // and it goes on
+			c.channelOn(conn).queueExists("conform-none") // the connection still works
 		})
 	}
 }

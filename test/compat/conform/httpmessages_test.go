@@ -11,8 +11,7 @@ import (
 	"warren/test/harness"
 )
 
-// apiRequest sends a request to a node as guest, and returns the answer if it has the status that
-// is wanted.
+// apiRequest sends a request to a node as guest, checks the status and returns the body.
 func apiRequest(t *testing.T, n *harness.Node, method, path, body string, want int) string {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, n.HTTP()+"/api"+path, bytes.NewBufferString(body))
@@ -32,10 +31,10 @@ func apiRequest(t *testing.T, n *harness.Node, method, path, body string, want i
 	return string(bytes.TrimSpace(b))
 }
 
-// TestHTTPPublishAndGet asks each node of a cluster.
+// Each step uses a different node of the cluster.
 func TestHTTPPublishAndGet(t *testing.T) {
 	if !onWarren() || os.Getenv(harness.BinaryEnv) == "" {
-		t.Skip("is for a Warren of its own")
+		t.Skip("needs to start its own Warren cluster")
 	}
 	t.Parallel()
 	c := harness.Start(t, 3)
@@ -46,10 +45,10 @@ func TestHTTPPublishAndGet(t *testing.T) {
 	request(1, "PUT", "/queues/%2F/q", `{"durable":true}`, 201)
 	const message = `{"properties":{"delivery_mode":2,"headers":{"n":1}},"routing_key":"%s","payload":"aGk=","payload_encoding":"base64"}`
 	if got := request(2, "POST", "/exchanges/%2F/amq.default/publish", string(bytes.Replace([]byte(message), []byte("%s"), []byte("q"), 1)), 200); got != `{"routed":true}` {
-		t.Errorf("published: %s", got)
+		t.Errorf("publish = %s, want routed", got)
 	}
 	if got := request(2, "POST", "/exchanges/%2F/amq.default/publish", string(bytes.Replace([]byte(message), []byte("%s"), []byte("nowhere"), 1)), 200); got != `{"routed":false}` {
-		t.Errorf("published to no queue: %s", got)
+		t.Errorf("publish to a missing queue = %s, want not routed", got)
 	}
 	for _, tt := range []struct {
 		mode        string

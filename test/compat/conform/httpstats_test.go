@@ -9,7 +9,7 @@ import (
 	"warren/test/harness"
 )
 
-// samplesOf are the samples at a place in an answer, the latest first.
+// samplesOf returns the samples of a field in a JSON response, newest first.
 func samplesOf(t *testing.T, response, field string) (all []float64) {
 	t.Helper()
 	var v any
@@ -27,11 +27,10 @@ func samplesOf(t *testing.T, response, field string) (all []float64) {
 	return all
 }
 
-// TestHTTPStatsAggregateAllNodes publishes through each of three nodes. Five seconds
-// later every one of them has samples of all that.
+// After publishes through all three nodes, every node must report samples that cover all of them.
 func TestHTTPStatsAggregateAllNodes(t *testing.T) {
 	if !onWarren() || os.Getenv(harness.BinaryEnv) == "" {
-		t.Skip("is for a Warren of its own")
+		t.Skip("needs to start its own Warren cluster")
 	}
 	t.Parallel()
 	c := harness.Start(t, 3)
@@ -42,7 +41,7 @@ func TestHTTPStatsAggregateAllNodes(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		path, field string
-		counter     bool // it was 0 before
+		counter     bool // the oldest sample must be 0
 	}{
 		{"/queues/%2F/q", "message_stats.publish", true},
 		{"/queues/%2F/q", "messages", false},

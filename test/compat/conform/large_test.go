@@ -8,12 +8,11 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// largeBytes is far more than what goes into one frame, and below the limit of a
-// broker that nobody has set up. Warren keeps 8 MiB of replies that a requester
-// has not read: one more has room behind one of these.
+// largeBytes spans many frames but is below the default message size limit. It is slightly less than the 8
+// MiB of unread replies that Warren buffers, so a small reply fits behind it.
 const largeBytes = 8<<20 - 12345
 
-// largeBody is one that nothing else looks like.
+// largeBody returns a random body.
 func largeBody(c *fixture) []byte {
 	body := make([]byte, largeBytes)
 	_, err := rand.Read(body)
@@ -21,11 +20,11 @@ func largeBody(c *fixture) []byte {
 	return body
 }
 
-// wantBody checks that a large body has come as it was sent.
+// wantBody checks that a large body arrived intact and is not marked redelivered.
 func (c *fixture) wantBody(what string, got amqp.Delivery, want []byte) {
 	c.Helper()
 	if !bytes.Equal(got.Body, want) {
-		c.Errorf("%s: %d bytes have come, want %d and the same", what, len(got.Body), len(want))
+		c.Errorf("%s: body differs: got %d bytes, want %d", what, len(got.Body), len(want))
 	}
 	if got.Redelivered {
 		c.Errorf("%s: redelivered", what)
@@ -46,7 +45,7 @@ func TestALargeMessageComesWholeToEveryNode(t *testing.T) {
 		ds := l.prefetch(1).consume(q, "", false, nil)
 		again := next(t, ds)
 		if !again.Redelivered {
-			t.Error("not told as redelivered")
+			t.Error("redelivered = false, want true")
 		}
 		again.Redelivered = false
 		c.wantBody("delivered", again, body)

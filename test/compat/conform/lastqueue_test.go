@@ -2,9 +2,8 @@ package conform
 
 import "testing"
 
-// An empty queue name is the queue that the channel has declared last
-// (AMQP 0-9-1 §1.7.2.3.1): the channel, not the connection, and not a channel
-// of the same number before it.
+// An empty queue name refers to the queue most recently declared on the channel (AMQP 0-9-1 §1.7.2.3.1). It
+// is not shared with other channels, or with an earlier channel of the same number.
 
 func TestLastQueueIsPerChannel(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.7.2.3.1")
@@ -59,8 +58,8 @@ func TestEmptyBindingKeyWithNamedQueue(t *testing.T) {
 	l.wantEmpty(q)
 }
 
-// Libraries raise an error at a basic.cancel, from whatever they wait for: for
-// the answer to queue.delete, if it came first.
+// Client libraries raise an error from any pending call when basic.cancel arrives, so delete-ok must come
+// first.
 func TestDeleteOkPrecedesCancel(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Consumer Cancel Notification"`)
 	r, q := c.openRaw(), c.name("q")

@@ -14,7 +14,7 @@ const (
 	prioritySource = `RabbitMQ "Priority Queues"`
 )
 
-// expiringMessage is a message with a time to live.
+// expiringMessage returns a message with a TTL in milliseconds.
 func expiringMessage(body, ms string) amqp.Publishing {
 	p := textMessage(body)
 	p.Expiration = ms
@@ -25,7 +25,7 @@ func expiringMessage(body, ms string) amqp.Publishing {
 func (c *fixture) awaitEmpty(queue string) {
 	c.Helper()
 	l := c.channel()
-	c.await("the end of what is in "+queue, func() bool { return l.depth(queue) == 0 })
+	c.await("an empty queue "+queue, func() bool { return l.depth(queue) == 0 })
 	l.wantEmpty(queue)
 }
 
@@ -145,7 +145,7 @@ func TestMaxLengthBytesCountsOnlyBodies(t *testing.T) {
 	l.send("", q, p, p)
 	equal(t, "both fit", l.depth(q), 2)
 	l.sendBodies("", q, "b")
-	equal(t, "one had to go", l.depth(q), 2)
+	equal(t, "depth after overflow", l.depth(q), 2)
 }
 
 func TestMaxLengthAndBytesBothApply(t *testing.T) {
@@ -250,8 +250,7 @@ func TestRejectPublishDLX(t *testing.T) {
 	equal[any](t, "reason", d.Headers["x-first-death-reason"], "maxlen")
 }
 
-// deliveryOrder sends messages with these priorities, and returns their numbers in
-// the order in which they come.
+// deliveryOrder publishes messages with the given priorities and returns their indexes in delivery order.
 func deliveryOrder(c *fixture, queue string, priorities ...uint8) string {
 	c.Helper()
 	l := c.channel()

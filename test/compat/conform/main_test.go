@@ -1,12 +1,9 @@
-// Package conform says what a client may expect of a broker of AMQP 0-9-1 with
-// RabbitMQ's extensions, one test for each behaviour, and runs the tests that
-// others wrote for RabbitMQ. It knows the harness, and nothing inside a node.
+// Package conform tests the behavior of an AMQP 0-9-1 broker with RabbitMQ's extensions, one behavior per
+// test, and runs third-party test suites written for RabbitMQ. It uses only clients and the harness.
 //
-// The behaviours are tested on the broker whose addresses CONFORM_AMQP holds
-// (several, separated by commas, are nodes of one cluster: connections then go
-// round robin, so that producers and consumers are on different nodes), or on a
-// cluster of three Warren nodes. What RabbitMQ does was not looked up but tried
-// out: the same tests pass on RabbitMQ 4.3, see `make conform-rabbitmq`.
+// The tests run against the comma-separated addresses in CONFORM_AMQP or, by default, a cluster of three
+// Warren nodes. Connections use the nodes in round-robin order, so that publishers and consumers are on
+// different nodes. The expectations were verified against RabbitMQ 4.3; see `make conform-rabbitmq`.
 package conform
 
 import (
@@ -23,20 +20,20 @@ import (
 )
 
 const (
-	// addressEnv has the AMQP addresses of the broker under test.
+	// addressEnv holds the AMQP addresses of the broker under test.
 	addressEnv = "CONFORM_AMQP"
-	// productEnv has the name by which that broker calls itself.
+	// productEnv holds that broker's product name.
 	productEnv = "CONFORM_PRODUCT"
-	// defaultParallelism is how many tests run at once: they wait much and work little.
+	// defaultParallelism is high because the tests mostly wait.
 	defaultParallelism = "24"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.MainWith(suite{m}, 3, addressEnv)) }
 
-// suite is all tests of the package.
+// suite wraps testing.M to identify the broker first.
 type suite struct{ m *testing.M }
 
-// Run runs the tests once it is known what they run against.
+// Run implements harness.Runner.
 func (s suite) Run() int {
 	if !testing.Short() && os.Getenv(addressEnv) != "" {
 		product, err := productAt(addresses()[0])
@@ -50,13 +47,13 @@ func (s suite) Run() int {
 	flag.Visit(func(f *flag.Flag) { set = set || f.Name == "test.parallel" })
 	if !set {
 		if err := flag.Set("test.parallel", defaultParallelism); err != nil {
-			panic(err) // the testing package has no such flag any more
+			panic(err) // the testing package no longer defines the flag
 		}
 	}
 	return s.m.Run()
 }
 
-// addresses are the nodes under test.
+// addresses returns the AMQP addresses of the nodes under test.
 func addresses() []string {
 	all := strings.Split(os.Getenv(addressEnv), ",")
 	for i := range all {
@@ -65,7 +62,7 @@ func addresses() []string {
 	return all
 }
 
-// productAt is what the broker at an address calls itself.
+// productAt returns the product name of the broker at address.
 func productAt(address string) (string, error) {
 	conn, err := amqp.Dial(address)
 	if err != nil {

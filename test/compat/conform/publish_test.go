@@ -28,7 +28,7 @@ func TestPropertiesRoundTrip(t *testing.T) {
 		Timestamp: got.Timestamp, Type: got.Type, UserId: got.UserId, AppId: got.AppId, Body: got.Body, Headers: got.Headers,
 	}
 	equal(t, "timestamp", got.Timestamp.Unix(), sent.Timestamp.Unix())
-	sent.Timestamp, back.Timestamp = time.Time{}, time.Time{} // they have pointers to time zones
+	sent.Timestamp, back.Timestamp = time.Time{}, time.Time{} // time zone pointers would differ
 	equal(t, "message", fmt.Sprint(back), fmt.Sprint(sent))
 }
 
@@ -86,7 +86,7 @@ func TestInterleavedChannelFrames(t *testing.T) {
 	r.write(frame(frameBody, 1, []byte("1")))
 	got := c.channel().takeBodies(q, 2)
 	if got[0] == got[1] {
-		t.Errorf("got %v", got)
+		t.Errorf("bodies = %v, want two distinct messages", got)
 	}
 }
 
@@ -234,7 +234,7 @@ func TestCCAndBCCRouting(t *testing.T) {
 		equal(t, "routing key", got.RoutingKey, a)
 		equal(t, "CC", fmt.Sprint(got.Headers["CC"]), fmt.Sprint([]any{b}))
 		if _, ok := got.Headers["BCC"]; ok {
-			t.Error("BCC is shown")
+			t.Error("BCC header was delivered")
 		}
 	}
 }

@@ -7,16 +7,16 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// declareWith is for a queue with arguments that are not to be taken.
+// declareWith returns a request that declares a queue with args.
 func declareWith(args amqp.Table) func(*fixture) []payload {
 	return withUniqueName(func(q string) payload { return queueDeclare(q, durable, args) })
 }
 
 func TestQueueDeclareIsRefused(t *testing.T) {
 	testRefusals(t, []refusal{
-		{name: "with the server's prefix", source: "AMQP 0-9-1 §1.7.2.1.2",
+		{name: "with a reserved prefix", source: "AMQP 0-9-1 §1.7.2.1.2",
 			requests: withUniqueName(func(string) payload { return queueDeclare("amq.mine", durable, nil) }), want: "channel 403 50.10 ACCESS_REFUSED - queue name 'amq.mine' contains reserved prefix 'amq.*'"},
-		{name: "passively if it is not there", source: "AMQP 0-9-1 §1.7.2.1.3",
+		{name: "passively if missing", source: "AMQP 0-9-1 §1.7.2.1.3",
 			requests: withUniqueName(func(q string) payload { return queueDeclare(q, passive, nil) }), want: "channel 404 50.10 NOT_FOUND - no queue 'conform-x-ID' in vhost '/'"},
 		{name: "passively without a name", source: "AMQP 0-9-1 §1.7.2.1.3",
 			requests: withUniqueName(func(string) payload { return queueDeclare("", passive, nil) }), want: "channel 404 50.10 NOT_FOUND - no queue '' in vhost '/'"},
@@ -52,38 +52,38 @@ func TestQueueArgumentsAreRefused(t *testing.T) {
 	const ttl, limits, dlx = `RabbitMQ "Time-to-Live"`, `RabbitMQ "Queue Length Limit"`, `RabbitMQ "Dead Letter Exchanges"`
 	testRefusals(t, []refusal{
 		{name: "a negative TTL", source: ttl, requests: declareWith(amqp.Table{"x-message-ttl": -1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-message-ttl' for queue 'conform-x-ID' in vhost '/': {value_negative,-1}"},
-		{name: "a TTL that is a text", source: ttl, requests: declareWith(amqp.Table{"x-message-ttl": "1000"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-message-ttl' for queue 'conform-x-ID' in vhost '/': \"expected integer, got longstr\""},
-		{name: "a TTL with a fraction", source: ttl, requests: declareWith(amqp.Table{"x-message-ttl": 1.5}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-message-ttl' for queue 'conform-x-ID' in vhost '/': \"expected integer, got double\""},
-		{name: "a TTL of ages", source: ttl, requests: declareWith(amqp.Table{"x-message-ttl": int64(1) << 40}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-message-ttl' for queue 'conform-x-ID' in vhost '/': {value_too_large,1099511627776}"},
+		{name: "string TTL", source: ttl, requests: declareWith(amqp.Table{"x-message-ttl": "1000"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-message-ttl' for queue 'conform-x-ID' in vhost '/': \"expected integer, got longstr\""},
+		{name: "fractional TTL", source: ttl, requests: declareWith(amqp.Table{"x-message-ttl": 1.5}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-message-ttl' for queue 'conform-x-ID' in vhost '/': \"expected integer, got double\""},
+		{name: "too large TTL", source: ttl, requests: declareWith(amqp.Table{"x-message-ttl": int64(1) << 40}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-message-ttl' for queue 'conform-x-ID' in vhost '/': {value_too_large,1099511627776}"},
 		{name: "an expiry of zero", source: ttl, feature: "x-expires", requests: declareWith(amqp.Table{"x-expires": 0}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-expires' for queue 'conform-x-ID' in vhost '/': {value_zero,0}"},
 		{name: "a negative expiry", source: ttl, feature: "x-expires", requests: declareWith(amqp.Table{"x-expires": -1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-expires' for queue 'conform-x-ID' in vhost '/': {value_negative,-1}"},
-		{name: "an expiry that is a text", source: ttl, feature: "x-expires", requests: declareWith(amqp.Table{"x-expires": "soon"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-expires' for queue 'conform-x-ID' in vhost '/': \"expected integer, got longstr\""},
+		{name: "string expiry", source: ttl, feature: "x-expires", requests: declareWith(amqp.Table{"x-expires": "soon"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-expires' for queue 'conform-x-ID' in vhost '/': \"expected integer, got longstr\""},
 		{name: "a negative length", source: limits, requests: declareWith(amqp.Table{"x-max-length": -1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-length' for queue 'conform-x-ID' in vhost '/': {value_negative,-1}"},
-		{name: "a length that is a text", source: limits, requests: declareWith(amqp.Table{"x-max-length": "10"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-length' for queue 'conform-x-ID' in vhost '/': \"expected integer, got longstr\""},
+		{name: "string length", source: limits, requests: declareWith(amqp.Table{"x-max-length": "10"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-length' for queue 'conform-x-ID' in vhost '/': \"expected integer, got longstr\""},
 		{name: "a negative size", source: limits, requests: declareWith(amqp.Table{"x-max-length-bytes": -1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-length-bytes' for queue 'conform-x-ID' in vhost '/': {value_negative,-1}"},
-		{name: "a size that is a truth", source: limits, requests: declareWith(amqp.Table{"x-max-length-bytes": true}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-length-bytes' for queue 'conform-x-ID' in vhost '/': \"expected integer, got bool\""},
-		{name: "an overflow that nobody knows", source: limits, requests: declareWith(amqp.Table{"x-overflow": "explode"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-overflow' for queue 'conform-x-ID' in vhost '/': invalid_overflow"},
-		{name: "an overflow that is a number", source: limits, requests: declareWith(amqp.Table{"x-overflow": 1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-overflow' for queue 'conform-x-ID' in vhost '/': {unacceptable_type,signedint}"},
-		{name: "a dead-letter exchange that is a number", source: dlx, requests: declareWith(amqp.Table{"x-dead-letter-exchange": 1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid type 'signedint' for arg 'x-dead-letter-exchange' in queue 'conform-x-ID' in vhost '/'"},
-		{name: "a dead-letter key that is a number", source: dlx,
+		{name: "boolean size", source: limits, requests: declareWith(amqp.Table{"x-max-length-bytes": true}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-length-bytes' for queue 'conform-x-ID' in vhost '/': \"expected integer, got bool\""},
+		{name: "unknown overflow", source: limits, requests: declareWith(amqp.Table{"x-overflow": "explode"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-overflow' for queue 'conform-x-ID' in vhost '/': invalid_overflow"},
+		{name: "numeric overflow", source: limits, requests: declareWith(amqp.Table{"x-overflow": 1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-overflow' for queue 'conform-x-ID' in vhost '/': {unacceptable_type,signedint}"},
+		{name: "numeric dead-letter exchange", source: dlx, requests: declareWith(amqp.Table{"x-dead-letter-exchange": 1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid type 'signedint' for arg 'x-dead-letter-exchange' in queue 'conform-x-ID' in vhost '/'"},
+		{name: "numeric dead-letter key", source: dlx,
 			requests: declareWith(amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": 1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-dead-letter-routing-key' for queue 'conform-x-ID' in vhost '/': {unacceptable_type,signedint}"},
 		{name: "a dead-letter key without an exchange", source: dlx, requests: declareWith(amqp.Table{"x-dead-letter-routing-key": "k"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-dead-letter-routing-key' for queue 'conform-x-ID' in vhost '/': routing_key_but_no_dlx_defined"},
 		{name: "a priority below zero", source: `RabbitMQ "Priority Queues"`, feature: "x-max-priority",
 			requests: declareWith(amqp.Table{"x-max-priority": -1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-priority' for queue 'conform-x-ID' in vhost '/': {value_negative,-1}"},
 		{name: "a priority above 255", source: `RabbitMQ "Priority Queues"`, feature: "x-max-priority",
 			requests: declareWith(amqp.Table{"x-max-priority": 256}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-priority' for queue 'conform-x-ID' in vhost '/': {max_value_exceeded,256}"},
-		{name: "a priority that is a text", source: `RabbitMQ "Priority Queues"`, feature: "x-max-priority",
+		{name: "string priority", source: `RabbitMQ "Priority Queues"`, feature: "x-max-priority",
 			requests: declareWith(amqp.Table{"x-max-priority": "10"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-priority' for queue 'conform-x-ID' in vhost '/': \"expected integer, got longstr\""},
-		{name: "a single active consumer that is a number", source: `RabbitMQ "Consumers"`,
+		{name: "numeric single active consumer", source: `RabbitMQ "Consumers"`,
 			requests: declareWith(amqp.Table{"x-single-active-consumer": 1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-single-active-consumer' for queue 'conform-x-ID' in vhost '/': {unacceptable_type,signedint}"},
-		{name: "a type that nobody knows", source: `RabbitMQ "Queues"`, requests: declareWith(amqp.Table{"x-queue-type": "heap"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-queue-type' for queue 'conform-x-ID' in vhost '/': \"unsupported queue type 'heap'\""},
-		{name: "a type that is a number", source: `RabbitMQ "Queues"`, requests: declareWith(amqp.Table{"x-queue-type": 1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-queue-type' for queue 'conform-x-ID' in vhost '/': {unacceptable_type,signedint}"},
-		{name: "a version that nobody knows", source: `RabbitMQ "Classic Queues"`, requests: declareWith(amqp.Table{"x-queue-version": 7}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-queue-version' for queue 'conform-x-ID' in vhost '/': \"unsupported queue version '7'\""},
-		{name: "a locator that nobody knows", source: `RabbitMQ "Queues"`, requests: declareWith(amqp.Table{"x-queue-leader-locator": "north"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-queue-leader-locator' for queue 'conform-x-ID' in vhost '/': invalid_queue_locator_arg"},
-		{name: "a dead-letter strategy that nobody knows", source: dlx, feature: "at-least-once",
+		{name: "unknown type", source: `RabbitMQ "Queues"`, requests: declareWith(amqp.Table{"x-queue-type": "heap"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-queue-type' for queue 'conform-x-ID' in vhost '/': \"unsupported queue type 'heap'\""},
+		{name: "numeric type", source: `RabbitMQ "Queues"`, requests: declareWith(amqp.Table{"x-queue-type": 1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-queue-type' for queue 'conform-x-ID' in vhost '/': {unacceptable_type,signedint}"},
+		{name: "unknown version", source: `RabbitMQ "Classic Queues"`, requests: declareWith(amqp.Table{"x-queue-version": 7}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-queue-version' for queue 'conform-x-ID' in vhost '/': \"unsupported queue version '7'\""},
+		{name: "unknown locator", source: `RabbitMQ "Queues"`, requests: declareWith(amqp.Table{"x-queue-leader-locator": "north"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-queue-leader-locator' for queue 'conform-x-ID' in vhost '/': invalid_queue_locator_arg"},
+		{name: "unknown dead-letter strategy", source: dlx, feature: "at-least-once",
 			requests: declareWith(amqp.Table{"x-queue-type": "quorum", "x-dead-letter-strategy": "maybe"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-dead-letter-strategy' for queue 'conform-x-ID' in vhost '/': invalid_dlx_strategy"},
 		{name: "a stream's argument", source: `RabbitMQ "Queues"`, requests: declareWith(amqp.Table{"x-max-age": "1h"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-age' for queue 'conform-x-ID' in vhost '/' of queue type rabbit_classic_queue"},
-		{name: "a quorum queue's consumer timeout that is a text", source: `RabbitMQ "Consumers"`, feature: "x-consumer-timeout",
+		{name: "string consumer timeout", source: `RabbitMQ "Consumers"`, feature: "x-consumer-timeout",
 			requests: declareWith(amqp.Table{"x-queue-type": "quorum", "x-consumer-timeout": "soon"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-consumer-timeout' for queue 'conform-x-ID' in vhost '/': \"expected integer, got longstr\""},
 	})
 }
@@ -157,7 +157,7 @@ func TestQueueDeleteIsRefused(t *testing.T) {
 
 func TestBindingsAreRefused(t *testing.T) {
 	testRefusals(t, []refusal{
-		{name: "to an exchange that is not there", source: "AMQP 0-9-1 §1.7.2.3.2", requests: func(c *fixture) []payload {
+		{name: "to a missing exchange", source: "AMQP 0-9-1 §1.7.2.3.2", requests: func(c *fixture) []payload {
 			return []payload{queueBind(c.queue("q", nil), c.name("x"), "k", nil)}
 		}, want: "channel 404 50.20 NOT_FOUND - no exchange 'conform-x-ID' in vhost '/'"},
 		{name: "to the default exchange", source: "AMQP 0-9-1 §3.1.3.1", requests: func(c *fixture) []payload {
@@ -166,17 +166,17 @@ func TestBindingsAreRefused(t *testing.T) {
 		{name: "from the default exchange", source: "AMQP 0-9-1 §3.1.3.1", requests: func(c *fixture) []payload {
 			return []payload{queueUnbind(c.queue("q", nil), "", "k", nil)}
 		}, want: "channel 403 50.50 ACCESS_REFUSED - operation not permitted on the default exchange"},
-		{name: "with an x-match that nobody knows", source: `RabbitMQ "Exchanges": headers`, requests: func(c *fixture) []payload {
+		{name: "with an unknown x-match", source: `RabbitMQ "Exchanges": headers`, requests: func(c *fixture) []payload {
 			return []payload{queueBind(c.queue("q", nil), "amq.headers", "", amqp.Table{"x-match": "most"})}
 		}, want: "channel 406 50.20 PRECONDITION_FAILED - Invalid x-match field value <<\"most\">>; expected all, any, all-with-x, or any-with-x"},
 		{name: "with an x-match that is a number", source: `RabbitMQ "Exchanges": headers`, requests: func(c *fixture) []payload {
 			return []payload{queueBind(c.queue("q", nil), "amq.headers", "", amqp.Table{"x-match": 1})}
 		}, want: "channel 406 50.20 PRECONDITION_FAILED - Invalid x-match field type signedint (value 1); expected longstr"},
-		{name: "by a weight that is no number", source: `RabbitMQ "Consistent Hash Exchange"`, feature: "x-consistent-hash", requests: func(c *fixture) []payload {
+		{name: "with a non-numeric weight", source: `RabbitMQ "Consistent Hash Exchange"`, feature: "x-consistent-hash", requests: func(c *fixture) []payload {
 			x := c.exchange("x", "x-consistent-hash", nil)
 			return []payload{queueBind(c.queue("q", nil), x, "heavy", nil)}
 		}, want: "channel 406 50.20 PRECONDITION_FAILED - The binding key must be an integer: <<\"heavy\">>"},
-		{name: "with more # than a key may have", source: `RabbitMQ "Topics"`, requests: func(c *fixture) []payload {
+		{name: "with too many # wildcards", source: `RabbitMQ "Topics"`, requests: func(c *fixture) []payload {
 			return []payload{queueBind(c.queue("q", nil), "amq.topic", strings.Repeat("#.", 9)+"#", nil)}
 		}, want: "channel 406 50.20 PRECONDITION_FAILED - Topic binding key '#.#.#.#.#.#.#.#.#.#' uses 10 '#' wildcards, at most 2 are allowed"},
 	})

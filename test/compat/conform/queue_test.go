@@ -73,7 +73,7 @@ func TestQueueArgumentBoundaries(t *testing.T) {
 		{"a length of zero", "", amqp.Table{"x-max-length": 0}},
 		{"a size of a terabyte", "", amqp.Table{"x-max-length-bytes": int64(1) << 40}},
 		{"the default overflow", "", amqp.Table{"x-overflow": "drop-head"}},
-		{"a dead-letter exchange that is not there", "", amqp.Table{"x-dead-letter-exchange": "nowhere"}},
+		{"a missing dead-letter exchange", "", amqp.Table{"x-dead-letter-exchange": "nowhere"}},
 		{"the default exchange for dead letters", "", amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "q"}},
 		{"any mode", "", amqp.Table{"x-queue-mode": "eager"}},
 		{"a priority of zero", "x-max-priority", amqp.Table{"x-max-priority": 0}},
@@ -97,7 +97,7 @@ func TestServerNamedQueue(t *testing.T) {
 	b, err := l.QueueDeclare("", false, false, true, false, nil)
 	c.must(err)
 	if !strings.HasPrefix(a.Name, "amq.gen-") || a.Name == b.Name {
-		t.Errorf("got %q and %q", a.Name, b.Name)
+		t.Errorf("names = %q and %q, want distinct names with prefix amq.gen-", a.Name, b.Name)
 	}
 }
 
@@ -327,7 +327,7 @@ func TestGetPreventsQueueExpiry(t *testing.T) {
 	marker := c.queue("marker", amqp.Table{"x-message-ttl": 7500})
 	l := c.channel()
 	l.sendBodies("", marker, "m")
-	c.await("more than the time", func() bool {
+	c.await("the expiry time to pass", func() bool {
 		l.wantEmpty(q)
 		return l.depth(marker) == 0
 	})
@@ -337,5 +337,5 @@ func TestGetPreventsQueueExpiry(t *testing.T) {
 func (c *fixture) awaitDeleted(queue string) {
 	c.Helper()
 	l := c.channel()
-	c.await("the end of "+queue, func() bool { return !l.queueExists(queue) })
+	c.await("the deletion of "+queue, func() bool { return !l.queueExists(queue) })
 }

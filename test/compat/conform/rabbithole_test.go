@@ -59,11 +59,11 @@ func startForLinks(t *testing.T, dir string) *harness.Cluster {
 	return c
 }
 
-// TestRabbitHole runs all tests of the client of RabbitMQ's HTTP API. They are unmodified but for the
-// addresses, and for the 5 s that they sleep each time until RabbitMQ has collected its statistics.
+// TestRabbitHole runs the test suite of rabbit-hole, a client of RabbitMQ's HTTP API. Only the addresses and
+// the 5 s sleeps for RabbitMQ's statistics are patched.
 func TestRabbitHole(t *testing.T) {
 	if !onWarren() || os.Getenv(harness.BinaryEnv) == "" {
-		t.Skip("is for a Warren of its own")
+		t.Skip("needs to start its own Warren cluster")
 	}
 	t.Parallel()
 	download := exec.CommandContext(t.Context(), "go", "mod", "download", "-json", rabbitHoleModule)

@@ -11,8 +11,8 @@ import (
 	"warren/test/harness"
 )
 
-// findRabbitmqadmin finds RabbitMQ's tool for its HTTP API that is a Python script: the one
-// that is installed, or else the one in Debian's package of RabbitMQ.
+// findRabbitmqadmin returns the path of the Python rabbitmqadmin script. If it is not installed, it is
+// extracted from Debian's RabbitMQ package.
 func findRabbitmqadmin(t *testing.T) string {
 	t.Helper()
 	isScript := func(path string) bool {
@@ -28,7 +28,7 @@ func findRabbitmqadmin(t *testing.T) string {
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", line)
 		cmd.Dir = dir
 		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Skipf("rabbitmqadmin is not installed, and Debian's package of it cannot be had: %v\n%s", err, out)
+			t.Skipf("rabbitmqadmin is not installed, and Debian's package is unavailable: %v\n%s", err, out)
 		}
 	}
 	if path := filepath.Join(dir, "usr/bin/rabbitmqadmin"); isScript(path) {
@@ -40,7 +40,7 @@ func findRabbitmqadmin(t *testing.T) string {
 
 func TestRabbitmqadminCommands(t *testing.T) {
 	if !onWarren() || os.Getenv(harness.BinaryEnv) == "" {
-		t.Skip("is for a Warren of its own")
+		t.Skip("needs to start its own Warren cluster")
 	}
 	t.Parallel()
 	script := findRabbitmqadmin(t)

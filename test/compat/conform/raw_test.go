@@ -14,21 +14,20 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// rawClient is a client that sends what it is told and shows what comes: for what a
-// library will not send, and what it does not show.
+// rawClient is a frame-level AMQP client, for sending and observing frames that client libraries do not
+// expose.
 type rawClient struct {
 	c  *fixture
 	nc net.Conn
 	in *bufio.Reader
 }
 
-// receivedFrame is a frame that came.
 type receivedFrame struct {
 	kind    uint8
 	channel uint16
-	class   uint16 // of a method
-	method  uint16 // of a method
-	rest    []byte // payload; of a method, its arguments
+	class   uint16 // method frames only
+	method  uint16 // method frames only
+	rest    []byte // the payload, or a method's arguments
 }
 
 func (f receivedFrame) String() string {
@@ -47,8 +46,8 @@ func (f receivedFrame) is(class, method uint16) bool {
 
 func (f receivedFrame) isClose() bool { return f.is(10, 50) || f.is(20, 40) }
 
-// formatClose shows a close like "channel 404 50.10 NOT_FOUND - ...": what is
-// closed, why, and the method that is to blame.
+// formatClose formats a close method as "channel 404 50.10 NOT_FOUND - ...": the scope, reply code, failing
+// method and reply text.
 func (f receivedFrame) formatClose() string {
 	what := "channel"
 	if f.class == 10 {
@@ -65,7 +64,7 @@ func shortString(b []byte) (string, []byte) {
 	return string(b[1:end]), b[end:]
 }
 
-// dialRaw connects and says nothing.
+// dialRaw connects without starting the handshake.
 func (c *fixture) dialRaw() *rawClient {
 	c.Helper()
 	uri, err := amqp.ParseURI(c.nextAddress())
@@ -76,13 +75,13 @@ func (c *fixture) dialRaw() *rawClient {
 	return &rawClient{c: c, nc: nc, in: bufio.NewReader(nc)}
 }
 
-// openRaw is a raw client with channel 1 open.
+// openRaw returns a raw client with channel 1 open.
 func (c *fixture) openRaw() *rawClient {
 	c.Helper()
 	return c.openRawWithCapabilities(allCapabilities())
 }
 
-// openRawWithCapabilities is a raw client that has told its capabilities, with channel 1 open.
+// openRawWithCapabilities is like openRaw, with the given client capabilities.
 func (c *fixture) openRawWithCapabilities(capabilities amqp.Table) *rawClient {
 	c.Helper()
 	r := c.dialRaw()
@@ -113,7 +112,7 @@ func (r *rawClient) sendProtocolHeader() receivedFrame {
 	return r.want(10, 10)
 }
 
-// plainResponse is the response of the mechanism PLAIN.
+// plainResponse returns the SASL PLAIN response.
 func (r *rawClient) plainResponse() string {
 	uri, err := amqp.ParseURI(addresses()[0])
 	r.c.must(err)
@@ -163,11 +162,11 @@ func (r *rawClient) publish(exchange, key string, flags uint8, p amqp.Publishing
 	r.write(b)
 }
 
-// read is the next frame that is not a heartbeat.
+// read returns the next frame that is not a heartbeat.
 func (r *rawClient) read() (receivedFrame, error) {
 	for {
 		var head [7]byte
-		_ = r.nc.SetReadDeadline(time.Now().Add(waitTimeout)) // reading tells
+		_ = r.nc.SetReadDeadline(time.Now().Add(waitTimeout)) // the read reports any error
 		if _, err := io.ReadFull(r.in, head[:]); err != nil {
 			return receivedFrame{}, err
 		}
@@ -186,7 +185,7 @@ func (r *rawClient) read() (receivedFrame, error) {
 	}
 }
 
-// next is the next frame; there must be one.
+// next returns the next frame, and fails the test on an error.
 func (r *rawClient) next() receivedFrame {
 	r.c.Helper()
 	f, err := r.read()
@@ -196,7 +195,7 @@ func (r *rawClient) next() receivedFrame {
 	return f
 }
 
-// want is the next frame, which must be this method.
+// want returns the next frame, which must be the given method.
 func (r *rawClient) want(class, method uint16) receivedFrame {
 	r.c.Helper()
 	f := r.next()
@@ -206,14 +205,14 @@ func (r *rawClient) want(class, method uint16) receivedFrame {
 	return f
 }
 
-// call sends a method on channel 1 and wants this answer.
+// call sends a method on channel 1 and expects the given response.
 func (r *rawClient) call(m payload, class, method uint16) receivedFrame {
 	r.c.Helper()
 	r.send(m)
 	return r.want(class, method)
 }
 
-// readContent reads the rest of a message after its method.
+// readContent reads a content header and body, and returns the body.
 func (r *rawClient) readContent() string {
 	r.c.Helper()
 	head := r.next()
@@ -227,12 +226,11 @@ func (r *rawClient) readContent() string {
 	return body.String()
 }
 
-// socketClosed is the refusal of a broker that just goes.
+// socketClosed is the result of readRefusal if the broker disconnects without a close method.
 const socketClosed = "the socket is closed without a word"
 
-// readRefusal skips all until the broker closes the channel or the connection,
-// answers that, and checks that nothing else was hurt: after a channel's close
-// the connection works, after the connection's the socket is closed.
+// readRefusal skips frames until the broker closes the channel or connection, and acknowledges the close. It
+// then checks that a closed channel can be reopened, or that a closed connection's socket is closed.
 func (r *rawClient) readRefusal() string {
 	r.c.Helper()
 	for {
@@ -270,10 +268,10 @@ func isReset(err error) bool {
 	return errors.As(err, &op) && !op.Timeout()
 }
 
-// wantNothing checks that nothing comes, then that the channel still answers.
+// wantNothing checks that no frame arrives within quietTime.
 func (r *rawClient) wantNothing() {
 	r.c.Helper()
-	_ = r.nc.SetReadDeadline(time.Now().Add(quietTime)) // reading tells
+	_ = r.nc.SetReadDeadline(time.Now().Add(quietTime)) // the read reports any error
 	if b, err := r.in.Peek(8); err == nil || !isTimeout(err) {
 		r.c.Errorf("got %x, %v, want nothing", b, err)
 	}
@@ -284,8 +282,8 @@ func isTimeout(err error) bool {
 	return errors.As(err, &n) && n.Timeout()
 }
 
-// sendAndWantRefusal sends methods on channel 1 and checks how they are refused. ID in
-// want stands for the end of the test's own names.
+// sendAndWantRefusal sends methods on channel 1 and checks the resulting close. "ID" in want stands for the
+// test's name suffix.
 func (r *rawClient) sendAndWantRefusal(want string, methods ...payload) {
 	r.c.Helper()
 	r.send(methods...)

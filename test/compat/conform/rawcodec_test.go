@@ -20,10 +20,10 @@ const (
 	frameEnd       = 0xCE
 )
 
-// payload is a frame's payload in the making.
+// payload is a builder for frame payloads.
 type payload []byte
 
-// method begins a method.
+// method starts a method payload.
 func method(class, id uint16) payload { return payload(nil).short(class).short(id) }
 
 func (p payload) octet(v uint8) payload     { return append(p, v) }
@@ -94,7 +94,7 @@ func (p payload) value(v any) payload {
 	panic(fmt.Sprintf("no field type for %T", v))
 }
 
-// frame is a whole frame.
+// frame encodes a complete frame.
 func frame(kind uint8, channel uint16, p []byte) []byte {
 	b := payload{kind}.short(channel).long(uint32(len(p)))
 	return append(append(b, p...), frameEnd)
@@ -219,13 +219,12 @@ func bit(b bool) uint8 {
 	return 0
 }
 
-// contentHeader is a content header with properties: flags and list.
+// contentHeader encodes a content header. properties holds the property flags and list.
 func contentHeader(class uint16, bodyBytes uint64, properties []byte) payload {
 	return append(payload(nil).short(class).short(0).longlong(bodyBytes), properties...)
 }
 
-// properties encodes the ones of a publishing that tests here set
-// (AMQP 0-9-1 §4.2.6.1).
+// properties encodes the properties that these tests use (AMQP 0-9-1 §4.2.6.1).
 func properties(p amqp.Publishing) payload {
 	var flags uint16
 	var list payload

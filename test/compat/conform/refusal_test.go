@@ -6,19 +6,19 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// refusal is something that a broker must not do, and says so in these words.
+// refusal is a test case for a request that the broker must refuse with an exact error.
 type refusal struct {
-	name    string // the claim
+	name    string
 	source  string
-	feature string // in unsupportedFeatures, if it came later
-	// requests is sent on channel 1; the last of it is refused.
+	feature string // entry in unsupportedFeatures, if any
+	// requests returns the methods to send on channel 1. The last must be refused.
 	requests func(c *fixture) []payload
-	want     string // as incoming.refusal shows it; ID is the end of the test's names
+	want     string // as from formatClose; "ID" stands for the test's name suffix
 
-	warren, why string // what Warren says where it means to differ, and why
+	warren, why string // Warren's error if it deliberately differs, and the reason
 }
 
-// testRefusals tests refusals, each on a connection of its own.
+// testRefusals runs each case as a subtest on its own connection.
 func testRefusals(t *testing.T, all []refusal) {
 	t.Helper()
 	for _, f := range all {
@@ -37,12 +37,12 @@ func testRefusals(t *testing.T, all []refusal) {
 	}
 }
 
-// withUniqueName is for what needs nothing but its own name.
+// withUniqueName returns a request that needs only an unused name.
 func withUniqueName(m func(name string) payload) func(*fixture) []payload {
 	return func(c *fixture) []payload { return []payload{m(c.name("x"))} }
 }
 
-// redeclareWith is for a queue that is declared once more in another way.
+// redeclareWith returns a request that redeclares a queue with different flags or arguments.
 func redeclareWith(flags uint8, args amqp.Table) func(*fixture) []payload {
 	return func(c *fixture) []payload {
 		return []payload{queueDeclare(c.queue("q", nil), flags, args)}

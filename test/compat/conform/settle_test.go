@@ -8,7 +8,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// fetchThreeUnacked is three messages that a channel holds unacknowledged.
+// fetchThreeUnacked returns a queue and a channel that holds three of its messages unacknowledged.
 func (c *fixture) fetchThreeUnacked() (queue string, l *testChannel, held []amqp.Delivery) {
 	c.Helper()
 	queue = c.queue("q", nil)
@@ -68,10 +68,10 @@ func TestRequeueRestoresOrder(t *testing.T) {
 
 func TestRedeliveredFlag(t *testing.T) {
 	for name, f := range map[string]func(l *testChannel, d amqp.Delivery) error{
-		"after nack":                  func(_ *testChannel, d amqp.Delivery) error { return d.Nack(false, true) },
-		"after reject":                func(_ *testChannel, d amqp.Delivery) error { return d.Reject(true) },
-		"after the end of a channel":  func(l *testChannel, _ amqp.Delivery) error { return l.Close() },
-		"but not on what comes first": nil,
+		"after nack":          func(_ *testChannel, d amqp.Delivery) error { return d.Nack(false, true) },
+		"after reject":        func(_ *testChannel, d amqp.Delivery) error { return d.Reject(true) },
+		"after channel close": func(l *testChannel, _ amqp.Delivery) error { return l.Close() },
+		"first delivery":      nil,
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newFixture(t, "AMQP 0-9-1 §1.1.1: redelivered")
@@ -158,7 +158,7 @@ func TestRequeueDeliversToOtherConsumer(t *testing.T) {
 	next(t, a)
 	b := c.channel().prefetch(1).consume(q, "", false, amqp.Table{"x-priority": 5})
 	c.must(first.Nack(false, true))
-	equal(t, "the other gets", string(next(t, b).Body), "1")
+	equal(t, "other consumer's body", string(next(t, b).Body), "1")
 }
 
 func TestDeliveryLimitDrops(t *testing.T) {
@@ -169,7 +169,7 @@ func TestDeliveryLimitDrops(t *testing.T) {
 	for range 3 {
 		c.must(l.fetch(q, false).Reject(true))
 	}
-	c.await("the end of the message", func() bool { _, ok, err := l.Get(q, false); c.must(err); return !ok })
+	c.await("the message to be dropped", func() bool { _, ok, err := l.Get(q, false); c.must(err); return !ok })
 }
 
 func TestDeliveryLimitDeadLetters(t *testing.T) {
@@ -192,7 +192,7 @@ func TestDeliveryCount(t *testing.T) {
 		want    any
 	}{
 		{"after reject", func(_ *testChannel, d amqp.Delivery) error { return d.Reject(true) }, int64(1)},
-		{"after the end of a channel", func(l *testChannel, _ amqp.Delivery) error { return l.Close() }, int64(1)},
+		{"after channel close", func(l *testChannel, _ amqp.Delivery) error { return l.Close() }, int64(1)},
 		{"after nack", func(_ *testChannel, d amqp.Delivery) error { return d.Nack(false, true) }, nil},
 	} {
 		t.Run(f.name, func(t *testing.T) {
@@ -222,7 +222,7 @@ func TestDeliveryLimitIgnoresNacks(t *testing.T) {
 }
 
 func TestDelayedRetry(t *testing.T) {
-	const delay = 6 * time.Second // nothing else takes as long
+	const delay = 6 * time.Second // longer than any other latency
 	for _, f := range []struct {
 		kind           string
 		reject, delays bool
@@ -242,7 +242,7 @@ func TestDelayedRetry(t *testing.T) {
 			l := c.channel()
 			l.sendBodies("", q, "m")
 			d := l.fetch(q, false)
-			start := time.Now().Truncate(time.Millisecond) // as brokers count
+			start := time.Now().Truncate(time.Millisecond) // brokers use millisecond precision
 			if f.reject {
 				c.must(d.Reject(true))
 			} else {

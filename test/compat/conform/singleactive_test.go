@@ -20,10 +20,10 @@ func TestSingleActiveConsumerSwitchesWithUnacked(t *testing.T) {
 			held := next(t, a)
 			c.must(first.Cancel("first", false))
 			l.sendBodies("", q, "2")
-			equal(t, "the second gets", string(next(t, b).Body), "2")
-			c.must(held.Reject(true)) // it still is the first's to settle
+			equal(t, "second consumer's body", string(next(t, b).Body), "2")
+			c.must(held.Reject(true)) // the first channel can still settle it
 			again := next(t, b)
-			equal(t, "what the first gave back", string(again.Body), "1")
+			equal(t, "requeued body", string(again.Body), "1")
 			equal(t, "redelivered", again.Redelivered, true)
 		})
 	}
@@ -38,7 +38,7 @@ func TestSingleActiveConsumerResubscribesLast(t *testing.T) {
 	c.must(first.Cancel("first", false))
 	again := first.consume(q, "first", true, nil)
 	l.sendBodies("", q, "1")
-	equal(t, "the second gets", string(next(t, b).Body), "1")
+	equal(t, "second consumer's body", string(next(t, b).Body), "1")
 	wantNothing(t, again)
 	wantNothing(t, a)
 }

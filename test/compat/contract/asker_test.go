@@ -15,22 +15,22 @@ import (
 	"warren/test/harness"
 )
 
-// client asks one broker.
+// client sends the contract's requests to one broker.
 type client struct {
 	t         *testing.T
 	api       string
-	metrics   string            // where RabbitMQ has those on a port of their own
+	metrics   string            // base URL for metrics, which RabbitMQ serves on a separate port
 	retries   int               // see maxRetries
-	expand    *strings.Replacer // puts in what each broker names by itself, in paths
-	normalize *strings.Replacer // takes it out of answers
+	expand    *strings.Replacer // replaces placeholders in paths with broker-generated names
+	normalize *strings.Replacer // replaces broker-generated names in responses with placeholders
 }
 
 func newClient(t *testing.T, api string) *client {
 	return &client{t: t, api: api, metrics: api, expand: strings.NewReplacer(), normalize: strings.NewReplacer()}
 }
 
-// comparedHeaders are those of an answer that the contract is about. Each answer has Allow,
-// but it is written down where somebody asks for it only.
+// comparedHeaders are the response headers that the contract covers. Allow is recorded only for OPTIONS
+// requests and 405 responses.
 var comparedHeaders = []string{"Allow", "Content-Type", "Content-Disposition", "Etag", "Location", "Www-Authenticate"}
 
 func (a *client) do(t *testing.T, q *request) response {
@@ -47,7 +47,7 @@ func (a *client) do(t *testing.T, q *request) response {
 		switch {
 		case v == "", h == "Allow" && q.method != "OPTIONS" && out.status != http.StatusMethodNotAllowed, v == "application/json":
 			continue
-		case h == "Etag", h == "Www-Authenticate": // what they say is the broker's own
+		case h == "Etag", h == "Www-Authenticate": // the values are broker-specific
 			v = "…"
 		}
 		out.headers = append(out.headers, h+": "+v)
@@ -74,8 +74,8 @@ func (a *client) send(t *testing.T, method, path, user string, header [2]string,
 	if header[0] != "" {
 		r.Header.Set(header[0], header[1])
 	}
-	r.Close = true                                  // RabbitMQ does not read all bodies that it refuses
-	resp, err := http.DefaultTransport.RoundTrip(r) // which follows nobody elsewhere
+	r.Close = true                                  // RabbitMQ may not read the body of a refused request
+	resp, err := http.DefaultTransport.RoundTrip(r) // does not follow redirects
 	if err != nil {
 		t.Fatalf("%s %s: %v", method, path, err)
 	}
@@ -87,13 +87,13 @@ func (a *client) send(t *testing.T, method, path, user string, header [2]string,
 	return resp, b
 }
 
-// The users have their names for passwords, and each a tag of RabbitMQ's.
+// users lists each user's name, which is also its password, and tag.
 var users = [][2]string{{"admin", "administrator"}, {"watch", "monitoring"}, {"poet", "policymaker"}, {"mole", "management"}, {"plain", ""}}
 
-// vhosts are those of the contract, as they are in paths.
+// vhosts lists the contract's vhosts, escaped for paths.
 var vhosts = []string{"contract", "a%2Fb%20c"}
 
-// clean takes away what an earlier run has left.
+// clean deletes the vhosts and users of an earlier run.
 func (a *client) clean() {
 	a.t.Helper()
 	for _, v := range vhosts {
@@ -104,7 +104,7 @@ func (a *client) clean() {
 	}
 }
 
-// mustSend sends a request that has to succeed.
+// mustSend sends a request that must succeed.
 func (a *client) mustSend(method, path, body string) []byte {
 	a.t.Helper()
 	resp, b := a.send(a.t, method, path, "guest", [2]string{}, body)
@@ -114,7 +114,7 @@ func (a *client) mustSend(method, path, body string) []byte {
 	return b
 }
 
-// setUp makes what the questions are about.
+// setUp creates the resources that the requests refer to.
 func (a *client) setUp() {
 	a.t.Helper()
 	for _, u := range users {
@@ -154,7 +154,7 @@ func (a *client) setUp() {
 	a.connect()
 }
 
-// connect has a client with two channels and three consumers, and messages in queues.
+// connect opens a connection with two channels and three consumers, and publishes messages.
 func (a *client) connect() {
 	a.t.Helper()
 	var o struct {
@@ -224,8 +224,8 @@ func (a *client) connect() {
 	a.normalize = strings.NewReplacer(replacements...)
 }
 
-// expectedStats are what answers have in them once the broker has counted what connect did.
-// Those of RabbitMQ get their fields one after the other, for some seconds.
+// expectedStats lists text that responses contain once the broker's statistics reflect connect. RabbitMQ adds
+// the fields gradually over several seconds.
 var expectedStats = []struct{ path, text string }{
 	{"queues/contract/orders", `"messages":3`}, {"queues/contract/orders", `"messages_unacknowledged":1`}, {"queues/contract/orders", `"consumers":1`},
 	{"connections", "the contract"}, {"channels", `"consumer_count":3`},
@@ -237,7 +237,7 @@ var expectedRabbitMQStats = []struct{ path, text string }{
 	{"connections", "recv_oct_details"}, {"channels", "message_stats"}, {"nodes", "cluster_links"}, {"overview", "deliver_get"}, {"vhosts", "recv_oct"},
 }
 
-// awaitStats waits until the broker has counted what connect did.
+// awaitStats waits until the broker's statistics reflect connect.
 func (a *client) awaitStats() {
 	a.t.Helper()
 	all := expectedStats
@@ -253,7 +253,7 @@ func (a *client) awaitStats() {
 	}
 }
 
-// connectionName is the name of the connection.
+// connectionName returns the broker's name for the test's connection.
 func (a *client) connectionName() string {
 	a.t.Helper()
 	var all []struct {

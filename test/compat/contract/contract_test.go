@@ -1,6 +1,6 @@
-// Package contract asks RabbitMQ's HTTP API and Warren's the same questions after the
-// same set-up. What RabbitMQ answers is in testdata, below each question, so that it
-// takes no RabbitMQ to compare; `make contract` writes it anew.
+// Package contract sends the same requests to the HTTP APIs of RabbitMQ and Warren after the same setup.
+// RabbitMQ's responses are recorded in testdata below each request, so the comparison needs no RabbitMQ.
+// `make contract` records them again.
 package contract
 
 import (
@@ -17,8 +17,8 @@ import (
 	"warren/test/harness"
 )
 
-// rabbitEnv has the address of the HTTP API of a RabbitMQ whose answers are written down.
-// It is to be fresh: the questions take vhosts, users and definitions for theirs.
+// rabbitEnv holds the HTTP API address of a RabbitMQ whose responses are to be recorded. It must be a fresh
+// broker, because the requests modify vhosts, users and definitions.
 const rabbitEnv = "CONTRACT_RABBITMQ"
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 func TestHTTPAPIMatchesRabbitMQ(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
-		t.Fatalf("%d files of questions, %v", len(files), err)
+		t.Fatalf("found %d request files, %v", len(files), err)
 	}
 	rabbit := strings.TrimSuffix(os.Getenv(rabbitEnv), "/")
 	var a *client
@@ -66,7 +66,7 @@ func TestHTTPAPIMatchesRabbitMQ(t *testing.T) {
 	}
 }
 
-// request is a request, and what was answered.
+// request is an HTTP request and its recorded response.
 type request struct {
 	before string // comments and empty lines
 	line   string
@@ -78,19 +78,19 @@ type request struct {
 	want   response
 }
 
-// response is the part of an answer that the contract is about.
+// response is the part of an HTTP response that the contract covers.
 type response struct {
 	status  int
 	headers []string // as "Name: value"
 	fields  fields
 }
 
-// parse reads a file of questions. A question is a line
+// parse parses a file of requests. A request is a line
 //
 //	> GET /api/overview as watch If-None-Match=x {"the": "body"}
 //
-// of which all but the method and the path may be missing. Its answer follows: the status
-// with some headers, then the fields of the body.
+// in which only the method and path are required. It is followed by the response: the status and headers,
+// then the fields of the body.
 func parse(text string) (all []request, err error) {
 	before := ""
 	var q *request
@@ -106,13 +106,13 @@ func parse(text string) (all []request, err error) {
 		case bare == "" || strings.HasPrefix(bare, "#"):
 			before += line
 		case q == nil:
-			return nil, fmt.Errorf("%q is above the first question", bare)
+			return nil, fmt.Errorf("%q precedes the first request", bare)
 		case strings.HasPrefix(bare, "  "):
 			q.want.fields = append(q.want.fields, parseFields(bare)...)
 		default:
 			head, rest, _ := strings.Cut(bare, " ")
 			if _, err := fmt.Sscan(head, &q.want.status); err != nil {
-				return nil, fmt.Errorf("%q is no status", bare)
+				return nil, fmt.Errorf("%q is not a status", bare)
 			}
 			if rest != "" {
 				q.want.headers = strings.Split(rest, " | ")
@@ -143,7 +143,7 @@ func (q *request) parseLine(line string) error {
 	return nil
 }
 
-// formatFile is a file of questions with what was answered.
+// formatFile is the inverse of parse.
 func formatFile(all []request) string {
 	var b bytes.Buffer
 	for _, q := range all {
@@ -156,11 +156,11 @@ func formatFile(all []request) string {
 	return b.String()
 }
 
-// maxRetries is how often a run may ask again, a little later: on a busy machine a group can
-// be without a leader for a moment, and a health check then says so.
+// maxRetries limits the retries of a whole run. On a busy machine a group can briefly lack a leader, which
+// fails health checks.
 const maxRetries = 50
 
-// compare asks a question, and says how the answer differs.
+// compare sends a request and returns the differences from the recorded response.
 func (a *client) compare(t *testing.T, q *request) []string {
 	t.Helper()
 	ticker := time.NewTicker(100 * time.Millisecond)
@@ -175,11 +175,10 @@ func (a *client) compare(t *testing.T, q *request) []string {
 	}
 }
 
-// compare says how an answer differs from the one that is written down, but for what is
-// known to be different.
+// compare returns the differences between got and the recorded response, except for known ones.
 func compare(q *request, got response) (diffs []string) {
 	want := q.want
-	if want.status == http.StatusInternalServerError { // nobody should copy that RabbitMQ has stumbled
+	if want.status == http.StatusInternalServerError { // Warren must not reproduce RabbitMQ's internal errors
 		if got.status >= want.status {
 			diffs = append(diffs, fmt.Sprintf("status %d", got.status))
 		}

@@ -12,35 +12,35 @@ var variableFields = regexp.MustCompile(`_details\.|_stats\.|churn_rates\.|(^|[.
 	`|Term|Machine_Version|Raft_State|Commit_Index|Last_.*` +
 	`)(\[\])?$|^$|^memory\.|metrics_gc_queue_length`)
 
-// ignoredFields matches what stays out of the contract, since it is about Erlang's inside.
+// ignoredFields matches fields that describe Erlang internals and are not part of the contract.
 var ignoredFields = regexp.MustCompile(`(^|[.\]])(` +
 	`garbage_collection|reductions|reductions_details|cached_segments|pending_raft_commands|ra_open_file_metrics|open_files|storage_version` +
 	`|crypto_lib_version|socket_opts|cowboy_opts|ssl_opts|contexts|cluster_links|ets_tables_memory|applications|net_ticktime` +
 	`)$`)
 
-// A difference is known and meant.
+// A difference is a known, deliberate deviation from RabbitMQ.
 type difference struct {
-	request string // expressions: the questions and the fields or headers that it is about
+	request string // regular expressions for the request and for the field or header
 	field   string
 	why     string
 }
 
 const (
 	all       = `.*`
-	allFields = `\S*` // and neither the status nor a header
+	allFields = `\S*` // excludes the status and headers
 )
 
 var differences = []difference{
-	// What RabbitMQ alone has.
+	// Only in RabbitMQ.
 	{all, `(.*[.\]])?(message_bytes_dlx|messages_(dlx|delayed|active_priorities|by_priority.*|.*_ram|ready_returned))`, "messages are not counted by kind"},
 	{`GET /api/queues/contract(/orders)?`, `(\[\]\.)?head_message_timestamp`, "queues of all types show the same fields"},
 	{`GET /api/queues/contract/orders`, `(exclusive|single_active)_consumer_tag`, "RabbitMQ calls the first consumer of any quorum queue the single active one"},
 	{`GET /api/queues/(contract|detailed)`, `\[\]\.(exclusive|single_active)_consumer_tag`, "lists do not ask all nodes for their consumers"},
-	{`GET /api/queues/contract/orders`, `message(s_ram|_bytes.*)`, "RabbitMQ counts a part of a message's head in quorum queues; bodies stay in memory while there is room"},
-	{`GET /api/vhosts/(a%2Fb%20c|contract-2)`, `(messages|recv_oct|send_oct).*`, "what has not happened is told, too, as 0"},
+	{`GET /api/queues/contract/orders`, `message(s_ram|_bytes.*)`, "RabbitMQ counts a part of a message's head in quorum queues; bodies stay in memory while there is capacity"},
+	{`GET /api/vhosts/(a%2Fb%20c|contract-2)`, `(messages|recv_oct|send_oct).*`, "zero counters are reported too"},
 	{all, `(.*[.\]])?(publishers|delayed_retry)`, "not measured"},
 	{all, `(.*[.\]])?idle_since`, "queues have it after 5 to 10 s without use, and channels do not"},
-	{all, `(.*[.\]])?owner_pid_details.*`, "an exclusive queue belongs to a session, which does not tell its connection"},
+	{all, `(.*[.\]])?owner_pid_details.*`, "an exclusive queue belongs to a session, which does not record its connection"},
 	{`GET /api/users/admin/queues`, all, "see owner_pid_details"},
 	{all, `(.*[.\]])?(recv|send)_cnt`, "bytes are counted, and packets are not"},
 	{`GET /api/auth/attempts/.*`, all, "the metrics count logins"},
@@ -49,7 +49,7 @@ var differences = []difference{
 	{`GET /api/(global-parameters|definitions).*`, `(global_parameters)?\[\]\.(name|value)`, "there are no cluster_tags"},
 	{`GET /api/?`, all, "RabbitMQ's description of its API is not here"},
 	{`.*amqp10`, all, "AMQP 1.0 is not here"},
-	{`.*node-is-quorum-critical`, all, "a cluster of three says nothing of being alone"},
+	{`.*node-is-quorum-critical`, all, "the test cluster has three nodes instead of one"},
 	{`.*replicas/on/\{node\}/grow.*`, all, "there is nothing to grow, and a hook that fails stops an upgrade"},
 
 	{`GET /api/overview.*`, `message_stats\.disk_.*`, "messages on disk are a cache here"},
@@ -61,7 +61,7 @@ var differences = []difference{
 	{`GET /api/federation-links/contract`, `\[\]\.(id|local_connection)`, "IDs are opaque, and there is no Erlang process"},
 	{`GET /api/shovels/vhost/contract/s`, `(src|dest)_.*|blocked_status|node|remaining.*|state|timestamp|type`, "a single shovel also has its status"},
 
-	// What Prometheus reads.
+	// Prometheus metrics.
 	{`GET /metrics.*`, `rabbitmq_((build|identity)_info|process_.*|(detailed_)?channel_prefetch|alarms_.*|global_publishers|memory_.*)`, "more labels, types and figures of the process; publishers are not counted by kind; a process in Go has its own kinds of memory"},
 	{`GET /metrics.*`, `rabbitmq_(detailed_)?queue_disk_.*`, "messages on disk are a cache here"},
 	{`GET /metrics as nobody`, `rabbitmq_queue_(messages_(.*ram.*|persistent_bytes)|consumer_utilisation|process_memory_bytes)`, "these sums would visit every idle queue; see warren_body_memory_bytes"},
@@ -69,30 +69,30 @@ var differences = []difference{
 	{`GET /metrics/detailed\?family=queue_delivery_metrics.*`, `rabbitmq_detailed_queue_info`, "it comes with all families of queues"},
 	{`GET /metrics/(per-object|detailed).*`, `rabbitmq_(detailed_)?(channel_(get|messages)_.*|queue_(exchange_)?messages_published_total|exchange_messages_(confirmed|unroutable).*)`, "messages are counted for each queue and exchange, and not for pairs of a channel and one of these"},
 
-	// What Warren alone has, or does better.
-	{all, `(.*\.)?message_stats\..*`, "what has not happened is told, too, as 0"},
+	// Only in Warren, or improved in Warren.
+	{all, `(.*\.)?message_stats\..*`, "zero counters are reported too"},
 	{`GET /api/overview.*`, `sample_retention_policies.*`, "the samples of Warren"},
-	{`GET /api/queues/contract\?disable_stats=true.*`, `\[\]\.(leader|node|state|consumers)`, "the leader is known without asking anybody"},
-	{all, `(.*[.\]])?(warren_version|release_series_support_status|global_prefetch_count)`, "more is told"},
+	{`GET /api/queues/contract\?disable_stats=true.*`, `\[\]\.(leader|node|state|consumers)`, "the leader is known without querying other nodes"},
+	{all, `(.*[.\]])?(warren_version|release_series_support_status|global_prefetch_count)`, "additional fields"},
 	{`GET /api/(queues|users/admin/queues).*`, `(\[\]\.)?(leader|members|online|group|policy|operator_policy|exclusive|internal|internal_owner|effective_policy_definition)(\[\])?`, "queues of all types are replicated, and show the same fields"},
 	{`GET /api/(queues|users/admin/queues).*`, `((items)?\[\]\.)?removals\..*`, "RabbitMQ does not count removals by reason"},
 	{`GET /api/(queues|users/admin/queues).*`, `((items)?\[\]\.)?(oldest_message_age.*|backlog_(trend|rate)|time_to_empty)`, "RabbitMQ reports no age or trend"},
 	{`GET /api/(queues|channels|consumers).*`, `.*(channel|connection)_details\.(user_provided_name|deliver_rate)`, "RabbitMQ names a client only in its connection"},
 	{`GET /api/(queues|channels)/.*`, `consumer_details\[\]\.messages_unacknowledged`, "RabbitMQ counts them only by channel"},
 	{`GET /api/consumers.*`, `\[\]\.messages_unacknowledged`, "RabbitMQ counts them only by channel"},
-	{`GET /api/nodes`, `.*(cluster_address|silent_ms|alarm|groups_led|connections|memory_budget.*)`, "more is told"},
+	{`GET /api/nodes`, `.*(cluster_address|silent_ms|alarm|groups_led|connections|memory_budget.*)`, "additional fields"},
 	{`GET /api/queues.*`, `((items)?\[\]\.)?arguments(\.x-queue-type)?`, "a type is shown only if it was declared: tools replace a queue whose arguments differ from theirs"},
 	{`GET /api/connections/username/.*`, allFields, "connections look the same in every list"},
 	{`GET .*columns=.*`, allFields, "columns are picked wherever they are asked for, also below the first level"},
 	{`GET /api/bindings\?page=.*`, all, "bindings have pages, too"},
-	{`GET /api/vhosts/.* as (mole|watch)`, all, "who sees a vhost in the list may look at it alone"},
-	{`GET /api/queues/contract/nothing/bindings`, all, "RabbitMQ makes up a binding of a queue that is not there"},
-	{`GET .*name=\(&use_regex=true`, all, "a wrong expression is an error, instead of a page without anything"},
+	{`GET /api/vhosts/.* as (mole|watch)`, all, "a user who can list a vhost can also get it"},
+	{`GET /api/queues/contract/nothing/bindings`, all, "RabbitMQ reports a default binding for a missing queue"},
+	{`GET .*name=\(&use_regex=true`, all, "an invalid expression is an error instead of an empty page"},
 	{`POST /api/bindings/.*`, `Location: orders/k~.*`, "the end of the key is a hash, which clients take as it is"},
-	{`POST /api/bindings/.*"routing_key":7.*`, all, "a number is taken for a text, as in definitions"},
+	{`POST /api/bindings/.*"routing_key":7.*`, all, "a number is accepted as a string, as in definitions"},
 	{`PUT .*"durable":false.*quorum.*`, all, "see docs/reference/compatibility.md: there is one queue engine"},
-	{`GET /api/definitions.*`, `.*(internal|auto_delete|durable|arguments|vhosts\[\]\.(description|tags)).*|exchanges.*|Etag.*|Content-Disposition.*`, "internal and auto-delete exchanges move along, and queues that end with a node do not"},
-	{`.* as (plain|nobody)`, `error|reason`, "who is not let in hears why"},
+	{`GET /api/definitions.*`, `.*(internal|auto_delete|durable|arguments|vhosts\[\]\.(description|tags)).*|exchanges.*|Etag.*|Content-Disposition.*`, "internal and auto-delete exchanges are exported, and transient queues are not"},
+	{`.* as (plain|nobody)`, `error|reason`, "a refused user gets the reason"},
 	{`PUT /api/policies/.*("nonsense":5|"max-length":"x").*`, `reason`, "keys and values are quoted as in JSON, not as Erlang terms, and a misspelt key gets a suggestion"},
 	{`POST /api/login \{.*`, all, "a login in the header counts"},
 	{`.*/actions \{"action":"sync"\}`, all, "an action of RabbitMQ 3 for which nothing has to be done succeeds"},

@@ -10,12 +10,12 @@ import (
 var (
 	sampleLine = regexp.MustCompile(`^([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{(.*)\})? \S+$`)
 	labelName  = regexp.MustCompile(`([a-zA-Z_][a-zA-Z0-9_]*)="(?:[^"\\]|\\.)*"`)
-	// ignoredMetrics stay out of the contract: they are about Erlang, RabbitMQ's files and its
-	// library for Raft.
+	// ignoredMetrics matches metrics about Erlang, RabbitMQ's storage and its Raft library, which are not
+	// part of the contract.
 	ignoredMetrics = regexp.MustCompile(`_(erlang|raft|io|schema_db|msg_store|queue_index|stream)_|_reductions_total$|_(count|sum|bucket)$`)
 )
 
-// shapeOfMetrics are the metrics of an answer to Prometheus, with their types and labels.
+// shapeOfMetrics returns the names, types and labels of the metrics in a Prometheus response.
 func shapeOfMetrics(body string) (all fields) {
 	types, found := map[string]string{}, map[string]string{}
 	for line := range strings.Lines(body) {

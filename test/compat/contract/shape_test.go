@@ -11,18 +11,18 @@ import (
 	"strings"
 )
 
-// field is a value in an answer: the way to it, with [] for the elements of a list, and
-// its value as JSON. A value that varies has the name of its type instead.
+// field is a value in a response: its path, with [] for list elements, and its JSON value. A variable value
+// is replaced by its type name.
 type field struct{ key, value string }
 
 type fields []field
 
 const (
 	lineWidth = 118
-	textMax   = 140 // bytes of a text that are written down
+	textMax   = 140 // longer strings are recorded by type only
 )
 
-// shapeOf are the fields of a body, in which names is applied to texts and keys.
+// shapeOf returns the fields of a JSON body, after applying names to its strings and keys.
 func shapeOf(body []byte, names *strings.Replacer) fields {
 	if len(bytes.TrimSpace(body)) == 0 {
 		return nil
@@ -42,7 +42,7 @@ func shapeOf(body []byte, names *strings.Replacer) fields {
 	return all
 }
 
-// shape gathers the values that there are of each field.
+// shape collects the distinct values of each field.
 type shape struct {
 	names *strings.Replacer
 	found map[string]map[string]bool
@@ -53,7 +53,7 @@ func (s *shape) walk(key string, v any) {
 		return
 	}
 	if key == "reason" || strings.HasSuffix(key, ".reason") {
-		v = "" // for people to read; RabbitMQ's are terms of Erlang's at times
+		v = "" // free text, which in RabbitMQ may contain Erlang terms
 	}
 	add := func(value string) {
 		if s.found[key] == nil {
@@ -85,7 +85,7 @@ func (s *shape) walk(key string, v any) {
 		var b bytes.Buffer
 		e := json.NewEncoder(&b)
 		e.SetEscapeHTML(false)
-		_ = e.Encode(v) // a text always can be
+		_ = e.Encode(v) // encoding a string cannot fail
 		add(strings.TrimSpace(b.String()))
 	case json.Number:
 		if variableFields.MatchString(key) {
@@ -99,7 +99,7 @@ func (s *shape) walk(key string, v any) {
 	}
 }
 
-// mergeValues is one text for all values that the elements of a list have.
+// mergeValues returns a field's only value, or its types if list elements have several values.
 func mergeValues(values []string) string {
 	if len(values) == 1 {
 		return values[0]
@@ -111,7 +111,7 @@ func mergeValues(values []string) string {
 	return strings.Join(slices.Sorted(maps.Keys(types)), "|")
 }
 
-// erlangTerm matches a text with a term of Erlang's: its type is enough.
+// erlangTerm matches strings that contain an Erlang term. Only their type is compared.
 var erlangTerm = regexp.MustCompile(`<<|\{[a-z_]+,`)
 
 func typeOf(value string) string {
@@ -127,7 +127,7 @@ func typeOf(value string) string {
 	return value
 }
 
-// String has several fields in a line.
+// String formats the fields in wrapped lines.
 func (all fields) String() string {
 	var b strings.Builder
 	width := 0
@@ -151,7 +151,7 @@ func (all fields) String() string {
 	return b.String()
 }
 
-// fieldPattern is a field in a line: its key, then a JSON text or what has no space.
+// fieldPattern matches a formatted field: its key, then a JSON string or a token without spaces.
 var fieldPattern = regexp.MustCompile(`([^\s:"]*):("(?:[^"\\]|\\.)*"|\S+)`)
 
 func parseFields(line string) (all fields) {
@@ -161,10 +161,10 @@ func parseFields(line string) (all fields) {
 	return all
 }
 
-// equivalentValues are values that Erlang writes as others, since it has one word for both.
+// equivalentValues maps values that Erlang does not distinguish to Warren's form.
 var equivalentValues = map[string]string{"[]": "{}", `""`: "null", "0.0": "0"}
 
-// compare says which fields differ.
+// compare describes the fields that differ.
 func (all fields) compare(got fields, excused func(string) bool) (diffs []string) {
 	has := map[string]string{}
 	for _, f := range got {
@@ -177,14 +177,14 @@ func (all fields) compare(got fields, excused func(string) bool) (diffs []string
 		switch {
 		case ok && (value == f.value || equivalentValues[f.value] == value) || excused(f.key):
 		case !ok:
-			diffs = append(diffs, fmt.Sprintf("lacks %s:%s", f.key, f.value))
+			diffs = append(diffs, fmt.Sprintf("missing %s:%s", f.key, f.value))
 		default:
 			diffs = append(diffs, fmt.Sprintf("%s is %s, want %s", f.key, value, f.value))
 		}
 	}
 	for _, f := range got {
 		if !wanted[f.key] && !excused(f.key) {
-			diffs = append(diffs, fmt.Sprintf("has also %s:%s", f.key, f.value))
+			diffs = append(diffs, fmt.Sprintf("unexpected %s:%s", f.key, f.value))
 		}
 	}
 	return diffs

@@ -67,7 +67,7 @@ func formatAnonymized(v any, up, down *broker) string {
 	return strings.NewReplacer(up.clusterName(), "UP", down.clusterName(), "DOWN", address.Host, "HOST", up.vhost, "VHOST").Replace(fmt.Sprintf("%#v", v))
 }
 
-// expectSameTraces requires that the links of both brokers have left the same traces.
+// expectSameTraces checks that both brokers' links produced the same headers and topology.
 func expectSameTraces(t *testing.T, traces []string) {
 	t.Helper()
 	if len(traces) == 2 && traces[0] != traces[1] {

@@ -14,8 +14,8 @@ import (
 
 var quorum = amqp091.Table{"x-queue-type": "quorum"}
 
-// setShovel creates the shovel s at host, from the queue in to the queue out unless more says otherwise.
-// A nil value in more removes a key.
+// setShovel creates the shovel "s" at host, from queue "in" to queue "out". Entries of more override the
+// definition, and a nil value removes a key.
 func setShovel(host, from, to *broker, more object) {
 	host.t.Helper()
 	uri := func(b *broker) string {
@@ -142,7 +142,7 @@ func TestShovelDeletesSourceQueue(t *testing.T) {
 	rabbit.awaitReady(queue, -1)
 }
 
-// RabbitMQ deletes only classic queues on a condition.
+// RabbitMQ supports conditional deletion only for classic queues.
 func TestShovelForwardsBacklogAfterEdit(t *testing.T) {
 	for kind, left := range map[string]int{"classic": -1, "quorum": 0} {
 		t.Run(kind, func(t *testing.T) {
