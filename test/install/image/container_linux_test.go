@@ -21,8 +21,8 @@ import (
 	"time"
 )
 
-// patience bounds the life of a container.
-const patience = 2 * time.Minute
+// containerTimeout bounds the life of a container.
+const containerTimeout = 2 * time.Minute
 
 // image is an unpacked image.
 type image struct {
@@ -42,12 +42,12 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// host runs a program outside any container.
-func host(t *testing.T, line ...string) string {
+// runOnHost runs a program outside any container.
+func runOnHost(t *testing.T, args ...string) string {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), line[0], line[1:]...).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput()
 	if err != nil {
-		t.Fatalf("%q: %v\n%s", line, err, out)
+		t.Fatalf("%q: %v\n%s", args, err, out)
 	}
 	return string(out)
 }
@@ -59,11 +59,11 @@ func unpack(t *testing.T) *image {
 	}
 	if archive == "build" {
 		archive = dir + "/image.tar"
-		host(t, "go", "build", "-ldflags=-s -w", "-o", dir, "warren/cmd/warren", "warren/cmd/own-volume")
-		arch := strings.TrimSpace(host(t, "go", "env", "GOARCH"))
-		host(t, "go", "-C", "../../../deploy/image", "run", ".", "-binary", dir+"/warren", "-own-volume", dir+"/own-volume", "-arch", arch, "-to", archive)
+		runOnHost(t, "go", "build", "-ldflags=-s -w", "-o", dir, "warren/cmd/warren", "warren/cmd/own-volume")
+		arch := strings.TrimSpace(runOnHost(t, "go", "env", "GOARCH"))
+		runOnHost(t, "go", "-C", "../../../deploy/image", "run", ".", "-binary", dir+"/warren", "-own-volume", dir+"/own-volume", "-arch", arch, "-to", archive)
 	}
-	host(t, "tar", "-C", dir, "-xf", archive)
+	runOnHost(t, "tar", "-C", dir, "-xf", archive)
 	read := func(name string, into any) {
 		text, err := os.ReadFile(filepath.Join(dir, name))
 		must(t, err)
@@ -78,13 +78,13 @@ func unpack(t *testing.T) *image {
 	read(manifest[0].Config, im)
 	must(t, os.Mkdir(im.root, 0o755))
 	for _, layer := range manifest[0].Layers {
-		host(t, "tar", "-C", im.root, "--numeric-owner", "--xattrs", "--xattrs-include=security.capability", "-xzpf", filepath.Join(dir, layer))
+		runOnHost(t, "tar", "-C", im.root, "--numeric-owner", "--xattrs", "--xattrs-include=security.capability", "-xzpf", filepath.Join(dir, layer))
 	}
 	return im
 }
 
-// volume makes a directory of the host that belongs to a user.
-func volume(t *testing.T, owner int) string {
+// newVolume makes a directory of the host that belongs to a user.
+func newVolume(t *testing.T, owner int) string {
 	dir := t.TempDir()
 	must(t, cmp.Or(os.Chmod(dir, 0o755), os.Chown(dir, owner, owner)))
 	return dir
@@ -116,7 +116,7 @@ type container struct {
 func (im *image) run(t *testing.T, o options) *container {
 	t.Helper()
 	root := t.TempDir() + "/root"
-	host(t, "cp", "-al", im.root, root) // no test changes a file of the image
+	runOnHost(t, "cp", "-al", im.root, root) // no test changes a file of the image
 	script := fmt.Sprintf("set -e; ip link set lo up; hostname broker; mount --make-rprivate /; mount --bind %s %[1]s\n", root)
 	bind := func(from, to string) {
 		script += fmt.Sprintf("mkdir -p %s; mount --bind %s %[1]s\n", root+to, from)
@@ -124,7 +124,7 @@ func (im *image) run(t *testing.T, o options) *container {
 	for path := range im.Config.Volumes {
 		if o.mounts[path] == "" { // an anonymous volume begins as a copy
 			anonymous := t.TempDir() + "/volume"
-			host(t, "cp", "-a", root+path, anonymous)
+			runOnHost(t, "cp", "-a", root+path, anonymous)
 			bind(anonymous, path)
 		}
 	}
@@ -150,7 +150,7 @@ func (im *image) run(t *testing.T, o options) *container {
 	if o.command == nil {
 		o.command = im.Config.Cmd
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), containerTimeout)
 	c.cmd = exec.CommandContext(ctx, "sh", slices.Concat([]string{"-c", script, "sh"}, im.Config.Entrypoint, o.command)...)
 	c.cmd.Env, c.cmd.Stderr = c.env, &c.stderr
 	c.cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWNET | syscall.CLONE_NEWUTS}

@@ -16,32 +16,32 @@ const (
 	api     = "curl -fsS -u guest:guest -H content-type:application/json localhost:15672/api"
 	publish = api + `/queues/%2F/q -X PUT -d '{"durable":true}' && ` + api +
 		`/exchanges/%2F/amq.default/publish -d '{"routing_key":"q","payload":"kept","payload_encoding":"string","properties":{"delivery_mode":2}}'`
-	isKept = api + `/queues/%2F/q/get -d '{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}' | grep kept`
+	checkMessage = api + `/queues/%2F/q/get -d '{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}' | grep kept`
 )
 
-func TestTheImage(t *testing.T) {
+func TestImage(t *testing.T) {
 	im := unpack(t)
 	for name, test := range map[string]func(*testing.T, *image){
-		"has at most 40 MB":                  isSmall,
-		"has no unused methods":              hasNoUnusedMethods,
-		"passes health checks":               passesHealthChecks,
-		"keeps data at each path":            keepsData,
-		"refuses data in two places":         refusesTwoPlaces,
-		"leaves RabbitMQ's data untouched":   leavesRabbitMQsData,
-		"takes a directory of root over":     takesOverFromRoot,
-		"owns an empty mount of root":        ownsAMountOfRoot,
-		"owns a mount with -detached":        ownsAMountWhenDetached,
-		"explains a mount of root":           explainsAMountOfRoot,
-		"owns only the top directory":        ownsOnlyTheTopDirectory,
-		"refuses to own other directories":   refusesOtherDirectories,
-		"runs as any user, read-only":        runsAsAnyUser,
-		"runs entry scripts":                 runsEntryScripts,
-		"keeps data in a new named volume":   usesNamedVolumes,
-		"has rabbitmqadmin":                  hasAdmin,
-		"logs below /var/log/rabbitmq":       logsToAFile,
-		"takes the commands of warren":       takesOwnCommands,
-		"finds a mount without /proc":        findsAMountWithoutProc,
-		"starts without configuration files": startsWithoutFiles,
+		"has at most 40 MB":                  testSize,
+		"has no unused methods":              testNoUnusedMethods,
+		"passes health checks":               testHealthChecks,
+		"keeps data at each path":            testDataPersists,
+		"refuses data in two places":         testTwoDataDirsRefused,
+		"leaves RabbitMQ's data untouched":   testRabbitMQDataUntouched,
+		"takes a directory of root over":     testRootOwnedDataDir,
+		"owns an empty mount of root":        testChownRootMount,
+		"owns a mount with -detached":        testChownWhenDetached,
+		"explains a mount of root":           testChownFailureExplained,
+		"owns only the top directory":        testChownOnlyTopDirectory,
+		"refuses to own other directories":   testChownRefusesOtherDirectories,
+		"runs as any user, read-only":        testArbitraryUser,
+		"runs entry scripts":                 testEntryScripts,
+		"keeps data in a new named volume":   testNamedVolumes,
+		"has rabbitmqadmin":                  testRabbitmqadmin,
+		"logs below /var/log/rabbitmq":       testLogFile,
+		"takes the commands of warren":       testWarrenCommands,
+		"finds a mount without /proc":        testMountWithoutProc,
+		"starts without configuration files": testStartWithoutConfig,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -50,16 +50,16 @@ func TestTheImage(t *testing.T) {
 	}
 }
 
-func isSmall(t *testing.T, im *image) {
-	size, err := strconv.Atoi(strings.Fields(host(t, "du", "-sb", im.root))[0])
+func testSize(t *testing.T, im *image) {
+	size, err := strconv.Atoi(strings.Fields(runOnHost(t, "du", "-sb", im.root))[0])
 	if t.Logf("%d bytes unpacked", size); err != nil || size > 40e6 {
 		t.Errorf("too large, or %v", err)
 	}
 }
 
-// hasNoUnusedMethods looks for two methods in the program's table of function names: one that
+// testNoUnusedMethods looks for two methods in the program's table of function names: one that
 // crypto/x509 calls, and one of the same type that nothing calls.
-func hasNoUnusedMethods(t *testing.T, im *image) {
+func testNoUnusedMethods(t *testing.T, im *image) {
 	const used, unused = "math/big.(*Int).SetBytes", "math/big.(*Int).Binomial"
 	program, err := os.ReadFile(im.root + "/usr/bin/warren")
 	must(t, err)
@@ -73,7 +73,7 @@ Find the caller with: go build -ldflags=-dumpdep -o /dev/null ./cmd/warren 2>&1 
 	}
 }
 
-func passesHealthChecks(t *testing.T, im *image) {
+func testHealthChecks(t *testing.T, im *image) {
 	c := im.start(t, options{})
 	c.check("test $(id -u) = 999 && id rabbitmq && touch /tmp/a /var/log/rabbitmq/a /etc/rabbitmq/a",
 		"test $(grep -c 'BEGIN CERT' /etc/ssl/certs/ca-certificates.crt) -gt 100 && test -s /usr/share/doc/bash/copyright",
@@ -111,27 +111,27 @@ func passesHealthChecks(t *testing.T, im *image) {
 	}
 }
 
-// keepsData mounts one volume at each path in turn, beginning with each of them.
-func keepsData(t *testing.T, im *image) {
+// testDataPersists mounts one volume at each path in turn, beginning with each of them.
+func testDataPersists(t *testing.T, im *image) {
 	paths := []string{home, rabbitMQ, rabbitMQ + "/mnesia"}
 	for i, first := range paths {
 		t.Run(first, func(t *testing.T) {
 			t.Parallel()
-			data := volume(t, user)
+			data := newVolume(t, user)
 			c := im.start(t, options{mounts: map[string]string{first: data}})
 			c.check(publish, "rabbitmqctl add_user kept secret")
 			c.stop()
 			for _, path := range []string{first, paths[(i+1)%len(paths)]} {
 				c = im.start(t, options{mounts: map[string]string{path: data}})
-				c.check(isKept, "rabbitmqctl list_users | grep kept")
+				c.check(checkMessage, "rabbitmqctl list_users | grep kept")
 				c.stop()
 			}
 		})
 	}
 }
 
-func refusesTwoPlaces(t *testing.T, im *image) {
-	a, b := volume(t, user), volume(t, user)
+func testTwoDataDirsRefused(t *testing.T, im *image) {
+	a, b := newVolume(t, user), newVolume(t, user)
 	im.start(t, options{mounts: map[string]string{home: a}}).stop()
 	im.start(t, options{mounts: map[string]string{rabbitMQ: b}}).stop()
 	both := options{mounts: map[string]string{home: a, rabbitMQ: b}}
@@ -142,12 +142,12 @@ func refusesTwoPlaces(t *testing.T, im *image) {
 	im.start(t, both).check("rabbitmqctl list_users", "test -e "+home+"/control.json")
 }
 
-func leavesRabbitMQsData(t *testing.T, im *image) {
-	data := volume(t, user)
+func testRabbitMQDataUntouched(t *testing.T, im *image) {
+	data := newVolume(t, user)
 	must(t, os.MkdirAll(data+"/mnesia/rabbit@broker/msg_stores", 0o755))
 	must(t, os.WriteFile(data+"/mnesia/rabbit@broker.pid", []byte("20"), 0o644))
-	host(t, "chown", "-R", "100:101", data+"/mnesia")
-	listing := func() string { return host(t, "find", data+"/mnesia", "-printf", "%p %U %m %s %C@\n") }
+	runOnHost(t, "chown", "-R", "100:101", data+"/mnesia")
+	listing := func() string { return runOnHost(t, "find", data+"/mnesia", "-printf", "%p %U %m %s %C@\n") }
 	before := listing()
 	c := im.start(t, options{user: "0", mounts: map[string]string{rabbitMQ: data}})
 	c.check(publish, "test -e "+rabbitMQ+"/warren/node.json")
@@ -157,8 +157,8 @@ func leavesRabbitMQsData(t *testing.T, im *image) {
 	}
 }
 
-func takesOverFromRoot(t *testing.T, im *image) {
-	data := volume(t, 0)
+func testRootOwnedDataDir(t *testing.T, im *image) {
+	data := newVolume(t, 0)
 	must(t, os.WriteFile(data+"/notes", nil, 0o644)) // user 999 gets only an empty directory
 	o := options{mounts: map[string]string{rabbitMQ: data}}
 	if out, err := im.run(t, o).wait(); err == nil || !strings.Contains(out, "user 999 may not write to "+rabbitMQ+": it belongs to root") {
@@ -169,18 +169,18 @@ func takesOverFromRoot(t *testing.T, im *image) {
 	c.check(publish, `test "$(awk '/^[UG]id/ {print $2, $3, $4}' /proc/1/status | uniq)" = '999 999 999'`)
 	c.stop()
 
-	host(t, "chown", "-R", "0:0", data) // as a node that has run as root leaves them
-	im.start(t, o).check(isKept)
+	runOnHost(t, "chown", "-R", "0:0", data) // as a node that has run as root leaves them
+	im.start(t, o).check(checkMessage)
 }
 
-func runsAsAnyUser(t *testing.T, im *image) {
+func testArbitraryUser(t *testing.T, im *image) {
 	im.start(t, options{user: "1234", readOnly: true}).check("rabbitmqctl list_users")
-	im.start(t, options{user: "1234", readOnly: true, mounts: map[string]string{rabbitMQ: volume(t, 1234)}}).check("rabbitmqctl list_users")
+	im.start(t, options{user: "1234", readOnly: true, mounts: map[string]string{rabbitMQ: newVolume(t, 1234)}}).check("rabbitmqctl list_users")
 }
 
-func runsEntryScripts(t *testing.T, im *image) {
+func testEntryScripts(t *testing.T, im *image) {
 	script := func(text string, env ...string) options {
-		return options{command: []string{"sh", "-ec", text}, env: env, mounts: map[string]string{rabbitMQ: volume(t, user)}}
+		return options{command: []string{"sh", "-ec", text}, env: env, mounts: map[string]string{rabbitMQ: newVolume(t, user)}}
 	}
 	c := im.start(t, script(`echo default_user = bob >/etc/rabbitmq/conf.d/20.conf; rabbitmq-plugins enable --offline rabbitmq_management && exec docker-entrypoint.sh rabbitmq-server`))
 	c.check("rabbitmqctl list_users | grep bob")
@@ -194,29 +194,29 @@ func runsEntryScripts(t *testing.T, im *image) {
 	}
 }
 
-func takesOwnCommands(t *testing.T, im *image) {
+func testWarrenCommands(t *testing.T, im *image) {
 	for want, command := range map[string][]string{
 		"data_dir = " + rabbitMQ + "/warren\n": {"server", "--check"},
 		"data_dir = /tmp/own\n":                {"server", "--check", "--data-dir", "/tmp/own"},
 		"feature level":                        {"--version"},
 		"list_users":                           {"ctl", "--help"},
 	} {
-		if out, err := im.run(t, options{command: command, mounts: map[string]string{rabbitMQ: volume(t, user)}}).wait(); err != nil || !strings.Contains(out, want) {
+		if out, err := im.run(t, options{command: command, mounts: map[string]string{rabbitMQ: newVolume(t, user)}}).wait(); err != nil || !strings.Contains(out, want) {
 			t.Errorf("%q: %v\n%s", command, err, out)
 		}
 	}
 }
 
-func findsAMountWithoutProc(t *testing.T, im *image) {
-	im.start(t, options{withoutProc: true, mounts: map[string]string{rabbitMQ: volume(t, user)}}).
+func testMountWithoutProc(t *testing.T, im *image) {
+	im.start(t, options{withoutProc: true, mounts: map[string]string{rabbitMQ: newVolume(t, user)}}).
 		check("rabbitmqctl list_users", "test -e "+rabbitMQ+"/warren/node.json")
 }
 
-func startsWithoutFiles(t *testing.T, im *image) {
-	im.start(t, options{mounts: map[string]string{"/etc/rabbitmq": volume(t, 0)}}).stop()
+func testStartWithoutConfig(t *testing.T, im *image) {
+	im.start(t, options{mounts: map[string]string{"/etc/rabbitmq": newVolume(t, 0)}}).stop()
 }
 
-func hasAdmin(t *testing.T, im *image) {
+func testRabbitmqadmin(t *testing.T, im *image) {
 	im.start(t, options{}).check(`set -ex
 		rabbitmqadmin declare vhost name=v
 		rabbitmqadmin users declare --name bob --password secret --tags administrator
@@ -238,15 +238,15 @@ func hasAdmin(t *testing.T, im *image) {
 		for kind in exchanges policies consumers vhosts users permissions connections channels nodes; do $admin list $kind; done`)
 }
 
-func logsToAFile(t *testing.T, im *image) {
+func testLogFile(t *testing.T, im *image) {
 	c := im.start(t, options{command: []string{"sh", "-c", "echo log.file = rabbit.log >/etc/rabbitmq/rabbitmq.conf; exec rabbitmq-server"}})
 	c.check("test -s /var/log/rabbitmq/rabbit.log")
 }
 
-func usesNamedVolumes(t *testing.T, im *image) {
+func testNamedVolumes(t *testing.T, im *image) {
 	for _, path := range []string{rabbitMQ, rabbitMQ + "/mnesia", "/bitnami", "/bitnami/rabbitmq/mnesia", "/opt/bitnami/rabbitmq/.rabbitmq/mnesia"} {
 		data := t.TempDir() + "/volume"
-		host(t, "cp", "-a", im.root+path, data) // as Docker fills a new volume
+		runOnHost(t, "cp", "-a", im.root+path, data) // as Docker fills a new volume
 		c := im.start(t, options{mounts: map[string]string{path: data}})
 		c.check("test -e " + path + "/warren/node.json")
 		c.stop()

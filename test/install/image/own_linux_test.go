@@ -12,11 +12,11 @@ const (
 )
 
 func owners(t *testing.T, dir string) string {
-	return host(t, "find", dir, "-printf", "%P %U:%G %m\n")
+	return runOnHost(t, "find", dir, "-printf", "%P %U:%G %m\n")
 }
 
-func ownsAMountOfRoot(t *testing.T, im *image) {
-	o := options{mounts: map[string]string{rabbitMQ: volume(t, 0)}}
+func testChownRootMount(t *testing.T, im *image) {
+	o := options{mounts: map[string]string{rabbitMQ: newVolume(t, 0)}}
 	c := im.start(t, o)
 	c.check(publish, "grep -q '^Uid:.999.999' /proc/1/status", "grep -q '^CapPrm:.0*$' /proc/1/status")
 	c.stop()
@@ -24,20 +24,20 @@ func ownsAMountOfRoot(t *testing.T, im *image) {
 		t.Errorf("the log does not name the change:\n%s", c.printed)
 	}
 	o.noNewPrivileges = true
-	im.start(t, o).check(isKept)
+	im.start(t, o).check(checkMessage)
 }
 
-func ownsAMountWhenDetached(t *testing.T, im *image) {
-	im.run(t, options{mounts: map[string]string{mnesia: volume(t, 0)}, command: []string{"sh", "-ec", "rabbitmq-server -detached; echo detached"}}).await("detached")
+func testChownWhenDetached(t *testing.T, im *image) {
+	im.run(t, options{mounts: map[string]string{mnesia: newVolume(t, 0)}, command: []string{"sh", "-ec", "rabbitmq-server -detached; echo detached"}}).await("detached")
 }
 
-func explainsAMountOfRoot(t *testing.T, im *image) {
+func testChownFailureExplained(t *testing.T, im *image) {
 	for reason, o := range map[string]options{
 		"chown: operation not permitted":        {noNewPrivileges: true},
 		ownVolume + ": operation not permitted": {withoutCapabilities: true},
 		"only user 999":                         {user: "1234"},
 	} {
-		o.mounts = map[string]string{rabbitMQ: volume(t, 0)}
+		o.mounts = map[string]string{rabbitMQ: newVolume(t, 0)}
 		out, err := im.run(t, o).wait()
 		if err == nil || !strings.Contains(out, reason) || !strings.Contains(out, "may not write to "+rabbitMQ+": it belongs to root") {
 			t.Errorf("%s: %v\n%s", reason, err, out)
@@ -45,22 +45,22 @@ func explainsAMountOfRoot(t *testing.T, im *image) {
 	}
 }
 
-func ownsOnlyTheTopDirectory(t *testing.T, im *image) {
+func testChownOnlyTopDirectory(t *testing.T, im *image) {
 	for _, path := range []string{home, rabbitMQ, mnesia, "/bitnami", "/bitnami/rabbitmq", "/bitnami/rabbitmq/mnesia", "/opt/bitnami/rabbitmq/.rabbitmq/mnesia"} {
-		data := volume(t, 0)
+		data := newVolume(t, 0)
 		must(t, os.Mkdir(data+"/lost+found", 0o700))
 		out, err := im.run(t, options{command: []string{ownVolume}, mounts: map[string]string{path: data}}).wait()
 		if got := owners(t, data); err != nil || out != path+"\n" || got != " 999:0 755\nlost+found 0:0 700\n" {
 			t.Errorf("%s: %v\n%s%s", path, err, out, got)
 		}
 	}
-	out, err := im.run(t, options{command: []string{ownVolume}, mounts: map[string]string{rabbitMQ: volume(t, 0), rabbitMQ + "/other": volume(t, 0)}}).wait()
+	out, err := im.run(t, options{command: []string{ownVolume}, mounts: map[string]string{rabbitMQ: newVolume(t, 0), rabbitMQ + "/other": newVolume(t, 0)}}).wait()
 	if err != nil || out != rabbitMQ+"\n" {
 		t.Errorf("with a mount in the directory: %v\n%s", err, out)
 	}
 }
 
-func refusesOtherDirectories(t *testing.T, im *image) {
+func testChownRefusesOtherDirectories(t *testing.T, im *image) {
 	// Each script fills a directory of root, which is then mounted at a path.
 	for name, c := range map[string]struct{ at, fill, before, want string }{
 		"a link":           {at: "/mnt", before: "rmdir " + mnesia + "; ln -s /mnt " + mnesia, want: mnesia + ": not a directory"},
@@ -71,8 +71,8 @@ func refusesOtherDirectories(t *testing.T, im *image) {
 		"already writable": {at: rabbitMQ, fill: "chmod 1777 ."},
 		"another path":     {at: "/var/log/rabbitmq"},
 	} {
-		data := volume(t, 0)
-		host(t, "sh", "-ec", "cd "+data+"\n"+c.fill)
+		data := newVolume(t, 0)
+		runOnHost(t, "sh", "-ec", "cd "+data+"\n"+c.fill)
 		before := owners(t, data)
 		out, err := im.run(t, options{command: []string{"sh", "-ec", c.before + "\n" + ownVolume}, mounts: map[string]string{c.at: data}}).wait()
 		if after := owners(t, data); err != nil || after != before || !strings.Contains(out, c.want) {

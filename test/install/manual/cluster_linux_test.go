@@ -9,15 +9,15 @@ import (
 	"warren/management/api"
 )
 
-var three = []string{"node1", "node2", "node3"}
+var threeNodes = []string{"node1", "node2", "node3"}
 
 // createCluster creates the three-node cluster that most recipes start from.
 func (l *lab) createCluster() {
 	l.t.Helper()
-	l.install(three...)
-	l.section("operate/clustering.md#create-a-cluster").run(three...).run("node1").run(three...).run(three...).
-		run("node2").prints("warren@node1", "warren@node2", "warren@node3")
-	l.wantCluster(three...)
+	l.install(threeNodes...)
+	l.section("operate/clustering.md#create-a-cluster").run(threeNodes...).run("node1").run(threeNodes...).run(threeNodes...).
+		run("node2").wantOutput("warren@node1", "warren@node2", "warren@node3")
+	l.wantCluster(threeNodes...)
 	if warnings := l.status("node1").Warnings; len(warnings) > 0 {
 		l.t.Fatalf("the new cluster has warnings: %q", warnings)
 	}
@@ -34,11 +34,11 @@ func (l *lab) createClusterWithMessages() {
 func (l *lab) addNode(name string) {
 	l.t.Helper()
 	l.install(name)
-	l.section("operate/clustering.md#add-a-node").run(name).run(name).prints("warren@node1", "warren@"+name)
+	l.section("operate/clustering.md#add-a-node").run(name).run(name).wantOutput("warren@node1", "warren@"+name)
 }
 
 func createClusterWithoutPackage(l *lab) {
-	l.section("operate/clustering.md#without-the-package").run(workstation).prints("(?s)Running Nodes.*node1.*node2.*node3")
+	l.section("operate/clustering.md#without-the-package").run(workstation).wantOutput("(?s)Running Nodes.*node1.*node2.*node3")
 	l.publish(workstation, "amqp://guest:guest@127.0.0.1:5771/", "orders")
 	l.sh(workstation, "warren ctl --data-dir warren-data/node1 shutdown")
 	l.wantMessages(workstation, "amqp://guest:guest@127.0.0.1:5773/", "orders")
@@ -58,7 +58,7 @@ func addAndRemoveNode(l *lab) {
 	})
 
 	removal := l.section("operate/clustering.md#remove-a-node").run("node1")
-	l.wantCluster(three...)
+	l.wantCluster(threeNodes...)
 	l.wantMessages("node1", guest, "orders")
 	l.wantSoon("node4", "grep 'removed from' "+journal)
 	removal.run("node4")
@@ -70,7 +70,7 @@ func replaceNode(l *lab) {
 	add := func() { l.addNode("node3") }
 	for _, steps := range [][]func(){{forget, add}, {add, forget}} { // the page allows both orders
 		lostID := l.status("node3").NodeID
-		l.lose("node3")
+		l.destroy("node3")
 		l.eventually(func() error {
 			if l.status("node1").Members[2].Alive || l.status("node2").Members[2].Alive {
 				return errors.New("the others have not noticed the loss of node3")
@@ -80,7 +80,7 @@ func replaceNode(l *lab) {
 		for _, step := range steps {
 			step()
 		}
-		l.wantCluster(three...)
+		l.wantCluster(threeNodes...)
 		if l.status("node1").Members[2].ID == lostID {
 			l.t.Fatal("the lost node is still a member")
 		}
@@ -88,7 +88,7 @@ func replaceNode(l *lab) {
 	}
 
 	// The replacement holds a replica and votes, so the cluster survives the next loss.
-	l.lose("node1")
+	l.destroy("node1")
 	l.wantMessages("node3", guest, "orders")
 }
 
@@ -105,17 +105,17 @@ func drainAndUpgrade(l *lab) {
 	l.wantMessages("node1", guest, "orders")
 
 	const rolling = "operate/upgrading.md#rolling-upgrade"
-	for _, name := range three {
+	for _, name := range threeNodes {
 		l.sh(name, "touch warren_NEW_amd64.deb")
 		l.wantRestart(name, func() { l.section(rolling).run(name).run(name).skip().run(name) })
 	}
-	for _, name := range three {
+	for _, name := range threeNodes {
 		l.wantRestart(name, func() { l.section(rolling).run(name).skip().run(name).run(name) })
 	}
-	l.wantCluster(three...)
+	l.wantCluster(threeNodes...)
 
 	before := l.status("node1").Queues[0].Group
-	l.section("operate/clustering.md#queue-placement").run("node1").prints(fmt.Sprintf(`^orders\s+%d\s+warren@node`, before))
+	l.section("operate/clustering.md#queue-placement").run("node1").wantOutput(fmt.Sprintf(`^orders\s+%d\s+warren@node`, before))
 	if after := l.status("node1").Queues[0].Group; after == before {
 		l.t.Fatalf("orders is still in group %d", after)
 	}

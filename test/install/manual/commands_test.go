@@ -107,31 +107,31 @@ func checkFlags(args []string, exists func(flag string) bool) error {
 	return nil
 }
 
-// wrongCalls describes the calls of warren in shell code that name an unknown command or flag.
-func wrongCalls(code string) (faults []string) {
+// invalidCalls describes the calls of warren in shell code that name an unknown command or flag.
+func invalidCalls(code string) (problems []string) {
 	for _, m := range warrenPattern.FindAllStringSubmatch(quotedPattern.ReplaceAllString(code, "QUOTED"), -1) {
 		args := strings.Fields(strings.ReplaceAll(m[1], "\\\n", " "))
 		if err := checkCall(args); err != nil {
-			faults = append(faults, fmt.Sprintf("warren %s: %v", strings.Join(args, " "), err))
+			problems = append(problems, fmt.Sprintf("warren %s: %v", strings.Join(args, " "), err))
 		}
 	}
-	return faults
+	return problems
 }
 
-func TestPrintedCommandsAndFlagsExist(t *testing.T) {
+func TestDocumentedCommandsAndFlagsExist(t *testing.T) {
 	for _, p := range readPages(t, repository(t)) {
 		if p.generated || isADR(p) {
 			continue
 		}
 		for _, b := range p.code() {
-			for _, fault := range wrongCalls(b.text) {
-				t.Errorf("%s: %s", b, fault)
+			for _, problem := range invalidCalls(b.text) {
+				t.Errorf("%s: %s", b, problem)
 			}
 		}
 	}
 }
 
-func TestWrongCallsAreFound(t *testing.T) {
+func TestInvalidCalls(t *testing.T) {
 	for code, wrong := range map[string]bool{
 		"sudo warren ctl -n warren@a list_queues --formatter json | jq --raw-output": false,
 		"chown warren file":                       false,
@@ -143,13 +143,13 @@ func TestWrongCallsAreFound(t *testing.T) {
 		"ls && warren ctl --quiet list_queue":     true,
 		"warren ctl list_queues --keep 7 # wrong": true,
 	} {
-		if faults := wrongCalls(code); (len(faults) > 0) != wrong {
-			t.Errorf("%q: got the faults %q", code, faults)
+		if problems := invalidCalls(code); (len(problems) > 0) != wrong {
+			t.Errorf("%q: got the faults %q", code, problems)
 		}
 	}
 }
 
-func TestPrintedMakeTargetsExist(t *testing.T) {
+func TestDocumentedMakeTargetsExist(t *testing.T) {
 	root := repository(t)
 	makefile, err := fs.ReadFile(root, "Makefile")
 	if err != nil {

@@ -74,9 +74,9 @@ func (l *lab) boot(name string) *machine {
 func (l *lab) addMachine(name string) {
 	l.t.Helper()
 	m, n := l.boot(name), strings.TrimPrefix(name, "node")
-	l.links[name] = fmt.Sprintf("to%d", m.first.Process.Pid)
+	l.links[name] = fmt.Sprintf("to%d", m.initProcess.Process.Pid)
 	l.ip("link", "add", l.links[name], "up", "master", "switch", "type", "veth",
-		"peer", "name", "eth0", "address", "02:00:00:00:00:0"+n, "netns", fmt.Sprint(m.first.Process.Pid))
+		"peer", "name", "eth0", "address", "02:00:00:00:00:0"+n, "netns", fmt.Sprint(m.initProcess.Process.Pid))
 	l.sh(name, "ip address add 10.0.0."+n+"/24 dev eth0; ip link set eth0 up; touch warren_1.0_amd64.deb")
 }
 
@@ -89,8 +89,8 @@ func (l *lab) install(names ...string) {
 	l.section("start/install.md#debian-ubuntu-fedora-and-rhel").run(names...).run(names...)
 }
 
-// lose disconnects machines and destroys them with their disks.
-func (l *lab) lose(names ...string) {
+// destroy disconnects machines and destroys them with their disks.
+func (l *lab) destroy(names ...string) {
 	l.t.Helper()
 	for _, name := range names {
 		l.ip("link", "set", l.links[name], "down", "nomaster")
@@ -131,10 +131,10 @@ func (l *lab) eventually(check func() error) {
 	l.t.Helper()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitTimeout)
 	for err := check(); err != nil; err = check() {
 		if now := <-tick.C; now.After(deadline) {
-			l.t.Fatalf("after %v: %v", patience, err)
+			l.t.Fatalf("after %v: %v", waitTimeout, err)
 		}
 	}
 }
@@ -154,8 +154,8 @@ func (b block) script() (string, error) {
 	return b.text, nil
 }
 
-// reader follows the blocks of a section in their order.
-type reader struct {
+// sectionRunner follows the blocks of a section in their order.
+type sectionRunner struct {
 	lab    *lab
 	name   string
 	blocks []block // those that are still to come
@@ -163,25 +163,25 @@ type reader struct {
 }
 
 // section returns a reader for a section, such as "operate/backup.md#take-a-backup".
-func (l *lab) section(name string) *reader {
-	return &reader{lab: l, name: name, blocks: l.manual.section(name)}
+func (l *lab) section(name string) *sectionRunner {
+	return &sectionRunner{lab: l, name: name, blocks: l.manual.section(name)}
 }
 
 // skip passes over a block that does not apply here.
-func (r *reader) skip() *reader {
+func (r *sectionRunner) skip() *sectionRunner {
 	r.lab.t.Helper()
 	r.next()
 	return r
 }
 
 // peek returns the text of the next block, for a step that adapts it to other machines.
-func (r *reader) peek() string {
+func (r *sectionRunner) peek() string {
 	r.lab.t.Helper()
 	ahead := *r
 	return ahead.next().text
 }
 
-func (r *reader) next() block {
+func (r *sectionRunner) next() block {
 	r.lab.t.Helper()
 	if len(r.blocks) == 0 {
 		r.lab.t.Fatalf("docs/%s does not exist, or has fewer blocks than this recipe expects", r.name)
@@ -192,20 +192,20 @@ func (r *reader) next() block {
 }
 
 // run runs the next block on these machines at the same time.
-func (r *reader) run(names ...string) *reader {
+func (r *sectionRunner) run(names ...string) *sectionRunner {
 	r.lab.t.Helper()
 	r.lab.must(r.try(r.next(), names))
 	return r
 }
 
 // runUntilAccepted repeats the next block until it succeeds, for a command that may be refused for a while.
-func (r *reader) runUntilAccepted(name string) {
+func (r *sectionRunner) runUntilAccepted(name string) {
 	r.lab.t.Helper()
 	b := r.next()
 	r.lab.eventually(func() error { return r.try(b, []string{name}) })
 }
 
-func (r *reader) try(b block, names []string) error {
+func (r *sectionRunner) try(b block, names []string) error {
 	r.lab.t.Helper()
 	script, err := b.script()
 	if err != nil {
@@ -227,7 +227,7 @@ func (r *reader) try(b block, names []string) error {
 }
 
 // runInTurn runs the next block on one machine after the other.
-func (r *reader) runInTurn(names ...string) *reader {
+func (r *sectionRunner) runInTurn(names ...string) *sectionRunner {
 	r.lab.t.Helper()
 	blocks := r.blocks
 	for _, name := range names {
@@ -237,8 +237,8 @@ func (r *reader) runInTurn(names ...string) *reader {
 	return r
 }
 
-// prints asserts that the last block's output matches regular expressions.
-func (r *reader) prints(patterns ...string) *reader {
+// wantOutput asserts that the last block's output matches regular expressions.
+func (r *sectionRunner) wantOutput(patterns ...string) *sectionRunner {
 	r.lab.t.Helper()
 	for _, pattern := range patterns {
 		if !regexp.MustCompile("(?m)" + pattern).MatchString(r.output) {

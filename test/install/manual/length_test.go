@@ -26,7 +26,7 @@ func (p *page) words() (n int) {
 
 func isADR(p *page) bool { return strings.HasPrefix(p.path, "docs/internals/adr/") }
 
-func TestTheManualStaysWithinItsBudget(t *testing.T) {
+func TestManualWordBudget(t *testing.T) {
 	total := 0
 	for _, p := range readPages(t, repository(t)) {
 		inManual := p.path == "README.md" || p.path == "CONTRIBUTING.md" || strings.HasPrefix(p.path, "docs/")
@@ -42,7 +42,7 @@ func TestTheManualStaysWithinItsBudget(t *testing.T) {
 	}
 }
 
-func TestOnlyProseIsCounted(t *testing.T) {
+func TestWordsCountsOnlyProse(t *testing.T) {
 	p := parsePage("a.md", "# One\n<!-- no -->\n- [two three](a.md \"no no\")\n\n| `four` |five|\n|---|:-:|\n```sh\nno\n```\n")
 	if got := p.words(); got != 5 {
 		t.Errorf("counted %d words, want 5", got)

@@ -23,7 +23,7 @@ var (
 
 // link is a reference to a file of the repository.
 type link struct {
-	place        string // file:line
+	position     string // file:line
 	file, anchor string
 }
 
@@ -32,7 +32,7 @@ func (p *page) links() (links []link) {
 	text := blank(codeSpanPattern, p.prose)
 	for _, at := range targetPattern.FindAllStringIndex(text, -1) {
 		target := strings.Join(targetPattern.FindStringSubmatch(text[at[0]:at[1]])[1:], "")
-		l := link{place: fmt.Sprintf("%s:%d", p.path, lineAt(text, at[0])), file: p.path}
+		l := link{position: fmt.Sprintf("%s:%d", p.path, lineAt(text, at[0])), file: p.path}
 		switch u, err := url.Parse(target); {
 		case err != nil:
 			l.file = target
@@ -48,34 +48,34 @@ func (p *page) links() (links []link) {
 	return links
 }
 
-// broken describes each link whose file or anchor is missing.
-func broken(root fs.FS, pages []*page, links []link) (faults []string) {
+// brokenLinks describes each link whose file or anchor is missing.
+func brokenLinks(root fs.FS, pages []*page, links []link) (problems []string) {
 	for _, l := range links {
 		if _, err := fs.Stat(root, l.file); err != nil {
-			faults = append(faults, fmt.Sprintf("%s: %s does not exist", l.place, l.file))
+			problems = append(problems, fmt.Sprintf("%s: %s does not exist", l.position, l.file))
 		} else if p := findPage(pages, l.file); p != nil && l.anchor != "" && !slices.Contains(p.anchors, l.anchor) {
-			faults = append(faults, fmt.Sprintf("%s: %s has no anchor #%s", l.place, l.file, l.anchor))
+			problems = append(problems, fmt.Sprintf("%s: %s has no anchor #%s", l.position, l.file, l.anchor))
 		}
 	}
-	return faults
+	return problems
 }
 
-func report(t *testing.T, faults []string) {
+func report(t *testing.T, problems []string) {
 	t.Helper()
-	for _, fault := range faults {
+	for _, fault := range problems {
 		t.Error(fault)
 	}
 }
 
-func TestLinksLeadSomewhere(t *testing.T) {
+func TestLinkTargetsExist(t *testing.T) {
 	root := repository(t)
 	pages := readPages(t, root)
 	for _, p := range pages {
-		report(t, broken(root, pages, p.links()))
+		report(t, brokenLinks(root, pages, p.links()))
 	}
 }
 
-func TestBrokenLinksAreFound(t *testing.T) {
+func TestBrokenLinks(t *testing.T) {
 	root := fstest.MapFS{
 		"docs/a.md": {Data: []byte("# A\n[ok](#a) [`ok`](../b.md#b) [ok](https://example.com/x) `[code](x.md)`\n" +
 			"[two\nlines](b.md) ![image](a.png)\n[anchor](../b.md#a)\n\n[defined]: c.md\n")},
@@ -86,12 +86,12 @@ func TestBrokenLinksAreFound(t *testing.T) {
 		"docs/a.md:4: docs/b.md does not exist", "docs/a.md:4: docs/a.png does not exist",
 		"docs/a.md:5: b.md has no anchor #a", "docs/a.md:7: docs/c.md does not exist",
 	}
-	if got := broken(root, pages, findPage(pages, "docs/a.md").links()); !slices.Equal(got, want) {
+	if got := brokenLinks(root, pages, findPage(pages, "docs/a.md").links()); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
-func TestEveryPageIsReachableFromTheIndex(t *testing.T) {
+func TestAllPagesReachableFromIndex(t *testing.T) {
 	pages := readPages(t, repository(t))
 	reached := map[*page]bool{}
 	var visit func(*page)
@@ -113,7 +113,7 @@ func TestEveryPageIsReachableFromTheIndex(t *testing.T) {
 	}
 }
 
-func TestPagesReferToPagesByLinks(t *testing.T) {
+func TestPageReferencesAreLinks(t *testing.T) {
 	for _, p := range readPages(t, repository(t)) {
 		text := blank(linkPattern, p.prose)
 		for _, at := range codeSpanPattern.FindAllStringIndex(text, -1) {
@@ -124,7 +124,7 @@ func TestPagesReferToPagesByLinks(t *testing.T) {
 	}
 }
 
-func TestPagesThatTheSourceMentionsExist(t *testing.T) {
+func TestPagesMentionedInSourceExist(t *testing.T) {
 	root := repository(t)
 	var links []link
 	for _, name := range filesBelow(t, root, ".") {
@@ -147,5 +147,5 @@ func TestPagesThatTheSourceMentionsExist(t *testing.T) {
 	if len(links) == 0 {
 		t.Fatal("found no mention of a page")
 	}
-	report(t, broken(root, readPages(t, root), links))
+	report(t, brokenLinks(root, readPages(t, root), links))
 }

@@ -20,40 +20,40 @@ import (
 )
 
 const (
-	// patience limits every command and every wait.
-	patience = 2 * time.Minute
+	// waitTimeout limits every command and every wait.
+	waitTimeout = 2 * time.Minute
 	// searchPath has the stand-ins of testdata/programs first.
 	searchPath = "PATH=/run/programs:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 )
 
 // machine is a set of namespaces with its own file system, network, host name and processes.
 type machine struct {
-	name    string
-	first   *exec.Cmd // testdata/boot; all other processes die with it
-	power   io.Closer // the first process exits when this closes, also if the test crashes
-	service *serviceManager
-	agent   http.Server // serves the stand-ins for systemctl and ssh
+	name        string
+	initProcess *exec.Cmd // testdata/boot; all other processes die with it
+	power       io.Closer // the first process exits when this closes, also if the test crashes
+	service     *serviceManager
+	agent       http.Server // serves the stand-ins for systemctl and ssh
 }
 
 // boot starts a machine that has no network link yet. dir is an empty directory.
 func boot(name, dir, binary, repository string) (*machine, error) {
 	m := &machine{name: name}
 	m.service = &serviceManager{machine: m}
-	m.first = exec.Command(filepath.Join(repository, "test/install/manual/testdata/boot"), name, dir, binary, repository)
-	m.first.Env = []string{searchPath}
-	m.first.SysProcAttr = &syscall.SysProcAttr{
+	m.initProcess = exec.Command(filepath.Join(repository, "test/install/manual/testdata/boot"), name, dir, binary, repository)
+	m.initProcess.Env = []string{searchPath}
+	m.initProcess.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWNET | syscall.CLONE_NEWUTS | syscall.CLONE_NEWPID,
 	}
 	var stderr bytes.Buffer
-	m.first.Stderr = &stderr
-	stdout, err := m.first.StdoutPipe()
+	m.initProcess.Stderr = &stderr
+	stdout, err := m.initProcess.StdoutPipe()
 	if err != nil {
 		return nil, err
 	}
-	if m.power, err = m.first.StdinPipe(); err != nil {
+	if m.power, err = m.initProcess.StdinPipe(); err != nil {
 		return nil, err
 	}
-	if err := m.first.Start(); err != nil {
+	if err := m.initProcess.Start(); err != nil {
 		return nil, err
 	}
 	if line, _ := bufio.NewReader(stdout).ReadString('\n'); line != "booted\n" {
@@ -68,7 +68,7 @@ func (m *machine) powerOff() {
 	m.service.abandon()
 	m.power.Close()
 	m.agent.Close()
-	_ = m.first.Wait() // fails if the machine is already off
+	_ = m.initProcess.Wait() // fails if the machine is already off
 }
 
 // inNamespaces calls f on a thread in some of the machine's namespaces. Sockets and processes that f creates stay there.
@@ -79,7 +79,7 @@ func (m *machine) inNamespaces(kinds []string, f func() error) error {
 		err := unix.Unshare(unix.CLONE_FS)
 		for _, kind := range kinds {
 			if err == nil {
-				err = setNamespace(fmt.Sprintf("/proc/%d/ns/%s", m.first.Process.Pid, kind))
+				err = setNamespace(fmt.Sprintf("/proc/%d/ns/%s", m.initProcess.Process.Pid, kind))
 			}
 		}
 		if err == nil {
@@ -111,13 +111,13 @@ func shell(ctx context.Context, script string) *exec.Cmd {
 	// Without the exit, bash would replace itself with the last command, and could not reap a background job.
 	cmd := exec.CommandContext(ctx, "/bin/bash", "-e", "-o", "pipefail", "-c", script+"\nexit")
 	cmd.Dir, cmd.Env = "/root", []string{searchPath, "HOME=/root"}
-	cmd.WaitDelay = patience / 4 // for background processes that keep the output open
+	cmd.WaitDelay = waitTimeout / 4 // for background processes that keep the output open
 	return cmd
 }
 
 // run runs a script on the machine, and returns its standard output and error.
 func (m *machine) run(script string, stdin io.Reader) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	var out bytes.Buffer
 	cmd := shell(ctx, script)
@@ -135,7 +135,7 @@ func (m *machine) run(script string, stdin io.Reader) (string, error) {
 // dial connects from the machine to an IP address.
 func (m *machine) dial(network, address string) (conn net.Conn, err error) {
 	err = m.inNetwork(func() error {
-		conn, err = net.DialTimeout(network, address, patience)
+		conn, err = net.DialTimeout(network, address, waitTimeout)
 		return err
 	})
 	return conn, err

@@ -180,7 +180,7 @@ func (p *page) addAnchor(heading string) string {
 	return anchor
 }
 
-func TestAnchorsFollowGitHubsRules(t *testing.T) {
+func TestAnchorsMatchGitHub(t *testing.T) {
 	p := parsePage("a.md", "# RabbitMQ's `list_queues`, again?\n## A & [B](b.md)\n## 第一条消息\n## A & B\n```sh\n# a comment\n```\n<a id=\"own\"></a>\n")
 	want := []string{"rabbitmqs-list_queues-again", "a--b", "第一条消息", "a--b-1", "own"}
 	if !slices.Equal(p.anchors, want) {
@@ -188,7 +188,7 @@ func TestAnchorsFollowGitHubsRules(t *testing.T) {
 	}
 }
 
-func TestABlockHasItsSectionAndOnlyItsOwnSkipComment(t *testing.T) {
+func TestBlockSectionAndSkipComment(t *testing.T) {
 	p := parsePage("a.md", "# One\n1. Step\n\n   <!-- skip: why -->\n   ```sh\n   ls\n   ```\n\n    More of the step.\n## Two\n\n    pwd\n")
 	want := []block{
 		{page: "a.md", line: 6, section: "one", language: "sh", text: "ls\n", skip: "why"},

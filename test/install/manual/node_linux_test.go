@@ -7,18 +7,18 @@ func useCtl(l *lab) {
 	l.install("node1")
 	l.publish("node1", guest, "orders")
 	l.section(createUsers).run("node1")
-	l.section("operate/ctl.md#connecting").run("node1").prints(ordersRow).run(workstation).prints(ordersRow)
-	l.section("operate/ctl.md#output-for-scripts").run("node1").prints(`"name": ?"orders"`)
+	l.section("operate/ctl.md#connecting").run("node1").wantOutput(ordersRow).run(workstation).wantOutput(ordersRow)
+	l.section("operate/ctl.md#output-for-scripts").run("node1").wantOutput(`"name": ?"orders"`)
 	l.sh("node1", "warren ctl import_definitions --dry-run definitions.json; grep orders definitions.json")
-	l.section("operate/ctl.md#scripts-written-for-rabbitmq").run("node1").prints("warren@node1")
+	l.section("operate/ctl.md#scripts-written-for-rabbitmq").run("node1").wantOutput("warren@node1")
 
 	l.wantError("a login as guest", l.login("node1", guest))
 	l.sh("node1", "warren ctl purge_queue orders")
-	l.section("operate/troubleshooting.md#troubleshooting").run("node1").prints("warren@node1")
-	l.section("operate/troubleshooting.md#clients-are-refused").run("node1").prints("guest")
-	l.section("operate/troubleshooting.md#messages-are-missing-or-duplicated").run("node1").prints(`purge.*20`)
+	l.section("operate/troubleshooting.md#troubleshooting").run("node1").wantOutput("warren@node1")
+	l.section("operate/troubleshooting.md#clients-are-refused").run("node1").wantOutput("guest")
+	l.section("operate/troubleshooting.md#messages-are-missing-or-duplicated").run("node1").wantOutput(`purge.*20`)
 	l.must(l.withChannel("node1", "amqp://app:change-me@127.0.0.1/", amqp.Config{}, func(*amqp.Channel) error {
-		l.section("operate/troubleshooting.md#throughput-is-low").run("node1").prints(`warren@node1\s+running`, `^orders\s`)
+		l.section("operate/troubleshooting.md#throughput-is-low").run("node1").wantOutput(`warren@node1\s+running`, `^orders\s`)
 		return nil
 	}))
 }
@@ -31,7 +31,7 @@ func operateStreams(l *lab) {
 	}))
 	l.section("operate/streams.md#retention").run("node1")
 	l.sh("node1", "warren ctl list_queues name policy | grep 'events.*retention'")
-	l.section("operate/streams.md#monitor").run("node1").prints(`writer\s+warren@node1\s+-1\b`)
+	l.section("operate/streams.md#monitor").run("node1").wantOutput(`writer\s+warren@node1\s+-1\b`)
 }
 
 func configure(l *lab) {
@@ -39,7 +39,7 @@ func configure(l *lab) {
 	l.section("operate/monitoring.md#health-checks").run("node1")
 
 	l.sh("node1", "echo 'log.console.level = debug' >/etc/warren/conf.d/log.conf")
-	l.section("operate/configuration.md#check-a-configuration").run("node1").prints("debug")
+	l.section("operate/configuration.md#check-a-configuration").run("node1").wantOutput("debug")
 	l.section("operate/configuration.md#reload").run("node1")
 	l.wantSoon("node1", "warren ctl environment | grep 'level.*debug'")
 
@@ -62,7 +62,7 @@ func migrate(l *lab) {
 			"permissions": [{"user": "guest", "vhost": "shop", "configure": ".*", "write": ".*", "read": ".*"}],
 			"queues": [{"name": "orders", "vhost": "shop", "durable": true, "auto_delete": false, "arguments": {"x-queue-type": "quorum"}}]
 		}' >definitions.json`)
-	l.section("start/from-rabbitmq.md#1-configuration").run("node1").prints(`heartbeat\s*= 17`, "queue_index_embed_msgs_below")
+	l.section("start/from-rabbitmq.md#1-configuration").run("node1").wantOutput(`heartbeat\s*= 17`, "queue_index_embed_msgs_below")
 	l.section("start/from-rabbitmq.md#definitions-only").run("node1")
 	l.must(l.withChannel("node1", guest+"shop", amqp.Config{}, func(ch *amqp.Channel) error {
 		_, err := ch.QueueDeclarePassive("orders", true, false, false, false, nil)

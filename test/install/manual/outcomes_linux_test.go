@@ -18,8 +18,8 @@ import (
 const (
 	// guest connects to the node on the same machine.
 	guest = "amqp://guest:guest@127.0.0.1/"
-	// batch is the number of messages that publish sends.
-	batch = 20
+	// batchSize is the number of messages that publish sends.
+	batchSize = 20
 )
 
 // site returns the HTTP port of a node, as seen from its machine.
@@ -97,9 +97,9 @@ func publishTo(queue string) func(*amqp.Channel) error {
 		if err := ch.Confirm(false); err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
-		for i := range batch {
+		for i := range batchSize {
 			confirm, err := ch.PublishWithDeferredConfirm("", queue, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: []byte(strconv.Itoa(i))})
 			if err != nil {
 				return err
@@ -120,10 +120,10 @@ func holdsBatch(queue string) func(*amqp.Channel) error {
 			switch {
 			case err != nil:
 				return err
-			case !ok && i == batch:
+			case !ok && i == batchSize:
 				return nil
 			case !ok:
-				return fmt.Errorf("%s has %d messages, want %d", queue, i, batch)
+				return fmt.Errorf("%s has %d messages, want %d", queue, i, batchSize)
 			case string(message.Body) != strconv.Itoa(i):
 				return fmt.Errorf("message %d of %s is %q", i, queue, message.Body)
 			}

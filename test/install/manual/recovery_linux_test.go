@@ -25,26 +25,26 @@ func backUpAndRestore(l *lab) {
 	l.wantMessages("node3", guest, "orders") // no partial restore has duplicated them
 
 	l.copy("/backups", "node1", workstation)
-	l.lose(three...)
+	l.destroy(threeNodes...)
 	l.createCluster()
 	l.copy("/backups", workstation, "node2")
 	everything := l.section("operate/backup.md#restore-everything").run("node2")
 	l.wantMessages("node1", "amqp://app:secret@127.0.0.1/", "orders")
 	l.wantMessages("node3", shop, "invoices")
-	everything.run(workstation).prints(`^orders\s+20$`)
+	everything.run(workstation).wantOutput(`^orders\s+20$`)
 }
 
 func recoverOneSurvivor(l *lab) {
 	l.createClusterWithMessages() // node1 leads orders, so it has every confirmed message
-	l.lose("node2", "node3")
-	l.section("operate/disaster-recovery.md#a-majority-is-lost").run("node1").prints("warren@node2", "warren@node3").run("node1")
+	l.destroy("node2", "node3")
+	l.section("operate/disaster-recovery.md#a-majority-is-lost").run("node1").wantOutput("warren@node2", "warren@node3").run("node1")
 	l.wantCluster("node1")
 	l.wantMessages("node1", guest, "orders")
 	l.sh("node1", "ls /var/lib/warren/recovered-*.json /var/lib/warren.before-recovery/node.json")
 
 	l.addNode("node2")
 	l.addNode("node3")
-	l.wantCluster(three...)
+	l.wantCluster(threeNodes...)
 	l.wantMessages("node3", guest, "orders")
 }
 
@@ -54,7 +54,7 @@ func recoverSeveralSurvivors(l *lab) {
 	l.addNode("node5")
 	l.wantCluster("node1", "node2", "node3", "node4", "node5")
 	l.publish("node1", guest, "orders")
-	l.lose("node3", "node4", "node5")
+	l.destroy("node3", "node4", "node5")
 
 	survivors := l.section("operate/disaster-recovery.md#several-survivors").run("node1", "node2")
 	forNode2 := strings.ReplaceAll(survivors.peek(), "node2", "node1")
@@ -80,7 +80,7 @@ func extractOverwrittenMessages(l *lab) {
 	l.wantSoon("node3", `warren ctl list_queues name messages | grep -P '^orders\t0$'`)
 	l.sh("node2", "systemctl start warren")
 	l.wantSoon("node2", "grep 'the leader lacks entries that this replica has committed' "+journal)
-	l.wantCluster(three...)
+	l.wantCluster(threeNodes...)
 
 	l.sh("node2", "cp -a /var/lib/warren/overwritten/* saved")
 	l.copy("saved", "node2", workstation)

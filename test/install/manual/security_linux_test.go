@@ -11,8 +11,8 @@ import (
 
 const createUsers = "security/access-control.md#create-users"
 
-// trusting returns a client's configuration that verifies a node's certificate with the CA of the TLS page.
-func (l *lab) trusting(node string) amqp.Config {
+// tlsConfig returns a client's configuration that verifies a node's certificate with the CA of the TLS page.
+func (l *lab) tlsConfig(node string) amqp.Config {
 	l.t.Helper()
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM([]byte(l.sh("node1", "cat ca.pem"))) {
@@ -26,12 +26,12 @@ func enableTLS(l *lab) {
 	l.section(createUsers).run("node1")
 	enable := l.section("security/tls.md#enable-tls").run("node1")
 	issue := enable.peek()
-	enable.run("node1").run(three...).runInTurn(three...).run("node2").prints(`Verify return code: 0 \(ok\)`)
-	l.must(l.withChannel(workstation, "amqps://app:change-me@10.0.0.1/", l.trusting("node1"), publishTo("orders")))
-	for i, name := range three {
+	enable.run("node1").run(threeNodes...).runInTurn(threeNodes...).run("node2").wantOutput(`Verify return code: 0 \(ok\)`)
+	l.must(l.withChannel(workstation, "amqps://app:change-me@10.0.0.1/", l.tlsConfig("node1"), publishTo("orders")))
+	for i, name := range threeNodes {
 		address := fmt.Sprintf("app:change-me@10.0.0.%d/", i+1)
 		l.eventually(func() error {
-			return l.withChannel(workstation, "amqps://"+address, l.trusting(name), holdsBatch("orders"))
+			return l.withChannel(workstation, "amqps://"+address, l.tlsConfig(name), holdsBatch("orders"))
 		})
 		l.wantError("plain AMQP", l.login(workstation, "amqp://"+address))
 		_, err := l.find(workstation).run("curl http://"+name+":15672/readyz", nil)
@@ -44,7 +44,7 @@ func enableTLS(l *lab) {
 	l.sh("node4", "[ ! -e /etc/warren/server.key ]")
 	l.sh("node1", strings.Replace(issue, "node1 node2 node3", "node4", 1))
 	add.run("node4")
-	l.must(l.withChannel(workstation, "amqps://app:change-me@10.0.0.4/", l.trusting("node4"), publishTo("orders.4")))
+	l.must(l.withChannel(workstation, "amqps://app:change-me@10.0.0.4/", l.tlsConfig("node4"), publishTo("orders.4")))
 
 	l.sh("node1", issue+`warren ctl reload_tls
 		openssl s_client -connect node1:5671 </dev/null | openssl x509 | cmp - node1.pem`)
@@ -59,11 +59,11 @@ func logInWithCertificate(l *lab) {
 		cat client.pem client.key`))
 	certificate, err := tls.X509KeyPair(pair, pair)
 	l.must(err)
-	external := l.trusting("node1")
+	external := l.tlsConfig("node1")
 	external.TLSClientConfig.Certificates = []tls.Certificate{certificate}
 	external.SASL = []amqp.Authentication{&amqp.ExternalAuth{}}
 	l.must(l.withChannel(workstation, "amqps://10.0.0.1/", external, publishTo("orders.new")))
-	l.wantError("the cleared password", l.withChannel(workstation, "amqps://app:change-me@10.0.0.1/", l.trusting("node1"), publishTo("orders")))
+	l.wantError("the cleared password", l.withChannel(workstation, "amqps://app:change-me@10.0.0.1/", l.tlsConfig("node1"), publishTo("orders")))
 }
 
 func rotateSecret(l *lab) {
@@ -75,10 +75,10 @@ func rotateSecret(l *lab) {
 	l.wantSoon("node1", "warren ctl status | grep -i '^warning.*warren@node2'")
 	rotation.runInTurn("node2", "node3")
 	l.wantSoon("node1", "warren ctl status >status; ! grep -i '^warning.*warren@node' status")
-	rotation.runInTurn(three...)
-	l.wantCluster(three...)
+	rotation.runInTurn(threeNodes...)
+	l.wantCluster(threeNodes...)
 	l.wantMessages("node3", guest, "orders")
-	for _, name := range three {
+	for _, name := range threeNodes {
 		if files := l.sh(name, "cat /etc/warren/secret*"); strings.Contains(files, old) {
 			l.t.Fatalf("%s still has the old secret", name)
 		}
@@ -103,10 +103,10 @@ func manageUsers(l *lab) {
 	l.wantMessages(workstation, oldPassword, "orders")
 	l.wantError("app's use of another queue", l.withChannel(workstation, oldPassword, amqp.Config{}, publishTo("invoices")))
 	l.sh(workstation, "curl --fail -u admin:change-me http://node1:15672/api/users/app | grep pbkdf2")
-	l.section("security/access-control.md#permissions").run("node1").prints(`\^orders`, "invoices")
+	l.section("security/access-control.md#permissions").run("node1").wantOutput(`\^orders`, "invoices")
 	l.wantSoon("node1", `grep '"who":"app".*"object":"invoices".*"outcome":"refused"' /var/log/warren/audit.json`)
 
-	change := l.section("security/access-control.md#change-a-password-without-downtime").run("node1").prints(`^app\s`)
+	change := l.section("security/access-control.md#change-a-password-without-downtime").run("node1").wantOutput(`^app\s`)
 	l.must(l.login(workstation, oldPassword))
 	l.must(l.login(workstation, newPassword))
 	change.run("node1")

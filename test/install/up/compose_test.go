@@ -19,8 +19,8 @@ import (
 	"warren/test/harness"
 )
 
-// composed is as much of deploy/compose.yaml as Docker needs to run the nodes.
-type composed struct {
+// composeFile is as much of deploy/compose.yaml as Docker needs to run the nodes.
+type composeFile struct {
 	Services map[string]struct {
 		Image, Hostname string
 		Environment     map[string]string
@@ -28,14 +28,14 @@ type composed struct {
 	}
 }
 
-// startComposed runs the nodes of deploy/compose.yaml as processes, with ports of this machine
+// startComposeNodes runs the nodes of deploy/compose.yaml as processes, with ports of this machine
 // in place of addresses of their own, and answers where their HTTP is.
-func startComposed(t *testing.T) (web []string) {
+func startComposeNodes(t *testing.T) (web []string) {
 	b, err := os.ReadFile("../../../deploy/compose.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	var file composed
+	var file composeFile
 	if err := yaml.Unmarshal(b, &file); err != nil {
 		t.Fatal(err)
 	}
@@ -99,8 +99,8 @@ func get(t *testing.T, url string) (status int, body string) {
 	return r.StatusCode, string(b)
 }
 
-// officialBoards are the metrics that RabbitMQ's boards for Grafana read, Overview and Raft.
-const officialBoards = `
+// dashboardMetrics are the metrics that RabbitMQ's boards for Grafana read, Overview and Raft.
+const dashboardMetrics = `
 rabbitmq_identity_info rabbitmq_build_info rabbitmq_queues rabbitmq_connections rabbitmq_channels rabbitmq_consumers rabbitmq_channel_consumers
 rabbitmq_connections_opened_total rabbitmq_connections_closed_total rabbitmq_channels_opened_total rabbitmq_channels_closed_total
 rabbitmq_queues_declared_total rabbitmq_queues_created_total rabbitmq_queues_deleted_total rabbitmq_queue_messages_ready rabbitmq_queue_messages_unacked
@@ -116,8 +116,8 @@ rabbitmq_process_resident_memory_bytes rabbitmq_process_open_fds rabbitmq_proces
 rabbitmq_disk_space_available_bytes rabbitmq_disk_space_available_limit_bytes erlang_uptime_seconds
 rabbitmq_raft_term rabbitmq_raft_commit_index rabbitmq_raft_last_written_index rabbitmq_raft_snapshot_index rabbitmq_raft_commit_latency_seconds`
 
-func TestComposeStartsAClusterThatHasTheMetricsOfAlertsAndBoards(t *testing.T) {
-	web := startComposed(t)
+func TestComposeClusterExportsDashboardMetrics(t *testing.T) {
+	web := startComposeNodes(t)
 	if len(web) != 3 {
 		t.Fatalf("%d nodes", len(web))
 	}
@@ -128,20 +128,20 @@ func TestComposeStartsAClusterThatHasTheMetricsOfAlertsAndBoards(t *testing.T) {
 	if members := strings.Count(metrics, "\nwarren_raft_leader{"); members != 7 { // the metadata, and twice as many groups as nodes
 		t.Errorf("a replica of %d groups, want 7", members)
 	}
-	_, ofQueues := get(t, web[0]+"/metrics/detailed?family=queue_backlog_metrics&family=queue_consumer_count")
+	_, queueMetrics := get(t, web[0]+"/metrics/detailed?family=queue_backlog_metrics&family=queue_consumer_count")
 	reference, err := os.ReadFile("../../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	read := officialBoards
+	referenced := dashboardMetrics
 	for _, file := range []string{"../../../deploy/prometheus/warren.rules.yml", "../../deploy/grafana/warren.json"} {
 		b, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		read += string(b)
+		referenced += string(b)
 	}
-	names := regexp.MustCompile(`\b(?:warren|rabbitmq|erlang|process|go)_[a-z0-9_]+\b`).FindAllString(read, -1)
+	names := regexp.MustCompile(`\b(?:warren|rabbitmq|erlang|process|go)_[a-z0-9_]+\b`).FindAllString(referenced, -1)
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		if name == "warren_certificate_ends_timestamp_seconds" { // which nodes with TLS have
@@ -150,7 +150,7 @@ func TestComposeStartsAClusterThatHasTheMetricsOfAlertsAndBoards(t *testing.T) {
 		if strings.HasPrefix(name, "warren_link_") && bytes.Contains(reference, []byte("`"+name+"`")) { // without links they have no series
 			continue
 		}
-		if strings.Contains(ofQueues, "# TYPE "+name+" ") { // without queues they have no series
+		if strings.Contains(queueMetrics, "# TYPE "+name+" ") { // without queues they have no series
 			continue
 		}
 		if !strings.Contains(metrics, "\n"+name+" ") && !strings.Contains(metrics, "\n"+name+"{") {

@@ -39,7 +39,7 @@ func demoClients(base int) map[string]string {
 	return nodes
 }
 
-func TestDemoMakesDeadLettersAndSurvivesANodeCrash(t *testing.T) {
+func TestDemoDeadLettersAndNodeCrash(t *testing.T) {
 	base := harness.BasePort(t, 3)
 	out := up(t, "--demo", "--base-port", fmt.Sprint(base))
 	address := fmt.Sprintf("http://127.0.0.1:%d/#/?vhost=demo\n", base+10000)

@@ -198,8 +198,8 @@ func (p *pod) await(probe probe) {
 }
 
 // preStop runs the hook, with more options.
-func (p *pod) preStop(ctx context.Context, more ...string) error {
-	c := exec.CommandContext(ctx, harness.Binary(p.t), append(p.Lifecycle.PreStop.Exec.Command[1:], more...)...)
+func (p *pod) preStop(ctx context.Context, extraArgs ...string) error {
+	c := exec.CommandContext(ctx, harness.Binary(p.t), append(p.Lifecycle.PreStop.Exec.Command[1:], extraArgs...)...)
 	c.Env = p.env
 	out, err := c.CombinedOutput()
 	if err != nil {
@@ -228,16 +228,16 @@ func TestTheManifestIsMadeOfTheChartAsItIs(t *testing.T) {
 		}
 		sum.Write(b)
 	}
-	made, err := os.ReadFile(manifest)
+	rendered, err := os.ReadFile(manifest)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := fmt.Sprintf("# Chart: %x\n", sum.Sum(nil)); !strings.Contains(string(made), want) {
+	if want := fmt.Sprintf("# Chart: %x\n", sum.Sum(nil)); !strings.Contains(string(rendered), want) {
 		t.Errorf("%s is of another chart: make chart", manifest)
 	}
 }
 
-func TestProbesAndHooksOfPodsTellWaitingFromHanging(t *testing.T) {
+func TestPodProbesAndPreStopHook(t *testing.T) {
 	k := newKubelet(t)
 	pods := []*pod{k.pod(t, 0), k.pod(t, 1), k.pod(t, 2)}
 
@@ -274,10 +274,10 @@ func TestProbesAndHooksOfPodsTellWaitingFromHanging(t *testing.T) {
 	// As after an upgrade with more replicas.
 	conf := k.configuration["10-kubernetes.conf"]
 	k.configuration["10-kubernetes.conf"] = strings.Replace(conf, "size_hint = 3", "size_hint = 5", 1)
-	more := k.pod(t, 3)
-	more.start()
-	more.await(k.ReadinessProbe)
-	size := more.address(15672) + "/api/health/checks/reached-target-cluster-size/4"
+	added := k.pod(t, 3)
+	added.start()
+	added.await(k.ReadinessProbe)
+	size := added.address(15672) + "/api/health/checks/reached-target-cluster-size/4"
 	harness.Await(t, "the fourth pod is in the cluster of the others", func() bool {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+size, nil)
 		if err != nil {

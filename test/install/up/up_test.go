@@ -73,18 +73,18 @@ func TestSTOMPFlagOpensBothPorts(t *testing.T) {
 	}
 }
 
-func TestOneToSevenNodesFormAClusterThatKeepsAMessage(t *testing.T) {
+func TestUpWithOneToSevenNodes(t *testing.T) {
 	for n := 1; n <= 7; n++ {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			base := harness.BasePort(t, n)
 			up(t, "--nodes", fmt.Sprint(n), "--base-port", fmt.Sprint(base))
-			keep(t, base, base+n-1)
+			checkRoundTrip(t, base, base+n-1)
 		})
 	}
 }
 
-// keep has a message confirmed by one node, and gets it from another one.
-func keep(t *testing.T, to, from int) {
+// checkRoundTrip has a message confirmed by one node, and gets it from another one.
+func checkRoundTrip(t *testing.T, to, from int) {
 	t.Helper()
 	ch, other := channel(t, to), channel(t, from)
 	if _, err := ch.QueueDeclare("q", true, false, false, false, nil); err != nil {
