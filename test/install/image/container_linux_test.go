@@ -1,6 +1,6 @@
-// Package image builds the container image and runs it without Docker: in namespaces of its own, on
-// an unpacked copy, with directories bound where Docker would mount volumes. It needs root, apt-get
-// and Debian's mirrors, and runs only if IMAGE is set: to an archive, or to "build".
+// Package image builds the container image and runs it without Docker. It runs an unpacked copy in private
+// namespaces, with bind mounts in place of volumes. It needs root, apt-get and Debian's mirrors, and runs
+// only if IMAGE is set to an archive or to "build".
 package image
 
 import (
@@ -21,7 +21,7 @@ import (
 	"time"
 )
 
-// containerTimeout bounds the life of a container.
+// containerTimeout bounds the lifetime of a container.
 const containerTimeout = 2 * time.Minute
 
 // image is an unpacked image.
@@ -83,17 +83,17 @@ func unpack(t *testing.T) *image {
 	return im
 }
 
-// newVolume makes a directory of the host that belongs to a user.
+// newVolume creates a host directory with the given owner.
 func newVolume(t *testing.T, owner int) string {
 	dir := t.TempDir()
 	must(t, cmp.Or(os.Chmod(dir, 0o755), os.Chown(dir, owner, owner)))
 	return dir
 }
 
-// options are those of `docker run`.
+// options mirrors the options of `docker run`.
 type options struct {
 	user         string
-	mounts       map[string]string // the host's directories, by the container's paths
+	mounts       map[string]string // host directory by container path
 	env, command []string
 	readOnly     bool
 	withoutProc  bool
@@ -158,11 +158,11 @@ func (im *image) run(t *testing.T, o options) *container {
 	must(t, err)
 	c.stdout = bufio.NewScanner(stdout)
 	must(t, c.cmd.Start())
-	t.Cleanup(func() { cancel(); _ = c.cmd.Wait() }) // it may have been waited for
+	t.Cleanup(func() { cancel(); _ = c.cmd.Wait() }) // Wait may have been called already
 	return c
 }
 
-// start runs a container, and waits as Testcontainers does.
+// start runs a container and waits for the log line that Testcontainers waits for.
 func (im *image) start(t *testing.T, o options) *container {
 	t.Helper()
 	c := im.run(t, o)
@@ -170,7 +170,7 @@ func (im *image) start(t *testing.T, o options) *container {
 	return c
 }
 
-// await reads standard output up to a line that has some text.
+// await reads standard output up to a line that contains text.
 func (c *container) await(text string) {
 	c.t.Helper()
 	for c.stdout.Scan() {
@@ -199,7 +199,7 @@ func (c *container) stop() {
 	}
 }
 
-// execAs is `docker exec --user`.
+// execAs is the equivalent of `docker exec --user`.
 func (c *container) execAs(user, script string) (string, error) {
 	cmd := exec.CommandContext(c.t.Context(), "nsenter", "--target", strconv.Itoa(c.cmd.Process.Pid), "--mount", "--pid", "--net", "--uts",
 		"--root", "--wd", "--setgid", user, "--setuid", user, "/bin/sh", "-c", script)
@@ -208,7 +208,7 @@ func (c *container) execAs(user, script string) (string, error) {
 	return string(out), err
 }
 
-// check runs scripts that have to succeed, as the container's user.
+// check runs scripts as the container's user, and fails the test if one fails.
 func (c *container) check(scripts ...string) {
 	c.t.Helper()
 	for _, script := range scripts {

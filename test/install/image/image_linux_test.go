@@ -22,26 +22,26 @@ const (
 func TestImage(t *testing.T) {
 	im := unpack(t)
 	for name, test := range map[string]func(*testing.T, *image){
-		"has at most 40 MB":                  testSize,
-		"has no unused methods":              testNoUnusedMethods,
-		"passes health checks":               testHealthChecks,
-		"keeps data at each path":            testDataPersists,
-		"refuses data in two places":         testTwoDataDirsRefused,
-		"leaves RabbitMQ's data untouched":   testRabbitMQDataUntouched,
-		"takes a directory of root over":     testRootOwnedDataDir,
-		"owns an empty mount of root":        testChownRootMount,
-		"owns a mount with -detached":        testChownWhenDetached,
-		"explains a mount of root":           testChownFailureExplained,
-		"owns only the top directory":        testChownOnlyTopDirectory,
-		"refuses to own other directories":   testChownRefusesOtherDirectories,
-		"runs as any user, read-only":        testArbitraryUser,
-		"runs entry scripts":                 testEntryScripts,
-		"keeps data in a new named volume":   testNamedVolumes,
-		"has rabbitmqadmin":                  testRabbitmqadmin,
-		"logs below /var/log/rabbitmq":       testLogFile,
-		"takes the commands of warren":       testWarrenCommands,
-		"finds a mount without /proc":        testMountWithoutProc,
-		"starts without configuration files": testStartWithoutConfig,
+		"has at most 40 MB":                     testSize,
+		"has no unused methods":                 testNoUnusedMethods,
+		"passes health checks":                  testHealthChecks,
+		"keeps data at each path":               testDataPersists,
+		"refuses data in two places":            testTwoDataDirsRefused,
+		"leaves RabbitMQ's data untouched":      testRabbitMQDataUntouched,
+		"takes over a root-owned directory":     testRootOwnedDataDir,
+		"chowns an empty root-owned mount":      testChownRootMount,
+		"chowns a mount with -detached":         testChownWhenDetached,
+		"explains an unusable root-owned mount": testChownFailureExplained,
+		"chowns only the top directory":         testChownOnlyTopDirectory,
+		"refuses to chown other directories":    testChownRefusesOtherDirectories,
+		"runs as any user, read-only":           testArbitraryUser,
+		"runs entry scripts":                    testEntryScripts,
+		"keeps data in a new named volume":      testNamedVolumes,
+		"has rabbitmqadmin":                     testRabbitmqadmin,
+		"logs below /var/log/rabbitmq":          testLogFile,
+		"accepts warren commands":               testWarrenCommands,
+		"finds a mount without /proc":           testMountWithoutProc,
+		"starts without configuration files":    testStartWithoutConfig,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -53,7 +53,7 @@ func TestImage(t *testing.T) {
 func testSize(t *testing.T, im *image) {
 	size, err := strconv.Atoi(strings.Fields(runOnHost(t, "du", "-sb", im.root))[0])
 	if t.Logf("%d bytes unpacked", size); err != nil || size > 40e6 {
-		t.Errorf("too large, or %v", err)
+		t.Errorf("image exceeds 40 MB or its size is unknown (error: %v)", err)
 	}
 }
 
@@ -98,7 +98,7 @@ func testHealthChecks(t *testing.T, im *image) {
 	if out, err := c.execAs("0", "rabbitmqctl list_users"); err != nil {
 		t.Errorf("as root: %v\n%s", err, out)
 	}
-	// A process that a check leaves behind becomes the node's child, and must not stay as a zombie.
+	// An orphaned process of a health check becomes the node's child, and must be reaped.
 	c.check(`pid=$(sleep 0.1 >/dev/null & echo $!); for i in $(seq 200); do test -e /proc/$pid || exit 0; sleep 0.05; done; exit 1`)
 	c.stop()
 
@@ -169,7 +169,7 @@ func testRootOwnedDataDir(t *testing.T, im *image) {
 	c.check(publish, `test "$(awk '/^[UG]id/ {print $2, $3, $4}' /proc/1/status | uniq)" = '999 999 999'`)
 	c.stop()
 
-	runOnHost(t, "chown", "-R", "0:0", data) // as a node that has run as root leaves them
+	runOnHost(t, "chown", "-R", "0:0", data) // simulate files left by a node that ran as root
 	im.start(t, o).check(checkMessage)
 }
 
@@ -190,7 +190,7 @@ func testEntryScripts(t *testing.T, im *image) {
 	im.start(t, script(`rabbitmq-server -detached; pid=/var/lib/rabbitmq/mnesia/rabbit@$HOSTNAME.pid; rabbitmqctl wait --timeout 60 $pid
 		rabbitmqctl add_user bob secret; rabbitmqctl stop $pid; rabbitmq-server`)).check("rabbitmqctl list_users | grep bob")
 	if out, err := im.run(t, script(`echo heartbeat = often >/etc/rabbitmq/rabbitmq.conf; rabbitmq-server -detached`)).wait(); err == nil || !strings.Contains(out, "heartbeat") {
-		t.Errorf("-detached with a wrong file: %v\n%s", err, out)
+		t.Errorf("-detached with an invalid configuration: %v\n%s", err, out)
 	}
 }
 

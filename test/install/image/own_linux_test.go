@@ -61,7 +61,7 @@ func testChownOnlyTopDirectory(t *testing.T, im *image) {
 }
 
 func testChownRefusesOtherDirectories(t *testing.T, im *image) {
-	// Each script fills a directory of root, which is then mounted at a path.
+	// Each fill script populates a root-owned directory, which is then mounted at the given path.
 	for name, c := range map[string]struct{ at, fill, before, want string }{
 		"a link":           {at: "/mnt", before: "rmdir " + mnesia + "; ln -s /mnt " + mnesia, want: mnesia + ": not a directory"},
 		"a link above":     {at: "/mnt/mnesia", before: "rm -r /bitnami/rabbitmq; ln -s /mnt /bitnami/rabbitmq", want: "/bitnami/rabbitmq/mnesia: not a directory"},

@@ -30,7 +30,7 @@ func (l *lab) createClusterWithMessages() {
 	l.publish("node1", guest, "orders")
 }
 
-// addNode installs a new machine, and lets it join the cluster of node1.
+// addNode installs a new machine and joins it to node1's cluster.
 func (l *lab) addNode(name string) {
 	l.t.Helper()
 	l.install(name)

@@ -144,7 +144,7 @@ func TestInvalidCalls(t *testing.T) {
 		"warren ctl list_queues --keep 7 # wrong": true,
 	} {
 		if problems := invalidCalls(code); (len(problems) > 0) != wrong {
-			t.Errorf("%q: got the faults %q", code, problems)
+			t.Errorf("invalidCalls(%q) = %q", code, problems)
 		}
 	}
 }

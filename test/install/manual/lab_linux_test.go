@@ -14,7 +14,7 @@ import (
 	"warren/test/harness"
 )
 
-// workstation is the machine of every lab that has the binary but no service.
+// workstation is the machine in every lab that has the binary but no service.
 const workstation = "workstation"
 
 var (
@@ -22,7 +22,7 @@ var (
 	schedulePattern = regexp.MustCompile(`(?m)^(\S+ +){5}`)
 )
 
-// lab is a network of machines, without a route to any other network, on which a recipe follows the manual.
+// lab is an isolated network of machines on which a recipe follows the manual.
 type lab struct {
 	t      *testing.T
 	manual *manual
@@ -154,15 +154,15 @@ func (b block) script() (string, error) {
 	return b.text, nil
 }
 
-// sectionRunner follows the blocks of a section in their order.
+// sectionRunner runs the blocks of a manual section in order.
 type sectionRunner struct {
 	lab    *lab
 	name   string
-	blocks []block // those that are still to come
+	blocks []block // remaining blocks
 	output string  // of the last block, on its first machine
 }
 
-// section returns a reader for a section, such as "operate/backup.md#take-a-backup".
+// section returns a runner for a section, such as "operate/backup.md#take-a-backup".
 func (l *lab) section(name string) *sectionRunner {
 	return &sectionRunner{lab: l, name: name, blocks: l.manual.section(name)}
 }

@@ -22,7 +22,7 @@ import (
 const (
 	// waitTimeout limits every command and every wait.
 	waitTimeout = 2 * time.Minute
-	// searchPath has the stand-ins of testdata/programs first.
+	// searchPath puts the stubs in testdata/programs first.
 	searchPath = "PATH=/run/programs:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 )
 
@@ -30,9 +30,9 @@ const (
 type machine struct {
 	name        string
 	initProcess *exec.Cmd // testdata/boot; all other processes die with it
-	power       io.Closer // the first process exits when this closes, also if the test crashes
+	power       io.Closer // the init process exits when this is closed, even if the test crashes
 	service     *serviceManager
-	agent       http.Server // serves the stand-ins for systemctl and ssh
+	agent       http.Server // backs the stubs for systemctl and ssh
 }
 
 // boot starts a machine that has no network link yet. dir is an empty directory.
@@ -141,7 +141,7 @@ func (m *machine) dial(network, address string) (conn net.Conn, err error) {
 	return conn, err
 }
 
-// startAgent serves the stand-ins. find returns another machine of the lab, or nil.
+// startAgent starts the server behind the stubs. find returns another machine of the lab, or nil.
 func (m *machine) startAgent(find func(name string) *machine) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /systemctl", func(w http.ResponseWriter, r *http.Request) {

@@ -15,7 +15,7 @@ import (
 // operatorPages are the prefixes of the pages whose blocks must run.
 var operatorPages = []string{"docs/operate/", "docs/security/", "docs/start/install.md", "docs/start/from-rabbitmq.md"}
 
-// recipes each get a lab. The slow ones come first.
+// recipes lists the scenarios, slowest first. Each runs in its own lab.
 var recipes = []struct {
 	name   string
 	follow func(*lab)

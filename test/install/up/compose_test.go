@@ -19,7 +19,7 @@ import (
 	"warren/test/harness"
 )
 
-// composeFile is as much of deploy/compose.yaml as Docker needs to run the nodes.
+// composeFile holds the parts of deploy/compose.yaml that are needed to run the nodes.
 type composeFile struct {
 	Services map[string]struct {
 		Image, Hostname string
@@ -28,8 +28,8 @@ type composeFile struct {
 	}
 }
 
-// startComposeNodes runs the nodes of deploy/compose.yaml as processes, with ports of this machine
-// in place of addresses of their own, and answers where their HTTP is.
+// startComposeNodes runs the nodes of deploy/compose.yaml as local processes, with distinct ports instead of
+// distinct addresses, and returns their HTTP URLs.
 func startComposeNodes(t *testing.T) (web []string) {
 	b, err := os.ReadFile("../../../deploy/compose.yaml")
 	if err != nil {
@@ -60,7 +60,7 @@ func startComposeNodes(t *testing.T) (web []string) {
 		if !strings.HasPrefix(s.Image, "warren:") {
 			continue
 		}
-		cmd := exec.Command(harness.Binary(t), "server") // the image's
+		cmd := exec.Command(harness.Binary(t), "server") // the image's default command
 		cmd.Env = append(os.Environ(), "WARREN_DATA_DIR="+t.TempDir(), "WARREN_NAME="+s.Hostname,
 			"WARREN_AMQP_LISTEN="+address(name, 0), "WARREN_HTTP_LISTEN="+address(name, 10000), "WARREN_METRICS_LISTEN=none", "WARREN_CLUSTER_LISTEN="+address(name, 20000))
 		for key, value := range s.Environment {
@@ -99,7 +99,7 @@ func get(t *testing.T, url string) (status int, body string) {
 	return r.StatusCode, string(b)
 }
 
-// dashboardMetrics are the metrics that RabbitMQ's boards for Grafana read, Overview and Raft.
+// dashboardMetrics lists the metrics used by RabbitMQ's Overview and Raft dashboards for Grafana.
 const dashboardMetrics = `
 rabbitmq_identity_info rabbitmq_build_info rabbitmq_queues rabbitmq_connections rabbitmq_channels rabbitmq_consumers rabbitmq_channel_consumers
 rabbitmq_connections_opened_total rabbitmq_connections_closed_total rabbitmq_channels_opened_total rabbitmq_channels_closed_total
@@ -119,14 +119,14 @@ rabbitmq_raft_term rabbitmq_raft_commit_index rabbitmq_raft_last_written_index r
 func TestComposeClusterExportsDashboardMetrics(t *testing.T) {
 	web := startComposeNodes(t)
 	if len(web) != 3 {
-		t.Fatalf("%d nodes", len(web))
+		t.Fatalf("got %d nodes, want 3", len(web))
 	}
 	for _, url := range web {
 		harness.Await(t, url+" to be ready", func() bool { code, _ := get(t, url+"/readyz"); return code == http.StatusOK }, nil)
 	}
 	_, metrics := get(t, web[0]+"/metrics")
 	if members := strings.Count(metrics, "\nwarren_raft_leader{"); members != 7 { // the metadata, and twice as many groups as nodes
-		t.Errorf("a replica of %d groups, want 7", members)
+		t.Errorf("node has replicas of %d groups, want 7", members)
 	}
 	_, queueMetrics := get(t, web[0]+"/metrics/detailed?family=queue_backlog_metrics&family=queue_consumer_count")
 	reference, err := os.ReadFile("../../../docs/reference/metrics.md")
@@ -144,7 +144,7 @@ func TestComposeClusterExportsDashboardMetrics(t *testing.T) {
 	names := regexp.MustCompile(`\b(?:warren|rabbitmq|erlang|process|go)_[a-z0-9_]+\b`).FindAllString(referenced, -1)
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		if name == "warren_certificate_ends_timestamp_seconds" { // which nodes with TLS have
+		if name == "warren_certificate_ends_timestamp_seconds" { // exported only with TLS
 			continue
 		}
 		if strings.HasPrefix(name, "warren_link_") && bytes.Contains(reference, []byte("`"+name+"`")) { // without links they have no series

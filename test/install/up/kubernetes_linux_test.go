@@ -21,13 +21,13 @@ import (
 	"warren/test/harness"
 )
 
-// manifest is what the chart comes to with its own values.
+// manifest is the chart rendered with its default values.
 const (
 	chart    = "../../../deploy/helm/warren"
 	manifest = "../../../deploy/kubernetes/warren.yaml"
 )
 
-// object is as much of the manifest's objects as Kubernetes needs to run a pod.
+// object holds the parts of a manifest object that are needed to run a pod.
 type object struct {
 	Kind       string
 	StringData map[string]string `yaml:"stringData"` // of the configuration's secret
@@ -63,14 +63,13 @@ type probe struct {
 	TimeoutSeconds int                         `yaml:"timeoutSeconds"`
 }
 
-// kubelet runs the manifest's pods as processes, each at an address of loopback instead of
-// its own.
+// kubelet runs the manifest's pods as local processes, each on its own loopback address.
 type kubelet struct {
 	container
 	configuration map[string]string
 	secret        map[string]string
 	host          string      // this machine's name
-	ports         map[int]int // here, of those in a pod
+	ports         map[int]int // local port by container port
 	dir           string
 }
 
@@ -105,7 +104,7 @@ func newKubelet(t *testing.T) *kubelet {
 	}
 }
 
-// pod is one of the StatefulSet.
+// pod is a pod of the StatefulSet.
 type pod struct {
 	*kubelet
 	t   *testing.T
@@ -114,13 +113,13 @@ type pod struct {
 	cmd *exec.Cmd
 }
 
-// pod makes the i-th pod ready to start, with an empty volume.
+// pod prepares pod i with an empty volume.
 func (k *kubelet) pod(t *testing.T, i int) *pod {
 	t.Helper()
 	p := &pod{kubelet: k, t: t, ip: fmt.Sprintf("127.0.0.%d", i+1)}
 	name := fmt.Sprintf("warren-%d", i)
 	data, configuration := filepath.Join(k.dir, name), filepath.Join(k.dir, name+"-configuration")
-	for _, dir := range []string{filepath.Join(data, "lost+found"), configuration} { // a volume has the first
+	for _, dir := range []string{filepath.Join(data, "lost+found"), configuration} { // a real volume contains lost+found
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -130,12 +129,12 @@ func (k *kubelet) pod(t *testing.T, i int) *pod {
 			t.Fatal(err)
 		}
 	}
-	p.env = append(os.Environ(), "WARREN_DATA_DIR="+data) // as the image says
+	p.env = append(os.Environ(), "WARREN_DATA_DIR="+data) // set by the image
 	for _, e := range k.Env {
 		value := strings.Replace(e.Value, "/etc/warren", configuration, 1)
 		p.env = append(p.env, e.Name+"="+value+k.secret[e.ValueFrom.SecretKeyRef.Key])
 	}
-	// The service of the nodes has the first one's address alone: there is no DNS for more.
+	// Without DNS, the service resolves to the first pod's address only.
 	p.env = append(p.env, "RABBITMQ_NODENAME=warren@"+k.host+".127.0.0.1", "WARREN_NAME="+name,
 		"WARREN_AMQP_LISTEN="+p.address(5672), "WARREN_HTTP_LISTEN="+p.address(15672),
 		"WARREN_METRICS_LISTEN="+p.address(15692), "WARREN_CLUSTER_LISTEN="+p.address(25672))
@@ -160,7 +159,7 @@ func (p *pod) start() {
 	})
 }
 
-// kill ends the process if it still runs.
+// kill kills the process if it is still running.
 func (p *pod) kill() {
 	_ = p.cmd.Process.Kill()
 	_ = p.cmd.Wait()
@@ -173,7 +172,7 @@ func (p *pod) signal(s os.Signal) {
 	}
 }
 
-// passes asks as the kubelet does.
+// passes runs a probe as the kubelet would, and reports whether it succeeded.
 func (p *pod) passes(probe probe) bool {
 	p.t.Helper()
 	for _, port := range p.Ports {
@@ -197,7 +196,7 @@ func (p *pod) await(probe probe) {
 	harness.Await(p.t, p.ip+" passes "+probe.HTTPGet.Path, func() bool { return p.passes(probe) }, nil)
 }
 
-// preStop runs the hook, with more options.
+// preStop runs the preStop hook with extra arguments.
 func (p *pod) preStop(ctx context.Context, extraArgs ...string) error {
 	c := exec.CommandContext(ctx, harness.Binary(p.t), append(p.Lifecycle.PreStop.Exec.Command[1:], extraArgs...)...)
 	c.Env = p.env
@@ -233,7 +232,7 @@ func TestTheManifestIsMadeOfTheChartAsItIs(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := fmt.Sprintf("# Chart: %x\n", sum.Sum(nil)); !strings.Contains(string(rendered), want) {
-		t.Errorf("%s is of another chart: make chart", manifest)
+		t.Errorf("%s is out of date: run make chart", manifest)
 	}
 }
 
@@ -247,7 +246,7 @@ func TestPodProbesAndPreStopHook(t *testing.T) {
 		t.Error("a pod that waits for the others must be alive and not ready")
 	}
 	if err := pods[0].preStop(t.Context()); err != nil {
-		t.Errorf("a pod that waits for the others may end: %v", err)
+		t.Errorf("preStop of a pod that waits for the others: %v", err)
 	}
 	for _, p := range pods[1:] {
 		p.start()
@@ -261,24 +260,24 @@ func TestPodProbesAndPreStopHook(t *testing.T) {
 		t.Error("a pod that hangs must not be alive")
 	}
 	pods[2].kill()
-	harness.Await(t, "a pod without which there is no majority waits", func() bool {
+	harness.Await(t, "preStop blocks for a pod that the majority needs", func() bool {
 		return pods[1].preStop(t.Context(), "--timeout", "1") != nil
 	}, nil)
 	ended := make(chan error)
 	go func() { ended <- pods[1].preStop(t.Context()) }()
 	pods[2].start()
 	if err := <-ended; err != nil {
-		t.Errorf("all pods are back, and one may end: %v", err)
+		t.Errorf("preStop with all pods running: %v", err)
 	}
 
-	// As after an upgrade with more replicas.
+	// Simulate an upgrade that increases the replica count.
 	conf := k.configuration["10-kubernetes.conf"]
 	k.configuration["10-kubernetes.conf"] = strings.Replace(conf, "size_hint = 3", "size_hint = 5", 1)
 	added := k.pod(t, 3)
 	added.start()
 	added.await(k.ReadinessProbe)
 	size := added.address(15672) + "/api/health/checks/reached-target-cluster-size/4"
-	harness.Await(t, "the fourth pod is in the cluster of the others", func() bool {
+	harness.Await(t, "the fourth pod has joined the cluster", func() bool {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+size, nil)
 		if err != nil {
 			t.Fatal(err)

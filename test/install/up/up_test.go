@@ -1,4 +1,4 @@
-// Package up tries `warren up` as the README has it, and the pods that Kubernetes runs.
+// Package up tests `warren up` as described in the README, and the Compose and Kubernetes deployments.
 package up
 
 import (
@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// output is what a command has printed so far.
+// output collects a command's output. It is safe for concurrent use.
 type output struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -48,7 +48,7 @@ func up(t *testing.T, flags ...string) *output {
 	t.Cleanup(func() {
 		_ = c.Process.Signal(os.Interrupt)
 		if err := c.Wait(); err != nil {
-			t.Errorf("up ends with %v:\n%s", err, &out)
+			t.Errorf("warren up exited with %v:\n%s", err, &out)
 		}
 	})
 	harness.Await(t, "the cluster is ready", func() bool { return strings.Contains(out.String(), "The cluster is ready") }, out.String)
@@ -83,7 +83,7 @@ func TestUpWithOneToSevenNodes(t *testing.T) {
 	}
 }
 
-// checkRoundTrip has a message confirmed by one node, and gets it from another one.
+// checkRoundTrip publishes a message at one port and fetches it at another.
 func checkRoundTrip(t *testing.T, to, from int) {
 	t.Helper()
 	ch, other := channel(t, to), channel(t, from)
