@@ -9,16 +9,16 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// named are the roles that a screen reader announces by name: without one nobody knows what
+// rolesNeedingName are the roles that a screen reader announces by name: without one nobody knows what
 // they are for.
-var named = map[string]bool{
+var rolesNeedingName = map[string]bool{
 	"button": true, "link": true, "textbox": true, "searchbox": true, "combobox": true, "checkbox": true, "radio": true, "img": true, "image": true,
 	"main": true, "navigation": true, "columnheader": true, "rowheader": true, "heading": true, "region": true, "group": false,
 }
 
-// accessible checks a view as a screen reader has it: its landmarks, one heading for all of
+// checkAccessibility checks a view as a screen reader has it: its landmarks, one heading for all of
 // it, and that everything that can be used or leads somewhere has a name.
-func (b *browser) accessible(address string) {
+func (b *browser) checkAccessibility(address string) {
 	b.t.Helper()
 	tree, err := chromedp.Call(b.tab, accessibility.GetFullAXTree, accessibility.GetFullAXTreeParams{})
 	if err != nil {
@@ -32,16 +32,16 @@ func (b *browser) accessible(address string) {
 		if n.Ignored || n.Role == nil {
 			continue
 		}
-		role, name := text(n.Role), text(n.Name)
+		role, name := axString(n.Role), axString(n.Name)
 		if role == "heading" {
 			for _, p := range n.Properties {
 				if p.Name == accessibility.PropertyNameLevel {
-					role += text(p.Value)
+					role += axString(p.Value)
 				}
 			}
 		}
 		count[role]++
-		if named[strings.TrimRight(role, "123456")] && strings.TrimSpace(name) == "" {
+		if rolesNeedingName[strings.TrimRight(role, "123456")] && strings.TrimSpace(name) == "" {
 			b.t.Errorf("%s: a %s has no name", address, role)
 		}
 	}
@@ -52,8 +52,8 @@ func (b *browser) accessible(address string) {
 	}
 }
 
-// text is a value of the tree.
-func text(v *accessibility.Value) string {
+// axString is a value of the tree.
+func axString(v *accessibility.Value) string {
 	if v == nil {
 		return ""
 	}

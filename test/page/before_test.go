@@ -9,29 +9,29 @@ import (
 // object is what the API takes.
 type object = map[string]any
 
-func TestThePageSaysBeforehandWhatWouldHappen(t *testing.T) {
+func TestRoutingPermissionAndPolicyPreviews(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 3).Node(1)
-	api(t, n, "PUT", "queues/%2F/letters", object{"durable": true})
-	api(t, n, "PUT", "queues/%2F/strays", object{"durable": true})
-	api(t, n, "PUT", "exchanges/%2F/rest", object{"type": "fanout", "durable": true})
-	api(t, n, "PUT", "exchanges/%2F/post", object{"type": "topic", "durable": true, "arguments": object{"alternate-exchange": "rest"}})
-	api(t, n, "POST", "bindings/%2F/e/post/q/letters", object{"routing_key": "to.#"})
-	api(t, n, "POST", "bindings/%2F/e/rest/q/strays", object{"routing_key": ""})
-	api(t, n, "PUT", "users/ada", object{"password": "x", "tags": "management"})
-	api(t, n, "PUT", "permissions/%2F/ada", object{"configure": "", "write": "^post$", "read": "^letters$"})
-	b := open(t, exe)
+	apiRequest(t, n, "PUT", "queues/%2F/letters", object{"durable": true})
+	apiRequest(t, n, "PUT", "queues/%2F/strays", object{"durable": true})
+	apiRequest(t, n, "PUT", "exchanges/%2F/rest", object{"type": "fanout", "durable": true})
+	apiRequest(t, n, "PUT", "exchanges/%2F/post", object{"type": "topic", "durable": true, "arguments": object{"alternate-exchange": "rest"}})
+	apiRequest(t, n, "POST", "bindings/%2F/e/post/q/letters", object{"routing_key": "to.#"})
+	apiRequest(t, n, "POST", "bindings/%2F/e/rest/q/strays", object{"routing_key": ""})
+	apiRequest(t, n, "PUT", "users/ada", object{"password": "x", "tags": "management"})
+	apiRequest(t, n, "PUT", "permissions/%2F/ada", object{"configure": "", "write": "^post$", "read": "^letters$"})
+	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
-	b.reads("Findings")
+	b.waitForText("Findings")
 
 	b.visit("#/exchanges/%2F/post?tab=route")
 	b.fill("key", "to.ada")
 	b.press("Test routing")
-	b.reads("The key “to.ada” reaches 1 queue.")
-	b.reads("by the binding to.# → letters queue")
+	b.waitForText("The key “to.ada” reaches 1 queue.")
+	b.waitForText("by the binding to.# → letters queue")
 	b.fill("key", "elsewhere")
 	b.press("Test routing")
-	b.reads("no binding matches; by the alternate exchange → rest exchange")
+	b.waitForText("no binding matches; by the alternate exchange → rest exchange")
 	b.press("strays")
 	b.wait("location.hash === '#/queues/%2F/strays'")
 
@@ -49,35 +49,35 @@ func TestThePageSaysBeforehandWhatWouldHappen(t *testing.T) {
 		x.value = text;
 		x.dispatchEvent(new Event('input'));
 	}`)
-	b.reads("This policy would change 1 queue:")
+	b.waitForText("This policy would change 1 queue:")
 	b.wait("[...document.querySelector('.preview tbody tr').cells].map((x) => x.innerText.replace(/\\s+/g, ' ')).join('; ').endsWith('max-length: not set no policy; max-length: 10 policy short')")
 }
 
-func TestDelayedMessagesAreSentAndDroppedOnThePage(t *testing.T) {
+func TestSendAndDropDelayedMessages(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 3).Node(1)
-	api(t, n, "PUT", "queues/%2F/letters", object{"durable": true})
-	api(t, n, "PUT", "exchanges/%2F/later", object{"type": "x-delayed-message", "durable": true, "arguments": object{"x-delayed-type": "fanout"}})
-	api(t, n, "POST", "bindings/%2F/e/later/q/letters", object{"routing_key": ""})
+	apiRequest(t, n, "PUT", "queues/%2F/letters", object{"durable": true})
+	apiRequest(t, n, "PUT", "exchanges/%2F/later", object{"type": "x-delayed-message", "durable": true, "arguments": object{"x-delayed-type": "fanout"}})
+	apiRequest(t, n, "POST", "bindings/%2F/e/later/q/letters", object{"routing_key": ""})
 	for i, key := range []string{"third", "first", "second"} {
 		delay := []int{3, 1, 2}[i] * 3_600_000
-		api(t, n, "POST", "exchanges/%2F/later/publish", object{
+		apiRequest(t, n, "POST", "exchanges/%2F/later/publish", object{
 			"routing_key": key, "payload": key, "payload_encoding": "string", "properties": object{"headers": object{"x-delay": delay}},
 		})
 	}
-	b := open(t, exe)
+	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
-	b.reads("Findings")
+	b.waitForText("Findings")
 	b.visit("#/exchanges/%2F/later?tab=delayed")
 	waiting := "[...document.querySelectorAll('tr:has(.buttons) code')].map((x) => x.innerText).join() === "
 	b.wait(waiting + "'first,second,third'")
 	b.press("Send now") // the first
-	b.reads("Sent the message")
+	b.waitForText("Sent the message")
 	b.wait(waiting + "'second,third'")
 	b.press("Drop")
-	b.reads("The message will be deleted without being routed.")
+	b.waitForText("The message will be deleted without being routed.")
 	b.press("Drop")
-	b.reads("Dropped the message")
+	b.waitForText("Dropped the message")
 	b.wait(waiting + "'third'")
 	b.visit("#/queues/%2F/letters")
 	b.wait("document.querySelectorAll('.messages .row').length === 1 && document.querySelector('.messages .row .key').innerText === 'first'")

@@ -22,10 +22,10 @@ import (
 // browser is a Chromium with one tab. It fails the test when the page does what it never
 // may: open a dialog, throw an error, or ask another host.
 type browser struct {
-	t    *testing.T
-	tab  context.Context
-	mu   sync.Mutex
-	seen []string // what it should not have done
+	t          *testing.T
+	tab        context.Context
+	mu         sync.Mutex
+	violations []string // what it should not have done
 }
 
 // chromium returns the program's path, or skips the test. It also makes the test parallel, because a
@@ -43,7 +43,7 @@ func chromium(t *testing.T) string {
 	return ""
 }
 
-func open(t *testing.T, exe string) *browser {
+func openBrowser(t *testing.T, exe string) *browser {
 	t.Helper()
 	options := []chromedp.ExecAllocatorOption{
 		chromedp.ExecPath(exe), chromedp.UserDataDir(t.TempDir()), chromedp.Headless, chromedp.NoFirstRun, chromedp.DisableGPU,
@@ -54,26 +54,26 @@ func open(t *testing.T, exe string) *browser {
 	if os.Getuid() == 0 { // whom Chromium's sandbox refuses
 		options = append(options, chromedp.NoSandbox)
 	}
-	made, end := chromedp.NewExecAllocator(t.Context(), options...)
-	t.Cleanup(end)
-	tab, closeTab := chromedp.NewContext(made)
+	allocator, cancel := chromedp.NewExecAllocator(t.Context(), options...)
+	t.Cleanup(cancel)
+	tab, closeTab := chromedp.NewContext(allocator)
 	t.Cleanup(closeTab)
 	b := &browser{t: t, tab: tab}
-	if err := chromedp.Listen(tab, b.hear); err != nil {
+	if err := chromedp.Listen(tab, b.onEvent); err != nil {
 		t.Fatal(err)
 	}
 	b.do(chromedp.EmulateViewport(1280, 800))
 	t.Cleanup(func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		for _, what := range b.seen {
+		for _, what := range b.violations {
 			t.Error(what)
 		}
 	})
 	return b
 }
 
-func (b *browser) hear(event any) {
+func (b *browser) onEvent(event any) {
 	what := ""
 	switch e := event.(type) {
 	case *page.EventJavascriptDialogOpening:
@@ -87,7 +87,7 @@ func (b *browser) hear(event any) {
 	}
 	if what != "" {
 		b.mu.Lock()
-		b.seen = append(b.seen, what)
+		b.violations = append(b.violations, what)
 		b.mu.Unlock()
 	}
 }
@@ -103,8 +103,8 @@ func (b *browser) do(steps ...chromedp.Action[chromedp.Void]) {
 func (b *browser) wait(expression string) {
 	b.t.Helper()
 	harness.Await(b.t, expression, func() bool {
-		is, err := chromedp.Run(b.tab, chromedp.Evaluate[bool]("Boolean("+expression+")"))
-		return err == nil && is
+		ok, err := chromedp.Run(b.tab, chromedp.Evaluate[bool]("Boolean("+expression+")"))
+		return err == nil && ok
 	}, b.text)
 }
 
@@ -117,16 +117,16 @@ func (b *browser) text() string {
 	return s
 }
 
-// reads waits until the page says something.
-func (b *browser) reads(words string) {
+// waitForText waits until the page says something.
+func (b *browser) waitForText(text string) {
 	b.t.Helper()
-	b.wait("document.body.innerText.includes(" + strconv.Quote(words) + ")")
+	b.wait("document.body.innerText.includes(" + strconv.Quote(text) + ")")
 }
 
 // press presses the button or link with these words, once it is there.
-func (b *browser) press(words string) {
+func (b *browser) press(label string) {
 	b.t.Helper()
-	find := "[...document.querySelectorAll('button, main a')].find((x) => x.innerText.trim() === " + strconv.Quote(words) + " && !x.disabled)"
+	find := "[...document.querySelectorAll('button, main a')].find((x) => x.innerText.trim() === " + strconv.Quote(label) + " && !x.disabled)"
 	b.wait(find)
 	b.run(find + ".click()")
 }
@@ -150,8 +150,8 @@ func (b *browser) run(script string) {
 func (b *browser) visit(address string) {
 	b.t.Helper()
 	b.run("location.hash = " + strconv.Quote(address))
-	place, _, _ := strings.Cut(address, "?")
-	key := "JSON.stringify(" + strconv.Quote(place) + ".replace(/^#\\//, '').split('/').filter(Boolean).map(decodeURIComponent))"
+	path, _, _ := strings.Cut(address, "?")
+	key := "JSON.stringify(" + strconv.Quote(path) + ".replace(/^#\\//, '').split('/').filter(Boolean).map(decodeURIComponent))"
 	b.wait("document.querySelector('.view')?.dataset.place === " + key)
 	if bad, err := chromedp.Run(b.tab, chromedp.Evaluate[string]("document.querySelector('main > .notice, .missing')?.innerText ?? ''")); err != nil || bad != "" {
 		b.t.Errorf("%s says %q, %v", address, bad, err)

@@ -12,26 +12,26 @@ import (
 // largeID is an integer that a double cannot hold.
 const largeID = "1234567890123456789"
 
-func TestDeadLettersAreRetriedAndEditedInTheInbox(t *testing.T) {
+func TestRetryAndEditDeadLetters(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
-	api(t, n, "PUT", "queues/%2F/dead", map[string]any{"durable": true})
+	apiRequest(t, n, "PUT", "queues/%2F/dead", map[string]any{"durable": true})
 	reject := func(queue string, count int) {
 		path := "queues/%2F/" + url.PathEscape(queue)
-		api(t, n, "PUT", path, map[string]any{"durable": true, "arguments": map[string]any{
+		apiRequest(t, n, "PUT", path, map[string]any{"durable": true, "arguments": map[string]any{
 			"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead", "x-max-length": json.Number(largeID),
 		}})
 		for range count {
-			api(t, n, "POST", "exchanges/%2F/amq.default/publish", map[string]any{
+			apiRequest(t, n, "POST", "exchanges/%2F/amq.default/publish", map[string]any{
 				"properties": map[string]any{"headers": map[string]any{"id": json.Number(largeID)}}, "routing_key": queue,
-				"payload": `{"id":` + largeID + `,"price":1.50,"name":["` + evil + `"]}`, "payload_encoding": "string",
+				"payload": `{"id":` + largeID + `,"price":1.50,"name":["` + xssName + `"]}`, "payload_encoding": "string",
 			})
 		}
-		api(t, n, "POST", path+"/get", map[string]any{"count": count, "ackmode": "reject_requeue_false", "encoding": "auto"})
+		apiRequest(t, n, "POST", path+"/get", map[string]any{"count": count, "ackmode": "reject_requeue_false", "encoding": "auto"})
 	}
-	reject(evil, 3)
+	reject(xssName, 3)
 	reject("work", 2)
-	b := open(t, exe)
+	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
 	key := func(name string) {
 		b.run("document.body.dispatchEvent(new KeyboardEvent('keydown', {bubbles: true, key: " + strconv.Quote(name) + "}))")
@@ -40,44 +40,44 @@ func TestDeadLettersAreRetriedAndEditedInTheInbox(t *testing.T) {
 	b.wait(inbox)
 	b.run(inbox + ".click()")
 	b.press("Retry these 3")
-	b.reads("3 messages will move from dead back to " + evil)
-	reject(evil, 1) // arrives after the count, and must stay
+	b.waitForText("3 messages will move from dead back to " + xssName)
+	reject(xssName, 1) // arrives after the count, and must stay
 	b.press("Retry these 3")
-	b.reads("Moved 3 messages from dead to " + evil)
-	b.reads("Retry this message")
+	b.waitForText("Moved 3 messages from dead to " + xssName)
+	b.waitForText("Retry this message")
 	b.press("Dismiss")
 	b.wait("!document.body.innerText.includes('Moved 3')")
 
 	b.run("document.querySelector('.inbox-samples a[href$=\"at=4\"]').click()")
-	b.reads("Rejected by a consumer of work at ")
-	b.reads("{\n  \"id\": " + largeID + ",\n  \"price\": 1.50,\n  \"name\": [\n    \"" + evil + "\"\n  ]\n}")
+	b.waitForText("Rejected by a consumer of work at ")
+	b.waitForText("{\n  \"id\": " + largeID + ",\n  \"price\": 1.50,\n  \"name\": [\n    \"" + xssName + "\"\n  ]\n}")
 	b.run("document.querySelectorAll('.json-fold')[1].click()")
-	b.reads(`"name": []`)
+	b.waitForText(`"name": []`)
 	key("ArrowDown")
-	b.reads("Message 5")
+	b.waitForText("Message 5")
 	b.press("Edit and resend")
 	b.fill("payload", "edited")
 	b.fill("headers", `{"id": `+largeID+`, "next": 9007199254740993}`)
 	b.press("Send and delete the original")
-	b.reads("Sent the edited message and deleted message 5.")
+	b.waitForText("Sent the edited message and deleted message 5.")
 
 	b.visit("#/queues/%2F/work?at=3")
 	b.wait("document.querySelector('pre.body')?.innerText === 'edited'")
 	b.wait("document.querySelector('.message').innerText.includes('" + largeID + "')")
-	b.reads("9007199254740993")
+	b.waitForText("9007199254740993")
 	key("Escape")
 	b.wait("!document.querySelector('.message')")
 
 	// A publisher can write x-death. JavaScript cannot convert this table to a text or a number.
-	odd := map[string]any{"toString": 0, "valueOf": 0}
-	api(t, n, "PUT", "queues/%2F/forged", map[string]any{"durable": true})
-	api(t, n, "POST", "exchanges/%2F/amq.default/publish", map[string]any{
+	unconvertible := map[string]any{"toString": 0, "valueOf": 0}
+	apiRequest(t, n, "PUT", "queues/%2F/forged", map[string]any{"durable": true})
+	apiRequest(t, n, "POST", "exchanges/%2F/amq.default/publish", map[string]any{
 		"routing_key": "forged", "payload": "m", "payload_encoding": "string", "properties": map[string]any{"headers": map[string]any{"x-death": []any{
-			map[string]any{"queue": "a", "reason": odd, "count": odd, "exchange": odd, "routing-keys": []any{odd}, "time": 9e15},
+			map[string]any{"queue": "a", "reason": unconvertible, "count": unconvertible, "exchange": unconvertible, "routing-keys": []any{unconvertible}, "time": 9e15},
 		}}},
 	})
 	b.visit("#/queues/%2F/forged?at=1")
-	b.reads("Dead-lettered by a at ")
+	b.waitForText("Dead-lettered by a at ")
 
 	b.visit("#/queues/%2F/work?tab=settings")
 	b.wait("document.querySelector('table')?.innerText.replaceAll('\\u202f', '').includes('" + largeID + "')")

@@ -16,8 +16,8 @@ import (
 	"warren/test/harness"
 )
 
-// gate is a reverse proxy that records requests, and can hold or fail them.
-type gate struct {
+// testProxy is a reverse proxy that records requests, and can hold or fail them.
+type testProxy struct {
 	url string
 
 	mu       sync.Mutex
@@ -27,13 +27,13 @@ type gate struct {
 	down     bool
 }
 
-func newGate(t *testing.T, n *harness.Node) *gate {
+func newTestProxy(t *testing.T, n *harness.Node) *testProxy {
 	t.Helper()
 	to, err := url.Parse(n.HTTP())
 	if err != nil {
 		t.Fatal(err)
 	}
-	g, proxy := &gate{}, httputil.NewSingleHostReverseProxy(to)
+	g, proxy := &testProxy{}, httputil.NewSingleHostReverseProxy(to)
 	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		g.mu.Lock()
@@ -58,7 +58,7 @@ func newGate(t *testing.T, n *harness.Node) *gate {
 }
 
 // hold makes the requests whose path contains part wait until release is called.
-func (g *gate) hold(part string) (release func()) {
+func (g *testProxy) hold(part string) (release func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	c := make(chan struct{})
@@ -66,14 +66,14 @@ func (g *gate) hold(part string) (release func()) {
 	return func() { close(c) }
 }
 
-func (g *gate) setDown(down bool) {
+func (g *testProxy) setDown(down bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.down = down
 }
 
-// seen returns the requests so far that contain part.
-func (g *gate) seen(part string) []string {
+// requestsMatching returns the requests so far that contain part.
+func (g *testProxy) requestsMatching(part string) []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(g.requests), func(r string) bool { return !strings.Contains(r, part) })
@@ -103,31 +103,31 @@ const fakeClock = `{
 	window.fetch = (...all) => { fetched.push(all[0]); return fetchOf(...all); };
 }`
 
-// requestsIn returns how many requests the page makes when a minute passes after a script.
-func (b *browser) requestsIn(script string) string {
+// countRequestsAfter returns how many requests the page makes when a minute passes after a script.
+func (b *browser) countRequestsAfter(script string) string {
 	b.t.Helper()
-	return b.outcome("(async () => { await betweenUpdates(); " + script + "; const before = fetched.length; pass(60_000); await 0; return fetched.length - before; })()")
+	return b.awaitPromise("(async () => { await betweenUpdates(); " + script + "; const before = fetched.length; pass(60_000); await 0; return fetched.length - before; })()")
 }
 
-func TestTheFrame(t *testing.T) {
+func TestPageShell(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
-	api(t, n, "PUT", "queues/%2F/letters", object{"durable": true})
-	api(t, n, "PUT", "vhosts/shop", object{})
-	g, b := newGate(t, n), open(t, exe)
+	apiRequest(t, n, "PUT", "queues/%2F/letters", object{"durable": true})
+	apiRequest(t, n, "PUT", "vhosts/shop", object{})
+	g, b := newTestProxy(t, n), openBrowser(t, exe)
 	for _, step := range []struct {
 		name string
-		run  func(*testing.T, *browser, *gate)
+		run  func(*testing.T, *browser, *testProxy)
 	}{
-		{"the start needs few bytes and round trips", firstPaint}, // it also logs in
-		{"unknown addresses and missing objects", missingThings},
-		{"a slow view shows progress", slowView},
-		{"a hidden or paused page makes no request", idlePage},
-		{"an update repeats no request", oneUpdate},
-		{"stale data has no colour", staleData},
-		{"a phone reaches every view", phoneMenu},
-		{"data cannot describe an element", forgedElement},
-		{"Chinese loads on demand", chineseOnDemand},
+		{"the start needs few bytes and round trips", testFirstPaint}, // it also logs in
+		{"unknown addresses and missing objects", testNotFound},
+		{"a slow view shows progress", testSlowView},
+		{"a hidden or paused page makes no request", testIdlePage},
+		{"an update repeats no request", testNoDuplicateRequests},
+		{"stale data has no colour", testStaleData},
+		{"a phone reaches every view", testPhoneMenu},
+		{"data cannot describe an element", testForgedElement},
+		{"Chinese loads on demand", testChineseOnDemand},
 	} {
 		ok := t.Run(step.name, func(sub *testing.T) {
 			b.t = sub
@@ -141,81 +141,81 @@ func TestTheFrame(t *testing.T) {
 }
 
 // Times vary with the machine's load, so this bounds their causes: the bytes and the sequential round trips.
-func firstPaint(t *testing.T, b *browser, g *gate) {
+func testFirstPaint(t *testing.T, b *browser, g *testProxy) {
 	const paintBytesMax, startBytesMax = 16 << 10, 64 << 10
 	release := g.hold(".js")
 	b.run("location.assign(" + strconv.Quote(g.url) + ")")
 	b.wait("document.querySelector('.brand') && performance.getEntriesByName('first-contentful-paint').length > 0")
-	preloaded := b.outcome("Promise.resolve([...document.querySelectorAll('[rel=modulepreload], script[src]')].map((x) => x.href || x.src).join(' '))")
+	preloaded := b.awaitPromise("Promise.resolve([...document.querySelectorAll('[rel=modulepreload], script[src]')].map((x) => x.href || x.src).join(' '))")
 	release()
-	b.enter("guest", "guest")
+	b.submitLogin("guest", "guest")
 	b.wait("document.querySelector('.view')")
-	for _, module := range g.seen(".js") {
+	for _, module := range g.requestsMatching(".js") {
 		if !strings.Contains(preloaded, module) {
 			t.Errorf("%s is not preloaded: it costs a round trip", module)
 		}
 	}
 	for files, limit := range map[string]int{`\/$|\.css$`: paintBytesMax, `\.js$`: startBytesMax} {
-		sum := b.outcome("Promise.resolve(performance.getEntries().filter((x) => /" + files + "/.test(x.name)).reduce((n, x) => n + x.encodedBodySize, 0))")
+		sum := b.awaitPromise("Promise.resolve(performance.getEntries().filter((x) => /" + files + "/.test(x.name)).reduce((n, x) => n + x.encodedBodySize, 0))")
 		if size, err := strconv.Atoi(sum); err != nil || size == 0 || size > limit {
 			t.Errorf("the files that match %s have %s bytes, the limit is %d", files, sum, limit)
 		}
 		t.Logf("the files that match %s have %s bytes", files, sum)
 	}
-	t.Logf("first paint after %s ms", b.outcome("Promise.resolve(Math.round(performance.getEntriesByName('first-contentful-paint')[0].startTime))"))
+	t.Logf("first paint after %s ms", b.awaitPromise("Promise.resolve(Math.round(performance.getEntriesByName('first-contentful-paint')[0].startTime))"))
 }
 
-func missingThings(_ *testing.T, b *browser, _ *gate) {
+func testNotFound(_ *testing.T, b *browser, _ *testProxy) {
 	b.run("location.hash = '#/feature-flags'")
-	b.reads("Warren has no view at #/feature-flags.")
-	b.run("location.hash = " + strconv.Quote("#/queues/%2F/"+url.PathEscape(evil)))
-	b.reads("Queue “" + evil + "” does not exist in virtual host “/”.")
+	b.waitForText("Warren has no view at #/feature-flags.")
+	b.run("location.hash = " + strconv.Quote("#/queues/%2F/"+url.PathEscape(xssName)))
+	b.waitForText("Queue “" + xssName + "” does not exist in virtual host “/”.")
 	b.press("Back to Queues")
-	b.reads("letters")
+	b.waitForText("letters")
 	for from, to := range map[string]string{"#/vhost-limits": "#/limits", "#/policies/shop/short": "#/policies?vhost=shop"} {
 		b.run("location.hash = " + strconv.Quote(from))
 		b.wait("location.hash === " + strconv.Quote(to))
 	}
 	b.visit("#/help")
 	b.wait("/Warren \\S/.test(document.querySelector('.rail .foot').innerText)")
-	if got := b.outcome("fetch(document.querySelector('a[download]').href).then((r) => r.json()).then((d) => typeof d.paths)"); got != "object" {
+	if got := b.awaitPromise("fetch(document.querySelector('a[download]').href).then((r) => r.json()).then((d) => typeof d.paths)"); got != "object" {
 		b.t.Errorf("the paths of the OpenAPI description are %s", got)
 	}
 }
 
-func slowView(_ *testing.T, b *browser, g *gate) {
+func testSlowView(_ *testing.T, b *browser, g *testProxy) {
 	const bar = "getComputedStyle(document.getElementById('page'), '::before').visibility"
 	release := g.hold("/api/users")
 	b.run("location.hash = '#/users'")
 	b.wait(bar + " === 'visible'")
 	b.run("document.dispatchEvent(new Event('visibilitychange'))") // an update must not abandon the new view
 	release()
-	b.reads("Add user")
+	b.waitForText("Add user")
 	b.wait(bar + " === 'hidden'")
 }
 
-func idlePage(t *testing.T, b *browser, _ *gate) {
+func testIdlePage(t *testing.T, b *browser, _ *testProxy) {
 	const setHidden = "Object.defineProperty(document, 'hidden', { configurable: true, value: HIDDEN }); document.dispatchEvent(new Event('visibilitychange'))"
 	const pause, updated = "document.querySelector('.pause').click()", "/^Updated (just now|\\d\\ss ago)/.test(document.getElementById('updated').textContent)"
 	b.run(fakeClock)
 	for _, view := range []string{"#/", "#/queues/%2F/letters"} {
 		b.visit(view)
 		for stop, resume := range map[string]string{strings.Replace(setHidden, "HIDDEN", "true", 1): strings.Replace(setHidden, "HIDDEN", "false", 1), pause: pause} {
-			if got := b.requestsIn(stop); got != "0" {
+			if got := b.countRequestsAfter(stop); got != "0" {
 				t.Errorf("%s makes %s requests after %s", view, got, stop)
 			}
 			b.run("{ window.before = fetched.length; " + resume + " }")
 			b.wait("fetched.length > before && " + updated)
 		}
 	}
-	if got := b.requestsIn(""); got == "0" {
+	if got := b.countRequestsAfter(""); got == "0" {
 		t.Error("a visible page makes no request")
 	}
 }
 
-func oneUpdate(t *testing.T, b *browser, _ *gate) {
+func testNoDuplicateRequests(t *testing.T, b *browser, _ *testProxy) {
 	b.visit("#/")
-	paths := strings.Fields(b.outcome(`(async () => {
+	paths := strings.Fields(b.awaitPromise(`(async () => {
 		await betweenUpdates();
 		document.querySelector('.pause').click();
 		const before = fetched.length;
@@ -227,14 +227,14 @@ func oneUpdate(t *testing.T, b *browser, _ *gate) {
 	}
 }
 
-func staleData(_ *testing.T, b *browser, g *gate) {
+func testStaleData(_ *testing.T, b *browser, g *testProxy) {
 	const stale = "document.querySelector('.top .dot.red') && getComputedStyle(document.querySelector('.view')).filter === 'grayscale(1)'"
 	const fresh = "(pass(5000), document.querySelector('.top .dot.green') && !document.querySelector('.stale'))"
 	b.visit("#/queues")
 	release := g.hold("/api/") // the node hangs
 	b.wait("(pass(5000), " + stale + ")")
-	b.reads("node1 has not responded for")
-	b.reads("letters")
+	b.waitForText("node1 has not responded for")
+	b.waitForText("letters")
 	release()
 	b.wait(fresh)
 
@@ -246,7 +246,7 @@ func staleData(_ *testing.T, b *browser, g *gate) {
 	b.wait("(window.pass?.(5000), document.querySelector('main h1')?.innerText === 'Refusals')")
 }
 
-func phoneMenu(_ *testing.T, b *browser, _ *gate) {
+func testPhoneMenu(_ *testing.T, b *browser, _ *testProxy) {
 	b.do(chromedp.EmulateViewport(390, 844))
 	b.visit("#/queues")
 	b.wait("document.querySelector('.bottom').children.length === 5 && document.querySelector('tbody tr').offsetHeight < 64")
@@ -257,8 +257,8 @@ func phoneMenu(_ *testing.T, b *browser, _ *gate) {
 	b.wait("document.querySelector('main h1')?.innerText === 'Limits' && !document.querySelector('.rail').checkVisibility()")
 }
 
-func forgedElement(t *testing.T, b *browser, _ *gate) {
-	got := b.outcome(`import(new URL('dom.js', document.querySelector('script[type=module]').src)).then(({ draw }) => {
+func testForgedElement(t *testing.T, b *browser, _ *testProxy) {
+	got := b.awaitPromise(`import(new URL('dom.js', document.querySelector('script[type=module]').src)).then(({ draw }) => {
 		const into = document.createElement('div');
 		draw(into, { tag: 'img', props: {}, children: [] });
 		return into.innerHTML;
@@ -268,8 +268,8 @@ func forgedElement(t *testing.T, b *browser, _ *gate) {
 	}
 }
 
-func chineseOnDemand(t *testing.T, b *browser, g *gate) {
-	if early := g.seen("/chinese/"); len(early) > 0 {
+func testChineseOnDemand(t *testing.T, b *browser, g *testProxy) {
+	if early := g.requestsMatching("/chinese/"); len(early) > 0 {
 		t.Errorf("the English page loaded %v", early)
 	}
 	b.press("中文")

@@ -8,19 +8,19 @@ import (
 	"warren/test/harness"
 )
 
-func TestShovelsAreAddedRestartedAndDeleted(t *testing.T) {
+func TestAddRestartAndDeleteShovel(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
-	b := open(t, exe)
+	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
-	b.reads("Links")
+	b.waitForText("Links")
 	b.visit("#/links")
-	// shows waits until the row of a link has some words. Each change of the address loads the list,
+	// waitForRow waits until the row of a link has some words. Each change of the address loads the list,
 	// which is faster than the next poll.
-	shows := func(name, words string) {
+	waitForRow := func(name, text string) {
 		t.Helper()
 		row := "[...document.querySelectorAll('tbody tr')].find((x) => x.innerText.startsWith(" + strconv.Quote(name) + "))"
-		b.wait(row + "?.innerText.includes(" + strconv.Quote(words) + ") || " +
+		b.wait(row + "?.innerText.includes(" + strconv.Quote(text) + ") || " +
 			"(!document.querySelector('#page[data-loading]') && dispatchEvent(new Event('hashchange')), false)")
 	}
 
@@ -29,22 +29,22 @@ func TestShovelsAreAddedRestartedAndDeleted(t *testing.T) {
 	b.fill("src-queue", "in")
 	b.fill("dest-queue", "out")
 	b.press("Save shovel")
-	shows("orders", "running")
-	shows("orders", "0/s")
+	waitForRow("orders", "running")
+	waitForRow("orders", "0/s")
 	b.press("Restart")
-	b.reads("Done")
+	b.waitForText("Done")
 	b.press("Delete")
-	b.reads("Its source queue stays.")
+	b.waitForText("Its source queue stays.")
 	b.run("document.querySelector('form.ask').requestSubmit()")
-	b.reads("There are no links.")
+	b.waitForText("There are no links.")
 
 	// The source refuses the consumer, and its error quotes the name of the missing queue.
-	api(t, n, "PUT", "parameters/shovel/%2F/"+url.PathEscape(evil), map[string]any{"value": map[string]any{
-		"src-uri": "amqp://", "src-queue": evil, "src-predeclared": true, "dest-uri": "amqp://", "dest-queue": "out",
+	apiRequest(t, n, "PUT", "parameters/shovel/%2F/"+url.PathEscape(xssName), map[string]any{"value": map[string]any{
+		"src-uri": "amqp://", "src-queue": xssName, "src-predeclared": true, "dest-uri": "amqp://", "dest-queue": "out",
 	}})
-	shows(evil, "terminated")
-	shows(evil, "no queue '"+evil+"'")
+	waitForRow(xssName, "terminated")
+	waitForRow(xssName, "no queue '"+xssName+"'")
 	b.wait("!document.querySelector('main img')")
 	b.visit("#/")
-	b.reads("Link " + evil + " ")
+	b.waitForText("Link " + xssName + " ")
 }

@@ -29,8 +29,8 @@ func tenantQueues(count int) map[string]any {
 	return map[string]any{"queues": queues, "bindings": bindings}
 }
 
-// layoutFaults groups and lays out graphs, most of them random and cyclic, and reports the first violated rule.
-const layoutFaults = `(async () => {
+// layoutCheckScript groups and lays out graphs, most of them random and cyclic, and reports the first violated rule.
+const layoutCheckScript = `(async () => {
 	const { layout, boxHeight } = await import(new URL('map/layout.js', document.querySelector('script[type=module]').src));
 	const { group } = await import(new URL('map/group.js', document.querySelector('script[type=module]').src));
 	const unrelated = [...'ghijklmnopqrstuvwxyzGHIJKLMNOP'].map((name) => ({ id: 'exchange:' + name, type: 'topic' }));
@@ -57,25 +57,25 @@ const layoutFaults = `(async () => {
 	return 'none';
 })().then((fault) => (document.body.dataset.fault = fault), (e) => (document.body.dataset.fault = e)), 0`
 
-func TestTheMapGroupsAThousandQueuesAndShowsARoute(t *testing.T) {
+func TestMapGroupsQueuesAndHighlightsRoute(t *testing.T) {
 	exe := chromium(t)
 	c := harness.Start(t, 3)
-	settle(t, c.Node(2)) // its client is on another node than the page
-	api(t, c.Node(1), "POST", "definitions", tenantQueues(1000))
-	b := open(t, exe)
+	createXSSObjects(t, c.Node(2)) // its client is on another node than the page
+	apiRequest(t, c.Node(1), "POST", "definitions", tenantQueues(1000))
+	b := openBrowser(t, exe)
 	b.login(c.Node(1), "guest", "guest")
 	b.wait("document.querySelector('.view')")
 
 	b.visit("#/map/%2F")
 	for _, kind := range []string{"publisher", "exchange", "queue", "consumer"} {
-		b.wait(mapBox(kind+":"+evil) + "?.ariaLabel.startsWith(" + strconv.Quote(evil) + ")")
+		b.wait(mapBox(kind+":"+xssName) + "?.ariaLabel.startsWith(" + strconv.Quote(xssName) + ")")
 	}
 	b.wait("document.querySelectorAll('.map-box').length === 6 && document.querySelector('.map .map-dead_letter')")
-	b.accessible("#/map/%2F")
+	b.checkAccessibility("#/map/%2F")
 
-	b.run(mapBox("queue:"+evil) + ".dispatchEvent(new Event('focus'))")
+	b.run(mapBox("queue:"+xssName) + ".dispatchEvent(new Event('focus'))")
 	b.wait("document.querySelectorAll('.map-box.map-lit').length === 4")
-	b.run(mapBox("queue:"+evil) + ".dispatchEvent(new Event('blur'))")
+	b.run(mapBox("queue:"+xssName) + ".dispatchEvent(new Event('blur'))")
 
 	b.fill("from", "amq.direct")
 	b.fill("key", "777")
@@ -86,12 +86,12 @@ func TestTheMapGroupsAThousandQueuesAndShowsARoute(t *testing.T) {
 	b.run(`location.hash = document.querySelector('[data-id^="queues:"]').getAttribute('href')`)
 	b.wait(mapBox("queue:tenant-24.jobs") + " && !" + mapBox("queue:tenant-25.jobs"))
 
-	b.visit("#/map/%2F?queue=" + url.QueryEscape(evil))
+	b.visit("#/map/%2F?queue=" + url.QueryEscape(xssName))
 	b.wait("document.querySelectorAll('.map-box').length === 4")
 	b.do(chromedp.EmulateViewport(360, 740))
 	b.wait("innerWidth === 360 && document.documentElement.scrollWidth <= innerWidth")
 
-	b.run(layoutFaults)
+	b.run(layoutCheckScript)
 	b.wait("document.body.dataset.fault")
 	if fault, err := chromedp.Run(b.tab, chromedp.Evaluate[string]("document.body.dataset.fault")); err != nil || fault != "none" {
 		t.Errorf("layout: %s (%v)", fault, err)

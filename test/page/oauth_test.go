@@ -13,7 +13,7 @@ import (
 	"warren/test/harness"
 )
 
-func TestOperatorsLogInOnThePageOfTheirProvider(t *testing.T) {
+func TestOAuthLogin(t *testing.T) {
 	exe := chromium(t)
 	p := oauthtest.New("")
 	web := httptest.NewServer(p)
@@ -32,22 +32,22 @@ management.oauth_disable_basic_auth = false
 		t.Fatal(err)
 	}
 	n := harness.Start(t, 1, "--join", "", "--config", conf).Node(1)
-	b := open(t, exe)
-	leave := func() {
+	b := openBrowser(t, exe)
+	logOut := func() {
 		b.run("document.querySelector('details.menu summary').click()")
 		b.press("Log out")
 	}
 	b.do(chromedp.Navigate(n.HTTP() + "/#/queues"))
 	b.press("Log in with single sign-on")
 	b.wait("document.querySelector('.view')?.dataset.place === '[\"queues\"]'")
-	b.reads("Ada")
-	leave()
+	b.waitForText("Ada")
+	logOut()
 	b.fill("username", "guest")
 	b.fill("password", "guest")
 	b.press("Log in")
-	b.reads("guest")
-	leave()
+	b.waitForText("guest")
+	logOut()
 	p.Claims = map[string]any{"sub": "Ada"}
 	b.press("Log in with single sign-on")
-	b.reads("has no tag for the web UI")
+	b.waitForText("has no tag for the web UI")
 }

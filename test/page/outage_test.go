@@ -18,18 +18,18 @@ import (
 	"warren/test/harness"
 )
 
-// outage compares the overview of a node with its `warren ctl doctor`.
-type outage struct {
+// outageChecker compares the overview of a node with its `warren ctl doctor`.
+type outageChecker struct {
 	*browser
-	node *harness.Node
-	past map[string]float64 // the samples of ready messages that the chart has shown, by time
+	node    *harness.Node
+	samples map[string]float64 // the samples of ready messages that the chart has shown, by time
 }
 
-// stage waits until the command's headline has some words, and then until the page agrees with the command.
-func (o *outage) stage(words, colour string, exit int) (r diagnosis.Report) {
+// waitForDiagnosis waits until the command's headline has some words, and then until the page agrees with the command.
+func (o *outageChecker) waitForDiagnosis(headline, colour string, exit int) (r diagnosis.Report) {
 	o.t.Helper()
 	var out string
-	harness.Await(o.t, "doctor to report "+words, func() bool {
+	harness.Await(o.t, "doctor to report "+headline, func() bool {
 		var err error
 		out, err = o.node.Ctl("doctor", "--formatter", "json")
 		status := 0
@@ -38,35 +38,35 @@ func (o *outage) stage(words, colour string, exit int) (r diagnosis.Report) {
 		}
 		r = diagnosis.Report{}
 		text := out[max(0, strings.Index(out, "{")):] // warnings surround it
-		return json.NewDecoder(strings.NewReader(text)).Decode(&r) == nil && strings.Contains(r.Headline.Text, words) && status == exit
+		return json.NewDecoder(strings.NewReader(text)).Decode(&r) == nil && strings.Contains(r.Headline.Text, headline) && status == exit
 	}, func() string { return out })
 	o.run("document.dispatchEvent(new Event('visibilitychange'))") // reloads at once
-	o.shows("h1.sentence."+colour, r.Headline.Text)
+	o.waitForElementText("h1.sentence."+colour, r.Headline.Text)
 	o.wait("document.querySelector('header .dot." + colour + "')")
 	for _, f := range r.Findings {
 		switch f.Kind {
 		case diagnosis.MajorityLost, diagnosis.NodeDown:
-			o.shows("main", f.Text, f.Advice, f.Command)
+			o.waitForElementText("main", f.Text, f.Advice, f.Command)
 		case diagnosis.NoConsumer: // its text has a rate, which changes
-			o.shows("main", f.Object, f.Advice)
+			o.waitForElementText("main", f.Object, f.Advice)
 		}
 	}
 	return r
 }
 
-var seconds = regexp.MustCompile(`for \d+ (s|min)`)
+var durationPattern = regexp.MustCompile(`for \d+ (s|min)`)
 
-// shows waits until an element has some texts, apart from durations and the separators of thousands.
-func (o *outage) shows(selector string, texts ...string) {
+// waitForElementText waits until an element has some texts, apart from durations and the separators of thousands.
+func (o *outageChecker) waitForElementText(selector string, texts ...string) {
 	o.t.Helper()
 	shown := "document.querySelector(" + strconv.Quote(selector) + `)?.textContent.replace(/for \d+\s(s|min)( \d+\ss)?/g, 'for').replace(/\u202f/g, '')`
 	for _, text := range texts {
-		o.wait(shown + ".includes(" + strconv.Quote(seconds.ReplaceAllString(text, "for")) + ")")
+		o.wait(shown + ".includes(" + strconv.Quote(durationPattern.ReplaceAllString(text, "for")) + ")")
 	}
 }
 
-// ready waits for the total of ready messages.
-func (o *outage) ready(text string) {
+// waitForReadyTotal waits for the total of ready messages.
+func (o *outageChecker) waitForReadyTotal(text string) {
 	o.t.Helper()
 	o.wait("document.querySelector('.totals dd')?.textContent === " + strconv.Quote(text))
 }
@@ -74,8 +74,8 @@ func (o *outage) ready(text string) {
 // readyPoints are the chart's samples, without the current value that stands in until a new cluster has one.
 const readyPoints = "document.querySelectorAll('warren-chart')[1].shown.lines[0].points.filter((p) => p.at % 5000 === 0)"
 
-// checkPast fails if the chart has changed a sample, or has fallen since the queues were filled.
-func (o *outage) checkPast(filled float64) {
+// checkChartHistory fails if the chart has changed a sample, or has fallen since the queues were filled.
+func (o *outageChecker) checkChartHistory(filled float64) {
 	o.t.Helper()
 	points, err := chromedp.Run(o.tab, chromedp.Evaluate[[]struct{ At, Value float64 }](readyPoints+".filter((p) => Number.isFinite(p.value))"))
 	if err != nil || len(points) == 0 {
@@ -84,15 +84,15 @@ func (o *outage) checkPast(filled float64) {
 	full := false
 	for _, p := range points {
 		at := fmt.Sprintf("%.0f", p.At)
-		if was, seen := o.past[at]; seen && was != p.Value || full && p.Value != filled {
-			o.t.Errorf("the chart has %v at %s; earlier it had %v", p.Value, at, o.past)
+		if was, seen := o.samples[at]; seen && was != p.Value || full && p.Value != filled {
+			o.t.Errorf("the chart has %v at %s; earlier it had %v", p.Value, at, o.samples)
 		}
-		o.past[at], full = p.Value, full || p.Value == filled
+		o.samples[at], full = p.Value, full || p.Value == filled
 	}
 }
 
-// follow starts an advised command, and returns a function that waits for its success.
-func (o *outage) follow(command string) (wait func()) {
+// runAdvice starts an advised command, and returns a function that waits for its success.
+func (o *outageChecker) runAdvice(command string) (wait func()) {
 	o.t.Helper()
 	args, ok := strings.CutPrefix(command, "warren ctl ")
 	if !ok {
@@ -114,8 +114,8 @@ func (o *outage) follow(command string) (wait func()) {
 	}
 }
 
-// stock publishes persistent messages to a queue, and waits for their confirms.
-func stock(t *testing.T, n *harness.Node, queue string, count int) {
+// publishMessages publishes persistent messages to a queue, and waits for their confirms.
+func publishMessages(t *testing.T, n *harness.Node, queue string, count int) {
 	t.Helper()
 	conn, err := amqp.Dial(n.URL())
 	if err != nil {
@@ -142,64 +142,64 @@ func stock(t *testing.T, n *harness.Node, queue string, count int) {
 	}
 }
 
-func TestTheOverviewAndDoctorStayTrueThroughAnOutage(t *testing.T) {
+func TestOverviewMatchesDoctorDuringOutage(t *testing.T) {
 	exe := chromium(t)
 	c := harness.Start(t, 3)
-	n, queues := c.Node(1), []string{evil, "b", "c", "d", "e", "f", "g"} // enough for every node to lead one
+	n, queues := c.Node(1), []string{xssName, "b", "c", "d", "e", "f", "g"} // enough for every node to lead one
 	for _, queue := range queues {
-		api(t, n, "PUT", "queues/%2F/"+url.PathEscape(queue), object{"durable": true})
-		stock(t, n, queue, 100)
+		apiRequest(t, n, "PUT", "queues/%2F/"+url.PathEscape(queue), object{"durable": true})
+		publishMessages(t, n, queue, 100)
 	}
-	o := &outage{open(t, exe), n, map[string]float64{}}
+	o := &outageChecker{openBrowser(t, exe), n, map[string]float64{}}
 	o.login(n, "guest", "guest")
-	o.stage("All is well: 3 nodes, 7 queues.", "green", 0)
-	o.ready("700")
+	o.waitForDiagnosis("All is well: 3 nodes, 7 queues.", "green", 0)
+	o.waitForReadyTotal("700")
 	o.wait(readyPoints + ".some((p) => p.value === 700)")
-	o.checkPast(700)
+	o.checkChartHistory(700)
 
 	c.Node(3).Kill()
-	r := o.stage("node3 has been unreachable", "amber", 1)
-	allBack := o.follow(r.Findings[0].Command)
-	o.ready("700")
-	o.checkPast(700)
+	r := o.waitForDiagnosis("node3 has been unreachable", "amber", 1)
+	allBack := o.runAdvice(r.Findings[0].Command)
+	o.waitForReadyTotal("700")
+	o.checkChartHistory(700)
 
 	c.Node(2).Kill()
-	r = o.stage("All durable queues are unavailable. Their messages are safe on disk.", "red", 2)
+	r = o.waitForDiagnosis("All durable queues are unavailable. Their messages are safe on disk.", "red", 2)
 	if len(r.Findings) != 3 || r.Findings[1].Values["silent_ms"].(float64) >= r.Findings[2].Values["silent_ms"].(float64) {
 		t.Errorf("want node2 and node3, each with its own duration: %+v", r.Findings)
 	}
-	o.ready("–")
-	o.checkPast(700)
+	o.waitForReadyTotal("–")
+	o.checkChartHistory(700)
 	o.wait("!document.querySelector('main').textContent.includes('forget_cluster_node')")
-	majorityBack := o.follow(r.Findings[0].Command)
+	majorityBack := o.runAdvice(r.Findings[0].Command)
 
 	c.Node(2).Start()
 	majorityBack()
 	c.Node(3).Start()
 	allBack()
-	o.stage("All is well: 3 nodes, 7 queues.", "green", 0)
-	o.reads("No findings.")
-	o.ready("700")
-	o.checkPast(700)
+	o.waitForDiagnosis("All is well: 3 nodes, 7 queues.", "green", 0)
+	o.waitForText("No findings.")
+	o.waitForReadyTotal("700")
+	o.checkChartHistory(700)
 
-	stock(t, n, evil, 900)
-	o.stage("The cluster is healthy. 1 thing needs attention.", "amber", 1)
-	api(t, n, "PUT", "vhosts/other", object{})
+	publishMessages(t, n, xssName, 900)
+	o.waitForDiagnosis("The cluster is healthy. 1 thing needs attention.", "amber", 1)
+	apiRequest(t, n, "PUT", "vhosts/other", object{})
 	o.visit("#/?vhost=other")
-	o.reads("All is well: 3 nodes, 0 queues.")
-	o.ready("0")
+	o.waitForText("All is well: 3 nodes, 0 queues.")
+	o.waitForReadyTotal("0")
 	o.visit("#/nodes")
 	o.visit("#/")
-	o.shows(".looks a", evil)
-	o.accessible("#/")
-	stock(t, n, "no such queue", 1)
-	o.stage("2 things need attention.", "amber", 1)
+	o.waitForElementText(".looks a", xssName)
+	o.checkAccessibility("#/")
+	publishMessages(t, n, "no such queue", 1)
+	o.waitForDiagnosis("2 things need attention.", "amber", 1)
 	o.press("Exchange amq.default could not route 1 message in the last minute.")
 	o.wait("location.hash === '#/exchanges/%2F/amq.default'")
 	o.visit("#/")
 
 	c.Node(3).Kill()
-	r = o.stage("node3 has been unreachable", "amber", 1)
+	r = o.waitForDiagnosis("node3 has been unreachable", "amber", 1)
 	harness.Await(t, "the advised removal to succeed", func() bool { // it is refused during elections
 		_, err := n.Ctl(strings.Fields(r.Findings[0].Values["forget"].(string))[2:]...)
 		return err == nil
@@ -207,5 +207,5 @@ func TestTheOverviewAndDoctorStayTrueThroughAnOutage(t *testing.T) {
 
 	n.Kill()
 	o.run("document.dispatchEvent(new Event('visibilitychange'))")
-	o.shows("h1.sentence:not(.green, .amber)", "The state of the cluster is unknown.")
+	o.waitForElementText("h1.sentence:not(.green, .amber)", "The state of the cluster is unknown.")
 }

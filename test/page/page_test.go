@@ -19,11 +19,11 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// evil is what everything is called that can have a name.
-const evil = `<img src=x onerror=alert(1)>`
+// xssName is what everything is called that can have a name.
+const xssName = `<img src=x onerror=alert(1)>`
 
-// api asks a node as guest.
-func api(t *testing.T, n *harness.Node, method, path string, body any) {
+// apiRequest asks a node as guest.
+func apiRequest(t *testing.T, n *harness.Node, method, path string, body any) {
 	t.Helper()
 	b, err := json.Marshal(body)
 	if err != nil {
@@ -44,20 +44,20 @@ func api(t *testing.T, n *harness.Node, method, path string, body any) {
 	}
 }
 
-// settle makes one of everything, with an evil name, and a client that holds a message.
-func settle(t *testing.T, n *harness.Node) (connection string) {
+// createXSSObjects makes one of everything, with an evil name, and a client that holds a message.
+func createXSSObjects(t *testing.T, n *harness.Node) (connection string) {
 	t.Helper()
-	e := url.PathEscape(evil)
-	api(t, n, "PUT", "vhosts/"+e, map[string]any{"description": evil, "tags": evil})
-	api(t, n, "PUT", "users/"+e, map[string]any{"password": "x", "tags": evil})
-	api(t, n, "PUT", "permissions/%2F/"+e, map[string]any{"configure": evil, "write": evil, "read": evil})
-	api(t, n, "PUT", "policies/%2F/"+e, map[string]any{"pattern": evil, "definition": map[string]any{"max-length": 1000}, "apply-to": "queues"})
-	api(t, n, "PUT", "exchanges/%2F/"+e, map[string]any{"type": "topic", "durable": true, "arguments": map[string]any{"x": evil}})
-	api(t, n, "PUT", "queues/%2F/"+e, map[string]any{"durable": true, "arguments": map[string]any{"x-dead-letter-exchange": evil}})
-	api(t, n, "POST", "bindings/%2F/e/"+e+"/q/"+e, map[string]any{"routing_key": evil})
-	api(t, n, "PUT", "vhost-limits/"+e+"/max-queues", map[string]any{"value": 7})
+	e := url.PathEscape(xssName)
+	apiRequest(t, n, "PUT", "vhosts/"+e, map[string]any{"description": xssName, "tags": xssName})
+	apiRequest(t, n, "PUT", "users/"+e, map[string]any{"password": "x", "tags": xssName})
+	apiRequest(t, n, "PUT", "permissions/%2F/"+e, map[string]any{"configure": xssName, "write": xssName, "read": xssName})
+	apiRequest(t, n, "PUT", "policies/%2F/"+e, map[string]any{"pattern": xssName, "definition": map[string]any{"max-length": 1000}, "apply-to": "queues"})
+	apiRequest(t, n, "PUT", "exchanges/%2F/"+e, map[string]any{"type": "topic", "durable": true, "arguments": map[string]any{"x": xssName}})
+	apiRequest(t, n, "PUT", "queues/%2F/"+e, map[string]any{"durable": true, "arguments": map[string]any{"x-dead-letter-exchange": xssName}})
+	apiRequest(t, n, "POST", "bindings/%2F/e/"+e+"/q/"+e, map[string]any{"routing_key": xssName})
+	apiRequest(t, n, "PUT", "vhost-limits/"+e+"/max-queues", map[string]any{"value": 7})
 
-	conn, err := amqp.DialConfig(n.URL(), amqp.Config{Properties: amqp.Table{"connection_name": evil, "product": evil}})
+	conn, err := amqp.DialConfig(n.URL(), amqp.Config{Properties: amqp.Table{"connection_name": xssName, "product": xssName}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,18 +69,18 @@ func settle(t *testing.T, n *harness.Node) (connection string) {
 	if err := ch.Confirm(false); err != nil {
 		t.Fatal(err)
 	}
-	for _, body := range []string{evil, `{"name":"` + evil + `"}`} {
-		sure, err := ch.PublishWithDeferredConfirmWithContext(t.Context(), evil, evil, false, false, amqp.Publishing{
-			Body: []byte(body), DeliveryMode: 2, ContentType: evil, Headers: amqp.Table{evil: evil},
+	for _, body := range []string{xssName, `{"name":"` + xssName + `"}`} {
+		confirm, err := ch.PublishWithDeferredConfirmWithContext(t.Context(), xssName, xssName, false, false, amqp.Publishing{
+			Body: []byte(body), DeliveryMode: 2, ContentType: xssName, Headers: amqp.Table{xssName: xssName},
 		})
-		if err != nil || !sure.Wait() {
+		if err != nil || !confirm.Wait() {
 			t.Fatalf("publish: %v", err)
 		}
 	}
 	if err := ch.Qos(1, 0, false); err != nil {
 		t.Fatal(err)
 	}
-	held, err := ch.Consume(evil, evil, false, false, false, false, nil)
+	held, err := ch.Consume(xssName, xssName, false, false, false, false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,30 +88,30 @@ func settle(t *testing.T, n *harness.Node) (connection string) {
 	return conn.LocalAddr().String() + " -> " + n.AMQP()
 }
 
-func TestEveryViewShowsNamesAsText(t *testing.T) {
+func TestAllViewsEscapeNames(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 3).Node(1)
-	connection := settle(t, n)
-	b := open(t, exe)
+	connection := createXSSObjects(t, n)
+	b := openBrowser(t, exe)
 	b.login(n, "guest", "wrong")
-	b.reads("Wrong user name or password.")
+	b.waitForText("Wrong user name or password.")
 	b.fill("password", "guest")
 	b.press("Log in")
-	b.reads("Findings")
+	b.waitForText("Findings")
 
-	e, client := url.PathEscape(evil), url.PathEscape(connection)
-	for _, view := range []struct{ address, says string }{
-		{"#/", "Findings"}, {"#/queues", evil}, {"#/exchanges", evil}, {"#/connections", evil}, {"#/channels", evil}, {"#/consumers", evil},
-		{"#/nodes", "node1"}, {"#/nodes/node1", "Data directory"}, {"#/policies", evil}, {"#/limits", evil}, {"#/users", evil}, {"#/users/" + e, evil},
-		{"#/vhosts", evil}, {"#/vhosts/" + e, evil}, {"#/definitions", "Upload"}, {"#/changes", evil}, {"#/refusals", "the password is wrong"}, {"#/exchanges/%2F/" + e, evil}, {"#/connections/" + client, evil},
-		{"#/channels/" + client + "%20(1)", evil}, {"#/queues/%2F/" + e, evil}, {"#/queues/%2F/" + e + "?at=1", "onerror"},
-		{"#/queues/%2F/" + e + "?tab=consumers", evil}, {"#/queues/%2F/" + e + "?tab=bindings", evil}, {"#/queues/%2F/" + e + "?tab=settings", evil},
+	e, client := url.PathEscape(xssName), url.PathEscape(connection)
+	for _, view := range []struct{ address, wantText string }{
+		{"#/", "Findings"}, {"#/queues", xssName}, {"#/exchanges", xssName}, {"#/connections", xssName}, {"#/channels", xssName}, {"#/consumers", xssName},
+		{"#/nodes", "node1"}, {"#/nodes/node1", "Data directory"}, {"#/policies", xssName}, {"#/limits", xssName}, {"#/users", xssName}, {"#/users/" + e, xssName},
+		{"#/vhosts", xssName}, {"#/vhosts/" + e, xssName}, {"#/definitions", "Upload"}, {"#/changes", xssName}, {"#/refusals", "the password is wrong"}, {"#/exchanges/%2F/" + e, xssName}, {"#/connections/" + client, xssName},
+		{"#/channels/" + client + "%20(1)", xssName}, {"#/queues/%2F/" + e, xssName}, {"#/queues/%2F/" + e + "?at=1", "onerror"},
+		{"#/queues/%2F/" + e + "?tab=consumers", xssName}, {"#/queues/%2F/" + e + "?tab=bindings", xssName}, {"#/queues/%2F/" + e + "?tab=settings", xssName},
 		{"#/queues/%2F/" + e + "?tab=replicas", "follower"},
 	} {
 		b.do(chromedp.EmulateViewport(1280, 800))
 		b.visit(view.address)
-		b.reads(view.says)
-		b.accessible(view.address)
+		b.waitForText(view.wantText)
+		b.checkAccessibility(view.address)
 		b.do(chromedp.EmulateViewport(360, 740))
 		b.wait("innerWidth === 360 && document.documentElement.scrollWidth <= innerWidth")
 	}
@@ -119,98 +119,98 @@ func TestEveryViewShowsNamesAsText(t *testing.T) {
 	t.Logf("first paint after %.0f ms, %v", paint, err)
 }
 
-func TestAQueueIsMadeReadAndDeletedOnThePage(t *testing.T) {
+func TestCreateBrowseAndDeleteQueue(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 3).Node(1)
-	b := open(t, exe)
+	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
-	b.reads("Findings")
+	b.waitForText("Findings")
 	b.visit("#/queues")
 	b.press("Add queue")
 	b.fill("name", "greetings")
 	b.press("Add queue")
 	b.press("greetings")
-	b.reads("The queue is empty.")
+	b.waitForText("The queue is empty.")
 	b.press("Publish message")
 	b.fill("payload", `{"to": "Ada"}`)
 	b.press("Publish message")
-	b.reads("Message published.")
+	b.waitForText("Message published.")
 	b.wait("document.querySelector('.messages .row')")
 	b.run("document.querySelector('.messages .row').click()")
 	b.wait(`document.querySelector('pre.body')?.innerText === '{\n  "to": "Ada"\n}'`)
 	b.press("Delete queue")
-	b.reads("1 message will be deleted.")
+	b.waitForText("1 message will be deleted.")
 	b.press("Delete queue")
 	b.wait("location.hash.startsWith('#/queues') && document.querySelector('.view') && !document.body.innerText.includes('greetings')")
 }
 
-func TestDeadLettersAreBroughtBackOnThePage(t *testing.T) {
+func TestSendBackDeadLetters(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 3).Node(1)
-	api(t, n, "PUT", "queues/%2F/dead", map[string]any{"durable": true})
-	api(t, n, "PUT", "queues/%2F/work", map[string]any{"durable": true, "arguments": map[string]any{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}})
-	api(t, n, "POST", "exchanges/%2F/amq.default/publish", map[string]any{"properties": map[string]any{"delivery_mode": 2}, "routing_key": "work", "payload": "stuck", "payload_encoding": "string"})
-	api(t, n, "POST", "queues/%2F/work/get", map[string]any{"count": 1, "ackmode": "reject_requeue_false", "encoding": "auto"})
-	b := open(t, exe)
+	apiRequest(t, n, "PUT", "queues/%2F/dead", map[string]any{"durable": true})
+	apiRequest(t, n, "PUT", "queues/%2F/work", map[string]any{"durable": true, "arguments": map[string]any{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}})
+	apiRequest(t, n, "POST", "exchanges/%2F/amq.default/publish", map[string]any{"properties": map[string]any{"delivery_mode": 2}, "routing_key": "work", "payload": "stuck", "payload_encoding": "string"})
+	apiRequest(t, n, "POST", "queues/%2F/work/get", map[string]any{"count": 1, "ackmode": "reject_requeue_false", "encoding": "auto"})
+	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
-	b.reads("Findings")
+	b.waitForText("Findings")
 	b.visit("#/queues/%2F/dead")
-	b.reads("Rejected in work")
+	b.waitForText("Rejected in work")
 	b.press("Send back the only message")
-	b.reads("Each dead letter will return")
+	b.waitForText("Each dead letter will return")
 	b.press("Send back the only message")
-	b.reads("Moved 1")
-	b.reads("The queue is empty.")
+	b.waitForText("Moved 1")
+	b.waitForText("The queue is empty.")
 	b.visit("#/queues/%2F/work")
 	b.wait("document.querySelector('.messages .start')?.innerText === 'stuck'")
 }
 
-func TestThePageShowsTheLatestMoves(t *testing.T) {
+func TestLatestMoveShown(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
 	for _, queue := range []string{"from", "to"} {
-		api(t, n, "PUT", "queues/%2F/"+queue, map[string]any{"durable": true})
+		apiRequest(t, n, "PUT", "queues/%2F/"+queue, map[string]any{"durable": true})
 	}
-	b := open(t, exe)
+	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
-	b.reads("Findings")
+	b.waitForText("Findings")
 	for size := 1; size <= 6; size++ {
 		for range size {
-			api(t, n, "POST", "exchanges/%2F/amq.default/publish", map[string]any{"properties": map[string]any{}, "routing_key": "from", "payload": "x", "payload_encoding": "string"})
+			apiRequest(t, n, "POST", "exchanges/%2F/amq.default/publish", map[string]any{"properties": map[string]any{}, "routing_key": "from", "payload": "x", "payload_encoding": "string"})
 		}
-		api(t, n, "POST", "warren/queues/%2F/from/moves", map[string]any{"to": map[string]any{"queue": "to"}})
+		apiRequest(t, n, "POST", "warren/queues/%2F/from/moves", map[string]any{"to": map[string]any{"queue": "to"}})
 		b.visit("#/queues/%2F/from")
-		b.reads("Moved " + strconv.Itoa(size))
+		b.waitForText("Moved " + strconv.Itoa(size))
 	}
 }
 
-func TestAListThatBecameShorterIsShownFromItsBeginning(t *testing.T) {
+func TestOutOfRangePageShowsFirstPage(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
-	api(t, n, "PUT", "queues/%2F/letters", map[string]any{"durable": true})
-	b := open(t, exe)
+	apiRequest(t, n, "PUT", "queues/%2F/letters", map[string]any{"durable": true})
+	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
-	b.reads("Findings")
+	b.waitForText("Findings")
 	b.visit("#/queues?page=2")
-	b.reads("letters")
+	b.waitForText("letters")
 }
 
 func TestThePageGoesOnAtAnotherNode(t *testing.T) {
 	exe := chromium(t)
 	c := harness.Start(t, 3)
-	b := open(t, exe)
+	b := openBrowser(t, exe)
 	b.login(c.Node(1), "guest", "guest")
-	b.reads("All is well: 3 nodes")
+	b.waitForText("All is well: 3 nodes")
 	c.Node(3).Kill()
-	b.reads("the loss of another node can stop it")
+	b.waitForText("the loss of another node can stop it")
 	c.Node(3).Start()
-	b.reads("All is well: 3 nodes")
+	b.waitForText("All is well: 3 nodes")
 	b.visit("#/nodes")
 	c.Node(1).Kill()
-	b.reads("node1 has not responded")
+	b.waitForText("node1 has not responded")
 	b.press("node2")
 	b.wait("location.origin === '" + c.Node(2).HTTP() + "' && location.hash === '#/nodes'")
-	b.reads("Groups") // the session is good here, too
+	b.waitForText("Groups") // the session is good here, too
 	if strings.Contains(b.text(), "Log in") {
 		t.Error("the user has to log in again")
 	}

@@ -25,8 +25,8 @@ import (
 // HTTP it then sends no Sec-Fetch-Site, as to any real host.
 const proxyHost = "proxy.test"
 
-// nginx runs a server with these locations until the test ends, and returns its URL for the browser.
-func nginx(t *testing.T, locations string) string {
+// startNginx runs a server with these locations until the test ends, and returns its URL for the browser.
+func startNginx(t *testing.T, locations string) string {
 	t.Helper()
 	exe, err := exec.LookPath("nginx")
 	if err != nil {
@@ -50,8 +50,8 @@ func nginx(t *testing.T, locations string) string {
 		c, err := net.Dial("tcp", "127.0.0.1:"+port)
 		return err == nil && c.Close() == nil
 	}, func() string {
-		said, _ := os.ReadFile(log)
-		return string(said)
+		out, _ := os.ReadFile(log)
+		return string(out)
 	})
 	return "http://" + proxyHost + ":" + port
 }
@@ -61,8 +61,8 @@ func underProxyHost(s *httptest.Server) string {
 	return strings.Replace(s.URL, "127.0.0.1", proxyHost, 1)
 }
 
-// outcome is the value of a promise in the page, or the name of its error.
-func (b *browser) outcome(promise string) string {
+// awaitPromise is the value of a promise in the page, or the name of its error.
+func (b *browser) awaitPromise(promise string) string {
 	b.t.Helper()
 	b.run("window.outcome = ''; void (" + promise + ").then(String, (e) => e.name).then((x) => { window.outcome = x; })")
 	b.wait("window.outcome")
@@ -73,7 +73,7 @@ func (b *browser) outcome(promise string) string {
 	return got
 }
 
-func TestThePageWorksBehindReverseProxies(t *testing.T) {
+func TestBehindReverseProxies(t *testing.T) {
 	exe := chromium(t)
 	p := oauthtest.New("")
 	provider := httptest.NewServer(p)
@@ -96,47 +96,47 @@ management.oauth_disable_basic_auth = false
 		t.Fatal(err)
 	}
 	n := harness.Start(t, 1, "--join", "", "--config", conf).Node(1)
-	if said, err := n.Ctl("list_queues"); err != nil {
-		t.Errorf("ctl with a prefix: %s, %v", said, err)
+	if out, err := n.Ctl("list_queues"); err != nil {
+		t.Errorf("ctl with a prefix: %s, %v", out, err)
 	}
-	api(t, n, "PUT", "queues/%2F/a%2Fb", map[string]any{"durable": true})
-	proxy := nginx(t, fmt.Sprintf(`location /kept { proxy_pass %s; } location /a/stripped/ { proxy_pass %[1]s/; }`, n.HTTP()))
+	apiRequest(t, n, "PUT", "queues/%2F/a%2Fb", map[string]any{"durable": true})
+	proxy := startNginx(t, fmt.Sprintf(`location /kept { proxy_pass %s; } location /a/stripped/ { proxy_pass %[1]s/; }`, n.HTTP()))
 	to, _ := url.Parse(n.HTTP())
 	bare := httptest.NewServer(http.StripPrefix("/bare", httputil.NewSingleHostReverseProxy(to))) // adds no slash, unlike nginx
 	defer bare.Close()
 
-	b := open(t, exe)
+	b := openBrowser(t, exe)
 	for _, address := range []string{proxy + "/kept", proxy + "/a/stripped", underProxyHost(bare) + "/bare"} {
 		b.do(chromedp.Navigate("about:blank"))
 		b.run("location.assign(" + strconv.Quote(address+"#/queues") + ")")
 		b.press("Log in with single sign-on")
-		b.reads("Ada")
+		b.waitForText("Ada")
 		b.wait("location.href === " + strconv.Quote(address+"/#/queues"))
 		b.logOut()
-		b.enter("guest", "guest")
+		b.submitLogin("guest", "guest")
 		b.visit("#/queues/%2F/a%2Fb")
 		b.visit("#/definitions")
-		if got := b.outcome("fetch(document.querySelector('a[download]').href).then((r) => r.json()).then((d) => d.queues[0].name)"); got != "a/b" {
+		if got := b.awaitPromise("fetch(document.querySelector('a[download]').href).then((r) => r.json()).then((d) => d.queues[0].name)"); got != "a/b" {
 			t.Errorf("%s: the download of the definitions has %q, want the queue", address, got)
 		}
 		b.logOut()
 	}
 
 	b.do(chromedp.Navigate(proxy + "/kept/"))
-	b.enter("guest", "guest")
+	b.submitLogin("guest", "guest")
 	b.do(chromedp.Navigate(underProxyHost(app)))
 	for options, want := range map[string]string{
 		`{method: 'PUT', headers: {Authorization: 'Basic ' + btoa('guest:guest')}, body: '{}'}`: "201",
 		`{credentials: 'include', headers: {'Warren-Page': 'http:'}}`:                           "TypeError",
 	} {
-		if got := b.outcome("fetch('" + proxy + "/kept/api/vhosts/new', " + options + ").then((r) => r.status)"); got != want {
+		if got := b.awaitPromise("fetch('" + proxy + "/kept/api/vhosts/new', " + options + ").then((r) => r.status)"); got != want {
 			t.Errorf("another origin with %s: %s, want %s", options, got, want)
 		}
 	}
 }
 
-// enter logs in with the form that is shown.
-func (b *browser) enter(user, password string) {
+// submitLogin logs in with the form that is shown.
+func (b *browser) submitLogin(user, password string) {
 	b.t.Helper()
 	b.fill("username", user)
 	b.fill("password", password)

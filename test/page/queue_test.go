@@ -12,28 +12,28 @@ import (
 func TestQueueViewsShowAgeRemovalsAndFilters(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
-	queue := "queues/%2F/" + url.PathEscape(evil)
-	api(t, n, "PUT", queue, map[string]any{"durable": true, "arguments": map[string]any{"x-max-length": 3}})
-	api(t, n, "PUT", "queues/%2F/unused", map[string]any{"durable": true})
+	queue := "queues/%2F/" + url.PathEscape(xssName)
+	apiRequest(t, n, "PUT", queue, map[string]any{"durable": true, "arguments": map[string]any{"x-max-length": 3}})
+	apiRequest(t, n, "PUT", "queues/%2F/unused", map[string]any{"durable": true})
 	for range 4 {
-		api(t, n, "POST", "exchanges/%2F/amq.default/publish", map[string]any{
-			"routing_key": evil, "payload": "m", "payload_encoding": "string", "properties": map[string]any{},
+		apiRequest(t, n, "POST", "exchanges/%2F/amq.default/publish", map[string]any{
+			"routing_key": xssName, "payload": "m", "payload_encoding": "string", "properties": map[string]any{},
 		})
 	}
-	b := open(t, exe)
+	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
 	b.wait("document.querySelector('.view')")
 
 	b.visit("#/queues")
-	b.reads("unused")
+	b.waitForText("unused")
 	b.press("Has messages")
 	b.wait("document.querySelectorAll('tbody tr').length === 1")
-	b.reads(evil)
+	b.waitForText(xssName)
 	b.wait(`/^\d+\s(s|min)/.test(document.querySelector('td[data-label=Oldest]').innerText)`)
 	b.press("Add queue")
-	b.fill("name", evil)
+	b.fill("name", xssName)
 	b.press("Add queue")
-	b.reads("Queue " + evil + " already exists.")
+	b.waitForText("Queue " + xssName + " already exists.")
 
 	b.visit("#/" + queue + "?tab=removals")
 	const rows = `[...document.querySelectorAll('.removals tbody tr')].map((r) => [...r.cells].map((x) => x.innerText)).join(';')`
@@ -42,7 +42,7 @@ func TestQueueViewsShowAgeRemovalsAndFilters(t *testing.T) {
 	const places = `[...document.querySelectorAll('.queue-actions .quiet, .tabs')].map((x) => JSON.stringify(x.getBoundingClientRect())).join()`
 	b.run("window.before = " + places)
 	b.press("Delete queue")
-	b.reads("3 messages will be deleted.")
+	b.waitForText("3 messages will be deleted.")
 	b.wait("window.before === " + places)
 	b.press("Cancel")
 

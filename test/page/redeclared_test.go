@@ -8,28 +8,28 @@ import (
 )
 
 // A queue that is declared again numbers its messages from 1, so a position names another message.
-func TestARedeclaredQueueDiscardsTheSelectionAndTheDrafts(t *testing.T) {
+func TestRedeclaredQueueDiscardsSelectionAndDrafts(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
 	declare := func(bodies ...string) {
-		api(t, n, "PUT", "queues/%2F/q", map[string]any{"durable": true})
+		apiRequest(t, n, "PUT", "queues/%2F/q", map[string]any{"durable": true})
 		for _, body := range bodies {
-			api(t, n, "POST", "exchanges/%2F/amq.default/publish", map[string]any{
+			apiRequest(t, n, "POST", "exchanges/%2F/amq.default/publish", map[string]any{
 				"properties": map[string]any{}, "routing_key": "q", "payload": body, "payload_encoding": "string",
 			})
 		}
 	}
 	declare("old one", "old two")
-	b := open(t, exe)
+	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
 	b.visit("#/queues/%2F/q?at=1")
-	b.reads("Message 1")
+	b.waitForText("Message 1")
 	b.run("document.querySelector('.messages input').click()")
-	b.reads("Delete 1 selected message")
+	b.waitForText("Delete 1 selected message")
 
 	// A refresh must not see the time without a queue.
 	b.run("{ const real = fetch, gate = new Promise((done) => { window.resume = done; }); window.fetch = (...a) => gate.then(() => real(...a)); }")
-	api(t, n, "DELETE", "queues/%2F/q", nil)
+	apiRequest(t, n, "DELETE", "queues/%2F/q", nil)
 	declare("new one", "new two")
 	b.run("window.resume(); location.hash = '#/queues/%2F/q?at=2'")
 	b.wait("document.querySelector('pre.body')?.innerText === 'new two'")

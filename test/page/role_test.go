@@ -13,25 +13,25 @@ import (
 	"warren/test/harness"
 )
 
-// tenants makes two vhosts, and users with the tags that only this broker has: ann administers
+// createTenants makes two vhosts, and users with the tags that only this broker has: ann administers
 // the vhost shop, and bob sees what begins with his name. Each has a client.
-func tenants(t *testing.T, n *harness.Node) {
+func createTenants(t *testing.T, n *harness.Node) {
 	t.Helper()
-	api(t, n, "PUT", "vhosts/shop", object{})
-	for _, p := range []struct{ user, tags, vhost, may string }{
+	apiRequest(t, n, "PUT", "vhosts/shop", object{})
+	for _, p := range []struct{ user, tags, vhost, pattern string }{
 		{"ann", "administrator:shop", "shop", ".*"}, {"ann", "administrator:shop", "%2F", ""},
 		{"bob", "restricted-management", "shop", "^bob"}, {"guest", "administrator", "shop", ".*"},
 	} {
-		api(t, n, "PUT", "users/"+p.user, object{"password": p.user, "tags": p.tags})
-		api(t, n, "PUT", "permissions/"+p.vhost+"/"+p.user, object{"configure": p.may, "write": p.may, "read": p.may})
+		apiRequest(t, n, "PUT", "users/"+p.user, object{"password": p.user, "tags": p.tags})
+		apiRequest(t, n, "PUT", "permissions/"+p.vhost+"/"+p.user, object{"configure": p.pattern, "write": p.pattern, "read": p.pattern})
 	}
 	for _, name := range []string{"bob.in", "ann.in"} {
-		api(t, n, "PUT", "queues/shop/"+name, object{"durable": true})
-		api(t, n, "PUT", "exchanges/shop/"+name, object{"type": "fanout", "durable": true})
-		api(t, n, "POST", "bindings/shop/e/"+name+"/q/"+name, object{"routing_key": ""})
+		apiRequest(t, n, "PUT", "queues/shop/"+name, object{"durable": true})
+		apiRequest(t, n, "PUT", "exchanges/shop/"+name, object{"type": "fanout", "durable": true})
+		apiRequest(t, n, "POST", "bindings/shop/e/"+name+"/q/"+name, object{"routing_key": ""})
 	}
-	api(t, n, "PUT", "policies/shop/short", object{"pattern": "^ann", "definition": object{"max-length": 5}})
-	api(t, n, "PUT", "vhost-limits/shop/max-queues", object{"value": 70})
+	apiRequest(t, n, "PUT", "policies/shop/short", object{"pattern": "^ann", "definition": object{"max-length": 5}})
+	apiRequest(t, n, "PUT", "vhost-limits/shop/max-queues", object{"value": 70})
 	for _, user := range []string{"ann", "bob", "guest"} {
 		conn, err := amqp.DialConfig("amqp://"+user+":"+user+"@"+n.AMQP()+"/shop", amqp.Config{Properties: amqp.Table{"connection_name": user + "'s"}})
 		if err != nil {
@@ -58,8 +58,8 @@ func (b *browser) links() []string {
 	return all
 }
 
-// refused is what the node has refused to a user.
-func refused(t *testing.T, n *harness.Node, user string) (all []object) {
+// listRefusals is what the node has refused to a user.
+func listRefusals(t *testing.T, n *harness.Node, user string) (all []object) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), "GET", n.HTTP()+"/api/warren/refusals?user="+user, nil)
 	if err != nil {
@@ -78,66 +78,66 @@ func refused(t *testing.T, n *harness.Node, user string) (all []object) {
 }
 
 // Whoever follows every link that the page shows is refused nothing.
-func TestNothingThatThePageShowsIsRefused(t *testing.T) {
+func TestVisibleLinksAreAuthorized(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
-	tenants(t, n)
+	createTenants(t, n)
 	for user, tag := range map[string]string{"max": "management", "pat": "policymaker", "mona": "monitoring"} { // with no permissions in shop
-		api(t, n, "PUT", "users/"+user, object{"password": user, "tags": tag})
-		api(t, n, "PUT", "permissions/%2F/"+user, object{"configure": "", "write": "", "read": ""})
+		apiRequest(t, n, "PUT", "users/"+user, object{"password": user, "tags": tag})
+		apiRequest(t, n, "PUT", "permissions/%2F/"+user, object{"configure": "", "write": "", "read": ""})
 	}
 	for user, views := range map[string][]string{
 		"max": {"#/queues"}, "pat": {"#/policies"}, "mona": {"#/consumers", "#/changes", "#/nodes"},
 		"ann": {"#/policies", "#/limits", "#/changes", "#/refusals", "#/vhosts/shop", "#/queues/shop/ann.in"},
 		"bob": {"#/vhosts/shop", "#/queues/shop/bob.in", "#/exchanges/shop/bob.in"},
 	} {
-		b := open(t, exe)
+		b := openBrowser(t, exe)
 		b.login(n, user, user)
-		b.reads("Findings")
-		been := []string{"#/"}
+		b.waitForText("Findings")
+		visited := []string{"#/"}
 		for next := b.links(); len(next) > 0; next = next[1:] {
-			if slices.Contains(been, next[0]) {
+			if slices.Contains(visited, next[0]) {
 				continue
 			}
-			been = append(been, next[0])
+			visited = append(visited, next[0])
 			b.visit(next[0])
 			next = append(next, b.links()...)
 		}
 		for _, view := range views {
-			if !slices.Contains(been, view) {
+			if !slices.Contains(visited, view) {
 				t.Errorf("no link leads %s to %s", user, view)
 			}
 		}
 		for _, view := range []string{"#/users", "#/definitions", "#/nodes", "#/users/guest", "#/nodes/node1"} {
-			if slices.Contains(been, view) && (user != "mona" || !strings.HasPrefix(view, "#/nodes")) {
+			if slices.Contains(visited, view) && (user != "mona" || !strings.HasPrefix(view, "#/nodes")) {
 				t.Errorf("a link leads %s to %s", user, view)
 			}
 		}
-		if all := refused(t, n, user); len(all) > 0 {
+		if all := listRefusals(t, n, user); len(all) > 0 {
 			t.Errorf("%s was refused %v", user, all)
 		}
 	}
 }
 
-func TestWhoAdministersAVHostDoesSoOnThePage(t *testing.T) {
+func TestVHostAdministrator(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
-	tenants(t, n)
-	b := open(t, exe)
+	createTenants(t, n)
+	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
-	b.reads("Findings")
+	b.waitForText("Findings")
 	b.visit("#/users?open=user")
 	b.fill("name", "eve")
 	b.fill("password", "eve")
-	b.choose("tags", "administrator:")
-	b.choose("of", "shop")
-	b.reads("Grant all permissions in virtual host shop")
+	b.selectOption("tags", "administrator:")
+	b.selectOption("of", "shop")
+	b.waitForText("Grant all permissions in virtual host shop")
 	b.press("Add user")
-	b.reads("Added eve.")
+	b.waitForText("Added eve.")
 
-	b = open(t, exe)
+	b = openBrowser(t, exe)
 	b.login(n, "eve", "eve")
-	b.reads("Findings")
+	b.waitForText("Findings")
 	b.visit("#/vhosts/shop?open=permit")
 	b.wait("[...document.querySelectorAll('main tr')].filter((x) => x.innerText.includes('Revoke')).map((x) => x.cells[0].innerText).join() === 'ann,bob,eve'")
 	b.fill("user", "bob")
@@ -147,25 +147,25 @@ func TestWhoAdministersAVHostDoesSoOnThePage(t *testing.T) {
 	b.visit("#/limits?open=vhost")
 	b.fill("value", "90")
 	b.press("Set limit")
-	b.reads("90 connections")
+	b.waitForText("90 connections")
 	b.visit("#/connections")
 	b.run("document.querySelector('thead input').click()")
 	b.press("Close 2 connections") // the third is an administrator's
 	b.press("Close 2 connections")
-	b.reads("Closed")
-	if all := refused(t, n, "eve"); len(all) > 0 {
+	b.waitForText("Closed")
+	if all := listRefusals(t, n, "eve"); len(all) > 0 {
 		t.Errorf("eve was refused %v", all)
 	}
 
-	b = open(t, exe)
+	b = openBrowser(t, exe)
 	b.login(n, "ann", "ann")
-	b.reads("Findings")
+	b.waitForText("Findings")
 	b.visit("#/exchanges/%2F/amq.direct?tab=route") // where she is like others, and not restricted
-	b.reads("Test routing")
+	b.waitForText("Test routing")
 }
 
-// choose chooses from the field of that name.
-func (b *browser) choose(name, value string) {
+// selectOption chooses from the field of that name.
+func (b *browser) selectOption(name, value string) {
 	b.t.Helper()
 	field := "document.querySelector('select[name=" + name + "]')"
 	b.wait(field)

@@ -75,7 +75,7 @@ func TestScreenshot(t *testing.T) {
 	if path != "" || dir != "" {
 		<-time.After(demoWarmUp)
 	}
-	b := open(t, exe)
+	b := openBrowser(t, exe)
 	b.do(chromedp.EmulateViewport(1280, 870), chromedp.Navigate(address))
 	b.fill("username", "guest")
 	b.fill("password", "guest")
@@ -83,14 +83,14 @@ func TestScreenshot(t *testing.T) {
 	b.wait("document.querySelector('.charts') && location.hash === '#/?vhost=demo'")
 
 	b.visit("#/map/demo?vhost=demo")
-	b.reads("payment-worker")
-	picture, err := withPalette(b.photograph())
+	b.waitForText("payment-worker")
+	picture, err := withPalette(b.capture())
 	if err != nil || len(picture) > screenshotBytesMax {
 		t.Fatalf("the screenshot has %d bytes (%v), want at most %d", len(picture), err, screenshotBytesMax)
 	}
 	b.save(cmp.Or(path, filepath.Join(t.TempDir(), "readme.png")), picture)
 	if dir != "" {
-		b.photographViews(dir, strings.Fields(os.Getenv("SCREENSHOT_VIEWS")))
+		b.captureViews(dir, strings.Fields(os.Getenv("SCREENSHOT_VIEWS")))
 	}
 }
 
@@ -127,8 +127,8 @@ func startDemo(t *testing.T) string {
 	return ""
 }
 
-// photographViews writes the named views, or all, in each style.
-func (b *browser) photographViews(dir string, names []string) {
+// captureViews writes the named views, or all, in each style.
+func (b *browser) captureViews(dir string, names []string) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		b.t.Fatal(err)
 	}
@@ -151,13 +151,13 @@ func (b *browser) photographViews(dir string, names []string) {
 				b.press(view.link)
 			}
 			<-time.After(viewSettles) // a view may load more after it is first drawn
-			b.save(filepath.Join(dir, view.name+"-"+style.name+".png"), b.photograph())
+			b.save(filepath.Join(dir, view.name+"-"+style.name+".png"), b.capture())
 		}
 	}
 }
 
-// photograph returns the viewport as a PNG.
-func (b *browser) photograph() []byte {
+// capture returns the viewport as a PNG.
+func (b *browser) capture() []byte {
 	b.t.Helper()
 	picture, err := chromedp.Run(b.tab, chromedp.CaptureScreenshot())
 	if err != nil {

@@ -8,22 +8,22 @@ import (
 	"warren/test/harness"
 )
 
-func TestAStreamIsDeclaredBrowsedAndWatchedOnThePage(t *testing.T) {
+func TestStreamViews(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
-	b := open(t, exe)
+	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
-	b.reads("Findings")
+	b.waitForText("Findings")
 	b.visit("#/queues")
 	b.press("Add queue")
 	b.fill("name", "events")
 	b.run("document.querySelector('[name=stream]').click()")
 	b.press("Add queue")
 	b.press("events")
-	b.reads("The stream is empty.")
+	b.waitForText("The stream is empty.")
 
-	for _, payload := range []string{"zero", evil, "two"} {
-		api(t, n, "POST", "exchanges/%2F/amq.default/publish",
+	for _, payload := range []string{"zero", xssName, "two"} {
+		apiRequest(t, n, "POST", "exchanges/%2F/amq.default/publish",
 			map[string]any{"routing_key": "events", "properties": map[string]any{}, "payload": payload, "payload_encoding": "string"})
 	}
 	seek := func(start string) {
@@ -33,15 +33,15 @@ func TestAStreamIsDeclaredBrowsedAndWatchedOnThePage(t *testing.T) {
 	}
 	seek("1")
 	b.wait("document.querySelector('.messages .row .position')?.innerText === '1'")
-	b.reads("0 – 2")
-	b.reads(evil)
+	b.waitForText("0 – 2")
+	b.waitForText(xssName)
 	b.run("document.querySelector('.messages .row').click()")
-	b.reads("Message 1")
+	b.waitForText("Message 1")
 	b.wait("!document.querySelector('main img')")
 	seek("2999-01-01")
-	b.reads("There are no more messages.")
+	b.waitForText("There are no more messages.")
 	seek("2020-01-01 08:00")
-	b.reads("zero")
+	b.waitForText("zero")
 
 	conn, err := amqp.Dial(n.URL())
 	if err != nil {
@@ -53,12 +53,12 @@ func TestAStreamIsDeclaredBrowsedAndWatchedOnThePage(t *testing.T) {
 		err = ch.Qos(1, 0, false)
 	}
 	if err == nil {
-		_, err = ch.Consume("events", evil, false, false, false, false, amqp.Table{"x-stream-offset": "first", "x-stream-automatic-offset-tracking": true})
+		_, err = ch.Consume("events", xssName, false, false, false, false, amqp.Table{"x-stream-offset": "first", "x-stream-automatic-offset-tracking": true})
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	b.press("Readers")
-	b.reads("AMQP 0-9-1")
+	b.waitForText("AMQP 0-9-1")
 	b.wait("[...document.querySelectorAll('tbody th')].filter((x) => x.innerText.startsWith('<img')).length === 2 && !document.querySelector('main img')")
 }

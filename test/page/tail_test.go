@@ -7,24 +7,24 @@ import (
 	"warren/test/harness"
 )
 
-func TestALiveTailShowsFiltersAndPauses(t *testing.T) {
+func TestLiveTailFilterAndPause(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
-	name := url.PathEscape(evil)
-	api(t, n, "PUT", "exchanges/%2F/"+name, object{"type": "topic", "durable": true})
-	api(t, n, "PUT", "queues/%2F/"+name, object{"durable": true})
-	api(t, n, "POST", "bindings/%2F/e/"+name+"/q/"+name, object{"routing_key": "order.#"})
+	name := url.PathEscape(xssName)
+	apiRequest(t, n, "PUT", "exchanges/%2F/"+name, object{"type": "topic", "durable": true})
+	apiRequest(t, n, "PUT", "queues/%2F/"+name, object{"durable": true})
+	apiRequest(t, n, "POST", "bindings/%2F/e/"+name+"/q/"+name, object{"routing_key": "order.#"})
 	publish := func(key, body string) {
-		api(t, n, "POST", "exchanges/%2F/"+name+"/publish", object{"routing_key": key, "payload": body, "payload_encoding": "string", "properties": object{}})
+		apiRequest(t, n, "POST", "exchanges/%2F/"+name+"/publish", object{"routing_key": key, "payload": body, "payload_encoding": "string", "properties": object{}})
 	}
-	b := open(t, exe)
+	b := openBrowser(t, exe)
 	const live, rows = "document.querySelector('.tail .dot.green')", "document.querySelectorAll('.tail .row')"
 	b.login(n, "guest", "guest")
 	b.wait("document.querySelector('.view')")
 
 	b.visit("#/exchanges/%2F/" + name + "?tab=tail")
 	b.wait(live)
-	publish(evil, evil)
+	publish(xssName, xssName)
 	b.wait(rows + "[0]?.innerText.includes('unroutable')")
 	b.run(rows + "[0].click()")
 	b.wait("document.querySelector('.tail .message')?.innerText.includes('onerror') && !document.querySelector('.tail img')")
