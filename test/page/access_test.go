@@ -9,22 +9,21 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// rolesNeedingName are the roles that a screen reader announces by name: without one nobody knows what
-// they are for.
+// rolesNeedingName lists the roles that a screen reader announces by name.
 var rolesNeedingName = map[string]bool{
 	"button": true, "link": true, "textbox": true, "searchbox": true, "combobox": true, "checkbox": true, "radio": true, "img": true, "image": true,
 	"main": true, "navigation": true, "columnheader": true, "rowheader": true, "heading": true, "region": true, "group": false,
 }
 
-// checkAccessibility checks a view as a screen reader has it: its landmarks, one heading for all of
-// it, and that everything that can be used or leads somewhere has a name.
+// checkAccessibility checks a view's accessibility tree: it must have its landmarks, one top-level heading,
+// and a name for every control and link.
 func (b *browser) checkAccessibility(address string) {
 	b.t.Helper()
 	tree, err := chromedp.Call(b.tab, accessibility.GetFullAXTree, accessibility.GetFullAXTreeParams{})
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	if address != "#/" { // where the page began
+	if address != "#/" { // the initial view does not move the focus
 		b.wait("document.activeElement?.id === 'main'")
 	}
 	count := map[string]int{}
@@ -52,7 +51,7 @@ func (b *browser) checkAccessibility(address string) {
 	}
 }
 
-// axString is a value of the tree.
+// axString returns an accessibility value as a string.
 func axString(v *accessibility.Value) string {
 	if v == nil {
 		return ""

@@ -6,7 +6,7 @@ import (
 	"warren/test/harness"
 )
 
-// object is what the API takes.
+// object is a JSON object of the HTTP API.
 type object = map[string]any
 
 func TestRoutingPermissionAndPolicyPreviews(t *testing.T) {

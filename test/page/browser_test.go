@@ -19,13 +19,13 @@ import (
 	"warren/test/harness"
 )
 
-// browser is a Chromium with one tab. It fails the test when the page does what it never
-// may: open a dialog, throw an error, or ask another host.
+// browser is a Chromium instance with one tab. It fails the test if the page opens a dialog, throws an
+// exception or contacts another host.
 type browser struct {
 	t          *testing.T
 	tab        context.Context
 	mu         sync.Mutex
-	violations []string // what it should not have done
+	violations []string
 }
 
 // chromium returns the program's path, or skips the test. It also makes the test parallel, because a
@@ -33,7 +33,7 @@ type browser struct {
 func chromium(t *testing.T) string {
 	t.Helper()
 	t.Parallel()
-	harness.Binary(t) // or it is skipped for that
+	harness.Binary(t) // skips the test with -short
 	for _, name := range []string{"chromium", "chromium-browser", "google-chrome"} {
 		if path, err := exec.LookPath(name); err == nil {
 			return path
@@ -51,7 +51,7 @@ func openBrowser(t *testing.T, exe string) *browser {
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-sync", true), chromedp.Flag("disable-dev-shm-usage", true),
 		chromedp.Flag("no-proxy-server", true), chromedp.Flag("host-resolver-rules", "MAP "+proxyHost+" 127.0.0.1"),
 	}
-	if os.Getuid() == 0 { // whom Chromium's sandbox refuses
+	if os.Getuid() == 0 { // Chromium's sandbox does not run as root
 		options = append(options, chromedp.NoSandbox)
 	}
 	allocator, cancel := chromedp.NewExecAllocator(t.Context(), options...)
@@ -82,7 +82,7 @@ func (b *browser) onEvent(event any) {
 		what = fmt.Sprintf("the page threw %s %+v", e.ExceptionDetails.Text, e.ExceptionDetails.Exception)
 	case *network.EventRequestWillBeSent:
 		if u, err := url.Parse(e.Request.URL); err != nil || u.Hostname() != "127.0.0.1" && u.Hostname() != proxyHost && u.Scheme != "blob" && u.Scheme != "data" {
-			what = "the page asked for " + e.Request.URL
+			what = "the page requested " + e.Request.URL
 		}
 	}
 	if what != "" {
@@ -108,7 +108,7 @@ func (b *browser) wait(expression string) {
 	}, b.text)
 }
 
-// text is what the page says.
+// text returns the page's visible text.
 func (b *browser) text() string {
 	s, err := chromedp.Run(b.tab, chromedp.Evaluate[string]("document.body.innerText"))
 	if err != nil {
@@ -117,13 +117,13 @@ func (b *browser) text() string {
 	return s
 }
 
-// waitForText waits until the page says something.
+// waitForText waits until the page contains text.
 func (b *browser) waitForText(text string) {
 	b.t.Helper()
 	b.wait("document.body.innerText.includes(" + strconv.Quote(text) + ")")
 }
 
-// press presses the button or link with these words, once it is there.
+// press waits for an enabled button or link with the given label, and clicks it.
 func (b *browser) press(label string) {
 	b.t.Helper()
 	find := "[...document.querySelectorAll('button, main a')].find((x) => x.innerText.trim() === " + strconv.Quote(label) + " && !x.disabled)"
@@ -131,7 +131,7 @@ func (b *browser) press(label string) {
 	b.run(find + ".click()")
 }
 
-// fill types into the field of that name.
+// fill sets the value of the named field.
 func (b *browser) fill(name, text string) {
 	b.t.Helper()
 	field := "document.querySelector('[name=" + name + "]')"
@@ -146,7 +146,7 @@ func (b *browser) run(script string) {
 	}
 }
 
-// visit goes to a view, and waits until it is drawn without an error.
+// visit navigates to a view and checks that it renders without an error.
 func (b *browser) visit(address string) {
 	b.t.Helper()
 	b.run("location.hash = " + strconv.Quote(address))
@@ -154,7 +154,7 @@ func (b *browser) visit(address string) {
 	key := "JSON.stringify(" + strconv.Quote(path) + ".replace(/^#\\//, '').split('/').filter(Boolean).map(decodeURIComponent))"
 	b.wait("document.querySelector('.view')?.dataset.place === " + key)
 	if bad, err := chromedp.Run(b.tab, chromedp.Evaluate[string]("document.querySelector('main > .notice, .missing')?.innerText ?? ''")); err != nil || bad != "" {
-		b.t.Errorf("%s says %q, %v", address, bad, err)
+		b.t.Errorf("%s shows the error %q, %v", address, bad, err)
 	}
 }
 

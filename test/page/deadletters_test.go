@@ -68,7 +68,7 @@ func TestRetryAndEditDeadLetters(t *testing.T) {
 	key("Escape")
 	b.wait("!document.querySelector('.message')")
 
-	// A publisher can write x-death. JavaScript cannot convert this table to a text or a number.
+	// A publisher can forge x-death. JavaScript cannot convert this table to a string or a number.
 	unconvertible := map[string]any{"toString": 0, "valueOf": 0}
 	apiRequest(t, n, "PUT", "queues/%2F/forged", map[string]any{"durable": true})
 	apiRequest(t, n, "POST", "exchanges/%2F/amq.default/publish", map[string]any{

@@ -103,7 +103,7 @@ const fakeClock = `{
 	window.fetch = (...all) => { fetched.push(all[0]); return fetchOf(...all); };
 }`
 
-// countRequestsAfter returns how many requests the page makes when a minute passes after a script.
+// countRequestsAfter runs script, advances the clock by a minute, and returns the number of requests made.
 func (b *browser) countRequestsAfter(script string) string {
 	b.t.Helper()
 	return b.awaitPromise("(async () => { await betweenUpdates(); " + script + "; const before = fetched.length; pass(60_000); await 0; return fetched.length - before; })()")
@@ -119,14 +119,14 @@ func TestPageShell(t *testing.T) {
 		name string
 		run  func(*testing.T, *browser, *testProxy)
 	}{
-		{"the start needs few bytes and round trips", testFirstPaint}, // it also logs in
+		{"initial load size and round trips", testFirstPaint}, // it also logs in
 		{"unknown addresses and missing objects", testNotFound},
 		{"a slow view shows progress", testSlowView},
 		{"a hidden or paused page makes no request", testIdlePage},
 		{"an update repeats no request", testNoDuplicateRequests},
-		{"stale data has no colour", testStaleData},
-		{"a phone reaches every view", testPhoneMenu},
-		{"data cannot describe an element", testForgedElement},
+		{"stale data is grayed out", testStaleData},
+		{"phone menu", testPhoneMenu},
+		{"data is not rendered as an element", testForgedElement},
 		{"Chinese loads on demand", testChineseOnDemand},
 	} {
 		ok := t.Run(step.name, func(sub *testing.T) {

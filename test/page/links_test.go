@@ -15,8 +15,8 @@ func TestAddRestartAndDeleteShovel(t *testing.T) {
 	b.login(n, "guest", "guest")
 	b.waitForText("Links")
 	b.visit("#/links")
-	// waitForRow waits until the row of a link has some words. Each change of the address loads the list,
-	// which is faster than the next poll.
+	// waitForRow waits until a link's row contains text. It dispatches hashchange to reload the list without
+	// waiting for the next poll.
 	waitForRow := func(name, text string) {
 		t.Helper()
 		row := "[...document.querySelectorAll('tbody tr')].find((x) => x.innerText.startsWith(" + strconv.Quote(name) + "))"

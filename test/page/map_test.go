@@ -11,7 +11,7 @@ import (
 	"warren/test/harness"
 )
 
-// mapBox is the expression for the box of an object.
+// mapBox returns a JavaScript expression for an object's box on the map.
 func mapBox(id string) string {
 	return "[...document.querySelectorAll('.map-box')].find((x) => x.dataset.id === " + strconv.Quote(id) + ")"
 }
@@ -60,7 +60,7 @@ const layoutCheckScript = `(async () => {
 func TestMapGroupsQueuesAndHighlightsRoute(t *testing.T) {
 	exe := chromium(t)
 	c := harness.Start(t, 3)
-	createXSSObjects(t, c.Node(2)) // its client is on another node than the page
+	createXSSObjects(t, c.Node(2)) // the client connects to a different node than the browser
 	apiRequest(t, c.Node(1), "POST", "definitions", tenantQueues(1000))
 	b := openBrowser(t, exe)
 	b.login(c.Node(1), "guest", "guest")

@@ -18,14 +18,15 @@ import (
 	"warren/test/harness"
 )
 
-// outageChecker compares the overview of a node with its `warren ctl doctor`.
+// outageChecker compares a node's overview page with the output of `warren ctl doctor`.
 type outageChecker struct {
 	*browser
 	node    *harness.Node
 	samples map[string]float64 // the samples of ready messages that the chart has shown, by time
 }
 
-// waitForDiagnosis waits until the command's headline has some words, and then until the page agrees with the command.
+// waitForDiagnosis waits until doctor's headline contains the given text, and then until the page agrees with
+// doctor.
 func (o *outageChecker) waitForDiagnosis(headline, colour string, exit int) (r diagnosis.Report) {
 	o.t.Helper()
 	var out string
@@ -56,7 +57,7 @@ func (o *outageChecker) waitForDiagnosis(headline, colour string, exit int) (r d
 
 var durationPattern = regexp.MustCompile(`for \d+ (s|min)`)
 
-// waitForElementText waits until an element has some texts, apart from durations and the separators of thousands.
+// waitForElementText waits until an element contains all texts, ignoring durations and thousands separators.
 func (o *outageChecker) waitForElementText(selector string, texts ...string) {
 	o.t.Helper()
 	shown := "document.querySelector(" + strconv.Quote(selector) + `)?.textContent.replace(/for \d+\s(s|min)( \d+\ss)?/g, 'for').replace(/\u202f/g, '')`
@@ -71,10 +72,12 @@ func (o *outageChecker) waitForReadyTotal(text string) {
 	o.wait("document.querySelector('.totals dd')?.textContent === " + strconv.Quote(text))
 }
 
-// readyPoints are the chart's samples, without the current value that stands in until a new cluster has one.
+// readyPoints selects the chart's samples, without the current value that is shown until a new cluster has a
+// sample.
 const readyPoints = "document.querySelectorAll('warren-chart')[1].shown.lines[0].points.filter((p) => p.at % 5000 === 0)"
 
-// checkChartHistory fails if the chart has changed a sample, or has fallen since the queues were filled.
+// checkChartHistory fails if a past sample has changed, or the chart has dropped since the queues were
+// filled.
 func (o *outageChecker) checkChartHistory(filled float64) {
 	o.t.Helper()
 	points, err := chromedp.Run(o.tab, chromedp.Evaluate[[]struct{ At, Value float64 }](readyPoints+".filter((p) => Number.isFinite(p.value))"))
@@ -91,7 +94,7 @@ func (o *outageChecker) checkChartHistory(filled float64) {
 	}
 }
 
-// runAdvice starts an advised command, and returns a function that waits for its success.
+// runAdvice starts a command that doctor recommends, and returns a function that waits for it to succeed.
 func (o *outageChecker) runAdvice(command string) (wait func()) {
 	o.t.Helper()
 	args, ok := strings.CutPrefix(command, "warren ctl ")

@@ -1,4 +1,4 @@
-// Package page looks at the page with a real browser.
+// Package page tests the web UI in a real browser.
 package page
 
 import (
@@ -19,10 +19,10 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// xssName is what everything is called that can have a name.
+// xssName is a script injection attempt, used as the name of every test object.
 const xssName = `<img src=x onerror=alert(1)>`
 
-// apiRequest asks a node as guest.
+// apiRequest sends a request as guest and fails the test on an error status.
 func apiRequest(t *testing.T, n *harness.Node, method, path string, body any) {
 	t.Helper()
 	b, err := json.Marshal(body)
@@ -44,7 +44,8 @@ func apiRequest(t *testing.T, n *harness.Node, method, path string, body any) {
 	}
 }
 
-// createXSSObjects makes one of everything, with an evil name, and a client that holds a message.
+// createXSSObjects creates one object of each kind named xssName, and a client with an unacknowledged
+// message. It returns the connection's name.
 func createXSSObjects(t *testing.T, n *harness.Node) (connection string) {
 	t.Helper()
 	e := url.PathEscape(xssName)
@@ -210,7 +211,7 @@ func TestThePageGoesOnAtAnotherNode(t *testing.T) {
 	b.waitForText("node1 has not responded")
 	b.press("node2")
 	b.wait("location.origin === '" + c.Node(2).HTTP() + "' && location.hash === '#/nodes'")
-	b.waitForText("Groups") // the session is good here, too
+	b.waitForText("Groups") // the session is valid on this node too
 	if strings.Contains(b.text(), "Log in") {
 		t.Error("the user has to log in again")
 	}

@@ -21,8 +21,8 @@ import (
 	"warren/test/harness"
 )
 
-// proxyHost is a name of this machine that the browser does not take for a local one: over plain
-// HTTP it then sends no Sec-Fetch-Site, as to any real host.
+// proxyHost resolves to this machine, but the browser does not treat it as local. Over plain HTTP it
+// therefore omits Sec-Fetch-Site, as for a real host.
 const proxyHost = "proxy.test"
 
 // startNginx runs a server with these locations until the test ends, and returns its URL for the browser.
@@ -56,12 +56,12 @@ func startNginx(t *testing.T, locations string) string {
 	return "http://" + proxyHost + ":" + port
 }
 
-// underProxyHost is the URL of a server on this machine under proxyHost.
+// underProxyHost returns a local server's URL with proxyHost as the host.
 func underProxyHost(s *httptest.Server) string {
 	return strings.Replace(s.URL, "127.0.0.1", proxyHost, 1)
 }
 
-// awaitPromise is the value of a promise in the page, or the name of its error.
+// awaitPromise returns the value of a JavaScript promise, or the name of its error.
 func (b *browser) awaitPromise(promise string) string {
 	b.t.Helper()
 	b.run("window.outcome = ''; void (" + promise + ").then(String, (e) => e.name).then((x) => { window.outcome = x; })")
@@ -135,7 +135,7 @@ management.oauth_disable_basic_auth = false
 	}
 }
 
-// submitLogin logs in with the form that is shown.
+// submitLogin logs in through the form on the current page.
 func (b *browser) submitLogin(user, password string) {
 	b.t.Helper()
 	b.fill("username", user)

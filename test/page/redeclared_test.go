@@ -7,7 +7,7 @@ import (
 	"warren/test/harness"
 )
 
-// A queue that is declared again numbers its messages from 1, so a position names another message.
+// A redeclared queue numbers its messages from 1 again, so a position refers to a different message.
 func TestRedeclaredQueueDiscardsSelectionAndDrafts(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
@@ -27,7 +27,7 @@ func TestRedeclaredQueueDiscardsSelectionAndDrafts(t *testing.T) {
 	b.run("document.querySelector('.messages input').click()")
 	b.waitForText("Delete 1 selected message")
 
-	// A refresh must not see the time without a queue.
+	// Block refreshes while the queue does not exist.
 	b.run("{ const real = fetch, gate = new Promise((done) => { window.resume = done; }); window.fetch = (...a) => gate.then(() => real(...a)); }")
 	apiRequest(t, n, "DELETE", "queues/%2F/q", nil)
 	declare("new one", "new two")

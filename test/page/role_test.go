@@ -13,8 +13,8 @@ import (
 	"warren/test/harness"
 )
 
-// createTenants makes two vhosts, and users with the tags that only this broker has: ann administers
-// the vhost shop, and bob sees what begins with his name. Each has a client.
+// createTenants creates the vhost shop and users with Warren's own tags: ann administers shop, and bob sees
+// only names that start with "bob". Each user gets a connection.
 func createTenants(t *testing.T, n *harness.Node) {
 	t.Helper()
 	apiRequest(t, n, "PUT", "vhosts/shop", object{})
@@ -48,7 +48,7 @@ func createTenants(t *testing.T, n *harness.Node) {
 	}
 }
 
-// links are where one can go from what is shown. The exchanges that every vhost has are left out.
+// links returns the current view's links, except those to predeclared exchanges.
 func (b *browser) links() []string {
 	b.t.Helper()
 	all, err := chromedp.Run(b.tab, chromedp.Evaluate[[]string]("[...document.querySelectorAll('nav.rail a, main a')].map((x) => x.getAttribute('href')).filter((x) => x.startsWith('#') && !x.includes('/amq.'))"))
@@ -58,7 +58,7 @@ func (b *browser) links() []string {
 	return all
 }
 
-// listRefusals is what the node has refused to a user.
+// listRefusals returns the refusals that the node has recorded for a user.
 func listRefusals(t *testing.T, n *harness.Node, user string) (all []object) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), "GET", n.HTTP()+"/api/warren/refusals?user="+user, nil)
@@ -77,7 +77,7 @@ func listRefusals(t *testing.T, n *harness.Node, user string) (all []object) {
 	return all
 }
 
-// Whoever follows every link that the page shows is refused nothing.
+// A user who follows every visible link must never be refused.
 func TestVisibleLinksAreAuthorized(t *testing.T) {
 	exe := chromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
@@ -160,11 +160,11 @@ func TestVHostAdministrator(t *testing.T) {
 	b = openBrowser(t, exe)
 	b.login(n, "ann", "ann")
 	b.waitForText("Findings")
-	b.visit("#/exchanges/%2F/amq.direct?tab=route") // where she is like others, and not restricted
+	b.visit("#/exchanges/%2F/amq.direct?tab=route") // ann is an ordinary, unrestricted user in this vhost
 	b.waitForText("Test routing")
 }
 
-// selectOption chooses from the field of that name.
+// selectOption sets the value of the named select element.
 func (b *browser) selectOption(name, value string) {
 	b.t.Helper()
 	field := "document.querySelector('select[name=" + name + "]')"

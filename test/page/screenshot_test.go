@@ -28,7 +28,7 @@ const (
 	viewSettles        = 1500 * time.Millisecond
 )
 
-// demoViews are the views of a review. If a view has a link, the picture shows the target of that link.
+// demoViews lists the views to capture for review. If link is set, the screenshot shows that link's target.
 var demoViews = []struct{ name, address, link string }{
 	{"overview", "#/?range=60&", ""},
 	{"map", "#/map/demo?", ""},
