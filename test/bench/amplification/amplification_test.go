@@ -20,13 +20,13 @@ import (
 const (
 	countEnv  = "AMPLIFICATION" // messages; without it there is nothing to measure
 	bodyBytes = 1 << 10
-	// walMost is what the shared log may come to: records, batches, the pages
+	// maxWALAmplification is what the shared log may come to: records, batches, the pages
 	// that two writes share, and now and then a snapshot.
-	walMost = 1.3
-	window  = 256 // unconfirmed messages, and unacknowledged ones
-	queue   = "amplification"
-	// silenceMax is how long nothing may happen.
-	silenceMax = time.Minute
+	maxWALAmplification = 1.3
+	window              = 256 // unconfirmed messages, and unacknowledged ones
+	queue               = "amplification"
+	// stallTimeout is how long nothing may happen.
+	stallTimeout = time.Minute
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -41,23 +41,23 @@ func TestAmplification(t *testing.T) {
 	for _, store := range []string{"wal", "boltdb"} {
 		t.Run(store, func(t *testing.T) {
 			c := harness.Start(t, 3, "--raft-log-store", store)
-			before, began := written(t, c), time.Now()
-			pass(t, c.URLs(), count)
-			took, after := time.Since(began), written(t, c)
+			before, began := bytesWritten(t, c), time.Now()
+			transferMessages(t, c.URLs(), count)
+			took, after := time.Since(began), bytesWritten(t, c)
 			t.Logf("%d messages of %d bytes in %v", count, bodyBytes, took.Round(time.Second))
 			for i := range after {
-				share := float64(after[i]-before[i]) / float64(count*bodyBytes)
-				t.Logf("%s %s: %d MiB, %.2f bytes written for each byte of a message", store, c.Node(i+1).Name(), (after[i]-before[i])>>20, share)
-				if store == "wal" && share > walMost {
-					t.Errorf("that is more than %v", walMost)
+				ratio := float64(after[i]-before[i]) / float64(count*bodyBytes)
+				t.Logf("%s %s: %d MiB, %.2f bytes written for each byte of a message", store, c.Node(i+1).Name(), (after[i]-before[i])>>20, ratio)
+				if store == "wal" && ratio > maxWALAmplification {
+					t.Errorf("that is more than %v", maxWALAmplification)
 				}
 			}
 		})
 	}
 }
 
-// written is how many bytes each node's process has had written to its disk.
-func written(t *testing.T, c *harness.Cluster) (bytes []int64) {
+// bytesWritten is how many bytes each node's process has had written to its disk.
+func bytesWritten(t *testing.T, c *harness.Cluster) (bytes []int64) {
 	t.Helper()
 	for i := range c.URLs() {
 		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", c.Node(i+1).PID()))
@@ -75,9 +75,9 @@ func written(t *testing.T, c *harness.Cluster) (bytes []int64) {
 	return bytes
 }
 
-// pass sends messages through a queue: the publisher, the leader and the
+// transferMessages sends messages through a queue: the publisher, the leader and the
 // consumer are on nodes of their own, if the leader happens to be on the second.
-func pass(t *testing.T, urls []string, count int) {
+func transferMessages(t *testing.T, urls []string, count int) {
 	t.Helper()
 	in, out := channel(t, urls[0]), channel(t, urls[2])
 	if _, err := channel(t, urls[1]).QueueDeclare(queue, true, false, false, false, nil); err != nil {
@@ -108,8 +108,8 @@ func pass(t *testing.T, urls []string, count int) {
 				t.Error(err)
 				return
 			}
-		case <-time.After(silenceMax):
-			t.Errorf("no message in %v, after %d", silenceMax, got)
+		case <-time.After(stallTimeout):
+			t.Errorf("no message in %v, after %d", stallTimeout, got)
 			return
 		}
 	}
@@ -140,8 +140,8 @@ func publish(ch *amqp091.Channel, count int) error {
 				return fmt.Errorf("message %d was not confirmed", confirmed)
 			}
 			confirmed++
-		case <-time.After(silenceMax):
-			return fmt.Errorf("no confirm in %v, after %d", silenceMax, confirmed)
+		case <-time.After(stallTimeout):
+			return fmt.Errorf("no confirm in %v, after %d", stallTimeout, confirmed)
 		}
 	}
 	return nil

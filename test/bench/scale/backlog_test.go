@@ -15,37 +15,37 @@ import (
 )
 
 const (
-	backlogOrdinary = 20_000
-	drainPrefetch   = 2000
-	drainAcks       = 500
-	diskFor         = time.Minute
-	diskEvery       = 5 * time.Second
+	defaultBacklog   = 20_000
+	drainPrefetch    = 2000
+	drainAcks        = 500
+	diskWatchTime    = time.Minute
+	diskPollInterval = 5 * time.Second
 )
 
 // backlogBytes returns the size of the messages.
-func backlogBytes() int { return amount("BYTES", 100) }
+func backlogBytes() int { return envInt("BYTES", 100) }
 
 func TestADeepQueueTakesBoundedMemoryAndComesOutInOrder(t *testing.T) {
-	c := cluster(t)
+	c := startCluster(t)
 	m := newMeter(t, c)
 	m.watch()
-	count := amount(messagesEnv, backlogOrdinary)
-	m.say("%d messages of %d bytes; memory of empty nodes %s", count, backlogBytes(), mib(m.memory()))
+	count := envInt(messagesEnv, defaultBacklog)
+	m.logf("%d messages of %d bytes; memory of empty nodes %s", count, backlogBytes(), mib(m.memory()))
 
 	first, last := m.publishBacklog(c.URLs()[0], count)
-	m.say("published; memory %s, disk %s", mib(m.memory()), mib(m.disk()))
-	m.goal("rate of the last tenth to the first's", fmt.Sprintf("%.2f", last/first), ">= 0.7", last >= 0.7*first)
+	m.logf("published; memory %s, disk %s", mib(m.memory()), mib(m.disk()))
+	m.reportGoal("rate of the last tenth to the first's", fmt.Sprintf("%.2f", last/first), ">= 0.7", last >= 0.7*first)
 	before := m.peak()
 	ready := m.restart()
-	m.goal("restart to ready", ready.Round(10*time.Millisecond).String(), "<= 3s", ready <= 3*time.Second)
+	m.reportGoal("restart to ready", ready.Round(10*time.Millisecond).String(), "<= 3s", ready <= 3*time.Second)
 
 	m.drainBacklog(c.URLs()[1], count)
-	m.say("drained; memory %s, disk %s", mib(m.memory()), mib(m.disk()))
-	m.goal("highest memory until the restart", fmt.Sprintf("%d MiB", before>>20), "<= 200 MiB", before <= 200<<20)
+	m.logf("drained; memory %s, disk %s", mib(m.memory()), mib(m.disk()))
+	m.reportGoal("highest memory until the restart", fmt.Sprintf("%d MiB", before>>20), "<= 200 MiB", before <= 200<<20)
 	after := m.peak()
-	m.goal("highest memory in all", fmt.Sprintf("%d MiB", after>>20), "<= 200 MiB", after <= 200<<20)
-	if count > backlogOrdinary {
-		m.diskAfter()
+	m.reportGoal("highest memory in all", fmt.Sprintf("%d MiB", after>>20), "<= 200 MiB", after <= 200<<20)
+	if count > defaultBacklog {
+		m.reportDiskAfterDrain()
 	}
 }
 
@@ -53,8 +53,8 @@ func TestAColdBacklogDrainsLikeAHotOne(t *testing.T) {
 	if os.Getenv(roundsEnv) == "" {
 		t.Skip("run make bench-drain")
 	}
-	count, rates := amount(messagesEnv, backlogOrdinary), map[string][]float64{}
-	for range amount(roundsEnv, 1) {
+	count, rates := envInt(messagesEnv, defaultBacklog), map[string][]float64{}
+	for range envInt(roundsEnv, 1) {
 		for _, kind := range []string{"hot", "cold"} {
 			if !t.Run(kind, func(t *testing.T) {
 				flags := nodeFlags()
@@ -84,7 +84,7 @@ func (m *meter) publishBacklog(url string, count int) (first, last float64) {
 	}
 	body := make([]byte, backlogBytes())
 	tenth := count / 10
-	used := m.processor()
+	used := m.cpuTime()
 	for part := range 10 {
 		begin := time.Now()
 		for i := range tenth {
@@ -92,13 +92,13 @@ func (m *meter) publishBacklog(url string, count int) (first, last float64) {
 		}
 		p.finish()
 		rate := float64(tenth) / time.Since(begin).Seconds()
-		now := m.processor()
+		now := m.cpuTime()
 		var each time.Duration
 		for i := range nodes {
 			each += (now[i] - used[i]) / time.Duration(tenth)
 		}
 		used = now
-		m.say("tenth %2d: %6.0f msg/s, %v of all nodes' processors for each; memory %s", part+1, rate, each, mib(m.memory()))
+		m.logf("tenth %2d: %6.0f msg/s, %v of all nodes' processors for each; memory %s", part+1, rate, each, mib(m.memory()))
 		if part == 0 {
 			first = rate
 		}
@@ -123,24 +123,24 @@ func (m *meter) drainBacklog(url string, count int) (rate float64) {
 		m.t.Fatal(err)
 	}
 	begin := time.Now()
-	silence := time.NewTimer(readyPatience)
+	timeout := time.NewTimer(readyTimeout)
 	for n := 0; n < count; n++ {
 		select {
 		case d, ok := <-deliveries:
-			if !ok || number(d.Body) != n || len(d.Body) != size {
-				m.t.Fatalf("message %d came in the place of %d", number(d.Body), n)
+			if !ok || sequenceOf(d.Body) != n || len(d.Body) != size {
+				m.t.Fatalf("message %d came in the place of %d", sequenceOf(d.Body), n)
 			}
 			if (n+1)%drainAcks == 0 || n == count-1 {
 				if err := d.Ack(true); err != nil {
 					m.t.Fatal(err)
 				}
-				silence.Reset(readyPatience)
+				timeout.Reset(readyTimeout)
 			}
-		case <-silence.C:
+		case <-timeout.C:
 			m.t.Fatalf("message %d does not come", n)
 		}
 		if (n+1)%max(1, count/10) == 0 {
-			m.say("took %d, %.0f msg/s; memory %s", n+1, float64(n+1)/time.Since(begin).Seconds(), mib(m.memory()))
+			m.logf("took %d, %.0f msg/s; memory %s", n+1, float64(n+1)/time.Since(begin).Seconds(), mib(m.memory()))
 		}
 	}
 	rate = float64(count) / time.Since(begin).Seconds()
@@ -150,7 +150,7 @@ func (m *meter) drainBacklog(url string, count int) (rate float64) {
 
 // awaitEmpty waits until the last acknowledgements count.
 func (m *meter) awaitEmpty(ch *amqp091.Channel) {
-	deadline := time.Now().Add(readyPatience)
+	deadline := time.Now().Add(readyTimeout)
 	for {
 		q, err := ch.QueueDeclarePassive("deep", true, false, false, false, nil)
 		if err != nil || time.Now().After(deadline) {
@@ -163,18 +163,18 @@ func (m *meter) awaitEmpty(ch *amqp091.Channel) {
 	}
 }
 
-// diskAfter tells for a while what the drained nodes still have on disk.
-func (m *meter) diskAfter() {
+// reportDiskAfterDrain tells for a while what the drained nodes still have on disk.
+func (m *meter) reportDiskAfterDrain() {
 	begin := time.Now()
 	const goal = 1 << 30
 	for {
 		used := m.disk()
 		most := max(used[0], used[1], used[2])
-		m.say("disk after %v: %s", time.Since(begin).Round(time.Second), mib(used))
-		if most < goal || time.Since(begin) >= diskFor {
-			m.goal("disk of a node, a minute after the drain", fmt.Sprintf("%d MiB", most>>20), "< 1 GiB", most < goal)
+		m.logf("disk after %v: %s", time.Since(begin).Round(time.Second), mib(used))
+		if most < goal || time.Since(begin) >= diskWatchTime {
+			m.reportGoal("disk of a node, a minute after the drain", fmt.Sprintf("%d MiB", most>>20), "< 1 GiB", most < goal)
 			return
 		}
-		<-time.After(diskEvery)
+		<-time.After(diskPollInterval)
 	}
 }

@@ -28,13 +28,13 @@ func bindExclusive(ch *amqp091.Channel) (queue string, _ error) {
 }
 
 func TestShortLivedSubscribers(t *testing.T) {
-	c := cluster(t)
-	m, lasts := newMeter(t, c), loadTime(t)
+	c := startCluster(t)
+	m, duration := newMeter(t, c), loadTime(t)
 	for _, clients := range []int{1, 8} {
 		for node, url := range c.URLs() {
 			var count atomic.Int64
 			var all sync.WaitGroup
-			end := time.Now().Add(lasts / nodes)
+			end := time.Now().Add(duration / nodes)
 			for range clients {
 				ch := channel(t, url)
 				all.Go(func() {
@@ -51,7 +51,7 @@ func TestShortLivedSubscribers(t *testing.T) {
 				})
 			}
 			all.Wait()
-			m.say("%d clients of node %d: %.0f queues declared, bound and deleted per second", clients, node+1, float64(count.Load())/(lasts/nodes).Seconds())
+			m.logf("%d clients of node %d: %.0f queues declared, bound and deleted per second", clients, node+1, float64(count.Load())/(duration/nodes).Seconds())
 		}
 	}
 }
@@ -100,14 +100,14 @@ func TestAStormOfSubscribers(t *testing.T) {
 	if os.Getenv(subscribersEnv) == "" {
 		t.Skip("run make bench-churn")
 	}
-	c := cluster(t)
-	m, bench, subscribers := newMeter(t, c), c.Node(1).Exe(), make([]*amqp091.Connection, amount(subscribersEnv, 1))
+	c := startCluster(t)
+	m, bench, subscribers := newMeter(t, c), c.Node(1).Exe(), make([]*amqp091.Connection, envInt(subscribersEnv, 1))
 	if err := reconnect(c.URLs(), subscribers); err != nil {
 		t.Fatal(err)
 	}
-	for _, s := range choose(t, "rate3000,one") {
-		calm := load(t, c, bench, s, loadTime(t))
-		var lasted time.Duration
+	for _, s := range selectScenarios(t, "rate3000,one") {
+		baseline := runBench(t, c, bench, s, loadTime(t))
+		var elapsed time.Duration
 		done, before := make(chan error, 1), received(c)
 		go func() {
 			for tick := time.Tick(10 * time.Millisecond); received(c) <= before && t.Context().Err() == nil; {
@@ -115,16 +115,16 @@ func TestAStormOfSubscribers(t *testing.T) {
 			}
 			began := time.Now()
 			err := reconnect(c.URLs(), subscribers)
-			lasted = time.Since(began)
+			elapsed = time.Since(began)
 			done <- err
 		}()
-		storm := load(t, c, bench, s, loadTime(t))
+		storm := runBench(t, c, bench, s, loadTime(t))
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}
-		m.say("%s: %d subscribers reconnected in %v; confirm p50 %.1f ms, before %.1f; p99 %.1f ms, before %.1f", s.name, len(subscribers),
-			lasted.Round(100*time.Millisecond), storm.ConfirmMs.P50, calm.ConfirmMs.P50, storm.ConfirmMs.P99, calm.ConfirmMs.P99)
-		ratio := float64(storm.Consumed) / storm.Seconds / (float64(calm.Consumed) / calm.Seconds)
-		m.goal("rate of "+s.name+" during the storm", fmt.Sprintf("%.2f", ratio), ">= 0.8", ratio >= 0.8)
+		m.logf("%s: %d subscribers reconnected in %v; confirm p50 %.1f ms, before %.1f; p99 %.1f ms, before %.1f", s.name, len(subscribers),
+			elapsed.Round(100*time.Millisecond), storm.ConfirmMs.P50, baseline.ConfirmMs.P50, storm.ConfirmMs.P99, baseline.ConfirmMs.P99)
+		ratio := float64(storm.Consumed) / storm.Seconds / (float64(baseline.Consumed) / baseline.Seconds)
+		m.reportGoal("rate of "+s.name+" during the storm", fmt.Sprintf("%.2f", ratio), ">= 0.8", ratio >= 0.8)
 	}
 }

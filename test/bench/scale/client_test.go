@@ -26,8 +26,8 @@ func channel(t *testing.T, url string) *amqp091.Channel {
 	return ch
 }
 
-// number is what a body begins with.
-func number(body []byte) int {
+// sequenceOf is what a body begins with.
+func sequenceOf(body []byte) int {
 	if len(body) < 8 {
 		return -1
 	}
@@ -59,7 +59,7 @@ func newPublisher(t *testing.T, url string) *publisher {
 // room in the window.
 func (p *publisher) publish(exchange, key string, number int, m amqp091.Publishing) {
 	for p.sent-p.settled >= window {
-		p.settle()
+		p.awaitConfirm()
 	}
 	binary.BigEndian.PutUint64(m.Body, uint64(number))
 	m.DeliveryMode = amqp091.Persistent
@@ -69,7 +69,7 @@ func (p *publisher) publish(exchange, key string, number int, m amqp091.Publishi
 	p.sent++
 }
 
-func (p *publisher) settle() {
+func (p *publisher) awaitConfirm() {
 	a, ok := <-p.acks
 	if !ok || !a.Ack {
 		p.t.Fatalf("message %d was not confirmed", a.DeliveryTag)
@@ -80,6 +80,6 @@ func (p *publisher) settle() {
 // finish waits until all is confirmed.
 func (p *publisher) finish() {
 	for p.settled < p.sent {
-		p.settle()
+		p.awaitConfirm()
 	}
 }

@@ -20,11 +20,11 @@ import (
 
 // What `make bench-compare` is asked for. Without an older revision, the build is beside itself.
 const (
-	oldEnv       = "OLD"
-	scenariosEnv = "SCENARIOS" // names, with commas between
-	roundsEnv    = "ROUNDS"
-	timeEnv      = "TIME" // of one load
-	timeOrdinary = time.Second
+	oldEnv          = "OLD"
+	scenariosEnv    = "SCENARIOS" // names, with commas between
+	roundsEnv       = "ROUNDS"
+	timeEnv         = "TIME" // of one load
+	defaultLoadTime = time.Second
 	// warmUp is how long a new cluster has the same load before it counts.
 	warmUp = time.Second
 )
@@ -52,21 +52,21 @@ var measures = [...]struct {
 	decimals int
 }{{"messages a second", 0}, {"processor µs a message", 1}, {"memory MiB", 0}, {"confirm p50 ms", 2}, {"confirm p99 ms", 2}, {"delivery p50 ms", 2}}
 
-type figures [len(measures)]float64
+type measurements [len(measures)]float64
 
 // build is a binary and the figures of its runs.
 type build struct {
 	name, exe string
-	runs      []figures
+	runs      []measurements
 }
 
 func TestTwoBuildsBearTheSameLoads(t *testing.T) {
-	needsProc(t)
+	requireProc(t)
 	now := harness.Binary(t)
 	before := &build{name: "itself", exe: now}
-	chosen, rounds, lasts := scenarios[:1], amount(roundsEnv, 1), loadTime(t)
+	chosen, rounds, duration := scenarios[:1], envInt(roundsEnv, 1), loadTime(t)
 	if rev := os.Getenv(oldEnv); rev != "" {
-		chosen = choose(t, os.Getenv(scenariosEnv)) // first: a build takes long
+		chosen = selectScenarios(t, os.Getenv(scenariosEnv)) // first: a build takes long
 		before = &build{name: rev, exe: harness.Revision(t, rev)}
 	}
 	after := &build{name: "this build", exe: now}
@@ -76,7 +76,7 @@ func TestTwoBuildsBearTheSameLoads(t *testing.T) {
 		for round := range rounds {
 			for _, b := range []*build{before, after} {
 				ok := t.Run(fmt.Sprintf("%s, %s, round %d", s.name, b.name, round+1), func(t *testing.T) { // its cluster and data end with it
-					b.runs = append(b.runs, bear(t, clusterOf(t, b.exe), now, s, lasts))
+					b.runs = append(b.runs, measureScenario(t, startClusterWith(t, b.exe), now, s, duration))
 				})
 				if !ok {
 					t.FailNow()
@@ -84,13 +84,13 @@ func TestTwoBuildsBearTheSameLoads(t *testing.T) {
 			}
 		}
 		fmt.Printf("\n%s: %s (warren bench %s)\n%s\n", s.name, s.load, s.flags, sideBySide(before, after))
-		rows = append(rows, row(s, after))
+		rows = append(rows, markdownRow(s, after))
 	}
 	fmt.Printf("%s alone, as docs/reference/benchmarks.md has it:\n\n%s\n", after.name, strings.Join(rows, ""))
 }
 
-// choose finds scenarios by their names; none are all.
-func choose(t *testing.T, names string) (chosen []scenario) {
+// selectScenarios finds scenarios by their names; none are all.
+func selectScenarios(t *testing.T, names string) (chosen []scenario) {
 	if names == "" {
 		return scenarios
 	}
@@ -106,15 +106,15 @@ func choose(t *testing.T, names string) (chosen []scenario) {
 
 // loadTime returns how long one load lasts.
 func loadTime(t *testing.T) time.Duration {
-	lasts, err := time.ParseDuration(cmp.Or(os.Getenv(timeEnv), timeOrdinary.String()))
+	duration, err := time.ParseDuration(cmp.Or(os.Getenv(timeEnv), defaultLoadTime.String()))
 	if err != nil {
 		t.Fatalf("%s: %v", timeEnv, err)
 	}
-	return lasts
+	return duration
 }
 
-// clusterOf starts a cluster of the binary exe.
-func clusterOf(t *testing.T, exe string) *harness.Cluster {
+// startClusterWith starts a cluster of the binary exe.
+func startClusterWith(t *testing.T, exe string) *harness.Cluster {
 	c := harness.New(t, nodes, nodeFlags()...)
 	for i := range nodes {
 		c.Node(i + 1).Use(exe)
@@ -124,19 +124,19 @@ func clusterOf(t *testing.T, exe string) *harness.Cluster {
 	return c
 }
 
-// bear puts a load on a new cluster, with the command bench of the given binary.
-func bear(t *testing.T, c *harness.Cluster, bench string, s scenario, lasts time.Duration) figures {
+// measureScenario puts a load on a new cluster, with the command bench of the given binary.
+func measureScenario(t *testing.T, c *harness.Cluster, bench string, s scenario, duration time.Duration) measurements {
 	m := newMeter(t, c)
-	load(t, c, bench, s, warmUp)
-	before := m.processor()
-	r := load(t, c, bench, s, lasts)
+	runBench(t, c, bench, s, warmUp)
+	before := m.cpuTime()
+	r := runBench(t, c, bench, s, duration)
 	var used time.Duration
 	var resident int64
-	for i, after := range m.processor() {
+	for i, after := range m.cpuTime() {
 		used += after - before[i]
 		resident += harness.Memory(c.Node(i+1).PID(), "VmHWM") >> 10 // at its peak
 	}
-	return figures{
+	return measurements{
 		float64(r.Consumed) / r.Seconds,
 		float64(used.Microseconds()) / float64(r.Consumed),
 		float64(resident) / 1024,
@@ -154,16 +154,16 @@ type result struct {
 	EndToEndMs struct{ P50 float64 }      `json:"end_to_end_ms"`
 }
 
-// load runs bench, which fails if a message is lost.
-func load(t *testing.T, c *harness.Cluster, bench string, s scenario, lasts time.Duration) (r result) {
+// runBench runs bench, which fails if a message is lost.
+func runBench(t *testing.T, c *harness.Cluster, bench string, s scenario, duration time.Duration) (r result) {
 	t.Helper()
-	args := append([]string{"bench", "--json", "--url", strings.Join(c.URLs(), ","), "--time", lasts.String()}, strings.Fields(s.flags)...)
+	args := append([]string{"bench", "--json", "--url", strings.Join(c.URLs(), ","), "--time", duration.String()}, strings.Fields(s.flags)...)
 	cmd := exec.Command(bench, args...)
-	var said bytes.Buffer
-	cmd.Stderr = &said
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("warren bench %s: %v\n%s%s", s.flags, err, out, &said)
+		t.Fatalf("warren bench %s: %v\n%s%s", s.flags, err, out, &stderr)
 	}
 	if err := json.Unmarshal(out, &r); err != nil || r.Consumed == 0 {
 		t.Fatalf("warren bench %s consumed nothing: %v\n%s", s.flags, err, out)
@@ -172,7 +172,7 @@ func load(t *testing.T, c *harness.Cluster, bench string, s scenario, lasts time
 }
 
 // medians are those of all runs, each figure by itself.
-func (b *build) medians() (m figures) {
+func (b *build) medians() (m measurements) {
 	for i := range m {
 		var all []float64
 		for _, r := range b.runs {
@@ -189,16 +189,16 @@ func sideBySide(before, after *build) string {
 	var out strings.Builder
 	w := tabwriter.NewWriter(&out, 0, 0, 3, ' ', tabwriter.AlignRight)
 	fmt.Fprintf(w, "\t%s\t%s\tratio\t\n", before.name, after.name)
-	was, is := before.medians(), after.medians()
+	old, current := before.medians(), after.medians()
 	for i, m := range measures {
-		fmt.Fprintf(w, "%s\t%.*f\t%.*f\t%.2f\t\n", m.name, m.decimals, was[i], m.decimals, is[i], is[i]/was[i])
+		fmt.Fprintf(w, "%s\t%.*f\t%.*f\t%.2f\t\n", m.name, m.decimals, old[i], m.decimals, current[i], current[i]/old[i])
 	}
 	w.Flush()
 	return out.String()
 }
 
-// row is a line of the table in docs/reference/benchmarks.md.
-func row(s scenario, b *build) string {
+// markdownRow is a line of the table in docs/reference/benchmarks.md.
+func markdownRow(s scenario, b *build) string {
 	line := "| `" + s.name + "` | " + s.load + " |"
 	for i, f := range b.medians() {
 		line += fmt.Sprintf(" %.*f |", measures[i].decimals, f)

@@ -33,24 +33,24 @@ func definitionsFile(t *testing.T, count int) string {
 }
 
 func TestImportOfManyQueues(t *testing.T) {
-	c := cluster(t)
-	m, count := newMeter(t, c), amount(queuesEnv, queuesOrdinary)
+	c := startCluster(t)
+	m, count := newMeter(t, c), envInt(queuesEnv, defaultQueues)
 	path := definitionsFile(t, count)
 	began := time.Now()
 	if out, err := c.Node(1).Ctl("import_definitions", path); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	took := time.Since(began)
-	m.say("%d queues with a binding each; memory after the import %s", count, mib(m.memory()))
-	m.goal("import", took.Round(100*time.Millisecond).String(), "<= 10s", took <= 10*time.Second)
+	m.logf("%d queues with a binding each; memory after the import %s", count, mib(m.memory()))
+	m.reportGoal("import", took.Round(100*time.Millisecond).String(), "<= 10s", took <= 10*time.Second)
 	ready := m.restart()
-	m.goal("restart to ready", ready.Round(10*time.Millisecond).String(), "<= 3s", ready <= 3*time.Second)
+	m.reportGoal("restart to ready", ready.Round(10*time.Millisecond).String(), "<= 3s", ready <= 3*time.Second)
 	if _, err := channel(t, c.URLs()[1]).QueueDeclarePassive(queueName(count-1), true, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}
-	if count > queuesOrdinary {
-		<-time.After(settleFor)
+	if count > defaultQueues {
+		<-time.After(settleTime)
 	}
 	memory := m.memory()
-	m.goal("memory of an idle node", mib(memory), "<= 200 MiB", max(memory[0], memory[1], memory[2]) <= 200<<20)
+	m.reportGoal("memory of an idle node", mib(memory), "<= 200 MiB", max(memory[0], memory[1], memory[2]) <= 200<<20)
 }

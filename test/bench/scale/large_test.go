@@ -18,29 +18,29 @@ import (
 )
 
 const (
-	bytesEnv      = "BYTES"
-	bytesOrdinary = 8 << 20
-	largeEnv      = "MESSAGES"
-	largeOrdinary = 2
-	// aloneFor is how long small messages are confirmed before there are large
+	bytesEnv          = "BYTES"
+	defaultLargeBytes = 8 << 20
+	largeEnv          = "MESSAGES"
+	defaultLargeCount = 2
+	// baselineTime is how long small messages are confirmed before there are large
 	// ones; the cluster has come to its feature level by then.
-	aloneFor = 3 * time.Second
-	// longerMax is how much longer the longest confirm may take because of them.
-	longerMax = 20 * time.Millisecond
-	smallMax  = 100 // queues to find one in the group of the large messages' queue
+	baselineTime = 3 * time.Second
+	// maxAddedLatency is how much longer the longest confirm may take because of them.
+	maxAddedLatency      = 20 * time.Millisecond
+	maxPlacementAttempts = 100 // queues to find one in the group of the large messages' queue
 )
 
 func TestALargeMessageHoldsNobodyUp(t *testing.T) {
-	size, count := amount(bytesEnv, bytesOrdinary), amount(largeEnv, largeOrdinary)
+	size, count := envInt(bytesEnv, defaultLargeBytes), envInt(largeEnv, defaultLargeCount)
 	t.Setenv("WARREN_MAX_MESSAGE_SIZE", strconv.Itoa(size))
-	c := cluster(t)
+	c := startCluster(t)
 	m := newMeter(t, c)
 	m.watch()
 	declared := channel(t, c.URLs()[0])
 	group := declareIn(t, c, declared, "large", 0)
 	small := ""
 	for i := 0; small == ""; i++ {
-		if i == smallMax {
+		if i == maxPlacementAttempts {
 			t.Fatal("no queue is in the group of the large messages'")
 		}
 		if name := fmt.Sprintf("small-%d", i); declareIn(t, c, declared, name, group) == group {
@@ -48,8 +48,8 @@ func TestALargeMessageHoldsNobodyUp(t *testing.T) {
 		}
 	}
 	urls := c.URLs()
-	alone := confirmSmall(newPublisher(t, urls[0]), small, time.After(aloneFor))
-	m.say("alone: %d small messages confirmed, %s", len(alone), longest(alone))
+	baseline := confirmSmall(newPublisher(t, urls[0]), small, time.After(baselineTime))
+	m.logf("alone: %d small messages confirmed, %s", len(baseline), formatLatencies(baseline))
 
 	done := make(chan time.Time)
 	begin := time.Now()
@@ -57,15 +57,15 @@ func TestALargeMessageHoldsNobodyUp(t *testing.T) {
 		defer close(done)
 		publishLarge(newPublisher(t, urls[1]), size, count)
 	}()
-	beside := confirmSmall(newPublisher(t, urls[0]), small, done)
+	contended := confirmSmall(newPublisher(t, urls[0]), small, done)
 	took := time.Since(begin)
-	m.say("beside %d messages of %d MiB, which took %v: %d confirmed, %s", count, size>>20, took.Round(time.Millisecond), len(beside), longest(beside))
-	longer := beside[len(beside)-1] - alone[len(alone)-1]
-	m.goal("longest confirm longer by", longer.Round(100*time.Microsecond).String(), "<= "+longerMax.String(), longer <= longerMax)
-	m.say("highest memory of a node %d MiB", m.peak()>>20)
+	m.logf("beside %d messages of %d MiB, which took %v: %d confirmed, %s", count, size>>20, took.Round(time.Millisecond), len(contended), formatLatencies(contended))
+	added := contended[len(contended)-1] - baseline[len(baseline)-1]
+	m.reportGoal("longest confirm longer by", added.Round(100*time.Microsecond).String(), "<= "+maxAddedLatency.String(), added <= maxAddedLatency)
+	m.logf("highest memory of a node %d MiB", m.peak()>>20)
 	if !t.Failed() {
 		takeLarge(t, urls[2], size, count)
-		m.say("all have come; highest memory of a node %d MiB", m.peak()>>20)
+		m.logf("all have come; highest memory of a node %d MiB", m.peak()>>20)
 	}
 }
 
@@ -110,7 +110,7 @@ func confirmSmall(p *publisher, queue string, end <-chan time.Time) (took []time
 	}
 }
 
-func longest(took []time.Duration) string {
+func formatLatencies(took []time.Duration) string {
 	return fmt.Sprintf("p50 %v, p99 %v, longest %v", took[len(took)/2], took[len(took)*99/100], took[len(took)-1])
 }
 

@@ -12,38 +12,38 @@ import (
 
 // The CPU time of a list must grow with its length, and not with the square of it.
 func TestListsOfClients(t *testing.T) {
-	most := amount("LISTED", 0)
-	if most == 0 {
+	total := envInt("LISTED", 0)
+	if total == 0 {
 		t.Skip("run it with make bench-lists")
 	}
-	c := cluster(t)
+	c := startCluster(t)
 	m := newMeter(t, c)
 	if _, err := channel(t, c.URLs()[0]).QueueDeclare("q", true, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}
 	connect := func(count int) {
-		share(count, func(_, i int) {
+		parallelFor(count, func(_, i int) {
 			if _, err := channel(t, c.URLs()[i%nodes]).Consume("q", "", true, false, false, false, nil); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	paths, few := []string{"/api/connections", "/api/channels", "/api/consumers"}, map[string]time.Duration{}
-	connect(most / 10)
+	connect(total / 10)
 	for _, path := range paths {
-		few[path] = m.listTime(path, most/10, 30)
+		few[path] = m.listTime(path, total/10, 30)
 	}
-	connect(most - most/10)
+	connect(total - total/10)
 	for _, path := range paths {
-		many := m.listTime(path, most, 3)
-		m.say("%s takes %v of CPU time for %d clients, and %v for %d", path, few[path], most/10, many, most)
-		m.goal("growth of "+path, fmt.Sprintf("%.1f", many.Seconds()/few[path].Seconds()), "<= 12", many <= 12*few[path])
+		many := m.listTime(path, total, 3)
+		m.logf("%s takes %v of CPU time for %d clients, and %v for %d", path, few[path], total/10, many, total)
+		m.reportGoal("growth of "+path, fmt.Sprintf("%.1f", many.Seconds()/few[path].Seconds()), "<= 12", many <= 12*few[path])
 	}
 }
 
 // listTime returns the CPU time of all nodes for one request of a list that has at least so many items.
 func (m *meter) listTime(path string, items, rounds int) (used time.Duration) {
-	before := m.processor()
+	before := m.cpuTime()
 	for range rounds {
 		request, _ := http.NewRequestWithContext(m.t.Context(), http.MethodGet, m.c.Node(1).HTTP()+path, nil)
 		request.SetBasicAuth("guest", "guest")
@@ -57,7 +57,7 @@ func (m *meter) listTime(path string, items, rounds int) (used time.Duration) {
 			m.t.Fatalf("%s has %d items instead of %d: %v", path, len(list), items, err)
 		}
 	}
-	for i, after := range m.processor() {
+	for i, after := range m.cpuTime() {
 		used += after - before[i]
 	}
 	return (used / time.Duration(rounds)).Round(100 * time.Microsecond)

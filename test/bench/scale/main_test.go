@@ -19,20 +19,20 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// amount is a number from the environment, or what an ordinary run takes.
-func amount(env string, ordinary int) int {
+// envInt is a number from the environment, or what an ordinary run takes.
+func envInt(env string, fallback int) int {
 	if n, err := strconv.Atoi(os.Getenv(env)); err == nil && n > 0 {
 		return n
 	}
-	return ordinary
+	return fallback
 }
 
 // nodeFlagsEnv has flags for all nodes, with spaces between, for whoever looks
 // for a reason: --pprof-listen 127.0.0.1:0
 const nodeFlagsEnv = "NODE_FLAGS"
 
-// cluster starts three nodes with the default settings.
-func cluster(t *testing.T) *harness.Cluster { return harness.Start(t, nodes, nodeFlags()...) }
+// startCluster starts three nodes with the default settings.
+func startCluster(t *testing.T) *harness.Cluster { return harness.Start(t, nodes, nodeFlags()...) }
 
 func nodeFlags() []string {
 	return append([]string{"--log-level", "warning"}, strings.Fields(os.Getenv(nodeFlagsEnv))...)

@@ -27,11 +27,11 @@ type meter struct {
 }
 
 func newMeter(t *testing.T, c *harness.Cluster) *meter {
-	needsProc(t)
+	requireProc(t)
 	return &meter{t: t, c: c}
 }
 
-func needsProc(t *testing.T) {
+func requireProc(t *testing.T) {
 	if _, err := os.Stat("/proc/self/status"); err != nil {
 		t.Skip("reads figures from /proc")
 	}
@@ -79,19 +79,19 @@ func (m *meter) peak() (most int64) {
 	return most
 }
 
-// processor is the time that each node has computed since it was started.
-func (m *meter) processor() (used [nodes]time.Duration) {
+// cpuTime is the time that each node has computed since it was started.
+func (m *meter) cpuTime() (used [nodes]time.Duration) {
 	for i := range used {
 		used[i] = harness.CPUTime(m.c.Node(i + 1).PID())
 	}
 	return used
 }
 
-// idle is the share of a core that each node takes over a while.
-func (m *meter) idle(while time.Duration) (share [nodes]float64) {
-	before, begin := m.processor(), time.Now()
-	<-time.After(while)
-	after, took := m.processor(), time.Since(begin)
+// cpuUtilization is the share of a core that each node takes over a while.
+func (m *meter) cpuUtilization(d time.Duration) (share [nodes]float64) {
+	before, begin := m.cpuTime(), time.Now()
+	<-time.After(d)
+	after, took := m.cpuTime(), time.Since(begin)
 	for i := range share {
 		share[i] = float64(after[i]-before[i]) / float64(took)
 	}
@@ -106,8 +106,8 @@ func (m *meter) disk() (used [nodes]int64) {
 	return used
 }
 
-// readyPatience is how long a restart may take before the test gives up.
-const readyPatience = 20 * time.Minute
+// readyTimeout is how long a restart may take before the test gives up.
+const readyTimeout = 20 * time.Minute
 
 // restart kills all nodes at once, starts them, and returns how long that took
 // until every one was ready.
@@ -126,7 +126,7 @@ func (m *meter) restart() time.Duration {
 }
 
 func (m *meter) awaitReady(n *harness.Node) {
-	deadline := time.Now().Add(readyPatience)
+	deadline := time.Now().Add(readyTimeout)
 	for {
 		resp, err := http.Get(n.HTTP() + "/readyz")
 		if err == nil {
@@ -137,23 +137,23 @@ func (m *meter) awaitReady(n *harness.Node) {
 			}
 		}
 		if time.Now().After(deadline) {
-			m.t.Fatalf("%s was not ready after %v", n.Name(), readyPatience)
+			m.t.Fatalf("%s was not ready after %v", n.Name(), readyTimeout)
 		}
 		<-time.After(20 * time.Millisecond)
 	}
 }
 
-// goal prints a figure beside what it is to be.
-func (m *meter) goal(what, got, want string, held bool) {
+// reportGoal prints a figure beside what it is to be.
+func (m *meter) reportGoal(what, got, want string, met bool) {
 	verdict := "held"
-	if !held {
+	if !met {
 		verdict = "MISSED"
 	}
-	m.say("goal %-40s %-12s %-12s %s", what, got, want, verdict)
+	m.logf("goal %-40s %-12s %-12s %s", what, got, want, verdict)
 }
 
-// say prints at once: a run takes long.
-func (m *meter) say(format string, args ...any) {
+// logf prints at once: a run takes long.
+func (m *meter) logf(format string, args ...any) {
 	fmt.Printf("%s  %s\n", time.Now().Format(time.TimeOnly), fmt.Sprintf(format, args...))
 }
 

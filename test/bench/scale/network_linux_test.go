@@ -35,14 +35,14 @@ func TestLoadsOnADelayedNetwork(t *testing.T) {
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', tabwriter.AlignRight)
 	defer w.Flush()
 	fmt.Fprintln(w, "scenario\tround trip\tmessages/s\tratio\tCPU µs\tconfirm p50 ms\tconfirm p99 ms\t")
-	for _, s := range choose(t, os.Getenv(scenariosEnv)) {
-		for round := range amount(roundsEnv, 1) {
+	for _, s := range selectScenarios(t, os.Getenv(scenariosEnv)) {
+		for round := range envInt(roundsEnv, 1) {
 			for i, b := range builds {
 				if round == 0 {
 					b.runs = nil
 				}
 				if !t.Run(fmt.Sprintf("%s, %s, round %d", s.name, b.name, round+1), func(t *testing.T) {
-					b.runs = append(b.runs, bear(t, delayedCluster(t, roundTrips[i]/2), b.exe, s, loadTime(t)))
+					b.runs = append(b.runs, measureScenario(t, delayedCluster(t, roundTrips[i]/2), b.exe, s, loadTime(t)))
 				}) {
 					t.FailNow()
 				}
@@ -56,10 +56,10 @@ func TestLoadsOnADelayedNetwork(t *testing.T) {
 }
 
 // The login takes longer than the run, so a clock that starts before it leaves no time to publish.
-func TestBenchDoesNotCountTheTimeToConnect(t *testing.T) {
-	c, front := cluster(t), harness.FreeAddress(t)
+func TestBenchExcludesConnectTime(t *testing.T) {
+	c, front := startCluster(t), harness.FreeAddress(t)
 	relayStreams(t, front, c.Node(1).AMQP(), 60*time.Millisecond)
-	load(t, c, c.Node(1).Exe(), scenario{flags: "--rate 10 --url amqp://" + front}, 500*time.Millisecond) // fails if it consumes nothing
+	runBench(t, c, c.Node(1).Exe(), scenario{flags: "--rate 10 --url amqp://" + front}, 500*time.Millisecond) // fails if it consumes nothing
 }
 
 // delayedCluster starts nodes whose connections to each other take oneWay in each direction.
@@ -84,23 +84,23 @@ func relayStreams(t *testing.T, front, back string, oneWay time.Duration) {
 	t.Cleanup(func() { listener.Close() })
 	go func() {
 		for {
-			near, err := listener.Accept()
+			client, err := listener.Accept()
 			if err != nil {
 				return
 			}
-			far, err := net.Dial("tcp", back)
+			server, err := net.Dial("tcp", back)
 			if err != nil {
-				near.Close()
+				client.Close()
 				continue
 			}
-			go copyLate(far, near, oneWay)
-			go copyLate(near, far, oneWay)
+			go copyDelayed(server, client, oneWay)
+			go copyDelayed(client, server, oneWay)
 		}
 	}()
 }
 
-// copyLate copies a stream with a delay, and without a limit on its rate.
-func copyLate(to, from net.Conn, delay time.Duration) {
+// copyDelayed copies a stream with a delay, and without a limit on its rate.
+func copyDelayed(to, from net.Conn, delay time.Duration) {
 	type piece struct {
 		data []byte
 		due  time.Time

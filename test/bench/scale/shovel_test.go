@@ -27,7 +27,7 @@ type shovelEnds struct{ source, sourceHTTP, destination string }
 
 // The shovel runs in the source cluster with its default settings, and moves a backlog.
 func TestAShovelBetweenTwoClusters(t *testing.T) {
-	messages, rounds := amount("MESSAGES", 0), amount(roundsEnv, 1)
+	messages, rounds := envInt("MESSAGES", 0), envInt(roundsEnv, 1)
 	if messages == 0 {
 		t.Skip("run it with make bench-shovel")
 	}
@@ -39,31 +39,31 @@ func TestAShovelBetweenTwoClusters(t *testing.T) {
 	a, b := harness.Start(t, nodes, nodeFlags()...), harness.Start(t, nodes, nodeFlags()...)
 	warren := shovelEnds{a.Node(1).URL(), a.Node(1).HTTP(), b.Node(1).URL()}
 	source, destination := newMeter(t, a), newMeter(t, b)
-	processor := func() (sum time.Duration) {
-		s, d := source.processor(), destination.processor()
+	cpuTime := func() (sum time.Duration) {
+		s, d := source.cpuTime(), destination.cpuTime()
 		for i := range nodes {
 			sum += s[i] + d[i]
 		}
 		return sum
 	}
-	var own, other []float64
+	var warrenRates, rabbitRates []float64
 	for round := range rounds {
 		name := fmt.Sprintf("bench-shovel-%d-%d", os.Getpid(), round)
 		warren.fill(t, name, messages)
-		before := processor()
-		own = append(own, warren.move(t, name, messages))
-		source.say("Warren   %8.0f messages/s, %.1f µs of CPU time per message on all nodes", own[round], float64((processor()-before).Microseconds())/float64(messages))
+		before := cpuTime()
+		warrenRates = append(warrenRates, warren.move(t, name, messages))
+		source.logf("Warren   %8.0f messages/s, %.1f µs of CPU time per message on all nodes", warrenRates[round], float64((cpuTime()-before).Microseconds())/float64(messages))
 		if compared {
 			rabbitMQ.fill(t, name, messages)
-			other = append(other, rabbitMQ.move(t, name, messages))
-			source.say("RabbitMQ %8.0f messages/s", other[round])
+			rabbitRates = append(rabbitRates, rabbitMQ.move(t, name, messages))
+			source.logf("RabbitMQ %8.0f messages/s", rabbitRates[round])
 		}
 	}
 	if compared {
-		slices.Sort(own)
-		slices.Sort(other)
-		ratio := own[rounds/2] / other[rounds/2]
-		source.goal("median rate, relative to RabbitMQ", fmt.Sprintf("%.1f", ratio), fmt.Sprint(">= ", shovelGoal), ratio >= shovelGoal)
+		slices.Sort(warrenRates)
+		slices.Sort(rabbitRates)
+		ratio := warrenRates[rounds/2] / rabbitRates[rounds/2]
+		source.reportGoal("median rate, relative to RabbitMQ", fmt.Sprintf("%.1f", ratio), fmt.Sprint(">= ", shovelGoal), ratio >= shovelGoal)
 	}
 }
 

@@ -25,7 +25,7 @@ const (
 	// A publisher sends frames of frameMessages, and has at most framesInFlight unconfirmed.
 	frameMessages, framesInFlight = 200, 50
 	chunkCredit                   = 10
-	streamPatience                = time.Minute
+	streamTimeout                 = time.Minute
 )
 
 // streamBroker is the nodes of any broker that speaks the stream protocol.
@@ -43,7 +43,7 @@ type streamConn struct {
 // connect sends a request to a node on a new connection. It repeats that while a new stream is not ready.
 func (b *streamBroker) connect(node int, request wire.Request) streamConn {
 	user, password, _ := strings.Cut(cmp.Or(os.Getenv("BROKER_LOGIN"), "guest:guest"), ":")
-	for deadline := time.Now().Add(streamPatience); ; <-time.After(50 * time.Millisecond) {
+	for deadline := time.Now().Add(streamTimeout); ; <-time.After(50 * time.Millisecond) {
 		conn, err := net.Dial("tcp", b.addresses[node%len(b.addresses)])
 		if err != nil {
 			b.t.Fatal(err)
@@ -192,7 +192,7 @@ func (l *streamLoad) read(node int, stream string, end uint64, rate int) {
 type rates struct{ in, out, outBytes, microseconds float64 }
 
 // measure lets the load warm up for a second, and then measures it.
-func (l *streamLoad) measure(lasts time.Duration) rates {
+func (l *streamLoad) measure(duration time.Duration) rates {
 	sample := func() (all [4]float64) {
 		all = [4]float64{float64(l.confirmed.Load()), float64(l.delivered.Load()), float64(l.received.Load())}
 		for _, pid := range l.pids {
@@ -202,7 +202,7 @@ func (l *streamLoad) measure(lasts time.Duration) rates {
 	}
 	<-time.After(time.Second)
 	before, began := sample(), time.Now()
-	<-time.After(lasts)
+	<-time.After(duration)
 	after, seconds := sample(), time.Since(began).Seconds()
 	in := after[0] - before[0]
 	return rates{in / seconds, (after[1] - before[1]) / seconds, (after[2] - before[2]) / seconds, (after[3] - before[3]) / in}

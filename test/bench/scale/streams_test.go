@@ -22,28 +22,28 @@ const (
 	oldReaders = 20
 	// oldReaderRate is the bytes per second of each paced reader of old data.
 	oldReaderRate = 5e6
-	// benchKept bounds the disk space of a stream whose rate is measured.
-	benchKept = 400e6
+	// retentionBytes bounds the disk space of a stream whose rate is measured.
+	retentionBytes = 400e6
 )
 
 // streamBench measures three new nodes of Warren, or the broker at the addresses in BROKER.
 type streamBench struct {
 	*streamBroker
-	*meter  // without a cluster for another broker
-	lasts   time.Duration
-	streams int
+	*meter   // without a cluster for another broker
+	duration time.Duration
+	streams  int
 }
 
 func TestStreams(t *testing.T) {
-	length := amount("LENGTH", 0)
+	length := envInt("LENGTH", 0)
 	if length == 0 {
 		t.Skip("run it with make bench-streams")
 	}
-	lasts, err := time.ParseDuration(cmp.Or(os.Getenv("TIME"), "10s"))
+	duration, err := time.ParseDuration(cmp.Or(os.Getenv("TIME"), "10s"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &streamBench{&streamBroker{t: t}, newMeter(t, nil), lasts, amount("STREAMS", nodes)}
+	b := &streamBench{&streamBroker{t: t}, newMeter(t, nil), duration, envInt("STREAMS", nodes)}
 	if b.addresses = strings.FieldsFunc(os.Getenv("BROKER"), isComma); len(b.addresses) == 0 {
 		b.startWarren(t)
 	}
@@ -87,10 +87,10 @@ func (b *streamBench) startWarren(t *testing.T) {
 		n.Start()
 	}
 	b.c.WaitReady()
-	b.notePIDs()
+	b.recordPIDs()
 }
 
-func (b *streamBench) notePIDs() {
+func (b *streamBench) recordPIDs() {
 	b.pids = nil
 	for i := range nodes {
 		b.pids = append(b.pids, b.c.Node(i+1).PID())
@@ -128,27 +128,27 @@ func diskRate(t *testing.T, total int) float64 {
 func (b *streamBench) rate(bodyBytes int) rates {
 	l := b.newLoad()
 	for i := range b.streams {
-		name, remove := b.create(i, benchKept)
+		name, remove := b.create(i, retentionBytes)
 		defer remove()
 		l.read(i+1, name, 0, 0)
 		l.publish(i, name, bodyBytes)
 	}
 	defer l.stop()
-	return l.measure(b.lasts)
+	return l.measure(b.duration)
 }
 
 func (b *streamBench) measureRates(disk float64) {
-	b.say("the disk writes %.0f MB/s sequentially", disk/1e6)
+	b.logf("the disk writes %.0f MB/s sequentially", disk/1e6)
 	small, large := b.rate(100), b.rate(1024)
-	b.say("100 B: %.0f messages/s confirmed, %.0f delivered, %.2f µs of the brokers' CPU time each", small.in, small.out, small.microseconds)
-	b.say("1 KiB: %.0f messages/s confirmed, %.0f delivered, %.2f µs of the brokers' CPU time each", large.in, large.out, large.microseconds)
+	b.logf("100 B: %.0f messages/s confirmed, %.0f delivered, %.2f µs of the brokers' CPU time each", small.in, small.out, small.microseconds)
+	b.logf("1 KiB: %.0f messages/s confirmed, %.0f delivered, %.2f µs of the brokers' CPU time each", large.in, large.out, large.microseconds)
 	if b.c == nil {
 		return
 	}
 	want := min(100_000, 0.7*disk/6/1024) // each of three nodes writes each byte twice
-	b.goal("messages of 100 B per second", fmt.Sprintf("%.0f", min(small.in, small.out)), ">= 500000", min(small.in, small.out) >= 500_000)
-	b.goal("messages of 1 KiB per second", fmt.Sprintf("%.0f", min(large.in, large.out)), fmt.Sprintf(">= %.0f", want), min(large.in, large.out) >= want)
-	b.goal("µs of CPU time for 1 KiB", fmt.Sprintf("%.1f", large.microseconds), "<= 13", large.microseconds <= 13)
+	b.reportGoal("messages of 100 B per second", fmt.Sprintf("%.0f", min(small.in, small.out)), ">= 500000", min(small.in, small.out) >= 500_000)
+	b.reportGoal("messages of 1 KiB per second", fmt.Sprintf("%.0f", min(large.in, large.out)), fmt.Sprintf(">= %.0f", want), min(large.in, large.out) >= want)
+	b.reportGoal("µs of CPU time for 1 KiB", fmt.Sprintf("%.1f", large.microseconds), "<= 13", large.microseconds <= 13)
 }
 
 // fill publishes messages of 1 KiB until a stream has a length in bytes, and returns their number.
@@ -158,35 +158,35 @@ func (b *streamBench) fill(stream string, length int) uint64 {
 	for l.publish(0, stream, 1024); l.confirmed.Load()*1024 < int64(length) && l.ctx.Err() == nil; {
 		<-time.After(10 * time.Millisecond)
 	}
-	b.say("filled a stream with %d MB in %.1f s", l.confirmed.Load()*1024/1e6, time.Since(began).Seconds())
+	b.logf("filled a stream with %d MB in %.1f s", l.confirmed.Load()*1024/1e6, time.Since(began).Seconds())
 	return uint64(l.confirmed.Load())
 }
 
 func (b *streamBench) measureLength(stream string, before int64) {
-	b.say("resident memory of the largest node: %d MB before the stream, %d MB after filling it", before, b.resident())
+	b.logf("resident memory of the largest node: %d MB before the stream, %d MB after filling it", before, b.resident())
 	if b.c == nil {
 		return
 	}
 	began := time.Now()
 	b.restart()
-	b.notePIDs()
+	b.recordPIDs()
 	for i := range nodes {
 		c := b.connect(i, &wire.Subscribe{Stream: stream, Offset: wire.OffsetSpec{Type: wire.OffsetLast}})
-		_ = c.SetDeadline(time.Now().Add(streamPatience))
+		_ = c.SetDeadline(time.Now().Add(streamTimeout))
 		if err := cmp.Or(c.Send(&wire.Credit{Credit: 1}), c.nextFrame(new(wire.Deliver)), c.Close()); err != nil {
 			b.meter.t.Fatal(err)
 		}
 	}
 	took := time.Since(began)
-	b.goal("kill, start, and read on all nodes", took.Round(time.Millisecond).String(), "<= 5s", took <= 5*time.Second)
+	b.reportGoal("kill, start, and read on all nodes", took.Round(time.Millisecond).String(), "<= 5s", took <= 5*time.Second)
 	started := b.resident()
-	<-time.After(b.lasts)
-	b.say("resident memory of the largest node: %d MB after the start, %d MB %v later", started, b.resident(), b.lasts)
+	<-time.After(b.duration)
+	b.logf("resident memory of the largest node: %d MB after the start, %d MB %v later", started, b.resident(), b.duration)
 }
 
 // measureOldReaders alternates between publishers alone and publishers with readers of old data.
 func (b *streamBench) measureOldReaders(stream string, messages uint64) {
-	for range amount("ROUNDS", 3) {
+	for range envInt("ROUNDS", 3) {
 		alone := b.rate(1024).in
 		for _, limit := range []int{oldReaderRate, 0} {
 			l, began := b.newLoad(), time.Now()
@@ -196,7 +196,7 @@ func (b *streamBench) measureOldReaders(stream string, messages uint64) {
 			beside := b.rate(1024).in
 			read := float64(l.received.Load()) / time.Since(began).Seconds()
 			l.stop()
-			b.say("%d readers of old data, %s, take %.0f MB/s: publishers of 1 KiB get %.0f instead of %.0f messages/s (%+.0f %%)",
+			b.logf("%d readers of old data, %s, take %.0f MB/s: publishers of 1 KiB get %.0f instead of %.0f messages/s (%+.0f %%)",
 				oldReaders, map[bool]string{true: "paced", false: "at full speed"}[limit > 0], read/1e6, beside, alone, 100*(beside/alone-1))
 		}
 	}
@@ -207,8 +207,8 @@ func (b *streamBench) measureDeletion(length int64) {
 	const logs = 800e6 // a node's reserved space, and the preallocated and the recent part of its log
 	began := time.Now()
 	used := b.disk()
-	for ; slices.Max(used[:]) > logs+length/20 && time.Since(began) < streamPatience; used = b.disk() {
+	for ; slices.Max(used[:]) > logs+length/20 && time.Since(began) < streamTimeout; used = b.disk() {
 		<-time.After(time.Second)
 	}
-	b.say("%.0f s after the deletion the nodes use %s of disk", time.Since(began).Seconds(), mib(used))
+	b.logf("%.0f s after the deletion the nodes use %s of disk", time.Since(began).Seconds(), mib(used))
 }
