@@ -1,5 +1,5 @@
-// Package amplification measures how many bytes the nodes of a cluster write
-// for each byte of the messages that go through it.
+// Package amplification measures write amplification: the bytes that each node writes per byte of message
+// data.
 package amplification
 
 import (
@@ -18,25 +18,24 @@ import (
 )
 
 const (
-	countEnv  = "AMPLIFICATION" // messages; without it there is nothing to measure
+	countEnv  = "AMPLIFICATION" // number of messages; the test is skipped if unset
 	bodyBytes = 1 << 10
-	// maxWALAmplification is what the shared log may come to: records, batches, the pages
-	// that two writes share, and now and then a snapshot.
+	// maxWALAmplification allows for record and batch headers, pages shared by two writes, and occasional
+	// snapshots.
 	maxWALAmplification = 1.3
-	window              = 256 // unconfirmed messages, and unacknowledged ones
+	window              = 256 // maximum unconfirmed, and unacknowledged, messages
 	queue               = "amplification"
-	// stallTimeout is how long nothing may happen.
+	// stallTimeout is the longest wait for a confirm or delivery.
 	stallTimeout = time.Minute
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// What is published and acknowledged at once is written about once by each
-// node: the log has it, and nothing else.
+// A message that is acknowledged right away is written about once per node, to the log only.
 func TestAmplification(t *testing.T) {
 	count, err := strconv.Atoi(os.Getenv(countEnv))
 	if err != nil || count < 1 {
-		t.Skip("measures for minutes; " + countEnv + " says how many messages")
+		t.Skip("measures for minutes; " + countEnv + " sets the number of messages")
 	}
 	for _, store := range []string{"wal", "boltdb"} {
 		t.Run(store, func(t *testing.T) {
@@ -49,14 +48,14 @@ func TestAmplification(t *testing.T) {
 				ratio := float64(after[i]-before[i]) / float64(count*bodyBytes)
 				t.Logf("%s %s: %d MiB, %.2f bytes written for each byte of a message", store, c.Node(i+1).Name(), (after[i]-before[i])>>20, ratio)
 				if store == "wal" && ratio > maxWALAmplification {
-					t.Errorf("that is more than %v", maxWALAmplification)
+					t.Errorf("amplification exceeds %v", maxWALAmplification)
 				}
 			}
 		})
 	}
 }
 
-// bytesWritten is how many bytes each node's process has had written to its disk.
+// bytesWritten returns the bytes that each node's process has written to disk.
 func bytesWritten(t *testing.T, c *harness.Cluster) (bytes []int64) {
 	t.Helper()
 	for i := range c.URLs() {
@@ -75,8 +74,8 @@ func bytesWritten(t *testing.T, c *harness.Cluster) (bytes []int64) {
 	return bytes
 }
 
-// transferMessages sends messages through a queue: the publisher, the leader and the
-// consumer are on nodes of their own, if the leader happens to be on the second.
+// transferMessages sends messages through a queue. The publisher uses node 1 and the consumer node 3. The
+// queue is declared at node 2, which is likely to lead it.
 func transferMessages(t *testing.T, urls []string, count int) {
 	t.Helper()
 	in, out := channel(t, urls[0]), channel(t, urls[2])
@@ -113,7 +112,7 @@ func transferMessages(t *testing.T, urls []string, count int) {
 			return
 		}
 	}
-	harness.Await(t, "all is acknowledged", func() bool {
+	harness.Await(t, "all messages are acknowledged", func() bool {
 		q, err := channel(t, urls[1]).QueueDeclarePassive(queue, true, false, false, false, nil)
 		return err == nil && q.Messages == 0
 	}, nil)

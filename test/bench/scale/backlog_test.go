@@ -75,8 +75,8 @@ func TestAColdBacklogDrainsLikeAHotOne(t *testing.T) {
 	fmt.Printf("messages/s: hot %.0f, cold %.0f; ratio of the medians %.2f, goal 0.8\n", hot, cold, cold[len(cold)/2]/hot[len(hot)/2])
 }
 
-// publishBacklog publishes messages with confirms and tells how it goes. It
-// returns the rates of the first and the last tenth.
+// publishBacklog publishes messages with confirms and logs its progress. It returns the rates of the first
+// and last tenth.
 func (m *meter) publishBacklog(url string, count int) (first, last float64) {
 	p := newPublisher(m.t, url)
 	if _, err := p.ch.QueueDeclare("deep", true, false, false, false, nil); err != nil {
@@ -111,7 +111,7 @@ func (m *meter) publishBacklog(url string, count int) (first, last float64) {
 	return first, last
 }
 
-// drainBacklog takes all messages, which have to come in order. It returns their rate.
+// drainBacklog consumes all messages, checks their order and returns the rate.
 func (m *meter) drainBacklog(url string, count int) (rate float64) {
 	ch := channel(m.t, url)
 	if err := ch.Qos(drainPrefetch, 0, false); err != nil {
@@ -128,7 +128,7 @@ func (m *meter) drainBacklog(url string, count int) (rate float64) {
 		select {
 		case d, ok := <-deliveries:
 			if !ok || sequenceOf(d.Body) != n || len(d.Body) != size {
-				m.t.Fatalf("message %d came in the place of %d", sequenceOf(d.Body), n)
+				m.t.Fatalf("got message %d, want %d", sequenceOf(d.Body), n)
 			}
 			if (n+1)%drainAcks == 0 || n == count-1 {
 				if err := d.Ack(true); err != nil {
@@ -137,7 +137,7 @@ func (m *meter) drainBacklog(url string, count int) (rate float64) {
 				timeout.Reset(readyTimeout)
 			}
 		case <-timeout.C:
-			m.t.Fatalf("message %d does not come", n)
+			m.t.Fatalf("timed out waiting for message %d", n)
 		}
 		if (n+1)%max(1, count/10) == 0 {
 			m.logf("took %d, %.0f msg/s; memory %s", n+1, float64(n+1)/time.Since(begin).Seconds(), mib(m.memory()))
@@ -148,7 +148,7 @@ func (m *meter) drainBacklog(url string, count int) (rate float64) {
 	return rate
 }
 
-// awaitEmpty waits until the last acknowledgements count.
+// awaitEmpty waits until the last acks have been applied.
 func (m *meter) awaitEmpty(ch *amqp091.Channel) {
 	deadline := time.Now().Add(readyTimeout)
 	for {
@@ -163,7 +163,7 @@ func (m *meter) awaitEmpty(ch *amqp091.Channel) {
 	}
 }
 
-// reportDiskAfterDrain tells for a while what the drained nodes still have on disk.
+// reportDiskAfterDrain logs the nodes' disk usage until it meets the goal or diskWatchTime has passed.
 func (m *meter) reportDiskAfterDrain() {
 	begin := time.Now()
 	const goal = 1 << 30

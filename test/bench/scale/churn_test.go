@@ -72,7 +72,7 @@ func subscribe(url string) (*amqp091.Connection, error) {
 	return conn, err
 }
 
-// reconnect closes the subscribers' connections, and subscribes anew. A thousand do so at a time.
+// reconnect closes the subscribers' connections and subscribes again, up to 1000 concurrently.
 func reconnect(urls []string, subscribers []*amqp091.Connection) error {
 	var all sync.WaitGroup
 	errs := make([]error, min(1000, len(subscribers)))

@@ -11,7 +11,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// channel is a channel on a connection of its own, for as long as the test.
+// channel opens a channel on a new connection, which is closed when the test ends.
 func channel(t *testing.T, url string) *amqp091.Channel {
 	t.Helper()
 	conn, err := amqp091.DialConfig(url, amqp091.Config{Heartbeat: time.Minute, Locale: "en_US"})
@@ -26,7 +26,7 @@ func channel(t *testing.T, url string) *amqp091.Channel {
 	return ch
 }
 
-// sequenceOf is what a body begins with.
+// sequenceOf returns the sequence number at the start of a body, or -1.
 func sequenceOf(body []byte) int {
 	if len(body) < 8 {
 		return -1
@@ -34,7 +34,7 @@ func sequenceOf(body []byte) int {
 	return int(binary.BigEndian.Uint64(body))
 }
 
-// window is how many messages of a publisher wait for a confirm.
+// window is the maximum number of unconfirmed messages per publisher.
 const window = 2000
 
 // publisher publishes with confirms.
@@ -55,8 +55,7 @@ func newPublisher(t *testing.T, url string) *publisher {
 	return p
 }
 
-// publish sends a message whose body is to begin with number, once there is
-// room in the window.
+// publish waits for space in the window, writes number to the start of the body, and sends the message.
 func (p *publisher) publish(exchange, key string, number int, m amqp091.Publishing) {
 	for p.sent-p.settled >= window {
 		p.awaitConfirm()
@@ -77,7 +76,7 @@ func (p *publisher) awaitConfirm() {
 	p.settled++
 }
 
-// finish waits until all is confirmed.
+// finish waits for all outstanding confirms.
 func (p *publisher) finish() {
 	for p.settled < p.sent {
 		p.awaitConfirm()

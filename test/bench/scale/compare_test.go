@@ -18,19 +18,19 @@ import (
 	"warren/test/harness"
 )
 
-// What `make bench-compare` is asked for. Without an older revision, the build is beside itself.
+// Parameters of `make bench-compare`. Without OLD, the build is compared with itself.
 const (
 	oldEnv          = "OLD"
-	scenariosEnv    = "SCENARIOS" // names, with commas between
+	scenariosEnv    = "SCENARIOS" // comma-separated names
 	roundsEnv       = "ROUNDS"
-	timeEnv         = "TIME" // of one load
+	timeEnv         = "TIME" // duration of one load
 	defaultLoadTime = time.Second
-	// warmUp is how long a new cluster has the same load before it counts.
+	// warmUp is how long a new cluster runs the load before it is measured.
 	warmUp = time.Second
 )
 
-// scenario is a load: what `warren bench` is told of it. Unless that says something else, it is
-// 1 KiB in durable queues, with confirms and acknowledgements, and 256 messages on their way.
+// scenario is a named set of `warren bench` flags. The defaults are 1 KiB messages, durable queues, confirms,
+// acks and 256 messages in flight.
 type scenario struct{ name, load, flags string }
 
 var scenarios = []scenario{
@@ -46,7 +46,7 @@ var scenarios = []scenario{
 	{"transient", "a transient queue, no acknowledgements", "--durable=false --auto-ack"},
 }
 
-// measures are the figures of a run, in their order.
+// measures names the values in measurements, in order.
 var measures = [...]struct {
 	name     string
 	decimals int
@@ -54,7 +54,7 @@ var measures = [...]struct {
 
 type measurements [len(measures)]float64
 
-// build is a binary and the figures of its runs.
+// build is a binary and the measurements of its runs.
 type build struct {
 	name, exe string
 	runs      []measurements
@@ -66,7 +66,7 @@ func TestTwoBuildsBearTheSameLoads(t *testing.T) {
 	before := &build{name: "itself", exe: now}
 	chosen, rounds, duration := scenarios[:1], envInt(roundsEnv, 1), loadTime(t)
 	if rev := os.Getenv(oldEnv); rev != "" {
-		chosen = selectScenarios(t, os.Getenv(scenariosEnv)) // first: a build takes long
+		chosen = selectScenarios(t, os.Getenv(scenariosEnv)) // validate the names before the slow build
 		before = &build{name: rev, exe: harness.Revision(t, rev)}
 	}
 	after := &build{name: "this build", exe: now}
@@ -75,7 +75,7 @@ func TestTwoBuildsBearTheSameLoads(t *testing.T) {
 		before.runs, after.runs = nil, nil
 		for round := range rounds {
 			for _, b := range []*build{before, after} {
-				ok := t.Run(fmt.Sprintf("%s, %s, round %d", s.name, b.name, round+1), func(t *testing.T) { // its cluster and data end with it
+				ok := t.Run(fmt.Sprintf("%s, %s, round %d", s.name, b.name, round+1), func(t *testing.T) { // a subtest, so that the cluster and its data are cleaned up
 					b.runs = append(b.runs, measureScenario(t, startClusterWith(t, b.exe), now, s, duration))
 				})
 				if !ok {
@@ -89,7 +89,7 @@ func TestTwoBuildsBearTheSameLoads(t *testing.T) {
 	fmt.Printf("%s alone, as docs/reference/benchmarks.md has it:\n\n%s\n", after.name, strings.Join(rows, ""))
 }
 
-// selectScenarios finds scenarios by their names; none are all.
+// selectScenarios returns the scenarios in a comma-separated list, or all if it is empty.
 func selectScenarios(t *testing.T, names string) (chosen []scenario) {
 	if names == "" {
 		return scenarios
@@ -124,7 +124,8 @@ func startClusterWith(t *testing.T, exe string) *harness.Cluster {
 	return c
 }
 
-// measureScenario puts a load on a new cluster, with the command bench of the given binary.
+// measureScenario warms up a new cluster and measures a scenario, using the bench command of the given
+// binary.
 func measureScenario(t *testing.T, c *harness.Cluster, bench string, s scenario, duration time.Duration) measurements {
 	m := newMeter(t, c)
 	runBench(t, c, bench, s, warmUp)
@@ -146,7 +147,7 @@ func measureScenario(t *testing.T, c *harness.Cluster, bench string, s scenario,
 	}
 }
 
-// result is what counts here of what `warren bench --json` prints.
+// result holds the fields of `warren bench --json` that are used here.
 type result struct {
 	Consumed   uint64
 	Seconds    float64
@@ -154,7 +155,7 @@ type result struct {
 	EndToEndMs struct{ P50 float64 }      `json:"end_to_end_ms"`
 }
 
-// runBench runs bench, which fails if a message is lost.
+// runBench runs `warren bench`, which fails if a message is lost.
 func runBench(t *testing.T, c *harness.Cluster, bench string, s scenario, duration time.Duration) (r result) {
 	t.Helper()
 	args := append([]string{"bench", "--json", "--url", strings.Join(c.URLs(), ","), "--time", duration.String()}, strings.Fields(s.flags)...)
@@ -171,7 +172,7 @@ func runBench(t *testing.T, c *harness.Cluster, bench string, s scenario, durati
 	return r
 }
 
-// medians are those of all runs, each figure by itself.
+// medians returns the median of each measurement over all runs.
 func (b *build) medians() (m measurements) {
 	for i := range m {
 		var all []float64
@@ -184,7 +185,7 @@ func (b *build) medians() (m measurements) {
 	return m
 }
 
-// sideBySide is a table of the medians of two builds.
+// sideBySide formats the medians of two builds as a table.
 func sideBySide(before, after *build) string {
 	var out strings.Builder
 	w := tabwriter.NewWriter(&out, 0, 0, 3, ' ', tabwriter.AlignRight)
@@ -197,7 +198,7 @@ func sideBySide(before, after *build) string {
 	return out.String()
 }
 
-// markdownRow is a line of the table in docs/reference/benchmarks.md.
+// markdownRow formats a row of the table in docs/reference/benchmarks.md.
 func markdownRow(s scenario, b *build) string {
 	line := "| `" + s.name + "` | " + s.load + " |"
 	for i, f := range b.medians() {

@@ -13,7 +13,7 @@ import (
 const (
 	connectionsEnv     = "CONNECTIONS"
 	defaultConnections = 200
-	// heartbeatWindow is as long as every connection takes to send two heartbeats, and to get two.
+	// heartbeatWindow is long enough for each connection to send and receive two heartbeats.
 	heartbeatWindow = time.Minute
 )
 

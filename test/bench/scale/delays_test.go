@@ -15,9 +15,8 @@ import (
 const (
 	messagesEnv         = "MESSAGES"
 	defaultDelayedCount = 2000
-	// The first message is due when all have been published and the nodes are
-	// back, if that goes at leadRate and takes leadMin; the last one is due after
-	// as long again as it takes at fireRate.
+	// The first message is due after publishing at leadRate plus leadMin for the restart. The rest are spread
+	// so that they fire at fireRate, over at least fireMin.
 	leadRate, leadMin = 8000, 45 * time.Second
 	fireRate, fireMin = 5000, 10 * time.Second
 	defaultLead       = 10 * time.Second
@@ -25,7 +24,7 @@ const (
 	delayedBytes      = 100
 )
 
-// dueSchedule is when messages are due.
+// dueSchedule is the delay until the first message is due, and the interval over which the rest follow.
 type dueSchedule struct{ lead, spread time.Duration }
 
 func dueScheduleFor(count int) dueSchedule {
@@ -61,13 +60,12 @@ func TestDelayedMessagesSurviveARestartAndComeInTime(t *testing.T) {
 	m.reportGoal("max late", at(1).String(), "<= 50ms", at(1) <= 50*time.Millisecond)
 	m.logf("processor time of the nodes for all that fired: %v / %v / %v", after[0]-before[0], after[1]-before[1], after[2]-before[2])
 	m.logf("highest memory of a node %d MiB", m.peak()>>20)
-	if late[0] < -2*time.Millisecond { // its clock is the same as ours, in whole milliseconds
-		t.Errorf("a message came %v before its time", -late[0])
+	if late[0] < -2*time.Millisecond { // the nodes share our clock but use whole milliseconds
+		t.Errorf("a message arrived %v early", -late[0])
 	}
 }
 
-// publishDelayed publishes messages that are due at random moments. The body
-// says which and when.
+// publishDelayed publishes messages with random due times. Each body holds its sequence number and due time.
 func publishDelayed(t *testing.T, url string, count int, begin time.Time, f dueSchedule) {
 	p := newPublisher(t, url)
 	if err := p.ch.ExchangeDeclare("delayed", "x-delayed-message", true, false, false, false, amqp091.Table{"x-delayed-type": "direct"}); err != nil {
@@ -90,8 +88,7 @@ func publishDelayed(t *testing.T, url string, count int, begin time.Time, f dueS
 	p.finish()
 }
 
-// takeDelayed takes all messages, each of which has to come, and returns by how
-// much each was late.
+// takeDelayed consumes all messages and returns how late each was.
 func (m *meter) takeDelayed(url string, count int, last time.Time) (late []time.Duration) {
 	ch := channel(m.t, url)
 	if err := ch.Qos(5000, 0, false); err != nil {
@@ -108,7 +105,7 @@ func (m *meter) takeDelayed(url string, count int, last time.Time) (late []time.
 		case d := <-deliveries:
 			n := sequenceOf(d.Body)
 			if n < 0 || n >= count || received[n] {
-				m.t.Fatalf("message %d came twice, or is nobody's", n)
+				m.t.Fatalf("message %d is a duplicate or unknown", n)
 			}
 			received[n] = true
 			late = append(late, time.Since(time.UnixMilli(int64(binary.BigEndian.Uint64(d.Body[8:])))))
@@ -118,11 +115,11 @@ func (m *meter) takeDelayed(url string, count int, last time.Time) (late []time.
 				}
 			}
 		case <-timeout.C:
-			m.t.Fatalf("only %d of %d messages came", len(late), count)
+			m.t.Fatalf("only %d of %d messages arrived", len(late), count)
 		}
 		if time.Since(lastLog) > 15*time.Second {
 			lastLog = time.Now()
-			m.logf("%d came; the last was late by %v; memory %s", len(late), late[len(late)-1], mib(m.memory()))
+			m.logf("%d arrived; the last was late by %v; memory %s", len(late), late[len(late)-1], mib(m.memory()))
 		}
 	}
 	return late

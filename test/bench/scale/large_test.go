@@ -22,12 +22,12 @@ const (
 	defaultLargeBytes = 8 << 20
 	largeEnv          = "MESSAGES"
 	defaultLargeCount = 2
-	// baselineTime is how long small messages are confirmed before there are large
-	// ones; the cluster has come to its feature level by then.
+	// baselineTime is how long small messages are measured alone. By then the cluster has reached its feature
+	// level.
 	baselineTime = 3 * time.Second
-	// maxAddedLatency is how much longer the longest confirm may take because of them.
+	// maxAddedLatency is how much large messages may add to the highest confirm latency.
 	maxAddedLatency      = 20 * time.Millisecond
-	maxPlacementAttempts = 100 // queues to find one in the group of the large messages' queue
+	maxPlacementAttempts = 100 // to place a queue in the same group as the large queue
 )
 
 func TestALargeMessageHoldsNobodyUp(t *testing.T) {
@@ -41,7 +41,7 @@ func TestALargeMessageHoldsNobodyUp(t *testing.T) {
 	small := ""
 	for i := 0; small == ""; i++ {
 		if i == maxPlacementAttempts {
-			t.Fatal("no queue is in the group of the large messages'")
+			t.Fatal("no queue was placed in the large queue's group")
 		}
 		if name := fmt.Sprintf("small-%d", i); declareIn(t, c, declared, name, group) == group {
 			small = name
@@ -65,12 +65,11 @@ func TestALargeMessageHoldsNobodyUp(t *testing.T) {
 	m.logf("highest memory of a node %d MiB", m.peak()>>20)
 	if !t.Failed() {
 		takeLarge(t, urls[2], size, count)
-		m.logf("all have come; highest memory of a node %d MiB", m.peak()>>20)
+		m.logf("all received; highest memory of a node %d MiB", m.peak()>>20)
 	}
 }
 
-// declareIn declares a queue, and returns its group. One that is in another
-// group than it should is deleted.
+// declareIn declares a queue and returns its group. If want is nonzero and differs, the queue is deleted.
 func declareIn(t *testing.T, c *harness.Cluster, ch *amqp091.Channel, name string, want uint64) (group uint64) {
 	t.Helper()
 	if _, err := ch.QueueDeclare(name, true, false, false, false, nil); err != nil {
@@ -93,8 +92,7 @@ func declareIn(t *testing.T, c *harness.Cluster, ch *amqp091.Channel, name strin
 	return group
 }
 
-// confirmSmall publishes one message after the other until the end, and returns
-// how long the confirm of each took, the longest last.
+// confirmSmall publishes one message at a time until end, and returns the sorted confirm latencies.
 func confirmSmall(p *publisher, queue string, end <-chan time.Time) (took []time.Duration) {
 	for {
 		select {
@@ -114,7 +112,7 @@ func formatLatencies(took []time.Duration) string {
 	return fmt.Sprintf("p50 %v, p99 %v, longest %v", took[len(took)/2], took[len(took)*99/100], took[len(took)-1])
 }
 
-// largeBody is a body that is like no other.
+// largeBody returns a pseudo-random body that is unique to n.
 func largeBody(n, size int) []byte {
 	b := make([]byte, size)
 	r := rand.NewChaCha8([32]byte{byte(n)})
@@ -130,7 +128,7 @@ func publishLarge(p *publisher, size, count int) {
 	}
 }
 
-// takeLarge takes all large messages, in their order.
+// takeLarge consumes the large messages and checks their content and order.
 func takeLarge(t *testing.T, url string, size, count int) {
 	ch := channel(t, url)
 	if err := ch.Qos(1, 0, false); err != nil {
@@ -150,7 +148,7 @@ func takeLarge(t *testing.T, url string, size, count int) {
 				t.Fatal(err)
 			}
 		case <-time.After(harness.Patience):
-			t.Fatalf("only %d of %d messages came", i, count)
+			t.Fatalf("only %d of %d messages arrived", i, count)
 		}
 	}
 }

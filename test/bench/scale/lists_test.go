@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// The CPU time of a list must grow with its length, and not with the square of it.
+// The CPU time of a list request must grow linearly with its length.
 func TestListsOfClients(t *testing.T) {
 	total := envInt("LISTED", 0)
 	if total == 0 {
@@ -41,7 +41,8 @@ func TestListsOfClients(t *testing.T) {
 	}
 }
 
-// listTime returns the CPU time of all nodes for one request of a list that has at least so many items.
+// listTime returns the mean CPU time, across all nodes, of a request for a list with at least the given
+// number of items.
 func (m *meter) listTime(path string, items, rounds int) (used time.Duration) {
 	before := m.cpuTime()
 	for range rounds {

@@ -1,11 +1,10 @@
 //go:build unix
 
-// Package scale measures what a cluster of real processes takes when there is
-// much of something: a deep queue, many queues, idle connections, delayed messages, large ones;
-// and what an older build takes beside this one.
-// Each test prints its figures beside the goals, and fails only for what is wrong
-// however slow the machine is. By default they run with small amounts; the Makefile's
-// bench targets set large ones.
+// Package scale measures the resource usage of a real cluster at scale: deep queues, many queues, idle
+// connections, delayed messages and large messages. It also compares an older build with this one.
+//
+// Each test prints its measurements next to the goals, and fails only on errors that do not depend on machine
+// speed. The default sizes are small; the Makefile's bench targets set large ones.
 package scale
 
 import (
@@ -19,7 +18,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// envInt is a number from the environment, or what an ordinary run takes.
+// envInt returns the positive integer in an environment variable, or fallback.
 func envInt(env string, fallback int) int {
 	if n, err := strconv.Atoi(os.Getenv(env)); err == nil && n > 0 {
 		return n
@@ -27,8 +26,8 @@ func envInt(env string, fallback int) int {
 	return fallback
 }
 
-// nodeFlagsEnv has flags for all nodes, with spaces between, for whoever looks
-// for a reason: --pprof-listen 127.0.0.1:0
+// nodeFlagsEnv holds extra space-separated flags for all nodes, such as --pprof-listen 127.0.0.1:0 for
+// profiling.
 const nodeFlagsEnv = "NODE_FLAGS"
 
 // startCluster starts three nodes with the default settings.

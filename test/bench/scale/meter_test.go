@@ -17,13 +17,13 @@ import (
 	"warren/test/harness"
 )
 
-// meter reads off what the nodes of a cluster take.
+// meter measures the resource usage of a cluster's nodes.
 type meter struct {
 	t *testing.T
 	c *harness.Cluster
 
 	mu      sync.Mutex
-	highest [nodes]int64 // bytes of memory seen so far
+	highest [nodes]int64 // peak resident bytes so far
 }
 
 func newMeter(t *testing.T, c *harness.Cluster) *meter {
@@ -55,7 +55,7 @@ func (m *meter) watch() {
 	}()
 }
 
-// memory is what each node has resident, in bytes; 0 if it does not run.
+// memory returns each node's resident bytes, or 0 if it is not running.
 func (m *meter) memory() (resident [nodes]int64) {
 	for i := range resident {
 		resident[i] = harness.Memory(m.c.Node(i+1).PID(), "VmRSS")
@@ -68,7 +68,7 @@ func (m *meter) memory() (resident [nodes]int64) {
 	return resident
 }
 
-// peak is the most that any node had resident.
+// peak returns the highest resident memory seen on any node.
 func (m *meter) peak() (most int64) {
 	m.memory()
 	m.mu.Lock()
@@ -79,7 +79,7 @@ func (m *meter) peak() (most int64) {
 	return most
 }
 
-// cpuTime is the time that each node has computed since it was started.
+// cpuTime returns each node's CPU time since it started.
 func (m *meter) cpuTime() (used [nodes]time.Duration) {
 	for i := range used {
 		used[i] = harness.CPUTime(m.c.Node(i + 1).PID())
@@ -87,7 +87,7 @@ func (m *meter) cpuTime() (used [nodes]time.Duration) {
 	return used
 }
 
-// cpuUtilization is the share of a core that each node takes over a while.
+// cpuUtilization returns the fraction of a core that each node uses over the next d.
 func (m *meter) cpuUtilization(d time.Duration) (share [nodes]float64) {
 	before, begin := m.cpuTime(), time.Now()
 	<-time.After(d)
@@ -98,7 +98,7 @@ func (m *meter) cpuUtilization(d time.Duration) (share [nodes]float64) {
 	return share
 }
 
-// disk is what each node's folder takes; a file with two names counts once.
+// disk returns each node's disk usage. Hard links count once.
 func (m *meter) disk() (used [nodes]int64) {
 	for i := range used {
 		used[i] = harness.DiskUsage(m.c.Node(i + 1).Dir())
@@ -106,11 +106,10 @@ func (m *meter) disk() (used [nodes]int64) {
 	return used
 }
 
-// readyTimeout is how long a restart may take before the test gives up.
+// readyTimeout bounds the wait for a restart.
 const readyTimeout = 20 * time.Minute
 
-// restart kills all nodes at once, starts them, and returns how long that took
-// until every one was ready.
+// restart kills and restarts all nodes, and returns the time until all are ready.
 func (m *meter) restart() time.Duration {
 	for i := range nodes {
 		m.c.Node(i + 1).Kill()
@@ -143,7 +142,7 @@ func (m *meter) awaitReady(n *harness.Node) {
 	}
 }
 
-// reportGoal prints a figure beside what it is to be.
+// reportGoal prints a measurement next to its goal.
 func (m *meter) reportGoal(what, got, want string, met bool) {
 	verdict := "held"
 	if !met {
@@ -152,12 +151,12 @@ func (m *meter) reportGoal(what, got, want string, met bool) {
 	m.logf("goal %-40s %-12s %-12s %s", what, got, want, verdict)
 }
 
-// logf prints at once: a run takes long.
+// logf prints immediately, because runs are long.
 func (m *meter) logf(format string, args ...any) {
 	fmt.Printf("%s  %s\n", time.Now().Format(time.TimeOnly), fmt.Sprintf(format, args...))
 }
 
-// mib shows bytes of each node.
+// mib formats per-node byte counts in MiB.
 func mib(bytes [nodes]int64) string {
 	var out []string
 	for _, b := range bytes {

@@ -145,7 +145,7 @@ func newFineTimer() fineTimer {
 }
 
 func (t fineTimer) waitUntil(due time.Time) {
-	for left := time.Until(due); left > 0; left = time.Until(due) { // it repeats after a failure
+	for left := time.Until(due); left > 0; left = time.Until(due) { // retries after a failure
 		if unix.TimerfdSettime(t.fd, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(left))}, nil) == nil {
 			_, _ = t.Read(make([]byte, 8))
 		}

@@ -23,7 +23,7 @@ const (
 
 func queueName(i int) string { return fmt.Sprintf("many-%d", i) }
 
-// parallelFor has every one of a few connections do its part of count.
+// parallelFor calls do for each i below count, spread over one goroutine per client.
 func parallelFor(count int, do func(client, i int)) {
 	var all sync.WaitGroup
 	for client := range declarers {
@@ -81,7 +81,7 @@ func TestManyQueuesAreDeclaredFilledAndComeBack(t *testing.T) {
 	m.logf("highest memory of a node %d MiB, disk %s", m.peak()>>20, mib(m.disk()))
 }
 
-// measureIdle measures what nodes take that nobody asks anything.
+// measureIdle reports the nodes' memory and CPU usage without requests.
 func (m *meter) measureIdle(state string) {
 	<-time.After(settleTime)
 	shares, memory := m.cpuUtilization(idleTime), m.memory()
@@ -93,7 +93,7 @@ func (m *meter) measureIdle(state string) {
 	}
 }
 
-// fill puts some messages into every queue.
+// fill publishes perQueue messages to every queue.
 func fill(t *testing.T, urls []string, count int) {
 	var ps []*publisher
 	for i := range declarers {
@@ -109,7 +109,7 @@ func fill(t *testing.T, urls []string, count int) {
 	}
 }
 
-// checkFilled looks into some of the queues.
+// checkFilled checks the length of a sample of queues, and the contents of the last.
 func checkFilled(t *testing.T, ch *amqp091.Channel, count int) {
 	for i := 0; i < count; i += max(1, count/100) {
 		q, err := ch.QueueDeclarePassive(queueName(i), true, false, false, false, nil)
@@ -125,7 +125,7 @@ func checkFilled(t *testing.T, ch *amqp091.Channel, count int) {
 	}
 	for n := range perQueue {
 		if d, ok := <-deliveries; !ok || sequenceOf(d.Body) != n {
-			t.Fatalf("message %d does not come, or another in its place", n)
+			t.Fatalf("message %d is missing or out of order", n)
 		}
 	}
 }

@@ -28,7 +28,7 @@ const (
 	streamTimeout                 = time.Minute
 )
 
-// streamBroker is the nodes of any broker that speaks the stream protocol.
+// streamBroker is a set of nodes of any broker that speaks the stream protocol.
 type streamBroker struct {
 	t         *testing.T
 	addresses []string
@@ -63,7 +63,7 @@ func (b *streamBroker) connect(node int, request wire.Request) streamConn {
 	}
 }
 
-// create creates a stream whose leader is on a node. With keep 0 it has no limit.
+// create creates a stream led by node that retains keep bytes, or everything if keep is 0.
 func (b *streamBroker) create(node int, keep int) (name string, remove func()) {
 	name = fmt.Sprintf("bench-%d", time.Now().UnixNano())
 	args := wire.Properties{{Key: "queue-leader-locator", Value: "client-local"}}
@@ -154,8 +154,8 @@ func (l *streamLoad) publish(node int, stream string, bodyBytes int) {
 	})
 }
 
-// read adds a reader that checks the offsets. It takes at most rate bytes per second, unless that is 0.
-// At the offset end, unless that is 0, it starts again.
+// read adds a reader that checks offsets. A nonzero rate limits it in bytes per second, and a nonzero end
+// makes it start over at that offset.
 func (l *streamLoad) read(node int, stream string, end uint64, rate int) {
 	subscribe := &wire.Subscribe{Stream: stream, Offset: wire.OffsetSpec{Type: wire.OffsetFirst}}
 	c, began, d := l.connect(node, subscribe), time.Now(), new(wire.Deliver)
@@ -188,7 +188,7 @@ func (l *streamLoad) read(node int, stream string, end uint64, rate int) {
 	})
 }
 
-// rates are those of a load, per second, and the brokers' processor time for each confirmed message.
+// rates holds a load's per-second rates and the brokers' CPU time per confirmed message.
 type rates struct{ in, out, outBytes, microseconds float64 }
 
 // measure lets the load warm up for a second, and then measures it.
