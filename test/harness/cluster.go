@@ -134,7 +134,8 @@ func (c *Cluster) await(n *Node, path string) {
 		default:
 		}
 		code, body, err := n.Site().Get(path)
-		if last = strings.TrimSpace(string(body)); err != nil {
+		last = strings.TrimSpace(string(body))
+		if err != nil {
 			last = err.Error()
 		}
 		return err == nil && code == http.StatusOK

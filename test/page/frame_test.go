@@ -222,7 +222,8 @@ func testNoDuplicateRequests(t *testing.T, b *browser, _ *testProxy) {
 		document.querySelector('.pause').click();
 		return fetched.slice(before).filter((x) => !x.includes('columns=cluster_name')).map((x) => x.split('?')[0]).join(' ');
 	})()`))
-	if slices.Sort(paths); len(paths) == 0 || len(slices.Compact(slices.Clone(paths))) != len(paths) {
+	slices.Sort(paths)
+	if len(paths) == 0 || len(slices.Compact(slices.Clone(paths))) != len(paths) {
 		t.Errorf("one update of the overview requests %v", paths)
 	}
 }

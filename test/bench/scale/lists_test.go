@@ -54,7 +54,8 @@ func (m *meter) listTime(path string, items, rounds int) (used time.Duration) {
 		}
 		var list []struct{}
 		err = json.NewDecoder(response.Body).Decode(&list)
-		if response.Body.Close(); err != nil || len(list) < items {
+		response.Body.Close()
+		if err != nil || len(list) < items {
 			m.t.Fatalf("%s has %d items instead of %d: %v", path, len(list), items, err)
 		}
 	}

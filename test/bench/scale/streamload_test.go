@@ -57,7 +57,8 @@ func (b *streamBroker) connect(node int, request wire.Request) streamConn {
 			_ = conn.SetDeadline(time.Time{})
 			return streamConn{c, conn}
 		}
-		if conn.Close(); wire.CodeOf(err) != wire.StreamNotAvailable || time.Now().After(deadline) {
+		conn.Close()
+		if wire.CodeOf(err) != wire.StreamNotAvailable || time.Now().After(deadline) {
 			b.t.Fatalf("%s: %v", request.Key(), err)
 		}
 	}
@@ -171,7 +172,8 @@ func (l *streamLoad) read(node int, stream string, end uint64, rate int) {
 		}
 		next, bytes = d.First()+uint64(d.Records()), bytes+int64(len(d.Chunk))
 		l.delivered.Add(int64(d.Records()))
-		if l.received.Add(int64(len(d.Chunk))); rate > 0 {
+		l.received.Add(int64(len(d.Chunk)))
+		if rate > 0 {
 			<-time.After(time.Duration(float64(bytes)/float64(rate)*1e9) - time.Since(began))
 		}
 		if end == 0 || next < end {

@@ -70,7 +70,8 @@ func TestStreams(t *testing.T) {
 	if slices.Contains(parts, "readers") {
 		b.measureOldReaders(long, messages)
 	}
-	if remove(); b.c != nil {
+	remove()
+	if b.c != nil {
 		b.measureDeletion(int64(length))
 	}
 }

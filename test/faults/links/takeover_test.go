@@ -201,7 +201,8 @@ func (a *arrivals) check(t *testing.T, sent int) {
 			wrong++
 		}
 	}
-	if t.Logf("%d messages were confirmed", sent); wrong > 0 {
+	t.Logf("%d messages were confirmed", sent)
+	if wrong > 0 {
 		t.Errorf("%d messages were lost or duplicated", wrong)
 	}
 }

@@ -82,7 +82,8 @@ func (b *testbed) request(method, path string, body any) {
 	r.Header.Set("Content-Type", "application/json")
 	response, err := http.DefaultClient.Do(r)
 	check(b.t, err)
-	if response.Body.Close(); response.StatusCode/100 != 2 {
+	response.Body.Close()
+	if response.StatusCode/100 != 2 {
 		b.t.Fatalf("%s %s: %s", method, path, response.Status)
 	}
 }

@@ -120,7 +120,8 @@ func (q *queue) moveConsumer(to *amqp.Connection) {
 					return nil
 				}
 				q.count(q.received, string(d.Body))
-				if err = d.Ack(false); stop != nil && !q.unthrottled.Load() {
+				err = d.Ack(false)
+				if stop != nil && !q.unthrottled.Load() {
 					<-time.After(q.pace)
 				}
 			}
@@ -136,7 +137,8 @@ func (q *queue) drain(ch *amqp.Channel) {
 		if ok {
 			err = d.Ack(false)
 		}
-		if check(q.t, err); !ok {
+		check(q.t, err)
+		if !ok {
 			return
 		}
 		q.count(q.received, string(d.Body))

@@ -49,7 +49,8 @@ func (c *cutter) copy(to, from net.Conn, budget *atomic.Int64) {
 	buffer := make([]byte, 16<<10)
 	for {
 		n, err := from.Read(buffer)
-		if <-time.After(c.latency); c.armed.Load() {
+		<-time.After(c.latency)
+		if c.armed.Load() {
 			if left := budget.Add(-int64(n)); left <= 0 && -left < int64(n) {
 				c.cuts.Add(1)
 				n, err = n+int(left), net.ErrClosed

@@ -190,7 +190,8 @@ func (p recording) check(t *testing.T, crash crashPoint, ch *amqp091.Channel, na
 			t.Fatalf("confirmed message %q is missing: %s has %q", m.body, name, got)
 		}
 	}
-	if slices.Sort(got); len(slices.Compact(slices.Clone(got))) != len(got) {
+	slices.Sort(got)
+	if len(slices.Compact(slices.Clone(got))) != len(got) {
 		t.Errorf("%s has duplicates: %q", name, got)
 	}
 }

@@ -48,7 +48,8 @@ func readTrace(path, dir string) ([]step, error) {
 	lines := bufio.NewScanner(f)
 	lines.Buffer(nil, 64<<20)
 	for n := 1; lines.Scan(); n++ {
-		if t.parseLine(lines.Text()); t.err != nil {
+		t.parseLine(lines.Text())
+		if t.err != nil {
 			return nil, fmt.Errorf("%s:%d: %w: %.300s", path, n, t.err, lines.Text())
 		}
 	}
@@ -126,7 +127,8 @@ func (t *tracer) parse(s string) (c call, ok bool) {
 	if c.result, err = strconv.ParseInt(number, 0, 64); err != nil || c.result < 0 {
 		return c, false
 	}
-	if c.file, c.path = t.parseHandle(c.args[0]); len(c.args) > 1 && strings.HasPrefix(c.args[1], `"`) && strings.Contains(name, "at") {
+	c.file, c.path = t.parseHandle(c.args[0])
+	if len(c.args) > 1 && strings.HasPrefix(c.args[1], `"`) && strings.Contains(name, "at") {
 		c.path = t.resolvePath(c.args[0], c.args[1])
 	}
 	inside := c.path == t.dir || strings.HasPrefix(c.path, t.dir+"/")

@@ -52,7 +52,8 @@ func TestImage(t *testing.T) {
 
 func testSize(t *testing.T, im *image) {
 	size, err := strconv.Atoi(strings.Fields(runOnHost(t, "du", "-sb", im.root))[0])
-	if t.Logf("%d bytes unpacked", size); err != nil || size > 40e6 {
+	t.Logf("%d bytes unpacked", size)
+	if err != nil || size > 40e6 {
 		t.Errorf("image exceeds 40 MB or its size is unknown (error: %v)", err)
 	}
 }
