@@ -164,7 +164,7 @@ func (j *Journal) checkOrder(unsorted map[string]bool) {
 				confirmed[by] = m
 			}
 			if before != nil && m.Number < before.Number {
-				j.Broke("order is kept", "%s got %v after %v", consumer, m, before)
+				j.Broke("publish order is preserved", "%s got %v after %v", consumer, m, before)
 			}
 		}
 	}

@@ -43,7 +43,7 @@ func (w *World) checkVisible(name string, declarer, node int, declared time.Time
 	_, err = g.Channel.QueueDeclarePassive(name, true, false, false, false, nil)
 	if replyCode(err) == amqp091.NotFound {
 		now := time.Now()
-		w.Breach("declared is visible", "%s was declared at node%d at %s, and is not found at node%d (%s): %v",
+		w.Breach("declared queues are visible", "%s was declared at node%d at %s, and is not found at node%d (%s): %v",
 			name, declarer, Clock(declared), node, w.rules.Tell(node, now.Add(-time.Second), now), err)
 	}
 }
@@ -61,7 +61,7 @@ func (w *World) CheckDeclared() {
 			defer g.Leave()
 		}
 		if _, err := g.Channel.QueueDeclarePassive(name, true, false, false, false, nil); err != nil {
-			w.Breach("declared is kept", "%s: %v", name, err)
+			w.Breach("declared queues are durable", "%s: %v", name, err)
 		}
 	}
 }

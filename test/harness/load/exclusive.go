@@ -37,7 +37,7 @@ func (w *World) runExclusiveClient(node int) {
 func (g *Guest) watchExclusiveReturns(returns <-chan amqp091.Return) {
 	for r := range returns {
 		if g.serviceGuaranteed() {
-			g.w.Breach("exclusive queues live on", "message %s was returned to %s: %d %s", r.MessageId, g, r.ReplyCode, r.ReplyText)
+			g.w.Breach("exclusive queues keep working", "message %s was returned to %s: %d %s", r.MessageId, g, r.ReplyCode, r.ReplyText)
 		}
 		go g.Leave() // reconnect with a new queue; closing blocks unless this loop keeps reading
 	}
@@ -67,7 +67,7 @@ func (g *Guest) echo(queue string, deliveries <-chan amqp091.Delivery) error {
 			}
 			number, err := strconv.Atoi(d.MessageId)
 			if err != nil || messages[number].received {
-				g.w.Breach("exclusive queues live on", "%s got %s twice", g, d.MessageId)
+				g.w.Breach("exclusive queues keep working", "%s got %s twice", g, d.MessageId)
 				continue
 			}
 			messages[number].received = true
@@ -99,7 +99,7 @@ func (g *Guest) checkMissing(messages []*echoMessage, last bool) bool {
 			continue
 		}
 		if last {
-			g.w.Breach("exclusive queues live on", "%s: message %d of %d never delivered; confirmed: %v", g, i, len(messages), m.confirm.Acked())
+			g.w.Breach("exclusive queues keep working", "%s: message %d of %d never delivered; confirmed: %v", g, i, len(messages), m.confirm.Acked())
 		}
 		return true
 	}

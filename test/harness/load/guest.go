@@ -123,7 +123,7 @@ func (g *Guest) Leave() {
 func (g *Guest) watchCancels(cancels <-chan string) {
 	for tag := range cancels {
 		if !g.closing.Load() && g.serviceGuaranteed() {
-			g.w.Breach("consumers live on", "consumer %s of %v was cancelled", tag, g)
+			g.w.Breach("consumers stay active", "consumer %s of %v was cancelled", tag, g)
 		}
 	}
 }

@@ -154,7 +154,7 @@ func (j *Journal) Handed(id, queue, base string, d *Delivery) {
 	if m == nil {
 		m = &Message{ID: id, Queue: queue}
 		j.Messages[id] = m
-		j.Broke("nothing comes that nobody sent", "%s %s to %s", Clock(d.At), id, d.Consumer)
+		j.Broke("only published messages are delivered", "%s %s to %s", Clock(d.At), id, d.Consumer)
 	}
 	m.Handed = append(m.Handed, d)
 	if !d.Redelivered {

@@ -57,7 +57,7 @@ func (g *Guest) pace(f Flow, rnd *rand.Rand) {
 func (g *Guest) startConfirmTimer() (stop func()) {
 	late := time.AfterFunc(confirmTimeout, func() {
 		if g.serviceGuaranteed() { // a node with a full disk may stop accepting messages
-			g.w.Breach("every message is answered", "%v has waited %v for confirms", g, confirmTimeout)
+			g.w.Breach("every publish is acked or nacked", "%v has waited %v for confirms", g, confirmTimeout)
 		}
 		g.Leave()
 	})
@@ -135,6 +135,6 @@ func (g *Guest) send(f Flow, p amqp091.Publishing) (*amqp091.DeferredConfirmatio
 func (g *Guest) watchReturns(returns <-chan amqp091.Return) {
 	for r := range returns {
 		g.w.recordReturn(r.MessageId)
-		g.w.Breach("what is declared is routed to", "%s was returned to %v: %d %s", r.MessageId, g, r.ReplyCode, r.ReplyText)
+		g.w.Breach("declared queues are routable", "%s was returned to %v: %d %s", r.MessageId, g, r.ReplyCode, r.ReplyText)
 	}
 }

@@ -48,7 +48,7 @@ func (r *Run) checkConfirm(m *load.Message) {
 		}
 	}
 	if !m.Confirmed.IsZero() && record.During(m.Node, m.Sent.Add(-leaseMax), m.Confirmed.Add(healDelay)) == past.Minority && !r.votesMoved(m) {
-		r.Broke("who lost touch confirms nothing", "%v", m)
+		r.Broke("a minority confirms nothing", "%v", m)
 	}
 	if !m.Rejected.IsZero() && !m.Limited {
 		late, _ := r.machine.lateness(span{m.Sent.Add(-settleTime), m.Rejected})
@@ -117,7 +117,7 @@ func (r *Run) checkSilence() {
 		for i := 1; i <= r.homes; i++ {
 			name := fmt.Sprintf("c%s@%d", f.Queue, i)
 			if last := r.Last[name]; r.publishEnd.Sub(last) > maxSilence {
-				r.Broke("consumers live on", "%s last received a response at %s, but publishing continued until %s", name, load.Clock(last), load.Clock(r.publishEnd))
+				r.Broke("consumers stay active", "%s last received a response at %s, but publishing continued until %s", name, load.Clock(last), load.Clock(r.publishEnd))
 			}
 		}
 	}

@@ -25,7 +25,7 @@ func randCut(rnd *rand.Rand) Verdict { return []Verdict{Dropped, Refused}[rnd.In
 func isolation(v Verdict, fromMs, toMs int) func(*Run, *rand.Rand) {
 	return func(r *Run, rnd *rand.Rand) {
 		x, _, _ := r.pickNodes(rnd)
-		r.Set("one alone", v, r.Around(x)...)
+		r.Set("isolate one node", v, r.Around(x)...)
 		r.Pause(randDuration(rnd, fromMs, toMs))
 	}
 }
@@ -65,7 +65,7 @@ func flapping(r *Run, rnd *rand.Rand) {
 	v := randCut(rnd)
 	for left := 9 * time.Second; left > 0; {
 		down, up := randDuration(rnd, 150, 750), randDuration(rnd, 100, 700)
-		r.Set("one alone", v, r.Around(x)...)
+		r.Set("isolate one node", v, r.Around(x)...)
 		r.Pause(down)
 		r.heal()
 		r.Pause(up)
@@ -93,7 +93,7 @@ func lossyLinks(r *Run, rnd *rand.Rand) {
 func rotation(r *Run, rnd *rand.Rand) {
 	for range 4 {
 		x, _, _ := r.pickNodes(rnd)
-		r.setOnly("one alone", randCut(rnd), r.Around(x)...)
+		r.setOnly("isolate one node", randCut(rnd), r.Around(x)...)
 		r.Pause(randDuration(rnd, 1500, 4500))
 	}
 }
@@ -108,14 +108,14 @@ func swap(r *Run, rnd *rand.Rand) {
 }
 
 func isolateAll(r *Run, rnd *rand.Rand) {
-	r.Set("all apart", Dropped, r.linksOf(fault.AllApart, 0, 0)...)
+	r.Set("isolate all nodes", Dropped, r.linksOf(fault.AllApart, 0, 0)...)
 	r.Pause(randDuration(rnd, 3000, 9000))
 }
 
 // briefOutages cuts the whole network repeatedly for a short time.
 func briefOutages(r *Run, rnd *rand.Rand) {
 	for range 8 {
-		r.Set("all apart", randCut(rnd), r.linksOf(fault.AllApart, 0, 0)...)
+		r.Set("isolate all nodes", randCut(rnd), r.linksOf(fault.AllApart, 0, 0)...)
 		r.Pause(randDuration(rnd, 50, 350))
 		r.heal()
 		r.Pause(randDuration(rnd, 200, 1400))
@@ -158,7 +158,7 @@ func lostClients(r *Run, rnd *rand.Rand) {
 // joinDuringIsolation adds a node while another is isolated.
 func joinDuringIsolation(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
-	r.Set("one alone", randCut(rnd), append(r.Around(x), Both(x, r.n+1)...)...)
+	r.Set("isolate one node", randCut(rnd), append(r.Around(x), Both(x, r.n+1)...)...)
 	r.Pause(randDuration(rnd, 0, 3000))
 	r.addNode()
 	r.Pause(randDuration(rnd, 2000, 8000))
@@ -169,7 +169,7 @@ func joinPartitioned(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
 	for i := 1; i <= r.n; i++ {
 		if i != x {
-			r.Set("the newcomer and one", Dropped, Both(i, r.n+1)...)
+			r.Set("one link of the new node", Dropped, Both(i, r.n+1)...)
 		}
 	}
 	r.addNode()

@@ -26,7 +26,7 @@ func (r *Run) freezeFor(d time.Duration, node int) {
 // killIsolated kills and restarts a node while it is isolated.
 func killIsolated(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
-	r.Set("one alone", Dropped, r.Around(x)...)
+	r.Set("isolate one node", Dropped, r.Around(x)...)
 	r.Pause(randDuration(rnd, 2000, 4000))
 	r.killFor(randDuration(rnd, 500, 2000), x)
 	r.Pause(randDuration(rnd, 2000, 5000))
@@ -35,7 +35,7 @@ func killIsolated(r *Run, rnd *rand.Rand) {
 // killOther kills a node of the majority, and starts it again.
 func killOther(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
-	r.Set("one alone", Dropped, r.Around(x)...)
+	r.Set("isolate one node", Dropped, r.Around(x)...)
 	r.Pause(randDuration(rnd, 1000, 4000))
 	r.killFor(randDuration(rnd, 300, 1800), y)
 	r.Pause(randDuration(rnd, 4000, 8000))
@@ -43,14 +43,14 @@ func killOther(r *Run, rnd *rand.Rand) {
 
 func freezeOther(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
-	r.Set("one alone", Dropped, r.Around(x)...)
+	r.Set("isolate one node", Dropped, r.Around(x)...)
 	r.Pause(randDuration(rnd, 1000, 4000))
 	r.freezeFor(randDuration(rnd, 1000, 5000), y)
 	r.Pause(randDuration(rnd, 3000, 6000))
 }
 
 func killAllIsolated(r *Run, rnd *rand.Rand) {
-	r.Set("all apart", Dropped, r.linksOf(fault.AllApart, 0, 0)...)
+	r.Set("isolate all nodes", Dropped, r.linksOf(fault.AllApart, 0, 0)...)
 	r.Pause(randDuration(rnd, 1000, 3000))
 	r.Kill(r.All()...)
 	r.Start(r.All()...)
@@ -98,7 +98,7 @@ func randomFaults(r *Run, rnd *rand.Rand) {
 		x, y, _ := r.pickNodes(rnd)
 		switch rnd.IntN(6) {
 		case 0:
-			r.Set("one alone", Dropped, r.Around(x)...)
+			r.Set("isolate one node", Dropped, r.Around(x)...)
 		case 1:
 			r.Set("one link", Refused, Both(x, y)...)
 		case 2:
@@ -159,7 +159,7 @@ func stopInTurn(r *Run, _ *rand.Rand) {
 func freezeLeader(r *Run, _ *rand.Rand) {
 	leader := r.Cluster.Leader(1, r.Prefix+"A")
 	r.Freeze(leader)
-	r.awaitService("a leader hangs")
+	r.awaitService("a leader is frozen")
 	r.Thaw(leader)
 	r.Cluster.WaitReady()
 	r.awaitService("the old leader is back")

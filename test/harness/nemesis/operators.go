@@ -49,7 +49,7 @@ func maybeNetworkFault(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
 	switch rnd.IntN(6) {
 	case 0:
-		r.Set("one alone", randCut(rnd), r.Around(x)...)
+		r.Set("isolate one node", randCut(rnd), r.Around(x)...)
 	case 1:
 		r.Set("one link", randCut(rnd), Both(x, y)...)
 	case 2:
@@ -102,7 +102,7 @@ func maybeCutLinkOf(node int) func(*Run, *rand.Rand) {
 		if rnd.IntN(2) == 0 {
 			return
 		}
-		r.Set("the newcomer and one", randCut(rnd), Both(node, r.pickOther(rnd, node))...)
+		r.Set("one link of the new node", randCut(rnd), Both(node, r.pickOther(rnd, node))...)
 		r.Pause(randDuration(rnd, 500, 5000))
 		r.heal()
 	}

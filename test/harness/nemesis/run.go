@@ -166,7 +166,7 @@ func (r *Run) awaitHealthy() {
 		why = r.healthProblem()
 	}
 	if r.healed = time.Now(); !r.withinHealTimeout(r.fault.to) {
-		r.Breach("all heals within 30 s", "%v after the last fault: %s", time.Since(r.fault.to), cmp.Or(why, "recovered too late"))
+		r.Breach("the cluster recovers within 30 s", "%v after the last fault: %s", time.Since(r.fault.to), cmp.Or(why, "recovered too late"))
 	}
 }
 
@@ -215,7 +215,7 @@ func (r *Run) restartAll() {
 	r.Start(r.All()...)
 	harness.Await(r.t, "the cluster is healthy after a restart of all nodes", func() bool { return r.healthProblem() == "" }, r.healthProblem)
 	if !r.withinHealTimeout(r.restart) {
-		r.Breach("all heals within 30 s", "%v after all nodes were killed and started", time.Since(r.restart))
+		r.Breach("the cluster recovers within 30 s", "%v after all nodes were killed and started", time.Since(r.restart))
 	}
 	r.Pause(warmUp)
 }

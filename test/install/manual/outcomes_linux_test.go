@@ -141,7 +141,7 @@ func (l *lab) wantMessages(node, url, queue string) {
 	l.eventually(func() error { return l.withChannel(node, url, amqp.Config{}, holdsBatch(queue)) })
 }
 
-// wantError asserts that an action that the manual says must fail has failed.
+// wantError asserts that an action has failed, as the manual documents.
 func (l *lab) wantError(action string, err error) {
 	l.t.Helper()
 	if err == nil {
