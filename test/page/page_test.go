@@ -196,7 +196,7 @@ func TestOutOfRangePageShowsFirstPage(t *testing.T) {
 	b.waitForText("letters")
 }
 
-func TestThePageGoesOnAtAnotherNode(t *testing.T) {
+func TestSwitchToAnotherNode(t *testing.T) {
 	exe := chromium(t)
 	c := harness.Start(t, 3)
 	b := openBrowser(t, exe)

@@ -58,7 +58,7 @@ type Run struct {
 func (s Schedule) Live(t *testing.T) Outcome {
 	t.Helper()
 	began := time.Now()
-	r := s.begin(t)
+	r := s.start(t)
 	r.Pause(warmUp)
 	r.fault.from = time.Now()
 	r.record("%s begins; groups are led by nodes %v", r.kind.Name, r.groupLeaders())
@@ -88,8 +88,8 @@ func (s Schedule) Live(t *testing.T) Outcome {
 // backlogFlow accumulates messages until the end of the run.
 var backlogFlow = load.Flow{Queue: "stock", Period: 60 * time.Millisecond, Prefetch: 100, Stock: true}
 
-// begin starts a cluster and all clients.
-func (s Schedule) begin(t *testing.T) *Run {
+// start starts a cluster and all clients.
+func (s Schedule) start(t *testing.T) *Run {
 	t.Helper()
 	k := s.Kind
 	g := testbedConfig{loopback: s.Loopback, flags: slices.Concat(randomTLSFlags(t, s.Seed), k.flags), env: k.env, disk: k.disk}
