@@ -134,7 +134,7 @@ func TestComposeClusterExportsDashboardMetrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	referenced := dashboardMetrics
-	for _, file := range []string{"../../../deploy/prometheus/warren.rules.yml", "../../deploy/grafana/warren.json"} {
+	for _, file := range []string{"../../../deploy/prometheus/warren.rules.yml", "../../../deploy/grafana/warren.json"} {
 		b, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
