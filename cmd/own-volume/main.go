@@ -27,14 +27,14 @@ func main() {
 		os.Exit(2)
 	}
 	for path := range strings.FieldsSeq(paths) {
-		if err := own(path); err != nil && !errors.Is(err, syscall.ENOENT) {
+		if err := chownMount(path); err != nil && !errors.Is(err, syscall.ENOENT) {
 			println(path + ": " + err.Error())
 		}
 	}
 }
 
-// own checks and changes one descriptor, so a rename cannot swap the directory in between.
-func own(path string) error {
+// chownMount checks and changes one descriptor, so a rename cannot swap the directory in between.
+func chownMount(path string) error {
 	const flags, mayWrite = syscall.O_RDONLY | syscall.O_DIRECTORY | syscall.O_NOFOLLOW, 2
 	fd, err := syscall.Open("/", flags, 0)
 	for name := range strings.SplitSeq(path[1:], "/") {

@@ -27,9 +27,9 @@ func completionCommand(root *cobra.Command) *cobra.Command {
 	c := &cobra.Command{Use: "completion", Short: "Print a shell completion script", Long: completionHelp, Example: completionExamples}
 	for shell, write := range map[string]func(out io.Writer, descriptions bool) error{
 		"bash":       root.GenBashCompletionV2,
-		"zsh":        either(root.GenZshCompletion, root.GenZshCompletionNoDesc),
+		"zsh":        selectGenerator(root.GenZshCompletion, root.GenZshCompletionNoDesc),
 		"fish":       root.GenFishCompletion,
-		"powershell": either(root.GenPowerShellCompletionWithDesc, root.GenPowerShellCompletion),
+		"powershell": selectGenerator(root.GenPowerShellCompletionWithDesc, root.GenPowerShellCompletion),
 	} {
 		sub := &cobra.Command{Use: shell, Short: "Print the script for " + shell, Args: cobra.NoArgs, ValidArgsFunction: cobra.NoFileCompletions}
 		plain := sub.Flags().Bool("no-descriptions", false, "complete names without showing their descriptions")
@@ -39,8 +39,8 @@ func completionCommand(root *cobra.Command) *cobra.Command {
 	return c
 }
 
-// either joins Cobra's two generators for a shell: with and without descriptions.
-func either(described, plain func(io.Writer) error) func(io.Writer, bool) error {
+// selectGenerator joins Cobra's two generators for a shell: with and without descriptions.
+func selectGenerator(described, plain func(io.Writer) error) func(io.Writer, bool) error {
 	return func(out io.Writer, descriptions bool) error {
 		if descriptions {
 			return described(out)

@@ -59,7 +59,7 @@ func run(ctx context.Context, args []string, in io.Reader, out io.Writer) error 
 }
 
 // send makes the request, and returns the body of a successful response.
-func (l *line) send(ctx context.Context, body []byte) ([]byte, error) {
+func (l *commandLine) send(ctx context.Context, body []byte) ([]byte, error) {
 	hc, err := l.client()
 	if err != nil {
 		return nil, err
@@ -94,7 +94,7 @@ func (l *line) send(ctx context.Context, body []byte) ([]byte, error) {
 }
 
 // base is the URL above /api.
-func (l *line) base() string {
+func (l *commandLine) base() string {
 	scheme, port := "http://", "15672"
 	if l.options["ssl"] != "" {
 		scheme, port = "https://", "15671"
@@ -104,18 +104,18 @@ func (l *line) base() string {
 	return strings.TrimSuffix(strings.TrimRight(strings.TrimRight(root, "/")+"/"+strings.Trim(l.options["path-prefix"], "/"), "/"), "/api")
 }
 
-func (l *line) client() (*http.Client, error) {
+func (l *commandLine) client() (*http.Client, error) {
 	timeout, err := time.ParseDuration(cmp.Or(l.options["timeout"], "120") + "s")
 	if err != nil {
 		return nil, errors.New("--timeout takes a number of seconds")
 	}
-	secure := &tls.Config{InsecureSkipVerify: l.options["insecure"] != ""}
+	tlsConfig := &tls.Config{InsecureSkipVerify: l.options["insecure"] != ""}
 	if file := l.options["ssl-ca-cert-file"]; file != "" {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			return nil, err
 		}
-		if secure.RootCAs = x509.NewCertPool(); !secure.RootCAs.AppendCertsFromPEM(text) {
+		if tlsConfig.RootCAs = x509.NewCertPool(); !tlsConfig.RootCAs.AppendCertsFromPEM(text) {
 			return nil, fmt.Errorf("%s holds no certificate", file)
 		}
 	}
@@ -124,10 +124,10 @@ func (l *line) client() (*http.Client, error) {
 		if err != nil {
 			return nil, err
 		}
-		secure.Certificates = []tls.Certificate{pair}
+		tlsConfig.Certificates = []tls.Certificate{pair}
 	}
 	return &http.Client{
-		Timeout: timeout, Transport: &http.Transport{TLSClientConfig: secure},
+		Timeout: timeout, Transport: &http.Transport{TLSClientConfig: tlsConfig},
 		// A redirect would turn a POST into a GET, which succeeds and changes nothing.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}, nil

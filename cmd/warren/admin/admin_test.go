@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// try runs a line against a server that always gives one response. It returns the request and the output.
-func try(t *testing.T, line string, status int, response string) (request, out string, err error) {
+// runLine runs a line against a server that always gives one response. It returns the request and the output.
+func runLine(t *testing.T, line string, status int, response string) (request, out string, err error) {
 	t.Helper()
 	requests := make(chan string, 1)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -29,7 +29,7 @@ func try(t *testing.T, line string, status int, response string) (request, out s
 	return request, printed.String(), err
 }
 
-func TestBothSyntaxesMakeTheSameRequests(t *testing.T) {
+func TestBothSyntaxesSendSameRequest(t *testing.T) {
 	for want, lines := range map[string][]string{
 		`guest:guest PUT /api/queues/v/a%2Fb {"arguments":{"n":9007199254740993,"x-queue-type":"quorum"},"auto_delete":false,"durable":true}`: {
 			`-V v declare queue name=a/b queue_type=quorum arguments={"n":9007199254740993}`,
@@ -65,14 +65,14 @@ func TestBothSyntaxesMakeTheSameRequests(t *testing.T) {
 		"guest:guest GET /mq/api/queues/%2F":              {"--path-prefix /mq -V / list queues", "--path-prefix /mq/api queues list --vhost /"},
 	} {
 		for _, line := range lines {
-			if got, _, err := try(t, line, http.StatusOK, "{}"); got != want || err != nil {
+			if got, _, err := runLine(t, line, http.StatusOK, "{}"); got != want || err != nil {
 				t.Errorf("%s:\n got %s, %v\nwant %s", line, got, err, want)
 			}
 		}
 	}
 }
 
-func TestAWrongLineSendsNothing(t *testing.T) {
+func TestInvalidCommandLineSendsNoRequest(t *testing.T) {
 	for line, want := range map[string]string{
 		"":                                    "unknown command",
 		"streams list":                        "a part of Warren",
@@ -87,13 +87,13 @@ func TestAWrongLineSendsNothing(t *testing.T) {
 		"-f kvp get queue=q":                  "unknown format",
 		"declare binding source=x destination=q destination_type=": "queue or exchange",
 	} {
-		if request, _, err := try(t, line, http.StatusOK, "{}"); request != "" || err == nil || !strings.Contains(err.Error(), want) {
+		if request, _, err := runLine(t, line, http.StatusOK, "{}"); request != "" || err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: sent %q, error %v, want %q", line, request, err, want)
 		}
 	}
 }
 
-func TestResponsesAreShown(t *testing.T) {
+func TestResponseOutput(t *testing.T) {
 	const queues = `[{"name":"orders","messages":12000000,"durable":true}]`
 	for _, tt := range []struct{ line, response, want string }{
 		{"list queues", queues, "+--------+----------+\n| name   | messages |\n+--------+----------+\n| orders | 12000000 |\n+--------+----------+\n"},
@@ -103,17 +103,17 @@ func TestResponsesAreShown(t *testing.T) {
 		{"publish routing_key=q payload=x", `{"routed":false}`, "Message published but NOT routed\n"},
 		{"export -", queues, queues},
 	} {
-		if _, out, err := try(t, tt.line, http.StatusOK, tt.response); out != tt.want || err != nil {
+		if _, out, err := runLine(t, tt.line, http.StatusOK, tt.response); out != tt.want || err != nil {
 			t.Errorf("%s: %q, %v, want %q", tt.line, out, err, tt.want)
 		}
 	}
 }
 
-func TestARefusalIsAnErrorWithItsReason(t *testing.T) {
-	if _, _, err := try(t, "delete queue name=q", http.StatusNotFound, `{"reason":"no queue"}`); err == nil || !strings.Contains(err.Error(), "no queue") {
+func TestErrorIncludesServerReason(t *testing.T) {
+	if _, _, err := runLine(t, "delete queue name=q", http.StatusNotFound, `{"reason":"no queue"}`); err == nil || !strings.Contains(err.Error(), "no queue") {
 		t.Errorf("error %v", err)
 	}
-	if _, _, err := try(t, "delete queue --name q --idempotently", http.StatusNotFound, "{}"); err != nil {
+	if _, _, err := runLine(t, "delete queue --name q --idempotently", http.StatusNotFound, "{}"); err != nil {
 		t.Error(err)
 	}
 }

@@ -17,8 +17,8 @@ type command struct {
 	names  string // its spellings, with commas between them
 	route  string // the method and the path below /api, with {field} for a field's value
 	fields string // a required field is NAME, an optional one NAME? or NAME=DEFAULT
-	// shows is the text after a change, or the default columns of a query.
-	shows string
+	// output is the text after a change, or the default columns of a query.
+	output string
 }
 
 func commands() []command {
@@ -73,10 +73,10 @@ func commands() []command {
 	}, linkCommands()...)
 }
 
-func (c command) is(name string) bool { return slices.Contains(strings.Split(c.names, ","), name) }
+func (c command) hasName(name string) bool { return slices.Contains(strings.Split(c.names, ","), name) }
 
-// takes reports whether the command has a field.
-func (c command) takes(field string) bool {
+// hasField reports whether the command has a field.
+func (c command) hasField(field string) bool {
 	return field == "vhost" && strings.Contains(c.route, "{vhost}") || slices.ContainsFunc(strings.Fields(c.fields), func(f string) bool {
 		name, _, _ := strings.Cut(strings.TrimSuffix(f, "?"), "=")
 		return name == field
@@ -106,7 +106,7 @@ Commands:
 var placeholder = regexp.MustCompile(`\{\w+\}`)
 
 // route fills in the path. An empty name is refused, because the path would then be another resource.
-func (l *line) route() (method, path string, err error) {
+func (l *commandLine) route() (method, path string, err error) {
 	method, path, _ = strings.Cut(l.command.route, " ")
 	if l.options["vhost"] == "" {
 		path = strings.TrimSuffix(path, "/{scope}")
@@ -132,13 +132,13 @@ func (l *line) route() (method, path string, err error) {
 }
 
 // body is the JSON of the fields that are not in the path, or the file to import.
-func (l *line) body(in io.Reader) ([]byte, error) {
+func (l *commandLine) body(in io.Reader) ([]byte, error) {
 	switch {
 	case strings.HasPrefix(l.command.route, "GET"), strings.HasPrefix(l.command.route, "DELETE"):
 		return nil, nil
-	case l.command.is("import") && l.fields["file"] == "-":
+	case l.command.hasName("import") && l.fields["file"] == "-":
 		return io.ReadAll(in)
-	case l.command.is("import"):
+	case l.command.hasName("import"):
 		return os.ReadFile(l.fields["file"])
 	}
 	body := map[string]any{}
@@ -146,13 +146,13 @@ func (l *line) body(in io.Reader) ([]byte, error) {
 		if strings.Contains(l.command.route, "{"+name+"}") {
 			continue
 		}
-		value, err := typed(name, text)
+		value, err := parseField(name, text)
 		if err != nil {
 			return nil, err
 		}
 		body[strings.Replace(name, "apply_to", "apply-to", 1)] = value
 	}
-	if _, given := body["payload"]; l.command.is("publish") && !given {
+	if _, given := body["payload"]; l.command.hasName("publish") && !given {
 		payload, err := io.ReadAll(in)
 		if err != nil {
 			return nil, err
@@ -160,7 +160,7 @@ func (l *line) body(in io.Reader) ([]byte, error) {
 		body["payload"], body["payload_encoding"] = payload, "base64" // as JSON has a []byte
 	}
 	for _, name := range []string{"type", "queue_type"} {
-		if kind, given := body[name]; given && l.command.is("declare queue") {
+		if kind, given := body[name]; given && l.command.hasName("declare queue") {
 			body["arguments"].(map[string]any)["x-queue-type"] = kind
 			delete(body, name)
 		}
@@ -171,8 +171,8 @@ func (l *line) body(in io.Reader) ([]byte, error) {
 	return json.Marshal(body)
 }
 
-// typed converts a field's text into the type that the API takes.
-func typed(name, text string) (value any, err error) {
+// parseField converts a field's text into the type that the API takes.
+func parseField(name, text string) (value any, err error) {
 	switch name {
 	case "durable", "auto_delete", "internal", "tracing", "predeclared_source", "predeclared_destination", "trust_user_id":
 		if value, err = strconv.ParseBool(text); err != nil {

@@ -13,8 +13,8 @@ const (
 	seeHelp      = "This rabbitmqadmin is a part of Warren: `rabbitmqadmin --help` lists its commands and options"
 )
 
-// line is a parsed command line.
-type line struct {
+// commandLine is a parsed command line.
+type commandLine struct {
 	command command
 	options map[string]string
 	fields  map[string]string
@@ -23,12 +23,12 @@ type line struct {
 
 // option is an option as it was given. A late one follows the name of the command.
 type option struct {
-	name, value string
-	late        bool
+	name, value  string
+	afterCommand bool
 }
 
-// usualName returns the name in valueOptions or switches for another spelling of an option.
-func usualName(name string) string {
+// canonicalName returns the name in valueOptions or switches for another spelling of an option.
+func canonicalName(name string) string {
 	return cmp.Or(map[string]string{
 		"H": "host", "P": "port", "U": "base-uri", "V": "vhost", "u": "username", "p": "password", "f": "format", "t": "timeout",
 		"s": "ssl", "k": "insecure", "q": "quiet", "h": "help", "user": "username", "pass": "password", "request-timeout": "timeout",
@@ -36,7 +36,7 @@ func usualName(name string) string {
 	}[name], name)
 }
 
-func listed(names, name string) bool { return slices.Contains(strings.Fields(names), name) }
+func containsWord(names, name string) bool { return slices.Contains(strings.Fields(names), name) }
 
 // split separates options from words. Only a switch has no value.
 func split(args []string) (options []option, words []string, err error) {
@@ -50,7 +50,7 @@ func split(args []string) (options []option, words []string, err error) {
 		if name == "-" {
 			name, value, attached = strings.Cut(arg[2:], "=")
 		}
-		switch isSwitch := listed(switches+" tracing predeclared-source predeclared-destination", usualName(name)); {
+		switch isSwitch := containsWord(switches+" tracing predeclared-source predeclared-destination", canonicalName(name)); {
 		case isSwitch && attached:
 			return nil, nil, fmt.Errorf("the option %s takes no value", name)
 		case isSwitch:
@@ -66,47 +66,47 @@ func split(args []string) (options []option, words []string, err error) {
 	return options, words, nil
 }
 
-func parse(args []string, getenv func(string) string) (*line, error) {
+func parse(args []string, getenv func(string) string) (*commandLine, error) {
 	options, words, err := split(args)
 	if err != nil {
 		return nil, err
 	}
-	l := &line{fields: map[string]string{}, options: map[string]string{
+	l := &commandLine{fields: map[string]string{}, options: map[string]string{
 		"host": getenv("RABBITMQADMIN_TARGET_HOST"), "port": getenv("RABBITMQADMIN_TARGET_PORT"), "vhost": getenv("RABBITMQADMIN_TARGET_VHOST"),
 		"username": getenv("RABBITMQADMIN_USERNAME"), "password": getenv("RABBITMQADMIN_PASSWORD"),
 	}}
-	if slices.ContainsFunc(options, func(o option) bool { return usualName(o.name) == "help" }) || len(words) > 0 && words[0] == "help" {
+	if slices.ContainsFunc(options, func(o option) bool { return canonicalName(o.name) == "help" }) || len(words) > 0 && words[0] == "help" {
 		l.options["help"] = "true"
 		return l, nil
 	}
-	if err := l.takeWords(words); err != nil {
+	if err := l.parseWords(words); err != nil {
 		return nil, err
 	}
 	// In version 1, --password is always the login's. In version 2 it can be a new user's.
-	firstVersion := len(l.fields) > 0
+	isV1 := len(l.fields) > 0
 	for _, o := range options {
 		field := strings.ReplaceAll(o.name, "-", "_")
 		field = cmp.Or(map[string]string{"username": "user", "ack_mode": "ackmode"}[field], field)
-		switch name := usualName(o.name); {
-		case o.late && !firstVersion && l.command.takes(field):
+		switch name := canonicalName(o.name); {
+		case o.afterCommand && !isV1 && l.command.hasField(field):
 			l.fields[field] = o.value
-		case listed(valueOptions+" "+switches, name):
+		case containsWord(valueOptions+" "+switches, name):
 			l.options[name] = o.value
 		default:
 			return nil, fmt.Errorf("unknown option %s. %s", o.name, seeHelp)
 		}
 	}
-	if format := l.options["format"]; format != "" && !listed(formats, format) {
+	if format := l.options["format"]; format != "" && !containsWord(formats, format) {
 		return nil, fmt.Errorf("unknown format %s: use one of %s", format, formats)
 	}
 	return l, l.completeFields()
 }
 
-// takeWords finds the command with the longest name, and reads the words after that name.
-func (l *line) takeWords(words []string) error {
+// parseWords finds the command with the longest name, and reads the words after that name.
+func (l *commandLine) parseWords(words []string) error {
 	all, length := commands(), min(2, len(words))
 	for ; length > 0; length-- {
-		if i := slices.IndexFunc(all, func(c command) bool { return c.is(strings.Join(words[:length], " ")) }); i >= 0 {
+		if i := slices.IndexFunc(all, func(c command) bool { return c.hasName(strings.Join(words[:length], " ")) }); i >= 0 {
 			l.command = all[i]
 			break
 		}
@@ -119,11 +119,11 @@ func (l *line) takeWords(words []string) error {
 		switch field := strings.ReplaceAll(name, "-", "_"); {
 		case l.command.fields == "" && !isField:
 			l.columns = append(l.columns, word)
-		case l.command.takes("file") && len(l.fields) == 0:
+		case l.command.hasField("file") && len(l.fields) == 0:
 			l.fields["file"] = word
 		case !isField: // the word could be a part of a password
 			return fmt.Errorf("an argument does not have the form NAME=VALUE. %s", seeHelp)
-		case !l.command.takes(field):
+		case !l.command.hasField(field):
 			return fmt.Errorf("unknown field %s. %s", name, seeHelp)
 		default:
 			l.fields[field] = value
@@ -133,16 +133,16 @@ func (l *line) takeWords(words []string) error {
 }
 
 // completeFields sets the defaults, and reports a required field that is missing.
-func (l *line) completeFields() error {
-	if _, given := l.fields["vhost"]; !given && l.command.takes("vhost") {
+func (l *commandLine) completeFields() error {
+	if _, given := l.fields["vhost"]; !given && l.command.hasField("vhost") {
 		l.fields["vhost"] = cmp.Or(l.options["vhost"], "/")
 	}
 	for field := range strings.FieldsSeq(l.command.fields) {
-		name, usual, hasDefault := strings.Cut(field, "=")
+		name, defaultValue, hasDefault := strings.Cut(field, "=")
 		switch _, given := l.fields[name]; {
 		case given || strings.HasSuffix(name, "?"):
 		case hasDefault:
-			l.fields[name] = usual
+			l.fields[name] = defaultValue
 		default:
 			return fmt.Errorf("the field %s is required", name)
 		}

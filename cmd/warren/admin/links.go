@@ -29,7 +29,7 @@ func linkCommands() []command {
 
 // declaresLink reports whether the command's fields are the keys of a parameter.
 func (c command) declaresLink() bool {
-	return c.is("shovels declare_amqp091") || c.is("federation declare_upstream")
+	return c.hasName("shovels declare_amqp091") || c.hasName("federation declare_upstream")
 }
 
 // linkValue returns the parameter that the fields describe.

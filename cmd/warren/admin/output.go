@@ -26,19 +26,19 @@ func decode(text []byte, into any) error {
 }
 
 // show prints the result of a successful request.
-func (l *line) show(out io.Writer, response []byte) error {
-	text := l.command.shows
+func (l *commandLine) show(out io.Writer, response []byte) error {
+	text := l.command.output
 	switch {
-	case l.command.fields == "" || l.command.is("get"):
+	case l.command.fields == "" || l.command.hasName("get"):
 		return l.showRows(out, response)
-	case l.command.is("export") && l.fields["file"] == "-":
+	case l.command.hasName("export") && l.fields["file"] == "-":
 		_, err := out.Write(response)
 		return err
-	case l.command.is("export"):
+	case l.command.hasName("export"):
 		if err := os.WriteFile(l.fields["file"], response, 0o600); err != nil { // it has password hashes
 			return err
 		}
-	case l.command.is("publish"):
+	case l.command.hasName("publish"):
 		var result struct{ Routed bool }
 		if err := decode(response, &result); err != nil {
 			return err
@@ -54,7 +54,7 @@ func (l *line) show(out io.Writer, response []byte) error {
 	return err
 }
 
-func (l *line) showRows(out io.Writer, response []byte) error {
+func (l *commandLine) showRows(out io.Writer, response []byte) error {
 	var value any
 	if err := decode(response, &value); err != nil {
 		return fmt.Errorf("read the response: %w", err)
@@ -67,7 +67,7 @@ func (l *line) showRows(out io.Writer, response []byte) error {
 	if format == "bash" {
 		columns = []string{"name"}
 	} else if columns == nil {
-		columns = strings.Fields(l.command.shows)
+		columns = strings.Fields(l.command.output)
 	}
 	var lines []string
 	rows := [][]string{columns}

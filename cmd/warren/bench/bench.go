@@ -76,7 +76,7 @@ func Command() *cobra.Command {
 			if o.local > 0 {
 				return benchLocal(c.Context(), o, out)
 			}
-			return bench(c.Context(), o, out, onTerminal(out))
+			return bench(c.Context(), o, out, isTerminal(out))
 		},
 	}
 	f := c.Flags()
@@ -144,8 +144,8 @@ func (o *options) progress(out io.Writer) io.Writer {
 
 func (o *options) queue(i int) string { return fmt.Sprintf("%s-%d", o.prefix, i) }
 
-// onTerminal reports whether out is a screen, where a line can be written over.
-func onTerminal(out io.Writer) bool {
+// isTerminal reports whether out is a screen, where a line can be written over.
+func isTerminal(out io.Writer) bool {
 	f, ok := out.(*os.File)
 	if !ok {
 		return false
@@ -155,16 +155,16 @@ func onTerminal(out io.Writer) bool {
 }
 
 const (
-	drainSilence = 5 * time.Second // without a delivery, and what has not come is lost
-	drainLongest = 60 * time.Second
-	drainPoll    = 20 * time.Millisecond
-	benchTick    = time.Second
+	drainIdleTimeout = 5 * time.Second // without a delivery, and what has not come is lost
+	drainTimeout     = 60 * time.Second
+	drainPoll        = 20 * time.Millisecond
+	benchTick        = time.Second
 )
 
 // bench makes the queues, runs the load, drains, and prints the result.
 func bench(ctx context.Context, o options, out io.Writer, terminal bool) error {
 	urls := api.ParseList(o.urls)
-	if err := makeQueues(urls[0], o); err != nil {
+	if err := declareQueues(urls[0], o); err != nil {
 		return err
 	}
 	run := newRun(o, urls)
@@ -198,17 +198,17 @@ func bench(ctx context.Context, o options, out io.Writer, terminal bool) error {
 		printResult(out, run, published, total)
 	}
 	if !o.keep {
-		err = errors.Join(err, dropQueues(urls[0], o))
+		err = errors.Join(err, deleteQueues(urls[0], o))
 	}
-	if lost := run.tally.lost(); err == nil && o.consumers > 0 && ctx.Err() == nil && lost > 0 {
+	if lost := run.counters.lost(); err == nil && o.consumers > 0 && ctx.Err() == nil && lost > 0 {
 		err = fmt.Errorf("%d messages were lost", lost)
 	}
 	return err
 }
 
-// makeQueues declares empty queues.
-func makeQueues(url string, o options) error {
-	return onChannel(url, func(ch *amqp091.Channel) error {
+// declareQueues declares empty queues.
+func declareQueues(url string, o options) error {
+	return withChannel(url, func(ch *amqp091.Channel) error {
 		for i := range o.queues {
 			if _, err := ch.QueueDeclare(o.queue(i), o.durable, false, false, false, nil); err != nil {
 				return fmt.Errorf("declare %s: %w", o.queue(i), err)
@@ -221,8 +221,8 @@ func makeQueues(url string, o options) error {
 	})
 }
 
-func dropQueues(url string, o options) error {
-	return onChannel(url, func(ch *amqp091.Channel) error {
+func deleteQueues(url string, o options) error {
+	return withChannel(url, func(ch *amqp091.Channel) error {
 		for i := range o.queues {
 			if _, err := ch.QueueDelete(o.queue(i), false, false, false); err != nil {
 				return fmt.Errorf("delete %s: %w", o.queue(i), err)
@@ -232,7 +232,7 @@ func dropQueues(url string, o options) error {
 	})
 }
 
-func onChannel(url string, do func(*amqp091.Channel) error) error {
+func withChannel(url string, do func(*amqp091.Channel) error) error {
 	conn, err := dial(url, "warren bench control")
 	if err != nil {
 		return err
@@ -259,7 +259,7 @@ func dial(url, name string) (*amqp091.Connection, error) {
 type run struct {
 	options
 	urls      []string
-	tally     *tally
+	counters  *counters
 	confirm   histogram // publish to confirm
 	endToEnd  histogram // publish to delivery
 	consumers sync.WaitGroup
@@ -269,7 +269,7 @@ type run struct {
 }
 
 func newRun(o options, urls []string) *run {
-	return &run{options: o, urls: urls, tally: newTally(o.publishers)}
+	return &run{options: o, urls: urls, counters: newCounters(o.publishers)}
 }
 
 // connect opens the i-th connection, which ends with the run.
@@ -305,16 +305,16 @@ func (r *run) close() {
 func (r *run) drain(ctx context.Context) {
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()
-	begin, last, moved := time.Now(), r.tally.consumed.Load(), time.Now()
-	for r.tally.lost() > 0 {
+	begin, last, moved := time.Now(), r.counters.consumed.Load(), time.Now()
+	for r.counters.lost() > 0 {
 		select {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
-			if n := r.tally.consumed.Load(); n != last {
+			if n := r.counters.consumed.Load(); n != last {
 				last, moved = n, now
 			}
-			if now.Sub(moved) > drainSilence || now.Sub(begin) > drainLongest {
+			if now.Sub(moved) > drainIdleTimeout || now.Sub(begin) > drainTimeout {
 				return
 			}
 		}

@@ -12,36 +12,36 @@ import (
 	"time"
 )
 
-func TestLostIsWhatWasConfirmedAndNeverCameOut(t *testing.T) {
-	tl := newTally(2)
+func TestLostCountsConfirmedButUnconsumed(t *testing.T) {
+	tl := newCounters(2)
 	for n := range uint64(200) {
-		tl.sent(0)
-		tl.confirmed(0, n, n != 50) // 50 was rejected
+		tl.recordSent(0)
+		tl.recordConfirm(0, n, n != 50) // 50 was rejected
 	}
 	if got := tl.lost(); got != 199 {
 		t.Errorf("nothing out: lost %d, want 199", got)
 	}
 	for n := range uint64(199) {
-		tl.seen(0, n)
+		tl.recordConsumed(0, n)
 	}
 	if got := tl.lost(); got != 1 { // 199
 		t.Errorf("all but one out: lost %d, want 1", got)
 	}
-	tl.seen(0, 199)
-	tl.seen(0, 7)
-	tl.sent(1) // without confirms: lost until it comes out
+	tl.recordConsumed(0, 199)
+	tl.recordConsumed(0, 7)
+	tl.recordSent(1) // without confirms: lost until it comes out
 	if got := tl.lost(); got != 1 {
 		t.Errorf("unconfirmed one: lost %d, want 1", got)
 	}
-	tl.seen(1, 0)
-	tl.seen(2, 0)
-	tl.seen(0, math.MaxUint64)
-	if tl.lost() != 0 || tl.duplicates.Load() != 1 || tl.withoutSender.Load() != 2 {
-		t.Errorf("lost %d, duplicates %d, without sender %d; want 0, 1, 2", tl.lost(), tl.duplicates.Load(), tl.withoutSender.Load())
+	tl.recordConsumed(1, 0)
+	tl.recordConsumed(2, 0)
+	tl.recordConsumed(0, math.MaxUint64)
+	if tl.lost() != 0 || tl.duplicates.Load() != 1 || tl.foreign.Load() != 2 {
+		t.Errorf("lost %d, duplicates %d, without sender %d; want 0, 1, 2", tl.lost(), tl.duplicates.Load(), tl.foreign.Load())
 	}
 }
 
-func TestWithoutARateNoMessageIsDueBeforeItHasAPlace(t *testing.T) {
+func TestUnlimitedRateExcludesWindowWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRun(options{publishers: 1, window: 1}, nil)
 		w := newWindow(r.window)
@@ -50,12 +50,12 @@ func TestWithoutARateNoMessageIsDueBeforeItHasAPlace(t *testing.T) {
 			if want := time.Duration(number) * time.Second; !ok || due != want {
 				t.Errorf("message %d was due after %v (%t), want %v", number, due, ok, want)
 			}
-			time.AfterFunc(time.Second, func() { <-w.places }) // its confirm
+			time.AfterFunc(time.Second, func() { <-w.slots }) // its confirm
 		}
 	})
 }
 
-func TestHistogramIsWithinAThirtySecond(t *testing.T) {
+func TestHistogramPrecision(t *testing.T) {
 	var h histogram
 	for _, v := range []uint64{0, 1, 31, 32, 33, 63, 64, 1000, 123456789, math.MaxInt64} {
 		i := bucketOf(v)
@@ -88,7 +88,7 @@ func TestHistogramIsWithinAThirtySecond(t *testing.T) {
 	}
 }
 
-func TestBenchRefusesWhatMeansNothing(t *testing.T) {
+func TestInvalidOptionsRejected(t *testing.T) {
 	for _, tt := range [][]string{
 		{"--url", ","}, {"--publishers", "0", "--consumers", "0"}, {"--queues", "0"}, {"--size", "19"},
 		{"--confirm-window", "-1"}, {"--prefetch", "65536"}, {"--time", "0s"}, {"--rate", "-1"},
@@ -103,25 +103,25 @@ func TestBenchRefusesWhatMeansNothing(t *testing.T) {
 	}
 }
 
-func TestBarShowsHowFar(t *testing.T) {
+func TestProgressBar(t *testing.T) {
 	for _, tt := range []struct {
 		done time.Duration
 		want string
 	}{{0, "[....................]"}, {5 * time.Second, "[##########..........]"}, {time.Minute, "[####################]"}} {
-		if got := bar(tt.done, 10*time.Second); got != tt.want {
+		if got := progressBar(tt.done, 10*time.Second); got != tt.want {
 			t.Errorf("bar(%v) = %s, want %s", tt.done, got, tt.want)
 		}
 	}
 }
 
-func TestJSONHasWhatTheRunCameTo(t *testing.T) {
+func TestJSONResult(t *testing.T) {
 	r := newRun(options{publishers: 1, consumers: 1, window: 1}, nil)
 	for n := range uint64(3) {
-		r.tally.sent(0)
-		r.tally.confirmed(0, n, n != 2)
+		r.counters.recordSent(0)
+		r.counters.recordConfirm(0, n, n != 2)
 		r.confirm.add(2 * time.Millisecond)
 	}
-	r.tally.seen(0, 0)
+	r.counters.recordConsumed(0, 0)
 	r.endToEnd.add(1500 * time.Microsecond)
 	var out bytes.Buffer
 	if err := printJSON(&out, r, time.Second, 1250*time.Millisecond); err != nil {
@@ -140,7 +140,7 @@ func TestJSONHasWhatTheRunCameTo(t *testing.T) {
 	}
 }
 
-func TestJSONHasNoTimesOfWhatWasNotAskedFor(t *testing.T) {
+func TestJSONOmitsUnmeasuredLatencies(t *testing.T) {
 	var out bytes.Buffer
 	if err := printJSON(&out, newRun(options{publishers: 1}, nil), time.Second, time.Second); err != nil {
 		t.Fatal(err)

@@ -37,8 +37,8 @@ func (r *run) startConsumers() error {
 	return nil
 }
 
-// ackPause is how long an acknowledgement may wait for others to go with.
-const ackPause = 5 * time.Millisecond
+// ackFlushInterval is how long an acknowledgement may wait for others to go with.
+const ackFlushInterval = 5 * time.Millisecond
 
 // consume takes deliveries until the channel ends. A consumer that has its
 // channel for itself acknowledges many at once.
@@ -50,38 +50,38 @@ func (r *run) consume(deliveries <-chan amqp091.Delivery) {
 			batch = max(1, min(batch, r.prefetch/4))
 		}
 	}
-	tick := time.NewTicker(ackPause)
+	tick := time.NewTicker(ackFlushInterval)
 	defer tick.Stop()
 	var last amqp091.Delivery // of those that wait for their acknowledgement
-	held := 0
+	unacked := 0
 	for {
 		select {
 		case d, ok := <-deliveries:
 			if !ok {
 				return
 			}
-			r.delivered(d.Body)
-			last, held = d, held+1
-			if held < batch {
+			r.recordDelivery(d.Body)
+			last, unacked = d, unacked+1
+			if unacked < batch {
 				continue
 			}
 		case <-tick.C:
 		}
-		if held > 0 && !r.autoAck && last.Ack(batch > 1) != nil {
+		if unacked > 0 && !r.autoAck && last.Ack(batch > 1) != nil {
 			return // the connection is going
 		}
-		held = 0
+		unacked = 0
 	}
 }
 
-func (r *run) delivered(body []byte) {
+func (r *run) recordDelivery(body []byte) {
 	if len(body) < stampBytes {
-		r.tally.withoutSender.Add(1)
+		r.counters.foreign.Add(1)
 		return
 	}
 	due := time.Duration(binary.BigEndian.Uint64(body[12:]))
-	r.endToEnd.add(r.tally.sinceStart() - due)
-	r.tally.seen(int(binary.BigEndian.Uint32(body)), binary.BigEndian.Uint64(body[4:]))
+	r.endToEnd.add(r.counters.sinceStart() - due)
+	r.counters.recordConsumed(int(binary.BigEndian.Uint32(body)), binary.BigEndian.Uint64(body[4:]))
 }
 
 // publisher is a connected publisher. window is nil without confirms.
@@ -118,7 +118,7 @@ func (r *run) connectPublishers() ([]publisher, error) {
 func (r *run) publish(ctx context.Context, all []publisher, begin time.Time) error {
 	ctx, cancel := context.WithDeadline(ctx, begin.Add(r.time))
 	defer cancel()
-	return r.eachPublisher(func(id int) error { return r.runPublisher(ctx, all[id], id, begin.Sub(r.tally.begin)) })
+	return r.eachPublisher(func(id int) error { return r.runPublisher(ctx, all[id], id, begin.Sub(r.counters.begin)) })
 }
 
 // runPublisher publishes until ctx ends, and waits for the last confirm. start is when the first message is due.
@@ -140,7 +140,7 @@ func (r *run) runPublisher(ctx context.Context, p publisher, id int, start time.
 		if err := ch.PublishWithContext(context.WithoutCancel(ctx), "", queue, false, false, msg); err != nil {
 			return fmt.Errorf("publish: %w", err)
 		}
-		r.tally.sent(id)
+		r.counters.recordSent(id)
 	}
 	if w == nil {
 		return nil
@@ -159,11 +159,11 @@ func (r *run) awaitTurn(ctx context.Context, w *window, start time.Duration, num
 			return 0, false
 		}
 	}
-	if w != nil && !w.enter(ctx) {
+	if w != nil && !w.acquire(ctx) {
 		return 0, false
 	}
 	if pace == 0 {
-		due = r.tally.sinceStart()
+		due = r.counters.sinceStart()
 	}
 	if w != nil {
 		w.waiting <- due
@@ -173,7 +173,7 @@ func (r *run) awaitTurn(ctx context.Context, w *window, start time.Duration, num
 
 // awaitDue waits until a message is due; false means that the time is up.
 func (r *run) awaitDue(ctx context.Context, due time.Duration) bool {
-	wait := due - r.tally.sinceStart()
+	wait := due - r.counters.sinceStart()
 	if wait <= 0 {
 		return true
 	}
@@ -187,19 +187,19 @@ func (r *run) awaitDue(ctx context.Context, due time.Duration) bool {
 	}
 }
 
-// confirmPatience is how long after the last publish the confirms may take.
-const confirmPatience = 30 * time.Second
+// confirmTimeout is how long after the last publish the confirms may take.
+const confirmTimeout = 30 * time.Second
 
 // window holds the messages of one publisher that wait for their confirms.
 type window struct {
-	places  chan struct{}      // one taken for each; full blocks the publisher
+	slots   chan struct{}      // one taken for each; full blocks the publisher
 	waiting chan time.Duration // when each was due, oldest first
 	done    chan struct{}      // the confirms have ended
 }
 
 func newWindow(messages int) *window {
 	return &window{
-		places:  make(chan struct{}, messages),
+		slots:   make(chan struct{}, messages),
 		waiting: make(chan time.Duration, messages+1), // and the one that finds the connection gone
 		done:    make(chan struct{}),
 	}
@@ -216,18 +216,18 @@ func openWindow(ch *amqp091.Channel, r *run, id int) (*window, error) {
 	go func() {
 		defer close(w.done)
 		for c := range confirms {
-			r.confirm.add(r.tally.sinceStart() - <-w.waiting)
-			<-w.places
-			r.tally.confirmed(id, c.DeliveryTag-1, c.Ack)
+			r.confirm.add(r.counters.sinceStart() - <-w.waiting)
+			<-w.slots
+			r.counters.recordConfirm(id, c.DeliveryTag-1, c.Ack)
 		}
 	}()
 	return w, nil
 }
 
-// enter takes a place in the window; false means that the time was up first.
-func (w *window) enter(ctx context.Context) bool {
+// acquire takes a place in the window; false means that the time was up first.
+func (w *window) acquire(ctx context.Context) bool {
 	select {
-	case w.places <- struct{}{}:
+	case w.slots <- struct{}{}:
 		return true
 	case <-ctx.Done():
 		return false
@@ -238,8 +238,8 @@ func (w *window) enter(ctx context.Context) bool {
 
 // wait returns when every message has its confirm.
 func (w *window) wait() error {
-	patience := time.NewTimer(confirmPatience)
-	defer patience.Stop()
+	timeout := time.NewTimer(confirmTimeout)
+	defer timeout.Stop()
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()
 	for len(w.waiting) > 0 {
@@ -247,8 +247,8 @@ func (w *window) wait() error {
 		case <-tick.C:
 		case <-w.done:
 			return fmt.Errorf("the connection closed with %d messages unconfirmed", len(w.waiting))
-		case <-patience.C:
-			return fmt.Errorf("%d messages were not confirmed within %v", len(w.waiting), confirmPatience)
+		case <-timeout.C:
+			return fmt.Errorf("%d messages were not confirmed within %v", len(w.waiting), confirmTimeout)
 		}
 	}
 	return nil

@@ -31,7 +31,7 @@ type percentiles struct {
 
 // printJSON is printResult for programs.
 func printJSON(out io.Writer, r *run, published, total time.Duration) error {
-	t := r.tally
+	t := r.counters
 	res := result{
 		Published: t.published.Load(), Confirmed: t.confirms.Load(), Consumed: t.consumed.Load(),
 		Duplicates: t.duplicates.Load(), Rejected: t.nacked.Load(),
@@ -48,7 +48,7 @@ func printJSON(out io.Writer, r *run, published, total time.Duration) error {
 
 func (h *histogram) milliseconds() *percentiles {
 	var ms [5]float64
-	for i, d := range h.percentiles(shownShares...) {
+	for i, d := range h.percentiles(reportedQuantiles...) {
 		ms[i] = float64(d) / float64(time.Millisecond)
 	}
 	return &percentiles{ms[0], ms[1], ms[2], ms[3], ms[4]}

@@ -48,7 +48,7 @@ func benchLocal(ctx context.Context, o options, out io.Writer) (err error) {
 		urls = append(urls, "amqp://guest:guest@"+n.AMQP+"/")
 	}
 	o.urls = strings.Join(urls, ",")
-	return bench(ctx, o, out, onTerminal(out))
+	return bench(ctx, o, out, isTerminal(out))
 }
 
 // planLocal lays a cluster out on the first free ports.

@@ -23,12 +23,12 @@ func printLive(ctx context.Context, r *run, begin time.Time, out io.Writer, term
 			}
 			return
 		case now := <-tick.C:
-			p, c, d := r.tally.published.Load(), r.tally.confirms.Load(), r.tally.consumed.Load()
+			p, c, d := r.counters.published.Load(), r.counters.confirms.Load(), r.counters.consumed.Load()
 			s := now.Sub(last).Seconds()
 			line := fmt.Sprintf("%4.0fs  published %8.0f/s  confirmed %8.0f/s  consumed %8.0f/s", now.Sub(begin).Seconds(),
 				float64(p-published)/s, float64(c-confirmed)/s, float64(d-consumed)/s)
 			if terminal {
-				line = "\r" + line + "  " + bar(now.Sub(begin), r.time) + "\x1b[K"
+				line = "\r" + line + "  " + progressBar(now.Sub(begin), r.time) + "\x1b[K"
 			} else {
 				line += "\n"
 			}
@@ -38,8 +38,8 @@ func printLive(ctx context.Context, r *run, begin time.Time, out io.Writer, term
 	}
 }
 
-// bar is how far the publishing is.
-func bar(done, all time.Duration) string {
+// progressBar is how far the publishing is.
+func progressBar(done, all time.Duration) string {
 	const width = 20
 	full := int(min(1, float64(done)/float64(all)) * width)
 	b := make([]byte, 0, width+2)
@@ -54,12 +54,12 @@ func bar(done, all time.Duration) string {
 	return string(append(b, ']'))
 }
 
-// shownShares are the percentiles of a result.
-var shownShares = []float64{0.5, 0.95, 0.99, 0.999, 1}
+// reportedQuantiles are the percentiles of a result.
+var reportedQuantiles = []float64{0.5, 0.95, 0.99, 0.999, 1}
 
 // printResult prints what the run came to.
 func printResult(out io.Writer, r *run, published, total time.Duration) {
-	t := r.tally
+	t := r.counters
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	rate := func(what string, n uint64, in time.Duration) {
 		fmt.Fprintf(w, "%s\t%d\t%.0f/s\t%.1f MB/s\n", what, n, float64(n)/in.Seconds(), float64(n)*float64(r.sizeBytes)/1e6/in.Seconds())
@@ -74,7 +74,7 @@ func printResult(out io.Writer, r *run, published, total time.Duration) {
 	fmt.Fprintln(w, "\nlatency\tp50\tp95\tp99\tp99.9\tmax")
 	row := func(what string, h *histogram) {
 		fmt.Fprint(w, what)
-		for _, d := range h.percentiles(shownShares...) {
+		for _, d := range h.percentiles(reportedQuantiles...) {
 			fmt.Fprintf(w, "\t%s", shortDuration(d))
 		}
 		fmt.Fprintln(w)

@@ -7,34 +7,34 @@ import (
 	"time"
 )
 
-// tally counts what was sent, confirmed and consumed, and remembers which of
+// counters counts what was sent, confirmed and consumed, and remembers which of
 // each publisher's messages came out, at a bit each.
-type tally struct {
-	begin         time.Time // the run's clock counts from here
-	published     atomic.Uint64
-	confirms      atomic.Uint64
-	nacked        atomic.Uint64
-	consumed      atomic.Uint64
-	duplicates    atomic.Uint64
-	perPublisher  []publisherTally
-	withoutSender atomic.Uint64 // deliveries that no publisher of this run sent
+type counters struct {
+	begin        time.Time // the run's clock counts from here
+	published    atomic.Uint64
+	confirms     atomic.Uint64
+	nacked       atomic.Uint64
+	consumed     atomic.Uint64
+	duplicates   atomic.Uint64
+	perPublisher []publisherCounters
+	foreign      atomic.Uint64 // deliveries that no publisher of this run sent
 }
 
-type publisherTally struct {
-	mu       sync.Mutex
-	sent     uint64
-	out      bitset // by number
-	kept     bitset // confirmed, by number
-	confirms bool   // the publisher uses them: only what was confirmed can be lost
+type publisherCounters struct {
+	mu        sync.Mutex
+	sent      uint64
+	consumed  bitset // by number
+	confirmed bitset // confirmed, by number
+	confirms  bool   // the publisher uses them: only what was confirmed can be lost
 }
 
-func newTally(publishers int) *tally {
-	return &tally{begin: time.Now(), perPublisher: make([]publisherTally, publishers)}
+func newCounters(publishers int) *counters {
+	return &counters{begin: time.Now(), perPublisher: make([]publisherCounters, publishers)}
 }
 
-func (t *tally) sinceStart() time.Duration { return time.Since(t.begin) }
+func (t *counters) sinceStart() time.Duration { return time.Since(t.begin) }
 
-func (t *tally) sent(publisher int) {
+func (t *counters) recordSent(publisher int) {
 	t.published.Add(1)
 	p := &t.perPublisher[publisher]
 	p.mu.Lock()
@@ -42,12 +42,12 @@ func (t *tally) sent(publisher int) {
 	p.mu.Unlock()
 }
 
-func (t *tally) confirmed(publisher int, number uint64, ack bool) {
+func (t *counters) recordConfirm(publisher int, number uint64, ack bool) {
 	p := &t.perPublisher[publisher]
 	p.mu.Lock()
 	p.confirms = true
 	if ack {
-		p.kept.set(number)
+		p.confirmed.set(number)
 	}
 	p.mu.Unlock()
 	if !ack {
@@ -60,16 +60,16 @@ func (t *tally) confirmed(publisher int, number uint64, ack bool) {
 // numberMax bounds the bitsets against a body that somebody else wrote.
 const numberMax = 1 << 34
 
-func (t *tally) seen(publisher int, number uint64) {
+func (t *counters) recordConsumed(publisher int, number uint64) {
 	if publisher >= len(t.perPublisher) || number > numberMax {
-		t.withoutSender.Add(1)
+		t.foreign.Add(1)
 		return
 	}
 	p := &t.perPublisher[publisher]
 	p.mu.Lock()
-	again := p.out.set(number)
+	duplicate := p.consumed.set(number)
 	p.mu.Unlock()
-	if again {
+	if duplicate {
 		t.duplicates.Add(1)
 	}
 	t.consumed.Add(1)
@@ -77,15 +77,15 @@ func (t *tally) seen(publisher int, number uint64) {
 
 // lost is how many messages were confirmed, or sent by a publisher without
 // confirms, and have not come out.
-func (t *tally) lost() uint64 {
+func (t *counters) lost() uint64 {
 	var n uint64
 	for i := range t.perPublisher {
 		p := &t.perPublisher[i]
 		p.mu.Lock()
 		if p.confirms {
-			n += p.kept.without(&p.out)
+			n += p.confirmed.countNotIn(&p.consumed)
 		} else {
-			n += p.sent - min(p.sent, p.out.count)
+			n += p.sent - min(p.sent, p.consumed.count)
 		}
 		p.mu.Unlock()
 	}
@@ -112,8 +112,8 @@ func (b *bitset) set(n uint64) (was bool) {
 	return was
 }
 
-// without counts what is in b and not in other.
-func (b *bitset) without(other *bitset) (n uint64) {
+// countNotIn counts what is in b and not in other.
+func (b *bitset) countNotIn(other *bitset) (n uint64) {
 	for i, w := range b.words {
 		if i < len(other.words) {
 			w &^= other.words[i]
@@ -165,19 +165,19 @@ func bucketTop(i int) uint64 {
 
 // percentiles are the values that these shares (ascending, 0 to 1) of all are
 // not above; all 0 if there is nothing.
-func (h *histogram) percentiles(shares ...float64) []time.Duration {
+func (h *histogram) percentiles(quantiles ...float64) []time.Duration {
 	var counts [histogramBuckets]uint64
 	var all uint64
 	for i := range h.buckets {
 		counts[i] = h.buckets[i].Load()
 		all += counts[i]
 	}
-	out := make([]time.Duration, len(shares))
+	out := make([]time.Duration, len(quantiles))
 	var below uint64
 	next := 0
-	for i := 0; i < len(counts) && next < len(shares) && all > 0; i++ {
+	for i := 0; i < len(counts) && next < len(quantiles) && all > 0; i++ {
 		below += counts[i]
-		for next < len(shares) && float64(below) >= shares[next]*float64(all) {
+		for next < len(quantiles) && float64(below) >= quantiles[next]*float64(all) {
 			out[next] = min(time.Duration(bucketTop(i)), time.Duration(h.highest.Load()))
 			next++
 		}

@@ -12,7 +12,7 @@ import (
 	"warren/node/settings"
 )
 
-// Keys that settleAccess reads.
+// Keys that finalizeAccess reads.
 const (
 	metricsListenerKey   = "prometheus.tcp.listener"
 	managementMetricsKey = "management.metrics.authentication.enabled"
@@ -24,30 +24,30 @@ const (
 // files. Where a file has both forms of a key, the newer one counts.
 func (r *configReader) applyLegacyListener() error {
 	prefix, legacy := "management.tcp.", map[string]string{}
-	secure, _ := settings.ParseBool(r.said[legacyPrefix+"ssl"]) // false if it is not set
+	secure, _ := settings.ParseBool(r.values[legacyPrefix+"ssl"]) // false if it is not set
 	if secure {
 		prefix, legacy["port"] = "management.ssl.", "15672" // also with TLS
 	}
-	for _, key := range slices.Sorted(maps.Keys(r.said)) {
+	for _, key := range slices.Sorted(maps.Keys(r.values)) {
 		what, ok := strings.CutPrefix(key, legacyPrefix)
 		option, isTLS := strings.CutPrefix(what, "ssl_opts.")
 		switch {
 		case !ok:
 		case strings.HasPrefix(what, "server.") && settings.IsPortOption(what[len("server."):]):
-			legacy[what[len("server."):]] = r.said[key]
+			legacy[what[len("server."):]] = r.values[key]
 		case isTLS && !secure:
-			r.to.Ignore(key)
+			r.cfg.Ignore(key)
 		case isTLS || what == "port" || what == "ip":
-			legacy[option] = r.said[key]
+			legacy[option] = r.values[key]
 		}
 	}
-	if port, ok := r.said[prefix+"port"]; ok && r.said[legacyPrefix+"port"] != "" && legacy["port"] != port {
-		r.to.Advice = append(r.to.Advice, legacyPrefix+"port is ignored because "+prefix+"port is set")
+	if port, ok := r.values[prefix+"port"]; ok && r.values[legacyPrefix+"port"] != "" && legacy["port"] != port {
+		r.cfg.Advice = append(r.cfg.Advice, legacyPrefix+"port is ignored because "+prefix+"port is set")
 		return nil
 	}
 	for _, what := range slices.Sorted(maps.Keys(legacy)) {
-		_, newer := r.said[prefix+what]
-		if _, listen := r.said[prefix+"listen"]; newer || listen && (what == "port" || what == "ip") {
+		_, newer := r.values[prefix+what]
+		if _, listen := r.values[prefix+"listen"]; newer || listen && (what == "port" || what == "ip") {
 			continue
 		}
 		if err := r.apply(prefix+what, legacy[what]); err != nil {
@@ -57,33 +57,33 @@ func (r *configReader) applyLegacyListener() error {
 	return nil
 }
 
-// settleAccess completes and checks the restrictions that depend on several keys. It runs when the
+// finalizeAccess completes and checks the restrictions that depend on several keys. It runs when the
 // files, the environment and the flags have been read.
-func (r *configReader) settleAccess() error {
-	if _, said := r.said[managementMetricsKey]; !said {
-		r.to.Restrictions.ManagementMetricsLogin = r.metricsAreNarrower()
+func (r *configReader) finalizeAccess() error {
+	if _, isSet := r.values[managementMetricsKey]; !isSet {
+		r.cfg.Restrictions.ManagementMetricsLogin = r.metricsPortsRestricted()
 	}
-	return errors.Join(r.settleInterfaces(), r.table.Check())
+	return errors.Join(r.bindInterfaces(), r.table.Check())
 }
 
-// settleInterfaces binds ports that have no host of their own to the interface that RabbitMQ would use.
-func (r *configReader) settleInterfaces() error {
-	r.to.ClusterListen = onInterface(r.to.ClusterListen, r.said[interfaceKey])
+// bindInterfaces binds ports that have no host of their own to the interface that RabbitMQ would use.
+func (r *configReader) bindInterfaces() error {
+	r.cfg.ClusterListen = withInterface(r.cfg.ClusterListen, r.values[interfaceKey])
 	const variable = "RABBITMQ_NODE_IP_ADDRESS"
 	ip := r.getenv(variable)
 	if ip != "" && ip != "auto" && net.ParseIP(ip) == nil {
 		return fmt.Errorf("environment variable %s: %q is not an IP address", variable, ip)
 	}
-	addresses := strings.Split(r.to.AMQPListen, ",")
+	addresses := strings.Split(r.cfg.AMQPListen, ",")
 	for i := range addresses {
-		addresses[i] = onInterface(addresses[i], ip)
+		addresses[i] = withInterface(addresses[i], ip)
 	}
-	r.to.AMQPListen = strings.Join(addresses, ",")
+	r.cfg.AMQPListen = strings.Join(addresses, ",")
 	return nil
 }
 
-// onInterface narrows an address for all interfaces to that of ip, if ip names one.
-func onInterface(address, ip string) string {
+// withInterface narrows an address for all interfaces to that of ip, if ip names one.
+func withInterface(address, ip string) string {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || !isAnyHost(host) || net.ParseIP(ip) == nil || isAnyHost(ip) {
 		return address
@@ -93,10 +93,10 @@ func onInterface(address, ip string) string {
 
 func isAnyHost(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
 
-// metricsAreNarrower reports whether RabbitMQ's keys keep clients from the metrics ports who reach the
+// metricsPortsRestricted reports whether RabbitMQ's keys keep clients from the metrics ports who reach the
 // management port. RabbitMQ has no metrics there, so serving them openly would bypass those keys.
-func (r *configReader) metricsAreNarrower() bool {
-	c := r.to
+func (r *configReader) metricsPortsRestricted() bool {
+	c := r.cfg
 	var open []string // the metrics ports that take any client
 	if c.MetricsListen != "" {
 		open = append(open, c.MetricsListen)
@@ -104,9 +104,9 @@ func (r *configReader) metricsAreNarrower() bool {
 	if c.MetricsTLS.Listen != "" && !c.MetricsTLS.Require {
 		open = append(open, c.MetricsTLS.Listen)
 	}
-	listener := r.said[metricsListenerKey]
+	listener := r.values[metricsListenerKey]
 	listenerHost, _, _ := net.SplitHostPort(listener) // a port alone has no host
-	if !c.MetricsTLS.Require && listener != "none" && isAnyHost(listenerHost) && isAnyHost(r.said["prometheus.tcp.ip"]) && isAnyHost(r.said["prometheus.ssl.ip"]) {
+	if !c.MetricsTLS.Require && listener != "none" && isAnyHost(listenerHost) && isAnyHost(r.values["prometheus.tcp.ip"]) && isAnyHost(r.values["prometheus.ssl.ip"]) {
 		return false
 	}
 	for _, management := range api.ParseList(c.HTTPListen + "," + c.HTTPTLS.Listen) {
@@ -123,7 +123,7 @@ func (r *configReader) metricsAreNarrower() bool {
 
 // checkDefinitionsSource refuses a backend without a file.
 func (r *configReader) checkDefinitionsSource() error {
-	if r.said["definitions.import_backend"] != "" && r.to.LoadDefinitions == "" {
+	if r.values["definitions.import_backend"] != "" && r.cfg.LoadDefinitions == "" {
 		return errors.New("definitions.import_backend is set without a file: set definitions.local.path to the file or directory")
 	}
 	return nil

@@ -10,8 +10,8 @@ import (
 
 // adviseNodeName reports that Bitnami's variable does not name the node.
 func (r *configReader) adviseNodeName() {
-	if name := r.getenv("RABBITMQ_NODE_NAME"); name != "" && name != r.to.Name {
-		r.to.Advice = append(r.to.Advice, fmt.Sprintf("RABBITMQ_NODE_NAME has no effect: the node is named %s; set WARREN_NAME to change that", r.to.Name))
+	if name := r.getenv("RABBITMQ_NODE_NAME"); name != "" && name != r.cfg.Name {
+		r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("RABBITMQ_NODE_NAME has no effect: the node is named %s; set WARREN_NAME to change that", r.cfg.Name))
 	}
 }
 
@@ -23,11 +23,11 @@ func adviseOAuth(c *node.Config) {
 }
 
 // advisePasswords warns of the options of a validator that is not selected.
-func advisePasswords(c, usual *node.Config) {
+func advisePasswords(c, defaults *node.Config) {
 	advise := func(key, validator string) {
 		c.Advice = append(c.Advice, "credential_validator."+key+" has no effect without credential_validator.validation_backend = "+validator)
 	}
-	if p := &c.Passwords; p.Validator != definitions.MinLength && p.BytesMin != usual.Passwords.BytesMin {
+	if p := &c.Passwords; p.Validator != definitions.MinLength && p.BytesMin != defaults.Passwords.BytesMin {
 		advise("min_length", definitions.MinLength)
 	}
 	if p := &c.Passwords; p.Validator != definitions.MatchRegexp && p.Regexp != "" {

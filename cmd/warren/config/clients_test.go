@@ -8,7 +8,7 @@ import (
 	"warren/node"
 )
 
-func TestAFileSaysHowClientsConnect(t *testing.T) {
+func TestClientConnectionKeys(t *testing.T) {
 	c := node.Default()
 	err := readText(&c, "f", `
 frame_max = 128KB

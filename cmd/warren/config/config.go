@@ -55,17 +55,17 @@ func Print(out io.Writer, cfg *node.Config) error {
 	return nil
 }
 
-// expectUnsaid stands for a BootstrapExpect that nobody gave: then a node
+// expectUnset stands for a BootstrapExpect that nobody gave: then a node
 // that is told whom to join does not form a cluster of its own.
-const expectUnsaid = -1
+const expectUnset = -1
 
 // Load puts a node's Config together: defaults, then the file, then
 // the environment, then flags.
 func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error) {
-	usual := node.Default()
-	cfg := usual
+	defaults := node.Default()
+	cfg := defaults
 	cfg.Name = defaultName()
-	cfg.BootstrapExpect, cfg.LogThread = expectUnsaid, true
+	cfg.BootstrapExpect, cfg.LogThread = expectUnset, true
 	cfg.HTTPListen, cfg.MetricsListen = unsaid, unsaid
 	path, err := flags.GetString("config")
 	if err != nil {
@@ -92,7 +92,7 @@ func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error)
 	if err := r.applyEnv(); err != nil {
 		return cfg, err
 	}
-	if err := r.applyImageUser(&usual); err != nil {
+	if err := r.applyImageUser(&defaults); err != nil {
 		return cfg, err
 	}
 	if err := r.applyFlags(); err != nil {
@@ -101,20 +101,20 @@ func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error)
 	if err := applyCookie(&cfg, getenv); err != nil {
 		return cfg, err
 	}
-	r.formation().apply(&cfg, thisHost(getenv))
-	settleTLS(&cfg, &usual)
-	r.settleLog()
+	r.formation().apply(&cfg, localHost(getenv))
+	settleTLS(&cfg, &defaults)
+	r.finalizeLog()
 	r.adviseNodeName()
 	adviseOAuth(&cfg)
-	advisePasswords(&cfg, &usual)
-	adviseFirstUser(&cfg, &usual)
-	if cfg.BootstrapExpect == expectUnsaid {
+	advisePasswords(&cfg, &defaults)
+	adviseDefaultUser(&cfg, &defaults)
+	if cfg.BootstrapExpect == expectUnset {
 		cfg.BootstrapExpect = 1
 		if len(cfg.Join) > 0 {
 			cfg.BootstrapExpect = 0
 		}
 	}
-	if err := errors.Join(r.settleAccess(), r.checkDistribution(), r.checkDefinitionsSource(), cfg.Validate()); err != nil {
+	if err := errors.Join(r.finalizeAccess(), r.checkDistribution(), r.checkDefinitionsSource(), cfg.Validate()); err != nil {
 		return cfg, fmt.Errorf("invalid configuration: %w", err)
 	}
 	return cfg, nil

@@ -10,7 +10,7 @@ import (
 	"warren/node/settings"
 )
 
-func TestAFileSaysWhatClustersAndVHostsBeginWith(t *testing.T) {
+func TestClusterAndVHostDefaultKeys(t *testing.T) {
 	c := node.Default()
 	err := readText(&c, "f", `
 default_user_tags.monitoring = true
@@ -57,7 +57,7 @@ default_users.qa_user.configure = ^$
 	}
 }
 
-func TestWrongValuesOfDefaultsAreSaid(t *testing.T) {
+func TestInvalidDefaultValues(t *testing.T) {
 	for _, tt := range []struct{ text, want string }{
 		{"default_user_tags.administrator = yes", `"yes" must be true or false`},
 		{"default_limits.vhosts.1.max_queues = -1", "must be a positive integer"},

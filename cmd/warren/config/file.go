@@ -21,12 +21,12 @@ const configFileBytesMax = 1 << 20
 
 // configReader reads configuration files, one after the other, into a Config.
 type configReader struct {
-	to      *node.Config
-	table   *settings.Reader // changes to
-	getenv  func(string) string
-	flags   *pflag.FlagSet
-	said    map[string]string // the last value of each key
-	written map[string]string // the same, of the files that have been parsed
+	cfg    *node.Config
+	table  *settings.Reader // changes to
+	getenv func(string) string
+	flags  *pflag.FlagSet
+	values map[string]string // the last value of each key
+	parsed map[string]string // the same, of the files that have been parsed
 
 	tlsVersions []string           // of Erlang's ssl application
 	needsSecret bool               // Erlang's distribution was encrypted
@@ -35,16 +35,16 @@ type configReader struct {
 
 func newConfigReader(to *node.Config, getenv func(string) string) *configReader {
 	return &configReader{
-		to: to, table: settings.NewReader(to), getenv: getenv, flags: &pflag.FlagSet{},
-		said: map[string]string{}, written: map[string]string{}, refusals: map[string][]error{},
+		cfg: to, table: settings.NewReader(to), getenv: getenv, flags: &pflag.FlagSet{},
+		values: map[string]string{}, parsed: map[string]string{}, refusals: map[string][]error{},
 	}
 }
 
 // apply reads one key. It tries the restrictions, the table of keys and the ignored keys, in that order.
 func (r *configReader) apply(key, value string) error {
-	r.said[settings.UnescapeDots(key)] = value
-	if key == "vm_memory_high_watermark.relative" && r.to.MemoryHighWatermarkBytes > 0 {
-		r.to.Advice = append(r.to.Advice, "vm_memory_high_watermark.relative is ignored because vm_memory_high_watermark.absolute is set")
+	r.values[settings.UnescapeDots(key)] = value
+	if key == "vm_memory_high_watermark.relative" && r.cfg.MemoryHighWatermarkBytes > 0 {
+		r.cfg.Advice = append(r.cfg.Advice, "vm_memory_high_watermark.relative is ignored because vm_memory_high_watermark.absolute is set")
 		return nil
 	}
 	known, err := checkRestriction(key, value)
@@ -52,9 +52,9 @@ func (r *configReader) apply(key, value string) error {
 		err = r.table.Set(key, value)
 	}
 	switch unknown := errors.Is(err, settings.ErrUnknownKey); {
-	case unknown && (isMeaningless(key) || !closedFamily.MatchString(key) && r.isStray(key, value)):
-		r.to.Ignore(key)
-		adviseOfConsequence(r.to, key, value)
+	case unknown && (isIgnoredKey(key) || !closedFamily.MatchString(key) && r.isToleratedKey(key, value)):
+		r.cfg.Ignore(key)
+		adviseOfConsequence(r.cfg, key, value)
 	case unknown && closedFamily.MatchString(key):
 		return fmt.Errorf("%s: unknown key; the nearest known one is %q", key, nearest(key, r.familyKeys(key)))
 	case unknown:

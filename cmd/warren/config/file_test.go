@@ -10,7 +10,7 @@ import (
 	"warren/node"
 )
 
-func TestAFileOfRabbitMQsStartsANode(t *testing.T) {
+func TestRabbitMQConfigFileAccepted(t *testing.T) {
 	c := node.Default()
 	err := readText(&c, "rabbitmq.conf", `
 listeners.tcp.1 = 127.0.0.1:5672
@@ -43,7 +43,7 @@ mqtt.listeners.tcp.default = 1883
 	}
 }
 
-func TestFilesOfAFolderComeInTheirOrder(t *testing.T) {
+func TestConfigDirectoryOrder(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"rabbitmq.conf": "node_name = first\ncluster_name = first", "conf.d/20-b.conf": "node_name = last", "conf.d/10-a.conf": "node_name = middle\nheartbeat = 7",
@@ -58,17 +58,17 @@ func TestFilesOfAFolderComeInTheirOrder(t *testing.T) {
 		}
 	}
 	for path, want := range map[string][2]string{"rabbitmq.conf": {"last", "first"}, "warren.conf": {"last", "warren"}, "conf.d": {"last", "warren"}} {
-		c, err := config(t, nil, "--config", filepath.Join(dir, path))
+		c, err := loadConfig(t, nil, "--config", filepath.Join(dir, path))
 		if err != nil || c.Name != want[0] || c.ClusterName != want[1] || c.HeartbeatSeconds != 7 {
 			t.Errorf("%s: %v, node %s of %s, heartbeat %d", path, err, c.Name, c.ClusterName, c.HeartbeatSeconds)
 		}
 	}
-	if _, err := config(t, nil, "--config", t.TempDir()); err == nil || !strings.Contains(err.Error(), "there is no .conf file in") {
+	if _, err := loadConfig(t, nil, "--config", t.TempDir()); err == nil || !strings.Contains(err.Error(), "there is no .conf file in") {
 		t.Errorf("an empty folder: %v", err)
 	}
 }
 
-func TestAValueMayHaveSeveralLines(t *testing.T) {
+func TestMultilineValue(t *testing.T) {
 	for text, want := range map[string]string{
 		"cluster_name = '''\n a # b\n c\n'''\nheartbeat = 7": "a # b\n c",
 		"cluster_name = '''a''' # b\nheartbeat = 7":          "a",
@@ -85,7 +85,7 @@ func TestAValueMayHaveSeveralLines(t *testing.T) {
 	}
 }
 
-func TestAFileMayComeFromAnySystem(t *testing.T) {
+func TestFileEncodingsAndLineEndings(t *testing.T) {
 	const text = "# a comment\nheartbeat = 7\nnode_name = n\n"
 	utf16 := "\xff\xfe"
 	for _, c := range text {
@@ -99,13 +99,13 @@ func TestAFileMayComeFromAnySystem(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if c, err := config(t, nil, "--config", path); err != nil || c.HeartbeatSeconds != 7 || c.Name != "n" {
+		if c, err := loadConfig(t, nil, "--config", path); err != nil || c.HeartbeatSeconds != 7 || c.Name != "n" {
 			t.Errorf("%s: %v, heartbeat %d of %s", what, err, c.HeartbeatSeconds, c.Name)
 		}
 	}
 }
 
-func TestDefinitionsAreFoundUnderEachOfTheirNames(t *testing.T) {
+func TestDefinitionsKeyAliases(t *testing.T) {
 	for _, key := range []string{"load_definitions", "definitions.local.path", "management.load_definitions"} {
 		dir, c := t.TempDir(), node.Default()
 		if err := readText(&c, "rabbitmq.conf", key+" = "+dir); err != nil || c.LoadDefinitions != dir || len(c.Unused) > 0 {

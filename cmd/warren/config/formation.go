@@ -25,9 +25,9 @@ type formation struct {
 
 // formation returns the settings of those keys.
 func (r *configReader) formation() *formation {
-	size, _ := strconv.Atoi(r.said["cluster_formation.target_cluster_size_hint"]) // its row has checked it
-	backend := strings.TrimPrefix(strings.TrimPrefix(r.said["cluster_formation.peer_discovery_backend"], "rabbit_"), "peer_discovery_")
-	return &formation{backend: backend, nodes: r.table.List(settings.FormationNodes), dns: r.said["cluster_formation.dns.hostname"], size: size}
+	size, _ := strconv.Atoi(r.values["cluster_formation.target_cluster_size_hint"]) // its row has checked it
+	backend := strings.TrimPrefix(strings.TrimPrefix(r.values["cluster_formation.peer_discovery_backend"], "rabbit_"), "peer_discovery_")
+	return &formation{backend: backend, nodes: r.table.List(settings.FormationNodes), dns: r.values["cluster_formation.dns.hostname"], size: size}
 }
 
 // apply has a node look for the others that the file speaks of. A node whose
@@ -56,7 +56,7 @@ func (f *formation) apply(c *node.Config, host host) {
 			}
 			hosts = append(hosts, name)
 		}
-		size, alone = max(size, len(f.nodes)), len(f.nodes) == 1 && host.is(hosts[0])
+		size, alone = max(size, len(f.nodes)), len(f.nodes) == 1 && host.hasName(hosts[0])
 	case f.backend == "dns":
 		if hosts = api.ParseList(f.dns); len(hosts) == 0 {
 			c.Advice = append(c.Advice, "the dns peer discovery backend needs cluster_formation.dns.hostname")
@@ -82,7 +82,7 @@ func (f *formation) apply(c *node.Config, host host) {
 		c.Join = append(c.Join, net.JoinHostPort(h, port))
 	}
 	switch {
-	case c.BootstrapExpect != expectUnsaid:
+	case c.BootstrapExpect != expectUnset:
 	case size > 1:
 		c.BootstrapExpect = size
 	case size == 0 && !listed:
@@ -93,9 +93,9 @@ func (f *formation) apply(c *node.Config, host host) {
 // host is what this machine is called.
 type host struct{ short, long string }
 
-// thisHost finds out. A pod of a StatefulSet has its long name in the file of hosts;
+// localHost finds out. A pod of a StatefulSet has its long name in the file of hosts;
 // RabbitMQ's charts and its operator say it in RABBITMQ_NODENAME, too.
-func thisHost(getenv func(string) string) host {
+func localHost(getenv func(string) string) host {
 	short, _ := os.Hostname() // without one there is nothing to compare with
 	h := host{short: short, long: short}
 	if _, name, ok := strings.Cut(getenv("RABBITMQ_NODENAME"), "@"); ok && strings.HasPrefix(name, short+".") {
@@ -117,6 +117,6 @@ func longName(hosts, short string) string {
 	return short
 }
 
-func (h host) is(name string) bool {
+func (h host) hasName(name string) bool {
 	return name == h.short || name == h.long || name == "localhost" || strings.HasPrefix(name, h.short+".")
 }

@@ -10,7 +10,7 @@ import (
 	"warren/node"
 )
 
-func TestAFileSaysWhichNodesFormTheCluster(t *testing.T) {
+func TestClusterFormationKeys(t *testing.T) {
 	const nodes = `
 cluster_formation.classic_config.nodes.1 = rabbit@a.example
 cluster_formation.classic_config.nodes.2 = rabbit@b.example
@@ -23,20 +23,20 @@ cluster_formation.classic_config.nodes.2 = rabbit@b.example
 		{"a list of nodes", "cluster_formation.peer_discovery_backend = classic_config" + nodes, "a.example:25700 b.example:25700", 2, ""},
 		{"a list without its backend", nodes, "a.example:25700 b.example:25700", 2, ""},
 		{"some of the nodes", nodes + "cluster_formation.target_cluster_size_hint = 3", "a.example:25700 b.example:25700", 3, ""},
-		{"this node alone", "cluster_formation.classic_config.nodes.1 = rabbit@web-1", "", expectUnsaid, ""},
-		{"another node alone", "cluster_formation.classic_config.nodes.1 = rabbit@web-2", "web-2:25700", expectUnsaid, ""},
+		{"this node alone", "cluster_formation.classic_config.nodes.1 = rabbit@web-1", "", expectUnset, ""},
+		{"another node alone", "cluster_formation.classic_config.nodes.1 = rabbit@web-2", "web-2:25700", expectUnset, ""},
 		{"two on one host", strings.ReplaceAll(nodes, "b.example", "a.example"), "a.example:25700", 2, "lists the host a.example twice"},
-		{"a list that another backend does not read", "cluster_formation.peer_discovery_backend = dns\ncluster_formation.target_cluster_size_hint = 2" + nodes, "", expectUnsaid, "is ignored because the peer discovery backend is dns; the dns peer discovery backend needs"},
+		{"a list that another backend does not read", "cluster_formation.peer_discovery_backend = dns\ncluster_formation.target_cluster_size_hint = 2" + nodes, "", expectUnset, "is ignored because the peer discovery backend is dns; the dns peer discovery backend needs"},
 		{"addresses of our own", nodes + "cluster.join = c:1\ncluster.bootstrap_expect = 5", "c:1", 5, ""},
 		{"DNS", "cluster_formation.peer_discovery_backend = rabbit_peer_discovery_dns\ncluster_formation.dns.hostname = all.example\ncluster_formation.target_cluster_size_hint = 3", "all.example:25700", 3, ""},
-		{"DNS without a size", "cluster_formation.peer_discovery_backend = dns\ncluster_formation.dns.hostname = all.example", "all.example:25700", expectUnsaid, "target_cluster_size_hint"},
+		{"DNS without a size", "cluster_formation.peer_discovery_backend = dns\ncluster_formation.dns.hostname = all.example", "all.example:25700", expectUnset, "target_cluster_size_hint"},
 		{"Kubernetes", "cluster_formation.peer_discovery_backend = rabbit_peer_discovery_k8s\ncluster_formation.target_cluster_size_hint = 3", "nodes.prod:25700", 3, ""},
-		{"a pod beside the first, which founded alone", "cluster_formation.peer_discovery_backend = k8s\ncluster_formation.target_cluster_size_hint = 1", "nodes.prod:25700", expectUnsaid, ""},
-		{"Consul", "cluster_formation.peer_discovery_backend = consul", "", expectUnsaid, "backend consul is not supported"},
-		{"nothing", "heartbeat = 1", "", expectUnsaid, ""},
+		{"a pod beside the first, which founded alone", "cluster_formation.peer_discovery_backend = k8s\ncluster_formation.target_cluster_size_hint = 1", "nodes.prod:25700", expectUnset, ""},
+		{"Consul", "cluster_formation.peer_discovery_backend = consul", "", expectUnset, "backend consul is not supported"},
+		{"nothing", "heartbeat = 1", "", expectUnset, ""},
 	} {
 		c := node.Default()
-		c.ClusterListen, c.BootstrapExpect = "10.0.0.1:25700", expectUnsaid
+		c.ClusterListen, c.BootstrapExpect = "10.0.0.1:25700", expectUnset
 		r := newConfigReader(&c, os.Getenv)
 		if err := r.read("f", tt.text); err != nil {
 			t.Fatal(err)
@@ -54,7 +54,7 @@ cluster_formation.classic_config.nodes.2 = rabbit@b.example
 	}
 }
 
-func TestTheFirstPodFoundsAClusterOfOneAlone(t *testing.T) {
+func TestFirstPodBootstrapsSingleNodeCluster(t *testing.T) {
 	f := formation{backend: "k8s", size: 1}
 	c := node.Default()
 	if f.apply(&c, host{"web-0", "web-0.nodes.prod"}); len(c.Join) > 0 || c.BootstrapExpect != 1 {
@@ -62,7 +62,7 @@ func TestTheFirstPodFoundsAClusterOfOneAlone(t *testing.T) {
 	}
 }
 
-func TestAPodKnowsItsServiceByItsLongName(t *testing.T) {
+func TestFullyQualifiedHostName(t *testing.T) {
 	const hosts = "127.0.0.1\tlocalhost\n10.1.2.3\tweb-1.nodes.prod.svc.cluster.local\tweb-1\n"
 	if got := longName(hosts, "web-1"); got != "web-1.nodes.prod.svc.cluster.local" {
 		t.Errorf("got %q", got)
@@ -74,18 +74,18 @@ func TestAPodKnowsItsServiceByItsLongName(t *testing.T) {
 	if err != nil {
 		t.Skip(err)
 	}
-	h := thisHost(func(string) string { return "rabbit@" + short + ".nodes.prod" })
+	h := localHost(func(string) string { return "rabbit@" + short + ".nodes.prod" })
 	if h != (host{short, short + ".nodes.prod"}) {
 		t.Errorf("got %+v", h)
 	}
 }
 
-func TestTheClusterPortOfAFlagCountsForNodesOfAFile(t *testing.T) {
+func TestClusterPortFlagAppliesToDiscoveredNodes(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "rabbitmq.conf")
 	if err := os.WriteFile(path, []byte("cluster_formation.classic_config.nodes.1 = rabbit@a\ncluster_formation.classic_config.nodes.2 = rabbit@b"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c, err := config(t, nil, "--config", path, "--cluster-listen", "25701")
+	c, err := loadConfig(t, nil, "--config", path, "--cluster-listen", "25701")
 	if err != nil || !slices.Equal(c.Join, []string{"a:25701", "b:25701"}) || c.BootstrapExpect != 2 {
 		t.Errorf("%v: joins %q, expects %d", err, c.Join, c.BootstrapExpect)
 	}

@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-func TestTheKeysOfHTTPAreRead(t *testing.T) {
+func TestHTTPKeys(t *testing.T) {
 	conf := func(text, want string) sourceCase { return sourceCase{files: vars{"rabbitmq.conf": text}, want: want} }
 	runCases(t, map[string]sourceCase{
 		"prefix":       conf("management.path_prefix = rabbitmq/", "management.path_prefix = /rabbitmq\n"),

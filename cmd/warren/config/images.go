@@ -19,8 +19,8 @@ import (
 // The variables of Bitnami's image, some of which RabbitMQ's own image had before 3.9. As in those
 // images, they stand for keys that the files do not set.
 
-// imageSwitch reads a variable that is yes or no. An unset one is false.
-func (r *configReader) imageSwitch(name string) (bool, error) {
+// boolVariable reads a variable that is yes or no. An unset one is false.
+func (r *configReader) boolVariable(name string) (bool, error) {
 	switch v := r.getenv(name); strings.ToLower(v) {
 	case "yes", "true", "1":
 		return true, nil
@@ -31,9 +31,9 @@ func (r *configReader) imageSwitch(name string) (bool, error) {
 	}
 }
 
-// saidAny reports whether a file has a key with one of some prefixes.
-func (r *configReader) saidAny(prefixes ...string) bool {
-	for key := range r.said {
+// hasKeyWithPrefix reports whether a file has a key with one of some prefixes.
+func (r *configReader) hasKeyWithPrefix(prefixes ...string) bool {
+	for key := range r.values {
 		if slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(key, p) }) {
 			return true
 		}
@@ -41,13 +41,13 @@ func (r *configReader) saidAny(prefixes ...string) bool {
 	return false
 }
 
-// saidFor returns the value that the files give a key, also as a part of a listener's whole address.
-func (r *configReader) saidFor(key string) (value string, ok bool) {
-	if value, ok = r.said[key]; ok {
+// fileValue returns the value that the files give a key, also as a part of a listener's whole address.
+func (r *configReader) fileValue(key string) (value string, ok bool) {
+	if value, ok = r.values[key]; ok {
 		return value, true
 	}
 	if listener, isIP := strings.CutSuffix(key, ".ip"); isIP {
-		host, _, _ := net.SplitHostPort(r.said[listener+".listen"]) // a port alone has no host
+		host, _, _ := net.SplitHostPort(r.values[listener+".listen"]) // a port alone has no host
 		return host, !isAnyHost(host)
 	}
 	return "", false
@@ -65,14 +65,14 @@ func (r *configReader) applyImageVariables() error {
 	}
 	for _, name := range []string{"RABBITMQ_VHOSTS", "RABBITMQ_CLUSTER_NODE_NAME"} {
 		if r.getenv(name) != "" {
-			r.to.Ignore(name)
+			r.cfg.Ignore(name)
 		}
 	}
 	all = append(all, r.imageNumbers()...)
 	all = slices.DeleteFunc(all, func(e entry) bool {
-		said, ok := r.saidFor(e.key)
-		if ok && e.value != "" && said != e.value {
-			r.to.Advice = append(r.to.Advice, fmt.Sprintf("%s is ignored because a file sets %s", e.origin, e.key))
+		value, ok := r.fileValue(e.key)
+		if ok && e.value != "" && value != e.value {
+			r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("%s is ignored because a file sets %s", e.origin, e.key))
 		}
 		return ok || e.value == ""
 	})
@@ -85,35 +85,35 @@ func (r *configReader) applyImageVariables() error {
 func (r *configReader) imageNumbers() (all []entry) {
 	const memory = "vm_memory_high_watermark."
 	port := func(v string) bool { n, err := settings.ParseWhole(v, 16); return err == nil && n > 0 }
-	share := func(v string) bool { n, err := settings.ParseFloat(v); return err == nil && n <= 1 }
+	fraction := func(v string) bool { n, err := settings.ParseFloat(v); return err == nil && n <= 1 }
 	multiple := func(v string) bool { _, err := settings.ParseFloat(v); return err == nil }
-	bytes := func(v string) bool { _, err := api.ParseSize(v); return err == nil && !share(v) }
-	counts := map[string]bool{}
+	bytes := func(v string) bool { _, err := api.ParseSize(v); return err == nil && !fraction(v) }
+	applied := map[string]bool{}
 	for _, v := range []struct {
 		name, key, families string
-		fits                func(string) bool
+		valid               func(string) bool
 	}{
 		{"RABBITMQ_NODE_PORT", "listeners.tcp.default", "listeners.tcp", port},
 		{"RABBITMQ_NODE_PORT_NUMBER", "listeners.tcp.default", "listeners.tcp", port},
 		{"RABBITMQ_MANAGEMENT_PORT_NUMBER", "management.tcp.port", "management.tcp.port management.tcp.listen management.ssl. management.listener.", port},
-		{"RABBITMQ_VM_MEMORY_HIGH_WATERMARK", memory + "relative", memory, share},
+		{"RABBITMQ_VM_MEMORY_HIGH_WATERMARK", memory + "relative", memory, fraction},
 		{"RABBITMQ_VM_MEMORY_HIGH_WATERMARK", memory + "absolute", memory, bytes},
 		{"RABBITMQ_DISK_FREE_ABSOLUTE_LIMIT", "disk_free_limit.absolute", "disk_free_limit.", bytes},
 		{"RABBITMQ_DISK_FREE_RELATIVE_LIMIT", "disk_free_limit.relative", "disk_free_limit.", multiple},
 	} {
 		value := r.getenv(v.name)
-		if value == "" || counts[v.name] {
+		if value == "" || applied[v.name] {
 			continue
 		}
 		// A port in the clear is not opened beside one for TLS.
 		secure := v.key == "management.tcp.port" && r.getenv("RABBITMQ_MANAGEMENT_SSL_CERTFILE")+r.getenv("RABBITMQ_MANAGEMENT_SSL_CERT_FILE") != ""
-		if counts[v.name] = v.fits(value) && !secure && !r.saidAny(strings.Fields(v.families)...); counts[v.name] {
+		if applied[v.name] = v.valid(value) && !secure && !r.hasKeyWithPrefix(strings.Fields(v.families)...); applied[v.name] {
 			all = append(all, entry{v.key, value, v.name})
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(counts)) {
-		if !counts[name] {
-			r.to.Advice = append(r.to.Advice, name+" is ignored: another setting overrides it, or its value is invalid")
+	for _, name := range slices.Sorted(maps.Keys(applied)) {
+		if !applied[name] {
+			r.cfg.Advice = append(r.cfg.Advice, name+" is ignored: another setting overrides it, or its value is invalid")
 		}
 	}
 	return all
@@ -121,14 +121,14 @@ func (r *configReader) imageNumbers() (all []entry) {
 
 func (r *configReader) imageDefinitions() ([]entry, error) {
 	const name = "RABBITMQ_DEFINITIONS_FILE"
-	on, err := r.imageSwitch("RABBITMQ_LOAD_DEFINITIONS")
+	on, err := r.boolVariable("RABBITMQ_LOAD_DEFINITIONS")
 	switch {
-	case err != nil || r.to.LoadDefinitions != "":
+	case err != nil || r.cfg.LoadDefinitions != "":
 		return nil, err
 	case on:
 		return []entry{{"load_definitions", cmp.Or(r.getenv(name), "/app/load_definition.json"), name}}, nil
 	case r.getenv(name) != "":
-		r.to.Advice = append(r.to.Advice, name+" has no effect without RABBITMQ_LOAD_DEFINITIONS=yes")
+		r.cfg.Advice = append(r.cfg.Advice, name+" has no effect without RABBITMQ_LOAD_DEFINITIONS=yes")
 	}
 	return nil, nil
 }
@@ -138,16 +138,16 @@ func (r *configReader) imageListeners() ([]entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	if amqp != nil && !r.saidAny("listeners.ssl") && r.getenv("RABBITMQ_SSL_CERTFILE")+r.getenv("RABBITMQ_SSL_CERT_FILE") != "" {
+	if amqp != nil && !r.hasKeyWithPrefix("listeners.ssl") && r.getenv("RABBITMQ_SSL_CERTFILE")+r.getenv("RABBITMQ_SSL_CERT_FILE") != "" {
 		const name = "RABBITMQ_NODE_SSL_PORT_NUMBER"
 		amqp = append(amqp, entry{"listeners.ssl.default", cmp.Or(r.getenv(name), "5671"), name})
 	}
 	http, err := r.imageTLS("RABBITMQ_MANAGEMENT_SSL_", "management.ssl.")
 	const ip, port = "RABBITMQ_MANAGEMENT_BIND_IP", "RABBITMQ_MANAGEMENT_SSL_PORT_NUMBER"
-	if http != nil || r.to.HTTPTLS.Listen != "" {
+	if http != nil || r.cfg.HTTPTLS.Listen != "" {
 		http = append(http, entry{"management.ssl.port", r.getenv(port), port}, entry{"management.ssl.ip", r.getenv(ip), ip})
 	}
-	if r.to.HTTPListen != "" && (http == nil || r.to.HTTPListen != unsaid) {
+	if r.cfg.HTTPListen != "" && (http == nil || r.cfg.HTTPListen != unsaid) {
 		http = append(http, entry{"management.tcp.ip", r.getenv(ip), ip})
 	}
 	return append(amqp, http...), err
@@ -156,7 +156,7 @@ func (r *configReader) imageListeners() ([]entry, error) {
 // imageTLS returns the options of a listener for TLS. There are none unless a variable or a file
 // gives the listener a certificate: Bitnami's chart sets the others in any case.
 func (r *configReader) imageTLS(variables, keys string) (all []entry, err error) {
-	configured := r.saidAny(keys)
+	configured := r.hasKeyWithPrefix(keys)
 	for option := range strings.FieldsSeq("cacertfile certfile keyfile password depth verify fail_if_no_peer_cert") {
 		name := variables + strings.ToUpper(option)
 		value := r.getenv(name)
@@ -165,7 +165,7 @@ func (r *configReader) imageTLS(variables, keys string) (all []entry, err error)
 			configured = configured || value != ""
 		}
 		if option == "fail_if_no_peer_cert" && value != "" {
-			on, err := r.imageSwitch(name)
+			on, err := r.boolVariable(name)
 			if err != nil {
 				return nil, err
 			}
@@ -188,11 +188,11 @@ func (r *configReader) imageTLS(variables, keys string) (all []entry, err error)
 
 func (r *configReader) imageLDAP() ([]entry, error) {
 	const name = "RABBITMQ_ENABLE_LDAP"
-	on, err := r.imageSwitch(name)
-	if !on || r.saidAny("auth_backends.") {
+	on, err := r.boolVariable(name)
+	if !on || r.hasKeyWithPrefix("auth_backends.") {
 		return nil, err
 	}
-	secure, err := r.imageSwitch("RABBITMQ_LDAP_TLS")
+	secure, err := r.boolVariable("RABBITMQ_LDAP_TLS")
 	all := []entry{
 		{"auth_backends.1", settings.AuthLDAP, name}, {"auth_backends.2", settings.AuthInternal, name},
 		{"auth_ldap.port", r.getenv("RABBITMQ_LDAP_SERVERS_PORT"), "RABBITMQ_LDAP_SERVERS_PORT"},
@@ -209,25 +209,25 @@ func (r *configReader) imageLDAP() ([]entry, error) {
 
 // applyImageUser reads the first user and vhost. Applications often have variables of the same names,
 // so these replace guest and its password, but no other user that the configuration names.
-func (r *configReader) applyImageUser(usual *node.Config) error {
+func (r *configReader) applyImageUser(defaults *node.Config) error {
 	const remote = "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS"
-	c := r.to
-	if c.DefaultVHost == usual.DefaultVHost {
+	c := r.cfg
+	if c.DefaultVHost == defaults.DefaultVHost {
 		c.DefaultVHost = cmp.Or(r.getenv("RABBITMQ_VHOST"), c.DefaultVHost)
 	}
 	user, password := r.getenv("RABBITMQ_USERNAME"), r.getenv("RABBITMQ_PASSWORD")
-	named := r.said["default_user"]+r.getenv("RABBITMQ_DEFAULT_USER")+r.getenv("WARREN_DEFAULT_USER") != ""
-	hasPassword := c.DefaultPass != usual.DefaultPass
+	named := r.values["default_user"]+r.getenv("RABBITMQ_DEFAULT_USER")+r.getenv("WARREN_DEFAULT_USER") != ""
+	hasPassword := c.DefaultPass != defaults.DefaultPass
 	switch {
-	case user != "" && c.DefaultUser != user && c.DefaultUser != usual.DefaultUser:
+	case user != "" && c.DefaultUser != user && c.DefaultUser != defaults.DefaultUser:
 		c.Advice = append(c.Advice, "RABBITMQ_USERNAME and RABBITMQ_PASSWORD are ignored because the default user is set to "+c.DefaultUser)
-		if allowed, err := r.imageSwitch(remote); allowed || err != nil || r.getenv(remote) == "" {
+		if allowed, err := r.boolVariable(remote); allowed || err != nil || r.getenv(remote) == "" {
 			return err // it may restrict that user, but not lift a restriction
 		}
 		return c.SetLoopbackUser(c.DefaultUser, "true")
-	case user != "" && user != usual.DefaultUser && password == "" && !hasPassword && !named && c.LoadDefinitions == "":
+	case user != "" && user != defaults.DefaultUser && password == "" && !hasPassword && !named && c.LoadDefinitions == "":
 		// loopback_users cannot guard a well-known password: the password is stored, and outlasts these variables.
-		if allowed, err := r.imageSwitch(remote); !allowed {
+		if allowed, err := r.boolVariable(remote); !allowed {
 			return cmp.Or(err, errors.New("environment variable RABBITMQ_USERNAME: the user needs a password: set RABBITMQ_PASSWORD or RABBITMQ_PASSWORD_FILE"))
 		}
 		c.DefaultUser, c.DefaultPass = user, "bitnami"
@@ -238,29 +238,29 @@ func (r *configReader) applyImageUser(usual *node.Config) error {
 		if r.getenv("RABBITMQ_DEFAULT_PASS")+r.getenv("WARREN_DEFAULT_PASS") == "" || !hasPassword {
 			c.DefaultPass = cmp.Or(password, c.DefaultPass)
 		}
-	case password != "" && password != usual.DefaultPass && !hasPassword: // guest's own password is meant for guest
+	case password != "" && password != defaults.DefaultPass && !hasPassword: // guest's own password is meant for guest
 		if c.DefaultPass = password; !named {
 			c.DefaultUser = "user" // Bitnami's default
 			c.Advice = append(c.Advice, "RABBITMQ_PASSWORD is set without a user name, so the default user is named \"user\", as in Bitnami's image: "+
 				"set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS to choose another name")
 		}
 	}
-	if on, _ := r.imageSwitch("RABBITMQ_LOAD_DEFINITIONS"); on && password != "" {
+	if on, _ := r.boolVariable("RABBITMQ_LOAD_DEFINITIONS"); on && password != "" {
 		files, err := preload.Read(c.LoadDefinitions) // the node reports an error
 		c.KeepDefaultUser = c.KeepDefaultUser || err == nil && len(files.Names().Defined) == 0
 	}
-	allowed, err := r.imageSwitch(remote)
-	said := r.said["loopback_users."+c.DefaultUser]+r.said["loopback_users"]+r.getenv("WARREN_LOOPBACK_USERS") != ""
-	if err != nil || r.getenv(remote) == "" || allowed && said {
+	allowed, err := r.boolVariable(remote)
+	configured := r.values["loopback_users."+c.DefaultUser]+r.values["loopback_users"]+r.getenv("WARREN_LOOPBACK_USERS") != ""
+	if err != nil || r.getenv(remote) == "" || allowed && configured {
 		return err
 	}
 	return c.SetLoopbackUser(c.DefaultUser, strconv.FormatBool(!allowed))
 }
 
-// adviseFirstUser warns of a first user other than guest that has RabbitMQ's well-known password.
+// adviseDefaultUser warns of a first user other than guest that has RabbitMQ's well-known password.
 // By default, loopback_users restricts only guest.
-func adviseFirstUser(c, usual *node.Config) {
-	if c.DefaultUser != usual.DefaultUser && c.DefaultPass == usual.DefaultPass && (c.LoadDefinitions == "" || c.KeepDefaultUser) {
+func adviseDefaultUser(c, defaults *node.Config) {
+	if c.DefaultUser != defaults.DefaultUser && c.DefaultPass == defaults.DefaultPass && (c.LoadDefinitions == "" || c.KeepDefaultUser) {
 		c.Advice = append(c.Advice, fmt.Sprintf("the default user %s gets the password \"guest\": set default_pass or RABBITMQ_DEFAULT_PASS", c.DefaultUser))
 	}
 }

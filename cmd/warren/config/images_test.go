@@ -2,30 +2,30 @@ package config
 
 import "testing"
 
-func TestVariablesOfImagesNameTheFirstUser(t *testing.T) {
+func TestImageVariablesDefaultUser(t *testing.T) {
 	secrets := vars{"u": "boss\n", "empty": "\n", "two": "s3cret\nb"}
 	bitnami := vars{"RABBITMQ_USERNAME": "boss", "RABBITMQ_PASSWORD": "p", "RABBITMQ_VHOST": "v"}
 	runCases(t, map[string]sourceCase{
 		"all":                 {env: bitnami, want: "default_user = boss\npassword = p\ndefault_vhost = v"},
 		"password alone":      {env: vars{"RABBITMQ_PASSWORD": "p"}, want: "default_user = user\npassword = p\n# RABBITMQ_PASSWORD is set without a user name"},
 		"the login of guest":  {env: vars{"RABBITMQ_USER": "guest", "RABBITMQ_PASSWORD": "guest"}, want: "default_user = guest\npassword = guest"},
-		"user alone":          {env: vars{"RABBITMQ_USERNAME": "boss"}, wrong: "needs a password"},
-		"user alone, local":   {env: vars{"RABBITMQ_USERNAME": "boss", "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "no"}, wrong: "needs a password"},
+		"user alone":          {env: vars{"RABBITMQ_USERNAME": "boss"}, wantErr: "needs a password"},
+		"user alone, local":   {env: vars{"RABBITMQ_USERNAME": "boss", "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "no"}, wantErr: "needs a password"},
 		"user alone, open":    {env: vars{"RABBITMQ_USERNAME": "boss", "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "yes"}, want: "default_user = boss\npassword = bitnami\n# the default user boss gets the well-known"},
 		"the same user":       {env: bitnami, files: vars{"rabbitmq.conf": "default_user = boss\ndefault_pass = placeholder"}, want: "password = p"},
 		"another user":        {env: bitnami, files: vars{"rabbitmq.conf": "default_user = a\ndefault_pass = b"}, want: "default_user = a\npassword = b\n# RABBITMQ_USERNAME and"},
 		"guest in a file":     {env: bitnami, files: vars{"rabbitmq.conf": "default_user = guest\ndefault_pass = guest"}, want: "default_user = boss\npassword = p"},
 		"well-known password": {env: vars{"RABBITMQ_DEFAULT_USER": "boss"}, want: "# the default user boss gets the password"},
 		"files":               {files: secrets, env: vars{"RABBITMQ_DEFAULT_USER_FILE": "DIR/u", "RABBITMQ_DEFAULT_PASS_FILE": "DIR/u"}, want: "default_user = boss\npassword = boss"},
-		"missing file":        {env: vars{"RABBITMQ_PASSWORD_FILE": "DIR/p"}, wrong: "RABBITMQ_PASSWORD_FILE"},
-		"empty file":          {files: secrets, env: vars{"RABBITMQ_DEFAULT_PASS_FILE": "DIR/empty"}, wrong: "is empty"},
-		"several lines":       {files: secrets, env: vars{"RABBITMQ_DEFAULT_PASS_FILE": "DIR/two"}, wrong: "more than one line"},
+		"missing file":        {env: vars{"RABBITMQ_PASSWORD_FILE": "DIR/p"}, wantErr: "RABBITMQ_PASSWORD_FILE"},
+		"empty file":          {files: secrets, env: vars{"RABBITMQ_DEFAULT_PASS_FILE": "DIR/empty"}, wantErr: "is empty"},
+		"several lines":       {files: secrets, env: vars{"RABBITMQ_DEFAULT_PASS_FILE": "DIR/two"}, wantErr: "more than one line"},
 		"from Windows":        {files: vars{"p": "\ufeffa b\r\n"}, env: vars{"RABBITMQ_PASSWORD_FILE": "DIR/p"}, want: "password = a b"},
 		"local only":          {env: vars{"RABBITMQ_PASSWORD": "p", "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "false"}, want: "loopback_users = user"},
 	})
 }
 
-func TestVariablesOfImagesSetUpListenersAndLogins(t *testing.T) {
+func TestImageVariablesListenersAndAuth(t *testing.T) {
 	runCases(t, map[string]sourceCase{
 		"interface":            {env: vars{"RABBITMQ_MANAGEMENT_BIND_IP": "127.0.0.1"}, want: "management.tcp.listen = 127.0.0.1:15672"},
 		"ports":                {env: vars{"RABBITMQ_NODE_PORT": "5673", "RABBITMQ_MANAGEMENT_PORT_NUMBER": "80"}, want: "listeners.tcp.default = :5673\nmanagement.tcp.listen = :80"},
@@ -35,7 +35,7 @@ func TestVariablesOfImagesSetUpListenersAndLogins(t *testing.T) {
 			env:  vars{"RABBITMQ_VM_MEMORY_HIGH_WATERMARK": "1Gi", "RABBITMQ_DISK_FREE_ABSOLUTE_LIMIT": "50MB"},
 			want: "vm_memory_high_watermark.absolute = 1073741824\ndisk_free_limit.absolute = 50000000",
 		},
-		"verify without TLS": {env: vars{"RABBITMQ_SSL_VERIFY": "verify_peer"}, wrong: "TLS is not configured"},
+		"verify without TLS": {env: vars{"RABBITMQ_SSL_VERIFY": "verify_peer"}, wantErr: "TLS is not configured"},
 		"defaults of TLS":    {env: vars{"RABBITMQ_SSL_VERIFY": "verify_none", "RABBITMQ_MANAGEMENT_SSL_FAIL_IF_NO_PEER_CERT": "no"}, want: "management.ssl.listen = none"},
 		"ldap": {
 			env:  vars{"RABBITMQ_ENABLE_LDAP": "yes", "RABBITMQ_LDAP_SERVERS": "a;b", "RABBITMQ_LDAP_TLS": "yes"},
@@ -44,22 +44,22 @@ func TestVariablesOfImagesSetUpListenersAndLogins(t *testing.T) {
 	})
 }
 
-func TestTheSourceOfDefinitionsIsHonouredOrRefused(t *testing.T) {
+func TestDefinitionsSource(t *testing.T) {
 	load := vars{"RABBITMQ_LOAD_DEFINITIONS": "yes", "RABBITMQ_DEFINITIONS_FILE": "DIR/d.json", "RABBITMQ_PASSWORD": "p"}
 	conf := func(text string) vars { return vars{"rabbitmq.conf": text} }
 	runCases(t, map[string]sourceCase{
 		"with users":    {env: load, files: vars{"d.json": `{"users":[{"name":"a"}]}`}, want: "load_definitions = DIR/d.json\ndefinitions.keep_default_user = false"},
 		"without users": {env: load, files: vars{"d.json": `{}`}, want: "definitions.keep_default_user = true\ndefault_user = user"},
-		"missing":       {env: load, wrong: "RABBITMQ_DEFINITIONS_FILE"},
-		"no switch":     {env: vars{"RABBITMQ_LOAD_DEFINITIONS": "/d.json"}, wrong: "must be yes or no"},
+		"missing":       {env: load, wantErr: "RABBITMQ_DEFINITIONS_FILE"},
+		"no switch":     {env: vars{"RABBITMQ_LOAD_DEFINITIONS": "/d.json"}, wantErr: "must be yes or no"},
 		"local":         {files: conf("definitions.import_backend = local_filesystem\ndefinitions.local.path = DIR\ndefinitions.skip_if_unchanged = true"), want: "definitions.skip_if_unchanged = true"},
-		"no path":       {files: conf("definitions.import_backend = local_filesystem"), wrong: "definitions.local.path"},
-		"https":         {files: conf("definitions.import_backend = https"), wrong: "downloading definitions is not supported"},
-		"URL":           {files: conf("definitions.https.url = https://u:s3cret@host.test/"), wrong: "downloading definitions is not supported"},
+		"no path":       {files: conf("definitions.import_backend = local_filesystem"), wantErr: "definitions.local.path"},
+		"https":         {files: conf("definitions.import_backend = https"), wantErr: "downloading definitions is not supported"},
+		"URL":           {files: conf("definitions.https.url = https://u:s3cret@host.test/"), wantErr: "downloading definitions is not supported"},
 	})
 }
 
-func TestAVariableOfAnImageWidensNothingThatAFileRestricts(t *testing.T) {
+func TestImageVariablesKeepFileRestrictions(t *testing.T) {
 	conf := func(text string) vars { return vars{"rabbitmq.conf": text} }
 	anywhere := vars{"RABBITMQ_MANAGEMENT_BIND_IP": "0.0.0.0"}
 	const local = "management.tcp.listen = 127.0.0.1:15672"

@@ -15,7 +15,7 @@ import (
 	"warren/node"
 )
 
-func TestFileSetsWhatItsKeysSay(t *testing.T) {
+func TestFileSetsConfigFields(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte("0123456789abcdef\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -69,7 +69,7 @@ log.console.level = warning
 	}
 }
 
-func TestFileErrorsSayWhere(t *testing.T) {
+func TestFileErrorsIncludeLocation(t *testing.T) {
 	for _, tt := range []struct{ text, want string }{
 		{"heartbeat = 60\nlistners.tcp.default = 5672\n", `f:2: unknown key "listners.tcp.default"; the nearest known one is "listeners.tcp.default"`},
 		{"channel_max_per_nod = 5", `the nearest known one is "channel_max_per_node"`},
@@ -94,8 +94,8 @@ func TestFileErrorsSayWhere(t *testing.T) {
 	}
 }
 
-// config reads a configuration as `warren server` would.
-func config(t *testing.T, env map[string]string, args ...string) (node.Config, error) {
+// loadConfig reads a configuration as `warren server` would.
+func loadConfig(t *testing.T, env map[string]string, args ...string) (node.Config, error) {
 	t.Helper()
 	flags := pflag.NewFlagSet("server", pflag.ContinueOnError)
 	AddFlags(flags)
@@ -105,7 +105,7 @@ func config(t *testing.T, env map[string]string, args ...string) (node.Config, e
 	return Load(flags, func(name string) string { return env[name] })
 }
 
-func TestFlagsWinOverEnvironmentOverFile(t *testing.T) {
+func TestFlagEnvironmentFilePrecedence(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "warren.conf")
 	if err := os.WriteFile(path, []byte("node_name = file\nlisteners.tcp.default = 1\nmanagement.tcp.port = 2\nprometheus.tcp.port = 4\ndefault_user = file\ndefault_vhost = file"), 0o600); err != nil {
 		t.Fatal(err)
@@ -115,7 +115,7 @@ func TestFlagsWinOverEnvironmentOverFile(t *testing.T) {
 		"RABBITMQ_DEFAULT_USER": "rabbit", "RABBITMQ_DEFAULT_VHOST": "rabbit", "WARREN_DEFAULT_VHOST": "warren",
 		"WARREN_PORT": "tcp://10.0.0.1:80", // as Kubernetes sets for a service called warren
 	}
-	c, err := config(t, env, "--name", "flag")
+	c, err := loadConfig(t, env, "--name", "flag")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,7 +134,7 @@ func TestFlagsWinOverEnvironmentOverFile(t *testing.T) {
 	}
 }
 
-func TestNodeThatIsToldWhomToJoinFormsNoCluster(t *testing.T) {
+func TestJoinDisablesBootstrapByDefault(t *testing.T) {
 	for _, tt := range []struct {
 		args []string
 		want int
@@ -144,24 +144,24 @@ func TestNodeThatIsToldWhomToJoinFormsNoCluster(t *testing.T) {
 		{[]string{"--join", "a:1", "--bootstrap-expect", "3"}, 3},
 		{[]string{"--join", "a:1", "--bootstrap-expect", "1"}, 1},
 	} {
-		c, err := config(t, nil, tt.args...)
+		c, err := loadConfig(t, nil, tt.args...)
 		if err != nil || c.BootstrapExpect != tt.want {
 			t.Errorf("%q: expects %d (%v), want %d", tt.args, c.BootstrapExpect, err, tt.want)
 		}
 	}
 }
 
-func TestConfigurationErrorsNameTheirSource(t *testing.T) {
-	if _, err := config(t, nil, "--bootstrap-expect", "x"); err == nil || !strings.Contains(err.Error(), "--bootstrap-expect") {
+func TestErrorsNameTheirSource(t *testing.T) {
+	if _, err := loadConfig(t, nil, "--bootstrap-expect", "x"); err == nil || !strings.Contains(err.Error(), "--bootstrap-expect") {
 		t.Errorf("a bad flag: %v", err)
 	}
-	if _, err := config(t, map[string]string{"WARREN_HEARTBEAT": "x"}); err == nil || !strings.Contains(err.Error(), "WARREN_HEARTBEAT") {
+	if _, err := loadConfig(t, map[string]string{"WARREN_HEARTBEAT": "x"}); err == nil || !strings.Contains(err.Error(), "WARREN_HEARTBEAT") {
 		t.Errorf("a bad variable: %v", err)
 	}
-	if _, err := config(t, nil, "--config", "/no/such/file"); err == nil || !strings.Contains(err.Error(), "read configuration") {
+	if _, err := loadConfig(t, nil, "--config", "/no/such/file"); err == nil || !strings.Contains(err.Error(), "read configuration") {
 		t.Errorf("a missing file: %v", err)
 	}
-	if _, err := config(t, nil, "--amqp-listen", "nowhere"); err == nil || !strings.Contains(err.Error(), "AMQP listen address") {
+	if _, err := loadConfig(t, nil, "--amqp-listen", "nowhere"); err == nil || !strings.Contains(err.Error(), "AMQP listen address") {
 		t.Errorf("a bad address: %v", err)
 	}
 }
@@ -181,7 +181,7 @@ func (r *configReader) read(path, text string) error {
 	return r.applyAll(entries)
 }
 
-func TestASettingQuotesWhatAFileWouldCutOff(t *testing.T) {
+func TestSettingStringRoundTrip(t *testing.T) {
 	for _, value := range []string{"/var/lib/war # ren", " x", "pa#ss", "plain", "", "it's"} {
 		if got, err := parseLine(api.Setting{Key: "k", Value: value}.String()); err != nil || got.value != value {
 			t.Errorf("%q is read back as %q, %v", value, got.value, err)
@@ -189,7 +189,7 @@ func TestASettingQuotesWhatAFileWouldCutOff(t *testing.T) {
 	}
 }
 
-func TestLogThreadIsEnabledUnlessDisabled(t *testing.T) {
+func TestLogThreadEnabledByDefault(t *testing.T) {
 	for text, want := range map[string]bool{"": true, "raft.log_thread = false": false} {
 		if c, err := loadText(t, text, nil); err != nil || c.LogThread != want {
 			t.Errorf("%q: LogThread is %t, want %t (error: %v)", text, c.LogThread, want, err)

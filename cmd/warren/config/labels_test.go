@@ -2,7 +2,7 @@ package config
 
 import "testing"
 
-func TestLabelsAreReadAndShown(t *testing.T) {
+func TestLabelKeys(t *testing.T) {
 	const all = "product.name = Acme\nproduct.version = 9.9\ncluster_tags.region = eu\nnode_tags.zone = a"
 	runCases(t, map[string]sourceCase{
 		"dotted": {files: conf(all), want: all},

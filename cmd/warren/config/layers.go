@@ -27,15 +27,15 @@ func (r *configReader) readConfig(path string) error {
 	if err != nil {
 		return fmt.Errorf("cannot read configuration: %w", err)
 	}
-	r.to.Advice = append(r.to.Advice, s.advice...)
-	if r.to.ConfigFiles = s.dotted; s.erlang != "" {
-		r.to.ConfigFiles = append(r.to.ConfigFiles, s.erlang)
+	r.cfg.Advice = append(r.cfg.Advice, s.advice...)
+	if r.cfg.ConfigFiles = s.dotted; s.erlang != "" {
+		r.cfg.ConfigFiles = append(r.cfg.ConfigFiles, s.erlang)
 	}
 	defaults, all, err := r.readDotted(s.dotted)
 	if err != nil {
 		return err
 	}
-	if all, err = r.underlayArguments(all); err != nil {
+	if all, err = r.prependArguments(all); err != nil {
 		return err
 	}
 	if all, err = r.overlayErlang(all, s.erlang); err != nil {
@@ -74,7 +74,7 @@ func (r *configReader) readPlugins(path string) (l pluginList, err error) {
 		if l.names, err = plugins.Parse(text); errors.Is(err, plugins.ErrTrustStore) {
 			return l, fmt.Errorf("%s: %w", path, err)
 		} else if err != nil {
-			r.to.Advice = append(r.to.Advice, fmt.Sprintf("%s is ignored: %v", path, err))
+			r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("%s is ignored: %v", path, err))
 		}
 	}
 	if err := plugins.Check(l.names); err != nil {
@@ -88,8 +88,8 @@ func (r *configReader) applyPlugins(l pluginList) error {
 	var on []entry
 	for _, name := range l.names {
 		if p, builtIn := plugins.Find(name); !builtIn {
-			r.to.Advice = append(r.to.Advice, fmt.Sprintf("the plugin %s in %s is not supported: %s", name, l.origin, plugins.Consequence(name)))
-		} else if p.Key != "" && r.said[p.Key] == "" {
+			r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("the plugin %s in %s is not supported: %s", name, l.origin, plugins.Consequence(name)))
+		} else if p.Key != "" && r.values[p.Key] == "" {
 			on = append(on, entry{p.Key, p.Value, l.origin})
 		}
 	}
@@ -145,9 +145,9 @@ func (r *configReader) readDotted(paths []string) (defaults, all []entry, err er
 	return defaults, all, nil
 }
 
-// underlayArguments puts the runtime's arguments before the entries of files, unless those set the
+// prependArguments puts the runtime's arguments before the entries of files, unless those set the
 // same parameter.
-func (r *configReader) underlayArguments(files []entry) (all []entry, err error) {
+func (r *configReader) prependArguments(files []entry) (all []entry, err error) {
 	for _, name := range argumentVariables {
 		if strings.HasPrefix(name, "ERL_") && !strings.Contains(r.getenv(name), "-rabbit") {
 			continue // it is for other Erlang programs
@@ -159,7 +159,7 @@ func (r *configReader) underlayArguments(files []entry) (all []entry, err error)
 		r.needsSecret = r.needsSecret || arguments.SecureDistribution
 		for _, s := range arguments.Settings {
 			if at := slices.IndexFunc(files, func(e entry) bool { return s.Covers(e.key) }); at >= 0 {
-				r.to.Advice = append(r.to.Advice, fmt.Sprintf("%s in %s is ignored: %s overrides it, as in RabbitMQ", s.Name, name, files[at].origin))
+				r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("%s in %s is ignored: %s overrides it, as in RabbitMQ", s.Name, name, files[at].origin))
 			} else {
 				all = r.overlay(all, &s, name)
 			}
@@ -187,27 +187,27 @@ func (r *configReader) overlayErlang(all []entry, path string) ([]entry, error) 
 	return all, nil
 }
 
-// ownKeys look like parts of an Erlang parameter, but RabbitMQ lacks them, so no parameter replaces them.
-var ownKeys = strings.Fields(`*.*.listen ssl_options.certificates.** *.ssl.certificates.** definitions.keep_default_user`)
+// warrenOnlyKeys look like parts of an Erlang parameter, but RabbitMQ lacks them, so no parameter replaces them.
+var warrenOnlyKeys = strings.Fields(`*.*.listen ssl_options.certificates.** *.ssl.certificates.** definitions.keep_default_user`)
 
 // overlay replaces the entries that set an Erlang parameter.
 func (r *configReader) overlay(all []entry, s *classic.Setting, origin string) []entry {
 	var replaced []string
 	all = slices.DeleteFunc(all, func(e entry) bool {
-		covered := s.Covers(e.key) && !matches(ownKeys, e.key)
+		covered := s.Covers(e.key) && !matches(warrenOnlyKeys, e.key)
 		if covered {
 			replaced = append(replaced, e.key)
 		}
 		return covered
 	})
 	if len(replaced) > 0 {
-		r.to.Advice = append(r.to.Advice, fmt.Sprintf("%s in %s replaces %s, as in RabbitMQ", s.Name, origin, strings.Join(replaced, ", ")))
+		r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("%s in %s replaces %s, as in RabbitMQ", s.Name, origin, strings.Join(replaced, ", ")))
 	}
 	for _, name := range s.Unused {
-		r.to.Ignore(name + " in " + origin)
+		r.cfg.Ignore(name + " in " + origin)
 	}
 	if s.Name == "rabbitmq_shovel.shovels" {
-		r.to.Advice = append(r.to.Advice, fmt.Sprintf("%s in %s has no effect: static shovels do not run; declare them as dynamic shovels in the file of load_definitions", s.Name, origin))
+		r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("%s in %s has no effect: static shovels do not run; declare them as dynamic shovels in the file of load_definitions", s.Name, origin))
 	}
 	if s.Refusal != nil {
 		r.refusals[s.Protocol] = append(r.refusals[s.Protocol], fmt.Errorf("%s: %w", origin, s.Refusal))
@@ -223,7 +223,7 @@ func (r *configReader) overlay(all []entry, s *classic.Setting, origin string) [
 
 // checkDistribution refuses plain traffic between nodes where RabbitMQ's was encrypted.
 func (r *configReader) checkDistribution() error {
-	if r.needsSecret && len(r.to.Secret) == 0 {
+	if r.needsSecret && len(r.cfg.Secret) == 0 {
 		return errors.New("-proto_dist requires TLS between nodes: set cluster.secret_file, which encrypts and authenticates that traffic")
 	}
 	return nil

@@ -15,8 +15,8 @@ import (
 // vars are variables or files by their names. In their values DIR stands for the directory of the files.
 type vars = map[string]string
 
-// check is `server --check` in the image, with some files mounted.
-func check(t *testing.T, files, env vars, args ...string) (string, error) {
+// runCheck is `server --check` in the image, with some files mounted.
+func runCheck(t *testing.T, files, env vars, args ...string) (string, error) {
 	t.Helper()
 	dir := t.TempDir()
 	write := func(name, text string) {
@@ -39,7 +39,7 @@ func check(t *testing.T, files, env vars, args ...string) (string, error) {
 	for i := range args {
 		args[i] = strings.ReplaceAll(args[i], "DIR", dir)
 	}
-	cfg, err := config(t, all, args...)
+	cfg, err := loadConfig(t, all, args...)
 	if err != nil {
 		return "", err
 	}
@@ -51,17 +51,17 @@ func check(t *testing.T, files, env vars, args ...string) (string, error) {
 
 // sourceCase is a configuration with lines of its result, or with a part of its error.
 type sourceCase struct {
-	files, env  vars
-	args        []string
-	want, wrong string
+	files, env    vars
+	args          []string
+	want, wantErr string
 }
 
 func runCases(t *testing.T, cases map[string]sourceCase) {
 	t.Helper()
 	for name, c := range cases {
-		got, err := check(t, c.files, c.env, c.args...)
-		if (err != nil) != (c.wrong != "") || err != nil && (!strings.Contains(err.Error(), c.wrong) || strings.Contains(err.Error(), "s3cret")) {
-			t.Errorf("%s: error %v, want %q", name, err, c.wrong)
+		got, err := runCheck(t, c.files, c.env, c.args...)
+		if (err != nil) != (c.wantErr != "") || err != nil && (!strings.Contains(err.Error(), c.wantErr) || strings.Contains(err.Error(), "s3cret")) {
+			t.Errorf("%s: error %v, want %q", name, err, c.wantErr)
 			continue
 		}
 		for line := range strings.Lines(c.want) {
@@ -76,7 +76,7 @@ func runCases(t *testing.T, cases map[string]sourceCase) {
 
 func heartbeat(seconds string) string { return "[{rabbit, [{heartbeat, " + seconds + "}]}]." }
 
-func TestFilesAreFoundAsRabbitMQFindsThem(t *testing.T) {
+func TestFileLookupMatchesRabbitMQ(t *testing.T) {
 	runCases(t, map[string]sourceCase{
 		"advanced alone":  {files: vars{"advanced.config": heartbeat("1")}, want: "heartbeat = 1"},
 		"classic alone":   {files: vars{"rabbitmq.config": heartbeat("1")}, want: "heartbeat = 1\nloopback_users = none"},
@@ -95,9 +95,9 @@ func TestFilesAreFoundAsRabbitMQFindsThem(t *testing.T) {
 		"advanced by variable": {
 			files: vars{"x.config": heartbeat("1"), "advanced.config": heartbeat("2")}, env: vars{"RABBITMQ_ADVANCED_CONFIG_FILE": "DIR/x"}, want: "heartbeat = 1",
 		},
-		"missing main":     {env: vars{"RABBITMQ_CONFIG_FILE": "DIR/o/rabbitmq.conf"}, wrong: "read configuration"},
-		"missing more":     {env: vars{"RABBITMQ_CONFIG_FILES": "DIR/o"}, wrong: "RABBITMQ_CONFIG_FILES"},
-		"missing advanced": {env: vars{"RABBITMQ_ADVANCED_CONFIG_FILE": "DIR/x"}, wrong: "RABBITMQ_ADVANCED_CONFIG_FILE"},
+		"missing main":     {env: vars{"RABBITMQ_CONFIG_FILE": "DIR/o/rabbitmq.conf"}, wantErr: "read configuration"},
+		"missing more":     {env: vars{"RABBITMQ_CONFIG_FILES": "DIR/o"}, wantErr: "RABBITMQ_CONFIG_FILES"},
+		"missing advanced": {env: vars{"RABBITMQ_ADVANCED_CONFIG_FILE": "DIR/x"}, wantErr: "RABBITMQ_ADVANCED_CONFIG_FILE"},
 		"a list is replaced": {
 			files: vars{"rabbitmq.conf": "listeners.tcp.a = 1\nlisteners.tcp.b = 2", "advanced.config": `[{rabbit, [{tcp_listeners, [{"127.0.0.1", 3}]}]}].`},
 			want:  "listeners.tcp.default = 127.0.0.1:3\n# rabbit.tcp_listeners in DIR/advanced.config:1 replaces listeners.tcp.a, listeners.tcp.b",
@@ -122,15 +122,15 @@ func TestFilesAreFoundAsRabbitMQFindsThem(t *testing.T) {
 			want: "# the plugin rabbitmq_top in RABBITMQ_ENABLED_PLUGINS is not supported",
 		},
 		"the file counts before Bitnami's variable": {
-			files: vars{"enabled_plugins": "[rabbitmq_trust_store]."}, env: vars{"RABBITMQ_PLUGINS": "rabbitmq_management"}, wrong: "rabbitmq_trust_store restricts access",
+			files: vars{"enabled_plugins": "[rabbitmq_trust_store]."}, env: vars{"RABBITMQ_PLUGINS": "rabbitmq_management"}, wantErr: "rabbitmq_trust_store restricts access",
 		},
-		"trust store in a variable":  {env: vars{"RABBITMQ_PLUGINS": "rabbitmq_management rabbitmq_trust_store"}, wrong: "rabbitmq_trust_store restricts access"},
-		"trust store":                {files: vars{"enabled_plugins": "[rabbitmq_trust_store]."}, wrong: "rabbitmq_trust_store restricts access"},
+		"trust store in a variable":  {env: vars{"RABBITMQ_PLUGINS": "rabbitmq_management rabbitmq_trust_store"}, wantErr: "rabbitmq_trust_store restricts access"},
+		"trust store":                {files: vars{"enabled_plugins": "[rabbitmq_trust_store]."}, wantErr: "rabbitmq_trust_store restricts access"},
 		"the image's default yields": {files: vars{"rabbitmq.conf": "loopback_users.guest = true"}, want: "loopback_users = guest"},
 	})
 }
 
-func TestAConfigurationFromAPipeIsRead(t *testing.T) {
+func TestConfigFromPipe(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -141,7 +141,7 @@ func TestAConfigurationFromAPipeIsRead(t *testing.T) {
 	if w.Close(); !exists(path) {
 		t.Skip("this system has no /dev/fd")
 	}
-	if c, err := config(t, nil, "--config", path); err != nil || c.HeartbeatSeconds != 7 {
+	if c, err := loadConfig(t, nil, "--config", path); err != nil || c.HeartbeatSeconds != 7 {
 		t.Errorf("heartbeat %d, %v", c.HeartbeatSeconds, err)
 	}
 }
@@ -150,7 +150,7 @@ func advanced(app, parameters string) vars {
 	return vars{"advanced.config": "[\n{" + app + ", [" + parameters + "]}]."}
 }
 
-func TestErlangSettingsAreHonoured(t *testing.T) {
+func TestErlangSettings(t *testing.T) {
 	runCases(t, map[string]sourceCase{
 		"users": {
 			files: advanced("rabbit", `{default_user, <<"boss">>}, {default_pass, <<"$(a) #b">>}, {default_user_tags, [monitoring]},
@@ -190,7 +190,7 @@ func TestErlangSettingsAreHonoured(t *testing.T) {
 	})
 }
 
-func TestErlangTLSSettingsEqualTheDottedOnes(t *testing.T) {
+func TestErlangTLSSettingsMatchDottedKeys(t *testing.T) {
 	read := func(name, text string) *configReader {
 		path := filepath.Join(t.TempDir(), name)
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -205,7 +205,7 @@ func TestErlangTLSSettingsEqualTheDottedOnes(t *testing.T) {
 	got := read("x.config", `[{ssl, [{versions, ['tlsv1.3']}]},
 		{rabbit, [{ssl_listeners, [5671]}, {ssl_options, [{certfile, "c"}, {verify, verify_peer}, {fail_if_no_peer_cert, true}, {versions, ['tlsv1.2']},
 			{ciphers, [{ecdhe_rsa, aes_256_gcm, aead, sha384}, "ECDHE-RSA-AES128-GCM-SHA256"]}]}]},
-		{rabbitmq_management, [{ssl_config, [{port, 1}, {ssl_opts, [{certfile, "m"}, {verify, verify_peer}]}]}]}].`).to
+		{rabbitmq_management, [{ssl_config, [{port, 1}, {ssl_opts, [{certfile, "m"}, {verify, verify_peer}]}]}]}].`).cfg
 	want := read("x.conf", `listeners.ssl.1 = 5671
 		ssl_options.certfile = c
 		ssl_options.verify = verify_peer
@@ -216,13 +216,13 @@ func TestErlangTLSSettingsEqualTheDottedOnes(t *testing.T) {
 		management.ssl.port = 1
 		management.ssl.certfile = m
 		management.ssl.verify = verify_peer
-		management.ssl.versions.1 = tlsv1.3`).to
+		management.ssl.versions.1 = tlsv1.3`).cfg
 	if !reflect.DeepEqual(got.AMQPTLS, want.AMQPTLS) || !reflect.DeepEqual(got.HTTPTLS, want.HTTPTLS) {
 		t.Errorf("got %+v and %+v, want %+v and %+v", got.AMQPTLS, got.HTTPTLS, want.AMQPTLS, want.HTTPTLS)
 	}
 }
 
-func TestErlangRestrictionsAreNeverSkipped(t *testing.T) {
+func TestInvalidErlangRestrictionsRejected(t *testing.T) {
 	cases := map[string]sourceCase{}
 	for _, c := range [][3]string{
 		{"rabbit", `{default_pass, {encrypted, <<"s3cret">>}}`, "advanced.config:2: rabbit.default_pass: encrypted"},
@@ -248,12 +248,12 @@ func TestErlangRestrictionsAreNeverSkipped(t *testing.T) {
 		{"rabbitmq_managment", `{disable_basic_auth, true}`, "is unknown"},
 		{"rabbitmq_trust_store", `{directory, "d"}`, "is unknown"},
 	} {
-		cases[c[1]] = sourceCase{files: advanced(c[0], c[1]), wrong: c[2]}
+		cases[c[1]] = sourceCase{files: advanced(c[0], c[1]), wantErr: c[2]}
 	}
 	runCases(t, cases)
 }
 
-func TestErlangArgumentsAndTheEnvironmentFileAreRead(t *testing.T) {
+func TestErlangArgumentsAndEnvFile(t *testing.T) {
 	arguments := func(text string) vars { return vars{"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": text} }
 	script := func(text string) vars { return vars{"rabbitmq-env.conf": text} }
 	runCases(t, map[string]sourceCase{
@@ -262,21 +262,21 @@ func TestErlangArgumentsAndTheEnvironmentFileAreRead(t *testing.T) {
 			want: "loopback_users = guest\nheartbeat = 5\nmanagement.tcp.listen = 127.0.0.1:15672",
 		},
 		"files win":        {env: arguments(`-rabbit heartbeat 5`), files: vars{"rabbitmq.conf": "heartbeat = 6"}, want: "heartbeat = 6\n# rabbit.heartbeat in"},
-		"no value":         {env: arguments(`-rabbit loopback_users`), wrong: "a value is missing"},
-		"another file":     {env: arguments(`-config /x`), wrong: "-config: this setting is unknown"},
-		"TLS, no secret":   {env: arguments(`-proto_dist inet_tls -ssl_dist_optfile /x`), wrong: "cluster.secret_file"},
+		"no value":         {env: arguments(`-rabbit loopback_users`), wantErr: "a value is missing"},
+		"another file":     {env: arguments(`-config /x`), wantErr: "-config: this setting is unknown"},
+		"TLS, no secret":   {env: arguments(`-proto_dist inet_tls -ssl_dist_optfile /x`), wantErr: "cluster.secret_file"},
 		"TLS and a secret": {env: arguments(`-proto_dist inet_tls`), files: vars{"rabbitmq.conf": "cluster.secret = 0123456789abcdef"}},
 		"script": {
 			files: script("#!/bin/sh\nulimit -n 4096\nNODENAME=rabbit@$(hostname -s)\nIP=127.0.0.1 # here\nexport NODE_IP_ADDRESS=\"${IP}\"\n" +
 				"SERVER_ADDITIONAL_ERL_ARGS=\"-rabbit \\\n default_user <<\\\"a\\\">>\"' heartbeat 5'\n"),
 			want: "listeners.tcp.default = 127.0.0.1:5672\ndefault_user = a\nheartbeat = 5\n# NODENAME in DIR/rabbitmq-env.conf:3 is not supported and is ignored",
 		},
-		"computed value": {files: script("IP=`hostname -i`\nNODE_IP_ADDRESS=$IP"), wrong: "rabbitmq-env.conf:2: the value of NODE_IP_ADDRESS needs a shell"},
-		"another script": {files: script(". /etc/other"), wrong: "rabbitmq-env.conf:1: shell commands are not supported"},
+		"computed value": {files: script("IP=`hostname -i`\nNODE_IP_ADDRESS=$IP"), wantErr: "rabbitmq-env.conf:2: the value of NODE_IP_ADDRESS needs a shell"},
+		"another script": {files: script(". /etc/other"), wantErr: "rabbitmq-env.conf:1: shell commands are not supported"},
 	})
 }
 
-func TestASourceOfRabbitMQHidesNoFileOrKeyOfWarren(t *testing.T) {
+func TestRabbitMQSourcesDoNotHideWarrenSources(t *testing.T) {
 	const local = "management.tcp.listen = 127.0.0.1:15672"
 	runCases(t, map[string]sourceCase{
 		"main file": {
@@ -294,13 +294,13 @@ func TestASourceOfRabbitMQHidesNoFileOrKeyOfWarren(t *testing.T) {
 	})
 }
 
-func TestAnUnknownSettingStopsTheStartOnlyIfItMayRestrict(t *testing.T) {
+func TestUnknownSettingRejectedOnlyIfRestrictive(t *testing.T) {
 	cases := map[string]sourceCase{
 		"parameter":   {files: advanced("rabbit", `{rates_mode, none}`), want: "# rabbit.rates_mode in DIR/advanced.config:2 is not supported and is ignored"},
 		"kernel":      {files: advanced("kernel", `{inet6, true}`), want: "# kernel.inet6 in"},
 		"application": {files: advanced("rabbitmq_recent_history_exchange", `{length, 20}`), want: "# rabbitmq_recent_history_exchange.length in"},
-		"mistyped":    {files: advanced("rabbit", `{conection_max, 9}`), wrong: "is unknown"},
-		"misplaced":   {files: advanced("rabbit", `{rabbitmq_management, [{tcp_config, [{ip, "::1"}]}]}`), wrong: "is unknown"},
+		"mistyped":    {files: advanced("rabbit", `{conection_max, 9}`), wantErr: "is unknown"},
+		"misplaced":   {files: advanced("rabbit", `{rabbitmq_management, [{tcp_config, [{ip, "::1"}]}]}`), wantErr: "is unknown"},
 		"no value":    {env: vars{"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbitmq_prometheus true"}, want: "# rabbitmq_prometheus.true in"},
 	}
 	for key := range strings.FieldsSeq(`management.tcp.backlog management.disable_metrics_collector management.cors.allow_methods
@@ -309,33 +309,33 @@ func TestAnUnknownSettingStopsTheStartOnlyIfItMayRestrict(t *testing.T) {
 	}
 	for key := range strings.FieldsSeq(`management.tcp.pi management.ip management.basic_auth prometheus.enabled prometheus.tcp.bind
 		tcp_listen_options.ifaddr distribution.listener.inteface other.backlog`) {
-		cases["refused "+key] = sourceCase{files: vars{"rabbitmq.conf": key + " = false"}, wrong: "unknown key"}
+		cases["refused "+key] = sourceCase{files: vars{"rabbitmq.conf": key + " = false"}, wantErr: "unknown key"}
 	}
 	runCases(t, cases)
 }
 
-func TestSourcesThatRestrictNothingDoNotStopTheStart(t *testing.T) {
+func TestNonRestrictiveSourcesAccepted(t *testing.T) {
 	runCases(t, map[string]sourceCase{
 		"socket option":       {env: vars{"RABBITMQ_SERVER_ERL_ARGS": "+K true -kernel inet_default_listen_options [{raw,6,18,<<9000:64/native>>}]"}},
 		"malformed plugins":   {files: vars{"enabled_plugins": "[rabbitmq_management,]."}, want: "# DIR/enabled_plugins is ignored"},
 		"plugins not mounted": {files: vars{"enabled_plugins/x": ""}},
-		"but the trust store": {files: vars{"enabled_plugins": "[rabbitmq_trust_store,]."}, wrong: "rabbitmq_trust_store restricts access"},
+		"but the trust store": {files: vars{"enabled_plugins": "[rabbitmq_trust_store,]."}, wantErr: "rabbitmq_trust_store restricts access"},
 	})
 }
 
-func TestNoSpellingOrLayoutDropsARestrictionSilently(t *testing.T) {
+func TestRestrictionsNeverSilentlyDropped(t *testing.T) {
 	line := func(text string) vars { return vars{"rabbitmq.conf": text} }
 	elsewhere := vars{"RABBITMQ_CONFIG_FILE": "DIR/m/rabbitmq.conf"}
 	runCases(t, map[string]sourceCase{
-		"quotes":         {files: line(`loopback_users = "guest"`), wrong: "must be none or a comma-separated list"},
-		"brackets":       {files: line("loopback_users = [guest]"), wrong: "must be none or a comma-separated list"},
-		"a boolean":      {files: line("loopback_users = true"), wrong: "must be none or a comma-separated list"},
-		"no value":       {files: line("loopback_users ="), wrong: "must be none or a comma-separated list"},
-		"no comma":       {files: line("loopback_users = guest admin"), wrong: "must be none or a comma-separated list"},
+		"quotes":         {files: line(`loopback_users = "guest"`), wantErr: "must be none or a comma-separated list"},
+		"brackets":       {files: line("loopback_users = [guest]"), wantErr: "must be none or a comma-separated list"},
+		"a boolean":      {files: line("loopback_users = true"), wantErr: "must be none or a comma-separated list"},
+		"no value":       {files: line("loopback_users ="), wantErr: "must be none or a comma-separated list"},
+		"no comma":       {files: line("loopback_users = guest admin"), wantErr: "must be none or a comma-separated list"},
 		"an escaped dot": {files: line(`loopback_users.john\.doe = true`), want: "loopback_users = john.doe"},
-		"an Erlang term": {files: advanced("rabbit", "{prevent_startup_if_node_was_reset, true}"), wrong: "prevent_startup_if_node_was_reset"},
-		"a semicolon":    {files: line("loopback_users = guest;ops"), wrong: "must be none or a comma-separated list"},
-		"a quoted name":  {files: line(`loopback_users."ops" = true`), wrong: "without quotes"},
+		"an Erlang term": {files: advanced("rabbit", "{prevent_startup_if_node_was_reset, true}"), wantErr: "prevent_startup_if_node_was_reset"},
+		"a semicolon":    {files: line("loopback_users = guest;ops"), wantErr: "must be none or a comma-separated list"},
+		"a quoted name":  {files: line(`loopback_users."ops" = true`), wantErr: "without quotes"},
 		"an escaped dot against a variable": {
 			files: line("default_user = a.b\nloopback_users.a\\.b = true"), env: vars{"RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "true"}, want: "loopback_users = a.b",
 		},
@@ -347,14 +347,14 @@ func TestNoSpellingOrLayoutDropsARestrictionSilently(t *testing.T) {
 			files: vars{"m/rabbitmq-env.conf": "DEFAULT_USER=ops", "m/rabbitmq.conf": ""}, env: elsewhere, want: "default_user = ops",
 		},
 		"plugins beside the main file": {
-			files: vars{"m/enabled_plugins": "[rabbitmq_trust_store].", "m/rabbitmq.conf": ""}, env: elsewhere, wrong: "trust_store",
+			files: vars{"m/enabled_plugins": "[rabbitmq_trust_store].", "m/rabbitmq.conf": ""}, env: elsewhere, wantErr: "trust_store",
 		},
 		"TLS for LDAP in a file": {
 			files: vars{"tls": "yes"}, want: "auth_ldap.use_ssl = true",
 			env: vars{"RABBITMQ_ENABLE_LDAP": "yes", "RABBITMQ_LDAP_SERVERS": "127.0.0.1", "RABBITMQ_LDAP_TLS_FILE": "DIR/tls"},
 		},
 		"two advanced files": {
-			files: vars{"advanced.config": "[].", "m/advanced.config": "[].", "m/rabbitmq.conf": ""}, env: elsewhere, wrong: "both exist",
+			files: vars{"advanced.config": "[].", "m/advanced.config": "[].", "m/rabbitmq.conf": ""}, env: elsewhere, wantErr: "both exist",
 		},
 		"another conf.d": {
 			files: vars{"m/conf.d/20.conf": "default_user = a", "m/rabbitmq.conf": ""}, env: elsewhere, want: "# DIR/m/conf.d/20.conf is not read",

@@ -12,33 +12,33 @@ import (
 	"warren/node/logging"
 )
 
-// settleLog completes the settings of the log that depend on each other.
-func (r *configReader) settleLog() {
-	c := r.to
-	r.settleLogFile()
-	if c.NoConsoleLog && c.LogFile == "" && (r.said["log.syslog"] == "true" || r.said["log.journald"] == "true") {
+// finalizeLog completes the settings of the log that depend on each other.
+func (r *configReader) finalizeLog() {
+	c := r.cfg
+	r.resolveLogFile()
+	if c.NoConsoleLog && c.LogFile == "" && (r.values["log.syslog"] == "true" || r.values["log.journald"] == "true") {
 		c.NoConsoleLog = false // or there would be no log
 	}
 	// Without a level of the console, a category may ask for more than the usual level.
 	levels := append(slices.Collect(maps.Values(c.Log.Categories)), slog.LevelInfo)
-	if least := slices.Min(levels); least < slog.LevelInfo && c.LogLevel == slog.LevelInfo && r.said["log.console.level"] == "" {
-		if _, said := c.Log.Categories[logging.Default]; !said {
+	if lowest := slices.Min(levels); lowest < slog.LevelInfo && c.LogLevel == slog.LevelInfo && r.values["log.console.level"] == "" {
+		if _, isSet := c.Log.Categories[logging.Default]; !isSet {
 			c.Log.Categories[logging.Default] = slog.LevelInfo
 		}
-		c.LogLevel = least
+		c.LogLevel = lowest
 	}
 }
 
-// settleLogFile puts the log file into the directory that log.dir or RABBITMQ_LOG_BASE names.
+// resolveLogFile puts the log file into the directory that log.dir or RABBITMQ_LOG_BASE names.
 // WARREN_LOG_DIR, which the image sets, is only for a file name and asks for no file by itself.
-func (r *configReader) settleLogFile() {
-	c := r.to
-	dir := cmp.Or(r.said["log.dir"], r.getenv("RABBITMQ_LOG_BASE"))
+func (r *configReader) resolveLogFile() {
+	c := r.cfg
+	dir := cmp.Or(r.values["log.dir"], r.getenv("RABBITMQ_LOG_BASE"))
 	if dir == "" && c.LogFile == filepath.Base(c.LogFile) {
 		dir = r.getenv("WARREN_LOG_DIR")
 	}
-	consoleAlone := r.said["log.file"] != "" || r.getenv("RABBITMQ_LOGS") == "-" || r.said["log.console"] == "true" && !r.saidAny("log.file.")
-	if dir == "" || filepath.IsAbs(c.LogFile) || c.LogFile == "" && consoleAlone {
+	consoleOnly := r.values["log.file"] != "" || r.getenv("RABBITMQ_LOGS") == "-" || r.values["log.console"] == "true" && !r.hasKeyWithPrefix("log.file.")
+	if dir == "" || filepath.IsAbs(c.LogFile) || c.LogFile == "" && consoleOnly {
 		return
 	}
 	probe, err := os.CreateTemp(dir, ".probe")

@@ -2,7 +2,7 @@ package config
 
 import "testing"
 
-func TestTheKeysOfTheLogAreReadAndShown(t *testing.T) {
+func TestLogKeys(t *testing.T) {
 	const all = `log.console.formatter = json
 log.console.stdio = stdout
 log.file.formatter = json
@@ -30,7 +30,7 @@ log.connection.level = warning`
 	})
 }
 
-func TestAKeyWithoutMeaningNamesItsConsequenceOnlyIfItHasOne(t *testing.T) {
+func TestIgnoredKeyAdviceDependsOnValue(t *testing.T) {
 	for text, want := range map[string]int{
 		"deprecated_features.permit.global_qos = false": 1, "deprecated_features.permit.global_qos = true": 0,
 		"mqtt.listeners.tcp.1 = 1883": 1, "mqtt.listeners.tcp = none": 0, "hipe_compile = true": 0,

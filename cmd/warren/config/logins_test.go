@@ -12,7 +12,7 @@ import (
 	"warren/node/settings"
 )
 
-func TestLoginsByHTTPAreConfiguredAsInRabbitMQ(t *testing.T) {
+func TestHTTPAuthBackendKeys(t *testing.T) {
 	c := node.Default()
 	err := readText(&c, "rabbitmq.conf", `
 auth_backends.1 = rabbit_auth_backend_cache
@@ -53,7 +53,7 @@ auth_http.ssl_options.hostname_verification = wildcard
 	}
 }
 
-func TestLoginsByADirectoryAreConfiguredAsInRabbitMQ(t *testing.T) {
+func TestLDAPAuthBackendKeys(t *testing.T) {
 	c := node.Default()
 	err := readText(&c, "rabbitmq.conf", `
 auth_backends.1 = ldap
@@ -107,7 +107,7 @@ heartbeat = 7
 	}
 }
 
-func TestWhatIsWrongWithLoginsIsSaid(t *testing.T) {
+func TestInvalidAuthBackendSettings(t *testing.T) {
 	for text, want := range map[string]string{
 		"auth_http.user_pth = http://h":                         `the nearest known one is "auth_http.user_path"`,
 		"auth_http.http_method = put":                           `"put" must be get or post`,
@@ -136,7 +136,7 @@ func TestWhatIsWrongWithLoginsIsSaid(t *testing.T) {
 	}
 }
 
-func TestABackendThatThereIsNotLeavesNobodyElseToDecide(t *testing.T) {
+func TestUnknownAuthBackendRejected(t *testing.T) {
 	const directory = "\nauth_ldap.servers.1 = h"
 	for text, want := range map[string]string{
 		"auth_backends.1.authn = ldap\nauth_backends.1.authz = rabbit_auth_backend_ip_range": `unknown backend "ip_range": use one of internal, oauth2, http, ldap, cache`,

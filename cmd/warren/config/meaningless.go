@@ -83,8 +83,8 @@ auth_http.ssl_options.hostname_verification auth_http.ssl_options.fail_if_no_pee
 auth_ldap.ssl_options.hostname_verification auth_ldap.ssl_options.fail_if_no_peer_cert
 `)
 
-// isMeaningless reports whether a key is one of those.
-func isMeaningless(key string) bool { return matches(meaningless, key) }
+// isIgnoredKey reports whether a key is one of those.
+func isIgnoredKey(key string) bool { return matches(meaningless, key) }
 
 // consequences say what a user would miss of some of those keys.
 func consequences() []struct{ keys, values, text string } {
@@ -134,9 +134,9 @@ var openFamilies = strings.Fields(`management. prometheus. tcp_listen_options. d
 // they contained a word about access.
 var typosIgnored = regexp.MustCompile(`^(oauth_|listener\.|ssl\.[^l])`)
 
-// isStray reports whether an unknown key is in one of those families, and does not look like an attempt to
+// isToleratedKey reports whether an unknown key is in one of those families, and does not look like an attempt to
 // restrict access.
-func (r *configReader) isStray(key, value string) bool {
+func (r *configReader) isToleratedKey(key, value string) bool {
 	for _, family := range openFamilies {
 		name, ok := strings.CutPrefix(key, family)
 		if !ok {
@@ -157,10 +157,10 @@ func (r *configReader) isStray(key, value string) bool {
 // matches reports whether a key fits one of some patterns.
 func matches(patterns []string, key string) bool {
 	parts := strings.Split(key, ".")
-	return slices.ContainsFunc(patterns, func(known string) bool { return fits(strings.Split(known, "."), parts) })
+	return slices.ContainsFunc(patterns, func(known string) bool { return matchParts(strings.Split(known, "."), parts) })
 }
 
-func fits(known, parts []string) bool {
+func matchParts(known, parts []string) bool {
 	for i, part := range known {
 		switch {
 		case i >= len(parts):

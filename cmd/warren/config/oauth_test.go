@@ -13,7 +13,7 @@ import (
 	"warren/node/settings"
 )
 
-func TestTokensAreConfiguredAsInRabbitMQ(t *testing.T) {
+func TestOAuthKeys(t *testing.T) {
 	c := node.Default()
 	err := readText(&c, "rabbitmq.conf", `
 auth_backends.1 = rabbit_auth_backend_oauth2
@@ -101,7 +101,7 @@ management.oauth_initiated_logon_type = sp_initiated
 	}
 }
 
-func TestWhatIsWrongWithTokensIsSaid(t *testing.T) {
+func TestInvalidOAuthSettings(t *testing.T) {
 	for text, want := range map[string]string{
 		"auth_backends.1 = oauth2":                                     "resource_server_id is not set",
 		"auth_backends.1 = oauth2\nauth_oauth2.resource_server_id = x": "no signing keys are configured",
@@ -120,7 +120,7 @@ func TestWhatIsWrongWithTokensIsSaid(t *testing.T) {
 	}
 }
 
-func TestTheIssuerIsVerifiedForAllOrForOne(t *testing.T) {
+func TestVerifyIssuerGlobalAndPerProvider(t *testing.T) {
 	c := node.Default()
 	if err := readText(&c, "rabbitmq.conf", "auth_oauth2.verify_issuer = true\nauth_oauth2.oauth_providers.a.verify_issuer = false"); err != nil {
 		t.Fatal(err)
@@ -130,7 +130,7 @@ func TestTheIssuerIsVerifiedForAllOrForOne(t *testing.T) {
 	}
 }
 
-func TestNamedProvidersNeedNoOtherOne(t *testing.T) {
+func TestNamedProvidersWithoutDefaultProvider(t *testing.T) {
 	c := node.Default()
 	if err := readText(&c, "rabbitmq.conf", `
 auth_backends.1 = oauth2

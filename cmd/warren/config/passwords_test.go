@@ -8,7 +8,7 @@ import (
 	"warren/node"
 )
 
-func TestPasswordsAreConfiguredAsInRabbitMQ(t *testing.T) {
+func TestPasswordKeys(t *testing.T) {
 	c := node.Default()
 	err := readText(&c, "rabbitmq.conf", `
 password_hashing_module = rabbit_password_hashing_pbkdf2_sha256

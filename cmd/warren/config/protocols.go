@@ -47,7 +47,7 @@ func (r *configReader) selectProtocols(all []entry, enabled pluginList) ([]entry
 		case listed && !slices.ContainsFunc(all, func(e entry) bool { return strings.HasPrefix(e.key, p.replacedBy) }):
 			all = slices.Insert(all, 0, entry{p.defaultPort.key, p.defaultPort.value, enabled.origin})
 		case !listed && enabled.origin != "" && slices.ContainsFunc(all, opensPort):
-			r.to.Advice = append(r.to.Advice, fmt.Sprintf("the %s* keys open no port, because %s does not list %s: add the plugin to the list", p.prefix, enabled.origin, p.plugin))
+			r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("the %s* keys open no port, because %s does not list %s: add the plugin to the list", p.prefix, enabled.origin, p.plugin))
 			all = r.ignoreEntries(all, opensPort)
 		}
 		if served[p.prefix] = slices.ContainsFunc(all, opensPort) || served[p.servedBy] || r.hasFlagOrVariable(p.prefix); !served[p.prefix] {
@@ -77,7 +77,7 @@ func (r *configReader) closeWebSTOMP(all []entry) []entry {
 func (r *configReader) ignoreEntries(all []entry, ignored func(entry) bool) (kept []entry) {
 	for _, e := range all {
 		if ignored(e) {
-			r.to.Ignore(e.key)
+			r.cfg.Ignore(e.key)
 		} else {
 			kept = append(kept, e)
 		}

@@ -66,7 +66,7 @@ func TestSTOMPSettingsAreCheckedOnlyIfAPortIsOpen(t *testing.T) {
 		{"advanced.config", "[{rabbitmq_stomp, [{default_user, []}]}].", "must have a login and a passcode"},
 		{"advanced.config", "[{rabbitmq_web_stomp, [{ssl_config, [{verify_fun, x}]}]}].", "cannot run Erlang code"},
 	} {
-		cases[c.text] = sourceCase{files: vars{c.file: c.text, "enabled_plugins": "[rabbitmq_web_stomp]."}, wrong: c.wrong}
+		cases[c.text] = sourceCase{files: vars{c.file: c.text, "enabled_plugins": "[rabbitmq_web_stomp]."}, wantErr: c.wrong}
 		cases[c.text+" without a port"] = sourceCase{files: vars{c.file: c.text}, want: "heartbeat = 60"}
 	}
 	runCases(t, cases)
@@ -98,7 +98,7 @@ func TestStreamSettingsOfRabbitMQAreRead(t *testing.T) {
 		"Erlang terms": {files: vars{"advanced.config": erlang}, want: `stream.listeners.tcp.default = 127.0.0.1:1
 			stream.advertised_host = a
 			stream.heartbeat = 0`},
-		"typo":                 {files: vars{"rabbitmq.conf": "stream.listener.tcp.1 = 127.0.0.1:1", "enabled_plugins": "[rabbitmq_stream]."}, wrong: `"stream.listeners.tcp.1"`},
+		"typo":                 {files: vars{"rabbitmq.conf": "stream.listener.tcp.1 = 127.0.0.1:1", "enabled_plugins": "[rabbitmq_stream]."}, wantErr: `"stream.listeners.tcp.1"`},
 		"error without a port": {files: vars{"advanced.config": "[{rabbitmq_stream, [{tcp_listeners, x}]}]."}, want: "heartbeat = 60"},
 	})
 }

@@ -106,7 +106,7 @@ func (tr trial) load(key, value string) (node.Config, error) {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		tr.t.Fatal(err)
 	}
-	return config(tr.t, nil, "--config", path)
+	return loadConfig(tr.t, nil, "--config", path)
 }
 
 // without loads only the companions. They may be incomplete without the key, so an error is expected.
@@ -231,7 +231,7 @@ func TestDocumentedRefusalsStopTheStart(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := config(t, env, "--config", filepath.Join(dir, "rabbitmq.conf")); err == nil || !strings.Contains(err.Error(), r.err) {
+		if _, err := loadConfig(t, env, "--config", filepath.Join(dir, "rabbitmq.conf")); err == nil || !strings.Contains(err.Error(), r.err) {
 			t.Errorf("%s: got error %v, want %q in it", r.setting, err, r.err)
 		}
 	}

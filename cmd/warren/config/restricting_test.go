@@ -24,7 +24,7 @@ func loadText(t *testing.T, text string, env map[string]string) (node.Config, er
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return config(t, env, "--config", path)
+	return loadConfig(t, env, "--config", path)
 }
 
 // schemaKeys are the classes of RabbitMQ's keys by their names, with 1 for each part that an operator chooses.
@@ -48,7 +48,7 @@ func classOf(key string) string {
 	c := node.Default()
 	r := newConfigReader(&c, func(string) string { return "" })
 	if strings.HasPrefix(key, legacyPrefix+"ssl_opts.") {
-		r.said[legacyPrefix+"ssl"] = "true"
+		r.values[legacyPrefix+"ssl"] = "true"
 	}
 	err := r.apply(key, "1")
 	if err == nil {

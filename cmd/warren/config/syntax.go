@@ -22,7 +22,7 @@ func (r *configReader) parse(path, text string) ([]entry, error) {
 		return nil, err
 	}
 	for _, l := range lines {
-		r.written[l.key] = l.value
+		r.parsed[l.key] = l.value
 	}
 	var all []entry
 	for _, l := range lines {
@@ -72,7 +72,7 @@ func (r *configReader) split(path, text string, depth int) (all []line, err erro
 			return nil, fmt.Errorf("%s: %w", origin, err)
 		}
 		if l.hash {
-			r.to.Advice = append(r.to.Advice, fmt.Sprintf("%s: the value of %s includes a #, which RabbitMQ would read as the start of a comment: "+
+			r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("%s: the value of %s includes a #, which RabbitMQ would read as the start of a comment: "+
 				"put the value in single quotes, or add a space before the comment", origin, l.key))
 		}
 		if l.origin = origin; l.key != "" {
@@ -109,7 +109,7 @@ func (r *configReader) include(pattern string, depth int) (all []line, err error
 	paths := []string{pattern}
 	if dir := filepath.Dir(pattern); strings.ContainsAny(filepath.Base(pattern), "*?[") {
 		if !exists(dir) {
-			r.to.Advice = append(r.to.Advice, "no files are included from "+dir+": the directory does not exist")
+			r.cfg.Advice = append(r.cfg.Advice, "no files are included from "+dir+": the directory does not exist")
 			return nil, nil
 		}
 		if paths, err = matchFiles(pattern); err != nil {
@@ -138,7 +138,7 @@ func (r *configReader) expand(key, value string, depth int) (out string, err err
 	}
 	out = reference.ReplaceAllStringFunc(value, func(found string) string {
 		name := strings.Trim(found, "$( )")
-		if other, ok := r.written[name]; ok && name != key && err == nil {
+		if other, ok := r.parsed[name]; ok && name != key && err == nil {
 			other, err = r.expand(name, other, depth-1)
 			return other
 		}

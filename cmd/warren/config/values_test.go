@@ -53,14 +53,14 @@ func conf(text string) vars { return vars{"rabbitmq.conf": text} }
 func TestAFileRefersToOtherValuesAndFiles(t *testing.T) {
 	runCases(t, map[string]sourceCase{
 		"a key":           {files: conf("default_user = $(default_vhost)-$( N )\ndefault_vhost = v"), env: vars{"N": "1"}, want: "default_user = v-1"},
-		"a circle":        {files: conf("default_user = $(default_vhost)\ndefault_vhost = $(default_user)"), wrong: "references form a cycle"},
+		"a circle":        {files: conf("default_user = $(default_vhost)\ndefault_vhost = $(default_user)"), wantErr: "references form a cycle"},
 		"a file":          {files: vars{"rabbitmq.conf": "default_pass = $(< p )", "p": "a#$(b)\r\n"}, want: "password = a#$(b)"},
-		"an empty file":   {files: vars{"rabbitmq.conf": "cluster.secret = $(<p)", "p": "\n"}, wrong: "p is empty"},
-		"no such file":    {files: conf("default_pass = $(<p)"), wrong: "rabbitmq.conf:1"},
+		"an empty file":   {files: vars{"rabbitmq.conf": "cluster.secret = $(<p)", "p": "\n"}, wantErr: "p is empty"},
+		"no such file":    {files: conf("default_pass = $(<p)"), wantErr: "rabbitmq.conf:1"},
 		"include":         {files: vars{"rabbitmq.conf": "heartbeat = 1\ninclude more/*.conf # all\nchannel_max = 3", "more/a.conf": "heartbeat = 2\nchannel_max = 2"}, want: "heartbeat = 2\nchannel_max = 3"},
 		"include nothing": {files: conf("include more/*.conf"), want: "# no files are included from DIR/more"},
-		"include missing": {files: conf("include a.conf"), wrong: "a.conf"},
-		"include itself":  {files: conf("include rabbitmq.conf"), wrong: "include directives form a cycle"},
+		"include missing": {files: conf("include a.conf"), wantErr: "a.conf"},
+		"include itself":  {files: conf("include rabbitmq.conf"), wantErr: "include directives form a cycle"},
 		"# in a password": {files: conf("default_pass = 12#34"), want: "password = 12#34\n# DIR/rabbitmq.conf:1: the value of default_pass includes a #"},
 	})
 }
@@ -72,7 +72,7 @@ func TestHarmlessSettingsOfRabbitMQStartANode(t *testing.T) {
 		"no cache":           {files: conf("auth_backends.1 = cache\nauth_cache.cached_backend = internal\nauth_cache.cache_ttl = 0"), want: "auth_cache.cache_ttl = 0"},
 		"arithmetic":         {files: rabbit("{consumer_timeout, 2 * 60 * 1000}"), want: "consumer_timeout = 120000"},
 		"raw option":         {files: rabbit("{tcp_listen_options, [{raw, 6, 18, <<9000:32/native>>}, {nodelay, false}]}"), want: "tcp_listen_options.nodelay = false\n# tcp_listen_options.raw 6/18"},
-		"raw restriction":    {files: rabbit(`{tcp_listen_options, [{raw, 1, 25, <<"eth0">>}]}`), wrong: "may restrict access"},
+		"raw restriction":    {files: rabbit(`{tcp_listen_options, [{raw, 1, 25, <<"eth0">>}]}`), wantErr: "may restrict access"},
 		"no local users":     {env: vars{"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbit loopback_users none"}, want: "loopback_users = none"},
 	})
 }

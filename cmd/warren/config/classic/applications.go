@@ -7,28 +7,28 @@ type application struct {
 	prefix   string // of the dotted keys
 	scalars  string // parameters whose dotted key is their name after prefix
 	rules    map[string]rule
-	harmless string // parameters that have no meaning here and restrict no access; see listed
+	ignored  string // parameters that have no meaning here and restrict no access; see listed
 	optional bool   // a protocol that a node serves only if it is enabled
 }
 
 // rule translates a parameter. Its form gets the first of the keys. Further keys, with spaces
 // between them, set the same parameter.
 type rule struct {
-	keys string
-	form form
+	keys    string
+	convert converter
 }
 
 func (a *application) rule(name string) (rule, bool) {
-	if listed(a.scalars, name) {
+	if matchesName(a.scalars, name) {
 		return rule{a.prefix + name, scalar}, true
 	}
 	r, ok := a.rules[name]
 	return r, ok
 }
 
-// harmlessApplications implement protocols and features that a node lacks, or parts of the Erlang
+// ignoredApplications implement protocols and features that a node lacks, or parts of the Erlang
 // runtime. None of their parameters restricts access to a port of a node.
-const harmlessApplications = `amqp_client amqp10_client aten cowboy credentials_obfuscation khepri lager logger mnesia os_mon osiris
+const ignoredApplications = `amqp_client amqp10_client aten cowboy credentials_obfuscation khepri lager logger mnesia os_mon osiris
 	prometheus ra ranch sasl stdlib syslog sysmon_handler autocluster rabbitmq_clusterer rabbitmq_amqp1_0 rabbitmq_aws
 	rabbitmq_consistent_hash_exchange rabbitmq_delayed_message_exchange rabbitmq_exchange_federation
 	rabbitmq_federation* rabbitmq_message_deduplication rabbitmq_message_timestamp rabbitmq_mqtt rabbitmq_peer_discovery_*
@@ -46,22 +46,22 @@ func applications() map[string]application {
 				"return_per_object_metrics": {"prometheus.return_per_object_metrics", scalar},
 				"authentication":            {"prometheus.authentication", options(nil)}, "path": {"prometheus.path", scalar},
 			},
-			harmless: "filter_aggregated_queue_metrics_pattern",
+			ignored: "filter_aggregated_queue_metrics_pattern",
 		},
-		"rabbitmq_management_agent":    {harmless: "rates_mode sample_retention_policies disable_metrics_collector force_fine_statistics filter_aggregated_queue_metrics_pattern"},
-		"rabbitmq_web_dispatch":        {harmless: "access_log_dir", rules: map[string]rule{"auth_backends": {"http_dispatch.auth_backends", numbered(backend)}}},
+		"rabbitmq_management_agent":    {ignored: "rates_mode sample_retention_policies disable_metrics_collector force_fine_statistics filter_aggregated_queue_metrics_pattern"},
+		"rabbitmq_web_dispatch":        {ignored: "access_log_dir", rules: map[string]rule{"auth_backends": {"http_dispatch.auth_backends", numbered(backend)}}},
 		"rabbitmq_auth_mechanism_ssl":  {rules: map[string]rule{"name_from": {"ssl_cert_login_from", scalar}}},
-		"rabbitmq_event_exchange":      {prefix: "event_exchange.", scalars: "vhost", harmless: "protocol"},
+		"rabbitmq_event_exchange":      {prefix: "event_exchange.", scalars: "vhost", ignored: "protocol"},
 		"rabbitmq_auth_backend_ldap":   ldap(),
 		"rabbitmq_auth_backend_oauth2": oauth(),
 		"rabbitmq_auth_backend_http": {
-			prefix:   "auth_http.",
-			scalars:  "http_method user_path vhost_path resource_path topic_path request_timeout connection_timeout authorization_failure_disclosure",
-			rules:    map[string]rule{"ssl_options": {"auth_http.ssl_options", tlsOptions(nil)}},
-			harmless: "ssl_hostname_verification",
+			prefix:  "auth_http.",
+			scalars: "http_method user_path vhost_path resource_path topic_path request_timeout connection_timeout authorization_failure_disclosure",
+			rules:   map[string]rule{"ssl_options": {"auth_http.ssl_options", tlsOptions(nil)}},
+			ignored: "ssl_hostname_verification",
 		},
 		"rabbitmq_auth_backend_cache": {
-			prefix: "auth_cache.", scalars: "cache_ttl cache_refusals", harmless: "cache_module cache_module_args",
+			prefix: "auth_cache.", scalars: "cache_ttl cache_refusals", ignored: "cache_module cache_module_args",
 			rules: map[string]rule{"cached_backend": {"auth_cache.cached_backend", backend}},
 		},
 		"rabbitmq_stomp": {
@@ -72,7 +72,7 @@ func applications() map[string]application {
 				"tcp_listeners": {"stomp.listeners.tcp", orNone(numbered(listener))}, "ssl_listeners": {"stomp.listeners.ssl", orNone(numbered(listener))},
 				"default_user": {"stomp.default_user stomp.default_pass", stompUser}, "tcp_listen_options": {"stomp.tcp_listen_options", socketOptions},
 			},
-			harmless: "num_tcp_acceptors num_ssl_acceptors num_conns_sups trailing_lf",
+			ignored: "num_tcp_acceptors num_ssl_acceptors num_conns_sups trailing_lf",
 		},
 		"rabbitmq_stream": {
 			prefix: "stream.", optional: true,
@@ -82,7 +82,7 @@ func applications() map[string]application {
 				"tcp_listeners": {"stream.listeners.tcp", orNone(numbered(listener))}, "ssl_listeners": {"stream.listeners.ssl", orNone(numbered(listener))},
 				"tcp_listen_options": {"stream.tcp_listen_options", socketOptions},
 			},
-			harmless: "num_tcp_acceptors num_ssl_acceptors initial_credits credits_required_for_unblocking connection_negotiation_step_timeout ssl_cert_login",
+			ignored: "num_tcp_acceptors num_ssl_acceptors initial_credits credits_required_for_unblocking connection_negotiation_step_timeout ssl_cert_login",
 		},
 		"rabbitmq_web_stomp": {
 			prefix: "web_stomp.", optional: true, scalars: "port ws_path ws_frame use_http_auth proxy_protocol max_connections",
@@ -90,15 +90,15 @@ func applications() map[string]application {
 				"tcp_config": {"web_stomp.tcp", optionalListener}, "ssl_config": {"web_stomp.ssl", optionalListener},
 				"allow_origins": {"web_stomp.allow_origins", orNone(numbered(scalar))}, "strict_transport_security": {"web_stomp.hsts.policy", scalar},
 			},
-			harmless: "num_tcp_acceptors num_ssl_acceptors num_conns_sup cowboy_opts cowboy_ws_opts sockjs_opts use_file_handle_cache",
+			ignored: "num_tcp_acceptors num_ssl_acceptors num_conns_sup cowboy_opts cowboy_ws_opts sockjs_opts use_file_handle_cache",
 		},
 		"ssl": {
-			rules:    map[string]rule{"versions": {"ssl.versions", tlsVersions}, "protocol_version": {"ssl.versions", tlsVersions}},
-			harmless: "session_* server_session_* client_session_* bypass_pem_cache ssl_pem_cache_clean alert_timeout",
+			rules:   map[string]rule{"versions": {"ssl.versions", tlsVersions}, "protocol_version": {"ssl.versions", tlsVersions}},
+			ignored: "session_* server_session_* client_session_* bypass_pem_cache ssl_pem_cache_clean alert_timeout",
 		},
 		"kernel": {
 			rules: map[string]rule{"inet_dist_use_interface": {"distribution.listener.interface", ipAddress}},
-			harmless: `inet_dist_listen_min inet_dist_listen_max inet_dist_listen_options inet_dist_connect_options inet_default_connect_options
+			ignored: `inet_dist_listen_min inet_dist_listen_max inet_dist_listen_options inet_dist_connect_options inet_default_connect_options
 				inet_default_listen_options inetrc net_* logger* error_logger* shell_* prevent_overlapping_partitions`,
 		},
 	}
@@ -134,9 +134,9 @@ func rabbit() application {
 			"vm_memory_high_watermark":              {"vm_memory_high_watermark", limit("relative")},
 			"disk_free_limit":                       {"disk_free_limit", limit("absolute")},
 			"cluster_nodes":                         {"cluster_formation.classic_config.nodes", clusterNodes},
-			"cluster_formation": {"cluster_formation.peer_discovery_backend cluster_formation.dns", renamed("", only(fields{
+			"cluster_formation": {"cluster_formation.peer_discovery_backend cluster_formation.dns", renamed("", knownOptions(fields{
 				"peer_discovery_backend": scalar, "target_cluster_size_hint": scalar,
-				"peer_discovery_dns": renamed("dns", only(fields{"hostname": scalar})),
+				"peer_discovery_dns": renamed("dns", knownOptions(fields{"hostname": scalar})),
 			}))},
 			"log":                           {"log.level", renamed("", logOutputs())},
 			"product_name":                  {"product.name", scalar},
@@ -145,7 +145,7 @@ func rabbit() application {
 			"quorum_queues_enabled":         {"queue_types.quorum.enabled", scalar},
 			"local_random_exchange_enabled": {"exchange_types.local_random.enabled", scalar},
 		},
-		harmless: `autocluster background_gc_* backing_queue_module channel_interceptor_priorities channel_operation_timeout channel_tick_interval
+		ignored: `autocluster background_gc_* backing_queue_module channel_interceptor_priorities channel_operation_timeout channel_tick_interval
 			classic_queue_* cluster_keepalive_interval cluster_partition_handling
 			cluster_tags collect_statistics* config_entry_decoder consumer_disconnected_timeout credentials_obfuscation_* credit_flow_*
 			data_dir dead_letter_* default_consumer_prefetch default_worker_pool_size delegate_count disk_monitor_* enabled_plugins_file
@@ -183,7 +183,7 @@ func management() application {
 			"oauth_authorization_endpoint_params": {"management.oauth_authorization_endpoint_params", escaped(scalar)},
 			"oauth_token_endpoint_params":         {"management.oauth_token_endpoint_params", escaped(scalar)},
 		},
-		harmless: `http_log_dir management_db_cache_multiplier process_stats_gc_timeout stats_event_max_backlog delegate_count rates_mode
+		ignored: `http_log_dir management_db_cache_multiplier process_stats_gc_timeout stats_event_max_backlog delegate_count rates_mode
 			sample_retention_policies disable_management_stats enable_queue_totals credential_encryption_secret oauth_resource_servers redirect_old_port`,
 	}
 }
@@ -204,7 +204,7 @@ func ldap() application {
 			"topic_access_query":    {"auth_ldap.queries.topic_access", verbatim},
 			"tag_queries":           {"auth_ldap.queries.tags", verbatim},
 		},
-		harmless: "ssl_hostname_verification anon_auth", // the second allows more, if true
+		ignored: "ssl_hostname_verification anon_auth", // the second allows more, if true
 	}
 }
 

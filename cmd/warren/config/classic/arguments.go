@@ -20,8 +20,8 @@ type Arguments struct {
 // flag matches the beginning of a flag.
 var flag = regexp.MustCompile(`(?:^|\s)[-+][A-Za-z]\w*`)
 
-// harmlessFlags tune the runtime, as all do that begin with a plus.
-const harmlessFlags = `pa pz sname name noinput noshell detached hidden smp env heart start_epmd epmd* erl_epmd_port
+// ignoredFlags tune the runtime, as all do that begin with a plus.
+const ignoredFlags = `pa pz sname name noinput noshell detached hidden smp env heart start_epmd epmd* erl_epmd_port
 	no_epmd connect_all dist_listen init_debug boot ssl_dist_opt*`
 
 // ParseArguments translates arguments such as those of RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS.
@@ -43,11 +43,11 @@ func ParseArguments(text string) (a Arguments, err error) {
 		switch values := text[at[1]:end]; {
 		case name == "proto_dist":
 			a.SecureDistribution = strings.Contains(values, "tls")
-		case !isInit || listed(harmlessFlags, name):
-		case listed(harmlessApplications, name) || name == "setcookie":
+		case !isInit || matchesName(ignoredFlags, name):
+		case matchesName(ignoredApplications, name) || name == "setcookie":
 			a.Settings = append(a.Settings, Setting{Name: name, Unused: []string{"-" + name}})
 		default:
-			if err := a.application(name, values); err != nil {
+			if err := a.parseApplication(name, values); err != nil {
 				return a, err
 			}
 		}
@@ -55,8 +55,8 @@ func ParseArguments(text string) (a Arguments, err error) {
 	return a, nil
 }
 
-// application reads the parameters and values that follow the name of an application.
-func (a *Arguments) application(name, values string) error {
+// parseApplication reads the parameters and values that follow the name of an application.
+func (a *Arguments) parseApplication(name, values string) error {
 	if _, known := applications()[name]; !known {
 		return fmt.Errorf("-%s: %w", name, errUnknown)
 	}

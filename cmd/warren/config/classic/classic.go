@@ -88,8 +88,8 @@ func translate(app, name string, value *erlang.Term) (Setting, error) {
 		err = errors.New("encrypted values are not supported: decrypt the value with RabbitMQ's rabbitmqctl decode, put it in an environment variable, and set the key to $(NAME) in rabbitmq.conf")
 	case translated:
 		s.keys = strings.Fields(r.keys)
-		err = r.form(&s, s.keys[0], value)
-	case known && listed(a.harmless, name), !known && listed(harmlessApplications, app), !mayRestrict(app, name, value):
+		err = r.convert(&s, s.keys[0], value)
+	case known && matchesName(a.ignored, name), !known && matchesName(ignoredApplications, app), !mayRestrict(app, name, value):
 		s.Unused = []string{s.Name}
 	default:
 		err = errUnknown
@@ -115,8 +115,8 @@ func mayRestrict(app, name string, value *erlang.Term) bool {
 	return typo.MayRestrict(name, known) || typo.MayRestrict(app+" "+value.String(), nil)
 }
 
-// listed reports whether a name is among some, of which those that end in a star are prefixes.
-func listed(names, name string) bool {
+// matchesName reports whether a name is among some, of which those that end in a star are prefixes.
+func matchesName(names, name string) bool {
 	return slices.ContainsFunc(strings.Fields(names), func(known string) bool {
 		prefix, open := strings.CutSuffix(known, "*")
 		return name == known || open && strings.HasPrefix(name, prefix)

@@ -10,8 +10,8 @@ import (
 	"warren/internal/erlang"
 )
 
-// form adds the entries for a term to a setting. Its errors quote no value, which may be a password.
-type form func(s *Setting, key string, t *erlang.Term) error
+// converter adds the entries for a term to a setting. Its errors quote no value, which may be a password.
+type converter func(s *Setting, key string, t *erlang.Term) error
 
 func (s *Setting) add(key, value string) { s.Entries = append(s.Entries, Entry{key, value}) }
 
@@ -33,7 +33,7 @@ func optional(s *Setting, key string, t *erlang.Term) error {
 }
 
 // unlimited is scalar for a limit, with the value that stands for no limit.
-func unlimited(value string) form {
+func unlimited(value string) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		if t.Is("undefined") || t.Is("infinity") || t.Is("false") {
 			s.add(key, value)
@@ -55,15 +55,15 @@ func unused(s *Setting, key string, _ *erlang.Term) error {
 	return nil
 }
 
-// refused refuses a setting with advice.
-func refused(advice string) form {
+// unsupported refuses a setting with advice.
+func unsupported(advice string) converter {
 	return func(*Setting, string, *erlang.Term) error {
 		return errors.New("this setting is not supported: " + advice)
 	}
 }
 
 // renamed gives the last part of the key another name, or drops that part.
-func renamed(name string, f form) form {
+func renamed(name string, f converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		return f(s, strings.TrimSuffix(key[:strings.LastIndex(key, ".")+1]+name, "."), t)
 	}
@@ -71,7 +71,7 @@ func renamed(name string, f form) form {
 
 // numbered takes a list, whose elements become key.1, key.2 and so on. An empty list is refused:
 // without entries the default would count, which allows more.
-func numbered(element form) form {
+func numbered(element converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		if t.Kind != erlang.List || len(t.Parts) == 0 {
 			return errors.New("the value must be a non-empty list")
@@ -86,7 +86,7 @@ func numbered(element form) form {
 }
 
 // orNone translates an empty list to none.
-func orNone(f form) form {
+func orNone(f converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		if t.Kind == erlang.List && len(t.Parts) == 0 {
 			s.add(key, "none")
@@ -97,7 +97,7 @@ func orNone(f form) form {
 }
 
 // joined takes a list of scalars, or one, as a single value.
-func joined(separator string) form {
+func joined(separator string) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		if t.Kind != erlang.List {
 			return scalar(s, key, t)
@@ -122,8 +122,8 @@ func textsOf(t *erlang.Term) (texts []string, err error) {
 	return texts, nil
 }
 
-// each calls do for the pairs of a list or a map. A word alone stands for {word, true}.
-func each(t *erlang.Term, do func(name string, value *erlang.Term) error) error {
+// forEachPair calls do for the pairs of a list or a map. A word alone stands for {word, true}.
+func forEachPair(t *erlang.Term, do func(name string, value *erlang.Term) error) error {
 	if t.Kind != erlang.List && t.Kind != erlang.Map {
 		return errors.New("the value must be a list of {name, value}")
 	}
@@ -147,16 +147,16 @@ func each(t *erlang.Term, do func(name string, value *erlang.Term) error) error 
 }
 
 // fields are the forms of options, by one name or several with spaces between.
-type fields map[string]form
+type fields map[string]converter
 
 // options takes named options, which become key.name. Those without a form of their own are scalars,
 // and the reader of dotted keys refuses those that it does not know.
-func options(special fields) form {
+func options(special fields) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
-		return each(t, func(name string, value *erlang.Term) error {
+		return forEachPair(t, func(name string, value *erlang.Term) error {
 			f := scalar
 			for names, own := range special {
-				if listed(names, name) {
+				if matchesName(names, name) {
 					f = own
 				}
 			}
@@ -166,16 +166,16 @@ func options(special fields) form {
 }
 
 // named takes values under names that the operator has chosen.
-func named(f form) form {
+func named(f converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
-		return each(t, func(name string, value *erlang.Term) error { return f(s, key+"."+name, value) })
+		return forEachPair(t, func(name string, value *erlang.Term) error { return f(s, key+"."+name, value) })
 	}
 }
 
 // escaped is named for keys in which a dot of the name has a backslash before it.
-func escaped(f form) form {
+func escaped(f converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
-		return each(t, func(name string, value *erlang.Term) error {
+		return forEachPair(t, func(name string, value *erlang.Term) error {
 			return f(s, key+"."+strings.ReplaceAll(name, ".", `\.`), value)
 		})
 	}

@@ -59,7 +59,7 @@ func withoutRaw(s *Setting, key string, t *erlang.Term) (*erlang.Term, error) {
 			continue
 		}
 		option := p.Parts[1].Text + "/" + p.Parts[2].Text
-		if !listed(tuningOptions, option) {
+		if !matchesName(tuningOptions, option) {
 			return nil, fmt.Errorf("the raw option on line %d: %w", p.Line, errUnknown)
 		}
 		s.Unused = append(s.Unused, key+".raw "+option)
@@ -90,7 +90,7 @@ func backend(s *Setting, key string, t *erlang.Term) error {
 }
 
 // set takes a list of names, which become key.name = true after an entry that removes the default.
-func set(remove Entry) form {
+func set(remove Entry) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		names, err := textsOf(t)
 		s.add(remove.Key, remove.Value)
@@ -113,12 +113,12 @@ func permissions(s *Setting, key string, t *erlang.Term) error {
 }
 
 // limit takes {absolute, Size}, {relative, Share}, {mem_relative, Share}, or a value of the usual kind.
-func limit(usual string) form {
+func limit(defaultKind string) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		if isPair(t) {
 			return scalar(s, key+"."+strings.TrimPrefix(t.Parts[0].Text, "mem_"), &t.Parts[1])
 		}
-		return scalar(s, key+"."+usual, t)
+		return scalar(s, key+"."+defaultKind, t)
 	}
 }
 
@@ -134,10 +134,10 @@ func clusterNodes(s *Setting, key string, t *erlang.Term) error {
 	return err
 }
 
-// only is options for a parameter that has no bearing on access: the options without a form are unused.
-func only(known fields) form {
+// knownOptions is options for a parameter that has no bearing on access: the options without a form are unused.
+func knownOptions(known fields) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
-		return each(t, func(name string, value *erlang.Term) error {
+		return forEachPair(t, func(name string, value *erlang.Term) error {
 			if f, ok := known[name]; ok {
 				return f(s, key+"."+name, value)
 			}
@@ -175,7 +175,7 @@ func cipher(s *Setting, key string, t *erlang.Term) error {
 }
 
 // tlsOptions are the options of Erlang's ssl module, and those that a listener has beside them.
-func tlsOptions(more fields) form {
+func tlsOptions(more fields) converter {
 	all := fields{
 		"versions": numbered(scalar), "ciphers": numbered(cipher), "ip": ipAddress,
 		"server_name_indication": renamed("sni", func(s *Setting, key string, t *erlang.Term) error {
@@ -184,9 +184,9 @@ func tlsOptions(more fields) form {
 			}
 			return scalar(s, key, t)
 		}),
-		"verify_fun partial_chain":          refused("Warren cannot run Erlang code; put the trusted CA certificates in cacertfile"),
-		"cacerts cert key certs_keys":       refused("set cacertfile, certfile and keyfile to PEM files"),
-		"sni_hosts sni_fun":                 refused("all clients of a listener get the same checks; add more certificates with ssl_options.certificates.NAME.certfile"),
+		"verify_fun partial_chain":          unsupported("Warren cannot run Erlang code; put the trusted CA certificates in cacertfile"),
+		"cacerts cert key certs_keys":       unsupported("set cacertfile, certfile and keyfile to PEM files"),
+		"sni_hosts sni_fun":                 unsupported("all clients of a listener get the same checks; add more certificates with ssl_options.certificates.NAME.certfile"),
 		"hibernate_after session_tickets":   unused,
 		"handshake_timeout crl_cache":       unused, // crl_check is refused
 		"cowboy_opts":                       unused, // a key of its own, so that more can replace it
@@ -200,18 +200,18 @@ func tlsOptions(more fields) form {
 }
 
 // httpListener takes the options of an HTTP listener, with those of TLS among them or in ssl_opts.
-func httpListener() form {
+func httpListener() converter {
 	return tlsOptions(fields{"ssl_opts": renamed("", tlsOptions(nil)), "cowboy_opts": renamed("", serverOptions())})
 }
 
 // serverOptions are those of RabbitMQ's HTTP server. The ones that no key has are unused.
-func serverOptions() form {
+func serverOptions() converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		if t.Kind != erlang.List {
 			return unused(s, key, t)
 		}
-		return each(t, func(name string, value *erlang.Term) error {
-			if listed("compress idle_timeout inactivity_timeout request_timeout max_keepalive", name) {
+		return forEachPair(t, func(name string, value *erlang.Term) error {
+			if matchesName("compress idle_timeout inactivity_timeout request_timeout max_keepalive", name) {
 				return scalar(s, key+"."+name, value)
 			}
 			return unused(s, key+"."+name, value)
@@ -269,10 +269,10 @@ func signingKey(s *Setting, key string, t *erlang.Term) error {
 
 // indexed is named for names that cannot stand in a key. An entry gets a number, and its name goes
 // into the option nameKey.
-func indexed(nameKey string, f form) form {
+func indexed(nameKey string, f converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		n := 0
-		return each(t, func(name string, value *erlang.Term) error {
+		return forEachPair(t, func(name string, value *erlang.Term) error {
 			n++
 			key := key + "." + strconv.Itoa(n)
 			s.add(key+"."+nameKey, name)
@@ -286,10 +286,10 @@ func aliasScopes(s *Setting, key string, t *erlang.Term) error {
 }
 
 // logOutputs takes the levels of the outputs and categories of the log.
-func logOutputs() form {
-	level := only(fields{"level": scalar})
-	return only(fields{
+func logOutputs() converter {
+	level := knownOptions(fields{"level": scalar})
+	return knownOptions(fields{
 		"console": level, "file": level,
-		"categories": renamed("", only(fields{"default": level, "connection": level, "channel": level, "queue": level})),
+		"categories": renamed("", knownOptions(fields{"default": level, "connection": level, "channel": level, "queue": level})),
 	})
 }
