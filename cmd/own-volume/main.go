@@ -1,8 +1,8 @@
 //go:build linux && (amd64 || arm64)
 
-// Own-volume gives user 999 the empty directories of root that are mounted at the image's data
-// paths. The image installs it with CAP_CHOWN, so it trusts nothing of its caller: it reads no
-// arguments, variables or input. It prints each changed path, and each refusal to standard error.
+// Own-volume changes the owner of empty, root-owned directories that are mounted at the image's data paths to
+// user 999. The image installs it with CAP_CHOWN, so it does not trust its caller: it reads no arguments,
+// variables or input. It prints each changed path, and each refusal to standard error.
 package main
 
 import (

@@ -39,7 +39,7 @@ func completionCommand(root *cobra.Command) *cobra.Command {
 	return c
 }
 
-// selectGenerator joins Cobra's two generators for a shell: with and without descriptions.
+// selectGenerator combines Cobra's two generators for a shell: with and without descriptions.
 func selectGenerator(described, plain func(io.Writer) error) func(io.Writer, bool) error {
 	return func(out io.Writer, descriptions bool) error {
 		if descriptions {

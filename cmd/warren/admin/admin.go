@@ -93,7 +93,7 @@ func (l *commandLine) send(ctx context.Context, body []byte) ([]byte, error) {
 	return nil, fmt.Errorf("%s /api/%s: %s: %v", method, path, resp.Status, failure.Reason)
 }
 
-// base is the URL above /api.
+// base returns the URL without the /api suffix.
 func (l *commandLine) base() string {
 	scheme, port := "http://", "15672"
 	if l.options["ssl"] != "" {

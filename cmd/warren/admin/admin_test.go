@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// runLine runs a line against a server that always gives one response. It returns the request and the output.
+// runLine runs a command line against a server with a fixed response. It returns the request and the output.
 func runLine(t *testing.T, line string, status int, response string) (request, out string, err error) {
 	t.Helper()
 	requests := make(chan string, 1)

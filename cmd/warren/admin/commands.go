@@ -14,10 +14,10 @@ import (
 
 // command is a request to the HTTP API.
 type command struct {
-	names  string // its spellings, with commas between them
+	names  string // comma-separated spellings
 	route  string // the method and the path below /api, with {field} for a field's value
 	fields string // a required field is NAME, an optional one NAME? or NAME=DEFAULT
-	// output is the text after a change, or the default columns of a query.
+	// output is the text printed after a change, or the default columns of a query.
 	output string
 }
 
@@ -131,7 +131,7 @@ func (l *commandLine) route() (method, path string, err error) {
 	return method, path, err
 }
 
-// body is the JSON of the fields that are not in the path, or the file to import.
+// body returns the JSON of the fields that are not in the path, or the file to import.
 func (l *commandLine) body(in io.Reader) ([]byte, error) {
 	switch {
 	case strings.HasPrefix(l.command.route, "GET"), strings.HasPrefix(l.command.route, "DELETE"):
@@ -157,7 +157,7 @@ func (l *commandLine) body(in io.Reader) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		body["payload"], body["payload_encoding"] = payload, "base64" // as JSON has a []byte
+		body["payload"], body["payload_encoding"] = payload, "base64" // JSON encodes a []byte as base64
 	}
 	for _, name := range []string{"type", "queue_type"} {
 		if kind, given := body[name]; given && l.command.hasName("declare queue") {
@@ -171,7 +171,7 @@ func (l *commandLine) body(in io.Reader) ([]byte, error) {
 	return json.Marshal(body)
 }
 
-// parseField converts a field's text into the type that the API takes.
+// parseField converts a field's text to the type that the API expects.
 func parseField(name, text string) (value any, err error) {
 	switch name {
 	case "durable", "auto_delete", "internal", "tracing", "predeclared_source", "predeclared_destination", "trust_user_id":

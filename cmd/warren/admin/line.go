@@ -21,7 +21,7 @@ type commandLine struct {
 	columns []string
 }
 
-// option is an option as it was given. A late one follows the name of the command.
+// option is an option as given on the command line.
 type option struct {
 	name, value  string
 	afterCommand bool

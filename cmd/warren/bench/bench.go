@@ -1,5 +1,5 @@
-// Package bench is `warren bench`: a load test for any AMQP 0-9-1 broker. It is
-// a client like any other, and does not know what is behind the addresses.
+// Package bench implements `warren bench`, a load test for any AMQP 0-9-1 broker. It is an ordinary client
+// and uses nothing specific to Warren.
 package bench
 
 import (
@@ -40,7 +40,7 @@ const benchExamples = `  # Test the broker on localhost:5672.
   # Test transient messages without confirms or acknowledgements.
   warren bench --durable=false --auto-ack --confirm-window 0`
 
-// options is what `bench` is asked for.
+// options holds the flags of `bench`.
 type options struct {
 	urls       string
 	publishers int
@@ -48,7 +48,7 @@ type options struct {
 	queues     int
 	prefix     string
 	sizeBytes  int
-	window     int // messages of a publisher that wait for a confirm; 0 asks for none
+	window     int // maximum unconfirmed messages per publisher; 0 disables confirms
 	prefetch   int
 	rate       float64 // messages per second of all publishers; 0 is no limit
 	time       time.Duration
@@ -56,7 +56,7 @@ type options struct {
 	autoAck    bool
 	keep       bool
 	json       bool
-	local      int // nodes of a cluster of its own; 0 is none
+	local      int // size of a temporary local cluster; 0 for none
 }
 
 // Command is `warren bench`.
@@ -99,7 +99,7 @@ func Command() *cobra.Command {
 	return c
 }
 
-// Bounds of the options, so that a slip of the finger hurts nobody.
+// Upper bounds of the options, which guard against typos.
 const (
 	benchClientsMax = 10000
 	benchWindowMax  = 65535
@@ -134,7 +134,7 @@ func (o *options) check() error {
 	return nil
 }
 
-// progress is where lines go that are not the result.
+// progress returns the writer for progress output.
 func (o *options) progress(out io.Writer) io.Writer {
 	if o.json {
 		return io.Discard
@@ -144,7 +144,7 @@ func (o *options) progress(out io.Writer) io.Writer {
 
 func (o *options) queue(i int) string { return fmt.Sprintf("%s-%d", o.prefix, i) }
 
-// isTerminal reports whether out is a screen, where a line can be written over.
+// isTerminal reports whether out is a terminal, where a line can be overwritten.
 func isTerminal(out io.Writer) bool {
 	f, ok := out.(*os.File)
 	if !ok {
@@ -155,13 +155,13 @@ func isTerminal(out io.Writer) bool {
 }
 
 const (
-	drainIdleTimeout = 5 * time.Second // without a delivery, and what has not come is lost
+	drainIdleTimeout = 5 * time.Second // after this long without a delivery, missing messages count as lost
 	drainTimeout     = 60 * time.Second
 	drainPoll        = 20 * time.Millisecond
 	benchTick        = time.Second
 )
 
-// bench makes the queues, runs the load, drains, and prints the result.
+// bench declares the queues, runs the load, drains the queues and prints the result.
 func bench(ctx context.Context, o options, out io.Writer, terminal bool) error {
 	urls := api.ParseList(o.urls)
 	if err := declareQueues(urls[0], o); err != nil {
@@ -255,7 +255,7 @@ func dial(url, name string) (*amqp091.Connection, error) {
 	return conn, nil
 }
 
-// run is one run: its connections, and what came of them.
+// run holds the connections and measurements of one load test.
 type run struct {
 	options
 	urls      []string
@@ -272,7 +272,7 @@ func newRun(o options, urls []string) *run {
 	return &run{options: o, urls: urls, counters: newCounters(o.publishers)}
 }
 
-// connect opens the i-th connection, which ends with the run.
+// connect opens the i-th connection, which is closed with the run.
 func (r *run) connect(i int, name string) (*amqp091.Channel, error) {
 	conn, err := dial(r.urls[i%len(r.urls)], name)
 	if err != nil {
@@ -288,20 +288,20 @@ func (r *run) connect(i int, name string) (*amqp091.Channel, error) {
 	return ch, nil
 }
 
-// close ends all connections and waits for the consumers. Twice is once.
+// close closes all connections and waits for the consumers. It is idempotent.
 func (r *run) close() {
 	r.mu.Lock()
 	conns := r.conns
 	r.conns = nil
 	r.mu.Unlock()
 	for _, c := range conns {
-		c.Close() // the broker may have gone first
+		c.Close() // the broker may have closed it already
 	}
 	r.consumers.Wait()
 }
 
-// drain waits until all that was confirmed, or all that was sent if nothing
-// is confirmed, has come out, or nothing comes out any more.
+// drain waits until every confirmed message (without confirms, every sent message) has been consumed, or
+// until deliveries stop.
 func (r *run) drain(ctx context.Context) {
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()

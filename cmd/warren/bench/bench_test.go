@@ -19,17 +19,17 @@ func TestLostCountsConfirmedButUnconsumed(t *testing.T) {
 		tl.recordConfirm(0, n, n != 50) // 50 was rejected
 	}
 	if got := tl.lost(); got != 199 {
-		t.Errorf("nothing out: lost %d, want 199", got)
+		t.Errorf("none consumed: lost %d, want 199", got)
 	}
 	for n := range uint64(199) {
 		tl.recordConsumed(0, n)
 	}
 	if got := tl.lost(); got != 1 { // 199
-		t.Errorf("all but one out: lost %d, want 1", got)
+		t.Errorf("all but one consumed: lost %d, want 1", got)
 	}
 	tl.recordConsumed(0, 199)
 	tl.recordConsumed(0, 7)
-	tl.recordSent(1) // without confirms: lost until it comes out
+	tl.recordSent(1) // without confirms, it counts as lost until it is consumed
 	if got := tl.lost(); got != 1 {
 		t.Errorf("unconfirmed one: lost %d, want 1", got)
 	}
@@ -71,7 +71,7 @@ func TestHistogramPrecision(t *testing.T) {
 		}
 	}
 	if got := h.percentiles(0.5); got[0] != 0 {
-		t.Errorf("an empty histogram says %v", got)
+		t.Errorf("percentiles of an empty histogram = %v, want 0", got)
 	}
 	for i := range 1000 {
 		h.add(time.Duration(i+1) * time.Millisecond)

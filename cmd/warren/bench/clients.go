@@ -11,12 +11,12 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// stampBytes is the head of a body: u32 publisher | u64 number | i64 when it
-// was due, in ns on the run's clock.
+// stampBytes is the size of a body's header: u32 publisher | u64 sequence number | i64 scheduled send time,
+// in ns on the run's clock.
 const stampBytes = 20
 
-// startConsumers starts them all; each takes from every queue whose number is
-// its own, counted round the consumers (or the queues, if those are fewer).
+// startConsumers starts the consumers. Queues are assigned round-robin to consumers, or consumers to queues
+// if there are fewer queues.
 func (r *run) startConsumers() error {
 	for i := range r.options.consumers {
 		ch, err := r.connect(r.publishers+i, fmt.Sprintf("warren bench consumer %d", i))
@@ -37,11 +37,11 @@ func (r *run) startConsumers() error {
 	return nil
 }
 
-// ackFlushInterval is how long an acknowledgement may wait for others to go with.
+// ackFlushInterval is the longest time that an acknowledgement is delayed for batching.
 const ackFlushInterval = 5 * time.Millisecond
 
-// consume takes deliveries until the channel ends. A consumer that has its
-// channel for itself acknowledges many at once.
+// consume reads deliveries until the channel closes. A consumer that is alone on its channel acknowledges in
+// batches.
 func (r *run) consume(deliveries <-chan amqp091.Delivery) {
 	batch := 1
 	if r.queues <= r.options.consumers {
@@ -52,7 +52,7 @@ func (r *run) consume(deliveries <-chan amqp091.Delivery) {
 	}
 	tick := time.NewTicker(ackFlushInterval)
 	defer tick.Stop()
-	var last amqp091.Delivery // of those that wait for their acknowledgement
+	var last amqp091.Delivery // the newest unacknowledged delivery
 	unacked := 0
 	for {
 		select {
@@ -68,7 +68,7 @@ func (r *run) consume(deliveries <-chan amqp091.Delivery) {
 		case <-tick.C:
 		}
 		if unacked > 0 && !r.autoAck && last.Ack(batch > 1) != nil {
-			return // the connection is going
+			return // the connection is closing
 		}
 		unacked = 0
 	}
@@ -148,9 +148,9 @@ func (r *run) runPublisher(ctx context.Context, p publisher, id int, start time.
 	return w.wait()
 }
 
-// awaitTurn waits until a publisher may send a message, and returns when that
-// was due: by the rate, or without one as soon as it has a place in w, which is
-// nil without confirms. false means that the time is up.
+// awaitTurn waits until a publisher may send a message and returns its scheduled send time. With a rate limit
+// that time follows from the rate; otherwise it is when a slot in w becomes free. w is nil without confirms.
+// ok is false if ctx ended first.
 func (r *run) awaitTurn(ctx context.Context, w *window, start time.Duration, number uint64) (due time.Duration, ok bool) {
 	pace := r.rate / float64(r.publishers) // 0 is no limit
 	if pace > 0 {
@@ -171,7 +171,7 @@ func (r *run) awaitTurn(ctx context.Context, w *window, start time.Duration, num
 	return due, true
 }
 
-// awaitDue waits until a message is due; false means that the time is up.
+// awaitDue waits until a message is due. It returns false if ctx ends first.
 func (r *run) awaitDue(ctx context.Context, due time.Duration) bool {
 	wait := due - r.counters.sinceStart()
 	if wait <= 0 {
@@ -190,23 +190,22 @@ func (r *run) awaitDue(ctx context.Context, due time.Duration) bool {
 // confirmTimeout is how long after the last publish the confirms may take.
 const confirmTimeout = 30 * time.Second
 
-// window holds the messages of one publisher that wait for their confirms.
+// window tracks the unconfirmed messages of one publisher.
 type window struct {
-	slots   chan struct{}      // one taken for each; full blocks the publisher
-	waiting chan time.Duration // when each was due, oldest first
-	done    chan struct{}      // the confirms have ended
+	slots   chan struct{}      // one per unconfirmed message; the publisher blocks when it is full
+	waiting chan time.Duration // scheduled send times, oldest first
+	done    chan struct{}      // closed when the confirm channel closes
 }
 
 func newWindow(messages int) *window {
 	return &window{
 		slots:   make(chan struct{}, messages),
-		waiting: make(chan time.Duration, messages+1), // and the one that finds the connection gone
+		waiting: make(chan time.Duration, messages+1), // plus the publish that finds the connection closed
 		done:    make(chan struct{}),
 	}
 }
 
-// openWindow puts ch in confirm mode. The client hands confirms out in order,
-// one for each message.
+// openWindow puts ch in confirm mode. The client library delivers one confirm per message, in order.
 func openWindow(ch *amqp091.Channel, r *run, id int) (*window, error) {
 	if err := ch.Confirm(false); err != nil {
 		return nil, fmt.Errorf("select confirm mode: %w", err)
@@ -224,7 +223,7 @@ func openWindow(ch *amqp091.Channel, r *run, id int) (*window, error) {
 	return w, nil
 }
 
-// acquire takes a place in the window; false means that the time was up first.
+// acquire takes a slot in the window. It returns false if ctx ends first.
 func (w *window) acquire(ctx context.Context) bool {
 	select {
 	case w.slots <- struct{}{}:
@@ -232,7 +231,7 @@ func (w *window) acquire(ctx context.Context) bool {
 	case <-ctx.Done():
 		return false
 	case <-w.done:
-		return true // the connection has gone; publishing says why
+		return true // the connection is closed; the publish returns the error
 	}
 }
 

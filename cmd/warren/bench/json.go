@@ -20,7 +20,7 @@ type result struct {
 	EndToEndMs     *percentiles `json:"end_to_end_ms,omitempty"` // from publish to delivery
 }
 
-// percentiles are of times, in milliseconds.
+// percentiles holds latencies in milliseconds.
 type percentiles struct {
 	P50  float64 `json:"p50"`
 	P95  float64 `json:"p95"`
@@ -29,7 +29,7 @@ type percentiles struct {
 	Max  float64 `json:"max"`
 }
 
-// printJSON is printResult for programs.
+// printJSON prints the result as JSON.
 func printJSON(out io.Writer, r *run, published, total time.Duration) error {
 	t := r.counters
 	res := result{

@@ -11,16 +11,15 @@ import (
 	"warren/cmd/warren/local"
 )
 
-// Base ports that bench tries for a cluster of its own, away from a cluster
-// that is there already and from the ports of outgoing connections.
+// The base ports that bench tries for a temporary cluster. They avoid the ports of an existing cluster and
+// the ephemeral range.
 const (
 	localBaseFirst = 10672
 	localBaseStep  = 100
 	localBaseLast  = 11972
 )
 
-// benchLocal runs bench on a cluster of its own, with data in a folder that
-// goes with it.
+// benchLocal runs bench on a temporary cluster, whose data directory is removed afterwards.
 func benchLocal(ctx context.Context, o options, out io.Writer) (err error) {
 	exe, err := os.Executable()
 	if err != nil {
@@ -51,7 +50,7 @@ func benchLocal(ctx context.Context, o options, out io.Writer) (err error) {
 	return bench(ctx, o, out, isTerminal(out))
 }
 
-// planLocal lays a cluster out on the first free ports.
+// planLocal plans a cluster on the first free range of ports.
 func planLocal(nodes int, dir string) ([]local.Node, error) {
 	var last error
 	for base := localBaseFirst; base <= localBaseLast; base += localBaseStep {

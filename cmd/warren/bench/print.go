@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// printLive prints a line each second until ctx ends: over the last one on a
-// terminal.
+// printLive prints the rates every second until ctx ends. On a terminal each line overwrites the previous
+// one.
 func printLive(ctx context.Context, r *run, begin time.Time, out io.Writer, terminal bool) {
 	tick := time.NewTicker(benchTick)
 	defer tick.Stop()
@@ -38,7 +38,7 @@ func printLive(ctx context.Context, r *run, begin time.Time, out io.Writer, term
 	}
 }
 
-// progressBar is how far the publishing is.
+// progressBar renders the progress of publishing.
 func progressBar(done, all time.Duration) string {
 	const width = 20
 	full := int(min(1, float64(done)/float64(all)) * width)
@@ -57,7 +57,7 @@ func progressBar(done, all time.Duration) string {
 // reportedQuantiles are the percentiles of a result.
 var reportedQuantiles = []float64{0.5, 0.95, 0.99, 0.999, 1}
 
-// printResult prints what the run came to.
+// printResult prints the final report.
 func printResult(out io.Writer, r *run, published, total time.Duration) {
 	t := r.counters
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
@@ -91,7 +91,7 @@ func printResult(out io.Writer, r *run, published, total time.Duration) {
 	}
 }
 
-// shortDuration shows three digits or so.
+// shortDuration formats d with about three significant digits.
 func shortDuration(d time.Duration) string {
 	switch {
 	case d < time.Millisecond:

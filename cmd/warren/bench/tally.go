@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// counters counts what was sent, confirmed and consumed, and remembers which of
-// each publisher's messages came out, at a bit each.
+// counters counts sent, confirmed and consumed messages, and records in a bitset which of each publisher's
+// messages were consumed.
 type counters struct {
 	begin        time.Time // the run's clock counts from here
 	published    atomic.Uint64
@@ -23,9 +23,9 @@ type counters struct {
 type publisherCounters struct {
 	mu        sync.Mutex
 	sent      uint64
-	consumed  bitset // by number
-	confirmed bitset // confirmed, by number
-	confirms  bool   // the publisher uses them: only what was confirmed can be lost
+	consumed  bitset // by sequence number
+	confirmed bitset // by sequence number
+	confirms  bool   // the publisher uses confirms, so only confirmed messages can be lost
 }
 
 func newCounters(publishers int) *counters {
@@ -57,7 +57,7 @@ func (t *counters) recordConfirm(publisher int, number uint64, ack bool) {
 	t.confirms.Add(1)
 }
 
-// numberMax bounds the bitsets against a body that somebody else wrote.
+// numberMax limits the size of the bitsets if a body comes from another application.
 const numberMax = 1 << 34
 
 func (t *counters) recordConsumed(publisher int, number uint64) {
@@ -75,8 +75,8 @@ func (t *counters) recordConsumed(publisher int, number uint64) {
 	t.consumed.Add(1)
 }
 
-// lost is how many messages were confirmed, or sent by a publisher without
-// confirms, and have not come out.
+// lost returns the number of messages that were confirmed, or sent by a publisher without confirms, and have
+// not been consumed.
 func (t *counters) lost() uint64 {
 	var n uint64
 	for i := range t.perPublisher {
@@ -98,7 +98,7 @@ type bitset struct {
 	count uint64
 }
 
-// set adds n and reports whether it was there.
+// set adds n and reports whether it was already present.
 func (b *bitset) set(n uint64) (was bool) {
 	word, bit := n/64, uint64(1)<<(n%64)
 	for uint64(len(b.words)) <= word {
@@ -112,7 +112,7 @@ func (b *bitset) set(n uint64) (was bool) {
 	return was
 }
 
-// countNotIn counts what is in b and not in other.
+// countNotIn returns the number of elements of b that are not in other.
 func (b *bitset) countNotIn(other *bitset) (n uint64) {
 	for i, w := range b.words {
 		if i < len(other.words) {
@@ -123,15 +123,15 @@ func (b *bitset) countNotIn(other *bitset) (n uint64) {
 	return n
 }
 
-// histogram counts durations in buckets that are at most 1/32 wide of their
-// value. Any number of goroutines may add.
+// histogram counts durations in buckets whose width is at most 1/32 of their value. It is safe for concurrent
+// use.
 type histogram struct {
 	buckets [histogramBuckets]atomic.Uint64
 	highest atomic.Int64 // ns
 }
 
 const (
-	histogramFine    = 5                                           // bits below the highest that tell buckets apart
+	histogramFine    = 5                                           // bits of precision below the most significant bit
 	histogramBuckets = (64 - histogramFine + 1) << (histogramFine) // for all of int64 in ns
 )
 
@@ -163,8 +163,8 @@ func bucketTop(i int) uint64 {
 	return (1<<histogramFine+fine+1)<<(exponent-1) - 1
 }
 
-// percentiles are the values that these shares (ascending, 0 to 1) of all are
-// not above; all 0 if there is nothing.
+// percentiles returns the values at the given quantiles (ascending, 0 to 1), or zeros if the histogram is
+// empty.
 func (h *histogram) percentiles(quantiles ...float64) []time.Duration {
 	var counts [histogramBuckets]uint64
 	var all uint64

@@ -20,8 +20,8 @@ const (
 	legacyPrefix         = settings.LegacyPrefix
 )
 
-// applyLegacyListener reads management.listener.* as management.tcp.* or management.ssl.*, after all
-// files. Where a file has both forms of a key, the newer one counts.
+// applyLegacyListener reads management.listener.* as management.tcp.* or management.ssl.*, after all files.
+// If a file has both forms of a key, the newer form takes precedence.
 func (r *configReader) applyLegacyListener() error {
 	prefix, legacy := "management.tcp.", map[string]string{}
 	secure, _ := settings.ParseBool(r.values[legacyPrefix+"ssl"]) // false if it is not set
@@ -93,11 +93,12 @@ func withInterface(address, ip string) string {
 
 func isAnyHost(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
 
-// metricsPortsRestricted reports whether RabbitMQ's keys keep clients from the metrics ports who reach the
-// management port. RabbitMQ has no metrics there, so serving them openly would bypass those keys.
+// metricsPortsRestricted reports whether RabbitMQ's keys exclude clients from the metrics ports that can
+// reach the management port. RabbitMQ has no metrics on that port, so serving them without a login would
+// bypass those keys.
 func (r *configReader) metricsPortsRestricted() bool {
 	c := r.cfg
-	var open []string // the metrics ports that take any client
+	var open []string // the metrics ports that accept any client
 	if c.MetricsListen != "" {
 		open = append(open, c.MetricsListen)
 	}

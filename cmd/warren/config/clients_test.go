@@ -47,7 +47,7 @@ disk_free_limit.relative = 1.5
 		t.Errorf("advice %q", got)
 	}
 	if strings.Join(c.Unused, " ") != "tcp_listen_options.backlog" {
-		t.Errorf("without a meaning: %q", c.Unused)
+		t.Errorf("unused keys = %q", c.Unused)
 	}
 	if err := c.Validate(); err != nil {
 		t.Error(err)

@@ -13,9 +13,8 @@ import (
 	"warren/node/settings"
 )
 
-// AddFlags adds a flag for each setting that has one. They are all of
-// text, so that one row of the table can read them, the file and the
-// environment alike.
+// AddFlags adds a flag for each setting that has one. All are string flags, so that one table row parses the
+// flag, the file and the environment variable.
 func AddFlags(flags *pflag.FlagSet) {
 	flags.SortFlags = false
 	flags.String("config", "", "configuration `file`, or a directory of .conf files")
@@ -30,7 +29,7 @@ func AddFlags(flags *pflag.FlagSet) {
 	}
 }
 
-// Print shows what a node would go by, in the form of a configuration file.
+// Print writes the effective settings in the format of a configuration file.
 func Print(out io.Writer, cfg *node.Config) error {
 	for _, s := range cfg.Environment() {
 		if _, err := fmt.Fprintln(out, s); err != nil {
@@ -55,12 +54,12 @@ func Print(out io.Writer, cfg *node.Config) error {
 	return nil
 }
 
-// expectUnset stands for a BootstrapExpect that nobody gave: then a node
-// that is told whom to join does not form a cluster of its own.
+// expectUnset marks a BootstrapExpect that was not configured. A node with join addresses then does not
+// bootstrap a cluster.
 const expectUnset = -1
 
-// Load puts a node's Config together: defaults, then the file, then
-// the environment, then flags.
+// Load builds a node's Config from the defaults, the files, the environment and the flags, in increasing
+// order of precedence.
 func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error) {
 	defaults := node.Default()
 	cfg := defaults
@@ -132,7 +131,7 @@ func (r *configReader) applyFlags() error {
 	return nil
 }
 
-// defaultName is warren@ and the host's name up to the first dot.
+// defaultName returns warren@ followed by the host name up to the first dot.
 func defaultName() string {
 	host, err := os.Hostname()
 	host, _, _ = strings.Cut(host, ".")

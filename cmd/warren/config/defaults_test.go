@@ -50,7 +50,7 @@ default_users.qa_user.configure = ^$
 		t.Errorf("the default user has tags %q and %+v", c.DefaultUserTags, c.DefaultPermissions)
 	}
 	if !slices.Equal(c.Unused, []string{"default_policies.operator.qa-short.classic_queues.queue_version"}) {
-		t.Errorf("without a meaning: %q", c.Unused)
+		t.Errorf("unused keys = %q", c.Unused)
 	}
 	if err := c.Validate(); err != nil {
 		t.Error(err)

@@ -22,11 +22,11 @@ const configFileBytesMax = 1 << 20
 // configReader reads configuration files, one after the other, into a Config.
 type configReader struct {
 	cfg    *node.Config
-	table  *settings.Reader // changes to
+	table  *settings.Reader // writes to cfg
 	getenv func(string) string
 	flags  *pflag.FlagSet
 	values map[string]string // the last value of each key
-	parsed map[string]string // the same, of the files that have been parsed
+	parsed map[string]string // like values, but filled when a file is parsed
 
 	tlsVersions []string           // of Erlang's ssl application
 	needsSecret bool               // Erlang's distribution was encrypted
@@ -88,7 +88,7 @@ func (r *configReader) familyKeys(key string) (all []string) {
 	return all
 }
 
-// effectiveKeys are the keys without a placeholder that are honoured, and the patterns of those that are refused.
+// effectiveKeys returns the supported keys that have no placeholder, and the patterns of rejected keys.
 func (r *configReader) effectiveKeys() (all []string) {
 	for _, row := range r.table.Rows {
 		if row.Text != "" && !row.Lenient && !strings.ContainsFunc(row.Key, unicode.IsUpper) {
@@ -101,7 +101,7 @@ func (r *configReader) effectiveKeys() (all []string) {
 	return all
 }
 
-// nearest returns the key that takes the fewest edits to get to. It skips patterns.
+// nearest returns the key with the smallest edit distance. It skips patterns.
 func nearest(key string, all []string) string {
 	all = slices.DeleteFunc(all, func(known string) bool { return strings.Contains(known, "*") })
 	return slices.MinFunc(all, func(a, b string) int { return cmp.Compare(typo.Edits(key, a), typo.Edits(key, b)) })

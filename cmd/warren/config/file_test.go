@@ -36,7 +36,7 @@ mqtt.listeners.tcp.default = 1883
 	}
 	want := []string{"cluster_formation.k8s.host", "mqtt.listeners.tcp.default"}
 	if !slices.Equal(c.Unused, want) {
-		t.Errorf("without a meaning: %q, want %q", c.Unused, want)
+		t.Errorf("unused keys = %q, want %q", c.Unused, want)
 	}
 	if err := c.Validate(); err != nil {
 		t.Error(err)
@@ -93,7 +93,7 @@ func TestFileEncodingsAndLineEndings(t *testing.T) {
 	}
 	for what, text := range map[string]string{
 		"Windows": strings.ReplaceAll(text, "\n", "\r\n"), "an old Mac": strings.ReplaceAll(text, "\n", "\r"),
-		"UTF-16": utf16, "a mark": "\ufeff" + text, "Latin-1": "# caf\xe9\n" + text,
+		"UTF-16": utf16, "byte order mark": "\ufeff" + text, "Latin-1": "# caf\xe9\n" + text,
 	} {
 		path := filepath.Join(t.TempDir(), "c.conf")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -109,7 +109,7 @@ func TestDefinitionsKeyAliases(t *testing.T) {
 	for _, key := range []string{"load_definitions", "definitions.local.path", "management.load_definitions"} {
 		dir, c := t.TempDir(), node.Default()
 		if err := readText(&c, "rabbitmq.conf", key+" = "+dir); err != nil || c.LoadDefinitions != dir || len(c.Unused) > 0 {
-			t.Errorf("%s: definitions in %q, without a meaning %q, %v", key, c.LoadDefinitions, c.Unused, err)
+			t.Errorf("%s: definitions in %q, unused keys %q, %v", key, c.LoadDefinitions, c.Unused, err)
 		}
 	}
 }

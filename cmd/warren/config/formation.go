@@ -14,25 +14,23 @@ import (
 	"warren/node/settings"
 )
 
-// formation is what a file's cluster_formation.* keys say of the nodes that form the
-// cluster together.
+// formation holds the cluster_formation.* keys, which describe peer discovery.
 type formation struct {
 	backend string
 	nodes   []string // in the order of the file
 	dns     string
-	size    int // target_cluster_size_hint; 0 if nobody says
+	size    int // target_cluster_size_hint; 0 if unset
 }
 
 // formation returns the settings of those keys.
 func (r *configReader) formation() *formation {
-	size, _ := strconv.Atoi(r.values["cluster_formation.target_cluster_size_hint"]) // its row has checked it
+	size, _ := strconv.Atoi(r.values["cluster_formation.target_cluster_size_hint"]) // validated by its table row
 	backend := strings.TrimPrefix(strings.TrimPrefix(r.values["cluster_formation.peer_discovery_backend"], "rabbit_"), "peer_discovery_")
 	return &formation{backend: backend, nodes: r.table.List(settings.FormationNodes), dns: r.values["cluster_formation.dns.hostname"], size: size}
 }
 
-// apply has a node look for the others that the file speaks of. A node whose
-// configuration names addresses to join goes by these. Of a host RabbitMQ knows no port: it is
-// that of this node's own cluster address.
+// apply sets the join addresses from the discovery settings, unless c already has some. RabbitMQ's keys name
+// only hosts, so the port is that of this node's cluster address.
 func (f *formation) apply(c *node.Config, host host) {
 	if len(c.Join) > 0 {
 		return
@@ -64,7 +62,7 @@ func (f *formation) apply(c *node.Config, host host) {
 	case f.backend == "k8s" || f.backend == "kubernetes":
 		if _, service, ok := strings.Cut(host.long, "."); ok {
 			hosts = []string{service}
-			alone = alone && strings.HasSuffix(host.short, "-0") // or a StatefulSet that grows would be several clusters
+			alone = alone && strings.HasSuffix(host.short, "-0") // otherwise a StatefulSet that grows would form several clusters
 		} else {
 			c.Advice = append(c.Advice, "k8s peer discovery cannot find the headless service, because the pod's host name has no domain: set cluster.join to the service's address")
 		}
@@ -76,7 +74,7 @@ func (f *formation) apply(c *node.Config, host host) {
 	}
 	_, port, err := net.SplitHostPort(c.ClusterListen)
 	if err != nil {
-		return // Validate says so
+		return // Validate reports the error
 	}
 	for _, h := range hosts {
 		c.Join = append(c.Join, net.JoinHostPort(h, port))
@@ -90,11 +88,11 @@ func (f *formation) apply(c *node.Config, host host) {
 	}
 }
 
-// host is what this machine is called.
+// host holds the names of this machine.
 type host struct{ short, long string }
 
-// localHost finds out. A pod of a StatefulSet has its long name in the file of hosts;
-// RabbitMQ's charts and its operator say it in RABBITMQ_NODENAME, too.
+// localHost returns the names of this machine. A StatefulSet pod has its fully qualified name in /etc/hosts;
+// RabbitMQ's charts and operator also set it in RABBITMQ_NODENAME.
 func localHost(getenv func(string) string) host {
 	short, _ := os.Hostname() // without one there is nothing to compare with
 	h := host{short: short, long: short}
@@ -107,7 +105,7 @@ func localHost(getenv func(string) string) host {
 	return h
 }
 
-// longName finds the name with a domain that a file of hosts has for a name.
+// longName returns the fully qualified name for short from the contents of a hosts file.
 func longName(hosts, short string) string {
 	for _, name := range strings.Fields(hosts) {
 		if short != "" && strings.HasPrefix(name, short+".") {

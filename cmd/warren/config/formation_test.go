@@ -27,11 +27,11 @@ cluster_formation.classic_config.nodes.2 = rabbit@b.example
 		{"another node alone", "cluster_formation.classic_config.nodes.1 = rabbit@web-2", "web-2:25700", expectUnset, ""},
 		{"two on one host", strings.ReplaceAll(nodes, "b.example", "a.example"), "a.example:25700", 2, "lists the host a.example twice"},
 		{"a list that another backend does not read", "cluster_formation.peer_discovery_backend = dns\ncluster_formation.target_cluster_size_hint = 2" + nodes, "", expectUnset, "is ignored because the peer discovery backend is dns; the dns peer discovery backend needs"},
-		{"addresses of our own", nodes + "cluster.join = c:1\ncluster.bootstrap_expect = 5", "c:1", 5, ""},
+		{"explicit join addresses", nodes + "cluster.join = c:1\ncluster.bootstrap_expect = 5", "c:1", 5, ""},
 		{"DNS", "cluster_formation.peer_discovery_backend = rabbit_peer_discovery_dns\ncluster_formation.dns.hostname = all.example\ncluster_formation.target_cluster_size_hint = 3", "all.example:25700", 3, ""},
 		{"DNS without a size", "cluster_formation.peer_discovery_backend = dns\ncluster_formation.dns.hostname = all.example", "all.example:25700", expectUnset, "target_cluster_size_hint"},
 		{"Kubernetes", "cluster_formation.peer_discovery_backend = rabbit_peer_discovery_k8s\ncluster_formation.target_cluster_size_hint = 3", "nodes.prod:25700", 3, ""},
-		{"a pod beside the first, which founded alone", "cluster_formation.peer_discovery_backend = k8s\ncluster_formation.target_cluster_size_hint = 1", "nodes.prod:25700", expectUnset, ""},
+		{"second pod with size hint 1", "cluster_formation.peer_discovery_backend = k8s\ncluster_formation.target_cluster_size_hint = 1", "nodes.prod:25700", expectUnset, ""},
 		{"Consul", "cluster_formation.peer_discovery_backend = consul", "", expectUnset, "backend consul is not supported"},
 		{"nothing", "heartbeat = 1", "", expectUnset, ""},
 	} {
@@ -49,7 +49,7 @@ cluster_formation.classic_config.nodes.2 = rabbit@b.example
 			t.Errorf("%s: advice %q, want %q in it", tt.what, got, tt.advice)
 		}
 		if len(c.Unused) > 0 {
-			t.Errorf("%s: no meaning in %q", tt.what, c.Unused)
+			t.Errorf("%s: unused keys = %q", tt.what, c.Unused)
 		}
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"warren/node/settings"
 )
 
-// The variables of Bitnami's image, some of which RabbitMQ's own image had before 3.9. As in those
-// images, they stand for keys that the files do not set.
+// This file reads the variables of Bitnami's image, some of which RabbitMQ's own image had before 3.9. As in
+// those images, they apply only to keys that the files do not set.
 
 // boolVariable reads a variable that is yes or no. An unset one is false.
 func (r *configReader) boolVariable(name string) (bool, error) {
@@ -31,7 +31,7 @@ func (r *configReader) boolVariable(name string) (bool, error) {
 	}
 }
 
-// hasKeyWithPrefix reports whether a file has a key with one of some prefixes.
+// hasKeyWithPrefix reports whether a file sets a key with one of the prefixes.
 func (r *configReader) hasKeyWithPrefix(prefixes ...string) bool {
 	for key := range r.values {
 		if slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(key, p) }) {
@@ -41,7 +41,7 @@ func (r *configReader) hasKeyWithPrefix(prefixes ...string) bool {
 	return false
 }
 
-// fileValue returns the value that the files give a key, also as a part of a listener's whole address.
+// fileValue returns the value that the files set for key, either directly or as part of a listener's address.
 func (r *configReader) fileValue(key string) (value string, ok bool) {
 	if value, ok = r.values[key]; ok {
 		return value, true
@@ -53,7 +53,7 @@ func (r *configReader) fileValue(key string) (value string, ok bool) {
 	return "", false
 }
 
-// applyImageVariables reads all of them but those of the first user.
+// applyImageVariables applies all image variables except those of the default user.
 func (r *configReader) applyImageVariables() error {
 	var all []entry
 	for _, family := range []func() ([]entry, error){r.imageDefinitions, r.imageListeners, r.imageLDAP} {
@@ -79,9 +79,9 @@ func (r *configReader) applyImageVariables() error {
 	return r.applyAll(all)
 }
 
-// imageNumbers returns the ports and the limits of memory and disk. A variable does not count if a file
-// has a key of its family, or if it holds no such value: Kubernetes sets variables that end in _PORT to
-// the URL of a service.
+// imageNumbers returns the entries for ports and for memory and disk limits. A variable is ignored if a file
+// sets a key of its family or if its value is invalid: Kubernetes sets variables that end in _PORT to the URL
+// of a service.
 func (r *configReader) imageNumbers() (all []entry) {
 	const memory = "vm_memory_high_watermark."
 	port := func(v string) bool { n, err := settings.ParseWhole(v, 16); return err == nil && n > 0 }
@@ -105,7 +105,7 @@ func (r *configReader) imageNumbers() (all []entry) {
 		if value == "" || applied[v.name] {
 			continue
 		}
-		// A port in the clear is not opened beside one for TLS.
+		// Do not open a plaintext port in addition to a TLS port.
 		secure := v.key == "management.tcp.port" && r.getenv("RABBITMQ_MANAGEMENT_SSL_CERTFILE")+r.getenv("RABBITMQ_MANAGEMENT_SSL_CERT_FILE") != ""
 		if applied[v.name] = v.valid(value) && !secure && !r.hasKeyWithPrefix(strings.Fields(v.families)...); applied[v.name] {
 			all = append(all, entry{v.key, value, v.name})
@@ -207,8 +207,8 @@ func (r *configReader) imageLDAP() ([]entry, error) {
 	return all, err
 }
 
-// applyImageUser reads the first user and vhost. Applications often have variables of the same names,
-// so these replace guest and its password, but no other user that the configuration names.
+// applyImageUser reads the default user and vhost. Applications often have variables of the same names, so
+// these replace guest and its password, but no other user that the configuration names.
 func (r *configReader) applyImageUser(defaults *node.Config) error {
 	const remote = "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS"
 	c := r.cfg
@@ -257,8 +257,8 @@ func (r *configReader) applyImageUser(defaults *node.Config) error {
 	return c.SetLoopbackUser(c.DefaultUser, strconv.FormatBool(!allowed))
 }
 
-// adviseDefaultUser warns of a first user other than guest that has RabbitMQ's well-known password.
-// By default, loopback_users restricts only guest.
+// adviseDefaultUser warns of a default user other than guest that has RabbitMQ's well-known password. By
+// default, loopback_users restricts only guest.
 func adviseDefaultUser(c, defaults *node.Config) {
 	if c.DefaultUser != defaults.DefaultUser && c.DefaultPass == defaults.DefaultPass && (c.LoadDefinitions == "" || c.KeepDefaultUser) {
 		c.Advice = append(c.Advice, fmt.Sprintf("the default user %s gets the password \"guest\": set default_pass or RABBITMQ_DEFAULT_PASS", c.DefaultUser))

@@ -12,7 +12,7 @@ import (
 	"warren/internal/textfile"
 )
 
-// entry is a dotted key with its value, and the place that an error names.
+// entry is a dotted key, its value, and its origin for error messages.
 type entry struct{ key, value, origin string }
 
 // argumentVariables hold arguments of the Erlang runtime, in the order of RabbitMQ's command line.
@@ -113,7 +113,7 @@ func readFile(path string) (string, error) {
 	}
 	text, err := textfile.Decode(b)
 	if err != nil {
-		text = string(b) // of another encoding, in comments most likely: values are taken as they are
+		text = string(b) // another encoding, most likely in comments: use the bytes unchanged
 	}
 	return normalize(text), nil
 }
@@ -122,8 +122,8 @@ func normalize(text string) string {
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, "\ufeff"))
 }
 
-// readDotted reads files of dotted keys. The line by which the image lets guest in from everywhere
-// is returned apart: it is a default, and must not undo the operator's loopback_users.
+// readDotted reads files of dotted keys. The image's line that allows remote logins for guest is returned
+// separately: it is a default and must not override the operator's loopback_users.
 func (r *configReader) readDotted(paths []string) (defaults, all []entry, err error) {
 	for _, path := range paths {
 		text, err := readFile(path)

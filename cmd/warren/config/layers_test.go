@@ -12,10 +12,11 @@ import (
 	"warren/node"
 )
 
-// vars are variables or files by their names. In their values DIR stands for the directory of the files.
+// vars maps names of variables or files to their contents, in which DIR stands for the directory of the
+// files.
 type vars = map[string]string
 
-// runCheck is `server --check` in the image, with some files mounted.
+// runCheck simulates `server --check` in the image, with files mounted.
 func runCheck(t *testing.T, files, env vars, args ...string) (string, error) {
 	t.Helper()
 	dir := t.TempDir()
@@ -49,7 +50,7 @@ func runCheck(t *testing.T, files, env vars, args ...string) (string, error) {
 	return strings.ReplaceAll(out.String(), dir, "DIR"), err
 }
 
-// sourceCase is a configuration with lines of its result, or with a part of its error.
+// sourceCase is a configuration with the expected output lines or error substring.
 type sourceCase struct {
 	files, env    vars
 	args          []string
@@ -121,12 +122,12 @@ func TestFileLookupMatchesRabbitMQ(t *testing.T) {
 			files: vars{"enabled_plugins": "[rabbitmq_trust_store]."}, env: vars{"RABBITMQ_ENABLED_PLUGINS": "rabbitmq_management,rabbitmq_top"},
 			want: "# the plugin rabbitmq_top in RABBITMQ_ENABLED_PLUGINS is not supported",
 		},
-		"the file counts before Bitnami's variable": {
+		"file overrides Bitnami's variable": {
 			files: vars{"enabled_plugins": "[rabbitmq_trust_store]."}, env: vars{"RABBITMQ_PLUGINS": "rabbitmq_management"}, wantErr: "rabbitmq_trust_store restricts access",
 		},
-		"trust store in a variable":  {env: vars{"RABBITMQ_PLUGINS": "rabbitmq_management rabbitmq_trust_store"}, wantErr: "rabbitmq_trust_store restricts access"},
-		"trust store":                {files: vars{"enabled_plugins": "[rabbitmq_trust_store]."}, wantErr: "rabbitmq_trust_store restricts access"},
-		"the image's default yields": {files: vars{"rabbitmq.conf": "loopback_users.guest = true"}, want: "loopback_users = guest"},
+		"trust store in a variable":          {env: vars{"RABBITMQ_PLUGINS": "rabbitmq_management rabbitmq_trust_store"}, wantErr: "rabbitmq_trust_store restricts access"},
+		"trust store":                        {files: vars{"enabled_plugins": "[rabbitmq_trust_store]."}, wantErr: "rabbitmq_trust_store restricts access"},
+		"file overrides the image's default": {files: vars{"rabbitmq.conf": "loopback_users.guest = true"}, want: "loopback_users = guest"},
 	})
 }
 

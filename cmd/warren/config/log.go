@@ -19,7 +19,7 @@ func (r *configReader) finalizeLog() {
 	if c.NoConsoleLog && c.LogFile == "" && (r.values["log.syslog"] == "true" || r.values["log.journald"] == "true") {
 		c.NoConsoleLog = false // or there would be no log
 	}
-	// Without a level of the console, a category may ask for more than the usual level.
+	// If no console level is set, a category may be more verbose than the default level.
 	levels := append(slices.Collect(maps.Values(c.Log.Categories)), slog.LevelInfo)
 	if lowest := slices.Min(levels); lowest < slog.LevelInfo && c.LogLevel == slog.LevelInfo && r.values["log.console.level"] == "" {
 		if _, isSet := c.Log.Categories[logging.Default]; !isSet {
@@ -29,8 +29,8 @@ func (r *configReader) finalizeLog() {
 	}
 }
 
-// resolveLogFile puts the log file into the directory that log.dir or RABBITMQ_LOG_BASE names.
-// WARREN_LOG_DIR, which the image sets, is only for a file name and asks for no file by itself.
+// resolveLogFile places the log file in the directory named by log.dir or RABBITMQ_LOG_BASE. WARREN_LOG_DIR,
+// which the image sets, applies only to a bare file name and does not enable a log file.
 func (r *configReader) resolveLogFile() {
 	c := r.cfg
 	dir := cmp.Or(r.values["log.dir"], r.getenv("RABBITMQ_LOG_BASE"))

@@ -37,10 +37,10 @@ auth_http.ssl_options.hostname_verification = wildcard
 		t.Error(err)
 	}
 	if want := []settings.AuthStep{{Authn: "cache", Authz: "cache"}, {Authn: "http", Authz: "internal"}}; !slices.Equal(c.AuthBackends, want) {
-		t.Errorf("asked are %v, want %v", c.AuthBackends, want)
+		t.Errorf("AuthBackends = %v, want %v", c.AuthBackends, want)
 	}
 	if want := (settings.CachedLogins{Backend: settings.AuthStep{Authn: "http", Authz: "http"}, TTL: 5 * time.Second}); c.CachedLogins != want {
-		t.Errorf("kept is %+v, want %+v", c.CachedLogins, want)
+		t.Errorf("CachedLogins = %+v, want %+v", c.CachedLogins, want)
 	}
 	want := node.Default().HTTPLogins
 	want.User, want.VHost, want.Resource, want.Topic = "https://h/user", "https://h/vhost", "https://h/resource", "https://h/topic"
@@ -49,7 +49,7 @@ auth_http.ssl_options.hostname_verification = wildcard
 		t.Errorf("got  %+v\nwant %+v", c.HTTPLogins, want)
 	}
 	if want := []string{"auth_http.ssl_options.hostname_verification"}; !slices.Equal(c.Unused, want) {
-		t.Errorf("without a meaning: %q, want %q", c.Unused, want)
+		t.Errorf("unused keys = %q, want %q", c.Unused, want)
 	}
 }
 
@@ -87,7 +87,7 @@ heartbeat = 7
 		t.Errorf("got %+v", l)
 	}
 	if want := []string{"auth_ldap.timeout"}; !slices.Equal(c.Unused, want) {
-		t.Errorf("without a meaning: %q, want %q", c.Unused, want)
+		t.Errorf("unused keys = %q, want %q", c.Unused, want)
 	}
 
 	var shown strings.Builder
@@ -103,7 +103,7 @@ heartbeat = 7
 	}
 	again.LDAPLogins.Lookup.Bind.Password = "a#b"
 	if !reflect.DeepEqual(again.LDAPLogins, l) {
-		t.Errorf("what is shown is read as\n%+v, want\n%+v", again.LDAPLogins, l)
+		t.Errorf("printed settings parse as\n%+v, want\n%+v", again.LDAPLogins, l)
 	}
 }
 

@@ -9,12 +9,11 @@ import (
 	"warren/node"
 )
 
-// meaningless are the keys of RabbitMQ's configuration files (4.3) that have no
-// meaning here: of what is done in another way, or of what there is not. A star
-// stands for one part of a key, and two at the end for all that follows.
+// ignoredKeys are the keys of RabbitMQ's configuration files (4.3) that have no effect, because the feature
+// is absent or works differently. * matches one part of a key, and a trailing ** matches the rest.
 //
-// No key here restricts access: such a key is honoured, or it is in restrictions. A star is only for
-// a name that the operator chooses, or for a family in which no key restricts access to a port of this
+// No key here restricts access: such a key is either supported or listed in restrictions. A wildcard is
+// allowed only for a user-defined name, or for a family in which no key restricts access to a port of this
 // node. Anywhere else it would hide a mistyped restriction.
 var meaningless = strings.Fields(`
 num_acceptors.ssl num_acceptors.tcp socket_writer.gc_threshold
@@ -83,12 +82,11 @@ auth_http.ssl_options.hostname_verification auth_http.ssl_options.fail_if_no_pee
 auth_ldap.ssl_options.hostname_verification auth_ldap.ssl_options.fail_if_no_peer_cert
 `)
 
-// isIgnoredKey reports whether a key is one of those.
 func isIgnoredKey(key string) bool { return matches(meaningless, key) }
 
-// consequences say what a user would miss of some of those keys.
+// consequences lists ignored keys whose lack of effect a user would notice.
 func consequences() []struct{ keys, values, text string } {
-	return []struct{ keys, values, text string }{ // no values stand for all but false, none and infinity
+	return []struct{ keys, values, text string }{ // empty values matches everything except false, none and infinity
 		{"log.syslog log.journald", "true", "the log is not sent to syslog or journald; forward the console output with the service manager"},
 		{"event_exchange.protocol", "amqp_1_0", "events have the format of AMQP 0-9-1"},
 		{"log.exchange", "true", "the log is not published to amq.rabbitmq.log"},
@@ -116,7 +114,7 @@ func consequences() []struct{ keys, values, text string } {
 	}
 }
 
-// adviseOfConsequence tells of the consequence of a key without meaning, if its value has one.
+// adviseOfConsequence adds advice for an ignored key if its value would have had a visible effect.
 func adviseOfConsequence(c *node.Config, key, value string) {
 	for _, row := range consequences() {
 		noticed := slices.Contains(strings.Fields(row.values), value) || row.values == "" && !slices.Contains([]string{"false", "none", "infinity"}, value)
@@ -126,7 +124,7 @@ func adviseOfConsequence(c *node.Config, key, value string) {
 	}
 }
 
-// openFamilies begin the keys that need not be in any table: files that earlier releases accepted
+// openFamilies are the prefixes under which unknown keys are tolerated: files that earlier releases accepted
 // have keys there that RabbitMQ 4.3 lacks.
 var openFamilies = strings.Fields(`management. prometheus. tcp_listen_options. distribution.listener.`)
 
@@ -154,7 +152,7 @@ func (r *configReader) isToleratedKey(key, value string) bool {
 	return false
 }
 
-// matches reports whether a key fits one of some patterns.
+// matches reports whether key matches one of the patterns.
 func matches(patterns []string, key string) bool {
 	parts := strings.Split(key, ".")
 	return slices.ContainsFunc(patterns, func(known string) bool { return matchParts(strings.Split(known, "."), parts) })

@@ -88,16 +88,16 @@ management.oauth_initiated_logon_type = sp_initiated
 		}
 	}
 	if err := readText(&again, "shown", strings.Replace(text.String(), "********", "secret", 1)); err != nil || !reflect.DeepEqual(again.OAuth, want) {
-		t.Errorf("what is shown is read as %+v, %v\n%s", again.OAuth, err, text.String())
+		t.Errorf("printed settings parse as %+v, %v\n%s", again.OAuth, err, text.String())
 	}
 	if want := []settings.AuthStep{{Authn: "oauth2", Authz: "oauth2"}, {Authn: "internal", Authz: "internal"}}; !slices.Equal(c.AuthBackends, want) {
 		t.Errorf("backends %v, want %v", c.AuthBackends, want)
 	}
 	if want := []string{"management.oauth_initiated_logon_type"}; !slices.Equal(c.Unused, want) {
-		t.Errorf("without a meaning: %q, want %q", c.Unused, want)
+		t.Errorf("unused keys = %q, want %q", c.Unused, want)
 	}
 	if !strings.Contains(strings.Join(c.Advice, "\n"), "HS256 are refused") {
-		t.Errorf("the advice %q says nothing of HS256", c.Advice)
+		t.Errorf("the advice %q does not mention HS256", c.Advice)
 	}
 }
 

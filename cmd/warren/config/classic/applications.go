@@ -2,17 +2,17 @@ package classic
 
 import "strings"
 
-// application says how the parameters of an Erlang application are translated.
+// application describes how the parameters of an Erlang application are translated.
 type application struct {
 	prefix   string // of the dotted keys
 	scalars  string // parameters whose dotted key is their name after prefix
 	rules    map[string]rule
-	ignored  string // parameters that have no meaning here and restrict no access; see listed
+	ignored  string // parameters that have no effect and restrict no access; see matchesName
 	optional bool   // a protocol that a node serves only if it is enabled
 }
 
-// rule translates a parameter. Its form gets the first of the keys. Further keys, with spaces
-// between them, set the same parameter.
+// rule translates a parameter. keys is a space-separated list: the first is passed to the converter, and the
+// others set the same parameter.
 type rule struct {
 	keys    string
 	convert converter
@@ -35,7 +35,7 @@ const ignoredApplications = `amqp_client amqp10_client aten cowboy credentials_o
 	rabbitmq_queue_federation rabbitmq_sharding rabbitmq_shovel* rabbitmq_stream_* rabbitmq_top rabbitmq_tracing
 	rabbitmq_web_mqtt* rabbitmq_web_stomp_examples`
 
-// applications are those whose parameters can restrict access.
+// applications returns the applications whose parameters can restrict access.
 func applications() map[string]application {
 	return map[string]application{
 		"rabbit":              rabbit(),

@@ -13,14 +13,14 @@ import (
 type Arguments struct {
 	// Settings come from -application parameter value.
 	Settings []Setting
-	// SecureDistribution is whether the nodes must speak TLS to each other.
+	// SecureDistribution reports whether the nodes must use TLS between them.
 	SecureDistribution bool
 }
 
 // flag matches the beginning of a flag.
 var flag = regexp.MustCompile(`(?:^|\s)[-+][A-Za-z]\w*`)
 
-// ignoredFlags tune the runtime, as all do that begin with a plus.
+// ignoredFlags only tune the runtime, as do all flags that begin with a plus.
 const ignoredFlags = `pa pz sname name noinput noshell detached hidden smp env heart start_epmd epmd* erl_epmd_port
 	no_epmd connect_all dist_listen init_debug boot ssl_dist_opt*`
 

@@ -1,7 +1,7 @@
-// Package classic translates RabbitMQ's settings in Erlang terms into the dotted keys of
-// rabbitmq.conf. It does not know what a key means, or where the terms come from.
+// Package classic translates RabbitMQ's settings in Erlang terms into the dotted keys of rabbitmq.conf. It
+// does not interpret the keys or locate the files.
 //
-// A setting is translated, or it has no bearing on access, or it is refused.
+// Each setting is translated, ignored because it cannot affect access, or rejected.
 package classic
 
 import (
@@ -22,11 +22,11 @@ type Entry struct{ Key, Value string }
 type Setting struct {
 	Name string // application.parameter
 	Line int
-	// Entries say the same in dotted keys.
+	// Entries are the equivalent dotted keys.
 	Entries []Entry
-	// Unused names the setting, or those of its parts, that have no meaning here.
+	// Unused names the setting, or those of its parts, that have no effect.
 	Unused []string
-	// TLSVersions count for every use of TLS that names none itself.
+	// TLSVersions apply to every TLS configuration that sets no versions itself.
 	TLSVersions []string
 	// Refusal is the error in a parameter of an optional protocol, whose keys have the prefix Protocol. It
 	// applies only if the node serves that protocol.
@@ -115,7 +115,7 @@ func mayRestrict(app, name string, value *erlang.Term) bool {
 	return typo.MayRestrict(name, known) || typo.MayRestrict(app+" "+value.String(), nil)
 }
 
-// matchesName reports whether a name is among some, of which those that end in a star are prefixes.
+// matchesName reports whether name is in a space-separated list. An entry that ends in a star is a prefix.
 func matchesName(names, name string) bool {
 	return slices.ContainsFunc(strings.Fields(names), func(known string) bool {
 		prefix, open := strings.CutSuffix(known, "*")

@@ -10,12 +10,13 @@ import (
 	"warren/internal/erlang"
 )
 
-// converter adds the entries for a term to a setting. Its errors quote no value, which may be a password.
+// converter adds the entries for a term to a setting. Its errors never quote the value, which may be a
+// password.
 type converter func(s *Setting, key string, t *erlang.Term) error
 
 func (s *Setting) add(key, value string) { s.Entries = append(s.Entries, Entry{key, value}) }
 
-// scalar takes an atom, a string or a number.
+// scalar converts an atom, a string or a number.
 func scalar(s *Setting, key string, t *erlang.Term) error {
 	if t.Kind != erlang.Atom && t.Kind != erlang.String && t.Kind != erlang.Number {
 		return errors.New("the value must be an atom, a string or a number: correct it, or remove it if the node may run without it")
@@ -24,7 +25,7 @@ func scalar(s *Setting, key string, t *erlang.Term) error {
 	return nil
 }
 
-// optional is scalar for a parameter that none or undefined leaves unset.
+// optional is like scalar, but none and undefined leave the parameter unset.
 func optional(s *Setting, key string, t *erlang.Term) error {
 	if t.Is("none") || t.Is("undefined") {
 		return nil
@@ -32,7 +33,7 @@ func optional(s *Setting, key string, t *erlang.Term) error {
 	return scalar(s, key, t)
 }
 
-// unlimited is scalar for a limit, with the value that stands for no limit.
+// unlimited is like scalar, but translates undefined, infinity and false to value.
 func unlimited(value string) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		if t.Is("undefined") || t.Is("infinity") || t.Is("false") {
@@ -49,13 +50,13 @@ func verbatim(s *Setting, key string, t *erlang.Term) error {
 	return nil
 }
 
-// unused notes a part of a setting that has no meaning here.
+// unused records a part of a setting that has no effect.
 func unused(s *Setting, key string, _ *erlang.Term) error {
 	s.Unused = append(s.Unused, key)
 	return nil
 }
 
-// unsupported refuses a setting with advice.
+// unsupported rejects a setting with the given advice.
 func unsupported(advice string) converter {
 	return func(*Setting, string, *erlang.Term) error {
 		return errors.New("this setting is not supported: " + advice)
@@ -69,8 +70,8 @@ func renamed(name string, f converter) converter {
 	}
 }
 
-// numbered takes a list, whose elements become key.1, key.2 and so on. An empty list is refused:
-// without entries the default would count, which allows more.
+// numbered converts a list to key.1, key.2 and so on. It rejects an empty list, because the more permissive
+// default would then apply.
 func numbered(element converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		if t.Kind != erlang.List || len(t.Parts) == 0 {
@@ -96,7 +97,7 @@ func orNone(f converter) converter {
 	}
 }
 
-// joined takes a list of scalars, or one, as a single value.
+// joined converts a scalar or a list of scalars to a single value.
 func joined(separator string) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		if t.Kind != erlang.List {
@@ -122,7 +123,7 @@ func textsOf(t *erlang.Term) (texts []string, err error) {
 	return texts, nil
 }
 
-// forEachPair calls do for the pairs of a list or a map. A word alone stands for {word, true}.
+// forEachPair calls do for each pair of a list or map. A bare atom means {atom, true}.
 func forEachPair(t *erlang.Term, do func(name string, value *erlang.Term) error) error {
 	if t.Kind != erlang.List && t.Kind != erlang.Map {
 		return errors.New("the value must be a list of {name, value}")
@@ -146,11 +147,11 @@ func forEachPair(t *erlang.Term, do func(name string, value *erlang.Term) error)
 	return nil
 }
 
-// fields are the forms of options, by one name or several with spaces between.
+// fields maps option names to converters. A key may hold several space-separated names.
 type fields map[string]converter
 
-// options takes named options, which become key.name. Those without a form of their own are scalars,
-// and the reader of dotted keys refuses those that it does not know.
+// options converts named options to key.name. Options that are not in special are scalars; the reader of
+// dotted keys rejects the unknown ones.
 func options(special fields) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		return forEachPair(t, func(name string, value *erlang.Term) error {
@@ -165,14 +166,14 @@ func options(special fields) converter {
 	}
 }
 
-// named takes values under names that the operator has chosen.
+// named converts values with user-defined names.
 func named(f converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		return forEachPair(t, func(name string, value *erlang.Term) error { return f(s, key+"."+name, value) })
 	}
 }
 
-// escaped is named for keys in which a dot of the name has a backslash before it.
+// escaped is like named, but escapes each dot in a name with a backslash.
 func escaped(f converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		return forEachPair(t, func(name string, value *erlang.Term) error {

@@ -10,9 +10,9 @@ import (
 	"warren/internal/erlang"
 )
 
-// The forms of single parameters.
+// Converters for individual parameters.
 
-// listener takes Port, {Host, Port} or {Host, Port, Family}.
+// listener converts Port, {Host, Port} or {Host, Port, Family}.
 func listener(s *Setting, key string, t *erlang.Term) error {
 	if t.Kind == erlang.Number {
 		return scalar(s, key, t)
@@ -28,7 +28,7 @@ func listener(s *Setting, key string, t *erlang.Term) error {
 	return err
 }
 
-// loopbackUsers takes a list of names, or none as the dotted key does.
+// loopbackUsers converts a list of names, or none, which the dotted key also accepts.
 func loopbackUsers(s *Setting, key string, t *erlang.Term) error {
 	if t.Is("none") {
 		t = &erlang.Term{Kind: erlang.List}
@@ -36,7 +36,7 @@ func loopbackUsers(s *Setting, key string, t *erlang.Term) error {
 	return set(Entry{key, "none"})(s, key, t)
 }
 
-// socketOptions takes the options of AMQP sockets.
+// socketOptions converts the options of AMQP sockets.
 func socketOptions(s *Setting, key string, t *erlang.Term) error {
 	t, err := withoutRaw(s, key, t)
 	if err != nil {
@@ -74,7 +74,7 @@ func linger(s *Setting, key string, t *erlang.Term) error {
 	return errors.Join(scalar(s, key+".on", &t.Parts[0]), scalar(s, key+".timeout", &t.Parts[1]))
 }
 
-// backend takes Module, {Authn, Authz} or {Authn, [Authz]}.
+// backend converts Module, {Authn, Authz} or {Authn, [Authz]}.
 func backend(s *Setting, key string, t *erlang.Term) error {
 	if !isPair(t) {
 		return scalar(s, key, t)
@@ -89,7 +89,7 @@ func backend(s *Setting, key string, t *erlang.Term) error {
 	return errors.Join(scalar(s, key+".authn", &t.Parts[0]), scalar(s, key+".authz", authz))
 }
 
-// set takes a list of names, which become key.name = true after an entry that removes the default.
+// set converts a list of names to key.name = true, after an entry that removes the default.
 func set(remove Entry) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		names, err := textsOf(t)
@@ -112,7 +112,8 @@ func permissions(s *Setting, key string, t *erlang.Term) error {
 	return nil
 }
 
-// limit takes {absolute, Size}, {relative, Share}, {mem_relative, Share}, or a value of the usual kind.
+// limit converts {absolute, Size}, {relative, Fraction}, {mem_relative, Fraction}, or a bare value of
+// defaultKind.
 func limit(defaultKind string) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		if isPair(t) {
@@ -122,7 +123,7 @@ func limit(defaultKind string) converter {
 	}
 }
 
-// clusterNodes takes {Nodes, disc}, or Nodes.
+// clusterNodes converts {Nodes, disc} or Nodes.
 func clusterNodes(s *Setting, key string, t *erlang.Term) error {
 	if isPair(t) {
 		t = &t.Parts[0]
@@ -134,7 +135,8 @@ func clusterNodes(s *Setting, key string, t *erlang.Term) error {
 	return err
 }
 
-// knownOptions is options for a parameter that has no bearing on access: the options without a form are unused.
+// knownOptions is like options, but marks options without a converter as unused. It is for parameters that
+// cannot affect access.
 func knownOptions(known fields) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		return forEachPair(t, func(name string, value *erlang.Term) error {
@@ -146,7 +148,7 @@ func knownOptions(known fields) converter {
 	}
 }
 
-// cipher takes a name, {Exchange, Cipher, MAC} with an optional PRF, or a map of these.
+// cipher converts a name, {Exchange, Cipher, MAC} with an optional PRF, or the equivalent map.
 func cipher(s *Setting, key string, t *erlang.Term) error {
 	var suite [4]string
 	switch {
@@ -174,7 +176,7 @@ func cipher(s *Setting, key string, t *erlang.Term) error {
 	return nil
 }
 
-// tlsOptions are the options of Erlang's ssl module, and those that a listener has beside them.
+// tlsOptions converts the options of Erlang's ssl module and a listener's additional options.
 func tlsOptions(more fields) converter {
 	all := fields{
 		"versions": numbered(scalar), "ciphers": numbered(cipher), "ip": ipAddress,
@@ -199,12 +201,12 @@ func tlsOptions(more fields) converter {
 	return options(all)
 }
 
-// httpListener takes the options of an HTTP listener, with those of TLS among them or in ssl_opts.
+// httpListener converts the options of an HTTP listener. TLS options may be inline or in ssl_opts.
 func httpListener() converter {
 	return tlsOptions(fields{"ssl_opts": renamed("", tlsOptions(nil)), "cowboy_opts": renamed("", serverOptions())})
 }
 
-// serverOptions are those of RabbitMQ's HTTP server. The ones that no key has are unused.
+// serverOptions converts the options of RabbitMQ's HTTP server. Options without a dotted key are unused.
 func serverOptions() converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		if t.Kind != erlang.List {
@@ -228,7 +230,7 @@ func optionalListener(s *Setting, key string, t *erlang.Term) error {
 	return httpListener()(s, key, t)
 }
 
-// tlsVersions takes the default versions of the ssl application.
+// tlsVersions converts the default versions of the ssl application.
 func tlsVersions(s *Setting, _ string, t *erlang.Term) (err error) {
 	if t.Kind == erlang.Atom {
 		t = &erlang.Term{Kind: erlang.List, Parts: []erlang.Term{*t}}
@@ -239,7 +241,7 @@ func tlsVersions(s *Setting, _ string, t *erlang.Term) (err error) {
 	return err
 }
 
-// bind takes as_user, anon or {DN, Password}.
+// bind converts as_user, anon or {DN, Password}.
 func bind(s *Setting, key string, t *erlang.Term) error {
 	if !isPair(t) {
 		return scalar(s, key, t)
@@ -247,8 +249,8 @@ func bind(s *Setting, key string, t *erlang.Term) error {
 	return errors.Join(scalar(s, key+".user_dn", &t.Parts[0]), scalar(s, key+".password", &t.Parts[1]))
 }
 
-// stompUser takes [{login, Name}, {passcode, Password}]. With less, RabbitMQ has no default login, but
-// a missing key would select guest.
+// stompUser converts [{login, Name}, {passcode, Password}]. Both are required: if one is missing, RabbitMQ
+// has no default login, whereas a missing key would select guest.
 func stompUser(s *Setting, key string, t *erlang.Term) error {
 	err := options(fields{"login": renamed("", scalar), "passcode": func(s *Setting, _ string, t *erlang.Term) error {
 		return scalar(s, "stomp.default_pass", t)
@@ -259,7 +261,7 @@ func stompUser(s *Setting, key string, t *erlang.Term) error {
 	return err
 }
 
-// signingKey takes {pem_file, Path}.
+// signingKey converts {pem_file, Path}.
 func signingKey(s *Setting, key string, t *erlang.Term) error {
 	if !isPair(t) || !t.Parts[0].Is("pem_file") {
 		return errors.New(`save the public key in a PEM file, and refer to it as {pem_file, "PATH"}`)
@@ -267,8 +269,8 @@ func signingKey(s *Setting, key string, t *erlang.Term) error {
 	return scalar(s, key, &t.Parts[1])
 }
 
-// indexed is named for names that cannot stand in a key. An entry gets a number, and its name goes
-// into the option nameKey.
+// indexed is like named, for names that cannot appear in a key. Each entry is numbered, and its name is
+// stored in the option nameKey.
 func indexed(nameKey string, f converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		n := 0
@@ -285,7 +287,7 @@ func aliasScopes(s *Setting, key string, t *erlang.Term) error {
 	return joined(" ")(s, key+".scope", t)
 }
 
-// logOutputs takes the levels of the outputs and categories of the log.
+// logOutputs converts the levels of log outputs and categories.
 func logOutputs() converter {
 	level := knownOptions(fields{"level": scalar})
 	return knownOptions(fields{
