@@ -18,10 +18,10 @@ func run(t *testing.T, args ...string) (string, error) {
 	return out.String(), err
 }
 
-func TestVersionAndHelpAreThere(t *testing.T) {
-	for _, ask := range []string{"version", "--version", "-v"} {
-		if got, err := run(t, ask); err != nil || !strings.HasPrefix(got, "warren 0.") || !strings.Contains(got, ", feature level ") {
-			t.Errorf("%s = %q, %v", ask, got, err)
+func TestVersionAndHelp(t *testing.T) {
+	for _, arg := range []string{"version", "--version", "-v"} {
+		if got, err := run(t, arg); err != nil || !strings.HasPrefix(got, "warren 0.") || !strings.Contains(got, ", feature level ") {
+			t.Errorf("%s = %q, %v", arg, got, err)
 		}
 	}
 	for _, args := range [][]string{{"--help"}, {"server", "--help"}, {"up", "--help"}, {"ctl", "--help"}, {"restore", "--help"}, {"bench", "--help"}} {
@@ -34,7 +34,7 @@ func TestVersionAndHelpAreThere(t *testing.T) {
 	}
 }
 
-func TestScriptsForRabbitMQFindItsCommands(t *testing.T) {
+func TestRabbitMQCommandNames(t *testing.T) {
 	for _, path := range []string{"/usr/sbin/rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-streams", "rabbitmq-queues.exe", "rabbitmq-plugins.exe"} {
 		if got := commandFor(path); got.Name() == "warren" {
 			t.Errorf("%s is warren", path)
@@ -42,7 +42,7 @@ func TestScriptsForRabbitMQFindItsCommands(t *testing.T) {
 	}
 }
 
-func TestAnUnknownCommandGetsAHint(t *testing.T) {
+func TestUnknownCommandHint(t *testing.T) {
 	for line, want := range map[string]string{
 		"status":                `Did you mean "warren ctl status"?`,
 		"list_queues -p shop":   `Did you mean "warren ctl list_queues"?`,
@@ -66,7 +66,7 @@ func TestAnUnknownCommandGetsAHint(t *testing.T) {
 	}
 }
 
-func TestACommandWithSubcommandsPrintsItsHelp(t *testing.T) {
+func TestParentCommandPrintsHelp(t *testing.T) {
 	for line, want := range map[string]string{"": "\n  completion ", "service": "\n  install ", "completion": "\n  fish "} {
 		if got, err := run(t, append([]string{}, strings.Fields(line)...)...); err != nil || !strings.Contains(got, want) {
 			t.Errorf("warren %s: got %q, %v, want %q", line, got, err, want)
@@ -74,7 +74,7 @@ func TestACommandWithSubcommandsPrintsItsHelp(t *testing.T) {
 	}
 }
 
-func TestCompletionPrintsAScriptForEachShell(t *testing.T) {
+func TestCompletionScripts(t *testing.T) {
 	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
 		if got, err := run(t, "completion", shell); err != nil || !strings.Contains(got, shell+" completion") {
 			t.Errorf("%s: got %.100q, %v", shell, got, err)

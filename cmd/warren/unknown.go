@@ -25,7 +25,7 @@ func rejectUnknown(c *cobra.Command) {
 		if len(args) == 0 {
 			return c.Help()
 		}
-		if meant := intended(c, args[0]); meant != "" {
+		if meant := suggestCommand(c, args[0]); meant != "" {
 			return fmt.Errorf("unknown command %q. Did you mean %q?", args[0], c.CommandPath()+" "+meant)
 		}
 		return fmt.Errorf("unknown command %q. Run \"%s --help\" for a list of commands", args[0], c.CommandPath())
@@ -35,9 +35,9 @@ func rejectUnknown(c *cobra.Command) {
 	}
 }
 
-// intended returns the subcommand of c that a word probably means, or "" if none is close. For the
+// suggestCommand returns the subcommand of c that a word probably means, or "" if none is close. For the
 // root, the candidates include the commands of ctl.
-func intended(c *cobra.Command, word string) string {
+func suggestCommand(c *cobra.Command, word string) string {
 	word = strings.ReplaceAll(strings.ToLower(word), "-", "_")
 	best, fewest := "", min(2, (len(word)+1)/2)+1
 	consider := func(name, line string) {

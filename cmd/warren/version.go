@@ -28,9 +28,9 @@ numbered set of features. A cluster enables it once all of its nodes support it.
 // template to print this text, and executing any template makes the linker keep every exported
 // method of the program.
 func addVersionFlag(root *cobra.Command) {
-	asked, run := root.Flags().BoolP("version", "v", false, "version for warren"), root.RunE
+	wantsVersion, run := root.Flags().BoolP("version", "v", false, "version for warren"), root.RunE
 	root.RunE = func(c *cobra.Command, args []string) error {
-		if !*asked {
+		if !*wantsVersion {
 			return run(c, args)
 		}
 		fmt.Fprintln(c.OutOrStdout(), versionText())

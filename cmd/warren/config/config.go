@@ -65,7 +65,7 @@ func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error)
 	cfg := defaults
 	cfg.Name = defaultName()
 	cfg.BootstrapExpect, cfg.LogThread = expectUnset, true
-	cfg.HTTPListen, cfg.MetricsListen = unsaid, unsaid
+	cfg.HTTPListen, cfg.MetricsListen = listenUnset, listenUnset
 	path, err := flags.GetString("config")
 	if err != nil {
 		return cfg, err
@@ -101,7 +101,7 @@ func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error)
 		return cfg, err
 	}
 	r.formation().apply(&cfg, localHost(getenv))
-	settleTLS(&cfg, &defaults)
+	applyTLSDefaults(&cfg, &defaults)
 	r.finalizeLog()
 	r.adviseNodeName()
 	adviseOAuth(&cfg)

@@ -147,7 +147,7 @@ func (r *configReader) imageListeners() ([]entry, error) {
 	if http != nil || r.cfg.HTTPTLS.Listen != "" {
 		http = append(http, entry{"management.ssl.port", r.getenv(port), port}, entry{"management.ssl.ip", r.getenv(ip), ip})
 	}
-	if r.cfg.HTTPListen != "" && (http == nil || r.cfg.HTTPListen != unsaid) {
+	if r.cfg.HTTPListen != "" && (http == nil || r.cfg.HTTPListen != listenUnset) {
 		http = append(http, entry{"management.tcp.ip", r.getenv(ip), ip})
 	}
 	return append(amqp, http...), err

@@ -9,7 +9,7 @@ import (
 	"warren/node"
 )
 
-// ignoredKeys are the keys of RabbitMQ's configuration files (4.3) that have no effect, because the feature
+// documentedIgnoredKeys are the keys of RabbitMQ's configuration files (4.3) that have no effect, because the feature
 // is absent or works differently. * matches one part of a key, and a trailing ** matches the rest.
 //
 // No key here restricts access: such a key is either supported or listed in restrictions. A wildcard is

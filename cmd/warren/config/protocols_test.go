@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSTOMPAndWebSocketPortsOpenOnlyIfConfiguredOrEnabled(t *testing.T) {
+func TestProtocolPortsOpenOnlyIfConfigured(t *testing.T) {
 	const (
 		both   = "stomp.listeners.tcp.1 = 1\nweb_stomp.tcp.port = 2\n"
 		secure = "ssl_options.certfile = c\nssl_options.keyfile = k\n"
@@ -54,9 +54,9 @@ func TestSTOMPAndWebSocketPortsOpenOnlyIfConfiguredOrEnabled(t *testing.T) {
 	}
 }
 
-func TestSTOMPSettingsAreCheckedOnlyIfAPortIsOpen(t *testing.T) {
+func TestSTOMPSettingsCheckedOnlyWithOpenPort(t *testing.T) {
 	cases := map[string]sourceCase{}
-	for _, c := range []struct{ file, text, wrong string }{
+	for _, c := range []struct{ file, text, wantErr string }{
 		{"rabbitmq.conf", "web_stomp.allow_orgins.1 = https://a", `the nearest known one is "web_stomp.allow_origins.1"`},
 		{"rabbitmq.conf", "web_stomp.allow_origins.1 = *.example.com", "must be * or an origin"},
 		{"rabbitmq.conf", "web_stomp.ssl.crl_check = peer", "revocation lists"},
@@ -66,13 +66,13 @@ func TestSTOMPSettingsAreCheckedOnlyIfAPortIsOpen(t *testing.T) {
 		{"advanced.config", "[{rabbitmq_stomp, [{default_user, []}]}].", "must have a login and a passcode"},
 		{"advanced.config", "[{rabbitmq_web_stomp, [{ssl_config, [{verify_fun, x}]}]}].", "cannot run Erlang code"},
 	} {
-		cases[c.text] = sourceCase{files: vars{c.file: c.text, "enabled_plugins": "[rabbitmq_web_stomp]."}, wantErr: c.wrong}
+		cases[c.text] = sourceCase{files: vars{c.file: c.text, "enabled_plugins": "[rabbitmq_web_stomp]."}, wantErr: c.wantErr}
 		cases[c.text+" without a port"] = sourceCase{files: vars{c.file: c.text}, want: "heartbeat = 60"}
 	}
 	runCases(t, cases)
 }
 
-func TestSTOMPSettingsOfRabbitMQAreRead(t *testing.T) {
+func TestSTOMPSettings(t *testing.T) {
 	const erlang = `[{rabbitmq_stomp, [{tcp_listeners, [{"127.0.0.1", 1}]}, {default_user, [{login, <<"a">>}, {passcode, "s3cret"}]}, {implicit_connect, true}]},
 		{rabbitmq_web_stomp, [{tcp_config, [{port, 2}, {backlog, 9}]}, {allow_origins, ["https://A.example.com"]}, {ws_frame, binary}]}].`
 	runCases(t, map[string]sourceCase{
@@ -92,7 +92,7 @@ func TestSTOMPSettingsOfRabbitMQAreRead(t *testing.T) {
 	})
 }
 
-func TestStreamSettingsOfRabbitMQAreRead(t *testing.T) {
+func TestStreamSettings(t *testing.T) {
 	const erlang = `[{rabbitmq_stream, [{tcp_listeners, [{"127.0.0.1", 1}]}, {advertised_host, "a"}, {heartbeat, 0}, {initial_credits, 5}]}].`
 	runCases(t, map[string]sourceCase{
 		"Erlang terms": {files: vars{"advanced.config": erlang}, want: `stream.listeners.tcp.default = 127.0.0.1:1

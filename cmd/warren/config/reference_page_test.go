@@ -224,13 +224,13 @@ func (p *page) refused() {
 	var rows [][]string
 	var always []string
 	for _, r := range restrictions() {
-		switch r.met {
+		switch r.allowed {
 		case "true false":
 			always = append(always, strings.Fields(r.keys)...)
 		case "":
 			rows = append(rows, []string{code(strings.Fields(r.keys), "<br>"), sentence(r.advice)})
 		default:
-			rows = append(rows, []string{code(strings.Fields(r.keys), "<br>") + "<br>with any value but `" + r.met + "`", sentence(r.advice)})
+			rows = append(rows, []string{code(strings.Fields(r.keys), "<br>") + "<br>with any value but `" + r.allowed + "`", sentence(r.advice)})
 		}
 	}
 	for _, r := range refusalDocs() {
@@ -247,7 +247,7 @@ func (p *page) ignored() {
 	p.text("These keys of RabbitMQ 4.3 tune its internals or configure features that Warren does not have. The node starts and lists them in one warning. " +
 		"`*` stands for one part of a key, and `**` for all remaining parts. The keys in the tables above are not ignored, even if they match a pattern.")
 	groups := map[string][]string{}
-	for _, key := range ignoredKeys() {
+	for _, key := range documentedIgnoredKeys() {
 		group, _, _ := strings.Cut(key, ".")
 		if !slices.Contains(strings.Fields("log management prometheus raft tcp_listen_options auth_oauth2 stream stomp web_stomp"), group) {
 			group = "other"
@@ -271,8 +271,8 @@ func (p *page) ignored() {
 	p.table("Key | Warren's behavior", rows)
 }
 
-// ignoredKeys returns the patterns of the ignored keys in alphabetical order, without the TLS options.
-func ignoredKeys() []string {
+// documentedIgnoredKeys returns the patterns of the ignored keys in alphabetical order, without the TLS options.
+func documentedIgnoredKeys() []string {
 	all := slices.Clone(meaningless)
 	for _, key := range settings.IgnoredOAuthOptions {
 		all = append(all, "auth_oauth2."+key)

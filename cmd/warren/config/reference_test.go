@@ -22,15 +22,15 @@ import (
 // placeholder matches the parts of a documented key that the operator chooses.
 var placeholder = regexp.MustCompile(`\b(NAME|ID|TAG|N|OPTION)\b`)
 
-// concrete turns a documented key into one that a file can have.
-func concrete(key string) string {
+// concreteKey turns a documented key into one that a file can have.
+func concreteKey(key string) string {
 	key = strings.NewReplacer("ssl_opts.OPTION", "ssl_opts.depth", "server.OPTION", "server.max_keepalive").Replace(key)
 	return placeholder.ReplaceAllString(key, "1")
 }
 
-// companions returns the lines that a key needs for the configuration to be valid, or for the key to
+// prerequisites returns the lines that a key needs for the configuration to be valid, or for the key to
 // have an effect. Each pattern that matches adds its lines.
-func companions(key string) (lines []string) {
+func prerequisites(key string) (lines []string) {
 	listener := regexp.MustCompile(`^(ssl_options|(management|prometheus|web_\w+)\.ssl)`).FindString(key)
 	family, _, _ := strings.Cut(key, ".")
 	owner := regexp.MustCompile(`^.*\.(certificates|scope_aliases|credentials)\.1\.|^auth_\w+\.ssl_options\.|^auth_ldap\.\w+_bind\.`).FindString(key)
@@ -79,25 +79,25 @@ func companions(key string) (lines []string) {
 	return slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, key+" =") })
 }
 
-// trial loads one key with its companions. The examples' files are in a temporary directory.
-type trial struct {
+// keyLoader loads one key with its companions. The examples' files are in a temporary directory.
+type keyLoader struct {
 	t   *testing.T
 	dir string
 }
 
-func newTrial(t *testing.T) trial {
+func newKeyLoader(t *testing.T) keyLoader {
 	dir := t.TempDir()
 	for name, content := range map[string]string{"secret": "0123456789abcdef", "old-secret": "fedcba9876543210", "definitions.json": "{}"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return trial{t, dir}
+	return keyLoader{t, dir}
 }
 
 // load leaves the key out if value is empty.
-func (tr trial) load(key, value string) (node.Config, error) {
-	lines := companions(key)
+func (tr keyLoader) load(key, value string) (node.Config, error) {
+	lines := prerequisites(key)
 	if value != "" {
 		lines = append(lines, key+" = "+value)
 	}
@@ -109,8 +109,8 @@ func (tr trial) load(key, value string) (node.Config, error) {
 	return loadConfig(tr.t, nil, "--config", path)
 }
 
-// without loads only the companions. They may be incomplete without the key, so an error is expected.
-func (tr trial) without(key string) node.Config {
+// loadWithout loads only the companions. They may be incomplete without the key, so an error is expected.
+func (tr keyLoader) loadWithout(key string) node.Config {
 	c, _ := tr.load(key, "")
 	return c
 }
@@ -126,13 +126,13 @@ func eachKey(check func(key string, row *settings.Row)) {
 	for _, row := range documentedRows() {
 		row.Example = cmp.Or(row.Example, "2") // for a key that ends in OPTION
 		for key := range strings.FieldsSeq(row.Key + " " + row.Aliases) {
-			check(concrete(key), &row)
+			check(concreteKey(key), &row)
 		}
 	}
 }
 
-func TestEveryDocumentedKeyIsAcceptedAndTakesEffectAsDocumented(t *testing.T) {
-	tr := newTrial(t)
+func TestDocumentedKeysTakeEffect(t *testing.T) {
+	tr := newKeyLoader(t)
 	eachKey(func(key string, row *settings.Row) {
 		example := row.Example
 		next, err := tr.load(key, example)
@@ -140,7 +140,7 @@ func TestEveryDocumentedKeyIsAcceptedAndTakesEffectAsDocumented(t *testing.T) {
 			t.Errorf("%s = %s: error %v, ignored %q, warnings %q", key, example, err, next.Unused, next.Advice)
 			return
 		}
-		running := tr.without(key)
+		running := tr.loadWithout(key)
 		if sameSettings(running, next) && key != "definitions.import_backend" { // it has only one valid source
 			t.Errorf("%s = %s changes nothing", key, example)
 		}
@@ -152,18 +152,18 @@ func TestEveryDocumentedKeyIsAcceptedAndTakesEffectAsDocumented(t *testing.T) {
 	})
 }
 
-func TestDocumentedDefaultsAreTheRealOnes(t *testing.T) {
-	tr := newTrial(t)
+func TestDocumentedDefaults(t *testing.T) {
+	tr := newKeyLoader(t)
 	eachKey(func(key string, row *settings.Row) {
 		value, literal := row.Default, row.Default != ""
 		if !literal && row.Unset != "" {
 			return // computed when the node starts
 		}
-		unset := tr.without(key)
+		unset := tr.loadWithout(key)
 		shown := unset.Environment()
 		if !literal {
 			at := slices.IndexFunc(shown, func(s api.Setting) bool { return s.Key == key })
-			if at >= 0 && !slices.Contains([]string{"", "0", "none"}, shown[at].Value) && len(companions(key)) == 0 {
+			if at >= 0 && !slices.Contains([]string{"", "0", "none"}, shown[at].Value) && len(prerequisites(key)) == 0 {
 				t.Errorf("%s is documented as not set, but is %s", key, shown[at].Value)
 			}
 			return
@@ -175,7 +175,7 @@ func TestDocumentedDefaultsAreTheRealOnes(t *testing.T) {
 	})
 }
 
-func TestEveryAcceptedKeyIsDocumented(t *testing.T) {
+func TestAllKeysDocumented(t *testing.T) {
 	// These rows refuse or ignore their keys, or are synonyms of a documented one.
 	undocumented := regexp.MustCompile(`OPTION$|^definitions\.https\.url$|^ssl_options\.port$|` +
 		`^auth_oauth2.*\.(id|resource_server_id|oauth_provider_id|default_oauth_provider|peer_verification)$`)
@@ -186,7 +186,7 @@ func TestEveryAcceptedKeyIsDocumented(t *testing.T) {
 	}
 }
 
-func TestTheDocumentedVariablesAreThoseThatANodeReads(t *testing.T) {
+func TestDocumentedVariablesMatchLoader(t *testing.T) {
 	read := map[string]bool{}
 	env := map[string]string{"RABBITMQ_ENABLE_LDAP": "yes", "RABBITMQ_SSL_CERTFILE": "c", "RABBITMQ_SSL_KEYFILE": "k",
 		"RABBITMQ_MANAGEMENT_SSL_CERTFILE": "c", "RABBITMQ_MANAGEMENT_SSL_KEYFILE": "k", "RABBITMQ_LDAP_SERVERS": "h", "WARREN_LOG_FILE": "node.log"}
@@ -209,15 +209,15 @@ func TestTheDocumentedVariablesAreThoseThatANodeReads(t *testing.T) {
 			t.Errorf("%s is not documented", name)
 		}
 	}
-	ofContainer := []string{"RABBITMQ_MNESIA_DIR", "RABBITMQ_MNESIA_BASE", "RABBITMQ_PID_FILE"} // package container reads them
+	containerOnly := []string{"RABBITMQ_MNESIA_DIR", "RABBITMQ_MNESIA_BASE", "RABBITMQ_PID_FILE"} // package container reads them
 	for name := range documented {
-		if !read[name] && !slices.Contains(ofContainer, name) {
+		if !read[name] && !slices.Contains(containerOnly, name) {
 			t.Errorf("%s is documented, but not read", name)
 		}
 	}
 }
 
-func TestDocumentedRefusalsStopTheStart(t *testing.T) {
+func TestDocumentedRefusals(t *testing.T) {
 	for _, r := range refusalDocs() {
 		dir := t.TempDir()
 		env, files := map[string]string{}, map[string]string{"rabbitmq.conf": ""}

@@ -10,9 +10,9 @@ import (
 // restriction is a group of keys that can restrict access and that set nothing in a Config.
 type restriction struct {
 	keys string // patterns, as in meaningless
-	// met are the values that ask for no more than every node does. Any other one is refused.
-	met    string
-	advice string
+	// allowed are the values that ask for no more than every node does. Any other one is refused.
+	allowed string
+	advice  string
 }
 
 // restrictions is read before any other table, so that no other one can drop these keys.
@@ -74,7 +74,7 @@ func checkRestriction(key, value string) (known bool, err error) {
 		if !matches(strings.Fields(r.keys), key) {
 			continue
 		}
-		if slices.Contains(strings.Fields(r.met), value) {
+		if slices.Contains(strings.Fields(r.allowed), value) {
 			return true, nil
 		}
 		return true, fmt.Errorf("%w; %s", errUnsupported, r.advice)

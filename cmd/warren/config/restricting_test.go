@@ -43,8 +43,8 @@ func schemaKeys(t *testing.T) map[string]string {
 	return all
 }
 
-// classOf reads a key, and reports how it was treated. A key whose value is refused has been read.
-func classOf(key string) string {
+// classifyKey reads a key, and reports how it was treated. A key whose value is refused has been read.
+func classifyKey(key string) string {
 	c := node.Default()
 	r := newConfigReader(&c, func(string) string { return "" })
 	if strings.HasPrefix(key, legacyPrefix+"ssl_opts.") {
@@ -65,15 +65,15 @@ func classOf(key string) string {
 	return "read"
 }
 
-func TestEveryKeyOfRabbitMQHasItsClass(t *testing.T) {
+func TestRabbitMQKeyClassification(t *testing.T) {
 	for key, want := range schemaKeys(t) {
-		if got := classOf(key); got != want {
+		if got := classifyKey(key); got != want {
 			t.Errorf("%s is %s, want %s", key, got, want)
 		}
 	}
 }
 
-func TestAMistypedKeyThatMattersIsNeverSkipped(t *testing.T) {
+func TestMistypedRestrictionNeverIgnored(t *testing.T) {
 	// In these families no key restricts access to a port of this node.
 	harmless := regexp.MustCompile(`^(cluster_formation|default_policies|definitions|log)\.` +
 		// Nor do those for how HTTP is served, and earlier releases started with any spelling of them.
@@ -86,14 +86,14 @@ func TestAMistypedKeyThatMattersIsNeverSkipped(t *testing.T) {
 		for i, part := range parts {
 			typo := slices.Clone(parts)
 			typo[i] += "x"
-			if mistyped := strings.Join(typo, "."); part != "1" && classOf(mistyped) == "meaningless" {
+			if mistyped := strings.Join(typo, "."); part != "1" && classifyKey(mistyped) == "meaningless" {
 				t.Errorf("%s is skipped", mistyped)
 			}
 		}
 	}
 }
 
-func TestARestrictionThatCannotBeHonouredStopsTheStart(t *testing.T) {
+func TestUnsupportedRestrictionRejected(t *testing.T) {
 	const (
 		secure = "listeners.ssl.1 = 5671\nssl_options.certfile = c\nssl_options.keyfile = k\n"
 		tokens = "auth_backends.1 = oauth\nauth_oauth2.resource_server_id = r\nauth_oauth2.jwks_uri = https://h/keys\n"
@@ -131,7 +131,7 @@ func TestARestrictionThatCannotBeHonouredStopsTheStart(t *testing.T) {
 	}
 }
 
-func TestAnEncryptedValueIsNeverTheSecret(t *testing.T) {
+func TestEncryptedValuesRejected(t *testing.T) {
 	for _, key := range []string{
 		"default_pass", "default_users.app.password", "ssl_options.password", "ssl_options.certificates.b.password", "management.ssl.password",
 		"prometheus.ssl.password", "auth_http.ssl_options.password", "auth_ldap.ssl_options.password", "auth_ldap.dn_lookup_bind.password",
@@ -152,7 +152,7 @@ func TestAnEncryptedValueIsNeverTheSecret(t *testing.T) {
 	}
 }
 
-func TestRestrictionsOfHTTPAreReadAndShown(t *testing.T) {
+func TestHTTPRestrictionsRoundTrip(t *testing.T) {
 	c, err := loadText(t, `
 prometheus.authentication.enabled = true
 management.disable_basic_auth = true
@@ -181,7 +181,7 @@ management.public.listen = 15680
 	}
 }
 
-func TestListenersKeepToTheirInterfaces(t *testing.T) {
+func TestListenerInterfaces(t *testing.T) {
 	const legacyTLS = "management.listener.ssl_opts.certfile = c\nmanagement.listener.ssl_opts.keyfile = k\nmanagement.listener.ssl = true\n"
 	for text, want := range map[string][3]string{ // HTTP, HTTPS, cluster
 		"management.listener.ip = 10.0.0.1":                                  {"10.0.0.1:15672", "", ":25672"},
@@ -201,7 +201,7 @@ func TestListenersKeepToTheirInterfaces(t *testing.T) {
 	}
 }
 
-func TestTheManagementPortIsNoWayAroundTheMetricsPort(t *testing.T) {
+func TestManagementMetricsInheritRestrictions(t *testing.T) {
 	const clients = "prometheus.ssl.certfile = c\nprometheus.ssl.keyfile = k\nprometheus.ssl.cacertfile = a\n" +
 		"prometheus.ssl.verify = verify_peer\nprometheus.ssl.fail_if_no_peer_cert = true\n"
 	for text, want := range map[string]bool{
@@ -223,14 +223,14 @@ func TestTheManagementPortIsNoWayAroundTheMetricsPort(t *testing.T) {
 	}
 }
 
-func TestBackendsAreAskedInTheOrderOfTheirNumbers(t *testing.T) {
+func TestAuthBackendsSortedNumerically(t *testing.T) {
 	c, err := loadText(t, "auth_backends.10 = internal\nauth_backends.2 = ldap\nauth_ldap.servers.1 = h", nil)
 	if want := []settings.AuthStep{{Authn: "ldap", Authz: "ldap"}, {Authn: "internal", Authz: "internal"}}; err != nil || !slices.Equal(c.AuthBackends, want) {
 		t.Errorf("got %v, %v", c.AuthBackends, err)
 	}
 }
 
-func TestACipherThatIsLeftOutIsNotSpoken(t *testing.T) {
+func TestCipherListRestrictsTLSVersions(t *testing.T) {
 	c, err := loadText(t, `
 listeners.ssl.1 = 5671
 ssl_options.certfile = c

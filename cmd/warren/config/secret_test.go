@@ -10,7 +10,7 @@ import (
 	"warren/node"
 )
 
-func TestTheSecretComesFromItsKeysOrFromTheCookie(t *testing.T) {
+func TestClusterSecretSources(t *testing.T) {
 	const long = "0123456789abcdef"
 	file := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(file, []byte("in a file\r\n"), 0o600); err != nil {
@@ -39,7 +39,7 @@ func TestTheSecretComesFromItsKeysOrFromTheCookie(t *testing.T) {
 	}
 }
 
-func TestSecretsThatCannotWorkAreRefused(t *testing.T) {
+func TestInvalidClusterSecretRejected(t *testing.T) {
 	for _, c := range []struct {
 		text string
 		env  map[string]string
@@ -56,7 +56,7 @@ func TestSecretsThatCannotWorkAreRefused(t *testing.T) {
 	}
 }
 
-func TestCheckWarnsOfAClusterPortWithoutASecret(t *testing.T) {
+func TestClusterPortWithoutSecretWarning(t *testing.T) {
 	for text, warns := range map[string]bool{"": true, "cluster.listen = 127.0.0.1:25672": false, "cluster.secret = 0123456789abcdef": false} {
 		cfg, err := loadText(t, text, nil)
 		var out strings.Builder

@@ -66,13 +66,13 @@ func findSources(path string, getenv func(string) string) (s sources, err error)
 		}
 	}
 	if main != path && exists(path) {
-		s.dotted = append(s.displaced([]string{path}, s.dotted, "RABBITMQ_CONFIG_FILE"), s.dotted...)
+		s.dotted = append(s.displacedFiles([]string{path}, s.dotted, "RABBITMQ_CONFIG_FILE"), s.dotted...)
 	}
-	if usual, _ := additionalFiles(path, ""); getenv("RABBITMQ_CONFIG_FILES") != "" { // the variable may replace an unreadable conf.d
-		more = append(s.displaced(usual, more, "RABBITMQ_CONFIG_FILES"), more...)
+	if defaults, _ := additionalFiles(path, ""); getenv("RABBITMQ_CONFIG_FILES") != "" { // the variable may replace an unreadable conf.d
+		more = append(s.displacedFiles(defaults, more, "RABBITMQ_CONFIG_FILES"), more...)
 	}
 	s.dotted = append(s.dotted, slices.DeleteFunc(more, func(file string) bool { return slices.Contains(s.dotted, file) })...)
-	s.adviseOfSkipped(main)
+	s.adviseUnreadFiles(main)
 	if s.erlang == "" {
 		s.erlang = advanced
 	} else if advanced != "" && advanced != s.erlang {
@@ -81,8 +81,8 @@ func findSources(path string, getenv func(string) string) (s sources, err error)
 	return s, nil
 }
 
-// adviseOfSkipped names the files of a conf.d beside the main file that are not read.
-func (s *sources) adviseOfSkipped(main string) {
+// adviseUnreadFiles names the files of a conf.d beside the main file that are not read.
+func (s *sources) adviseUnreadFiles(main string) {
 	for _, file := range filesIn(findBeside(main, "conf.d"), ".conf") {
 		if filepath.Base(file) != imageDefaults && !slices.Contains(s.dotted, file) {
 			s.advice = append(s.advice, file+" is not read: set RABBITMQ_CONFIG_FILES to its directory")
@@ -90,11 +90,11 @@ func (s *sources) adviseOfSkipped(main string) {
 	}
 }
 
-// displaced returns those of the node's usual files that are not among the ones that a variable names.
+// displacedFiles returns those of the node's usual files that are not among the ones that a variable names.
 // RabbitMQ would skip them. They are read here, because they may hold the cluster's secret or a
 // restriction. The image's defaults are not the operator's, and are skipped.
-func (s *sources) displaced(usual, named []string, variable string) (files []string) {
-	for _, file := range usual {
+func (s *sources) displacedFiles(defaults, named []string, variable string) (files []string) {
+	for _, file := range defaults {
 		if filepath.Base(file) != imageDefaults && !slices.Contains(named, file) {
 			files = append(files, file)
 			s.advice = append(s.advice, fmt.Sprintf("%s is read before the files in %s, unlike in RabbitMQ: remove it if you do not need it", file, variable))

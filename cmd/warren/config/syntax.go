@@ -55,7 +55,7 @@ func (r *configReader) split(path, text string, depth int) (all []line, err erro
 	for i := 0; i < len(lines); i++ {
 		origin := fmt.Sprintf("%s:%d", path, i+1)
 		if found := include.FindStringSubmatch(lines[i]); found != nil {
-			included, err := r.include(beside(path, found[1]), depth)
+			included, err := r.include(resolvePath(path, found[1]), depth)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", origin, err)
 			}
@@ -65,7 +65,7 @@ func (r *configReader) split(path, text string, depth int) (all []line, err erro
 		l, more, err := parseLines(lines[i:])
 		i += more
 		if found := fileValue.FindStringSubmatch(l.value); found != nil {
-			l.value, err = readValue(beside(path, found[1]))
+			l.value, err = readValue(resolvePath(path, found[1]))
 			l.literal = true
 		}
 		if err != nil {
@@ -92,8 +92,8 @@ func readValue(path string) (string, error) {
 	return text, err
 }
 
-// beside resolves a path that a file names.
-func beside(file, path string) string {
+// resolvePath resolves a path that a file names.
+func resolvePath(file, path string) string {
 	if filepath.IsAbs(path) {
 		return path
 	}

@@ -56,9 +56,9 @@ var keyless = regexp.MustCompile(`^(ConfigFiles|Unused|Advice|LogLevelVar|Audit|
 // unprinted matches the fields that `server --check` does not print.
 var unprinted = regexp.MustCompile(`\.(Versions|Ciphers|Pairs?\.Password)$|Logins\.TLS\.Depth$|^MetricsTLS\.Listen$`)
 
-func TestEveryFieldHasARowThatReadsBackWhatItPrints(t *testing.T) {
-	tr := newTrial(t)
-	missing, unset := fields(node.Config{}), tr.without("")
+func TestEveryConfigFieldRoundTrips(t *testing.T) {
+	tr := newKeyLoader(t)
+	missing, unset := fields(node.Config{}), tr.loadWithout("")
 	eachKey(func(key string, row *settings.Row) {
 		set, _ := tr.load(key, row.Example) // another test reports the errors
 		changed, lost := changedFields(set, unset), changedFields(set, readBack(t, &set))

@@ -8,23 +8,23 @@ import (
 )
 
 // The ports in the clear have their defaults only where nobody has asked for TLS instead.
-const unsaid = "unsaid"
+const listenUnset = "unsaid"
 
-// settleTLS completes what nobody said. Where HTTP is served over TLS alone, as in RabbitMQ, the
+// applyTLSDefaults completes what nobody said. Where HTTP is served over TLS alone, as in RabbitMQ, the
 // port in the clear is for this machine, so that "ctl" finds the node. HTTP, metrics and WebSocket have the
 // certificate of AMQP, with its issuers, if they are given none.
-func settleTLS(c, usual *node.Config) {
-	if c.HTTPListen == unsaid {
-		c.HTTPListen = usual.HTTPListen
+func applyTLSDefaults(c, defaults *node.Config) {
+	if c.HTTPListen == listenUnset {
+		c.HTTPListen = defaults.HTTPListen
 		if c.HTTPTLS.Listen != "" {
-			c.HTTPListen = "127.0.0.1" + usual.HTTPListen
+			c.HTTPListen = "127.0.0.1" + defaults.HTTPListen
 		}
-		if strings.HasSuffix(c.HTTPTLS.Listen, usual.HTTPListen) { // TLS has the usual port
+		if strings.HasSuffix(c.HTTPTLS.Listen, defaults.HTTPListen) { // TLS has the usual port
 			c.HTTPListen = "127.0.0.1:0"
 		}
 	}
-	if c.MetricsListen == unsaid {
-		c.MetricsListen = usual.MetricsListen
+	if c.MetricsListen == listenUnset {
+		c.MetricsListen = defaults.MetricsListen
 		if c.MetricsTLS.Listen != "" {
 			c.MetricsListen = ""
 		}

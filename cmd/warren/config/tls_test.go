@@ -14,7 +14,7 @@ import (
 	"warren/node/settings"
 )
 
-func TestTLSIsConfiguredAsInRabbitMQ(t *testing.T) {
+func TestTLSKeys(t *testing.T) {
 	c := node.Default()
 	err := readText(&c, "rabbitmq.conf", `
 listeners.tcp = none
@@ -80,33 +80,33 @@ ssl_cert_login_san_index = 1
 	}
 }
 
-func TestPortsInTheClearCloseWhereTLSIsAskedForInstead(t *testing.T) {
+func TestTLSChangesPlaintextDefaults(t *testing.T) {
 	flags := pflag.NewFlagSet("server", pflag.ContinueOnError)
 	AddFlags(flags)
-	for _, tt := range []struct{ said, http, metrics string }{
+	for _, tt := range []struct{ vars, http, metrics string }{
 		{"", ":15672", ":15692"},
 		{"WARREN_HTTPS_LISTEN=15671", "127.0.0.1:15672", ":15692"},
 		{"WARREN_HTTPS_LISTEN=15671 WARREN_HTTP_LISTEN=15672", ":15672", ":15692"},
 	} {
 		env := map[string]string{"WARREN_TLS_CERT": "/c.pem", "WARREN_TLS_KEY": "/c.key", "WARREN_AMQPS_LISTEN": "5671"}
-		for pair := range strings.FieldsSeq(tt.said) {
+		for pair := range strings.FieldsSeq(tt.vars) {
 			name, value, _ := strings.Cut(pair, "=")
 			env[name] = value
 		}
 		c, err := Load(flags, func(name string) string { return env[name] })
 		if err != nil {
-			t.Fatalf("%s: %v", tt.said, err)
+			t.Fatalf("%s: %v", tt.vars, err)
 		}
 		if c.HTTPListen != tt.http || c.MetricsListen != tt.metrics {
-			t.Errorf("%q: HTTP on %s and metrics on %s, want %s and %s", tt.said, c.HTTPListen, c.MetricsListen, tt.http, tt.metrics)
+			t.Errorf("%q: HTTP on %s and metrics on %s, want %s and %s", tt.vars, c.HTTPListen, c.MetricsListen, tt.http, tt.metrics)
 		}
 		if c.HTTPTLS.Listen != "" && c.HTTPTLS.Pairs[0].CertFile != "/c.pem" {
-			t.Errorf("%q: HTTP has not the certificate of AMQP: %+v", tt.said, c.HTTPTLS)
+			t.Errorf("%q: HTTP has not the certificate of AMQP: %+v", tt.vars, c.HTTPTLS)
 		}
 	}
 }
 
-func TestWhatIsWrongWithTLSIsSaid(t *testing.T) {
+func TestInvalidTLSSettings(t *testing.T) {
 	for text, want := range map[string]string{
 		"listeners.tcp = 5672":                               "set an address with listeners.tcp.default",
 		"ssl_options.verify = peer":                          `"peer" must be verify_peer or verify_none`,
@@ -131,7 +131,7 @@ func TestWhatIsWrongWithTLSIsSaid(t *testing.T) {
 	}
 }
 
-func TestKeysThatHaveNoMeaningHereAreTold(t *testing.T) {
+func TestIgnoredTLSKeysReported(t *testing.T) {
 	for _, key := range []string{
 		"management.ssl.backlog", "management.ssl.shutdown_timeout", "prometheus.ssl.backlog", "prometheus.ssl.shutdown_timeout",
 	} {

@@ -2,7 +2,7 @@ package config
 
 import "testing"
 
-func TestEveryFormOfAValueIsRead(t *testing.T) {
+func TestValueFormats(t *testing.T) {
 	const policy = "default_policies.operator.p."
 	cases := map[string]sourceCase{}
 	for _, c := range []struct{ key, value, want string }{
@@ -50,7 +50,7 @@ func TestEveryFormOfAValueIsRead(t *testing.T) {
 
 func conf(text string) vars { return vars{"rabbitmq.conf": text} }
 
-func TestAFileRefersToOtherValuesAndFiles(t *testing.T) {
+func TestReferencesAndIncludes(t *testing.T) {
 	runCases(t, map[string]sourceCase{
 		"a key":           {files: conf("default_user = $(default_vhost)-$( N )\ndefault_vhost = v"), env: vars{"N": "1"}, want: "default_user = v-1"},
 		"a circle":        {files: conf("default_user = $(default_vhost)\ndefault_vhost = $(default_user)"), wantErr: "references form a cycle"},
@@ -65,7 +65,7 @@ func TestAFileRefersToOtherValuesAndFiles(t *testing.T) {
 	})
 }
 
-func TestHarmlessSettingsOfRabbitMQStartANode(t *testing.T) {
+func TestNonRestrictiveRabbitMQSettingsAccepted(t *testing.T) {
 	rabbit := func(settings string) vars { return vars{"advanced.config": "[{rabbit, [" + settings + "]}]."} }
 	runCases(t, map[string]sourceCase{
 		"no session timeout": {files: conf("management.login_session_timeout = 0"), want: "# management.login_session_timeout = 0 is ignored"},

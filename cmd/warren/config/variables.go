@@ -23,14 +23,14 @@ var envFileVariables = strings.Fields(`NODE_IP_ADDRESS NODE_PORT CONFIG_FILE CON
 
 // completeEnv adds the variables of rabbitmq-env.conf and of NAME_FILE to an environment. It also
 // returns the file's variables that have no meaning here.
-func completeEnv(path string, getenv func(string) string) (complete func(string) string, idle []string, err error) {
+func completeEnv(path string, getenv func(string) string) (complete func(string) string, unused []string, err error) {
 	added := map[string]string{}
 	file, err := findOne("rabbitmq-env.conf", "RABBITMQ_CONF_ENV_FILE", getenv, path, getenv("RABBITMQ_CONFIG_FILE"))
 	if err != nil {
 		return nil, nil, err
 	}
 	if file != "" {
-		if idle, err = readEnvFile(file, getenv, added); err != nil {
+		if unused, err = readEnvFile(file, getenv, added); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -49,7 +49,7 @@ func completeEnv(path string, getenv func(string) string) (complete func(string)
 			return nil, nil, fmt.Errorf("environment variable %s_FILE: %w", name, err)
 		}
 	}
-	return func(name string) string { return cmp.Or(added[name], getenv(name)) }, idle, nil
+	return func(name string) string { return cmp.Or(added[name], getenv(name)) }, unused, nil
 }
 
 var (
@@ -63,7 +63,7 @@ var (
 
 // readEnvFile reads the assignments of rabbitmq-env.conf, which RabbitMQ runs as a shell script. Any
 // other statement is refused, because it might set a variable that restricts access.
-func readEnvFile(path string, getenv func(string) string, to map[string]string) (idle []string, err error) {
+func readEnvFile(path string, getenv func(string) string, to map[string]string) (unused []string, err error) {
 	text, err := readFile(path)
 	if err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func readEnvFile(path string, getenv func(string) string, to map[string]string) 
 		value, known := unquoteShell(found[2], lookup)
 		assigned[name], computed[name] = value, !known
 		if short := strings.TrimPrefix(name, "RABBITMQ_"); !slices.Contains(envFileVariables, short) {
-			idle = append(idle, name+" in "+origin)
+			unused = append(unused, name+" in "+origin)
 		} else if !known {
 			return nil, fmt.Errorf("%s: the value of %s needs a shell to compute it: replace it with a literal value", origin, name)
 		}
@@ -93,7 +93,7 @@ func readEnvFile(path string, getenv func(string) string, to map[string]string) 
 		name := "RABBITMQ_" + short
 		to[name] = cmp.Or(assigned[name], getenv(name), assigned[short])
 	}
-	return idle, nil
+	return unused, nil
 }
 
 // unquoteShell returns the value of a word, and false if only a shell can compute it.

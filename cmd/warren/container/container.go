@@ -31,7 +31,7 @@ func Client(c *cobra.Command) *cobra.Command {
 		if !inImage() || os.Getenv(dataVariable) != "" {
 			return nil
 		}
-		return os.Setenv(dataVariable, thisContainer().forClient())
+		return os.Setenv(dataVariable, currentVolumes().clientDir())
 	}
 	return c
 }
@@ -56,17 +56,17 @@ func RabbitMQServer(c *cobra.Command, args []string) *cobra.Command {
 	c.SetErr(os.Stdout)
 	serve := c.RunE
 	c.RunE = func(c *cobra.Command, words []string) error {
-		ownVolume(c) // before the check of -detached, which needs a writable directory
+		chownVolume(c) // before the check of -detached, which needs a writable directory
 		if len(rest) < len(args) {
 			return detach(rest)
 		}
 		if err := prepare(c, true); err != nil {
 			return err
 		}
-		if !onlyChecks(c) {
+		if !isCheckOnly(c) {
 			remove, err := writePID(pidFile())
 			if err != nil {
-				logOf(c).Warn("cannot write the PID file", "err", err)
+				consoleLogger(c).Warn("cannot write the PID file", "err", err)
 			}
 			defer remove()
 		}
@@ -75,16 +75,18 @@ func RabbitMQServer(c *cobra.Command, args []string) *cobra.Command {
 	return c
 }
 
-func onlyChecks(c *cobra.Command) bool {
+func isCheckOnly(c *cobra.Command) bool {
 	check, _ := c.Flags().GetBool("check")
 	return check
 }
 
-// logOf is the console. The node's own log is not open yet.
-func logOf(c *cobra.Command) *slog.Logger { return slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil)) }
+// consoleLogger is the console. The node's own log is not open yet.
+func consoleLogger(c *cobra.Command) *slog.Logger {
+	return slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
+}
 
-// namedDirectory is the data directory that the operator has named; empty if there is none.
-func namedDirectory(c *cobra.Command) string {
+// explicitDataDir is the data directory that the operator has named; empty if there is none.
+func explicitDataDir(c *cobra.Command) string {
 	if flag := c.Flag("data-dir"); flag.Changed {
 		return flag.Value.String()
 	}
@@ -92,35 +94,35 @@ func namedDirectory(c *cobra.Command) string {
 }
 
 // prepare chooses and creates the data directory, unless the operator has named one.
-func prepare(c *cobra.Command, leaveRoot bool) error {
+func prepare(c *cobra.Command, dropRoot bool) error {
 	if !inImage() {
 		return nil
 	}
 	reapOrphans()
-	v, log := thisContainer(), logOf(c)
-	dir := namedDirectory(c)
+	v, log := currentVolumes(), consoleLogger(c)
+	dir := explicitDataDir(c)
 	named := dir != ""
 	if !named {
 		var err error
-		if dir, err = v.forServer(); err != nil {
+		if dir, err = v.serverDir(); err != nil {
 			return err
 		}
 		if err := os.Setenv(dataVariable, dir); err != nil {
 			return err
 		}
 	}
-	if onlyChecks(c) {
+	if isCheckOnly(c) {
 		return nil
 	}
-	for _, theirs := range v.rabbitMQData() {
+	for _, rabbitDir := range v.rabbitMQData() {
 		log.Warn("found a RabbitMQ data directory, which Warren neither reads nor changes: its queues, users and messages are not available. "+
 			"To migrate, start the RabbitMQ image on this volume, run `rabbitmqctl export_definitions FILE` there and "+
-			"`rabbitmqctl import_definitions FILE` here. To move the messages, see docs/start/from-rabbitmq.md", "dir", theirs)
+			"`rabbitmqctl import_definitions FILE` here. To move the messages, see docs/start/from-rabbitmq.md", "dir", rabbitDir)
 	}
 	if named {
 		return nil
 	}
-	if leaveRoot {
+	if dropRoot {
 		if err := stepDown(dir, v.mayOwnParent(dir)); err != nil {
 			log.Warn("cannot drop privileges; the node runs as root", "reason", err)
 		}
@@ -129,7 +131,7 @@ func prepare(c *cobra.Command, leaveRoot bool) error {
 		return err
 	}
 	log.Info("using data directory", "dir", dir)
-	if better := v.forNewNode(); better != dir && !v.durable(dir) && v.durable(better) {
+	if better := v.newNodeDir(); better != dir && !v.durable(dir) && v.durable(better) {
 		log.Warn("the data directory is outside the mounted volume and may be deleted with the container; stop the node and move the directory", "from", dir, "to", better)
 	}
 	return nil
@@ -161,8 +163,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// forbidden reports whether a path cannot be looked up for lack of permission.
-func forbidden(path string) bool {
+// isForbidden reports whether a path cannot be looked up for lack of permission.
+func isForbidden(path string) bool {
 	_, err := os.Stat(path)
 	return errors.Is(err, os.ErrPermission)
 }

@@ -44,8 +44,8 @@ func parseMounts(text string) mounts {
 	return all
 }
 
-// holding returns the mount that a path is in. The container's own file system does not count.
-func (all mounts) holding(dir string) (m mount, found bool) {
+// containing returns the mount that a path is in. The container's own file system does not count.
+func (all mounts) containing(dir string) (m mount, found bool) {
 	for ; dir != "/" && dir != "."; dir = path.Dir(dir) {
 		if m, found = all[dir]; found {
 			break

@@ -13,13 +13,13 @@ import (
 // ownVolumeProgram is cmd/own-volume in the image.
 const ownVolumeProgram = "/usr/libexec/warren/own-volume"
 
-// ownVolume asks for the mounted directory if the node may not write to the data directory that it
+// chownVolume asks for the mounted directory if the node may not write to the data directory that it
 // will choose. If that does not help, the start fails later with the cause and the remedy.
-func ownVolume(c *cobra.Command) {
-	if !inImage() || onlyChecks(c) || namedDirectory(c) != "" {
+func chownVolume(c *cobra.Command) {
+	if !inImage() || isCheckOnly(c) || explicitDataDir(c) != "" {
 		return
 	}
-	dir, err := thisContainer().forServer()
+	dir, err := currentVolumes().serverDir()
 	if err != nil {
 		return
 	}
@@ -34,9 +34,9 @@ func ownVolume(c *cobra.Command) {
 		refused.WriteString(err.Error())
 	}
 	for mounted := range strings.FieldsSeq(changed.String()) {
-		logOf(c).Info("changed the owner of an empty mounted directory from root to the node's user", "dir", mounted, "user", os.Getuid())
+		consoleLogger(c).Info("changed the owner of an empty mounted directory from root to the node's user", "dir", mounted, "user", os.Getuid())
 	}
 	for reason := range strings.Lines(refused.String()) {
-		logOf(c).Warn("cannot change the owner of a mounted directory", "reason", strings.TrimSpace(reason))
+		consoleLogger(c).Warn("cannot change the owner of a mounted directory", "reason", strings.TrimSpace(reason))
 	}
 }

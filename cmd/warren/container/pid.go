@@ -15,7 +15,7 @@ func pidFile() string {
 	if named := os.Getenv("RABBITMQ_PID_FILE"); named != "" || !inImage() {
 		return named
 	}
-	if len(thisContainer().rabbitMQData()) > 0 {
+	if len(currentVolumes().rabbitMQData()) > 0 {
 		return ""
 	}
 	name := cmp.Or(os.Getenv("RABBITMQ_NODENAME"), "rabbit")
@@ -44,7 +44,7 @@ func writePID(path string) (remove func(), err error) {
 	if release(); held {
 		return remove, fmt.Errorf("%s is locked by a running node", path)
 	}
-	if err := replace(path, strconv.Itoa(os.Getpid())); err != nil {
+	if err := replaceFile(path, strconv.Itoa(os.Getpid())); err != nil {
 		return remove, err
 	}
 	release, _ = lock(path) // without the lock the file still serves scripts
@@ -54,9 +54,9 @@ func writePID(path string) (remove func(), err error) {
 	}, nil
 }
 
-// replace writes a small file so that a reader sees its old or its new text. It follows no link at
+// replaceFile writes a small file so that a reader sees its old or its new text. It follows no link at
 // the path, since root may write into another user's directory.
-func replace(path, text string) error {
+func replaceFile(path, text string) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".warren-*")
 	if err != nil {
 		return err

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestThePIDFileOfARunningServerIsLeftAlone(t *testing.T) {
+func TestLockedPIDFileNotReplaced(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "rabbit.pid")
 	if err := os.WriteFile(path, []byte("1"), 0o644); err != nil { // left by a crash
 		t.Fatal(err)

@@ -10,15 +10,15 @@ import (
 )
 
 const (
-	// home is the image's only declared volume. So a mount at a path of RabbitMQ is always the
+	// defaultVolume is the image's only declared volume. So a mount at a path of RabbitMQ is always the
 	// operator's, while a mount here may be an anonymous volume.
-	home     = "/var/lib/warren"
-	rabbitMQ = "/var/lib/rabbitmq"
-	mnesia   = rabbitMQ + "/mnesia"
-	// ownName is the data directory's name in a volume that was meant for RabbitMQ.
-	ownName = "warren"
+	defaultVolume = "/var/lib/warren"
+	rabbitMQ      = "/var/lib/rabbitmq"
+	mnesia        = rabbitMQ + "/mnesia"
+	// subdirName is the data directory's name in a volume that was meant for RabbitMQ.
+	subdirName = "warren"
 	// locationFile names the data directory when that is not home.
-	locationFile = home + "/data-location"
+	locationFile = defaultVolume + "/data-location"
 )
 
 // volumes are the places of a container where data can be. All paths are the container's.
@@ -28,7 +28,7 @@ type volumes struct {
 	getenv func(string) string
 }
 
-func thisContainer() *volumes {
+func currentVolumes() *volumes {
 	v := &volumes{getenv: os.Getenv, mounts: mounts{}}
 	if text, err := os.ReadFile("/proc/self/mountinfo"); err == nil {
 		v.mounts = parseMounts(string(text))
@@ -52,10 +52,10 @@ func (v *volumes) variable(name string) string {
 
 // nodeDirectories lists the directories in base that are named like a node of RabbitMQ.
 func (v *volumes) nodeDirectories(base string) (dirs []string) {
-	entries, _ := os.ReadDir(v.root + base) // forServer reports an unreadable volume
+	entries, _ := os.ReadDir(v.root + base) // serverDir reports an unreadable volume
 	for _, e := range entries {
 		name := e.Name()
-		if e.IsDir() && strings.Contains(name, "@") && !strings.HasSuffix(name, "-plugins-expand") && !strings.HasSuffix(name, "-"+ownName) {
+		if e.IsDir() && strings.Contains(name, "@") && !strings.HasSuffix(name, "-plugins-expand") && !strings.HasSuffix(name, "-"+subdirName) {
 			dirs = append(dirs, path.Join(base, name))
 		}
 	}
@@ -67,55 +67,55 @@ func (v *volumes) nodeDirectories(base string) (dirs []string) {
 func (v *volumes) roots() []string {
 	all := slices.Concat(
 		[]string{v.variable("RABBITMQ_MNESIA_DIR"), v.variable("RABBITMQ_MNESIA_BASE")}, v.nodeDirectories(mnesia),
-		[]string{mnesia, rabbitMQ, "/bitnami/rabbitmq/mnesia", "/bitnami/rabbitmq", "/bitnami", "/opt/bitnami/rabbitmq/.rabbitmq/mnesia", home})
+		[]string{mnesia, rabbitMQ, "/bitnami/rabbitmq/mnesia", "/bitnami/rabbitmq", "/bitnami", "/opt/bitnami/rabbitmq/.rabbitmq/mnesia", defaultVolume})
 	return slices.DeleteFunc(all, func(dir string) bool { return dir == "" })
 }
 
-// offered lists the directories that RabbitMQ's mounts and variables offer to a new node, the best first.
-func (v *volumes) offered() (dirs []string) {
+// rabbitMQCandidates lists the directories that RabbitMQ's mounts and variables offer to a new node, the best first.
+func (v *volumes) rabbitMQCandidates() (dirs []string) {
 	for _, root := range v.roots() {
 		_, mounted := v.mounts[root]
 		switch {
-		case root == home:
+		case root == defaultVolume:
 		case mounted || root == v.variable("RABBITMQ_MNESIA_BASE") && root != mnesia:
-			dirs = append(dirs, path.Join(root, ownName))
+			dirs = append(dirs, path.Join(root, subdirName))
 		case root == v.variable("RABBITMQ_MNESIA_DIR"): // beside the directory, which is RabbitMQ's
-			dirs = append(dirs, root+"-"+ownName)
+			dirs = append(dirs, root+"-"+subdirName)
 		}
 	}
 	return dirs
 }
 
 func (v *volumes) writable(dir string) bool {
-	m, mounted := v.mounts.holding(dir)
+	m, mounted := v.mounts.containing(dir)
 	return mounted && !m.readOnly
 }
 
 // durable reports whether a directory is in a writable mount that is not known to be temporary.
 func (v *volumes) durable(dir string) bool {
-	m, _ := v.mounts.holding(dir)
+	m, _ := v.mounts.containing(dir)
 	return v.writable(dir) && !m.temporary
 }
 
-// forNewNode is the directory of a node that has no data yet. RabbitMQ's mounts come before home,
+// newNodeDir is the directory of a node that has no data yet. RabbitMQ's mounts come before home,
 // because an anonymous volume at home cannot always be recognised.
-func (v *volumes) forNewNode() string {
-	own := home
-	if len(v.nodeDirectories(home))+len(v.nodeDirectories(home+"/mnesia")) > 0 {
-		own = path.Join(home, ownName)
+func (v *volumes) newNodeDir() string {
+	own := defaultVolume
+	if len(v.nodeDirectories(defaultVolume))+len(v.nodeDirectories(defaultVolume+"/mnesia")) > 0 {
+		own = path.Join(defaultVolume, subdirName)
 	}
-	offered := v.offered()
+	offered := v.rabbitMQCandidates()
 	if i := slices.IndexFunc(offered, v.durable); i >= 0 {
 		return offered[i]
 	}
-	if i := slices.IndexFunc(offered, v.writable); i >= 0 && !v.writable(home) {
+	if i := slices.IndexFunc(offered, v.writable); i >= 0 && !v.writable(defaultVolume) {
 		return offered[i]
 	}
 	return own
 }
 
-// recorded is the directory that an earlier start wrote into locationFile; empty if there is none.
-func (v *volumes) recorded() string {
+// recordedDir is the directory that an earlier start wrote into locationFile; empty if there is none.
+func (v *volumes) recordedDir() string {
 	text, _ := os.ReadFile(v.root + locationFile) // the file is an additional safeguard, and may be missing
 	return strings.TrimSpace(string(text))
 }
@@ -123,18 +123,18 @@ func (v *volumes) recorded() string {
 // candidates are all directories that may hold a node's data, also after a volume was mounted at
 // another of the roots.
 func (v *volumes) candidates() (dirs []string) {
-	for _, root := range append(v.roots(), home+"/mnesia") {
-		dirs = append(dirs, root, path.Join(root, ownName))
+	for _, root := range append(v.roots(), defaultVolume+"/mnesia") {
+		dirs = append(dirs, root, path.Join(root, subdirName))
 	}
-	if dir := v.recorded(); dir != "" {
+	if dir := v.recordedDir(); dir != "" {
 		dirs = append(dirs, dir)
 	}
-	return append(dirs, v.offered()...)
+	return append(dirs, v.rabbitMQCandidates()...)
 }
 
-// withData lists the directories that hold a node's data. One that is mounted twice is listed once,
+// dirsWithData lists the directories that hold a node's data. One that is mounted twice is listed once,
 // by a writable path if it has one.
-func (v *volumes) withData() (dirs []string) {
+func (v *volumes) dirsWithData() (dirs []string) {
 	var seen []os.FileInfo
 	for _, dir := range v.candidates() {
 		info, err := os.Stat(v.root + dir)
@@ -150,10 +150,10 @@ func (v *volumes) withData() (dirs []string) {
 	return dirs
 }
 
-// forServer returns the directory that has the node's data. It chooses an empty one only if there
+// serverDir returns the directory that has the node's data. It chooses an empty one only if there
 // is no sign of data elsewhere.
-func (v *volumes) forServer() (string, error) {
-	switch found := v.withData(); {
+func (v *volumes) serverDir() (string, error) {
+	switch found := v.dirsWithData(); {
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) > 1:
@@ -161,25 +161,25 @@ func (v *volumes) forServer() (string, error) {
 	}
 	for _, dir := range v.candidates() {
 		_, mounted := v.mounts[dir]
-		if (mounted || path.Base(dir) == ownName && exists(v.root+dir)) && forbidden(v.root+dir+"/node.json") {
-			return "", v.denied("read", dir)
+		if (mounted || path.Base(dir) == subdirName && exists(v.root+dir)) && isForbidden(v.root+dir+"/node.json") {
+			return "", v.permissionError("read", dir)
 		}
 	}
-	dir := v.forNewNode()
-	if before := v.recorded(); before != "" && before != dir {
+	dir := v.newNodeDir()
+	if before := v.recordedDir(); before != "" && before != dir {
 		return "", fmt.Errorf("this node had its data in %s, but the data is missing: mount that volume again. To start without the data, delete %s or set %s",
 			before, locationFile, dataVariable)
 	}
 	return dir, nil
 }
 
-// forClient returns the directory of the node that runs, or else of the one that would start.
-func (v *volumes) forClient() string {
-	found := v.withData()
+// clientDir returns the directory of the node that runs, or else of the one that would start.
+func (v *volumes) clientDir() string {
+	found := v.dirsWithData()
 	if i := slices.IndexFunc(found, func(dir string) bool { return exists(v.root + dir + "/control.json") }); i >= 0 {
 		return found[i]
 	}
-	return append(found, v.forNewNode())[0]
+	return append(found, v.newNodeDir())[0]
 }
 
 // create makes the data directory, checks that it is writable, and records where it is.
@@ -190,22 +190,22 @@ func (v *volumes) create(dir string) error {
 	}
 	switch {
 	case errors.Is(err, os.ErrPermission) && !exists(v.root+dir):
-		return v.denied("write to", path.Dir(dir))
+		return v.permissionError("write to", path.Dir(dir))
 	case errors.Is(err, os.ErrPermission):
-		return v.denied("write to", dir)
+		return v.permissionError("write to", dir)
 	case err != nil:
-		return fmt.Errorf("data directory %s: %w: mount a writable volume at %s or %s", dir, err, home, rabbitMQ)
+		return fmt.Errorf("data directory %s: %w: mount a writable volume at %s or %s", dir, err, defaultVolume, rabbitMQ)
 	}
 	// Home is read-only in some containers. Then it cannot take a new node's data by mistake either.
-	if dir == home {
+	if dir == defaultVolume {
 		_ = os.Remove(v.root + locationFile)
-	} else if v.recorded() != dir {
-		_ = replace(v.root+locationFile, dir+"\n")
+	} else if v.recordedDir() != dir {
+		_ = replaceFile(v.root+locationFile, dir+"\n")
 	}
 	return nil
 }
 
-func (v *volumes) denied(verb, dir string) error {
+func (v *volumes) permissionError(verb, dir string) error {
 	cause := ""
 	if ownedByRoot(v.root + dir) {
 		cause = ": it belongs to root. Docker creates missing mount directories as root, and this image, unlike RabbitMQ's, does not start as root"
@@ -217,13 +217,13 @@ func (v *volumes) denied(verb, dir string) error {
 
 // rabbitMQData lists the directories of RabbitMQ's nodes that are not empty.
 func (v *volumes) rabbitMQData() (dirs []string) {
-	for _, root := range append(v.roots(), home+"/mnesia") {
+	for _, root := range append(v.roots(), defaultVolume+"/mnesia") {
 		if exists(v.root + root + "/msg_stores") {
 			dirs = append(dirs, root)
 		}
 		for _, dir := range v.nodeDirectories(root) {
 			entries, err := os.ReadDir(v.root + dir)
-			if err != nil || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != ownName }) {
+			if err != nil || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != subdirName }) {
 				dirs = append(dirs, dir)
 			}
 		}

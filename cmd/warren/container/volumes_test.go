@@ -53,77 +53,77 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func TestTheServerAndItsClientsChooseTheSameDirectory(t *testing.T) {
+func TestDataDirSelection(t *testing.T) {
 	for name, c := range map[string]struct{ mounts, files, env, want string }{
-		"no mount":                      {want: home},
-		"an anonymous volume":           {mounts: anonymous(home), want: home},
-		"RabbitMQ's path":               {mounts: anonymous(home) + bound(rabbitMQ), want: rabbitMQ + "/warren"},
-		"an unrecognised volume":        {mounts: bound(home) + bound(rabbitMQ), want: rabbitMQ + "/warren"},
-		"mnesia":                        {mounts: anonymous(home) + bound(mnesia), want: mnesia + "/warren"},
+		"no mount":                      {want: defaultVolume},
+		"an anonymous volume":           {mounts: anonymous(defaultVolume), want: defaultVolume},
+		"RabbitMQ's path":               {mounts: anonymous(defaultVolume) + bound(rabbitMQ), want: rabbitMQ + "/warren"},
+		"an unrecognised volume":        {mounts: bound(defaultVolume) + bound(rabbitMQ), want: rabbitMQ + "/warren"},
+		"mnesia":                        {mounts: anonymous(defaultVolume) + bound(mnesia), want: mnesia + "/warren"},
 		"mnesia in an emptyDir":         {mounts: emptyDir(rabbitMQ) + bound(mnesia), want: mnesia + "/warren"},
 		"one node's directory":          {mounts: bound(mnesia + "/rabbit@a"), want: mnesia + "/rabbit@a/warren"},
 		"Bitnami's path":                {mounts: bound("/bitnami"), want: "/bitnami/warren"},
-		"only the cookie":               {mounts: line("/c", rabbitMQ+"/.erlang.cookie", "rw", "ext4"), want: home},
-		"an emptyDir beside a volume":   {mounts: bound(home) + emptyDir(rabbitMQ), want: home},
-		"a tmpfs beside a volume":       {mounts: bound(home) + line("/", rabbitMQ, "rw", "tmpfs"), want: home},
+		"only the cookie":               {mounts: line("/c", rabbitMQ+"/.erlang.cookie", "rw", "ext4"), want: defaultVolume},
+		"an emptyDir beside a volume":   {mounts: bound(defaultVolume) + emptyDir(rabbitMQ), want: defaultVolume},
+		"a tmpfs beside a volume":       {mounts: bound(defaultVolume) + line("/", rabbitMQ, "rw", "tmpfs"), want: defaultVolume},
 		"only an emptyDir":              {mounts: emptyDir(rabbitMQ), want: rabbitMQ + "/warren"},
-		"a read-only mount":             {mounts: bound(home) + line("/old", rabbitMQ, "ro", "ext4"), want: home},
+		"a read-only mount":             {mounts: bound(defaultVolume) + line("/old", rabbitMQ, "ro", "ext4"), want: defaultVolume},
 		"a base in a mount":             {mounts: bound(`/my\040data`), env: "RABBITMQ_MNESIA_BASE=/my data/mq/", want: "/my data/mq/warren"},
 		"a node's directory in a mount": {mounts: bound("/data"), env: "RABBITMQ_MNESIA_DIR=/data/a", want: "/data/a-warren"},
-		"a base outside every mount":    {mounts: anonymous(home), env: "RABBITMQ_MNESIA_BASE=/data", want: home},
-		"RabbitMQ's data at home":       {mounts: bound(home), files: home + "/mnesia/rabbit@a/x", want: home + "/warren"},
-		"data at home":                  {mounts: anonymous(home) + bound(rabbitMQ), files: home + "/node.json", want: home},
-		"data without their identity":   {mounts: anonymous(home) + bound(rabbitMQ), files: home + "/groups/0", want: home},
-		"home's volume at RabbitMQ's":   {mounts: anonymous(home) + bound(rabbitMQ), files: rabbitMQ + "/node.json", want: rabbitMQ},
-		"RabbitMQ's volume at home":     {mounts: bound(home), files: home + "/warren/node.json", want: home + "/warren"},
+		"a base outside every mount":    {mounts: anonymous(defaultVolume), env: "RABBITMQ_MNESIA_BASE=/data", want: defaultVolume},
+		"RabbitMQ's data at home":       {mounts: bound(defaultVolume), files: defaultVolume + "/mnesia/rabbit@a/x", want: defaultVolume + "/warren"},
+		"data at home":                  {mounts: anonymous(defaultVolume) + bound(rabbitMQ), files: defaultVolume + "/node.json", want: defaultVolume},
+		"data without their identity":   {mounts: anonymous(defaultVolume) + bound(rabbitMQ), files: defaultVolume + "/groups/0", want: defaultVolume},
+		"home's volume at RabbitMQ's":   {mounts: anonymous(defaultVolume) + bound(rabbitMQ), files: rabbitMQ + "/node.json", want: rabbitMQ},
+		"RabbitMQ's volume at home":     {mounts: bound(defaultVolume), files: defaultVolume + "/warren/node.json", want: defaultVolume + "/warren"},
 		"the parent of mnesia":          {mounts: bound(rabbitMQ), files: mnesia + "/warren/node.json", want: mnesia + "/warren"},
 	} {
 		v := containerWith(t, c.mounts, c.files, c.env)
-		if got, err := v.forServer(); got != c.want || err != nil || v.forClient() != c.want {
-			t.Errorf("%s: the server has %q, %v, and a client %q, want %q", name, got, err, v.forClient(), c.want)
+		if got, err := v.serverDir(); got != c.want || err != nil || v.clientDir() != c.want {
+			t.Errorf("%s: the server has %q, %v, and a client %q, want %q", name, got, err, v.clientDir(), c.want)
 		}
 	}
 }
 
-func TestDataInTwoPlacesAreRefused(t *testing.T) {
-	v := containerWith(t, bound(home)+bound(rabbitMQ), home+"/node.json "+home+"/control.json "+rabbitMQ+"/warren/node.json")
-	if _, err := v.forServer(); err == nil || !strings.Contains(err.Error(), rabbitMQ+"/warren and in "+home) {
+func TestMultipleDataDirsRejected(t *testing.T) {
+	v := containerWith(t, bound(defaultVolume)+bound(rabbitMQ), defaultVolume+"/node.json "+defaultVolume+"/control.json "+rabbitMQ+"/warren/node.json")
+	if _, err := v.serverDir(); err == nil || !strings.Contains(err.Error(), rabbitMQ+"/warren and in "+defaultVolume) {
 		t.Errorf("got %v, want both directories named", err)
 	}
-	if got := v.forClient(); got != home {
+	if got := v.clientDir(); got != defaultVolume {
 		t.Errorf("a client has %s, want the directory of the running node", got)
 	}
 }
 
-func TestOneVolumeAtBothPathsIsOnePlace(t *testing.T) {
-	v := containerWith(t, bound(home), home+"/node.json")
+func TestSameVolumeAtTwoPaths(t *testing.T) {
+	v := containerWith(t, bound(defaultVolume), defaultVolume+"/node.json")
 	must(t, os.Symlink("warren", v.root+rabbitMQ))
-	if got, err := v.forServer(); got != home || err != nil {
+	if got, err := v.serverDir(); got != defaultVolume || err != nil {
 		t.Errorf("got %q, %v", got, err)
 	}
 }
 
-func TestANodeDoesNotStartEmptyWhenItsVolumeIsGone(t *testing.T) {
-	v := containerWith(t, bound(home)+bound(rabbitMQ), "")
+func TestMissingVolumeRejected(t *testing.T) {
+	v := containerWith(t, bound(defaultVolume)+bound(rabbitMQ), "")
 	must(t, v.create(rabbitMQ+"/warren"))
-	if _, err := v.forServer(); err != nil {
+	if _, err := v.serverDir(); err != nil {
 		t.Errorf("with an emptied volume: %v", err)
 	}
 	delete(v.mounts, rabbitMQ)
-	if _, err := v.forServer(); err == nil || !strings.Contains(err.Error(), "had its data in "+rabbitMQ+"/warren") {
+	if _, err := v.serverDir(); err == nil || !strings.Contains(err.Error(), "had its data in "+rabbitMQ+"/warren") {
 		t.Errorf("without the volume: %v", err)
 	}
 }
 
-func TestAClientFindsDataThatOnlyTheServersVariableNames(t *testing.T) {
-	v := containerWith(t, bound(home)+bound("/data"), "/data/warren/node.json")
+func TestClientUsesRecordedDataDir(t *testing.T) {
+	v := containerWith(t, bound(defaultVolume)+bound("/data"), "/data/warren/node.json")
 	must(t, v.create("/data/warren"))
-	if got := v.forClient(); got != "/data/warren" {
+	if got := v.clientDir(); got != "/data/warren" {
 		t.Errorf("got %s", got)
 	}
 }
 
-func TestRabbitMQsDataAreToldFromWarrens(t *testing.T) {
+func TestRabbitMQDataDetection(t *testing.T) {
 	v := containerWith(t, bound(rabbitMQ)+bound("/data"),
 		mnesia+"/rabbit@a/msg_stores/x "+mnesia+"/rabbit@a-plugins-expand/x "+mnesia+"/rabbit@b.pid "+mnesia+"/rabbit@c/warren/node.json "+
 			mnesia+"/rabbit@d-warren/node.json /data/msg_stores/x", "RABBITMQ_MNESIA_DIR=/data")

@@ -15,9 +15,9 @@ import (
 	"warren/test/harness"
 )
 
-// replying leaves the control file of a node that has a fixed list of rows for each command, and
+// fakeNodeWithRows leaves the control file of a node that has a fixed list of rows for each command, and
 // refuses the others.
-func replying(t *testing.T, rows map[string][]api.Row) (dir string) {
+func fakeNodeWithRows(t *testing.T, rows map[string][]api.Row) (dir string) {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var req api.Request
 		_ = json.NewDecoder(r.Body).Decode(&req)
@@ -28,14 +28,14 @@ func replying(t *testing.T, rows map[string][]api.Row) (dir string) {
 	}))
 	t.Cleanup(srv.Close)
 	dir = t.TempDir()
-	leave(t, filepath.Join(dir, "a"), "a", srv.URL, "s")
+	writeControlFile(t, filepath.Join(dir, "a"), "a", srv.URL, "s")
 	return dir
 }
 
-// unhealthy is a node with every fault that a check looks for.
-func unhealthy(t *testing.T) (dir string) {
+// unhealthyNode is a node with every fault that a check looks for.
+func unhealthyNode(t *testing.T) (dir string) {
 	_, closed, _ := net.SplitHostPort(harness.FreeAddress(t))
-	return replying(t, map[string][]api.Row{
+	return fakeNodeWithRows(t, map[string][]api.Row{
 		"status": {{
 			"node": "a", "node_id": "1", "not_ready": "group 1 has no leader",
 			"members": []api.Member{{ID: "1", Name: "a", Alive: true, Alarm: "low on disk"}, {ID: "2", Name: "b", Alarm: "low on memory"}},
@@ -55,24 +55,24 @@ func unhealthy(t *testing.T) (dir string) {
 }
 
 func TestEveryCheckCanFail(t *testing.T) {
-	sick := unhealthy(t)
+	unhealthy := unhealthyNode(t)
 	nodes := map[string]string{
-		"check_if_metadata_store_is_initialized":           replying(t, nil),
-		"check_if_metadata_store_is_initialized_with_data": replying(t, map[string][]api.Row{"list_vhosts": {}}),
+		"check_if_metadata_store_is_initialized":           fakeNodeWithRows(t, nil),
+		"check_if_metadata_store_is_initialized_with_data": fakeNodeWithRows(t, map[string][]api.Row{"list_vhosts": {}}),
 	}
 	for _, c := range Commands() {
 		if !strings.Contains(c.Name, "check") && !strings.HasPrefix(c.Name, "has_") {
 			continue
 		}
-		args := []string{c.Name, "--data-dir", sick}
+		args := []string{c.Name, "--data-dir", unhealthy}
 		if nodes[c.Name] != "" {
 			args[2] = nodes[c.Name]
 		}
 		if c.Takes.Least > 0 {
 			args = append(args, "q")
 		}
-		out, exit, said := ctlOf(t, "", args...)
-		if hasNoSubject := exit == 0 && strings.Contains(out, "Warren has no "); hasNoSubject {
+		out, exit, said := runCtl(t, "", args...)
+		if notApplicable := exit == 0 && strings.Contains(out, "Warren has no "); notApplicable {
 			continue
 		}
 		if exit != api.ExitUnavailable || out != "" || nodes[c.Name] == "" && regexp.MustCompile(`\b503\b`).MatchString(said) {
@@ -82,8 +82,8 @@ func TestEveryCheckCanFail(t *testing.T) {
 }
 
 // The exit codes are those of RabbitMQ 4.3.
-func TestReportsOfAnUnhealthyNode(t *testing.T) {
-	dir := unhealthy(t)
+func TestUnhealthyNodeReports(t *testing.T) {
+	dir := unhealthyNode(t)
 	for _, s := range []step{
 		{"alarms", 0, "Free disk space alarm on node a\nMemory alarm on node b"},
 		{"alarms --formatter json", 0, `{"global":["Memory alarm on node b"],"local":["Free disk space alarm on node a"],"message":"Node a reported alarms","result":"ok"}`},
@@ -109,9 +109,9 @@ func TestReportsOfAnUnhealthyNode(t *testing.T) {
 const probe = `{ true, booted } = { rabbit:is_booted(node()), booted },
 	{ [], quiet } = { rabbit:alarms(), quiet }, [] /= rabbit_networking:active_listeners(), healthy.`
 
-func TestUnknownListenersPassNoCheck(t *testing.T) {
-	anonymous := replying(t, map[string][]api.Row{"status": {{"node": "a"}}})
+func TestListenerChecksFailWithoutListenerInfo(t *testing.T) {
+	anonymous := fakeNodeWithRows(t, map[string][]api.Row{"status": {{"node": "a"}}})
 	(&step{"check_port_connectivity", 69, "Error:\na lists its listeners only after a login..."}).check(t, anonymous)
-	older := replying(t, map[string][]api.Row{"status": {{"node": "a", "listeners": []api.Row{{"protocol": "https", "port": 1}}}}})
+	older := fakeNodeWithRows(t, map[string][]api.Row{"status": {{"node": "a", "listeners": []api.Row{{"protocol": "https", "port": 1}}}}})
 	(&step{"check_certificate_expiration", 69, "Error:\na does not report the certificates of port 1..."}).check(t, older)
 }

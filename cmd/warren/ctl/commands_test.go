@@ -28,9 +28,9 @@ import (
 	"warren/test/harness"
 )
 
-// ctlOf runs a command line of rabbitmqctl and returns what it prints and
+// runCtl runs a command line of rabbitmqctl and returns what it prints and
 // exits with.
-func ctlOf(t *testing.T, in string, args ...string) (out string, exit int, said string) {
+func runCtl(t *testing.T, in string, args ...string) (out string, exit int, said string) {
 	t.Helper()
 	var b bytes.Buffer
 	c := Command("rabbitmqctl")
@@ -50,7 +50,7 @@ func ctlOf(t *testing.T, in string, args ...string) (out string, exit int, said 
 
 // startNode runs a node until the end of the test, and returns its data
 // directory and its AMQP address.
-func startOne(t *testing.T, dir string, changes ...func(*node.Config)) (amqp string) {
+func startNode(t *testing.T, dir string, changes ...func(*node.Config)) (amqp string) {
 	t.Helper()
 	cfg := node.Default()
 	cfg.DataDir, cfg.Name = filepath.Join(dir, "node1"), "node1"
@@ -98,8 +98,8 @@ type step struct {
 	want string
 }
 
-// words splits at blanks outside of single quotes.
-func words(line string) (out []string) {
+// splitWords splits at blanks outside of single quotes.
+func splitWords(line string) (out []string) {
 	for i, part := range strings.Split(line, "'") {
 		if i%2 == 1 {
 			out = append(out, part)
@@ -112,7 +112,7 @@ func words(line string) (out []string) {
 
 func (s *step) check(t *testing.T, dir string) {
 	t.Helper()
-	out, exit, said := ctlOf(t, "", append([]string{"--data-dir", dir}, words(s.args)...)...)
+	out, exit, said := runCtl(t, "", append([]string{"--data-dir", dir}, splitWords(s.args)...)...)
 	if exit != s.exit {
 		t.Errorf("%s: exit %d, want %d: %s%s", s.args, exit, s.exit, out, said)
 	}
@@ -128,9 +128,9 @@ func (s *step) check(t *testing.T, dir string) {
 
 // What the commands print and exit with was taken from RabbitMQ 4.3's, but for
 // the words of Go's regular expressions.
-func TestCommandsDoAndPrintWhatRabbitmqctlDoes(t *testing.T) {
+func TestCommandsMatchRabbitmqctl(t *testing.T) {
 	dir := t.TempDir()
-	amqp := startOne(t, dir)
+	amqp := startNode(t, dir)
 	for _, s := range []step{
 		{"await_startup", 0, ""},
 		{"ping", 0, "Ping succeeded"},
@@ -268,13 +268,13 @@ func TestCommandsDoAndPrintWhatRabbitmqctlDoes(t *testing.T) {
 	}
 	checkEnvironment(t, dir, amqp)
 	checkStatus(t, dir)
-	watchObjects(t, dir, amqp)
+	checkClientObjects(t, dir, amqp)
 }
 
 // checkStatus reads the status as Ansible and monitors do.
 func checkStatus(t *testing.T, dir string) {
 	t.Helper()
-	out, exit, said := ctlOf(t, "", "--data-dir", dir, "status", "--formatter", "json")
+	out, exit, said := runCtl(t, "", "--data-dir", dir, "status", "--formatter", "json")
 	var st struct {
 		api.Status
 		RabbitMQ string           `json:"rabbitmq_version"`
@@ -292,7 +292,7 @@ func checkStatus(t *testing.T, dir string) {
 // checkEnvironment reads what a node goes by as the file that it looks like.
 func checkEnvironment(t *testing.T, dir, amqp string) {
 	t.Helper()
-	out, exit, said := ctlOf(t, "", "--data-dir", dir, "environment")
+	out, exit, said := runCtl(t, "", "--data-dir", dir, "environment")
 	text, ok := strings.CutPrefix(out, "Application environment of the local node ...\n")
 	if exit != 0 || !ok {
 		t.Fatalf("exit %d: %s%s", exit, out, said)
@@ -311,13 +311,13 @@ func checkEnvironment(t *testing.T, dir, amqp string) {
 		t.Errorf("the environment is not this node's:\n%s", text)
 	}
 	var all map[string]string
-	if out, _, _ := ctlOf(t, "", "--data-dir", dir, "--formatter", "json", "environment"); json.Unmarshal([]byte(out), &all) != nil || all["node_name"] != "node1" {
+	if out, _, _ := runCtl(t, "", "--data-dir", dir, "--formatter", "json", "environment"); json.Unmarshal([]byte(out), &all) != nil || all["node_name"] != "node1" {
 		t.Errorf("as JSON it is %s", out)
 	}
 }
 
-// watchObjects has a client make something for the commands to see.
-func watchObjects(t *testing.T, dir, amqp string) {
+// checkClientObjects has a client make something for the commands to see.
+func checkClientObjects(t *testing.T, dir, amqp string) {
 	t.Helper()
 	p := amqp091.NewConnectionProperties()
 	p.SetClientConnectionName("c1")
@@ -380,7 +380,7 @@ func watchObjects(t *testing.T, dir, amqp string) {
 		s.check(t, dir)
 	}
 	checkTail(t, dir, ch)
-	watchConsumer(t, dir, ch)
+	checkConsumers(t, dir, ch)
 	for _, s := range []step{
 		{"close_all_connections over", 0, "Closing all connections in vhost /, reason: over...\nClosed 1 connections"},
 	} {
@@ -396,7 +396,7 @@ func watchObjects(t *testing.T, dir, amqp string) {
 	}
 }
 
-func TestPasswordsMayComeFromStandardInput(t *testing.T) {
+func TestPasswordFromStdin(t *testing.T) {
 	var got api.Request
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer s3" {
@@ -408,21 +408,21 @@ func TestPasswordsMayComeFromStandardInput(t *testing.T) {
 	}))
 	defer srv.Close()
 	dir := t.TempDir()
-	leave(t, filepath.Join(dir, "a"), "gone", "http://127.0.0.1:1", "s1")
-	leave(t, filepath.Join(dir, "b"), "killed", srv.URL, "s2") // another node has its address now
-	leave(t, filepath.Join(dir, "c"), "here", srv.URL, "s3")
-	if out, exit, said := ctlOf(t, "top secret\n", "--data-dir", dir, "add_user", "bob"); exit != 0 {
+	writeControlFile(t, filepath.Join(dir, "a"), "gone", "http://127.0.0.1:1", "s1")
+	writeControlFile(t, filepath.Join(dir, "b"), "killed", srv.URL, "s2") // another node has its address now
+	writeControlFile(t, filepath.Join(dir, "c"), "here", srv.URL, "s3")
+	if out, exit, said := runCtl(t, "top secret\n", "--data-dir", dir, "add_user", "bob"); exit != 0 {
 		t.Fatalf("exit %d: %s%s", exit, out, said)
 	}
 	if want := []string{"bob", "top secret"}; got.Verb != "add_user" || !slices.Equal(got.Args, want) {
 		t.Errorf("the node was asked %+v, want %q", got, want)
 	}
-	if _, exit, said := ctlOf(t, "", "--data-dir", dir, "add_user", "bob"); exit != 65 || said != "Error:\nPassword is not provided via argument or stdin" {
+	if _, exit, said := runCtl(t, "", "--data-dir", dir, "add_user", "bob"); exit != 65 || said != "Error:\nPassword is not provided via argument or stdin" {
 		t.Errorf("without a password: %d %s", exit, said)
 	}
 }
 
-func leave(t *testing.T, dir, name, url, secret string) {
+func writeControlFile(t *testing.T, dir, name, url, secret string) {
 	t.Helper()
 	b, err := json.Marshal(api.ControlFile{Node: name, URL: url, Secret: secret})
 	if err == nil {
@@ -436,7 +436,7 @@ func leave(t *testing.T, dir, name, url, secret string) {
 	}
 }
 
-func TestErrorsSayWhichNodeWasMeantAndWhatToDo(t *testing.T) {
+func TestConnectionErrorMessages(t *testing.T) {
 	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusUnauthorized)
 		_, _ = io.WriteString(w, `{"error":"not_authorized","reason":"Login failed"}`)
@@ -456,7 +456,7 @@ func TestErrorsSayWhichNodeWasMeantAndWhatToDo(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(broken, api.ControlFileName), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	leave(t, stale, "gone", "http://127.0.0.1:1", "s")
+	writeControlFile(t, stale, "gone", "http://127.0.0.1:1", "s")
 	for _, c := range []struct {
 		args []string
 		want string
@@ -473,15 +473,15 @@ func TestErrorsSayWhichNodeWasMeantAndWhatToDo(t *testing.T) {
 		{[]string{"--data-dir", empty, "--node", hanging.URL, "--timeout", "1", "await_startup"}, "the node was not ready in time: "},
 		{[]string{"--data-dir", empty, "--node", odd.URL, "--user", "u", "list_users"}, "the node's response is malformed: "},
 	} {
-		_, exit, said := ctlOf(t, "", append(c.args, "-q")...)
+		_, exit, said := runCtl(t, "", append(c.args, "-q")...)
 		if exit < 64 || !strings.HasPrefix(said, "Error:\n"+c.want) {
 			t.Errorf("%q: exit %d, %s\nwant %s", c.args, exit, said, c.want)
 		}
 	}
 }
 
-func TestHelpKnowsEveryVerb(t *testing.T) {
-	all, exit, _ := ctlOf(t, "", "help")
+func TestHelpCoversAllCommands(t *testing.T) {
+	all, exit, _ := runCtl(t, "", "help")
 	if exit != 0 {
 		t.Fatalf("exit %d", exit)
 	}
@@ -489,18 +489,18 @@ func TestHelpKnowsEveryVerb(t *testing.T) {
 		if !strings.Contains(all, "  "+v.Name+" ") && !strings.Contains(all, "  "+v.Name+"\n") {
 			t.Errorf("the list lacks %s", v.Name)
 		}
-		if one, exit, _ := ctlOf(t, "", "help", v.Name); exit != 0 || !strings.Contains(one, "rabbitmqctl [options] "+v.Name) {
+		if one, exit, _ := runCtl(t, "", "help", v.Name); exit != 0 || !strings.Contains(one, "rabbitmqctl [options] "+v.Name) {
 			t.Errorf("help of %s: %d %s", v.Name, exit, one)
 		}
 	}
-	if out, exit, _ := ctlOf(t, "", "add_user", "--help"); exit != 0 || !strings.Contains(out, "rabbitmqctl [options] add_user [--pre-hashed-password] <username>") {
+	if out, exit, _ := runCtl(t, "", "add_user", "--help"); exit != 0 || !strings.Contains(out, "rabbitmqctl [options] add_user [--pre-hashed-password] <username>") {
 		t.Errorf("got %q", out)
 	}
 }
 
-// watchConsumer looks at a channel and its consumer, and takes their queue
+// checkConsumers looks at a channel and its consumer, and takes their queue
 // through a definitions file.
-func watchConsumer(t *testing.T, dir string, ch *amqp091.Channel) {
+func checkConsumers(t *testing.T, dir string, ch *amqp091.Channel) {
 	t.Helper()
 	if _, err := ch.QueueDeclare("c", true, false, false, false, amqp091.Table{"x-single-active-consumer": true}); err != nil {
 		t.Fatal(err)
@@ -523,7 +523,7 @@ func watchConsumer(t *testing.T, dir string, ch *amqp091.Channel) {
 			continue
 		}
 		columns := slices.Concat(v.ColumnNames(), v.Empty)
-		out, exit, said := ctlOf(t, "", slices.Concat([]string{"--data-dir", dir, "-q", "--no-table-headers", v.Name}, columns)...)
+		out, exit, said := runCtl(t, "", slices.Concat([]string{"--data-dir", dir, "-q", "--no-table-headers", v.Name}, columns)...)
 		if line, _, _ := strings.Cut(out, "\n"); exit != 0 || line != "" && strings.Count(line, "\t") != len(columns)-1 {
 			t.Errorf("%s with all of RabbitMQ's columns: exit %d, %s%s", v.Name, exit, out, said)
 		}
@@ -542,7 +542,7 @@ func watchConsumer(t *testing.T, dir string, ch *amqp091.Channel) {
 	} {
 		s.check(t, dir)
 	}
-	out, exit, said := ctlOf(t, "", "hash_password", "secret")
+	out, exit, said := runCtl(t, "", "hash_password", "secret")
 	if exit != 0 || len(out) != len("aGFzaA==")*6+1 {
 		t.Errorf("hash_password: %d %s%s", exit, out, said)
 	}

@@ -48,7 +48,7 @@ func complete(ctx context.Context, words []string, partial string) ([]string, co
 	} else if last := len(words) - 1; last >= 0 && needsValue(words[last]) {
 		option, words = words[last], words[:last]
 	}
-	r := reader{flags: options()}
+	r := parser{flags: allFlags()}
 	r.flags.ParseErrorsAllowlist.UnknownFlags = true
 	_ = r.flags.Parse(words) // an invalid line is completed as far as it was read
 	r.command = find(r.flags.Arg(0))
@@ -93,7 +93,7 @@ func complete(ctx context.Context, words []string, partial string) ([]string, co
 
 // needsValue reports whether a word is an option that takes the next word as its value.
 func needsValue(word string) (needs bool) {
-	options().VisitAll(func(f *pflag.Flag) {
+	allFlags().VisitAll(func(f *pflag.Flag) {
 		if word == "--"+f.Name || f.Shorthand != "" && word == "-"+f.Shorthand {
 			needs = f.NoOptDefVal == ""
 		}
@@ -116,7 +116,7 @@ func placeholderAt(c *command.Command, at int) string {
 }
 
 // values returns the words that may replace a placeholder.
-func (r *reader) values(ctx context.Context, placeholder string) []string {
+func (r *parser) values(ctx context.Context, placeholder string) []string {
 	switch placeholder {
 	case "<queue>":
 		return r.lookUp(ctx, "list_queues", "name")
@@ -137,7 +137,7 @@ func (r *reader) values(ctx context.Context, placeholder string) []string {
 var plainName = regexp.MustCompile(`^[\pL\pN_/][\pL\pN_/.:@+-]*$`)
 
 // lookUp returns a column of a list from a local node. It never contacts another machine or sends a password.
-func (r *reader) lookUp(ctx context.Context, list, column string) (names []string) {
+func (r *parser) lookUp(ctx context.Context, list, column string) (names []string) {
 	l := command.Line{Nodes: r.nodes()}
 	l.Nodes.User, l.Nodes.Password = "", ""
 	if nodes, err := l.Nodes.Find(); err != nil || nodes[0].Secret == "" {

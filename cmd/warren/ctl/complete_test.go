@@ -75,20 +75,20 @@ func TestCompletion(t *testing.T) {
 		"restore --dry":                      "--dry-run :4",
 		"restore all.backup orders ''":       "list_queues@/ :4",
 	} {
-		if got := completions(t, words(line)...); got != want {
+		if got := completions(t, splitWords(line)...); got != want {
 			t.Errorf("%s: got %q, want %q", line, got, want)
 		}
 	}
 }
 
-func TestCompletionAsksOnlyLocalNodes(t *testing.T) {
+func TestCompletionQueriesOnlyLocalNodes(t *testing.T) {
 	_, url := mockNode(t, func(http.ResponseWriter, *http.Request) { t.Error("the node got a request") })
 	if got := completions(t, "ctl", "--data-dir", t.TempDir(), "--node", url, "--user", "u", "--password", "p", "purge_queue", ""); got != ":4" {
 		t.Errorf("got %q", got)
 	}
 }
 
-func TestCompletionDoesNotWaitForASlowNode(t *testing.T) {
+func TestCompletionTimeout(t *testing.T) {
 	done := make(chan struct{})
 	defer close(done)
 	dir, _ := mockNode(t, func(http.ResponseWriter, *http.Request) { <-done })

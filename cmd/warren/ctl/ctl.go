@@ -65,7 +65,7 @@ func Restore() *cobra.Command {
 }
 
 func run(ctx context.Context, path string, words []string, in io.Reader, out, warnings io.Writer) error {
-	flags := options()
+	flags := allFlags()
 	if err := flags.Parse(words); err != nil {
 		if errors.Is(err, pflag.ErrHelp) {
 			return help(path, "", out)
@@ -73,8 +73,8 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 		return parseFailure(path, words, err)
 	}
 	args := flags.Args()
-	asked, _ := flags.GetBool("help")
-	if len(args) == 0 && asked {
+	wantsHelp, _ := flags.GetBool("help")
+	if len(args) == 0 && wantsHelp {
 		return help(path, "", out)
 	}
 	if len(args) == 0 {
@@ -85,7 +85,7 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 		return &client.Error{Exit: api.ExitUsage, Text: text.String()}
 	}
 	name, args := args[0], args[1:]
-	if asked || name == "help" {
+	if wantsHelp || name == "help" {
 		if name == "help" && len(args) > 0 {
 			name = args[0]
 		}
@@ -99,9 +99,9 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 	}
 	c := find(name)
 	if c == nil {
-		return cmp.Or(absent(name), usage(path, nil, "Command '%s' not found.%s", name, suggest(name, commandNames())))
+		return cmp.Or(unavailableError(name), usage(path, nil, "Command '%s' not found.%s", name, suggest(name, commandNames())))
 	}
-	r := reader{path: path, command: c, flags: flags, args: args}
+	r := parser{path: path, command: c, flags: flags, args: args}
 	if err := r.check(ctx, in); err != nil {
 		return err
 	}
@@ -121,34 +121,34 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 	return l.Run(ctx)
 }
 
-// reader makes a command line of words.
-type reader struct {
+// parser makes a command line of words.
+type parser struct {
 	path    string // what the command was called as
 	command *command.Command
 	flags   *pflag.FlagSet
 	args    []string
 }
 
-func (r *reader) option(name string) string { return r.flags.Lookup(name).Value.String() }
+func (r *parser) option(name string) string { return r.flags.Lookup(name).Value.String() }
 
-func (r *reader) usage(format string, args ...any) error {
+func (r *parser) usage(format string, args ...any) error {
 	return usage(r.path, r.command, "Error (argument validation): "+format, args...)
 }
 
 // line is the command line, once it has been checked.
-func (r *reader) line(in io.Reader, out io.Writer) *command.Line {
+func (r *parser) line(in io.Reader, out io.Writer) *command.Line {
 	l := &command.Line{Program: r.path, Command: r.command, Nodes: r.nodes(), Args: r.args, Options: map[string]string{}, Typed: map[string]bool{}, In: in, Out: out}
 	r.flags.VisitAll(func(f *pflag.Flag) { l.Options[f.Name], l.Typed[f.Name] = f.Value.String(), f.Changed })
 	if !l.Switch("table-headers") {
 		l.Options["no-table-headers"] = "true"
 	}
 	if r.command.Has("user") {
-		r.divideUser(l)
+		r.resolveUserOption(l)
 	}
 	return l
 }
 
-func (r *reader) nodes() client.Nodes {
+func (r *parser) nodes() client.Nodes {
 	n := client.Nodes{Wanted: r.option("node"), DataDir: r.option("data-dir"), User: r.option("user"), Password: r.option("password")}
 	if n.DataDir == "" {
 		n.DataDir = DefaultDataDir()
@@ -156,9 +156,9 @@ func (r *reader) nodes() client.Nodes {
 	return n
 }
 
-// divideUser decides whether --user is the login, or the option of that name that the command has. It is
+// resolveUserOption decides whether --user is the login, or the option of that name that the command has. It is
 // the login only if a password needs it.
-func (r *reader) divideUser(l *command.Line) {
+func (r *parser) resolveUserOption(l *command.Line) {
 	switch login := r.flags.Lookup("user").DefValue; {
 	case l.Typed["user"] && l.Nodes.Password == "":
 		l.Nodes.User = ""
@@ -188,8 +188,8 @@ func exists(path string) bool {
 }
 
 // check refuses a command line that rabbitmqctl would not take either.
-func (r *reader) check(ctx context.Context, in io.Reader) (err error) {
-	all := general()
+func (r *parser) check(ctx context.Context, in io.Reader) (err error) {
+	all := generalFlags()
 	r.flags.Visit(func(f *pflag.Flag) {
 		if err == nil && all.Lookup(f.Name) == nil && !r.command.Has(f.Name) {
 			err = r.usage("Invalid options for this command:\n--%s%s", f.Name, suggestOption(f.Name, r.command))
@@ -230,7 +230,7 @@ func (r *reader) check(ctx context.Context, in io.Reader) (err error) {
 }
 
 // checkColumns takes the arguments of a list, which name its columns.
-func (r *reader) checkColumns() error {
+func (r *parser) checkColumns() error {
 	if !r.command.TakesColumns() {
 		return nil
 	}
@@ -246,7 +246,7 @@ func (r *reader) checkColumns() error {
 	return nil
 }
 
-func (r *reader) timeout() (time.Duration, error) {
+func (r *parser) timeout() (time.Duration, error) {
 	switch given := r.option("timeout"); given {
 	case "":
 		return time.Duration(cmp.Or(r.command.Seconds, timeoutSeconds)) * time.Second, nil

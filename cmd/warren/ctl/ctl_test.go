@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-func TestStatusShowsWhoHasTheMemory(t *testing.T) {
+func TestStatusMemory(t *testing.T) {
 	dir := t.TempDir()
-	startOne(t, dir)
+	startNode(t, dir)
 	for _, s := range []step{
 		{"await_startup", 0, ""},
 		{"status --memory", 0, "CATEGORY               MiB  DESCRIPTION\nbodies                 0.0  messages in durable queues\n..."},
@@ -19,7 +19,7 @@ func TestStatusShowsWhoHasTheMemory(t *testing.T) {
 	}
 }
 
-func TestStatusAsksTheNodeItIsTold(t *testing.T) {
+func TestStatusUsesNodeFlag(t *testing.T) {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/api/warren/status" || r.URL.Query().Get("queues") != "7" {
 			http.Error(w, "no", http.StatusTeapot)
@@ -28,14 +28,14 @@ func TestStatusAsksTheNodeItIsTold(t *testing.T) {
 		w.Write([]byte(`{"node":"here"}` + "\n"))
 	}))
 	defer srv.Close()
-	got, exit, said := ctlOf(t, "", "status", "--json", "--queues", "7", "--node", strings.TrimPrefix(srv.URL, "http://"))
+	got, exit, said := runCtl(t, "", "status", "--json", "--queues", "7", "--node", strings.TrimPrefix(srv.URL, "http://"))
 	if exit != 0 || got != `{"node":"here"}`+"\n" {
 		t.Errorf("got %q, %s", got, said)
 	}
-	if got, exit, said := ctlOf(t, "", "status", "--queues", "7", "--node", srv.URL+"/"); exit != 0 || !strings.Contains(got, "as here sees it") {
+	if got, exit, said := runCtl(t, "", "status", "--queues", "7", "--node", srv.URL+"/"); exit != 0 || !strings.Contains(got, "as here sees it") {
 		t.Errorf("got %q, %s", got, said)
 	}
-	if _, exit, said := ctlOf(t, "", "status", "--node", srv.URL); exit == 0 || !strings.Contains(said, "418") {
+	if _, exit, said := runCtl(t, "", "status", "--node", srv.URL); exit == 0 || !strings.Contains(said, "418") {
 		t.Errorf("an answer that is no status gives %s, want its code", said)
 	}
 }

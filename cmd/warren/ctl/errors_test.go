@@ -10,19 +10,19 @@ import (
 	"warren/test/harness"
 )
 
-// fails checks the exit code of a command line, and that its error contains a text.
-func fails(t *testing.T, line string, exit int, want string) {
+// checkFails checks the exit code of a command line, and that its error contains a text.
+func checkFails(t *testing.T, line string, exit int, want string) {
 	t.Helper()
-	_, got, said := ctlOf(t, "", append([]string{"--data-dir", t.TempDir()}, words(line)...)...)
+	_, got, said := runCtl(t, "", append([]string{"--data-dir", t.TempDir()}, splitWords(line)...)...)
 	if got != exit || !strings.Contains(said, want) {
 		t.Errorf("%s: exit %d, want %d and %q in:\n%s", line, got, exit, want, said)
 	}
 }
 
-func TestExportDefinitionsWarnsThatItIgnoresAVHost(t *testing.T) {
+func TestExportDefinitionsWarnsOfIgnoredVHost(t *testing.T) {
 	dir := t.TempDir()
-	startOne(t, dir)
-	if _, exit, said := ctlOf(t, "", "--data-dir", dir, "await_startup"); exit != 0 {
+	startNode(t, dir)
+	if _, exit, said := runCtl(t, "", "--data-dir", dir, "await_startup"); exit != 0 {
 		t.Fatal(said)
 	}
 	var out, warnings strings.Builder
@@ -41,7 +41,7 @@ func TestExportDefinitionsWarnsThatItIgnoresAVHost(t *testing.T) {
 	}
 }
 
-func TestATypoSuggestsTheNearestName(t *testing.T) {
+func TestTypoSuggestions(t *testing.T) {
 	for line, want := range map[string]string{
 		"list_queue":                  "list_queues",
 		"list-queues":                 "list_queues",
@@ -53,12 +53,12 @@ func TestATypoSuggestsTheNearestName(t *testing.T) {
 		"--vhots shop list_queues":    "--vhost",
 		"delete_queue --if_empty q":   "--if-empty",
 	} {
-		fails(t, line, api.ExitUsage, "\nDid you mean '"+want+"'?\n")
+		checkFails(t, line, api.ExitUsage, "\nDid you mean '"+want+"'?\n")
 	}
-	fails(t, "xyzzy", api.ExitUsage, "Command 'xyzzy' not found.\n\nUsage:")
+	checkFails(t, "xyzzy", api.ExitUsage, "Command 'xyzzy' not found.\n\nUsage:")
 }
 
-func TestTheAMQPPortIsRecognized(t *testing.T) {
+func TestAMQPPortDetected(t *testing.T) {
 	_, url := mockNode(t, func(w http.ResponseWriter, _ *http.Request) {
 		if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
 			_, _ = conn.Write([]byte("AMQP\x00\x00\x09\x01"))
@@ -66,11 +66,11 @@ func TestTheAMQPPortIsRecognized(t *testing.T) {
 		}
 	})
 	for _, name := range []string{"status", "list_queues"} {
-		fails(t, name+" --node "+url, api.ExitUnavailable, "is an AMQP port")
+		checkFails(t, name+" --node "+url, api.ExitUnavailable, "is an AMQP port")
 	}
 }
 
-func TestAClosedConnectionPointsToTheClusterPort(t *testing.T) {
+func TestClosedConnectionHintsAtClusterPort(t *testing.T) {
 	for _, linger := range []int{-1, 0} { // 0 resets the connection
 		_, url := mockNode(t, func(w http.ResponseWriter, _ *http.Request) {
 			if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
@@ -79,22 +79,22 @@ func TestAClosedConnectionPointsToTheClusterPort(t *testing.T) {
 			}
 		})
 		for _, line := range []string{"status", "list_queues", "list_queues --user a --password b"} {
-			fails(t, line+" --node "+url, api.ExitUnavailable, "If this is the cluster port")
+			checkFails(t, line+" --node "+url, api.ExitUnavailable, "If this is the cluster port")
 		}
 	}
 }
 
-func TestAMissingLoginIsDistinguishedFromAMissingNode(t *testing.T) {
+func TestMissingLoginVersusMissingNode(t *testing.T) {
 	_, url := mockNode(t, func(http.ResponseWriter, *http.Request) {})
-	fails(t, "list_queues --node "+url, api.ExitUnavailable, "this command needs a login")
-	fails(t, "list_queues --node "+harness.FreeAddress(t), api.ExitUnavailable, "is it running?")
+	checkFails(t, "list_queues --node "+url, api.ExitUnavailable, "this command needs a login")
+	checkFails(t, "list_queues --node "+harness.FreeAddress(t), api.ExitUnavailable, "is it running?")
 }
 
-func TestTheNameOfARemoteNodeLeadsToItsAddress(t *testing.T) {
-	fails(t, "-n warren@a drain", api.ExitUnavailable, "--node a:15672")
+func TestRemoteNodeNameSuggestsAddress(t *testing.T) {
+	checkFails(t, "-n warren@a drain", api.ExitUnavailable, "--node a:15672")
 }
 
-func TestMessagesNameTheProgramAsItWasCalled(t *testing.T) {
+func TestMessagesUseInvokedProgramName(t *testing.T) {
 	dir, _ := mockNode(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("{}")) })
 	var out strings.Builder
 	err := run(t.Context(), "warren ctl", []string{"--data-dir", dir, "add_user", "app", "secret"}, nil, &out, &out)

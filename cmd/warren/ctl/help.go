@@ -78,7 +78,7 @@ func columnSection(c *command.Command) Section {
 // the flags, because those come from the environment and may contain a password.
 func GeneralOptions() Section {
 	s := Section{Title: "General options"}
-	general().VisitAll(func(f *pflag.Flag) {
+	generalFlags().VisitAll(func(f *pflag.Flag) {
 		if !f.Hidden {
 			s.Terms = append(s.Terms, command.Term{Name: optionSyntax(f.Name, f.Shorthand, valueOf(f)), Help: f.Usage})
 		}

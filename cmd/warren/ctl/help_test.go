@@ -38,8 +38,8 @@ func TestExamplesParse(t *testing.T) {
 	redirection := regexp.MustCompile(` [<>] \S+$`)
 	for _, c := range Commands() {
 		for _, example := range c.Examples {
-			flags := options()
-			if err := flags.Parse(words(redirection.ReplaceAllString(example, ""))); err != nil || flags.Arg(0) != c.Name {
+			flags := allFlags()
+			if err := flags.Parse(splitWords(redirection.ReplaceAllString(example, ""))); err != nil || flags.Arg(0) != c.Name {
 				t.Errorf("%s is not a call of %s: %v", example, c.Name, err)
 				continue
 			}
@@ -47,7 +47,7 @@ func TestExamplesParse(t *testing.T) {
 			if strings.Contains(example, " < ") {
 				input = "secret\n"
 			}
-			r := reader{command: &c, flags: flags, args: flags.Args()[1:]}
+			r := parser{command: &c, flags: flags, args: flags.Args()[1:]}
 			if err := r.check(t.Context(), strings.NewReader(input)); err != nil {
 				t.Errorf("%s: %v", example, err)
 			}
@@ -62,7 +62,7 @@ func TestHelpShowsGroupsColumnsKeysAndExamples(t *testing.T) {
 		"help set_policy":  {"\n  max-length ", "\n  --priority <n> ", "\n  rabbitmqctl set_policy --apply-to queues"},
 		"help list_queue":  {"Did you mean 'list_queues'?"},
 	} {
-		out, exit, _ := ctlOf(t, "", words(args)...)
+		out, exit, _ := runCtl(t, "", splitWords(args)...)
 		for _, want := range wanted {
 			if exit != 0 || !strings.Contains(out, want) {
 				t.Errorf("%s exits with %d, or lacks %q:\n%s", args, exit, want, out)
@@ -73,7 +73,7 @@ func TestHelpShowsGroupsColumnsKeysAndExamples(t *testing.T) {
 
 func TestHelpDoesNotShowThePassword(t *testing.T) {
 	t.Setenv("WARREN_PASSWORD", "from-the-environment")
-	if out, _, _ := ctlOf(t, "", "help"); strings.Contains(out, "from-the-environment") {
+	if out, _, _ := runCtl(t, "", "help"); strings.Contains(out, "from-the-environment") {
 		t.Error(out)
 	}
 }

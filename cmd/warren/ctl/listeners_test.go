@@ -11,7 +11,7 @@ import (
 	"warren/test/harness"
 )
 
-func TestPortsOfAllKindsAreTold(t *testing.T) {
+func TestListenersReportsAllProtocols(t *testing.T) {
 	dir := t.TempDir()
 	authority, err := certificate.NewAuthority("test")
 	pair := certificate.Pair{CertFile: filepath.Join(dir, "cert.pem"), KeyFile: filepath.Join(dir, "key.pem")}
@@ -27,18 +27,18 @@ func TestPortsOfAllKindsAreTold(t *testing.T) {
 		_, ports[protocol], _ = net.SplitHostPort(address)
 		return address
 	}
-	startOne(t, dir, func(c *node.Config) {
+	startNode(t, dir, func(c *node.Config) {
 		c.MetricsListen = free("http/prometheus")
 		c.AMQPTLS.Listen, c.AMQPTLS.Pairs = free("amqp/ssl"), []certificate.Pair{pair}
 		c.HTTPTLS.Listen, c.HTTPTLS.Pairs = free("https"), []certificate.Pair{pair}
 	})
 	(&step{"-q await_startup", 0, ""}).check(t, dir)
-	out, _, _ := ctlOf(t, "", "--data-dir", dir, "listeners")
+	out, _, _ := runCtl(t, "", "--data-dir", dir, "listeners")
 	for protocol, port := range ports {
 		if !strings.Contains(out, "port: "+port+", protocol: "+protocol+", purpose: ") {
 			t.Errorf("%s at port %s is not among\n%s", protocol, port, out)
 		}
-		if _, exit, said := ctlOf(t, "", "--data-dir", dir, "-q", "check_port_listener", port); exit != 0 {
+		if _, exit, said := runCtl(t, "", "--data-dir", dir, "-q", "check_port_listener", port); exit != 0 {
 			t.Errorf("%s: %s", protocol, said)
 		}
 	}

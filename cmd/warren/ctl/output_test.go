@@ -51,17 +51,17 @@ func sampleArguments(dir string) map[string]string {
 const mocked = `stop shutdown shrink forget_cluster_node peek cancel_move cancel_delayed_message send_delayed_message close_connection
 	delete_queue move_queue check_port_listener join_cluster restart_shovel delete_shovel restart_federation_link list_stream_group_consumers reset_offset`
 
-func TestStandardOutputHasDataAloneInEveryCommand(t *testing.T) {
+func TestStdoutContainsOnlyData(t *testing.T) {
 	dir := t.TempDir()
-	startOne(t, dir)
+	startNode(t, dir)
 	(&step{"await_startup", 0, ""}).check(t, dir)
-	if _, exit, said := ctlOf(t, definitions, "--data-dir", dir, "import_definitions"); exit != 0 {
+	if _, exit, said := runCtl(t, definitions, "--data-dir", dir, "import_definitions"); exit != 0 {
 		t.Fatal(said)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "expression"), []byte("node().\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	mock := answering(t, api.Reply{Rows: []api.Row{{"listeners": []api.Row{{"port": 1}}, "members": []api.Member{{ID: "1", Name: "1"}}}}})
+	mock := runnerWithReply(t, api.Reply{Rows: []api.Row{{"listeners": []api.Row{{"port": 1}}, "members": []api.Member{{ID: "1", Name: "1"}}}}})
 	samples := sampleArguments(dir)
 	for _, form := range []string{"--formatter=json", "--formatter=csv", "-q", "--silent"} {
 		for _, c := range Commands() {
@@ -76,7 +76,7 @@ func TestStandardOutputHasDataAloneInEveryCommand(t *testing.T) {
 				}
 				out = mock(args...)
 			} else {
-				out, exit, said = ctlOf(t, "", append([]string{"--data-dir", dir, c.Name, form}, words(samples[c.Name])...)...)
+				out, exit, said = runCtl(t, "", append([]string{"--data-dir", dir, c.Name, form}, splitWords(samples[c.Name])...)...)
 			}
 			if exit != 0 || !isData(&c, form, out) {
 				t.Errorf("%s %s: exit %d, %s%s", c.Name, form, exit, out, said)
@@ -97,13 +97,13 @@ func isData(c *command.Command, form, out string) bool {
 	return !strings.Contains(out, "...\n") && (c.Done == nil || !strings.Contains(out, c.Done(&command.Line{Program: "rabbitmqctl"})))
 }
 
-func TestAFileOnStandardOutputIsThatFileAlone(t *testing.T) {
+func TestFileExportToStdout(t *testing.T) {
 	dir := t.TempDir()
-	startOne(t, dir)
+	startNode(t, dir)
 	(&step{"await_startup", 0, ""}).check(t, dir)
 	for _, rest := range []string{"-", "/dev/stdout", "- --formatter json", "- --formatter csv", "- -s"} {
 		run := func(in, line string) string {
-			out, exit, said := ctlOf(t, in, append([]string{"--data-dir", dir}, words(line)...)...)
+			out, exit, said := runCtl(t, in, append([]string{"--data-dir", dir}, splitWords(line)...)...)
 			if exit != 0 {
 				t.Fatalf("%s: exit %d, %s", line, exit, said)
 			}

@@ -21,7 +21,7 @@ const passwordBytesMax = 4 << 10 // of a password from the standard input
 // and nothing that is typed is seen.
 func ReadPassword(ctx context.Context, in io.Reader) (string, error) {
 	if f, ok := in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		typed := askPassword(ctx, int(f.Fd()))
+		typed := promptPassword(ctx, int(f.Fd()))
 		if typed == "" {
 			return "", client.Fail(api.ExitData, "Password is not provided via argument or stdin")
 		}
@@ -34,22 +34,22 @@ func ReadPassword(ctx context.Context, in io.Reader) (string, error) {
 	return strings.TrimRight(line, "\r\n"), nil
 }
 
-// askPassword asks at a terminal, until ctx ends: Ctrl-C ends that, and not this process. Else nothing
+// promptPassword asks at a terminal, until ctx ends: Ctrl-C ends that, and not this process. Else nothing
 // would be seen any more of what is typed there. The answer is "" if there is none.
-func askPassword(ctx context.Context, terminal int) string {
+func promptPassword(ctx context.Context, terminal int) string {
 	before, err := term.GetState(terminal)
 	if err != nil {
 		return ""
 	}
 	fmt.Fprint(os.Stderr, "Password: ")
 	defer fmt.Fprintln(os.Stderr)
-	answer := make(chan string, 1)
+	input := make(chan string, 1)
 	go func() { // ends with the process if nobody types
 		typed, _ := term.ReadPassword(terminal) // an error leaves nothing
-		answer <- string(typed)
+		input <- string(typed)
 	}()
 	select {
-	case typed := <-answer:
+	case typed := <-input:
 		return typed
 	case <-ctx.Done():
 		_ = term.Restore(terminal, before) // or there is no terminal any more

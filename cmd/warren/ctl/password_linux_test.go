@@ -13,17 +13,17 @@ import (
 	"unsafe"
 )
 
-// terminal is a new terminal and the side of who types into it.
-func terminal(t *testing.T) (typist, tty *os.File) {
+// openPTY is a new terminal and the side of who types into it.
+func openPTY(t *testing.T) (ptmx, tty *os.File) {
 	t.Helper()
-	typist, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
+	ptmx, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
 	if err != nil {
 		t.Skip("no terminals here: ", err)
 	}
-	t.Cleanup(func() { typist.Close() })
+	t.Cleanup(func() { ptmx.Close() })
 	var number, unlocked int32
 	for request, at := range map[uintptr]*int32{syscall.TIOCGPTN: &number, syscall.TIOCSPTLCK: &unlocked} {
-		if _, _, errno := syscall.Syscall(syscall.SYS_IOCTL, typist.Fd(), request, uintptr(unsafe.Pointer(at))); errno != 0 {
+		if _, _, errno := syscall.Syscall(syscall.SYS_IOCTL, ptmx.Fd(), request, uintptr(unsafe.Pointer(at))); errno != 0 {
 			t.Fatal(errno)
 		}
 	}
@@ -32,25 +32,25 @@ func terminal(t *testing.T) (typist, tty *os.File) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { tty.Close() })
-	return typist, tty
+	return ptmx, tty
 }
 
 // awaitEcho returns when what is typed is seen, or is not.
-func awaitEcho(t *testing.T, tty *os.File, seen bool) {
+func awaitEcho(t *testing.T, tty *os.File, enabled bool) {
 	t.Helper()
 	for t.Context().Err() == nil {
 		var mode syscall.Termios
 		if _, _, errno := syscall.Syscall(syscall.SYS_IOCTL, tty.Fd(), syscall.TCGETS, uintptr(unsafe.Pointer(&mode))); errno != 0 {
 			t.Fatal(errno)
 		}
-		if seen == (mode.Lflag&syscall.ECHO != 0) {
+		if enabled == (mode.Lflag&syscall.ECHO != 0) {
 			return
 		}
 	}
 }
 
-func TestWhoTypesNoPasswordGetsTheTerminalBack(t *testing.T) {
-	typist, tty := terminal(t)
+func TestInterruptedPromptRestoresEcho(t *testing.T) {
+	ptmx, tty := openPTY(t)
 	// The bubble waits for the goroutine that still reads. It knows the terminal by a number, which that of
 	// the next test would have, too.
 	synctest.Test(t, func(t *testing.T) {
@@ -66,14 +66,14 @@ func TestWhoTypesNoPasswordGetsTheTerminalBack(t *testing.T) {
 			t.Error("a password that nobody has typed is taken")
 		}
 		awaitEcho(t, tty, true)
-		if _, err := io.WriteString(typist, "\n"); err != nil {
+		if _, err := io.WriteString(ptmx, "\n"); err != nil {
 			t.Fatal(err)
 		}
 	})
 }
 
-func TestAPasswordIsTypedUnseen(t *testing.T) {
-	typist, tty := terminal(t)
+func TestPasswordPromptDisablesEcho(t *testing.T) {
+	ptmx, tty := openPTY(t)
 	var out bytes.Buffer
 	c := Command("rabbitmqctl")
 	c.SetIn(tty)
@@ -82,7 +82,7 @@ func TestAPasswordIsTypedUnseen(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- c.ExecuteContext(t.Context()) }()
 	awaitEcho(t, tty, false) // what is typed before would be seen
-	if _, err := io.WriteString(typist, "s3cret\n"); err != nil {
+	if _, err := io.WriteString(ptmx, "s3cret\n"); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-done; err != nil || len(out.String()) < 40 {
@@ -92,7 +92,7 @@ func TestAPasswordIsTypedUnseen(t *testing.T) {
 		t.Fatal(err)
 	}
 	seen := make([]byte, 100)
-	n, err := typist.Read(seen)
+	n, err := ptmx.Read(seen)
 	if err != nil || strings.Contains(string(seen[:n]), "s3cret") {
 		t.Errorf("the terminal shows %q, %v", seen[:n], err)
 	}

@@ -41,7 +41,7 @@ func Plugins(name string) *cobra.Command {
 	return &cobra.Command{
 		Use: name, Short: "List and enable the plugins that are built in", DisableFlagParsing: true, SilenceUsage: true, SilenceErrors: true,
 		RunE: func(c *cobra.Command, args []string) error {
-			flags := general()
+			flags := generalFlags()
 			for name, letter := range map[string]string{"minimal": "m", "enabled": "E", "implicitly-enabled": "e", "verbose": "v", "offline": "", "online": "", "all": ""} {
 				flags.BoolP(name, letter, false, "")
 			}
@@ -50,24 +50,24 @@ func Plugins(name string) *cobra.Command {
 			if err := flags.Parse(args); err != nil {
 				return client.Fail(api.ExitUsage, "%v", err)
 			}
-			return (&pluginTool{flags: flags, out: c.OutOrStdout(), notes: c.ErrOrStderr()}).run()
+			return (&pluginTool{flags: flags, out: c.OutOrStdout(), stderr: c.ErrOrStderr()}).run()
 		},
 	}
 }
 
 // pluginTool is one call of rabbitmq-plugins.
 type pluginTool struct {
-	flags      *pflag.FlagSet
-	out, notes io.Writer
-	file       string
-	enabled    []string // as the file or a variable lists them, also those that are not built in
-	variable   string   // replaces the file; empty if none does
+	flags       *pflag.FlagSet
+	out, stderr io.Writer
+	file        string
+	enabled     []string // as the file or a variable lists them, also those that are not built in
+	variable    string   // replaces the file; empty if none does
 }
 
 func (t *pluginTool) has(flag string) bool { return t.flags.Lookup(flag).Value.String() == "true" }
 
-// say prints a line for people.
-func (t *pluginTool) say(format string, args ...any) {
+// infof prints a line for people.
+func (t *pluginTool) infof(format string, args ...any) {
 	if !t.has("quiet") && !t.has("silent") {
 		fmt.Fprintf(t.out, format+"\n", args...)
 	}
@@ -165,13 +165,13 @@ func (t *pluginTool) change(verb string, named []string) error {
 		switch p, builtIn := plugins.Find(name); {
 		case !builtIn:
 		case p.Listens:
-			t.say("%s: the change takes effect when the node restarts", name)
+			t.infof("%s: the change takes effect when the node restarts", name)
 		case p.Key != "":
-			t.say("%s: the change takes effect when the node reloads its configuration or restarts", name)
+			t.infof("%s: the change takes effect when the node reloads its configuration or restarts", name)
 		case verb == "disable":
-			t.say("%s is built in, and keeps running", name)
+			t.infof("%s is built in, and keeps running", name)
 		default:
-			t.say("%s is built in", name)
+			t.infof("%s is built in", name)
 		}
 	}
 	return nil
@@ -191,7 +191,7 @@ func (t *pluginTool) checkNames(named []string) error {
 		if !t.has("offline") {
 			return client.Fail(api.ExitSoftware, "%s", lack)
 		}
-		fmt.Fprintln(t.notes, "Warning:", lack)
+		fmt.Fprintln(t.stderr, "Warning:", lack)
 	}
 	return nil
 }
@@ -217,7 +217,7 @@ func (t *pluginTool) write(next []string, always bool) error {
 	if slices.ContainsFunc(plugins.BuiltIn(), matters) || plugins.Check(t.enabled) != nil {
 		return client.Fail(api.ExitSoftware, "the list of plugins cannot be changed: %v", err)
 	}
-	fmt.Fprintln(t.notes, "Warning: the list of plugins was not changed:", err)
+	fmt.Fprintln(t.stderr, "Warning: the list of plugins was not changed:", err)
 	return nil
 }
 
@@ -230,7 +230,7 @@ func (t *pluginTool) isEnabled(named []string) error {
 		return client.Fail(api.ExitUnavailable, "Plugin %s is not enabled", strings.Join(missing, ", "))
 	}
 	for _, name := range named {
-		t.say("Plugin %s is enabled", name)
+		t.infof("Plugin %s is enabled", name)
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func runPluginSteps(t *testing.T, steps []pluginStep) {
 	}
 }
 
-func TestTheListOfPluginsIsWhatWasLastAskedFor(t *testing.T) {
+func TestPluginCommands(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("WARREN_CONFIG", filepath.Join(dir, "rabbitmq.conf"))
 	runPluginSteps(t, []pluginStep{
@@ -65,7 +65,7 @@ func TestTheListOfPluginsIsWhatWasLastAskedFor(t *testing.T) {
 	}
 }
 
-func TestAListOfPluginsThatCannotBeWrittenFailsOnlyAChangeThatMatters(t *testing.T) {
+func TestUnwritablePluginFile(t *testing.T) {
 	t.Setenv("RABBITMQ_ENABLED_PLUGINS_FILE", filepath.Join(t.TempDir(), "missing", "plugins"))
 	runPluginSteps(t, []pluginStep{
 		{"-q disable rabbitmq_prometheus", 0, ""},

@@ -16,13 +16,13 @@ import (
 
 // reportingNode answers as a node that has the vhosts "/" and "v", and whose
 // list of channels fails. It notes what it is asked.
-func reportingNode(t *testing.T, asked *[]string) (dir string) {
+func reportingNode(t *testing.T, requests *[]string) (dir string) {
 	t.Helper()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var req api.Request
 		if r.URL.Path == api.ControlPath {
 			_ = json.NewDecoder(r.Body).Decode(&req)
-			*asked = append(*asked, req.Verb+" "+req.VHost)
+			*requests = append(*requests, req.Verb+" "+req.VHost)
 		}
 		if req.Verb == "list_parameters" && req.Options["redact"] == "" {
 			t.Error("the report asks for the passwords of links")
@@ -43,14 +43,14 @@ func reportingNode(t *testing.T, asked *[]string) (dir string) {
 	}))
 	t.Cleanup(srv.Close)
 	dir = t.TempDir()
-	leave(t, filepath.Join(dir, "a"), "node1", srv.URL, "s")
+	writeControlFile(t, filepath.Join(dir, "a"), "node1", srv.URL, "s")
 	return dir
 }
 
-func TestAReportHasAllPartsOfAllVHosts(t *testing.T) {
-	var asked []string
-	dir := reportingNode(t, &asked)
-	out, exit, said := ctlOf(t, "", "--data-dir", dir, "report")
+func TestReportCoversAllVHosts(t *testing.T) {
+	var requests []string
+	dir := reportingNode(t, &requests)
+	out, exit, said := runCtl(t, "", "--data-dir", dir, "report")
 	if exit != 0 {
 		t.Fatalf("exit %d: %s%s", exit, out, said)
 	}
@@ -61,8 +61,8 @@ func TestAReportHasAllPartsOfAllVHosts(t *testing.T) {
 			want = append(want, part+" "+vhost)
 		}
 	}
-	if !slices.Equal(asked, want) {
-		t.Errorf("the node was asked\n%q, want\n%q", asked, want)
+	if !slices.Equal(requests, want) {
+		t.Errorf("the node was asked\n%q, want\n%q", requests, want)
 	}
 	for _, want := range []string{
 		"Reporting server status of the local node ...\n\ncluster ", // status has no banner
@@ -77,13 +77,13 @@ func TestAReportHasAllPartsOfAllVHosts(t *testing.T) {
 	}
 }
 
-func TestAReportHasAFormOfItsOwn(t *testing.T) {
-	var asked []string
-	dir := reportingNode(t, &asked)
-	if _, exit, said := ctlOf(t, "", "--data-dir", dir, "report", "--formatter", "json"); exit != 64 || !strings.Contains(said, "Only report formatter is supported") || len(asked) > 0 {
-		t.Errorf("json: exit %d, %s; the node was asked %q", exit, said, asked)
+func TestReportRejectsOtherFormatters(t *testing.T) {
+	var requests []string
+	dir := reportingNode(t, &requests)
+	if _, exit, said := runCtl(t, "", "--data-dir", dir, "report", "--formatter", "json"); exit != 64 || !strings.Contains(said, "Only report formatter is supported") || len(requests) > 0 {
+		t.Errorf("json: exit %d, %s; the node was asked %q", exit, said, requests)
 	}
-	if out, exit, said := ctlOf(t, "", "--data-dir", dir, "report", "-q", "--formatter", "report"); exit != 0 || strings.Contains(out, " ...") {
+	if out, exit, said := runCtl(t, "", "--data-dir", dir, "report", "-q", "--formatter", "report"); exit != 0 || strings.Contains(out, " ...") {
 		t.Errorf("quiet: exit %d, %s%s", exit, out, said)
 	}
 }

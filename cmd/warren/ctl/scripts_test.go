@@ -15,9 +15,9 @@ import (
 )
 
 // The modules of community.rabbitmq 1.6 send these command lines and read these forms.
-func TestOutputHasTheFormsThatAnsibleReads(t *testing.T) {
+func TestAnsibleCompatibility(t *testing.T) {
 	dir := t.TempDir()
-	startOne(t, dir)
+	startNode(t, dir)
 	for _, s := range []step{
 		{"await_startup", 0, ""},
 		// rabbitmq_vhost_limits takes the first line, which has to exist, and compares -1 as well.
@@ -49,7 +49,7 @@ func TestOutputHasTheFormsThatAnsibleReads(t *testing.T) {
 		"--formatter json status -n rabbit": `"is_under_maintenance":false`,
 		"list_feature_flags -q":             "\nmaintenance_mode_status\tenabled\n",
 	} {
-		if out, _, said := ctlOf(t, "", append(words(line), "--data-dir", dir)...); !strings.Contains(out, want) {
+		if out, _, said := runCtl(t, "", append(splitWords(line), "--data-dir", dir)...); !strings.Contains(out, want) {
 			t.Errorf("%s lacks %q: %s%s", line, want, out, said)
 		}
 	}
@@ -59,9 +59,9 @@ func TestOutputHasTheFormsThatAnsibleReads(t *testing.T) {
 }
 
 // The exit codes are those of RabbitMQ 4.3.
-func TestCommandsOfSetUpScripts(t *testing.T) {
+func TestSetupScriptCommands(t *testing.T) {
 	dir := t.TempDir()
-	startOne(t, dir)
+	startNode(t, dir)
 	for _, s := range []step{
 		{"wait " + dir + "/rabbit@host.pid", 0, ""},
 		{"--erlang-cookie c -l await_online_nodes -t 5 1 -n rabbit@host -q", 0, ""},
@@ -101,7 +101,7 @@ func TestCommandsOfSetUpScripts(t *testing.T) {
 	} {
 		s.check(t, dir)
 	}
-	if _, exit, said := ctlOf(t, `{"queues":[{"vhost":"/","name":"q","durable":true}]}`, "--data-dir", dir, "import_definitions"); exit != 0 {
+	if _, exit, said := runCtl(t, `{"queues":[{"vhost":"/","name":"q","durable":true}]}`, "--data-dir", dir, "import_definitions"); exit != 0 {
 		t.Fatal(said)
 	}
 	for option, want := range map[string]string{"--online": "q", "--local": "q", "--offline": ""} {
@@ -111,7 +111,7 @@ func TestCommandsOfSetUpScripts(t *testing.T) {
 
 func TestStopAppRefusesClientsUntilStartApp(t *testing.T) {
 	dir := t.TempDir()
-	url := "amqp://guest:guest@" + startOne(t, dir)
+	url := "amqp://guest:guest@" + startNode(t, dir)
 	(&step{"await_startup", 0, ""}).check(t, dir)
 	conn, err := amqp091.Dial(url)
 	if err != nil {
@@ -146,12 +146,12 @@ func TestStopAppRefusesClientsUntilStartApp(t *testing.T) {
 }
 
 func TestJoinClusterSucceedsForAMember(t *testing.T) {
-	dir := replying(t, map[string][]api.Row{"status": {{"node_id": "2", "members": []api.Member{{ID: "1", Name: "warren@first"}}}}})
+	dir := fakeNodeWithRows(t, map[string][]api.Row{"status": {{"node_id": "2", "members": []api.Member{{ID: "1", Name: "warren@first"}}}}})
 	(&step{"join_cluster rabbit@first", 0, "The node is already a member of this cluster"}).check(t, dir)
 }
 
-func TestACommandForAnotherMemberDoesNotReachTheLocalNode(t *testing.T) {
-	dir := replying(t, map[string][]api.Row{
+func TestNodeScopedCommandRejectsOtherMember(t *testing.T) {
+	dir := fakeNodeWithRows(t, map[string][]api.Row{
 		"status":   {{"node": "warren@a", "node_id": "1", "members": []api.Member{{ID: "1", Name: "warren@a"}, {ID: "2", Name: "warren@b"}}}},
 		"stop_app": {}, "stop": {}, "drain": {}, "list_users": {},
 	})
@@ -162,9 +162,9 @@ func TestACommandForAnotherMemberDoesNotReachTheLocalNode(t *testing.T) {
 	(&step{"-q -n rabbit@b list_users", 0, ""}).check(t, dir)
 }
 
-func TestListQueuesShowsTheStateThatTheLeaderMeasures(t *testing.T) {
+func TestListQueuesShowsLeaderStats(t *testing.T) {
 	dir := t.TempDir()
-	url := "amqp://guest:guest@" + startOne(t, dir)
+	url := "amqp://guest:guest@" + startNode(t, dir)
 	(&step{"await_startup", 0, ""}).check(t, dir)
 	conn, err := amqp091.Dial(url)
 	if err != nil {
@@ -185,7 +185,7 @@ func TestListQueuesShowsTheStateThatTheLeaderMeasures(t *testing.T) {
 	defer cancel()
 	want := regexp.MustCompile(`^1234567890\t1\t[1-9]\d*\t0\t`)
 	err = command.Await(ctx, func() error {
-		out, _, said := ctlOf(t, "", "--data-dir", dir, "-s", "list_queues", "head_message_timestamp,messages_ready_ram,memory,consumer_utilisation,idle_since")
+		out, _, said := runCtl(t, "", "--data-dir", dir, "-s", "list_queues", "head_message_timestamp,messages_ready_ram,memory,consumer_utilisation,idle_since")
 		if !want.MatchString(out) {
 			return errors.New(out + said)
 		}

@@ -20,8 +20,8 @@ type process struct {
 	ended <-chan struct{}
 }
 
-// stand runs a process that stands for a node.
-func stand(t *testing.T) *process {
+// startDummyProcess runs a process that stands for a node.
+func startDummyProcess(t *testing.T) *process {
 	t.Helper()
 	cmd := exec.Command("cat")
 	in, err := cmd.StdinPipe()
@@ -44,22 +44,22 @@ func stand(t *testing.T) *process {
 	return p
 }
 
-// stoppable is a node that answers that it is p, and then calls stop.
-func stoppable(t *testing.T, dir, name string, pid int, stop func()) (url string) {
+// fakeStoppableNode is a node that answers that it is p, and then calls stop.
+func fakeStoppableNode(t *testing.T, dir, name string, pid int, stop func()) (url string) {
 	t.Helper()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, fmt.Sprintf(`{"rows":[{"node":%q,"pid":%d}]}`, name, pid))
 		stop()
 	}))
 	t.Cleanup(srv.Close)
-	leave(t, filepath.Join(dir, name), name, srv.URL, "s")
+	writeControlFile(t, filepath.Join(dir, name), name, srv.URL, "s")
 	return srv.URL
 }
 
 func TestShutdownWaitsForTheProcess(t *testing.T) {
-	dir, p := t.TempDir(), stand(t)
-	stoppable(t, dir, "node1", p.pid, p.end)
-	out, exit, said := ctlOf(t, "", "--data-dir", dir, "shutdown")
+	dir, p := t.TempDir(), startDummyProcess(t)
+	fakeStoppableNode(t, dir, "node1", p.pid, p.end)
+	out, exit, said := runCtl(t, "", "--data-dir", dir, "shutdown")
 	want := fmt.Sprintf("Shutting down Warren node node1 running at PID %d\nWaiting for PID %d to terminate\nWarren node node1 running at PID %d successfully shut down\n", p.pid, p.pid, p.pid)
 	if exit != 0 || out != want {
 		t.Errorf("exit %d: %s%s, want\n%s", exit, out, said, want)
@@ -72,13 +72,13 @@ func TestShutdownWaitsForTheProcess(t *testing.T) {
 }
 
 func TestStopWaitsForTheProcessInThePidFile(t *testing.T) {
-	dir, p := t.TempDir(), stand(t)
-	stoppable(t, dir, "node1", os.Getpid(), p.end)
+	dir, p := t.TempDir(), startDummyProcess(t)
+	fakeStoppableNode(t, dir, "node1", os.Getpid(), p.end)
 	pidfile := filepath.Join(dir, "pid")
 	if err := os.WriteFile(pidfile, fmt.Appendf(nil, "%d\n", p.pid), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	out, exit, said := ctlOf(t, "", "--data-dir", dir, "stop", pidfile)
+	out, exit, said := runCtl(t, "", "--data-dir", dir, "stop", pidfile)
 	if want := "Stopping and halting the local node (will monitor pid file " + pidfile + ") ...\n"; exit != 0 || out != want {
 		t.Errorf("exit %d: %s%s, want %s", exit, out, said, want)
 	}
@@ -89,61 +89,61 @@ func TestStopWaitsForTheProcessInThePidFile(t *testing.T) {
 	}
 }
 
-func TestAProcessElsewhereIsNotWaitedFor(t *testing.T) {
+func TestRemoteProcessNotAwaited(t *testing.T) {
 	dir := t.TempDir()
-	url := stoppable(t, dir, "node1", os.Getpid(), func() {})
+	url := fakeStoppableNode(t, dir, "node1", os.Getpid(), func() {})
 	for _, args := range [][]string{{"shutdown", "--no-wait"}, {"stop"}, {"stop", "--data-dir", t.TempDir(), "--node", url, "--user", "u"}} {
-		if _, exit, said := ctlOf(t, "", append([]string{"--data-dir", dir}, args...)...); exit != 0 {
+		if _, exit, said := runCtl(t, "", append([]string{"--data-dir", dir}, args...)...); exit != 0 {
 			t.Errorf("%q: exit %d, %s", args, exit, said)
 		}
 	}
-	if _, exit, said := ctlOf(t, "", "--data-dir", t.TempDir(), "--node", url, "--user", "u", "shutdown"); exit != 64 || !strings.Contains(said, "Pass --no-wait") {
+	if _, exit, said := runCtl(t, "", "--data-dir", t.TempDir(), "--node", url, "--user", "u", "shutdown"); exit != 64 || !strings.Contains(said, "Pass --no-wait") {
 		t.Errorf("a process elsewhere is waited for: exit %d, %s", exit, said)
 	}
 }
 
-func TestStopSaysWhatIsWrongWithAPidFile(t *testing.T) {
-	dir, p := t.TempDir(), stand(t)
-	asked := 0
-	stoppable(t, dir, "node1", p.pid, func() { asked++ })
+func TestStopReportsInvalidPIDFile(t *testing.T) {
+	dir, p := t.TempDir(), startDummyProcess(t)
+	stops := 0
+	fakeStoppableNode(t, dir, "node1", p.pid, func() { stops++ })
 	odd := filepath.Join(dir, "odd")
 	if err := os.WriteFile(odd, []byte("none"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for path, want := range map[string]string{odd: ". File contents: none", odd + "er": ". Error: stat "} {
-		_, exit, said := ctlOf(t, "", "--data-dir", dir, "stop", path)
+		_, exit, said := runCtl(t, "", "--data-dir", dir, "stop", path)
 		if exit != 69 || !strings.HasPrefix(said, "Error:\ncould not read pid from file "+path+want) {
 			t.Errorf("exit %d, %s", exit, said)
 		}
 	}
-	if asked != 2 {
-		t.Errorf("the node was asked to stop %d times, want 2: as in RabbitMQ it stops all the same", asked)
+	if stops != 2 {
+		t.Errorf("the node was asked to stop %d times, want 2: as in RabbitMQ it stops all the same", stops)
 	}
 }
 
-func TestOfSeveralNodesOneHasToBeNamedBeforeItIsStopped(t *testing.T) {
-	dir, p := t.TempDir(), stand(t)
+func TestStopRequiresNodeNameIfAmbiguous(t *testing.T) {
+	dir, p := t.TempDir(), startDummyProcess(t)
 	var stopped []string
 	for _, name := range []string{"node1", "node2"} {
-		stoppable(t, dir, name, p.pid, func() { stopped = append(stopped, name) })
+		fakeStoppableNode(t, dir, name, p.pid, func() { stopped = append(stopped, name) })
 	}
-	_, exit, said := ctlOf(t, "", "--data-dir", dir, "stop")
+	_, exit, said := runCtl(t, "", "--data-dir", dir, "stop")
 	if exit != 64 || !strings.Contains(said, "select one of node1, node2 with --node") || len(stopped) > 0 {
 		t.Errorf("exit %d, %s; stopped %q", exit, said, stopped)
 	}
-	if _, exit, said := ctlOf(t, "", "--data-dir", dir, "stop", "-n", "node2"); exit != 0 || len(stopped) != 1 || stopped[0] != "node2" {
+	if _, exit, said := runCtl(t, "", "--data-dir", dir, "stop", "-n", "node2"); exit != 0 || len(stopped) != 1 || stopped[0] != "node2" {
 		t.Errorf("exit %d, %s; stopped %q", exit, said, stopped)
 	}
 }
 
-func TestAnIdempotentStopOfNoNodeIsDone(t *testing.T) {
+func TestStopIdempotentSucceedsWithoutNode(t *testing.T) {
 	stale := t.TempDir()
-	leave(t, filepath.Join(stale, "a"), "node1", "http://127.0.0.1:1", "s")
+	writeControlFile(t, filepath.Join(stale, "a"), "node1", "http://127.0.0.1:1", "s")
 	for _, args := range [][]string{{"-n", "node1"}, {}, {"-n", "node7"}} {
-		if _, exit, said := ctlOf(t, "", append(args, "--data-dir", stale, "stop")...); exit != 69 {
+		if _, exit, said := runCtl(t, "", append(args, "--data-dir", stale, "stop")...); exit != 69 {
 			t.Errorf("%q: exit %d, %s", args, exit, said)
 		}
-		out, exit, said := ctlOf(t, "", append(args, "--data-dir", stale, "stop", "--idempotent", "-q")...)
+		out, exit, said := runCtl(t, "", append(args, "--data-dir", stale, "stop", "--idempotent", "-q")...)
 		if exit != 0 || !strings.HasSuffix(out, " is no longer running\n") {
 			t.Errorf("%q: exit %d, %s%s", args, exit, out, said)
 		}
@@ -153,5 +153,5 @@ func TestAnIdempotentStopOfNoNodeIsDone(t *testing.T) {
 func TestStopIdempotentFailsForARunningNodeWithoutALogin(t *testing.T) {
 	running := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer running.Close()
-	fails(t, "--node "+running.URL+" stop --idempotent", 69, "needs a login")
+	checkFails(t, "--node "+running.URL+" stop --idempotent", 69, "needs a login")
 }

@@ -46,13 +46,13 @@ func valueOf(f *pflag.Flag) string {
 	return ""
 }
 
-// general are the options that every command takes.
-func general() *pflag.FlagSet {
+// generalFlags are the options that every command takes.
+func generalFlags() *pflag.FlagSet {
 	f := pflag.NewFlagSet("ctl", pflag.ContinueOnError)
 	f.Usage = func() {}
 	f.SortFlags = false
-	text := func(name, letter, value, otherwise, help string) {
-		f.StringP(name, letter, otherwise, help)
+	text := func(name, letter, value, defaultValue, help string) {
+		f.StringP(name, letter, defaultValue, help)
 		f.Lookup(name).Annotations = map[string][]string{valueAnnotation: {value}}
 	}
 	text("node", "n", "<node>", os.Getenv("WARREN_NODE"), "Name of a local node, or HOST:PORT of any node's HTTP API (WARREN_NODE). "+
@@ -77,19 +77,19 @@ func general() *pflag.FlagSet {
 	return f
 }
 
-// options are all that any command takes.
-func options() *pflag.FlagSet {
-	f := general()
+// allFlags are all that any command takes.
+func allFlags() *pflag.FlagSet {
+	f := generalFlags()
 	for _, c := range Commands() {
 		for _, o := range c.Options {
 			if f.Lookup(o.Name) != nil {
 				continue // another command has it, too
 			}
-			switch otherwise := o.Default.(type) {
+			switch defaultValue := o.Default.(type) {
 			case bool:
-				f.BoolP(o.Name, o.Letter, otherwise, "")
+				f.BoolP(o.Name, o.Letter, defaultValue, "")
 			case int:
-				f.IntP(o.Name, o.Letter, otherwise, "")
+				f.IntP(o.Name, o.Letter, defaultValue, "")
 			default:
 				f.StringP(o.Name, o.Letter, "", "")
 			}
@@ -103,7 +103,7 @@ func optionsOf(c *command.Command) (all []command.Option) {
 	if c != nil {
 		all = slices.Clone(c.Options)
 	}
-	general().VisitAll(func(f *pflag.Flag) {
+	generalFlags().VisitAll(func(f *pflag.Flag) {
 		if !f.Hidden && (c == nil || !c.Has(f.Name)) {
 			all = append(all, command.Option{Name: f.Name, Letter: f.Shorthand, Value: valueOf(f), Help: f.Usage})
 		}

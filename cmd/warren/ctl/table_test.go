@@ -12,7 +12,7 @@ import (
 	"warren/management/command"
 )
 
-func TestEveryCommandIsWhole(t *testing.T) {
+func TestCommandDefinitionsValid(t *testing.T) {
 	names := map[string]bool{}
 	options := map[string]command.Option{}
 	for _, c := range Commands() {
@@ -39,7 +39,7 @@ func TestEveryCommandIsWhole(t *testing.T) {
 	}
 }
 
-func TestACommandThatPausesHasAsLongAsTheOperatorGivesIt(t *testing.T) {
+func TestDelayingCommandsAreLongRunning(t *testing.T) {
 	for _, c := range Commands() {
 		if c.Has("per-connection-delay") && !c.Lasting {
 			t.Errorf("a node ends %s before its pauses are over", c.Name)
@@ -47,7 +47,7 @@ func TestACommandThatPausesHasAsLongAsTheOperatorGivesIt(t *testing.T) {
 	}
 }
 
-func TestEachCommandOfRabbitMQWorksOrSaysWhatToUse(t *testing.T) {
+func TestRabbitMQCommandsSupportedOrExplained(t *testing.T) {
 	list, err := os.ReadFile("testdata/rabbitmq-commands.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -59,14 +59,14 @@ func TestEachCommandOfRabbitMQWorksOrSaysWhatToUse(t *testing.T) {
 		}
 		tool, name := fields[0], fields[1]
 		if fields[2] == "works" {
-			if find(name) == nil && name != "help" && name != "autocomplete" || absent(name) != nil {
+			if find(name) == nil && name != "help" && name != "autocomplete" || unavailableError(name) != nil {
 				t.Errorf("%s %s does not work", tool, name)
 			}
 			continue
 		}
-		var said *client.Error
+		var cmdErr *client.Error
 		err := run(t.Context(), tool, []string{"--data-dir", t.TempDir(), name, "argument"}, nil, io.Discard, io.Discard)
-		if !errors.As(err, &said) || said.Exit != api.ExitUnavailable || said.Down || strings.Count(said.Text, ". ") == 0 {
+		if !errors.As(err, &cmdErr) || cmdErr.Exit != api.ExitUnavailable || cmdErr.Down || strings.Count(cmdErr.Text, ". ") == 0 {
 			t.Errorf("%s %s does not say what to use: %v", tool, name, err)
 		}
 	}

@@ -11,13 +11,13 @@ import (
 	"warren/test/harness"
 )
 
-// answering runs command lines against a node that has one reply to all of them.
-func answering(t *testing.T, reply api.Reply) func(args ...string) string {
+// runnerWithReply runs command lines against a node that has one reply to all of them.
+func runnerWithReply(t *testing.T, reply api.Reply) func(args ...string) string {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(reply) }))
 	t.Cleanup(srv.Close)
 	return func(args ...string) string {
 		t.Helper()
-		out, exit, said := ctlOf(t, "", append([]string{"--data-dir", t.TempDir(), "--node", srv.URL, "--user", "u", "--password", "p"}, args...)...)
+		out, exit, said := runCtl(t, "", append([]string{"--data-dir", t.TempDir(), "--node", srv.URL, "--user", "u", "--password", "p"}, args...)...)
 		if exit != 0 {
 			t.Errorf("%v: exit %d, %s", args, exit, said)
 		}
@@ -28,8 +28,8 @@ func answering(t *testing.T, reply api.Reply) func(args ...string) string {
 func TestNoOutputHasControlCharacters(t *testing.T) {
 	const controls = "\x1b\r\x7f\u009b\u202e"
 	const name = "a" + controls + "z"
-	list := answering(t, api.Reply{Rows: []api.Row{{"name": name, "arguments": []any{[]any{"k", "longstr", name}}}}})
-	sentence := answering(t, api.Reply{Message: name})
+	list := runnerWithReply(t, api.Reply{Rows: []api.Row{{"name": name, "arguments": []any{[]any{"k", "longstr", name}}}}})
+	sentence := runnerWithReply(t, api.Reply{Message: name})
 	outputs := []string{sentence("add_vhost", name), sentence("export_definitions", "-"), list("report")}
 	for _, form := range []string{"table", "pretty_table", "csv", "json"} {
 		outputs = append(outputs, list("list_queues", "name", "arguments", "-p", name, "--formatter", form))
@@ -50,18 +50,18 @@ func TestCSVHasNoFormulas(t *testing.T) {
 		"=1+1": "'=1+1", "+a": "'+a", "-a": "'-a", "@SUM(A1)": "'@SUM(A1)", " =a": "' =a", "a;=b": "a;'=b", "-1+1": "'-1+1",
 		"a-b=c": "a-b=c", -1: "-1",
 	} {
-		ctl := answering(t, api.Reply{Rows: []api.Row{{"name": value}}})
+		ctl := runnerWithReply(t, api.Reply{Rows: []api.Row{{"name": value}}})
 		if got := ctl("list_queues", "name", "-s", "--formatter", "csv"); got != want+"\n" {
 			t.Errorf("%v is printed as %q, want %q", value, got, want)
 		}
 	}
 }
 
-func TestThePasswordInANodesAddressIsNotShown(t *testing.T) {
+func TestNodeAddressPasswordRedacted(t *testing.T) {
 	address := harness.FreeAddress(t)
 	for _, login := range []string{"http://u:hidden@", "u:hidden@", "http://u:hidden /%@", "http://u:1/hidden@"} {
 		for _, verb := range []string{"list_queues", "ping", "cluster_status"} {
-			out, exit, said := ctlOf(t, "", "--data-dir", t.TempDir(), "--node", login+address, "--user", "u", "--password", "p", verb)
+			out, exit, said := runCtl(t, "", "--data-dir", t.TempDir(), "--node", login+address, "--user", "u", "--password", "p", verb)
 			if exit == 0 || strings.Contains(out+said, "hidden") {
 				t.Errorf("%s at %s: exit %d, %s%s", verb, login, exit, out, said)
 			}

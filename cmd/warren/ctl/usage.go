@@ -23,8 +23,8 @@ func usage(path string, c *command.Command, format string, args ...any) error {
 	return &client.Error{Exit: api.ExitUsage, Text: fmt.Sprintf(format, args...) + "\n\nUsage:\n\n  " + text}
 }
 
-// absent refuses a command of RabbitMQ's that Warren lacks, and is nil for any other name.
-func absent(name string) error {
+// unavailableError refuses a command of RabbitMQ's that Warren lacks, and is nil for any other name.
+func unavailableError(name string) error {
 	if advice := compat.Instead(name); advice != "" {
 		return client.Fail(api.ExitUnavailable, "Command '%s' is not available in Warren. %s", name, advice)
 	}
@@ -35,7 +35,7 @@ func absent(name string) error {
 func parseFailure(path string, words []string, err error) error {
 	var c *command.Command
 	for _, word := range words {
-		if err := absent(word); err != nil { // the options of an absent command are unknown, too
+		if err := unavailableError(word); err != nil { // the options of an absent command are unknown, too
 			return err
 		}
 		if c == nil {

@@ -36,7 +36,7 @@ const (
 	exitReceive     = 56
 	exitClientCert  = 58
 	exitCertificate = 60
-	exitAuthorities = 77
+	exitCACert      = 77
 )
 
 func fail(exit int, format string, args ...any) error {
@@ -87,7 +87,7 @@ func (o *options) run(ctx context.Context, in io.Reader, out, trace io.Writer) e
 	}
 	defer hc.CloseIdleConnections()
 	status, err := o.attempt(ctx, hc, body, out, trace, o.retries <= 0)
-	for n := 1; errors.Is(err, errAgain); n++ {
+	for n := 1; errors.Is(err, errRetry); n++ {
 		pause := time.Second << min(n-1, 9)
 		if o.retryDelay > 0 {
 			pause = seconds(o.retryDelay)
@@ -104,8 +104,8 @@ func (o *options) run(ctx context.Context, in io.Reader, out, trace io.Writer) e
 	return err
 }
 
-// errAgain says that an attempt failed in a way that --retry covers.
-var errAgain = errors.New("try again")
+// errRetry says that an attempt failed in a way that --retry covers.
+var errRetry = errors.New("try again")
 
 func (o *options) attempt(ctx context.Context, hc *http.Client, body []byte, out, trace io.Writer, last bool) (status int, err error) {
 	req, err := o.request(ctx, body)
@@ -116,7 +116,7 @@ func (o *options) attempt(ctx context.Context, hc *http.Client, body []byte, out
 	if err != nil {
 		exit := exitFor(err)
 		if !last && (o.retryAll || exit == exitTimeout || exit == exitResolve || exit == exitConnect && o.retryRefused) {
-			return 0, errAgain
+			return 0, errRetry
 		}
 		return 0, fail(exit, "%v", err)
 	}
@@ -124,7 +124,7 @@ func (o *options) attempt(ctx context.Context, hc *http.Client, body []byte, out
 	status = resp.StatusCode
 	failed := status >= 400 && (o.fail || o.failWithBody)
 	if !last && (transient(status) || failed && o.retryAll) {
-		return status, errAgain
+		return status, errRetry
 	}
 	head, err := httputil.DumpResponse(resp, false)
 	if err != nil {

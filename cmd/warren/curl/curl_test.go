@@ -32,7 +32,7 @@ func curl(t *testing.T, args ...string) (string, int) {
 	return out.String(), 0
 }
 
-func TestOutputAndExitCodesAreThoseOfCurl(t *testing.T) {
+func TestOutputAndExitCodesMatchCurl(t *testing.T) {
 	var attempts atomic.Int32
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch user, password, _ := r.BasicAuth(); {
@@ -81,7 +81,7 @@ func TestOutputAndExitCodesAreThoseOfCurl(t *testing.T) {
 	check("-m 0.01 URL/hangs", "", exitTimeout)
 	check("TLS", "", exitCertificate)
 	check("-k TLS", "GET /", 0)
-	check("--cacert FILE TLS", "", exitAuthorities)
+	check("--cacert FILE TLS", "", exitCACert)
 	check("--ntlm URL", "", exitUsage)
 	check("-w %{time_total} URL", "", exitUsage)
 	check("URL URL", "", exitUsage)

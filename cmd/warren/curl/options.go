@@ -18,9 +18,9 @@ import (
 
 type options struct {
 	url, method, user, output, writeOut string
-	authorities, certificate, key       string
+	caFile, certificate, key            string
 	headers                             []string
-	data                                []datum
+	data                                []dataArg
 	fail, failWithBody, head, include   bool
 	follow, insecure, verbose, ipv4     bool
 	maxTime, connectTimeout, retryDelay float64
@@ -28,8 +28,8 @@ type options struct {
 	retryRefused, retryAll              bool
 }
 
-// datum is the value of one of the --data options, with that option's name.
-type datum struct{ option, value string }
+// dataArg is the value of one of the --data options, with that option's name.
+type dataArg struct{ option, value string }
 
 func (o *options) addTo(f *pflag.FlagSet) {
 	f.SortFlags = false
@@ -41,7 +41,7 @@ func (o *options) addTo(f *pflag.FlagSet) {
 		{"data", "d", "`text` to send as the body, or @file to send a file with its newlines removed"}, {"data-binary", "", "`text` to send, or @file"}, {"data-raw", "", "`text` to send"},
 	} {
 		f.FuncP(d[0], d[1], d[2], func(value string) error {
-			o.data = append(o.data, datum{d[0], value})
+			o.data = append(o.data, dataArg{d[0], value})
 			return nil
 		})
 	}
@@ -61,7 +61,7 @@ func (o *options) addTo(f *pflag.FlagSet) {
 	f.BoolVar(&o.retryAll, "retry-all-errors", false, "retry after any error")
 	f.BoolVarP(&o.ipv4, "ipv4", "4", false, "use only IPv4")
 	f.BoolVarP(&o.insecure, "insecure", "k", false, "do not verify the server's certificate")
-	f.StringVar(&o.authorities, "cacert", "", "`file` with the CA certificates to trust")
+	f.StringVar(&o.caFile, "cacert", "", "`file` with the CA certificates to trust")
 	f.StringVarP(&o.certificate, "cert", "E", "", "`file` of the client's certificate")
 	f.StringVar(&o.key, "key", "", "`file` of the client's key")
 	f.BoolP("silent", "s", false, "accepted for compatibility; progress is never shown")
@@ -136,14 +136,14 @@ func (o *options) request(ctx context.Context, body []byte) (*http.Request, erro
 }
 
 func (o *options) client() (*http.Client, error) {
-	secure := &tls.Config{InsecureSkipVerify: o.insecure}
-	if o.authorities != "" {
-		text, err := os.ReadFile(o.authorities)
+	tlsConfig := &tls.Config{InsecureSkipVerify: o.insecure}
+	if o.caFile != "" {
+		text, err := os.ReadFile(o.caFile)
 		if err != nil {
-			return nil, fail(exitAuthorities, "%v", err)
+			return nil, fail(exitCACert, "%v", err)
 		}
-		if secure.RootCAs = x509.NewCertPool(); !secure.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fail(exitAuthorities, "%s holds no certificate", o.authorities)
+		if tlsConfig.RootCAs = x509.NewCertPool(); !tlsConfig.RootCAs.AppendCertsFromPEM(text) {
+			return nil, fail(exitCACert, "%s holds no certificate", o.caFile)
 		}
 	}
 	if o.certificate != "" {
@@ -151,11 +151,11 @@ func (o *options) client() (*http.Client, error) {
 		if err != nil {
 			return nil, fail(exitClientCert, "%v", err)
 		}
-		secure.Certificates = []tls.Certificate{pair}
+		tlsConfig.Certificates = []tls.Certificate{pair}
 	}
 	dialer := net.Dialer{Timeout: seconds(o.connectTimeout)}
 	c := &http.Client{Timeout: seconds(o.maxTime), Transport: &http.Transport{
-		Proxy: http.ProxyFromEnvironment, TLSClientConfig: secure, TLSHandshakeTimeout: dialer.Timeout, DisableCompression: true,
+		Proxy: http.ProxyFromEnvironment, TLSClientConfig: tlsConfig, TLSHandshakeTimeout: dialer.Timeout, DisableCompression: true,
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			if o.ipv4 {
 				network = "tcp4"

@@ -15,28 +15,28 @@ import (
 )
 
 const (
-	stopPatience   = 30 * time.Second       // then the nodes that were asked to stop are killed
-	readyPoll      = 50 * time.Millisecond  // between two questions for readiness
-	readySilence   = 5 * time.Second        // then up says what it waits for, and again each time
-	probeTimeout   = 1 * time.Second        // of one question
-	probeBodyBytes = 4 << 10                // of an answer that are read
-	logTailBytes   = 2 << 10                // of the log of a node that did not come up
-	nodesMax       = 32                     // more than one machine is good for
-	secondSignalIn = 500 * time.Millisecond // a shell may send the first signal twice
+	stopTimeout         = 30 * time.Second       // then the nodes that were asked to stop are killed
+	readyPoll           = 50 * time.Millisecond  // between two questions for readiness
+	readyReportInterval = 5 * time.Second        // then up says what it waits for, and again each time
+	probeTimeout        = 1 * time.Second        // of one question
+	probeBodyBytes      = 4 << 10                // of an answer that are read
+	logTailBytes        = 2 << 10                // of the log of a node that did not come up
+	nodesMax            = 32                     // more than one machine is good for
+	signalDebounce      = 500 * time.Millisecond // a shell may send the first signal twice
 )
 
 // Cluster is nodes that run as processes on this machine. One goroutine uses it.
 type Cluster struct {
-	Nodes []*Process
-	ended chan *Process // has room for every node
+	Nodes  []*Process
+	exited chan *Process // has room for every node
 }
 
 // Start runs nodes with the binary exe. If one cannot be started, those before it are
 // stopped, and out says so.
 func Start(nodes []Node, exe string, out io.Writer) (*Cluster, error) {
-	c := &Cluster{ended: make(chan *Process, len(nodes))}
+	c := &Cluster{exited: make(chan *Process, len(nodes))}
 	for _, n := range nodes {
-		p, err := start(n, exe, c.ended)
+		p, err := start(n, exe, c.exited)
 		if err != nil {
 			return nil, errors.Join(err, c.Stop(out))
 		}
@@ -53,21 +53,21 @@ func (c *Cluster) AwaitReady(ctx context.Context, out io.Writer) error {
 	waiting := c.Nodes
 	tick := time.NewTicker(readyPoll)
 	defer tick.Stop()
-	quiet := time.Now()
+	lastReport := time.Now()
 	for len(waiting) > 0 {
 		reason := probe(ctx, waiting[0])
 		if reason == "" {
 			waiting = waiting[1:]
 			continue
 		}
-		if time.Since(quiet) > readySilence {
+		if time.Since(lastReport) > readyReportInterval {
 			fmt.Fprintf(out, "Waiting for %s: %s\n", waiting[0].Name, reason)
-			quiet = time.Now()
+			lastReport = time.Now()
 		}
 		select {
-		case n := <-c.ended:
-			n.gone = true
-			return fmt.Errorf("%s %s before the cluster was ready. Last lines of %s:\n%s", n.Name, n.how(), n.logPath, n.logTail())
+		case n := <-c.exited:
+			n.exited = true
+			return fmt.Errorf("%s %s before the cluster was ready. Last lines of %s:\n%s", n.Name, n.exitDescription(), n.logPath, n.logTail())
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
@@ -93,9 +93,9 @@ func probe(ctx context.Context, n *Process) string {
 	if resp.StatusCode == http.StatusOK && err == nil {
 		return ""
 	}
-	var said struct{ Reason string }
-	if json.Unmarshal(body, &said) == nil && said.Reason != "" {
-		return said.Reason
+	var status struct{ Reason string }
+	if json.Unmarshal(body, &status) == nil && status.Reason != "" {
+		return status.Reason
 	}
 	return strings.TrimSpace(string(body))
 }
@@ -105,10 +105,10 @@ func (c *Cluster) Watch(ctx context.Context, out io.Writer) error {
 	left := len(c.Nodes)
 	for {
 		select {
-		case n := <-c.ended:
-			n.gone = true
+		case n := <-c.exited:
+			n.exited = true
 			left--
-			fmt.Fprintf(out, "%s %s. Its log is %s. Restart it with:\n  %s\n", n.Name, n.how(), n.logPath, n.commandLine())
+			fmt.Fprintf(out, "%s %s. Its log is %s. Restart it with:\n  %s\n", n.Name, n.exitDescription(), n.logPath, n.commandLine())
 			if left == 0 {
 				return errors.New("all nodes have exited")
 			}
@@ -122,40 +122,40 @@ func (c *Cluster) Watch(ctx context.Context, out io.Writer) error {
 // Stop asks every running node to stop, and kills those that have not
 // when patience or the person at the terminal runs out.
 func (c *Cluster) Stop(out io.Writer) error {
-	again := make(chan os.Signal, 1)
-	signal.Notify(again, os.Interrupt, syscall.SIGTERM)
-	defer signal.Stop(again)
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	defer signal.Stop(signals)
 	begin := time.Now()
 	left := 0
 	for _, n := range c.Nodes {
-		if !n.gone {
+		if !n.exited {
 			left++
 			n.stop()
 		}
 	}
-	patience := time.NewTimer(stopPatience)
-	defer patience.Stop()
+	timeout := time.NewTimer(stopTimeout)
+	defer timeout.Stop()
 	var killed error
 	kill := func(why string) {
 		killed = fmt.Errorf("killed the remaining nodes: %s", why)
 		for _, n := range c.Nodes {
-			if !n.gone {
+			if !n.exited {
 				n.kill()
 			}
 		}
 	}
 	for left > 0 {
 		select {
-		case n := <-c.ended:
-			n.gone = true
+		case n := <-c.exited:
+			n.exited = true
 			left--
-			fmt.Fprintf(out, "%s %s\n", n.Name, n.how())
-		case <-again:
-			if time.Since(begin) > secondSignalIn {
+			fmt.Fprintf(out, "%s %s\n", n.Name, n.exitDescription())
+		case <-signals:
+			if time.Since(begin) > signalDebounce {
 				kill("received a second signal")
 			}
-		case <-patience.C:
-			kill(fmt.Sprintf("they did not stop within %v", stopPatience))
+		case <-timeout.C:
+			kill(fmt.Sprintf("they did not stop within %v", stopTimeout))
 		}
 	}
 	return killed

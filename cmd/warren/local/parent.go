@@ -19,11 +19,11 @@ func WithParent(ctx context.Context) context.Context {
 	if os.Getenv(parentVariable) == "" {
 		return ctx
 	}
-	ctx, end := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin) // an error is an end as well
-		end()
-		time.Sleep(2 * stopPatience) // `up` waits for its nodes
+		cancel()
+		time.Sleep(2 * stopTimeout) // `up` waits for its nodes
 		os.Exit(1)
 	}()
 	return ctx

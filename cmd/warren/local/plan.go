@@ -71,7 +71,7 @@ func Plan(o Options) ([]Node, error) {
 	}
 	plan := make([]Node, o.Nodes)
 	var join []string
-	six := hasIPv6()
+	ipv6 := hasIPv6()
 	for i := range plan {
 		at := func(offset int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(o.BasePort+offset+i)) }
 		name := fmt.Sprintf("node%d", i+1)
@@ -96,7 +96,7 @@ func Plan(o Options) ([]Node, error) {
 		if o.StreamPort != 0 {
 			plan[i].Stream = at(o.StreamPort - o.BasePort)
 		}
-		if six {
+		if ipv6 {
 			plan[i].amqp6 = net.JoinHostPort("::1", strconv.Itoa(o.BasePort+i))
 		}
 		join = append(join, plan[i].cluster)

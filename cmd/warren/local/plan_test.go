@@ -2,7 +2,7 @@ package local
 
 import "testing"
 
-func TestAPlanRefusesWhatCannotBe(t *testing.T) {
+func TestPlanRejectsInvalidOptions(t *testing.T) {
 	for _, o := range []Options{{Nodes: 0, BasePort: 5672}, {Nodes: 33, BasePort: 5672}, {Nodes: 3, BasePort: 0}, {Nodes: 3, BasePort: 45534}, {Nodes: 3, BasePort: 5672, STOMPPort: 65434}} {
 		if _, err := Plan(o); err == nil {
 			t.Errorf("Plan(%+v) gave no error", o)
@@ -13,7 +13,7 @@ func TestAPlanRefusesWhatCannotBe(t *testing.T) {
 	}
 }
 
-func TestCommandLineCanBeTypedIntoAShell(t *testing.T) {
+func TestCommandLineShellQuoting(t *testing.T) {
 	n, err := start(Node{Name: "n", DataDir: t.TempDir(), args: []string{"it's", "plain", "$HOME x"}}, "true", make(chan *Process, 1))
 	if err != nil {
 		t.Fatal(err)

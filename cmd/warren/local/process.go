@@ -15,15 +15,15 @@ import (
 type Process struct {
 	Node
 	cmd     *exec.Cmd
-	leash   io.Closer // see parentVariable
+	stdin   io.Closer // see parentVariable
 	logPath string
 	err     error // of Wait; set before the process is sent to ended
-	gone    bool  // for the receiver of ended
+	exited  bool  // for the receiver of ended
 }
 
 // start starts a node. When its process ends, for whatever reason, it is
 // sent to ended, which has room for every node.
-func start(p Node, exe string, ended chan<- *Process) (*Process, error) {
+func start(p Node, exe string, exited chan<- *Process) (*Process, error) {
 	if err := os.MkdirAll(p.DataDir, 0o750); err != nil {
 		return nil, fmt.Errorf("start %s: %w", p.Name, err)
 	}
@@ -37,8 +37,8 @@ func start(p Node, exe string, ended chan<- *Process) (*Process, error) {
 	n.cmd = exec.Command(exe, p.args...)
 	n.cmd.Stdout, n.cmd.Stderr = log, log
 	n.cmd.SysProcAttr = nodeAttributes()
-	n.cmd.Env = append(slices.DeleteFunc(os.Environ(), isForeign), parentVariable+"=1")
-	if n.leash, err = n.cmd.StdinPipe(); err != nil {
+	n.cmd.Env = append(slices.DeleteFunc(os.Environ(), isForeignVariable), parentVariable+"=1")
+	if n.stdin, err = n.cmd.StdinPipe(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", p.Name, err)
 	}
 	if err := n.cmd.Start(); err != nil {
@@ -46,7 +46,7 @@ func start(p Node, exe string, ended chan<- *Process) (*Process, error) {
 	}
 	go func() {
 		n.err = n.cmd.Wait()
-		ended <- n
+		exited <- n
 	}()
 	return n, nil
 }
@@ -59,11 +59,11 @@ func (n *Process) URL() string { return "http://" + n.http }
 
 // stop asks the node to stop, and kill ends it; a process that has just ended does
 // not mind.
-func (n *Process) stop() { n.leash.Close() }
+func (n *Process) stop() { n.stdin.Close() }
 func (n *Process) kill() { _ = n.cmd.Process.Kill() }
 
-// how says how the process ended.
-func (n *Process) how() string {
+// exitDescription says how the process ended.
+func (n *Process) exitDescription() string {
 	if n.err == nil {
 		return fmt.Sprintf("(pid %d) stopped", n.Pid())
 	}
@@ -101,8 +101,8 @@ func (n *Process) logTail() string {
 	return strings.TrimSpace(string(b))
 }
 
-// isForeign reports whether a variable of a developer's shell is meant for an application or for an
+// isForeignVariable reports whether a variable of a developer's shell is meant for an application or for an
 // installed RabbitMQ, and must not configure a local cluster.
-func isForeign(variable string) bool {
+func isForeignVariable(variable string) bool {
 	return strings.HasPrefix(variable, "RABBITMQ_") && !strings.HasPrefix(variable, "RABBITMQ_DEFAULT_")
 }

@@ -118,14 +118,14 @@ func (o *options) withSelection(name, short string) *cobra.Command {
 		if selection.Queues = queues; len(queues) > 0 {
 			selection.VHost = cmp.Or(selection.VHost, "/")
 		}
-		return o.act(c, name, selection)
+		return o.runAction(c, name, selection)
 	}}
 	c.Flags().StringVarP(&selection.VHost, "vhost", "p", "", "`vhost` of the queues (default / for named queues, otherwise all vhosts)")
 	return c
 }
 
 func (o *options) plain(name, short string) *cobra.Command {
-	return &cobra.Command{Use: name, Short: short, Args: cobra.NoArgs, RunE: func(c *cobra.Command, _ []string) error { return o.act(c, name, struct{}{}) }}
+	return &cobra.Command{Use: name, Short: short, Args: cobra.NoArgs, RunE: func(c *cobra.Command, _ []string) error { return o.runAction(c, name, struct{}{}) }}
 }
 
 func (o *options) plan(c *cobra.Command, source api.MigrationSource) error {
@@ -139,7 +139,7 @@ func (o *options) plan(c *cobra.Command, source api.MigrationSource) error {
 }
 
 func (o *options) start(c *cobra.Command, source api.MigrationSource) error {
-	return o.act(c, "start", source)
+	return o.runAction(c, "start", source)
 }
 
 func (o *options) status(c *cobra.Command, _ []string) error {
@@ -147,7 +147,7 @@ func (o *options) status(c *cobra.Command, _ []string) error {
 	return err
 }
 
-func (o *options) act(c *cobra.Command, action string, body any) error {
+func (o *options) runAction(c *cobra.Command, action string, body any) error {
 	_, err := request(o, c, action, body, func(w io.Writer, result api.MigrationResult) {
 		for _, note := range result.Notes {
 			fmt.Fprintln(w, note)

@@ -29,7 +29,7 @@ func run(t *testing.T, response any, args ...string) (body map[string]any, out s
 	return body, text.String(), err
 }
 
-func TestThePasswordComesFromTheVariableOrStandardInput(t *testing.T) {
+func TestPasswordFromEnvOrStdin(t *testing.T) {
 	for variable, want := range map[string]string{"": "typed", "set": "set"} {
 		t.Setenv(passwordVariable, variable)
 		body, _, err := run(t, api.MigrationResult{}, "start", "http://admin@rabbit1:15672")
@@ -39,20 +39,20 @@ func TestThePasswordComesFromTheVariableOrStandardInput(t *testing.T) {
 	}
 }
 
-func TestAMalformedURLIsNotQuoted(t *testing.T) {
+func TestMalformedURLErrorOmitsPassword(t *testing.T) {
 	if _, out, err := run(t, nil, "plan", "http://admin:se/cret@rabbit1"); err == nil || strings.Contains(out, "cret") {
 		t.Errorf("got %v:\n%s", err, out)
 	}
 }
 
-func TestAPlanWithABlockingObstacleFails(t *testing.T) {
+func TestPlanFailsOnBlockingObstacle(t *testing.T) {
 	plan := api.MigrationPlan{Obstacles: []api.MigrationObstacle{{Blocking: true, Text: "too little disk"}}}
 	if _, out, err := run(t, plan, "plan", "http://admin@rabbit1"); err == nil || !strings.Contains(out, "Blocking obstacles:\n  too little disk") {
 		t.Errorf("got %v:\n%s", err, out)
 	}
 }
 
-func TestTheStatusShowsProgressAndEscapesNames(t *testing.T) {
+func TestStatusShowsProgressAndEscapesNames(t *testing.T) {
 	status := api.MigrationStatus{Backlog: 300, Moved: 100, SecondsLeft: 90, InDoubt: 7, Queues: []api.MigrationQueue{{Name: "a\x1b[2J\nb"}}}
 	_, out, err := run(t, status, "status")
 	for _, want := range []string{"100 moved, 300 left (25% done)", "Time left: 1m30s", "Possible duplicates: 7", `[2J\nb`} {

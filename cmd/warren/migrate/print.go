@@ -23,11 +23,11 @@ func printPlan(w io.Writer, p api.MigrationPlan) {
 	var rows [][]any
 	var messages, bytes int64
 	for _, q := range p.Queues {
-		rows = append(rows, []any{q.VHost, q.Name, q.Messages, size(uint64(q.Bytes)), q.Consumers})
+		rows = append(rows, []any{q.VHost, q.Name, q.Messages, formatSize(uint64(q.Bytes)), q.Consumers})
 		messages, bytes = messages+q.Messages, bytes+q.Bytes
 	}
-	fmt.Fprintf(w, "Backlog: %d messages, %s\n", messages, size(uint64(bytes)))
-	fmt.Fprintf(w, "Disk on each Warren node: up to %s needed, %s free\n", size(p.DiskNeeded), size(p.DiskFree))
+	fmt.Fprintf(w, "Backlog: %d messages, %s\n", messages, formatSize(uint64(bytes)))
+	fmt.Fprintf(w, "Disk on each Warren node: up to %s needed, %s free\n", formatSize(p.DiskNeeded), formatSize(p.DiskFree))
 	printTable(w, "Queues to link", "VHOST\tQUEUE\tMESSAGES\tSIZE\tCONSUMERS", rows)
 	printClients(w, p.Clients)
 	printList(w, "Overwritten on Warren", updates)
@@ -48,8 +48,8 @@ func printStatus(w io.Writer, s api.MigrationStatus) {
 	problems, onWarren, complete := s.Problems, 0, true
 	for _, q := range s.Queues {
 		rows = append(rows, []any{
-			q.VHost, q.Name, q.Side, q.State, known(q.Backlog), q.Moved, timeLeft(q.SecondsLeft),
-			known(int64(q.RabbitMQConsumers)), q.WarrenConsumers, q.InDoubt,
+			q.VHost, q.Name, q.Side, q.State, formatCount(q.Backlog), q.Moved, timeLeft(q.SecondsLeft),
+			formatCount(int64(q.RabbitMQConsumers)), q.WarrenConsumers, q.InDoubt,
 		})
 		if complete = complete && q.Backlog >= 0; q.Side == api.SideWarren {
 			onWarren++
@@ -111,7 +111,7 @@ func printList(w io.Writer, title string, lines []string) {
 // oneLine keeps a name from adding rows or columns.
 func oneLine(text string) string { return strings.NewReplacer("\n", `\n`, "\t", `\t`).Replace(text) }
 
-func known(n int64) string {
+func formatCount(n int64) string {
 	if n < 0 {
 		return "unknown"
 	}
@@ -125,7 +125,7 @@ func timeLeft(seconds int64) string {
 	return (time.Duration(seconds) * time.Second).String()
 }
 
-func size(bytes uint64) string {
+func formatSize(bytes uint64) string {
 	value, units := float64(bytes)/1024, []string{"KiB", "MiB", "GiB", "TiB"}
 	for ; value >= 1024 && len(units) > 1; units = units[1:] {
 		value /= 1024

@@ -99,10 +99,10 @@ func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error 
 			}
 			return os.WriteFile(o.report, append(b, '\n'), 0o640)
 		}
-		if p, err = decide(own, o.with); err != nil {
+		if p, err = makePlan(own, o.with); err != nil {
 			return err
 		}
-		if err := show(out, p); err != nil {
+		if err := printPlan(out, p); err != nil {
 			return err
 		}
 		if !o.accept {
@@ -117,7 +117,7 @@ func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error 
 	return err
 }
 
-func decide(own recovery.Report, with []string) (*recovery.Plan, error) {
+func makePlan(own recovery.Report, with []string) (*recovery.Plan, error) {
 	reports := []recovery.Report{own}
 	for _, path := range with {
 		b, err := os.ReadFile(path)
@@ -133,8 +133,8 @@ func decide(own recovery.Report, with []string) (*recovery.Plan, error) {
 	return recovery.Decide(reports)
 }
 
-// show says who goes on with what, and what may be lost.
-func show(out io.Writer, p *recovery.Plan) error {
+// printPlan says who goes on with what, and what may be lost.
+func printPlan(out io.Writer, p *recovery.Plan) error {
 	names := func(ids []string) string {
 		var all []string
 		for _, id := range ids {

@@ -7,9 +7,9 @@ import (
 	"warren/node/recovery"
 )
 
-func TestTheTableSaysWhatIsAnOldCopy(t *testing.T) {
+func TestPlanMarksOutdatedReplicas(t *testing.T) {
 	var out strings.Builder
-	err := show(&out, &recovery.Plan{Names: map[string]string{"a": "warren@a"}, Groups: []recovery.Outcome{
+	err := printPlan(&out, &recovery.Plan{Names: map[string]string{"a": "warren@a"}, Groups: []recovery.Outcome{
 		{Alone: "a"}, {Group: 1, Alone: "a", Old: true}, {Group: 2, Old: true}, {Group: 3, Gone: true},
 	}})
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"warren/node/certificate"
 )
 
-// site is a directory with two certificates and their keys, and a configuration that starts a node.
-func site(t *testing.T, more string) (dir, config string) {
+// writeTestConfig is a directory with two certificates and their keys, and a configuration that starts a node.
+func writeTestConfig(t *testing.T, more string) (dir, config string) {
 	t.Helper()
 	dir = t.TempDir()
 	a, err := certificate.NewAuthority("authority")
@@ -60,7 +60,7 @@ func execute(t *testing.T, args ...string) error {
 	return c.ExecuteContext(ctx)
 }
 
-func TestCheckRefusesWhatAStartRefuses(t *testing.T) {
+func TestCheckMatchesStartupErrors(t *testing.T) {
 	const backend = "auth_backends.1 = http\nauth_http.user_path = https://localhost/u\nauth_http.vhost_path = https://localhost/v\n" +
 		"auth_http.resource_path = https://localhost/r\nauth_http.topic_path = https://localhost/t\n"
 	const key = "auth_oauth2.signing_keys.k = DIR/none.pem"
@@ -85,7 +85,7 @@ func TestCheckRefusesWhatAStartRefuses(t *testing.T) {
 		cases["listeners.tcp.default = :5999\nmanagement.tcp.listen = 127.0.0.1:5999"] = "uses the same port"
 	}
 	for more, want := range cases {
-		_, config := site(t, more)
+		_, config := writeTestConfig(t, more)
 		for _, args := range [][]string{{"--config", config, "--check"}, {"--config", config}} {
 			if err := execute(t, args...); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%q with %q: %v, want an error with %q", more, args[2:], err, want)
@@ -94,13 +94,13 @@ func TestCheckRefusesWhatAStartRefuses(t *testing.T) {
 	}
 }
 
-func TestCheckWritesNothingAndPassesBesideTheRunningNode(t *testing.T) {
+func TestCheckHasNoSideEffects(t *testing.T) {
 	running, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer running.Close()
-	dir, config := site(t, "log.file = DIR/warren.log\nlisteners.tcp.default = "+running.Addr().String())
+	dir, config := writeTestConfig(t, "log.file = DIR/warren.log\nlisteners.tcp.default = "+running.Addr().String())
 	if err := execute(t, "--config", config, "--check"); err != nil {
 		t.Fatal(err)
 	}

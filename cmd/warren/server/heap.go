@@ -13,55 +13,55 @@ import (
 // a node with a large backlog would take several times its size. So the share follows the work:
 // as much room for garbage as keeps the collector at a small part of the processor's time.
 const (
-	// paceEvery is how often a node looks how much the collector does.
-	paceEvery = time.Second
+	// paceInterval is how often a node looks how much the collector does.
+	paceInterval = time.Second
 	// gcShareLow and gcShareHigh are the parts of the process's time between which the room stays.
 	gcShareLow, gcShareHigh = 0.03, 0.08
-	// roomLeast is the least room for garbage, and roomAny what there may be however little lives.
-	roomLeast, roomAny = 4 << 20, 8 << 20
-	// heapBegin is what Go takes for living before the first collection.
-	heapBegin = 4 << 20
-	// roomShareLeast is the least room for garbage as a part of what lives. The most is about as much again.
-	roomShareLeast = 0.25
+	// headroomMin is the least room for garbage, and headroomBase what there may be however little lives.
+	headroomMin, headroomBase = 4 << 20, 8 << 20
+	// initialHeap is what Go takes for living before the first collection.
+	initialHeap = 4 << 20
+	// headroomRatioMin is the least room for garbage as a part of what lives. The most is about as much again.
+	headroomRatioMin = 0.25
 )
 
-// heapFigures are what decisions on the heap rest on.
-type heapFigures struct {
-	allocated uint64  // bytes since the start
-	live      uint64  // bytes that the last collection found in use
-	spare     uint64  // bytes that the process holds and nothing lives in
-	gc, all   float64 // processor seconds since the start, of the collector and of the process
+// heapStats are what decisions on the heap rest on.
+type heapStats struct {
+	allocated   uint64  // bytes since the start
+	live        uint64  // bytes that the last collection found in use
+	reclaimable uint64  // bytes that the process holds and nothing lives in
+	gc, all     float64 // processor seconds since the start, of the collector and of the process
 }
 
-// pace is how much room for garbage there is between collections.
-type pace struct{ room float64 }
+// gcPacer is how much room for garbage there is between collections.
+type gcPacer struct{ headroom float64 }
 
-// follow changes the room by what the collector has done since before.
-func (p *pace) follow(before, now *heapFigures) {
+// adjust changes the room by what the collector has done since before.
+func (p *gcPacer) adjust(before, now *heapStats) {
 	if busy := now.all - before.all; busy > 0 {
 		switch share := (now.gc - before.gc) / busy; {
 		case share > gcShareHigh:
-			p.room *= 1.5
+			p.headroom *= 1.5
 		case share < gcShareLow:
-			p.room *= 0.8
+			p.headroom *= 0.8
 		}
 	}
 }
 
 // percent is the share of what lives by which the heap may grow, as GOGC has it.
-func (p *pace) percent(alive uint64) int {
-	live := float64(max(alive, heapBegin))
-	p.room = min(max(p.room, roomLeast, live*roomShareLeast), max(roomAny, live-roomAny))
-	return int(100 * p.room / live)
+func (p *gcPacer) percent(liveBytes uint64) int {
+	live := float64(max(liveBytes, initialHeap))
+	p.headroom = min(max(p.headroom, headroomMin, live*headroomRatioMin), max(headroomBase, live-headroomBase))
+	return int(100 * p.headroom / live)
 }
 
 // paceCollector sets the collector's pace until ctx ends: after each collection, since the share is one of
 // what lives then.
 func paceCollector(ctx context.Context) {
-	tick := time.NewTicker(paceEvery)
+	tick := time.NewTicker(paceInterval)
 	defer tick.Stop()
-	collected := collections()
-	before, p, percent := readHeap(), pace{}, 0
+	collected := notifyGC()
+	before, p, percent := readHeap(), gcPacer{}, 0
 	for {
 		now := readHeap()
 		// To change it stops the process for a moment: not for a trifle.
@@ -73,7 +73,7 @@ func paceCollector(ctx context.Context) {
 		case <-collected:
 		case <-tick.C:
 			now = readHeap()
-			p.follow(&before, &now)
+			p.adjust(&before, &now)
 			before = now
 		case <-ctx.Done():
 			return
@@ -81,37 +81,37 @@ func paceCollector(ctx context.Context) {
 	}
 }
 
-// collections returns a mailbox that has something after a collection. A finalizer tells: Go runs it then, and it
+// notifyGC returns a mailbox that has something after a collection. A finalizer tells: Go runs it then, and it
 // puts itself in place again.
-func collections() <-chan struct{} {
+func notifyGC() <-chan struct{} {
 	done := make(chan struct{}, 1)
-	var tell func(*heapFigures)
-	tell = func(x *heapFigures) {
+	var finalizer func(*heapStats)
+	finalizer = func(x *heapStats) {
 		select {
 		case done <- struct{}{}:
 		default:
 		}
-		runtime.SetFinalizer(x, tell)
+		runtime.SetFinalizer(x, finalizer)
 	}
-	runtime.SetFinalizer(&heapFigures{}, tell)
+	runtime.SetFinalizer(&heapStats{}, finalizer)
 	return done
 }
 
 const (
-	// trimEvery is how often a node looks whether it is at rest.
-	trimEvery = 5 * time.Second
-	// trimRestBytes is how much a node at rest allocates in that time at most.
-	trimRestBytes = 8 << 20
-	// trimWorthBytes is what there must be to give back. At rest that much takes
+	// trimInterval is how often a node looks whether it is at rest.
+	trimInterval = 5 * time.Second
+	// trimIdleBytes is how much a node at rest allocates in that time at most.
+	trimIdleBytes = 8 << 20
+	// trimMinBytes is what there must be to give back. At rest that much takes
 	// a minute or more to gather, so that looking for it costs next to nothing.
-	trimWorthBytes = 12 << 20
+	trimMinBytes = 12 << 20
 )
 
 // trimHeap gives memory back to the operating system whenever the node has
 // come to rest: the collector leaves room for garbage, and a node that does
 // nothing never fills it. Returns when ctx ends.
 func trimHeap(ctx context.Context) {
-	tick := time.NewTicker(trimEvery)
+	tick := time.NewTicker(trimInterval)
 	defer tick.Stop()
 	before := readHeap()
 	for first := true; ; first = false {
@@ -121,22 +121,22 @@ func trimHeap(ctx context.Context) {
 			return
 		}
 		now := readHeap()
-		if now.worthTrimming(before) || first && now.rests(before) {
+		if now.shouldTrim(before) || first && now.isIdle(before) {
 			debug.FreeOSMemory()
 		}
 		before = now
 	}
 }
 
-func (h heapFigures) worthTrimming(before heapFigures) bool {
-	return h.rests(before) && h.spare >= trimWorthBytes
+func (h heapStats) shouldTrim(before heapStats) bool {
+	return h.isIdle(before) && h.reclaimable >= trimMinBytes
 }
 
-func (h heapFigures) rests(before heapFigures) bool {
-	return h.allocated-before.allocated <= trimRestBytes
+func (h heapStats) isIdle(before heapStats) bool {
+	return h.allocated-before.allocated <= trimIdleBytes
 }
 
-func readHeap() heapFigures {
+func readHeap() heapStats {
 	s := []metrics.Sample{
 		{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"},
 		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"},
@@ -144,6 +144,6 @@ func readHeap() heapFigures {
 	}
 	metrics.Read(s)
 	n := func(i int) uint64 { return s[i].Value.Uint64() }
-	held, gc := n(2)+n(3), s[4].Value.Float64()-s[5].Value.Float64() // what it does while there is nothing else to do costs nothing
-	return heapFigures{allocated: n(0), live: n(1), spare: held - min(held, n(1)), gc: gc, all: processorTime().Seconds()}
+	retained, gc := n(2)+n(3), s[4].Value.Float64()-s[5].Value.Float64() // what it does while there is nothing else to do costs nothing
+	return heapStats{allocated: n(0), live: n(1), reclaimable: retained - min(retained, n(1)), gc: gc, all: processorTime().Seconds()}
 }

@@ -27,7 +27,7 @@ func TestTrimmingKeepsRelocatedPagesOfTheProgram(t *testing.T) {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*trimEvery/2)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*trimInterval/2)
 		defer cancel()
 		trimHeap(ctx)
 	})

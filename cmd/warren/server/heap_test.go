@@ -6,50 +6,50 @@ import (
 	"time"
 )
 
-func TestMemoryIsGivenBackAtRestOnlyAndIfThereIsMuch(t *testing.T) {
-	before := heapFigures{allocated: 1 << 30}
+func TestShouldTrim(t *testing.T) {
+	before := heapStats{allocated: 1 << 30}
 	for _, tt := range []struct {
 		what string
-		now  heapFigures
+		now  heapStats
 		want bool
 	}{
-		{"at rest, much spare", heapFigures{allocated: before.allocated + 1<<20, spare: 200 << 20}, true},
-		{"at rest, little spare", heapFigures{allocated: before.allocated + 1<<20, spare: 10 << 20}, false},
-		{"at work", heapFigures{allocated: before.allocated + 100<<20, spare: 200 << 20}, false},
+		{"at rest, much spare", heapStats{allocated: before.allocated + 1<<20, reclaimable: 200 << 20}, true},
+		{"at rest, little spare", heapStats{allocated: before.allocated + 1<<20, reclaimable: 10 << 20}, false},
+		{"at work", heapStats{allocated: before.allocated + 100<<20, reclaimable: 200 << 20}, false},
 	} {
-		if got := tt.now.worthTrimming(before); got != tt.want {
+		if got := tt.now.shouldTrim(before); got != tt.want {
 			t.Errorf("%s: %v", tt.what, got)
 		}
 	}
 }
 
-func TestTheRoomForGarbageFollowsTheWork(t *testing.T) {
+func TestHeadroomFollowsGCLoad(t *testing.T) {
 	const live = 16 << 20
-	p, now := pace{}, heapFigures{live: live}
+	p, now := gcPacer{}, heapStats{live: live}
 	second := func(share float64) int {
 		before := now
 		now.gc, now.all = now.gc+share, now.all+1
-		p.follow(&before, &now)
+		p.adjust(&before, &now)
 		return p.percent(now.live)
 	}
 	p.percent(live)
-	least := second(0)
-	if want := 100 * roomLeast / live; least != want {
-		t.Errorf("a node at rest has %d %% of what lives, want %d %%", least, want)
+	idle := second(0)
+	if want := 100 * headroomMin / live; idle != want {
+		t.Errorf("a node at rest has %d %% of what lives, want %d %%", idle, want)
 	}
-	if more := second(0.1); more <= least {
+	if more := second(0.1); more <= idle {
 		t.Errorf("the collector takes a tenth of the time, and has no more room: %d %%", more)
 	}
 	for range 100 {
 		second(0.1)
 	}
-	if most := second(0.1); most != 100*(live-roomAny)/live {
+	if most := second(0.1); most != 100*(live-headroomBase)/live {
 		t.Errorf("the room grows to %d %%", most)
 	}
 	for range 100 {
 		second(0)
 	}
-	if got := second(0); got != least {
+	if got := second(0); got != idle {
 		t.Errorf("a node that has come to rest has %d %%", got)
 	}
 	if now.live = 1 << 30; second(0.1) < 25 {
@@ -58,14 +58,14 @@ func TestTheRoomForGarbageFollowsTheWork(t *testing.T) {
 }
 
 // Go multiplies what it takes for living then.
-func TestTheFirstCollectionComesAsSoonAsOthers(t *testing.T) {
-	if first := heapBegin / 100 * new(pace).percent(0); first > roomLeast {
-		t.Errorf("it comes when %d bytes are allocated, want %d", first, roomLeast)
+func TestFirstCollectionUsesMinimumHeadroom(t *testing.T) {
+	if first := initialHeap / 100 * new(gcPacer).percent(0); first > headroomMin {
+		t.Errorf("it comes when %d bytes are allocated, want %d", first, headroomMin)
 	}
 }
 
-func TestEachCollectionIsHeardOf(t *testing.T) {
-	done := collections()
+func TestNotifyGC(t *testing.T) {
+	done := notifyGC()
 	for range 3 {
 		runtime.GC()
 		select {
@@ -76,7 +76,7 @@ func TestEachCollectionIsHeardOf(t *testing.T) {
 	}
 }
 
-func TestTheHeapsFiguresCountWhatIsAllocated(t *testing.T) {
+func TestReadHeapCountsAllocations(t *testing.T) {
 	before := readHeap()
 	garbage := make([]byte, 64<<20)
 	runtime.KeepAlive(garbage)

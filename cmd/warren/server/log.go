@@ -50,8 +50,8 @@ func (o *outputs) open(cfg *node.Config) error {
 	if cfg.Log.Stdout {
 		console = o.stdout
 	}
-	o.audit.change(audit, console, cfg.AuditConsole)
-	o.handler.Configure(cfg.LogLevel, cfg.Log, o.logConsole.change(nil, console, !cfg.NoConsoleLog), o.logFile.change(log, nil, false))
+	o.audit.setDestinations(audit, console, cfg.AuditConsole)
+	o.handler.Configure(cfg.LogLevel, cfg.Log, o.logConsole.setDestinations(nil, console, !cfg.NoConsoleLog), o.logFile.setDestinations(log, nil, false))
 	if rotation != cfg.Log.Rotation {
 		slog.New(o.handler).Warn("the log file is not rotated because it is also the audit log; set log.audit.file to a different file")
 	}
@@ -84,8 +84,8 @@ type output struct {
 	file    *logging.File // nil if there is none
 }
 
-// change replaces the destinations. It returns o, or nil if there are none.
-func (o *output) change(file *logging.File, console io.Writer, shown bool) io.Writer {
+// setDestinations replaces the destinations. It returns o, or nil if there are none.
+func (o *output) setDestinations(file *logging.File, console io.Writer, shown bool) io.Writer {
 	if !shown {
 		console = nil
 	}

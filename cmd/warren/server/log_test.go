@@ -16,7 +16,7 @@ func messages(log string) string {
 	return regexp.MustCompile(`.* msg=(.*)\n`).ReplaceAllString(log, "$1")
 }
 
-func TestTheConsoleMayBeStandardOutput(t *testing.T) {
+func TestConsoleLogToStdout(t *testing.T) {
 	var stdout, stderr strings.Builder
 	out, cfg := newOutputs(&stdout, &stderr), node.Config{}
 	cfg.Log.Stdout = true
@@ -28,7 +28,7 @@ func TestTheConsoleMayBeStandardOutput(t *testing.T) {
 	}
 }
 
-func TestTheLogGoesWhereTheConfigurationSays(t *testing.T) {
+func TestLogDestinations(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "warren.log")
 	var console strings.Builder
 	out := newOutputs(nil, &console)
@@ -51,8 +51,8 @@ func TestTheLogGoesWhereTheConfigurationSays(t *testing.T) {
 			t.Errorf("%+v: console %q, file %q", c.cfg, console.String(), b)
 		}
 	}
-	for _, wrong := range []node.Config{{LogFile: filepath.Join(path, "not")}, {NoConsoleLog: true, AuditFile: filepath.Join(path, "not")}} {
-		if err := out.open(&wrong); err == nil {
+	for _, invalid := range []node.Config{{LogFile: filepath.Join(path, "not")}, {NoConsoleLog: true, AuditFile: filepath.Join(path, "not")}} {
+		if err := out.open(&invalid); err == nil {
 			t.Error("a log that cannot be opened is no error")
 		}
 	}
@@ -61,7 +61,7 @@ func TestTheLogGoesWhereTheConfigurationSays(t *testing.T) {
 	}
 }
 
-func TestTheAuditTrailIsOffUntilTheConfigurationSaysWhereItGoes(t *testing.T) {
+func TestAuditDestinations(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.json")
 	var console strings.Builder
 	out := newOutputs(nil, &console)
@@ -87,7 +87,7 @@ func TestTheAuditTrailIsOffUntilTheConfigurationSaysWhereItGoes(t *testing.T) {
 	}
 }
 
-func TestAFileThatTakesNoMoreDoesNotSilenceTheConsole(t *testing.T) {
+func TestFileErrorDoesNotAffectConsole(t *testing.T) {
 	var console strings.Builder
 	out := newOutputs(nil, &console)
 	if err := out.open(&node.Config{LogFile: filepath.Join(t.TempDir(), "warren.log")}); err != nil {
@@ -101,7 +101,7 @@ func TestAFileThatTakesNoMoreDoesNotSilenceTheConsole(t *testing.T) {
 	}
 }
 
-func TestLinesHaveNoControlCharactersAndNoPasswordsOfURLs(t *testing.T) {
+func TestLogLinesSanitized(t *testing.T) {
 	var console strings.Builder
 	out := newOutputs(nil, &console)
 	if err := out.open(&node.Config{AuditConsole: true}); err != nil {
@@ -117,7 +117,7 @@ func TestLinesHaveNoControlCharactersAndNoPasswordsOfURLs(t *testing.T) {
 	}
 }
 
-func TestRotationDeletesNoAuditTrail(t *testing.T) {
+func TestAuditFileNotRotated(t *testing.T) {
 	dir := t.TempDir()
 	cfg := node.Config{LogFile: dir + "/warren.log", AuditFile: dir + "/./warren.log"}
 	cfg.Log.Rotation.Bytes = 1

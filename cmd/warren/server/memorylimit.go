@@ -36,7 +36,7 @@ func (m *memoryLimiter) setTarget(bytes uint64) {
 
 // run updates the limit after each collection, until ctx ends.
 func (m *memoryLimiter) run(ctx context.Context) {
-	for collected := collections(); ; {
+	for collected := notifyGC(); ; {
 		select {
 		case <-collected:
 			m.update()

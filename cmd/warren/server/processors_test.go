@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-func TestANodeThatDoesLittleUsesOneProcessor(t *testing.T) {
-	p, now := processors{}, time.Now()
+func TestLowLoadUsesOneProcessor(t *testing.T) {
+	p, now := procsTuner{}, time.Now()
 	for i, step := range []struct {
 		after time.Duration
-		work  float64
+		load  float64
 		one   bool
 	}{
 		{0, 0.1, false}, {time.Second, 0.1, false}, {time.Second, 0.1, true}, // for two seconds
@@ -18,13 +18,13 @@ func TestANodeThatDoesLittleUsesOneProcessor(t *testing.T) {
 		{time.Second, 0.1, false}, {time.Second, 0.7, false}, {time.Second, 0.1, false}, {time.Second, 0.1, false}, {time.Second, 0.1, true},
 	} {
 		now = now.Add(step.after)
-		if one := p.next(step.work, now); one != step.one {
+		if one := p.next(step.load, now); one != step.one {
 			t.Errorf("step %d: one is %v", i, one)
 		}
 	}
 }
 
-func TestTheTimeOfProcessorsIsCounted(t *testing.T) {
+func TestProcessorTime(t *testing.T) {
 	before := processorTime()
 	for end := time.Now().Add(50 * time.Millisecond); time.Now().Before(end); {
 		runtime.Gosched()

@@ -12,9 +12,9 @@ import (
 	"warren/node"
 )
 
-// hangups has the configuration read again whenever this process gets SIGHUP, until ctx ends.
+// handleSIGHUP has the configuration read again whenever this process gets SIGHUP, until ctx ends.
 // One from a terminal that was closed stops the node instead: nobody would see it any more.
-func hangups(ctx context.Context, stop, reload func()) {
+func handleSIGHUP(ctx context.Context, stop, reload func()) {
 	c := make(chan os.Signal, 1)
 	signal.Notify(c, syscall.SIGHUP)
 	defer signal.Stop(c)
@@ -36,7 +36,7 @@ func hangups(ctx context.Context, stop, reload func()) {
 
 // reloader reads the configuration and has the logs and the node go by it. One that is wrong
 // changes nothing.
-func reloader(load func() (node.Config, error), to *outputs, take func(node.Config), log *slog.Logger) func() {
+func reloader(load func() (node.Config, error), to *outputs, apply func(node.Config), log *slog.Logger) func() {
 	return func() {
 		cfg, err := load()
 		if err == nil {
@@ -46,6 +46,6 @@ func reloader(load func() (node.Config, error), to *outputs, take func(node.Conf
 			log.Error("configuration reload failed; the previous configuration stays in effect", "err", err)
 			return
 		}
-		take(cfg)
+		apply(cfg)
 	}
 }

@@ -15,9 +15,9 @@ import (
 	"time"
 )
 
-// manager stands for systemd, which the process tells how it is. It waits for what it is told
+// fakeSystemd stands for systemd, which the process tells how it is. It waits for what it is told
 // next, and fails the test if that does not begin with want.
-func manager(t *testing.T, path string) (hears func(want string)) {
+func fakeSystemd(t *testing.T, path string) (expect func(want string)) {
 	t.Setenv("NOTIFY_SOCKET", path)
 	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
@@ -36,13 +36,13 @@ func manager(t *testing.T, path string) (hears func(want string)) {
 	}
 }
 
-func TestSIGHUPHasTheNodeReadItsConfigurationAgain(t *testing.T) {
+func TestSIGHUPReloadsConfig(t *testing.T) {
 	dir, err := os.MkdirTemp("", "warren") // as short as the name of a socket has to be
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	hears := manager(t, filepath.Join(dir, "notify"))
+	expectNotify := fakeSystemd(t, filepath.Join(dir, "notify"))
 	path, logFile := filepath.Join(dir, "warren.conf"), filepath.Join(dir, "log")
 	write := func(text string) {
 		if err := os.WriteFile(path, []byte(text+"\nlog.file = "+logFile), 0o600); err != nil {
@@ -64,7 +64,7 @@ func TestSIGHUPHasTheNodeReadItsConfigurationAgain(t *testing.T) {
 		logTo.Close()
 	}()
 	lines := bufio.NewScanner(log)
-	logs := func(want string) {
+	expectLog := func(want string) {
 		t.Helper()
 		for lines.Scan() {
 			if strings.Contains(lines.Text(), want) {
@@ -78,8 +78,8 @@ func TestSIGHUPHasTheNodeReadItsConfigurationAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	logs("listening for AMQP connections")
-	hears("READY=1")
+	expectLog("listening for AMQP connections")
+	expectNotify("READY=1")
 	for _, step := range []struct{ file, want string }{
 		{"log.console.level = debug\nmax_message_size = 10\nbody_memory = 100MB", `changed="max_message_size, log.console.level" after_restart=body_memory`},
 		{"max_mesage_size = 20", `msg="configuration reload failed; the previous configuration stays in effect" err=`},
@@ -89,9 +89,9 @@ func TestSIGHUPHasTheNodeReadItsConfigurationAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		hangup()
-		logs(step.want)
-		hears("RELOADING=1\nMONOTONIC_USEC=")
-		hears("READY=1")
+		expectLog(step.want)
+		expectNotify("RELOADING=1\nMONOTONIC_USEC=")
+		expectNotify("READY=1")
 		if _, err := os.Stat(logFile); err != nil && !strings.Contains(step.want, "reload failed") {
 			t.Errorf("a log that was moved away: %v", err)
 		}

@@ -78,9 +78,9 @@ func noArguments(_ *cobra.Command, args []string) error {
 // packageConfig is the file that the packages install. Their systemd unit passes it with --config.
 const packageConfig = "/etc/warren/warren.conf"
 
-// adviseOfIgnored warns if the file at path exists and the node was given no configuration. The image
+// warnIgnoredConfig warns if the file at path exists and the node was given no configuration. The image
 // sets WARREN_CONFIG to a file that need not exist.
-func adviseOfIgnored(cfg *node.Config, path string, getenv func(string) string) {
+func warnIgnoredConfig(cfg *node.Config, path string, getenv func(string) string) {
 	if _, err := os.Stat(path); err == nil && len(cfg.ConfigFiles) == 0 && getenv("WARREN_CONFIG") == "" {
 		cfg.Advice = append(cfg.Advice, fmt.Sprintf("%s exists but is not read: to use it, start the node with --config %[1]s", path))
 	}
@@ -95,7 +95,7 @@ func serve(ctx context.Context, c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	adviseOfIgnored(&cfg, packageConfig, os.Getenv)
+	warnIgnoredConfig(&cfg, packageConfig, os.Getenv)
 	if check, _ := c.Flags().GetBool("check"); check {
 		advice, err := node.Check(cfg)
 		if err != nil {
@@ -111,7 +111,7 @@ func serve(ctx context.Context, c *cobra.Command) error {
 	cfg.Audit = &out.audit
 	go trimHeap(ctx)                   // ends with the process's context
 	if os.Getenv("GOMAXPROCS") == "" { // else somebody has decided
-		go useProcessors(ctx) // the same
+		go tuneGOMAXPROCS(ctx) // the same
 	}
 	if os.Getenv("GOGC") == "" { // the same
 		go paceCollector(ctx) // the same
@@ -128,11 +128,11 @@ func serve(ctx context.Context, c *cobra.Command) error {
 	cfg.LogLevelVar = &out.level
 	cfg.LogLevelVar.Set(cfg.LogLevel)
 	log := slog.New(out.handler)
-	manager := tellSystemd(ctx, log)
-	cfg.Served = manager.ready
-	cfg.Begun = func(take func(node.Config)) {
-		reload := reloader(load, out, take, log)
-		go hangups(ctx, stop, func() { manager.reloading(reload) }) // ends with the node
+	notifier := newSystemdNotifier(ctx, log)
+	cfg.Served = notifier.ready
+	cfg.Begun = func(apply func(node.Config)) {
+		reload := reloader(load, out, apply, log)
+		go handleSIGHUP(ctx, stop, func() { notifier.reloading(reload) }) // ends with the node
 	}
 	return node.Run(ctx, cfg, log)
 }

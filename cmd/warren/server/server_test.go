@@ -11,7 +11,7 @@ import (
 	"warren/node"
 )
 
-func TestCheckSaysWhatAFileComesTo(t *testing.T) {
+func TestCheckPrintsEffectiveSettings(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "c.conf")
 	if err := os.WriteFile(path, []byte("heartbeat = 7\ndelegate_count = false\ndefault_pass = s3cret"), 0o600); err != nil {
 		t.Fatal(err)
@@ -26,13 +26,13 @@ func TestCheckSaysWhatAFileComesTo(t *testing.T) {
 	}
 }
 
-func TestAnArgumentIsRefusedWithAHintAtTheConfigFlag(t *testing.T) {
+func TestArgumentRejectedWithConfigHint(t *testing.T) {
 	if err := Command().ValidateArgs([]string{"t.conf"}); err == nil || !strings.Contains(err.Error(), "--config") {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestAnIgnoredConfigurationFileIsReported(t *testing.T) {
+func TestIgnoredConfigFileWarning(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "warren.conf")
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -48,14 +48,14 @@ func TestAnIgnoredConfigurationFileIsReported(t *testing.T) {
 		"the image":        {path: path, variable: "/etc/rabbitmq/rabbitmq.conf"},
 	} {
 		cfg := node.Config{ConfigFiles: c.read}
-		adviseOfIgnored(&cfg, c.path, func(string) string { return c.variable })
+		warnIgnoredConfig(&cfg, c.path, func(string) string { return c.variable })
 		if strings.Contains(strings.Join(cfg.Advice, ""), "--config "+c.path) != c.want {
 			t.Errorf("%s: the warnings are %q", name, cfg.Advice)
 		}
 	}
 }
 
-func TestTheFilesThatWereReadAreRecorded(t *testing.T) {
+func TestConfigFilesRecorded(t *testing.T) {
 	dir := t.TempDir()
 	want := []string{filepath.Join(dir, "warren.conf"), filepath.Join(dir, "advanced.config")}
 	for i, text := range []string{"heartbeat = 7", "[]."} {

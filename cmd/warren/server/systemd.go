@@ -9,29 +9,29 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 )
 
-// systemd hears that the node serves clients, that it reads its configuration again, that it
+// systemdNotifier hears that the node serves clients, that it reads its configuration again, that it
 // stops, and in between that its process still gets to run. What else can hang ends the process
 // by itself: see exitDiskHung in node. Under anything but systemd all this does nothing.
-type systemd struct {
+type systemdNotifier struct {
 	log    *slog.Logger
 	served atomic.Bool // and may call itself ready
 }
 
-// tellSystemd begins with that. The end of ctx is when the node stops.
-func tellSystemd(ctx context.Context, log *slog.Logger) *systemd {
-	s := &systemd{log: log}
-	context.AfterFunc(ctx, func() { s.say(daemon.SdNotifyStopping) })
+// newSystemdNotifier begins with that. The end of ctx is when the node stops.
+func newSystemdNotifier(ctx context.Context, log *slog.Logger) *systemdNotifier {
+	s := &systemdNotifier{log: log}
+	context.AfterFunc(ctx, func() { s.notify(daemon.SdNotifyStopping) })
 	return s
 }
 
-func (s *systemd) say(state string) {
+func (s *systemdNotifier) notify(state string) {
 	if _, err := daemon.SdNotify(false, state); err != nil {
 		s.log.Warn("cannot notify systemd", "state", state, "err", err)
 	}
 }
 
-func (s *systemd) ready() {
-	s.say(daemon.SdNotifyReady)
+func (s *systemdNotifier) ready() {
+	s.notify(daemon.SdNotifyReady)
 	s.served.Store(true)
 	timeout, err := daemon.SdWatchdogEnabled(false)
 	if err != nil || timeout == 0 {
@@ -39,18 +39,18 @@ func (s *systemd) ready() {
 	}
 	go func() { // ends with the process: it has to go on while the node stops
 		for range time.Tick(timeout / 3) {
-			s.say(daemon.SdNotifyWatchdog)
+			s.notify(daemon.SdNotifyWatchdog)
 		}
 	}()
 }
 
 // reloading is around a reload.
-func (s *systemd) reloading(reload func()) {
+func (s *systemdNotifier) reloading(reload func()) {
 	if !s.served.Load() { // it is starting, and would be ready too early
 		reload()
 		return
 	}
-	s.say(daemon.SdNotifyReloading + "\n" + daemon.SdNotifyMonotonicUsec())
+	s.notify(daemon.SdNotifyReloading + "\n" + daemon.SdNotifyMonotonicUsec())
 	reload()
-	s.say(daemon.SdNotifyReady)
+	s.notify(daemon.SdNotifyReady)
 }

@@ -12,11 +12,11 @@ func makeClosed(folder string) error {
 	if err := os.MkdirAll(folder, 0o700); err != nil {
 		return err
 	}
-	rights, err := windows.SecurityDescriptorFromString("D:P(A;OICI;FA;;;SY)(A;OICI;FA;;;BA)")
+	requireRoot, err := windows.SecurityDescriptorFromString("D:P(A;OICI;FA;;;SY)(A;OICI;FA;;;BA)")
 	if err != nil {
 		return err
 	}
-	list, _, err := rights.DACL()
+	list, _, err := requireRoot.DACL()
 	if err != nil {
 		return err
 	}

@@ -10,8 +10,8 @@ import (
 	host "github.com/kardianos/service"
 )
 
-// managerFor is what runs services here. args are those of the node, for Install.
-func managerFor(args []string) (manager, error) {
+// newManager is what runs services here. args are those of the node, for Install.
+func newManager(args []string) (manager, error) {
 	program, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -25,34 +25,34 @@ func managerFor(args []string) (manager, error) {
 		}
 		return &systemd{program: program, args: args}, nil
 	}
-	m, err := host.New(nil, description(program, args))
+	m, err := host.New(nil, serviceConfig(program, args))
 	if err != nil {
 		return nil, err
 	}
-	return &closed{m}, nil
+	return &privateService{m}, nil
 }
 
-// description is a service of Windows or macOS, which is started again when it has ended.
-func description(program string, args []string) *host.Config {
+// serviceConfig is a service of Windows or macOS, which is started again when it has ended.
+func serviceConfig(program string, args []string) *host.Config {
 	return &host.Config{
 		Name: "warren", DisplayName: "Warren message broker", Description: "AMQP 0-9-1 message broker", Executable: program, Arguments: args,
 		Option: host.KeyValue{"OnFailure": "restart", "OnFailureDelayDuration": "2s", "OnFailureResetPeriod": 60, "RunAtLoad": true},
 	}
 }
 
-// closed is a service whose data nobody but administrators can read.
-type closed struct{ host.Service }
+// privateService is a service whose data nobody but administrators can read.
+type privateService struct{ host.Service }
 
 // Install makes the folder of the usual places before the service.
-func (c *closed) Install() error {
-	if err := makeClosed(filepath.Dir(usualPlaces().data)); err != nil {
+func (c *privateService) Install() error {
+	if err := makeClosed(filepath.Dir(defaultPaths().data)); err != nil {
 		return err
 	}
 	return c.Service.Install()
 }
 
 // Uninstall stops the node first, which Windows would let run until it ends.
-func (c *closed) Uninstall() error {
+func (c *privateService) Uninstall() error {
 	if status, err := c.Status(); err == nil && status == host.StatusRunning {
 		if err := c.Stop(); err != nil {
 			return err
@@ -61,8 +61,8 @@ func (c *closed) Uninstall() error {
 	return c.Service.Uninstall()
 }
 
-// node is a node's process as the service manager of Windows sees it.
-type node struct {
+// windowsService is a node's process as the service manager of Windows sees it.
+type windowsService struct {
 	run   func(context.Context) error
 	ctx   context.Context
 	stop  context.CancelFunc
@@ -75,9 +75,9 @@ func Run(ctx context.Context, run func(context.Context) error) error {
 	if runtime.GOOS != "windows" || host.Interactive() {
 		return run(ctx)
 	}
-	n := &node{run: run, ended: make(chan error, 1)}
+	n := &windowsService{run: run, ended: make(chan error, 1)}
 	n.ctx, n.stop = context.WithCancel(ctx)
-	s, err := host.New(n, description("", nil))
+	s, err := host.New(n, serviceConfig("", nil))
 	if err != nil {
 		return err
 	}
@@ -86,14 +86,14 @@ func Run(ctx context.Context, run func(context.Context) error) error {
 
 // Start must not wait for the node. One that ends by itself ends the process, which the service
 // manager starts again.
-func (n *node) Start(s host.Service) error {
+func (n *windowsService) Start(s host.Service) error {
 	go func() {
 		err := n.run(n.ctx)
 		if n.ctx.Err() != nil {
 			n.ended <- err
 			return
 		}
-		if events, open := s.SystemLogger(nil); open == nil { // where one looks for what no log file has
+		if events, openErr := s.SystemLogger(nil); openErr == nil { // where one looks for what no log file has
 			_ = events.Errorf("the node exited: %v", err)
 		}
 		os.Exit(1)
@@ -102,7 +102,7 @@ func (n *node) Start(s host.Service) error {
 }
 
 // Stop has the node hand over what it leads, and waits for its end.
-func (n *node) Stop(host.Service) error {
+func (n *windowsService) Stop(host.Service) error {
 	n.stop()
 	return <-n.ended
 }

@@ -61,20 +61,20 @@ func Command() *cobra.Command {
 		{"stop", "Stop the service", "stopped", manager.Stop},
 		{"restart", "Restart the service", "restarted", manager.Restart},
 		{"remove", "Stop and remove the service; keep its data and configuration", "removed. Its data and configuration were kept", manager.Uninstall},
-		{"status", "Show the service's status (exit code 0: running, 3: stopped, 4: not installed)", "running", running},
+		{"status", "Show the service's status (exit code 0: running, 3: stopped, 4: not installed)", "running", checkRunning},
 	} {
 		c.AddCommand(&cobra.Command{Use: a.name, Short: a.short, Args: cobra.NoArgs, RunE: func(c *cobra.Command, _ []string) error {
 			if a.name != "status" {
-				if err := rights(); err != nil {
+				if err := requireRoot(); err != nil {
 					return err
 				}
 			}
-			m, err := managerFor(nil)
+			m, err := newManager(nil)
 			if err == nil {
 				err = a.do(m)
 			}
 			if err != nil {
-				return explain(err)
+				return withAdminHint(err)
 			}
 			_, err = fmt.Fprintln(c.OutOrStdout(), "The warren service is "+a.done+".")
 			return err
@@ -88,19 +88,19 @@ func installCommand() *cobra.Command {
 		Use: "install", Short: "Install the service", Long: installHelp, Args: cobra.NoArgs,
 		Example: "  sudo warren service install --secret-file /etc/warren/secret --join a:25672",
 		RunE: func(c *cobra.Command, _ []string) error {
-			if err := rights(); err != nil {
+			if err := requireRoot(); err != nil {
 				return err
 			}
-			args, err := arguments(c.Flags())
+			args, err := serverArgs(c.Flags())
 			if err != nil {
-				return explain(err)
+				return withAdminHint(err)
 			}
-			m, err := managerFor(args)
+			m, err := newManager(args)
 			if err == nil {
 				err = m.Install()
 			}
 			if err != nil {
-				return explain(err)
+				return withAdminHint(err)
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "The warren service is installed. Start it with: warren service start\nConfiguration file:  %s\nData directory:      %s\n",
 				c.Flag("config").Value, c.Flag("data-dir").Value)
@@ -113,13 +113,13 @@ func installCommand() *cobra.Command {
 	return c
 }
 
-// arguments are those of the node: what install was told, with files by their whole paths.
-func arguments(flags *pflag.FlagSet) ([]string, error) {
+// serverArgs are those of the node: what install was told, with files by their whole paths.
+func serverArgs(flags *pflag.FlagSet) ([]string, error) {
 	if flags.Changed("check") {
 		return nil, errors.New("install does not support --check: run warren server --check with the same flags")
 	}
-	usual := usualPlaces()
-	for name, path := range map[string]string{"config": usual.config, "data-dir": usual.data, "secret-file": "", "tls-cert": "", "tls-key": "", "tls-ca": ""} {
+	defaults := defaultPaths()
+	for name, path := range map[string]string{"config": defaults.config, "data-dir": defaults.data, "secret-file": "", "tls-cert": "", "tls-key": "", "tls-ca": ""} {
 		if flags.Changed(name) {
 			var err error
 			if path, err = filepath.Abs(flags.Lookup(name).Value.String()); err != nil {
@@ -133,8 +133,8 @@ func arguments(flags *pflag.FlagSet) ([]string, error) {
 			return nil, err
 		}
 	}
-	if path := flags.Lookup("config").Value.String(); path == usual.config {
-		if err := writeConfiguration(path, usual.log); err != nil {
+	if path := flags.Lookup("config").Value.String(); path == defaults.config {
+		if err := writeConfiguration(path, defaults.log); err != nil {
 			return nil, err
 		}
 	}
@@ -166,25 +166,25 @@ func writeConfiguration(path, log string) error {
 	return errors.Join(err, f.Close())
 }
 
-// places are where a service has its files.
-type places struct{ config, data, log string } // log: "" if the system keeps it
+// servicePaths are where a service has its files.
+type servicePaths struct{ config, data, log string } // log: "" if the system keeps it
 
-func usualPlaces() places {
+func defaultPaths() servicePaths {
 	switch runtime.GOOS {
 	case "windows":
 		folder := filepath.Join(os.Getenv("ProgramData"), "Warren")
-		return places{filepath.Join(folder, "warren.conf"), filepath.Join(folder, "data"), filepath.Join(folder, "warren.log")}
+		return servicePaths{filepath.Join(folder, "warren.conf"), filepath.Join(folder, "data"), filepath.Join(folder, "warren.log")}
 	case "darwin":
-		return places{"/usr/local/etc/warren/warren.conf", "/usr/local/var/lib/warren", ""}
+		return servicePaths{"/usr/local/etc/warren/warren.conf", "/usr/local/var/lib/warren", ""}
 	}
-	return places{"/etc/warren/warren.conf", "/var/lib/warren", ""}
+	return servicePaths{"/etc/warren/warren.conf", "/var/lib/warren", ""}
 }
 
 // DataDir is where the node has its data that this system runs.
-func DataDir() string { return usualPlaces().data }
+func DataDir() string { return defaultPaths().data }
 
-// running is an error unless the node runs. The exit codes are those of systemctl status.
-func running(m manager) error {
+// checkRunning is an error unless the node runs. The exit codes are those of systemctl status.
+func checkRunning(m manager) error {
 	switch status, err := m.Status(); {
 	case status == host.StatusRunning:
 		return nil
@@ -196,16 +196,16 @@ func running(m manager) error {
 	return &client.Error{Exit: 3, Text: "The warren service is stopped."}
 }
 
-// rights refuses who cannot change services.
-func rights() error {
+// requireRoot refuses who cannot change services.
+func requireRoot() error {
 	if os.Geteuid() > 0 { // -1 on Windows, which explain is for
 		return errors.New("this command requires root: run it with sudo")
 	}
 	return nil
 }
 
-// explain says what to do where Windows refuses something.
-func explain(err error) error {
+// withAdminHint says what to do where Windows refuses something.
+func withAdminHint(err error) error {
 	if runtime.GOOS == "windows" && errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("%w: run this command as an administrator", err)
 	}

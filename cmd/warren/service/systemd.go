@@ -28,8 +28,8 @@ type systemd struct {
 
 func (s *systemd) unit() string { return filepath.Join(s.root, "/etc/systemd/system", unitName) }
 
-// packaged is an error if the service is that of a package, which looks after it.
-func (s *systemd) packaged() error {
+// checkNotPackaged is an error if the service is that of a package, which looks after it.
+func (s *systemd) checkNotPackaged() error {
 	for _, folder := range []string{"/usr/lib/systemd/system", "/lib/systemd/system"} {
 		if _, err := os.Stat(filepath.Join(s.root, folder, unitName)); err == nil {
 			return errors.New("the warren service was installed by a package: use apt or dnf to upgrade or remove it")
@@ -40,7 +40,7 @@ func (s *systemd) packaged() error {
 
 // Install makes the user and the folders that are missing, and then the service.
 func (s *systemd) Install() error {
-	if err := s.packaged(); err != nil {
+	if err := s.checkNotPackaged(); err != nil {
 		return err
 	}
 	if _, err := os.Stat(s.unit()); err == nil {
@@ -50,7 +50,7 @@ func (s *systemd) Install() error {
 	if err != nil {
 		return err
 	}
-	uid, gid, err := account()
+	uid, gid, err := ensureUser()
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (s *systemd) argument(name string) string { return s.args[slices.Index(s.ar
 
 // Uninstall ends the node and its service.
 func (s *systemd) Uninstall() error {
-	if err := s.packaged(); err != nil {
+	if err := s.checkNotPackaged(); err != nil {
 		return err
 	}
 	if _, err := os.Stat(s.unit()); errors.Is(err, fs.ErrNotExist) {
@@ -119,12 +119,12 @@ func systemctl(args ...string) error {
 	return nil
 }
 
-// account is the user warren, who is made if there is none.
-func account() (uid, gid int, err error) {
+// ensureUser is the user warren, who is made if there is none.
+func ensureUser() (uid, gid int, err error) {
 	entry, err := exec.Command("getent", "passwd", "warren").Output()
 	if err != nil {
-		make := exec.Command("useradd", "--system", "--user-group", "--home-dir", "/var/lib/warren", "--no-create-home", "--shell", "/usr/sbin/nologin", "warren")
-		if out, err := make.CombinedOutput(); err != nil {
+		useradd := exec.Command("useradd", "--system", "--user-group", "--home-dir", "/var/lib/warren", "--no-create-home", "--shell", "/usr/sbin/nologin", "warren")
+		if out, err := useradd.CombinedOutput(); err != nil {
 			return 0, 0, fmt.Errorf("create the user warren: %w: %s", err, bytes.TrimSpace(out))
 		}
 		if entry, err = exec.Command("getent", "passwd", "warren").Output(); err != nil {
@@ -140,21 +140,21 @@ func account() (uid, gid int, err error) {
 	return uid, gid, errors.Join(errUser, errGroup)
 }
 
-// hidden are folders that the unit keeps from the node (ProtectHome, PrivateTmp).
-var hidden = []string{"/home/", "/root/", "/run/user/", "/tmp/", "/var/tmp/"}
+// hiddenDirs are folders that the unit keeps from the node (ProtectHome, PrivateTmp).
+var hiddenDirs = []string{"/home/", "/root/", "/run/user/", "/tmp/", "/var/tmp/"}
 
 // unitText is the unit of the packages with another command line, and with another folder for
 // the data if that is elsewhere.
 func unitText(program string, args []string) (string, error) {
-	words := []string{quoted(program)}
+	words := []string{quoteUnitWord(program)}
 	for _, a := range append([]string{program}, args...) {
-		if slices.ContainsFunc(hidden, func(folder string) bool { return strings.HasPrefix(a, folder) }) {
+		if slices.ContainsFunc(hiddenDirs, func(folder string) bool { return strings.HasPrefix(a, folder) }) {
 			return "", fmt.Errorf("the service cannot access %s, because systemd hides home and temporary directories from it: "+
 				"use another location, such as /usr/local/bin for the executable", a)
 		}
 	}
 	for _, a := range args {
-		words = append(words, quoted(a))
+		words = append(words, quoteUnitWord(a))
 	}
 	lines := strings.Split(deploy.Unit, "\n")
 	for i, line := range lines {
@@ -163,14 +163,14 @@ func unitText(program string, args []string) (string, error) {
 		case strings.HasPrefix(line, "ExecStart="):
 			lines[i] = "ExecStart=" + strings.Join(words, " ")
 		case strings.HasPrefix(line, "StateDirectory=") && data != "/var/lib/warren":
-			lines[i] = "ReadWritePaths=" + quoted(data)
+			lines[i] = "ReadWritePaths=" + quoteUnitWord(data)
 		}
 	}
 	return strings.Join(lines, "\n"), nil
 }
 
-// quoted is a word as systemd reads it again.
-func quoted(word string) string {
+// quoteUnitWord is a word as systemd reads it again.
+func quoteUnitWord(word string) string {
 	word = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "%", "%%", "$", "$$").Replace(word)
 	if strings.ContainsAny(word, " \t'\"\\;") {
 		return `"` + word + `"`

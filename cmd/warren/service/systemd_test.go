@@ -15,7 +15,7 @@ import (
 	"warren/node/certificate"
 )
 
-func TestTheUnitIsThatOfThePackages(t *testing.T) {
+func TestUnitText(t *testing.T) {
 	got, err := unitText("/usr/bin/warren", []string{"server", "--config", "/etc/warren/warren.conf", "--data-dir", "/var/lib/warren"})
 	if err != nil || got != deploy.Unit {
 		t.Errorf("got %v, %s", err, got)
@@ -34,8 +34,8 @@ func TestTheUnitIsThatOfThePackages(t *testing.T) {
 	}
 }
 
-// system is a machine with a systemctl that writes down what it is asked.
-func system(t *testing.T, active string) (s *systemd, asked func() string) {
+// fakeSystemd is a machine with a systemctl that writes down what it is asked.
+func fakeSystemd(t *testing.T, active string) (s *systemd, calls func() string) {
 	if os.PathSeparator != '/' {
 		t.Skip("needs a shell")
 	}
@@ -65,15 +65,15 @@ func system(t *testing.T, active string) (s *systemd, asked func() string) {
 	}
 }
 
-func TestAServiceIsInstalledStartedAndRemovedAndItsDataStays(t *testing.T) {
-	s, asked := system(t, "ActiveState=active")
+func TestServiceLifecycleKeepsData(t *testing.T) {
+	s, calls := fakeSystemd(t, "ActiveState=active")
 	for _, step := range []struct {
 		do   func() error
 		want string
 	}{
 		{s.Install, "daemon-reload\nenable warren.service"},
 		{s.Start, "start --no-block warren.service"},
-		{func() error { return running(s) }, "show --property=LoadState,ActiveState warren.service"},
+		{func() error { return checkRunning(s) }, "show --property=LoadState,ActiveState warren.service"},
 		{s.Restart, "restart --no-block warren.service"},
 		{s.Stop, "stop warren.service"},
 		{s.Uninstall, "disable --now warren.service\ndaemon-reload"},
@@ -81,7 +81,7 @@ func TestAServiceIsInstalledStartedAndRemovedAndItsDataStays(t *testing.T) {
 		if err := step.do(); err != nil {
 			t.Fatal(err)
 		}
-		if got := asked(); got != step.want {
+		if got := calls(); got != step.want {
 			t.Errorf("systemctl was asked %q, want %q", got, step.want)
 		}
 		b, err := os.ReadFile(s.unit())
@@ -99,8 +99,8 @@ func TestAServiceIsInstalledStartedAndRemovedAndItsDataStays(t *testing.T) {
 	}
 }
 
-func TestTheServiceOfAPackageIsLeftToIt(t *testing.T) {
-	s, asked := system(t, "ActiveState=inactive")
+func TestPackagedServiceNotModified(t *testing.T) {
+	s, calls := fakeSystemd(t, "ActiveState=inactive")
 	if err := os.WriteFile(filepath.Join(s.root, "/usr/lib/systemd/system", unitName), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -109,25 +109,25 @@ func TestTheServiceOfAPackageIsLeftToIt(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	}
-	if got := asked(); got != "" {
+	if got := calls(); got != "" {
 		t.Errorf("systemctl was asked %s", got)
 	}
-	if err := running(s); err == nil || err.Error() != "The warren service is stopped." {
+	if err := checkRunning(s); err == nil || err.Error() != "The warren service is stopped." {
 		t.Errorf("a stopped service: %v", err)
 	}
 }
 
-func TestWhatWouldKeepTheNodeFromStartingIsNotKeptForIt(t *testing.T) {
+func TestInstallRejectsCheckFlag(t *testing.T) {
 	flags := installCommand().Flags()
 	if err := flags.Set("check", "true"); err != nil {
 		t.Fatal(err)
 	}
-	if args, err := arguments(flags); err == nil {
+	if args, err := serverArgs(flags); err == nil {
 		t.Errorf("the service would run warren %v", args)
 	}
 }
 
-func TestTheServiceFindsItsFilesWhereverItBegins(t *testing.T) {
+func TestServerArgsUseAbsolutePaths(t *testing.T) {
 	t.Chdir(t.TempDir())
 	authority, err := certificate.NewAuthority("test")
 	if err == nil {
@@ -144,7 +144,7 @@ func TestTheServiceFindsItsFilesWhereverItBegins(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	args, err := arguments(flags)
+	args, err := serverArgs(flags)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +155,7 @@ func TestTheServiceFindsItsFilesWhereverItBegins(t *testing.T) {
 	}
 }
 
-func TestTheServiceMayWriteLogsWhereTheSystemHasThem(t *testing.T) {
+func TestUnitHasLogDirectory(t *testing.T) {
 	for _, line := range []string{"LogsDirectory=warren", "WorkingDirectory=/var/log/warren"} { // the second is for log.file = rabbit.log
 		if !strings.Contains(deploy.Unit, "\n"+line+"\n") {
 			t.Errorf("the unit lacks %s", line)

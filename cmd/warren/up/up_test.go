@@ -53,16 +53,16 @@ func runFakeNode(args []string) {
 	}
 }
 
-// screen is what `up` prints, for a test that waits for words on it.
-type screen struct {
+// outputBuffer is what `up` prints, for a test that waits for words on it.
+type outputBuffer struct {
 	mu      sync.Mutex
 	text    bytes.Buffer
 	changed chan struct{} // has an item when something was printed
 }
 
-func newScreen() *screen { return &screen{changed: make(chan struct{}, 1)} }
+func newOutputBuffer() *outputBuffer { return &outputBuffer{changed: make(chan struct{}, 1)} }
 
-func (s *screen) Write(b []byte) (int, error) {
+func (s *outputBuffer) Write(b []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.text.Write(b)
@@ -73,13 +73,13 @@ func (s *screen) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (s *screen) String() string {
+func (s *outputBuffer) String() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.text.String()
 }
 
-func (s *screen) await(t *testing.T, words string) {
+func (s *outputBuffer) await(t *testing.T, words string) {
 	t.Helper()
 	deadline := time.After(time.Minute)
 	for !strings.Contains(s.String(), words) {
@@ -108,7 +108,7 @@ func freeBasePort(t *testing.T, n int) int {
 }
 
 // startUp runs `up` over fake nodes.
-func startUp(t *testing.T, o local.Options) (out *screen, stop func(), result <-chan error) {
+func startUp(t *testing.T, o local.Options) (out *outputBuffer, stop func(), result <-chan error) {
 	t.Helper()
 	exe, err := os.Executable()
 	if err != nil {
@@ -116,13 +116,13 @@ func startUp(t *testing.T, o local.Options) (out *screen, stop func(), result <-
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
-	out = newScreen()
+	out = newOutputBuffer()
 	done := make(chan error, 1)
 	go func() { done <- up(ctx, o, false, exe, out) }()
 	return out, cancel, done
 }
 
-func TestUpPrintsItsNodesAndStopsThemAll(t *testing.T) {
+func TestUpPrintsAndStopsNodes(t *testing.T) {
 	t.Setenv(fakeNode, "ready")
 	o := local.Options{Nodes: 3, DataDir: t.TempDir(), BasePort: freeBasePort(t, 3)}
 	out, stop, result := startUp(t, o)
@@ -151,7 +151,7 @@ func TestUpPrintsItsNodesAndStopsThemAll(t *testing.T) {
 	}
 }
 
-func TestUpTellsOfANodeThatEnds(t *testing.T) {
+func TestUpReportsExitedNode(t *testing.T) {
 	t.Setenv(fakeNode, "ready")
 	o := local.Options{Nodes: 2, DataDir: t.TempDir(), BasePort: freeBasePort(t, 2)}
 	out, stop, result := startUp(t, o)
@@ -184,7 +184,7 @@ func pidOf(t *testing.T, table, name string) int {
 	return 0
 }
 
-func TestUpShowsWhyANodeDidNotStart(t *testing.T) {
+func TestUpReportsStartupFailure(t *testing.T) {
 	t.Setenv(fakeNode, "broken")
 	_, _, result := startUp(t, local.Options{Nodes: 1, DataDir: t.TempDir(), BasePort: freeBasePort(t, 1)})
 	err := <-result
@@ -193,7 +193,7 @@ func TestUpShowsWhyANodeDidNotStart(t *testing.T) {
 	}
 }
 
-func TestUpNamesThePortThatIsInUse(t *testing.T) {
+func TestUpReportsPortInUse(t *testing.T) {
 	base := freeBasePort(t, 2)
 	for _, tt := range []struct {
 		port int
@@ -207,7 +207,7 @@ func TestUpNamesThePortThatIsInUse(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = up(t.Context(), local.Options{Nodes: 2, DataDir: t.TempDir(), BasePort: base}, false, "/none", newScreen())
+		err = up(t.Context(), local.Options{Nodes: 2, DataDir: t.TempDir(), BasePort: base}, false, "/none", newOutputBuffer())
 		ln.Close()
 		want := fmt.Sprintf("port %d (%s) is in use", tt.port, tt.want)
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -11,6 +11,8 @@ import (
 )
 
 // All returns the commands in the order of the help.
-func All() []command.Command { return slices.Concat(features(), mirroring(), evaluation(), needless()) }
+func All() []command.Command {
+	return slices.Concat(featureCommands(), mirroringCommands(), evalCommands(), noopCommands())
+}
 
-func arguments(least, most int) command.Count { return command.Count{Least: least, Most: most} }
+func argCount(least, most int) command.Count { return command.Count{Least: least, Most: most} }

@@ -18,8 +18,8 @@ import (
 // expressionBytesMax bounds the file of eval_file.
 const expressionBytesMax = 64 << 10
 
-// evaluation are the commands by which probes and playbooks ask RabbitMQ in Erlang.
-func evaluation() []command.Command {
+// evalCommands are the commands by which probes and playbooks ask RabbitMQ in Erlang.
+func evalCommands() []command.Command {
 	return []command.Command{
 		{
 			Name: "eval", Group: command.GroupCompat, Args: "<expression>",
@@ -28,14 +28,14 @@ func evaluation() []command.Command {
 				"rabbit_nodes:list_running(), and supports comparisons and pattern matches on their results. " +
 				"For any other expression, the exit code is 69.",
 			Examples: []string{"eval 'rabbit:is_running().'"},
-			Takes:    arguments(1, 1),
+			Takes:    argCount(1, 1),
 			Local:    func(ctx context.Context, l *command.Line) error { return eval(ctx, l, l.Args[0]) },
 		},
 		{
 			Name: "eval_file", Group: command.GroupCompat, Args: "<path>",
 			Help:     "Same as eval, with the expression read from a file",
 			Examples: []string{"eval_file probe.erl"},
-			Takes:    arguments(1, 1),
+			Takes:    argCount(1, 1),
 			Local: func(ctx context.Context, l *command.Line) error {
 				b, err := textfile.Read(l.Args[0], expressionBytesMax)
 				if err != nil {
@@ -52,15 +52,15 @@ func eval(ctx context.Context, l *command.Line, expression string) error {
 	if err != nil {
 		return err
 	}
-	value, err := evaluate(expression, callsOf(s))
+	value, err := evaluate(expression, knownCalls(s))
 	if err == nil {
 		l.Print.Show(output.Answer{Text: value + "\n", JSON: api.Row{"result": "ok", "value": value}})
 	}
 	return err
 }
 
-// callsOf returns the values of the known calls, as Erlang prints them.
-func callsOf(s *command.Seen) map[string]string {
+// knownCalls returns the values of the known calls, as Erlang prints them.
+func knownCalls(s *command.Seen) map[string]string {
 	atom := func(name string) string { return (&erlang.Term{Kind: erlang.Atom, Text: name}).String() }
 	text := func(text string) string { return (&erlang.Term{Kind: erlang.String, Text: text}).String() }
 	list := func(parts []string) string { return "[" + strings.Join(parts, ",") + "]" }

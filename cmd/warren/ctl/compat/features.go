@@ -10,8 +10,8 @@ import (
 	"warren/management/command"
 )
 
-// features are the commands about feature flags and deprecated features.
-func features() []command.Command {
+// featureCommands are the commands about feature flags and deprecated features.
+func featureCommands() []command.Command {
 	return []command.Command{
 		{
 			Name: "list_feature_flags", Group: command.GroupCompat, Args: "[<column> ...]",
@@ -19,7 +19,7 @@ func features() []command.Command {
 			Details: "All flags of RabbitMQ 4.3 are reported as enabled. " +
 				"Warren's own features need no flags: they are enabled automatically once every node has been upgraded.",
 			Examples: []string{"list_feature_flags name stability"},
-			Takes:    arguments(0, -1),
+			Takes:    argCount(0, -1),
 			Columns:  []command.Term{{Name: "name", Help: "Flag name"}, {Name: "state", Help: "Always enabled"}},
 			Optional: []command.Term{{Name: "stability", Help: "Always required"}, {Name: "provided_by", Help: "Always warren"}},
 			Empty:    []string{"desc", "doc_url"},
@@ -31,7 +31,7 @@ func features() []command.Command {
 			Help:     "Do nothing: all feature flags are reported as enabled",
 			Details:  "The command fails if RabbitMQ 4.3 has no flag of that name.",
 			Examples: []string{"enable_feature_flag all"},
-			Takes:    arguments(1, 1),
+			Takes:    argCount(1, 1),
 			Options: []command.Option{
 				{Name: "opt-in", Default: false, Help: "Accepted for compatibility"},
 				{Name: "experimental", Default: false, Help: "Accepted for compatibility"},
@@ -42,7 +42,7 @@ func features() []command.Command {
 			Name: "list_deprecated_features", Group: command.GroupCompat, Args: "[<column> ...]",
 			Help:     "List the features that RabbitMQ has deprecated",
 			Examples: []string{"list_deprecated_features --used name"},
-			Takes:    arguments(0, -1),
+			Takes:    argCount(0, -1),
 			Options:  []command.Option{{Name: "used", Default: false, Help: "List only features that policies or queues use"}},
 			Columns: []command.Term{
 				{Name: "name", Help: "Feature name"},
@@ -89,7 +89,7 @@ func enableFlag(ctx context.Context, l *command.Line) error {
 
 // usedFeatures returns the names of the deprecated features that show in the metadata.
 func usedFeatures(ctx context.Context, l *command.Line) (names []string, err error) {
-	mirrors, err := mirroringPolicies(ctx, l, ordinary, ofOperators)
+	mirrors, err := mirroringPolicies(ctx, l, userPolicy, operatorPolicy)
 	if err != nil {
 		return nil, err
 	}

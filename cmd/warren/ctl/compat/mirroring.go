@@ -13,22 +13,22 @@ import (
 	"warren/management/command/output"
 )
 
-// mirroring are the commands about the keys by which RabbitMQ 3 mirrors queues. Policies may have these
+// mirroringCommands are the commands about the keys by which RabbitMQ 3 mirrors queues. Policies may have these
 // keys, without effect.
-func mirroring() []command.Command {
+func mirroringCommands() []command.Command {
 	columns := command.Find("list_policies").Columns
 	return []command.Command{
 		{
 			Name: "list_policies_with_classic_queue_mirroring", Group: command.GroupCompat,
 			Help:    "List policies with ha- keys, in all vhosts",
 			Columns: columns,
-			Local:   listMirroring(ordinary),
+			Local:   listMirroring(userPolicy),
 		},
 		{
 			Name: "list_operator_policies_with_classic_queue_mirroring", Group: command.GroupCompat,
 			Help:    "List operator policies with ha- keys, in all vhosts",
 			Columns: columns,
-			Local:   listMirroring(ofOperators),
+			Local:   listMirroring(operatorPolicy),
 		},
 		{
 			Name: "check_if_cluster_has_classic_queue_mirroring_policy", Group: command.GroupCompat,
@@ -48,20 +48,20 @@ func mirroring() []command.Command {
 type policyKind string
 
 const (
-	ordinary    policyKind = ""
-	ofOperators policyKind = "operator_"
+	userPolicy     policyKind = ""
+	operatorPolicy policyKind = "operator_"
 )
 
-// mirror is a policy with keys for mirroring.
-type mirror struct {
+// mirroringPolicy is a policy with keys for mirroring.
+type mirroringPolicy struct {
 	kind   policyKind
 	row    api.Row
 	others map[string]json.RawMessage // its other keys
 }
 
-func (m *mirror) text(column string) string { return fmt.Sprint(m.row[column]) }
+func (m *mirroringPolicy) text(column string) string { return fmt.Sprint(m.row[column]) }
 
-func mirroringPolicies(ctx context.Context, l *command.Line, kinds ...policyKind) (all []mirror, err error) {
+func mirroringPolicies(ctx context.Context, l *command.Line, kinds ...policyKind) (all []mirroringPolicy, err error) {
 	vhosts, err := l.VHosts(ctx)
 	for _, vhost := range vhosts {
 		for _, kind := range kinds {
@@ -70,7 +70,7 @@ func mirroringPolicies(ctx context.Context, l *command.Line, kinds ...policyKind
 				return nil, err
 			}
 			for _, row := range rows {
-				m := mirror{kind: kind, row: row}
+				m := mirroringPolicy{kind: kind, row: row}
 				if err := json.Unmarshal([]byte(m.text("definition")), &m.others); err != nil {
 					return nil, fmt.Errorf("read the policy %s: %w", output.Cell(row["name"]), err)
 				}
@@ -101,7 +101,7 @@ func listMirroring(kind policyKind) func(context.Context, *command.Line) error {
 }
 
 func checkMirroring(ctx context.Context, l *command.Line) error {
-	all, err := mirroringPolicies(ctx, l, ordinary, ofOperators)
+	all, err := mirroringPolicies(ctx, l, userPolicy, operatorPolicy)
 	if err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func checkMirroring(ctx context.Context, l *command.Line) error {
 }
 
 func removeMirroring(ctx context.Context, l *command.Line) error {
-	all, err := mirroringPolicies(ctx, l, ordinary, ofOperators)
+	all, err := mirroringPolicies(ctx, l, userPolicy, operatorPolicy)
 	if err != nil {
 		return err
 	}

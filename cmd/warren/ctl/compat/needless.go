@@ -10,18 +10,18 @@ import (
 	"warren/management/command"
 )
 
-// needless are the commands whose aim a cluster reaches without them. They succeed and say why, because
+// noopCommands are the commands whose aim a cluster reaches without them. They succeed and say why, because
 // a hook that fails stops a rollout.
-func needless() []command.Command {
+func noopCommands() []command.Command {
 	const noMirrors = "Warren has no mirrored queues. Use check_if_node_is_quorum_critical instead."
 	const vhostsRun = "every ready node serves all vhosts."
 	return []command.Command{
-		nothingToDo("check_if_node_is_mirror_sync_critical", noMirrors, nodeResponds),
-		nothingToDo("await_online_synchronized_mirror", noMirrors, nodeResponds),
-		nothingToDo("reconcile_vhosts", vhostsRun, nodeResponds),
-		nothingToDo("restart_vhost", vhostsRun, vhostExists),
-		nothingToDo("activate_free_disk_space_monitoring", "a node always monitors its free disk space.", nodeResponds),
-		nothingToDo("force_boot", "a node always starts without waiting for its peers. A node serves clients once a majority of the nodes is up. "+
+		noopCommand("check_if_node_is_mirror_sync_critical", noMirrors, nodeResponds),
+		noopCommand("await_online_synchronized_mirror", noMirrors, nodeResponds),
+		noopCommand("reconcile_vhosts", vhostsRun, nodeResponds),
+		noopCommand("restart_vhost", vhostsRun, vhostExists),
+		noopCommand("activate_free_disk_space_monitoring", "a node always monitors its free disk space.", nodeResponds),
+		noopCommand("force_boot", "a node always starts without waiting for its peers. A node serves clients once a majority of the nodes is up. "+
 			"If the majority is lost permanently, use 'warren recover'.", nil),
 		{
 			Name: "join_cluster", Group: command.GroupCompat, Args: "<node>",
@@ -30,7 +30,7 @@ func needless() []command.Command {
 				"If the nodes are in different clusters, the exit code is 69. Instead " +
 				"of running stop_app, reset, join_cluster and start_app, start the new node with --join HOST:25672 or WARREN_JOIN.",
 			Examples: []string{"join_cluster rabbit@a"},
-			Takes:    arguments(1, 1),
+			Takes:    argCount(1, 1),
 			Options:  []command.Option{{Name: "disc", Default: false, Help: "Accepted for compatibility"}},
 			Local:    joinCluster,
 		},
@@ -39,7 +39,7 @@ func needless() []command.Command {
 			Help:     "Do nothing: replicas are placed automatically",
 			Details:  "The command fails if <node> is not a member of the cluster.",
 			Examples: []string{"grow rabbit@d all"},
-			Takes:    arguments(2, 2),
+			Takes:    argCount(2, 2),
 			Options:  command.PatternOptions(),
 			Local:    grow,
 		},
@@ -59,8 +59,8 @@ func needless() []command.Command {
 	}
 }
 
-// nothingToDo is a command that says why it does nothing, if its precondition holds or is nil.
-func nothingToDo(name, why string, precondition func(context.Context, *command.Line) error) command.Command {
+// noopCommand is a command that says why it does nothing, if its precondition holds or is nil.
+func noopCommand(name, why string, precondition func(context.Context, *command.Line) error) command.Command {
 	reason, details, _ := strings.Cut(why, ". ")
 	reason = strings.TrimSuffix(reason, ".")
 	return command.Command{Name: name, Group: command.GroupCompat, Help: "Do nothing: " + reason, Details: details, Local: func(ctx context.Context, l *command.Line) error {

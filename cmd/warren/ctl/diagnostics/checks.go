@@ -12,8 +12,8 @@ import (
 	"warren/management/command/output"
 )
 
-// checks are the probes of a node and its cluster.
-func checks() []command.Command {
+// readinessChecks are the probes of a node and its cluster.
+func readinessChecks() []command.Command {
 	return []command.Command{
 		{
 			Name: "check_running", Group: command.GroupChecks,
@@ -39,26 +39,26 @@ func checks() []command.Command {
 	}
 }
 
-// states are the commands that print a state and succeed whatever it is.
-func states() []command.Command {
+// stateCommands are the commands that print a state and succeed whatever it is.
+func stateCommands() []command.Command {
 	return []command.Command{
 		{
 			Name: "is_running", Group: command.GroupDiagnostics,
 			Help:    "Print whether the node is ready to serve clients",
 			Details: "As in RabbitMQ, the exit code is 0 whenever the node responds. In probes, use check_running.",
-			Local:   ofStatus(isRunning),
+			Local:   withStatus(isRunning),
 		},
 		{
 			Name: "is_booting", Group: command.GroupDiagnostics,
 			Help:    "Print whether the node is still starting",
 			Details: "As in RabbitMQ, the exit code is 0 whenever the node responds. In probes, use check_running.",
-			Local:   ofStatus(isBooting),
+			Local:   withStatus(isBooting),
 		},
 		{
 			Name: "alarms", Group: command.GroupDiagnostics,
 			Help:    "List the memory and disk alarms of all nodes",
 			Details: "As in RabbitMQ, the exit code is 0 whenever the node responds. In probes, use check_alarms.",
-			Local:   ofStatus(showAlarms),
+			Local:   withStatus(showAlarms),
 		},
 	}
 }
@@ -99,7 +99,7 @@ const running = "Warren on node %s is fully booted and running"
 
 // whenReady is a check that passes if the node is ready. The format gets the node's name.
 func whenReady(format string) func(context.Context, *command.Line) error {
-	return ofStatus(func(l *command.Line, s *command.Seen) error {
+	return withStatus(func(l *command.Line, s *command.Seen) error {
 		if s.NotReady != "" {
 			return client.Fail(api.ExitUnavailable, "%s does not serve clients: %s", s.Node, s.NotReady)
 		}
@@ -108,7 +108,7 @@ func whenReady(format string) func(context.Context, *command.Line) error {
 	})
 }
 
-func showTruth(l *command.Line, is bool, text string) {
+func showBool(l *command.Line, is bool, text string) {
 	l.Print.Show(output.Answer{Text: text + "\n", JSON: api.Row{"result": is, "message": text}})
 }
 
@@ -117,7 +117,7 @@ func isRunning(l *command.Line, s *command.Seen) error {
 	if s.NotReady != "" {
 		text = fmt.Sprintf("Warren on node %s is not running or has not fully booted yet: %s", s.Node, s.NotReady)
 	}
-	showTruth(l, s.NotReady == "", text)
+	showBool(l, s.NotReady == "", text)
 	return nil
 }
 
@@ -127,7 +127,7 @@ func isBooting(l *command.Line, s *command.Seen) error {
 	if booting {
 		text = fmt.Sprintf("Warren on node %s is booting: %s", s.Node, s.NotReady)
 	}
-	showTruth(l, booting, text)
+	showBool(l, booting, text)
 	return nil
 }
 
@@ -161,7 +161,7 @@ func showAlarms(l *command.Line, s *command.Seen) error {
 }
 
 func checkAlarms(local bool) func(context.Context, *command.Line) error {
-	return ofStatus(func(l *command.Line, s *command.Seen) error {
+	return withStatus(func(l *command.Line, s *command.Seen) error {
 		var alarms []string
 		for _, m := range s.Members {
 			if m.Alarm != "" && (!local || m.ID == s.NodeID) {

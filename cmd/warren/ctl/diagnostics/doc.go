@@ -12,15 +12,15 @@ import (
 
 // All returns the commands in the order of the help.
 func All() []command.Command {
-	all := slices.Concat(checks(), states(), clusterChecks(), ports(), replicas(), reports())
+	all := slices.Concat(readinessChecks(), stateCommands(), clusterChecks(), listenerCommands(), replicaCommands(), reportCommands())
 	for i := range all {
 		all[i].OfNode = true
 	}
 	return all
 }
 
-// ofStatus makes a command of a function that needs the node's status alone.
-func ofStatus(do func(*command.Line, *command.Seen) error) func(context.Context, *command.Line) error {
+// withStatus makes a command of a function that needs the node's status alone.
+func withStatus(do func(*command.Line, *command.Seen) error) func(context.Context, *command.Line) error {
 	return func(ctx context.Context, l *command.Line) error {
 		s, err := l.Look(ctx)
 		if err != nil {

@@ -16,26 +16,26 @@ import (
 	"warren/management/command/output"
 )
 
-// ports are the commands about a node's listeners and their certificates.
-func ports() []command.Command {
+// listenerCommands are the commands about a node's listeners and their certificates.
+func listenerCommands() []command.Command {
 	return []command.Command{
 		{
 			Name: "listeners", Group: command.GroupDiagnostics,
 			Help:  "List the node's listeners and their protocols",
-			Local: ofListeners(showListeners),
+			Local: withListeners(showListeners),
 		},
 		{
 			Name: "check_port_connectivity", Group: command.GroupChecks,
 			Help:    "Check that all of the node's ports accept TCP connections",
 			Options: []command.Option{{Name: "address", Value: "<ip>", Help: "Connect to this IP address instead of each listener's address"}},
-			Local:   ofListeners(checkPorts),
+			Local:   withListeners(checkPorts),
 		},
 		{
 			Name: "check_port_listener", Group: command.GroupChecks, Args: "<port>",
 			Help:     "Check that the node listens on a port",
 			Examples: []string{"check_port_listener 5672"},
 			Takes:    oneArgument(),
-			Local:    ofListeners(checkPort),
+			Local:    withListeners(checkPort),
 		},
 		{
 			Name: "check_protocol_listener", Group: command.GroupChecks, Args: "<protocol>",
@@ -43,7 +43,7 @@ func ports() []command.Command {
 			Details:  "<protocol> is a name such as amqp, amqps, http or prometheus.",
 			Examples: []string{"check_protocol_listener amqps"},
 			Takes:    oneArgument(),
-			Local:    ofListeners(checkProtocol),
+			Local:    withListeners(checkProtocol),
 		},
 		{
 			Name: "certificates", Group: command.GroupDiagnostics,
@@ -56,7 +56,7 @@ func ports() []command.Command {
 				{Name: "authority", Help: "Whether it is a CA certificate"},
 				{Name: "expires", Help: "Expiry time, in UTC"},
 			},
-			Local: ofListeners(showCertificates),
+			Local: withListeners(showCertificates),
 		},
 		{
 			Name: "check_certificate_expiration", Group: command.GroupChecks,
@@ -67,14 +67,14 @@ func ports() []command.Command {
 				{Name: "within", Whole: true, Value: "<n>", Help: "Fail if a certificate expires within this period, measured in --unit (default 4)"},
 				{Name: "unit", Value: "days|weeks|months|years", Help: "Unit of --within (default weeks)"},
 			},
-			Local: ofListeners(checkCertificates),
+			Local: withListeners(checkCertificates),
 		},
 	}
 }
 
-// ofListeners is ofStatus for a command that must not take unknown listeners for none.
-func ofListeners(do func(*command.Line, *command.Seen) error) func(context.Context, *command.Line) error {
-	return ofStatus(func(l *command.Line, s *command.Seen) error {
+// withListeners is withStatus for a command that must not take unknown listeners for none.
+func withListeners(do func(*command.Line, *command.Seen) error) func(context.Context, *command.Line) error {
+	return withStatus(func(l *command.Line, s *command.Seen) error {
 		if s.Listeners == nil {
 			return client.Fail(api.ExitUnavailable, "%s lists its listeners only after a login: give --data-dir, or --user and --password of an administrator", s.Node)
 		}
@@ -93,8 +93,8 @@ func showListeners(l *command.Line, s *command.Seen) error {
 	return nil
 }
 
-// dialMax is how long a port may take to accept a connection.
-const dialMax = 5 * time.Second
+// dialTimeout is how long a port may take to accept a connection.
+const dialTimeout = 5 * time.Second
 
 func checkPorts(l *command.Line, s *command.Seen) error {
 	for _, x := range s.Listeners {
@@ -102,7 +102,7 @@ func checkPorts(l *command.Line, s *command.Seen) error {
 		if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 			host = "localhost"
 		}
-		conn, err := net.DialTimeout("tcp", net.JoinHostPort(cmp.Or(l.Options["address"], host), strconv.Itoa(x.Port)), dialMax)
+		conn, err := net.DialTimeout("tcp", net.JoinHostPort(cmp.Or(l.Options["address"], host), strconv.Itoa(x.Port)), dialTimeout)
 		if err != nil {
 			return client.Fail(api.ExitUnavailable, "port %d (%s) of %s does not accept connections: %v", x.Port, x.Protocol, s.Node, err)
 		}

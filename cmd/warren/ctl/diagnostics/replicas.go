@@ -14,8 +14,8 @@ import (
 	"warren/management/command/output"
 )
 
-// replicas are the commands about Raft groups.
-func replicas() []command.Command {
+// replicaCommands are the commands about Raft groups.
+func replicaCommands() []command.Command {
 	columns := []command.Term{
 		{Name: "Node Name", Help: "Node that holds the replica"},
 		{Name: "Raft State", Help: "leader, follower or down"},
@@ -39,7 +39,7 @@ func replicas() []command.Command {
 			Help:    "Show the replicas of the metadata Raft group",
 			Details: "The log indexes and the Raft term are shown only for the node that ctl connects to.",
 			Columns: columns,
-			Local:   ofStatus(func(l *command.Line, s *command.Seen) error { return showGroup(l, s, "0") }),
+			Local:   withStatus(func(l *command.Line, s *command.Seen) error { return showGroup(l, s, "0") }),
 		},
 		{
 			Name: "check_for_quorum_queues_without_an_elected_leader", Group: command.GroupChecks, Args: "<pattern>",
@@ -132,7 +132,7 @@ func checkLeaders(ctx context.Context, l *command.Line) error {
 		}
 		for _, q := range queues {
 			name, _ := q["name"].(string)
-			if g := findGroup(s, output.Cell(q["group"])); g != nil && !isLed(s, g) && pattern.MatchString(name) {
+			if g := findGroup(s, output.Cell(q["group"])); g != nil && !hasLiveLeader(s, g) && pattern.MatchString(name) {
 				leaderless = append(leaderless, fmt.Sprintf("queue '%s' in vhost '%s'", name, vhost))
 			}
 		}
@@ -144,7 +144,7 @@ func checkLeaders(ctx context.Context, l *command.Line) error {
 	return nil
 }
 
-// isLed also fails for the last leader that the node has heard of, if that one is down.
-func isLed(s *command.Seen, g *api.Group) bool {
+// hasLiveLeader also fails for the last leader that the node has heard of, if that one is down.
+func hasLiveLeader(s *command.Seen, g *api.Group) bool {
 	return slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.ID == g.Leader && m.Alive })
 }

@@ -15,13 +15,13 @@ import (
 	"warren/management/command/output"
 )
 
-// reports describe one node.
-func reports() []command.Command {
+// reportCommands describe one node.
+func reportCommands() []command.Command {
 	return []command.Command{
 		{
 			Name: "server_version", Group: command.GroupCompat,
 			Help:  "Print the RabbitMQ version that the node is compatible with",
-			Local: ofStatus(serverVersion),
+			Local: withStatus(serverVersion),
 		},
 		{
 			Name: "memory_breakdown", Group: command.GroupDiagnostics,

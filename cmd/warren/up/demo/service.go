@@ -151,9 +151,9 @@ func publisher(rate func() float64, next func() event) task {
 
 // An outcome is the result of handling one delivery.
 type outcome struct {
-	takes   time.Duration
-	reject  bool
-	publish []event
+	duration time.Duration
+	reject   bool
+	publish  []event
 }
 
 // consumer handles the messages of a queue one at a time. It does not wait for confirms of the
@@ -169,7 +169,7 @@ func consumer(queue string, prefetch int, handle func(*amqp.Delivery) outcome) t
 		}
 		for d := range deliveries {
 			o := handle(&d)
-			pause(ctx, o.takes)
+			pause(ctx, o.duration)
 			if ctx.Err() != nil || ch.send(ctx, o.publish) != nil {
 				return
 			}

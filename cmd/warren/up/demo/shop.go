@@ -36,13 +36,13 @@ func services(opened time.Time) []service {
 		return func() float64 { return mean * wave(time.Since(opened), period) }
 	}
 	quick := func(*amqp.Delivery) outcome { return outcome{} }
-	mail := func(*amqp.Delivery) outcome { return outcome{takes: mailerPace(time.Since(opened))} }
+	mail := func(*amqp.Delivery) outcome { return outcome{duration: mailerPace(time.Since(opened))} }
 	return []service{
 		{"storefront", []task{publisher(rate(orderRate, 170*time.Second), orderEvents())}},
 		{"payment-worker", []task{consumer("payments", 10, withOrder(pay)), consumer("fraud-checks", 10, quick)}},
 		{"mailer", []task{consumer("emails", 5, mail)}},
 		{"warehouse", []task{consumer("inventory", 20, quick), consumer("shipping.eu", 10, withOrder(ship)), consumer("shipping.us", 10, withOrder(ship))}},
-		{"sms-gateway", []task{consumer("sms", 1, withOrder(text))}},
+		{"sms-gateway", []task{consumer("sms", 1, withOrder(sendSMS))}},
 		{"billing", []task{consumer("invoices", 20, quick)}},
 		{"catalog-service", []task{publisher(rate(priceRate, 260*time.Second), priceEvent)}},
 		{"search-indexer", []task{consumer("search-index", 50, quick), consumer("price-cache", 50, quick)}},
@@ -78,17 +78,17 @@ func withOrder(handle func(o order, retried bool) outcome) func(*amqp.Delivery) 
 func pay(o order, retried bool) outcome {
 	const takes = 40 * time.Millisecond
 	if o.serial()%cardTimeoutEvery == 2 && !retried {
-		return outcome{takes: takes, reject: true}
+		return outcome{duration: takes, reject: true}
 	}
 	o.Status = "paid"
-	return outcome{takes: takes, publish: []event{o.event()}}
+	return outcome{duration: takes, publish: []event{o.event()}}
 }
 
 func ship(o order, _ bool) outcome { return outcome{reject: o.Address.Postcode == ""} }
 
-func text(o order, retried bool) outcome {
+func sendSMS(o order, retried bool) outcome {
 	if o.serial()%smsStallEvery == 1 && !retried {
-		return outcome{takes: smsTTL + 1500*time.Millisecond}
+		return outcome{duration: smsTTL + 1500*time.Millisecond}
 	}
 	return outcome{}
 }

@@ -17,7 +17,7 @@ func delivery(t *testing.T, e event) *amqp.Delivery {
 	return &amqp.Delivery{Body: body}
 }
 
-func TestEveryFailureOccursAmongTheFirstOrders(t *testing.T) {
+func TestEarlyOrdersCoverAllFailures(t *testing.T) {
 	var payments, shipments, stalls int
 	next := orderEvents()
 	for range 2 * orderRate {
@@ -29,7 +29,7 @@ func TestEveryFailureOccursAmongTheFirstOrders(t *testing.T) {
 		if withOrder(ship)(d).reject {
 			shipments++
 		}
-		if withOrder(text)(d).takes > smsTTL {
+		if withOrder(sendSMS)(d).duration > smsTTL {
 			stalls++
 		}
 	}
@@ -49,7 +49,7 @@ func TestRetriedPaymentsSucceed(t *testing.T) {
 	}
 }
 
-func TestABodyThatIsNoOrderIsRejected(t *testing.T) {
+func TestInvalidOrderRejected(t *testing.T) {
 	for _, body := range []string{"", "hello", "{}", "null", `{"order_id": -1}`} {
 		if !withOrder(pay)(&amqp.Delivery{Body: []byte(body)}).reject {
 			t.Errorf("%q was accepted", body)
@@ -57,7 +57,7 @@ func TestABodyThatIsNoOrderIsRejected(t *testing.T) {
 	}
 }
 
-func TestTheMailerFallsBehindAndCatchesUpInEachCycle(t *testing.T) {
+func TestMailerBacklogCycle(t *testing.T) {
 	backlog, peak := 0.0, 0.0
 	for elapsed := time.Duration(0); elapsed < mailerCycle; elapsed += time.Second {
 		backlog = max(0, backlog+orderRate-1/mailerPace(elapsed).Seconds())
