@@ -1,7 +1,8 @@
-// Command warren is the one binary of Warren: it runs a node (server, service), a local cluster (up),
-// looks after a cluster (ctl, restore, migrate, recover) and loads one (bench). Each of these is a package below this
-// one; they are the only place that reads flags, configuration files and the environment.
-// This one knows what they are called, and nothing of what they do.
+// Command warren is Warren's single binary. It runs a node (server, service) or a local cluster (up), manages
+// a cluster (ctl, restore, migrate, recover) and runs load tests (bench).
+//
+// Each subcommand is a package below this one, and this package only dispatches to them. Only those packages
+// read flags, configuration files and the environment.
 package main
 
 import (
@@ -31,9 +32,8 @@ import (
 )
 
 func main() {
-	// The first signal asks for a clean stop, which is what the context tells;
-	// after it the signals have their default effect again, so that a second
-	// one ends the process at once.
+	// The first signal cancels the context, which requests a clean stop. The default handlers are then
+	// restored, so a second signal terminates the process.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	err := commandFor(os.Args[0]).ExecuteContext(ctx)
@@ -48,8 +48,8 @@ func main() {
 	}
 }
 
-// commandFor is what the binary does under a name. Links give it the names of RabbitMQ's
-// commands and, in the image, those of rabbitmqadmin and curl.
+// commandFor selects the command by the name under which the binary was invoked. Links give it the names of
+// RabbitMQ's commands and, in the image, those of rabbitmqadmin and curl.
 func commandFor(path string) *cobra.Command {
 	switch name := strings.TrimSuffix(filepath.Base(path), ".exe"); name {
 	case "rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-queues", "rabbitmq-streams", "rabbitmq-upgrade":

@@ -30,7 +30,7 @@ func TestVersionAndHelp(t *testing.T) {
 		}
 	}
 	if _, err := run(t, "serve"); err == nil || !strings.Contains(err.Error(), "server") {
-		t.Errorf("a slip gives %v, want the command that was meant", err)
+		t.Errorf("error for a typo = %v, want a suggestion", err)
 	}
 }
 

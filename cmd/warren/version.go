@@ -38,8 +38,8 @@ func addVersionFlag(root *cobra.Command) {
 	}
 }
 
-// versionText is the version, the commit that it was built from if the build
-// knows it, the Go version, and what a cluster of such nodes comes to use.
+// versionText returns the version, the commit if the build recorded it, the Go version, the platform and the
+// feature level.
 func versionText() string {
 	commit := ""
 	if info, ok := debug.ReadBuildInfo(); ok {

@@ -22,7 +22,7 @@ import (
 // placeholder matches the parts of a documented key that the operator chooses.
 var placeholder = regexp.MustCompile(`\b(NAME|ID|TAG|N|OPTION)\b`)
 
-// concreteKey turns a documented key into one that a file can have.
+// concreteKey replaces the placeholders in a documented key.
 func concreteKey(key string) string {
 	key = strings.NewReplacer("ssl_opts.OPTION", "ssl_opts.depth", "server.OPTION", "server.max_keepalive").Replace(key)
 	return placeholder.ReplaceAllString(key, "1")
@@ -79,7 +79,7 @@ func prerequisites(key string) (lines []string) {
 	return slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, key+" =") })
 }
 
-// keyLoader loads one key with its companions. The examples' files are in a temporary directory.
+// keyLoader loads one key with its prerequisites. The examples' files are in a temporary directory.
 type keyLoader struct {
 	t   *testing.T
 	dir string
@@ -109,7 +109,7 @@ func (tr keyLoader) load(key, value string) (node.Config, error) {
 	return loadConfig(tr.t, nil, "--config", path)
 }
 
-// loadWithout loads only the companions. They may be incomplete without the key, so an error is expected.
+// loadWithout loads only the prerequisites. They may be incomplete without the key, so errors are ignored.
 func (tr keyLoader) loadWithout(key string) node.Config {
 	c, _ := tr.load(key, "")
 	return c

@@ -9,13 +9,13 @@ import (
 
 // restriction is a group of keys that can restrict access and that set nothing in a Config.
 type restriction struct {
-	keys string // patterns, as in meaningless
-	// allowed are the values that ask for no more than every node does. Any other one is refused.
+	keys string // patterns, as in ignoredKeys
+	// allowed lists the values that every node already satisfies. Any other value is rejected.
 	allowed string
 	advice  string
 }
 
-// restrictions is read before any other table, so that no other one can drop these keys.
+// restrictions returns the table that is consulted first, so that no other table can ignore these keys.
 func restrictions() []restriction {
 	return []restriction{
 		{
@@ -52,8 +52,8 @@ func restrictions() []restriction {
 			`prevent_startup_if_node_was_reset`,
 			"false", "remove this key; to stop an empty node from bootstrapping a new cluster, set cluster.join and cluster.bootstrap_expect = 0",
 		},
-		// Every node meets both values of these: it has no API reference page, it refuses a
-		// token without exp, and it reaches a provider on another host only by HTTPS.
+		// Every node satisfies both values of these: it has no API reference page, it rejects a token without
+		// exp, and it reaches a provider on another host only by HTTPS.
 		{
 			`management.require_auth_for_api_reference auth_oauth2.require_exp auth_oauth2.resource_servers.*.require_exp
 			auth_oauth2.discovery.verify_https_endpoints auth_oauth2.oauth_providers.*.discovery.verify_https_endpoints`,
@@ -62,10 +62,10 @@ func restrictions() []restriction {
 	}
 }
 
-// errUnsupported marks a setting that restricts access in a way that a node cannot.
+// errUnsupported marks an access restriction that a node cannot enforce.
 var errUnsupported = errors.New("this setting restricts access and is not supported")
 
-// checkRestriction reports whether key is in restrictions, and refuses a value that is not met.
+// checkRestriction reports whether key is in restrictions, and returns an error if value is not allowed.
 func checkRestriction(key, value string) (known bool, err error) {
 	if key == "anonymous_login_user" && value == "none" { // ANONYMOUS is never offered; a name would allow it
 		return true, nil

@@ -27,7 +27,8 @@ func loadText(t *testing.T, text string, env map[string]string) (node.Config, er
 	return loadConfig(t, env, "--config", path)
 }
 
-// schemaKeys are the classes of RabbitMQ's keys by their names, with 1 for each part that an operator chooses.
+// schemaKeys maps each of RabbitMQ's keys to its expected class. User-defined parts of a key are replaced by
+// 1.
 func schemaKeys(t *testing.T) map[string]string {
 	t.Helper()
 	text, err := os.ReadFile("testdata/rabbitmq-keys.txt")
@@ -43,7 +44,7 @@ func schemaKeys(t *testing.T) map[string]string {
 	return all
 }
 
-// classifyKey reads a key, and reports how it was treated. A key whose value is refused has been read.
+// classifyKey applies a key and returns how it was treated. A key whose value is rejected counts as read.
 func classifyKey(key string) string {
 	c := node.Default()
 	r := newConfigReader(&c, func(string) string { return "" })
@@ -76,7 +77,7 @@ func TestRabbitMQKeyClassification(t *testing.T) {
 func TestMistypedRestrictionNeverIgnored(t *testing.T) {
 	// In these families no key restricts access to a port of this node.
 	harmless := regexp.MustCompile(`^(cluster_formation|default_policies|definitions|log)\.` +
-		// Nor do those for how HTTP is served, and earlier releases started with any spelling of them.
+		// Neither do the HTTP server options, and earlier releases accepted any spelling of them.
 		`|^(management|prometheus)\.(path|cors\.|http\.max_body_size|listener\.server\.|tcp\.(compress|max_|\w+_timeout))`)
 	for key, class := range schemaKeys(t) {
 		if class == "meaningless" || harmless.MatchString(key) {
@@ -126,7 +127,7 @@ func TestUnsupportedRestrictionRejected(t *testing.T) {
 	} {
 		c, err := loadText(t, text, nil)
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) || err == nil && len(c.Unused) > 0 {
-			t.Errorf("%s: got %v and %q without meaning, want %q", text, err, c.Unused, want)
+			t.Errorf("%s: got %v and unused keys %q, want %q", text, err, c.Unused, want)
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"warren/node/settings"
 )
 
-// applyCookie makes the Erlang cookie the secret of a node that has no other one. The variables are those of
-// RabbitMQ's image and of Bitnami's; -setcookie wins over them, as it does there.
+// applyCookie uses the Erlang cookie as the cluster secret if no other is set. It reads the variables of
+// RabbitMQ's and Bitnami's images; as in those images, -setcookie overrides them.
 func applyCookie(c *node.Config, getenv func(string) string) error {
 	if len(c.Secret) > 0 {
 		return nil

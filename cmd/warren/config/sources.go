@@ -62,7 +62,7 @@ func findSources(path string, getenv func(string) string) (s sources, err error)
 		case isDir(main):
 			return s, fmt.Errorf("there is no .conf file in %s", main)
 		default:
-			s.dotted = []string{main} // reading it tells what is wrong
+			s.dotted = []string{main} // reading it reports the error
 		}
 	}
 	if main != path && exists(path) {
@@ -90,9 +90,9 @@ func (s *sources) adviseUnreadFiles(main string) {
 	}
 }
 
-// displacedFiles returns those of the node's usual files that are not among the ones that a variable names.
-// RabbitMQ would skip them. They are read here, because they may hold the cluster's secret or a
-// restriction. The image's defaults are not the operator's, and are skipped.
+// displacedFiles returns the default files that are not among those named by a variable. RabbitMQ would skip
+// them. They are read here because they may hold the cluster secret or a restriction. The image's defaults
+// file is skipped, because the operator did not write it.
 func (s *sources) displacedFiles(defaults, named []string, variable string) (files []string) {
 	for _, file := range defaults {
 		if filepath.Base(file) != imageDefaults && !slices.Contains(named, file) {
@@ -167,8 +167,8 @@ func additionalFiles(main, named string) ([]string, error) {
 	return filesIn(dir, extension), nil
 }
 
-// advancedFile finds the file that RABBITMQ_ADVANCED_CONFIG_FILE names, or else an advanced.config
-// beside one of some paths.
+// advancedFile returns the file that RABBITMQ_ADVANCED_CONFIG_FILE names, or else an advanced.config next to
+// one of the given paths.
 func advancedFile(getenv func(string) string, beside ...string) (string, error) {
 	const variable = "RABBITMQ_ADVANCED_CONFIG_FILE"
 	file, err := findOne("advanced.config", variable, getenv, beside...)
@@ -181,8 +181,8 @@ func advancedFile(getenv func(string) string, beside ...string) (string, error) 
 	return "", fmt.Errorf("%s: the file %s does not exist", variable, file)
 }
 
-// findOne returns the file that a variable names, or else the file of a name beside one of some paths. Two
-// such files are an error, since either may hold a restriction.
+// findOne returns the file that variable names, or else the file called name next to one of the given paths.
+// Two such files are an error, since either may hold a restriction.
 func findOne(name, variable string, getenv func(string) string, beside ...string) (found string, err error) {
 	if named := getenv(variable); named != "" {
 		return named, nil
@@ -197,7 +197,7 @@ func findOne(name, variable string, getenv func(string) string, beside ...string
 	return found, nil
 }
 
-// findBeside finds a file in the directory of a configuration; empty if it is not there.
+// findBeside returns the file called name in the configuration's directory, or "" if there is none.
 func findBeside(path, name string) string {
 	if path == "" {
 		return ""
@@ -230,7 +230,7 @@ func filesIn(dir, extension string) (files []string) {
 	return files
 }
 
-// exists is also true of a broken link and of a file that cannot be looked up, so that reading it
+// exists also returns true for a broken link and for a file that cannot be looked up, so that reading it
 // fails instead of its settings being skipped.
 func exists(path string) bool {
 	_, err := os.Lstat(path)

@@ -92,7 +92,7 @@ func readValue(path string) (string, error) {
 	return text, err
 }
 
-// resolvePath resolves a path that a file names.
+// resolvePath resolves path relative to the directory of file.
 func resolvePath(file, path string) string {
 	if filepath.IsAbs(path) {
 		return path
@@ -151,7 +151,8 @@ func (r *configReader) expand(key, value string, depth int) (out string, err err
 	return out, err
 }
 
-// parseLines takes the first line apart, and more of them if its value goes on there.
+// parseLines parses the first line, and the following lines if the value is multi-line. more is the number of
+// extra lines consumed.
 func parseLines(lines []string) (l line, more int, err error) {
 	const quotes = "'''"
 	key, begin, _ := strings.Cut(lines[0], "=")
@@ -182,8 +183,9 @@ var (
 	textKey = regexp.MustCompile(`(pass|password|secret|user|vhost|name|pattern|regexp|configure|write|read|_id)$`)
 )
 
-// parseLine takes a line apart; an empty key is a line that says nothing. RabbitMQ ends every unquoted
-// value at a #. Text is not cut here, because that would silently shorten a password or widen a pattern.
+// parseLine parses one line. The key is empty for a blank line or a comment. RabbitMQ ends every unquoted
+// value at a #. Text values are not cut here, because that would silently shorten a password or widen a
+// pattern.
 func parseLine(text string) (l line, err error) {
 	text = strings.TrimSpace(text)
 	if text == "" || text[0] == '#' {

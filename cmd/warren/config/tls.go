@@ -7,19 +7,20 @@ import (
 	"warren/node/settings"
 )
 
-// The ports in the clear have their defaults only where nobody has asked for TLS instead.
+// listenUnset marks a plaintext listener that was not configured. Its default depends on whether TLS is
+// enabled.
 const listenUnset = "unsaid"
 
-// applyTLSDefaults completes what nobody said. Where HTTP is served over TLS alone, as in RabbitMQ, the
-// port in the clear is for this machine, so that "ctl" finds the node. HTTP, metrics and WebSocket have the
-// certificate of AMQP, with its issuers, if they are given none.
+// applyTLSDefaults fills in the listener settings that were not configured. If only HTTPS is configured, the
+// plaintext port listens on loopback, so that ctl still finds the node. HTTP, metrics and WebSocket listeners
+// without a certificate use the AMQP certificate and its issuers.
 func applyTLSDefaults(c, defaults *node.Config) {
 	if c.HTTPListen == listenUnset {
 		c.HTTPListen = defaults.HTTPListen
 		if c.HTTPTLS.Listen != "" {
 			c.HTTPListen = "127.0.0.1" + defaults.HTTPListen
 		}
-		if strings.HasSuffix(c.HTTPTLS.Listen, defaults.HTTPListen) { // TLS has the usual port
+		if strings.HasSuffix(c.HTTPTLS.Listen, defaults.HTTPListen) { // TLS uses the default plaintext port
 			c.HTTPListen = "127.0.0.1:0"
 		}
 	}

@@ -71,7 +71,7 @@ ssl_cert_login_san_index = 1
 		t.Errorf("mechanisms %q, want %q", c.Mechanisms, want)
 	}
 	if want := []string{"ssl_options.honor_cipher_order"}; !slices.Equal(c.Unused, want) {
-		t.Errorf("without a meaning: %q, want %q", c.Unused, want)
+		t.Errorf("unused keys = %q, want %q", c.Unused, want)
 	}
 	for _, want := range []string{"tlsv1.1 is not supported", "DHE-RSA-AES256-SHA is not supported"} {
 		if !strings.Contains(strings.Join(c.Advice, "\n"), want) {
@@ -101,7 +101,7 @@ func TestTLSChangesPlaintextDefaults(t *testing.T) {
 			t.Errorf("%q: HTTP on %s and metrics on %s, want %s and %s", tt.vars, c.HTTPListen, c.MetricsListen, tt.http, tt.metrics)
 		}
 		if c.HTTPTLS.Listen != "" && c.HTTPTLS.Pairs[0].CertFile != "/c.pem" {
-			t.Errorf("%q: HTTP has not the certificate of AMQP: %+v", tt.vars, c.HTTPTLS)
+			t.Errorf("%q: HTTPS does not use the AMQP certificate: %+v", tt.vars, c.HTTPTLS)
 		}
 	}
 }
@@ -137,7 +137,7 @@ func TestIgnoredTLSKeysReported(t *testing.T) {
 	} {
 		c := node.Default()
 		if err := readText(&c, "rabbitmq.conf", key+" = 1"); err != nil || !slices.Equal(c.Unused, []string{key}) {
-			t.Errorf("%s: got %v, and %q without a meaning", key, err, c.Unused)
+			t.Errorf("%s: got %v, unused keys = %q", key, err, c.Unused)
 		}
 	}
 }

@@ -53,7 +53,7 @@ func conf(text string) vars { return vars{"rabbitmq.conf": text} }
 func TestReferencesAndIncludes(t *testing.T) {
 	runCases(t, map[string]sourceCase{
 		"a key":           {files: conf("default_user = $(default_vhost)-$( N )\ndefault_vhost = v"), env: vars{"N": "1"}, want: "default_user = v-1"},
-		"a circle":        {files: conf("default_user = $(default_vhost)\ndefault_vhost = $(default_user)"), wantErr: "references form a cycle"},
+		"a cycle":         {files: conf("default_user = $(default_vhost)\ndefault_vhost = $(default_user)"), wantErr: "references form a cycle"},
 		"a file":          {files: vars{"rabbitmq.conf": "default_pass = $(< p )", "p": "a#$(b)\r\n"}, want: "password = a#$(b)"},
 		"an empty file":   {files: vars{"rabbitmq.conf": "cluster.secret = $(<p)", "p": "\n"}, wantErr: "p is empty"},
 		"no such file":    {files: conf("default_pass = $(<p)"), wantErr: "rabbitmq.conf:1"},

@@ -1,6 +1,6 @@
-// Package container adapts the commands to a container that was set up for RabbitMQ's image. It
-// chooses the data directory among the mounted volumes, and provides `rabbitmq-server`. It does
-// not read a node's configuration, and knows of its data only how to recognise them.
+// Package container adapts the commands to a container that was set up for RabbitMQ's image. It chooses the
+// data directory among the mounted volumes, and provides `rabbitmq-server`. It does not read a node's
+// configuration or the contents of its data files.
 package container
 
 import (
@@ -19,7 +19,7 @@ const (
 	imageFile = "/usr/share/warren/image"
 	// dataVariable passes the chosen directory to the commands.
 	dataVariable = "WARREN_DATA_DIR"
-	// detachedLog takes the console output of `rabbitmq-server -detached`, if its directory exists.
+	// detachedLog receives the console output of `rabbitmq-server -detached`, if its directory exists.
 	detachedLog = "/var/log/rabbitmq/warren.log"
 )
 
@@ -45,7 +45,7 @@ func Server(c *cobra.Command) *cobra.Command {
 // RabbitMQServer turns the server command into `rabbitmq-server`. That command logs to standard
 // output, writes a pid file, takes -detached, and gives up root in the image.
 func RabbitMQServer(c *cobra.Command, args []string) *cobra.Command {
-	// Scripts often say `rabbitmq-server start`, and RabbitMQ ignores the word.
+	// Scripts often run `rabbitmq-server start`, and RabbitMQ ignores the argument.
 	if len(args) > 0 && args[0] == "start" {
 		args = args[1:]
 	}
@@ -80,12 +80,12 @@ func isCheckOnly(c *cobra.Command) bool {
 	return check
 }
 
-// consoleLogger is the console. The node's own log is not open yet.
+// consoleLogger returns a logger for use before the node's own log is open.
 func consoleLogger(c *cobra.Command) *slog.Logger {
 	return slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))
 }
 
-// explicitDataDir is the data directory that the operator has named; empty if there is none.
+// explicitDataDir returns the data directory set by flag or variable, or "".
 func explicitDataDir(c *cobra.Command) string {
 	if flag := c.Flag("data-dir"); flag.Changed {
 		return flag.Value.String()

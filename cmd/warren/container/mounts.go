@@ -11,7 +11,7 @@ import (
 // mount is a file system that is mounted in the container.
 type mount struct {
 	readOnly  bool
-	temporary bool // known to end with its container or pod
+	temporary bool // known to be deleted with its container or pod
 }
 
 // mounts are indexed by mount point.
@@ -44,7 +44,7 @@ func parseMounts(text string) mounts {
 	return all
 }
 
-// containing returns the mount that a path is in. The container's own file system does not count.
+// containing returns the mount that contains dir, excluding the container's root file system.
 func (all mounts) containing(dir string) (m mount, found bool) {
 	for ; dir != "/" && dir != "."; dir = path.Dir(dir) {
 		if m, found = all[dir]; found {

@@ -13,8 +13,8 @@ import (
 // ownVolumeProgram is cmd/own-volume in the image.
 const ownVolumeProgram = "/usr/libexec/warren/own-volume"
 
-// chownVolume asks for the mounted directory if the node may not write to the data directory that it
-// will choose. If that does not help, the start fails later with the cause and the remedy.
+// chownVolume runs own-volume if the node cannot write to the data directory that it will choose. If that
+// does not help, startup fails later with the cause and the remedy.
 func chownVolume(c *cobra.Command) {
 	if !inImage() || isCheckOnly(c) || explicitDataDir(c) != "" {
 		return

@@ -30,8 +30,8 @@ func pidFile() string {
 	return cmp.Or(os.Getenv("RABBITMQ_MNESIA_DIR"), filepath.Join(base, name)) + ".pid"
 }
 
-// writePID writes this process's id, and returns the function that removes the file. An empty path
-// asks for no file. The file stays locked, so that a second server neither replaces nor removes it.
+// writePID writes the process ID and returns a function that removes the file. It does nothing if path is
+// empty. The file stays locked, so that a second server neither replaces nor removes it.
 func writePID(path string) (remove func(), err error) {
 	remove = func() {}
 	if path == "" {
@@ -54,8 +54,8 @@ func writePID(path string) (remove func(), err error) {
 	}, nil
 }
 
-// replaceFile writes a small file so that a reader sees its old or its new text. It follows no link at
-// the path, since root may write into another user's directory.
+// replaceFile writes a small file atomically. It does not follow a symbolic link at path, since root may be
+// writing to another user's directory.
 func replaceFile(path, text string) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".warren-*")
 	if err != nil {

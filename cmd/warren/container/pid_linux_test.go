@@ -20,6 +20,6 @@ func TestLockedPIDFileNotReplaced(t *testing.T) {
 		t.Errorf("after a second server: error %v, the file exists: %v", err, exists(path))
 	}
 	if removeFirst(); exists(path) {
-		t.Error("the file stays after its server")
+		t.Error("the PID file was not removed")
 	}
 }

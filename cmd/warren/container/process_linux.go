@@ -16,8 +16,8 @@ import (
 // imageUser is the image's user and group.
 const imageUser = 999
 
-// reapOrphans has the kernel reap the processes that health checks leave to a container's first
-// process. A node waits for no child of its own.
+// reapOrphans makes the kernel reap the orphans that health checks leave to PID 1. This is safe because a
+// node never waits for a child.
 func reapOrphans() {
 	if os.Getpid() == 1 {
 		signal.Ignore(syscall.SIGCHLD)
@@ -31,7 +31,7 @@ func openLog(path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY|syscall.O_NOFOLLOW, 0o644)
 }
 
-// lock locks a file if it can, and reports whether another holder prevents that.
+// lock tries to lock a file, and reports whether another holder has the lock.
 func lock(path string) (release func(), held bool) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
 	if err != nil {
@@ -53,9 +53,9 @@ func isMountPoint(dir string) bool {
 	return unix.Statx(unix.AT_FDCWD, dir, 0, 0, &s) == nil && s.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0
 }
 
-// stepDown makes a process of root one of the user who owns the data, or of the image's user if
-// there are no data yet. No file changes its owner, only the directory and, with parent, the one
-// above it. After an error the process is still root's and can use the directory.
+// dropPrivileges switches from root to the user who owns the data, or to the image's user if there is no data
+// yet. It changes the owner of dir and, if parent is set, of its parent, but of no file. After an error the
+// process is still root and can use the directory.
 func stepDown(dir string, parent bool) error {
 	if os.Geteuid() != 0 {
 		return nil

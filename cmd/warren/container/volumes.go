@@ -10,20 +10,20 @@ import (
 )
 
 const (
-	// defaultVolume is the image's only declared volume. So a mount at a path of RabbitMQ is always the
-	// operator's, while a mount here may be an anonymous volume.
+	// defaultVolume is the image's only declared volume. A mount at a RabbitMQ path therefore always comes
+	// from the operator, while a mount here may be an anonymous volume.
 	defaultVolume = "/var/lib/warren"
 	rabbitMQ      = "/var/lib/rabbitmq"
 	mnesia        = rabbitMQ + "/mnesia"
 	// subdirName is the data directory's name in a volume that was meant for RabbitMQ.
 	subdirName = "warren"
-	// locationFile names the data directory when that is not home.
+	// locationFile records the data directory if it is not defaultVolume.
 	locationFile = defaultVolume + "/data-location"
 )
 
-// volumes are the places of a container where data can be. All paths are the container's.
+// volumes locates the data directory in a container. All paths are relative to the container's root.
 type volumes struct {
-	root   string // is put before a path to open it; empty but in tests
+	root   string // prefix of all paths; empty except in tests
 	mounts mounts
 	getenv func(string) string
 }
@@ -71,7 +71,8 @@ func (v *volumes) roots() []string {
 	return slices.DeleteFunc(all, func(dir string) bool { return dir == "" })
 }
 
-// rabbitMQCandidates lists the directories that RabbitMQ's mounts and variables offer to a new node, the best first.
+// rabbitMQCandidates lists the directories for a new node that RabbitMQ's mounts and variables imply, best
+// first.
 func (v *volumes) rabbitMQCandidates() (dirs []string) {
 	for _, root := range v.roots() {
 		_, mounted := v.mounts[root]
@@ -97,8 +98,8 @@ func (v *volumes) durable(dir string) bool {
 	return v.writable(dir) && !m.temporary
 }
 
-// newNodeDir is the directory of a node that has no data yet. RabbitMQ's mounts come before home,
-// because an anonymous volume at home cannot always be recognised.
+// newNodeDir returns the directory for a node that has no data yet. RabbitMQ's mounts take precedence,
+// because an anonymous volume at defaultVolume cannot always be recognized.
 func (v *volumes) newNodeDir() string {
 	own := defaultVolume
 	if len(v.nodeDirectories(defaultVolume))+len(v.nodeDirectories(defaultVolume+"/mnesia")) > 0 {
@@ -173,7 +174,7 @@ func (v *volumes) serverDir() (string, error) {
 	return dir, nil
 }
 
-// clientDir returns the directory of the node that runs, or else of the one that would start.
+// clientDir returns the directory of the running node, or else the one that a server would choose.
 func (v *volumes) clientDir() string {
 	found := v.dirsWithData()
 	if i := slices.IndexFunc(found, func(dir string) bool { return exists(v.root + dir + "/control.json") }); i >= 0 {
@@ -196,7 +197,7 @@ func (v *volumes) create(dir string) error {
 	case err != nil:
 		return fmt.Errorf("data directory %s: %w: mount a writable volume at %s or %s", dir, err, defaultVolume, rabbitMQ)
 	}
-	// Home is read-only in some containers. Then it cannot take a new node's data by mistake either.
+	// Errors are ignored: if defaultVolume is read-only, a new node cannot use it by mistake either.
 	if dir == defaultVolume {
 		_ = os.Remove(v.root + locationFile)
 	} else if v.recordedDir() != dir {

@@ -24,7 +24,7 @@ func line(source, point, options, system string) string {
 	return fmt.Sprintf("40 30 8:1 %s %s %s,relatime master:1 - %s /dev/sda1 rw\n", source, point, options, system)
 }
 
-// containerWith has some mounts, empty files and variables of the form NAME=value.
+// containerWith returns volumes with the given mounts, empty files and NAME=value variables.
 func containerWith(t *testing.T, mounted, files string, env ...string) *volumes {
 	t.Helper()
 	v := &volumes{root: t.TempDir(), mounts: parseMounts(line("/", "/", "rw", "overlay") + mounted)}
@@ -55,28 +55,28 @@ func must(t *testing.T, err error) {
 
 func TestDataDirSelection(t *testing.T) {
 	for name, c := range map[string]struct{ mounts, files, env, want string }{
-		"no mount":                      {want: defaultVolume},
-		"an anonymous volume":           {mounts: anonymous(defaultVolume), want: defaultVolume},
-		"RabbitMQ's path":               {mounts: anonymous(defaultVolume) + bound(rabbitMQ), want: rabbitMQ + "/warren"},
-		"an unrecognised volume":        {mounts: bound(defaultVolume) + bound(rabbitMQ), want: rabbitMQ + "/warren"},
-		"mnesia":                        {mounts: anonymous(defaultVolume) + bound(mnesia), want: mnesia + "/warren"},
-		"mnesia in an emptyDir":         {mounts: emptyDir(rabbitMQ) + bound(mnesia), want: mnesia + "/warren"},
-		"one node's directory":          {mounts: bound(mnesia + "/rabbit@a"), want: mnesia + "/rabbit@a/warren"},
-		"Bitnami's path":                {mounts: bound("/bitnami"), want: "/bitnami/warren"},
-		"only the cookie":               {mounts: line("/c", rabbitMQ+"/.erlang.cookie", "rw", "ext4"), want: defaultVolume},
-		"an emptyDir beside a volume":   {mounts: bound(defaultVolume) + emptyDir(rabbitMQ), want: defaultVolume},
-		"a tmpfs beside a volume":       {mounts: bound(defaultVolume) + line("/", rabbitMQ, "rw", "tmpfs"), want: defaultVolume},
-		"only an emptyDir":              {mounts: emptyDir(rabbitMQ), want: rabbitMQ + "/warren"},
-		"a read-only mount":             {mounts: bound(defaultVolume) + line("/old", rabbitMQ, "ro", "ext4"), want: defaultVolume},
-		"a base in a mount":             {mounts: bound(`/my\040data`), env: "RABBITMQ_MNESIA_BASE=/my data/mq/", want: "/my data/mq/warren"},
-		"a node's directory in a mount": {mounts: bound("/data"), env: "RABBITMQ_MNESIA_DIR=/data/a", want: "/data/a-warren"},
-		"a base outside every mount":    {mounts: anonymous(defaultVolume), env: "RABBITMQ_MNESIA_BASE=/data", want: defaultVolume},
-		"RabbitMQ's data at home":       {mounts: bound(defaultVolume), files: defaultVolume + "/mnesia/rabbit@a/x", want: defaultVolume + "/warren"},
-		"data at home":                  {mounts: anonymous(defaultVolume) + bound(rabbitMQ), files: defaultVolume + "/node.json", want: defaultVolume},
-		"data without their identity":   {mounts: anonymous(defaultVolume) + bound(rabbitMQ), files: defaultVolume + "/groups/0", want: defaultVolume},
-		"home's volume at RabbitMQ's":   {mounts: anonymous(defaultVolume) + bound(rabbitMQ), files: rabbitMQ + "/node.json", want: rabbitMQ},
-		"RabbitMQ's volume at home":     {mounts: bound(defaultVolume), files: defaultVolume + "/warren/node.json", want: defaultVolume + "/warren"},
-		"the parent of mnesia":          {mounts: bound(rabbitMQ), files: mnesia + "/warren/node.json", want: mnesia + "/warren"},
+		"no mount":                                    {want: defaultVolume},
+		"an anonymous volume":                         {mounts: anonymous(defaultVolume), want: defaultVolume},
+		"RabbitMQ's path":                             {mounts: anonymous(defaultVolume) + bound(rabbitMQ), want: rabbitMQ + "/warren"},
+		"an unrecognised volume":                      {mounts: bound(defaultVolume) + bound(rabbitMQ), want: rabbitMQ + "/warren"},
+		"mnesia":                                      {mounts: anonymous(defaultVolume) + bound(mnesia), want: mnesia + "/warren"},
+		"mnesia in an emptyDir":                       {mounts: emptyDir(rabbitMQ) + bound(mnesia), want: mnesia + "/warren"},
+		"one node's directory":                        {mounts: bound(mnesia + "/rabbit@a"), want: mnesia + "/rabbit@a/warren"},
+		"Bitnami's path":                              {mounts: bound("/bitnami"), want: "/bitnami/warren"},
+		"only the cookie":                             {mounts: line("/c", rabbitMQ+"/.erlang.cookie", "rw", "ext4"), want: defaultVolume},
+		"an emptyDir beside a volume":                 {mounts: bound(defaultVolume) + emptyDir(rabbitMQ), want: defaultVolume},
+		"a tmpfs beside a volume":                     {mounts: bound(defaultVolume) + line("/", rabbitMQ, "rw", "tmpfs"), want: defaultVolume},
+		"only an emptyDir":                            {mounts: emptyDir(rabbitMQ), want: rabbitMQ + "/warren"},
+		"a read-only mount":                           {mounts: bound(defaultVolume) + line("/old", rabbitMQ, "ro", "ext4"), want: defaultVolume},
+		"a base in a mount":                           {mounts: bound(`/my\040data`), env: "RABBITMQ_MNESIA_BASE=/my data/mq/", want: "/my data/mq/warren"},
+		"a node's directory in a mount":               {mounts: bound("/data"), env: "RABBITMQ_MNESIA_DIR=/data/a", want: "/data/a-warren"},
+		"a base outside every mount":                  {mounts: anonymous(defaultVolume), env: "RABBITMQ_MNESIA_BASE=/data", want: defaultVolume},
+		"RabbitMQ's data in the default volume":       {mounts: bound(defaultVolume), files: defaultVolume + "/mnesia/rabbit@a/x", want: defaultVolume + "/warren"},
+		"data in the default volume":                  {mounts: anonymous(defaultVolume) + bound(rabbitMQ), files: defaultVolume + "/node.json", want: defaultVolume},
+		"data without node.json":                      {mounts: anonymous(defaultVolume) + bound(rabbitMQ), files: defaultVolume + "/groups/0", want: defaultVolume},
+		"default volume moved to RabbitMQ's path":     {mounts: anonymous(defaultVolume) + bound(rabbitMQ), files: rabbitMQ + "/node.json", want: rabbitMQ},
+		"RabbitMQ's volume moved to the default path": {mounts: bound(defaultVolume), files: defaultVolume + "/warren/node.json", want: defaultVolume + "/warren"},
+		"the parent of mnesia":                        {mounts: bound(rabbitMQ), files: mnesia + "/warren/node.json", want: mnesia + "/warren"},
 	} {
 		v := containerWith(t, c.mounts, c.files, c.env)
 		if got, err := v.serverDir(); got != c.want || err != nil || v.clientDir() != c.want {

@@ -15,8 +15,8 @@ import (
 	"warren/test/harness"
 )
 
-// fakeNodeWithRows leaves the control file of a node that has a fixed list of rows for each command, and
-// refuses the others.
+// fakeNodeWithRows starts a fake node that returns fixed rows for each command in rows and rejects the
+// others. It returns the directory with its control file.
 func fakeNodeWithRows(t *testing.T, rows map[string][]api.Row) (dir string) {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var req api.Request
@@ -105,7 +105,7 @@ func TestUnhealthyNodeReports(t *testing.T) {
 	}
 }
 
-// probe has the form of a health check that compose files have in Erlang.
+// probe is an Erlang health check of the kind found in compose files.
 const probe = `{ true, booted } = { rabbit:is_booted(node()), booted },
 	{ [], quiet } = { rabbit:alarms(), quiet }, [] /= rabbit_networking:active_listeners(), healthy.`
 

@@ -28,8 +28,7 @@ import (
 	"warren/test/harness"
 )
 
-// runCtl runs a command line of rabbitmqctl and returns what it prints and
-// exits with.
+// runCtl runs a rabbitmqctl command line and returns its output, exit code and error text.
 func runCtl(t *testing.T, in string, args ...string) (out string, exit int, said string) {
 	t.Helper()
 	var b bytes.Buffer
@@ -48,8 +47,7 @@ func runCtl(t *testing.T, in string, args ...string) (out string, exit int, said
 	return b.String(), 0, ""
 }
 
-// startNode runs a node until the end of the test, and returns its data
-// directory and its AMQP address.
+// startNode runs a node in dir until the test ends, and returns its AMQP address.
 func startNode(t *testing.T, dir string, changes ...func(*node.Config)) (amqp string) {
 	t.Helper()
 	cfg := node.Default()
@@ -75,25 +73,24 @@ func startNode(t *testing.T, dir string, changes ...func(*node.Config)) (amqp st
 			t.Log(log.String())
 		}
 		if _, err := os.Stat(filepath.Join(cfg.DataDir, api.ControlFileName)); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("the secret outlives the node: %v", err)
+			t.Errorf("the control file was not removed: %v", err)
 		}
 	})
-	// Without the file a command would ask whoever is on RabbitMQ's port.
+	// Without the control file, a command would contact any process on RabbitMQ's default port.
 	for tick := time.NewTicker(5 * time.Millisecond); ; <-tick.C {
 		if _, err := os.Stat(filepath.Join(cfg.DataDir, api.ControlFileName)); err == nil {
 			break
 		}
 		if len(ended) > 0 || t.Context().Err() != nil {
-			t.Fatalf("the node left no file for commands: %s", log.String())
+			t.Fatalf("the node wrote no control file: %s", log.String())
 		}
 	}
 	return cfg.AMQPListen
 }
 
-// step is a command line and what comes of it. Output stands for itself, or
-// with a trailing "..." for its beginning.
+// step is a command line with its expected exit code and output. A trailing "..." in want matches any suffix.
 type step struct {
-	args string // words; a word in quotes may have blanks
+	args string // single quotes group words
 	exit int
 	want string
 }
@@ -126,8 +123,7 @@ func (s *step) check(t *testing.T, dir string) {
 	}
 }
 
-// What the commands print and exit with was taken from RabbitMQ 4.3's, but for
-// the words of Go's regular expressions.
+// The expected output and exit codes come from RabbitMQ 4.3, except for Go's regexp error messages.
 func TestCommandsMatchRabbitmqctl(t *testing.T) {
 	dir := t.TempDir()
 	amqp := startNode(t, dir)
@@ -264,7 +260,7 @@ func TestCommandsMatchRabbitmqctl(t *testing.T) {
 	}
 	info, err := os.Stat(filepath.Join(dir, "node1", api.ControlFileName))
 	if err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("the secret's file is %v, %v: it is for its owner alone", info, err)
+		t.Errorf("control file = %v, %v, want mode 0600", info, err)
 	}
 	checkEnvironment(t, dir, amqp)
 	checkStatus(t, dir)
@@ -289,7 +285,7 @@ func checkStatus(t *testing.T, dir string) {
 	}
 }
 
-// checkEnvironment reads what a node goes by as the file that it looks like.
+// checkEnvironment checks that the output of `environment` loads as a configuration file.
 func checkEnvironment(t *testing.T, dir, amqp string) {
 	t.Helper()
 	out, exit, said := runCtl(t, "", "--data-dir", dir, "environment")
@@ -316,7 +312,7 @@ func checkEnvironment(t *testing.T, dir, amqp string) {
 	}
 }
 
-// checkClientObjects has a client make something for the commands to see.
+// checkClientObjects creates objects through a client and runs commands on them.
 func checkClientObjects(t *testing.T, dir, amqp string) {
 	t.Helper()
 	p := amqp091.NewConnectionProperties()
@@ -327,7 +323,7 @@ func checkClientObjects(t *testing.T, dir, amqp string) {
 	}
 	defer conn.Close()
 	if name := conn.Properties["cluster_name"]; name != "the burrow" {
-		t.Errorf("clients are told that the cluster is named %v", name)
+		t.Errorf("cluster_name property = %v", name)
 	}
 	closed := conn.NotifyClose(make(chan *amqp091.Error, 1))
 	ch, err := conn.Channel()
@@ -389,10 +385,10 @@ func checkClientObjects(t *testing.T, dir, amqp string) {
 	select {
 	case e := <-closed:
 		if e == nil || e.Code != 320 || e.Reason != "CONNECTION_FORCED - over" {
-			t.Errorf("the client hears %v", e)
+			t.Errorf("close error = %v, want CONNECTION_FORCED", e)
 		}
 	case <-time.After(time.Minute):
-		t.Error("the client is not told that its connection was closed")
+		t.Error("the client was not notified that its connection was closed")
 	}
 }
 
@@ -415,7 +411,7 @@ func TestPasswordFromStdin(t *testing.T) {
 		t.Fatalf("exit %d: %s%s", exit, out, said)
 	}
 	if want := []string{"bob", "top secret"}; got.Verb != "add_user" || !slices.Equal(got.Args, want) {
-		t.Errorf("the node was asked %+v, want %q", got, want)
+		t.Errorf("request = %+v, want %q", got, want)
 	}
 	if _, exit, said := runCtl(t, "", "--data-dir", dir, "add_user", "bob"); exit != 65 || said != "Error:\nPassword is not provided via argument or stdin" {
 		t.Errorf("without a password: %d %s", exit, said)
@@ -498,8 +494,7 @@ func TestHelpCoversAllCommands(t *testing.T) {
 	}
 }
 
-// checkConsumers looks at a channel and its consumer, and takes their queue
-// through a definitions file.
+// checkConsumers lists a channel and its consumers, then exports and imports their queue.
 func checkConsumers(t *testing.T, dir string, ch *amqp091.Channel) {
 	t.Helper()
 	if _, err := ch.QueueDeclare("c", true, false, false, false, amqp091.Table{"x-single-active-consumer": true}); err != nil {

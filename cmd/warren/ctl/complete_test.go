@@ -15,7 +15,8 @@ import (
 	"warren/management/api"
 )
 
-// completions asks as a shell does. The last word is the partial one. The result ends with cobra's directive.
+// completions requests completions as a shell does. The last word is the partial one. The result ends with
+// cobra's directive.
 func completions(t *testing.T, args ...string) string {
 	t.Helper()
 	var out bytes.Buffer

@@ -1,7 +1,6 @@
-// Package ctl is `warren ctl`, which has rabbitmqctl's commands: it reads a command line,
-// and says what is wrong with it in rabbitmqctl's words. What commands there are, and what
-// they do, it finds in the packages command, diagnostics and compat.
-// It does not know how to ask a node.
+// Package ctl implements `warren ctl`, which has rabbitmqctl's commands. It parses and validates the command
+// line, and reports errors in rabbitmqctl's wording. The commands are defined in the packages command,
+// diagnostics and compat; package client sends the requests.
 package ctl
 
 import (
@@ -28,11 +27,11 @@ import (
 	"warren/management/command"
 )
 
-// timeoutSeconds is how long a command may take if neither --timeout nor the command says.
+// timeoutSeconds is the default timeout if neither --timeout nor the command sets one.
 const timeoutSeconds = 60
 
-// Command takes the options of all commands anywhere among the arguments, as rabbitmqctl
-// does, and so reads the command line by itself.
+// Command returns the ctl command under the given name. It parses flags itself because, like rabbitmqctl, it
+// accepts the options of all commands anywhere among the arguments.
 func Command(name string) *cobra.Command {
 	c := &cobra.Command{
 		Use:                name,
@@ -50,8 +49,7 @@ func Command(name string) *cobra.Command {
 	return c
 }
 
-// Restore is `warren restore`, which is the command of that name: one restores what there is
-// no cluster for yet to look after.
+// Restore returns `warren restore`, a top-level alias of `warren ctl restore`.
 func Restore() *cobra.Command {
 	c := Command("restore")
 	c.Short, c.ValidArgsFunction = find("restore").Help, completer("restore")
@@ -91,7 +89,7 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 		}
 		return help(path, name, out)
 	}
-	if name == "shrink" && path == "rabbitmq-queues" { // there the node stays
+	if name == "shrink" && path == "rabbitmq-queues" { // rabbitmq-queues shrink keeps the node in the cluster
 		return client.Fail(api.ExitUnavailable, "%s", compat.InsteadOfQueuesShrink)
 	}
 	if name == "autocomplete" {
@@ -121,9 +119,9 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 	return l.Run(ctx)
 }
 
-// parser makes a command line of words.
+// parser validates the arguments and builds a command.Line.
 type parser struct {
-	path    string // what the command was called as
+	path    string // the name under which the program was invoked
 	command *command.Command
 	flags   *pflag.FlagSet
 	args    []string
@@ -135,7 +133,7 @@ func (r *parser) usage(format string, args ...any) error {
 	return usage(r.path, r.command, "Error (argument validation): "+format, args...)
 }
 
-// line is the command line, once it has been checked.
+// line builds the command.Line. It is called after check.
 func (r *parser) line(in io.Reader, out io.Writer) *command.Line {
 	l := &command.Line{Program: r.path, Command: r.command, Nodes: r.nodes(), Args: r.args, Options: map[string]string{}, Typed: map[string]bool{}, In: in, Out: out}
 	r.flags.VisitAll(func(f *pflag.Flag) { l.Options[f.Name], l.Typed[f.Name] = f.Value.String(), f.Changed })
@@ -156,8 +154,8 @@ func (r *parser) nodes() client.Nodes {
 	return n
 }
 
-// resolveUserOption decides whether --user is the login, or the option of that name that the command has. It is
-// the login only if a password needs it.
+// resolveUserOption decides whether --user is the login or the command's own option of that name. It is the
+// login only if a password requires it.
 func (r *parser) resolveUserOption(l *command.Line) {
 	switch login := r.flags.Lookup("user").DefValue; {
 	case l.Typed["user"] && l.Nodes.Password == "":
@@ -169,8 +167,8 @@ func (r *parser) resolveUserOption(l *command.Line) {
 	}
 }
 
-// DefaultDataDir is warren-data, where `warren up` and `warren server` leave their data, or that
-// of the system's service if only that is there.
+// DefaultDataDir returns warren-data, the default of `warren up` and `warren server`, or the system service's
+// directory if only that exists.
 func DefaultDataDir() string {
 	const here = "warren-data"
 	if exists(here) {
@@ -187,7 +185,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// check refuses a command line that rabbitmqctl would not take either.
+// check rejects a command line that rabbitmqctl would also reject.
 func (r *parser) check(ctx context.Context, in io.Reader) (err error) {
 	all := generalFlags()
 	r.flags.Visit(func(f *pflag.Flag) {
@@ -229,7 +227,7 @@ func (r *parser) check(ctx context.Context, in io.Reader) (err error) {
 	return r.checkColumns()
 }
 
-// checkColumns takes the arguments of a list, which name its columns.
+// checkColumns validates the arguments of a list command, which name its columns.
 func (r *parser) checkColumns() error {
 	if !r.command.TakesColumns() {
 		return nil

@@ -36,6 +36,6 @@ func TestStatusUsesNodeFlag(t *testing.T) {
 		t.Errorf("got %q, %s", got, said)
 	}
 	if _, exit, said := runCtl(t, "", "status", "--node", srv.URL); exit == 0 || !strings.Contains(said, "418") {
-		t.Errorf("an answer that is no status gives %s, want its code", said)
+		t.Errorf("error = %s, want the HTTP status code", said)
 	}
 }

@@ -47,7 +47,7 @@ func sampleArguments(dir string) map[string]string {
 	return all
 }
 
-// mocked are the commands that need what a node of the test lacks, or that would end it.
+// mocked lists the commands that need state that the test node lacks, or that would stop it.
 const mocked = `stop shutdown shrink forget_cluster_node peek cancel_move cancel_delayed_message send_delayed_message close_connection
 	delete_queue move_queue check_port_listener join_cluster restart_shovel delete_shovel restart_federation_link list_stream_group_consumers reset_offset`
 
@@ -65,7 +65,7 @@ func TestStdoutContainsOnlyData(t *testing.T) {
 	samples := sampleArguments(dir)
 	for _, form := range []string{"--formatter=json", "--formatter=csv", "-q", "--silent"} {
 		for _, c := range Commands() {
-			if c.Form != "" { // a report has a form of its own
+			if c.Form != "" { // report has its own format
 				continue
 			}
 			out, exit, said := "", 0, ""

@@ -14,11 +14,10 @@ import (
 	"warren/management/client"
 )
 
-const passwordBytesMax = 4 << 10 // of a password from the standard input
+const passwordBytesMax = 4 << 10 // limit for a password on standard input
 
-// ReadPassword takes the password that stands in no argument, where others on
-// the machine could see it, from the standard input. On a terminal it asks for it,
-// and nothing that is typed is seen.
+// ReadPassword reads a password from in, which keeps it out of the process list. On a terminal it prompts and
+// disables echo.
 func ReadPassword(ctx context.Context, in io.Reader) (string, error) {
 	if f, ok := in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		typed := promptPassword(ctx, int(f.Fd()))
@@ -34,8 +33,8 @@ func ReadPassword(ctx context.Context, in io.Reader) (string, error) {
 	return strings.TrimRight(line, "\r\n"), nil
 }
 
-// promptPassword asks at a terminal, until ctx ends: Ctrl-C ends that, and not this process. Else nothing
-// would be seen any more of what is typed there. The answer is "" if there is none.
+// promptPassword prompts at a terminal and returns the input, or "" if there is none. Ctrl-C cancels ctx
+// instead of killing the process, so that echo can be restored.
 func promptPassword(ctx context.Context, terminal int) string {
 	before, err := term.GetState(terminal)
 	if err != nil {
@@ -44,15 +43,15 @@ func promptPassword(ctx context.Context, terminal int) string {
 	fmt.Fprint(os.Stderr, "Password: ")
 	defer fmt.Fprintln(os.Stderr)
 	input := make(chan string, 1)
-	go func() { // ends with the process if nobody types
-		typed, _ := term.ReadPassword(terminal) // an error leaves nothing
+	go func() { // without input, runs until the process exits
+		typed, _ := term.ReadPassword(terminal) // empty on error
 		input <- string(typed)
 	}()
 	select {
 	case typed := <-input:
 		return typed
 	case <-ctx.Done():
-		_ = term.Restore(terminal, before) // or there is no terminal any more
+		_ = term.Restore(terminal, before) // fails only if the terminal is gone
 		return ""
 	}
 }

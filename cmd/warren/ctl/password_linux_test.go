@@ -13,7 +13,7 @@ import (
 	"unsafe"
 )
 
-// openPTY is a new terminal and the side of who types into it.
+// openPTY opens a pseudo-terminal and returns its master and slave sides.
 func openPTY(t *testing.T) (ptmx, tty *os.File) {
 	t.Helper()
 	ptmx, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
@@ -35,7 +35,7 @@ func openPTY(t *testing.T) (ptmx, tty *os.File) {
 	return ptmx, tty
 }
 
-// awaitEcho returns when what is typed is seen, or is not.
+// awaitEcho waits until the terminal's echo flag equals enabled.
 func awaitEcho(t *testing.T, tty *os.File, enabled bool) {
 	t.Helper()
 	for t.Context().Err() == nil {
@@ -51,8 +51,8 @@ func awaitEcho(t *testing.T, tty *os.File, enabled bool) {
 
 func TestInterruptedPromptRestoresEcho(t *testing.T) {
 	ptmx, tty := openPTY(t)
-	// The bubble waits for the goroutine that still reads. It knows the terminal by a number, which that of
-	// the next test would have, too.
+	// The bubble waits for the goroutine that is still reading. Otherwise it could read from the next test's
+	// terminal, which would reuse the file descriptor.
 	synctest.Test(t, func(t *testing.T) {
 		c := Command("rabbitmqctl")
 		c.SetIn(tty)
@@ -63,7 +63,7 @@ func TestInterruptedPromptRestoresEcho(t *testing.T) {
 		awaitEcho(t, tty, false)
 		interrupt()
 		if err := <-done; err == nil {
-			t.Error("a password that nobody has typed is taken")
+			t.Error("command succeeded without a password")
 		}
 		awaitEcho(t, tty, true)
 		if _, err := io.WriteString(ptmx, "\n"); err != nil {
@@ -81,7 +81,7 @@ func TestPasswordPromptDisablesEcho(t *testing.T) {
 	c.SetArgs([]string{"hash_password"})
 	done := make(chan error, 1)
 	go func() { done <- c.ExecuteContext(t.Context()) }()
-	awaitEcho(t, tty, false) // what is typed before would be seen
+	awaitEcho(t, tty, false) // earlier input would be echoed
 	if _, err := io.WriteString(ptmx, "s3cret\n"); err != nil {
 		t.Fatal(err)
 	}

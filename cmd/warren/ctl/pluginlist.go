@@ -42,7 +42,7 @@ func (t *pluginTool) state(name string) string {
 
 func (t *pluginTool) wantsJSON() bool { return t.flags.Lookup("formatter").Value.String() == "json" }
 
-// list prints the built-in plugins whose names match. No node is asked: running means that a node with
+// list prints the built-in plugins whose names match. It contacts no node: running means that a node with
 // this list has the feature.
 func (t *pluginTool) list(pattern string) error {
 	matching, err := regexp.Compile(pattern)

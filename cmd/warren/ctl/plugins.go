@@ -66,7 +66,7 @@ type pluginTool struct {
 
 func (t *pluginTool) has(flag string) bool { return t.flags.Lookup(flag).Value.String() == "true" }
 
-// infof prints a line for people.
+// infof prints an informational line unless --quiet or --silent is set.
 func (t *pluginTool) infof(format string, args ...any) {
 	if !t.has("quiet") && !t.has("silent") {
 		fmt.Fprintf(t.out, format+"\n", args...)

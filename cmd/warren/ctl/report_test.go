@@ -14,8 +14,8 @@ import (
 	"warren/management/command"
 )
 
-// reportingNode answers as a node that has the vhosts "/" and "v", and whose
-// list of channels fails. It notes what it is asked.
+// reportingNode starts a fake node with the vhosts "/" and "v", on which list_channels fails. It appends each
+// request to requests.
 func reportingNode(t *testing.T, requests *[]string) (dir string) {
 	t.Helper()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -62,12 +62,12 @@ func TestReportCoversAllVHosts(t *testing.T) {
 		}
 	}
 	if !slices.Equal(requests, want) {
-		t.Errorf("the node was asked\n%q, want\n%q", requests, want)
+		t.Errorf("requests =\n%q, want\n%q", requests, want)
 	}
 	for _, want := range []string{
 		"Reporting server status of the local node ...\n\ncluster ", // status has no banner
 		"\n\nApplication environment of the local node ...\nheartbeat = 60\n",
-		"\n\nListing channels ...\nError:\nno answer\n\nListing global runtime parameters ...\n", // what fails says so, and the rest follows
+		"\n\nListing channels ...\nError:\nno answer\n\nListing global runtime parameters ...\n", // a failed section prints its error, and the report continues
 		"\n\nListing queues for vhost v ...\n" + strings.Join(command.Find("list_queues").ColumnNames(), "\t") + "\nq of v\t",
 		"\n\nListing policies for vhost \"v\" ...\n",
 	} {
@@ -81,7 +81,7 @@ func TestReportRejectsOtherFormatters(t *testing.T) {
 	var requests []string
 	dir := reportingNode(t, &requests)
 	if _, exit, said := runCtl(t, "", "--data-dir", dir, "report", "--formatter", "json"); exit != 64 || !strings.Contains(said, "Only report formatter is supported") || len(requests) > 0 {
-		t.Errorf("json: exit %d, %s; the node was asked %q", exit, said, requests)
+		t.Errorf("json: exit %d, %s; requests = %q", exit, said, requests)
 	}
 	if out, exit, said := runCtl(t, "", "--data-dir", dir, "report", "-q", "--formatter", "report"); exit != 0 || strings.Contains(out, " ...") {
 		t.Errorf("quiet: exit %d, %s%s", exit, out, said)

@@ -13,14 +13,14 @@ import (
 	"time"
 )
 
-// process is one that ends when it is told to.
+// process is a child process that exits when end is called.
 type process struct {
 	pid   int
 	end   func()
 	ended <-chan struct{}
 }
 
-// startDummyProcess runs a process that stands for a node.
+// startDummyProcess starts a process that stands in for a node.
 func startDummyProcess(t *testing.T) *process {
 	t.Helper()
 	cmd := exec.Command("cat")
@@ -44,7 +44,7 @@ func startDummyProcess(t *testing.T) *process {
 	return p
 }
 
-// fakeStoppableNode is a node that answers that it is p, and then calls stop.
+// fakeStoppableNode starts a fake node that responds with pid and then calls stop.
 func fakeStoppableNode(t *testing.T, dir, name string, pid int, stop func()) (url string) {
 	t.Helper()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -98,7 +98,7 @@ func TestRemoteProcessNotAwaited(t *testing.T) {
 		}
 	}
 	if _, exit, said := runCtl(t, "", "--data-dir", t.TempDir(), "--node", url, "--user", "u", "shutdown"); exit != 64 || !strings.Contains(said, "Pass --no-wait") {
-		t.Errorf("a process elsewhere is waited for: exit %d, %s", exit, said)
+		t.Errorf("shutdown of a remote node without --no-wait: exit %d, %s", exit, said)
 	}
 }
 
@@ -117,7 +117,7 @@ func TestStopReportsInvalidPIDFile(t *testing.T) {
 		}
 	}
 	if stops != 2 {
-		t.Errorf("the node was asked to stop %d times, want 2: as in RabbitMQ it stops all the same", stops)
+		t.Errorf("the node was asked to stop %d times, want 2: as in RabbitMQ it stops despite the error", stops)
 	}
 }
 

@@ -24,7 +24,7 @@ func commandNames() (names []string) {
 	return names
 }
 
-// find returns the command of a name, or nil.
+// find returns the command with the given name, or nil.
 func find(name string) *command.Command {
 	all := Commands()
 	if at := slices.IndexFunc(all, func(c command.Command) bool { return c.Name == name }); at >= 0 {
@@ -46,7 +46,7 @@ func valueOf(f *pflag.Flag) string {
 	return ""
 }
 
-// generalFlags are the options that every command takes.
+// generalFlags returns the flags that every command accepts.
 func generalFlags() *pflag.FlagSet {
 	f := pflag.NewFlagSet("ctl", pflag.ContinueOnError)
 	f.Usage = func() {}
@@ -77,7 +77,7 @@ func generalFlags() *pflag.FlagSet {
 	return f
 }
 
-// allFlags are all that any command takes.
+// allFlags returns the union of the flags of all commands.
 func allFlags() *pflag.FlagSet {
 	f := generalFlags()
 	for _, c := range Commands() {

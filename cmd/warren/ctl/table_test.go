@@ -42,7 +42,7 @@ func TestCommandDefinitionsValid(t *testing.T) {
 func TestDelayingCommandsAreLongRunning(t *testing.T) {
 	for _, c := range Commands() {
 		if c.Has("per-connection-delay") && !c.Lasting {
-			t.Errorf("a node ends %s before its pauses are over", c.Name)
+			t.Errorf("%s has a delay option but is not long-running", c.Name)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"warren/test/harness"
 )
 
-// runnerWithReply runs command lines against a node that has one reply to all of them.
+// runnerWithReply returns a function that runs command lines against a fake node with a fixed reply.
 func runnerWithReply(t *testing.T, reply api.Reply) func(args ...string) string {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(reply) }))
 	t.Cleanup(srv.Close)

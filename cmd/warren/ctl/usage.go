@@ -13,7 +13,7 @@ import (
 	"warren/management/command"
 )
 
-// usage refuses a command line. c is nil if the command is unknown.
+// usage returns a usage error. c is nil if the command is unknown.
 func usage(path string, c *command.Command, format string, args ...any) error {
 	prefix := path + " [--node <node>] [--quiet]"
 	text := fmt.Sprintf("%s <command> [<command options>]\n\nRun '%s help' to list the commands.", prefix, path)
@@ -23,7 +23,7 @@ func usage(path string, c *command.Command, format string, args ...any) error {
 	return &client.Error{Exit: api.ExitUsage, Text: fmt.Sprintf(format, args...) + "\n\nUsage:\n\n  " + text}
 }
 
-// unavailableError refuses a command of RabbitMQ's that Warren lacks, and is nil for any other name.
+// unavailableError returns an error for a RabbitMQ command that Warren lacks, and nil for any other name.
 func unavailableError(name string) error {
 	if advice := compat.Instead(name); advice != "" {
 		return client.Fail(api.ExitUnavailable, "Command '%s' is not available in Warren. %s", name, advice)

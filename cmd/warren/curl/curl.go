@@ -104,7 +104,7 @@ func (o *options) run(ctx context.Context, in io.Reader, out, trace io.Writer) e
 	return err
 }
 
-// errRetry says that an attempt failed in a way that --retry covers.
+// errRetry marks a failed attempt that --retry covers.
 var errRetry = errors.New("try again")
 
 func (o *options) attempt(ctx context.Context, hc *http.Client, body []byte, out, trace io.Writer, last bool) (status int, err error) {

@@ -15,24 +15,24 @@ import (
 )
 
 const (
-	stopTimeout         = 30 * time.Second       // then the nodes that were asked to stop are killed
-	readyPoll           = 50 * time.Millisecond  // between two questions for readiness
-	readyReportInterval = 5 * time.Second        // then up says what it waits for, and again each time
-	probeTimeout        = 1 * time.Second        // of one question
-	probeBodyBytes      = 4 << 10                // of an answer that are read
-	logTailBytes        = 2 << 10                // of the log of a node that did not come up
-	nodesMax            = 32                     // more than one machine is good for
+	stopTimeout         = 30 * time.Second       // nodes that have not stopped by then are killed
+	readyPoll           = 50 * time.Millisecond  // interval between readiness probes
+	readyReportInterval = 5 * time.Second        // interval between "Waiting for" messages
+	probeTimeout        = 1 * time.Second        // per probe
+	probeBodyBytes      = 4 << 10                // limit on a probe's response
+	logTailBytes        = 2 << 10                // shown for a node that failed to start
+	nodesMax            = 32                     // practical limit for one machine
 	signalDebounce      = 500 * time.Millisecond // a shell may send the first signal twice
 )
 
-// Cluster is nodes that run as processes on this machine. One goroutine uses it.
+// Cluster is a set of nodes that run as processes on this machine. It is not safe for concurrent use.
 type Cluster struct {
 	Nodes  []*Process
-	exited chan *Process // has room for every node
+	exited chan *Process // buffered for every node
 }
 
-// Start runs nodes with the binary exe. If one cannot be started, those before it are
-// stopped, and out says so.
+// Start starts the nodes with the binary exe. If one fails to start, it stops those already started and
+// reports that to out.
 func Start(nodes []Node, exe string, out io.Writer) (*Cluster, error) {
 	c := &Cluster{exited: make(chan *Process, len(nodes))}
 	for _, n := range nodes {
@@ -45,8 +45,7 @@ func Start(nodes []Node, exe string, out io.Writer) (*Cluster, error) {
 	return c, nil
 }
 
-// AwaitReady returns when every node is ready or ctx ends, and fails if one
-// ends before.
+// AwaitReady waits until every node is ready or ctx ends. It fails if a node exits first.
 func (c *Cluster) AwaitReady(ctx context.Context, out io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -76,7 +75,7 @@ func (c *Cluster) AwaitReady(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
-// probe asks a node whether it is ready; "" means that it is.
+// probe returns the reason why a node is not ready, or "" if it is.
 func probe(ctx context.Context, n *Process) string {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -100,7 +99,7 @@ func probe(ctx context.Context, n *Process) string {
 	return strings.TrimSpace(string(body))
 }
 
-// Watch tells of nodes that end, until ctx ends, and stops those that are left.
+// Watch reports nodes that exit until ctx ends, and then stops the remaining nodes.
 func (c *Cluster) Watch(ctx context.Context, out io.Writer) error {
 	left := len(c.Nodes)
 	for {
@@ -119,8 +118,7 @@ func (c *Cluster) Watch(ctx context.Context, out io.Writer) error {
 	}
 }
 
-// Stop asks every running node to stop, and kills those that have not
-// when patience or the person at the terminal runs out.
+// Stop asks every running node to stop. It kills the remaining nodes after stopTimeout or on a second signal.
 func (c *Cluster) Stop(out io.Writer) error {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)

@@ -1,4 +1,3 @@
-// Package local runs nodes of a cluster as processes on this machine, each on ports and in a
-// folder of its own. Nodes that it has started end with the process that started them. It
-// does not know what the cluster is for.
+// Package local runs the nodes of a cluster as processes on this machine, each with its own ports and data
+// directory. The nodes exit when the process that started them does.
 package local

@@ -12,10 +12,10 @@ import (
 	"warren/node/listener"
 )
 
-// Options say what cluster there shall be.
+// Options configures a local cluster.
 type Options struct {
 	Nodes      int
-	DataDir    string // has a folder for each node
+	DataDir    string // contains a directory for each node
 	BasePort   int    // for AMQP, of the first node
 	STOMPPort  int    // of the first node; 0 for none
 	StreamPort int    // likewise, for the stream protocol
@@ -23,20 +23,20 @@ type Options struct {
 	TLS        *TLS // nil for none
 }
 
-// ballast is the room that a node of up keeps for the way out of a full disk: who
-// tries a cluster on a laptop has other files there.
+// ballast is the disk space that each node reserves to recover from a full disk. It is small because a local
+// cluster typically shares a laptop's disk.
 const ballast = "32MiB"
 
 // webSTOMPOffset is the distance from a node's STOMP port to its Web STOMP port. RabbitMQ's
 // port for Web STOMP, 15674, is the third node's HTTP port.
 const webSTOMPOffset = 100
 
-// Node is a node before it runs.
+// Node is the configuration of a node that has not been started.
 type Node struct {
 	Name     string
 	DataDir  string
 	AMQP     string // host:port, like the next two
-	amqp6    string // the same on IPv6, "" if there is none: it is what some clients take localhost for
+	amqp6    string // the IPv6 equivalent, or ""; some clients resolve localhost to it
 	http     string
 	metrics  string // "" if the node has none
 	cluster  string
@@ -64,7 +64,7 @@ func (o Options) check() error {
 	return nil
 }
 
-// Plan lays nodes out over ports and folders.
+// Plan assigns ports and data directories to the nodes.
 func Plan(o Options) ([]Node, error) {
 	if err := o.check(); err != nil {
 		return nil, err
@@ -82,7 +82,7 @@ func Plan(o Options) ([]Node, error) {
 			http:    at(listener.HTTPPortOffset),
 			cluster: at(listener.ClusterPortOffset),
 		}
-		if o.Nodes <= listener.MetricsPortOffset-listener.HTTPPortOffset { // or they would be the HTTP ports of others
+		if o.Nodes <= listener.MetricsPortOffset-listener.HTTPPortOffset { // otherwise they would collide with other nodes' HTTP ports
 			plan[i].metrics = at(listener.MetricsPortOffset)
 		}
 		if o.TLS != nil { // below the others: 5671, 5670 and so on
@@ -118,7 +118,7 @@ func Plan(o Options) ([]Node, error) {
 		if p.Stream != "" {
 			p.args = append(p.args, "--stream-listen", p.Stream)
 		}
-		if o.Nodes > 1 { // a node alone that had somebody to join would wait to be let in
+		if o.Nodes > 1 { // a single node with join addresses would wait to be admitted
 			p.args = append(p.args, "--join", strings.Join(join, ","), "--bootstrap-expect", strconv.Itoa(o.Nodes))
 		}
 	}
@@ -133,8 +133,7 @@ func hasIPv6() bool {
 	return err == nil
 }
 
-// CheckFolders finds out that a folder is another process's before anything has
-// started.
+// CheckDataDirs returns an error if another process uses one of the data directories.
 func CheckFolders(plan []Node) error {
 	for _, p := range plan {
 		if node.InUse(p.DataDir) {
@@ -144,7 +143,7 @@ func CheckFolders(plan []Node) error {
 	return nil
 }
 
-// CheckPorts finds out that a port is taken before anything has started.
+// CheckPorts returns an error if one of the planned ports is in use.
 func CheckPorts(plan []Node) error {
 	for _, p := range plan {
 		for _, l := range []struct{ what, addr string }{

@@ -17,12 +17,11 @@ type Process struct {
 	cmd     *exec.Cmd
 	stdin   io.Closer // see parentVariable
 	logPath string
-	err     error // of Wait; set before the process is sent to ended
-	exited  bool  // for the receiver of ended
+	err     error // result of Wait; set before the process is sent to Cluster.exited
+	exited  bool  // owned by the receiver of Cluster.exited
 }
 
-// start starts a node. When its process ends, for whatever reason, it is
-// sent to ended, which has room for every node.
+// start starts a node. When its process exits, it is sent to exited, which must have capacity for every node.
 func start(p Node, exe string, exited chan<- *Process) (*Process, error) {
 	if err := os.MkdirAll(p.DataDir, 0o750); err != nil {
 		return nil, fmt.Errorf("start %s: %w", p.Name, err)
@@ -32,7 +31,7 @@ func start(p Node, exe string, exited chan<- *Process) (*Process, error) {
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", p.Name, err)
 	}
-	defer log.Close() // the process has its own
+	defer log.Close() // the child has its own descriptor
 	fmt.Fprintf(log, "--- %s started by warren up\n", time.Now().Format(time.RFC3339))
 	n.cmd = exec.Command(exe, p.args...)
 	n.cmd.Stdout, n.cmd.Stderr = log, log
@@ -51,18 +50,16 @@ func start(p Node, exe string, exited chan<- *Process) (*Process, error) {
 	return n, nil
 }
 
-// Pid is the number of the process.
+// Pid returns the process ID.
 func (n *Process) Pid() int { return n.cmd.Process.Pid }
 
-// URL is the node's HTTP side.
+// URL returns the node's HTTP address.
 func (n *Process) URL() string { return "http://" + n.http }
 
-// stop asks the node to stop, and kill ends it; a process that has just ended does
-// not mind.
+// stop asks the node to stop, and kill kills it. Both are safe after the process has exited.
 func (n *Process) stop() { n.stdin.Close() }
 func (n *Process) kill() { _ = n.cmd.Process.Kill() }
 
-// exitDescription says how the process ended.
 func (n *Process) exitDescription() string {
 	if n.err == nil {
 		return fmt.Sprintf("(pid %d) stopped", n.Pid())
@@ -70,7 +67,7 @@ func (n *Process) exitDescription() string {
 	return fmt.Sprintf("(pid %d) exited (%v)", n.Pid(), n.err)
 }
 
-// commandLine is what to type into a shell to start the node again.
+// commandLine returns the shell command that restarts the node.
 func (n *Process) commandLine() string {
 	words := make([]string, len(n.cmd.Args))
 	for i, w := range n.cmd.Args {

@@ -2,8 +2,8 @@ package local
 
 import "syscall"
 
-// nodeAttributes give a node a process group of its own, so that Ctrl-C in the
-// console reaches `up` alone, which then asks each node once.
+// nodeAttributes puts a node in its own process group, so that Ctrl-C in the console reaches only `up`, which
+// then stops each node once.
 func nodeAttributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}
 }

@@ -10,15 +10,15 @@ import (
 	"warren/node/certificate"
 )
 
-// TLS are the files that clients of a cluster with TLS need.
+// TLS holds the paths of the files that clients of a TLS cluster need.
 type TLS struct {
-	CA     string           // whom to trust
-	Client certificate.Pair // logs in guest
-	config string           // what the nodes go by
+	CA     string           // the CA certificate to trust
+	Client certificate.Pair // authenticates the user guest
+	config string           // the nodes' configuration file
 }
 
-// NewTLS makes certificates for nodes on this machine and for a client, and a configuration
-// that has them used. An authority signs them that is forgotten afterwards.
+// NewTLS generates certificates for local nodes and a client, and a configuration file that uses them. The
+// key of the signing CA is discarded.
 func NewTLS(dir string) (*TLS, error) {
 	dir, err := filepath.Abs(filepath.Join(dir, "tls"))
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"syscall"
 )
 
-// checkOwner refuses a user whose files the node could not read afterwards.
+// checkOwner fails unless the current user owns dir. Otherwise the node could not read the files that
+// recovery writes.
 func checkOwner(dir string) error {
 	info, err := os.Stat(dir)
 	if err != nil {

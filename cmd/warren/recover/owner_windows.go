@@ -1,4 +1,4 @@
 package recover
 
-// checkOwner has nothing to refuse: files take their rights from the folder.
+// checkOwner does nothing on Windows, where files inherit the directory's permissions.
 func checkOwner(string) error { return nil }

@@ -1,5 +1,5 @@
-// Package recover is `warren recover`: it has what is left of a cluster go on after most of its nodes were
-// lost for ever. It reads and prints; what is decided and done is node/recovery's.
+// Package recover implements `warren recover`, which rebuilds a cluster from its survivors after a majority
+// of the nodes is permanently lost. It handles input and output; node/recovery makes and applies the plan.
 package recover
 
 import (
@@ -69,7 +69,7 @@ func Command() *cobra.Command {
 	return c
 }
 
-// fatal ends the process after an error of the disk, as it does in a node.
+// fatal exits the process after a disk error, as a node does.
 func fatal(err error) {
 	fmt.Fprintln(os.Stderr, "warren: recover:", err)
 	os.Exit(1)
@@ -91,7 +91,7 @@ func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error 
 	if err != nil {
 		return err
 	}
-	if p == nil { // else it was cut off, and goes on
+	if p == nil { // otherwise an interrupted recovery is resumed
 		if o.report != "" {
 			b, err := json.MarshalIndent(own, "", "  ")
 			if err != nil {
@@ -133,7 +133,7 @@ func makePlan(own recovery.Report, with []string) (*recovery.Plan, error) {
 	return recovery.Decide(reports)
 }
 
-// printPlan says who goes on with what, and what may be lost.
+// printPlan prints the survivors, and each group's source replica and possible data loss.
 func printPlan(out io.Writer, p *recovery.Plan) error {
 	names := func(ids []string) string {
 		var all []string

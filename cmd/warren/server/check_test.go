@@ -14,7 +14,8 @@ import (
 	"warren/node/certificate"
 )
 
-// writeTestConfig is a directory with two certificates and their keys, and a configuration that starts a node.
+// writeTestConfig creates a directory with two certificates, their keys, and a valid configuration followed
+// by more.
 func writeTestConfig(t *testing.T, more string) (dir, config string) {
 	t.Helper()
 	dir = t.TempDir()

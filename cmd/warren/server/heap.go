@@ -8,35 +8,37 @@ import (
 	"time"
 )
 
-// Go's collector runs when the heap has grown by a share of what lives in it. On a node whose
-// queues are short little lives, so that it would run many times a second, or with a larger share
-// a node with a large backlog would take several times its size. So the share follows the work:
-// as much room for garbage as keeps the collector at a small part of the processor's time.
+// Go's collector runs when the heap has grown by a percentage of the live heap. With short queues the live
+// heap is small, so a fixed percentage would collect many times a second, while a higher one would multiply
+// the memory of a node with a large backlog. The pacer therefore adjusts the headroom for garbage to keep the
+// collector at a small fraction of the CPU time.
 const (
-	// paceInterval is how often a node looks how much the collector does.
+	// paceInterval is how often the collector's CPU use is sampled.
 	paceInterval = time.Second
-	// gcShareLow and gcShareHigh are the parts of the process's time between which the room stays.
+	// The headroom is unchanged while the collector's share of the CPU time is between gcShareLow and
+	// gcShareHigh.
 	gcShareLow, gcShareHigh = 0.03, 0.08
-	// headroomMin is the least room for garbage, and headroomBase what there may be however little lives.
+	// headroomMin is the minimum headroom. Up to headroomBase is allowed however small the live heap is.
 	headroomMin, headroomBase = 4 << 20, 8 << 20
-	// initialHeap is what Go takes for living before the first collection.
+	// initialHeap is the live heap that Go assumes before the first collection.
 	initialHeap = 4 << 20
-	// headroomRatioMin is the least room for garbage as a part of what lives. The most is about as much again.
+	// headroomRatioMin is the minimum headroom as a fraction of the live heap. The maximum is about the size
+	// of the live heap.
 	headroomRatioMin = 0.25
 )
 
-// heapStats are what decisions on the heap rest on.
+// heapStats is a sample of the runtime's heap and CPU metrics.
 type heapStats struct {
 	allocated   uint64  // bytes since the start
 	live        uint64  // bytes that the last collection found in use
-	reclaimable uint64  // bytes that the process holds and nothing lives in
-	gc, all     float64 // processor seconds since the start, of the collector and of the process
+	reclaimable uint64  // bytes that the heap holds beyond the live objects
+	gc, all     float64 // CPU seconds since the start, of the collector and of the process
 }
 
-// gcPacer is how much room for garbage there is between collections.
+// gcPacer holds the headroom: the bytes of garbage allowed between collections.
 type gcPacer struct{ headroom float64 }
 
-// adjust changes the room by what the collector has done since before.
+// adjust changes the headroom according to the collector's CPU share between two samples.
 func (p *gcPacer) adjust(before, now *heapStats) {
 	if busy := now.all - before.all; busy > 0 {
 		switch share := (now.gc - before.gc) / busy; {
@@ -48,15 +50,15 @@ func (p *gcPacer) adjust(before, now *heapStats) {
 	}
 }
 
-// percent is the share of what lives by which the heap may grow, as GOGC has it.
+// percent clamps the headroom and returns it as a GOGC percentage of the live heap.
 func (p *gcPacer) percent(liveBytes uint64) int {
 	live := float64(max(liveBytes, initialHeap))
 	p.headroom = min(max(p.headroom, headroomMin, live*headroomRatioMin), max(headroomBase, live-headroomBase))
 	return int(100 * p.headroom / live)
 }
 
-// paceCollector sets the collector's pace until ctx ends: after each collection, since the share is one of
-// what lives then.
+// paceCollector updates GOGC until ctx ends. It does so after each collection, because the percentage is
+// relative to the live heap.
 func paceCollector(ctx context.Context) {
 	tick := time.NewTicker(paceInterval)
 	defer tick.Stop()
@@ -64,7 +66,7 @@ func paceCollector(ctx context.Context) {
 	before, p, percent := readHeap(), gcPacer{}, 0
 	for {
 		now := readHeap()
-		// To change it stops the process for a moment: not for a trifle.
+		// SetGCPercent stops the world, so skip small changes.
 		if want := p.percent(now.live); want < percent*9/10 || want > percent*11/10 {
 			percent = want
 			debug.SetGCPercent(percent)
@@ -81,8 +83,7 @@ func paceCollector(ctx context.Context) {
 	}
 }
 
-// notifyGC returns a mailbox that has something after a collection. A finalizer tells: Go runs it then, and it
-// puts itself in place again.
+// notifyGC returns a channel that is signaled after each collection, by a finalizer that re-registers itself.
 func notifyGC() <-chan struct{} {
 	done := make(chan struct{}, 1)
 	var finalizer func(*heapStats)
@@ -98,18 +99,17 @@ func notifyGC() <-chan struct{} {
 }
 
 const (
-	// trimInterval is how often a node looks whether it is at rest.
+	// trimInterval is how often the node checks whether it is idle.
 	trimInterval = 5 * time.Second
-	// trimIdleBytes is how much a node at rest allocates in that time at most.
+	// trimIdleBytes is the most that an idle node allocates per interval.
 	trimIdleBytes = 8 << 20
-	// trimMinBytes is what there must be to give back. At rest that much takes
-	// a minute or more to gather, so that looking for it costs next to nothing.
+	// trimMinBytes is the least reclaimable memory that triggers a trim. An idle node takes a minute or more
+	// to accumulate that much, so trimming costs almost nothing.
 	trimMinBytes = 12 << 20
 )
 
-// trimHeap gives memory back to the operating system whenever the node has
-// come to rest: the collector leaves room for garbage, and a node that does
-// nothing never fills it. Returns when ctx ends.
+// trimHeap returns memory to the operating system whenever the node is idle, because an idle node never uses
+// the collector's headroom. It runs until ctx ends.
 func trimHeap(ctx context.Context) {
 	tick := time.NewTicker(trimInterval)
 	defer tick.Stop()
@@ -144,6 +144,6 @@ func readHeap() heapStats {
 	}
 	metrics.Read(s)
 	n := func(i int) uint64 { return s[i].Value.Uint64() }
-	retained, gc := n(2)+n(3), s[4].Value.Float64()-s[5].Value.Float64() // what it does while there is nothing else to do costs nothing
+	retained, gc := n(2)+n(3), s[4].Value.Float64()-s[5].Value.Float64() // idle-time marking is free
 	return heapStats{allocated: n(0), live: n(1), reclaimable: retained - min(retained, n(1)), gc: gc, all: processorTime().Seconds()}
 }

@@ -13,9 +13,9 @@ func TestShouldTrim(t *testing.T) {
 		now  heapStats
 		want bool
 	}{
-		{"at rest, much spare", heapStats{allocated: before.allocated + 1<<20, reclaimable: 200 << 20}, true},
-		{"at rest, little spare", heapStats{allocated: before.allocated + 1<<20, reclaimable: 10 << 20}, false},
-		{"at work", heapStats{allocated: before.allocated + 100<<20, reclaimable: 200 << 20}, false},
+		{"idle, much reclaimable", heapStats{allocated: before.allocated + 1<<20, reclaimable: 200 << 20}, true},
+		{"idle, little reclaimable", heapStats{allocated: before.allocated + 1<<20, reclaimable: 10 << 20}, false},
+		{"busy", heapStats{allocated: before.allocated + 100<<20, reclaimable: 200 << 20}, false},
 	} {
 		if got := tt.now.shouldTrim(before); got != tt.want {
 			t.Errorf("%s: %v", tt.what, got)
@@ -35,32 +35,32 @@ func TestHeadroomFollowsGCLoad(t *testing.T) {
 	p.percent(live)
 	idle := second(0)
 	if want := 100 * headroomMin / live; idle != want {
-		t.Errorf("a node at rest has %d %% of what lives, want %d %%", idle, want)
+		t.Errorf("idle GOGC = %d %%, want %d %%", idle, want)
 	}
 	if more := second(0.1); more <= idle {
-		t.Errorf("the collector takes a tenth of the time, and has no more room: %d %%", more)
+		t.Errorf("GOGC under load = %d %%, want an increase", more)
 	}
 	for range 100 {
 		second(0.1)
 	}
 	if most := second(0.1); most != 100*(live-headroomBase)/live {
-		t.Errorf("the room grows to %d %%", most)
+		t.Errorf("maximum GOGC = %d %%", most)
 	}
 	for range 100 {
 		second(0)
 	}
 	if got := second(0); got != idle {
-		t.Errorf("a node that has come to rest has %d %%", got)
+		t.Errorf("GOGC after the load ended = %d %%", got)
 	}
 	if now.live = 1 << 30; second(0.1) < 25 {
-		t.Error("a large heap has less room than a quarter of what lives")
+		t.Error("GOGC for a large heap is below 25")
 	}
 }
 
-// Go multiplies what it takes for living then.
+// Before the first collection, Go applies the percentage to initialHeap.
 func TestFirstCollectionUsesMinimumHeadroom(t *testing.T) {
 	if first := initialHeap / 100 * new(gcPacer).percent(0); first > headroomMin {
-		t.Errorf("it comes when %d bytes are allocated, want %d", first, headroomMin)
+		t.Errorf("first collection after %d bytes, want %d", first, headroomMin)
 	}
 }
 
@@ -71,7 +71,7 @@ func TestNotifyGC(t *testing.T) {
 		select {
 		case <-done:
 		case <-time.After(time.Minute):
-			t.Fatal("nobody hears of a collection")
+			t.Fatal("no notification after a collection")
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"warren/node/logging"
 )
 
-// outputs are where a node's log and its audit trail go.
+// outputs holds the destinations of a node's log and audit trail.
 type outputs struct {
 	stdout, stderr io.Writer
 	level          slog.LevelVar
@@ -28,8 +28,8 @@ func newOutputs(stdout, stderr io.Writer) *outputs {
 	return o
 }
 
-// open goes by a configuration from now on. Files are opened again even if they are the same:
-// who rotates logs has moved them away. If one cannot be opened, nothing changes.
+// open applies a configuration. It reopens files even if their paths are unchanged, because log rotation may
+// have moved them. If a file cannot be opened, nothing changes.
 func (o *outputs) open(cfg *node.Config) error {
 	audit, err := openFile("log.audit.file", cfg.AuditFile, logging.Rotation{})
 	if err != nil {
@@ -65,7 +65,7 @@ func sameFile(a, b string) bool {
 	return errFirst == nil && errSecond == nil && os.SameFile(first, second)
 }
 
-// openFile opens a file to write on at its end; nil if the configuration names none.
+// openFile opens a file for appending. It returns nil if path is empty.
 func openFile(key, path string, rotation logging.Rotation) (*logging.File, error) {
 	if path == "" {
 		return nil, nil
@@ -77,7 +77,7 @@ func openFile(key, path string, rotation logging.Rotation) (*logging.File, error
 	return f, nil
 }
 
-// output takes lines for the console, a file, both or neither.
+// output writes lines to the console, a file, both or neither.
 type output struct {
 	mu      sync.Mutex    // guards what follows
 	console io.Writer     // nil if nothing is shown
@@ -92,7 +92,7 @@ func (o *output) setDestinations(file *logging.File, console io.Writer, shown bo
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.file != nil {
-		_ = o.file.Close() // each line was written at once
+		_ = o.file.Close() // writes are unbuffered
 	}
 	if o.console, o.file = console, file; console == nil && file == nil {
 		return nil
@@ -100,8 +100,8 @@ func (o *output) setDestinations(file *logging.File, console io.Writer, shown bo
 	return o
 }
 
-// Write writes lines. One place that takes none, such as a file on a full disk, keeps them from
-// no other. No line has the password of a URL, or a character that a terminal acts on.
+// Write writes lines to each destination, even if another one fails, such as a file on a full disk. It
+// redacts passwords in URLs and escapes terminal control characters.
 func (o *output) Write(lines []byte) (int, error) {
 	b := []byte(safetext.Message(string(lines)))
 	o.mu.Lock()

@@ -35,7 +35,7 @@ func TestLogDestinations(t *testing.T) {
 	for _, c := range []struct {
 		line          string
 		cfg           node.Config
-		console, file string // by then
+		console, file string // cumulative contents
 	}{
 		{"a", node.Config{}, "a", ""},
 		{"b", node.Config{LogFile: path}, "ab", "b"},
@@ -53,11 +53,11 @@ func TestLogDestinations(t *testing.T) {
 	}
 	for _, invalid := range []node.Config{{LogFile: filepath.Join(path, "not")}, {NoConsoleLog: true, AuditFile: filepath.Join(path, "not")}} {
 		if err := out.open(&invalid); err == nil {
-			t.Error("a log that cannot be opened is no error")
+			t.Error("open succeeded with an invalid path")
 		}
 	}
 	if slog.New(out.handler).Info("e"); messages(console.String()) != "abde" {
-		t.Errorf("after a file that cannot be opened the log is elsewhere: %q", console.String())
+		t.Errorf("a failed open changed the destinations: %q", console.String())
 	}
 }
 
@@ -68,7 +68,7 @@ func TestAuditDestinations(t *testing.T) {
 	for _, c := range []struct {
 		line          string
 		cfg           node.Config
-		console, file string // by then
+		console, file string // cumulative contents
 	}{
 		{"a", node.Config{}, "", ""},
 		{"b", node.Config{AuditFile: path}, "", "b"},

@@ -6,29 +6,29 @@ import (
 	"time"
 )
 
-// While a processor is free, Go wakes another thread for whatever becomes ready, and that thread mostly finds
-// that the first one has done it. A message that comes alone makes a dozen things ready, one after the other:
-// on a node that does little, most of its time goes there. So such a node uses one processor, and all
-// as soon as there is work for more.
+// While a P is idle, Go wakes another thread for each goroutine that becomes runnable, and that thread
+// usually finds the work already done. A single message wakes about a dozen goroutines in sequence, so a
+// lightly loaded node spends most of its CPU time on such wake-ups. It therefore runs with GOMAXPROCS=1 until
+// the load rises.
 
 const (
-	// busySampleInterval is how often a node that does something looks how much that is, and idleSampleInterval one at rest.
+	// The intervals at which a busy and an idle node sample their CPU load.
 	busySampleInterval, idleSampleInterval = 200 * time.Millisecond, time.Second
-	// loadIdle is a node at rest, in parts of a processor.
+	// loadIdle is the load, in CPUs, below which a node is idle.
 	loadIdle = 0.05
-	// loadLow and loadHigh are the parts of a processor below which a node uses one, and above which all.
+	// A node uses one processor below loadLow, and all above loadHigh.
 	loadLow, loadHigh = 0.55, 0.8
-	// lowLoadDelay is how long a node has to do little.
+	// lowLoadDelay is how long the load must stay low before the switch to one processor.
 	lowLoadDelay = 2 * time.Second
 )
 
 // procsTuner decides how many processors a node uses.
 type procsTuner struct {
 	single   bool
-	lowSince time.Time // when it began to do little; zero if it does not
+	lowSince time.Time // zero unless the load is low
 }
 
-// next hears how much the node does, and says whether one processor is enough.
+// next records a load sample and reports whether one processor is enough.
 func (p *procsTuner) next(load float64, now time.Time) (one bool) {
 	switch {
 	case load > loadHigh:
@@ -43,7 +43,7 @@ func (p *procsTuner) next(load float64, now time.Time) (one bool) {
 	return p.single
 }
 
-// tuneGOMAXPROCS has the process use as many processors as it has work for, until ctx ends.
+// tuneGOMAXPROCS adjusts GOMAXPROCS to the load until ctx ends.
 func tuneGOMAXPROCS(ctx context.Context) {
 	if runtime.GOMAXPROCS(0) == 1 {
 		return

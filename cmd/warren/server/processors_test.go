@@ -14,12 +14,12 @@ func TestLowLoadUsesOneProcessor(t *testing.T) {
 		one   bool
 	}{
 		{0, 0.1, false}, {time.Second, 0.1, false}, {time.Second, 0.1, true}, // for two seconds
-		{time.Second, 0.7, true}, {time.Second, 0.9, false}, // more than one has time for
+		{time.Second, 0.7, true}, {time.Second, 0.9, false}, // above loadHigh
 		{time.Second, 0.1, false}, {time.Second, 0.7, false}, {time.Second, 0.1, false}, {time.Second, 0.1, false}, {time.Second, 0.1, true},
 	} {
 		now = now.Add(step.after)
 		if one := p.next(step.load, now); one != step.one {
-			t.Errorf("step %d: one is %v", i, one)
+			t.Errorf("step %d: single processor = %v", i, one)
 		}
 	}
 }
@@ -30,6 +30,6 @@ func TestProcessorTime(t *testing.T) {
 		runtime.Gosched()
 	}
 	if used := processorTime() - before; used <= 0 || used > 10*time.Second {
-		t.Errorf("it has used %s", used)
+		t.Errorf("CPU time = %s, want between 0 and 10s", used)
 	}
 }

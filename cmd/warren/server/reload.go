@@ -12,8 +12,8 @@ import (
 	"warren/node"
 )
 
-// handleSIGHUP has the configuration read again whenever this process gets SIGHUP, until ctx ends.
-// One from a terminal that was closed stops the node instead: nobody would see it any more.
+// handleSIGHUP calls reload on each SIGHUP until ctx ends. If the signal comes from a closed terminal, it
+// calls stop instead, so that the node does not keep running unattended.
 func handleSIGHUP(ctx context.Context, stop, reload func()) {
 	c := make(chan os.Signal, 1)
 	signal.Notify(c, syscall.SIGHUP)
@@ -34,8 +34,8 @@ func handleSIGHUP(ctx context.Context, stop, reload func()) {
 	}
 }
 
-// reloader reads the configuration and has the logs and the node go by it. One that is wrong
-// changes nothing.
+// reloader returns a function that loads the configuration and applies it to the logs and the node. An
+// invalid configuration changes nothing.
 func reloader(load func() (node.Config, error), to *outputs, apply func(node.Config), log *slog.Logger) func() {
 	return func() {
 		cfg, err := load()

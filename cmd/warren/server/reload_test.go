@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// fakeSystemd stands for systemd, which the process tells how it is. It waits for what it is told
-// next, and fails the test if that does not begin with want.
+// fakeSystemd listens on a notification socket. The returned function reads the next notification and fails
+// the test unless it begins with want.
 func fakeSystemd(t *testing.T, path string) (expect func(want string)) {
 	t.Setenv("NOTIFY_SOCKET", path)
 	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
@@ -31,13 +31,13 @@ func fakeSystemd(t *testing.T, path string) (expect func(want string)) {
 		t.Helper()
 		b := make([]byte, 1000)
 		if n, err := l.Read(b); err != nil || !strings.HasPrefix(string(b[:n]), want) {
-			t.Fatalf("systemd hears %q, %v, want %s", b[:n], err, want)
+			t.Fatalf("notification = %q, %v, want %s", b[:n], err, want)
 		}
 	}
 }
 
 func TestSIGHUPReloadsConfig(t *testing.T) {
-	dir, err := os.MkdirTemp("", "warren") // as short as the name of a socket has to be
+	dir, err := os.MkdirTemp("", "warren") // socket paths must be short
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -93,7 +93,7 @@ func TestSIGHUPReloadsConfig(t *testing.T) {
 		expectNotify("RELOADING=1\nMONOTONIC_USEC=")
 		expectNotify("READY=1")
 		if _, err := os.Stat(logFile); err != nil && !strings.Contains(step.want, "reload failed") {
-			t.Errorf("a log that was moved away: %v", err)
+			t.Errorf("the rotated log was not reopened: %v", err)
 		}
 	}
 	go io.Copy(io.Discard, log) // ends with the node

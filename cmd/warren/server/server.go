@@ -1,6 +1,5 @@
-// Package server is `warren server`: one node in this process, with its log, and with the
-// garbage collector set for it. It does not know where settings come from, or what a node
-// does.
+// Package server implements `warren server`. It runs one node in this process, and sets up logging, signal
+// handling and the tuning of the Go runtime. Package config loads the settings.
 package server
 
 import (
@@ -86,7 +85,7 @@ func warnIgnoredConfig(cfg *node.Config, path string, getenv func(string) string
 	}
 }
 
-// serve runs the node that a command line asks for, until ctx ends.
+// serve runs the node that the command line configures, until ctx ends.
 func serve(ctx context.Context, c *cobra.Command) error {
 	ctx, stop := context.WithCancel(local.WithParent(ctx))
 	defer stop()
@@ -110,20 +109,20 @@ func serve(ctx context.Context, c *cobra.Command) error {
 	}
 	cfg.Audit = &out.audit
 	go trimHeap(ctx)                   // ends with the process's context
-	if os.Getenv("GOMAXPROCS") == "" { // else somebody has decided
-		go tuneGOMAXPROCS(ctx) // the same
+	if os.Getenv("GOMAXPROCS") == "" { // an explicit setting takes precedence
+		go tuneGOMAXPROCS(ctx)
 	}
-	if os.Getenv("GOGC") == "" { // the same
-		go paceCollector(ctx) // the same
+	if os.Getenv("GOGC") == "" {
+		go paceCollector(ctx)
 	}
-	if os.Getenv("GOMEMLIMIT") == "" { // else somebody has decided
+	if os.Getenv("GOMEMLIMIT") == "" {
 		limiter := &memoryLimiter{}
 		cfg.HoldMemory = limiter.setTarget
 		go limiter.run(ctx)
 	}
 	cfg.FreeMemory = debug.FreeOSMemory
 	if cfg.PprofListen == "" {
-		runtime.MemProfileRate = 0 // nobody can ask for the samples, and their table takes a MiB
+		runtime.MemProfileRate = 0 // the samples are unreachable without pprof, and their table takes 1 MiB
 	}
 	cfg.LogLevelVar = &out.level
 	cfg.LogLevelVar.Set(cfg.LogLevel)

@@ -9,15 +9,15 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 )
 
-// systemdNotifier hears that the node serves clients, that it reads its configuration again, that it
-// stops, and in between that its process still gets to run. What else can hang ends the process
-// by itself: see exitDiskHung in node. Under anything but systemd all this does nothing.
+// systemdNotifier reports readiness, reloads and shutdown to systemd, and sends watchdog pings. The pings
+// show only that the process is scheduled; other hangs exit the process themselves (see exitDiskHung in
+// node). Without systemd it does nothing.
 type systemdNotifier struct {
 	log    *slog.Logger
-	served atomic.Bool // and may call itself ready
+	served atomic.Bool // READY has been sent
 }
 
-// newSystemdNotifier begins with that. The end of ctx is when the node stops.
+// newSystemdNotifier returns a notifier that reports STOPPING when ctx ends.
 func newSystemdNotifier(ctx context.Context, log *slog.Logger) *systemdNotifier {
 	s := &systemdNotifier{log: log}
 	context.AfterFunc(ctx, func() { s.notify(daemon.SdNotifyStopping) })
@@ -37,16 +37,16 @@ func (s *systemdNotifier) ready() {
 	if err != nil || timeout == 0 {
 		return
 	}
-	go func() { // ends with the process: it has to go on while the node stops
+	go func() { // runs until the process exits, because pings must continue during shutdown
 		for range time.Tick(timeout / 3) {
 			s.notify(daemon.SdNotifyWatchdog)
 		}
 	}()
 }
 
-// reloading is around a reload.
+// reloading calls reload between the RELOADING and READY notifications.
 func (s *systemdNotifier) reloading(reload func()) {
-	if !s.served.Load() { // it is starting, and would be ready too early
+	if !s.served.Load() { // still starting, so READY would be premature
 		reload()
 		return
 	}

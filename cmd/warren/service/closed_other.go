@@ -4,5 +4,5 @@ package service
 
 import "os"
 
-// makeClosed makes the folder above the node's data, which has rights of its own.
+// makePrivateDir creates the parent of the data directory. The data directory has its own permissions.
 func makeClosed(folder string) error { return os.MkdirAll(folder, 0o755) }

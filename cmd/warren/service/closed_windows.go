@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// makeClosed makes a folder for the system and administrators alone. What is in ProgramData
-// everybody may read otherwise, and the node leaves a secret for `warren ctl` there.
+// makePrivateDir creates a directory that only SYSTEM and administrators can access. ProgramData is
+// world-readable by default, and the node stores the secret for `warren ctl` there.
 func makeClosed(folder string) error {
 	if err := os.MkdirAll(folder, 0o700); err != nil {
 		return err

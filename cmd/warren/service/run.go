@@ -10,7 +10,7 @@ import (
 	host "github.com/kardianos/service"
 )
 
-// newManager is what runs services here. args are those of the node, for Install.
+// newManager returns this system's service manager. args are the node's arguments, for Install.
 func newManager(args []string) (manager, error) {
 	program, err := os.Executable()
 	if err != nil {
@@ -32,7 +32,7 @@ func newManager(args []string) (manager, error) {
 	return &privateService{m}, nil
 }
 
-// serviceConfig is a service of Windows or macOS, which is started again when it has ended.
+// serviceConfig describes a Windows or macOS service that restarts after it exits.
 func serviceConfig(program string, args []string) *host.Config {
 	return &host.Config{
 		Name: "warren", DisplayName: "Warren message broker", Description: "AMQP 0-9-1 message broker", Executable: program, Arguments: args,
@@ -40,10 +40,10 @@ func serviceConfig(program string, args []string) *host.Config {
 	}
 }
 
-// privateService is a service whose data nobody but administrators can read.
+// privateService is a service whose data only administrators can read.
 type privateService struct{ host.Service }
 
-// Install makes the folder of the usual places before the service.
+// Install creates the default directory and then installs the service.
 func (c *privateService) Install() error {
 	if err := makeClosed(filepath.Dir(defaultPaths().data)); err != nil {
 		return err
@@ -51,7 +51,7 @@ func (c *privateService) Install() error {
 	return c.Service.Install()
 }
 
-// Uninstall stops the node first, which Windows would let run until it ends.
+// Uninstall stops the node first, because Windows would leave it running.
 func (c *privateService) Uninstall() error {
 	if status, err := c.Status(); err == nil && status == host.StatusRunning {
 		if err := c.Stop(); err != nil {
@@ -61,7 +61,7 @@ func (c *privateService) Uninstall() error {
 	return c.Service.Uninstall()
 }
 
-// windowsService is a node's process as the service manager of Windows sees it.
+// windowsService adapts a node to the Windows service manager.
 type windowsService struct {
 	run   func(context.Context) error
 	ctx   context.Context
@@ -69,8 +69,8 @@ type windowsService struct {
 	ended chan error
 }
 
-// Run runs a node, until ctx ends, or the service manager of Windows says so if that has
-// started this process.
+// Run calls run with a context that ends with ctx or, if the Windows service manager started this process,
+// when it stops the service.
 func Run(ctx context.Context, run func(context.Context) error) error {
 	if runtime.GOOS != "windows" || host.Interactive() {
 		return run(ctx)
@@ -84,8 +84,8 @@ func Run(ctx context.Context, run func(context.Context) error) error {
 	return s.Run()
 }
 
-// Start must not wait for the node. One that ends by itself ends the process, which the service
-// manager starts again.
+// Start runs the node in the background, because it must not block. If the node exits by itself, so does the
+// process, and the service manager restarts it.
 func (n *windowsService) Start(s host.Service) error {
 	go func() {
 		err := n.run(n.ctx)
@@ -93,7 +93,7 @@ func (n *windowsService) Start(s host.Service) error {
 			n.ended <- err
 			return
 		}
-		if events, openErr := s.SystemLogger(nil); openErr == nil { // where one looks for what no log file has
+		if events, openErr := s.SystemLogger(nil); openErr == nil { // the error may be in no log file
 			_ = events.Errorf("the node exited: %v", err)
 		}
 		os.Exit(1)
@@ -101,7 +101,7 @@ func (n *windowsService) Start(s host.Service) error {
 	return nil
 }
 
-// Stop has the node hand over what it leads, and waits for its end.
+// Stop shuts the node down gracefully and waits for it to exit.
 func (n *windowsService) Stop(host.Service) error {
 	n.stop()
 	return <-n.ended

@@ -1,6 +1,5 @@
-// Package service is `warren service`: a node that the system starts, watches and stops. On
-// Linux it is the service of the packages, on Windows one of the service manager, and on macOS
-// one of launchd. It does not know what a node does.
+// Package service implements `warren service`, which runs a node under the system's service manager: systemd
+// on Linux (with the same unit as the packages), launchd on macOS, and the service manager on Windows.
 package service
 
 import (
@@ -39,7 +38,7 @@ The defaults of --config and --data-dir depend on the system:
   macOS    /usr/local/etc/warren/warren.conf  /usr/local/var/lib/warren
   Windows  %ProgramData%\Warren\warren.conf   %ProgramData%\Warren\data`
 
-// manager is what runs services on this system.
+// manager controls the service on this system.
 type manager interface {
 	Install() error
 	Uninstall() error
@@ -113,7 +112,7 @@ func installCommand() *cobra.Command {
 	return c
 }
 
-// serverArgs are those of the node: what install was told, with files by their whole paths.
+// serverArgs returns the node's arguments: the flags of install, with absolute paths.
 func serverArgs(flags *pflag.FlagSet) ([]string, error) {
 	if flags.Changed("check") {
 		return nil, errors.New("install does not support --check: run warren server --check with the same flags")
@@ -146,7 +145,7 @@ func serverArgs(flags *pflag.FlagSet) ([]string, error) {
 	return args, nil
 }
 
-// writeConfiguration leaves a file to begin with, if there is none.
+// writeConfiguration writes an initial configuration file if none exists.
 func writeConfiguration(path, log string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
@@ -166,8 +165,8 @@ func writeConfiguration(path, log string) error {
 	return errors.Join(err, f.Close())
 }
 
-// servicePaths are where a service has its files.
-type servicePaths struct{ config, data, log string } // log: "" if the system keeps it
+// servicePaths are the locations of a service's files.
+type servicePaths struct{ config, data, log string } // log is "" if the system collects the log
 
 func defaultPaths() servicePaths {
 	switch runtime.GOOS {
@@ -180,10 +179,10 @@ func defaultPaths() servicePaths {
 	return servicePaths{"/etc/warren/warren.conf", "/var/lib/warren", ""}
 }
 
-// DataDir is where the node has its data that this system runs.
+// DataDir returns the default data directory of the system service.
 func DataDir() string { return defaultPaths().data }
 
-// checkRunning is an error unless the node runs. The exit codes are those of systemctl status.
+// checkRunning returns an error unless the node is running. The exit codes are those of systemctl status.
 func checkRunning(m manager) error {
 	switch status, err := m.Status(); {
 	case status == host.StatusRunning:
@@ -196,15 +195,14 @@ func checkRunning(m manager) error {
 	return &client.Error{Exit: 3, Text: "The warren service is stopped."}
 }
 
-// requireRoot refuses who cannot change services.
 func requireRoot() error {
-	if os.Geteuid() > 0 { // -1 on Windows, which explain is for
+	if os.Geteuid() > 0 { // -1 on Windows; see withAdminHint
 		return errors.New("this command requires root: run it with sudo")
 	}
 	return nil
 }
 
-// withAdminHint says what to do where Windows refuses something.
+// withAdminHint adds advice to a permission error on Windows.
 func withAdminHint(err error) error {
 	if runtime.GOOS == "windows" && errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("%w: run this command as an administrator", err)

@@ -19,16 +19,16 @@ import (
 
 const unitName = "warren.service"
 
-// systemd runs a node as the packages have it: the same unit, user and folders.
+// systemd manages a service with the same unit, user and directories as the packages.
 type systemd struct {
-	root    string // "" but in tests: the folder that stands for /
+	root    string // replaces / in tests; otherwise empty
 	program string
 	args    []string // of the program
 }
 
 func (s *systemd) unit() string { return filepath.Join(s.root, "/etc/systemd/system", unitName) }
 
-// checkNotPackaged is an error if the service is that of a package, which looks after it.
+// checkNotPackaged returns an error if a package installed the service.
 func (s *systemd) checkNotPackaged() error {
 	for _, folder := range []string{"/usr/lib/systemd/system", "/lib/systemd/system"} {
 		if _, err := os.Stat(filepath.Join(s.root, folder, unitName)); err == nil {
@@ -38,7 +38,7 @@ func (s *systemd) checkNotPackaged() error {
 	return nil
 }
 
-// Install makes the user and the folders that are missing, and then the service.
+// Install creates the user and the directories if they are missing, and enables the unit.
 func (s *systemd) Install() error {
 	if err := s.checkNotPackaged(); err != nil {
 		return err
@@ -72,7 +72,7 @@ func (s *systemd) Install() error {
 
 func (s *systemd) argument(name string) string { return s.args[slices.Index(s.args, name)+1] }
 
-// Uninstall ends the node and its service.
+// Uninstall stops the node and removes the unit.
 func (s *systemd) Uninstall() error {
 	if err := s.checkNotPackaged(); err != nil {
 		return err
@@ -89,16 +89,16 @@ func (s *systemd) Uninstall() error {
 	return systemctl("daemon-reload")
 }
 
-// Start begins to start the node, which may have to wait for others of its cluster.
+// Start starts the node without blocking, because it may have to wait for its peers.
 func (s *systemd) Start() error { return systemctl("start", "--no-block", unitName) }
 
-// Stop waits until the node has ended.
+// Stop stops the node and waits for it to exit.
 func (s *systemd) Stop() error { return systemctl("stop", unitName) }
 
-// Restart is Stop and Start.
+// Restart restarts the node without blocking.
 func (s *systemd) Restart() error { return systemctl("restart", "--no-block", unitName) }
 
-// Status asks systemd.
+// Status returns the unit's state.
 func (s *systemd) Status() (host.Status, error) {
 	out, err := exec.Command("systemctl", "show", "--property=LoadState,ActiveState", unitName).Output()
 	switch {
@@ -119,7 +119,7 @@ func systemctl(args ...string) error {
 	return nil
 }
 
-// ensureUser is the user warren, who is made if there is none.
+// ensureUser returns the IDs of the user warren, creating the user if needed.
 func ensureUser() (uid, gid int, err error) {
 	entry, err := exec.Command("getent", "passwd", "warren").Output()
 	if err != nil {
@@ -140,11 +140,10 @@ func ensureUser() (uid, gid int, err error) {
 	return uid, gid, errors.Join(errUser, errGroup)
 }
 
-// hiddenDirs are folders that the unit keeps from the node (ProtectHome, PrivateTmp).
+// hiddenDirs are inaccessible to the node because of ProtectHome and PrivateTmp.
 var hiddenDirs = []string{"/home/", "/root/", "/run/user/", "/tmp/", "/var/tmp/"}
 
-// unitText is the unit of the packages with another command line, and with another folder for
-// the data if that is elsewhere.
+// unitText returns the packaged unit with the given command line and data directory.
 func unitText(program string, args []string) (string, error) {
 	words := []string{quoteUnitWord(program)}
 	for _, a := range append([]string{program}, args...) {
@@ -169,7 +168,7 @@ func unitText(program string, args []string) (string, error) {
 	return strings.Join(lines, "\n"), nil
 }
 
-// quoteUnitWord is a word as systemd reads it again.
+// quoteUnitWord escapes a word for a systemd unit file.
 func quoteUnitWord(word string) string {
 	word = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "%", "%%", "$", "$$").Replace(word)
 	if strings.ContainsAny(word, " \t'\"\\;") {

@@ -34,7 +34,7 @@ func TestUnitText(t *testing.T) {
 	}
 }
 
-// fakeSystemd is a machine with a systemctl that writes down what it is asked.
+// fakeSystemd installs a fake systemctl. The returned function returns and clears its recorded calls.
 func fakeSystemd(t *testing.T, active string) (s *systemd, calls func() string) {
 	if os.PathSeparator != '/' {
 		t.Skip("needs a shell")
@@ -82,7 +82,7 @@ func TestServiceLifecycleKeepsData(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := calls(); got != step.want {
-			t.Errorf("systemctl was asked %q, want %q", got, step.want)
+			t.Errorf("systemctl calls = %q, want %q", got, step.want)
 		}
 		b, err := os.ReadFile(s.unit())
 		if removed := strings.HasPrefix(step.want, "disable"); removed != errors.Is(err, os.ErrNotExist) || !removed && !strings.Contains(string(b), "ExecStart=/usr/local/bin/warren server") {
@@ -110,7 +110,7 @@ func TestPackagedServiceNotModified(t *testing.T) {
 		}
 	}
 	if got := calls(); got != "" {
-		t.Errorf("systemctl was asked %s", got)
+		t.Errorf("systemctl calls = %s, want none", got)
 	}
 	if err := checkRunning(s); err == nil || err.Error() != "The warren service is stopped." {
 		t.Errorf("a stopped service: %v", err)
@@ -150,7 +150,7 @@ func TestServerArgsUseAbsolutePaths(t *testing.T) {
 	}
 	for name := range files {
 		if path := args[slices.Index(args, "--"+name)+1]; !filepath.IsAbs(path) {
-			t.Errorf("the service has --%s %s, and begins in another folder", name, path)
+			t.Errorf("the service has --%s %s, want an absolute path", name, path)
 		}
 	}
 }

@@ -1,5 +1,5 @@
-// Package up is `warren up`: a cluster on this machine, for as long as somebody watches it.
-// It does not know how nodes are laid out over ports, started or stopped.
+// Package up implements `warren up`, which runs a local cluster in the foreground. Package local assigns the
+// ports and starts and stops the nodes.
 package up
 
 import (

@@ -18,8 +18,8 @@ import (
 	"warren/cmd/warren/local"
 )
 
-// fakeNode makes this test's binary stand in for a node: "ready" serves
-// /readyz and stops on SIGTERM, "broken" ends at once with a word in its log.
+// fakeNode is the variable that makes the test binary act as a node: "ready" serves /readyz until its parent
+// stops it, and "broken" logs an error and exits.
 const fakeNode = "WARREN_TEST_FAKE_NODE"
 
 func TestMain(m *testing.M) {
@@ -53,11 +53,11 @@ func runFakeNode(args []string) {
 	}
 }
 
-// outputBuffer is what `up` prints, for a test that waits for words on it.
+// outputBuffer collects the output of `up` and lets a test wait for a substring.
 type outputBuffer struct {
 	mu      sync.Mutex
 	text    bytes.Buffer
-	changed chan struct{} // has an item when something was printed
+	changed chan struct{} // signaled after each write
 }
 
 func newOutputBuffer() *outputBuffer { return &outputBuffer{changed: make(chan struct{}, 1)} }
@@ -86,12 +86,12 @@ func (s *outputBuffer) await(t *testing.T, words string) {
 		select {
 		case <-s.changed:
 		case <-deadline:
-			t.Fatalf("%q was not printed; this was:\n%s", words, s)
+			t.Fatalf("%q was not printed; output:\n%s", words, s)
 		}
 	}
 }
 
-// freeBasePort is a base port for n nodes, free a moment ago.
+// freeBasePort returns a base port whose ports for n nodes were free when checked.
 func freeBasePort(t *testing.T, n int) int {
 	t.Helper()
 	for base := 7000 + os.Getpid()%2000; base < 12000; base += n {

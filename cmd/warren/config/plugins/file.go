@@ -19,7 +19,7 @@ const trustStore = "rabbitmq_trust_store"
 // ErrTrustStore refuses the one plugin that restricts clients without any setting.
 var ErrTrustStore = errors.New(trustStore + " restricts access and is not supported: restrict clients with ssl_options.cacertfile, and remove the plugin")
 
-// Check refuses a list with which a node must not start.
+// Check returns an error if a node must not start with these plugins.
 func Check(names []string) error {
 	if slices.Contains(names, trustStore) {
 		return ErrTrustStore
@@ -58,8 +58,9 @@ func Format(names []string) string {
 	return "[" + strings.Join(atoms, ",") + "].\n"
 }
 
-// FromEnvironment returns the list of the variable that replaces the file, RabbitMQ's or Bitnami's. The
-// variable is empty if none counts. As in Bitnami's image, its variable counts only without a file.
+// FromEnvironment returns the plugins in the RabbitMQ or Bitnami variable that replaces the file, and that
+// variable's name, or "" if none applies. As in Bitnami's image, its variable applies only if there is no
+// file.
 func FromEnvironment(getenv func(string) string, hasFile bool) (names []string, variable string) {
 	variables := []string{"RABBITMQ_ENABLED_PLUGINS"}
 	if !hasFile {

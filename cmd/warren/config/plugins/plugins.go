@@ -1,5 +1,5 @@
-// Package plugins knows RabbitMQ's plugins: which of them a node has built in, and the file
-// enabled_plugins that lists them. The configuration and rabbitmq-plugins share it.
+// Package plugins lists the RabbitMQ plugins whose features are built in, and reads and writes the
+// enabled_plugins file. The configuration loader and rabbitmq-plugins both use it.
 package plugins
 
 import (
@@ -45,7 +45,7 @@ const (
 	RoutingNodeKey = "message_interceptors.incoming.set_header_routing_node.overwrite"
 )
 
-// BuiltIn returns the plugins of a node, by name.
+// BuiltIn returns the built-in plugins, sorted by name.
 func BuiltIn() []Plugin {
 	http, discovery := []string{"rabbitmq_management_agent", "rabbitmq_web_dispatch"}, []string{"rabbitmq_peer_discovery_common"}
 	const management, prometheus, federation, shovel = "rabbitmq_management", "rabbitmq_prometheus", "rabbitmq_federation", "rabbitmq_shovel"
@@ -86,7 +86,7 @@ func BuiltIn() []Plugin {
 	}
 }
 
-// Find returns the built-in plugin of a name.
+// Find returns the built-in plugin with the given name.
 func Find(name string) (Plugin, bool) {
 	all := BuiltIn()
 	if at := slices.IndexFunc(all, func(p Plugin) bool { return p.Name == name }); at >= 0 {
@@ -95,7 +95,7 @@ func Find(name string) (Plugin, bool) {
 	return Plugin{}, false
 }
 
-// Default returns the plugins that count as enabled where there is no file: those that are always running.
+// Default returns the plugins that are treated as enabled if there is no file: those that always run.
 func Default() (names []string) {
 	for _, p := range BuiltIn() {
 		if p.AlwaysRuns() {
@@ -105,7 +105,7 @@ func Default() (names []string) {
 	return names
 }
 
-// Consequence says what a node lacks for a plugin that is not built in.
+// Consequence describes the missing feature of a plugin that is not built in.
 func Consequence(name string) string {
 	for _, lacking := range [][2]string{
 		{"amqp1_0", "AMQP 1.0 clients cannot connect"},

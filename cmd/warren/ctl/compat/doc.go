@@ -1,7 +1,6 @@
-// Package compat has the commands that exist because scripts for RabbitMQ call them, while their subject
-// is absent from Warren or needs no operator: Erlang, feature flags, mirrors, the placement of replicas.
-// Each gives the result that the script relies on, or says what to use instead. They run on the command
-// line alone.
+// Package compat implements commands that RabbitMQ scripts call for features that Warren lacks or automates:
+// Erlang, feature flags, mirrors and replica placement. Each returns the result that scripts rely on, or
+// names an alternative. They run entirely in the CLI process.
 package compat
 
 import (

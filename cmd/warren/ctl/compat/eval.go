@@ -18,7 +18,7 @@ import (
 // expressionBytesMax bounds the file of eval_file.
 const expressionBytesMax = 64 << 10
 
-// evalCommands are the commands by which probes and playbooks ask RabbitMQ in Erlang.
+// evalCommands returns the commands with which probes and playbooks evaluate Erlang expressions.
 func evalCommands() []command.Command {
 	return []command.Command{
 		{

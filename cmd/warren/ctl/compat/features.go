@@ -10,7 +10,7 @@ import (
 	"warren/management/command"
 )
 
-// featureCommands are the commands about feature flags and deprecated features.
+// featureCommands returns the commands for feature flags and deprecated features.
 func featureCommands() []command.Command {
 	return []command.Command{
 		{

@@ -13,8 +13,8 @@ import (
 	"warren/management/command/output"
 )
 
-// mirroringCommands are the commands about the keys by which RabbitMQ 3 mirrors queues. Policies may have these
-// keys, without effect.
+// mirroringCommands returns the commands for RabbitMQ 3's queue mirroring keys. Policies may contain these
+// keys, but they have no effect.
 func mirroringCommands() []command.Command {
 	columns := command.Find("list_policies").Columns
 	return []command.Command{
@@ -44,7 +44,7 @@ func mirroringCommands() []command.Command {
 	}
 }
 
-// policyKind is the part of a command's name that tells ordinary policies from operator policies.
+// policyKind is the part of a command's name that distinguishes user policies from operator policies.
 type policyKind string
 
 const (

@@ -10,8 +10,8 @@ import (
 	"warren/management/command"
 )
 
-// noopCommands are the commands whose aim a cluster reaches without them. They succeed and say why, because
-// a hook that fails stops a rollout.
+// noopCommands returns the commands that a Warren cluster does not need. They succeed and print the reason,
+// because a failing hook would stop a rollout.
 func noopCommands() []command.Command {
 	const noMirrors = "Warren has no mirrored queues. Use check_if_node_is_quorum_critical instead."
 	const vhostsRun = "every ready node serves all vhosts."
@@ -59,7 +59,8 @@ func noopCommands() []command.Command {
 	}
 }
 
-// noopCommand is a command that says why it does nothing, if its precondition holds or is nil.
+// noopCommand returns a command that only prints why it does nothing. It fails if precondition is not nil and
+// fails.
 func noopCommand(name, why string, precondition func(context.Context, *command.Line) error) command.Command {
 	reason, details, _ := strings.Cut(why, ". ")
 	reason = strings.TrimSuffix(reason, ".")

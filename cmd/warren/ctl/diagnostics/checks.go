@@ -12,7 +12,7 @@ import (
 	"warren/management/command/output"
 )
 
-// readinessChecks are the probes of a node and its cluster.
+// readinessChecks returns the checks that pass if the node is ready.
 func readinessChecks() []command.Command {
 	return []command.Command{
 		{
@@ -39,7 +39,7 @@ func readinessChecks() []command.Command {
 	}
 }
 
-// stateCommands are the commands that print a state and succeed whatever it is.
+// stateCommands returns the commands that print a state and succeed regardless of it.
 func stateCommands() []command.Command {
 	return []command.Command{
 		{
@@ -176,7 +176,7 @@ func checkAlarms(local bool) func(context.Context, *command.Line) error {
 	})
 }
 
-// checkMetadata relies on a node's refusal to list anything before it has metadata.
+// checkMetadata relies on a node rejecting list commands until it has metadata.
 func checkMetadata(withData bool) func(context.Context, *command.Line) error {
 	return func(ctx context.Context, l *command.Line) error {
 		vhosts, err := l.VHosts(ctx)

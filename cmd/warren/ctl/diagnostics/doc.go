@@ -1,6 +1,6 @@
-// Package diagnostics has the health checks and reports of rabbitmq-diagnostics. They run on the command
-// line alone, and judge what a node says in its status and its lists. So they change nothing, and also
-// work against nodes of earlier releases.
+// Package diagnostics implements the health checks and reports of rabbitmq-diagnostics. They run in the CLI
+// process and only evaluate a node's status and lists, so they change nothing and also work against nodes of
+// earlier releases.
 package diagnostics
 
 import (
@@ -19,7 +19,7 @@ func All() []command.Command {
 	return all
 }
 
-// withStatus makes a command of a function that needs the node's status alone.
+// withStatus returns a command function that fetches the node's status and passes it to do.
 func withStatus(do func(*command.Line, *command.Seen) error) func(context.Context, *command.Line) error {
 	return func(ctx context.Context, l *command.Line) error {
 		s, err := l.Look(ctx)

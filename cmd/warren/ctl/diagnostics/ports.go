@@ -16,7 +16,7 @@ import (
 	"warren/management/command/output"
 )
 
-// listenerCommands are the commands about a node's listeners and their certificates.
+// listenerCommands returns the commands for a node's listeners and their certificates.
 func listenerCommands() []command.Command {
 	return []command.Command{
 		{
@@ -72,7 +72,8 @@ func listenerCommands() []command.Command {
 	}
 }
 
-// withListeners is withStatus for a command that must not take unknown listeners for none.
+// withListeners is like withStatus, but fails if the status omits the listeners, which must not be mistaken
+// for having none.
 func withListeners(do func(*command.Line, *command.Seen) error) func(context.Context, *command.Line) error {
 	return withStatus(func(l *command.Line, s *command.Seen) error {
 		if s.Listeners == nil {
@@ -135,7 +136,7 @@ func checkProtocol(l *command.Line, s *command.Seen) error {
 	return nil
 }
 
-// certificates returns a row for each certificate of a listener that is wanted.
+// certificates returns a row for each listener certificate for which wanted returns true.
 func certificates(s *command.Seen, wanted func(api.Certificate) bool) (rows []api.Row, err error) {
 	for _, x := range s.Listeners {
 		if tls := x.Protocol == "amqp/ssl" || strings.HasPrefix(x.Protocol, "https"); tls && len(x.Certificates) == 0 {

@@ -14,7 +14,7 @@ import (
 	"warren/management/command/output"
 )
 
-// replicaCommands are the commands about Raft groups.
+// replicaCommands returns the commands for Raft groups.
 func replicaCommands() []command.Command {
 	columns := []command.Term{
 		{Name: "Node Name", Help: "Node that holds the replica"},
@@ -80,7 +80,7 @@ func findGroup(s *command.Seen, id string) *api.Group {
 	return nil
 }
 
-// showGroup lists the replicas of a group. The node knows the indexes of its own replica alone.
+// showGroup lists the replicas of a group. The node reports indexes only for its own replica.
 func showGroup(l *command.Line, s *command.Seen, id string) error {
 	g := findGroup(s, id)
 	if g == nil {
@@ -144,7 +144,7 @@ func checkLeaders(ctx context.Context, l *command.Line) error {
 	return nil
 }
 
-// hasLiveLeader also fails for the last leader that the node has heard of, if that one is down.
+// hasLiveLeader reports whether the group's last known leader is up.
 func hasLiveLeader(s *command.Seen, g *api.Group) bool {
 	return slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.ID == g.Leader && m.Alive })
 }

@@ -15,7 +15,7 @@ import (
 	"warren/management/command/output"
 )
 
-// reportCommands describe one node.
+// reportCommands returns the commands that describe one node.
 func reportCommands() []command.Command {
 	return []command.Command{
 		{
