@@ -58,7 +58,7 @@ func (r *configReader) apply(key, value string) error {
 	case unknown && closedFamily.MatchString(key):
 		return fmt.Errorf("%s: unknown key; the nearest known one is %q", key, nearest(key, r.familyKeys(key)))
 	case unknown:
-		return fmt.Errorf("unknown key %q; the nearest known one is %q", key, nearest(key, append(r.effectiveKeys(), meaningless...)))
+		return fmt.Errorf("unknown key %q; the nearest known one is %q", key, nearest(key, append(r.effectiveKeys(), ignoredKeys...)))
 	case err != nil:
 		return fmt.Errorf("%s: %w", key, err)
 	}

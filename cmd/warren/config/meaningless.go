@@ -15,7 +15,7 @@ import (
 // No key here restricts access: such a key is either supported or listed in restrictions. A wildcard is
 // allowed only for a user-defined name, or for a family in which no key restricts access to a port of this
 // node. Anywhere else it would hide a mistyped restriction.
-var meaningless = strings.Fields(`
+var ignoredKeys = strings.Fields(`
 num_acceptors.ssl num_acceptors.tcp socket_writer.gc_threshold
 reverse_dns_lookups erlang.K ssl_allow_poodle_attack ssl_options
 ssl_handshake_timeout listeners.startup_delay
@@ -82,7 +82,7 @@ auth_http.ssl_options.hostname_verification auth_http.ssl_options.fail_if_no_pee
 auth_ldap.ssl_options.hostname_verification auth_ldap.ssl_options.fail_if_no_peer_cert
 `)
 
-func isIgnoredKey(key string) bool { return matches(meaningless, key) }
+func isIgnoredKey(key string) bool { return matches(ignoredKeys, key) }
 
 // consequences lists ignored keys whose lack of effect a user would notice.
 func consequences() []struct{ keys, values, text string } {

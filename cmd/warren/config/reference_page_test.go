@@ -273,7 +273,7 @@ func (p *page) ignored() {
 
 // documentedIgnoredKeys returns the patterns of the ignored keys in alphabetical order, without the TLS options.
 func documentedIgnoredKeys() []string {
-	all := slices.Clone(meaningless)
+	all := slices.Clone(ignoredKeys)
 	for _, key := range settings.IgnoredOAuthOptions {
 		all = append(all, "auth_oauth2."+key)
 	}

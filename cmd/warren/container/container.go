@@ -123,7 +123,7 @@ func prepare(c *cobra.Command, dropRoot bool) error {
 		return nil
 	}
 	if dropRoot {
-		if err := stepDown(dir, v.mayOwnParent(dir)); err != nil {
+		if err := dropPrivileges(dir, v.mayOwnParent(dir)); err != nil {
 			log.Warn("cannot drop privileges; the node runs as root", "reason", err)
 		}
 	}
@@ -148,7 +148,7 @@ func detach(args []string) error {
 	if err := check.Run(); err != nil {
 		return fmt.Errorf("the node was not started: %w", err)
 	}
-	node := &exec.Cmd{Path: program, Args: append([]string{"rabbitmq-server"}, args...), SysProcAttr: ownSession()}
+	node := &exec.Cmd{Path: program, Args: append([]string{"rabbitmq-server"}, args...), SysProcAttr: newSessionAttr()}
 	if log, err := openLog(detachedLog); err == nil {
 		defer log.Close()
 		node.Stdout, node.Stderr = log, log

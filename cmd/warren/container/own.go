@@ -26,7 +26,7 @@ func chownVolume(c *cobra.Command) {
 	if !exists(dir) {
 		dir = path.Dir(dir)
 	}
-	if !errors.Is(mayWrite(dir), os.ErrPermission) {
+	if !errors.Is(checkWritable(dir), os.ErrPermission) {
 		return
 	}
 	var changed, refused strings.Builder

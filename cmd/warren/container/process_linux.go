@@ -24,7 +24,7 @@ func reapOrphans() {
 	}
 }
 
-func ownSession() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
+func newSessionAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
 
 // openLog follows no link, since root may write into another user's directory.
 func openLog(path string) (*os.File, error) {
@@ -41,7 +41,7 @@ func lock(path string) (release func(), held bool) {
 	return func() { _ = f.Close() }, errors.Is(err, unix.EWOULDBLOCK)
 }
 
-func mayWrite(dir string) error { return unix.Access(dir, unix.W_OK|unix.X_OK) }
+func checkWritable(dir string) error { return unix.Access(dir, unix.W_OK|unix.X_OK) }
 
 func ownedByRoot(path string) bool {
 	var s unix.Stat_t
@@ -56,7 +56,7 @@ func isMountPoint(dir string) bool {
 // dropPrivileges switches from root to the user who owns the data, or to the image's user if there is no data
 // yet. It changes the owner of dir and, if parent is set, of its parent, but of no file. After an error the
 // process is still root and can use the directory.
-func stepDown(dir string, parent bool) error {
+func dropPrivileges(dir string, parent bool) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}

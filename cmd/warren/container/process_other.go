@@ -12,7 +12,7 @@ import (
 
 func reapOrphans() {}
 
-func ownSession() *syscall.SysProcAttr { return nil }
+func newSessionAttr() *syscall.SysProcAttr { return nil }
 
 func openLog(path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
@@ -20,10 +20,10 @@ func openLog(path string) (*os.File, error) {
 
 func lock(string) (release func(), held bool) { return func() {}, false }
 
-func mayWrite(string) error { return nil }
+func checkWritable(string) error { return nil }
 
 func ownedByRoot(string) bool { return false }
 
 func isMountPoint(string) bool { return false }
 
-func stepDown(string, bool) error { return errors.ErrUnsupported }
+func dropPrivileges(string, bool) error { return errors.ErrUnsupported }

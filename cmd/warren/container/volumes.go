@@ -187,7 +187,7 @@ func (v *volumes) clientDir() string {
 func (v *volumes) create(dir string) error {
 	err := os.MkdirAll(v.root+dir, 0o750)
 	if err == nil {
-		err = mayWrite(v.root + dir)
+		err = checkWritable(v.root + dir)
 	}
 	switch {
 	case errors.Is(err, os.ErrPermission) && !exists(v.root+dir):

@@ -71,12 +71,12 @@ func TestEveryCheckCanFail(t *testing.T) {
 		if c.Takes.Least > 0 {
 			args = append(args, "q")
 		}
-		out, exit, said := runCtl(t, "", args...)
+		out, exit, errText := runCtl(t, "", args...)
 		if notApplicable := exit == 0 && strings.Contains(out, "Warren has no "); notApplicable {
 			continue
 		}
-		if exit != api.ExitUnavailable || out != "" || nodes[c.Name] == "" && regexp.MustCompile(`\b503\b`).MatchString(said) {
-			t.Errorf("%s: exit %d, %s%s", c.Name, exit, out, said)
+		if exit != api.ExitUnavailable || out != "" || nodes[c.Name] == "" && regexp.MustCompile(`\b503\b`).MatchString(errText) {
+			t.Errorf("%s: exit %d, %s%s", c.Name, exit, out, errText)
 		}
 	}
 }

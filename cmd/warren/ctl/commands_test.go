@@ -29,7 +29,7 @@ import (
 )
 
 // runCtl runs a rabbitmqctl command line and returns its output, exit code and error text.
-func runCtl(t *testing.T, in string, args ...string) (out string, exit int, said string) {
+func runCtl(t *testing.T, in string, args ...string) (out string, exit int, errText string) {
 	t.Helper()
 	var b bytes.Buffer
 	c := Command("rabbitmqctl")
@@ -109,11 +109,11 @@ func splitWords(line string) (out []string) {
 
 func (s *step) check(t *testing.T, dir string) {
 	t.Helper()
-	out, exit, said := runCtl(t, "", append([]string{"--data-dir", dir}, splitWords(s.args)...)...)
+	out, exit, errText := runCtl(t, "", append([]string{"--data-dir", dir}, splitWords(s.args)...)...)
 	if exit != s.exit {
-		t.Errorf("%s: exit %d, want %d: %s%s", s.args, exit, s.exit, out, said)
+		t.Errorf("%s: exit %d, want %d: %s%s", s.args, exit, s.exit, out, errText)
 	}
-	got := strings.TrimSuffix(out+said, "\n")
+	got := strings.TrimSuffix(out+errText, "\n")
 	if beginning, ok := strings.CutSuffix(s.want, "..."); ok && !strings.HasSuffix(s.want, " ...") {
 		if !strings.HasPrefix(got, beginning) {
 			t.Errorf("%s:\ngot  %s\nwant %s", s.args, got, s.want)
@@ -270,7 +270,7 @@ func TestCommandsMatchRabbitmqctl(t *testing.T) {
 // checkStatus reads the status as Ansible and monitors do.
 func checkStatus(t *testing.T, dir string) {
 	t.Helper()
-	out, exit, said := runCtl(t, "", "--data-dir", dir, "status", "--formatter", "json")
+	out, exit, errText := runCtl(t, "", "--data-dir", dir, "status", "--formatter", "json")
 	var st struct {
 		api.Status
 		RabbitMQ string           `json:"rabbitmq_version"`
@@ -278,7 +278,7 @@ func checkStatus(t *testing.T, dir string) {
 		Totals   map[string]int   `json:"totals"`
 	}
 	if err := json.Unmarshal([]byte(out), &st); exit != 0 || err != nil {
-		t.Fatalf("exit %d, %v: %s%s", exit, err, out, said)
+		t.Fatalf("exit %d, %v: %s%s", exit, err, out, errText)
 	}
 	if st.RabbitMQ != api.RabbitMQVersion || len(st.Members) != 1 || len(st.Listen) != 3 || st.Totals["virtual_host_count"] != 2 {
 		t.Errorf("got %s", out)
@@ -288,10 +288,10 @@ func checkStatus(t *testing.T, dir string) {
 // checkEnvironment checks that the output of `environment` loads as a configuration file.
 func checkEnvironment(t *testing.T, dir, amqp string) {
 	t.Helper()
-	out, exit, said := runCtl(t, "", "--data-dir", dir, "environment")
+	out, exit, errText := runCtl(t, "", "--data-dir", dir, "environment")
 	text, ok := strings.CutPrefix(out, "Application environment of the local node ...\n")
 	if exit != 0 || !ok {
-		t.Fatalf("exit %d: %s%s", exit, out, said)
+		t.Fatalf("exit %d: %s%s", exit, out, errText)
 	}
 	file := filepath.Join(dir, "environment.conf")
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -407,14 +407,14 @@ func TestPasswordFromStdin(t *testing.T) {
 	writeControlFile(t, filepath.Join(dir, "a"), "gone", "http://127.0.0.1:1", "s1")
 	writeControlFile(t, filepath.Join(dir, "b"), "killed", srv.URL, "s2") // another node has its address now
 	writeControlFile(t, filepath.Join(dir, "c"), "here", srv.URL, "s3")
-	if out, exit, said := runCtl(t, "top secret\n", "--data-dir", dir, "add_user", "bob"); exit != 0 {
-		t.Fatalf("exit %d: %s%s", exit, out, said)
+	if out, exit, errText := runCtl(t, "top secret\n", "--data-dir", dir, "add_user", "bob"); exit != 0 {
+		t.Fatalf("exit %d: %s%s", exit, out, errText)
 	}
 	if want := []string{"bob", "top secret"}; got.Verb != "add_user" || !slices.Equal(got.Args, want) {
 		t.Errorf("request = %+v, want %q", got, want)
 	}
-	if _, exit, said := runCtl(t, "", "--data-dir", dir, "add_user", "bob"); exit != 65 || said != "Error:\nPassword is not provided via argument or stdin" {
-		t.Errorf("without a password: %d %s", exit, said)
+	if _, exit, errText := runCtl(t, "", "--data-dir", dir, "add_user", "bob"); exit != 65 || errText != "Error:\nPassword is not provided via argument or stdin" {
+		t.Errorf("without a password: %d %s", exit, errText)
 	}
 }
 
@@ -469,9 +469,9 @@ func TestConnectionErrorMessages(t *testing.T) {
 		{[]string{"--data-dir", empty, "--node", hanging.URL, "--timeout", "1", "await_startup"}, "the node was not ready in time: "},
 		{[]string{"--data-dir", empty, "--node", odd.URL, "--user", "u", "list_users"}, "the node's response is malformed: "},
 	} {
-		_, exit, said := runCtl(t, "", append(c.args, "-q")...)
-		if exit < 64 || !strings.HasPrefix(said, "Error:\n"+c.want) {
-			t.Errorf("%q: exit %d, %s\nwant %s", c.args, exit, said, c.want)
+		_, exit, errText := runCtl(t, "", append(c.args, "-q")...)
+		if exit < 64 || !strings.HasPrefix(errText, "Error:\n"+c.want) {
+			t.Errorf("%q: exit %d, %s\nwant %s", c.args, exit, errText, c.want)
 		}
 	}
 }
@@ -518,9 +518,9 @@ func checkConsumers(t *testing.T, dir string, ch *amqp091.Channel) {
 			continue
 		}
 		columns := slices.Concat(v.ColumnNames(), v.Empty)
-		out, exit, said := runCtl(t, "", slices.Concat([]string{"--data-dir", dir, "-q", "--no-table-headers", v.Name}, columns)...)
+		out, exit, errText := runCtl(t, "", slices.Concat([]string{"--data-dir", dir, "-q", "--no-table-headers", v.Name}, columns)...)
 		if line, _, _ := strings.Cut(out, "\n"); exit != 0 || line != "" && strings.Count(line, "\t") != len(columns)-1 {
-			t.Errorf("%s with all of RabbitMQ's columns: exit %d, %s%s", v.Name, exit, out, said)
+			t.Errorf("%s with all of RabbitMQ's columns: exit %d, %s%s", v.Name, exit, out, errText)
 		}
 	}
 	for _, s := range []step{
@@ -537,8 +537,8 @@ func checkConsumers(t *testing.T, dir string, ch *amqp091.Channel) {
 	} {
 		s.check(t, dir)
 	}
-	out, exit, said := runCtl(t, "", "hash_password", "secret")
+	out, exit, errText := runCtl(t, "", "hash_password", "secret")
 	if exit != 0 || len(out) != len("aGFzaA==")*6+1 {
-		t.Errorf("hash_password: %d %s%s", exit, out, said)
+		t.Errorf("hash_password: %d %s%s", exit, out, errText)
 	}
 }

@@ -28,14 +28,14 @@ func TestStatusUsesNodeFlag(t *testing.T) {
 		w.Write([]byte(`{"node":"here"}` + "\n"))
 	}))
 	defer srv.Close()
-	got, exit, said := runCtl(t, "", "status", "--json", "--queues", "7", "--node", strings.TrimPrefix(srv.URL, "http://"))
+	got, exit, errText := runCtl(t, "", "status", "--json", "--queues", "7", "--node", strings.TrimPrefix(srv.URL, "http://"))
 	if exit != 0 || got != `{"node":"here"}`+"\n" {
-		t.Errorf("got %q, %s", got, said)
+		t.Errorf("got %q, %s", got, errText)
 	}
-	if got, exit, said := runCtl(t, "", "status", "--queues", "7", "--node", srv.URL+"/"); exit != 0 || !strings.Contains(got, "as here sees it") {
-		t.Errorf("got %q, %s", got, said)
+	if got, exit, errText := runCtl(t, "", "status", "--queues", "7", "--node", srv.URL+"/"); exit != 0 || !strings.Contains(got, "as here sees it") {
+		t.Errorf("got %q, %s", got, errText)
 	}
-	if _, exit, said := runCtl(t, "", "status", "--node", srv.URL); exit == 0 || !strings.Contains(said, "418") {
-		t.Errorf("error = %s, want the HTTP status code", said)
+	if _, exit, errText := runCtl(t, "", "status", "--node", srv.URL); exit == 0 || !strings.Contains(errText, "418") {
+		t.Errorf("error = %s, want the HTTP status code", errText)
 	}
 }

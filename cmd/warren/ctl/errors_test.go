@@ -13,17 +13,17 @@ import (
 // checkFails checks the exit code of a command line, and that its error contains a text.
 func checkFails(t *testing.T, line string, exit int, want string) {
 	t.Helper()
-	_, got, said := runCtl(t, "", append([]string{"--data-dir", t.TempDir()}, splitWords(line)...)...)
-	if got != exit || !strings.Contains(said, want) {
-		t.Errorf("%s: exit %d, want %d and %q in:\n%s", line, got, exit, want, said)
+	_, got, errText := runCtl(t, "", append([]string{"--data-dir", t.TempDir()}, splitWords(line)...)...)
+	if got != exit || !strings.Contains(errText, want) {
+		t.Errorf("%s: exit %d, want %d and %q in:\n%s", line, got, exit, want, errText)
 	}
 }
 
 func TestExportDefinitionsWarnsOfIgnoredVHost(t *testing.T) {
 	dir := t.TempDir()
 	startNode(t, dir)
-	if _, exit, said := runCtl(t, "", "--data-dir", dir, "await_startup"); exit != 0 {
-		t.Fatal(said)
+	if _, exit, errText := runCtl(t, "", "--data-dir", dir, "await_startup"); exit != 0 {
+		t.Fatal(errText)
 	}
 	var out, warnings strings.Builder
 	c := Command("ctl")

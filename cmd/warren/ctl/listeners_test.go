@@ -38,8 +38,8 @@ func TestListenersReportsAllProtocols(t *testing.T) {
 		if !strings.Contains(out, "port: "+port+", protocol: "+protocol+", purpose: ") {
 			t.Errorf("%s at port %s is not among\n%s", protocol, port, out)
 		}
-		if _, exit, said := runCtl(t, "", "--data-dir", dir, "-q", "check_port_listener", port); exit != 0 {
-			t.Errorf("%s: %s", protocol, said)
+		if _, exit, errText := runCtl(t, "", "--data-dir", dir, "-q", "check_port_listener", port); exit != 0 {
+			t.Errorf("%s: %s", protocol, errText)
 		}
 	}
 }

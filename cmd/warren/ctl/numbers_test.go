@@ -16,9 +16,9 @@ func TestNumbersKeepPrecision(t *testing.T) {
 		"table": "header.id\t1234567890123456789\nheader.weight\t1.5\nheader.both\t[1234567890123456789, [{\"a\",1234567890123456789}]]\n",
 		"json":  "[\n{\"keys\":\"header.id\",\"values\":1234567890123456789}\n,{\"keys\":\"header.weight\",\"values\":1.5}\n,{\"keys\":\"header.both\",\"values\":[1234567890123456789,{\"a\":1234567890123456789}]}\n]\n",
 	} {
-		got, exit, said := runCtl(t, "", "--data-dir", t.TempDir(), "--node", srv.URL, "--user", "u", "--formatter", form, "-s", "peek", "q", "1")
+		got, exit, errText := runCtl(t, "", "--data-dir", t.TempDir(), "--node", srv.URL, "--user", "u", "--formatter", form, "-s", "peek", "q", "1")
 		if exit != 0 || got != want {
-			t.Errorf("exit %d, %s\ngot  %s\nwant %s", exit, said, got, want)
+			t.Errorf("exit %d, %s\ngot  %s\nwant %s", exit, errText, got, want)
 		}
 	}
 }

@@ -55,8 +55,8 @@ func TestStdoutContainsOnlyData(t *testing.T) {
 	dir := t.TempDir()
 	startNode(t, dir)
 	(&step{"await_startup", 0, ""}).check(t, dir)
-	if _, exit, said := runCtl(t, definitions, "--data-dir", dir, "import_definitions"); exit != 0 {
-		t.Fatal(said)
+	if _, exit, errText := runCtl(t, definitions, "--data-dir", dir, "import_definitions"); exit != 0 {
+		t.Fatal(errText)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "expression"), []byte("node().\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestStdoutContainsOnlyData(t *testing.T) {
 			if c.Form != "" { // report has its own format
 				continue
 			}
-			out, exit, said := "", 0, ""
+			out, exit, errText := "", 0, ""
 			if slices.Contains(strings.Fields(mocked), c.Name) {
 				args := append([]string{form, c.Name}, slices.Repeat([]string{"1"}, c.Takes.Least)...)
 				if c.Name == "shutdown" {
@@ -76,10 +76,10 @@ func TestStdoutContainsOnlyData(t *testing.T) {
 				}
 				out = mock(args...)
 			} else {
-				out, exit, said = runCtl(t, "", append([]string{"--data-dir", dir, c.Name, form}, splitWords(samples[c.Name])...)...)
+				out, exit, errText = runCtl(t, "", append([]string{"--data-dir", dir, c.Name, form}, splitWords(samples[c.Name])...)...)
 			}
 			if exit != 0 || !isData(&c, form, out) {
-				t.Errorf("%s %s: exit %d, %s%s", c.Name, form, exit, out, said)
+				t.Errorf("%s %s: exit %d, %s%s", c.Name, form, exit, out, errText)
 			}
 		}
 	}
@@ -103,9 +103,9 @@ func TestFileExportToStdout(t *testing.T) {
 	(&step{"await_startup", 0, ""}).check(t, dir)
 	for _, rest := range []string{"-", "/dev/stdout", "- --formatter json", "- --formatter csv", "- -s"} {
 		run := func(in, line string) string {
-			out, exit, said := runCtl(t, in, append([]string{"--data-dir", dir}, splitWords(line)...)...)
+			out, exit, errText := runCtl(t, in, append([]string{"--data-dir", dir}, splitWords(line)...)...)
 			if exit != 0 {
-				t.Fatalf("%s: exit %d, %s", line, exit, said)
+				t.Fatalf("%s: exit %d, %s", line, exit, errText)
 			}
 			return out
 		}

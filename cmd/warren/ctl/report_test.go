@@ -50,9 +50,9 @@ func reportingNode(t *testing.T, requests *[]string) (dir string) {
 func TestReportCoversAllVHosts(t *testing.T) {
 	var requests []string
 	dir := reportingNode(t, &requests)
-	out, exit, said := runCtl(t, "", "--data-dir", dir, "report")
+	out, exit, errText := runCtl(t, "", "--data-dir", dir, "report")
 	if exit != 0 {
-		t.Fatalf("exit %d: %s%s", exit, out, said)
+		t.Fatalf("exit %d: %s%s", exit, out, errText)
 	}
 	want := []string{"status /", "cluster_status /", "environment /", "list_connections /", "list_channels /", "list_global_parameters /",
 		"shovel_status /", "federation_status /", "list_vhosts /"}
@@ -80,10 +80,10 @@ func TestReportCoversAllVHosts(t *testing.T) {
 func TestReportRejectsOtherFormatters(t *testing.T) {
 	var requests []string
 	dir := reportingNode(t, &requests)
-	if _, exit, said := runCtl(t, "", "--data-dir", dir, "report", "--formatter", "json"); exit != 64 || !strings.Contains(said, "Only report formatter is supported") || len(requests) > 0 {
-		t.Errorf("json: exit %d, %s; requests = %q", exit, said, requests)
+	if _, exit, errText := runCtl(t, "", "--data-dir", dir, "report", "--formatter", "json"); exit != 64 || !strings.Contains(errText, "Only report formatter is supported") || len(requests) > 0 {
+		t.Errorf("json: exit %d, %s; requests = %q", exit, errText, requests)
 	}
-	if out, exit, said := runCtl(t, "", "--data-dir", dir, "report", "-q", "--formatter", "report"); exit != 0 || strings.Contains(out, " ...") {
-		t.Errorf("quiet: exit %d, %s%s", exit, out, said)
+	if out, exit, errText := runCtl(t, "", "--data-dir", dir, "report", "-q", "--formatter", "report"); exit != 0 || strings.Contains(out, " ...") {
+		t.Errorf("quiet: exit %d, %s%s", exit, out, errText)
 	}
 }

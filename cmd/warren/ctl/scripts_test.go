@@ -49,8 +49,8 @@ func TestAnsibleCompatibility(t *testing.T) {
 		"--formatter json status -n rabbit": `"is_under_maintenance":false`,
 		"list_feature_flags -q":             "\nmaintenance_mode_status\tenabled\n",
 	} {
-		if out, _, said := runCtl(t, "", append(splitWords(line), "--data-dir", dir)...); !strings.Contains(out, want) {
-			t.Errorf("%s lacks %q: %s%s", line, want, out, said)
+		if out, _, errText := runCtl(t, "", append(splitWords(line), "--data-dir", dir)...); !strings.Contains(out, want) {
+			t.Errorf("%s lacks %q: %s%s", line, want, out, errText)
 		}
 	}
 	t.Setenv("WARREN_USER", "guest")
@@ -101,8 +101,8 @@ func TestSetupScriptCommands(t *testing.T) {
 	} {
 		s.check(t, dir)
 	}
-	if _, exit, said := runCtl(t, `{"queues":[{"vhost":"/","name":"q","durable":true}]}`, "--data-dir", dir, "import_definitions"); exit != 0 {
-		t.Fatal(said)
+	if _, exit, errText := runCtl(t, `{"queues":[{"vhost":"/","name":"q","durable":true}]}`, "--data-dir", dir, "import_definitions"); exit != 0 {
+		t.Fatal(errText)
 	}
 	for option, want := range map[string]string{"--online": "q", "--local": "q", "--offline": ""} {
 		(&step{"-s list_queues name " + option, 0, want}).check(t, dir)
@@ -185,9 +185,9 @@ func TestListQueuesShowsLeaderStats(t *testing.T) {
 	defer cancel()
 	want := regexp.MustCompile(`^1234567890\t1\t[1-9]\d*\t0\t`)
 	err = command.Await(ctx, func() error {
-		out, _, said := runCtl(t, "", "--data-dir", dir, "-s", "list_queues", "head_message_timestamp,messages_ready_ram,memory,consumer_utilisation,idle_since")
+		out, _, errText := runCtl(t, "", "--data-dir", dir, "-s", "list_queues", "head_message_timestamp,messages_ready_ram,memory,consumer_utilisation,idle_since")
 		if !want.MatchString(out) {
-			return errors.New(out + said)
+			return errors.New(out + errText)
 		}
 		return nil
 	})

@@ -59,10 +59,10 @@ func fakeStoppableNode(t *testing.T, dir, name string, pid int, stop func()) (ur
 func TestShutdownWaitsForTheProcess(t *testing.T) {
 	dir, p := t.TempDir(), startDummyProcess(t)
 	fakeStoppableNode(t, dir, "node1", p.pid, p.end)
-	out, exit, said := runCtl(t, "", "--data-dir", dir, "shutdown")
+	out, exit, errText := runCtl(t, "", "--data-dir", dir, "shutdown")
 	want := fmt.Sprintf("Shutting down Warren node node1 running at PID %d\nWaiting for PID %d to terminate\nWarren node node1 running at PID %d successfully shut down\n", p.pid, p.pid, p.pid)
 	if exit != 0 || out != want {
-		t.Errorf("exit %d: %s%s, want\n%s", exit, out, said, want)
+		t.Errorf("exit %d: %s%s, want\n%s", exit, out, errText, want)
 	}
 	select {
 	case <-p.ended:
@@ -78,9 +78,9 @@ func TestStopWaitsForTheProcessInThePidFile(t *testing.T) {
 	if err := os.WriteFile(pidfile, fmt.Appendf(nil, "%d\n", p.pid), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	out, exit, said := runCtl(t, "", "--data-dir", dir, "stop", pidfile)
+	out, exit, errText := runCtl(t, "", "--data-dir", dir, "stop", pidfile)
 	if want := "Stopping and halting the local node (will monitor pid file " + pidfile + ") ...\n"; exit != 0 || out != want {
-		t.Errorf("exit %d: %s%s, want %s", exit, out, said, want)
+		t.Errorf("exit %d: %s%s, want %s", exit, out, errText, want)
 	}
 	select {
 	case <-p.ended:
@@ -93,12 +93,12 @@ func TestRemoteProcessNotAwaited(t *testing.T) {
 	dir := t.TempDir()
 	url := fakeStoppableNode(t, dir, "node1", os.Getpid(), func() {})
 	for _, args := range [][]string{{"shutdown", "--no-wait"}, {"stop"}, {"stop", "--data-dir", t.TempDir(), "--node", url, "--user", "u"}} {
-		if _, exit, said := runCtl(t, "", append([]string{"--data-dir", dir}, args...)...); exit != 0 {
-			t.Errorf("%q: exit %d, %s", args, exit, said)
+		if _, exit, errText := runCtl(t, "", append([]string{"--data-dir", dir}, args...)...); exit != 0 {
+			t.Errorf("%q: exit %d, %s", args, exit, errText)
 		}
 	}
-	if _, exit, said := runCtl(t, "", "--data-dir", t.TempDir(), "--node", url, "--user", "u", "shutdown"); exit != 64 || !strings.Contains(said, "Pass --no-wait") {
-		t.Errorf("shutdown of a remote node without --no-wait: exit %d, %s", exit, said)
+	if _, exit, errText := runCtl(t, "", "--data-dir", t.TempDir(), "--node", url, "--user", "u", "shutdown"); exit != 64 || !strings.Contains(errText, "Pass --no-wait") {
+		t.Errorf("shutdown of a remote node without --no-wait: exit %d, %s", exit, errText)
 	}
 }
 
@@ -111,9 +111,9 @@ func TestStopReportsInvalidPIDFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	for path, want := range map[string]string{odd: ". File contents: none", odd + "er": ". Error: stat "} {
-		_, exit, said := runCtl(t, "", "--data-dir", dir, "stop", path)
-		if exit != 69 || !strings.HasPrefix(said, "Error:\ncould not read pid from file "+path+want) {
-			t.Errorf("exit %d, %s", exit, said)
+		_, exit, errText := runCtl(t, "", "--data-dir", dir, "stop", path)
+		if exit != 69 || !strings.HasPrefix(errText, "Error:\ncould not read pid from file "+path+want) {
+			t.Errorf("exit %d, %s", exit, errText)
 		}
 	}
 	if stops != 2 {
@@ -127,12 +127,12 @@ func TestStopRequiresNodeNameIfAmbiguous(t *testing.T) {
 	for _, name := range []string{"node1", "node2"} {
 		fakeStoppableNode(t, dir, name, p.pid, func() { stopped = append(stopped, name) })
 	}
-	_, exit, said := runCtl(t, "", "--data-dir", dir, "stop")
-	if exit != 64 || !strings.Contains(said, "select one of node1, node2 with --node") || len(stopped) > 0 {
-		t.Errorf("exit %d, %s; stopped %q", exit, said, stopped)
+	_, exit, errText := runCtl(t, "", "--data-dir", dir, "stop")
+	if exit != 64 || !strings.Contains(errText, "select one of node1, node2 with --node") || len(stopped) > 0 {
+		t.Errorf("exit %d, %s; stopped %q", exit, errText, stopped)
 	}
-	if _, exit, said := runCtl(t, "", "--data-dir", dir, "stop", "-n", "node2"); exit != 0 || len(stopped) != 1 || stopped[0] != "node2" {
-		t.Errorf("exit %d, %s; stopped %q", exit, said, stopped)
+	if _, exit, errText := runCtl(t, "", "--data-dir", dir, "stop", "-n", "node2"); exit != 0 || len(stopped) != 1 || stopped[0] != "node2" {
+		t.Errorf("exit %d, %s; stopped %q", exit, errText, stopped)
 	}
 }
 
@@ -140,12 +140,12 @@ func TestStopIdempotentSucceedsWithoutNode(t *testing.T) {
 	stale := t.TempDir()
 	writeControlFile(t, filepath.Join(stale, "a"), "node1", "http://127.0.0.1:1", "s")
 	for _, args := range [][]string{{"-n", "node1"}, {}, {"-n", "node7"}} {
-		if _, exit, said := runCtl(t, "", append(args, "--data-dir", stale, "stop")...); exit != 69 {
-			t.Errorf("%q: exit %d, %s", args, exit, said)
+		if _, exit, errText := runCtl(t, "", append(args, "--data-dir", stale, "stop")...); exit != 69 {
+			t.Errorf("%q: exit %d, %s", args, exit, errText)
 		}
-		out, exit, said := runCtl(t, "", append(args, "--data-dir", stale, "stop", "--idempotent", "-q")...)
+		out, exit, errText := runCtl(t, "", append(args, "--data-dir", stale, "stop", "--idempotent", "-q")...)
 		if exit != 0 || !strings.HasSuffix(out, " is no longer running\n") {
-			t.Errorf("%q: exit %d, %s%s", args, exit, out, said)
+			t.Errorf("%q: exit %d, %s%s", args, exit, out, errText)
 		}
 	}
 }

@@ -31,8 +31,8 @@ func checkTail(t *testing.T, dir string, ch *amqp091.Channel) {
 			}
 		}
 	})
-	out, exit, said := runCtl(t, "", "--data-dir", dir, "tail", "-q", "--exchange", "amq.direct", "--routing-key", "*.paid", "--count", "2")
+	out, exit, errText := runCtl(t, "", "--data-dir", dir, "tail", "-q", "--exchange", "amq.direct", "--routing-key", "*.paid", "--count", "2")
 	if exit != 0 || strings.Count(out, "\n") != 2 || strings.Count(out, "\tunroutable\tamq.direct\ta.paid\tx\n") != 2 {
-		t.Errorf("tail: exit %d, %q, %s", exit, out, said)
+		t.Errorf("tail: exit %d, %q, %s", exit, out, errText)
 	}
 }

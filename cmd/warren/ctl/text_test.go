@@ -17,9 +17,9 @@ func runnerWithReply(t *testing.T, reply api.Reply) func(args ...string) string 
 	t.Cleanup(srv.Close)
 	return func(args ...string) string {
 		t.Helper()
-		out, exit, said := runCtl(t, "", append([]string{"--data-dir", t.TempDir(), "--node", srv.URL, "--user", "u", "--password", "p"}, args...)...)
+		out, exit, errText := runCtl(t, "", append([]string{"--data-dir", t.TempDir(), "--node", srv.URL, "--user", "u", "--password", "p"}, args...)...)
 		if exit != 0 {
-			t.Errorf("%v: exit %d, %s", args, exit, said)
+			t.Errorf("%v: exit %d, %s", args, exit, errText)
 		}
 		return out
 	}
@@ -61,9 +61,9 @@ func TestNodeAddressPasswordRedacted(t *testing.T) {
 	address := harness.FreeAddress(t)
 	for _, login := range []string{"http://u:hidden@", "u:hidden@", "http://u:hidden /%@", "http://u:1/hidden@"} {
 		for _, verb := range []string{"list_queues", "ping", "cluster_status"} {
-			out, exit, said := runCtl(t, "", "--data-dir", t.TempDir(), "--node", login+address, "--user", "u", "--password", "p", verb)
-			if exit == 0 || strings.Contains(out+said, "hidden") {
-				t.Errorf("%s at %s: exit %d, %s%s", verb, login, exit, out, said)
+			out, exit, errText := runCtl(t, "", "--data-dir", t.TempDir(), "--node", login+address, "--user", "u", "--password", "p", verb)
+			if exit == 0 || strings.Contains(out+errText, "hidden") {
+				t.Errorf("%s at %s: exit %d, %s%s", verb, login, exit, out, errText)
 			}
 		}
 	}

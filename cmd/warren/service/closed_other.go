@@ -5,4 +5,4 @@ package service
 import "os"
 
 // makePrivateDir creates the parent of the data directory. The data directory has its own permissions.
-func makeClosed(folder string) error { return os.MkdirAll(folder, 0o755) }
+func makePrivateDir(folder string) error { return os.MkdirAll(folder, 0o755) }

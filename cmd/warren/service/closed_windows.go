@@ -8,7 +8,7 @@ import (
 
 // makePrivateDir creates a directory that only SYSTEM and administrators can access. ProgramData is
 // world-readable by default, and the node stores the secret for `warren ctl` there.
-func makeClosed(folder string) error {
+func makePrivateDir(folder string) error {
 	if err := os.MkdirAll(folder, 0o700); err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ type privateService struct{ host.Service }
 
 // Install creates the default directory and then installs the service.
 func (c *privateService) Install() error {
-	if err := makeClosed(filepath.Dir(defaultPaths().data)); err != nil {
+	if err := makePrivateDir(filepath.Dir(defaultPaths().data)); err != nil {
 		return err
 	}
 	return c.Service.Install()
