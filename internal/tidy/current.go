@@ -29,8 +29,8 @@ var primitives = []struct{ names, rooms []string }{
 	{[]string{"AllowPublish", "AllowTopic", "AllowUserID"}, []string{"broker", "node", "management"}},
 }
 
-// sources are the methods that return a meta.Current.
-var sources = []string{"Current", "current", "Leased", "Held"}
+// currentSources are the methods that return a meta.Current.
+var currentSources = []string{"Current", "current", "Leased", "Held"}
 
 // unchecked are the functions that may use a primitive without a meta.Current, and why.
 var unchecked = map[string]string{
@@ -73,11 +73,11 @@ func Certificates(t *Tree) (faults []Fault) {
 				}
 			case *ast.CompositeLit:
 				if f.isMeta(n.Type, "Current") && (len(n.Elts) > 0 || !besideError[n]) {
-					faults = append(faults, t.fault(n.Pos(), "builds a meta.Current: get one from broker/metadata"))
+					faults = append(faults, t.violation(n.Pos(), "builds a meta.Current: get one from broker/metadata"))
 				}
 			case ast.Expr:
 				if f.isMeta(n, "Certify") {
-					faults = append(faults, t.fault(n.Pos(), "uses meta.Certify: only broker/metadata knows that a View is current"))
+					faults = append(faults, t.violation(n.Pos(), "uses meta.Certify: only broker/metadata knows that a View is current"))
 					return false
 				}
 			}
@@ -124,22 +124,22 @@ func Irreversibles(t *Tree) (faults []Fault) {
 			if act == nil {
 				continue
 			}
-			if why := f.whyStale(fn, act.Pos()); why != "" {
-				faults = append(faults, t.fault(act.Pos(), "%s is irreversible, and %s %s", act.Name, fn.Name.Name, why))
+			if why := f.staleReason(fn, act.Pos()); why != "" {
+				faults = append(faults, t.violation(act.Pos(), "%s is irreversible, and %s %s", act.Name, fn.Name.Name, why))
 			}
 		}
 	}
 	return faults
 }
 
-func isPrimitive(room, name string) bool {
+func isPrimitive(dir, name string) bool {
 	return slices.ContainsFunc(primitives, func(p struct{ names, rooms []string }) bool {
-		return within(room, p.rooms...) && slices.Contains(p.names, name)
+		return within(dir, p.rooms...) && slices.Contains(p.names, name)
 	})
 }
 
-// whyStale says why a function may act by stale metadata at a position; "" if it cannot.
-func (f *File) whyStale(fn *ast.FuncDecl, act token.Pos) string {
+// staleReason says why a function may act by stale metadata at a position; "" if it cannot.
+func (f *File) staleReason(fn *ast.FuncDecl, act token.Pos) string {
 	takes := false
 	for _, p := range fn.Type.Params.List {
 		if pointer, ok := p.Type.(*ast.StarExpr); ok && f.isMeta(pointer.X, "View") {
@@ -150,7 +150,7 @@ func (f *File) whyStale(fn *ast.FuncDecl, act token.Pos) string {
 	if takes {
 		return ""
 	}
-	source := firstCall(fn, sources...)
+	source := firstCall(fn, currentSources...)
 	if source == nil || source.Pos() > act {
 		return "has no meta.Current to decide by"
 	}

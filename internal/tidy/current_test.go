@@ -7,7 +7,7 @@ import (
 
 const importsMeta = "package p\nimport \"warren/fsm/meta\"\n"
 
-func TestACurrentThatIsMadeElsewhereIsCaught(t *testing.T) {
+func TestCertificates(t *testing.T) {
 	for _, tt := range []struct {
 		path, text string
 		want       []string
@@ -24,11 +24,11 @@ func TestACurrentThatIsMadeElsewhereIsCaught(t *testing.T) {
 		{"node/a_test.go", importsMeta + "func f() { meta.Certify(v) }", nil},
 		{"broker/metadata/a.go", importsMeta + "func f() { meta.Certify(v) }", nil},
 	} {
-		wantFaults(t, Certificates(plant(t, tt.path, tt.text)), tt.want...)
+		wantViolations(t, Certificates(parseFiles(t, tt.path, tt.text)), tt.want...)
 	}
 }
 
-func TestAnIrreversibleActOnAnUncheckedViewIsCaught(t *testing.T) {
+func TestIrreversibles(t *testing.T) {
 	for text, want := range map[string][]string{
 		"func f() { g.RemoveServer(k.View().X) }":                            {"RemoveServer is irreversible, and f has no meta.Current"},
 		"func f() { finish(n.groups.Propose) }":                              {"Propose is irreversible, and f has no meta.Current"},
@@ -41,12 +41,12 @@ func TestAnIrreversibleActOnAnUncheckedViewIsCaught(t *testing.T) {
 		"func f() { g.TransferTo(k.View().X) }":                              nil,
 		"func DropForgotten() { k.cluster.Forget(k.View().Forgotten()[0]) }": nil,
 	} {
-		wantFaults(t, Irreversibles(plant(t, "node/groups/a.go", importsMeta+text)), want...)
+		wantViolations(t, Irreversibles(parseFiles(t, "node/groups/a.go", importsMeta+text)), want...)
 	}
 }
 
 // A primitive that was renamed, or an exception that is left over, would end the rule silently.
-func TestTheTablesOfIrreversibleActsNameFunctionsThatExist(t *testing.T) {
+func TestIrreversibleTablesNameExistingFunctions(t *testing.T) {
 	tree, err := Load(moduleRoot)
 	if err != nil {
 		t.Fatal(err)

@@ -32,9 +32,9 @@ func Docs(t *Tree) (faults []Fault) {
 			}
 		}
 	}
-	for room, f := range first {
-		if !documented[room] {
-			faults = append(faults, t.fault(f.AST.Pos(), "package %s has no package comment", f.AST.Name.Name))
+	for dir, f := range first {
+		if !documented[dir] {
+			faults = append(faults, t.violation(f.AST.Pos(), "package %s has no package comment", f.AST.Name.Name))
 		}
 	}
 	return faults
@@ -47,7 +47,7 @@ func (t *Tree) functionDoc(d *ast.FuncDecl) []Fault {
 	if d.Recv != nil && (!receiverExported(d.Recv) || t.lines(d) == 1) {
 		return nil
 	}
-	return []Fault{t.fault(d.Pos(), "exported %s has no comment", d.Name.Name)}
+	return []Fault{t.violation(d.Pos(), "exported %s has no comment", d.Name.Name)}
 }
 
 func receiverExported(recv *ast.FieldList) bool {
@@ -77,7 +77,7 @@ func (t *Tree) declarationDocs(d *ast.GenDecl) (faults []Fault) {
 		switch s := s.(type) {
 		case *ast.TypeSpec:
 			if s.Name.IsExported() && s.Doc == nil && s.Comment == nil {
-				faults = append(faults, t.fault(s.Pos(), "exported %s has no comment", s.Name.Name))
+				faults = append(faults, t.violation(s.Pos(), "exported %s has no comment", s.Name.Name))
 			}
 		case *ast.ValueSpec:
 			if d.Tok == token.CONST && (s.Type != nil || len(s.Values) > 0) {
@@ -88,7 +88,7 @@ func (t *Tree) declarationDocs(d *ast.GenDecl) (faults []Fault) {
 			}
 			for _, name := range s.Names {
 				if name.IsExported() {
-					faults = append(faults, t.fault(name.Pos(), "exported %s has no comment", name.Name))
+					faults = append(faults, t.violation(name.Pos(), "exported %s has no comment", name.Name))
 				}
 			}
 		}

@@ -84,7 +84,7 @@ func Imports(t *Tree) (faults []Fault) {
 		for _, spec := range f.AST.Imports {
 			path, _ := strconv.Unquote(spec.Path.Value) // the parser has checked the literal
 			if reason := checkImport(f, path); reason != "" {
-				faults = append(faults, t.fault(spec.Pos(), "%s may not import %s: %s", f.Room, path, reason))
+				faults = append(faults, t.violation(spec.Pos(), "%s may not import %s: %s", f.Room, path, reason))
 			}
 		}
 	}

@@ -16,7 +16,7 @@ func Permissions(t *Tree) (faults []Fault) {
 		}
 		for n := range ast.Preorder(f.AST) {
 			if s, ok := n.(*ast.SelectorExpr); ok && slices.Contains(publishChecks, s.Sel.Name) {
-				faults = append(faults, t.fault(s.Sel.Pos(), "%s is only a part of the check of a publish: use broker/topology/permit", s.Sel.Name))
+				faults = append(faults, t.violation(s.Sel.Pos(), "%s is only a part of the check of a publish: use broker/topology/permit", s.Sel.Name))
 			}
 		}
 	}

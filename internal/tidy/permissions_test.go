@@ -2,8 +2,8 @@ package tidy
 
 import "testing"
 
-func TestOnlyPackagePermitAssemblesTheCheckOfAPublish(t *testing.T) {
+func TestPermissions(t *testing.T) {
 	const text = importsMeta + `func f() { a.AllowTopic(v, "write", x, key) }`
-	wantFaults(t, Permissions(plant(t, "broker/admin/move/a.go", text)), "use broker/topology/permit")
-	wantFaults(t, Permissions(plant(t, "broker/topology/permit/a.go", text)))
+	wantViolations(t, Permissions(parseFiles(t, "broker/admin/move/a.go", text)), "use broker/topology/permit")
+	wantViolations(t, Permissions(parseFiles(t, "broker/topology/permit/a.go", text)))
 }

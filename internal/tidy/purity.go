@@ -10,10 +10,10 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// pure are the rooms whose answers depend on their arguments alone: replicas
+// purePackages are the rooms whose answers depend on their arguments alone: replicas
 // that apply the same log must come to the same state, and a placement must be
 // the same on every node that works it out.
-var pure = []string{"fsm", "mq/queuearg", "broker/topology/arguments", "broker/topology/exchange", "broker/dispatch", "cluster/placement", "internal/cow", "internal/ordered"}
+var purePackages = []string{"fsm", "mq/queuearg", "broker/topology/arguments", "broker/topology/exchange", "broker/dispatch", "cluster/placement", "internal/cow", "internal/ordered"}
 
 // impureImports are what a pure room may not import, with all below.
 var impureImports = []string{"time", "math/rand", "crypto/rand", "os", "net", "sync", "context", "log", "syscall", "unsafe"}
@@ -34,8 +34,8 @@ type TypedFile struct {
 // LoadPure type-checks the pure rooms of the module at root; tests are left out.
 func LoadPure(root string) (*token.FileSet, []TypedFile, error) {
 	var patterns []string
-	for _, room := range pure {
-		patterns = append(patterns, "./"+room+"/...")
+	for _, dir := range purePackages {
+		patterns = append(patterns, "./"+dir+"/...")
 	}
 	cfg := &packages.Config{
 		Mode: packages.NeedName | packages.NeedFiles | packages.NeedSyntax | packages.NeedTypes | packages.NeedTypesInfo | packages.NeedImports,

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// stateTypes are packages whose types hold state that changes.
-var stateTypes = map[string]bool{"sync": true, "atomic": true}
+// syncPackages are packages whose types hold state that changes.
+var syncPackages = map[string]bool{"sync": true, "atomic": true}
 
 // State finds package variables that can change. A package variable has a
 // value where it is declared, and then nothing in the package assigns to it or
@@ -15,25 +15,25 @@ var stateTypes = map[string]bool{"sync": true, "atomic": true}
 // sync or sync/atomic. What is left are sentinel errors, compiled patterns and
 // tables.
 func State(t *Tree) (faults []Fault) {
-	rooms := map[string][]*File{}
+	packages := map[string][]*File{}
 	for _, f := range t.Files {
 		key := f.Room + " " + f.AST.Name.Name // p and p_test have different variables
-		rooms[key] = append(rooms[key], f)
+		packages[key] = append(packages[key], f)
 	}
-	for _, files := range rooms {
+	for _, files := range packages {
 		vars := map[string]bool{}
 		for _, f := range files {
-			faults = append(faults, t.declaredState(f, vars)...)
+			faults = append(faults, t.checkVarDecls(f, vars)...)
 		}
 		for _, f := range files {
-			faults = append(faults, t.changedState(f, vars)...)
+			faults = append(faults, t.checkVarWrites(f, vars)...)
 		}
 	}
 	return faults
 }
 
-// declaredState judges declarations, and gathers the names of package variables.
-func (t *Tree) declaredState(f *File, vars map[string]bool) (faults []Fault) {
+// checkVarDecls judges declarations, and gathers the names of package variables.
+func (t *Tree) checkVarDecls(f *File, vars map[string]bool) (faults []Fault) {
 	for _, d := range f.AST.Decls {
 		g, ok := d.(*ast.GenDecl)
 		if !ok || g.Tok != token.VAR {
@@ -47,10 +47,10 @@ func (t *Tree) declaredState(f *File, vars map[string]bool) (faults []Fault) {
 				}
 				vars[name.Name] = true
 				if len(spec.Values) == 0 && !embedded(g, spec) {
-					faults = append(faults, t.fault(name.Pos(), "package variable %s has no value: state has an owner", name.Name))
+					faults = append(faults, t.violation(name.Pos(), "package variable %s has no value: state has an owner", name.Name))
 				}
-				if holdsState(spec) {
-					faults = append(faults, t.fault(name.Pos(), "package variable %s can change: state has an owner", name.Name))
+				if usesSyncTypes(spec) {
+					faults = append(faults, t.violation(name.Pos(), "package variable %s can change: state has an owner", name.Name))
 				}
 			}
 		}
@@ -72,34 +72,34 @@ func embedded(g *ast.GenDecl, spec *ast.ValueSpec) bool {
 	return false
 }
 
-// holdsState reports whether a type or a value of a variable is made of sync
+// usesSyncTypes reports whether a type or a value of a variable is made of sync
 // or sync/atomic. A function's body is not the variable's value.
-func holdsState(spec *ast.ValueSpec) (found bool) {
-	look := func(n ast.Node) bool {
+func usesSyncTypes(spec *ast.ValueSpec) (found bool) {
+	visit := func(n ast.Node) bool {
 		if _, ok := n.(*ast.FuncLit); ok {
 			return false
 		}
 		if sel, ok := n.(*ast.SelectorExpr); ok {
-			if x, ok := sel.X.(*ast.Ident); ok && stateTypes[x.Name] {
+			if x, ok := sel.X.(*ast.Ident); ok && syncPackages[x.Name] {
 				found = true
 			}
 		}
 		return true
 	}
 	if spec.Type != nil {
-		ast.Inspect(spec.Type, look)
+		ast.Inspect(spec.Type, visit)
 	}
 	for _, v := range spec.Values {
-		ast.Inspect(v, look)
+		ast.Inspect(v, visit)
 	}
 	return found
 }
 
-// changedState finds what changes a package variable.
-func (t *Tree) changedState(f *File, vars map[string]bool) (faults []Fault) {
+// checkVarWrites finds what changes a package variable.
+func (t *Tree) checkVarWrites(f *File, vars map[string]bool) (faults []Fault) {
 	check := func(e ast.Expr, what string) {
-		if x := root(e); x != nil && vars[x.Name] && isPackageLevel(f, x) {
-			faults = append(faults, t.fault(e.Pos(), "%s package variable %s: state has an owner", what, x.Name))
+		if x := rootIdent(e); x != nil && vars[x.Name] && isPackageLevel(f, x) {
+			faults = append(faults, t.violation(e.Pos(), "%s package variable %s: state has an owner", what, x.Name))
 		}
 	}
 	ast.Inspect(f.AST, func(n ast.Node) bool {
@@ -133,8 +133,8 @@ func (t *Tree) changedState(f *File, vars map[string]bool) (faults []Fault) {
 	return faults
 }
 
-// root is the variable at the root of x, x.f, x[i], *x and (x).
-func root(e ast.Expr) *ast.Ident {
+// rootIdent is the variable at the root of x, x.f, x[i], *x and (x).
+func rootIdent(e ast.Expr) *ast.Ident {
 	for {
 		switch x := e.(type) {
 		case *ast.Ident:

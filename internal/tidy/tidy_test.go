@@ -45,7 +45,7 @@ func TestTreeIsTidy(t *testing.T) {
 	}
 }
 
-func TestPureRoomsArePure(t *testing.T) {
+func TestPurePackages(t *testing.T) {
 	fset, files, err := LoadPure(moduleRoot)
 	if err != nil {
 		t.Fatal(err)
@@ -66,8 +66,8 @@ func report(t *testing.T, faults []Fault) {
 	}
 }
 
-// plant parses files, given as path and text in turn, as if they were a tree.
-func plant(t *testing.T, files ...string) *Tree {
+// parseFiles parses files, given as path and text in turn, as if they were a tree.
+func parseFiles(t *testing.T, files ...string) *Tree {
 	t.Helper()
 	tree := &Tree{Fset: token.NewFileSet()}
 	for i := 0; i < len(files); i += 2 {
@@ -78,8 +78,8 @@ func plant(t *testing.T, files ...string) *Tree {
 	return tree
 }
 
-// wantFaults checks that each fault has its words, and that there are no more.
-func wantFaults(t *testing.T, got []Fault, want ...string) {
+// wantViolations checks that each fault has its words, and that there are no more.
+func wantViolations(t *testing.T, got []Fault, want ...string) {
 	t.Helper()
 	for _, w := range want {
 		if !slices.ContainsFunc(got, func(f Fault) bool { return strings.Contains(f.String(), w) }) {
@@ -91,12 +91,12 @@ func wantFaults(t *testing.T, got []Fault, want ...string) {
 	}
 }
 
-func TestUnformattedFileIsCaught(t *testing.T) {
-	wantFaults(t, Formatting(plant(t, "mq/a.go", "package mq\nvar  x = 1\n")), "mq/a.go:1: is not as gofmt has it")
-	wantFaults(t, Formatting(plant(t, "mq/a.go", "package mq\n\nvar x = 1\n")))
+func TestFormatting(t *testing.T) {
+	wantViolations(t, Formatting(parseFiles(t, "mq/a.go", "package mq\nvar  x = 1\n")), "mq/a.go:1: is not as gofmt has it")
+	wantViolations(t, Formatting(parseFiles(t, "mq/a.go", "package mq\n\nvar x = 1\n")))
 }
 
-func TestImportsOutsideTheTableAreCaught(t *testing.T) {
+func TestImports(t *testing.T) {
 	for _, tt := range []struct{ path, imports, want string }{
 		{"mq/a.go", "warren/fsm/meta", "fsm is above mq"},
 		{"fsm/queue/a.go", "warren/storage/segment", "storage is above fsm"},
@@ -134,18 +134,18 @@ func TestImportsOutsideTheTableAreCaught(t *testing.T) {
 		{"fsm/queue/a_test.go", "pgregory.net/rapid", ""},
 		{"mq/a_test.go", "warren/mq", ""},
 	} {
-		got := Imports(plant(t, tt.path, "package p\n\nimport _ \""+tt.imports+"\"\n"))
+		got := Imports(parseFiles(t, tt.path, "package p\n\nimport _ \""+tt.imports+"\"\n"))
 		if tt.want == "" {
-			wantFaults(t, got)
+			wantViolations(t, got)
 			continue
 		}
-		wantFaults(t, got, tt.want)
+		wantViolations(t, got, tt.want)
 	}
 }
 
-// compiled opens a package as the go command has compiled it. A test that is built with
+// openExportData opens a package as the go command has compiled it. A test that is built with
 // -trimpath does not know by itself where Go's packages are.
-func compiled(path string) (io.ReadCloser, error) {
+func openExportData(path string) (io.ReadCloser, error) {
 	file, err := exec.Command("go", "list", "-export", "-f", "{{.Export}}", path).Output()
 	if err != nil {
 		return nil, err
@@ -153,8 +153,8 @@ func compiled(path string) (io.ReadCloser, error) {
 	return os.Open(strings.TrimSpace(string(file)))
 }
 
-// typed type-checks a file as Purity wants it.
-func typed(t *testing.T, text string) (*token.FileSet, TypedFile) {
+// typeCheck type-checks a file as Purity wants it.
+func typeCheck(t *testing.T, text string) (*token.FileSet, TypedFile) {
 	t.Helper()
 	fset := token.NewFileSet()
 	f, err := parser.ParseFile(fset, "a.go", text, 0)
@@ -162,14 +162,14 @@ func typed(t *testing.T, text string) (*token.FileSet, TypedFile) {
 		t.Fatal(err)
 	}
 	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}
-	cfg := types.Config{Importer: importer.ForCompiler(fset, "gc", compiled)}
+	cfg := types.Config{Importer: importer.ForCompiler(fset, "gc", openExportData)}
 	if _, err := cfg.Check("p", fset, []*ast.File{f}, info); err != nil {
 		t.Fatal(err)
 	}
 	return fset, TypedFile{f, info}
 }
 
-func TestImpurityIsCaught(t *testing.T) {
+func TestPurity(t *testing.T) {
 	for _, tt := range []struct{ text, want string }{
 		{`import "time"; var _ = time.Second`, "may not import time"},
 		{`import "math/rand/v2"; var _ = rand.Int`, "may not import math/rand/v2"},
@@ -185,22 +185,22 @@ func TestImpurityIsCaught(t *testing.T) {
 		{`import ("maps"; "slices"); func f(x map[int]int) []int { return slices.Sorted(maps.Keys(x)) }`, ""},
 		{`func f(x []int) { for range x {} }`, ""},
 	} {
-		fset, f := typed(t, "package p\n"+tt.text+"\n")
+		fset, f := typeCheck(t, "package p\n"+tt.text+"\n")
 		if got := Purity(fset, f); tt.want == "" {
-			wantFaults(t, got)
+			wantViolations(t, got)
 		} else {
-			wantFaults(t, got, tt.want)
+			wantViolations(t, got, tt.want)
 		}
 	}
-	fset, f := typed(t, "package p\nfunc f(c chan int) { c <- 1; <-c; for range c {} }\n")
+	fset, f := typeCheck(t, "package p\nfunc f(c chan int) { c <- 1; <-c; for range c {} }\n")
 	if got := Purity(fset, f); len(got) != 4 {
 		t.Errorf("a channel's type, send, receive and range gave %v, want 4 faults", got)
 	}
 }
 
-func TestMissingCommentsAreCaught(t *testing.T) {
-	wantFaults(t, Docs(plant(t, "mq/a.go", "package mq\n")), "package mq has no package comment")
-	wantFaults(t, Docs(plant(t, "mq/a.go", `// Package mq is.
+func TestDocs(t *testing.T) {
+	wantViolations(t, Docs(parseFiles(t, "mq/a.go", "package mq\n")), "package mq has no package comment")
+	wantViolations(t, Docs(parseFiles(t, "mq/a.go", `// Package mq is.
 package mq
 
 func F() {}
@@ -218,7 +218,7 @@ const (
 	Next
 )
 `)), "F has no", "T has no", "Long has no", "V has no", "C has no")
-	wantFaults(t, Docs(plant(t, "mq/doc.go", "// Package mq is.\npackage mq\n", "mq/a.go", `package mq
+	wantViolations(t, Docs(parseFiles(t, "mq/doc.go", "// Package mq is.\npackage mq\n", "mq/a.go", `package mq
 
 // F does.
 func F() {}
@@ -233,21 +233,21 @@ const D = 1 // one
 `, "mq/a_test.go", "package mq\n\nfunc Exported() {\n}\n")))
 }
 
-func TestEmptyNamesAreCaught(t *testing.T) {
-	wantFaults(t, Names(plant(t,
+func TestNames(t *testing.T) {
+	wantViolations(t, Names(parseFiles(t,
 		"mq/util.go", "package mq\n", "mq/types_test.go", "package mq\n", "mq/helpers/a.go", "package helpers\n", "mq/utility.go", "package mq\n",
 	)), "not util", "not types", "not helpers")
 }
 
-func TestForbiddenStatementsAreCaught(t *testing.T) {
-	wantFaults(t, Statements(plant(t, "mq/a.go", "package mq\n\nfunc init() {\nl:\n\tgoto l\n}\n\ntype t struct{}\n\nfunc (t) init() {}\n")),
+func TestStatements(t *testing.T) {
+	wantViolations(t, Statements(parseFiles(t, "mq/a.go", "package mq\n\nfunc init() {\nl:\n\tgoto l\n}\n\ntype t struct{}\n\nfunc (t) init() {}\n")),
 		"a.go:3: has an init", "a.go:5: has a goto")
-	wantFaults(t, Statements(plant(t, "mq/a_test.go", "package mq\n\nimport clock \"time\"\n\nfunc f() { clock.Sleep(1) }\n")), "a test sleeps")
-	wantFaults(t, Statements(plant(t, "mq/a_test.go", "package mq\n\nimport (\"testing/synctest\"; \"time\")\n\nfunc f() { time.Sleep(1); synctest.Wait() }\n")))
-	wantFaults(t, Statements(plant(t, "mq/a.go", "package mq\n\nimport \"time\"\n\nfunc f() { time.Sleep(1) }\n")))
+	wantViolations(t, Statements(parseFiles(t, "mq/a_test.go", "package mq\n\nimport clock \"time\"\n\nfunc f() { clock.Sleep(1) }\n")), "a test sleeps")
+	wantViolations(t, Statements(parseFiles(t, "mq/a_test.go", "package mq\n\nimport (\"testing/synctest\"; \"time\")\n\nfunc f() { time.Sleep(1); synctest.Wait() }\n")))
+	wantViolations(t, Statements(parseFiles(t, "mq/a.go", "package mq\n\nimport \"time\"\n\nfunc f() { time.Sleep(1) }\n")))
 }
 
-func TestMutablePackageVariablesAreCaught(t *testing.T) {
+func TestState(t *testing.T) {
 	for _, tt := range []struct{ text, want string }{
 		{"var x int", "x has no value"},
 		{"var x = sync.Pool{}", "x can change"},
@@ -265,12 +265,12 @@ func TestMutablePackageVariablesAreCaught(t *testing.T) {
 		{"//go:embed a.txt\nvar x string", ""},
 		{"var x = func() { var m sync.Mutex; m.Lock() }", ""},
 	} {
-		got := State(plant(t, "mq/a.go", "package mq\n\n"+tt.text+"\n"))
+		got := State(parseFiles(t, "mq/a.go", "package mq\n\n"+tt.text+"\n"))
 		if tt.want == "" {
-			wantFaults(t, got)
+			wantViolations(t, got)
 			continue
 		}
-		wantFaults(t, got, tt.want)
+		wantViolations(t, got, tt.want)
 	}
-	wantFaults(t, State(plant(t, "mq/a.go", "package mq\n\nvar x = 1\n", "mq/b.go", "package mq\n\nfunc f() { x = 2 }\n")), "b.go:3: assigns to")
+	wantViolations(t, State(parseFiles(t, "mq/a.go", "package mq\n\nvar x = 1\n", "mq/b.go", "package mq\n\nfunc f() { x = 2 }\n")), "b.go:3: assigns to")
 }

@@ -80,16 +80,16 @@ func (t *Tree) add(rel string, text []byte) error {
 	if err != nil {
 		return err
 	}
-	room := path.Dir(rel)
-	if room == "." {
-		room = ""
+	dir := path.Dir(rel)
+	if dir == "." {
+		dir = ""
 	}
-	t.Files = append(t.Files, &File{Path: rel, Room: room, Test: strings.HasSuffix(rel, "_test.go"), AST: tree, Text: text})
+	t.Files = append(t.Files, &File{Path: rel, Room: dir, Test: strings.HasSuffix(rel, "_test.go"), AST: tree, Text: text})
 	return nil
 }
 
-// fault makes a Fault at a place in the source.
-func (t *Tree) fault(at token.Pos, text string, args ...any) Fault {
+// violation makes a Fault at a place in the source.
+func (t *Tree) violation(at token.Pos, text string, args ...any) Fault {
 	p := t.Fset.Position(at)
 	return Fault{fmt.Sprintf("%s:%d", p.Filename, p.Line), fmt.Sprintf(text, args...)}
 }
@@ -100,9 +100,9 @@ func (t *Tree) line(at token.Pos) int { return t.Fset.Position(at).Line }
 func (t *Tree) lines(n ast.Node) int { return t.line(n.End()) - t.line(n.Pos()) + 1 }
 
 // within reports whether room is one of rooms or in a folder of one.
-func within(room string, rooms ...string) bool {
-	for _, r := range rooms {
-		if room == r || strings.HasPrefix(room, r+"/") {
+func within(dir string, roots ...string) bool {
+	for _, r := range roots {
+		if dir == r || strings.HasPrefix(dir, r+"/") {
 			return true
 		}
 	}

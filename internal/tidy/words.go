@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// emptyNames say nothing of what is in a file or a package.
-var emptyNames = map[string]bool{
+// genericNames say nothing of what is in a file or a package.
+var genericNames = map[string]bool{
 	"util": true, "utils": true, "common": true, "helper": true, "helpers": true,
 	"type": true, "types": true, "interface": true, "interfaces": true, "misc": true, "base": true,
 }
@@ -18,11 +18,11 @@ var emptyNames = map[string]bool{
 func Names(t *Tree) (faults []Fault) {
 	for _, f := range t.Files {
 		name := strings.TrimSuffix(strings.TrimSuffix(path.Base(f.Path), ".go"), "_test")
-		if emptyNames[name] {
-			faults = append(faults, t.fault(f.AST.Pos(), "a file is named for what is in it, not %s", name))
+		if genericNames[name] {
+			faults = append(faults, t.violation(f.AST.Pos(), "a file is named for what is in it, not %s", name))
 		}
-		if room := path.Base(f.Room); emptyNames[room] {
-			faults = append(faults, t.fault(f.AST.Pos(), "a package is named for what it does, not %s", room))
+		if dir := path.Base(f.Room); genericNames[dir] {
+			faults = append(faults, t.violation(f.AST.Pos(), "a package is named for what it does, not %s", dir))
 		}
 	}
 	return faults
@@ -38,16 +38,16 @@ func Statements(t *Tree) (faults []Fault) {
 			switch n := n.(type) {
 			case *ast.BranchStmt:
 				if n.Tok == token.GOTO {
-					faults = append(faults, t.fault(n.Pos(), "has a goto"))
+					faults = append(faults, t.violation(n.Pos(), "has a goto"))
 				}
 			case *ast.FuncDecl:
 				if n.Recv == nil && n.Name.Name == "init" {
-					faults = append(faults, t.fault(n.Pos(), "has an init: things start where they are called"))
+					faults = append(faults, t.violation(n.Pos(), "has an init: things start where they are called"))
 				}
 			case *ast.SelectorExpr:
 				x, ok := n.X.(*ast.Ident)
 				if ok && realTime && clock != "" && x.Name == clock && x.Obj == nil && n.Sel.Name == "Sleep" {
-					faults = append(faults, t.fault(n.Pos(), "a test sleeps: wait for the condition, or use testing/synctest"))
+					faults = append(faults, t.violation(n.Pos(), "a test sleeps: wait for the condition, or use testing/synctest"))
 				}
 			}
 			return true
