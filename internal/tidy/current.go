@@ -7,18 +7,20 @@ import (
 	"strconv"
 )
 
-// This file holds the rule that no irreversible act rests on stale metadata, where the compiler
-// cannot: for the making of a meta.Current, and for primitives of packages that do not know the type.
+// This file enforces that no irreversible action is based on stale metadata, in the two cases that the
+// compiler cannot check: the construction of a meta.Current, and primitives in packages that do not import
+// that type.
 
 const metaPackage = module + "/fsm/meta"
 
-// certifiers are the packages that may make a meta.Current besides tests, and currentFile defines it.
+// certifiers are the packages, besides tests, that may construct a meta.Current. currentFile defines the
+// type.
 var certifiers = []string{"broker/metadata", "management/managementtest"}
 
 const currentFile = "fsm/meta/current.go"
 
-// primitives are the methods that act irreversibly and take no meta.Current, with the packages in
-// which a method of that name is one.
+// primitives lists the irreversible methods that take no meta.Current, and the packages in which those names
+// are checked.
 var primitives = []struct{ names, rooms []string }{
 	{ // members of groups, replicas, nodes
 		[]string{"AddVoter", "AddNonvoter", "DemoteVoter", "RemoveServer", "LeaveGroup", "OpenGroup", "Founded", "Forget", "removeReplica", "openOne", "tryOpenWith"},
@@ -57,8 +59,8 @@ var unchecked = map[string]string{
 	"broker/topology/permit.ReadsTopic":  "the same",
 }
 
-// Certificates finds code outside certifiers that makes a meta.Current. The zero value may be
-// returned beside an error or a false.
+// Certificates reports code outside certifiers that constructs a meta.Current. The zero value may be returned
+// together with an error or false.
 func Certificates(t *Tree) (faults []Fault) {
 	for _, f := range t.Files {
 		if f.Test || f.Path == currentFile || within(f.Room, certifiers...) {
@@ -87,7 +89,7 @@ func Certificates(t *Tree) (faults []Fault) {
 	return faults
 }
 
-// isMeta reports whether e is a name of fsm/meta, however the file imports that.
+// isMeta reports whether e refers to the given name of fsm/meta, under any import name.
 func (f *File) isMeta(e ast.Expr, name string) bool {
 	qualifier := ""
 	if f.Room == "fsm/meta" {
@@ -110,9 +112,9 @@ func (f *File) isMeta(e ast.Expr, name string) bool {
 	return false
 }
 
-// Irreversibles finds functions that use a primitive by metadata that may be stale. Such a function
-// takes a meta.Current and uses it, or obtains one before the primitive. It takes no View, and reads
-// none before it has the Current: Views that are read afterwards are at least as new.
+// Irreversibles reports functions that call a primitive with possibly stale metadata. A caller must take and
+// use a meta.Current, or obtain one before the primitive. It must not take a View, or read one before it has
+// the Current: Views that are read afterwards are at least as new.
 func Irreversibles(t *Tree) (faults []Fault) {
 	for _, f := range t.Files {
 		for _, d := range f.AST.Decls {
@@ -138,7 +140,7 @@ func isPrimitive(dir, name string) bool {
 	})
 }
 
-// staleReason says why a function may act by stale metadata at a position; "" if it cannot.
+// staleReason returns why fn may use stale metadata at position act, or "" if it cannot.
 func (f *File) staleReason(fn *ast.FuncDecl, act token.Pos) string {
 	takes := false
 	for _, p := range fn.Type.Params.List {
@@ -160,7 +162,7 @@ func (f *File) staleReason(fn *ast.FuncDecl, act token.Pos) string {
 	return ""
 }
 
-// firstUse is the first method or field in a function whose name matches, or nil.
+// firstUse returns the first method or field in fn whose name matches, or nil.
 func firstUse(fn *ast.FuncDecl, matches func(name string) bool) (first *ast.Ident) {
 	for n := range ast.Preorder(fn.Body) {
 		if s, ok := n.(*ast.SelectorExpr); ok && matches(s.Sel.Name) && (first == nil || s.Sel.Pos() < first.Pos()) {
@@ -170,7 +172,7 @@ func firstUse(fn *ast.FuncDecl, matches func(name string) bool) (first *ast.Iden
 	return first
 }
 
-// firstCall is the first call in a function of a method with one of some names, or nil.
+// firstCall returns the first call in fn of a method with one of the names, or nil.
 func firstCall(fn *ast.FuncDecl, names ...string) (first *ast.Ident) {
 	for n := range ast.Preorder(fn.Body) {
 		call, ok := n.(*ast.CallExpr)

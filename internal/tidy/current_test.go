@@ -45,7 +45,7 @@ func TestIrreversibles(t *testing.T) {
 	}
 }
 
-// A primitive that was renamed, or an exception that is left over, would end the rule silently.
+// A renamed primitive or a stale exception would silently disable the rule.
 func TestIrreversibleTablesNameExistingFunctions(t *testing.T) {
 	tree, err := Load(moduleRoot)
 	if err != nil {

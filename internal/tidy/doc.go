@@ -1,7 +1,6 @@
-// Package tidy is the gate: its test reads every Go file of the module and
-// fails when one breaks a rule of the house that a program can check. The
-// tables of rules stand here; what the rooms do it does not know.
+// Package tidy checks the project's source rules. Its test parses every Go file of the module and fails on
+// any violation. The rules are defined by tables in this package.
 //
-// An exception is a change of a table here, with its reason beside it, never a
-// comment in the code that breaks the rule.
+// To make an exception, change a table here and state the reason next to it. Comments in the offending code
+// cannot suppress a check.
 package tidy

@@ -5,14 +5,13 @@ import (
 	"go/token"
 )
 
-// Docs finds packages without a comment and exported identifiers without one.
+// Docs reports packages and exported identifiers without a doc comment.
 //
-// A constant needs none of its own if its group has one or if its type is
-// documented, a method none if it is one line, as those of sealed interfaces
-// and of sort and error are. Package main and tests export nothing.
+// A constant needs none if its group has one or if it has a declared type. A one-line method needs none, such
+// as those of sealed interfaces, sort and error. Package main and tests are exempt.
 func Docs(t *Tree) (faults []Fault) {
-	documented := map[string]bool{} // rooms with a package comment
-	first := map[string]*File{}     // the place to complain at
+	documented := map[string]bool{} // directories with a package comment
+	first := map[string]*File{}     // the file to report
 	for _, f := range t.Files {
 		if first[f.Room] == nil {
 			first[f.Room] = f

@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// publishChecks are the parts of the check of a publish. A caller that picks some of them omits others.
+// publishChecks are the steps of publish authorization. Calling them individually risks omitting one.
 var publishChecks = []string{"AllowPublish", "AllowTopic", "AllowUserID"}
 
-// Permissions finds code that assembles a check of its own instead of calling broker/topology/permit.
+// Permissions reports code that calls those steps instead of using broker/topology/permit.
 func Permissions(t *Tree) (faults []Fault) {
 	for _, f := range t.Files {
 		if f.Test || within(f.Room, "broker/topology") {

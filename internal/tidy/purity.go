@@ -10,16 +10,15 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// purePackages are the rooms whose answers depend on their arguments alone: replicas
-// that apply the same log must come to the same state, and a placement must be
-// the same on every node that works it out.
+// purePackages must be deterministic: replicas that apply the same log must reach the same state, and every
+// node must compute the same placement.
 var purePackages = []string{"fsm", "mq/queuearg", "broker/topology/arguments", "broker/topology/exchange", "broker/dispatch", "cluster/placement", "internal/cow", "internal/ordered"}
 
-// impureImports are what a pure room may not import, with all below.
+// impureImports are the packages, including their subpackages, that a pure package may not import.
 var impureImports = []string{"time", "math/rand", "crypto/rand", "os", "net", "sync", "context", "log", "syscall", "unsafe"}
 
-// mapOrder are the functions of package maps that iterate in map order; fine
-// only as the argument of a function of package slices that sorts.
+// mapOrder lists the functions of package maps that iterate in map order. They are allowed only as the
+// argument of a sorting function of package slices.
 var (
 	mapOrder = map[string]bool{"Keys": true, "Values": true, "All": true}
 	sorting  = map[string]bool{"Sorted": true, "SortedFunc": true, "SortedStableFunc": true}
@@ -31,7 +30,7 @@ type TypedFile struct {
 	Info *types.Info
 }
 
-// LoadPure type-checks the pure rooms of the module at root; tests are left out.
+// LoadPure type-checks the pure packages of the module at root, without their tests.
 func LoadPure(root string) (*token.FileSet, []TypedFile, error) {
 	var patterns []string
 	for _, dir := range purePackages {
@@ -58,8 +57,8 @@ func LoadPure(root string) (*token.FileSet, []TypedFile, error) {
 	return cfg.Fset, files, nil
 }
 
-// Purity finds what makes a file of a pure room depend on anything but its
-// arguments: clocks, chance, the machine, other goroutines, the order of maps.
+// Purity reports sources of nondeterminism in a file of a pure package: clocks, randomness, the OS,
+// concurrency and map order.
 func Purity(fset *token.FileSet, f TypedFile) (faults []Fault) {
 	add := func(at ast.Node, text string, args ...any) {
 		p := fset.Position(at.Pos())
@@ -103,8 +102,7 @@ func Purity(fset *token.FileSet, f TypedFile) (faults []Fault) {
 	return faults
 }
 
-// underlying are the types that t may stand for: one, unless t is a type
-// parameter.
+// underlying returns the possible underlying types of t: one, unless t is a type parameter.
 func underlying(t types.Type) (all []types.Type) {
 	param, ok := t.(*types.TypeParam)
 	if !ok {
@@ -130,7 +128,7 @@ func underlying(t types.Type) (all []types.Type) {
 	return all
 }
 
-// callee is the package and name of the package-level function that a call is of.
+// callee returns the package and name of the package-level function that call invokes.
 func callee(info *types.Info, call *ast.CallExpr) (pkg, name string) {
 	fun := call.Fun
 	if index, ok := fun.(*ast.IndexExpr); ok {

@@ -6,14 +6,12 @@ import (
 	"strings"
 )
 
-// syncPackages are packages whose types hold state that changes.
+// syncPackages are the packages whose types hold mutable state.
 var syncPackages = map[string]bool{"sync": true, "atomic": true}
 
-// State finds package variables that can change. A package variable has a
-// value where it is declared, and then nothing in the package assigns to it or
-// to a part of it, takes its address, or deletes from it; and it is not made of
-// sync or sync/atomic. What is left are sentinel errors, compiled patterns and
-// tables.
+// State reports mutable package variables. A package variable must be initialized in its declaration and must
+// not contain sync or sync/atomic types. The package must not assign to it or a part of it, take its address,
+// or delete from it. That leaves sentinel errors, compiled patterns and tables.
 func State(t *Tree) (faults []Fault) {
 	packages := map[string][]*File{}
 	for _, f := range t.Files {
@@ -32,7 +30,7 @@ func State(t *Tree) (faults []Fault) {
 	return faults
 }
 
-// checkVarDecls judges declarations, and gathers the names of package variables.
+// checkVarDecls checks the declarations of package variables and adds their names to vars.
 func (t *Tree) checkVarDecls(f *File, vars map[string]bool) (faults []Fault) {
 	for _, d := range f.AST.Decls {
 		g, ok := d.(*ast.GenDecl)
@@ -72,8 +70,8 @@ func embedded(g *ast.GenDecl, spec *ast.ValueSpec) bool {
 	return false
 }
 
-// usesSyncTypes reports whether a type or a value of a variable is made of sync
-// or sync/atomic. A function's body is not the variable's value.
+// usesSyncTypes reports whether a variable's type or value mentions sync or sync/atomic. Function bodies are
+// skipped.
 func usesSyncTypes(spec *ast.ValueSpec) (found bool) {
 	visit := func(n ast.Node) bool {
 		if _, ok := n.(*ast.FuncLit); ok {
@@ -95,7 +93,7 @@ func usesSyncTypes(spec *ast.ValueSpec) (found bool) {
 	return found
 }
 
-// checkVarWrites finds what changes a package variable.
+// checkVarWrites reports code that modifies a package variable.
 func (t *Tree) checkVarWrites(f *File, vars map[string]bool) (faults []Fault) {
 	check := func(e ast.Expr, what string) {
 		if x := rootIdent(e); x != nil && vars[x.Name] && isPackageLevel(f, x) {
@@ -133,7 +131,7 @@ func (t *Tree) checkVarWrites(f *File, vars map[string]bool) (faults []Fault) {
 	return faults
 }
 
-// rootIdent is the variable at the root of x, x.f, x[i], *x and (x).
+// rootIdent returns x for x, x.f, x[i], *x and (x), and nil for other expressions.
 func rootIdent(e ast.Expr) *ast.Ident {
 	for {
 		switch x := e.(type) {
@@ -153,8 +151,8 @@ func rootIdent(e ast.Expr) *ast.Ident {
 	}
 }
 
-// isPackageLevel reports whether a name means the package's variable: the
-// parser resolves names of the same file, those of other files it leaves open.
+// isPackageLevel reports whether x refers to a package-level variable. The parser resolves only names
+// declared in the same file.
 func isPackageLevel(f *File, x *ast.Ident) bool {
 	if x.Obj == nil {
 		return true

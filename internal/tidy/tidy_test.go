@@ -16,7 +16,7 @@ import (
 
 const moduleRoot = "../.."
 
-// rules are all that look at the source as it stands; Purity needs types too.
+// rules are the checks that need only the syntax tree. Purity also needs types.
 var rules = []struct {
 	name  string
 	check func(*Tree) []Fault
@@ -66,7 +66,7 @@ func report(t *testing.T, faults []Fault) {
 	}
 }
 
-// parseFiles parses files, given as path and text in turn, as if they were a tree.
+// parseFiles builds a Tree from alternating paths and file contents.
 func parseFiles(t *testing.T, files ...string) *Tree {
 	t.Helper()
 	tree := &Tree{Fset: token.NewFileSet()}
@@ -78,7 +78,7 @@ func parseFiles(t *testing.T, files ...string) *Tree {
 	return tree
 }
 
-// wantViolations checks that each fault has its words, and that there are no more.
+// wantViolations checks that got has exactly one violation for each wanted substring.
 func wantViolations(t *testing.T, got []Fault, want ...string) {
 	t.Helper()
 	for _, w := range want {
@@ -143,8 +143,8 @@ func TestImports(t *testing.T) {
 	}
 }
 
-// openExportData opens a package as the go command has compiled it. A test that is built with
-// -trimpath does not know by itself where Go's packages are.
+// openExportData opens a package's export data through the go command. A test built with -trimpath cannot
+// locate the standard library itself.
 func openExportData(path string) (io.ReadCloser, error) {
 	file, err := exec.Command("go", "list", "-export", "-f", "{{.Export}}", path).Output()
 	if err != nil {
@@ -153,7 +153,7 @@ func openExportData(path string) (io.ReadCloser, error) {
 	return os.Open(strings.TrimSpace(string(file)))
 }
 
-// typeCheck type-checks a file as Purity wants it.
+// typeCheck type-checks a file for Purity.
 func typeCheck(t *testing.T, text string) (*token.FileSet, TypedFile) {
 	t.Helper()
 	fset := token.NewFileSet()

@@ -26,23 +26,23 @@ type Tree struct {
 // File is one Go file.
 type File struct {
 	Path string // from the module's root, with slashes
-	Room string // the folder that it is in; "" is the root
+	Room string // the file's directory; "" for the root
 	Test bool   // _test.go
 	AST  *ast.File
 	Text []byte
 }
 
-// Fault is a broken rule.
+// Violation is a breach of a rule.
 type Fault struct {
 	At   string // file:line
 	Text string
 }
 
-// String is the fault on one line.
+// String formats the violation on one line.
 func (f Fault) String() string { return f.At + ": " + f.Text }
 
-// Load reads all Go files under root but for folders that the go command
-// ignores too (testdata, vendor, names that begin with . or _, and what go.mod says).
+// Load parses all Go files under root, except in testdata, vendor, node_modules and directories whose names
+// begin with . or _.
 func Load(root string) (*Tree, error) {
 	t := &Tree{Fset: token.NewFileSet()}
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
@@ -88,7 +88,7 @@ func (t *Tree) add(rel string, text []byte) error {
 	return nil
 }
 
-// violation makes a Fault at a place in the source.
+// violation returns a Violation at a source position.
 func (t *Tree) violation(at token.Pos, text string, args ...any) Fault {
 	p := t.Fset.Position(at)
 	return Fault{fmt.Sprintf("%s:%d", p.Filename, p.Line), fmt.Sprintf(text, args...)}
@@ -96,10 +96,10 @@ func (t *Tree) violation(at token.Pos, text string, args ...any) Fault {
 
 func (t *Tree) line(at token.Pos) int { return t.Fset.Position(at).Line }
 
-// lines is how many lines n takes.
+// lines returns the number of lines that n spans.
 func (t *Tree) lines(n ast.Node) int { return t.line(n.End()) - t.line(n.Pos()) + 1 }
 
-// within reports whether room is one of rooms or in a folder of one.
+// within reports whether dir is one of roots or below one.
 func within(dir string, roots ...string) bool {
 	for _, r := range roots {
 		if dir == r || strings.HasPrefix(dir, r+"/") {
@@ -109,7 +109,7 @@ func within(dir string, roots ...string) bool {
 	return false
 }
 
-// Formatting finds files that gofmt would change.
+// Formatting reports files that gofmt would change.
 func Formatting(t *Tree) (faults []Fault) {
 	for _, f := range t.Files {
 		if want, err := format.Source(f.Text); err != nil || !bytes.Equal(want, f.Text) {

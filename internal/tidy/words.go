@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// genericNames say nothing of what is in a file or a package.
+// genericNames do not describe the contents of a file or package.
 var genericNames = map[string]bool{
 	"util": true, "utils": true, "common": true, "helper": true, "helpers": true,
 	"type": true, "types": true, "interface": true, "interfaces": true, "misc": true, "base": true,
 }
 
-// Names finds files and folders that are named for nothing.
+// Names reports files and packages with generic names.
 func Names(t *Tree) (faults []Fault) {
 	for _, f := range t.Files {
 		name := strings.TrimSuffix(strings.TrimSuffix(path.Base(f.Path), ".go"), "_test")
@@ -28,8 +28,8 @@ func Names(t *Tree) (faults []Fault) {
 	return faults
 }
 
-// Statements finds goto and init everywhere, and time.Sleep in tests: a test
-// waits for a condition, or runs on fake time. A file that imports testing/synctest may sleep.
+// Statements reports goto and init everywhere, and time.Sleep in tests, which should wait for a condition or
+// use fake time. A file that imports testing/synctest may sleep.
 func Statements(t *Tree) (faults []Fault) {
 	for _, f := range t.Files {
 		clock := importName(f.AST, "time")
@@ -56,7 +56,7 @@ func Statements(t *Tree) (faults []Fault) {
 	return faults
 }
 
-// importName is what a file calls a package; "" if it does not import it.
+// importName returns the name under which f imports a package, or "" if it does not.
 func importName(f *ast.File, importPath string) string {
 	for _, spec := range f.Imports {
 		if p, err := strconv.Unquote(spec.Path.Value); err != nil || p != importPath {
