@@ -21,7 +21,7 @@ const currentFile = "fsm/meta/current.go"
 
 // primitives lists the irreversible methods that take no meta.Current, and the packages in which those names
 // are checked.
-var primitives = []struct{ names, rooms []string }{
+var primitives = []struct{ names, dirs []string }{
 	{ // members of groups, replicas, nodes
 		[]string{"AddVoter", "AddNonvoter", "DemoteVoter", "RemoveServer", "LeaveGroup", "OpenGroup", "Founded", "Forget", "removeReplica", "openOne", "tryOpenWith"},
 		[]string{"node"},
@@ -40,14 +40,14 @@ var unchecked = map[string]string{
 	"node/groups.openOne":        "is itself a primitive",
 	"node/groups.tryOpenWith":    "is itself a primitive",
 	"node/groups.Propose":        "is itself a primitive",
-	"node/groups.tryOpen":        "opens a replica that is on disk, and founds nothing",
+	"node/groups.tryOpen":        "opens a replica that is on disk, and bootstraps nothing",
 	"node/groups.openMetadata":   "opens the log that the metadata come from",
 	"node/groups.Reopen":         "finishes a removal that is recorded on disk",
 	"node/groups.DropForgotten":  "a node that was removed never becomes a member again",
 	"node/groups.EndIncarnation": "the operation names the incarnation, which is this node's",
 	"node/links.commit":          "each operation names the epoch that it expects",
-	"node/membership.Drain":      "an operator's order that reads no metadata",
-	"node/membership.Revive":     "an operator's order that reads no metadata",
+	"node/membership.Drain":      "an operator's command that reads no metadata",
+	"node/membership.Revive":     "an operator's command that reads no metadata",
 
 	"broker/shard.decideBy":              "is itself a primitive",
 	"broker/shard.queueDeleted":          "has the last record of the queue",
@@ -61,9 +61,9 @@ var unchecked = map[string]string{
 
 // Certificates reports code outside certifiers that constructs a meta.Current. The zero value may be returned
 // together with an error or false.
-func Certificates(t *Tree) (faults []Fault) {
+func Certificates(t *Tree) (violations []Violation) {
 	for _, f := range t.Files {
-		if f.Test || f.Path == currentFile || within(f.Room, certifiers...) {
+		if f.Test || f.Path == currentFile || within(f.Dir, certifiers...) {
 			continue
 		}
 		besideError := map[ast.Expr]bool{}
@@ -75,24 +75,24 @@ func Certificates(t *Tree) (faults []Fault) {
 				}
 			case *ast.CompositeLit:
 				if f.isMeta(n.Type, "Current") && (len(n.Elts) > 0 || !besideError[n]) {
-					faults = append(faults, t.violation(n.Pos(), "builds a meta.Current: get one from broker/metadata"))
+					violations = append(violations, t.violation(n.Pos(), "builds a meta.Current: get one from broker/metadata"))
 				}
 			case ast.Expr:
 				if f.isMeta(n, "Certify") {
-					faults = append(faults, t.violation(n.Pos(), "uses meta.Certify: only broker/metadata knows that a View is current"))
+					violations = append(violations, t.violation(n.Pos(), "uses meta.Certify: only broker/metadata knows that a View is current"))
 					return false
 				}
 			}
 			return true
 		})
 	}
-	return faults
+	return violations
 }
 
 // isMeta reports whether e refers to the given name of fsm/meta, under any import name.
 func (f *File) isMeta(e ast.Expr, name string) bool {
 	qualifier := ""
-	if f.Room == "fsm/meta" {
+	if f.Dir == "fsm/meta" {
 		qualifier = "."
 	}
 	for _, spec := range f.AST.Imports {
@@ -115,28 +115,28 @@ func (f *File) isMeta(e ast.Expr, name string) bool {
 // Irreversibles reports functions that call a primitive with possibly stale metadata. A caller must take and
 // use a meta.Current, or obtain one before the primitive. It must not take a View, or read one before it has
 // the Current: Views that are read afterwards are at least as new.
-func Irreversibles(t *Tree) (faults []Fault) {
+func Irreversibles(t *Tree) (violations []Violation) {
 	for _, f := range t.Files {
 		for _, d := range f.AST.Decls {
 			fn, ok := d.(*ast.FuncDecl)
-			if !ok || f.Test || fn.Body == nil || unchecked[f.Room+"."+fn.Name.Name] != "" {
+			if !ok || f.Test || fn.Body == nil || unchecked[f.Dir+"."+fn.Name.Name] != "" {
 				continue
 			}
-			act := firstUse(fn, func(name string) bool { return isPrimitive(f.Room, name) })
+			act := firstUse(fn, func(name string) bool { return isPrimitive(f.Dir, name) })
 			if act == nil {
 				continue
 			}
 			if why := f.staleReason(fn, act.Pos()); why != "" {
-				faults = append(faults, t.violation(act.Pos(), "%s is irreversible, and %s %s", act.Name, fn.Name.Name, why))
+				violations = append(violations, t.violation(act.Pos(), "%s is irreversible, and %s %s", act.Name, fn.Name.Name, why))
 			}
 		}
 	}
-	return faults
+	return violations
 }
 
 func isPrimitive(dir, name string) bool {
-	return slices.ContainsFunc(primitives, func(p struct{ names, rooms []string }) bool {
-		return within(dir, p.rooms...) && slices.Contains(p.names, name)
+	return slices.ContainsFunc(primitives, func(p struct{ names, dirs []string }) bool {
+		return within(dir, p.dirs...) && slices.Contains(p.names, name)
 	})
 }
 
@@ -154,7 +154,7 @@ func (f *File) staleReason(fn *ast.FuncDecl, act token.Pos) string {
 	}
 	source := firstCall(fn, currentSources...)
 	if source == nil || source.Pos() > act {
-		return "has no meta.Current to decide by"
+		return "has no meta.Current"
 	}
 	if view := firstCall(fn, "View"); view != nil && view.Pos() < source.Pos() {
 		return "reads a View before it has a meta.Current"

@@ -55,7 +55,7 @@ func TestIrreversibleTablesNameExistingFunctions(t *testing.T) {
 	for _, f := range tree.Files {
 		for _, d := range f.AST.Decls {
 			if fn, ok := d.(*ast.FuncDecl); ok && !f.Test {
-				exists[fn.Name.Name], exists[f.Room+"."+fn.Name.Name] = true, true
+				exists[fn.Name.Name], exists[f.Dir+"."+fn.Name.Name] = true, true
 			}
 		}
 	}

@@ -9,15 +9,15 @@ import (
 //
 // A constant needs none if its group has one or if it has a declared type. A one-line method needs none, such
 // as those of sealed interfaces, sort and error. Package main and tests are exempt.
-func Docs(t *Tree) (faults []Fault) {
+func Docs(t *Tree) (violations []Violation) {
 	documented := map[string]bool{} // directories with a package comment
 	first := map[string]*File{}     // the file to report
 	for _, f := range t.Files {
-		if first[f.Room] == nil {
-			first[f.Room] = f
+		if first[f.Dir] == nil {
+			first[f.Dir] = f
 		}
 		if f.AST.Doc != nil {
-			documented[f.Room] = true
+			documented[f.Dir] = true
 		}
 		if f.Test || f.AST.Name.Name == "main" {
 			continue
@@ -25,28 +25,28 @@ func Docs(t *Tree) (faults []Fault) {
 		for _, d := range f.AST.Decls {
 			switch d := d.(type) {
 			case *ast.FuncDecl:
-				faults = append(faults, t.functionDoc(d)...)
+				violations = append(violations, t.functionDoc(d)...)
 			case *ast.GenDecl:
-				faults = append(faults, t.declarationDocs(d)...)
+				violations = append(violations, t.declarationDocs(d)...)
 			}
 		}
 	}
 	for dir, f := range first {
 		if !documented[dir] {
-			faults = append(faults, t.violation(f.AST.Pos(), "package %s has no package comment", f.AST.Name.Name))
+			violations = append(violations, t.violation(f.AST.Pos(), "package %s has no package comment", f.AST.Name.Name))
 		}
 	}
-	return faults
+	return violations
 }
 
-func (t *Tree) functionDoc(d *ast.FuncDecl) []Fault {
+func (t *Tree) functionDoc(d *ast.FuncDecl) []Violation {
 	if d.Doc != nil || !d.Name.IsExported() {
 		return nil
 	}
 	if d.Recv != nil && (!receiverExported(d.Recv) || t.lines(d) == 1) {
 		return nil
 	}
-	return []Fault{t.violation(d.Pos(), "exported %s has no comment", d.Name.Name)}
+	return []Violation{t.violation(d.Pos(), "exported %s has no comment", d.Name.Name)}
 }
 
 func receiverExported(recv *ast.FieldList) bool {
@@ -67,7 +67,7 @@ func receiverExported(recv *ast.FieldList) bool {
 	}
 }
 
-func (t *Tree) declarationDocs(d *ast.GenDecl) (faults []Fault) {
+func (t *Tree) declarationDocs(d *ast.GenDecl) (violations []Violation) {
 	if d.Doc != nil || d.Tok == token.IMPORT {
 		return nil
 	}
@@ -76,7 +76,7 @@ func (t *Tree) declarationDocs(d *ast.GenDecl) (faults []Fault) {
 		switch s := s.(type) {
 		case *ast.TypeSpec:
 			if s.Name.IsExported() && s.Doc == nil && s.Comment == nil {
-				faults = append(faults, t.violation(s.Pos(), "exported %s has no comment", s.Name.Name))
+				violations = append(violations, t.violation(s.Pos(), "exported %s has no comment", s.Name.Name))
 			}
 		case *ast.ValueSpec:
 			if d.Tok == token.CONST && (s.Type != nil || len(s.Values) > 0) {
@@ -87,10 +87,10 @@ func (t *Tree) declarationDocs(d *ast.GenDecl) (faults []Fault) {
 			}
 			for _, name := range s.Names {
 				if name.IsExported() {
-					faults = append(faults, t.violation(name.Pos(), "exported %s has no comment", name.Name))
+					violations = append(violations, t.violation(name.Pos(), "exported %s has no comment", name.Name))
 				}
 			}
 		}
 	}
-	return faults
+	return violations
 }

@@ -79,16 +79,16 @@ var thirdParty = map[string][]string{
 var testOnly = []string{"pgregory.net/rapid", "github.com/anishathalye/porcupine", "github.com/go-asn1-ber/asn1-ber"}
 
 // Imports reports imports that break the order of the subsystems, a prohibition or the table of modules.
-func Imports(t *Tree) (faults []Fault) {
+func Imports(t *Tree) (violations []Violation) {
 	for _, f := range t.Files {
 		for _, spec := range f.AST.Imports {
 			path, _ := strconv.Unquote(spec.Path.Value) // the parser has checked the literal
 			if reason := checkImport(f, path); reason != "" {
-				faults = append(faults, t.violation(spec.Pos(), "%s may not import %s: %s", f.Room, path, reason))
+				violations = append(violations, t.violation(spec.Pos(), "%s may not import %s: %s", f.Dir, path, reason))
 			}
 		}
 	}
-	return faults
+	return violations
 }
 
 // checkImport returns why f may not import path, or "".
@@ -97,14 +97,14 @@ func checkImport(f *File, path string) string {
 		return checkOwnImport(f, dir)
 	}
 	if first, _, _ := strings.Cut(path, "/"); !strings.Contains(first, ".") { // the standard library
-		if first == "net" && !f.Test && within(f.Room, socketless...) {
+		if first == "net" && !f.Test && within(f.Dir, socketless...) {
 			return "it must work without sockets"
 		}
 		return ""
 	}
 	for name, users := range thirdParty {
 		if within(path, name) {
-			if f.Test || within(f.Room, users...) {
+			if f.Test || within(f.Dir, users...) {
 				return ""
 			}
 			return "the module is confined to " + strings.Join(users, ", ")
@@ -117,7 +117,7 @@ func checkImport(f *File, path string) string {
 }
 
 func checkOwnImport(f *File, dir string) string {
-	from, to := subsystemOf(f.Room), subsystemOf(dir)
+	from, to := subsystemOf(f.Dir), subsystemOf(dir)
 	switch {
 	case from < 0 || to < 0:
 		return "one of them belongs to no subsystem"
@@ -127,7 +127,7 @@ func checkOwnImport(f *File, dir string) string {
 		return subsystems[to] + " is above " + subsystems[from]
 	}
 	for _, p := range prohibitions {
-		if within(f.Room, p.from...) && within(dir, p.to...) && !within(dir, p.except...) {
+		if within(f.Dir, p.from...) && within(dir, p.to...) && !within(dir, p.except...) {
 			return p.reason
 		}
 	}

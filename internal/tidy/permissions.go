@@ -9,16 +9,16 @@ import (
 var publishChecks = []string{"AllowPublish", "AllowTopic", "AllowUserID"}
 
 // Permissions reports code that calls those steps instead of using broker/topology/permit.
-func Permissions(t *Tree) (faults []Fault) {
+func Permissions(t *Tree) (violations []Violation) {
 	for _, f := range t.Files {
-		if f.Test || within(f.Room, "broker/topology") {
+		if f.Test || within(f.Dir, "broker/topology") {
 			continue
 		}
 		for n := range ast.Preorder(f.AST) {
 			if s, ok := n.(*ast.SelectorExpr); ok && slices.Contains(publishChecks, s.Sel.Name) {
-				faults = append(faults, t.violation(s.Sel.Pos(), "%s is only a part of the check of a publish: use broker/topology/permit", s.Sel.Name))
+				violations = append(violations, t.violation(s.Sel.Pos(), "%s is only one step of publish authorization: use broker/topology/permit", s.Sel.Name))
 			}
 		}
 	}
-	return faults
+	return violations
 }

@@ -43,7 +43,7 @@ func LoadPure(root string) (*token.FileSet, []TypedFile, error) {
 	}
 	loaded, err := packages.Load(cfg, patterns...)
 	if err != nil {
-		return nil, nil, fmt.Errorf("load pure rooms: %w", err)
+		return nil, nil, fmt.Errorf("load pure packages: %w", err)
 	}
 	var files []TypedFile
 	for _, p := range loaded {
@@ -59,10 +59,10 @@ func LoadPure(root string) (*token.FileSet, []TypedFile, error) {
 
 // Purity reports sources of nondeterminism in a file of a pure package: clocks, randomness, the OS,
 // concurrency and map order.
-func Purity(fset *token.FileSet, f TypedFile) (faults []Fault) {
+func Purity(fset *token.FileSet, f TypedFile) (violations []Violation) {
 	add := func(at ast.Node, text string, args ...any) {
 		p := fset.Position(at.Pos())
-		faults = append(faults, Fault{fmt.Sprintf("%s:%d", p.Filename, p.Line), "a pure room " + fmt.Sprintf(text, args...)})
+		violations = append(violations, Violation{fmt.Sprintf("%s:%d", p.Filename, p.Line), "a pure package " + fmt.Sprintf(text, args...)})
 	}
 	for _, spec := range f.AST.Imports {
 		if p, err := strconv.Unquote(spec.Path.Value); err == nil && within(p, impureImports...) {
@@ -73,20 +73,20 @@ func Purity(fset *token.FileSet, f TypedFile) (faults []Fault) {
 	ast.Inspect(f.AST, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.GoStmt:
-			add(n, "starts no goroutine")
+			add(n, "may not start a goroutine")
 		case *ast.ChanType, *ast.SendStmt, *ast.SelectStmt:
-			add(n, "has no channel")
+			add(n, "may not use channels")
 		case *ast.UnaryExpr:
 			if n.Op == token.ARROW {
-				add(n, "has no channel")
+				add(n, "may not use channels")
 			}
 		case *ast.RangeStmt:
 			for _, under := range underlying(f.Info.TypeOf(n.X)) {
 				switch under.(type) {
 				case *types.Map:
-					add(n, "ranges over no map: its order differs from run to run")
+					add(n, "may not range over a map: its order differs from run to run")
 				case *types.Chan:
-					add(n, "has no channel")
+					add(n, "may not use channels")
 				}
 			}
 		case *ast.CallExpr:
@@ -94,12 +94,12 @@ func Purity(fset *token.FileSet, f TypedFile) (faults []Fault) {
 			case pkg == "slices" && sorting[name] && len(n.Args) > 0:
 				sorted[n.Args[0]] = true
 			case pkg == "maps" && mapOrder[name] && !sorted[n]:
-				add(n, "uses maps.%s only inside slices.Sorted: its order differs from run to run", name)
+				add(n, "may use maps.%s only inside slices.Sorted: its order differs from run to run", name)
 			}
 		}
 		return true
 	})
-	return faults
+	return violations
 }
 
 // underlying returns the possible underlying types of t: one, unless t is a type parameter.

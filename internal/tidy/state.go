@@ -12,26 +12,26 @@ var syncPackages = map[string]bool{"sync": true, "atomic": true}
 // State reports mutable package variables. A package variable must be initialized in its declaration and must
 // not contain sync or sync/atomic types. The package must not assign to it or a part of it, take its address,
 // or delete from it. That leaves sentinel errors, compiled patterns and tables.
-func State(t *Tree) (faults []Fault) {
+func State(t *Tree) (violations []Violation) {
 	packages := map[string][]*File{}
 	for _, f := range t.Files {
-		key := f.Room + " " + f.AST.Name.Name // p and p_test have different variables
+		key := f.Dir + " " + f.AST.Name.Name // p and p_test have different variables
 		packages[key] = append(packages[key], f)
 	}
 	for _, files := range packages {
 		vars := map[string]bool{}
 		for _, f := range files {
-			faults = append(faults, t.checkVarDecls(f, vars)...)
+			violations = append(violations, t.checkVarDecls(f, vars)...)
 		}
 		for _, f := range files {
-			faults = append(faults, t.checkVarWrites(f, vars)...)
+			violations = append(violations, t.checkVarWrites(f, vars)...)
 		}
 	}
-	return faults
+	return violations
 }
 
 // checkVarDecls checks the declarations of package variables and adds their names to vars.
-func (t *Tree) checkVarDecls(f *File, vars map[string]bool) (faults []Fault) {
+func (t *Tree) checkVarDecls(f *File, vars map[string]bool) (violations []Violation) {
 	for _, d := range f.AST.Decls {
 		g, ok := d.(*ast.GenDecl)
 		if !ok || g.Tok != token.VAR {
@@ -45,15 +45,15 @@ func (t *Tree) checkVarDecls(f *File, vars map[string]bool) (faults []Fault) {
 				}
 				vars[name.Name] = true
 				if len(spec.Values) == 0 && !embedded(g, spec) {
-					faults = append(faults, t.violation(name.Pos(), "package variable %s has no value: state has an owner", name.Name))
+					violations = append(violations, t.violation(name.Pos(), "package variable %s has no initializer: move mutable state into a struct", name.Name))
 				}
 				if usesSyncTypes(spec) {
-					faults = append(faults, t.violation(name.Pos(), "package variable %s can change: state has an owner", name.Name))
+					violations = append(violations, t.violation(name.Pos(), "package variable %s is mutable: move it into a struct", name.Name))
 				}
 			}
 		}
 	}
-	return faults
+	return violations
 }
 
 func embedded(g *ast.GenDecl, spec *ast.ValueSpec) bool {
@@ -94,10 +94,10 @@ func usesSyncTypes(spec *ast.ValueSpec) (found bool) {
 }
 
 // checkVarWrites reports code that modifies a package variable.
-func (t *Tree) checkVarWrites(f *File, vars map[string]bool) (faults []Fault) {
+func (t *Tree) checkVarWrites(f *File, vars map[string]bool) (violations []Violation) {
 	check := func(e ast.Expr, what string) {
 		if x := rootIdent(e); x != nil && vars[x.Name] && isPackageLevel(f, x) {
-			faults = append(faults, t.violation(e.Pos(), "%s package variable %s: state has an owner", what, x.Name))
+			violations = append(violations, t.violation(e.Pos(), "%s package variable %s: move mutable state into a struct", what, x.Name))
 		}
 	}
 	ast.Inspect(f.AST, func(n ast.Node) bool {
@@ -109,7 +109,7 @@ func (t *Tree) checkVarWrites(f *File, vars map[string]bool) (faults []Fault) {
 				}
 			}
 		case *ast.IncDecStmt:
-			check(n.X, "counts in")
+			check(n.X, "increments or decrements")
 		case *ast.RangeStmt:
 			if n.Tok == token.ASSIGN {
 				check(n.Key, "assigns to")
@@ -128,7 +128,7 @@ func (t *Tree) checkVarWrites(f *File, vars map[string]bool) (faults []Fault) {
 		}
 		return true
 	})
-	return faults
+	return violations
 }
 
 // rootIdent returns x for x, x.f, x[i], *x and (x), and nil for other expressions.

@@ -19,7 +19,7 @@ const moduleRoot = "../.."
 // rules are the checks that need only the syntax tree. Purity also needs types.
 var rules = []struct {
 	name  string
-	check func(*Tree) []Fault
+	check func(*Tree) []Violation
 }{
 	{"formatting", Formatting},
 	{"imports", Imports},
@@ -51,17 +51,17 @@ func TestPurePackages(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(files) == 0 {
-		t.Fatal("no pure room found")
+		t.Fatal("no pure package found")
 	}
 	for _, f := range files {
 		report(t, Purity(fset, f))
 	}
 }
 
-func report(t *testing.T, faults []Fault) {
+func report(t *testing.T, violations []Violation) {
 	t.Helper()
-	slices.SortFunc(faults, func(a, b Fault) int { return strings.Compare(a.At, b.At) })
-	for _, f := range faults {
+	slices.SortFunc(violations, func(a, b Violation) int { return strings.Compare(a.At, b.At) })
+	for _, f := range violations {
 		t.Error(f)
 	}
 }
@@ -79,20 +79,20 @@ func parseFiles(t *testing.T, files ...string) *Tree {
 }
 
 // wantViolations checks that got has exactly one violation for each wanted substring.
-func wantViolations(t *testing.T, got []Fault, want ...string) {
+func wantViolations(t *testing.T, got []Violation, want ...string) {
 	t.Helper()
 	for _, w := range want {
-		if !slices.ContainsFunc(got, func(f Fault) bool { return strings.Contains(f.String(), w) }) {
-			t.Errorf("no fault with %q; got %v", w, got)
+		if !slices.ContainsFunc(got, func(f Violation) bool { return strings.Contains(f.String(), w) }) {
+			t.Errorf("no violation with %q; got %v", w, got)
 		}
 	}
 	if len(got) != len(want) {
-		t.Errorf("%d faults, want %d: %v", len(got), len(want), got)
+		t.Errorf("%d violations, want %d: %v", len(got), len(want), got)
 	}
 }
 
 func TestFormatting(t *testing.T) {
-	wantViolations(t, Formatting(parseFiles(t, "mq/a.go", "package mq\nvar  x = 1\n")), "mq/a.go:1: is not as gofmt has it")
+	wantViolations(t, Formatting(parseFiles(t, "mq/a.go", "package mq\nvar  x = 1\n")), "mq/a.go:1: is not formatted with gofmt")
 	wantViolations(t, Formatting(parseFiles(t, "mq/a.go", "package mq\n\nvar x = 1\n")))
 }
 
@@ -175,11 +175,11 @@ func TestPurity(t *testing.T) {
 		{`import "math/rand/v2"; var _ = rand.Int`, "may not import math/rand/v2"},
 		{`import "log/slog"; var _ = slog.Info`, "may not import log/slog"},
 		{`import "sync/atomic"; var _ atomic.Int64`, "may not import sync/atomic"},
-		{`func f() { go f() }`, "starts no goroutine"},
-		{`type t struct{ c chan int }`, "has no channel"},
-		{`func f() { select {} }`, "has no channel"},
-		{`type m map[string]int; func f(x m) { for range x {} }`, "ranges over no map"},
-		{`func f[M ~map[int]int](x M) { for k := range x { _ = k } }`, "ranges over no map"},
+		{`func f() { go f() }`, "may not start a goroutine"},
+		{`type t struct{ c chan int }`, "may not use channels"},
+		{`func f() { select {} }`, "may not use channels"},
+		{`type m map[string]int; func f(x m) { for range x {} }`, "may not range over a map"},
+		{`func f[M ~map[int]int](x M) { for k := range x { _ = k } }`, "may not range over a map"},
 		{`import "maps"; func f(x map[int]int) { for k := range maps.Keys(x) { _ = k } }`, "maps.Keys only inside slices.Sorted"},
 		{`import ("maps"; "slices"); func f(x map[int]int) []int { return slices.Collect(maps.Values(x)) }`, "maps.Values only inside"},
 		{`import ("maps"; "slices"); func f(x map[int]int) []int { return slices.Sorted(maps.Keys(x)) }`, ""},
@@ -194,7 +194,7 @@ func TestPurity(t *testing.T) {
 	}
 	fset, f := typeCheck(t, "package p\nfunc f(c chan int) { c <- 1; <-c; for range c {} }\n")
 	if got := Purity(fset, f); len(got) != 4 {
-		t.Errorf("a channel's type, send, receive and range gave %v, want 4 faults", got)
+		t.Errorf("a channel's type, send, receive and range gave %v, want 4 violations", got)
 	}
 }
 
@@ -236,7 +236,7 @@ const D = 1 // one
 func TestNames(t *testing.T) {
 	wantViolations(t, Names(parseFiles(t,
 		"mq/util.go", "package mq\n", "mq/types_test.go", "package mq\n", "mq/helpers/a.go", "package helpers\n", "mq/utility.go", "package mq\n",
-	)), "not util", "not types", "not helpers")
+	)), "file name util", "file name types", "package name helpers")
 }
 
 func TestStatements(t *testing.T) {
@@ -249,10 +249,10 @@ func TestStatements(t *testing.T) {
 
 func TestState(t *testing.T) {
 	for _, tt := range []struct{ text, want string }{
-		{"var x int", "x has no value"},
-		{"var x = sync.Pool{}", "x can change"},
+		{"var x int", "x has no initializer"},
+		{"var x = sync.Pool{}", "x is mutable"},
 		{"var x = 1\nfunc f() { x = 2 }", "assigns to package variable x"},
-		{"var x = 1\nfunc f() { x++ }", "counts in package variable x"},
+		{"var x = 1\nfunc f() { x++ }", "increments or decrements package variable x"},
 		{"var x = []int{1}\nfunc f() { x[0] = 2 }", "assigns to package variable x"},
 		{"var x = struct{ a []int }{}\nfunc f() { (x.a)[0] += 2 }", "assigns to package variable x"},
 		{"var x = map[int]int{}\nfunc f() { delete(x, 1) }", "deletes from package variable x"},

@@ -26,20 +26,20 @@ type Tree struct {
 // File is one Go file.
 type File struct {
 	Path string // from the module's root, with slashes
-	Room string // the file's directory; "" for the root
+	Dir  string // the file's directory; "" for the root
 	Test bool   // _test.go
 	AST  *ast.File
 	Text []byte
 }
 
 // Violation is a breach of a rule.
-type Fault struct {
+type Violation struct {
 	At   string // file:line
 	Text string
 }
 
 // String formats the violation on one line.
-func (f Fault) String() string { return f.At + ": " + f.Text }
+func (f Violation) String() string { return f.At + ": " + f.Text }
 
 // Load parses all Go files under root, except in testdata, vendor, node_modules and directories whose names
 // begin with . or _.
@@ -84,14 +84,14 @@ func (t *Tree) add(rel string, text []byte) error {
 	if dir == "." {
 		dir = ""
 	}
-	t.Files = append(t.Files, &File{Path: rel, Room: dir, Test: strings.HasSuffix(rel, "_test.go"), AST: tree, Text: text})
+	t.Files = append(t.Files, &File{Path: rel, Dir: dir, Test: strings.HasSuffix(rel, "_test.go"), AST: tree, Text: text})
 	return nil
 }
 
 // violation returns a Violation at a source position.
-func (t *Tree) violation(at token.Pos, text string, args ...any) Fault {
+func (t *Tree) violation(at token.Pos, text string, args ...any) Violation {
 	p := t.Fset.Position(at)
-	return Fault{fmt.Sprintf("%s:%d", p.Filename, p.Line), fmt.Sprintf(text, args...)}
+	return Violation{fmt.Sprintf("%s:%d", p.Filename, p.Line), fmt.Sprintf(text, args...)}
 }
 
 func (t *Tree) line(at token.Pos) int { return t.Fset.Position(at).Line }
@@ -110,11 +110,11 @@ func within(dir string, roots ...string) bool {
 }
 
 // Formatting reports files that gofmt would change.
-func Formatting(t *Tree) (faults []Fault) {
+func Formatting(t *Tree) (violations []Violation) {
 	for _, f := range t.Files {
 		if want, err := format.Source(f.Text); err != nil || !bytes.Equal(want, f.Text) {
-			faults = append(faults, Fault{f.Path + ":1", "is not as gofmt has it"})
+			violations = append(violations, Violation{f.Path + ":1", "is not formatted with gofmt"})
 		}
 	}
-	return faults
+	return violations
 }

@@ -15,22 +15,22 @@ var genericNames = map[string]bool{
 }
 
 // Names reports files and packages with generic names.
-func Names(t *Tree) (faults []Fault) {
+func Names(t *Tree) (violations []Violation) {
 	for _, f := range t.Files {
 		name := strings.TrimSuffix(strings.TrimSuffix(path.Base(f.Path), ".go"), "_test")
 		if genericNames[name] {
-			faults = append(faults, t.violation(f.AST.Pos(), "a file is named for what is in it, not %s", name))
+			violations = append(violations, t.violation(f.AST.Pos(), "generic file name %s: name the file for its contents", name))
 		}
-		if dir := path.Base(f.Room); genericNames[dir] {
-			faults = append(faults, t.violation(f.AST.Pos(), "a package is named for what it does, not %s", dir))
+		if dir := path.Base(f.Dir); genericNames[dir] {
+			violations = append(violations, t.violation(f.AST.Pos(), "generic package name %s: name the package for what it does", dir))
 		}
 	}
-	return faults
+	return violations
 }
 
 // Statements reports goto and init everywhere, and time.Sleep in tests, which should wait for a condition or
 // use fake time. A file that imports testing/synctest may sleep.
-func Statements(t *Tree) (faults []Fault) {
+func Statements(t *Tree) (violations []Violation) {
 	for _, f := range t.Files {
 		clock := importName(f.AST, "time")
 		realTime := f.Test && importName(f.AST, "testing/synctest") == ""
@@ -38,22 +38,22 @@ func Statements(t *Tree) (faults []Fault) {
 			switch n := n.(type) {
 			case *ast.BranchStmt:
 				if n.Tok == token.GOTO {
-					faults = append(faults, t.violation(n.Pos(), "has a goto"))
+					violations = append(violations, t.violation(n.Pos(), "has a goto"))
 				}
 			case *ast.FuncDecl:
 				if n.Recv == nil && n.Name.Name == "init" {
-					faults = append(faults, t.violation(n.Pos(), "has an init: things start where they are called"))
+					violations = append(violations, t.violation(n.Pos(), "has an init function: initialize explicitly"))
 				}
 			case *ast.SelectorExpr:
 				x, ok := n.X.(*ast.Ident)
 				if ok && realTime && clock != "" && x.Name == clock && x.Obj == nil && n.Sel.Name == "Sleep" {
-					faults = append(faults, t.violation(n.Pos(), "a test sleeps: wait for the condition, or use testing/synctest"))
+					violations = append(violations, t.violation(n.Pos(), "a test sleeps: wait for the condition, or use testing/synctest"))
 				}
 			}
 			return true
 		})
 	}
-	return faults
+	return violations
 }
 
 // importName returns the name under which f imports a package, or "" if it does not.
