@@ -8,18 +8,18 @@ import (
 	"testing"
 )
 
-// machine is one that a package is installed on. Its programs do nothing, and systemctl writes down
+// fakeHost is one that a package is installed on. Its programs do nothing, and systemctl writes down
 // what it is asked.
-type machine struct {
+type fakeHost struct {
 	t    *testing.T
 	root string
 }
 
-func newMachine(t *testing.T) *machine {
+func newFakeHost(t *testing.T) *fakeHost {
 	if os.PathSeparator != '/' {
 		t.Skip("needs a shell")
 	}
-	m := &machine{t, t.TempDir()}
+	m := &fakeHost{t, t.TempDir()}
 	for _, folder := range []string{"bin", "run/systemd/system", "etc/warren/conf.d", "var/lib/warren", "var/log"} {
 		if err := os.MkdirAll(filepath.Join(m.root, folder), 0o755); err != nil {
 			t.Fatal(err)
@@ -35,27 +35,27 @@ func newMachine(t *testing.T) *machine {
 	return m
 }
 
-func (m *machine) write(path, text string) {
+func (m *fakeHost) write(path, text string) {
 	m.t.Helper()
 	if err := os.WriteFile(filepath.Join(m.root, path), []byte(text), 0o755); err != nil {
 		m.t.Fatal(err)
 	}
 }
 
-func (m *machine) has(path string) bool {
+func (m *fakeHost) exists(path string) bool {
 	_, err := os.Stat(filepath.Join(m.root, path))
 	return err == nil
 }
 
 // run runs a script of the package on the machine, and returns what systemctl was asked.
-func (m *machine) run(script string, args ...string) (asked string) {
+func (m *fakeHost) run(script string, args ...string) (calls string) {
 	m.t.Helper()
 	text, err := os.ReadFile(filepath.Join("package/scripts", script))
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	here := strings.NewReplacer("/etc/", m.root+"/etc/", "/var/l", m.root+"/var/l", "/run/", m.root+"/run/").Replace(string(text))
-	c := exec.Command("/bin/sh", append([]string{"-c", here, script}, args...)...)
+	rerooted := strings.NewReplacer("/etc/", m.root+"/etc/", "/var/l", m.root+"/var/l", "/run/", m.root+"/run/").Replace(string(text))
+	c := exec.Command("/bin/sh", append([]string{"-c", rerooted, script}, args...)...)
 	c.Env = append(os.Environ(), "PATH="+m.root+"/bin:"+os.Getenv("PATH"))
 	if out, err := c.CombinedOutput(); err != nil {
 		m.t.Errorf("%s %q: %v: %s", script, args, err, out)
@@ -65,7 +65,7 @@ func (m *machine) run(script string, args ...string) (asked string) {
 	return string(b)
 }
 
-func TestAnUpgradeEnablesNoServiceThatSomebodyHasDisabled(t *testing.T) {
+func TestUpgradeKeepsServiceDisabled(t *testing.T) {
 	for _, c := range []struct {
 		before, after   []string // what dpkg and rpm call the scripts with
 		disabled, state string
@@ -80,36 +80,36 @@ func TestAnUpgradeEnablesNoServiceThatSomebodyHasDisabled(t *testing.T) {
 		{[]string{"2"}, []string{"2"}, "", "active", true, true},
 		{[]string{"2"}, []string{"2"}, "disabled", "failed", false, false},
 	} {
-		m := newMachine(t)
+		m := newFakeHost(t)
 		m.write("state", "ActiveState="+c.state+"\n")
 		if c.disabled != "" {
 			m.write(c.disabled, "")
 		}
 		m.run("before-install", c.before...)
-		asked := m.run("after-install", c.after...)
-		if strings.Contains(asked, "\nstart --no-block warren.service") != c.starts || strings.Contains(asked, "\nenable ") != c.enables {
-			t.Errorf("%q of a service that is %s and %s: systemctl was asked\n%s", c.before, c.disabled, c.state, asked)
+		calls := m.run("after-install", c.after...)
+		if strings.Contains(calls, "\nstart --no-block warren.service") != c.starts || strings.Contains(calls, "\nenable ") != c.enables {
+			t.Errorf("%q of a service that is %s and %s: systemctl was asked\n%s", c.before, c.disabled, c.state, calls)
 		}
-		if m.has("run/warren.disabled") {
+		if m.exists("run/warren.disabled") {
 			t.Error("the note outlives the upgrade")
 		}
 	}
 }
 
-func TestAPackageIsInstalledWhereItsFileOfConfigurationWasDeleted(t *testing.T) {
-	m := newMachine(t)
+func TestInstallWithDeletedConfigFile(t *testing.T) {
+	m := newFakeHost(t)
 	if err := os.Remove(filepath.Join(m.root, "etc/warren/warren.conf")); err != nil { // dpkg does not bring it back
 		t.Fatal(err)
 	}
 	m.run("after-install", "configure", "0.1")
 }
 
-func TestOnlyAPurgeTakesWhatAnOperatorHasConfigured(t *testing.T) {
-	m := newMachine(t)
-	for _, way := range []string{"remove", "upgrade", "1", "0", "purge"} { // 0 is the removal of an rpm
-		m.run("after-remove", way)
-		if m.has("etc/warren/conf.d/own.conf") == (way == "purge") || !m.has("var/lib/warren/node.json") {
-			t.Errorf("after %s the configuration is there: %v, and the data: %v", way, m.has("etc/warren/conf.d/own.conf"), m.has("var/lib/warren/node.json"))
+func TestOnlyPurgeRemovesConfig(t *testing.T) {
+	m := newFakeHost(t)
+	for _, action := range []string{"remove", "upgrade", "1", "0", "purge"} { // 0 is the removal of an rpm
+		m.run("after-remove", action)
+		if m.exists("etc/warren/conf.d/own.conf") == (action == "purge") || !m.exists("var/lib/warren/node.json") {
+			t.Errorf("after %s the configuration is there: %v, and the data: %v", action, m.exists("etc/warren/conf.d/own.conf"), m.exists("var/lib/warren/node.json"))
 		}
 	}
 }
