@@ -1,14 +1,16 @@
-// Package deploy has the files of a package that `warren service install` writes, too.
+// Package deploy embeds the packaging files that `warren service install` also writes.
 package deploy
 
 import _ "embed"
 
-// Unit is the service for systemd.
+// Unit is the systemd unit file.
+//
+// go:embed
 //
 //go:embed systemd/warren.service
 var Unit string
 
-// Configuration is what an operator begins with.
+// Configuration is the initial configuration file.
 //
 //go:embed package/warren.conf
 var Configuration string

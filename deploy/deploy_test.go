@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// fakeHost is one that a package is installed on. Its programs do nothing, and systemctl writes down
-// what it is asked.
+// fakeHost is a root directory for running the package scripts. Its programs are stubs, and systemctl records
+// its arguments.
 type fakeHost struct {
 	t    *testing.T
 	root string
@@ -47,7 +47,7 @@ func (m *fakeHost) exists(path string) bool {
 	return err == nil
 }
 
-// run runs a script of the package on the machine, and returns what systemctl was asked.
+// run runs a package script on the host and returns the recorded systemctl calls.
 func (m *fakeHost) run(script string, args ...string) (calls string) {
 	m.t.Helper()
 	text, err := os.ReadFile(filepath.Join("package/scripts", script))
@@ -67,15 +67,15 @@ func (m *fakeHost) run(script string, args ...string) (calls string) {
 
 func TestUpgradeKeepsServiceDisabled(t *testing.T) {
 	for _, c := range []struct {
-		before, after   []string // what dpkg and rpm call the scripts with
+		before, after   []string // the arguments that dpkg and rpm pass to the scripts
 		disabled, state string
 		enables, starts bool
 	}{
 		{[]string{"install"}, []string{"configure", ""}, "disabled", "inactive", true, true},
-		{[]string{"install", "0.1"}, []string{"configure", "0.1"}, "disabled", "inactive", true, true}, // it was removed, and comes back
+		{[]string{"install", "0.1"}, []string{"configure", "0.1"}, "disabled", "inactive", true, true}, // reinstalled after removal
 		{[]string{"upgrade", "0.1"}, []string{"configure", "0.1"}, "", "active", true, true},
 		{[]string{"upgrade", "0.1"}, []string{"configure", "0.1"}, "disabled", "inactive", false, false},
-		{[]string{"upgrade", "0.1"}, []string{"configure", "0.1"}, "disabled", "activating", false, true}, // by hand
+		{[]string{"upgrade", "0.1"}, []string{"configure", "0.1"}, "disabled", "activating", false, true}, // started manually
 		{[]string{"1"}, []string{"1"}, "disabled", "inactive", true, true},
 		{[]string{"2"}, []string{"2"}, "", "active", true, true},
 		{[]string{"2"}, []string{"2"}, "disabled", "failed", false, false},
@@ -88,10 +88,10 @@ func TestUpgradeKeepsServiceDisabled(t *testing.T) {
 		m.run("before-install", c.before...)
 		calls := m.run("after-install", c.after...)
 		if strings.Contains(calls, "\nstart --no-block warren.service") != c.starts || strings.Contains(calls, "\nenable ") != c.enables {
-			t.Errorf("%q of a service that is %s and %s: systemctl was asked\n%s", c.before, c.disabled, c.state, calls)
+			t.Errorf("%q of a service that is %s and %s: systemctl calls:\n%s", c.before, c.disabled, c.state, calls)
 		}
 		if m.exists("run/warren.disabled") {
-			t.Error("the note outlives the upgrade")
+			t.Error("run/warren.disabled was not removed")
 		}
 	}
 }
@@ -109,7 +109,7 @@ func TestOnlyPurgeRemovesConfig(t *testing.T) {
 	for _, action := range []string{"remove", "upgrade", "1", "0", "purge"} { // 0 is the removal of an rpm
 		m.run("after-remove", action)
 		if m.exists("etc/warren/conf.d/own.conf") == (action == "purge") || !m.exists("var/lib/warren/node.json") {
-			t.Errorf("after %s the configuration is there: %v, and the data: %v", action, m.exists("etc/warren/conf.d/own.conf"), m.exists("var/lib/warren/node.json"))
+			t.Errorf("after %s config exists = %v, data exists = %v", action, m.exists("etc/warren/conf.d/own.conf"), m.exists("var/lib/warren/node.json"))
 		}
 	}
 }
