@@ -5,8 +5,6 @@ import _ "embed"
 
 // Unit is the systemd unit file.
 //
-// go:embed
-//
 //go:embed systemd/warren.service
 var Unit string
 

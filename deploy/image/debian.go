@@ -17,13 +17,13 @@ import (
 
 const suite = "trixie"
 
-// wanted has the patterns of the files that the image takes from each Debian package, besides the
+// packageFiles has the patterns of the files that the image takes from each Debian package, besides the
 // copyright file. No version is pinned, so a build has the suite's security updates.
-var wanted = map[string][]string{
+var packageFiles = map[string][]string{
 	"base-files":      {"etc/debian_version", "etc/os-release", "usr/lib/os-release", "usr/share/common-licenses/*"},
 	"bash":            {"usr/bin/bash"},
 	"busybox":         {"usr/bin/busybox"},
-	"ca-certificates": {authorities + "*.crt"},
+	"ca-certificates": {caDir + "*.crt"},
 	"libbsd0":         {"usr/lib/*/libbsd.so.*"},
 	"libc6":           {"usr/lib*/ld-linux-*", "usr/lib/*/ld-linux-*", "usr/lib/*/libc.so.6", "usr/lib/*/libresolv.so.2"},
 	"libmd0":          {"usr/lib/*/libmd.so.*"},
@@ -31,8 +31,8 @@ var wanted = map[string][]string{
 	"netcat-openbsd":  {"usr/bin/nc.openbsd"}, // the nc of Debian's BusyBox has no -z
 }
 
-// authorities has one file for each certificate. The image has them as one bundle.
-const authorities = "usr/share/ca-certificates/mozilla/"
+// caDir has one file for each CA certificate. The image contains them as one bundle.
+const caDir = "usr/share/ca-certificates/mozilla/"
 
 // debianFiles returns the files that the image takes from Debian's packages for an architecture.
 func debianFiles(arch string) (all []file, err error) {
@@ -44,7 +44,7 @@ func debianFiles(arch string) (all []file, err error) {
 	if err := download(dir, arch); err != nil {
 		return nil, err
 	}
-	for name, patterns := range wanted {
+	for name, patterns := range packageFiles {
 		found, _ := filepath.Glob(filepath.Join(dir, name+"_*.deb")) // the pattern is well-formed
 		if len(found) != 1 {
 			return nil, fmt.Errorf("apt-get downloaded %d files for %s", len(found), name)
@@ -91,7 +91,7 @@ Dir::Etc { SourceList "DIR/sources.list"; SourceParts "DIR/none"; Preferences "D
 		return err
 	}
 	args := []string{"--config-file", "apt.conf", "download"}
-	for name := range wanted {
+	for name := range packageFiles {
 		args = append(args, name)
 	}
 	_, err = run(dir, "apt-get", args...)
@@ -109,7 +109,7 @@ func run(dir, program string, args ...string) ([]byte, error) {
 	return out, nil
 }
 
-// extract returns the files and links of a package that match some patterns. A pattern without a
+// extract returns the files and links of a package that match the patterns. A pattern without a
 // match is an error: the package has changed, and the image would be incomplete.
 func extract(deb string, patterns []string) (files []file, err error) {
 	archive, err := run("", "dpkg-deb", "--fsys-tarfile", deb)
@@ -142,12 +142,12 @@ func extract(deb string, patterns []string) (files []file, err error) {
 	return files, nil
 }
 
-// bundle replaces the single certificates by the file that update-ca-certificates would write.
+// bundle replaces the individual certificates with the file that update-ca-certificates would write.
 func bundle(files []file) (rest []file) {
 	slices.SortFunc(files, byPath)
 	var all strings.Builder
 	for _, f := range files {
-		if strings.HasPrefix(f.path, authorities) {
+		if strings.HasPrefix(f.path, caDir) {
 			all.WriteString(strings.TrimSpace(f.content) + "\n")
 		} else {
 			rest = append(rest, f)

@@ -25,9 +25,9 @@ type file struct {
 	capabilities        string // the value of the attribute security.capability
 }
 
-// mayChown is cap_chown=ep as Linux's vfs_cap_data of revision 2, which names no user namespace. It has
+// capChown is cap_chown=ep as Linux's vfs_cap_data of revision 2, which names no user namespace. It has
 // five little-endian words: the revision with the flag "effective", the permitted set, and three empty sets.
-const mayChown = "\x01\x00\x00\x02" + "\x01\x00\x00\x00" + "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
+const capChown = "\x01\x00\x00\x02" + "\x01\x00\x00\x00" + "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
 
 func byPath(a, b file) int { return strings.Compare(a.path, b.path) }
 
@@ -38,10 +38,10 @@ const applets = `[ arch ash awk base64 basename cat chgrp chmod chown clear cmp 
 	sha1sum sha256sum sha512sum sleep sort ssl_client stat stty su sync tac tail tar tee telnet test timeout top touch tr true truncate tty
 	uname uniq unzip uptime vi watch wc which whoami xargs xxd yes zcat`
 
-// names are those under which the program is another command: see commandFor in cmd/warren.
-const names = "rabbitmq-server rabbitmqctl rabbitmq-diagnostics rabbitmq-queues rabbitmq-streams rabbitmq-upgrade rabbitmq-plugins rabbitmqadmin curl"
+// linkNames are the names under which the binary acts as another command. See commandFor in cmd/warren.
+const linkNames = "rabbitmq-server rabbitmqctl rabbitmq-diagnostics rabbitmq-queues rabbitmq-streams rabbitmq-upgrade rabbitmq-plugins rabbitmqadmin curl"
 
-// baseFiles are the files that complete Debian's to a system.
+// baseFiles returns the files that a working system needs in addition to Debian's.
 func baseFiles() []file {
 	files := []file{
 		{path: "bin", link: "usr/bin"}, {path: "sbin", link: "usr/sbin"}, {path: "lib", link: "usr/lib"}, {path: "lib64", link: "usr/lib64"},
@@ -62,12 +62,12 @@ func baseFiles() []file {
 	return files
 }
 
-// ownFiles are the programs and the paths of RabbitMQ's image.
-func ownFiles(program, ownVolume []byte, version string) []file {
+// warrenFiles returns Warren's programs and the paths that RabbitMQ's image has.
+func warrenFiles(program, ownVolume []byte, version string) []file {
 	files := []file{
 		{path: "usr/bin/warren", mode: 0o755, content: string(program)},
-		{path: "usr/libexec/warren/own-volume", mode: 0o755, content: string(ownVolume), capabilities: mayChown},
-		{path: "usr/share/warren/image", mode: 0o644, content: version + "\n"}, // tells the program that it is in the image
+		{path: "usr/libexec/warren/own-volume", mode: 0o755, content: string(ownVolume), capabilities: capChown},
+		{path: "usr/share/warren/image", mode: 0o644, content: version + "\n"}, // lets the binary detect the image
 		{path: "usr/local/bin/docker-entrypoint.sh", mode: 0o755, content: entrypoint},
 		{path: "usr/local/bin/rabbitmqadmin", link: "../../bin/warren"},
 		{path: "etc/rabbitmq/conf.d/10-defaults.conf", mode: 0o644, owner: user,
@@ -79,7 +79,7 @@ func ownFiles(program, ownVolume []byte, version string) []file {
 		bitnami/ bitnami/rabbitmq/ bitnami/rabbitmq/mnesia/ opt/bitnami/rabbitmq/.rabbitmq/mnesia/`) {
 		files = append(files, file{path: dir, mode: 0o1777, owner: user})
 	}
-	for name := range strings.FieldsSeq(names) {
+	for name := range strings.FieldsSeq(linkNames) {
 		files = append(files, file{path: "usr/bin/" + name, link: "warren"}, file{path: "opt/rabbitmq/sbin/" + name, link: "../../../usr/bin/warren"})
 	}
 	return files

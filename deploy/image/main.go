@@ -20,7 +20,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 )
 
-// user is who the node runs as: RabbitMQ's image has the same number, so that volumes move.
+// user is the node's UID. It matches RabbitMQ's image, so that volumes can be reused.
 const user = 999
 
 func main() {
@@ -53,12 +53,12 @@ func write(binary, helper, arch, version, to string) error {
 	if err != nil {
 		return err
 	}
-	// The base layer has no time, so that releases share it until Debian updates a package.
+	// The base layer has no timestamp, so that releases share it until Debian updates a package.
 	image, err := withLayer(empty.Image, append(debian, baseFiles()...), time.Unix(0, 0).UTC())
 	if err != nil {
 		return err
 	}
-	if image, err = withLayer(image, ownFiles(program, ownVolume, version), when); err != nil {
+	if image, err = withLayer(image, warrenFiles(program, ownVolume, version), when); err != nil {
 		return err
 	}
 	image, err = mutate.ConfigFile(image, config(image, arch, version, when))
@@ -88,7 +88,7 @@ func withLayer(image v1.Image, files []file, when time.Time) (v1.Image, error) {
 	return mutate.AppendLayers(image, layer)
 }
 
-// config is how the image runs: as RabbitMQ's does, with its variables and its folder.
+// config returns the runtime configuration, which has the variables and directory of RabbitMQ's image.
 func config(image v1.Image, arch, version string, when time.Time) *v1.ConfigFile {
 	c, err := image.ConfigFile()
 	if err != nil {
