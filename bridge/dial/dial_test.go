@@ -44,7 +44,7 @@ func (r recorder) Open(ctx context.Context, u mq.User, vhost string, forced func
 
 func dialer(r Rules) *Dialer { return &Dialer{Rules: func() Rules { return r }} }
 
-func try(t *testing.T, d *Dialer, user string, texts ...any) error {
+func tryDial(t *testing.T, d *Dialer, user string, texts ...any) error {
 	t.Helper()
 	c, _, err := d.Dial(t.Context(), uris(t, texts...), As{User: user})
 	if err == nil {
@@ -53,17 +53,17 @@ func try(t *testing.T, d *Dialer, user string, texts ...any) error {
 	return err
 }
 
-func TestTheResolvedAddressIsChecked(t *testing.T) {
+func TestResolvedAddressChecked(t *testing.T) {
 	s := amqptest.Serve(t, newRecorder(), amqptest.Config{})
 	named := "amqp://" + strings.Replace(s.Addr, "127.0.0.1", "localhost", 1)
-	wantError(t, try(t, dialer(Rules{AllowedHosts: hosts(t, "10.0.0.0/8")}), "", named), "does not allow")
-	wantError(t, try(t, dialer(Rules{AllowedHosts: hosts(t, "127.0.0.1")}), "", named), "")
+	wantError(t, tryDial(t, dialer(Rules{AllowedHosts: hosts(t, "10.0.0.0/8")}), "", named), "does not allow")
+	wantError(t, tryDial(t, dialer(Rules{AllowedHosts: hosts(t, "127.0.0.1")}), "", named), "")
 }
 
-func TestARestrictedLinkReachesLoopbackOnlyIfItIsListed(t *testing.T) {
+func TestRestrictedLinkNeedsListedLoopback(t *testing.T) {
 	s := amqptest.Serve(t, newRecorder(), amqptest.Config{})
-	wantError(t, try(t, dialer(Rules{}), "alice", "amqp://"+s.Addr), "only an administrator's link")
-	wantError(t, try(t, dialer(Rules{AllowedHosts: hosts(t, s.Addr)}), "alice", "amqp://"+s.Addr), "")
+	wantError(t, tryDial(t, dialer(Rules{}), "alice", "amqp://"+s.Addr), "only an administrator's link")
+	wantError(t, tryDial(t, dialer(Rules{AllowedHosts: hosts(t, s.Addr)}), "alice", "amqp://"+s.Addr), "")
 }
 
 // silentNetwork never completes a connection.
@@ -74,7 +74,7 @@ func (silentNetwork) Dial(ctx context.Context, _ string) (net.Conn, error) {
 	return nil, ctx.Err()
 }
 
-func TestADialForHTTPTimesOut(t *testing.T) {
+func TestDialContextTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := dialer(Rules{})
 		d.Network = silentNetwork{}
@@ -83,19 +83,19 @@ func TestADialForHTTPTimesOut(t *testing.T) {
 	})
 }
 
-func TestAllURIsAreTried(t *testing.T) {
+func TestDialTriesAllURIs(t *testing.T) {
 	s := amqptest.Serve(t, newRecorder(), amqptest.Config{})
-	wantError(t, try(t, dialer(Rules{AllowedHosts: hosts(t, s.Addr)}), "", "amqp://127.0.0.2", "amqp://127.0.0.3", "amqp://"+s.Addr), "")
+	wantError(t, tryDial(t, dialer(Rules{AllowedHosts: hosts(t, s.Addr)}), "", "amqp://127.0.0.2", "amqp://127.0.0.3", "amqp://"+s.Addr), "")
 }
 
-func TestNamedCredentialsComeFromTheirFile(t *testing.T) {
+func TestNamedCredentialsFromFile(t *testing.T) {
 	broker, file := newRecorder(), filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(file, []byte("s3cret\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s := amqptest.Serve(t, broker, amqptest.Config{})
 	d := dialer(Rules{Credentials: map[string]Credentials{"old": {User: "bob", PasswordFile: file, Hosts: hosts(t, s.Addr)}}})
-	if err := try(t, d, "", "amqp://"+s.Addr+"?credentials=old&auth_mechanism=amqplain"); err != nil {
+	if err := tryDial(t, d, "", "amqp://"+s.Addr+"?credentials=old&auth_mechanism=amqplain"); err != nil {
 		t.Fatal(err)
 	}
 	if got := <-broker.logins; got.User != "bob" || got.Password != "s3cret" || got.Mechanism != "AMQPLAIN" {
@@ -103,7 +103,7 @@ func TestNamedCredentialsComeFromTheirFile(t *testing.T) {
 	}
 }
 
-func TestTLSVerifiesTheServersName(t *testing.T) {
+func TestTLSVerifiesServerName(t *testing.T) {
 	web := httptest.NewTLSServer(nil) // for its certificate, which names 127.0.0.1
 	defer web.Close()
 	roots := x509.NewCertPool()
@@ -113,8 +113,8 @@ func TestTLSVerifiesTheServersName(t *testing.T) {
 	d.TLS = func(o uri.TLS) (*tls.Config, error) {
 		return &tls.Config{RootCAs: roots, ServerName: o.ServerName}, nil
 	}
-	wantError(t, try(t, d, "", "amqps://"+s.Addr), "")
-	wantError(t, try(t, d, "", "amqps://"+s.Addr+"?server_name_indication=other.test"), "other.test")
+	wantError(t, tryDial(t, d, "", "amqps://"+s.Addr), "")
+	wantError(t, tryDial(t, d, "", "amqps://"+s.Addr+"?server_name_indication=other.test"), "other.test")
 }
 
 // localDialer connects to a server whose settings would refuse most network clients.
@@ -128,11 +128,11 @@ func localDialer(t *testing.T, b frontend.Broker, mechanism string) *Dialer {
 	return d
 }
 
-func TestALocalEndRunsAsTheLinksUser(t *testing.T) {
+func TestLocalEndRunsAsLinkUser(t *testing.T) {
 	broker := newRecorder()
 	d := localDialer(t, broker, frontend.External)
 	for user, want := range map[string]string{"alice": "alice", "": UnrestrictedUser} {
-		if err := try(t, d, user, "amqp://"); err != nil {
+		if err := tryDial(t, d, user, "amqp://"); err != nil {
 			t.Fatal(err)
 		}
 		if got := <-broker.opened; got.Name != want || (got.Rights != nil) != (user == "") {
@@ -141,9 +141,9 @@ func TestALocalEndRunsAsTheLinksUser(t *testing.T) {
 	}
 }
 
-func TestARestrictedLocalLoginIsNotFromLoopback(t *testing.T) {
+func TestRestrictedLocalLoginNotLoopback(t *testing.T) {
 	broker := newRecorder()
-	if err := try(t, localDialer(t, broker, "PLAIN"), "alice", "amqp://guest:guest@"); err != nil {
+	if err := tryDial(t, localDialer(t, broker, "PLAIN"), "alice", "amqp://guest:guest@"); err != nil {
 		t.Fatal(err)
 	}
 	if got := <-broker.logins; got.User != "guest" || got.Loopback {
@@ -151,7 +151,7 @@ func TestARestrictedLocalLoginIsNotFromLoopback(t *testing.T) {
 	}
 }
 
-func TestAZoneDoesNotHideTheUnspecifiedAddress(t *testing.T) {
+func TestUnspecifiedAddressWithZoneRejected(t *testing.T) {
 	ln, err := net.Listen("tcp", "[::1]:0")
 	if err != nil {
 		t.Skip("the machine has no IPv6")
@@ -161,5 +161,5 @@ func TestAZoneDoesNotHideTheUnspecifiedAddress(t *testing.T) {
 		return ln
 	})
 	_, port, _ := net.SplitHostPort(ln.Addr().String())
-	wantError(t, try(t, dialer(Rules{}), "alice", "amqp://[::%25lo]:"+port), "only an administrator's link")
+	wantError(t, tryDial(t, dialer(Rules{}), "alice", "amqp://[::%25lo]:"+port), "only an administrator's link")
 }

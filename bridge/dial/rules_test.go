@@ -61,11 +61,11 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-func TestAURIMayNameNoFileWithoutFilesDir(t *testing.T) {
+func TestTLSFileRequiresFilesDir(t *testing.T) {
 	wantError(t, Rules{}.Check(uris(t, "amqps://a?cacertfile=/ca.pem")[0]), "set links.files_dir")
 }
 
-func TestParseHostsRefusesWhatItCouldNotMatch(t *testing.T) {
+func TestParseHostsRejectsInvalid(t *testing.T) {
 	for _, text := range []string{"", "*", "a,", "a b", "a:x", "amqp://a", "10.0.0.0/33", "a.*"} {
 		if _, err := ParseHosts(text); err == nil {
 			t.Errorf("%q was accepted", text)

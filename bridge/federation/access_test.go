@@ -19,7 +19,7 @@ func addPolicymaker(c *linktest.Cluster, name, queues string) *linktest.Cluster 
 	return &as
 }
 
-func TestAnUpstreamDoesNotGainThePermissionsOfASet(t *testing.T) {
+func TestUpstreamDoesNotInheritSetPermissions(t *testing.T) {
 	linktest.Run(t, []int{1}, func(t *testing.T, all []*linktest.Cluster) {
 		c := all[0]
 		bob, eve := addPolicymaker(c, "bob", ".*"), addPolicymaker(c, "eve", "^q$")
@@ -40,7 +40,7 @@ func TestAnUpstreamDoesNotGainThePermissionsOfASet(t *testing.T) {
 	})
 }
 
-func TestALinkDoesNotPassToANewUserOfTheSameName(t *testing.T) {
+func TestLinkNotInheritedByRecreatedUser(t *testing.T) {
 	linktest.Run(t, []int{1}, func(t *testing.T, all []*linktest.Cluster) {
 		c := all[0]
 		c.DeclareQueue("q", nil)

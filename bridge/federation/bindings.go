@@ -24,9 +24,9 @@ type bindings struct {
 	local *meta.Exchange // as of the last update
 	sent  map[string]*sentBinding
 
-	some   atomic.Bool   // sent is not empty
-	masked atomic.Bool   // a message has come with blind keys, which the upstream masks by the bindings
-	lost   chan struct{} // closed when a message shows that the upstream has none
+	nonEmpty atomic.Bool   // sent is not empty
+	masked   atomic.Bool   // a message has come with blind keys, which the upstream masks by the bindings
+	lost     chan struct{} // closed when a message shows that the upstream has none
 }
 
 // sentBinding is a binding at the upstream. Local bindings that differ only in their destinations share one.
@@ -44,8 +44,8 @@ func (bs *bindings) update(x *meta.Exchange) []mq.Op {
 	}
 	var changed []string
 	for b, added := range x.BindingsSince(bs.local) {
-		args, travels := bs.arguments(b)
-		if !travels {
+		args, propagates := bs.arguments(b)
+		if !propagates {
 			continue
 		}
 		id := string(fieldtable.Append(fieldtable.AppendShortString(nil, b.Key), args))
@@ -70,13 +70,13 @@ func (bs *bindings) update(x *meta.Exchange) []mq.Op {
 			s.bound, binds = true, append(binds, s.op)
 		}
 	}
-	bs.some.Store(len(bs.sent) > 0)
+	bs.nonEmpty.Store(len(bs.sent) > 0)
 	return append(binds, unbinds...)
 }
 
 // arguments returns the arguments that a binding has at the upstream. A binding from a further downstream
 // travels only as far as a message could come: each link takes one hop off, and applies its own limit.
-func (bs *bindings) arguments(b *meta.Binding) (args mq.Table, travels bool) {
+func (bs *bindings) arguments(b *meta.Binding) (args mq.Table, propagates bool) {
 	args, _ = meta.CutGiven(b.Args)
 	value, _ := args.Get(boundFrom)
 	path, _ := value.([]any)

@@ -16,7 +16,7 @@ func newBindings() *bindings {
 	}
 }
 
-func TestOnlyTheDifferenceOfBindingsIsSent(t *testing.T) {
+func TestBindingUpdatesAreIncremental(t *testing.T) {
 	m, bs := newMetadata(t, declareExchange("x"), declareExchange("inner"), declareQueue("q")), newBindings()
 	toQueue := meta.Binding{VHost: "shop", Source: "x", Destination: "q", Key: "a"}
 	toExchange := meta.Binding{VHost: "shop", Source: "x", Destination: "inner", ToExchange: true, Key: "a"}
@@ -46,7 +46,7 @@ func TestOnlyTheDifferenceOfBindingsIsSent(t *testing.T) {
 	}
 }
 
-func TestBindingsTravelAsFarAsMessages(t *testing.T) {
+func TestBindingPropagationHops(t *testing.T) {
 	entry := func(cluster string, hops int16) any {
 		return append(format.Site{Cluster: cluster, VHost: "/"}.Fields(), mq.Field{Key: "hops", Value: hops})
 	}

@@ -83,7 +83,7 @@ func testLinksUnderAlarm(t *testing.T, address func(name string) (exchange, key 
 	})
 }
 
-func TestBlockedExchangeLinksStayWithinTheBudget(t *testing.T) {
+func TestBlockedExchangeLinksWithinBudget(t *testing.T) {
 	address := func(name string) (string, string) { return name, "" }
 	testLinksUnderAlarm(t, address, func(_ *testing.T, down *linktest.Cluster, name string) func() []amqp091.Delivery {
 		down.DeclareExchange(name, "fanout")
@@ -93,7 +93,7 @@ func TestBlockedExchangeLinksStayWithinTheBudget(t *testing.T) {
 	})
 }
 
-func TestBlockedQueueLinksStayWithinTheBudget(t *testing.T) {
+func TestBlockedQueueLinksWithinBudget(t *testing.T) {
 	address := func(name string) (string, string) { return "", name }
 	testLinksUnderAlarm(t, address, func(t *testing.T, down *linktest.Cluster, name string) func() []amqp091.Delivery {
 		down.DeclareQueue(name, nil)

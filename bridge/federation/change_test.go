@@ -16,7 +16,7 @@ import (
 )
 
 // The two upstreams are different nodes of one cluster, so their links use the same queue.
-func TestReplacingAnUpstreamByAnotherAddressKeepsItsBacklog(t *testing.T) {
+func TestUpstreamAddressChangeKeepsBacklog(t *testing.T) {
 	linktest.Run(t, []int{2, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		subscribe(down, "k")
@@ -33,7 +33,7 @@ func TestReplacingAnUpstreamByAnotherAddressKeepsItsBacklog(t *testing.T) {
 	})
 }
 
-func TestReplacingAnUpstreamByAnotherClusterDeletesItsQueue(t *testing.T) {
+func TestUpstreamClusterChangeDeletesQueue(t *testing.T) {
 	linktest.Run(t, []int{1, 1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		former, next, down := c[0], c[1], c[2]
 		subscribe(down, "k")
@@ -46,7 +46,7 @@ func TestReplacingAnUpstreamByAnotherClusterDeletesItsQueue(t *testing.T) {
 }
 
 // Both links replace the same relays, with various offsets between them.
-func TestTwoLinksToOneUpstreamLoseNothing(t *testing.T) {
+func TestTwoLinksToSameUpstreamLoseNothing(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		subscribe(down, "k")
@@ -72,7 +72,7 @@ func TestTwoLinksToOneUpstreamLoseNothing(t *testing.T) {
 	})
 }
 
-func TestALinkRunsAfterTheKeysOfItsQueueHaveChanged(t *testing.T) {
+func TestLinkRunsAfterQueueArgumentsChange(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		subscribe(down, "k")
@@ -86,7 +86,7 @@ func TestALinkRunsAfterTheKeysOfItsQueueHaveChanged(t *testing.T) {
 }
 
 // The refused binding leaves an incomplete relay A beside the complete relay B. The next link has no state.
-func TestARenamedUpstreamKeepsTheCompleteRelay(t *testing.T) {
+func TestRenamedUpstreamKeepsCompleteRelay(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		const key, refused = "a.longer.key", "#.#.#"
 		up, down := c[0], c[1]
@@ -122,7 +122,7 @@ func (n slowNetwork) Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
 // The successor is defined, and runs, while the removal of the former link is connecting.
-func TestASlowRemovalKeepsTheQueueOfALaterLink(t *testing.T) {
+func TestSlowRemovalKeepsSuccessorQueue(t *testing.T) {
 	var slow atomic.Value
 	configure := func(_ int, cfg *node.Config) { cfg.Network = slowNetwork{cfg.Network.(*network.Host), &slow} }
 	linktest.RunWith(t, []int{2, 1}, configure, func(t *testing.T, c []*linktest.Cluster) {

@@ -12,7 +12,7 @@ import (
 )
 
 // The upstream shows a blind key only while the link has a binding for it, so the two deliveries differ.
-func TestARedeliveryWithOtherBlindKeysIsNotDoubled(t *testing.T) {
+func TestRedeliveryWithDifferentBCCDeduplicated(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		subscribe(down, "k")
@@ -35,7 +35,7 @@ func TestARedeliveryWithOtherBlindKeysIsNotDoubled(t *testing.T) {
 }
 
 // The link holds messages whose keys the upstream has masked for a binding that is then replaced.
-func TestABlockedLinkKeepsBlindKeysWhenABindingIsReplaced(t *testing.T) {
+func TestBlockedLinkKeepsBCCAcrossRebind(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		const count = 10
 		up, down := c[0], c[1]

@@ -60,7 +60,7 @@ func (l *exchangeLink) forward(ctx context.Context, h bridge.Host) error {
 		from: format.Site{Cluster: ends.Source.ClusterName(), VHost: ends.SourceURI.VHost()},
 		to:   format.Site{Cluster: h.ClusterName(), VHost: l.id.VHost},
 	}
-	cfg := l.pumping()
+	cfg := l.pumpConfig()
 	if cfg.Queue, err = l.queueName(bs.to.Cluster, bs.from.VHost); err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (l *exchangeLink) replaceRelay(ctx context.Context, h bridge.Host, ends *pu
 	}
 	hasA, errA := exists(ctx, ends.Source, passiveExchange(letterA.relay(queue)))
 	hasB, errB := exists(ctx, ends.Source, passiveExchange(letterB.relay(queue)))
-	guarded, errS := postSentinel(ctx, ends.Source, queue, l.remote) // before the bindings that it guards
+	guarded, errS := declareSentinel(ctx, ends.Source, queue, l.remote) // before the bindings that it guards
 	if err := cmp.Or(errA, errB, errS); err != nil {
 		return err
 	}
@@ -216,11 +216,11 @@ func isBlocked(h bridge.Host) (blocked bool) {
 
 // followBindings sends each change of the local bindings until it fails.
 func (l *exchangeLink) followBindings(ctx context.Context, h bridge.Host, ends *pump.Ends, bs *bindings) error {
-	requests := control{host: h, pumping: ends}
+	requests := controlConn{host: h, primary: ends}
 	defer requests.close()
-	period := checkEvery
+	period := checkInterval
 	if !bs.guarded {
-		period = repeatEvery
+		period = rebindInterval
 	}
 	for check := time.After(period); h.ClusterName() == bs.to.Cluster; {
 		changed, err := l.sendBindings(ctx, h, requests.ends(ctx), bs)

@@ -66,7 +66,7 @@ func hops(d amqp091.Delivery) []any {
 	return entries
 }
 
-func TestAnExchangeLinkFollowsBindingsUntilItsPolicyIsRemoved(t *testing.T) {
+func TestExchangeLinkLifecycle(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		queue := "federation: x -> " + clusterName(down)
@@ -98,7 +98,7 @@ func TestAnExchangeLinkFollowsBindingsUntilItsPolicyIsRemoved(t *testing.T) {
 	})
 }
 
-func TestRenamingAnUpstreamKeepsItsBacklog(t *testing.T) {
+func TestUpstreamRenameKeepsBacklog(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		subscribe(down, "#")
@@ -116,7 +116,7 @@ func TestRenamingAnUpstreamKeepsItsBacklog(t *testing.T) {
 }
 
 // All three clusters have the default name, and the limit of hops would allow a second round.
-func TestAMessagePassesEachClusterOfARingOnce(t *testing.T) {
+func TestRingDeliversOncePerCluster(t *testing.T) {
 	linktest.Run(t, []int{1, 1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		connect := func(maxHops int, relayed ...[]string) {
 			for i := range c {
@@ -183,7 +183,7 @@ func expectEachOnce(t *testing.T, c *linktest.Cluster, count int) {
 	}
 }
 
-func TestAnExchangeLinkFailsOverWithoutLossOrDuplicates(t *testing.T) {
+func TestExchangeLinkFailoverExactlyOnce(t *testing.T) {
 	linktest.Run(t, []int{1, 3}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		queue := "federation: x -> " + clusterName(down)
@@ -207,7 +207,7 @@ func TestAnExchangeLinkFailsOverWithoutLossOrDuplicates(t *testing.T) {
 }
 
 // The upstream refuses the first binding, so every run stops while its relay is incomplete.
-func TestTheFormerRelayStaysUntilTheNextIsComplete(t *testing.T) {
+func TestOldRelayKeptUntilNewIsComplete(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		const key, refused = "a.longer.key", "#.#.#"
 		up, down := c[0], c[1]
@@ -229,7 +229,7 @@ func TestTheFormerRelayStaysUntilTheNextIsComplete(t *testing.T) {
 	})
 }
 
-func TestARelayDropsMessagesThatWouldLoopOrTravelTooFar(t *testing.T) {
+func TestRelayDropsLoopsAndExcessHops(t *testing.T) {
 	linktest.Run(t, []int{1}, func(t *testing.T, c []*linktest.Cluster) {
 		hop := func(cluster, vhost string) any { return amqp091.Table{"cluster-name": cluster, "vhost": vhost} }
 		paths := []any{"no array", []any{hop("down", "other")}, []any{hop("down", "/")}, []any{hop("a", "/"), hop("b", "/")}}

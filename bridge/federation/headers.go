@@ -30,7 +30,7 @@ func (l *exchangeLink) transform(address string, extended bool, bs *bindings) fu
 	var hold bool
 	return func(m *pump.Message) bool {
 		headers := format.Headers(m.Content)
-		if !hold && extended && format.AwaitsBindings(headers) && bs.some.Load() {
+		if !hold && extended && format.AwaitsBindings(headers) && bs.nonEmpty.Load() {
 			hold = true
 			close(bs.lost)
 		}

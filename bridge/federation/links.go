@@ -29,13 +29,13 @@ func Links(v *meta.View) (links []bridge.Link) {
 		selector := newSelector(v, parameters[vhost])
 		for x := range v.EachExchange(vhost) {
 			if x.Name != "" && !x.Internal {
-				for _, u := range selector.of(x.Policy()) {
+				for _, u := range selector.forPolicy(x.Policy()) {
 					add(newExchangeLink(x, u).describe())
 				}
 			}
 		}
 		for q := range v.EachQueue(vhost) {
-			for _, u := range selector.of(q.Policy()) {
+			for _, u := range selector.forPolicy(q.Policy()) {
 				if canFederate(q, &u) {
 					add(newQueueLink(q, u).describe())
 				}

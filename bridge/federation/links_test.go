@@ -51,7 +51,7 @@ func declareExchange(name string) meta.Op {
 	return meta.ExchangeDeclare{VHost: "shop", Name: name, Type: "topic"}
 }
 
-func TestCheckNamesTheFaultyKey(t *testing.T) {
+func TestCheckNamesInvalidKey(t *testing.T) {
 	for value, want := range map[string]string{
 		`"amqp://u:s3cret@h"`:                         "JSON object",
 		`{}`:                                          "uri: the key is required",
@@ -80,7 +80,7 @@ func TestCheckNamesTheFaultyKey(t *testing.T) {
 	}
 }
 
-func TestCheckListsTheLocalVHosts(t *testing.T) {
+func TestCheckListsLocalVHosts(t *testing.T) {
 	needs, err := Check(UpstreamComponent, "shop", []byte(`{"uri": ["amqp://h/remote", "amqp:///other", "amqp://u:p@/own"],
 		"expires": 1800000, "message-ttl": 0, "max-hops": 1, "prefetch-count": 500, "reconnect-delay": 0, "ack-mode": "no-ack",
 		"trust-user-id": true, "exchange": "", "queue": "q", "queue-type": "quorum", "consumer-tag": "t", "bind-nowait": true,
@@ -131,7 +131,7 @@ func TestInternalObjectsAreNotFederated(t *testing.T) {
 	}
 }
 
-func TestQueueNamesAreThoseOfRabbitMQ(t *testing.T) {
+func TestQueueNamesMatchRabbitMQ(t *testing.T) {
 	for value, want := range map[string]string{
 		`{"uri": "amqp://h"}`:                       "federation: x -> c", // the vhost is the local one
 		`{"uri": "amqp://h/shop", "exchange": "y"}`: "federation: y -> c:x",

@@ -25,7 +25,7 @@ func clearPolicy(c *linktest.Cluster, name string) {
 	c.Do(http.MethodDelete, "/api/policies/%2F/"+name, nil, nil)
 }
 
-func TestTheEndOfALinkKeepsItsBacklog(t *testing.T) {
+func TestLinkRemovalKeepsBacklog(t *testing.T) {
 	for name, end := range map[string]func(up, down *linktest.Cluster){
 		"another exchange": func(up, down *linktest.Cluster) { federate(down, up, object{"exchange": "y"}) },
 		"no policy":        func(_, down *linktest.Cluster) { clearPolicy(down, "federate") },
@@ -54,7 +54,7 @@ func TestTheEndOfALinkKeepsItsBacklog(t *testing.T) {
 }
 
 // The removal cannot connect before the mode is set, so the link's own definition lacks it.
-func TestARemovalObeysTheCurrentCleanupMode(t *testing.T) {
+func TestRemovalUsesCurrentCleanupMode(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		subscribe(down, "k")
@@ -80,7 +80,7 @@ func declareAutoDelete(c *linktest.Cluster, durable bool) {
 	})
 }
 
-func TestAnAutoDeleteUpstreamQueueSurvivesPausesAndReconnects(t *testing.T) {
+func TestAutoDeleteUpstreamSurvivesReconnects(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		declareAutoDelete(up, false)
@@ -104,7 +104,7 @@ func TestAnAutoDeleteUpstreamQueueSurvivesPausesAndReconnects(t *testing.T) {
 	})
 }
 
-func TestALinkWithoutConfigureAccessKeepsAnAutoDeleteUpstreamQueue(t *testing.T) {
+func TestAutoDeleteUpstreamKeptWithoutConfigureAccess(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		declareAutoDelete(up, true)
@@ -121,7 +121,7 @@ func TestALinkWithoutConfigureAccessKeepsAnAutoDeleteUpstreamQueue(t *testing.T)
 	})
 }
 
-func TestAnAutoDeleteQueueThatALinkDeclaredEndsWithTheLocalOne(t *testing.T) {
+func TestDeclaredAutoDeleteUpstreamRemovedWithLocalQueue(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		declareAutoDelete(down, true)
@@ -136,7 +136,7 @@ func TestAnAutoDeleteQueueThatALinkDeclaredEndsWithTheLocalOne(t *testing.T) {
 }
 
 // A polling link is no consumer, so the upstream queue looks empty and unused while it holds a message.
-func TestARemovalKeepsAQueueWhoseMessageALostConnectionHolds(t *testing.T) {
+func TestRemovalKeepsQueueWithUnackedMessage(t *testing.T) {
 	linktest.Run(t, []int{1, 1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, declarer, holder := c[0], c[1], c[2]
 		for _, down := range c[1:] {
@@ -164,7 +164,7 @@ func TestARemovalKeepsAQueueWhoseMessageALostConnectionHolds(t *testing.T) {
 	})
 }
 
-func TestAPausedLinkKeepsItsUpstreamQueueFromExpiring(t *testing.T) {
+func TestPausedLinkPreventsUpstreamExpiry(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		down.DeclareQueue("q", nil)
@@ -178,7 +178,7 @@ func TestAPausedLinkKeepsItsUpstreamQueueFromExpiring(t *testing.T) {
 	})
 }
 
-func TestAMessageThatMatchesByABlindKeyArrives(t *testing.T) {
+func TestBCCMatchForwarded(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		subscribe(down, "to.*")
@@ -207,7 +207,7 @@ func TestAMessageThatMatchesByABlindKeyArrives(t *testing.T) {
 	})
 }
 
-func TestAHistoryExchangeRepeatsNothingToALink(t *testing.T) {
+func TestHistoryExchangeNotReplayed(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		up.DeclareExchange("x", "x-recent-history")
@@ -223,7 +223,7 @@ func TestAHistoryExchangeRepeatsNothingToALink(t *testing.T) {
 	})
 }
 
-func TestARecreatedUpstreamExchangeGetsAllBindings(t *testing.T) {
+func TestRecreatedUpstreamExchangeRebound(t *testing.T) {
 	for name, write := range map[string]string{"with a sentinel": ".*", "without write access": "^federation: "} {
 		t.Run(name, func(t *testing.T) {
 			linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
@@ -253,7 +253,7 @@ func TestARecreatedUpstreamExchangeGetsAllBindings(t *testing.T) {
 	}
 }
 
-func TestBindNowaitSavesTheRoundTrips(t *testing.T) {
+func TestBindNowaitAvoidsRoundTrips(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		const count = 100
 		up, down := c[0], c[1]
@@ -271,7 +271,7 @@ func TestBindNowaitSavesTheRoundTrips(t *testing.T) {
 }
 
 // The message reaches x by its routing key, and matches the link's binding by a blind key.
-func TestABlindKeyCountsWhicheverWayTheMessageCame(t *testing.T) {
+func TestBCCMatchThroughExchangeBinding(t *testing.T) {
 	for name, meanwhile := range map[string]func(*amqp091.Channel) error{
 		"the way remains": func(*amqp091.Channel) error { return nil },
 		"the way is gone": func(ch *amqp091.Channel) error { return ch.ExchangeDelete("entry", false, false) },
@@ -297,7 +297,7 @@ func TestABlindKeyCountsWhicheverWayTheMessageCame(t *testing.T) {
 	}
 }
 
-func TestABacklogKeepsItsBlindKeysWhenTheUpstreamExchangeIsDeleted(t *testing.T) {
+func TestBacklogKeepsBCCAfterExchangeDeletion(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		const count = 20
 		up, down := c[0], c[1]
@@ -317,7 +317,7 @@ func TestABacklogKeepsItsBlindKeysWhenTheUpstreamExchangeIsDeleted(t *testing.T)
 	})
 }
 
-func TestAnAutoDeleteQueueThatAppearsDuringAPauseSurvives(t *testing.T) {
+func TestAutoDeleteQueueCreatedDuringPauseSurvives(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		down.DeclareQueue("q", nil)
@@ -336,7 +336,7 @@ func TestAnAutoDeleteQueueThatAppearsDuringAPauseSurvives(t *testing.T) {
 	})
 }
 
-func TestALinkWithTheLongestQueueNameIsRemoved(t *testing.T) {
+func TestRemovalWithMaximumQueueName(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		subscribe(down, "k")
@@ -350,8 +350,8 @@ func TestALinkWithTheLongestQueueNameIsRemoved(t *testing.T) {
 	})
 }
 
-// publishBlind publishes messages to x that match "to.*" only by a blind key.
-func publishBlind(c *linktest.Cluster, count int) {
+// publishBCC publishes messages to x that match "to.*" only by a blind key.
+func publishBCC(c *linktest.Cluster, count int) {
 	c.With(func(ch *amqp091.Channel) error {
 		err := ch.Tx()
 		for range count {
@@ -362,14 +362,14 @@ func publishBlind(c *linktest.Cluster, count int) {
 	})
 }
 
-func TestANewBindingDoesNotHideThatTheOthersWereLost(t *testing.T) {
+func TestLostBindingsDetectedDespiteNewBinding(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		subscribe(down, "to.*")
 		federate(down, up, object{"prefetch-count": 1})
 		down.AwaitFederation(1)
 		down.SetPolicy("full", "^out$", "queues", object{"max-length": 1, "overflow": "reject-publish"})
-		publishBlind(up, 10)
+		publishBCC(up, 10)
 		<-time.After(100 * time.Millisecond)
 		up.With(func(ch *amqp091.Channel) error { return ch.ExchangeDelete("x", false, false) })
 		up.DeclareExchange("x", "topic")

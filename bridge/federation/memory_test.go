@@ -68,7 +68,7 @@ func runBlocked(t *testing.T, test func(t *testing.T, up, down *linktest.Cluster
 	})
 }
 
-func TestABlockedLinkFollowsBindingsWithoutReadingItsPrefetch(t *testing.T) {
+func TestBlockedLinkUpdatesBindingsWithoutReadAhead(t *testing.T) {
 	runBlocked(t, func(t *testing.T, up, down *linktest.Cluster, meter meteredNetwork, congest func()) {
 		congest()
 		<-time.After(6 * time.Second) // includes a check of the sentinel
@@ -80,7 +80,7 @@ func TestABlockedLinkFollowsBindingsWithoutReadingItsPrefetch(t *testing.T) {
 	})
 }
 
-func TestABlockedLinkDoesNotDialAtEachChangeIfItsUpstreamRefuses(t *testing.T) {
+func TestBlockedLinkLimitsRedials(t *testing.T) {
 	runBlocked(t, func(t *testing.T, up, down *linktest.Cluster, meter meteredNetwork, congest func()) {
 		congest()
 		up.Do(http.MethodPut, "/api/vhost-limits/%2F/max-connections", object{"value": 1}, nil)

@@ -54,7 +54,7 @@ func (l *queueLink) run(ctx context.Context, h bridge.Host) error {
 		return err
 	}
 	defer ends.Close()
-	cfg := l.pumping()
+	cfg := l.pumpConfig()
 	if cfg.Poll, err = l.prepare(ctx, h, ends.Source); err != nil {
 		return fmt.Errorf("prepare the upstream queue: %w", err)
 	}
@@ -65,7 +65,7 @@ func (l *queueLink) run(ctx context.Context, h bridge.Host) error {
 	}
 	active := make(chan bool)
 	cfg.Queue, cfg.ToQueue, cfg.Active = l.remote, l.local.Name, active
-	cfg.BeforeConsume = l.guard(ends.Source)
+	cfg.BeforeConsume = l.autoDeleteGuard(ends.Source)
 	cfg.Args, cfg.Transform = mq.Table{{Key: "x-priority", Value: linkPriority}}, l.transform(ends.SourceURI.String())
 	return l.pumpWhile(ctx, h, ends, cfg, func(ctx context.Context) error { return l.followDemand(ctx, demands, active) })
 }
@@ -99,9 +99,9 @@ func (l *queueLink) prepare(ctx context.Context, h bridge.Host, c *client.Conn) 
 // refusalInterval limits the refused declarations of a link, because the upstream logs each as an error.
 const refusalInterval = time.Second
 
-// guard returns a function that fails if the upstream queue has become auto-delete, so that the next run
+// autoDeleteGuard returns a function that fails if the upstream queue has become auto-delete, so that the next run
 // polls it. A paused link has no consumer, and is not told when a client replaces the queue.
-func (l *queueLink) guard(c *client.Conn) func(context.Context) error {
+func (l *queueLink) autoDeleteGuard(c *client.Conn) func(context.Context) error {
 	var next time.Time
 	return func(ctx context.Context) error {
 		if time.Now().Before(next) {

@@ -42,7 +42,7 @@ func receive(t *testing.T, deliveries <-chan amqp091.Delivery, count int) (all [
 	return all
 }
 
-func TestAQueueLinkFetchesOnlyForAReadyConsumer(t *testing.T) {
+func TestQueueLinkFetchesOnlyOnDemand(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		const count = 100
 		up, down := c[0], c[1]
@@ -71,7 +71,7 @@ func TestAQueueLinkFetchesOnlyForAReadyConsumer(t *testing.T) {
 	})
 }
 
-func TestQueuesThatAreFederatedWithEachOtherKeepStill(t *testing.T) {
+func TestMutuallyFederatedQueuesDoNotBounce(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		for i := range c {
 			c[i].DeclareQueue("q", nil)
@@ -97,7 +97,7 @@ func TestQueuesThatAreFederatedWithEachOtherKeepStill(t *testing.T) {
 	})
 }
 
-func TestAQueueLinkFailsOverWithItsQueue(t *testing.T) {
+func TestQueueLinkFailover(t *testing.T) {
 	linktest.Run(t, []int{1, 3}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		down.DeclareQueue("q", nil)
@@ -123,7 +123,7 @@ func TestAQueueLinkFailsOverWithItsQueue(t *testing.T) {
 	})
 }
 
-func TestAQueueLinkRecordsTheAddressOfAMessageFromAnExchangeLink(t *testing.T) {
+func TestQueueLinkRecordsOriginalAddress(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		a, b := c[0], c[1]
 		b.DeclareExchange("x", "topic")
@@ -143,7 +143,7 @@ func TestAQueueLinkRecordsTheAddressOfAMessageFromAnExchangeLink(t *testing.T) {
 }
 
 // Shovels of one name read local exchanges through queues of one name, in any cluster.
-func TestAPolicyDoesNotFederateTheQueueOfAShovel(t *testing.T) {
+func TestShovelBufferNotFederated(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		forward := func(c *linktest.Cluster, uri, state string) {

@@ -106,7 +106,7 @@ func (l *exchangeLink) possibleSuccessors(h bridge.Host) (others []upstream) {
 	if x == nil {
 		return nil
 	}
-	for _, u := range newSelector(v, upstreamsByVHost(v)[x.VHost]).of(x.Policy()) {
+	for _, u := range newSelector(v, upstreamsByVHost(v)[x.VHost]).forPolicy(x.Policy()) {
 		if newExchangeLink(x, u).remote == l.remote && overlap(l.uris, u.uris, uri.URI.VHost) {
 			others = append(others, u)
 		}

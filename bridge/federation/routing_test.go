@@ -11,7 +11,7 @@ import (
 	"warren/test/sim/linktest"
 )
 
-func TestHeadersBindingsMatchDespiteTheArgumentThatALinkAdds(t *testing.T) {
+func TestHeadersBindingIgnoresBoundFromArgument(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		matches := []string{"all", "any", "all-with-x", "any-with-x"}

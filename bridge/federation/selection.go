@@ -31,8 +31,8 @@ func newSelector(v *meta.View, parameters []*meta.Parameter) *selector {
 	return s
 }
 
-// of returns the upstreams of a policy, which may be nil.
-func (s *selector) of(p *meta.Policy) []upstream {
+// forPolicy returns the upstreams of a policy, which may be nil.
+func (s *selector) forPolicy(p *meta.Policy) []upstream {
 	if p == nil {
 		return nil
 	}

@@ -14,14 +14,14 @@ import (
 // auto-delete exchange, the sentinel, to the upstream exchange as its source. No message passes through it,
 // and it disappears with the upstream exchange. A link that may not make this binding repeats all of its own.
 const (
-	checkEvery  = 5 * time.Second
-	repeatEvery = 30 * time.Second
+	checkInterval  = 5 * time.Second
+	rebindInterval = 30 * time.Second
 )
 
 func sentinelName(queue string) string { return queue + " S" }
 
-// postSentinel declares and binds the sentinel. It returns false if the user may not write to the exchange.
-func postSentinel(ctx context.Context, c *client.Conn, queue, exchange string) (bool, error) {
+// declareSentinel declares and binds the sentinel. It returns false if the user may not write to the exchange.
+func declareSentinel(ctx context.Context, c *client.Conn, queue, exchange string) (bool, error) {
 	name := sentinelName(queue)
 	_, err := pump.Change(ctx, c,
 		mq.ExchangeDeclare{Name: name, Type: "fanout", Durable: true, AutoDelete: true, Internal: true, Args: mq.Table{internalPurpose}},

@@ -149,8 +149,8 @@ func (u *upstream) reconnectDelay() time.Duration {
 	return time.Duration(max(u.delaySeconds, 1)) * time.Second
 }
 
-// pumping returns the settings of the pump that both kinds of links share.
-func (u *upstream) pumping() pump.Config {
+// pumpConfig returns the settings of the pump that both kinds of links share.
+func (u *upstream) pumpConfig() pump.Config {
 	mode, _ := pump.ParseAckMode(u.ackMode)
 	tag := u.consumerTag
 	if tag == "" {

@@ -38,7 +38,7 @@ func (c plainConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func TestDedupKeysOfAFormerDefinitionDiscardNoMessage(t *testing.T) {
+func TestDedupKeysScopedToDefinition(t *testing.T) {
 	plain := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
 	linktest.RunWith(t, []int{1, 1, 1}, plain, func(t *testing.T, c []*linktest.Cluster) {
 		host, east, west := c[0], c[1], c[2]
@@ -70,7 +70,7 @@ func TestDedupKeysOfAFormerDefinitionDiscardNoMessage(t *testing.T) {
 }
 
 // The destination takes a message whose confirmation is lost, and the shovel is then edited.
-func TestDedupKeyHoldsForTheBacklogOfAFormerExchange(t *testing.T) {
+func TestDedupKeyAppliesToRetiredBuffer(t *testing.T) {
 	plain := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
 	linktest.RunWith(t, []int{1, 1}, plain, func(t *testing.T, c []*linktest.Cluster) {
 		host, source := c[0], c[1]
@@ -98,7 +98,7 @@ func TestDedupKeyHoldsForTheBacklogOfAFormerExchange(t *testing.T) {
 }
 
 // The values of a dedup-key are unique only in the source for which it was set.
-func TestAnEditedExchangeSourceDiscardsNoMessage(t *testing.T) {
+func TestEditedExchangeSourceDropsNothing(t *testing.T) {
 	type object = linktest.Object
 	keyed := func(key, value string) object { return object{key: value, "dedup-key": "message-id"} }
 	for name, c := range map[string]struct {
@@ -143,7 +143,7 @@ func TestAnEditedExchangeSourceDiscardsNoMessage(t *testing.T) {
 	}
 }
 
-func TestAnAddedDedupKeyAppliesAfterTheBacklog(t *testing.T) {
+func TestAddedDedupKeyAppliesAfterBacklog(t *testing.T) {
 	plain := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
 	linktest.RunWith(t, []int{1, 1}, plain, func(t *testing.T, c []*linktest.Cluster) {
 		host, source := c[0], c[1]

@@ -45,8 +45,8 @@ func peek(t *testing.T, c *linktest.Cluster) client.Delivery {
 	return d
 }
 
-// publishing returns a function that publishes as a user, and returns the server's first verdict.
-func publishing(t *testing.T, c *linktest.Cluster, user string, epoch uint64) func(client.Publishing) (mq.Outcome, error) {
+// newPublisher returns a function that publishes as a user, and returns the server's first verdict.
+func newPublisher(t *testing.T, c *linktest.Cluster, user string, epoch uint64) func(client.Publishing) (mq.Outcome, error) {
 	t.Helper()
 	conn, _ := connect(t, c, user, 0)
 	ch, err := conn.Channel(t.Context())
@@ -71,7 +71,7 @@ func content(exchange, key string, headers ...mq.Field) mq.Content {
 	return format.Encode(exchange, key, format.Properties{Present: format.HasHeaders, Headers: headers}, []byte("body"))
 }
 
-func TestARedeliveryIsTheSameMessageAndNoFailure(t *testing.T) {
+func TestRedeliveryKeepsIdentityAndDeliveryCount(t *testing.T) {
 	linktest.Run(t, []int{1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", amqp091.Table{"x-queue-type": "quorum", "x-delivery-limit": 1})
 		c[0].Publish("", "in", "body")
@@ -105,7 +105,7 @@ func TestEqualMessagesHaveDifferentIdentities(t *testing.T) {
 }
 
 // A recovery can take a queue back to an earlier state, so its seqs may then belong to other messages.
-func TestARecoveryChangesIdentities(t *testing.T) {
+func TestRecoveryChangesIdentities(t *testing.T) {
 	linktest.Run(t, []int{3}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", nil)
 		c[0].Publish("", "in", "body")
@@ -118,10 +118,10 @@ func TestARecoveryChangesIdentities(t *testing.T) {
 	})
 }
 
-func TestAFullQueueConfirmsADuplicate(t *testing.T) {
+func TestFullQueueConfirmsDuplicate(t *testing.T) {
 	linktest.Run(t, []int{1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("out", amqp091.Table{"x-max-length": 1, "x-overflow": "reject-publish"})
-		publish := publishing(t, c[0], "guest", 1)
+		publish := newPublisher(t, c[0], "guest", 1)
 		for i, step := range []struct {
 			key  byte
 			want mq.Outcome
@@ -133,25 +133,25 @@ func TestAFullQueueConfirmsADuplicate(t *testing.T) {
 	})
 }
 
-func TestAUserCannotFillOrFenceTheWindowOfAnother(t *testing.T) {
+func TestDedupWindowsIsolatedPerUser(t *testing.T) {
 	linktest.Run(t, []int{1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("out", nil)
 		addUser(c[0], "other", ".*")
 		m := client.Publishing{Content: content("", "out"), Key: [16]byte{1}}
-		_, err := publishing(t, c[0], "other", 2)(m)
+		_, err := newPublisher(t, c[0], "other", 2)(m)
 		check(t, err)
-		if got, err := publishing(t, c[0], "guest", 1)(m); got != mq.Confirmed || c[0].Ready("out") != 2 {
+		if got, err := newPublisher(t, c[0], "guest", 1)(m); got != mq.Confirmed || c[0].Ready("out") != 2 {
 			t.Errorf("the outcome is %d, and the queue has %d messages: %v", got, c[0].Ready("out"), err)
 		}
 	})
 }
 
-func TestADirectMessageKeepsItsAddressAndEntersOneQueue(t *testing.T) {
+func TestDirectPublishKeepsAddress(t *testing.T) {
 	linktest.Run(t, []int{1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("out", nil)
 		c[0].DeclareQueue("bound", nil)
 		c[0].Bind("bound", "key", "amq.direct")
-		publish := publishing(t, c[0], "guest", 1)
+		publish := newPublisher(t, c[0], "guest", 1)
 		for _, p := range []client.Publishing{
 			{Content: content("amq.direct", "key")}, // its cached route must not apply to the next
 			{Content: content("amq.direct", "key"), Queue: "out"},
@@ -170,12 +170,12 @@ func TestADirectMessageKeepsItsAddressAndEntersOneQueue(t *testing.T) {
 	})
 }
 
-func TestADirectMessageNeedsWriteAccessToBothExchanges(t *testing.T) {
+func TestDirectPublishNeedsBothWritePermissions(t *testing.T) {
 	linktest.Run(t, []int{1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("out", nil)
 		for write, refused := range map[string]bool{"^amq.default$": true, "^orders$": true, "^(amq.default|orders)$": false} {
 			addUser(c[0], "link", write)
-			_, err := publishing(t, c[0], "link", 1)(client.Publishing{Content: content("orders", "key"), Queue: "out"})
+			_, err := newPublisher(t, c[0], "link", 1)(client.Publishing{Content: content("orders", "key"), Queue: "out"})
 			if pump.HasCode(err, mq.AccessRefused) != refused || !refused && err != nil {
 				t.Errorf("with write access to %s: %v", write, err)
 			}

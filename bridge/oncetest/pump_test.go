@@ -17,10 +17,10 @@ import (
 // manyWindows is a number of messages that replaces the destination's keys several times.
 const manyWindows = 20 * prefetch
 
-func TestMessagesThatADeadConnectionHoldsForLongArriveOnce(t *testing.T) {
-	withRig(t, 1, func(r *rig) {
+func TestMessagesHeldByDeadConnectionArriveOnce(t *testing.T) {
+	withFixture(t, 1, func(r *fixture) {
 		first := r.startWarm(1)
-		first.destination.deaf.Store(true)
+		first.destination.dropReads.Store(true)
 		first.source.hold()
 		r.forward(prefetch)
 		first.stop()
@@ -28,14 +28,14 @@ func TestMessagesThatADeadConnectionHoldsForLongArriveOnce(t *testing.T) {
 		r.start(1)
 		r.forward(manyWindows)
 		first.source.Conn.Close() // only now does the source redeliver them
-		r.arrivedOnce()
+		r.checkExactlyOnce()
 	})
 }
 
-func TestLatePublishesOfAnEarlierRunAreRefused(t *testing.T) {
+func TestLatePublishesOfEarlierRunRejected(t *testing.T) {
 	for _, epoch := range []uint64{1, 2} {
 		t.Run(fmt.Sprint("next epoch ", epoch), func(t *testing.T) {
-			withRig(t, 1, func(r *rig) {
+			withFixture(t, 1, func(r *fixture) {
 				first := r.startWarm(1)
 				first.destination.hold()
 				r.publish(prefetch)
@@ -46,26 +46,26 @@ func TestLatePublishesOfAnEarlierRunAreRefused(t *testing.T) {
 				r.forward(manyWindows)
 				first.destination.deliverHeld(r.t)
 				<-time.After(time.Second) // a refusal has no effect to wait for
-				r.arrivedOnce()
+				r.checkExactlyOnce()
 			})
 		})
 	}
 }
 
-func TestAFormerHostThatStillRunsLosesNothing(t *testing.T) {
-	withRig(t, 1, func(r *rig) {
+func TestStaleHostLosesNothing(t *testing.T) {
+	withFixture(t, 1, func(r *fixture) {
 		r.startWarm(2)
 		former := r.start(1)
 		r.publish(manyWindows)
 		r.a.AwaitReady("in", 0)
 		r.b.AwaitReady("out", len(r.published)-prefetch)
 		former.stop()
-		r.arrivedOnce()
+		r.checkExactlyOnce()
 	})
 }
 
-func TestRetriesForAFullQueueDoNotRepeatMessagesInOthers(t *testing.T) {
-	withRig(t, 1, func(r *rig) {
+func TestRetriesCauseNoDuplicatesInOtherQueues(t *testing.T) {
+	withFixture(t, 1, func(r *fixture) {
 		r.b.DeclareQueue("small", amqp091.Table{"x-max-length": 3, "x-overflow": "reject-publish"})
 		r.b.Bind("small", "", "amq.fanout")
 		r.b.Bind("out", "", "amq.fanout")
@@ -81,14 +81,14 @@ func TestRetriesForAFullQueueDoNotRepeatMessagesInOthers(t *testing.T) {
 		if slices.Sort(small); !slices.Equal(small, r.published) {
 			t.Errorf("the small queue had %v", small)
 		}
-		r.arrivedOnce()
+		r.checkExactlyOnce()
 	})
 }
 
 // An isolated leader still delivers for a moment, although it cannot commit the acknowledgements.
-func TestMessagesWhoseAcknowledgementsTheSourceLosesArriveOnce(t *testing.T) {
+func TestExactlyOnceWhenSourceLosesAcks(t *testing.T) {
 	linktest.Run(t, []int{3, 1}, func(t *testing.T, c []*linktest.Cluster) {
-		r := newRig(t, c)
+		r := newFixture(t, c)
 		r.publish(manyWindows)
 		for leader := r.a.NodeNamed(describe(r.a, "in").Node); r.a.Node(r.a.Via) != leader; {
 			r.a.Via++
@@ -106,13 +106,13 @@ func TestMessagesWhoseAcknowledgementsTheSourceLosesArriveOnce(t *testing.T) {
 		check(t, r.a.Heal())
 
 		r.start(2)
-		r.arrivedOnce()
+		r.checkExactlyOnce()
 	})
 }
 
 // After a timeout and a delayed retry, a message would return when the destination has forgotten its key.
-func TestAConsumerTimeoutDoesNotRepeatMessages(t *testing.T) {
-	withRig(t, 1, func(r *rig) {
+func TestConsumerTimeoutCausesNoDuplicates(t *testing.T) {
+	withFixture(t, 1, func(r *fixture) {
 		r.a.Do("PUT", "/api/policies/%2F/p", linktest.Object{"pattern": "^in$", "definition": linktest.Object{
 			"consumer-timeout": 1000, "delayed-retry-type": "all", "delayed-retry-min": 10000,
 		}}, nil)
@@ -123,13 +123,13 @@ func TestAConsumerTimeoutDoesNotRepeatMessages(t *testing.T) {
 			<-slow
 			return true
 		}})
-		r.arrivedOnce()
+		r.checkExactlyOnce()
 	})
 }
 
 // The new host's message is fresh, so the destination does not look for it among a former host's keys.
-func TestAFormerHostDoesNotRepeatAMessageOfItsSuccessor(t *testing.T) {
-	withRig(t, 1, func(r *rig) {
+func TestStaleHostDoesNotDuplicateSuccessorMessage(t *testing.T) {
+	withFixture(t, 1, func(r *fixture) {
 		former := r.startWarm(1)
 		successor := r.start(2)
 		<-time.After(time.Second)
@@ -142,6 +142,6 @@ func TestAFormerHostDoesNotRepeatAMessageOfItsSuccessor(t *testing.T) {
 		<-time.After(time.Second)
 		former.stop()
 		r.start(2)
-		r.arrivedOnce()
+		r.checkExactlyOnce()
 	})
 }

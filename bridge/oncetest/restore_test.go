@@ -10,8 +10,8 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// publishAlike publishes messages with the same body, and the same id.
-func (r *rig) publishAlike(id string) {
+// publishIdentical publishes messages with the same body, and the same id.
+func (r *fixture) publishIdentical(id string) {
 	want := r.a.Ready("in") + prefetch
 	r.a.With(func(ch *amqp091.Channel) (err error) {
 		for i := 0; i < prefetch && err == nil; i++ {
@@ -23,7 +23,7 @@ func (r *rig) publishAlike(id string) {
 }
 
 // A restored source gives its sequence numbers to new messages.
-func TestNewMessagesOfARestoredSourceArrive(t *testing.T) {
+func TestRestoredSourceMessagesArrive(t *testing.T) {
 	for name, c := range map[string]struct {
 		id          string
 		redelivered bool
@@ -32,17 +32,17 @@ func TestNewMessagesOfARestoredSourceArrive(t *testing.T) {
 		"redelivered, with other id": {id: "new", redelivered: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withRig(t, 1, func(r *rig) {
+			withFixture(t, 1, func(r *fixture) {
 				restore := cluster.Copy(r.a.Cluster)
 				check(r.t, r.a.Heal())
-				r.publishAlike("old")
+				r.publishIdentical("old")
 				first := r.start(1)
 				r.awaitSettled()
 				first.stop()
 
 				restore()
 				check(r.t, r.a.Heal())
-				r.publishAlike(c.id)
+				r.publishIdentical(c.id)
 				if c.redelivered {
 					peek(r.t, r.a)
 					r.a.AwaitReady("in", prefetch)
@@ -59,8 +59,8 @@ func TestNewMessagesOfARestoredSourceArrive(t *testing.T) {
 }
 
 // The restarts raise the link's epoch, and the restore lowers it.
-func TestAShovelOfARestoredClusterResumes(t *testing.T) {
-	withRig(t, 1, func(r *rig) {
+func TestShovelResumesAfterRestore(t *testing.T) {
+	withFixture(t, 1, func(r *fixture) {
 		r.a.SetParameter("shovel", "s", linktest.Object{
 			"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.b.URIs(), "dest-queue": "out", "reconnect-delay": 1,
 		})
@@ -76,24 +76,24 @@ func TestAShovelOfARestoredClusterResumes(t *testing.T) {
 		restore()
 		check(r.t, r.a.Heal())
 		r.forward(prefetch)
-		r.arrivedOnce()
+		r.checkExactlyOnce()
 	})
 }
 
 // A host below meta.LevelRefusals sends no checksums, so its successor must find keys without one.
-func TestMessagesInDoubtDuringAnUpgradeArriveOnce(t *testing.T) {
+func TestInDoubtMessagesArriveOnceAcrossUpgrade(t *testing.T) {
 	for _, next := range []int{11, 12} {
 		t.Run(fmt.Sprint("level ", next), func(t *testing.T) {
-			withRig(t, 1, func(r *rig) {
+			withFixture(t, 1, func(r *fixture) {
 				r.level = 11
 				first := r.startWarm(1)
-				first.destination.deaf.Store(true)
+				first.destination.dropReads.Store(true)
 				r.forward(prefetch)
 				first.stop()
 
 				r.level = next
 				r.start(2)
-				r.arrivedOnce()
+				r.checkExactlyOnce()
 			})
 		})
 	}

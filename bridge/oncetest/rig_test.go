@@ -27,39 +27,39 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// valve is a client's socket, with the faults of a network.
-type valve struct {
+// faultyConn is a client's socket, with the faults of a network.
+type faultyConn struct {
 	net.Conn
-	deaf atomic.Bool // the server's bytes are lost
+	dropReads atomic.Bool // the server's bytes are lost
 
 	mu      sync.Mutex
 	holding bool // the client's bytes and its close are delayed
 	held    []byte
 }
 
-func (v *valve) Read(p []byte) (int, error) {
+func (v *faultyConn) Read(p []byte) (int, error) {
 	for {
-		if n, err := v.Conn.Read(p); err != nil || !v.deaf.Load() {
+		if n, err := v.Conn.Read(p); err != nil || !v.dropReads.Load() {
 			return n, err
 		}
 	}
 }
 
-func (v *valve) Write(p []byte) (int, error) {
+func (v *faultyConn) Write(p []byte) (int, error) {
 	if v.delays(p) {
 		return len(p), nil
 	}
 	return v.Conn.Write(p)
 }
 
-func (v *valve) Close() error {
+func (v *faultyConn) Close() error {
 	if v.delays(nil) {
 		return nil
 	}
 	return v.Conn.Close()
 }
 
-func (v *valve) delays(p []byte) bool {
+func (v *faultyConn) delays(p []byte) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.holding {
@@ -68,14 +68,14 @@ func (v *valve) delays(p []byte) bool {
 	return v.holding
 }
 
-func (v *valve) hold() {
+func (v *faultyConn) hold() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.holding = true
 }
 
 // deliverHeld sends the delayed bytes.
-func (v *valve) deliverHeld(t *testing.T) {
+func (v *faultyConn) deliverHeld(t *testing.T) {
 	v.mu.Lock()
 	held := v.held
 	v.mu.Unlock()
@@ -84,7 +84,7 @@ func (v *valve) deliverHeld(t *testing.T) {
 }
 
 // release sends the delayed bytes, and ends the delay.
-func (v *valve) release(t *testing.T) {
+func (v *faultyConn) release(t *testing.T) {
 	v.deliverHeld(t)
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -92,12 +92,12 @@ func (v *valve) release(t *testing.T) {
 }
 
 // connect logs in as a user whose password is its name.
-func connect(t *testing.T, c *linktest.Cluster, user string, serial uint64) (*client.Conn, *valve) {
+func connect(t *testing.T, c *linktest.Cluster, user string, serial uint64) (*client.Conn, *faultyConn) {
 	t.Helper()
 	nc, err := c.DialAMQP(t.Context(), c.Node(c.Via))
 	check(t, err)
 	t.Cleanup(func() { nc.Close() })
-	v := &valve{Conn: nc}
+	v := &faultyConn{Conn: nc}
 	conn, err := client.Open(t.Context(), v, client.Config{VHost: "/", User: user, Password: user, Heartbeat: -1, Serial: serial})
 	check(t, err)
 	return conn, v
@@ -106,8 +106,8 @@ func connect(t *testing.T, c *linktest.Cluster, user string, serial uint64) (*cl
 // prefetch is small, so that a few messages fill the destination's window.
 const prefetch = 5
 
-// rig has the queue "in" in one cluster, and the queue "out" in another.
-type rig struct {
+// fixture has the queue "in" in one cluster, and the queue "out" in another.
+type fixture struct {
 	t         *testing.T
 	a, b      *linktest.Cluster
 	published []string
@@ -116,17 +116,17 @@ type rig struct {
 	level     int           // of the cluster that hosts the next run
 }
 
-func newRig(t *testing.T, c []*linktest.Cluster) *rig {
+func newFixture(t *testing.T, c []*linktest.Cluster) *fixture {
 	c[0].DeclareQueue("in", nil)
 	c[1].DeclareQueue("out", nil)
-	return &rig{t: t, a: c[0], b: c[1], level: meta.LevelNewest}
+	return &fixture{t: t, a: c[0], b: c[1], level: meta.LevelNewest}
 }
 
-func withRig(t *testing.T, size int, test func(r *rig)) {
-	linktest.Run(t, []int{size, size}, func(t *testing.T, c []*linktest.Cluster) { test(newRig(t, c)) })
+func withFixture(t *testing.T, size int, test func(r *fixture)) {
+	linktest.Run(t, []int{size, size}, func(t *testing.T, c []*linktest.Cluster) { test(newFixture(t, c)) })
 }
 
-func (r *rig) publish(count int) {
+func (r *fixture) publish(count int) {
 	first := len(r.published)
 	for i := range count {
 		r.published = append(r.published, fmt.Sprintf("%04d", first+i))
@@ -135,20 +135,20 @@ func (r *rig) publish(count int) {
 }
 
 // forward publishes messages, and waits until the destination has as many as were published.
-func (r *rig) forward(count int) {
+func (r *fixture) forward(count int) {
 	r.t.Helper()
 	r.publish(count)
 	r.b.Await("the messages to arrive", func() bool { return r.b.Ready("out") >= len(r.published) })
 }
 
 // awaitSettled waits until the source queue has neither ready nor unacknowledged messages.
-func (r *rig) awaitSettled() {
+func (r *fixture) awaitSettled() {
 	r.t.Helper()
 	r.a.Await("the source to be empty", func() bool { return describe(r.a, "in").Messages == 0 })
 }
 
-// arrivedOnce checks that the destination has each published message once.
-func (r *rig) arrivedOnce() {
+// checkExactlyOnce checks that the destination has each published message once.
+func (r *fixture) checkExactlyOnce() {
 	r.t.Helper()
 	r.awaitSettled()
 	if got := slices.Sorted(slices.Values(linktest.Bodies(r.b.Drain("out", 0)))); !slices.Equal(got, r.published) {
@@ -169,10 +169,10 @@ func describe(c *linktest.Cluster, queue string) (q queueInfo) {
 // run is one run of a pump, and its host.
 type run struct {
 	bridge.Host
-	rig                 *rig
+	fixture             *fixture
 	view                *meta.View
 	epoch               uint64
-	source, destination *valve
+	source, destination *faultyConn
 	stop                func() // waits for the pump to end
 }
 
@@ -181,22 +181,22 @@ func (r *run) View() (*meta.View, <-chan struct{}) { return r.view, nil }
 func (r *run) Report(func(*bridge.Progress))       {}
 
 func (r *run) Confirm(context.Context) error {
-	if r.epoch < r.rig.epoch.Load() {
+	if r.epoch < r.fixture.epoch.Load() {
 		return errors.New("the link has another host")
 	}
 	return nil
 }
 
-func (r *rig) start(epoch uint64) *run { return r.startWith(epoch, pump.Config{ToQueue: "out"}) }
+func (r *fixture) start(epoch uint64) *run { return r.startWith(epoch, pump.Config{ToQueue: "out"}) }
 
-func (r *rig) startWith(epoch uint64, cfg pump.Config) *run {
+func (r *fixture) startWith(epoch uint64, cfg pump.Config) *run {
 	cfg.Queue, cfg.Prefetch = "in", prefetch
 	r.runs++
 	r.epoch.Store(max(r.epoch.Load(), epoch))
 	state := meta.New()
 	_, _, err := state.Apply(1, 1, meta.AppendEntry(nil, 1, 0, meta.ClusterInit{ClusterID: "c1", Groups: [][]mq.NodeID{{"a1"}}}, meta.SettingPut{Name: meta.LevelSetting, Value: fmt.Sprint(r.level)}))
 	check(r.t, err)
-	x, ends := &run{rig: r, view: state.View(), epoch: epoch}, &pump.Ends{}
+	x, ends := &run{fixture: r, view: state.View(), epoch: epoch}, &pump.Ends{}
 	ends.Source, x.source = connect(r.t, r.a, "guest", r.runs)
 	ends.Destination, x.destination = connect(r.t, r.b, "guest", r.runs)
 	ctx, cancel := context.WithCancel(r.t.Context())
@@ -214,7 +214,7 @@ func (r *rig) startWith(epoch uint64, cfg pump.Config) *run {
 }
 
 // startWarm starts a run and forwards enough messages for the pump to use its whole prefetch.
-func (r *rig) startWarm(epoch uint64) *run {
+func (r *fixture) startWarm(epoch uint64) *run {
 	x := r.start(epoch)
 	r.forward(2 * prefetch)
 	r.awaitSettled()

@@ -18,8 +18,8 @@ var toExchange = pump.Config{Transform: func(m *pump.Message) bool {
 	return true
 }}
 
-func TestARandomExchangeRoutesARepetitionToTheSameQueue(t *testing.T) {
-	withRig(t, 1, func(r *rig) {
+func TestRandomExchangeRoutesRetryToSameQueue(t *testing.T) {
+	withFixture(t, 1, func(r *fixture) {
 		queues := linktest.Numbered(8)
 		r.b.DeclareExchange("x", "x-random")
 		for _, queue := range queues {
@@ -29,7 +29,7 @@ func TestARandomExchangeRoutesARepetitionToTheSameQueue(t *testing.T) {
 		first := r.startWith(1, toExchange)
 		r.publish(2 * prefetch)
 		r.awaitSettled()
-		first.destination.deaf.Store(true)
+		first.destination.dropReads.Store(true)
 		r.publish(prefetch)
 		<-time.After(time.Second)
 		first.stop()
@@ -46,8 +46,8 @@ func TestARandomExchangeRoutesARepetitionToTheSameQueue(t *testing.T) {
 	})
 }
 
-func TestADeduplicatingExchangeDoesNotDiscardTheRetryOfARefusedMessage(t *testing.T) {
-	withRig(t, 1, func(r *rig) {
+func TestDedupExchangeAcceptsRetryAfterNack(t *testing.T) {
+	withFixture(t, 1, func(r *fixture) {
 		r.b.With(func(ch *amqp091.Channel) error {
 			return ch.ExchangeDeclare("x", "x-message-deduplication", true, false, false, false, amqp091.Table{"x-cache-size": 100})
 		})

@@ -11,10 +11,10 @@ import (
 
 // The stall withholds the confirms from a pushing shovel, and the acknowledgements from the source of a
 // pulling one. The messages are therefore in doubt at each kill.
-func TestAShovelForwardsOnceWhileNodesAreKilled(t *testing.T) {
+func TestShovelExactlyOnceAcrossNodeKills(t *testing.T) {
 	for _, mode := range []string{"push", "pull"} {
 		t.Run(mode, func(t *testing.T) {
-			withRig(t, 3, func(r *rig) {
+			withFixture(t, 3, func(r *fixture) {
 				host, shovel := r.a, linktest.Object{"src-uri": "amqp://", "dest-uri": r.b.URIs()}
 				if mode == "pull" {
 					host, shovel = r.b, linktest.Object{"src-uri": r.a.URIs(), "dest-uri": "amqp://"}
@@ -40,20 +40,20 @@ func TestAShovelForwardsOnceWhileNodesAreKilled(t *testing.T) {
 					restart()
 					check(r.t, victim.in.Heal())
 				}
-				r.arrivedOnce()
+				r.checkExactlyOnce()
 			})
 		})
 	}
 }
 
-func TestDeletingAnEmptyDestinationLosesNoMessage(t *testing.T) {
+func TestDeleteEmptyDestinationLosesNothing(t *testing.T) {
 	t.Run("with keys", func(t *testing.T) { deleteEmptyDestination(t, true) })
 	t.Run("without keys", func(t *testing.T) { deleteEmptyDestination(t, false) }) // as from RabbitMQ
 }
 
 // The shovel declares the queue again.
 func deleteEmptyDestination(t *testing.T, deduplicate bool) {
-	withRig(t, 3, func(r *rig) {
+	withFixture(t, 3, func(r *fixture) {
 		r.a.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.b.URIs(), "dest-queue": "out", "deduplicate": deduplicate})
 		for round := range deletionRounds {
 			r.publishDuringDeletion(t, "out", round)
@@ -61,8 +61,8 @@ func deleteEmptyDestination(t *testing.T, deduplicate bool) {
 	})
 }
 
-func TestDeletingOneQueueOfAnExchangeDoublesNothingInTheOthers(t *testing.T) {
-	withRig(t, 3, func(r *rig) {
+func TestQueueDeletionCausesNoDuplicatesInOthers(t *testing.T) {
+	withFixture(t, 3, func(r *fixture) {
 		r.b.Bind("out", "", "amq.fanout")
 		r.a.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.b.URIs(), "dest-exchange": "amq.fanout", "deduplicate": false})
 		for round := range deletionRounds {
@@ -81,7 +81,7 @@ const deletionRounds = 40
 
 // publishDuringDeletion deletes a queue if it is empty, and requires that each message reaches "out" once.
 // In each round the deletion begins at another time around the arrival of the messages.
-func (r *rig) publishDuringDeletion(t *testing.T, queue string, round int) {
+func (r *fixture) publishDuringDeletion(t *testing.T, queue string, round int) {
 	r.a.AwaitShovel("s", "running")
 	r.b.Via = round % 3
 	publisher, operator, done := r.a.Channel(), r.b.Channel(), make(chan struct{})
@@ -97,5 +97,5 @@ func (r *rig) publishDuringDeletion(t *testing.T, queue string, round int) {
 	}
 	<-done
 	<-time.After(10 * time.Second)
-	r.arrivedOnce()
+	r.checkExactlyOnce()
 }

@@ -13,12 +13,12 @@ import (
 
 var streamType = amqp091.Table{"x-queue-type": "stream"}
 
-// withStream is like withRig, but "in" is a stream. It starts the first run.
-func withStream(t *testing.T, test func(r *rig, first *run)) {
+// withStream is like withFixture, but "in" is a stream. It starts the first run.
+func withStream(t *testing.T, test func(r *fixture, first *run)) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", streamType)
 		c[1].DeclareQueue("out", nil)
-		r := &rig{t: t, a: c[0], b: c[1], level: meta.LevelNewest}
+		r := &fixture{t: t, a: c[0], b: c[1], level: meta.LevelNewest}
 		first := r.start(1)
 		idle()
 		r.forward(2 * prefetch)
@@ -30,8 +30,8 @@ func withStream(t *testing.T, test func(r *rig, first *run)) {
 // idle lets the clusters finish their work. The length of a stream does not show a reader's progress.
 func idle() { <-time.After(time.Second) }
 
-// streamedOnce is arrivedOnce for a stream.
-func (r *rig) streamedOnce() {
+// checkStreamedOnce is checkExactlyOnce for a stream.
+func (r *fixture) checkStreamedOnce() {
 	r.t.Helper()
 	r.forward(1)
 	idle()
@@ -40,30 +40,30 @@ func (r *rig) streamedOnce() {
 	}
 }
 
-func TestAStreamsMessagesInDoubtArriveOnce(t *testing.T) {
-	withStream(t, func(r *rig, first *run) {
-		first.destination.deaf.Store(true)
+func TestStreamInDoubtMessagesArriveOnce(t *testing.T) {
+	withStream(t, func(r *fixture, first *run) {
+		first.destination.dropReads.Store(true)
 		r.forward(prefetch)
 		first.stop()
 		r.start(1)
-		r.streamedOnce()
+		r.checkStreamedOnce()
 	})
 }
 
 // Unlike a queue, a stream gives each message to both hosts.
-func TestAStreamsMessagesArriveOnceWhileAFormerHostRuns(t *testing.T) {
-	withStream(t, func(r *rig, _ *run) {
+func TestStreamExactlyOnceWithStaleHost(t *testing.T) {
+	withStream(t, func(r *fixture, _ *run) {
 		second := r.start(2)
 		idle()
 		second.destination.hold()
 		r.forward(prefetch)
 		second.destination.release(t)
-		r.streamedOnce()
+		r.checkStreamedOnce()
 	})
 }
 
-func TestALateAcknowledgementDoesNotRewindAStream(t *testing.T) {
-	withStream(t, func(r *rig, first *run) {
+func TestLateAckDoesNotRewindStream(t *testing.T) {
+	withStream(t, func(r *fixture, first *run) {
 		first.source.hold()
 		r.forward(prefetch)
 		first.stop()
@@ -75,17 +75,17 @@ func TestALateAcknowledgementDoesNotRewindAStream(t *testing.T) {
 		first.source.deliverHeld(t)
 		idle()
 		r.start(1)
-		r.streamedOnce()
+		r.checkStreamedOnce()
 	})
 }
 
-func TestMessagesInDoubtEnterAStreamOnce(t *testing.T) {
+func TestInDoubtMessagesEnterStreamOnce(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", nil)
 		c[1].DeclareQueue("out", streamType)
-		r := &rig{t: t, a: c[0], b: c[1], level: meta.LevelNewest}
+		r := &fixture{t: t, a: c[0], b: c[1], level: meta.LevelNewest}
 		first := r.startWarm(1)
-		first.destination.deaf.Store(true)
+		first.destination.dropReads.Store(true)
 		r.forward(prefetch)
 		first.stop()
 		r.b.Kill(r.b.Node(0))()
@@ -97,11 +97,11 @@ func TestMessagesInDoubtEnterAStreamOnce(t *testing.T) {
 }
 
 // A replica serves its messages without a majority, but cannot store the offset.
-func TestAStreamsMessagesArriveOnceIfItsOffsetCannotBeStored(t *testing.T) {
+func TestStreamExactlyOnceWhenOffsetNotStored(t *testing.T) {
 	linktest.Run(t, []int{3, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", streamType)
 		c[1].DeclareQueue("out", nil)
-		r := &rig{t: t, a: c[0], b: c[1], level: meta.LevelNewest}
+		r := &fixture{t: t, a: c[0], b: c[1], level: meta.LevelNewest}
 		first := r.start(1)
 		idle()
 		first.destination.hold()
@@ -117,6 +117,6 @@ func TestAStreamsMessagesArriveOnceIfItsOffsetCannotBeStored(t *testing.T) {
 		}
 		check(t, r.a.Heal())
 		r.start(1)
-		r.streamedOnce()
+		r.checkStreamedOnce()
 	})
 }

@@ -40,8 +40,8 @@ func (p *pump) pollBacklog() {
 	b.polled, b.age, b.changed = true, 0, false
 	var reply mq.Reply
 	var err error
-	p.start(&b.polling, func(ctx context.Context) error {
-		reply, err = b.ask(ctx, p.ends.Source, p.Inspection(p.host, p.ends.Source))
+	p.startCall(&b.polling, func(ctx context.Context) error {
+		reply, err = b.inspect(ctx, p.ends.Source, p.Inspection(p.host, p.ends.Source))
 		return nil
 	}, func() {
 		b.messages, b.forbidden = int64(reply.Messages), HasCode(err, mq.AccessRefused)
@@ -52,7 +52,7 @@ func (p *pump) pollBacklog() {
 	})
 }
 
-func (b *backlog) ask(ctx context.Context, c *client.Conn, inspection mq.QueueDeclare) (reply mq.Reply, err error) {
+func (b *backlog) inspect(ctx context.Context, c *client.Conn, inspection mq.QueueDeclare) (reply mq.Reply, err error) {
 	if b.ch == nil {
 		b.ch, err = c.Channel(ctx)
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // RabbitMQ 4.3 deletes a classic queue whose node is stopped with all its messages, in spite of if-empty.
-func TestAnUnavailableBufferIsNeitherDeletedNorTakenForDeleted(t *testing.T) {
+func TestDeleteEmptyUnavailableQueue(t *testing.T) {
 	for text, absent := range map[string]bool{
 		"no queue 'q' in vhost '/'":                                                 true,
 		"no queue 'stopped by supervisor' in vhost '/'":                             true,
@@ -34,7 +34,7 @@ func TestAnUnavailableBufferIsNeitherDeletedNorTakenForDeleted(t *testing.T) {
 	}
 }
 
-func TestRabbitMQIsNotAskedToDeleteABufferWithMessages(t *testing.T) {
+func TestDeleteEmptyKeepsNonEmptyRabbitMQQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, c := newPeer(t, "4.3.0")
 		defer c.Close()
@@ -46,7 +46,7 @@ func TestRabbitMQIsNotAskedToDeleteABufferWithMessages(t *testing.T) {
 }
 
 // RabbitMQ 4.3 ignores if-empty for a stream, whose count lacks the messages of the last seconds.
-func TestRabbitMQIsNotAskedToDeleteAStream(t *testing.T) {
+func TestDeleteEmptyKeepsRabbitMQStream(t *testing.T) {
 	for stream, want := range map[bool]error{true: ErrUnconditional, false: nil} {
 		synctest.Test(t, func(t *testing.T) {
 			p, c := newPeer(t, "4.3.0")

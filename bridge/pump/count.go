@@ -40,8 +40,8 @@ func (p *pump) finished() bool {
 
 func (p *pump) checkpoints() bool { return p.Limit > 0 && p.Checkpoint != nil }
 
-// unsavedRoom is the number of messages that may be published before the next checkpoint.
-func (p *pump) unsavedRoom() int {
+// checkpointCapacity is the number of messages that may be published before the next checkpoint.
+func (p *pump) checkpointCapacity() int {
 	if !p.checkpoints() {
 		return math.MaxInt
 	}
@@ -58,7 +58,7 @@ func (p *pump) checkpoint() {
 	}
 	c.due = false
 	settled, remaining := c.settled, p.remaining()
-	p.start(&c.saving, func(ctx context.Context) error {
+	p.startCall(&c.saving, func(ctx context.Context) error {
 		if err := p.Checkpoint(ctx, remaining); err != nil {
 			return fmt.Errorf("cannot store the remaining count: %w", err)
 		}

@@ -31,7 +31,7 @@ type destination struct {
 	returned   bool // a message came back, so later confirms prove nothing
 	accepting  bool // it has taken a message in this run
 
-	unreported, doubtful uint64 // messages taken since the last report
+	unreported, inDoubt uint64 // messages taken since the last report
 }
 
 func destinationError(err error) error {
@@ -55,11 +55,11 @@ func (p *pump) address(m *Message) client.Publishing {
 // publish sends the next batch.
 func (p *pump) publish() {
 	d := &p.destination
-	room := min(d.window-p.inFlight, p.unsavedRoom(), p.windowRoom())
-	if d.publishing || room <= 0 || len(p.waiting) == 0 || len(p.refused) > 0 || p.ends.Destination.Blocked() != "" {
+	capacity := min(d.window-p.inFlight, p.checkpointCapacity(), p.windowCapacity())
+	if d.publishing || capacity <= 0 || len(p.waiting) == 0 || len(p.refused) > 0 || p.ends.Destination.Blocked() != "" {
 		return
 	}
-	batch := p.send(room)
+	batch := p.send(capacity)
 	publishings := make([]client.Publishing, len(batch))
 	for i, e := range batch {
 		publishings[i] = e.publishing
@@ -76,7 +76,7 @@ func (p *pump) publish() {
 		}
 	}
 	releaseIn(NoAck)
-	p.start(&d.publishing, func(ctx context.Context) error {
+	p.startCall(&d.publishing, func(ctx context.Context) error {
 		for i, m := range publishings {
 			publishings[i] = client.Publishing{} // its lease may end before the batch does
 			if _, err := d.ch.Publish(ctx, m); err != nil {
@@ -99,10 +99,10 @@ func (p *pump) confirm() error {
 			d.returned = true
 			return p.returnError(c.Returned)
 		}
-		taken, doubtful := p.answer(c.Seq, c.Multiple, c.Outcome.Nacked())
-		d.unreported, d.doubtful = d.unreported+uint64(taken), d.doubtful+uint64(doubtful)
-		if taken > 0 && len(p.refused) == 0 {
-			d.window, d.backoff, d.accepting = min(d.window+taken, int(p.Prefetch)), 0, true
+		accepted, inDoubt := p.recordConfirm(c.Seq, c.Multiple, c.Outcome.Nacked())
+		d.unreported, d.inDoubt = d.unreported+uint64(accepted), d.inDoubt+uint64(inDoubt)
+		if accepted > 0 && len(p.refused) == 0 {
+			d.window, d.backoff, d.accepting = min(d.window+accepted, int(p.Prefetch)), 0, true
 		}
 	}
 	if len(p.refused) > 0 && p.inFlight == 0 && d.retryTimer == nil && !p.once.confirming {

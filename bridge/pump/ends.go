@@ -25,14 +25,14 @@ type Ends struct {
 // Connect dials both ends. The connections outlive ctx, so that Run can stop in order.
 // The caller must close them.
 func Connect(ctx context.Context, h bridge.Host, source, destination []uri.URI) (_ *Ends, err error) {
-	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	connCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, cancel)()
 	e := &Ends{sources: source, cancel: cancel}
-	if e.Destination, e.DestinationURI, err = h.Dial(life, destination); err != nil {
+	if e.Destination, e.DestinationURI, err = h.Dial(connCtx, destination); err != nil {
 		e.Close()
 		return nil, fmt.Errorf("cannot connect to the destination: %w", err)
 	}
-	if e.Source, e.SourceURI, err = h.Dial(life, source); err != nil {
+	if e.Source, e.SourceURI, err = h.Dial(connCtx, source); err != nil {
 		e.Close()
 		return nil, fmt.Errorf("cannot connect to the source: %w", err)
 	}

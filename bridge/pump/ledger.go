@@ -23,9 +23,9 @@ func (e *entry) dropContent() {
 	e.lease.Release()
 }
 
-// ledger tracks deliveries on two independent ways: to the destination's confirm, and to their
+// tracker tracks deliveries on two independent ways: to the destination's confirm, and to their
 // acknowledgement. A pending message is in exactly one of waiting, sent and refused.
-type ledger struct {
+type tracker struct {
 	waiting []*entry // not yet published, by tag
 	sent    []*entry // by publish sequence number; nil once answered
 	refused []*entry // nacked
@@ -35,26 +35,26 @@ type ledger struct {
 	prefixCount int
 	prefixTag   uint64
 
-	answered uint64 // sequence number before sent[0]
+	baseSeq  uint64 // sequence number before sent[0]
 	inFlight int    // entries in sent
 }
 
 // add appends a message that is to be published.
-func (l *ledger) add(e *entry) {
+func (l *tracker) add(e *entry) {
 	l.waiting = append(l.waiting, e)
 	l.track(e)
 }
 
 // track appends a delivery that is not to be published.
-func (l *ledger) track(e *entry) { l.unacked = append(l.unacked, e) }
+func (l *tracker) track(e *entry) { l.unacked = append(l.unacked, e) }
 
-func (l *ledger) pending() int { return len(l.waiting) + l.inFlight + len(l.refused) }
+func (l *tracker) pending() int { return len(l.waiting) + l.inFlight + len(l.refused) }
 
 // unsettled returns the number of deliveries that have not been acknowledged.
-func (l *ledger) unsettled() int { return l.prefixCount + len(l.unacked) }
+func (l *tracker) unsettled() int { return l.prefixCount + len(l.unacked) }
 
 // dropContents frees the pending messages, which can then no longer be published.
-func (l *ledger) dropContents() {
+func (l *tracker) dropContents() {
 	for _, e := range slices.Concat(l.refused, l.sent, l.waiting) {
 		if e != nil {
 			e.dropContent()
@@ -63,7 +63,7 @@ func (l *ledger) dropContents() {
 }
 
 // oldest returns the pending message with the lowest tag, or nil.
-func (l *ledger) oldest() (first *entry) {
+func (l *tracker) oldest() (first *entry) {
 	for _, list := range [...][]*entry{l.refused, l.sent, l.waiting} {
 		if len(list) > 0 && (first == nil || list[0].tag < first.tag) {
 			first = list[0]
@@ -73,20 +73,20 @@ func (l *ledger) oldest() (first *entry) {
 }
 
 // send returns up to n waiting messages, which the caller must publish in order.
-func (l *ledger) send(n int) []*entry {
+func (l *tracker) send(n int) []*entry {
 	n = min(n, len(l.waiting))
 	batch := l.waiting[:n:n]
 	l.waiting, l.sent, l.inFlight = l.waiting[n:], append(l.sent, batch...), l.inFlight+n
 	return batch
 }
 
-// answer records a confirm or a nack. It returns the number of messages that the destination has
+// recordConfirm records a confirm or a nack. It returns the number of messages that the destination has
 // taken, and how many of those it may now have twice.
-func (l *ledger) answer(seq uint64, multiple, nacked bool) (taken, doubtful int) {
-	if seq <= l.answered || seq-l.answered > uint64(len(l.sent)) {
+func (l *tracker) recordConfirm(seq uint64, multiple, nacked bool) (accepted, inDoubt int) {
+	if seq <= l.baseSeq || seq-l.baseSeq > uint64(len(l.sent)) {
 		return 0, 0
 	}
-	end := int(seq - l.answered)
+	end := int(seq - l.baseSeq)
 	from := end - 1
 	if multiple {
 		from = 0
@@ -101,28 +101,28 @@ func (l *ledger) answer(seq uint64, multiple, nacked bool) (taken, doubtful int)
 			l.refused = append(l.refused, e)
 			continue
 		}
-		taken++
+		accepted++
 		if e.repeated && e.publishing.Key == [16]byte{} {
-			doubtful++
+			inDoubt++
 		}
 		e.dropContent()
 		e.released = true
 	}
 	clear(l.sent[from:end])
 	for len(l.sent) > 0 && l.sent[0] == nil {
-		l.sent, l.answered = l.sent[1:], l.answered+1
+		l.sent, l.baseSeq = l.sent[1:], l.baseSeq+1
 	}
-	return taken, doubtful
+	return accepted, inDoubt
 }
 
 // retry puts the refused messages back in front of the waiting ones.
-func (l *ledger) retry() {
+func (l *tracker) retry() {
 	slices.SortFunc(l.refused, func(a, b *entry) int { return cmp.Compare(a.tag, b.tag) })
 	l.waiting, l.refused = append(l.refused, l.waiting...), nil
 }
 
 // extendPrefix moves the released deliveries at the front of unacked into the prefix.
-func (l *ledger) extendPrefix() {
+func (l *tracker) extendPrefix() {
 	for len(l.unacked) > 0 && l.unacked[0].released {
 		l.prefixCount, l.prefixTag = l.prefixCount+1, l.unacked[0].tag
 		l.unacked[0], l.unacked = nil, l.unacked[1:]
@@ -130,14 +130,14 @@ func (l *ledger) extendPrefix() {
 }
 
 // takePrefix removes the released deliveries at the front. It returns their number and last tag.
-func (l *ledger) takePrefix() (n int, last uint64) {
+func (l *tracker) takePrefix() (n int, last uint64) {
 	l.extendPrefix()
 	n, l.prefixCount = l.prefixCount, 0
 	return n, l.prefixTag
 }
 
 // takeReleased removes all released deliveries, and returns their tags.
-func (l *ledger) takeReleased() (tags []uint64) {
+func (l *tracker) takeReleased() (tags []uint64) {
 	l.unacked = slices.DeleteFunc(l.unacked, func(e *entry) bool {
 		if e.released {
 			tags = append(tags, e.tag)

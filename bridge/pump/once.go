@@ -32,8 +32,8 @@ const (
 // The destination accepts the window of the highest prefetch.
 const _ = uint(mq.ClaimKeysMax - windowKeys*prefetchMax)
 
-// once is the state of deduplication.
-type once struct {
+// dedupState is the state of deduplication.
+type dedupState struct {
 	enabled bool
 	scope   string // see dedupScope; empty with identities
 
@@ -43,14 +43,14 @@ type once struct {
 
 	// Numbers of redeliveries that await confirmRedeliveries: the lowest that may be one, and the latest.
 	heldFrom, heldTo uint64 // heldFrom is 0 if there is none
-	clearing         bool   // its call is running
+	confirmingHeld   bool   // its call is running
 }
 
 // confirmAfter is the backoff from which on the pump confirms its host before each retry.
 const confirmAfter = 500 * time.Millisecond
 
-// openOnce enables deduplication if both ends allow it. It fails if DedupKey requires it and they do not.
-func (p *pump) openOnce(ctx context.Context) error {
+// enableDedup enables deduplication if both ends allow it. It fails if DedupKey requires it and they do not.
+func (p *pump) enableDedup(ctx context.Context) error {
 	// A source below level 12 identifies only the deliveries to a consumer.
 	identities := p.ends.Source.Extended() && (!p.Poll || p.ends.Source.TakesEvidence())
 	switch {
@@ -146,7 +146,7 @@ func (p *pump) nextRound() {
 		return
 	}
 	var confirmed bool
-	p.start(&p.once.confirming, func(ctx context.Context) error {
+	p.startCall(&p.once.confirming, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, backoffMax)
 		defer cancel()
 		confirmed = p.host.Confirm(ctx) == nil
@@ -163,11 +163,11 @@ func (p *pump) nextRound() {
 // have received that message as fresh, and the destination would then take it from both.
 func (p *pump) confirmRedeliveries() {
 	o := &p.once
-	if o.heldFrom == 0 || o.clearing {
+	if o.heldFrom == 0 || o.confirmingHeld {
 		return
 	}
 	covered := o.heldTo
-	p.start(&o.clearing, func(ctx context.Context) error {
+	p.startCall(&o.confirmingHeld, func(ctx context.Context) error {
 		for p.host.Confirm(ctx) != nil {
 			if !Sleep(ctx, confirmAfter) {
 				return ctx.Err()
@@ -183,15 +183,15 @@ func (p *pump) confirmRedeliveries() {
 
 // awaitsCommit reports whether the first waiting message may be published only after more have been settled.
 func (p *pump) awaitsCommit() bool {
-	return p.once.enabled && (p.waiting[0].publishing.Number > p.leadLimit() || p.unsavedRoom() <= 0 && !p.count.saving)
+	return p.once.enabled && (p.waiting[0].publishing.Number > p.leadLimit() || p.checkpointCapacity() <= 0 && !p.count.saving)
 }
 
 // leadLimit returns the highest number that may be published before the next commit.
 func (p *pump) leadLimit() uint64 { return uint64(p.count.settled) + leadMax*uint64(p.Prefetch) }
 
-// windowRoom returns how many of the waiting messages may be published before the next commit
+// windowCapacity returns how many of the waiting messages may be published before the next commit
 // or confirmation of the host.
-func (p *pump) windowRoom() int {
+func (p *pump) windowCapacity() int {
 	if !p.once.enabled {
 		return len(p.waiting)
 	}

@@ -7,7 +7,7 @@ import (
 	"warren/mq/format"
 )
 
-func TestAnEmptyHeaderIdentifiesNoMessage(t *testing.T) {
+func TestDedupValueIgnoresEmptyHeader(t *testing.T) {
 	for identifies, values := range map[bool][]any{
 		false: {nil, "", []byte{}, []any{}, mq.Table{}},
 		true:  {"a", []byte{0}, []any{"a"}, mq.Table{{Key: "a"}}, int32(0)},

@@ -165,8 +165,8 @@ func (p *peer) handle(m wire.Method) wire.Method {
 	return nil
 }
 
-// rig is a pump between two peers.
-type rig struct {
+// fixture is a pump between two peers.
+type fixture struct {
 	bridge.Host
 	t                   *testing.T
 	source, destination *peer
@@ -178,21 +178,21 @@ type rig struct {
 	reported bridge.Progress
 }
 
-func (*rig) View() (*meta.View, <-chan struct{}) { return new(meta.View), nil }
+func (*fixture) View() (*meta.View, <-chan struct{}) { return new(meta.View), nil }
 
-func (*rig) Epoch() uint64 { return 1 }
+func (*fixture) Epoch() uint64 { return 1 }
 
-func (r *rig) Report(update func(*bridge.Progress)) {
+func (r *fixture) Report(update func(*bridge.Progress)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	update(&r.reported)
 }
 
-// withRig runs a test in a bubble. It makes the configuration there, because that may have a channel.
-func withRig(t *testing.T, version string, configure func(*Config), test func(r *rig), properties ...mq.Field) {
+// withFixture runs a test in a bubble. It makes the configuration there, because that may have a channel.
+func withFixture(t *testing.T, version string, configure func(*Config), test func(r *fixture), properties ...mq.Field) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		r, ends := &rig{t: t, cancel: cancel, result: make(chan error, 1)}, &Ends{}
+		r, ends := &fixture{t: t, cancel: cancel, result: make(chan error, 1)}, &Ends{}
 		r.source, ends.Source = newPeer(t, version, properties...)
 		r.destination, ends.Destination = newPeer(t, version, properties...)
 		var cfg Config
@@ -203,47 +203,47 @@ func withRig(t *testing.T, version string, configure func(*Config), test func(r 
 		defer running.Wait()
 		defer cancel()
 		if cfg.Active == nil {
-			r.sourceSaw("consume")
+			r.expectSourceEvents("consume")
 		}
 		test(r)
 	})
 }
 
-func run(t *testing.T, cfg Config, test func(r *rig)) {
-	withRig(t, "4.3.0", func(c *Config) { *c = cfg }, test)
+func run(t *testing.T, cfg Config, test func(r *fixture)) {
+	withFixture(t, "4.3.0", func(c *Config) { *c = cfg }, test)
 }
 
 func message(body string, headers ...mq.Field) mq.Content {
 	return format.Encode("x", "k", format.Properties{Present: format.HasHeaders, Headers: headers}, []byte(body))
 }
 
-func (r *rig) deliverContent(c mq.Content, redelivered bool) {
+func (r *fixture) deliverContent(c mq.Content, redelivered bool) {
 	r.tag++
 	r.source.sendContent(&wire.BasicDeliver{DeliveryTag: r.tag, Redelivered: redelivered, Exchange: c.Exchange(), RoutingKey: c.RoutingKey()}, c)
 }
 
 // deliver delivers one message for each letter.
-func (r *rig) deliver(bodies string) {
+func (r *fixture) deliver(bodies string) {
 	for _, body := range bodies {
 		r.deliverContent(message(string(body)), false)
 	}
 	synctest.Wait()
 }
 
-func (r *rig) answer(m wire.Method) {
+func (r *fixture) respond(m wire.Method) {
 	synctest.Wait()
 	r.destination.send(1, m)
 	synctest.Wait()
 }
 
-func (r *rig) confirm(seq uint64) { r.answer(&wire.BasicAck{DeliveryTag: seq, Multiple: true}) }
+func (r *fixture) confirm(seq uint64) { r.respond(&wire.BasicAck{DeliveryTag: seq, Multiple: true}) }
 
 // warmUp forwards three messages, after which four may await a confirm.
-func (r *rig) warmUp() {
+func (r *fixture) warmUp() {
 	r.deliver("123")
 	r.confirm(1)
 	r.confirm(3)
-	r.published("123")
+	r.expectPublished("123")
 	r.source.takeEvents()
 	r.destination.takeEvents()
 }
@@ -260,16 +260,16 @@ func (p *peer) takePublished() (all []mq.Content) {
 	return all
 }
 
-// sourceSaw checks the source's events since the last call.
-func (r *rig) sourceSaw(want ...string) {
+// expectSourceEvents checks the source's events since the last call.
+func (r *fixture) expectSourceEvents(want ...string) {
 	r.t.Helper()
 	if got := r.source.takeEvents(); !slices.Equal(got, want) {
 		r.t.Fatalf("the source saw %q, want %q", got, want)
 	}
 }
 
-// published checks the bodies that have been published since the last call.
-func (r *rig) published(want string) {
+// expectPublished checks the bodies that have been published since the last call.
+func (r *fixture) expectPublished(want string) {
 	r.t.Helper()
 	var got []byte
 	for _, c := range r.destination.takePublished() {
@@ -280,15 +280,15 @@ func (r *rig) published(want string) {
 	}
 }
 
-func (r *rig) progress() bridge.Progress {
+func (r *fixture) progress() bridge.Progress {
 	synctest.Wait()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.reported
 }
 
-// ends waits for Run to return an error that contains text.
-func (r *rig) ends(text string) {
+// expectError waits for Run to return an error that contains text.
+func (r *fixture) expectError(text string) {
 	r.t.Helper()
 	select {
 	case err := <-r.result:

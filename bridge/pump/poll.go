@@ -22,7 +22,7 @@ func (p *pump) get() {
 		return
 	}
 	var found bool
-	p.start(&s.requesting, func(ctx context.Context) (err error) {
+	p.startCall(&s.requesting, func(ctx context.Context) (err error) {
 		found, err = s.ch.Get(ctx, p.Queue)
 		return sourceError(err)
 	}, func() {

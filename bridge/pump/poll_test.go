@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-func TestPollingASourceThatIdentifiesNoGetsPromisesNoDeduplication(t *testing.T) {
+func TestPollWithoutIdentitiesDisablesDedup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		level11 := mq.Field{Key: "capabilities", Value: mq.Table{{Key: wire.LinkCapability, Value: true}}}
 		ends := &Ends{}
@@ -16,7 +16,7 @@ func TestPollingASourceThatIdentifiesNoGetsPromisesNoDeduplication(t *testing.T)
 		_, ends.Source = newPeer(t, "4.3.0", level11)
 		_, ends.Destination = newPeer(t, "4.3.0", level11)
 		p := &pump{Config: Config{Poll: true, AckMode: OnConfirm}, ends: ends}
-		if err := p.openOnce(t.Context()); err != nil || p.once.enabled || !ends.Source.Extended() {
+		if err := p.enableDedup(t.Context()); err != nil || p.once.enabled || !ends.Source.Extended() {
 			t.Errorf("error %v, deduplication %v, extended %v", err, p.once.enabled, ends.Source.Extended())
 		}
 	})

@@ -24,16 +24,16 @@ type pump struct {
 	Config
 	host bridge.Host
 	ends *Ends
-	ledger
+	tracker
 
 	source      source
 	destination destination
 	backlog     backlog
 	count       count
-	once        once
+	once        dedupState
 
 	// calls run in life, which outlasts the context of Run. Each sends one function to results.
-	life    context.Context
+	callCtx context.Context
 	calls   sync.WaitGroup
 	results chan func() error
 }
@@ -46,8 +46,8 @@ const callKinds = 6
 // It returns the context's error, the failure or bridge.ErrFinished. Ends serve one Run.
 func Run(ctx context.Context, h bridge.Host, ends *Ends, cfg Config) error {
 	cfg.Prefetch = min(cmp.Or(cfg.Prefetch, prefetchMax), prefetchLimit(ends.Source.MemoryLimit()))
-	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	p := &pump{Config: cfg, host: h, ends: ends, life: life, results: make(chan func() error, callKinds)}
+	callCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	p := &pump{Config: cfg, host: h, ends: ends, callCtx: callCtx, results: make(chan func() error, callKinds)}
 	defer p.calls.Wait()
 	defer cancel()
 	if err := p.open(ctx); err != nil {
@@ -74,7 +74,7 @@ func (p *pump) open(ctx context.Context) (err error) {
 	if p.source.ch, err = p.ends.Source.Channel(ctx); err != nil {
 		return sourceError(err)
 	}
-	return p.openOnce(ctx)
+	return p.enableDedup(ctx)
 }
 
 // forward is the main loop.
@@ -86,8 +86,8 @@ func (p *pump) forward(ctx context.Context) (err error) {
 		if p.finished() {
 			return bridge.ErrFinished
 		}
-		if p.source.obstacle != nil && p.pending() == 0 {
-			return p.source.obstacle
+		if p.source.holdErr != nil && p.pending() == 0 {
+			return p.source.holdErr
 		}
 		select {
 		case <-p.source.ch.Deliveries.Ready():
@@ -146,12 +146,12 @@ func (p *pump) tick() error {
 	return nil
 }
 
-// start runs a call on another goroutine. *busy is true until the loop has received the result.
+// startCall runs a call on another goroutine. *busy is true until the loop has received the result.
 // If the call succeeds, the loop then runs done. The loop keeps forwarding, so a response can wait behind deliveries.
-func (p *pump) start(busy *bool, call func(context.Context) error, done func()) {
+func (p *pump) startCall(busy *bool, call func(context.Context) error, done func()) {
 	*busy = true
 	p.calls.Go(func() {
-		err := call(client.BehindDeliveries(p.life))
+		err := call(client.BehindDeliveries(p.callCtx))
 		p.results <- func() error {
 			if *busy = false; err == nil {
 				done()
@@ -166,9 +166,9 @@ func (p *pump) report() {
 	d := &p.destination
 	now := bridge.Progress{
 		Running: p.source.established, Blocked: p.blocked(), Pending: p.pending(), Backlog: p.backlog.messages,
-		Remaining: p.remaining(), Once: p.once.enabled, Forwarded: d.unreported, InDoubt: d.doubtful,
+		Remaining: p.remaining(), Once: p.once.enabled, Forwarded: d.unreported, InDoubt: d.inDoubt,
 	}
-	d.unreported, d.doubtful = 0, 0
+	d.unreported, d.inDoubt = 0, 0
 	if e := p.oldest(); e != nil {
 		now.Oldest = e.received
 	}

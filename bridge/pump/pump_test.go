@@ -21,49 +21,49 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func TestAcknowledgesOnlyTheConfirmedPrefix(t *testing.T) {
-	run(t, Config{}, func(r *rig) {
+func TestAcksOnlyConfirmedPrefix(t *testing.T) {
+	run(t, Config{}, func(r *fixture) {
 		r.warmUp()
 		r.deliver("abcd")
-		r.published("abcd")
-		r.answer(&wire.BasicAck{DeliveryTag: 5})
-		r.answer(&wire.BasicAck{DeliveryTag: 7})
-		r.sourceSaw()
-		r.answer(&wire.BasicAck{DeliveryTag: 4})
-		r.sourceSaw("ack ..5")
+		r.expectPublished("abcd")
+		r.respond(&wire.BasicAck{DeliveryTag: 5})
+		r.respond(&wire.BasicAck{DeliveryTag: 7})
+		r.expectSourceEvents()
+		r.respond(&wire.BasicAck{DeliveryTag: 4})
+		r.expectSourceEvents("ack ..5")
 		if p := r.progress(); !p.Running || p.Forwarded != 6 || p.Pending != 1 || !p.Oldest.Equal(time.Now()) || p.Remaining != -1 {
 			t.Errorf("progress: %+v", p)
 		}
 	})
 }
 
-func TestWeakModesAcknowledgeEarlyOnceTheDestinationHasTakenAMessage(t *testing.T) {
+func TestWeakAckModesAckEarlyAfterFirstConfirm(t *testing.T) {
 	for _, mode := range []AckMode{OnPublish, NoAck} {
-		run(t, Config{AckMode: mode}, func(r *rig) {
+		run(t, Config{AckMode: mode}, func(r *fixture) {
 			r.deliver("a")
-			r.sourceSaw()
+			r.expectSourceEvents()
 			r.confirm(1)
 			r.deliver("b")
-			r.sourceSaw("ack ..1", "ack ..2")
-			r.published("ab")
+			r.expectSourceEvents("ack ..1", "ack ..2")
+			r.expectPublished("ab")
 		})
 	}
 }
 
-func TestReturnStopsAndItsConfirmAcknowledgesNothing(t *testing.T) {
-	run(t, Config{ToQueue: "out"}, func(r *rig) {
+func TestReturnedMessageStopsPump(t *testing.T) {
+	run(t, Config{ToQueue: "out"}, func(r *fixture) {
 		r.warmUp()
 		r.deliver("abc")
 		r.confirm(4)
 		r.destination.sendContent(&wire.BasicReturn{ReplyCode: mq.NoRoute, RoutingKey: []byte("out")}, message("b"))
 		r.confirm(6)
-		r.ends(`the queue "out" does not exist`)
-		r.sourceSaw("ack ..4", "cancel", "requeue ..6", "close")
+		r.expectError(`the queue "out" does not exist`)
+		r.expectSourceEvents("ack ..4", "cancel", "requeue ..6", "close")
 	})
 }
 
-func TestToQueueIsMandatoryAndRoutesNoCopies(t *testing.T) {
-	run(t, Config{ToQueue: "out"}, func(r *rig) {
+func TestToQueueIsMandatoryAndDropsCC(t *testing.T) {
+	run(t, Config{ToQueue: "out"}, func(r *fixture) {
 		r.deliverContent(message("a", mq.Field{Key: "CC", Value: []any{"other"}}), false)
 		c := r.destination.takePublished()[0]
 		headers := format.Headers(c)
@@ -76,113 +76,113 @@ func TestToQueueIsMandatoryAndRoutesNoCopies(t *testing.T) {
 	})
 }
 
-func TestNackedMessagesAreRetriedInOrderWithBackoff(t *testing.T) {
-	run(t, Config{}, func(r *rig) {
+func TestNackRetriedInOrderWithBackoff(t *testing.T) {
+	run(t, Config{}, func(r *fixture) {
 		r.warmUp()
 		r.deliver("abc")
-		r.published("abc")
-		r.answer(&wire.BasicNack{DeliveryTag: 5})
+		r.expectPublished("abc")
+		r.respond(&wire.BasicNack{DeliveryTag: 5})
 		r.deliver("d")
-		r.answer(&wire.BasicNack{DeliveryTag: 4})
-		r.answer(&wire.BasicAck{DeliveryTag: 6})
-		r.sourceSaw("ack 6")
+		r.respond(&wire.BasicNack{DeliveryTag: 4})
+		r.respond(&wire.BasicAck{DeliveryTag: 6})
+		r.expectSourceEvents("ack 6")
 		<-time.After(backoffMin)
-		r.published("a")
-		r.answer(&wire.BasicNack{DeliveryTag: 7})
+		r.expectPublished("a")
+		r.respond(&wire.BasicNack{DeliveryTag: 7})
 		<-time.After(backoffMin)
-		r.published("")
+		r.expectPublished("")
 		if p := r.progress(); p.Blocked == "" || p.Pending != 3 {
 			t.Errorf("while refused: %+v", p)
 		}
 		<-time.After(backoffMin)
-		r.published("a")
+		r.expectPublished("a")
 		r.confirm(8)
-		r.published("bd")
+		r.expectPublished("bd")
 		r.confirm(10)
-		r.sourceSaw("ack ..4", "ack ..7")
+		r.expectSourceEvents("ack ..4", "ack ..7")
 		if p := r.progress(); p.Blocked != "" || p.Pending != 0 || p.Forwarded != 7 {
 			t.Errorf("afterwards: %+v", p)
 		}
 	})
 }
 
-func TestRefusedMessageIsRequeuedInEveryMode(t *testing.T) {
+func TestRejectedMessageRequeuedInEveryMode(t *testing.T) {
 	for _, mode := range []AckMode{OnConfirm, OnPublish, NoAck} {
-		run(t, Config{AckMode: mode}, func(r *rig) {
+		run(t, Config{AckMode: mode}, func(r *fixture) {
 			r.deliver("abc")
-			r.answer(&wire.ChannelClose{ReplyCode: mq.PreconditionFailed, ReplyText: "message size is too large"})
-			r.ends("the destination refused a message: PRECONDITION_FAILED - message size is too large")
-			r.published("a")
-			r.sourceSaw("cancel", "requeue ..3", "close")
+			r.respond(&wire.ChannelClose{ReplyCode: mq.PreconditionFailed, ReplyText: "message size is too large"})
+			r.expectError("the destination refused a message: PRECONDITION_FAILED - message size is too large")
+			r.expectPublished("a")
+			r.expectSourceEvents("cancel", "requeue ..3", "close")
 		})
 	}
 }
 
 func TestStopWaitsForConfirms(t *testing.T) {
-	run(t, Config{}, func(r *rig) {
+	run(t, Config{}, func(r *fixture) {
 		r.warmUp()
 		r.deliver("abcdef")
 		r.cancel()
 		<-time.After(stopWait / 2)
 		r.confirm(7)
-		r.ends("canceled")
-		r.published("abcd")
-		r.sourceSaw("ack ..7", "cancel", "requeue ..9", "close")
+		r.expectError("canceled")
+		r.expectPublished("abcd")
+		r.expectSourceEvents("ack ..7", "cancel", "requeue ..9", "close")
 	})
 }
 
-func TestStopAcknowledgesConfirmsBehindAGap(t *testing.T) {
-	run(t, Config{}, func(r *rig) {
+func TestStopAcksConfirmsAfterGap(t *testing.T) {
+	run(t, Config{}, func(r *fixture) {
 		r.warmUp()
 		r.deliver("ab")
-		r.answer(&wire.BasicAck{DeliveryTag: 5})
+		r.respond(&wire.BasicAck{DeliveryTag: 5})
 		r.cancel()
-		r.ends("canceled")
-		r.sourceSaw("ack 5", "cancel", "requeue ..4", "close")
+		r.expectError("canceled")
+		r.expectSourceEvents("ack 5", "cancel", "requeue ..4", "close")
 	})
 }
 
-func TestLostSourceEndsTheRun(t *testing.T) {
-	run(t, Config{}, func(r *rig) {
+func TestLostSourceEndsRun(t *testing.T) {
+	run(t, Config{}, func(r *fixture) {
 		r.source.nc.Close()
-		r.ends("source: the server closed the connection")
+		r.expectError("source: the server closed the connection")
 	})
 }
 
-func TestSkippedMessageIsAcknowledgedInItsTurn(t *testing.T) {
-	run(t, Config{Transform: func(m *Message) bool { return string(m.Content.Body()) != "b" }}, func(r *rig) {
+func TestSkippedMessageAckedInOrder(t *testing.T) {
+	run(t, Config{Transform: func(m *Message) bool { return string(m.Content.Body()) != "b" }}, func(r *fixture) {
 		r.deliver("ab")
-		r.sourceSaw()
+		r.expectSourceEvents()
 		r.confirm(1)
-		r.published("a")
-		r.sourceSaw("ack ..2")
+		r.expectPublished("a")
+		r.expectSourceEvents("ack ..2")
 	})
 }
 
-func TestPauseCancelsTheConsumerAndForwardsWhatHasArrived(t *testing.T) {
+func TestPauseCancelsConsumerAndForwardsReceived(t *testing.T) {
 	var active chan bool
-	withRig(t, "", func(c *Config) { active = make(chan bool); c.Active = active }, func(r *rig) {
-		if r.sourceSaw(); !r.progress().Running {
+	withFixture(t, "", func(c *Config) { active = make(chan bool); c.Active = active }, func(r *fixture) {
+		if r.expectSourceEvents(); !r.progress().Running {
 			t.Error("a paused pump is not reported as running")
 		}
 		active <- true
-		r.sourceSaw("consume")
+		r.expectSourceEvents("consume")
 		r.deliver("ab")
 		active <- false
-		r.sourceSaw("cancel")
+		r.expectSourceEvents("cancel")
 		active <- true
 		r.confirm(1)
-		r.sourceSaw("ack ..1")
+		r.expectSourceEvents("ack ..1")
 		r.confirm(2)
-		r.published("ab")
-		r.sourceSaw("ack ..2", "consume")
+		r.expectPublished("ab")
+		r.expectSourceEvents("ack ..2", "consume")
 	})
 }
 
-func TestLimitFinishesAndRequeuesTheSurplus(t *testing.T) {
+func TestLimitRequeuesSurplus(t *testing.T) {
 	var remaining atomic.Int64
 	checkpoint := func(_ context.Context, n int64) error { remaining.Store(n); return nil }
-	run(t, Config{Limit: 3, Checkpoint: checkpoint}, func(r *rig) {
+	run(t, Config{Limit: 3, Checkpoint: checkpoint}, func(r *fixture) {
 		r.deliver("abcd")
 		r.confirm(1)
 		<-time.After(tickInterval)
@@ -190,40 +190,40 @@ func TestLimitFinishesAndRequeuesTheSurplus(t *testing.T) {
 			t.Errorf("%d remain, and %d are stored", p.Remaining, remaining.Load())
 		}
 		r.confirm(3)
-		r.ends(bridge.ErrFinished.Error())
-		r.published("abc")
-		r.sourceSaw("ack ..1", "ack ..3", "cancel", "requeue ..4", "close")
+		r.expectError(bridge.ErrFinished.Error())
+		r.expectPublished("abc")
+		r.expectSourceEvents("ack ..1", "ack ..3", "cancel", "requeue ..4", "close")
 		if n := remaining.Load(); n != 0 {
 			t.Errorf("%d are stored", n)
 		}
 	})
 }
 
-func TestSlowCheckpointHoldsThePumpBack(t *testing.T) {
+func TestSlowCheckpointThrottlesPump(t *testing.T) {
 	never := func(ctx context.Context, _ int64) error { <-ctx.Done(); return ctx.Err() }
-	run(t, Config{Prefetch: 1, Limit: 10, Checkpoint: never}, func(r *rig) {
+	run(t, Config{Prefetch: 1, Limit: 10, Checkpoint: never}, func(r *fixture) {
 		for i, body := range "abcd" {
 			r.deliver(string(body))
 			r.confirm(uint64(i + 1))
 		}
-		r.published("abc")
+		r.expectPublished("abc")
 	})
 }
 
-func TestUntilEmptyFinishesBeforeTheLimit(t *testing.T) {
-	run(t, Config{Limit: 5, UntilEmpty: true}, func(r *rig) {
+func TestUntilEmptyFinishesBeforeLimit(t *testing.T) {
+	run(t, Config{Limit: 5, UntilEmpty: true}, func(r *fixture) {
 		r.source.locked(func() { r.source.length = 4 })
 		<-time.After(time.Minute)
 		if p := r.progress(); p.Backlog != 4 || len(r.result) > 0 {
 			t.Fatalf("with a backlog: %+v", p)
 		}
 		r.source.locked(func() { r.source.length = 0 })
-		r.ends(bridge.ErrFinished.Error())
+		r.expectError(bridge.ErrFinished.Error())
 	})
 }
 
 func TestRedeliveriesAreInDoubt(t *testing.T) {
-	run(t, Config{}, func(r *rig) {
+	run(t, Config{}, func(r *fixture) {
 		r.deliverContent(message("a"), true)
 		r.confirm(1)
 		r.deliver("b")
@@ -234,10 +234,10 @@ func TestRedeliveriesAreInDoubt(t *testing.T) {
 	})
 }
 
-func TestMemoryIsBoundedWhileTheDestinationIsSilent(t *testing.T) {
+func TestMemoryBoundedWithoutConfirms(t *testing.T) {
 	large := message(strings.Repeat("x", 1<<20))
 	for _, mode := range []AckMode{OnConfirm, NoAck} {
-		run(t, Config{AckMode: mode}, func(r *rig) {
+		run(t, Config{AckMode: mode}, func(r *fixture) {
 			r.warmUp()
 			for range 28 {
 				r.deliverContent(large, false)
@@ -252,26 +252,26 @@ func TestMemoryIsBoundedWhileTheDestinationIsSilent(t *testing.T) {
 	}
 }
 
-func TestACommitIsReadBehindMoreDeliveriesThanThePumpMayPublish(t *testing.T) {
+func TestCommitResponseReadBehindDeliveries(t *testing.T) {
 	extended := mq.Field{Key: "capabilities", Value: mq.Table{{Key: wire.LinkCapability, Value: true}}}
-	withRig(t, "", func(c *Config) { c.Prefetch = 1 }, func(r *rig) {
+	withFixture(t, "", func(c *Config) { c.Prefetch = 1 }, func(r *fixture) {
 		r.deliver("a")
 		r.confirm(1)
-		r.sourceSaw("ack ..1", "commit")
+		r.expectSourceEvents("ack ..1", "commit")
 		r.deliver("bc") // beyond the credit, as after a change of the source's leader
 		large := message(strings.Repeat("x", 1<<20))
 		for range 24 {
 			r.deliverContent(large, false)
 		}
 		r.source.send(1, &wire.TxCommitOk{})
-		r.published("ab")
+		r.expectPublished("ab")
 		r.confirm(2)
-		r.published("c")
+		r.expectPublished("c")
 	}, extended)
 }
 
-func TestBlockedDestinationGetsNothingAndMessagesReturnBeforeAConsumerTimeout(t *testing.T) {
-	run(t, Config{}, func(r *rig) {
+func TestBlockedDestinationRequeuesBeforeConsumerTimeout(t *testing.T) {
+	run(t, Config{}, func(r *fixture) {
 		r.warmUp()
 		r.destination.send(0, &wire.ConnectionBlocked{Reason: "low on disk"})
 		r.progress()
@@ -279,19 +279,19 @@ func TestBlockedDestinationGetsNothingAndMessagesReturnBeforeAConsumerTimeout(t 
 		if p := r.progress(); p.Blocked != "low on disk" {
 			t.Errorf("progress: %+v", p)
 		}
-		r.ends("was returned to the source: low on disk")
-		r.published("")
-		r.sourceSaw("cancel", "requeue ..5", "close")
+		r.expectError("was returned to the source: low on disk")
+		r.expectPublished("")
+		r.expectSourceEvents("cancel", "requeue ..5", "close")
 	})
 }
 
-func TestParksBeforeTheDeliveryLimitOfASourceThatCountsNacks(t *testing.T) {
+func TestParksNearDeliveryLimit(t *testing.T) {
 	for version, parks := range map[string]bool{"4.1.8": true, "4.3.6": false} {
-		withRig(t, version, func(*Config) {}, func(r *rig) {
+		withFixture(t, version, func(*Config) {}, func(r *fixture) {
 			r.deliverContent(message("a", mq.Field{Key: "x-delivery-count", Value: int64(failuresMax)}), true)
-			r.answer(&wire.ChannelClose{ReplyCode: mq.NotFound, ReplyText: "no exchange 'x'"})
+			r.respond(&wire.ChannelClose{ReplyCode: mq.NotFound, ReplyText: "no exchange 'x'"})
 			<-time.After(time.Minute)
-			r.sourceSaw("cancel", "requeue ..1", "close")
+			r.expectSourceEvents("cancel", "requeue ..1", "close")
 			if parked := len(r.result) == 0 && strings.Contains(r.progress().Blocked, "no exchange 'x'"); parked != parks {
 				t.Errorf("%s: parked is %t", version, parked)
 			}

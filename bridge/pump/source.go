@@ -22,7 +22,7 @@ type source struct {
 	established   bool  // the pump has consumed, or has been paused from the start
 	failures      int64 // the delivery count of the first message
 	notStream     bool  // see checkReadable
-	obstacle      error // why a message and all later ones stay at the source; ends the run once the earlier ones are forwarded
+	holdErr       error // why a message and all later ones stay at the source; ends the run once the earlier ones are forwarded
 
 	stopReadAhead func() // see readAheadIfStuck; nil unless the connection reads ahead
 
@@ -51,7 +51,7 @@ func (p *pump) subscribe() {
 	case s.consuming:
 		p.cancelConsumer()
 	case p.unsettled() == 0: // a new consumer has new credit, which must not add to the old
-		p.start(&s.requesting, p.consume, func() { s.consuming, s.established = true, true })
+		p.startCall(&s.requesting, p.consume, func() { s.consuming, s.established = true, true })
 	}
 }
 
@@ -71,7 +71,7 @@ func (p *pump) consume(ctx context.Context) error {
 
 func (p *pump) cancelConsumer() {
 	s := &p.source
-	p.start(&s.requesting, func(ctx context.Context) error { return sourceError(s.ch.Cancel(ctx)) }, func() { s.consuming = false })
+	p.startCall(&s.requesting, func(ctx context.Context) error { return sourceError(s.ch.Cancel(ctx)) }, func() { s.consuming = false })
 }
 
 // receive moves the deliveries from the channel's inbox to the ledger. The connection bounds their size.
@@ -98,14 +98,14 @@ func (p *pump) receive() {
 			check = nil
 		}
 		switch {
-		case !p.admit() || p.holdsBack(d.Content, check):
+		case !p.admit() || p.mustHold(d.Content, check):
 			p.track(e)
 		case p.Transform != nil && !p.Transform(&m):
 			e.released = !m.Hold
 			p.track(e)
 		default:
 			publishing := p.address(&m)
-			if p.holdsBack(publishing.Content, p.Check) {
+			if p.mustHold(publishing.Content, p.Check) {
 				p.track(e)
 				break
 			}
@@ -139,12 +139,12 @@ func (s *source) endReadAhead() {
 	}
 }
 
-// holdsBack reports whether a message must stay at the source, because it or an earlier one has failed a check.
-func (p *pump) holdsBack(c mq.Content, check func(mq.Content) error) bool {
-	if p.source.obstacle == nil && check != nil {
-		p.source.obstacle = check(c)
+// mustHold reports whether a message must stay at the source, because it or an earlier one has failed a check.
+func (p *pump) mustHold(c mq.Content, check func(mq.Content) error) bool {
+	if p.source.holdErr == nil && check != nil {
+		p.source.holdErr = check(c)
 	}
-	return p.source.obstacle != nil
+	return p.source.holdErr != nil
 }
 
 // acknowledge settles the released deliveries.
@@ -185,5 +185,5 @@ func (p *pump) commit(n int) {
 		settled()
 		return
 	}
-	p.start(&s.requesting, func(ctx context.Context) error { return sourceError(s.ch.Commit(ctx)) }, settled)
+	p.startCall(&s.requesting, func(ctx context.Context) error { return sourceError(s.ch.Commit(ctx)) }, settled)
 }

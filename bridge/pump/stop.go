@@ -22,7 +22,7 @@ func (p *pump) stop() {
 	p.source.endReadAhead()
 	p.discardDeliveries()
 	p.awaitConfirms()
-	ctx, cancel := context.WithTimeout(p.life, stopWait)
+	ctx, cancel := context.WithTimeout(p.callCtx, stopWait)
 	defer cancel()
 	released := p.releaseSource(ctx)
 	p.await(ctx, &p.count.saving)
@@ -69,7 +69,7 @@ func (p *pump) releaseSource(ctx context.Context) bool {
 	}
 	if s.consuming && p.Buffer {
 		// Without its consumer, the queue looks empty and unused until the requeue has arrived.
-		p.start(&s.requesting, p.lockBuffer, p.cancelConsumer)
+		p.startCall(&s.requesting, p.lockBuffer, p.cancelConsumer)
 	} else if s.consuming {
 		p.cancelConsumer()
 	}

@@ -127,7 +127,7 @@ func (p *pump) checkReadable(c mq.Content) error {
 	if !ok || p.source.notStream {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(p.life, probeWait) // the pump releases nothing meanwhile
+	ctx, cancel := context.WithTimeout(p.callCtx, probeWait) // the pump releases nothing meanwhile
 	defer cancel()
 	if stream, err := isStream(ctx, p.ends.Source, p.Queue); !stream {
 		p.source.notStream = err == nil

@@ -32,8 +32,8 @@ func awaitNoBuffer(c *linktest.Cluster) {
 	c.Await("the shovel's queue to be deleted", func() bool { return len(buffers(c)) == 0 })
 }
 
-// collectFrom sets a shovel from amq.direct with the key "old", whose destination is down.
-func collectFrom(c *linktest.Cluster, source any) {
+// startBufferingFrom sets a shovel from amq.direct with the key "old", whose destination is down.
+func startBufferingFrom(c *linktest.Cluster, source any) {
 	c.SetParameter("shovel", "s", object{"src-uri": source, "src-exchange": "amq.direct", "src-exchange-key": "old", "dest-uri": "amqp:///missing"})
 	awaitReason(c, "cannot connect to the destination")
 }
@@ -42,9 +42,9 @@ func forwardFrom(c *linktest.Cluster, source any, key string) {
 	c.SetParameter("shovel", "s", object{"src-uri": source, "src-exchange": "amq.direct", "src-exchange-key": key, "dest-uri": "amqp://", "dest-queue": "out"})
 }
 
-func TestEditToAQueueForwardsTheBacklog(t *testing.T) {
+func TestEditToQueueForwardsBacklog(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
-		collectFrom(c, "amqp://")
+		startBufferingFrom(c, "amqp://")
 		c.Publish("amq.direct", "old", "backlog")
 		c.DeclareQueue("in", nil)
 		c.Publish("", "in", "new")
@@ -54,10 +54,10 @@ func TestEditToAQueueForwardsTheBacklog(t *testing.T) {
 	})
 }
 
-func TestEditOfTheURIForwardsTheBacklogWhenItsBrokerReturns(t *testing.T) {
+func TestURIEditForwardsBacklogWhenOldBrokerReturns(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, clusters []*linktest.Cluster) {
 		c, former := clusters[0], clusters[1]
-		collectFrom(c, former.URIs())
+		startBufferingFrom(c, former.URIs())
 		former.Publish("amq.direct", "old", "backlog")
 		repair := c.Cut(former)
 		forwardFrom(c, "amqp://", "old")
@@ -70,10 +70,10 @@ func TestEditOfTheURIForwardsTheBacklogWhenItsBrokerReturns(t *testing.T) {
 	})
 }
 
-func TestEditToAnotherAddressOfTheSourceKeepsItsBinding(t *testing.T) {
+func TestEditToOtherSourceAddressKeepsBinding(t *testing.T) {
 	linktest.Run(t, []int{1, 3}, func(t *testing.T, clusters []*linktest.Cluster) {
 		c, source := clusters[0], clusters[1]
-		collectFrom(c, source.URIs()[0])
+		startBufferingFrom(c, source.URIs()[0])
 		source.Publish("amq.direct", "old", "backlog")
 		forwardFrom(c, source.URIs()[1], "old")
 		for range 20 {
@@ -84,9 +84,9 @@ func TestEditToAnotherAddressOfTheSourceKeepsItsBinding(t *testing.T) {
 	})
 }
 
-func TestFinishedShovelLeavesItsBacklogUnbound(t *testing.T) {
+func TestFinishedShovelUnbindsAndKeepsBacklog(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
-		queue := collect(c)
+		queue := startBufferingShovel(c)
 		c.Publish("amq.fanout", "", "a", "b", "c")
 		c.SetParameter("shovel", "s", local(object{"src-exchange": "amq.fanout", "dest-queue": "out", "src-delete-after": 1}))
 		awaitDeletion(c)
@@ -99,7 +99,7 @@ func TestFinishedShovelLeavesItsBacklogUnbound(t *testing.T) {
 	})
 }
 
-func TestBindsToARecreatedExchange(t *testing.T) {
+func TestRebindsToRecreatedExchange(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareExchange("x", "fanout")
 		c.SetParameter("shovel", "s", local(object{"src-exchange": "x", "dest-queue": "out"}))
@@ -113,10 +113,10 @@ func TestBindsToARecreatedExchange(t *testing.T) {
 	})
 }
 
-func TestShovelThatIsSetAgainDropsItsFormerBinding(t *testing.T) {
+func TestRecreatedShovelDropsOldBinding(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, clusters []*linktest.Cluster) {
 		c, source := clusters[0], clusters[1]
-		collectFrom(c, source.URIs())
+		startBufferingFrom(c, source.URIs())
 		repair := c.Cut(source)
 		c.ClearParameter("shovel", "s")
 		forwardFrom(c, source.URIs(), "new")
@@ -128,7 +128,7 @@ func TestShovelThatIsSetAgainDropsItsFormerBinding(t *testing.T) {
 	})
 }
 
-func TestRestoredShovelFindsItsBacklogAtARemoteSource(t *testing.T) {
+func TestRestoredShovelFindsRemoteBuffer(t *testing.T) {
 	linktest.Run(t, []int{1, 1, 1}, func(t *testing.T, clusters []*linktest.Cluster) {
 		original, source, restored := clusters[0], clusters[1], clusters[2]
 		original.SetParameter("shovel", "s", object{"src-uri": source.URIs(), "src-exchange": "amq.fanout", "dest-uri": "amqp://", "dest-queue": "out"})
@@ -150,10 +150,10 @@ func TestRestoredShovelFindsItsBacklogAtARemoteSource(t *testing.T) {
 	})
 }
 
-func TestRemovalSurvivesARestart(t *testing.T) {
+func TestRemovalSurvivesRestart(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, clusters []*linktest.Cluster) {
 		c, source := clusters[0], clusters[1]
-		collectFrom(c, source.URIs())
+		startBufferingFrom(c, source.URIs())
 		repair := c.Cut(source)
 		c.ClearParameter("shovel", "s")
 		restart := c.Kill(c.Node(0))

@@ -19,7 +19,7 @@ func linksAccount(c *linktest.Cluster) api.BudgetAccount {
 	return status.Budget[slices.IndexFunc(status.Budget, func(a api.BudgetAccount) bool { return a.Holder == "links" })]
 }
 
-func TestShovelsWithAnUnreachableDestinationDoNotStopAnother(t *testing.T) {
+func TestStalledShovelsDoNotBlockOthers(t *testing.T) {
 	smallHost := func(cluster int, cfg *node.Config) {
 		if cluster == 0 { // it has the smallest budget, and no queues that its alarm could block
 			cfg.MemoryHighWatermarkBytes = 1

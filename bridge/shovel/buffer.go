@@ -19,8 +19,8 @@ import (
 // BufferPrefix begins the names of the queues through which shovels read exchanges.
 const BufferPrefix = "shovel: "
 
-// rebindEvery is how soon a shovel binds to an exchange that was deleted and declared again.
-const rebindEvery = 2 * time.Second
+// rebindInterval is how soon a shovel binds to an exchange that was deleted and declared again.
+const rebindInterval = 2 * time.Second
 
 // buffer is the durable queue through which a shovel reads an exchange. It collects messages while
 // the shovel is down. The state records a buffer before it is bound, and until it has been retired.
@@ -70,9 +70,9 @@ func (s *shovel) buffer(h bridge.Host) *buffer {
 
 // storedURIs returns the first URI, and as many others as leave room in the state for former buffers.
 func (e *end) storedURIs() []any {
-	room := 1000
+	budget := 1000
 	for i, text := range e.uriTexts {
-		if room -= len(text.(string)); room < 0 {
+		if budget -= len(text.(string)); budget < 0 {
 			return e.uriTexts[:max(i, 1)]
 		}
 	}
@@ -102,7 +102,7 @@ func BufferName(cluster, vhost, name string) string {
 func (s *shovel) bind(ctx context.Context, h bridge.Host, st *state) error {
 	b := s.buffer(h)
 	if b == nil {
-		return s.record(ctx, h, st, nil)
+		return s.recordBuffer(ctx, h, st, nil)
 	}
 	c, _, err := h.Dial(ctx, s.source.uris)
 	if err != nil {
@@ -124,7 +124,7 @@ func (s *shovel) bind(ctx context.Context, h bridge.Host, st *state) error {
 			return fmt.Errorf("cannot inspect the queue of src-exchange: %w", err)
 		}
 	}
-	if err := s.record(ctx, h, st, b); err != nil {
+	if err := s.recordBuffer(ctx, h, st, b); err != nil {
 		return err
 	}
 	if _, err = pump.EnsureQueue(ctx, c, b.Queue, s.source.queueArgs); err == nil {
@@ -136,8 +136,8 @@ func (s *shovel) bind(ctx context.Context, h bridge.Host, st *state) error {
 	return nil
 }
 
-// record makes b the present buffer, and the one that it replaces a former buffer.
-func (s *shovel) record(ctx context.Context, h bridge.Host, st *state, b *buffer) error {
+// recordBuffer makes b the present buffer, and the one that it replaces a former buffer.
+func (s *shovel) recordBuffer(ctx context.Context, h bridge.Host, st *state, b *buffer) error {
 	if b.equal(st.Buffer) && (b == nil || b.DedupKey == st.Buffer.DedupKey) && (st.User == s.user || b == nil && len(st.Former) == 0) {
 		return nil
 	}
@@ -149,11 +149,11 @@ func (s *shovel) record(ctx context.Context, h bridge.Host, st *state, b *buffer
 // keepBound repeats the binding until ctx ends, because a peer does not announce the deletion of
 // an exchange. It has its own connection, since the pump stops reading while the destination is slow.
 func (s *shovel) keepBound(ctx context.Context, h bridge.Host, b *buffer) {
-	life, cancel := context.WithCancel(context.WithoutCancel(ctx)) // permits an orderly close
+	connCtx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // permits an orderly close
 	defer cancel()
-	for pump.Sleep(ctx, rebindEvery) {
+	for pump.Sleep(ctx, rebindInterval) {
 		abort := context.AfterFunc(ctx, cancel)
-		c, _, err := h.Dial(life, s.source.uris)
+		c, _, err := h.Dial(connCtx, s.source.uris)
 		if abort(); err == nil {
 			repeat(ctx, c, b.bind())
 			c.Close()
@@ -168,7 +168,7 @@ func repeat(ctx context.Context, c *client.Conn, op mq.Op) {
 		if err != nil {
 			return
 		}
-		for more := true; more; more = pump.Sleep(ctx, rebindEvery) && err == nil {
+		for more := true; more; more = pump.Sleep(ctx, rebindInterval) && err == nil {
 			_, err = ch.Change(ctx, op) // a refusal closes the channel
 		}
 	}

@@ -46,7 +46,7 @@ func awaitReason(c *linktest.Cluster, text string) {
 	c.Await("the reason "+text, func() bool { return strings.Contains(fmt.Sprint(c.AwaitShovel("s", "terminated")["reason"]), text) })
 }
 
-func TestEditsAddressPropertiesAndHeaders(t *testing.T) {
+func TestMessageTransform(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		for _, queue := range []string{"in", "out", "copy"} {
 			c.DeclareQueue(queue, nil)
@@ -71,7 +71,7 @@ func TestEditsAddressPropertiesAndHeaders(t *testing.T) {
 	})
 }
 
-func TestRefusedMessageStaysInItsQueue(t *testing.T) {
+func TestRejectedMessageStaysInSource(t *testing.T) {
 	smallMessages := func(cluster int, cfg *node.Config) {
 		if cluster == 1 {
 			cfg.MaxMessageBytes = 100
@@ -101,7 +101,7 @@ func TestDeletedDestinationQueueLosesNothing(t *testing.T) {
 	})
 }
 
-func TestExchangeSourceKeepsItsBacklogAndIsRemovedWithTheShovel(t *testing.T) {
+func TestExchangeSourceBufferLifecycle(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		set := func(key, destination string) {
 			c.SetParameter("shovel", "s", object{
@@ -126,7 +126,7 @@ func TestExchangeSourceKeepsItsBacklogAndIsRemovedWithTheShovel(t *testing.T) {
 	})
 }
 
-func TestQueueLengthCountsOnlyTheInitialMessages(t *testing.T) {
+func TestQueueLengthCountsOnlyInitialMessages(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareQueue("in", nil)
 		c.Publish("", "in", "a", "b", "c")
@@ -147,7 +147,7 @@ func TestDeadlineSurvivesRestarts(t *testing.T) {
 	})
 }
 
-func TestRemainingCountSurvivesAFailover(t *testing.T) {
+func TestRemainingCountSurvivesFailover(t *testing.T) {
 	linktest.Run(t, []int{3}, func(t *testing.T, clusters []*linktest.Cluster) {
 		c, bodies := clusters[0], linktest.Numbered(15)
 		c.DeclareQueue("in", nil)

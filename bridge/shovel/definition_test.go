@@ -26,7 +26,7 @@ func definitionWith(t *testing.T, changes string) []byte {
 	return value
 }
 
-func TestErrorNamesTheKeyAndNoPassword(t *testing.T) {
+func TestCheckErrorNamesKeyAndOmitsPassword(t *testing.T) {
 	for changes, key := range map[string]string{
 		`"src-uri": "-"`:                                      "src-uri",
 		`"dest-uri": "http://user:secret@peer"`:               "dest-uri",
@@ -66,7 +66,7 @@ func TestErrorNamesTheKeyAndNoPassword(t *testing.T) {
 	}
 }
 
-func TestLegacyKeysCountUnlessTheCurrentOnesAreSet(t *testing.T) {
+func TestLegacyKeys(t *testing.T) {
 	d, err := parse(definitionWith(t, `"prefetch-count": 7, "delete-after": 3, "src-delete-after": "queue-length", "add-forward-headers": true,
 		"add-timestamp-header": true, "publish-properties": {"priority": 4}, "ack-mode": "no-ack", "reconnect-delay": 0.5,
 		"src-delete-after-duration": 5, "dest-queue-args": [], "src-consumer-args": {"x-priority": 2}, "src-protocol": "local"`))
@@ -80,7 +80,7 @@ func TestLegacyKeysCountUnlessTheCurrentOnesAreSet(t *testing.T) {
 	}
 }
 
-func TestNeedsAreThoseOfLocalEndsWithoutALogin(t *testing.T) {
+func TestNeedsCoverLocalEndsWithoutLogin(t *testing.T) {
 	access := func(key, vhost string) bridge.Use { return bridge.Use{Key: key, VHost: vhost} }
 	use := func(key, vhost, resource, name, permission string) bridge.Use {
 		return bridge.Use{Key: key, VHost: vhost, Resource: resource, Name: name, Permission: permission}
@@ -97,7 +97,7 @@ func TestNeedsAreThoseOfLocalEndsWithoutALogin(t *testing.T) {
 	}
 }
 
-func TestAMQP10ShovelIsAcceptedAndStaysTerminated(t *testing.T) {
+func TestAMQP10ShovelStaysTerminated(t *testing.T) {
 	value := definitionWith(t, `"dest-protocol": "amqp10", "dest-queue": "-", "dest-address": "out", "dest-properties": {}, "dest-add-forward-headers": true`)
 	if _, err := Check(Component, "/", value); err != nil {
 		t.Fatal(err)

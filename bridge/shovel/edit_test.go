@@ -8,8 +8,8 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// collect sets a shovel from amq.fanout whose destination is down, and returns the name of its queue.
-func collect(c *linktest.Cluster) string {
+// startBufferingShovel sets a shovel from amq.fanout whose destination is down, and returns the name of its queue.
+func startBufferingShovel(c *linktest.Cluster) string {
 	c.SetParameter("shovel", "s", object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp:///missing", "dest-queue": "out"})
 	awaitReason(c, "cannot connect to the destination")
 	var queues []struct{ Name string }
@@ -17,11 +17,11 @@ func collect(c *linktest.Cluster) string {
 	return queues[0].Name
 }
 
-func TestEditToAQueueNeedsNoPermissionForTheFormerExchange(t *testing.T) {
+func TestEditToQueueNeedsNoExchangePermission(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.Do(http.MethodPut, "/api/users/reader", object{"password": "p", "tags": ""}, nil)
 		c.Do(http.MethodPut, "/api/permissions/%2F/reader", object{"configure": "^in$", "write": "^$", "read": "^in$"}, nil)
-		collect(c)
+		startBufferingShovel(c)
 		c.DeclareQueue("in", nil)
 		c.Publish("", "in", "a")
 		c.SetParameter("shovel", "s", object{"src-uri": "amqp://reader:p@", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "out"})
@@ -29,9 +29,9 @@ func TestEditToAQueueNeedsNoPermissionForTheFormerExchange(t *testing.T) {
 	})
 }
 
-func TestQueueLengthIncludesTheMessagesOfAFormerConnection(t *testing.T) {
+func TestQueueLengthIncludesUnackedOfOldConnection(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
-		queue, former := collect(c), c.Channel()
+		queue, former := startBufferingShovel(c), c.Channel()
 		c.Publish("amq.fanout", "", "a", "b")
 		if _, err := former.Consume(queue, "", false, false, false, false, nil); err != nil {
 			t.Fatal(err)
@@ -46,9 +46,9 @@ func TestQueueLengthIncludesTheMessagesOfAFormerConnection(t *testing.T) {
 }
 
 // A restore creates the original's queues and shovels in a cluster that has another id.
-func TestRestoredShovelFindsTheBacklogOfItsExchange(t *testing.T) {
+func TestRestoredShovelFindsBuffer(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
-		queue, restored := collect(c[0]), c[1]
+		queue, restored := startBufferingShovel(c[0]), c[1]
 		restored.DeclareQueue(queue, nil)
 		restored.Publish("", queue, "backlog")
 		restored.SetParameter("shovel", "s", local(object{"src-exchange": "amq.fanout", "dest-queue": "out"}))
@@ -56,10 +56,10 @@ func TestRestoredShovelFindsTheBacklogOfItsExchange(t *testing.T) {
 	})
 }
 
-func TestQueueLengthWaitsForTheDelayedMessagesOfAnExchange(t *testing.T) {
+func TestQueueLengthWaitsForDelayedMessages(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.SetPolicy("retry", "^shovel", "queues", object{"delayed-retry-type": "all", "delayed-retry-min": 20_000})
-		collect(c)
+		startBufferingShovel(c)
 		c.Publish("amq.fanout", "", "a", "b")
 		c.SetParameter("shovel", "s", local(object{"src-exchange": "amq.fanout", "dest-exchange": "late", "src-delete-after": "queue-length"}))
 		<-time.After(10 * time.Second) // the missing exchange makes the shovel requeue both messages
@@ -71,9 +71,9 @@ func TestQueueLengthWaitsForTheDelayedMessagesOfAnExchange(t *testing.T) {
 	})
 }
 
-func TestRetriesAtAFormerQueueSpareAnAutoDeleteSource(t *testing.T) {
+func TestRetireRetriesKeepAutoDeleteSource(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
-		queue, former := collect(c), c.Channel()
+		queue, former := startBufferingShovel(c), c.Channel()
 		if _, err := former.Consume(queue, "", false, false, false, false, nil); err != nil {
 			t.Fatal(err)
 		}

@@ -12,12 +12,12 @@ func limitQueues(c *linktest.Cluster, most int) {
 	c.Do(http.MethodPut, "/api/vhost-limits/%2F/max-queues", object{"value": most}, nil)
 }
 
-func TestBacklogIsForwardedOnceThereIsRoomForTheLock(t *testing.T) {
+func TestBacklogForwardedWhenQueueLimitAllowsLock(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		limitQueues(c, 3)
 		c.DeclareQueue("in", nil)
 		c.DeclareQueue("out", nil)
-		collectFrom(c, "amqp://")
+		startBufferingFrom(c, "amqp://")
 		c.Publish("amq.direct", "old", "backlog")
 		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out"}))
 		c.AwaitShovel("s", "running")
@@ -34,17 +34,17 @@ func TestPumpRequeuesAtTheQueueLimit(t *testing.T) {
 		c.Publish("", "buffer", "a")
 		source, late := connect(t, c, basicNack)
 		destination, _ := connect(t, c, basicNack)
-		_ = pump.Run(t.Context(), oneConnection{}, &pump.Ends{Source: source, Destination: destination},
+		_ = pump.Run(t.Context(), fixedConnHost{}, &pump.Ends{Source: source, Destination: destination},
 			pump.Config{Queue: "buffer", Buffer: true, ToQueue: "missing", AtLeastOnce: true})
 		late.deliver(t) // fails if the pump has sent no nack
 	})
 }
 
-func TestUnreadableBacklogDoesNotBlockThePresentSource(t *testing.T) {
+func TestUnreadableBacklogDoesNotBlockSource(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.Do(http.MethodPut, "/api/users/former", object{"password": "p", "tags": ""}, nil)
 		c.Do(http.MethodPut, "/api/permissions/%2F/former", object{"configure": ".*", "write": ".*", "read": "^amq"}, nil)
-		collectFrom(c, "amqp://former:p@/%2F")
+		startBufferingFrom(c, "amqp://former:p@/%2F")
 		c.Publish("amq.direct", "old", "backlog")
 		c.DeclareQueue("in", nil)
 		c.Publish("", "in", "new")

@@ -24,8 +24,8 @@ import (
 
 var errLoop = errors.New("the shovel would copy a message into its own source without end: delete the shovel, or change its destination")
 
-// loopDraws is how often a message must be routed to the source, because a random exchange may let it escape.
-const loopDraws = 64
+// loopTrials is how often a message must be routed to the source, because a random exchange may let it escape.
+const loopTrials = 64
 
 // loopCheck returns the pump's Check. It is nil unless the source is an exchange or a stream in the destination's vhost.
 func (s *shovel) loopCheck(ctx context.Context, h bridge.Host, ends *pump.Ends) (func(mq.Content) error, error) {
@@ -37,13 +37,13 @@ func (s *shovel) loopCheck(ctx context.Context, h bridge.Host, ends *pump.Ends) 
 	if q := view.Queue(vhost, queue); s.source.exchange == nil && (q == nil || !q.IsStream()) {
 		return nil, nil
 	}
-	if same, err := s.leadsHere(ctx, h, ends); !same {
+	if same, err := s.destinationIsLocal(ctx, h, ends); !same {
 		return nil, err
 	}
 	router := route.New(func() int64 { return time.Now().UnixMilli() }, func(*meta.Queue) exchange.Place { return exchange.Here })
 	return func(c mq.Content) error {
 		view, _ := h.View()
-		for range loopDraws {
+		for range loopTrials {
 			if !reaches(router, view, c, view.Queue(vhost, queue)) {
 				return nil
 			}
@@ -65,8 +65,8 @@ func reaches(router *route.Router, view *meta.View, c mq.Content, q *meta.Queue)
 	return err == nil && slices.ContainsFunc(to.Targets, func(t route.Target) bool { return len(t.Windows) == 0 && slices.Contains(t.Queues, q.ID) })
 }
 
-// leadsHere reports whether the destination is known to be this cluster.
-func (s *shovel) leadsHere(ctx context.Context, h bridge.Host, ends *pump.Ends) (same bool, _ error) {
+// destinationIsLocal reports whether the destination is known to be this cluster.
+func (s *shovel) destinationIsLocal(ctx context.Context, h bridge.Host, ends *pump.Ends) (same bool, _ error) {
 	if ends.DestinationURI.IsLocal() {
 		return true, nil
 	}
@@ -75,7 +75,7 @@ func (s *shovel) leadsHere(ctx context.Context, h bridge.Host, ends *pump.Ends) 
 	}
 	// Two clusters can have one name, but not one lock.
 	probe := s.bufferName(h) + " " + rand.Text()
-	err := with(ctx, h, s.source.uris, func(c *client.Conn) (err error) {
+	err := withConn(ctx, h, s.source.uris, func(c *client.Conn) (err error) {
 		if err = pump.Lock(ctx, c, probe); err == nil {
 			same, err = pump.IsLocked(ctx, ends.Destination, probe)
 		}

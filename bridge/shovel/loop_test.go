@@ -13,7 +13,7 @@ import (
 	"warren/test/sim/linktest"
 )
 
-func TestAShovelDoesNotCopyIntoItsOwnSource(t *testing.T) {
+func TestSelfLoopDetected(t *testing.T) {
 	for name, keys := range map[string]object{
 		"exchange":                  {"src-exchange": "amq.fanout"},
 		"stream":                    {"src-queue": "in", "dest-queue": "in"},
@@ -23,17 +23,17 @@ func TestAShovelDoesNotCopyIntoItsOwnSource(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			linktest.Run(t, []int{1, 1}, func(t *testing.T, clusters []*linktest.Cluster) {
-				c, namesake := clusters[0], clusters[1]
+				c, sameName := clusters[0], clusters[1]
 				for _, each := range clusters {
 					each.Do(http.MethodPut, "/api/cluster-name", object{"name": "same"}, nil)
 					each.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
 					each.Bind("in", "", "amq.fanout")
 				}
-				keys["src-uri"], keys["dest-uri"] = "amqp://", namesake.URIs()
+				keys["src-uri"], keys["dest-uri"] = "amqp://", sameName.URIs()
 				c.SetParameter("shovel", "s", keys)
 				c.AwaitShovel("s", "running")
 				c.Publish("amq.fanout", "", "copied")
-				namesake.AwaitReady("in", 1)
+				sameName.AwaitReady("in", 1)
 
 				keys["dest-uri"] = c.URIs()
 				c.SetParameter("shovel", "s", keys)
@@ -45,7 +45,7 @@ func TestAShovelDoesNotCopyIntoItsOwnSource(t *testing.T) {
 	}
 }
 
-func TestAShovelMayRepublishUnderAKeyThatItDoesNotRead(t *testing.T) {
+func TestRepublishWithOtherKeyIsNotLoop(t *testing.T) {
 	for name, keys := range map[string]object{
 		"exchange": {"src-exchange": "amq.direct", "src-exchange-key": "in"},
 		"stream":   {"src-queue": "in", "dest-exchange": "amq.direct"},
@@ -88,7 +88,7 @@ func declareRoutes(c *linktest.Cluster) {
 	})
 }
 
-func TestALoopIsFoundOnAnyRoute(t *testing.T) {
+func TestLoopDetectedOnAnyRoute(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		declareRoutes(c)
 		c.Publish("", "in", "a")
@@ -112,7 +112,7 @@ func TestALoopIsFoundOnAnyRoute(t *testing.T) {
 	})
 }
 
-func TestABindingThatTheMessagesDoNotMatchIsNoLoop(t *testing.T) {
+func TestUnmatchedBindingIsNotLoop(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		declareRoutes(c)
 		c.Publish("", "in", "a")
@@ -126,7 +126,7 @@ func TestABindingThatTheMessagesDoNotMatchIsNoLoop(t *testing.T) {
 	})
 }
 
-func TestARandomExchangeThatMayChooseTheSourceIsNoLoop(t *testing.T) {
+func TestRandomExchangeIsNotLoop(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		declareRoutes(c)
 		c.DeclareExchange("random", "x-random")
@@ -140,7 +140,7 @@ func TestARandomExchangeThatMayChooseTheSourceIsNoLoop(t *testing.T) {
 	})
 }
 
-func TestAShovelForwardsTheMessagesThatALoopHeldBack(t *testing.T) {
+func TestMessagesHeldByLoopForwardedAfterEdit(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.SetParameter("shovel", "s", local(object{"src-exchange": "amq.fanout"}))
 		c.AwaitShovel("s", "running")

@@ -17,15 +17,15 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// lateConn delays a method and all that follows it.
-type lateConn struct {
+// delayedConn delays a method and all that follows it.
+type delayedConn struct {
 	net.Conn
 	method []byte // its class and id
 	mu     sync.Mutex
 	held   []byte
 }
 
-func (l *lateConn) Write(p []byte) (int, error) {
+func (l *delayedConn) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.held == nil && !bytes.Contains(p, l.method) {
@@ -35,9 +35,9 @@ func (l *lateConn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (l *lateConn) Close() error { return nil }
+func (l *delayedConn) Close() error { return nil }
 
-func (l *lateConn) deliver(t *testing.T) {
+func (l *delayedConn) deliver(t *testing.T) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if n, err := l.Conn.Write(l.held); n == 0 || err != nil {
@@ -48,13 +48,13 @@ func (l *lateConn) deliver(t *testing.T) {
 var queueDelete, basicNack = []byte{0, 50, 0, 40}, []byte{0, 60, 0, 120}
 
 // connect opens a connection that delays a method.
-func connect(t *testing.T, c *linktest.Cluster, method []byte) (*client.Conn, *lateConn) {
+func connect(t *testing.T, c *linktest.Cluster, method []byte) (*client.Conn, *delayedConn) {
 	nc, err := c.DialAMQP(t.Context(), c.Node(c.Via))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { nc.Close() })
-	late := &lateConn{Conn: nc, method: method}
+	late := &delayedConn{Conn: nc, method: method}
 	conn, err := client.Open(t.Context(), late, client.Config{VHost: "/", User: "guest", Password: "guest", Heartbeat: -1})
 	if err != nil {
 		t.Fatal(err)
@@ -62,30 +62,30 @@ func connect(t *testing.T, c *linktest.Cluster, method []byte) (*client.Conn, *l
 	return conn, late
 }
 
-// oneConnection is a host that has dialed already, and has no state.
-type oneConnection struct {
+// fixedConnHost is a host that has dialed already, and has no state.
+type fixedConnHost struct {
 	bridge.Host
 	conn *client.Conn
 }
 
-func (h oneConnection) Dial(_ context.Context, uris []uri.URI) (*client.Conn, uri.URI, error) {
+func (h fixedConnHost) Dial(_ context.Context, uris []uri.URI) (*client.Conn, uri.URI, error) {
 	return h.conn, uris[0], nil
 }
 
-func (oneConnection) View() (*meta.View, <-chan struct{}) { return meta.New().View(), nil }
-func (oneConnection) Report(func(*bridge.Progress))       {}
-func (oneConnection) State() []byte                       { return nil }
-func (oneConnection) Save(context.Context, []byte) error  { return nil }
+func (fixedConnHost) View() (*meta.View, <-chan struct{}) { return meta.New().View(), nil }
+func (fixedConnHost) Report(func(*bridge.Progress))       {}
+func (fixedConnHost) State() []byte                       { return nil }
+func (fixedConnHost) Save(context.Context, []byte) error  { return nil }
 
 // The new shovel has no consumer, because its destination is down.
-func TestALateRemovalSparesTheMessagesOfTheNextShovel(t *testing.T) {
+func TestDelayedRemovalKeepsNextShovelMessages(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareQueue(shovel.BufferName("", "/", "s"), nil)
 		conn, late := connect(t, c, queueDelete)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		former := shovel.NewLink(&meta.Parameter{VHost: "/", Name: "s", Value: `{"src-uri":"amqp://","src-exchange":"amq.fanout","dest-uri":"amqp://"}`})
-		if former.Remove(ctx, oneConnection{conn: conn}) == nil {
+		if former.Remove(ctx, fixedConnHost{conn: conn}) == nil {
 			t.Fatal("the deletion was not delayed")
 		}
 
@@ -101,7 +101,7 @@ func TestALateRemovalSparesTheMessagesOfTheNextShovel(t *testing.T) {
 }
 
 // A stopping pump cancels its consumer before it requeues, and if-empty counts only ready messages.
-func TestRemovalSparesTheMessagesOfAStoppingPump(t *testing.T) {
+func TestRemovalKeepsMessagesOfStoppingPump(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareQueue("buffer", nil)
 		c.DeclareQueue("full", map[string]any{"x-max-length": 1, "x-overflow": "reject-publish"})
@@ -111,7 +111,7 @@ func TestRemovalSparesTheMessagesOfAStoppingPump(t *testing.T) {
 		other, _ := connect(t, c, basicNack)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		_ = pump.Run(ctx, oneConnection{}, &pump.Ends{Source: source, Destination: other},
+		_ = pump.Run(ctx, fixedConnHost{}, &pump.Ends{Source: source, Destination: other},
 			pump.Config{Queue: "buffer", Buffer: true, ToQueue: "full", AtLeastOnce: true})
 		if pump.DeleteEmpty(t.Context(), other, "buffer") == nil {
 			t.Fatal("the queue was deleted")
@@ -121,7 +121,7 @@ func TestRemovalSparesTheMessagesOfAStoppingPump(t *testing.T) {
 	})
 }
 
-func TestANewShovelOfAQueueForwardsTheBacklogOfItsDeletedNamesake(t *testing.T) {
+func TestRecreatedShovelForwardsOldBacklog(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.SetParameter("shovel", "s", object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp:///missing", "dest-queue": "out"})
 		awaitReason(c, "cannot connect to the destination")

@@ -25,7 +25,7 @@ const (
 	// After a failure, the wait before the next attempt is the time since the first failure.
 	retireDelayMin = 5 * time.Second
 	retireDelayMax = 5 * time.Minute
-	retirePatience = 7 * 24 * time.Hour
+	retireTimeout  = 7 * 24 * time.Hour
 )
 
 // errRetire interrupts the present source, because the broker of a former buffer responds.
@@ -34,9 +34,9 @@ var errRetire = errors.New("a former queue can be retired")
 // forwardError is a failure to forward a buffer's messages. Unlike others, it ends the run.
 type forwardError struct{ error }
 
-// inherit makes a new shovel of a local queue retire the buffer that a deleted one of its name has left.
+// inheritBuffer makes a new shovel of a local queue retire the buffer that a deleted one of its name has left.
 // A shovel of an exchange reads that buffer as its own.
-func (s *shovel) inherit(h bridge.Host, st *state) {
+func (s *shovel) inheritBuffer(h bridge.Host, st *state) {
 	view, _ := h.View()
 	from, name := s.source.uris[0], s.bufferName(h)
 	if s.source.exchange == nil && from.IsLocal() && view.Queue(from.VHost(), name) != nil &&
@@ -46,9 +46,9 @@ func (s *shovel) inherit(h bridge.Host, st *state) {
 }
 
 // retireAll retires the former buffers. It skips those that have failed before, unless again is set.
-func (s *shovel) retireAll(ctx context.Context, h bridge.Host, st *state, again bool) error {
+func (s *shovel) retireAll(ctx context.Context, h bridge.Host, st *state, retryFailed bool) error {
 	for _, b := range slices.Clone(st.Former) {
-		if !b.Failed.IsZero() && !again {
+		if !b.Failed.IsZero() && !retryFailed {
 			continue
 		}
 		err := s.retire(ctx, h, b, st.Buffer)
@@ -56,8 +56,8 @@ func (s *shovel) retireAll(ctx context.Context, h bridge.Host, st *state, again 
 			return cmp.Or(ctx.Err(), err)
 		}
 		switch {
-		case err == nil || isFinal(err) || !b.Failed.IsZero() && time.Since(b.Failed) > retirePatience:
-			b.logLeft(h, err)
+		case err == nil || isPermanent(err) || !b.Failed.IsZero() && time.Since(b.Failed) > retireTimeout:
+			b.logAbandoned(h, err)
 			st.Former = slices.DeleteFunc(st.Former, func(x *buffer) bool { return x == b })
 		case b.Failed.IsZero():
 			b.Failed = time.Now()
@@ -72,12 +72,12 @@ func (s *shovel) retireAll(ctx context.Context, h bridge.Host, st *state, again 
 	return nil
 }
 
-// isFinal reports whether another attempt to retire a buffer would fail alike.
-func isFinal(err error) bool {
+// isPermanent reports whether another attempt to retire a buffer would fail alike.
+func isPermanent(err error) bool {
 	return errors.Is(err, pump.ErrUnconditional) || pump.HasCode(err, mq.AccessRefused)
 }
 
-func (b *buffer) logLeft(h bridge.Host, err error) {
+func (b *buffer) logAbandoned(h bridge.Host, err error) {
 	if err != nil {
 		b.warn(h, "left the queue of a former src-exchange; move its messages and delete it", err)
 	}
@@ -91,7 +91,7 @@ func (b *buffer) warn(h bridge.Host, message string, err error) {
 func (s *shovel) awaitFormer(ctx context.Context, h bridge.Host, former []*buffer) bool {
 	for pump.Sleep(ctx, min(max(time.Since(former[len(former)-1].Failed), retireDelayMin), retireDelayMax)) {
 		for _, b := range former {
-			if time.Since(b.Failed) > retirePatience || with(ctx, h, s.urisOf(b), func(*client.Conn) error { return nil }) == nil {
+			if time.Since(b.Failed) > retireTimeout || withConn(ctx, h, s.urisOf(b), func(*client.Conn) error { return nil }) == nil {
 				return true
 			}
 		}
@@ -100,19 +100,19 @@ func (s *shovel) awaitFormer(ctx context.Context, h bridge.Host, former []*buffe
 }
 
 // retire retires a former buffer. If the present source is the same queue, it only removes the former binding.
-func (s *shovel) retire(ctx context.Context, h bridge.Host, b, present *buffer) error {
-	uris, sameName := s.urisOf(b), b.Queue == s.source.queue || present != nil && b.Queue == present.Queue
-	sameBinding := present != nil && b.Binding == present.Binding
+func (s *shovel) retire(ctx context.Context, h bridge.Host, b, current *buffer) error {
+	uris, sameName := s.urisOf(b), b.Queue == s.source.queue || current != nil && b.Queue == current.Queue
+	sameBinding := current != nil && b.Binding == current.Binding
 	shared := sameName && s.sharesAddress(b)
 	if shared && sameBinding {
 		return nil
 	}
 	var messages int64
-	err := with(ctx, h, uris, func(c *client.Conn) error {
+	err := withConn(ctx, h, uris, func(c *client.Conn) error {
 		err := lock(ctx, h, c, b.Queue)
 		if err == nil && sameName && !shared {
 			// Addresses cannot show whether two URIs lead to one broker, but the lock can.
-			err = with(ctx, h, s.source.uris, func(other *client.Conn) (err error) {
+			err = withConn(ctx, h, s.source.uris, func(other *client.Conn) (err error) {
 				shared, err = pump.IsLocked(ctx, other, b.Queue)
 				return err
 			})
@@ -135,13 +135,13 @@ func (s *shovel) retire(ctx context.Context, h bridge.Host, b, present *buffer) 
 	}
 	if messages > 0 {
 		switch err := s.drain(ctx, h, uris, b, messages); {
-		case errors.Is(err, pump.ErrSource) && isFinal(err):
+		case errors.Is(err, pump.ErrSource) && isPermanent(err):
 			return err // a backlog that the user may not read must not block the present source
 		case !errors.Is(err, bridge.ErrFinished):
 			return forwardError{fmt.Errorf("cannot forward the backlog in the queue %q: %w", b.Queue, err)}
 		}
 	}
-	return with(ctx, h, uris, func(c *client.Conn) error {
+	return withConn(ctx, h, uris, func(c *client.Conn) error {
 		err := deleteEmpty(ctx, h, c, b.Queue)
 		if errors.Is(err, pump.ErrUnconditional) && c.Extended() { // a stream, which may have gained messages since the count
 			if late, failure := s.backlogOf(ctx, h, c, b); failure != nil || late > 0 {
@@ -190,8 +190,8 @@ func (s *shovel) urisAt(b *buffer) []uri.URI {
 	})
 }
 
-// with calls f with a new connection.
-func with(ctx context.Context, h bridge.Host, uris []uri.URI, f func(*client.Conn) error) error {
+// withConn calls f with a new connection.
+func withConn(ctx context.Context, h bridge.Host, uris []uri.URI, f func(*client.Conn) error) error {
 	c, _, err := h.Dial(ctx, uris)
 	if err != nil {
 		return errors.New("cannot connect: " + err.Error()) // a refused login is not final
@@ -239,7 +239,7 @@ func Former(record *meta.Link) *bridge.Link {
 // remove unbinds the buffers of a deleted shovel, and deletes those that are empty.
 func remove(ctx context.Context, h bridge.Host, buffers []*buffer) (failures error) {
 	for _, b := range slices.Backward(buffers) { // the latest is the likeliest to respond
-		err := with(ctx, h, b.uris(), func(c *client.Conn) error {
+		err := withConn(ctx, h, b.uris(), func(c *client.Conn) error {
 			locking := lock(ctx, h, c, b.Queue)
 			if locking != nil && !pump.HasCode(locking, mq.AccessRefused) {
 				return locking
@@ -249,8 +249,8 @@ func remove(ctx context.Context, h bridge.Host, buffers []*buffer) (failures err
 			}
 			return pump.DeleteEmpty(ctx, c, b.Queue)
 		})
-		if isFinal(err) || errors.Is(err, pump.ErrNotEmpty) {
-			b.logLeft(h, err)
+		if isPermanent(err) || errors.Is(err, pump.ErrNotEmpty) {
+			b.logAbandoned(h, err)
 		} else if err != nil {
 			failures = errors.Join(failures, fmt.Errorf("the queue %q at %v: %w", b.Queue, b.uris(), err))
 		}

@@ -48,7 +48,7 @@ func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
 	if err := s.bind(ctx, h, st); err != nil {
 		return err
 	}
-	if err := s.startEarly(ctx, h, st); err != nil {
+	if err := s.pinStartEarly(ctx, h, st); err != nil {
 		return err
 	}
 	var helpers sync.WaitGroup
@@ -70,9 +70,9 @@ func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
 				}
 			})
 		}
-		err := s.read(reading, h, st, len(st.Former) > 0)
+		err := s.pumpSource(reading, h, st, len(st.Former) > 0)
 		if err == errKeyed || err == errStream {
-			err = s.read(reading, h, st, false)
+			err = s.pumpSource(reading, h, st, false)
 		}
 		if interrupt(nil); context.Cause(reading) != errRetire || !errors.Is(err, context.Canceled) {
 			return err
@@ -83,8 +83,8 @@ func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
 	}
 }
 
-// read forwards the messages of the present source. mayPoll lets it read an auto-delete src-queue with basic.get.
-func (s *shovel) read(ctx context.Context, h bridge.Host, st *state, mayPoll bool) error {
+// pumpSource forwards the messages of the present source. mayPoll lets it read an auto-delete src-queue with basic.get.
+func (s *shovel) pumpSource(ctx context.Context, h bridge.Host, st *state, mayPoll bool) error {
 	ends, err := s.connect(ctx, h, s.source.uris)
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func (s *shovel) read(ctx context.Context, h bridge.Host, st *state, mayPoll boo
 	if err := s.source.declare(ctx, ends.Source); err != nil {
 		return err
 	}
-	if err := s.fixStart(ctx, h, st, ends.Source); err != nil {
+	if err := s.pinStart(ctx, h, st, ends.Source); err != nil {
 		return err
 	}
 	cfg := s.pumpConfig(h, ends)

@@ -67,14 +67,14 @@ func newLink(p *meta.Parameter) bridge.Link {
 	link := bridge.Link{ID: bridge.ID{Kind: bridge.Shovel, VHost: p.VHost, Name: p.Name}, Definition: p.Value, User: p.User}
 	d, err := parse([]byte(p.Value))
 	if err != nil {
-		link.Run = fail(fmt.Errorf("the definition is invalid: %w", err))
+		link.Run = failingRun(fmt.Errorf("the definition is invalid: %w", err))
 		return link
 	}
 	link.Fields = map[string]string{}
 	d.source.describe(link.Fields)
 	d.destination.describe(link.Fields)
 	if d.source.protocol == amqp10 || d.destination.protocol == amqp10 {
-		link.Run = fail(errAMQP10)
+		link.Run = failingRun(errAMQP10)
 		return link
 	}
 	s := &shovel{id: link.ID, user: p.User, definition: d}
@@ -91,7 +91,7 @@ func newLink(p *meta.Parameter) bridge.Link {
 	return link
 }
 
-func fail(err error) func(context.Context, bridge.Host) error {
+func failingRun(err error) func(context.Context, bridge.Host) error {
 	return func(context.Context, bridge.Host) error { return err }
 }
 

@@ -34,8 +34,8 @@ func (s *shovel) needsStart(h bridge.Host, st *state) bool {
 	return s.source.queue != "" && st.Started != s.sourceHash() && view.Level() >= meta.LevelStreams
 }
 
-// startEarly fixes the start before the shovel connects to its destination, which may be down.
-func (s *shovel) startEarly(ctx context.Context, h bridge.Host, st *state) error {
+// pinStartEarly fixes the start before the shovel connects to its destination, which may be down.
+func (s *shovel) pinStartEarly(ctx context.Context, h bridge.Host, st *state) error {
 	if !s.needsStart(h, st) {
 		return nil
 	}
@@ -43,29 +43,29 @@ func (s *shovel) startEarly(ctx context.Context, h bridge.Host, st *state) error
 	switch {
 	case err == nil:
 		defer c.Close()
-		return s.fixStart(ctx, h, st, c)
+		return s.pinStart(ctx, h, st, c)
 	case len(st.Former) > 0:
 		return nil // their backlog does not wait for this source
 	}
 	return fmt.Errorf("cannot connect to the source: %w", err)
 }
 
-// fixStart makes the source store the shovel's start, and records that. If the source refuses, so that
+// pinStart makes the source store the shovel's start, and records that. If the source refuses, so that
 // nothing is recorded, the consumer stores its start or reports the reason.
-func (s *shovel) fixStart(ctx context.Context, h bridge.Host, st *state, source *client.Conn) error {
+func (s *shovel) pinStart(ctx context.Context, h bridge.Host, st *state, source *client.Conn) error {
 	if !s.needsStart(h, st) {
 		return nil
 	}
 	view, _ := h.View()
-	if err := s.reader().StoreStart(ctx, view, source); err != nil && !pump.IsAbsent(err) {
+	if err := s.readerConfig().StoreStart(ctx, view, source); err != nil && !pump.IsAbsent(err) {
 		return ctx.Err()
 	}
 	st.Started = s.sourceHash()
 	return st.save(ctx, h)
 }
 
-// reader returns the settings that select the shovel's offset in its src-queue.
-func (s *shovel) reader() *pump.Config {
+// readerConfig returns the settings that select the shovel's offset in its src-queue.
+func (s *shovel) readerConfig() *pump.Config {
 	return &pump.Config{ID: s.id, Queue: s.source.queue, Tag: s.consumerName, Args: s.consumerArgs, OriginalCluster: s.originalCluster}
 }
 
@@ -76,7 +76,7 @@ func StoreStart(ctx context.Context, view *meta.View, source *client.Conn, p met
 	if err != nil {
 		return nil
 	}
-	reader := (&shovel{id: bridge.ID{Kind: bridge.Shovel, VHost: p.VHost, Name: p.Name}, definition: d}).reader()
+	reader := (&shovel{id: bridge.ID{Kind: bridge.Shovel, VHost: p.VHost, Name: p.Name}, definition: d}).readerConfig()
 	reader.Resumed = newer
 	if err := reader.StoreStart(ctx, view, source); !pump.HasCode(err, mq.PreconditionFailed) {
 		return err

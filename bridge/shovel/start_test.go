@@ -9,7 +9,7 @@ import (
 	"warren/test/sim/linktest"
 )
 
-func TestAStreamThatIsNewerThanTheShovelIsReadFromItsStart(t *testing.T) {
+func TestStreamNewerThanShovelReadFromStart(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "src-predeclared": true, "dest-queue": "out"}))
 		c.AwaitShovel("s", "terminated")
@@ -21,7 +21,7 @@ func TestAStreamThatIsNewerThanTheShovelIsReadFromItsStart(t *testing.T) {
 	})
 }
 
-func TestAShovelThatBeginsToTrackItsOffsetReplaysNoHistory(t *testing.T) {
+func TestEnablingOffsetTrackingSkipsHistory(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
 		c.Publish("", "in", "history")
@@ -36,7 +36,7 @@ func TestAShovelThatBeginsToTrackItsOffsetReplaysNoHistory(t *testing.T) {
 	})
 }
 
-func TestAShovelThatTracksUnderItsTagSkipsNothingWhileItsDestinationIsDown(t *testing.T) {
+func TestTagTrackedStartStoredWhileDestinationDown(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		forwardTo := func(uri string) {
 			c.SetParameter("shovel", "s", object{
@@ -55,10 +55,10 @@ func TestAShovelThatTracksUnderItsTagSkipsNothingWhileItsDestinationIsDown(t *te
 	})
 }
 
-func TestAReaderWithoutConfigureAccessReadsAStreamWhileAFormerQueueRemains(t *testing.T) {
+func TestReadOnlyUserReadsStreamWithFormerBuffer(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, clusters []*linktest.Cluster) {
 		c, former := clusters[0], clusters[1]
-		collectFrom(c, former.URIs())
+		startBufferingFrom(c, former.URIs())
 		c.Cut(former)
 		c.Do(http.MethodPut, "/api/users/reader", object{"password": "p", "tags": ""}, nil)
 		c.Do(http.MethodPut, "/api/permissions/%2F/reader", object{"configure": "^$", "write": "^$", "read": "^in$"}, nil)

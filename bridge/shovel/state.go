@@ -92,7 +92,7 @@ func (s *shovel) load(ctx context.Context, h bridge.Host) (*state, error) {
 		}
 	}
 	if st.Terms == "" {
-		s.inherit(h, st)
+		s.inheritBuffer(h, st)
 	}
 	terms := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %d %d", s.source.address(), s.deleteAfter, s.lifetime)))
 	if st.Terms == terms {
@@ -117,7 +117,7 @@ func (st *state) save(ctx context.Context, h bridge.Host) error {
 		if len(encoded)+len(meta.DeletedShovel) <= meta.LinkStateBytesMax || len(st.Former) == 0 {
 			return h.Save(ctx, encoded)
 		}
-		st.Former[0].logLeft(h, errors.New("the shovel has too many former sources"))
+		st.Former[0].logAbandoned(h, errors.New("the shovel has too many former sources"))
 		st.Former = st.Former[1:]
 	}
 }

@@ -26,7 +26,7 @@ import (
 	"warren/test/sim/linktest"
 )
 
-func TestShovelResumesAStreamWhereItStopped(t *testing.T) {
+func TestStreamSourceResumesAtOffset(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		from, to := c[0], c[1]
 		from.DeclareQueue("s", amqp091.Table{"x-queue-type": "stream"})
@@ -60,7 +60,7 @@ func TestShovelResumesAStreamWhereItStopped(t *testing.T) {
 	})
 }
 
-func TestRestoredShovelResumesAStream(t *testing.T) {
+func TestRestoredShovelResumesStream(t *testing.T) {
 	linktest.Run(t, []int{1, 1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		original, source, restored := c[0], c[1], c[2]
 		source.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
@@ -83,10 +83,10 @@ func TestRestoredShovelResumesAStream(t *testing.T) {
 	})
 }
 
-func TestAStreamThatCollectsAnExchangeIsReadFromItsStart(t *testing.T) {
+func TestStreamBufferReadFromStart(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.Do(http.MethodPut, "/api/vhosts/%2F", object{"default_queue_type": "stream"}, nil)
-		collect(c)
+		startBufferingShovel(c)
 		c.DeclareQueue("out", amqp091.Table{"x-queue-type": "classic"})
 		c.Publish("amq.fanout", "", "backlog")
 		c.SetParameter("shovel", "s", local(object{"src-exchange": "amq.fanout", "dest-queue": "out"}))
@@ -94,7 +94,7 @@ func TestAStreamThatCollectsAnExchangeIsReadFromItsStart(t *testing.T) {
 	})
 }
 
-func TestAnEditForwardsOnlyTheUnreadMessagesOfAStreamThatCollectsAnExchange(t *testing.T) {
+func TestEditForwardsOnlyUnreadOfStreamBuffer(t *testing.T) {
 	for name, args := range map[string]object{"default": {}, "first": {"x-stream-offset": "first"}} {
 		t.Run(name, func(t *testing.T) {
 			onNode(t, func(t *testing.T, c *linktest.Cluster) {
@@ -122,7 +122,7 @@ func TestAnEditForwardsOnlyTheUnreadMessagesOfAStreamThatCollectsAnExchange(t *t
 	}
 }
 
-func TestQueueLengthCountsTheUnreadMessagesOfAStream(t *testing.T) {
+func TestQueueLengthCountsUnreadStreamMessages(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
 		for _, body := range []string{"a", "b"} {
@@ -136,7 +136,7 @@ func TestQueueLengthCountsTheUnreadMessagesOfAStream(t *testing.T) {
 	})
 }
 
-func TestAStreamThatReplacesTheSourceIsReadFromItsStart(t *testing.T) {
+func TestReplacementStreamReadFromStart(t *testing.T) {
 	for _, former := range []string{"stream", "classic"} {
 		t.Run(former, func(t *testing.T) {
 			onNode(t, func(t *testing.T, c *linktest.Cluster) {
@@ -162,10 +162,10 @@ func TestAStreamThatReplacesTheSourceIsReadFromItsStart(t *testing.T) {
 	}
 }
 
-func TestAFormerStreamsLateMessagesAreForwarded(t *testing.T) {
+func TestRetiredStreamForwardsLateMessages(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.Do(http.MethodPut, "/api/vhosts/%2F", object{"default_queue_type": "stream"}, nil)
-		former := collect(c)
+		former := startBufferingShovel(c)
 		c.DeclareQueue("out", amqp091.Table{"x-queue-type": "classic"})
 		c.Publish("amq.fanout", "", "backlog")
 		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out"}))
@@ -203,7 +203,7 @@ func publishCompressed(t *testing.T, c *linktest.Cluster, body string) {
 	c.AwaitReady("in", before+1)
 }
 
-func TestAMessageThatTheSourceCannotUnpackBlocksTheShovel(t *testing.T) {
+func TestUnreadableStreamMessageBlocksShovel(t *testing.T) {
 	var limit uint64 = 2000
 	configure := func(_ int, cfg *node.Config) {
 		cfg.Stream.Listen, cfg.MaxMessageBytes = strings.Replace(cfg.AMQPListen, ":5672", ":5552", 1), limit
@@ -230,7 +230,7 @@ func TestAMessageThatTheSourceCannotUnpackBlocksTheShovel(t *testing.T) {
 	})
 }
 
-func TestANewShovelSkipsNothingWhileItsDestinationIsDown(t *testing.T) {
+func TestStreamStartStoredWhileDestinationDown(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
 		c.Publish("", "in", "history")
@@ -242,7 +242,7 @@ func TestANewShovelSkipsNothingWhileItsDestinationIsDown(t *testing.T) {
 	})
 }
 
-func TestAMessageThatResemblesAnUnreadableOneIsForwarded(t *testing.T) {
+func TestMessageWithErrorHeaderForwarded(t *testing.T) {
 	for _, kind := range []string{"stream", "classic"} {
 		t.Run(kind, func(t *testing.T) {
 			onNode(t, func(t *testing.T, c *linktest.Cluster) {

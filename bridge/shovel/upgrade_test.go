@@ -75,7 +75,7 @@ func (h *storedHost) runWith(t *testing.T, sourceKeys, destination string) {
 }
 
 // The state of meta.LevelLinks has no URI, so only the definition says where its queue is.
-func TestUpgradeWhileTheSourceIsDownRemembersItsQueue(t *testing.T) {
+func TestUpgradeWithSourceDownKeepsBuffer(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.Do(http.MethodPut, "/api/vhosts/other", object{}, nil)
 		c.Do(http.MethodPut, "/api/permissions/other/guest", object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
@@ -96,10 +96,10 @@ func TestUpgradeWhileTheSourceIsDownRemembersItsQueue(t *testing.T) {
 	})
 }
 
-// earlyNode imitates a node that stores no start for a passive declaration. It changes the offset's name in those.
-type earlyNode struct{ net.Conn }
+// oldNodeConn imitates a node that stores no start for a passive declaration. It changes the offset's name in those.
+type oldNodeConn struct{ net.Conn }
 
-func (c earlyNode) Write(frames []byte) (int, error) {
+func (c oldNodeConn) Write(frames []byte) (int, error) {
 	const queueDeclare = "\x00\x32\x00\x0a"
 	if bytes.Contains(frames, []byte(queueDeclare)) {
 		frames = bytes.ReplaceAll(frames, []byte("shovel-"), []byte("unused-"))
@@ -107,14 +107,14 @@ func (c earlyNode) Write(frames []byte) (int, error) {
 	return c.Conn.Write(frames)
 }
 
-func TestTheStartInAStreamDoesNotDependOnTheSourcesVersion(t *testing.T) {
+func TestStreamStartWithOldSourceVersion(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		metadata := meta.New()
 		level := meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(meta.LevelStreams)}
 		if _, _, err := metadata.Apply(1, 1, meta.AppendEntry(nil, 1, 0, level)); err != nil {
 			t.Fatal(err)
 		}
-		h := &storedHost{cluster: c, view: metadata.View(), wrap: func(nc net.Conn) net.Conn { return earlyNode{nc} }}
+		h := &storedHost{cluster: c, view: metadata.View(), wrap: func(nc net.Conn) net.Conn { return oldNodeConn{nc} }}
 		c.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
 		c.Publish("", "in", "history")
 		h.runWith(t, `"src-uri":"amqp://","src-queue":"in"`, "amqp:///missing")

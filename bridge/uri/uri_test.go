@@ -37,7 +37,7 @@ func TestOptions(t *testing.T) {
 	}
 }
 
-func TestErrorsExplainTheFaultWithoutThePassword(t *testing.T) {
+func TestParseErrorsOmitPassword(t *testing.T) {
 	for text, want := range map[string]string{
 		"http://u:s3cret@h":                 "must begin with",
 		"amqp://u:s3cret/x@h":               "percent-encode",
@@ -59,7 +59,7 @@ func TestErrorsExplainTheFaultWithoutThePassword(t *testing.T) {
 	}
 }
 
-func TestNoFormatPrintsAPassword(t *testing.T) {
+func TestFormattingOmitsPassword(t *testing.T) {
 	all, err := ParseList([]any{"amqps://u:s3cret@h?password=s3cret"})
 	if err != nil {
 		t.Fatal(err)
