@@ -55,7 +55,7 @@ type Link struct {
 // ErrFinished is returned by Run when a shovel has done its work. The host then deletes its parameter.
 var ErrFinished = errors.New("the link has finished")
 
-// Host is the node that runs a link, as that link sees it. It is safe for concurrent use.
+// Host is a link's interface to the node that runs it. It is safe for concurrent use.
 type Host interface {
 	// Dial connects to one of the URIs. The connection closes when ctx ends.
 	// The second result is the URI that it used.
@@ -83,8 +83,8 @@ type Host interface {
 type Progress struct {
 	Running   bool      // both ends are set up
 	Blocked   string    // why the destination accepts no messages, if it does not
-	Forwarded uint64    // messages that the destination has taken
-	Pending   int       // messages received from the source and not yet taken
+	Forwarded uint64    // messages that the destination has accepted
+	Pending   int       // messages received from the source and not yet accepted
 	Oldest    time.Time // when the oldest pending message was received
 	Backlog   int64     // messages that wait at the source, or -1 if unknown
 	Remaining int64     // messages until the link finishes, or -1 if unlimited

@@ -21,7 +21,7 @@ import (
 	"warren/mq"
 )
 
-// recorder reports the logins and the sessions of a broker that accepts everyone.
+// recorder is a broker that accepts every login and records logins and sessions.
 type recorder struct {
 	frontend.Broker
 	logins chan mq.Credentials

@@ -25,7 +25,7 @@ type bindings struct {
 	sent  map[string]*sentBinding
 
 	nonEmpty atomic.Bool   // sent is not empty
-	masked   atomic.Bool   // a message has come with blind keys, which the upstream masks by the bindings
+	masked   atomic.Bool   // a message has arrived with BCC keys, which the upstream masks by the bindings
 	lost     chan struct{} // closed when a message shows that the upstream has none
 }
 

@@ -52,7 +52,7 @@ func TestBindingPropagationHops(t *testing.T) {
 	}
 	for _, c := range []struct {
 		path []any
-		hops int // 0: the binding stays
+		hops int // 0 if the binding is not propagated
 	}{
 		{nil, 3},
 		{[]any{entry("far", 9)}, 3},

@@ -11,7 +11,7 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// The upstream shows a blind key only while the link has a binding for it, so the two deliveries differ.
+// The upstream exposes a BCC key only while the link has a binding for it, so the two deliveries differ.
 func TestRedeliveryWithDifferentBCCDeduplicated(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]

@@ -35,7 +35,7 @@ func (l *exchangeLink) describe() bridge.Link {
 	return d
 }
 
-// errStaleMasks ends a connection whose waiting messages have blind keys that were masked for a removed
+// errStaleMasks ends a connection whose waiting messages have BCC keys that were masked for a removed
 // binding. The remaining bindings may need other words of those keys, so the link fetches the messages again.
 var errStaleMasks = errors.New("waiting messages were masked for a removed binding")
 
@@ -191,8 +191,8 @@ func (l *exchangeLink) sendBindings(ctx context.Context, h bridge.Host, ends *pu
 	case x.Type == historyType && !ends.Source.Extended(): // the upstream's type is unknown, but probably the same
 		err = l.replaceRelay(ctx, h, ends, bs)
 	default:
-		// A recreated upstream exchange must not get only the new bindings: its broker would then hide
-		// the blind keys that waiting messages need for the lost ones.
+		// A recreated upstream exchange must not get only the new bindings: its broker would then hide the
+		// BCC keys that waiting messages need for the lost ones.
 		if bs.guarded {
 			err = l.check(ctx, ends.Source, bs)
 		}
@@ -208,7 +208,7 @@ func isUnbind(op mq.Op) bool {
 	return is
 }
 
-// isBlocked reports whether the link holds messages that its destination does not take.
+// isBlocked reports whether the link holds messages that its destination does not accept.
 func isBlocked(h bridge.Host) (blocked bool) {
 	h.Report(func(p *bridge.Progress) { blocked = p.Blocked != "" && p.Pending > 0 })
 	return blocked

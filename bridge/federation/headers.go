@@ -24,8 +24,8 @@ func (l *link) withHops(c mq.Content, latest mq.Table, earlier []any) mq.Content
 // transform addresses messages to the local exchange. It drops those that would loop or travel too far,
 // because the upstream does not filter them if it lacks the type x-federation-upstream.
 //
-// A message whose blind keys need the link's lost bindings ends the run, and stays at the upstream with
-// all later ones. The next run restores the bindings before it consumes.
+// A message whose BCC keys need the link's lost bindings ends the run, and stays at the upstream with all
+// later ones. The next run restores the bindings before it consumes.
 func (l *exchangeLink) transform(address string, extended bool, bs *bindings) func(*pump.Message) bool {
 	var hold bool
 	return func(m *pump.Message) bool {

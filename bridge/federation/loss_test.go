@@ -202,7 +202,7 @@ func TestBCCMatchForwarded(t *testing.T) {
 		publish("to.all")
 		got := up.Drain("federation: x -> "+clusterName(down), 2)
 		if shown := fmt.Sprint(got[0].Headers["BCC"], got[1].Headers["BCC"]); shown != "[to.*] <nil>" {
-			t.Errorf("the queue shows the blind keys %s", shown)
+			t.Errorf("BCC headers = %s", shown)
 		}
 	})
 }
@@ -270,11 +270,11 @@ func TestBindNowaitAvoidsRoundTrips(t *testing.T) {
 	})
 }
 
-// The message reaches x by its routing key, and matches the link's binding by a blind key.
+// The message reaches x by its routing key, and matches the link's binding by a BCC key.
 func TestBCCMatchThroughExchangeBinding(t *testing.T) {
 	for name, meanwhile := range map[string]func(*amqp091.Channel) error{
-		"the way remains": func(*amqp091.Channel) error { return nil },
-		"the way is gone": func(ch *amqp091.Channel) error { return ch.ExchangeDelete("entry", false, false) },
+		"route exists":  func(*amqp091.Channel) error { return nil },
+		"route deleted": func(ch *amqp091.Channel) error { return ch.ExchangeDelete("entry", false, false) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
@@ -350,7 +350,7 @@ func TestRemovalWithMaximumQueueName(t *testing.T) {
 	})
 }
 
-// publishBCC publishes messages to x that match "to.*" only by a blind key.
+// publishBCC publishes messages to x that match "to.*" only by a BCC key.
 func publishBCC(c *linktest.Cluster, count int) {
 	c.With(func(ch *amqp091.Channel) error {
 		err := ch.Tx()

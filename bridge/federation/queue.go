@@ -16,7 +16,8 @@ import (
 // DemandHost is a bridge.Host that can run queue links.
 type DemandHost interface {
 	// AwaitDemand waits until the demand of a local queue differs from known, and returns it. A queue has
-	// demand while it is empty and a consumer of priority 0 or more is ready. Asking is not a use of the queue.
+	// demand while it is empty and a consumer of priority 0 or more is ready. The call does not count as a
+	// use of the queue.
 	AwaitDemand(ctx context.Context, q *meta.Queue, known bool) (bool, error)
 }
 
@@ -99,8 +100,8 @@ func (l *queueLink) prepare(ctx context.Context, h bridge.Host, c *client.Conn) 
 // refusalInterval limits the refused declarations of a link, because the upstream logs each as an error.
 const refusalInterval = time.Second
 
-// autoDeleteGuard returns a function that fails if the upstream queue has become auto-delete, so that the next run
-// polls it. A paused link has no consumer, and is not told when a client replaces the queue.
+// autoDeleteGuard returns a function that fails if the upstream queue has become auto-delete, so that the
+// next run polls it. A paused link has no consumer, and is not notified when a client replaces the queue.
 func (l *queueLink) autoDeleteGuard(c *client.Conn) func(context.Context) error {
 	var next time.Time
 	return func(ctx context.Context) error {

@@ -13,11 +13,11 @@ import (
 	"warren/mq"
 )
 
-// remove deletes the link's relays, and its queue if that is empty. The link's definition may be outdated,
-// and does not tell why the link has ended, so no backlog is ever discarded.
+// remove deletes the link's relays, and its queue if that is empty. The link's definition may be outdated and
+// does not record why the link has ended, so no backlog is ever discarded.
 //
-// Everything stays if another link uses it. That is so when an upstream has been renamed, or replaced by
-// one with another address of the same cluster.
+// Nothing is deleted if another link uses it, as when an upstream has been renamed, or replaced by one with
+// another address of the same cluster.
 func (l *exchangeLink) remove(ctx context.Context, h bridge.Host) error {
 	if slices.ContainsFunc(l.possibleSuccessors(h), l.sharesAddress) {
 		return nil

@@ -14,8 +14,8 @@ import (
 	"warren/mq/fieldtable"
 )
 
-// Object reads the keys of a JSON object. Reading a key removes it, so the keys that remain are
-// unknown. The first error sticks. No error quotes a value, because that may be a password.
+// Object reads the keys of a JSON object. Reading a key removes it, so the keys that remain are unknown. Only
+// the first error is kept. No error quotes a value, because that may be a password.
 type Object struct {
 	path   string // precedes the keys in errors
 	values map[string]any
@@ -23,7 +23,7 @@ type Object struct {
 	err    *error
 }
 
-// Decode returns the object of a JSON text, or false if the text is no object.
+// Decode parses a JSON object. It returns false if value is not one.
 func Decode(value []byte) (Object, bool) {
 	o := Object{known: map[string]bool{}, err: new(error)}
 	d := json.NewDecoder(bytes.NewReader(value))
@@ -45,7 +45,7 @@ func (o Object) Fail(key, format string, args ...any) {
 	}
 }
 
-// Take returns any value.
+// Take removes a key and returns its value, of any type.
 func (o Object) Take(key string) (any, bool) {
 	o.known[key] = true
 	v, ok := o.values[key]
@@ -112,7 +112,7 @@ func (o Object) Choice(key string, values ...string) string {
 	return values[0]
 }
 
-// Boolean returns true or false, or absent if the key is.
+// Boolean returns the key's value, or absent if the key is not set.
 func (o Object) Boolean(key string, absent bool) bool {
 	v, ok := o.Take(key)
 	if !ok {

@@ -17,7 +17,7 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// plainNetwork hides the capability for links, so that a node takes its peers for RabbitMQ.
+// plainNetwork hides the link capability, so that a node treats its peers as RabbitMQ.
 type plainNetwork struct{ port.Network }
 
 func (n plainNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {

@@ -45,7 +45,7 @@ func peek(t *testing.T, c *linktest.Cluster) client.Delivery {
 	return d
 }
 
-// newPublisher returns a function that publishes as a user, and returns the server's first verdict.
+// newPublisher returns a function that publishes as a user, and returns the server's first outcome.
 func newPublisher(t *testing.T, c *linktest.Cluster, user string, epoch uint64) func(client.Publishing) (mq.Outcome, error) {
 	t.Helper()
 	conn, _ := connect(t, c, user, 0)

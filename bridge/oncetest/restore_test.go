@@ -22,7 +22,7 @@ func (r *fixture) publishIdentical(id string) {
 	r.a.AwaitReady("in", want)
 }
 
-// A restored source gives its sequence numbers to new messages.
+// A restored source reuses its sequence numbers for new messages.
 func TestRestoredSourceMessagesArrive(t *testing.T) {
 	for name, c := range map[string]struct {
 		id          string

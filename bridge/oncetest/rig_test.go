@@ -27,7 +27,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// faultyConn is a client's socket, with the faults of a network.
+// faultyConn is a client connection that can drop incoming bytes and delay outgoing ones.
 type faultyConn struct {
 	net.Conn
 	dropReads atomic.Bool // the server's bytes are lost

@@ -13,18 +13,18 @@ const (
 	pollIdle = 10
 )
 
-// backlog is what the pump knows of the source queue. It comes from passive declares, on a channel
-// of their own because a refusal closes that.
+// backlog is the last observed state of the source queue. It comes from passive declares on a separate
+// channel, because a refusal closes the channel.
 type backlog struct {
 	ch        *client.Channel // used by the poll only
 	polling   bool
 	polled    bool
-	forbidden bool  // the user may not ask
+	forbidden bool  // the user may not inspect the queue
 	age       int   // ticks since the last poll
 	changed   bool  // messages have arrived since the last poll
 	messages  int64 // -1 if unknown
-	// drained says that two polls found no message, and none arrived between them. The queue had no
-	// other consumer, such as a former connection of this link, that might return messages.
+	// drained is set if two polls found no message, and none arrived between them. The queue had no other
+	// consumer, such as a former connection of this link, that might return messages.
 	drained bool
 }
 

@@ -8,10 +8,10 @@ import (
 	"warren/mq"
 )
 
-// AckMode says when a message is acknowledged at the source.
+// AckMode selects when a message is acknowledged at the source.
 //
-// The pump uses a prefetch limit and publisher confirms in every mode, which bounds its memory
-// and the number of messages that a failure can lose.
+// The pump uses a prefetch limit and publisher confirms in every mode, which bounds its memory and the number
+// of messages that a failure can lose.
 type AckMode uint8
 
 // The modes. Only OnConfirm never loses a message.
@@ -53,12 +53,12 @@ type Config struct {
 	Poll bool
 	// BeforeConsume, if set, is called before each start of the consumer. An error ends the run.
 	BeforeConsume func(context.Context) error
-	// Buffer says that Queue is a buffer, which DeleteEmpty may be asked to delete.
+	// Buffer marks Queue as a buffer, which DeleteEmpty may later delete.
 	Buffer bool
 	// OriginalCluster, if set, replaces this cluster's ID in the name of the offset that a stream stores.
 	OriginalCluster string
-	// Resumed says that StoreStart has been called for Queue. A stream without the link's offset has
-	// then replaced that queue, and is read from its start.
+	// Resumed is set if StoreStart has been called for Queue. A stream without the link's offset has then
+	// replaced that queue, and is read from its start.
 	Resumed bool
 
 	// Transform, if set, may edit a message. It is called once per delivery, in order.

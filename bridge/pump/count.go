@@ -40,7 +40,7 @@ func (p *pump) finished() bool {
 
 func (p *pump) checkpoints() bool { return p.Limit > 0 && p.Checkpoint != nil }
 
-// checkpointCapacity is the number of messages that may be published before the next checkpoint.
+// checkpointCapacity returns the number of messages that may be published before the next checkpoint.
 func (p *pump) checkpointCapacity() int {
 	if !p.checkpoints() {
 		return math.MaxInt

@@ -26,12 +26,12 @@ type destination struct {
 	// and grows with each confirm. A message that is always refused thus ends up alone, and later
 	// ones neither overtake it nor are repeated with it.
 	window     int
-	backoff    time.Duration // the last wait; 0 if the latest answer was a confirm
+	backoff    time.Duration // the last wait; 0 if the latest response was a confirm
 	retryTimer <-chan time.Time
-	returned   bool // a message came back, so later confirms prove nothing
-	accepting  bool // it has taken a message in this run
+	returned   bool // a message was returned, so later confirms prove nothing
+	accepting  bool // it has accepted a message in this run
 
-	unreported, inDoubt uint64 // messages taken since the last report
+	unreported, inDoubt uint64 // messages accepted since the last report
 }
 
 func destinationError(err error) error {
@@ -87,7 +87,7 @@ func (p *pump) publish() {
 	}, func() { releaseIn(OnPublish) })
 }
 
-// confirm processes the destination's answers.
+// confirm processes the destination's confirms, nacks and returns.
 func (p *pump) confirm() error {
 	d := &p.destination
 	if d.returned {
@@ -95,7 +95,7 @@ func (p *pump) confirm() error {
 	}
 	for _, c := range d.ch.Confirms.Take(math.MaxInt) {
 		if c.Outcome == mq.Unroutable {
-			// A return precedes the confirm of its message, but does not say which message that is.
+			// A return precedes the confirm of its message, but does not identify that message.
 			d.returned = true
 			return p.returnError(c.Returned)
 		}
@@ -119,7 +119,7 @@ func (p *pump) returnError(c mq.Content) error {
 	return fmt.Errorf("the destination returned a message because the queue %q does not exist", c.RoutingKey())
 }
 
-// blocked returns why the destination takes no messages, or "".
+// blocked returns why the destination accepts no messages, or "".
 func (p *pump) blocked() string {
 	if reason := p.ends.Destination.Blocked(); reason != "" {
 		return reason

@@ -22,8 +22,8 @@ type Ends struct {
 	cancel  context.CancelFunc
 }
 
-// Connect dials both ends. The connections outlive ctx, so that Run can stop in order.
-// The caller must close them.
+// Connect dials both ends. The connections outlive ctx, so that Run can stop gracefully. The caller must
+// close them.
 func Connect(ctx context.Context, h bridge.Host, source, destination []uri.URI) (_ *Ends, err error) {
 	connCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, cancel)()
@@ -76,8 +76,8 @@ func EnsureQueue(ctx context.Context, c *client.Conn, name string, args mq.Table
 	return reply, err
 }
 
-// IsAbsent reports whether err says that a queue or an exchange does not exist. RabbitMQ also responds
-// with 404 for a queue that is only unavailable, and still has its messages.
+// IsAbsent reports whether err means that a queue or an exchange does not exist. RabbitMQ also responds with
+// 404 for a queue that is only unavailable, and still has its messages.
 func IsAbsent(err error) bool {
 	refusal, ok := errors.AsType[*mq.Error](err)
 	return ok && refusal.Code == mq.NotFound && !unavailable.MatchString(refusal.Text)

@@ -23,11 +23,11 @@ func (e *entry) dropContent() {
 	e.lease.Release()
 }
 
-// tracker tracks deliveries on two independent ways: to the destination's confirm, and to their
-// acknowledgement. A pending message is in exactly one of waiting, sent and refused.
+// tracker follows each delivery along two independent paths: to the destination's confirm, and to the
+// acknowledgement at the source. A pending message is in exactly one of waiting, sent and refused.
 type tracker struct {
 	waiting []*entry // not yet published, by tag
-	sent    []*entry // by publish sequence number; nil once answered
+	sent    []*entry // by publish sequence number; nil once confirmed or nacked
 	refused []*entry // nacked
 	unacked []*entry // by tag; follows the prefix
 
@@ -81,7 +81,7 @@ func (l *tracker) send(n int) []*entry {
 }
 
 // recordConfirm records a confirm or a nack. It returns the number of messages that the destination has
-// taken, and how many of those it may now have twice.
+// accepted, and how many of those may be duplicates.
 func (l *tracker) recordConfirm(seq uint64, multiple, nacked bool) (accepted, inDoubt int) {
 	if seq <= l.baseSeq || seq-l.baseSeq > uint64(len(l.sent)) {
 		return 0, 0

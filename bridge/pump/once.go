@@ -17,7 +17,7 @@ import (
 	"warren/mq/format"
 )
 
-// A Warren destination takes one message for each key, and the key must stay in its window for as long as
+// A Warren destination accepts one message for each key, and the key must stay in its window for as long as
 // the source may deliver the message again (ADR 0049). The pump numbers its deliveries, and counts one as
 // settled only when the source has committed its acknowledgement. Both limits are multiples of the prefetch.
 const (
@@ -37,16 +37,16 @@ type dedupState struct {
 	enabled bool
 	scope   string // see dedupScope; empty with identities
 
-	round      uint32 // see mq.Evidence; 0 if the destination takes none
+	round      uint32 // see mq.Evidence; 0 if the destination does not support it
 	checksums  bool   // all later hosts of the link send them too
 	confirming bool   // a call of Host.Confirm is running
 
 	// Numbers of redeliveries that await confirmRedeliveries: the lowest that may be one, and the latest.
 	heldFrom, heldTo uint64 // heldFrom is 0 if there is none
-	confirmingHeld   bool   // its call is running
+	confirmingHeld   bool   // the call of confirmRedeliveries is running
 }
 
-// confirmAfter is the backoff from which on the pump confirms its host before each retry.
+// confirmAfter is the backoff at or above which the pump confirms its host before each retry.
 const confirmAfter = 500 * time.Millisecond
 
 // enableDedup enables deduplication if both ends allow it. It fails if DedupKey requires it and they do not.
@@ -137,9 +137,9 @@ func dedupValue(c mq.Content, name string) (value any, ok bool) {
 	return value, value != nil
 }
 
-// nextRound retries the refused messages. A nack does not say whether a queue is full or has fenced
-// the link, so after several the pump confirms its host, which lets it pass the fence of a host that
-// was lost in a restore. It publishes nothing meanwhile: each nack must precede the confirmation.
+// nextRound retries the nacked messages. A nack does not distinguish a full queue from one that has fenced
+// the link, so after several the pump confirms its host, which lets it pass the fence of a host that was lost
+// in a restore. It publishes nothing meanwhile: each nack must precede the confirmation.
 func (p *pump) nextRound() {
 	if p.once.round == 0 || p.destination.backoff < confirmAfter {
 		p.retry()

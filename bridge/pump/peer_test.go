@@ -165,7 +165,7 @@ func (p *peer) handle(m wire.Method) wire.Method {
 	return nil
 }
 
-// fixture is a pump between two peers.
+// fixture is a pump between two scripted peers.
 type fixture struct {
 	bridge.Host
 	t                   *testing.T
@@ -188,7 +188,8 @@ func (r *fixture) Report(update func(*bridge.Progress)) {
 	update(&r.reported)
 }
 
-// withFixture runs a test in a bubble. It makes the configuration there, because that may have a channel.
+// withFixture runs a test in a synctest bubble. The configuration is built inside it, because it may contain
+// a channel.
 func withFixture(t *testing.T, version string, configure func(*Config), test func(r *fixture), properties ...mq.Field) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -264,7 +265,7 @@ func (p *peer) takePublished() (all []mq.Content) {
 func (r *fixture) expectSourceEvents(want ...string) {
 	r.t.Helper()
 	if got := r.source.takeEvents(); !slices.Equal(got, want) {
-		r.t.Fatalf("the source saw %q, want %q", got, want)
+		r.t.Fatalf("source events = %q, want %q", got, want)
 	}
 }
 

@@ -32,7 +32,8 @@ type pump struct {
 	count       count
 	once        dedupState
 
-	// calls run in life, which outlasts the context of Run. Each sends one function to results.
+	// Asynchronous calls run in callCtx, which outlives the context of Run. Each sends one function to
+	// results.
 	callCtx context.Context
 	calls   sync.WaitGroup
 	results chan func() error
@@ -42,8 +43,9 @@ type pump struct {
 // a poll of the backlog, a checkpoint and two confirmations of the host.
 const callKinds = 6
 
-// Run forwards messages until ctx ends, an end fails or the work is done, and then stops in order.
-// It returns the context's error, the failure or bridge.ErrFinished. Ends serve one Run.
+// Run forwards messages until ctx ends, a connection fails or the work is done, and then stops gracefully. It
+// returns the context's error, the failure or bridge.ErrFinished. An Ends value must not be reused for
+// another Run.
 func Run(ctx context.Context, h bridge.Host, ends *Ends, cfg Config) error {
 	cfg.Prefetch = min(cmp.Or(cfg.Prefetch, prefetchMax), prefetchLimit(ends.Source.MemoryLimit()))
 	callCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -117,7 +119,7 @@ func (p *pump) forward(ctx context.Context) (err error) {
 	return err
 }
 
-// advance starts all work that the present state permits.
+// advance starts all work that the current state permits.
 func (p *pump) advance() {
 	p.receive()
 	p.confirmRedeliveries()
@@ -161,7 +163,7 @@ func (p *pump) startCall(busy *bool, call func(context.Context) error, done func
 	})
 }
 
-// report passes the present state to the host.
+// report passes the current progress to the host.
 func (p *pump) report() {
 	d := &p.destination
 	now := bridge.Progress{

@@ -74,7 +74,7 @@ func (p *pump) cancelConsumer() {
 	p.startCall(&s.requesting, func(ctx context.Context) error { return sourceError(s.ch.Cancel(ctx)) }, func() { s.consuming = false })
 }
 
-// receive moves the deliveries from the channel's inbox to the ledger. The connection bounds their size.
+// receive moves the deliveries from the channel's inbox to the tracker. The connection bounds their size.
 func (p *pump) receive() {
 	deliveries := p.source.ch.Deliveries.Take(math.MaxInt)
 	if len(deliveries) == 0 {
@@ -94,7 +94,7 @@ func (p *pump) receive() {
 		e.tag, e.received, e.repeated = d.Tag, now, d.Redelivered
 		m = Message{Content: d.Content, Redelivered: d.Redelivered}
 		check := p.checkReadable
-		if d.Lease.Spooled() != nil { // a stream's substitute has no body
+		if d.Lease.Spooled() != nil { // a stream's placeholder has no body
 			check = nil
 		}
 		switch {

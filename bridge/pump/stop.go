@@ -35,7 +35,7 @@ func (p *pump) stop() {
 	p.report()
 }
 
-// awaitConfirms waits for the answers to the messages that have been published.
+// awaitConfirms waits for the confirms or nacks of the published messages.
 func (p *pump) awaitConfirms() {
 	d := &p.destination
 	timeout := time.NewTimer(stopWait)
@@ -54,8 +54,8 @@ func (p *pump) awaitConfirms() {
 	}
 }
 
-// releaseSource acknowledges what the destination has taken, and requeues the rest. A nack does not
-// count towards the queue's delivery limit, but closing the channel would.
+// releaseSource acknowledges the messages that the destination has accepted, and requeues the rest. A nack
+// does not count towards the queue's delivery limit, but closing the channel would.
 func (p *pump) releaseSource(ctx context.Context) bool {
 	s := &p.source
 	if s.ch.Err() != nil {
@@ -94,7 +94,7 @@ func (p *pump) lockBuffer(ctx context.Context) error {
 	return nil
 }
 
-// await waits for the end of a call, and reports whether that came in time.
+// await waits for a call to finish, and reports whether it did before ctx ended.
 func (p *pump) await(ctx context.Context, busy *bool) bool {
 	for *busy {
 		select {

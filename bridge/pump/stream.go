@@ -19,7 +19,7 @@ import (
 	"warren/mq/format"
 )
 
-// probeWait limits how long the pump stands still while it asks whether its source is a stream.
+// probeWait limits how long the pump blocks while it checks whether its source is a stream.
 const probeWait = 5 * time.Second
 
 // consumerArgs returns the arguments of the consumer. If the source is a stream of Warren, one of them
@@ -68,7 +68,8 @@ func (c *Config) Inspection(h bridge.Host, source *client.Conn) mq.QueueDeclare 
 	return d
 }
 
-// isStream reports whether a queue is a stream of Warren. Only that checks the arguments of an inspection.
+// isStream reports whether a queue is a Warren stream. Only those validate the arguments of a passive
+// declare.
 func isStream(ctx context.Context, source *client.Conn, queue string) (bool, error) {
 	if !source.Extended() {
 		return false, nil
@@ -109,9 +110,10 @@ func isStreamed(c mq.Content) bool {
 	return ok
 }
 
-// identifyStreamed amends the claim of a stream's message. That is never fresh: a stream does not know
-// what other consumers have received, so it does not flag their messages as redelivered. The key depends
-// on x-stream-offset, so that the destination takes the replay that a change of that argument asks for.
+// identifyStreamed adjusts the claim of a stream message. Such a message is never fresh: a stream does not
+// track what other consumers have received, so it does not flag their messages as redelivered. The key
+// depends on x-stream-offset, so that the destination accepts the replay that a change of that argument
+// requests.
 func (p *pump) identifyStreamed(m *client.Publishing) {
 	m.Evidence.Fresh = false
 	if start, ok := p.streamStart(); ok && m.Key != [16]byte{} {
@@ -120,8 +122,9 @@ func (p *pump) identifyStreamed(m *client.Publishing) {
 	}
 }
 
-// checkReadable fails for a stream's substitute for a message that it cannot unpack. Acknowledging the
-// substitute would skip that message. In any other queue, a message that resembles one is a publisher's.
+// checkReadable fails for the placeholder that a stream delivers instead of a message it cannot unpack.
+// Acknowledging the placeholder would skip that message. In any other queue, a similar message is an ordinary
+// one from a publisher.
 func (p *pump) checkReadable(c mq.Content) error {
 	reason, ok := convert.Unreadable(c, p.Queue)
 	if !ok || p.source.notStream {

@@ -32,7 +32,7 @@ func awaitNoBuffer(c *linktest.Cluster) {
 	c.Await("the shovel's queue to be deleted", func() bool { return len(buffers(c)) == 0 })
 }
 
-// startBufferingFrom sets a shovel from amq.direct with the key "old", whose destination is down.
+// startBufferingFrom creates a shovel from amq.direct with the key "old", whose destination is down.
 func startBufferingFrom(c *linktest.Cluster, source any) {
 	c.SetParameter("shovel", "s", object{"src-uri": source, "src-exchange": "amq.direct", "src-exchange-key": "old", "dest-uri": "amqp:///missing"})
 	awaitReason(c, "cannot connect to the destination")

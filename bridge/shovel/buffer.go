@@ -68,7 +68,7 @@ func (s *shovel) buffer(h bridge.Host) *buffer {
 	return b
 }
 
-// storedURIs returns the first URI, and as many others as leave room in the state for former buffers.
+// storedURIs returns the first URI, and as many others as leave space in the state for former buffers.
 func (e *end) storedURIs() []any {
 	budget := 1000
 	for i, text := range e.uriTexts {
@@ -136,7 +136,7 @@ func (s *shovel) bind(ctx context.Context, h bridge.Host, st *state) error {
 	return nil
 }
 
-// recordBuffer makes b the present buffer, and the one that it replaces a former buffer.
+// recordBuffer makes b the current buffer, and the one that it replaces a former buffer.
 func (s *shovel) recordBuffer(ctx context.Context, h bridge.Host, st *state, b *buffer) error {
 	if b.equal(st.Buffer) && (b == nil || b.DedupKey == st.Buffer.DedupKey) && (st.User == s.user || b == nil && len(st.Former) == 0) {
 		return nil

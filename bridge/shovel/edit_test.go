@@ -8,7 +8,8 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// startBufferingShovel sets a shovel from amq.fanout whose destination is down, and returns the name of its queue.
+// startBufferingShovel creates a shovel from amq.fanout whose destination is down, and returns the name of
+// its buffer.
 func startBufferingShovel(c *linktest.Cluster) string {
 	c.SetParameter("shovel", "s", object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp:///missing", "dest-queue": "out"})
 	awaitReason(c, "cannot connect to the destination")

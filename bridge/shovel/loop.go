@@ -24,7 +24,8 @@ import (
 
 var errLoop = errors.New("the shovel would copy a message into its own source without end: delete the shovel, or change its destination")
 
-// loopTrials is how often a message must be routed to the source, because a random exchange may let it escape.
+// loopTrials is how many routings in a row must reach the source to count as a loop, because a random
+// exchange may choose another queue.
 const loopTrials = 64
 
 // loopCheck returns the pump's Check. It is nil unless the source is an exchange or a stream in the destination's vhost.
@@ -52,7 +53,8 @@ func (s *shovel) loopCheck(ctx context.Context, h bridge.Host, ends *pump.Ends) 
 	}, nil
 }
 
-// reaches reports whether a message is routed to q, past no deduplication that would end a loop.
+// reaches reports whether a message is routed to q without passing a deduplication window, which would end a
+// loop.
 func reaches(router *route.Router, view *meta.View, c mq.Content, q *meta.Queue) bool {
 	if q == nil {
 		return false
@@ -73,7 +75,7 @@ func (s *shovel) destinationIsLocal(ctx context.Context, h bridge.Host, ends *pu
 	if !ends.Destination.Extended() || ends.Destination.ClusterName() != h.ClusterName() {
 		return false, nil
 	}
-	// Two clusters can have one name, but not one lock.
+	// Two clusters can have the same name, but they cannot share a lock.
 	probe := s.bufferName(h) + " " + rand.Text()
 	err := withConn(ctx, h, s.source.uris, func(c *client.Conn) (err error) {
 		if err = pump.Lock(ctx, c, probe); err == nil {

@@ -62,7 +62,7 @@ func connect(t *testing.T, c *linktest.Cluster, method []byte) (*client.Conn, *d
 	return conn, late
 }
 
-// fixedConnHost is a host that has dialed already, and has no state.
+// fixedConnHost is a stateless host whose Dial always returns conn.
 type fixedConnHost struct {
 	bridge.Host
 	conn *client.Conn

@@ -17,9 +17,9 @@ import (
 	"warren/mq"
 )
 
-// A shovel retires the buffers of its former definitions before it reads its present source: it
-// unbinds each, forwards its messages, and deletes it if it is empty. A deleted shovel does the
-// same without forwarding. No path deletes a buffer that holds messages.
+// A shovel retires the buffers of its former definitions before it reads its current source: it unbinds each,
+// forwards its messages, and deletes it if it is empty. A deleted shovel does the same without forwarding. No
+// path deletes a buffer that holds messages.
 
 const (
 	// After a failure, the wait before the next attempt is the time since the first failure.
@@ -28,7 +28,7 @@ const (
 	retireTimeout  = 7 * 24 * time.Hour
 )
 
-// errRetire interrupts the present source, because the broker of a former buffer responds.
+// errRetire interrupts the current source when the broker of a former buffer is reachable again.
 var errRetire = errors.New("a former queue can be retired")
 
 // forwardError is a failure to forward a buffer's messages. Unlike others, it ends the run.
@@ -45,7 +45,7 @@ func (s *shovel) inheritBuffer(h bridge.Host, st *state) {
 	}
 }
 
-// retireAll retires the former buffers. It skips those that have failed before, unless again is set.
+// retireAll retires the former buffers. It skips those that have failed before, unless retryFailed is set.
 func (s *shovel) retireAll(ctx context.Context, h bridge.Host, st *state, retryFailed bool) error {
 	for _, b := range slices.Clone(st.Former) {
 		if !b.Failed.IsZero() && !retryFailed {
@@ -72,7 +72,7 @@ func (s *shovel) retireAll(ctx context.Context, h bridge.Host, st *state, retryF
 	return nil
 }
 
-// isPermanent reports whether another attempt to retire a buffer would fail alike.
+// isPermanent reports whether a retry to retire a buffer would fail in the same way.
 func isPermanent(err error) bool {
 	return errors.Is(err, pump.ErrUnconditional) || pump.HasCode(err, mq.AccessRefused)
 }
@@ -99,7 +99,8 @@ func (s *shovel) awaitFormer(ctx context.Context, h bridge.Host, former []*buffe
 	return false
 }
 
-// retire retires a former buffer. If the present source is the same queue, it only removes the former binding.
+// retire retires a former buffer. If the current source is the same queue, it only removes the former
+// binding.
 func (s *shovel) retire(ctx context.Context, h bridge.Host, b, current *buffer) error {
 	uris, sameName := s.urisOf(b), b.Queue == s.source.queue || current != nil && b.Queue == current.Queue
 	sameBinding := current != nil && b.Binding == current.Binding
@@ -136,7 +137,7 @@ func (s *shovel) retire(ctx context.Context, h bridge.Host, b, current *buffer) 
 	if messages > 0 {
 		switch err := s.drain(ctx, h, uris, b, messages); {
 		case errors.Is(err, pump.ErrSource) && isPermanent(err):
-			return err // a backlog that the user may not read must not block the present source
+			return err // a backlog that the user may not read must not block the current source
 		case !errors.Is(err, bridge.ErrFinished):
 			return forwardError{fmt.Errorf("cannot forward the backlog in the queue %q: %w", b.Queue, err)}
 		}
@@ -174,15 +175,15 @@ func (s *shovel) drain(ctx context.Context, h bridge.Host, uris []uri.URI, b *bu
 	return pump.Run(ctx, h, ends, cfg)
 }
 
-// urisOf returns the URIs of a former buffer. It adds the present ones if they have the same
-// address, because the former password may no longer be valid.
+// urisOf returns the URIs of a former buffer. It adds the current ones if they have the same address, because
+// the former password may no longer be valid.
 func (s *shovel) urisOf(b *buffer) []uri.URI {
 	return append(b.uris(), s.urisAt(b)...)
 }
 
 func (s *shovel) sharesAddress(b *buffer) bool { return len(s.urisAt(b)) > 0 }
 
-// urisAt returns the present source's URIs that have the address and vhost of one of b.
+// urisAt returns the current source's URIs that match the address and vhost of one of b's URIs.
 func (s *shovel) urisAt(b *buffer) []uri.URI {
 	former := b.uris()
 	return slices.DeleteFunc(slices.Clone(s.source.uris), func(u uri.URI) bool {
@@ -194,7 +195,7 @@ func (s *shovel) urisAt(b *buffer) []uri.URI {
 func withConn(ctx context.Context, h bridge.Host, uris []uri.URI, f func(*client.Conn) error) error {
 	c, _, err := h.Dial(ctx, uris)
 	if err != nil {
-		return errors.New("cannot connect: " + err.Error()) // a refused login is not final
+		return errors.New("cannot connect: " + err.Error()) // a refused login is not permanent
 	}
 	defer c.Close()
 	return f(c)
@@ -217,7 +218,7 @@ func deleteEmpty(ctx context.Context, h bridge.Host, c *client.Conn, queue strin
 }
 
 func (b *buffer) unbind(ctx context.Context, c *client.Conn) error {
-	if b.Binding.Exchange == "" { // see inherit
+	if b.Binding.Exchange == "" { // see inheritBuffer
 		return nil
 	}
 	_, err := pump.Change(ctx, c, mq.QueueUnbind{Queue: b.Queue, Exchange: b.Binding.Exchange, RoutingKey: b.Binding.Key})

@@ -22,7 +22,7 @@ type shovel struct {
 	*definition
 }
 
-// run is bridge.Link.Run.
+// run implements bridge.Link.Run.
 func (s *shovel) run(ctx context.Context, h bridge.Host) error {
 	st, err := s.load(ctx, h)
 	if err != nil {
@@ -83,7 +83,8 @@ func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
 	}
 }
 
-// pumpSource forwards the messages of the present source. mayPoll lets it read an auto-delete src-queue with basic.get.
+// pumpSource forwards the messages of the current source. mayPoll lets it read an auto-delete src-queue with
+// basic.get.
 func (s *shovel) pumpSource(ctx context.Context, h bridge.Host, st *state, mayPoll bool) error {
 	ends, err := s.connect(ctx, h, s.source.uris)
 	if err != nil {
@@ -146,10 +147,11 @@ func (s *shovel) pumpSource(ctx context.Context, h bridge.Host, st *state, mayPo
 	return err
 }
 
-// errStream ends a read whose source refuses basic.get. That is a stream, which cannot be auto-delete.
+// errStream ends pumpSource if the source rejects basic.get. Such a source is a stream, which cannot be
+// auto-delete.
 var errStream = errors.New("src-queue is a stream")
 
-// errKeyed ends a read after which the dedup-key applies to the buffer.
+// errKeyed ends pumpSource once the dedup-key applies to the buffer.
 var errKeyed = errors.New("the messages that precede dedup-key have been forwarded")
 
 // forwardUnkeyed forwards the backlog of a buffer that is older than the dedup-key. It does not use

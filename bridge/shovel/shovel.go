@@ -80,7 +80,7 @@ func newLink(p *meta.Parameter) bridge.Link {
 	s := &shovel{id: link.ID, user: p.User, definition: d}
 	link.Run, link.ReconnectDelay = s.run, d.reconnectDelay
 	if d.source.exchange != nil {
-		// This serves if the record names no buffer, as below meta.LevelRefusals. See Former.
+		// Used if the record names no buffer, as below meta.LevelRefusals. See Former.
 		link.Remove = func(ctx context.Context, h bridge.Host) error { return remove(ctx, h, []*buffer{s.buffer(h)}) }
 	}
 	for _, e := range []*end{&d.destination, &d.source} {

@@ -12,9 +12,9 @@ import (
 	"warren/mq"
 )
 
-// A src-queue may be a stream, in which x-stream-offset selects only the shovel's first start. The stream
-// stores that start at the shovel's request, and the state then records that it has. It also records
-// that the source is missing. A stream that later lacks the offset is newer, and so are all of its messages.
+// If src-queue is a stream, x-stream-offset selects only the initial position. The shovel asks the stream to
+// store that position, and records in its state that it has done so, or that the source is missing. If a
+// stream later lacks the offset, it is newer than the shovel, and so are all of its messages.
 
 // sourceHash covers the settings that select the source queue and the shovel's offset in it.
 func (s *shovel) sourceHash() string {
@@ -34,7 +34,7 @@ func (s *shovel) needsStart(h bridge.Host, st *state) bool {
 	return s.source.queue != "" && st.Started != s.sourceHash() && view.Level() >= meta.LevelStreams
 }
 
-// pinStartEarly fixes the start before the shovel connects to its destination, which may be down.
+// pinStartEarly pins the start offset before the shovel connects to its destination, which may be down.
 func (s *shovel) pinStartEarly(ctx context.Context, h bridge.Host, st *state) error {
 	if !s.needsStart(h, st) {
 		return nil
@@ -45,13 +45,13 @@ func (s *shovel) pinStartEarly(ctx context.Context, h bridge.Host, st *state) er
 		defer c.Close()
 		return s.pinStart(ctx, h, st, c)
 	case len(st.Former) > 0:
-		return nil // their backlog does not wait for this source
+		return nil // do not delay the former buffers' backlog for this source
 	}
 	return fmt.Errorf("cannot connect to the source: %w", err)
 }
 
-// pinStart makes the source store the shovel's start, and records that. If the source refuses, so that
-// nothing is recorded, the consumer stores its start or reports the reason.
+// pinStart makes the source store the shovel's start offset, and records that. If the source refuses, nothing
+// is recorded, and the consumer later stores the offset or reports the error.
 func (s *shovel) pinStart(ctx context.Context, h bridge.Host, st *state, source *client.Conn) error {
 	if !s.needsStart(h, st) {
 		return nil
@@ -69,8 +69,9 @@ func (s *shovel) readerConfig() *pump.Config {
 	return &pump.Config{ID: s.id, Queue: s.source.queue, Tag: s.consumerName, Args: s.consumerArgs, OriginalCluster: s.originalCluster}
 }
 
-// StoreStart fixes the start in a stream for a shovel that is yet to be set, unless the stream has its offset.
-// If the stream is newer than the shovel, that is its first message. An invalid definition has no start.
+// StoreStart stores the start offset in a stream for a shovel that has not been created yet, unless the
+// stream already has one. If the stream is newer than the shovel, the start is its first message. It does
+// nothing for an invalid definition.
 func StoreStart(ctx context.Context, view *meta.View, source *client.Conn, p meta.Parameter, newer bool) error {
 	d, err := parse([]byte(p.Value))
 	if err != nil {

@@ -31,7 +31,7 @@ type state struct {
 	Binding binding `json:"binding,omitzero"`
 }
 
-// decodeState decodes a stored state. That of a deleted shovel has only former buffers.
+// decodeState decodes a stored state. The state of a deleted shovel has only former buffers.
 func decodeState(stored []byte) (*state, error) {
 	st := &state{}
 	stored, deleted := bytes.CutPrefix(stored, []byte(meta.DeletedShovel))
@@ -50,7 +50,7 @@ func decodeState(stored []byte) (*state, error) {
 	return st, nil
 }
 
-// replace makes b the present buffer.
+// replace makes b the current buffer.
 func (st *state) replace(b *buffer) {
 	if st.Buffer != nil {
 		st.Former = append(st.Former, st.Buffer)
@@ -107,7 +107,7 @@ func (s *shovel) load(ctx context.Context, h bridge.Host) (*state, error) {
 	return st, st.save(ctx, h)
 }
 
-// save stores the state. It gives up the oldest former buffers if the state is too large.
+// save stores the state. It drops the oldest former buffers if the state is too large.
 func (st *state) save(ctx context.Context, h bridge.Host) error {
 	for {
 		encoded, err := json.Marshal(st)

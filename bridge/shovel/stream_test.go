@@ -55,7 +55,7 @@ func TestStreamSourceResumesAtOffset(t *testing.T) {
 		start("next")
 		want("b")
 
-		start("first") // the destination must not take the replay for duplicates
+		start("first") // the destination must not treat the replay as duplicates
 		want("old", "a", "b")
 	})
 }

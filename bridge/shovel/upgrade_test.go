@@ -74,7 +74,7 @@ func (h *storedHost) runWith(t *testing.T, sourceKeys, destination string) {
 	t.Log(shovel.NewLink(&meta.Parameter{VHost: "/", Name: "s", Value: value}).Run(ctx, h))
 }
 
-// The state of meta.LevelLinks has no URI, so only the definition says where its queue is.
+// State stored at meta.LevelLinks has no URI, so only the definition locates its queue.
 func TestUpgradeWithSourceDownKeepsBuffer(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.Do(http.MethodPut, "/api/vhosts/other", object{}, nil)
@@ -96,7 +96,8 @@ func TestUpgradeWithSourceDownKeepsBuffer(t *testing.T) {
 	})
 }
 
-// oldNodeConn imitates a node that stores no start for a passive declaration. It changes the offset's name in those.
+// oldNodeConn simulates a node that does not store the start offset on a passive declare, by renaming the
+// offset in those frames.
 type oldNodeConn struct{ net.Conn }
 
 func (c oldNodeConn) Write(frames []byte) (int, error) {

@@ -29,7 +29,7 @@ type TLS struct {
 	SkipVerify                             bool
 	ServerName                             string // to send and to verify, instead of the host
 	NoServerName                           bool   // send none
-	Depth                                  *int   // the most intermediate certificates
+	Depth                                  *int   // maximum number of intermediate certificates
 }
 
 // setters has RabbitMQ's query parameters, and credentials.
