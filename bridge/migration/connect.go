@@ -17,7 +17,7 @@ import (
 // migrated queue if that is classic. If no address leads to such a node, the connection is relayed;
 // see rounds.Health.
 func (l queueLink) connect(ctx context.Context) (_ *client.Conn, relayed bool, _ error) {
-	uris, err := amqpURIs(l.migration.Source, l.at.vhost)
+	uris, err := amqpURIs(l.migration.Source, l.key.vhost)
 	if err != nil {
 		return nil, false, err
 	}
@@ -36,11 +36,11 @@ func (l queueLink) connect(ctx context.Context) (_ *client.Conn, relayed bool, _
 		conn.Close()
 	}
 	if failure != nil { // it may have been the right node, unless the queues are on two nodes
-		if shared, err := l.placement(ctx).shareNode(l.at.name, l.ledger()); shared || err != nil {
+		if shared, err := l.placement(ctx).shareNode(l.key.name, l.ledger()); shared || err != nil {
 			return nil, false, failure
 		}
 	}
-	conn, err := l.service.dial(ctx, l.migration.Source, l.at.vhost, "link")
+	conn, err := l.service.dial(ctx, l.migration.Source, l.key.vhost, "link")
 	if err != nil {
 		return nil, false, err
 	}
@@ -80,8 +80,8 @@ type location struct{ Type, Node string }
 
 func (l queueLink) placement(ctx context.Context) placement {
 	remote := l.service.rabbitMQ(l.migration.Source)
-	return placement{l.at.name, l.ledger(), func(name string) (location, error) {
-		return get[location](ctx, remote, "/api/queues/"+place{l.at.vhost, name}.path()+"?disable_stats=true")
+	return placement{l.key.name, l.ledger(), func(name string) (location, error) {
+		return get[location](ctx, remote, "/api/queues/"+objectKey{l.key.vhost, name}.path()+"?disable_stats=true")
 	}}
 }
 

@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-func TestALedgerIsPlacedOnTheNodeOfItsConnection(t *testing.T) {
+func TestLedgerPlacedOnConnectionNode(t *testing.T) {
 	for _, c := range []struct {
 		queue      location
 		locator    string // the node that RabbitMQ chooses for a new queue
@@ -77,7 +77,7 @@ func (a cutAPI) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // A link repeats its interrupted round if Health.Leader has changed.
-func TestACutRequestIsNoChangeOfLeader(t *testing.T) {
+func TestLostRequestIsNotLeaderChange(t *testing.T) {
 	const status = "/api/queues/quorum/v/q/status"
 	paths := fixedAPI{
 		"/api/queues/v/q": `{"vhost":"v","name":"q","type":"quorum","leader":"rabbit@a"}`,
@@ -86,7 +86,7 @@ func TestACutRequestIsNoChangeOfLeader(t *testing.T) {
 	}
 	leader := func(lost string) (uint64, error) {
 		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://a", "http://b"}}, &http.Client{Transport: cutAPI{paths, lost}}}
-		h, err := remote.health(t.Context(), product{"RabbitMQ", "4.3.6"}, place{"v", "q"})
+		h, err := remote.health(t.Context(), product{"RabbitMQ", "4.3.6"}, objectKey{"v", "q"})
 		return h.Leader, err
 	}
 	before, _ := leader("//b")
@@ -118,7 +118,7 @@ func (a statusAPI) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // A proxy reports a cut connection to RabbitMQ by a status.
-func TestAFailedRequestIsNoChangeOfLeader(t *testing.T) {
+func TestProxyErrorIsNotLeaderChange(t *testing.T) {
 	const path = "/api/queues/quorum/v/q/status"
 	leader := func(status int) (uint64, error) {
 		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://proxy"}}, &http.Client{Transport: statusAPI{fixedAPI{
@@ -126,7 +126,7 @@ func TestAFailedRequestIsNoChangeOfLeader(t *testing.T) {
 			"/api/nodes":      `[{"running":true,"uptime":3600000}]`,
 			path:              `[{"Term":3}]`,
 		}, path, status}}}
-		h, err := remote.health(t.Context(), product{"RabbitMQ", "4.3.6"}, place{"v", "q"})
+		h, err := remote.health(t.Context(), product{"RabbitMQ", "4.3.6"}, objectKey{"v", "q"})
 		return h.Leader, err
 	}
 	before, _ := leader(http.StatusOK)
@@ -137,25 +137,25 @@ func TestAFailedRequestIsNoChangeOfLeader(t *testing.T) {
 	}
 }
 
-func TestALinkDoesNotWaitForTheTermWhileANodeIsDown(t *testing.T) {
+func TestHealthSkipsTermWhileNodeDown(t *testing.T) {
 	remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://proxy"}}, &http.Client{Transport: statusAPI{fixedAPI{
 		"/api/queues/v/q": `{"vhost":"v","name":"q","type":"quorum","leader":"rabbit@a"}`,
 		"/api/nodes":      `[{"running":true,"uptime":3600000},{"running":false}]`,
 	}, "/api/queues/quorum/v/q/status", http.StatusGatewayTimeout}}}
-	if h, err := remote.health(t.Context(), product{"RabbitMQ", "4.3.6"}, place{"v", "q"}); err != nil || h.Uptime != 0 {
+	if h, err := remote.health(t.Context(), product{"RabbitMQ", "4.3.6"}, objectKey{"v", "q"}); err != nil || h.Uptime != 0 {
 		t.Errorf("got %+v, %v", h, err)
 	}
 }
 
 // A session writes the leader that it began with into each manifest, also long after the node has returned.
-func TestAFollowersAbsenceIsNoChangeOfLeader(t *testing.T) {
+func TestFollowerOutageIsNotLeaderChange(t *testing.T) {
 	leader := func(running string) uint64 {
 		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
 			"/api/queues/v/q":               `{"vhost":"v","name":"q","type":"quorum","leader":"rabbit@a"}`,
 			"/api/nodes":                    `[{"running":true,"uptime":3600000},{"running":` + running + `,"uptime":3600000}]`,
 			"/api/queues/quorum/v/q/status": `[{"Term":3}]`,
 		}}}
-		h, err := remote.health(t.Context(), product{"RabbitMQ", "4.3.6"}, place{"v", "q"})
+		h, err := remote.health(t.Context(), product{"RabbitMQ", "4.3.6"}, objectKey{"v", "q"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -168,7 +168,7 @@ func TestAFollowersAbsenceIsNoChangeOfLeader(t *testing.T) {
 
 // A link believes the receipts of an interrupted round unless Rules.Bounded is set, and a refused message
 // has a receipt too. The statistics lack the policy of a new queue, and are slow to show a new policy.
-func TestALinkKnowsAtOnceThatAQueueRefusesMessages(t *testing.T) {
+func TestBoundedDetectedDespiteStaleStats(t *testing.T) {
 	const definition = `{"max-length":5,"overflow":"reject-publish"}`
 	for _, kind := range []string{"classic", "quorum"} {
 		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: currentAPI{fixedAPI{
@@ -176,7 +176,7 @@ func TestALinkKnowsAtOnceThatAQueueRefusesMessages(t *testing.T) {
 			"/api/queues/v/q": `{"vhost":"v","name":"q","type":"` + kind + `","effective_policy_definition":[]}`,
 			"current":         `{"effective_policy_definition":` + definition + `}`,
 		}}}}
-		q, err := remote.queue(t.Context(), place{"v", "q"})
+		q, err := remote.queue(t.Context(), objectKey{"v", "q"})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// pollEvery is the shortest wait between two polls of RabbitMQ. Slow polls lengthen it, up to pollWaitMax.
-	pollEvery   = 2 * time.Second
-	pollWaitMax = 30 * time.Second
+	// pollInterval is the shortest wait between two polls of RabbitMQ. Slow polls lengthen it, up to pollWaitMax.
+	pollInterval = 2 * time.Second
+	pollWaitMax  = 30 * time.Second
 	// stopMax is how long links stay stopped for a warren migrate finish whose node has failed.
 	stopMax = 3 * stopWait
 	// problemsMax bounds the problems in a status.
@@ -34,17 +34,17 @@ func (s *Service) coordinate(ctx context.Context, h bridge.Host, started *state)
 		if err != nil {
 			return err
 		}
-		if time.Since(renewed) >= renewEvery {
+		if time.Since(renewed) >= renewInterval {
 			if expiring, err = s.renew(ctx, current.View(), started); err != nil {
 				expiring = []string{"queues may expire in RabbitMQ: " + err.Error()}
 			}
 			renewed, began = time.Now(), time.Now()
 		}
-		var polled outcome
+		var polled importResult
 		switch st := started.reread(current.View()); {
 		case st == nil || st.Finished: // the host is about to end this link
 		case st.Stop == "":
-			polled, err = s.synchronise(ctx, current.View(), st)
+			polled, err = s.synchronize(ctx, current.View(), st)
 		case st.Stop != stop:
 			stop, stopSince = st.Stop, began
 		case time.Since(stopSince) > stopMax:
@@ -57,15 +57,15 @@ func (s *Service) coordinate(ctx context.Context, h bridge.Host, started *state)
 		h.Report(func(p *bridge.Progress) {
 			p.Running, p.Fields = true, map[string]string{fieldProblems: strings.Join(problems[:min(len(problems), problemsMax)], "\n")}
 		})
-		if err := pause(ctx, min(pollEvery+4*time.Since(began), pollWaitMax)); err != nil {
+		if err := pause(ctx, min(pollInterval+4*time.Since(began), pollWaitMax)); err != nil {
 			return err
 		}
 	}
 }
 
-// synchronise imports RabbitMQ's changes, and updates the records of the queues. v must be older than
+// synchronize imports RabbitMQ's changes, and updates the records of the queues. v must be older than
 // the call, so that a record is never removed for a queue that RabbitMQ has gained since the poll.
-func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (o outcome, _ error) {
+func (s *Service) synchronize(ctx context.Context, v *meta.View, st *state) (o importResult, _ error) {
 	remote := s.rabbitMQ(st.Source)
 	inv, err := remote.definitions(ctx)
 	if err != nil {
@@ -92,13 +92,13 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (o o
 		return o, err
 	}
 	var ops []meta.Op
-	exists, routes := map[place]bool{}, compareRoutes(local, inv)
+	exists, routes := map[objectKey]bool{}, compareRoutes(local, inv)
 	shovels := inv.shovelsKeepingExchanges()
 	for _, d := range inv.all {
 		if d.section.name != "queues" {
 			continue
 		}
-		at := d.place()
+		at := d.objectKey()
 		exists[at] = true
 		old, recorded := recordOf(v, at)
 		next := old
@@ -112,22 +112,22 @@ func (s *Service) synchronise(ctx context.Context, v *meta.View, st *state) (o o
 			delete(exists, at)
 		case recorded && next != old:
 			ops = append(ops, replace(old.stored, next))
-		case !recorded && q != nil && q.Durable && !q.AutoDelete && !q.IsStream() && d.isBridged():
+		case !recorded && q != nil && q.Durable && !q.AutoDelete && !q.IsStream() && d.isLinkable():
 			next.Queue = at.name
 			ops = append(ops, meta.ParameterSwap{Parameter: parameter(at.vhost, queuePrefix+shortName(at.name), next)})
 		}
 	}
 	for _, r := range recordsOf(v) {
-		if !exists[r.place()] {
+		if !exists[r.objectKey()] {
 			ops = append(ops, replace(r.stored, nil))
 		}
 	}
 	return o, s.commit(ctx, ops)
 }
 
-// isBridged reports whether the queue that d defines gets a link. RabbitMQ would delete an auto-delete
+// isLinkable reports whether the queue that d defines gets a link. RabbitMQ would delete an auto-delete
 // queue, with its messages, when the link's connection is cut.
-func (d definition) isBridged() bool {
+func (d definition) isLinkable() bool {
 	return d.text("durable") == "true" && d.text("auto_delete") != "true" && !strings.HasPrefix(d.text("name"), "amq.") && !d.isStream()
 }
 
@@ -149,12 +149,12 @@ func (r queueRecord) follow(onRabbitMQ, onWarren int) queueRecord {
 }
 
 // consumers counts the applications' consumers in this cluster.
-func (s *Service) consumers(ctx context.Context) map[place]int {
-	counts := map[place]int{}
+func (s *Service) consumers(ctx context.Context) map[objectKey]int {
+	counts := map[objectKey]int{}
 	for vhost := range s.Metadata.View().VHosts() {
 		for _, c := range s.Clients.Consumers(ctx, vhost.Name, "") {
-			if !isOwn(c.Tag) {
-				counts[place{c.VHost, c.Queue}]++
+			if !isMigrationObject(c.Tag) {
+				counts[objectKey{c.VHost, c.Queue}]++
 			}
 		}
 	}

@@ -26,7 +26,7 @@ func (n *crashingNode) AdministerAll(ctx context.Context, ops []meta.Op) (int, e
 	return n.Node.AdministerAll(ctx, ops)
 }
 
-func TestAnEditPausesAShovelWhoseImportWasInterrupted(t *testing.T) {
+func TestEditPausesShovelAfterInterruptedImport(t *testing.T) {
 	n := &crashingNode{Node: &managementtest.Node{}}
 	n.AllowLinks()
 	poll := func(source string) error {
@@ -49,19 +49,19 @@ func TestAnEditPausesAShovelWhoseImportWasInterrupted(t *testing.T) {
 // fullNode refuses new vhosts until it has room.
 type fullNode struct {
 	*managementtest.Node
-	hasRoom bool
+	hasCapacity bool
 }
 
 func (n *fullNode) AdministerAll(ctx context.Context, ops []meta.Op) (int, error) {
 	for _, op := range ops {
-		if _, is := op.(meta.VHostPut); is && !n.hasRoom {
+		if _, is := op.(meta.VHostPut); is && !n.hasCapacity {
 			return 0, errors.New("too many vhosts")
 		}
 	}
 	return n.Node.AdministerAll(ctx, ops)
 }
 
-func TestAShovelIsImportedAfterAFailedImportOfItsVHost(t *testing.T) {
+func TestShovelImportedAfterFailedVHostImport(t *testing.T) {
 	n := &fullNode{Node: &managementtest.Node{}}
 	n.AllowLinks()
 	theirs, err := parseDefinitions([]byte(`{"vhosts":[{"name":"new"}],"parameters":[{"vhost":"new","component":"shovel","name":"s",
@@ -69,10 +69,10 @@ func TestAShovelIsImportedAfterAFailedImportOfItsVHost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, n.hasRoom = range []bool{false, true} {
+	for _, n.hasCapacity = range []bool{false, true} {
 		o, err := (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.all)
-		if err != nil || (len(o.problems) == 0) != n.hasRoom {
-			t.Fatalf("with room %v: problems %q, error %v", n.hasRoom, o.problems, err)
+		if err != nil || (len(o.problems) == 0) != n.hasCapacity {
+			t.Fatalf("with room %v: problems %q, error %v", n.hasCapacity, o.problems, err)
 		}
 	}
 	if n.View().Parameter("new", shovel.Component, "s") == nil {
@@ -90,7 +90,7 @@ func (limitedNode) CheckChange(op meta.Op) error {
 	return nil
 }
 
-func TestAPollReportsEachMissingRoute(t *testing.T) {
+func TestPollReportsMissingRoutes(t *testing.T) {
 	for _, c := range []struct {
 		section, problem string
 		incomplete       bool
@@ -131,7 +131,7 @@ func (n *stoppingNode) AdministerAll(ctx context.Context, ops []meta.Op) (int, e
 	return n.Node.AdministerAll(ctx, ops)
 }
 
-func TestALimitThatIsRevertedAfterAnInterruptedImportIsImportedAgain(t *testing.T) {
+func TestRevertedLimitReimportedAfterCrash(t *testing.T) {
 	n := &stoppingNode{Node: &managementtest.Node{}}
 	n.AllowLinks()
 	for _, limit := range []string{"1000", "1", "1000"} {

@@ -27,7 +27,7 @@ type remoteBinding struct {
 	Arguments   object
 }
 
-// keepsDeadLetters reports whether every dead letter of a queue has a route, whatever its key and headers.
+// checkDeadLettersKept reports whether every dead letter of a queue has a route, whatever its key and headers.
 func (r rabbitMQ) keepsDeadLetters(ctx context.Context, q remoteQueue, policies func() (policy.Set, error)) (bool, error) {
 	exchanges := q.values("dead-letter-exchange")
 	if len(exchanges) == 0 {
@@ -49,10 +49,10 @@ func (d deadLetterRoute) throughExchange(ctx context.Context, name string) (bool
 		return false, nil
 	}
 	d.visited[name] = true
-	path := "/api/exchanges/" + place{d.from.VHost, name}.path()
+	path := "/api/exchanges/" + objectKey{d.from.VHost, name}.path()
 	x, err := get[struct{ Type string }](ctx, d.remote, path+"?disable_stats=true")
 	if err != nil {
-		return false, unlessNotFound(err)
+		return false, ignoreNotFound(err)
 	}
 	bindings, err := get[[]remoteBinding](ctx, d.remote, path+"/bindings/source")
 	for _, b := range bindings {
@@ -67,7 +67,7 @@ func (d deadLetterRoute) throughExchange(ctx context.Context, name string) (bool
 			return found, err
 		}
 	}
-	return false, unlessNotFound(err)
+	return false, ignoreNotFound(err)
 }
 
 // endsAt reports whether a queue keeps dead letters until they are consumed. One that has dead letters of its own
@@ -76,10 +76,10 @@ func (d deadLetterRoute) endsAt(ctx context.Context, name string) (bool, error) 
 	if name == "" {
 		return false, nil
 	}
-	q, err := d.remote.queue(ctx, place{d.from.VHost, name})
+	q, err := d.remote.queue(ctx, objectKey{d.from.VHost, name})
 	linked := q.Durable && !q.Exclusive && !q.AutoDelete && q.Type != "stream" // or its messages would stay behind
 	if err != nil || !linked || !q.isRunning() {
-		return false, unlessNotFound(err)
+		return false, ignoreNotFound(err)
 	}
 	// Only a list of queues reports a classic queue as down after its node has crashed.
 	nodes, err := d.remote.nodes(ctx)

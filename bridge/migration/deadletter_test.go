@@ -25,7 +25,7 @@ func (a fixedAPI) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-func TestADeliveryLimitNeedsARouteForEveryDeadLetter(t *testing.T) {
+func TestDeliveryLimitRequiresDeadLetterRoute(t *testing.T) {
 	const keyed = `,"x-dead-letter-routing-key":"a.b"`
 	for _, c := range []struct {
 		kind, args, key, conditions, to string
@@ -109,7 +109,7 @@ func TestADeliveryLimitNeedsARouteForEveryDeadLetter(t *testing.T) {
 	}
 }
 
-func TestTheNotationOfABindingsArgumentsBreaksNoRoute(t *testing.T) {
+func TestRouteComparisonNormalizesArguments(t *testing.T) {
 	with := func(arguments string) routing {
 		inv, err := parseDefinitions([]byte(`{"vhosts":[{"name":"v"}],
 			"queues":[{"vhost":"v","name":"q","arguments":{"x-dead-letter-exchange":"amq.match"}}],
@@ -120,13 +120,13 @@ func TestTheNotationOfABindingsArgumentsBreaksNoRoute(t *testing.T) {
 		return inv.routing()
 	}
 	for pair, want := range map[[2]string]int{{`{"n":1.0e3}`, `{"n":1000.0}`}: 0, {`[]`, `{}`}: 0, {`{"n":1}`, `{"n":2}`}: 1} {
-		if got := with(pair[0]).stranded(with(pair[1])); len(got) != want {
+		if got := with(pair[0]).atRiskQueues(with(pair[1])); len(got) != want {
 			t.Errorf("%s: got %v", pair, got)
 		}
 	}
 }
 
-func TestTheLetterOfAFederationRelayBreaksNoRoute(t *testing.T) {
+func TestRouteComparisonIgnoresRelayLetter(t *testing.T) {
 	with := func(letter string) routing {
 		const queue = "federation: amq.fanout -> west"
 		inv, err := parseDefinitions([]byte(`{"vhosts":[{"name":"v"}],
@@ -138,12 +138,12 @@ func TestTheLetterOfAFederationRelayBreaksNoRoute(t *testing.T) {
 		}
 		return inv.routing()
 	}
-	if got := with(" B").stranded(with(" A")); len(got) != 0 {
+	if got := with(" B").atRiskQueues(with(" A")); len(got) != 0 {
 		t.Errorf("got %v", got)
 	}
 }
 
-func TestAShovelThatWarrenDoesNotRunIsAMissingRoute(t *testing.T) {
+func TestShovelNotRunLocallyIsMissingRoute(t *testing.T) {
 	with := func(product, settings, boundQueue string) routing {
 		var shovel, binding string
 		if settings != "" {
@@ -164,7 +164,7 @@ func TestAShovelThatWarrenDoesNotRunIsAMissingRoute(t *testing.T) {
 	const amqp10 = local + `,"dest-protocol":"amqp10"`
 	for name, c := range map[string]struct {
 		rabbitMQ, warren routing
-		stranded         int
+		atRisk           int
 	}{
 		"runs on both":         {with("RabbitMQ", local, "amq.gen-1"), with("Warren", local, shovel.BufferName("", "/", "s")), 0},
 		"reads another broker": {with("RabbitMQ", host, ""), with("Warren", "", ""), 0},
@@ -173,7 +173,7 @@ func TestAShovelThatWarrenDoesNotRunIsAMissingRoute(t *testing.T) {
 		"deletes itself":       {with("RabbitMQ", local+`,"src-delete-after":9`, "amq.gen-1"), with("Warren", "", ""), 1},
 		"AMQP 1.0":             {with("RabbitMQ", amqp10, "amq.gen-1"), with("Warren", amqp10, ""), 1},
 	} {
-		if got := c.rabbitMQ.stranded(c.warren); len(got) != c.stranded {
+		if got := c.rabbitMQ.atRiskQueues(c.warren); len(got) != c.atRisk {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}

@@ -74,7 +74,7 @@ func parseDefinitions(file []byte) (inv inventory, _ error) {
 			if s.name == "queues" && strings.HasPrefix(name, localShovelPrefix) {
 				continue // like the exclusive queues of other shovels, which the file omits
 			}
-			if !isOwn(name) && !isOwn(o.text("source")) && (s.name != "global_parameters" || name != "cluster_name" && name != "internal_cluster_id") {
+			if !isMigrationObject(name) && !isMigrationObject(o.text("source")) && (s.name != "global_parameters" || name != "cluster_name" && name != "internal_cluster_id") {
 				inv.all = append(inv.all, definition{o, s})
 			}
 		}
@@ -112,7 +112,7 @@ func (r rabbitMQ) definitions(ctx context.Context) (inventory, error) {
 func (r rabbitMQ) listed(ctx context.Context, kind string) (all []definition, _ error) {
 	entries, err := get[[]object](ctx, r, "/api/"+kind+"?disable_stats=true&columns=vhost,name,type,durable,auto_delete,internal,arguments")
 	for _, o := range entries {
-		if name := o.text("name"); name != "" && !isOwn(name) {
+		if name := o.text("name"); name != "" && !isMigrationObject(name) {
 			all = append(all, definition{o, section{kind, []string{"vhost", "name"}}})
 		}
 	}
@@ -135,7 +135,7 @@ func fileOf(all []definition) []byte {
 	return file
 }
 
-func (d definition) place() place { return place{d.text("vhost"), d.text("name")} }
+func (d definition) objectKey() objectKey { return objectKey{d.text("vhost"), d.text("name")} }
 
 func (d definition) identity() string {
 	var values []string

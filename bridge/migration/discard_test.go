@@ -22,7 +22,7 @@ func (p pair) awaitReason(text string) {
 	p.new.Await("a reason with "+text, func() bool { return strings.Contains(p.status().Queues[0].Reason, text) })
 }
 
-func TestALinkedQueueExpiresOnlyAFullPeriodAfterTheMigration(t *testing.T) {
+func TestLinkedQueueExpiryRestartsAfterFinish(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.Publish("", "orders", linktest.Numbered(3)...)
 		p.do("start", p.source)
@@ -39,7 +39,7 @@ func TestALinkedQueueExpiresOnlyAFullPeriodAfterTheMigration(t *testing.T) {
 	})
 }
 
-func TestALinkedQueueDoesNotExpireAtTheSource(t *testing.T) {
+func TestLinkedQueueDoesNotExpireAtSource(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.SetPolicy("brief", "^orders$", "queues", linktest.Object{"expires": expiry.Milliseconds()})
 		p.old.Publish("", "orders", linktest.Numbered(3)...)
@@ -51,17 +51,17 @@ func TestALinkedQueueDoesNotExpireAtTheSource(t *testing.T) {
 	})
 }
 
-func TestNoMessageIsSentToAQueueThatCanExpireDuringAFailover(t *testing.T) {
+func TestShortExpiryBlocksLink(t *testing.T) {
 	run(t, func(p pair) {
 		brief := linktest.Object{"expires": expiry.Milliseconds() - 1}
 		p.old.SetPolicy("brief", "^orders$", "queues", brief)
-		p.refuses("start", p.source, "raise expires")
+		p.expectRefusal("start", p.source, "raise expires")
 		p.old.Do(http.MethodDelete, "/api/policies/%2F/brief", nil, nil)
 		p.do("start", p.source)
 		p.awaitSide("orders", api.SideRabbitMQ)
 		p.old.SetPolicy("brief", "^orders$", "queues", brief)
 		<-time.After(10 * time.Second)
-		p.refuses("back", api.MigrationSelection{}, "raise expires")
+		p.expectRefusal("back", api.MigrationSelection{}, "raise expires")
 		p.new.Publish("", "orders", "0")
 		p.awaitReason("raise expires")
 		p.do("switch", api.MigrationSelection{})
@@ -69,7 +69,7 @@ func TestNoMessageIsSentToAQueueThatCanExpireDuringAFailover(t *testing.T) {
 	})
 }
 
-func TestALinkDoesNotConsumeFromAQueueThatHasBecomeAutoDelete(t *testing.T) {
+func TestLinkDoesNotConsumeAutoDeleteQueue(t *testing.T) {
 	run(t, func(p pair) {
 		p.do("start", p.source)
 		p.awaitSide("orders", api.SideRabbitMQ)
@@ -82,7 +82,7 @@ func TestALinkDoesNotConsumeFromAQueueThatHasBecomeAutoDelete(t *testing.T) {
 	})
 }
 
-func TestALimitAtTheDestinationDoesNotDiscardTheBacklog(t *testing.T) {
+func TestDestinationLimitKeepsBacklog(t *testing.T) {
 	for key, value := range map[string]int{"max-length": 5, "max-length-bytes": 5, "message-ttl": 1000} {
 		for _, command := range []string{"switch", "back"} {
 			t.Run(key+" "+command, func(t *testing.T) {
@@ -111,7 +111,7 @@ func TestALimitAtTheDestinationDoesNotDiscardTheBacklog(t *testing.T) {
 	}
 }
 
-func TestAFullQueueDoesNotDeadLetterEachRetry(t *testing.T) {
+func TestFullQueueDoesNotDeadLetterRetries(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.Publish("", "orders", linktest.Numbered(3)...)
 		p.do("start", p.source)
@@ -126,7 +126,7 @@ func TestAFullQueueDoesNotDeadLetterEachRetry(t *testing.T) {
 	})
 }
 
-func TestALinkThatEndsDoesNotUseUpWarrensDeliveryLimit(t *testing.T) {
+func TestStoppedLinkDoesNotCountAsDelivery(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.DeclareQueue("once", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 0})
 		p.do("start", p.source)
@@ -140,7 +140,7 @@ func TestALinkThatEndsDoesNotUseUpWarrensDeliveryLimit(t *testing.T) {
 	})
 }
 
-func TestALinkDoesNotDisplaceMessagesThatAwaitARetry(t *testing.T) {
+func TestLinkDoesNotDisplaceDelayedMessages(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.DeclareQueue("work", amqp.Table{"x-queue-type": "quorum"})
 		p.do("start", p.source)
@@ -168,7 +168,7 @@ func TestALinkDoesNotDisplaceMessagesThatAwaitARetry(t *testing.T) {
 	})
 }
 
-func TestBackExportsNoPolicyThatDiscardsTheBacklog(t *testing.T) {
+func TestBackSkipsDiscardingPolicy(t *testing.T) {
 	for key, kind := range map[string]string{"max-length": "policies", "expires": "policies", "message-ttl": "operator-policies"} {
 		t.Run(key, func(t *testing.T) {
 			run(t, func(p pair) {
@@ -189,13 +189,13 @@ func TestBackExportsNoPolicyThatDiscardsTheBacklog(t *testing.T) {
 	}
 }
 
-func TestStartImportsNoPolicyThatDiscardsThisClustersMessages(t *testing.T) {
+func TestStartRejectsDiscardingPolicy(t *testing.T) {
 	run(t, func(p pair) {
 		p.new.DeclareQueue("orders", nil)
 		p.new.Publish("", "orders", linktest.Numbered(20)...)
 		p.old.SetPolicy("short", "^orders$", "queues", linktest.Object{"max-length": 5})
 		p.old.SetPolicy("other", "^later$", "queues", linktest.Object{"max-length": 5})
-		p.refuses("start", p.source, "policy 'short'")
+		p.expectRefusal("start", p.source, "policy 'short'")
 		p.new.AwaitReady("orders", 20)
 		p.new.SetPolicy("short", "^orders$", "queues", linktest.Object{"max-length": 5})
 		p.do("start", p.source)
@@ -235,7 +235,7 @@ func TestRefusalsBeforeADelayedRedeliveryDoubleNothing(t *testing.T) {
 }
 
 // RabbitMQ accepts the argument without the plugin, and then keeps the repetitions.
-func TestThePlanWarnsOfADeduplicatingQueue(t *testing.T) {
+func TestPlanWarnsOfDeduplicatingQueue(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.DeclareQueue("unique", amqp.Table{"x-message-deduplication": true})
 		var plan api.MigrationPlan

@@ -57,7 +57,7 @@ func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (n
 		created += len(step)
 	}
 	if notes = append(notes, omitted...); created > 0 {
-		notes = append(notes, fmt.Sprintf("Created %s in RabbitMQ.", count(created, "definition")))
+		notes = append(notes, fmt.Sprintf("Created %s in RabbitMQ.", pluralize(created, "definition")))
 	}
 	return notes, nil
 }
@@ -93,7 +93,7 @@ func selectNew(v *meta.View, st *state, ours, theirs []definition) (missing []de
 		}
 	}
 	if deleted > 0 {
-		notes = append(notes, fmt.Sprintf("Did not restore %s that RabbitMQ had earlier.", count(deleted, "deleted definition")))
+		notes = append(notes, fmt.Sprintf("Did not restore %s that RabbitMQ had earlier.", pluralize(deleted, "deleted definition")))
 	}
 	return missing, notes
 }

@@ -24,26 +24,26 @@ const (
 // Finish ends the migration and starts the paused links, unless RabbitMQ has clients or messages.
 // A call that was interrupted can be repeated.
 func (s *Service) Finish(ctx context.Context) (result api.MigrationResult, _ error) {
-	v, st, err := s.running(ctx)
+	v, st, err := s.currentMigration(ctx)
 	if err != nil {
 		return result, err
 	}
 	if !st.Finished {
-		o, err := s.synchronise(ctx, v, st)
+		o, err := s.synchronize(ctx, v, st)
 		if err != nil {
 			return result, err
 		}
 		if result.Notes = o.problems; o.incomplete() {
 			return result, api.Refused(api.ExitUnavailable, "the migration goes on, because Warren could discard messages that RabbitMQ routes; "+
-				"remove the cause, or delete the definition on RabbitMQ:\n%s", list(o.problems))
+				"remove the cause, or delete the definition on RabbitMQ:\n%s", formatList(o.problems))
 		}
-		if st, err = s.stopForGood(ctx, st, &result); err != nil {
+		if st, err = s.stopPermanently(ctx, st, &result); err != nil {
 			return result, err
 		}
 	}
 	for _, l := range pausedLinks(s.Metadata.View()) {
 		note := "Started " + l.describeLink() + "."
-		if err := s.startLink(ctx, l); isFault(err) {
+		if err := s.startLink(ctx, l); isInvalidDefinition(err) {
 			note = "Not started; correct it and set it again: " + reason(err)
 		} else if err != nil {
 			return result, fmt.Errorf("run warren migrate finish again: %w", err)
@@ -51,23 +51,23 @@ func (s *Service) Finish(ctx context.Context) (result api.MigrationResult, _ err
 		result.Notes = append(result.Notes, note)
 	}
 	result.Notes = append(result.Notes, "The migration is finished. Stop RabbitMQ, so that no client returns to it.")
-	return result, s.forget(ctx, st)
+	return result, s.deleteState(ctx, st)
 }
 
-func isFault(err error) bool {
+func isInvalidDefinition(err error) bool {
 	refusal, ok := errors.AsType[*api.Error](err)
 	return ok && refusal.Exit == api.ExitData
 }
 
-// stopForGood stops the links if RabbitMQ is unused. A passive declare does not count the messages
+// stopPermanently stops the links if RabbitMQ is unused. A passive declare does not count the messages
 // that a link holds, so the check that decides comes after the links have stopped.
-func (s *Service) stopForGood(ctx context.Context, st *state, result *api.MigrationResult) (*state, error) {
+func (s *Service) stopPermanently(ctx context.Context, st *state, result *api.MigrationResult) (*state, error) {
 	if err := s.checkUnused(ctx, st, 1); err != nil {
 		return nil, err
 	}
 	st, running, err := s.stop(ctx, st)
 	if err == nil && len(running) > 0 {
-		err = api.Refused(api.ExitUnavailable, "the migration goes on, because some links could not stop in order:\n%s", list(running))
+		err = api.Refused(api.ExitUnavailable, "the migration goes on, because some links could not stop in order:\n%s", formatList(running))
 	}
 	if err == nil {
 		err = s.checkUnused(ctx, st, 0)
@@ -100,7 +100,7 @@ func (s *Service) checkUnused(ctx context.Context, st *state, links uint32) erro
 	}
 	var uses []string
 	for _, c := range clients {
-		uses = append(uses, describeClient(c)+" has "+count(c.Connections, "connection"))
+		uses = append(uses, describeClient(c)+" has "+pluralize(c.Connections, "connection"))
 	}
 	queues, err := remote.queues(ctx)
 	if err != nil {
@@ -120,20 +120,20 @@ func (s *Service) checkUnused(ctx context.Context, st *state, links uint32) erro
 		found, err := pump.Change(ctx, conns[q.VHost], mq.QueueDeclare{Name: q.Name, Passive: true})
 		switch {
 		case err != nil:
-			uses = append(uses, fmt.Sprintf("%s cannot be checked: %v", q.place(), err))
+			uses = append(uses, fmt.Sprintf("%s cannot be checked: %v", q.objectKey(), err))
 		case !q.isRunning(): // its counts would read 0
-			uses = append(uses, fmt.Sprintf("%s cannot be checked: its state is %s", q.place(), q.State))
+			uses = append(uses, fmt.Sprintf("%s cannot be checked: its state is %s", q.objectKey(), q.State))
 		case found.Messages > 0:
-			uses = append(uses, fmt.Sprintf("%s has %s", q.place(), count(int(found.Messages), "message")))
+			uses = append(uses, fmt.Sprintf("%s has %s", q.objectKey(), pluralize(int(found.Messages), "message")))
 		case q.waiting() > 0: // a passive declare does not count them
-			uses = append(uses, fmt.Sprintf("%s had %s awaiting an acknowledgement, a retry or dead-lettering a few seconds ago", q.place(), count(q.waiting(), "message")))
+			uses = append(uses, fmt.Sprintf("%s had %s awaiting an acknowledgement, a retry or dead-lettering a few seconds ago", q.objectKey(), pluralize(q.waiting(), "message")))
 		case found.Consumers > links:
-			uses = append(uses, fmt.Sprintf("%s has consumers", q.place()))
+			uses = append(uses, fmt.Sprintf("%s has consumers", q.objectKey()))
 		}
 	}
 	if len(uses) > 0 {
 		return api.Refused(api.ExitUnavailable, "RabbitMQ is still in use, so the migration goes on. Move its clients, delete its shovels and upstreams, "+
-			"and run warren migrate switch for the remaining queues:\n%s", list(uses))
+			"and run warren migrate switch for the remaining queues:\n%s", formatList(uses))
 	}
 	return nil
 }
@@ -148,8 +148,8 @@ func (s *Service) stop(ctx context.Context, st *state) (_ *state, running []stri
 		v := s.Metadata.View()
 		running = nil
 		for _, r := range recordsOf(v) {
-			if l := links[r.place()]; l.Fields[fieldStopped] != st.Stop && v.Queue(r.stored.VHost, r.Queue) != nil {
-				running = append(running, fmt.Sprintf("%s: %s", r.place(), cmp.Or(l.Reason, l.Progress.Blocked, l.State)))
+			if l := links[r.objectKey()]; l.Fields[fieldStopped] != st.Stop && v.Queue(r.stored.VHost, r.Queue) != nil {
+				running = append(running, fmt.Sprintf("%s: %s", r.objectKey(), cmp.Or(l.Reason, l.Progress.Blocked, l.State)))
 			}
 		}
 		if err != nil || len(running) == 0 || time.Now().After(deadline) {
@@ -166,16 +166,16 @@ func (s *Service) resume(ctx context.Context, st *state) error {
 	return err
 }
 
-// forget removes the migration. The state goes last, so that an interrupted command can be repeated.
+// deleteState removes the migration. The state goes last, so that an interrupted command can be repeated.
 // The hosts of the links then delete the ledgers.
-func (s *Service) forget(ctx context.Context, st *state) error {
+func (s *Service) deleteState(ctx context.Context, st *state) error {
 	return s.commit(ctx, append(removeRecords(s.Metadata.View()), meta.ParameterClear{VHost: st.stored.VHost, Component: component, Name: stateName}))
 }
 
 // Abandon ends the migration, and leaves all messages where they are. The paused links never start.
 // It works without RabbitMQ.
 func (s *Service) Abandon(ctx context.Context) (result api.MigrationResult, _ error) {
-	_, st, err := s.running(ctx)
+	_, st, err := s.currentMigration(ctx)
 	if err != nil {
 		return result, err
 	}
@@ -185,10 +185,10 @@ func (s *Service) Abandon(ctx context.Context) (result api.MigrationResult, _ er
 			return result, err
 		}
 		if len(running) > 0 {
-			result.Notes = append(result.Notes, "These links could not stop in order, so both brokers may have their last round:\n"+list(running))
+			result.Notes = append(result.Notes, "These links could not stop in order, so both brokers may have their last round:\n"+formatList(running))
 		}
 		result.Notes = append(result.Notes, s.duplicates(st))
 	}
 	result.Notes = append(result.Notes, "The migration is abandoned. Messages and definitions stay where they are.")
-	return result, s.forget(ctx, st)
+	return result, s.deleteState(ctx, st)
 }

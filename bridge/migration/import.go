@@ -13,21 +13,21 @@ import (
 	"warren/management/definitions"
 )
 
-// outcome is the result of a poll's import.
-type outcome struct {
+// importResult is the result of a poll's import.
+type importResult struct {
 	problems []string
 	// failed lists the vhosts in which an exchange, a queue, a binding or a policy has failed, or the vhost itself.
 	// This cluster may then discard messages that RabbitMQ would route, so links wait if they can, and so does finish.
 	failed []string
 }
 
-func (o outcome) incomplete() bool { return len(o.failed) > 0 }
+func (o importResult) incomplete() bool { return len(o.failed) > 0 }
 
 // importChanges imports the definitions that are new or changed since the last call, on any node.
 // Each is imported once, so a user or a binding that is then deleted in this cluster stays deleted.
 // The next call tries the others again. The bindings of an exchange or a queue that has changed or is
 // missing count as new: they were deleted with it, and no poll may have seen RabbitMQ without them.
-func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, all []definition) (o outcome, _ error) {
+func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, all []definition) (o importResult, _ error) {
 	seen := readDigests(v, seenPrefix)
 	var imported, links, policies, others []definition
 	unbound, arrived, local := map[string]bool{}, map[string]bool{}, s.Metadata.View()
@@ -92,7 +92,7 @@ func (s *Service) importAll(ctx context.Context, all []definition) (leftOut []st
 
 // importSingly imports one definition at a time, so that one fault does not delay the others.
 // It returns those that need no further attempt, and describes the exchanges, queues and bindings that were left out.
-func (s *Service) importSingly(ctx context.Context, all []definition, o *outcome) (done []definition, missing []string) {
+func (s *Service) importSingly(ctx context.Context, all []definition, o *importResult) (done []definition, missing []string) {
 	for _, d := range all {
 		routes := d.isContainer() || d.section.name == "bindings"
 		switch leftOut, err := s.importAll(ctx, []definition{d}); {
@@ -112,7 +112,7 @@ func (s *Service) importSingly(ctx context.Context, all []definition, o *outcome
 
 // isIn reports whether v has the vhost, exchange or queue that d defines.
 func (d definition) isIn(v *meta.View) bool {
-	switch at := d.place(); d.section.name {
+	switch at := d.objectKey(); d.section.name {
 	case "vhosts":
 		return v.VHost(at.name) != nil
 	case "exchanges":

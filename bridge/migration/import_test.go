@@ -13,7 +13,7 @@ import (
 	"warren/test/sim/linktest"
 )
 
-func TestAQueueThatIsDeclaredAnewGetsItsBindings(t *testing.T) {
+func TestRedeclaredQueueGetsBindings(t *testing.T) {
 	changed := amqp.Table{"x-max-priority": 5}
 	for name, c := range map[string]struct {
 		args     amqp.Table
@@ -43,7 +43,7 @@ func TestAQueueThatIsDeclaredAnewGetsItsBindings(t *testing.T) {
 	}
 }
 
-func TestAShovelThatIsEditedToReadAStreamWaitsWithoutItsFormerSource(t *testing.T) {
+func TestShovelEditedToStreamStopsOldSource(t *testing.T) {
 	for key, former := range map[string]string{"src-exchange": "amq.fanout", "src-queue": "former"} {
 		t.Run(key, func(t *testing.T) {
 			run(t, func(p pair) {
@@ -79,7 +79,7 @@ func TestAShovelThatIsEditedToReadAStreamWaitsWithoutItsFormerSource(t *testing.
 	}
 }
 
-func TestAShovelThatIsEditedToDeleteItselfStopsWhileAnImportFails(t *testing.T) {
+func TestShovelEditedToTemporaryStopsWhileImportFails(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
 		p.old.Do(http.MethodPut, "/api/vhosts/other", nil, nil)
@@ -97,7 +97,7 @@ func TestAShovelThatIsEditedToDeleteItselfStopsWhileAnImportFails(t *testing.T) 
 	})
 }
 
-func TestFinishImportsTheLastChangesWhileTheLinksAreStopped(t *testing.T) {
+func TestFinishImportsChangesWhileLinksStopped(t *testing.T) {
 	run(t, func(p pair) {
 		p.do("start", p.source)
 		p.awaitSide("orders", api.SideRabbitMQ)
@@ -118,7 +118,7 @@ func TestFinishImportsTheLastChangesWhileTheLinksAreStopped(t *testing.T) {
 	})
 }
 
-func TestAShovelWhoseEditCannotStartStopsReadingItsFormerSource(t *testing.T) {
+func TestFailedShovelEditStopsOldSource(t *testing.T) {
 	run(t, func(p pair) {
 		const limit = "/api/vhost-limits/%2F/max-connections"
 		readNewStream := func(name string) {
@@ -147,7 +147,7 @@ func TestAShovelWhoseEditCannotStartStopsReadingItsFormerSource(t *testing.T) {
 	})
 }
 
-func TestAShovelOfAnExchangeLeavesItsDestinationToTheImport(t *testing.T) {
+func TestExchangeShovelDoesNotDeclareDestination(t *testing.T) {
 	run(t, func(p pair) {
 		const limit = "/api/vhost-limits/%2F/max-queues"
 		p.do("start", p.source)
@@ -173,7 +173,7 @@ func TestAShovelOfAnExchangeLeavesItsDestinationToTheImport(t *testing.T) {
 	})
 }
 
-func TestSwitchWaitsForTheQueueOfTheDeadLetters(t *testing.T) {
+func TestSwitchWaitsForDeadLetterQueue(t *testing.T) {
 	run(t, func(p pair) {
 		const limit = "/api/vhost-limits/%2F/max-queues"
 		p.do("start", p.source)
@@ -183,7 +183,7 @@ func TestSwitchWaitsForTheQueueOfTheDeadLetters(t *testing.T) {
 		p.awaitSide("retry", api.SideRabbitMQ)
 		p.old.Publish("", "retry", linktest.Numbered(20)...)
 		<-time.After(10 * time.Second)
-		p.refuses("switch", api.MigrationSelection{}, "its dead letters")
+		p.expectRefusal("switch", api.MigrationSelection{}, "its dead letters")
 		<-time.After(2 * time.Minute)
 		p.new.Do(http.MethodDelete, limit, nil, nil)
 		<-time.After(time.Minute)
@@ -192,7 +192,7 @@ func TestSwitchWaitsForTheQueueOfTheDeadLetters(t *testing.T) {
 	})
 }
 
-func TestAShovelThatIsDeletedWhileItWaitsStaysDeleted(t *testing.T) {
+func TestShovelDeletedWhilePendingStaysDeleted(t *testing.T) {
 	run(t, func(p pair) {
 		const limit = "/api/vhost-limits/%2F/max-queues"
 		p.do("start", p.source)
@@ -216,7 +216,7 @@ func TestAShovelThatIsDeletedWhileItWaitsStaysDeleted(t *testing.T) {
 	})
 }
 
-func TestAShovelThatIsDeletedWhileItsEditWaitsStaysDeleted(t *testing.T) {
+func TestShovelDeletedWithPendingEditStaysDeleted(t *testing.T) {
 	run(t, func(p pair) {
 		definition := linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"}
 		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
@@ -224,7 +224,7 @@ func TestAShovelThatIsDeletedWhileItsEditWaitsStaysDeleted(t *testing.T) {
 		p.old.SetParameter("shovel", "s", definition)
 		p.do("start", p.source)
 		p.new.AwaitShovel("s", "running")
-		p.failAnImport()
+		p.breakImport()
 		definition["src-prefetch-count"] = 10
 		p.old.SetParameter("shovel", "s", definition)
 		p.new.Await("the edit", func() bool { return len(p.status().PausedLinks) == 1 })

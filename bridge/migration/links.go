@@ -47,7 +47,7 @@ func (s *Service) Links(v *meta.View) []bridge.Link {
 		Run: func(ctx context.Context, h bridge.Host) error { return s.coordinate(ctx, h, st) },
 	}}
 	for _, r := range recordsOf(v) {
-		at := r.place()
+		at := r.objectKey()
 		if v.Queue(at.vhost, at.name) == nil {
 			continue
 		}
@@ -64,34 +64,34 @@ func (s *Service) Links(v *meta.View) []bridge.Link {
 type queueLink struct {
 	service   *Service
 	migration *state
-	at        place
+	key       objectKey
 }
 
-// saved is the state that a queueLink keeps in the metadata. It exists once the link has a ledger.
-type saved struct {
+// linkState is the state that a queueLink keeps in the metadata. It exists once the link has a ledger.
+type linkState struct {
 	InDoubt uint64 `json:"in_doubt"`
 }
 
-func parseSaved(state []byte) (s saved) {
+func parseLinkState(state []byte) (s linkState) {
 	_ = json.Unmarshal(state, &s) // it is empty before the first Save
 	return s
 }
 
 func (l queueLink) id() bridge.ID {
-	return bridge.ID{Kind: bridge.Migration, VHost: l.at.vhost, Name: l.at.name, Upstream: l.migration.ID}
+	return bridge.ID{Kind: bridge.Migration, VHost: l.key.vhost, Name: l.key.name, Upstream: l.migration.ID}
 }
 
 func (l queueLink) ledger() string {
-	return rounds.Prefix + l.migration.ID + "." + shortName(l.at.name)
+	return rounds.Prefix + l.migration.ID + "." + shortName(l.key.name)
 }
 
 // exchange differs between vhosts, because federation joins exchanges of one name.
-func (l queueLink) exchange() string { return l.ledger() + "." + shortName(l.at.vhost) + topicSuffix }
+func (l queueLink) exchange() string { return l.ledger() + "." + shortName(l.key.vhost) + topicSuffix }
 
 // wanted returns the link's direction, and the state's Stop.
 func (l queueLink) wanted(v *meta.View) (_ rounds.Direction, stop string) {
 	st := l.migration.reread(v)
-	r, ok := recordOf(v, l.at)
+	r, ok := recordOf(v, l.key)
 	switch {
 	case st == nil || !ok:
 		return rounds.Stopped, ""
@@ -104,7 +104,7 @@ func (l queueLink) wanted(v *meta.View) (_ rounds.Direction, stop string) {
 // run runs one session after another. An old View can only move messages to the former side for a
 // while, from where the link later brings them back.
 func (l queueLink) run(ctx context.Context, h bridge.Host) error {
-	h.Report(func(p *bridge.Progress) { p.InDoubt = parseSaved(h.State()).InDoubt })
+	h.Report(func(p *bridge.Progress) { p.InDoubt = parseLinkState(h.State()).InDoubt })
 	for {
 		cfg, err := l.config(ctx, h)
 		if err != nil {
@@ -146,24 +146,24 @@ func (l queueLink) await(ctx context.Context, h bridge.Host, done func(wanted ro
 // config prepares a session. Its connections outlive ctx, so that it can complete its round.
 func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, error) {
 	v, _ := h.View()
-	if v.Queue(l.at.vhost, l.at.name) == nil {
-		return rounds.Config{}, meta.NoQueue(l.at.vhost, l.at.name)
+	if v.Queue(l.key.vhost, l.key.name) == nil {
+		return rounds.Config{}, meta.NoQueue(l.key.vhost, l.key.name)
 	}
 	remote, relayed := l.service.rabbitMQ(l.migration.Source), false
 	product, err := remote.product(ctx)
 	if err != nil {
 		return rounds.Config{}, err
 	}
-	mayClaim, err := remote.mayClaim(ctx)
+	mayClaim, err := remote.userIDFilter(ctx)
 	return rounds.Config{
-		Queue: l.at.name, Ledger: l.ledger(), Exchange: l.exchange(), Window: client.Window(component, l.migration.ID), Epoch: h.Epoch(),
+		Queue: l.key.name, Ledger: l.ledger(), Exchange: l.exchange(), Window: client.Window(component, l.migration.ID), Epoch: h.Epoch(),
 		MayClaim: mayClaim, Begun: len(h.State()) > 0,
 		Remote: opener(func(ctx context.Context) (conn *client.Conn, err error) {
 			conn, relayed, err = l.connect(ctx)
 			return conn, err
 		}),
 		Local: opener(func(ctx context.Context) (*client.Conn, error) {
-			conn, _, err := h.Dial(ctx, []uri.URI{uri.Local(l.at.vhost)})
+			conn, _, err := h.Dial(ctx, []uri.URI{uri.Local(l.key.vhost)})
 			return conn, err
 		}),
 		Wanted: func() rounds.Direction {
@@ -172,12 +172,12 @@ func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, er
 			return wanted
 		},
 		Inspect: func(ctx context.Context) (rounds.Health, error) {
-			health, err := remote.health(ctx, product, l.at)
+			health, err := remote.health(ctx, product, l.key)
 			health.Relayed = relayed
 			return health, err
 		},
 		RemoteRules: func(ctx context.Context) (rounds.Rules, error) {
-			q, err := remote.queue(ctx, l.at)
+			q, err := remote.queue(ctx, l.key)
 			if err != nil {
 				return rounds.Rules{}, err
 			}
@@ -186,9 +186,9 @@ func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, er
 		},
 		LocalRules: func() rounds.Rules {
 			v, _ := h.View()
-			return l.withRoute(h, localRules(v.Queue(l.at.vhost, l.at.name)), rounds.Inward, rounds.Outward)
+			return l.withRoute(h, localRules(v.Queue(l.key.vhost, l.key.name)), rounds.Inward, rounds.Outward)
 		},
-		Record: func(ctx context.Context, doubtful int) error { return record(ctx, h, doubtful) },
+		Record: func(ctx context.Context, doubtful int) error { return recordInDoubt(ctx, h, doubtful) },
 		Report: func(progress rounds.Progress) { h.Report(func(p *bridge.Progress) { report(p, progress) }) },
 	}, err
 }
@@ -197,7 +197,7 @@ func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, er
 // the directions to and from that end.
 func (l queueLink) withRoute(h bridge.Host, rules rounds.Rules, fills, drains rounds.Direction) rounds.Rules {
 	v, _ := h.View()
-	r, _ := recordOf(v, l.at)
+	r, _ := recordOf(v, l.key)
 	rules.NoFill, rules.NoRoute = cmp.Or(rules.NoFill, r.obstacle(fills)), r.obstacle(drains)
 	return rules
 }
@@ -205,20 +205,20 @@ func (l queueLink) withRoute(h bridge.Host, rules rounds.Rules, fills, drains ro
 // opener returns a function that opens a channel on a new connection. Its context limits only the opening.
 func opener(dial func(context.Context) (*client.Conn, error)) func(context.Context) (rounds.Channel, error) {
 	return func(ctx context.Context) (rounds.Channel, error) {
-		life, end := context.WithCancel(context.WithoutCancel(ctx))
-		defer context.AfterFunc(ctx, end)()
-		conn, err := dial(life)
+		connCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+		defer context.AfterFunc(ctx, cancel)()
+		conn, err := dial(connCtx)
 		if err != nil {
-			end()
+			cancel()
 			return nil, err
 		}
 		return rounds.Open(ctx, conn)
 	}
 }
 
-func record(ctx context.Context, h bridge.Host, doubtful int) error {
-	s := parseSaved(h.State())
-	s.InDoubt += uint64(doubtful)
+func recordInDoubt(ctx context.Context, h bridge.Host, inDoubt int) error {
+	s := parseLinkState(h.State())
+	s.InDoubt += uint64(inDoubt)
 	text, _ := json.Marshal(s) // it is a number
 	if err := h.Save(ctx, text); err != nil {
 		return err
@@ -242,7 +242,7 @@ func report(p *bridge.Progress, from rounds.Progress) {
 
 // remove deletes the link's exchange and ledger in RabbitMQ, and the exchanges that older nodes declare.
 func (l queueLink) remove(ctx context.Context, _ bridge.Host) error {
-	conn, err := l.service.dial(ctx, l.migration.Source, l.at.vhost, "cleanup")
+	conn, err := l.service.dial(ctx, l.migration.Source, l.key.vhost, "cleanup")
 	if err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func (p pair) do(action string, body any) string {
 	return strings.Join(result.Notes, "\n")
 }
 
-func (p pair) refuses(action string, body any, reason string) {
+func (p pair) expectRefusal(action string, body any, reason string) {
 	p.t.Helper()
 	status, response := p.new.Request(http.MethodPost, api.MigrationPath+"/"+action, body)
 	if status < 400 || !strings.Contains(string(response), reason) || strings.Contains(string(response), password[:6]) {
@@ -90,7 +90,7 @@ func (p pair) consume(c *linktest.Cluster, queue string) (*amqp.Connection, <-ch
 	return conn, deliveries
 }
 
-func TestThePlanNamesObstaclesAndChangesNothing(t *testing.T) {
+func TestPlanReportsObstaclesWithoutChanges(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.Publish("", "orders", linktest.Numbered(5)...)
 		p.old.DeclareQueue("fragile", amqp.Table{"x-expires": 60_000})
@@ -111,36 +111,36 @@ func TestThePlanNamesObstaclesAndChangesNothing(t *testing.T) {
 		if plan.DiskNeeded == 0 || len(plan.Clients) == 0 || plan.Queues[0].Consumers != 1 {
 			t.Errorf("the plan lacks the disk space or the client: %+v", plan)
 		}
-		p.refuses("start", p.source, "raise expires")
+		p.expectRefusal("start", p.source, "raise expires")
 		if exists(p.new, "/api/queues/%2F/orders") || exists(p.new, api.MigrationPath) {
 			t.Error("the plan or the refused start changed the cluster")
 		}
 	})
 }
 
-func TestABadSourceIsRefused(t *testing.T) {
+func TestInvalidSourceRejected(t *testing.T) {
 	run(t, func(p pair) {
 		with := func(change func(*api.MigrationSource)) api.MigrationSource {
 			source := p.source
 			change(&source)
 			return source
 		}
-		p.refuses("plan", with(func(s *api.MigrationSource) { s.URLs = []string{"http://mover:" + password + "@host"} }), "urls:")
-		p.refuses("plan", with(func(s *api.MigrationSource) { s.AMQP = []string{"amqp://mover:" + password + "@host"} }), "amqp:")
-		p.refuses("plan", with(func(s *api.MigrationSource) { s.Password += "x" }), "check the password")
+		p.expectRefusal("plan", with(func(s *api.MigrationSource) { s.URLs = []string{"http://mover:" + password + "@host"} }), "urls:")
+		p.expectRefusal("plan", with(func(s *api.MigrationSource) { s.AMQP = []string{"amqp://mover:" + password + "@host"} }), "amqp:")
+		p.expectRefusal("plan", with(func(s *api.MigrationSource) { s.Password += "x" }), "check the password")
 		p.new.DeclareQueue("own", nil)
-		p.refuses("start", api.MigrationSource{URLs: []string{p.new.URL()}, User: "guest", Password: "guest"}, "the source is this cluster")
+		p.expectRefusal("start", api.MigrationSource{URLs: []string{p.new.URL()}, User: "guest", Password: "guest"}, "the source is this cluster")
 	})
 }
 
-func TestTheManagementAPIIsSubjectToTheAllowedHosts(t *testing.T) {
+func TestManagementAPIRespectsAllowedHosts(t *testing.T) {
 	linktest.RunWith(t, []int{1, 1}, func(_ int, cfg *node.Config) { cfg.Links.AllowedHosts = dial.Hosts{} }, func(t *testing.T, c []*linktest.Cluster) {
 		p := newPair(t, c)
-		p.refuses("plan", p.source, "links.allowed_hosts")
+		p.expectRefusal("plan", p.source, "links.allowed_hosts")
 	})
 }
 
-func TestTheSideFollowsTheConsumersExceptAfterBack(t *testing.T) {
+func TestSideFollowsConsumersExceptAfterBack(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.DeclareExchange("shop", "fanout")
 		p.old.Bind("orders", "", "shop")
@@ -164,11 +164,11 @@ func TestTheSideFollowsTheConsumersExceptAfterBack(t *testing.T) {
 			t.Errorf("after back: %+v", q)
 		}
 		conn.Close()
-		p.refuses("switch", api.MigrationSelection{Queues: []string{"none"}}, "no queue 'none'")
+		p.expectRefusal("switch", api.MigrationSelection{Queues: []string{"none"}}, "no queue 'none'")
 	})
 }
 
-func TestEachDefinitionIsImportedOnceAcrossRestarts(t *testing.T) {
+func TestDefinitionsImportedOnceAcrossRestarts(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.Do(http.MethodPut, "/api/users/leaver", linktest.Object{"password": "x", "tags": ""}, nil)
 		p.do("start", p.source)
@@ -190,7 +190,7 @@ func TestEachDefinitionIsImportedOnceAcrossRestarts(t *testing.T) {
 	})
 }
 
-func TestFinishWaitsForClientsAndMessagesAndThenStartsShovels(t *testing.T) {
+func TestFinishRequiresIdleSourceAndStartsShovels(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "out"})
 		p.old.AwaitShovel("s", "running")
@@ -206,11 +206,11 @@ func TestFinishWaitsForClientsAndMessagesAndThenStartsShovels(t *testing.T) {
 			}
 		}
 		p.old.ClearParameter("shovel", "s")
-		p.refuses("finish", nil, "has 3 messages")
+		p.expectRefusal("finish", nil, "has 3 messages")
 		p.do("switch", api.MigrationSelection{})
 		p.new.AwaitReady("orders", 3)
 		conn := p.old.Connect()
-		p.refuses("finish", nil, "the client")
+		p.expectRefusal("finish", nil, "the client")
 		conn.Close()
 
 		p.do("finish", nil)
@@ -219,17 +219,17 @@ func TestFinishWaitsForClientsAndMessagesAndThenStartsShovels(t *testing.T) {
 			_, text := p.old.Request(http.MethodGet, "/api/definitions", nil)
 			return !strings.Contains(string(text), "warren.migration.")
 		})
-		p.refuses("finish", nil, "no migration is running")
+		p.expectRefusal("finish", nil, "no migration is running")
 	})
 }
 
-func TestWithoutTheSourceAMigrationCanOnlyBeAbandoned(t *testing.T) {
+func TestOnlyAbandonWorksWithoutSource(t *testing.T) {
 	run(t, func(p pair) {
 		p.do("start", p.source)
 		p.awaitSide("orders", api.SideRabbitMQ)
 		p.old.Kill(p.old.Node(0))
 		p.new.Publish("", "orders", "0")
-		p.refuses("finish", nil, "/api/definitions")
+		p.expectRefusal("finish", nil, "/api/definitions")
 		if problems := p.status().Problems; len(problems) == 0 {
 			t.Error("the status reports no problem")
 		}
@@ -240,7 +240,7 @@ func TestWithoutTheSourceAMigrationCanOnlyBeAbandoned(t *testing.T) {
 	})
 }
 
-func TestOnlyAdministratorsAreAdmitted(t *testing.T) {
+func TestMigrationRequiresAdministrator(t *testing.T) {
 	linktest.Run(t, []int{1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].Do(http.MethodPut, "/api/users/guest", linktest.Object{"password": "guest", "tags": "monitoring,policymaker,administrator:/"}, nil)
 		for _, route := range []string{"GET ", "POST /plan", "POST /start", "POST /switch", "POST /back", "POST /finish", "POST /abandon"} {
@@ -252,7 +252,7 @@ func TestOnlyAdministratorsAreAdmitted(t *testing.T) {
 	})
 }
 
-func TestBackDoesNotRestoreDefinitionsThatWereDeletedAtTheSource(t *testing.T) {
+func TestBackDoesNotRestoreDeletedDefinitions(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.Do(http.MethodPut, "/api/users/leaver", linktest.Object{"password": "x", "tags": "administrator"}, nil)
 		p.old.Do(http.MethodPut, "/api/permissions/%2F/leaver", linktest.Object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
@@ -279,7 +279,7 @@ func TestBackDoesNotRestoreDefinitionsThatWereDeletedAtTheSource(t *testing.T) {
 	})
 }
 
-func TestFinishWaitsForMessagesThatAwaitARetry(t *testing.T) {
+func TestFinishWaitsForDelayedRetries(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.DeclareQueue("retried", amqp.Table{"x-queue-type": "quorum", "x-delayed-retry-type": "all", "x-delayed-retry-min": 60_000})
 		p.old.Publish("", "retried", "0")
@@ -293,14 +293,14 @@ func TestFinishWaitsForMessagesThatAwaitARetry(t *testing.T) {
 		p.do("start", p.source)
 		p.do("switch", api.MigrationSelection{})
 		<-time.After(10 * time.Second)
-		p.refuses("finish", nil, "1 message awaiting")
+		p.expectRefusal("finish", nil, "1 message awaiting")
 		<-time.After(time.Minute)
 		p.new.AwaitReady("retried", 1)
 		p.do("finish", nil)
 	})
 }
 
-func TestTheVHostWithTheMigrationsStateCannotBeDeleted(t *testing.T) {
+func TestStateVHostCannotBeDeleted(t *testing.T) {
 	run(t, func(p pair) {
 		p.do("start", p.source)
 		if status, text := p.new.Request(http.MethodDelete, "/api/vhosts/%2F", nil); status/100 != 4 || !strings.Contains(string(text), "warren migrate") {
@@ -311,7 +311,7 @@ func TestTheVHostWithTheMigrationsStateCannotBeDeleted(t *testing.T) {
 	})
 }
 
-func TestThePlanWarnsOfPoliciesThatCanDiscardALedger(t *testing.T) {
+func TestPlanWarnsOfPoliciesOnLedger(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.SetPolicy("wide", ".*", "all", linktest.Object{"expires": 60_000})
 		p.old.SetPolicy("narrow", "^orders$", "queues", linktest.Object{"max-length": 5})
@@ -328,7 +328,7 @@ func TestThePlanWarnsOfPoliciesThatCanDiscardALedger(t *testing.T) {
 	})
 }
 
-func TestABindingIsImportedAfterAFailedImportOfItsQueue(t *testing.T) {
+func TestBindingImportedAfterFailedQueueImport(t *testing.T) {
 	run(t, func(p pair) {
 		const limit = "/api/vhost-limits/%2F/max-queues"
 		p.do("start", p.source)
@@ -343,7 +343,7 @@ func TestABindingIsImportedAfterAFailedImportOfItsQueue(t *testing.T) {
 	})
 }
 
-func TestMessagesAboveTheBudgetOfLinksMoveInBothDirections(t *testing.T) {
+func TestMessagesOverBudgetMoveBothWays(t *testing.T) {
 	run(t, func(p pair) {
 		watermark := func(fraction string) {
 			p.new.Do(http.MethodPost, api.ControlPath, api.Request{Verb: "set_vm_memory_high_watermark", Args: []string{fraction}, VHost: "/"}, nil)

@@ -118,7 +118,7 @@ func (s *Service) advance(ctx context.Context, l pausedLink, all []definition, i
 		}
 		stops := former.sourceQueue() != l.sourceQueue() && l.hasFixedStart(v, stored)
 		if l.isTemporary() && !waits {
-			stops = isFault(reported)
+			stops = isInvalidDefinition(reported)
 		}
 		if !stops {
 			return reported

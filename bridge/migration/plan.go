@@ -65,15 +65,15 @@ func (s *Service) plan(ctx context.Context, from api.MigrationSource, into defin
 	var queues []remoteQueue
 	var policies []meta.Policy
 	var broker product
-	var consumers map[place][]remoteConsumer
-	for _, ask := range []func(){
+	var consumers map[objectKey][]remoteConsumer
+	for _, fetch := range []func(){
 		func() { p.theirs, err = remote.definitions(ctx) }, func() { nodes, err = remote.nodes(ctx) },
 		func() { queues, err = remote.queues(ctx) }, func() { consumers, err = remote.consumers(ctx) },
 		func() { p.Clients, err = remote.clients(ctx) }, func() { policies, err = remote.policies(ctx, "") },
 		func() { broker, err = remote.product(ctx) },
 	} {
 		if err == nil {
-			ask()
+			fetch()
 		}
 	}
 	if err != nil {
@@ -87,8 +87,8 @@ func (s *Service) plan(ctx context.Context, from api.MigrationSource, into defin
 	}
 	routes := compareRoutes(ours, p.theirs)
 	for _, d := range p.theirs.all {
-		if err := routes(d.place()).obstacle(rounds.Outward); err != nil && d.section.name == "queues" && d.isBridged() {
-			p.block("%s: %v", d.place(), err)
+		if err := routes(d.objectKey()).obstacle(rounds.Outward); err != nil && d.section.name == "queues" && d.isLinkable() {
+			p.block("%s: %v", d.objectKey(), err)
 		}
 	}
 	present := policy.NewSet(broker.broker(), policies...)
@@ -97,7 +97,7 @@ func (s *Service) plan(ctx context.Context, from api.MigrationSource, into defin
 		if err != nil {
 			return nil, err
 		}
-		p.checkQueue(q, rules, consumers[q.place()])
+		p.checkQueue(q, rules, consumers[q.objectKey()])
 	}
 	if slices.ContainsFunc(queues, func(q remoteQueue) bool { return q.has("message-ttl", "") }) {
 		p.warn("some queues have a message TTL, which starts again when a message moves")
@@ -233,7 +233,7 @@ func (p *plan) checkSettings() {
 	}
 	if defaults > 0 {
 		p.warn("Warren gives %s the default delivery limit %d, which this RabbitMQ does not have: set delivery-limit to -1 on Warren to keep that",
-			count(defaults, "quorum queue"), policy.Warren.DeliveryLimit())
+			pluralize(defaults, "quorum queue"), policy.Warren.DeliveryLimit())
 	}
 }
 
@@ -246,7 +246,7 @@ func reason(err error) string {
 func withoutLines(text string) string { return strings.ReplaceAll(text, " (line 1)", "") }
 
 func (p *plan) checkQueue(q remoteQueue, rules rounds.Rules, consumers []remoteConsumer) {
-	at := q.place()
+	at := q.objectKey()
 	ours := p.view.Queue(q.VHost, q.Name)
 	switch {
 	case ours != nil && ours.IsStream() != (q.Type == "stream"):
@@ -254,13 +254,13 @@ func (p *plan) checkQueue(q remoteQueue, rules rounds.Rules, consumers []remoteC
 		return
 	case q.Type == "stream":
 		p.warn("%s is a stream, and gets no link: its %s and its consumers' offsets stay in RabbitMQ; move its publishers and consumers together",
-			at, count(q.Messages, "message"))
+			at, pluralize(q.Messages, "message"))
 		return
 	case strings.HasPrefix(q.Name, localShovelPrefix):
 		p.warn("%s belongs to a shovel, and gets no link: delete that shovel only after its publishers have moved and the queue is empty", at)
 		return
 	case q.AutoDelete && q.Messages > 0:
-		p.warn("%s is auto-delete, and gets no link: let its consumers finish its %s, which RabbitMQ deletes when they leave", at, count(q.Messages, "message"))
+		p.warn("%s is auto-delete, and gets no link: let its consumers finish its %s, which RabbitMQ deletes when they leave", at, pluralize(q.Messages, "message"))
 		return
 	case q.Exclusive || !q.Durable || q.AutoDelete || strings.HasPrefix(q.Name, "amq."):
 		p.warn("%s is exclusive, transient, auto-delete or server-named, and gets no link: move its publishers and consumers together", at)
@@ -281,7 +281,7 @@ func (p *plan) checkQueue(q remoteQueue, rules rounds.Rules, consumers []remoteC
 }
 
 func (p *plan) checkRules(q remoteQueue, rules rounds.Rules) {
-	at := q.place()
+	at := q.objectKey()
 	if obstacle := cmp.Or(rules.NoDrain, rules.NoFill); obstacle != nil {
 		p.block("%s: %v", at, obstacle)
 		return
@@ -347,7 +347,7 @@ func (p *plan) checkDisk(nodes []api.NodeInfo) {
 		p.block("the backlog needs up to %d MiB on each node, and one has only %d MiB above its disk limit: add space, or reduce the backlog", p.DiskNeeded>>20, p.DiskFree>>20)
 	}
 	if missing := len(p.view.Nodes()) - len(nodes); missing > 0 {
-		p.warn("the free disk space is unknown on %s of this cluster", count(missing, "unresponsive node"))
+		p.warn("the free disk space is unknown on %s of this cluster", pluralize(missing, "unresponsive node"))
 	}
 }
 

@@ -30,7 +30,7 @@ const (
 
 // importPolicies imports changed policies, and returns those that need no further attempt.
 // arrived has the identities of the queues and exchanges that this poll has created.
-func (s *Service) importPolicies(ctx context.Context, changed []definition, arrived map[string]bool, o *outcome) (done []definition) {
+func (s *Service) importPolicies(ctx context.Context, changed []definition, arrived map[string]bool, o *importResult) (done []definition) {
 	byVHost := map[string][]definition{}
 	for _, d := range changed {
 		byVHost[d.text("vhost")] = append(byVHost[d.text("vhost")], d)
@@ -73,9 +73,9 @@ func importRisks(v *meta.View, plan *definitions.Plan, targets []policy.Target) 
 
 // differences returns the risks of RabbitMQ's queues and exchanges in this cluster, which has v with the policies ours.
 // A target that v lacks is taken to be declared as in RabbitMQ.
-func (theirs inventory) differences(v *meta.View, ours policy.Set) (risks []policy.Risk) {
-	policies, targets := theirs.policies(), targetsOf(theirs.all)
-	for _, d := range theirs.all {
+func (inv inventory) differences(v *meta.View, ours policy.Set) (risks []policy.Risk) {
+	policies, targets := inv.policies(), targetsOf(inv.all)
+	for _, d := range inv.all {
 		if d.section.name != "vhosts" {
 			continue
 		}
@@ -91,8 +91,8 @@ func (theirs inventory) differences(v *meta.View, ours policy.Set) (risks []poli
 			risks = append(risks, risk)
 		}
 	}
-	for _, d := range theirs.all {
-		if here, there, ok := theirs.buffers(d); ok {
+	for _, d := range inv.all {
+		if here, there, ok := inv.buffers(d); ok {
 			here, _ = localTarget(v, here)
 			// A shovel's retries do not count towards Warren's delivery limit.
 			if risk, found := policy.Compare(here, ours.Apply(here), policies.Apply(there)); found && risk.Key != "delivery-limit" {
@@ -104,12 +104,12 @@ func (theirs inventory) differences(v *meta.View, ours policy.Set) (risks []poli
 }
 
 // policies returns RabbitMQ's policies. Narrowing does not change how RabbitMQ would apply their limits and routes.
-func (theirs inventory) policies() policy.Set {
+func (inv inventory) policies() policy.Set {
 	var all []meta.Policy
-	for _, d := range onlyPolicies(theirs.all) {
+	for _, d := range onlyPolicies(inv.all) {
 		all = append(all, d.asPolicy())
 	}
-	return policy.NewSet(theirs.broker, all...)
+	return policy.NewSet(inv.broker, all...)
 }
 
 func onlyPolicies(all []definition) []definition {

@@ -24,7 +24,7 @@ func (p pair) exemptOrders(definition linktest.Object) {
 	p.old.SetPolicy("all", "^[^w]", "queues", linktest.Object{"max-length": 1})
 }
 
-func TestPoliciesArriveTogetherWhileAnotherImportFails(t *testing.T) {
+func TestPoliciesImportedAtomically(t *testing.T) {
 	run(t, func(p pair) {
 		p.do("start", p.source)
 		p.do("switch", api.MigrationSelection{})
@@ -40,13 +40,13 @@ func TestPoliciesArriveTogetherWhileAnotherImportFails(t *testing.T) {
 	})
 }
 
-func TestAPolicyWithoutSupportedKeysStillHidesALimit(t *testing.T) {
+func TestUnsupportedPolicyStillHidesLimit(t *testing.T) {
 	unsupported := linktest.Object{"ha-mode": "all"}
 	for name, changes := range map[string]struct{ before, during func(pair) }{
 		"before the start": {func(p pair) { p.exemptOrders(unsupported) }, func(pair) {}},
 		"with the limit":   {func(pair) {}, func(p pair) { p.exemptOrders(unsupported) }},
 		"by an edit of its pattern": {
-			func(p pair) { p.setRanked(p.old, "orders", "^invoices$", 1, unsupported) },
+			func(p pair) { p.setPolicyWithPriority(p.old, "orders", "^invoices$", 1, unsupported) },
 			func(p pair) { p.exemptOrders(unsupported) },
 		},
 		"by an edit of its keys": {
@@ -83,14 +83,14 @@ func (p pair) checkExemption() {
 	}
 }
 
-func TestALimitForAnExistingQueueWaitsUntilItIsSetOnWarren(t *testing.T) {
+func TestLimitOnExistingQueueNotImported(t *testing.T) {
 	run(t, func(p pair) {
 		limit := linktest.Object{"max-length": 5}
 		p.do("start", p.source)
 		p.do("switch", api.MigrationSelection{})
 		p.new.Publish("", "orders", linktest.Numbered(20)...)
 		p.old.SetPolicy("short", "^orders$", "queues", limit)
-		p.refuses("finish", nil, "would change the max-length of queue 'orders'")
+		p.expectRefusal("finish", nil, "would change the max-length of queue 'orders'")
 		if n := p.new.Ready("orders"); n != 20 {
 			t.Errorf("%d of 20 messages are left", n)
 		}
@@ -99,7 +99,7 @@ func TestALimitForAnExistingQueueWaitsUntilItIsSetOnWarren(t *testing.T) {
 	})
 }
 
-func TestALimitArrivesWithItsNewQueue(t *testing.T) {
+func TestLimitImportedWithNewQueue(t *testing.T) {
 	run(t, func(p pair) {
 		p.do("start", p.source)
 		repair := p.new.Cut(p.old)
@@ -110,7 +110,7 @@ func TestALimitArrivesWithItsNewQueue(t *testing.T) {
 	})
 }
 
-func TestStatusNamesAQueueThatDiscardsMoreOnWarren(t *testing.T) {
+func TestStatusReportsStricterLocalQueue(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.SetPolicy("short", "^orders$", "queues", linktest.Object{"max-length": 5})
 		p.do("start", p.source)
@@ -119,25 +119,25 @@ func TestStatusNamesAQueueThatDiscardsMoreOnWarren(t *testing.T) {
 	})
 }
 
-// failAnImport makes the import of a queue fail from now on.
-func (p pair) failAnImport() {
+// breakImport makes the import of a queue fail from now on.
+func (p pair) breakImport() {
 	p.new.Do(http.MethodPut, "/api/vhost-limits/%2F/max-queues", linktest.Object{"value": 0}, nil)
 	p.old.DeclareQueue("unrelated", nil)
 }
 
-func (p pair) setRanked(c *linktest.Cluster, name, pattern string, priority int, definition linktest.Object) {
+func (p pair) setPolicyWithPriority(c *linktest.Cluster, name, pattern string, priority int, definition linktest.Object) {
 	c.Do(http.MethodPut, "/api/policies/%2F/"+name, linktest.Object{"pattern": pattern, "priority": priority, "definition": definition}, nil)
 }
 
-func TestAVHostKeepsItsPoliciesWhileAnImportFails(t *testing.T) {
+func TestVHostKeepsPoliciesWhileImportFails(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.Do(http.MethodPut, "/api/vhosts/other", nil, nil)
 		p.do("start", p.source)
-		p.failAnImport()
+		p.breakImport()
 		p.exemptOrders(linktest.Object{"dead-letter-exchange": "amq.fanout"})
 		p.old.Do(http.MethodPut, "/api/policies/other/p", linktest.Object{"pattern": "^q", "definition": linktest.Object{"max-length": 1}}, nil)
 		p.new.Await("the policy of the other vhost", func() bool { return exists(p.new, "/api/policies/other/p") })
-		p.refuses("finish", nil, "vhost '/' keeps its former policies")
+		p.expectRefusal("finish", nil, "vhost '/' keeps its former policies")
 		if exists(p.new, "/api/policies/%2F/orders") || exists(p.new, "/api/policies/%2F/all") {
 			t.Error("a policy has arrived")
 		}
@@ -146,7 +146,7 @@ func TestAVHostKeepsItsPoliciesWhileAnImportFails(t *testing.T) {
 	})
 }
 
-func TestAnExemptionStaysWhileTheEditOfItsLimitWaits(t *testing.T) {
+func TestExemptionKeptWhileLimitEditPending(t *testing.T) {
 	run(t, func(p pair) {
 		exempt := linktest.Object{"dead-letter-exchange": "amq.fanout"}
 		p.old.DeclareQueue("logs", nil)
@@ -154,14 +154,14 @@ func TestAnExemptionStaysWhileTheEditOfItsLimitWaits(t *testing.T) {
 		p.do("start", p.source)
 		p.do("switch", api.MigrationSelection{})
 		p.new.Publish("", "orders", linktest.Numbered(20)...)
-		p.failAnImport()
-		p.setRanked(p.old, "all", "^logs$", 0, linktest.Object{"max-length": 0})
-		p.setRanked(p.old, "orders", "^invoices$", 1, exempt)
+		p.breakImport()
+		p.setPolicyWithPriority(p.old, "all", "^logs$", 0, linktest.Object{"max-length": 0})
+		p.setPolicyWithPriority(p.old, "orders", "^invoices$", 1, exempt)
 		p.checkExemption()
 	})
 }
 
-func TestPoliciesAreNotImportedInSeveralSteps(t *testing.T) {
+func TestTooManyPolicyChangesRejected(t *testing.T) {
 	run(t, func(p pair) {
 		const policiesPerStep = 1000
 		p.do("start", p.source)
@@ -177,22 +177,22 @@ func TestPoliciesAreNotImportedInSeveralSteps(t *testing.T) {
 		repair := p.new.Cut(p.old)
 		p.old.Do(http.MethodPost, "/api/definitions", linktest.Object{"policies": policies}, nil)
 		repair()
-		p.refuses("finish", nil, "1002 changes are too many")
+		p.expectRefusal("finish", nil, "1002 changes are too many")
 		if n := p.new.Ready("orders"); n != 20 {
 			t.Errorf("%d of 20 messages are left", n)
 		}
 	})
 }
 
-func TestStartKeepsAnExemptionOfWarrensBacklog(t *testing.T) {
+func TestStartKeepsLocalExemption(t *testing.T) {
 	run(t, func(p pair) {
 		exempt := linktest.Object{"dead-letter-exchange": "amq.fanout"}
-		p.setRanked(p.new, "exempt", "^audit$", 1, exempt)
-		p.setRanked(p.new, "all", "^audit", 0, linktest.Object{"max-length": 1})
+		p.setPolicyWithPriority(p.new, "exempt", "^audit$", 1, exempt)
+		p.setPolicyWithPriority(p.new, "all", "^audit", 0, linktest.Object{"max-length": 1})
 		p.new.DeclareQueue("audit", nil)
 		p.new.Publish("", "audit", linktest.Numbered(20)...)
-		p.setRanked(p.old, "exempt", "^orders$", 1, exempt)
-		p.refuses("start", p.source, "would change the max-length of queue 'audit'")
+		p.setPolicyWithPriority(p.old, "exempt", "^orders$", 1, exempt)
+		p.expectRefusal("start", p.source, "would change the max-length of queue 'audit'")
 		<-time.After(10 * time.Second)
 		if n := p.new.Ready("audit"); n != 20 {
 			t.Errorf("%d of 20 messages are left", n)
@@ -200,16 +200,16 @@ func TestStartKeepsAnExemptionOfWarrensBacklog(t *testing.T) {
 	})
 }
 
-func TestStartKeepsTheDeadLetterExchangeOfWarrensBacklog(t *testing.T) {
+func TestStartKeepsLocalDeadLetterExchange(t *testing.T) {
 	for _, name := range []string{"ha", "dead-letters"} { // the policy hides Warren's, or replaces it
 		t.Run(name, func(t *testing.T) {
 			run(t, func(p pair) {
-				p.setRanked(p.new, "dead-letters", "^retry$", 0, linktest.Object{"dead-letter-exchange": "amq.fanout"})
+				p.setPolicyWithPriority(p.new, "dead-letters", "^retry$", 0, linktest.Object{"dead-letter-exchange": "amq.fanout"})
 				p.new.DeclareQueue("retry", amqp.Table{"x-message-ttl": 30_000})
 				p.new.DeclareQueue("work", nil)
 				p.new.Bind("work", "", "amq.fanout")
 				p.new.Publish("", "retry", linktest.Numbered(20)...)
-				p.setRanked(p.old, name, ".*", 1, linktest.Object{"ha-mode": "all"})
+				p.setPolicyWithPriority(p.old, name, ".*", 1, linktest.Object{"ha-mode": "all"})
 				_, response := p.new.Request(http.MethodPost, api.MigrationPath+"/start", p.source)
 				<-time.After(time.Minute)
 				if n := p.new.Ready("work"); n != 20 {
@@ -223,7 +223,7 @@ func TestStartKeepsTheDeadLetterExchangeOfWarrensBacklog(t *testing.T) {
 // declareRetry declares a queue whose policy leads its expired messages to orders.
 func (p pair) declareRetry(c *linktest.Cluster, args amqp.Table, policy linktest.Object) {
 	policy["dead-letter-exchange"] = "amq.fanout"
-	p.setRanked(c, "dead-letters", "^(retry|audit)$", 0, policy)
+	p.setPolicyWithPriority(c, "dead-letters", "^(retry|audit)$", 0, policy)
 	c.DeclareQueue("retry", args)
 	c.Bind("orders", "", "amq.fanout")
 }
@@ -237,30 +237,30 @@ func (p pair) checkRetried() {
 	}
 }
 
-func TestBackKeepsTheDeadLetterExchangeOfRabbitMQsBacklog(t *testing.T) {
+func TestBackKeepsRemoteDeadLetterExchange(t *testing.T) {
 	run(t, func(p pair) {
 		p.declareRetry(p.old, amqp.Table{"x-message-ttl": 30_000}, linktest.Object{})
 		p.do("start", p.source)
 		p.old.Publish("", "retry", linktest.Numbered(20)...)
-		p.setRanked(p.new, "own", ".*", 1, linktest.Object{"overflow": "reject-publish"})
+		p.setPolicyWithPriority(p.new, "own", ".*", 1, linktest.Object{"overflow": "reject-publish"})
 		p.do("back", api.MigrationSelection{Queues: []string{"orders"}})
 		p.checkRetried()
 	})
 }
 
-func TestWarrensPolicyDoesNotHideAnImportedDeadLetterExchange(t *testing.T) {
+func TestLocalPolicyCannotHideImportedDeadLetterExchange(t *testing.T) {
 	run(t, func(p pair) {
 		p.declareRetry(p.old, amqp.Table{"x-message-ttl": 30_000}, linktest.Object{})
-		p.setRanked(p.new, "own", ".*", 1, linktest.Object{"overflow": "reject-publish"})
-		p.refuses("start", p.source, "because of the dead-letter-exchange of queue 'retry'")
-		p.setRanked(p.new, "own", "^own", 1, linktest.Object{"overflow": "reject-publish"})
+		p.setPolicyWithPriority(p.new, "own", ".*", 1, linktest.Object{"overflow": "reject-publish"})
+		p.expectRefusal("start", p.source, "because of the dead-letter-exchange of queue 'retry'")
+		p.setPolicyWithPriority(p.new, "own", "^own", 1, linktest.Object{"overflow": "reject-publish"})
 		p.do("start", p.source)
 		p.new.Publish("", "retry", linktest.Numbered(20)...)
 		p.checkRetried()
 	})
 }
 
-func TestExpiringMessagesDoNotMoveToAQueueWithoutTheirDeadLetterExchange(t *testing.T) {
+func TestExpiringMessagesWaitForDeadLetterExchange(t *testing.T) {
 	for name, args := range map[string]amqp.Table{"message-ttl": {"x-message-ttl": 30_000}, "expiration": nil} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(p pair) {
@@ -329,23 +329,23 @@ func runFromVersion3(t *testing.T, test func(pair)) {
 	}, func(t *testing.T, c []*linktest.Cluster) { test(newPair(t, c)) })
 }
 
-func TestBackKeepsAnExemptionThatRabbitMQWouldNotApply(t *testing.T) {
+func TestBackKeepsWarrenOnlyExemption(t *testing.T) {
 	runFromVersion3(t, func(p pair) {
 		p.old.DeclareQueue("audit", nil)
 		p.old.SetPolicy("all", "^orders$", "queues", linktest.Object{"max-length": 1})
 		p.do("start", p.source)
 		p.do("switch", api.MigrationSelection{})
-		p.setRanked(p.new, "exempt", "^orders$", 1, linktest.Object{"delivery-limit": 5})
+		p.setPolicyWithPriority(p.new, "exempt", "^orders$", 1, linktest.Object{"delivery-limit": 5})
 		p.new.Publish("", "orders", linktest.Numbered(20)...)
 		p.do("back", api.MigrationSelection{Queues: []string{"audit"}})
 		p.checkExemption()
 	})
 }
 
-func TestALeaderLocatorOfVersion3KeepsAPolicyFromClassicQueues(t *testing.T) {
+func TestV3LeaderLocatorExcludesClassicQueues(t *testing.T) {
 	limit := linktest.Object{"queue-leader-locator": "balanced", "max-length-bytes": 5}
 	runFromVersion3(t, func(p pair) {
-		p.setRanked(p.old, "all", "^orders", 0, limit)
+		p.setPolicyWithPriority(p.old, "all", "^orders", 0, limit)
 		p.old.DeclareQueue("orders.log", amqp.Table{"x-queue-type": "stream"})
 		if status, _ := p.new.Request(http.MethodPost, api.MigrationPath+"/start", p.source); status < 400 {
 			t.Error("a policy that must reach a stream, but not a classic queue, was accepted")
@@ -360,7 +360,7 @@ func TestALeaderLocatorOfVersion3KeepsAPolicyFromClassicQueues(t *testing.T) {
 	})
 }
 
-func TestAnInternalDeadLetterExchangeIsImported(t *testing.T) {
+func TestInternalDeadLetterExchangeImported(t *testing.T) {
 	runFromVersion3(t, func(p pair) {
 		p.old.Do(http.MethodPut, "/api/exchanges/%2F/dead", linktest.Object{"type": "fanout", "durable": true, "internal": true}, nil)
 		p.old.Bind("orders", "", "dead")
@@ -372,7 +372,7 @@ func TestAnInternalDeadLetterExchangeIsImported(t *testing.T) {
 	})
 }
 
-func TestAQueueDoesNotSwitchWhileWarrenLacksTheRouteOfItsDeadLetters(t *testing.T) {
+func TestSwitchRefusedWithoutDeadLetterRoute(t *testing.T) {
 	for _, missing := range []string{"exchanges/%2F/dead", "exchanges/%2F/rest", "queues/%2F/kept"} {
 		t.Run(missing, func(t *testing.T) {
 			run(t, func(p pair) {
@@ -385,25 +385,25 @@ func TestAQueueDoesNotSwitchWhileWarrenLacksTheRouteOfItsDeadLetters(t *testing.
 				p.do("start", p.source)
 				p.new.Do(http.MethodDelete, "/api/"+missing, nil, nil)
 				<-time.After(10 * time.Second)
-				p.refuses("switch", api.MigrationSelection{Queues: []string{"retry"}}, "Warren lacks")
+				p.expectRefusal("switch", api.MigrationSelection{Queues: []string{"retry"}}, "Warren lacks")
 				p.do("switch", api.MigrationSelection{Queues: []string{"orders"}})
 			})
 		})
 	}
 }
 
-func TestStatusNamesAHiddenAlternateExchangeOfABuiltInExchange(t *testing.T) {
+func TestStatusReportsHiddenAlternateExchange(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.SetPolicy("rest", `^amq\.topic$`, "exchanges", linktest.Object{"alternate-exchange": "amq.fanout"})
 		p.do("start", p.source)
-		p.setRanked(p.new, "own", "^amq", 1, linktest.Object{"max-length": 1})
+		p.setPolicyWithPriority(p.new, "own", "^amq", 1, linktest.Object{"max-length": 1})
 		p.new.Await("the problem", func() bool {
 			return strings.Contains(fmt.Sprint(p.status()), "the alternate-exchange of exchange 'amq.topic'")
 		})
 	})
 }
 
-func TestBackDoesNotLimitAnExclusiveQueue(t *testing.T) {
+func TestBackDoesNotLimitExclusiveQueue(t *testing.T) {
 	run(t, func(p pair) {
 		p.do("start", p.source)
 		ch := p.old.Channel()
@@ -420,12 +420,12 @@ func TestBackDoesNotLimitAnExclusiveQueue(t *testing.T) {
 	})
 }
 
-func TestBackKeepsTheAlternateExchangeOfABuiltInExchange(t *testing.T) {
+func TestBackKeepsBuiltInAlternateExchange(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.SetPolicy("rest", `^amq\.topic$`, "exchanges", linktest.Object{"alternate-exchange": "amq.fanout"})
 		p.old.Bind("orders", "", "amq.fanout")
 		p.do("start", p.source)
-		p.setRanked(p.new, "own", ".*", 1, linktest.Object{"overflow": "reject-publish"})
+		p.setPolicyWithPriority(p.new, "own", ".*", 1, linktest.Object{"overflow": "reject-publish"})
 		p.do("back", api.MigrationSelection{})
 		p.old.Publish("amq.topic", "unbound", linktest.Numbered(20)...)
 		p.checkRetried()

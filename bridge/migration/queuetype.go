@@ -33,20 +33,20 @@ func otherType(p meta.Policy, only string, all []policy.Target) (_ policy.Target
 }
 
 // narrowPolicies restricts RabbitMQ's policies to the queues that they can have there.
-func (theirs inventory) narrowPolicies() {
-	targets := targetsOf(theirs.all)
+func (inv inventory) narrowPolicies() {
+	targets := targetsOf(inv.all)
 	var forExchanges []meta.Policy
-	for _, d := range onlyPolicies(theirs.all) {
+	for _, d := range onlyPolicies(inv.all) {
 		if p := d.asPolicy(); changesExchanges(p) {
 			forExchanges = append(forExchanges, p)
 		}
 	}
-	for _, d := range onlyPolicies(theirs.all) {
+	for _, d := range onlyPolicies(inv.all) {
 		p, narrowed := d.asPolicy(), d.policy()
 		mayHide := func(other meta.Policy) bool {
 			return p.VHost == other.VHost && p.Operator == other.Operator && p.Priority >= other.Priority
 		}
-		only, streamsToo := theirs.broker.QueueType(p)
+		only, streamsToo := inv.broker.QueueType(p)
 		switch to := p.ApplyTo; {
 		case only == "" || to == only || to == meta.ApplyToExchanges || streamsToo && to == meta.ApplyToStreams:
 		case streamsToo && slices.ContainsFunc(policy.Warren.Reached(p, targets), func(t policy.Target) bool { return t.Kind == meta.ApplyToStreams }),

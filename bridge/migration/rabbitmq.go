@@ -35,10 +35,10 @@ const (
 
 var errNotFound = errors.New("status 404")
 
-// unanswered is the error of a request to which no node has given a complete response.
-type unanswered struct{ error }
+// noResponseError is the error of a request to which no node has given a complete response.
+type noResponseError struct{ error }
 
-func (e unanswered) Unwrap() error { return e.error }
+func (e noResponseError) Unwrap() error { return e.error }
 
 // rabbitMQ is a client of RabbitMQ's management API.
 type rabbitMQ struct {
@@ -65,7 +65,7 @@ func (r rabbitMQ) request(ctx context.Context, method, path string, body []byte)
 		answered, err = answered || refused, fmt.Errorf("%s %s%s: %w", method, base, path, err)
 	}
 	if err != nil && !answered {
-		err = unanswered{err}
+		err = noResponseError{err}
 	}
 	return nil, err
 }
@@ -173,7 +173,7 @@ type remotePolicy struct {
 const queueColumns = "?columns=vhost,name,type,node,leader,state,durable,exclusive,auto_delete,messages,messages_ready," +
 	"message_bytes,arguments,effective_policy_definition"
 
-func (q remoteQueue) place() place { return place{q.VHost, q.Name} }
+func (q remoteQueue) objectKey() objectKey { return objectKey{q.VHost, q.Name} }
 
 // waiting returns the number of messages that await an acknowledgement, a delayed retry or a dead-letter target.
 func (q remoteQueue) waiting() int64 { return q.Messages - q.Ready }
@@ -197,25 +197,25 @@ func (q remoteQueue) has(key, prefix string) bool {
 	return slices.ContainsFunc(q.values(key), func(value string) bool { return strings.HasPrefix(value, prefix) })
 }
 
-func (r rabbitMQ) queue(ctx context.Context, at place) (remoteQueue, error) {
+func (r rabbitMQ) queue(ctx context.Context, at objectKey) (remoteQueue, error) {
 	return get[remoteQueue](ctx, r, "/api/queues/"+at.path()+queueColumns)
 }
 
 // queues returns the applications' queues. Their counts are a few seconds old.
 func (r rabbitMQ) queues(ctx context.Context) ([]remoteQueue, error) {
 	all, err := get[[]remoteQueue](ctx, r, "/api/queues"+queueColumns)
-	sortby.Func(all, func(a, b remoteQueue) int { return a.place().compare(b.place()) })
-	return slices.DeleteFunc(all, func(q remoteQueue) bool { return isOwn(q.Name) }), err
+	sortby.Func(all, func(a, b remoteQueue) int { return a.objectKey().compare(b.objectKey()) })
+	return slices.DeleteFunc(all, func(q remoteQueue) bool { return isMigrationObject(q.Name) }), err
 }
 
-// isOwn reports whether a migration has made the queue, exchange or consumer of a name, or federation
+// isMigrationObject reports whether a migration has made the queue, exchange or consumer of a name, or federation
 // has made it for such an exchange. Linking those queues would add exchanges, and so queues, without end.
-func isOwn(name string) bool {
+func isMigrationObject(name string) bool {
 	return strings.HasPrefix(name, rounds.Prefix) || strings.HasPrefix(name, "federation: ") && strings.Contains(name, rounds.Prefix)
 }
 
 // health returns the state of RabbitMQ and of one queue.
-func (r rabbitMQ) health(ctx context.Context, p product, at place) (h rounds.Health, _ error) {
+func (r rabbitMQ) health(ctx context.Context, p product, at objectKey) (h rounds.Health, _ error) {
 	q, err := r.queue(ctx, at)
 	if err != nil {
 		return h, err
@@ -255,8 +255,8 @@ func (r rabbitMQ) term(ctx context.Context, q remoteQueue) (term uint64, _ error
 	if q.Type != "quorum" {
 		return 0, nil
 	}
-	members, err := get[[]object](ctx, r, "/api/queues/quorum/"+q.place().path()+"/status")
-	if _, silent := errors.AsType[unanswered](err); silent { // a refusal is no failure: older versions lack the route
+	members, err := get[[]object](ctx, r, "/api/queues/quorum/"+q.objectKey().path()+"/status")
+	if _, silent := errors.AsType[noResponseError](err); silent { // a refusal is no failure: older versions lack the route
 		return 0, err
 	}
 	for _, member := range members {
@@ -291,11 +291,11 @@ type remoteConsumer struct {
 }
 
 // consumers returns the applications' consumers by their queues.
-func (r rabbitMQ) consumers(ctx context.Context) (map[place][]remoteConsumer, error) {
+func (r rabbitMQ) consumers(ctx context.Context) (map[objectKey][]remoteConsumer, error) {
 	all, err := get[[]remoteConsumer](ctx, r, "/api/consumers")
-	byQueue := map[place][]remoteConsumer{}
+	byQueue := map[objectKey][]remoteConsumer{}
 	for _, c := range all {
-		if at := (place{c.Queue.VHost, c.Queue.Name}); !isOwn(c.Tag) {
+		if at := (objectKey{c.Queue.VHost, c.Queue.Name}); !isMigrationObject(c.Tag) {
 			byQueue[at] = append(byQueue[at], c)
 		}
 	}
@@ -309,7 +309,7 @@ func (r rabbitMQ) clients(ctx context.Context) ([]api.MigrationClient, error) {
 	for _, c := range all {
 		properties := c.child("client_properties")
 		name := cmp.Or(properties.text("connection_name"), properties.text("product"))
-		if c.text("user") != r.source.User || !isOwn(name) {
+		if c.text("user") != r.source.User || !isMigrationObject(name) {
 			counts[api.MigrationClient{VHost: c.text("vhost"), User: c.text("user"), Host: c.text("peer_host"), Name: name, Protocol: c.text("protocol")}]++
 		}
 	}
@@ -321,8 +321,8 @@ func (r rabbitMQ) clients(ctx context.Context) ([]api.MigrationClient, error) {
 	return groups, err
 }
 
-// mayClaim returns a function that reports whether RabbitMQ accepts a user_id from the migration's user.
-func (r rabbitMQ) mayClaim(ctx context.Context) (func(string) bool, error) {
+// userIDFilter returns a function that reports whether RabbitMQ accepts a user_id from the migration's user.
+func (r rabbitMQ) userIDFilter(ctx context.Context) (func(string) bool, error) {
 	me, err := get[object](ctx, r, "/api/whoami")
 	impersonator := strings.Contains(me.text("tags"), "impersonator") // a list, or a text in older versions
 	return func(id string) bool { return impersonator || id == r.source.User }, err

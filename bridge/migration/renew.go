@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// renewEvery is the interval at which the coordinator uses RabbitMQ's queues that expire.
-	renewEvery = 30 * time.Second
+	// renewInterval is the interval at which the coordinator uses RabbitMQ's queues that expire.
+	renewInterval = 30 * time.Second
 	// expiryMin is the shortest expiry that leaves time for failovers and restarts between two renewals.
 	expiryMin = 5 * time.Minute
 )
@@ -29,9 +29,9 @@ func (s *Service) renew(ctx context.Context, v *meta.View, st *state) (problems 
 	}
 	queues, err := remote.queues(ctx)
 	for _, q := range queues {
-		if _, linked := recordOf(v, q.place()); linked && q.limit("expires") >= 0 {
-			if err := s.use(ctx, st, p, q); err != nil {
-				problems = append(problems, fmt.Sprintf("%s may expire in RabbitMQ: %v", q.place(), err))
+		if _, linked := recordOf(v, q.objectKey()); linked && q.limit("expires") >= 0 {
+			if err := s.touchQueue(ctx, st, p, q); err != nil {
+				problems = append(problems, fmt.Sprintf("%s may expire in RabbitMQ: %v", q.objectKey(), err))
 			}
 		}
 	}
@@ -40,9 +40,9 @@ func (s *Service) renew(ctx context.Context, v *meta.View, st *state) (problems 
 
 func (q remoteQueue) isRenewedByDelivery(p product) bool { return q.Type == "quorum" && !p.isWarren() }
 
-// use restarts the idle time of a queue. A declaration does that for a classic queue. A quorum queue
+// touchQueue restarts the idle time of a queue. A declaration does that for a classic queue. A quorum queue
 // needs a consumer, which may receive one message and returns it.
-func (s *Service) use(ctx context.Context, st *state, p product, q remoteQueue) error {
+func (s *Service) touchQueue(ctx context.Context, st *state, p product, q remoteQueue) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	conn, err := s.dial(ctx, st.Source, q.VHost, "renew")

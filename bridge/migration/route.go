@@ -62,9 +62,9 @@ func (d definition) normalised() definition {
 	return d
 }
 
-// stranded returns the queues whose dead letters could be lost on another broker. For each it names an exchange,
+// atRiskQueues returns the queues whose dead letters could be lost on another broker. For each it names an exchange,
 // a durable queue, a binding, a setting or a shovel that they can reach here, and that the other broker lacks.
-func (r routing) stranded(other routing) map[place]string {
+func (r routing) atRiskQueues(other routing) map[objectKey]string {
 	var pending []string
 	lacks, sources := map[string]string{}, map[string][]string{} // sources is by destination
 	mark := func(id, missing string) {
@@ -100,7 +100,7 @@ func (r routing) stranded(other routing) map[place]string {
 			sources[id] = append(sources[id], identity("exchanges", vhost, "")) // see localDestination
 			follow(d)
 		case "queues":
-			if !exists && (d.isBridged() || d.isStream()) {
+			if !exists && (d.isLinkable() || d.isStream()) {
 				mark(id, fmt.Sprintf("the queue '%s'", d.text("name")))
 			}
 			sources[id] = append(sources[id], identity("queues", vhost, "")) // see routeTo
@@ -119,40 +119,40 @@ func (r routing) stranded(other routing) map[place]string {
 			mark(from, lacks[pending[0]])
 		}
 	}
-	return r.queuesBefore(lacks)
+	return r.queuesRoutingTo(lacks)
 }
 
-// queuesBefore returns the queues whose dead letters go to an identity in lacks, each with its value there.
-func (r routing) queuesBefore(lacks map[string]string) map[place]string {
-	queues := map[place]string{}
+// queuesRoutingTo returns the queues whose dead letters go to an identity in lacks, each with its value there.
+func (r routing) queuesRoutingTo(lacks map[string]string) map[objectKey]string {
+	queues := map[objectKey]string{}
 	for _, d := range r.all {
 		if d.section.name != "queues" {
 			continue
 		}
 		for _, to := range routesOf(d, r.policies) {
 			if lacks[to] != "" {
-				queues[d.place()] = lacks[to]
+				queues[d.objectKey()] = lacks[to]
 			}
 		}
 	}
 	return queues
 }
 
-// lacks names a part of a queue's dead-letter route that each broker lacks. No message may move to such a broker.
-type lacks struct {
+// routeGaps names a part of a queue's dead-letter route that each broker lacks. No message may move to such a broker.
+type routeGaps struct {
 	Warren   string `json:"warren,omitempty"`
 	RabbitMQ string `json:"rabbitmq,omitempty"`
 }
 
 // compareRoutes returns a function that compares a queue's dead-letter routes on both brokers.
-func compareRoutes(ours, theirs inventory) func(place) lacks {
+func compareRoutes(ours, theirs inventory) func(objectKey) routeGaps {
 	here, there := ours.routing(), theirs.routing()
-	inward, outward := there.stranded(here), here.stranded(there)
-	return func(at place) lacks { return lacks{Warren: inward[at], RabbitMQ: outward[at]} }
+	inward, outward := there.atRiskQueues(here), here.atRiskQueues(there)
+	return func(at objectKey) routeGaps { return routeGaps{Warren: inward[at], RabbitMQ: outward[at]} }
 }
 
 // obstacle returns why no message may move in a direction, or nil.
-func (l lacks) obstacle(direction rounds.Direction) error {
+func (l routeGaps) obstacle(direction rounds.Direction) error {
 	missing, to := l.Warren, "Warren"
 	if direction == rounds.Outward {
 		missing, to = l.RabbitMQ, "RabbitMQ"

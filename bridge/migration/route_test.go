@@ -26,7 +26,7 @@ func (p pair) startWithRetries(exchange string) {
 	p.do("start", p.source)
 }
 
-func TestASwitchLosesNoDeadLetters(t *testing.T) {
+func TestSwitchLosesNoDeadLetters(t *testing.T) {
 	remove := func(p pair, path string) { p.new.Do(http.MethodDelete, "/api/"+path, nil, nil) }
 	poll := func() { <-time.After(10 * time.Second) }
 	for name, c := range map[string]struct {
@@ -37,9 +37,12 @@ func TestASwitchLosesNoDeadLetters(t *testing.T) {
 		"missing binding":   {"dead", func(p pair) { remove(p, "bindings/%2F/e/rest/q/kept/key"); poll() }},
 		"recreated queue":   {"dead", func(p pair) { remove(p, "queues/%2F/kept"); p.new.DeclareQueue("kept", nil); poll() }},
 		"built-in exchange": {"amq.direct", func(p pair) { remove(p, "exchanges/%2F/rest"); poll() }},
-		"hidden alternate":  {"dead", func(p pair) { p.setRanked(p.new, "own", "^dead$", 1, linktest.Object{"max-length": 1}); poll() }},
-		"before a poll":     {"dead", func(p pair) { remove(p, "exchanges/%2F/rest") }},
-		"after back":        {"dead", func(p pair) { remove(p, "exchanges/%2F/rest"); poll(); p.do("back", api.MigrationSelection{}) }},
+		"hidden alternate": {"dead", func(p pair) {
+			p.setPolicyWithPriority(p.new, "own", "^dead$", 1, linktest.Object{"max-length": 1})
+			poll()
+		}},
+		"before a poll": {"dead", func(p pair) { remove(p, "exchanges/%2F/rest") }},
+		"after back":    {"dead", func(p pair) { remove(p, "exchanges/%2F/rest"); poll(); p.do("back", api.MigrationSelection{}) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(p pair) {
@@ -55,13 +58,13 @@ func TestASwitchLosesNoDeadLetters(t *testing.T) {
 	}
 }
 
-func TestBackWaitsForTheRouteOfTheDeadLetters(t *testing.T) {
+func TestBackWaitsForDeadLetterRoute(t *testing.T) {
 	run(t, func(p pair) {
 		p.startWithRetries("dead")
 		p.do("switch", api.MigrationSelection{})
 		p.new.AwaitReady("retry", 3)
 		p.old.Do(http.MethodDelete, "/api/bindings/%2F/e/rest/q/kept/key", nil, nil)
-		p.refuses("back", api.MigrationSelection{}, "lacks a binding from 'rest' to 'kept'")
+		p.expectRefusal("back", api.MigrationSelection{}, "lacks a binding from 'rest' to 'kept'")
 		p.old.Bind("kept", "key", "rest")
 		p.do("back", api.MigrationSelection{})
 		<-time.After(90 * time.Second)
@@ -71,8 +74,8 @@ func TestBackWaitsForTheRouteOfTheDeadLetters(t *testing.T) {
 
 var deadShovel = linktest.Object{"src-uri": "amqp://", "src-exchange": "dead", "src-exchange-key": "retry", "dest-uri": "amqp://", "dest-queue": "kept"}
 
-// keepsDeadLetters sends a request, which may be refused, and expects 3 dead letters in either queue kept.
-func (p pair) keepsDeadLetters(action string, body any) {
+// checkDeadLettersKept sends a request, which may be refused, and expects 3 dead letters in either queue kept.
+func (p pair) checkDeadLettersKept(action string, body any) {
 	p.t.Helper()
 	status, text := p.new.Request(http.MethodPost, api.MigrationPath+"/"+action, body)
 	<-time.After(90 * time.Second)
@@ -87,7 +90,7 @@ func declareRetries(c *linktest.Cluster, kind string) {
 	c.DeclareQueue("retry", amqp.Table{"x-message-ttl": 60_000, "x-dead-letter-exchange": "dead"})
 }
 
-func TestBackKeepsDeadLettersThatOnlyWarrenRoutes(t *testing.T) {
+func TestBackKeepsWarrenOnlyDeadLetters(t *testing.T) {
 	for name, change := range map[string]func(pair){
 		"shovel": func(p pair) {
 			p.new.SetParameter("shovel", "s", deadShovel)
@@ -106,13 +109,13 @@ func TestBackKeepsDeadLettersThatOnlyWarrenRoutes(t *testing.T) {
 				p.do("switch", api.MigrationSelection{})
 				change(p)
 				p.new.Publish("", "retry", linktest.Numbered(3)...)
-				p.keepsDeadLetters("back", api.MigrationSelection{})
+				p.checkDeadLettersKept("back", api.MigrationSelection{})
 			})
 		})
 	}
 }
 
-func TestAShovelOnBothBrokersIsARouteForDeadLetters(t *testing.T) {
+func TestShovelOnBothBrokersIsDeadLetterRoute(t *testing.T) {
 	run(t, func(p pair) {
 		declareRetries(p.old, "fanout")
 		p.old.SetParameter("shovel", "s", deadShovel)
@@ -123,17 +126,17 @@ func TestAShovelOnBothBrokersIsARouteForDeadLetters(t *testing.T) {
 	})
 }
 
-func TestStartKeepsTheDeadLettersOfWarrensBacklog(t *testing.T) {
+func TestStartKeepsLocalBacklogDeadLetters(t *testing.T) {
 	run(t, func(p pair) {
 		declareRetries(p.old, "fanout")
 		declareRetries(p.new, "fanout")
 		p.new.Bind("kept", "", "dead")
 		p.new.Publish("", "retry", linktest.Numbered(3)...)
-		p.keepsDeadLetters("start", p.source)
+		p.checkDeadLettersKept("start", p.source)
 	})
 }
 
-func TestBackKeepsTheDeadLettersOfAQueueThatItExports(t *testing.T) {
+func TestBackKeepsExportedQueueDeadLetters(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.DeclareExchange("dead", "direct")
 		p.do("start", p.source)
@@ -145,11 +148,11 @@ func TestBackKeepsTheDeadLettersOfAQueueThatItExports(t *testing.T) {
 		p.new.Bind("kept", "", "amq.fanout")
 		p.new.DeclareQueue("retry", amqp.Table{"x-message-ttl": 60_000, "x-dead-letter-exchange": "dead"})
 		p.new.Publish("", "retry", linktest.Numbered(3)...)
-		p.keepsDeadLetters("back", api.MigrationSelection{})
+		p.checkDeadLettersKept("back", api.MigrationSelection{})
 	})
 }
 
-func TestASwitchKeepsDeadLettersThatExpireTwice(t *testing.T) {
+func TestSwitchKeepsChainedDeadLetters(t *testing.T) {
 	run(t, func(p pair) {
 		declareRetries(p.old, "fanout")
 		p.old.Bind("kept", "key", "dead")
@@ -169,7 +172,7 @@ func TestASwitchKeepsDeadLettersThatExpireTwice(t *testing.T) {
 	})
 }
 
-func TestALinkWaitsWhileItsDestinationLacksARoute(t *testing.T) {
+func TestLinkWaitsForDestinationRoute(t *testing.T) {
 	for _, command := range []string{"switch", "back"} {
 		t.Run(command, func(t *testing.T) {
 			run(t, func(p pair) {
@@ -195,7 +198,7 @@ func TestALinkWaitsWhileItsDestinationLacksARoute(t *testing.T) {
 	}
 }
 
-func TestASwitchKeepsDeadLettersThatTheDefaultExchangeRoutesByTheirOwnKey(t *testing.T) {
+func TestSwitchKeepsDefaultExchangeDeadLetters(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.DeclareQueue("kept", nil)
 		p.old.DeclareQueue("retry", amqp.Table{"x-message-ttl": 60_000, "x-dead-letter-exchange": ""})
@@ -203,28 +206,28 @@ func TestASwitchKeepsDeadLettersThatTheDefaultExchangeRoutesByTheirOwnKey(t *tes
 		p.do("start", p.source)
 		p.new.Do(http.MethodDelete, "/api/queues/%2F/kept", nil, nil)
 		p.old.Publish("amq.fanout", "kept", linktest.Numbered(3)...)
-		p.keepsDeadLetters("switch", api.MigrationSelection{Queues: []string{"retry"}})
+		p.checkDeadLettersKept("switch", api.MigrationSelection{Queues: []string{"retry"}})
 	})
 }
 
-func TestALinkWaitsWhileALaterQueueLacksItsDeadLetterExchange(t *testing.T) {
+func TestLinkWaitsForDownstreamDeadLetterExchange(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.DeclareQueue("kept", nil)
 		p.old.DeclareQueue("retry", amqp.Table{"x-message-ttl": 30_000})
 		p.old.DeclareQueue("first", amqp.Table{"x-message-ttl": 30_000, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "retry"})
 		p.do("start", p.source)
 		p.do("switch", api.MigrationSelection{})
-		p.setRanked(p.new, "own", "^retry$", 1, linktest.Object{"max-length": 1000})
+		p.setPolicyWithPriority(p.new, "own", "^retry$", 1, linktest.Object{"max-length": 1000})
 		p.old.SetPolicy("dead", "^retry$", "queues", linktest.Object{"dead-letter-exchange": "", "dead-letter-routing-key": "kept"})
 		<-time.After(10 * time.Second)
 		p.old.Publish("", "first", linktest.Numbered(3)...)
 		<-time.After(90 * time.Second)
 		p.new.Do(http.MethodDelete, "/api/policies/%2F/own", nil, nil)
-		p.keepsDeadLetters("switch", api.MigrationSelection{Queues: []string{"kept"}})
+		p.checkDeadLettersKept("switch", api.MigrationSelection{Queues: []string{"kept"}})
 	})
 }
 
-func TestBackKeepsDeadLettersThatAShovelReadsByAnotherKey(t *testing.T) {
+func TestBackKeepsDeadLettersWithDifferentShovelKey(t *testing.T) {
 	run(t, func(p pair) {
 		declareRetries(p.old, "direct")
 		former := maps.Clone(deadShovel)
@@ -236,11 +239,11 @@ func TestBackKeepsDeadLettersThatAShovelReadsByAnotherKey(t *testing.T) {
 		p.new.SetParameter("shovel", "s", deadShovel)
 		<-time.After(10 * time.Second)
 		p.new.Publish("", "retry", linktest.Numbered(3)...)
-		p.keepsDeadLetters("back", api.MigrationSelection{})
+		p.checkDeadLettersKept("back", api.MigrationSelection{})
 	})
 }
 
-func TestAMissingRouteDoesNotRepeatAnInterruptedRound(t *testing.T) {
+func TestMissingRouteDoesNotDuplicateRound(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.DeclareQueue("work", amqp.Table{"x-dead-letter-exchange": "amq.fanout"})
 		p.do("start", p.source)
@@ -265,17 +268,17 @@ func TestAMissingRouteDoesNotRepeatAnInterruptedRound(t *testing.T) {
 	})
 }
 
-func TestASwitchWaitsWhileWarrenLimitsTheQueueOfTheDeadLetters(t *testing.T) {
+func TestSwitchRefusedWhileDeadLetterQueueLimited(t *testing.T) {
 	run(t, func(p pair) {
 		declareRetries(p.old, "fanout")
 		p.old.Bind("kept", "", "dead")
 		p.do("start", p.source)
 		p.new.SetPolicy("short", "^kept$", "queues", linktest.Object{"message-ttl": 1})
-		p.refuses("switch", api.MigrationSelection{Queues: []string{"retry"}}, "the same message-ttl of 'kept'")
+		p.expectRefusal("switch", api.MigrationSelection{Queues: []string{"retry"}}, "the same message-ttl of 'kept'")
 	})
 }
 
-func TestASwitchKeepsDeadLettersBehindAShovel(t *testing.T) {
+func TestSwitchKeepsDeadLettersBehindShovel(t *testing.T) {
 	toExchange := maps.Clone(deadShovel)
 	delete(toExchange, "dest-queue")
 	toExchange["dest-exchange"] = "amq.fanout"
@@ -303,13 +306,13 @@ func TestASwitchKeepsDeadLettersBehindAShovel(t *testing.T) {
 				p.old.Publish("", "retry", linktest.Numbered(3)...)
 				c.change(p)
 				<-time.After(10 * time.Second)
-				p.keepsDeadLetters("switch", api.MigrationSelection{Queues: []string{"retry"}})
+				p.checkDeadLettersKept("switch", api.MigrationSelection{Queues: []string{"retry"}})
 			})
 		})
 	}
 }
 
-func TestASwitchKeepsDeadLettersThatAShovelReaddresses(t *testing.T) {
+func TestSwitchKeepsReaddressedDeadLetters(t *testing.T) {
 	byKey := linktest.Object{"src-uri": "amqp://", "src-exchange": "dead", "dest-uri": "amqp://", "dest-exchange": "amq.direct", "dest-exchange-key": "key"}
 	run(t, func(p pair) {
 		declareRetries(p.old, "fanout")
@@ -323,11 +326,11 @@ func TestASwitchKeepsDeadLettersThatAShovelReaddresses(t *testing.T) {
 		other["dest-exchange-key"] = "other"
 		p.new.SetParameter("shovel", "s", other)
 		<-time.After(10 * time.Second)
-		p.keepsDeadLetters("switch", api.MigrationSelection{Queues: []string{"retry"}})
+		p.checkDeadLettersKept("switch", api.MigrationSelection{Queues: []string{"retry"}})
 	})
 }
 
-func TestASwitchKeepsDeadLettersThatAShovelPublishesToTheirOwnExchange(t *testing.T) {
+func TestSwitchKeepsDeadLettersShoveledToOwnExchange(t *testing.T) {
 	run(t, func(p pair) {
 		declareRetries(p.old, "fanout")
 		p.old.Do(http.MethodPost, "/api/bindings/%2F/e/dead/e/amq.fanout", linktest.Object{}, nil)
@@ -345,11 +348,11 @@ func TestASwitchKeepsDeadLettersThatAShovelPublishesToTheirOwnExchange(t *testin
 		p.old.Publish("", "retry", linktest.Numbered(3)...)
 		p.new.Do(http.MethodDelete, "/api/bindings/far/e/dead/q/kept/key", nil, nil)
 		<-time.After(10 * time.Second)
-		p.keepsDeadLetters("switch", api.MigrationSelection{Queues: []string{"retry"}})
+		p.checkDeadLettersKept("switch", api.MigrationSelection{Queues: []string{"retry"}})
 	})
 }
 
-func TestTheQueueOfAnotherShovelIsNoRouteForDeadLetters(t *testing.T) {
+func TestOtherShovelBufferIsNotDeadLetterRoute(t *testing.T) {
 	run(t, func(p pair) {
 		const limit = "/api/vhost-limits/%2F/max-queues"
 		declareRetries(p.old, "fanout")
@@ -364,12 +367,12 @@ func TestTheQueueOfAnotherShovelIsNoRouteForDeadLetters(t *testing.T) {
 		p.old.AwaitShovel("s", "running")
 		p.new.AwaitShovel("s", "terminated")
 		p.old.Publish("", "retry", linktest.Numbered(3)...)
-		p.keepsDeadLetters("switch", api.MigrationSelection{Queues: []string{"retry"}})
+		p.checkDeadLettersKept("switch", api.MigrationSelection{Queues: []string{"retry"}})
 	})
 }
 
 // A consumer may retry a message by publishing it to the exchange that it came from.
-func TestARepublishedMessageIsNoReceipt(t *testing.T) {
+func TestRepublishedMessageIsNotReceipt(t *testing.T) {
 	for cut := 100 * time.Millisecond; cut <= 300*time.Millisecond; cut += 50 * time.Millisecond {
 		t.Run(cut.String(), func(t *testing.T) {
 			run(t, func(p pair) {
@@ -396,7 +399,7 @@ func TestARepublishedMessageIsNoReceipt(t *testing.T) {
 	}
 }
 
-func TestACutDoublesNothingInAQueueThatDelaysRetries(t *testing.T) {
+func TestDisconnectWithDelayedRetryCausesNoDuplicates(t *testing.T) {
 	for name, delayMs := range map[string]int{"back": 120_000, "switch": 20_000} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(p pair) {

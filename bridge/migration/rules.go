@@ -218,14 +218,14 @@ func (r rabbitMQ) refreshPolicy(ctx context.Context, q *remoteQueue, policies fu
 
 // readPolicy gives a quorum queue its present policy. Only this form of the request has it, and only for this type.
 func (r rabbitMQ) readPolicy(ctx context.Context, q *remoteQueue) error {
-	now, err := get[remoteQueue](ctx, r, "/api/queues/"+q.place().path()+"?disable_stats=true")
+	now, err := get[remoteQueue](ctx, r, "/api/queues/"+q.objectKey().path()+"?disable_stats=true")
 	if now.Policy != nil {
 		q.Policy = now.Policy
 	}
 	if now.OperatorPolicy != "" && len(q.values("delivery-limit")) == 0 { // a failure affects only the remedy's text
-		q.operatorPolicy, _ = get[*remotePolicy](ctx, r, "/api/operator-policies/"+place{q.VHost, now.OperatorPolicy}.path())
+		q.operatorPolicy, _ = get[*remotePolicy](ctx, r, "/api/operator-policies/"+objectKey{q.VHost, now.OperatorPolicy}.path())
 	}
-	return unlessNotFound(err)
+	return ignoreNotFound(err)
 }
 
 // derivePolicy gives a queue its present policy, and reports whether that is known. The API's value is from
@@ -245,7 +245,7 @@ func (q *remoteQueue) derivePolicy(present policy.Set) (known bool) {
 	return false
 }
 
-func unlessNotFound(err error) error {
+func ignoreNotFound(err error) error {
 	if errors.Is(err, errNotFound) {
 		return nil
 	}
@@ -260,12 +260,12 @@ func (r rabbitMQ) obstacles(ctx context.Context, v *meta.View, selected []queueR
 		return nil
 	}
 	queues, _ := r.queues(ctx)
-	wanted, policies := map[place]bool{}, r.policySet(ctx, p, "")
+	wanted, policies := map[objectKey]bool{}, r.policySet(ctx, p, "")
 	for _, record := range selected {
-		wanted[record.place()] = true
+		wanted[record.objectKey()] = true
 	}
 	for _, q := range queues {
-		if !wanted[q.place()] {
+		if !wanted[q.objectKey()] {
 			continue
 		}
 		source, err := r.rules(ctx, p, q, policies)
@@ -274,7 +274,7 @@ func (r rabbitMQ) obstacles(ctx context.Context, v *meta.View, selected []queueR
 			source, destination = destination, source
 		}
 		if obstacle := rounds.Obstacle(source, destination); obstacle != nil && err == nil {
-			texts = append(texts, fmt.Sprintf("%s: %v", q.place(), obstacle))
+			texts = append(texts, fmt.Sprintf("%s: %v", q.objectKey(), obstacle))
 		}
 	}
 	return texts

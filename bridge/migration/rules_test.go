@@ -10,7 +10,7 @@ import (
 	"warren/management/api"
 )
 
-func TestTheRulesOfARabbitMQQueue(t *testing.T) {
+func TestRemoteQueueRules(t *testing.T) {
 	const unlimited = `"delivery-limit":-1`
 	for _, c := range []struct {
 		version, kind, args, policy string
@@ -50,7 +50,7 @@ func TestTheRulesOfARabbitMQQueue(t *testing.T) {
 	}
 }
 
-func TestTheCommandThatLiftsTheLimitIsQuotedAndKeepsOperatorPolicies(t *testing.T) {
+func TestLiftCommand(t *testing.T) {
 	remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
 		"/api/queues/it's/plain":          `{"operator_policy":null}`,
 		"/api/queues/it's/a.'q":           `{"operator_policy":"cap"}`,
@@ -68,7 +68,7 @@ func TestTheCommandThatLiftsTheLimitIsQuotedAndKeepsOperatorPolicies(t *testing.
 	}
 }
 
-func TestAPolicyReachesOnlyTheQueuesThatItHasInRabbitMQ(t *testing.T) {
+func TestPolicyNarrowedToQueueType(t *testing.T) {
 	for _, c := range []struct{ source, applyTo, keys, want string }{
 		{`"rabbit_version":"4.3.6"`, "all", `"target-group-size":3`, "quorum_queues ^q"},
 		{`"rabbit_version":"4.3.6"`, "queues", `"delivery-limit":5,"max-length":1`, "quorum_queues ^q"},
@@ -97,7 +97,7 @@ func TestAPolicyReachesOnlyTheQueuesThatItHasInRabbitMQ(t *testing.T) {
 	}
 }
 
-func TestALinkKnowsThePresentPolicyOfAClassicQueue(t *testing.T) {
+func TestClassicQueuePolicyDerived(t *testing.T) {
 	const limit, other = `{"vhost":"v","name":"b","pattern":"^q","definition":{"max-length":5}}`, `{"vhost":"v","name":"a","pattern":"","definition":{"ha-mode":"all"}}`
 	for name, c := range map[string]struct {
 		policies, statistics string
@@ -113,7 +113,7 @@ func TestALinkKnowsThePresentPolicyOfAClassicQueue(t *testing.T) {
 			"/api/policies/v": "[" + c.policies + "]", "/api/operator-policies/v": `[]`,
 			"/api/queues/v/q": `{"vhost":"v","name":"q","type":"classic","effective_policy_definition":` + c.statistics + `}`,
 		}}}
-		q, err := remote.queue(t.Context(), place{"v", "q"})
+		q, err := remote.queue(t.Context(), objectKey{"v", "q"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -124,7 +124,7 @@ func TestALinkKnowsThePresentPolicyOfAClassicQueue(t *testing.T) {
 	}
 }
 
-func TestTheRulesHaveTheLongestRetryDelay(t *testing.T) {
+func TestRulesUseLongestRetryDelay(t *testing.T) {
 	for args, want := range map[string]int64{
 		`"x-delayed-retry-type":"failed","x-delayed-retry-min":500`:                            500,
 		`"x-delayed-retry-type":"all","x-delayed-retry-min":500,"x-delayed-retry-max":3600000`: 3600000,

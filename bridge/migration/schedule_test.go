@@ -23,12 +23,12 @@ type shovelModel struct {
 	pair
 	random *rand.Rand
 
-	defined   bool // RabbitMQ has the shovel
-	refusing  bool // Warren refuses connections
-	known     bool // Warren has listed it
-	owed      bool // it was known before Warren had the stream, or it has run
-	published []string
-	required  []string
+	defined     bool // RabbitMQ has the shovel
+	refusing    bool // Warren refuses connections
+	known       bool // Warren has listed it
+	mustForward bool // it was known before Warren had the stream, or it has run
+	published   []string
+	required    []string
 }
 
 func (m *shovelModel) hasStream() bool { return exists(m.new, "/api/queues/%2F/events") }
@@ -36,7 +36,7 @@ func (m *shovelModel) hasStream() bool { return exists(m.new, "/api/queues/%2F/e
 func (m *shovelModel) observe() {
 	running := exists(m.new, shovelPath)
 	m.known = m.known || running || len(m.status().PausedLinks) > 0
-	m.owed = m.owed || running || m.known && !m.hasStream()
+	m.mustForward = m.mustForward || running || m.known && !m.hasStream()
 }
 
 func (m *shovelModel) define() {
@@ -68,7 +68,7 @@ func (m *shovelModel) publish() {
 		defer m.limit("max-connections", 0)
 	}
 	m.new.Publish("", "events", body)
-	if m.published = append(m.published, body); m.owed {
+	if m.published = append(m.published, body); m.mustForward {
 		m.required = append(m.required, body)
 	}
 }
@@ -77,7 +77,7 @@ func (m *shovelModel) limit(name string, value int) {
 	m.new.Do(http.MethodPut, "/api/vhost-limits/%2F/"+name, linktest.Object{"value": value}, nil)
 }
 
-func (m *shovelModel) lift() {
+func (m *shovelModel) liftLimits() {
 	m.refusing = false
 	m.limit("max-connections", -1)
 	m.limit("max-queues", -1)
@@ -99,9 +99,9 @@ func (m *shovelModel) step() {
 	}{
 		{"set or edit the shovel", m.define}, {"set or edit the shovel", m.define}, {"delete the shovel", m.undefine},
 		{"declare the stream on RabbitMQ", func() { m.declare(m.old) }},
-		{"declare the stream on Warren", func() { m.lift(); m.declare(m.new) }},
+		{"declare the stream on Warren", func() { m.liftLimits(); m.declare(m.new) }},
 		{"refuse connections", func() { m.refusing = true; m.limit("max-connections", 0) }},
-		{"refuse queues", func() { m.limit("max-queues", 1) }}, {"lift the limits", m.lift},
+		{"refuse queues", func() { m.limit("max-queues", 1) }}, {"lift the limits", m.liftLimits},
 		{"publish", m.publish}, {"publish", m.publish}, {"wait", m.wait}, {"wait", m.wait}, {"wait", m.wait},
 		{"cut the brokers apart", func() { defer m.new.Cut(m.old)(); m.wait() }},
 		{"crash Warren", m.crashWarren},
@@ -124,7 +124,7 @@ func TestShovelSchedules(t *testing.T) {
 				for range 25 {
 					m.step()
 				}
-				m.lift()
+				m.liftLimits()
 				if !m.known {
 					m.define()
 					p.new.Await("the shovel", func() bool { m.observe(); return m.known })
@@ -197,8 +197,8 @@ func TestPolicySchedules(t *testing.T) {
 				m, holder := &policyModel{p, rand.New(rand.NewPCG(seed, 0)), p.new}, p.old
 				p.old.DeclareQueue("idle", nil)
 				p.old.DeclareQueue("orders.quorum", amqp.Table{"x-queue-type": "quorum"})
-				p.setRanked(p.old, "orders", "^orders", 1, linktest.Object{"dead-letter-exchange": "amq.fanout"})
-				p.setRanked(p.old, "all", "^[^w]", 0, linktest.Object{"max-length": 1})
+				p.setPolicyWithPriority(p.old, "orders", "^orders", 1, linktest.Object{"dead-letter-exchange": "amq.fanout"})
+				p.setPolicyWithPriority(p.old, "all", "^[^w]", 0, linktest.Object{"max-length": 1})
 				p.do("start", p.source)
 				if seed%2 == 0 {
 					p.do("switch", api.MigrationSelection{})

@@ -33,8 +33,8 @@ type Service struct {
 	Dialer *dial.Dialer
 }
 
-// running returns current metadata, and the migration in them.
-func (s *Service) running(ctx context.Context) (*meta.View, *state, error) {
+// currentMigration returns current metadata, and the migration in them.
+func (s *Service) currentMigration(ctx context.Context) (*meta.View, *state, error) {
 	current, err := s.Metadata.Current(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -74,7 +74,7 @@ func (s *Service) Start(ctx context.Context, from api.MigrationSource, into defi
 		return result, err
 	}
 	if blocking := p.blocking(); len(blocking) > 0 {
-		return result, api.Refused(api.ExitUnavailable, "the migration cannot start, and nothing was changed:\n%s", list(blocking))
+		return result, api.Refused(api.ExitUnavailable, "the migration cannot start, and nothing was changed:\n%s", formatList(blocking))
 	}
 	st := state{ID: strings.ToLower(rand.Text()[:12]), Source: p.source, OwnUsers: p.ownUsers()}
 	if err := p.importing.CarryOut(ctx, importer); err != nil {
@@ -96,17 +96,17 @@ func (s *Service) Start(ctx context.Context, from api.MigrationSource, into defi
 	if !created {
 		return result, api.Refused(api.ExitUnavailable, "another migration has just started")
 	}
-	v, started, err := s.running(ctx)
+	v, started, err := s.currentMigration(ctx)
 	if err == nil {
-		var o outcome
-		o, err = s.synchronise(ctx, v, started)
+		var o importResult
+		o, err = s.synchronize(ctx, v, started)
 		result.Notes = o.problems
 	}
 	if err != nil {
 		return result, fmt.Errorf("the migration has started, but its links have not yet; see warren migrate status: %w", err)
 	}
 	result.Notes = append(result.Notes, fmt.Sprintf("Imported %s, and linked %s.",
-		count(len(p.Changes), "definition"), count(len(recordsOf(s.Metadata.View())), "queue")))
+		pluralize(len(p.Changes), "definition"), pluralize(len(recordsOf(s.Metadata.View())), "queue")))
 	return result, nil
 }
 
@@ -132,14 +132,14 @@ func removeRecords(v *meta.View) (ops []meta.Op) {
 
 // Switch makes this cluster the side of the selected queues.
 func (s *Service) Switch(ctx context.Context, selection api.MigrationSelection) (api.MigrationResult, error) {
-	v, st, err := s.running(ctx)
+	v, st, err := s.currentMigration(ctx)
 	if err != nil {
 		return api.MigrationResult{}, err
 	}
 	poll, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	_, _ = s.synchronise(poll, v, st) // if RabbitMQ does not respond, the routes of the last poll apply
-	if v, st, err = s.running(ctx); err != nil {
+	_, _ = s.synchronize(poll, v, st) // if RabbitMQ does not respond, the routes of the last poll apply
+	if v, st, err = s.currentMigration(ctx); err != nil {
 		return api.MigrationResult{}, err
 	}
 	notes, err := s.setSide(ctx, v, st, selection, queueRecord{Side: api.SideWarren}, "Warren")
@@ -148,17 +148,17 @@ func (s *Service) Switch(ctx context.Context, selection api.MigrationSelection) 
 
 // Back creates this cluster's new definitions in RabbitMQ, and makes RabbitMQ the side of the selected queues.
 func (s *Service) Back(ctx context.Context, selection api.MigrationSelection) (result api.MigrationResult, _ error) {
-	v, st, err := s.running(ctx)
+	v, st, err := s.currentMigration(ctx)
 	if err != nil {
 		return result, err
 	}
 	if result.Notes, err = exportNew(ctx, v, st, s.rabbitMQ(st.Source)); err != nil {
 		return result, fmt.Errorf("no side was changed, because the new definitions could not be created in RabbitMQ: %w", err)
 	}
-	if _, err := s.synchronise(ctx, v, st); err != nil { // links the queues that were exported
+	if _, err := s.synchronize(ctx, v, st); err != nil { // links the queues that were exported
 		return result, err
 	}
-	if v, _, err = s.running(ctx); err != nil {
+	if v, _, err = s.currentMigration(ctx); err != nil {
 		return result, err
 	}
 	notes, err := s.setSide(ctx, v, st, selection, queueRecord{Side: api.SideRabbitMQ, Returning: true}, "RabbitMQ")
@@ -182,30 +182,30 @@ func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selectio
 	obstacles := s.rabbitMQ(st.Source).obstacles(ctx, v, selected, to.direction())
 	for _, r := range selected {
 		if err := r.obstacle(to.direction()); err != nil && r.Side != to.Side {
-			obstacles = append(obstacles, fmt.Sprintf("%s: %v", r.place(), err))
+			obstacles = append(obstacles, fmt.Sprintf("%s: %v", r.objectKey(), err))
 		}
 	}
 	if len(obstacles) > 0 {
-		return nil, api.Refused(api.ExitUnavailable, "no side was changed, because messages could be lost:\n%s", list(obstacles))
+		return nil, api.Refused(api.ExitUnavailable, "no side was changed, because messages could be lost:\n%s", formatList(obstacles))
 	}
 	var ops []meta.Op
 	for _, r := range selected {
 		to.Queue, to.Lacks, to.Shovel = r.Queue, r.Lacks, r.Shovel
 		ops = append(ops, meta.ParameterSet{Parameter: parameter(r.stored.VHost, r.stored.Name, to)})
 	}
-	notes := []string{fmt.Sprintf("The messages of %s now go to %s.", count(len(selected), "queue"), broker)}
+	notes := []string{fmt.Sprintf("The messages of %s now go to %s.", pluralize(len(selected), "queue"), broker)}
 	return notes, s.commit(ctx, ops)
 }
 
-func count[N int | int64 | uint64](n N, noun string) string {
+func pluralize[N int | int64 | uint64](n N, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// list formats the first lines of a list.
-func list(lines []string) string {
+// formatList formats the first lines of a list.
+func formatList(lines []string) string {
 	if more := len(lines) - problemsMax; more > 0 {
 		lines = append(lines[:problemsMax:problemsMax], fmt.Sprintf("and %d more", more))
 	}

@@ -17,21 +17,21 @@ import (
 const localShovelPrefix = "local.shovel.src.exchange."
 
 // sourceQueue returns the src-queue of a shovel.
-func (d definition) sourceQueue() place {
+func (d definition) sourceQueue() objectKey {
 	value := d.child("value")
 	uris, err := uri.ParseList(value["src-uri"])
 	if d.text("component") != shovel.Component || err != nil {
-		return place{}
+		return objectKey{}
 	}
-	return place{uris[0].VHost(), value.text("src-queue")}
+	return objectKey{uris[0].VHost(), value.text("src-queue")}
 }
 
 // sourceExchange returns the src-exchange of a shovel.
-func (d definition) sourceExchange() place {
+func (d definition) sourceExchange() objectKey {
 	if vhost := d.sourceQueue().vhost; vhost != "" {
-		return place{vhost, d.child("value").text("src-exchange")}
+		return objectKey{vhost, d.child("value").text("src-exchange")}
 	}
-	return place{}
+	return objectKey{}
 }
 
 func (d definition) sourceKey() string { return d.child("value").text("src-exchange-key") }
@@ -61,8 +61,8 @@ func (d definition) keepsExchange() bool {
 }
 
 // shovelsKeepingExchanges returns the name of one such shovel for each source queue.
-func (inv inventory) shovelsKeepingExchanges() map[place]string {
-	names := map[place]string{}
+func (inv inventory) shovelsKeepingExchanges() map[objectKey]string {
+	names := map[objectKey]string{}
 	for _, d := range onlyLinks(inv.all) {
 		if d.keepsExchange() {
 			names[d.sourceQueue()] = max(names[d.sourceQueue()], d.text("name"))
@@ -92,20 +92,20 @@ func (inv inventory) bufferPrefix(d definition) string {
 
 // buffers returns the queues through which the shovel d reads an exchange of its own broker, in this cluster and
 // in RabbitMQ. Their names differ, so they can get different policies.
-func (theirs inventory) buffers(d definition) (here, there policy.Target, ok bool) {
+func (inv inventory) buffers(d definition) (here, there policy.Target, ok bool) {
 	source := d.sourceExchange()
-	if source.name == "" || !d.hasLocalSource() || d.isTemporary() || d.usesAMQP10() || theirs.broker == policy.Warren {
+	if source.name == "" || !d.hasLocalSource() || d.isTemporary() || d.usesAMQP10() || inv.broker == policy.Warren {
 		return here, there, false
 	}
 	args := d.child("value").child("src-queue-args")
 	queueType := args.text("x-queue-type")
-	for _, vhost := range theirs.all {
+	for _, vhost := range inv.all {
 		if queueType == "" && vhost.section.name == "vhosts" && vhost.text("name") == source.vhost {
 			queueType = cmp.Or(vhost.text("default_queue_type"), vhost.child("metadata").text("default_queue_type"))
 		}
 	}
 	here = policy.Target{VHost: source.vhost, Name: shovel.BufferName("", d.text("vhost"), d.text("name")), Kind: kindOf(queueType), Args: args.table()}
-	there = policy.Target{VHost: source.vhost, Name: theirs.bufferPrefix(d), Kind: meta.ApplyToClassic, Args: here.Args}
+	there = policy.Target{VHost: source.vhost, Name: inv.bufferPrefix(d), Kind: meta.ApplyToClassic, Args: here.Args}
 	return here, there, true
 }
 
@@ -115,7 +115,7 @@ func (inv inventory) isBound(d definition) bool {
 	source, queue := d.sourceExchange(), inv.bufferPrefix(d)
 	return slices.ContainsFunc(inv.all, func(b definition) bool {
 		to, key := b.text("destination"), b.text("routing_key")
-		return place{b.text("vhost"), b.text("source")} == source && strings.HasPrefix(to, queue) && (key == d.sourceKey() || key == to)
+		return objectKey{b.text("vhost"), b.text("source")} == source && strings.HasPrefix(to, queue) && (key == d.sourceKey() || key == to)
 	})
 }
 
@@ -147,11 +147,11 @@ func (d definition) lacksDestination(all []definition, v *meta.View) bool {
 	value := d.child("value")
 	uris, err := uri.ParseList(value["dest-uri"])
 	return err == nil && slices.ContainsFunc(all, func(q definition) bool {
-		return q.section.name == "queues" && q.place() == place{uris[0].VHost(), value.text("dest-queue")} && !q.isIn(v)
+		return q.section.name == "queues" && q.objectKey() == objectKey{uris[0].VHost(), value.text("dest-queue")} && !q.isIn(v)
 	})
 }
 
-func (p place) isStream(v *meta.View) bool {
+func (p objectKey) isStream(v *meta.View) bool {
 	q := v.Queue(p.vhost, p.name)
 	return q != nil && q.IsStream()
 }
@@ -160,11 +160,11 @@ func (p place) isStream(v *meta.View) bool {
 // No queue keeps their messages for a paused shovel.
 func (d definition) readsCopies(all []definition, v *meta.View) bool {
 	source := d.sourceQueue()
-	if source == (place{}) {
+	if source == (objectKey{}) {
 		return false
 	}
 	return d.child("value").text("src-exchange") != "" || source.isStream(v) || slices.ContainsFunc(all, func(q definition) bool {
-		return q.section.name == "queues" && q.place() == source && q.isStream()
+		return q.section.name == "queues" && q.objectKey() == source && q.isStream()
 	})
 }
 

@@ -29,7 +29,7 @@ func deleteShovelQueues(c *linktest.Cluster) {
 	}
 }
 
-func TestAShovelOfAnExchangeOrStreamMissesNoMessageOfAMovedPublisher(t *testing.T) {
+func TestExchangeOrStreamShovelRunsOnBothBrokers(t *testing.T) {
 	for key, source := range map[string]string{"src-exchange": "amq.fanout", "src-queue": "events"} {
 		t.Run(key, func(t *testing.T) {
 			run(t, func(p pair) {
@@ -58,7 +58,7 @@ func TestAShovelOfAnExchangeOrStreamMissesNoMessageOfAMovedPublisher(t *testing.
 	}
 }
 
-func TestBackLeavesAShovelItsBacklog(t *testing.T) {
+func TestBackKeepsShovelBacklog(t *testing.T) {
 	run(t, func(p pair) {
 		forwardTo := func(uri string) {
 			p.new.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": uri, "dest-queue": "out"})
@@ -74,7 +74,7 @@ func TestBackLeavesAShovelItsBacklog(t *testing.T) {
 	})
 }
 
-func TestAPausedShovelStartsWhenItsSourceProvesToBeAStream(t *testing.T) {
+func TestPausedShovelStartsWhenSourceIsStream(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.SetParameter("shovel", "s", linktest.Object{
 			"src-uri": "amqp://", "src-queue": "events", "src-predeclared": true, "dest-uri": "amqp://", "dest-queue": "orders",
@@ -89,7 +89,7 @@ func TestAPausedShovelStartsWhenItsSourceProvesToBeAStream(t *testing.T) {
 	})
 }
 
-func TestAShovelThatIsEditedToReadAQueueIsPaused(t *testing.T) {
+func TestShovelEditedToQueueIsPaused(t *testing.T) {
 	run(t, func(p pair) {
 		readFrom := func(key, source string) {
 			p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", key: source, "dest-uri": "amqp://", "dest-queue": "orders"})
@@ -112,7 +112,7 @@ func TestAShovelThatIsEditedToReadAQueueIsPaused(t *testing.T) {
 	})
 }
 
-func TestAPausedShovelDoesNotStopWarrensOwnOfThatName(t *testing.T) {
+func TestPausedShovelKeepsLocalShovelOfSameName(t *testing.T) {
 	run(t, func(p pair) {
 		p.new.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp://", "dest-queue": "out"})
 		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "orders"})
@@ -132,7 +132,7 @@ func exchangeShovel(keys linktest.Object) linktest.Object {
 
 const shovelPath = "/api/parameters/shovel/%2F/s"
 
-func TestAStreamThatIsNewerThanItsShovelIsReadFromItsStart(t *testing.T) {
+func TestStreamNewerThanShovelReadFromStart(t *testing.T) {
 	for name, onBoth := range map[string]bool{"on both brokers": true, "on Warren only": false} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(p pair) {
@@ -156,7 +156,7 @@ func TestAStreamThatIsNewerThanItsShovelIsReadFromItsStart(t *testing.T) {
 	}
 }
 
-func TestAShovelThatIsNewerThanItsStreamReplaysNoHistory(t *testing.T) {
+func TestShovelNewerThanStreamSkipsHistory(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
 		p.do("start", p.source)
@@ -171,7 +171,7 @@ func TestAShovelThatIsNewerThanItsStreamReplaysNoHistory(t *testing.T) {
 	})
 }
 
-func TestAShovelThatIsEditedToDeleteItselfEndsOnBothBrokers(t *testing.T) {
+func TestShovelEditedToTemporaryEndsOnBothBrokers(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.SetParameter("shovel", "s", exchangeShovel(nil))
 		p.old.AwaitShovel("s", "running")
@@ -190,7 +190,7 @@ func TestAShovelThatIsEditedToDeleteItselfEndsOnBothBrokers(t *testing.T) {
 	})
 }
 
-func TestAPausedShovelThatIsEditedToDeleteItselfNeverStarts(t *testing.T) {
+func TestPausedShovelEditedToTemporaryNeverStarts(t *testing.T) {
 	run(t, func(p pair) {
 		definition := linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "orders"}
 		p.old.SetParameter("shovel", "s", definition)
@@ -204,7 +204,7 @@ func TestAPausedShovelThatIsEditedToDeleteItselfNeverStarts(t *testing.T) {
 	})
 }
 
-func TestEditsOfAShovelThatWasNeverImportedSpareWarrensOwn(t *testing.T) {
+func TestUnimportedShovelEditKeepsLocalShovel(t *testing.T) {
 	run(t, func(p pair) {
 		p.new.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"dest-queue": "out"}))
 		definition := linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "orders", "src-delete-after": 1}
@@ -219,7 +219,7 @@ func TestEditsOfAShovelThatWasNeverImportedSpareWarrensOwn(t *testing.T) {
 	})
 }
 
-func TestFinishReadsAStreamThatIsNewerThanAPausedShovelFromItsStart(t *testing.T) {
+func TestFinishReadsNewerStreamFromStart(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.SetParameter("shovel", "s", linktest.Object{
 			"src-uri": "amqp://", "src-queue": "events", "src-predeclared": true, "dest-uri": "amqp://", "dest-queue": "orders",
@@ -239,7 +239,7 @@ func TestFinishReadsAStreamThatIsNewerThanAPausedShovelFromItsStart(t *testing.T
 	})
 }
 
-func TestANewStreamIsReadFromItsStartAfterAFailedImportOfItsShovel(t *testing.T) {
+func TestNewStreamReadFromStartAfterFailedImport(t *testing.T) {
 	run(t, func(p pair) {
 		const limit = "/api/vhost-limits/%2F/max-connections"
 		p.do("start", p.source)
@@ -258,7 +258,7 @@ func TestANewStreamIsReadFromItsStartAfterAFailedImportOfItsShovel(t *testing.T)
 	})
 }
 
-func TestAPausedShovelThatIsEditedAsItsStreamAppearsReadsItFromItsStart(t *testing.T) {
+func TestEditedPausedShovelReadsNewStreamFromStart(t *testing.T) {
 	run(t, func(p pair) {
 		definition := linktest.Object{"src-uri": "amqp://", "src-queue": "events", "src-predeclared": true, "dest-uri": "amqp://", "dest-queue": "orders"}
 		p.old.SetParameter("shovel", "s", definition)
@@ -276,7 +276,7 @@ func TestAPausedShovelThatIsEditedAsItsStreamAppearsReadsItFromItsStart(t *testi
 	})
 }
 
-func TestAStreamIsReadFromItsStartAfterItsShovelFailedToStartWithTheMigration(t *testing.T) {
+func TestStreamReadFromStartAfterFailedShovelStart(t *testing.T) {
 	run(t, func(p pair) {
 		const limit = "/api/vhost-limits/%2F/max-connections"
 		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
@@ -297,7 +297,7 @@ func TestAStreamIsReadFromItsStartAfterItsShovelFailedToStartWithTheMigration(t 
 	})
 }
 
-func TestAShovelDoesNotDeclareAQueueInPlaceOfAStreamWhoseImportFailed(t *testing.T) {
+func TestShovelWaitsForFailedStreamImport(t *testing.T) {
 	run(t, func(p pair) {
 		const limit = "/api/vhost-limits/%2F/max-queues"
 		p.do("start", p.source)
@@ -320,7 +320,7 @@ func TestAShovelDoesNotDeclareAQueueInPlaceOfAStreamWhoseImportFailed(t *testing
 	})
 }
 
-func TestFinishWaitsForTheStreamOfAPausedShovel(t *testing.T) {
+func TestFinishWaitsForPausedShovelStream(t *testing.T) {
 	run(t, func(p pair) {
 		const limit = "/api/vhost-limits/%2F/max-queues"
 		p.do("start", p.source)
@@ -331,7 +331,7 @@ func TestFinishWaitsForTheStreamOfAPausedShovel(t *testing.T) {
 		p.new.Await("the paused shovel", func() bool { return len(p.status().PausedLinks) > 0 })
 		p.old.ClearParameter("shovel", "s")
 		<-time.After(10 * time.Second)
-		p.refuses("finish", nil, "queue limit")
+		p.expectRefusal("finish", nil, "queue limit")
 		p.new.Do(http.MethodDelete, limit, nil, nil)
 		p.do("finish", nil)
 		p.new.Publish("", "events", "first")
@@ -339,7 +339,7 @@ func TestFinishWaitsForTheStreamOfAPausedShovel(t *testing.T) {
 	})
 }
 
-func TestAQueueThatIsReplacedByAStreamLosesItsLink(t *testing.T) {
+func TestQueueReplacedByStreamLosesLink(t *testing.T) {
 	for _, side := range []string{api.SideRabbitMQ, api.SideWarren} {
 		t.Run(side, func(t *testing.T) {
 			run(t, func(p pair) {
@@ -374,7 +374,7 @@ func TestAQueueThatIsReplacedByAStreamLosesItsLink(t *testing.T) {
 	}
 }
 
-func TestAShovelOfAStreamWaitsForTheImportOfItsDestination(t *testing.T) {
+func TestStreamShovelWaitsForDestinationImport(t *testing.T) {
 	for key, destination := range map[string]string{"dest-exchange": "amq.fanout", "dest-queue": "audit"} {
 		t.Run(key, func(t *testing.T) {
 			run(t, func(p pair) {
@@ -387,7 +387,7 @@ func TestAShovelOfAStreamWaitsForTheImportOfItsDestination(t *testing.T) {
 				p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", key: destination})
 				<-time.After(10 * time.Second)
 				p.new.Publish("", "events", "first")
-				p.refuses("finish", nil, "queue 'audit'")
+				p.expectRefusal("finish", nil, "queue 'audit'")
 				repair := p.new.Cut(p.old) // the shovel retries before the import does
 				p.new.Do(http.MethodDelete, limit, nil, nil)
 				<-time.After(10 * time.Second)
@@ -404,7 +404,7 @@ func TestAShovelOfAStreamWaitsForTheImportOfItsDestination(t *testing.T) {
 	}
 }
 
-func TestThePlanNamesAShovelThatUsesAMQP10(t *testing.T) {
+func TestPlanReportsAMQP10Shovel(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.SetParameter("shovel", "s", linktest.Object{
 			"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-protocol": "amqp10", "dest-uri": "amqp://far", "dest-address": "a",
@@ -418,7 +418,7 @@ func TestThePlanNamesAShovelThatUsesAMQP10(t *testing.T) {
 }
 
 // RabbitMQ 4.3 reads an exchange through a durable queue if src-protocol is local.
-func TestTheQueueOfALocalProtocolShovelGetsNoLink(t *testing.T) {
+func TestLocalProtocolShovelQueueNotLinked(t *testing.T) {
 	const queue = "local.shovel.src.exchange.s"
 	for _, side := range []string{api.SideRabbitMQ, api.SideWarren} {
 		t.Run(side, func(t *testing.T) {
@@ -448,7 +448,7 @@ func TestTheQueueOfALocalProtocolShovelGetsNoLink(t *testing.T) {
 }
 
 // RabbitMQ's shovel reads an exchange through a server-named queue, which a common pattern exempts.
-func TestAPolicyDoesNotLimitOnlyWarrensQueueOfAShovel(t *testing.T) {
+func TestPolicyLimitingOnlyWarrenBufferRejected(t *testing.T) {
 	runFromVersion3(t, func(p pair) {
 		p.old.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"dest-uri": "amqp:///later", "reconnect-delay": 0}))
 		p.old.AwaitShovel("s", "terminated")
@@ -472,7 +472,7 @@ func TestAPolicyDoesNotLimitOnlyWarrensQueueOfAShovel(t *testing.T) {
 	})
 }
 
-func TestADownstreamMissesNoMessageOfAMovedPublisher(t *testing.T) {
+func TestFederationDownstreamGetsWarrenPublishes(t *testing.T) {
 	const queue, relay = "federation: amq.fanout -> west", "federation: amq.fanout -> west B"
 	runFromVersion3(t, func(p pair) {
 		p.old.DeclareQueue(queue, amqp.Table{"x-internal-purpose": "federation"})
@@ -522,7 +522,7 @@ func takeOrders(c *linktest.Cluster) (bodies []string) {
 	return bodies
 }
 
-func TestAShovelThatKeepsTheExchangeLosesNoMessageOfAMovedPublisher(t *testing.T) {
+func TestShovelKeepingExchangeLosesNothing(t *testing.T) {
 	run(t, func(p pair) {
 		p.addVHost()
 		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "orders", "dest-uri": "amqp:///b"})
@@ -542,7 +542,7 @@ func TestAShovelThatKeepsTheExchangeLosesNoMessageOfAMovedPublisher(t *testing.T
 	})
 }
 
-func TestFederationDoesNotCopyAMovedMessageToAQueueOfTheSameName(t *testing.T) {
+func TestFederationDoesNotCopyMovedMessage(t *testing.T) {
 	run(t, func(p pair) {
 		p.addVHost()
 		p.federateVHost("b", "%2F", `^(?!amq\.)`)
@@ -560,7 +560,7 @@ func TestFederationDoesNotCopyAMovedMessageToAQueueOfTheSameName(t *testing.T) {
 }
 
 // Each link has an exchange, for which federation declares a queue in the other vhost.
-func TestFederationOfTheLinksExchangesAddsNoLinks(t *testing.T) {
+func TestFederatedLinkExchangesAddNoLinks(t *testing.T) {
 	run(t, func(p pair) {
 		p.addVHost()
 		p.federateVHost("b", "%2F", `^(?!amq\.)`)
@@ -574,7 +574,7 @@ func TestFederationOfTheLinksExchangesAddsNoLinks(t *testing.T) {
 }
 
 // The name of a federation link's queue contains that of its cluster.
-func TestFederationBetweenVHostsResumesUnderRabbitMQsClusterName(t *testing.T) {
+func TestVHostFederationResumesUnderOldClusterName(t *testing.T) {
 	runFromVersion3(t, func(p pair) {
 		p.addVHost()
 		p.old.Do(http.MethodPut, "/api/cluster-name", linktest.Object{"name": "east"}, nil)
@@ -601,7 +601,7 @@ func TestFederationBetweenVHostsResumesUnderRabbitMQsClusterName(t *testing.T) {
 	})
 }
 
-func TestALedgerTakesNoMessageFromAnUpstreamQueue(t *testing.T) {
+func TestLedgerNotFilledByQueueFederation(t *testing.T) {
 	run(t, func(p pair) {
 		p.addVHost()
 		p.federate("b", "queues", `^(?!amq\.)`, linktest.Object{"uri": "amqp:///%2F", "queue": "orders"})
@@ -615,7 +615,7 @@ func TestALedgerTakesNoMessageFromAnUpstreamQueue(t *testing.T) {
 }
 
 // Queues of the same name have ledgers of the same name.
-func TestFederationDoesNotConsumeALedger(t *testing.T) {
+func TestLedgerNotConsumedByFederation(t *testing.T) {
 	run(t, func(p pair) {
 		const limit = "/api/vhost-limits/%2F/max-connections"
 		p.addVHost()
@@ -634,7 +634,7 @@ func TestFederationDoesNotConsumeALedger(t *testing.T) {
 	})
 }
 
-func TestALinksExchangeGetsNoMessageFromAnUpstreamExchange(t *testing.T) {
+func TestLinkExchangeNotFederated(t *testing.T) {
 	run(t, func(p pair) {
 		p.addVHost()
 		p.old.Do(http.MethodPut, "/api/exchanges/b/events", linktest.Object{"type": "fanout", "durable": true}, nil)
@@ -653,7 +653,7 @@ func TestALinksExchangeGetsNoMessageFromAnUpstreamExchange(t *testing.T) {
 	})
 }
 
-func TestFederationFromANamedExchangeAddsNoLinks(t *testing.T) {
+func TestNamedExchangeFederationAddsNoLinks(t *testing.T) {
 	run(t, func(p pair) {
 		p.addVHost()
 		p.federate("b", "exchanges", `^(?!amq\.)`, linktest.Object{"uri": "amqp:///%2F", "exchange": "amq.fanout"})

@@ -65,15 +65,17 @@ func (st *state) reread(v *meta.View) *state {
 	return nil
 }
 
-// place names a queue.
-type place struct{ vhost, name string }
+// objectKey names a queue.
+type objectKey struct{ vhost, name string }
 
-func (at place) String() string { return fmt.Sprintf("queue '%s' in vhost '%s'", at.name, at.vhost) }
+func (at objectKey) String() string {
+	return fmt.Sprintf("queue '%s' in vhost '%s'", at.name, at.vhost)
+}
 
 // path returns the end of the queue's path in the management API.
-func (at place) path() string { return url.PathEscape(at.vhost) + "/" + url.PathEscape(at.name) }
+func (at objectKey) path() string { return url.PathEscape(at.vhost) + "/" + url.PathEscape(at.name) }
 
-func (at place) compare(other place) int {
+func (at objectKey) compare(other objectKey) int {
 	return cmp.Or(cmp.Compare(at.vhost, other.vhost), cmp.Compare(at.name, other.name))
 }
 
@@ -84,14 +86,14 @@ type queueRecord struct {
 	// Returning keeps the side at RabbitMQ after warren migrate back, until the consumers have followed.
 	Returning bool `json:"returning,omitempty"`
 	// Lacks names the part of the dead letters' route that only one broker had at the last poll.
-	Lacks lacks `json:"lacks,omitzero"`
+	Lacks routeGaps `json:"lacks,omitzero"`
 	// Shovel names a shovel of RabbitMQ that read the queue at the last poll, and needs each message's exchange.
 	Shovel string `json:"shovel,omitempty"`
 
 	stored *meta.Parameter
 }
 
-func (r queueRecord) place() place { return place{r.stored.VHost, r.Queue} }
+func (r queueRecord) objectKey() objectKey { return objectKey{r.stored.VHost, r.Queue} }
 
 func (r queueRecord) direction() rounds.Direction {
 	if r.Side == api.SideWarren {
@@ -115,7 +117,7 @@ func parseRecord(p *meta.Parameter) (r queueRecord, ok bool) {
 	return r, ok
 }
 
-func recordOf(v *meta.View, at place) (queueRecord, bool) {
+func recordOf(v *meta.View, at objectKey) (queueRecord, bool) {
 	return parseRecord(v.Parameter(at.vhost, component, queuePrefix+shortName(at.name)))
 }
 
@@ -126,7 +128,7 @@ func recordsOf(v *meta.View) (all []queueRecord) {
 			all = append(all, r)
 		}
 	}
-	sortby.Func(all, func(a, b queueRecord) int { return a.place().compare(b.place()) })
+	sortby.Func(all, func(a, b queueRecord) int { return a.objectKey().compare(b.objectKey()) })
 	return all
 }
 

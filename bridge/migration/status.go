@@ -13,7 +13,7 @@ import (
 
 // Status describes the migration. If RabbitMQ does not respond, it says so among the problems.
 func (s *Service) Status(ctx context.Context) (api.MigrationStatus, error) {
-	v, st, err := s.running(ctx)
+	v, st, err := s.currentMigration(ctx)
 	if err != nil {
 		return api.MigrationStatus{}, err
 	}
@@ -36,8 +36,8 @@ func (s *Service) Status(ctx context.Context) (api.MigrationStatus, error) {
 	}
 	ours, total, known := s.consumers(ctx), 0.0, true
 	for _, r := range recordsOf(v) {
-		q, rate := describe(v, st, r, links[r.place()])
-		q.RabbitMQConsumers, q.WarrenConsumers = len(theirs[r.place()]), ours[r.place()]
+		q, rate := describe(v, st, r, links[r.objectKey()])
+		q.RabbitMQConsumers, q.WarrenConsumers = len(theirs[r.objectKey()]), ours[r.objectKey()]
 		if err != nil {
 			q.RabbitMQConsumers = -1
 		}
@@ -52,14 +52,14 @@ func (s *Service) Status(ctx context.Context) (api.MigrationStatus, error) {
 }
 
 // links returns the status of the migration's links.
-func (s *Service) links(ctx context.Context, st *state) (queues map[place]api.LinkStatus, coordinator api.LinkStatus, _ error) {
+func (s *Service) links(ctx context.Context, st *state) (queues map[objectKey]api.LinkStatus, coordinator api.LinkStatus, _ error) {
 	all, err := s.Manager.List(ctx)
-	queues = map[place]api.LinkStatus{}
+	queues = map[objectKey]api.LinkStatus{}
 	for _, l := range all {
 		switch {
 		case l.ID.Kind != component:
 		case l.ID.Upstream == st.ID:
-			queues[place{l.ID.VHost, l.ID.Name}] = l
+			queues[objectKey{l.ID.VHost, l.ID.Name}] = l
 		case l.ID.Upstream == "":
 			coordinator = l
 		}
@@ -85,13 +85,13 @@ func problemsOf(st *state, coordinator api.LinkStatus) []string {
 
 // describe returns the status of a queue, and the rate at which its backlog shrinks.
 func describe(v *meta.View, st *state, r queueRecord, link api.LinkStatus) (q api.MigrationQueue, rate float64) {
-	at := r.place()
+	at := r.objectKey()
 	q = api.MigrationQueue{
 		VHost: at.vhost, Name: at.name, Side: r.Side, State: cmp.Or(link.State, api.LinkStarting),
 		Reason: cmp.Or(link.Reason, link.Progress.Blocked), Backlog: -1, SecondsLeft: -1,
 	}
 	if record := v.Link(meta.LinkID{Kind: component, VHost: at.vhost, Name: at.name, Upstream: st.ID}); record != nil {
-		q.InDoubt = parseSaved([]byte(record.State)).InDoubt
+		q.InDoubt = parseLinkState([]byte(record.State)).InDoubt
 	}
 	switch {
 	case v.Queue(at.vhost, at.name) == nil:

@@ -22,7 +22,7 @@ func named(name, pattern string, priority int64, pairs ...any) meta.Policy {
 	return meta.Policy{Name: name, Pattern: pattern, ApplyTo: meta.ApplyToAll, Priority: priority, Definition: table(pairs...)}
 }
 
-func TestRisksOfAChange(t *testing.T) {
+func TestRisksOf(t *testing.T) {
 	const rabbit4, rabbit3 Broker = "4.3.6", "3.13.7"
 	classic, quorum := Target{Name: "q", Kind: meta.ApplyToClassic}, Target{Name: "q", Kind: meta.ApplyToQuorum}
 	exchange, stream := Target{Name: "q", Kind: meta.ApplyToExchanges}, Target{Name: "q", Kind: meta.ApplyToStreams}
@@ -84,7 +84,7 @@ func TestRisksOfAChange(t *testing.T) {
 	}
 }
 
-func TestADeliveryLimitHidesNoOtherRisk(t *testing.T) {
+func TestComparePrefersOtherRisksToDeliveryLimit(t *testing.T) {
 	q := Target{Name: "q", Kind: meta.ApplyToQuorum}
 	if risk, _ := Compare(q, NewSet(Warren).Apply(q), NewSet("3.13.7").Apply(q)); !risk.Default {
 		t.Errorf("without policies: %+v", risk)

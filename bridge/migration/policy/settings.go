@@ -79,8 +79,8 @@ func (s Settings) dropsHead() bool {
 	return !refuses && (s.limit("max-length") >= 0 || s.limit("max-length-bytes") >= 0)
 }
 
-// exceeding returns the keys by which s can discard a message that other would keep.
-func (s Settings) exceeding(other Settings) (keys []string) {
+// stricterKeys returns the keys by which s can discard a message that other would keep.
+func (s Settings) stricterKeys(other Settings) (keys []string) {
 	differs := func(key string) bool { return fmt.Sprint(s.value(key)) != fmt.Sprint(other.value(key)) }
 	if s.kind == meta.ApplyToExchanges {
 		routes := []string{"alternate-exchange", queuearg.Upstream, queuearg.UpstreamSet, queuearg.UpstreamPattern}
@@ -138,7 +138,7 @@ func (r Risk) String() string {
 func Compare(t Target, settings, others []Settings) (risk Risk, found bool) {
 	for _, s := range settings {
 		for _, other := range others {
-			for _, key := range s.exceeding(other) {
+			for _, key := range s.stricterKeys(other) {
 				if key != deliveryLimit {
 					return Risk{t, key, s.source(key), false}, true
 				}

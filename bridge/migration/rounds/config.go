@@ -44,7 +44,7 @@ type Config struct {
 	// Begun is true if Record has been called for this link, on any node.
 	Begun bool
 	// Record durably adds to the number of messages that may have arrived twice.
-	Record func(ctx context.Context, doubtful int) error
+	Record func(ctx context.Context, inDoubt int) error
 	// Report receives the link's progress.
 	Report func(Progress)
 }

@@ -13,8 +13,8 @@ const (
 	linger = 20 * time.Millisecond
 	// growth is the factor by which the prefetch count rises, from 1.
 	growth = 8
-	// measureEvery is the interval between measurements of the backlog.
-	measureEvery = 2 * time.Second
+	// measureInterval is the interval between measurements of the backlog.
+	measureInterval = 2 * time.Second
 )
 
 // intake is the state of the consumer at the source.
@@ -35,7 +35,7 @@ func (s *session) fill(ctx context.Context, draining bool) error {
 	if draining {
 		return s.cancel(ctx)
 	}
-	if s.barred != nil {
+	if s.consumeErr != nil {
 		if err := s.cancel(ctx); err != nil || len(s.held) > 0 {
 			return err
 		}
@@ -134,7 +134,7 @@ func (s *session) receive(ctx context.Context, wait time.Duration) error {
 func (s *session) measure(ctx context.Context) error {
 	in := &s.intake
 	elapsed := time.Since(in.measured)
-	if idle := in.backlog == 0 && in.moved == s.moved && s.refusal == nil; elapsed < measureEvery || idle && elapsed < refreshEvery {
+	if idle := in.backlog == 0 && in.moved == s.moved && s.refusal == nil; elapsed < measureInterval || idle && elapsed < refreshInterval {
 		return nil
 	}
 	found, err := s.lookUp(ctx, s.source())

@@ -64,7 +64,7 @@ func (s *session) moveInward(ctx context.Context, round []*message) error {
 			return err
 		}
 	}
-	s.conclude(s.recent, refusal)
+	s.finishRound(s.recent, refusal)
 	return nil
 }
 
@@ -108,15 +108,15 @@ func (s *session) enqueue(ctx context.Context, round []*message) (err error) {
 			return err
 		}
 	}
-	if !allTaken(round) {
+	if !allAccepted(round) {
 		return errRefused
 	}
 	return nil
 }
 
-// rescue publishes the messages that RabbitMQ removes when the channel ends, because this was their
+// publishLastDeliveries publishes the messages that RabbitMQ removes when the channel ends, because this was their
 // last permitted delivery. It leaves those that would displace others to RabbitMQ's dead-letter route.
-func (s *session) rescue(ctx context.Context) {
+func (s *session) publishLastDeliveries(ctx context.Context) {
 	if s.direction != Inward || s.remote.Deliveries < 0 {
 		return
 	}

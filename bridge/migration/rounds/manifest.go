@@ -74,7 +74,7 @@ func parseManifest(b []byte) (*manifest, error) {
 //
 // The ledger and the migrated queue change together only on one node that keeps running. An entry
 // that is wrongly believed loses a message, so every doubt is resolved towards a duplicate.
-func (m *manifest) recover(receipts int, now Health, identities bool) (certain []entry, doubtful int) {
+func (m *manifest) recover(receipts int, now Health, identities bool) (certain []entry, inDoubt int) {
 	steady := !m.unreliable && !m.Relayed && !now.Relayed && now.Uptime > time.Since(time.UnixMilli(m.WrittenMs))+clockMargin
 	switch {
 	case m.Direction == Inward && (steady || identities):
@@ -86,7 +86,7 @@ func (m *manifest) recover(receipts int, now Health, identities bool) (certain [
 	}
 	sent := min(receipts, len(m.sending))
 	if m.Expiring {
-		doubtful = len(m.sending) - sent
+		inDoubt = len(m.sending) - sent
 	}
-	return append(m.open, m.sending[:sent]...), doubtful
+	return append(m.open, m.sending[:sent]...), inDoubt
 }

@@ -28,10 +28,10 @@ type message struct {
 	failures   int64 // deliveries that the source has counted towards its limit
 	received   time.Time
 
-	listed bool   // manifests have its entry among the open ones
-	number uint64 // inward: see client.Publishing; 0 before its first publish
-	seq    uint64 // of the publish that awaits its confirm, or 0
-	taken  bool   // by the destination
+	listed   bool   // manifests have its entry among the open ones
+	number   uint64 // inward: see client.Publishing; 0 before its first publish
+	seq      uint64 // of the publish that awaits its confirm, or 0
+	accepted bool   // by the destination
 }
 
 func newMessage(d client.Delivery) *message {
@@ -87,15 +87,15 @@ func confirm(round []*message, confirms []client.Confirm) (complete bool) {
 				break
 			}
 			if m.seq != 0 && (m.seq == c.Seq || c.Multiple) {
-				m.seq, m.taken = 0, c.Outcome == mq.Confirmed
+				m.seq, m.accepted = 0, c.Outcome == mq.Confirmed
 			}
 		}
 	}
 	return !slices.ContainsFunc(waiting, func(m *message) bool { return m.seq != 0 })
 }
 
-func allTaken(round []*message) bool {
-	return !slices.ContainsFunc(round, func(m *message) bool { return !m.taken })
+func allAccepted(round []*message) bool {
+	return !slices.ContainsFunc(round, func(m *message) bool { return !m.accepted })
 }
 
 func (m *message) expires() bool { return format.TTL(m.content) >= 0 }

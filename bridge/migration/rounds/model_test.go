@@ -65,7 +65,7 @@ func (q *modelQueue) rules() Rules {
 	}
 }
 
-func (q *modelQueue) giveBack(m *stored, failed bool) {
+func (q *modelQueue) requeue(m *stored, failed bool) {
 	q.unacked--
 	m.due = time.Now().Add(q.delay)
 	if m.redelivered = true; failed && q.limit >= 0 {
@@ -85,7 +85,7 @@ func (q *modelQueue) giveBack(m *stored, failed bool) {
 	q.ready = slices.Insert(q.ready, at, m)
 }
 
-type world struct {
+type model struct {
 	rabbit, warren, ledger modelQueue
 	relayed                bool // see Health
 	channels               []*modelChannel
@@ -93,24 +93,24 @@ type world struct {
 	started                time.Time // of RabbitMQ
 	alarm                  bool
 
-	steps    int
-	faults   map[int]faultKind // by step
-	dead     bool              // the link's node
-	late     func()            // the rest of a lateFrame
-	onStep   func()
-	begun    bool
-	doubtful int
-	maxHeld  int // bytes
+	steps   int
+	faults  map[int]faultKind // by step
+	dead    bool              // the link's node
+	late    func()            // the rest of a lateFrame
+	onStep  func()
+	begun   bool
+	inDoubt int
+	maxHeld int // bytes
 }
 
-func newWorld() *world {
-	return &world{
+func newModel() *model {
+	return &model{
 		rabbit: modelQueue{limit: -1}, warren: modelQueue{limit: -1, keys: map[[16]byte]bool{}}, ledger: modelQueue{limit: -1},
 		started: time.Now().Add(-time.Hour),
 	}
 }
 
-func (w *world) enqueue(q *modelQueue, content mq.Content) bool {
+func (w *model) enqueue(q *modelQueue, content mq.Content) bool {
 	if q.stopped || q.capacity > 0 && len(q.ready) >= q.capacity {
 		return false
 	}
@@ -119,7 +119,7 @@ func (w *world) enqueue(q *modelQueue, content mq.Content) bool {
 	return true
 }
 
-func (w *world) config(wanted func() Direction) Config {
+func (w *model) config(wanted func() Direction) Config {
 	open := func(local bool) func(context.Context) (Channel, error) {
 		return func(context.Context) (Channel, error) {
 			if w.dead {
@@ -142,7 +142,7 @@ func (w *world) config(wanted func() Direction) Config {
 			if w.dead {
 				return errCut
 			}
-			w.begun, w.doubtful = true, w.doubtful+doubtful
+			w.begun, w.inDoubt = true, w.inDoubt+doubtful
 			return nil
 		},
 	}
@@ -160,7 +160,7 @@ type consumer struct {
 }
 
 type modelChannel struct {
-	w              *world
+	w              *model
 	local          bool
 	cut, lingering bool
 	transactional  bool
@@ -182,9 +182,9 @@ func (ch *modelChannel) frame(effect func()) error {
 	if w.steps++; w.onStep != nil {
 		w.onStep()
 	}
-	kind, strikes := w.faults[w.steps]
+	kind, injected := w.faults[w.steps]
 	switch {
-	case !strikes:
+	case !injected:
 		effect()
 		return nil
 	case kind == lostResponse:
@@ -235,7 +235,7 @@ func (ch *modelChannel) restartLedger(effect func()) {
 
 // crash keeps the effects that are dangerous: half of a transaction's acknowledgements without its
 // manifest, and receipts without their messages. It marks all messages as redelivered.
-func (w *world) crash(at *modelChannel, effect func()) {
+func (w *model) crash(at *modelChannel, effect func()) {
 	if !at.local {
 		at.publishes, at.settlements = nil, at.settlements[:len(at.settlements)/2]
 	}
@@ -292,7 +292,7 @@ func (ch *modelChannel) Ack(tag uint64, _ bool) {
 }
 
 func (ch *modelChannel) Requeue(tag uint64, _ bool) {
-	ch.settle(tag, func(h held) { h.from.giveBack(h.stored, false) })
+	ch.settle(tag, func(h held) { h.from.requeue(h.stored, false) })
 }
 
 func (ch *modelChannel) settle(tag uint64, do func(held)) {
@@ -394,7 +394,7 @@ func (ch *modelChannel) Disconnect() {
 		return
 	}
 	for _, tag := range slices.Sorted(maps.Keys(ch.held)) {
-		ch.held[tag].from.giveBack(ch.held[tag].stored, true)
+		ch.held[tag].from.requeue(ch.held[tag].stored, true)
 	}
 	ch.held, ch.consumers, ch.unstable = nil, nil, nil
 }

@@ -37,8 +37,8 @@ func (s *session) verify(ctx context.Context, m *manifest, receipts int) error {
 	return nil
 }
 
-// noteLength sets the length for the next manifest.
-func (s *session) noteLength(ctx context.Context) error {
+// recordLength sets the length for the next manifest.
+func (s *session) recordLength(ctx context.Context) error {
 	if s.length = nil; s.ledger.Extended() { // a Warren node repeats a publish until the queue has it
 		return nil
 	}
@@ -92,20 +92,20 @@ func (s *session) prepareOutward(ctx context.Context) (err error) {
 // After an interruption, n receipts in the ledger mean that RabbitMQ has received the first n
 // messages. Those are acknowledged without being published again.
 func (s *session) moveOutward(ctx context.Context, round []*message) error {
-	sending := slices.DeleteFunc(slices.Clone(round), func(m *message) bool { return m.taken })
+	sending := slices.DeleteFunc(slices.Clone(round), func(m *message) bool { return m.accepted })
 	if err := step(ctx, func(ctx context.Context) error { return s.send(ctx, sending) }); err != nil {
 		return err
 	}
 	if len(sending) > 0 {
-		s.refusing = !allTaken(sending)
+		s.refusing = !allAccepted(sending)
 	}
 	var refusal error
-	if !allTaken(sending) {
+	if !allAccepted(sending) {
 		refusal = errors.New("the queue in RabbitMQ refuses messages; it may be full")
 	}
 	return step(ctx, func(ctx context.Context) error {
 		if refusal != nil || s.remote.Bounded || s.health.Relayed {
-			if err := s.correct(ctx, sending); err != nil {
+			if err := s.replaceReceipts(ctx, sending); err != nil {
 				return err
 			}
 		}
@@ -113,7 +113,7 @@ func (s *session) moveOutward(ctx context.Context, round []*message) error {
 		if err := s.local.Commit(ctx); err != nil {
 			return err
 		}
-		s.conclude(s.recent, refusal)
+		s.finishRound(s.recent, refusal)
 		return s.write(ctx, nil)
 	})
 }
@@ -127,7 +127,7 @@ func (s *session) send(ctx context.Context, sending []*message) (err error) {
 	if _, err := s.ledger.Change(ctx, s.binding(s.Queue, "#")); err != nil {
 		return err
 	}
-	if err := s.noteLength(ctx); err != nil {
+	if err := s.recordLength(ctx); err != nil {
 		return err
 	}
 	if err := s.write(ctx, sending); err != nil {
@@ -150,11 +150,11 @@ func (s *session) send(ctx context.Context, sending []*message) (err error) {
 	})
 }
 
-// correct replaces the receipts by the list of confirmed messages, since a refused message has a receipt too.
-func (s *session) correct(ctx context.Context, sent []*message) error {
+// replaceReceipts replaces the receipts by the list of confirmed messages, since a refused message has a receipt too.
+func (s *session) replaceReceipts(ctx context.Context, sent []*message) error {
 	refused := 0
 	for _, m := range sent {
-		if m.listed = m.taken; !m.taken {
+		if m.listed = m.accepted; !m.accepted {
 			refused++
 		}
 	}

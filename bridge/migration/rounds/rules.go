@@ -82,10 +82,10 @@ func (s *session) admit(ctx context.Context, round []*message) (_ []*message, re
 	source, destination := s.rules()
 	length, bytes := int64(len(round)), int64(-1)
 	if refusal = destination.refuses(source); refusal == nil && (destination.Length >= 0 || destination.Bytes >= 0) {
-		length, bytes, refusal = s.room(ctx, destination, length)
+		length, bytes, refusal = s.capacity(ctx, destination, length)
 	}
 	for i, m := range round {
-		if m.taken { // by RabbitMQ, in an earlier session
+		if m.accepted { // by RabbitMQ, in an earlier session
 			continue
 		}
 		size := int64(m.size())
@@ -110,9 +110,9 @@ func (s *session) admit(ctx context.Context, round []*message) (_ []*message, re
 	return round, nil
 }
 
-// room returns how many messages and bytes the destination can take. AMQP reveals only a queue's
+// capacity returns how many messages and bytes the destination can take. AMQP reveals only a queue's
 // length, so its bytes are known only while it is empty.
-func (s *session) room(ctx context.Context, limits Rules, wanted int64) (length, bytes int64, err error) {
+func (s *session) capacity(ctx context.Context, limits Rules, wanted int64) (length, bytes int64, err error) {
 	var found mq.Reply
 	err = step(ctx, func(ctx context.Context) (err error) {
 		if s.direction == Outward {

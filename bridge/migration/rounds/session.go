@@ -23,8 +23,8 @@ const (
 	stepTimeout = 30 * time.Second
 	// stopGrace is the time to complete a round after the context has ended.
 	stopGrace = 2 * time.Second
-	// refreshEvery keeps the unacknowledged manifest below RabbitMQ's consumer timeout.
-	refreshEvery = 30 * time.Second
+	// refreshInterval keeps the unacknowledged manifest below RabbitMQ's consumer timeout.
+	refreshInterval = 30 * time.Second
 	// returnWait is how long a session expects another message of an interrupted round, and
 	// leavingWait is the same for a session that has to end.
 	returnWait  = time.Minute
@@ -44,9 +44,9 @@ type session struct {
 	local     Channel // inward it is nil after a failure
 	intake    intake
 
-	remote    Rules     // of RabbitMQ's queue
-	refreshed time.Time // when they were read
-	barred    error     // why the link does not consume
+	remote     Rules     // of RabbitMQ's queue
+	refreshed  time.Time // when they were read
+	consumeErr error     // why the link does not consume
 
 	carried []entry       // of earlier sessions; their messages have not been delivered again yet
 	waited  time.Duration // for the next of those messages
@@ -83,7 +83,7 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	for ctx.Err() == nil {
 		if done, err := s.advance(work); err != nil {
-			s.rescue(work)
+			s.publishLastDeliveries(work)
 			return err
 		} else if done {
 			return step(work, s.release)
@@ -118,7 +118,7 @@ func (s *session) begin(ctx context.Context) error {
 	if err := s.verify(ctx, last, receipts); err != nil {
 		return err
 	}
-	doubtful := s.resume(last, receipts)
+	inDoubt := s.resume(last, receipts)
 	prepare := s.prepareInward
 	if s.direction == Outward {
 		prepare = s.prepareOutward
@@ -126,8 +126,8 @@ func (s *session) begin(ctx context.Context) error {
 	if err := prepare(ctx); err != nil {
 		return err
 	}
-	if doubtful > 0 {
-		if err := s.Record(ctx, doubtful); err != nil {
+	if inDoubt > 0 {
+		if err := s.Record(ctx, inDoubt); err != nil {
 			return err
 		}
 	}
@@ -138,7 +138,7 @@ func (s *session) begin(ctx context.Context) error {
 }
 
 // resume takes over the state of the last manifest, and returns the number of messages in doubt.
-func (s *session) resume(last *manifest, receipts int) (doubtful int) {
+func (s *session) resume(last *manifest, receipts int) (inDoubt int) {
 	wanted := s.Wanted()
 	s.direction = max(wanted, Inward)
 	if last == nil {
@@ -149,21 +149,21 @@ func (s *session) resume(last *manifest, receipts int) (doubtful int) {
 	}
 	s.refusing = last.Refusing
 	last.Refusing = last.Refusing || s.remote.Bounded // the limit may be newer than the manifest
-	s.carried, doubtful = last.recover(receipts, s.health, s.ledger.Extended())
+	s.carried, inDoubt = last.recover(receipts, s.health, s.ledger.Extended())
 	// The oldest entries are the most likely to belong to rounds that the source has acknowledged.
 	dropped := max(0, len(s.carried)-carriedMax)
 	// Only the inward direction works during an alarm, and it may be the way to end the alarm.
 	if s.health.Alarm && last.Direction == Outward && wanted != Outward {
 		dropped = len(s.carried)
 	}
-	doubtful, s.carried = doubtful+dropped, s.carried[dropped:]
+	inDoubt, s.carried = inDoubt+dropped, s.carried[dropped:]
 	if len(s.carried) > 0 {
 		s.direction = last.Direction
 	}
 	if s.direction == last.Direction {
 		s.moved = last.Moved
 	}
-	return doubtful
+	return inDoubt
 }
 
 // advance receives messages and moves one round. It reports whether the session is complete.
@@ -191,16 +191,16 @@ func (s *session) advance(ctx context.Context) (done bool, err error) {
 
 // checkSource notes whether the link may consume.
 func (s *session) checkSource(ctx context.Context, leaving bool) {
-	if s.barred != nil {
+	if s.consumeErr != nil {
 		s.refreshRules(ctx, rulesMaxAge)
 	} else if s.direction == Inward {
-		s.refreshRules(ctx, refreshEvery)
+		s.refreshRules(ctx, refreshInterval)
 	}
 	source, _ := s.rules()
 	if s.direction == Outward && len(s.carried) > 0 { // RabbitMQ has those messages, so they only need an acknowledgement
 		source.NoRoute = nil
 	}
-	if s.barred = cmp.Or(source.NoDrain, source.NoRoute); s.barred != nil && !leaving {
+	if s.consumeErr = cmp.Or(source.NoDrain, source.NoRoute); s.consumeErr != nil && !leaving {
 		s.waited = 0
 	}
 }
@@ -214,7 +214,7 @@ func (s *session) move(ctx context.Context) error {
 	round, refusal := s.admit(ctx, s.nextRound())
 	switch {
 	case refusal != nil:
-		s.conclude(0, refusal)
+		s.finishRound(0, refusal)
 		return nil
 	case s.direction == Outward:
 		return s.moveOutward(ctx, round)
@@ -224,7 +224,7 @@ func (s *session) move(ctx context.Context) error {
 
 // maintain does the periodic work between rounds.
 func (s *session) maintain(ctx context.Context, leaving bool) error {
-	if len(s.carried) > 0 && s.waited.Milliseconds() > s.patienceMs(leaving) {
+	if len(s.carried) > 0 && s.waited.Milliseconds() > s.redeliveryTimeoutMs(leaving) {
 		// The messages have expired or gone to another consumer, or they come too late.
 		if err := s.Record(ctx, len(s.carried)); err != nil {
 			return err
@@ -232,7 +232,7 @@ func (s *session) maintain(ctx context.Context, leaving bool) error {
 		s.carried = nil
 		return s.write(ctx, nil)
 	}
-	if time.Since(s.written) < refreshEvery {
+	if time.Since(s.written) < refreshInterval {
 		return s.measure(ctx)
 	}
 	if s.health.Alarm {
@@ -244,9 +244,9 @@ func (s *session) maintain(ctx context.Context, leaving bool) error {
 	return s.write(ctx, nil)
 }
 
-// patienceMs returns how long the session expects another message of an interrupted round. A cut starts
+// redeliveryTimeoutMs returns how long the session expects another message of an interrupted round. A cut starts
 // the source's retry delay. A session that has to end waits out only a short one, because it holds up the turn.
-func (s *session) patienceMs(leaving bool) int64 {
+func (s *session) redeliveryTimeoutMs(leaving bool) int64 {
 	source, _ := s.rules()
 	if leaving {
 		return leavingWait.Milliseconds() + min(source.DelayMs, returnWait.Milliseconds())
@@ -269,7 +269,7 @@ func (s *session) hold(d client.Delivery) {
 		return
 	}
 	if i := slices.IndexFunc(s.carried, func(e entry) bool { return e.ID == m.ID }); i >= 0 {
-		m.entry, m.listed, m.taken = s.carried[i], true, s.direction == Outward
+		m.entry, m.listed, m.accepted = s.carried[i], true, s.direction == Outward
 		s.carried, s.waited = slices.Delete(s.carried, i, i+1), 0
 	}
 }
@@ -278,13 +278,13 @@ func (s *session) hold(d client.Delivery) {
 // A cut adds the round to the carried entries, so rounds shrink while those fill up: fifty cuts fit.
 // New messages never join the rest of a refused round, because their numbers would displace its keys.
 func (s *session) nextRound() []*message {
-	n, bytes, room := 1, s.held[0].size(), carriedMax-len(s.carried)
+	n, bytes, capacity := 1, s.held[0].size(), carriedMax-len(s.carried)
 	for _, m := range s.held {
 		if m.listed { // a cut carries it again
-			room--
+			capacity--
 		}
 	}
-	for ; s.refusal == nil && n < min(len(s.held), room*roundMax/carriedMax); n++ {
+	for ; s.refusal == nil && n < min(len(s.held), capacity*roundMax/carriedMax); n++ {
 		if bytes += s.held[n].size(); bytes > roundBytesMax || s.held[0].number > 0 && s.held[n].number == 0 {
 			break
 		}
@@ -296,14 +296,14 @@ func (s *session) nextRound() []*message {
 func (s *session) acknowledge(round []*message) {
 	s.recent = 0
 	for _, m := range round {
-		if m.taken {
+		if m.accepted {
 			s.source().Ack(m.tag, false)
 			m.content = nil
 			m.lease.Release()
 			s.recent++
 		}
 	}
-	s.held = slices.DeleteFunc(s.held, func(m *message) bool { return m.taken && slices.Contains(round, m) })
+	s.held = slices.DeleteFunc(s.held, func(m *message) bool { return m.accepted && slices.Contains(round, m) })
 	s.moved += uint64(s.recent)
 }
 
@@ -332,8 +332,8 @@ func (s *session) write(ctx context.Context, sending []*message) error {
 	return s.ledger.write(ctx, m)
 }
 
-// conclude notes the outcome of a round: nil, or why the destination did not take all of it.
-func (s *session) conclude(forwarded int, refusal error) {
+// finishRound notes the outcome of a round: nil, or why the destination did not take all of it.
+func (s *session) finishRound(forwarded int, refusal error) {
 	if s.refusal == nil {
 		s.refused = time.Now()
 	}
@@ -357,15 +357,15 @@ func (s *session) backOff(ctx context.Context, leaving bool) error {
 
 // giveUp lets the direction change although the destination refuses messages.
 func (s *session) giveUp(ctx context.Context) error {
-	doubtful := len(s.carried)
+	inDoubt := len(s.carried)
 	for _, m := range s.held {
 		if m.listed {
-			doubtful++
+			inDoubt++
 		}
 		m.listed = false
 	}
 	s.carried = nil
-	if err := s.Record(ctx, doubtful); err != nil {
+	if err := s.Record(ctx, inDoubt); err != nil {
 		return err
 	}
 	if err := s.write(ctx, nil); err != nil {
@@ -396,7 +396,7 @@ func (s *session) report(forwarded int) {
 	if len(s.held) > 0 {
 		p.Oldest = s.held[0].received
 	}
-	if reason := cmp.Or(s.refusal, s.barred); reason != nil {
+	if reason := cmp.Or(s.refusal, s.consumeErr); reason != nil {
 		p.Blocked = reason.Error()
 	}
 	s.Report(p)

@@ -20,9 +20,9 @@ func content(body string) mq.Content {
 	return format.Encode("events", "key", format.Properties{}, []byte(body))
 }
 
-// filled returns a world with the sample at the source. An earlier consumer has returned all of it.
-func filled(direction Direction) *world {
-	w := newWorld()
+// newFilledModel returns a world with the sample at the source. An earlier consumer has returned all of it.
+func newFilledModel(direction Direction) *model {
+	w := newModel()
 	source, _ := w.ends(direction)
 	for _, body := range sample {
 		w.enqueue(source, content(string(body)))
@@ -31,7 +31,7 @@ func filled(direction Direction) *world {
 	return w
 }
 
-func (w *world) ends(direction Direction) (source, destination *modelQueue) {
+func (w *model) ends(direction Direction) (source, destination *modelQueue) {
 	if direction == Inward {
 		return &w.rabbit, &w.warren
 	}
@@ -47,7 +47,7 @@ func bodies(q *modelQueue) string {
 }
 
 // session runs one session, which stops once the source is empty.
-func (w *world) session(t *testing.T, direction Direction) error {
+func (w *model) session(t *testing.T, direction Direction) error {
 	source, _ := w.ends(direction)
 	late := w.late
 	w.dead = false
@@ -68,7 +68,7 @@ func (w *world) session(t *testing.T, direction Direction) error {
 }
 
 // move runs sessions until the source is empty.
-func (w *world) move(t *testing.T, direction Direction) {
+func (w *model) move(t *testing.T, direction Direction) {
 	source, _ := w.ends(direction)
 	for range 100 {
 		if w.session(t, direction) == nil && len(source.ready) == 0 {
@@ -84,7 +84,7 @@ func atEveryStep(t *testing.T, test func(t *testing.T, direction Direction, step
 	for name, direction := range map[string]Direction{"inward": Inward, "outward": Outward} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := filled(direction)
+				w := newFilledModel(direction)
 				w.move(t, direction)
 				for step := 1; step <= w.steps; step++ {
 					test(t, direction, step)
@@ -94,11 +94,11 @@ func atEveryStep(t *testing.T, test func(t *testing.T, direction Direction, step
 	}
 }
 
-func TestCutsNeitherLoseNorDoubleNorReorder(t *testing.T) {
+func TestDisconnectKeepsExactlyOnceAndOrder(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		for _, kind := range []faultKind{lostFrame, lostResponse, lateFrame} {
 			for _, later := range []int{0, 8 + step%11, 19 + step%23} { // a second cut during the recovery
-				w := filled(direction)
+				w := newFilledModel(direction)
 				w.rabbit.limit = 20 // redeliveries get headers
 				w.faults = map[int]faultKind{step + later: faultKind(step % 3), step: kind}
 				w.move(t, direction)
@@ -110,9 +110,9 @@ func TestCutsNeitherLoseNorDoubleNorReorder(t *testing.T) {
 	})
 }
 
-func TestATurnAfterACutCompletesTheRoundFirst(t *testing.T) {
+func TestReversalCompletesInterruptedRound(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
-		w := filled(direction)
+		w := newFilledModel(direction)
 		w.faults = map[int]faultKind{step: lostResponse}
 		_ = w.session(t, direction)
 		home, _ := w.ends(direction)
@@ -124,21 +124,21 @@ func TestATurnAfterACutCompletesTheRoundFirst(t *testing.T) {
 }
 
 // wantAtLeastOnce fails if messages are missing, or if the duplicates exceed those that the link has reported.
-func wantAtLeastOnce(t *testing.T, w *world, got string) {
+func wantAtLeastOnce(t *testing.T, w *model, got string) {
 	t.Helper()
 	for _, body := range []string{"a", "b"} {
 		if strings.Count(got, body) < strings.Count(sample, body) {
 			t.Fatalf("faults %v: got %q, which lacks a message of %q", w.faults, got, sample)
 		}
 	}
-	if doubled := len(got) - len(sample); doubled > w.doubtful {
-		t.Fatalf("faults %v: %d duplicates, but %d reported", w.faults, doubled, w.doubtful)
+	if doubled := len(got) - len(sample); doubled > w.inDoubt {
+		t.Fatalf("faults %v: %d duplicates, but %d reported", w.faults, doubled, w.inDoubt)
 	}
 }
 
-func TestACrashOfRabbitMQLosesNothingAndItsDuplicatesAreCounted(t *testing.T) {
+func TestRabbitMQCrashCountsDuplicates(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
-		w := filled(direction)
+		w := newFilledModel(direction)
 		w.faults = map[int]faultKind{step: crash}
 		w.move(t, direction)
 		_, destination := w.ends(direction)
@@ -147,9 +147,9 @@ func TestACrashOfRabbitMQLosesNothingAndItsDuplicatesAreCounted(t *testing.T) {
 }
 
 // The same holds if the messages expire instead.
-func TestASecondConsumerCausesOnlyCountedDuplicates(t *testing.T) {
+func TestSecondConsumerCountsDuplicates(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
-		w := filled(direction)
+		w := newFilledModel(direction)
 		w.faults = map[int]faultKind{step: lostResponse}
 		_ = w.session(t, direction)
 		source, destination := w.ends(direction)
@@ -161,9 +161,9 @@ func TestASecondConsumerCausesOnlyCountedDuplicates(t *testing.T) {
 	})
 }
 
-func TestAFullDestinationLosesNothing(t *testing.T) {
+func TestFullDestinationLosesNothing(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
-		w := filled(direction)
+		w := newFilledModel(direction)
 		_, destination := w.ends(direction)
 		destination.capacity, w.faults = 3, map[int]faultKind{step: lostResponse}
 		consumed := ""
@@ -178,9 +178,9 @@ func TestAFullDestinationLosesNothing(t *testing.T) {
 	})
 }
 
-func TestRepeatedCutsDoNotExhaustTheDeliveryLimit(t *testing.T) {
+func TestDisconnectsDoNotExhaustDeliveryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
+		w := newModel()
 		w.rabbit.limit, w.faults = 3, map[int]faultKind{}
 		for i := range 40 {
 			w.enqueue(&w.rabbit, content(fmt.Sprint(i, " ")))
@@ -198,9 +198,9 @@ func TestRepeatedCutsDoNotExhaustTheDeliveryLimit(t *testing.T) {
 	})
 }
 
-func TestAMessageAtItsLastDeliveryIsPublishedDespiteACut(t *testing.T) {
+func TestLastDeliveryPublishedDespiteDisconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
+		w := newModel()
 		w.rabbit.limit, w.faults = 3, map[int]faultKind{}
 		w.enqueue(&w.rabbit, content("a"))
 		w.rabbit.ready[0].failures = 3
@@ -217,11 +217,11 @@ func TestAMessageAtItsLastDeliveryIsPublishedDespiteACut(t *testing.T) {
 }
 
 // An application has republished the messages with their headers. RabbitMQ keeps the count until a delivery fails.
-func TestACutDoublesNoMessageThatWasPublishedWithADeliveryCount(t *testing.T) {
+func TestPublisherDeliveryCountCausesNoDuplicates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, requeues := range []int64{0, 1, 19} {
 			for step := 1; step < 100; step++ {
-				w := newWorld()
+				w := newModel()
 				w.rabbit.limit, w.faults = 20, map[int]faultKind{step: lostFrame}
 				for i, body := range sample {
 					w.enqueue(&w.rabbit, format.WithCounts(content(string(body)), 20, 20))
@@ -235,9 +235,9 @@ func TestACutDoublesNoMessageThatWasPublishedWithADeliveryCount(t *testing.T) {
 	})
 }
 
-func TestAMessageMovesToRabbitMQWithoutItsCounts(t *testing.T) {
+func TestOutwardStripsDeliveryCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
+		w := newModel()
 		w.enqueue(&w.warren, format.WithCounts(content("a"), 2, 3))
 		w.move(t, Outward)
 		if c := w.rabbit.ready[0].content; strings.Contains(string(c), deliveryCount) || strings.Contains(string(c), acquiredCount) {
@@ -246,9 +246,9 @@ func TestAMessageMovesToRabbitMQWithoutItsCounts(t *testing.T) {
 	})
 }
 
-func TestALinkGivesUpARefusedMessageBeforeItsDeliveryLimit(t *testing.T) {
+func TestRejectedMessageReleasedBeforeDeliveryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := filled(Inward)
+		w := newFilledModel(Inward)
 		w.rabbit.limit, w.warren.capacity = 1, 1
 		if err := w.session(t, Inward); !errors.Is(err, ErrDeliveryLimit) {
 			t.Fatalf("got %v, want ErrDeliveryLimit", err)
@@ -259,9 +259,9 @@ func TestALinkGivesUpARefusedMessageBeforeItsDeliveryLimit(t *testing.T) {
 	})
 }
 
-func TestMessagesLeaveARabbitMQThatBlocksPublishers(t *testing.T) {
+func TestInwardWorksDuringAlarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := filled(Inward)
+		w := newFilledModel(Inward)
 		w.alarm = true
 		w.move(t, Inward)
 		if got := bodies(&w.warren); got != sample {
@@ -270,9 +270,9 @@ func TestMessagesLeaveARabbitMQThatBlocksPublishers(t *testing.T) {
 	})
 }
 
-func TestLargeMessagesReduceThePrefetchCount(t *testing.T) {
+func TestLargeMessagesReducePrefetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, large := newWorld(), content(strings.Repeat("x", 1<<20))
+		w, large := newModel(), content(strings.Repeat("x", 1<<20))
 		for range 24 {
 			w.enqueue(&w.warren, large)
 		}
@@ -283,9 +283,9 @@ func TestLargeMessagesReduceThePrefetchCount(t *testing.T) {
 	})
 }
 
-func TestOutwardKeepsTheRoutingKeyAndOnlyAPermittedUserID(t *testing.T) {
+func TestOutwardKeepsRoutingKeyAndFiltersUserID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
+		w := newModel()
 		for _, id := range []string{"link", "other"} {
 			w.enqueue(&w.warren, format.Encode("events", "key", format.Properties{Present: format.HasUserID, UserID: id}, nil))
 		}
@@ -297,9 +297,9 @@ func TestOutwardKeepsTheRoutingKeyAndOnlyAPermittedUserID(t *testing.T) {
 	})
 }
 
-func TestTheReportedRatePredictsTheEnd(t *testing.T) {
+func TestRatePredictsCompletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
+		w := newModel()
 		for range 8 * roundMax {
 			w.enqueue(&w.rabbit, content("a"))
 		}
@@ -322,9 +322,9 @@ func TestTheReportedRatePredictsTheEnd(t *testing.T) {
 }
 
 // The link waits only briefly for the messages of an interrupted round if it has to turn. Its own work is no such wait.
-func TestASlowTurnAfterACutDoublesNothing(t *testing.T) {
+func TestSlowReversalCausesNoDuplicates(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
-		w := filled(direction)
+		w := newFilledModel(direction)
 		w.faults = map[int]faultKind{step: lostResponse}
 		_ = w.session(t, direction)
 		w.onStep = func() { <-time.After(time.Second) }
@@ -337,13 +337,13 @@ func TestASlowTurnAfterACutDoublesNothing(t *testing.T) {
 }
 
 // A RabbitMQ node counts its uptime long before its queues have started. Until then they refuse messages.
-func TestACutWhileRabbitMQsQueueIsStoppedLosesNothing(t *testing.T) {
+func TestDisconnectWithStoppedQueueLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for step := range 30 {
-			w := filled(Outward)
+			w := newFilledModel(Outward)
 			w.rabbit.stopped = true
 			w.onStep = func() {
-				if w.faults == nil && w.doubtful > 0 { // the link has noted the first refusal
+				if w.faults == nil && w.inDoubt > 0 { // the link has noted the first refusal
 					w.faults = map[int]faultKind{w.steps + step: lostResponse}
 				}
 			}
@@ -355,13 +355,13 @@ func TestACutWhileRabbitMQsQueueIsStoppedLosesNothing(t *testing.T) {
 	})
 }
 
-func TestARefusalIsRememberedAcrossCuts(t *testing.T) {
+func TestRefusalPersistsAcrossDisconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for step := 1; step < 40; step++ {
-			w := filled(Outward)
+			w := newFilledModel(Outward)
 			w.rabbit.stopped = true
 			w.onStep = func() {
-				if w.faults == nil && w.doubtful > 0 { // the link has noted the first refusal
+				if w.faults == nil && w.inDoubt > 0 { // the link has noted the first refusal
 					w.faults = map[int]faultKind{w.steps + 10: lostResponse, w.steps + 10 + step: lostResponse}
 				}
 			}
@@ -373,10 +373,10 @@ func TestARefusalIsRememberedAcrossCuts(t *testing.T) {
 	})
 }
 
-func TestAReceiptProvesNothingOnARelayedConnection(t *testing.T) {
+func TestReceiptsIgnoredOnRelayedConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for step := 1; step < 40; step++ {
-			w := filled(Outward)
+			w := newFilledModel(Outward)
 			w.relayed, w.rabbit.stopped = true, true // only the ledger gets the publishes
 			w.faults = map[int]faultKind{step: lostResponse}
 			_ = w.session(t, Outward)
@@ -388,10 +388,10 @@ func TestAReceiptProvesNothingOnARelayedConnection(t *testing.T) {
 }
 
 // A queue that was declared again on another node is found only by the next session.
-func TestAReceiptProvesNothingIfTheQueueHasLeftTheLedgersNode(t *testing.T) {
+func TestReceiptsIgnoredAfterQueueMoves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for step := 1; step < 40; step++ {
-			w := filled(Outward)
+			w := newFilledModel(Outward)
 			w.rabbit.stopped, w.faults = true, map[int]faultKind{step: lostResponse}
 			_ = w.session(t, Outward)
 			w.relayed, w.rabbit.stopped = true, false
@@ -402,9 +402,9 @@ func TestAReceiptProvesNothingIfTheQueueHasLeftTheLedgersNode(t *testing.T) {
 }
 
 // Each cut after the acknowledgement of a round leaves entries whose messages never return.
-func TestTheEntriesOfCompletedRoundsDoNotDisplaceAnOpenRound(t *testing.T) {
+func TestStaleEntriesDoNotDisplaceOpenRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := filled(Outward)
+		w := newFilledModel(Outward)
 		stale := manifest{header: header{Direction: Outward}, open: make([]entry, carriedMax)}
 		w.enqueue(&w.ledger, format.Encode("", ledgerName, format.Properties{}, stale.encode()))
 		w.onStep = func() {
@@ -419,9 +419,9 @@ func TestTheEntriesOfCompletedRoundsDoNotDisplaceAnOpenRound(t *testing.T) {
 	})
 }
 
-func TestARestartOfTheLedgersProcessLosesNothing(t *testing.T) {
+func TestLedgerRestartLosesNothing(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
-		w := filled(direction)
+		w := newFilledModel(direction)
 		w.faults = map[int]faultKind{step: ledgerRestart}
 		w.move(t, direction)
 		_, destination := w.ends(direction)
@@ -430,10 +430,10 @@ func TestARestartOfTheLedgersProcessLosesNothing(t *testing.T) {
 }
 
 // The queue's process restarts during the round that a cut interrupts, so the link sees no refusal.
-func TestAReceiptProvesNothingIfTheQueueHasNotGrown(t *testing.T) {
+func TestReceiptsIgnoredIfQueueDidNotGrow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for step := 1; step < 60; step++ {
-			w := filled(Outward)
+			w := newFilledModel(Outward)
 			w.faults = map[int]faultKind{step: lostResponse}
 			w.onStep = func() { w.rabbit.stopped = w.steps == step }
 			w.move(t, Outward)
@@ -442,9 +442,9 @@ func TestAReceiptProvesNothingIfTheQueueHasNotGrown(t *testing.T) {
 	})
 }
 
-func TestALinkDoesNotConsumeWhileTheRulesForbidIt(t *testing.T) {
+func TestNoDrainPreventsConsuming(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, began := filled(Inward), time.Now()
+		w, began := newFilledModel(Inward), time.Now()
 		w.rabbit.noDrain = errors.New("delivery limit")
 		w.onStep = func() {
 			if time.Since(began) > time.Minute {
@@ -459,23 +459,23 @@ func TestALinkDoesNotConsumeWhileTheRulesForbidIt(t *testing.T) {
 	})
 }
 
-func TestAManifestOfLevel11IsBelieved(t *testing.T) {
+func TestLevel11ManifestTrusted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := filled(Outward)
+		w := newFilledModel(Outward)
 		old := manifest{header: header{Direction: Outward, WrittenMs: time.Now().UnixMilli()}, sending: []entry{{ID: [16]byte{7: 1}}}}
 		w.enqueue(&w.ledger, format.Encode("", ledgerName, format.Properties{Present: format.HasDeliveryMode, DeliveryMode: 2}, old.encode()))
 		w.enqueue(&w.ledger, content("a"))
 		w.enqueue(&w.rabbit, content("a"))
-		if w.move(t, Outward); bodies(&w.rabbit) != sample || w.doubtful > 0 {
-			t.Fatalf("got %q with %d possible duplicates, want %q", bodies(&w.rabbit), w.doubtful, sample)
+		if w.move(t, Outward); bodies(&w.rabbit) != sample || w.inDoubt > 0 {
+			t.Fatalf("got %q with %d possible duplicates, want %q", bodies(&w.rabbit), w.inDoubt, sample)
 		}
 	})
 }
 
 // Only the message that takes the last place cannot be repeated, because it might displace another.
-func TestATurnAtALengthLimitAfterACutDoublesAtMostOneMessage(t *testing.T) {
+func TestReversalAtLengthLimitDuplicatesAtMostOne(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
-		w := filled(direction)
+		w := newFilledModel(direction)
 		home, destination := w.ends(direction)
 		destination.length, w.faults = len(sample), map[int]faultKind{step: lostResponse}
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // the link may wait for room
@@ -488,10 +488,10 @@ func TestATurnAtALengthLimitAfterACutDoublesAtMostOneMessage(t *testing.T) {
 	})
 }
 
-func TestATurnAwaitsAnInterruptedRoundThatIsRepeatedSlowly(t *testing.T) {
+func TestReversalAwaitsSlowRedelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const backlog = 200
-		w := newWorld()
+		w := newModel()
 		for i := range backlog {
 			w.enqueue(&w.rabbit, content(fmt.Sprint(i)))
 		}
@@ -512,11 +512,11 @@ func TestATurnAwaitsAnInterruptedRoundThatIsRepeatedSlowly(t *testing.T) {
 }
 
 // The applications' consumers have returned their prefetch, and RabbitMQ puts the interrupted round behind that.
-func TestASessionAwaitsAnInterruptedRoundBehindReturnedMessages(t *testing.T) {
+func TestInterruptedRoundAwaitedBehindRequeued(t *testing.T) {
 	for _, then := range []Direction{Inward, Outward} {
 		synctest.Test(t, func(t *testing.T) {
 			const backlog = 130 * roundMax
-			w := newWorld()
+			w := newModel()
 			for i := range backlog {
 				w.enqueue(&w.rabbit, content(fmt.Sprint(i)))
 				w.rabbit.ready[i].redelivered = true
@@ -543,10 +543,10 @@ func TestASessionAwaitsAnInterruptedRoundBehindReturnedMessages(t *testing.T) {
 	}
 }
 
-func TestManyCutsBeforeARedeliveryDoubleNothing(t *testing.T) {
+func TestManyDisconnectsCauseNoDuplicates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const backlog, cuts = 60 * roundMax, 16
-		w := newWorld()
+		w := newModel()
 		for i := range backlog {
 			w.enqueue(&w.rabbit, content(fmt.Sprint(i)))
 			w.rabbit.ready[i].redelivered = true
@@ -571,9 +571,9 @@ func TestManyCutsBeforeARedeliveryDoubleNothing(t *testing.T) {
 }
 
 // RabbitMQ dead-letters the message instead, because a link consumes under a limit only with such a route.
-func TestAMessageAtItsLastDeliveryDisplacesNoOther(t *testing.T) {
+func TestLastDeliveryDisplacesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
+		w := newModel()
 		w.enqueue(&w.warren, content("old"))
 		w.enqueue(&w.rabbit, content("last"))
 		w.warren.length, w.rabbit.limit, w.rabbit.ready[0].failures = 1, 20, 20
@@ -591,10 +591,10 @@ func TestAMessageAtItsLastDeliveryDisplacesNoOther(t *testing.T) {
 	})
 }
 
-func TestARoundFitsAByteLimitThatCountsProperties(t *testing.T) {
+func TestRoundFitsByteLimitWithProperties(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit, size = 1000, 300
-		w := newWorld()
+		w := newModel()
 		for range 9 {
 			w.enqueue(&w.warren, format.Encode("", "", format.Properties{
 				Present: format.HasHeaders, Headers: mq.Table{{Key: "trace", Value: strings.Repeat("x", size)}},
@@ -619,10 +619,10 @@ func TestARoundFitsAByteLimitThatCountsProperties(t *testing.T) {
 	})
 }
 
-func TestALinkSendsNothingToAQueueWhoseLimitsAreUnknown(t *testing.T) {
+func TestUnknownLimitsBlockSending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const outage = time.Minute
-		w, began := newWorld(), time.Now()
+		w, began := newModel(), time.Now()
 		cfg := w.config(func() Direction { return Outward })
 		cfg.RemoteRules = func(context.Context) (Rules, error) {
 			if since := time.Since(began); since > 0 && since < outage {
@@ -647,10 +647,10 @@ func TestALinkSendsNothingToAQueueWhoseLimitsAreUnknown(t *testing.T) {
 	})
 }
 
-func TestACutDoublesNothingIfTheSourceDelaysRedeliveries(t *testing.T) {
+func TestDelayedRedeliveryCausesNoDuplicates(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		for then, delay := range map[Direction]time.Duration{direction: 2 * returnWait, Inward + Outward - direction: returnWait} {
-			w := filled(direction)
+			w := newFilledModel(direction)
 			source, _ := w.ends(direction)
 			source.delay, w.faults = delay, map[int]faultKind{step: lostResponse}
 			_ = w.session(t, direction)
@@ -663,10 +663,10 @@ func TestACutDoublesNothingIfTheSourceDelaysRedeliveries(t *testing.T) {
 }
 
 // The queue has a consumer, so its length does not reveal the refusals.
-func TestACutLosesNothingAtALimitThatIsNewerThanTheSession(t *testing.T) {
+func TestDisconnectAtNewLimitLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for step := 1; step < 60; step++ {
-			w := filled(Outward)
+			w := newFilledModel(Outward)
 			w.channels = []*modelChannel{{w: w, consumers: []*consumer{{queue: &w.rabbit}}}}
 			w.onStep = func() {
 				if w.faults == nil && len(w.rabbit.ready) > 0 {
