@@ -63,7 +63,7 @@ func TestLedgerPlacedOnConnectionNode(t *testing.T) {
 	}
 }
 
-// cutAPI loses the connection of each request whose URL contains lost.
+// cutAPI fails each request whose URL contains lost.
 type cutAPI struct {
 	fixedAPI
 	lost string
@@ -166,8 +166,8 @@ func TestFollowerOutageIsNotLeaderChange(t *testing.T) {
 	}
 }
 
-// A link believes the receipts of an interrupted round unless Rules.Bounded is set, and a refused message
-// has a receipt too. The statistics lack the policy of a new queue, and are slow to show a new policy.
+// A link trusts the receipts of an interrupted round unless Rules.Bounded is set, and a refused message has a
+// receipt too. The statistics lack the policy of a new queue, and are slow to show a new policy.
 func TestBoundedDetectedDespiteStaleStats(t *testing.T) {
 	const definition = `{"max-length":5,"overflow":"reject-publish"}`
 	for _, kind := range []string{"classic", "quorum"} {

@@ -46,7 +46,7 @@ func TestEditPausesShovelAfterInterruptedImport(t *testing.T) {
 	}
 }
 
-// fullNode refuses new vhosts until it has room.
+// fullNode rejects new vhosts until hasCapacity is set.
 type fullNode struct {
 	*managementtest.Node
 	hasCapacity bool
@@ -72,7 +72,7 @@ func TestShovelImportedAfterFailedVHostImport(t *testing.T) {
 	for _, n.hasCapacity = range []bool{false, true} {
 		o, err := (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.all)
 		if err != nil || (len(o.problems) == 0) != n.hasCapacity {
-			t.Fatalf("with room %v: problems %q, error %v", n.hasCapacity, o.problems, err)
+			t.Fatalf("with capacity %v: problems %q, error %v", n.hasCapacity, o.problems, err)
 		}
 	}
 	if n.View().Parameter("new", shovel.Component, "s") == nil {
@@ -113,7 +113,7 @@ func TestPollReportsMissingRoutes(t *testing.T) {
 	}
 }
 
-// stoppingNode refuses all changes after the next change of a policy, once it is told to stop.
+// stoppingNode, if stops is set, rejects all changes after the next policy change.
 type stoppingNode struct {
 	*managementtest.Node
 	stops, stopped bool

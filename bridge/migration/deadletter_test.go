@@ -12,7 +12,7 @@ import (
 	"warren/management/api"
 )
 
-// fixedAPI answers requests from a table of paths.
+// fixedAPI serves fixed responses by path.
 type fixedAPI map[string]string
 
 func (a fixedAPI) RoundTrip(r *http.Request) (*http.Response, error) {

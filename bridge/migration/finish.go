@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// stopWait is how long the links may take to stop in order.
+	// stopWait is how long the links may take to stop gracefully.
 	stopWait = 20 * time.Second
 	stopPoll = 200 * time.Millisecond
 )
@@ -138,7 +138,7 @@ func (s *Service) checkUnused(ctx context.Context, st *state, links uint32) erro
 	return nil
 }
 
-// stop asks the links to stop in order, and describes those that have not after stopWait.
+// stop asks the links to stop gracefully, and describes those that are still running after stopWait.
 func (s *Service) stop(ctx context.Context, st *state) (_ *state, running []string, err error) {
 	if st, err = s.update(ctx, st, func(st *state) { st.Stop = rand.Text() }); err != nil {
 		return st, nil, err

@@ -13,7 +13,7 @@ import (
 	"warren/management/definitions"
 )
 
-// importResult is the result of a poll's import.
+// importResult is the result of one poll's import.
 type importResult struct {
 	problems []string
 	// failed lists the vhosts in which an exchange, a queue, a binding or a policy has failed, or the vhost itself.
@@ -90,8 +90,8 @@ func (s *Service) importAll(ctx context.Context, all []definition) (leftOut []st
 	return plan.LeftOut, err
 }
 
-// importSingly imports one definition at a time, so that one fault does not delay the others.
-// It returns those that need no further attempt, and describes the exchanges, queues and bindings that were left out.
+// importSingly imports one definition at a time, so that one failure does not delay the others. It returns
+// those that need no further attempt, and describes the exchanges, queues and bindings that were left out.
 func (s *Service) importSingly(ctx context.Context, all []definition, o *importResult) (done []definition, missing []string) {
 	for _, d := range all {
 		routes := d.isContainer() || d.section.name == "bindings"

@@ -19,9 +19,9 @@ func TestRedeclaredQueueGetsBindings(t *testing.T) {
 		args     amqp.Table
 		onWarren func(pair, amqp.Table)
 	}{
-		"by the import":  {changed, func(pair, amqp.Table) {}},
-		"on both":        {changed, func(p pair, args amqp.Table) { p.new.DeclareQueue("orders", args) }},
-		"as status says": {nil, func(p pair, args amqp.Table) { <-time.After(10 * time.Second); p.new.DeclareQueue("orders", args) }},
+		"by the import":         {changed, func(pair, amqp.Table) {}},
+		"on both":               {changed, func(p pair, args amqp.Table) { p.new.DeclareQueue("orders", args) }},
+		"as the status advises": {nil, func(p pair, args amqp.Table) { <-time.After(10 * time.Second); p.new.DeclareQueue("orders", args) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(p pair) {

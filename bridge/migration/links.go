@@ -20,7 +20,7 @@ import (
 
 const (
 	reconnectDelay = time.Second
-	// topicSuffix tells a link's exchange from the fanout exchange that older nodes declare.
+	// topicSuffix distinguishes a link's exchange from the fanout exchange that older nodes declare.
 	topicSuffix = ".topic"
 )
 
@@ -33,8 +33,8 @@ const (
 	fieldProblems = "problems"
 )
 
-// Links returns the coordinator, and the link of each queue. A change of a queue's side does not
-// restart its link: the link turns by itself, between two rounds.
+// Links returns the coordinator, and the link of each queue. A change of a queue's side does not restart its
+// link: the link reverses its direction between two rounds.
 func (s *Service) Links(v *meta.View) []bridge.Link {
 	st := stateOf(v)
 	if st == nil || st.Finished {

@@ -148,7 +148,8 @@ func (l pausedLink) recordRunning(running bool) meta.Op {
 }
 
 // hasFixedStart reports whether the shovel will forward the messages that reach its stream from now on,
-// however late it starts. stored says that storeStart has succeeded, which does nothing for a malformed shovel.
+// however late it starts. stored is true if storeStart, which does nothing for a malformed shovel, has
+// succeeded.
 func (l pausedLink) hasFixedStart(v *meta.View, stored bool) bool {
 	_, malformed := shovel.Check("", "", []byte(l.parameter().Value))
 	return l.sourceQueue().isStream(v) && (l.hasNewerSource(v) || stored && malformed == nil)
@@ -177,7 +178,7 @@ func (s *Service) isValid(d definition) bool {
 	return err == nil
 }
 
-// mark returns the parameter that tells a shovel of the migration from this cluster's own of that name.
+// mark returns the parameter that distinguishes a shovel of the migration from a local one of the same name.
 func (l pausedLink) mark() meta.Parameter {
 	return parameter(l.text("vhost"), startedPrefix+shortName(l.identity()), true)
 }
@@ -204,7 +205,8 @@ func (s *Service) startLink(ctx context.Context, l pausedLink) error {
 	return s.setLink(ctx, l)
 }
 
-// setLink sets a paused link in this cluster. If the link is valid, it commits first before that.
+// setLink creates a paused link in this cluster. If the link is valid, the operations in first are committed
+// before it.
 func (s *Service) setLink(ctx context.Context, l pausedLink, first ...meta.Op) error {
 	plan, err := definitions.Read(fileOf([]definition{l.definition}), s.Metadata, "/")
 	if err != nil {

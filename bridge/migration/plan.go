@@ -34,7 +34,7 @@ type plan struct {
 	source    api.MigrationSource // with its AMQP addresses
 	view      *meta.View
 	theirs    inventory
-	importing *definitions.Plan // nil if the definitions have a fault
+	importing *definitions.Plan // nil if the definitions are invalid
 }
 
 // Plan describes what Start would do. It changes nothing on either broker.

@@ -97,7 +97,7 @@ func (r rabbitMQ) requestAt(ctx context.Context, base, method, path string, body
 	}
 	if resp.StatusCode/100 != 2 {
 		var refusal struct{ Reason string }
-		_ = json.Unmarshal(text, &refusal) // the status must do without it
+		_ = json.Unmarshal(text, &refusal) // without a reason, only the status is reported
 		byProxy := resp.StatusCode >= http.StatusBadGateway && resp.StatusCode <= http.StatusGatewayTimeout
 		return nil, !byProxy, fmt.Errorf("status %d %.300s", resp.StatusCode, refusal.Reason)
 	}
@@ -208,8 +208,9 @@ func (r rabbitMQ) queues(ctx context.Context) ([]remoteQueue, error) {
 	return slices.DeleteFunc(all, func(q remoteQueue) bool { return isMigrationObject(q.Name) }), err
 }
 
-// isMigrationObject reports whether a migration has made the queue, exchange or consumer of a name, or federation
-// has made it for such an exchange. Linking those queues would add exchanges, and so queues, without end.
+// isMigrationObject reports whether a migration created the queue, exchange or consumer with this name, or
+// federation created it for such an exchange. Linking those queues would add exchanges, and so queues,
+// without end.
 func isMigrationObject(name string) bool {
 	return strings.HasPrefix(name, rounds.Prefix) || strings.HasPrefix(name, "federation: ") && strings.Contains(name, rounds.Prefix)
 }
@@ -238,7 +239,8 @@ func (r rabbitMQ) health(ctx context.Context, p product, at objectKey) (h rounds
 	}
 	var term uint64
 	if h.Uptime == 0 {
-		// No receipt is believed now, so the term serves only the next session. A node that is down can delay it.
+		// No receipt is trusted in this state, so the term serves only the next session. A node that is down
+		// can delay it.
 		ctx, cancel := context.WithTimeout(ctx, termWait)
 		defer cancel()
 		term, _ = r.term(ctx, q)

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// renewInterval is the interval at which the coordinator uses RabbitMQ's queues that expire.
+	// renewInterval is how often the coordinator touches RabbitMQ's expiring queues.
 	renewInterval = 30 * time.Second
 	// expiryMin is the shortest expiry that leaves time for failovers and restarts between two renewals.
 	expiryMin = 5 * time.Minute

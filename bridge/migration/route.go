@@ -62,8 +62,9 @@ func (d definition) normalised() definition {
 	return d
 }
 
-// atRiskQueues returns the queues whose dead letters could be lost on another broker. For each it names an exchange,
-// a durable queue, a binding, a setting or a shovel that they can reach here, and that the other broker lacks.
+// atRiskQueues returns the queues whose dead letters could be lost on another broker. For each it names an
+// exchange, a durable queue, a binding, a setting or a shovel that they can reach here, and that the other
+// broker lacks.
 func (r routing) atRiskQueues(other routing) map[objectKey]string {
 	var pending []string
 	lacks, sources := map[string]string{}, map[string][]string{} // sources is by destination
@@ -138,7 +139,8 @@ func (r routing) queuesRoutingTo(lacks map[string]string) map[objectKey]string {
 	return queues
 }
 
-// routeGaps names a part of a queue's dead-letter route that each broker lacks. No message may move to such a broker.
+// routeGaps names, for each broker, a missing part of a queue's dead-letter route. No message may move to a
+// broker with a gap.
 type routeGaps struct {
 	Warren   string `json:"warren,omitempty"`
 	RabbitMQ string `json:"rabbitmq,omitempty"`

@@ -110,7 +110,7 @@ func (q remoteQueue) deliveryLimit(p product) int64 {
 	return q.limit("delivery-limit")
 }
 
-// rules returns the rules of a queue in RabbitMQ. deadLetters says that its dead letters have a route.
+// rules returns the rules of a queue in RabbitMQ. deadLetters is true if its dead letters have a route.
 func (q remoteQueue) rules(p product, deadLetters bool) rounds.Rules {
 	rules := rounds.Rules{Length: -1, Bytes: -1, TTLMs: q.limit("message-ttl"), Deliveries: q.deliveryLimit(p), DelayMs: q.retryDelayMs()}
 	rules.DeadLetters = deadLettersOf(func(key string) any { return cmp.Or(q.Arguments["x-"+key], q.Policy[key]) })
@@ -207,7 +207,7 @@ func (r rabbitMQ) policySet(ctx context.Context, p product, vhost string) func()
 	})
 }
 
-// refreshPolicy gives a queue of RabbitMQ its present policy, and reports whether that is known.
+// refreshPolicy sets the current policy of a RabbitMQ queue, and reports whether it is known.
 func (r rabbitMQ) refreshPolicy(ctx context.Context, q *remoteQueue, policies func() (policy.Set, error)) (known bool, _ error) {
 	if q.Type == "quorum" {
 		return true, r.readPolicy(ctx, q)
@@ -216,7 +216,8 @@ func (r rabbitMQ) refreshPolicy(ctx context.Context, q *remoteQueue, policies fu
 	return err == nil && q.derivePolicy(present), err
 }
 
-// readPolicy gives a quorum queue its present policy. Only this form of the request has it, and only for this type.
+// readPolicy sets the current policy of a quorum queue. Only this form of the request returns it, and only
+// for this type.
 func (r rabbitMQ) readPolicy(ctx context.Context, q *remoteQueue) error {
 	now, err := get[remoteQueue](ctx, r, "/api/queues/"+q.objectKey().path()+"?disable_stats=true")
 	if now.Policy != nil {
@@ -228,8 +229,9 @@ func (r rabbitMQ) readPolicy(ctx context.Context, q *remoteQueue) error {
 	return ignoreNotFound(err)
 }
 
-// derivePolicy gives a queue its present policy, and reports whether that is known. The API's value is from
-// the statistics, which are up to 40 s old, and have no policy for a new queue. It decides only among equal priorities.
+// derivePolicy computes a queue's current policy, and reports whether it is known. The API's value comes from
+// the statistics, which are up to 40 s old and have no policy for a new queue, so it is used only to break
+// ties between equal priorities.
 func (q *remoteQueue) derivePolicy(present policy.Set) (known bool) {
 	possible := present.Apply(policy.Target{VHost: q.VHost, Name: q.Name, Kind: kindOf(q.Type)})
 	for _, settings := range possible {

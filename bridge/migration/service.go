@@ -33,7 +33,7 @@ type Service struct {
 	Dialer *dial.Dialer
 }
 
-// currentMigration returns current metadata, and the migration in them.
+// currentMigration returns a current View and the migration's state. It fails if no migration is running.
 func (s *Service) currentMigration(ctx context.Context) (*meta.View, *state, error) {
 	current, err := s.Metadata.Current(ctx)
 	if err != nil {

@@ -53,7 +53,8 @@ func amqpURIs(source api.MigrationSource, vhost string) (all []uri.URI, _ error)
 	return all, nil
 }
 
-// dial connects to a vhost at the source. The connection's name tells it from the applications'.
+// dial connects to a vhost at the source. The connection's name distinguishes it from the applications'
+// connections.
 func (s *Service) dial(ctx context.Context, source api.MigrationSource, vhost, purpose string) (*client.Conn, error) {
 	uris, err := amqpURIs(source, vhost)
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 	"warren/management/api"
 )
 
-// The state of a migration is in parameters of an internal component, which operators can neither
-// read nor export. A parameter's name tells its kind.
+// The state of a migration is in parameters of an internal component, which operators can neither read nor
+// export. A parameter's name determines its kind.
 const (
 	component = string(bridge.Migration)
 
@@ -35,9 +35,9 @@ type state struct {
 	Source api.MigrationSource `json:"source"`
 	// OwnUsers existed only in this cluster at the start. They are not exported to RabbitMQ.
 	OwnUsers []string `json:"own_users,omitempty"`
-	// Stop, if set, asks all links to stop in order. Each reports the value when it has.
+	// Stop, if set, asks all links to stop gracefully. Each link reports the value once it has stopped.
 	Stop string `json:"stop,omitempty"`
-	// Finished says that the links are gone for good, and that the paused links are being started.
+	// Finished is set once the links have stopped permanently and the paused links are being started.
 	Finished bool `json:"finished,omitempty"`
 
 	stored *meta.Parameter
@@ -65,7 +65,7 @@ func (st *state) reread(v *meta.View) *state {
 	return nil
 }
 
-// objectKey names a queue.
+// objectKey identifies a queue or an exchange.
 type objectKey struct{ vhost, name string }
 
 func (at objectKey) String() string {
@@ -155,7 +155,7 @@ func replace(old *meta.Parameter, value any) meta.ParameterSwap {
 	return op
 }
 
-// shortName stands for a name within another name, which has to fit into 255 bytes.
+// shortName returns a hash of name, for use within another name that must fit into 255 bytes.
 func shortName(name string) string {
 	sum := sha256.Sum256([]byte(name))
 	return hex.EncodeToString(sum[:12])

@@ -11,7 +11,7 @@ import (
 	"warren/management/api"
 )
 
-// Status describes the migration. If RabbitMQ does not respond, it says so among the problems.
+// Status describes the migration. If RabbitMQ does not respond, that is listed among the problems.
 func (s *Service) Status(ctx context.Context) (api.MigrationStatus, error) {
 	v, st, err := s.currentMigration(ctx)
 	if err != nil {

@@ -31,8 +31,8 @@ func (b Broker) DeliveryLimit() int64 {
 	return defaultDeliveryLimit
 }
 
-// typeOfKey returns the only type of queue, as an apply-to, for which RabbitMQ accepts a key, or "".
-// The keys for streams are left to meta.Policy.Suits.
+// typeOfKey returns the only type of queue, as an apply-to, for which RabbitMQ accepts a key, or "". The keys
+// for streams are left to meta.Policy.AppliesToKind.
 func (b Broker) typeOfKey(key string) string {
 	switch key {
 	case "queue-mode", "queue-master-locator", "ha-mode", "ha-params", "ha-sync-mode", "ha-promote-on-shutdown", "ha-promote-on-failure":
@@ -63,7 +63,7 @@ func (b Broker) characters(text string) string {
 	return string(each)
 }
 
-// compile makes a policy suit queues and streams as it does on the broker, and match the characters of their names.
+// compile prepares a policy to match queue types and names as it does on the broker.
 func (b Broker) compile(p *meta.Policy) error {
 	if all, pattern := p.Definition, p.Pattern; b != Warren {
 		defer func() { p.Definition, p.Pattern = all, pattern }()
@@ -74,7 +74,7 @@ func (b Broker) compile(p *meta.Policy) error {
 }
 
 // QueueType returns the only type of queue, apart from streams, that supports all keys of a policy, or "".
-// RabbitMQ gives other queues the next policy. streamsToo says that streams support the keys as well.
+// RabbitMQ gives other queues the next policy. streamsToo is true if streams support the keys as well.
 func (b Broker) QueueType(p meta.Policy) (only string, streamsToo bool) {
 	if b == Warren {
 		return "", false

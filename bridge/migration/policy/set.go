@@ -49,7 +49,7 @@ func NewSet(b Broker, all ...meta.Policy) Set {
 	return Set{broker: b, ranked: map[rank][]*rule{}}.With(all...)
 }
 
-// Of returns the policies of this cluster.
+// FromView returns the policies of this cluster.
 func Of(v *meta.View) Set {
 	var all []meta.Policy
 	for vhost := range v.VHosts() {
@@ -91,7 +91,7 @@ func (r *rule) mayMatch(b Broker, t Target) bool {
 	return r.Matches(t.Kind, b.characters(t.Name)) || r.unsure && r.Suits(t.Kind)
 }
 
-// Reached returns the targets that a policy may match.
+// MatchingTargets returns the targets that a policy may match.
 func (b Broker) Reached(p meta.Policy, all []Target) []Target {
 	r := NewSet(b, p).ranked[rank{p.VHost, p.Operator}][0]
 	return slices.DeleteFunc(slices.Clone(all), func(t Target) bool { return t.VHost != p.VHost || !r.mayMatch(b, t) })

@@ -66,8 +66,8 @@ func (s Settings) limit(key string) int64 {
 	return -1
 }
 
-// dropsHead reports whether a full queue discards messages instead of refusing them.
-// RabbitMQ's quorum queues take reject-publish-dlx for drop-head, and prefer a policy to the argument.
+// dropsHead reports whether a full queue discards messages instead of refusing them. RabbitMQ's quorum queues
+// treat reject-publish-dlx as drop-head, and prefer a policy to the argument.
 func (s Settings) dropsHead() bool {
 	overflow := s.value("overflow")
 	if s.broker != Warren && s.kind == meta.ApplyToQuorum {
@@ -121,7 +121,7 @@ type Risk struct {
 	Target Target
 	Key    string
 	Policy string // in force for the target; "" if there is none
-	// Default says that the brokers differ only in their default delivery limits.
+	// Default is set if the brokers differ only in their default delivery limits.
 	Default bool
 }
 

@@ -26,9 +26,9 @@ type Channel interface {
 	RequestIdentities(context.Context) error
 	Deduplicate(ctx context.Context, window, epoch uint64, keys uint32) error
 
-	// Extended reports whether the broker is a Warren.
+	// Extended reports whether the broker is Warren.
 	Extended() bool
-	// Share is that of client.Conn.
+	// Share returns client.Conn.Share.
 	Share() int
 	// Receive returns the deliveries and confirms that have arrived. If there are none, it waits
 	// for at most wait. It may return both items and an error.

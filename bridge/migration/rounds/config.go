@@ -31,15 +31,15 @@ type Config struct {
 	Remote, Local func(context.Context) (Channel, error)
 	// Window and Epoch are the arguments of Channel.Deduplicate.
 	Window, Epoch uint64
-	// RemoteRules and LocalRules return the present rules of the queue in RabbitMQ and in this cluster.
+	// RemoteRules and LocalRules return the current rules of the queue in RabbitMQ and in this cluster.
 	RemoteRules func(context.Context) (Rules, error)
 	LocalRules  func() Rules
-	// MayClaim reports whether RabbitMQ accepts a user_id from the link.
+	// AllowsUserID reports whether RabbitMQ accepts a user_id from the link.
 	MayClaim func(userID string) bool
 
 	// Wanted returns the direction that the metadata asks for.
 	Wanted func() Direction
-	// Inspect asks RabbitMQ's management API.
+	// Inspect queries RabbitMQ's management API.
 	Inspect func(context.Context) (Health, error)
 	// Begun is true if Record has been called for this link, on any node.
 	Begun bool
@@ -54,8 +54,8 @@ type Health struct {
 	Uptime time.Duration // the shortest of all nodes; 0 if one is down or cut off, or the queue does not run
 	Alarm  bool          // publishers are blocked
 	Leader uint64        // changes with the queue's leader, and with its Raft term
-	// Relayed says that the link's connection ends at another node than the ledger or a classic queue.
-	// RabbitMQ can then drop a publish or an acknowledgement for one of the two and not for the other,
+	// Relayed is set if the link is connected to another node than the one with the ledger or a classic
+	// queue. RabbitMQ can then drop a publish or an acknowledgement for one of the two and not for the other,
 	// without closing the channel, so the ledger proves nothing.
 	Relayed bool
 }

@@ -19,7 +19,8 @@ const (
 
 	// The headers of a manifest's message. Versions that do not know them read only its body.
 	lengthHeader = "length" // see manifest.length
-	// pairedHeader says that a transient copy follows. RabbitMQ drops that copy when the ledger's process restarts.
+	// pairedHeader marks that a transient copy follows. RabbitMQ drops that copy when the ledger's process
+	// restarts.
 	pairedHeader = "paired"
 )
 
@@ -54,8 +55,8 @@ func DeclareLedger(name string) mq.QueueDeclare {
 	}}
 }
 
-// open locks the ledger, which must exist, and returns its latest manifest, or nil, and the number of receipts after it.
-// begun says that an earlier session has written a manifest.
+// open locks the ledger, which must exist, and returns its latest manifest, or nil, and the number of
+// receipts after it. begun is true if an earlier session has written a manifest.
 func (l *ledger) open(ctx context.Context, begun bool) (m *manifest, receipts int, err error) {
 	found, err := l.Change(ctx, mq.QueueDeclare{Name: l.name, Passive: true})
 	if err != nil {
@@ -70,7 +71,7 @@ func (l *ledger) open(ctx context.Context, begun bool) (m *manifest, receipts in
 	if err := l.await(ctx, func() bool { return len(l.tags) >= int(found.Messages) }); err != nil {
 		return nil, 0, err
 	}
-	// A Warren ends the previous consumer a moment before it returns that consumer's messages.
+	// A Warren broker ends the previous consumer shortly before it requeues that consumer's messages.
 	until := time.Now().Add(manifestWait)
 	if err := l.await(ctx, func() bool { return !begun || l.latest != nil || time.Now().After(until) }); err != nil {
 		return nil, 0, err

@@ -21,13 +21,15 @@ type entry struct {
 // manifest is the state of a link, as a message in its ledger.
 type manifest struct {
 	header
-	// open are the messages that the source has not been told to remove. Outward, RabbitMQ has taken them.
+	// open are the messages that have not been acknowledged at the source. Outward, RabbitMQ has accepted
+	// them.
 	open []entry
 	// sending are the messages that are published to RabbitMQ after this manifest, in their order.
 	sending []entry
 	// length is that of RabbitMQ's queue before those messages, if it had no consumers.
 	length *int64
-	// unreliable says that there is evidence of a restart of the ledger's or the queue's process. It is not stored.
+	// unreliable is set if there is evidence of a restart of the ledger's or the queue's process. It is not
+	// stored.
 	unreliable bool
 }
 
@@ -69,11 +71,11 @@ func parseManifest(b []byte) (*manifest, error) {
 	return m, err
 }
 
-// recover returns the entries that are certain after an interruption, and the number of other
-// messages that may arrive twice. receipts is the number of receipts that follow m in the ledger.
+// recover returns the entries that are certain after an interruption, and the number of other messages that
+// may arrive twice. receipts is the number of receipts that follow m in the ledger.
 //
-// The ledger and the migrated queue change together only on one node that keeps running. An entry
-// that is wrongly believed loses a message, so every doubt is resolved towards a duplicate.
+// The ledger and the migrated queue change together only on one node that keeps running. Wrongly trusting an
+// entry loses a message, so every doubt is resolved towards a duplicate.
 func (m *manifest) recover(receipts int, now Health, identities bool) (certain []entry, inDoubt int) {
 	steady := !m.unreliable && !m.Relayed && !now.Relayed && now.Uptime > time.Since(time.UnixMilli(m.WrittenMs))+clockMargin
 	switch {
@@ -82,7 +84,7 @@ func (m *manifest) recover(receipts int, now Health, identities bool) (certain [
 	case m.Direction == Inward:
 		return nil, len(m.open) + int(m.Recent)
 	case !steady || m.Refusing || m.Leader != now.Leader:
-		return m.open, len(m.sending) // a receipt does not prove that the queue took its message
+		return m.open, len(m.sending) // a receipt does not prove that the queue accepted its message
 	}
 	sent := min(receipts, len(m.sending))
 	if m.Expiring {

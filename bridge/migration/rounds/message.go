@@ -78,7 +78,7 @@ func failuresIn(headers mq.Table) int64 {
 	return failures
 }
 
-// confirm applies the destination's verdicts to a round, and reports whether all have arrived.
+// confirm applies the destination's confirms and nacks to a round, and reports whether all have arrived.
 func confirm(round []*message, confirms []client.Confirm) (complete bool) {
 	waiting := slices.DeleteFunc(slices.Clone(round), func(m *message) bool { return m.seq == 0 })
 	for _, c := range confirms {

@@ -15,8 +15,8 @@ import (
 	"warren/mq/format"
 )
 
-// This file models both brokers, in the goroutine of the session. Each frame from the link is a
-// step, at which a fault can strike.
+// This file models both brokers, in the goroutine of the session. Each frame from the link is a step, at
+// which a fault can be injected.
 
 const (
 	queueName  = "orders"

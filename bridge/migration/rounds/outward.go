@@ -150,7 +150,8 @@ func (s *session) send(ctx context.Context, sending []*message) (err error) {
 	})
 }
 
-// replaceReceipts replaces the receipts by the list of confirmed messages, since a refused message has a receipt too.
+// replaceReceipts replaces the receipts with the list of confirmed messages, since a refused message has a
+// receipt too.
 func (s *session) replaceReceipts(ctx context.Context, sent []*message) error {
 	refused := 0
 	for _, m := range sent {

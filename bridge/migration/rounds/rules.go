@@ -17,20 +17,22 @@ const rulesMaxAge = 5 * time.Second
 type Rules struct {
 	// Length and Bytes are the limits beyond which the queue drops or dead-letters messages.
 	Length, Bytes int64
-	// Bounded says that RabbitMQ's queue may refuse messages when it is full.
+	// Bounded is set if RabbitMQ's queue may refuse messages when it is full.
 	Bounded bool
-	// CountsProperties says that Bytes covers the properties of messages as well as their bodies.
+	// CountsProperties is set if Bytes covers the properties of messages as well as their bodies.
 	CountsProperties bool
 	TTLMs            int64
 	// DeadLetters describes the route of the queue's dead letters; "" if it has none.
 	DeadLetters string
-	// Deliveries is the delivery limit, if a link's cut connection counts towards it.
+	// Deliveries is the delivery limit, if a link's lost connection counts towards it.
 	Deliveries int64
 	// DelayMs is the longest that a message waits before it is delivered again.
 	DelayMs int64
-	// NoDrain says why a link must not consume from the queue, and NoFill why it must not publish to it.
+	// NoDrain is the reason why a link must not consume from the queue, and NoFill why it must not publish to
+	// it.
 	NoDrain, NoFill error
-	// NoRoute says why the queue's messages must stay in it. Unlike NoDrain, it makes consuming useless but not harmful.
+	// NoRoute is the reason why the queue's messages must stay in it. Unlike NoDrain, it makes consuming
+	// useless but not harmful.
 	NoRoute error
 }
 
@@ -110,7 +112,7 @@ func (s *session) admit(ctx context.Context, round []*message) (_ []*message, re
 	return round, nil
 }
 
-// capacity returns how many messages and bytes the destination can take. AMQP reveals only a queue's
+// capacity returns how many messages and bytes the destination can accept. AMQP reveals only a queue's
 // length, so its bytes are known only while it is empty.
 func (s *session) capacity(ctx context.Context, limits Rules, wanted int64) (length, bytes int64, err error) {
 	var found mq.Reply
@@ -127,7 +129,8 @@ func (s *session) capacity(ctx context.Context, limits Rules, wanted int64) (len
 	}
 	if length, bytes = wanted, -1; limits.Length >= 0 {
 		length = limits.Length - int64(found.Messages)
-		// An interrupted round can be repeated only while a place is free, so the last place gets its own round.
+		// An interrupted round can be repeated only while a slot is free, so the last slot gets its own
+		// round.
 		if s.direction == Inward && length > 1 {
 			length--
 		}

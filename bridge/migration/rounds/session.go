@@ -17,7 +17,7 @@ const (
 	// carriedMax bounds the entries of earlier sessions.
 	carriedMax = 8 * roundMax
 
-	// tick is the longest wait between two looks at the wanted direction.
+	// tick is the longest wait between two checks of the wanted direction.
 	tick = 500 * time.Millisecond
 	// stepTimeout limits each exchange with a broker.
 	stepTimeout = 30 * time.Second
@@ -57,10 +57,10 @@ type session struct {
 	recent  int // see header.Recent
 	written time.Time
 	length  *int64 // see manifest.length
-	// refusal is why the destination did not take the latest round, and refused is since when.
+	// refusal is why the destination did not accept the latest round, and refused is when the refusals began.
 	refusal error
 	refused time.Time
-	// refusing says that RabbitMQ's queue refused the latest publishes, possibly those of an earlier session.
+	// refusing is set if RabbitMQ's queue refused the latest publishes, possibly those of an earlier session.
 	refusing bool
 }
 
@@ -168,7 +168,7 @@ func (s *session) resume(last *manifest, receipts int) (inDoubt int) {
 
 // advance receives messages and moves one round. It reports whether the session is complete.
 func (s *session) advance(ctx context.Context) (done bool, err error) {
-	// A slow step does not count in full, because the link does not look for messages meanwhile.
+	// A slow step does not count in full, because the link does not receive messages meanwhile.
 	defer func(began time.Time) { s.waited += min(time.Since(began), tick) }(time.Now())
 	leaving := s.Wanted() != s.direction
 	if err := step(ctx, func(ctx context.Context) error { return s.maintain(ctx, leaving) }); err != nil {
@@ -189,7 +189,7 @@ func (s *session) advance(ctx context.Context) (done bool, err error) {
 	return false, s.backOff(ctx, leaving)
 }
 
-// checkSource notes whether the link may consume.
+// checkSource determines whether the link may consume.
 func (s *session) checkSource(ctx context.Context, leaving bool) {
 	if s.consumeErr != nil {
 		s.refreshRules(ctx, rulesMaxAge)
@@ -244,8 +244,9 @@ func (s *session) maintain(ctx context.Context, leaving bool) error {
 	return s.write(ctx, nil)
 }
 
-// redeliveryTimeoutMs returns how long the session expects another message of an interrupted round. A cut starts
-// the source's retry delay. A session that has to end waits out only a short one, because it holds up the turn.
+// redeliveryTimeoutMs returns how long the session waits for another message of an interrupted round. A
+// disconnect starts the source's retry delay. A session that has to end waits out only a short delay, because
+// it holds up the change of direction.
 func (s *session) redeliveryTimeoutMs(leaving bool) int64 {
 	source, _ := s.rules()
 	if leaving {
@@ -274,13 +275,13 @@ func (s *session) hold(d client.Delivery) {
 	}
 }
 
-// nextRound returns the oldest messages. After a refusal it returns one, which keeps the others in order.
-// A cut adds the round to the carried entries, so rounds shrink while those fill up: fifty cuts fit.
+// nextRound returns the oldest messages. After a refusal it returns one, which keeps the others in order. A
+// disconnect adds the round to the carried entries, so rounds shrink as those fill up: fifty disconnects fit.
 // New messages never join the rest of a refused round, because their numbers would displace its keys.
 func (s *session) nextRound() []*message {
 	n, bytes, capacity := 1, s.held[0].size(), carriedMax-len(s.carried)
 	for _, m := range s.held {
-		if m.listed { // a cut carries it again
+		if m.listed { // a disconnect would carry it again
 			capacity--
 		}
 	}
@@ -292,7 +293,7 @@ func (s *session) nextRound() []*message {
 	return slices.Clone(s.held[:n])
 }
 
-// acknowledge adds the messages that the destination has taken to the source's transaction.
+// acknowledge adds the messages that the destination has accepted to the source's transaction.
 func (s *session) acknowledge(round []*message) {
 	s.recent = 0
 	for _, m := range round {
@@ -311,7 +312,8 @@ func (s *session) acknowledge(round []*message) {
 func (s *session) write(ctx context.Context, sending []*message) error {
 	s.written = time.Now()
 	if s.health.Alarm {
-		// A publish would block the connection. The next session finds no manifest, and counts a round as doubtful.
+		// A publish would block the connection. The next session finds no manifest, and counts one round as
+		// in doubt.
 		return s.ledger.clear(ctx)
 	}
 	m := manifest{open: slices.Clone(s.carried), header: header{
@@ -332,7 +334,8 @@ func (s *session) write(ctx context.Context, sending []*message) error {
 	return s.ledger.write(ctx, m)
 }
 
-// finishRound notes the outcome of a round: nil, or why the destination did not take all of it.
+// finishRound records the outcome of a round. refusal is nil, or why the destination did not accept all of
+// it.
 func (s *session) finishRound(forwarded int, refusal error) {
 	if s.refusal == nil {
 		s.refused = time.Now()

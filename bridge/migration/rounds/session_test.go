@@ -13,14 +13,14 @@ import (
 	"warren/mq/format"
 )
 
-// sample has equal messages in a row, so a round cannot be told from the next by its content.
+// sample has runs of equal messages, so rounds cannot be distinguished by their content.
 const sample = "aaaaaaaaaabaab"
 
 func content(body string) mq.Content {
 	return format.Encode("events", "key", format.Properties{}, []byte(body))
 }
 
-// newFilledModel returns a world with the sample at the source. An earlier consumer has returned all of it.
+// newFilledModel returns a model with the sample at the source. An earlier consumer has requeued all of it.
 func newFilledModel(direction Direction) *model {
 	w := newModel()
 	source, _ := w.ends(direction)
@@ -97,7 +97,7 @@ func atEveryStep(t *testing.T, test func(t *testing.T, direction Direction, step
 func TestDisconnectKeepsExactlyOnceAndOrder(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		for _, kind := range []faultKind{lostFrame, lostResponse, lateFrame} {
-			for _, later := range []int{0, 8 + step%11, 19 + step%23} { // a second cut during the recovery
+			for _, later := range []int{0, 8 + step%11, 19 + step%23} { // a second disconnect during the recovery
 				w := newFilledModel(direction)
 				w.rabbit.limit = 20 // redeliveries get headers
 				w.faults = map[int]faultKind{step + later: faultKind(step % 3), step: kind}
@@ -321,7 +321,8 @@ func TestRatePredictsCompletion(t *testing.T) {
 	})
 }
 
-// The link waits only briefly for the messages of an interrupted round if it has to turn. Its own work is no such wait.
+// A link that has to reverse waits only briefly for the messages of an interrupted round. Time spent on its
+// own work does not count.
 func TestSlowReversalCausesNoDuplicates(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		w := newFilledModel(direction)
@@ -472,13 +473,13 @@ func TestLevel11ManifestTrusted(t *testing.T) {
 	})
 }
 
-// Only the message that takes the last place cannot be repeated, because it might displace another.
+// Only the message that fills the last slot cannot be repeated, because it might displace another.
 func TestReversalAtLengthLimitDuplicatesAtMostOne(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		w := newFilledModel(direction)
 		home, destination := w.ends(direction)
 		destination.length, w.faults = len(sample), map[int]faultKind{step: lostResponse}
-		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // the link may wait for room
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // the link may wait for capacity
 		defer cancel()
 		_ = Run(ctx, w.config(func() Direction { return direction }))
 		w.move(t, Inward+Outward-direction)
