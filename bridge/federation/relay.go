@@ -68,7 +68,7 @@ func lockName(queue string) string { return queue + " L" }
 
 // lock declares an exclusive queue that guards the deletion of a link's relays and queue. Without it, two
 // connections could each delete the relay that the other keeps: those of two upstreams that are one cluster,
-// or those of a link's former and present hosts. The lock ends with its connection at the latest.
+// or those of a link's former and current hosts. The lock ends with its connection at the latest.
 func lock(ctx context.Context, c *client.Conn, queue string) error {
 	_, err := pump.Change(ctx, c, exclusiveQueue(lockName(queue)))
 	if pump.HasCode(err, mq.ResourceLocked) {

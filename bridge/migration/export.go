@@ -99,7 +99,7 @@ func selectNew(v *meta.View, st *state, ours, theirs []definition) (missing []de
 }
 
 // selectPolicies returns the policies to create, in order. None makes a queue or exchange of RabbitMQ discard more
-// than under the present policies and those before it, so the export may stop after any of them.
+// than under the current policies and those before it, so the export may stop after any of them.
 func selectPolicies(missing []definition, present policy.Set, theirs inventory, ours []definition) (selected []definition, notes []string) {
 	sortby.StableFunc(missing, func(a, b definition) int { return cmp.Compare(b.asPolicy().Priority, a.asPolicy().Priority) })
 	there, here := targetsOf(theirs.all), targetsOf(ours)

@@ -63,7 +63,7 @@ func (p *pump) publish() {
 	publishings := make([]client.Publishing, len(batch))
 	for i, e := range batch {
 		publishings[i] = e.publishing
-		publishings[i].Evidence.Round = p.once.round
+		publishings[i].Evidence.Round = p.dedup.round
 	}
 	// Early acknowledgements need a destination that is known to accept messages. Otherwise each
 	// attempt of a broken link would lose some.
@@ -105,7 +105,7 @@ func (p *pump) confirm() error {
 			d.window, d.backoff, d.accepting = min(d.window+accepted, int(p.Prefetch)), 0, true
 		}
 	}
-	if len(p.refused) > 0 && p.inFlight == 0 && d.retryTimer == nil && !p.once.confirming {
+	if len(p.refused) > 0 && p.inFlight == 0 && d.retryTimer == nil && !p.dedup.confirming {
 		d.window, d.backoff = 1, min(max(2*d.backoff, backoffMin), backoffMax)
 		d.retryTimer = time.After(d.backoff)
 	}
@@ -124,7 +124,7 @@ func (p *pump) blocked() string {
 	if reason := p.ends.Destination.Blocked(); reason != "" {
 		return reason
 	}
-	if p.destination.backoff > 0 && p.once.enabled && p.once.round == 0 {
+	if p.destination.backoff > 0 && p.dedup.enabled && p.dedup.round == 0 {
 		return "the destination rejects messages; a queue is full or unavailable, or this cluster was restored from a copy and the link must be renamed"
 	}
 	if p.destination.backoff > 0 {

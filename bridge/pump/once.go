@@ -66,12 +66,12 @@ func (p *pump) enableDedup(ctx context.Context) error {
 	if err := p.destination.ch.Deduplicate(ctx, window, p.host.Epoch(), windowKeys*uint32(p.Prefetch)); err != nil {
 		return destinationError(err)
 	}
-	p.once.enabled, p.source.transactional = true, true
+	p.dedup.enabled, p.source.transactional = true, true
 	if p.ends.Destination.TakesEvidence() {
-		p.once.round, p.once.checksums = 1, view.Level() >= meta.LevelRefusals
+		p.dedup.round, p.dedup.checksums = 1, view.Level() >= meta.LevelRefusals
 	}
 	if !identities {
-		p.once.scope = p.dedupScope()
+		p.dedup.scope = p.dedupScope()
 	} else if err := p.source.ch.RequestIdentities(ctx); err != nil {
 		return sourceError(err)
 	}
@@ -93,15 +93,15 @@ func (p *pump) dedupScope() string {
 // identify gives the latest admitted message its number, and its key if it has one.
 func (p *pump) identify(m *client.Publishing, d *client.Delivery) {
 	m.Key, m.Number = d.Identity, uint64(p.count.admitted)
-	if p.once.scope == "" {
+	if p.dedup.scope == "" {
 		m.Evidence.Fresh = !d.Redelivered
 		if isStreamed(d.Content) {
 			p.identifyStreamed(m)
 		}
-		if d.Redelivered && p.once.enabled {
-			p.once.heldFrom, p.once.heldTo = cmp.Or(p.once.heldFrom, m.Number), m.Number
+		if d.Redelivered && p.dedup.enabled {
+			p.dedup.heldFrom, p.dedup.heldTo = cmp.Or(p.dedup.heldFrom, m.Number), m.Number
 		}
-		if p.once.checksums {
+		if p.dedup.checksums {
 			// Whether a delivery shows BCC depends on the source's version and bindings.
 			m.Evidence.Checksum = format.PropertiesChecksum(format.WithoutCopies(d.Content))
 		}
@@ -112,7 +112,7 @@ func (p *pump) identify(m *client.Publishing, d *client.Delivery) {
 		if p.Buffer { // it keeps its name when it is bound to another exchange or key
 			fields = append(fields, mq.Field{Value: string(d.Content.Exchange())}, mq.Field{Value: string(d.Content.RoutingKey())})
 		}
-		sum := sha256.Sum256(fieldtable.Append([]byte(p.once.scope), fields))
+		sum := sha256.Sum256(fieldtable.Append([]byte(p.dedup.scope), fields))
 		m.Key = [16]byte(sum[:])
 	}
 }
@@ -141,19 +141,19 @@ func dedupValue(c mq.Content, name string) (value any, ok bool) {
 // the link, so after several the pump confirms its host, which lets it pass the fence of a host that was lost
 // in a restore. It publishes nothing meanwhile: each nack must precede the confirmation.
 func (p *pump) nextRound() {
-	if p.once.round == 0 || p.destination.backoff < confirmAfter {
+	if p.dedup.round == 0 || p.destination.backoff < confirmAfter {
 		p.retry()
 		return
 	}
 	var confirmed bool
-	p.startCall(&p.once.confirming, func(ctx context.Context) error {
+	p.startCall(&p.dedup.confirming, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, backoffMax)
 		defer cancel()
 		confirmed = p.host.Confirm(ctx) == nil
 		return nil
 	}, func() {
 		if confirmed {
-			p.once.round++
+			p.dedup.round++
 		}
 		p.retry()
 	})
@@ -162,7 +162,7 @@ func (p *pump) nextRound() {
 // confirmRedeliveries confirms the host before it publishes a redelivered message. A successor may
 // have received that message as fresh, and the destination would then take it from both.
 func (p *pump) confirmRedeliveries() {
-	o := &p.once
+	o := &p.dedup
 	if o.heldFrom == 0 || o.confirmingHeld {
 		return
 	}
@@ -183,7 +183,7 @@ func (p *pump) confirmRedeliveries() {
 
 // awaitsCommit reports whether the first waiting message may be published only after more have been settled.
 func (p *pump) awaitsCommit() bool {
-	return p.once.enabled && (p.waiting[0].publishing.Number > p.leadLimit() || p.checkpointCapacity() <= 0 && !p.count.saving)
+	return p.dedup.enabled && (p.waiting[0].publishing.Number > p.leadLimit() || p.checkpointCapacity() <= 0 && !p.count.saving)
 }
 
 // leadLimit returns the highest number that may be published before the next commit.
@@ -192,12 +192,12 @@ func (p *pump) leadLimit() uint64 { return uint64(p.count.settled) + leadMax*uin
 // windowCapacity returns how many of the waiting messages may be published before the next commit
 // or confirmation of the host.
 func (p *pump) windowCapacity() int {
-	if !p.once.enabled {
+	if !p.dedup.enabled {
 		return len(p.waiting)
 	}
 	limit := p.leadLimit()
-	if p.once.heldFrom > 0 {
-		limit = min(limit, p.once.heldFrom-1)
+	if p.dedup.heldFrom > 0 {
+		limit = min(limit, p.dedup.heldFrom-1)
 	}
 	return sort.Search(len(p.waiting), func(i int) bool { return p.waiting[i].publishing.Number > limit })
 }

@@ -16,8 +16,8 @@ func TestPollWithoutIdentitiesDisablesDedup(t *testing.T) {
 		_, ends.Source = newPeer(t, "4.3.0", level11)
 		_, ends.Destination = newPeer(t, "4.3.0", level11)
 		p := &pump{Config: Config{Poll: true, AckMode: OnConfirm}, ends: ends}
-		if err := p.enableDedup(t.Context()); err != nil || p.once.enabled || !ends.Source.Extended() {
-			t.Errorf("error %v, deduplication %v, extended %v", err, p.once.enabled, ends.Source.Extended())
+		if err := p.enableDedup(t.Context()); err != nil || p.dedup.enabled || !ends.Source.Extended() {
+			t.Errorf("error %v, deduplication %v, extended %v", err, p.dedup.enabled, ends.Source.Extended())
 		}
 	})
 }

@@ -30,7 +30,7 @@ type pump struct {
 	destination destination
 	backlog     backlog
 	count       count
-	once        dedupState
+	dedup       dedupState
 
 	// Asynchronous calls run in callCtx, which outlives the context of Run. Each sends one function to
 	// results.
@@ -168,7 +168,7 @@ func (p *pump) report() {
 	d := &p.destination
 	now := bridge.Progress{
 		Running: p.source.established, Blocked: p.blocked(), Pending: p.pending(), Backlog: p.backlog.messages,
-		Remaining: p.remaining(), Once: p.once.enabled, Forwarded: d.unreported, InDoubt: d.inDoubt,
+		Remaining: p.remaining(), Once: p.dedup.enabled, Forwarded: d.unreported, InDoubt: d.inDoubt,
 	}
 	d.unreported, d.inDoubt = 0, 0
 	if e := p.oldest(); e != nil {

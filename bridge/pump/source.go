@@ -168,7 +168,7 @@ func (p *pump) ackReleased(all bool) (n int) {
 	if n > 0 {
 		p.source.ch.Ack(last, true)
 	}
-	if all && !p.once.enabled {
+	if all && !p.dedup.enabled {
 		for _, tag := range p.takeReleased() {
 			p.source.ch.Ack(tag, false)
 			n++

@@ -20,7 +20,7 @@ const (
 // intake is the state of the consumer at the source.
 type intake struct {
 	consuming bool
-	prefetch  int // of the present or the next consumer
+	prefetch  int // of the current or the next consumer
 	consumers int // so far
 
 	backlog  int64
@@ -77,7 +77,7 @@ func (s *session) prefetch() int {
 	}
 	n := max(1, min(2*roundBytesMax/largest, s.source().Share()/largestInMemory, roundMax, growth*s.intake.prefetch))
 	if len(s.held) < s.intake.prefetch {
-		return min(n, s.intake.prefetch) // the present count is not exhausted
+		return min(n, s.intake.prefetch) // the current count is not exhausted
 	}
 	return n
 }
