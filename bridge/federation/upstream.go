@@ -93,7 +93,8 @@ func parseUpstream(vhost, name, value string) (u upstream, err error) {
 		prefetch: 1000, delaySeconds: 5, messageTTLMs: unset,
 	}
 	addresses, given := o.Take("uri")
-	if u.read(o); !given {
+	u.read(o)
+	if !given {
 		o.Fail("uri", "the key is required")
 	} else if u.uris, err = uri.ParseList(addresses); err != nil {
 		o.Fail("uri", "%v", err)
@@ -133,7 +134,8 @@ func (u upstream) overridden(settings []byte) (upstream, error) {
 		return u, errors.New("must be a JSON object with the key upstream")
 	}
 	name := o.Text("upstream")
-	if u.read(o); name == nil {
+	u.read(o)
+	if name == nil {
 		o.Fail("upstream", "the key is required")
 	} else {
 		u.name = *name

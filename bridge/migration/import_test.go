@@ -166,7 +166,8 @@ func TestExchangeShovelDoesNotDeclareDestination(t *testing.T) {
 		repair()
 		p.new.AwaitReady("audit", 1)
 		var audit struct{ Type string }
-		if p.new.Do(http.MethodGet, "/api/queues/%2F/audit", nil, &audit); audit.Type != "stream" {
+		p.new.Do(http.MethodGet, "/api/queues/%2F/audit", nil, &audit)
+		if audit.Type != "stream" {
 			t.Errorf("the destination is a %s queue", audit.Type)
 		}
 		p.new.Await("the shovel's own definition", func() bool { return len(p.status().PausedLinks) == 0 })

@@ -141,7 +141,8 @@ func (s *Service) advance(ctx context.Context, l pausedLink, all []definition, i
 // recordRunning returns the change that adds or removes runningKey.
 func (l pausedLink) recordRunning(running bool) meta.Op {
 	record := maps.Clone(l.object)
-	if delete(record, runningKey); running {
+	delete(record, runningKey)
+	if running {
 		record[runningKey] = true
 	}
 	return replace(l.stored, record)

@@ -364,7 +364,8 @@ func (s *Service) checkAccess(ctx context.Context, p *plan) {
 			continue
 		}
 		itself := conn.Extended() && conn.ClusterName() == s.Cluster.UniqueClusterName()
-		if conn.Close(); itself {
+		conn.Close()
+		if itself {
 			p.block("the source is this cluster, or a Warren cluster with the same name")
 			return
 		}

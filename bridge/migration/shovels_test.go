@@ -314,7 +314,8 @@ func TestShovelWaitsForFailedStreamImport(t *testing.T) {
 		p.new.Publish("", "events", "first")
 		p.new.AwaitReady("orders", 1)
 		var events struct{ Type string }
-		if p.new.Do(http.MethodGet, "/api/queues/%2F/events", nil, &events); events.Type != "stream" {
+		p.new.Do(http.MethodGet, "/api/queues/%2F/events", nil, &events)
+		if events.Type != "stream" {
 			t.Errorf("the source is a %s queue, so the shovel takes its messages from the stream's other readers", events.Type)
 		}
 	})
@@ -582,7 +583,8 @@ func TestVHostFederationResumesUnderOldClusterName(t *testing.T) {
 		p.federateVHost("b", "%2F", `^amq\.fanout$`)
 		<-time.After(5 * time.Second)
 		var plan api.MigrationPlan
-		if p.new.Do(http.MethodPost, api.MigrationPath+"/plan", p.source, &plan); !strings.Contains(fmt.Sprint(plan.Obstacles), "cluster name") {
+		p.new.Do(http.MethodPost, api.MigrationPath+"/plan", p.source, &plan)
+		if !strings.Contains(fmt.Sprint(plan.Obstacles), "cluster name") {
 			t.Errorf("the plan does not mention the cluster name: %v", plan.Obstacles)
 		}
 		p.do("start", p.source)

@@ -78,7 +78,8 @@ func TestRetriesCauseNoDuplicatesInOtherQueues(t *testing.T) {
 		for len(small) < len(r.published) {
 			small = append(small, linktest.Bodies(r.b.Drain("small", 1))...)
 		}
-		if slices.Sort(small); !slices.Equal(small, r.published) {
+		slices.Sort(small)
+		if !slices.Equal(small, r.published) {
 			t.Errorf("the small queue had %v", small)
 		}
 		r.checkExactlyOnce()

@@ -40,7 +40,8 @@ func TestRandomExchangeRoutesRetryToSameQueue(t *testing.T) {
 		for _, queue := range queues {
 			got = append(got, linktest.Bodies(r.b.Drain(queue, 0))...)
 		}
-		if slices.Sort(got); !slices.Equal(got, r.published) {
+		slices.Sort(got)
+		if !slices.Equal(got, r.published) {
 			t.Errorf("the queues had %v", got)
 		}
 	})

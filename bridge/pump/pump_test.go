@@ -162,7 +162,8 @@ func TestSkippedMessageAckedInOrder(t *testing.T) {
 func TestPauseCancelsConsumerAndForwardsReceived(t *testing.T) {
 	var active chan bool
 	withFixture(t, "", func(c *Config) { active = make(chan bool); c.Active = active }, func(r *fixture) {
-		if r.expectSourceEvents(); !r.progress().Running {
+		r.expectSourceEvents()
+		if !r.progress().Running {
 			t.Error("a paused pump is not reported as running")
 		}
 		active <- true

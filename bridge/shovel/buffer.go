@@ -154,7 +154,8 @@ func (s *shovel) keepBound(ctx context.Context, h bridge.Host, b *buffer) {
 	for pump.Sleep(ctx, rebindInterval) {
 		abort := context.AfterFunc(ctx, cancel)
 		c, _, err := h.Dial(connCtx, s.source.uris)
-		if abort(); err == nil {
+		abort()
+		if err == nil {
 			repeat(ctx, c, b.bind())
 			c.Close()
 		}

@@ -74,7 +74,8 @@ func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
 		if err == errKeyed || err == errStream {
 			err = s.pumpSource(reading, h, st, false)
 		}
-		if interrupt(nil); context.Cause(reading) != errRetire || !errors.Is(err, context.Canceled) {
+		interrupt(nil)
+		if context.Cause(reading) != errRetire || !errors.Is(err, context.Canceled) {
 			return err
 		}
 		if st.Remaining == 0 {

@@ -59,7 +59,8 @@ func (s *session) moveInward(ctx context.Context, round []*message) error {
 	if refusal != nil && !errors.Is(refusal, errRefused) {
 		s.closeLocal()
 	}
-	if s.acknowledge(round); s.recent > 0 {
+	s.acknowledge(round)
+	if s.recent > 0 {
 		if err := step(ctx, write); err != nil {
 			return err
 		}
@@ -125,7 +126,8 @@ func (s *session) publishLastDeliveries(ctx context.Context) {
 	if len(last) > 0 {
 		last, _ = s.admit(ctx, last) // the session's own error is reported
 	}
-	if assignKeys(last); len(last) > 0 {
+	assignKeys(last)
+	if len(last) > 0 {
 		_ = step(ctx, func(ctx context.Context) error { // no other attempt is possible
 			return errors.Join(s.enqueue(ctx, last), s.Record(ctx, len(last))) // RabbitMQ may dead-letter its copies
 		})

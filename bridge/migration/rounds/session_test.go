@@ -227,7 +227,8 @@ func TestPublisherDeliveryCountCausesNoDuplicates(t *testing.T) {
 					w.enqueue(&w.rabbit, format.WithCounts(content(string(body)), 20, 20))
 					w.rabbit.ready[i].requeues, w.rabbit.ready[i].redelivered = requeues, requeues > 0
 				}
-				if w.move(t, Inward); bodies(&w.warren) != sample {
+				w.move(t, Inward)
+				if bodies(&w.warren) != sample {
 					t.Fatalf("%d requeues, cut at step %d: got %q, want %q", requeues, step, bodies(&w.warren), sample)
 				}
 			}
@@ -454,7 +455,8 @@ func TestNoDrainPreventsConsuming(t *testing.T) {
 				t.Fatal("the link has received a message")
 			}
 		}
-		if w.move(t, Inward); bodies(&w.warren) != sample {
+		w.move(t, Inward)
+		if bodies(&w.warren) != sample {
 			t.Fatalf("got %q, want %q", bodies(&w.warren), sample)
 		}
 	})
@@ -467,7 +469,8 @@ func TestLevel11ManifestTrusted(t *testing.T) {
 		w.enqueue(&w.ledger, format.Encode("", ledgerName, format.Properties{Present: format.HasDeliveryMode, DeliveryMode: 2}, old.encode()))
 		w.enqueue(&w.ledger, content("a"))
 		w.enqueue(&w.rabbit, content("a"))
-		if w.move(t, Outward); bodies(&w.rabbit) != sample || w.inDoubt > 0 {
+		w.move(t, Outward)
+		if bodies(&w.rabbit) != sample || w.inDoubt > 0 {
 			t.Fatalf("got %q with %d possible duplicates, want %q", bodies(&w.rabbit), w.inDoubt, sample)
 		}
 	})
@@ -483,7 +486,8 @@ func TestReversalAtLengthLimitDuplicatesAtMostOne(t *testing.T) {
 		defer cancel()
 		_ = Run(ctx, w.config(func() Direction { return direction }))
 		w.move(t, Inward+Outward-direction)
-		if wantAtLeastOnce(t, w, bodies(home)); len(home.ready) > len(sample)+1 {
+		wantAtLeastOnce(t, w, bodies(home))
+		if len(home.ready) > len(sample)+1 {
 			t.Fatalf("faults %v: got %q, want %q", w.faults, bodies(home), sample)
 		}
 	})
@@ -506,7 +510,8 @@ func TestReversalAwaitsSlowRedelivery(t *testing.T) {
 			t.Fatal("the connection was not cut")
 		}
 		w.onStep = func() { <-time.After(20 * time.Millisecond) }
-		if w.move(t, Outward); len(w.rabbit.ready) != backlog {
+		w.move(t, Outward)
+		if len(w.rabbit.ready) != backlog {
 			t.Fatalf("got %d messages, want %d", len(w.rabbit.ready), backlog)
 		}
 	})

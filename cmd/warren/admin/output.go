@@ -81,7 +81,8 @@ func (l *commandLine) showRows(out io.Writer, response []byte) error {
 	switch {
 	case strings.HasSuffix(format, "_json"):
 		e := json.NewEncoder(out)
-		if e.SetEscapeHTML(false); format == "pretty_json" {
+		e.SetEscapeHTML(false)
+		if format == "pretty_json" {
 			e.SetIndent("", "  ")
 		}
 		return e.Encode(value)

@@ -57,7 +57,8 @@ cluster_formation.classic_config.nodes.2 = rabbit@b.example
 func TestFirstPodBootstrapsSingleNodeCluster(t *testing.T) {
 	f := formation{backend: "k8s", size: 1}
 	c := node.Default()
-	if f.apply(&c, host{"web-0", "web-0.nodes.prod"}); len(c.Join) > 0 || c.BootstrapExpect != 1 {
+	f.apply(&c, host{"web-0", "web-0.nodes.prod"})
+	if len(c.Join) > 0 || c.BootstrapExpect != 1 {
 		t.Errorf("joins %q and expects %d", c.Join, c.BootstrapExpect)
 	}
 }

@@ -139,7 +139,8 @@ func TestConfigFromPipe(t *testing.T) {
 	defer r.Close()
 	path := fmt.Sprintf("/dev/fd/%d", r.Fd())
 	fmt.Fprintln(w, "heartbeat = 7")
-	if w.Close(); !exists(path) {
+	w.Close()
+	if !exists(path) {
 		t.Skip("this system has no /dev/fd")
 	}
 	if c, err := loadConfig(t, nil, "--config", path); err != nil || c.HeartbeatSeconds != 7 {

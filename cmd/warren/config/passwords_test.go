@@ -25,7 +25,8 @@ credential_validator.regexp = ^[a-z]+$
 	if err := c.Validate(); err != nil {
 		t.Error(err)
 	}
-	if advisePasswords(&c, new(node.Default())); len(c.Advice) != 1 || !strings.Contains(c.Advice[0], "regexp has no effect") {
+	advisePasswords(&c, new(node.Default()))
+	if len(c.Advice) != 1 || !strings.Contains(c.Advice[0], "regexp has no effect") {
 		t.Errorf("the advice is %q", c.Advice)
 	}
 	if err := readText(&c, "f", "password_hashing_module = bcrypt"); err == nil || !strings.Contains(err.Error(), "must be sha256") {

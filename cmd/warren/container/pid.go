@@ -41,7 +41,8 @@ func writePID(path string) (remove func(), err error) {
 		return remove, err
 	}
 	release, held := lock(path)
-	if release(); held {
+	release()
+	if held {
 		return remove, fmt.Errorf("%s is locked by a running node", path)
 	}
 	if err := replaceFile(path, strconv.Itoa(os.Getpid())); err != nil {

@@ -16,10 +16,12 @@ func TestLockedPIDFileNotReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	removeSecond, err := writePID(path)
-	if removeSecond(); err == nil || !exists(path) {
+	removeSecond()
+	if err == nil || !exists(path) {
 		t.Errorf("after a second server: error %v, the file exists: %v", err, exists(path))
 	}
-	if removeFirst(); exists(path) {
+	removeFirst()
+	if exists(path) {
 		t.Error("the PID file was not removed")
 	}
 }

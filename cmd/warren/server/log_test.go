@@ -23,7 +23,8 @@ func TestConsoleLogToStdout(t *testing.T) {
 	if err := out.open(&cfg); err != nil {
 		t.Fatal(err)
 	}
-	if slog.New(out.handler).Info("a"); messages(stdout.String()) != "a" || stderr.Len() > 0 {
+	slog.New(out.handler).Info("a")
+	if messages(stdout.String()) != "a" || stderr.Len() > 0 {
 		t.Errorf("standard output has %q, and standard error %q", &stdout, &stderr)
 	}
 }
@@ -56,7 +57,8 @@ func TestLogDestinations(t *testing.T) {
 			t.Error("open succeeded with an invalid path")
 		}
 	}
-	if slog.New(out.handler).Info("e"); messages(console.String()) != "abde" {
+	slog.New(out.handler).Info("e")
+	if messages(console.String()) != "abde" {
 		t.Errorf("a failed open changed the destinations: %q", console.String())
 	}
 }
@@ -96,7 +98,8 @@ func TestFileErrorDoesNotAffectConsole(t *testing.T) {
 	if err := out.logFile.file.Close(); err != nil { // each write fails from now on, as on a full disk
 		t.Fatal(err)
 	}
-	if slog.New(out.handler).Info("full"); messages(console.String()) != "full" {
+	slog.New(out.handler).Info("full")
+	if messages(console.String()) != "full" {
 		t.Errorf("the console has %q", console.String())
 	}
 }
