@@ -86,7 +86,7 @@ func (s *shovel) load(ctx context.Context, h bridge.Host) (*state, error) {
 	if st.Buffer == nil && st.Binding.Exchange != "" {
 		st.Former = append(st.Former, &buffer{URIs: s.source.storedURIs(), Queue: s.bufferName(h), Binding: st.Binding, DedupKey: s.dedupKey})
 		st.Binding, st.User = binding{}, s.user
-		// Only the definition says where that queue is, and it may be edited before the source responds.
+		// Only the definition locates that queue, and it may be edited before the source responds.
 		if err := st.save(ctx, h); err != nil {
 			return nil, err
 		}
