@@ -16,9 +16,9 @@ import (
 )
 
 // Denial is a backend's definite refusal, with its reason. Any other error from mq.Rights may be temporary.
-type No string
+type Denial string
 
-func (n No) Error() string { return string(n) }
+func (n Denial) Error() string { return string(n) }
 
 // cacheEntriesMax limits a Cache to a few megabytes.
 const cacheEntriesMax = 20_000
@@ -128,7 +128,7 @@ func (c *Cache) getOrLoad(key cacheKey, load func() (mq.User, error)) (mq.User, 
 
 // isRefusal reports whether err is a definite refusal, rather than a failure of the backend.
 func isRefusal(err error) bool {
-	var denial No
+	var denial Denial
 	var refused *mq.Error
 	return errors.As(err, &denial) || errors.As(err, &refused) && refused.Code == mq.AccessRefused
 }

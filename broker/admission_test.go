@@ -184,7 +184,7 @@ func TestRejectPublishDLX(t *testing.T) {
 	eventually(t, "dead letters", func() bool { return s.ready(t, "dead") == 3 })
 	for _, want := range []string{"2", "3", "4"} {
 		d := s.mustGet(t, "dead")
-		wantDeath(t, d, "q", address.TooMany, 1)
+		wantDeath(t, d, "q", address.MaxLength, 1)
 		if string(d.Content.Body()) != want {
 			t.Fatalf("got %q, want %q", d.Content.Body(), want)
 		}
@@ -211,7 +211,7 @@ func TestNewLeaderDeadLettersRefusedMessages(t *testing.T) {
 	h.setLeader(1, h.nodes[1])
 	h.setLeader(2, h.nodes[2])
 	eventually(t, "dead letters from the unused source queue", func() bool { return s.ready(t, "dead") == 2 })
-	wantDeath(t, s.mustGet(t, "dead"), "q", address.TooMany, 1)
+	wantDeath(t, s.mustGet(t, "dead"), "q", address.MaxLength, 1)
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })

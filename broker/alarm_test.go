@@ -206,10 +206,10 @@ func TestAlarmBlockedPublishNotPostponed(t *testing.T) {
 // recordedLane counts frames.
 type recordedLane struct{ sent int }
 
-func (*recordedLane) Self() mq.NodeID                        { return "node" }
-func (l *recordedLane) Send(mq.NodeID, []byte) bool          { l.sent++; return true }
-func (*recordedLane) Peers() []mq.NodeID                     { return nil }
-func (*recordedLane) Dead(mq.NodeID) bool                    { return false }
-func (l *recordedLane) Give(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
-func (*recordedLane) Buffers() *buffer.Pool                  { return nil }
-func (*recordedLane) Away(mq.NodeID) time.Duration           { return 0 }
+func (*recordedLane) Self() mq.NodeID                             { return "node" }
+func (l *recordedLane) Send(mq.NodeID, []byte) bool               { l.sent++; return true }
+func (*recordedLane) Peers() []mq.NodeID                          { return nil }
+func (*recordedLane) Dead(mq.NodeID) bool                         { return false }
+func (l *recordedLane) SendOwned(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
+func (*recordedLane) Buffers() *buffer.Pool                       { return nil }
+func (*recordedLane) DisconnectedFor(mq.NodeID) time.Duration     { return 0 }

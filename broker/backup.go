@@ -11,7 +11,7 @@ import (
 func (b *Broker) capture(g mq.GroupID) (*backup.Capture, error) {
 	s := b.Shard(g)
 	if s == nil {
-		return nil, backup.ErrNotLead
+		return nil, backup.ErrNotLeader
 	}
 	return s.Capture()
 }

@@ -163,7 +163,7 @@ func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
 
 // A leader of an older build delivers a message as it is stored.
 func TestRestoreKeepsBCCOnlyAtFeatureLevel(t *testing.T) {
-	for level, kept := range map[int]bool{meta.LevelBlindKeys - 1: false, meta.LevelBlindKeys: true} {
+	for level, kept := range map[int]bool{meta.LevelBCC - 1: false, meta.LevelBCC: true} {
 		h := buildCluster(t, 1, 1, 0, func(_ int, o *Options) { o.Level = level }).withNewestLevel(t)
 		n := h.nodes[0]
 		n.open(t).mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})

@@ -92,7 +92,7 @@ func TestRestoreIntoFormerGroupFailsAndCanBeRetried(t *testing.T) {
 		s.mustChange(t, mq.QueuePurge{Name: "q"})
 		catchUp := h.relocateWithLag(t, late, 2)
 		q := late.View().Queue("/", "q")
-		late.Home.Changed(meta.QueueRegrouped{Queue: q, From: 1, Attempt: q.Leaving.Attempt}) // a restart drops the hold, too
+		late.Home.Changed(meta.QueueRelocated{Queue: q, From: 1, Attempt: q.Leaving.Attempt}) // a restart drops the hold, too
 		time.AfterFunc(time.Second, catchUp)
 		if n, err := late.Restore(t.Context(), q, 7, all); err == nil {
 			t.Errorf("success with %d of %d messages", n, filledCount)

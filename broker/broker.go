@@ -55,7 +55,7 @@ type Broker struct {
 	mover           *move.Mover
 	inbox           *deadletter.Inbox
 	captures        *backup.Server
-	relocator       *relocate.Regrouper
+	relocator       *relocate.Relocator
 	active          *streamactive.Coordinator
 	incarnationLost chan struct{}
 	groupsChanged   chan struct{}
@@ -104,7 +104,7 @@ func New(lane peer.Lane, o Options) *Broker {
 	b := &Broker{slog: o.Log, nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, shards: map[mq.GroupID]*shard.Replica{}, incarnationLost: make(chan struct{}, 1), watcher: o.Watcher}
 	b.staging = budget.NewAccount(o.Budget.Account(budget.RaftLog).Limit())
 	b.groupsChanged, b.keepers = make(chan struct{}, 1), map[mq.GroupID]*retention.Keeper{}
-	b.peers = peer.New(lane, func(g mq.GroupID) bool { return b.meta.Gone(g) })
+	b.peers = peer.New(lane, func(g mq.GroupID) bool { return b.meta.IsGroupGone(g) })
 	b.peers.Tune(o.Limits)
 	b.peers.Flow.FlowOptions = peer.FlowOptions{Account: o.Budget.Account(budget.Deliveries), SpooledBytes: o.SpooledBytes, WindowBytes: o.Limits.WindowBytes}
 	b.meta = metadata.New(b.peers, metadata.Options{
@@ -274,7 +274,7 @@ func (b *Broker) startIncarnation(number uint32, id mq.IncarnationID) {
 	b.Home.Begin(number, id)
 	local.StartLocal(uint64(id))
 	b.slog.Debug("node session opened", "session", uint64(id), "number", number)
-	if b.meta.Gone(local.Group()) {
+	if b.meta.IsGroupGone(local.Group()) {
 		b.reportIncarnationLost() // it ended before this node adopted it
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // browseAll pages through a queue and returns all messages.
-func (n *testNode) browseAll(t *testing.T, queue string, query browse.Question) (all []browse.Message) {
+func (n *testNode) browseAll(t *testing.T, queue string, query browse.Query) (all []browse.Message) {
 	t.Helper()
 	q := n.View().Queue("/", queue)
 	for {
@@ -51,9 +51,9 @@ func TestBrowseInOrderFromAnyNode(t *testing.T) {
 	h.awaitPageOut(t, h.nodes[0].View().Queue("/", "durable").Group)
 	for _, name := range []string{"durable", "transient"} {
 		for _, n := range h.nodes {
-			all := n.browseAll(t, name, browse.Question{Count: 700, BodyBytes: 10})
+			all := n.browseAll(t, name, browse.Query{Count: 700, BodyBytes: 10})
 			wantRange(t, name, browsedNumbers(t, all), 0, count-1)
-			newest := n.browseAll(t, name, browse.Question{Count: 700, BodyBytes: 10, Newest: true})
+			newest := n.browseAll(t, name, browse.Query{Count: 700, BodyBytes: 10, Newest: true})
 			if len(newest) != count {
 				t.Fatalf("%s: %d messages from the end", name, len(newest))
 			}
@@ -64,7 +64,7 @@ func TestBrowseInOrderFromAnyNode(t *testing.T) {
 			}
 		}
 	}
-	if m := h.nodes[1].browseAll(t, "durable", browse.Question{Count: 1, Skip: 1234, From: 0, BodyBytes: 5, Newest: false})[0]; string(m.Content.Body()) != "1234 " || m.BodyBytes < 200 {
+	if m := h.nodes[1].browseAll(t, "durable", browse.Query{Count: 1, Skip: 1234, From: 0, BodyBytes: 5, Newest: false})[0]; string(m.Content.Body()) != "1234 " || m.BodyBytes < 200 {
 		t.Errorf("%q of %d bytes", m.Content.Body(), m.BodyBytes)
 	}
 }
@@ -76,7 +76,7 @@ func TestBrowseDoesNotPageIn(t *testing.T) {
 	s.publishBacklog(t, "q", 10_000)
 	h.awaitPageOut(t, 1)
 	before := h.nodes[0].pager.Stats()
-	if n := len(h.nodes[0].browseAll(t, "q", browse.Question{Count: 500})); n != 10_000 {
+	if n := len(h.nodes[0].browseAll(t, "q", browse.Query{Count: 500})); n != 10_000 {
 		t.Fatalf("%d messages", n)
 	}
 	if after := h.nodes[0].pager.Stats(); after.ChunksIn != before.ChunksIn || after.ChunksOut != before.ChunksOut || after.HotBytes != before.HotBytes {
@@ -101,7 +101,7 @@ func TestBrowseDoesNotAffectConsumers(t *testing.T) {
 			s.Flush()
 			acked += n
 		}
-		if _, err := h.nodes[round%3].Browse(t.Context(), h.nodes[0].View().Queue("/", "q"), browse.Question{Count: 50, Newest: round%2 == 0}); err != nil {
+		if _, err := h.nodes[round%3].Browse(t.Context(), h.nodes[0].View().Queue("/", "q"), browse.Query{Count: 50, Newest: round%2 == 0}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -122,7 +122,7 @@ func TestBrowseReportsDeliveryState(t *testing.T) {
 	s.settle(t, mq.Requeue, second)
 	s.Flush()
 	states := func() (out []string) {
-		for _, m := range h.nodes[1].browseAll(t, "q", browse.Question{Count: 10}) {
+		for _, m := range h.nodes[1].browseAll(t, "q", browse.Query{Count: 10}) {
 			out = append(out, fmt.Sprint(m.State, m.Redelivered, m.Deliveries))
 		}
 		return out
@@ -142,7 +142,7 @@ func TestBrowseSearch(t *testing.T) {
 	s.publishBacklog(t, "q", 3000)
 	s.publishWith(t, "amq.topic", "orders.late", "a parcel", args("tenant", "acme", "try", int32(421)))
 	for text, want := range map[string]int{"orders.l": 1, "acme": 1, "421": 4, "parcel": 1, "2999 ": 1, "no such": 0, "": 3001} {
-		if got := len(h.nodes[1].browseAll(t, "q", browse.Question{Count: 100, Search: text})); got != want {
+		if got := len(h.nodes[1].browseAll(t, "q", browse.Query{Count: 100, Search: text})); got != want {
 			t.Errorf("%q: %d messages, want %d", text, got, want)
 		}
 	}
@@ -155,7 +155,7 @@ func TestBrowseLargeBody(t *testing.T) {
 	body := strings.Repeat("0123456789abcdef", 4*peer.LendAbove/16+1)
 	s.publishWith(t, "", "q", body, nil)
 	for _, n := range h.nodes {
-		all := n.browseAll(t, "q", browse.Question{Count: 1, BodyBytes: 1 << 30})
+		all := n.browseAll(t, "q", browse.Query{Count: 1, BodyBytes: 1 << 30})
 		if len(all) != 1 || string(all[0].Content.Body()) != body {
 			t.Fatalf("%d messages", len(all))
 		}
@@ -183,7 +183,7 @@ func TestBrowseDelayedRetriesByDueTime(t *testing.T) {
 	for _, n := range h.nodes {
 		var last int64
 		got := map[mq.Seq]bool{}
-		for _, m := range n.browseAll(t, "q", browse.Question{Count: 1, ByDue: true, BodyBytes: 8}) {
+		for _, m := range n.browseAll(t, "q", browse.Query{Count: 1, ByDue: true, BodyBytes: 8}) {
 			if m.State != browse.Waiting || m.DueMs < max(last, time.Now().UnixMilli()) || len(m.Content.Body()) == 0 {
 				t.Errorf("got %+v after one that is due at %d", m, last)
 			}
@@ -193,7 +193,7 @@ func TestBrowseDelayedRetriesByDueTime(t *testing.T) {
 			t.Errorf("delayed messages = %v, want 2 and 4", got)
 		}
 	}
-	if all := h.nodes[1].browseAll(t, "q", browse.Question{Count: 9}); len(all) != 5 || all[1].DueMs == 0 || all[0].DueMs != 0 {
+	if all := h.nodes[1].browseAll(t, "q", browse.Query{Count: 9}); len(all) != 5 || all[1].DueMs == 0 || all[0].DueMs != 0 {
 		t.Errorf("messages by position = %+v", all)
 	}
 }

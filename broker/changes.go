@@ -73,10 +73,10 @@ func (b *Broker) applyChanges(changes []meta.Change) {
 					s.MoveCancelled(c.Queue.ID)
 				}
 			}
-		case meta.QueueRegrouped:
+		case meta.QueueRelocated:
 			for _, g := range []mq.GroupID{c.From, c.Queue.Group} {
 				if s := b.Shard(g); s != nil {
-					s.Regrouped(&c)
+					s.QueueRelocated(&c)
 				}
 			}
 			if s := b.Shard(c.To); s != nil && c.To != c.Queue.Group {

@@ -32,7 +32,7 @@ func (c *churn) record(changes []meta.Change, leads bool, nowMs int64) {
 			if leads && x.Queue.Role == meta.ClientQueue {
 				c.created++
 			}
-		case meta.QueueRegrouped:
+		case meta.QueueRelocated:
 			c.arrivedMs[x.Queue.ID] = nowMs
 		case meta.QueueDeleted:
 			delete(c.arrivedMs, x.Queue.ID)

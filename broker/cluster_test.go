@@ -94,7 +94,7 @@ func (n *testNode) Peers() (out []mq.NodeID) {
 
 func (n *testNode) Dead(id mq.NodeID) bool { return n.cluster.node(id).dead() }
 
-func (n *testNode) Away(id mq.NodeID) time.Duration {
+func (n *testNode) DisconnectedFor(id mq.NodeID) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.linked[id] || id == n.id {
@@ -125,8 +125,8 @@ func (n *testNode) Send(to mq.NodeID, frame []byte) bool {
 	return true
 }
 
-// Give sends a copy, which a test may keep.
-func (n *testNode) Give(to mq.NodeID, frame []byte) bool {
+// SendOwned sends a copy, which a test may keep.
+func (n *testNode) SendOwned(to mq.NodeID, frame []byte) bool {
 	defer n.buffers.Put(frame)
 	return n.Send(to, bytes.Clone(frame))
 }
@@ -757,9 +757,9 @@ func (h *testCluster) captureFrame(kind byte, do func()) (frame []byte) {
 
 // pendingBytes returns the bytes that await a result from a group, and those of direct replies in flight to a
 // node.
-func (n *testNode) Owed(g mq.GroupID, node mq.NodeID) (group, replies int) {
+func (n *testNode) pendingBytes(g mq.GroupID, node mq.NodeID) (group, replies int) {
 	if o := n.Outboxes.Get(g); o != nil {
-		group = o.Owes()
+		group = o.PendingBytes()
 	}
 	return group, n.Replies.InFlight(node)
 }

@@ -192,7 +192,7 @@ func TestOtherDigestVersionsNotCompared(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	h.commitUntil(t, 1, 1000, 5)
 	call := func(kind byte, body []byte) ([]byte, error) {
-		return h.nodes[0].peers.Ask(t.Context(), h.nodes[1].id, kind, body)
+		return h.nodes[0].peers.Call(t.Context(), h.nodes[1].id, kind, body)
 	}
 	want := func(version uint64) []byte {
 		return fields.AppendUint(fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, 1), 1), version), 0)
@@ -208,7 +208,7 @@ func TestOtherDigestVersionsNotCompared(t *testing.T) {
 	}
 	// An unknown request kind fails, from the leader and from a follower.
 	for _, from := range h.nodes {
-		if r, err := from.peers.Ask(t.Context(), h.nodes[0].id, 250, want(1)); err == nil {
+		if r, err := from.peers.Call(t.Context(), h.nodes[0].id, 250, want(1)); err == nil {
 			t.Errorf("an unknown request returned %v", r)
 		}
 	}

@@ -120,7 +120,7 @@ func TestExpiredAndOverflowingAreDeadLettered(t *testing.T) {
 	s.publishTo(t, "", "q", "short-lived", 30)
 	eventually(t, "dead letters", func() bool { return s.ready(t, "dead") == 2 })
 	d := s.mustGet(t, "dead")
-	wantDeath(t, d, "q", address.TooMany, 1)
+	wantDeath(t, d, "q", address.MaxLength, 1)
 	d = s.mustGet(t, "dead")
 	wantDeath(t, d, "q", address.TimedOut, 1)
 }

@@ -141,7 +141,7 @@ func TestLateAckDoesNotLeakHandoverSlot(t *testing.T) {
 	h.awaitEmpty(t, "q")
 	h.setLeader(2, h.nodes[2])
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
-	eventually(t, "the batch result", func() bool { pending, _ := h.nodes[0].Owed(2, ""); return pending == 0 })
+	eventually(t, "the batch result", func() bool { pending, _ := h.nodes[0].pendingBytes(2, ""); return pending == 0 })
 	if n := shard.Status(0).DeadLettersDone; n != 0 {
 		t.Errorf("DeadLettersDone = %d, want 0", n)
 	}

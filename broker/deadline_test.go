@@ -19,13 +19,13 @@ func TestPublishWithoutLeaderTimesOut(t *testing.T) {
 		for tag := uint64(2); tag <= 5; tag++ {
 			s.mustPublish(t, "q", "m", acks, tag) // two batches in flight, and two publishes queued
 		}
-		<-time.After(2*peer.LookEvery + time.Second)
+		<-time.After(2*peer.DeadlineCheckInterval + time.Second)
 		s.mustPublish(t, "q", "later", acks, 6)
-		<-time.After(peer.AnswerDeadline - 2*peer.LookEvery - 2*time.Second)
+		<-time.After(peer.ResponseTimeout - 2*peer.DeadlineCheckInterval - 2*time.Second)
 		if n := acks.count(); n != 1 {
 			t.Fatalf("%d outcomes before the deadline, want 1", n)
 		}
-		<-time.After(2*peer.LookEvery + time.Second)
+		<-time.After(2*peer.DeadlineCheckInterval + time.Second)
 		for tag := uint64(2); tag <= 5; tag++ {
 			if got := acks.of(tag); got != mq.Rejected {
 				t.Errorf("%d: got %v", tag, got)
@@ -63,7 +63,7 @@ func TestMessageForTwoGroupsIsRejectedOnce(t *testing.T) {
 		}
 		a.Flush()
 		eventually(t, "the first group", func() bool { return a.ready(t, "one") == 1 })
-		<-time.After(peer.AnswerDeadline + 2*peer.LookEvery)
+		<-time.After(peer.ResponseTimeout + 2*peer.DeadlineCheckInterval)
 		if got := acks.of(1); got != mq.Rejected {
 			t.Fatalf("got %v", got)
 		}
@@ -82,7 +82,7 @@ func TestDeadLettersHaveNoDeadline(t *testing.T) {
 		s.mustPublish(t, "q", "m", nil, 0)
 		eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
 		s.settle(t, mq.Discard, in.all()...)
-		<-time.After(10 * peer.AnswerDeadline)
+		<-time.After(10 * peer.ResponseTimeout)
 		h.setLeader(2, h.nodes[1])
 		eventually(t, "arrival", func() bool { return s.ready(t, "dead") == 1 })
 		if n := h.nodes[1].Shard(2).Stats().Enqueued; n != 1 {

@@ -92,7 +92,7 @@ func TestTooManyFailuresAreDeadLettered(t *testing.T) {
 		eventually(t, "the return to commit", func() bool { return h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID).Unacked == 0 })
 	}
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
-	wantDeath(t, s.mustGet(t, "dead"), "q", address.TooOften, 1)
+	wantDeath(t, s.mustGet(t, "dead"), "q", address.DeliveryLimit, 1)
 	d := s.get(t)
 	if string(d.Content.Body()) != "good" {
 		t.Fatalf("got %q", d.Content.Body())
@@ -191,7 +191,7 @@ func TestNewLeaderEnforcesDeliveryLimit(t *testing.T) {
 	h.setLeader(1, h.nodes[1])
 	h.setLeader(2, h.nodes[1])
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") >= 1 })
-	wantDeath(t, s.mustGet(t, "dead"), "q", address.TooOften, 1)
+	wantDeath(t, s.mustGet(t, "dead"), "q", address.DeliveryLimit, 1)
 	if n := len(in.all()); n != 0 {
 		t.Fatalf("delivered %d more times, want 0", n)
 	}

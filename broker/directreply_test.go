@@ -215,7 +215,7 @@ func TestRepliesToSlowNodeBlockPublisher(t *testing.T) {
 	})
 	h.nodes[1].drainInbox()
 	h.disconnect(h.nodes[0], h.nodes[1])
-	if _, n := h.nodes[0].Owed(0, "node2"); n > 0 {
+	if _, n := h.nodes[0].pendingBytes(0, "node2"); n > 0 {
 		t.Errorf("%d bytes pending on a lost connection", n)
 	}
 }

@@ -22,7 +22,7 @@ func (h *testCluster) stallMove(t *testing.T) (giveUp func()) {
 	return func() {
 		catchUp()
 		if q := h.nodes[0].View().Queue("/", "q"); q.Leaving != nil {
-			if _, err := h.nodes[0].Propose(t.Context(), meta.QueueRegroup{ID: q.ID, Attempt: q.Leaving.Attempt, Stays: true}); err != nil {
+			if _, err := h.nodes[0].Propose(t.Context(), meta.QueueRelocate{ID: q.ID, Attempt: q.Leaving.Attempt, Abort: true}); err != nil {
 				t.Error(err)
 			}
 		}

@@ -26,7 +26,7 @@ func (b *Broker) PeerDown(id mq.NodeID) {
 		s.PeerDown(id)
 	}
 	b.Home.PeerDown(id)
-	b.peers.Lent.Lost(id) // last, when no local shard sends to that node any more
+	b.peers.Lent.ReleaseAll(id) // last, when no local shard sends to that node any more
 }
 
 // AwaitLoans waits until other nodes have fetched the bodies lent by this node, or ctx ends. A body delivered
@@ -53,18 +53,18 @@ func (b *Broker) Frame(from mq.NodeID, frame []byte) {
 		if s := b.Shard(mq.GroupID(p.Uint())); s != nil {
 			s.Resume(from, p)
 		}
-	case peer.FrameRegrouped:
+	case peer.FrameRelocated:
 		if s := b.Shard(mq.GroupID(p.Uint())); s != nil {
 			s.ResumeQueue(from, p)
 		}
 	case peer.FrameBodyRelease:
-		b.peers.Released(from, p)
+		b.peers.HandleRelease(from, p)
 	case peer.FrameApplied:
-		b.meta.Applied(from, p)
+		b.meta.HandleApplied(from, p)
 	case peer.FrameCall:
 		b.serve(from, p)
 	case peer.FrameReply:
-		b.peers.Replied(p)
+		b.peers.HandleReply(p)
 	default:
 		if !b.Home.Frame(from, kind, frame, p) {
 			b.slog.Warn("dropped an inter-node frame of unknown type", "peer", from, "kind", kind)
@@ -93,7 +93,7 @@ func (b *Broker) serve(from mq.NodeID, p *fields.Reader) {
 		b.active.Serve(a, g, p)
 	case kind == peer.CallStreamBackup:
 		b.captures.ServeStreams(a, p)
-	case kind == peer.CallRegroup:
+	case kind == peer.CallRelocate:
 		b.relocator.Serve(a, g, p)
 	case b.Home.Serve(a, kind, p):
 	case g == mq.MetadataGroup:
@@ -102,7 +102,7 @@ func (b *Broker) serve(from mq.NodeID, p *fields.Reader) {
 		if s := b.Shard(g); s != nil {
 			s.Serve(a, kind, p)
 		} else {
-			a.NotLead()
+			a.NotLeader()
 		}
 	}
 }

@@ -277,7 +277,7 @@ func TestDeposedLeadersLateParcelDeduplicated(t *testing.T) {
 		s := h.nodes[2].open(t)
 		h.disconnect(h.nodes[0], h.nodes[1])
 		s.publishNumbers(t, "q", 1)
-		late := func() int { pending, _ := h.nodes[0].Owed(2, ""); return pending }
+		late := func() int { pending, _ := h.nodes[0].pendingBytes(2, ""); return pending }
 		eventually(t, "the parcel to wait", func() bool { return late() > 0 })
 		h.setLeader(1, h.nodes[2])
 		s.publishNumbers(t, "q", n-1)

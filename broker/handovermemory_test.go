@@ -62,7 +62,7 @@ func TestWaitingDeadLettersTakeLittleMemory(t *testing.T) {
 				if grown := liveHeap() - before; grown > n*bytesPerLetterMax+fixedBytesMax {
 					t.Errorf("a waiting dead letter takes %d bytes more than a message in a backlog", grown/n)
 				}
-				if q := h.nodes[0].View().Queue("/", "q"); h.nodes[0].state(t, q.Group).Queue(q.ID).Count() != n || !h.nodes[0].state(t, q.Group).Queue(q.ID).HandsOver() {
+				if q := h.nodes[0].View().Queue("/", "q"); h.nodes[0].state(t, q.Group).Queue(q.ID).Count() != n || !h.nodes[0].state(t, q.Group).Queue(q.ID).HasHandovers() {
 					t.Error("the dead letters are not waiting in their queue")
 				}
 			})

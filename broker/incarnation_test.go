@@ -63,7 +63,7 @@ func TestRequestsSurviveIncarnationChange(t *testing.T) {
 func (h *testCluster) simulateRestart(t *testing.T, n, leader *testNode) {
 	t.Helper()
 	h.disconnect(leader, n)
-	n.Broker.peers.Begin(0, 0)
+	n.Broker.peers.BeginIncarnation(0, 0)
 	h.reconnect(leader, n)
 	eventually(t, "the node to know its leader", func() bool { _, _, known := n.Leader(1); return known })
 	if err := n.BeginIncarnation(t.Context(), string(n.id), "addr"); err != nil {
@@ -104,7 +104,7 @@ func TestDeadLetterOrderWithoutIncarnation(t *testing.T) {
 		if v := s.node.View(); v.Queue("/", "short").Group != 1 || v.Queue("/", "dead").Group != 2 {
 			t.Fatal("the queues are in other groups")
 		}
-		h.nodes[0].Broker.peers.Begin(0, 0)
+		h.nodes[0].Broker.peers.BeginIncarnation(0, 0)
 		s.publishTo(t, "", "short", "first", -1)
 		<-time.After(100 * time.Millisecond)
 		if err := h.nodes[0].BeginIncarnation(t.Context(), string(h.nodes[0].id), "addr"); err != nil {

@@ -353,7 +353,7 @@ func TestALargeMessageIsHandedOutAgainIfItsLoanIsGone(t *testing.T) {
 		p.mustPublish(t, "q", mibBody(want[i]), acks, uint64(i+1))
 	}
 	home.awaitWaiting(t, id, len(want)) // uses all link credit
-	lead.peers.Lent.Lost(home.id)
+	lead.peers.Lent.ReleaseAll(home.id)
 	unblock()
 	for _, d := range wantNames(t, in, want...) {
 		if !d.Redelivered {
@@ -372,7 +372,7 @@ func TestNoAckLostLoanReturnsCredit(t *testing.T) {
 		p.mustPublish(t, "q", mibBody(string(rune('A'+i))), acks, uint64(i+1))
 	}
 	home.awaitWaiting(t, id, 8)
-	lead.peers.Lent.Lost(home.id)
+	lead.peers.Lent.ReleaseAll(home.id)
 	unblock()
 	p.mustPublish(t, "q", "next", acks, 9) // needs the returned credit
 	wantNames(t, in, "next")
@@ -509,12 +509,12 @@ func TestSingleActiveWaitsForFetch(t *testing.T) {
 func TestLargeGetRetried(t *testing.T) {
 	for name, lose := range map[string]func(h *testCluster, lead, home *testNode){
 		"lane lost": func(h *testCluster, lead, home *testNode) { h.disconnect(lead, home); h.reconnect(lead, home) },
-		"loan lost": func(_ *testCluster, lead, home *testNode) { lead.peers.Lent.Lost(home.id) },
+		"loan lost": func(_ *testCluster, lead, home *testNode) { lead.peers.Lent.ReleaseAll(home.id) },
 		"leader changed": func(h *testCluster, lead, home *testNode) {
 			h.setLeader(1, h.nodes[2])
 			h.nodes[2].drainInbox()
 			home.drainInbox()
-			lead.peers.Lent.Lost(home.id)
+			lead.peers.Lent.ReleaseAll(home.id)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -587,7 +587,7 @@ func TestLargeReplyDroppedWithLoan(t *testing.T) {
 	from.open(t).reply(t, name, lentBody("1"), true)
 	eventually(t, "the first", func() bool { return home.Home.Stats().Replies == 1 })
 	home.open(t).reply(t, name, "2", true)
-	from.peers.Lent.Lost(home.id)
+	from.peers.Lent.ReleaseAll(home.id)
 	unblock()
 	wantNames(t, in, "2")
 	if n := home.Stats().RepliesDropped; n != 1 {
@@ -623,7 +623,7 @@ func TestLargeReplyNotFetchedAfterCancel(t *testing.T) {
 		}
 	}
 	eventually(t, "reply credit to be returned", func() bool {
-		_, replies := from.Owed(0, home.id)
+		_, replies := from.pendingBytes(0, home.id)
 		return replies < 256<<10 // a node acknowledges replies after this many bytes
 	})
 }
@@ -661,7 +661,7 @@ func TestFetchFromHungLenderTimesOut(t *testing.T) {
 		lead.open(t).publishTo(t, "", "q", lentBody("1"), -1)
 		home.awaitWaiting(t, id, 1)
 		begun := time.Now()
-		eventually(t, "the end of the wait", func() bool { return lead.Shard(1).Stats().Returned > 0 || time.Since(begun) > 2*peer.PieceWait })
+		eventually(t, "the end of the wait", func() bool { return lead.Shard(1).Stats().Returned > 0 || time.Since(begun) > 2*peer.PieceTimeout })
 		h.mu.Lock()
 		h.dropFrame = nil
 		h.mu.Unlock()

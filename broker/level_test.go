@@ -23,7 +23,7 @@ func (h *testCluster) raiseLevel(t *testing.T) {
 func (h *testCluster) awaitLevels(t *testing.T) {
 	t.Helper()
 	for _, n := range h.nodes {
-		eventually(t, "levels", func() bool { return n.dead() || h.nodes[0].Metadata().HeardLevel(n.id) > 0 })
+		eventually(t, "levels", func() bool { return n.dead() || h.nodes[0].Metadata().MinReportedLevel(n.id) > 0 })
 	}
 }
 
@@ -104,7 +104,7 @@ func TestDeposedLeadersLateDeadLetterDeduplicated(t *testing.T) {
 	s := h.nodes[2].open(t)
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	late := func() int { pending, _ := h.nodes[0].Owed(2, ""); return pending }
+	late := func() int { pending, _ := h.nodes[0].pendingBytes(2, ""); return pending }
 	eventually(t, "the dead letter to be pending", func() bool { return late() > 0 })
 	h.setLeader(1, h.nodes[2])
 	eventually(t, "the second leader", func() bool {

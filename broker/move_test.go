@@ -105,7 +105,7 @@ func TestMoveAcrossLeaderChanges(t *testing.T) {
 	}
 	wantMoved(t, h.nodes[0].awaitMove(t, number), move.Done, count, 0)
 	eventually(t, "an empty queue", func() bool { return s.ready(t, "from") == 0 })
-	got := browsedNumbers(t, h.nodes[2].browseAll(t, "to", browse.Question{Count: 500, BodyBytes: 8}))
+	got := browsedNumbers(t, h.nodes[2].browseAll(t, "to", browse.Query{Count: 500, BodyBytes: 8}))
 	slices.Sort(got)
 	wantRange(t, "moved", got, 0, count-1)
 }

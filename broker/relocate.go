@@ -23,11 +23,11 @@ func (h relocateHost) Leads(g mq.GroupID) relocate.Shard {
 
 // RelocateQueue moves a durable queue to another group while clients use it, and returns when it has arrived.
 // After an error the queue has not moved, unless only the response was lost; the View shows which.
-func (b *Broker) Regroup(ctx context.Context, q *meta.Queue, to mq.GroupID) error {
-	if b.View().Level() < meta.LevelRegroup { // older nodes could not read the logs
+func (b *Broker) RelocateQueue(ctx context.Context, q *meta.Queue, to mq.GroupID) error {
+	if b.View().Level() < meta.LevelRelocation { // older nodes could not read the logs
 		return mq.Errorf(mq.PreconditionFailed, "queues cannot move between groups until all nodes are upgraded")
 	}
-	_, err := b.CallQueue(ctx, peer.CallRegroup, q, fields.AppendUint(nil, uint64(to)))
+	_, err := b.CallQueue(ctx, peer.CallRelocate, q, fields.AppendUint(nil, uint64(to)))
 	return err
 }
 

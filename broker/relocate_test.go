@@ -46,7 +46,7 @@ func (h *testCluster) relocateQueue(t *testing.T, at *testNode, queue string, to
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	return at.Regroup(ctx, at.View().Queue("/", queue), to)
+	return at.RelocateQueue(ctx, at.View().Queue("/", queue), to)
 }
 
 // workload runs publishers and consumers of one queue on all nodes, and checks what they observe.

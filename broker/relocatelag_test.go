@@ -76,7 +76,7 @@ func (h *testCluster) delayStep(step queue.Step) <-chan func() {
 // startRelocation moves "q" in the background.
 func (h *testCluster) startRelocation(t *testing.T, at *testNode, to mq.GroupID) <-chan error {
 	ended, q := make(chan error, 1), at.View().Queue("/", "q")
-	go func() { ended <- at.Regroup(t.Context(), q, to) }()
+	go func() { ended <- at.RelocateQueue(t.Context(), q, to) }()
 	return ended
 }
 

@@ -57,11 +57,11 @@ func duringRelocation(t *testing.T, more []any, test func(t *testing.T, s *clien
 						}
 						if name != "moves" {
 							q := h.nodes[0].View().Queue("/", "q")
-							if _, err := h.nodes[0].Propose(t.Context(), meta.QueueRegroup{ID: q.ID, Attempt: q.Leaving.Attempt, Stays: true}); err != nil {
+							if _, err := h.nodes[0].Propose(t.Context(), meta.QueueRelocate{ID: q.ID, Attempt: q.Leaving.Attempt, Abort: true}); err != nil {
 								t.Error(err)
 							}
 						}
-						h.pauseAfter(peer.FrameRegrouped, h.nodes[2])
+						h.pauseAfter(peer.FrameRelocated, h.nodes[2])
 						arrive()
 						<-time.After(time.Second)
 						catchUp() // s's node learns of the end last

@@ -17,7 +17,7 @@ func (h *testCluster) loseArrival(t *testing.T) {
 	ended := h.startRelocation(t, h.nodes[0], 2)
 	<-held
 	q := h.nodes[0].View().Queue("/", "q")
-	if _, err := h.nodes[0].Propose(t.Context(), meta.QueueRegroup{ID: q.ID, Attempt: q.Leaving.Attempt}); err != nil {
+	if _, err := h.nodes[0].Propose(t.Context(), meta.QueueRelocate{ID: q.ID, Attempt: q.Leaving.Attempt}); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-ended; err != nil {
@@ -46,7 +46,7 @@ func TestLostArrivalExpiresMessages(t *testing.T) {
 		s.publishTo(t, "", "q", "expires", 500)
 		h.loseArrival(t)
 		id := h.nodes[0].View().Queue("/", "q").ID
-		eventually(t, "the message to expire", func() bool { return h.nodes[1].state(t, 2).Queue(id).Bare() })
+		eventually(t, "the message to expire", func() bool { return h.nodes[1].state(t, 2).Queue(id).IsBare() })
 	})
 }
 
@@ -56,7 +56,7 @@ func (h *testCluster) loseMove(t *testing.T, to mq.GroupID) mq.QueueID {
 	t.Helper()
 	id := h.nodes[0].View().Queue("/", "q").ID
 	h.mustPropose(t, meta.QueueLeave{ID: id, To: to})
-	h.mustPropose(t, meta.QueueRegroup{ID: id, Attempt: h.nodes[0].View().QueueByID(id).Leaving.Attempt})
+	h.mustPropose(t, meta.QueueRelocate{ID: id, Attempt: h.nodes[0].View().QueueByID(id).Leaving.Attempt})
 	return id
 }
 
@@ -79,7 +79,7 @@ func TestLostDepartureRemovesOldCopy(t *testing.T) {
 				h.runMaintenance(t)
 				id := h.loseMove(t, 2)
 				h.runMaintenance(t)
-				if old := h.nodes[1].state(t, 1).Queue(id); !old.Bare() || old.HandsOver() {
+				if old := h.nodes[1].state(t, 1).Queue(id); !old.IsBare() || old.HasHandovers() {
 					t.Fatalf("the former group keeps %d messages", old.Count())
 				}
 				s.publishTo(t, "", "q", "new", -1)

@@ -276,7 +276,7 @@ func TestDeliveryLimitSkipsRetryDelay(t *testing.T) {
 	s.publishTo(t, "", "q", "poison", -1)
 	s.settle(t, mq.Fail, s.get(t))
 	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
-	wantDeath(t, s.mustGet(t, "dead"), "q", address.TooOften, 1)
+	wantDeath(t, s.mustGet(t, "dead"), "q", address.DeliveryLimit, 1)
 	h.awaitQEmpty(t)
 }
 

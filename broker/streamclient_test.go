@@ -94,7 +94,7 @@ func (h *streamCluster) add(first uint64, count, size int) {
 func (h *streamCluster) command(c mq.Content) {
 	o, _ := h.nodes[0].Outboxes.Open(mq.FirstStreamGroup)
 	m := outbox.Message{Queues: []mq.QueueID{h.nodes[0].View().Queue("/", "s").ID}, Flags: queue.StreamCommand, Content: c}
-	if err := o.Forward(&m, outbox.Waiter{}); err != nil || o.Answered(h.t.Context()) != nil {
+	if err := o.Forward(&m, outbox.Waiter{}); err != nil || o.AwaitResults(h.t.Context()) != nil {
 		h.t.Fatal("the command was not applied", err)
 	}
 }

@@ -47,7 +47,7 @@ func TestUnconfirmedPublishesSurviveOutageAndClose(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		s, p, want := publishInMinority(t, h, "", 40)
 		_ = s.Close() // it cannot reach the metadata
-		<-time.After(3 * peer.AnswerDeadline)
+		<-time.After(3 * peer.ResponseTimeout)
 		if p.holds.Load() != 1 || p.count() != 0 {
 			t.Fatalf("in the outage: %d holds, %d outcomes", p.holds.Load(), p.count())
 		}

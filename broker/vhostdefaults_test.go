@@ -13,7 +13,7 @@ func TestVHostDefaults(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	n := h.nodes[1]
 	n.Operator().VHosts = topology.VHostDefaults{
-		QueueType: "quorum", Most: 4,
+		QueueType: "quorum", MaxVHosts: 4,
 		Limits: []topology.VHostLimits{{VHosts: "^qa", Limits: map[string]int64{"max-queues": 1}}, {VHosts: ".*", Limits: map[string]int64{"max-queues": 9}}},
 		Policies: []topology.VHostPolicy{
 			{VHosts: "^qa", Policy: meta.Policy{Name: "short", Pattern: "^t", ApplyTo: meta.ApplyToAll, Definition: mq.Table{{Key: "max-length", Value: int64(5)}}}},

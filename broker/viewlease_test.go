@@ -158,11 +158,11 @@ func TestNoWaitForLeaseOfCrashedNode(t *testing.T) {
 		h.setLeader(mq.MetadataGroup, h.nodes[1])
 		began := time.Now()
 		s.publishTo(t, "", "old", "m", -1)
-		if took := time.Since(began); took > metadata.VisibleLook {
+		if took := time.Since(began); took > metadata.VisiblePollInterval {
 			t.Errorf("published after %v", took)
 		}
 		s.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
-		if took := time.Since(began); took > 2*metadata.VisibleLook {
+		if took := time.Since(began); took > 2*metadata.VisiblePollInterval {
 			t.Errorf("declared after %v", took)
 		}
 	})
@@ -184,7 +184,7 @@ func TestMinorityPublishesNacked(t *testing.T) {
 				t.Errorf("message %d: outcome %v", i, o)
 			}
 		}
-		if took := time.Since(began); took < peer.AnswerDeadline-metadata.ViewLeaseTerm || took > peer.AnswerDeadline+2*peer.LookEvery {
+		if took := time.Since(began); took < peer.ResponseTimeout-metadata.ViewLeaseTerm || took > peer.ResponseTimeout+2*peer.DeadlineCheckInterval {
 			t.Errorf("nacked after %v", took)
 		}
 		h.reconnect(h.nodes[0], h.nodes[2])
@@ -206,7 +206,7 @@ func TestDeadLetterOrderWithoutLease(t *testing.T) {
 			s.publishTo(t, "", "q", want[i], int64(5000+370*i))
 		}
 		h.disconnect(h.nodes[0], h.nodes[1])
-		<-time.After(peer.AnswerDeadline + 10*time.Second)
+		<-time.After(peer.ResponseTimeout + 10*time.Second)
 		h.reconnect(h.nodes[0], h.nodes[1])
 		<-time.After(15 * time.Second)
 		if got := s.getAll(t, "dead"); !slices.Equal(got, want) {

@@ -47,7 +47,7 @@ func (c *Cluster) onPasses(_ context.Context, from string, req []byte) ([]byte, 
 
 // mergePasses stores a member's passes, and forwards new ones to the other peers.
 func (c *Cluster) mergePasses(from string, passes []byte) error {
-	changed, err := c.gate.TakePasses(from, passes)
+	changed, err := c.gate.MergePasses(from, passes)
 	if changed {
 		for _, id := range c.lanes.Connected() {
 			c.work.Go(func() { c.exchangePasses(c.ctx, id) })

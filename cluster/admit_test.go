@@ -50,8 +50,8 @@ func (l lan) onMachine(cfg Config, machine int) Config {
 }
 
 // start starts a node that accepts every join request that its port admits.
-func (l lan) start(cfg Config) (*node, *clustertest.Logged) {
-	log := new(clustertest.Logged)
+func (l lan) start(cfg Config) (*node, *clustertest.LogBuffer) {
+	log := new(clustertest.LogBuffer)
 	return startWith(l.t, cfg, slog.New(slog.NewTextHandler(log, nil)), func(c *Cluster) {
 		c.OnJoin(func(context.Context, member.Joiner) error { return nil })
 	}), log
@@ -363,7 +363,7 @@ func TestSecretStaysRequiredAfterRecovery(t *testing.T) {
 	nodes := l.growCluster(2, Access{Secret: clustertest.SecretA})
 	nodes[1].stop(t)
 	first := l.restart(nodes[0], func(cfg *Config) {
-		s, err := Survive(cfg.DataDir, cfg.Fatal, slog.New(slog.DiscardHandler))
+		s, err := OpenSurvivor(cfg.DataDir, cfg.Fatal, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -444,7 +444,7 @@ func TestNodeFindsMemberThatWasDownAtJoin(t *testing.T) {
 	late.waitFormed(t)
 	l.waitConverged([]*node{a, b, late})
 	clustertest.Eventually(t, "the new node has the address", func() bool { return len(late.addresses.Find(absent.id)) > 0 })
-	if err := late.Meet(absent.id); err != nil { // as when the metadata lists it
+	if err := late.ConnectMember(absent.id); err != nil { // as when the metadata lists it
 		t.Fatal(err)
 	}
 	a.stop(t)

@@ -65,7 +65,7 @@ func startAll(t *testing.T, dirs []string, order []int) string {
 	}
 	id := nodes[0].waitFormed(t).ClusterID
 	for _, n := range nodes {
-		if f := n.waitFormed(t); f.ClusterID != id || len(f.Founders) != 3 || !f.Bootstrap {
+		if f := n.waitFormed(t); f.ClusterID != id || len(f.InitialMembers) != 3 || !f.Bootstrap {
 			t.Errorf("formation %+v, want cluster %s", f, id)
 		}
 	}
@@ -83,37 +83,39 @@ func TestAnyStartOrderFormsOneCluster(t *testing.T) {
 // The nodes start from the state that a crash at each step of the bootstrap leaves.
 func TestCrashDuringBootstrapFormsOneCluster(t *testing.T) {
 	t.Parallel() // mostly waits
-	prepare := func(p *identity.Attempt) func(*identity.File) { return func(f *identity.File) { f.Prepared = p } }
-	commit := func(p *identity.Attempt) func(*identity.File) {
-		return func(f *identity.File) { f.ClusterID, f.Founders, f.Prepared = p.ClusterID, p.Founders, nil }
+	prepare := func(p *identity.BootstrapAttempt) func(*identity.File) {
+		return func(f *identity.File) { f.Prepared = p }
+	}
+	commit := func(p *identity.BootstrapAttempt) func(*identity.File) {
+		return func(f *identity.File) { f.ClusterID, f.InitialMembers, f.Prepared = p.ClusterID, p.InitialMembers, nil }
 	}
 	for _, c := range []struct {
 		name    string
-		crash   func(p *identity.Attempt) [3]func(*identity.File)
+		crash   func(p *identity.BootstrapAttempt) [3]func(*identity.File)
 		commits bool // the attempt must have become the cluster
 	}{
-		{"the coordinator has promised", func(p *identity.Attempt) [3]func(*identity.File) {
+		{"the coordinator has promised", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
 			return [3]func(*identity.File){prepare(p), nil, nil}
 		}, true},
-		{"one other has promised", func(p *identity.Attempt) [3]func(*identity.File) {
+		{"one other has promised", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
 			return [3]func(*identity.File){prepare(p), nil, prepare(p)}
 		}, true},
-		{"all have promised", func(p *identity.Attempt) [3]func(*identity.File) {
+		{"all have promised", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
 			return [3]func(*identity.File){prepare(p), prepare(p), prepare(p)}
 		}, true},
-		{"the coordinator has decided", func(p *identity.Attempt) [3]func(*identity.File) {
+		{"the coordinator has decided", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
 			return [3]func(*identity.File){commit(p), prepare(p), prepare(p)}
 		}, true},
-		{"one other has committed", func(p *identity.Attempt) [3]func(*identity.File) {
+		{"one other has committed", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
 			return [3]func(*identity.File){commit(p), commit(p), prepare(p)}
 		}, true},
-		{"the coordinator gave up and one other was not notified", func(p *identity.Attempt) [3]func(*identity.File) {
+		{"the coordinator gave up and one other was not notified", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
 			return [3]func(*identity.File){nil, nil, prepare(p)}
 		}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dirs, ids := threeIdentityDirs(t)
-			p := &identity.Attempt{ClusterID: clustertest.ClusterA, Founders: ids}
+			p := &identity.BootstrapAttempt{ClusterID: clustertest.ClusterA, InitialMembers: ids}
 			for i, change := range c.crash(p) {
 				if change != nil {
 					editIdentity(t, dirs[i], change)
@@ -145,10 +147,10 @@ func TestFreshNodeDoesNotBootstrapIfClusterExists(t *testing.T) {
 func TestStandaloneNodeBootstrapsOnce(t *testing.T) {
 	n := start(t, loopbackConfig(t), nil)
 	f := n.waitFormed(t)
-	if !f.Bootstrap || len(f.Founders) != 1 || f.Founders[0] != n.id {
+	if !f.Bootstrap || len(f.InitialMembers) != 1 || f.InitialMembers[0] != n.id {
 		t.Errorf("formation %+v", f)
 	}
-	if err := n.Founded(); err != nil {
+	if err := n.MarkBootstrapped(); err != nil {
 		t.Fatal(err)
 	}
 	n.stop(t)
@@ -192,7 +194,7 @@ func TestCrashedInitialNodeReplacedUnderSameName(t *testing.T) {
 	crashed.crash(t)
 	successor := start(t, config(dirs[2], "second", first.Advertised()), nil)
 	start(t, config(t.TempDir(), "third", first.Advertised()), nil)
-	if f := successor.waitFormed(t); !slices.Contains(f.Founders, successor.ID()) || slices.Contains(f.Founders, crashed.ID()) {
-		t.Errorf("the initial nodes are %v", f.Founders)
+	if f := successor.waitFormed(t); !slices.Contains(f.InitialMembers, successor.ID()) || slices.Contains(f.InitialMembers, crashed.ID()) {
+		t.Errorf("the initial nodes are %v", f.InitialMembers)
 	}
 }

@@ -77,7 +77,7 @@ func startThreeWithFaultyLinks(t *testing.T, change func(*Config)) ([]*node, *fa
 	w := &faultyLinks{broken: map[[2]string]linkState{}}
 	nodes := startThreeWith(t, change, func(c *Cluster) {
 		w.attach(c)
-		c.dialer.Look, c.dialer.Hold = 50*time.Millisecond, 100*time.Millisecond
+		c.dialer.ProbeInterval, c.dialer.Hold = 50*time.Millisecond, 100*time.Millisecond
 	})
 	waitConnected(t, nodes)
 	return nodes, w

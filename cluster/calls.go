@@ -18,7 +18,7 @@ import (
 // with the same text.
 func (c *Cluster) Call(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error) {
 	if id == c.id {
-		return c.handlers.Answer(ctx, id, kind, req)
+		return c.handlers.CallLocal(ctx, id, kind, req)
 	}
 	if len(req) > rpc.CallBytesMax {
 		return nil, fmt.Errorf("%w: a call of %d bytes", wire.ErrTooLong, len(req))
@@ -49,18 +49,18 @@ const (
 func (c *Cluster) requestPingInterval(ctx context.Context, id string) {
 	for range pingIntervalTries {
 		call, cancel := context.WithTimeout(ctx, smallCallTimeout)
-		b, err := c.Call(call, id, rpc.KindPace, nil)
+		b, err := c.Call(call, id, rpc.KindPingInterval, nil)
 		cancel()
 		var remote *rpc.RemoteError
 		if errors.As(err, &remote) {
-			c.lanes.SetPace(id, lane.SilenceUnsaid/lane.PingsMissed)
+			c.lanes.SetPingInterval(id, lane.DefaultSilenceMax/lane.PingsMissed)
 			return
 		}
 		if err == nil {
 			d := wire.Decode(b)
 			every := time.Duration(d.Uint()) * time.Millisecond
 			if d.Err() == nil {
-				c.lanes.SetPace(id, min(max(every, pingIntervalMin), pingIntervalMax))
+				c.lanes.SetPingInterval(id, min(max(every, pingIntervalMin), pingIntervalMax))
 			}
 			return
 		}
@@ -72,5 +72,5 @@ func (c *Cluster) requestPingInterval(ctx context.Context, id string) {
 
 // onPingInterval returns the interval in milliseconds.
 func (c *Cluster) onPingInterval(context.Context, string, []byte) ([]byte, error) {
-	return binary.AppendUvarint(nil, uint64(lane.PingEvery.Milliseconds())), nil
+	return binary.AppendUvarint(nil, uint64(lane.PingInterval.Milliseconds())), nil
 }

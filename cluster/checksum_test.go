@@ -70,19 +70,19 @@ func (c *corruptingProxy) forward(in net.Conn) {
 func TestOlderDialerNeedsNoChecksums(t *testing.T) {
 	n := start(t, loopbackConfig(t), nil)
 	f := n.waitFormed(t)
-	req := rpc.NewFrame(rpc.Head{Type: rpc.TypeCall, Group: uint64(rpc.KindPace), Correlation: 5}, nil, nil)
+	req := rpc.NewFrame(rpc.Head{Type: rpc.TypeCall, Group: uint64(rpc.KindPingInterval), Correlation: 5}, nil, nil)
 	c, err := net.Dial("tcp", n.Advertised())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(clustertest.Soon))
+	c.SetDeadline(time.Now().Add(clustertest.Timeout))
 	c.Write(append(port.Hello{Role: port.RoleCall, ID: clustertest.NodeA, Target: n.id, ClusterID: f.ClusterID}.Append(nil), req.Head[:req.HeadBytes]...))
 	if _, err := io.ReadFull(c, make([]byte, 44)); err != nil { // the response to the hello
 		t.Fatal(err)
 	}
 	h, _, err := rpc.Read(c, rpc.CallBytesMax)
-	if err != nil || h.Correlation != 5 || h.Flags != rpc.FlagAnswer {
+	if err != nil || h.Correlation != 5 || h.Flags != rpc.FlagResponse {
 		t.Errorf("response = %+v, %v", h, err)
 	}
 }
@@ -116,8 +116,8 @@ func TestBitFlipInTransitIsDetected(t *testing.T) {
 			got, _ := machines[n][0].read()
 			return slices.Equal(got, []string{"pay 100 to Bob"})
 		})
-		if n != leader && n.WrongSums() != 1 {
-			t.Errorf("%d checksum errors, want 1", n.WrongSums())
+		if n != leader && n.ChecksumErrors() != 1 {
+			t.Errorf("%d checksum errors, want 1", n.ChecksumErrors())
 		}
 	}
 }

@@ -42,7 +42,7 @@ type Cluster struct {
 	identity     *identity.Identity
 	wal          *raftlog.WAL // nil with LogStoreBolt
 	handlers     *rpc.Handlers
-	client       *rpc.Callers
+	client       *rpc.Client
 	lanes        *lane.Lanes
 	dialer       *relay.Dialer
 	relay        *relay.Relay
@@ -52,12 +52,12 @@ type Cluster struct {
 	waitingPeers waitingPeers
 	crashes      *crash.Detector
 	lifelines    *crash.Lifelines
-	bootstrapper *member.Founder
+	bootstrapper *member.Bootstrapper
 	priorLeases  *priorLeases
 	overwritten  overwritten
 	advertised   atomic.Pointer[string] // set by Start; status queries may come earlier
 	bulkRate     *transport.Limiter
-	fetches      transport.Fetches
+	fetches      transport.FetchCounters
 
 	// Set by Start.
 	port   *port.Port
@@ -101,7 +101,7 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.addresses = member.NewAddresses(id, c.log)
 	c.openGate()
-	c.client = rpc.NewCallers(c.dial)
+	c.client = rpc.NewClient(c.dial)
 	c.groups = groupTable{groups: map[uint64]*raftgroup.Group{}, transports: map[uint64]*transport.Transport{}, ran: map[uint64]bool{}}
 	c.lanes = lane.New(c.id, c.log, func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleLane) })
 	c.inspector = &inspector{id: c.id, identity: id, addresses: c.addresses, groups: &c.groups, hasGroup: c.HasGroup, peers: c.Peers, call: c.Call, forget: c.Forget}
@@ -110,22 +110,22 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	c.crashes.Name = c.nameOf
 	c.crashes.Addrs = c.addresses.Find
 	c.crashes.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return c.cfg.Network.Dial(ctx, addr) }
-	c.crashes.Crashed = func(_ context.Context, id string) {
-		c.client.Cut(id)
+	c.crashes.OnCrash = func(_ context.Context, id string) {
+		c.client.Disconnect(id)
 		c.checkLeaders()
 	}
 	c.crashes.LaneUp = func(id string) bool { return !c.lanes.IsDown(id) }
 	c.lifelines = crash.NewLifelines()
 	c.lifelines.Dial = func(ctx context.Context, id string) (net.Conn, error) {
-		return c.dialDirect(ctx, id, port.RoleLife, func() {})
+		return c.dialDirect(ctx, id, port.RoleLifeline, func() {})
 	}
 	c.lifelines.Up = c.lanes.IsUp
 	c.lifelines.Incarnation = func(id string) port.Incarnation { return c.port.IncarnationOf(id) }
-	c.lifelines.Over = func(id string) { c.crashes.Watch(c.ctx, id) }
+	c.lifelines.OnExit = func(id string) { c.crashes.Watch(c.ctx, id) }
 	c.crashes.Ended = c.lifelines.HasEnded
-	c.lanes.Up = c.laneUp
-	c.lanes.Down = func(id string) { c.crashes.Watch(c.ctx, id) }
-	c.bootstrapper = member.NewFounder(id, cfg.BootstrapExpect, cfg.Join, c.Call, c.log)
+	c.lanes.OnUp = c.laneUp
+	c.lanes.OnDown = func(id string) { c.crashes.Watch(c.ctx, id) }
+	c.bootstrapper = member.NewBootstrapper(id, cfg.BootstrapExpect, cfg.Join, c.Call, c.log)
 	c.bootstrapper.Level = cfg.Level
 	c.registerCalls()
 	return c, nil
@@ -133,8 +133,8 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 
 // laneUp starts the exchanges that follow a new connection to a peer.
 func (c *Cluster) laneUp(id string) {
-	c.crashes.Alive(id)
-	c.dialer.Up()
+	c.crashes.MarkAlive(id)
+	c.dialer.OnLaneUp()
 	c.lifelines.Keep(c.ctx, id)
 	c.checkLeaders()
 	c.work.Go(func() { c.requestAddresses(c.ctx, id) })
@@ -150,13 +150,13 @@ func (c *Cluster) laneUp(id string) {
 // registerCalls installs the handlers of the cluster's own requests.
 func (c *Cluster) registerCalls() {
 	c.bootstrapper.Register(c.handlers)
-	c.handlers.On(rpc.KindBook, c.onAddresses)
+	c.handlers.On(rpc.KindAddresses, c.onAddresses)
 	c.handlers.On(rpc.KindReplica, c.onReplica)
 	c.handlers.On(rpc.KindForgotten, c.onForgotten)
 	c.handlers.On(rpc.KindReplicating, c.onReplicating)
 	c.handlers.On(rpc.KindOpen, c.onOpen)
-	c.handlers.On(rpc.KindPace, c.onPingInterval)
-	c.handlers.On(rpc.KindVoid, c.groups.onInvalidateAcks)
+	c.handlers.On(rpc.KindPingInterval, c.onPingInterval)
+	c.handlers.On(rpc.KindInvalidateAcks, c.groups.onInvalidateAcks)
 }
 
 // openWAL opens the WAL if Config.LogStore selects it. It fails if any group's entries are in the other
@@ -183,7 +183,7 @@ func (c *Cluster) openWAL() error {
 }
 
 // RecordLevel durably records the cluster's feature level, so that older builds refuse to start here.
-func (c *Cluster) NoteLevel(used int) error { return c.identity.NoteLevel(used) }
+func (c *Cluster) RecordLevel(used int) error { return c.identity.RecordLevel(used) }
 
 // shortLeases reports whether all leaders use this build's lease duration. The level is durable by then, so
 // an older build can no longer start here.
@@ -223,7 +223,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 		m.Stop()
 		return fmt.Errorf("find the advertised address: %w", err)
 	}
-	c.gate.Begin()
+	c.gate.Start()
 	m.Advertised.Store(&advertised)
 	c.serveRoles(m)
 	c.port = m
@@ -235,7 +235,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 		return err
 	}
 	c.gossip = g
-	c.gate.Watch(g)
+	c.gate.SetGossip(g)
 	discovery := member.NewDiscovery(c.cfg.Join, c.cfg.Recognize, c.addresses, g, c.bootstrapper.Done, c.log)
 	c.bootstrapper.Gossip, c.bootstrapper.Discovery = g, discovery
 	c.log.Info("listening for cluster connections", "listen", m.Addr().String(), "advertise", advertised, "secret", len(c.cfg.Secret) > 0)
@@ -272,7 +272,7 @@ func (c *Cluster) serveRoles(m *port.Port) {
 		if c.addresses.IsForgotten(h.ID) {
 			return // it learns of its removal by a call
 		}
-		notifier := port.Hold(conn)
+		notifier := port.NotifyOnClose(conn)
 		c.lanes.Accept(c.ctx, notifier, h.ID)
 		select { // the port closes the connection when this function returns
 		case <-notifier.Closed:
@@ -282,13 +282,13 @@ func (c *Cluster) serveRoles(m *port.Port) {
 	m.Accept[port.RoleBulk] = func(_ context.Context, conn net.Conn, h port.Hello) {
 		c.logConnError(h, transport.ServeBulk(conn, c.groups.transport))
 	}
-	m.Accept[port.RoleLife] = func(_ context.Context, conn net.Conn, _ port.Hello) { crash.UntilEnd(conn) }
-	c.relay.Connect = m.ConnectFor
-	m.Accept[port.RoleVia] = c.relay.Serve
+	m.Accept[port.RoleLifeline] = func(_ context.Context, conn net.Conn, _ port.Hello) { crash.Drain(conn) }
+	c.relay.Connect = m.DialRaw
+	m.Accept[port.RoleRelay] = c.relay.Serve
 	m.Accept[port.RoleCall] = func(ctx context.Context, conn net.Conn, h port.Hello) {
 		c.logConnError(h, rpc.Serve(conn, h, nil, func(q rpc.Request) { c.handlers.Handle(ctx, q) }))
 	}
-	m.Heard = c.onHello
+	m.OnHello = c.onHello
 }
 
 func (c *Cluster) logConnError(h port.Hello, err error) {
@@ -304,7 +304,7 @@ func (c *Cluster) receiveRaft(q rpc.Request) {
 		t = c.groups.transport(q.Head.Group) // the group may have opened before it could see the record
 	}
 	if t == nil {
-		q.Answer(nil, fmt.Errorf("%w: %d", transport.ErrNoGroup, q.Head.Group))
+		q.Respond(nil, fmt.Errorf("%w: %d", transport.ErrNoGroup, q.Head.Group))
 		return
 	}
 	t.Receive(q)
@@ -312,7 +312,7 @@ func (c *Cluster) receiveRaft(q rpc.Request) {
 
 // onHello records the address in a peer's hello, which is newer than any gossip.
 func (c *Cluster) onHello(id, addr string) {
-	if c.addresses.Prove(id, addr) {
+	if c.addresses.Confirm(id, addr) {
 		c.lanes.Redial(id)
 	}
 }
@@ -320,7 +320,7 @@ func (c *Cluster) onHello(id, addr string) {
 // isMember reports whether id is known to belong to this node's cluster.
 func (c *Cluster) isMember(id string) bool {
 	f := c.identity.Get()
-	if _, known := f.Members[id]; known || slices.Contains(f.Founders, id) {
+	if _, known := f.Members[id]; known || slices.Contains(f.InitialMembers, id) {
 		return id != f.ID
 	}
 	m, ok := c.gossip.Member(id)
@@ -345,7 +345,7 @@ func (c *Cluster) followGossip(ctx context.Context) {
 			}
 			if own != "" && m.ClusterID == own {
 				if last[m.ID].ClusterID != own { // it was not a member when its address was learned
-					c.addresses.Changed()
+					c.addresses.MarkDirty()
 				}
 				c.openLane(m.ID)
 			}
@@ -371,7 +371,7 @@ func (c *Cluster) openLanes(ctx context.Context) {
 	}
 	c.lanes.Add(c.ctx, c.id)
 	f := c.identity.Get()
-	ids := slices.Concat(f.Founders, slices.Collect(maps.Keys(f.Members)))
+	ids := slices.Concat(f.InitialMembers, slices.Collect(maps.Keys(f.Members)))
 	members, _ := c.gossip.Members()
 	for _, m := range members {
 		if m.ClusterID == f.ClusterID {
@@ -381,7 +381,7 @@ func (c *Cluster) openLanes(ctx context.Context) {
 	for _, id := range ids {
 		c.openLane(id)
 	}
-	c.addresses.Changed() // the members' addresses may be saved now
+	c.addresses.MarkDirty() // the members' addresses may be saved now
 }
 
 func (c *Cluster) openLane(id string) {
@@ -403,7 +403,7 @@ func (c *Cluster) Formed(ctx context.Context) (member.Formation, error) {
 	select {
 	case <-c.bootstrapper.Done:
 		return c.bootstrapper.Formation, nil
-	case err := <-c.bootstrapper.Misled:
+	case err := <-c.bootstrapper.Failed:
 		return member.Formation{}, err
 	case <-ctx.Done():
 		return member.Formation{}, fmt.Errorf("wait for the cluster to form: %w", ctx.Err())
@@ -417,10 +417,10 @@ func (c *Cluster) Waiting() string { return c.bootstrapper.Waiting() }
 
 // MarkBootstrapped records that the groups requested by Formation.Bootstrap exist, so that no later start
 // creates them again.
-func (c *Cluster) Founded() error {
+func (c *Cluster) MarkBootstrapped() error {
 	return c.identity.Update(func(f *identity.File) bool {
-		was := f.Founded
-		f.Founded = true
+		was := f.Bootstrapped
+		f.Bootstrapped = true
 		return !was
 	})
 }
@@ -432,7 +432,7 @@ func (c *Cluster) Founded() error {
 func (c *Cluster) Send(to string, frame []byte) bool { return c.lanes.Send(to, frame) }
 
 // SendOwned is like Send, for a frame that has no other readers. Its memory is reused.
-func (c *Cluster) Give(to string, frame []byte) bool { return c.lanes.Give(to, frame) }
+func (c *Cluster) SendOwned(to string, frame []byte) bool { return c.lanes.SendOwned(to, frame) }
 
 // Buffers returns the pool for frames. Received frames may be returned to it.
 func (c *Cluster) Buffers() *buffer.Pool { return &c.lanes.Buffers }
@@ -476,26 +476,26 @@ func (c *Cluster) Absent(ctx context.Context, id string) bool { return c.crashes
 
 // UnreachableFor returns how long this node has had no connection to another, direct or relayed, or 0 if it
 // has one. For a node that exited before this one started, nothing more is known.
-func (c *Cluster) Silence(id string) time.Duration { return c.crashes.Silence(id) }
+func (c *Cluster) UnreachableFor(id string) time.Duration { return c.crashes.UnreachableFor(id) }
 
 // DisconnectedFor returns how long another node has been trying to reconnect to this one. It is 0 if they are
 // connected, or if the node may not have noticed the disconnection yet.
-func (c *Cluster) Away(id string) time.Duration {
-	return min(c.crashes.Silence(id), c.lanes.EndedFor(id))
+func (c *Cluster) DisconnectedFor(id string) time.Duration {
+	return min(c.crashes.UnreachableFor(id), c.lanes.DisconnectedFor(id))
 }
 
 // Forget closes the lane to a node that was removed from the cluster, and removes it from node.json.
 func (c *Cluster) Forget(id string) {
 	c.addresses.Forget(id)
 	c.lanes.Remove(id)
-	c.client.Cut(id)
+	c.client.Disconnect(id)
 	c.dialer.Forget(id)
-	c.crashes.Alive(id)
+	c.crashes.MarkAlive(id)
 }
 
 // ConnectMember opens the lane to a member, and calls Remember. Gossip does not report a member that stopped
 // before this node started.
-func (c *Cluster) Meet(id string) error {
+func (c *Cluster) ConnectMember(id string) error {
 	c.openLane(id)
 	return c.Remember(id)
 }

@@ -130,7 +130,7 @@ func startWith(t *testing.T, cfg Config, log *slog.Logger, prepare func(*Cluster
 
 func (n *node) stop(t *testing.T) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), clustertest.Soon)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), clustertest.Timeout)
 	defer cancel()
 	if err := n.Close(ctx); err != nil {
 		t.Errorf("close: %v", err)
@@ -141,7 +141,7 @@ func (n *node) stop(t *testing.T) {
 // crash stops a node as kill -9 would: the port and the connections close first.
 func (n *node) crash(t *testing.T) {
 	t.Helper()
-	n.port.Abandon()
+	n.port.Abort()
 	n.stopRaft()
 	n.cancel()
 }
@@ -149,14 +149,14 @@ func (n *node) crash(t *testing.T) {
 // stopRaft stops the groups' Raft without a leadership transfer.
 func (n *node) stopRaft() {
 	for _, g := range n.groups.all() {
-		g.Abandon()
+		g.Abort()
 	}
 }
 
 // waitFormed waits for the node to belong to a cluster.
 func (n *node) waitFormed(t *testing.T) member.Formation {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), clustertest.Soon)
+	ctx, cancel := context.WithTimeout(t.Context(), clustertest.Timeout)
 	defer cancel()
 	f, err := n.Formed(ctx)
 	if err != nil {
@@ -197,7 +197,7 @@ func waitConnected(t *testing.T, nodes []*node) {
 	clustertest.Eventually(t, "all lanes and lifelines up", func() bool {
 		for _, a := range nodes {
 			for _, b := range nodes {
-				if !a.rec.isUp(b.id) || a != b && !a.lifelines.IsHeld(b.id) {
+				if !a.rec.isUp(b.id) || a != b && !a.lifelines.IsConnected(b.id) {
 					return false
 				}
 			}
@@ -212,11 +212,11 @@ func TestThreeNodesFormOneCluster(t *testing.T) {
 	nodes := startThree(t, nil)
 	t.Logf("formed after %s", time.Since(begin))
 	first := nodes[0].waitFormed(t)
-	if !first.Bootstrap || first.Join || len(first.Founders) != 3 || !slices.IsSorted(first.Founders) {
+	if !first.Bootstrap || first.Join || len(first.InitialMembers) != 3 || !slices.IsSorted(first.InitialMembers) {
 		t.Errorf("formation %+v", first)
 	}
 	for _, n := range nodes {
-		if f := n.waitFormed(t); f.ClusterID != first.ClusterID || !slices.Equal(f.Founders, first.Founders) {
+		if f := n.waitFormed(t); f.ClusterID != first.ClusterID || !slices.Equal(f.InitialMembers, first.InitialMembers) {
 			t.Errorf("got %+v, want %+v", f, first)
 		}
 	}
@@ -255,7 +255,7 @@ func TestLaneReconnectsOnBothSides(t *testing.T) {
 	a, b := nodes[0], nodes[1]
 	for range 3 {
 		atA, atB := a.rec.upsOf(b.id), b.rec.upsOf(a.id)
-		a.lanes.Cut(b.id)
+		a.lanes.Disconnect(b.id)
 		clustertest.Eventually(t, "down and up again", func() bool { return a.rec.upsOf(b.id) > atA && b.rec.upsOf(a.id) > atB })
 		before := b.rec.count(a.id)
 		clustertest.Eventually(t, "a frame on the new lane", func() bool {
@@ -426,7 +426,7 @@ func TestDataDirectoryIsLocked(t *testing.T) {
 }
 
 // startLogged starts a node that logs into w.
-func startLogged(t *testing.T, cfg Config, w *clustertest.Logged) *node {
+func startLogged(t *testing.T, cfg Config, w *clustertest.LogBuffer) *node {
 	t.Helper()
 	return startWith(t, cfg, slog.New(slog.NewTextHandler(w, nil)), nil)
 }

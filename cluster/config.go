@@ -136,8 +136,8 @@ func (c *Config) Validate() error {
 			errs = append(errs, fmt.Errorf("address %q: %w", addr, err))
 		}
 	}
-	if c.BootstrapExpect < 0 || c.BootstrapExpect >= member.FoundersMax {
-		errs = append(errs, fmt.Errorf("bootstrap expect: %d is not in 0..%d", c.BootstrapExpect, member.FoundersMax-1))
+	if c.BootstrapExpect < 0 || c.BootstrapExpect >= member.InitialMembersMax {
+		errs = append(errs, fmt.Errorf("bootstrap expect: %d is not in 0..%d", c.BootstrapExpect, member.InitialMembersMax-1))
 	}
 	errs = append(errs, c.Access.Validate())
 	if c.LogStore != LogStoreWAL && c.LogStore != LogStoreBolt {

@@ -18,17 +18,17 @@ import (
 func (c *Cluster) initRelaying() {
 	c.dialer = relay.NewDialer(c.log)
 	c.dialer.Direct, c.dialer.Peers = c.dialDirect, c.lanes.Connected
-	c.dialer.Enter = func(ctx context.Context, relayed net.Conn, id string, r port.Role) (net.Conn, error) {
-		return c.port.Enter(ctx, relayed, id, r)
+	c.dialer.Handshake = func(ctx context.Context, relayed net.Conn, id string, r port.Role) (net.Conn, error) {
+		return c.port.HandshakeRelayed(ctx, relayed, id, r)
 	}
 	c.dialer.Spawn = func(f func(context.Context)) { c.work.Go(func() { f(c.ctx) }) }
-	c.dialer.Redial = c.lanes.Cut
+	c.dialer.Redial = c.lanes.Disconnect
 	c.relay = relay.NewRelay()
 	c.relay.Addrs = c.addresses.Find
 	c.relay.Reaches = func(id string) bool { return id != c.id && c.lanes.IsUp(id) && c.dialer.Reaches(id) }
-	c.lanes.Lost = func(id string, silent bool) {
-		c.dialer.Lost(id, silent)
-		c.relay.Lost(id)
+	c.lanes.OnLost = func(id string, silent bool) {
+		c.dialer.OnLaneLost(id, silent)
+		c.relay.OnLaneLost(id)
 	}
 }
 
@@ -67,7 +67,7 @@ func (c *Cluster) dialDirect(ctx context.Context, id string, r port.Role, reache
 			errs = append(errs, res.err)
 			continue
 		}
-		c.addresses.Prove(id, res.addr)
+		c.addresses.Confirm(id, res.addr)
 		go func() { // close later successful connections
 			for ; n > 1; n-- {
 				if late := <-results; late.conn != nil {
@@ -85,7 +85,7 @@ func (c *Cluster) dialDirect(ctx context.Context, id string, r port.Role, reache
 func (c *Cluster) requestAddresses(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(ctx, smallCallTimeout)
 	defer cancel()
-	b, err := c.Call(ctx, id, rpc.KindBook, nil)
+	b, err := c.Call(ctx, id, rpc.KindAddresses, nil)
 	if err != nil {
 		return
 	}

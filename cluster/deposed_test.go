@@ -22,7 +22,7 @@ func TestDeposedLeaderLearnsFollowerTerm(t *testing.T) {
 	go func() { q := <-to.Consumer(); q.Respond(&raft.AppendEntriesResponse{Term: 12}, nil) }()
 	var r raft.AppendEntriesResponse
 	clustertest.Must(t, from.AppendEntries("", raft.ServerAddress(nodes[1].id), &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 5, PrevLogTerm: 3}, &r))
-	if got := from.Votes.RefusedBy(); got != 12 {
+	if got := from.Votes.RejectedByTerm(); got != 12 {
 		t.Errorf("recorded term = %d, want 12", got)
 	}
 }

@@ -89,7 +89,7 @@ func TestRestartedNodeIsNotDuplicate(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			w := &faultyLinks{broken: map[[2]string]linkState{}}
 			a, b := startTwo(t, w.attach)
-			if known := a.port.IncarnationOf(b.id); known != b.port.Own() {
+			if known := a.port.IncarnationOf(b.id); known != b.port.OwnIncarnation() {
 				t.Fatalf("recorded incarnation = %d", known)
 			}
 			if c.silent {

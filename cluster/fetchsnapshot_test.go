@@ -88,7 +88,7 @@ func TestSnapshotFetchResumesAfterCrash(t *testing.T) {
 	t.Parallel() // mostly waits
 	nodes := startThree(t, nil)
 	waitConnected(t, nodes)
-	members := nodes[0].waitFormed(t).Founders
+	members := nodes[0].waitFormed(t).InitialMembers
 	machines := map[*node]*fileMachine{}
 	groups := map[*node][]*raftgroup.Group{}
 	open := func(n *node) {

@@ -119,7 +119,7 @@ func (c *Cluster) newTransport(gid uint64, s *transport.Health, locked time.Time
 	p := transport.NewVotePromise(c.cfg.HeartbeatTimeout, ended, c.crashes.HasCrashed)
 	p.ShortLeases = c.shortLeases
 	if !own {
-		p.Voided = c.priorLeases.releasedSince
+		p.PriorReleased = c.priorLeases.releasedSince
 	}
 	voters, buffers := p.Voters, c.entryBuffers()
 	if gid == 0 {
@@ -127,11 +127,11 @@ func (c *Cluster) newTransport(gid uint64, s *transport.Health, locked time.Time
 		buffers = nil // its log is always a log.bolt
 	}
 	t := transport.New(transport.Options{
-		Group: gid, Node: c.id, Health: s, Votes: p, Callers: c.client, Closed: c.groups.deregister,
-		CallMax: max(c.cfg.HeartbeatTimeout, time.Second), Log: c.log.With("group", gid),
+		Group: gid, Node: c.id, Health: s, Votes: p, Client: c.client, OnClose: c.groups.deregister,
+		CallTimeout: max(c.cfg.HeartbeatTimeout, time.Second), Log: c.log.With("group", gid),
 		Reachable: c.crashes.LaneUp, Voters: voters, Buffers: buffers,
 		Stamps:    func() bool { return c.cfg.Stamps > 0 && c.identity.Level() >= c.cfg.Stamps },
-		Snapshots: snapshots, Rate: c.bulkRate, Fetches: &c.fetches, KeepsUp: c.cfg.Retains != nil && c.cfg.Retains(gid),
+		Snapshots: snapshots, Rate: c.bulkRate, Fetches: &c.fetches, Retains: c.cfg.Retains != nil && c.cfg.Retains(gid),
 		FreeBytes: func() (uint64, error) { free, _, err := vfs.Space(c.cfg.DataDir); return free, err },
 		DialBulk:  func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleBulk) },
 	})
@@ -149,7 +149,7 @@ func (c *Cluster) OpenGroup(gid uint64, m raftgroup.Machine, o raftgroup.Options
 	dir := c.folder()
 	var locked time.Time
 	if dir.Has(gid) && len(o.Bootstrap) != 1 {
-		locked = c.identity.Locked
+		locked = c.identity.LockedAt
 	}
 	env := c.environment()
 	env.Heartbeat, env.Report, env.Terms = c.cfg.HeartbeatTimeout, c.requestReport, c.newestTerm
@@ -195,11 +195,11 @@ func (c *Cluster) StoredGroups() (gids []uint64, err error) {
 
 // HasGroup reports whether the data directory has a replica of a group, damaged or not.
 func (c *Cluster) HasGroup(gid uint64) bool {
-	return c.folder().Has(gid) && !c.folder().Left(gid)
+	return c.folder().Has(gid) && !c.folder().HasLeft(gid)
 }
 
 // HasLeft reports whether this node has left a group, and keeps only its term and vote.
-func (c *Cluster) HasLeft(gid uint64) bool { return c.folder().Left(gid) }
+func (c *Cluster) HasLeft(gid uint64) bool { return c.folder().HasLeft(gid) }
 
 // LeaveGroup removes this node's replica of a group, which must be closed. See raftgroup.Folder.Leave for the
 // preconditions.
@@ -227,7 +227,7 @@ func (c *Cluster) LeaveGroup(gid uint64) error {
 // started (Group.awaitRebuilt): every entry that it can be counted for is at or below that one.
 // docs/internals/adr has the full argument.
 func (c *Cluster) Rebuild(gid uint64, why error) (started bool, err error) {
-	started, err = c.folder().NoteRebuild(gid, why)
+	started, err = c.folder().MarkForRebuild(gid, why)
 	if started {
 		c.log.Warn("rebuilding the replica from its peers", "group", gid, "err", why)
 	}

@@ -20,16 +20,16 @@ func TestPriorPromiseStartsAtEndOfLastRun(t *testing.T) {
 			return transport.NewVotePromise(time.Second, ended, (func(string) bool { return false }))
 		}
 		p := newPromise(gid, locked)
-		if left := p.Left("x"); left != p.Lasts()-opening {
-			t.Errorf("after another process: remaining = %s, want %s", left, p.Lasts()-opening)
+		if left := p.Remaining("x"); left != p.Duration()-opening {
+			t.Errorf("after another process: remaining = %s, want %s", left, p.Duration()-opening)
 		}
 		groups.register(&transport.Transport{Options: transport.Options{Group: gid}})
 		clustertest.Pause(time.Second)
 		p = newPromise(gid, locked)
-		if left := p.Left("x"); left != p.Lasts() {
-			t.Errorf("after a run in this process: remaining = %s, want %s", left, p.Lasts())
+		if left := p.Remaining("x"); left != p.Duration() {
+			t.Errorf("after a run in this process: remaining = %s, want %s", left, p.Duration())
 		}
-		if left := newPromise(gid+1, time.Time{}).Left("x"); left != 0 {
+		if left := newPromise(gid+1, time.Time{}).Remaining("x"); left != 0 {
 			t.Errorf("new replica: remaining = %s, want 0", left)
 		}
 	})
@@ -42,7 +42,7 @@ func TestShortLeasesRequireRecordedLevel(t *testing.T) {
 		level int
 		short bool
 	}{{7, false}, {8, true}} {
-		clustertest.Must(t, n.NoteLevel(c.level))
+		clustertest.Must(t, n.RecordLevel(c.level))
 		if got := n.shortLeases(); got != c.short {
 			t.Errorf("at level %d: %v", c.level, got)
 		}

@@ -35,7 +35,7 @@ func unusedAddr(t *testing.T) string {
 // joinError waits for Formed to fail, and returns the error's text.
 func (n *node) joinError(t *testing.T) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), clustertest.Soon)
+	ctx, cancel := context.WithTimeout(t.Context(), clustertest.Timeout)
 	defer cancel()
 	f, err := n.Formed(ctx)
 	if err == nil || ctx.Err() != nil {
@@ -87,7 +87,7 @@ func TestMemberIgnoresForeignJoinAddress(t *testing.T) {
 	n := nodes[2]
 	n.stop(t)
 	n.cfg.Join = append(n.cfg.Join, other.Advertised())
-	log := new(clustertest.Logged)
+	log := new(clustertest.LogBuffer)
 	again := startLogged(t, n.cfg, log)
 	if f := again.waitFormed(t); f.ClusterID != nodes[0].identity.Get().ClusterID {
 		t.Errorf("formed %+v", f)
@@ -114,10 +114,10 @@ func TestDiscoveryIgnoresOwnAddresses(t *testing.T) {
 		for _, h := range []string{"localhost", "127.0.0.1", "::1", host} {
 			cfg.Join = append(cfg.Join, net.JoinHostPort(h, port))
 		}
-		log := new(clustertest.Logged)
+		log := new(clustertest.LogBuffer)
 		n := startLogged(t, cfg, log)
 		n.waitFormed(t)
-		<-n.bootstrapper.Discovery.Tried
+		<-n.bootstrapper.Discovery.FirstRoundDone
 		if missing := n.bootstrapper.Discovery.Missing(); len(missing) > 0 {
 			t.Errorf("listening on %q: missing %v", listen, missing)
 		}
@@ -205,11 +205,11 @@ func TestJoinReportsWrongService(t *testing.T) {
 	cfg = loopbackConfig(t)
 	cfg.Recognize = recognize
 	cfg.Join = []string{wrong, unusedAddr(t)} // a node may still start there
-	log := new(clustertest.Logged)
+	log := new(clustertest.LogBuffer)
 	n := startLogged(t, cfg, log)
 	clustertest.Eventually(t, "a warning", func() bool { return log.Has("this is the wrong port") })
 	select {
-	case err := <-n.bootstrapper.Misled:
+	case err := <-n.bootstrapper.Failed:
 		t.Errorf("the join failed: %v", err)
 	default:
 	}

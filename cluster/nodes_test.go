@@ -22,7 +22,7 @@ func openGroups(t *testing.T, nodes []*node, n int) (groups map[*node][]*raftgro
 	for _, node := range nodes {
 		for gid := range n {
 			m := &journal{}
-			g, err := node.OpenGroup(uint64(gid+1), m, raftgroup.Options{Bootstrap: node.waitFormed(t).Founders})
+			g, err := node.OpenGroup(uint64(gid+1), m, raftgroup.Options{Bootstrap: node.waitFormed(t).InitialMembers})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -156,7 +156,7 @@ func TestLeaseEndsOnLeadershipTransfer(t *testing.T) {
 		g := groups[target][0]
 		return g.LastIndex() == groups[old][0].LastIndex() && g.Stats().State == raft.Follower.String()
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), clustertest.Soon)
+	ctx, cancel := context.WithTimeout(t.Context(), clustertest.Timeout)
 	defer cancel()
 	if err := groups[old][0].TransferTo(ctx, target.id); err != nil {
 		t.Fatal(err)
@@ -236,7 +236,7 @@ func TestCanRemoveLeaderWithHealthyFollowers(t *testing.T) {
 	leader := leaderOf(t, nodes, groups, 0)
 	for _, n := range nodes {
 		clustertest.Eventually(t, "the leader can be removed", func() bool {
-			return n.CanDoWithout(t.Context(), groups[n][0].ID(), leader.id) == nil
+			return n.CanRemove(t.Context(), groups[n][0].ID(), leader.id) == nil
 		})
 	}
 	if err := leader.CanRebuild(t.Context(), groups[leader][0].ID()); err == nil {

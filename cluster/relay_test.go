@@ -44,13 +44,13 @@ func TestBrokenLinkIsRelayed(t *testing.T) {
 				return appliedCount(machines[a][0]) == 20 && appliedCount(machines[b][0]) == 20 && appliedCount(machines[third][0]) == 20
 			})
 			t.Logf("all replicas have the entries after %s", time.Since(begin))
-			if a.Stats().Detoured+b.Stats().Detoured == 0 || third.Stats().Carried == 0 {
-				t.Errorf("relayed connections = %d and %d, the third node relays %d", a.Stats().Detoured, b.Stats().Detoured, third.Stats().Carried)
+			if a.Stats().Relayed+b.Stats().Relayed == 0 || third.Stats().Relaying == 0 {
+				t.Errorf("relayed connections = %d and %d, the third node relays %d", a.Stats().Relayed, b.Stats().Relayed, third.Stats().Relaying)
 			}
 
 			links.set(a, b, linkUp)
 			clustertest.Eventually(t, "all connections are direct again", func() bool {
-				return a.Stats().Detoured+b.Stats().Detoured+third.Stats().Carried == 0
+				return a.Stats().Relayed+b.Stats().Relayed+third.Stats().Relaying == 0
 			})
 			waitConnected(t, nodes)
 			waitFrameDelivered(t, a, b)
@@ -77,7 +77,7 @@ func waitCallSucceeds(t *testing.T, from, to *node) {
 	clustertest.Eventually(t, "a call from "+from.id+" to "+to.id, func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		_, err := from.Call(ctx, to.id, rpc.KindBook, nil)
+		_, err := from.Call(ctx, to.id, rpc.KindAddresses, nil)
 		return err == nil
 	})
 }

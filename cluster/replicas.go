@@ -63,7 +63,7 @@ func (in *inspector) CanRebuild(ctx context.Context, gid uint64) error {
 
 // CanRemove returns nil if a group keeps its majority after a node has left it. If the node leads the group,
 // it can transfer the leadership. The remaining replicas may still be catching up.
-func (in *inspector) CanDoWithout(ctx context.Context, gid uint64, node string) error {
+func (in *inspector) CanRemove(ctx context.Context, gid uint64, node string) error {
 	return in.checkOthers(ctx, gid, node, absenceLeave)
 }
 
@@ -163,7 +163,7 @@ func (in *inspector) Voters(ctx context.Context, gid uint64, leader string) ([]s
 
 // IsVoter reports whether any running replica of a group counts a node as a voter. That remains true after
 // the metadata has reassigned the node's replica, until the group has applied the change.
-func (in *inspector) Votes(ctx context.Context, gid uint64, node string) bool {
+func (in *inspector) IsVoter(ctx context.Context, gid uint64, node string) bool {
 	return slices.ContainsFunc(append(in.peers(), in.id), func(id string) bool {
 		r, err := in.report(ctx, id, gid)
 		return err == nil && slices.Contains(r.Voters, node)
@@ -171,7 +171,7 @@ func (in *inspector) Votes(ctx context.Context, gid uint64, node string) bool {
 }
 
 // HasConfiguration reports whether a node's replica of a group has a list of voters.
-func (in *inspector) HasBegun(ctx context.Context, id string, gid uint64) bool {
+func (in *inspector) HasConfiguration(ctx context.Context, id string, gid uint64) bool {
 	r, err := in.report(ctx, id, gid)
 	return err == nil && len(r.Voters) > 0
 }
@@ -189,13 +189,13 @@ func (in *inspector) report(ctx context.Context, id string, gid uint64) (raftgro
 }
 
 func (in *inspector) requestReportTimed(ctx context.Context, id string, gid uint64) (raftgroup.Report, error) {
-	ctx, cancel := context.WithTimeout(ctx, raftgroup.ReportMax)
+	ctx, cancel := context.WithTimeout(ctx, raftgroup.ReportTimeout)
 	defer cancel()
 	return in.requestReport(ctx, id, gid)
 }
 
 // IsHealthy reports whether another node's replica of a group is fit to lead.
-func (in *inspector) Whole(ctx context.Context, id string, gid uint64) bool {
+func (in *inspector) IsHealthy(ctx context.Context, id string, gid uint64) bool {
 	r, err := in.requestReportTimed(ctx, id, gid)
 	return err == nil && r.Healthy
 }
@@ -204,7 +204,7 @@ func (in *inspector) Whole(ctx context.Context, id string, gid uint64) bool {
 // has ever known must respond, except those that were removed.
 func (in *inspector) newestTerm(ctx context.Context, gid uint64) (term uint64, err error) {
 	f := in.identity.Get()
-	ids := slices.Concat(f.Founders, slices.Collect(maps.Keys(f.Members)), in.peers())
+	ids := slices.Concat(f.InitialMembers, slices.Collect(maps.Keys(f.Members)), in.peers())
 	slices.Sort(ids)
 	ids = slices.Compact(ids)
 	in.learnForgotten(ctx, ids)
@@ -241,7 +241,7 @@ func (in *inspector) learnForgotten(ctx context.Context, ids []string) {
 
 // peerHasForgotten asks a peer whether it has forgotten a node. For an older build the result is false.
 func (in *inspector) peerHasForgotten(ctx context.Context, peer, id string) bool {
-	ctx, cancel := context.WithTimeout(ctx, raftgroup.ReportMax)
+	ctx, cancel := context.WithTimeout(ctx, raftgroup.ReportTimeout)
 	defer cancel()
 	b, err := in.call(ctx, peer, rpc.KindForgotten, []byte(id))
 	d := wire.Decode(b)

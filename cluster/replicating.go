@@ -60,7 +60,7 @@ func (in *inspector) onReplicating(ctx context.Context, _ string, req []byte) ([
 	ctx, cancel := context.WithTimeout(ctx, replicatingWait)
 	defer cancel()
 	for {
-		if !t.Votes.Leads() {
+		if !t.Votes.IsLeader() {
 			return nil, errors.New("this node is not the group's leader")
 		}
 		ids, pending := fields.AppendString(nil, in.id), false

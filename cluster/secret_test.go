@@ -33,7 +33,7 @@ func TestGarbageAfterValidHello(t *testing.T) {
 	for r := port.RoleControl; r < port.RoleEnd; r++ {
 		for _, g := range garbage {
 			h := port.Hello{Role: r, ID: clustertest.NodeA, ClusterID: f.ClusterID}.Append(nil)
-			if resp := clustertest.Say(t, n.Advertised(), append(h, g...)); len(resp) < 44 || resp[5] != 0 { // the response to a valid hello
+			if resp := clustertest.Exchange(t, n.Advertised(), append(h, g...)); len(resp) < 44 || resp[5] != 0 { // the response to a valid hello
 				t.Errorf("%s: response = %q", r, resp)
 			}
 		}
@@ -70,12 +70,12 @@ func TestSecretMismatchLoggedOnBothSides(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			cfg := loopbackConfig(t)
 			cfg.Secret = c.serverSecret
-			serverLog := new(clustertest.Logged)
+			serverLog := new(clustertest.LogBuffer)
 			server := startLogged(t, cfg, serverLog)
 			server.waitFormed(t)
 			cfg = loopbackConfig(t)
 			cfg.Secret, cfg.Join = c.clientSecret, []string{server.Advertised()}
-			clientLog := new(clustertest.Logged)
+			clientLog := new(clustertest.LogBuffer)
 			client := startLogged(t, cfg, clientLog)
 			clustertest.Eventually(t, "both log the reason", func() bool { return clientLog.Has(c.clientLog) && serverLog.Has(c.serverLog) })
 			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)

@@ -126,7 +126,7 @@ func TestEntryResentAfterConnectionLoss(t *testing.T) {
 	groups[leader].Propose([]byte("x"), func(_ any, err error) { result <- err })
 	for i, n := range nodes {
 		if n != leader {
-			leader.client.Cut(n.id)
+			leader.client.Disconnect(n.id)
 		}
 		releases[i]()
 	}

@@ -12,7 +12,7 @@ type Stats struct {
 	Dialed, Accepted, Refused uint64 // connections that completed the handshake, or were refused
 	// Relayed is the current number of this node's connections that go through a relay, and Relaying the
 	// number that it relays for other nodes.
-	Detoured, Carried int
+	Relayed, Relaying int
 	Lane              lane.Stats
 	WAL               raftlog.WALStats
 	Fetch             transport.FetchStats
@@ -22,7 +22,7 @@ type Stats struct {
 // Stats returns the current counters.
 func (c *Cluster) Stats() Stats {
 	s := Stats{Lane: c.lanes.Stats(), Fetch: c.fetches.Stats(), WAL: c.LogStats()}
-	_, s.Detoured, s.Carried = c.Detours()
+	_, s.Relayed, s.Relaying = c.RelayStats()
 	if c.advertised.Load() != nil { // the port is open
 		s.Dialed, s.Accepted, s.Refused = c.port.Dialed.Load(), c.port.Accepted.Load(), c.port.Refused.Load()
 	}
@@ -34,9 +34,9 @@ func (c *Cluster) Stats() Stats {
 
 // RelayStats returns the relay node of each relayed peer, the number of this node's relayed connections, and
 // the number that it relays for other nodes.
-func (c *Cluster) Detours() (via map[string]string, relayed, relaying int) {
-	via, relayed = c.dialer.Detours()
-	return via, relayed, int(c.relay.Carried.Load())
+func (c *Cluster) RelayStats() (via map[string]string, relayed, relaying int) {
+	via, relayed = c.dialer.RelayStats()
+	return via, relayed, int(c.relay.Active.Load())
 }
 
 // FetchStats returns the counters of snapshot transfers, which are also in Stats.
@@ -51,9 +51,9 @@ func (c *Cluster) LogStats() (s raftlog.WALStats) {
 }
 
 // ChecksumErrors returns the number of connections that were closed because of corrupt data.
-func (c *Cluster) WrongSums() uint64 {
+func (c *Cluster) ChecksumErrors() uint64 {
 	if c.advertised.Load() == nil { // the port is not open yet
 		return 0
 	}
-	return c.port.WrongSums.Load()
+	return c.port.ChecksumErrors.Load()
 }

@@ -18,7 +18,7 @@ import (
 type Survivor struct{ node *Cluster }
 
 // OpenSurvivor opens the data directory of a stopped node. The caller must call Close.
-func Survive(dir string, fatal func(error), log *slog.Logger) (Survivor, error) {
+func OpenSurvivor(dir string, fatal func(error), log *slog.Logger) (Survivor, error) {
 	if _, err := os.Stat(filepath.Join(dir, identity.FileName)); err != nil { // New would create one
 		return Survivor{}, fmt.Errorf("%s is not the data directory of a node: %w", dir, err)
 	}
@@ -37,7 +37,7 @@ func (s Survivor) Close(ctx context.Context) error { return s.node.Close(ctx) }
 func (s Survivor) Identity() *identity.File { return s.node.identity.Get() }
 
 // ReplicaStates returns the state of the node's replicas, the metadata group's first.
-func (s Survivor) Standings() (all []raftgroup.Standing, err error) {
+func (s Survivor) ReplicaStates() (all []raftgroup.ReplicaState, err error) {
 	stored, err := s.node.StoredGroups()
 	if err != nil {
 		return nil, err
@@ -46,7 +46,7 @@ func (s Survivor) Standings() (all []raftgroup.Standing, err error) {
 		if !s.node.HasGroup(gid) {
 			continue
 		}
-		state, err := s.node.folder().Standing(s.node.environment(), gid, gid == 0, s.node.log)
+		state, err := s.node.folder().Inspect(s.node.environment(), gid, gid == 0, s.node.log)
 		if err != nil {
 			return nil, fmt.Errorf("inspect group %d: %w", gid, err)
 		}
@@ -61,12 +61,12 @@ func (s Survivor) Replay(m raftgroup.Machine) error {
 }
 
 // RecoveryPlan describes how a survivor continues.
-type Next struct {
-	Alone       []raftgroup.Standing // groups of which it becomes the only member
-	Gone        []uint64             // groups that restart empty
-	Term        uint64               // newer than any earlier term
-	Incarnation uint32               // of the cluster: only nodes with the same one communicate
-	Lost        []string             // the nodes that are no longer members
+type RecoveryPlan struct {
+	SoleMember  []raftgroup.ReplicaState // groups of which it becomes the only member
+	Recreate    []uint64                 // groups that restart empty
+	Term        uint64                   // newer than any earlier term
+	Incarnation uint32                   // of the cluster: only nodes with the same one communicate
+	Lost        []string                 // the nodes that are no longer members
 }
 
 // metadataPadding is the number of metadata entries that only the lost nodes can have had.
@@ -74,23 +74,23 @@ const metadataPadding = 1 << 12
 
 // Recover applies a plan to the data directory. The groups are changed first: a node that is interrupted
 // keeps its former members, and the same call finishes the work.
-func (s Survivor) GoOn(n Next) error {
-	for _, g := range n.Alone {
+func (s Survivor) Recover(n RecoveryPlan) error {
+	for _, g := range n.SoleMember {
 		padding := 0
 		if g.Group == 0 {
 			padding = metadataPadding
 		}
-		if err := s.node.folder().GoOnAlone(s.node.environment(), g, g.Group == 0, n.Term, padding, s.node.log); err != nil {
+		if err := s.node.folder().ForceSingleMember(s.node.environment(), g, g.Group == 0, n.Term, padding, s.node.log); err != nil {
 			return fmt.Errorf("recover group %d: %w", g.Group, err)
 		}
 	}
-	for _, gid := range n.Gone {
-		if err := s.node.folder().Renew(s.node.environment(), gid, n.Term, s.node.log); err != nil {
+	for _, gid := range n.Recreate {
+		if err := s.node.folder().Recreate(s.node.environment(), gid, n.Term, s.node.log); err != nil {
 			return fmt.Errorf("recreate group %d: %w", gid, err)
 		}
 	}
 	return s.node.identity.Update(func(f *identity.File) bool {
-		f.Incarnation, f.Founded = n.Incarnation, true
+		f.Incarnation, f.Bootstrapped = n.Incarnation, true
 		members := map[string]string{}
 		for id, at := range f.Members {
 			if !slices.Contains(n.Lost, id) {

@@ -39,7 +39,7 @@ type priorLeases struct {
 
 // remaining returns how long a lease that depends on a previous process can still last.
 func (l *priorLeases) remaining() time.Duration {
-	return time.Until(l.identity.Locked.Add(transport.Share(l.heartbeat, transport.OldPromiseShare)))
+	return time.Until(l.identity.LockedAt.Add(transport.Share(l.heartbeat, transport.OldPromiseShare)))
 }
 
 // requestInvalidation asks a node to invalidate the responses of this node's previous processes, and reports
@@ -50,7 +50,7 @@ func (l *priorLeases) requestInvalidation(ctx context.Context, id string) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, smallCallTimeout)
 	defer cancel()
-	if _, err := l.call(ctx, id, rpc.KindVoid, nil); err != nil {
+	if _, err := l.call(ctx, id, rpc.KindInvalidateAcks, nil); err != nil {
 		if !errors.Is(err, context.Canceled) {
 			l.log.Info("a peer did not release this node's previous leases; voting is delayed after the start", "peer", id, "err", err)
 		}
@@ -98,7 +98,7 @@ func (l *priorLeases) releasedSince(voters []string) (since time.Time, ok bool) 
 // onInvalidateAcks serves rpc.KindInvalidateAcks.
 func (t *groupTable) onInvalidateAcks(_ context.Context, from string, _ []byte) ([]byte, error) {
 	for _, tr := range t.allTransports() {
-		tr.VoidAnswers(from)
+		tr.InvalidateAcks(from)
 	}
 	return nil, nil
 }

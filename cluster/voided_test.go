@@ -91,7 +91,7 @@ func TestVotesWithheldWhilePriorLeasePossible(t *testing.T) {
 						return o != n && !confirmed
 					})
 				})
-				left := n.groups.transport(groups[n][0].ID()).Votes.Left(other)
+				left := n.groups.transport(groups[n][0].ID()).Votes.Remaining(other)
 				if left <= transport.Share(n.cfg.HeartbeatTimeout, transport.PromiseShare-transport.LeaseShare) { // as if all had confirmed
 					t.Errorf("%s may vote in %s", n.id, left)
 				}
@@ -106,18 +106,18 @@ func TestInvalidateAcksAppliesToAllGroups(t *testing.T) {
 	openGroups(t, nodes, 2)
 	from, to := nodes[0], nodes[1]
 	begin := time.Now()
-	if _, err := from.Call(t.Context(), to.id, rpc.KindVoid, nil); err != nil {
+	if _, err := from.Call(t.Context(), to.id, rpc.KindInvalidateAcks, nil); err != nil {
 		t.Fatal(err)
 	}
 	for _, tr := range to.groups.allTransports() {
-		if tr.VoidedAt(from.id).Before(begin) {
+		if tr.AcksInvalidatedAt(from.id).Before(begin) {
 			t.Errorf("group %d: acks were not invalidated", tr.Group)
 		}
 	}
 }
 
 func TestOlderBuildDoesNotConfirmInvalidation(t *testing.T) {
-	nodes := startThreeWith(t, func(c *Config) { c.HeartbeatTimeout = time.Minute }, func(c *Cluster) { c.handlers.On(rpc.KindVoid, nil) })
+	nodes := startThreeWith(t, func(c *Config) { c.HeartbeatTimeout = time.Minute }, func(c *Cluster) { c.handlers.On(rpc.KindInvalidateAcks, nil) })
 	waitConnected(t, nodes)
 	n, older := nodes[0], nodes[1].id
 	n.priorLeases.requestInvalidation(t.Context(), older)

@@ -13,7 +13,7 @@ func TestLateReplicaCatchesUp(t *testing.T) {
 	nodes := startThree(t, nil)
 	waitConnected(t, nodes)
 	open := func(n *node) *raftgroup.Group {
-		g, err := n.OpenGroup(1, &journal{}, raftgroup.Options{Bootstrap: nodes[0].waitFormed(t).Founders})
+		g, err := n.OpenGroup(1, &journal{}, raftgroup.Options{Bootstrap: nodes[0].waitFormed(t).InitialMembers})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -81,7 +81,7 @@ func (s *Server) serveBackup(w http.ResponseWriter, r *http.Request, o *operator
 	by := mq.Author{User: o.Name, Address: r.RemoteAddr, Via: "ctl"}
 	began := time.Now()
 	st, err := s.source.API.Status.Status(r.Context(), 0)
-	var m *backup.Making
+	var m *backup.Snapshot
 	if err == nil {
 		m, err = backup.Begin(r.Context(), s.source.Backups, st.Cluster, st.Version)
 	}
@@ -158,7 +158,7 @@ func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request, o *operato
 		writeJSON(w, http.StatusOK, api.Restored{Missing: true})
 		return
 	}
-	p.Renew(time.Now().UnixMilli())
+	p.ShiftExpiry(time.Now().UnixMilli())
 	ctx, cancel := context.WithTimeout(r.Context(), pieceTimeout)
 	defer cancel()
 	result, err := s.restorePiece(ctx, p, to)
@@ -174,9 +174,9 @@ func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request, o *operato
 	writeJSON(w, http.StatusOK, result)
 }
 
-func (s *Server) restorePiece(ctx context.Context, p *backup.Taken, to *meta.Queue) (r api.Restored, err error) {
+func (s *Server) restorePiece(ctx context.Context, p *backup.ParsedPiece, to *meta.Queue) (r api.Restored, err error) {
 	source := binary.LittleEndian.Uint64(p.ID[:]) ^ p.Queue.ID
-	switch isStream := p.Queue.Keeps == backup.KeepsStream; {
+	switch isStream := p.Queue.Kind == backup.KindStream; {
 	case isStream && !to.IsStream():
 		r.Conflict = "the cluster has a queue of that name"
 	case !isStream && to.IsStream():

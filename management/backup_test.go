@@ -40,12 +40,12 @@ func ctlWithWarnings(t *testing.T, n *managementtest.Node, in, name string, opti
 	var out bytes.Buffer
 	l := command.Line{
 		Command: command.Find(name), Args: args, Options: map[string]string{"vhost": "/", "quiet": "false", "silent": "false", "dry-run": "false"},
-		Typed: map[string]bool{}, Nodes: client.Nodes{Wanted: srv.URL, User: "ann", Password: "ann"}, In: strings.NewReader(in), Out: &out,
+		Explicit: map[string]bool{}, Nodes: client.Nodes{Wanted: srv.URL, User: "ann", Password: "ann"}, In: strings.NewReader(in), Out: &out,
 		Program: "warren ctl", Warn: func(text string) { warnings += text + "\n" },
 	}
 	maps.Copy(l.Options, options)
 	for o := range options {
-		l.Typed[o] = true
+		l.Explicit[o] = true
 	}
 	err = l.Run(t.Context())
 	return out.String(), warnings, err
@@ -58,7 +58,7 @@ func nodeWithMessages() *managementtest.Node {
 		n.DeclareIn(name, 1)
 		for seq := range mq.Seq(2) {
 			m := mq.Stored{Seq: seq + 1, Priority: 2, Content: append(mq.NewContent("", name, []byte{0, 0}, 1), name...)}
-			n.Stored = append(n.Stored, managementtest.Kept{Queue: n.View().Queue("/", name).ID, Message: m})
+			n.Stored = append(n.Stored, managementtest.StoredMessage{Queue: n.View().Queue("/", name).ID, Message: m})
 		}
 	}
 	return n
@@ -104,8 +104,8 @@ func TestBackupRestoreRoundTrip(t *testing.T) {
 func TestImportLargeDefinitions(t *testing.T) {
 	n := &managementtest.Node{Tags: map[string][]string{"ann": {"administrator"}}}
 	file := `{"queues":[{"name":"q"}` + strings.Repeat(" ", 16<<20) + `]}`
-	if _, err := ctl(t, n, file, "import_definitions", nil, "-"); err != nil || len(n.Made) != 1 {
-		t.Errorf("err = %v, declared %v, want one declaration", err, n.Made)
+	if _, err := ctl(t, n, file, "import_definitions", nil, "-"); err != nil || len(n.Declared) != 1 {
+		t.Errorf("err = %v, declared %v, want one declaration", err, n.Declared)
 	}
 }
 
@@ -115,7 +115,7 @@ func TestFailedBackupKeepsPreviousFile(t *testing.T) {
 	if err := os.WriteFile(file, []byte("the last one"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	n.Broken = errors.New("node2 was restarted")
+	n.CaptureErr = errors.New("node2 was restarted")
 	if _, err := ctl(t, n, "", "backup", nil, file); err == nil || !strings.Contains(err.Error(), "node2 was restarted") {
 		t.Errorf("got %v", err)
 	}
@@ -186,7 +186,7 @@ func TestRestoreCorruptBackupChangesNothing(t *testing.T) {
 	to.Stored = nil
 	for _, b := range []string{valid[:len(valid)-1], valid[:len(valid)/2] + "x" + valid[len(valid)/2+1:], "", "{}"} {
 		var e *client.Error
-		if _, err := ctl(t, to, b, "restore", nil, "-"); !errors.As(err, &e) || e.Exit != api.ExitData || !strings.HasSuffix(e.Text, "Nothing was changed.") || to.Stored != nil || to.Made != nil {
+		if _, err := ctl(t, to, b, "restore", nil, "-"); !errors.As(err, &e) || e.Exit != api.ExitData || !strings.HasSuffix(e.Text, "Nothing was changed.") || to.Stored != nil || to.Declared != nil {
 			t.Errorf("got %v, %v", err, to.Stored)
 		}
 	}
@@ -235,11 +235,11 @@ func TestBackupRequiresAdministrator(t *testing.T) {
 // restoredBindings restores a file, and returns the bindings that the restore declares.
 func restoredBindings(t *testing.T, to *managementtest.Node, args ...string) []string {
 	t.Helper()
-	to.Made = nil
+	to.Declared = nil
 	if _, err := ctl(t, to, "", "restore", nil, args...); err != nil {
 		t.Fatal(err)
 	}
-	return slices.DeleteFunc(to.Made, func(op string) bool { return !strings.HasPrefix(op, "QueueBind") })
+	return slices.DeleteFunc(to.Declared, func(op string) bool { return !strings.HasPrefix(op, "QueueBind") })
 }
 
 func TestRestoreRetryCreatesMissingBindings(t *testing.T) {
@@ -267,7 +267,7 @@ func TestRestoreBindingsAcrossRequests(t *testing.T) {
 	for _, key := range []string{"1", "2", "3"} {
 		from.Bind("amq.direct", "a", key, "argument", "value")
 	}
-	file, err := json.Marshal(definitions.OfBackup(from.View()))
+	file, err := json.Marshal(definitions.ExportForBackup(from.View()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -277,12 +277,12 @@ func TestRestoreBindingsAcrossRequests(t *testing.T) {
 	}
 	to := &managementtest.Node{}
 	for _, want := range []int{3, 0} { // the second restore finds the queue complete
-		to.Made = nil
+		to.Declared = nil
 		for _, p := range pieces {
 			to.Do(t, "restore", append([]string{string(p.File), "/"}, p.Queues...)...)
 			to.DeclareIn("a", 1)
 		}
-		if got := slices.DeleteFunc(to.Made, func(op string) bool { return !strings.HasPrefix(op, "QueueBind") }); len(got) != want {
+		if got := slices.DeleteFunc(to.Declared, func(op string) bool { return !strings.HasPrefix(op, "QueueBind") }); len(got) != want {
 			t.Errorf("restore declared bindings %q, want %d", got, want)
 		}
 	}

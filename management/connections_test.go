@@ -57,7 +57,7 @@ func TestLoginRequiresManagementTag(t *testing.T) {
 			r.SetBasicAuth(tt.user, tt.user)
 		}
 		w := httptest.NewRecorder()
-		NewServer(sourceOf(managementtest.Burrow()), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
+		NewServer(sourceOf(managementtest.SampleNode()), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
 		if w.Code != tt.code {
 			t.Errorf("%q from %s: %d, want %d", tt.user, tt.from, w.Code, tt.code)
 		}
@@ -65,7 +65,7 @@ func TestLoginRequiresManagementTag(t *testing.T) {
 			t.Errorf("%q from %s: WWW-Authenticate %q with %d", tt.user, tt.from, w.Header().Get("WWW-Authenticate"), w.Code)
 		}
 	}
-	n := managementtest.Burrow()
+	n := managementtest.SampleNode()
 	n.LoginErr = errors.New("no metadata leader")
 	if w := requestAs(t, n, "GET", "/api/connections", "guest"); w.Code != 503 {
 		t.Errorf("unverifiable login: %d, want 503", w.Code)
@@ -74,27 +74,27 @@ func TestLoginRequiresManagementTag(t *testing.T) {
 
 func TestListConnections(t *testing.T) {
 	for _, path := range []string{"/api/connections", "/api/connections/"} {
-		if got := namesIn(t, requestAs(t, managementtest.Burrow(), "GET", path, "guest")); strings.Join(got, ", ") != managementtest.First+", "+managementtest.Second {
+		if got := namesIn(t, requestAs(t, managementtest.SampleNode(), "GET", path, "guest")); strings.Join(got, ", ") != managementtest.FirstConn+", "+managementtest.SecondConn {
 			t.Errorf("%s: %q", path, got)
 		}
 	}
 	var got map[string]any
-	w := requestAs(t, managementtest.Burrow(), "GET", "/api/connections/"+url.PathEscape(managementtest.First), "guest")
+	w := requestAs(t, managementtest.SampleNode(), "GET", "/api/connections/"+url.PathEscape(managementtest.FirstConn), "guest")
 	if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || w.Code != 200 {
 		t.Fatal(w.Code, w.Body, err)
 	}
 	for key, want := range map[string]any{
-		"name": managementtest.First, "user": "guest", "vhost": "/", "node": "node1", "state": "running", "channels": 2.0,
+		"name": managementtest.FirstConn, "user": "guest", "vhost": "/", "node": "node1", "state": "running", "channels": 2.0,
 		"peer_host": "127.0.0.1", "peer_port": 46202.0, "type": "network", "protocol": "AMQP 0-9-1", "user_who_performed_action": "guest", "ssl": false,
 	} {
 		if got[key] != want {
 			t.Errorf("%s: got %v, want %v", key, got[key], want)
 		}
 	}
-	if body := requestAs(t, &managementtest.Node{Tags: managementtest.Burrow().Tags}, "GET", "/api/connections", "guest").Body.String(); body != "[]\n" {
+	if body := requestAs(t, &managementtest.Node{Tags: managementtest.SampleNode().Tags}, "GET", "/api/connections", "guest").Body.String(); body != "[]\n" {
 		t.Errorf("no connections: %q, want an empty list", body)
 	}
-	body := requestAs(t, managementtest.Burrow(), "GET", "/api/connections/"+url.PathEscape(managementtest.Second), "guest").Body.String()
+	body := requestAs(t, managementtest.SampleNode(), "GET", "/api/connections/"+url.PathEscape(managementtest.SecondConn), "guest").Body.String()
 	if !strings.Contains(body, `"user_provided_name":"dig"`) || !strings.Contains(body, `"client_properties":{"connection_name":"dig"}`) {
 		t.Errorf("client-provided name is missing: %s", body)
 	}
@@ -106,19 +106,19 @@ func TestConnectionAccessByRole(t *testing.T) {
 		sees         int
 		get, deletes int // status codes for guest's connection
 	}{{"guest", 2, 200, 204}, {"watch", 2, 200, 401}, {"mole", 1, 401, 401}} {
-		n := managementtest.Burrow()
+		n := managementtest.SampleNode()
 		if got := namesIn(t, requestAs(t, n, "GET", "/api/connections", tt.user)); len(got) != tt.sees {
 			t.Errorf("%s sees %q, want %d", tt.user, got, tt.sees)
 		}
-		if w := requestAs(t, n, "GET", "/api/connections/"+url.PathEscape(managementtest.First), tt.user); w.Code != tt.get {
+		if w := requestAs(t, n, "GET", "/api/connections/"+url.PathEscape(managementtest.FirstConn), tt.user); w.Code != tt.get {
 			t.Errorf("%s gets %d, want %d", tt.user, w.Code, tt.get)
 		}
-		if w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.First), tt.user); w.Code != tt.deletes || (len(n.Closed) == 1) != (w.Code == 204) {
+		if w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.FirstConn), tt.user); w.Code != tt.deletes || (len(n.Closed) == 1) != (w.Code == 204) {
 			t.Errorf("%s deletes: %d and closed %q, want %d", tt.user, w.Code, n.Closed, tt.deletes)
 		}
 	}
-	n := managementtest.Burrow()
-	if w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.Second), "mole"); w.Code != 204 {
+	n := managementtest.SampleNode()
+	if w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.SecondConn), "mole"); w.Code != 204 {
 		t.Errorf("closing own connection: %d, want 204", w.Code)
 	}
 }
@@ -131,18 +131,18 @@ func TestCloseConnectionReason(t *testing.T) {
 		{"two\x01\tlines\xff", "twolines"},
 		{long, long[:200]},
 	} {
-		n := managementtest.Burrow()
-		w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.First), "guest", "X-Reason", tt.header)
-		if want := managementtest.First + " on a: " + tt.want; w.Code != 204 || len(n.Closed) != 1 || n.Closed[0] != want {
+		n := managementtest.SampleNode()
+		w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.FirstConn), "guest", "X-Reason", tt.header)
+		if want := managementtest.FirstConn + " on a: " + tt.want; w.Code != 204 || len(n.Closed) != 1 || n.Closed[0] != want {
 			t.Errorf("%.20q: %d and closed %q, want %q", tt.header, w.Code, n.Closed, want)
 		}
 	}
 }
 
 func TestConnectionNotFound(t *testing.T) {
-	n := managementtest.Burrow()
+	n := managementtest.SampleNode()
 	n.Open[1].State = "gone"
-	for _, tt := range []struct{ method, name string }{{"GET", "nobody"}, {"DELETE", "nobody"}, {"DELETE", url.PathEscape(managementtest.First)}} {
+	for _, tt := range []struct{ method, name string }{{"GET", "nobody"}, {"DELETE", "nobody"}, {"DELETE", url.PathEscape(managementtest.FirstConn)}} {
 		w := requestAs(t, n, tt.method, "/api/connections/"+tt.name, "guest")
 		if w.Code != 404 || !strings.Contains(w.Body.String(), `"error":"Object Not Found"`) {
 			t.Errorf("%s %s: %d %s, want 404", tt.method, tt.name, w.Code, w.Body)
@@ -152,8 +152,8 @@ func TestConnectionNotFound(t *testing.T) {
 
 func TestCrossOriginDeleteRejected(t *testing.T) {
 	for header, code := range map[string]int{"http://example.com": 204, "https://evil.example": 403, "": 204} {
-		n := managementtest.Burrow()
-		w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.First), "guest", "Origin", header)
+		n := managementtest.SampleNode()
+		w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.FirstConn), "guest", "Origin", header)
 		if w.Code != code || (len(n.Closed) == 1) != (code == 204) {
 			t.Errorf("from %q: %d and closed %q, want %d", header, w.Code, n.Closed, code)
 		}

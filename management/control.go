@@ -79,7 +79,7 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 	defer release()
 	c, timeout := command.Find(req.Verb), controlTimeout
 	by := mq.Author{User: o.Name, Address: r.RemoteAddr, Via: "ctl"}
-	if !o.Has("administrator") && (c == nil || !c.MayGive(s.source.Metadata.View(), &o.User, req)) {
+	if !o.Has("administrator") && (c == nil || !c.Authorized(s.source.Metadata.View(), &o.User, req)) {
 		s.source.API.Note(mq.Event{
 			Action: "command", By: by, VHost: req.VHost, Object: req.Verb, Result: mq.EventRefused,
 			Reason: "the command requires the tag administrator, which the user does not have",
@@ -87,7 +87,7 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 		writeUnauthorized(w, r, "Not administrator user")
 		return
 	}
-	if c != nil && c.Lasting && req.Seconds > 0 {
+	if c != nil && c.LongRunning && req.Seconds > 0 {
 		timeout = time.Duration(min(req.Seconds, longCommandSecondsMax)) * time.Second
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(timeout + writeTimeout)) // on failure the default deadline applies
 	}
@@ -100,14 +100,14 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 	case !c.Accepts(len(req.Args)):
 		writeControlError(w, http.StatusBadRequest, api.Refused(api.ExitUsage, "%s does not take %d arguments", req.Verb, len(req.Args)))
 		return
-	case !c.Alone && !s.source.Metadata.View().Initialized():
+	case !c.WithoutMetadata && !s.source.Metadata.View().Initialized():
 		writeControlError(w, http.StatusServiceUnavailable, s.errNotInitialized())
 		return
 	case c.NeedsMajority() && !s.requireCurrent(w, r):
 		return
 	}
 	stale := (c.WithoutMajority || !c.Changes()) && s.isStale(r)
-	reply, err := c.Carry(mq.By(ctx, by), &s.source.Commands, &o.User, req)
+	reply, err := c.Execute(mq.By(ctx, by), &s.source.Commands, &o.User, req)
 	release() // before writing to a possibly slow client
 	if err != nil {
 		s.log.Info("command failed", "verb", req.Verb, "operator", o.Name, "err", err)
@@ -151,7 +151,7 @@ func (s *Server) readCommand(r *http.Request, o *operator) (req *api.Request, re
 }
 
 // takesFile reports whether the command line puts a definitions file into the arguments of c.
-func takesFile(c *command.Command) bool { return c.Sends != nil && c.Lasting }
+func takesFile(c *command.Command) bool { return c.NumSentArgs != nil && c.LongRunning }
 
 // requireCurrent reports whether the node's metadata is current. If not, it writes the error response.
 func (s *Server) requireCurrent(w http.ResponseWriter, r *http.Request) bool {

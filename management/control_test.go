@@ -47,7 +47,7 @@ func TestCommandAuthorization(t *testing.T) {
 	n := &managementtest.Node{Secret: "s", Tags: map[string][]string{
 		"watch": {"management", "monitoring", "policymaker"}, "ann": {"administrator:/"}, "bob": {"management"},
 	}}
-	n.Form()
+	n.Bootstrap()
 	for _, user := range []string{"ann", "bob"} {
 		n.Apply(meta.UserPut{Name: user})
 		n.Apply(meta.PermissionSet{User: user, VHost: "/"})
@@ -58,7 +58,7 @@ func TestCommandAuthorization(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range command.All() {
-		for user, allowed := range map[string]bool{"watch": false, "ann": c.For != command.Nobody, "bob": c.For == command.VHostUsers} {
+		for user, allowed := range map[string]bool{"watch": false, "ann": c.AllowedTo != command.AdministratorsOnly, "bob": c.AllowedTo == command.VHostUsers} {
 			r := httptest.NewRequestWithContext(t.Context(), "GET", "/", nil)
 			r.SetBasicAuth(user, user)
 			refused := func(args ...string) bool {
@@ -72,7 +72,7 @@ func TestCommandAuthorization(t *testing.T) {
 				t.Errorf("%s by %s: allowed in other vhosts", c.Name, user)
 			}
 		}
-		if listed := strings.Contains(string(docs), "`"+c.Name+"`"); listed != (c.For != command.Nobody) {
+		if listed := strings.Contains(string(docs), "`"+c.Name+"`"); listed != (c.AllowedTo != command.AdministratorsOnly) {
 			t.Errorf("%s listed in docs/reference/permissions.md = %v", c.Name, listed)
 		}
 	}
@@ -142,7 +142,7 @@ func TestControlRequiresSecretOrAdministrator(t *testing.T) {
 
 func TestCommandErrorsMatchRabbitMQ(t *testing.T) {
 	n := &managementtest.Node{Secret: "s"}
-	n.Form()
+	n.Bootstrap()
 	n.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
 	for _, c := range []struct {
 		verb string
@@ -195,17 +195,17 @@ func TestStopBeforeClusterInitialized(t *testing.T) {
 		t.Fatalf("command before initialization: %d %s, want 503", code, body)
 	}
 	for _, verb := range []string{"stop", "shutdown"} {
-		n.Deeds = nil
+		n.Calls = nil
 		r := do(t, n, verb)
-		if !slices.Equal(n.Deeds, []string{"stop"}) || r.Rows[0]["node"] != "node1" || r.Rows[0]["pid"] != float64(os.Getpid()) {
-			t.Errorf("%s: calls = %q, reply = %v", verb, n.Deeds, r)
+		if !slices.Equal(n.Calls, []string{"stop"}) || r.Rows[0]["node"] != "node1" || r.Rows[0]["pid"] != float64(os.Getpid()) {
+			t.Errorf("%s: calls = %q, reply = %v", verb, n.Calls, r)
 		}
 	}
 	if r := do(t, n, "check_if_node_is_quorum_critical"); r.Rows[0]["groups"] != nil {
 		t.Errorf("critical groups = %v, want none", r.Rows[0]["groups"])
 	}
-	n.Deeds = nil
-	if code, _ := post(t, n, "Bearer x", managementtest.Request("stop")); code != 401 || len(n.Deeds) > 0 {
-		t.Errorf("wrong secret: status = %d, calls = %q", code, n.Deeds)
+	n.Calls = nil
+	if code, _ := post(t, n, "Bearer x", managementtest.Request("stop")); code != 401 || len(n.Calls) > 0 {
+		t.Errorf("wrong secret: status = %d, calls = %q", code, n.Calls)
 	}
 }

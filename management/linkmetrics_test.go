@@ -16,8 +16,8 @@ import (
 
 func TestLinkMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := managementtest.Burrow()
-		n.Form()
+		n := managementtest.SampleNode()
+		n.Bootstrap()
 		n.Links.All = []api.LinkStatus{
 			{
 				ID: api.LinkID{Kind: link.Shovel, VHost: "/", Name: "s"}, State: api.LinkRunning,

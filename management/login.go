@@ -62,7 +62,7 @@ func (s *Server) requireOperator(serve func(http.ResponseWriter, *http.Request, 
 			writeError(w, http.StatusServiceUnavailable, "service_unavailable", "this node has not loaded its definitions yet")
 			return
 		}
-		if !role.Enters(&o.User) { // the tags may have been removed since the session began
+		if !role.HasManagementAccess(&o.User) { // the tags may have been removed since the session began
 			writeUnauthorized(w, r, "Not management user")
 			return
 		}
@@ -212,7 +212,7 @@ func (s *Server) verifyCredentials(w http.ResponseWriter, r *http.Request, user,
 		return nil
 	}
 	o := &operator{User: found}
-	if !role.Enters(&o.User) {
+	if !role.HasManagementAccess(&o.User) {
 		s.recordLoginFailure(r, found.Name, missingTagReason())
 		writeUnauthorized(w, r, "Not management user")
 		return nil
@@ -232,7 +232,7 @@ func (s *Server) recordLoginFailure(r *http.Request, user, why string) {
 }
 
 // missingTagReason returns the reason for rejecting a valid user without a management tag.
-func missingTagReason() string { return "the user has none of the tags " + role.Needed() }
+func missingTagReason() string { return "the user has none of the tags " + role.AccessTags() }
 
 func authorOf(r *http.Request, user string) mq.Author {
 	return mq.Author{User: user, Address: r.RemoteAddr, Via: "http"}

@@ -19,7 +19,7 @@ const (
 func allowing(origins ...string) api.HTTPPort { return api.HTTPPort{Origins: origins} }
 
 func TestCORSPreflight(t *testing.T) {
-	n := managementtest.Burrow()
+	n := managementtest.SampleNode()
 	n.Restricted.HideAllow = true
 	w := requestViaPort(t, n, allowing(app), "OPTIONS", "/api/queues/%2F/q", "", "Authorization", "", "Origin", app, "Access-Control-Request-Headers", "authorization, Warren-Page,x-reason")
 	for name, want := range map[string]string{
@@ -47,7 +47,7 @@ func TestCORSPolicy(t *testing.T) {
 		{app, "GET", statusPath, "", false, false, false},
 		{app, "GET", "/metrics", "", false, false, false},
 	} {
-		w := requestViaPort(t, managementtest.Burrow(), allowing(tt.allowed), tt.method, tt.path, "", "Origin", app, "Content-Type", tt.kind)
+		w := requestViaPort(t, managementtest.SampleNode(), allowing(tt.allowed), tt.method, tt.path, "", "Origin", app, "Content-Type", tt.kind)
 		readable, ambient := w.Header().Get("Access-Control-Allow-Origin") == app, w.Header().Get("Access-Control-Allow-Credentials") != ""
 		if (w.Code == 403) != tt.refused || readable != tt.readable || ambient != tt.ambient {
 			t.Errorf("%+v: status %d, readable: %v, with credentials: %v", tt, w.Code, readable, ambient)
@@ -56,7 +56,7 @@ func TestCORSPolicy(t *testing.T) {
 }
 
 func TestSessionIgnoredCrossOrigin(t *testing.T) {
-	n := managementtest.Burrow()
+	n := managementtest.SampleNode()
 	cookies := requestViaPort(t, n, api.HTTPPort{}, "POST", sessionPath, guestLogin, pathHeader, "/mq/ api/warren/session").Result().Cookies()
 	if len(cookies) != 1 || cookies[0].Path != "/mq/" {
 		t.Fatalf("got the cookies %v, want one for /mq/", cookies)
@@ -78,7 +78,7 @@ func TestLoginBehindHostRewritingProxy(t *testing.T) {
 		r := httptest.NewRequestWithContext(t.Context(), "POST", "http://127.0.0.1:15672"+sessionPath, strings.NewReader(guestLogin))
 		r.RemoteAddr, r.Header = localAddr, http.Header{"Origin": {"http://mq.example.com"}, pageHeader: {tt.page}, "Sec-Fetch-Site": {tt.site}}
 		w := httptest.NewRecorder()
-		n := managementtest.Burrow()
+		n := managementtest.SampleNode()
 		n.Local = []string{"guest"}
 		NewServer(sourceOf(n), "0.1.0", slog.New(slog.NewTextHandler(&log, nil))).handler.ServeHTTP(w, r)
 		if warned := strings.Contains(log.String(), "management.public.listen"); w.Code != tt.code || warned != (tt.code == 200) {

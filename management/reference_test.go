@@ -55,7 +55,7 @@ func (fullNode) OwnFigures() api.NodeInfo {
 	}
 }
 
-func (fullNode) OwnShares(ids []mq.QueueID) []api.StreamShare {
+func (fullNode) LocalShares(ids []mq.QueueID) []api.StreamShare {
 	return []api.StreamShare{{ID: ids[0], Replica: &mq.StreamStats{Next: 1}, Slowest: new(uint64(0))}}
 }
 
@@ -70,7 +70,7 @@ type metricsReference struct {
 }
 
 func newMetricsReference(t *testing.T) *metricsReference {
-	n := managementtest.Burrow()
+	n := managementtest.SampleNode()
 	n.DeclareStream("events")
 	n.Led = []api.LedQueue{{VHost: "/", Name: "orders", Removals: api.Removals{Removed: mq.Removals{1}}}}
 	n.Led[0].Messages.Publish, n.Led[0].Backlog = 1, &api.Backlog{Trend: api.Steady}

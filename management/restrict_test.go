@@ -100,7 +100,7 @@ func TestSecureCookieOverHTTPS(t *testing.T) {
 func TestPasswordLoginDisabled(t *testing.T) {
 	for _, external := range []bool{false, true} {
 		v := newBrowser(t)
-		v.node.Elsewhere, v.node.Tokens = external, map[string]mq.User{"guest": {Name: "guest", Tags: []string{"administrator"}}}
+		v.node.ExternalAuth, v.node.Tokens = external, map[string]mq.User{"guest": {Name: "guest", Tags: []string{"administrator"}}}
 		if !external {
 			v.node.Tokens = nil
 		}
@@ -128,7 +128,7 @@ func TestSessionTimeoutEndsActiveSession(t *testing.T) {
 	for _, external := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			v := newBrowser(t)
-			if v.node.Elsewhere = external; external {
+			if v.node.ExternalAuth = external; external {
 				v.node.Tokens = map[string]mq.User{"guest": {Name: "guest", Tags: []string{"administrator"}}}
 			}
 			v.login("guest")

@@ -9,8 +9,8 @@ import (
 )
 
 func TestPerObjectMetricsReplaceSums(t *testing.T) {
-	n := managementtest.Burrow()
-	n.Form()
+	n := managementtest.SampleNode()
+	n.Bootstrap()
 	n.Counts.UnroutableDropped, n.Counts.QueueMessagesReady = 4, 3
 	n.Led = []api.LedQueue{{VHost: "/", Name: "orders", Type: "classic", Ready: 3}}
 	for _, perObject := range []bool{false, true} {
@@ -42,7 +42,7 @@ func TestZeroQueueLengthOmittedWithoutLeader(t *testing.T) {
 	}{
 		{api.Stats{}, true}, {api.Stats{QueuesWithoutLeader: 3}, false}, {api.Stats{QueuesWithoutLeader: 3, QueueMessagesReady: 1}, true},
 	} {
-		n := managementtest.Burrow()
+		n := managementtest.SampleNode()
 		n.Counts = tt.counts
 		if _, body := get(t, n, "/metrics", localAddr); strings.Contains(body, "\nrabbitmq_queue_messages_ready ") != tt.want {
 			t.Errorf("%d queues without a leader, %d ready: the metric is present: %v", tt.counts.QueuesWithoutLeader, tt.counts.QueueMessagesReady, !tt.want)

@@ -35,7 +35,7 @@ func startServer(t *testing.T, o api.HTTPPort) string {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error)
-	node := managementtest.Burrow()
+	node := managementtest.SampleNode()
 	node.Secret = controlSecret
 	go func() {
 		ended <- NewServer(sourceOf(node), "0.1.0", slog.New(slog.DiscardHandler)).Run(ctx, portWithOptions{plainPort{ln}, o})
@@ -116,7 +116,7 @@ func TestPortBodyLimit(t *testing.T) {
 		limit, size int
 		refused     bool
 	}{{100, 200, true}, {100, 50, false}, {0, 10_000_100, true}, {11_000_000, 10_000_100, false}} {
-		w := requestViaPort(t, managementtest.Burrow(), api.HTTPPort{BodyBytesMax: tt.limit}, "PUT", "/api/vhosts/v", "{}"+strings.Repeat(" ", tt.size))
+		w := requestViaPort(t, managementtest.SampleNode(), api.HTTPPort{BodyBytesMax: tt.limit}, "PUT", "/api/vhosts/v", "{}"+strings.Repeat(" ", tt.size))
 		if refused := w.Code == 400 && strings.Contains(w.Body.String(), "too large"); refused != tt.refused {
 			t.Errorf("%+v: %d %s", tt, w.Code, w.Body)
 		}
@@ -167,7 +167,7 @@ func TestPathPrefix(t *testing.T) {
 		{"/api", "/api/whoami", 200, ""}, {"/api", "/api/api/whoami", 200, ""}, {"/a b", "/a%20b/api/whoami", 200, ""},
 		{"", "//api/whoami", 200, ""}, {"", "/m/x", 200, ""}, {"", "/m/x/per-object", 200, ""}, {"", "/m/xy", 404, ""},
 	} {
-		w := requestViaPort(t, managementtest.Burrow(), api.HTTPPort{PathPrefix: tt.prefix, MetricsPath: "/m/x"}, "GET", tt.path, "", "Accept", "text/html")
+		w := requestViaPort(t, managementtest.SampleNode(), api.HTTPPort{PathPrefix: tt.prefix, MetricsPath: "/m/x"}, "GET", tt.path, "", "Accept", "text/html")
 		if got := w.Header().Get("Location"); w.Code != tt.code || got != tt.location {
 			t.Errorf("%s with the prefix %q: %d %q, want %d %q", tt.path, tt.prefix, w.Code, got, tt.code, tt.location)
 		}

@@ -81,10 +81,10 @@ func TestStatusQueueLimitAndLocalOnly(t *testing.T) {
 		{"/api/warren/status?queues=x", localAddr, 400, -1},
 		{"/api/warren/status", remoteAddr, 403, -1},
 	} {
-		n := &managementtest.Node{Asked: -1}
+		n := &managementtest.Node{LastMaxQueues: -1}
 		code, _ := get(t, n, tt.path, tt.from)
-		if code != tt.code || n.Asked != tt.maxQueues {
-			t.Errorf("%s from %s = %d asking for %d queues, want %d and %d", tt.path, tt.from, code, n.Asked, tt.code, tt.maxQueues)
+		if code != tt.code || n.LastMaxQueues != tt.maxQueues {
+			t.Errorf("%s from %s = %d asking for %d queues, want %d and %d", tt.path, tt.from, code, n.LastMaxQueues, tt.code, tt.maxQueues)
 		}
 	}
 	if code, body := get(t, &managementtest.Node{Err: errors.New("no metadata yet")}, "/api/warren/status", localAddr); code != 503 || !strings.Contains(body, "no metadata yet") {

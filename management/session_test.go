@@ -25,10 +25,10 @@ type browser struct {
 
 // newBrowser returns a browser without cookies, for a node with the users guest and watch.
 func newBrowser(t *testing.T) *browser {
-	n := managementtest.Burrow()
-	n.Form()
+	n := managementtest.SampleNode()
+	n.Bootstrap()
 	for _, name := range []string{"guest", "watch"} {
-		n.Apply(meta.UserPut{Name: name, PasswordHash: n.Chosen.Hash(name).Hash, Tags: n.Tags[name]})
+		n.Apply(meta.UserPut{Name: name, PasswordHash: n.PasswordConfig.Hash(name).Hash, Tags: n.Tags[name]})
 	}
 	return &browser{t: t, node: n, from: localAddr, cookies: map[string]*http.Cookie{}}
 }
@@ -88,7 +88,7 @@ func TestSessionValidUntilLogout(t *testing.T) {
 func TestSessionInvalidation(t *testing.T) {
 	for name, change := range map[string]func(*browser){
 		"password reset": func(v *browser) {
-			v.node.Apply(meta.UserPassword{Name: "guest", PasswordHash: v.node.Chosen.Hash("guest").Hash})
+			v.node.Apply(meta.UserPassword{Name: "guest", PasswordHash: v.node.PasswordConfig.Hash("guest").Hash})
 		},
 		"tags removed":    func(v *browser) { v.node.Apply(meta.UserTags{Name: "guest"}) },
 		"user deleted":    func(v *browser) { v.node.Apply(meta.UserDelete{Name: "guest"}) },
@@ -111,7 +111,7 @@ func TestSessionInvalidation(t *testing.T) {
 func TestSessionEndsWithOldPassword(t *testing.T) {
 	v := newBrowser(t)
 	v.login("guest")
-	v.node.Apply(meta.PasswordRotate{Name: "guest", PasswordHash: v.node.Chosen.Hash("next").Hash})
+	v.node.Apply(meta.PasswordRotate{Name: "guest", PasswordHash: v.node.PasswordConfig.Hash("next").Hash})
 	v.wantStatus(200, "old password still valid")
 	v.node.Apply(meta.OldPasswordPut{OldPassword: meta.OldPassword{User: "guest"}})
 	v.wantStatus(401, "old password revoked")
@@ -120,11 +120,11 @@ func TestSessionEndsWithOldPassword(t *testing.T) {
 func TestSessionBoundToBackend(t *testing.T) {
 	v := newBrowser(t)
 	v.login("guest")
-	v.node.Elsewhere = true
+	v.node.ExternalAuth = true
 	v.wantStatus(401, "internal backend disabled")
 	for _, password := range []string{"guest", "another"} {
 		v := newBrowser(t)
-		v.node.Elsewhere = password == "guest"
+		v.node.ExternalAuth = password == "guest"
 		v.node.Tokens = map[string]mq.User{password: {Name: "guest", Tags: []string{"administrator"}}}
 		if w := v.request("POST", sessionPath, `{"username":"guest","password":"`+password+`"}`); w.Code != 200 {
 			t.Fatalf("login: %d %s", w.Code, w.Body)
@@ -197,7 +197,7 @@ func TestSessionKeyNotExposed(t *testing.T) {
 			t.Errorf("%s shows the key", path)
 		}
 	}
-	for _, s := range definitions.Of(v.node.View()).GlobalParameters {
+	for _, s := range definitions.Export(v.node.View()).GlobalParameters {
 		t.Errorf("the definitions have %+v", s)
 	}
 }

@@ -115,7 +115,7 @@ func (s *Server) serveSignInCallback(w http.ResponseWriter, r *http.Request) {
 		redirect(w, r, "/?login=refused")
 		return
 	}
-	if !role.Enters(&user) {
+	if !role.HasManagementAccess(&user) {
 		s.recordLoginFailure(r, user.Name, missingTagReason())
 		redirect(w, r, "/?login=untagged")
 		return

@@ -29,7 +29,7 @@ func TestSecretEnforcedOnlyWhenAllMembersUseIt(t *testing.T) {
 	await(t, "two voters", func() bool { return len(voters(t, []*testNode{one, two}, 0)) == 2 })
 
 	one = restartWithSecret(t, one).awaitReady()
-	if err := one.members.SettleSecret(t.Context()); err != nil || !one.cluster.AdoptsSecret() {
+	if err := one.members.EnforceSecret(t.Context()); err != nil || !one.cluster.AdoptsSecret() {
 		t.Fatalf("the secret is required before the other member has it: %v", err)
 	}
 	if got := statusWarnings(t, one); !strings.Contains(got, "have not connected with this node's cluster secret: two") {
@@ -52,7 +52,7 @@ func TestSecretNotEnforcedOnStaleMetadata(t *testing.T) {
 	two.stop()
 	one = restartWithSecret(t, one)
 	await(t, "the replica of the metadata", func() bool { return one.groups.Get(0) != nil })
-	_ = one.members.SettleSecret(t.Context()) // fails, or finds the other member
+	_ = one.members.EnforceSecret(t.Context()) // fails, or finds the other member
 	if !one.cluster.AdoptsSecret() {
 		t.Error("the secret is required, and the other member is locked out")
 	}

@@ -13,7 +13,7 @@ func (n *Node) openGroupsLoop(ctx context.Context) {
 	n.groups.Reopen(time.Now())
 	for {
 		if !n.broker.View().Initialized() {
-			n.warnFailed("initializing the cluster metadata", n.loader.Found(ctx))
+			n.warnFailed("initializing the cluster metadata", n.loader.Bootstrap(ctx))
 		}
 		if n.recovery.Recovered() { // until then the metadata can list lost nodes as a group's initial members
 			n.warnFailed("creating replicas", n.groups.Sync(ctx, time.Now()))
@@ -45,21 +45,21 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 			if !n.broker.View().Initialized() {
 				continue
 			}
-			n.warnFailed("saving the addresses of members", n.raftMembers.MeetMembers())
-			n.warnFailed("releasing the resources of nodes that are down", n.raftMembers.EndDead(ctx))
-			n.warnFailed("recording unreachable new members", n.raftMembers.NoteUnserved(ctx))
+			n.warnFailed("saving the addresses of members", n.raftMembers.TrackMembers())
+			n.warnFailed("releasing the resources of nodes that are down", n.raftMembers.EndDeadIncarnations(ctx))
+			n.warnFailed("recording unreachable new members", n.raftMembers.RegisterUnreachable(ctx))
 			n.warnFailed("cleaning up abandoned queue moves", n.broker.EndAbandoned(ctx))
 			n.warnFailed("finishing a recovery", n.recovery.Advance(ctx))
 			n.warnFailed("replacing a lost node", n.members.ReplaceLost(ctx))
 			n.members.WarnOfReplaced()
 			n.raftMembers.DropForgotten()
-			n.warnFailed("requiring the cluster secret", n.members.SettleSecret(ctx))
+			n.warnFailed("requiring the cluster secret", n.members.EnforceSecret(ctx))
 			n.warnFailed("raising the feature level", n.raftMembers.RaiseLevel(ctx))
 			n.warnFailed("expiring old passwords", n.metadata.ExpireOldPasswords(ctx))
 			n.warnFailed("declaring the event exchange", n.events.Declare(ctx))
-			n.warnFailed("saving the feature level", n.cluster.NoteLevel(n.broker.View().Level()))
+			n.warnFailed("saving the feature level", n.cluster.RecordLevel(n.broker.View().Level()))
 			n.warnFailed("placing groups", n.placer.Place(ctx, n.placementConfig()))
-			n.warnFailed("changing a group's members", n.raftMembers.Follow(ctx, n.placementConfig()))
+			n.warnFailed("changing a group's members", n.raftMembers.Reconcile(ctx, n.placementConfig()))
 			n.warnFailed("removing a replica", n.groups.Retire(ctx))
 			n.leaders.TransferLeaderships(ctx)
 			n.maintenance.Apply(ctx)

@@ -29,11 +29,11 @@ func (r *testNode) runCtl(name string, options map[string]string, args ...string
 	var out bytes.Buffer
 	l := command.Line{
 		Command: command.Find(name), Args: args, Options: map[string]string{"vhost": "/", "quiet": "false", "silent": "false", "dry-run": "false"},
-		Typed: map[string]bool{}, Nodes: client.Nodes{DataDir: r.cfg.DataDir}, In: strings.NewReader(""), Out: &out,
+		Explicit: map[string]bool{}, Nodes: client.Nodes{DataDir: r.cfg.DataDir}, In: strings.NewReader(""), Out: &out,
 	}
 	maps.Copy(l.Options, options)
 	for o := range options {
-		l.Typed[o] = true
+		l.Explicit[o] = true
 	}
 	err = l.Run(r.t.Context())
 	return out.String(), err
@@ -249,7 +249,7 @@ func TestABackupWithMoreDefinitionsThanARequestHoldsIsRestored(t *testing.T) {
 		if _, err := to.runCtl("restore", c.options, append([]string{file}, c.queues...)...); err != nil {
 			t.Fatal(err)
 		}
-		d := definitions.Of(to.broker.View())
+		d := definitions.Export(to.broker.View())
 		if len(d.Queues) != c.want || len(d.Bindings) != c.want {
 			t.Errorf("%d queues and %d bindings, want %d of each", len(d.Queues), len(d.Bindings), c.want)
 		}
@@ -279,13 +279,13 @@ func TestInterruptedRestoreDoesNotBindRecreatedQueue(t *testing.T) {
 		{"another queue", func() { must(ch.QueueDelete("q", false, false, false)); declare(t, ch, "q") }, 0},
 	} {
 		must(ch.QueueDelete("q", false, false, false))
-		part, err := definitions.Part(definitionsOf(t, file), n.broker.View(), "/", []string{"q"})
+		part, err := definitions.Subset(definitionsOf(t, file), n.broker.View(), "/", []string{"q"})
 		must(nil, err)
 		plan, err := definitions.ReadBackup(part, failOnBind{n.metadata}, "/")
 		must(nil, err)
-		marks, _ := definitions.Marks(n.broker.View(), "/", []string{"q"})
+		marks, _ := definitions.RestoreMarkers(n.broker.View(), "/", []string{"q"})
 		must(n.metadata.AdministerAll(t.Context(), marks))
-		if err := plan.CarryOut(t.Context(), "guest"); err == nil || n.broker.View().Queue("/", "q") == nil {
+		if err := plan.Apply(t.Context(), "guest"); err == nil || n.broker.View().Queue("/", "q") == nil {
 			t.Fatalf("the restore was not interrupted after its queue: %v", err)
 		}
 		tt.meanwhile()

@@ -112,7 +112,7 @@ func (p *preparedNode) build() (*Node, error) {
 	n.events = &events.Publisher{Config: n.liveCfg.Load, Started: n.started, Log: n.slog}
 	n.broker = broker.New(lane{c, n.metadataLedFor}, broker.Options{
 		NowMs: n.cfg.Tuning.NowMs, Limits: cfg.Tuning.Limits, Budget: n.alarm.Budget, SpooledBytes: n.spool.Bytes,
-		Rules: brokerRules(&cfg), VHosts: p.defaults, Log: n.slog, Fatal: n.fatal, Note: n.audit.Note, Watcher: n.events,
+		Rules: brokerRules(&cfg), VHosts: p.defaults, Log: n.slog, Fatal: n.fatal, Note: n.audit.Record, Watcher: n.events,
 		AddStreamGroups: func(ctx context.Context) error { return n.placer.AddStreamGroups(ctx) },
 		Absent:          func(ctx context.Context, id mq.NodeID) bool { return c.Absent(ctx, string(id)) },
 	})
@@ -128,7 +128,7 @@ func (p *preparedNode) build() (*Node, error) {
 	c.Handle(frameHandler{n.broker})
 	c.OnJoin(n.admit)
 	c.OnCall(peers.Applied, n.groups.OnApplied)
-	c.OnCall(peers.Outside, n.groups.OnOutside)
+	c.OnCall(peers.Outside, n.groups.OnNonMemberQuery)
 	n.buildServices(p.plan)
 	return n, nil
 }
@@ -168,7 +168,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listenerInfos, Phase: n.phase, Version: Version, Started: n.started,
 		EventsDropped: n.events.Dropped,
 	}
-	n.statistics = statistics.New(statistics.Sources{Node: c.ID(), Figures: n.reporter.Info, Peers: c.Peers, Broker: b, Clients: n.clients})
+	n.statistics = statistics.New(statistics.Sources{Node: c.ID(), NodeInfo: n.reporter.Info, Peers: c.Peers, Broker: b, Clients: n.clients})
 	history := statistics.History{Sampler: n.statistics, Peers: network}
 	streamReports := &streams.Reporter{
 		ID: mq.NodeID(c.ID()), Name: n.cfg.Name, Broker: b, Frontend: n.clients, Peers: network, MaxMessageBytes: func() int { return int(config().MaxMessageBytes) },
@@ -176,7 +176,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	clients := &report.Clients{ID: c.ID(), Name: n.cfg.Name, Frontend: n.clients, Broker: b, Peers: network}
 	migrator.Metadata, migrator.Manager, migrator.Clients, migrator.Cluster = n.metadata, n.links, clients, n.reporter
 	flows := report.Flows{Clients: clients, Trends: n.statistics.Trends, Members: func() int { return len(b.View().Nodes()) }}
-	moves := &admin.Mover{ID: mq.NodeID(c.ID()), Name: n.cfg.Name, Broker: b, Peers: network, Audit: n.audit.Note, Log: n.slog}
+	moves := &admin.Mover{ID: mq.NodeID(c.ID()), Name: n.cfg.Name, Broker: b, Peers: network, Audit: n.audit.Record, Log: n.slog}
 	tails := admin.Tails{ID: mq.NodeID(c.ID()), Broker: b, Peers: network}
 	logins := &login.Operators{Backends: n.logins, Replicas: n.groups, Config: config, Starting: n.starting}
 	refusals := n.audit.ShareRefusals(network)
@@ -192,7 +192,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		},
 		API: resource.Node{
 			Status: n.reporter, Queues: queues, History: history, Messages: messages, Tails: tails, Moves: moves, Clients: clients,
-			Explainer: explainer, Environment: n.Environment, Restrictions: n.Restrictions, Note: n.audit.Note, Refusals: refusals, Flows: flows.List,
+			Explainer: explainer, Environment: n.Environment, Restrictions: n.Restrictions, Note: n.audit.Record, Refusals: refusals, Flows: flows.List,
 			Links: n.links, Streams: streamReports,
 		},
 		Metadata: n.metadata, Logins: logins, Backups: n.metadata,
@@ -207,7 +207,7 @@ func (n *Node) newLinks(network peers.Network, migrator *migration.Service) *lin
 	return links.New(links.Config{
 		ID: mq.NodeID(n.cluster.ID()), Name: n.cfg.Name, Metadata: b.Metadata(), Peers: network, Log: n.slog,
 		Links:       func(v *meta.View) []bridge.Link { return append(catalog.Links(v), migrator.Links(v)...) },
-		Incarnation: b.Operator().Incarnation, Leader: b.Leader, EndDead: n.raftMembers.EndDead, AwaitDemand: b.AwaitDemand, Dial: dialer.Dial,
+		Incarnation: b.Operator().Incarnation, Leader: b.Leader, EndDead: n.raftMembers.EndDeadIncarnations, AwaitDemand: b.AwaitDemand, Dial: dialer.Dial,
 		Serving:     func() bool { return n.serving.Load() && !n.clients.Draining() },
 		CheckURI:    func(u uri.URI) error { return dialer.Rules().Check(u) },
 		ClusterName: func() string { return n.reporter.UniqueClusterName() },

@@ -30,9 +30,9 @@ func Default() Config { return settings.Default() }
 func InUse(dir string) bool { return identity.InUse(dir) }
 
 // placementConfig returns the settings for groups and their replicas.
-func (n *Node) placementConfig() groups.Wishes {
+func (n *Node) placementConfig() groups.PlacementConfig {
 	c := n.liveCfg.Load()
-	return groups.Wishes{MoveAfter: c.MoveReplicasAfter, Groups: c.Groups}
+	return groups.PlacementConfig{MoveAfter: c.MoveReplicasAfter, Groups: c.Groups}
 }
 
 // Environment returns the settings that are in effect, under their configuration keys.
@@ -79,7 +79,7 @@ func checkPortsAndLogFiles(c *Config) error {
 			return fmt.Errorf("%s: %w", f[0], err)
 		}
 	}
-	return listener.Check(context.Background(), append(c.Places(), listener.Place{Use: listener.Cluster, Address: c.ClusterListen, Network: c.Network}))
+	return listener.Check(context.Background(), append(c.Places(), listener.Endpoint{Use: listener.Cluster, Address: c.ClusterListen, Network: c.Network}))
 }
 
 // wrongPortProbe returns the probe that identifies the service at a wrong address, or nil on a simulated network.
@@ -87,7 +87,7 @@ func wrongPortProbe(c *Config) func(ctx context.Context, addr string) string {
 	if c.Network != nil {
 		return nil
 	}
-	return listener.Recognize
+	return listener.DiagnoseWrongPort
 }
 
 // SetLogLevel changes the minimum log level until the node stops.

@@ -112,7 +112,7 @@ func TestNeverContactedMemberDetectedAsDown(t *testing.T) {
 	await(t, "node three to list the lost member", func() bool {
 		return slices.ContainsFunc(three.broker.View().Nodes(), func(n *meta.Node) bool { return string(n.ID) == lost })
 	})
-	await(t, "node three to detect it as unreachable", func() bool { return three.cluster.Silence(lost) > 0 })
+	await(t, "node three to detect it as unreachable", func() bool { return three.cluster.UnreachableFor(lost) > 0 })
 }
 
 // bootstrapConfigs returns the configurations of new nodes that bootstrap a cluster together.

@@ -25,8 +25,8 @@ func (l lane) Self() mq.NodeID { return mq.NodeID(l.c.ID()) }
 // Send queues a frame for a peer.
 func (l lane) Send(to mq.NodeID, frame []byte) bool { return l.c.Send(string(to), frame) }
 
-// Give is like Send, but the frame's buffer is reused afterwards.
-func (l lane) Give(to mq.NodeID, frame []byte) bool { return l.c.Give(string(to), frame) }
+// SendOwned is like Send, but the frame's buffer is reused afterwards.
+func (l lane) SendOwned(to mq.NodeID, frame []byte) bool { return l.c.SendOwned(string(to), frame) }
 
 // Buffers returns the pool for frame buffers.
 func (l lane) Buffers() *buffer.Pool { return l.c.Buffers() }
@@ -35,11 +35,11 @@ func (l lane) Buffers() *buffer.Pool { return l.c.Buffers() }
 // before this node could detect that. The metadata leader, which has a majority, presumes a node dead after
 // it has been unreachable for deadAfter.
 func (l lane) Dead(id mq.NodeID) bool {
-	return l.c.Dead(string(id)) || min(l.c.Silence(string(id)), l.ledFor()) >= deadAfter
+	return l.c.Dead(string(id)) || min(l.c.UnreachableFor(string(id)), l.ledFor()) >= deadAfter
 }
 
-// Away returns how long a node has been unable to reach this one.
-func (l lane) Away(id mq.NodeID) time.Duration { return l.c.Away(string(id)) }
+// DisconnectedFor returns how long a node has been unable to reach this one.
+func (l lane) DisconnectedFor(id mq.NodeID) time.Duration { return l.c.DisconnectedFor(string(id)) }
 
 // Peers returns the reachable nodes.
 func (l lane) Peers() []mq.NodeID {

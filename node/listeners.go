@@ -98,7 +98,7 @@ func (n *Node) frontendConfig(c *Config) frontend.Config {
 		Version: Version, MaxMessageBytes: int64(c.MaxMessageBytes), HandshakeTimeout: c.HandshakeTimeout, Socket: c.Socket, Spool: n.spool, Budget: n.alarm.Budget,
 		Entrance:    frontend.AcceptLimits{PerAddress: c.AddressConnectionMax, PerSecond: c.ConnectionRate},
 		ConsumerMax: c.ConsumerMax, TxMessageMax: c.TxMessageMax, Stamps: c.Stamps, Node: c.Name,
-		Mechanisms: c.Mechanisms, CertificateUser: c.Certificates.Of, Audit: n.audit.Note, Observe: n.events.Observe,
+		Mechanisms: c.Mechanisms, CertificateUser: c.Certificates.UserName, Audit: n.audit.Record, Observe: n.events.Observe,
 	}
 }
 

@@ -28,7 +28,7 @@ type moveFixture struct {
 }
 
 func newMoveFixture(t *testing.T, n *testNode) *moveFixture {
-	await(t, "the level of the cluster", func() bool { return n.broker.View().Level() >= meta.LevelBlindKeys })
+	await(t, "the level of the cluster", func() bool { return n.broker.View().Level() >= meta.LevelBCC })
 	b := &moveFixture{testNode: n, t: t, guest: n.channel(), password: "ann"}
 	declare(t, b.guest, "from")
 	declare(t, b.guest, "to")

@@ -76,7 +76,7 @@ func TestJoinWithNameOfDownMember(t *testing.T) {
 	all := []*testNode{one, two, old}
 	await(t, "three voters", func() bool { return len(voters(t, all, groups.Metadata)) == 3 && len(voters(t, all, 1)) == 3 })
 	old.stop()
-	log := new(clustertest.Logged)
+	log := new(clustertest.LogBuffer)
 	replacement := startWith(t, configure(joinConfig(t, "three", one)), func(n *Node) { n.members.Log = slog.New(slog.NewTextHandler(log, nil)) }).awaitReady()
 	const advice = "warren ctl forget_cluster_node three"
 	await(t, "the advice in the status and the log", func() bool { return strings.Contains(statusWarnings(t, one), advice) && log.Has(advice) })

@@ -230,7 +230,7 @@ func (n *Node) joinAndServe(ctx context.Context, cancel func(error)) error {
 	if err != nil {
 		return err
 	}
-	if err := n.groups.Begin(ctx, formation); err != nil {
+	if err := n.groups.Start(ctx, formation); err != nil {
 		return err
 	}
 	return n.serve(ctx)
@@ -334,7 +334,7 @@ func (n *Node) phase() error {
 // then connections, then the incarnation.
 func (n *Node) shutdown(stopClients func(), ended <-chan struct{}) {
 	n.groups.Stop()
-	n.leaders.HandOver(shutdownContext(handOverWait))
+	n.leaders.StepDownAll(shutdownContext(handOverWait))
 	stopClients()
 	select {
 	case <-ended:
@@ -345,7 +345,7 @@ func (n *Node) shutdown(stopClients func(), ended <-chan struct{}) {
 	n.broker.AwaitLoans(shutdownContext(loansWait))
 	n.broker.Close()
 	n.raftMembers.EndIncarnation(shutdownContext(leaveWait))
-	n.pager.Hurry()
+	n.pager.CancelWaits()
 	n.groups.Close(shutdownContext(closeWait))
 }
 
@@ -358,7 +358,7 @@ func shutdownContext(d time.Duration) context.Context {
 }
 
 func (n *Node) closeCluster() {
-	n.pager.Hurry()
+	n.pager.CancelWaits()
 	n.logStopError("cluster", n.cluster.Close(shutdownContext(closeWait)))
 	n.pager.Close()
 }

@@ -44,7 +44,7 @@ func TestOldPasswordValidUntilExpiry(t *testing.T) {
 	if err := try("guest"); err != nil && time.Now().Before(end) {
 		t.Errorf("old password: %v", err)
 	}
-	await(t, "the old password to expire", func() bool { return len(n.broker.View().ForgetOldPasswords(math.MaxInt64)) == 0 })
+	await(t, "the old password to expire", func() bool { return len(n.broker.View().PruneOldPasswords(math.MaxInt64)) == 0 })
 	if err := try("guest"); err == nil || time.Now().Before(end) {
 		t.Errorf("old password after its expiry: %v", err)
 	}

@@ -99,7 +99,7 @@ func TestShrinkRejectedWhileOnlyTargetInMaintenance(t *testing.T) {
 	if err := one.members.Shrink(t.Context(), "two"); err == nil || !strings.Contains(err.Error(), "four is in maintenance") {
 		t.Errorf("while the fourth node is in maintenance: %v", err)
 	}
-	if two := mq.NodeID(nodes[1].cluster.ID()); one.broker.View().Leaves(two) {
+	if two := mq.NodeID(nodes[1].cluster.ID()); one.broker.View().IsLeaving(two) {
 		t.Error("the node is marked as leaving, although the command was refused")
 	}
 }
@@ -188,7 +188,7 @@ func startThreeVoters(t *testing.T, count int) (nodes []*testNode, configure fun
 				return false
 			}
 		}
-		return one.broker.View().Level() >= meta.LevelPlaces
+		return one.broker.View().Level() >= meta.LevelPlacement
 	})
 	return nodes, configure
 }
@@ -218,7 +218,7 @@ func TestLostReplicaReplacedWhileAnotherIsDamaged(t *testing.T) {
 	})
 	await(t, "the damaged replica to be rebuilt", func() bool {
 		g := follower.groups.Get(1)
-		return g != nil && follower.groups.Unfit(g) == nil
+		return g != nil && follower.groups.CheckUsable(g) == nil
 	})
 	if err := left[0].members.ForgetNode(t.Context(), "three"); err != nil {
 		t.Errorf("the lost node cannot be forgotten: %v", err)
@@ -308,14 +308,14 @@ func TestShrinkTwoNodesToOne(t *testing.T) {
 func TestGroupAddCompletesWithoutDepartedInitialMember(t *testing.T) {
 	t.Parallel() // mostly waiting
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
-	await(t, "groups to be added", func() bool { return one.broker.View().Level() >= meta.LevelPlaces })
+	await(t, "groups to be added", func() bool { return one.broker.View().Level() >= meta.LevelPlacement })
 	id := mq.GroupID(9)
 	ops := append(meta.AddGroup(id, []mq.NodeID{"gone"}), meta.GroupSet{ID: id, Replicas: []mq.NodeID{mq.NodeID(one.cluster.ID())}})
 	if err := one.groups.Propose(t.Context(), ops...); err != nil {
 		t.Fatal(err)
 	}
 	await(t, "the group to be marked as bootstrapped", func() bool {
-		first, added := one.broker.View().FirstMembers(id)
+		first, added := one.broker.View().InitialMembers(id)
 		return added && len(first) == 0
 	})
 }

@@ -42,7 +42,7 @@ func TestDamagedSoleReplicaIsKept(t *testing.T) {
 		await(t, "the node to report the damage", func() bool {
 			err := n.reporter.Ready()
 			return err != nil && strings.Contains(err.Error(), "group 1") && strings.Contains(err.Error(), "damaged") &&
-				strings.Contains(err.Error(), "no leader with an intact replica") && strings.Contains(err.Error(), groups.LostReplicas)
+				strings.Contains(err.Error(), "no leader with an intact replica") && strings.Contains(err.Error(), groups.LostReplicasHelp)
 		})
 		await(t, "the other group to have a leader", func() bool {
 			g := n.groups.Get(2)
@@ -114,7 +114,7 @@ func TestDamagedUnassignedReplicaIsDeleted(t *testing.T) {
 	flipText(t, filepath.Join(three.cfg.DataDir, "wal", "*.wal"), "the message")
 	three = start(t, three.cfg)
 	await(t, "its replica to be deleted", func() bool {
-		return three.serving.Load() && len(three.groups.Refused()) == 0 && !three.cluster.HasGroup(1)
+		return three.serving.Load() && len(three.groups.DamagedUnopened()) == 0 && !three.cluster.HasGroup(1)
 	})
 }
 

@@ -85,12 +85,12 @@ func (r *testNode) isInSurvivingGroup(p *recovery.Plan, queue string) bool {
 func TestStartFailsAfterInterruptedRecovery(t *testing.T) {
 	cfg := singleNodeConfig(t, "one")
 	start(t, cfg).awaitReady().stop()
-	report, err := recovery.Look(t.Context(), cfg.DataDir, func(err error) { t.Error(err) }, newLog(t))
+	report, err := recovery.Inspect(t.Context(), cfg.DataDir, func(err error) { t.Error(err) }, newLog(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	stalePlan := &recovery.Plan{Survivors: []string{report.Node}, Groups: []recovery.Outcome{{Alone: report.Node, Group: 0}}} // an old term
-	if err := recovery.CarryOut(t.Context(), cfg.DataDir, report, stalePlan, func(err error) { t.Error(err) }, newLog(t)); err == nil {
+	if err := recovery.ApplyPlan(t.Context(), cfg.DataDir, report, stalePlan, func(err error) { t.Error(err) }, newLog(t)); err == nil {
 		t.Fatal("the stale plan was applied")
 	}
 	if _, err := build(cfg, newLog(t)); err == nil || !strings.Contains(err.Error(), "run warren recover") {
@@ -104,7 +104,7 @@ func recoverFrom(t *testing.T, dirs ...string) (plan *recovery.Plan) {
 	fatal, log := func(err error) { t.Error(err) }, newLog(t)
 	var reports []recovery.Report
 	for _, dir := range dirs {
-		report, err := recovery.Look(t.Context(), dir, fatal, log)
+		report, err := recovery.Inspect(t.Context(), dir, fatal, log)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -115,7 +115,7 @@ func recoverFrom(t *testing.T, dirs ...string) (plan *recovery.Plan) {
 		t.Fatal(err)
 	}
 	for i, dir := range dirs {
-		if err := recovery.CarryOut(t.Context(), dir, reports[i], plan, fatal, log); err != nil {
+		if err := recovery.ApplyPlan(t.Context(), dir, reports[i], plan, fatal, log); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -141,7 +141,7 @@ func (r *testNode) loseGroup(id mq.GroupID) {
 func (r *testNode) awaitRecovered() *testNode {
 	r.t.Helper()
 	await(r.t, "the recovery to be over", func() bool {
-		p, err := recovery.Unfinished(r.cfg.DataDir)
+		p, err := recovery.LoadPlan(r.cfg.DataDir)
 		return p == nil && err == nil
 	})
 	return r.awaitReady()
@@ -178,7 +178,7 @@ func TestGroupRecoveredTwice(t *testing.T) {
 	t.Parallel() // mostly waiting
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	for range 2 {
-		await(t, "the metadata to mark the group as bootstrapped", func() bool { first, _ := n.broker.View().FirstMembers(1); return len(first) == 0 })
+		await(t, "the metadata to mark the group as bootstrapped", func() bool { first, _ := n.broker.View().InitialMembers(1); return len(first) == 0 })
 		n.loseGroup(1)
 		n = start(t, n.cfg).awaitRecovered()
 	}
@@ -216,7 +216,7 @@ func TestFollowerFinishesRecoveryDroppedByLeader(t *testing.T) {
 	two.loseReplica(lost)
 	two.loseReplica(groups.Metadata) // so that the other node leads the metadata
 	recoverFrom(t, one.cfg.DataDir, two.cfg.DataDir)
-	if _, err := recovery.Finished(one.cfg.DataDir, time.Now()); err != nil {
+	if _, err := recovery.ArchivePlan(one.cfg.DataDir, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 

@@ -92,7 +92,7 @@ func TestForgottenNodeNotExpelledWhileVoter(t *testing.T) {
 	if err := remaining.broker.Operator().ForgetNode(t.Context(), mq.NodeID(leaving.cluster.ID())); err != nil {
 		t.Fatal(err)
 	}
-	if gone, err := peers.Call[struct{}, bool](peers.Expelled).Ask(t.Context(), leaving.cluster, remaining.cluster.ID(), struct{}{}); gone || err != nil {
+	if gone, err := peers.Call[struct{}, bool](peers.Expelled).Send(t.Context(), leaving.cluster, remaining.cluster.ID(), struct{}{}); gone || err != nil {
 		t.Errorf("expelled = %v, %v; want false", gone, err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
@@ -127,7 +127,7 @@ func TestShrinkSucceedsIfAnotherCommandRemovesTheNode(t *testing.T) {
 	behind.Store(nodes[1].cluster.ID()) // so that Shrink waits
 	ended := make(chan error, 1)
 	go func() { ended <- leader.members.Shrink(t.Context(), leaving.cfg.Name) }()
-	await(t, "the node to be leaving", func() bool { return leader.broker.View().Leaves(mq.NodeID(leaving.cluster.ID())) })
+	await(t, "the node to be leaving", func() bool { return leader.broker.View().IsLeaving(mq.NodeID(leaving.cluster.ID())) })
 	leaving.stop()
 	await(t, "it to be forgotten", func() bool { return leader.members.ForgetNode(t.Context(), leaving.cfg.Name) == nil })
 	if err := <-ended; err != nil {

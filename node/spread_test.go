@@ -14,8 +14,8 @@ func TestRebalanceRequestSurvivesLeaderRestart(t *testing.T) {
 	cfg := singleNodeConfig(t, "one")
 	cfg.Groups = 2
 	n := start(t, cfg).awaitReady()
-	ops := []meta.Op{meta.Maintain(n.broker.View().Nodes()[0].ID)} // no queue moves meanwhile
-	for i, group := range []mq.GroupID{1, 1, 1, 1, 2, 2} {         // too even to be rebalanced automatically
+	ops := []meta.Op{meta.BeginMaintenance(n.broker.View().Nodes()[0].ID)} // no queue moves meanwhile
+	for i, group := range []mq.GroupID{1, 1, 1, 1, 2, 2} {                 // too even to be rebalanced automatically
 		ops = append(ops, meta.QueueDeclare{VHost: "/", Name: fmt.Sprint("q", i), Durable: true, Group: group})
 	}
 	if err := n.groups.Propose(t.Context(), ops...); err != nil {

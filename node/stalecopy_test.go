@@ -50,13 +50,13 @@ func TestEntriesOverwrittenAfterStaleRestoreAreRecoverable(t *testing.T) {
 		t.Fatalf("the witness has saved %q", saved)
 	}
 	log, fatal := newLog(t), func(err error) { t.Error(err) }
-	report, err := recovery.Look(t.Context(), saved[0], fatal, log)
+	report, err := recovery.Inspect(t.Context(), saved[0], fatal, log)
 	if err != nil {
 		t.Fatal(err)
 	}
 	plan, err := recovery.Decide([]recovery.Report{report})
 	if err == nil {
-		err = recovery.CarryOut(t.Context(), saved[0], report, plan, fatal, log)
+		err = recovery.ApplyPlan(t.Context(), saved[0], report, plan, fatal, log)
 	}
 	if err != nil {
 		t.Fatal(err)

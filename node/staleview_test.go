@@ -63,7 +63,7 @@ func TestStaleViewChangesNoReplicasAfterRestart(t *testing.T) {
 		t.Fatalf("the View has the replicas %v, want those of the snapshot", got)
 	}
 	await(t, "the follower to catch up", func() bool { return one.groups.CaughtUp(t.Context(), shared, two.cluster.ID()) })
-	if err := one.raftMembers.Follow(t.Context(), groups.Wishes{MoveAfter: time.Hour}); err == nil {
+	if err := one.raftMembers.Reconcile(t.Context(), groups.PlacementConfig{MoveAfter: time.Hour}); err == nil {
 		t.Error("the leader reports no error, although it cannot confirm its metadata")
 	}
 	if servers, _, err := one.groups.Get(shared).Servers(); err != nil || len(servers) != 3 {

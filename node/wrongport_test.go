@@ -14,7 +14,7 @@ func TestWrongPortDetection(t *testing.T) {
 		strings.TrimPrefix(n.http, "http://"): "is an HTTP port",
 		n.address():                           "",
 	} {
-		got := listener.Recognize(t.Context(), addr)
+		got := listener.DiagnoseWrongPort(t.Context(), addr)
 		if !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", addr, got, want)
 		}

@@ -22,8 +22,8 @@ const serialShift = 32
 // Extended reports whether the server has Warren's extension for links (ADR 0049).
 func (c *Conn) Extended() bool { return c.extended }
 
-// TakesEvidence reports whether the server accepts Publishing.Evidence.
-func (c *Conn) TakesEvidence() bool { return c.evidence }
+// AcceptsEvidence reports whether the server accepts Publishing.Evidence.
+func (c *Conn) AcceptsEvidence() bool { return c.evidence }
 
 // firstRun returns the number from which a connection counts its runs. The random part keeps a host
 // that was restored from a copy, and so repeats its epoch and serials, from continuing an earlier run.

@@ -44,7 +44,7 @@ func (b *Backend) Login(ctx context.Context, c mq.Credentials) (mq.User, error) 
 	if err == nil {
 		return mq.User{Name: user.name, Tags: b.queryTags(ctx, user), Rights: &rights{b, user}}, nil
 	}
-	var denial auth.No
+	var denial auth.Denial
 	var rejected bindRejectedError
 	if errors.As(err, &denial) || errors.As(err, &rejected) {
 		return mq.User{}, mq.LoginRefused(c.Mechanism, err.Error())
@@ -72,7 +72,7 @@ func (b *Backend) authenticate(ctx context.Context, c *mq.Credentials) (*directo
 	lookupFirst := b.config.Lookup.Attribute != "" && !b.config.Lookup.Bind.asUser() // the DN is looked up before the password is checked
 	if c.Mechanism == "EXTERNAL" {
 		if b.config.OtherBind.asUser() {
-			return nil, auth.No("no password is available for the LDAP query: set auth_ldap.other_bind to an account")
+			return nil, auth.Denial("no password is available for the LDAP query: set auth_ldap.other_bind to an account")
 		}
 		if !lookupFirst {
 			lookupBind = user.queryAs
@@ -91,7 +91,7 @@ func (b *Backend) authenticate(ctx context.Context, c *mq.Credentials) (*directo
 		userBind.DN, err = pattern(cmp.Or(b.config.UserBind, b.config.UserDN)).expandDN(values)
 	}
 	if err == nil && mayBeAnonymous(userBind.DN) {
-		err = auth.No("the username is empty")
+		err = auth.Denial("the username is empty")
 	}
 	if err == nil {
 		err = b.withConn(ctx, userBind, true, func(*ldap.Conn) error { return nil })
@@ -121,7 +121,7 @@ func (b *Backend) resolveDN(ctx context.Context, user *directoryUser, bind ident
 		return err
 	}
 	if len(found) != 1 {
-		return auth.No(fmt.Sprintf("%d entries below %q have %s = %q", len(found), l.Base, l.Attribute, wanted))
+		return auth.Denial(fmt.Sprintf("%d entries below %q have %s = %q", len(found), l.Base, l.Attribute, wanted))
 	}
 	user.dn = found[0].DN
 	return nil
@@ -211,7 +211,7 @@ func (r *rights) check(key string, q *Query, variables map[string]string) error 
 		return fmt.Errorf("auth_ldap.queries.%s: %w", key, err)
 	}
 	if reason != "" {
-		return auth.No("auth_ldap.queries." + key + ": " + reason)
+		return auth.Denial("auth_ldap.queries." + key + ": " + reason)
 	}
 	return nil
 }

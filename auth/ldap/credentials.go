@@ -22,9 +22,9 @@ func mayBeAnonymous(name string) bool {
 func checkName(name, mechanism string) error {
 	switch {
 	case mayBeAnonymous(name):
-		return auth.No("the username is empty, or has no letter or digit")
+		return auth.Denial("the username is empty, or has no letter or digit")
 	case mechanism != "EXTERNAL" && name != auth.Normalize(name):
-		return auth.No("the username has extra spaces, invisible characters or alternative Unicode forms: use its normalized form (NFKC)")
+		return auth.Denial("the username has extra spaces, invisible characters or alternative Unicode forms: use its normalized form (NFKC)")
 	}
 	return nil
 }
@@ -32,9 +32,9 @@ func checkName(name, mechanism string) error {
 func checkPassword(password string) error {
 	switch {
 	case auth.Normalize(password) == "":
-		return auth.No("the password is empty")
+		return auth.Denial("the password is empty")
 	case strings.Contains(password, "\x00"):
-		return auth.No("the password has a NUL character")
+		return auth.Denial("the password has a NUL character")
 	}
 	return nil
 }

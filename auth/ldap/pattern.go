@@ -37,7 +37,7 @@ func (p pattern) expand(values map[string]string, escape func(variable, value, b
 		value, ok := values[name]
 		switch {
 		case !ok && strings.HasPrefix(name, "ad_"):
-			return "", auth.No(fmt.Sprintf(`the username is not of the form DOMAIN\name, which %q requires`, p))
+			return "", auth.Denial(fmt.Sprintf(`the username is not of the form DOMAIN\name, which %q requires`, p))
 		case !ok:
 			return "", fmt.Errorf("${%s} in %q has no value in this query", name, p)
 		}

@@ -149,7 +149,7 @@ func TestUnknownKeyRefreshIsRateLimited(t *testing.T) {
 				t.Errorf("with a key that was withdrawn: %v", err)
 			}
 		}
-		if got := p.Asked(); got != 2 {
+		if got := p.KeyRequests(); got != 2 {
 			t.Errorf("keys were fetched %d times, want 2", got)
 		}
 	})

@@ -221,6 +221,6 @@ func supportedAlgorithms() []jose.SignatureAlgorithm {
 }
 
 // SupportsAlgorithm reports whether name is a supported signature algorithm.
-func KnowsAlgorithm(name string) bool {
+func SupportsAlgorithm(name string) bool {
 	return slices.Contains(supportedAlgorithms(), jose.SignatureAlgorithm(name))
 }

@@ -85,7 +85,7 @@ func (b *Backend) Login(ctx context.Context, c mq.Credentials) (mq.User, error) 
 		q.Set("password", c.Password)
 	}
 	tags, err := b.query(ctx, b.config.User, q)
-	var denial auth.No
+	var denial auth.Denial
 	if errors.As(err, &denial) {
 		return mq.User{}, mq.LoginRefused(c.Mechanism, denial.Error())
 	}
@@ -115,13 +115,13 @@ func (b *Backend) query(ctx context.Context, path string, q url.Values) (tags []
 	case status == http.StatusRequestTimeout || status == http.StatusTooManyRequests:
 		return nil, fmt.Errorf("%s is overloaded: it responded with %d %s", path, status, http.StatusText(status))
 	case status >= 400 && status < 500:
-		return nil, auth.No(fmt.Sprintf("%s responded with %d %s", path, status, http.StatusText(status)))
+		return nil, auth.Denial(fmt.Sprintf("%s responded with %d %s", path, status, http.StatusText(status)))
 	case status != http.StatusOK && status != http.StatusCreated:
 		return nil, fmt.Errorf("%s responded with %d %s", path, status, http.StatusText(status))
 	case len(words) > 0 && strings.EqualFold(words[0], "allow"):
 		return normalizeTags(words[1:]), nil
 	case len(words) > 0 && strings.EqualFold(words[0], "deny"):
-		return nil, auth.No(fmt.Sprintf("%s responded with %.200q", path, strings.TrimSpace(body)))
+		return nil, auth.Denial(fmt.Sprintf("%s responded with %.200q", path, strings.TrimSpace(body)))
 	}
 	return nil, fmt.Errorf("%s responded with %.200q, expected allow or deny", path, body)
 }

@@ -82,7 +82,7 @@ func (s *Service) synchronize(ctx context.Context, v *meta.View, st *state) (o i
 		return o, err
 	}
 	ours, now := s.consumers(ctx), s.Metadata.View()
-	for _, risk := range inv.differences(now, policy.Of(now)) {
+	for _, risk := range inv.differences(now, policy.FromView(now)) {
 		if !risk.Default {
 			o.problems = append(o.problems, fmt.Sprintf("Warren can discard messages that RabbitMQ would keep, because of %s", risk))
 		}

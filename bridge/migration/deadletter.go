@@ -27,7 +27,7 @@ type remoteBinding struct {
 	Arguments   object
 }
 
-// checkDeadLettersKept reports whether every dead letter of a queue has a route, whatever its key and headers.
+// keepsDeadLetters reports whether every dead letter of a queue has a route, whatever its key and headers.
 func (r rabbitMQ) keepsDeadLetters(ctx context.Context, q remoteQueue, policies func() (policy.Set, error)) (bool, error) {
 	exchanges := q.values("dead-letter-exchange")
 	if len(exchanges) == 0 {

@@ -120,7 +120,7 @@ func (r rabbitMQ) listed(ctx context.Context, kind string) (all []definition, _ 
 }
 
 func localDefinitions(v *meta.View) (inventory, error) {
-	own := definitions.Of(v)
+	own := definitions.Export(v)
 	own.Product = "Warren"       // its policies are not narrowed
 	file, _ := json.Marshal(own) // it consists of JSON's types
 	return parseDefinitions(file)

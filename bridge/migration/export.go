@@ -107,7 +107,7 @@ func selectPolicies(missing []definition, present policy.Set, theirs inventory, 
 		p, why := d.asPolicy(), ""
 		next := present.With(p)
 		only, _ := theirs.broker.QueueType(p)
-		if risks := present.RisksOf(next, theirs.broker.Reached(p, there)); len(risks) > 0 {
+		if risks := present.RisksOf(next, theirs.broker.MatchingTargets(p, there)); len(risks) > 0 {
 			why = fmt.Sprintf("it would change the %s of RabbitMQ's %s, and could discard messages: set it there if you need it", risks[0].Key, risks[0].Target)
 		} else if t, ok := otherType(p, only, here); ok { // the next poll would find it narrowed
 			why = fmt.Sprintf("RabbitMQ would not apply it to the %s: give each type of queue a policy with keys for that type", t)

@@ -85,9 +85,9 @@ func (s *Service) importAll(ctx context.Context, all []definition) (leftOut []st
 		return nil, err
 	}
 	if len(plan.Changes()) > 0 {
-		err = plan.CarryOut(ctx, importer)
+		err = plan.Apply(ctx, importer)
 	}
-	return plan.LeftOut, err
+	return plan.Skipped, err
 }
 
 // importSingly imports one definition at a time, so that one failure does not delay the others. It returns

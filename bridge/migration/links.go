@@ -157,7 +157,7 @@ func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, er
 	mayClaim, err := remote.userIDFilter(ctx)
 	return rounds.Config{
 		Queue: l.key.name, Ledger: l.ledger(), Exchange: l.exchange(), Window: client.Window(component, l.migration.ID), Epoch: h.Epoch(),
-		MayClaim: mayClaim, Begun: len(h.State()) > 0,
+		AllowsUserID: mayClaim, Begun: len(h.State()) > 0,
 		Remote: opener(func(ctx context.Context) (conn *client.Conn, err error) {
 			conn, relayed, err = l.connect(ctx)
 			return conn, err

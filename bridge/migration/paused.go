@@ -216,7 +216,7 @@ func (s *Service) setLink(ctx context.Context, l pausedLink, first ...meta.Op) e
 	if err := s.commit(ctx, first); err != nil {
 		return err
 	}
-	return plan.CarryOut(ctx, importer)
+	return plan.Apply(ctx, importer)
 }
 
 // storeStart fixes where a shovel starts in this cluster's stream, so that it skips no message that is

@@ -163,12 +163,12 @@ func (p *plan) checkDefinitions(into definitions.Cluster) {
 		p.block("RabbitMQ has %d definitions, and a migration can follow %d", len(p.theirs.all), definitionsMax)
 	}
 	var err error
-	if p.importing, err = definitions.ReadRanked(fileOf(withoutLinks(p.theirs.all)), into); err != nil {
+	if p.importing, err = definitions.ReadKeepingEmptyPolicies(fileOf(withoutLinks(p.theirs.all)), into); err != nil {
 		p.block("the definitions cannot be imported: %s", reason(err))
 		return
 	}
 	p.Changes = append(p.Changes, p.importing.Changes()...)
-	for _, text := range p.importing.LeftOut {
+	for _, text := range p.importing.Skipped {
 		p.warn("not imported: %s", withoutLines(text))
 	}
 	p.checkSettings()
@@ -220,7 +220,7 @@ func (p *plan) checkSettings() {
 		}
 	}
 	defaults := 0
-	for _, risk := range p.theirs.differences(p.view, policy.Of(p.view).With(p.importing.Policies()...)) {
+	for _, risk := range p.theirs.differences(p.view, policy.FromView(p.view).With(p.importing.Policies()...)) {
 		switch _, exists := localTarget(p.view, risk.Target); {
 		case risk.Default:
 			defaults++
@@ -299,7 +299,7 @@ func (p *plan) checkRules(q remoteQueue, rules rounds.Rules) {
 
 // checkPolicy warns of a limit on the ledgers. No argument overrides it, because RabbitMQ applies the lower value.
 func (p *plan) checkPolicy(broker policy.Broker, listed meta.Policy) {
-	if len(broker.Reached(listed, []policy.Target{{VHost: listed.VHost, Name: sampleLedger, Kind: meta.ApplyToClassic}})) == 0 {
+	if len(broker.MatchingTargets(listed, []policy.Target{{VHost: listed.VHost, Name: sampleLedger, Kind: meta.ApplyToClassic}})) == 0 {
 		return
 	}
 	for _, key := range policy.LimitKeys() {

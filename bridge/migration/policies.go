@@ -50,7 +50,7 @@ func (s *Service) importPolicies(ctx context.Context, changed []definition, arri
 
 func (s *Service) importTogether(ctx context.Context, vhost string, policies []definition, arrived map[string]bool) error {
 	file := fileOf(policies)
-	plan, err := definitions.ReadRanked(file, s.Metadata)
+	plan, err := definitions.ReadKeepingEmptyPolicies(file, s.Metadata)
 	if err != nil {
 		return err
 	}
@@ -62,12 +62,12 @@ func (s *Service) importTogether(ctx context.Context, vhost string, policies []d
 	if risks := importRisks(v, plan, existing); len(risks) > 0 {
 		return fmt.Errorf("they would change %s, and could discard messages; if you intend that, set the same policies on Warren", risks[0])
 	}
-	return plan.CarryOut(ctx, importer)
+	return plan.Apply(ctx, importer)
 }
 
 // importRisks returns the risks that an import's policies have for some targets of v.
 func importRisks(v *meta.View, plan *definitions.Plan, targets []policy.Target) []policy.Risk {
-	before := policy.Of(v)
+	before := policy.FromView(v)
 	return before.RisksOf(before.With(plan.Policies()...), targets)
 }
 

@@ -23,7 +23,7 @@ const (
 // otherType returns a classic or quorum queue among all that Warren may give a policy, and whose kind is not only.
 func otherType(p meta.Policy, only string, all []policy.Target) (_ policy.Target, ok bool) {
 	if only != "" {
-		for _, t := range policy.Warren.Reached(p, all) {
+		for _, t := range policy.Warren.MatchingTargets(p, all) {
 			if t.Kind != only && (t.Kind == meta.ApplyToClassic || t.Kind == meta.ApplyToQuorum) {
 				return t, true
 			}
@@ -49,7 +49,7 @@ func (inv inventory) narrowPolicies() {
 		only, streamsToo := inv.broker.QueueType(p)
 		switch to := p.ApplyTo; {
 		case only == "" || to == only || to == meta.ApplyToExchanges || streamsToo && to == meta.ApplyToStreams:
-		case streamsToo && slices.ContainsFunc(policy.Warren.Reached(p, targets), func(t policy.Target) bool { return t.Kind == meta.ApplyToStreams }),
+		case streamsToo && slices.ContainsFunc(policy.Warren.MatchingTargets(p, targets), func(t policy.Target) bool { return t.Kind == meta.ApplyToStreams }),
 			to == meta.ApplyToAll && only != policy.NoType && slices.ContainsFunc(forExchanges, mayHide):
 			narrowed[queueTypeKey] = only
 		case to == meta.ApplyToAll && only == policy.NoType && !p.Operator:

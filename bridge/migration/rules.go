@@ -45,7 +45,7 @@ func localRules(q *meta.Queue) rounds.Rules {
 	if r.DropsHead() && r.Retry.Any() {
 		rules.NoFill = errDelayed
 	}
-	if !r.Refuse || r.Bury { // a link keeps a refused message, but each retry would be dead-lettered
+	if !r.Refuse || r.DeadLetterRefused { // a link keeps a refused message, but each retry would be dead-lettered
 		rules.Length, rules.Bytes = r.MaxLength, r.MaxBytes
 	}
 	if ttl, ok := q.Effective().Int("x-message-ttl"); ok {

@@ -77,7 +77,7 @@ func (s *Service) Start(ctx context.Context, from api.MigrationSource, into defi
 		return result, api.Refused(api.ExitUnavailable, "the migration cannot start, and nothing was changed:\n%s", formatList(blocking))
 	}
 	st := state{ID: strings.ToLower(rand.Text()[:12]), Source: p.source, OwnUsers: p.ownUsers()}
-	if err := p.importing.CarryOut(ctx, importer); err != nil {
+	if err := p.importing.Apply(ctx, importer); err != nil {
 		return result, err
 	}
 	v := s.Metadata.View()

@@ -52,7 +52,7 @@ const confirmAfter = 500 * time.Millisecond
 // enableDedup enables deduplication if both ends allow it. It fails if DedupKey requires it and they do not.
 func (p *pump) enableDedup(ctx context.Context) error {
 	// A source below level 12 identifies only the deliveries to a consumer.
-	identities := p.ends.Source.Extended() && (!p.Poll || p.ends.Source.TakesEvidence())
+	identities := p.ends.Source.Extended() && (!p.Poll || p.ends.Source.AcceptsEvidence())
 	switch {
 	case p.AtLeastOnce || p.AckMode != OnConfirm || !identities && p.DedupKey == "":
 		return nil
@@ -67,7 +67,7 @@ func (p *pump) enableDedup(ctx context.Context) error {
 		return destinationError(err)
 	}
 	p.dedup.enabled, p.source.transactional = true, true
-	if p.ends.Destination.TakesEvidence() {
+	if p.ends.Destination.AcceptsEvidence() {
 		p.dedup.round, p.dedup.checksums = 1, view.Level() >= meta.LevelRefusals
 	}
 	if !identities {

@@ -41,7 +41,7 @@ func (s *shovel) loopCheck(ctx context.Context, h bridge.Host, ends *pump.Ends) 
 	if same, err := s.destinationIsLocal(ctx, h, ends); !same {
 		return nil, err
 	}
-	router := route.New(func() int64 { return time.Now().UnixMilli() }, func(*meta.Queue) exchange.Place { return exchange.Here })
+	router := route.New(func() int64 { return time.Now().UnixMilli() }, func(*meta.Queue) exchange.Locality { return exchange.Here })
 	return func(c mq.Content) error {
 		view, _ := h.View()
 		for range loopTrials {

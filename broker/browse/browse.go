@@ -10,7 +10,7 @@ import (
 )
 
 // Query selects messages of a queue to read. It does not change them.
-type Question struct {
+type Query struct {
 	From      mq.Seq // the first position to return; with Newest, the last
 	Newest    bool   // return messages in descending order
 	Skip      uint64 // number of ready messages to skip
@@ -23,14 +23,14 @@ type Question struct {
 	// skip. Older nodes respond by position, without times.
 	ByDue bool
 	// SupportsDue reports that the requester can decode due times. ReadQuery sets it.
-	ToldDue bool
+	SupportsDue bool
 	// Stored requests the data needed to authorize a move: the BCC header, which must not be shown to users,
 	// and Message.DeadLetter. Older nodes omit both.
 	Stored bool
 }
 
 // Append encodes the query.
-func (q *Question) Append(b []byte) []byte {
+func (q *Query) Append(b []byte) []byte {
 	b = fields.AppendBool(fields.AppendUint(b, uint64(q.From)), q.Newest)
 	b = fields.AppendUint(fields.AppendUint(fields.AppendUint(b, q.Skip), q.Count), q.BodyBytes)
 	b = fields.AppendBool(fields.AppendBool(fields.AppendString(b, q.Search), q.Bare), q.ByDue)
@@ -38,11 +38,11 @@ func (q *Question) Append(b []byte) []byte {
 }
 
 // ReadQuery decodes the output of Query.Append.
-func ReadQuestion(p *fields.Reader) Question {
-	q := Question{From: mq.Seq(p.Uint()), Newest: p.Bool(), Skip: p.Uint(), Count: p.Uint(), BodyBytes: p.Uint(), Search: p.Text()}
+func ReadQuery(p *fields.Reader) Query {
+	q := Query{From: mq.Seq(p.Uint()), Newest: p.Bool(), Skip: p.Uint(), Count: p.Uint(), BodyBytes: p.Uint(), Search: p.Text()}
 	q.Bare = p.More() && p.Bool()
-	q.ToldDue = p.More()
-	q.ByDue = q.ToldDue && p.Bool()
+	q.SupportsDue = p.More()
+	q.ByDue = q.SupportsDue && p.Bool()
 	q.Stored = p.More() && p.Bool()
 	return q
 }

@@ -39,7 +39,7 @@ func (q *Queue) Attach(c Consumer) error {
 
 // SetPrefetch changes a consumer's prefetch limit. Its held messages and link credit are unchanged. It does
 // nothing if k is not attached.
-func (q *Queue) Resize(k Key, prefetch uint32) {
+func (q *Queue) SetPrefetch(k Key, prefetch uint32) {
 	i, ok := q.byKey[k]
 	if !ok || !q.holders[i].attached {
 		return
@@ -137,7 +137,7 @@ func (q *Queue) DropIncarnation(s mq.IncarnationID) {
 
 // RenameIncarnation transfers all state of an incarnation to another one of the same node, which must have
 // none.
-func (q *Queue) Rename(from, to mq.IncarnationID) {
+func (q *Queue) RenameIncarnation(from, to mq.IncarnationID) {
 	for _, k := range q.Keys(from) {
 		i := q.byKey[k]
 		delete(q.byKey, k)
@@ -169,7 +169,7 @@ func (q *Queue) Suspend(s mq.IncarnationID, on bool) {
 }
 
 // AddLinkCredit returns link credit to a consumer, up to its initial credit.
-func (q *Queue) Link(k Key, messages, bytes int) {
+func (q *Queue) AddLinkCredit(k Key, messages, bytes int) {
 	if i, ok := q.byKey[k]; ok {
 		h := &q.holders[i]
 		// Clamp the peer's values to prevent overflow.
@@ -181,7 +181,7 @@ func (q *Queue) Link(k Key, messages, bytes int) {
 
 // DeductUnread reduces a consumer's link credit by what its node still buffers for the client. That credit
 // returns through AddLinkCredit. The result may be negative, because leaders of older builds grant more.
-func (q *Queue) Unread(k Key, messages, bytes int) {
+func (q *Queue) DeductUnread(k Key, messages, bytes int) {
 	if i, ok := q.byKey[k]; ok {
 		q.holders[i].messages -= messages
 		q.holders[i].bytes -= bytes

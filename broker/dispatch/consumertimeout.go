@@ -10,7 +10,7 @@ import (
 
 // SetTime advances the clock. The caller chooses the unit; times start at 1 and never decrease. The first
 // call starts the recording of checkout times, and messages that are already checked out count from then.
-func (q *Queue) Time(now uint32) {
+func (q *Queue) SetTime(now uint32) {
 	q.now = max(q.now, now)
 	if q.since != nil {
 		return

@@ -11,10 +11,10 @@ func TestRequeueTimedOut(t *testing.T) {
 	q, l := New(false), messages(4)
 	timed, untimed := key(1, 1), key(2, 1)
 	attach(t, q, Consumer{Key: timed, Timeout: 10, Prefetch: 1}, Consumer{Key: untimed, Prefetch: 2})
-	q.Time(1)
+	q.SetTime(1)
 	wantSeqs(t, "up to prefetch", drain(q, l, noLimit), 1, 2, 3)
 	requeueAt := func(now uint32) (taken []mq.Seq, next uint32) {
-		q.Time(now)
+		q.SetTime(now)
 		next, _ = q.RequeueTimedOut(func(k Key, seq mq.Seq) {
 			if k != timed {
 				t.Errorf("requeued %d from %v, which has no timeout", seq, k)
@@ -43,10 +43,10 @@ func TestRequeueTimedOut(t *testing.T) {
 func TestTimeoutDeferredWhileSuspended(t *testing.T) {
 	q, l := New(false), messages(1)
 	attach(t, q, Consumer{Key: key(1, 1), Timeout: 1})
-	q.Time(1)
+	q.SetTime(1)
 	drain(q, l, noLimit)
 	q.Suspend(1, true)
-	q.Time(50)
+	q.SetTime(50)
 	if next, waits := q.RequeueTimedOut(func(Key, mq.Seq) { t.Error("requeued while suspended") }); !waits || next != 51 {
 		t.Errorf("next at %d, %v", next, waits)
 	}

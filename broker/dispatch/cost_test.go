@@ -24,7 +24,7 @@ func (l *countingLive) Next(from mq.Seq) (mq.Seq, bool) {
 
 func alternatingRanks(n int) *Queue {
 	rankOf := func(seq mq.Seq) uint8 { return uint8(seq % 2) }
-	q := NewRanked(false, Ranks{N: 3, Usual: 2, Of: rankOf})
+	q := NewRanked(false, Ranks{N: 3, Default: 2, Of: rankOf})
 	for seq := range mq.Seq(n) {
 		q.Enqueued(seq+1, rankOf(seq+1))
 	}
@@ -148,7 +148,7 @@ func TestDeliveryCostIndependentOfIdleConsumers(t *testing.T) {
 				return func() {
 					for range 10 * n {
 						seq, k, _, _, _ := q.Next(live, noLimit)
-						q.Link(k, 1, 0)
+						q.AddLinkCredit(k, 1, 0)
 						q.Settled(seq, seq)
 						q.Credit()
 					}

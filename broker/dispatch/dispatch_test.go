@@ -222,19 +222,19 @@ func TestLinkCredit(t *testing.T) {
 	if n := len(drain(q, l, noLimit)); n != LinkMessages {
 		t.Fatalf("got %d messages, want %d", n, LinkMessages)
 	}
-	q.Link(k, 2, 0)
+	q.AddLinkCredit(k, 2, 0)
 	wantSeqs(t, "two more", drain(q, l, noLimit), LinkMessages+1, LinkMessages+2)
-	q.Link(k, 5, 0)
+	q.AddLinkCredit(k, 5, 0)
 	q.Sent(k, LinkBytes+100, LinkBytes)
 	wantSeqs(t, "no bytes left", drain(q, l, noLimit))
-	q.Link(k, 0, 100)
+	q.AddLinkCredit(k, 0, 100)
 	wantSeqs(t, "still none", drain(q, l, noLimit))
-	q.Link(k, 0, 1)
+	q.AddLinkCredit(k, 0, 1)
 	if n := len(drain(q, l, noLimit)); n != 5 {
 		t.Errorf("got %d messages, want 5", n)
 	}
-	q.Link(k, math.MaxInt, math.MaxInt)
-	q.Link(k, math.MinInt, math.MinInt)
+	q.AddLinkCredit(k, math.MaxInt, math.MaxInt)
+	q.AddLinkCredit(k, math.MinInt, math.MinInt)
 	if n := len(drain(q, l, noLimit)); n != LinkMessages {
 		t.Errorf("got %d messages, want never more than %d", n, LinkMessages)
 	}
@@ -452,7 +452,7 @@ func TestReturnsHeapDropsSettled(t *testing.T) {
 	if len(q.returns) != 10 {
 		t.Errorf("heap length = %d, want 10", len(q.returns))
 	}
-	q.Link(k, 100, 0)
+	q.AddLinkCredit(k, 100, 0)
 	if got := len(drain(q, l, noLimit)); got != 10 {
 		t.Errorf("got %d", got)
 	}
@@ -552,7 +552,7 @@ func deliverAndSettle(t testing.TB, q *Queue, settled mq.Seq) mq.Seq {
 			break
 		}
 		q.Sent(k, 1000, LinkBytes)
-		q.Link(k, 1, 1000)
+		q.AddLinkCredit(k, 1, 1000)
 	}
 	settled++
 	seq := (settled - 1) ^ 1 + 1
@@ -597,7 +597,7 @@ func BenchmarkNext(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		if i%LinkMessages == 0 {
-			q.Link(k, LinkMessages, 0)
+			q.AddLinkCredit(k, LinkMessages, 0)
 			q.Settled(1, i)
 		}
 		i++

@@ -80,7 +80,7 @@ func (m *model) newQueue() *Queue {
 	if m.ranks == 1 {
 		return New(m.single)
 	}
-	q := NewRanked(m.single, Ranks{N: m.ranks, Usual: modelDefaultRank, Of: func(seq mq.Seq) uint8 { return m.rank[seq] }})
+	q := NewRanked(m.single, Ranks{N: m.ranks, Default: modelDefaultRank, Of: func(seq mq.Seq) uint8 { return m.rank[seq] }})
 	for seq := mq.Seq(1); seq <= m.live.last; seq++ {
 		if !m.live.gone[seq] {
 			q.Enqueued(seq, m.rank[seq])
@@ -250,7 +250,7 @@ func (m *model) drop(s int) {
 
 // rename transfers a session's state to another session.
 func (m *model) rename(from, to int) {
-	m.q.Rename(mq.IncarnationID(from), mq.IncarnationID(to))
+	m.q.RenameIncarnation(mq.IncarnationID(from), mq.IncarnationID(to))
 	if m.suspended[mq.IncarnationID(from)] {
 		delete(m.suspended, mq.IncarnationID(from))
 		m.suspended[mq.IncarnationID(to)] = true
@@ -480,7 +480,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 			},
 			"resize": func(t *rapid.T) {
 				k, prefetch := k.Draw(t, "key"), rapid.SampledFrom([]uint32{0, 1, 2, 3, 4, mq.NoCredit}).Draw(t, "prefetch")
-				m.q.Resize(k, prefetch)
+				m.q.SetPrefetch(k, prefetch)
 				if c := m.consumers[k]; c != nil {
 					c.Prefetch = prefetch
 				}
@@ -506,7 +506,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 			},
 			"time passes": func(t *rapid.T) {
 				m.now += uint32(rapid.IntRange(1, 5).Draw(t, "time"))
-				m.q.Time(m.now)
+				m.q.SetTime(m.now)
 				if !m.timed {
 					m.timed = true
 					for _, h := range m.held {
@@ -540,7 +540,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 			},
 			"link": func(t *rapid.T) {
 				k, bytes := k.Draw(t, "key"), rapid.IntRange(0, 9<<20).Draw(t, "bytes")
-				m.q.Link(k, 1, bytes)
+				m.q.AddLinkCredit(k, 1, bytes)
 				if c := m.consumers[k]; c != nil {
 					c.messages, c.bytes = min(LinkMessages, c.messages+1), min(LinkBytes, c.bytes+bytes)
 				}
@@ -548,7 +548,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 			},
 			"unread": func(t *rapid.T) {
 				k, bytes := k.Draw(t, "key"), rapid.IntRange(0, 9<<20).Draw(t, "bytes")
-				m.q.Unread(k, 1, bytes)
+				m.q.DeductUnread(k, 1, bytes)
 				if c := m.consumers[k]; c != nil {
 					c.messages, c.bytes = c.messages-1, c.bytes-bytes
 				}

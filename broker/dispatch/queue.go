@@ -483,7 +483,7 @@ func (q *Queue) FirstHeld(n int) []mq.Seq {
 
 // DeliveryState reports whether a live seq is checked out, whether it is settling or withdrawn (leaving), and
 // whether its current or next delivery is flagged as redelivered.
-func (q *Queue) Standing(seq mq.Seq) (held, leaving, redelivered bool) {
+func (q *Queue) DeliveryState(seq mq.Seq) (held, leaving, redelivered bool) {
 	s := q.out.get(seq)
 	i, held := s.held()
 	switch {

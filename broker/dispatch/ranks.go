@@ -17,8 +17,8 @@ const RanksMax = 256
 
 // Ranks describes the ranks of a priority queue.
 type Ranks struct {
-	N     int   // ranks are 0..N-1; at most RanksMax
-	Usual uint8 // the rank that most messages are expected to have
+	N       int   // ranks are 0..N-1; at most RanksMax
+	Default uint8 // the rank that most messages are expected to have
 	// Of returns the rank of a live seq. It is called for requeued messages.
 	Of func(mq.Seq) uint8
 }
@@ -26,7 +26,7 @@ type Ranks struct {
 // NewRanked is like New, for a priority queue. The caller must report messages with Enqueued.
 func NewRanked(singleActive bool, r Ranks) *Queue {
 	q := New(singleActive)
-	q.ranks = &ranks{defaultRank: r.Usual, defaultReturns: &q.returns, n: r.N, of: r.Of}
+	q.ranks = &ranks{defaultRank: r.Default, defaultReturns: &q.returns, n: r.N, of: r.Of}
 	return q
 }
 

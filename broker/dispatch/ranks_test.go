@@ -23,7 +23,7 @@ type ranked struct {
 // default.
 func newRanked(ranks ...uint8) *ranked {
 	r := &ranked{live: messages(0), rank: []uint8{0}}
-	r.Queue = NewRanked(false, Ranks{N: 10, Usual: 5, Of: func(seq mq.Seq) uint8 { return r.rank[seq] }})
+	r.Queue = NewRanked(false, Ranks{N: 10, Default: 5, Of: func(seq mq.Seq) uint8 { return r.rank[seq] }})
 	r.publish(ranks...)
 	return r
 }
@@ -209,7 +209,7 @@ func TestDefaultRankAllocatesNoRanks(t *testing.T) {
 }
 
 func TestRankedNextDoesNotAllocate(t *testing.T) {
-	q := NewRanked(false, Ranks{N: 10, Usual: 5, Of: func(seq mq.Seq) uint8 { return uint8(seq % 10) }})
+	q := NewRanked(false, Ranks{N: 10, Default: 5, Of: func(seq mq.Seq) uint8 { return uint8(seq % 10) }})
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 10})
 	live := &liveRange{}
 	step := func() {
@@ -222,7 +222,7 @@ func TestRankedNextDoesNotAllocate(t *testing.T) {
 			if !ok {
 				t.Fatal("no delivery")
 			}
-			q.Link(k, 1, 0)
+			q.AddLinkCredit(k, 1, 0)
 			q.Settled(seq, seq)
 		}
 	}
@@ -274,7 +274,7 @@ func TestRankedNoLossOrDuplicate(t *testing.T) {
 }
 
 func BenchmarkRanked(b *testing.B) {
-	q := NewRanked(false, Ranks{N: 32, Usual: 27, Of: func(mq.Seq) uint8 { return 27 }})
+	q := NewRanked(false, Ranks{N: 32, Default: 27, Of: func(mq.Seq) uint8 { return 27 }})
 	_ = q.Attach(Consumer{Key: key(1, 1)})
 	k, i := key(1, 1), mq.Seq(0)
 	b.ReportAllocs()
@@ -284,7 +284,7 @@ func BenchmarkRanked(b *testing.B) {
 		if _, _, _, _, ok := q.Next(allLive, noLimit); !ok {
 			b.Fatal("no delivery")
 		}
-		q.Link(k, 1, 0)
+		q.AddLinkCredit(k, 1, 0)
 		q.Settled(i, i)
 	}
 }

@@ -26,7 +26,7 @@ func (w *waitAverage) at(nowMs int64) float64 {
 
 // Dispatched updates the utilisation after a dispatch round. count is the number of live messages.
 func (q *Queue) Dispatched(nowMs int64, count uint64) {
-	waits := count > uint64(q.held+q.nDeferred) && !q.Able()
+	waits := count > uint64(q.held+q.nDeferred) && !q.CanDeliver()
 	if w := &q.waiting; waits != w.waiting {
 		*w = waitAverage{waiting: waits, sinceMs: nowMs, share: w.at(nowMs)}
 	}

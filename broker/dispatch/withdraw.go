@@ -160,7 +160,7 @@ func (q *Queue) heldBy(k Key) int {
 }
 
 // CanDeliver reports whether a consumer can receive the next message.
-func (q *Queue) Able() bool { return q.nextHolder() != noHolder }
+func (q *Queue) CanDeliver() bool { return q.nextHolder() != noHolder }
 
 // Credit returns how many messages the consumers can receive at once.
 func (q *Queue) Credit() int {

@@ -57,11 +57,11 @@ func TestWithdrawingFreesPrefetch(t *testing.T) {
 	q, l := New(false), messages(3)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 1})
 	drain(q, l, noLimit)
-	if q.Able() {
+	if q.CanDeliver() {
 		t.Fatal("can deliver beyond the prefetch")
 	}
 	q.Withdraw(1)
-	if !q.Able() {
+	if !q.CanDeliver() {
 		t.Fatal("cannot deliver after Withdraw")
 	}
 	if got := drain(q, l, noLimit); len(got) != 1 || got[0].seq != 2 {
@@ -108,7 +108,7 @@ func TestCredit(t *testing.T) {
 		}
 		attach(t, q, Consumer{Key: key(1, 1), Prefetch: 5}, Consumer{Key: key(1, 2), Prefetch: 9, Priority: -1}, Consumer{Key: key(2, 3), Prefetch: 3})
 		q.Suspend(2, true)
-		q.Link(key(1, 1), -10, 0) // negative credit is ignored
+		q.AddLinkCredit(key(1, 1), -10, 0) // negative credit is ignored
 		for got := q.Credit(); ; got = q.Credit() {
 			if _, _, _, _, ok := q.Next(l, noLimit); !ok {
 				if got != 0 {
@@ -174,14 +174,14 @@ func TestKeepUndoesWithdraw(t *testing.T) {
 	drain(q, l, noLimit) // 1
 	for seq := range mq.Seq(4) {
 		q.Withdraw(seq + 1)
-		if held, leaving, _ := q.Standing(seq + 1); !held || !leaving {
+		if held, leaving, _ := q.DeliveryState(seq + 1); !held || !leaving {
 			t.Errorf("message %d is not leaving", seq+1)
 		}
 	}
 	for _, seq := range []mq.Seq{3, 1, 2, 4, 4} {
 		q.Keep(seq)
 	}
-	if _, _, again := q.Standing(1); !again || q.Withdrawn() != 0 {
+	if _, _, again := q.DeliveryState(1); !again || q.Withdrawn() != 0 {
 		t.Errorf("%d are withdrawn, and the first one had been handed out: %v", q.Withdrawn(), again)
 	}
 	attach(t, q, Consumer{Key: key(1, 2)})

@@ -37,13 +37,13 @@ func (m *Replica) awaitResults(ctx context.Context, response []byte, count int) 
 		return nil, errors.New("response of the metadata leader: wrong number of results")
 	}
 	m.advanceVisibleIndex(index)
-	return results, m.peers.Explain(ctx, mq.MetadataGroup, m.Await(ctx, index))
+	return results, m.peers.ClientError(ctx, mq.MetadataGroup, m.Await(ctx, index))
 }
 
 // AwaitVisible blocks until every live node has applied the metadata up to index. A client that is told an
 // object exists, while another client is still declaring it, must be able to find it on every node. Usually
 // no request is needed.
-func (m *Replica) Seen(ctx context.Context, index uint64) error {
+func (m *Replica) AwaitVisible(ctx context.Context, index uint64) error {
 	if index <= m.visibleIndex.Load() {
 		return nil
 	}
@@ -76,7 +76,7 @@ func (m *Replica) ReadIndex(ctx context.Context) error {
 		return err
 	}
 	p := fields.Read(r)
-	return m.peers.Explain(ctx, mq.MetadataGroup, m.Await(ctx, p.Uint()))
+	return m.peers.ClientError(ctx, mq.MetadataGroup, m.Await(ctx, p.Uint()))
 }
 
 // Current returns a View that has every change that was acknowledged before the call.
@@ -139,12 +139,12 @@ func (m *Replica) deleteIf(ctx context.Context, id mq.QueueID, confirm func(meta
 	if err != nil {
 		return err
 	}
-	if err := m.AwaitFollowed(ctx); err != nil { // the shard must have received the changes too
+	if err := m.AwaitNotified(ctx); err != nil { // the shard must have received the changes too
 		return err
 	}
 	q := c.View().QueueByID(id)
 	if q == nil {
-		return m.Seen(ctx, c.View().Index())
+		return m.AwaitVisible(ctx, c.View().Index())
 	}
 	if !confirm(c) {
 		return nil
@@ -153,7 +153,7 @@ func (m *Replica) deleteIf(ctx context.Context, id mq.QueueID, confirm func(meta
 	// attempt is therefore confirmed again. An attempt without the operation is still applied after the
 	// earlier ones, so the View then shows their outcome.
 	ops := []meta.Op{c.DeleteOp(q)}
-	response, err := m.peers.AskLeader(ctx, peer.CallPropose, mq.MetadataGroup, func(mq.IncarnationID) []byte {
+	response, err := m.peers.CallLeaderFunc(ctx, peer.CallPropose, mq.MetadataGroup, func(mq.IncarnationID) []byte {
 		if ops != nil && !confirm(c) {
 			ops = nil
 		}
@@ -184,7 +184,7 @@ func (m *Replica) MayRoute(ctx context.Context) (sure bool, err error) {
 }
 
 // IsGroupGone reports whether g was the in-memory group of an ended incarnation.
-func (m *Replica) Gone(g mq.GroupID) bool {
+func (m *Replica) IsGroupGone(g mq.GroupID) bool {
 	s, local := g.Local()
 	if !local {
 		return false

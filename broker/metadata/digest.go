@@ -31,7 +31,7 @@ type indexedView struct {
 func (m *Replica) captureDigestView(index uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	at, known := m.digests.Pass(index)
+	at, known := m.digests.Advance(index)
 	if !known {
 		return
 	}

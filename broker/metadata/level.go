@@ -15,9 +15,9 @@ func (m *Replica) RaiseLevel() []meta.Op {
 	}
 	view := m.View()
 	// Include connected nodes that are not members yet.
-	low := m.HeardLevel(append(m.peers.Peers(), m.peers.Self())...)
+	low := m.MinReportedLevel(append(m.peers.Peers(), m.peers.Self())...)
 	for _, n := range view.Nodes() {
-		low = min(low, m.HeardLevel(n.ID))
+		low = min(low, m.MinReportedLevel(n.ID))
 	}
 	if low <= view.Level() {
 		return nil
@@ -27,7 +27,7 @@ func (m *Replica) RaiseLevel() []meta.Op {
 
 // MinReportedLevel returns the lowest level that the nodes have reported to this leader, or 0 if one is
 // unreachable or has not reported.
-func (m *Replica) HeardLevel(nodes ...mq.NodeID) int {
+func (m *Replica) MinReportedLevel(nodes ...mq.NodeID) int {
 	if _, v := m.leader(); v != nil {
 		return v.minLevel(nodes...)
 	}

@@ -33,7 +33,7 @@ var errOutcomeUnknown = &mq.Error{
 
 // resultsOf returns the results of ops if they were applied after a, and nil otherwise.
 func (a *appliedEntry) resultsOf(ops []meta.Op) (results []meta.Result, err error) {
-	find := meta.Finder(ops)
+	find := meta.OpsFinder(ops)
 	for a = a.next.Load(); a != nil; a = a.next.Load() {
 		if a.entry == nil {
 			err = errOutcomeUnknown
@@ -73,7 +73,7 @@ func (m *Replica) proposeOnce(ctx context.Context, ops []meta.Op) ([]meta.Result
 		// A retry has no operations. It is applied after the first request if that is ever committed (see
 		// propose), and its response confirms that every live node has applied both.
 		requests := 0
-		response, err := m.peers.AskLeader(ctx, peer.CallPropose, mq.MetadataGroup, func(mq.IncarnationID) []byte {
+		response, err := m.peers.CallLeaderFunc(ctx, peer.CallPropose, mq.MetadataGroup, func(mq.IncarnationID) []byte {
 			requests++
 			if requests > 1 {
 				return nil

@@ -143,13 +143,13 @@ func (m *Replica) publish(changes []meta.Change) {
 }
 
 // NotifiedIndex returns the index up to which Options.Changed has been called. The View may be newer.
-func (m *Replica) Followed() uint64 { return m.notifiedIndex.Load() }
+func (m *Replica) NotifiedIndex() uint64 { return m.notifiedIndex.Load() }
 
 const notifyPollInterval = time.Millisecond
 
 // AwaitNotified blocks until Options.Changed has been called for all changes in the current View.
-func (m *Replica) AwaitFollowed(ctx context.Context) error {
-	for index := m.View().Index(); m.Followed() < index; {
+func (m *Replica) AwaitNotified(ctx context.Context) error {
+	for index := m.View().Index(); m.NotifiedIndex() < index; {
 		wait := time.NewTimer(notifyPollInterval)
 		select {
 		case <-wait.C:
@@ -239,7 +239,7 @@ func (m *Replica) PeerDown(id mq.NodeID) {
 
 // HandleApplied handles a FrameApplied: a node's applied index and level. Builds that predate levels omit the
 // level.
-func (m *Replica) Applied(from mq.NodeID, p *fields.Reader) {
+func (m *Replica) HandleApplied(from mq.NodeID, p *fields.Reader) {
 	index, level := p.Uint(), uint64(1)
 	if p.More() {
 		level = p.Uint()
@@ -253,7 +253,7 @@ func (m *Replica) Applied(from mq.NodeID, p *fields.Reader) {
 func (m *Replica) Serve(a peer.Request, kind byte, p *fields.Reader) {
 	_, v := m.leader()
 	if v == nil {
-		a.NotLead()
+		a.NotLeader()
 		return
 	}
 	switch kind {
@@ -432,7 +432,7 @@ func (m *Replica) proposeEntry(all []proposal) {
 	if v == nil {
 		<-m.inFlight
 		for _, w := range all {
-			w.request.NotLead()
+			w.request.NotLeader()
 		}
 		return
 	}

@@ -40,20 +40,20 @@ type recordingLane struct {
 	kinds []byte
 }
 
-func (l *recordingLane) Self() mq.NodeID                      { return "a" }
-func (l *recordingLane) Peers() []mq.NodeID                   { return nil }
-func (l *recordingLane) Dead(mq.NodeID) bool                  { return false }
-func (l *recordingLane) Give(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
-func (*recordingLane) Buffers() *buffer.Pool                  { return nil }
-func (l *recordingLane) Away(mq.NodeID) time.Duration         { return 0 }
+func (l *recordingLane) Self() mq.NodeID                           { return "a" }
+func (l *recordingLane) Peers() []mq.NodeID                        { return nil }
+func (l *recordingLane) Dead(mq.NodeID) bool                       { return false }
+func (l *recordingLane) SendOwned(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
+func (*recordingLane) Buffers() *buffer.Pool                       { return nil }
+func (l *recordingLane) DisconnectedFor(mq.NodeID) time.Duration   { return 0 }
 func (l *recordingLane) responses() (ok, again int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, k := range l.kinds {
 		switch k {
-		case peer.AnswerOK:
+		case peer.ResponseOK:
 			ok++
-		case peer.AnswerTryAgain:
+		case peer.ResponseTryAgain:
 			again++
 		}
 	}

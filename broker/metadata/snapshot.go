@@ -49,7 +49,7 @@ func diffViews(from, to *meta.View) (out []meta.Change) {
 	diffQueue := func(q *meta.Queue) {
 		current := to.QueueByID(q.ID)
 		if current != nil && (current.Group != q.Group || q.Leaving != nil && (current.Leaving == nil || *current.Leaving != *q.Leaving)) {
-			change := meta.QueueRegrouped{Queue: current, From: q.Group}
+			change := meta.QueueRelocated{Queue: current, From: q.Group}
 			if q.Leaving != nil {
 				change.To, change.Attempt = q.Leaving.To, q.Leaving.Attempt
 			}

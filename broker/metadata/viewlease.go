@@ -113,7 +113,7 @@ func (l *ViewLease) await(ctx context.Context, deadline bool) error {
 		if ok, _ := l.Holds(); ok || l.completedSeq > arrivalSeq {
 			return nil
 		}
-		left := peer.AnswerDeadline
+		left := peer.ResponseTimeout
 		if deadline {
 			left += l.lastResponse - l.now()
 		}
@@ -190,7 +190,7 @@ func (l *ViewLease) renewLoop() {
 		}
 		idle := ViewLeaseIdle
 		if err != nil { // the next publish must not wait for another peer.ResponseTimeout
-			idle = peer.AnswerDeadline + 2*peer.LookEvery
+			idle = peer.ResponseTimeout + 2*peer.DeadlineCheckInterval
 		}
 		if l.now()-lastUsed >= idle || l.meta.stopped() {
 			l.renewing = false

@@ -17,7 +17,7 @@ const (
 	VisibleWait = 500 * time.Millisecond
 	// VisiblePollInterval is how often a change that is blocked by an unreachable node's lease checks whether
 	// that node has terminated.
-	VisibleLook = 10 * time.Millisecond
+	VisiblePollInterval = 10 * time.Millisecond
 )
 
 // visibility delays the acknowledgement of metadata changes until every live node has applied them, so that
@@ -146,7 +146,7 @@ func (v *visibility) notifyAndUnlock() {
 	if len(v.waiters) > 0 && !v.ended {
 		wait := VisibleWait - now.Sub(v.waiters[0].since)
 		if v.waiters[0].index <= low { // blocked by a lease
-			wait = VisibleLook
+			wait = VisiblePollInterval
 		} else if wait <= 0 { // a node has just connected
 			wait = VisibleWait
 		}

@@ -21,7 +21,7 @@ func TestFramesStaySmallAfterAnOutage(t *testing.T) {
 	var want []string
 	for range messages {
 		want = append(want, string(g.content(bodyBytes).Body()))
-		if err := g.b.Forward(g.message(bodyBytes), Waiter{Confirm: g.acks, Tag: g.tags, Patient: true}); err != nil {
+		if err := g.b.Forward(g.message(bodyBytes), Waiter{Confirm: g.acks, Tag: g.tags, NoDeadline: true}); err != nil {
 			t.Fatal(err)
 		}
 		g.tags++
@@ -64,8 +64,8 @@ func TestLocalGroupOutboxLimitAllowsForGrowth(t *testing.T) {
 		b.setAccount(budget.NewAccount(limit))
 		defer b.End(mq.Gone)
 		fill(t, b, Waiter{})
-		if b.Owes() > limit/10 {
-			t.Errorf("the outbox took %d bytes", b.Owes())
+		if b.PendingBytes() > limit/10 {
+			t.Errorf("the outbox took %d bytes", b.PendingBytes())
 		}
 	})
 }
@@ -79,8 +79,8 @@ func TestOutboxesShareOneAccount(t *testing.T) {
 			b := New(g+1, Origin{1, 1}, &countingLane{}, noParts)
 			b.memory.Account, all = account, append(all, b)
 			fill(t, b, Waiter{})
-			if b.Owes() < guaranteedBytes {
-				t.Errorf("group %d took only %d bytes beside stalled groups", g+1, b.Owes())
+			if b.PendingBytes() < guaranteedBytes {
+				t.Errorf("group %d took only %d bytes beside stalled groups", g+1, b.PendingBytes())
 			}
 		}
 		if used := account.Used(); used < limit || used > limit+groups*(guaranteedBytes+8<<10) {
@@ -115,7 +115,7 @@ func TestUnconfirmedMessagesAreHeldAndReported(t *testing.T) {
 			}
 		}
 		b.Flush()
-		const outage = 10 * peer.AnswerDeadline
+		const outage = 10 * peer.ResponseTimeout
 		time.Sleep(outage)
 		if age := b.backlog().Age; age != outage || h.count() != 0 || h.begun != 1 || h.ended != 0 {
 			t.Fatalf("in the outage: age %v, %d outcomes, %d holds begun, %d ended", age, h.count(), h.begun, h.ended)
@@ -131,7 +131,7 @@ func TestFinishUnconfirmedRejectsOnlyUnconfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, acks := New(1, Origin{1, 1}, &countingLane{}, noParts), newConfirmRecorder()
 		defer b.End(mq.Gone)
-		for _, w := range []Waiter{{Confirm: acks, Tag: 1, Unconfirmed: true}, {Confirm: acks, Tag: 2, Patient: true}} {
+		for _, w := range []Waiter{{Confirm: acks, Tag: 1, Unconfirmed: true}, {Confirm: acks, Tag: 2, NoDeadline: true}} {
 			if err := b.Forward(&Message{Queues: []mq.QueueID{1}, Content: newContent("m")}, w); err != nil {
 				t.Fatal(err)
 			}
@@ -145,7 +145,7 @@ func TestFinishUnconfirmedRejectsOnlyUnconfirmed(t *testing.T) {
 }
 
 func TestAwaitIgnoresLaterMessages(t *testing.T) {
-	for name, wait := range map[string]func(*Sender, context.Context) error{"AwaitResults": (*Sender).Answered, "AwaitPublishes": (*Sender).Published} {
+	for name, wait := range map[string]func(*Sender, context.Context) error{"AwaitResults": (*Sender).AwaitResults, "AwaitPublishes": (*Sender).AwaitPublishes} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := New(1, Origin{1, 1}, &countingLane{}, noParts)

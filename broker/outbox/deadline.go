@@ -30,9 +30,9 @@ func (b *Sender) registerWaiter(w Waiter) Waiter {
 	}
 	b.timerArmed = true
 	if b.deadlineTimer == nil {
-		b.deadlineTimer = time.AfterFunc(peer.LookEvery, func() { b.checkDeadlines(time.Now()) })
+		b.deadlineTimer = time.AfterFunc(peer.DeadlineCheckInterval, func() { b.checkDeadlines(time.Now()) })
 	} else {
-		b.deadlineTimer.Reset(peer.LookEvery)
+		b.deadlineTimer.Reset(peer.DeadlineCheckInterval)
 	}
 	return w
 }
@@ -54,7 +54,7 @@ func (b *Sender) checkDeadlines(now time.Time) {
 		b.beginStall()
 	}
 	var late checkpoint
-	for len(b.checkpoints) > 0 && now.Sub(b.checkpoints[0].at) >= peer.AnswerDeadline {
+	for len(b.checkpoints) > 0 && now.Sub(b.checkpoints[0].at) >= peer.ResponseTimeout {
 		late, b.checkpoints = b.checkpoints[0], b.checkpoints[1:]
 		b.unresponsive = true
 	}
@@ -63,12 +63,12 @@ func (b *Sender) checkDeadlines(now time.Time) {
 	}
 	var expired []Waiter
 	if late.number > 0 {
-		expired = b.takeWaiters(func(w *Waiter) bool { return !w.Patient && !w.Unconfirmed && w.arrivalCheck < late.number })
+		expired = b.takeWaiters(func(w *Waiter) bool { return !w.NoDeadline && !w.Unconfirmed && w.arrivalCheck < late.number })
 	}
 	b.timerArmed = !b.ended && len(b.window)+b.pendingBytes+len(b.large.waiting) > 0
 	if b.timerArmed {
 		b.checkpoints = append(b.checkpoints, checkpoint{now, b.checkCount})
-		b.deadlineTimer.Reset(peer.LookEvery)
+		b.deadlineTimer.Reset(peer.DeadlineCheckInterval)
 	} else {
 		b.checkpoints = nil
 	}

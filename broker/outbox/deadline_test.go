@@ -17,10 +17,10 @@ func TestLeaderProgressResetsDeadline(t *testing.T) {
 	g.put(1)
 	g.b.Flush()
 	g.b.checkDeadlines(t0)
-	g.b.checkDeadlines(t0.Add(peer.AnswerDeadline * 2 / 3))
-	g.b.Missed(0, 1) // a new gap counts as progress
-	g.b.checkDeadlines(t0.Add(peer.AnswerDeadline * 4 / 3))
-	g.b.checkDeadlines(t0.Add(peer.AnswerDeadline * 2))
+	g.b.checkDeadlines(t0.Add(peer.ResponseTimeout * 2 / 3))
+	g.b.HandleGap(0, 1) // a new gap counts as progress
+	g.b.checkDeadlines(t0.Add(peer.ResponseTimeout * 4 / 3))
+	g.b.checkDeadlines(t0.Add(peer.ResponseTimeout * 2))
 	if n := g.acks.count(); n > 0 {
 		t.Fatal("waiter timed out although the leader made progress")
 	}
@@ -38,8 +38,8 @@ func TestCheckpointsBoundedDuringOutage(t *testing.T) {
 	for i := range 100 {
 		g.put(100)
 		g.b.Flush()
-		g.b.checkDeadlines(t0.Add(time.Duration(i) * peer.LookEvery))
-		if n := len(g.b.checkpoints); n > int(peer.AnswerDeadline/peer.LookEvery)+1 {
+		g.b.checkDeadlines(t0.Add(time.Duration(i) * peer.DeadlineCheckInterval))
+		if n := len(g.b.checkpoints); n > int(peer.ResponseTimeout/peer.DeadlineCheckInterval)+1 {
 			t.Fatalf("%d checkpoints", n)
 		}
 	}
@@ -62,8 +62,8 @@ func TestRepeatedGapDoesNotResetDeadline(t *testing.T) {
 	g.b.Flush()
 	g.b.checkDeadlines(t0)
 	for i := range 8 {
-		g.b.Missed(0, 0)
-		g.b.checkDeadlines(t0.Add(time.Duration(i+1) * peer.LookEvery))
+		g.b.HandleGap(0, 0)
+		g.b.checkDeadlines(t0.Add(time.Duration(i+1) * peer.DeadlineCheckInterval))
 	}
 	g.checkOutcomes(map[uint64]mq.Outcome{0: mq.Rejected})
 }
@@ -76,8 +76,8 @@ func TestUnsentMessagesTimeOut(t *testing.T) {
 		g.b.SendAll()
 	}
 	late := g.put(1) // its batch exceeds the in-flight limit
-	for i := range 2 + peer.AnswerDeadline/peer.LookEvery {
-		g.b.checkDeadlines(t0.Add(i * peer.LookEvery))
+	for i := range 2 + peer.ResponseTimeout/peer.DeadlineCheckInterval {
+		g.b.checkDeadlines(t0.Add(i * peer.DeadlineCheckInterval))
 		g.b.Settle(1, mq.Seq(i+1), mq.Seq(i+1), Waiter{})
 		g.b.SendAll() // settlements are sent without it
 	}
@@ -97,11 +97,11 @@ func TestEnqueueOnFullOutboxTimesOut(t *testing.T) {
 		b.Flush()
 		begin := time.Now()
 		for range 3 {
-			if err := b.Enqueue(t.Context(), m, Waiter{Confirm: acks}); !errors.Is(err, ErrSilent) {
+			if err := b.Enqueue(t.Context(), m, Waiter{Confirm: acks}); !errors.Is(err, ErrLeaderUnresponsive) {
 				t.Fatal(err)
 			}
 		}
-		if took := time.Since(begin); took > peer.AnswerDeadline+2*peer.LookEvery {
+		if took := time.Since(begin); took > peer.ResponseTimeout+2*peer.DeadlineCheckInterval {
 			t.Errorf("it took %v", took)
 		}
 		ctx, stop := context.WithTimeout(t.Context(), time.Hour)

@@ -14,7 +14,7 @@ import (
 
 // ErrRelocated means that a message's queue has moved, or is about to move, to another group. The metadata
 // has its location.
-var ErrElsewhere = errors.New("a queue has moved to another group")
+var ErrRelocated = errors.New("a queue has moved to another group")
 
 // hold buffers the traffic of a queue that is about to be relocated.
 type hold struct {
@@ -49,12 +49,12 @@ func (b *Sender) Hold(ctx context.Context, q mq.QueueID, attempt uint64) error {
 	if err != nil {
 		return err
 	}
-	return b.Answered(ctx)
+	return b.AwaitResults(ctx)
 }
 
 // DeferIfHeld defers do until the queue's hold ends. It returns false, without calling do, if the queue is
 // not held.
-func (b *Sender) Later(q mq.QueueID, do func()) bool {
+func (b *Sender) DeferIfHeld(q mq.QueueID, do func()) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	h := b.holds[q]
@@ -84,7 +84,7 @@ func (b *Sender) Release(q mq.QueueID, attempt uint64) (deferred []func()) {
 
 // QueueLeft records that a queue has moved to another group, and returns what its hold buffered. Further
 // messages for the queue fail with ErrRelocated.
-func (b *Sender) Left(q mq.QueueID) (settled []Settled, deferred []func()) {
+func (b *Sender) QueueLeft(q mq.QueueID) (settled []Settled, deferred []func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if h := b.holds[q]; h != nil {
@@ -97,7 +97,7 @@ func (b *Sender) Left(q mq.QueueID) (settled []Settled, deferred []func()) {
 }
 
 // ExpectQueue records that a queue may move to this group. Its messages are refused until QueueArrived.
-func (b *Sender) Expect(q mq.QueueID) {
+func (b *Sender) ExpectQueue(q mq.QueueID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.markGone(q)
@@ -113,7 +113,7 @@ func (b *Sender) markGone(q mq.QueueID) {
 
 // EachHeldSettlement calls f for every buffered settlement. A new leader must be told that those messages are
 // still unacknowledged.
-func (b *Sender) EachKept(f func(q mq.QueueID, s *Settled)) {
+func (b *Sender) EachHeldSettlement(f func(q mq.QueueID, s *Settled)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for q, h := range b.holds {
@@ -124,7 +124,7 @@ func (b *Sender) EachKept(f func(q mq.QueueID, s *Settled)) {
 }
 
 // QueueArrived records that a queue is in this group.
-func (b *Sender) Here(q mq.QueueID) {
+func (b *Sender) QueueArrived(q mq.QueueID) {
 	b.mu.Lock()
 	delete(b.absent, q)
 	b.capacity.Broadcast()
@@ -161,7 +161,7 @@ func (b *Sender) awaitHolds(ctx context.Context, queues []mq.QueueID) error {
 		return slices.ContainsFunc(queues, func(q mq.QueueID) bool { return b.holds[q] != nil })
 	})
 	if err == nil && b.anyRelocating(queues) {
-		return ErrElsewhere
+		return ErrRelocated
 	}
 	return err
 }

@@ -24,29 +24,29 @@ func TestHoldBlocksTrafficUntilQueueLeft(t *testing.T) {
 		if len(blocked) != 0 || len(other) != 1 {
 			t.Errorf("enqueued %d for the held queue and %d for another, want 0 and 1", len(blocked), len(other))
 		}
-		if err := b.Forward(&Message{Queues: []mq.QueueID{7}}, Waiter{}); !errors.Is(err, ErrElsewhere) {
+		if err := b.Forward(&Message{Queues: []mq.QueueID{7}}, Waiter{}); !errors.Is(err, ErrRelocated) {
 			t.Errorf("Forward = %v, want ErrRelocated", err)
 		}
-		before := b.Owes()
+		before := b.PendingBytes()
 		b.Settle(7, 1, 3, Waiter{})
 		kept := 0
-		b.EachKept(func(q mq.QueueID, s *Settled) { kept += int(s.Last-s.First) + 1 })
-		if kept != 3 || b.Owes() != before {
-			t.Errorf("%d settled messages are kept, %d bytes were sent", kept, b.Owes()-before)
+		b.EachHeldSettlement(func(q mq.QueueID, s *Settled) { kept += int(s.Last-s.First) + 1 })
+		if kept != 3 || b.PendingBytes() != before {
+			t.Errorf("%d settled messages are kept, %d bytes were sent", kept, b.PendingBytes()-before)
 		}
 		b.Release(7, 2) // a different attempt
 		synctest.Wait()
 		if len(blocked) != 0 {
 			t.Error("Release of a different attempt ended the hold")
 		}
-		if settled, _ := b.Left(7); len(settled) != 1 || settled[0].First != 1 || settled[0].Last != 3 {
+		if settled, _ := b.QueueLeft(7); len(settled) != 1 || settled[0].First != 1 || settled[0].Last != 3 {
 			t.Errorf("held settlements = %+v", settled)
 		}
 		synctest.Wait()
-		if err := <-blocked; !errors.Is(err, ErrElsewhere) {
+		if err := <-blocked; !errors.Is(err, ErrRelocated) {
 			t.Errorf("blocked Enqueue = %v, want ErrRelocated", err)
 		}
-		b.Here(7)
+		b.QueueArrived(7)
 		if err := <-send(7); err != nil {
 			t.Errorf("Enqueue after the queue returned: %v", err)
 		}
@@ -62,7 +62,7 @@ func TestReleaseSendsHeldSettlements(t *testing.T) {
 		}
 		b.Settle(7, 1, 3, Waiter{})
 		b.Release(7, 1)
-		if b.Owes() == 0 {
+		if b.PendingBytes() == 0 {
 			t.Error("held settlement was lost")
 		}
 		b.End(mq.Gone)

@@ -22,7 +22,7 @@ func (b *Sender) Lead(node mq.NodeID, term uint64) {
 }
 
 // PendingBytes returns the size of the operations that have no result yet.
-func (b *Sender) Owes() int {
+func (b *Sender) PendingBytes() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.pendingBytes
@@ -46,7 +46,7 @@ func (b *Sender) resend(after uint64) {
 }
 
 // HandleGap resends the batches after last, which the state machine reports as missing.
-func (b *Sender) Missed(term uint64, last uint64) {
+func (b *Sender) HandleGap(term uint64, last uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if last > b.lastGap { // repeating the same gap is not progress

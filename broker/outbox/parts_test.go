@@ -38,10 +38,10 @@ func (g *fakeGroup) Self() mq.NodeID { return "node" }
 
 func (g *fakeGroup) Peers() []mq.NodeID { return nil }
 
-func (g *fakeGroup) Dead(mq.NodeID) bool                  { return false }
-func (g *fakeGroup) Give(to mq.NodeID, frame []byte) bool { return g.Send(to, frame) }
-func (*fakeGroup) Buffers() *buffer.Pool                  { return nil }
-func (g *fakeGroup) Away(mq.NodeID) time.Duration         { return 0 }
+func (g *fakeGroup) Dead(mq.NodeID) bool                       { return false }
+func (g *fakeGroup) SendOwned(to mq.NodeID, frame []byte) bool { return g.Send(to, frame) }
+func (*fakeGroup) Buffers() *buffer.Pool                       { return nil }
+func (g *fakeGroup) DisconnectedFor(mq.NodeID) time.Duration   { return 0 }
 
 func (g *fakeGroup) message(n int) *Message {
 	return &Message{Queues: []mq.QueueID{1}, Content: g.content(n)}
@@ -100,7 +100,7 @@ func (g *fakeGroup) applyNext(lost, unreadable bool) {
 	switch r := fx.Results[0]; {
 	case lost:
 	case r.Code == queue.Gap:
-		g.b.Missed(1, r.Last)
+		g.b.HandleGap(1, r.Last)
 	default:
 		g.b.Result(r.Seq, r.Code, r.Refused)
 	}
@@ -307,16 +307,16 @@ func TestQueuedLargeMessageTimesOutUnlessNoDeadline(t *testing.T) {
 	g.b.Leaderless("node")
 	a := g.publish(t.Context(), 5*PartBytes)
 	letters := newConfirmRecorder()
-	if err := g.b.Forward(g.message(5*PartBytes), Waiter{Confirm: letters, Patient: true}); err != nil {
+	if err := g.b.Forward(g.message(5*PartBytes), Waiter{Confirm: letters, NoDeadline: true}); err != nil {
 		t.Fatal(err)
 	}
 	g.b.checkDeadlines(t0)
 	later := g.publish(t.Context(), 5*PartBytes)
-	g.b.checkDeadlines(t0.Add(peer.AnswerDeadline - time.Second))
+	g.b.checkDeadlines(t0.Add(peer.ResponseTimeout - time.Second))
 	if g.acks.count() > 0 {
 		t.Fatal("waiter timed out too early")
 	}
-	g.b.checkDeadlines(t0.Add(peer.AnswerDeadline))
+	g.b.checkDeadlines(t0.Add(peer.ResponseTimeout))
 	if err := <-a; err != nil {
 		t.Fatal(err)
 	}

@@ -159,12 +159,12 @@ type Message struct {
 	Flags, Priority uint8
 	ExpiryMs        int64
 	Content         mq.Content
-	Windows         []queue.Window  // deduplication windows
-	NowMs           int64           // set if there are any
-	Identity        *queue.Identity // set for a handover from another group
-	Claim           *mq.Claim       // set for a message that a link publishes exactly once
-	Past            *queue.Past     // set for a message restored from a backup
-	Chain           *Chain          // set if a stream message must not be committed after an earlier one is dropped; Enqueue only
+	Windows         []queue.Window         // deduplication windows
+	NowMs           int64                  // set if there are any
+	Identity        *queue.Identity        // set for a handover from another group
+	Claim           *mq.Claim              // set for a message that a link publishes exactly once
+	Past            *queue.DeliveryHistory // set for a message restored from a backup
+	Chain           *Chain                 // set if a stream message must not be committed after an earlier one is dropped; Enqueue only
 }
 
 // Enqueue adds one message, and blocks while the outbox is full. It does not retain the content: on return,
@@ -213,7 +213,7 @@ func (b *Sender) Forward(m *Message, w Waiter) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.anyRelocating(m.Queues) {
-		return ErrElsewhere
+		return ErrRelocated
 	}
 	if !b.ended && (b.large.needsParts(m) || b.large.forwarded > 0) {
 		b.queueLarge(m, w).forwarded = true
@@ -276,7 +276,7 @@ func appendPast(dst []byte, m *Message) []byte {
 	if m.Past == nil {
 		return dst
 	}
-	return queue.AppendPast(dst, *m.Past)
+	return queue.AppendHistory(dst, *m.Past)
 }
 
 // countMessage counts an appended message and registers its waiter. Runs with mu held.
@@ -460,5 +460,5 @@ func (b *Sender) transmit(s *sentBatch) {
 	f = fields.AppendUint(f, uint64(b.Origin.Incarnation))
 	f = fields.AppendUint(f, s.seq)
 	f = append(f, s.settles...)
-	b.lane.Give(b.leader, append(f, s.messages...))
+	b.lane.SendOwned(b.leader, append(f, s.messages...))
 }

@@ -69,7 +69,7 @@ func TestMessageBatchesInFlightAreLimited(t *testing.T) {
 		t.Fatalf("%d batches with messages of %d", withMessages, len(b.window))
 	}
 	waited := make(chan error, 1)
-	go func() { waited <- b.Answered(t.Context()) }()
+	go func() { waited <- b.AwaitResults(t.Context()) }()
 	for seq := uint64(1); seq <= n+1; seq++ {
 		eventually(t, "the batch", func() bool {
 			b.mu.Lock()
@@ -95,10 +95,10 @@ func (l *countingLane) Send(mq.NodeID, []byte) bool { l.sent++; return true }
 
 func (*countingLane) Peers() []mq.NodeID { return nil }
 
-func (*countingLane) Dead(mq.NodeID) bool                    { return false }
-func (l *countingLane) Give(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
-func (*countingLane) Buffers() *buffer.Pool                  { return nil }
-func (*countingLane) Away(mq.NodeID) time.Duration           { return 0 }
+func (*countingLane) Dead(mq.NodeID) bool                         { return false }
+func (l *countingLane) SendOwned(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
+func (*countingLane) Buffers() *buffer.Pool                       { return nil }
+func (*countingLane) DisconnectedFor(mq.NodeID) time.Duration     { return 0 }
 
 // Although buffers are reused, each message gets exactly one outcome, and it is its own.
 func TestEachMessageConfirmedOnce(t *testing.T) {

@@ -55,7 +55,7 @@ func (s *Set) Open(g mq.GroupID) (*Sender, error) {
 	if o := s.senders[g]; o != nil {
 		return o, nil
 	}
-	if s.meta.Gone(g) { // with mu held: the View changes before End looks for the Sender
+	if s.meta.IsGroupGone(g) { // with mu held: the View changes before End looks for the Sender
 		return nil, peer.ErrGroupGone
 	}
 	number, id := s.peers.Incarnation()
@@ -101,7 +101,7 @@ func (s *Set) all() []*Sender {
 // Bytes returns the size of all batches that await a result.
 func (s *Set) Bytes() (bytes int) {
 	for _, o := range s.all() {
-		bytes += o.Owes()
+		bytes += o.PendingBytes()
 	}
 	return bytes
 }
@@ -133,7 +133,7 @@ func (s *Set) Results(p *fields.Reader, unreadable func(mq.GroupID)) {
 		}
 	}
 	if gap {
-		o.Missed(term, lastApplied)
+		o.HandleGap(term, lastApplied)
 	}
 }
 
@@ -152,7 +152,7 @@ func readRefused(p *fields.Reader) []queue.Span {
 // request sees the client's earlier publishes.
 func (s *Set) AwaitResults(ctx context.Context, g mq.GroupID) error {
 	if o := s.Get(g); o != nil {
-		return s.peers.Explain(ctx, g, o.Answered(ctx))
+		return s.peers.ClientError(ctx, g, o.AwaitResults(ctx))
 	}
 	return nil
 }
@@ -160,7 +160,7 @@ func (s *Set) AwaitResults(ctx context.Context, g mq.GroupID) error {
 // AwaitPublishes is AwaitResults, but only waits for settlements to be sent.
 func (s *Set) AwaitPublishes(ctx context.Context, g mq.GroupID) error {
 	if o := s.Get(g); o != nil {
-		return s.peers.Explain(ctx, g, o.Published(ctx))
+		return s.peers.ClientError(ctx, g, o.AwaitPublishes(ctx))
 	}
 	return nil
 }

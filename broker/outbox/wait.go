@@ -7,7 +7,7 @@ import (
 
 // ErrLeaderUnresponsive is returned when the outbox is full and no leader of the group has responded for
 // peer.ResponseTimeout.
-var ErrSilent = errors.New("the publish buffer is full, and the group's leader does not respond")
+var ErrLeaderUnresponsive = errors.New("the publish buffer is full, and the group's leader does not respond")
 
 // awaitCapacity blocks while the outbox is full. It first sends the current batch, so that it never waits for
 // data that only this caller would send. A publisher with confirms times out together with the earlier
@@ -20,8 +20,8 @@ func (b *Sender) awaitCapacity(ctx context.Context, w Waiter) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if b.unresponsive && w.Confirm != nil && !w.Patient && !w.Unconfirmed {
-			return ErrSilent
+		if b.unresponsive && w.Confirm != nil && !w.NoDeadline && !w.Unconfirmed {
+			return ErrLeaderUnresponsive
 		}
 		if b.stalled {
 			b.reportStall(w)
@@ -33,7 +33,7 @@ func (b *Sender) awaitCapacity(ctx context.Context, w Waiter) error {
 
 // AwaitResults blocks until all operations now in the outbox have results, so that a following request to the
 // leader does not overtake them.
-func (b *Sender) Answered(ctx context.Context) error {
+func (b *Sender) AwaitResults(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	unsent := b.watchUnsent()
@@ -48,7 +48,7 @@ func (b *Sender) Answered(ctx context.Context) error {
 // AwaitPublishes blocks until all messages now in the outbox have results, and all settlements are sent. That
 // is enough before a request that a leader serves only after a resume in its term: the leader has received
 // the settlements by then, and they take effect before they are committed.
-func (b *Sender) Published(ctx context.Context) error {
+func (b *Sender) AwaitPublishes(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	unsent, next := b.watchUnsent(), b.next // the next batch takes all settlements

@@ -16,7 +16,7 @@ func TestAwaitPublishes(t *testing.T) {
 	cancel() // a call that would block fails immediately
 	wantWait := func(what string, wait bool, sent int) {
 		t.Helper()
-		if err := b.Published(ended); (err != nil) != wait || lane.sent != sent {
+		if err := b.AwaitPublishes(ended); (err != nil) != wait || lane.sent != sent {
 			t.Fatalf("%s: %v, %d batches sent", what, err, lane.sent)
 		}
 	}

@@ -14,7 +14,7 @@ type Waiter struct {
 	arrivalCheck uint32 // Sender.checkCount at its arrival
 	// NoDeadline disables the timeout. Dead letters set it, because they would only be resent to the same
 	// outbox.
-	Patient bool
+	NoDeadline bool
 	// Unconfirmed is mq.Publish.Unconfirmed. Such a waiter has no deadline either.
 	Unconfirmed bool
 }
@@ -41,7 +41,7 @@ type joinedConfirmer struct {
 func Join(n int, to Waiter) Waiter {
 	j := &joinedConfirmer{to: to}
 	j.remaining.Store(int32(n))
-	return Waiter{Confirm: j, Patient: to.Patient, Unconfirmed: to.Unconfirmed}
+	return Waiter{Confirm: j, NoDeadline: to.NoDeadline, Unconfirmed: to.Unconfirmed}
 }
 
 // Confirm records one group's outcome.

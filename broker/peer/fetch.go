@@ -18,7 +18,7 @@ const (
 	// frames.
 	maxConcurrentPieces = 2
 	// PieceTimeout is the timeout for fetching one piece.
-	PieceWait = 30 * time.Second
+	PieceTimeout = 30 * time.Second
 	// maxBorrowedBytes is the largest body size accepted from a lender.
 	maxBorrowedBytes = queue.BodyBytesMax
 )
@@ -73,7 +73,7 @@ func (ps *Peers) Release(m *Body) {
 }
 
 // HandleRelease handles a FrameBodyRelease.
-func (ps *Peers) Released(from mq.NodeID, p *fields.Reader) {
+func (ps *Peers) HandleRelease(from mq.NodeID, p *fields.Reader) {
 	if number := p.Uint(); p.Err() == nil {
 		ps.Lent.Release(from, number)
 	}
@@ -81,7 +81,7 @@ func (ps *Peers) Released(from mq.NodeID, p *fields.Reader) {
 
 // TakeLocal returns a message that this node lent to itself, without copying it, and ends the loan. It
 // returns false if the lender is remote or the head was modified.
-func (ps *Peers) Own(m *Body) (c mq.Content, ok bool) {
+func (ps *Peers) TakeLocal(m *Body) (c mq.Content, ok bool) {
 	if m.Lender != ps.Self() {
 		return nil, false
 	}
@@ -96,7 +96,7 @@ func (ps *Peers) Own(m *Body) (c mq.Content, ok bool) {
 // Fetch returns the complete message and ends the loan.
 func (ps *Peers) Fetch(ctx context.Context, m *Body) (mq.Content, error) {
 	defer ps.Release(m)
-	if c, ok := ps.Own(m); ok {
+	if c, ok := ps.TakeLocal(m); ok {
 		return c, nil
 	}
 	if m.Lender == ps.Self() {
@@ -165,7 +165,7 @@ func (ps *Peers) fetchPiece(ctx context.Context, m *Body, body []byte, from int)
 		return ctx.Err()
 	}
 	defer func() { <-sem }()
-	ctx, cancel := context.WithTimeout(ctx, PieceWait)
+	ctx, cancel := context.WithTimeout(ctx, PieceTimeout)
 	defer cancel()
 	piece := body[from:min(from+ps.pieceBytes, len(body))]
 	q := fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, m.Number), uint64(from)), uint64(len(piece)))

@@ -23,7 +23,7 @@ const (
 	FrameApplied                  // any to metadata leader: the sender's applied metadata index
 	FrameCall                     // a request, which gets one response
 	FrameReply                    // the response to a FrameCall
-	FrameAgain                    // leader to all: asks for unanswered batches again
+	FrameResend                   // leader to all: asks for unanswered batches again
 	FrameReject                   // home to leader: dead-letters unacknowledged messages
 	FrameAlarm                    // any to all: the reason of the sender's resource alarm; empty when it is cleared
 	FrameRecall                   // leader to home: revokes deliveries after a consumer timeout
@@ -34,7 +34,7 @@ const (
 	FrameDirectBodyRef            // a FrameDirect with a reference to its body
 	FrameBodyRelease              // fetching node to the body's owner: releases a referenced body
 	FrameUnsent                   // home to leader: requeues messages that never reached a client
-	FrameRegrouped                // home to leader: a FrameResume for one queue that has moved, with the returns kept meanwhile
+	FrameRelocated                // home to leader: a FrameResume for one queue that has moved, with the returns kept meanwhile
 )
 
 // SomeRefused is a flag in a result's code: ranges of refused messages follow the result.

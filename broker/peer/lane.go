@@ -14,15 +14,15 @@ type Lane interface {
 	Self() mq.NodeID
 	// Send takes ownership of frame and never blocks. It returns false if the peer is down.
 	Send(to mq.NodeID, frame []byte) bool
-	// Give is Send for a frame that has no other reader or destination. The frame's memory is reused.
-	Give(to mq.NodeID, frame []byte) bool
+	// SendOwned is Send for a frame that has no other reader or destination. The frame's memory is reused.
+	SendOwned(to mq.NodeID, frame []byte) bool
 	// Buffers returns the pool from which frames are allocated and to which received frames are returned.
 	Buffers() *buffer.Pool
 	// Peers returns the other nodes that are connected.
 	Peers() []mq.NodeID
 	// Dead reports whether a node is known to have terminated, as opposed to being unreachable.
 	Dead(id mq.NodeID) bool
-	// Away returns how long a node has been disconnected from this one and aware of it, or 0 if it is
+	// DisconnectedFor returns how long a node has been disconnected from this one and aware of it, or 0 if it is
 	// connected.
-	Away(id mq.NodeID) time.Duration
+	DisconnectedFor(id mq.NodeID) time.Duration
 }

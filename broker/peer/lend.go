@@ -102,7 +102,7 @@ func (l *Bodies) Release(by mq.NodeID, number uint64) {
 }
 
 // ReleaseAll ends all loans to a disconnected node. That node drops its references too.
-func (l *Bodies) Lost(by mq.NodeID) {
+func (l *Bodies) ReleaseAll(by mq.NodeID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for number, x := range l.loans {

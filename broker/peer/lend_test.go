@@ -56,8 +56,8 @@ func TestLoanReleasedOnlyByBorrower(t *testing.T) {
 		{"released by another node", func(l *Bodies, n uint64) { l.Release("node3", n) }, true},
 		{"other loan released", func(l *Bodies, n uint64) { l.Release("node2", n+1) }, true},
 		{"other loan released by empty node ID", func(l *Bodies, n uint64) { l.Release("", n+1) }, true},
-		{"borrower disconnected", func(l *Bodies, _ uint64) { l.Lost("node2") }, false},
-		{"other node disconnected", func(l *Bodies, _ uint64) { l.Lost("node3") }, true},
+		{"borrower disconnected", func(l *Bodies, _ uint64) { l.ReleaseAll("node2") }, false},
+		{"other node disconnected", func(l *Bodies, _ uint64) { l.ReleaseAll("node3") }, true},
 	} {
 		l := newBodies()
 		number := l.Lend("node2", largeContent())

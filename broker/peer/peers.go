@@ -46,7 +46,7 @@ func New(lane Lane, gone func(mq.GroupID) bool) *Peers {
 func (ps *Peers) Tune(l tuning.Limits) { ps.pieceBytes = tuning.Lower(l.PieceBytes, PieceBytes) }
 
 // BeginIncarnation records a new incarnation of this node.
-func (ps *Peers) Begin(number uint32, id mq.IncarnationID) {
+func (ps *Peers) BeginIncarnation(number uint32, id mq.IncarnationID) {
 	close(ps.current.Swap(&incarnation{number, id, make(chan struct{})}).superseded)
 }
 
@@ -72,13 +72,15 @@ func (ps *Peers) Leader(g mq.GroupID) (k Leader, known bool) {
 }
 
 // GroupsLedBy returns the groups that a node leads.
-func (ps *Peers) Led(by mq.NodeID) []mq.GroupID { return ps.leaders.groupsLedBy(by) }
+func (ps *Peers) GroupsLedBy(by mq.NodeID) []mq.GroupID { return ps.leaders.groupsLedBy(by) }
 
 // IsCurrentTerm reports whether term is at least the last known term of g.
-func (ps *Peers) Newer(g mq.GroupID, term uint64) bool { return ps.leaders.isCurrentTerm(g, term) }
+func (ps *Peers) IsCurrentTerm(g mq.GroupID, term uint64) bool {
+	return ps.leaders.isCurrentTerm(g, term)
+}
 
 // SetLeader records a leader announcement.
-func (ps *Peers) Leads(g mq.GroupID, node mq.NodeID, term uint64) { ps.leaders.set(g, node, term) }
+func (ps *Peers) SetLeader(g mq.GroupID, node mq.NodeID, term uint64) { ps.leaders.set(g, node, term) }
 
 // Forget drops a deleted group.
 func (ps *Peers) Forget(g mq.GroupID) { ps.leaders.remove(g) }
@@ -87,13 +89,13 @@ func (ps *Peers) Forget(g mq.GroupID) { ps.leaders.remove(g) }
 func (ps *Peers) LeaderLost(node mq.NodeID) []mq.GroupID { return ps.leaders.clearNode(node) }
 
 // FailCalls fails all pending requests to a disconnected node.
-func (ps *Peers) Lost(node mq.NodeID) { ps.calls.failAll(node) }
+func (ps *Peers) FailCalls(node mq.NodeID) { ps.calls.failAll(node) }
 
 // HandleReply handles a FrameReply.
-func (ps *Peers) Replied(p *fields.Reader) { ps.calls.handleReply(p) }
+func (ps *Peers) HandleReply(p *fields.Reader) { ps.calls.handleReply(p) }
 
 // Call sends a request to one node, and waits for the response or the loss of the connection.
-func (ps *Peers) Ask(ctx context.Context, to mq.NodeID, kind byte, body []byte) ([]byte, error) {
+func (ps *Peers) Call(ctx context.Context, to mq.NodeID, kind byte, body []byte) ([]byte, error) {
 	return ps.calls.call(ctx, to, kind, mq.MetadataGroup, body, nil)
 }
 
@@ -106,18 +108,18 @@ func (ps *Peers) Barrier(ctx context.Context, to mq.NodeID, g mq.GroupID) {
 // CallLeader sends a request to the leader of g, and retries until it responds or ctx is done. The request
 // may be delivered more than once.
 func (ps *Peers) CallLeader(ctx context.Context, kind byte, g mq.GroupID, body []byte) ([]byte, error) {
-	return ps.AskLeader(ctx, kind, g, func(mq.IncarnationID) []byte { return body }, nil)
+	return ps.CallLeaderFunc(ctx, kind, g, func(mq.IncarnationID) []byte { return body }, nil)
 }
 
 // CallLeaderFunc is CallLeaderOf for a fixed group.
-func (ps *Peers) AskLeader(ctx context.Context, kind byte, g mq.GroupID, buildRequest func(mq.IncarnationID) []byte, e *OnReply) ([]byte, error) {
-	return ps.AskLeaderOf(ctx, kind, func() mq.GroupID { return g }, buildRequest, e)
+func (ps *Peers) CallLeaderFunc(ctx context.Context, kind byte, g mq.GroupID, buildRequest func(mq.IncarnationID) []byte, e *OnReply) ([]byte, error) {
+	return ps.CallLeaderOf(ctx, kind, func() mq.GroupID { return g }, buildRequest, e)
 }
 
 // CallLeaderOf is CallLeader for a request that contains this node's incarnation, with callbacks for the
 // response. The request is rebuilt for each attempt, because a leader that knows a newer incarnation always
 // responds "try again" to the old one. The group is resolved again too, because the queue may be relocated.
-func (ps *Peers) AskLeaderOf(ctx context.Context, kind byte, group func() mq.GroupID, buildRequest func(mq.IncarnationID) []byte, e *OnReply) ([]byte, error) {
+func (ps *Peers) CallLeaderOf(ctx context.Context, kind byte, group func() mq.GroupID, buildRequest func(mq.IncarnationID) []byte, e *OnReply) ([]byte, error) {
 	for {
 		g := group()
 		if ps.isGroupGone(g) {
@@ -128,7 +130,7 @@ func (ps *Peers) AskLeaderOf(ctx context.Context, kind byte, group func() mq.Gro
 		if known {
 			r, err := ps.calls.call(ctx, k.Node, kind, g, buildRequest(ps.IncarnationID()), e)
 			if !errors.Is(err, errRetry) {
-				return r, ps.Explain(ctx, g, err)
+				return r, ps.ClientError(ctx, g, err)
 			}
 			wait = CallRetryMin
 		}
@@ -140,13 +142,13 @@ func (ps *Peers) AskLeaderOf(ctx context.Context, kind byte, group func() mq.Gro
 		}
 		retry.Stop()
 		if ctx.Err() != nil {
-			return nil, ps.Explain(ctx, g, ctx.Err())
+			return nil, ps.ClientError(ctx, g, ctx.Err())
 		}
 	}
 }
 
 // ClientError converts a timeout of ctx to a client error. It returns other errors unchanged.
-func (ps *Peers) Explain(ctx context.Context, g mq.GroupID, err error) error {
+func (ps *Peers) ClientError(ctx context.Context, g mq.GroupID, err error) error {
 	if err == nil || ctx.Err() == nil || !errors.Is(err, ctx.Err()) {
 		return err
 	}

@@ -27,7 +27,7 @@ const (
 	CallRequester                // any node: check that a consumer of direct replies exists
 	CallRemove                   // delete a queue if it is unused, or empty
 	CallDigests                  // any node: return the digests of its replicas
-	CallTally                    // any node: count the connections or channels of a vhost or user
+	CallCount                    // any node: count the connections or channels of a vhost or user
 	CallFetch                    // any node: return a piece of a referenced body
 	CallBrowse                   // read messages without changing the queue
 	CallNextDue                  // list the messages of a delayed exchange by due time
@@ -35,7 +35,7 @@ const (
 	CallMove                     // move, copy or delete messages
 	CallBackup                   // capture a group's queues, or read a capture
 	CallHold                     // any node: hold back traffic for a queue that is about to move
-	CallRegroup                  // move a queue to another group
+	CallRelocate                 // move a queue to another group
 	CallBarrier                  // respond after all earlier frames, in both directions
 	CallStep                     // apply one step of a queue's move to this group
 	CallWithdraw                 // refuse an earlier CallGet that still waits
@@ -49,10 +49,10 @@ const (
 
 // The first byte of a response.
 const (
-	AnswerOK          = iota
+	ResponseOK        = iota
 	responseError     // an mq.Error follows
 	responseNotLeader // not the leader: the caller waits for an announcement
-	AnswerTryAgain    // the outcome is unknown; the request may be repeated
+	ResponseTryAgain  // the outcome is unknown; the request may be repeated
 )
 
 // The outcome of each message in a response to CallMove.
@@ -82,9 +82,9 @@ const (
 	// ResponseTimeout is longer than any election. Together with DeadlineCheckInterval it is less than three
 	// heartbeats of 10 s: Go's client closes a connection that it cannot write to for that long, and a node
 	// stops reading while a large message waits.
-	AnswerDeadline = 20 * time.Second
+	ResponseTimeout = 20 * time.Second
 	// DeadlineCheckInterval is how often an outbox checks its deadlines, and so how late a timeout can be.
-	LookEvery = 5 * time.Second
+	DeadlineCheckInterval = 5 * time.Second
 )
 
 // HoldWait is how long a node may take to respond to CallHold. The queue's clients wait meanwhile.
@@ -202,7 +202,7 @@ func decodeReply(b []byte) ([]byte, error) {
 		return nil, errRetry // connection lost
 	}
 	switch b[0] {
-	case AnswerOK:
+	case ResponseOK:
 		return b[1:], nil
 	case responseError:
 		p := fields.Read(b[1:])
@@ -241,7 +241,7 @@ func (c *calls) handleReply(p *fields.Reader) {
 
 // accept runs the Accept callback. It turns a stale response into nil, like a lost connection.
 func (w *pendingCall) accept(reply []byte) []byte {
-	if w.callbacks != nil && len(reply) > 0 && reply[0] == AnswerOK && !w.callbacks.Accept(w.to, reply[1:]) {
+	if w.callbacks != nil && len(reply) > 0 && reply[0] == ResponseOK && !w.callbacks.Accept(w.to, reply[1:]) {
 		return nil
 	}
 	return reply
@@ -282,9 +282,9 @@ func (a Request) respond(kind byte, body []byte) (sent bool) {
 	return a.Lane.Send(a.From, append(f, body...)) // a disconnected peer retries
 }
 
-func (a Request) OK(body []byte) (sent bool) { return a.respond(AnswerOK, body) }
-func (a Request) NotLead()                   { a.respond(responseNotLeader, nil) }
-func (a Request) TryAgain()                  { a.respond(AnswerTryAgain, nil) }
+func (a Request) OK(body []byte) (sent bool) { return a.respond(ResponseOK, body) }
+func (a Request) NotLeader()                 { a.respond(responseNotLeader, nil) }
+func (a Request) TryAgain()                  { a.respond(ResponseTryAgain, nil) }
 
 // Fail responds with an error. An *mq.Error keeps its code; any other becomes an internal error.
 func (a Request) Fail(err error) {

@@ -77,7 +77,7 @@ func (w *walk) windowsOf(q *meta.Queue, filters bool) []queue.Window {
 // diedIn reports whether the message was dead-lettered from q, even before it entered a delayed exchange.
 func (w *walk) diedIn(q *meta.Queue) bool {
 	deaths := w.deaths
-	if x := w.handover; x.Why == address.DelayOver && x.Flags&queue.BroughtByBroker != 0 {
+	if x := w.handover; x.Why == address.DelayOver && x.Flags&queue.TrustedDeathHeaders != 0 {
 		deaths = format.ReadDeaths(w.Headers())
 	}
 	return deaths.Include(q.Name)

@@ -107,7 +107,7 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 	if err != nil {
 		return p, err
 	}
-	if v.Level() < meta.LevelBlindKeys {
+	if v.Level() < meta.LevelBCC {
 		m.content = format.HideBlindKeys(m.content)
 	}
 	w := r.handoverWalk(v, x, &m)

@@ -27,14 +27,14 @@ func (w *walk) applyInternalQueue(x *meta.Exchange) (delayed bool) {
 		return false
 	}
 	switch k {
-	case meta.KeepsDelayed:
+	case meta.RoleDelayed:
 		if delayMs, ok := format.Delay(w.Headers()); ok {
 			w.addInternalQueue(q, delayMs)
 			return true
 		}
-	case meta.KeepsSeen:
+	case meta.RoleDeduplication:
 		w.addDedupWindow(x, q.ID)
-	case meta.KeepsRecent:
+	case meta.RoleRecentHistory:
 		if !hasNoStoreHeader(w.Headers()) {
 			w.addInternalQueue(q, keptForever)
 		}

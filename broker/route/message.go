@@ -49,7 +49,7 @@ func (w *walk) Random(n int) int {
 }
 
 // Place implements exchange.Message.
-func (w *walk) Place(b *meta.Binding) exchange.Place {
+func (w *walk) Place(b *meta.Binding) exchange.Locality {
 	if b.ToExchange {
 		return exchange.Elsewhere
 	}

@@ -26,7 +26,7 @@ func republishMoved(d *browse.Destination, flags uint8, c mq.Content) (republish
 	if err != nil {
 		return republished{}, fmt.Errorf("properties of a message that is moved: %w", err)
 	}
-	b := republished{flags: flags &^ queue.BroughtByBroker, ttlMs: format.TTL(c)}
+	b := republished{flags: flags &^ queue.TrustedDeathHeaders, ttlMs: format.TTL(c)}
 	exchange, key := string(c.Exchange()), string(c.RoutingKey())
 	switch {
 	case d.Queue != "":

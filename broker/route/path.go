@@ -20,14 +20,14 @@ type Why string
 
 // The reasons why routing continues or ends.
 const (
-	ByBinding     Why = "binding"
-	ByName        Why = "name"                     // from the default exchange
-	ByAlternate   Why = "alternate-exchange"       // nothing else matched
-	NoMatch       Why = "no-match"                 // no binding matches, and there is no alternate exchange
-	NoAlternate   Why = "no-such-alternate"        // its alternate exchange does not exist
-	BeenThere     Why = "been-there"               // the message has already passed this exchange
-	StaysDelayed  Why = "delayed"                  // it is routed when its delay is over
-	NoDestination Why = "destination-is-not-there" // the bound or named destination does not exist
+	ByBinding      Why = "binding"
+	ByName         Why = "name"                     // from the default exchange
+	ByAlternate    Why = "alternate-exchange"       // nothing else matched
+	NoMatch        Why = "no-match"                 // no binding matches, and there is no alternate exchange
+	NoAlternate    Why = "no-such-alternate"        // its alternate exchange does not exist
+	AlreadyVisited Why = "been-there"               // the message has already passed this exchange
+	StaysDelayed   Why = "delayed"                  // it is routed when its delay is over
+	NoDestination  Why = "destination-is-not-there" // the bound or named destination does not exist
 )
 
 const maxPathSteps = 1000

@@ -28,12 +28,12 @@ type Target struct {
 // Router finds the queues that messages reach. It is safe for concurrent use.
 type Router struct {
 	nowMs     func() int64
-	locality  func(*meta.Queue) exchange.Place // a queue's last known location
+	locality  func(*meta.Queue) exchange.Locality // a queue's last known location
 	exchanges routerCache
 }
 
 // New returns a Router with an empty cache.
-func New(nowMs func() int64, locality func(*meta.Queue) exchange.Place) *Router {
+func New(nowMs func() int64, locality func(*meta.Queue) exchange.Locality) *Router {
 	return &Router{nowMs: nowMs, locality: locality}
 }
 
@@ -124,7 +124,7 @@ func (w *walk) visitFiltered() error {
 
 func (w *walk) visit(x *meta.Exchange) error {
 	if !w.trail.enter(x) {
-		w.traceStep(x, BeenThere, "")
+		w.traceStep(x, AlreadyVisited, "")
 		return nil
 	}
 	if x.Name == meta.EventExchange && !w.isEvent { // a binding, alternate exchange or dead letter could forge one

@@ -21,24 +21,24 @@ type republished struct {
 
 // outgoing returns the message to enqueue, with the persistence and priority of the original.
 func (b *republished) outgoing(priority uint8) Message {
-	return Message{Flags: b.flags & (queue.Persistent | queue.StatesPriority | queue.BroughtByBroker), Priority: priority, TTLMs: b.ttlMs, Content: b.content}
+	return Message{Flags: b.flags & (queue.Persistent | queue.ExplicitPriority | queue.TrustedDeathHeaders), Priority: priority, TTLMs: b.ttlMs, Content: b.content}
 }
 
 // republish builds the dead letter of a message.
 func republish(to *address.Address, flags uint8, c mq.Content, atMs int64) (republished, error) {
 	letter, err := format.WithDeath(c, &format.Death{
 		Queue: to.Queue, Reason: string(to.Why), AtMs: atMs, Exchange: to.Exchange, Key: to.Key, Rekey: to.Rekey,
-		Trusted: flags&queue.BroughtByBroker != 0,
+		Trusted: flags&queue.TrustedDeathHeaders != 0,
 	})
 	if err != nil {
 		return republished{}, fmt.Errorf("properties of a dead letter: %w", err)
 	}
-	return republished{content: letter.Content, exchange: to.Exchange, keys: letter.Keys, deaths: letter.Deaths, flags: flags | queue.BroughtByBroker, ttlMs: -1}, nil
+	return republished{content: letter.Content, exchange: to.Exchange, keys: letter.Keys, deaths: letter.Deaths, flags: flags | queue.TrustedDeathHeaders, ttlMs: -1}, nil
 }
 
 // undelay builds the message that leaves a delayed exchange. Its TTL starts then.
 func undelay(exchange string, flags uint8, c mq.Content) (republished, error) {
-	content, keys, err := format.WithDelayOver(c)
+	content, keys, err := format.WithElapsedDelay(c)
 	if err != nil {
 		return republished{}, fmt.Errorf("properties of a delayed message: %w", err)
 	}

@@ -34,7 +34,7 @@ func withHeaders(kv ...any) format.Properties {
 }
 
 func TestRepublishDeadLetter(t *testing.T) {
-	byBroker := queue.BroughtByBroker | queue.Persistent
+	byBroker := queue.TrustedDeathHeaders | queue.Persistent
 	firstDeathHeaders := func(q, why, x string) []any {
 		return []any{"x-first-death-queue", q, "x-first-death-reason", why, "x-first-death-exchange", x,
 			"x-last-death-queue", q, "x-last-death-reason", why, "x-last-death-exchange", x}
@@ -68,7 +68,7 @@ func TestRepublishDeadLetter(t *testing.T) {
 			present: format.HasHeaders | format.HasPriority,
 		},
 		{
-			name: "CC and BCC route, and x-death shows CC only", queue: deadLetterQueue("q"), why: address.TooMany,
+			name: "CC and BCC route, and x-death shows CC only", queue: deadLetterQueue("q"), why: address.MaxLength,
 			content: content("x", "k", withHeaders("CC", []any{"c1", "c2"}, "BCC", []any{"b"})),
 			key:     "k", keys: []string{"k", "c1", "c2", "b"},
 			headers: args(append(append([]any{"CC", []any{"c1", "c2"}, "BCC", []any{"b"}}, firstDeathHeaders("q", "maxlen", "x")...), "x-death",
@@ -143,7 +143,7 @@ func TestRepublishDeadLetter(t *testing.T) {
 			if p.Present != c.present || !reflect.DeepEqual(p.Headers, c.headers) {
 				t.Errorf("flags %x, headers\n%v\nwant %x\n%v", p.Present, p.Headers, c.present, c.headers)
 			}
-			if m := got.outgoing(3); m.Flags&^queue.Persistent != queue.BroughtByBroker || m.Flags&queue.Persistent != c.flags&queue.Persistent || m.TTLMs >= 0 {
+			if m := got.outgoing(3); m.Flags&^queue.Persistent != queue.TrustedDeathHeaders || m.Flags&queue.Persistent != c.flags&queue.Persistent || m.TTLMs >= 0 {
 				t.Errorf("outgoing message has flags %d, ttl %d", m.Flags, m.TTLMs)
 			}
 		})
@@ -173,8 +173,8 @@ func TestIsCycle(t *testing.T) {
 }
 
 func TestDeadLetterKeepsExplicitPriorityZero(t *testing.T) {
-	b := republished{flags: queue.Persistent | queue.StatesPriority}
-	if m := b.outgoing(0); m.Flags&queue.StatesPriority == 0 {
+	b := republished{flags: queue.Persistent | queue.ExplicitPriority}
+	if m := b.outgoing(0); m.Flags&queue.ExplicitPriority == 0 {
 		t.Error("StatesPriority flag was lost")
 	}
 }

@@ -59,7 +59,7 @@ func (s *Session) Pause(ctx context.Context, id mq.ConsumerID) error {
 	if c.spec.NoAck {
 		c.setFlag(&c.leaving)
 	}
-	err := queueclient.UnlessDeleted(c.sendSettings(ctx)) // a leader applies this even while it refuses to detach
+	err := queueclient.IgnoreNotFound(c.sendSettings(ctx)) // a leader applies this even while it refuses to detach
 	if err == nil && c.spec.NoAck {
 		err = c.drain(ctx)
 	}
@@ -166,7 +166,7 @@ func (c *consumer) endWithQueue() {
 
 // detach removes the consumer from its leader. A deleted queue is not an error.
 func (c *consumer) detach(ctx context.Context, mode detachMode) error {
-	return queueclient.UnlessDeleted(c.session.home.detacher.detach(ctx, c.asEnded(), mode))
+	return queueclient.IgnoreNotFound(c.session.home.detacher.detach(ctx, c.asEnded(), mode))
 }
 
 // detacher removes ended consumers from their leaders, and retries until a leader responds.
@@ -205,7 +205,7 @@ func (d *detacher) detach(ctx context.Context, x endedConsumer, mode detachMode)
 			return err
 		}
 	}
-	_, err := d.queues.AskQueue(ctx, peer.CallDetach, x.queue, func(incarnation mq.IncarnationID) []byte {
+	_, err := d.queues.CallQueueFunc(ctx, peer.CallDetach, x.queue, func(incarnation mq.IncarnationID) []byte {
 		body := fields.AppendUint(fields.AppendUint(nil, uint64(x.queue.ID)), uint64(incarnation))
 		body = fields.AppendBool(fields.AppendUint(body, uint64(x.consumer)), mode != keepHeld)
 		body = fields.AppendBool(body, x.attached)

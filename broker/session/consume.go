@@ -22,7 +22,7 @@ func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) 
 		}
 		if q.Group.Streams() {
 			id, err := s.consumeStream(ctx, q, spec, to)
-			if s.topology.Vanished(q, err) {
+			if s.topology.WasDeleted(q, err) {
 				continue
 			}
 			return id, err
@@ -35,7 +35,7 @@ func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) 
 			return 0, err
 		}
 		id, err := s.attach(ctx, &consumer{session: s, queue: q, spec: spec, prefetch: spec.Prefetch, credit: spec.Credit, sink: to, timeoutMs: timeoutMs, settingsSem: make(chan struct{}, 1)})
-		if !s.topology.Vanished(q, err) {
+		if !s.topology.WasDeleted(q, err) {
 			return id, err
 		} // the queue may have been declared again meanwhile
 	}
@@ -83,9 +83,9 @@ func (c *consumer) requestAttach(ctx context.Context, resize bool) error {
 		body := fields.AppendUint(fields.AppendUint(nil, uint64(c.queue.ID)), uint64(incarnation))
 		return fields.AppendBool(new(c.attachment()).Append(body), resize)
 	}
-	call := h.Queues.AskQueue
+	call := h.Queues.CallQueueFunc
 	if c.hasFlag(&c.paused) {
-		call = h.Queues.AskQueueAtOnce
+		call = h.Queues.CallQueueUnordered
 	}
 	for {
 		before := h.tracker.epochOf(c)
@@ -139,7 +139,7 @@ func (c *consumer) sendSettings(ctx context.Context) error {
 	select {
 	case c.settingsSem <- struct{}{}:
 	case <-ctx.Done():
-		return c.session.home.peers.Explain(ctx, c.group(), ctx.Err())
+		return c.session.home.peers.ClientError(ctx, c.group(), ctx.Err())
 	}
 	defer func() { <-c.settingsSem }()
 	return c.requestAttach(ctx, true)

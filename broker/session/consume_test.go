@@ -21,8 +21,8 @@ type okLane struct {
 func (l *okLane) Send(_ mq.NodeID, frame []byte) bool {
 	if frame[0] == peer.FrameCall {
 		p := fields.Read(frame[1:])
-		reply := fields.Read(append(fields.AppendUint(nil, p.Uint()), peer.AnswerOK))
-		go l.peers.Replied(&reply)
+		reply := fields.Read(append(fields.AppendUint(nil, p.Uint()), peer.ResponseOK))
+		go l.peers.HandleReply(&reply)
 	}
 	return true
 }
@@ -32,8 +32,8 @@ func TestAttachFailsForLocallyDeletedQueue(t *testing.T) {
 	log, now := slog.New(slog.DiscardHandler), func() int64 { return 0 }
 	lane := &okLane{}
 	lane.peers = peer.New(lane, func(mq.GroupID) bool { return false })
-	lane.peers.Begin(1, 1)
-	lane.peers.Leads(1, lane.Self(), 1)
+	lane.peers.BeginIncarnation(1, 1)
+	lane.peers.SetLeader(1, lane.Self(), 1)
 	h := New(lane.peers, metadata.New(lane.peers, metadata.Options{NowMs: now, Log: log}), Options{NowMs: now, Log: log})
 	s := &Session{home: h, consumers: map[mq.ConsumerID]*consumer{}}
 	found := &meta.Queue{ID: 1, VHost: "/", Name: "q", Group: 1}

@@ -98,7 +98,7 @@ func (c *consumer) deliverRef(d mq.Delivery, term uint64, body *peer.Body) bool 
 	queued := c.pending.Len() > 0
 	c.mu.Unlock()
 	if !queued && !h.peers.Flow.Account.Full() { // pending stays empty, because calls do not overlap
-		if content, ok := h.peers.Own(body); ok {
+		if content, ok := h.peers.TakeLocal(body); ok {
 			d.Content = content
 			return c.deliver(d, term)
 		}

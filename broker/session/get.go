@@ -44,7 +44,7 @@ func (s *Session) Get(ctx context.Context, queue string, noAck bool) (d mq.Deliv
 		}
 		if err := s.fetchBody(ctx, &r, noAck); err != nil {
 			if ctx.Err() != nil {
-				return d, false, h.peers.Explain(ctx, q.Group, ctx.Err())
+				return d, false, h.peers.ClientError(ctx, q.Group, ctx.Err())
 			}
 			continue // the connection was lost, and the message is requeued
 		}
@@ -92,7 +92,7 @@ func (s *Session) requestGet(ctx context.Context, q *meta.Queue, noAck bool) (r 
 	if noAck {
 		on.Withdraw = q.ID
 	}
-	if _, err = h.peers.AskLeaderOf(ctx, peer.CallGet, c.group, request, on); err != nil {
+	if _, err = h.peers.CallLeaderOf(ctx, peer.CallGet, c.group, request, on); err != nil {
 		return getResult{}, err
 	}
 	return r, malformed

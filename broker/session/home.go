@@ -149,7 +149,7 @@ func (h *Home) PeerDown(id mq.NodeID) {
 			o.Leaderless(id)
 		}
 	}
-	h.peers.Lost(id)
+	h.peers.FailCalls(id)
 	h.Alarms.ForgetAlarm(id)
 	h.Replies.PeerDown(id)
 }
@@ -160,7 +160,7 @@ func (h *Home) Frame(from mq.NodeID, kind byte, frame []byte, p *fields.Reader) 
 	switch kind {
 	case peer.FrameLead:
 		h.tracker.handleLead(from, p)
-	case peer.FrameAgain:
+	case peer.FrameResend:
 		h.tracker.handleResend(from, p)
 	case peer.FrameResults:
 		h.Outboxes.Results(p, func(g mq.GroupID) { h.tracker.resume(g, from) })
@@ -190,7 +190,7 @@ func (h *Home) Serve(a peer.Request, kind byte, p *fields.Reader) bool {
 		h.Replies.ServeExists(a, p)
 	case peer.CallStreamActive:
 		h.StreamGroups.Serve(a, p)
-	case peer.CallTally:
+	case peer.CallCount:
 		h.sessions.serveCount(a, p)
 	case peer.CallStreamRead:
 		h.Streams.Serve(a, p)
@@ -216,7 +216,7 @@ func (h *Home) Changed(c meta.Change) {
 			c.endWithQueue()
 		}
 		h.sessions.queueDeleted(q)
-	case meta.QueueRegrouped:
+	case meta.QueueRelocated:
 		h.tracker.moveEnded(&c)
 	case meta.IncarnationEnded:
 		h.peers.Forget(mq.LocalGroup(c.Incarnation))

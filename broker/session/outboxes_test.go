@@ -17,13 +17,13 @@ import (
 // nopLane is a single-node lane that drops all frames.
 type nopLane struct{}
 
-func (nopLane) Self() mq.NodeID                        { return "node" }
-func (nopLane) Send(mq.NodeID, []byte) bool            { return false }
-func (nopLane) Peers() []mq.NodeID                     { return nil }
-func (nopLane) Dead(mq.NodeID) bool                    { return false }
-func (l nopLane) Give(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
-func (nopLane) Buffers() *buffer.Pool                  { return nil }
-func (nopLane) Away(mq.NodeID) time.Duration           { return 0 }
+func (nopLane) Self() mq.NodeID                             { return "node" }
+func (nopLane) Send(mq.NodeID, []byte) bool                 { return false }
+func (nopLane) Peers() []mq.NodeID                          { return nil }
+func (nopLane) Dead(mq.NodeID) bool                         { return false }
+func (l nopLane) SendOwned(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
+func (nopLane) Buffers() *buffer.Pool                       { return nil }
+func (nopLane) DisconnectedFor(mq.NodeID) time.Duration     { return 0 }
 
 func TestOutboxNeedsAnIncarnation(t *testing.T) {
 	log, now := slog.New(slog.DiscardHandler), func() int64 { return 0 }

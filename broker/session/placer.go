@@ -88,7 +88,7 @@ func (p *Placer) prefer(groups []meta.Group, match func(leader mq.NodeID) bool) 
 }
 
 // locate reports where a queue is, relative to this node.
-func (p *Placer) locate(q *meta.Queue) exchange.Place {
+func (p *Placer) locate(q *meta.Queue) exchange.Locality {
 	if q.Owner != 0 {
 		if q.Owner == p.peers.IncarnationID() {
 			return exchange.Here

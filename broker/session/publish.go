@@ -100,7 +100,7 @@ func (s *Session) awaitRouting(ctx context.Context) error {
 		if err := s.home.meta.Lease.Await(ctx); err != nil {
 			return err
 		}
-		limited, cancel := context.WithTimeout(ctx, peer.AnswerDeadline)
+		limited, cancel := context.WithTimeout(ctx, peer.ResponseTimeout)
 		defer cancel()
 		if s.unrouted.await(limited) != nil {
 			return cmp.Or(ctx.Err(), metadata.ErrNoView)
@@ -157,7 +157,7 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, sure, blockable bo
 	}
 	for i := range targets {
 		m.Content = p.Content
-		if len(whole) != len(p.Content) && (targets[i].KeepMs > 0 || s.home.meta.View().Level() >= meta.LevelBlindKeys) {
+		if len(whole) != len(p.Content) && (targets[i].KeepMs > 0 || s.home.meta.View().Level() >= meta.LevelBCC) {
 			m.Content = whole // its BCC keys are needed to route it after a delay, or as a dead letter
 		}
 		if len(targets[i].Windows) > 0 {
@@ -193,7 +193,7 @@ func (s *Session) send(ctx context.Context, t *route.Target, m *route.Message, w
 		to := forward.ToTarget(m, t, s.home.nowMs)
 		err = o.Enqueue(ctx, &to, w)
 	}
-	if errors.Is(err, outbox.ErrElsewhere) {
+	if errors.Is(err, outbox.ErrRelocated) {
 		return s.sendSplit(ctx, t, m, w)
 	}
 	switch {
@@ -201,10 +201,10 @@ func (s *Session) send(ctx context.Context, t *route.Target, m *route.Message, w
 		if w.Confirm != nil {
 			w.Confirm.Confirm(w.Tag, mq.Gone)
 		}
-	case errors.Is(err, outbox.ErrSilent):
+	case errors.Is(err, outbox.ErrLeaderUnresponsive):
 		w.Confirm.Confirm(w.Tag, mq.Rejected)
 	case err != nil:
-		return s.home.peers.Explain(ctx, t.Group, err)
+		return s.home.peers.ClientError(ctx, t.Group, err)
 	default:
 		s.touch(o)
 	}
@@ -213,7 +213,7 @@ func (s *Session) send(ctx context.Context, t *route.Target, m *route.Message, w
 
 // sendSplit sends a message to a target whose queues have moved since it was routed.
 func (s *Session) sendSplit(ctx context.Context, t *route.Target, m *route.Message, w outbox.Waiter) error {
-	if err := s.home.meta.AwaitFollowed(ctx); err != nil { // otherwise the same outbox would refuse it again
+	if err := s.home.meta.AwaitNotified(ctx); err != nil { // otherwise the same outbox would refuse it again
 		return err
 	}
 	parts, w := forward.Split(s.home.meta.View(), t, w)
@@ -279,10 +279,10 @@ func (s *Session) findRoute(v *meta.View, p *mq.Publish, more [][]byte) (route.R
 	return t, nil
 }
 
-// priorityFlag returns queue.StatesPriority for a message with a priority.
+// priorityFlag returns queue.HasPriorityProperty for a message with a priority.
 func priorityFlag(c mq.Content) uint8 {
-	if format.StatesPriority(c) {
-		return queue.StatesPriority
+	if format.HasPriorityProperty(c) {
+		return queue.ExplicitPriority
 	}
 	return 0
 }

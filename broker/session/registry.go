@@ -153,7 +153,7 @@ func (r *registry) countCluster(ctx context.Context, key scope) int64 {
 	var requests sync.WaitGroup
 	for _, node := range r.peers.Peers() {
 		requests.Go(func() {
-			response, err := r.peers.Ask(ctx, node, peer.CallTally, body)
+			response, err := r.peers.Call(ctx, node, peer.CallCount, body)
 			p := fields.Read(response)
 			if count := p.Uint(); err == nil && p.Err() == nil {
 				n.Add(int64(min(count, 1<<32)))

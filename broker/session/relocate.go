@@ -78,7 +78,7 @@ func (t *tracker) blockDestination(q *meta.Queue) error {
 	t.resuming.RLock() // either followQueue runs later, or the View shows that the attempt has ended
 	defer t.resuming.RUnlock()
 	if isMoving(t.meta.View().QueueByID(q.ID), q.Leaving.Attempt) {
-		next.Expect(q.ID)
+		next.ExpectQueue(q.ID)
 	}
 	return nil
 }
@@ -97,7 +97,7 @@ func (t *tracker) releaseHold(o *outbox.Sender, id mq.QueueID, attempt uint64) {
 }
 
 // moveEnded handles the end of an attempt, whether the queue has moved or stays.
-func (t *tracker) moveEnded(c *meta.QueueRegrouped) {
+func (t *tracker) moveEnded(c *meta.QueueRelocated) {
 	old, _ := t.outboxes.Open(c.From)
 	if c.Queue.Group == c.From {
 		if old != nil {
@@ -127,14 +127,14 @@ func (t *tracker) followQueue(q *meta.Queue, old, next *outbox.Sender) (deferred
 	if old == nil || next == nil {
 		return nil // this node has no incarnation, so its clients have nothing to settle
 	}
-	settled, deferred := old.Left(q.ID)
+	settled, deferred := old.QueueLeft(q.ID)
 	for _, s := range settled {
 		next.Add(q.ID, s)
 	}
-	next.Here(q.ID)
+	next.QueueArrived(q.ID)
 	next.SendAll() // ahead of the resume, which does not list settled messages
 	if k, ok := t.peers.Leader(q.Group); ok {
-		f := fields.AppendUint([]byte{peer.FrameRegrouped}, uint64(q.Group))
+		f := fields.AppendUint([]byte{peer.FrameRelocated}, uint64(q.Group))
 		f = fields.AppendUint(fields.AppendUint(f, k.Term), uint64(q.ID))
 		f, unread, tail := t.appendHeldLocked(f, moved, nil)
 		// An older leader ignores the returns: it finds the messages ready, and counts no attempt.
@@ -150,11 +150,11 @@ func (t *tracker) keepReturnLocked(r returnBatch) bool {
 	case o == nil:
 		return false
 	case r.kind == peer.FrameReject: // its order does not matter, and an older leader must not miss it
-		return o.Later(id, func() {
+		return o.DeferIfHeld(id, func() {
 			t.returnMessages(r)
 			r.c.forgetIfIdle()
 		})
-	case !o.Later(id, r.c.forgetIfIdle):
+	case !o.DeferIfHeld(id, r.c.forgetIfIdle):
 		return false
 	}
 	t.keptReturns.add(id, r)

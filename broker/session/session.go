@@ -238,7 +238,7 @@ func (s *Session) Close() error {
 // deleteExclusive deletes the connection's queues, including those whose declare timed out.
 func (s *Session) deleteExclusive(ctx context.Context) error {
 	h := s.home
-	err := h.meta.AwaitFollowed(ctx) // a queue can be in the View before addExclusive is called
+	err := h.meta.AwaitNotified(ctx) // a queue can be in the View before addExclusive is called
 	s.mu.Lock()
 	own := slices.Collect(maps.Keys(s.exclusive))
 	s.exclusive = nil

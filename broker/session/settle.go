@@ -37,7 +37,7 @@ func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 	for rest := st.Held; len(rest) > 0; {
 		n := rangeLength(rest)
 		if o := s.settleRange(st.Verdict, rest[:n], w); o != nil && st.Verdict == mq.Discard {
-			s.pace(ctx, &s.rejects, rest[:n], func(ctx context.Context, _ mq.NodeID, _ mq.GroupID) { _ = o.Answered(ctx) })
+			s.pace(ctx, &s.rejects, rest[:n], func(ctx context.Context, _ mq.NodeID, _ mq.GroupID) { _ = o.AwaitResults(ctx) })
 		}
 		rest = rest[n:]
 	}

@@ -19,7 +19,7 @@ func TestSettlePacingTimesOut(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := newHome(silentLane{}, Rules{})
 			h.Begin(1, 1)
-			h.peers.Leads(1, "node", 1)
+			h.peers.SetLeader(1, "node", 1)
 			defer h.Outboxes.End(1)
 			s, q := addSession(t, h), h.meta.View().Queue("/", "q")
 			c := s.getter(q)

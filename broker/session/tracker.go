@@ -41,14 +41,14 @@ type tracker struct {
 func (t *tracker) beginIncarnation(number uint32, id mq.IncarnationID) {
 	t.resuming.Lock()
 	defer t.resuming.Unlock()
-	t.peers.Begin(number, id)
+	t.peers.BeginIncarnation(number, id)
 	for _, c := range t.consumers.matching(nil) {
 		c.mu.Lock()
 		c.latest.Lapsed = c.latest.Seq > 0 // it was delivered in an earlier incarnation
 		c.mu.Unlock()
 	}
 	for _, n := range append(t.peers.Peers(), t.peers.Self()) {
-		for _, g := range t.peers.Led(n) {
+		for _, g := range t.peers.GroupsLedBy(n) {
 			t.resumeLocked(g, n)
 		}
 	}
@@ -94,7 +94,7 @@ func (t *tracker) handleLead(from mq.NodeID, p *fields.Reader) {
 	}
 	t.resuming.Lock()
 	defer t.resuming.Unlock()
-	if !t.peers.Newer(g, term) {
+	if !t.peers.IsCurrentTerm(g, term) {
 		return
 	}
 	if g != mq.MetadataGroup {
@@ -104,7 +104,7 @@ func (t *tracker) handleLead(from mq.NodeID, p *fields.Reader) {
 		t.sendResumeLocked(g, from, term)
 	}
 	last, known := t.peers.Leader(g)
-	t.peers.Leads(g, from, term)
+	t.peers.SetLeader(g, from, term)
 	if g == mq.MetadataGroup {
 		if known && last.Node != from {
 			t.meta.Lease.LeaderChanged() // only now do requests stop going to the former leader
@@ -154,7 +154,7 @@ func (t *tracker) sendResumeLocked(g mq.GroupID, to mq.NodeID, term uint64) {
 		}
 	}
 	f, unread, tail := t.appendHeldLocked(f, consumers, t.unsentSettlements(g))
-	f = fields.AppendUint(f, max(t.lastRelocation, t.meta.Followed()))
+	f = fields.AppendUint(f, max(t.lastRelocation, t.meta.NotifiedIndex()))
 	t.peers.Send(to, slices.Concat(f, unread, tail))
 }
 
@@ -165,7 +165,7 @@ func (t *tracker) unsentSettlements(g mq.GroupID) (all []peer.Unacked) {
 	if o == nil {
 		return nil
 	}
-	o.EachKept(func(q mq.QueueID, s *outbox.Settled) { // the calls for one queue are consecutive
+	o.EachHeldSettlement(func(q mq.QueueID, s *outbox.Settled) { // the calls for one queue are consecutive
 		if n := len(all); n == 0 || all[n-1].Queue != q {
 			all = append(all, peer.Unacked{Queue: q})
 		}

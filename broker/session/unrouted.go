@@ -238,7 +238,7 @@ func (s *Session) awaitLease(ctx context.Context, p *mq.Publish) error {
 
 // awaitHeld is unroutedQueue.await with an error for the client.
 func (s *Session) awaitHeld(ctx context.Context) error {
-	return s.home.peers.Explain(ctx, mq.MetadataGroup, s.unrouted.await(ctx))
+	return s.home.peers.ClientError(ctx, mq.MetadataGroup, s.unrouted.await(ctx))
 }
 
 // FinishPublishes waits until the publishes without confirms are stored or ctx ends, and logs how many

@@ -105,7 +105,7 @@ func (in *intake) admit(from mq.NodeID, x batch) {
 		if !in.reportUnreadable(from, o) || in.group.Streams() {
 			return
 		}
-		x.Ops = queue.SoundPart(ops) // its settlements are already recorded
+		x.Ops = queue.ValidPrefix(ops) // its settlements are already recorded
 	}
 	in.origins[o.Node] = from
 	in.l.canRecord() // so that the batch is counted
@@ -273,7 +273,7 @@ func (in *intake) requestResend() {
 	in.early = nil
 	in.l.lengths.releaseAllAdmissions()
 	for _, p := range append(in.lane.Peers(), in.lane.Self()) {
-		f := fields.AppendUint([]byte{peer.FrameAgain}, uint64(in.group))
+		f := fields.AppendUint([]byte{peer.FrameResend}, uint64(in.group))
 		in.lane.Send(p, fields.AppendUint(f, in.l.term))
 	}
 }

@@ -27,7 +27,7 @@ const (
 
 // serveBrowse starts a browser for a request.
 func (l *leader) serveBrowse(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	query := browse.ReadQuestion(p)
+	query := browse.ReadQuery(p)
 	if p.Err() != nil {
 		a.Fail(peer.ErrFrame)
 		return
@@ -46,7 +46,7 @@ type browser struct {
 	l       *leader
 	request peer.Request
 	id      mq.QueueID
-	query   browse.Question
+	query   browse.Query
 	began   time.Time
 	found   uint64
 	scanned uint64
@@ -69,7 +69,7 @@ func (b *browser) serve() {
 	for {
 		chunk, msgs, leading := b.captureNext()
 		if !leading {
-			b.request.NotLead()
+			b.request.NotLeader()
 			return
 		}
 		if chunk == nil {
@@ -101,7 +101,7 @@ func (b *browser) serveByDue() {
 	from := uint64(b.query.From)
 	due, leading := b.listRetries(from + b.query.Count + 1)
 	for leading && from < uint64(len(due)) && !b.full() {
-		var chunk *segment.Look
+		var chunk *segment.UncachedRead
 		var msgs []browse.Message
 		chunk, msgs, leading = b.captureRetry(due[from].seq)
 		if chunk != nil {
@@ -116,7 +116,7 @@ func (b *browser) serveByDue() {
 		from++
 	}
 	if !leading {
-		b.request.NotLead()
+		b.request.NotLeader()
 		return
 	}
 	if from >= uint64(len(due)) {
@@ -142,7 +142,7 @@ func (b *browser) listRetries(n uint64) (due []delayed, leading bool) {
 }
 
 // captureRetry is captureNext for one delayed retry. chunk is nil if its delay has ended.
-func (b *browser) captureRetry(seq mq.Seq) (chunk *segment.Look, msgs []browse.Message, leading bool) {
+func (b *browser) captureRetry(seq mq.Seq) (chunk *segment.UncachedRead, msgs []browse.Message, leading bool) {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()
 	if b.l.ended {
@@ -152,7 +152,7 @@ func (b *browser) captureRetry(seq mq.Seq) (chunk *segment.Look, msgs []browse.M
 	if st == nil || q == nil || !st.Live(seq) || !q.d.IsDeferred(seq) {
 		return nil, nil, true
 	}
-	chunk, at, ok := b.l.bodies.Look(uint64(b.id), uint64(seq), false)
+	chunk, at, ok := b.l.bodies.UncachedRead(uint64(b.id), uint64(seq), false)
 	if ok && at != uint64(seq) {
 		chunk.Release()
 		return nil, nil, true
@@ -166,7 +166,7 @@ func (b *browser) failUnreadable(err error) {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()
 	if b.l.ended {
-		b.request.NotLead()
+		b.request.NotLeader()
 		return
 	}
 	b.l.markDamaged(err)
@@ -175,7 +175,7 @@ func (b *browser) failUnreadable(err error) {
 
 // captureNext captures the next messages and their states. chunk is nil if there are none. leading is false
 // if the term has ended.
-func (b *browser) captureNext() (chunk *segment.Look, msgs []browse.Message, leading bool) {
+func (b *browser) captureNext() (chunk *segment.UncachedRead, msgs []browse.Message, leading bool) {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()
 	if b.l.ended {
@@ -185,7 +185,7 @@ func (b *browser) captureNext() (chunk *segment.Look, msgs []browse.Message, lea
 	if st == nil || !b.skip(st, q) {
 		return nil, nil, true
 	}
-	chunk, at, ok := b.l.bodies.Look(uint64(b.id), uint64(b.query.From), b.query.Newest)
+	chunk, at, ok := b.l.bodies.UncachedRead(uint64(b.id), uint64(b.query.From), b.query.Newest)
 	if !ok {
 		return nil, nil, true
 	}
@@ -232,7 +232,7 @@ func describeMessage(st *queue.Queue, q *ledQueue, seq mq.Seq) browse.Message {
 	held := false
 	if q != nil {
 		var leaving bool
-		held, leaving, m.Redelivered = q.d.Standing(seq)
+		held, leaving, m.Redelivered = q.d.DeliveryState(seq)
 		switch {
 		case leaving:
 			m.State = browse.Leaving
@@ -252,12 +252,12 @@ func describeMessage(st *queue.Queue, q *ledQueue, seq mq.Seq) browse.Message {
 }
 
 // read adds the messages that match to the response.
-func (b *browser) read(chunk *segment.Look, msgs []browse.Message) {
+func (b *browser) read(chunk *segment.UncachedRead, msgs []browse.Message) {
 	bare := mq.NewContent("", "", nil, 0)
 	for i := range msgs {
 		m := &msgs[i]
 		m.Content = bare
-		if !b.query.ToldDue {
+		if !b.query.SupportsDue {
 			m.DueMs = 0
 		}
 		if !b.query.Bare {
@@ -273,7 +273,7 @@ func (b *browser) read(chunk *segment.Look, msgs []browse.Message) {
 		if browse.Match(m.Content, b.query.Search) {
 			if b.query.Stored && !b.query.Bare {
 				r := chunk.Record(uint64(m.Seq))
-				m.Content, m.DeadLetter = r.Body, r.Flags&queue.BroughtByBroker != 0
+				m.Content, m.DeadLetter = r.Body, r.Flags&queue.TrustedDeathHeaders != 0
 			}
 			b.found++
 			b.out = m.Append(b.out, b.query.BodyBytes)

@@ -140,7 +140,7 @@ func (cs *consumers) reattach(q *ledQueue, a *peer.Attachment, from mq.NodeID) {
 		q.refused = append(q.refused, refusedConsumer{*a, from})
 		return
 	}
-	q.d.Unread(a.Key, a.UnreadMessages, a.UnreadBytes)
+	q.d.DeductUnread(a.Key, a.UnreadMessages, a.UnreadBytes)
 	if a.Served {
 		q.d.WasServed(a.Key, a.Latest)
 	}
@@ -204,7 +204,7 @@ func (q *ledQueue) findRefused(k dispatch.Key) *refusedConsumer {
 
 // resize changes the prefetch count of an attached or refused consumer.
 func (q *ledQueue) resize(k dispatch.Key, prefetch uint32) {
-	q.d.Resize(k, prefetch)
+	q.d.SetPrefetch(k, prefetch)
 	if r := q.findRefused(k); r != nil {
 		r.Prefetch = prefetch
 	}
@@ -212,7 +212,7 @@ func (q *ledQueue) resize(k dispatch.Key, prefetch uint32) {
 
 // addCredit gives link credit back to an attached or refused consumer.
 func (q *ledQueue) addCredit(k dispatch.Key, messages, bytes int) {
-	q.d.Link(k, messages, bytes)
+	q.d.AddLinkCredit(k, messages, bytes)
 	if r := q.findRefused(k); r != nil {
 		r.UnreadMessages, r.UnreadBytes = max(0, r.UnreadMessages-messages), max(0, r.UnreadBytes-bytes)
 	}

@@ -42,7 +42,7 @@ func (ts *timeouts) noteTimeout(q *ledQueue, timeout uint32) {
 	if timeout == 0 {
 		return
 	}
-	q.d.Time(ts.clock())
+	q.d.SetTime(ts.clock())
 	if q.timeout.shortest == 0 || timeout < q.timeout.shortest {
 		q.timeout.shortest = timeout
 		ts.forget(q) // it may be due sooner
@@ -80,7 +80,7 @@ func (ts *timeouts) arm(q *ledQueue, units uint32) {
 // requeueTimedOut requeues timed-out deliveries, and notifies their nodes before any redelivery.
 func (ts *timeouts) requeueTimedOut(q *ledQueue) {
 	now := ts.clock()
-	q.d.Time(now)
+	q.d.SetTime(now)
 	var taken map[dispatch.Key][]mq.Seq
 	next, waits := q.d.RequeueTimedOut(func(k dispatch.Key, seq mq.Seq) {
 		if taken == nil {

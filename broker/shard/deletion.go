@@ -220,7 +220,7 @@ func (s *Replica) QueueDeleted(rec *meta.Queue) {
 func (ds *deletions) queueDeleted(rec *meta.Queue) {
 	id := rec.ID
 	st, q := ds.state.Queue(id), ds.l.queues[id]
-	if q == nil && st != nil && st.HandsOver() {
+	if q == nil && st != nil && st.HasHandovers() {
 		q = ds.l.ensureQueue(rec)
 	}
 	if q != nil {
@@ -276,7 +276,7 @@ func (ds *deletions) removeLeftovers(id mq.QueueID) {
 	case st == nil:
 	case ds.isStray(view, id):
 		ds.removeStray(id)
-	case view.IsDeleted(id) && ds.l.queues[id] == nil && !st.HandsOver():
+	case view.IsDeleted(id) && ds.l.queues[id] == nil && !st.HasHandovers():
 		ds.removeQueue(id)
 	}
 }
@@ -295,7 +295,7 @@ func (ds *deletions) removeLate(fx *queue.Effects) {
 	for i := range fx.Streamed {
 		note(fx.Streamed[i].Queue)
 	}
-	for _, r := range fx.Regrouped {
+	for _, r := range fx.Relocations {
 		if r.Step != queue.Left {
 			note(r.Queue)
 		}

@@ -122,7 +122,7 @@ func (dv *deliveries) flush(out *output) {
 		return
 	}
 	dv.frameBytes = max(bytes, dv.frameBytes-dv.frameBytes/8)
-	dv.lane.Give(out.node, out.frame)
+	dv.lane.SendOwned(out.node, out.frame)
 	out.Sent(out.messages, bytes)
 	out.frame, out.messages = nil, 0
 }
@@ -144,7 +144,7 @@ func (dv *deliveries) dispatchQueue(q *ledQueue) {
 		return // touched when it is here again, or purged
 	}
 	if q.timeout.shortest > 0 {
-		q.d.Time(dv.l.timeouts.clock())
+		q.d.SetTime(dv.l.timeouts.clock())
 	}
 	if q.returning.unchecked {
 		dv.l.returns.checkDeliveryLimit(q, st)
@@ -181,7 +181,7 @@ func (dv *deliveries) deliverReady(q *ledQueue, st *queue.Queue, now int64) {
 		if dv.flow.AnyClosed() && dv.throttleNextConsumer(q, st) {
 			continue
 		}
-		if paged && q.d.Able() && !dv.isHeadInMemory(q, st) {
+		if paged && q.d.CanDeliver() && !dv.isHeadInMemory(q, st) {
 			break // touched when it is
 		}
 		seq, k, noAck, redelivered, ok := q.d.Next(st, st.HighWater())
@@ -191,7 +191,7 @@ func (dv *deliveries) deliverReady(q *ledQueue, st *queue.Queue, now int64) {
 		}
 		rec := mustExist(dv.bodies.Peek(uint64(q.id), uint64(seq))) // nothing is dropped before deliver has copied it
 		if expired(rec.ExpiryMs, now, redelivered) {
-			q.d.Link(k, 1, 0) // picked for it, but not sent
+			q.d.AddLinkCredit(k, 1, 0) // picked for it, but not sent
 			if !dv.l.expiries.expire(q, k, seq) {
 				break
 			}
@@ -359,7 +359,7 @@ func (dv *deliveries) reserve(q *ledQueue, st *queue.Queue) {
 		dv.l.proposer.Add(proposer.Part{Ops: queue.AppendReserve(nil, q.id, want), Own: true, Idle: !needed})
 	} else if needed && q.mark.idle {
 		q.mark.idle = false
-		dv.l.proposer.HurryOwn()
+		dv.l.proposer.ExpediteOwn()
 	}
 }
 
@@ -383,9 +383,9 @@ func (dv *deliveries) newDispatcher(q *ledQueue) *dispatch.Queue {
 	}
 	usual := q.rules.Priorities.Rank(0, 0)
 	return dispatch.NewRanked(arguments.SingleActive(q.rec), dispatch.Ranks{
-		N: int(q.rules.Priorities.Max) + 1, Usual: usual,
+		N: int(q.rules.Priorities.Max) + 1, Default: usual,
 		Of: func(seq mq.Seq) uint8 {
-			if flags, priority, ok := dv.bodies.Mark(uint64(q.id), uint64(seq)); ok {
+			if flags, priority, ok := dv.bodies.FlagsAndPriority(uint64(q.id), uint64(seq)); ok {
 				return q.rules.Priorities.Rank(flags, priority)
 			}
 			return usual // gone, so it is never looked for
@@ -401,7 +401,7 @@ func (dv *deliveries) rankAll(q *ledQueue, st *queue.Queue) {
 	}
 	if dv.prioritized[q.id] {
 		for seq, ok := st.Next(1); ok; seq, ok = st.Next(seq + 1) {
-			flags, priority, _ := dv.bodies.Mark(uint64(q.id), uint64(seq))
+			flags, priority, _ := dv.bodies.FlagsAndPriority(uint64(q.id), uint64(seq))
 			q.d.Enqueued(seq, q.rules.Priorities.Rank(flags, priority))
 		}
 	}

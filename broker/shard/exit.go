@@ -185,9 +185,9 @@ func removalReason(why address.Reason) mq.Removal {
 	switch why {
 	case address.TimedOut:
 		return mq.Expired
-	case address.TooMany:
+	case address.MaxLength:
 		return mq.OverLength
-	case address.TooOften:
+	case address.DeliveryLimit:
 		return mq.OverDelivered
 	}
 	return mq.Discarded
@@ -203,7 +203,7 @@ func (xs *exits) revoke(q *ledQueue, stays func(x exit) bool) {
 			continue
 		}
 		e.limits--
-		if x.why == address.TooOften {
+		if x.why == address.DeliveryLimit {
 			xs.l.returns.restore(q, x.seq)
 		} else {
 			q.d.Keep(x.seq)
@@ -291,7 +291,7 @@ func (xs *exits) logRemoval(q *meta.Queue, why mq.Removal, count uint64) {
 // withdrawRefused withdraws a refused message for dead-lettering, unless it is checked out.
 func (xs *exits) withdrawRefused(q *ledQueue, seq mq.Seq) {
 	if !q.d.Held(seq) {
-		xs.withdraw(q, seq, address.TooMany)
+		xs.withdraw(q, seq, address.MaxLength)
 	}
 }
 

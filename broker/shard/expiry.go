@@ -65,7 +65,7 @@ func (ex *expiries) removeHeads(q *ledQueue, st *queue.Queue, nowMs int64) {
 	}
 	// A consumer that still has credit waits for the commit of the high-water mark or for its node's
 	// window, and will take the ready messages.
-	deliverable := q.d.Able() || q.d.ThrottledTakeAll(st.Count())
+	deliverable := q.d.CanDeliver() || q.d.ThrottledTakeAll(st.Count())
 	soonestMs := ex.expireHeads(q, st, nowMs, deliverable, &over)
 	for over.any() && !deliverable && ex.l.lengths.dropHead(q, st, &over) {
 		soonestMs = ex.expireHeads(q, st, nowMs, deliverable, &over)

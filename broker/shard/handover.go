@@ -42,7 +42,7 @@ func (hs *handovers) Propose(ops []byte) { hs.l.proposer.Propose(ops) }
 func (hs *handovers) Lease() bool { return hs.log.Lease() }
 
 // Ended implements handover.Shard.
-func (hs *handovers) Ended(x *handover.Letter, how handover.Outcome) {
+func (hs *handovers) Ended(x *handover.Transfer, how handover.Outcome) {
 	why := mq.Moved
 	switch {
 	case x.Why == address.Copied:
@@ -66,7 +66,7 @@ func (hs *handovers) Ended(x *handover.Letter, how handover.Outcome) {
 }
 
 // Blocked implements handover.Shard.
-func (hs *handovers) Blocked(x *handover.Letter) {
+func (hs *handovers) Blocked(x *handover.Transfer) {
 	if x.Why == address.Moved {
 		hs.l.moves.finishMessage(messageKey{x.Source, x.Seq}, peer.MessageWaits)
 	}

@@ -21,9 +21,9 @@ type internalQueues struct{ featureBase }
 // dispatchQueue releases the due messages of an internal queue, or trims its history.
 func (iq *internalQueues) dispatchQueue(q *ledQueue, st *queue.Queue) {
 	switch q.rec.Role {
-	case meta.KeepsDelayed:
+	case meta.RoleDelayed:
 		iq.releaseDue(q, st)
-	case meta.KeepsRecent:
+	case meta.RoleRecentHistory:
 		iq.trimHistory(q, st)
 	}
 	iq.l.requests.remove(q.id, listRequest, func(r request) bool { return r.detail.(func() bool)() })
@@ -32,15 +32,15 @@ func (iq *internalQueues) dispatchQueue(q *ledQueue, st *queue.Queue) {
 
 func (iq *internalQueues) serveRequest(a peer.Request, kind byte, rec *meta.Queue, p *fields.Reader) {
 	switch {
-	case kind == peer.CallDelayed && rec.Role == meta.KeepsDelayed:
+	case kind == peer.CallDelayed && rec.Role == meta.RoleDelayed:
 		iq.listDelayed(a, rec, p)
-	case kind == peer.CallCancelDelayed && rec.Role == meta.KeepsDelayed:
+	case kind == peer.CallCancelDelayed && rec.Role == meta.RoleDelayed:
 		iq.cancelDelayed(a, rec, p)
-	case kind == peer.CallNextDue && rec.Role == meta.KeepsDelayed:
+	case kind == peer.CallNextDue && rec.Role == meta.RoleDelayed:
 		iq.listNextDue(a, rec)
-	case kind == peer.CallSendDelayed && rec.Role == meta.KeepsDelayed:
+	case kind == peer.CallSendDelayed && rec.Role == meta.RoleDelayed:
 		iq.sendDelayed(a, rec, p)
-	case kind == peer.CallRecent && rec.Role == meta.KeepsRecent:
+	case kind == peer.CallRecent && rec.Role == meta.RoleRecentHistory:
 		iq.listRecent(a, rec)
 	default:
 		a.Fail(peer.ErrFrame)
@@ -182,7 +182,7 @@ func (iq *internalQueues) listDelayed(a peer.Request, rec *meta.Queue, p *fields
 			if q.d.Held(seq) {
 				continue
 			}
-			if !iq.bodies.Here(uint64(q.id), uint64(seq)) {
+			if !iq.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seq)) {
 				from = seq
 				return false
 			}
@@ -225,7 +225,7 @@ func (iq *internalQueues) listNextDue(a peer.Request, rec *meta.Queue) {
 			if !st.Live(seq) || q.d.Held(seq) {
 				continue // it was removed or released meanwhile
 			}
-			if !iq.bodies.Here(uint64(q.id), uint64(seq)) {
+			if !iq.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seq)) {
 				return false
 			}
 			out = iq.appendDelayed(out, q, seq)
@@ -282,7 +282,7 @@ func (iq *internalQueues) cancelDelayed(a peer.Request, rec *meta.Queue, p *fiel
 
 // applySettled responds to the cancellations of the messages first..last.
 func (iq *internalQueues) applySettled(q *ledQueue, first, last mq.Seq) {
-	if q.rec.Role == meta.KeepsDelayed {
+	if q.rec.Role == meta.RoleDelayed {
 		settled := func(r request) bool { return first <= mq.Seq(r.key) && mq.Seq(r.key) <= last }
 		iq.l.requests.respond(q.id, cancelRequest, settled, func(a peer.Request) { a.OK(fields.AppendBool(nil, true)) })
 	}
@@ -333,7 +333,7 @@ func (iq *internalQueues) listRecent(a peer.Request, rec *meta.Queue) {
 	size := 0
 	iq.list(q, a, func() bool {
 		for ; len(seqs) > 0 && size <= historyBytesMax; seqs = seqs[1:] {
-			if !iq.bodies.Here(uint64(q.id), uint64(seqs[0])) {
+			if !iq.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seqs[0])) {
 				return false
 			}
 			if r, ok := iq.bodies.Get(uint64(q.id), uint64(seqs[0])); ok { // not gone meanwhile

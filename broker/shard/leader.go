@@ -31,7 +31,7 @@ type leader struct {
 	requests  requestTable
 	tokens    uint64 // the last token of a purge or a conditional deletion
 	proposer  *proposer.Proposer
-	sender    *handover.Courier
+	sender    *handover.Sender
 
 	features   []feature // all of the following
 	intake     *intake
@@ -268,7 +268,7 @@ func (l *leader) ensureQueue(rec *meta.Queue) *ledQueue {
 		q.mark.proposed = st.HighWater()
 	}
 	l.queues[rec.ID] = q
-	if st != nil && st.HandsOver() {
+	if st != nil && st.HasHandovers() {
 		l.handovers.withdrawLeaving(q, st)
 	}
 	if l.arrivals.arrivedAt(q) != 0 {
@@ -279,7 +279,7 @@ func (l *leader) ensureQueue(rec *meta.Queue) *ledQueue {
 		l.statistics.count(rec.ID, queueCount{}) // statistics.start may have counted it as a client's queue
 	}
 	l.statistics.markChanged(q)
-	if st != nil && st.Noted() {
+	if st != nil && st.HasNotes() {
 		l.returns.inherit(q, st)
 	}
 	l.moves.inherit(q)
@@ -325,8 +325,8 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 	for i := range fx.Moving {
 		l.moves.applyMoving(&fx.Moving[i])
 	}
-	for i := range fx.Regrouped {
-		l.regroups.applyStep(&fx.Regrouped[i])
+	for i := range fx.Relocations {
+		l.regroups.applyStep(&fx.Relocations[i])
 	}
 	for i := range fx.Reserved {
 		l.touchID(fx.Reserved[i].Queue)
@@ -406,7 +406,7 @@ func (l *leader) activateQueue(rec *meta.Queue) {
 	expiryMs, known := l.bodies.Expiry(uint64(rec.ID), uint64(seq))
 	// With priorities there are other heads than the lowest seq.
 	heads := l.prioritized[rec.ID] && arguments.RulesOf(rec).Priorities.Max > 0
-	if !known || expiryMs != 0 || arguments.RulesOf(rec).DropsHead() || heads || rec.Role != meta.ClientQueue || st.Noted() || st.HandsOver() || l.state.AnyLeaves(rec.ID) {
+	if !known || expiryMs != 0 || arguments.RulesOf(rec).DropsHead() || heads || rec.Role != meta.ClientQueue || st.HasNotes() || st.HasHandovers() || l.state.HasMoves(rec.ID) {
 		l.touch(l.ensureQueue(rec))
 	}
 }

@@ -23,7 +23,9 @@ type queueLength struct {
 }
 
 // BodySense selects the data that leaders need about messages on disk.
-func BodySense() segment.Sense { return segment.Sense{Weigh: bodySize32, Flags: queue.StatesPriority} }
+func BodySense() segment.IndexOptions {
+	return segment.IndexOptions{Weigh: bodySize32, Flags: queue.ExplicitPriority}
+}
 
 // bodySize32 returns the size that counts against a byte limit: the body without the properties.
 func bodySize32(content []byte) uint32 { return uint32(len(mq.Content(content).Body())) }
@@ -126,7 +128,7 @@ func limitsOf(r arguments.Rules) limits {
 	if !r.Refuse {
 		return limits{messages: -1, bytes: -1}
 	}
-	return limits{r.MaxLength, r.MaxBytes, r.Bury}
+	return limits{r.MaxLength, r.MaxBytes, r.DeadLetterRefused}
 }
 
 // declaredLimits returns the limits set by the queue's arguments. A policy can only make them stricter.
@@ -181,7 +183,7 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 			}
 			// The queue already has a handover that is resent after an unknown outcome. A refusal would make its
 			// source resend it forever, or keep it.
-			if st := ll.state.Queue(id); st != nil && st.Took(&op) {
+			if st := ll.state.Queue(id); st != nil && st.AlreadyAccepted(&op) {
 				continue
 			}
 			// A link keeps a refused message and retries it, so a dead letter would be a second copy.
@@ -313,7 +315,7 @@ func (ll *lengthLimits) dropHead(q *ledQueue, st *queue.Queue, over *excess) boo
 	if !ok || ll.l.exits.isThrottled(q) {
 		return false
 	}
-	ll.l.exits.withdrawOverLimit(q, seq, address.TooMany)
+	ll.l.exits.withdrawOverLimit(q, seq, address.MaxLength)
 	over.subtract(q, seq)
 	return true
 }

@@ -102,7 +102,7 @@ func (mv *moves) withdraw(q *ledQueue, job *moveJob, deletes bool) (free []mq.Se
 	st := mv.state.Queue(q.id)
 	for i, seq := range job.seqs {
 		at := messageKey{q.id, seq}
-		x := mv.l.sender.Letter(q.id, seq)
+		x := mv.l.sender.Lookup(q.id, seq)
 		leaves := !deletes && x != nil && x.Why == address.Moved && mv.waiting[at] == nil
 		switch {
 		case st == nil || !st.Live(seq):
@@ -181,7 +181,7 @@ func (mv *moves) inherit(q *ledQueue) {
 // isMoving reports whether a move has withdrawn a message of a queue. Unlike a dead letter, that message
 // returns if its destination does not take it, so it would not outlive the queue.
 func (mv *moves) isMoving(id mq.QueueID) bool {
-	for x := range mv.l.sender.Letters(id) {
+	for x := range mv.l.sender.Transfers(id) {
 		if x.Why == address.Moved {
 			return true
 		}
@@ -192,13 +192,13 @@ func (mv *moves) isMoving(id mq.QueueID) bool {
 // moveOutcome converts the outcome of a handover to its code in a response.
 func moveOutcome(how handover.Outcome) byte {
 	return [...]byte{
-		handover.Arrived: peer.MessageMoved, handover.Nowhere: peer.MessageLost, handover.Refused: peer.MessageRefused, handover.Missing: peer.MessageGone,
+		handover.Arrived: peer.MessageMoved, handover.Unroutable: peer.MessageLost, handover.Refused: peer.MessageRefused, handover.Missing: peer.MessageGone,
 	}[how]
 }
 
 // proposeCancel cancels a message's move. It also raises the high-water mark, because the message may be
 // delivered before the next leader knows.
-func (mv *moves) proposeCancel(x *handover.Letter, how handover.Outcome) {
+func (mv *moves) proposeCancel(x *handover.Transfer, how handover.Outcome) {
 	seqs := []mq.Seq{x.Seq}
 	mv.outcomes[messageKey{x.Source, x.Seq}] = moveOutcome(how)
 	ops := queue.AppendReserve(nil, x.Source, x.Seq)
@@ -253,7 +253,7 @@ func (mv *moves) finishMessage(at messageKey, outcome byte) {
 }
 
 // finishCopy records the outcome of a copy.
-func (mv *moves) finishCopy(x *handover.Letter, how handover.Outcome) {
+func (mv *moves) finishCopy(x *handover.Transfer, how handover.Outcome) {
 	if job := mv.active[x.To.Copy]; job != nil {
 		job.setOutcome(x.Seq, moveOutcome(how))
 		mv.respondIfDone(job)

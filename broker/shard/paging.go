@@ -52,7 +52,7 @@ func (s *Replica) Damaged() error {
 func (s *Replica) newBodies() (bodies *segment.Store) {
 	if s.folder == nil {
 		bodies = segment.NewStore(bodySize32)
-		bodies.CountIn(s.budget.Account(budget.MemoryQueues))
+		bodies.SetAccount(s.budget.Account(budget.MemoryQueues))
 	} else {
 		bodies = s.folder.NewStore(bodyOwner{s})
 	}
@@ -61,12 +61,12 @@ func (s *Replica) newBodies() (bodies *segment.Store) {
 }
 
 // StopWaiting permanently stops Apply from waiting for the disk, because closing the replica waits for Apply.
-func (s *Replica) Hurry() {
+func (s *Replica) StopWaiting() {
 	if s.folder != nil {
-		s.folder.Hurry()
+		s.folder.CancelWaits()
 	}
 	if s.streams != nil {
-		s.streams.Hurry()
+		s.streams.StopRetries()
 	}
 }
 
@@ -88,7 +88,7 @@ func (s *Replica) Close() {
 // isHeadInMemory reports whether the next message is in memory, or there is none.
 func (c *core) isHeadInMemory(q *ledQueue, st *queue.Queue) bool {
 	seq, ok := q.d.First(st)
-	return !ok || c.bodies.Here(uint64(q.id), uint64(seq))
+	return !ok || c.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seq))
 }
 
 // scanBodies calls visit for every message of a queue, and then sets known. If some are on disk, it

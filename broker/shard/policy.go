@@ -56,7 +56,7 @@ func (ps *policies) adopt(q *ledQueue, rec *meta.Queue) {
 	old := q.rules
 	q.rec, q.rules = rec, arguments.RulesOf(rec)
 	ps.l.exits.revoke(q, func(x exit) bool {
-		if st := ps.state.Queue(q.id); x.why == address.TooOften {
+		if st := ps.state.Queue(q.id); x.why == address.DeliveryLimit {
 			return st == nil || !q.rules.Exhausted(st.Note(x.seq).Failed)
 		}
 		return old.MaxLength != q.rules.MaxLength || old.MaxBytes != q.rules.MaxBytes || q.rules.Refuse
@@ -145,7 +145,7 @@ func (ps *policies) markLate(confirmation uint64) {
 	ps.slog.Warn("cannot confirm that the metadata is current; dropping and dead-lettering of messages are paused", "queues", len(ps.waiting))
 	for q := range ps.waiting {
 		if ps.l.queues[q.id] == q {
-			ps.l.exits.revoke(q, func(x exit) bool { return x.why == address.TooMany })
+			ps.l.exits.revoke(q, func(x exit) bool { return x.why == address.MaxLength })
 			ps.l.touch(q)
 		}
 	}

@@ -16,11 +16,11 @@ import (
 // isolatedLane is the lane of a node without peers.
 type isolatedLane struct{ peer.Lane }
 
-func (isolatedLane) Self() mq.NodeID              { return "node" }
-func (isolatedLane) Send(mq.NodeID, []byte) bool  { return false }
-func (isolatedLane) Peers() []mq.NodeID           { return nil }
-func (isolatedLane) Dead(mq.NodeID) bool          { return false }
-func (isolatedLane) Away(mq.NodeID) time.Duration { return 0 }
+func (isolatedLane) Self() mq.NodeID                         { return "node" }
+func (isolatedLane) Send(mq.NodeID, []byte) bool             { return false }
+func (isolatedLane) Peers() []mq.NodeID                      { return nil }
+func (isolatedLane) Dead(mq.NodeID) bool                     { return false }
+func (isolatedLane) DisconnectedFor(mq.NodeID) time.Duration { return 0 }
 
 // racingHost changes its metadata immediately after confirming them.
 type racingHost struct {

@@ -300,7 +300,7 @@ func (sc *statistics) bytesOf(id mq.QueueID, st peer.QueueStat, sampleSize int) 
 		sample := q.d.FirstHeld(sampleSize)
 		for _, seq := range sample {
 			b.Unacked += uint64(sc.bodies.WeightOf(uint64(id), uint64(seq)))
-			if _, away := sc.bodies.Away(uint64(id), uint64(seq)); !away {
+			if _, away := sc.bodies.PagedOutSize(uint64(id), uint64(seq)); !away {
 				b.UnackedInMemory++
 			}
 		}
@@ -446,7 +446,7 @@ func readTimestamp(c mq.Content) Head {
 
 // headOf returns the head of a queue whose first message is seq. readHeads reads an unknown one from disk.
 func (sc *statistics) headOf(id mq.QueueID, seq mq.Seq) Head {
-	if rec, ok := sc.bodies.Glance(uint64(id), uint64(seq)); ok {
+	if rec, ok := sc.bodies.PeekNoTouch(uint64(id), uint64(seq)); ok {
 		return readTimestamp(rec.Body)
 	}
 	h := &sc.heads
@@ -469,7 +469,7 @@ func (sc *statistics) readHeads() {
 	for h := &sc.heads; !h.reading && len(h.wanted) > 0; h.wanted = h.wanted[1:] {
 		id := h.wanted[0]
 		seq := h.of[id].seq
-		if _, away := sc.bodies.Away(uint64(id), uint64(seq)); !away {
+		if _, away := sc.bodies.PagedOutSize(uint64(id), uint64(seq)); !away {
 			delete(h.of, id)
 			continue
 		}

@@ -30,10 +30,10 @@ const (
 
 var (
 	// ErrNotLeader is returned if another node leads the group, or may lead it.
-	ErrNotLead = errors.New("another node is the leader of the queue's group")
-	errBusy    = errors.New("the queue has dead-lettered or moved messages that have not reached their target queues")
-	errNotAway = errors.New("the queue was deleted, or a later move has begun")
-	errTooLong = errors.New("the queue has a message that is too large to move to another group")
+	ErrNotLeader = errors.New("another node is the leader of the queue's group")
+	errBusy      = errors.New("the queue has dead-lettered or moved messages that have not reached their target queues")
+	errNotAway   = errors.New("the queue was deleted, or a later move has begun")
+	errTooLong   = errors.New("the queue has a message that is too large to move to another group")
 )
 
 // regroups relocates queues out of this group and into it.
@@ -95,9 +95,9 @@ func (s *Replica) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq,
 		s.mu.Lock()
 		if s.lead == nil {
 			s.mu.Unlock()
-			return nil, 0, ErrNotLead
+			return nil, 0, ErrNotLeader
 		}
-		l, at, ok := s.bodies.Look(uint64(id), uint64(seq), false)
+		l, at, ok := s.bodies.UncachedRead(uint64(id), uint64(seq), false)
 		s.mu.Unlock()
 		if !ok {
 			return messages, seq, nil
@@ -133,14 +133,14 @@ func (s *Replica) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq,
 
 // Pause stops the deliveries of a queue until Unpause.
 func (s *Replica) Pause(id mq.QueueID) error {
-	err := ErrNotLead
+	err := ErrNotLeader
 	s.withLeader(func(l *leader) { err = l.regroups.pause(id) })
 	return err
 }
 
 func (rg *regroups) pause(id mq.QueueID) error {
 	if !rg.l.opened || rg.leaving[id] != nil {
-		return ErrNotLead
+		return ErrNotLeader
 	}
 	rg.leaving[id] = make(chan []byte, 1)
 	rg.l.requests.retryGets(id, nil)
@@ -148,7 +148,7 @@ func (rg *regroups) pause(id mq.QueueID) error {
 }
 
 // Unpause ends Pause. A queue that is away stays away until the metadata show its group.
-func (s *Replica) GoOn(id mq.QueueID) { s.withLeader(func(l *leader) { l.regroups.unpause(id) }) }
+func (s *Replica) Unpause(id mq.QueueID) { s.withLeader(func(l *leader) { l.regroups.unpause(id) }) }
 
 func (rg *regroups) unpause(id mq.QueueID) {
 	if rg.leaving[id] == nil {
@@ -165,7 +165,7 @@ func (rg *regroups) unpause(id mq.QueueID) {
 // the queue may be away or not: the metadata decide.
 func (s *Replica) Leave(ctx context.Context, id mq.QueueID, attempt uint64) (state []byte, err error) {
 	for {
-		done, err := (<-chan []byte)(nil), ErrNotLead
+		done, err := (<-chan []byte)(nil), ErrNotLeader
 		s.withLeader(func(l *leader) { done, err = l.regroups.tryLeave(id, attempt) })
 		if err != nil {
 			return nil, err
@@ -174,7 +174,7 @@ func (s *Replica) Leave(ctx context.Context, id mq.QueueID, attempt uint64) (sta
 			select {
 			case state, leading := <-done:
 				if !leading {
-					return nil, ErrNotLead
+					return nil, ErrNotLeader
 				}
 				if state == nil {
 					return nil, errNotAway
@@ -198,7 +198,7 @@ func (s *Replica) Leave(ctx context.Context, id mq.QueueID, attempt uint64) (sta
 func (rg *regroups) tryLeave(id mq.QueueID, attempt uint64) (done <-chan []byte, err error) {
 	switch {
 	case rg.leaving[id] == nil:
-		return nil, ErrNotLead
+		return nil, ErrNotLeader
 	case !rg.canLeave(id):
 		return nil, nil
 	case rg.state.Queue(id) != nil && len(rg.state.AppendQueue(nil, id, 0)) > placedBytesMax:
@@ -219,7 +219,7 @@ func (rg *regroups) canLeave(id mq.QueueID) bool {
 	}
 	q := rg.l.queues[id]
 	st := rg.state.Queue(id)
-	return !rg.state.AnyLeaves(id) && (st == nil || !st.HandsOver()) && (q == nil || q.d.Withdrawn() == 0 && q.returning.of.Len() == 0 && !q.deletion.begun)
+	return !rg.state.HasMoves(id) && (st == nil || !st.HasHandovers()) && (q == nil || q.d.Withdrawn() == 0 && q.returning.of.Len() == 0 && !q.deletion.begun)
 }
 
 // serveStep proposes a step of a queue's move to this group. Requests and steps may be repeated.
@@ -238,7 +238,7 @@ func (rg *regroups) serveStep(a peer.Request, id mq.QueueID, p *fields.Reader) {
 
 // encodeDeparture encodes the queue of an Away step for a queue.Arrive; nil if the queue is not away. The
 // state is that after the whole entry, whose later parts may have deleted the queue.
-func (rg *regroups) encodeDeparture(r *queue.Regrouped) []byte {
+func (rg *regroups) encodeDeparture(r *queue.RelocationResult) []byte {
 	st := rg.state.Queue(r.Queue)
 	if !r.Done || st == nil || !st.Away() {
 		return nil
@@ -251,7 +251,7 @@ func (rg *regroups) encodeDeparture(r *queue.Regrouped) []byte {
 }
 
 // applyStep handles a committed step of a queue's move.
-func (rg *regroups) applyStep(r *queue.Regrouped) {
+func (rg *regroups) applyStep(r *queue.RelocationResult) {
 	switch r.Step {
 	case queue.Away:
 		defer rg.resolveAway(r.Queue) // the metadata may already show that it stays
@@ -279,17 +279,17 @@ func (rg *regroups) applyStep(r *queue.Regrouped) {
 		if rec := rg.assignedQueue(r.Queue); r.Step == queue.Arrive && r.Done && rec != nil && !rg.state.Queue(r.Queue).Arriving() {
 			rg.l.touch(rg.l.ensureQueue(rec)) // see endLostArrival: no change of the metadata follows
 		}
-		want := queue.Regrouped{Queue: r.Queue, Attempt: r.Attempt, Step: r.Step, Done: true}
+		want := queue.RelocationResult{Queue: r.Queue, Attempt: r.Attempt, Step: r.Step, Done: true}
 		rg.l.requests.respond(r.Queue, stepRequest, func(a request) bool { return a.detail == want }, func(a peer.Request) { a.OK(fields.AppendBool(nil, r.Done)) })
 	}
 }
 
 // QueueRelocated is called when the metadata show the end of a queue's move from or to this group.
-func (s *Replica) Regrouped(c *meta.QueueRegrouped) {
+func (s *Replica) QueueRelocated(c *meta.QueueRelocated) {
 	s.withLeader(func(l *leader) { l.regroups.queueRelocated(c) })
 }
 
-func (rg *regroups) queueRelocated(c *meta.QueueRegrouped) {
+func (rg *regroups) queueRelocated(c *meta.QueueRelocated) {
 	if rec := rg.residentQueue(rg.host.View(), c.Queue.ID); rec != nil && c.From != rg.group {
 		rg.l.touch(rg.l.ensureQueue(rec))
 	} else {
@@ -331,7 +331,7 @@ func (rg *regroups) resolveAway(id mq.QueueID) {
 	default:
 		rg.l.requests.retryGets(id, nil)
 		rg.l.forgetQueue(id)
-		if !st.Bare() {
+		if !st.IsBare() {
 			rg.l.proposer.Propose(queue.AppendStep(nil, queue.Left, id, st.Attempt(), nil))
 		}
 		rg.reopen(id)
@@ -381,7 +381,7 @@ func (c *core) isStray(v *meta.View, id mq.QueueID) bool {
 
 // start fences the queues that are away, until the leader knows whether they stay.
 func (rg *regroups) start() {
-	rg.state.EachWandered(func(q *queue.Queue) {
+	rg.state.EachRelocated(func(q *queue.Queue) {
 		if q.Away() {
 			rg.fenced[q.ID()] = true
 		}
@@ -391,7 +391,7 @@ func (rg *regroups) start() {
 // resolveAllAway calls resolveAway for all queues, and looks for queues whose departure was lost. It is
 // called by a new leader and by Sweep.
 func (rg *regroups) resolveAllAway() {
-	rg.state.EachWandered(func(q *queue.Queue) { rg.resolveAway(q.ID()) })
+	rg.state.EachRelocated(func(q *queue.Queue) { rg.resolveAway(q.ID()) })
 	if len(rg.findLostDepartures(rg.host.View())) > 0 {
 		go rg.endLostDepartures() // ends after peer.ChangeWait at the latest
 	}

@@ -16,7 +16,7 @@ func (s *Replica) Serve(a peer.Request, kind byte, p *fields.Reader) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.lead == nil {
-		a.NotLead()
+		a.NotLeader()
 		return
 	}
 	s.lead.receiveRequest(a, kind, p)
@@ -232,7 +232,7 @@ func (t requestTable) retryGets(id mq.QueueID, match func(request) bool) {
 // failAll redirects all requests to the next leader.
 func (t requestTable) failAll() {
 	for slot := range t {
-		t.respond(slot.queue, slot.kind, nil, peer.Request.NotLead)
+		t.respond(slot.queue, slot.kind, nil, peer.Request.NotLeader)
 	}
 }
 

@@ -122,7 +122,7 @@ func (r *bareShard) content(t testing.TB) string {
 			eventually(t, "a message to be loaded", func() bool {
 				r.mu.Lock() // the message may be paged out again after the unlock
 				defer r.mu.Unlock()
-				if r.damaged == nil && !r.bodies.Here(uint64(id), uint64(seq)) {
+				if r.damaged == nil && !r.bodies.ResidentOrPrefetch(uint64(id), uint64(seq)) {
 					return false
 				}
 				rec, there = r.bodies.Get(uint64(id), uint64(seq))
@@ -219,12 +219,12 @@ func TestLinkedSnapshotDoesNoBodyIO(t *testing.T) {
 
 // transferSnapshot copies a snapshot to another store, as a follower does when it installs one.
 func transferSnapshot(in *snapshot.Reader, to *snapshot.Store) (id string, err error) {
-	a, err := to.Arrive(in.Files(), func(int64) error { return nil })
+	a, err := to.StartReceive(in.Files(), func(int64) error { return nil })
 	if err != nil {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, a.Close(err == nil)) }()
-	for _, l := range a.Lacks() {
+	for _, l := range a.Missing() {
 		b := make([]byte, l.Bytes-l.From)
 		f, err := in.OpenFile(l.Index)
 		if err != nil {
@@ -236,7 +236,7 @@ func transferSnapshot(in *snapshot.Reader, to *snapshot.Store) (id string, err e
 		}
 	}
 	meta := in.Meta()
-	if err := a.KeepState(in, meta.Size); err != nil {
+	if err := a.WriteState(in, meta.Size); err != nil {
 		return "", err
 	}
 	state, err := a.Offer(meta.Index, meta.Term)

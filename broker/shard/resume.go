@@ -249,7 +249,7 @@ func (rs *resumes) registerIncarnation(from mq.NodeID, incarnation mq.Incarnatio
 			delete(rs.nodeOf, old)
 			delete(rs.suspendedAt, old)
 			for _, q := range rs.l.queues {
-				q.d.Rename(old, incarnation)
+				q.d.RenameIncarnation(old, incarnation)
 			}
 		default:
 			rs.dropIncarnation(old)
@@ -336,7 +336,9 @@ func (rs *resumes) suspend(id mq.NodeID) {
 }
 
 // isNodeLost reports whether a node has ended, or is unreachable by any route.
-func (c *core) isNodeLost(id mq.NodeID) bool { return c.lane.Away(id) >= lostWait || c.lane.Dead(id) }
+func (c *core) isNodeLost(id mq.NodeID) bool {
+	return c.lane.DisconnectedFor(id) >= lostWait || c.lane.Dead(id)
+}
 
 // stopAwaitingLost stops waiting for the reports of lost nodes.
 func (rs *resumes) stopAwaitingLost() {

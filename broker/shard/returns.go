@@ -164,7 +164,7 @@ func (rt *returns) applyReturned(r *queue.Returned) {
 	}
 	q.returning.remove(r.Seq)
 	if q.rules.Exhausted(r.Failed) { // a policy's limit may have gone meanwhile
-		rt.l.exits.withdrawOverLimit(q, r.Seq, address.TooOften)
+		rt.l.exits.withdrawOverLimit(q, r.Seq, address.DeliveryLimit)
 	} else {
 		rt.restore(q, r.Seq)
 	}
@@ -203,7 +203,7 @@ func (rt *returns) checkDeliveryLimit(q *ledQueue, st *queue.Queue) {
 	q.returning.unchecked = false
 	st.EachNote(func(seq mq.Seq, n queue.Note) {
 		if !n.Buried && q.rules.Exhausted(n.Failed) && !q.d.Held(seq) {
-			rt.l.exits.withdrawOverLimit(q, seq, address.TooOften)
+			rt.l.exits.withdrawOverLimit(q, seq, address.DeliveryLimit)
 		}
 	})
 }

@@ -148,7 +148,7 @@ func (s *Replica) Apply(batch []peer.LogEntry) {
 		return
 	}
 	if s.folder != nil {
-		s.folder.Ease() // waits while bodies far exceed their memory limit: a replay is faster than the disk
+		s.folder.WaitForPageOut() // waits while bodies far exceed their memory limit: a replay is faster than the disk
 	}
 	if s.streams != nil {
 		defer s.streams.Write() // after the unlock, while the entries' memory is still valid
@@ -210,12 +210,12 @@ func (s *Replica) flushEffectsLocked() {
 // awaitPagerLocked waits without mu while bodies far exceed their memory limit. Consumers first get
 // the messages that are still in memory.
 func (s *Replica) awaitPagerLocked() {
-	if s.folder == nil || s.streams != nil || !s.folder.Full() {
+	if s.folder == nil || s.streams != nil || !s.folder.OverLimit() {
 		return
 	}
 	s.respondLocked()
 	s.mu.Unlock()
-	s.folder.Ease()
+	s.folder.WaitForPageOut()
 	s.lockForTerm(s.batchTerm)
 }
 
@@ -268,7 +268,7 @@ func (s *Replica) storeBodiesLocked() {
 		r := &s.fx.Settled[i]
 		s.bodies.Drop(uint64(r.Queue), uint64(r.First), uint64(r.Last))
 	}
-	for _, r := range s.fx.Regrouped {
+	for _, r := range s.fx.Relocations {
 		// The store keeps an empty queue's last chunk for its next message, and this group gets none.
 		if q := s.state.Queue(r.Queue); q != nil && q.Away() && q.Count() == 0 {
 			s.bodies.DropQueue(uint64(r.Queue))

@@ -65,17 +65,17 @@ func (s *Replica) Capture() (*backup.Capture, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.lead == nil || !s.log.Lease() {
-		return nil, backup.ErrNotLead
+		return nil, backup.ErrNotLeader
 	}
 	if err := s.checkStateLocked(); err != nil {
 		return nil, err
 	}
 	if s.streams != nil {
-		return backup.OfStreams(s.applied, s.streams.Export()), nil
+		return backup.NewStreamCapture(s.applied, s.streams.Export()), nil
 	}
 	v := s.host.View()
 	lives := func(id mq.QueueID) bool { return !s.state.Queue(id).Arriving() && !s.livesElsewhere(v, id) }
-	return backup.Of(s.applied, s.state, lives, s.bodies, func(err error) {
+	return backup.NewCapture(s.applied, s.state, lives, s.bodies, func(err error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.markDamaged(err)
@@ -143,7 +143,7 @@ func (s *Replica) installLocked(state *queue.State) {
 
 // takeDigestLocked takes the digest of the state as it is before the entry at index is applied.
 func (s *Replica) takeDigestLocked(index uint64) {
-	if at, known := s.digests.Pass(index); known {
+	if at, known := s.digests.Advance(index); known {
 		sum := s.state.Digest()
 		if s.streams != nil {
 			sum += s.streams.Digest()

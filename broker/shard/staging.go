@@ -31,7 +31,7 @@ func (s *Replica) awaitStagingTurnLocked(entry []byte) {
 	if s.staging.turns == nil || s.lead != nil || s.streams != nil || s.staging.counted > 0 {
 		return
 	}
-	turns, bytes := s.staging.turns, queue.BeginsStaging(entry)
+	turns, bytes := s.staging.turns, queue.NewStagingBytes(entry)
 	if bytes == 0 {
 		return
 	}

@@ -45,7 +45,7 @@ func (a *Stats) countExit(why address.Reason) {
 	switch why {
 	case address.TimedOut:
 		a.Expired++
-	case address.TooMany:
+	case address.MaxLength:
 		a.Overflowed++
 	}
 }

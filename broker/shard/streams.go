@@ -23,7 +23,7 @@ func (s *Replica) Streams() *streamlog.Replica { return s.streams }
 
 func (s *Replica) attachStreams(streams *streamlog.Replica) {
 	s.streams = streams
-	s.state.PassOn()
+	s.state.SetStreamMode()
 	streams.OnDamage(func(err error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -104,7 +104,7 @@ func (s *Replica) restoreStreams(in *snapshot.Reader) error {
 		return err
 	}
 	defer streams.Close()
-	in.State.PassOn()
+	in.State.SetStreamMode()
 	s.lockForRestore()
 	defer s.mu.Unlock()
 	streams.Install()

@@ -201,7 +201,7 @@ func (n *stressNode) consume(s *Replica, stopped <-chan struct{}, r *rand.Rand) 
 func (n *stressNode) readRun(s *Replica, id mq.QueueID, from mq.Seq, count int) {
 	st := s.state.Queue(id)
 	for seq, ok := st.Next(from); ok && count > 0; seq, ok = st.Next(seq + 1) {
-		if !s.bodies.Here(uint64(id), uint64(seq)) {
+		if !s.bodies.ResidentOrPrefetch(uint64(id), uint64(seq)) {
 			return
 		}
 		rec, there := s.bodies.Get(uint64(id), uint64(seq))
@@ -217,7 +217,7 @@ func (n *stressNode) readRun(s *Replica, id mq.QueueID, from mq.Seq, count int) 
 
 func (n *stressNode) fetchOne(s *Replica, id mq.QueueID, from mq.Seq) {
 	seq, ok := s.state.Queue(id).Next(from)
-	if _, away := s.bodies.Away(uint64(id), uint64(seq)); ok && away {
+	if _, away := s.bodies.PagedOutSize(uint64(id), uint64(seq)); ok && away {
 		s.bodies.Fetch(uint64(id), uint64(seq), func(r segment.Record) { n.checkRecord(id, seq, r) })
 	}
 }
@@ -376,7 +376,7 @@ func (n *stressNode) installSnapshot(from *stressNode) {
 		return
 	}
 	defer src.Close()
-	a, err := n.snapshots.Arrive(src.Files(), func(int64) error { return nil })
+	a, err := n.snapshots.StartReceive(src.Files(), func(int64) error { return nil })
 	if err != nil {
 		return
 	}
@@ -404,14 +404,14 @@ func (n *stressNode) restore(id string) error {
 	return n.Restore(in)
 }
 
-func (n *stressNode) receiveSnapshot(src *snapshot.Reader, a *snapshot.Arrival) (id string, err error) {
-	for _, l := range a.Lacks() {
+func (n *stressNode) receiveSnapshot(src *snapshot.Reader, a *snapshot.Receiver) (id string, err error) {
+	for _, l := range a.Missing() {
 		if err := n.copyFile(src, a, l); err != nil {
 			return "", err
 		}
 	}
 	m := src.Meta()
-	if err := a.KeepState(src, m.Size); err != nil {
+	if err := a.WriteState(src, m.Size); err != nil {
 		return "", err
 	}
 	state, err := a.Offer(m.Index, m.Term)
@@ -429,7 +429,7 @@ func (n *stressNode) receiveSnapshot(src *snapshot.Reader, a *snapshot.Arrival) 
 }
 
 // copyFile copies a missing file, and sometimes fails partway.
-func (n *stressNode) copyFile(src *snapshot.Reader, a *snapshot.Arrival, l snapshot.Lack) error {
+func (n *stressNode) copyFile(src *snapshot.Reader, a *snapshot.Receiver, l snapshot.MissingFile) error {
 	in, err := src.OpenFile(l.Index)
 	if err != nil {
 		return err

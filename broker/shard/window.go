@@ -43,7 +43,7 @@ func (dv *deliveries) admitHead(q *ledQueue, st *queue.Queue, node mq.NodeID) bo
 	if !ok {
 		return true
 	}
-	rec, _ := dv.bodies.Glance(uint64(q.id), uint64(seq))
+	rec, _ := dv.bodies.PeekNoTouch(uint64(q.id), uint64(seq))
 	to := dv.flow.To(node)
 	w := &to.Frames
 	if dv.isLent(rec.Body, node) {

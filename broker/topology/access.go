@@ -53,7 +53,7 @@ func Login(ctx context.Context, m Catalog, passwords *PasswordChecker, c mq.Cred
 		}
 		if v := m.View(); u != nil && p.Hash != "" { // the password may have changed during a slow check
 			u = v.User(c.User)
-			if u != nil && !passwords.Good(v, u, p) {
+			if u != nil && !passwords.StillValid(v, u, p) {
 				p = meta.Password{}
 			}
 		}

@@ -34,7 +34,7 @@ func proposeWithAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.
 		return m.ProposeOnce(ctx, ops...)
 	}
 	put := by.put(audits)
-	all, err := m.ProposeOnce(ctx, append(append(append([]meta.Op{}, ops...), v.ForgetAudits(rand.Uint64())...), put)...)
+	all, err := m.ProposeOnce(ctx, append(append(append([]meta.Op{}, ops...), v.PruneAudits(rand.Uint64())...), put)...)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func isNoOp(ctx context.Context, m Catalog, ops []meta.Op) (bool, error) {
 	if !all(v) {
 		return false, nil
 	}
-	return true, m.Seen(ctx, v.Index())
+	return true, m.AwaitVisible(ctx, v.Index())
 }
 
 // summarizeAudits counts the operations that are audited, change v and were not rejected. It returns one
@@ -140,6 +140,6 @@ func auditQueueAction(ctx context.Context, m Catalog, action string, q *meta.Que
 		audit := meta.Audit{Action: action, VHost: q.VHost, Name: q.Name}
 		m.Note(eventOf(audit, author))
 		// The action has already succeeded, so an error is ignored.
-		_, _ = m.ProposeOnce(ctx, append(m.View().ForgetAudits(rand.Uint64()), newAuditStamp(author).put([]meta.Audit{audit}))...)
+		_, _ = m.ProposeOnce(ctx, append(m.View().PruneAudits(rand.Uint64()), newAuditStamp(author).put([]meta.Audit{audit}))...)
 	}
 }

@@ -109,7 +109,7 @@ func TestAuditNodeRemoval(t *testing.T) {
 	if got, want := f.audits(), []string{"joe ctl node.remove n2 2"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if v := f.catalog.View(); v.NodeByID("n2") != nil || !v.IsForgotten("n2") || v.InMaintenance("n2") || v.Leaves("n2") {
+	if v := f.catalog.View(); v.NodeByID("n2") != nil || !v.IsForgotten("n2") || v.InMaintenance("n2") || v.IsLeaving("n2") {
 		t.Error("the node was not fully removed")
 	}
 }

@@ -47,7 +47,7 @@ func (t *Editor) bind(ctx context.Context, c meta.Current, b meta.Binding) error
 		return q.Locked()
 	}
 	if v := t.meta.View(); v.Bound(b) {
-		return t.meta.Seen(ctx, v.Exchange(b.VHost, b.Source).ChangedAt())
+		return t.meta.AwaitVisible(ctx, v.Exchange(b.VHost, b.Source).ChangedAt())
 	}
 	r, err := t.propose(ctx, meta.Bind{Binding: b})
 	if err != nil || r.Value == false || x.Type != arguments.HistoryExchange || t.replay == nil {

@@ -142,7 +142,7 @@ func (t *Editor) queuePassive(ctx context.Context, c meta.Current, name string) 
 
 // WasDeleted reports whether err means that q was deleted during a request to its leader. A declare then
 // creates a new queue.
-func (t *Editor) Vanished(q *meta.Queue, err error) bool {
+func (t *Editor) WasDeleted(q *meta.Queue, err error) bool {
 	var e *mq.Error
 	return errors.As(err, &e) && e.Code == mq.NotFound && t.meta.View().QueueByID(q.ID) == nil
 }
@@ -152,14 +152,14 @@ func (t *Editor) Vanished(q *meta.Queue, err error) bool {
 // after it.
 func (t *Editor) confirmDeleted(ctx context.Context, q *meta.Queue, err error) bool {
 	var e *mq.Error
-	if errors.As(err, &e) && e.Code == mq.NotFound && !t.Vanished(q, err) {
+	if errors.As(err, &e) && e.Code == mq.NotFound && !t.WasDeleted(q, err) {
 		_, _ = t.meta.ProposeOnce(ctx) // on failure, the queue is assumed to exist
 	}
-	return t.Vanished(q, err)
+	return t.WasDeleted(q, err)
 }
 
 func (t *Editor) declareOK(ctx context.Context, q *meta.Queue, passive bool) (mq.Reply, error) {
-	if err := t.meta.Seen(ctx, meta.DeclaredAt(q.ID)); err != nil { // another client may still be declaring it
+	if err := t.meta.AwaitVisible(ctx, meta.DeclaredAt(q.ID)); err != nil { // another client may still be declaring it
 		return mq.Reply{}, err
 	}
 	s, err := t.queues.Declared(ctx, q, passive)
@@ -230,7 +230,7 @@ func (t *Editor) exchangeDeclare(ctx context.Context, c meta.Current, op mq.Exch
 		if err := x.Equivalent(&d); err != nil {
 			return err
 		}
-		return t.meta.Seen(ctx, x.ChangedAt())
+		return t.meta.AwaitVisible(ctx, x.ChangedAt())
 	}
 	if err := checkReserved("exchange", name); err != nil {
 		return err
@@ -267,7 +267,7 @@ func (t *Editor) exchangePassive(ctx context.Context, c meta.Current, name strin
 	if err != nil {
 		return err
 	}
-	return t.meta.Seen(ctx, x.ChangedAt())
+	return t.meta.AwaitVisible(ctx, x.ChangedAt())
 }
 
 // checkAlternate checks the alternate exchange of a new exchange. It requires read permission on the new
@@ -296,7 +296,7 @@ func (t *Editor) exchangeDeclareOp(d meta.ExchangeDeclare) meta.Op {
 	if k == meta.ClientQueue {
 		return d
 	}
-	return meta.ExchangeDeclareKeeping{ExchangeDeclare: d, Role: k, Group: t.placement.GroupFor(d.VHost, d.Name, nil)}
+	return meta.ExchangeDeclareWithQueue{ExchangeDeclare: d, Role: k, Group: t.placement.GroupFor(d.VHost, d.Name, nil)}
 }
 
 // checkQueueLimit rejects a new queue if its vhost is at the queue limit.

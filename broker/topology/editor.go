@@ -23,7 +23,7 @@ type Catalog interface {
 	Current(ctx context.Context) (meta.Current, error)
 	Leased(ctx context.Context) (meta.Current, error)
 	// AwaitVisible blocks until every live node has applied the metadata up to index.
-	Seen(ctx context.Context, index uint64) error
+	AwaitVisible(ctx context.Context, index uint64) error
 	// Note emits an event for a requested change.
 	Note(e mq.Event)
 }
@@ -196,7 +196,7 @@ func (t *Editor) mayUse(q *meta.Queue) bool {
 // awaitDeletionVisible completes the deletion of a missing object. Another client may still be deleting it,
 // and it must be gone on all nodes.
 func (t *Editor) awaitDeletionVisible(ctx context.Context) error {
-	return t.meta.Seen(ctx, t.meta.View().Index())
+	return t.meta.AwaitVisible(ctx, t.meta.View().Index())
 }
 
 // maxStaleRetries limits the attempts of a change whose term ended before it was committed. More than a few

@@ -33,7 +33,7 @@ func (c *fakeCatalog) View() *meta.View {
 	return c.state.View()
 }
 
-func (c *fakeCatalog) Seen(context.Context, uint64) error { return nil }
+func (c *fakeCatalog) AwaitVisible(context.Context, uint64) error { return nil }
 
 func (c *fakeCatalog) ReadIndex(context.Context) error {
 	c.reads++

@@ -211,7 +211,7 @@ func (o *Operator) SetMaintenance(ctx context.Context, name string, on bool) err
 	}
 	ops := meta.EndMaintenance(nodes[0].ID)
 	if on {
-		ops = []meta.Op{meta.Maintain(nodes[0].ID)}
+		ops = []meta.Op{meta.BeginMaintenance(nodes[0].ID)}
 	}
 	results, err := o.Catalog.ProposeOnce(ctx, ops...)
 	for _, r := range results {
@@ -327,7 +327,7 @@ func checkLookAround(v *meta.View, op meta.Op) error {
 		all = []string{op.Pattern}
 	}
 	for _, text := range all {
-		if p, err := meta.CompilePattern(text); err == nil && p.LooksAround() {
+		if p, err := meta.CompilePattern(text); err == nil && p.HasLookAround() {
 			return mq.Errorf(mq.PreconditionFailed, "the look-around in '%s' cannot be used until all nodes are upgraded", text)
 		}
 	}
@@ -406,12 +406,12 @@ func (o *Operator) DeclareAs(ctx context.Context, operator, vhost string, op mq.
 	switch op := op.(type) {
 	case mq.QueueDeclare:
 		if q := v.Queue(vhost, op.Name); q != nil {
-			return o.Catalog.Seen(ctx, meta.DeclaredAt(q.ID))
+			return o.Catalog.AwaitVisible(ctx, meta.DeclaredAt(q.ID))
 		}
 		t.restoring = op.Restored
 	case mq.ExchangeDeclare:
 		if x := v.Exchange(vhost, op.Name); x != nil {
-			return o.Catalog.Seen(ctx, x.ChangedAt())
+			return o.Catalog.AwaitVisible(ctx, x.ChangedAt())
 		}
 	}
 	_, err = t.change(ctx, c, op)

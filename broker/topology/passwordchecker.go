@@ -45,7 +45,7 @@ type passwordDigest [sha256.Size]byte
 // NewPasswordChecker returns a PasswordChecker with an empty cache. nowMs is the clock for password expiry.
 func NewPasswordChecker(nowMs func() int64) *PasswordChecker {
 	c := &PasswordChecker{
-		verify: meta.Password.Is,
+		verify: meta.Password.Matches,
 		nowMs:  nowMs,
 		slots:  make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 		cache:  recent.New[passwordDigest, meta.Password](maxCachedPasswords, passwordCacheTTL),
@@ -112,7 +112,7 @@ func (c *PasswordChecker) Check(ctx context.Context, current meta.Current, user,
 }
 
 // StillValid reports whether a password returned by Check is still one of the user's.
-func (c *PasswordChecker) Good(v *meta.View, u *meta.User, p meta.Password) bool {
+func (c *PasswordChecker) StillValid(v *meta.View, u *meta.User, p meta.Password) bool {
 	return slices.Contains(v.Passwords(u, c.nowMs()), p)
 }
 
@@ -121,7 +121,7 @@ func (c *PasswordChecker) maxSlowHashes(v *meta.View) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.maxSlowIndex != v.Index() {
-		c.maxSlow, c.maxSlowIndex = v.SlowPasswords(), v.Index()
+		c.maxSlow, c.maxSlowIndex = v.MaxSlowHashes(), v.Index()
 	}
 	return c.maxSlow
 }

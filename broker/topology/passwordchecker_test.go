@@ -24,7 +24,7 @@ func newCheckerFixture(t *testing.T) *checkerFixture {
 	b.PasswordChecker = NewPasswordChecker(func() int64 { return b.nowMs })
 	b.verify = func(p meta.Password, password string) bool {
 		if !p.Slow() {
-			return p.Is(password)
+			return p.Matches(password)
 		}
 		b.slow++
 		if b.onSlowCompare != nil {

@@ -18,7 +18,7 @@ type VHostDefaults struct {
 	Limits    []VHostLimits
 	Policies  []VHostPolicy
 	Users     []VHostUser
-	Most      int // 0 means unlimited
+	MaxVHosts int // 0 means unlimited
 }
 
 // VHostLimits are the limits for vhosts whose names match. The first match applies.
@@ -85,7 +85,7 @@ func (o *Operator) withDefaults(c meta.Current, op meta.Op, planned int) ([]meta
 	if !ok || view.VHost(h.Name) != nil {
 		return append([]meta.Op{op}, view.MarkNewUser(op)...), nil
 	}
-	if limit := o.VHosts.Most; limit > 0 && planned+len(slices.Collect(view.VHosts())) >= limit {
+	if limit := o.VHosts.MaxVHosts; limit > 0 && planned+len(slices.Collect(view.VHosts())) >= limit {
 		return nil, mq.Errorf(mq.PreconditionFailed, "cannot create vhost '%s': vhost limit of %d is reached", h.Name, limit)
 	}
 	h.DefaultQueueType = cmp.Or(h.DefaultQueueType, o.VHosts.QueueType)

@@ -74,7 +74,7 @@ func Open(policy Policy, id *identity.Identity, forgotten func(id string) bool, 
 
 // Start records the policy of a node that is about to serve its port. A tool that opens the data directory
 // without the node's configuration must not call it: the next start would treat the secret as new.
-func (g *Gate) Begin() {
+func (g *Gate) Start() {
 	g.file.update(func(s *state) {
 		if s.Secret = secretRequired; g.AllowsPlain() {
 			s.Secret = secretNone
@@ -84,7 +84,7 @@ func (g *Gate) Begin() {
 }
 
 // SetGossip sets the membership view.
-func (g *Gate) Watch(gossip Gossip) { g.gossip.Store(&gossip) }
+func (g *Gate) SetGossip(gossip Gossip) { g.gossip.Store(&gossip) }
 
 // Adopting reports whether the node has a secret, and still admits members without it.
 func (g *Gate) Adopting() bool { return g.adopting.Load() }
@@ -100,7 +100,7 @@ func (g *Gate) RequireSecret() {
 func (g *Gate) AllowsPlain() bool { return !g.policy.Secret || g.policy.Plain || g.Adopting() }
 
 // Decide implements port.Gate. It resolves names only for an unknown peer.
-func (g *Gate) Judge(ctx context.Context, peer port.Peer) port.Verdict {
+func (g *Gate) Decide(ctx context.Context, peer port.Peer) port.Verdict {
 	own := g.id.Get().ClusterID
 	ours := own != "" && peer.ClusterID == own
 	switch {
@@ -132,7 +132,7 @@ func (g *Gate) KnowsHost(host netip.Addr) bool {
 
 // OnHandshake implements port.Gate. It drops the hosts of the node's earlier processes, which may have been
 // reassigned to other machines.
-func (g *Gate) Met(peer port.Peer) {
+func (g *Gate) OnHandshake(peer port.Peer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	maps.DeleteFunc(g.lastPeer, func(_ netip.Addr, old port.Peer) bool {

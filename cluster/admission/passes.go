@@ -32,7 +32,7 @@ func (g *Gate) PassesFor(to string) (b []byte) {
 
 // MergePasses stores the passes that a member has sent, and reports whether any is new. Only its owner can
 // replace a pass, so the exchange terminates even if a node has lost its pass and generated another.
-func (g *Gate) TakePasses(from string, b []byte) (bool, error) {
+func (g *Gate) MergePasses(from string, b []byte) (bool, error) {
 	if g.id.Get().ClusterID == "" || !g.isMember(from) {
 		return false, errNotMember
 	}

@@ -18,7 +18,7 @@ import (
 // Eventually waits until ok returns true, and fails the test after Timeout.
 func Eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	deadline := time.NewTimer(Soon)
+	deadline := time.NewTimer(Timeout)
 	defer deadline.Stop()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
@@ -26,13 +26,13 @@ func Eventually(t *testing.T, what string, ok func() bool) {
 		select {
 		case <-tick.C:
 		case <-deadline.C:
-			t.Fatalf("not within %s: %s", Soon, what)
+			t.Fatalf("not within %s: %s", Timeout, what)
 		}
 	}
 }
 
 // Timeout is how long a test waits for an expected event.
-const Soon = time.Minute
+const Timeout = time.Minute
 
 // Log returns a logger that writes to the test's log in verbose mode, and discards otherwise.
 func Log(t *testing.T) *slog.Logger {
@@ -99,27 +99,27 @@ const (
 )
 
 // LogBuffer collects log output. It is safe for concurrent use.
-type Logged struct {
+type LogBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
 }
 
 // Write implements io.Writer.
-func (l *Logged) Write(b []byte) (int, error) {
+func (l *LogBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.Write(b)
 }
 
 // String returns the output so far.
-func (l *Logged) String() string {
+func (l *LogBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.String()
 }
 
 // Has reports whether the output contains text.
-func (l *Logged) Has(text string) bool { return strings.Contains(l.String(), text) }
+func (l *LogBuffer) Has(text string) bool { return strings.Contains(l.String(), text) }
 
 // Cluster secrets.
 var (
@@ -128,14 +128,14 @@ var (
 )
 
 // Exchange sends b to addr, and returns the entire response.
-func Say(t *testing.T, addr string, b []byte) []byte {
+func Exchange(t *testing.T, addr string, b []byte) []byte {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(Soon))
+	c.SetDeadline(time.Now().Add(Timeout))
 	c.Write(b)
 	c.(*net.TCPConn).CloseWrite()
 	response, _ := io.ReadAll(c)

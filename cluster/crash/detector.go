@@ -33,7 +33,7 @@ type Detector struct {
 	Dial    func(ctx context.Context, addr string) (net.Conn, error)
 	LaneUp  func(id string) bool
 	Ended   func(id string) bool                 // reports whether the lifeline ended with the process
-	Crashed func(ctx context.Context, id string) // once per crash, on a goroutine of its own
+	OnCrash func(ctx context.Context, id string) // once per crash, on a goroutine of its own
 	refuses func(ctx context.Context, id string) bool
 
 	mu         sync.Mutex
@@ -65,7 +65,7 @@ func (d *Detector) IsAbsent(ctx context.Context, id string) bool {
 }
 
 // UnreachableFor returns how long the lane to a peer has been down, or 0 if it is up.
-func (d *Detector) Silence(id string) time.Duration {
+func (d *Detector) UnreachableFor(id string) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if since, down := d.downSince[id]; down {
@@ -75,7 +75,7 @@ func (d *Detector) Silence(id string) time.Duration {
 }
 
 // MarkAlive clears the crashed and unreachable state of a peer.
-func (d *Detector) Alive(id string) {
+func (d *Detector) MarkAlive(id string) {
 	d.mu.Lock()
 	delete(d.hasCrashed, id)
 	delete(d.downSince, id)
@@ -126,7 +126,7 @@ func (d *Detector) probe(ctx context.Context, id string, again <-chan struct{}) 
 		if d.Ended(id) && d.refuses(ctx, id) {
 			if d.markCrashed(id) {
 				d.log.Warn("peer is down: its process has exited", "peer", id, "name", d.Name(id))
-				d.work.Go(func() { d.Crashed(ctx, id) })
+				d.work.Go(func() { d.OnCrash(ctx, id) })
 			}
 			n = probeFastMax
 		}

@@ -24,7 +24,7 @@ func watchPeer() *watchedPeer {
 	p.LaneUp = func(string) bool { return p.up.Load() }
 	p.Ended = func(string) bool { return !p.alive.Load() }
 	p.refuses = func(context.Context, string) bool { return p.refusing.Load() }
-	p.Crashed = func(context.Context, string) { p.crashes <- time.Now() }
+	p.OnCrash = func(context.Context, string) { p.crashes <- time.Now() }
 	return p
 }
 
@@ -34,7 +34,7 @@ func (p *watchedPeer) awaitCrash(t *testing.T) time.Time {
 	select {
 	case at := <-p.crashes:
 		return at
-	case <-time.After(clustertest.Soon):
+	case <-time.After(clustertest.Timeout):
 		t.Fatal("the crash was not detected")
 		return time.Time{}
 	}
@@ -51,7 +51,7 @@ func TestWatchRestartsFastProbing(t *testing.T) {
 		p.awaitCrash(t)
 		await.For(ctx, probeSlowEvery/2) // the next probe is not due yet
 		p.up.Store(true)
-		p.Alive("peer")
+		p.MarkAlive("peer")
 		p.up.Store(false)
 		p.refusing.Store(false) // it closes its port last
 		p.Watch(ctx, "peer")
@@ -115,7 +115,7 @@ func TestLaneUpDuringWatchClearsUnreachable(t *testing.T) {
 			if p.up.Swap(true) {
 				return true
 			}
-			markAlive := func() { p.Alive("peer"); close(marked) }
+			markAlive := func() { p.MarkAlive("peer"); close(marked) }
 			if p.mu.TryLock() { // the lock does not delay MarkAlive
 				p.mu.Unlock()
 				markAlive()
@@ -127,7 +127,7 @@ func TestLaneUpDuringWatchClearsUnreachable(t *testing.T) {
 		p.Watch(t.Context(), "peer")
 		<-marked
 		clustertest.Pause(time.Minute)
-		if s := p.Silence("peer"); s > 0 {
+		if s := p.UnreachableFor("peer"); s > 0 {
 			t.Errorf("UnreachableFor = %s with the lane up, want 0", s)
 		}
 	})
@@ -135,7 +135,7 @@ func TestLaneUpDuringWatchClearsUnreachable(t *testing.T) {
 
 func TestCrashLogIncludesPeerName(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	p, log := watchPeer(), new(clustertest.Logged)
+	p, log := watchPeer(), new(clustertest.LogBuffer)
 	defer p.Close()
 	defer cancel()
 	p.log = slog.New(slog.NewTextHandler(log, nil))

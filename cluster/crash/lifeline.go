@@ -26,7 +26,7 @@ type Lifelines struct {
 	Dial func(ctx context.Context, id string) (net.Conn, error)
 	// Up reports whether the lane to a member is up. An unreachable member needs no lifeline.
 	Up          func(id string) bool
-	Over        func(id string)                  // a lifeline ended with its process; must not block
+	OnExit      func(id string)                  // a lifeline ended with its process; must not block
 	Incarnation func(id string) port.Incarnation // the newest known process of a node
 
 	mu      sync.Mutex
@@ -78,11 +78,11 @@ func (l *Lifelines) runOnce(ctx context.Context, id string) (again bool) {
 	if err == nil {
 		l.setState(id, lifelineConnected)
 		stop := context.AfterFunc(ctx, func() { c.Close() })
-		err = UntilEnd(c)
+		err = Drain(c)
 		c.Close()
 		if stop() && errors.Is(err, io.EOF) {
 			l.setState(id, lifelineExited)
-			l.Over(id)
+			l.OnExit(id)
 		} else {
 			l.setState(id, lifelineLost)
 		}
@@ -123,7 +123,7 @@ func (l *Lifelines) state(id string) lifelineState {
 }
 
 // IsConnected reports whether there is a lifeline to a node.
-func (l *Lifelines) IsHeld(id string) bool { return l.state(id) == lifelineConnected }
+func (l *Lifelines) IsConnected(id string) bool { return l.state(id) == lifelineConnected }
 
 // HasEnded reports whether the last lifeline to a node ended with its process.
 func (l *Lifelines) HasEnded(id string) bool { return l.state(id) == lifelineExited }
@@ -137,7 +137,7 @@ func (l *Lifelines) Close() {
 }
 
 // Drain discards input from c, and returns the error that ends it.
-func UntilEnd(c net.Conn) error {
+func Drain(c net.Conn) error {
 	var b [64]byte
 	for {
 		if _, err := c.Read(b[:]); err != nil {

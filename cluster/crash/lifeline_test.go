@@ -42,7 +42,7 @@ func TestOnlyEOFMeansExit(t *testing.T) {
 			up.Store(true)
 			exits := make(chan string, 1)
 			l.Up = func(string) bool { return up.Load() }
-			l.Over = func(id string) { exits <- id }
+			l.OnExit = func(id string) { exits <- id }
 			l.Incarnation = func(string) port.Incarnation { return 1 }
 			l.Dial = func(context.Context, string) (net.Conn, error) {
 				if !up.Load() {
@@ -84,7 +84,7 @@ func TestExitDoesNotApplyToNextIncarnation(t *testing.T) {
 		process.Store(1)
 		l.Incarnation = func(string) port.Incarnation { return port.Incarnation(process.Load()) }
 		l.Up = func(string) bool { return false }
-		l.Over = func(string) {}
+		l.OnExit = func(string) {}
 		l.Dial = func(context.Context, string) (net.Conn, error) { return endingConn{ends: ends}, nil }
 		ends <- io.EOF
 		l.Keep(ctx, "peer")

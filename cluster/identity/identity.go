@@ -28,19 +28,19 @@ const (
 )
 
 // BootstrapAttempt is a bootstrap that this node has prepared, and whose outcome it does not know yet.
-type Attempt struct {
-	ClusterID string   `json:"cluster_id"`
-	Founders  []string `json:"founders"` // sorted ids, including this node
+type BootstrapAttempt struct {
+	ClusterID      string   `json:"cluster_id"`
+	InitialMembers []string `json:"founders"` // sorted ids, including this node
 }
 
 // File is the content of node.json. A value is immutable once published.
 type File struct {
-	ID          string   `json:"id"`
-	ClusterID   string   `json:"cluster_id,omitempty"` // empty: fresh or prepared
-	Incarnation uint32   `json:"incarnation"`          // incremented by a recovery, to exclude the lost nodes
-	Founders    []string `json:"founders,omitempty"`   // empty: this node joined later
-	Founded     bool     `json:"founded,omitempty"`    // the initial groups exist on this node
-	Prepared    *Attempt `json:"prepared,omitempty"`
+	ID             string            `json:"id"`
+	ClusterID      string            `json:"cluster_id,omitempty"` // empty: fresh or prepared
+	Incarnation    uint32            `json:"incarnation"`          // incremented by a recovery, to exclude the lost nodes
+	InitialMembers []string          `json:"founders,omitempty"`   // empty: this node joined later
+	Bootstrapped   bool              `json:"founded,omitempty"`    // the initial groups exist on this node
+	Prepared       *BootstrapAttempt `json:"prepared,omitempty"`
 	// Members are the last known addresses of the other nodes. After a full restart, they let the cluster
 	// reconnect even if all addresses but one have changed.
 	Members map[string]string `json:"members,omitempty"`
@@ -54,8 +54,8 @@ type Identity struct {
 	Dir  string
 	lock *os.File
 	// LockedAt is when this process locked the directory. The previous owner had exited by then.
-	Locked  time.Time
-	current atomic.Pointer[File]
+	LockedAt time.Time
+	current  atomic.Pointer[File]
 
 	// saving serializes writers. It is deliberately held across the fsync: writes are rare, and readers use
 	// current.
@@ -72,7 +72,7 @@ func Open(dir string) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	i := &Identity{Dir: dir, lock: lock, Locked: time.Now()}
+	i := &Identity{Dir: dir, lock: lock, LockedAt: time.Now()}
 	if err := i.load(); err != nil {
 		lock.Close()
 		return nil, err
@@ -211,7 +211,7 @@ func (i *Identity) Update(change func(*File) bool) error {
 	i.saving.Lock()
 	defer i.saving.Unlock()
 	next := *i.current.Load()
-	next.Founders = slices.Clone(next.Founders)
+	next.InitialMembers = slices.Clone(next.InitialMembers)
 	if !change(&next) {
 		return nil
 	}
@@ -253,6 +253,6 @@ func (i *Identity) CopyTo(dir string) error {
 func (i *Identity) Close() error { return i.lock.Close() }
 
 // IsStandalone reports whether the node is, and always was, a single-node cluster.
-func (f *File) Alone() bool {
-	return f.ClusterID != "" && len(f.Founders) == 1 && len(f.Members) == 0
+func (f *File) IsStandalone() bool {
+	return f.ClusterID != "" && len(f.InitialMembers) == 1 && len(f.Members) == 0
 }

@@ -16,7 +16,7 @@ func TestNodeFileBitFlipRepaired(t *testing.T) {
 	i, err := Open(dir)
 	clustertest.Must(t, err)
 	clustertest.Must(t, i.Update(func(f *File) bool {
-		f.ClusterID, f.Founders, f.Founded = NewID(), []string{NewID(), NewID(), f.ID}, true
+		f.ClusterID, f.InitialMembers, f.Bootstrapped = NewID(), []string{NewID(), NewID(), f.ID}, true
 		f.Members = map[string]string{NewID(): "10.0.0.1:25672", NewID(): "host.example:25672"}
 		return true
 	}))

@@ -39,7 +39,7 @@ func (i *Identity) CheckLevel(known int) error {
 func (i *Identity) Level() int { return int(i.level.Load()) }
 
 // RecordLevel durably records the cluster's feature level. It never lowers it.
-func (i *Identity) NoteLevel(used int) error {
+func (i *Identity) RecordLevel(used int) error {
 	i.saving.Lock()
 	defer i.saving.Unlock()
 	if used <= i.Level() {

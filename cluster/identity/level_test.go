@@ -9,7 +9,7 @@ import (
 
 func mustRecordLevel(t *testing.T, dir string, level int) {
 	t.Helper()
-	if err := (&Identity{Dir: dir}).NoteLevel(level); err != nil {
+	if err := (&Identity{Dir: dir}).RecordLevel(level); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -15,7 +15,7 @@ func CheckLinks(dir string, link func(old, name string) error) error {
 	os.Remove(name) // a crash may have left it
 	defer os.Remove(name)
 	err := link(filepath.Join(dir, lockFileName), name)
-	if vfs.HasNoLinks(err) {
+	if vfs.IsLinkUnsupported(err) {
 		return fmt.Errorf("the file system of data directory %s does not support hard links: use a file system such as ext4, XFS, APFS or NTFS: %w", dir, err)
 	}
 	return nil

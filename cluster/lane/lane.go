@@ -29,9 +29,9 @@ const (
 	lanePing       = 1 << 31 // the length field of a ping
 	// PingInterval is how often each side of a lane sends a ping. The lane is closed after PingsMissed of the
 	// peer's intervals without data, or after DefaultSilenceMax if the peer has not reported its interval.
-	PingEvery     = 250 * time.Millisecond
-	PingsMissed   = 4
-	SilenceUnsaid = 3 * time.Second
+	PingInterval      = 250 * time.Millisecond
+	PingsMissed       = 4
+	DefaultSilenceMax = 3 * time.Second
 	// silenceSteps is the number of steps in which silence is measured; see timeoutReader.
 	silenceSteps = 3
 	redialMin    = 10 * time.Millisecond
@@ -71,8 +71,8 @@ type Lanes struct {
 	dial    func(ctx context.Context, id string) (net.Conn, error)
 	// OnUp and OnDown notify crash detection. OnLost reports that the network path to a peer may be broken,
 	// or certainly is if silent is true. They must not block.
-	Up, Down func(id string)
-	Lost     func(id string, silent bool)
+	OnUp, OnDown func(id string)
+	OnLost       func(id string, silent bool)
 	// Buffers is the pool for frames. The handler may return frames to it.
 	Buffers  buffer.Pool
 	counters laneCounters
@@ -102,7 +102,7 @@ type lane struct {
 // New returns an empty set of lanes for node self. Set the handler and callbacks before the first Add.
 func New(self string, log *slog.Logger, dial func(context.Context, string) (net.Conn, error)) *Lanes {
 	return &Lanes{self: self, log: log, dial: dial, peers: map[string]*lane{},
-		Up: func(string) {}, Down: func(string) {}, Lost: func(string, bool) {}}
+		OnUp: func(string) {}, OnDown: func(string) {}, OnLost: func(string, bool) {}}
 }
 
 // Add opens a lane to a peer if there is none. For the node's own id it opens the loopback lane.
@@ -114,7 +114,7 @@ func (ls *Lanes) Add(ctx context.Context, id string) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	l := &lane{id: id, owner: ls, redial: make(chan struct{}, 1), accepted: make(chan net.Conn, 1), stop: cancel}
-	l.silenceMax.Store(int64(SilenceUnsaid))
+	l.silenceMax.Store(int64(DefaultSilenceMax))
 	ls.peers[id] = l
 	if id == ls.self {
 		l.out.Store(newSendQueue()) // the loopback lane is always up
@@ -139,7 +139,7 @@ func (ls *Lanes) Remove(id string) {
 }
 
 // Disconnect closes the current connection to a peer, if any. The lane then reconnects.
-func (ls *Lanes) Cut(id string) {
+func (ls *Lanes) Disconnect(id string) {
 	if l := ls.get(id); l != nil {
 		l.closeConn()
 	}
@@ -170,7 +170,7 @@ func (l *Lanes) get(id string) *lane {
 func (ls *Lanes) Send(to string, frame []byte) bool { return ls.send(to, frame, nil) }
 
 // SendOwned is like Send, but takes exclusive ownership of the frame, and returns it to Buffers once written.
-func (ls *Lanes) Give(to string, frame []byte) bool { return ls.send(to, frame, &ls.Buffers) }
+func (ls *Lanes) SendOwned(to string, frame []byte) bool { return ls.send(to, frame, &ls.Buffers) }
 
 func (ls *Lanes) send(to string, frame []byte, pool *buffer.Pool) bool {
 	if len(frame) > FrameBytesMax {
@@ -219,7 +219,7 @@ func (ls *Lanes) ConnectedFor(id string) time.Duration {
 }
 
 // DisconnectedFor returns the minimum time for which a peer has known that its last connection ended.
-func (ls *Lanes) EndedFor(id string) time.Duration {
+func (ls *Lanes) DisconnectedFor(id string) time.Duration {
 	l := ls.get(id)
 	if l == nil {
 		return 0
@@ -246,7 +246,7 @@ func (ls *Lanes) Accept(ctx context.Context, c net.Conn, from string) {
 				before.Close()
 			}
 			if wasUp { // the peer noticed a failure that this node did not
-				ls.Lost(from, true)
+				ls.OnLost(from, true)
 			}
 			return
 		case old := <-l.accepted:
@@ -266,7 +266,7 @@ func (ls *Lanes) Redial(id string) {
 }
 
 // SetPingInterval records a peer's ping interval.
-func (ls *Lanes) SetPace(id string, interval time.Duration) {
+func (ls *Lanes) SetPingInterval(id string, interval time.Duration) {
 	if l := ls.get(id); l != nil {
 		l.silenceMax.Store(int64(PingsMissed * interval))
 	}
@@ -284,7 +284,7 @@ func (ls *Lanes) Stats() Stats {
 	defer ls.mu.RUnlock()
 	for _, l := range ls.peers {
 		if out := l.out.Load(); out != nil {
-			s.WaitingBytes += int64(out.Waiting())
+			s.WaitingBytes += int64(out.PendingBytes())
 		}
 	}
 	return s
@@ -380,7 +380,7 @@ func (l *lane) serve(ctx context.Context, c net.Conn) {
 	}
 	var writer sync.WaitGroup
 	writer.Go(func() {
-		out.Run(c, PingEvery, pingFrame)
+		out.Run(c, PingInterval, pingFrame)
 		c.Close()
 	})
 	l.mu.Lock()
@@ -388,7 +388,7 @@ func (l *lane) serve(ctx context.Context, c net.Conn) {
 	l.mu.Unlock()
 	l.out.Store(out)
 	l.owner.counters.ups.Add(1)
-	l.owner.Up(l.id)
+	l.owner.OnUp(l.id)
 	l.owner.log.Info("inter-node connection established", "peer", l.id)
 	l.owner.Handler.PeerUp(l.id)
 	err := l.read(c)
@@ -401,8 +401,8 @@ func (l *lane) serve(ctx context.Context, c net.Conn) {
 	writer.Wait()
 	l.owner.counters.downs.Add(1)
 	if ctx.Err() == nil {
-		l.owner.Lost(l.id, errors.Is(err, errSilent))
-		l.owner.Down(l.id)
+		l.owner.OnLost(l.id, errors.Is(err, errSilent))
+		l.owner.OnDown(l.id)
 		l.owner.log.Warn("inter-node connection closed", "peer", l.id, "err", err)
 	}
 	l.owner.Handler.PeerDown(l.id)

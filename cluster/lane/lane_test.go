@@ -27,9 +27,9 @@ func TestSilentPeerTimesOut(t *testing.T) {
 		actual   time.Duration // its real ping interval; 0: no pings
 		min, max time.Duration // when the lane is closed; 0: never
 	}{
-		{"silent", PingEvery, 0, 700 * time.Millisecond, time.Second},
-		{"pings on time", PingEvery, PingEvery, 0, 0},
-		{"pings late", PingEvery, 3 * PingEvery, 0, 0},
+		{"silent", PingInterval, 0, 700 * time.Millisecond, time.Second},
+		{"pings on time", PingInterval, PingInterval, 0, 0},
+		{"pings late", PingInterval, 3 * PingInterval, 0, 0},
 		{"an older build", 0, time.Second, 0, 0},
 		{"an older build, silent", 0, 0, 2 * time.Second, 3 * time.Second},
 	} {
@@ -49,11 +49,11 @@ func TestSilentPeerTimesOut(t *testing.T) {
 				up := new(stateHandler)
 				ls.Handler = up
 				silent := false
-				ls.Lost = func(_ string, s bool) { silent = s }
+				ls.OnLost = func(_ string, s bool) { silent = s }
 				ls.Add(t.Context(), "b")
 				defer ls.Close()
 				if c.reported > 0 {
-					ls.SetPace("b", c.reported)
+					ls.SetPingInterval("b", c.reported)
 				}
 				first <- here
 				begin := time.Now()
@@ -116,7 +116,7 @@ func TestDisconnectedForIncludesPeerDelay(t *testing.T) {
 		err        error
 		delay      time.Duration
 	}{
-		{"reset, and the peer dials", "a", syscall.ECONNRESET, PingsMissed * PingEvery},
+		{"reset, and the peer dials", "a", syscall.ECONNRESET, PingsMissed * PingInterval},
 		{"reset, and this node dials", "z", syscall.ECONNRESET, 0},
 		{"silent on both sides", "a", errSilent, 0},
 	} {
@@ -136,7 +136,7 @@ func TestDisconnectedForIncludesPeerDelay(t *testing.T) {
 				ls.Handler = new(stateHandler)
 				ls.Add(t.Context(), c.peer)
 				defer ls.Close()
-				ls.SetPace(c.peer, PingEvery)
+				ls.SetPingInterval(c.peer, PingInterval)
 				if conn := (failingConn{here, c.err}); c.peer < "m" {
 					ls.Accept(t.Context(), conn, c.peer)
 				} else {
@@ -144,11 +144,11 @@ func TestDisconnectedForIncludesPeerDelay(t *testing.T) {
 				}
 				synctest.Wait()
 				clustertest.Pause(c.delay)
-				if ended := ls.EndedFor(c.peer); ended != 0 {
+				if ended := ls.DisconnectedFor(c.peer); ended != 0 {
 					t.Errorf("DisconnectedFor = %s after %s, want 0", ended, c.delay)
 				}
 				clustertest.Pause(time.Second)
-				if ended := ls.EndedFor(c.peer); ended != time.Second {
+				if ended := ls.DisconnectedFor(c.peer); ended != time.Second {
 					t.Errorf("DisconnectedFor = %s a second later, want 1s", ended)
 				}
 			})

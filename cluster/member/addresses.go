@@ -45,7 +45,7 @@ func NewAddresses(id *identity.Identity, log *slog.Logger) *Addresses {
 }
 
 // Confirm records a node's verified address, and reports whether that changed anything.
-func (a *Addresses) Prove(id, addr string) bool {
+func (a *Addresses) Confirm(id, addr string) bool {
 	return a.learn(id, addr, func(old []string) []string {
 		if len(old) > 0 && old[0] == addr {
 			return old
@@ -80,7 +80,7 @@ func (a *Addresses) learn(id, addr string, change func(old []string) []string) b
 	}
 	a.mu.Unlock()
 	if changed {
-		a.Changed()
+		a.MarkDirty()
 		select {
 		case a.fresh <- struct{}{}:
 		default:
@@ -95,11 +95,11 @@ func (a *Addresses) Forget(id string) {
 	delete(a.addrs, id)
 	a.forgotten[id] = true
 	a.mu.Unlock()
-	a.Changed()
+	a.MarkDirty()
 }
 
 // MarkDirty makes Run check whether node.json is out of date.
-func (a *Addresses) Changed() {
+func (a *Addresses) MarkDirty() {
 	select {
 	case a.dirty <- struct{}{}:
 	default:

@@ -32,12 +32,12 @@ const (
 	// prepareTimeout is how long a coordinator waits for promises before it abandons an attempt.
 	prepareTimeout = 5 * time.Second
 	// InitialMembersMax limits the nodes that bootstrap a cluster together.
-	FoundersMax = 256
+	InitialMembersMax = 256
 )
 
 // beginAttempt makes this node the coordinator of a new attempt, and saves its own promise.
-func (f *Founder) beginAttempt(list []string) {
-	p := &identity.Attempt{ClusterID: newClusterID(list), Founders: slices.Clone(list)}
+func (f *Bootstrapper) beginAttempt(list []string) {
+	p := &identity.BootstrapAttempt{ClusterID: newClusterID(list), InitialMembers: slices.Clone(list)}
 	err := f.id.Update(func(n *identity.File) bool {
 		if n.ClusterID != "" || n.Prepared != nil {
 			return false
@@ -57,7 +57,7 @@ func newClusterID(list []string) string {
 }
 
 // coordinate commits or abandons this node's attempt.
-func (f *Founder) coordinate(ctx context.Context, p *identity.Attempt) {
+func (f *Bootstrapper) coordinate(ctx context.Context, p *identity.BootstrapAttempt) {
 	req := encodeAttempt(p)
 	f.Gossip.announce()
 	for deadline := time.Now().Add(prepareTimeout); ; {
@@ -69,7 +69,7 @@ func (f *Founder) coordinate(ctx context.Context, p *identity.Attempt) {
 			return // the promise remains, and the next start continues
 		}
 		if refused != nil || time.Now().After(deadline) {
-			f.log.Info("cluster bootstrap failed; retrying", "initial_nodes", p.Founders, "err", errors.Join(refused, missing))
+			f.log.Info("cluster bootstrap failed; retrying", "initial_nodes", p.InitialMembers, "err", errors.Join(refused, missing))
 			f.endAttempt(p, false)
 			await.For(ctx, formTick)
 			return
@@ -79,7 +79,7 @@ func (f *Founder) coordinate(ctx context.Context, p *identity.Attempt) {
 	if !f.endAttempt(p, true) {
 		return
 	}
-	for _, id := range p.Founders[1:] { // an optimisation: they also poll
+	for _, id := range p.InitialMembers[1:] { // an optimisation: they also poll
 		cctx, cancel := context.WithTimeout(ctx, formCallTimeout)
 		if _, err := f.call(cctx, id, rpc.KindCommit, req); err != nil {
 			f.log.Debug("failed to notify an initial node of the bootstrap", "peer", id, "err", err)
@@ -89,8 +89,8 @@ func (f *Founder) coordinate(ctx context.Context, p *identity.Attempt) {
 }
 
 // prepareAll asks every other initial member for its promise. refused is final for the attempt.
-func (f *Founder) prepareAll(ctx context.Context, p *identity.Attempt, req []byte) (refused, missing error) {
-	for _, id := range p.Founders[1:] {
+func (f *Bootstrapper) prepareAll(ctx context.Context, p *identity.BootstrapAttempt, req []byte) (refused, missing error) {
+	for _, id := range p.InitialMembers[1:] {
 		cctx, cancel := context.WithTimeout(ctx, formCallTimeout)
 		_, err := f.call(cctx, id, rpc.KindPrepare, req)
 		cancel()
@@ -106,7 +106,7 @@ func (f *Founder) prepareAll(ctx context.Context, p *identity.Attempt, req []byt
 }
 
 // endAttempt ends the promise p: it commits the attempt if member is true, and abandons it otherwise.
-func (f *Founder) endAttempt(p *identity.Attempt, member bool) bool {
+func (f *Bootstrapper) endAttempt(p *identity.BootstrapAttempt, member bool) bool {
 	ended := false
 	err := f.id.Update(func(n *identity.File) bool {
 		if n.Prepared == nil || n.Prepared.ClusterID != p.ClusterID || n.ClusterID != "" {
@@ -114,7 +114,7 @@ func (f *Founder) endAttempt(p *identity.Attempt, member bool) bool {
 		}
 		n.Prepared = nil
 		if member {
-			n.ClusterID, n.Founders = p.ClusterID, p.Founders
+			n.ClusterID, n.InitialMembers = p.ClusterID, p.InitialMembers
 		}
 		ended = true
 		return true
@@ -128,9 +128,9 @@ func (f *Founder) endAttempt(p *identity.Attempt, member bool) bool {
 }
 
 // pollAttempt asks for the outcome of another coordinator's attempt: that node first, then the others.
-func (f *Founder) pollAttempt(ctx context.Context, p *identity.Attempt) {
+func (f *Bootstrapper) pollAttempt(ctx context.Context, p *identity.BootstrapAttempt) {
 	self := f.id.Get().ID
-	for i, id := range p.Founders {
+	for i, id := range p.InitialMembers {
 		if id == self {
 			continue
 		}
@@ -158,7 +158,7 @@ const (
 	statusFormed
 )
 
-func (f *Founder) onStatus(_ context.Context, _ string, req []byte) ([]byte, error) {
+func (f *Bootstrapper) onStatus(_ context.Context, _ string, req []byte) ([]byte, error) {
 	p, err := decodeAttempt(req)
 	if err != nil {
 		return nil, err
@@ -173,7 +173,7 @@ func (f *Founder) onStatus(_ context.Context, _ string, req []byte) ([]byte, err
 	return []byte{statusNo}, nil
 }
 
-func (f *Founder) onPrepare(_ context.Context, from string, req []byte) ([]byte, error) {
+func (f *Bootstrapper) onPrepare(_ context.Context, from string, req []byte) ([]byte, error) {
 	p, err := decodeAttempt(req)
 	if err != nil {
 		return nil, err
@@ -181,10 +181,10 @@ func (f *Founder) onPrepare(_ context.Context, from string, req []byte) ([]byte,
 	self := f.id.Get()
 	members, _ := f.Gossip.Members()
 	switch {
-	case p.Founders[0] != from || !slices.Contains(p.Founders, self.ID):
+	case p.InitialMembers[0] != from || !slices.Contains(p.InitialMembers, self.ID):
 		return nil, errors.New("this node is not part of the bootstrap attempt")
-	case f.expect != len(p.Founders):
-		return nil, fmt.Errorf("this node expects %d initial nodes, not %d", f.expect, len(p.Founders))
+	case f.expect != len(p.InitialMembers):
+		return nil, fmt.Errorf("this node expects %d initial nodes, not %d", f.expect, len(p.InitialMembers))
 	case self.ClusterID == "" && f.anyFormed(members):
 		return nil, errors.New("this node has found an existing cluster")
 	}
@@ -205,39 +205,39 @@ func (f *Founder) onPrepare(_ context.Context, from string, req []byte) ([]byte,
 	return nil, errors.Join(err, refusal)
 }
 
-func (f *Founder) onCommit(_ context.Context, from string, req []byte) ([]byte, error) {
+func (f *Bootstrapper) onCommit(_ context.Context, from string, req []byte) ([]byte, error) {
 	p, err := decodeAttempt(req)
 	if err != nil {
 		return nil, err
 	}
-	if p.Founders[0] != from {
+	if p.InitialMembers[0] != from {
 		return nil, errors.New("only the coordinator commits")
 	}
 	f.endAttempt(p, true)
 	return nil, nil
 }
 
-func encodeAttempt(p *identity.Attempt) []byte {
+func encodeAttempt(p *identity.BootstrapAttempt) []byte {
 	dst := fields.AppendString(nil, p.ClusterID)
-	dst = binary.AppendUvarint(dst, uint64(len(p.Founders)))
-	for _, id := range p.Founders {
+	dst = binary.AppendUvarint(dst, uint64(len(p.InitialMembers)))
+	for _, id := range p.InitialMembers {
 		dst = fields.AppendString(dst, id)
 	}
 	return dst
 }
 
-func decodeAttempt(b []byte) (*identity.Attempt, error) {
+func decodeAttempt(b []byte) (*identity.BootstrapAttempt, error) {
 	d := wire.Decode(b)
-	p := &identity.Attempt{ClusterID: d.Text()}
+	p := &identity.BootstrapAttempt{ClusterID: d.Text()}
 	n := d.Uint()
-	if n == 0 || n > FoundersMax {
+	if n == 0 || n > InitialMembersMax {
 		return nil, errors.New("malformed founding")
 	}
 	for range n {
-		p.Founders = append(p.Founders, d.Text())
+		p.InitialMembers = append(p.InitialMembers, d.Text())
 	}
-	sorted := slices.IsSorted(p.Founders) && len(slices.Compact(slices.Clone(p.Founders))) == int(n)
-	if d.End() != nil || !identity.ValidID(p.ClusterID) || !sorted || slices.ContainsFunc(p.Founders, func(s string) bool { return !identity.ValidID(s) }) {
+	sorted := slices.IsSorted(p.InitialMembers) && len(slices.Compact(slices.Clone(p.InitialMembers))) == int(n)
+	if d.End() != nil || !identity.ValidID(p.ClusterID) || !sorted || slices.ContainsFunc(p.InitialMembers, func(s string) bool { return !identity.ValidID(s) }) {
 		return nil, errors.New("malformed founding")
 	}
 	return p, nil

@@ -9,7 +9,7 @@ import (
 )
 
 func FuzzDecodeFounding(f *testing.F) {
-	f.Add(encodeAttempt(&identity.Attempt{ClusterID: clustertest.ClusterA, Founders: []string{clustertest.NodeA, clustertest.NodeB}}))
+	f.Add(encodeAttempt(&identity.BootstrapAttempt{ClusterID: clustertest.ClusterA, InitialMembers: []string{clustertest.NodeA, clustertest.NodeB}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		a, err := decodeAttempt(b)
 		if err != nil {

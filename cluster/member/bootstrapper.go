@@ -29,7 +29,7 @@ type Formation struct {
 	ClusterID string
 	// InitialMembers are the sorted ids of the nodes that bootstrapped the cluster. It is empty on a node
 	// that joined later.
-	Founders []string
+	InitialMembers []string
 	// Bootstrap asks the node to create the groups with InitialMembers, and to call Cluster.MarkBootstrapped
 	// when they exist. It stays true across restarts until then.
 	Bootstrap bool
@@ -38,7 +38,7 @@ type Formation struct {
 }
 
 // Bootstrapper brings a new node into a cluster, by bootstrapping one with other new nodes or by joining one.
-type Founder struct {
+type Bootstrapper struct {
 	id     *identity.Identity
 	log    *slog.Logger
 	expect int
@@ -55,17 +55,17 @@ type Founder struct {
 
 	Done      chan struct{} // closed when formed
 	Formation Formation     // valid once Done is closed
-	Misled    chan error    // cap 1: why this node cannot continue with its join list
+	Failed    chan error    // cap 1: why this node cannot continue with its join list
 }
 
 // NewBootstrapper returns a Bootstrapper for a cluster of expect initial members, including this node. The
 // caller must set Gossip and Discovery.
-func NewFounder(id *identity.Identity, expect int, join []string, call func(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error), log *slog.Logger) *Founder {
-	return &Founder{id: id, log: log, expect: expect, join: join, call: call, Done: make(chan struct{}), Misled: make(chan error, 1)}
+func NewBootstrapper(id *identity.Identity, expect int, join []string, call func(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error), log *slog.Logger) *Bootstrapper {
+	return &Bootstrapper{id: id, log: log, expect: expect, join: join, call: call, Done: make(chan struct{}), Failed: make(chan error, 1)}
 }
 
 // Register installs the handlers for bootstrap and join requests.
-func (f *Founder) Register(h *rpc.Handlers) {
+func (f *Bootstrapper) Register(h *rpc.Handlers) {
 	h.On(rpc.KindPrepare, f.onPrepare)
 	h.On(rpc.KindCommit, f.onCommit)
 	h.On(rpc.KindStatus, f.onStatus)
@@ -74,18 +74,18 @@ func (f *Founder) Register(h *rpc.Handlers) {
 }
 
 // Run runs until the node belongs to a cluster or has failed permanently.
-func (f *Founder) Run(ctx context.Context) {
+func (f *Bootstrapper) Run(ctx context.Context) {
 	joined := false
 	var list []string // the candidates, unchanged since the time in since
 	var since, loggedAt time.Time
 	loggedAt = time.Now()
-	if f.id.Get().Alone() {
+	if f.id.Get().IsStandalone() {
 		f.Discovery.awaitFirstRound(ctx)
 	}
 	for {
 		self := f.id.Get()
 		if err := f.Discovery.checkJoinTargets(self); err != nil && !joined {
-			f.Misled <- err
+			f.Failed <- err
 			return
 		}
 		if self.ClusterID != "" {
@@ -95,7 +95,7 @@ func (f *Founder) Run(ctx context.Context) {
 		members, changed := f.Gossip.Members()
 		f.waiting.Store(f.progress(members))
 		switch now := time.Now(); {
-		case self.Prepared != nil && self.Prepared.Founders[0] == self.ID:
+		case self.Prepared != nil && self.Prepared.InitialMembers[0] == self.ID:
 			f.coordinate(ctx, self.Prepared)
 			continue
 		case self.Prepared != nil:
@@ -103,7 +103,7 @@ func (f *Founder) Run(ctx context.Context) {
 		case f.anyFormed(members):
 			var err error
 			if joined, err = f.tryJoin(ctx, members); err != nil {
-				f.Misled <- err
+				f.Failed <- err
 				return
 			}
 		case len(f.join) == 0 && f.expect <= 1:
@@ -111,7 +111,7 @@ func (f *Founder) Run(ctx context.Context) {
 			continue
 		case f.expect > 1:
 			if err := f.checkName(ctx, members); err != nil {
-				f.Misled <- err
+				f.Failed <- err
 				return
 			}
 			if c := f.candidates(members); !slices.Equal(c, list) {
@@ -141,16 +141,16 @@ func (f *Founder) Run(ctx context.Context) {
 	}
 }
 
-func (f *Founder) finish(self *identity.File, joined bool) {
+func (f *Bootstrapper) finish(self *identity.File, joined bool) {
 	f.Formation = Formation{
-		ClusterID: self.ClusterID, Founders: self.Founders,
-		Bootstrap: len(self.Founders) > 0 && !self.Founded, Join: joined,
+		ClusterID: self.ClusterID, InitialMembers: self.InitialMembers,
+		Bootstrap: len(self.InitialMembers) > 0 && !self.Bootstrapped, Join: joined,
 	}
 	switch {
 	case joined:
 		f.log.Info("joined the cluster", "cluster", self.ClusterID)
 	case f.Formation.Bootstrap:
-		f.log.Info("bootstrapped a new cluster", "cluster", self.ClusterID, "initial_nodes", self.Founders)
+		f.log.Info("bootstrapped a new cluster", "cluster", self.ClusterID, "initial_nodes", self.InitialMembers)
 	default:
 		f.log.Info("restarting as a member of the cluster", "cluster", self.ClusterID)
 	}
@@ -158,12 +158,12 @@ func (f *Founder) finish(self *identity.File, joined bool) {
 	close(f.Done)
 }
 
-func (f *Founder) anyFormed(members []Member) bool {
+func (f *Bootstrapper) anyFormed(members []Member) bool {
 	return slices.ContainsFunc(members, func(m Member) bool { return m.Alive && m.ClusterID != "" })
 }
 
 // candidates returns the expect lowest ids among the visible fresh nodes, one per name. The rest join later.
-func (f *Founder) candidates(members []Member) (ids []string) {
+func (f *Bootstrapper) candidates(members []Member) (ids []string) {
 	for i, m := range members { // in order of id
 		taken := slices.ContainsFunc(members[:i], func(o Member) bool { return o.Alive && sameName(o, m) })
 		if m.Alive && m.ClusterID == "" && !m.Prepared && !taken && len(ids) < f.expect {
@@ -173,7 +173,7 @@ func (f *Founder) candidates(members []Member) (ids []string) {
 	return ids
 }
 
-func (f *Founder) logWaiting(members []Member) {
+func (f *Bootstrapper) logWaiting(members []Member) {
 	self := f.id.Get()
 	var seen []string
 	for _, m := range members {
@@ -186,7 +186,7 @@ func (f *Founder) logWaiting(members []Member) {
 	case self.Prepared != nil:
 		f.log.Warn("waiting for the node that coordinates the bootstrap; "+
 			"if it is permanently lost, stop the initial nodes, delete their data directories and start them again",
-			append(args, "coordinator", self.Prepared.Founders[0], "initial_nodes", self.Prepared.Founders)...)
+			append(args, "coordinator", self.Prepared.InitialMembers[0], "initial_nodes", self.Prepared.InitialMembers)...)
 	case f.expect > 1 && !f.anyFormed(members):
 		f.log.Info("waiting for the initial nodes to bootstrap the cluster", append(args, "expected", f.expect)...)
 	default:
@@ -197,13 +197,13 @@ func (f *Founder) logWaiting(members []Member) {
 func formatList(items []string) string { return cmp.Or(strings.Join(items, ", "), "none") }
 
 // Waiting describes why this node is not in a cluster yet. It is empty before Run, and once the node is in one.
-func (f *Founder) Waiting() string {
+func (f *Bootstrapper) Waiting() string {
 	waiting, _ := f.waiting.Load().(string)
 	return waiting
 }
 
 // progress returns the text of Waiting for a membership view.
-func (f *Founder) progress(members []Member) string {
+func (f *Bootstrapper) progress(members []Member) string {
 	switch {
 	case f.anyFormed(members):
 		return "this node has not joined the cluster yet: it is waiting for the members to admit it"

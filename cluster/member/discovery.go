@@ -28,13 +28,13 @@ const (
 // Discovery searches for other nodes for the node's lifetime. It tries the join list, which it resolves again
 // each time, and the members' last addresses in node.json.
 type Discovery struct {
-	names     []string
-	recognize func(ctx context.Context, addr string) string
-	addresses *Addresses
-	gossip    *Gossip
-	log       *slog.Logger
-	formed    <-chan struct{}
-	Tried     chan struct{} // closed when every name has been tried
+	names          []string
+	recognize      func(ctx context.Context, addr string) string
+	addresses      *Addresses
+	gossip         *Gossip
+	log            *slog.Logger
+	formed         <-chan struct{}
+	FirstRoundDone chan struct{} // closed when every name has been tried
 
 	mu       sync.Mutex
 	failures map[string]joinFailure // by unreached name
@@ -55,7 +55,7 @@ type joinFailure struct {
 func NewDiscovery(names []string, recognize func(ctx context.Context, addr string) string, a *Addresses, g *Gossip, formed <-chan struct{}, log *slog.Logger) *Discovery {
 	return &Discovery{
 		names: names, recognize: recognize, addresses: a, gossip: g, log: log, formed: formed,
-		Tried: make(chan struct{}), failures: map[string]joinFailure{}, ownAddrs: map[string]bool{g.transport.advertise.String(): true},
+		FirstRoundDone: make(chan struct{}), failures: map[string]joinFailure{}, ownAddrs: map[string]bool{g.transport.advertise.String(): true},
 		recognized: map[string]bool{},
 	}
 }
@@ -66,7 +66,7 @@ func (d *Discovery) Run(ctx context.Context) {
 	for first := true; ; first = false {
 		found := d.runRound(ctx)
 		if first {
-			close(d.Tried)
+			close(d.FirstRoundDone)
 		}
 		d.warnForeignPeers()
 		wait := discoverFast
@@ -166,7 +166,7 @@ func (d *Discovery) tryAddr(ctx context.Context, name, addr string) error {
 		return err
 	case errors.Is(err, port.ErrSelf) && mux.IsCopy(w):
 		return &foreignPeer{name: name, copied: true}
-	case !accepted && d.gossip.id.Get().Alone() && d.isLocalAddr(addr):
+	case !accepted && d.gossip.id.Get().IsStandalone() && d.isLocalAddr(addr):
 		return nil
 	case errors.Is(err, port.ErrSelf):
 		d.mu.Lock()

@@ -79,7 +79,7 @@ func (w *gossipTransport) openPacket(packet []byte, from net.Addr) ([]byte, bool
 
 // acceptStream passes a connection to memberlist and waits until it is closed.
 func (w *gossipTransport) acceptStream(ctx context.Context, c net.Conn, _ port.Hello) {
-	s := port.Hold(sealStream(c, w.port.GossipKeyOf(c)))
+	s := port.NotifyOnClose(sealStream(c, w.port.GossipKeyOf(c)))
 	select {
 	case w.inStreams <- s:
 	case <-w.closed:

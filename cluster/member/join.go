@@ -50,7 +50,7 @@ const (
 
 // tryJoin asks the visible members, and the nodes that they redirect to, to admit this node. An
 // error is final.
-func (f *Founder) tryJoin(ctx context.Context, members []Member) (bool, error) {
+func (f *Bootstrapper) tryJoin(ctx context.Context, members []Member) (bool, error) {
 	asked := map[string]bool{}
 	var targets []string
 	for _, m := range members {
@@ -91,7 +91,7 @@ func (f *Founder) tryJoin(ctx context.Context, members []Member) (bool, error) {
 }
 
 // requestJoin sends KindAdmit to a member, or KindJoin if it runs an older build.
-func (f *Founder) requestJoin(ctx context.Context, id string) ([]byte, error) {
+func (f *Bootstrapper) requestJoin(ctx context.Context, id string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	me := f.Gossip.localMember()
@@ -105,7 +105,7 @@ func (f *Founder) requestJoin(ctx context.Context, id string) ([]byte, error) {
 }
 
 // saveMembership makes a granted membership durable.
-func (f *Founder) saveMembership(clusterID string, incarnation uint32) bool {
+func (f *Bootstrapper) saveMembership(clusterID string, incarnation uint32) bool {
 	saved := false
 	err := f.id.Update(func(n *identity.File) bool {
 		if n.ClusterID != "" || n.Prepared != nil {
@@ -123,7 +123,7 @@ func (f *Founder) saveMembership(clusterID string, incarnation uint32) bool {
 	return saved
 }
 
-func (f *Founder) onJoinCall(ctx context.Context, from string, req []byte) ([]byte, error) {
+func (f *Bootstrapper) onJoinCall(ctx context.Context, from string, req []byte) ([]byte, error) {
 	d := wire.Decode(req)
 	joiner := Joiner{ID: from, Name: d.Text(), Addr: d.Text()}
 	if err := d.End(); err != nil {
@@ -132,7 +132,7 @@ func (f *Founder) onJoinCall(ctx context.Context, from string, req []byte) ([]by
 	return f.decideJoin(ctx, joiner)
 }
 
-func (f *Founder) onAdmit(ctx context.Context, from string, req []byte) ([]byte, error) {
+func (f *Bootstrapper) onAdmit(ctx context.Context, from string, req []byte) ([]byte, error) {
 	d := wire.Decode(req)
 	joiner := Joiner{ID: from, Name: d.Text(), Addr: d.Text(), Level: int(min(d.Uint(), math.MaxInt32))}
 	if err := d.Err(); err != nil { // later builds may send more
@@ -147,7 +147,7 @@ func (f *Founder) onAdmit(ctx context.Context, from string, req []byte) ([]byte,
 }
 
 // decideJoin builds the response to a join request.
-func (f *Founder) decideJoin(ctx context.Context, joiner Joiner) ([]byte, error) {
+func (f *Bootstrapper) decideJoin(ctx context.Context, joiner Joiner) ([]byte, error) {
 	self := f.id.Get()
 	if self.ClusterID == "" || f.OnJoin == nil {
 		return nil, errors.New("this node is not in a cluster yet")

@@ -90,7 +90,7 @@ func (d *Discovery) awaitFirstRound(ctx context.Context) {
 	t := time.NewTimer(firstRoundTimeout)
 	defer t.Stop()
 	select {
-	case <-d.Tried:
+	case <-d.FirstRoundDone:
 	case <-t.C:
 	case <-ctx.Done():
 	}
@@ -101,7 +101,7 @@ func (d *Discovery) awaitFirstRound(ctx context.Context) {
 // fresh node fails if it can find only foreign peers. A member of a larger cluster never fails: it is needed
 // there, even if an address was reassigned.
 func (d *Discovery) checkJoinTargets(self *identity.File) error {
-	if self.Prepared != nil || self.ClusterID != "" && !self.Alone() {
+	if self.Prepared != nil || self.ClusterID != "" && !self.IsStandalone() {
 		return nil
 	}
 	members, _ := d.gossip.Members()
@@ -126,7 +126,7 @@ func (d *Discovery) checkJoinTargets(self *identity.File) error {
 // firstRoundDone reports whether every name has been tried.
 func (d *Discovery) firstRoundDone() bool {
 	select {
-	case <-d.Tried:
+	case <-d.FirstRoundDone:
 		return true
 	default:
 		return false

@@ -18,14 +18,14 @@ func (m Member) NameInUse() *Refusal {
 // checkName fails if another initial node has this node's name and takes precedence: candidates keeps the lowest id of
 // each name. Gossip lists a crashed node for some seconds, and this node may be its successor with an empty data
 // directory. So the other node has to respond.
-func (f *Founder) checkName(ctx context.Context, members []Member) error {
+func (f *Bootstrapper) checkName(ctx context.Context, members []Member) error {
 	self := f.Gossip.localMember()
 	for _, m := range members {
 		if m.ID >= self.ID || !m.Alive || !sameName(m, self) {
 			continue
 		}
 		call, cancel := context.WithTimeout(ctx, formCallTimeout)
-		_, err := f.call(call, m.ID, rpc.KindStatus, encodeAttempt(&identity.Attempt{}))
+		_, err := f.call(call, m.ID, rpc.KindStatus, encodeAttempt(&identity.BootstrapAttempt{}))
 		cancel()
 		responded := err == nil || errors.As(err, new(*rpc.RemoteError))
 		if now := f.id.Get(); responded && now.Prepared == nil && now.ClusterID == "" { // a promise must be kept

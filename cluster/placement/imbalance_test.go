@@ -15,7 +15,7 @@ func TestImbalance(t *testing.T) {
 		{map[uint64]int{1: 20, 2: 10}, 1, 2, false},
 		{map[uint64]int{1: 23, 2: 10}, 1, 2, true},
 	} {
-		if most, least, exceeded := Apart(c.count); most != c.most || least != c.least || exceeded != c.exceeded {
+		if most, least, exceeded := Imbalance(c.count); most != c.most || least != c.least || exceeded != c.exceeded {
 			t.Errorf("%v: %d, %d, %v", c.count, most, least, exceeded)
 		}
 	}

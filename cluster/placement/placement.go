@@ -12,10 +12,10 @@ type Node struct {
 	ID    string
 	Alive bool
 	// Cordoned nodes are alive, but get no leaderships and no new replicas.
-	Resting bool
+	Cordoned bool
 	// Leaving is true if the node's replicas must move to other nodes. A node that is down may come back, so
 	// it keeps the replicas that no other node can take, and other leaving nodes wait for it.
-	Leaves bool
+	Leaving bool
 }
 
 // Group is the current state of a Raft group. Leader is "" if unknown.
@@ -62,7 +62,7 @@ func Spread(members []string, count, rf int) [][]string {
 
 // InitialReplicas returns up to rf nodes for a new group: those with the fewest replicas of its kind. If too
 // few are eligible, cordoned nodes and then nodes that are down fill the group.
-func First(nodes []Node, groups []Group, streams bool, rf int) []string {
+func InitialReplicas(nodes []Node, groups []Group, streams bool, rf int) []string {
 	p := newPlan(nodes, groups)
 	g := Group{Streams: streams}
 	for len(g.Replicas) < rf {
@@ -73,7 +73,7 @@ func First(nodes []Node, groups []Group, streams bool, rf int) []string {
 		g.Replicas = append(g.Replicas, id)
 	}
 	for _, n := range slices.Backward(slices.SortedFunc(slices.Values(nodes), downFirst)) {
-		if !slices.Contains(g.Replicas, n.ID) && len(g.Replicas) < rf && (!n.Leaves || len(p.ids) == 0) {
+		if !slices.Contains(g.Replicas, n.ID) && len(g.Replicas) < rf && (!n.Leaving || len(p.ids) == 0) {
 			g.Replicas = append(g.Replicas, n.ID)
 		}
 	}
@@ -112,7 +112,7 @@ func Plan(nodes []Node, groups []Group, rf int) []Move {
 
 // Replaceable returns the nodes that are down and may be replaced. A node with replicas qualifies only if it
 // is the only such node: a group may have lost two, and a failure of several at once may be temporary.
-func Lost(nodes []Node, groups []Group) (ids []string) {
+func Replaceable(nodes []Node, groups []Group) (ids []string) {
 	holds := newPlan(nodes, groups).replicaCount
 	var holders []string
 	for _, n := range nodes {
@@ -133,7 +133,7 @@ func Lost(nodes []Node, groups []Group) (ids []string) {
 // Blockers returns the nodes that a leaving node must wait for: those that are down and share a group with
 // it, since the group cannot lose both, and those that are down or cordoned, if no other node can take one of
 // its replicas.
-func Awaited(nodes []Node, groups []Group, leaving string) (ids []string) {
+func Blockers(nodes []Node, groups []Group, leaving string) (ids []string) {
 	p := newPlan(nodes, groups)
 	for _, g := range p.groups {
 		if !slices.Contains(g.Replicas, leaving) {
@@ -173,13 +173,13 @@ func (g Group) key(node string) loadKey { return loadKey{node, g.Streams} }
 func newPlan(nodes []Node, groups []Group) *plan {
 	p := &plan{replicaCount: map[loadKey]int{}, leaderCount: map[loadKey]int{}, groups: slices.Clone(groups)}
 	for _, n := range nodes {
-		if n.Alive && !n.Resting && !n.Leaves {
+		if n.Alive && !n.Cordoned && !n.Leaving {
 			p.ids = append(p.ids, n.ID)
 		}
-		if n.Leaves {
+		if n.Leaving {
 			p.leaving = append(p.leaving, n)
 		}
-		if !n.Alive || !n.Leaves {
+		if !n.Alive || !n.Leaving {
 			p.staying = append(p.staying, n.ID)
 		}
 	}

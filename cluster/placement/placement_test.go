@@ -56,29 +56,29 @@ func TestPlan(t *testing.T) {
 			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a")}, 3, ""},
 		{"not from a dead node", []Node{{ID: "a"}, {ID: "b", Alive: true}, {ID: "c", Alive: true}},
 			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a")}, 3, ""},
-		{"not to a cordoned node", []Node{{ID: "a", Alive: true}, {ID: "b", Alive: true, Resting: true}, {ID: "c", Alive: true}},
+		{"not to a cordoned node", []Node{{ID: "a", Alive: true}, {ID: "b", Alive: true, Cordoned: true}, {ID: "c", Alive: true}},
 			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a")}, 3, "1 to c"},
 		{"a follower replica moves to the least loaded node", nodes("a", "b", "c"),
 			[]Group{queueGroup(1, []string{"a", "b"}, "a"), queueGroup(2, []string{"a", "b"}, "b")}, 2, "1 on a c"},
 		{"no rebalancing while a node is down", []Node{{ID: "a", Alive: true}, {ID: "b"}, {ID: "c", Alive: true}},
 			[]Group{queueGroup(1, []string{"a", "b"}, "a"), queueGroup(2, []string{"a", "b"}, "a")}, 2, ""},
-		{"a lost node is replaced", []Node{{ID: "a", Alive: true}, {ID: "b", Leaves: true}, {ID: "c", Alive: true}},
+		{"a lost node is replaced", []Node{{ID: "a", Alive: true}, {ID: "b", Leaving: true}, {ID: "c", Alive: true}},
 			[]Group{queueGroup(1, []string{"a", "b"}, "a")}, 2, "1 on a c"},
-		{"a lost node without a replacement keeps its replica", []Node{{ID: "a", Alive: true}, {ID: "b", Leaves: true}},
+		{"a lost node without a replacement keeps its replica", []Node{{ID: "a", Alive: true}, {ID: "b", Leaving: true}},
 			[]Group{queueGroup(1, []string{"a", "b"}, "a")}, 2, ""},
-		{"a leaving node drops a replica that all others have", []Node{{ID: "a", Alive: true}, {ID: "b", Alive: true, Leaves: true}},
+		{"a leaving node drops a replica that all others have", []Node{{ID: "a", Alive: true}, {ID: "b", Alive: true, Leaving: true}},
 			[]Group{queueGroup(1, []string{"a", "b"}, "a")}, 2, "1 on a"},
-		{"a leaving node keeps the last replica", []Node{{ID: "b", Alive: true, Leaves: true}},
+		{"a leaving node keeps the last replica", []Node{{ID: "b", Alive: true, Leaving: true}},
 			[]Group{queueGroup(1, []string{"b"}, "b")}, 2, ""},
-		{"a leaving node waits for a cordoned node", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z", Alive: true, Resting: true}),
+		{"a leaving node waits for a cordoned node", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaving: true}, Node{ID: "z", Alive: true, Cordoned: true}),
 			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, ""},
-		{"a leaving node waits for a node that is down", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z"}),
+		{"a leaving node waits for a node that is down", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaving: true}, Node{ID: "z"}),
 			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, ""},
-		{"a leaving node waits for a lost node", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z", Leaves: true}),
+		{"a leaving node waits for a lost node", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaving: true}, Node{ID: "z", Leaving: true}),
 			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, ""},
-		{"a leaving node does not wait for another leaving node", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "z", Alive: true, Leaves: true}),
+		{"a leaving node does not wait for another leaving node", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaving: true}, Node{ID: "z", Alive: true, Leaving: true}),
 			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, "1 on a b"},
-		{"a lost node is evacuated before a leaving node", append(nodes("a", "z"), Node{ID: "s", Alive: true, Resting: true, Leaves: true}, Node{ID: "x", Leaves: true}),
+		{"a lost node is evacuated before a leaving node", append(nodes("a", "z"), Node{ID: "s", Alive: true, Cordoned: true, Leaving: true}, Node{ID: "x", Leaving: true}),
 			[]Group{queueGroup(1, []string{"a", "s", "x"}, "a")}, 3, "1 on a s z"},
 		{"an unknown leader is left alone", nodes("a", "b", "c"),
 			[]Group{queueGroup(1, abc, ""), queueGroup(2, abc, "")}, 3, ""},
@@ -97,7 +97,7 @@ func TestPlan(t *testing.T) {
 }
 
 func TestBlockers(t *testing.T) {
-	all := append(nodes("a", "b", "c"), Node{ID: "s", Alive: true, Leaves: true}, Node{ID: "x"}, Node{ID: "y", Alive: true, Resting: true})
+	all := append(nodes("a", "b", "c"), Node{ID: "s", Alive: true, Leaving: true}, Node{ID: "x"}, Node{ID: "y", Alive: true, Cordoned: true})
 	for _, c := range []struct {
 		name     string
 		replicas []string
@@ -108,11 +108,11 @@ func TestBlockers(t *testing.T) {
 		{"one more replica is missing", []string{"a", "s", "x"}, "[x]"},
 		{"no replica on the leaving node", []string{"a", "b", "c"}, "[]"},
 	} {
-		if got := fmt.Sprint(Awaited(all, []Group{queueGroup(1, c.replicas, "a")}, "s")); got != c.want {
+		if got := fmt.Sprint(Blockers(all, []Group{queueGroup(1, c.replicas, "a")}, "s")); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}
-	if got := Awaited(all[:4], []Group{queueGroup(1, []string{"a", "b", "c", "s"}, "a")}, "s"); len(got) > 0 {
+	if got := Blockers(all[:4], []Group{queueGroup(1, []string{"a", "b", "c", "s"}, "a")}, "s"); len(got) > 0 {
 		t.Errorf("all staying nodes have a replica: got %s, want none", got)
 	}
 }
@@ -129,7 +129,7 @@ func TestReplaceable(t *testing.T) {
 		for i := range all {
 			all[i].Alive = !strings.Contains(c.down, all[i].ID)
 		}
-		if got := fmt.Sprint(Lost(all, []Group{queueGroup(1, strings.Fields(c.replicas), "a")})); got != c.want {
+		if got := fmt.Sprint(Replaceable(all, []Group{queueGroup(1, strings.Fields(c.replicas), "a")})); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}
@@ -183,7 +183,7 @@ func TestPlanConvergesRandomized(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		ns := nodes(strings.Split("abcdefg", "")[:1+r.IntN(7)]...)
 		for i := range ns {
-			ns[i].Alive, ns[i].Resting, ns[i].Leaves = r.IntN(6) > 0, r.IntN(8) == 0, r.IntN(6) == 0
+			ns[i].Alive, ns[i].Cordoned, ns[i].Leaving = r.IntN(6) > 0, r.IntN(8) == 0, r.IntN(6) == 0
 		}
 		groups := make([]Group, 1+r.IntN(16))
 		for i := range groups {
@@ -206,7 +206,7 @@ func TestPlanConvergesRandomized(t *testing.T) {
 			g := &groups[m.Group-1]
 			for _, n := range ns {
 				gets := m.To == n.ID || slices.Contains(m.Replicas, n.ID) && !slices.Contains(g.Replicas, n.ID)
-				if gets && (!n.Alive || n.Resting || n.Leaves) {
+				if gets && (!n.Alive || n.Cordoned || n.Leaving) {
 					t.Fatalf("seed %d: %s, and %s should get nothing", seed, formatMoves(moves), n.ID)
 				}
 			}
@@ -263,9 +263,9 @@ func TestKindsBalancedSeparately(t *testing.T) {
 }
 
 func TestInitialReplicasPreferAvailableNodes(t *testing.T) {
-	some := append(nodes("a"), Node{ID: "down"}, Node{ID: "leaves", Alive: true, Leaves: true}, Node{ID: "rests", Alive: true, Resting: true})
+	some := append(nodes("a"), Node{ID: "down"}, Node{ID: "leaves", Alive: true, Leaving: true}, Node{ID: "rests", Alive: true, Cordoned: true})
 	for rf, want := range []string{"", "a", "a rests", "a down rests", "a down rests"} {
-		if got := strings.Join(First(some, nil, true, rf), " "); got != want {
+		if got := strings.Join(InitialReplicas(some, nil, true, rf), " "); got != want {
 			t.Errorf("%d replicas: got %q, want %q", rf, got, want)
 		}
 	}

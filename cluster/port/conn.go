@@ -49,7 +49,7 @@ func keepAlive() net.KeepAliveConfig {
 }
 
 // SetRelayedRole configures an accepted connection for the role of the connection that it relays.
-func CarryRole(c net.Conn, r Role) {
+func SetRelayedRole(c net.Conn, r Role) {
 	if k, ok := c.(*trackedConn); ok {
 		configureSocket(k.raw, r)
 	}
@@ -73,26 +73,28 @@ func (c *trackedConn) Close() error {
 }
 
 // NotifyOnClose wraps c in a CloseNotifier.
-func Hold(c net.Conn) *Held { return &Held{Conn: c, Closed: make(chan struct{})} }
+func NotifyOnClose(c net.Conn) *CloseNotifier {
+	return &CloseNotifier{Conn: c, Closed: make(chan struct{})}
+}
 
 // CloseNotifier is a connection that closes the channel Closed when it is closed.
-type Held struct {
+type CloseNotifier struct {
 	net.Conn
 	once   sync.Once
 	Closed chan struct{}
 }
 
 // Inner returns the wrapped connection.
-func (h *Held) Inner() net.Conn { return h.Conn }
+func (h *CloseNotifier) Inner() net.Conn { return h.Conn }
 
 // Close closes the connection.
-func (h *Held) Close() error {
+func (h *CloseNotifier) Close() error {
 	h.once.Do(func() { close(h.Closed) })
 	return h.Conn.Close()
 }
 
 // RawTCP returns the socket of a connection that uses neither TLS nor records.
 func RawTCP(c net.Conn) (*net.TCPConn, bool) {
-	t, ok := wire.Bare(c).(*net.TCPConn)
+	t, ok := wire.Unwrap(c).(*net.TCPConn)
 	return t, ok
 }

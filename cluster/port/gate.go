@@ -36,13 +36,13 @@ type Gate interface {
 	// AllowsPlain reports whether any peer may connect without a secret.
 	AllowsPlain() bool
 	// Decide returns the verdict on a peer that sent a hello without a secret.
-	Judge(ctx context.Context, peer Peer) Verdict
+	Decide(ctx context.Context, peer Peer) Verdict
 	// KnowsHost reports whether a host may send packets without a secret. It does not block.
 	KnowsHost(host netip.Addr) bool
 	// Pass returns the key with which members prove their membership to a node, or nil.
 	Pass(id string) []byte
 	// OnHandshake is called after each successful handshake.
-	Met(peer Peer)
+	OnHandshake(peer Peer)
 	// Expel is called when a peer reports that this node was removed from the cluster.
 	Expel()
 }
@@ -53,20 +53,20 @@ const undisclosed = "(undisclosed)"
 // checkAdmission refuses a peer without a secret unless the gate admits it.
 func (p *Port) checkAdmission(ctx context.Context, c net.Conn, peer Peer) error {
 	self := p.id.Get()
-	verdict := p.gate.Judge(ctx, peer)
+	verdict := p.gate.Decide(ctx, peer)
 	if verdict == Admit || verdict == Challenge && p.challenge(c, peer.ID) {
 		return nil
 	}
-	w := Welcome{status: helloNotAdmitted, ID: encodeHost(peer.Host)}
+	w := HelloResponse{status: helloNotAdmitted, ID: encodeHost(peer.Host)}
 	switch {
 	case verdict == Expelled:
-		sendRefusal(c, Welcome{status: helloExpelled, ID: undisclosed})
+		sendRefusal(c, HelloResponse{status: helloExpelled, ID: undisclosed})
 		return fmt.Errorf("node %s was removed from the cluster", peer.ID)
 	case verdict == RequireSecret:
-		sendRefusal(c, Welcome{status: helloWantsSecret, ID: undisclosed})
+		sendRefusal(c, HelloResponse{status: helloWantsSecret, ID: undisclosed})
 		return ErrNoSecret
 	case peer.ClusterID != "" && self.ClusterID != "" && peer.ClusterID != self.ClusterID:
-		w = Welcome{status: helloOtherCluster, ID: undisclosed, ClusterID: undisclosed} // no permission would help
+		w = HelloResponse{status: helloOtherCluster, ID: undisclosed, ClusterID: undisclosed} // no permission would help
 	}
 	sendRefusal(c, w)
 	return notAdmitted(peer.Host)
@@ -75,7 +75,7 @@ func (p *Port) checkAdmission(ctx context.Context, c net.Conn, peer Peer) error 
 // challenge reports whether a peer has this node's pass.
 func (p *Port) challenge(c net.Conn, peer string) bool {
 	self, nonce := p.id.Get().ID, identity.NewID()
-	if _, err := c.Write(Welcome{status: helloChallenge, ID: self, ClusterID: nonce}.append(nil)); err != nil {
+	if _, err := c.Write(HelloResponse{status: helloChallenge, ID: self, ClusterID: nonce}.append(nil)); err != nil {
 		return false
 	}
 	got := make([]byte, sha256.Size)
@@ -88,9 +88,9 @@ func (p *Port) challenge(c net.Conn, peer string) bool {
 
 // answerChallenge responds to a challenge and reads the verdict. A node without the pass sends a wrong proof,
 // in order to receive the refusal.
-func (p *Port) answerChallenge(c net.Conn, challenge Welcome) (Welcome, error) {
+func (p *Port) answerChallenge(c net.Conn, challenge HelloResponse) (HelloResponse, error) {
 	if _, err := c.Write(proof(p.gate.Pass(challenge.ID), challenge.ClusterID, p.id.Get().ID)); err != nil {
-		return Welcome{}, fmt.Errorf("prove membership: %w", err)
+		return HelloResponse{}, fmt.Errorf("prove membership: %w", err)
 	}
 	return readHelloResponse(c)
 }

@@ -14,15 +14,15 @@ import (
 type Role uint8
 
 const (
-	RoleControl Role = 1 + iota // votes, heartbeats, timeout-now
-	RoleData                    // AppendEntries that carry entries
-	RoleLane                    // the broker's frames
-	RoleBulk                    // snapshots, one connection each
-	RoleGossip                  // memberlist's streams, one connection each
-	RoleCall                    // small requests: join, prepare, commit, and those of package node
-	RoleVia                     // relays a connection of another role to a third node
-	RoleLife                    // carries no data; closes when either process exits
-	RoleEnd                     // one past the last
+	RoleControl  Role = 1 + iota // votes, heartbeats, timeout-now
+	RoleData                     // AppendEntries that carry entries
+	RoleLane                     // the broker's frames
+	RoleBulk                     // snapshots, one connection each
+	RoleGossip                   // memberlist's streams, one connection each
+	RoleCall                     // small requests: join, prepare, commit, and those of package node
+	RoleRelay                    // relays a connection of another role to a third node
+	RoleLifeline                 // carries no data; closes when either process exits
+	RoleEnd                      // one past the last
 )
 
 // String names the role in logs.
@@ -161,7 +161,7 @@ func readHello(r io.Reader) (Hello, byte, error) {
 
 // HelloResponse is the response to a Hello. Format: magic[4], version u8, status u8, flags u16, id[16],
 // cluster id[16], incarnation u32.
-type Welcome struct {
+type HelloResponse struct {
 	status      byte
 	flags       uint16
 	ID          string
@@ -169,7 +169,7 @@ type Welcome struct {
 	incarnation uint32
 }
 
-func (w Welcome) append(dst []byte) []byte {
+func (w HelloResponse) append(dst []byte) []byte {
 	dst = append(dst, helloMagic...)
 	dst = append(dst, helloVersion, w.status)
 	dst = binary.BigEndian.AppendUint16(dst, w.flags)
@@ -178,20 +178,20 @@ func (w Welcome) append(dst []byte) []byte {
 	return binary.BigEndian.AppendUint32(dst, w.incarnation)
 }
 
-func readHelloResponse(r io.Reader) (Welcome, error) {
+func readHelloResponse(r io.Reader) (HelloResponse, error) {
 	var b [helloResponseBytes]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
-		return Welcome{}, fmt.Errorf("read answer to hello: %w", err)
+		return HelloResponse{}, fmt.Errorf("read answer to hello: %w", err)
 	}
 	if string(b[:4]) != helloMagic {
-		return Welcome{}, fmt.Errorf("%w: it answered %q", errNotWarren, b[:4])
+		return HelloResponse{}, fmt.Errorf("%w: it answered %q", errNotWarren, b[:4])
 	}
-	w := Welcome{status: b[5], flags: binary.BigEndian.Uint16(b[6:]), ID: identity.ReadID(b[8:]), ClusterID: identity.ReadID(b[24:]), incarnation: binary.BigEndian.Uint32(b[40:])}
+	w := HelloResponse{status: b[5], flags: binary.BigEndian.Uint16(b[6:]), ID: identity.ReadID(b[8:]), ClusterID: identity.ReadID(b[24:]), incarnation: binary.BigEndian.Uint32(b[40:])}
 	return w, w.err(b[4])
 }
 
 // err converts the status to the dialer's error.
-func (w Welcome) err(version byte) error {
+func (w HelloResponse) err(version byte) error {
 	why := ""
 	switch w.status {
 	case helloOK:

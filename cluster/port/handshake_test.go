@@ -22,9 +22,9 @@ func TestHelloRoundTrip(t *testing.T) {
 // openGate admits every peer.
 type openGate struct{ Gate }
 
-func (openGate) AllowsPlain() bool                   { return true }
-func (openGate) Judge(context.Context, Peer) Verdict { return Admit }
-func (openGate) Met(Peer)                            {}
+func (openGate) AllowsPlain() bool                    { return true }
+func (openGate) Decide(context.Context, Peer) Verdict { return Admit }
+func (openGate) OnHandshake(Peer)                     {}
 
 // openPort opens the port of a cluster member that discards all input.
 func openPort(t *testing.T) *Port {
@@ -38,7 +38,7 @@ func openPort(t *testing.T) *Port {
 	}))
 	m, err := Listen(t.Context(), System{}, "127.0.0.1:0", id, nil, openGate{}, func(err error) { t.Errorf("fatal: %v", err) }, clustertest.Log(t))
 	clustertest.Must(t, err)
-	m.Heard = func(string, string) {}
+	m.OnHello = func(string, string) {}
 	for r := range m.Accept {
 		m.Accept[r] = func(_ context.Context, c net.Conn, _ Hello) {
 			io.Copy(io.Discard, c)
@@ -87,7 +87,7 @@ func TestHelloStatus(t *testing.T) {
 		{"truncated", good.Append(nil)[:30], -1},
 		{"nothing", nil, -1},
 	} {
-		resp := clustertest.Say(t, n.Addr().String(), c.bytes)
+		resp := clustertest.Exchange(t, n.Addr().String(), c.bytes)
 		switch {
 		case c.status < 0 && len(resp) != 0:
 			t.Errorf("%s: response = %q, want none", c.name, resp)
@@ -95,7 +95,7 @@ func TestHelloStatus(t *testing.T) {
 			t.Errorf("%s: response = %q, want status %d", c.name, resp, c.status)
 		}
 	}
-	if resp := clustertest.Say(t, n.Addr().String(), edit(func(*Hello) {})); len(resp) != helloResponseBytes || resp[5] != helloOK {
+	if resp := clustertest.Exchange(t, n.Addr().String(), edit(func(*Hello) {})); len(resp) != helloResponseBytes || resp[5] != helloOK {
 		t.Errorf("response to a final valid hello = %q, want helloOK", resp)
 	}
 }
@@ -129,7 +129,7 @@ func TestNoChecksumsWithOlderPeer(t *testing.T) {
 		if _, _, err := readHello(c); err != nil {
 			return
 		}
-		c.Write(Welcome{ID: clustertest.NodeA, ClusterID: clustertest.ClusterA}.append(nil))
+		c.Write(HelloResponse{ID: clustertest.NodeA, ClusterID: clustertest.ClusterA}.append(nil))
 		b, _ := io.ReadAll(c)
 		got <- string(b)
 	}()

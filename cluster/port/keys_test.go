@@ -16,9 +16,9 @@ func TestFailedRelayedHandshakeDoesNotConfirmSecret(t *testing.T) {
 	p, err := Listen(t.Context(), System{}, "127.0.0.1:0", id, [][]byte{clustertest.SecretA}, secretGate{}, nil, clustertest.Log(t))
 	clustertest.Must(t, err)
 	defer p.Stop()
-	relayed, err := p.ConnectFor(t.Context(), peer.Addr().String(), RoleCall)
+	relayed, err := p.DialRaw(t.Context(), peer.Addr().String(), RoleCall)
 	clustertest.Must(t, err)
-	if _, err := p.Enter(t.Context(), relayed, peer.id.Get().ID, RoleCall); !errors.Is(err, ErrNoSecret) {
+	if _, err := p.HandshakeRelayed(t.Context(), relayed, peer.id.Get().ID, RoleCall); !errors.Is(err, ErrNoSecret) {
 		t.Fatalf("got %v, want %v", err, ErrNoSecret)
 	}
 	if p.UsesCurrentSecret(peer.id.Get().ID) {

@@ -70,7 +70,7 @@ func TestThrottledBBRRestarted(t *testing.T) {
 	id, err := identity.Open(t.TempDir())
 	clustertest.Must(t, err)
 	defer id.Close()
-	var logged clustertest.Logged
+	var logged clustertest.LogBuffer
 	log := slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	p, err := Listen(t.Context(), System{}, "127.0.0.1:0", id, nil, openGate{}, func(err error) { t.Errorf("fatal: %v", err) }, log)
 	clustertest.Must(t, err)

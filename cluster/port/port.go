@@ -47,15 +47,15 @@ type Port struct {
 	listener     net.Listener
 
 	// Accept and OnHello must be set before Serve.
-	Accept [RoleEnd]func(ctx context.Context, c net.Conn, h Hello) // handlers by role; each closes its connection
-	Heard  func(id, addr string)                                   // called with the address of an accepted peer
+	Accept  [RoleEnd]func(ctx context.Context, c net.Conn, h Hello) // handlers by role; each closes its connection
+	OnHello func(id, addr string)                                   // called with the address of an accepted peer
 
 	Packets    net.PacketConn         // UDP on the same port number, for gossip
 	Advertised atomic.Pointer[string] // the address sent to peers
 
 	Dialed, Accepted atomic.Uint64 // connections that completed the handshake
 	Refused          atomic.Uint64 // connections that did not
-	WrongSums        atomic.Uint64 // connections closed because of corrupt data
+	ChecksumErrors   atomic.Uint64 // connections closed because of corrupt data
 
 	mu      sync.Mutex
 	conns   map[net.Conn]struct{}
@@ -148,7 +148,7 @@ func (p *Port) run(ctx context.Context) {
 			}
 			p.Accepted.Add(1)
 			if h.addr != "" {
-				p.Heard(h.ID, h.addr)
+				p.OnHello(h.ID, h.addr)
 			}
 			p.Accept[h.Role](ctx, conn, h)
 		})
@@ -178,7 +178,7 @@ func (p *Port) serverHandshake(ctx context.Context, c net.Conn) (net.Conn, Hello
 	if err == nil {
 		p.recordHandshake(peer, key) // before the response, after which the peer may send gossip
 	}
-	w := Welcome{status: status, flags: p.incarnations.own.flags(), ID: self.ID, ClusterID: self.ClusterID, incarnation: self.Incarnation}
+	w := HelloResponse{status: status, flags: p.incarnations.own.flags(), ID: self.ID, ClusterID: self.ClusterID, incarnation: self.Incarnation}
 	if _, werr := conn.Write(w.append(nil)); werr != nil && err == nil {
 		err = fmt.Errorf("answer hello: %w", werr)
 	}
@@ -200,10 +200,10 @@ func (p *Port) receiveHello(ctx context.Context, c net.Conn) (conn net.Conn, key
 	from := io.MultiReader(bytes.NewReader(first), c)
 	switch plain := string(first) == helloMagic; {
 	case plain && !p.gate.AllowsPlain():
-		sendRefusal(c, Welcome{status: helloWantsSecret, ID: undisclosed})
+		sendRefusal(c, HelloResponse{status: helloWantsSecret, ID: undisclosed})
 		return nil, nil, h, ErrNoSecret
 	case !plain && len(p.keys.all) > 0:
-		t := tls.Server(&prefixedConn{Conn: socket.Quick(c), first: first}, &tls.Config{
+		t := tls.Server(&prefixedConn{Conn: socket.Wrap(c), first: first}, &tls.Config{
 			GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 				key = p.keys.byServerName(hello.ServerName)
 				return key.creds.config(), nil
@@ -219,13 +219,13 @@ func (p *Port) receiveHello(ctx context.Context, c net.Conn) (conn net.Conn, key
 		status = helloHasNoSecret
 	}
 	if status != helloOK {
-		sendRefusal(conn, Welcome{status: status})
+		sendRefusal(conn, HelloResponse{status: status})
 	}
 	return conn, key, h, err
 }
 
 // sendRefusal sends a refusal, and lets the peer read it before the connection is reset.
-func sendRefusal(c net.Conn, w Welcome) {
+func sendRefusal(c net.Conn, w HelloResponse) {
 	c.Write(w.append(nil))
 	drain(c)
 }
@@ -241,7 +241,7 @@ func drain(c net.Conn) {
 func (p *Port) checkHello(conn net.Conn, self *identity.File, h Hello) (byte, error) {
 	refuse := func(status byte) (byte, error) {
 		return status, fmt.Errorf("%s from node %s: %w", h.Role, h.ID,
-			Welcome{status: status, ID: self.ID, ClusterID: self.ClusterID, incarnation: self.Incarnation}.err(helloVersion))
+			HelloResponse{status: status, ID: self.ID, ClusterID: self.ClusterID, incarnation: self.Incarnation}.err(helloVersion))
 	}
 	if t, ok := conn.(*tls.Conn); ok && !certifies(t.ConnectionState(), h.ID) {
 		return helloOtherNode, fmt.Errorf("node %s presented the certificate of another node", h.ID)
@@ -286,7 +286,7 @@ func (p *Port) open(ctx context.Context, addr string) (net.Conn, error) {
 // Dial opens a connection of role r to node target (empty: any) at addr. It gives up when ctx is done or
 // after HandshakeTimeout. reached is called when the peer has accepted the connection, before the hello.
 // During a secret rotation, Dial tries the current secret first.
-func (p *Port) Dial(ctx context.Context, addr, target string, r Role, reached func()) (conn net.Conn, w Welcome, err error) {
+func (p *Port) Dial(ctx context.Context, addr, target string, r Role, reached func()) (conn net.Conn, w HelloResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, HandshakeTimeout)
 	defer cancel()
 	reached = sync.OnceFunc(reached)
@@ -299,10 +299,10 @@ func (p *Port) Dial(ctx context.Context, addr, target string, r Role, reached fu
 	return conn, w, err
 }
 
-func (p *Port) dialWith(ctx context.Context, key *secretKey, addr, target string, r Role, reached func()) (net.Conn, Welcome, error) {
+func (p *Port) dialWith(ctx context.Context, key *secretKey, addr, target string, r Role, reached func()) (net.Conn, HelloResponse, error) {
 	raw, err := p.open(ctx, addr)
 	if err != nil {
-		return nil, Welcome{}, err
+		return nil, HelloResponse{}, err
 	}
 	reached()
 	conn, w, err := p.clientHandshake(ctx, raw, key, target, r)
@@ -326,10 +326,10 @@ func (p *Port) dialWith(ctx context.Context, key *secretKey, addr, target string
 // recordHandshake records a completed handshake.
 func (p *Port) recordHandshake(peer Peer, key *secretKey) {
 	p.keys.setPeerKey(peer.ID, peerKey{key: key, proven: true})
-	p.gate.Met(peer)
+	p.gate.OnHandshake(peer)
 }
 
-func (p *Port) clientHandshake(ctx context.Context, raw net.Conn, key *secretKey, target string, r Role) (net.Conn, Welcome, error) {
+func (p *Port) clientHandshake(ctx context.Context, raw net.Conn, key *secretKey, target string, r Role) (net.Conn, HelloResponse, error) {
 	deadline, _ := ctx.Deadline()
 	raw.SetDeadline(deadline)
 	defer context.AfterFunc(ctx, func() { raw.SetDeadline(time.Unix(1, 0)) })()
@@ -337,9 +337,9 @@ func (p *Port) clientHandshake(ctx context.Context, raw net.Conn, key *secretKey
 	if key != nil {
 		config := key.creds.config()
 		config.ServerName = key.name
-		t := tls.Client(socket.Quick(raw), config)
+		t := tls.Client(socket.Wrap(raw), config)
 		if err := t.HandshakeContext(ctx); err != nil {
-			return nil, Welcome{}, dialError(err)
+			return nil, HelloResponse{}, dialError(err)
 		}
 		conn = t
 	}
@@ -347,7 +347,7 @@ func (p *Port) clientHandshake(ctx context.Context, raw net.Conn, key *secretKey
 	h := Hello{Role: r, flags: p.incarnations.own.flags(), ID: self.ID, Target: target, ClusterID: self.ClusterID,
 		incarnation: self.Incarnation, addr: *p.Advertised.Load()}
 	if _, err := conn.Write(h.Append(nil)); err != nil {
-		return nil, Welcome{}, fmt.Errorf("send hello: %w", err)
+		return nil, HelloResponse{}, fmt.Errorf("send hello: %w", err)
 	}
 	w, err := readHelloResponse(conn)
 	if errors.Is(err, errChallenged) {
@@ -360,7 +360,7 @@ func (p *Port) clientHandshake(ctx context.Context, raw net.Conn, key *secretKey
 		return nil, w, fmt.Errorf("node %s presented the certificate of another node", w.ID)
 	}
 	if target != "" && w.ID != target {
-		return nil, w, Welcome{status: helloOtherNode, ID: w.ID}.err(helloVersion)
+		return nil, w, HelloResponse{status: helloOtherNode, ID: w.ID}.err(helloVersion)
 	}
 	configureSocket(raw, r)
 	return p.withChecksums(conn, r, w.ID, w.flags), w, raw.SetDeadline(time.Time{})
@@ -406,12 +406,12 @@ func (p *Port) Addr() net.Addr { return p.listener.Addr() }
 
 // Stop closes the port and every connection, and waits for the accepted ones.
 func (p *Port) Stop() {
-	p.Abandon()
+	p.Abort()
 	p.work.Wait()
 }
 
 // Abort closes the port and every connection without waiting.
-func (p *Port) Abandon() {
+func (p *Port) Abort() {
 	p.listener.Close()
 	p.Packets.Close()
 	p.mu.Lock()
@@ -425,7 +425,7 @@ func (p *Port) Abandon() {
 }
 
 // HandshakeRelayed performs the handshake with node id on a connection that another node relays.
-func (p *Port) Enter(ctx context.Context, relayed net.Conn, id string, r Role) (net.Conn, error) {
+func (p *Port) HandshakeRelayed(ctx context.Context, relayed net.Conn, id string, r Role) (net.Conn, error) {
 	k, ok := relayed.(*trackedConn)
 	if !ok {
 		relayed.Close()
@@ -449,7 +449,7 @@ func (p *Port) Enter(ctx context.Context, relayed net.Conn, id string, r Role) (
 }
 
 // DialRaw opens a connection for relaying role r, without a handshake.
-func (p *Port) ConnectFor(ctx context.Context, addr string, r Role) (net.Conn, error) {
+func (p *Port) DialRaw(ctx context.Context, addr string, r Role) (net.Conn, error) {
 	raw, err := p.open(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -462,7 +462,7 @@ func (p *Port) ConnectFor(ctx context.Context, addr string, r Role) (net.Conn, e
 // end.
 func usesChecksums(conn net.Conn, r Role, peerFlags uint16) bool {
 	_, encrypted := conn.(*tls.Conn)
-	return !encrypted && r != RoleVia && peerFlags&flagChecksums != 0
+	return !encrypted && r != RoleRelay && peerFlags&flagChecksums != 0
 }
 
 // withChecksums wraps conn in checksummed records if both ends support them.
@@ -470,8 +470,8 @@ func (p *Port) withChecksums(conn net.Conn, r Role, peer string, peerFlags uint1
 	if !usesChecksums(conn, r, peerFlags) {
 		return conn
 	}
-	return wire.NewChecked(conn, func(err error) {
-		n := p.WrongSums.Add(1)
+	return wire.NewChecksumConn(conn, func(err error) {
+		n := p.ChecksumErrors.Add(1)
 		if _, ok := p.warnings.shouldLog(peer, errCorrupted); ok {
 			p.log.Error("closing inter-node connection: received corrupted data", "peer", peer, "role", r.String(), "total", n, "err", err)
 		}

@@ -90,10 +90,10 @@ func (r *incarnationTable) recordDuplicateReport() bool {
 func (p *Port) IncarnationOf(id string) Incarnation { return p.incarnations.get(id).incarnation }
 
 // OwnIncarnation returns the incarnation of this process.
-func (p *Port) Own() Incarnation { return p.incarnations.own }
+func (p *Port) OwnIncarnation() Incarnation { return p.incarnations.own }
 
 // IsCopy reports whether a response with this node's id came from another process.
-func (p *Port) IsCopy(w Welcome) bool { return incarnationOf(w.flags) != p.incarnations.own }
+func (p *Port) IsCopy(w HelloResponse) bool { return incarnationOf(w.flags) != p.incarnations.own }
 
 // checkIncarnation refuses a new incarnation of a node while the known one still responds.
 func (p *Port) checkIncarnation(ctx context.Context, id string, current Incarnation, addr string) error {

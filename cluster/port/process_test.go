@@ -24,15 +24,15 @@ func TestRestartedNodeAdmittedQuickly(t *testing.T) {
 	} {
 		m := openPort(t)
 		id := next.id.Get().ID
-		m.incarnations.set(id, peerProcess{next.Own() ^ 1, c.oldAddr})
+		m.incarnations.set(id, peerProcess{next.OwnIncarnation() ^ 1, c.oldAddr})
 		begin := time.Now()
-		if err := m.checkIncarnation(t.Context(), id, next.Own(), next.Addr().String()); err != nil {
+		if err := m.checkIncarnation(t.Context(), id, next.OwnIncarnation(), next.Addr().String()); err != nil {
 			t.Errorf("%s: %v", c.name, err)
 		}
 		if took := time.Since(begin); took > probeTimeout+probeConnectTimeout {
 			t.Errorf("%s: took %s", c.name, took)
 		}
-		if known := m.incarnations.get(id); known != (peerProcess{next.Own(), next.Addr().String()}) {
+		if known := m.incarnations.get(id); known != (peerProcess{next.OwnIncarnation(), next.Addr().String()}) {
 			t.Errorf("%s: recorded process = %+v", c.name, known)
 		}
 	}

@@ -16,7 +16,7 @@ func TestWarningsAreLimitedPerPeerAndCause(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		w := newWarnings()
 		refusal := func(r Role, status byte) error {
-			return fmt.Errorf("%s: %w", r, Welcome{status: status}.err(helloVersion))
+			return fmt.Errorf("%s: %w", r, HelloResponse{status: status}.err(helloVersion))
 		}
 		for i, c := range []struct {
 			peer string
@@ -46,12 +46,12 @@ func TestWarningsAreLimitedPerPeerAndCause(t *testing.T) {
 }
 
 // loggedPort opens a port with a secret, and returns it with its log.
-func loggedPort(t *testing.T, secret []byte) (*Port, *clustertest.Logged) {
+func loggedPort(t *testing.T, secret []byte) (*Port, *clustertest.LogBuffer) {
 	t.Helper()
 	id, err := identity.Open(t.TempDir())
 	clustertest.Must(t, err)
 	t.Cleanup(func() { clustertest.Must(t, id.Close()) })
-	log := new(clustertest.Logged)
+	log := new(clustertest.LogBuffer)
 	p, err := Listen(t.Context(), System{}, "127.0.0.1:0", id, [][]byte{secret}, secretGate{}, func(err error) { t.Errorf("fatal: %v", err) },
 		slog.New(slog.NewTextHandler(log, nil)))
 	clustertest.Must(t, err)

@@ -32,14 +32,14 @@ const (
 type rangeSizer interface {
 	// LastIndexWithin returns the last index up to to such that the entries between after and that index
 	// total less than bytes.
-	Reach(after, to uint64, bytes int64) uint64
+	LastIndexWithin(after, to uint64, bytes int64) uint64
 }
 
 // applyLimit returns how far Raft may run ahead of the Machine. The range always includes an unapplied entry
 // with data, so the Machine makes progress.
 func (g *Group) applyLimit(to uint64, bytes int64) uint64 {
 	if log, ok := g.stores.log.(rangeSizer); ok {
-		return log.Reach(g.fsm.applied.Load(), to, bytes)
+		return log.LastIndexWithin(g.fsm.applied.Load(), to, bytes)
 	}
 	return to
 }

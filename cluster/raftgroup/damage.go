@@ -32,7 +32,7 @@ func wrapDamaged(err error) error {
 func (g *Group) MarkDamaged(why error) { g.markDamaged(why, transport.Damaged) }
 
 func (g *Group) markDamaged(why error, to int32) {
-	if g.health.Worsen(to) {
+	if g.health.Degrade(to) {
 		g.damage.Store(&why)
 		g.log.Error("replica is damaged", "err", why)
 	}
@@ -137,7 +137,7 @@ func (w guardedLog) StoreLogs(logs []*raft.Log) error {
 	}
 	err := w.groupLog.StoreLogs(logs)
 	if err != nil {
-		w.run.transport.Promised().LogRefused()
+		w.run.transport.Promise().RecordLogFailure()
 	}
 	switch {
 	case err == nil:
@@ -274,7 +274,7 @@ func (w *guardedStable) SetUint64(k []byte, v uint64) error {
 // startFirstRun starts Raft on stores that were just opened. Raft falls back to an older snapshot if it
 // cannot restore the newest, so the replica's last index is checked again.
 func (g *Group) startFirstRun() error {
-	newest, err := g.stores.snapshots.Newest() // first: a leader may send one as soon as Raft runs
+	newest, err := g.stores.snapshots.HighestIndex() // first: a leader may send one as soon as Raft runs
 	if err != nil {
 		return err
 	}

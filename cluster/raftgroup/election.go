@@ -81,16 +81,16 @@ func (e *election) step(ctx context.Context, g *Group) time.Duration {
 	if r == nil || g.closing.Load() || !g.health.MayLead() {
 		return idleWait
 	}
-	self, p := g.env.Node, r.transport.Promised()
+	self, p := g.env.Node, r.transport.Promise()
 	voters := r.voters()
-	if p.Leads() {
-		p.Follow(self, r.CurrentTerm()) // if it steps down, it may campaign again immediately
+	if p.IsLeader() {
+		p.RecordLeader(self, r.CurrentTerm()) // if it steps down, it may campaign again immediately
 	}
-	if len(voters) < 2 || !g.mayCampaign(r, voters) || p.Leads() {
+	if len(voters) < 2 || !g.mayCampaign(r, voters) || p.IsLeader() {
 		*e = election{term: r.CurrentTerm()}
 		return idleWait
 	}
-	if left := p.Left(self); left > 0 {
+	if left := p.Remaining(self); left > 0 {
 		*e = election{term: r.CurrentTerm()}
 		return left
 	}
@@ -103,11 +103,11 @@ func (e *election) step(ctx context.Context, g *Group) time.Duration {
 		*e = election{began: time.Now(), term: term, grace: transport.ElectionMax}
 	}
 	begin := e.began.Add(e.grace + time.Duration(electionRank(p, voters, self, g.gid, e.term))*g.stagger(e.term))
-	if wait := max(time.Until(begin), p.Yields()); wait > 0 {
+	if wait := max(time.Until(begin), p.YieldFor()); wait > 0 {
 		return wait
 	}
-	e.seenTerm = max(e.seenTerm, p.RefusedBy())
-	if !g.poll(ctx, r, voters, &e.seenTerm) || p.Leads() {
+	e.seenTerm = max(e.seenTerm, p.RejectedByTerm())
+	if !g.poll(ctx, r, voters, &e.seenTerm) || p.IsLeader() {
 		return min(max(time.Since(e.began)/pollDivisor, pollMin), pollMax)
 	}
 	g.log.Debug("starting an election", "term", max(e.term, e.seenTerm)+1)
@@ -127,7 +127,7 @@ func (g *Group) mayCampaign(r *raftRun, voters []string) bool {
 	if slices.Contains(voters, g.env.Node) {
 		return true
 	}
-	p, term := r.transport.Promised(), r.CurrentTerm()
+	p, term := r.transport.Promise(), r.CurrentTerm()
 	return slices.ContainsFunc(voters, func(v string) bool { return p.IsBehind(v, term) }) && !g.membersCommitted(r)
 }
 
@@ -162,7 +162,7 @@ func electionRank(p *transport.VotePromise, voters []string, self string, gid, t
 	if last == self {
 		return 0
 	}
-	candidates := slices.DeleteFunc(slices.Sorted(slices.Values(voters)), func(v string) bool { return v == last || p.HasEnded(v) || p.IsBehind(v, term) })
+	candidates := slices.DeleteFunc(slices.Sorted(slices.Values(voters)), func(v string) bool { return v == last || p.HasExited(v) || p.IsBehind(v, term) })
 	return rotatedRank(candidates, self, gid)
 }
 
@@ -181,7 +181,7 @@ func rotatedRank(voters []string, self string, gid uint64) int {
 // wait for an election timeout before its next attempt. So it is first made a follower by a vote request with
 // a later term and an empty log, which gets no vote but resets Raft's state.
 func (g *Group) campaign(r *raftRun, seenTerm uint64) {
-	r.transport.Promised().NoteVote(g.env.Node)
+	r.transport.Promise().RecordVote(g.env.Node)
 	term := r.CurrentTerm()
 	if r.State() == raft.Candidate {
 		seenTerm = max(seenTerm, term+1)

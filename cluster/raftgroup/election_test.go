@@ -342,7 +342,7 @@ func TestCandidateWaitsForVotes(t *testing.T) {
 			c.net.isolate(n.id, true)
 		}
 		g := others[0].group
-		clustertest.Pause(g.raft.Load().transport.Promised().Lasts())
+		clustertest.Pause(g.raft.Load().transport.Promise().Duration())
 		e := election{campaignedAt: time.Now()}
 		if wait := e.step(t.Context(), g); wait != transport.ElectionMax {
 			t.Errorf("next step after %s, want %s", wait, transport.ElectionMax)

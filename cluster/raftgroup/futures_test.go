@@ -72,7 +72,7 @@ func TestCloseAfterAbortWaitsForRaft(t *testing.T) {
 		l := c.leader()
 		l.group.Propose([]byte("being applied"), func(any, error) {})
 		c.eventually("the commit", func() bool { return l.group.CommitIndex() > l.group.AppliedIndex() })
-		l.group.Abandon()
+		l.group.Abort()
 		closed := make(chan error, 1)
 		go func() { closed <- l.group.Close(t.Context()) }()
 		clustertest.Pause(time.Minute)

@@ -290,7 +290,7 @@ func (g *Group) InjectTimeoutNow() {
 // beforeRestore validates a snapshot that is about to replace the Machine's state.
 func (g *Group) beforeRestore(m raft.SnapshotMeta) (after func(), err error) {
 	if g.fsm.starting.Load() {
-		first, err := g.stores.log.WholeFrom()
+		first, err := g.stores.log.ContiguousFrom()
 		if err == nil && first > m.Index+1 {
 			err = fmt.Errorf("the log begins at %d, entries after the snapshot are missing: %w", first, ErrDamaged)
 		}
@@ -313,13 +313,13 @@ func (g *Group) beforeRestore(m raft.SnapshotMeta) (after func(), err error) {
 // kept for reuse only if the cause was a lack of resources on this node.
 func (g *Group) afterRestore(err error) {
 	if err == nil {
-		g.stores.snapshots.Restored()
+		g.stores.snapshots.MarkRestored()
 		g.committed.raise(*g.fsm.base.Load())
 		return
 	}
 	g.snapshots.failed.Add(1)
 	g.log.Error("failed to restore the leader's snapshot; the replica is unchanged until the leader retries", "err", err)
-	if err := g.stores.snapshots.Discard(vfs.IsShort(err)); err != nil {
+	if err := g.stores.snapshots.DiscardUnrestored(vfs.IsResourceExhausted(err)); err != nil {
 		g.log.Warn("failed to delete a snapshot that was not restored", "err", err)
 	}
 }
@@ -351,7 +351,7 @@ func (g *Group) announceCommit(last *raft.Log) {
 }
 
 // Abort stops Raft immediately without a leadership transfer, like a crash. Close must still be called.
-func (g *Group) Abandon() {
+func (g *Group) Abort() {
 	if r := g.raft.Load(); r != nil {
 		r.shutdown()
 	}

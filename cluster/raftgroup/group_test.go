@@ -291,7 +291,7 @@ func TestSecondOfferToHungFollowerRejected(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l, hung := hangingFollower(t, 3)
 		clustertest.Pause(transferRetryMin)
-		if err := l.group.HandOver(clustertest.Within(t, 5*time.Second), hung.id); !errors.Is(err, ErrTransferTried) {
+		if err := l.group.StepDownTo(clustertest.Within(t, 5*time.Second), hung.id); !errors.Is(err, ErrTransferTried) {
 			t.Errorf("second offer: %v", err)
 		}
 		c.mustPropose(l, "x")

@@ -26,7 +26,7 @@ func (f Folder) Leave(env Environment, gid uint64, log *slog.Logger) error {
 }
 
 // HasLeft reports whether Leave was called for a group that has not been opened since.
-func (f Folder) Left(gid uint64) bool {
+func (f Folder) HasLeft(gid uint64) bool {
 	n, err := readRebuildMarker(f.Dir(gid))
 	return err == nil && n.step == stepLeft
 }

@@ -32,7 +32,7 @@ func TestLeaveKeepsOnlyTermAndVote(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, _, left := newClusterAfterLeave(t)
 		defer c.stop()
-		if f := Folder(left.dir); !f.Left(testGroup) {
+		if f := Folder(left.dir); !f.HasLeft(testGroup) {
 			t.Error("HasLeft = false, want true")
 		}
 		if _, _, known, err := Folder(left.dir).Logs(); err != nil || len(known) != 0 {
@@ -73,7 +73,7 @@ func TestReturningNodeVotesOnlyAfterCatchUp(t *testing.T) {
 		c.waitRebuilt(left)
 		clustertest.Must(t, leader.group.AddVoter(t.Context(), left.id, 0))
 		c.converged(leader)
-		if Folder(left.dir).Left(testGroup) {
+		if Folder(left.dir).HasLeft(testGroup) {
 			t.Error("HasLeft = true after rejoining")
 		}
 	})

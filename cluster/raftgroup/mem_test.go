@@ -82,8 +82,8 @@ func (t *memTransport) serve() {
 				continue
 			}
 			rpc.Command = cloneCommand(rpc.Command)
-			t.promise.Hear(senderOf(rpc.Command), rpc.Command)
-			if r, handled := t.promise.Keep(rpc.Command, raft.RPCHeader{}); handled {
+			t.promise.Observe(senderOf(rpc.Command), rpc.Command)
+			if r, handled := t.promise.Enforce(rpc.Command, raft.RPCHeader{}); handled {
 				rpc.Respond(r.Response, r.Error)
 				continue
 			}
@@ -115,7 +115,7 @@ func (t *memTransport) RequestVote(id raft.ServerID, to raft.ServerAddress, q *r
 	if !t.health.MayLead() {
 		return transport.ErrMustNotLead
 	}
-	return t.InmemTransport.RequestVote(id, to, t.promise.Request(*q), r)
+	return t.InmemTransport.RequestVote(id, to, t.promise.OutgoingRequest(*q), r)
 }
 
 func (t *memTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestPreVoteRequest, r *raft.RequestPreVoteResponse) error {
@@ -173,7 +173,7 @@ func (t *memTransport) forward(rpc raft.RPC) {
 		rpc.Command = &changed
 	}
 	ended := false
-	r := t.pacer.Load().Pass(rpc, func(rpc raft.RPC) (r raft.RPCResponse) {
+	r := t.pacer.Load().Forward(rpc, func(rpc raft.RPC) (r raft.RPCResponse) {
 		resp := make(chan raft.RPCResponse, 1)
 		rpc.RespChan = resp
 		select {
@@ -188,7 +188,7 @@ func (t *memTransport) forward(rpc raft.RPC) {
 		return r
 	})
 	if !ended {
-		t.promise.Answered(rpc.Command, r)
+		t.promise.RecordResponse(rpc.Command, r)
 		rpc.RespChan <- r
 	}
 }
@@ -218,7 +218,7 @@ func senderOf(cmd any) string {
 }
 
 // Promise implements Transport.
-func (t *memTransport) Promised() *transport.VotePromise { return t.promise }
+func (t *memTransport) Promise() *transport.VotePromise { return t.promise }
 
 func (t *memTransport) Inject(cmd any) {
 	select {
@@ -229,7 +229,7 @@ func (t *memTransport) Inject(cmd any) {
 
 // TimeoutNow is like the real transport's, without the lease.
 func (t *memTransport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, q *raft.TimeoutNowRequest, r *raft.TimeoutNowResponse) error {
-	t.promise.HandOver()
+	t.promise.RecordTransfer()
 	return t.InmemTransport.TimeoutNow(id, to, q, r)
 }
 
@@ -239,7 +239,7 @@ func (t *memTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) 
 }
 
 // SkipDelay does nothing: no follower is spare.
-func (t *memTransport) Hurry() {}
+func (t *memTransport) SkipDelay() {}
 
 func (t *memTransport) Replicated(uint64) uint64 { return 1 }
 
@@ -261,7 +261,7 @@ func (n *memNet) join(id string, s *transport.Health) *memTransport {
 	t := &memTransport{InmemTransport: in, net: n, id: id, health: s, rpcs: make(chan raft.RPC), closed: make(chan struct{}), injected: make(chan raft.RPC, 8)}
 	t.promise = transport.NewVotePromise(n.heartbeat, time.Time{}, n.hasExited)
 	t.promise.ShortLeases = func() bool { return true }
-	t.promise.Until = time.Now().Add(n.startPromise)
+	t.promise.PriorUntil = time.Now().Add(n.startPromise)
 	t.notifier.Send = t.sendNotice
 	go t.serve()
 	n.nodes[id] = t

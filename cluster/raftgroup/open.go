@@ -49,14 +49,14 @@ type Transport interface {
 	// Inject passes a request to this node's Raft, as if another node had sent it.
 	Inject(cmd any)
 	// Promise returns this node's promise to the group's leader.
-	Promised() *transport.VotePromise
+	Promise() *transport.VotePromise
 	// AnnounceCommit sends the commit index to each follower as soon as it has the entry.
 	AnnounceCommit(n transport.CommitNotice)
 	// SendAhead sends the entries that Raft has just passed to the leader's log to the followers that have
 	// all earlier ones. The response is used for Raft's own request. It never blocks.
 	SendAhead(entries []*raft.Log, commit uint64)
 	// SkipDelay briefly sends entries to all followers without delay, including spare ones.
-	Hurry()
+	SkipDelay()
 	// Replicated returns the lowest match index among the followers that have accepted entries in term, or
 	// math.MaxUint64 if there are none.
 	Replicated(term uint64) uint64

@@ -15,10 +15,10 @@ func followerPromise(t *testing.T) (p *transport.VotePromise, leader string, ter
 	c, l, others := newSlowTimerCluster(t)
 	t.Cleanup(c.stop)
 	_, term, _ = l.group.Leader()
-	p = others[0].group.raft.Load().transport.Promised()
+	p = others[0].group.raft.Load().transport.Promise()
 	c.net.isolate(l.id, true)
 	c.net.isolate(others[1].id, true)
-	p.Follow(l.id, term)
+	p.RecordLeader(l.id, term)
 	return p, l.id, term
 }
 
@@ -27,7 +27,7 @@ func TestPromiseRejectsOtherCandidates(t *testing.T) {
 		p, leader, term := followerPromise(t)
 		isRejected := func(id string, transfer bool) (rejected bool) {
 			v := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte(id)}, Term: term + 1, LeadershipTransfer: transfer}
-			_, rejected = p.Keep(v, raft.RPCHeader{})
+			_, rejected = p.Enforce(v, raft.RPCHeader{})
 			if !rejected && !v.LeadershipTransfer {
 				t.Errorf("the request of %s lacks the transfer flag, so Raft may still follow %s", id, leader)
 			}
@@ -47,7 +47,7 @@ func TestPromiseRejectsOtherCandidates(t *testing.T) {
 				t.Errorf("%s: rejected = %v", c.name, got)
 			}
 		}
-		clustertest.Pause(p.Lasts() - time.Millisecond)
+		clustertest.Pause(p.Duration() - time.Millisecond)
 		if !isRejected("x", false) {
 			t.Error("vote allowed while the leader may have a lease")
 		}
@@ -61,9 +61,9 @@ func TestPromiseRejectsOtherCandidates(t *testing.T) {
 func TestNoPromiseToStaleLeader(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		p, leader, term := followerPromise(t)
-		clustertest.Pause(p.Lasts())
-		p.Follow(leader, term-1)
-		if left := p.Left("x"); left > 0 {
+		clustertest.Pause(p.Duration())
+		p.RecordLeader(leader, term-1)
+		if left := p.Remaining("x"); left > 0 {
 			t.Errorf("Remaining = %s, want 0", left)
 		}
 	})

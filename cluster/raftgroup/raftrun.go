@@ -48,15 +48,15 @@ func (g *Group) startRun(replay bool) error {
 		failed:    make(chan struct{}),
 		futures:   futureWaits{raftDone: make(chan struct{})},
 	}
-	run.pacer.Reach = func(commit uint64) uint64 { return g.applyLimit(commit, g.allowance(g.env.commitAheadLimit())) }
+	run.pacer.CommitLimit = func(commit uint64) uint64 { return g.applyLimit(commit, g.allowance(g.env.commitAheadLimit())) }
 	run.pacer.Allowance, run.pacer.RepeatFor = g.allowance, g.env.Heartbeat/10 // Raft's interval between heartbeats
 	run.pacer.Trim, run.pacer.Stamp = g.skipSnapshotted, g.stampOf
 	run.pacer.Check = func(cmd any, prev time.Time) error { return g.checkHistory(run, cmd, prev) }
 	run.pacer.Snapshotting = make(chan struct{}, 1)
 	g.wipeDue.Store(false)
 	run.transport.SetPacer(&run.pacer)
-	run.transport.Promised().MetBehind = g.CheckLeader
-	run.transport.Promised().LastEntry = g.stores.lastEntry
+	run.transport.Promise().OnBehind = g.CheckLeader
+	run.transport.Promise().LastEntry = g.stores.lastEntry
 	conf := g.config(run.notify)
 	conf.NoSnapshotRestoreOnStart = replay
 	if err := g.stores.bootstrap(g.opts.Bootstrap); err != nil {
@@ -87,7 +87,7 @@ func (r *raftRun) start(g *Group, conf *raft.Config) (err error) {
 		log, stable := guardedLog{g.stores.log, g, r}, &guardedStable{StableStore: g.stores.stable, group: g, run: r}
 		if r.Raft, err = raft.NewRaft(conf, g.fsm, log, stable, g.stores.snapshots, scanDetector{r.transport, r}); err == nil {
 			r.started.Store(r.Raft)
-			r.transport.Promised().Raft.Store(r.Raft)
+			r.transport.Promise().Raft.Store(r.Raft)
 		}
 	}()
 	<-r.startDone
@@ -177,9 +177,9 @@ func (g *Group) restartInPlace(why restartReason) {
 	}
 	g.log.Error("restarting the Raft group on this node", "reason", why.why, "wipe_log", why.wipeLog)
 	g.leaders.restarts.Add(1)
-	// Discard a snapshot that was received but not restored: the next run would assume that the Machine has
+	// DiscardUnrestored a snapshot that was received but not restored: the next run would assume that the Machine has
 	// it.
-	err := g.stores.snapshots.Discard(true)
+	err := g.stores.snapshots.DiscardUnrestored(true)
 	if err == nil {
 		err = g.stores.check()
 	}

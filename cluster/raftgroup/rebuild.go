@@ -25,7 +25,7 @@ const (
 	// catchUpPoll is how often a replica that is being rebuilt checks for a leader.
 	catchUpPoll = 200 * time.Millisecond
 	// ReportTimeout limits the request for another node's Report.
-	ReportMax = time.Second
+	ReportTimeout = time.Second
 	// damagedSuffix marks a damaged file with the term and vote, or with a whole Bolt log. It is kept for
 	// inspection until the rebuild is complete.
 	damagedSuffix = ".damaged"
@@ -36,7 +36,7 @@ var errVoteLost = errors.New("the term and the vote are lost")
 
 // MarkForRebuild durably records that a group's replica must be rebuilt. It reports whether this starts the
 // rebuild.
-func (f Folder) NoteRebuild(gid uint64, why error) (started bool, err error) {
+func (f Folder) MarkForRebuild(gid uint64, why error) (started bool, err error) {
 	dir := f.Dir(gid)
 	old, err := readRebuildMarker(dir)
 	if err != nil || old.step == stepVoteLost || old.step == stepDrop {
@@ -199,7 +199,7 @@ func (g *Group) leaderLastIndex(ctx context.Context) (last, term uint64, err err
 	if !ok {
 		return 0, 0, raft.ErrNotLeader
 	}
-	ctx, cancel := context.WithTimeout(ctx, ReportMax)
+	ctx, cancel := context.WithTimeout(ctx, ReportTimeout)
 	defer cancel()
 	r, err := g.env.Report(ctx, leader, g.gid)
 	if err != nil {

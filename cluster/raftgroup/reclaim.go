@@ -35,7 +35,7 @@ func (g *Group) checkReclaimable(last reclaimCheck) reclaimCheck {
 	if !links || !g.health.MayLead() || now.unchanged && last.unchanged {
 		return now
 	}
-	linked, err := g.stores.snapshots.Linked()
+	linked, err := g.stores.snapshots.LinkedBytes()
 	if err != nil {
 		g.log.Warn("failed to list old snapshots", "err", err)
 		return reclaimCheck{}

@@ -81,7 +81,7 @@ func TestDrainedSpaceReclaimedOnAllReplicas(t *testing.T) {
 		}
 		clustertest.Pause(time.Minute)
 		for n := range all {
-			linked, err := n.group.stores.snapshots.Linked()
+			linked, err := n.group.stores.snapshots.LinkedBytes()
 			if err != nil || linked > 0 {
 				t.Errorf("the snapshots of %s hold %d bytes, %v", n.id, linked, err)
 			}
@@ -99,7 +99,7 @@ func TestOldSnapshotDeletedWithoutNewSnapshot(t *testing.T) {
 			clustertest.Must(t, l.group.Snapshot(t.Context()))
 		}
 		clustertest.Pause(time.Minute)
-		linked, err := l.group.stores.snapshots.Linked()
+		linked, err := l.group.stores.snapshots.LinkedBytes()
 		if err != nil || linked > 0 {
 			t.Errorf("snapshots hold %d bytes, %v", linked, err)
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 // ReplicaState describes a replica on a stopped node.
-type Standing struct {
+type ReplicaState struct {
 	Group     uint64   `json:"group"`
 	Term      uint64   `json:"term"` // the node's current term
 	LastTerm  uint64   `json:"last_term"`
@@ -20,8 +20,8 @@ type Standing struct {
 }
 
 // Inspect reads the state of a closed replica.
-func (f Folder) Standing(env Environment, gid uint64, meta bool, log *slog.Logger) (Standing, error) {
-	s := Standing{Group: gid}
+func (f Folder) Inspect(env Environment, gid uint64, meta bool, log *slog.Logger) (ReplicaState, error) {
+	s := ReplicaState{Group: gid}
 	marker, err := readRebuildMarker(f.Dir(gid))
 	if err != nil {
 		return s, err
@@ -42,7 +42,7 @@ func (f Folder) Standing(env Environment, gid uint64, meta bool, log *slog.Logge
 	return s, errors.Join(err, stores.close())
 }
 
-func (s *Standing) read(from *groupStores) (err error) {
+func (s *ReplicaState) read(from *groupStores) (err error) {
 	if s.LastIndex, s.LastTerm, err = from.lastEntry(); err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (s *groupStores) replay(m Machine) error {
 // padding no-op entries follow. Queues are identified by the index of the entry that declared them. A queue
 // that only lost nodes knew may have messages in another group, which must not be attributed to a new queue
 // with the same index.
-func (f Folder) GoOnAlone(env Environment, was Standing, meta bool, term uint64, padding int, log *slog.Logger) error {
+func (f Folder) ForceSingleMember(env Environment, was ReplicaState, meta bool, term uint64, padding int, log *slog.Logger) error {
 	stores, err := openStores(env, was.Group, meta, log)
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func (f Folder) GoOnAlone(env Environment, was Standing, meta bool, term uint64,
 	return errors.Join(stores.forceSingleMember(env.Node, was, term, padding), stores.close())
 }
 
-func (s *groupStores) forceSingleMember(node string, was Standing, term uint64, padding int) error {
+func (s *groupStores) forceSingleMember(node string, was ReplicaState, term uint64, padding int) error {
 	last, lastTerm, err := s.lastEntry()
 	if err != nil {
 		return err
@@ -176,7 +176,7 @@ func (s *groupStores) forceSingleMember(node string, was Standing, term uint64, 
 
 // Recreate resets a replica to an empty group, for when all intact replicas are lost. term must be newer than
 // any earlier term of the group, because queues elsewhere reject anything from an earlier term.
-func (f Folder) Renew(env Environment, gid, term uint64, log *slog.Logger) error {
+func (f Folder) Recreate(env Environment, gid, term uint64, log *slog.Logger) error {
 	if env.WAL != nil {
 		if _, err := env.WAL.Drop(gid); err != nil {
 			return err

@@ -14,13 +14,13 @@ import (
 )
 
 // withStoppedReplica inspects the replica of a stopped node, and calls do with the result.
-func withStoppedReplica(t *testing.T, n *memNode, do func(env Environment, was Standing, log *slog.Logger)) {
+func withStoppedReplica(t *testing.T, n *memNode, do func(env Environment, was ReplicaState, log *slog.Logger)) {
 	t.Helper()
 	n.openWAL(t, true, 0)
 	defer n.closeWAL(t)
 	log := slog.New(slog.DiscardHandler)
 	env := Environment{Node: n.id, Folder: Folder(n.dir), WAL: n.wal, Log: log, Fatal: func(err error) { t.Error(err) }}
-	was, err := env.Folder.Standing(env, testGroup, false, log)
+	was, err := env.Folder.Inspect(env, testGroup, false, log)
 	clustertest.Must(t, err)
 	do(env, was, log)
 }
@@ -40,8 +40,8 @@ func TestForceSingleMemberKeepsEntriesAfterSnapshot(t *testing.T) {
 		for _, n := range c.nodes {
 			c.close(n)
 		}
-		withStoppedReplica(t, late, func(env Environment, was Standing, log *slog.Logger) {
-			clustertest.Must(t, env.Folder.GoOnAlone(env, was, false, recoveredTerm, 0, log))
+		withStoppedReplica(t, late, func(env Environment, was ReplicaState, log *slog.Logger) {
+			clustertest.Must(t, env.Folder.ForceSingleMember(env, was, false, recoveredTerm, 0, log))
 		})
 		c.wrapMachine = nil
 		clustertest.Must(t, c.open(late))
@@ -61,14 +61,14 @@ func TestForceSingleMemberIsIdempotent(t *testing.T) {
 		for _, n := range c.nodes {
 			c.close(n)
 		}
-		withStoppedReplica(t, last, func(env Environment, _ Standing, log *slog.Logger) {
+		withStoppedReplica(t, last, func(env Environment, _ ReplicaState, log *slog.Logger) {
 			stores, err := openStores(env, testGroup, false, log)
 			clustertest.Must(t, err) // the term is stored before the members
 			clustertest.Must(t, errors.Join(stores.stable.SetUint64(keyCurrentTerm, recoveredTerm), stores.close()))
 		})
 		for i := range 2 {
-			withStoppedReplica(t, last, func(env Environment, was Standing, log *slog.Logger) {
-				if err := env.Folder.GoOnAlone(env, was, false, recoveredTerm, 0, log); err != nil {
+			withStoppedReplica(t, last, func(env Environment, was ReplicaState, log *slog.Logger) {
+				if err := env.Folder.ForceSingleMember(env, was, false, recoveredTerm, 0, log); err != nil {
 					t.Fatal(fmt.Errorf("call %d: %w", i+1, err))
 				}
 			})
@@ -95,7 +95,7 @@ func TestReplicaWithCorruptSnapshotIsUnfit(t *testing.T) {
 		for _, n := range []*memNode{late, leader} { // one log ends before the snapshot, and one begins too late
 			corruptSnapshotMeta(t, n)
 			c.close(n)
-			withStoppedReplica(t, n, func(_ Environment, was Standing, _ *slog.Logger) {
+			withStoppedReplica(t, n, func(_ Environment, was ReplicaState, _ *slog.Logger) {
 				if was.Unfit == "" {
 					t.Errorf("%s is fit, with entries up to %d", n.id, was.LastIndex)
 				}
@@ -118,11 +118,11 @@ func TestRecoveryDropsEntriesContradictingSnapshot(t *testing.T) {
 					}
 					storeSnapshot(t, s, 20, 3)
 				})
-				withStoppedReplica(t, b, func(env Environment, was Standing, log *slog.Logger) {
+				withStoppedReplica(t, b, func(env Environment, was ReplicaState, log *slog.Logger) {
 					if was.LastIndex != 20 || was.LastTerm != 3 {
 						t.Errorf("the last entry is %d of term %d, want the snapshot's", was.LastIndex, was.LastTerm)
 					}
-					clustertest.Must(t, env.Folder.GoOnAlone(env, was, false, recoveredTerm, 0, log))
+					clustertest.Must(t, env.Folder.ForceSingleMember(env, was, false, recoveredTerm, 0, log))
 				})
 				clustertest.Must(t, c.open(b))
 				defer c.stop()

@@ -76,7 +76,7 @@ func checkUnchanged(t *testing.T, late *memNode) {
 	if got, _ := late.machine.read(); len(got) > laggingEntries {
 		t.Errorf("the machine has %d entries, want at most %d", len(got), laggingEntries)
 	}
-	newest, err := late.group.stores.snapshots.Newest()
+	newest, err := late.group.stores.snapshots.HighestIndex()
 	if err != nil || newest > late.group.LastIndex() {
 		t.Errorf("a snapshot up to %d stays, and the log ends at %d; %v", newest, late.group.LastIndex(), err)
 	}
@@ -149,7 +149,7 @@ func TestRestartInPlaceDiscardsUnrestoredSnapshot(t *testing.T) {
 			}
 			c.net.isolate(late.id, false)
 			c.eventually("the leader's snapshot has arrived", func() bool {
-				newest, err := late.group.stores.snapshots.Newest()
+				newest, err := late.group.stores.snapshots.HighestIndex()
 				return err == nil && newest > 400
 			})
 			c.net.isolate(late.id, true)

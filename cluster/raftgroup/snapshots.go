@@ -75,7 +75,7 @@ func (g *Group) runSnapshots(ctx context.Context) {
 			if !g.worthRecycling() {
 				continue
 			}
-		case <-g.stores.snapshots.Lost(): // a snapshot is damaged; the Machine still has the state
+		case <-g.stores.snapshots.Quarantined(): // a snapshot is damaged; the Machine still has the state
 		case <-ctx.Done():
 			return
 		}

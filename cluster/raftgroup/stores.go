@@ -20,7 +20,7 @@ import (
 type groupLog interface {
 	raft.LogStore
 	// ContiguousFrom returns the index from which the log had no gap when it was opened.
-	WholeFrom() (uint64, error)
+	ContiguousFrom() (uint64, error)
 	Stats() raftlog.Stats
 	FileBytes() int64
 }
@@ -108,7 +108,7 @@ func (s *groupStores) openLog(env Environment, dir string, gid uint64, meta bool
 	if err != nil {
 		return err
 	}
-	s.log, s.stable, s.pinned, s.aged, s.corruptionErr = g, b, g.Pinned(), g.Aged(), g.Flaw
+	s.log, s.stable, s.pinned, s.aged, s.corruptionErr = g, b, g.Pinned(), g.Aged(), g.CorruptionErr
 	return nil
 }
 
@@ -120,7 +120,7 @@ func (s *groupStores) check() error {
 	if err != nil {
 		return err
 	}
-	first, err := s.log.WholeFrom()
+	first, err := s.log.ContiguousFrom()
 	if err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (s *groupStores) check() error {
 	if err != nil {
 		return err
 	}
-	newest, err := s.snapshots.Newest()
+	newest, err := s.snapshots.HighestIndex()
 	if err != nil {
 		return err
 	}
@@ -309,7 +309,7 @@ func (f Folder) Logs() (bolt, wal string, known []uint64, err error) {
 			bolt = group
 		case exists(filepath.Join(group, stableFile)):
 			wal = group
-			if gid, err := strconv.ParseUint(e.Name(), 16, 64); err == nil && !f.Left(gid) {
+			if gid, err := strconv.ParseUint(e.Name(), 16, 64); err == nil && !f.HasLeft(gid) {
 				known = append(known, gid)
 			}
 		}

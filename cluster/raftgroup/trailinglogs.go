@@ -31,9 +31,9 @@ const (
 // tailSizer is a log that knows the sizes of its entries. A log.bolt does not implement it.
 type tailSizer interface {
 	// CountNewestWithin returns how many of the newest entries, up to limit, fit in bytes.
-	Newest(bytes int64, limit int) uint64
+	CountNewestWithin(bytes int64, limit int) uint64
 	// RecentEntryCount returns how many of the newest entries are in files that are not due for reuse.
-	Young() uint64
+	RecentEntryCount() uint64
 	// BytesBefore returns the size of all entries except the given number of newest ones.
 	BytesBefore(newest uint64) int64
 }
@@ -41,8 +41,8 @@ type tailSizer interface {
 // trailingCount returns how many entries to keep after a snapshot of a state with the given bytes of
 // messages.
 func trailingCount(log tailSizer, state int64) uint64 {
-	least := max(min(log.Newest(trailingBytes, trailingEntries), log.Young()), trailingEntriesMin)
-	return max(least, log.Newest(min(state/trailingDivisor, trailingBytesMax), trailingEntriesMax))
+	least := max(min(log.CountNewestWithin(trailingBytes, trailingEntries), log.RecentEntryCount()), trailingEntriesMin)
+	return max(least, log.CountNewestWithin(min(state/trailingDivisor, trailingBytesMax), trailingEntriesMax))
 }
 
 // updateTrailingLogs sets the number of entries that Raft keeps at the next snapshot.

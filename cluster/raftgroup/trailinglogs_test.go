@@ -11,10 +11,10 @@ import (
 // uniformLog is an unbounded log whose entries all have the same size.
 type uniformLog int64
 
-func (r uniformLog) Newest(bytes int64, limit int) uint64 {
+func (r uniformLog) CountNewestWithin(bytes int64, limit int) uint64 {
 	return uint64(min(bytes/int64(r), int64(limit)))
 }
-func (uniformLog) Young() uint64            { return math.MaxUint64 }
+func (uniformLog) RecentEntryCount() uint64 { return math.MaxUint64 }
 func (uniformLog) BytesBefore(uint64) int64 { return 0 }
 
 func TestTrailingCount(t *testing.T) {

@@ -21,7 +21,7 @@ const (
 func (g *Group) TransferTo(ctx context.Context, id string) error { return g.transfer(ctx, id, false) }
 
 // StepDownTo is TransferTo for a node that must stop leading. It may always retry after transferRetryMin.
-func (g *Group) HandOver(ctx context.Context, id string) error { return g.transfer(ctx, id, true) }
+func (g *Group) StepDownTo(ctx context.Context, id string) error { return g.transfer(ctx, id, true) }
 
 // transfer is the only caller of Raft's leadership transfer, so that transferLog sees every offer.
 func (g *Group) transfer(ctx context.Context, id string, must bool) error {
@@ -37,7 +37,7 @@ func (g *Group) transfer(ctx context.Context, id string, must bool) error {
 	if !g.transfers.try(term, id, replicates && (must || g.Damaged() != nil)) {
 		return ErrTransferTried
 	}
-	r.transport.Hurry() // Raft rejects proposals until id has caught up
+	r.transport.SkipDelay() // Raft rejects proposals until id has caught up
 	err := r.awaitFuture(ctx, func() raft.Future {
 		return r.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(id))
 	}, nil)
@@ -65,7 +65,7 @@ func (g *Group) transferBeforeClose(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferOnCloseMax)
 	defer cancel()
-	if err := g.HandOver(ctx, successor); err != nil {
+	if err := g.StepDownTo(ctx, successor); err != nil {
 		g.log.Info("leadership transfer failed before shutdown", "to", successor, "err", err)
 	}
 }

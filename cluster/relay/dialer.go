@@ -45,13 +45,13 @@ type Dialer struct {
 	log *slog.Logger
 	// Direct dials a peer, and calls reached when the peer has accepted the connection. Handshake performs
 	// the handshake on a relayed connection.
-	Direct func(ctx context.Context, id string, r port.Role, reached func()) (net.Conn, error)
-	Enter  func(ctx context.Context, relayed net.Conn, id string, r port.Role) (net.Conn, error)
-	Peers  func() []string               // the peers whose lane is up
-	Spawn  func(f func(context.Context)) // runs f until the node stops
-	Redial func(id string)               // reconnects the lane to a peer
-	Look   time.Duration                 // probeInterval by default
-	Hold   time.Duration                 // holdMin by default
+	Direct        func(ctx context.Context, id string, r port.Role, reached func()) (net.Conn, error)
+	Handshake     func(ctx context.Context, relayed net.Conn, id string, r port.Role) (net.Conn, error)
+	Peers         func() []string               // the peers whose lane is up
+	Spawn         func(f func(context.Context)) // runs f until the node stops
+	Redial        func(id string)               // reconnects the lane to a peer
+	ProbeInterval time.Duration                 // probeInterval by default
+	Hold          time.Duration                 // holdMin by default
 
 	mu          sync.Mutex
 	paths       map[string]*path
@@ -93,7 +93,7 @@ func (c *dialedConn) Close() error {
 
 // NewDialer returns a Dialer. The caller must set its function fields.
 func NewDialer(log *slog.Logger) *Dialer {
-	return &Dialer{log: log, Look: probeInterval, Hold: holdMin, paths: map[string]*path{}, unsupported: map[string]time.Time{}}
+	return &Dialer{log: log, ProbeInterval: probeInterval, Hold: holdMin, paths: map[string]*path{}, unsupported: map[string]time.Time{}}
 }
 
 // pathTo returns the path to a peer, creating it if needed. d.mu must be held.
@@ -193,7 +193,7 @@ func (d *Dialer) finishRelayed(ctx context.Context, id string, r port.Role, dire
 		relayed.abort()
 		return d.track(id, r, direct), nil
 	}
-	conn, err := d.Enter(ctx, relayed.conn, id, r)
+	conn, err := d.Handshake(ctx, relayed.conn, id, r)
 	if err != nil {
 		return nil, errors.Join(direct.err, err)
 	}
@@ -242,7 +242,7 @@ func (d *Dialer) dialViaRelay(ctx context.Context, id string, r port.Role) (net.
 	requestCtx, cancel := context.WithTimeout(ctx, relayRequestTimeout)
 	defer cancel()
 	c, n, err := race(requestCtx, len(relays), func(ctx context.Context, n int) (net.Conn, error) {
-		c, err := d.Direct(ctx, relays[n], port.RoleVia, func() {})
+		c, err := d.Direct(ctx, relays[n], port.RoleRelay, func() {})
 		if errors.Is(err, port.ErrBadRole) {
 			d.mu.Lock()
 			d.unsupported[relays[n]] = time.Now()
@@ -330,7 +330,7 @@ func race(ctx context.Context, n int, try func(context.Context, int) (net.Conn, 
 }
 
 // OnLaneUp resets all backoffs, because the new peer may be able to relay.
-func (d *Dialer) Up() {
+func (d *Dialer) OnLaneUp() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, to := range d.paths {
@@ -341,7 +341,7 @@ func (d *Dialer) Up() {
 // OnLaneLost is called when the lane to a peer has ended. The peer may be alive but unreachable, so its
 // responses and closes may never arrive. Connections to it and through it are closed, so that their users
 // redial. Its own lane is closed already, and snapshot transfers continue unless the peer is silent.
-func (d *Dialer) Lost(id string, silent bool) {
+func (d *Dialer) OnLaneLost(id string, silent bool) {
 	d.mu.Lock()
 	d.pathTo(id).suspectUntil = time.Now().Add(suspectFor)
 	d.mu.Unlock()
@@ -385,7 +385,7 @@ func (d *Dialer) Forget(id string) {
 // probeUntilRestored probes a broken path until it has worked for its hold time.
 func (d *Dialer) probeUntilRestored(ctx context.Context, id string) {
 	var since time.Time // start of the successful probes; zero after a failure
-	for await.For(ctx, d.Look) {
+	for await.For(ctx, d.ProbeInterval) {
 		probeCtx, cancel := context.WithTimeout(ctx, probeTimeout)
 		c, err := d.Direct(probeCtx, id, port.RoleCall, func() {})
 		cancel()
@@ -433,7 +433,7 @@ func (d *Dialer) recordProbe(id string, works bool, since *time.Time) (ended boo
 }
 
 // RelayStats returns the relay node of each relayed peer, and the number of relayed connections.
-func (d *Dialer) Detours() (via map[string]string, count int) {
+func (d *Dialer) RelayStats() (via map[string]string, count int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	via = map[string]string{}

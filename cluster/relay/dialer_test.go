@@ -37,9 +37,9 @@ type fakePeers struct {
 func newFakePeers(t *testing.T) *fakePeers {
 	f := &fakePeers{t: t, relayStatus: map[string]byte{"c": relayOpen, "d": relayUnreachable}, older: map[string]bool{}, requests: map[string]int{}}
 	f.Dialer = &Dialer{
-		log: slog.New(slog.DiscardHandler), paths: map[string]*path{}, unsupported: map[string]time.Time{}, Look: probeInterval, Hold: holdMin,
+		log: slog.New(slog.DiscardHandler), paths: map[string]*path{}, unsupported: map[string]time.Time{}, ProbeInterval: probeInterval, Hold: holdMin,
 		Direct: f.connect,
-		Enter: func(_ context.Context, relayed net.Conn, _ string, _ port.Role) (net.Conn, error) {
+		Handshake: func(_ context.Context, relayed net.Conn, _ string, _ port.Role) (net.Conn, error) {
 			return relayed, nil
 		},
 		Peers:  func() []string { return []string{"b", "c", "d"} },
@@ -191,22 +191,22 @@ func TestLaneLostClosesConnections(t *testing.T) {
 		f := newFakePeers(t)
 		f.broken.Store(true)
 		lane, call := f.mustDial(port.RoleLane), f.mustDial(port.RoleCall)
-		if via, n := f.Detours(); n != 2 || via["b"] != "c" {
+		if via, n := f.RelayStats(); n != 2 || via["b"] != "c" {
 			t.Errorf("%d relayed connections via %s, want 2 via c", n, via)
 		}
-		f.Lost("b", true)
+		f.OnLaneLost("b", true)
 		if _, err := call.Write([]byte{0}); err == nil {
 			t.Error("a connection to a silent peer is still open")
 		}
-		f.Lost("d", true)
-		if _, n := f.Detours(); n != 1 {
+		f.OnLaneLost("d", true)
+		if _, n := f.RelayStats(); n != 1 {
 			t.Errorf("%d relayed connections, want only the lane", n)
 		}
-		f.Lost("c", true) // the lane's relay
+		f.OnLaneLost("c", true) // the lane's relay
 		if _, err := lane.Write([]byte{0}); err == nil {
 			t.Error("a lane relayed by a silent peer is still open")
 		}
-		if _, n := f.Detours(); n != 0 {
+		if _, n := f.RelayStats(); n != 0 {
 			t.Errorf("%d connections are left", n)
 		}
 	})

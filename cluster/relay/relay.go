@@ -55,7 +55,7 @@ type Relay struct {
 	Addrs   func(id string) []string
 	Reaches func(id string) bool // the lane to id is up, and the direct path works
 
-	Carried atomic.Int64
+	Active atomic.Int64
 
 	mu   sync.Mutex
 	ends map[net.Conn][2]string // the relayed connections, with the ids of their two nodes
@@ -72,9 +72,9 @@ func (r *Relay) Serve(ctx context.Context, conn net.Conn, h port.Hello) {
 	if _, err := io.ReadFull(conn, b[:]); err != nil {
 		return
 	}
-	defer r.Carried.Add(-1)
+	defer r.Active.Add(-1)
 	status, target := byte(relayFull), net.Conn(nil)
-	if r.Carried.Add(1) <= relayedMax {
+	if r.Active.Add(1) <= relayedMax {
 		status, target = r.dialTarget(ctx, port.Role(b[0]), identity.ReadID(b[1:]))
 	}
 	if target != nil {
@@ -84,7 +84,7 @@ func (r *Relay) Serve(ctx context.Context, conn net.Conn, h port.Hello) {
 		return
 	}
 	conn.SetDeadline(time.Time{})
-	port.CarryRole(conn, port.Role(b[0]))
+	port.SetRelayedRole(conn, port.Role(b[0]))
 	r.mu.Lock()
 	r.ends[target] = [2]string{h.ID, identity.ReadID(b[1:])}
 	r.mu.Unlock()
@@ -96,7 +96,7 @@ func (r *Relay) Serve(ctx context.Context, conn net.Conn, h port.Hello) {
 
 // OnLaneLost closes the connections relayed to or from a peer whose lane has ended. Their endpoints would
 // take seconds to notice.
-func (r *Relay) Lost(id string) {
+func (r *Relay) OnLaneLost(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for target, ends := range r.ends {

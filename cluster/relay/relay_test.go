@@ -32,20 +32,20 @@ func TestRelayedConnectionClosedOnLaneLoss(t *testing.T) {
 		if _, err := io.ReadFull(b, make([]byte, 5)); err != nil {
 			t.Fatal(err)
 		}
-		if v.Carried.Load() != 1 {
-			t.Errorf("Active = %d, want 1", v.Carried.Load())
+		if v.Active.Load() != 1 {
+			t.Errorf("Active = %d, want 1", v.Active.Load())
 		}
-		v.Lost(clustertest.ClusterA) // neither endpoint
+		v.OnLaneLost(clustertest.ClusterA) // neither endpoint
 		go b.Write([]byte("hello"))
 		if _, err := io.ReadFull(here, make([]byte, 5)); err != nil {
 			t.Fatal(err)
 		}
-		v.Lost(lost)
+		v.OnLaneLost(lost)
 		<-done
-		if _, err := here.Read(make([]byte, 1)); err == nil || v.Carried.Load() != 0 {
-			t.Errorf("connection still open after the loss; Active = %d", v.Carried.Load())
+		if _, err := here.Read(make([]byte, 1)); err == nil || v.Active.Load() != 0 {
+			t.Errorf("connection still open after the loss; Active = %d", v.Active.Load())
 		}
-		if err := tryRelay(t, v, port.RoleLife); !errors.Is(err, errNoRelay) {
+		if err := tryRelay(t, v, port.RoleLifeline); !errors.Is(err, errNoRelay) {
 			t.Errorf("relaying a lifeline: got %v, want errNoRelay", err)
 		}
 	}

@@ -86,7 +86,7 @@ func (c *rpcConn) alive() bool {
 }
 
 // send sends a request. body and more must not be modified, even after an error.
-func (c *rpcConn) send(h Head, body []byte, more [][]byte) (*Sent, error) {
+func (c *rpcConn) send(h Head, body []byte, more [][]byte) (*PendingCall, error) {
 	f := NewFrame(h, body, more)
 	if n := f.Bytes() - HeadBytes; n > int(c.bytesMax) {
 		return nil, fmt.Errorf("%w: %d bytes, limit %d", wire.ErrTooLong, n, c.bytesMax)
@@ -110,7 +110,7 @@ func (c *rpcConn) send(h Head, body []byte, more [][]byte) (*Sent, error) {
 		}
 		return nil, ErrPeerGone
 	}
-	return &Sent{conn: c, correlation: h.Correlation, result: result}, nil
+	return &PendingCall{conn: c, correlation: h.Correlation, result: result}, nil
 }
 
 func (c *rpcConn) forget(corr uint64) {
@@ -120,7 +120,7 @@ func (c *rpcConn) forget(corr uint64) {
 }
 
 // PendingCall is a request in flight. The caller must call either Wait or Discard, once.
-type Sent struct {
+type PendingCall struct {
 	conn        *rpcConn
 	correlation uint64
 	result      chan response
@@ -129,12 +129,12 @@ type Sent struct {
 }
 
 // Wait waits for the response.
-func (s *Sent) Answer(ctx context.Context) ([]byte, error) {
+func (s *PendingCall) Wait(ctx context.Context) ([]byte, error) {
 	var a response
 	select {
 	case a = <-s.result:
 	case <-ctx.Done():
-		s.Forget()
+		s.Discard()
 		a.err = ctx.Err()
 	}
 	var remote *RemoteError
@@ -145,10 +145,10 @@ func (s *Sent) Answer(ctx context.Context) ([]byte, error) {
 }
 
 // Discard drops the response.
-func (s *Sent) Forget() { s.conn.forget(s.correlation) }
+func (s *PendingCall) Discard() { s.conn.forget(s.correlation) }
 
 // Client keeps one connection per peer and role, dialed on demand.
-type Callers struct {
+type Client struct {
 	dial func(ctx context.Context, id string, r port.Role) (net.Conn, error)
 
 	mu     sync.Mutex
@@ -174,24 +174,24 @@ type callerSlot struct {
 const redialAfter = 50 * time.Millisecond
 
 // NewClient returns a Client that connects with dial.
-func NewCallers(dial func(context.Context, string, port.Role) (net.Conn, error)) *Callers {
-	return &Callers{dial: dial, slots: map[callerKey]*callerSlot{}}
+func NewClient(dial func(context.Context, string, port.Role) (net.Conn, error)) *Client {
+	return &Client{dial: dial, slots: map[callerKey]*callerSlot{}}
 }
 
 // Call sends a request to a peer and waits for the response.
-func (p *Callers) Call(ctx context.Context, id string, r port.Role, h Head, body []byte, more [][]byte) ([]byte, error) {
+func (p *Client) Call(ctx context.Context, id string, r port.Role, h Head, body []byte, more [][]byte) ([]byte, error) {
 	s, err := p.Send(ctx, id, r, h, body, more)
 	if err != nil {
 		return nil, err
 	}
-	return s.Answer(ctx)
+	return s.Wait(ctx)
 }
 
 // Send sends a request to a peer, dialing it if necessary.
-func (p *Callers) Send(ctx context.Context, id string, r port.Role, h Head, body []byte, more [][]byte) (*Sent, error) {
+func (p *Client) Send(ctx context.Context, id string, r port.Role, h Head, body []byte, more [][]byte) (*PendingCall, error) {
 	c, err := p.get(ctx, callerKey{id, r})
 	if err == nil {
-		var s *Sent
+		var s *PendingCall
 		if s, err = c.send(h, body, more); err == nil {
 			s.id, s.role = id, r
 			return s, nil
@@ -202,14 +202,14 @@ func (p *Callers) Send(ctx context.Context, id string, r port.Role, h Head, body
 
 // TrySend sends a request if a connection exists and has at most pendingMax bytes queued. It never blocks,
 // and returns nil if the request was not sent.
-func (p *Callers) SendNow(id string, r port.Role, h Head, body []byte, more [][]byte, pendingMax int) *Sent {
+func (p *Client) TrySend(id string, r port.Role, h Head, body []byte, more [][]byte, pendingMax int) *PendingCall {
 	p.mu.Lock()
 	var c *rpcConn
 	if s := p.slots[callerKey{id, r}]; s != nil {
 		c = s.conn
 	}
 	p.mu.Unlock()
-	if c == nil || c.out.Waiting() > pendingMax {
+	if c == nil || c.out.PendingBytes() > pendingMax {
 		return nil
 	}
 	s, err := c.send(h, body, more)
@@ -220,7 +220,7 @@ func (p *Callers) SendNow(id string, r port.Role, h Head, body []byte, more [][]
 	return s
 }
 
-func (p *Callers) get(ctx context.Context, k callerKey) (*rpcConn, error) {
+func (p *Client) get(ctx context.Context, k callerKey) (*rpcConn, error) {
 	for {
 		p.mu.Lock()
 		if p.closed {
@@ -262,14 +262,14 @@ func (p *Callers) get(ctx context.Context, k callerKey) (*rpcConn, error) {
 	}
 }
 
-func (p *Callers) failure(s *callerSlot) error {
+func (p *Client) failure(s *callerSlot) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return s.err
 }
 
 // connect dials for a slot. It outlives the call that started it, because other calls wait for it too.
-func (p *Callers) connect(ctx context.Context, k callerKey, s *callerSlot) {
+func (p *Client) connect(ctx context.Context, k callerKey, s *callerSlot) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), port.HandshakeTimeout)
 	c, err := p.dial(ctx, k.id, k.role)
 	cancel()
@@ -290,7 +290,7 @@ func (p *Callers) connect(ctx context.Context, k callerKey, s *callerSlot) {
 }
 
 // Disconnect closes the connections to a peer that is known to be gone.
-func (p *Callers) Cut(id string) {
+func (p *Client) Disconnect(id string) {
 	p.mu.Lock()
 	var conns []*rpcConn
 	for r := port.RoleControl; r < port.RoleEnd; r++ {
@@ -305,7 +305,7 @@ func (p *Callers) Cut(id string) {
 }
 
 // Close ends every connection and waits for their goroutines.
-func (p *Callers) Close() {
+func (p *Client) Close() {
 	p.mu.Lock()
 	p.closed = true
 	var conns []*rpcConn

@@ -34,9 +34,9 @@ const (
 
 // Flags of a frame.
 const (
-	FlagAnswer  = 1 << 0
-	FlagError   = 1 << 1 // the body is an error's text
-	FlagWorking = 1 << 2 // keep-alive: the request is still being processed
+	FlagResponse = 1 << 0
+	FlagError    = 1 << 1 // the body is an error's text
+	FlagWorking  = 1 << 2 // keep-alive: the request is still being processed
 )
 
 // Body size limits per role. At most growStepBytes are allocated before the data arrives.

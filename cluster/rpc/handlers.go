@@ -24,20 +24,20 @@ func NewHandlers() *Handlers {
 // Handle runs the handler for q on a new goroutine.
 func (hs *Handlers) Handle(ctx context.Context, q Request) {
 	if q.Head.Type != TypeCall || q.Head.Group > 255 || hs.kinds[q.Head.Group] == nil {
-		q.Answer(nil, fmt.Errorf("%w: %d", errUnknownCall, q.Head.Group))
+		q.Respond(nil, fmt.Errorf("%w: %d", errUnknownCall, q.Head.Group))
 		return
 	}
 	select {
 	case hs.workers <- struct{}{}:
 	default:
-		q.Answer(nil, errBusy)
+		q.Respond(nil, errBusy)
 		return
 	}
 	hs.work.Go(func() {
 		defer func() { <-hs.workers }()
 		ctx, cancel := context.WithTimeout(ctx, callTimeoutMax)
 		defer cancel()
-		q.Answer(hs.kinds[q.Head.Group](ctx, q.From, q.Body))
+		q.Respond(hs.kinds[q.Head.Group](ctx, q.From, q.Body))
 	})
 }
 
@@ -45,7 +45,7 @@ func (hs *Handlers) Handle(ctx context.Context, q Request) {
 func (hs *Handlers) On(kind uint8, h Handler) { hs.kinds[kind] = h }
 
 // CallLocal runs the handler for a call from this node to itself.
-func (hs *Handlers) Answer(ctx context.Context, from string, kind uint8, req []byte) ([]byte, error) {
+func (hs *Handlers) CallLocal(ctx context.Context, from string, kind uint8, req []byte) ([]byte, error) {
 	h := hs.kinds[kind]
 	if h == nil {
 		return nil, fmt.Errorf("%w: %d", errUnknownCall, kind)

@@ -6,11 +6,11 @@ const (
 	KindCommit
 	KindStatus
 	KindJoin
-	KindBook
+	KindAddresses
 	KindReplica
 	KindOpen
-	KindPace
-	KindVoid
+	KindPingInterval
+	KindInvalidateAcks
 	KindAdmit // KindJoin with the node's feature level
 	KindForgotten
 	KindReplicating

@@ -35,14 +35,14 @@ func TestTruncatedBodyNotPreallocated(t *testing.T) {
 
 func TestOversizedFrameKeepsConnection(t *testing.T) {
 	long := make([]byte, ControlBytesMax+1)
-	calls := NewCallers(func(_ context.Context, _ string, r port.Role) (net.Conn, error) {
+	calls := NewClient(func(_ context.Context, _ string, r port.Role) (net.Conn, error) {
 		here, there := net.Pipe()
 		go Serve(there, port.Hello{Role: r, ID: clustertest.NodeA}, nil, func(q Request) { // ends with here
 			if string(q.Body) == "much" {
-				q.Answer(long, nil)
+				q.Respond(long, nil)
 				return
 			}
-			q.Answer(q.Body, nil)
+			q.Respond(q.Body, nil)
 		})
 		return here, nil
 	})
@@ -60,7 +60,7 @@ func TestOversizedFrameKeepsConnection(t *testing.T) {
 		if err != nil {
 			return "", err
 		}
-		b, err := s.Answer(t.Context())
+		b, err := s.Wait(t.Context())
 		return string(b), err
 	}
 	if _, err := call(long); !errors.Is(err, wire.ErrTooLong) {

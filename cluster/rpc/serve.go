@@ -14,11 +14,11 @@ import (
 
 // Request is a received request. Respond must be called once, from any goroutine, and does not block.
 type Request struct {
-	From   string
-	role   port.Role
-	Head   Head
-	Body   []byte
-	Answer func(body []byte, err error)
+	From    string
+	role    port.Role
+	Head    Head
+	Body    []byte
+	Respond func(body []byte, err error)
 }
 
 // Serve reads requests of role h.Role from c and passes them to handle, which must not block, until c is
@@ -46,7 +46,7 @@ func Serve(c net.Conn, h port.Hello, pool *buffer.Pool, handle func(Request)) er
 			return nil // the peer disconnected, which is logged elsewhere
 		}
 		respond := func(body []byte, err error) {
-			a := Head{Type: head.Type, Flags: FlagAnswer, Group: head.Group, Correlation: head.Correlation}
+			a := Head{Type: head.Type, Flags: FlagResponse, Group: head.Group, Correlation: head.Correlation}
 			if len(body) > int(bytesMax) {
 				err = fmt.Errorf("%w: an answer of %d bytes, limit %d", wire.ErrTooLong, len(body), bytesMax)
 			}
@@ -64,6 +64,6 @@ func Serve(c net.Conn, h port.Hello, pool *buffer.Pool, handle func(Request)) er
 			respond(nil, err)
 			continue
 		}
-		handle(Request{From: h.ID, role: h.Role, Head: head, Body: body, Answer: respond})
+		handle(Request{From: h.ID, role: h.Role, Head: head, Body: body, Respond: respond})
 	}
 }

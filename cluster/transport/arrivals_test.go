@@ -20,7 +20,7 @@ type receivedAppend struct {
 }
 
 func newFollowerTransport(t *testing.T) *Transport {
-	tr := New(Options{Votes: noPromise(), Health: new(Health), Node: "self", Closed: func(*Transport) {}, Buffers: new(buffer.Pool)})
+	tr := New(Options{Votes: noPromise(), Health: new(Health), Node: "self", OnClose: func(*Transport) {}, Buffers: new(buffer.Pool)})
 	t.Cleanup(func() { tr.Close() })
 	return tr
 }
@@ -30,7 +30,7 @@ func receiveAppend(tr *Transport) *receivedAppend {
 	a := &receivedAppend{Transport: tr, responded: make(chan struct{})}
 	tr.Receive(rpc.Request{
 		Head: rpc.Head{Type: rpc.TypeAppend}, Body: append(body, slices.Concat(data...)...),
-		Answer: func([]byte, error) { close(a.responded) },
+		Respond: func([]byte, error) { close(a.responded) },
 	})
 	a.rpc = <-tr.Consumer()
 	a.memory = tr.MemoryOf(a.rpc.Command.(*raft.AppendEntriesRequest).Entries[1])

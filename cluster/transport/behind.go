@@ -20,8 +20,8 @@ func (p *VotePromise) recordIfBehind(id string, lastIndex uint64) {
 	if r == nil || r.LastIndex() <= lastIndex {
 		return
 	}
-	if p.behind.add(r.CurrentTerm(), id) && p.MetBehind != nil {
-		p.MetBehind()
+	if p.behind.add(r.CurrentTerm(), id) && p.OnBehind != nil {
+		p.OnBehind()
 	}
 }
 

@@ -45,12 +45,12 @@ type FetchStats struct {
 }
 
 // FetchCounters holds the counters behind FetchStats.
-type Fetches struct {
+type FetchCounters struct {
 	fetchedFiles, skippedFiles, fetched, skipped, served, badChecksums, refused atomic.Uint64
 }
 
 // Stats returns the current values.
-func (f *Fetches) Stats() FetchStats {
+func (f *FetchCounters) Stats() FetchStats {
 	return FetchStats{
 		FetchedFiles: f.fetchedFiles.Load(), SkippedFiles: f.skippedFiles.Load(),
 		FetchedBytes: f.fetched.Load(), SkippedBytes: f.skipped.Load(), ServedBytes: f.served.Load(),
@@ -115,12 +115,12 @@ func decodeFetch(b []byte, files []snapshot.File) (fetchRequest, error) {
 type fetcher struct {
 	conn     net.Conn
 	gid      uint64
-	arrival  *snapshot.Arrival
+	arrival  *snapshot.Receiver
 	timeout  time.Duration
 	rate     *Limiter // nil if only the sender limits the rate
-	counters *Fetches
+	counters *FetchCounters
 
-	missing []snapshot.Lack
+	missing []snapshot.MissingFile
 	stored  fetchPosition  // everything before it is stored
 	next    fetchPosition  // everything before it is requested
 	pending []pendingFetch // requests in flight, in order
@@ -142,7 +142,7 @@ type pendingFetch struct {
 }
 
 func (f *fetcher) run(ctx context.Context) error {
-	if f.missing = f.arrival.Lacks(); len(f.missing) == 0 {
+	if f.missing = f.arrival.Missing(); len(f.missing) == 0 {
 		return nil
 	}
 	f.stored = fetchPosition{0, f.missing[0].From}

@@ -88,7 +88,7 @@ func (o *leaderStore) request() (*raft.InstallSnapshotRequest, io.ReadCloser) {
 }
 
 // send sends the newest snapshot over c.
-func (o *leaderStore) send(c net.Conn, counters *Fetches) error {
+func (o *leaderStore) send(c net.Conn, counters *FetchCounters) error {
 	q, r := o.request()
 	defer r.Close()
 	s := sender{conn: c, timeout: 20 * time.Second, rate: fastLimiter(), counters: counters}
@@ -111,7 +111,7 @@ type fakeFollower struct {
 	fs       *vfs.Mem
 	store    *snapshot.Store
 	tr       *Transport
-	counters Fetches
+	counters FetchCounters
 	free     uint64
 	installs chan uint64 // the indexes of the snapshots passed to Raft
 	work     sync.WaitGroup
@@ -124,8 +124,8 @@ func newFakeFollowerOn(t testing.TB, fs *vfs.Mem) *fakeFollower {
 	f.tr = New(Options{
 		Votes:  noPromise(),
 		Health: new(Health),
-		Group:  groupID, Node: "b", Log: slog.New(slog.DiscardHandler), Closed: func(*Transport) {},
-		Snapshots: f.store, Patience: 20 * time.Second, Rate: fastLimiter(), Fetches: &f.counters,
+		Group:  groupID, Node: "b", Log: slog.New(slog.DiscardHandler), OnClose: func(*Transport) {},
+		Snapshots: f.store, BulkTimeout: 20 * time.Second, Rate: fastLimiter(), Fetches: &f.counters,
 		FreeBytes: func() (uint64, error) { return f.free, nil },
 	})
 	f.work.Go(f.runRaft)
@@ -232,7 +232,7 @@ func (f *fakeFollower) fetchFrom(o *leaderStore, wrap func(net.Conn) net.Conn) e
 	near, far := pipe()
 	defer near.Close()
 	done := f.serve(far)
-	var served Fetches
+	var served FetchCounters
 	err := o.send(wrap(near), &served)
 	near.Close()
 	<-done
@@ -492,7 +492,7 @@ func TestSnapshotRejectedWithoutFreeSpace(t *testing.T) {
 // writeChunk responds to a fetch request.
 func writeChunk(c net.Conn, corr uint64, data []byte) error {
 	body := binary.BigEndian.AppendUint32(nil, crc32.Checksum(data, castagnoli))
-	return rpc.Write(c, rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagAnswer, Group: groupID, Correlation: corr}, append(body, data...))
+	return rpc.Write(c, rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagResponse, Group: groupID, Correlation: corr}, append(body, data...))
 }
 
 func TestInvalidResponseAbortsFetch(t *testing.T) {
@@ -511,16 +511,16 @@ func TestInvalidResponseAbortsFetch(t *testing.T) {
 			return writeChunk(c, h.Correlation, clustertest.SegmentData(1, 5001))
 		}},
 		{"no checksum", func(c net.Conn, h rpc.Head) error {
-			return rpc.Write(c, rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagAnswer, Correlation: h.Correlation}, []byte{1})
+			return rpc.Write(c, rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagResponse, Correlation: h.Correlation}, []byte{1})
 		}},
 		{"another type", func(c net.Conn, h rpc.Head) error {
-			return rpc.Write(c, rpc.Head{Type: rpc.TypeVote, Flags: rpc.FlagAnswer, Correlation: h.Correlation}, make([]byte, 5004))
+			return rpc.Write(c, rpc.Head{Type: rpc.TypeVote, Flags: rpc.FlagResponse, Correlation: h.Correlation}, make([]byte, 5004))
 		}},
 		{"an error", func(c net.Conn, h rpc.Head) error {
-			return rpc.Write(c, rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagAnswer | rpc.FlagError, Correlation: h.Correlation}, []byte("no such file"))
+			return rpc.Write(c, rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagResponse | rpc.FlagError, Correlation: h.Correlation}, []byte("no such file"))
 		}},
 		{"huge body", func(c net.Conn, h rpc.Head) error {
-			f := rpc.NewFrame(rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagAnswer, Correlation: h.Correlation}, nil, nil)
+			f := rpc.NewFrame(rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagResponse, Correlation: h.Correlation}, nil, nil)
 			binary.BigEndian.PutUint32(f.Head[:], 1<<31)
 			_, err := c.Write(f.Head[:rpc.HeadBytes])
 			return err
@@ -529,7 +529,7 @@ func TestInvalidResponseAbortsFetch(t *testing.T) {
 	} {
 		f := newFakeFollower(t)
 		if strings.HasPrefix(c.name, "nothing") {
-			f.tr.Patience = 100 * time.Millisecond
+			f.tr.BulkTimeout = 100 * time.Millisecond
 		}
 		var remote *rpc.RemoteError
 		err := f.runScriptedSender([]snapshot.File{file}, nil, func(conn net.Conn) error {
@@ -560,11 +560,11 @@ func TestInvalidFetchRequestAbortsSend(t *testing.T) {
 	}
 	o := newLeaderStore(t)
 	o.takeSnapshot(10, files...)
-	for _, frame := range []rpc.Head{{Type: rpc.TypeFetch}, {Type: rpc.TypeVote}, {Type: rpc.TypeInstall, Flags: rpc.FlagAnswer}} {
+	for _, frame := range []rpc.Head{{Type: rpc.TypeFetch}, {Type: rpc.TypeVote}, {Type: rpc.TypeInstall, Flags: rpc.FlagResponse}} {
 		near, far := pipe()
 		done := make(chan error, 1)
 		go func() {
-			done <- o.send(near, new(Fetches))
+			done <- o.send(near, new(FetchCounters))
 			near.Close()
 		}()
 		if _, _, err := rpc.Read(far, rpc.CallBytesMax); err != nil {
@@ -599,7 +599,7 @@ func TestHeartbeatsServedDuringFetch(t *testing.T) {
 	ended := f.startStalledFetch(clustertest.Segment(1, 5000), 3)
 	body, _ := encodeAppend(&raft.AppendEntriesRequest{Term: 3})
 	responded := make(chan error, 1)
-	f.tr.Receive(rpc.Request{Head: rpc.Head{Type: rpc.TypeAppend, Group: groupID}, Body: body, Answer: func(_ []byte, err error) { responded <- err }})
+	f.tr.Receive(rpc.Request{Head: rpc.Head{Type: rpc.TypeAppend, Group: groupID}, Body: body, Respond: func(_ []byte, err error) { responded <- err }})
 	if err := <-responded; err != nil {
 		t.Error(err)
 	}
@@ -653,7 +653,7 @@ func TestInstallSlotPreemption(t *testing.T) {
 	t.Run("close while Raft hangs", func(t *testing.T) {
 		f := newFakeFollower(t)
 		body, _ := encodeAppend(&raft.AppendEntriesRequest{Term: hangingTerm})
-		f.tr.Receive(rpc.Request{Head: rpc.Head{Type: rpc.TypeAppend, Group: groupID}, Body: body, Answer: func([]byte, error) {}})
+		f.tr.Receive(rpc.Request{Head: rpc.Head{Type: rpc.TypeAppend, Group: groupID}, Body: body, Respond: func([]byte, error) {}})
 		clustertest.Eventually(t, "Raft to hang", func() bool { return len(f.tr.inbox) == 0 })
 		sent := make(chan error, 1)
 		go func() { sent <- f.fetchFrom(o, plain) }()

@@ -34,7 +34,7 @@ func (h *Health) MayVote() bool { return h.State.Load() < Rebuilding }
 func (h *Health) MayLead() bool { return h.State.Load() == Healthy }
 
 // Degrade raises the state to to, and reports whether it changed.
-func (h *Health) Worsen(to int32) bool {
+func (h *Health) Degrade(to int32) bool {
 	for {
 		now := h.State.Load()
 		if now >= to {

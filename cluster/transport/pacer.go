@@ -12,7 +12,7 @@ import (
 // requests to one run of Raft.
 type Pacer struct {
 	// CommitLimit returns the highest index up to commit that Raft may apply now.
-	Reach func(commit uint64) uint64
+	CommitLimit func(commit uint64) uint64
 	// RepeatFor is how long after a leader's request Repeat may raise the commit index.
 	RepeatFor time.Duration
 	// Allowance, if set, lowers the limit on request bytes kept for reuse. Any goroutine may call it.
@@ -40,7 +40,7 @@ type Pacer struct {
 }
 
 // Forward passes a request to Raft through send, unless Check rejects it, and returns the response.
-func (p *Pacer) Pass(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft.RPCResponse {
+func (p *Pacer) Forward(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft.RPCResponse {
 	if p == nil {
 		return send(rpc)
 	}
@@ -76,7 +76,7 @@ func (p *Pacer) Repeating() bool {
 // This is safe because Raft sees a heartbeat that the network could have delayed by RepeatFor: it names the
 // leader and term of the last request. Any other request, such as a vote request, ends the repetitions.
 func (p *Pacer) Repeat(send func(raft.RPC) raft.RPCResponse) {
-	if !p.Repeating() || p.Reach(p.Committed.Load()) <= p.lastCommit {
+	if !p.Repeating() || p.CommitLimit(p.Committed.Load()) <= p.lastCommit {
 		return
 	}
 	a := p.repeatable
@@ -124,7 +124,7 @@ func (p *Pacer) install(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft
 func (p *Pacer) append(a *raft.AppendEntriesRequest, send func(raft.RPC) raft.RPCResponse) raft.RPCResponse {
 	commit := p.Limit(a)
 	r := send(raft.RPC{Command: a})
-	p.Answered(commit, r)
+	p.RecordResponse(commit, r)
 	return r
 }
 
@@ -170,7 +170,7 @@ func isReplication(cmd any) bool {
 // RecordResponse. A heartbeat, which has no commit index, carries the one that was held back.
 func (p *Pacer) Limit(a *raft.AppendEntriesRequest) (commit uint64) {
 	commit = safeCommit(a)
-	a.LeaderCommitIndex = p.Reach(max(commit, p.Committed.Load()))
+	a.LeaderCommitIndex = p.CommitLimit(max(commit, p.Committed.Load()))
 	if p.Trim != nil {
 		p.Trim(a)
 	}
@@ -178,7 +178,7 @@ func (p *Pacer) Limit(a *raft.AppendEntriesRequest) (commit uint64) {
 }
 
 // RecordResponse advances Committed if Raft accepted the request.
-func (p *Pacer) Answered(commit uint64, resp raft.RPCResponse) {
+func (p *Pacer) RecordResponse(commit uint64, resp raft.RPCResponse) {
 	if accepted(resp) {
 		p.Committed.Store(max(p.Committed.Load(), commit))
 	}

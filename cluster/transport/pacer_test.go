@@ -14,7 +14,7 @@ import (
 // log.
 func TestPacerCommitsOnlyMatchedEntries(t *testing.T) {
 	limit := uint64(10) // the Machine's commit limit
-	p := &Pacer{Reach: func(commit uint64) uint64 { return min(commit, limit) }}
+	p := &Pacer{CommitLimit: func(commit uint64) uint64 { return min(commit, limit) }}
 	success := raft.RPCResponse{Response: &raft.AppendEntriesResponse{Success: true}}
 	failure := raft.RPCResponse{Response: &raft.AppendEntriesResponse{}}
 	entries := func(from, to uint64) (e []*raft.Log) {
@@ -47,14 +47,14 @@ func TestPacerCommitsOnlyMatchedEntries(t *testing.T) {
 		if step.q.LeaderCommitIndex != step.want {
 			t.Errorf("%s: commit index = %d, want %d", step.name, step.q.LeaderCommitIndex, step.want)
 		}
-		p.Answered(commit, step.resp)
+		p.RecordResponse(commit, step.resp)
 	}
 }
 
 func TestTransportPacesOnlyAppends(t *testing.T) {
-	tr := New(Options{Closed: func(*Transport) {}, Votes: noPromise()})
+	tr := New(Options{OnClose: func(*Transport) {}, Votes: noPromise()})
 	defer tr.Close()
-	tr.SetPacer(&Pacer{Reach: func(commit uint64) uint64 { return min(commit, 7) }})
+	tr.SetPacer(&Pacer{CommitLimit: func(commit uint64) uint64 { return min(commit, 7) }})
 	got := make(chan any, 2)
 	for _, cmd := range []any{&raft.AppendEntriesRequest{PrevLogEntry: 9, LeaderCommitIndex: 9}, &raft.RequestVoteRequest{Term: 9}} {
 		tr.deliver(inbound{rpc: raft.RPC{Command: cmd}, done: func(raft.RPCResponse) {}})
@@ -81,11 +81,11 @@ func TestPacerRepeatsBetweenHeartbeats(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
-				tr := New(Options{Closed: func(*Transport) {}, Votes: noPromise()})
+				tr := New(Options{OnClose: func(*Transport) {}, Votes: noPromise()})
 				defer tr.Close()
 				var limit, lastCommit atomic.Uint64
 				limit.Store(3)
-				tr.SetPacer(&Pacer{Reach: func(commit uint64) uint64 { return min(commit, limit.Load()) }, RepeatFor: time.Second / 5})
+				tr.SetPacer(&Pacer{CommitLimit: func(commit uint64) uint64 { return min(commit, limit.Load()) }, RepeatFor: time.Second / 5})
 				go func() {
 					for {
 						select {

@@ -13,15 +13,15 @@ import (
 func (t *Transport) Receive(q rpc.Request) {
 	cmd, err := decodeRequest(q.Head.Type, q.Body)
 	if err != nil {
-		q.Answer(nil, err)
+		q.Respond(nil, err)
 		return
 	}
 	if a, ok := cmd.(*raft.AppendEntriesRequest); ok {
 		t.slot.cancelBefore(a.Term)
 	}
-	t.Votes.Hear(q.From, cmd)
+	t.Votes.Observe(q.From, cmd)
 	if r, refused := t.Health.Refuse(cmd, t.header()); refused {
-		q.Answer(encodeResponse(r))
+		q.Respond(encodeResponse(r))
 		return
 	}
 	var x *bufferedRequest
@@ -32,7 +32,7 @@ func (t *Transport) Receive(q rpc.Request) {
 		if x != nil {
 			t.recycler.recordResponse(x, r)
 		}
-		q.Answer(encodeResponse(r))
+		q.Respond(encodeResponse(r))
 	}})
 }
 

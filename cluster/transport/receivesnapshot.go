@@ -32,7 +32,7 @@ func ServeBulk(c net.Conn, find func(gid uint64) *Transport) error {
 	if err != nil {
 		return fmt.Errorf("read snapshot header: %w", err)
 	}
-	h := rpc.Head{Type: rpc.TypeInstall, Flags: rpc.FlagAnswer, Group: head.Group}
+	h := rpc.Head{Type: rpc.TypeInstall, Flags: rpc.FlagResponse, Group: head.Group}
 	response, err := receiveSnapshot(c, head, body, find)
 	if err != nil {
 		h.Flags |= rpc.FlagError
@@ -74,7 +74,7 @@ func startKeepAlive(c net.Conn, gid uint64) (stop func()) {
 	var work sync.WaitGroup
 	work.Go(func() {
 		for await.For(await.Closed(end), keepAliveInterval) {
-			if err := rpc.Write(c, rpc.Head{Type: rpc.TypeInstall, Flags: rpc.FlagAnswer | rpc.FlagWorking, Group: gid}, nil); err != nil {
+			if err := rpc.Write(c, rpc.Head{Type: rpc.TypeInstall, Flags: rpc.FlagResponse | rpc.FlagWorking, Group: gid}, nil); err != nil {
 				c.Close() // also ends the reader
 				return
 			}
@@ -97,7 +97,7 @@ func (t *Transport) receiveSnapshot(c net.Conn, cmd *raft.InstallSnapshotRequest
 	defer t.slot.release(in)
 	defer context.AfterFunc(await.Closed(t.closed), in.cancel)()
 	log := t.Log.With("index", cmd.LastLogIndex, "term", cmd.LastLogTerm)
-	a, err := t.Snapshots.Arrive(files, func(bytes int64) error { return t.checkFreeSpace(bytes + cmd.Size) })
+	a, err := t.Snapshots.StartReceive(files, func(bytes int64) error { return t.checkFreeSpace(bytes + cmd.Size) })
 	if err != nil {
 		t.Fetches.refused.Add(1)
 		log.Error("rejected a snapshot from a peer", "err", err)
@@ -122,19 +122,19 @@ func (t *Transport) receiveSnapshot(c net.Conn, cmd *raft.InstallSnapshotRequest
 }
 
 // download fetches the missing files of a snapshot, and then its state.
-func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, a *snapshot.Arrival) error {
-	missing := a.Lacks()
+func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, a *snapshot.Receiver) error {
+	missing := a.Missing()
 	need := cmd.Size
 	for _, l := range missing {
 		need += l.Bytes - l.From
 	}
-	reused, bytes := a.Here()
+	reused, bytes := a.Reused()
 	t.Fetches.skippedFiles.Add(uint64(reused))
 	t.Fetches.skipped.Add(uint64(bytes))
 	if reused+len(missing) > 0 {
 		t.Log.Info("downloading a snapshot", "index", cmd.LastLogIndex, "files", len(missing), "bytes", need, "reused_files", reused, "reused_bytes", bytes)
-		p := fetcher{conn: c, gid: t.Group, arrival: a, timeout: t.Patience, rate: t.Rate, counters: t.Fetches, missing: missing}
-		if t.KeepsUp {
+		p := fetcher{conn: c, gid: t.Group, arrival: a, timeout: t.BulkTimeout, rate: t.Rate, counters: t.Fetches, missing: missing}
+		if t.Retains {
 			p.rate = nil
 		}
 		if err := p.run(await.Closed(t.closed)); err != nil {
@@ -144,7 +144,7 @@ func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, a *sn
 			return err
 		}
 	}
-	return a.KeepState(&chunkReader{conn: c, timeout: t.Patience}, cmd.Size)
+	return a.WriteState(&chunkReader{conn: c, timeout: t.BulkTimeout}, cmd.Size)
 }
 
 // checkFreeSpace rejects a snapshot that would fill the disk. Each attempt is reported to the sender and

@@ -49,7 +49,7 @@ type aheadFollower struct {
 
 // aheadRequest is a request that was sent ahead. Its response may have arrived.
 type aheadRequest struct {
-	*rpc.Sent
+	*rpc.PendingCall
 	at      time.Time
 	timeout time.Duration
 	prev    uint64 // the index before the first entry
@@ -82,7 +82,7 @@ func (t *Transport) SendAhead(entries []*raft.Log, commit uint64) {
 		}
 		q := aheadRequest{at: time.Now(), timeout: dataTimeout(body, data), prev: prev, onSuccess: a}
 		q.onSuccess.PrevLogEntry, q.onSuccess.Entries = last.Index, nil
-		if q.Sent = t.Callers.SendNow(id, port.RoleData, t.head(), body, data, aheadPendingMax); q.Sent != nil {
+		if q.PendingCall = t.Client.TrySend(id, port.RoleData, t.head(), body, data, aheadPendingMax); q.PendingCall != nil {
 			f.end = last.Index
 			f.sent = append(f.sent, q)
 		}
@@ -98,7 +98,7 @@ func (t *Transport) useAheadResponse(to string, a *raft.AppendEntriesRequest, r 
 	}
 	ctx, cancel := t.context(time.Until(q.at.Add(q.timeout)))
 	defer cancel()
-	if err := t.awaitResponse(ctx, to, q.Sent, &q.onSuccess, q.at, r); err != nil || !r.Success {
+	if err := t.awaitResponse(ctx, to, q.PendingCall, &q.onSuccess, q.at, r); err != nil || !r.Success {
 		t.ahead.reset(to)
 		return false
 	}
@@ -160,7 +160,7 @@ func (s *sentAhead) reset(to string) {
 
 func (f *aheadFollower) reset() {
 	for _, q := range f.sent {
-		q.Forget()
+		q.Discard()
 	}
 	*f = aheadFollower{}
 }

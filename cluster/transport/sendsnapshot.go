@@ -47,7 +47,7 @@ type sender struct {
 	timeout  time.Duration
 	rate     *Limiter
 	exempt   *allowance // may be nil
-	counters *Fetches
+	counters *FetchCounters
 }
 
 // send sends the snapshot in data. A snapshot.Reader pins its files while it is open, and so for the whole
@@ -131,9 +131,9 @@ func (s *sender) serveFetch(ctx context.Context, open *openFile, h rpc.Head, bod
 	out = out[:rpc.HeadBytes+checksumBytes+q.bytes]
 	data := out[rpc.HeadBytes+checksumBytes:]
 	if err := open.read(q, data); err != nil {
-		return out, errors.Join(err, s.write(rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagAnswer | rpc.FlagError, Correlation: h.Correlation}, []byte(err.Error())))
+		return out, errors.Join(err, s.write(rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagResponse | rpc.FlagError, Correlation: h.Correlation}, []byte(err.Error())))
 	}
-	f := rpc.NewFrame(rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagAnswer, Group: h.Group, Correlation: h.Correlation}, out[rpc.HeadBytes:], nil)
+	f := rpc.NewFrame(rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagResponse, Group: h.Group, Correlation: h.Correlation}, out[rpc.HeadBytes:], nil)
 	copy(out, f.Head[:rpc.HeadBytes])
 	binary.BigEndian.PutUint32(out[rpc.HeadBytes:], crc32.Checksum(data, castagnoli))
 	s.conn.SetWriteDeadline(time.Now().Add(s.timeout))

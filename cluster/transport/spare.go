@@ -46,7 +46,7 @@ type followerStatus struct {
 }
 
 // SkipDelay implements raftgroup.Transport.
-func (t *Transport) Hurry() {
+func (t *Transport) SkipDelay() {
 	s := &t.spares
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -23,7 +23,7 @@ func newLeaderTransport(t *testing.T, voters ...string) *leaderTransport {
 	l := &leaderTransport{t: t}
 	l.Transport = newTransportWithPeer(t, func(q rpc.Request) {
 		l.requests.Add(1)
-		q.Answer(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: true}), nil)
+		q.Respond(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: true}), nil)
 	})
 	if voters != nil {
 		l.Voters = func() []string { return voters }
@@ -85,7 +85,7 @@ func TestSpareDelayEndsEarly(t *testing.T) {
 	for name, trigger := range map[string]func(l *leaderTransport){
 		"many entries":        func(l *leaderTransport) { l.SendAhead(entryAt(8+spareEntries, 1), 8) },
 		"many bytes":          func(l *leaderTransport) { l.SendAhead(entryAt(9, spareBytes), 8) },
-		"leadership transfer": func(l *leaderTransport) { l.Hurry() },
+		"leadership transfer": func(l *leaderTransport) { l.SkipDelay() },
 		"close":               func(l *leaderTransport) { l.Close() },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -123,7 +123,7 @@ func TestNoDelayAfterFullRequest(t *testing.T) {
 func TestNoDelayDuringLeadershipTransfer(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		l := newLeaderTransport(t, "self", "a", "b")
-		l.Hurry()
+		l.SkipDelay()
 		l.expectDelay("a", 8, 0)
 		l.expectDelay("b", 8, 0)
 	})

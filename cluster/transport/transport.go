@@ -74,16 +74,16 @@ type Transport struct {
 
 // Options are the dependencies of a Transport.
 type Options struct {
-	Group     uint64
-	Node      string // this node
-	Callers   *rpc.Callers
-	CallMax   time.Duration        // for votes and heartbeats
-	Reachable func(id string) bool // the lane to the peer is up, or does not exist
-	DialBulk  func(ctx context.Context, id string) (net.Conn, error)
-	Closed    func(*Transport) // removes the transport from the node's table
-	Votes     *VotePromise     // to the group's leader
-	Health    *Health          // what this replica may do
-	Log       *slog.Logger
+	Group       uint64
+	Node        string // this node
+	Client      *rpc.Client
+	CallTimeout time.Duration        // for votes and heartbeats
+	Reachable   func(id string) bool // the lane to the peer is up, or does not exist
+	DialBulk    func(ctx context.Context, id string) (net.Conn, error)
+	OnClose     func(*Transport) // removes the transport from the node's table
+	Votes       *VotePromise     // to the group's leader
+	Health      *Health          // what this replica may do
+	Log         *slog.Logger
 	// Voters returns the group's voters. If it is nil, no follower is spare: all get each entry immediately.
 	Voters func() []string
 	// Stamps reports whether all nodes can decode a stamp (setPrevStamp). Nil means that they cannot.
@@ -91,12 +91,12 @@ type Options struct {
 	// Buffers receives the buffers of requests whose entries are applied. If it is nil, none is reused.
 	Buffers *buffer.Pool
 
-	Snapshots *snapshot.Store        // stores incoming snapshots
-	Patience  time.Duration          // idle timeout of bulk connections; 0: bulkIdleTimeout
-	Rate      *Limiter               // shared by the node
-	KeepsUp   bool                   // the group retains all its data, so a transfer must outrun its writes; see allowance
-	Fetches   *Fetches               // shared by the node
-	FreeBytes func() (uint64, error) // free disk space
+	Snapshots   *snapshot.Store        // stores incoming snapshots
+	BulkTimeout time.Duration          // idle timeout of bulk connections; 0: bulkIdleTimeout
+	Rate        *Limiter               // shared by the node
+	Retains     bool                   // the group retains all its data, so a transfer must outrun its writes; see allowance
+	Fetches     *FetchCounters         // shared by the node
+	FreeBytes   func() (uint64, error) // free disk space
 }
 
 var (
@@ -107,7 +107,7 @@ var (
 
 // New returns a started transport for one run of a group's Raft.
 func New(o Options) *Transport {
-	o.Patience = cmp.Or(o.Patience, bulkIdleTimeout)
+	o.BulkTimeout = cmp.Or(o.BulkTimeout, bulkIdleTimeout)
 	t := &Transport{Options: o}
 	t.start()
 	return t
@@ -148,7 +148,7 @@ func (t *Transport) AnnounceCommit(n CommitNotice) { t.notifier.Announce(n) }
 func (t *Transport) sendNotice(to string, a *raft.AppendEntriesRequest) (bool, error) {
 	a.RPCHeader = t.header()
 	body, _ := encodeAppend(a)
-	b, err := t.call(raft.ServerAddress(to), port.RoleControl, rpc.TypeAppend, t.CallMax, body, nil)
+	b, err := t.call(raft.ServerAddress(to), port.RoleControl, rpc.TypeAppend, t.CallTimeout, body, nil)
 	if err != nil {
 		return false, err
 	}
@@ -161,11 +161,11 @@ func (t *Transport) sendNotice(to string, a *raft.AppendEntriesRequest) (bool, e
 func (t *Transport) SetPacer(p *Pacer) { t.pacer.Store(p) }
 
 // Promise implements raftgroup.Transport.
-func (t *Transport) Promised() *VotePromise { return t.Votes }
+func (t *Transport) Promise() *VotePromise { return t.Votes }
 
 // handle passes a request to Raft, subject to the VotePromise and the Pacer.
 func (t *Transport) handle(rpc raft.RPC) raft.RPCResponse {
-	if r, handled := t.Votes.Keep(rpc.Command, t.header()); handled {
+	if r, handled := t.Votes.Enforce(rpc.Command, t.header()); handled {
 		t.pacer.Load().stopRepeating()
 		return r
 	}
@@ -176,8 +176,8 @@ func (t *Transport) handle(rpc raft.RPC) raft.RPCResponse {
 			return raft.RPCResponse{Error: errGroupGone}
 		}
 	}
-	r := t.pacer.Load().Pass(rpc, t.callRaft)
-	t.Votes.Answered(rpc.Command, r)
+	r := t.pacer.Load().Forward(rpc, t.callRaft)
+	t.Votes.RecordResponse(rpc.Command, r)
 	return r
 }
 
@@ -235,7 +235,7 @@ func (t *Transport) drainInbox() {
 // fail.
 func (t *Transport) Close() error {
 	t.once.Do(func() {
-		t.Closed(t)
+		t.OnClose(t)
 		close(t.closed)
 	})
 	t.work.Wait()
@@ -273,7 +273,7 @@ func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.Server
 func (t *Transport) call(to raft.ServerAddress, r port.Role, typ uint8, timeout time.Duration, body []byte, more [][]byte) ([]byte, error) {
 	ctx, cancel := t.context(timeout)
 	defer cancel()
-	return t.Callers.Call(ctx, string(to), r, rpc.Head{Type: typ, Group: t.Group}, body, more)
+	return t.Client.Call(ctx, string(to), r, rpc.Head{Type: typ, Group: t.Group}, body, more)
 }
 
 func (t *Transport) context(timeout time.Duration) (context.Context, context.CancelFunc) {
@@ -307,7 +307,7 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raf
 		t.Votes.rejectedByTerm.Store(r.Term)
 	}
 	if err == nil && r.Success && len(a.Entries) > 0 {
-		for i := 0; t.KeepsUp && i < len(a.Entries); i++ {
+		for i := 0; t.Retains && i < len(a.Entries); i++ {
 			t.replicated.Add(uint64(len(a.Entries[i].Data)))
 		}
 		t.delayIfSpare(string(to), a, mark)
@@ -349,9 +349,9 @@ func (t *Transport) append(to string, a *raft.AppendEntriesRequest, r *raft.Appe
 	body, data := encodeAppend(a)
 	sent := time.Now()
 	if len(a.Entries) == 0 {
-		ctx, cancel := t.context(t.CallMax)
+		ctx, cancel := t.context(t.CallTimeout)
 		defer cancel()
-		s, err := t.Callers.Send(ctx, to, port.RoleControl, t.head(), body, nil)
+		s, err := t.Client.Send(ctx, to, port.RoleControl, t.head(), body, nil)
 		if err != nil {
 			return err
 		}
@@ -359,7 +359,7 @@ func (t *Transport) append(to string, a *raft.AppendEntriesRequest, r *raft.Appe
 	}
 	ctx, cancel := t.context(dataTimeout(body, data))
 	defer cancel()
-	s, err := t.Callers.Send(ctx, to, port.RoleData, t.head(), body, data)
+	s, err := t.Client.Send(ctx, to, port.RoleData, t.head(), body, data)
 	if err != nil {
 		return err
 	}
@@ -383,8 +383,8 @@ func dataTimeout(body []byte, data [][]byte) time.Duration {
 }
 
 // awaitResponse waits for the response to an AppendEntries, and records a success.
-func (t *Transport) awaitResponse(ctx context.Context, to string, s *rpc.Sent, a *raft.AppendEntriesRequest, sent time.Time, r *raft.AppendEntriesResponse) error {
-	b, err := s.Answer(ctx)
+func (t *Transport) awaitResponse(ctx context.Context, to string, s *rpc.PendingCall, a *raft.AppendEntriesRequest, sent time.Time, r *raft.AppendEntriesResponse) error {
+	b, err := s.Wait(ctx)
 	if err != nil {
 		return err
 	}
@@ -403,7 +403,7 @@ func (t *Transport) RequestVote(_ raft.ServerID, to raft.ServerAddress, v *raft.
 	if !t.Health.MayLead() {
 		return ErrMustNotLead
 	}
-	b, err := t.call(to, port.RoleControl, rpc.TypeVote, t.CallMax, encodeVote(t.Votes.Request(*v)), nil)
+	b, err := t.call(to, port.RoleControl, rpc.TypeVote, t.CallTimeout, encodeVote(t.Votes.OutgoingRequest(*v)), nil)
 	if err != nil {
 		return err
 	}
@@ -415,7 +415,7 @@ func (t *Transport) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, v *ra
 	if !t.Health.MayLead() {
 		return ErrMustNotLead
 	}
-	b, err := t.call(to, port.RoleControl, rpc.TypePreVote, t.CallMax, encodePreVote(v), nil)
+	b, err := t.call(to, port.RoleControl, rpc.TypePreVote, t.CallTimeout, encodePreVote(v), nil)
 	if err != nil {
 		return err
 	}
@@ -427,8 +427,8 @@ func (t *Transport) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, v *ra
 func (t *Transport) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, q *raft.TimeoutNowRequest, r *raft.TimeoutNowResponse) error {
 	t.acks.suspend()
 	defer t.acks.suspend()
-	t.Votes.HandOver()
-	b, err := t.call(to, port.RoleControl, rpc.TypeTimeoutNow, t.CallMax, appendRPCHeader(nil, q.RPCHeader), nil)
+	t.Votes.RecordTransfer()
+	b, err := t.call(to, port.RoleControl, rpc.TypeTimeoutNow, t.CallTimeout, appendRPCHeader(nil, q.RPCHeader), nil)
 	if err != nil {
 		return err
 	}
@@ -443,10 +443,10 @@ func (t *Transport) Inject(cmd any) {
 }
 
 // InvalidateAcks excludes a peer's responses to all requests sent so far from the lease.
-func (t *Transport) VoidAnswers(peer string) { t.acks.invalidate(peer) }
+func (t *Transport) InvalidateAcks(peer string) { t.acks.invalidate(peer) }
 
 // AcksInvalidatedAt returns when InvalidateAcks was last called for a peer.
-func (t *Transport) VoidedAt(peer string) time.Time {
+func (t *Transport) AcksInvalidatedAt(peer string) time.Time {
 	t.acks.mu.Lock()
 	defer t.acks.mu.Unlock()
 	return t.acks.invalidated[peer]
@@ -472,8 +472,8 @@ func (t *Transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, q *r
 		return err
 	}
 	defer context.AfterFunc(await.Closed(t.closed), func() { c.Close() })()
-	s := sender{conn: c, timeout: t.Patience, rate: t.Rate, counters: t.Fetches}
-	if t.KeepsUp {
+	s := sender{conn: c, timeout: t.BulkTimeout, rate: t.Rate, counters: t.Fetches}
+	if t.Retains {
 		s.exempt = &allowance{replicated: &t.replicated, start: t.replicated.Load()}
 	}
 	b, err := s.send(await.Closed(t.closed), t.Group, q, data)

@@ -25,10 +25,10 @@ func newRefusedTransport(t *testing.T) (tr *Transport, up *atomic.Bool) {
 	refuse := func(context.Context, string, port.Role) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
 	tr = New(Options{
 		Votes: noPromise(),
-		Group: 1, Node: "self", Callers: rpc.NewCallers(refuse), Closed: func(*Transport) {}, CallMax: time.Second,
+		Group: 1, Node: "self", Client: rpc.NewClient(refuse), OnClose: func(*Transport) {}, CallTimeout: time.Second,
 		Reachable: func(string) bool { return up.Load() },
 	})
-	t.Cleanup(func() { tr.Close(); tr.Callers.Close() })
+	t.Cleanup(func() { tr.Close(); tr.Client.Close() })
 	return tr, up
 }
 
@@ -95,10 +95,10 @@ func TestAppendResumesWhenPeerOpensGroup(t *testing.T) {
 			tr := newTransportWithPeer(t, func(q rpc.Request) {
 				requests.Add(1)
 				if !open.Load() {
-					q.Answer(nil, fmt.Errorf("%w: %d", ErrNoGroup, q.Head.Group))
+					q.Respond(nil, fmt.Errorf("%w: %d", ErrNoGroup, q.Head.Group))
 					return
 				}
-				q.Answer(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: true}), nil)
+				q.Respond(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: true}), nil)
 			})
 			const late = 75 * time.Second
 			time.AfterFunc(late, func() { open.Store(true); c.signal(tr) })
@@ -133,11 +133,11 @@ func TestAbsentPeerWaitEndsOnNewTerm(t *testing.T) {
 func TestRetryAfterDialTimeoutDoesNotSpin(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		tr, _ := newRefusedTransport(t)
-		silent := rpc.NewCallers(func(ctx context.Context, _ string, _ port.Role) (net.Conn, error) {
+		silent := rpc.NewClient(func(ctx context.Context, _ string, _ port.Role) (net.Conn, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		})
-		tr.Callers = silent
+		tr.Client = silent
 		const duration, callsMax = time.Minute, 200
 		time.AfterFunc(duration, func() { tr.Close() })
 		calls := 0
@@ -172,10 +172,10 @@ func newTransportWithPeer(t *testing.T, handle func(rpc.Request)) *Transport {
 	}
 	tr := New(Options{
 		Votes: noPromise(),
-		Group: 1, Node: "self", Callers: rpc.NewCallers(dial), Closed: func(*Transport) {}, CallMax: time.Second,
+		Group: 1, Node: "self", Client: rpc.NewClient(dial), OnClose: func(*Transport) {}, CallTimeout: time.Second,
 		Reachable: func(string) bool { return true },
 	})
-	t.Cleanup(func() { tr.Close(); tr.Callers.Close() })
+	t.Cleanup(func() { tr.Close(); tr.Client.Close() })
 	return tr
 }
 
@@ -211,7 +211,7 @@ func TestLargeAppendIsSplit(t *testing.T) {
 				return
 			}
 			got = append(got, fmt.Sprintf("%d-%d after %d/%d, %d", a.Entries[0].Index, a.Entries[len(a.Entries)-1].Index, a.PrevLogEntry, a.PrevLogTerm, a.LeaderCommitIndex))
-			q.Answer(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: len(got) != c.fails, LastLog: uint64(len(got))}), nil)
+			q.Respond(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: len(got) != c.fails, LastLog: uint64(len(got))}), nil)
 		})
 		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 11, Entries: entriesOf(c.bytes...)}
 		var r raft.AppendEntriesResponse
@@ -240,7 +240,7 @@ func TestSentCommitIndexLimitedToMatch(t *testing.T) {
 			return
 		}
 		commit = a.LeaderCommitIndex
-		q.Answer(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: true}), nil)
+		q.Respond(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: true}), nil)
 	})
 	a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 10, PrevLogTerm: 2, LeaderCommitIndex: 12}
 	if err := tr.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse)); err != nil {

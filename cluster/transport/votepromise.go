@@ -22,18 +22,18 @@ import (
 // Raft v1.8.0 has no such rule: it rejects candidates while it knows a leader, for one to two heartbeat
 // timeouts, and trusts any candidate that claims a leadership transfer.
 type VotePromise struct {
-	start time.Time // of this run of Raft
-	Until time.Time // the end of any promise made by an earlier run
+	start      time.Time // of this run of Raft
+	PriorUntil time.Time // the end of any promise made by an earlier run
 	// PriorReleased returns the time from which the promises of earlier runs are released, or false if that
 	// is unknown. It may be nil.
-	Voided func(voters []string) (since time.Time, ok bool)
+	PriorReleased func(voters []string) (since time.Time, ok bool)
 	// ShortLeases reports whether no leader's lease, in any build, is longer than LeaseShare. Nil means
 	// unknown.
 	ShortLeases func() bool
 
 	heartbeat       time.Duration
 	logFailureYield time.Duration             // how long this node yields after a log failure
-	HasEnded        func(id string) bool      // reports whether a node's process has certainly exited
+	HasExited       func(id string) bool      // reports whether a node's process has certainly exited
 	Raft            atomic.Pointer[raft.Raft] // nil until Raft runs
 
 	leader             atomic.Pointer[leaderTerm] // the newest leader seen; nil if none in this run
@@ -49,7 +49,7 @@ type VotePromise struct {
 
 	behind behindSet
 	// OnBehind, if set, is called when IsBehind becomes true for a node. Set it before Raft.
-	MetBehind func()
+	OnBehind func()
 	// LastEntry returns the newest entry of this replica's log or snapshot. Set it before Raft.
 	LastEntry func() (index, term uint64, err error)
 }
@@ -91,13 +91,13 @@ type nodeEvent struct {
 // run can have ended. That run's leader is unknown, but it received nothing after lastRun.
 func NewVotePromise(heartbeat time.Duration, lastRun time.Time, hasExited func(id string) bool) *VotePromise {
 	return &VotePromise{
-		start: time.Now(), Until: lastRun.Add(Share(heartbeat, OldPromiseShare)), HasEnded: hasExited,
+		start: time.Now(), PriorUntil: lastRun.Add(Share(heartbeat, OldPromiseShare)), HasExited: hasExited,
 		heartbeat: heartbeat, logFailureYield: Share(heartbeat, logFailureShare),
 	}
 }
 
 // Duration returns how long the promise lasts after the leader's last request.
-func (p *VotePromise) Lasts() time.Duration {
+func (p *VotePromise) Duration() time.Duration {
 	if p.ShortLeases != nil && p.ShortLeases() {
 		return Share(p.heartbeat, PromiseShare)
 	}
@@ -110,17 +110,17 @@ func Share(d time.Duration, fraction float64) time.Duration {
 }
 
 // Observe is called with each request from another node, before Raft gets it.
-func (p *VotePromise) Hear(from string, cmd any) {
+func (p *VotePromise) Observe(from string, cmd any) {
 	switch c := cmd.(type) {
 	case *raft.AppendEntriesRequest:
-		p.Follow(from, c.Term)
+		p.RecordLeader(from, c.Term)
 	case *raft.TimeoutNowRequest:
 		p.storeNow(&p.timeoutNowReceived)
 	}
 }
 
 // RecordLeader records contact with a leader. It ignores leaders of earlier terms than this node's.
-func (p *VotePromise) Follow(id string, term uint64) {
+func (p *VotePromise) RecordLeader(id string, term uint64) {
 	r := p.Raft.Load()
 	if r == nil { // Raft responds once it runs, and only then is the leader known
 		p.recordEarlyLeader(id)
@@ -159,7 +159,7 @@ func (p *VotePromise) LastLeader() string {
 
 // RejectedByTerm returns the term of the follower that last deposed this node, or 0. Raft steps down without
 // adopting that term, and would be deposed after each election until it has reached it.
-func (p *VotePromise) RefusedBy() uint64 { return p.rejectedByTerm.Load() }
+func (p *VotePromise) RejectedByTerm() uint64 { return p.rejectedByTerm.Load() }
 
 // lastLeaderTerm returns the term of the newest leader seen, or 0.
 func (p *VotePromise) lastLeaderTerm() uint64 {
@@ -170,19 +170,19 @@ func (p *VotePromise) lastLeaderTerm() uint64 {
 }
 
 // Remaining returns how much longer a vote for candidate would break the promise.
-func (p *VotePromise) Left(candidate string) time.Duration {
-	if e := p.earlyLeader.Load(); e != nil && !p.HasEnded(e.id) {
-		if remaining := time.Until(e.at.Add(p.Lasts())); remaining > 0 {
+func (p *VotePromise) Remaining(candidate string) time.Duration {
+	if e := p.earlyLeader.Load(); e != nil && !p.HasExited(e.id) {
+		if remaining := time.Until(e.at.Add(p.Duration())); remaining > 0 {
 			return remaining
 		}
 	}
 	l := p.leader.Load()
-	if l != nil && (l.id == candidate || p.HasEnded(l.id)) {
+	if l != nil && (l.id == candidate || p.HasExited(l.id)) {
 		return 0
 	}
 	end := p.priorPromiseEnd()
 	if l != nil {
-		if t := p.start.Add(time.Duration(p.lastContact.Load()) + p.Lasts()); t.After(end) {
+		if t := p.start.Add(time.Duration(p.lastContact.Load()) + p.Duration()); t.After(end) {
 			end = t
 		}
 	}
@@ -191,37 +191,37 @@ func (p *VotePromise) Left(candidate string) time.Duration {
 
 // priorPromiseEnd returns when the promises of earlier runs end.
 func (p *VotePromise) priorPromiseEnd() time.Time {
-	if p.Voided == nil || time.Until(p.Until) <= 0 {
-		return p.Until
+	if p.PriorReleased == nil || time.Until(p.PriorUntil) <= 0 {
+		return p.PriorUntil
 	}
 	r := p.Raft.Load()
 	if r == nil {
-		return p.Until
+		return p.PriorUntil
 	}
-	if since, ok := p.Voided(VotersOf(r)); ok && since.Before(p.Until) {
+	if since, ok := p.PriorReleased(VotersOf(r)); ok && since.Before(p.PriorUntil) {
 		return since
 	}
-	return p.Until
+	return p.PriorUntil
 }
 
 // OutgoingRequest returns the vote request to send to peers. Raft sets LeadershipTransfer for every election
 // that its own timer did not start, and voters trust the flag regardless of their leader. So the flag is kept
 // only if this node has just received TimeoutNow from a leader.
-func (p *VotePromise) Request(v raft.RequestVoteRequest) *raft.RequestVoteRequest {
+func (p *VotePromise) OutgoingRequest(v raft.RequestVoteRequest) *raft.RequestVoteRequest {
 	v.LeadershipTransfer = v.LeadershipTransfer && p.remainingAfter(&p.timeoutNowReceived, transferClaimMax) > 0
 	return &v
 }
 
 // RecordLogFailure records that the log failed to store entries, as on a full disk. This node could still win
 // an election, but would be useless as a leader.
-func (p *VotePromise) LogRefused() { p.storeNow(&p.logFailed) }
+func (p *VotePromise) RecordLogFailure() { p.storeNow(&p.logFailed) }
 
 // RecordTransfer records that this node is sending TimeoutNow.
-func (p *VotePromise) HandOver() { p.storeNow(&p.timeoutNowSent) }
+func (p *VotePromise) RecordTransfer() { p.storeNow(&p.timeoutNowSent) }
 
 // YieldFor returns how long this node leaves elections to others: to the target of its leadership transfer,
 // or to nodes that can write to their disks.
-func (p *VotePromise) Yields() time.Duration {
+func (p *VotePromise) YieldFor() time.Duration {
 	return max(p.remainingAfter(&p.timeoutNowSent, transferClaimMax), p.remainingAfter(&p.logFailed, p.logFailureYield))
 }
 
@@ -239,10 +239,10 @@ func (p *VotePromise) remainingAfter(at *atomic.Int64, d time.Duration) time.Dur
 // Enforce rejects a vote request that would break the promise. Otherwise it rewrites the request so that Raft
 // ignores any leader that it still knows, and performs only its other checks. If handled is true, r is the
 // response. Enforce must be called in the order in which Raft gets the requests.
-func (p *VotePromise) Keep(cmd any, header raft.RPCHeader) (r raft.RPCResponse, handled bool) {
+func (p *VotePromise) Enforce(cmd any, header raft.RPCHeader) (r raft.RPCResponse, handled bool) {
 	switch v := cmd.(type) {
 	case *raft.RequestVoteRequest:
-		if !v.LeadershipTransfer && (p.Leads() || p.Left(string(v.ID)) > 0) {
+		if !v.LeadershipTransfer && (p.IsLeader() || p.Remaining(string(v.ID)) > 0) {
 			return raft.RPCResponse{Response: &raft.RequestVoteResponse{RPCHeader: header}}, true
 		}
 		v.LeadershipTransfer = true
@@ -250,7 +250,7 @@ func (p *VotePromise) Keep(cmd any, header raft.RPCHeader) (r raft.RPCResponse, 
 			v.Addr, v.ID = v.ID, nil // without an ID Raft skips the membership check, and votes for Addr
 		}
 	case *raft.RequestPreVoteRequest:
-		if p.Leads() || p.Left(string(v.ID)) > 0 || p.votedForOther(string(v.ID)) {
+		if p.IsLeader() || p.Remaining(string(v.ID)) > 0 || p.votedForOther(string(v.ID)) {
 			return raft.RPCResponse{Response: &raft.RequestPreVoteResponse{RPCHeader: header}}, true
 		}
 		if p.mayBeNewMember(v.ID, v.LastLogIndex, v.LastLogTerm) {
@@ -267,24 +267,24 @@ func (p *VotePromise) Keep(cmd any, header raft.RPCHeader) (r raft.RPCResponse, 
 }
 
 // RecordResponse records a vote that Raft has granted.
-func (p *VotePromise) Answered(cmd any, r raft.RPCResponse) {
+func (p *VotePromise) RecordResponse(cmd any, r raft.RPCResponse) {
 	v, isVote := cmd.(*raft.RequestVoteRequest)
 	if a, ok := r.Response.(*raft.RequestVoteResponse); isVote && ok && a.Granted {
-		p.NoteVote(cmp.Or(string(v.ID), string(v.Addr)))
+		p.RecordVote(cmp.Or(string(v.ID), string(v.Addr)))
 	}
 }
 
 // RecordVote records that this node voted for id.
-func (p *VotePromise) NoteVote(id string) { p.lastVote.Store(&nodeEvent{id, time.Now()}) }
+func (p *VotePromise) RecordVote(id string) { p.lastVote.Store(&nodeEvent{id, time.Now()}) }
 
 // votedForOther reports whether this node has just voted for a different candidate, which may be winning.
 func (p *VotePromise) votedForOther(candidate string) bool {
 	c := p.lastVote.Load()
-	return c != nil && c.id != candidate && time.Since(c.at) < ElectionMax && !p.HasEnded(c.id)
+	return c != nil && c.id != candidate && time.Since(c.at) < ElectionMax && !p.HasExited(c.id)
 }
 
 // IsLeader reports whether this node is the leader.
-func (p *VotePromise) Leads() bool {
+func (p *VotePromise) IsLeader() bool {
 	r := p.Raft.Load()
 	return r != nil && r.State() == raft.Leader
 }

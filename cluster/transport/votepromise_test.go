@@ -20,16 +20,16 @@ func TestTransferFlagRequiresRecentTimeoutNow(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		p := noPromise()
 		v := raft.RequestVoteRequest{Term: 2, LeadershipTransfer: true} // as Raft sets it after any TimeoutNow
-		if p.Request(v).LeadershipTransfer {
+		if p.OutgoingRequest(v).LeadershipTransfer {
 			t.Error("flag set without TimeoutNow")
 		}
 		clustertest.Pause(time.Second)
-		p.Hear("leader", &raft.TimeoutNowRequest{})
-		if !p.Request(v).LeadershipTransfer {
+		p.Observe("leader", &raft.TimeoutNowRequest{})
+		if !p.OutgoingRequest(v).LeadershipTransfer {
 			t.Error("flag not set after TimeoutNow")
 		}
 		clustertest.Pause(transferClaimMax)
-		if p.Request(v).LeadershipTransfer {
+		if p.OutgoingRequest(v).LeadershipTransfer {
 			t.Error("flag still set when the leader may have its lease again")
 		}
 	})
@@ -39,13 +39,13 @@ func TestTransferFlagRequiresRecentTimeoutNow(t *testing.T) {
 func TestNoPromiseToExitedEarlyLeader(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		p := NewVotePromise(time.Second, time.Time{}, func(id string) bool { return id == "crashed" })
-		p.Hear("crashed", &raft.AppendEntriesRequest{Term: 1})
-		if left := p.Left("x"); left != 0 {
+		p.Observe("crashed", &raft.AppendEntriesRequest{Term: 1})
+		if left := p.Remaining("x"); left != 0 {
 			t.Errorf("Remaining = %s, want 0", left)
 		}
-		p.Hear("alive", &raft.AppendEntriesRequest{Term: 2})
-		p.Hear("crashed", &raft.AppendEntriesRequest{Term: 1})
-		if left := p.Left("x"); left != p.Lasts() {
+		p.Observe("alive", &raft.AppendEntriesRequest{Term: 2})
+		p.Observe("crashed", &raft.AppendEntriesRequest{Term: 1})
+		if left := p.Remaining("x"); left != p.Duration() {
 			t.Errorf("Remaining = %s with one live leader, want the full duration", left)
 		}
 	})
@@ -54,9 +54,9 @@ func TestNoPromiseToExitedEarlyLeader(t *testing.T) {
 // Raft follows that node, and refuses the pre-vote requests of all others until its own timer ends.
 func TestPreVoteBypassesExitedEarlyLeader(t *testing.T) {
 	p := NewVotePromise(time.Second, time.Time{}, func(id string) bool { return id == "crashed" })
-	p.Hear("crashed", &raft.AppendEntriesRequest{Term: 1})
+	p.Observe("crashed", &raft.AppendEntriesRequest{Term: 1})
 	v := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte("x"), Addr: []byte("x")}, Term: 2}
-	if _, handled := p.Keep(v, raft.RPCHeader{}); handled || string(v.Addr) != "crashed" {
+	if _, handled := p.Enforce(v, raft.RPCHeader{}); handled || string(v.Addr) != "crashed" {
 		t.Errorf("handled = %t, Addr = %q, want false and the early leader", handled, v.Addr)
 	}
 }
@@ -65,12 +65,12 @@ func TestEarlyRequestCreatesPromise(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		p := noPromise()
 		clustertest.Pause(time.Second)
-		p.Hear("leader", &raft.AppendEntriesRequest{Term: 1})
-		if left := p.Left("x"); left != p.Lasts() {
-			t.Errorf("Remaining = %s, want %s", left, p.Lasts())
+		p.Observe("leader", &raft.AppendEntriesRequest{Term: 1})
+		if left := p.Remaining("x"); left != p.Duration() {
+			t.Errorf("Remaining = %s, want %s", left, p.Duration())
 		}
-		clustertest.Pause(p.Lasts())
-		if left := p.Left("x"); left != 0 {
+		clustertest.Pause(p.Duration())
+		if left := p.Remaining("x"); left != 0 {
 			t.Errorf("Remaining = %s, want 0", left)
 		}
 	})
@@ -83,13 +83,13 @@ func TestPromiseLongerWithOlderBuilds(t *testing.T) {
 		p := noPromise()
 		p.ShortLeases = func() bool { return short }
 		clustertest.Pause(time.Second)
-		p.Hear("leader", &raft.AppendEntriesRequest{Term: 1})
+		p.Observe("leader", &raft.AppendEntriesRequest{Term: 1})
 		const oldLease = 750 * time.Millisecond // with a heartbeat timeout of one second
-		if left := p.Left("x"); left <= oldLease {
+		if left := p.Remaining("x"); left <= oldLease {
 			t.Errorf("an older leader may have a lease for %s, and the promise lasts %s", oldLease, left)
 		}
 		short = true
-		if left, lease := p.Left("x"), Share(time.Second, LeaseShare); left <= lease || left >= oldLease {
+		if left, lease := p.Remaining("x"), Share(time.Second, LeaseShare); left <= lease || left >= oldLease {
 			t.Errorf("leases last %s, and the promise lasts %s", lease, left)
 		}
 	})

@@ -30,7 +30,7 @@ var errChecksum = errors.New("checksum mismatch in data from a peer")
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // ChecksumConn is a connection that sends and receives checksummed records. Only one goroutine may read.
-type Checked struct {
+type ChecksumConn struct {
 	net.Conn
 	unread     []byte // received and not yet returned; a slice of buf
 	buf        []byte
@@ -42,13 +42,13 @@ type Checked struct {
 
 // NewChecksumConn wraps c. The peer must use records too. On a checksum mismatch, onMismatch is called and
 // the connection is closed.
-func NewChecked(c net.Conn, onMismatch func(error)) *Checked {
-	c = socket.Quick(c)
-	return &Checked{Conn: c, buf: make([]byte, ReadBytes), onMismatch: onMismatch}
+func NewChecksumConn(c net.Conn, onMismatch func(error)) *ChecksumConn {
+	c = socket.Wrap(c)
+	return &ChecksumConn{Conn: c, buf: make([]byte, ReadBytes), onMismatch: onMismatch}
 }
 
 // Read implements io.Reader.
-func (s *Checked) Read(p []byte) (int, error) {
+func (s *ChecksumConn) Read(p []byte) (int, error) {
 	if len(p) == 0 || s.err != nil {
 		return 0, s.err
 	}
@@ -63,7 +63,7 @@ func (s *Checked) Read(p []byte) (int, error) {
 }
 
 // nextRecord reads and verifies the next record. An I/O error, such as a deadline, consumes nothing.
-func (s *Checked) nextRecord() error {
+func (s *ChecksumConn) nextRecord() error {
 	head, err := s.peek(recordHeadBytes)
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (s *Checked) nextRecord() error {
 }
 
 // peek waits for the next n bytes.
-func (s *Checked) peek(n int) ([]byte, error) {
+func (s *ChecksumConn) peek(n int) ([]byte, error) {
 	for len(s.unread) < n {
 		if s.full && len(s.buf) < recordsReadBytes {
 			s.buf = make([]byte, min(4*len(s.buf), recordsReadBytes))
@@ -108,7 +108,7 @@ func unexpectedEOF(err error, have int) error {
 	return err
 }
 
-func (s *Checked) fail(err error) error {
+func (s *ChecksumConn) fail(err error) error {
 	s.err = err
 	s.onMismatch(err)
 	s.Conn.Close()
@@ -116,7 +116,7 @@ func (s *Checked) fail(err error) error {
 }
 
 // Write implements io.Writer.
-func (s *Checked) Write(b []byte) (int, error) {
+func (s *ChecksumConn) Write(b []byte) (int, error) {
 	if err := new(recordWriter).write(s.Conn, net.Buffers{b}); err != nil {
 		return 0, err
 	}
@@ -133,7 +133,7 @@ type recordWriter struct {
 func (r *recordWriter) write(c net.Conn, bufs net.Buffers) error {
 	r.encode(bufs)
 	var err error
-	if t, ok := c.(socket.Gatherer); ok {
+	if t, ok := c.(socket.VectorWriter); ok {
 		err = t.WriteAll(r.bufs)
 	} else {
 		_, err = c.Write(slices.Concat(r.bufs...))

@@ -39,7 +39,7 @@ func sendFrames(b *testing.B, frameBytes int, inRecords bool) {
 	}
 	defer to.Close()
 	if inRecords {
-		from, to = NewChecked(from, nil), NewChecked(to, nil)
+		from, to = NewChecksumConn(from, nil), NewChecksumConn(to, nil)
 	}
 	out := NewSendQueue(64 << 20)
 	var writer sync.WaitGroup

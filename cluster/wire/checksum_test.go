@@ -43,9 +43,9 @@ func (f readerConn) Read(p []byte) (int, error) { return f.Reader.Read(p) }
 
 func (readerConn) Close() error { return nil }
 
-func newChecksumReader(b []byte) (s *Checked, mismatches *int) {
+func newChecksumReader(b []byte) (s *ChecksumConn, mismatches *int) {
 	mismatches = new(int)
-	return NewChecked(readerConn{Reader: bytes.NewReader(b)}, func(error) { *mismatches++ }), mismatches
+	return NewChecksumConn(readerConn{Reader: bytes.NewReader(b)}, func(error) { *mismatches++ }), mismatches
 }
 
 func TestRecordsRoundTrip(t *testing.T) {

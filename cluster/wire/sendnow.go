@@ -43,7 +43,7 @@ func (q *SendQueue) writeNow() bool {
 	}
 	last := g.lastWrite
 	g.lastWrite = time.Now()
-	if g.lastWrite.Sub(last) < inlineIdleMin || q.Waiting() > 2*inlineBytesMax {
+	if g.lastWrite.Sub(last) < inlineIdleMin || q.PendingBytes() > 2*inlineBytesMax {
 		return false
 	}
 	for {

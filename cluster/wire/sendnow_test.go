@@ -49,7 +49,7 @@ func TestPushAndPushNowPreserveOrder(t *testing.T) {
 			const producers, frames = 4, 2000
 			from, to := loopback(t)
 			if checked {
-				from, to = NewChecked(from, nil), NewChecked(to, func(err error) { t.Error(err) })
+				from, to = NewChecksumConn(from, nil), NewChecksumConn(to, func(err error) { t.Error(err) })
 			}
 			q, pool := NewSendQueue(1<<30), new(buffer.Pool)
 			var work sync.WaitGroup

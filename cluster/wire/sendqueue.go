@@ -108,7 +108,7 @@ func (q *SendQueue) Close() {
 }
 
 // PendingBytes returns the number of bytes not yet written.
-func (q *SendQueue) Waiting() int {
+func (q *SendQueue) PendingBytes() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.bytes
@@ -199,18 +199,18 @@ type batchWriter struct {
 	records recordWriter
 	checked bool // conn uses records
 
-	tcp       socket.Gatherer // the socket beneath the records; nil with TLS
-	rest      net.Buffers     // the remainder of a non-blocking write
+	tcp       socket.VectorWriter // the socket beneath the records; nil with TLS
+	rest      net.Buffers         // the remainder of a non-blocking write
 	lastWrite time.Time
 }
 
 func newBatchWriter(c net.Conn) *batchWriter {
-	g := &batchWriter{conn: Bare(c)}
+	g := &batchWriter{conn: Unwrap(c)}
 	inner := g.conn
-	if s, ok := inner.(*Checked); ok {
+	if s, ok := inner.(*ChecksumConn); ok {
 		inner, g.checked = s.Conn, true
 	}
-	g.tcp, _ = socket.Quick(inner).(socket.Gatherer)
+	g.tcp, _ = socket.Wrap(inner).(socket.VectorWriter)
 	return g
 }
 
@@ -266,7 +266,7 @@ func (g *batchWriter) flush() error {
 	keep := g.bufs
 	var err error
 	switch c := g.conn.(type) {
-	case *Checked:
+	case *ChecksumConn:
 		err = g.records.write(c.Conn, g.bufs)
 	default:
 		_, err = g.bufs.WriteTo(c) // one writev without TLS
@@ -310,7 +310,7 @@ func (q *SendQueue) IsClosed() bool {
 type wrapper interface{ Inner() net.Conn }
 
 // Unwrap returns c without its wrappers, because net.Buffers uses writev only on sockets.
-func Bare(c net.Conn) net.Conn {
+func Unwrap(c net.Conn) net.Conn {
 	for {
 		w, ok := c.(wrapper)
 		if !ok {

@@ -79,7 +79,7 @@ func (s *Spool) interruptWrites() {
 
 // Wrap returns a connection that can spool its output. It must be closed.
 func (s *Spool) Wrap(nc net.Conn) *Conn {
-	c := &Conn{Conn: socket.Quick(nc), inner: nc, spool: s}
+	c := &Conn{Conn: socket.Wrap(nc), inner: nc, spool: s}
 	if s != nil {
 		c.Memory.Account = s.account
 		s.mu.Lock()

@@ -64,13 +64,13 @@ func (a Audit) sanitized() Audit {
 }
 
 // IsVHostLimits reports whether the audit is about the limits of a vhost.
-func (a Audit) OfLimits() bool {
+func (a Audit) IsVHostLimits() bool {
 	return strings.HasPrefix(a.Action, "parameter.") && a.Detail == "" && strings.HasPrefix(a.Name, vhostLimitsPrefix) // a component's parameter has a Detail
 }
 
 // withLimitsVHost sets the VHost of an audit of vhost limits, from the setting's name.
 func (a Audit) withLimitsVHost() Audit {
-	if a.OfLimits() {
+	if a.IsVHostLimits() {
 		a.VHost = strings.TrimPrefix(a.Name, vhostLimitsPrefix)
 	}
 	return a
@@ -94,7 +94,7 @@ func (v *View) Audits() (all []Audit) {
 
 // PruneAudits returns the operations that delete excess audits, to be proposed with an audited change. random
 // is any random number. It selects a few of many concurrent changes to prune, each at a different position.
-func (v *View) ForgetAudits(random uint64) (ops []Op) {
+func (v *View) PruneAudits(random uint64) (ops []Op) {
 	if random%pruneInterval != 0 || v.settings.len() <= AuditsKept {
 		return nil
 	}
@@ -157,7 +157,7 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 		return Audit{Action: "parameter.clear", Name: op.Name}.withLimitsVHost(), isAudited(op.Name)
 	case ExchangeDeclare:
 		a = Audit{Action: "exchange.declare", VHost: op.VHost, Name: op.Name, Detail: op.Type + " " + formatTable(op.Args)}
-	case ExchangeDeclareKeeping:
+	case ExchangeDeclareWithQueue:
 		return v.AuditOf(op.ExchangeDeclare)
 	case ExchangeDelete:
 		a = Audit{Action: "exchange.delete", VHost: op.VHost, Name: op.Name}

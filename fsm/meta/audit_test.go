@@ -19,7 +19,7 @@ func TestAuditPruningUnderConcurrency(t *testing.T) {
 	}
 	change := func(v *View) {
 		number++
-		ops := v.ForgetAudits(rng.Uint64())
+		ops := v.PruneAudits(rng.Uint64())
 		pruned += len(ops)
 		apply(append(ops, Audit{TimeMs: int64(number), Name: fmt.Sprint(number)}.Put(number))...)
 	}

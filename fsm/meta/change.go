@@ -18,7 +18,7 @@ type (
 	QueueDeleted struct{ Queue *Queue }
 	// QueueRelocated reports the end of a relocation attempt. From is the source group. If it equals
 	// Queue.Group, the attempt was aborted.
-	QueueRegrouped struct {
+	QueueRelocated struct {
 		Queue   *Queue
 		From    mq.GroupID
 		To      mq.GroupID // the attempt's target; 0 if unknown after a snapshot
@@ -54,7 +54,7 @@ type (
 func (QueueCreated) change()       {}
 func (QueueChanged) change()       {}
 func (QueueDeleted) change()       {}
-func (QueueRegrouped) change()     {}
+func (QueueRelocated) change()     {}
 func (IncarnationBegan) change()   {}
 func (IncarnationEnded) change()   {}
 func (NodesChanged) change()       {}

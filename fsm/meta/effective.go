@@ -71,7 +71,7 @@ func (a appliedPolicies) mergeInto(args mq.Table, prefix string) mq.Table {
 		key := prefix + f.Key
 		at := slices.IndexFunc(out, func(f mq.Field) bool { return f.Key == key })
 		switch {
-		case stream && queuearg.PolicyKey(f.Key).Streams != queuearg.StreamObeys:
+		case stream && queuearg.PolicyKey(f.Key).Streams != queuearg.StreamSupports:
 		case at < 0:
 			out = append(out, mq.Field{Key: key, Value: f.Value})
 		case stream:

@@ -104,7 +104,7 @@ func (QueueDelete) code() opcode          { return opQueueDelete }
 func (Bind) code() opcode                 { return opBind }
 func (Unbind) code() opcode               { return opUnbind }
 
-func (ExchangeDeclareKeeping) code() opcode { return opDeclareWithQueue }
+func (ExchangeDeclareWithQueue) code() opcode { return opDeclareWithQueue }
 
 // AppendOps appends operations without an entry header. A node sends this form to the leader, which adds its
 // term.
@@ -161,7 +161,7 @@ func AppendEntry(dst []byte, term uint64, nowMs int64, ops ...Op) []byte {
 
 // OpsFinder returns a function that searches an entry for ops as a consecutive run. That function returns the
 // index of the first operation, or -1.
-func Finder(ops []Op) func(entry []byte) int {
+func OpsFinder(ops []Op) func(entry []byte) int {
 	parsed, _ := ParseOps(AppendOps(nil, ops...)) // normalize as the leader does: parsing sorts arguments
 	want := AppendOps(nil, parsed...)
 	return func(entry []byte) int {

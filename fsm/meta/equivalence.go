@@ -25,7 +25,7 @@ func (q *Queue) Equivalent(op *QueueDeclare) *mq.Error {
 		return inequivalent("auto_delete", name, formatQuoted(op.AutoDelete), formatQuoted(q.AutoDelete))
 	}
 	for row := range queuearg.All() {
-		if !row.Compared || q.IsStream() && !row.FitsStream() || !q.IsStream() && row.Support == queuearg.StreamsOnly {
+		if !row.Compared || q.IsStream() && !row.ValidForStream() || !q.IsStream() && row.Support == queuearg.StreamsOnly {
 			continue
 		}
 		if err := equivalentArg(row.Name, name, q.Args, op.Args); err != nil {

@@ -14,34 +14,34 @@ type Role uint8
 
 // The values of Role.
 const (
-	ClientQueue  Role = iota // not internal
-	KeepsDelayed             // holds messages until their delay ends (x-delayed-message)
-	KeepsRecent              // holds copies of the latest messages (x-recent-history)
-	KeepsSeen                // holds no messages; its ID identifies the exchange's keys (x-message-deduplication)
+	ClientQueue       Role = iota // not internal
+	RoleDelayed                   // holds messages until their delay ends (x-delayed-message)
+	RoleRecentHistory             // holds copies of the latest messages (x-recent-history)
+	RoleDeduplication             // holds no messages; its ID identifies the exchange's keys (x-message-deduplication)
 )
 
 // ExchangeDeclareWithQueue is an ExchangeDeclare for an exchange that has an internal queue in Group.
-type ExchangeDeclareKeeping struct {
+type ExchangeDeclareWithQueue struct {
 	ExchangeDeclare
 	Role  Role
 	Group mq.GroupID
 }
 
-func (o ExchangeDeclareKeeping) appendTo(dst []byte) []byte {
+func (o ExchangeDeclareWithQueue) appendTo(dst []byte) []byte {
 	dst = o.ExchangeDeclare.appendTo(dst)
 	return fields.AppendUint(append(dst, byte(o.Role)), uint64(o.Group))
 }
 
-func (d *decoder) exchangeDeclareWithQueue() ExchangeDeclareKeeping {
-	o := ExchangeDeclareKeeping{ExchangeDeclare: d.exchangeDeclare(), Role: Role(d.Byte()), Group: mq.GroupID(d.Uint())}
-	if o.Role == ClientQueue || o.Role > KeepsSeen {
+func (d *decoder) exchangeDeclareWithQueue() ExchangeDeclareWithQueue {
+	o := ExchangeDeclareWithQueue{ExchangeDeclare: d.exchangeDeclare(), Role: Role(d.Byte()), Group: mq.GroupID(d.Uint())}
+	if o.Role == ClientQueue || o.Role > RoleDeduplication {
 		d.Fail()
 	}
 	return o
 }
 
 // exchangeDeclareWithQueue adds the exchange and its queue atomically.
-func (s *State) exchangeDeclareWithQueue(op ExchangeDeclareKeeping) Result {
+func (s *State) exchangeDeclareWithQueue(op ExchangeDeclareWithQueue) Result {
 	if err := s.checkPlacement(op.Group, 0, false); err != nil {
 		return errResult(err)
 	}

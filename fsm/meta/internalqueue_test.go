@@ -7,15 +7,15 @@ import (
 	"warren/mq"
 )
 
-func delayedDeclare(name string) ExchangeDeclareKeeping {
-	return ExchangeDeclareKeeping{ExchangeDeclare: ExchangeDeclare{VHost: "/", Name: name, Type: "x-delayed-message", Durable: true}, Role: KeepsDelayed, Group: 1}
+func delayedDeclare(name string) ExchangeDeclareWithQueue {
+	return ExchangeDeclareWithQueue{ExchangeDeclare: ExchangeDeclare{VHost: "/", Name: name, Type: "x-delayed-message", Durable: true}, Role: RoleDelayed, Group: 1}
 }
 
 func TestInternalQueueLifecycle(t *testing.T) {
 	l := newLog(t)
 	l.mustApply(delayedDeclare("later"))
 	q := l.state.View().InternalQueueOf("/", "later")
-	if q == nil || q.Role != KeepsDelayed || q.Group != 1 {
+	if q == nil || q.Role != RoleDelayed || q.Group != 1 {
 		t.Fatalf("internal queue = %+v", q)
 	}
 	if v := l.state.View(); v.QueueByID(q.ID) != q || v.Queue("/", "later") != nil || v.QueueCount() != 0 {
@@ -65,9 +65,9 @@ func TestInternalQueueCascadingDelete(t *testing.T) {
 func TestInternalQueuesSurviveSnapshot(t *testing.T) {
 	l := newLog(t)
 	l.mustApply(delayedDeclare("later"))
-	recent := ExchangeDeclareKeeping{ExchangeDeclare: ExchangeDeclare{VHost: "/", Name: "news", Type: "x-recent-history"}, Role: KeepsRecent, Group: 1}
+	recent := ExchangeDeclareWithQueue{ExchangeDeclare: ExchangeDeclare{VHost: "/", Name: "news", Type: "x-recent-history"}, Role: RoleRecentHistory, Group: 1}
 	l.mustApply(recent)
-	l.mustApply(ExchangeDeclareKeeping{ExchangeDeclare: ExchangeDeclare{VHost: "/", Name: "once", Type: "x-message-deduplication"}, Role: KeepsSeen, Group: 1})
+	l.mustApply(ExchangeDeclareWithQueue{ExchangeDeclare: ExchangeDeclare{VHost: "/", Name: "once", Type: "x-message-deduplication"}, Role: RoleDeduplication, Group: 1})
 	l.mustApply(durable("later"))
 	raw := l.state.AppendTo(nil)
 	s := New()
@@ -78,13 +78,13 @@ func TestInternalQueuesSurviveSnapshot(t *testing.T) {
 		t.Error("restored state differs")
 	}
 	v := s.View()
-	if q := v.InternalQueueOf("/", "later"); q == nil || q.Role != KeepsDelayed {
+	if q := v.InternalQueueOf("/", "later"); q == nil || q.Role != RoleDelayed {
 		t.Errorf("internal queue of later = %+v", q)
 	}
-	if q := v.InternalQueueOf("/", "news"); q == nil || q.Role != KeepsRecent {
+	if q := v.InternalQueueOf("/", "news"); q == nil || q.Role != RoleRecentHistory {
 		t.Errorf("internal queue of news = %+v", q)
 	}
-	if q := v.InternalQueueOf("/", "once"); q == nil || q.Role != KeepsSeen {
+	if q := v.InternalQueueOf("/", "once"); q == nil || q.Role != RoleDeduplication {
 		t.Errorf("internal queue of once = %+v", q)
 	}
 	if q := v.Queue("/", "later"); q == nil || q.Role != ClientQueue {

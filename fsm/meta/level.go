@@ -59,13 +59,13 @@ const LevelPasswords = 6
 const LevelBackups = 6
 
 // LevelUnreported is the highest level that a joining node can have if it reports none.
-const LevelUnsaid = 5
+const LevelUnreported = 5
 
 // LevelPlacement enables moving replicas between running nodes, and adding groups.
-const LevelPlaces = 6
+const LevelPlacement = 6
 
 // LevelRelocation enables relocating queues between groups.
-const LevelRegroup = 7
+const LevelRelocation = 7
 
 // LevelShortLeases guarantees that no leader uses the older, longer lease.
 const LevelShortLeases = 8
@@ -84,7 +84,7 @@ const LevelHandovers = 9
 
 // LevelBCC makes a stored message keep its BCC header for dead-lettering. Leaders strip the header on
 // delivery.
-const LevelBlindKeys = 9
+const LevelBCC = 9
 
 // LevelRedeclare makes the metadata record each declare of a durable auto-delete queue: QueueRedeclare,
 // QueueDeleteIf.Redeclared, snapshot version 4.

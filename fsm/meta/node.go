@@ -177,7 +177,9 @@ func (v *View) Forgotten() iter.Seq[mq.NodeID] {
 const maintenancePrefix = "maintenance/"
 
 // BeginMaintenance returns the operation that puts a node into maintenance.
-func Maintain(id mq.NodeID) Op { return SettingPut{Name: maintenancePrefix + string(id), Value: "1"} }
+func BeginMaintenance(id mq.NodeID) Op {
+	return SettingPut{Name: maintenancePrefix + string(id), Value: "1"}
+}
 
 // EndMaintenance returns the operations that end a node's maintenance and cancel a pending Leave.
 func EndMaintenance(id mq.NodeID) []Op {
@@ -195,11 +197,11 @@ const leavingPrefix = "leaving/"
 
 // Leave returns the operations that make a node transfer all of its replicas to other nodes.
 func Leave(id mq.NodeID) []Op {
-	return []Op{Maintain(id), SettingPut{Name: leavingPrefix + string(id), Value: "1"}}
+	return []Op{BeginMaintenance(id), SettingPut{Name: leavingPrefix + string(id), Value: "1"}}
 }
 
 // IsLeaving reports whether Leave is in effect for a node.
-func (v *View) Leaves(id mq.NodeID) bool {
+func (v *View) IsLeaving(id mq.NodeID) bool {
 	_, ok := v.Setting(leavingPrefix + string(id))
 	return ok
 }
@@ -255,11 +257,11 @@ func StreamGroups(v *View) []Group {
 }
 
 // GroupStarted returns the operation that records that all initial members have started a group.
-func GroupBegun(id mq.GroupID) Op { return SettingPut{Name: initialMembersSetting(id)} }
+func GroupStarted(id mq.GroupID) Op { return SettingPut{Name: initialMembersSetting(id)} }
 
 // InitialMembers returns the nodes that bootstrap a group, or nil once all have started it. added reports
 // whether the group was added after the cluster's bootstrap.
-func (v *View) FirstMembers(id mq.GroupID) (members []mq.NodeID, added bool) {
+func (v *View) InitialMembers(id mq.GroupID) (members []mq.NodeID, added bool) {
 	s, added := v.Setting(initialMembersSetting(id))
 	for name := range strings.FieldsSeq(s) {
 		members = append(members, mq.NodeID(name))

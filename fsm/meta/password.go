@@ -91,7 +91,7 @@ func digest(algorithm string, salt []byte, password string) []byte {
 func (p Password) Slow() bool { return p.Hash != "" && p.Algorithm == HashPBKDF2 }
 
 // Matches reports whether p is the hash of password.
-func (p Password) Is(password string) bool {
+func (p Password) Matches(password string) bool {
 	algorithm := p.Algorithm
 	if algorithm == "" {
 		algorithm = HashSHA256
@@ -109,4 +109,4 @@ func (p Password) Is(password string) bool {
 func (u *User) Password() Password { return Password{u.PasswordHash, u.Algorithm} }
 
 // CheckPassword reports whether password is the user's current password.
-func (u *User) CheckPassword(password string) bool { return u.Password().Is(password) }
+func (u *User) CheckPassword(password string) bool { return u.Password().Matches(password) }

@@ -15,7 +15,7 @@ func TestPasswordMatchesRabbitMQHashes(t *testing.T) {
 		{"a", Password{HashPassword([4]byte{1}, "a"), ""}, HashSHA256},
 		{"a", NewPassword(HashSHA512, []byte("salt"), "a"), HashSHA512},
 	} {
-		if !c.Is(c.password) || c.Is(c.password+"x") || c.Is("") {
+		if !c.Matches(c.password) || c.Matches(c.password+"x") || c.Matches("") {
 			t.Errorf("%+v should match %q and nothing else", c.Password, c.password)
 		}
 		if got := AlgorithmOf(c.Hash); got != c.inferred {
@@ -26,7 +26,7 @@ func TestPasswordMatchesRabbitMQHashes(t *testing.T) {
 		t.Errorf("AlgorithmOf(hex digest) = %s, want SHA-256", got)
 	}
 	for _, p := range []Password{{}, {"", HashPBKDF2}, {"AQID", HashPBKDF2}, {"?", ""}, {slow, "x"}, {slow[:24], HashPBKDF2}} {
-		if p.Is("") || p.Is("a") {
+		if p.Matches("") || p.Matches("a") {
 			t.Errorf("invalid hash %+v matches a password", p)
 		}
 	}
@@ -35,6 +35,6 @@ func TestPasswordMatchesRabbitMQHashes(t *testing.T) {
 func BenchmarkSlowPassword(b *testing.B) {
 	p := NewPassword(HashPBKDF2, make([]byte, 16), "a")
 	for b.Loop() {
-		p.Is("a")
+		p.Matches("a")
 	}
 }

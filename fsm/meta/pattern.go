@@ -75,7 +75,7 @@ func expandedSize(re *syntax.Regexp) int {
 }
 
 // HasLookAround reports whether the expression uses look-around, which needs LevelLookAround.
-func (p *Pattern) LooksAround() bool { return len(p.required)+len(p.forbidden) > 1 }
+func (p *Pattern) HasLookAround() bool { return len(p.required)+len(p.forbidden) > 1 }
 
 // MatchString reports whether the expression matches anywhere in name. A nil Pattern matches nothing.
 func (p *Pattern) MatchString(name string) bool {

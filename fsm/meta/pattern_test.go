@@ -31,7 +31,7 @@ func TestLookAroundMatchesPCRE(t *testing.T) {
 			t.Errorf("%s: %v", c.pattern, err)
 			continue
 		}
-		if !p.LooksAround() {
+		if !p.HasLookAround() {
 			t.Errorf("%s: look-around not reported", c.pattern)
 		}
 		for _, name := range c.yes {

@@ -175,7 +175,7 @@ func KindOf(args mq.Table) string {
 // AppliesToKind reports whether the policy is for a kind of queue, or for ApplyToExchanges. As in RabbitMQ, a
 // policy with a queue-only key does not apply to streams, and vice versa. Stream-only keys are not proposed
 // below LevelStreams.
-func (p *Policy) Suits(kind string) bool {
+func (p *Policy) AppliesToKind(kind string) bool {
 	if kind == ApplyToStreams && p.queueKeys || (kind == ApplyToClassic || kind == ApplyToQuorum) && p.streamKeys {
 		return false
 	}
@@ -183,7 +183,9 @@ func (p *Policy) Suits(kind string) bool {
 }
 
 // Matches reports whether the policy matches a queue or an exchange, regardless of other policies.
-func (p *Policy) Matches(kind, name string) bool { return p.Suits(kind) && p.pattern.MatchString(name) }
+func (p *Policy) Matches(kind, name string) bool {
+	return p.AppliesToKind(kind) && p.pattern.MatchString(name)
+}
 
 func firstMatch(ps []*Policy, kind, name string) *Policy {
 	for _, p := range ps {

@@ -170,7 +170,7 @@ func (q *Queue) appendTo(dst []byte) []byte {
 	dst = fields.AppendString(dst, q.Name)
 	// The flags for Role, Leaving and Arrived are 0 in older records. Older builds cannot read the extra
 	// fields of the last two, so QueueLeave needs a feature level.
-	dst = appendFlags(dst, q.Durable, q.Exclusive, q.AutoDelete, q.Role == KeepsDelayed, q.Role == KeepsRecent, q.Role == KeepsSeen, q.Leaving != nil, q.Arrived != 0)
+	dst = appendFlags(dst, q.Durable, q.Exclusive, q.AutoDelete, q.Role == RoleDelayed, q.Role == RoleRecentHistory, q.Role == RoleDeduplication, q.Leaving != nil, q.Arrived != 0)
 	dst = appendTable(dst, q.Args)
 	dst = fields.AppendUint(dst, uint64(q.Group))
 	dst = fields.AppendUint(dst, uint64(q.Owner))
@@ -190,11 +190,11 @@ func (d *decoder) queue() *Queue {
 	d.flags(&q.Durable, &q.Exclusive, &q.AutoDelete, &delayed, &recent, &seen, &leaving, &arrived)
 	switch {
 	case delayed:
-		q.Role = KeepsDelayed
+		q.Role = RoleDelayed
 	case recent:
-		q.Role = KeepsRecent
+		q.Role = RoleRecentHistory
 	case seen:
-		q.Role = KeepsSeen
+		q.Role = RoleDeduplication
 	}
 	q.Args = d.table()
 	q.Group = mq.GroupID(d.Uint())

@@ -26,27 +26,27 @@ type (
 	}
 	// QueueRelocate ends an attempt. The queue moves to the target group or, with Abort, stays in its group.
 	// The result's Value is whether the attempt was still pending.
-	QueueRegroup struct {
+	QueueRelocate struct {
 		ID      mq.QueueID
 		Attempt uint64
-		Stays   bool
+		Abort   bool
 	}
 )
 
-func (QueueLeave) code() opcode   { return opQueueLeave }
-func (QueueRegroup) code() opcode { return opQueueRelocate }
+func (QueueLeave) code() opcode    { return opQueueLeave }
+func (QueueRelocate) code() opcode { return opQueueRelocate }
 
 func (o QueueLeave) appendTo(dst []byte) []byte {
 	return fields.AppendUint(fields.AppendUint(dst, uint64(o.ID)), uint64(o.To))
 }
 
-func (o QueueRegroup) appendTo(dst []byte) []byte {
-	return appendFlags(fields.AppendUint(fields.AppendUint(dst, uint64(o.ID)), o.Attempt), o.Stays)
+func (o QueueRelocate) appendTo(dst []byte) []byte {
+	return appendFlags(fields.AppendUint(fields.AppendUint(dst, uint64(o.ID)), o.Attempt), o.Abort)
 }
 
-func (d *decoder) queueRelocate() QueueRegroup {
-	o := QueueRegroup{ID: d.queueID(), Attempt: d.Uint()}
-	d.flags(&o.Stays)
+func (d *decoder) queueRelocate() QueueRelocate {
+	o := QueueRelocate{ID: d.queueID(), Attempt: d.Uint()}
+	d.flags(&o.Abort)
 	return o
 }
 
@@ -118,7 +118,7 @@ func (s *State) queueLeave(op QueueLeave) Result {
 	return Result{}
 }
 
-func (s *State) queueRelocate(op QueueRegroup) Result {
+func (s *State) queueRelocate(op QueueRelocate) Result {
 	q := s.queueByID(op.ID)
 	if q == nil || q.Leaving == nil || q.Leaving.Attempt != op.Attempt {
 		return Result{Value: false}
@@ -126,12 +126,12 @@ func (s *State) queueRelocate(op QueueRegroup) Result {
 	s.leaving.Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
 	next := *q
 	next.Leaving = nil
-	if !op.Stays {
+	if !op.Abort {
 		s.queueGroups.Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
 		next.Group, next.Arrived = q.Leaving.To, s.index
 	}
 	s.indexQueue(&next)
-	s.emit(QueueRegrouped{Queue: &next, From: q.Group, To: q.Leaving.To, Attempt: op.Attempt})
+	s.emit(QueueRelocated{Queue: &next, From: q.Group, To: q.Leaving.To, Attempt: op.Attempt})
 	return Result{Value: true}
 }
 

@@ -19,10 +19,10 @@ func TestRelocationFirstOutcomeWins(t *testing.T) {
 	if queue().Leaving.Attempt != first || AttemptedAt(first) == 0 {
 		t.Errorf("a repeated QueueLeave began attempt %d", queue().Leaving.Attempt)
 	}
-	if r := l.mustApply(QueueRegroup{ID: id, Attempt: first, Stays: true}); r.Value != true || queue().Group != 1 || queue().Leaving != nil {
+	if r := l.mustApply(QueueRelocate{ID: id, Attempt: first, Abort: true}); r.Value != true || queue().Group != 1 || queue().Leaving != nil {
 		t.Errorf("queue after abort = %+v", queue())
 	}
-	if r := l.mustApply(QueueRegroup{ID: id, Attempt: first}); r.Value != false || queue().Group != 1 {
+	if r := l.mustApply(QueueRelocate{ID: id, Attempt: first}); r.Value != false || queue().Group != 1 {
 		t.Error("an aborted attempt was completed")
 	}
 	l.mustApply(QueueLeave{ID: id, To: 2})
@@ -30,11 +30,11 @@ func TestRelocationFirstOutcomeWins(t *testing.T) {
 	if second <= first {
 		t.Errorf("attempt %d follows %d", second, first)
 	}
-	_, changes := l.apply(QueueRegroup{ID: id, Attempt: second})
-	if c, ok := changes[0].(QueueRegrouped); !ok || c.From != 1 || c.Queue != queue() || queue().Group != 2 || queue().Arrived != l.index {
+	_, changes := l.apply(QueueRelocate{ID: id, Attempt: second})
+	if c, ok := changes[0].(QueueRelocated); !ok || c.From != 1 || c.Queue != queue() || queue().Group != 2 || queue().Arrived != l.index {
 		t.Errorf("queue was not relocated: changes = %+v", changes)
 	}
-	if r := l.mustApply(QueueRegroup{ID: id, Attempt: second, Stays: true}); r.Value != false || queue().Group != 2 {
+	if r := l.mustApply(QueueRelocate{ID: id, Attempt: second, Abort: true}); r.Value != false || queue().Group != 2 {
 		t.Error("a completed attempt was aborted")
 	}
 	countIn := func(g mq.GroupID) int { return len(slices.Collect(l.state.View().QueuesOf(g))) }
@@ -65,7 +65,7 @@ func TestRelocationSurvivesSnapshot(t *testing.T) {
 	for _, id := range []mq.QueueID{a, b} {
 		l.mustApply(QueueLeave{ID: id, To: 2})
 	}
-	l.mustApply(QueueRegroup{ID: b, Attempt: l.state.View().QueueByID(b).Leaving.Attempt})
+	l.mustApply(QueueRelocate{ID: b, Attempt: l.state.View().QueueByID(b).Leaving.Attempt})
 	s := New()
 	if err := s.Restore(l.state.View().AppendTo(nil)); err != nil {
 		t.Fatal(err)
@@ -85,7 +85,7 @@ func TestRelocationSurvivesSnapshot(t *testing.T) {
 func TestConditionalOpsCheckExpectedState(t *testing.T) {
 	move := func(l *testLog, id mq.QueueID, to mq.GroupID) {
 		l.mustApply(QueueLeave{ID: id, To: to})
-		l.mustApply(QueueRegroup{ID: id, Attempt: l.state.View().QueueByID(id).Leaving.Attempt})
+		l.mustApply(QueueRelocate{ID: id, Attempt: l.state.View().QueueByID(id).Leaving.Attempt})
 	}
 	expires := PolicySet{Policy{VHost: "/", Name: "p", Pattern: "q", ApplyTo: ApplyToAll, Definition: mq.Table{{Key: "expires", Value: int64(5)}}}}
 	for name, c := range map[string]struct {

@@ -204,7 +204,7 @@ func (s *State) apply(op Op) Result {
 		return s.tracingSet(op)
 	case ExchangeDeclare:
 		return s.exchangeDeclare(op)
-	case ExchangeDeclareKeeping:
+	case ExchangeDeclareWithQueue:
 		return s.exchangeDeclareWithQueue(op)
 	case ExchangeDelete:
 		return s.exchangeDelete(op)
@@ -224,7 +224,7 @@ func (s *State) apply(op Op) Result {
 		return s.ifNamesFree(op)
 	case IfSameExchange:
 		return s.ifSameExchange(op)
-	case QueueRegroup:
+	case QueueRelocate:
 		return s.queueRelocate(op)
 	case Bind:
 		return s.bind(&op.Binding)

@@ -443,16 +443,16 @@ func TestResultsRoundTrip(t *testing.T) {
 
 func TestInitialMembersClearedOnGroupStart(t *testing.T) {
 	l := newLog(t)
-	if _, added := l.state.View().FirstMembers(1); added {
+	if _, added := l.state.View().InitialMembers(1); added {
 		t.Error("a bootstrap group is reported as added")
 	}
 	l.apply(AddGroup(3, []mq.NodeID{"n1", "n2"})...)
-	first, added := l.state.View().FirstMembers(3)
+	first, added := l.state.View().InitialMembers(3)
 	if !added || !slices.Equal(first, []mq.NodeID{"n1", "n2"}) || !slices.Equal(l.state.View().Group(3).Replicas, first) {
 		t.Errorf("got %v, %v", first, added)
 	}
-	l.mustApply(GroupBegun(3))
-	if first, added := l.state.View().FirstMembers(3); !added || len(first) > 0 {
+	l.mustApply(GroupStarted(3))
+	if first, added := l.state.View().InitialMembers(3); !added || len(first) > 0 {
 		t.Errorf("after the start, got %v, %v", first, added)
 	}
 }
@@ -460,11 +460,11 @@ func TestInitialMembersClearedOnGroupStart(t *testing.T) {
 func TestForgetNodeClearsMaintenance(t *testing.T) {
 	l := newLog(t)
 	l.apply(Leave("n2")...)
-	if v := l.state.View(); !v.Leaves("n2") || !v.InMaintenance("n2") {
+	if v := l.state.View(); !v.IsLeaving("n2") || !v.InMaintenance("n2") {
 		t.Error("node is not both leaving and in maintenance")
 	}
 	l.apply(l.state.View().ForgetNode("n2")...)
-	if v := l.state.View(); v.Leaves("n2") || v.InMaintenance("n2") {
+	if v := l.state.View(); v.IsLeaving("n2") || v.InMaintenance("n2") {
 		t.Error("a forgotten node's settings were not deleted")
 	}
 }

@@ -22,12 +22,12 @@ func TestStreamGroupAddKeepsInitialMembers(t *testing.T) {
 	again := StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n2"}}
 	l.mustApply(again)
 	v := l.state.View()
-	if first, _ := v.FirstMembers(again.ID); !slices.Equal(first, []mq.NodeID{"n1"}) || !slices.Equal(v.Group(again.ID).Replicas, first) {
+	if first, _ := v.InitialMembers(again.ID); !slices.Equal(first, []mq.NodeID{"n1"}) || !slices.Equal(v.Group(again.ID).Replicas, first) {
 		t.Errorf("initial members %v, replicas %v", first, v.Group(again.ID).Replicas)
 	}
-	l.mustApply(GroupBegun(again.ID))
+	l.mustApply(GroupStarted(again.ID))
 	l.mustApply(again)
-	if first, _ := l.state.View().FirstMembers(again.ID); len(first) > 0 {
+	if first, _ := l.state.View().InitialMembers(again.ID); len(first) > 0 {
 		t.Errorf("initial members = %v after the start, want none", first)
 	}
 }
@@ -38,7 +38,7 @@ func TestGroupKindMismatchRefused(t *testing.T) {
 	misplacedStream, misplacedQueue := streamDeclare("t"), durable("r")
 	misplacedStream.Group, misplacedQueue.Group = queue.Group, stream.Group
 	for _, op := range []Op{
-		misplacedStream, misplacedQueue, ExchangeDeclareKeeping{fanout("x"), KeepsRecent, stream.Group},
+		misplacedStream, misplacedQueue, ExchangeDeclareWithQueue{fanout("x"), RoleRecentHistory, stream.Group},
 		QueueLeave{ID: queue.ID, To: stream.Group}, QueueLeave{ID: stream.ID, To: queue.Group}, QueueLeaveIf{stream.expected(), queue.Group},
 	} {
 		if r := l.applyOne(op); r.Err == nil || r.Err.Code != mq.PreconditionFailed {

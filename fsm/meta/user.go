@@ -206,7 +206,7 @@ func (v *View) Passwords(u *User, nowMs int64) []Password {
 }
 
 // MaxSlowHashes returns the highest number of slow hashes that a login of any user is compared with.
-func (v *View) SlowPasswords() (limit int) {
+func (v *View) MaxSlowHashes() (limit int) {
 	for u := range v.Users() {
 		n := 0
 		for _, p := range v.Passwords(u, 0) { // includes expired ones, for which a dummy hash is compared
@@ -223,7 +223,7 @@ func (v *View) SlowPasswords() (limit int) {
 const oldPasswordPruneBatch = 1000
 
 // PruneOldPasswords returns the operations that remove expired passwords.
-func (v *View) ForgetOldPasswords(nowMs int64) (ops []Op) {
+func (v *View) PruneOldPasswords(nowMs int64) (ops []Op) {
 	for p := range v.oldPasswords.each(nil) {
 		if p.expired(nowMs) && len(ops) < oldPasswordPruneBatch {
 			ops = append(ops, OldPasswordPut{OldPassword{User: p.User, UntilMs: nowMs}})

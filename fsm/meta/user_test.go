@@ -79,7 +79,7 @@ func TestPruneOldPasswords(t *testing.T) {
 		l.mustApply(UserAdd{Name: name, PasswordHash: "a"})
 		l.mustApply(PasswordRotate{Name: name, PasswordHash: "b", UntilMs: untilMs})
 	}
-	ops := l.state.View().ForgetOldPasswords(50)
+	ops := l.state.View().PruneOldPasswords(50)
 	l.mustApply(PasswordRotate{Name: "ann", PasswordHash: "c", UntilMs: 90}) // a concurrent rotation
 	for _, op := range ops {
 		l.mustApply(op)

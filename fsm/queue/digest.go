@@ -313,7 +313,7 @@ func (q *Queue) audit() string {
 	for h := range q.Handovers() {
 		sum += h.digest()
 	}
-	if q.HandsOver() && sum != q.extra.handovers.sum {
+	if q.HasHandovers() && sum != q.extra.handovers.sum {
 		return "handovers"
 	}
 	if !q.dirty && q.summedDigest != q.digest() {

@@ -80,21 +80,21 @@ type Moving struct {
 // appears in Deleted, and its live messages in Settled. An Effects must not span a deletion and a later
 // entry.
 type Effects struct {
-	Results   []Result
-	Filtered  uint64 // enqueues dropped by deduplication
-	Enqueued  []Enqueued
-	Streamed  []Enqueued // replaces Enqueued after State.SetStreamMode; without Seq
-	Placed    []Enqueued // copied from another group, and not yet deliverable
-	Settled   []Range    // maximal runs of removed messages
-	Removed   []Removed  // reasons for the removals, once the group counts them
-	Reserved  []Reserved
-	Returned  []Returned
-	Restored  []Restored
-	Moving    []Moving
-	Staged    []Staged
-	Purged    []Purged
-	Regrouped []Regrouped
-	Deleted   []mq.QueueID
+	Results     []Result
+	Filtered    uint64 // enqueues dropped by deduplication
+	Enqueued    []Enqueued
+	Streamed    []Enqueued // replaces Enqueued after State.SetStreamMode; without Seq
+	Placed      []Enqueued // copied from another group, and not yet deliverable
+	Settled     []Range    // maximal runs of removed messages
+	Removed     []Removed  // reasons for the removals, once the group counts them
+	Reserved    []Reserved
+	Returned    []Returned
+	Restored    []Restored
+	Moving      []Moving
+	Staged      []Staged
+	Purged      []Purged
+	Relocations []RelocationResult
+	Deleted     []mq.QueueID
 
 	// Flush, if set, bounds the effects of an entry with many messages for many queues. Apply calls it
 	// between two messages and then resets the effects, so it must process all of them. It may read the
@@ -122,7 +122,7 @@ func (fx *Effects) Reset() {
 	clear(fx.Placed)
 	clear(fx.Streamed)
 	fx.Streamed = fx.Streamed[:0]
-	fx.Placed, fx.Regrouped = fx.Placed[:0], fx.Regrouped[:0]
+	fx.Placed, fx.Relocations = fx.Placed[:0], fx.Relocations[:0]
 	fx.Filtered, fx.enqueuedBytes = 0, 0
 	clear(fx.Moving)
 	clear(fx.Staged)

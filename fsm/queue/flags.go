@@ -5,12 +5,12 @@ const Persistent uint8 = 1
 
 // TrustedDeathHeaders flags a message whose x-death headers were written by the broker. Headers of that name
 // from a client are delivered, but their death counts are ignored, as in RabbitMQ 4.
-const BroughtByBroker uint8 = 2
+const TrustedDeathHeaders uint8 = 2
 
 // ExplicitPriority flags a message whose properties include a priority, which may be 0. Only the leader's
 // in-memory state uses it. In entries from versions that did not set it, any nonzero priority counts as
 // explicit.
-const StatesPriority uint8 = 4
+const ExplicitPriority uint8 = 4
 
 // Refusable flags a message that one of its queues may refuse. The home node sets it, so that the leader can
 // skip the lookup for all other messages.
@@ -25,7 +25,7 @@ const FromLink uint8 = 16
 const StreamCommand uint8 = 128
 
 // HasPriority reports whether a stored message has an explicit priority.
-func HasPriority(flags, priority uint8) bool { return flags&StatesPriority != 0 || priority != 0 }
+func HasPriority(flags, priority uint8) bool { return flags&ExplicitPriority != 0 || priority != 0 }
 
 // ExpiresAtOnce is the expiry of a message with a TTL of 0. The message expires unless a consumer can take it
 // immediately (RabbitMQ, "Time-To-Live").

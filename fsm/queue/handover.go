@@ -165,12 +165,12 @@ func (h *Handover) digest() uint64 {
 }
 
 // HasHandovers reports whether any message of the queue has a handover record.
-func (q *Queue) HandsOver() bool { return q.extra != nil && q.extra.handovers != nil }
+func (q *Queue) HasHandovers() bool { return q.extra != nil && q.extra.handovers != nil }
 
 // Handover returns the record of a message, or a blank one and false.
 func (q *Queue) Handover(seq mq.Seq) (Handover, bool) {
 	blank := Handover{Queue: q.id, Seq: seq}
-	if q.HandsOver() {
+	if q.HasHandovers() {
 		if h, ok := q.extra.handovers.get(q.id, seq); ok {
 			return h, true
 		}
@@ -180,7 +180,7 @@ func (q *Queue) Handover(seq mq.Seq) (Handover, bool) {
 
 // Handovers iterates over the records in the order of seqs.
 func (q *Queue) Handovers() iter.Seq[Handover] {
-	if !q.HandsOver() {
+	if !q.HasHandovers() {
 		return func(func(Handover) bool) {}
 	}
 	return func(yield func(Handover) bool) {
@@ -206,7 +206,7 @@ func (q *Queue) isKeyReleased(w *window, k Key) bool {
 }
 
 func (q *Queue) putHandover(h Handover) {
-	if !q.HandsOver() {
+	if !q.HasHandovers() {
 		q.ensureExtra().handovers = newHandovers()
 	}
 	q.extra.handovers.put(h)
@@ -226,7 +226,7 @@ func (q *Queue) forgetHandovers(first, last mq.Seq) {
 //
 // A 0 in place of len+1 repeats the address of the record before.
 func (q *Queue) appendHandovers(dst []byte) []byte {
-	if !q.HandsOver() {
+	if !q.HasHandovers() {
 		return append(dst, 0)
 	}
 	dst = binary.AppendUvarint(dst, uint64(q.extra.handovers.count))

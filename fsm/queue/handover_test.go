@@ -66,7 +66,7 @@ func TestRouteIdempotent(t *testing.T) {
 func TestHandoverFencedByTerm(t *testing.T) {
 	l := newLogWithMessages(t, 1)
 	entry := AppendHandover(AppendEntry(nil, 1, 0), &HandoverOp{Stage: Begin, Queue: 1, Seqs: []mq.Seq{1}, Address: []byte("a")})
-	if err := l.s.Apply(2, entry, &Effects{}); err != nil || l.s.Queue(1).HandsOver() {
+	if err := l.s.Apply(2, entry, &Effects{}); err != nil || l.s.Queue(1).HasHandovers() {
 		t.Errorf("error %v, or the handover has begun", err)
 	}
 }
@@ -102,7 +102,7 @@ func TestDeleteKeepsBegunHandovers(t *testing.T) {
 func TestHandoverBlocksRelocation(t *testing.T) {
 	l := newLogWithMessages(t, 1)
 	l.applyBatch(AppendReject(nil, 1, 1, 1))
-	if fx := l.apply(AppendStep(nil, Away, 1, 1, nil)); fx.Regrouped[0].Done {
+	if fx := l.apply(AppendStep(nil, Away, 1, 1, nil)); fx.Relocations[0].Done {
 		t.Error("Away succeeded with a pending handover")
 	}
 }

@@ -17,7 +17,7 @@ func TestHandoverRecordsMatchMap(t *testing.T) {
 		seqs := rapid.Map(rapid.IntRange(1, 3<<recordPageBits), func(n int) mq.Seq { return mq.Seq(n) })
 		for turn := range uint64(100) {
 			first := seqs.Draw(t, "first")
-			if q.HandsOver() && rapid.IntRange(0, 4).Draw(t, "step") == 4 {
+			if q.HasHandovers() && rapid.IntRange(0, 4).Draw(t, "step") == 4 {
 				last := first + seqs.Draw(t, "count") - 1
 				q.forgetHandovers(first, last)
 				maps.DeleteFunc(model, func(seq mq.Seq, _ Handover) bool { return first <= seq && seq <= last })
@@ -39,7 +39,7 @@ func TestHandoverRecordsMatchMap(t *testing.T) {
 		if got := slices.Collect(q.Handovers()); !reflect.DeepEqual(got, want) {
 			t.Fatalf("Handovers() = %v, want %v", got, want)
 		}
-		if q.HandsOver() != (len(want) > 0) || q.HandsOver() && q.extra.handovers.sum != sum {
+		if q.HasHandovers() != (len(want) > 0) || q.HasHandovers() && q.extra.handovers.sum != sum {
 			t.Fatal("the count or the sum of the records is wrong")
 		}
 	})

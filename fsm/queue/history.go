@@ -8,7 +8,7 @@ import (
 )
 
 // DeliveryHistory is the delivery state that a message had in the queue from which it was backed up.
-type Past struct {
+type DeliveryHistory struct {
 	Delivered        bool   // a consumer may have received it
 	Failed, Acquired uint32 // see Note
 	DueMs            int64  // see Queue.Due
@@ -34,7 +34,7 @@ var errHistory = errors.New("past of a message is malformed")
 // was not enqueued, so partly refused and resent batches leave all replicas in the same state.
 //
 //	uvarint len | ...: u8 bits | with historyCounts: uvarint failed | uvarint acquired | uvarint due time
-func AppendPast(dst []byte, p Past) []byte {
+func AppendHistory(dst []byte, p DeliveryHistory) []byte {
 	b := make([]byte, 1, 24)
 	if p.Delivered {
 		b[0] |= historyDelivered
@@ -45,10 +45,10 @@ func AppendPast(dst []byte, p Past) []byte {
 		b = binary.AppendUvarint(b, uint64(p.Acquired))
 		b = binary.AppendUvarint(b, uint64(p.DueMs))
 	}
-	return append(append(dst, byte(EnqueuedPast), byte(len(b))), b...)
+	return append(append(dst, byte(EnqueuedHistory), byte(len(b))), b...)
 }
 
-func parseHistory(b []byte) (p Past, err error) {
+func parseHistory(b []byte) (p DeliveryHistory, err error) {
 	if len(b) == 0 || b[0] > historyDelivered|historyCounts {
 		return p, errHistory
 	}
@@ -69,7 +69,7 @@ func parseHistory(b []byte) (p Past, err error) {
 }
 
 // restoreHistory applies p to the messages that the previous operation enqueued.
-func (s *State) restoreHistory(p Past, entered []Enqueued, fx *Effects) {
+func (s *State) restoreHistory(p DeliveryHistory, entered []Enqueued, fx *Effects) {
 	for i := range entered {
 		m := &entered[i]
 		q := s.mutableQueue(m.Queue)

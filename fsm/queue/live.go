@@ -164,7 +164,7 @@ func (q *Queue) settle(first, last mq.Seq, pool *bitmapPool, fx *Effects) {
 	if w := q.window(OwnWindow); w != nil {
 		w.forgetRange(first, last)
 	}
-	if q.HandsOver() {
+	if q.HasHandovers() {
 		q.forgetHandovers(first, last)
 	}
 	atFront := first == q.front

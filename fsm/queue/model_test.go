@@ -56,11 +56,11 @@ type part struct {
 	ops         []part
 	refusals    []Refusal
 	returned    []Returned
-	once        *modelOnce // of an Enqueue
-	at, total   int        // of an EnqueuePart; total also of an EnqueueWhole
-	bytes       []byte     // of an EnqueuePart
-	history     Past       // of an EnqueuedHistory
-	stale       bool       // decided in another term
+	once        *modelOnce      // of an Enqueue
+	at, total   int             // of an EnqueuePart; total also of an EnqueueWhole
+	bytes       []byte          // of an EnqueuePart
+	history     DeliveryHistory // of an EnqueuedHistory
+	stale       bool            // decided in another term
 }
 
 type modelOnce struct {
@@ -83,8 +83,8 @@ func (p part) append(dst []byte) []byte {
 			inner = AppendEnqueueOnce(nil, o.nowMs, o.windows, p.queues, Persistent, 3, -7, nil)
 		}
 		return AppendWhole(dst, p.total, min(p.total, 3), inner)
-	case byte(EnqueuedPast):
-		return AppendPast(dst, p.history)
+	case byte(EnqueuedHistory):
+		return AppendHistory(dst, p.history)
 	case byte(Settle):
 		return AppendSettle(dst, p.queues[0], p.first, p.last)
 	case partUnstage:
@@ -314,7 +314,7 @@ func (m *model) applyOps(n *modelNode, p part, h *outcome) (runs []Span) {
 		entered = nil
 		switch op.kind {
 		case byte(Enqueue):
-		case byte(EnqueuedPast):
+		case byte(EnqueuedHistory):
 			m.restoreHistory(op.history, last, h)
 			continue
 		case byte(EnqueueWhole):
@@ -344,7 +344,7 @@ func (m *model) applyOps(n *modelNode, p part, h *outcome) (runs []Span) {
 }
 
 // restoreHistory models State.restoreHistory.
-func (m *model) restoreHistory(p Past, entered []modelMessage, h *outcome) {
+func (m *model) restoreHistory(p DeliveryHistory, entered []modelMessage, h *outcome) {
 	for _, e := range entered {
 		if e.buried {
 			continue
@@ -403,7 +403,7 @@ func (m *model) check(t *rapid.T, s *State) {
 				t.Fatalf("queue %d: note of %d is %v and %v", id, seq, n, got.Note(seq))
 			}
 		})
-		if !maps.Equal(notes, want.notes) || !slices.IsSorted(noted) || got.Noted() != (len(noted) > 0) {
+		if !maps.Equal(notes, want.notes) || !slices.IsSorted(noted) || got.HasNotes() != (len(noted) > 0) {
 			t.Fatalf("queue %d: got notes %v, want %v", id, notes, want.notes)
 		}
 		due := map[mq.Seq]int64{}
@@ -526,11 +526,11 @@ func drawBatch(t *rapid.T, queue *rapid.Generator[mq.QueueID], seq *rapid.Genera
 			continue
 		}
 		if rapid.IntRange(0, 3).Draw(t, "past") == 0 {
-			p := Past{Delivered: rapid.Bool().Draw(t, "delivered"), Acquired: rapid.Uint32Range(0, 3).Draw(t, "acquired")}
+			p := DeliveryHistory{Delivered: rapid.Bool().Draw(t, "delivered"), Acquired: rapid.Uint32Range(0, 3).Draw(t, "acquired")}
 			if p.Acquired > 0 {
 				p.Failed, p.DueMs = rapid.Uint32Range(0, p.Acquired).Draw(t, "failed"), rapid.SampledFrom([]int64{0, 7}).Draw(t, "due")
 			}
-			ops = append(ops, part{kind: byte(EnqueuedPast), history: p})
+			ops = append(ops, part{kind: byte(EnqueuedHistory), history: p})
 			continue
 		}
 		ids := rapid.SliceOfNDistinct(queue, 1, 3, rapid.ID[mq.QueueID]).Draw(t, "queues")

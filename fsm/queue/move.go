@@ -135,7 +135,7 @@ func (s *State) EachMove(f func(m Moving)) {
 }
 
 // IsMoving reports whether a message has a pending move.
-func (s *State) Leaves(id mq.QueueID, seq mq.Seq) bool {
+func (s *State) IsMoving(id mq.QueueID, seq mq.Seq) bool {
 	if len(s.moves) == 0 {
 		return false
 	}
@@ -144,7 +144,7 @@ func (s *State) Leaves(id mq.QueueID, seq mq.Seq) bool {
 }
 
 // HasMoves reports whether any message of a queue has a pending move.
-func (s *State) AnyLeaves(id mq.QueueID) bool {
+func (s *State) HasMoves(id mq.QueueID) bool {
 	at, _ := slices.BinarySearchFunc(s.moves, move{queue: id}, move.compare)
 	return at < len(s.moves) && s.moves[at].queue == id
 }

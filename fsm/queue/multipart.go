@@ -193,7 +193,7 @@ func (s *State) EachStaged(f func(node uint32, incarnation mq.IncarnationID)) {
 
 // NewStagingBytes returns the total size of the messages whose first part is in entry. It ignores malformed
 // input.
-func BeginsStaging(entry []byte) (bytes int64) {
+func NewStagingBytes(entry []byte) (bytes int64) {
 	if len(entry) < 2 {
 		return 0
 	}

@@ -90,7 +90,7 @@ func (q *Queue) findNote(seq mq.Seq) (c *noteChunk, k int) {
 }
 
 // HasNotes reports whether any message has a note.
-func (q *Queue) Noted() bool { return q.notes != nil }
+func (q *Queue) HasNotes() bool { return q.notes != nil }
 
 // countReturn records the return of a live message. Counts never decrease, so it is idempotent.
 func (q *Queue) countReturn(r Returned, later bool, fx *Effects) {

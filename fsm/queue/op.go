@@ -28,7 +28,7 @@ const (
 	Settle         OpKind = 0x20 // acknowledges a range of one queue
 	// EnqueuedHistory carries the delivery history of the preceding message (history.go). It needs a feature
 	// level, too.
-	EnqueuedPast OpKind = 0x21
+	EnqueuedHistory OpKind = 0x21
 	// Reject records that a consumer rejected a range of one queue (handover.go). Since level 9.
 	Reject OpKind = 0x22
 )
@@ -120,7 +120,7 @@ func CheckOps(ops []byte, each func(op Op)) error {
 }
 
 // ValidPrefix returns the operations before the first invalid one. They form a valid batch.
-func SoundPart(ops []byte) []byte {
+func ValidPrefix(ops []byte) []byte {
 	bad, _ := checkEach(ops, nil)
 	return ops[:len(ops)-len(bad)]
 }
@@ -163,7 +163,7 @@ func checkEach(ops []byte, each func(op Op)) (bad []byte, err error) {
 			op.Kind, op.stagedBodyBytes, op.guard = Enqueue, int64(w.bodyBytes), o
 			queues = e.appendQueues(queues[:0])
 			op.Queues, op.Flags, op.Priority, op.ExpiryMs = queues, e.flags, e.priority, e.expiryMs
-		case EnqueuedPast:
+		case EnqueuedHistory:
 			if _, err = parseHistory(payload); err != nil {
 				return ops, err
 			}
@@ -197,7 +197,7 @@ func checkOps(ops []byte) error {
 			_, err = parseContentPart(payload)
 		case EnqueueWhole:
 			_, err = parseWhole(payload)
-		case EnqueuedPast:
+		case EnqueuedHistory:
 			_, err = parseHistory(payload)
 		case Settle, Reject:
 			_, _, _, err = parseRange(payload)

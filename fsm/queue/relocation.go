@@ -37,7 +37,7 @@ const (
 )
 
 // RelocationResult is the outcome of a Step.
-type Regrouped struct {
+type RelocationResult struct {
 	Queue   mq.QueueID
 	Attempt uint64
 	Step    Step
@@ -92,7 +92,7 @@ var errStep = errors.New("step of a queue's way to another group is malformed")
 
 // CheckStep validates a single step that another node asks to propose, and returns its queue, attempt and
 // kind.
-func CheckStep(part []byte) (r Regrouped, err error) {
+func CheckStep(part []byte) (r RelocationResult, err error) {
 	if len(part) == 0 {
 		return r, errStep
 	}
@@ -108,7 +108,7 @@ func CheckStep(part []byte) (r Regrouped, err error) {
 			}
 		}
 	}
-	return Regrouped{Queue: x.queue, Attempt: x.attempt, Step: Step(opcode)}, err
+	return RelocationResult{Queue: x.queue, Attempt: x.attempt, Step: Step(opcode)}, err
 }
 
 func validContent(content []byte) bool {
@@ -182,7 +182,7 @@ func restoreQueue(b []byte) (*Queue, error) {
 		return nil, errSnapshot
 	}
 	q, rest, err := restoreAs(b[1:], b[0])
-	if err != nil || len(rest) > 0 || q.HandsOver() {
+	if err != nil || len(rest) > 0 || q.HasHandovers() {
 		return nil, errSnapshot
 	}
 	return q, nil
@@ -209,7 +209,7 @@ func (s *State) applyRelocationStep(kind Step, payload []byte, fx *Effects) {
 		q.ensureExtra().attempt, q.phase, done = x.attempt, arriving, true
 	case q == nil || q.Attempt() > x.attempt:
 	case kind == Away:
-		if done = q.phase == resident && q.Attempt() < x.attempt && !q.HandsOver() || q.phase == away; done {
+		if done = q.phase == resident && q.Attempt() < x.attempt && !q.HasHandovers() || q.phase == away; done {
 			s.markDirty(q)
 			q.ensureExtra().attempt, q.phase = x.attempt, away
 		}
@@ -231,7 +231,7 @@ func (s *State) applyRelocationStep(kind Step, payload []byte, fx *Effects) {
 		q.settle(1, q.lastSeq, &s.bitmaps, fx)
 		*q.extra, done = extraState{attempt: q.extra.attempt}, true
 	}
-	fx.Regrouped = append(fx.Regrouped, Regrouped{x.queue, x.attempt, kind, done})
+	fx.Relocations = append(fx.Relocations, RelocationResult{x.queue, x.attempt, kind, done})
 }
 
 // placeMessages appends messages to an arriving queue, skipping those that it already has.
@@ -335,7 +335,7 @@ func (q *Queue) Away() bool { return q.phase == away }
 func (q *Queue) Arriving() bool { return q.phase == arriving }
 
 // EachRelocated calls f for every queue that has had a relocation attempt.
-func (s *State) EachWandered(f func(q *Queue)) {
+func (s *State) EachRelocated(f func(q *Queue)) {
 	for _, q := range s.order {
 		if q.wasRelocated() {
 			f(q)
@@ -344,7 +344,7 @@ func (s *State) EachWandered(f func(q *Queue)) {
 }
 
 // IsBare reports whether the queue has no messages, windows, receipts or claims.
-func (q *Queue) Bare() bool {
+func (q *Queue) IsBare() bool {
 	return q.count == 0 && len(q.windows()) == 0 && len(q.allReceipts()) == 0 && !q.hasClaims()
 }
 

@@ -36,10 +36,10 @@ func stepPart(kind Step, attempt uint64, payload []byte) []byte {
 func applyStep(t testingT, s *State, kind Step, attempt uint64, payload []byte) bool {
 	t.Helper()
 	fx := apply(t, s, stepPart(kind, attempt, payload))
-	if len(fx.Regrouped) != 1 || fx.Regrouped[0].Step != kind || fx.Regrouped[0].Attempt != attempt {
-		t.Fatalf("got %+v", fx.Regrouped)
+	if len(fx.Relocations) != 1 || fx.Relocations[0].Step != kind || fx.Relocations[0].Attempt != attempt {
+		t.Fatalf("got %+v", fx.Relocations)
 	}
-	return fx.Regrouped[0].Done
+	return fx.Relocations[0].Done
 }
 
 func TestRelocationPreservesQueue(t *testing.T) {
@@ -75,8 +75,8 @@ func TestRelocationPreservesQueue(t *testing.T) {
 		b := source.AppendQueue(nil, 1, math.MaxUint64)
 		before := liveSeqs(dest, 1)
 		fx := apply(t, dest, stepPart(Arrive, 9, b))
-		if !fx.Regrouped[0].Done || !bytes.Equal(dest.AppendQueue(nil, 1, math.MaxUint64), b) {
-			t.Fatalf("relocated queue differs: %+v", fx.Regrouped)
+		if !fx.Relocations[0].Done || !bytes.Equal(dest.AppendQueue(nil, 1, math.MaxUint64), b) {
+			t.Fatalf("relocated queue differs: %+v", fx.Relocations)
 		}
 		for _, r := range fx.Settled {
 			for seq := r.First; seq <= r.Last; seq++ {
@@ -114,7 +114,7 @@ func TestAwayQueueIsFrozen(t *testing.T) {
 	if want := []Span{{0, 1}}; !slices.Equal(fx.Results[0].Refused, want) {
 		t.Errorf("refused = %v, want %v", fx.Results[0].Refused, want)
 	}
-	if q := s.Queue(1); !slices.Equal(liveSeqs(s, 1), before) || q.HighWater() != 0 || q.Noted() || s.AnyLeaves(1) {
+	if q := s.Queue(1); !slices.Equal(liveSeqs(s, 1), before) || q.HighWater() != 0 || q.HasNotes() || s.HasMoves(1) {
 		t.Errorf("frozen queue changed: live = %v", liveSeqs(s, 1))
 	}
 	if s.Queue(2).Count() != 2 {
@@ -134,8 +134,8 @@ func TestAwayFencedByTerm(t *testing.T) {
 	s := New()
 	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(5, 1)))
 	var fx Effects
-	if err := s.Apply(term, append(AppendEntry(nil, term-1, 0), stepPart(Away, 9, nil)...), &fx); err != nil || len(fx.Regrouped) > 0 {
-		t.Errorf("got %+v, %v", fx.Regrouped, err)
+	if err := s.Apply(term, append(AppendEntry(nil, term-1, 0), stepPart(Away, 9, nil)...), &fx); err != nil || len(fx.Relocations) > 0 {
+		t.Errorf("got %+v, %v", fx.Relocations, err)
 	}
 	if s.Queue(1).Away() {
 		t.Error("Away from an earlier term froze the queue")

@@ -43,7 +43,7 @@ func New() *State {
 
 // SetStreamMode makes s the state of a stream group: messages go to Effects.Streamed instead of a queue.
 // Every replica calls it before the first entry and after Restore.
-func (s *State) PassOn() { s.streamMode = true }
+func (s *State) SetStreamMode() { s.streamMode = true }
 
 // Apply applies an entry that was logged in term and appends its effects to fx. The effects alias the entry's
 // bytes. An error means that the entry is malformed or in an unknown format. The state is then unchanged, and
@@ -183,7 +183,7 @@ func (s *State) applyNonEnqueue(n *node, kind OpKind, payload []byte, before int
 	case EnqueuePart:
 		p, _ := parseContentPart(payload)
 		n.stage(p)
-	case EnqueuedPast:
+	case EnqueuedHistory:
 		p, _ := parseHistory(payload)
 		s.restoreHistory(p, fx.Enqueued[before:], fx)
 	case Reject:

@@ -144,7 +144,7 @@ func encode(t *testing.T, part string) []byte {
 		return AppendReturn(nil, q(), parseReturns(t, q(), f[2]))
 	case "past":
 		r := parseReturns(t, 0, "0="+f[1])[0]
-		return AppendPast(nil, Past{Delivered: true, Failed: r.Failed, Acquired: r.Acquired, DueMs: r.DueMs})
+		return AppendHistory(nil, DeliveryHistory{Delivered: true, Failed: r.Failed, Acquired: r.Acquired, DueMs: r.DueMs})
 	case "later":
 		return AppendReturnLater(nil, q(), parseReturns(t, q(), f[2]))
 	case "reserve":

@@ -232,7 +232,7 @@ func (op *Op) Claimed() bool { return op.guard != nil && op.guard.claimed() }
 
 // AlreadyAccepted reports whether the queue has accepted the message of op before, from another group or from
 // a link.
-func (q *Queue) Took(op *Op) bool { return op.guard != nil && q.alreadyAccepted(op.guard) }
+func (q *Queue) AlreadyAccepted(op *Op) bool { return op.guard != nil && q.alreadyAccepted(op.guard) }
 
 func (q *Queue) alreadyAccepted(o *enqueueGuard) bool {
 	if o.identity != nil {

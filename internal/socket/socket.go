@@ -13,7 +13,7 @@ import "net"
 
 // Wrap returns c with cheaper reads and writes if it is a TCP connection, and otherwise c itself. Both refer
 // to the same connection.
-func Quick(c net.Conn) net.Conn {
+func Wrap(c net.Conn) net.Conn {
 	if t, ok := c.(*net.TCPConn); ok {
 		return wrapTCP(t)
 	}
@@ -21,7 +21,7 @@ func Quick(c net.Conn) net.Conn {
 }
 
 // VectorWriter is a connection that writes many buffers with one system call. Both methods consume bufs.
-type Gatherer interface {
+type VectorWriter interface {
 	// WriteAll writes all of bufs, blocking like Write.
 	WriteAll(bufs net.Buffers) error
 	// WriteNow writes as much of bufs as it can without blocking, and returns the rest, or nil. It reports no

@@ -48,16 +48,16 @@ func TestWriteMethodsPreserveData(t *testing.T) {
 			_, err := io.Copy(struct{ io.Writer }{c}, bytes.NewReader(slices.Concat(bufs...)))
 			return err
 		},
-		"WriteAll": func(c net.Conn, bufs net.Buffers) error { return c.(Gatherer).WriteAll(bufs) },
+		"WriteAll": func(c net.Conn, bufs net.Buffers) error { return c.(VectorWriter).WriteAll(bufs) },
 		"WriteNow and the rest": func(c net.Conn, bufs net.Buffers) error {
-			return c.(Gatherer).WriteAll(c.(Gatherer).WriteNow(bufs))
+			return c.(VectorWriter).WriteAll(c.(VectorWriter).WriteNow(bufs))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			near, far := loopbackPair(t)
 			written := make(chan error, 1)
-			go func() { written <- errors.Join(write(Quick(near), testBuffers()), near.Close()) }()
-			got, err := io.ReadAll(Quick(far))
+			go func() { written <- errors.Join(write(Wrap(near), testBuffers()), near.Close()) }()
+			got, err := io.ReadAll(Wrap(far))
 			if err := errors.Join(err, <-written); err != nil || !bytes.Equal(got, slices.Concat(testBuffers()...)) {
 				t.Errorf("received data differs (%d bytes): %v", len(got), err)
 			}
@@ -67,7 +67,7 @@ func TestWriteMethodsPreserveData(t *testing.T) {
 
 func TestWriteNowDoesNotBlock(t *testing.T) {
 	near, _ := loopbackPair(t)
-	for c := Quick(near).(Gatherer); c.WriteNow(testBuffers()) == nil; {
+	for c := Wrap(near).(VectorWriter); c.WriteNow(testBuffers()) == nil; {
 		t.Log("the kernel accepted all data; writing more")
 	}
 }
@@ -86,7 +86,7 @@ func TestErrorsMatchNetPackage(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var errs [2][2]string
-			for i, wrap := range []func(net.Conn) net.Conn{Quick, func(c net.Conn) net.Conn { return c }} {
+			for i, wrap := range []func(net.Conn) net.Conn{Wrap, func(c net.Conn) net.Conn { return c }} {
 				near, far := loopbackPair(t)
 				conn := wrap(near)
 				go c.disrupt(near, far) // before the read, or while it waits
@@ -119,7 +119,7 @@ func TestNonTCPConnectionIsNotWrapped(t *testing.T) {
 	near, far := net.Pipe()
 	defer near.Close()
 	defer far.Close()
-	if Quick(near) != near {
+	if Wrap(near) != near {
 		t.Error("a pipe was wrapped")
 	}
 }

@@ -43,7 +43,7 @@ func TestArgumentsRoundTrip(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			from := &managementtest.Node{}
-			from.Form()
+			from.Bootstrap()
 			from.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1, Args: mq.Table{f}})
 			from.Apply(meta.ExchangeDeclare{VHost: "/", Name: "x", Type: "headers", Durable: true, Args: mq.Table{f}})
 			from.Bind("x", "q", "", f.Key, f.Value)
@@ -63,7 +63,7 @@ func TestArgumentsRoundTrip(t *testing.T) {
 			to := &argsRecorder{Node: &managementtest.Node{}}
 			p, err := definitions.ReadBackup(all.Definitions, to, "/")
 			if err == nil {
-				err = p.CarryOut(t.Context(), "ann")
+				err = p.Apply(t.Context(), "ann")
 			}
 			original := from.View().Queue("/", "q").Args
 			if want := []mq.Table{original, original, original}; err != nil || !reflect.DeepEqual(to.args, want) {

@@ -23,7 +23,7 @@ func sampleBackup(t *testing.T) (file []byte, queues []Queue, all []mq.Stored) {
 	if err := w.Definitions([]byte(`{"queues":[]}`)); err != nil {
 		t.Fatal(err)
 	}
-	queues = []Queue{{ID: 5, VHost: "/", Name: "q", Messages: 2}, {ID: 7, VHost: "v", Name: "late", Keeps: KeepsDelayed, Messages: 1}}
+	queues = []Queue{{ID: 5, VHost: "/", Name: "q", Messages: 2}, {ID: 7, VHost: "v", Name: "late", Kind: KindDelayed, Messages: 1}}
 	all = []mq.Stored{stored(1, "a"), stored(4, strings.Repeat("b", 200)), stored(2, "")}
 	all[1].Delivered, all[1].Failed, all[1].Acquired, all[1].DueMs = true, 2, 3, 9000
 	for i := range all {
@@ -48,7 +48,7 @@ func TestWriteReadRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.MadeMs != 1000 || string(c.Definitions) != `{"queues":[]}` || !reflect.DeepEqual(c.Queues, queues) || c.Messages != 3 {
+	if c.CreatedMs != 1000 || string(c.Definitions) != `{"queues":[]}` || !reflect.DeepEqual(c.Queues, queues) || c.Messages != 3 {
 		t.Errorf("got %+v", c)
 	}
 	r, err := NewReader(bytes.NewReader(file))
@@ -99,7 +99,7 @@ func TestCheckDetectsTruncationAndCorruption(t *testing.T) {
 func TestAbortedBackupReportsReason(t *testing.T) {
 	var out bytes.Buffer
 	w := NewWriter(&out, 1)
-	w.Break(errors.New("node2 is gone"))
+	w.Abort(errors.New("node2 is gone"))
 	if _, err := Check(&out); err == nil || !strings.Contains(err.Error(), "node2 is gone") {
 		t.Errorf("got %v", err)
 	}
@@ -112,13 +112,13 @@ func TestRestorePreservesRemainingTTL(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, want := range []int64{104_000, 5000} { // 4 s of TTL remain; the delayed message stays due at 5 s
-		p := NewPiece(&r.Head, &queues[i])
+		p := NewPiece(&r.Header, &queues[i])
 		p.Add(&all[0])
 		got, err := ReadPiece(p.Bytes())
 		if err != nil {
 			t.Fatal(err)
 		}
-		got.Renew(100_000)
+		got.ShiftExpiry(100_000)
 		if got.Queue.Name != queues[i].Name || got.ID != r.ID || len(got.Messages) != 1 || got.Messages[0].ExpiryMs != want {
 			t.Errorf("got %+v, want it to expire at %d", got, want)
 		}

@@ -42,19 +42,19 @@ const (
 )
 
 // Header is the start of a backup.
-type Head struct {
-	ID      [IDBytes]byte
-	MadeMs  int64 // Unix time in milliseconds
-	Streams bool  // the backup has streams, and therefore version 2
+type Header struct {
+	ID        [IDBytes]byte
+	CreatedMs int64 // Unix time in milliseconds
+	Streams   bool  // the backup has streams, and therefore version 2
 }
 
-func (h *Head) append(dst []byte) []byte {
+func (h *Header) append(dst []byte) []byte {
 	start, v := len(dst), uint32(versionQueues)
 	if h.Streams {
 		v = version
 	}
 	dst = binary.LittleEndian.AppendUint32(append(dst, magic...), v)
-	dst = binary.LittleEndian.AppendUint64(append(dst, h.ID[:]...), uint64(h.MadeMs))
+	dst = binary.LittleEndian.AppendUint64(append(dst, h.ID[:]...), uint64(h.CreatedMs))
 	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
 }
 
@@ -62,7 +62,7 @@ func (h *Head) append(dst []byte) []byte {
 func IsBackup(file []byte) bool { return bytes.HasPrefix(file, []byte(magic)) }
 
 // readHeader parses what append wrote. b may be shorter than headerBytes.
-func readHeader(b []byte) (h Head, err error) {
+func readHeader(b []byte) (h Header, err error) {
 	switch {
 	case len(b) == 0:
 		return h, errors.New("the file is empty")
@@ -85,7 +85,7 @@ func readHeader(b []byte) (h Head, err error) {
 	rest := b[len(magic)+4:]
 	h.Streams = v > versionQueues
 	copy(h.ID[:], rest)
-	h.MadeMs = int64(binary.LittleEndian.Uint64(rest[IDBytes:]))
+	h.CreatedMs = int64(binary.LittleEndian.Uint64(rest[IDBytes:]))
 	return h, nil
 }
 
@@ -99,22 +99,22 @@ func damaged(format string, args ...any) error {
 }
 
 // QueueKind specifies whether stored messages belong to a client's queue, a stream or an exchange.
-type Keeps uint8
+type QueueKind uint8
 
 // The values of QueueKind.
 const (
-	KeepsOwn     Keeps = iota // a client's queue
-	KeepsDelayed              // messages that wait in the x-delayed-message exchange of that name
-	KeepsRecent               // the history of the x-recent-history exchange of that name
-	KeepsStream               // a stream
+	KindQueue         QueueKind = iota // a client's queue
+	KindDelayed                        // messages that wait in the x-delayed-message exchange of that name
+	KindRecentHistory                  // the history of the x-recent-history exchange of that name
+	KindStream                         // a stream
 )
 
 // IsQueueOrStream reports whether the name is that of a queue or a stream, and not of an exchange.
-func (k Keeps) OfClient() bool { return k == KeepsOwn || k == KeepsStream }
+func (k QueueKind) IsQueueOrStream() bool { return k == KindQueue || k == KindStream }
 
 // recordKind returns the kind of the records that follow the queue's.
-func (k Keeps) recordKind() byte {
-	if k == KeepsStream {
+func (k QueueKind) recordKind() byte {
+	if k == KindStream {
 		return recordPart
 	}
 	return recordMessage
@@ -122,28 +122,28 @@ func (k Keeps) recordKind() byte {
 
 // Queue identifies the source of the messages that follow it.
 type Queue struct {
-	ID    uint64 `json:"id"` // in the source cluster
-	VHost string `json:"vhost"`
-	Name  string `json:"name"`
-	Keeps Keeps  `json:"keeps"`
+	ID    uint64    `json:"id"` // in the source cluster
+	VHost string    `json:"vhost"`
+	Name  string    `json:"name"`
+	Kind  QueueKind `json:"keeps"`
 	// Messages is the message count. It is set once all of them are read.
 	Messages uint64 `json:"messages"`
 }
 
 // String names the queue for operators.
 func (q *Queue) String() string {
-	kind := [...]string{"queue", "delayed exchange", "history of exchange", "stream"}[min(q.Keeps, KeepsStream)]
+	kind := [...]string{"queue", "delayed exchange", "history of exchange", "stream"}[min(q.Kind, KindStream)]
 	return fmt.Sprintf("%s '%s' in vhost '%s'", kind, q.Name, q.VHost)
 }
 
 func (q *Queue) append(dst []byte) []byte {
-	return append(fields.AppendString(fields.AppendString(fields.AppendUint(dst, q.ID), q.VHost), q.Name), byte(q.Keeps))
+	return append(fields.AppendString(fields.AppendString(fields.AppendUint(dst, q.ID), q.VHost), q.Name), byte(q.Kind))
 }
 
-func (h *Head) readQueue(b []byte) (q Queue, err error) {
+func (h *Header) readQueue(b []byte) (q Queue, err error) {
 	p := fields.Read(b)
-	q = Queue{ID: p.Uint(), VHost: p.Text(), Name: p.Text(), Keeps: Keeps(p.Byte())}
-	if p.Done() != nil || q.Keeps > KeepsStream || q.Keeps == KeepsStream && !h.Streams {
+	q = Queue{ID: p.Uint(), VHost: p.Text(), Name: p.Text(), Kind: QueueKind(p.Byte())}
+	if p.Done() != nil || q.Kind > KindStream || q.Kind == KindStream && !h.Streams {
 		return q, damaged("a queue record is malformed")
 	}
 	return q, nil

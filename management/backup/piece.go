@@ -24,7 +24,7 @@ const (
 )
 
 // NewPiece starts a piece for a queue's messages.
-func NewPiece(h *Head, q *Queue) *Piece {
+func NewPiece(h *Header, q *Queue) *Piece {
 	return &Piece{b: appendRecord(h.append(nil), recordQueue, q.append)}
 }
 
@@ -46,23 +46,23 @@ func (p *Piece) AddPart(part stream.Part) {
 func (p *Piece) Bytes() []byte { return p.b }
 
 // ParsedPiece is a decoded Piece.
-type Taken struct {
-	Head
+type ParsedPiece struct {
+	Header
 	Queue    Queue
 	Messages []mq.Stored
 	Parts    []stream.Part // instead of Messages, for a stream
 }
 
 // ReadPiece decodes a piece. The messages alias b.
-func ReadPiece(b []byte) (*Taken, error) {
+func ReadPiece(b []byte) (*ParsedPiece, error) {
 	h, err := readHeader(b)
 	if err != nil {
 		return nil, err
 	}
-	t := &Taken{Head: h}
+	t := &ParsedPiece{Header: h}
 	b = b[headerBytes:]
 	var parts partReader
-	for wanted := byte(recordQueue); len(b) > 0; wanted = t.Queue.Keeps.recordKind() {
+	for wanted := byte(recordQueue); len(b) > 0; wanted = t.Queue.Kind.recordKind() {
 		if len(b) < recordHeaderBytes+checksumBytes {
 			return nil, damaged("it is truncated")
 		}
@@ -96,10 +96,10 @@ func ReadPiece(b []byte) (*Taken, error) {
 
 // ShiftExpiry gives expiring messages the TTL that remained when the backup was created. Messages of a
 // delayed exchange store their due time in that field, and keep it.
-func (t *Taken) Renew(nowMs int64) {
+func (t *ParsedPiece) ShiftExpiry(nowMs int64) {
 	for i := range t.Messages {
-		if m := &t.Messages[i]; m.ExpiryMs > 0 && t.Queue.Keeps == KeepsOwn {
-			m.ExpiryMs += max(nowMs-t.MadeMs, 0)
+		if m := &t.Messages[i]; m.ExpiryMs > 0 && t.Queue.Kind == KindQueue {
+			m.ExpiryMs += max(nowMs-t.CreatedMs, 0)
 		}
 	}
 }

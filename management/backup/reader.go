@@ -17,7 +17,7 @@ import (
 
 // Reader reads a backup, and verifies that it is complete and unmodified.
 type Reader struct {
-	Head
+	Header
 
 	in       *bufio.Reader
 	sum      hash.Hash
@@ -45,7 +45,7 @@ func NewReader(in io.Reader) (*Reader, error) {
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		return nil, err
 	}
-	if r.Head, err = readHeader(b[:n]); err != nil {
+	if r.Header, err = readHeader(b[:n]); err != nil {
 		return nil, err
 	}
 	r.sum.Write(b)
@@ -105,7 +105,7 @@ func (r *Reader) record(kind byte, payload []byte) (x Record, err error) {
 	case recordQueue:
 		var q Queue
 		q, err = r.readQueue(payload)
-		x.Queue, r.last, r.parts, r.contents = &q, 0, partReader{started: true}, q.Keeps.recordKind()
+		x.Queue, r.last, r.parts, r.contents = &q, 0, partReader{started: true}, q.Kind.recordKind()
 	case recordPart:
 		var p stream.Part
 		p, err = r.parts.read(payload)
@@ -146,7 +146,7 @@ func mapTruncation(err error) error {
 
 // Contents summarizes a backup.
 type Contents struct {
-	Head
+	Header
 	Definitions []byte
 	Queues      []Queue // queues with messages, and streams with messages or tracked names
 	Messages    uint64
@@ -158,7 +158,7 @@ func Check(in io.Reader) (*Contents, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Contents{Head: r.Head}
+	c := &Contents{Header: r.Header}
 	for {
 		x, err := r.Next()
 		switch {

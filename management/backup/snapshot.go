@@ -22,14 +22,14 @@ type Cluster interface {
 }
 
 // Begin captures a cluster. It reports all errors that can occur before the first write.
-func Begin(ctx context.Context, source Cluster, cluster, version string) (*Making, error) {
+func Begin(ctx context.Context, source Cluster, cluster, version string) (*Snapshot, error) {
 	all, err := source.Capture(ctx)
 	if err != nil {
 		return nil, err
 	}
 	// The view is newer than the capture: it has all captured queues except those deleted since.
-	m := &Making{captured: all, view: source.View()}
-	d := definitions.OfBackup(m.view)
+	m := &Snapshot{captured: all, view: source.View()}
+	d := definitions.ExportForBackup(m.view)
 	d.RabbitMQ, d.Product, d.Version, d.Format, d.ClusterName = mq.RabbitMQVersion, "Warren", version, "cluster", cluster
 	if m.definitions, err = json.Marshal(d); err == nil && len(m.definitions) > payloadBytesMax {
 		err = api.Refused(api.ExitData, "the definitions are %d MiB, but a backup can hold at most %d MiB of definitions", len(m.definitions)>>20, payloadBytesMax>>20)
@@ -42,18 +42,18 @@ func Begin(ctx context.Context, source Cluster, cluster, version string) (*Makin
 }
 
 // Snapshot is a captured cluster, ready to be written as a backup.
-type Making struct {
+type Snapshot struct {
 	captured    api.Captured
 	view        *meta.View
 	definitions []byte
 }
 
 // Close releases the capture.
-func (m *Making) Close(ctx context.Context) { m.captured.Close(ctx) }
+func (m *Snapshot) Close(ctx context.Context) { m.captured.Close(ctx) }
 
 // Write writes the backup. After an error the output has no end record, so a Reader rejects it.
-func (m *Making) Write(ctx context.Context, out io.Writer) (messages uint64, err error) {
-	w := NewHead(time.Now().UnixMilli(), hasStreams(m.view)).Writer(out)
+func (m *Snapshot) Write(ctx context.Context, out io.Writer) (messages uint64, err error) {
+	w := NewHeader(time.Now().UnixMilli(), hasStreams(m.view)).Writer(out)
 	if err := w.Definitions(m.definitions); err != nil {
 		return 0, err
 	}
@@ -86,7 +86,7 @@ func (m *Making) Write(ctx context.Context, out io.Writer) (messages uint64, err
 		})
 	}
 	if err != nil {
-		w.Break(err)
+		w.Abort(err)
 		return 0, err
 	}
 	return w.End()
@@ -110,12 +110,12 @@ func queueOf(q *meta.Queue) *Queue {
 	switch q.Role {
 	case meta.ClientQueue:
 		if q.IsStream() {
-			x.Keeps = KeepsStream
+			x.Kind = KindStream
 		}
-	case meta.KeepsDelayed:
-		x.Keeps = KeepsDelayed
-	case meta.KeepsRecent:
-		x.Keeps = KeepsRecent
+	case meta.RoleDelayed:
+		x.Kind = KindDelayed
+	case meta.RoleRecentHistory:
+		x.Kind = KindRecentHistory
 	default:
 		return nil
 	}
@@ -125,7 +125,7 @@ func queueOf(q *meta.Queue) *Queue {
 // Find returns the queue in v that receives the messages of q, or nil. It may be a stream where the backup
 // has a queue, or the reverse.
 func (q *Queue) Find(v *meta.View) *meta.Queue {
-	if q.Keeps.OfClient() {
+	if q.Kind.IsQueueOrStream() {
 		x := v.Queue(q.VHost, q.Name)
 		if x != nil && (!x.Durable || x.Exclusive) {
 			return nil // it would be lost with its node or client
@@ -133,7 +133,7 @@ func (q *Queue) Find(v *meta.View) *meta.Queue {
 		return x
 	}
 	x := v.InternalQueueOf(q.VHost, q.Name)
-	if same := queueOf(x); same == nil || same.Keeps != q.Keeps {
+	if same := queueOf(x); same == nil || same.Kind != q.Kind {
 		return nil
 	}
 	return x

@@ -17,7 +17,7 @@ func part(step, first uint64) stream.Part {
 	return stream.Part{Step: step, Chunk: chunk.Append(nil, h, []chunk.Record{{Data: chunk.AppendEntry(nil, []byte("m"))}})}
 }
 
-func write(h *Head, records []Record) []byte {
+func write(h *Header, records []Record) []byte {
 	var out bytes.Buffer
 	w := h.Writer(&out) // a Buffer returns no errors
 	for _, x := range records {
@@ -59,14 +59,14 @@ func TestGoldenFilesRoundTrip(t *testing.T) {
 			}
 			records = append(records, x)
 		}
-		if !bytes.Equal(write(&all.Head, records), file) {
+		if !bytes.Equal(write(&all.Header, records), file) {
 			t.Errorf("%s: rewritten file differs", name)
 		}
 	}
 }
 
 func TestInvalidRecordsRejected(t *testing.T) {
-	q, s := &Queue{Name: "q"}, &Queue{Name: "s", Keeps: KeepsStream}
+	q, s := &Queue{Name: "q"}, &Queue{Name: "s", Kind: KindStream}
 	command, wrong := stored(1, "c"), part(0, 5)
 	command.Flags |= queue.StreamCommand
 	wrong.Chunk[len(wrong.Chunk)-1]++
@@ -85,7 +85,7 @@ func TestInvalidRecordsRejected(t *testing.T) {
 		"missing step":        {true, s, []Record{{Part: new(part(0, 5))}, {Part: new(part(2, 6))}}, false},
 		"missing offset":      {true, s, []Record{{Part: new(part(0, 5))}, {Part: new(part(1, 7))}}, false},
 	} {
-		h := NewHead(1, tt.streams)
+		h := NewHeader(1, tt.streams)
 		p := NewPiece(h, tt.queue)
 		for _, x := range tt.records {
 			if x.Part != nil {

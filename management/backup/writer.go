@@ -24,17 +24,17 @@ type Writer struct {
 const writeBytes = 256 << 10
 
 // NewWriter starts a backup without streams, with the given creation time.
-func NewWriter(out io.Writer, nowMs int64) *Writer { return NewHead(nowMs, false).Writer(out) }
+func NewWriter(out io.Writer, nowMs int64) *Writer { return NewHeader(nowMs, false).Writer(out) }
 
 // NewHeader returns the header of a new backup.
-func NewHead(nowMs int64, streams bool) *Head {
-	h := &Head{MadeMs: nowMs, Streams: streams}
+func NewHeader(nowMs int64, streams bool) *Header {
+	h := &Header{CreatedMs: nowMs, Streams: streams}
 	rand.Read(h.ID[:]) // never fails
 	return h
 }
 
 // Writer starts a backup with this header.
-func (h *Head) Writer(out io.Writer) *Writer {
+func (h *Header) Writer(out io.Writer) *Writer {
 	return &Writer{out: out, sum: sha256.New(), buf: h.append(nil)}
 }
 
@@ -70,7 +70,7 @@ func (w *Writer) End() (messages uint64, err error) {
 }
 
 // Abort ends an incomplete backup with a record that holds the reason.
-func (w *Writer) Break(reason error) {
+func (w *Writer) Abort(reason error) {
 	_ = w.record(recordAborted, func(b []byte) []byte { return append(b, reason.Error()...) })
 	w.flush()
 }

@@ -34,14 +34,14 @@ func backupCommands() []Command {
 				"so the file is created readable only by its owner.\n" +
 				"<path> is a file, an existing directory, or - for standard output. In a directory, the file is named warren-DATE.backup.",
 			Examples: []string{"backup all.backup", "backup --keep 7 /backups", "backup - > all.backup"},
-			Takes:    Count{1, 1}, WritesFile: true,
+			NumArgs:  Count{1, 1}, WritesFile: true,
 			Options: []Option{
-				{Name: "rate", Whole: true, Value: "<MiB>", Help: "Read at most this many MiB per second; 0 is unlimited (default 20)"},
-				{Name: "keep", Whole: true, Value: "<n>", Help: "Delete all but the newest n backups in the directory"},
+				{Name: "rate", Integer: true, Value: "<MiB>", Help: "Read at most this many MiB per second; 0 is unlimited (default 20)"},
+				{Name: "keep", Integer: true, Value: "<n>", Help: "Delete all but the newest n backups in the directory"},
 			},
-			Reads:   true,
-			Seconds: backupSeconds,
-			Local:   writeBackup,
+			ReadOnly: true,
+			Seconds:  backupSeconds,
+			Local:    writeBackup,
 		},
 	}
 }
@@ -87,7 +87,7 @@ func writeBackup(ctx context.Context, l *Line) error {
 	if err != nil {
 		return client.Fail(api.ExitUnavailable, "%v\nNo backup was written.", err)
 	}
-	l.Print.Say("Backed up all definitions, and %s from %s, to %s (%.1f MiB)",
+	l.Print.Summaryf("Backed up all definitions, and %s from %s, to %s (%.1f MiB)",
 		plural(all.Messages, "message"), describeSources(all), path, float64(bytes)/(1<<20))
 	if keep > 0 {
 		return removeOldBackups(dir, keep)
@@ -99,7 +99,7 @@ func writeBackup(ctx context.Context, l *Line) error {
 func describeSources(all *backup.Contents) string {
 	var queues, streams uint64
 	for _, q := range all.Queues {
-		if q.Keeps != backup.KeepsStream {
+		if q.Kind != backup.KindStream {
 			queues++
 		} else if q.Messages > 0 {
 			streams++

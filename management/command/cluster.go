@@ -48,13 +48,13 @@ func clusterCommands() []Command {
 				{Name: "queues", Default: QueuesShown, Value: "<n>", Help: "Show at most n queues (default 1000)"},
 				{Name: "memory", Default: false, Help: "Show the node's memory use by category instead"},
 			},
-			Do: newAction(nodeTask.statusOf), Reads: true,
+			Do: newAction(nodeTask.statusOf), ReadOnly: true,
 			Local: status,
 		},
 		{
 			Name: "cluster_status", Group: GroupCluster,
 			Help: "Show members, maintenance mode and alarms in rabbitmqctl's format",
-			Do:   newAction((*task).clusterStatus), Reads: true,
+			Do:   newAction((*task).clusterStatus), ReadOnly: true,
 			Local: clusterStatus,
 		},
 	}
@@ -67,10 +67,10 @@ func membershipCommands() []Command {
 			Help:     "Allow new nodes on <host> to join during the next hour",
 			Details:  "Only a cluster without a cluster secret needs this command.",
 			Examples: []string{"allow_join 10.0.0.7"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Do: newAction(func(t memberTask, ctx context.Context) (api.Reply, error) {
 				return api.Reply{}, t.members.AllowJoin(ctx, t.arg(0))
-			}), Alone: true,
+			}), WithoutMetadata: true,
 			Banner: bannerf("Allowing a node on %s to join within the next hour", arg(0)),
 		},
 		{
@@ -78,7 +78,7 @@ func membershipCommands() []Command {
 			Help:     "Remove a node that is permanently down",
 			Details:  "The other nodes rebuild its replicas. To remove a running node, use 'shrink'.",
 			Examples: []string{"forget_cluster_node warren@c"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Do: newAction(func(t memberTask, ctx context.Context) (api.Reply, error) {
 				return api.Reply{}, t.members.ForgetNode(ctx, t.arg(0))
 			}),
@@ -90,18 +90,18 @@ func membershipCommands() []Command {
 			Details: "The command returns when the node has been removed. The node then exits. To remove a node that is down, use " +
 				"forget_cluster_node.",
 			Examples: []string{"shrink warren@e"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Do: newAction(func(t memberTask, ctx context.Context) (api.Reply, error) {
 				return api.Reply{}, t.members.Shrink(ctx, t.arg(0))
 			}),
-			Seconds: shrinkSeconds, Lasting: true,
+			Seconds: shrinkSeconds, LongRunning: true,
 			Banner: bannerf("Moving the replicas of node %s to other nodes, and removing it from the cluster", arg(0)),
 		},
 		{
 			Name: "set_cluster_name", Group: GroupCluster, Args: "<name>",
 			Help:     "Rename the cluster",
 			Examples: []string{"set_cluster_name production"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Do:       newAction((*task).setClusterName),
 			Banner:   bannerf("Setting cluster name to %s ...", arg(0)),
 		},
@@ -138,7 +138,7 @@ func clusterStatus(ctx context.Context, l *Line) error {
 	if warnings := lines(row["warnings"]); warnings != "" {
 		text += "\nWarnings\n\n" + warnings
 	}
-	l.Print.Show(output.Answer{Text: text, JSON: row})
+	l.Print.Show(output.Result{Text: text, JSON: row})
 	return nil
 }
 

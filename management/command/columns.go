@@ -20,7 +20,7 @@ func Names(terms []Term) (names []string) {
 }
 
 // TakesColumns reports whether the command is a list whose arguments select the columns.
-func (c *Command) TakesColumns() bool { return c.Columns != nil && c.Takes.Most < 0 }
+func (c *Command) TakesColumns() bool { return c.Columns != nil && c.NumArgs.Max < 0 }
 
 // ColumnNames returns the default and optional columns of a command that TakesColumns, and nil for any other.
 func (c *Command) ColumnNames() []string {

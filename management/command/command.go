@@ -20,7 +20,7 @@ type Command struct {
 	Help, Details string
 	// Examples are shell command lines that begin with the command's name.
 	Examples []string
-	Takes    Count // on the command line
+	NumArgs  Count // on the command line
 	Options  []Option
 	// Password is the 1-based index of the password argument, or 0. If it is the last argument, it can be
 	// omitted and is then read from standard input.
@@ -29,21 +29,21 @@ type Command struct {
 	Seconds int
 
 	// AllowedTo selects the users who may run the command besides administrators.
-	For Audience
+	AllowedTo Audience
 	// Do is the action on the node, or nil if there is none.
 	Do action
 	// NumSentArgs is the number of arguments that the node receives, if that differs from NumArgs because the
 	// CLI consumes some or reads them from a file.
-	Sends *Count
+	NumSentArgs *Count
 	// LongRunning commands use the operator's timeout on the node too.
-	Lasting bool
+	LongRunning bool
 	// WithoutMetadata commands also work on a node that has no metadata yet.
-	Alone bool
+	WithoutMetadata bool
 	// WithoutMajority marks a command that is audited as a change but bases no decision on the metadata, so
 	// it works without a majority.
 	WithoutMajority bool
 	// ReadOnly marks a command that changes nothing. It is implied for lists.
-	Reads bool
+	ReadOnly bool
 
 	// Banner is printed before the command runs, and Done after it.
 	Banner, Done func(*Line) string
@@ -54,9 +54,9 @@ type Command struct {
 	// Keys are the keys of a JSON argument.
 	Keys []Term
 	// Formatter is the only --formatter that the command accepts; "" allows those of lists.
-	Form string
+	Formatter string
 	// NodeScoped marks a command that concerns the receiving node, not the cluster.
-	OfNode bool
+	NodeScoped bool
 	// WritesFile marks a command whose first argument is an output file, or standard output.
 	WritesFile bool
 	// Local runs in the CLI, instead of the default of sending the request and printing the reply.
@@ -67,13 +67,13 @@ type Command struct {
 type Audience uint8
 
 const (
-	Nobody              Audience = iota
+	AdministratorsOnly  Audience = iota
 	VHostAdministrators          // the administrators of the vhost
 	VHostUsers                   // users with access to the vhost; results are filtered for them
 )
 
 // Count is a range of argument counts. Max is -1 for no limit.
-type Count struct{ Least, Most int }
+type Count struct{ Min, Max int }
 
 // argsMax is the node's limit on arguments for commands without a maximum.
 const argsMax = 1000
@@ -83,7 +83,7 @@ type Option struct {
 	Name, Letter string
 	// Default is false for a flag, a number for a numeric option, and nil for a text option.
 	Default any
-	Whole   bool   // the text must be an integer
+	Integer bool   // the text must be an integer
 	OneOf   string // space-separated valid values; "" allows any
 	// Value stands for the option's value in the help: a placeholder such as <n>, or choices such as
 	// oldest|newest, which the shell completes.
@@ -146,10 +146,12 @@ func (c *Command) Has(option string) bool {
 }
 
 // Changes reports whether the command may change something.
-func (c *Command) Changes() bool { return !c.Reads && c.Columns == nil }
+func (c *Command) Changes() bool { return !c.ReadOnly && c.Columns == nil }
 
 // NeedsMajority reports whether the command requires current metadata.
-func (c *Command) NeedsMajority() bool { return c.Changes() && !c.WithoutMajority && !c.Alone }
+func (c *Command) NeedsMajority() bool {
+	return c.Changes() && !c.WithoutMajority && !c.WithoutMetadata
+}
 
 // bannerf returns a function that formats a banner from values of the command line.
 func bannerf(format string, params ...func(*Line) string) func(*Line) string {

@@ -46,7 +46,7 @@ func connectionCommands() []Command {
 			Name: "list_connections", Group: GroupConnections, Args: "[<column> ...]",
 			Help:     "List client connections on all nodes",
 			Examples: []string{"list_connections name user node channels"},
-			Takes:    Count{0, -1},
+			NumArgs:  Count{0, -1},
 			Do:       newAction(clientTask.listConnections),
 			Columns: []Term{
 				{"user", "User name"},
@@ -62,7 +62,7 @@ func connectionCommands() []Command {
 			Name: "list_channels", Group: GroupConnections, Args: "[<column> ...]",
 			Help:     "List channels on all nodes",
 			Examples: []string{"list_channels name prefetch_count messages_unacknowledged"},
-			Takes:    Count{0, -1},
+			NumArgs:  Count{0, -1},
 			Do:       newAction(clientTask.listChannels),
 			Columns: []Term{
 				{"pid", "Channel identifier"},
@@ -78,7 +78,7 @@ func connectionCommands() []Command {
 			Name: "list_consumers", Group: GroupConnections, Args: "[<column> ...]",
 			Help:     "List the consumers in a vhost",
 			Examples: []string{"list_consumers queue_name consumer_tag active"},
-			Takes:    Count{0, -1},
+			NumArgs:  Count{0, -1},
 			Do:       newAction(clientTask.listConsumers, vhostExists),
 			Columns: []Term{
 				{"queue_name", "Queue name"},
@@ -102,7 +102,7 @@ func closeCommands() []Command {
 			Help:     "Close a connection",
 			Details:  "<connection> is the name or pid column of list_connections. The client receives <reason>.",
 			Examples: []string{"close_connection '10.0.0.5:51234 -> 10.0.0.1:5672' 'stuck consumer'"},
-			Takes:    Count{2, 2},
+			NumArgs:  Count{2, 2},
 			Do:       newAction(clientTask.closeConnection), WithoutMajority: true,
 			Banner: bannerf("Closing connection %s, reason: %s...", arg(0), arg(1)),
 		},
@@ -110,10 +110,10 @@ func closeCommands() []Command {
 			Name: "close_all_connections", Group: GroupConnections, Args: "<reason>",
 			Help:     "Close all connections to a vhost",
 			Examples: []string{"close_all_connections --vhost shop 'planned maintenance'"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Options:  append(closeOptions(), Option{Name: "global", Default: false, Help: "Close the connections to all vhosts"}),
 			Do:       newAction(clientTask.closeAllConnections), WithoutMajority: true,
-			Seconds: closeSeconds, Lasting: true,
+			Seconds: closeSeconds, LongRunning: true,
 			Banner: func(l *Line) string {
 				if l.option("global") == "true" {
 					return fmt.Sprintf("Closing all connections on all vhosts, reason: %s...", l.Args[0])
@@ -125,10 +125,10 @@ func closeCommands() []Command {
 			Name: "close_all_user_connections", Group: GroupConnections, Args: "<username> <reason>",
 			Help:     "Close all connections of a user",
 			Examples: []string{"close_all_user_connections app 'password rotated'"},
-			Takes:    Count{2, 2},
+			NumArgs:  Count{2, 2},
 			Options:  closeOptions(),
 			Do:       newAction(clientTask.closeAllUserConnections), WithoutMajority: true,
-			Seconds: closeSeconds, Lasting: true,
+			Seconds: closeSeconds, LongRunning: true,
 			Banner: bannerf(`Closing connections of user "%s", reason: %s...`, arg(0), arg(1)),
 		},
 	}

@@ -10,8 +10,8 @@ import (
 )
 
 func TestListAndCloseConnections(t *testing.T) {
-	n := managementtest.Burrow()
-	n.Form()
+	n := managementtest.SampleNode()
+	n.Bootstrap()
 	rows := n.Do(t, "list_connections").Rows
 	if len(rows) != len(n.Open) || rows[0]["user"] == nil {
 		t.Fatalf("got %v", rows)

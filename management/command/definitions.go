@@ -26,9 +26,9 @@ func definitionCommands() []Command {
 				"the file. It contains the passwords in the URIs of links. <path> is a file, or - for standard output.\n" +
 				"The export always covers all vhosts, even with --vhost. To export one vhost, use GET /api/definitions/VHOST of the HTTP API.",
 			Examples: []string{"export_definitions definitions.json", "export_definitions - > definitions.json"},
-			Takes:    Count{1, 1}, WritesFile: true,
+			NumArgs:  Count{1, 1}, WritesFile: true,
 			Options: []Option{formatOption()},
-			Do:      newAction((*task).exportDefinitions), Sends: &Count{}, WithoutMajority: true,
+			Do:      newAction((*task).exportDefinitions), NumSentArgs: &Count{}, WithoutMajority: true,
 			Banner: bannerf(`Exporting definitions in JSON to a file at "%s" ...`, arg(0)),
 			Local:  exportFile,
 		},
@@ -38,22 +38,22 @@ func definitionCommands() []Command {
 			Details: "Without <path>, or with -, the definitions are read from standard input. Entries that do not name a vhost are imported into " +
 				"the vhost given by --vhost.",
 			Examples: []string{"import_definitions definitions.json", "import_definitions --dry-run definitions.json"},
-			Takes:    Count{0, 1},
+			NumArgs:  Count{0, 1},
 			Options: []Option{
 				{Name: "dry-run", Default: false, Help: "Show the planned changes without applying them"},
 				{Name: "no-links", Default: false, Help: "Skip shovels and federation upstreams, which start consuming at once"}, formatOption(),
 			},
-			Do: newAction((*task).importDefinitions), Sends: &Count{1, 1},
-			Lasting: true,
-			Banner:  importBanner,
-			Local:   importFile,
+			Do: newAction((*task).importDefinitions), NumSentArgs: &Count{1, 1},
+			LongRunning: true,
+			Banner:      importBanner,
+			Local:       importFile,
 		},
 		{
 			Name: "hash_password", Group: GroupUsers, Args: "[<password>]",
 			Help:     "Hash a password for a definitions file",
 			Details:  "Without <password>, the password is read from standard input. This command needs no running node.",
 			Examples: []string{"hash_password < password.txt", "hash_password --hashing-algorithm sha512 s3cret"},
-			Takes:    Count{0, 1}, Password: 1,
+			NumArgs:  Count{0, 1}, Password: 1,
 			Options: []Option{{Name: "hashing-algorithm", Value: "sha256|sha512|pbkdf2_sha256|md5", Help: "Hash algorithm (default sha256)"}},
 			Local:   hashPassword,
 		},
@@ -82,7 +82,7 @@ func importBanner(l *Line) string {
 // exportFile writes the cluster's definitions to a file. It contains password hashes, so only its owner can
 // read it.
 func exportFile(ctx context.Context, l *Line) error {
-	if l.Typed["vhost"] { // scripts rely on the complete export
+	if l.Explicit["vhost"] { // scripts rely on the complete export
 		l.warn("--vhost has no effect, as in rabbitmqctl. The export has all vhosts and users. "+
 			"To export one vhost, use GET /api/definitions/%s of the HTTP API.", url.PathEscape(l.vhost()))
 	}
@@ -135,7 +135,7 @@ func importFile(ctx context.Context, l *Line) error {
 	case l.Switch("dry-run"):
 		l.Print.Message(reply.Message)
 	case reply.Message != "":
-		l.Print.Say("%s", reply.Message)
+		l.Print.Summaryf("%s", reply.Message)
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func hashPassword(_ context.Context, l *Line) error {
 }
 
 func (t *task) exportDefinitions(ctx context.Context) (api.Reply, error) {
-	d := definitions.Of(t.view.Whole())
+	d := definitions.Export(t.view.Unfiltered())
 	st, err := t.status.Status(ctx, 0)
 	if err != nil {
 		return api.Reply{}, err
@@ -174,7 +174,7 @@ func (t *task) importDefinitions(ctx context.Context) (api.Reply, error) {
 		return api.Reply{}, err
 	}
 	if noLinks {
-		p.LeftOut = append(p.LeftOut, p.HeldLinks...)
+		p.Skipped = append(p.Skipped, p.SkippedLinks...)
 	}
 	return t.applyPlan(ctx, p)
 }
@@ -182,14 +182,14 @@ func (t *task) importDefinitions(ctx context.Context) (api.Reply, error) {
 // applyPlan applies a plan, or with --dry-run lists its changes.
 func (t *task) applyPlan(ctx context.Context, p *definitions.Plan) (api.Reply, error) {
 	var out []string
-	for _, skipped := range p.LeftOut {
+	for _, skipped := range p.Skipped {
 		out = append(out, "Skipped: "+skipped)
 	}
 	if t.Options["dry-run"] != "" {
 		out = append(out, p.Changes()...)
 		return api.Reply{Message: strings.Join(append(out, "Nothing was changed."), "\n")}, nil
 	}
-	if err := p.CarryOut(ctx, t.operator.Name); err != nil {
+	if err := p.Apply(ctx, t.operator.Name); err != nil {
 		return api.Reply{}, err
 	}
 	for _, what := range p.NewLinks() {

@@ -12,7 +12,7 @@ import (
 
 func TestListTopology(t *testing.T) {
 	n := &managementtest.Node{}
-	n.Form()
+	n.Bootstrap()
 	n.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
 	n.Apply(meta.Bind{Binding: meta.Binding{VHost: "/", Source: "amq.topic", Destination: "q", Key: "k"}})
 	n.Apply(meta.Bind{Binding: meta.Binding{VHost: "/", Source: "amq.topic", Destination: "amq.fanout", ToExchange: true}})

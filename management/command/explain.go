@@ -42,7 +42,7 @@ func explainCommands() []Command {
 			Name: "trace_route", Group: GroupDiagnostics, Args: "<exchange> <routing-key>",
 			Help:     "Show how a message would be routed, without publishing it",
 			Examples: []string{`trace_route --headers '{"region": "eu"}' orders new.order`},
-			Takes:    Count{2, 2},
+			NumArgs:  Count{2, 2},
 			Options:  []Option{{Name: "headers", Value: "<json>", Help: "Message headers, as a JSON object"}},
 			Do:       newAction(explainTask.traceRoute, vhostExists),
 			Columns: []Term{
@@ -60,7 +60,7 @@ func explainCommands() []Command {
 			Help:     "Show a user's permissions on a queue or exchange",
 			Details:  "<name> is the name of the queue or exchange. With <routing-key>, topic permissions are checked too.",
 			Examples: []string{"explain_access app orders"},
-			Takes:    Count{2, 3},
+			NumArgs:  Count{2, 3},
 			Do:       newAction(explainTask.explainAccess, vhostExists),
 			Columns: []Term{
 				{"does", "Permission: configure, write or read; write-key and read-key are the topic permissions"},
@@ -73,7 +73,7 @@ func explainCommands() []Command {
 			Name: "preview_policy", Group: GroupPolicies, Args: "<name> <pattern> <definition>",
 			Help:     "Show the changes that set_policy would make, without applying them",
 			Examples: []string{`preview_policy lengths '^logs\.' '{"max-length": 100000}'`},
-			Takes:    Count{3, 3},
+			NumArgs:  Count{3, 3},
 			Options:  policyOptions(),
 			Do:       newAction(explainTask.previewPolicy),
 			Columns: []Term{
@@ -114,7 +114,7 @@ func historyCommands() []Command {
 			Name: "why", Group: GroupDiagnostics, Args: "[<username>]",
 			Help:     "List refused logins and operations with the reason, newest first",
 			Examples: []string{"why app"},
-			Takes:    Count{0, 1},
+			NumArgs:  Count{0, 1},
 			Do:       newAction(explainTask.listRefusals),
 			Columns: []Term{
 				{"time", "Time of the latest refusal, in UTC"},
@@ -168,7 +168,7 @@ func (t explainTask) previewPolicy(context.Context) (r api.Reply, err error) {
 	if err := t.metadata.CheckChange(op); err != nil {
 		return r, err
 	}
-	changes, err := PreviewPolicy(t.view.Whole(), op)
+	changes, err := PreviewPolicy(t.view.Unfiltered(), op)
 	for _, c := range changes {
 		row := api.Row{"type": c.Type, "name": c.Name, "policy_before": c.Before, "policy_after": c.After}
 		if len(c.Arguments) == 0 {

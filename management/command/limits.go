@@ -19,29 +19,29 @@ func vhostLimitCommands() []Command {
 	return []Command{
 		{
 			Name: "set_vhost_limits", Group: GroupPolicies, Args: "<definition>",
-			Help:     "Replace a vhost's connection and queue limits",
-			Details:  "<definition> is a JSON object with the keys max-connections and max-queues. A negative value means no limit.",
-			Examples: []string{`set_vhost_limits --vhost shop '{"max-connections": 256, "max-queues": 1024}'`},
-			Takes:    Count{1, 1},
-			For:      VHostAdministrators,
-			Do:       newAction((*task).setVHostLimits, vhostExists),
-			Banner:   bannerf(`Setting vhost limits to "%s" for vhost "%s" ...`, arg(0), vhostName),
+			Help:      "Replace a vhost's connection and queue limits",
+			Details:   "<definition> is a JSON object with the keys max-connections and max-queues. A negative value means no limit.",
+			Examples:  []string{`set_vhost_limits --vhost shop '{"max-connections": 256, "max-queues": 1024}'`},
+			NumArgs:   Count{1, 1},
+			AllowedTo: VHostAdministrators,
+			Do:        newAction((*task).setVHostLimits, vhostExists),
+			Banner:    bannerf(`Setting vhost limits to "%s" for vhost "%s" ...`, arg(0), vhostName),
 		},
 		{
 			Name: "clear_vhost_limits", Group: GroupPolicies,
-			Help:   "Remove all limits of a vhost",
-			For:    VHostAdministrators,
-			Do:     newAction((*task).clearVHostLimits, vhostExists),
-			Banner: bannerf(`Clearing vhost "%s" limits ...`, vhostName),
+			Help:      "Remove all limits of a vhost",
+			AllowedTo: VHostAdministrators,
+			Do:        newAction((*task).clearVHostLimits, vhostExists),
+			Banner:    bannerf(`Clearing vhost "%s" limits ...`, vhostName),
 		},
 		{
 			Name: "list_vhost_limits", Group: GroupPolicies,
-			Help:    "List the limits of a vhost",
-			Details: "Without --global, the output is one JSON object instead of a table.",
-			Options: []Option{{Name: "global", Default: false, Help: "List the limits of all vhosts"}},
-			For:     VHostUsers,
-			Do:      newAction((*task).listVHostLimits),
-			Columns: []Term{{"vhost", "Vhost name"}, {"limits", "Limits, as a JSON object"}},
+			Help:      "List the limits of a vhost",
+			Details:   "Without --global, the output is one JSON object instead of a table.",
+			Options:   []Option{{Name: "global", Default: false, Help: "List the limits of all vhosts"}},
+			AllowedTo: VHostUsers,
+			Do:        newAction((*task).listVHostLimits),
+			Columns:   []Term{{"vhost", "Vhost name"}, {"limits", "Limits, as a JSON object"}},
 			Banner: func(l *Line) string {
 				if l.option("global") == "true" {
 					return "Listing limits for all vhosts ..."
@@ -61,7 +61,7 @@ func userLimitCommands() []Command {
 			Details: "<definition> is a JSON object with the keys max-connections and max-channels. A negative value means no limit. Omitted limits " +
 				"keep their values.",
 			Examples: []string{`set_user_limits app '{"max-connections": 20}'`},
-			Takes:    Count{2, 2},
+			NumArgs:  Count{2, 2},
 			Do:       newAction((*task).setUserLimits, userExists),
 			Banner:   bannerf(`Setting user limits to "%s" for user "%s" ...`, arg(1), arg(0)),
 		},
@@ -70,7 +70,7 @@ func userLimitCommands() []Command {
 			Help:     "Remove one or all limits of a user",
 			Details:  "<limit> is max-connections, max-channels or all.",
 			Examples: []string{"clear_user_limits app max-connections"},
-			Takes:    Count{2, 2},
+			NumArgs:  Count{2, 2},
 			Do:       newAction((*task).clearUserLimits, userExists),
 			Banner: func(l *Line) string {
 				if l.Args[1] == "all" {
@@ -97,7 +97,7 @@ func userLimitCommands() []Command {
 				}
 				return "Listing limits for all users ..."
 			},
-			Local: func(ctx context.Context, l *Line) error { return showLimits(ctx, l, l.Typed["user"], "{}") },
+			Local: func(ctx context.Context, l *Line) error { return showLimits(ctx, l, l.Explicit["user"], "{}") },
 		},
 	}
 }
@@ -112,7 +112,7 @@ func showLimits(ctx context.Context, l *Line, single bool, none string) error {
 	case reply.Message != "":
 		l.Print.Message(reply.Message)
 	case single:
-		l.Print.Show(output.Answer{Text: none + "\n", Columns: Names(l.Command.Columns)})
+		l.Print.Show(output.Result{Text: none + "\n", Columns: Names(l.Command.Columns)})
 	default:
 		l.ShowRows(reply.Rows)
 	}

@@ -16,16 +16,16 @@ import (
 
 // Line is a parsed and validated command line.
 type Line struct {
-	Program string // how the program was called, such as "warren ctl"
-	Command *Command
-	Args    []string
-	Options map[string]string // all options, including defaults
-	Typed   map[string]bool   // the options that the operator gave
-	Nodes   client.Nodes      // the target node and credentials
-	In      io.Reader
-	Out     io.Writer         // used only by Run: commands use Print
-	Print   *output.Printer   // set by Run
-	Warn    func(text string) // writes a warning outside of the output; may be nil
+	Program  string // how the program was called, such as "warren ctl"
+	Command  *Command
+	Args     []string
+	Options  map[string]string // all options, including defaults
+	Explicit map[string]bool   // the options that the operator gave
+	Nodes    client.Nodes      // the target node and credentials
+	In       io.Reader
+	Out      io.Writer         // used only by Run: commands use Print
+	Print    *output.Printer   // set by Run
+	Warn     func(text string) // writes a warning outside of the output; may be nil
 }
 
 // Run executes the command. An error is a client.Error if it has its own exit code.
@@ -83,7 +83,7 @@ func plural(n uint64, noun string) string {
 
 func (l *Line) execute(ctx context.Context) error {
 	if l.Command.Banner != nil {
-		l.Print.Remark("%s", l.Command.Banner(l))
+		l.Print.Infof("%s", l.Command.Banner(l))
 	}
 	if err := l.checkNode(ctx); err != nil {
 		return err
@@ -101,7 +101,7 @@ func (l *Line) execute(ctx context.Context) error {
 		l.Print.Message(reply.Message)
 	}
 	if l.Command.Done != nil {
-		l.Print.Remark("%s", l.Command.Done(l))
+		l.Print.Infof("%s", l.Command.Done(l))
 	}
 	return nil
 }
@@ -109,10 +109,10 @@ func (l *Line) execute(ctx context.Context) error {
 // checkNode rejects a node-scoped command if -n rabbit@HOST, which always resolves to the local node, names
 // another member. If the node does not respond, the command itself reports that.
 func (l *Line) checkNode(ctx context.Context) error {
-	if !l.Command.OfNode || !strings.HasPrefix(l.Nodes.Wanted, "rabbit@") {
+	if !l.Command.NodeScoped || !strings.HasPrefix(l.Nodes.Wanted, "rabbit@") {
 		return nil
 	}
-	if s, err := l.Look(ctx); err == nil {
+	if s, err := l.FetchNodeStatus(ctx); err == nil {
 		if m := s.Member(l.Nodes.Wanted); m != nil && m.ID != s.NodeID {
 			return client.Fail(api.ExitUnavailable, "%s is not the local node, which is %s. Run the command on that node's machine, "+
 				"or use --node HOST:15672 with --user and --password", m.Name, s.Node)
@@ -127,16 +127,16 @@ func (l *Line) ShowRows(rows []api.Row) {
 	if l.Command.TakesColumns() {
 		columns = l.Args
 	}
-	l.Print.Show(output.Answer{Columns: columns, Rows: rows})
+	l.Print.Show(output.Result{Columns: columns, Rows: rows})
 }
 
 // send executes the command's action on the node.
 func (l *Line) send(ctx context.Context) (api.Reply, error) {
 	req := l.request()
-	if end, ok := ctx.Deadline(); ok && l.Command.Lasting {
+	if end, ok := ctx.Deadline(); ok && l.Command.LongRunning {
 		req.Seconds = int(time.Until(end).Seconds())
 	}
-	return l.Ask(ctx, req)
+	return l.Call(ctx, req)
 }
 
 // request builds the request from the arguments and the command-specific options that were given.
@@ -145,7 +145,7 @@ func (l *Line) request() *api.Request {
 	for _, o := range l.Command.Options {
 		_, isSwitch := o.Default.(bool)
 		value := l.option(o.Name)
-		if off := isSwitch && value == "false"; l.Typed[o.Name] && !off {
+		if off := isSwitch && value == "false"; l.Explicit[o.Name] && !off {
 			req.Options[o.Name] = value
 		}
 	}
@@ -153,7 +153,7 @@ func (l *Line) request() *api.Request {
 }
 
 // Call sends an arbitrary request to the node, and warns if the reply is stale.
-func (l *Line) Ask(ctx context.Context, req *api.Request) (api.Reply, error) {
+func (l *Line) Call(ctx context.Context, req *api.Request) (api.Reply, error) {
 	reply, err := l.Nodes.Send(ctx, req)
 	if reply.Stale {
 		l.warn("the node cannot confirm its metadata with a majority of the cluster. This output may be stale.")
@@ -163,7 +163,7 @@ func (l *Line) Ask(ctx context.Context, req *api.Request) (api.Reply, error) {
 
 // List returns the rows of a command in a vhost.
 func (l *Line) List(ctx context.Context, name, vhost string, columns ...string) ([]api.Row, error) {
-	reply, err := l.Ask(ctx, &api.Request{Verb: name, VHost: vhost, Args: columns})
+	reply, err := l.Call(ctx, &api.Request{Verb: name, VHost: vhost, Args: columns})
 	return reply.Rows, err
 }
 

@@ -24,7 +24,7 @@ func linkCommands() []Command {
 			Help:     "List the shovels of all vhosts and nodes",
 			Details:  "To create a shovel, use set_parameter.",
 			Examples: []string{"shovel_status name state backlog last_error"},
-			Takes:    Count{0, -1},
+			NumArgs:  Count{0, -1},
 			Do:       newAction(linkTask.shovelStatus),
 			Columns:  shovelColumns(), Optional: append(shovelEndpointColumns(), linkStatusColumns()...),
 			Banner: bannerf("Listing shovels ..."),
@@ -33,7 +33,7 @@ func linkCommands() []Command {
 			Name: "restart_shovel", Group: GroupLinks, Args: "<name>",
 			Help:     "Make a shovel reconnect",
 			Examples: []string{"restart_shovel --vhost shop orders"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Do:       newAction(linkTask.restartShovel, vhostExists),
 			Banner:   bannerf("Restarting dynamic Shovel %s in virtual host %s", arg(0), vhostName),
 		},
@@ -42,7 +42,7 @@ func linkCommands() []Command {
 			Help:     "Delete a shovel",
 			Details:  "Messages that the destination has not confirmed stay in the source queue.",
 			Examples: []string{"delete_shovel --vhost shop orders"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Do:       newAction(linkTask.deleteShovel, vhostExists),
 			Banner:   bannerf("Deleting shovel %s in vhost %s", arg(0), vhostName),
 		},
@@ -50,7 +50,7 @@ func linkCommands() []Command {
 			Name: "federation_status", Group: GroupLinks, Args: "[<column> ...]",
 			Help:     "List the federation links of all vhosts and nodes",
 			Examples: []string{"federation_status --only-down"},
-			Takes:    Count{0, -1},
+			NumArgs:  Count{0, -1},
 			Options:  []Option{{Name: "only-down", Default: false, Help: "List only the links that have failed"}},
 			Do:       newAction(linkTask.federationStatus),
 			Columns:  federationColumns(),
@@ -62,7 +62,7 @@ func linkCommands() []Command {
 			Help:     "Make a federation link reconnect",
 			Details:  "federation_status shows the IDs.",
 			Examples: []string{"restart_federation_link 5f2c0d9a41be7783"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Do:       newAction(linkTask.restartFederationLink),
 			Banner:   bannerf("Restarting federation link %s", arg(0)),
 		},
@@ -155,7 +155,7 @@ func (t linkTask) deleteShovel(ctx context.Context) (api.Reply, error) {
 }
 
 func (t linkTask) checkShovel() error {
-	if t.view.Whole().Parameter(t.VHost, definitions.ShovelComponent, t.arg(0)) == nil {
+	if t.view.Unfiltered().Parameter(t.VHost, definitions.ShovelComponent, t.arg(0)) == nil {
 		return api.Refused(api.ExitUnavailable, "Shovel with the given name was not found: '%s' in vhost '%s'", t.arg(0), t.VHost)
 	}
 	return nil

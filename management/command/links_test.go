@@ -14,7 +14,7 @@ import (
 func TestAShovelIsSetListedAndDeleted(t *testing.T) {
 	n := &managementtest.Node{}
 	n.AllowLinks()
-	if _, err := n.Ask(t.Context(), "set_parameter", "shovel", "s", `{"src-uri": amqp://u:s3cret@a}`); err == nil || strings.Contains(err.Error(), "s3cret") {
+	if _, err := n.Execute(t.Context(), "set_parameter", "shovel", "s", `{"src-uri": amqp://u:s3cret@a}`); err == nil || strings.Contains(err.Error(), "s3cret") {
 		t.Errorf("invalid JSON: error %v", err)
 	}
 	for _, remove := range [][]string{{"delete_shovel", "s"}, {"clear_parameter", "shovel", "s"}} {
@@ -26,7 +26,7 @@ func TestAShovelIsSetListedAndDeleted(t *testing.T) {
 			t.Errorf("redacted %s", got)
 		}
 		n.Do(t, remove[0], remove[1:]...)
-		if _, err := n.Ask(t.Context(), remove[0], remove[1:]...); err == nil {
+		if _, err := n.Execute(t.Context(), remove[0], remove[1:]...); err == nil {
 			t.Errorf("%s succeeds twice", remove[0])
 		}
 	}

@@ -49,7 +49,7 @@ func messageCommands() []Command {
 			Details: "Position 1 is the head of the queue. The first 64 bytes of the body are shown. Unlike in RabbitMQ, the command works for " +
 				"every queue type.",
 			Examples: []string{"peek orders 1"},
-			Takes:    Count{2, 2},
+			NumArgs:  Count{2, 2},
 			Do:       newAction(messageTask.peek),
 			Columns:  []Term{{"keys", "Name of the field, property or header"}, {"values", "Its value"}},
 			Banner:   bannerf("Peeking at queue %s at position %s ...", arg(0), arg(1)),
@@ -58,9 +58,9 @@ func messageCommands() []Command {
 			Name: "list_messages", Group: GroupMessages, Args: "<queue>",
 			Help:     "List or search messages without removing them from their queue",
 			Examples: []string{"list_messages --order newest --search acme orders"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Options: []Option{
-				{Name: "from", Whole: true, Value: "<position>", Help: "Start at this value of the position column"},
+				{Name: "from", Integer: true, Value: "<position>", Help: "Start at this value of the position column"},
 				{Name: "order", Value: "oldest|newest", Help: "List the oldest or the newest messages first (default oldest)"},
 				{Name: "count", Default: listCountDefault, Value: "<n>", Help: "List at most n messages, up to 500 (default 50)"},
 				{Name: "search", Value: "<text>", Help: "List only messages with this text in the routing key, properties or body"},
@@ -206,14 +206,14 @@ func tailCommands() []Command {
 			"The command consumes nothing, and runs until Ctrl-C, --count or --timeout (default 24 hours). " +
 			"It reports skipped messages and unobserved nodes on standard error.",
 		Examples: []string{"tail orders", "tail --exchange events --routing-key 'order.#' --search acme --count 10"},
-		Takes:    Count{0, 1},
+		NumArgs:  Count{0, 1},
 		Options: []Option{
 			{Name: "exchange", Value: "<exchange>", Help: "Tail this exchange instead of a queue"},
 			{Name: "routing-key", Value: "<pattern>", Help: "Print only routing keys that match this topic pattern"},
 			{Name: "search", Value: "<text>", Help: "Print only messages with this text in the routing key, properties or first 8 KiB of the body"},
 			{Name: "count", Default: listCountDefault, Value: "<n>", Help: "Exit after n messages (default: no limit)"},
 		},
-		Seconds: 24 * 60 * 60, Reads: true, Form: "json",
+		Seconds: 24 * 60 * 60, ReadOnly: true, Formatter: "json",
 		Do: newAction(tailTask.poll), Local: followTail,
 	}}
 }
@@ -238,7 +238,7 @@ func (t tailTask) poll(ctx context.Context) (r api.Reply, err error) {
 
 func followTail(ctx context.Context, l *Line) error {
 	f := tail.Follower{Print: l.Print, Warn: l.warn, JSON: l.formatter() == "json"}
-	if l.Typed["count"] { // its default is that of list_messages
+	if l.Explicit["count"] { // its default is that of list_messages
 		if f.Count, _ = strconv.Atoi(l.option("count")); f.Count < 1 { // the flag is a number
 			return client.Fail(api.ExitUsage, "--count must be 1 or more")
 		}
@@ -255,7 +255,7 @@ func followTail(ctx context.Context, l *Line) error {
 		return reply.Tail, err
 	}
 	f.Banner = "Tailing queue " + arg(0)(l)
-	if l.Typed["exchange"] {
+	if l.Explicit["exchange"] {
 		f.Banner = "Tailing exchange " + l.option("exchange")
 	}
 	f.Banner += " in vhost " + l.vhost() + " ... Press Ctrl-C to stop."

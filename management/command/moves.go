@@ -31,7 +31,7 @@ func moveCommands() []Command {
 				"--positions or --search.\n" +
 				"The command waits up to 15 seconds. A longer move continues in the background: see list_moves and cancel_move.",
 			Examples: []string{"move_messages --to-origin orders.dead", "move_messages --to-queue parked --search acme --rate 100 orders"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Options: []Option{
 				{Name: "to-origin", Default: false, Help: "Return each dead letter to the queue that dead-lettered it"},
 				{Name: "to-queue", Value: "<queue>", Help: "Move the messages to this queue"},
@@ -41,7 +41,7 @@ func moveCommands() []Command {
 				{Name: "copy", Default: false, Help: "Keep the originals in the source queue"},
 				{Name: "positions", Value: "<n>,...", Help: "Select messages by the position column of list_messages"},
 				{Name: "search", Value: "<text>", Help: "Select messages with this text in the routing key, properties or body"},
-				{Name: "rate", Whole: true, Value: "<n>", Help: "Move at most n messages per second"},
+				{Name: "rate", Integer: true, Value: "<n>", Help: "Move at most n messages per second"},
 				{Name: "no-wait", Default: false, Help: "Return as soon as the move has started"},
 			},
 			Do:     newAction(messageTask.moveMessages),
@@ -70,7 +70,7 @@ func moveCommands() []Command {
 			Help:     "Cancel a running move_messages operation",
 			Details:  "Messages that have not been moved remain in the source queue. list_moves shows the IDs.",
 			Examples: []string{`cancel_move "$MOVE_ID"`},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Do:       newAction(messageTask.cancelMove), WithoutMajority: true,
 			Banner: bannerf("Cancelling move %s ...", arg(0)),
 		},

@@ -52,8 +52,8 @@ func nodeCommands() []Command {
 			Help:     "Set the node's log level until the next restart",
 			Details:  "<level> is debug, info, warning, error or none. RabbitMQ's other levels are mapped to the nearest of these.",
 			Examples: []string{"set_log_level debug"},
-			Takes:    Count{1, 1}, OfNode: true,
-			Do: newAction(nodeTask.setLogLevel), Alone: true,
+			NumArgs:  Count{1, 1}, NodeScoped: true,
+			Do: newAction(nodeTask.setLogLevel), WithoutMetadata: true,
 			Banner: bannerf(`Setting log level to "%s" ...`, arg(0)),
 		},
 		{
@@ -61,22 +61,22 @@ func nodeCommands() []Command {
 			Help: "Reload the node's TLS certificates, keys and CAs",
 			Details: "A node also detects changed files within 30 seconds. Open connections are not affected. If the new files are invalid, the " +
 				"node keeps using the previous ones.",
-			OfNode: true,
-			Do:     newAction(nodeTask.reloadTLS), Alone: true,
+			NodeScoped: true,
+			Do:         newAction(nodeTask.reloadTLS), WithoutMetadata: true,
 			Banner: bannerf("Reloading certificates on %s ...", nodeName),
 		},
 		{
 			Name: "force_gc", Group: GroupNode,
-			Help:   "Run garbage collection and return free memory to the system",
-			OfNode: true,
-			Do:     newAction(nodeTask.collectGarbage), Reads: true, Alone: true,
+			Help:       "Run garbage collection and return free memory to the system",
+			NodeScoped: true,
+			Do:         newAction(nodeTask.collectGarbage), ReadOnly: true, WithoutMetadata: true,
 			Banner: bannerf("Collecting garbage on %s ...", nodeName),
 		},
 		{
 			Name: "environment", Group: GroupDiagnostics,
 			Help:    "Show the node's effective configuration",
 			Details: "The output has the format of a configuration file. Secrets are left out.",
-			Do:      newAction(nodeTask.environment), Reads: true,
+			Do:      newAction(nodeTask.environment), ReadOnly: true,
 			Banner: bannerf("Application environment of %s ...", nodeName),
 			Local:  environment,
 		},
@@ -85,10 +85,10 @@ func nodeCommands() []Command {
 			Help: "Print a full report for troubleshooting",
 			Details: "The report has the status, the configuration, connections, channels, and each vhost's queues, exchanges, bindings, " +
 				"permissions, policies and parameters.",
-			Examples: []string{"report > report.txt"},
-			Form:     "report",
-			Banner:   bannerf("Reporting server status of %s ...", nodeName),
-			Local:    report,
+			Examples:  []string{"report > report.txt"},
+			Formatter: "report",
+			Banner:    bannerf("Reporting server status of %s ...", nodeName),
+			Local:     report,
 		},
 	}
 }
@@ -102,7 +102,7 @@ func thresholdCommands() []Command {
 			Details: "Publishers are blocked while the node uses more memory than the limit. <fraction> is a share of the available memory, from 0 " +
 				"to 1.",
 			Examples: []string{"set_vm_memory_high_watermark 0.6", "set_vm_memory_high_watermark absolute 2GiB"},
-			Takes:    Count{1, 2}, OfNode: true,
+			NumArgs:  Count{1, 2}, NodeScoped: true,
 			Do: newAction(nodeTask.setMemory), WithoutMajority: true,
 			Banner: bannerf("Setting memory threshold on %s to %s ...", nodeName, func(l *Line) string { return strings.Join(l.Args, " ") }),
 		},
@@ -111,7 +111,7 @@ func thresholdCommands() []Command {
 			Help:     "Set the minimum free disk space of the node until it restarts",
 			Details:  "Publishers are blocked while free disk space is below <size>.",
 			Examples: []string{"set_disk_free_limit 5GB"},
-			Takes:    Count{1, 1}, OfNode: true,
+			NumArgs:  Count{1, 1}, NodeScoped: true,
 			Do: newAction(nodeTask.setDiskFree), WithoutMajority: true,
 			Banner: bannerf("Setting disk free limit on %s to %s bytes ...", nodeName, arg(0)),
 		},
@@ -184,7 +184,7 @@ func environment(ctx context.Context, l *Line) error {
 		all[output.Cell(r["key"])] = r["value"]
 		fmt.Fprintln(&text, api.Setting{Key: output.Cell(r["key"]), Value: output.Cell(r["value"])})
 	}
-	l.Print.Show(output.Answer{Text: text.String(), JSON: all, Columns: []string{"key", "value"}, Rows: reply.Rows})
+	l.Print.Show(output.Result{Text: text.String(), JSON: all, Columns: []string{"key", "value"}, Rows: reply.Rows})
 	return nil
 }
 

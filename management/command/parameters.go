@@ -21,15 +21,15 @@ func parameterCommands() []Command {
 				`set_parameter shovel orders '{"src-uri": "amqp://", "src-queue": "old", "dest-uri": "amqp://", "dest-queue": "new"}'`,
 				`set_parameter vhost-limits limits '{"max-queues": 1024}'`,
 			},
-			Takes:  Count{3, 3},
-			Do:     newAction((*task).setParameter, vhostExists),
-			Banner: bannerf(`Setting runtime parameter "%s" for component "%s" to "%s" in vhost "%s" ...`, arg(1), arg(0), bannerValue, vhostName),
+			NumArgs: Count{3, 3},
+			Do:      newAction((*task).setParameter, vhostExists),
+			Banner:  bannerf(`Setting runtime parameter "%s" for component "%s" to "%s" in vhost "%s" ...`, arg(1), arg(0), bannerValue, vhostName),
 		},
 		{
 			Name: "clear_parameter", Group: GroupPolicies, Args: "<component> <name>",
 			Help:     "Delete a runtime parameter in a vhost",
 			Examples: []string{"clear_parameter vhost-limits limits"},
-			Takes:    Count{2, 2},
+			NumArgs:  Count{2, 2},
 			Do:       newAction((*task).clearParameter, vhostExists),
 			Banner:   bannerf(`Clearing runtime parameter "%s" for component "%s" on vhost "%s" ...`, arg(1), arg(0), vhostName),
 		},
@@ -45,7 +45,7 @@ func parameterCommands() []Command {
 			Name: "set_global_parameter", Group: GroupPolicies, Args: "<name> <value>",
 			Help:     "Set a cluster-wide parameter to a JSON value",
 			Examples: []string{`set_global_parameter owner '{"team": "platform"}'`},
-			Takes:    Count{2, 2},
+			NumArgs:  Count{2, 2},
 			Do:       newAction((*task).setGlobalParameter),
 			Banner:   bannerf(`Setting global runtime parameter "%s" to "%s" ...`, arg(0), arg(1)),
 		},
@@ -53,7 +53,7 @@ func parameterCommands() []Command {
 			Name: "clear_global_parameter", Group: GroupPolicies, Args: "<name>",
 			Help:     "Delete a cluster-wide parameter",
 			Examples: []string{"clear_global_parameter owner"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Do:       newAction((*task).clearGlobalParameter),
 			Banner:   bannerf(`Clearing global runtime parameter "%s" ...`, arg(0)),
 		},
@@ -127,7 +127,7 @@ func (t *task) setParameter(ctx context.Context) (api.Reply, error) {
 }
 
 func (t *task) clearParameter(ctx context.Context) (api.Reply, error) {
-	if definitions.IsLink(t.arg(0)) && t.view.Whole().Parameter(t.VHost, t.arg(0), t.arg(1)) != nil {
+	if definitions.IsLink(t.arg(0)) && t.view.Unfiltered().Parameter(t.VHost, t.arg(0), t.arg(1)) != nil {
 		return t.change(ctx, meta.ParameterClear{VHost: t.VHost, Component: t.arg(0), Name: t.arg(1)})
 	}
 	if t.arg(0) != definitions.LimitsComponent || t.arg(1) != definitions.LimitsName {
@@ -140,7 +140,7 @@ func (t *task) listParameters(context.Context) (r api.Reply, err error) {
 	if text, ok := t.view.Setting(meta.VHostLimits(t.VHost)); ok {
 		r.Rows = append(r.Rows, api.Row{"component": definitions.LimitsComponent, "name": definitions.LimitsName, "value": text})
 	}
-	for _, p := range definitions.Links(t.view.Whole(), t.VHost) {
+	for _, p := range definitions.Links(t.view.Unfiltered(), t.VHost) {
 		row := api.Row{"component": p.Component, "name": p.Name, "value": p.Value}
 		if t.Options["redact"] != "" {
 			row["value"] = redacted

@@ -13,7 +13,7 @@ import (
 
 func TestSetAndListPolicies(t *testing.T) {
 	n := &managementtest.Node{}
-	n.Form()
+	n.Bootstrap()
 	n.Do(t, "set_policy", "a", "^q", `{"max-length":10,"dead-letter-exchange":"x"}`, "--priority=3", "--apply-to=queues")
 	n.Do(t, "set_policy", "b", "^q", `{"max-length":5}`)
 	n.Do(t, "set_operator_policy", "o", "^q", `{"max-length":4}`)
@@ -48,7 +48,7 @@ func TestSetAndListPolicies(t *testing.T) {
 	n.Do(t, "clear_operator_policy", "o")
 	n.Do(t, "delete_queue", "q", "--if-empty=true")
 	n.Do(t, "purge_queue", "q")
-	if want := []string{"warren-ctl deletes qtrue", "purge q"}; !slices.Equal(n.Deeds, want) {
-		t.Errorf("calls = %q, want %q", n.Deeds, want)
+	if want := []string{"warren-ctl deletes qtrue", "purge q"}; !slices.Equal(n.Calls, want) {
+		t.Errorf("calls = %q, want %q", n.Calls, want)
 	}
 }

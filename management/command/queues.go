@@ -50,28 +50,28 @@ func queueListCommands() []Command {
 			Help:     "List the queues of a vhost",
 			Details:  "If several of --online, --offline and --local are given, queues that match any of them are listed.",
 			Examples: []string{"list_queues", "list_queues --vhost shop name messages_ready consumers", "list_queues --formatter json name leader"},
-			Takes:    Count{0, -1},
+			NumArgs:  Count{0, -1},
 			Options: []Option{
 				{Name: "online", Default: false, Help: "List queues whose leader responds"},
 				{Name: "offline", Default: false, Help: "List queues whose leader does not respond"},
 				{Name: "local", Default: false, Help: "List queues led by this node"},
 			},
-			For:      VHostUsers,
-			Do:       newAction(queueTask.listQueues),
-			Columns:  []Term{{"name", "Queue name"}, {"messages", "Ready and unacknowledged messages"}},
-			Optional: queueColumns(),
+			AllowedTo: VHostUsers,
+			Do:        newAction(queueTask.listQueues),
+			Columns:   []Term{{"name", "Queue name"}, {"messages", "Ready and unacknowledged messages"}},
+			Optional:  queueColumns(),
 			Empty: []string{"disk_reads", "disk_writes", "owner_pid", "exclusive_consumer_pid", "exclusive_consumer_tag",
 				"slave_pids", "synchronised_slave_pids", "mirror_pids", "synchronised_mirror_pids"},
 			Banner: bannerf("Listing queues for vhost %s ...", vhostName),
 		},
 		{
 			Name: "list_removals", Group: GroupQueues, Args: "[<queue>]",
-			Help:     "Show how many messages have left each queue, and why",
-			Details:  "Without <queue>, all queues of the vhost are listed.",
-			Examples: []string{"list_removals orders"},
-			Takes:    Count{0, 1},
-			For:      VHostUsers,
-			Do:       newAction(queueTask.listRemovals, vhostExists),
+			Help:      "Show how many messages have left each queue, and why",
+			Details:   "Without <queue>, all queues of the vhost are listed.",
+			Examples:  []string{"list_removals orders"},
+			NumArgs:   Count{0, 1},
+			AllowedTo: VHostUsers,
+			Do:        newAction(queueTask.listRemovals, vhostExists),
 			Columns: []Term{
 				{"name", "Queue name"},
 				{"enqueued", "Messages that have entered the queue"},
@@ -85,7 +85,7 @@ func queueListCommands() []Command {
 			Name: "list_unresponsive_queues", Group: GroupQueues, Args: "[<column> ...]",
 			Help:     "List queues whose leader is missing or does not respond",
 			Examples: []string{"list_unresponsive_queues --queue-timeout 5 name pid"},
-			Takes:    Count{0, -1},
+			NumArgs:  Count{0, -1},
 			Options: []Option{
 				{Name: "local", Default: false, Help: "Check only queues with a replica on this node"},
 				{Name: "queue-timeout", Value: "<seconds>", Help: "Time to wait for each leader, from 1 to 20 (default 15)"},
@@ -133,7 +133,7 @@ func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
 	}
 	for q := range t.view.EachQueue(t.VHost) {
 		row := queueRow(q)
-		row["members"], row["online"] = replicas(t.view.Whole(), q, names, alive)
+		row["members"], row["online"] = replicas(t.view.Unfiltered(), q, names, alive)
 		r.Rows = append(r.Rows, row)
 		if !counts {
 			t.fillMissingColumns(row, queueNumericColumns())
@@ -279,7 +279,7 @@ func queueChangeCommands() []Command {
 			Name: "delete_queue", Group: GroupQueues, Args: "<queue>",
 			Help:     "Delete a queue and its messages",
 			Examples: []string{"delete_queue --if-empty orders"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Options: []Option{
 				{Name: "if-empty", Letter: "e", Default: false, Help: "Delete the queue only if it has no messages"},
 				{Name: "if-unused", Letter: "u", Default: false, Help: "Delete the queue only if it has no consumers"},
@@ -292,7 +292,7 @@ func queueChangeCommands() []Command {
 			Help:     "Delete all ready messages in a queue",
 			Details:  "Unacknowledged messages are not affected.",
 			Examples: []string{"purge_queue --vhost shop orders"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Do:       newAction(queueTask.purgeQueue),
 			Banner:   bannerf("Purging queue '%s' in vhost '%s' ...", arg(0), vhostName),
 		},
@@ -301,9 +301,9 @@ func queueChangeCommands() []Command {
 			Help:     "Move a queue to another Raft group while clients use it",
 			Details:  "<group> is a group number, as shown by 'status'. The default is the group with the fewest queues.",
 			Examples: []string{"move_queue orders", "move_queue orders 5"},
-			Takes:    Count{1, 2},
+			NumArgs:  Count{1, 2},
 			Do:       newAction(queueTask.moveQueue),
-			Seconds:  moveQueueSeconds, Lasting: true,
+			Seconds:  moveQueueSeconds, LongRunning: true,
 			Banner: bannerf("Moving queue '%s' in vhost '%s' to another group ...", arg(0), vhostName),
 		},
 	}

@@ -26,9 +26,9 @@ func diagnosisCommands() []Command {
 		Details: "The web UI's overview shows the same findings. Without --vhost, an administrator's command examines all vhosts. On a node's own " +
 			"machine, it also works without a majority.\n" +
 			"The exit status is 0 if all is well, 1 if the worst finding is a warning, and 2 if it is critical.",
-		Examples: []string{"doctor", "doctor --vhost billing --formatter json"},
-		For:      VHostUsers,
-		Do:       newAction(doctorTask.examine), Reads: true,
+		Examples:  []string{"doctor", "doctor --vhost billing --formatter json"},
+		AllowedTo: VHostUsers,
+		Do:        newAction(doctorTask.examine), ReadOnly: true,
 		Local: doctor,
 	}}
 }
@@ -58,10 +58,10 @@ func (t doctorTask) examine(ctx context.Context) (api.Reply, error) {
 
 func doctor(ctx context.Context, l *Line) error {
 	req := &api.Request{Verb: l.Command.Name}
-	if l.Typed["vhost"] {
+	if l.Explicit["vhost"] {
 		req.VHost = l.vhost()
 	}
-	reply, err := l.Ask(ctx, req)
+	reply, err := l.Call(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func doctor(ctx context.Context, l *Line) error {
 	}
 	var text strings.Builder
 	reports[0].Print(&text, output.Printable)
-	result := output.Answer{Text: text.String(), JSON: reply.Rows[0], Columns: []string{"level", "kind", "vhost", "object", "text", "advice", "command"}}
+	result := output.Result{Text: text.String(), JSON: reply.Rows[0], Columns: []string{"level", "kind", "vhost", "object", "text", "advice", "command"}}
 	for _, f := range reports[0].Findings {
 		result.Rows = append(result.Rows, api.Row{
 			"level": string(f.Level), "kind": string(f.Kind), "vhost": f.VHost, "object": f.Object, "text": f.Text, "advice": f.Advice, "command": f.Command,
@@ -143,8 +143,8 @@ func (l *Line) subcommand(name, vhost string) *Line {
 	part.Command = Find(name)
 	part.Args, part.Options = part.Command.ColumnNames(), maps.Clone(l.Options)
 	part.Options["vhost"], part.Options["redact"] = vhost, "true" // reports are shared with others
-	part.Typed = map[string]bool{}
-	maps.Copy(part.Typed, l.Typed)
-	part.Typed["redact"] = true
+	part.Explicit = map[string]bool{}
+	maps.Copy(part.Explicit, l.Explicit)
+	part.Explicit["redact"] = true
 	return &part
 }

@@ -48,13 +48,13 @@ func restoreCommands() []Command {
 				"messages that are still queued there are duplicated.\n" +
 				"A stream keeps its offsets, so it is restored only if it has no other messages.",
 			Examples: []string{"restore all.backup", "restore --dry-run all.backup", "restore --vhost shop all.backup orders invoices"},
-			Takes:    Count{1, argsMax / 2},
+			NumArgs:  Count{1, argsMax / 2},
 			Options: []Option{
 				{Name: "dry-run", Default: false, Help: "Show the planned changes without applying them"},
 				{Name: "links", Default: false, Help: "Also restore shovels and federation upstreams, after the messages"},
 			},
-			Do: newAction((*task).restoreTopology), Sends: &Count{1, argsMax},
-			Seconds: backupSeconds, Lasting: true,
+			Do: newAction((*task).restoreTopology), NumSentArgs: &Count{1, argsMax},
+			Seconds: backupSeconds, LongRunning: true,
 			Local: restoreBackup,
 		},
 	}
@@ -86,7 +86,7 @@ func restoreBackup(ctx context.Context, l *Line) error {
 			return err
 		}
 	}
-	r := restore{line: l, queues: l.Args[1:], all: len(l.Args) == 1 && !l.Typed["vhost"]}
+	r := restore{line: l, queues: l.Args[1:], all: len(l.Args) == 1 && !l.Explicit["vhost"]}
 	r.warnOfDuplicates(ctx, all.Queues)
 	if err := r.sendTopology(ctx, all.Definitions); err != nil {
 		return err
@@ -98,7 +98,7 @@ func restoreBackup(ctx context.Context, l *Line) error {
 				count += all.Queues[i].Messages
 			}
 		}
-		l.Print.Say("%d messages would be restored, except any that were already restored from this backup.", count)
+		l.Print.Summaryf("%d messages would be restored, except any that were already restored from this backup.", count)
 		return r.restoreLinks(ctx, all.Definitions)
 	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
@@ -107,7 +107,7 @@ func restoreBackup(ctx context.Context, l *Line) error {
 	if err := r.sendMessages(ctx, f); err != nil {
 		return err
 	}
-	l.Print.Say("%d messages restored; %d skipped as already restored.", r.entered, r.sent-r.entered)
+	l.Print.Summaryf("%d messages restored; %d skipped as already restored.", r.entered, r.sent-r.entered)
 	r.warnOfGuest(ctx, all.Definitions)
 	if err := r.restoreLinks(ctx, all.Definitions); err != nil {
 		return err
@@ -153,7 +153,7 @@ func (l *Line) awaitStartingNode(ctx context.Context) error {
 		if check(bounded) == nil {
 			return nil
 		}
-		l.Print.Remark("Waiting up to %.0f s for the node to %s ...", timeout.Seconds(), what)
+		l.Print.Infof("Waiting up to %.0f s for the node to %s ...", timeout.Seconds(), what)
 		return Await(bounded, func() error { return check(bounded) })
 	}
 	if err := wait(launchTimeout, "start", l.checkLaunched); err != nil {
@@ -243,25 +243,25 @@ type restore struct {
 }
 
 func (r *restore) wants(q *backup.Queue) bool {
-	return r.all || q.VHost == r.line.vhost() && (len(r.queues) == 0 || q.Keeps.OfClient() && slices.Contains(r.queues, q.Name))
+	return r.all || q.VHost == r.line.vhost() && (len(r.queues) == 0 || q.Kind.IsQueueOrStream() && slices.Contains(r.queues, q.Name))
 }
 
 // warnOfDuplicates warns if queues or streams that are about to get messages already have some. A queue that cannot
 // be counted in time is assumed to be empty, because a warning must not fail or delay a restore.
 func (r *restore) warnOfDuplicates(ctx context.Context, queues []backup.Queue) {
-	targets := map[string]map[string]backup.Keeps{} // by vhost and name
+	targets := map[string]map[string]backup.QueueKind{} // by vhost and name
 	for _, q := range queues {
-		if q.Keeps.OfClient() && r.wants(&q) {
+		if q.Kind.IsQueueOrStream() && r.wants(&q) {
 			if targets[q.VHost] == nil {
-				targets[q.VHost] = map[string]backup.Keeps{}
+				targets[q.VHost] = map[string]backup.QueueKind{}
 			}
-			targets[q.VHost][q.Name] = q.Keeps
+			targets[q.VHost][q.Name] = q.Kind
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, warningTimeout)
 	defer cancel()
 	vhosts, _ := r.line.VHosts(ctx)
-	nonEmpty := map[backup.Keeps]uint64{}
+	nonEmpty := map[backup.QueueKind]uint64{}
 	for _, vhost := range vhosts {
 		if targets[vhost] == nil {
 			continue
@@ -275,11 +275,11 @@ func (r *restore) warnOfDuplicates(ctx context.Context, queues []backup.Queue) {
 			}
 		}
 	}
-	if n := nonEmpty[backup.KeepsOwn]; n > 0 {
+	if n := nonEmpty[backup.KindQueue]; n > 0 {
 		r.line.warn("the cluster already has messages in %s. If the backup was taken from this cluster, "+
 			"restoring it duplicates every message that is still in its queue.", plural(n, "target queue"))
 	}
-	if n := nonEmpty[backup.KeepsStream]; n > 0 {
+	if n := nonEmpty[backup.KindStream]; n > 0 {
 		r.line.warn("the cluster already has messages in %s. Such a stream is skipped, unless its messages were restored from this backup.", plural(n, "target stream"))
 	}
 }
@@ -321,11 +321,11 @@ func (r *restore) restoreLinks(ctx context.Context, file []byte) error {
 	case len(r.conflicts) > 0: // a link could move messages into a stream that must be deleted
 		l.warn("these links of the backup are skipped until all queues and streams are restored: %s.", strings.Join(names, ", "))
 	case l.Switch("dry-run"):
-		l.Print.Say("These links would be activated: %s", strings.Join(names, ", "))
+		l.Print.Summaryf("These links would be activated: %s", strings.Join(names, ", "))
 	default:
-		reply, err := l.Ask(ctx, &api.Request{Verb: "import_definitions", VHost: l.vhost(), Args: []string{string(links)}})
+		reply, err := l.Call(ctx, &api.Request{Verb: "import_definitions", VHost: l.vhost(), Args: []string{string(links)}})
 		if reply.Message != "" {
-			l.Print.Say("%s", reply.Message)
+			l.Print.Summaryf("%s", reply.Message)
 		}
 		return err
 	}
@@ -348,8 +348,8 @@ func (r *restore) sendTopology(ctx context.Context, file []byte) error {
 	}
 	if len(pieces) > 1 && r.line.option("dry-run") != "true" {
 		check := *r.line
-		check.Options, check.Typed = maps.Clone(check.Options), maps.Clone(check.Typed)
-		check.Options["dry-run"], check.Typed["dry-run"] = "true", true
+		check.Options, check.Explicit = maps.Clone(check.Options), maps.Clone(check.Explicit)
+		check.Options["dry-run"], check.Explicit["dry-run"] = "true", true
 		if _, err := r.sendPieces(ctx, check, pieces); err != nil {
 			return err
 		}
@@ -358,7 +358,7 @@ func (r *restore) sendTopology(ctx context.Context, file []byte) error {
 	if err != nil || len(lines) == 0 {
 		return err
 	}
-	r.line.Print.Say("%s", strings.Join(lines, "\n"))
+	r.line.Print.Summaryf("%s", strings.Join(lines, "\n"))
 	return nil
 }
 
@@ -409,7 +409,7 @@ func (r *restore) sendMessages(ctx context.Context, from io.Reader) error {
 			if err != nil {
 				return err
 			}
-			if p = backup.NewPiece(&in.Head, q); !accepted {
+			if p = backup.NewPiece(&in.Header, q); !accepted {
 				q, p = nil, nil
 			}
 		}
@@ -418,7 +418,7 @@ func (r *restore) sendMessages(ctx context.Context, from io.Reader) error {
 			return nil
 		case x.Queue != nil:
 			if q, p = nil, nil; r.wants(x.Queue) {
-				q, p = x.Queue, backup.NewPiece(&in.Head, x.Queue)
+				q, p = x.Queue, backup.NewPiece(&in.Header, x.Queue)
 			}
 		case x.Message != nil && q != nil:
 			p.Add(x.Message)
@@ -470,7 +470,7 @@ func (r *restore) uploadPiece(ctx context.Context, q *backup.Queue, p *backup.Pi
 func (t *task) restoreTopology(ctx context.Context) (r api.Reply, err error) {
 	b := []byte(t.Args[0])
 	if len(t.Args) > 1 {
-		b, err = definitions.Part(b, t.view.Whole(), t.Args[1], t.Args[2:])
+		b, err = definitions.Subset(b, t.view.Unfiltered(), t.Args[1], t.Args[2:])
 	} else if t.view.User(t.operator.Name) != nil {
 		b, err = definitions.WithoutUser(b, t.operator.Name)
 	}
@@ -484,7 +484,7 @@ func (t *task) restoreTopology(ctx context.Context) (r api.Reply, err error) {
 	if len(t.Args) <= 2 || t.Options["dry-run"] != "" {
 		return t.applyPlan(ctx, p)
 	}
-	before, after := definitions.Marks(t.view.Whole(), t.Args[1], t.Args[2:])
+	before, after := definitions.RestoreMarkers(t.view.Unfiltered(), t.Args[1], t.Args[2:])
 	if _, err = t.metadata.AdministerAll(ctx, before); err != nil {
 		return r, err
 	}

@@ -106,7 +106,7 @@ func TestRestoreActivatesLinksOnlyOnRequest(t *testing.T) {
 		writeControlFile(t, dir, srv.URL)
 		err := restoreDefinitions(t.Context(), `{"parameters":[`+a+","+b+`,{"vhost":"b","component":"vhost-limits"}]}`, Line{
 			Nodes: client.Nodes{DataDir: dir}, Out: &hookWriter{}, Warn: func(text string) { warning += text },
-			Options: tt.options, Typed: map[string]bool{"vhost": tt.options["vhost"] != ""},
+			Options: tt.options, Explicit: map[string]bool{"vhost": tt.options["vhost"] != ""},
 		})
 		srv.Close()
 		close(imports)

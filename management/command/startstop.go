@@ -21,9 +21,9 @@ func startupCommands() []Command {
 	return []Command{
 		{
 			Name: "ping", Group: GroupChecks,
-			Help:   "Check that the node's process responds",
-			OfNode: true,
-			Local:  ping,
+			Help:       "Check that the node's process responds",
+			NodeScoped: true,
+			Local:      ping,
 		},
 		{
 			Name: "await_startup", Group: GroupNode,
@@ -39,7 +39,7 @@ func startupCommands() []Command {
 				"A node writes a pid file only if it is started as rabbitmq-server, either in the container image or with RABBITMQ_PID_FILE set. " +
 				"If <pidfile> does not exist, the command still succeeds once the node is ready.",
 			Examples: []string{"wait /var/run/rabbitmq/pid", "wait --pid 1"},
-			Takes:    Count{0, 1},
+			NumArgs:  Count{0, 1},
 			Options:  []Option{{Name: "pid", Letter: "P", Value: "<pid>", Help: "Process ID of the node"}},
 			Local:    wait,
 		},
@@ -47,7 +47,7 @@ func startupCommands() []Command {
 			Name: "await_online_nodes", Group: GroupCluster, Args: "<count>",
 			Help:     "Wait until at least <count> members are up",
 			Examples: []string{"await_online_nodes 3"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Seconds:  startupSeconds,
 			Banner:   bannerf("Will wait for at least %s nodes to join the cluster of %s.", arg(0), nodeName),
 			Local:    awaitNodes,
@@ -57,7 +57,7 @@ func startupCommands() []Command {
 			Help:    "Print the RabbitMQ version that this tool is compatible with",
 			Details: "For Warren's own version, run 'warren version'.",
 			Local: func(_ context.Context, l *Line) error {
-				l.Print.Show(output.Answer{Text: api.RabbitMQVersion + "\n", JSON: api.Row{"result": "ok", "value": api.Row{"version": api.RabbitMQVersion}}})
+				l.Print.Show(output.Result{Text: api.RabbitMQVersion + "\n", JSON: api.Row{"result": "ok", "value": api.Row{"version": api.RabbitMQVersion}}})
 				return nil
 			},
 		},
@@ -148,7 +148,7 @@ func awaitNodes(ctx context.Context, l *Line) error {
 		return client.Fail(api.ExitUsage, "the number of nodes must be a positive integer, not '%s'", l.Args[0])
 	}
 	return Await(ctx, func() error {
-		s, err := l.Look(ctx)
+		s, err := l.FetchNodeStatus(ctx)
 		if err == nil && len(s.Running()) < count {
 			return client.Fail(api.ExitSoftware, "Error: timed out while waiting. Not enough nodes joined %s's cluster: %d of %d are up.", s.Node, len(s.Running()), count)
 		}
@@ -165,9 +165,9 @@ func stopCommands() []Command {
 			Details: "Before it exits, the node transfers leadership of its Raft groups to other nodes. With <pidfile>, the command waits until the process in " +
 				"that file has exited.",
 			Examples: []string{"stop", "--node node2 stop --idempotent"},
-			Takes:    Count{0, 1}, OfNode: true,
+			NumArgs:  Count{0, 1}, NodeScoped: true,
 			Options: []Option{{Name: "idempotent", Default: false, Help: "Succeed if the node is already stopped"}},
-			Do:      newAction(nodeTask.stop), Sends: &Count{}, Alone: true,
+			Do:      newAction(nodeTask.stop), NumSentArgs: &Count{}, WithoutMetadata: true,
 			Seconds: stopSeconds,
 			Banner: func(l *Line) string {
 				if len(l.Args) == 1 {
@@ -179,14 +179,14 @@ func stopCommands() []Command {
 		},
 		{
 			Name: "shutdown", Group: GroupNode,
-			Help:    "Stop a node gracefully and wait until its process exits",
-			Details: "Waiting works only for a node on this machine. For a remote node, add --no-wait.",
-			OfNode:  true,
+			Help:       "Stop a node gracefully and wait until its process exits",
+			Details:    "Waiting works only for a node on this machine. For a remote node, add --no-wait.",
+			NodeScoped: true,
 			Options: []Option{
 				{Name: "wait", Default: false, Help: "Wait until the process exits (default)"},
 				{Name: "no-wait", Default: false, Help: "Return without waiting"},
 			},
-			Do: newAction(nodeTask.stop), Alone: true,
+			Do: newAction(nodeTask.stop), WithoutMetadata: true,
 			Seconds: stopSeconds,
 			Local:   shutdown,
 		},
@@ -195,7 +195,7 @@ func stopCommands() []Command {
 			Help: "Close a node's client connections and refuse new ones",
 			Details: "The node reports itself as not ready until you run start_app or restart it. Unlike in RabbitMQ, it keeps replicating and leading its " +
 				"Raft groups. To prepare a node for maintenance, use 'drain'.",
-			OfNode: true,
+			NodeScoped: true,
 			Do: newAction(func(t nodeTask, ctx context.Context) (api.Reply, error) {
 				return api.Reply{}, t.maintenance.SetAppStopped(ctx, true)
 			}), WithoutMajority: true,
@@ -207,8 +207,8 @@ func stopCommands() []Command {
 		},
 		{
 			Name: "start_app", Group: GroupCompat,
-			Help:   "Undo stop_app and wait until the node is ready",
-			OfNode: true,
+			Help:       "Undo stop_app and wait until the node is ready",
+			NodeScoped: true,
 			Do: newAction(func(t nodeTask, ctx context.Context) (api.Reply, error) {
 				return api.Reply{}, t.maintenance.SetAppStopped(ctx, false)
 			}), WithoutMajority: true,
@@ -268,11 +268,11 @@ func shutdown(ctx context.Context, l *Line) error {
 	if err != nil || pid <= 0 {
 		return client.Fail(api.ExitSoftware, "the node reported an invalid process ID: %s", number)
 	}
-	l.Print.Remark("Shutting down Warren node %s running at PID %d\nWaiting for PID %d to terminate", name, pid, pid)
+	l.Print.Infof("Shutting down Warren node %s running at PID %d\nWaiting for PID %d to terminate", name, pid, pid)
 	if err := awaitExit(ctx, pid); err != nil {
 		return err
 	}
-	l.Print.Remark("Warren node %s running at PID %d successfully shut down", name, pid)
+	l.Print.Infof("Warren node %s running at PID %d successfully shut down", name, pid)
 	return nil
 }
 

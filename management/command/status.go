@@ -57,7 +57,7 @@ func status(ctx context.Context, l *Line) error {
 	if err := output.Status(&text, st); err != nil {
 		return err
 	}
-	l.Print.Show(output.Answer{Text: text.String(), JSON: json.RawMessage(body)})
+	l.Print.Show(output.Result{Text: text.String(), JSON: json.RawMessage(body)})
 	return nil
 }
 
@@ -67,7 +67,7 @@ func (l *Line) fetchStatus(ctx context.Context, queues int) ([]byte, error) {
 	if nodes, err := l.Nodes.Find(); err == nil && nodes[0].Secret == "" && l.Nodes.User == "" {
 		return l.Nodes.Status(ctx, queues)
 	}
-	reply, err := l.Ask(ctx, &api.Request{Verb: "status", VHost: l.vhost(), Options: map[string]string{"queues": strconv.Itoa(queues)}})
+	reply, err := l.Call(ctx, &api.Request{Verb: "status", VHost: l.vhost(), Options: map[string]string{"queues": strconv.Itoa(queues)}})
 	var refused *client.Error
 	if errors.As(err, &refused) && refused.Exit == api.ExitUsage { // a node of an older version has no such command
 		return l.Nodes.Status(ctx, queues)
@@ -82,7 +82,7 @@ func (l *Line) fetchStatus(ctx context.Context, queues int) ([]byte, error) {
 }
 
 // NodeStatus is the status of a node without its queues.
-type Seen struct {
+type NodeStatus struct {
 	api.Status
 	Listeners []Listener `json:"listeners"` // nil without a login
 }
@@ -95,17 +95,17 @@ type Listener struct {
 }
 
 // FetchNodeStatus returns the node's view of the cluster.
-func (l *Line) Look(ctx context.Context) (*Seen, error) {
+func (l *Line) FetchNodeStatus(ctx context.Context) (*NodeStatus, error) {
 	b, err := l.fetchStatus(ctx, 0)
 	if err != nil {
 		return nil, err
 	}
-	s := &Seen{}
+	s := &NodeStatus{}
 	return s, json.Unmarshal(b, s)
 }
 
 // Member returns the named member, or nil. Scripts for RabbitMQ use rabbit@host for warren@host.
-func (s *Seen) Member(name string) *api.Member {
+func (s *NodeStatus) Member(name string) *api.Member {
 	for _, wanted := range []string{name, strings.Replace(name, "rabbit@", "warren@", 1)} {
 		if at := slices.IndexFunc(s.Members, func(m api.Member) bool { return m.Name == wanted }); at >= 0 {
 			return &s.Members[at]
@@ -115,7 +115,7 @@ func (s *Seen) Member(name string) *api.Member {
 }
 
 // Running returns the names of the members that are up.
-func (s *Seen) Running() (names []string) {
+func (s *NodeStatus) Running() (names []string) {
 	for _, m := range s.Members {
 		if m.Alive {
 			names = append(names, m.Name)
@@ -223,7 +223,7 @@ func (t nodeTask) memoryUsage() (reply api.Reply) {
 
 // MemoryOwners fetches the node's memory use by component. The rows have the columns owner, bytes and what.
 func (l *Line) MemoryOwners(ctx context.Context) ([]api.Row, error) {
-	reply, err := l.Ask(ctx, &api.Request{Verb: "status", VHost: l.vhost(), Options: map[string]string{"memory": "true"}})
+	reply, err := l.Call(ctx, &api.Request{Verb: "status", VHost: l.vhost(), Options: map[string]string{"memory": "true"}})
 	if err == nil && (len(reply.Rows) == 0 || reply.Rows[0]["owner"] == nil) {
 		err = client.Fail(api.ExitUnavailable, "the node's version does not support --memory: upgrade it, or use /metrics/memory-breakdown")
 	}
@@ -249,6 +249,6 @@ func printMemory(ctx context.Context, l *Line) error {
 	}
 	fmt.Fprintf(w, "total\t%8.1f\n", total/(1<<20))
 	err = w.Flush()
-	l.Print.Show(output.Answer{Text: text.String(), Columns: []string{"owner", "bytes", "what"}, Rows: rows})
+	l.Print.Show(output.Result{Text: text.String(), Columns: []string{"owner", "bytes", "what"}, Rows: rows})
 	return err
 }

@@ -24,7 +24,7 @@ func streamCommands() []Command {
 			Name: "stream_status", Group: GroupStreams, Args: "<stream>",
 			Help:     "Show the replicas and readers of a stream on each node",
 			Examples: []string{"stream_status --vhost shop events"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Do:       newAction(streamTask.status, vhostExists),
 			Columns: []Term{
 				{"role", "writer, replica, down if the node does not respond, or reader if it has readers and no replica"},
@@ -42,7 +42,7 @@ func streamCommands() []Command {
 			Name: "list_stream_tracking", Group: GroupStreams, Args: "<stream>",
 			Help:     "List the stored offsets and publishing IDs of a stream",
 			Examples: []string{"list_stream_tracking --offset events"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Options: []Option{
 				{Name: "all", Default: false, Help: "List both kinds (the default)"},
 				{Name: api.TrackedOffset, Default: false, Help: "List the stored offsets"},
@@ -77,7 +77,7 @@ func streamClientCommands() []Command {
 			Name: "list_stream_connections", Group: GroupStreams, Args: "[<column> ...]",
 			Help:     "List the connections of the stream protocol on all nodes",
 			Examples: []string{"list_stream_connections conn_name user subscriptions"},
-			Takes:    Count{0, -1},
+			NumArgs:  Count{0, -1},
 			Do:       newAction(streamTask.listConnections),
 			Columns:  []Term{{"conn_name", "Connection name (client and server addresses), for close_connection"}},
 			Optional: slices.Concat([]Term{
@@ -92,7 +92,7 @@ func streamClientCommands() []Command {
 			Help:     "List the subscriptions of the stream protocol in a vhost",
 			Details:  "list_consumers also lists the consumers of other protocols.",
 			Examples: []string{"list_stream_consumers stream offset offset_lag"},
-			Takes:    Count{0, -1},
+			NumArgs:  Count{0, -1},
 			Do:       newAction(streamTask.listConsumers, vhostExists),
 			Columns: []Term{
 				connection, {"subscription_id", "ID within the connection"}, stream, {"messages_consumed", "Messages delivered"},
@@ -107,7 +107,7 @@ func streamClientCommands() []Command {
 			Name: "list_stream_publishers", Group: GroupStreams, Args: "[<column> ...]",
 			Help:     "List the publishers of the stream protocol in a vhost",
 			Examples: []string{"list_stream_publishers stream reference messages_confirmed"},
-			Takes:    Count{0, -1},
+			NumArgs:  Count{0, -1},
 			Do:       newAction(streamTask.listPublishers, vhostExists),
 			Columns: []Term{
 				connection, {"publisher_id", "ID within the connection"}, stream, {"reference", "Name for deduplication"},

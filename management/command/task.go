@@ -79,31 +79,31 @@ func newAction[T interface{ Bind(*task, *Node) T }](method func(T, context.Conte
 }
 
 // Execute runs a command's action on a node. The operator must be authorized for it.
-func (c *Command) Carry(ctx context.Context, node *Node, operator *mq.User, req *api.Request) (api.Reply, error) {
-	visibility := &role.Sight{View: node.Metadata.View(), User: operator, MayUse: node.Explainer.MayUse, Ended: ctx.Err}
-	t := &task{Request: req, operator: operator, view: visibility.Seen(), metadata: node.Metadata, status: node.Status}
+func (c *Command) Execute(ctx context.Context, node *Node, operator *mq.User, req *api.Request) (api.Reply, error) {
+	visibility := &role.Visibility{View: node.Metadata.View(), User: operator, MayUse: node.Explainer.MayUse, ContextErr: ctx.Err}
+	t := &task{Request: req, operator: operator, view: visibility.FilteredView(), metadata: node.Metadata, status: node.Status}
 	r, err := c.Do(ctx, t, node)
 	return r, cmp.Or(err, visibility.Err())
 }
 
 // Authorized reports whether an operator may run a command. The action may make further checks.
-func (c *Command) MayGive(v *meta.View, operator *mq.User, req *api.Request) bool {
+func (c *Command) Authorized(v *meta.View, operator *mq.User, req *api.Request) bool {
 	if operator.Has("administrator") || req.Options["global"] != "" {
 		return operator.Has("administrator")
 	}
-	return c.For == VHostAdministrators && role.Administers(v, operator, req.VHost) || c.For == VHostUsers && role.Sees(v, operator, req.VHost)
+	return c.AllowedTo == VHostAdministrators && role.Administers(v, operator, req.VHost) || c.AllowedTo == VHostUsers && role.CanAccessVHost(v, operator, req.VHost)
 }
 
 // Accepts reports whether the node accepts that number of arguments.
 func (c *Command) Accepts(args int) bool {
-	want := c.Takes
-	if c.Sends != nil {
-		want = *c.Sends
+	want := c.NumArgs
+	if c.NumSentArgs != nil {
+		want = *c.NumSentArgs
 	}
-	if want.Most < 0 {
-		want.Most = argsMax
+	if want.Max < 0 {
+		want.Max = argsMax
 	}
-	return want.Least <= args && args <= want.Most
+	return want.Min <= args && args <= want.Max
 }
 
 // arg returns argument i, or "" if it was not given.

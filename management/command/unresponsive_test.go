@@ -55,7 +55,7 @@ func TestUnresponsiveQueuesSkipsDeletedQueue(t *testing.T) {
 	n := &managementtest.Node{}
 	n.DeclareIn("lost", 1)
 	n.DeclareIn("q", 1)
-	n.Asking = func(q *meta.Queue) {
+	n.OnQueueStatus = func(q *meta.Queue) {
 		if q.Name == "lost" {
 			n.Apply(meta.QueueDelete{VHost: "/", Name: "lost"})
 		}
@@ -67,13 +67,13 @@ func TestUnresponsiveQueuesSkipsDeletedQueue(t *testing.T) {
 
 func TestUnresponsiveQueuesInvalidArguments(t *testing.T) {
 	n := &managementtest.Node{}
-	n.Form()
+	n.Bootstrap()
 	for _, s := range []string{"0", "-1", "21", "x", "99999999999999999999"} {
-		if _, err := n.Ask(t.Context(), "list_unresponsive_queues", "--queue-timeout="+s); err == nil {
+		if _, err := n.Execute(t.Context(), "list_unresponsive_queues", "--queue-timeout="+s); err == nil {
 			t.Errorf("--queue-timeout %s: %v", s, err)
 		}
 	}
-	if _, err := n.Ask(t.Context(), "list_unresponsive_queues", "-p nope"); err == nil {
+	if _, err := n.Execute(t.Context(), "list_unresponsive_queues", "-p nope"); err == nil {
 		t.Errorf("unknown vhost: err = %v, want an error", err)
 	}
 }

@@ -27,18 +27,18 @@ func upgradeCommands() []Command {
 	return []Command{
 		{
 			Name: "await_online_quorum_plus_one", Group: GroupCluster,
-			Help:    "Wait until the node can stop without any queue losing its majority",
-			Details: "Run this command before you stop each node in a rolling restart or upgrade.",
-			OfNode:  true,
+			Help:       "Wait until the node can stop without any queue losing its majority",
+			Details:    "Run this command before you stop each node in a rolling restart or upgrade.",
+			NodeScoped: true,
 			Local: func(ctx context.Context, l *Line) error {
 				return Await(ctx, func() error { return checkCritical(ctx, l) })
 			},
 		},
 		{
 			Name: "check_if_node_is_quorum_critical", Group: GroupChecks,
-			Help:   "Check that the node can stop without any queue losing its majority",
-			OfNode: true,
-			Do:     newAction(nodeTask.critical), Reads: true, Alone: true,
+			Help:       "Check that the node can stop without any queue losing its majority",
+			NodeScoped: true,
+			Do:         newAction(nodeTask.critical), ReadOnly: true, WithoutMetadata: true,
 			Local: checkCritical,
 		},
 		{
@@ -47,15 +47,15 @@ func upgradeCommands() []Command {
 			Details: "The node transfers leadership of its Raft groups to other nodes, closes its client " +
 				"connections and refuses new ones. The command returns when the node can " +
 				"be stopped. Use 'revive' to leave maintenance mode.",
-			OfNode:  true,
-			Do:      newAction(func(t nodeTask, ctx context.Context) (api.Reply, error) { return api.Reply{}, t.maintenance.Drain(ctx) }),
-			Seconds: stopSeconds, Lasting: true,
+			NodeScoped: true,
+			Do:         newAction(func(t nodeTask, ctx context.Context) (api.Reply, error) { return api.Reply{}, t.maintenance.Drain(ctx) }),
+			Seconds:    stopSeconds, LongRunning: true,
 			Banner: bannerf("Will put %s into maintenance mode. The node will no longer serve any client traffic!", nodeName),
 		},
 		{
 			Name: "revive", Group: GroupNode,
-			Help:   "Take the node out of maintenance mode",
-			OfNode: true,
+			Help:       "Take the node out of maintenance mode",
+			NodeScoped: true,
 			Do: newAction(func(t nodeTask, ctx context.Context) (api.Reply, error) {
 				return api.Reply{}, t.maintenance.Revive(ctx)
 			}),
@@ -71,7 +71,7 @@ func upgradeCommands() []Command {
 			Help:     "Spread queues evenly over the Raft groups, in the background",
 			Details:  "Queues move one at a time while clients use them. Leaders are balanced across nodes automatically.",
 			Examples: []string{"rebalance all"},
-			Takes:    Count{0, 1},
+			NumArgs:  Count{0, 1},
 			Options:  PatternOptions(),
 			Do:       newAction(queueTask.rebalance),
 			Done:     bannerf("Rebalancing has started, and continues in the background."),
@@ -108,7 +108,7 @@ func (t nodeTask) critical(ctx context.Context) (api.Reply, error) {
 }
 
 func checkCritical(ctx context.Context, l *Line) error {
-	reply, err := l.Ask(ctx, &api.Request{Verb: "check_if_node_is_quorum_critical", VHost: l.vhost()})
+	reply, err := l.Call(ctx, &api.Request{Verb: "check_if_node_is_quorum_critical", VHost: l.vhost()})
 	if err != nil {
 		return err
 	}
@@ -119,6 +119,6 @@ func checkCritical(ctx context.Context, l *Line) error {
 	if groups != "" {
 		return client.Fail(api.ExitUnavailable, "the queues of these Raft groups lose their majority if %s stops: %s", name, groups)
 	}
-	l.Print.Say("Node %s is not critical: no queue loses its majority if it stops", name)
+	l.Print.Summaryf("Node %s is not critical: no queue loses its majority if it stops", name)
 	return nil
 }

@@ -38,7 +38,7 @@ func userCommands() []Command {
 			Details: "Without <password>, the password is read from standard input, which keeps it out of the process list. A new user has no " +
 				"access to any vhost until you run set_permissions.",
 			Examples: []string{"add_user app < password.txt", "add_user app s3cret"},
-			Takes:    Count{2, 2}, Password: 2,
+			NumArgs:  Count{2, 2}, Password: 2,
 			Options: []Option{{Name: "pre-hashed-password", Default: false, Help: "Treat the password as a hash from hash_password"}},
 			Do:      newAction(userTask.addUser),
 			Banner:  bannerf(`Adding user "%s" ...`, arg(0)),
@@ -48,7 +48,7 @@ func userCommands() []Command {
 			Name: "delete_user", Group: GroupUsers, Args: "<username>",
 			Help:     "Delete a user and close its connections",
 			Examples: []string{"delete_user app"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Do:       newAction(userTask.deleteUser),
 			Banner:   bannerf(`Deleting user "%s" ...`, arg(0)),
 		},
@@ -63,7 +63,7 @@ func passwordCommands() []Command {
 			Details: "Without <password>, the password is read from standard input. To rotate a password without downtime, use --keep-old: both " +
 				"passwords are then valid. A user has at most one old password.",
 			Examples: []string{"change_password app < password.txt", "change_password --keep-old 7d app < password.txt"},
-			Takes:    Count{2, 2}, Password: 2,
+			NumArgs:  Count{2, 2}, Password: 2,
 			Options: []Option{
 				{Name: "keep-old", Value: "<until>", Help: "Keep the old password valid for a duration (12h, 7d), until a time (2027-01-31T12:00:00Z), or forever"},
 			},
@@ -75,7 +75,7 @@ func passwordCommands() []Command {
 			Help:     "Revoke the old password kept by change_password --keep-old",
 			Details:  "Connections that logged in with the old password stay open.",
 			Examples: []string{"clear_old_password app"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Do:       newAction(userTask.clearOldPassword, userExists),
 			Banner:   bannerf(`Clearing old password for user "%s" ...`, arg(0)),
 		},
@@ -90,7 +90,7 @@ func passwordCommands() []Command {
 			Name: "clear_password", Group: GroupUsers, Args: "<username>",
 			Help:     "Remove a user's password, which disables password login",
 			Examples: []string{"clear_password app"},
-			Takes:    Count{1, 1},
+			NumArgs:  Count{1, 1},
 			Do:       newAction(userTask.clearPassword, userExists),
 			Banner:   bannerf(`Clearing password for user "%s" ...`, arg(0)),
 		},
@@ -99,7 +99,7 @@ func passwordCommands() []Command {
 			Help:     "Check a user's password",
 			Details:  "Without <password>, the password is read from standard input.",
 			Examples: []string{"authenticate_user app < password.txt"},
-			Takes:    Count{2, 2}, Password: 2,
+			NumArgs:  Count{2, 2}, Password: 2,
 			Do: newAction(userTask.authenticateUser), WithoutMajority: true,
 			Banner: bannerf(`Authenticating user "%s" ...`, arg(0)),
 		},
@@ -114,7 +114,7 @@ func userTagCommands() []Command {
 			Details: "Tags such as administrator, monitoring, policymaker and management grant access to the web UI and the HTTP API. Without " +
 				"<tag>, all tags are removed.",
 			Examples: []string{"set_user_tags alice administrator"},
-			Takes:    Count{1, -1},
+			NumArgs:  Count{1, -1},
 			Do:       newAction(userTask.setUserTags, userExists),
 			Local:    setTagsAndWarn,
 			Banner: func(l *Line) string {
@@ -209,7 +209,7 @@ func setTagsAndWarn(ctx context.Context, l *Line) error {
 		return err
 	}
 	for _, tag := range l.Args[1:] {
-		if suggestion := role.Intended(tag); suggestion != "" {
+		if suggestion := role.SuggestTag(tag); suggestion != "" {
 			l.warn("the tag '%s' grants no access. Did you mean '%s'?", tag, suggestion)
 		}
 	}

@@ -12,10 +12,10 @@ import (
 )
 
 func TestPasswordValidation(t *testing.T) {
-	n := &managementtest.Node{Chosen: definitions.Passwords{Algorithm: meta.HashSHA512, Validator: definitions.MinLength, BytesMin: 5}}
+	n := &managementtest.Node{PasswordConfig: definitions.Passwords{Algorithm: meta.HashSHA512, Validator: definitions.MinLength, BytesMin: 5}}
 	n.Do(t, "add_user", "bob", "12345")
 	for command, user := range map[string]string{"add_user": "eve", "change_password": "bob"} {
-		if _, err := n.Ask(t.Context(), command, user, "1234"); err == nil {
+		if _, err := n.Execute(t.Context(), command, user, "1234"); err == nil {
 			t.Errorf("%s accepted a short password", command)
 		}
 	}
@@ -32,14 +32,14 @@ func TestChangePasswordKeepOld(t *testing.T) {
 		t.Helper()
 		got := ""
 		for p := range n.View().OldPasswords(0) {
-			got += fmt.Sprint(p.User, " ", p.UntilMs > 0, " ", p.Is("a"))
+			got += fmt.Sprint(p.User, " ", p.UntilMs > 0, " ", p.Matches("a"))
 		}
 		if got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 	rotate := func(password, keep string) error {
-		_, err := n.Ask(t.Context(), "change_password", "bob", password, "--keep-old="+keep)
+		_, err := n.Execute(t.Context(), "change_password", "bob", password, "--keep-old="+keep)
 		return err
 	}
 	if err := rotate("b", "soon"); err == nil || !strings.Contains(err.Error(), "--keep-old: 'soon' is neither") {
@@ -55,7 +55,7 @@ func TestChangePasswordKeepOld(t *testing.T) {
 	}
 	n.Do(t, "clear_old_password", "bob")
 	wantOldPasswords("")
-	if _, err := n.Ask(t.Context(), "clear_old_password", "bob"); err == nil || !strings.Contains(err.Error(), "has no old password") {
+	if _, err := n.Execute(t.Context(), "clear_old_password", "bob"); err == nil || !strings.Contains(err.Error(), "has no old password") {
 		t.Errorf("got %v", err)
 	}
 	n.Do(t, "change_password", "bob", "a")

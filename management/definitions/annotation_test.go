@@ -16,7 +16,7 @@ import (
 
 func atLevel(level int) *managementtest.Node {
 	n := &managementtest.Node{}
-	n.Form()
+	n.Bootstrap()
 	n.Apply(meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)})
 	return n
 }
@@ -26,7 +26,7 @@ func TestNoAnnotationBelowFeatureLevel(t *testing.T) {
 	mustImport(t, n, `{"vhosts":[{"name":"/","default_queue_type":"quorum"}],
 		"policies":[{"name":"p","pattern":"","definition":{"max-length":"5","expires":9.0}}],
 		"queues":[{"name":"q","arguments":{"x-max-length":"5"}}]}`)
-	if got, want := strings.Join(n.Made, " "), "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5}]}"; got != want {
+	if got, want := strings.Join(n.Declared, " "), "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5}]}"; got != want {
 		t.Errorf("declared %s\nwant %s", got, want)
 	}
 	if got := string(api.Properties(definitions.GivenDefinition(n.View().Policy("/", "p")))); got != `{"expires":9,"max-length":5}` {
@@ -48,7 +48,7 @@ func TestBackupPreservesAnnotation(t *testing.T) {
 	args := definitions.QueueArguments(from.View(), "/", mq.Table{{Key: "x-max-length", Value: "5"}})
 	from.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1, Args: args})
 	from.Apply(meta.PolicySet{Policy: meta.Policy{VHost: "/", Name: "p", ApplyTo: meta.ApplyToAll, Definition: mq.Table{{Key: "ha-mode", Value: "all"}}}})
-	file, err := json.Marshal(definitions.OfBackup(from.View()))
+	file, err := json.Marshal(definitions.ExportForBackup(from.View()))
 	if want := `"arguments":{"x-max-length":5},"as_given":{"x-max-length":"5"}`; err != nil || !strings.Contains(string(file), want) {
 		t.Fatalf("%s lacks %s: %v", file, want, err)
 	}
@@ -56,14 +56,14 @@ func TestBackupPreservesAnnotation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := plan.CarryOut(t.Context(), "guest"); err != nil {
+	if err := plan.Apply(t.Context(), "guest"); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := strings.Join(to.Made, " "), "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5} {x-warren-as-given [{x-max-length 5}]}] Restored:true}"; got != want {
+	if got, want := strings.Join(to.Declared, " "), "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5} {x-warren-as-given [{x-max-length 5}]}] Restored:true}"; got != want {
 		t.Errorf("declared %s\nwant %s", got, want)
 	}
 	if to.View().Policy("/", "p") == nil {
-		t.Errorf("policy with a mirroring key was skipped: %v", plan.LeftOut)
+		t.Errorf("policy with a mirroring key was skipped: %v", plan.Skipped)
 	}
 }
 

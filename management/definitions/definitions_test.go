@@ -37,12 +37,12 @@ func TestRabbitMQDefinitionsRoundTrip(t *testing.T) {
 		"warren-ctl declares in v {Name:q Passive:false Durable:true Exclusive:false AutoDelete:false",
 		"warren-ctl declares in v {Queue:q Exchange:x RoutingKey:#",
 	}
-	if len(n.Deeds) != len(want) {
-		t.Fatalf("%d declarations: %q", len(n.Deeds), n.Deeds)
+	if len(n.Calls) != len(want) {
+		t.Fatalf("%d declarations: %q", len(n.Calls), n.Calls)
 	}
 	for i := range want {
-		if !strings.HasPrefix(n.Deeds[i], want[i][:38]) {
-			t.Errorf("got %s, want %s", n.Deeds[i], want[i])
+		if !strings.HasPrefix(n.Calls[i], want[i][:38]) {
+			t.Errorf("got %s, want %s", n.Calls[i], want[i])
 		}
 	}
 	reply := n.Do(t, "export_definitions")
@@ -91,7 +91,7 @@ func TestImportLenientParsing(t *testing.T) {
 			if output := mustImport(t, n, c.text); output != "" {
 				t.Errorf("output = %q, want none", output)
 			}
-			if got := strings.Join(n.Made, " "); got != c.want {
+			if got := strings.Join(n.Declared, " "); got != c.want {
 				t.Errorf("declared %s\nwant %s", got, c.want)
 			}
 		})
@@ -117,7 +117,7 @@ func TestImportUserPasswords(t *testing.T) {
 
 func TestImportClearsPassword(t *testing.T) {
 	from, to := &managementtest.Node{}, &managementtest.Node{}
-	from.Form()
+	from.Bootstrap()
 	from.Apply(meta.UserPut{Name: "guest", Tags: []string{"administrator"}})
 	mustImport(t, to, `{"users":[{"name":"guest","password":"guest"}]}`)
 	mustImport(t, to, exportJSON(t, from))
@@ -134,7 +134,7 @@ func TestQueueTypeSurvivesVHostDefault(t *testing.T) {
 	from.DeclareIn("old", 1)
 	from.Apply(meta.VHostPut{Name: "/", DefaultQueueType: "quorum"})
 	mustImport(t, to, exportJSON(t, from))
-	if got, want := strings.Join(to.Made, " "), "QueueDeclare{Name:old Durable:true Args:[{x-queue-type classic}]}"; got != want {
+	if got, want := strings.Join(to.Declared, " "), "QueueDeclare{Name:old Durable:true Args:[{x-queue-type classic}]}"; got != want {
 		t.Errorf("declared %s\nwant %s", got, want)
 	}
 }
@@ -144,7 +144,7 @@ func TestBindingArgumentTypesRoundTrip(t *testing.T) {
 		n := &managementtest.Node{}
 		n.DeclareIn("q", 1)
 		n.Bind("amq.headers", "q", "", "price", value)
-		file := definitions.Of(n.View()).Bindings[0].Arguments
+		file := definitions.Export(n.View()).Bindings[0].Arguments
 		o, err := definitions.ParseObject([]byte(`{"arguments":` + string(file) + `}`))
 		if err != nil {
 			t.Fatal(err)
@@ -174,7 +174,7 @@ func TestImportKeepsOmittedFields(t *testing.T) {
 
 func exportJSON(t *testing.T, n *managementtest.Node) string {
 	t.Helper()
-	b, err := json.Marshal(definitions.Of(n.View()))
+	b, err := json.Marshal(definitions.Export(n.View()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +205,7 @@ Skipped: binding from 'jms' to 'q' in vhost '/': 'jms' does not exist and is not
 	if output != want {
 		t.Errorf("got\n%s\nwant\n%s", output, want)
 	}
-	if got := strings.Join(n.Made, " "); got != "QueueDeclare{Name:q Durable:true} QueueBind{Queue:q Exchange:amq.fanout}" {
+	if got := strings.Join(n.Declared, " "); got != "QueueDeclare{Name:q Durable:true} QueueBind{Queue:q Exchange:amq.fanout}" {
 		t.Errorf("declared %s", got)
 	}
 	if n.View().Policy("/", "ha") != nil || len(n.View().Policy("/", "both").Definition) != 1 {
@@ -229,8 +229,8 @@ func TestDryRunChangesNothing(t *testing.T) {
 	if want := "Create: vhost 'v'\nCreate: exchange 'x' in vhost 'v'\nNothing was changed."; output != want {
 		t.Errorf("got %q, want %q", output, want)
 	}
-	if len(n.Made) > 0 || exportJSON(t, n) != before {
-		t.Errorf("dry run made changes; declared %q", n.Made)
+	if len(n.Declared) > 0 || exportJSON(t, n) != before {
+		t.Errorf("dry run made changes; declared %q", n.Declared)
 	}
 }
 
@@ -256,7 +256,7 @@ func TestInvalidDefinitionsChangeNothing(t *testing.T) {
 	} {
 		n := &managementtest.Node{}
 		before := exportJSON(t, n)
-		_, err := n.Ask(t.Context(), "import_definitions", c.text)
+		_, err := n.Execute(t.Context(), "import_definitions", c.text)
 		var e *api.Error
 		if !errors.As(err, &e) || e.Exit != api.ExitData || !strings.HasPrefix(e.Reason, c.want) {
 			t.Errorf("%s: %v", c.text, err)

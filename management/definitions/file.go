@@ -151,10 +151,12 @@ type bindingDefinition struct {
 const PolicyComponent = "operator_policy"
 
 // Export returns the definitions in a View: all objects that outlive their clients.
-func Of(v *meta.View) File { return export(v, File{}) }
+func Export(v *meta.View) File { return export(v, File{}) }
 
 // ExportForBackup is like Export, with the additional fields that ReadBackup reads.
-func OfBackup(v *meta.View) File { return export(v, File{backup: true, ClusterID: v.ClusterID()}) }
+func ExportForBackup(v *meta.View) File {
+	return export(v, File{backup: true, ClusterID: v.ClusterID()})
+}
 
 func export(v *meta.View, d File) File {
 	d.Users, d.VHosts, d.Permissions = []userDefinition{}, []vhostDefinition{}, []permissionDefinition{}
@@ -206,7 +208,7 @@ func (d *File) queue(h *meta.VHost, q *meta.Queue) queueDefinition {
 
 // ExportVHost returns the definitions of one vhost without the vhost fields, so that they can be imported
 // into another.
-func OfVHost(v *meta.View, vhost string) map[string]any {
+func ExportVHost(v *meta.View, vhost string) map[string]any {
 	var d File
 	d.addVHost(v, vhost)
 	out := map[string]any{

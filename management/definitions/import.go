@@ -55,7 +55,7 @@ func Import(ctx context.Context, cluster Cluster, file []byte) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p, p.CarryOut(ctx, "warren")
+	return p, p.Apply(ctx, "warren")
 }
 
 // Read validates a file, and plans its import. Entries that name no vhost belong to vhost.
@@ -70,7 +70,7 @@ func ReadWithoutLinks(file []byte, cluster Cluster, vhost string) (*Plan, error)
 
 // ReadKeepingEmptyPolicies is Read, but keeps a policy of which Warren supports no key. As in RabbitMQ, that
 // policy then hides those of lower priority.
-func ReadRanked(file []byte, cluster Cluster) (*Plan, error) {
+func ReadKeepingEmptyPolicies(file []byte, cluster Cluster) (*Plan, error) {
 	return read(file, &Plan{cluster: cluster, vhost: "/", keepEmptyPolicies: true})
 }
 
@@ -162,7 +162,7 @@ func updates(v *meta.View, op meta.Op) bool {
 
 // Apply creates and updates the planned objects in dependency order. Changes made before an error are kept,
 // and importing the file again completes the rest.
-func (p *Plan) CarryOut(ctx context.Context, operator string) error {
+func (p *Plan) Apply(ctx context.Context, operator string) error {
 	total := len(p.adminChanges) + len(p.exchanges) + len(p.queues) + len(p.bindings) + len(p.vhostLimits) + len(p.links)
 	applied, err := p.changeAll(ctx, p.adminChanges)
 	if err != nil {

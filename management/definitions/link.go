@@ -95,13 +95,13 @@ func (p *Plan) planLink(r *record, component, name string) {
 	vhost := p.vhostOf(r)
 	r.what = describeLink(entryKey{Name: name, Component: component, VHost: vhost})
 	if p.linkPolicy == noLinks {
-		p.HeldLinks = append(p.HeldLinks, r.what)
+		p.SkippedLinks = append(p.SkippedLinks, r.what)
 		return
 	}
 	op, err := SetLink(p.cluster, nil, vhost, component, name, canonical(r.fields["value"]))
 	if err != nil {
 		if text := strings.Join(strings.Fields(reasonOf(err)), " "); p.linkPolicy == validLinks || p.view.Level() < meta.LevelLinks {
-			p.HeldLinks = append(p.HeldLinks, r.what)
+			p.SkippedLinks = append(p.SkippedLinks, r.what)
 			p.skip(r, "%s: %s", r.what, text)
 		} else {
 			p.errs.add(r.line, "%s: %s", r.what, text)

@@ -24,8 +24,8 @@ func TestLinksImportedLast(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{"Create: policy 'p' in vhost '/'", "Create: queue 'q' in vhost '/'", "Create: shovel 's' in vhost '/'", "Create: federation-upstream 'u' in vhost '/'"}
-	if got := p.Changes(); !slices.Equal(got, want) || p.LeftOut != nil {
-		t.Errorf("planned %q, skipped %q", got, p.LeftOut)
+	if got := p.Changes(); !slices.Equal(got, want) || p.Skipped != nil {
+		t.Errorf("planned %q, skipped %q", got, p.Skipped)
 	}
 }
 
@@ -35,14 +35,14 @@ func TestInvalidLinkFailsImportButNotStartup(t *testing.T) {
 	if _, err := definitions.Read(file, n, "/"); err == nil || !strings.Contains(err.Error(), "shovel 's' in vhost '/': invalid: unknown key (line 3)") {
 		t.Errorf("error %v", err)
 	}
-	if p, err := definitions.ReadWithoutLinks(file, n, "/"); err != nil || len(p.HeldLinks) != 2 || p.NewLinks() != nil {
+	if p, err := definitions.ReadWithoutLinks(file, n, "/"); err != nil || len(p.SkippedLinks) != 2 || p.NewLinks() != nil {
 		t.Errorf("without links: %+v, %v", p, err)
 	}
 	if p, err := definitions.ReadBackup([]byte(linksFile), n, "/"); err != nil || p.NewLinks() != nil {
 		t.Errorf("ReadBackup: %+v, %v", p, err)
 	}
 	p, err := definitions.Import(t.Context(), n, file)
-	if err != nil || len(p.LeftOut) != 1 {
+	if err != nil || len(p.Skipped) != 1 {
 		t.Fatalf("Import at startup: %+v, %v", p, err)
 	}
 	if all := definitions.Links(n.View(), "/"); len(all) != 1 || all[0].Name != "u" {
@@ -53,9 +53,9 @@ func TestInvalidLinkFailsImportButNotStartup(t *testing.T) {
 // The first node of a rolling upgrade loads its definitions before the level can rise.
 func TestLinksSkippedBelowFeatureLevel(t *testing.T) {
 	n := &managementtest.Node{}
-	n.Form()
+	n.Bootstrap()
 	p, err := definitions.Import(t.Context(), n, []byte(linksFile))
-	if err != nil || len(p.HeldLinks) != 2 || len(p.LeftOut) != 3 {
+	if err != nil || len(p.SkippedLinks) != 2 || len(p.Skipped) != 3 {
 		t.Fatalf("%+v, %v", p, err)
 	}
 	if got := n.View().Policy("/", "p").Definition; len(got) != 1 || definitions.Links(n.View(), "/") != nil {

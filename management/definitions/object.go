@@ -40,11 +40,11 @@ func ParseObject(text []byte) (*Object, error) {
 func (o *Object) Has(key string) bool { return o.has(key) }
 
 // Text, Flag, Int, List and Table return a value. A value of another type is recorded as an error.
-func (o *Object) Text(key string) string                 { return o.text(key, "") }
-func (o *Object) Flag(key string) bool                   { return o.flag(key, false) }
-func (o *Object) Whole(key string, fallback int64) int64 { return o.integer(key, fallback) }
-func (o *Object) List(key string) []string               { return append([]string{}, o.list(key)...) }
-func (o *Object) Table(key string) mq.Table              { return o.table(key) }
+func (o *Object) Text(key string) string               { return o.text(key, "") }
+func (o *Object) Flag(key string) bool                 { return o.flag(key, false) }
+func (o *Object) Int(key string, fallback int64) int64 { return o.integer(key, fallback) }
+func (o *Object) List(key string) []string             { return append([]string{}, o.list(key)...) }
+func (o *Object) Table(key string) mq.Table            { return o.table(key) }
 
 // Object returns a nested object. Its errors are recorded in o.
 func (o *Object) Object(key string) *Object {
@@ -52,16 +52,16 @@ func (o *Object) Object(key string) *Object {
 }
 
 // ShortString returns a string of at most 255 bytes, such as a routing key.
-func (o *Object) Short(key string) string { return o.shortString(key) }
+func (o *Object) ShortString(key string) string { return o.shortString(key) }
 
 // RequiredText returns a string, and records an error if it is missing.
-func (o *Object) Needed(key string) string {
-	o.Must(key)
+func (o *Object) RequiredText(key string) string {
+	o.Require(key)
 	return o.text(key, "")
 }
 
 // Require records an error for each key that is missing.
-func (o *Object) Must(keys ...string) {
+func (o *Object) Require(keys ...string) {
 	for _, key := range keys {
 		if _, ok := o.fields[key]; !ok {
 			o.ownErrs = append(o.ownErrs, fmt.Sprintf("[{key_missing,<<\"%s\">>}]", key))

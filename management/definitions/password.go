@@ -73,8 +73,8 @@ func (p *Passwords) New(password string) (meta.Password, error) {
 
 // NewIfChanged is like New, but returns current if that is the same password with the same algorithm. The
 // user's sessions and old password then stay valid.
-func (p *Passwords) Again(current meta.Password, password string) (meta.Password, error) {
-	if algorithmOrDefault(current) == algorithmOrDefault(meta.Password{Algorithm: p.Algorithm}) && current.Is(password) {
+func (p *Passwords) NewIfChanged(current meta.Password, password string) (meta.Password, error) {
+	if algorithmOrDefault(current) == algorithmOrDefault(meta.Password{Algorithm: p.Algorithm}) && current.Matches(password) {
 		return current, p.Check(password)
 	}
 	return p.New(password)

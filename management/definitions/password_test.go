@@ -25,7 +25,7 @@ func TestPasswordValidators(t *testing.T) {
 		if err := c.rules.Validate(); err != nil {
 			t.Errorf("%+v: %v", c.rules, err)
 		}
-		if p, err := c.rules.New(c.accepted); err != nil || c.accepted != "" && !p.Is(c.accepted) {
+		if p, err := c.rules.New(c.accepted); err != nil || c.accepted != "" && !p.Matches(c.accepted) {
 			t.Errorf("%+v: %q was rejected: %+v, %v", c.rules, c.accepted, p, err)
 		}
 		if p, err := c.rules.New(c.rejected); c.rejected != "-" && err == nil {
@@ -55,7 +55,7 @@ func TestHashUsesConfiguredAlgorithm(t *testing.T) {
 		}
 		rules := definitions.Passwords{Algorithm: algorithm}
 		p, other := rules.Hash("a"), rules.Hash("a")
-		if p.Algorithm != algorithm || !p.Is("a") || p.Is("b") || p.Hash == other.Hash {
+		if p.Algorithm != algorithm || !p.Matches("a") || p.Matches("b") || p.Hash == other.Hash {
 			t.Errorf("%s: %+v and %+v", name, p, other)
 		}
 	}
@@ -66,7 +66,7 @@ func TestHashUsesConfiguredAlgorithm(t *testing.T) {
 
 func TestOldPasswordsRoundTrip(t *testing.T) {
 	n := &managementtest.Node{}
-	hash := func(password string) string { return n.Chosen.Hash(password).Hash }
+	hash := func(password string) string { return n.PasswordConfig.Hash(password).Hash }
 	mustImport(t, n, `{"users":[{"name":"ann","password":"a"},{"name":"bob","password":"b"}]}`)
 	soon := time.Now().Add(time.Hour).Truncate(time.Second).UnixMilli()
 	n.Apply(meta.PasswordRotate{Name: "ann", PasswordHash: hash("new"), UntilMs: soon})
@@ -75,7 +75,7 @@ func TestOldPasswordsRoundTrip(t *testing.T) {
 		mustImport(t, m, exportJSON(t, n))
 		for user, want := range map[string]meta.OldPassword{"ann": {UntilMs: soon}, "bob": {}} {
 			old := m.View().OldPassword(user, 0)
-			if old == nil || old.UntilMs != want.UntilMs || !old.Is(user[:1]) || !m.View().User(user).CheckPassword("new") {
+			if old == nil || old.UntilMs != want.UntilMs || !old.Matches(user[:1]) || !m.View().User(user).CheckPassword("new") {
 				t.Errorf("%s: %+v", user, old)
 			}
 		}
@@ -107,7 +107,7 @@ func TestParseUntil(t *testing.T) {
 // A hash cannot be validated, because its password is unknown.
 func TestImportValidatesPasswordsButNotHashes(t *testing.T) {
 	rules := definitions.Passwords{Algorithm: meta.HashPBKDF2, Validator: definitions.MinLength, BytesMin: 5}
-	n := &managementtest.Node{Chosen: rules}
+	n := &managementtest.Node{PasswordConfig: rules}
 	mustImport(t, n, `{"users":[{"name":"ann","password":"swordfish"},{"name":"bob","password_hash":"`+rules.Hash("b").Hash+`"}]}`)
 	m := &managementtest.Node{}
 	mustImport(t, m, exportJSON(t, n))

@@ -30,12 +30,12 @@ type Plan struct {
 	linkPolicy linkPolicy
 
 	// Skipped describes the entries that the cluster does not support, with the reasons.
-	LeftOut []string
+	Skipped []string
 	// SkippedLinks describes the links of the file that are not imported, for any reason.
-	HeldLinks []string
+	SkippedLinks []string
 	// SkippedStreams is set if streams, or keys of their policies, are skipped because of the feature level.
-	HeldStreams bool
-	errs        errorList
+	SkippedStreams bool
+	errs           errorList
 
 	adminChanges                []plannedOp // users, vhosts, permissions, policies and global parameters
 	exchanges, queues, bindings []plannedOp
@@ -131,7 +131,7 @@ func (p *Plan) planChange(all *[]plannedOp, r *record, what string, op meta.Op) 
 }
 
 func (p *Plan) skip(r *record, format string, args ...any) {
-	p.LeftOut = append(p.LeftOut, fmt.Sprintf(format, args...)+fmt.Sprintf(" (line %d)", r.line))
+	p.Skipped = append(p.Skipped, fmt.Sprintf(format, args...)+fmt.Sprintf(" (line %d)", r.line))
 }
 
 // vhostOf returns a record's vhost, which must exist or be planned.
@@ -171,7 +171,7 @@ func (p *Plan) planUser(r *record) {
 	case password != "" && hashed != "":
 		r.addTypeError("password", "omitted if 'password_hash' is given")
 	case password != "":
-		chosen, err := p.cluster.Passwords().Again((*meta.User)(&op).Password(), password)
+		chosen, err := p.cluster.Passwords().NewIfChanged((*meta.User)(&op).Password(), password)
 		if err != nil {
 			p.errs.add(r.line, "%s: %v", r.what, err)
 		}
@@ -386,7 +386,7 @@ func (p *Plan) planPolicy(r *record, name, vhost string, operator bool, given mq
 		drop := isUnsupportedPolicyKey(f.Key) && (!p.fromWarren || operator || !strings.HasPrefix(f.Key, "ha-"))
 		if queuearg.PolicyKey(f.Key).Support == queuearg.StreamsOnly && !operator {
 			drop = p.view.Level() < meta.LevelStreams
-			p.HeldStreams = p.HeldStreams || drop
+			p.SkippedStreams = p.SkippedStreams || drop
 		}
 		drop = drop || strings.HasPrefix(f.Key, "federation-") && p.view.Level() < meta.LevelLinks // as for the upstreams
 		if drop {
@@ -459,7 +459,7 @@ func (p *Plan) planQueue(r *record) {
 	case generated && !p.backup:
 		p.skip(r, "%s: the queue is server-named; its client will declare a new one", r.what)
 	case meta.DeclaresStream(args) && p.view.Level() < meta.LevelStreams:
-		p.HeldStreams = true
+		p.SkippedStreams = true
 		p.skip(r, "%s: streams are unavailable until all nodes are upgraded", r.what)
 	default:
 		p.planDeclaration(r, &p.queues, p.hasQueue, at, mq.QueueDeclare{

@@ -22,7 +22,7 @@ type entryKey struct {
 // Subset returns the part of a Warren export that belongs to one vhost: all of it, or only some queues. In
 // the latter case the cluster keeps its own vhost, policies and bindings, except that an incomplete queue
 // comes with its bindings and their source exchanges. Permissions of users that do not exist are omitted.
-func Part(file []byte, v *meta.View, vhost string, queues []string) ([]byte, error) {
+func Subset(file []byte, v *meta.View, vhost string, queues []string) ([]byte, error) {
 	var all map[string]json.RawMessage
 	if err := json.Unmarshal(file, &all); err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ func incomplete(v *meta.View, vhost, queue string) bool {
 // RestoreMarkers returns the changes to make before and after the import of a Subset. In between, its queues
 // count as incomplete even if they exist, so a repeated restore creates their remaining bindings. A queue
 // that is continued stays marked for the next piece.
-func Marks(v *meta.View, vhost string, queues []string) (before, after []meta.Op) {
+func RestoreMarkers(v *meta.View, vhost string, queues []string) (before, after []meta.Op) {
 	queues, ending := cutContinued(queues)
 	for _, queue := range queues {
 		if !incomplete(v, vhost, queue) {

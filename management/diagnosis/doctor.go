@@ -54,12 +54,12 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 	go func() { links <- d.listLinks(ctx) }()
 	var vhosts []string
 	for h := range v.VHosts() {
-		if (vhost == "" || vhost == h.Name) && v.Sight.Inside(h.Name) {
+		if (vhost == "" || vhost == h.Name) && v.Visibility.CanAccess(h.Name) {
 			vhosts = append(vhosts, h.Name)
 		}
 	}
-	s := &State{Now: time.Now(), Monitor: v.Sight.Monitors(), QueueCount: v.Whole().QueueCount()}
-	if vhost != "" || !v.Sight.User.Has("administrator") {
+	s := &State{Now: time.Now(), Monitor: v.Visibility.Monitors(), QueueCount: v.Unfiltered().QueueCount()}
+	if vhost != "" || !v.Visibility.User.Has("administrator") {
 		s.QueueCount = countQueues(v, vhosts)
 	}
 	d.addTraffic(ctx, s, v, vhosts)
@@ -115,9 +115,9 @@ func countQueues(v role.View, vhosts []string) (n int) {
 // addUnavailable adds the queues of stopped groups.
 func (s *State) addUnavailable(v role.View, vhost string) {
 	for _, id := range s.stoppedGroups() {
-		for q := range v.Whole().QueuesOf(mq.GroupID(id)) {
+		for q := range v.Unfiltered().QueuesOf(mq.GroupID(id)) {
 			switch {
-			case q.Role != meta.ClientQueue || vhost != "" && vhost != q.VHost || !v.Sight.Queue(q.VHost, q.Name):
+			case q.Role != meta.ClientQueue || vhost != "" && vhost != q.VHost || !v.Visibility.Queue(q.VHost, q.Name):
 			case len(s.Unavailable) < kindMax:
 				s.Unavailable = append(s.Unavailable, Name{q.VHost, q.Name})
 			default:
@@ -129,7 +129,7 @@ func (s *State) addUnavailable(v role.View, vhost string) {
 
 // addTraffic adds the queues of the shortlist, and the unroutable messages.
 func (d *Doctor) addTraffic(ctx context.Context, s *State, v role.View, vhosts []string) {
-	list := d.shortlists.get(ctx, func() *shortlist { return d.newShortlist(v.Whole()) })
+	list := d.shortlists.get(ctx, func() *shortlist { return d.newShortlist(v.Unfiltered()) })
 	if s.Incomplete = list == nil; s.Incomplete {
 		return
 	}
@@ -185,7 +185,7 @@ func (d *Doctor) unroutedByExchange(ctx context.Context, v role.View, vhosts []U
 		}
 	}
 	for _, u := range vhosts {
-		if !v.Sight.Restricted(u.VHost) && !slices.ContainsFunc(all, func(x Unrouted) bool { return x.VHost == u.VHost }) {
+		if !v.Visibility.Restricted(u.VHost) && !slices.ContainsFunc(all, func(x Unrouted) bool { return x.VHost == u.VHost }) {
 			all = append(all, u)
 		}
 	}

@@ -56,7 +56,7 @@ func newCluster(queues ...string) (*fakeCluster, *diagnosis.Doctor) {
 	c := &fakeCluster{queue: api.Trends{"consumers": {}, "messages_ready": {Now: 5000}}}
 	c.Counts.NodeID = "a1"
 	c.Cluster = api.Status{Members: []api.Member{{ID: "a1", Name: "node1", Alive: true}}, Groups: []api.Group{{ID: 1, Leader: "a1", Replicas: []string{"a1"}}}}
-	c.Form()
+	c.Bootstrap()
 	for _, name := range queues {
 		c.DeclareIn(name, 1)
 	}
@@ -66,8 +66,8 @@ func newCluster(queues ...string) (*fakeCluster, *diagnosis.Doctor) {
 // examine returns the kind and the object of each finding.
 func examine(t *testing.T, c *fakeCluster, d *diagnosis.Doctor, user, tag, vhost string) (found []string) {
 	t.Helper()
-	visibility := &role.Sight{View: c.View(), User: &mq.User{Name: user, Tags: []string{tag}}, MayUse: c.MayUse, Ended: t.Context().Err}
-	r, err := d.Examine(t.Context(), visibility.Seen(), vhost)
+	visibility := &role.Visibility{View: c.View(), User: &mq.User{Name: user, Tags: []string{tag}}, MayUse: c.MayUse, ContextErr: t.Context().Err}
+	r, err := d.Examine(t.Context(), visibility.FilteredView(), vhost)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,7 +36,7 @@ func (d *Doctor) listLinks(ctx context.Context) []api.LinkStatus {
 // the request's goroutine, because a role.Visibility is not safe for concurrent use.
 func visibleLinks(all []api.LinkStatus, v role.View, vhost string) []api.LinkStatus {
 	return slices.DeleteFunc(all, func(l api.LinkStatus) bool {
-		return vhost != "" && l.ID.VHost != vhost || !v.Sight.Links(l.ID.VHost)
+		return vhost != "" && l.ID.VHost != vhost || !v.Visibility.Links(l.ID.VHost)
 	})
 }
 

@@ -17,7 +17,7 @@ func (g *graph) addClients(clients []Client, around *Ref) {
 	first := map[Ref]string{}
 	for i := range clients {
 		c := &clients[i]
-		visible := g.view.Sight.Client(c.User, g.vhost)
+		visible := g.view.Visibility.Client(c.User, g.vhost)
 		for _, s := range c.Queues {
 			queue := Ref{Queue, s.Queue}
 			first[queue] = cmp.Or(first[queue], c.Name)

@@ -37,7 +37,7 @@ func newGraph(view role.View, vhost string, clients []Client) *graph {
 	}
 	for _, c := range clients {
 		for _, name := range c.Exchanges {
-			g.published[name] = g.published[name] || view.Sight.Client(c.User, vhost)
+			g.published[name] = g.published[name] || view.Visibility.Client(c.User, vhost)
 		}
 	}
 	add := func(e *Edge) {
@@ -57,9 +57,9 @@ func newGraph(view role.View, vhost string, clients []Client) *graph {
 // visible reports whether the operator may see a name. The default exchange is always visible.
 func (g *graph) visible(r Ref) bool {
 	if r.Kind == Queue {
-		return g.view.Sight.Queue(g.vhost, r.Name)
+		return g.view.Visibility.Queue(g.vhost, r.Name)
 	}
-	return r.Name == "" || g.view.Sight.Exchange(g.vhost, r.Name)
+	return r.Name == "" || g.view.Visibility.Exchange(g.vhost, r.Name)
 }
 
 // deadLetterEdge returns the path of a queue's dead letters, or nil. A path through the default
@@ -100,8 +100,8 @@ func (g *graph) add(r Ref) bool {
 	}
 	n := &Node{ID: r}
 	if r.Kind == Queue {
-		n.Missing = g.view.Whole().Queue(g.vhost, r.Name) == nil
-	} else if x := g.view.Whole().Exchange(g.vhost, r.Name); x != nil {
+		n.Missing = g.view.Unfiltered().Queue(g.vhost, r.Name) == nil
+	} else if x := g.view.Unfiltered().Exchange(g.vhost, r.Name); x != nil {
 		n.Type = x.Type
 	} else {
 		n.Missing = true

@@ -34,7 +34,7 @@ func (s *shop) queue(name, exchange, key string, args ...mq.Field) {
 
 func newShop() *shop {
 	s := &shop{rates: map[string]float64{"orders": 10, "pay": 4, "mail": 10, "jobs": 2}}
-	s.Form()
+	s.Bootstrap()
 	s.exchange("orders", "topic", mq.Field{Key: "alternate-exchange", Value: "gone"})
 	s.exchange("notify", "fanout")
 	s.exchange("dlx", "fanout")
@@ -82,9 +82,9 @@ func (s *shop) Rank(context.Context, string) map[mq.QueueID]float64 {
 }
 
 func (s *shop) build(t *testing.T, user, tag string, around *Ref) *Map {
-	visibility := &role.Sight{View: s.View(), User: &mq.User{Name: user, Tags: []string{tag}}, MayUse: s.MayUse, Ended: t.Context().Err}
+	visibility := &role.Visibility{View: s.View(), User: &mq.User{Name: user, Tags: []string{tag}}, MayUse: s.MayUse, ContextErr: t.Context().Err}
 	clients := func(context.Context, string) ([]Client, bool) { return slices.Clone(s.clients), true }
-	return Source{visibility.Seen(), s, clients}.Build(t.Context(), "/", around)
+	return Source{visibility.FilteredView(), s, clients}.Build(t.Context(), "/", around)
 }
 
 func (m *Map) node(kind Kind, name string) *Node {

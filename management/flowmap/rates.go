@@ -17,13 +17,13 @@ func (g *graph) measure(ctx context.Context, h History) {
 	// The default exchange is drawn even if it is hidden. Its statistics include the messages of hidden
 	// queues.
 	nodes := slices.DeleteFunc(slices.Clone(g.Nodes), func(n *Node) bool {
-		return n.Missing || n.ID == Ref{Exchange, ""} && !g.view.Sight.Exchange(g.vhost, "")
+		return n.Missing || n.ID == Ref{Exchange, ""} && !g.view.Visibility.Exchange(g.vhost, "")
 	})
 	refs := make([]api.ObjectRef, len(nodes))
 	for i, n := range nodes {
 		refs[i] = api.ObjectRef{Kind: api.ObjectExchange, VHost: g.vhost, Name: n.ID.Name}
 		if n.ID.Kind == Queue {
-			refs[i] = api.ObjectRef{Kind: api.ObjectQueue, ID: uint64(g.view.Whole().Queue(g.vhost, n.ID.Name).ID)}
+			refs[i] = api.ObjectRef{Kind: api.ObjectQueue, ID: uint64(g.view.Unfiltered().Queue(g.vhost, n.ID.Name).ID)}
 		}
 	}
 	now := time.Now()
@@ -49,7 +49,7 @@ func (g *graph) measure(ctx context.Context, h History) {
 // hasSources reports whether a node has exactly n edges into it. That is unknown if the operator
 // does not see all objects, or if some bindings were not read.
 func (g *graph) hasSources(r Ref, n int) bool {
-	return g.sources[r] == n && g.bindingsRead <= bindingsMax && !g.view.Sight.Restricted(g.vhost)
+	return g.sources[r] == n && g.bindingsRead <= bindingsMax && !g.view.Visibility.Restricted(g.vhost)
 }
 
 func (g *graph) measureNode(n *Node, t api.Trends) {

@@ -11,7 +11,7 @@ import (
 )
 
 // StoredMessage is a message and the ID of its queue.
-type Kept struct {
+type StoredMessage struct {
 	Queue   mq.QueueID
 	Message mq.Stored
 }
@@ -28,7 +28,7 @@ func (c captured) Each(_ context.Context, f func(mq.QueueID, *mq.Stored) error) 
 			return err
 		}
 	}
-	return c.n.Broken
+	return c.n.CaptureErr
 }
 
 func (captured) EachPart(context.Context, func(mq.QueueID, stream.Part) error) error { return nil }
@@ -45,7 +45,7 @@ func (n *Node) RestoreMessages(_ context.Context, to *meta.Queue, _ uint64, all 
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, m := range all {
-		n.Stored = append(n.Stored, Kept{to.ID, m})
+		n.Stored = append(n.Stored, StoredMessage{to.ID, m})
 	}
 	return len(all), n.Err
 }

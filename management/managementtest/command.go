@@ -44,8 +44,8 @@ func (n *Node) Doctor() *diagnosis.Doctor {
 }
 
 // Execute runs a command, and returns its reply after a JSON round trip, as the CLI receives it.
-func (n *Node) Ask(ctx context.Context, name string, args ...string) (reply api.Reply, err error) {
-	r, err := command.Find(name).Carry(ctx, n.Commands(), &mq.User{Name: "warren-ctl", Tags: []string{"administrator"}}, Request(name, args...))
+func (n *Node) Execute(ctx context.Context, name string, args ...string) (reply api.Reply, err error) {
+	r, err := command.Find(name).Execute(ctx, n.Commands(), &mq.User{Name: "warren-ctl", Tags: []string{"administrator"}}, Request(name, args...))
 	if err != nil {
 		return reply, err
 	}
@@ -59,7 +59,7 @@ func (n *Node) Ask(ctx context.Context, name string, args ...string) (reply api.
 // Do is Execute for a command that must succeed.
 func (n *Node) Do(t *testing.T, name string, args ...string) api.Reply {
 	t.Helper()
-	r, err := n.Ask(t.Context(), name, args...)
+	r, err := n.Execute(t.Context(), name, args...)
 	if err != nil {
 		t.Fatalf("%s %q: %v", name, args, err)
 	}

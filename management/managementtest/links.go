@@ -43,6 +43,6 @@ func (n *Node) CheckLink(p meta.Parameter) (local string, err error) {
 
 // AllowLinks initializes the cluster at the feature level of links.
 func (n *Node) AllowLinks() {
-	n.Form()
+	n.Bootstrap()
 	n.Apply(meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(meta.LevelLinks)})
 }

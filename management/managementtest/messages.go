@@ -14,7 +14,7 @@ func (n *Node) Browse(ctx context.Context, by api.Caller, q *meta.Queue, req api
 	if err := n.MayRead(ctx, by.User, q); err != nil {
 		return out, err
 	}
-	n.Browsed, out.Items = req, []api.Message{}
+	n.LastBrowse, out.Items = req, []api.Message{}
 	for _, m := range n.Messages {
 		switch {
 		case m.Position < req.From:
@@ -44,17 +44,17 @@ func (n *Node) BeginMove(ctx context.Context, by api.Caller, q *meta.Queue, o ap
 	if q.Name == "busy" {
 		return "", mq.Errorf(mq.PreconditionFailed, "too many moves")
 	}
-	n.Ordered = append(n.Ordered, o)
-	n.Moving = append(n.Moving, api.Move{ID: "7-1", VHost: q.VHost, Queue: q.Name, User: by.User.Name, State: "running"})
+	n.MoveOrders = append(n.MoveOrders, o)
+	n.ActiveMoves = append(n.ActiveMoves, api.Move{ID: "7-1", VHost: q.VHost, Queue: q.Name, User: by.User.Name, State: "running"})
 	return "7-1", nil
 }
 
 // Moves returns ActiveMoves.
-func (n *Node) Moves(context.Context) []api.Move { return append([]api.Move(nil), n.Moving...) }
+func (n *Node) Moves(context.Context) []api.Move { return append([]api.Move(nil), n.ActiveMoves...) }
 
 // Move looks up a move in ActiveMoves.
 func (n *Node) Move(_ context.Context, id string) (m api.Move, known bool) {
-	for _, m := range n.Moving {
+	for _, m := range n.ActiveMoves {
 		if m.ID == id {
 			return m, true
 		}
@@ -64,9 +64,9 @@ func (n *Node) Move(_ context.Context, id string) (m api.Move, known bool) {
 
 // CancelMove marks a move as cancelled.
 func (n *Node) CancelMove(_ context.Context, id string) bool {
-	for i := range n.Moving {
-		if n.Moving[i].ID == id {
-			n.Moving[i].State = "cancelled"
+	for i := range n.ActiveMoves {
+		if n.ActiveMoves[i].ID == id {
+			n.ActiveMoves[i].State = "cancelled"
 			return true
 		}
 	}
@@ -83,7 +83,7 @@ func (n *Node) ListDelayed(_ context.Context, by api.Caller, x *meta.Exchange) (
 
 // EndDelay records the call. Only position 3 exists.
 func (n *Node) EndDelay(_ context.Context, _ api.Caller, x *meta.Exchange, position uint64, send bool) (bool, error) {
-	n.Deeds = append(n.Deeds, fmt.Sprintf("take %d of %s, send %t", position, x.Name, send))
+	n.Calls = append(n.Calls, fmt.Sprintf("take %d of %s, send %t", position, x.Name, send))
 	return position == 3, nil
 }
 
@@ -100,6 +100,6 @@ func (n *Node) DeadLetters(ctx context.Context, by api.Caller, queues []*meta.Qu
 
 // RemoveMessage records the call. In a queue named busy, a consumer holds the message.
 func (n *Node) RemoveMessage(_ context.Context, _ api.Caller, q *meta.Queue, position uint64) (bool, error) {
-	n.Deeds = append(n.Deeds, fmt.Sprintf("remove %d of %s", position, q.Name))
+	n.Calls = append(n.Calls, fmt.Sprintf("remove %d of %s", position, q.Name))
 	return q.Name != "busy", nil
 }

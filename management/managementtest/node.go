@@ -19,53 +19,53 @@ import (
 
 // Node implements every service of a management.Source, and returns the values that a test sets.
 type Node struct {
-	NotReady error          // returned by Ready
-	Counts   api.Stats      // returned by Stats
-	Others   []api.NodeInfo // reports of other nodes, returned by Figures
-	Cluster  api.Status
-	Err      error // returned by Status, Declare, PurgeQueue, SetLogLevel and others
-	Asked    int   // argument of the last Status call
+	NotReady      error          // returned by Ready
+	Counts        api.Stats      // returned by Stats
+	Others        []api.NodeInfo // reports of other nodes, returned by Figures
+	Cluster       api.Status
+	Err           error // returned by Status, Declare, PurgeQueue, SetLogLevel and others
+	LastMaxQueues int   // argument of the last Status call
 
-	NoMajority   error // returned by Current
-	LoginErr     error
-	Tokens       map[string]mq.User // external users, by password or token
-	Elsewhere    bool               // an external backend verifies passwords
-	Chosen       definitions.Passwords
-	Tags         map[string][]string // by user; each password equals the user name
-	Open         []api.Connection    // client connections
-	OpenChannels []api.Channel
-	Subscribed   []api.Consumer
-	Led          []api.LedQueue
-	Closed       []string // names and reasons of closed connections, in order
+	NoMajority     error // returned by Current
+	LoginErr       error
+	Tokens         map[string]mq.User // external users, by password or token
+	ExternalAuth   bool               // an external backend verifies passwords
+	PasswordConfig definitions.Passwords
+	Tags           map[string][]string // by user; each password equals the user name
+	Open           []api.Connection    // client connections
+	OpenChannels   []api.Channel
+	OpenConsumers  []api.Consumer
+	Led            []api.LedQueue
+	Closed         []string // names and reasons of closed connections, in order
 
 	Restricted api.Restrictions
 	Links      Links
 	Streams    Streams
 
-	Provider api.SignIn // returned by SignIn
-	Secret   string
-	Local    []string    // the loopback users
-	Loading  bool        // returned by Importing
-	State    *meta.State // created on first use
-	index    uint64
-	mu       sync.Mutex        // guards Calls while definitions are imported
-	Deeds    []string          // descriptions of the recorded calls
-	Made     []string          // operations passed to Declare, without their zero fields
-	Asking   func(*meta.Queue) // called by QueueStatus, if set
+	Provider      api.SignIn // returned by SignIn
+	Secret        string
+	Local         []string    // the loopback users
+	Loading       bool        // returned by Importing
+	State         *meta.State // created on first use
+	index         uint64
+	mu            sync.Mutex        // guards Calls while definitions are imported
+	Calls         []string          // descriptions of the recorded calls
+	Declared      []string          // operations passed to Declare, without their zero fields
+	OnQueueStatus func(*meta.Queue) // called by QueueStatus, if set
 
-	Events   []mq.Event    // recorded by Note
-	Refused  []api.Refusal // returned by Refusals
-	Messages []api.Message // in every queue
-	Browsed  api.Browse    // the last Browse request
-	Ordered  []api.MoveOrder
-	Moving   []api.Move
+	Events      []mq.Event    // recorded by Note
+	Refused     []api.Refusal // returned by Refusals
+	Messages    []api.Message // in every queue
+	LastBrowse  api.Browse    // the last Browse request
+	MoveOrders  []api.MoveOrder
+	ActiveMoves []api.Move
 
-	Stored []Kept // messages, for backups
-	Broken error  // returned after the last message of a capture
+	Stored     []StoredMessage // messages, for backups
+	CaptureErr error           // returned after the last message of a capture
 }
 
 // Bootstrap initializes the metadata, once, with the user guest and the vhost "/".
-func (n *Node) Form() *meta.State {
+func (n *Node) Bootstrap() *meta.State {
 	if n.State == nil {
 		n.State = meta.New()
 		n.Apply(meta.ClusterInit{ClusterID: "c1", Groups: [][]mq.NodeID{{"a1"}}, DefaultUser: "guest", DefaultVHost: "/"})
@@ -107,7 +107,7 @@ func (n *Node) Current(context.Context) (meta.Current, error) {
 func (n *Node) ControlSecret() string { return n.Secret }
 
 // OwnUsers reports true unless ExternalAuth is set.
-func (n *Node) OwnUsers() bool { return !n.Elsewhere }
+func (n *Node) OwnUsers() bool { return !n.ExternalAuth }
 
 // SignIn returns Provider.
 func (n *Node) SignIn() api.SignIn { return n.Provider }
@@ -143,7 +143,7 @@ func (n *Node) Stats() api.Stats { return n.Counts }
 
 // Status returns Cluster.
 func (n *Node) Status(_ context.Context, maxQueues int) (api.Status, error) {
-	n.Asked = maxQueues
+	n.LastMaxQueues = maxQueues
 	return n.Cluster, n.Err
 }
 
@@ -207,14 +207,14 @@ func (n *Node) Revive(context.Context) error { return n.Err }
 // ReloadCertificates returns Err.
 func (n *Node) ReloadCertificates() error { return n.Err }
 
-func (n *Node) View() *meta.View { return n.Form().View() }
+func (n *Node) View() *meta.View { return n.Bootstrap().View() }
 
 // Passwords returns PasswordConfig.
-func (n *Node) Passwords() *definitions.Passwords { return &n.Chosen }
+func (n *Node) Passwords() *definitions.Passwords { return &n.PasswordConfig }
 
 // Administer applies a change.
 func (n *Node) Administer(_ context.Context, op meta.Op) (bool, error) {
-	n.Form()
+	n.Bootstrap()
 	r := n.Apply(op)
 	changed, _ := r.Value.(bool)
 	return changed, r.Error()
@@ -256,8 +256,8 @@ func (n *Node) CheckBinding(*meta.Exchange, *meta.Binding, *meta.Queue) error { 
 func (n *Node) Declare(_ context.Context, operator, vhost string, op mq.Op) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.Deeds = append(n.Deeds, fmt.Sprintf("%s declares in %s %+v", operator, vhost, op))
-	n.Made = append(n.Made, formatOp(op))
+	n.Calls = append(n.Calls, fmt.Sprintf("%s declares in %s %+v", operator, vhost, op))
+	n.Declared = append(n.Declared, formatOp(op))
 	return n.Err
 }
 
@@ -275,7 +275,7 @@ func formatOp(op mq.Op) string {
 
 // DeclareIn adds a durable queue to a group.
 func (n *Node) DeclareIn(name string, group mq.GroupID) {
-	n.Form()
+	n.Bootstrap()
 	n.Apply(meta.QueueDeclare{VHost: "/", Name: name, Durable: true, Group: group})
 }
 
@@ -284,21 +284,21 @@ func (n *Node) DeleteQueue(_ context.Context, operator string, q *meta.Queue, if
 	if ifUnused {
 		return 0, mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' in use", q.Name, q.VHost)
 	}
-	n.Deeds = append(n.Deeds, fmt.Sprint(operator, " deletes ", q.Name, ifEmpty))
+	n.Calls = append(n.Calls, fmt.Sprint(operator, " deletes ", q.Name, ifEmpty))
 	return 7, nil
 }
 
 // PurgeQueue records the call.
 func (n *Node) PurgeQueue(_ context.Context, q *meta.Queue) (uint32, error) {
-	n.Deeds = append(n.Deeds, "purge "+q.Name)
+	n.Calls = append(n.Calls, "purge "+q.Name)
 	return 7, n.Err
 }
 
 // QueueStatus returns unknown counts for queues named lost*, and blocks until ctx ends for a queue named
 // hung.
 func (n *Node) QueueStatus(ctx context.Context, q *meta.Queue) api.Queue {
-	if n.Asking != nil {
-		n.Asking(q)
+	if n.OnQueueStatus != nil {
+		n.OnQueueStatus(q)
 	}
 	if q.Name == "hung" {
 		<-ctx.Done()
@@ -321,7 +321,7 @@ func (n *Node) Connections(_ context.Context, name string) (out []api.Connection
 
 func (n *Node) Channels(context.Context) []api.Channel { return n.OpenChannels }
 
-func (n *Node) Consumers(context.Context, string, string) []api.Consumer { return n.Subscribed }
+func (n *Node) Consumers(context.Context, string, string) []api.Consumer { return n.OpenConsumers }
 
 // CloseConnection records the call. It fails for a connection in the state "gone".
 func (n *Node) CloseConnection(_ context.Context, c api.Connection, reason string) bool {
@@ -331,24 +331,24 @@ func (n *Node) CloseConnection(_ context.Context, c api.Connection, reason strin
 
 // SetLogLevel records the call.
 func (n *Node) SetLogLevel(level slog.Level) error {
-	n.Deeds = append(n.Deeds, "log "+level.String())
+	n.Calls = append(n.Calls, "log "+level.String())
 	return n.Err
 }
 
 // SetMemoryHighWatermark records the call.
 func (n *Node) SetMemoryHighWatermark(share float64, bytes uint64) error {
-	n.Deeds = append(n.Deeds, fmt.Sprint("memory ", share, bytes))
+	n.Calls = append(n.Calls, fmt.Sprint("memory ", share, bytes))
 	return nil
 }
 
-func (n *Node) SetDiskFreeLimit(bytes uint64) { n.Deeds = append(n.Deeds, fmt.Sprint("disk ", bytes)) }
+func (n *Node) SetDiskFreeLimit(bytes uint64) { n.Calls = append(n.Calls, fmt.Sprint("disk ", bytes)) }
 
 // Environment returns two settings.
 func (n *Node) Environment() []api.Setting {
 	return []api.Setting{{Key: "node_name", Value: "node1"}, {Key: "heartbeat", Value: "60"}}
 }
 
-func (n *Node) Stop() { n.Deeds = append(n.Deeds, "stop") }
+func (n *Node) Stop() { n.Calls = append(n.Calls, "stop") }
 
 // Figures returns Counts, followed by Others.
 func (n *Node) Figures(context.Context) []api.NodeInfo {

@@ -21,12 +21,12 @@ func (s *Streams) Clients(context.Context, string, string) []api.StreamClient {
 	return slices.Clone(s.All)
 }
 
-// OwnShares returns no shares.
-func (n *Node) OwnShares([]mq.QueueID) []api.StreamShare { return nil }
+// LocalShares returns no shares.
+func (n *Node) LocalShares([]mq.QueueID) []api.StreamShare { return nil }
 
 // DeclareStream initializes the cluster at the feature level of streams, and adds a stream to the vhost "/".
 func (n *Node) DeclareStream(name string) {
-	n.Form()
+	n.Bootstrap()
 	n.Apply(meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(meta.LevelStreams)})
 	n.Apply(meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"a1"}})
 	n.Apply(meta.QueueDeclare{VHost: "/", Name: name, Durable: true, Group: mq.FirstStreamGroup, Args: mq.Table{{Key: "x-queue-type", Value: "stream"}}})

@@ -25,8 +25,8 @@ type Node interface {
 	OwnExchange(vhost, name string) uint64
 	// OwnQueues calls visit for each queue that the node leads. It reads the queues in batches.
 	OwnQueues(visit func(*api.LedQueue))
-	// OwnShares returns the node's replicas and readers of some streams.
-	OwnShares(streams []mq.QueueID) []api.StreamShare
+	// LocalShares returns the node's replicas and readers of some streams.
+	LocalShares(streams []mq.QueueID) []api.StreamShare
 }
 
 // The prefixes of metric names, by endpoint.

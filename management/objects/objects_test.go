@@ -13,14 +13,14 @@ import (
 )
 
 func newTestNode() *managementtest.Node {
-	n := managementtest.Burrow()
-	n.Form()
+	n := managementtest.SampleNode()
+	n.Bootstrap()
 	n.Led = []api.LedQueue{
 		{VHost: "/", Name: "orders", Type: "quorum", Ready: 3, Unacked: 1, Consumers: 2, Messages: mq.MessageStats{Ack: 9},
 			QueueState: api.QueueState{Utilisation: 0.25, HeadTimestamp: new(int64(1800000000)), Backlog: &api.Backlog{AgeMs: 90_500, Trend: api.Draining, Rate: -4}}},
 		{VHost: "/", Name: "a \"b\\\n", Type: "classic"}, {VHost: "v", Name: "orders", Type: "classic", Ready: 7},
 	}
-	n.OpenChannels = []api.Channel{{Connection: managementtest.First, Number: 1, Unacked: 5}}
+	n.OpenChannels = []api.Channel{{Connection: managementtest.FirstConn, Number: 1, Unacked: 5}}
 	return n
 }
 

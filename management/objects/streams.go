@@ -77,7 +77,7 @@ func writeStreams(w *writer, n Node, q *Query) {
 		return
 	}
 	rabbitTable, warrenTable := newTable(selectedMetrics(q, rabbitStreamFamilies)), newTable(selectedMetrics(q, warrenStreamFamilies))
-	for _, s := range n.OwnShares(ids) {
+	for _, s := range n.LocalShares(ids) {
 		x := v.QueueByID(s.ID)
 		rabbitTable.add(&s, "vhost", x.VHost, "queue", x.Name)
 		warrenTable.add(&s, "vhost", x.VHost, "queue", x.Name)

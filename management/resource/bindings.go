@@ -180,7 +180,7 @@ func showBinding(q *request, b *meta.Binding) (any, error) {
 }
 
 func postBinding(q *request, body *definitions.Object) (any, error) {
-	key, args := body.Short("routing_key"), body.Table("arguments")
+	key, args := body.ShortString("routing_key"), body.Table("arguments")
 	if err := body.Err(); err != nil {
 		return nil, err
 	}

@@ -29,8 +29,8 @@ func TestOversizedFieldTablesRejected(t *testing.T) {
 		} {
 			n := newTestNode()
 			got := doRequest(t, handlerFor(n, "guest", "administrator"), c[0], c[1], fmt.Sprintf(c[2], table), 400)
-			if !strings.Contains(fmt.Sprint(got), want) || len(n.Deeds) > 0 || n.View().VHost("v") != nil {
-				t.Errorf("%s %s: %v after %d changes, want %q and none", c[0], c[1], got, len(n.Deeds), want)
+			if !strings.Contains(fmt.Sprint(got), want) || len(n.Calls) > 0 || n.View().VHost("v") != nil {
+				t.Errorf("%s %s: %v after %d changes, want %q and none", c[0], c[1], got, len(n.Calls), want)
 			}
 		}
 	}
@@ -46,8 +46,8 @@ func TestDefinitionsValueLimitIsPerEntry(t *testing.T) {
 	}
 	n := newTestNode()
 	doRequest(t, handlerFor(n, "guest", "administrator"), "POST", "/api/definitions", `{"queues":[`+strings.Join(queues, ",")+`]}`, 204)
-	if len(n.Made) != len(queues) {
-		t.Errorf("%d queues were declared, want %d", len(n.Made), len(queues))
+	if len(n.Declared) != len(queues) {
+		t.Errorf("%d queues were declared, want %d", len(n.Declared), len(queues))
 	}
 }
 

@@ -131,7 +131,7 @@ func asObject(v any) object {
 
 func closeConnectionsOf(q *request) (any, error) {
 	user := q.PathValue("user")
-	if q.operator.Name != user && !role.AdministersSome(q.view.Whole(), &q.operator.User) {
+	if q.operator.Name != user && !role.AdministersAny(q.view.Unfiltered(), &q.operator.User) {
 		return nil, notAuthorised("User not authorised to access object")
 	}
 	for _, c := range q.node.Clients.Connections(q.ctx, "") {

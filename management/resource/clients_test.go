@@ -23,7 +23,7 @@ func column(response any, path string) string {
 func TestClientProvidedNames(t *testing.T) {
 	n := newTestNode()
 	n.OpenChannels = []api.Channel{{Connection: "a:1 -> b:2", VHost: "/", Client: "mailer"}, {Connection: "a:2 -> b:2", VHost: "/"}}
-	n.Subscribed = []api.Consumer{
+	n.OpenConsumers = []api.Consumer{
 		{VHost: "/", Queue: "sms", Connection: "a:2 -> b:2", Tag: "on an old node"},
 		{VHost: "/", Queue: "letters", Connection: "a:1 -> b:2", Client: "mailer", Unacked: new(5)},
 	}
@@ -46,7 +46,7 @@ func TestClientProvidedNames(t *testing.T) {
 func TestQueueHidesOtherUsersConsumerDetails(t *testing.T) {
 	n := newTestNode()
 	n.DeclareIn("q", 1)
-	n.Subscribed = []api.Consumer{
+	n.OpenConsumers = []api.Consumer{
 		{VHost: "/", Queue: "q", User: "guest", Client: "own", Unacked: new(1)},
 		{VHost: "/", Queue: "q", User: "other", Client: "foreign", Unacked: new(2)},
 	}

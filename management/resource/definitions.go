@@ -28,7 +28,7 @@ func exportAll(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := definitions.Of(q.view.Whole())
+	d := definitions.Export(q.view.Unfiltered())
 	d.RabbitMQ, d.Product, d.Version, d.Format, d.ClusterName = mq.RabbitMQVersion, "Warren", st.Version, "cluster", st.Cluster
 	d.Rabbit, d.Explanation = d.RabbitMQ, "Definitions of cluster '"+st.Cluster+"'"
 	return q.definitionsResponse(d)
@@ -39,7 +39,7 @@ func exportVHost(q *request) (any, error) {
 	if q.view.VHost(q.PathValue("vhost")) == nil {
 		return nil, badRequest("vhost_not_found")
 	}
-	d := definitions.OfVHost(q.view.Whole(), q.PathValue("vhost"))
+	d := definitions.ExportVHost(q.view.Unfiltered(), q.PathValue("vhost"))
 	d["rabbit_version"] = mq.RabbitMQVersion
 	d["rabbitmq_version"], d["product_name"], d["product_version"] = mq.RabbitMQVersion, "Warren", mq.RabbitMQVersion
 	return q.definitionsResponse(d)
@@ -94,7 +94,7 @@ func importFile(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, plan.CarryOut(q.ctx, q.operator.Name)
+	return nil, plan.Apply(q.ctx, q.operator.Name)
 }
 
 func (q *request) readUpload() ([]byte, error) {

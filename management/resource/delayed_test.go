@@ -18,7 +18,7 @@ func TestDelayedMessagesAreListedCancelledAndSent(t *testing.T) {
 	doRequest(t, h, "POST", path+"/3/send", "", 204)
 	doRequest(t, h, "DELETE", path+"/4", "", 404)
 	doRequest(t, h, "DELETE", path+"/x", "", 400)
-	if want := []string{"take 3 of amq.direct, send false", "take 3 of amq.direct, send true", "take 4 of amq.direct, send false"}; !slices.Equal(n.Deeds, want) {
-		t.Errorf("calls = %q, want %q", n.Deeds, want)
+	if want := []string{"take 3 of amq.direct, send false", "take 3 of amq.direct, send true", "take 4 of amq.direct, send false"}; !slices.Equal(n.Calls, want) {
+		t.Errorf("calls = %q, want %q", n.Calls, want)
 	}
 }

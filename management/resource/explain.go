@@ -172,7 +172,7 @@ func previewPolicy(q *request, b *definitions.Object) (any, error) {
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	changes, err := command.PreviewPolicy(q.view.Whole(), op)
+	changes, err := command.PreviewPolicy(q.view.Unfiltered(), op)
 	if err != nil {
 		return nil, err
 	}

@@ -51,7 +51,7 @@ func replicaRoutes() []route {
 			if err != nil {
 				return nil, err
 			}
-			if s := b.Needed("strategy"); b.Err() == nil && s != "all" && s != "even" {
+			if s := b.RequiredText("strategy"); b.Err() == nil && s != "all" && s != "even" {
 				return nil, badRequest("Unknown strategy %s. Valid values are: all, even.", s)
 			}
 			if b.Err() != nil {
@@ -99,7 +99,7 @@ func changeReplica(add bool) func(*request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		node := b.Needed("node")
+		node := b.RequiredText("node")
 		if err := b.Err(); err != nil {
 			return nil, err
 		}

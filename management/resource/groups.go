@@ -44,7 +44,7 @@ func listGroups(q *request) (any, error) {
 		}
 		o := object{"id": g.ID, "leader": names[g.Leader], "term": g.Term, "commit_index": committed, "replicas": replicas}
 		if g.ID != 0 && q.flag("count_queues") {
-			o["queues"] = queuesInGroup(q.view.Whole(), mq.GroupID(g.ID))
+			o["queues"] = queuesInGroup(q.view.Unfiltered(), mq.GroupID(g.ID))
 		}
 		out = append(out, o)
 	}

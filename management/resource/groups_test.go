@@ -18,7 +18,7 @@ func TestListGroups(t *testing.T) {
 		{Stats: api.Stats{NodeID: "a", Groups: []api.GroupStats{{Group: 4, CommitIndex: 100, AppliedIndex: 100, Leader: true}}}},
 		{Stats: api.Stats{NodeID: "b", Groups: []api.GroupStats{{Group: 4, CommitIndex: 95, AppliedIndex: 40, Rebuilding: true}}}},
 	}
-	n.Form()
+	n.Bootstrap()
 	got, err := listGroups(&request{Request: httptest.NewRequest("GET", "/", nil), ctx: t.Context(), node: servicesOf(n)})
 	if err != nil {
 		t.Fatal(err)

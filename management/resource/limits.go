@@ -85,8 +85,8 @@ func (q *request) putLimit(setting string, known []string) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.Must("value")
-	value, name := b.Whole("value", 0), q.PathValue("limit")
+	b.Require("value")
+	value, name := b.Int("value", 0), q.PathValue("limit")
 	if err := b.Err(); err != nil {
 		return nil, err
 	}

@@ -72,7 +72,7 @@ func findShovel(q *request) (*api.LinkStatus, error) {
 func showShovel(q *request, s *api.LinkStatus) (any, error) {
 	o := link.ShovelRow(s)
 	o["component"] = definitions.ShovelComponent
-	p := q.view.Whole().Parameter(s.ID.VHost, definitions.ShovelComponent, s.ID.Name)
+	p := q.view.Unfiltered().Parameter(s.ID.VHost, definitions.ShovelComponent, s.ID.Name)
 	if p != nil && (q.operator.hasAccess(policymakers) || q.administers(p.VHost)) {
 		maps.Copy(o, linkParameter(p))
 	}

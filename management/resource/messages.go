@@ -95,7 +95,7 @@ func publish(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.Must("properties", "routing_key", "payload", "payload_encoding")
+	b.Require("properties", "routing_key", "payload", "payload_encoding")
 	payload, err := decodePayload(b.Text("payload"), b.Text("payload_encoding"))
 	if err != nil {
 		return nil, err
@@ -354,7 +354,7 @@ func editProperties(p format.Properties, o *definitions.Object, remove []string)
 		if !o.Has(key) {
 			return
 		}
-		n := o.Whole(key, fallback)
+		n := o.Int(key, fallback)
 		if *to = uint8(n); int64(*to) != n {
 			err = badRequest("%s must be a number from 0 to 255, not %d", key, n)
 		}
@@ -378,7 +378,7 @@ func editProperties(p format.Properties, o *definitions.Object, remove []string)
 		p.Present &^= format.HasTimestamp
 	}
 	if o.Has("timestamp") {
-		p.Timestamp, p.Present = time.Unix(o.Whole("timestamp", 0), 0), p.Present|format.HasTimestamp
+		p.Timestamp, p.Present = time.Unix(o.Int("timestamp", 0), 0), p.Present|format.HasTimestamp
 	}
 	return p, err
 }
@@ -399,8 +399,8 @@ func getMessages(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.Must("count", "ackmode", "encoding")
-	count, truncate := b.Whole("count", 0), b.Whole("truncate", 0)
+	b.Require("count", "ackmode", "encoding")
+	count, truncate := b.Int("count", 0), b.Int("truncate", 0)
 	verdict, known := ackModes[b.Text("ackmode")]
 	encoding := b.Text("encoding")
 	if err := b.Err(); err != nil {

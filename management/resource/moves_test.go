@@ -24,10 +24,10 @@ func TestStartListAndCancelMove(t *testing.T) {
 		if got := doRequest(t, h, "POST", "/api/warren/queues/%2F/q/moves", body, 200).(object); got["id"] != "7-1" {
 			t.Errorf("%s: %v", body, got)
 		}
-		if got := n.Ordered[len(n.Ordered)-1]; !reflect.DeepEqual(got, want) {
+		if got := n.MoveOrders[len(n.MoveOrders)-1]; !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: %+v", body, got)
 		}
-		n.Moving = n.Moving[:1]
+		n.ActiveMoves = n.ActiveMoves[:1]
 	}
 	if all := doRequest(t, h, "GET", "/api/warren/moves", "", 200).([]any); len(all) != 1 || all[0].(object)["state"] != "running" {
 		t.Errorf("moves %v", all)
@@ -64,8 +64,8 @@ func TestInvalidMovesRejected(t *testing.T) {
 	}
 	doRequest(t, h, "POST", "/api/warren/queues/%2F/secret/moves", `{"delete":true}`, 401)
 	doRequest(t, h, "POST", "/api/warren/queues/%2F/busy/moves", `{"delete":true}`, 400)
-	if len(n.Ordered) > 0 {
-		t.Errorf("started moves %+v, want none", n.Ordered)
+	if len(n.MoveOrders) > 0 {
+		t.Errorf("started moves %+v, want none", n.MoveOrders)
 	}
 }
 
@@ -78,7 +78,7 @@ func TestOtherUsersMoveIsRedacted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	n.Moving = []api.Move{
+	n.ActiveMoves = []api.Move{
 		{ID: "7-1", VHost: "/", Queue: "mine", User: "hidden", To: "queue hidden"},
 		{ID: "7-2", VHost: "/", Queue: "mine", To: "exchange hidden with key mine"},
 		{ID: "7-3", VHost: "/", Queue: "mine", To: "where they died", Reason: "queue 'hidden', where a message died, is not there any more"},

@@ -88,7 +88,7 @@ func (q *request) objectTotals(vhost string, members []api.Member, nodes []api.N
 	var queues, exchanges, connections, channels, consumers int
 	monitor := q.operator.hasAccess(monitors)
 	if monitor && vhost == "" {
-		queues, exchanges = q.view.Whole().QueueCount(), q.view.Whole().ExchangeCount()
+		queues, exchanges = q.view.Unfiltered().QueueCount(), q.view.Unfiltered().ExchangeCount()
 		for i := range nodes {
 			s := &nodes[i].Stats
 			connections, channels, consumers = connections+int(s.Connections), channels+int(s.Channels), consumers+int(s.Consumers)
@@ -210,7 +210,7 @@ func exchangeTypes() (all []object) {
 }
 
 func putClusterName(q *request, b *definitions.Object) (any, error) {
-	name := b.Needed("name")
+	name := b.RequiredText("name")
 	if err := b.Err(); err != nil {
 		return nil, err
 	}

@@ -53,7 +53,7 @@ func (q *request) parametersOf(vhosts []*meta.VHost, component string) (any, err
 		if ok && (component == "" || component == definitions.LimitsComponent) {
 			out = append(out, limitsParameter(h.Name, text))
 		}
-		for _, p := range definitions.Links(q.view.Whole(), h.Name) {
+		for _, p := range definitions.Links(q.view.Unfiltered(), h.Name) {
 			if component == "" || component == p.Component {
 				out = append(out, linkParameter(p))
 			}
@@ -92,11 +92,11 @@ func linkParameterOfPath(q *request) *meta.Parameter {
 	if !definitions.IsLink(q.PathValue("component")) {
 		return nil
 	}
-	return q.view.Whole().Parameter(q.PathValue("vhost"), q.PathValue("component"), q.PathValue("name"))
+	return q.view.Unfiltered().Parameter(q.PathValue("vhost"), q.PathValue("component"), q.PathValue("name"))
 }
 
 func putLink(q *request, b *definitions.Object) (any, error) {
-	b.Must("value")
+	b.Require("value")
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
@@ -139,7 +139,7 @@ func putParameter(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.Must("value")
+	b.Require("value")
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
@@ -172,7 +172,7 @@ func listGlobals(q *request) (any, error) {
 }
 
 func putGlobal(q *request, b *definitions.Object) (any, error) {
-	b.Must("value")
+	b.Require("value")
 	if err := b.Err(); err != nil {
 		return nil, err
 	}

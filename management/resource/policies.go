@@ -91,12 +91,12 @@ func (q *request) putPolicy(operator bool) (any, error) {
 
 // readPolicy builds a policy from a request body.
 func (q *request) readPolicy(b *definitions.Object, vhost, name string, operator bool) (meta.Policy, error) {
-	b.Must("pattern", "definition")
+	b.Require("pattern", "definition")
 	p := meta.Policy{
 		VHost: vhost, Name: name, Operator: operator,
-		Pattern: b.Text("pattern"), ApplyTo: b.Text("apply-to"), Priority: b.Whole("priority", 0),
+		Pattern: b.Text("pattern"), ApplyTo: b.Text("apply-to"), Priority: b.Int("priority", 0),
 	}
-	p.Definition, p.Given = definitions.PolicyDefinition(q.view.Whole(), b.Table("definition"))
+	p.Definition, p.Given = definitions.PolicyDefinition(q.view.Unfiltered(), b.Table("definition"))
 	if p.ApplyTo == "" {
 		p.ApplyTo = meta.ApplyToAll
 	}

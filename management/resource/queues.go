@@ -60,7 +60,7 @@ func queueAction(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if action := b.Needed("action"); b.Err() == nil && action != "sync" && action != "cancel_sync" {
+	if action := b.RequiredText("action"); b.Err() == nil && action != "sync" && action != "cancel_sync" {
 		return nil, badRequest("unknown action %s", action)
 	}
 	return nil, b.Err()
@@ -111,7 +111,7 @@ func filterQueues(q *request, all []*meta.Queue) ([]*meta.Queue, error) {
 	case "no_consumers":
 		return having("consumers", false), nil
 	case "dead_letters":
-		targets := address.DeadLetterTargets(q.view.Whole(), slices.Values(all))
+		targets := address.DeadLetterTargets(q.view.Unfiltered(), slices.Values(all))
 		return slices.DeleteFunc(all, func(x *meta.Queue) bool { return !targets[x.ID] }), nil
 	default:
 		return nil, badRequest("only must be messages, no_consumers or dead_letters, not %q", only)
@@ -312,7 +312,7 @@ func queueObject(x *meta.Queue) object {
 func putQueue(q *request, b *definitions.Object) (any, error) {
 	op := mq.QueueDeclare{
 		Name: q.PathValue("queue"), Durable: b.Flag("durable"), AutoDelete: b.Flag("auto_delete"), Exclusive: b.Flag("exclusive"),
-		Args: definitions.QueueArguments(q.view.Whole(), q.PathValue("vhost"), b.Table("arguments")),
+		Args: definitions.QueueArguments(q.view.Unfiltered(), q.PathValue("vhost"), b.Table("arguments")),
 	}
 	if err := b.Err(); err != nil {
 		return nil, err

@@ -82,16 +82,16 @@ func TestResendPreservesUneditedFields(t *testing.T) {
 	if p, _ := format.Decode(sent.Content); !reflect.DeepEqual(p, want) || string(sent.Content.Body()) != "new" || !sent.Persistent || sent.Priority != 3 {
 		t.Errorf("published %+v with the body %q, want %+v", p, sent.Content.Body(), want)
 	}
-	if got["removed"] != true || !slices.Equal(n.Deeds, []string{"remove 1 of q"}) {
-		t.Errorf("response %v after %q", got, n.Deeds)
+	if got["removed"] != true || !slices.Equal(n.Calls, []string{"remove 1 of q"}) {
+		t.Errorf("response %v after %q", got, n.Calls)
 	}
 }
 
 func TestResendKeepsOriginalWithoutConfirm(t *testing.T) {
 	for _, outcome := range []mq.Outcome{mq.Unroutable, mq.Rejected, mq.Refused, mq.Gone} {
 		n := newResendNode(outcome)
-		if got := n.resend(t, "q 1", "", 400); len(n.Deeds) > 0 || !strings.Contains(got["reason"].(string), "original message is unchanged") {
-			t.Errorf("outcome %d: %v after %q", outcome, got, n.Deeds)
+		if got := n.resend(t, "q 1", "", 400); len(n.Calls) > 0 || !strings.Contains(got["reason"].(string), "original message is unchanged") {
+			t.Errorf("outcome %d: %v after %q", outcome, got, n.Calls)
 		}
 	}
 }
@@ -109,8 +109,8 @@ func TestInvalidResendChangesNothing(t *testing.T) {
 	n.resend(t, "q 2", "", 400) // a consumer holds it
 	n.resend(t, "q 3", "", 404)
 	n.resend(t, "secret 1", "", 401)
-	if len(n.published) > 0 || len(n.Deeds) > 0 {
-		t.Errorf("%d messages were published, calls = %q, want none", len(n.published), n.Deeds)
+	if len(n.published) > 0 || len(n.Calls) > 0 {
+		t.Errorf("%d messages were published, calls = %q, want none", len(n.published), n.Calls)
 	}
 }
 

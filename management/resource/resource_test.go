@@ -95,7 +95,7 @@ func doRequest(t *testing.T, h http.Handler, method, path, body string, want int
 
 func newTestNode() *managementtest.Node {
 	n := &managementtest.Node{}
-	n.Form()
+	n.Bootstrap()
 	return n
 }
 
@@ -145,7 +145,7 @@ func TestUserAndPermissionRoutes(t *testing.T) {
 
 func TestPasswordValidationSkipsHashes(t *testing.T) {
 	n := newTestNode()
-	n.Chosen = definitions.Passwords{Algorithm: meta.HashSHA512, Validator: definitions.MinLength, BytesMin: 5}
+	n.PasswordConfig = definitions.Passwords{Algorithm: meta.HashSHA512, Validator: definitions.MinLength, BytesMin: 5}
 	h := handlerFor(n, "guest", "administrator")
 	doRequest(t, h, "PUT", "/api/users/bob", `{"tags":"","password":"1234"}`, 400)
 	doRequest(t, h, "PUT", "/api/users/bob", `{"tags":""}`, 400) // an empty password is too short
@@ -179,7 +179,7 @@ func TestRotatePassword(t *testing.T) {
 			t.Errorf("%s: %v", c.body, got)
 		}
 	}
-	if u := n.View().User("bob"); !u.CheckPassword("b") || !n.View().OldPassword("bob", 0).Is("a") {
+	if u := n.View().User("bob"); !u.CheckPassword("b") || !n.View().OldPassword("bob", 0).Matches("a") {
 		t.Errorf("%+v", u)
 	}
 	doRequest(t, h, "PUT", "/api/users/bob", `{"tags":"management","password":"b"}`, 204)
@@ -305,8 +305,8 @@ func TestBindingLocationHeader(t *testing.T) {
 	r := httptest.NewRequestWithContext(t.Context(), "POST", "/api/bindings/%2F/e/amq.topic/q/q", strings.NewReader(`{"routing_key":"a.~/b","arguments":{"x":1}}`))
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
-	if w.Code != 201 || len(n.Made) != 1 {
-		t.Fatalf("%d %s, declared %q", w.Code, w.Body, n.Made)
+	if w.Code != 201 || len(n.Declared) != 1 {
+		t.Fatalf("%d %s, declared %q", w.Code, w.Body, n.Declared)
 	}
 	n.Bind("amq.topic", "q", "a.~/b", "x", int64(1))
 	b := doRequest(t, h, "GET", "/api/bindings/%2F/e/amq.topic/q/"+w.Header().Get("Location"), "", 200).(object)
@@ -343,14 +343,14 @@ func TestImportVHostDefinitionsIntoAnother(t *testing.T) {
 		t.Fatalf("%s, %v", exported, err)
 	}
 	doRequest(t, h, "POST", "/api/definitions/other", string(exported), 204)
-	if calls := strings.Join(n.Deeds, "\n"); !strings.Contains(calls, "in other {Name:q") {
+	if calls := strings.Join(n.Calls, "\n"); !strings.Contains(calls, "in other {Name:q") {
 		t.Errorf("calls = %q", calls)
 	}
-	n.Deeds = nil // from a whole cluster's file, only vhost-scoped entries are imported
+	n.Calls = nil // from a whole cluster's file, only vhost-scoped entries are imported
 	doRequest(t, h, "POST", "/api/definitions/other", `{"users":[{"name":"eve","tags":""}],"vhosts":[{"name":"new"}],
 		"queues":[{"name":"q","vhost":"/"}],"policies":[{"name":"p","vhost":"/","pattern":"","definition":{"max-length":5}}]}`, 204)
-	if v := n.View(); len(n.Deeds) != 1 || !strings.Contains(n.Deeds[0], "in other {Name:q") || v.Policy("other", "p") == nil || v.User("eve") != nil || v.VHost("new") != nil {
-		t.Errorf("calls = %q, policy %v", n.Deeds, v.Policy("other", "p"))
+	if v := n.View(); len(n.Calls) != 1 || !strings.Contains(n.Calls[0], "in other {Name:q") || v.Policy("other", "p") == nil || v.User("eve") != nil || v.VHost("new") != nil {
+		t.Errorf("calls = %q, policy %v", n.Calls, v.Policy("other", "p"))
 	}
 }
 

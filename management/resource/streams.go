@@ -90,7 +90,7 @@ func listStreamClients(publishers bool) func(*request) (any, error) {
 	return func(q *request) (any, error) {
 		s, vhost, stream, connection := q.visibility(), q.PathValue("vhost"), q.PathValue("stream"), q.PathValue("connection")
 		shown := func(vhost, stream string) bool { return s.Monitors() || s.Queue(vhost, stream) }
-		if stream != "" && (!shown(vhost, stream) || q.view.Whole().Queue(vhost, stream) == nil) {
+		if stream != "" && (!shown(vhost, stream) || q.view.Unfiltered().Queue(vhost, stream) == nil) {
 			return nil, notFound()
 		}
 		if connection != "" {

@@ -98,7 +98,7 @@ func (q *request) userObject(u *meta.User) object {
 		"name": u.Name, "tags": nonNil(u.Tags), "password_hash": u.PasswordHash, "hashing_algorithm": algorithm,
 		"limits": q.limitsOf(meta.UserLimits(u.Name)),
 	}
-	if old := definitions.OldPasswordOf(q.view.Whole(), u.Name); old != nil {
+	if old := definitions.OldPasswordOf(q.view.Unfiltered(), u.Name); old != nil {
 		o["old_password"] = old
 	}
 	return o
@@ -151,7 +151,7 @@ func (q *request) password(b *definitions.Object, existing *meta.User) (p meta.P
 	case b.Has("password") && b.Has("password_hash"):
 		return p, badRequest("both_password_and_password_hash_are_provided")
 	case b.Has("password") && existing != nil:
-		return q.node.Metadata.Passwords().Again(existing.Password(), b.Text("password"))
+		return q.node.Metadata.Passwords().NewIfChanged(existing.Password(), b.Text("password"))
 	case b.Has("password"):
 		return q.node.Metadata.Passwords().New(b.Text("password"))
 	case !b.Has("password_hash") && existing == nil:
@@ -168,13 +168,13 @@ func (q *request) password(b *definitions.Object, existing *meta.User) (p meta.P
 }
 
 func deleteUsers(q *request, b *definitions.Object) (any, error) {
-	b.Must("users")
+	b.Require("users")
 	names := b.List("users")
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
 	for _, name := range names {
-		if IsProtected(q.view.Whole(), name) { // skipped, as by RabbitMQ
+		if IsProtected(q.view.Unfiltered(), name) { // skipped, as by RabbitMQ
 			continue
 		}
 		if _, err := q.node.Metadata.Administer(q.ctx, meta.UserDelete{Name: name}); err != nil {
@@ -259,7 +259,7 @@ func (q *request) requireUserAndVHost() error {
 func putPermission(q *request, b *definitions.Object) (any, error) {
 	p := meta.PermissionSet{
 		User: q.PathValue("user"), VHost: q.PathValue("vhost"),
-		Configure: b.Needed("configure"), Write: b.Needed("write"), Read: b.Needed("read"),
+		Configure: b.RequiredText("configure"), Write: b.RequiredText("write"), Read: b.RequiredText("read"),
 	}
 	if err := b.Err(); err != nil {
 		return nil, err
@@ -300,7 +300,7 @@ func (q *request) topicPermissionsOfPath() (any, error) {
 func putTopicPermission(q *request, b *definitions.Object) (any, error) {
 	p := meta.TopicPermissionSet{
 		User: q.PathValue("user"), VHost: q.PathValue("vhost"),
-		Exchange: b.Needed("exchange"), Write: b.Needed("write"), Read: b.Needed("read"),
+		Exchange: b.RequiredText("exchange"), Write: b.RequiredText("write"), Read: b.RequiredText("read"),
 	}
 	if err := b.Err(); err != nil {
 		return nil, err

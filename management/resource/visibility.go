@@ -17,27 +17,27 @@ import (
 
 // applyVisibility sets the request's view and node, filtered for its operator.
 func (q *request) applyVisibility(node Node) {
-	visibility := &role.Sight{View: node.Metadata.View(), User: &q.operator.User, MayUse: node.Explainer.MayUse, Ended: q.ctx.Err}
-	q.view = visibility.Seen()
+	visibility := &role.Visibility{View: node.Metadata.View(), User: &q.operator.User, MayUse: node.Explainer.MayUse, ContextErr: q.ctx.Err}
+	q.view = visibility.FilteredView()
 	q.node, q.allClients = node, node.Clients
 	q.node.Clients, q.node.Moves, q.node.History = visibleClients{node.Clients, q.view}, visibleMoves{node.Moves, q.view}, visibleHistory{node.History, q.view}
 	q.node.Refusals = func(ctx context.Context) []api.Refusal {
-		s, inTime := q.visibility(), q.visibility().Past()
+		s, inTime := q.visibility(), q.visibility().EventFilter()
 		return slices.DeleteFunc(node.Refusals(ctx), func(r api.Refusal) bool { return !s.Administers(r.VHost) || !inTime(r.VHost, r.TimeMs) })
 	}
 }
 
-func (q *request) visibility() *role.Sight { return q.view.Sight }
+func (q *request) visibility() *role.Visibility { return q.view.Visibility }
 
 // canAccess reports whether the operator may view the contents of a vhost. The monitoring tag alone shows the
 // vhost and its clients, but none of its queues.
-func (q *request) canAccess(vhost string) bool { return q.visibility().Inside(vhost) }
+func (q *request) canAccess(vhost string) bool { return q.visibility().CanAccess(vhost) }
 
 func (q *request) administers(vhost string) bool { return q.visibility().Administers(vhost) }
 
 // mayChange reports whether the operator, as a vhost's administrator, may change an internal user there.
 func (q *request) mayChange(user string) bool {
-	return role.MayChange(q.view.Whole(), &q.operator.User, user)
+	return role.MayChange(q.view.Unfiltered(), &q.operator.User, user)
 }
 
 // allowedAsVHostAdmin reports whether a route admits vhost administrators, and the operator is one.
@@ -48,7 +48,7 @@ func (q *request) allowedAsVHostAdmin(a access) bool {
 	if vhost := q.PathValue("vhost"); vhost != "" {
 		return q.administers(vhost)
 	}
-	return role.AdministersSome(q.view.Whole(), &q.operator.User)
+	return role.AdministersAny(q.view.Unfiltered(), &q.operator.User)
 }
 
 // checkVHost rejects a request whose path names a missing or inaccessible vhost. Only an administrator, who
@@ -94,16 +94,16 @@ type visibleClients struct {
 }
 
 func (n visibleClients) Connections(ctx context.Context, name string) []api.Connection {
-	return slices.DeleteFunc(n.Clients.Connections(ctx, name), func(c api.Connection) bool { return !n.view.Sight.Client(c.User, c.VHost) })
+	return slices.DeleteFunc(n.Clients.Connections(ctx, name), func(c api.Connection) bool { return !n.view.Visibility.Client(c.User, c.VHost) })
 }
 
 func (n visibleClients) Channels(ctx context.Context) []api.Channel {
-	return slices.DeleteFunc(n.Clients.Channels(ctx), func(c api.Channel) bool { return !n.view.Sight.Client(c.User, c.VHost) })
+	return slices.DeleteFunc(n.Clients.Channels(ctx), func(c api.Channel) bool { return !n.view.Visibility.Client(c.User, c.VHost) })
 }
 
 // Consumers returns the consumers of the visible queues. As in RabbitMQ, a monitoring user sees all.
 func (n visibleClients) Consumers(ctx context.Context, vhost, queue string) []api.Consumer {
-	s := n.view.Sight
+	s := n.view.Visibility
 	return slices.DeleteFunc(n.Clients.Consumers(ctx, vhost, queue), func(c api.Consumer) bool { return !s.Monitors() && !s.Queue(c.VHost, c.Queue) })
 }
 
@@ -126,7 +126,7 @@ func (n visibleMoves) Move(ctx context.Context, id string) (api.Move, bool) {
 	return m, true
 }
 
-func (n visibleMoves) hidesMove(m api.Move) bool { return !n.view.Sight.Queue(m.VHost, m.Queue) }
+func (n visibleMoves) hidesMove(m api.Move) bool { return !n.view.Visibility.Queue(m.VHost, m.Queue) }
 
 // visibleHistory filters the totals for an operator.
 type visibleHistory struct {
@@ -136,7 +136,7 @@ type visibleHistory struct {
 
 // Trends limits the totals of the cluster and of vhosts to the messages that the operator may see.
 func (n visibleHistory) Trends(ctx context.Context, refs []api.ObjectRef, r api.Ranges) []api.Trends {
-	if n.view.Sight.Monitors() {
+	if n.view.Visibility.Monitors() {
 		return n.History.Trends(ctx, refs, r)
 	}
 	queried, parts := slices.Clone(refs), make([]int, len(refs))
@@ -149,7 +149,7 @@ func (n visibleHistory) Trends(ctx context.Context, refs []api.ObjectRef, r api.
 	}
 	trends := n.History.Trends(ctx, queried, r)
 	all, rest := trends[:len(refs)], trends[len(refs):]
-	restricted := slices.ContainsFunc(slices.Collect(n.view.VHosts()), func(h *meta.VHost) bool { return n.view.Sight.Restricted(h.Name) })
+	restricted := slices.ContainsFunc(slices.Collect(n.view.VHosts()), func(h *meta.VHost) bool { return n.view.Visibility.Restricted(h.Name) })
 	for i, count := range parts {
 		if count >= 0 {
 			all[i], rest = recount(all[i], rest[:count], restricted), rest[count:]
@@ -169,7 +169,7 @@ func (n visibleHistory) partsOf(t api.ObjectRef) (parts []api.ObjectRef, partial
 			}
 			parts = append(parts, some...)
 		}
-	case t.Kind == api.ObjectVHost && n.view.Sight.Restricted(t.VHost):
+	case t.Kind == api.ObjectVHost && n.view.Visibility.Restricted(t.VHost):
 		for x := range n.view.EachQueue(t.VHost) {
 			parts = append(parts, queueRef(x))
 		}

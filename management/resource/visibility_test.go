@@ -119,7 +119,7 @@ func TestRestrictedUserSeesNoHiddenObjects(t *testing.T) {
 	for _, name := range []string{"bob.q", "hidden.q"} {
 		n.DeclareIn(name, 1)
 	}
-	n.Moving = []api.Move{{ID: "7-1", VHost: "/", Queue: "hidden.q", State: "running"}}
+	n.ActiveMoves = []api.Move{{ID: "7-1", VHost: "/", Queue: "hidden.q", State: "running"}}
 	restricted, unrestricted := handlerFor(n, "bob", "restricted-management"), handlerFor(n, "bob", "restricted-management", "management")
 	values := strings.NewReplacer("{vhost}", "%2F", "{queue}", "hidden.q", "{exchange}", "amq.direct", "{source}", "amq.default",
 		"{destination}", "amq.fanout", "{key}", "hidden.q", "{position}", "1", "{id}", "7-1", "{user}", "bob", "{pattern}", ".*")

@@ -22,20 +22,20 @@ const (
 var rabbitMQTags = []string{"administrator", "monitoring", "policymaker", "management"}
 
 // HasManagementAccess reports whether a user has any tag that grants access to the management port.
-func Enters(u *mq.User) bool {
+func HasManagementAccess(u *mq.User) bool {
 	return slices.ContainsFunc(u.Tags, func(tag string) bool {
 		return slices.Contains(rabbitMQTags, tag) || tag == restrictedTag || strings.HasPrefix(tag, vhostAdminPrefix)
 	})
 }
 
 // AccessTags lists the tags that grant management access, for error messages.
-func Needed() string {
+func AccessTags() string {
 	return strings.Join(append(slices.Clone(rabbitMQTags), restrictedTag, vhostAdminPrefix+"VHOST"), ", ")
 }
 
 // SuggestTag returns the known tag that a misspelled tag resembles. It returns "" for a known tag, and for
 // one that resembles none: users may have arbitrary tags.
-func Intended(tag string) string {
+func SuggestTag(tag string) string {
 	name, vhost, scoped := strings.Cut(tag, ":")
 	nearest := typo.Nearest(name, append(slices.Clone(rabbitMQTags), restrictedTag, "impersonator"))
 	switch {
@@ -50,7 +50,7 @@ func Intended(tag string) string {
 }
 
 // CanAccessVHost reports whether a user may view the contents of a vhost.
-func Sees(v *meta.View, u *mq.User, vhost string) bool {
+func CanAccessVHost(v *meta.View, u *mq.User, vhost string) bool {
 	switch {
 	case u.Has("administrator"):
 		return true
@@ -64,11 +64,11 @@ func Sees(v *meta.View, u *mq.User, vhost string) bool {
 // also needs permissions in the vhost. They are deleted with it, so the tag does not apply to a later vhost
 // of the same name.
 func Administers(v *meta.View, u *mq.User, vhost string) bool {
-	return u.Has("administrator") || u.Has(vhostAdminPrefix+vhost) && v.VHost(vhost) != nil && Sees(v, u, vhost)
+	return u.Has("administrator") || u.Has(vhostAdminPrefix+vhost) && v.VHost(vhost) != nil && CanAccessVHost(v, u, vhost)
 }
 
 // AdministersAny reports whether a user administers at least one vhost.
-func AdministersSome(v *meta.View, u *mq.User) bool {
+func AdministersAny(v *meta.View, u *mq.User) bool {
 	return u.Has("administrator") || slices.ContainsFunc(u.Tags, func(tag string) bool {
 		vhost, is := strings.CutPrefix(tag, vhostAdminPrefix)
 		return is && Administers(v, u, vhost)

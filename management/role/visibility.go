@@ -7,14 +7,14 @@ import (
 
 // Visibility decides which names an operator may see, whether or not an object of that name exists. It
 // belongs to one request, and to one goroutine.
-type Sight struct {
+type Visibility struct {
 	View *meta.View
 	User *mq.User
 	// MayUse returns a predicate for the queues and exchanges of a vhost that a user may configure, write or
 	// read. Each call of the predicate may query an external backend.
 	MayUse func(user mq.User, vhost string) func(kind, name string) bool
 	// ContextErr returns an error once the request has ended, after which no backend is queried.
-	Ended func() error
+	ContextErr func() error
 
 	access      map[string]*vhostAccess // by vhost
 	administers map[string]bool         // by vhost
@@ -29,7 +29,7 @@ type vhostAccess struct {
 
 // Err returns an error if some checks were skipped because the request ended. The results must then be
 // discarded.
-func (s *Sight) Err() error { return s.err }
+func (s *Visibility) Err() error { return s.err }
 
 // The kinds of objects, as named in permissions.
 const (
@@ -37,10 +37,10 @@ const (
 	exchange = "exchange"
 )
 
-func (s *Sight) accessTo(vhost string) *vhostAccess {
+func (s *Visibility) accessTo(vhost string) *vhostAccess {
 	access := s.access[vhost]
 	if access == nil {
-		access = &vhostAccess{allowed: Sees(s.View, s.User, vhost)}
+		access = &vhostAccess{allowed: CanAccessVHost(s.View, s.User, vhost)}
 		if access.allowed && restrictedIn(s.View, s.User, vhost) {
 			access.mayUse = s.MayUse(*s.User, vhost)
 		}
@@ -56,12 +56,12 @@ func cachePut[T any](cache *map[string]T, vhost string, v T) {
 	(*cache)[vhost] = v
 }
 
-func (s *Sight) objectVisible(vhost, kind, name string) bool {
+func (s *Visibility) objectVisible(vhost, kind, name string) bool {
 	access := s.accessTo(vhost)
 	if access.mayUse == nil {
 		return access.allowed
 	}
-	if err := s.Ended(); err != nil {
+	if err := s.ContextErr(); err != nil {
 		s.err = err
 		return false
 	}
@@ -69,16 +69,16 @@ func (s *Sight) objectVisible(vhost, kind, name string) bool {
 }
 
 // Monitors reports whether the operator sees all vhosts, their limits, and the clients in them.
-func (s *Sight) Monitors() bool { return s.User.Has("monitoring") || s.User.Has("administrator") }
+func (s *Visibility) Monitors() bool { return s.User.Has("monitoring") || s.User.Has("administrator") }
 
 // CanAccess reports whether the operator may view the contents of a vhost.
-func (s *Sight) Inside(vhost string) bool { return s.accessTo(vhost).allowed }
+func (s *Visibility) CanAccess(vhost string) bool { return s.accessTo(vhost).allowed }
 
 // VHost reports whether the operator may see that a vhost exists.
-func (s *Sight) VHost(vhost string) bool { return s.Monitors() || s.Inside(vhost) }
+func (s *Visibility) VHost(vhost string) bool { return s.Monitors() || s.CanAccess(vhost) }
 
 // Administers reports whether the operator administers a vhost.
-func (s *Sight) Administers(vhost string) bool {
+func (s *Visibility) Administers(vhost string) bool {
 	administers, known := s.administers[vhost]
 	if !known {
 		administers = Administers(s.View, s.User, vhost)
@@ -88,26 +88,26 @@ func (s *Sight) Administers(vhost string) bool {
 }
 
 // Restricted reports whether the operator sees only those objects of a vhost that its permissions match.
-func (s *Sight) Restricted(vhost string) bool { return s.accessTo(vhost).mayUse != nil }
+func (s *Visibility) Restricted(vhost string) bool { return s.accessTo(vhost).mayUse != nil }
 
 // Client reports whether the operator sees a user's connections in a vhost.
-func (s *Sight) Client(user, vhost string) bool {
+func (s *Visibility) Client(user, vhost string) bool {
 	return s.Monitors() || s.User.Name == user || s.Administers(vhost)
 }
 
 // Links reports whether the operator sees the status of a vhost's links, which names their peers.
-func (s *Sight) Links(vhost string) bool {
-	return s.Administers(vhost) || (s.Monitors() || s.User.Has("policymaker")) && s.Inside(vhost)
+func (s *Visibility) Links(vhost string) bool {
+	return s.Administers(vhost) || (s.Monitors() || s.User.Has("policymaker")) && s.CanAccess(vhost)
 }
 
 // Queue reports whether the operator sees a queue.
-func (s *Sight) Queue(vhost, name string) bool { return s.objectVisible(vhost, queue, name) }
+func (s *Visibility) Queue(vhost, name string) bool { return s.objectVisible(vhost, queue, name) }
 
 // Exchange reports whether the operator sees an exchange.
-func (s *Sight) Exchange(vhost, name string) bool { return s.objectVisible(vhost, exchange, name) }
+func (s *Visibility) Exchange(vhost, name string) bool { return s.objectVisible(vhost, exchange, name) }
 
 // binding reports whether the operator sees both ends. The default exchange counts as seen.
-func (s *Sight) binding(b *meta.Binding) bool {
+func (s *Visibility) binding(b *meta.Binding) bool {
 	to := queue
 	if b.ToExchange {
 		to = exchange
@@ -118,7 +118,7 @@ func (s *Sight) binding(b *meta.Binding) bool {
 // EventFilter returns a function that reports whether an event's time makes it visible in a vhost. Only a
 // global administrator sees the events of a deleted vhost in a later one of the same name. A deletion is
 // known for as long as its audit record is kept.
-func (s *Sight) Past() func(vhost string, timeMs int64) bool {
+func (s *Visibility) EventFilter() func(vhost string, timeMs int64) bool {
 	deleted := map[string]int64{}
 	if !s.User.Has("administrator") {
 		for _, a := range s.View.Audits() {

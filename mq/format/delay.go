@@ -41,7 +41,7 @@ func truncateDelay(f float64) (ms int64, ok bool) { return int64(f), f >= 0 && f
 
 // WithElapsedDelay returns a copy of a message that is leaving a delayed exchange, and all of its routing
 // keys. The copy's delay is negative, so no further exchange delays it.
-func WithDelayOver(c mq.Content) (_ mq.Content, keys [][]byte, err error) {
+func WithElapsedDelay(c mq.Content) (_ mq.Content, keys [][]byte, err error) {
 	p, err := Decode(c)
 	if err != nil {
 		return nil, nil, err

@@ -32,8 +32,8 @@ func MessageID(c mq.Content) []byte { return peek(c.Properties(), HasMessageID) 
 // CorrelationID returns the correlation-id property, as UserID does.
 func CorrelationID(c mq.Content) []byte { return peek(c.Properties(), HasCorrelationID) }
 
-// StatesPriority reports whether a message has the priority property.
-func StatesPriority(c mq.Content) bool { return has(c.Properties(), HasPriority) }
+// HasPriorityProperty reports whether a message has the priority property.
+func HasPriorityProperty(c mq.Content) bool { return has(c.Properties(), HasPriority) }
 
 // Timestamp returns the timestamp property, in seconds since 1970.
 func Timestamp(c mq.Content) (seconds int64, ok bool) {

@@ -86,7 +86,7 @@ type Support uint8
 // An argument that is not implemented must be refused. Ignoring it would change expiry, retention or delivery
 // from what the client requested.
 const (
-	Obeyed      Support = iota
+	Supported   Support = iota
 	Ignored             // it selects a RabbitMQ implementation detail, not behavior
 	Refused             // with 540
 	StreamsOnly         // refused with 406, as by RabbitMQ's other queue types
@@ -98,7 +98,7 @@ type StreamSupport uint8
 // The rules are RabbitMQ's.
 const (
 	QueuesOnly       StreamSupport = iota // the argument is refused with 406, and a policy with the key matches no stream
-	StreamObeys                           // a policy overrides the argument
+	StreamSupports                        // a policy overrides the argument
 	StreamIgnores                         // the argument is accepted, and a policy with the key matches
 	StreamIgnoresKey                      // the argument is refused, but a policy with the key matches
 )
@@ -128,9 +128,9 @@ func find(match func(*Row) bool) Row {
 // IsArgument reports whether a queue can be declared with the row's name.
 func (r Row) IsArgument() bool { return strings.HasPrefix(r.Name, "x-") }
 
-// FitsStream reports whether a stream can be declared with the argument.
-func (r Row) FitsStream() bool {
-	return r.Name == "" || r.Streams == StreamObeys || r.Streams == StreamIgnores
+// ValidForStream reports whether a stream can be declared with the argument.
+func (r Row) ValidForStream() bool {
+	return r.Name == "" || r.Streams == StreamSupports || r.Streams == StreamIgnores
 }
 
 // Key returns the row's name in a policy.

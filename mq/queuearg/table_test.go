@@ -53,7 +53,7 @@ func TestStreamColumnsArePinned(t *testing.T) {
 	}
 	for _, c := range [][2]string{
 		{only, " max-age stream-max-segment-size-bytes stream-filter-size-bytes initial-cluster-size"},
-		{keys[StreamObeys], " max-length-bytes queue-type queue-leader-locator max-age stream-max-segment-size-bytes stream-filter-size-bytes"},
+		{keys[StreamSupports], " max-length-bytes queue-type queue-leader-locator max-age stream-max-segment-size-bytes stream-filter-size-bytes"},
 		{keys[StreamIgnores], " alternate-exchange quorum-target-group-size federation-upstream federation-upstream-set federation-upstream-pattern" +
 			" member-placement-tag initial-cluster-size"},
 		{keys[StreamIgnoresKey], " consumer-timeout"},
@@ -90,7 +90,7 @@ func TestRowsAreComplete(t *testing.T) {
 			"has two rows":                          seen[r.Key()],
 			"is neither an argument nor a key":      !r.IsArgument() && r.Policy == NoPolicy,
 			"is refused, but a policy may set it":   r.Support == Refused && r.Policy != NoPolicy,
-			"needs a Description":                   r.Support == Obeyed && !r.Documented(),
+			"needs a Description":                   r.Support == Supported && !r.Documented(),
 			"needs a Range":                         r.Type == Integer && r.Range == Range{},
 			"needs an Invalid text":                 r.Type != Any && (r.Values != nil || r.Requires != "") && r.Invalid == "",
 			"needs a Noun":                          r.Policy != NoPolicy && r.Type != Any && r.Noun == "",

@@ -18,7 +18,7 @@ type Messages struct{ Broker *broker.Broker }
 
 // newPermit returns the permit of a caller in a vhost.
 func newPermit(b *broker.Broker, by api.Caller, vhost string) *permit.Permit {
-	h := permit.Holder{User: by.User, VHost: vhost, HasRole: role.Enters}
+	h := permit.Holder{User: by.User, VHost: vhost, HasRole: role.HasManagementAccess}
 	if by.Command {
 		h.Unrestricted, h.Local, h.HasRole = true, by.Local(), func(u *mq.User) bool { return u.Has("administrator") }
 	}
@@ -43,7 +43,7 @@ func (s Messages) Browse(ctx context.Context, by api.Caller, q *meta.Queue, req 
 	if err := s.authorize(ctx, by, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) }); err != nil {
 		return api.Browsed{}, err
 	}
-	found, err := s.Broker.Browse(ctx, q, browse.Question{
+	found, err := s.Broker.Browse(ctx, q, browse.Query{
 		From: mq.Seq(req.From), Newest: req.Newest, Skip: req.Skip, Count: uint64(req.Count), BodyBytes: uint64(req.BodyBytes), Search: req.Search,
 		ByDue: req.ByDue,
 	})

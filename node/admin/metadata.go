@@ -41,7 +41,7 @@ func (m Metadata) Declare(ctx context.Context, operator, vhost string, op mq.Op)
 // ExpireOldPasswords deletes the hashes of expired old passwords, if this node leads the metadata.
 func (m Metadata) ExpireOldPasswords(ctx context.Context) error {
 	return m.Broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
-		return c.View().ForgetOldPasswords(m.Config().Tuning.NowMs()), nil
+		return c.View().PruneOldPasswords(m.Config().Tuning.NowMs()), nil
 	})
 }
 

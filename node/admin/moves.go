@@ -144,7 +144,7 @@ func (mv *Mover) Move(ctx context.Context, id string) (m api.Move, known bool) {
 	case !running:
 		all = mv.Moves(ctx) // the View may be older than the incarnation
 	case node != mv.ID:
-		all, err = listMoves.Ask(ctx, mv.Peers, string(node), peers.Filter{})
+		all, err = listMoves.Fetch(ctx, mv.Peers, string(node), peers.Filter{})
 	}
 	if at := slices.IndexFunc(all, func(m api.Move) bool { return m.ID == id }); at >= 0 {
 		return all[at], true
@@ -182,7 +182,7 @@ func (mv *Mover) CancelMove(ctx context.Context, id string) bool {
 	if node == mv.ID {
 		return mv.Broker.Mover().Cancel(number)
 	}
-	done, err := cancelMove.Ask(ctx, mv.Peers, string(node), number)
+	done, err := cancelMove.Send(ctx, mv.Peers, string(node), number)
 	if err != nil {
 		mv.Log.Warn("failed to cancel a message move", "move", id, "node", node, "err", err)
 	}

@@ -38,7 +38,7 @@ func (s Queues) RegroupQueue(ctx context.Context, q *meta.Queue, group uint64) e
 	if s.Broker.View().Group(to) == nil {
 		return api.Refused(api.ExitData, "there is no group %d", group)
 	}
-	return s.Broker.Regroup(ctx, q, to)
+	return s.Broker.RelocateQueue(ctx, q, to)
 }
 
 // Rebalance starts to spread queues evenly over groups.

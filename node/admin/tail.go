@@ -183,7 +183,7 @@ func (s Tails) readAll(ctx context.Context, nodes []*meta.Node, r tail.Request, 
 }
 
 func (s Tails) readPeer(ctx context.Context, id mq.NodeID, r tail.Request) tapResponse {
-	response, err := readTap.Ask(ctx, s.Peers, string(id), r)
+	response, err := readTap.Send(ctx, s.Peers, string(id), r)
 	switch {
 	case peers.IsUnknown(err):
 		return tapResponse{Gap: api.GapOldVersion}

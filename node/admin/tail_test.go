@@ -22,7 +22,7 @@ func (failingTransport) Call(ctx context.Context, peer string, kind uint8, reque
 	if peer == "silent" {
 		return nil, context.DeadlineExceeded
 	}
-	_, err := rpc.NewHandlers().Answer(ctx, peer, kind, request)
+	_, err := rpc.NewHandlers().CallLocal(ctx, peer, kind, request)
 	return nil, &rpc.RemoteError{Text: err.Error()}
 }
 

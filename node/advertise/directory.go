@@ -78,8 +78,8 @@ func (d *Directory) fetch(ctx context.Context) (nodes []Node) {
 	// Other clients use the result too, so it must not depend on this client's connection.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
-	peers.AskAll(d.Transport, func(peer string) (Node, error) {
-		return addressesCall.Ask(ctx, d.Transport, peer, struct{}{})
+	peers.CallAll(d.Transport, func(peer string) (Node, error) {
+		return addressesCall.Send(ctx, d.Transport, peer, struct{}{})
 	}, func(_ string, n Node, err error) {
 		if err == nil {
 			nodes = append(nodes, n)

@@ -59,7 +59,7 @@ type line struct {
 }
 
 // Record records an event with the current time.
-func (t *Trail) Note(e mq.Event) {
+func (t *Trail) Record(e mq.Event) {
 	now := time.Now()
 	for _, text := range []*string{&e.By.User, &e.VHost, &e.Object, &e.Detail, &e.Reason} {
 		*text = truncate(safetext.Redact(*text))

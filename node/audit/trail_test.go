@@ -15,7 +15,7 @@ func TestTrailSkipsRepeatedLoginsAndTruncatesText(t *testing.T) {
 	record := func(e mq.Event, lines int) {
 		t.Helper()
 		before := strings.Count(b.String(), "\n")
-		trail.Note(e)
+		trail.Record(e)
 		if strings.Count(b.String(), "\n")-before != lines {
 			t.Errorf("%+v: %s", e, b.String())
 		}
@@ -30,7 +30,7 @@ func TestTrailSkipsRepeatedLoginsAndTruncatesText(t *testing.T) {
 	record(login("amqp", "10.0.0.1:5", mq.EventDone), 1)
 	record(login("amqp", "10.0.0.1:5", mq.EventDone), 1)
 	for i := range 2 * loginsMax {
-		trail.Note(login("http", fmt.Sprintf("10.0.%d.%d:5", i/256, i%256), mq.EventDone))
+		trail.Record(login("http", fmt.Sprintf("10.0.%d.%d:5", i/256, i%256), mq.EventDone))
 	}
 	if len(trail.logins) > loginsMax {
 		t.Errorf("%d logins are tracked, want at most loginsMax", len(trail.logins))
@@ -46,9 +46,9 @@ func TestTrailSkipsRepeatedLoginsAndTruncatesText(t *testing.T) {
 func TestTrailKeepsRecentRefusals(t *testing.T) {
 	trail := New("one", nil)
 	refuse := func(user, address string) {
-		trail.Note(mq.Event{Action: mq.ActionLogin, By: mq.Author{User: user, Address: address}, Result: mq.EventRefused, Reason: "why"})
+		trail.Record(mq.Event{Action: mq.ActionLogin, By: mq.Author{User: user, Address: address}, Result: mq.EventRefused, Reason: "why"})
 	}
-	trail.Note(mq.Event{Action: mq.ActionLogin, Result: mq.EventDone})
+	trail.Record(mq.Event{Action: mq.ActionLogin, Result: mq.EventDone})
 	refuse("ann", "10.0.0.1:1")
 	for port := range 2 * refusalsMax {
 		refuse("bob", fmt.Sprint("10.0.0.1:", port))

@@ -18,7 +18,7 @@ type Client struct {
 	// used.
 	CAFile string
 	// SkipVerify disables the verification of the server's certificate.
-	Anybody bool
+	SkipVerify bool
 	// ServerName is the name expected in the server's certificate. The default is the host that is dialed.
 	ServerName string
 	// Depth is the maximum number of intermediate certificates in a server's chain.
@@ -30,7 +30,7 @@ type Client struct {
 // Config reads the files and returns the TLS configuration. The client certificate is reread for each
 // connection.
 func (c *Client) Config() (*tls.Config, error) {
-	out := &tls.Config{MinVersion: tls.VersionTLS12, CipherSuites: c.Ciphers, ServerName: c.ServerName, InsecureSkipVerify: c.Anybody}
+	out := &tls.Config{MinVersion: tls.VersionTLS12, CipherSuites: c.Ciphers, ServerName: c.ServerName, InsecureSkipVerify: c.SkipVerify}
 	if len(c.Versions) > 0 {
 		out.MinVersion, out.MaxVersion = slices.Min(c.Versions), slices.Max(c.Versions)
 	}
@@ -44,7 +44,7 @@ func (c *Client) Config() (*tls.Config, error) {
 			out.RootCAs.AddCert(a)
 		}
 	}
-	if !c.Anybody {
+	if !c.SkipVerify {
 		out.VerifyConnection = func(s tls.ConnectionState) error { return checkDepth(s.VerifiedChains, c.Depth) }
 	}
 	if c.Pair == (Pair{}) {

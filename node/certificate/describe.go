@@ -10,7 +10,7 @@ import (
 
 // DescribeConnection returns a connection's negotiated TLS parameters for operators. s is nil for a plaintext
 // connection.
-func Show(s *tls.ConnectionState) (out api.ConnectionTLS) {
+func DescribeConnection(s *tls.ConnectionState) (out api.ConnectionTLS) {
 	if s == nil {
 		return out
 	}

@@ -39,7 +39,7 @@ const (
 )
 
 // UserName returns the user name in a certificate.
-func (n Naming) Of(c *x509.Certificate) (string, error) {
+func (n Naming) UserName(c *x509.Certificate) (string, error) {
 	switch n.From {
 	case CommonName:
 		var all []string

@@ -45,11 +45,11 @@ func TestNamingSelectsUserName(t *testing.T) {
 		{Naming{From: SubjectAlternativeName, Alternative: IP}, "10.0.0.1"},
 		{Naming{From: SubjectAlternativeName, Alternative: URI}, "spiffe://example.com/ann"},
 	} {
-		if got, err := tt.naming.Of(c); got != tt.want {
+		if got, err := tt.naming.UserName(c); got != tt.want {
 			t.Errorf("%+v: got %s (%v), want %s", tt.naming, got, err, tt.want)
 		}
 	}
-	if got, err := (Naming{From: SubjectAlternativeName, Alternative: DNS, Index: 2}).Of(c); err == nil {
+	if got, err := (Naming{From: SubjectAlternativeName, Alternative: DNS, Index: 2}).UserName(c); err == nil {
 		t.Errorf("index out of range: got %q, want an error", got)
 	}
 }
@@ -63,7 +63,7 @@ func TestNamingRejectsEmptySubject(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, from := range []Part{"", DistinguishedName, CommonName} {
-		if got, err := (Naming{From: from}).Of(c); err == nil {
+		if got, err := (Naming{From: from}).UserName(c); err == nil {
 			t.Errorf("from %q: got user %q, want an error", from, got)
 		}
 	}

@@ -36,11 +36,11 @@ type Options struct {
 type Pair struct{ CertFile, KeyFile, Password string }
 
 // Enabled reports whether a certificate is configured.
-func (o *Options) On() bool { return len(o.Pairs) > 0 }
+func (o *Options) Enabled() bool { return len(o.Pairs) > 0 }
 
 // Validate checks o without reading any file.
 func (o *Options) Validate() error {
-	if !o.On() {
+	if !o.Enabled() {
 		return errors.New("no certificate is configured: set certfile and keyfile, as in ssl_options.certfile = FILE")
 	}
 	for i, p := range o.Pairs {
@@ -62,7 +62,7 @@ var versions = map[string]uint16{"tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.Ver
 
 // ErrUnsupported is returned for an unsupported TLS version or cipher suite, which is nearly always an
 // insecure one.
-var ErrNotSpoken = errors.New("is not supported")
+var ErrUnsupported = errors.New("is not supported")
 
 // ParseVersion parses RabbitMQ's name for a TLS version, such as tlsv1.3.
 func ParseVersion(name string) (uint16, error) {
@@ -70,7 +70,7 @@ func ParseVersion(name string) (uint16, error) {
 		return v, nil
 	}
 	if slices.Contains([]string{"tlsv1.1", "tlsv1", "sslv3"}, name) {
-		return 0, fmt.Errorf("%s %w", name, ErrNotSpoken)
+		return 0, fmt.Errorf("%s %w", name, ErrUnsupported)
 	}
 	return 0, fmt.Errorf("%q is neither tlsv1.2 nor tlsv1.3", name)
 }
@@ -96,7 +96,7 @@ func ParseCipher(name string) (uint16, error) {
 			return c.ID, nil
 		}
 	}
-	return 0, fmt.Errorf("%s %w", name, ErrNotSpoken)
+	return 0, fmt.Errorf("%s %w", name, ErrUnsupported)
 }
 
 // cipherKey normalizes a cipher suite's name, so that its OpenSSL and IANA names are equal.

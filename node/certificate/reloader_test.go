@@ -264,10 +264,10 @@ func TestParseCipherAndVersion(t *testing.T) {
 			t.Errorf("%s: got %s (%v)", name, tls.CipherSuiteName(got), err)
 		}
 	}
-	if _, err := ParseCipher("DHE-RSA-AES128-SHA"); !errors.Is(err, ErrNotSpoken) {
+	if _, err := ParseCipher("DHE-RSA-AES128-SHA"); !errors.Is(err, ErrUnsupported) {
 		t.Errorf("unsupported cipher: got %v", err)
 	}
-	if _, err := ParseVersion("tlsv1.1"); !errors.Is(err, ErrNotSpoken) {
+	if _, err := ParseVersion("tlsv1.1"); !errors.Is(err, ErrUnsupported) {
 		t.Errorf("tlsv1.1: got %v", err)
 	}
 }

@@ -75,7 +75,7 @@ func (p *Publisher) openedConnectionHeaders(c *frontend.ConnectionInfo) headers 
 	h["type"], h["user"], h["vhost"], h[actorHeader] = "network", c.User, c.VHost, c.User
 	h["port"], h["connected_at"] = int64(c.Port), c.OpenedAt.UnixMilli()
 	h["channel_max"], h["frame_max"], h["timeout"] = int64(c.ChannelMax), int64(c.FrameMax), int64(c.Heartbeat.Seconds())
-	tls := certificate.Show(c.TLS)
+	tls := certificate.DescribeConnection(c.TLS)
 	for name, value := range map[string]*string{
 		"ssl_protocol": tls.Protocol, "ssl_key_exchange": tls.KeyExchange, "ssl_cipher": tls.Cipher, "ssl_hash": tls.Hash,
 		"peer_cert_subject": tls.Subject, "peer_cert_issuer": tls.Issuer, "peer_cert_validity": tls.Validity, "peer_cert_serial_number": tls.Serial,

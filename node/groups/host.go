@@ -34,7 +34,7 @@ func (h host) nodes(v *meta.View) (out []placement.Node) {
 		alive[id] = true
 	}
 	for _, n := range v.Nodes() {
-		out = append(out, placement.Node{ID: string(n.ID), Alive: alive[string(n.ID)], Resting: v.InMaintenance(n.ID), Leaves: v.Leaves(n.ID)})
+		out = append(out, placement.Node{ID: string(n.ID), Alive: alive[string(n.ID)], Cordoned: v.InMaintenance(n.ID), Leaving: v.IsLeaving(n.ID)})
 	}
 	return out
 }
@@ -52,10 +52,10 @@ func (h host) placementGroups(v *meta.View) (out []placement.Group) {
 // replicas is also down.
 func (h host) nodesWithLeaving(v *meta.View, after time.Duration) []placement.Node {
 	nodes := h.nodes(v)
-	lost := placement.Lost(nodes, h.placementGroups(v))
+	lost := placement.Replaceable(nodes, h.placementGroups(v))
 	for i, n := range nodes {
-		if slices.Contains(lost, n.ID) && h.cluster.Silence(n.ID) > after {
-			nodes[i].Leaves = true
+		if slices.Contains(lost, n.ID) && h.cluster.UnreachableFor(n.ID) > after {
+			nodes[i].Leaving = true
 		}
 	}
 	return nodes

@@ -88,8 +88,8 @@ func (l *Leaders) TransferLeaderships(ctx context.Context) (done bool) {
 	return done
 }
 
-// HandOver offers every leadership to another node, round-robin, before this node stops.
-func (l *Leaders) HandOver(ctx context.Context) {
+// StepDownAll offers every leadership to another node, round-robin, before this node stops.
+func (l *Leaders) StepDownAll(ctx context.Context) {
 	var work sync.WaitGroup
 	turn := 0
 	for _, group := range l.replicas.All() {
@@ -125,7 +125,7 @@ func (l *Leaders) probeCandidates(ctx context.Context, group *raftgroup.Group, t
 	var wg sync.WaitGroup
 	wg.Go(func() { c.ready = filterParallel(all, func(id string) bool { return l.canLead(ctx, group, id) }) })
 	wg.Go(func() {
-		c.healthy = filterParallel(all, func(id string) bool { return l.cluster.Whole(ctx, id, group.ID()) })
+		c.healthy = filterParallel(all, func(id string) bool { return l.cluster.IsHealthy(ctx, id, group.ID()) })
 	})
 	wg.Wait()
 	c.others = slices.DeleteFunc(all, func(id string) bool { return slices.Contains(c.healthy, id) })
@@ -134,7 +134,7 @@ func (l *Leaders) probeCandidates(ctx context.Context, group *raftgroup.Group, t
 
 func (l *Leaders) transferToFirst(ctx context.Context, group *raftgroup.Group, candidates []string) {
 	for _, candidate := range candidates {
-		err := group.HandOver(ctx, candidate)
+		err := group.StepDownTo(ctx, candidate)
 		if err == nil || ctx.Err() != nil {
 			return
 		}

@@ -56,7 +56,7 @@ func (ms *Members) Admit(ctx context.Context, joiner member.Joiner) error {
 	if err != nil {
 		return err
 	}
-	if err := meta.CheckLevel(c.View().Level(), cmp.Or(joiner.Level, meta.LevelUnsaid)); err != nil {
+	if err := meta.CheckLevel(c.View().Level(), cmp.Or(joiner.Level, meta.LevelUnreported)); err != nil {
 		return &member.Refusal{Why: err.Error()}
 	}
 	servers, index, err := group.Servers()
@@ -78,8 +78,8 @@ func (ms *Members) Admit(ctx context.Context, joiner member.Joiner) error {
 	return ms.cluster.Remember(joiner.ID)
 }
 
-// EndDead ends the incarnations of nodes that are down.
-func (ms *Members) EndDead(ctx context.Context) error {
+// EndDeadIncarnations ends the incarnations of nodes that are down.
+func (ms *Members) EndDeadIncarnations(ctx context.Context) error {
 	m := ms.broker.Metadata()
 	return m.Decide(ctx, func(meta.Current) ([]meta.Op, error) {
 		ops := m.EndDeadIncarnations()
@@ -104,7 +104,7 @@ func (ms *Members) RaiseLevel(ctx context.Context) error {
 
 // Reconcile moves the Raft configuration of each group that this node leads toward the metadata, one change
 // at a time.
-func (ms *Members) Follow(ctx context.Context, cfg Wishes) error {
+func (ms *Members) Reconcile(ctx context.Context, cfg PlacementConfig) error {
 	var errs []error
 	for _, group := range ms.replicas.All() {
 		if _, ok := group.Leading(); !ok {
@@ -131,7 +131,7 @@ func (ms *Members) Follow(ctx context.Context, cfg Wishes) error {
 }
 
 // changeMembers applies the next change to servers, the group's configuration at index.
-func (ms *Members) changeMembers(ctx context.Context, c meta.Current, cfg Wishes, group *raftgroup.Group, servers []raftgroup.Server, index uint64) error {
+func (ms *Members) changeMembers(ctx context.Context, c meta.Current, cfg PlacementConfig, group *raftgroup.Group, servers []raftgroup.Server, index uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	m := ms.newMembership(c.View(), cfg, group.ID(), servers)
@@ -139,7 +139,7 @@ func (ms *Members) changeMembers(ctx context.Context, c meta.Current, cfg Wishes
 	case changeAdd:
 		return group.AddNonvoter(ctx, step.id, index)
 	case changePromote:
-		if err := ms.cluster.Meet(step.id); err != nil { // a restart right after the change must find the voter
+		if err := ms.cluster.ConnectMember(step.id); err != nil { // a restart right after the change must find the voter
 			return err
 		}
 		return group.AddVoter(ctx, step.id, index)
@@ -166,7 +166,7 @@ type membership struct {
 	lost           []string // unreachable for a long time; must not vote
 }
 
-func (ms *Members) newMembership(v *meta.View, cfg Wishes, id uint64, servers []raftgroup.Server) membership {
+func (ms *Members) newMembership(v *meta.View, cfg PlacementConfig, id uint64, servers []raftgroup.Server) membership {
 	m := membership{servers: servers, self: ms.cluster.ID(), votersMax: replicationFactor, up: ms.cluster.Peers(), gone: IDs(slices.Collect(v.Forgotten()))}
 	if id == uint64(Metadata) {
 		m.votersMax, m.removeOnlyGone = mq.VotersMax, true // a joining node is a member before it is in the metadata
@@ -174,7 +174,7 @@ func (ms *Members) newMembership(v *meta.View, cfg Wishes, id uint64, servers []
 			m.want = append(m.want, string(n.ID))
 		}
 		for _, n := range ms.nodesWithLeaving(v, cfg.MoveAfter) { // queue groups replace such a node instead
-			if n.Leaves && !n.Alive {
+			if n.Leaving && !n.Alive {
 				m.lost = append(m.lost, n.ID)
 			}
 		}
@@ -184,7 +184,7 @@ func (ms *Members) newMembership(v *meta.View, cfg Wishes, id uint64, servers []
 		m.want = IDs(rec.Replicas)
 	}
 	for _, s := range servers {
-		if node := mq.NodeID(s.ID); v.NodeByID(node) == nil || v.Leaves(node) {
+		if node := mq.NodeID(s.ID); v.NodeByID(node) == nil || v.IsLeaving(node) {
 			m.leaving = append(m.leaving, s.ID)
 		}
 	}
@@ -302,9 +302,9 @@ func filterParallel(ids []string, keep func(id string) bool) (out []string) {
 
 // TrackMembers makes this node track all other members. A member that is not tracked is never detected as
 // down.
-func (ms *Members) MeetMembers() (err error) {
+func (ms *Members) TrackMembers() (err error) {
 	for _, n := range ms.broker.View().Nodes() {
-		err = errors.Join(err, ms.cluster.Meet(string(n.ID)))
+		err = errors.Join(err, ms.cluster.ConnectMember(string(n.ID)))
 	}
 	return err
 }

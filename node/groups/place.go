@@ -13,7 +13,7 @@ import (
 )
 
 // PlacementConfig holds the operator's settings for groups and their replicas.
-type Wishes struct {
+type PlacementConfig struct {
 	// MoveAfter is how long a node must be down before its replicas move to other nodes.
 	MoveAfter time.Duration
 	// Groups is the number of queue groups. If it is 0, the number grows with the cluster.
@@ -33,7 +33,7 @@ func NewPlacer(r *Replicas) *Placer { return &Placer{host: r.host, replicas: r} 
 
 // Place changes the replica set of a group or adds a group, one change at a time. The metadata leader decides
 // the change, and the group's leader applies it.
-func (p *Placer) Place(ctx context.Context, cfg Wishes) error {
+func (p *Placer) Place(ctx context.Context, cfg PlacementConfig) error {
 	return p.broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
 		v := c.View()
 		if ops := v.DropForgotten(); len(ops) > 0 {
@@ -59,7 +59,7 @@ func (p *Placer) Place(ctx context.Context, cfg Wishes) error {
 // mayMove reports whether a replica may move: all earlier changes have taken effect, and the group can do
 // without the replica. So one group moves at a time, and none moves while another lacks a replica.
 func (p *Placer) mayMove(ctx context.Context, v *meta.View, m placement.Move) (bool, error) {
-	if v.Level() < meta.LevelPlaces {
+	if v.Level() < meta.LevelPlacement {
 		return false, nil // older builds do not delete the replicas that they lose
 	}
 	for _, g := range v.Groups() {
@@ -85,7 +85,7 @@ func (p *Placer) mayMove(ctx context.Context, v *meta.View, m placement.Move) (b
 // there is a second healthy one.
 func (p *Placer) checkCanMove(ctx context.Context, m placement.Move) error {
 	if m.From == p.cluster.ID() || slices.Contains(p.cluster.Peers(), m.From) {
-		return p.cluster.CanDoWithout(ctx, m.Group, m.From)
+		return p.cluster.CanRemove(ctx, m.Group, m.From)
 	}
 	if leader, _, _ := p.broker.Leader(mq.GroupID(m.Group)); !p.replicas.isHealthy(ctx, string(leader), m.Group) {
 		return errors.New("the group has no leader with an intact replica")
@@ -124,19 +124,19 @@ const (
 // are stored in the metadata, so that they all bootstrap with the same configuration. As with a new cluster,
 // a node bootstraps a group only once, and a node that joins later waits for the leader. The metadata
 // therefore also records when all initial members have bootstrapped.
-func (p *Placer) addGroupOps(ctx context.Context, v *meta.View, cfg Wishes) []meta.Op {
+func (p *Placer) addGroupOps(ctx context.Context, v *meta.View, cfg PlacementConfig) []meta.Op {
 	nodes := p.nodes(v)
-	if v.Level() < meta.LevelPlaces || slices.ContainsFunc(nodes, func(n placement.Node) bool { return !n.Alive || n.Resting }) {
+	if v.Level() < meta.LevelPlacement || slices.ContainsFunc(nodes, func(n placement.Node) bool { return !n.Alive || n.Cordoned }) {
 		return nil
 	}
 	for _, g := range v.Groups() {
-		if first, _ := v.FirstMembers(g.ID); len(first) > 0 {
+		if first, _ := v.InitialMembers(g.ID); len(first) > 0 {
 			if slices.ContainsFunc(first, func(n mq.NodeID) bool { // a node whose replica has moved never bootstraps
-				return slices.Contains(g.Replicas, n) && !p.cluster.HasBegun(ctx, string(n), uint64(g.ID))
+				return slices.Contains(g.Replicas, n) && !p.cluster.HasConfiguration(ctx, string(n), uint64(g.ID))
 			}) {
 				return nil
 			}
-			return []meta.Op{meta.GroupBegun(g.ID)}
+			return []meta.Op{meta.GroupStarted(g.ID)}
 		}
 	}
 	groups := meta.QueueGroups(v)
@@ -150,14 +150,14 @@ func (p *Placer) addGroupOps(ctx context.Context, v *meta.View, cfg Wishes) []me
 	for _, g := range groups {
 		last = max(last, g.ID)
 	}
-	first := nodeIDs(placement.First(nodes, p.placementGroups(v), false, replicationFactor))
+	first := nodeIDs(placement.InitialReplicas(nodes, p.placementGroups(v), false, replicationFactor))
 	p.slog.Info("adding a Raft group", "group", last+1, "replicas", first)
 	return meta.AddGroup(last+1, first)
 }
 
 // BlockingNodes returns the nodes that a leaving node must wait for, because they are down or in maintenance
 // mode.
-func (p *Placer) Awaited(leaving string) []string {
+func (p *Placer) BlockingNodes(leaving string) []string {
 	v := p.broker.View()
-	return placement.Awaited(p.nodes(v), p.placementGroups(v), leaving)
+	return placement.Blockers(p.nodes(v), p.placementGroups(v), leaving)
 }

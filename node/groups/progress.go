@@ -17,12 +17,12 @@ import (
 // group available: they are replicating, healthy and nearly caught up. Without a leader both lists are empty.
 // A node that is leaving the cluster is not reliable, because it can lose its vote at any time without a
 // replacement.
-func (r *Replicas) Dependable(ctx context.Context, c meta.Current, id mq.GroupID) (voters, reliable []string) {
+func (r *Replicas) ReliableVoters(ctx context.Context, c meta.Current, id mq.GroupID) (voters, reliable []string) {
 	voters, replicating, err := r.cluster.Replicating(ctx, uint64(id), r.leader(id))
 	if err != nil {
 		return nil, nil
 	}
-	others := slices.DeleteFunc(replicating, func(node string) bool { return node == r.cluster.ID() || c.View().Leaves(mq.NodeID(node)) })
+	others := slices.DeleteFunc(replicating, func(node string) bool { return node == r.cluster.ID() || c.View().IsLeaving(mq.NodeID(node)) })
 	return voters, filterParallel(others, func(node string) bool { return r.CaughtUp(ctx, id, node) })
 }
 
@@ -60,11 +60,11 @@ func (r *Replicas) IsRemoved(id mq.NodeID) bool {
 	return err == nil && !slices.Contains(servers, raftgroup.Server{ID: string(id), Voter: true})
 }
 
-// CanDoWithout returns nil if a group stays available after a node is removed from it: a majority of the
+// CanRemove returns nil if a group stays available after a node is removed from it: a majority of the
 // remaining voters is healthy and has the committed entries. It also works on a node without a replica of the
 // group.
-func (r *Replicas) CanDoWithout(ctx context.Context, id mq.GroupID, node string) error {
-	if err := r.cluster.CanDoWithout(ctx, uint64(id), node); err != nil {
+func (r *Replicas) CanRemove(ctx context.Context, id mq.GroupID, node string) error {
+	if err := r.cluster.CanRemove(ctx, uint64(id), node); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
@@ -103,7 +103,7 @@ func (r *Replicas) leader(id mq.GroupID) string {
 // isHealthy reports whether a node's replica of a group is fit to lead. The node may be the local one.
 func (r *Replicas) isHealthy(ctx context.Context, id string, group uint64) bool {
 	if id != r.cluster.ID() {
-		return r.cluster.Whole(ctx, id, group)
+		return r.cluster.IsHealthy(ctx, id, group)
 	}
 	g := r.Get(mq.GroupID(group))
 	if g == nil {
@@ -129,7 +129,7 @@ func (r *Replicas) OnApplied(_ context.Context, _ string, req []byte) ([]byte, e
 	if group == nil || group.IsClosing() { // a closing replica may be deleted, with everything that it has applied
 		return nil, errors.New("this node has no replica of the group")
 	}
-	if err := r.Unfit(group); err != nil {
+	if err := r.CheckUsable(group); err != nil {
 		return nil, fmt.Errorf("group %d: %w", group.ID(), err)
 	}
 	return binary.BigEndian.AppendUint64(nil, group.AppliedIndex()), nil

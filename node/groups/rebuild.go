@@ -14,7 +14,7 @@ const (
 	// rebuildInterval is how often a node with damaged metadata checks whether its peers can rebuild it.
 	rebuildInterval = time.Second
 	// LostReplicasHelp is the advice for a damaged replica that has no majority of peers to be rebuilt from.
-	LostReplicas = "start the nodes that have the other replicas; if they are permanently lost, restore this node's data directory from a copy"
+	LostReplicasHelp = "start the nodes that have the other replicas; if they are permanently lost, restore this node's data directory from a copy"
 )
 
 // RebuildDamaged rebuilds each damaged local replica for which a majority of peers is available. Other
@@ -39,7 +39,7 @@ func (r *Replicas) RebuildDamaged(ctx context.Context) {
 		}
 		r.closeForRebuild(ctx, group)
 	}
-	for id, damage := range r.Refused() {
+	for id, damage := range r.DamagedUnopened() {
 		if r.scheduleRebuild(ctx, id, damage) {
 			r.mu.Lock()
 			if f, ok := r.failures[id]; ok {
@@ -52,7 +52,7 @@ func (r *Replicas) RebuildDamaged(ctx context.Context) {
 }
 
 // DamagedUnopened returns the groups that cannot be opened because they are damaged.
-func (r *Replicas) Refused() map[mq.GroupID]error {
+func (r *Replicas) DamagedUnopened() map[mq.GroupID]error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	out := map[mq.GroupID]error{}
@@ -82,7 +82,7 @@ func (r *Replicas) scheduleRebuild(ctx context.Context, id mq.GroupID, damage er
 	}
 	r.mu.Unlock()
 	if err != nil && (before == nil || before.Error() != err.Error()) {
-		r.slog.Error("a damaged replica cannot be rebuilt yet", "group", uint64(id), "damage", damage, "err", err, "help", LostReplicas)
+		r.slog.Error("a damaged replica cannot be rebuilt yet", "group", uint64(id), "damage", damage, "err", err, "help", LostReplicasHelp)
 	}
 	return err == nil
 }
@@ -100,7 +100,7 @@ func (r *Replicas) closeDiscarded(ctx context.Context, group *raftgroup.Group) {
 	defer cancel()
 	id := mq.GroupID(group.ID())
 	if s := r.broker.Shard(id); s != nil {
-		s.Hurry() // a full disk may stay full
+		s.StopWaiting() // a full disk may stay full
 	}
 	r.closeOne(ctx, group)
 	r.broker.RemoveShard(id)
@@ -135,23 +135,23 @@ func (r *Replicas) Damage(id mq.GroupID) error {
 }
 
 // CheckUsable returns an error if the local replica of a group is damaged or being rebuilt.
-func (r *Replicas) Unfit(group *raftgroup.Group) error {
+func (r *Replicas) CheckUsable(group *raftgroup.Group) error {
 	if group.Rebuilding() {
 		return errors.New("this replica is being rebuilt from its peers")
 	}
 	id := mq.GroupID(group.ID())
-	return r.Explain(id, r.Damage(id))
+	return r.AnnotateDamage(id, r.Damage(id))
 }
 
 // AnnotateDamage adds to err the reason why the damaged replica has not been rebuilt yet.
-func (r *Replicas) Explain(id mq.GroupID, err error) error {
+func (r *Replicas) AnnotateDamage(id mq.GroupID, err error) error {
 	r.mu.Lock()
 	blocked := r.rebuildErrs[id]
 	r.mu.Unlock()
 	if err == nil || blocked == nil {
 		return err
 	}
-	return fmt.Errorf("%w; it cannot be rebuilt yet: %w; %s", err, blocked, LostReplicas)
+	return fmt.Errorf("%w; it cannot be rebuilt yet: %w; %s", err, blocked, LostReplicasHelp)
 }
 
 // openMetadata opens the metadata group. If the replica is damaged, it waits until the peers can rebuild it.

@@ -90,11 +90,11 @@ func NewReplicas(c *cluster.Cluster, b *broker.Broker, p *segment.Pager, files v
 
 // Start opens the metadata group. The initial members of a new cluster all bootstrap it with the same
 // configuration; other nodes wait to be added.
-func (r *Replicas) Begin(ctx context.Context, formation member.Formation) error {
+func (r *Replicas) Start(ctx context.Context, formation member.Formation) error {
 	r.formation = formation
 	var bootstrap []string
 	if formation.Bootstrap {
-		bootstrap = formation.Founders
+		bootstrap = formation.InitialMembers
 	}
 	m := r.broker.Metadata()
 	group, err := r.openMetadata(ctx, metadataMachine{m}, raftgroup.Options{Bootstrap: bootstrap, Meta: true})
@@ -210,7 +210,7 @@ func (r *Replicas) createMissing(ctx context.Context, c meta.Current, now time.T
 		return nil
 	}
 	// The groups that this node had to bootstrap exist. A later start must not bootstrap them again.
-	if err := r.cluster.Founded(); err != nil {
+	if err := r.cluster.MarkBootstrapped(); err != nil {
 		return err
 	}
 	r.mu.Lock()
@@ -302,7 +302,7 @@ func (r *Replicas) bootstrapMembers(v *meta.View, id mq.GroupID) []string {
 	if v.Group(id) == nil {
 		return nil
 	}
-	if first, added := v.FirstMembers(id); slices.Contains(first, mq.NodeID(r.cluster.ID())) {
+	if first, added := v.InitialMembers(id); slices.Contains(first, mq.NodeID(r.cluster.ID())) {
 		return IDs(first)
 	} else if added {
 		return nil
@@ -310,7 +310,7 @@ func (r *Replicas) bootstrapMembers(v *meta.View, id mq.GroupID) []string {
 	if r.hasBootstrapped() || id < 1 {
 		return nil
 	}
-	first := placement.Spread(r.formation.Founders, int(id), replicationFactor)[id-1]
+	first := placement.Spread(r.formation.InitialMembers, int(id), replicationFactor)[id-1]
 	if !slices.Contains(first, r.cluster.ID()) {
 		return nil
 	}
@@ -320,7 +320,7 @@ func (r *Replicas) bootstrapMembers(v *meta.View, id mq.GroupID) []string {
 // Layout returns the replicas of each group of a new cluster.
 func (r *Replicas) Layout(count int) [][]mq.NodeID {
 	var out [][]mq.NodeID
-	for _, replicas := range placement.Spread(r.formation.Founders, count, replicationFactor) {
+	for _, replicas := range placement.Spread(r.formation.InitialMembers, count, replicationFactor) {
 		out = append(out, nodeIDs(replicas))
 	}
 	return out
@@ -328,11 +328,11 @@ func (r *Replicas) Layout(count int) [][]mq.NodeID {
 
 // ShouldInitialize reports whether the metadata leader must initialize the metadata of a new cluster. It
 // fails on a node that is not an initial member, because only those know the initial configuration.
-func (r *Replicas) Founds(c meta.Current) (bool, error) {
+func (r *Replicas) ShouldInitialize(c meta.Current) (bool, error) {
 	if c.View().Initialized() {
 		return false, nil
 	}
-	if len(r.formation.Founders) == 0 {
+	if len(r.formation.InitialMembers) == 0 {
 		return false, errors.New("this node is the leader of a cluster without metadata, but is not one of its initial nodes")
 	}
 	return true, nil

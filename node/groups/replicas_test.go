@@ -19,7 +19,7 @@ func TestNoBootstrapForGroupMissingFromMetadata(t *testing.T) {
 	}
 	defer c.Close(t.Context())
 	k := NewReplicas(c, broker.New(nil, broker.Options{Log: log}), nil, nil, nil, log)
-	k.formation = member.Formation{Founders: []string{c.ID()}, Bootstrap: true}
+	k.formation = member.Formation{InitialMembers: []string{c.ID()}, Bootstrap: true}
 	if got := k.bootstrapMembers(k.broker.View(), 7); got != nil {
 		t.Errorf("bootstrap members = %v, want none", got)
 	}

@@ -52,7 +52,7 @@ func (s *Spreader) spreadOne(ctx context.Context, c meta.Current) []meta.Op {
 	v := c.View()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.busy || s.view == v || time.Now().Before(s.next) || v.Level() < meta.LevelRegroup || !s.allNodesAvailable() {
+	if s.busy || s.view == v || time.Now().Before(s.next) || v.Level() < meta.LevelRelocation || !s.allNodesAvailable() {
 		return nil
 	}
 	if order := v.SpreadOrder(); order != s.lastOrder { // older builds do not mark their request as pending
@@ -61,7 +61,7 @@ func (s *Spreader) spreadOne(ctx context.Context, c meta.Current) []meta.Op {
 	}
 	s.checkedOnce = true
 	count := countQueues(v)
-	from, to, far := placement.Apart(count)
+	from, to, far := placement.Imbalance(count)
 	s.active = (s.active || far || v.SpreadPending()) && count[from]-count[to] > 1
 	if !s.active && v.SpreadPending() {
 		return []meta.Op{meta.SpreadDone()}
@@ -95,13 +95,13 @@ func countQueues(v *meta.View) map[uint64]int {
 func Emptiest(v *meta.View, except mq.GroupID) mq.GroupID {
 	count := countQueues(v)
 	delete(count, uint64(except))
-	_, least, _ := placement.Apart(count)
+	_, least, _ := placement.Imbalance(count)
 	return mq.GroupID(least)
 }
 
 func (s *Spreader) allNodesAvailable() bool {
 	for _, n := range s.nodes(s.broker.View()) {
-		if !n.Alive || n.Resting {
+		if !n.Alive || n.Cordoned {
 			return false
 		}
 	}
@@ -127,7 +127,7 @@ func randomQueue(v *meta.View, g mq.GroupID, n int) *meta.Queue {
 func (s *Spreader) relocateQueue(ctx context.Context, q *meta.Queue, to mq.GroupID) {
 	ctx, cancel := context.WithTimeout(ctx, relocateTimeout)
 	defer cancel()
-	err := s.broker.Regroup(ctx, q, to)
+	err := s.broker.RelocateQueue(ctx, q, to)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.busy = false

@@ -49,7 +49,7 @@ func (p *Placer) nodesWithUnregistered(v *meta.View) []placement.Node {
 func (p *Placer) missingStreamGroups(v *meta.View, nodes []placement.Node) (ops []meta.Op) {
 	placed := p.placementGroups(v)
 	for n := len(meta.StreamGroups(v)); n < min(len(nodes), autoGroupsMax); n++ {
-		id, first := mq.FirstStreamGroup+mq.GroupID(n), placement.First(nodes, placed, true, replicationFactor)
+		id, first := mq.FirstStreamGroup+mq.GroupID(n), placement.InitialReplicas(nodes, placed, true, replicationFactor)
 		p.slog.Info("adding a Raft group for streams", "group", id, "replicas", first)
 		placed = append(placed, placement.Group{ID: uint64(id), Replicas: first, Streams: true})
 		ops = append(ops, meta.StreamGroupAdd{ID: id, Replicas: nodeIDs(first)})

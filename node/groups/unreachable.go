@@ -16,7 +16,7 @@ const registerUnreachableAfter = 10 * time.Second
 // RegisterUnreachable adds to the metadata the members that were lost before they first served clients, such
 // as an initial member of the cluster. They are voters, and operators could not otherwise see, remove or
 // replace them. It is not safe for concurrent use.
-func (ms *Members) NoteUnserved(ctx context.Context) error {
+func (ms *Members) RegisterUnreachable(ctx context.Context) error {
 	for _, m := range ms.cluster.Members() {
 		ms.gossiped[m.ID] = m
 	}
@@ -35,8 +35,8 @@ func (ms *Members) registerUnreachableOps(c meta.Current) ([]meta.Op, error) {
 		if v.NodeByID(id) != nil || v.IsForgotten(id) || s.ID == ms.cluster.ID() {
 			continue
 		}
-		_ = ms.cluster.Meet(s.ID) // an untracked node is never detected as down; the next call retries a failed save
-		if ms.cluster.Silence(s.ID) > registerUnreachableAfter {
+		_ = ms.cluster.ConnectMember(s.ID) // an untracked node is never detected as down; the next call retries a failed save
+		if ms.cluster.UnreachableFor(s.ID) > registerUnreachableAfter {
 			name := cmp.Or(ms.gossiped[s.ID].Name, s.ID)
 			ms.slog.Warn("a member became unreachable before it finished its first start", "peer", s.ID, "name", name)
 			ops = append(ops, meta.NodePut{ID: id, Name: name, Addr: ms.gossiped[s.ID].Addr})

@@ -67,8 +67,8 @@ func (a *assigner) collectOffers(ctx context.Context) map[mq.NodeID]mq.Incarnati
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	offers := map[mq.NodeID]mq.IncarnationID{a.cfg.ID: a.offer()}
-	peers.AskAll(a.cfg.Peers,
-		func(peer string) (mq.IncarnationID, error) { return offerCall.Ask(ctx, a.cfg.Peers, peer, struct{}{}) },
+	peers.CallAll(a.cfg.Peers,
+		func(peer string) (mq.IncarnationID, error) { return offerCall.Send(ctx, a.cfg.Peers, peer, struct{}{}) },
 		func(peer string, offer mq.IncarnationID, _ error) { offers[mq.NodeID(peer)] = offer })
 	return offers
 }

@@ -44,7 +44,7 @@ func TestLinkWaitsForServingNode(t *testing.T) {
 		writeLocked(w, &w.queueLeader, "n1")
 		writeLocked(w, &w.nodes["n2"].refusing, true)
 		writeLocked(w, &w.nodes["n3"].isolated, true)
-		w.apply(meta.Maintain("n1"), setShovel("s", "1"))
+		w.apply(meta.BeginMaintenance("n1"), setShovel("s", "1"))
 		w.expect(time.Minute)
 		if s := w.status(); s.State != api.LinkStarting || s.Node != "" || s.Reason == "" || s.Fields["value"] != "1" {
 			t.Errorf("status %+v", s)
@@ -58,7 +58,7 @@ func TestTakeoverPreservesState(t *testing.T) {
 	for name, leave := range map[string]func(*fakeNode){
 		"kill":     (*fakeNode).kill,
 		"stop":     func(n *fakeNode) { n.stop() },
-		"drain":    func(n *fakeNode) { n.apply(meta.Maintain("n2")) },
+		"drain":    func(n *fakeNode) { n.apply(meta.BeginMaintenance("n2")) },
 		"stop_app": func(n *fakeNode) { writeLocked(n.fakeCluster, &n.refusing, true) },
 	} {
 		t.Run(name, func(t *testing.T) {

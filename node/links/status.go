@@ -175,11 +175,11 @@ func (m *Manager) collectReports(ctx context.Context, v *meta.View) map[mq.NodeI
 	merge(string(m.cfg.ID), m.Local(), nil)
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	peers.AskAll(m.cfg.Peers, func(peer string) ([]api.LinkStatus, error) {
+	peers.CallAll(m.cfg.Peers, func(peer string) ([]api.LinkStatus, error) {
 		if !owners[mq.NodeID(peer)] {
 			return nil, nil
 		}
-		return statusCall.Ask(ctx, m.cfg.Peers, peer, peers.Filter{})
+		return statusCall.Fetch(ctx, m.cfg.Peers, peer, peers.Filter{})
 	}, merge)
 	return reports
 }

@@ -17,9 +17,9 @@ const privilegedPorts = 1024
 
 // Check returns the error that opening the endpoints in order would cause, without listening on any. A port
 // that is in use is not an error, because the node itself may be using it.
-func Check(ctx context.Context, endpoints []Place) error {
+func Check(ctx context.Context, endpoints []Endpoint) error {
 	type bound struct {
-		*Place
+		*Endpoint
 		addr netip.AddrPort
 	}
 	var all []bound
@@ -47,7 +47,7 @@ func Check(ctx context.Context, endpoints []Place) error {
 	return nil
 }
 
-func (p *Place) listenError(err error) error {
+func (p *Endpoint) listenError(err error) error {
 	return fmt.Errorf("cannot listen for %s on %s: %w", p.Use, p.Address, err)
 }
 

@@ -40,7 +40,7 @@ func (u Use) ForClients() bool {
 }
 
 // Endpoint describes an address to listen on.
-type Place struct {
+type Endpoint struct {
 	Use     Use
 	Address string
 	TLS     *certificate.Options // nil for plaintext
@@ -56,7 +56,7 @@ type Network interface {
 
 // Listener is an open port.
 type Listener struct {
-	Place
+	Endpoint
 	net.Listener
 	reloader *certificate.Reloader // nil for plaintext
 }
@@ -91,7 +91,7 @@ type Set struct {
 // metrics port, because the management port serves metrics too. Client ports refuse connections until Admit:
 // a node may wait a long time for its cluster, and a client that tries several nodes must not hang on this
 // one.
-func Open(endpoints []Place, log *slog.Logger) (*Set, error) {
+func Open(endpoints []Endpoint, log *slog.Logger) (*Set, error) {
 	s := &Set{}
 	for _, p := range endpoints {
 		err := s.open(p, log)
@@ -112,8 +112,8 @@ func Open(endpoints []Place, log *slog.Logger) (*Set, error) {
 	return s, nil
 }
 
-func (s *Set) open(p Place, log *slog.Logger) error {
-	l := &Listener{Place: p}
+func (s *Set) open(p Endpoint, log *slog.Logger) error {
+	l := &Listener{Endpoint: p}
 	var err error
 	if p.TLS != nil {
 		if l.reloader, err = certificate.NewReloader(*p.TLS, log.With("port", p.Address)); err != nil {

@@ -18,7 +18,7 @@ const (
 // DiagnoseWrongPort checks whether an address given as a cluster port is an AMQP or HTTP port, and if so
 // returns a hint with the port that was probably meant. One HTTP request detects both, because an AMQP server
 // responds to an invalid protocol header with its own header (AMQP 0-9-1 §4.2.2).
-func Recognize(ctx context.Context, addr string) string {
+func DiagnoseWrongPort(ctx context.Context, addr string) string {
 	var d net.Dialer
 	c, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {

@@ -28,7 +28,7 @@ func TestDiagnoseWrongPortTimesOut(t *testing.T) {
 	defer ln.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if got := Recognize(ctx, ln.Addr().String()); got != "" {
+	if got := DiagnoseWrongPort(ctx, ln.Addr().String()); got != "" {
 		t.Errorf("got %q", got)
 	}
 }

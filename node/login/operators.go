@@ -65,7 +65,7 @@ func (o *Operators) LoginByCertificate(ctx context.Context, cert *x509.Certifica
 		return mq.User{}, mq.Errorf(mq.AccessRefused, "auth_mechanisms does not include EXTERNAL")
 	}
 	var err error
-	if c.User, err = config.Certificates.Of(cert); err != nil {
+	if c.User, err = config.Certificates.UserName(cert); err != nil {
 		return mq.User{}, mq.Errorf(mq.AccessRefused, "%s", err)
 	}
 	return o.Login(ctx, c)

@@ -63,7 +63,7 @@ func (m *Manager) isExpelled(ctx context.Context) bool {
 			continue
 		}
 		callCtx, cancel := context.WithTimeout(ctx, expulsionQueryTimeout)
-		expelled, err := expelledCall.Ask(callCtx, m.Cluster, peer.ID, struct{}{})
+		expelled, err := expelledCall.Send(callCtx, m.Cluster, peer.ID, struct{}{})
 		cancel()
 		if err == nil && expelled {
 			return true

@@ -68,7 +68,7 @@ func (m *Manager) forgetDown(ctx context.Context, node string) error {
 	}
 	id := down[0]
 	for _, g := range m.Broker.View().Groups() {
-		if !slices.Contains(g.Replicas, id) && !m.Cluster.Votes(ctx, uint64(g.ID), string(id)) {
+		if !slices.Contains(g.Replicas, id) && !m.Cluster.IsVoter(ctx, uint64(g.ID), string(id)) {
 			continue
 		}
 		if err := m.Cluster.CanForget(ctx, uint64(g.ID), string(id)); err != nil {
@@ -132,7 +132,7 @@ func (m *Manager) forgetReplaced(ctx context.Context, c meta.Current) error {
 		up[peer.Name] = up[peer.Name] || alive[string(peer.ID)]
 	}
 	for _, peer := range v.Nodes() {
-		if up[peer.Name] && !alive[string(peer.ID)] && m.Cluster.Silence(string(peer.ID)) > replaceAfter {
+		if up[peer.Name] && !alive[string(peer.ID)] && m.Cluster.UnreachableFor(string(peer.ID)) > replaceAfter {
 			return m.forgetDown(ctx, string(peer.ID)) // must not wait: the same goroutine removes the voter
 		}
 	}

@@ -47,7 +47,7 @@ func (m *Maintenance) Drain(ctx context.Context) error {
 	if m.AppStopped() { // clients are disconnected while the node still leads, which the loop below would mistake for completion
 		return api.Refused(api.ExitUsage, "%s", api.AppStopped)
 	}
-	if err := m.replicas.Propose(ctx, meta.Maintain(m.id)); err != nil {
+	if err := m.replicas.Propose(ctx, meta.BeginMaintenance(m.id)); err != nil {
 		return err
 	}
 	m.log.Info("entering maintenance mode")

@@ -39,11 +39,11 @@ func (m *Manager) List(v *meta.View) (out []api.Member) {
 	for _, id := range m.Cluster.Peers() {
 		up[id] = true
 	}
-	via, _, _ := m.Cluster.Detours()
+	via, _, _ := m.Cluster.RelayStats()
 	for _, peer := range v.Nodes() {
 		id := string(peer.ID)
 		out = append(out, api.Member{ID: id, Name: peer.Name, Address: peer.Addr, Alive: up[id], Resting: v.InMaintenance(peer.ID), Alarm: m.Broker.Alarm(peer.ID), Via: via[id],
-			Silent: m.Cluster.Silence(id).Milliseconds()})
+			Silent: m.Cluster.UnreachableFor(id).Milliseconds()})
 	}
 	sortby.StableFunc(out, func(a, b api.Member) int { return strings.Compare(a.Name, b.Name) })
 	return out

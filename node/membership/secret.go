@@ -45,7 +45,7 @@ func (m *Manager) withoutSecret(v *meta.View) (ids []mq.NodeID) {
 
 // EnforceSecret makes a newly adopted secret mandatory once all members use it. It needs current metadata: a
 // stale View may lack a member, which would be locked out.
-func (m *Manager) SettleSecret(ctx context.Context) error {
+func (m *Manager) EnforceSecret(ctx context.Context) error {
 	lacksSecret := func(id string) bool { return !m.Cluster.UsesSecret(id) }
 	if !m.Cluster.AdoptsSecret() || len(m.withoutSecret(m.Broker.View())) > 0 || slices.ContainsFunc(m.Cluster.Peers(), lacksSecret) {
 		return nil

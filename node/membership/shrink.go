@@ -34,14 +34,14 @@ func (m *Manager) Shrink(ctx context.Context, node string) error {
 		return api.Refused(api.ExitData, "several nodes are named %s: specify one by its ID", node)
 	case len(m.Cluster.Peers()) == 0:
 		return api.Refused(api.ExitUnavailable, "%s is the only running node: start another node to take over its replicas", node)
-	case m.Broker.View().Level() < meta.LevelPlaces:
+	case m.Broker.View().Level() < meta.LevelPlacement:
 		return api.Refused(api.ExitUnavailable, "the cluster has a node with an older version: upgrade it first, or stop %s and use forget_cluster_node", node)
 	}
 	id := up[0]
 	if transient, err := m.checkBlockingNodes(id, node); !transient && err != nil {
 		return err
 	}
-	if err := m.Cluster.CanDoWithout(ctx, uint64(groups.Metadata), string(id)); err != nil {
+	if err := m.Cluster.CanRemove(ctx, uint64(groups.Metadata), string(id)); err != nil {
 		return api.Refused(api.ExitUnavailable, "the metadata group still needs node %s: %s; start more of the other nodes first", node, err)
 	}
 	if err := m.Replicas.Propose(ctx, meta.Leave(id)...); err != nil {
@@ -60,11 +60,11 @@ func (m *Manager) forgetWhenUnneeded(ctx context.Context, id mq.NodeID, node str
 	tick := time.NewTicker(shrinkPoll)
 	defer tick.Stop()
 	for {
-		replicas, neededErr := m.countReplicas(ctx, id), m.Replicas.CanDoWithout(ctx, groups.Metadata, string(id))
+		replicas, neededErr := m.countReplicas(ctx, id), m.Replicas.CanRemove(ctx, groups.Metadata, string(id))
 		switch v := m.Broker.View(); {
 		case v.IsForgotten(id): // by another command
 			return nil
-		case !v.Leaves(id):
+		case !v.IsLeaving(id):
 			return api.Refused(api.ExitSoftware, "node %s was revived during the shrink", node)
 		case replicas == 0 && neededErr == nil:
 			return m.forget(ctx, id, node)
@@ -92,9 +92,9 @@ func (m *Manager) forgetWhenUnneeded(ctx context.Context, id mq.NodeID, node str
 // maintenance mode. transient is true if one of them went down recently, which usually means a restart.
 func (m *Manager) checkBlockingNodes(id mq.NodeID, node string) (transient bool, err error) {
 	var blockers []string
-	for _, other := range m.Placer.Awaited(string(id)) {
+	for _, other := range m.Placer.BlockingNodes(string(id)) {
 		name := strings.Join(m.nodeNames([]mq.NodeID{mq.NodeID(other)}), "")
-		switch downFor := m.Cluster.Silence(other); {
+		switch downFor := m.Cluster.UnreachableFor(other); {
 		case downFor > replaceAfter:
 			blockers = append(blockers, name+" is down (start it, or remove it with forget_cluster_node if it is permanently lost)")
 		case downFor == 0 && m.Broker.View().InMaintenance(mq.NodeID(other)):
@@ -116,7 +116,7 @@ func (m *Manager) countReplicas(ctx context.Context, id mq.NodeID) (count int) {
 	for _, g := range m.Broker.View().Groups() {
 		leader, _, _ := m.Broker.Leader(g.ID)
 		voters, err := m.Cluster.Voters(ctx, uint64(g.ID), string(leader))
-		if err != nil || slices.Contains(voters, string(id)) || slices.Contains(g.Replicas, id) || m.Cluster.HasBegun(ctx, string(id), uint64(g.ID)) {
+		if err != nil || slices.Contains(voters, string(id)) || slices.Contains(g.Replicas, id) || m.Cluster.HasConfiguration(ctx, string(id), uint64(g.ID)) {
 			count++
 		}
 	}
@@ -128,7 +128,7 @@ func (m *Manager) explainNeed(id mq.NodeID) string {
 	ctx, cancel := context.WithTimeout(context.Background(), explainTimeout) // the command's own context has ended
 	defer cancel()
 	for _, g := range m.Broker.View().Groups() {
-		if err := m.Replicas.CanDoWithout(ctx, g.ID, string(id)); err != nil && ctx.Err() == nil {
+		if err := m.Replicas.CanRemove(ctx, g.ID, string(id)); err != nil && ctx.Err() == nil {
 			return fmt.Sprintf(" (group %d still needs it: %s)", g.ID, err)
 		}
 	}

@@ -63,8 +63,8 @@ type Network struct {
 // []byte is sent unchanged.
 type Call[Request, Response any] uint8
 
-// Ask sends a request to one peer, and waits for the response.
-func (c Call[Request, Response]) Ask(ctx context.Context, t Transport, peer string, request Request) (response Response, err error) {
+// Send sends a request to one peer, and waits for the response.
+func (c Call[Request, Response]) Send(ctx context.Context, t Transport, peer string, request Request) (response Response, err error) {
 	b, err := encode(request)
 	if err != nil {
 		return response, err
@@ -110,7 +110,7 @@ func decode(b []byte, to any) error {
 
 // CallAll runs call for all reachable peers concurrently and returns when all calls have finished. It passes
 // each result to merge as it arrives, one at a time.
-func AskAll[T any](t Transport, call func(peer string) (T, error), merge func(peer string, result T, err error)) {
+func CallAll[T any](t Transport, call func(peer string) (T, error), merge func(peer string, result T, err error)) {
 	var mu sync.Mutex
 	var calls sync.WaitGroup
 	for _, peer := range t.Peers() {

@@ -60,10 +60,10 @@ type listPage[T any] struct {
 	Next  uint64 `json:"next,omitempty"` // 0 on the last page
 }
 
-// Ask returns the whole list of one peer.
-func (l List[T]) Ask(ctx context.Context, t Transport, peer string, f Filter) ([]T, error) {
+// Fetch returns the whole list of one peer.
+func (l List[T]) Fetch(ctx context.Context, t Transport, peer string, f Filter) ([]T, error) {
 	all, err := ReadPages(func(after uint64) ([]T, uint64, error) {
-		p, err := Call[listRequest, listPage[T]](l).Ask(ctx, t, peer, listRequest{f, after})
+		p, err := Call[listRequest, listPage[T]](l).Send(ctx, t, peer, listRequest{f, after})
 		return p.Items, p.Next, err
 	})
 	if err != nil {
@@ -74,7 +74,7 @@ func (l List[T]) Ask(ctx context.Context, t Transport, peer string, f Filter) ([
 
 // AppendAll appends the lists of all responding peers to own, the local list.
 func (l List[T]) AppendAll(ctx context.Context, n Network, own []T, f Filter) []T {
-	AskAll(n, func(peer string) ([]T, error) { return l.Ask(ctx, n, peer, f) }, func(peer string, items []T, err error) {
+	CallAll(n, func(peer string) ([]T, error) { return l.Fetch(ctx, n, peer, f) }, func(peer string, items []T, err error) {
 		own = append(own, items...)
 		if err != nil {
 			n.Log.Warn("a node did not respond and is omitted from the listing", "peer", peer, "err", err)

@@ -49,10 +49,10 @@ func TestEncodingsAreStable(t *testing.T) {
 	flag.Handle(&l, func(_ context.Context, from string, _ struct{}) (bool, error) { return from == "caller", nil })
 	raw.Handle(&l, func(_ context.Context, _ string, n uint64) ([]byte, error) { return []byte{byte(n)}, nil })
 	list.Handle(&l, func(_ context.Context, f Filter) []int { return make([]int, len(f.Queue)) })
-	_, err1 := flag.Ask(t.Context(), &l, "up", struct{}{})
-	_, err2 := raw.Ask(t.Context(), &l, "up", 7)
-	_, err3 := list.Ask(t.Context(), &l, "up", Filter{})
-	_, err4 := list.Ask(t.Context(), &l, "up", Filter{VHost: "/", Queue: "q"})
+	_, err1 := flag.Send(t.Context(), &l, "up", struct{}{})
+	_, err2 := raw.Send(t.Context(), &l, "up", 7)
+	_, err3 := list.Fetch(t.Context(), &l, "up", Filter{})
+	_, err4 := list.Fetch(t.Context(), &l, "up", Filter{VHost: "/", Queue: "q"})
 	want := []string{`{}`, `true`, `7`, "\x07", `{}`, `{"items":null}`, `{"vhost":"/","queue":"q"}`, `{"items":[0]}`}
 	if err := errors.Join(err1, err2, err3, err4); err != nil || !slices.Equal(l.Wire, want) {
 		t.Errorf("sent %q with error %v, want %q", l.Wire, err, want)
@@ -100,7 +100,7 @@ func TestListIsBuiltOnceForAllPages(t *testing.T) {
 		return slices.Repeat([]string{strings.Repeat("x", PageBytesMax)}, 3)
 	})
 	for request := 1; request <= 2; request++ {
-		if got, err := list.Ask(t.Context(), &l, "up", Filter{}); err != nil || len(got) != 3 || built != request {
+		if got, err := list.Fetch(t.Context(), &l, "up", Filter{}); err != nil || len(got) != 3 || built != request {
 			t.Fatalf("request %d: got %d items and %v, after building the list %d times", request, len(got), err, built)
 		}
 	}

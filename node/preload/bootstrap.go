@@ -10,10 +10,10 @@ import (
 )
 
 // Bootstrap commits a new cluster's initial metadata, if this node is responsible for that.
-func (l *Loader) Found(ctx context.Context) error {
+func (l *Loader) Bootstrap(ctx context.Context) error {
 	var buildErr error
 	decide := func(c meta.Current) (ops []meta.Op, err error) {
-		if ok, err := l.Replicas.Founds(c); err != nil || !ok {
+		if ok, err := l.Replicas.ShouldInitialize(c); err != nil || !ok {
 			return nil, err
 		}
 		ops, buildErr = l.initialOps()

@@ -17,14 +17,14 @@ import (
 )
 
 // AssumedCluster describes the cluster that files are checked against.
-type Assumed struct {
+type AssumedCluster struct {
 	Level         int
 	Users, VHosts []string
 	Passwords     definitions.Passwords
 }
 
 // Check imports the files into scratch metadata, and returns the first error.
-func (all Files) Check(a Assumed) error {
+func (all Files) Check(a AssumedCluster) error {
 	s := &scratch{state: meta.New(), passwords: a.Passwords}
 	if a.Level >= meta.LevelPasswords {
 		s.passwords.Algorithm = meta.HashSHA256 // avoid computing slow hashes that are discarded
@@ -99,7 +99,7 @@ func CheckConfigured(c *settings.Config) (advice []string, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("load_definitions: %w", err)
 	}
-	fresh := Assumed{Level: meta.LevelNewest, VHosts: []string{c.DefaultVHost}, Passwords: c.Passwords}
+	fresh := AssumedCluster{Level: meta.LevelNewest, VHosts: []string{c.DefaultVHost}, Passwords: c.Passwords}
 	for _, u := range c.NewVHosts.Users {
 		fresh.Users = append(fresh.Users, u.Name)
 	}
@@ -131,5 +131,5 @@ func CheckConfigured(c *settings.Config) (advice []string, err error) {
 // checkAtLevel checks files against a cluster that has all users and vhosts that they refer to.
 func checkAtLevel(c *settings.Config, files Files, level int) error {
 	names := files.Names()
-	return files.Check(Assumed{Level: level, Users: names.Users, VHosts: append(names.VHosts, "/"), Passwords: c.Passwords})
+	return files.Check(AssumedCluster{Level: level, Users: names.Users, VHosts: append(names.VHosts, "/"), Passwords: c.Passwords})
 }

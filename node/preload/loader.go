@@ -151,13 +151,13 @@ func (l *Loader) importFiles(ctx context.Context, files Files, needStreams bool)
 		if err != nil {
 			return fmt.Errorf("%s: %w", f.Path, err)
 		}
-		if plan.HeldStreams && needStreams {
+		if plan.SkippedStreams && needStreams {
 			return errNoLevel
 		}
-		for _, what := range plan.LeftOut {
+		for _, what := range plan.Skipped {
 			l.Log.Warn("skipped part of the definitions", "file", f.Path, "skipped", what)
 		}
-		if len(plan.HeldLinks) > 0 || plan.HeldStreams {
+		if len(plan.SkippedLinks) > 0 || plan.SkippedStreams {
 			digest = "" // the next start retries, at a higher feature level or with different keys for links
 		}
 		l.Log.Info("definitions loaded", "file", f.Path)

@@ -33,8 +33,8 @@ func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose Propo
 		id := mq.GroupID(o.Group)
 		// Initial members that have no replica yet must wait for the node that continues alone. If they
 		// bootstrapped the group, they could elect a second leader.
-		if pending, _ := view().FirstMembers(id); o.Alone != "" && len(pending) > 0 {
-			if err := propose(ctx, meta.GroupBegun(id)); err != nil {
+		if pending, _ := view().InitialMembers(id); o.Alone != "" && len(pending) > 0 {
+			if err := propose(ctx, meta.GroupStarted(id)); err != nil {
 				return err
 			}
 		}

@@ -43,7 +43,7 @@ func (f *Finisher) HandlePeers() {
 
 // Pending returns the unfinished plan in a data directory, or nil. It fails if warren recover was interrupted.
 func Pending(dir string) (*Plan, error) {
-	p, err := Unfinished(dir)
+	p, err := LoadPlan(dir)
 	if err == nil && p != nil && !p.Ready {
 		return nil, fmt.Errorf("the recovery of %s was interrupted: run warren recover --data-dir %s again", dir, dir)
 	}
@@ -70,7 +70,7 @@ func (f *Finisher) Advance(ctx context.Context) error {
 	if !f.Recovered() {
 		return nil
 	}
-	path, err := Finished(f.DataDir, time.Now())
+	path, err := ArchivePlan(f.DataDir, time.Now())
 	if err == nil {
 		f.recorded = true
 		f.Log.Warn("disaster recovery finished; the lost nodes were removed from the cluster", "record", path)
@@ -130,7 +130,7 @@ func (f *Finisher) leaderLacksPlan(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	hasPlan, err := hasPlanCall.Ask(ctx, f.Cluster, leader, struct{}{})
+	hasPlan, err := hasPlanCall.Send(ctx, f.Cluster, leader, struct{}{})
 	var remote *rpc.RemoteError
 	return err == nil && !hasPlan || errors.As(err, &remote) && remote.Unknown()
 }

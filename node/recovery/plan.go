@@ -20,14 +20,14 @@ const Format = 1
 
 // Report describes the state of one survivor. The reports of all survivors yield the same Plan on every node.
 type Report struct {
-	Format      int                  `json:"format"`
-	Node        string               `json:"node"`
-	Dir         string               `json:"dir,omitempty"` // data directory; omitted by older builds
-	Cluster     string               `json:"cluster"`
-	Incarnation uint32               `json:"incarnation"`
-	Names       map[string]string    `json:"names"`  // member names by ID
-	Groups      []Group              `json:"groups"` // according to the node's metadata
-	Replicas    []raftgroup.Standing `json:"replicas"`
+	Format      int                      `json:"format"`
+	Node        string                   `json:"node"`
+	Dir         string                   `json:"dir,omitempty"` // data directory; omitted by older builds
+	Cluster     string                   `json:"cluster"`
+	Incarnation uint32                   `json:"incarnation"`
+	Names       map[string]string        `json:"names"`  // member names by ID
+	Groups      []Group                  `json:"groups"` // according to the node's metadata
+	Replicas    []raftgroup.ReplicaState `json:"replicas"`
 }
 
 // Group describes a queue group.
@@ -73,13 +73,13 @@ func Decide(reports []Report) (*Plan, error) {
 		return nil, err
 	}
 	p := &Plan{}
-	states := map[uint64]map[string]raftgroup.Standing{}
+	states := map[uint64]map[string]raftgroup.ReplicaState{}
 	sum := crc32.NewIEEE()
 	for _, r := range slices.SortedFunc(slices.Values(reports), func(a, b Report) int { return strings.Compare(a.Node, b.Node) }) {
 		p.Survivors = append(p.Survivors, r.Node)
 		for _, s := range r.Replicas {
 			if states[s.Group] == nil {
-				states[s.Group] = map[string]raftgroup.Standing{}
+				states[s.Group] = map[string]raftgroup.ReplicaState{}
 			}
 			states[s.Group][r.Node] = s
 			p.Term = max(p.Term, s.Term+termGap)
@@ -151,9 +151,9 @@ func checkMembers(reports []Report, newest Report) error {
 
 // decideOutcome finds the replica with the newest entry, which continues alone unless a majority survived.
 // Raft would elect the same replica: no other survivor has a committed entry that it lacks.
-func decideOutcome(g Group, states map[string]raftgroup.Standing) (o Outcome, newest string) {
+func decideOutcome(g Group, states map[string]raftgroup.ReplicaState) (o Outcome, newest string) {
 	o = Outcome{Group: g.ID, Queues: g.Queues}
-	var best raftgroup.Standing
+	var best raftgroup.ReplicaState
 	for _, node := range slices.Sorted(maps.Keys(states)) {
 		s := states[node]
 		if s.Unfit == "" && (o.Alone == "" || s.LastTerm > best.LastTerm || s.LastTerm == best.LastTerm && s.LastIndex > best.LastIndex) {

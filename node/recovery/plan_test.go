@@ -11,7 +11,7 @@ import (
 var fiveNodes = []string{"a", "b", "c", "d", "e"}
 
 // report returns the report of one of five nodes, with the given replicas in term 7.
-func report(node string, replicas ...raftgroup.Standing) Report {
+func report(node string, replicas ...raftgroup.ReplicaState) Report {
 	r := Report{
 		Format: Format, Node: node, Cluster: "k", Names: map[string]string{"a": "A", "b": "B", "c": "C", "d": "D", "e": "E"},
 		Groups: []Group{{ID: 1, Replicas: []string{"a", "c", "d"}, Queues: 3}, {ID: 2, Replicas: []string{"c", "d", "e"}, Queues: 2}},
@@ -23,12 +23,12 @@ func report(node string, replicas ...raftgroup.Standing) Report {
 	return r
 }
 
-func metadata(lastTerm, lastIndex uint64) raftgroup.Standing {
-	return raftgroup.Standing{LastTerm: lastTerm, LastIndex: lastIndex, Voters: fiveNodes}
+func metadata(lastTerm, lastIndex uint64) raftgroup.ReplicaState {
+	return raftgroup.ReplicaState{LastTerm: lastTerm, LastIndex: lastIndex, Voters: fiveNodes}
 }
 
 func TestDecidePicksNewestReplicaInAnyReportOrder(t *testing.T) {
-	a := report("a", metadata(6, 100), raftgroup.Standing{Group: 1, LastTerm: 2, LastIndex: 9, Voters: []string{"a", "c", "d"}})
+	a := report("a", metadata(6, 100), raftgroup.ReplicaState{Group: 1, LastTerm: 2, LastIndex: 9, Voters: []string{"a", "c", "d"}})
 	b := report("b", metadata(7, 90))
 	p, err := Decide([]Report{a, b})
 	if err != nil {
@@ -48,8 +48,8 @@ func TestDecidePicksNewestReplicaInAnyReportOrder(t *testing.T) {
 
 // Two of five nodes are lost, and with them two of a group's three replicas.
 func TestDecideRecoversGroupWhenClusterHasMajority(t *testing.T) {
-	queues := func(group uint64, voters ...string) raftgroup.Standing {
-		return raftgroup.Standing{Group: group, LastTerm: 3, LastIndex: 5, Voters: voters}
+	queues := func(group uint64, voters ...string) raftgroup.ReplicaState {
+		return raftgroup.ReplicaState{Group: group, LastTerm: 3, LastIndex: 5, Voters: voters}
 	}
 	one, two := queues(1, "a", "c", "d"), queues(2, "c", "d", "e")
 	a, b, c := report("a", metadata(7, 90), one), report("b", metadata(7, 91)), report("c", metadata(7, 90), one, two)
@@ -72,7 +72,7 @@ func TestDecideRecoversGroupWhenClusterHasMajority(t *testing.T) {
 }
 
 func TestDecideRejectsRemovedNode(t *testing.T) {
-	a, b := report("a", metadata(7, 100)), report("b", metadata(6, 50), raftgroup.Standing{Group: 2, LastTerm: 2, LastIndex: 9, Voters: []string{"b", "c", "d"}})
+	a, b := report("a", metadata(7, 100)), report("b", metadata(6, 50), raftgroup.ReplicaState{Group: 2, LastTerm: 2, LastIndex: 9, Voters: []string{"b", "c", "d"}})
 	delete(a.Names, "b")
 	b.Dir = "/old/disk"
 	for _, reports := range [][]Report{{a, b}, {b, a}} {
@@ -83,8 +83,8 @@ func TestDecideRejectsRemovedNode(t *testing.T) {
 }
 
 func TestDecideMarksRetiredReplicasOld(t *testing.T) {
-	two := func(voters ...string) raftgroup.Standing { // the metadata places this group on c, d and e
-		return raftgroup.Standing{Group: 2, LastTerm: 2, LastIndex: 9, Voters: voters}
+	two := func(voters ...string) raftgroup.ReplicaState { // the metadata places this group on c, d and e
+		return raftgroup.ReplicaState{Group: 2, LastTerm: 2, LastIndex: 9, Voters: voters}
 	}
 	newer := two("c", "d", "e")
 	newer.LastIndex++
@@ -126,7 +126,7 @@ func TestDecideRejectsInvalidReports(t *testing.T) {
 	healthy := func(node string) Report { return report(node, metadata(7, 90)) }
 	old, foreign, recovered := healthy("b"), healthy("b"), healthy("b")
 	old.Format, foreign.Cluster, recovered.Incarnation = 0, "other", 5
-	rebuilt := report("a", raftgroup.Standing{Unfit: "it is not whole"})
+	rebuilt := report("a", raftgroup.ReplicaState{Unfit: "it is not whole"})
 	for want, reports := range map[string][]Report{
 		"none of these nodes has intact metadata": {rebuilt},
 		"has format 0":                    {healthy("a"), old},

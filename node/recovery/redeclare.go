@@ -37,7 +37,7 @@ func redeclareExchangeOps(v *meta.View, q *meta.Queue) []meta.Op {
 			bound = append(bound, b)
 		}
 	}
-	ops := []meta.Op{meta.ExchangeDelete{VHost: x.VHost, Name: x.Name}, meta.ExchangeDeclareKeeping{
+	ops := []meta.Op{meta.ExchangeDelete{VHost: x.VHost, Name: x.Name}, meta.ExchangeDeclareWithQueue{
 		ExchangeDeclare: exchangeDeclareOp(x), Role: q.Role, Group: q.Group,
 	}}
 	return append(ops, rebindOps(v, bound)...)

@@ -23,8 +23,8 @@ import (
 const fileName = "recovery.json"
 
 // Inspect returns the report of a stopped node.
-func Look(ctx context.Context, dir string, fatal func(error), log *slog.Logger) (r Report, err error) {
-	s, err := cluster.Survive(dir, fatal, log)
+func Inspect(ctx context.Context, dir string, fatal func(error), log *slog.Logger) (r Report, err error) {
+	s, err := cluster.OpenSurvivor(dir, fatal, log)
 	if err != nil {
 		return r, err
 	}
@@ -35,7 +35,7 @@ func Look(ctx context.Context, dir string, fatal func(error), log *slog.Logger) 
 		return r, err
 	}
 	r = Report{Format: Format, Node: self.ID, Dir: path, Cluster: self.ClusterID, Incarnation: self.Incarnation, Names: map[string]string{}}
-	if r.Replicas, err = s.Standings(); err != nil {
+	if r.Replicas, err = s.ReplicaStates(); err != nil {
 		return r, err
 	}
 	if len(r.Replicas) == 0 || r.Replicas[0].Group != 0 || r.Replicas[0].Unfit != "" {
@@ -92,8 +92,8 @@ func (m *replayMachine) Follow()                               {}
 
 // ApplyPlan applies a plan to a stopped node. It saves the plan first. If it is interrupted, the node refuses
 // to start, and ApplyPlan must be called again with the plan that LoadPlan returns.
-func CarryOut(ctx context.Context, dir string, r Report, p *Plan, fatal func(error), log *slog.Logger) (err error) {
-	s, err := cluster.Survive(dir, fatal, log)
+func ApplyPlan(ctx context.Context, dir string, r Report, p *Plan, fatal func(error), log *slog.Logger) (err error) {
+	s, err := cluster.OpenSurvivor(dir, fatal, log)
 	if err != nil {
 		return err
 	}
@@ -104,16 +104,16 @@ func CarryOut(ctx context.Context, dir string, r Report, p *Plan, fatal func(err
 	if err := save(dir, p); err != nil {
 		return err
 	}
-	next := cluster.Next{Term: p.Term, Incarnation: p.Incarnation, Lost: p.Lost}
+	next := cluster.RecoveryPlan{Term: p.Term, Incarnation: p.Incarnation, Lost: p.Lost}
 	for _, o := range p.Groups {
 		if o.Gone {
-			next.Gone = append(next.Gone, o.Group)
+			next.Recreate = append(next.Recreate, o.Group)
 		}
 		if o.Alone == r.Node {
-			next.Alone = append(next.Alone, r.Replicas[slices.IndexFunc(r.Replicas, func(s raftgroup.Standing) bool { return s.Group == o.Group })])
+			next.SoleMember = append(next.SoleMember, r.Replicas[slices.IndexFunc(r.Replicas, func(s raftgroup.ReplicaState) bool { return s.Group == o.Group })])
 		}
 	}
-	if err := s.GoOn(next); err != nil {
+	if err := s.Recover(next); err != nil {
 		return err
 	}
 	p.Ready = true
@@ -136,7 +136,7 @@ func save(dir string, p *Plan) error {
 }
 
 // LoadPlan returns the unfinished plan in dir, or nil if there is none.
-func Unfinished(dir string) (*Plan, error) {
+func LoadPlan(dir string) (*Plan, error) {
 	b, err := os.ReadFile(filepath.Join(dir, fileName))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
@@ -152,7 +152,7 @@ func Unfinished(dir string) (*Plan, error) {
 }
 
 // ArchivePlan renames the plan's file to a name with a timestamp, and returns the new path.
-func Finished(dir string, now time.Time) (string, error) {
+func ArchivePlan(dir string, now time.Time) (string, error) {
 	path := filepath.Join(dir, "recovered-"+now.UTC().Format("20060102T150405Z")+".json")
 	if err := os.Rename(filepath.Join(dir, fileName), path); err != nil {
 		return "", err

@@ -81,7 +81,7 @@ func (cs *Clients) Connections(ctx context.Context, name string) []api.Connectio
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	peers.AskAll(cs.Peers, func(peer string) ([]api.Connection, error) {
+	peers.CallAll(cs.Peers, func(peer string) ([]api.Connection, error) {
 		return cs.connectionsOf(ctx, peer, name)
 	}, func(peer string, remote []api.Connection, err error) {
 		if err == nil {
@@ -98,7 +98,7 @@ func (cs *Clients) Connections(ctx context.Context, name string) []api.Connectio
 
 func (cs *Clients) connectionsOf(ctx context.Context, peer, name string) ([]api.Connection, error) {
 	return peers.ReadPages(func(after uint64) (all []api.Connection, next uint64, err error) {
-		p, err := connectionsCall.Ask(ctx, cs.Peers, peer, connectionsRequest{name, after})
+		p, err := connectionsCall.Send(ctx, cs.Peers, peer, connectionsRequest{name, after})
 		for _, raw := range p.Connections {
 			c := api.Connection{NodeID: peer}
 			err = cmp.Or(err, json.Unmarshal(raw, &c))
@@ -123,7 +123,7 @@ func (cs *Clients) CloseConnection(ctx context.Context, c api.Connection, reason
 	if c.NodeID == cs.ID {
 		return cs.Frontend.CloseConnection(c.Name, reason)
 	}
-	closed, err := closeConnection.Ask(ctx, cs.Peers, c.NodeID, closeRequest{c.Name, reason})
+	closed, err := closeConnection.Send(ctx, cs.Peers, c.NodeID, closeRequest{c.Name, reason})
 	if err != nil {
 		cs.Peers.Log.Warn("failed to close a connection on another node", "peer", c.NodeID, "name", c.Name, "err", err)
 	}
@@ -158,7 +158,7 @@ func (cs *Clients) toAPIConnection(c *frontend.ConnectionInfo) api.Connection {
 		Name: c.Name, Protocol: c.Protocol, UserProvidedName: c.ClientName(), User: c.User, VHost: c.VHost,
 		Node: cs.Name, NodeID: cs.ID, State: c.State, Channels: c.Channels,
 		PeerHost: c.PeerHost, PeerPort: c.PeerPort, Host: c.Host, Port: c.Port,
-		SSL: c.TLS != nil, ConnectionTLS: certificate.Show(c.TLS), AuthMechanism: c.Mechanism,
+		SSL: c.TLS != nil, ConnectionTLS: certificate.DescribeConnection(c.TLS), AuthMechanism: c.Mechanism,
 		ChannelMax: c.ChannelMax, FrameMax: c.FrameMax, Timeout: int64(c.Heartbeat.Seconds()),
 		ConnectedAt: c.OpenedAt.UnixMilli(), RecvOct: c.BytesReceived, SendOct: c.BytesSent, SendPend: new(c.BytesPending),
 		ClientProperties: api.Properties(c.ClientProperties), OutsideAdministrator: c.OutsideAdministrator,

@@ -47,8 +47,8 @@ func (f Flows) List(ctx context.Context, vhost string) ([]flowmap.Client, bool) 
 	defer cancel()
 	all, complete := f.localClients(ctx, vhost)
 	responded := 1
-	peers.AskAll(f.Peers, func(peer string) (flowsPage[flowmap.Client], error) {
-		return peers.Call[peers.Filter, flowsPage[flowmap.Client]](peers.Flows).Ask(ctx, f.Peers, peer, peers.Filter{VHost: vhost})
+	peers.CallAll(f.Peers, func(peer string) (flowsPage[flowmap.Client], error) {
+		return peers.Call[peers.Filter, flowsPage[flowmap.Client]](peers.Flows).Send(ctx, f.Peers, peer, peers.Filter{VHost: vhost})
 	}, func(peer string, remote flowsPage[flowmap.Client], err error) {
 		if err != nil {
 			f.Peers.Log.Debug("a node did not respond, and its clients are omitted from the map", "peer", peer, "err", err)

@@ -36,8 +36,8 @@ func (r *Reporter) Figures(ctx context.Context) []api.NodeInfo {
 	ctx, cancel := context.WithTimeout(ctx, infoTimeout)
 	defer cancel()
 	all := []api.NodeInfo{r.Info()}
-	peers.AskAll(r.Peers, func(peer string) (api.NodeInfo, error) {
-		return infoCall.Ask(ctx, r.Peers, peer, struct{}{})
+	peers.CallAll(r.Peers, func(peer string) (api.NodeInfo, error) {
+		return infoCall.Send(ctx, r.Peers, peer, struct{}{})
 	}, func(peer string, remote api.NodeInfo, err error) {
 		if err != nil {
 			r.Peers.Log.Debug("node left out of the figures", "peer", peer, "err", err)
@@ -193,8 +193,8 @@ func (r *Reporter) Stats() api.Stats {
 	pull := r.Cluster.FetchStats()
 	s.SnapshotPulledBytes, s.SnapshotSkippedBytes = pull.FetchedBytes, pull.SkippedBytes
 	s.SnapshotServedBytes, s.SnapshotsRefused = pull.ServedBytes, pull.Refused
-	s.StateMismatches, s.DamagedConnections = r.Broker.Mismatches(), r.Cluster.WrongSums()
-	_, detours, relayed := r.Cluster.Detours()
+	s.StateMismatches, s.DamagedConnections = r.Broker.Mismatches(), r.Cluster.ChecksumErrors()
+	_, detours, relayed := r.Cluster.RelayStats()
 	s.PeerDetours, s.PeerCarried = uint64(detours), uint64(relayed)
 	for _, g := range r.Replicas.All() {
 		st := g.Stats()
@@ -207,7 +207,7 @@ func (r *Reporter) Stats() api.Stats {
 			ComparedIndex: r.Broker.Compared(mq.GroupID(st.Group)),
 		})
 	}
-	for id := range r.Replicas.Refused() {
+	for id := range r.Replicas.DamagedUnopened() {
 		s.Groups = append(s.Groups, api.GroupStats{Group: uint64(id), Damaged: true})
 	}
 	for _, o := range r.Broker.Outboxes.Backlogs() {
@@ -252,8 +252,8 @@ type Local struct {
 	Streams *streams.Reporter
 }
 
-// OwnShares returns this node's replicas and readers of the given streams.
-func (l Local) OwnShares(ids []mq.QueueID) []api.StreamShare { return l.Streams.OwnShares(ids) }
+// LocalShares returns this node's replicas and readers of the given streams.
+func (l Local) LocalShares(ids []mq.QueueID) []api.StreamShare { return l.Streams.LocalShares(ids) }
 
 // View returns the latest metadata that this node has applied.
 func (l Local) View() *meta.View { return l.Reporter.Broker.View() }

@@ -59,7 +59,7 @@ func (r *Reporter) Ready() error { return cmp.Or(r.CaughtUp(), r.Maintenance.Rea
 func (r *Reporter) CaughtUp() error {
 	v := r.Broker.View()
 	if err := r.Replicas.Failure(groups.Metadata); err != nil {
-		return fmt.Errorf("metadata group: %w", r.Replicas.Explain(groups.Metadata, err))
+		return fmt.Errorf("metadata group: %w", r.Replicas.AnnotateDamage(groups.Metadata, err))
 	}
 	if !v.Initialized() {
 		return errors.New(cmp.Or(r.Cluster.Waiting(), "the cluster has not formed yet, or the metadata group has no leader") + "; see the node's log")
@@ -75,12 +75,12 @@ func (r *Reporter) CaughtUp() error {
 			continue
 		}
 		if err := r.Replicas.Failure(g.ID); err != nil {
-			return fmt.Errorf("group %d cannot be opened: %w", g.ID, r.Replicas.Explain(g.ID, err))
+			return fmt.Errorf("group %d cannot be opened: %w", g.ID, r.Replicas.AnnotateDamage(g.ID, err))
 		}
 		return fmt.Errorf("group %d is not open yet", g.ID)
 	}
 	for _, g := range r.Replicas.All() {
-		if err := r.Replicas.Unfit(g); err != nil {
+		if err := r.Replicas.CheckUsable(g); err != nil {
 			return fmt.Errorf("group %d: %w", g.ID(), err)
 		}
 		rec := v.Group(mq.GroupID(g.ID()))
@@ -172,7 +172,7 @@ func (r *Reporter) Critical(ctx context.Context) ([]uint64, error) {
 			continue
 		}
 		wg.Go(func() {
-			voters, ids := r.Replicas.Dependable(ctx, c, mq.GroupID(g.ID))
+			voters, ids := r.Replicas.ReliableVoters(ctx, c, mq.GroupID(g.ID))
 			mu.Lock()
 			defer mu.Unlock()
 			if voters != nil { // the local replica may not know yet that it is a voter

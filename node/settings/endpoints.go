@@ -12,7 +12,7 @@ import (
 )
 
 // Places returns the node's listen endpoints, except for the cluster port.
-func (c *Config) Places() (all []listener.Place) {
+func (c *Config) Places() (all []listener.Endpoint) {
 	proxied := map[listener.Use]bool{
 		listener.AMQP: c.ProxyProtocol, listener.STOMP: c.STOMP.ProxyProtocol, listener.WebSTOMP: c.WebSTOMP.ProxyProtocol, listener.WebAMQP: c.WebAMQP.ProxyProtocol,
 		listener.Stream: c.Stream.ProxyProtocol,
@@ -20,7 +20,7 @@ func (c *Config) Places() (all []listener.Place) {
 	add := func(use listener.Use, addresses string, secure *certificate.Options) {
 		for address := range strings.SplitSeq(addresses, ",") {
 			if address != "" {
-				all = append(all, listener.Place{Use: use, Address: address, TLS: secure, Proxied: proxied[use], Network: c.Network,
+				all = append(all, listener.Endpoint{Use: use, Address: address, TLS: secure, Proxied: proxied[use], Network: c.Network,
 					HTTP: c.HTTP.Port(use, secure != nil)})
 			}
 		}

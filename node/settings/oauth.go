@@ -186,7 +186,7 @@ func parameters(query *url.Values) value {
 
 func (r *Reader) parseAlgorithm(v string) (string, error) {
 	switch {
-	case oauth.KnowsAlgorithm(v):
+	case oauth.SupportsAlgorithm(v):
 		return v, nil
 	case strings.HasPrefix(v, "HS"):
 		r.addAdvice(oauthPrefix + "algorithms: tokens signed with " + v + " are refused, because the secret that verifies them can also forge them")

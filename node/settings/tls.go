@@ -95,12 +95,12 @@ func (r *Reader) tlsRows(c *Config) []Row {
 		{Key: "ssl_options.keyfile", Value: c.AMQPTLS.pairValue(0, keyFile), Example: "/etc/warren/server.key",
 			Env: "WARREN_TLS_KEY", Flag: "tls-key", Help: "PEM `file` with the certificate's private key",
 			Text: "The private key of the node's certificate."},
-		{Key: "ssl_options.cacertfile", Value: text(&c.AMQPTLS.CAFile).printWhen(c.AMQPTLS.On()), Example: "/etc/warren/ca.pem",
+		{Key: "ssl_options.cacertfile", Value: text(&c.AMQPTLS.CAFile).printWhen(c.AMQPTLS.Enabled()), Example: "/etc/warren/ca.pem",
 			Env: "WARREN_TLS_CA", Flag: "tls-ca", Help: "PEM `file` with the CA certificates that verify clients",
 			Text: "The CA certificates that verify AMQP clients, and the issuers of the node's own certificate."},
 	}
 	for _, l := range c.tlsListeners() {
-		all = append(all, withPrefix(l.prefix, slices.Concat(printIf(l.On(), l.enabledBy(l.optionRows())), r.tlsListRows(l)))...)
+		all = append(all, withPrefix(l.prefix, slices.Concat(printIf(l.Enabled(), l.enabledBy(l.optionRows())), r.tlsListRows(l)))...)
 	}
 	return all
 }
@@ -166,7 +166,7 @@ func (r *Reader) tlsClientRows(prefix string, c *certificate.Client) []Row {
 			Text: "The password of that key, if it is encrypted."},
 		{Key: "sni", Value: textOr("none", &c.ServerName).ifSet(), Unset: "the server's host name", Example: "auth.example.com",
 			Text: "The name that the server's certificate must have."},
-		{Key: "verify", Value: choice(&c.Anybody, "verify_peer verify_none", false, true), Default: "verify_peer", Example: "verify_none",
+		{Key: "verify", Value: choice(&c.SkipVerify, "verify_peer verify_none", false, true), Default: "verify_peer", Example: "verify_none",
 			Text: "`verify_none` accepts any server certificate, so an attacker on the network can read passwords."},
 		{Key: "depth", Value: integer(&c.Depth, 8).unprinted(), Default: "10", Example: "2",
 			Text: "The maximum number of intermediate certificates between the server's certificate and its CA."},
@@ -183,7 +183,7 @@ func (r *Reader) tlsClientRows(prefix string, c *certificate.Client) []Row {
 func (r *Reader) tlsList(key string, p *[]uint16, parse func(string) (uint16, error)) value {
 	return list(r, key, p, func(v string) (uint16, error) {
 		n, err := parse(v)
-		if errors.Is(err, certificate.ErrNotSpoken) {
+		if errors.Is(err, certificate.ErrUnsupported) {
 			r.addAdvice(key + ": " + err.Error())
 			return 0, errSkipped
 		}

@@ -141,7 +141,7 @@ func queueType(p *string) value {
 // VHostDefaults converts NewVHosts for the broker, and hashes its passwords.
 func (c *Config) VHostDefaults() (d topology.VHostDefaults, err error) {
 	h := &c.NewVHosts
-	d.QueueType, d.Most = h.QueueType, h.Most
+	d.QueueType, d.MaxVHosts = h.QueueType, h.Most
 	for _, l := range h.Limits {
 		d.Limits = append(d.Limits, topology.VHostLimits{VHosts: l.VHostPattern, Limits: l.Limits})
 	}

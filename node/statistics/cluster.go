@@ -106,8 +106,8 @@ func (h History) Trends(ctx context.Context, refs []api.ObjectRef, r api.Ranges)
 	for batch := range slices.Chunk(refs, refsMax) {
 		request := trendsRequest{Refs: batch, Ranges: r, Covered: true}
 		samples := []nodeSample{h.Sampler.localSample(&request)}
-		peers.AskAll(h.Peers, func(peer string) (nodeSample, error) {
-			return trendsCall.Ask(ctx, h.Peers, peer, request)
+		peers.CallAll(h.Peers, func(peer string) (nodeSample, error) {
+			return trendsCall.Send(ctx, h.Peers, peer, request)
 		}, func(peer string, remote nodeSample, err error) {
 			if err != nil || len(remote.Trends) != len(batch) {
 				h.Peers.Log.Debug("node left out of the figures", "peer", peer, "err", cmp.Or(err, peers.ErrMalformed))
@@ -137,9 +137,9 @@ func (h History) Rank(ctx context.Context, column string) map[mq.QueueID]float64
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	peers.AskAll(h.Peers, func(peer string) ([]Ranked, error) {
+	peers.CallAll(h.Peers, func(peer string) ([]Ranked, error) {
 		return peers.ReadPages(func(after uint64) ([]Ranked, uint64, error) {
-			b, err := rankingCall.Ask(ctx, h.Peers, peer, rankRequest{column, after})
+			b, err := rankingCall.Send(ctx, h.Peers, peer, rankRequest{column, after})
 			if err != nil {
 				return nil, 0, err
 			}

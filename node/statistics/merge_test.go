@@ -257,7 +257,7 @@ func TestVHostSamplesCoverOneDay(t *testing.T) {
 
 func TestRecreatedVHostHasNoOldSamples(t *testing.T) {
 	n, s := &managementtest.Node{}, runSampler(1000, func(tick int64) int64 { return 1000 - tick })
-	n.Form()
+	n.Bootstrap()
 	hasHistory := func() bool {
 		s.dropDeletedVHosts(n.View())
 		return slices.Max(vhostSamples(s, api.Range{Age: 3600, Step: 60})) > 0

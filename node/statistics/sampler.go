@@ -36,11 +36,11 @@ var totalSpans = [...]struct{ ticks, keep int64 }{
 
 // Sources are the inputs of a Sampler.
 type Sources struct {
-	Node    string // this node's id
-	Figures func() api.NodeInfo
-	Peers   func() []string // the ids of the connected nodes
-	Broker  *broker.Broker
-	Clients *frontend.Server
+	Node     string // this node's id
+	NodeInfo func() api.NodeInfo
+	Peers    func() []string // the ids of the connected nodes
+	Broker   *broker.Broker
+	Clients  *frontend.Server
 }
 
 // Sampler records the history of a node's metrics. It is safe for concurrent use.
@@ -172,7 +172,7 @@ func (s *Sampler) Run(ctx context.Context) {
 
 func (s *Sampler) recordTick(tick int64) {
 	now := s.currentState()
-	f := s.src.Figures()
+	f := s.src.NodeInfo()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	previous := s.tick

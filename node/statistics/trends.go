@@ -38,7 +38,7 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 		switch t.Kind {
 		case api.ObjectCluster, api.ObjectNode:
 			if t.Kind == api.ObjectCluster || t.Name == s.src.Node {
-				f := s.src.Figures()
+				f := s.src.NodeInfo()
 				all[i] = s.trends(s.totalSeries, totalNames, totalRow(&f), ranges)
 			}
 			if t.Kind == api.ObjectNode { // message metrics are reported for the cluster

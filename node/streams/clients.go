@@ -18,8 +18,8 @@ func (r *Reporter) Clients(ctx context.Context, vhost, stream string) []api.Stre
 	callCtx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	all := r.localClients(f)
-	peers.AskAll(r.Peers, func(peer string) ([]api.StreamClient, error) {
-		return listClients.Ask(callCtx, r.Peers, peer, f)
+	peers.CallAll(r.Peers, func(peer string) ([]api.StreamClient, error) {
+		return listClients.Fetch(callCtx, r.Peers, peer, f)
 	}, func(_ string, remote []api.StreamClient, _ error) { all = append(all, remote...) })
 	sortby.StableFunc(all, func(a, b api.StreamClient) int {
 		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Node, b.Node))

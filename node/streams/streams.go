@@ -43,7 +43,7 @@ type Reporter struct {
 // HandlePeers registers the handlers for other nodes' requests.
 func (r *Reporter) HandlePeers() {
 	sharesCall.Handle(r.Peers, func(_ context.Context, _ string, ids []mq.QueueID) ([]api.StreamShare, error) {
-		return r.OwnShares(ids), nil
+		return r.LocalShares(ids), nil
 	})
 	listClients.Handle(r.Peers, func(_ context.Context, f peers.Filter) []api.StreamClient { return r.localClients(f) })
 	listTracking.Handle(r.Peers, func(_ context.Context, f peers.Filter) []api.StreamTracking {
@@ -59,10 +59,10 @@ func (r *Reporter) Shares(ctx context.Context, streams []*meta.Queue) map[mq.Que
 	for i, q := range streams {
 		ids[i] = q.ID
 	}
-	all := r.OwnShares(ids)
-	peers.AskAll(r.Peers, func(peer string) (remote []api.StreamShare, err error) {
+	all := r.LocalShares(ids)
+	peers.CallAll(r.Peers, func(peer string) (remote []api.StreamShare, err error) {
 		for batch := range slices.Chunk(ids, streamsPerRequest) {
-			more, err := sharesCall.Ask(ctx, r.Peers, peer, batch)
+			more, err := sharesCall.Send(ctx, r.Peers, peer, batch)
 			if err != nil {
 				return remote, err
 			}
@@ -79,7 +79,7 @@ func (r *Reporter) Shares(ctx context.Context, streams []*meta.Queue) map[mq.Que
 }
 
 // LocalShares returns this node's state for each of the given streams that has a replica or a reader here.
-func (r *Reporter) OwnShares(ids []mq.QueueID) (all []api.StreamShare) {
+func (r *Reporter) LocalShares(ids []mq.QueueID) (all []api.StreamShare) {
 	v, shares := r.Broker.View(), map[mq.QueueID]api.StreamShare{}
 	for _, c := range r.localClients(peers.Filter{}) {
 		q := v.Queue(c.VHost, c.Stream)

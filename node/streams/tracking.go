@@ -28,7 +28,7 @@ func (r *Reporter) Tracking(ctx context.Context, q *meta.Queue) ([]api.StreamTra
 	case leader == r.ID:
 		return r.localTracking(q), nil
 	}
-	return listTracking.Ask(ctx, r.Peers, string(leader), peers.Filter{VHost: q.VHost, Queue: q.Name})
+	return listTracking.Fetch(ctx, r.Peers, string(leader), peers.Filter{VHost: q.VHost, Queue: q.Name})
 }
 
 func (r *Reporter) localTracking(q *meta.Queue) (all []api.StreamTracking) {

@@ -28,7 +28,7 @@ func (k *recycler) signalAged(f *walFile) {
 func (g *GroupLog) Aged() <-chan struct{} { return g.aged }
 
 // RecentEntryCount returns how many of the newest entries are in files that are not due for recycling.
-func (g *GroupLog) Young() (count uint64) {
+func (g *GroupLog) RecentEntryCount() (count uint64) {
 	w := g.wal
 	w.mu.Lock()
 	from := w.files[max(0, len(w.files)-recentFiles)].seq

@@ -24,7 +24,7 @@ func TestAgedSignaledOnlyForGroupsInOldFile(t *testing.T) {
 			t.Errorf("Aged signals: old = %d, recent = %d; want 1, 0", len(old.Aged()), len(recent.Aged()))
 		}
 		appendEntries(t, old, 11, 12, 1, 200)
-		if n, before := old.Young(), old.BytesBefore(2); n != 2 || before != 10*old.FileBytes()/12 {
+		if n, before := old.RecentEntryCount(), old.BytesBefore(2); n != 2 || before != 10*old.FileBytes()/12 {
 			t.Errorf("recent entries = %d, want 2; BytesBefore = %d of %d", n, before, old.FileBytes())
 		}
 	})

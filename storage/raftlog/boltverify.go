@@ -61,7 +61,7 @@ func (b *Bolt) verifyChecksums() error {
 }
 
 // ContiguousFrom returns the index from which the log had no gaps when it was opened, or 0 if it was empty.
-func (b *Bolt) WholeFrom() (uint64, error) { return b.contiguousFrom, nil }
+func (b *Bolt) ContiguousFrom() (uint64, error) { return b.contiguousFrom, nil }
 
 func (b *Bolt) bounds() (first, last uint64, err error) {
 	if first, err = b.FirstIndex(); err == nil {

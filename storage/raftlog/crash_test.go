@@ -328,7 +328,7 @@ func TestCrashKeepsAckedEntries(t *testing.T) {
 func TestIOErrorKeepsAckedEntries(t *testing.T) {
 	for _, failure := range []error{
 		errors.New("broken"), fmt.Errorf("write: %w", syscall.ENOSPC),
-		&vfs.HalfDone{Err: errors.New("broken")}, &vfs.HalfDone{Err: syscall.ENOSPC},
+		&vfs.PartialFailure{Err: errors.New("broken")}, &vfs.PartialFailure{Err: syscall.ENOSPC},
 	} {
 		failed := true
 		for at := 0; failed; at++ {
@@ -390,7 +390,7 @@ func TestIOErrorDuringRecoveryKeepsEntries(t *testing.T) {
 		}
 		torn := rand.New(rand.NewPCG(seed, 9))
 		for _, failure := range []error{
-			errors.New("broken"), &vfs.HalfDone{Err: errors.New("broken")}, &vfs.HalfDone{Err: syscall.ENOSPC}, &vfs.Done{Err: errors.New("broken")},
+			errors.New("broken"), &vfs.PartialFailure{Err: errors.New("broken")}, &vfs.PartialFailure{Err: syscall.ENOSPC}, &vfs.LateFailure{Err: errors.New("broken")},
 		} {
 			for at, failed := 0, true; failed && !t.Failed(); at++ {
 				failed = false
@@ -412,8 +412,8 @@ func TestIOErrorDuringRecoveryKeepsEntries(t *testing.T) {
 					_ = w.Close()
 				}
 				crashed.Inject(nil)
-				if crashed.Held() != 0 {
-					t.Fatalf("call %d failed with %v: %d files stay open", at, failure, crashed.Held())
+				if crashed.OpenFiles() != 0 {
+					t.Fatalf("call %d failed with %v: %d files stay open", at, failure, crashed.OpenFiles())
 				}
 				for _, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseHalf, vfs.LoseNothing} {
 					p.check(t, fmt.Sprintf("call %d failed with %v, loss %d", at, failure, loss), crashed.Crash(loss))

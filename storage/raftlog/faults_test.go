@@ -92,8 +92,8 @@ func TestFaultInjectionKeepsAckedEntries(t *testing.T) {
 		t.Run(run.name, func(t *testing.T) {
 			initial := run.prepare(t)
 			for kind, failure := range []error{
-				broken, &vfs.HalfDone{Err: broken}, &vfs.Done{Err: broken},
-				&vfs.Done{Err: fmt.Errorf("write: %w", syscall.ENOSPC)}, &vfs.HalfDone{Err: fmt.Errorf("write: %w", syscall.ENOSPC)},
+				broken, &vfs.PartialFailure{Err: broken}, &vfs.LateFailure{Err: broken},
+				&vfs.LateFailure{Err: fmt.Errorf("write: %w", syscall.ENOSPC)}, &vfs.PartialFailure{Err: fmt.Errorf("write: %w", syscall.ENOSPC)},
 			} {
 				for at := 3 * kind * (stride - 1) / 16; run.runWithFault(t, initial.Crash(vfs.LoseNothing), at, failure); at += stride {
 				}
@@ -131,8 +131,8 @@ func (run *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, at int, failur
 	}
 	_ = p.w.Close()
 	fs.Inject(nil)
-	if fs.Held() != 0 {
-		t.Fatalf("%d files stay open", fs.Held())
+	if fs.OpenFiles() != 0 {
+		t.Fatalf("%d files stay open", fs.OpenFiles())
 	}
 	r := rand.New(rand.NewPCG(uint64(at), 9))
 	for _, crashed := range []*vfs.Mem{fs.Crash(vfs.LoseAll), fs.Crash(vfs.LoseHalf), fs.Crash(vfs.LoseNothing), fs.CrashTorn(r), fs.CrashTorn(r)} {
@@ -207,8 +207,8 @@ func (p *workload) wantCleanRecovery(t *testing.T, fs *vfs.Mem) {
 			t.Fatal(err)
 		}
 		names, err := fs.List("/wal")
-		if err != nil || fs.Held() != 0 {
-			t.Fatalf("%d files stay open, %v", fs.Held(), err)
+		if err != nil || fs.OpenFiles() != 0 {
+			t.Fatalf("%d files stay open, %v", fs.OpenFiles(), err)
 		}
 		spares := 0
 		for _, name := range names {

@@ -74,7 +74,7 @@ func (g *GroupLog) LastIndex() (uint64, error) {
 }
 
 // ContiguousFrom returns the first index, because the log never has gaps.
-func (g *GroupLog) WholeFrom() (uint64, error) { return g.FirstIndex() }
+func (g *GroupLog) ContiguousFrom() (uint64, error) { return g.FirstIndex() }
 
 // GetLog reads one entry, from the cache if possible. Its Data is shared and must not be modified.
 func (g *GroupLog) GetLog(index uint64, l *raft.Log) error {
@@ -123,7 +123,7 @@ func (g *GroupLog) find(index uint64) (ref, bool) {
 
 // LastIndexWithin returns the highest index i <= to such that the entries strictly between after and i hold
 // less than bytes of data. Missing entries count as empty.
-func (g *GroupLog) Reach(after, to uint64, bytes int64) uint64 {
+func (g *GroupLog) LastIndexWithin(after, to uint64, bytes int64) uint64 {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	end := min(to, g.first+uint64(len(g.refs)))
@@ -136,7 +136,7 @@ func (g *GroupLog) Reach(after, to uint64, bytes int64) uint64 {
 }
 
 // CountNewestWithin returns how many of the newest entries, at most limit, fit in bytes of disk space.
-func (g *GroupLog) Newest(bytes int64, limit int) (count uint64) {
+func (g *GroupLog) CountNewestWithin(bytes int64, limit int) (count uint64) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	for i := len(g.refs) - 1; i >= max(0, len(g.refs)-limit); i-- {
@@ -240,7 +240,7 @@ func (g *GroupLog) Pinned() <-chan struct{} { return g.pinned }
 
 // CorruptionErr returns an error if a corrupt entry of this group keeps an old file from being released.
 // Check it when Pinned is signaled.
-func (g *GroupLog) Flaw() error {
+func (g *GroupLog) CorruptionErr() error {
 	if err := g.corruption.Load(); err != nil {
 		return *err
 	}

@@ -28,11 +28,11 @@ func TestLastIndexWithin(t *testing.T) {
 		{9, 90, 31, 90},
 		{4, 90, math.MaxInt64, 90}, // so do entries beyond the end
 	} {
-		if got := g.Reach(c.after, c.to, c.bytes); got != c.want {
+		if got := g.LastIndexWithin(c.after, c.to, c.bytes); got != c.want {
 			t.Errorf("after %d, up to %d, %d bytes: %d, want %d", c.after, c.to, c.bytes, got, c.want)
 		}
 	}
-	if got := new(GroupLog).Reach(3, 9, 1); got != 9 {
+	if got := new(GroupLog).LastIndexWithin(3, 9, 1); got != 9 {
 		t.Errorf("an empty log: %d", got)
 	}
 }
@@ -55,7 +55,7 @@ func TestCountNewestWithin(t *testing.T) {
 		{math.MaxInt64, 9, 5},
 		{math.MaxInt64, 3, 3},
 	} {
-		if got := g.Newest(c.bytes, c.limit); got != c.want {
+		if got := g.CountNewestWithin(c.bytes, c.limit); got != c.want {
 			t.Errorf("%d bytes, %d at most: %d, want %d", c.bytes, c.limit, got, c.want)
 		}
 	}

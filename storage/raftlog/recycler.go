@@ -235,7 +235,7 @@ func (k *recycler) cleanOldest() (more bool, err error) {
 	case time.Since(k.lastRewriteFailure) >= diskFullInterval &&
 		(live <= min(rewriteBytesMax, w.opts.FileBytes/16) || files > 2*allowed || k.idleBudget > 0 && k.isSparse()):
 		more, err := k.rewriteLiveEntries(oldest)
-		if vfs.IsFull(err) || vfs.LacksDescriptor(err) { // avoid a busy loop: the failure wakes the recycler
+		if vfs.IsFull(err) || vfs.IsOutOfDescriptors(err) { // avoid a busy loop: the failure wakes the recycler
 			k.lastRewriteFailure = time.Now()
 		}
 		return more, err
@@ -279,7 +279,7 @@ func (k *recycler) retire(f *walFile) error {
 	if err := w.fs.SyncDir(w.dir); err != nil {
 		// Without a descriptor no sync was attempted. The file stays the oldest, so the next attempt syncs
 		// before another is retired.
-		if !vfs.LacksDescriptor(err) {
+		if !vfs.IsOutOfDescriptors(err) {
 			w.opts.Fatal(fmt.Errorf("%s: %w", w.dir, err))
 		}
 		return err

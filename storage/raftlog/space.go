@@ -92,7 +92,7 @@ func (w *WAL) ensureSpace() error {
 	switch {
 	case vfs.IsFull(err):
 		return w.enterLowSpaceMode(w.reportDiskFull(err))
-	case vfs.LacksDescriptor(err): // as on a full disk, no write to the log has failed
+	case vfs.IsOutOfDescriptors(err): // as on a full disk, no write to the log has failed
 		w.opts.Log.Error("out of file descriptors", "operation", "write the log", "dir", w.dir, "err", err)
 		return w.enterLowSpaceMode(err)
 	}

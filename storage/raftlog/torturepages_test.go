@@ -39,7 +39,7 @@ func (s *testOwner) Damaged(err error) { panic(err) }
 // occasionally takes a snapshot that links their files, and starts from the previous process's newest
 // snapshot. Leftover files must not disturb it, whatever they contain.
 func runPagingLoop(fs vfs.FS, dir string) {
-	p := segment.NewPager(fs, 256<<10, 1<<30, segment.Sense{Weigh: func([]byte) uint32 { return 0 }}, slog.New(slog.DiscardHandler))
+	p := segment.NewPager(fs, 256<<10, 1<<30, segment.IndexOptions{Weigh: func([]byte) uint32 { return 0 }}, slog.New(slog.DiscardHandler))
 	f, err := p.Folder(filepath.Join(dir, "segments"))
 	if err != nil {
 		panic(err)
@@ -70,10 +70,10 @@ func runPagingLoop(fs vfs.FS, dir string) {
 			next++
 		}
 		owner.Unlock()
-		f.Ease()
+		f.WaitForPageOut()
 		for range min(r.Uint64N(400), next-oldest) {
 			owner.Lock()
-			for !s.Here(1, oldest) {
+			for !s.ResidentOrPrefetch(1, oldest) {
 				owner.Unlock()
 				<-owner.arrived
 				owner.Lock()
@@ -138,7 +138,7 @@ func wantPaged(t *testing.T, dir string) {
 	if err := os.MkdirAll(filepath.Join(dir, filepath.Dir(pagedSnapshots)), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	p := segment.NewPager(vfs.OS{}, 64<<20, 1<<30, segment.Sense{Weigh: func([]byte) uint32 { return 0 }}, logger)
+	p := segment.NewPager(vfs.OS{}, 64<<20, 1<<30, segment.IndexOptions{Weigh: func([]byte) uint32 { return 0 }}, logger)
 	defer p.Close()
 	f, err := p.Folder(t.TempDir())
 	if err != nil {
@@ -167,7 +167,7 @@ func wantPaged(t *testing.T, dir string) {
 		t.Fatalf("messages [%d, %d) are missing", at, next)
 	}
 	for seq := oldest; seq < next; seq++ {
-		for !s.Here(1, seq) {
+		for !s.ResidentOrPrefetch(1, seq) {
 			owner.Unlock()
 			<-owner.arrived
 			owner.Lock()

@@ -118,13 +118,13 @@ func TestCorruptEntryInOldFileIsReported(t *testing.T) {
 	if err := busy.DeleteRange(1, 495); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return errors.Is(slow.Flaw(), ErrDamaged) })
+	eventually(t, func() bool { return errors.Is(slow.CorruptionErr(), ErrDamaged) })
 	<-slow.Pinned()
 	if _, err := w.Drop(2); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, func() bool { return w.Stats().Files < 12 })
-	if err := errors.Join(slow.Flaw(), busy.Flaw()); err != nil {
+	if err := errors.Join(slow.CorruptionErr(), busy.CorruptionErr()); err != nil {
 		t.Error(err)
 	}
 }

@@ -31,7 +31,7 @@ func (c *chunkView) computeAttrs(flagMask uint8) {
 
 // FlagsAndPriority returns the flags and priority of message seq of queue q without paging it in. With a
 // Pager, the flags are masked by IndexOptions.Flags.
-func (s *Store) Mark(q, seq uint64) (flags, prio uint8, ok bool) {
+func (s *Store) FlagsAndPriority(q, seq uint64) (flags, prio uint8, ok bool) {
 	qu := s.queue(q)
 	if qu == nil {
 		return 0, 0, false

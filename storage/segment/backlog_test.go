@@ -107,7 +107,7 @@ func runWithSlowDisk(t *testing.T, budget int64, sparse bool) {
 		defer d.pager.Close()
 		content, peak, queued := make([]byte, bigBody), int64(0), int64(0)
 		for seq := uint64(1); seq <= messages; seq++ {
-			d.folder.Ease()
+			d.folder.WaitForPageOut()
 			d.fake.Lock()
 			d.Put(1, seq, 0, 0, 0, content)
 			if sparse && seq%16 == 0 {

@@ -60,7 +60,7 @@ func TestClosedFolderReleasesFiles(t *testing.T) {
 	}
 	v := d.fillAndWrite(t, 1)
 	d.pageAllOut()
-	if d.Here(1, 1) {
+	if d.ResidentOrPrefetch(1, 1) {
 		t.Fatal("nothing is paged out")
 	}
 	d.Fetch(1, 7, func(Record) { t.Error("Fetch callback called after Close") })

@@ -24,7 +24,7 @@ func TestReadsForManyQueuesStayWithinBudget(t *testing.T) {
 	d := newFixture(t, vfs.NewMem(), budget)
 	d.fillMany(queues)
 	for q := uint64(1); q <= queues; q++ {
-		d.Here(q, 1)
+		d.ResidentOrPrefetch(q, 1)
 	}
 	for turns := 0; len(d.pager.reads) > 0; turns++ {
 		if turns > 2*queues {
@@ -47,13 +47,13 @@ func TestPrefetchDoesNotEvict(t *testing.T) {
 	d := newFixture(t, vfs.NewMem(), 2<<20)
 	d.fill(1, 10_000, 1000)
 	d.pageAllOut()
-	d.Here(1, 1)
+	d.ResidentOrPrefetch(1, 1)
 	for d.pager.freeMemoryForRead() && d.pager.readNext() {
 	}
 	if read := d.pager.stats.in.Load(); read != 1 || d.pager.residentBytes.Load() > 2<<20 {
 		t.Fatalf("loaded %d chunks (%d bytes), want 1", read, d.pager.residentBytes.Load())
 	}
-	if d.Here(1, 1025) || !d.pager.freeMemoryForRead() || !d.pager.readNext() || !d.Here(1, 1025) {
+	if d.ResidentOrPrefetch(1, 1025) || !d.pager.freeMemoryForRead() || !d.pager.readNext() || !d.ResidentOrPrefetch(1, 1025) {
 		t.Error("chunk not loaded on request after its prefetch was canceled")
 	}
 }
@@ -64,10 +64,10 @@ func TestOneChunkLoadsDespiteUnwrittenData(t *testing.T) {
 	d.pageAllOut()
 	d.fill(2, 2000, 1000)
 	for seq := uint64(1); seq <= 2000; seq += 500 {
-		if d.Here(1, seq) {
+		if d.ResidentOrPrefetch(1, seq) {
 			continue
 		}
-		if !d.pager.freeMemoryForRead() || !d.pager.readNext() || !d.Here(1, seq) {
+		if !d.pager.freeMemoryForRead() || !d.pager.readNext() || !d.ResidentOrPrefetch(1, seq) {
 			t.Fatalf("message %d was not loaded", seq)
 		}
 	}
@@ -77,7 +77,7 @@ func TestPrefetchedChunkIsEvictable(t *testing.T) {
 	d := newFixture(t, vfs.NewMem(), 1100<<10)
 	d.fill(1, 3000, 1000)
 	d.pageAllOut()
-	d.Here(1, 1)
+	d.ResidentOrPrefetch(1, 1)
 	ahead := d.pager.reads[0].queue.chunks[1]
 	d.pager.dropReads()
 	ahead.loadState = loadNone
@@ -156,7 +156,7 @@ func TestManyReadersShareLittleMemory(t *testing.T) {
 			e.Lock()
 			s.Put(q, seq, 0, 0, 0, body(q, seq, 1000))
 			e.Unlock()
-			f.Ease()
+			f.WaitForPageOut()
 		}
 	}
 	var wg sync.WaitGroup
@@ -165,7 +165,7 @@ func TestManyReadersShareLittleMemory(t *testing.T) {
 			e.Lock()
 			defer e.Unlock()
 			for seq := uint64(1); seq <= count; seq++ {
-				for !s.Here(q, seq) {
+				for !s.ResidentOrPrefetch(q, seq) {
 					e.cond.Wait()
 				}
 				if r, ok := s.Get(q, seq); !ok || !bytes.Equal(r.Body, body(q, seq, 1000)) {
@@ -189,7 +189,7 @@ func TestFetchDoesNotLoadChunk(t *testing.T) {
 	d.pageAllOut()
 	for _, seq := range []uint64{2, 1, 1024, 1025, 3000, 1500} {
 		var got Record
-		bodyBytes, pagedOut := d.Away(1, seq)
+		bodyBytes, pagedOut := d.PagedOutSize(1, seq)
 		d.Fetch(1, seq, func(r Record) { got = r })
 		d.Drop(1, 2, 2)
 		for d.pager.readNext() {
@@ -202,7 +202,7 @@ func TestFetchDoesNotLoadChunk(t *testing.T) {
 		t.Errorf("%d bytes stay in memory", d.pager.residentBytes.Load())
 	}
 	for _, seq := range []uint64{2, 3001} { // one was dropped, the other never put
-		if _, pagedOut := d.Away(1, seq); pagedOut {
+		if _, pagedOut := d.PagedOutSize(1, seq); pagedOut {
 			t.Errorf("missing message %d reported as paged out", seq)
 		}
 		d.Fetch(1, seq, func(Record) { t.Errorf("Fetch returned missing message %d", seq) })
@@ -231,7 +231,7 @@ type stalledOwner struct {
 	store *Store
 }
 
-func (e *stalledOwner) Arrived(q uint64) { e.store.Here(q, 1) }
+func (e *stalledOwner) Arrived(q uint64) { e.store.ResidentOrPrefetch(q, 1) }
 
 // The first chunks of the two queues do not fit into memory together.
 func TestPrefetchDoesNotCauseEvictionLivelock(t *testing.T) {
@@ -243,8 +243,8 @@ func TestPrefetchDoesNotCauseEvictionLivelock(t *testing.T) {
 		d.Put(2, seq, 0, 0, 0, body(2, seq, sizes[1]))
 		d.pageAllOut() // seals the chunks
 	}
-	d.Here(1, 1)
-	d.Here(2, 1)
+	d.ResidentOrPrefetch(1, 1)
+	d.ResidentOrPrefetch(2, 1)
 	for reads := 0; d.pager.freeMemoryForRead() && d.pager.readNext(); reads++ {
 		if reads == 100 {
 			t.Fatalf("the pager still reads after %d chunks", reads)

@@ -77,7 +77,7 @@ func TestFaultInjectionLosesNoMessage(t *testing.T) {
 	for _, run := range faultScenarios {
 		t.Run(run.name, func(t *testing.T) {
 			initial := run.prepare(t, log)
-			for kind, failure := range []error{broken, &vfs.HalfDone{Err: broken}, &vfs.Done{Err: broken}} {
+			for kind, failure := range []error{broken, &vfs.PartialFailure{Err: broken}, &vfs.LateFailure{Err: broken}} {
 				for at := kind * stride / 3; run.runWithFault(t, initial.Crash(vfs.LoseNothing), log, at, failure); at += stride {
 				}
 			}
@@ -109,8 +109,8 @@ func (run *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, log []logOp, a
 		m.close()
 	}
 	fs.Inject(nil)
-	if fs.Held() != 0 {
-		t.Fatalf("%s: %d files stay open", what, fs.Held())
+	if fs.OpenFiles() != 0 {
+		t.Fatalf("%s: %d files stay open", what, fs.OpenFiles())
 	}
 	for i, crashed := range append(running, fs.Crash(vfs.LoseHalf), fs.Crash(vfs.LoseNothing), fs.CrashTorn(r)) {
 		what := fmt.Sprintf("%s; crash %d", what, i)
@@ -121,8 +121,8 @@ func (run *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, log []logOp, a
 		m.close()
 		names, err := crashed.List(pagedDir)
 		snapshotNames, err2 := crashed.List(snapshotsDir)
-		if err := errors.Join(err, err2); err != nil || len(names) > 0 || len(snapshotNames) > 2 || crashed.Held() != 0 {
-			t.Fatalf("%s: %v and %v are left, and %d files are open, %v", what, names, snapshotNames, crashed.Held(), err)
+		if err := errors.Join(err, err2); err != nil || len(names) > 0 || len(snapshotNames) > 2 || crashed.OpenFiles() != 0 {
+			t.Fatalf("%s: %v and %v are left, and %d files are open, %v", what, names, snapshotNames, crashed.OpenFiles(), err)
 		}
 		for _, name := range snapshotNames {
 			if strings.HasSuffix(name, ".tmp") {

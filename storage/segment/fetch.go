@@ -6,7 +6,7 @@ import (
 )
 
 // PagedOutSize reports whether message seq of queue q is only on disk, and estimates the size of its body.
-func (s *Store) Away(q, seq uint64) (bodyBytes int, pagedOut bool) {
+func (s *Store) PagedOutSize(q, seq uint64) (bodyBytes int, pagedOut bool) {
 	if !s.Paged(q) {
 		return 0, false
 	}

@@ -153,7 +153,7 @@ func (p *Pager) Folder(dir string) (*Folder, error) {
 
 // CancelWaits makes all current and future calls of WaitForPageOut on this folder return, because its group
 // is about to close.
-func (f *Folder) Hurry() {
+func (f *Folder) CancelWaits() {
 	f.pager.mu.Lock()
 	f.waitsCanceled = true
 	f.pager.changed.Broadcast()

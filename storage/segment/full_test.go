@@ -36,7 +36,7 @@ func TestFullDiskBoundsMemory(t *testing.T) {
 	go func() {
 		defer close(done)
 		for seq := uint64(1); seq <= 8<<10; seq++ { // 32 MiB
-			f.Ease()
+			f.WaitForPageOut()
 			e.Lock()
 			s.Put(1, seq, 0, 0, 0, body(1, seq, 4000))
 			e.Unlock()
@@ -66,8 +66,8 @@ func TestFullDiskBoundsMemory(t *testing.T) {
 }
 
 func TestCancelWaitsOnFullDisk(t *testing.T) {
-	t.Run("pager", func(t *testing.T) { testCancelWaits(t, func(f *Folder) { f.pager.Hurry() }) })
-	t.Run("folder", func(t *testing.T) { testCancelWaits(t, (*Folder).Hurry) })
+	t.Run("pager", func(t *testing.T) { testCancelWaits(t, func(f *Folder) { f.pager.CancelWaits() }) })
+	t.Run("folder", func(t *testing.T) { testCancelWaits(t, (*Folder).CancelWaits) })
 }
 
 func testCancelWaits(t *testing.T, cancel func(*Folder)) {
@@ -95,7 +95,7 @@ func testCancelWaits(t *testing.T, cancel func(*Folder)) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		f.Ease()
+		f.WaitForPageOut()
 	}()
 	cancel(f)
 	select {

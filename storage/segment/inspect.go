@@ -4,7 +4,7 @@ import "unsafe"
 
 // PeekNoTouch is like Peek, but does not affect which messages stay in memory. It is for readers other than
 // consumers. The body is valid only while the owner's lock is held.
-func (s *Store) Glance(q, seq uint64) (Record, bool) {
+func (s *Store) PeekNoTouch(q, seq uint64) (Record, bool) {
 	qu := s.queue(q)
 	if qu == nil {
 		return Record{}, false

@@ -110,7 +110,7 @@ func (x *interleaver) mutateOnce() {
 	case 8:
 		x.Get(q, x.randomSeq(q))
 	case 9:
-		x.Here(q, x.randomSeq(q))
+		x.ResidentOrPrefetch(q, x.randomSeq(q))
 	case 10:
 		if len(x.views) < 6 {
 			x.capture()

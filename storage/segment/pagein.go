@@ -33,7 +33,7 @@ func (s *Store) Paged(q uint64) bool {
 // ResidentOrPrefetch reports whether message seq of queue q is in memory or does not exist. Otherwise it
 // requests the message, and Owner.Arrived is called when it is loaded. It also prefetches the following
 // chunks.
-func (s *Store) Here(q, seq uint64) bool {
+func (s *Store) ResidentOrPrefetch(q, seq uint64) bool {
 	if !s.Paged(q) {
 		return true
 	}

@@ -34,7 +34,7 @@ type Pager struct {
 	chunkBytes int64           // size at which a chunk is full
 	reserveFor time.Duration   // see evict.go
 	epoch      time.Time
-	indexOpts  Sense
+	indexOpts  IndexOptions
 	log        *slog.Logger
 
 	residentBytes atomic.Int64 // memory of all stores
@@ -78,7 +78,7 @@ type PagerStats struct {
 }
 
 // IndexOptions defines what is known about a paged-out message without reading its body.
-type Sense struct {
+type IndexOptions struct {
 	// Weigh returns the weight of a body, as reported by Scan. It is also called from the Pager's goroutine.
 	Weigh func(body []byte) uint32
 	// Flags is the mask of the flags that FlagsAndPriority returns.
@@ -87,7 +87,7 @@ type Sense struct {
 
 // NewPager returns a Pager that pages out when its stores use more than budget bytes. While it cannot write,
 // they may use up to maxBytes; see WaitForPageOut.
-func NewPager(fs vfs.FS, budget, maxBytes int64, indexOpts Sense, log *slog.Logger) *Pager {
+func NewPager(fs vfs.FS, budget, maxBytes int64, indexOpts IndexOptions, log *slog.Logger) *Pager {
 	return NewPagerWithin(fs, Limits{CacheBytes: budget, MostBytes: maxBytes}, indexOpts, log)
 }
 
@@ -97,7 +97,7 @@ type Limits struct {
 	Account *budget.Account
 	// CacheBytes is the memory above which bodies are paged out. If 0, it follows the Account's limit.
 	CacheBytes int64
-	// MaxBytes limits the memory while writes fail; see WaitForPageOut.
+	// MostBytes limits the memory while writes fail; see WaitForPageOut.
 	MostBytes int64
 }
 
@@ -108,7 +108,7 @@ func LimitOfCache(bytes int64) int64 { return bytes + bytes/2 }
 func CacheOfLimit(bytes int64) int64 { return bytes / 3 * 2 }
 
 // NewPagerWithin is like NewPager, but takes Limits, which can name an account.
-func NewPagerWithin(fs vfs.FS, l Limits, indexOpts Sense, log *slog.Logger) *Pager {
+func NewPagerWithin(fs vfs.FS, l Limits, indexOpts IndexOptions, log *slog.Logger) *Pager {
 	p := newPager(fs, l.CacheBytes, indexOpts, log)
 	p.memory, p.maxBytes, p.reserveFor = l.Account, l.MostBytes, reserveFor
 	p.wg.Go(p.writeLoop) // Close stops both goroutines
@@ -117,7 +117,7 @@ func NewPagerWithin(fs vfs.FS, l Limits, indexOpts Sense, log *slog.Logger) *Pag
 }
 
 // newPager returns a Pager without starting its goroutines.
-func newPager(fs vfs.FS, budget int64, indexOpts Sense, log *slog.Logger) *Pager {
+func newPager(fs vfs.FS, budget int64, indexOpts IndexOptions, log *slog.Logger) *Pager {
 	p := &Pager{
 		fs: fs, cache: budget, epoch: time.Now(), maxBytes: math.MaxInt64, fileBytes: fileBytes, chunkBytes: chunkBytes, indexOpts: indexOpts, log: log,
 		kick: make(chan struct{}, 1), stopCh: make(chan struct{}),
@@ -156,7 +156,7 @@ func (p *Pager) Close() {
 
 // CancelWaits makes all current and future calls of WaitForPageOut return. Closing a group waits for its
 // apply goroutine, which a full disk could otherwise block forever.
-func (p *Pager) Hurry() {
+func (p *Pager) CancelWaits() {
 	p.mu.Lock()
 	p.waitsCanceled = true
 	p.changed.Broadcast()
@@ -212,12 +212,12 @@ func (p *Pager) discard(f *file) {
 // store calls it without the owner's lock. It bounds memory when messages arrive faster than the disk takes
 // them.
 //
-// While writes fail, as on a full disk, it does not block below Limits.MaxBytes: consumers must make
+// While writes fail, as on a full disk, it does not block below Limits.MostBytes: consumers must make
 // progress, and blocking publishers is not this package's job. Above that it waits for the disk. Otherwise a
 // node that starts with a deep queue and a full disk would repeatedly run out of memory.
-func (f *Folder) Ease() {
+func (f *Folder) WaitForPageOut() {
 	p := f.pager
-	for f.Full() {
+	for f.OverLimit() {
 		p.mu.Lock()
 		if !p.writeFailed {
 			p.wake() // after a failure the retry timer wakes the writer
@@ -234,7 +234,7 @@ func (f *Folder) Ease() {
 }
 
 // OverLimit reports whether memory is so far over a limit that WaitForPageOut may block. It takes no lock.
-func (f *Folder) Full() bool {
+func (f *Folder) OverLimit() bool {
 	return f.pager.residentBytes.Load() > LimitOfCache(f.pager.budget()) || f.pager.backlogOver(1.5)
 }
 

@@ -34,7 +34,7 @@ func (e *fakeOwner) Damaged(err error) { e.damaged = errors.Join(e.damaged, err)
 
 func weigh(body []byte) uint32 { return uint32(len(body)) + 1 }
 
-var testIndexOpts = Sense{Weigh: weigh, Flags: 5}
+var testIndexOpts = IndexOptions{Weigh: weigh, Flags: 5}
 
 // fixture is a store whose Pager has no goroutines: the test drives it.
 type fixture struct {
@@ -64,7 +64,7 @@ func (d *fixture) pageAllOut() {
 
 // fetch returns a message, reading it from disk if necessary.
 func (d *fixture) fetch(q, seq uint64) (Record, bool) {
-	if !d.Here(q, seq) {
+	if !d.ResidentOrPrefetch(q, seq) {
 		for d.pager.readNext() {
 		}
 	}
@@ -164,7 +164,7 @@ func (d *fixture) drawRun(t *rapid.T, m model, q, last uint64) uint64 {
 func (d *fixture) checkAttrs(t fataler, m model) {
 	for q, msgs := range m {
 		for seq, want := range msgs {
-			if flags, prio, ok := d.Mark(q, seq); !ok || flags != want.Flags&testIndexOpts.Flags || prio != want.Priority {
+			if flags, prio, ok := d.FlagsAndPriority(q, seq); !ok || flags != want.Flags&testIndexOpts.Flags || prio != want.Priority {
 				t.Fatalf("queue %d seq %d has flags %d, priority %d (found = %v)", q, seq, flags, prio, ok)
 			}
 		}
@@ -264,7 +264,7 @@ func TestPagedOutChunkRetainsNoMemory(t *testing.T) {
 			t.Fatalf("chunk at %d retains memory", c.first)
 		}
 	}
-	if got := testing.AllocsPerRun(100, func() { d.Here(1, 1) }); got != 0 {
+	if got := testing.AllocsPerRun(100, func() { d.ResidentOrPrefetch(1, 1) }); got != 0 {
 		t.Errorf("a repeated request allocates %v times", got)
 	}
 }
@@ -294,7 +294,7 @@ func TestFollowingChunksArePrefetched(t *testing.T) {
 	d := newFixture(t, vfs.NewMem(), 8<<20)
 	d.fill(1, 10_000, 1000)
 	d.pageAllOut()
-	if d.Here(1, 1) {
+	if d.ResidentOrPrefetch(1, 1) {
 		t.Fatal("paged-out message reported as resident")
 	}
 	for d.pager.readNext() {
@@ -303,7 +303,7 @@ func TestFollowingChunksArePrefetched(t *testing.T) {
 		t.Errorf("chunks read = %d, Arrived calls = %d", read, d.fake.arrived[1])
 	}
 	for seq := uint64(1); seq <= 3000; seq++ {
-		if !d.Here(1, seq) {
+		if !d.ResidentOrPrefetch(1, seq) {
 			t.Fatalf("message %d is not resident", seq)
 		}
 	}
@@ -525,12 +525,12 @@ func TestPagerGoroutinesPageOutAndIn(t *testing.T) {
 		e.Lock()
 		s.Put(1, seq, 0, 0, 0, body(1, seq, 200))
 		e.Unlock()
-		f.Ease()
+		f.WaitForPageOut()
 	}
 	e.Lock()
 	defer e.Unlock()
 	for seq := uint64(1); seq <= count; seq++ {
-		for !s.Here(1, seq) {
+		for !s.ResidentOrPrefetch(1, seq) {
 			e.cond.Wait()
 		}
 		r, ok := s.Get(1, seq)
@@ -624,7 +624,7 @@ func TestWaitForPageOutReturnsAtLimit(t *testing.T) {
 			s.Put(1, seq, 0, 0, 0, body(1, seq, 4000))
 		}
 		e.Unlock()
-		f.Ease()
+		f.WaitForPageOut()
 		if used := p.residentBytes.Load(); used > 48<<20 || used < 36<<20 {
 			t.Errorf("%d MiB are in memory after the wait", used>>20)
 		}

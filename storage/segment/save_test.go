@@ -271,14 +271,14 @@ func (b *loadDriver) run() {
 		}
 		b.last++
 		b.store.Put(1, b.last, 0, 0, 0, body(1, b.last, 100))
-		if b.store.Here(1, b.first) && b.last%3 == 0 {
+		if b.store.ResidentOrPrefetch(1, b.first) && b.last%3 == 0 {
 			b.store.Get(1, b.first)
 			b.store.Drop(1, b.first, b.first)
 			b.first++
 		}
 		b.cond.Broadcast()
 		b.Unlock()
-		b.store.folder.Ease()
+		b.store.folder.WaitForPageOut()
 	}
 }
 
@@ -660,7 +660,7 @@ func TestUnloadedViewReleasesFilesAsItIsRead(t *testing.T) {
 	var got []uint64
 	q, seq := uint64(0), uint64(0)
 	for {
-		l, at, ok := v.Look(q, seq)
+		l, at, ok := v.UncachedRead(q, seq)
 		if !ok {
 			break
 		}
@@ -673,14 +673,14 @@ func TestUnloadedViewReleasesFilesAsItIsRead(t *testing.T) {
 		}
 		l.Release()
 		got = append(got, q*10_000+at)
-		if v.Forget(q, seq); files() == 0 && len(got) < count-1500+10 {
+		if v.ReleaseBefore(q, seq); files() == 0 && len(got) < count-1500+10 {
 			t.Fatal("the view released unread messages")
 		}
 	}
 	if len(got) != 1+count-1500+10 || got[0] != 10_006 || got[1] != 11_501 || !slices.IsSorted(got) {
 		t.Errorf("%d messages, the first are %d", len(got), got[:min(len(got), 2)])
 	}
-	v.Forget(3, 0)
+	v.ReleaseBefore(3, 0)
 	if n := files(); n != 0 {
 		t.Errorf("files = %d after reading the view, want 0", n)
 	}

@@ -28,7 +28,7 @@ func TestFanoutStoresBodyOnce(t *testing.T) {
 	for _, c := range []struct{ size, count int }{{100, 20_000}, {10_000, 300}, {bigBody, 50}, {4 << 20, 1}} {
 		t.Run(fmt.Sprint(c.size), func(t *testing.T) {
 			s, memory := NewStore(weigh), budget.NewAccount(math.MaxInt64)
-			s.CountIn(memory)
+			s.SetAccount(memory)
 			for seq := uint64(1); seq <= uint64(c.count); seq++ {
 				fanOut(s, Source{}, queues, seq, body(0, seq, c.size))
 			}
@@ -129,10 +129,10 @@ func TestReservationGrowsForLateReader(t *testing.T) {
 			if tries > missedMax {
 				t.Fatal("the chunk is always evicted before it is read")
 			}
-			d.Here(1, 1)
+			d.ResidentOrPrefetch(1, 1)
 			d.pager.freeMemoryForRead()
 			d.pager.readNext()
-			d.Here(2, 1)
+			d.ResidentOrPrefetch(2, 1)
 			time.Sleep(10 * reserveFor)
 			if !d.pager.freeMemoryForRead() {
 				break

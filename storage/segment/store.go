@@ -63,7 +63,7 @@ func NewStore(weigh func(body []byte) uint32) *Store {
 }
 
 // SetAccount makes an empty store that does not page charge its memory to a, until it is closed.
-func (s *Store) CountIn(a *budget.Account) { s.memory = a }
+func (s *Store) SetAccount(a *budget.Account) { s.memory = a }
 
 // NewStore returns an empty store that pages out to the folder.
 func (f *Folder) NewStore(owner Owner) *Store {

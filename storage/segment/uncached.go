@@ -2,14 +2,14 @@ package segment
 
 // UncachedRead is a point-in-time capture of consecutive messages of one queue, readable without the owner's
 // lock. Data that it reads from disk is not cached in the store, and evicts nothing.
-type Look struct {
+type UncachedRead struct {
 	queue uint64
 	chunk chunkView
 }
 
 // UncachedRead captures the chunk with the first live message of queue q at or after seq, or, if back is set,
 // the last at or before it. ok is false if there is none. The caller must release the result.
-func (s *Store) Look(q, seq uint64, back bool) (l *Look, at uint64, ok bool) {
+func (s *Store) UncachedRead(q, seq uint64, back bool) (l *UncachedRead, at uint64, ok bool) {
 	qu := s.queue(q)
 	if qu == nil || s.closed {
 		return nil, 0, false
@@ -24,7 +24,7 @@ func (s *Store) Look(q, seq uint64, back bool) (l *Look, at uint64, ok bool) {
 	for ; i >= 0 && i < len(qu.chunks); i += step {
 		c := qu.chunks[i]
 		if at, ok = c.nearestLive(seq, back); ok {
-			return &Look{queue: q, chunk: c.capture()}, at, true
+			return &UncachedRead{queue: q, chunk: c.capture()}, at, true
 		}
 	}
 	return nil, 0, false
@@ -32,7 +32,7 @@ func (s *Store) Look(q, seq uint64, back bool) (l *Look, at uint64, ok bool) {
 
 // UncachedRead captures the chunk with the view's first message at or after seq of queue q, continuing with
 // later queues. ok is false if there is none. The caller must release the result.
-func (v *View) Look(q, seq uint64) (l *Look, at uint64, ok bool) {
+func (v *View) UncachedRead(q, seq uint64) (l *UncachedRead, at uint64, ok bool) {
 	for i := range v.queues {
 		vq := &v.queues[i]
 		if vq.id < q {
@@ -43,7 +43,7 @@ func (v *View) Look(q, seq uint64) (l *Look, at uint64, ok bool) {
 		}
 		for j := range vq.chunks {
 			if at, ok := vq.chunks[j].nextLive(seq); ok {
-				l := &Look{queue: vq.id, chunk: vq.chunks[j]}
+				l := &UncachedRead{queue: vq.id, chunk: vq.chunks[j]}
 				if l.chunk.file != nil {
 					l.chunk.file.ref()
 				}
@@ -55,7 +55,7 @@ func (v *View) Look(q, seq uint64) (l *Look, at uint64, ok bool) {
 }
 
 // ReleaseBefore releases the chunks before seq of queue q, for a caller that reads the view forwards.
-func (v *View) Forget(q, seq uint64) {
+func (v *View) ReleaseBefore(q, seq uint64) {
 	for ; len(v.queues) > 0 && v.queues[0].id <= q; v.queues = v.queues[1:] {
 		vq := &v.queues[0]
 		for ; len(vq.chunks) > 0; vq.chunks = vq.chunks[1:] {
@@ -99,21 +99,21 @@ func (c *chunk) nearestLive(seq uint64, back bool) (uint64, bool) {
 }
 
 // Queue returns the id of the messages' queue.
-func (l *Look) Queue() uint64 { return l.queue }
+func (l *UncachedRead) Queue() uint64 { return l.queue }
 
 // Span returns the range of sequence numbers that l covers.
-func (l *Look) Span() (first, last uint64) {
+func (l *UncachedRead) Span() (first, last uint64) {
 	return l.chunk.first + uint64(l.chunk.prefix), l.chunk.first + uint64(l.chunk.slots) - 1
 }
 
 // Has reports whether l holds message seq.
-func (l *Look) Has(seq uint64) bool {
+func (l *UncachedRead) Has(seq uint64) bool {
 	first, last := l.Span()
 	return seq >= first && seq <= last && !l.chunk.isDead(int(seq-l.chunk.first))
 }
 
 // Load reads the messages from disk if necessary. It returns ErrDamaged if they are corrupt.
-func (l *Look) Load() error {
+func (l *UncachedRead) Load() error {
 	if l.chunk.recs != nil {
 		return nil
 	}
@@ -125,9 +125,9 @@ func (l *Look) Load() error {
 }
 
 // Record returns message seq. Load must have succeeded, and Has must be true.
-func (l *Look) Record(seq uint64) Record {
+func (l *UncachedRead) Record(seq uint64) Record {
 	return l.chunk.recs[seq-l.chunk.first].record(l.chunk.blocks)
 }
 
 // Release releases the extent. Messages that were loaded stay valid.
-func (l *Look) Release() { l.chunk.releaseExtent() }
+func (l *UncachedRead) Release() { l.chunk.releaseExtent() }

@@ -8,7 +8,7 @@ import (
 
 // The log's syncs queue behind earlier writes to the same disk.
 func TestSaveFlushesLargeMessagesInSteps(t *testing.T) {
-	fs := &vfs.Lagging{Mem: vfs.NewMem()}
+	fs := &vfs.WritebackRecorder{Mem: vfs.NewMem()}
 	d, want := newFixture(t, fs, 1<<20), model{}
 	put := func(seq uint64, n int) {
 		d.Put(1, seq, 0, 0, 0, body(1, seq, n))

@@ -15,7 +15,7 @@ import (
 )
 
 // failures are the errors to inject.
-var failures = []error{errInject, &vfs.HalfDone{Err: errInject}, &vfs.Done{Err: errInject}}
+var failures = []error{errInject, &vfs.PartialFailure{Err: errInject}, &vfs.LateFailure{Err: errInject}}
 
 // faultScenario is a store operation in which one file system call fails.
 type faultScenario struct {
@@ -132,7 +132,7 @@ var faultScenarios = []faultScenario{{
 		return nil
 	},
 	want: func(t *testing.T, s *Store, _ error) {
-		if newest, err := s.Newest(); newest != 9 || err != nil {
+		if newest, err := s.HighestIndex(); newest != 9 || err != nil {
 			t.Fatalf("highest index = %d, %v; want 9", newest, err)
 		}
 		if got := indexes(t, s); len(got) == 2 {
@@ -150,12 +150,12 @@ var faultScenarios = []faultScenario{{
 		if err == nil {
 			err = k.(*Sink).Link("10.seg", "/data/origin-10", linkedBytesEach, "10.seg")
 		}
-		a, receiveErr := s.Arrive([]File{peerFile(1, 500), peerFile(2, 800)}, unlimitedSpace)
+		a, receiveErr := s.StartReceive([]File{peerFile(1, 500), peerFile(2, 800)}, unlimitedSpace)
 		if err := errors.Join(err, receiveErr); err != nil {
 			t.Fatal(err)
 		}
 		if err := errors.Join(a.WriteAt(0, content(peerFile(1, 500)), 0), a.Finish(0), a.WriteAt(1, content(peerFile(2, 100)), 0),
-			a.KeepState(strings.NewReader("state"), 5), k.(*Sink).file.Close(), a.closePart()); err != nil {
+			a.WriteState(strings.NewReader("state"), 5), k.(*Sink).file.Close(), a.closePart()); err != nil {
 			t.Fatal(err)
 		}
 	},
@@ -168,7 +168,7 @@ var faultScenarios = []faultScenario{{
 	name: "clear",
 	prepare: func(t *testing.T, s *Store) {
 		takeTwoLinked(t, s)
-		if a, err := s.Arrive([]File{peerFile(1, 500)}, unlimitedSpace); err != nil {
+		if a, err := s.StartReceive([]File{peerFile(1, 500)}, unlimitedSpace); err != nil {
 			t.Fatal(err)
 		} else if _, err := pull(a); err != nil {
 			t.Fatal(err)
@@ -216,7 +216,7 @@ func (run *faultScenario) runWithFault(t *testing.T, at int, failure error, cras
 	fs := newFS(t)
 	s := openTestStore(t, fs)
 	run.prepare(t, s)
-	openBefore, calls, what := fs.Held(), 0, ""
+	openBefore, calls, what := fs.OpenFiles(), 0, ""
 	fs.Inject(func(op vfs.Op, name string) error {
 		if calls++; calls-1 != at {
 			return nil
@@ -232,7 +232,7 @@ func (run *faultScenario) runWithFault(t *testing.T, at int, failure error, cras
 			t.Logf("%s; result: %v; crash: %s", what, err, crash)
 		}
 	}()
-	if got := fs.Held(); got != openBefore {
+	if got := fs.OpenFiles(); got != openBefore {
 		t.Fatalf("open files = %d, want %d", got, openBefore)
 	}
 	if !hit && err != nil {
@@ -280,8 +280,8 @@ func (run *faultScenario) checkAfterCrash(t *testing.T, crashed *vfs.Mem, err er
 			t.Fatalf("%s was not removed", name)
 		}
 	}
-	if crashed.Held() != 0 {
-		t.Fatalf("%d files are open", crashed.Held())
+	if crashed.OpenFiles() != 0 {
+		t.Fatalf("%d files are open", crashed.OpenFiles())
 	}
 }
 

@@ -14,7 +14,7 @@ func TestBytesAppendedToStagedFileAreIgnored(t *testing.T) {
 	if _, err := receive(s, 10, 100, peerFile(1, 1000)); err != nil {
 		t.Fatal(err)
 	}
-	interrupted, err := s.Arrive([]File{peerFile(1, 1000)}, unlimitedSpace) // links this node's own file
+	interrupted, err := s.StartReceive([]File{peerFile(1, 1000)}, unlimitedSpace) // links this node's own file
 	if err != nil {
 		t.Fatal(err)
 	}

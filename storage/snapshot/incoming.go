@@ -107,18 +107,18 @@ func (s *Store) dropIncoming() error {
 
 // stagedPath returns the base path of a staged file. It uses a hash, because a peer's input is unsafe in a
 // path, and hashes only the ID, so that a longer file with the same ID can resume from this one.
-func (a *Arrival) stagedPath(f *File) string {
+func (a *Receiver) stagedPath(f *File) string {
 	sum := sha256.Sum256([]byte(f.ID))
 	return filepath.Join(a.dir, hex.EncodeToString(sum[:16]))
 }
 
 // completePath returns the path of a completely received file.
-func (a *Arrival) completePath(f *File) string {
+func (a *Receiver) completePath(f *File) string {
 	return a.stagedPath(f) + "-" + strconv.FormatInt(f.Bytes, 10)
 }
 
 // pruneStaged removes the staged files that are not needed, and returns the complete ones by stagedPath.
-func (a *Arrival) pruneStaged() (map[string]localFile, error) {
+func (a *Receiver) pruneStaged() (map[string]localFile, error) {
 	wanted, complete := map[string]bool{}, map[string]localFile{}
 	for i := range a.files {
 		wanted[a.stagedPath(&a.files[i])] = true
@@ -141,7 +141,7 @@ func (a *Arrival) pruneStaged() (map[string]localFile, error) {
 
 // planTransfer determines which data is present, and removes unneeded files. It writes no data until
 // checkSpace has accepted the total.
-func (a *Arrival) planTransfer(checkSpace func(bytes int64) error) error {
+func (a *Receiver) planTransfer(checkSpace func(bytes int64) error) error {
 	complete, err := a.pruneStaged()
 	if err != nil {
 		return err
@@ -209,7 +209,7 @@ func (s *Store) linkedByID() map[string]localFile {
 
 // findLocalData determines how much of file i is present. It links a complete copy from a local snapshot, if
 // there is one.
-func (a *Arrival) findLocalData(i int, staged, linked localFile) (b localData, err error) {
+func (a *Receiver) findLocalData(i int, staged, linked localFile) (b localData, err error) {
 	f, base := &a.files[i], a.stagedPath(&a.files[i])
 	if staged.bytes > f.Bytes {
 		return localData{complete: true}, a.store.fs.Rename(staged.path, a.completePath(f))
@@ -237,7 +237,7 @@ func (a *Arrival) findLocalData(i int, staged, linked localFile) (b localData, e
 
 // checkLocalFile checks a file of a local snapshot, if there is one. A file that is to be extended is checked
 // in full, because corruption in it would make every download fail.
-func (a *Arrival) checkLocalFile(local localFile, f *File) error {
+func (a *Receiver) checkLocalFile(local localFile, f *File) error {
 	check := a.store.check
 	if local.bytes < f.Bytes {
 		check = a.store.checkAll
@@ -254,7 +254,7 @@ func (a *Arrival) checkLocalFile(local localFile, f *File) error {
 
 // prepareFile records file i as complete or missing. A missing file resumes from its partial file, or from a
 // copy of a shorter complete one.
-func (a *Arrival) prepareFile(i int, b localData) (err error) {
+func (a *Receiver) prepareFile(i int, b localData) (err error) {
 	f, base, from := &a.files[i], a.stagedPath(&a.files[i]), b.part
 	if from < b.shorter.bytes {
 		from, err = a.copyPrefix(b.shorter, base+partSuffix)
@@ -274,17 +274,17 @@ func (a *Arrival) prepareFile(i int, b localData) (err error) {
 		return a.Finish(i)
 	}
 	a.reusedBytes += from
-	a.missing = append(a.missing, Lack{File: *f, Index: i, From: from})
+	a.missing = append(a.missing, MissingFile{File: *f, Index: i, From: from})
 	return nil
 }
 
-func (a *Arrival) countReused(bytes int64) {
+func (a *Receiver) countReused(bytes int64) {
 	a.reusedFiles++
 	a.reusedBytes += bytes
 }
 
 // fileSize returns the size of a file, or 0 if it does not exist.
-func (a *Arrival) fileSize(name string) (int64, error) {
+func (a *Receiver) fileSize(name string) (int64, error) {
 	f, err := a.store.fs.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
@@ -298,7 +298,7 @@ func (a *Arrival) fileSize(name string) (int64, error) {
 
 // copyPrefix starts a file with a copy of a shorter one with the same ID. A link would expose the appended
 // bytes to the snapshot or the writer of the original.
-func (a *Arrival) copyPrefix(from localFile, to string) (int64, error) {
+func (a *Receiver) copyPrefix(from localFile, to string) (int64, error) {
 	in, err := a.store.fs.Open(from.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return a.fileSize(to)

@@ -27,8 +27,8 @@ func content(f File) []byte {
 }
 
 // pull writes the missing files of a Receiver, in small pieces.
-func pull(a *Arrival) (bytes int64, err error) {
-	for _, l := range a.Lacks() {
+func pull(a *Receiver) (bytes int64, err error) {
+	for _, l := range a.Missing() {
 		want := content(l.File)
 		for off := l.From; off < l.Bytes; {
 			n := min(1000, l.Bytes-off)
@@ -59,7 +59,7 @@ func install(s *Store, index uint64, r io.Reader) error {
 
 // receive transfers, installs and restores a snapshot.
 func receive(s *Store, index uint64, n int, files ...File) (pulled int64, err error) {
-	a, err := s.Arrive(files, unlimitedSpace)
+	a, err := s.StartReceive(files, unlimitedSpace)
 	if err != nil {
 		return 0, err
 	}
@@ -68,7 +68,7 @@ func receive(s *Store, index uint64, n int, files ...File) (pulled int64, err er
 	if pulled, err = pull(a); err != nil {
 		return pulled, err
 	}
-	if err := a.KeepState(bytes.NewReader(stateData(index, n)), int64(n)); err != nil {
+	if err := a.WriteState(bytes.NewReader(stateData(index, n)), int64(n)); err != nil {
 		return pulled, err
 	}
 	r, err := a.Offer(index, 3)
@@ -77,7 +77,7 @@ func receive(s *Store, index uint64, n int, files ...File) (pulled int64, err er
 	}
 	err = install(s, index, r)
 	if installed = err == nil; installed {
-		s.Restored()
+		s.MarkRestored()
 	}
 	return pulled, err
 }
@@ -147,7 +147,7 @@ func TestReceiveResumesEarlierAttempt(t *testing.T) {
 	fs := newFS(t)
 	s := openTestStore(t, fs)
 	receivePartly := func(files []File, bytes ...int) { // the last file is not finished
-		a, err := s.Arrive(files, unlimitedSpace)
+		a, err := s.StartReceive(files, unlimitedSpace)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -166,11 +166,11 @@ func TestReceiveResumesEarlierAttempt(t *testing.T) {
 		}
 	}
 	missing := func(files ...File) (lacks string) {
-		a, err := s.Arrive(files, unlimitedSpace)
+		a, err := s.StartReceive(files, unlimitedSpace)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, l := range a.Lacks() {
+		for _, l := range a.Missing() {
 			lacks += fmt.Sprintf("%s from %d;", l.ID, l.From)
 		}
 		if err := a.Close(false); err != nil {
@@ -221,7 +221,7 @@ func TestReceiveWritesNothingWithoutSpace(t *testing.T) {
 		return nil
 	})
 	need := int64(0)
-	if _, err := s.Arrive(files, func(bytes int64) error { need = bytes; return errNoSpace }); !errors.Is(err, errNoSpace) {
+	if _, err := s.StartReceive(files, func(bytes int64) error { need = bytes; return errNoSpace }); !errors.Is(err, errNoSpace) {
 		t.Errorf("err = %v, want errNoSpace", err)
 	}
 	if written > 0 || need != 6010 {
@@ -330,7 +330,7 @@ func TestReceiveRejectsInvalidFiles(t *testing.T) {
 	} {
 		fs := newFS(t)
 		s := openTestStore(t, fs)
-		if _, err := s.Arrive(c.files, unlimitedSpace); !errors.Is(err, ErrRefused) {
+		if _, err := s.StartReceive(c.files, unlimitedSpace); !errors.Is(err, ErrRefused) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 		if names, _ := fs.List("/data"); len(names) != 1 {
@@ -346,11 +346,11 @@ func TestReceiveRejectsInvalidFiles(t *testing.T) {
 func TestReceiveRejectsWrongStateSize(t *testing.T) {
 	s := openTestStore(t, newFS(t))
 	for _, bytesSent := range []int{0, 9, 11, 5000} {
-		a, err := s.Arrive(nil, unlimitedSpace)
+		a, err := s.StartReceive(nil, unlimitedSpace)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := a.KeepState(bytes.NewReader(make([]byte, bytesSent)), 10); !errors.Is(err, ErrRefused) {
+		if err := a.WriteState(bytes.NewReader(make([]byte, bytesSent)), 10); !errors.Is(err, ErrRefused) {
 			t.Errorf("%d bytes instead of 10: %v", bytesSent, err)
 		}
 		if err := a.Close(false); err != nil {
@@ -361,17 +361,17 @@ func TestReceiveRejectsWrongStateSize(t *testing.T) {
 
 func TestClosedReceiverFailsInstall(t *testing.T) {
 	s := openTestStore(t, newFS(t))
-	a, err := s.Arrive([]File{peerFile(1, 100)}, unlimitedSpace)
+	a, err := s.StartReceive([]File{peerFile(1, 100)}, unlimitedSpace)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Arrive(nil, unlimitedSpace); !errors.Is(err, errAlreadyReceiving) {
+	if _, err := s.StartReceive(nil, unlimitedSpace); !errors.Is(err, errAlreadyReceiving) {
 		t.Errorf("second receiver: %v", err)
 	}
 	if _, err := pull(a); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.KeepState(bytes.NewReader(stateData(10, 100)), 100); err != nil {
+	if err := a.WriteState(bytes.NewReader(stateData(10, 100)), 100); err != nil {
 		t.Fatal(err)
 	}
 	r, err := a.Offer(10, 3)
@@ -431,7 +431,7 @@ func TestFileNotMatchingIDIsRejected(t *testing.T) {
 		}
 		return nil
 	})
-	a, err := s.Arrive([]File{peerFile(1, 100)}, unlimitedSpace)
+	a, err := s.StartReceive([]File{peerFile(1, 100)}, unlimitedSpace)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -459,7 +459,7 @@ func TestPartialFileRestartsAfterSyncError(t *testing.T) {
 	fs := newFS(t)
 	s := openTestStore(t, fs)
 	big := File{Name: "a.seg", Bytes: 2 * partSyncBytes, ID: "big"}
-	a, err := s.Arrive([]File{big}, unlimitedSpace)
+	a, err := s.StartReceive([]File{big}, unlimitedSpace)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -476,8 +476,8 @@ func TestPartialFileRestartsAfterSyncError(t *testing.T) {
 	if err := a.Close(false); err != nil {
 		t.Fatal(err)
 	}
-	a, err = s.Arrive([]File{big}, unlimitedSpace)
-	if err != nil || a.Lacks()[0].From != 0 {
-		t.Errorf("resume offset = %d, %v; want 0", a.Lacks()[0].From, err)
+	a, err = s.StartReceive([]File{big}, unlimitedSpace)
+	if err != nil || a.Missing()[0].From != 0 {
+		t.Errorf("resume offset = %d, %v; want 0", a.Missing()[0].From, err)
 	}
 }

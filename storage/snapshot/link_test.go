@@ -283,7 +283,7 @@ func TestLinkedBytesBeforeAndAfterTrim(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n, err := s.Linked(); err != nil || n != 3*linkedBytesEach {
+	if n, err := s.LinkedBytes(); err != nil || n != 3*linkedBytesEach {
 		t.Errorf("%d bytes are linked, %v; want three files", n, err)
 	}
 	if err := s.Trim(); err != nil {
@@ -292,7 +292,7 @@ func TestLinkedBytesBeforeAndAfterTrim(t *testing.T) {
 	if got := fmt.Sprint(indexes(t, s)); got != "[2]" {
 		t.Errorf("kept %s", got)
 	}
-	if n, err := s.Linked(); err != nil || n != 2*linkedBytesEach {
+	if n, err := s.LinkedBytes(); err != nil || n != 2*linkedBytesEach {
 		t.Errorf("%d bytes are linked after that, %v; want two files", n, err)
 	}
 	wantLinked(t, s, 10)

@@ -17,18 +17,18 @@ var (
 )
 
 // MissingFile is a file of an incoming snapshot that is absent or incomplete.
-type Lack struct {
+type MissingFile struct {
 	File
 	Index int   // position in the list of files
 	From  int64 // offset at which to resume
 }
 
 // Receiver receives a snapshot from a peer. It is not safe for concurrent use.
-type Arrival struct {
+type Receiver struct {
 	store       *Store
 	dir         string
 	files       []File
-	missing     []Lack
+	missing     []MissingFile
 	reusedFiles int   // files that were already complete
 	reusedBytes int64 // bytes already present, including partial files
 
@@ -42,14 +42,14 @@ type Arrival struct {
 
 // offer is a Receiver that waits for Raft to create its snapshot.
 type offer struct {
-	receiver    *Arrival
+	receiver    *Receiver
 	index, term uint64
 }
 
 // StartReceive starts receiving a snapshot with the files that a peer lists. It reuses data from earlier
 // attempts and from local snapshots. Before anything is written, checkSpace is called with the number of
 // bytes needed, and may reject them. Only one Receiver may be open at a time; the caller must close it.
-func (s *Store) Arrive(files []File, checkSpace func(bytes int64) error) (*Arrival, error) {
+func (s *Store) StartReceive(files []File, checkSpace func(bytes int64) error) (*Receiver, error) {
 	if err := validateFiles(files); err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func (s *Store) Arrive(files []File, checkSpace func(bytes int64) error) (*Arriv
 	if busy {
 		return nil, errAlreadyReceiving
 	}
-	a := &Arrival{store: s, dir: s.stagingDir(), files: files}
+	a := &Receiver{store: s, dir: s.stagingDir(), files: files}
 	err := s.fs.MkdirAll(a.dir)
 	if err == nil {
 		err = s.fs.SyncDir(filepath.Dir(a.dir))
@@ -75,10 +75,10 @@ func (s *Store) Arrive(files []File, checkSpace func(bytes int64) error) (*Arriv
 }
 
 // Missing returns the files that the peer must send, in list order.
-func (a *Arrival) Lacks() []Lack { return a.missing }
+func (a *Receiver) Missing() []MissingFile { return a.missing }
 
 // Reused returns the number of files that were already complete, and the bytes present in all files.
-func (a *Arrival) Here() (files int, bytes int64) { return a.reusedFiles, a.reusedBytes }
+func (a *Receiver) Reused() (files int, bytes int64) { return a.reusedFiles, a.reusedBytes }
 
 // partSyncBytes is how much is written between syncs, which bounds the delay for the log's syncs on the same
 // disk.
@@ -86,7 +86,7 @@ const partSyncBytes = 16 << 20
 
 // WriteAt writes to a missing file. Writes must be sequential from MissingFile.From to the end, and be
 // followed by Finish before the next file.
-func (a *Arrival) WriteAt(index int, b []byte, off int64) error {
+func (a *Receiver) WriteAt(index int, b []byte, off int64) error {
 	err := a.openPart(index)
 	if err == nil {
 		_, err = a.part.WriteAt(b, off)
@@ -105,11 +105,11 @@ func (a *Arrival) WriteAt(index int, b []byte, off int64) error {
 
 // dropPart removes the file being written. After a failed sync its content is unknown, and a later sync would
 // not report that.
-func (a *Arrival) dropPart() error {
+func (a *Receiver) dropPart() error {
 	return errors.Join(a.closePart(), a.store.fs.Remove(a.stagedPath(&a.files[a.index])+partSuffix))
 }
 
-func (a *Arrival) openPart(index int) error {
+func (a *Receiver) openPart(index int) error {
 	if a.part != nil && a.index == index {
 		return nil
 	}
@@ -128,7 +128,7 @@ func (a *Arrival) openPart(index int) error {
 	return nil
 }
 
-func (a *Arrival) closePart() error {
+func (a *Receiver) closePart() error {
 	f := a.part
 	if a.part = nil; f == nil {
 		return nil
@@ -139,7 +139,7 @@ func (a *Arrival) closePart() error {
 // Finish completes a file. Its data is synced before it gets the name from which a snapshot links it, so no
 // snapshot is incomplete after a crash. Syncing the name only avoids a second transfer. A file that does not
 // match its ID, or cannot be synced, is removed.
-func (a *Arrival) Finish(index int) error {
+func (a *Receiver) Finish(index int) error {
 	err := a.openPart(index)
 	if err == nil {
 		err = a.finish(&a.files[index])
@@ -150,7 +150,7 @@ func (a *Arrival) Finish(index int) error {
 	return nil
 }
 
-func (a *Arrival) finish(f *File) error {
+func (a *Receiver) finish(f *File) error {
 	err := a.store.checkAll(a.part, f.Bytes, f.ID)
 	if err == nil {
 		err = a.part.Sync()
@@ -168,7 +168,7 @@ func (a *Arrival) finish(f *File) error {
 }
 
 // WriteState stores the state, which must be exactly bytes long. It is not synced, because Raft's copy is.
-func (a *Arrival) KeepState(r io.Reader, bytes int64) error {
+func (a *Receiver) WriteState(r io.Reader, bytes int64) error {
 	f, err := a.store.fs.Create(filepath.Join(a.dir, incomingState))
 	if err != nil {
 		return fmt.Errorf("receive state: %w", err)
@@ -191,7 +191,7 @@ func (a *Arrival) KeepState(r io.Reader, bytes int64) error {
 
 // Offer returns a reader of the state. When Raft copies it into a snapshot with this index and term, the
 // files are linked in too; see Sink.ReadFrom.
-func (a *Arrival) Offer(index, term uint64) (io.Reader, error) {
+func (a *Receiver) Offer(index, term uint64) (io.Reader, error) {
 	f, err := a.store.fs.Open(filepath.Join(a.dir, incomingState))
 	if err != nil {
 		return nil, fmt.Errorf("receive state: %w", err)
@@ -205,7 +205,7 @@ func (a *Arrival) Offer(index, term uint64) (io.Reader, error) {
 
 // Close ends the transfer. If installed is set, Raft has the snapshot and the received files are removed.
 // Otherwise they are kept for the next attempt. Further reads of the state fail.
-func (a *Arrival) Close(installed bool) error {
+func (a *Receiver) Close(installed bool) error {
 	err := a.closePart()
 	if a.reader != nil {
 		err = errors.Join(err, a.reader.close())

@@ -126,7 +126,7 @@ func (k *Sink) Close() error {
 	if k.err != nil {
 		k.err = errors.Join(k.err, k.store.fs.Remove(k.tmp))
 		if k.received { // the rename may have taken effect
-			k.err = errors.Join(k.err, k.store.Discard(true))
+			k.err = errors.Join(k.err, k.store.DiscardUnrestored(true))
 		}
 		return k.err
 	}

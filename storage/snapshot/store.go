@@ -59,7 +59,7 @@ type pin struct {
 }
 
 // Quarantined is signaled when a corrupt snapshot has been quarantined.
-func (s *Store) Lost() <-chan struct{} { return s.quarantined }
+func (s *Store) Quarantined() <-chan struct{} { return s.quarantined }
 
 // Open opens or creates the store in dir, and removes unfinished snapshots. The store keeps the newest retain
 // snapshots.
@@ -97,7 +97,7 @@ func Open(fs vfs.FS, dir string, retain int, log *slog.Logger) (*Store, error) {
 
 // HighestIndex returns the highest index of any snapshot, including corrupt ones, from their names. All
 // entries up to it were committed, even if they have been lost.
-func (s *Store) Newest() (index uint64, err error) {
+func (s *Store) HighestIndex() (index uint64, err error) {
 	names, err := s.fs.List(s.dir)
 	if err != nil {
 		return 0, fmt.Errorf("list snapshots: %w", err)
@@ -289,7 +289,7 @@ func (s *Store) reap() error { return s.reapBeyond(s.retain) }
 func (s *Store) Trim() error { return s.reapBeyond(1) }
 
 // LinkedBytes returns the total size of the linked files, counting shared files once.
-func (s *Store) Linked() (bytes int64, err error) {
+func (s *Store) LinkedBytes() (bytes int64, err error) {
 	list, err := s.List()
 	if err != nil {
 		return 0, err

@@ -319,7 +319,7 @@ func TestQuarantinedSnapshotRemovedWhenSuperseded(t *testing.T) {
 	}
 	want := func(what, listed, damaged string, newest uint64) {
 		t.Helper()
-		at, err := s.Newest()
+		at, err := s.HighestIndex()
 		if got := fmt.Sprint(indexes(t, s)); got != listed || fmt.Sprint(quarantined()) != damaged || at != newest || err != nil {
 			t.Errorf("%s: listed %s, quarantined %v, highest index %d, %v", what, got, quarantined(), at, err)
 		}

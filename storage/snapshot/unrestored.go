@@ -22,7 +22,7 @@ func (s *Store) markUnrestored(id string) error {
 }
 
 // MarkRestored records that the newest snapshot from a peer has been restored.
-func (s *Store) Restored() {
+func (s *Store) MarkRestored() {
 	s.mu.Lock()
 	s.unrestored = ""
 	s.mu.Unlock()
@@ -31,7 +31,7 @@ func (s *Store) Restored() {
 // DiscardUnrestored removes the newest snapshot from a peer unless it was restored. It does so even if the
 // snapshot is quarantined, so that a restart does not expect its entries. If keepStaged is set, the next
 // attempt reuses the received files; otherwise it downloads them again.
-func (s *Store) Discard(keepStaged bool) error {
+func (s *Store) DiscardUnrestored(keepStaged bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.offered != nil && !keepStaged {

@@ -15,12 +15,12 @@ import (
 // receiveAndInstall transfers and installs a snapshot, and calls restore where Raft would restore it.
 func receiveAndInstall(t *testing.T, s *Store, index uint64, restore func() error, files ...File) (pulled int64) {
 	t.Helper()
-	a, err := s.Arrive(files, unlimitedSpace)
+	a, err := s.StartReceive(files, unlimitedSpace)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if pulled, err = pull(a); err == nil {
-		err = a.KeepState(bytes.NewReader(stateData(index, 100)), 100)
+		err = a.WriteState(bytes.NewReader(stateData(index, 100)), 100)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -46,8 +46,8 @@ func TestDiscardUnrestoredKeepsOrDropsStagedFiles(t *testing.T) {
 		keepStaged bool
 		pulled     int64
 	}{{true, 8000}, {false, 0}, {true, 8000}, {true, 0}} {
-		pulled := receiveAndInstall(t, s, 20, func() error { return s.Discard(c.keepStaged) }, files...)
-		if newest, err := s.Newest(); err != nil || newest != 10 || !slices.Equal(indexes(t, s), []uint64{10}) {
+		pulled := receiveAndInstall(t, s, 20, func() error { return s.DiscardUnrestored(c.keepStaged) }, files...)
+		if newest, err := s.HighestIndex(); err != nil || newest != 10 || !slices.Equal(indexes(t, s), []uint64{10}) {
 			t.Fatalf("highest index = %d, snapshots = %v; %v", newest, indexes(t, s), err)
 		}
 		if pulled != c.pulled {
@@ -62,18 +62,18 @@ func TestDiscardUnrestoredRemovesQuarantined(t *testing.T) {
 	receiveAndInstall(t, s, 20, func() error {
 		list, err := s.List()
 		s.quarantine(list[0].ID, ErrDamaged)
-		return errors.Join(err, s.Discard(false))
+		return errors.Join(err, s.DiscardUnrestored(false))
 	}, peerFile(1, 500))
-	if newest, err := s.Newest(); err != nil || newest != 10 {
+	if newest, err := s.HighestIndex(); err != nil || newest != 10 {
 		t.Errorf("highest index = %d, %v; want 10", newest, err)
 	}
 }
 
 func TestDiscardUnrestoredKeepsRestoredAndLocal(t *testing.T) {
 	s := openTestStore(t, newFS(t))
-	receiveAndInstall(t, s, 20, func() error { s.Restored(); return nil }, peerFile(1, 500))
+	receiveAndInstall(t, s, 20, func() error { s.MarkRestored(); return nil }, peerFile(1, 500))
 	mustTake(t, s, 30, 100)
-	if err := s.Discard(false); err != nil || !slices.Equal(indexes(t, s), []uint64{30, 20}) {
+	if err := s.DiscardUnrestored(false); err != nil || !slices.Equal(indexes(t, s), []uint64{30, 20}) {
 		t.Errorf("snapshots = %v; %v", indexes(t, s), err)
 	}
 }
@@ -85,7 +85,7 @@ func TestTrimKeepsPreviousUntilRestore(t *testing.T) {
 	if err := s.Trim(); err != nil || !slices.Equal(indexes(t, s), []uint64{20, 10}) {
 		t.Errorf("snapshots = %v; %v", indexes(t, s), err)
 	}
-	s.Restored()
+	s.MarkRestored()
 	if err := s.Trim(); err != nil || !slices.Equal(indexes(t, s), []uint64{20}) {
 		t.Errorf("after the restore: snapshots = %v; %v", indexes(t, s), err)
 	}
@@ -120,7 +120,7 @@ func TestReceivedSnapshotNotListedAfterFailedClose(t *testing.T) {
 			renamed = renamed || current == vfs.OpRename && strings.HasSuffix(name, tmpSuffix)
 			if current == op && renamed {
 				fs.Inject(nil)
-				return &vfs.Done{Err: errInject}
+				return &vfs.LateFailure{Err: errInject}
 			}
 			return nil
 		})

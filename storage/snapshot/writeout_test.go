@@ -10,7 +10,7 @@ import (
 // disk.
 func TestLargeStateFlushedInSteps(t *testing.T) {
 	const n = 10<<20 + 100
-	fs := &vfs.Lagging{Mem: newFS(t)}
+	fs := &vfs.WritebackRecorder{Mem: newFS(t)}
 	s := openTestStore(t, fs)
 	mustTake(t, s, 9, n)
 	wantIntact(t, s, n)

@@ -233,14 +233,14 @@ func (m *Mem) runInjector(op Op, name string) (after, err error) {
 		return nil, nil
 	}
 	err = f(op, name)
-	if done, ok := errors.AsType[*Done](err); ok {
+	if done, ok := errors.AsType[*LateFailure](err); ok {
 		return done.Err, nil
 	}
 	return nil, err
 }
 
 // OpenFiles returns the number of open files.
-func (m *Mem) Held() int {
+func (m *Mem) OpenFiles() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.openFiles

@@ -173,7 +173,7 @@ func TestHalfDoneWritesPartially(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.Inject(func(Op, string) error { return &HalfDone{failure} })
+	m.Inject(func(Op, string) error { return &PartialFailure{failure} })
 	if n, err := f.Write([]byte("0123")); n != 2 || !errors.Is(err, failure) {
 		t.Errorf("Write = %d, %v", n, err)
 	}
@@ -194,7 +194,7 @@ func TestFailedSyncIsNotRetriedByLaterSync(t *testing.T) {
 	for _, c := range []struct {
 		failure error
 		want    string
-	}{{errors.New("no"), "??xy?f"}, {&HalfDone{errors.New("no")}, "abxy?f"}} {
+	}{{errors.New("no"), "??xy?f"}, {&PartialFailure{errors.New("no")}, "abxy?f"}} {
 		m := NewMem()
 		f, err := m.Create("/f")
 		if err == nil {
@@ -405,7 +405,7 @@ func TestDoneFailsAfterCompletingOperation(t *testing.T) {
 		t.Fatal(err)
 	}
 	var hit Op
-	m.Inject(func(op Op, _ string) error { hit = op; return &Done{broken} })
+	m.Inject(func(op Op, _ string) error { hit = op; return &LateFailure{broken} })
 	_, created := m.Create("/d/created")
 	_, written := f.WriteAt([]byte("bytes"), 0)
 	for op, err := range map[Op]error{
@@ -428,8 +428,8 @@ func TestDoneFailsAfterCompletingOperation(t *testing.T) {
 	if got := content(t, crashed, "/d/moved"); got != "bytes" {
 		t.Errorf("the file has %q", got)
 	}
-	if m.Held() != 0 {
-		t.Errorf("%d files are open", m.Held())
+	if m.OpenFiles() != 0 {
+		t.Errorf("%d files are open", m.OpenFiles())
 	}
 }
 
@@ -437,11 +437,11 @@ func TestDoneFailsAfterCompletingOperation(t *testing.T) {
 func TestClosedFileRejectsOperations(t *testing.T) {
 	m := NewMem()
 	f, err := m.Create("/f")
-	if err != nil || m.Held() != 1 {
-		t.Fatalf("%d files are open, %v", m.Held(), err)
+	if err != nil || m.OpenFiles() != 1 {
+		t.Fatalf("%d files are open, %v", m.OpenFiles(), err)
 	}
-	if err := f.Close(); err != nil || m.Held() != 0 {
-		t.Errorf("%d files are open, %v", m.Held(), err)
+	if err := f.Close(); err != nil || m.OpenFiles() != 0 {
+		t.Errorf("%d files are open, %v", m.OpenFiles(), err)
 	}
 	_, written := f.Write([]byte("x"))
 	_, read := f.ReadAt(make([]byte, 1), 0)

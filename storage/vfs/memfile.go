@@ -8,20 +8,20 @@ import (
 
 // PartialFailure is returned by an injector to fail a write, sync or allocation with Err after half of the
 // work is done. Other operations fail without effect.
-type HalfDone struct{ Err error }
+type PartialFailure struct{ Err error }
 
-func (h *HalfDone) Error() string { return "half done: " + h.Err.Error() }
+func (h *PartialFailure) Error() string { return "half done: " + h.Err.Error() }
 
 // Unwrap returns Err.
-func (h *HalfDone) Unwrap() error { return h.Err }
+func (h *PartialFailure) Unwrap() error { return h.Err }
 
 // LateFailure is returned by an injector to fail an operation with Err after it has taken full effect.
-type Done struct{ Err error }
+type LateFailure struct{ Err error }
 
-func (d *Done) Error() string { return "done: " + d.Err.Error() }
+func (d *LateFailure) Error() string { return "done: " + d.Err.Error() }
 
 // Unwrap returns Err.
-func (d *Done) Unwrap() error { return d.Err }
+func (d *LateFailure) Unwrap() error { return d.Err }
 
 // memFile is an open file of a Mem.
 type memFile struct {
@@ -90,7 +90,7 @@ func (f *memFile) write(b []byte, off int) (int, error) {
 
 // completedPart returns the part of b that takes effect when the injector returned err.
 func completedPart[T any](b []T, err error) ([]T, error) {
-	var half *HalfDone
+	var half *PartialFailure
 	switch {
 	case errors.As(err, &half):
 		return b[:len(b)/2], half.Err

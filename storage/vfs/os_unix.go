@@ -30,18 +30,18 @@ func IsFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(er
 
 // IsResourceExhausted reports whether err means a possibly temporary lack of disk space, file descriptors or
 // memory.
-func IsShort(err error) bool {
-	return IsFull(err) || LacksDescriptor(err) || errors.Is(err, unix.ENOMEM)
+func IsResourceExhausted(err error) bool {
+	return IsFull(err) || IsOutOfDescriptors(err) || errors.Is(err, unix.ENOMEM)
 }
 
 // IsOutOfDescriptors reports whether err means that too many files are open. A write or sync never fails in
 // this way.
-func LacksDescriptor(err error) bool {
+func IsOutOfDescriptors(err error) bool {
 	return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE)
 }
 
 // IsLinkUnsupported reports whether an error from Link means that the file system has no hard links.
-func HasNoLinks(err error) bool {
+func IsLinkUnsupported(err error) bool {
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, unix.EPERM)
 }
 

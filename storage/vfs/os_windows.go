@@ -105,17 +105,17 @@ func IsFull(err error) bool {
 
 // IsResourceExhausted reports whether err means a possibly temporary lack of disk space, file descriptors or
 // memory.
-func IsShort(err error) bool {
-	return IsFull(err) || LacksDescriptor(err) ||
+func IsResourceExhausted(err error) bool {
+	return IsFull(err) || IsOutOfDescriptors(err) ||
 		errors.Is(err, windows.ERROR_NOT_ENOUGH_MEMORY) || errors.Is(err, windows.ERROR_NO_SYSTEM_RESOURCES)
 }
 
 // IsOutOfDescriptors reports whether err means that too many files are open. A write or sync never fails in
 // this way.
-func LacksDescriptor(err error) bool { return errors.Is(err, windows.ERROR_TOO_MANY_OPEN_FILES) }
+func IsOutOfDescriptors(err error) bool { return errors.Is(err, windows.ERROR_TOO_MANY_OPEN_FILES) }
 
 // IsLinkUnsupported reports whether an error from Link means that the file system has no hard links.
-func HasNoLinks(err error) bool {
+func IsLinkUnsupported(err error) bool {
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, windows.ERROR_INVALID_FUNCTION)
 }
 

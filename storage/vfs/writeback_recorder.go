@@ -2,7 +2,7 @@ package vfs
 
 // WritebackRecorder is a Mem that records how much data is flushed at once. Files must be written
 // sequentially, by one goroutine. Initialize only Mem.
-type Lagging struct {
+type WritebackRecorder struct {
 	*Mem
 	Syncs      int   // number of file syncs
 	MostSynced int64 // most bytes flushed by one sync
@@ -11,12 +11,12 @@ type Lagging struct {
 
 type recordedFile struct {
 	File
-	fs      *Lagging
+	fs      *WritebackRecorder
 	flushed int64
 }
 
 // Create implements FS.
-func (l *Lagging) Create(name string) (File, error) {
+func (l *WritebackRecorder) Create(name string) (File, error) {
 	f, err := l.Mem.Create(name)
 	return &recordedFile{File: f, fs: l}, err
 }

@@ -14,7 +14,7 @@ import (
 
 const (
 	// WaitTimeout bounds every wait in the harness.
-	Patience         = 2 * time.Minute
+	WaitTimeout      = 2 * time.Minute
 	pollInterval     = 20 * time.Millisecond
 	requestTimeout   = 20 * time.Second
 	maxResponseBytes = 64 << 20
@@ -186,7 +186,7 @@ func leaderOf(st api.Status, queue string) int {
 // result is added to the failure message.
 func Await(t testing.TB, what string, cond func() bool, describe func() string) {
 	t.Helper()
-	deadline := time.Now().Add(Patience)
+	deadline := time.Now().Add(WaitTimeout)
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for !cond() {
@@ -195,7 +195,7 @@ func Await(t testing.TB, what string, cond func() bool, describe func() string) 
 			if describe != nil {
 				last = "; last: " + describe()
 			}
-			t.Fatalf("timed out after %v waiting for: %s%s", Patience, what, last)
+			t.Fatalf("timed out after %v waiting for: %s%s", WaitTimeout, what, last)
 		}
 		<-tick.C
 	}

@@ -128,8 +128,8 @@ func (n *Node) Stop() {
 	n.terminate(syscall.SIGTERM)
 	select {
 	case <-n.exited:
-	case <-time.After(Patience):
-		n.t.Fatalf("%s has not stopped %v after SIGTERM", n.name, Patience)
+	case <-time.After(WaitTimeout):
+		n.t.Fatalf("%s has not stopped %v after SIGTERM", n.name, WaitTimeout)
 	}
 	if n.err != nil {
 		n.t.Errorf("%s stopped with %v", n.name, n.err)
@@ -138,16 +138,16 @@ func (n *Node) Stop() {
 
 // AllowExit permits the process to exit on its own. The test must then call AwaitExit instead of Stop or
 // Kill.
-func (n *Node) MayEnd() { close(n.expected) }
+func (n *Node) AllowExit() { close(n.expected) }
 
 // AwaitExit waits for the process to exit on its own and returns its exit code.
-func (n *Node) AwaitEnd() int {
+func (n *Node) AwaitExit() int {
 	n.t.Helper()
 	select {
 	case <-n.exited:
 		return n.cmd.ProcessState.ExitCode()
-	case <-time.After(Patience):
-		n.t.Fatalf("%s did not exit within %v", n.name, Patience)
+	case <-time.After(WaitTimeout):
+		n.t.Fatalf("%s did not exit within %v", n.name, WaitTimeout)
 		return 0
 	}
 }

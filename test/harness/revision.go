@@ -22,7 +22,7 @@ const (
 )
 
 // BaseRevision returns the revision to upgrade from.
-func From(t testing.TB) string {
+func BaseRevision(t testing.TB) string {
 	t.Helper()
 	if rev := os.Getenv(FromEnv); rev != "" {
 		return rev

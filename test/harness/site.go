@@ -55,7 +55,7 @@ func (s Site) Status() (api.Status, error) {
 
 // HealthProblem describes why a cluster is unhealthy. It returns "" if all nodes are ready, see each other
 // alive and know a leader for every group.
-func Ailing(nodes []Site) string {
+func HealthProblem(nodes []Site) string {
 	for i, n := range nodes {
 		if code, reason, err := n.Readiness(); err != nil || code != http.StatusOK {
 			return fmt.Sprintf("node%d is not ready: %d %s %v", i+1, code, reason, err)

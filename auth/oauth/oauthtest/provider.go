@@ -53,7 +53,7 @@ func (p *Provider) Rotate() {
 }
 
 // KeyRequests returns the number of requests for the key set.
-func (p *Provider) Asked() int {
+func (p *Provider) KeyRequests() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.keyRequests

@@ -92,9 +92,9 @@ func (b Broker) QueueType(p meta.Policy) (only string, streamsToo bool) {
 	p.ApplyTo, p.Pattern = meta.ApplyToAll, ""
 	_ = b.compile(&p) // the empty pattern is valid
 	switch {
-	case !p.Suits(meta.ApplyToQuorum):
+	case !p.AppliesToKind(meta.ApplyToQuorum):
 	case only == "":
-		return meta.ApplyToQuorum, p.Suits(meta.ApplyToStreams)
+		return meta.ApplyToQuorum, p.AppliesToKind(meta.ApplyToStreams)
 	case only == meta.ApplyToClassic:
 		only = NoType
 	}

@@ -50,7 +50,7 @@ func NewSet(b Broker, all ...meta.Policy) Set {
 }
 
 // FromView returns the policies of this cluster.
-func Of(v *meta.View) Set {
+func FromView(v *meta.View) Set {
 	var all []meta.Policy
 	for vhost := range v.VHosts() {
 		for _, p := range slices.AppendSeq(slices.Collect(v.Policies(vhost.Name)), v.OperatorPolicies(vhost.Name)) {
@@ -88,11 +88,11 @@ func (r *rule) mayMatch(b Broker, t Target) bool {
 	if r.only != "" && r.only != t.Kind && (t.Kind == meta.ApplyToClassic || t.Kind == meta.ApplyToQuorum) {
 		return false
 	}
-	return r.Matches(t.Kind, b.characters(t.Name)) || r.unsure && r.Suits(t.Kind)
+	return r.Matches(t.Kind, b.characters(t.Name)) || r.unsure && r.AppliesToKind(t.Kind)
 }
 
 // MatchingTargets returns the targets that a policy may match.
-func (b Broker) Reached(p meta.Policy, all []Target) []Target {
+func (b Broker) MatchingTargets(p meta.Policy, all []Target) []Target {
 	r := NewSet(b, p).ranked[rank{p.VHost, p.Operator}][0]
 	return slices.DeleteFunc(slices.Clone(all), func(t Target) bool { return t.VHost != p.VHost || !r.mayMatch(b, t) })
 }

@@ -35,7 +35,7 @@ type Config struct {
 	RemoteRules func(context.Context) (Rules, error)
 	LocalRules  func() Rules
 	// AllowsUserID reports whether RabbitMQ accepts a user_id from the link.
-	MayClaim func(userID string) bool
+	AllowsUserID func(userID string) bool
 
 	// Wanted returns the direction that the metadata asks for.
 	Wanted func() Direction

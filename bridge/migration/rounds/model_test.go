@@ -132,9 +132,9 @@ func (w *model) config(wanted func() Direction) Config {
 	}
 	return Config{
 		Queue: queueName, Ledger: ledgerName, Exchange: ledgerName, Remote: open(false), Local: open(true),
-		RemoteRules: func(context.Context) (Rules, error) { return w.rabbit.rules(), nil },
-		LocalRules:  func() Rules { return w.warren.rules() },
-		MayClaim:    func(id string) bool { return id == "link" }, Wanted: wanted, Begun: w.begun, Report: func(Progress) {},
+		RemoteRules:  func(context.Context) (Rules, error) { return w.rabbit.rules(), nil },
+		LocalRules:   func() Rules { return w.warren.rules() },
+		AllowsUserID: func(id string) bool { return id == "link" }, Wanted: wanted, Begun: w.begun, Report: func(Progress) {},
 		Inspect: func(context.Context) (Health, error) {
 			return Health{Uptime: time.Since(w.started), Alarm: w.alarm, Relayed: w.relayed}, nil
 		},

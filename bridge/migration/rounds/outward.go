@@ -136,7 +136,7 @@ func (s *session) send(ctx context.Context, sending []*message) (err error) {
 	for _, m := range sending {
 		content := format.WithAddress(m.content, s.Exchange, string(m.content.RoutingKey()))
 		content = format.WithHeader(content, "BCC", []any{receiptKey})
-		if id := format.UserID(content); id != nil && !s.MayClaim(string(id)) {
+		if id := format.UserID(content); id != nil && !s.AllowsUserID(string(id)) {
 			content = format.WithoutProperty(content, format.HasUserID)
 		}
 		if m.seq, err = s.ledger.Publish(ctx, client.Publishing{Content: content, Spooled: m.lease.Spooled()}); err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrNotLeader means that another node leads the group, or may do so.
-var ErrNotLead = errors.New("another node is the leader of this group")
+var ErrNotLeader = errors.New("another node is the leader of this group")
 
 // maxMemoryBytes limits the part of a capture that stays in memory. A larger one is written to disk first,
 // because a backup may outlast the messages' stay in their queues.
@@ -29,7 +29,7 @@ type Capture struct {
 	// queue and seq are the read position. chunk holds the messages there, or is nil if they are not loaded.
 	queue mq.QueueID
 	seq   mq.Seq
-	chunk *segment.Look
+	chunk *segment.UncachedRead
 }
 
 // queueState is the delivery state of a queue's messages, which is not stored with their bodies.
@@ -47,7 +47,7 @@ type deliveryHistory struct {
 // relocated has data in both groups. The caller must hold the lock that guards state and bodies; the cost is
 // proportional to the number of chunks and notes. onDamage is called later, without that lock, if a message
 // cannot be read.
-func Of(index uint64, state *queue.State, inGroup func(mq.QueueID) bool, bodies *segment.Store, onDamage func(error)) *Capture {
+func NewCapture(index uint64, state *queue.State, inGroup func(mq.QueueID) bool, bodies *segment.Store, onDamage func(error)) *Capture {
 	c := &Capture{Index: index, bodies: bodies.View(), queues: map[mq.QueueID]queueState{}, onDamage: onDamage}
 	for _, id := range state.Queues() {
 		q := state.Queue(id)
@@ -55,7 +55,7 @@ func Of(index uint64, state *queue.State, inGroup func(mq.QueueID) bool, bodies 
 			continue
 		}
 		s := queueState{highWater: q.HighWater()}
-		if q.Noted() {
+		if q.HasNotes() {
 			s.notes = map[mq.Seq]deliveryHistory{}
 			q.EachNote(func(seq mq.Seq, n queue.Note) { s.notes[seq] = deliveryHistory{n, q.Due(seq)} })
 		}
@@ -87,7 +87,7 @@ func (c *Capture) reportDamage(err error) error {
 // seek moves to seq of queue q, and releases the earlier messages, which the reader has received. The
 // position may be unchanged.
 func (c *Capture) seek(q mq.QueueID, seq mq.Seq) {
-	c.bodies.Forget(uint64(q), uint64(seq))
+	c.bodies.ReleaseBefore(uint64(q), uint64(seq))
 	if q != c.queue || seq != c.seq {
 		c.releaseChunk()
 		c.queue, c.seq = q, seq
@@ -109,7 +109,7 @@ func (c *Capture) next() (q mq.QueueID, m mq.Stored, ok bool, err error) {
 				return c.queue, c.message(at), true, nil
 			}
 		}
-		l, at, found := c.bodies.Look(uint64(c.queue), uint64(c.seq))
+		l, at, found := c.bodies.UncachedRead(uint64(c.queue), uint64(c.seq))
 		if !found {
 			return 0, m, false, nil
 		}

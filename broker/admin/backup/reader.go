@@ -45,7 +45,7 @@ type Metadata interface {
 	// Located returns a View that contains the end of every relocation that a group has acted on.
 	Located(ctx context.Context) (meta.Current, error)
 	// AwaitVisible returns once every live node has applied an index.
-	Seen(ctx context.Context, index uint64) error
+	AwaitVisible(ctx context.Context, index uint64) error
 }
 
 // Open makes the leaders of all groups capture them, at about the same time. The caller must close the
@@ -64,7 +64,7 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata) (*Reader, error) {
 	}
 	for {
 		// Leaders of older builds select the queues to capture by their own View.
-		if err := m.Seen(ctx, before.View().Index()); err != nil {
+		if err := m.AwaitVisible(ctx, before.View().Index()); err != nil {
 			return nil, err
 		}
 		r, err := captureAll(ctx, peers, before)
@@ -143,7 +143,7 @@ func (r *Reader) keepAlive(ctx context.Context) {
 func (r *Reader) sendControl(ctx context.Context, c captureRef, kind byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, keepAliveInterval)
 	defer cancel()
-	return r.peers.Ask(ctx, c.node, peer.CallBackup, fields.AppendUint([]byte{kind}, c.number))
+	return r.peers.Call(ctx, c.node, peer.CallBackup, fields.AppendUint([]byte{kind}, c.number))
 }
 
 // Close releases the captures.
@@ -219,7 +219,7 @@ func (r *Reader) backOff(ctx context.Context, err error, lastProgress time.Time)
 func (r *Reader) fetchPage(ctx context.Context, c captureRef, at position) ([]byte, error) {
 	request := fields.AppendUint([]byte{opPage}, c.number)
 	request = fields.AppendUint(fields.AppendUint(request, uint64(at.queue)), uint64(at.seq))
-	b, err := r.peers.Ask(ctx, c.node, peer.CallBackup, request)
+	b, err := r.peers.Call(ctx, c.node, peer.CallBackup, request)
 	return b, classifyError(err)
 }
 

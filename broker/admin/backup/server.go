@@ -121,8 +121,8 @@ func (s *Server) serveCapture(a peer.Request, g mq.GroupID) {
 	}
 	c, err := s.capture(g)
 	switch {
-	case errors.Is(err, ErrNotLead):
-		a.NotLead()
+	case errors.Is(err, ErrNotLeader):
+		a.NotLeader()
 		return
 	case err != nil:
 		a.Fail(err)

@@ -16,13 +16,13 @@ import (
 // signalLane signals each sent frame.
 type signalLane struct{ sent chan struct{} }
 
-func (signalLane) Self() mq.NodeID                        { return "a" }
-func (signalLane) Peers() []mq.NodeID                     { return nil }
-func (signalLane) Dead(mq.NodeID) bool                    { return false }
-func (l signalLane) Give(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
-func (signalLane) Buffers() *buffer.Pool                  { return nil }
-func (signalLane) Away(mq.NodeID) time.Duration           { return 0 }
-func (l signalLane) Send(mq.NodeID, []byte) bool          { l.sent <- struct{}{}; return true }
+func (signalLane) Self() mq.NodeID                             { return "a" }
+func (signalLane) Peers() []mq.NodeID                          { return nil }
+func (signalLane) Dead(mq.NodeID) bool                         { return false }
+func (l signalLane) SendOwned(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
+func (signalLane) Buffers() *buffer.Pool                       { return nil }
+func (signalLane) DisconnectedFor(mq.NodeID) time.Duration     { return 0 }
+func (l signalLane) Send(mq.NodeID, []byte) bool               { l.sent <- struct{}{}; return true }
 
 func TestReleaseDoesNotBlockOnPageRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -63,7 +63,7 @@ func (s *streamReader) call(ctx context.Context, op byte, position int64) ([]byt
 	request := fields.AppendUint(fields.AppendUint([]byte{op}, s.ref.number), uint64(s.id))
 	request = fields.AppendUint(request, uint64(position))
 	for start := time.Now(); ; {
-		response, err := s.peers.Ask(ctx, s.ref.node, peer.CallStreamBackup, request)
+		response, err := s.peers.Call(ctx, s.ref.node, peer.CallStreamBackup, request)
 		if err == nil {
 			return response, nil
 		}

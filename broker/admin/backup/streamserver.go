@@ -24,7 +24,7 @@ const (
 )
 
 // NewStreamCapture returns the capture of a stream group. It takes ownership of streams.
-func OfStreams(index uint64, streams *streamlog.Export) *Capture {
+func NewStreamCapture(index uint64, streams *streamlog.Export) *Capture {
 	return &Capture{Index: index, streams: streams}
 }
 

@@ -27,7 +27,7 @@ const (
 
 // Queues sends requests to the leaders of queues.
 type Queues interface {
-	Browse(ctx context.Context, q *meta.Queue, query browse.Question) (browse.Page, error)
+	Browse(ctx context.Context, q *meta.Queue, query browse.Query) (browse.Page, error)
 	Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
 }
 

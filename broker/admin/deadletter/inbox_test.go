@@ -63,7 +63,7 @@ func (l *fakeQueues) Stat(_ context.Context, q *meta.Queue) (peer.QueueStat, err
 	return peer.QueueStat{Ready: uint64(len(l.messages[q.Name]))}, nil
 }
 
-func (l *fakeQueues) Browse(ctx context.Context, q *meta.Queue, query browse.Question) (page browse.Page, err error) {
+func (l *fakeQueues) Browse(ctx context.Context, q *meta.Queue, query browse.Query) (page browse.Page, err error) {
 	if q.Name == "silent" {
 		<-ctx.Done()
 		return page, ctx.Err()

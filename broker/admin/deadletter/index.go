@@ -112,7 +112,7 @@ func (x *index) update(ctx context.Context, q *meta.Queue, isTarget bool, until 
 	isDeadLetter := func(e entry) bool { return e.dead }
 	if !isTarget && !slices.ContainsFunc(x.entries, isDeadLetter) {
 		x.setEntries(nil)
-		page, err := x.inbox.queues.Browse(ctx, q, browse.Question{Count: probeMessages, Stored: true})
+		page, err := x.inbox.queues.Browse(ctx, q, browse.Query{Count: probeMessages, Stored: true})
 		if err != nil || !slices.ContainsFunc(page.Messages, func(m browse.Message) bool { return m.DeadLetter }) {
 			return Report{Complete: err == nil, Err: err}
 		}
@@ -129,7 +129,7 @@ func (x *index) update(ctx context.Context, q *meta.Queue, isTarget bool, until 
 
 // synchronize removes the entries of messages that have left, and adds those of further messages.
 func (x *index) synchronize(ctx context.Context, q *meta.Queue, until time.Time) error {
-	page, err := x.inbox.queues.Browse(ctx, q, browse.Question{Newest: true, Count: 1, Bare: true})
+	page, err := x.inbox.queues.Browse(ctx, q, browse.Query{Newest: true, Count: 1, Bare: true})
 	if err != nil {
 		return err
 	}
@@ -167,7 +167,7 @@ func (x *index) setEntries(entries []entry) {
 func (x *index) prune(ctx context.Context, q *meta.Queue) error {
 	var kept []entry
 	for rest := x.entries; len(rest) > 0; {
-		page, err := x.inbox.queues.Browse(ctx, q, browse.Question{From: rest[0].seq, Count: uint64(min(len(rest), positionsPage)), Bare: true})
+		page, err := x.inbox.queues.Browse(ctx, q, browse.Query{From: rest[0].seq, Count: uint64(min(len(rest), positionsPage)), Bare: true})
 		if err != nil {
 			return err
 		}
@@ -202,7 +202,7 @@ func (x *index) extend(ctx context.Context, q *meta.Queue, until time.Time) erro
 		}
 	}
 	for first := true; !x.complete && len(causes) <= causesMax && x.remainingCapacity() > 0 && (first || time.Now().Before(until)); first = false {
-		page, err := x.inbox.queues.Browse(ctx, q, browse.Question{From: x.lastSeq() + 1, Count: uint64(x.remainingCapacity()), Stored: true})
+		page, err := x.inbox.queues.Browse(ctx, q, browse.Query{From: x.lastSeq() + 1, Count: uint64(x.remainingCapacity()), Stored: true})
 		if err != nil {
 			return err
 		}
@@ -295,7 +295,7 @@ func (x *index) sample(ctx context.Context, q *meta.Queue, groups []Group, until
 			if !time.Now().Before(until) {
 				continue
 			}
-			page, err := x.inbox.queues.Browse(ctx, q, browse.Question{From: s.Seq, Count: 1, BodyBytes: sampleBytes})
+			page, err := x.inbox.queues.Browse(ctx, q, browse.Query{From: s.Seq, Count: 1, BodyBytes: sampleBytes})
 			if err != nil {
 				return err
 			}

@@ -288,7 +288,7 @@ func (m *Mover) selectMessages(x *job) (next func() ([]browse.Message, error), e
 		return m.selectBySeq(x), nil
 	}
 	// Exclude later arrivals, which may be messages moved to the same queue.
-	newest, err := m.browsePage(o, browse.Question{Newest: true, Count: 1, Bare: true})
+	newest, err := m.browsePage(o, browse.Query{Newest: true, Count: 1, Bare: true})
 	if err != nil || len(newest.Messages) == 0 {
 		return func() ([]browse.Message, error) { return nil, err }, err
 	}
@@ -303,7 +303,7 @@ func (m *Mover) selectMessages(x *job) (next func() ([]browse.Message, error), e
 	}
 	return func() ([]browse.Message, error) {
 		for from != 0 && from <= last && !x.isCancelled() {
-			page, err := m.browsePage(o, browse.Question{From: from, Count: uint64(o.stepSize(m.stepMax)), Search: o.Search, Bare: o.Search == "" && !o.needsContent()})
+			page, err := m.browsePage(o, browse.Query{From: from, Count: uint64(o.stepSize(m.stepMax)), Search: o.Search, Bare: o.Search == "" && !o.needsContent()})
 			if err != nil {
 				return nil, err
 			}
@@ -334,7 +334,7 @@ func (m *Mover) selectBySeq(x *job) func() ([]browse.Message, error) {
 				messages = append(messages, browse.Message{Seq: seq})
 				continue
 			}
-			page, err := m.browsePage(o, browse.Question{From: seq, Count: 1})
+			page, err := m.browsePage(o, browse.Query{From: seq, Count: 1})
 			if err != nil {
 				return nil, fmt.Errorf("read message %d: %w", seq, err)
 			}
@@ -359,7 +359,7 @@ func (m *Mover) updateTotal(x *job) error {
 	return err
 }
 
-func (m *Mover) browsePage(o *Order, query browse.Question) (browse.Page, error) {
+func (m *Mover) browsePage(o *Order, query browse.Query) (browse.Page, error) {
 	ctx, cancel := context.WithTimeout(m.ctx, stepTimeout)
 	defer cancel()
 	query.Stored = o.checksMessages() || o.DeadLetters != nil

@@ -65,7 +65,7 @@ type Progress struct {
 // Queues sends requests to queue leaders.
 type Queues interface {
 	// Browse returns messages. It retries until ctx is done.
-	Browse(ctx context.Context, q *meta.Queue, query browse.Question) (browse.Page, error)
+	Browse(ctx context.Context, q *meta.Queue, query browse.Query) (browse.Page, error)
 	// Relocate moves, copies or deletes messages, and returns their outcomes.
 	Relocate(ctx context.Context, q *meta.Queue, remove, copied bool, to browse.Destination, seqs []mq.Seq) (Outcome, error)
 	// Stat counts the messages of a queue.

@@ -35,7 +35,7 @@ func (t *relocationAttempt) transfer() error {
 	if err := t.shard.Pause(t.queue); err != nil {
 		return err
 	}
-	defer t.shard.GoOn(t.queue)
+	defer t.shard.Unpause(t.queue)
 	t.pausedAt = time.Now()
 	if err := t.holdAll(); err != nil {
 		return err
@@ -104,7 +104,7 @@ func (t *relocationAttempt) holdAll() error {
 	var wg sync.WaitGroup
 	for i, n := range nodes {
 		wg.Go(func() {
-			if _, err := t.r.peers.Ask(ctx, n.ID, peer.CallHold, request); err != nil {
+			if _, err := t.r.peers.Call(ctx, n.ID, peer.CallHold, request); err != nil {
 				errs[i] = fmt.Errorf("node %s did not pause publishing to the queue: %w", n.Name, err)
 			}
 		})

@@ -35,9 +35,9 @@ type Shard interface {
 	// Copy returns encoded messages from seq on, and the position to continue from. An empty result marks the
 	// end.
 	Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq, err error)
-	// Pause stops a queue's deliveries, and GoOn resumes them.
+	// Pause stops a queue's deliveries, and Unpause resumes them.
 	Pause(id mq.QueueID) error
-	GoOn(id mq.QueueID)
+	Unpause(id mq.QueueID)
 	// Leave closes a paused queue in this group, and returns its state apart from the messages.
 	Leave(ctx context.Context, id mq.QueueID, attempt uint64) (state []byte, err error)
 }
@@ -54,7 +54,7 @@ type Host interface {
 }
 
 // Relocator moves queues out of the groups that its node leads.
-type Regrouper struct {
+type Relocator struct {
 	host  Host
 	peers *peer.Peers
 	slog  *slog.Logger
@@ -73,20 +73,20 @@ type relocation struct {
 }
 
 // New returns an idle Relocator.
-func New(host Host, peers *peer.Peers, log *slog.Logger) *Regrouper {
+func New(host Host, peers *peer.Peers, log *slog.Logger) *Relocator {
 	ctx, stop := context.WithCancel(context.Background())
-	return &Regrouper{host: host, peers: peers, slog: log, ctx: ctx, stop: stop, active: map[mq.QueueID]*relocation{}}
+	return &Relocator{host: host, peers: peers, slog: log, ctx: ctx, stop: stop, active: map[mq.QueueID]*relocation{}}
 }
 
 // Close aborts the relocations in progress and waits for them. Their queues stay in the source group.
-func (r *Regrouper) Close() {
+func (r *Relocator) Close() {
 	r.stop()
 	r.wg.Wait()
 }
 
 // Serve handles a peer.CallRelocate, and responds when the relocation has ended. The request may be repeated
 // meanwhile.
-func (r *Regrouper) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
+func (r *Relocator) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 	id, to := mq.QueueID(p.Uint()), mq.GroupID(p.Uint())
 	shard := r.host.Leads(g)
 	switch {
@@ -94,7 +94,7 @@ func (r *Regrouper) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 		a.Fail(peer.ErrFrame)
 		return
 	case shard == nil:
-		a.NotLead()
+		a.NotLeader()
 		return
 	}
 	r.mu.Lock()
@@ -119,7 +119,7 @@ var (
 )
 
 // run relocates a queue and responds to the waiting requests.
-func (r *Regrouper) run(id mq.QueueID, from mq.GroupID, w *relocation, s Shard) {
+func (r *Relocator) run(id mq.QueueID, from mq.GroupID, w *relocation, s Shard) {
 	q, err := r.begin(id, from, w.to)
 	if q != nil {
 		err = r.relocate(q, s)
@@ -141,7 +141,7 @@ func (r *Regrouper) run(id mq.QueueID, from mq.GroupID, w *relocation, s Shard) 
 
 // begin opens an attempt to move a queue between two groups, and returns the queue's record with that
 // attempt. It returns nil and no error if the queue is already in the target group.
-func (r *Regrouper) begin(id mq.QueueID, from, to mq.GroupID) (*meta.Queue, error) {
+func (r *Relocator) begin(id mq.QueueID, from, to mq.GroupID) (*meta.Queue, error) {
 	current, err := r.host.Current(r.ctx)
 	if err != nil {
 		return nil, err
@@ -186,7 +186,7 @@ func queueToMove(v *meta.View, id mq.QueueID, from, to mq.GroupID) (*meta.Queue,
 
 // relocate executes q's open attempt. The metadata alone determines the outcome: after any error or crash,
 // the queue is complete in exactly one group.
-func (r *Regrouper) relocate(q *meta.Queue, s Shard) error {
+func (r *Relocator) relocate(q *meta.Queue, s Shard) error {
 	t := &relocationAttempt{r: r, queue: q.ID, from: q.Group, to: q.Leaving.To, attempt: q.Leaving.Attempt, shard: s}
 	err := t.transfer()
 	switch moved := r.finish(t, err != nil); {
@@ -204,12 +204,12 @@ func (r *Regrouper) relocate(q *meta.Queue, s Shard) error {
 }
 
 // finish commits the attempt's outcome unless one is already recorded, and reports whether the queue moved.
-func (r *Regrouper) finish(t *relocationAttempt, stays bool) (moved bool) {
+func (r *Relocator) finish(t *relocationAttempt, stays bool) (moved bool) {
 	for r.ctx.Err() == nil {
 		if q := r.host.View().QueueByID(t.queue); q == nil || q.Leaving == nil || q.Leaving.Attempt != t.attempt {
 			return q != nil && q.Group == t.to
 		}
-		_, err := r.host.Propose(r.ctx, meta.QueueRegroup{ID: t.queue, Attempt: t.attempt, Stays: stays})
+		_, err := r.host.Propose(r.ctx, meta.QueueRelocate{ID: t.queue, Attempt: t.attempt, Abort: stays})
 		stays = stays || err != nil // the first proposal to commit wins
 		if err != nil {
 			t.sleep(finishRetryDelay)
@@ -220,7 +220,7 @@ func (r *Regrouper) finish(t *relocationAttempt, stays bool) (moved bool) {
 
 // EndAbandoned cancels the open attempts of groups led here that this node is not running, because an earlier
 // leader started them. It should be called about once per second.
-func (r *Regrouper) EndAbandoned(ctx context.Context) error {
+func (r *Relocator) EndAbandoned(ctx context.Context) error {
 	v := r.host.View()
 	for _, g := range v.Groups() {
 		if r.host.Leads(g.ID) == nil {
@@ -233,7 +233,7 @@ func (r *Regrouper) EndAbandoned(ctx context.Context) error {
 			if ours {
 				continue
 			}
-			if _, err := r.host.Propose(ctx, meta.QueueRegroup{ID: q.ID, Attempt: q.Leaving.Attempt, Stays: true}); err != nil {
+			if _, err := r.host.Propose(ctx, meta.QueueRelocate{ID: q.ID, Attempt: q.Leaving.Attempt, Abort: true}); err != nil {
 				return fmt.Errorf("finish moving a queue to another group: %w", err)
 			}
 		}
@@ -243,7 +243,7 @@ func (r *Regrouper) EndAbandoned(ctx context.Context) error {
 
 // relocationAttempt is the state of one attempt.
 type relocationAttempt struct {
-	r        *Regrouper
+	r        *Relocator
 	queue    mq.QueueID
 	from, to mq.GroupID
 	attempt  uint64

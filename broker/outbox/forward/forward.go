@@ -55,9 +55,9 @@ func (f *Forwarder) Forward(parcels []route.Parcel, to route.ParcelConfirmer) {
 	var touched []*outbox.Sender
 	for i := range parcels {
 		p := &parcels[i]
-		w := outbox.Waiter{Confirm: to, Tag: p.Tag, Patient: true}
+		w := outbox.Waiter{Confirm: to, Tag: p.Tag, NoDeadline: true}
 		if len(p.Targets) > 1 {
-			w = outbox.Waiter{Patient: true, Confirm: &parcelConfirms{to: to, tag: p.Tag, targets: p.Targets, remaining: len(p.Targets)}}
+			w = outbox.Waiter{NoDeadline: true, Confirm: &parcelConfirms{to: to, tag: p.Tag, targets: p.Targets, remaining: len(p.Targets)}}
 		}
 		for j := range p.Targets {
 			if len(p.Targets) > 1 {
@@ -90,7 +90,7 @@ func (f *Forwarder) enqueue(t *transfer, touched *[]*outbox.Sender) bool {
 		err = o.Forward(&m, t.waiter)
 	}
 	switch {
-	case errors.Is(err, outbox.ErrElsewhere):
+	case errors.Is(err, outbox.ErrRelocated):
 		return false
 	case err != nil: // the queues have ended with their node
 		t.waiter.Confirm.Confirm(t.waiter.Tag, mq.Gone)

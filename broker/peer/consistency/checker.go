@@ -229,7 +229,7 @@ func (c *Checker) fetchDigests(ctx context.Context, wanted map[mq.NodeID][]diges
 	var wg sync.WaitGroup
 	for id, want := range wanted {
 		wg.Go(func() {
-			r, err := c.peers.Ask(ctx, id, peer.CallDigests, appendQueries(nil, want))
+			r, err := c.peers.Call(ctx, id, peer.CallDigests, appendQueries(nil, want))
 			if err != nil {
 				c.slog.Debug("no digests to compare with", "peer", id, "err", err)
 				return

@@ -24,7 +24,7 @@ func TestDigestsAdvance(t *testing.T) {
 			if s.index <= m.Next {
 				t.Fatalf("%s: Next = %d, want below the entry's index", name, m.Next)
 			}
-			if at, known := m.Pass(s.index); at != s.at && s.known || known != s.known {
+			if at, known := m.Advance(s.index); at != s.at && s.known || known != s.known {
 				t.Errorf("%s: Advance(%d) = %d, %v", name, s.index, at, known)
 			}
 		}

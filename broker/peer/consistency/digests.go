@@ -21,7 +21,7 @@ type Digests struct {
 // Advance is called before applying an entry whose index exceeds Next. It returns the index for which the
 // current state is to be hashed. The state machine does not see every index, so that is a multiple of
 // digestInterval between the previous entry and this one.
-func (m *Digests) Pass(index uint64) (at uint64, known bool) {
+func (m *Digests) Advance(index uint64) (at uint64, known bool) {
 	at, known = (index-1)/digestInterval*digestInterval, m.Next != 0
 	m.Next = at + digestInterval
 	return at, known

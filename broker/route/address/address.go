@@ -17,10 +17,10 @@ type Reason string
 
 // Dead-letter reasons, as they appear in headers.
 const (
-	Rejected Reason = "rejected"
-	TimedOut Reason = "expired"
-	TooMany  Reason = "maxlen"
-	TooOften Reason = "delivery_limit"
+	Rejected      Reason = "rejected"
+	TimedOut      Reason = "expired"
+	MaxLength     Reason = "maxlen"
+	DeliveryLimit Reason = "delivery_limit"
 )
 
 // The other reasons.

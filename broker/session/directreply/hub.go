@@ -118,7 +118,7 @@ func (h *Hub) Exists(ctx context.Context, vhost, name string) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	r, err := h.peers.Ask(ctx, node, peer.CallRequester, a.append(nil, vhost))
+	r, err := h.peers.Call(ctx, node, peer.CallRequester, a.append(nil, vhost))
 	return err == nil && len(r) == 1 && r[0] != 0
 }
 

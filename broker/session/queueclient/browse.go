@@ -23,7 +23,7 @@ var errOldLeader = errors.New("the queue's leader runs an older version that can
 
 // Browse returns messages of a queue without affecting its consumers. It requests pages until it
 // has enough or reaches a bound. Then Next is the position to continue from, even if nothing matched.
-func (c *Client) Browse(ctx context.Context, q *meta.Queue, query browse.Question) (all browse.Page, err error) {
+func (c *Client) Browse(ctx context.Context, q *meta.Queue, query browse.Query) (all browse.Page, err error) {
 	if q.IsStream() {
 		return all, q.NotForStreams(mq.NotImplemented, "basic.get")
 	}
@@ -51,11 +51,11 @@ func (c *Client) Browse(ctx context.Context, q *meta.Queue, query browse.Questio
 }
 
 // browsePage requests one page, and fetches it if it is too large for a frame.
-func (c *Client) browsePage(ctx context.Context, q *meta.Queue, query *browse.Question) (browse.Page, error) {
+func (c *Client) browsePage(ctx context.Context, q *meta.Queue, query *browse.Query) (browse.Page, error) {
 	request := query.Append(fields.AppendUint(nil, uint64(q.ID)))
 	var page []byte
 	var body *peer.Body
-	_, err := c.AskQueue(ctx, peer.CallBrowse, q, func(mq.IncarnationID) []byte { return request }, &peer.OnReply{
+	_, err := c.CallQueueFunc(ctx, peer.CallBrowse, q, func(mq.IncarnationID) []byte { return request }, &peer.OnReply{
 		Accept: func(from mq.NodeID, r []byte) bool {
 			page, body = readPageResponse(from, r)
 			return true

@@ -44,29 +44,29 @@ func (c *Client) AwaitReturns(ctx context.Context, q *meta.Queue) error {
 	}
 	g := c.GroupOf(q)
 	if o := c.outboxes.Get(g); o != nil {
-		return c.peers.Explain(ctx, g, o.SendSettled(ctx, q.ID))
+		return c.peers.ClientError(ctx, g, o.SendSettled(ctx, q.ID))
 	}
 	return nil
 }
 
 // CallQueueFunc is peer.Peers.CallLeaderOf for a queue. The request is sent after the queue's buffered
 // returns.
-func (c *Client) AskQueue(ctx context.Context, kind byte, q *meta.Queue, request func(mq.IncarnationID) []byte, on *peer.OnReply) ([]byte, error) {
+func (c *Client) CallQueueFunc(ctx context.Context, kind byte, q *meta.Queue, request func(mq.IncarnationID) []byte, on *peer.OnReply) ([]byte, error) {
 	if err := c.AwaitReturns(ctx, q); err != nil {
 		return nil, err
 	}
-	return c.AskQueueAtOnce(ctx, kind, q, request, on)
+	return c.CallQueueUnordered(ctx, kind, q, request, on)
 }
 
 // CallQueueUnordered is CallQueueFunc for a request that may overtake the buffered returns.
-func (c *Client) AskQueueAtOnce(ctx context.Context, kind byte, q *meta.Queue, request func(mq.IncarnationID) []byte, on *peer.OnReply) ([]byte, error) {
-	return c.peers.AskLeaderOf(ctx, kind, func() mq.GroupID { return c.GroupOf(q) }, request, on)
+func (c *Client) CallQueueUnordered(ctx context.Context, kind byte, q *meta.Queue, request func(mq.IncarnationID) []byte, on *peer.OnReply) ([]byte, error) {
+	return c.peers.CallLeaderOf(ctx, kind, func() mq.GroupID { return c.GroupOf(q) }, request, on)
 }
 
 // CallQueue is CallQueueFunc for a request that consists of the queue's ID followed by more.
 func (c *Client) CallQueue(ctx context.Context, kind byte, q *meta.Queue, more []byte) ([]byte, error) {
 	request := append(fields.AppendUint(nil, uint64(q.ID)), more...)
-	return c.AskQueue(ctx, kind, q, func(mq.IncarnationID) []byte { return request }, nil)
+	return c.CallQueueFunc(ctx, kind, q, func(mq.IncarnationID) []byte { return request }, nil)
 }
 
 // callAfterResults is CallQueue for a request that must see this node's publishes and settlements.
@@ -129,17 +129,17 @@ func (c *Client) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty bool
 	}
 	p, err := c.callAfterResults(ctx, peer.CallRemove, q, fields.AppendBool(fields.AppendBool(nil, unused), empty))
 	if err != nil {
-		return 0, UnlessDeleted(err) // by another client, or by a duplicate of this request
+		return 0, IgnoreNotFound(err) // by another client, or by a duplicate of this request
 	}
 	ready, index := p.Uint(), p.Uint()
 	if p.Err() != nil {
 		return 0, p.Err()
 	}
-	return ready, c.peers.Explain(ctx, mq.MetadataGroup, c.meta.Await(ctx, index))
+	return ready, c.peers.ClientError(ctx, mq.MetadataGroup, c.meta.Await(ctx, index))
 }
 
 // IgnoreNotFound returns err, or nil if err means that the queue does not exist.
-func UnlessDeleted(err error) error {
+func IgnoreNotFound(err error) error {
 	if e, ok := errors.AsType[*mq.Error](err); ok && e.Code == mq.NotFound {
 		return nil
 	}

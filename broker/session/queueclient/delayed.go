@@ -60,7 +60,7 @@ func (c *Client) callDelayed(ctx context.Context, kind byte, vhost, exchange str
 		return nil, meta.NoExchange(vhost, exchange)
 	}
 	q := v.InternalQueueOf(vhost, exchange)
-	if q == nil || q.Role != meta.KeepsDelayed {
+	if q == nil || q.Role != meta.RoleDelayed {
 		return nil, mq.Errorf(mq.PreconditionFailed, "exchange '%s' in vhost '%s' does not store such messages", exchange, vhost)
 	}
 	return c.CallQueue(ctx, kind, q, more)

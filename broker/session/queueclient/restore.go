@@ -39,7 +39,7 @@ func (c *Client) Restore(ctx context.Context, q *meta.Queue, from uint64, all []
 	}
 	entered, err = c.enqueueAll(ctx, q, len(all), func(i int) outbox.Message {
 		m := restoredMessage(from, &all[i])
-		if c.meta.View().Level() < meta.LevelBlindKeys { // a leader of an older build would deliver them
+		if c.meta.View().Level() < meta.LevelBCC { // a leader of an older build would deliver them
 			m.Content = format.HideBlindKeys(m.Content)
 		}
 		m.NowMs = c.nowMs()
@@ -67,7 +67,7 @@ func (c *Client) enqueueAll(ctx context.Context, q *meta.Queue, n int, message f
 	for i := range n {
 		m := message(i)
 		m.Queues = targets[0].Queues
-		if err := o.Enqueue(ctx, &m, outbox.Waiter{Confirm: result, Patient: true}); errors.Is(err, outbox.ErrElsewhere) {
+		if err := o.Enqueue(ctx, &m, outbox.Waiter{Confirm: result, NoDeadline: true}); errors.Is(err, outbox.ErrRelocated) {
 			return 0, errMoved
 		} else if err != nil {
 			return 0, err
@@ -117,7 +117,7 @@ func restoredMessage(from uint64, x *mq.Stored) outbox.Message {
 	}
 	binary.BigEndian.PutUint64(m.Windows[0].Key[:], uint64(x.Seq))
 	if x.Delivered {
-		m.Past = &queue.Past{Delivered: true, Failed: x.Failed, Acquired: x.Acquired, DueMs: x.DueMs}
+		m.Past = &queue.DeliveryHistory{Delivered: true, Failed: x.Failed, Acquired: x.Acquired, DueMs: x.DueMs}
 	}
 	return m
 }

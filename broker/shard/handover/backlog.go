@@ -25,20 +25,20 @@ const (
 
 // backlog is the bundled part of a retry queue.
 type backlog struct {
-	bundles  []*Letter             // oldest first
-	open     map[bundleKey]*Letter // bundles that accept more transfers
-	bundled  int                   // number of transfers in bundles
+	bundles  []*Transfer             // oldest first
+	open     map[bundleKey]*Transfer // bundles that accept more transfers
+	bundled  int                     // number of transfers in bundles
 	released int
 }
 
 // mustBacklog reports whether a transfer for l's destination must wait in l's backlog.
-func (c *Courier) mustBacklog(x *Letter, l *retryQueue) bool {
+func (c *Sender) mustBacklog(x *Transfer, l *retryQueue) bool {
 	return l != nil && x.canBundle() && (l.bundled > 0 || c.parked >= c.limits.transfers)
 }
 
 // backlogFor returns the retry queue in whose backlog x must wait, or nil. Droppable transfers are limited by
 // RefusedMax instead.
-func (c *Courier) backlogFor(x *Letter, targets []route.Target) *retryQueue {
+func (c *Sender) backlogFor(x *Transfer, targets []route.Target) *retryQueue {
 	if len(c.refusing) == 0 || x.droppable() {
 		return nil
 	}
@@ -60,13 +60,13 @@ func (l *retryQueue) coversAll(targets []route.Target) bool {
 }
 
 // addToBacklog moves a transfer that is not in flight into a bundle of l.
-func (c *Courier) addToBacklog(x *Letter, l *retryQueue) {
+func (c *Sender) addToBacklog(x *Transfer, l *retryQueue) {
 	c.block(x)
 	key := x.bundleKey()
 	b := l.open[key]
 	if b == nil || len(b.seqs) >= backlogBundleMax {
 		if l.open == nil {
-			l.open = map[bundleKey]*Letter{}
+			l.open = map[bundleKey]*Transfer{}
 		}
 		b = c.newBundle(x)
 		l.open[key], l.bundles = b, append(l.bundles, b)
@@ -77,7 +77,7 @@ func (c *Courier) addToBacklog(x *Letter, l *retryQueue) {
 }
 
 // releaseBacklog makes the first n transfers of a backlog pending again.
-func (c *Courier) releaseBacklog(l *retryQueue, n int) {
+func (c *Sender) releaseBacklog(l *retryQueue, n int) {
 	for n > 0 && l.bundled > 0 && l.released < releasedMax {
 		b := l.bundles[0]
 		if key := b.bundleKey(); l.open[key] == b {
@@ -98,7 +98,7 @@ func (c *Courier) releaseBacklog(l *retryQueue, n int) {
 }
 
 // releaseWholeBacklog makes all bundles of a backlog pending again.
-func (c *Courier) releaseWholeBacklog(l *retryQueue) {
+func (c *Sender) releaseWholeBacklog(l *retryQueue) {
 	for _, b := range l.bundles {
 		c.resume(b)
 	}
@@ -106,7 +106,7 @@ func (c *Courier) releaseWholeBacklog(l *retryQueue) {
 }
 
 // leavePending removes x from the count of transfers released from its backlog.
-func (x *Letter) leavePending() {
+func (x *Transfer) leavePending() {
 	if x.fromBacklog != nil {
 		x.fromBacklog.released--
 		x.fromBacklog = nil

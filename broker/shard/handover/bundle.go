@@ -22,23 +22,23 @@ type bundleKey struct {
 	blocked, shown bool
 }
 
-func (x *Letter) bundleKey() bundleKey {
+func (x *Transfer) bundleKey() bundleKey {
 	return bundleKey{x.Source, *x.Address, x.blocked, x.Shown}
 }
 
-func (x *Letter) isBundle() bool { return x.seqs != nil }
+func (x *Transfer) isBundle() bool { return x.seqs != nil }
 
 // canBundle reports whether no destination can have the message yet and no request waits for it.
-func (x *Letter) canBundle() bool { return x.Recorded && x.Ticket == 0 && x.To == nil }
+func (x *Transfer) canBundle() bool { return x.Recorded && x.Ticket == 0 && x.To == nil }
 
 // accepts reports whether b is a bundle that x may join.
-func (b *Letter) accepts(x *Letter) bool {
+func (b *Transfer) accepts(x *Transfer) bool {
 	return b != nil && b.isBundle() && x.canBundle() && b.bundleKey() == x.bundleKey()
 }
 
 // newBundle returns an empty bundle for transfers like x.
-func (c *Courier) newBundle(x *Letter) *Letter {
-	b := &Letter{
+func (c *Sender) newBundle(x *Transfer) *Transfer {
+	b := &Transfer{
 		Handover: route.Handover{Address: x.Address, Group: x.Group, Source: x.Source, Seq: x.Seq, Shown: x.Shown},
 		Recorded: true, begun: true, order: x.order, blocked: x.blocked, seqs: []mq.Seq{},
 	}
@@ -47,7 +47,7 @@ func (c *Courier) newBundle(x *Letter) *Letter {
 }
 
 // addToBundle appends x to b. x must not be registered with its source.
-func (c *Courier) addToBundle(b, x *Letter) {
+func (c *Sender) addToBundle(b, x *Transfer) {
 	s := c.sources[x.Source]
 	b.seqs, b.Seq = append(b.seqs, x.Seq), x.Seq
 	if b.blocked {
@@ -62,7 +62,7 @@ func (c *Courier) addToBundle(b, x *Letter) {
 }
 
 // unbundle removes the first entry of a bundle and returns its transfer, or nil if the message was removed.
-func (c *Courier) unbundle(b *Letter) (x *Letter) {
+func (c *Sender) unbundle(b *Transfer) (x *Transfer) {
 	s, seq := c.sources[b.Source], b.seqs[0]
 	if b.blocked {
 		s.blocked--
@@ -70,7 +70,7 @@ func (c *Courier) unbundle(b *Letter) (x *Letter) {
 	_, unbegun := s.unbegun[seq]
 	s.noteBegun(seq)
 	if c.isLive(b.Source, seq) {
-		x = &Letter{Handover: b.Handover, Recorded: true, begun: !unbegun, order: b.order, blocked: b.blocked}
+		x = &Transfer{Handover: b.Handover, Recorded: true, begun: !unbegun, order: b.order, blocked: b.blocked}
 		x.Seq = seq
 		c.register(x)
 	}
@@ -83,15 +83,15 @@ func (c *Courier) unbundle(b *Letter) (x *Letter) {
 	return x
 }
 
-func (c *Courier) isLive(id mq.QueueID, seq mq.Seq) bool {
+func (c *Sender) isLive(id mq.QueueID, seq mq.Seq) bool {
 	q := c.state.Queue(id)
 	return q != nil && q.Live(seq)
 }
 
 // unbundleFirst expands the start of the bundle at the head of a list into transfers.
-func (c *Courier) unbundleFirst(pq *pendingQueue) {
+func (c *Sender) unbundleFirst(pq *pendingQueue) {
 	b := pq.transfers[0]
-	var first []*Letter
+	var first []*Transfer
 	for len(b.seqs) > 0 && len(first) < unbundleMax {
 		if x := c.unbundle(b); x != nil {
 			x.near = len(b.seqs) > 0 && isNear(x.Seq, b.seqs[0]) || len(first) > 0 && isNear(x.Seq, first[len(first)-1].Seq)
@@ -107,7 +107,7 @@ func (c *Courier) unbundleFirst(pq *pendingQueue) {
 }
 
 // mergeBundles merges adjacent bundles of a list, starting at index from.
-func (c *Courier) mergeBundles(pq *pendingQueue, from int) {
+func (c *Sender) mergeBundles(pq *pendingQueue, from int) {
 	kept := pq.transfers[:max(from, 1)]
 	for _, x := range pq.transfers[len(kept):] {
 		if last := kept[len(kept)-1]; x.isBundle() && last.accepts(x) {

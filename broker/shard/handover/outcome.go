@@ -28,17 +28,17 @@ type result struct {
 }
 
 // Confirm implements route.ParcelConfirmer.
-func (c *Courier) Confirm(tag uint64, o mq.Outcome) { c.Owed(tag, o, nil) }
+func (c *Sender) Confirm(tag uint64, o mq.Outcome) { c.Owed(tag, o, nil) }
 
 // Owed implements route.ParcelConfirmer.
-func (c *Courier) Owed(tag uint64, o mq.Outcome, remaining []mq.QueueID) {
+func (c *Sender) Owed(tag uint64, o mq.Outcome, remaining []mq.QueueID) {
 	c.mu.Lock()
 	c.results = append(c.results, result{tag, o, remaining})
 	c.mu.Unlock()
 	c.signal()
 }
 
-func (c *Courier) processResults() {
+func (c *Sender) processResults() {
 	c.mu.Lock()
 	results := c.results
 	c.results = nil
@@ -58,7 +58,7 @@ func (c *Courier) processResults() {
 	}
 }
 
-func (c *Courier) handleResult(x *Letter, a result) {
+func (c *Sender) handleResult(x *Transfer, a result) {
 	if len(a.remaining) > 0 {
 		x.partial = true
 		c.setRemaining(x, a.remaining)
@@ -76,7 +76,7 @@ func (c *Courier) handleResult(x *Letter, a result) {
 }
 
 // handleRefusal handles a transfer that a full queue has refused.
-func (c *Courier) handleRefusal(x *Letter) {
+func (c *Sender) handleRefusal(x *Transfer) {
 	x.refusals++
 	x.unconfirmed = slices.DeleteFunc(slices.Clone(x.unconfirmed), func(id mq.QueueID) bool { return slices.Contains(x.Owed, id) })
 	c.markUnsureIfDeadLettered(x)
@@ -103,18 +103,18 @@ func (c *Courier) handleRefusal(x *Letter) {
 // markUnsureIfDeadLettered marks a move as unsure if a destination has reject-publish-dlx: a refusal may have
 // dead-lettered the message, which only the next attempt reveals. A policy can change during an attempt, so
 // this is called both at its start and at its refusal.
-func (c *Courier) markUnsureIfDeadLettered(x *Letter) {
+func (c *Sender) markUnsureIfDeadLettered(x *Transfer) {
 	x.unsure = x.unsure || x.Why == address.Moved && slices.ContainsFunc(x.Owed, c.deadLettersRefused)
 }
 
 // deadLettersRefused reports whether a queue dead-letters the messages that it refuses.
-func (c *Courier) deadLettersRefused(id mq.QueueID) bool {
+func (c *Sender) deadLettersRefused(id mq.QueueID) bool {
 	q := c.node.View().QueueByID(id)
-	return q != nil && arguments.RulesOf(q).Bury
+	return q != nil && arguments.RulesOf(q).DeadLetterRefused
 }
 
 // handleUnroutable handles a transfer that has no destination in the metadata at index.
-func (c *Courier) handleUnroutable(x *Letter, wait bool, index uint64) {
+func (c *Sender) handleUnroutable(x *Transfer, wait bool, index uint64) {
 	c.clearInFlight(x)
 	switch {
 	case x.partial:
@@ -122,11 +122,11 @@ func (c *Courier) handleUnroutable(x *Letter, wait bool, index uint64) {
 	case wait:
 		c.parkUnroutable(x, index)
 	default:
-		c.end(x, Nowhere)
+		c.end(x, Unroutable)
 	}
 }
 
-func (c *Courier) end(x *Letter, how Outcome) {
+func (c *Sender) end(x *Transfer, how Outcome) {
 	if x.Why != address.Copied {
 		x.ended = true
 		c.ended++

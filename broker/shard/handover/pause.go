@@ -18,7 +18,7 @@ type pause struct {
 }
 
 // pauseFor returns the pause that a routed job needs, or nil.
-func (c *Courier) pauseFor(j *job) *pause {
+func (c *Sender) pauseFor(j *job) *pause {
 	queues := 0
 	for _, to := range j.parcel.Targets {
 		if to.Group == c.group {
@@ -32,7 +32,7 @@ func (c *Courier) pauseFor(j *job) *pause {
 	return new(p)
 }
 
-func (c *Courier) mustWait(p *pause) bool {
+func (c *Sender) mustWait(p *pause) bool {
 	if silent, stalledBytes := c.transit.stallStatus(p.targets); silent && stalledBytes >= c.stalledBytesMax() {
 		return true
 	}
@@ -47,14 +47,14 @@ func (c *Courier) mustWait(p *pause) bool {
 }
 
 // hasMessages reports whether a queue of this group has messages other than blocked transfers.
-func (c *Courier) hasMessages(id mq.QueueID) bool {
+func (c *Sender) hasMessages(id mq.QueueID) bool {
 	q := c.state.Queue(id)
 	return q != nil && q.Count() > uint64(c.Blocked(id))
 }
 
 // putBack returns unsent in-flight transfers of one queue to the front of its list. It pauses the list unless
 // p is nil.
-func (c *Courier) putBack(transfers []*Letter, p *pause) {
+func (c *Sender) putBack(transfers []*Transfer, p *pause) {
 	for _, x := range transfers {
 		c.clearInFlight(x)
 		x.awaited = false
@@ -75,7 +75,7 @@ func (c *Courier) putBack(transfers []*Letter, p *pause) {
 }
 
 // blockPaused marks the new transfers of a paused list as blocked, so that they do not throttle their queue.
-func (c *Courier) blockPaused(pq *pendingQueue) {
+func (c *Sender) blockPaused(pq *pendingQueue) {
 	for _, x := range pq.transfers[pq.pause.blocked:] {
 		c.block(x)
 	}
@@ -84,7 +84,7 @@ func (c *Courier) blockPaused(pq *pendingQueue) {
 }
 
 // resumePaused ends the pauses that are no longer needed, or whose targets were deleted or relocated.
-func (c *Courier) resumePaused() {
+func (c *Sender) resumePaused() {
 	v := c.node.View()
 	outdated := func(to route.Target) bool {
 		return slices.ContainsFunc(to.Queues, func(id mq.QueueID) bool {

@@ -30,14 +30,14 @@ type pending struct {
 	turns   []*pendingQueue              // lists to serve, in order
 	starved []*pendingQueue              // lists that wait for the account
 	bytes   int                          // approximate size of the individual reads
-	last    *Letter                      // most recently added
+	last    *Transfer                    // most recently added
 }
 
 // pendingQueue is the pending list of one queue. Lists are served round-robin, except while their first
 // message is being read.
 type pendingQueue struct {
 	id          mq.QueueID
-	transfers   []*Letter
+	transfers   []*Transfer
 	scheduled   bool   // in pending.turns or pending.starved
 	neededBytes int    // size of the reservation that failed
 	pause       *pause // nil unless it is paused
@@ -53,7 +53,7 @@ type messageRead struct {
 }
 
 // add appends a transfer to its queue's list.
-func (ls *pending) add(x *Letter) {
+func (ls *pending) add(x *Transfer) {
 	before := cmp.Or(ls.lastOf(x.Source), ls.last)
 	pq := ls.ensure(x.Source)
 	x.near = before != nil && before != x && before.Source == x.Source && isNear(x.Seq, before.Seq)
@@ -75,7 +75,7 @@ func (ls *pending) ensure(id mq.QueueID) *pendingQueue {
 }
 
 // lastOf returns the last entry of a queue's list, or nil.
-func (ls *pending) lastOf(id mq.QueueID) *Letter {
+func (ls *pending) lastOf(id mq.QueueID) *Transfer {
 	if pq := ls.lists[id]; pq != nil {
 		return pq.transfers[len(pq.transfers)-1]
 	}
@@ -83,7 +83,7 @@ func (ls *pending) lastOf(id mq.QueueID) *Letter {
 }
 
 // prepend inserts transfers at the front of a list, which pop may have emptied.
-func (ls *pending) prepend(pq *pendingQueue, transfers []*Letter) {
+func (ls *pending) prepend(pq *pendingQueue, transfers []*Transfer) {
 	pq.transfers, ls.lists[pq.id] = slices.Concat(transfers, pq.transfers), pq
 }
 
@@ -131,7 +131,7 @@ func (ls *pending) pop(pq *pendingQueue) {
 }
 
 // Loaded is called when messages of a queue have been read from disk.
-func (c *Courier) Loaded(id mq.QueueID) {
+func (c *Sender) Loaded(id mq.QueueID) {
 	if c.pending.lists[id] != nil {
 		c.pending.schedule(id)
 		c.wake()
@@ -139,7 +139,7 @@ func (c *Courier) Loaded(id mq.QueueID) {
 }
 
 // takeBatch puts the next transfers in flight.
-func (c *Courier) takeBatch() (batch []job) {
+func (c *Sender) takeBatch() (batch []job) {
 	blocked := false
 	for len(batch) < batchMax && c.hasCapacity() {
 		pq := c.pending.next()
@@ -160,7 +160,7 @@ func (c *Courier) takeBatch() (batch []job) {
 }
 
 // takeFrom adds transfers of one list to batch until the list's turn ends.
-func (c *Courier) takeFrom(pq *pendingQueue, batch []job) []job {
+func (c *Sender) takeFrom(pq *pendingQueue, batch []job) []job {
 	for n := 0; len(pq.transfers) > 0; n++ {
 		if n == turnMax || len(batch) == batchMax || !c.hasCapacity() {
 			c.pending.schedule(pq.id)
@@ -198,7 +198,7 @@ func (c *Courier) takeFrom(pq *pendingQueue, batch []job) []job {
 }
 
 // dropRead forgets the read of a message, if there is one, and releases its bytes.
-func (c *Courier) dropRead(pq *pendingQueue, seq mq.Seq) {
+func (c *Sender) dropRead(pq *pendingQueue, seq mq.Seq) {
 	if r := pq.reads[seq]; r != nil {
 		c.pending.bytes -= r.bytes
 		c.reserved.adjust(-r.bytes)
@@ -206,7 +206,7 @@ func (c *Courier) dropRead(pq *pendingQueue, seq mq.Seq) {
 	}
 }
 
-func (c *Courier) dropReads(pq *pendingQueue) {
+func (c *Sender) dropReads(pq *pendingQueue) {
 	for seq := range pq.reads {
 		c.dropRead(pq, seq)
 	}
@@ -218,7 +218,7 @@ func (c *Courier) dropReads(pq *pendingQueue) {
 //
 // messageOf reserves memory for the message that it returns. If the account is full, it sets wait and
 // pq.neededBytes.
-func (c *Courier) messageOf(pq *pendingQueue, x *Letter) (r segment.Record, ok, wait bool) {
+func (c *Sender) messageOf(pq *pendingQueue, x *Transfer) (r segment.Record, ok, wait bool) {
 	id, seq := uint64(x.Source), uint64(x.Seq)
 	read := pq.reads[x.Seq]
 	if read != nil && read.loaded {
@@ -238,13 +238,13 @@ func (c *Courier) messageOf(pq *pendingQueue, x *Letter) (r segment.Record, ok, 
 	case ok:
 		return r, true, false
 	}
-	if _, away := c.bodies.Away(id, seq); !away {
+	if _, away := c.bodies.PagedOutSize(id, seq); !away {
 		c.dropRead(pq, x.Seq)
 		return r, false, false
 	}
 	if x.near && !x.awaited && pq.reads[x.Seq] == nil {
 		x.awaited = true
-		c.bodies.Here(id, seq) // Loaded schedules the list
+		c.bodies.ResidentOrPrefetch(id, seq) // Loaded schedules the list
 	} else {
 		c.readAhead(pq)
 	}
@@ -253,12 +253,12 @@ func (c *Courier) messageOf(pq *pendingQueue, x *Letter) (r segment.Record, ok, 
 
 // readAhead starts individual reads for the first transfers of a list that have no near neighbours or whose
 // chunk was evicted. The first message is always requested unless the account is full.
-func (c *Courier) readAhead(pq *pendingQueue) {
+func (c *Sender) readAhead(pq *pendingQueue) {
 	for i, x := range pq.transfers[:min(len(pq.transfers), readAheadMessages)] {
 		if i > 0 && (x.isBundle() || x.near && !pq.transfers[0].awaited || c.pending.bytes >= readAheadBytes) {
 			return
 		}
-		bytes, away := c.bodies.Away(uint64(x.Source), uint64(x.Seq))
+		bytes, away := c.bodies.PagedOutSize(uint64(x.Source), uint64(x.Seq))
 		if !away || pq.reads[x.Seq] != nil {
 			continue
 		}

@@ -31,7 +31,7 @@ type retryQueue struct {
 }
 
 // parkForRetry parks a transfer with others that have the same remaining queues.
-func (c *Courier) parkForRetry(x *Letter) {
+func (c *Sender) parkForRetry(x *Transfer) {
 	l := c.ensureRetryQueue(fmt.Sprint(x.Owed))
 	l.targets = x.Owed
 	for _, id := range l.targets {
@@ -42,7 +42,7 @@ func (c *Courier) parkForRetry(x *Letter) {
 }
 
 // parkUnroutable parks a transfer until the metadata are newer than index.
-func (c *Courier) parkUnroutable(x *Letter, index uint64) {
+func (c *Sender) parkUnroutable(x *Transfer, index uint64) {
 	l := c.ensureRetryQueue(fmt.Sprint(x.Source))
 	if l.size() == 0 || index < l.index {
 		l.index = index
@@ -56,7 +56,7 @@ func (c *Courier) parkUnroutable(x *Letter, index uint64) {
 }
 
 // ensureRetryQueue returns the retry queue for key, with its timer running.
-func (c *Courier) ensureRetryQueue(key string) *retryQueue {
+func (c *Sender) ensureRetryQueue(key string) *retryQueue {
 	l := c.retryQueues[key]
 	if l == nil {
 		l = &retryQueue{key: key, wait: retryMin}
@@ -69,33 +69,33 @@ func (c *Courier) ensureRetryQueue(key string) *retryQueue {
 func (l *retryQueue) size() int { return len(l.transfers) + l.bundled }
 
 // setRetryQueue records that x is about to wait in l.
-func (c *Courier) setRetryQueue(x *Letter, l *retryQueue) {
+func (c *Sender) setRetryQueue(x *Transfer, l *retryQueue) {
 	if x.retryQueue != nil && x.retryQueue != l {
 		c.release(x.retryQueue, 2) // its previous destination has accepted it
 	}
 	x.retryQueue = l
 }
 
-func (c *Courier) park(x *Letter, l *retryQueue) {
+func (c *Sender) park(x *Transfer, l *retryQueue) {
 	heap.Push(&l.transfers, x)
 	c.countParked(x, 1)
 	c.block(x)
 }
 
-func (c *Courier) countParked(x *Letter, sign int) {
+func (c *Sender) countParked(x *Transfer, sign int) {
 	if !x.droppable() {
 		c.parked += sign
 	}
 }
 
-func (c *Courier) block(x *Letter) {
+func (c *Sender) block(x *Transfer) {
 	if !x.blocked && !x.gone {
 		c.update(x, func() { x.blocked = true })
 		c.shard.Blocked(x)
 	}
 }
 
-func (c *Courier) scheduleProbe(l *retryQueue) {
+func (c *Sender) scheduleProbe(l *retryQueue) {
 	wait := l.wait
 	if l.index != 0 {
 		wait += time.Duration(l.size()) * time.Second / rerouteRate
@@ -104,7 +104,7 @@ func (c *Courier) scheduleProbe(l *retryQueue) {
 }
 
 // probe resends some transfers of a retry queue, or deletes the queue if it is empty.
-func (c *Courier) probe(l *retryQueue) {
+func (c *Sender) probe(l *retryQueue) {
 	l.wait = min(2*l.wait, retryMax)
 	switch {
 	case l.size() == 0:
@@ -119,7 +119,7 @@ func (c *Courier) probe(l *retryQueue) {
 		// Also try a second transfer, in case the first is too large for a byte limit.
 		c.unpark(l, 1)
 		if len(l.transfers) > 0 && l.wait == retryMax {
-			x := heap.Remove(&l.transfers, rand.IntN(len(l.transfers))).(*Letter)
+			x := heap.Remove(&l.transfers, rand.IntN(len(l.transfers))).(*Transfer)
 			c.countParked(x, -1)
 			c.resume(x)
 		}
@@ -131,16 +131,16 @@ func (c *Courier) probe(l *retryQueue) {
 }
 
 // release resends n more transfers after their destination has made progress.
-func (c *Courier) release(l *retryQueue, n int) {
+func (c *Sender) release(l *retryQueue, n int) {
 	if l.index == 0 {
 		l.wait = retryMin
 		c.unpark(l, n)
 	}
 }
 
-func (c *Courier) unpark(l *retryQueue, n int) {
+func (c *Sender) unpark(l *retryQueue, n int) {
 	for n > 0 && len(l.transfers) > 0 {
-		x := heap.Pop(&l.transfers).(*Letter)
+		x := heap.Pop(&l.transfers).(*Transfer)
 		c.countParked(x, -1)
 		if !x.gone {
 			c.resume(x)
@@ -151,18 +151,18 @@ func (c *Courier) unpark(l *retryQueue, n int) {
 }
 
 // resume makes a transfer pending again.
-func (c *Courier) resume(x *Letter) {
+func (c *Sender) resume(x *Transfer) {
 	c.pending.add(x)
 	c.wake()
 }
 
 // oldestFirst is a heap of transfers in start order.
-type oldestFirst []*Letter
+type oldestFirst []*Transfer
 
 func (h oldestFirst) Len() int           { return len(h) }
 func (h oldestFirst) Less(i, j int) bool { return h[i].order < h[j].order }
 func (h oldestFirst) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *oldestFirst) Push(x any)        { *h = append(*h, x.(*Letter)) }
+func (h *oldestFirst) Push(x any)        { *h = append(*h, x.(*Transfer)) }
 
 func (h *oldestFirst) Pop() any {
 	last := len(*h) - 1

@@ -80,9 +80,9 @@ type Shard interface {
 	// Lease reports whether it is certain that no other node leads.
 	Lease() bool
 	// Ended is called with the outcome of a transfer. The Shard removes the message or abandons the handover.
-	Ended(x *Letter, how Outcome)
+	Ended(x *Transfer, how Outcome)
 	// Blocked is called when a transfer has to wait, possibly for long, for its destination.
-	Blocked(x *Letter)
+	Blocked(x *Transfer)
 	// Drained is called when a queue has no handovers left.
 	Drained(id mq.QueueID)
 	// Flush is called after a series of Ended and Blocked calls.
@@ -103,7 +103,7 @@ type Options struct {
 }
 
 // Sender performs the handovers of one group for its leader.
-type Courier struct {
+type Sender struct {
 	group   mq.GroupID
 	term    uint64
 	state   *queue.State
@@ -126,12 +126,12 @@ type Courier struct {
 	retryQueues map[string]*retryQueue
 	refusing    map[mq.QueueID]*retryQueue // by a destination that its transfers wait for
 	parked      int                        // transfers in retry queues that must not be dropped, excluding bundles
-	ready       []*Letter                  // routed, and not sent yet
+	ready       []*Transfer                // routed, and not sent yet
 	ended       int                        // transfers whose outcome is not committed
 	lossy       int                        // transfers that count towards RefusedOfGroupMax
 
-	inFlight map[uint64]*Letter // by tag
-	bytes    int                // total size of inFlight
+	inFlight map[uint64]*Transfer // by tag
+	bytes    int                  // total size of inFlight
 	lastTag  uint64
 	oldest   uint64 // no transfer in flight has a lower tag
 	stalls   stalls
@@ -142,14 +142,14 @@ type Courier struct {
 }
 
 // New returns an idle Sender.
-func New(o Options) *Courier {
+func New(o Options) *Sender {
 	if o.Transit == nil {
 		o.Transit = &Transit{}
 	}
-	return &Courier{
+	return &Sender{
 		group: o.Group, term: o.Term, state: o.State, bodies: o.Bodies, node: o.Node, shard: o.Shard, slog: o.Log, limits: newLimits(o.Limits),
 		kick: make(chan struct{}, 1), sources: map[mq.QueueID]*source{}, pending: pending{lists: map[mq.QueueID]*pendingQueue{}},
-		tickets: newTicketIndex(), retryQueues: map[string]*retryQueue{}, inFlight: map[uint64]*Letter{},
+		tickets: newTicketIndex(), retryQueues: map[string]*retryQueue{}, inFlight: map[uint64]*Transfer{},
 		stalls: stalls{transfers: map[uint64]stalled{}}, refusing: map[mq.QueueID]*retryQueue{},
 		transit: o.Transit, reserved: reservation{account: o.Transit.Account},
 	}
@@ -157,7 +157,7 @@ func New(o Options) *Courier {
 
 // Stop is called when the leader's term ends. Afterwards the Sender calls no Shard method except Lock and
 // Unlock.
-func (c *Courier) Stop() {
+func (c *Sender) Stop() {
 	c.stopped = true
 	if c.stop != nil {
 		c.stop()
@@ -170,10 +170,10 @@ func (c *Courier) Stop() {
 
 // Backlog returns the number of queues with pending transfers, and of ended transfers whose outcome is not
 // committed.
-func (c *Courier) Backlog() (queues, ended int) { return len(c.pending.lists), c.ended }
+func (c *Sender) Backlog() (queues, ended int) { return len(c.pending.lists), c.ended }
 
 // wake starts or signals the Sender's goroutine. The caller holds the Shard's lock.
-func (c *Courier) wake() {
+func (c *Sender) wake() {
 	if c.stop == nil && !c.stopped {
 		ctx, stop := context.WithCancel(context.Background())
 		c.stop = stop
@@ -182,7 +182,7 @@ func (c *Courier) wake() {
 	c.signal()
 }
 
-func (c *Courier) signal() {
+func (c *Sender) signal() {
 	select {
 	case c.kick <- struct{}{}:
 	default:
@@ -190,7 +190,7 @@ func (c *Courier) signal() {
 }
 
 // locked runs f with the Shard's lock held, unless the Sender has stopped.
-func (c *Courier) locked(f func()) {
+func (c *Sender) locked(f func()) {
 	c.shard.Lock()
 	defer c.shard.Unlock()
 	if !c.stopped {
@@ -198,9 +198,9 @@ func (c *Courier) locked(f func()) {
 	}
 }
 
-func (c *Courier) after(d time.Duration, f func()) { time.AfterFunc(d, func() { c.locked(f) }) }
+func (c *Sender) after(d time.Duration, f func()) { time.AfterFunc(d, func() { c.locked(f) }) }
 
-func (c *Courier) run(ctx context.Context) {
+func (c *Sender) run(ctx context.Context) {
 	for {
 		select {
 		case <-c.kick:
@@ -223,7 +223,7 @@ func (c *Courier) run(ctx context.Context) {
 
 // awaitCurrent waits for current metadata until the Sender stops. Nothing can be routed without it, and
 // putting the batch back would reorder its transfers.
-func (c *Courier) awaitCurrent(ctx context.Context) (meta.Current, bool) {
+func (c *Sender) awaitCurrent(ctx context.Context) (meta.Current, bool) {
 	for {
 		if now, err := c.node.Leased(ctx); err == nil {
 			return now, true
@@ -242,7 +242,7 @@ func (c *Courier) awaitCurrent(ctx context.Context) (meta.Current, bool) {
 // A queue deduplicates only the last route.DeadLettersRemembered transfers that have no ticket. So those that
 // a later leader may resend (in flight or ended) are limited to a quarter of that, and none stays in flight
 // while half that many are sent after it.
-func (c *Courier) hasCapacity() bool {
+func (c *Sender) hasCapacity() bool {
 	limit := c.limits.inFlight
 	if c.parked >= 2*c.limits.transfers {
 		limit = min(limit, inFlightCongested)
@@ -263,7 +263,7 @@ func (c *Courier) hasCapacity() bool {
 }
 
 // markInFlight attaches a transfer's message and puts it in flight. The caller has reserved the memory.
-func (c *Courier) markInFlight(x *Letter, r segment.Record) job {
+func (c *Sender) markInFlight(x *Transfer, r segment.Record) job {
 	c.lastTag++
 	x.tag, x.sent, x.Flags, x.Priority, x.Content = c.lastTag, time.Time{}, r.Flags, r.Priority, r.Body
 	c.inFlight[x.tag] = x
@@ -274,7 +274,7 @@ func (c *Courier) markInFlight(x *Letter, r segment.Record) job {
 }
 
 // clearInFlight undoes markInFlight.
-func (c *Courier) clearInFlight(x *Letter) {
+func (c *Sender) clearInFlight(x *Transfer) {
 	delete(c.inFlight, x.tag)
 	c.unstall(x.tag)
 	c.charge(x, 0)
@@ -283,7 +283,7 @@ func (c *Courier) clearInFlight(x *Letter) {
 
 // job is a copy of the fields that routing needs, because routing runs without the Shard's lock.
 type job struct {
-	transfer *Letter
+	transfer *Transfer
 	route.Handover
 	// fixed prevents rerouting when the destinations are deleted, because one of them has or may have
 	// received the message. That is unknown for a deleted queue, so a transfer that must not be dropped risks
@@ -294,7 +294,7 @@ type job struct {
 }
 
 // route routes a batch and proposes the new routes.
-func (c *Courier) route(now meta.Current, batch []job) {
+func (c *Sender) route(now meta.Current, batch []job) {
 	for i := range batch {
 		c.pack(now, &batch[i])
 	}
@@ -340,13 +340,13 @@ func (c *Courier) route(now meta.Current, batch []job) {
 type postponedLists []postponedList
 
 type postponedList struct {
-	transfers []*Letter
+	transfers []*Transfer
 	pause     *pause
 }
 
 // postpone adds a routed job to a backlog or to rs, and reports whether it did either. The job always goes to
 // rs if the batch is full, or if it must stay behind an earlier transfer of its queue.
-func (c *Courier) postpone(j *job, rs *postponedLists, full bool) bool {
+func (c *Sender) postpone(j *job, rs *postponedLists, full bool) bool {
 	x := j.transfer
 	x.Shown = x.Shown || j.Owed == nil
 	if i := slices.IndexFunc(*rs, func(r postponedList) bool { return r.transfers[0].Source == x.Source }); i >= 0 {
@@ -360,14 +360,14 @@ func (c *Courier) postpone(j *job, rs *postponedLists, full bool) bool {
 		return true
 	}
 	if p := c.pauseFor(j); p != nil || full {
-		*rs = append(*rs, postponedList{[]*Letter{x}, p})
+		*rs = append(*rs, postponedList{[]*Transfer{x}, p})
 		return true
 	}
 	return false
 }
 
 // pack finds the destination queues of a job.
-func (c *Courier) pack(now meta.Current, j *job) {
+func (c *Sender) pack(now meta.Current, j *job) {
 	tryRoute := func() bool {
 		var err error
 		if j.parcel, err = c.node.Pack(now, &j.Handover); err != nil {
@@ -397,7 +397,7 @@ func (c *Courier) pack(now meta.Current, j *job) {
 }
 
 // setRemaining sets the queues that a transfer has yet to reach.
-func (c *Courier) setRemaining(x *Letter, queues []mq.QueueID) {
+func (c *Sender) setRemaining(x *Transfer, queues []mq.QueueID) {
 	c.tickets.remove(x.Ticket, x.Owed)
 	c.tickets.add(x.Ticket, queues)
 	x.Owed = queues
@@ -406,7 +406,7 @@ func (c *Courier) setRemaining(x *Letter, queues []mq.QueueID) {
 // routes are Route operations in transfer order. Adjacent transfers share an operation where possible.
 type routes []queue.HandoverOp
 
-func (rs *routes) add(x *Letter) {
+func (rs *routes) add(x *Transfer) {
 	to := x.Address.Append(nil, x.parcel.Queues())
 	if n := len(*rs); n > 0 {
 		op := &(*rs)[n-1]
@@ -418,7 +418,7 @@ func (rs *routes) add(x *Letter) {
 	*rs = append(*rs, queue.HandoverOp{Stage: queue.Route, Queue: x.Source, Seqs: []mq.Seq{x.Seq}, Ticket: x.Ticket, Address: to})
 }
 
-func (rs routes) propose(c *Courier) {
+func (rs routes) propose(c *Sender) {
 	for i := range rs {
 		rs[i].Source = c.state.Source()
 		if rs[i].Source == 0 {
@@ -429,7 +429,7 @@ func (rs routes) propose(c *Courier) {
 }
 
 // routeCommitted makes a transfer ready to send.
-func (c *Courier) routeCommitted(x *Letter, t queue.Ticket) {
+func (c *Sender) routeCommitted(x *Transfer, t queue.Ticket) {
 	x.Ticket = t
 	c.setRemaining(x, x.parcel.Queues())
 	c.ready = append(c.ready, x)
@@ -437,7 +437,7 @@ func (c *Courier) routeCommitted(x *Letter, t queue.Ticket) {
 }
 
 // sendReady processes the received confirms and sends the routed transfers.
-func (c *Courier) sendReady() {
+func (c *Sender) sendReady() {
 	var parcels []route.Parcel
 	c.locked(func() {
 		c.processResults()
@@ -470,7 +470,7 @@ func (c *Courier) sendReady() {
 // queue may have dead-lettered it (reject-publish-dlx) and must not accept it again, even if its limit has
 // been removed. Other queues need not track every incarnation of every node, and older builds do not read
 // receipts.
-func (c *Courier) receipt(x *Letter) *queue.Receipt {
+func (c *Sender) receipt(x *Transfer) *queue.Receipt {
 	_, local := c.group.Local()
 	if !x.Recorded || local && (!x.refusable || c.node.View().Level() < meta.LevelHandovers) {
 		return nil

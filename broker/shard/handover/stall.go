@@ -23,7 +23,7 @@ type stalls struct {
 }
 
 type stalled struct {
-	transfer *Letter
+	transfer *Transfer
 	bytes    int
 	// overdue is set if the transfer was unconfirmed for stallAfter. Others are stalled only because they
 	// follow an overdue one. They do not mark their group as unresponsive, since under steady load one is
@@ -31,12 +31,12 @@ type stalled struct {
 	overdue bool
 }
 
-func (c *Courier) stalledBytesMax() int {
+func (c *Sender) stalledBytesMax() int {
 	return int(min(int64(c.limits.stalledBytes), c.transit.Account.Limit()))
 }
 
 // stall removes a sent transfer from the account and, if it has a ticket, from the in-flight set.
-func (c *Courier) stall(x *Letter, overdue bool) {
+func (c *Sender) stall(x *Transfer, overdue bool) {
 	if !x.Recorded {
 		c.reserved.adjust(-x.reserved)
 		x.reserved = 0
@@ -51,7 +51,7 @@ func (c *Courier) stall(x *Letter, overdue bool) {
 }
 
 // unstall removes the stalled transfer with this tag, if any.
-func (c *Courier) unstall(tag uint64) {
+func (c *Sender) unstall(tag uint64) {
 	if x, ok := c.stalls.transfers[tag]; ok {
 		delete(c.stalls.transfers, tag)
 		c.transit.countStalled(x, -1)
@@ -59,7 +59,7 @@ func (c *Courier) unstall(tag uint64) {
 }
 
 // watchStalls periodically stalls overdue transfers while any are in flight.
-func (c *Courier) watchStalls() {
+func (c *Sender) watchStalls() {
 	if c.stalls.watched || len(c.inFlight) == 0 {
 		return
 	}

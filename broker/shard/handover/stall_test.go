@@ -8,7 +8,7 @@ import (
 
 func TestGroupUnresponsiveOnlyWhileOverdue(t *testing.T) {
 	var transit Transit
-	x := &Letter{parcel: route.Parcel{Targets: []route.Target{{Group: 2}}}}
+	x := &Transfer{parcel: route.Parcel{Targets: []route.Target{{Group: 2}}}}
 	overdue, follower := stalled{transfer: x, overdue: true}, stalled{transfer: x}
 	transit.countStalled(overdue, 1)
 	transit.countStalled(follower, 1)

@@ -14,7 +14,7 @@ import (
 )
 
 // Transfer is the handover of one message. Its fields are guarded by the Shard's lock.
-type Letter struct {
+type Transfer struct {
 	route.Handover // Content is set only until the transfer is routed
 
 	// Recorded is set if the handover is in the group's log (queue.Handover), so that a later leader finishes
@@ -53,25 +53,27 @@ type Letter struct {
 }
 
 // Blocked reports whether Shard.Blocked was called for the transfer.
-func (x *Letter) Blocked() bool { return x.blocked }
+func (x *Transfer) Blocked() bool { return x.blocked }
 
 // droppable reports whether x is a dead letter with the at-most-once strategy.
-func (x *Letter) droppable() bool { return x.To == nil && x.Why != address.DelayOver && !x.AtLeastOnce }
+func (x *Transfer) droppable() bool {
+	return x.To == nil && x.Why != address.DelayOver && !x.AtLeastOnce
+}
 
 // Outcome is how a handover ends.
 type Outcome uint8
 
 const (
-	Arrived Outcome = iota // all destinations that still exist have the message
-	Nowhere                // it is routed to no queue
-	Refused                // a full queue refused it, and it is not retried
-	Missing                // the message left its queue before it could be copied
+	Arrived    Outcome = iota // all destinations that still exist have the message
+	Unroutable                // it is routed to no queue
+	Refused                   // a full queue refused it, and it is not retried
+	Missing                   // the message left its queue before it could be copied
 )
 
 // source holds the transfers of one queue, except copies, whose messages stay.
 type source struct {
-	transfers  map[mq.Seq]*Letter
-	bundles    map[*Letter]struct{}
+	transfers  map[mq.Seq]*Transfer
+	bundles    map[*Transfer]struct{}
 	unbegun    map[mq.Seq]struct{} // bundled transfers whose Begin is not committed
 	unrecorded int                 // transfers whose Begin is proposed and not committed
 	volatile   int                 // transfers that are not Recorded
@@ -81,23 +83,23 @@ type source struct {
 
 // Send begins the handover of seqs, which must be ascending and withdrawn from consumers. If record is set,
 // the handover is written to the log.
-func (c *Courier) Send(id mq.QueueID, to *address.Address, seqs []mq.Seq, record bool) {
+func (c *Sender) Send(id mq.QueueID, to *address.Address, seqs []mq.Seq, record bool) {
 	if record {
 		c.shard.Propose(queue.AppendHandover(nil, &queue.HandoverOp{Stage: queue.Begin, Queue: id, Seqs: seqs, Address: to.Append(nil, nil)}))
 	}
 	for _, seq := range seqs {
-		c.add(&Letter{Handover: route.Handover{Address: to, Source: id, Seq: seq}, Recorded: record})
+		c.add(&Transfer{Handover: route.Handover{Address: to, Source: id, Seq: seq}, Recorded: record})
 	}
 }
 
 // Resend continues a move that an earlier leader logged below feature level 9.
-func (c *Courier) Resend(id mq.QueueID, to *address.Address, seq mq.Seq) {
-	c.add(&Letter{Handover: route.Handover{Address: to, Source: id, Seq: seq}, unsure: true})
+func (c *Sender) Resend(id mq.QueueID, to *address.Address, seq mq.Seq) {
+	c.add(&Transfer{Handover: route.Handover{Address: to, Source: id, Seq: seq}, unsure: true})
 }
 
 // Inherit continues the handovers of earlier leaders, in order. It must be called before Send, because the
 // ticket index must contain every ticket.
-func (c *Courier) Inherit(state *queue.State) error {
+func (c *Sender) Inherit(state *queue.State) error {
 	type entry struct { // smaller than a queue.Handover
 		queue mq.QueueID
 		seq   mq.Seq
@@ -114,7 +116,7 @@ func (c *Courier) Inherit(state *queue.State) error {
 	slices.SortFunc(all, func(a, b entry) int {
 		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.queue, b.queue), cmp.Compare(a.seq, b.seq))
 	})
-	var last Letter // adjacent handovers usually share an address
+	var last Transfer // adjacent handovers usually share an address
 	var encoded []byte
 	for _, at := range all {
 		h, _ := state.Queue(at.queue).Handover(at.seq)
@@ -126,7 +128,7 @@ func (c *Courier) Inherit(state *queue.State) error {
 			encoded = h.Address
 		}
 		c.tickets.add(h.Ticket, last.Owed)
-		c.add(&Letter{
+		c.add(&Transfer{
 			Handover: route.Handover{Address: last.Address, Source: h.Queue, Seq: h.Seq, Owed: last.Owed},
 			Recorded: true, Ticket: h.Ticket, begun: true, unsure: h.Ticket != 0, unconfirmed: last.Owed,
 		})
@@ -134,7 +136,7 @@ func (c *Courier) Inherit(state *queue.State) error {
 	return nil
 }
 
-func (c *Courier) add(x *Letter) {
+func (c *Sender) add(x *Transfer) {
 	c.added++
 	x.Group, x.order = c.group, c.added
 	last := c.pending.lastOf(x.Source)
@@ -152,17 +154,17 @@ func (c *Courier) add(x *Letter) {
 	c.wake()
 }
 
-func (c *Courier) ensureSource(id mq.QueueID) *source {
+func (c *Sender) ensureSource(id mq.QueueID) *source {
 	s := c.sources[id]
 	if s == nil {
-		s = &source{transfers: map[mq.Seq]*Letter{}, bundles: map[*Letter]struct{}{}}
+		s = &source{transfers: map[mq.Seq]*Transfer{}, bundles: map[*Transfer]struct{}{}}
 		c.sources[id] = s
 	}
 	return s
 }
 
 // register adds a transfer to its source, unless it is a copy.
-func (c *Courier) register(x *Letter) {
+func (c *Sender) register(x *Transfer) {
 	if x.Why != address.Copied {
 		s := c.ensureSource(x.Source)
 		s.transfers[x.Seq] = x
@@ -172,7 +174,7 @@ func (c *Courier) register(x *Letter) {
 }
 
 // unregister reverses register.
-func (c *Courier) unregister(x *Letter) {
+func (c *Sender) unregister(x *Transfer) {
 	s := c.sources[x.Source]
 	s.count(x, -1)
 	delete(s.transfers, x.Seq)
@@ -180,7 +182,7 @@ func (c *Courier) unregister(x *Letter) {
 }
 
 // dropIfDrained removes a source that has no transfers.
-func (c *Courier) dropIfDrained(id mq.QueueID) {
+func (c *Sender) dropIfDrained(id mq.QueueID) {
 	if s := c.sources[id]; len(s.transfers)+len(s.bundles) == 0 {
 		delete(c.sources, id)
 		c.shard.Drained(id)
@@ -196,7 +198,7 @@ func (s *source) noteBegun(seq mq.Seq) {
 }
 
 // count adds x to the counters, or removes it if sign is -1.
-func (s *source) count(x *Letter, sign int) {
+func (s *source) count(x *Transfer, sign int) {
 	switch {
 	case !x.Recorded:
 		s.volatile += sign
@@ -212,7 +214,7 @@ func (s *source) count(x *Letter, sign int) {
 }
 
 // update applies change to x and keeps its source's counters consistent.
-func (c *Courier) update(x *Letter, change func()) {
+func (c *Sender) update(x *Transfer, change func()) {
 	s := c.sources[x.Source]
 	if x.Why == address.Copied {
 		change()
@@ -224,17 +226,17 @@ func (c *Courier) update(x *Letter, change func()) {
 }
 
 // Lookup returns the transfer of a message, or nil if it has none or is bundled. Moves are never bundled.
-func (c *Courier) Letter(id mq.QueueID, seq mq.Seq) *Letter { return c.sourceOf(id).transfers[seq] }
+func (c *Sender) Lookup(id mq.QueueID, seq mq.Seq) *Transfer { return c.sourceOf(id).transfers[seq] }
 
 // Transfers iterates over the unbundled transfers of a queue, in no particular order.
-func (c *Courier) Letters(id mq.QueueID) iter.Seq[*Letter] {
+func (c *Sender) Transfers(id mq.QueueID) iter.Seq[*Transfer] {
 	return maps.Values(c.sourceOf(id).transfers)
 }
 
 // Leaving iterates over all messages of a queue that have a handover, in no particular order.
-func (c *Courier) Leaving(id mq.QueueID) iter.Seq2[mq.Seq, address.Reason] {
+func (c *Sender) Leaving(id mq.QueueID) iter.Seq2[mq.Seq, address.Reason] {
 	return func(yield func(mq.Seq, address.Reason) bool) {
-		for x := range c.Letters(id) {
+		for x := range c.Transfers(id) {
 			if !yield(x.Seq, x.Why) {
 				return
 			}
@@ -250,17 +252,17 @@ func (c *Courier) Leaving(id mq.QueueID) iter.Seq2[mq.Seq, address.Reason] {
 }
 
 // Blocked returns how many messages of a queue wait for a destination that does not accept them.
-func (c *Courier) Blocked(id mq.QueueID) int { return c.sourceOf(id).blocked }
+func (c *Sender) Blocked(id mq.QueueID) int { return c.sourceOf(id).blocked }
 
 // Unrecorded reports whether the Begin of some handover of a queue is not committed yet.
-func (c *Courier) Unrecorded(id mq.QueueID) bool {
+func (c *Sender) Unrecorded(id mq.QueueID) bool {
 	return c.sourceOf(id).unrecorded+len(c.sourceOf(id).unbegun) > 0
 }
 
 // Volatile reports whether a queue has handovers that are in this leader's memory only.
-func (c *Courier) Volatile(id mq.QueueID) bool { return c.sourceOf(id).volatile > 0 }
+func (c *Sender) Volatile(id mq.QueueID) bool { return c.sourceOf(id).volatile > 0 }
 
-func (c *Courier) sourceOf(id mq.QueueID) source {
+func (c *Sender) sourceOf(id mq.QueueID) source {
 	if s := c.sources[id]; s != nil {
 		return *s
 	}
@@ -268,8 +270,8 @@ func (c *Courier) sourceOf(id mq.QueueID) source {
 }
 
 // Staged applies a committed change of a handover.
-func (c *Courier) Staged(h *queue.Staged) {
-	x := c.Letter(h.Queue, h.Seq)
+func (c *Sender) Staged(h *queue.Staged) {
+	x := c.Lookup(h.Queue, h.Seq)
 	switch {
 	case x == nil:
 		if s := c.sources[h.Queue]; s != nil && h.Stage == queue.Begin {
@@ -286,7 +288,7 @@ func (c *Courier) Staged(h *queue.Staged) {
 
 // Settled drops the handovers of first..last, after a committed entry has removed these messages or cancelled
 // their handovers.
-func (c *Courier) Settled(id mq.QueueID, first, last mq.Seq) {
+func (c *Sender) Settled(id mq.QueueID, first, last mq.Seq) {
 	if len(c.sources)+len(c.pending.lists) == 0 {
 		return
 	}
@@ -316,7 +318,7 @@ func eachInRange[V any](m map[mq.Seq]V, first, last mq.Seq, visit func(mq.Seq)) 
 	}
 }
 
-func (c *Courier) removeTransfer(x *Letter) {
+func (c *Sender) removeTransfer(x *Transfer) {
 	x.gone = true
 	c.tickets.remove(x.Ticket, x.Owed)
 	if x.ended {

@@ -97,7 +97,7 @@ func (r *reservation) close() {
 
 // awaitBudget releases unused credit and waits in the background for the memory that starved lists need. The
 // Sender's goroutine must not wait, because it processes the confirms that free the account.
-func (c *Courier) awaitBudget(ctx context.Context) {
+func (c *Sender) awaitBudget(ctx context.Context) {
 	r := &c.reserved
 	r.adjust(-r.credit)
 	r.credit = 0
@@ -123,7 +123,7 @@ func (c *Courier) awaitBudget(ctx context.Context) {
 }
 
 // charge sets an in-flight transfer's share of the account and of inFlightBytesMax.
-func (c *Courier) charge(x *Letter, bytes int) {
+func (c *Sender) charge(x *Transfer, bytes int) {
 	c.reserved.adjust(bytes - x.reserved)
 	c.bytes += bytes - x.bytes
 	x.bytes, x.reserved = bytes, bytes

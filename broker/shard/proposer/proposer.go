@@ -126,7 +126,7 @@ func (p *Proposer) Add(x Part) {
 }
 
 // ExpediteOwn makes the leader's idle parts urgent.
-func (p *Proposer) HurryOwn() {
+func (p *Proposer) ExpediteOwn() {
 	for i := range p.parts {
 		if x := &p.parts[i]; x.Own && x.Idle {
 			x.Idle = false

@@ -208,7 +208,7 @@ func TestUrgentOwnPartDoesNotWait(t *testing.T) {
 		if entry, _ := p.nextEntry(); entry != nil {
 			t.Fatal("an idle part was proposed at once")
 		}
-		p.HurryOwn()
+		p.ExpediteOwn()
 		<-p.kick
 		if _, own := p.nextEntry(); len(own) != 1 || p.queued.urgent() != 0 {
 			t.Errorf("%d parts were proposed, and %d count as urgent", len(own), p.queued.urgent())

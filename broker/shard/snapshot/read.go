@@ -78,7 +78,7 @@ func (r *Reader) readInline() error {
 			return fmt.Errorf("body in snapshot: %w", err)
 		}
 		if r.Folder != nil {
-			r.Folder.Ease()
+			r.Folder.WaitForPageOut()
 		}
 	}
 }

@@ -43,13 +43,13 @@ func (cl *Client) Join(ctx context.Context, g mq.GroupID, c Consumer) (mq.Stream
 	m.reporter = cl.reportNowLocked(g)
 	m.reporter.members = append(m.reporter.members, m)
 	cl.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, peer.AnswerDeadline)
+	ctx, cancel := context.WithTimeout(ctx, peer.ResponseTimeout)
 	defer cancel()
 	var err error
 	select {
 	case err = <-m.joined:
 	case <-ctx.Done():
-		err = cl.peers.Explain(ctx, g, ctx.Err())
+		err = cl.peers.ClientError(ctx, g, ctx.Err())
 	}
 	if err != nil {
 		m.Leave()
@@ -165,7 +165,7 @@ func (r *reporter) report() (responded bool) {
 	defer cancel()
 	var sent time.Time
 	var members []*member
-	response, err := cl.peers.AskLeader(ctx, peer.CallStreamActive, r.group, func(mq.IncarnationID) []byte {
+	response, err := cl.peers.CallLeaderFunc(ctx, peer.CallStreamActive, r.group, func(mq.IncarnationID) []byte {
 		cl.mu.Lock()
 		defer cl.mu.Unlock()
 		sent, members = time.Now(), slices.Clone(r.members)

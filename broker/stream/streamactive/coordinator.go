@@ -52,7 +52,7 @@ func (co *Coordinator) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 	defer co.mu.Unlock()
 	term, began, ok := co.leads(g)
 	if !ok {
-		a.NotLead()
+		a.NotLeader()
 		return
 	}
 	r := co.rosters[g]
@@ -118,5 +118,5 @@ func (co *Coordinator) list(r *roster) (response []byte) {
 func (co *Coordinator) wake(id mq.NodeID, g mq.GroupID) {
 	ctx, cancel := context.WithTimeout(context.Background(), reportInterval)
 	defer cancel()
-	_, _ = co.peers.Ask(ctx, id, peer.CallStreamActive, fields.AppendUint([]byte{callWake}, uint64(g)))
+	_, _ = co.peers.Call(ctx, id, peer.CallStreamActive, fields.AppendUint([]byte{callWake}, uint64(g)))
 }

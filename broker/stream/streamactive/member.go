@@ -119,7 +119,7 @@ func (m *member) Leave() {
 // afterCommit calls f, with the lock, when the offsets that the consumer has stored are committed.
 // After a timeout the successor may start from an older offset, which repeats messages but skips none.
 func (m *member) afterCommit(f func()) {
-	ctx, cancel := context.WithTimeout(m.client.ctx, peer.AnswerDeadline)
+	ctx, cancel := context.WithTimeout(m.client.ctx, peer.ResponseTimeout)
 	defer cancel()
 	_ = m.client.committed(ctx, m.reporter.group)
 	m.client.mu.Lock()

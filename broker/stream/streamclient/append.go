@@ -55,7 +55,7 @@ func (s *Stream) Append(ctx context.Context, reference string, entries []mq.Stre
 	for len(entries) > 0 {
 		n, bytes := split(entries)
 		if err := s.send(ctx, o, reference, entries[:n], bytes, result); err != nil {
-			return s.client.Peers.Explain(ctx, s.queue.Group, err)
+			return s.client.Peers.ClientError(ctx, s.queue.Group, err)
 		}
 		entries = entries[n:]
 	}

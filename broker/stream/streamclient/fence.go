@@ -69,7 +69,7 @@ func (s *Stream) commitClaimed(ctx context.Context, command mq.Content, c *mq.Cl
 	m.Claim = c
 	outcome, err := commit(ctx, o, m)
 	if err != nil {
-		return false, s.client.Peers.Explain(ctx, s.queue.Group, err)
+		return false, s.client.Peers.ClientError(ctx, s.queue.Group, err)
 	}
 	if outcome != mq.Confirmed && outcome != mq.Refused {
 		return false, errNotFenced

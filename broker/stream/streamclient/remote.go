@@ -50,7 +50,7 @@ func (r *remoteSource) request(op byte) []byte {
 func (r *remoteSource) call(ctx context.Context, request []byte, wait time.Duration) (*fields.Reader, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait+responseTimeout)
 	defer cancel()
-	response, err := r.client.Peers.Ask(ctx, r.node, peer.CallStreamRead, request)
+	response, err := r.client.Peers.Call(ctx, r.node, peer.CallStreamRead, request)
 	if err != nil {
 		return nil, err
 	}

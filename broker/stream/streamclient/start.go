@@ -38,7 +38,7 @@ func (s *Stream) openCursor(ctx context.Context, spec mq.StreamReadSpec) (c *cur
 	c.chooseFirst()
 	if c.start, err = s.resolve(ctx, c, spec.Start); err != nil {
 		c.Close()
-		return nil, s.client.Peers.Explain(ctx, s.queue.Group, err)
+		return nil, s.client.Peers.ClientError(ctx, s.queue.Group, err)
 	}
 	c.next.Store(c.start)
 	return c, nil

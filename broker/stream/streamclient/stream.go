@@ -139,7 +139,7 @@ func (s *Stream) StoreOffset(ctx context.Context, name string, offset uint64) er
 		return err
 	}
 	err := s.store(name, stream.StoreOffset(name, offset), func(o *outbox.Sender, m *outbox.Message) error { return o.Enqueue(ctx, m, outbox.Waiter{}) })
-	return s.client.Peers.Explain(ctx, s.queue.Group, err)
+	return s.client.Peers.ClientError(ctx, s.queue.Group, err)
 }
 
 func (s *Stream) store(name string, command mq.Content, put func(*outbox.Sender, *outbox.Message) error) error {

@@ -53,7 +53,7 @@ func (s *Stream) Track(name string, offset uint64, c mq.Confirmer, tag uint64) e
 	}
 	return s.store(name, stream.RaiseOffset(name, offset), func(o *outbox.Sender, m *outbox.Message) error {
 		m.Claim = s.claim(&mq.Sender{Epoch: s.readAt.Load()}, offsetWindow(name))
-		return o.Forward(m, outbox.Waiter{Confirm: &trackConfirmer{s, name, offset, c}, Tag: tag, Patient: true})
+		return o.Forward(m, outbox.Waiter{Confirm: &trackConfirmer{s, name, offset, c}, Tag: tag, NoDeadline: true})
 	})
 }
 

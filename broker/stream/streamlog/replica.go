@@ -125,11 +125,11 @@ func (r *Replica) Bytes() int64 {
 }
 
 // StopRetries permanently ends the retries of Write, because closing a group waits for it.
-func (r *Replica) Hurry() { r.stopOnce.Do(func() { close(r.stopRetries) }) }
+func (r *Replica) StopRetries() { r.stopOnce.Do(func() { close(r.stopRetries) }) }
 
 // Close ends all reads and removes the files. Snapshots keep their own links to them.
 func (r *Replica) Close() {
-	r.Hurry()
+	r.StopRetries()
 	r.mu.Lock()
 	folder := r.folder
 	r.closed = true

@@ -190,7 +190,7 @@ func TestWriteResumesAfterDiskFull(t *testing.T) {
 func TestCaptureFailsAfterAbandonedWrite(t *testing.T) {
 	r := open(t, vfs.NewMem())
 	full := fillDisk(r.fs)
-	r.Hurry()
+	r.StopRetries()
 	r.publish(1)
 	full.Store(false)
 	r.publish(1)
@@ -227,7 +227,7 @@ func TestCapturePinsFilesUntilRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Release()
-	if names, _ := r.fs.List(r.folder.Path("")); len(names) > 0 || r.fs.Held() > 0 {
-		t.Errorf("files %q, %d open", names, r.fs.Held())
+	if names, _ := r.fs.List(r.folder.Path("")); len(names) > 0 || r.fs.OpenFiles() > 0 {
+		t.Errorf("files %q, %d open", names, r.fs.OpenFiles())
 	}
 }

@@ -168,11 +168,11 @@ func checkInternalQueue(kind string, args mq.Table) error {
 func InternalQueue(kind string) meta.Role {
 	switch kind {
 	case DelayedExchange:
-		return meta.KeepsDelayed
+		return meta.RoleDelayed
 	case HistoryExchange:
-		return meta.KeepsRecent
+		return meta.RoleRecentHistory
 	case DedupExchange:
-		return meta.KeepsSeen
+		return meta.RoleDeduplication
 	}
 	return meta.ClientQueue
 }

@@ -17,19 +17,19 @@ func TestRank(t *testing.T) {
 		flags, priority uint8
 		want            uint8
 	}{
-		{"priorities disabled", plain, queue.StatesPriority, 9, 0},
+		{"priorities disabled", plain, queue.ExplicitPriority, 9, 0},
 		{"default is 0", upTo3, 0, 0, 3},
-		{"the lowest", upTo3, queue.StatesPriority, 0, 3},
-		{"the highest", upTo3, queue.StatesPriority, 3, 0},
-		{"clamped to the highest", upTo3, queue.StatesPriority, 200, 0},
+		{"the lowest", upTo3, queue.ExplicitPriority, 0, 3},
+		{"the highest", upTo3, queue.ExplicitPriority, 3, 0},
+		{"clamped to the highest", upTo3, queue.ExplicitPriority, 200, 0},
 		{"older version without the flag", upTo3, 0, 2, 1},
 		{"quorum, default is 4", quorum, queue.Persistent, 0, 27},
-		{"quorum, 4 stated", quorum, queue.StatesPriority, 4, 27},
-		{"quorum, 0 stated", quorum, queue.StatesPriority, 0, 31},
-		{"quorum, above the highest", quorum, queue.StatesPriority, 255, 0},
+		{"quorum, 4 stated", quorum, queue.ExplicitPriority, 4, 27},
+		{"quorum, 0 stated", quorum, queue.ExplicitPriority, 0, 31},
+		{"quorum, above the highest", quorum, queue.ExplicitPriority, 255, 0},
 		{"quorum with x-max-priority", prioritiesOf(&meta.Queue{Args: args("x-queue-type", "quorum", "x-max-priority", int32(3))}), 0, 0, 3},
-		{"classic", prioritiesOf(&meta.Queue{Args: args("x-queue-type", "classic")}), queue.StatesPriority, 9, 0},
-		{"x-max-priority 0", prioritiesOf(&meta.Queue{Args: args("x-max-priority", int32(0))}), queue.StatesPriority, 9, 0},
+		{"classic", prioritiesOf(&meta.Queue{Args: args("x-queue-type", "classic")}), queue.ExplicitPriority, 9, 0},
+		{"x-max-priority 0", prioritiesOf(&meta.Queue{Args: args("x-max-priority", int32(0))}), queue.ExplicitPriority, 9, 0},
 	} {
 		if got := c.r.Rank(c.flags, c.priority); got != c.want {
 			t.Errorf("%s: rank %d, want %d", c.name, got, c.want)

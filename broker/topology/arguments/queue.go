@@ -19,7 +19,7 @@ func CheckQueue(vhost, name string, args mq.Table) error {
 	kind, _ := args.String("x-queue-type")
 	for _, f := range args {
 		row := queuearg.Argument(f.Key)
-		if kind == "stream" && !row.FitsStream() || kind != "stream" && row.Support == queuearg.StreamsOnly {
+		if kind == "stream" && !row.ValidForStream() || kind != "stream" && row.Support == queuearg.StreamsOnly {
 			return invalid("invalid arg '%s' for %s of queue type rabbit_%s_queue", f.Key, queue, cmp.Or(kind, "classic"))
 		}
 		if err := checkStreamSize(row, f.Value); err != nil {

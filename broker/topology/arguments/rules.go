@@ -11,7 +11,7 @@ import (
 type Rules struct {
 	MaxLength, MaxBytes int64       // limits on ready messages and their body bytes; negative means no limit
 	Refuse              bool        // at the limit, reject new messages instead of dropping the head
-	Bury                bool        // rejected messages are dead-lettered
+	DeadLetterRefused   bool        // rejected messages are dead-lettered
 	DeadLetter          bool        // there is a dead-letter exchange
 	ExpiresMs           int64       // how long the queue may be unused; negative means forever
 	Deliveries          int64       // x-delivery-limit: allowed failed attempts; negative means unlimited
@@ -32,8 +32,8 @@ func RulesOf(q *meta.Queue) Rules {
 	strategy, _ := q.Effective().String("x-dead-letter-strategy")
 	r.NeverDropped = strategy == "at-least-once"
 	r.Priorities = prioritiesOf(q)
-	r.Refuse, r.Bury = overflowMode(q)
-	r.Bury = r.Bury && r.DeadLetter
+	r.Refuse, r.DeadLetterRefused = overflowMode(q)
+	r.DeadLetterRefused = r.DeadLetterRefused && r.DeadLetter
 	return r
 }
 

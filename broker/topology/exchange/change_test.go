@@ -33,9 +33,9 @@ func drawBinding(t *rapid.T, kind string, dest int) Binding[int] {
 
 // matchSampleKeys returns the sorted destinations for each of a fixed set of messages.
 func matchSampleKeys(m Matcher[int]) (all [][]int) {
-	places := make([]Place, 1000)
+	places := make([]Locality, 1000)
 	for i := range places {
-		places[i] = Place(i % 3)
+		places[i] = Locality(i % 3)
 	}
 	for i, key := range []string{"", "a", "b", "c", "a.b", "b.a", "a.b.c", "c.b.a", "a..b", "a.a.a.a", strings.Repeat("a.", 70) + "b"} {
 		dests := []int{}

@@ -183,13 +183,13 @@ func TestRandomUsesMessageRandom(t *testing.T) {
 
 func TestLocalRandomPicksAmongTheNearest(t *testing.T) {
 	for _, c := range []struct {
-		places []Place
+		places []Locality
 		want   []int // all that may be picked
 	}{
-		{[]Place{Elsewhere, Here, Anywhere, Here}, []int{1, 3}},
-		{[]Place{Anywhere, Elsewhere, Anywhere}, []int{0, 2}},
-		{[]Place{Anywhere, Here}, []int{1}},
-		{[]Place{Elsewhere, Elsewhere}, nil},
+		{[]Locality{Elsewhere, Here, Anywhere, Here}, []int{1, 3}},
+		{[]Locality{Anywhere, Elsewhere, Anywhere}, []int{0, 2}},
+		{[]Locality{Anywhere, Here}, []int{1}},
+		{[]Locality{Elsewhere, Elsewhere}, nil},
 		{nil, nil},
 	} {
 		x := compile(t, "x-local-random", nil, keys(slices.Repeat([]string{""}, len(c.places))...))

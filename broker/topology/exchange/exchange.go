@@ -29,18 +29,18 @@ type Message[D any] interface {
 	Property(name string) []byte
 	// Random returns a uniform random number in [0, n).
 	Random(n int) int
-	// Place returns the locality of a destination relative to the publisher.
-	Place(dest D) Place
+	// Locality returns the locality of a destination relative to the publisher.
+	Place(dest D) Locality
 }
 
 // Locality is the location of a destination relative to the publisher's node.
-type Place uint8
+type Locality uint8
 
 // The localities, from farthest to nearest.
 const (
-	Elsewhere Place = iota // in another node's memory, or nonexistent
-	Anywhere               // replicated, and led by another node
-	Here                   // on the publisher's node
+	Elsewhere Locality = iota // in another node's memory, or nonexistent
+	Anywhere                  // replicated, and led by another node
+	Here                      // on the publisher's node
 )
 
 // Matcher finds the destinations of a message. It is immutable and safe for concurrent use.

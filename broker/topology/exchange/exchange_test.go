@@ -21,7 +21,7 @@ type message struct {
 	headers    mq.Table
 	properties map[string]string
 	draw       func(n int) int
-	places     []Place
+	places     []Locality
 }
 
 func (m *message) Keys() (keys [][]byte) {
@@ -40,8 +40,8 @@ func (m *message) Property(name string) []byte {
 	return nil
 }
 
-func (m *message) Random(n int) int     { return m.draw(n) }
-func (m *message) Place(dest int) Place { return m.places[dest] }
+func (m *message) Random(n int) int        { return m.draw(n) }
+func (m *message) Place(dest int) Locality { return m.places[dest] }
 
 func compile(t rapid.TB, kind string, args mq.Table, bindings []Binding[int]) Matcher[int] {
 	t.Helper()
@@ -303,7 +303,7 @@ func (m *fixedKeyMessage) Keys() [][]byte { return m.key }
 
 func TestMatchAllocatesNothing(t *testing.T) {
 	n := 0
-	m := &fixedKeyMessage{key: [][]byte{[]byte("a.b.c")}, message: message{draw: func(n int) int { return n - 1 }, places: []Place{Here, Here}}}
+	m := &fixedKeyMessage{key: [][]byte{[]byte("a.b.c")}, message: message{draw: func(n int) int { return n - 1 }, places: []Locality{Here, Here}}}
 	hit := func(int) { n++ }
 	for kind, bindings := range map[string][]Binding[int]{
 		"direct":            keys("a.b.c", "a"),

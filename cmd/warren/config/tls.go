@@ -30,11 +30,11 @@ func applyTLSDefaults(c, defaults *node.Config) {
 			c.MetricsListen = ""
 		}
 	}
-	if c.AMQPTLS.On() && c.AMQPTLS.Listen+c.HTTPTLS.Listen+c.STOMP.TLSListen+c.Stream.TLSListen+c.WebSTOMP.TLS.Listen+c.WebAMQP.TLS.Listen == "" {
+	if c.AMQPTLS.Enabled() && c.AMQPTLS.Listen+c.HTTPTLS.Listen+c.STOMP.TLSListen+c.Stream.TLSListen+c.WebSTOMP.TLS.Listen+c.WebAMQP.TLS.Listen == "" {
 		c.Advice = append(c.Advice, "a TLS certificate is configured, but no TLS listener: set listeners.ssl.default = 5671 to enable AMQP over TLS")
 	}
 	for _, s := range []*settings.Secure{&c.HTTPTLS, &c.MetricsTLS, &c.WebSTOMP.TLS, &c.WebAMQP.TLS} {
-		if s.Listen != "" && !s.On() {
+		if s.Listen != "" && !s.Enabled() {
 			s.Pairs, s.IssuersFile = c.AMQPTLS.Pairs, c.AMQPTLS.CAFile
 		}
 	}

@@ -68,7 +68,7 @@ func TestEveryCheckCanFail(t *testing.T) {
 		if nodes[c.Name] != "" {
 			args[2] = nodes[c.Name]
 		}
-		if c.Takes.Least > 0 {
+		if c.NumArgs.Min > 0 {
 			args = append(args, "q")
 		}
 		out, exit, errText := runCtl(t, "", args...)

@@ -135,8 +135,8 @@ func (r *parser) usage(format string, args ...any) error {
 
 // line builds the command.Line. It is called after check.
 func (r *parser) line(in io.Reader, out io.Writer) *command.Line {
-	l := &command.Line{Program: r.path, Command: r.command, Nodes: r.nodes(), Args: r.args, Options: map[string]string{}, Typed: map[string]bool{}, In: in, Out: out}
-	r.flags.VisitAll(func(f *pflag.Flag) { l.Options[f.Name], l.Typed[f.Name] = f.Value.String(), f.Changed })
+	l := &command.Line{Program: r.path, Command: r.command, Nodes: r.nodes(), Args: r.args, Options: map[string]string{}, Explicit: map[string]bool{}, In: in, Out: out}
+	r.flags.VisitAll(func(f *pflag.Flag) { l.Options[f.Name], l.Explicit[f.Name] = f.Value.String(), f.Changed })
 	if !l.Switch("table-headers") {
 		l.Options["no-table-headers"] = "true"
 	}
@@ -158,12 +158,12 @@ func (r *parser) nodes() client.Nodes {
 // login only if a password requires it.
 func (r *parser) resolveUserOption(l *command.Line) {
 	switch login := r.flags.Lookup("user").DefValue; {
-	case l.Typed["user"] && l.Nodes.Password == "":
+	case l.Explicit["user"] && l.Nodes.Password == "":
 		l.Nodes.User = ""
-	case l.Typed["user"] && login != "" && !l.Typed["password"]:
+	case l.Explicit["user"] && login != "" && !l.Explicit["password"]:
 		l.Nodes.User = login
 	default:
-		l.Options["user"], l.Typed["user"] = "", false
+		l.Options["user"], l.Explicit["user"] = "", false
 	}
 }
 
@@ -198,7 +198,7 @@ func (r *parser) check(ctx context.Context, in io.Reader) (err error) {
 	}
 	for _, o := range r.command.Options {
 		given := r.option(o.Name)
-		if _, err := strconv.ParseInt(given, 10, 64); o.Whole && given != "" && err != nil {
+		if _, err := strconv.ParseInt(given, 10, 64); o.Integer && given != "" && err != nil {
 			return r.usage("Invalid options for this command:\n--%s : %s", o.Name, given)
 		}
 		if valid := strings.Fields(o.OneOf); len(valid) > 0 && r.flags.Changed(o.Name) && !slices.Contains(valid, given) {
@@ -206,9 +206,9 @@ func (r *parser) check(ctx context.Context, in io.Reader) (err error) {
 		}
 	}
 	switch form := r.option("formatter"); {
-	case r.command.Form != "" && r.flags.Changed("formatter") && form != r.command.Form:
-		return r.usage("Only %s formatter is supported", r.command.Form)
-	case r.command.Form == "" && !slices.Contains(strings.Split(formatters, "|"), form):
+	case r.command.Formatter != "" && r.flags.Changed("formatter") && form != r.command.Formatter:
+		return r.usage("Only %s formatter is supported", r.command.Formatter)
+	case r.command.Formatter == "" && !slices.Contains(strings.Split(formatters, "|"), form):
 		return r.usage("there is no formatter '%s'. Use one of: %s", form, strings.ReplaceAll(formatters, "|", ", "))
 	}
 	if r.command.Password == len(r.args)+1 {
@@ -218,10 +218,10 @@ func (r *parser) check(ctx context.Context, in io.Reader) (err error) {
 		}
 		r.args = append(r.args, password)
 	}
-	switch takes := r.command.Takes; {
-	case len(r.args) < takes.Least:
+	switch takes := r.command.NumArgs; {
+	case len(r.args) < takes.Min:
 		return r.usage("not enough arguments.")
-	case takes.Most >= 0 && len(r.args) > takes.Most:
+	case takes.Max >= 0 && len(r.args) > takes.Max:
 		return r.usage("too many arguments.")
 	}
 	return r.checkColumns()

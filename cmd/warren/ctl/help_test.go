@@ -14,8 +14,8 @@ func TestEveryCommandIsDocumented(t *testing.T) {
 		if !slices.Contains(command.Groups(), c.Group) {
 			t.Errorf("%s has no group", c.Name)
 		}
-		if takes := c.Takes.Most != 0; takes != (c.Args != "") || takes && len(c.Examples) == 0 {
-			t.Errorf("%s takes %+v arguments, but has the usage %q and %d examples", c.Name, c.Takes, c.Args, len(c.Examples))
+		if takes := c.NumArgs.Max != 0; takes != (c.Args != "") || takes && len(c.Examples) == 0 {
+			t.Errorf("%s takes %+v arguments, but has the usage %q and %d examples", c.Name, c.NumArgs, c.Args, len(c.Examples))
 		}
 		for _, o := range c.Options {
 			if _, isSwitch := o.Default.(bool); isSwitch != (o.Value == "") {

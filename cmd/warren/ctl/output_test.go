@@ -65,12 +65,12 @@ func TestStdoutContainsOnlyData(t *testing.T) {
 	samples := sampleArguments(dir)
 	for _, form := range []string{"--formatter=json", "--formatter=csv", "-q", "--silent"} {
 		for _, c := range Commands() {
-			if c.Form != "" { // report has its own format
+			if c.Formatter != "" { // report has its own format
 				continue
 			}
 			out, exit, errText := "", 0, ""
 			if slices.Contains(strings.Fields(mocked), c.Name) {
-				args := append([]string{form, c.Name}, slices.Repeat([]string{"1"}, c.Takes.Least)...)
+				args := append([]string{form, c.Name}, slices.Repeat([]string{"1"}, c.NumArgs.Min)...)
 				if c.Name == "shutdown" {
 					args = append(args, "--no-wait")
 				}

@@ -23,8 +23,8 @@ func TestCommandDefinitionsValid(t *testing.T) {
 		if c.Help == "" || c.Do == nil && c.Local == nil {
 			t.Errorf("%s has no help, or nothing to do", c.Name)
 		}
-		if c.Takes.Most >= 0 && c.Takes.Least > c.Takes.Most || c.Password > 0 && c.Password != c.Takes.Most {
-			t.Errorf("%s: a password that comes from the standard input is the last of %+v arguments", c.Name, c.Takes)
+		if c.NumArgs.Max >= 0 && c.NumArgs.Min > c.NumArgs.Max || c.Password > 0 && c.Password != c.NumArgs.Max {
+			t.Errorf("%s: a password that comes from the standard input is the last of %+v arguments", c.Name, c.NumArgs)
 		}
 		for _, o := range c.Options { // the command line reads them before it knows the command
 			o.Value, o.Help = "", ""
@@ -41,7 +41,7 @@ func TestCommandDefinitionsValid(t *testing.T) {
 
 func TestDelayingCommandsAreLongRunning(t *testing.T) {
 	for _, c := range Commands() {
-		if c.Has("per-connection-delay") && !c.Lasting {
+		if c.Has("per-connection-delay") && !c.LongRunning {
 			t.Errorf("%s has a delay option but is not long-running", c.Name)
 		}
 	}

@@ -134,7 +134,7 @@ func hasIPv6() bool {
 }
 
 // CheckDataDirs returns an error if another process uses one of the data directories.
-func CheckFolders(plan []Node) error {
+func CheckDataDirs(plan []Node) error {
 	for _, p := range plan {
 		if node.InUse(p.DataDir) {
 			return fmt.Errorf("data directory %s is in use, probably by another \"warren up\": stop that process or choose a different --data-dir", p.DataDir)

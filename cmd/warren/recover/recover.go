@@ -79,7 +79,7 @@ func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error 
 	if err := checkOwner(o.dir); err != nil {
 		return err
 	}
-	p, err := recovery.Unfinished(o.dir)
+	p, err := recovery.LoadPlan(o.dir)
 	if err != nil {
 		return err
 	}
@@ -87,7 +87,7 @@ func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error 
 		return fmt.Errorf("this node is already recovered: start it. The plan is in %s. If another survivor has been lost since then, "+
 			"move that file out of the data directory on each remaining node and repeat the recovery", filepath.Join(o.dir, "recovery.json"))
 	}
-	own, err := recovery.Look(ctx, o.dir, fatal, log)
+	own, err := recovery.Inspect(ctx, o.dir, fatal, log)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error 
 			return err
 		}
 	}
-	if err := recovery.CarryOut(ctx, o.dir, own, p, fatal, log); err != nil {
+	if err := recovery.ApplyPlan(ctx, o.dir, own, p, fatal, log); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintln(out, "\nThis node is recovered. Recover any other survivors, then start all of them.")

@@ -102,7 +102,7 @@ func up(ctx context.Context, o local.Options, withDemo bool, exe string, out io.
 	if err != nil {
 		return err
 	}
-	if err := local.CheckFolders(plan); err != nil {
+	if err := local.CheckDataDirs(plan); err != nil {
 		return err
 	}
 	if err := local.CheckPorts(plan); err != nil {

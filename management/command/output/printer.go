@@ -27,7 +27,7 @@ type Style struct {
 }
 
 // Result is the data of a command. Each formatter uses the field that suits it best.
-type Answer struct {
+type Result struct {
 	Text    string // human-readable, with a final newline; it takes precedence over the table
 	JSON    any    // an object; it takes precedence over the table in JSON
 	Columns []string
@@ -60,7 +60,7 @@ func (p *Printer) write(text string) {
 
 // Infof prints a human-readable line, such as a banner. In the plain format it goes to the standard output,
 // as in rabbitmqctl: scripts that skip it by counting lines would lose a row otherwise.
-func (p *Printer) Remark(format string, args ...any) {
+func (p *Printer) Infof(format string, args ...any) {
 	if !p.style.Quiet && !p.structured() {
 		p.write(fmt.Sprintf(format+"\n", args...))
 	}
@@ -68,16 +68,16 @@ func (p *Printer) Remark(format string, args ...any) {
 
 // Summaryf is Infof for a line about the result. In JSON it becomes the message of a command without a
 // Result.
-func (p *Printer) Say(format string, args ...any) {
+func (p *Printer) Summaryf(format string, args ...any) {
 	p.summaries = append(p.summaries, fmt.Sprintf(format, args...))
-	p.Remark(format, args...)
+	p.Infof(format, args...)
 }
 
 // Message shows a Result that is plain text.
-func (p *Printer) Message(text string) { p.Show(Answer{Text: text + "\n"}) }
+func (p *Printer) Message(text string) { p.Show(Result{Text: text + "\n"}) }
 
 // Show prints the data of a command.
-func (p *Printer) Show(a Answer) {
+func (p *Printer) Show(a Result) {
 	if p.hasResult && p.structured() {
 		p.fail(errors.New("the command has several results, which this formatter cannot show: omit --formatter"))
 	}
@@ -124,7 +124,7 @@ func (p *Printer) fail(err error) {
 	}
 }
 
-func (p *Printer) showJSON(a Answer) {
+func (p *Printer) showJSON(a Result) {
 	if a.JSON == nil && a.Columns != nil {
 		p.showJSONRows(a.Columns, a.Rows)
 		return
@@ -138,7 +138,7 @@ func (p *Printer) showJSON(a Answer) {
 }
 
 // showCSV prints a table unchanged, an object as a table of one row, and a text as one cell per line.
-func (p *Printer) showCSV(a Answer) {
+func (p *Printer) showCSV(a Result) {
 	switch {
 	case a.Columns != nil:
 		p.showTable(a.Columns, a.Rows)

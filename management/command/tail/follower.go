@@ -51,7 +51,7 @@ func (f *Follower) Run(ctx context.Context) error {
 	} else if err != nil {
 		return err
 	}
-	f.Print.Remark("%s", f.Banner)
+	f.Print.Infof("%s", f.Banner)
 	for err == nil {
 		if err = f.show(got); err != nil || f.done() {
 			f.close(ctx, got.Cursor)

@@ -147,7 +147,7 @@ func takeLarge(t *testing.T, url string, size, count int) {
 			if err := d.Ack(false); err != nil {
 				t.Fatal(err)
 			}
-		case <-time.After(harness.Patience):
+		case <-time.After(harness.WaitTimeout):
 			t.Fatalf("only %d of %d messages arrived", i, count)
 		}
 	}

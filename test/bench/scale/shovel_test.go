@@ -113,7 +113,7 @@ func awaitLength(t *testing.T, ch *amqp091.Channel, queue string, want int) (len
 			return q.Messages
 		case q.Messages > length:
 			length, grown = q.Messages, time.Now()
-		case time.Since(grown) > harness.Patience:
+		case time.Since(grown) > harness.WaitTimeout:
 			t.Fatalf("the shovel stopped after %d messages", length)
 		}
 	}

@@ -61,7 +61,7 @@ func TestCorruptMetadataExitsAndRebuildsOnRestart(t *testing.T) {
 	url := c.Node(other).URL()
 	c.Node(lagging).Stop()
 	load.Declare(t, load.Channel(t, url), queue, nil)
-	conn := load.Connect(t, url, load.HeartbeatUsual)
+	conn := load.Connect(t, url, load.DefaultHeartbeat)
 	ch, err := conn.Channel()
 	if err != nil {
 		t.Fatal(err)
@@ -74,9 +74,9 @@ func TestCorruptMetadataExitsAndRebuildsOnRestart(t *testing.T) {
 	}
 	bad := c.Node(leader)
 	nemesis.Damage(t, bad, queue+".pad0")
-	bad.MayEnd()
+	bad.AllowExit()
 	c.Node(lagging).Start() // makes the leader read the corrupt entry
-	if code := bad.AwaitEnd(); code != 1 {
+	if code := bad.AwaitExit(); code != 1 {
 		t.Errorf("exit code = %d, want 1", code)
 	}
 	if log := bad.Log(); !strings.Contains(log, "will be rebuilt at the next start") {

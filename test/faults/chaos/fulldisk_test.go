@@ -27,9 +27,9 @@ func TestFullDiskBlocksOnlyPublishers(t *testing.T) {
 	}
 	c.WaitReady()
 	var refusing past.Record // the node may refuse operations other than publishing and consuming
-	refusing.Note("its disk is about to be full", []past.Condition{0, past.Resting}, nil)
-	w := load.NewWorld(t, []string{node.URL()}, &refusing, "chaos.full.", 0)
-	flows := []load.Flow{{Queue: "q", Period: 10 * time.Millisecond, Prefetch: 50, Stock: true}}
+	refusing.Note("its disk is about to be full", []past.Condition{0, past.Draining}, nil)
+	w := load.NewWorkload(t, []string{node.URL()}, &refusing, "chaos.full.", 0)
+	flows := []load.Flow{{Queue: "q", Period: 10 * time.Millisecond, Prefetch: 50, Backlog: true}}
 	if err := w.Declare(flows); err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestFullDiskBlocksOnlyPublishers(t *testing.T) {
 	}
 	awaitConfirms(backlog, "before the disk is full")
 
-	watcher := load.Connect(t, node.URL(), load.HeartbeatUsual)
+	watcher := load.Connect(t, node.URL(), load.DefaultHeartbeat)
 	awaitBlocked := watchBlocking(t, watcher)
 	ballast := filepath.Join(node.Dir(), "ballast")
 	if _, err := os.Stat(ballast); err != nil {
@@ -51,7 +51,7 @@ func TestFullDiskBlocksOnlyPublishers(t *testing.T) {
 	awaitBlocked(true)
 	harness.Await(t, "the ballast is released", func() bool { _, err := os.Stat(ballast); return err != nil }, nil)
 	disk.Fill() // fill the space that the ballast freed
-	w.Sell()
+	w.ConsumeBacklogs()
 	harness.Await(t, "consumers drain the queue while the disk is full", func() bool { missing, _ := w.Outstanding(); return missing == 0 }, nil)
 
 	disk.Free()

@@ -26,7 +26,7 @@ func TestMinorityRefusesAndHeals(t *testing.T) {
 	c := harness.Start(t, 3)
 	urls := c.URLs()
 	load.Declare(t, load.Channel(t, urls[0]), queue, nil)
-	conn := load.Connect(t, urls[0], load.HeartbeatUsual)
+	conn := load.Connect(t, urls[0], load.DefaultHeartbeat)
 	ch := load.ChannelOn(t, conn)
 	publish := func() *amqp091.DeferredConfirmation {
 		t.Helper()
@@ -95,7 +95,7 @@ func TestThreeOfFiveNodesStayReady(t *testing.T) {
 // awaitAck waits for a confirm and reports whether it is an ack.
 func awaitAck(t testing.TB, d *amqp091.DeferredConfirmation) bool {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.WaitTimeout)
 	defer cancel()
 	ok, err := d.WaitContext(ctx)
 	if err != nil {

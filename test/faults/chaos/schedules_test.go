@@ -31,5 +31,5 @@ func runSchedule(t *testing.T, kind string) {
 		seed = rand.Uint64()
 	}
 	t.Logf("seed %d", seed)
-	nemesis.Schedule{Kind: nemesis.Kinds(3, kind)[0], Nodes: 3, Seed: seed, Rounds: *roundsFlag, Loopback: true}.Live(t)
+	nemesis.Schedule{Kind: nemesis.Kinds(3, kind)[0], Nodes: 3, Seed: seed, Rounds: *roundsFlag, Loopback: true}.Execute(t)
 }

@@ -48,8 +48,8 @@ func TestFailover(t *testing.T) {
 	for _, f := range []Fault{
 		{Name: "kill -9", Do: timed((*harness.Node).Kill), Undo: start, Half: 40 * time.Millisecond, All: 200 * time.Millisecond},
 		{Name: "SIGSTOP", Do: timed((*harness.Node).Pause), Undo: func(node int) { c.Node(node).Resume() }, Half: 1500 * time.Millisecond, All: 2 * time.Second},
-		{Name: "SIGTERM", Polite: true, Do: timed((*harness.Node).Stop), Undo: start, Half: 20 * time.Millisecond, All: 200 * time.Millisecond},
-		{Name: "ctl drain", Polite: true, Do: timed(func(n *harness.Node) { ctl(n, "drain") }), Undo: func(node int) { ctl(c.Node(node), "revive") }, Half: 20 * time.Millisecond, All: 200 * time.Millisecond},
+		{Name: "SIGTERM", Graceful: true, Do: timed((*harness.Node).Stop), Undo: start, Half: 20 * time.Millisecond, All: 200 * time.Millisecond},
+		{Name: "ctl drain", Graceful: true, Do: timed(func(n *harness.Node) { ctl(n, "drain") }), Undo: func(node int) { ctl(c.Node(node), "revive") }, Half: 20 * time.Millisecond, All: 200 * time.Millisecond},
 	} {
 		Measure(t, c, f)
 	}

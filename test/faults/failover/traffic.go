@@ -183,8 +183,8 @@ func (tr *traffic) finish() (nacks int) {
 	go func() { tr.work.Wait(); close(ended) }()
 	select {
 	case <-ended:
-	case <-time.After(harness.Patience):
-		tr.t.Errorf("messages still unconfirmed after %v", harness.Patience)
+	case <-time.After(harness.WaitTimeout):
+		tr.t.Errorf("messages still unconfirmed after %v", harness.WaitTimeout)
 	}
 	tr.mu.Lock()
 	nacks = tr.nacks // read first, because closing a connection nacks its pending messages

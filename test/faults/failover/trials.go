@@ -26,7 +26,7 @@ type Fault struct {
 	// Graceful is set if the node transfers leadership before it stops. It keeps serving meanwhile, so the
 	// measurement is the highest confirm latency. Otherwise it is the time from the fault to the first
 	// confirm of a message sent after it.
-	Polite bool
+	Graceful bool
 	// Do injects the fault and returns the time from which to measure.
 	Do   func(node int) time.Time
 	Undo func(node int)
@@ -47,9 +47,9 @@ func Measure(t testing.TB, c *harness.Cluster, f Fault) {
 		tr := startTraffic(t, c, node, queues)
 		load.Pause(t.Context(), warmUp)
 		fault := f.Do(node)
-		w := tr.awaitRecovery(led, fault, time.Now(), f.Polite)
+		w := tr.awaitRecovery(led, fault, time.Now(), f.Graceful)
 		nacks += tr.finish()
-		t.Logf("%s %s: %s, which led %d queues: %v at most", load.Clock(fault), f.Name, c.Node(node).Name(), len(led), slices.Max(w).Round(time.Millisecond/10))
+		t.Logf("%s %s: %s, which led %d queues: %v at most", load.FormatTime(fault), f.Name, c.Node(node).Name(), len(led), slices.Max(w).Round(time.Millisecond/10))
 		waits = append(waits, w...)
 		f.Undo(node)
 		c.WaitReady()

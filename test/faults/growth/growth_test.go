@@ -35,7 +35,7 @@ func TestGrowAndShrinkUnderLoad(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	// No fault affects the node that has clients.
-	w := load.NewWorld(t, c.URLs()[:1], &past.Record{}, "growth.", seed)
+	w := load.NewWorkload(t, c.URLs()[:1], &past.Record{}, "growth.", seed)
 	flows := append(w.Flows(), load.Flow{Queue: "flood", Period: 20 * time.Millisecond, Burst: 20, Prefetch: 250})
 	if err := w.Declare(flows); err != nil {
 		t.Fatal(err)
@@ -47,9 +47,9 @@ func TestGrowAndShrinkUnderLoad(t *testing.T) {
 	grow(t, c, 5)
 	for i := 5; i > 3; i-- {
 		began := time.Now()
-		c.Node(i).MayEnd()
+		c.Node(i).AllowExit()
 		ctl(t, c, "shrink", c.Node(i).Name())
-		c.Node(i).AwaitEnd()
+		c.Node(i).AwaitExit()
 		t.Logf("%s has left after %v", c.Node(i).Name(), time.Since(began).Round(time.Second))
 	}
 	awaitBalanced(t, c, 3)

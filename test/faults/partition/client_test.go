@@ -17,20 +17,20 @@ const (
 
 // testbed adds client helpers to nemesis.Testbed.
 type testbed struct {
-	*nemesis.Burrow
+	*nemesis.Testbed
 	t *testing.T
 	n int // nodes
 }
 
 func newTestbed(t *testing.T, n int) *testbed {
 	t.Helper()
-	return &testbed{nemesis.Dig(t, n), t, n}
+	return &testbed{nemesis.NewTestbed(t, n), t, n}
 }
 
 // channel opens a channel in confirm mode on a new connection to a node. It is closed when the test ends.
 func (b *testbed) channel(node int) *amqp091.Channel {
 	b.t.Helper()
-	return b.channelWithHeartbeat(node, load.HeartbeatUsual)
+	return b.channelWithHeartbeat(node, load.DefaultHeartbeat)
 }
 
 func (b *testbed) channelWithHeartbeat(node int, heartbeat time.Duration) *amqp091.Channel {

@@ -57,7 +57,7 @@ func checkConsumersSurvive(b *testbed, prefix string, injectFault func()) {
 		}()
 	}
 	injectFault()
-	b.Whole()
+	b.HealAndWait()
 	publisher := b.channel(3)
 	silent := map[string]bool{}
 	for i := range queues {

@@ -20,7 +20,7 @@ func TestExclusiveQueuesSurviveRejectingLink(t *testing.T) {
 		chs, queues := b.declareExclusiveQueues(exclusiveMessages)
 		b.Set("one direction", nemesis.Refused, nemesis.Link{From: metadata, To: other})
 		b.Pause(2 * time.Second)
-		b.Whole()
+		b.HealAndWait()
 		b.checkExclusiveQueues(chs, queues, exclusiveMessages)
 	}
 }
@@ -33,7 +33,7 @@ func TestPartitionedMetadataLeaderEndsNoSession(t *testing.T) {
 		chs, queues := b.declareExclusiveQueues(exclusiveMessages)
 		b.Set("outbound links of the metadata leader", nemesis.Refused, b.OutOf(metadata)...)
 		b.Pause(1200 * time.Millisecond)
-		b.Whole()
+		b.HealAndWait()
 		b.Pause(2500 * time.Millisecond) // allow a delayed session expiry to take effect
 		b.checkExclusiveQueues(chs, queues, exclusiveMessages)
 	}

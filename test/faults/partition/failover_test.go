@@ -18,6 +18,6 @@ func TestFailover(t *testing.T) {
 			b.Set("a leader is cut off", nemesis.Dropped, append(b.Around(node), nemesis.Both(nemesis.Clients, node)...)...)
 			return time.Now() // applying the rules takes time
 		},
-		Undo: func(int) { b.Whole() },
+		Undo: func(int) { b.HealAndWait() },
 	})
 }

@@ -67,7 +67,7 @@ func TestMinorityDeliversButDoesNotConfirm(t *testing.T) {
 		default:
 		}
 	}
-	b.Whole()
+	b.HealAndWait()
 	fromMinority.awaitConfirms()
 	fromMajority.awaitConfirms()
 	for range 2 {

@@ -22,7 +22,7 @@ const (
 // TestSchedules injects seeded network and node faults, and checks the clients' observations against Warren's
 // guarantees.
 func TestSchedules(t *testing.T) {
-	if why := nemesis.Missing(); why != "" || testing.Short() {
+	if why := nemesis.MissingRequirement(); why != "" || testing.Short() {
 		t.Skip(why)
 	}
 	s := newSeries(t)
@@ -94,6 +94,6 @@ func (s *series) run(t *testing.T, seed int) {
 				s.done = append(s.done, o)
 			}
 		}()
-		o = nemesis.Schedule{Kind: k, Nodes: s.nodes, Seed: uint64(seed)}.Live(t)
+		o = nemesis.Schedule{Kind: k, Nodes: s.nodes, Seed: uint64(seed)}.Execute(t)
 	})
 }

@@ -53,7 +53,7 @@ func checkConfirmsWithStaleView(b *testbed, home, other int, cut []nemesis.Link)
 	sent.send("to an old queue and a new one", "copies", "", true, "old", "new")
 	sent.send("mandatory", "", "new", true, "new")
 	b.Pause(noConfirmWait)
-	b.Whole()
+	b.HealAndWait()
 	sent.checkConfirmedStored(b.channel(other))
 }
 
@@ -79,7 +79,7 @@ func TestDeadLettersReachQueueDeclaredDuringPartition(t *testing.T) {
 		sent.send(fmt.Sprint("letter ", i), "", "short", true, "dead")
 	}
 	b.Pause(noConfirmWait)
-	b.Whole()
+	b.HealAndWait()
 	sent.checkConfirmedStored(b.channel(third))
 }
 
@@ -115,6 +115,6 @@ func TestDeclaredQueueVisibleAtFormerMetadataLeader(t *testing.T) {
 				return
 			}
 		}
-		b.Whole()
+		b.HealAndWait()
 	}
 }

@@ -126,7 +126,7 @@ func (r *recorder) publish(node, count int) {
 
 func publishConfirmed(t testing.TB, ch *amqp091.Channel, body string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.WaitTimeout)
 	defer cancel()
 	c, err := ch.PublishWithDeferredConfirmWithContext(ctx, exchange, "", true, false, amqp091.Publishing{Body: []byte(body)})
 	if err != nil {

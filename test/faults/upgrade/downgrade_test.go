@@ -20,7 +20,7 @@ const tooOld = "a41cd84"
 // testOldNodeRejected starts an older build after the feature level has been raised.
 func testOldNodeRejected(t *testing.T, older string) {
 	newer := harness.Binary(t)
-	oldLevel, newLevel := newestLevel(t, harness.From(t)), newestLevel(t, "")
+	oldLevel, newLevel := newestLevel(t, harness.BaseRevision(t)), newestLevel(t, "")
 	if oldLevel == newLevel {
 		older, oldLevel = harness.Revision(t, tooOld), newestLevel(t, tooOld)
 	}
@@ -42,10 +42,10 @@ func testOldNodeRejected(t *testing.T, older string) {
 	// A new node with the older build tries to join.
 	joiner.Use(older)
 	joiner.Start()
-	joiner.MayEnd()
+	joiner.AllowExit()
 	refusal := regexp.MustCompile(fmt.Sprintf(`the cluster uses feature level %d, .* only (level )?%d: %s`, newLevel, oldLevel, advice))
 	harness.Await(t, "the older node logs that it is too old", func() bool { return refusal.MatchString(joiner.Log()) }, joiner.Log)
-	if code := joiner.AwaitEnd(); code == 0 {
+	if code := joiner.AwaitExit(); code == 0 {
 		t.Error("older node exited with code 0, want an error")
 	}
 	st, err := c.Status(1)
@@ -57,8 +57,8 @@ func testOldNodeRejected(t *testing.T, older string) {
 	n.Stop()
 	n.Use(older)
 	n.Start()
-	n.MayEnd()
-	if code := n.AwaitEnd(); code == 0 || !regexp.MustCompile(advice).MatchString(n.Log()) {
+	n.AllowExit()
+	if code := n.AwaitExit(); code == 0 || !regexp.MustCompile(advice).MatchString(n.Log()) {
 		t.Errorf("the older build ended with code %d", code)
 	}
 	n.Use(newer)

@@ -24,7 +24,7 @@ var flood = load.Flow{Queue: "flood", Period: 20 * time.Millisecond, Burst: 50, 
 
 // rollingRun is a three-node cluster under load whose nodes are restarted one by one.
 type rollingRun struct {
-	*load.World
+	*load.Workload
 	t       *testing.T
 	cluster *harness.Cluster
 	history *past.Record
@@ -46,7 +46,7 @@ func startRollingRun(t *testing.T, exe string, env ...string) *rollingRun {
 	t.Logf("seed %d", seed)
 	tr := &rollingRun{t: t, cluster: c, history: &past.Record{}}
 	tr.recordUnavailable(0, "all nodes healthy")
-	tr.World = load.NewWorld(t, c.URLs(), tr.history, "tour.", seed)
+	tr.Workload = load.NewWorkload(t, c.URLs(), tr.history, "tour.", seed)
 	tr.Late = tr.history.Late
 	tr.flows = append(tr.Flows(), flood)
 	if err := tr.Declare(tr.flows); err != nil {
@@ -71,15 +71,15 @@ func (r *rollingRun) restart(node int, exe string) {
 	n.Start()
 	r.runCtl(node, "await_startup")
 	r.recordUnavailable(0, n.Name()+" serves clients")
-	r.t.Logf("%s %s: stopped in %v, serves clients %v later; feature level %d", load.Clock(began), n.Name(),
+	r.t.Logf("%s %s: stopped in %v, serves clients %v later; feature level %d", load.FormatTime(began), n.Name(),
 		stopped.Sub(began).Round(time.Millisecond), time.Since(stopped).Round(time.Millisecond), r.level(node))
 }
 
 // recordUnavailable records that node stops serving clients, or with 0 that all nodes serve.
 func (r *rollingRun) recordUnavailable(node int, event string) {
-	nodes := []past.Condition{0, past.Well, past.Well, past.Well}
+	nodes := []past.Condition{0, past.Healthy, past.Healthy, past.Healthy}
 	if node > 0 {
-		nodes[node] = past.Resting
+		nodes[node] = past.Draining
 	}
 	r.history.Note(event, nodes, nil)
 }
@@ -135,7 +135,7 @@ func (r *rollingRun) finish() {
 	})
 	for _, m := range r.Messages {
 		if !m.Rejected.IsZero() && !m.Limited {
-			r.Broke("no message is refused", "%v", m)
+			r.AddViolationLocked("no message is refused", "%v", m)
 		}
 	}
 	r.Report(r.t)
@@ -146,7 +146,7 @@ func (r *rollingRun) finish() {
 // reportGaps logs the longest waits for confirms.
 func (r *rollingRun) reportGaps() {
 	gap := r.LongestGap(flood.Queue)
-	r.t.Logf("longest gap between confirms of the busiest queue: %v, from %s on", gap.To.Sub(gap.From).Round(time.Millisecond), load.Clock(gap.From))
+	r.t.Logf("longest gap between confirms of the busiest queue: %v, from %s on", gap.To.Sub(gap.From).Round(time.Millisecond), load.FormatTime(gap.From))
 	m := r.LongestWait()
 	r.t.Logf("longest wait for a confirm: %v, of %v", m.Confirmed.Sub(m.Sent).Round(time.Millisecond), m)
 }

@@ -21,13 +21,13 @@ func TestRollingRestartAffectsOnlyLocalClients(t *testing.T) {
 }
 
 func TestUpgradeFromOlderRevision(t *testing.T) {
-	older := harness.Revision(t, harness.From(t))
+	older := harness.Revision(t, harness.BaseRevision(t))
 	t.Run("rolling upgrade", func(t *testing.T) { testRollingUpgrade(t, older) })
 	t.Run("with cluster secret", func(t *testing.T) {
 		upgradeOnce(t, older, "WARREN_SECRET=the secret of this cluster")
 	})
 	t.Run("previously ignored cookie is adopted", func(t *testing.T) {
-		if exec.Command("git", "cat-file", "-e", harness.From(t)+":cluster/admission").Run() == nil {
+		if exec.Command("git", "cat-file", "-e", harness.BaseRevision(t)+":cluster/admission").Run() == nil {
 			t.Skip("the older revision uses the cookie")
 		}
 		r := upgradeOnce(t, older, "RABBITMQ_ERLANG_COOKIE=cookie")
@@ -43,7 +43,7 @@ func TestUpgradeFromOlderRevision(t *testing.T) {
 func testRollingUpgrade(t *testing.T, older string) {
 	newer := harness.Binary(t)
 	r := startRollingRun(t, older)
-	before := newestLevel(t, harness.From(t))
+	before := newestLevel(t, harness.BaseRevision(t))
 	r.awaitLevel(before)
 	r.restart(1, newer)
 	r.restart(2, newer)

@@ -8,7 +8,7 @@ import (
 )
 
 // OrderingTolerance is the interval within which the order of two clients' observations is unknown.
-const CloseTogether = 50 * time.Millisecond
+const OrderingTolerance = 50 * time.Millisecond
 
 // maxRefusalDelay is the longest that a full queue takes to refuse a message. A later nack means that the
 // outcome is unknown.
@@ -21,9 +21,9 @@ const maxRefusalDelay = 10 * time.Second
 // Mu.
 func (j *Journal) Check(flows []Flow, kept func(m *Message, acked, again *Delivery) bool) {
 	for _, m := range j.Messages {
-		slices.SortStableFunc(m.Handed, func(a, b *Delivery) int { return a.At.Compare(b.At) })
-		if !m.Confirmed.IsZero() && len(m.Handed) == 0 && !m.Returned {
-			j.Broke("confirmed is kept", "never delivered: %v", m)
+		slices.SortStableFunc(m.Deliveries, func(a, b *Delivery) int { return a.At.Compare(b.At) })
+		if !m.Confirmed.IsZero() && len(m.Deliveries) == 0 && !m.Returned {
+			j.AddViolationLocked("confirmed is kept", "never delivered: %v", m)
 		}
 		j.checkSent(m)
 		j.checkRedelivered(m)
@@ -49,7 +49,7 @@ func (j *Journal) checkSingleActive(queue string) {
 	var got []*Delivery
 	for _, m := range j.Messages {
 		if m.Queue == queue {
-			got = append(got, m.Handed...)
+			got = append(got, m.Deliveries...)
 		}
 	}
 	got = slices.DeleteFunc(got, j.late)
@@ -60,7 +60,7 @@ func (j *Journal) checkSingleActive(queue string) {
 		}
 		for k := i - 2; k >= 0 && d.At.Sub(got[k].At) < alternationWindow; k-- {
 			if got[k].Consumer == d.Consumer {
-				j.Broke("one consumer is active", "%s and %s at %s", d.Consumer, got[i-1].Consumer, Clock(d.At))
+				j.AddViolationLocked("one consumer is active", "%s and %s at %s", d.Consumer, got[i-1].Consumer, FormatTime(d.At))
 				return
 			}
 		}
@@ -70,13 +70,13 @@ func (j *Journal) checkSingleActive(queue string) {
 // checkSent reports a message that was delivered too early or should not have been delivered.
 func (j *Journal) checkSent(m *Message) {
 	switch {
-	case len(m.Handed) == 0:
-	case m.Undone:
-		j.Broke("what is not committed is not sent", "%v", m)
+	case len(m.Deliveries) == 0:
+	case m.RolledBack:
+		j.AddViolationLocked("what is not committed is not sent", "%v", m)
 	case m.refused():
-		j.Broke("what is refused is not kept", "%v", m)
-	case m.Delay > 0 && m.Handed[0].At.Before(m.Sent.Add(m.Delay-CloseTogether)):
-		j.Broke("delayed is delayed", "by %v: %v", m.Delay, m)
+		j.AddViolationLocked("what is refused is not kept", "%v", m)
+	case m.Delay > 0 && m.Deliveries[0].At.Before(m.Sent.Add(m.Delay-OrderingTolerance)):
+		j.AddViolationLocked("delayed is delayed", "by %v: %v", m.Delay, m)
 	}
 }
 
@@ -85,18 +85,18 @@ func (j *Journal) checkSent(m *Message) {
 func (j *Journal) checkPriority() {
 	available := map[string][]*Message{} // by queue
 	for _, m := range j.Messages {
-		if m.Priority > 0 && !m.Confirmed.IsZero() && len(m.Handed) > 0 && !m.Handed[0].Redelivered {
+		if m.Priority > 0 && !m.Confirmed.IsZero() && len(m.Deliveries) > 0 && !m.Deliveries[0].Redelivered {
 			available[m.Queue] = append(available[m.Queue], m)
 		}
 	}
 	for _, m := range j.Messages {
-		for _, d := range m.Handed {
-			if d.Asked.IsZero() {
+		for _, d := range m.Deliveries {
+			if d.Requested.IsZero() {
 				continue
 			}
 			for _, other := range available[m.Queue] {
-				if other.Priority > m.Priority && other.Confirmed.Before(d.Asked) && other.Handed[0].Asked.After(d.At) {
-					j.Broke("the most urgent comes first", "%s got %v of priority %d before %v of priority %d", d.Consumer, m, m.Priority, other, other.Priority)
+				if other.Priority > m.Priority && other.Confirmed.Before(d.Requested) && other.Deliveries[0].Requested.After(d.At) {
+					j.AddViolationLocked("the most urgent comes first", "%s got %v of priority %d before %v of priority %d", d.Consumer, m, m.Priority, other, other.Priority)
 					return
 				}
 			}
@@ -106,13 +106,13 @@ func (j *Journal) checkPriority() {
 
 func (j *Journal) checkRedelivered(m *Message) {
 	first := 0
-	for i, d := range m.Handed {
+	for i, d := range m.Deliveries {
 		if d.Redelivered {
 			continue
 		}
 		first++
-		if first > 1 || i > 0 && d.At.After(m.Handed[i-1].At.Add(CloseTogether)) && !j.late(d) {
-			j.Broke("redelivered tells the truth", "%v", m)
+		if first > 1 || i > 0 && d.At.After(m.Deliveries[i-1].At.Add(OrderingTolerance)) && !j.late(d) {
+			j.AddViolationLocked("redelivered tells the truth", "%v", m)
 			return
 		}
 	}
@@ -123,13 +123,13 @@ func (j *Journal) late(d *Delivery) bool { return j.Late != nil && j.Late(d) }
 // checkAcks reports messages that were redelivered after an ack. Acks are not confirmed, so kept decides
 // whether an ack must have been durable.
 func (j *Journal) checkAcks(m *Message, kept func(m *Message, acked, again *Delivery) bool) {
-	for i, again := range m.Handed {
+	for i, again := range m.Deliveries {
 		if j.late(again) {
 			continue
 		}
-		for _, d := range m.Handed[:i] {
+		for _, d := range m.Deliveries[:i] {
 			if !d.Acked.IsZero() && again.At.After(d.Acked) && kept(m, d, again) {
-				j.Broke("an ack is not undone", "%v", m)
+				j.AddViolationLocked("an ack is not undone", "%v", m)
 				return
 			}
 		}
@@ -164,7 +164,7 @@ func (j *Journal) checkOrder(unsorted map[string]bool) {
 				confirmed[by] = m
 			}
 			if before != nil && m.Number < before.Number {
-				j.Broke("publish order is preserved", "%s got %v after %v", consumer, m, before)
+				j.AddViolationLocked("publish order is preserved", "%s got %v after %v", consumer, m, before)
 			}
 		}
 	}
@@ -178,11 +178,11 @@ func (j *Journal) Report(t testing.TB) (broken int) {
 	t.Helper()
 	byPromise := map[string][]string{}
 	var promises []string
-	for _, b := range j.Breaches {
-		if byPromise[b.Promise] == nil {
-			promises = append(promises, b.Promise)
+	for _, b := range j.Violations {
+		if byPromise[b.Guarantee] == nil {
+			promises = append(promises, b.Guarantee)
 		}
-		byPromise[b.Promise] = append(byPromise[b.Promise], b.What)
+		byPromise[b.Guarantee] = append(byPromise[b.Guarantee], b.What)
 	}
 	slices.Sort(promises)
 	for _, promise := range promises {
@@ -219,7 +219,7 @@ func (m *Message) refused() bool {
 // Redelivered returns the number of redeliveries. The caller must hold Mu.
 func (j *Journal) Redelivered() (n int) {
 	for _, m := range j.Messages {
-		for _, d := range m.Handed {
+		for _, d := range m.Deliveries {
 			if d.Redelivered {
 				n++
 			}

@@ -24,14 +24,14 @@ func redelivered(consumer string, ms int) *Delivery {
 // fetched is like delivered, for basic.get.
 func fetched(consumer string, ms int) *Delivery {
 	d := delivered(consumer, ms)
-	d.Asked = at(ms - 1)
+	d.Requested = at(ms - 1)
 	return d
 }
 
 func TestCheckDetectsViolations(t *testing.T) {
 	flows := []Flow{{Queue: "q"}, {Queue: "single", Args: map[string]any{"x-single-active-consumer": true}}}
 	sent := func(m Message, deliveries ...*Delivery) *Message {
-		m.Publisher, m.Sent, m.Handed = "p", at(0), deliveries
+		m.Publisher, m.Sent, m.Deliveries = "p", at(0), deliveries
 		if m.Queue == "" {
 			m.Queue = "q"
 		}
@@ -50,7 +50,7 @@ func TestCheckDetectsViolations(t *testing.T) {
 		{name: "duplicate without redelivered flag", messages: []*Message{sent(confirmed, &Delivery{At: at(20), Consumer: "a"}, delivered("b", 900))}, broken: "redelivered tells the truth"},
 		{name: "redelivery after ack", messages: []*Message{sent(confirmed, delivered("a", 20), redelivered("b", 900))}, broken: "an ack is not undone"},
 		{name: "a delayed message is early", messages: []*Message{sent(Message{Delay: time.Second}, delivered("a", 800))}, broken: "delayed is delayed"},
-		{name: "a message was rolled back", messages: []*Message{sent(Message{Undone: true}, delivered("a", 20))}, broken: "what is not committed is not sent"},
+		{name: "a message was rolled back", messages: []*Message{sent(Message{RolledBack: true}, delivered("a", 20))}, broken: "what is not committed is not sent"},
 		{name: "a full queue refused a message", messages: []*Message{sent(Message{Limited: true, Rejected: at(15)}, delivered("a", 20))}, broken: "what is refused is not kept"},
 		{name: "late nack from a full queue", messages: []*Message{sent(Message{Limited: true, Rejected: at(20_000)}, delivered("a", 21_000))}},
 		{
@@ -86,8 +86,8 @@ func TestCheckDetectsViolations(t *testing.T) {
 			}
 			j.Check(flows, func(*Message, *Delivery, *Delivery) bool { return true })
 			var broken []string
-			for _, b := range j.Breaches {
-				broken = append(broken, b.Promise)
+			for _, b := range j.Violations {
+				broken = append(broken, b.Guarantee)
 			}
 			if want := []string{c.broken}; c.broken != "" && !slices.Equal(broken, want) || c.broken == "" && len(broken) > 0 {
 				t.Errorf("violations = %q, want %q", broken, c.broken)

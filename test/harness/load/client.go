@@ -21,7 +21,7 @@ func Connect(t testing.TB, url string, heartbeat time.Duration) *amqp091.Connect
 // Channel opens a channel in confirm mode on a new connection, which is closed when the test ends.
 func Channel(t testing.TB, url string) *amqp091.Channel {
 	t.Helper()
-	return ChannelOn(t, Connect(t, url, HeartbeatUsual))
+	return ChannelOn(t, Connect(t, url, DefaultHeartbeat))
 }
 
 // ChannelOn opens a channel with confirms on a connection.

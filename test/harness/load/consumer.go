@@ -15,9 +15,9 @@ const (
 )
 
 // consume consumes a flow's messages at a node until consuming is stopped.
-func (w *World) consume(node int, f Flow) {
+func (w *Workload) consume(node int, f Flow) {
 	rnd := w.newRand("c"+f.Queue, node)
-	w.runClient(w.consuming, "c"+f.Queue, node, func(g *Guest) error {
+	w.runClient(w.consuming, "c"+f.Queue, node, func(g *Session) error {
 		if f.Get {
 			return g.getAll(f)
 		}
@@ -58,14 +58,14 @@ func (w *World) consume(node int, f Flow) {
 	})
 }
 
-func (g *Guest) recordDelivery(f Flow, d amqp091.Delivery) *Delivery {
+func (g *Session) recordDelivery(f Flow, d amqp091.Delivery) *Delivery {
 	got := &Delivery{At: time.Now(), Consumer: g.String(), Node: g.node, Redelivered: d.Redelivered}
-	g.w.Handed(d.MessageId, f.Queue, g.clientName(), got)
+	g.w.RecordDelivery(d.MessageId, f.Queue, g.clientName(), got)
 	return got
 }
 
 // settle acks or requeues a delivery, immediately or after a random delay.
-func (g *Guest) settle(f Flow, d amqp091.Delivery, got *Delivery, rnd *rand.Rand) {
+func (g *Session) settle(f Flow, d amqp091.Delivery, got *Delivery, rnd *rand.Rand) {
 	settle := func() { _ = g.w.timestampOnSuccess(&got.Acked, func() error { return d.Ack(false) }) } // fails only if the connection has closed
 	if rnd.Float64() < f.Requeue {
 		settle = func() { _ = g.w.timestampOnSuccess(&got.Requeued, func() error { return d.Nack(false, true) }) }
@@ -78,7 +78,7 @@ func (g *Guest) settle(f Flow, d amqp091.Delivery, got *Delivery, rnd *rand.Rand
 }
 
 // getAll polls the flow's queue with basic.get.
-func (g *Guest) getAll(f Flow) error {
+func (g *Session) getAll(f Flow) error {
 	for g.w.consuming.Err() == nil {
 		asked := time.Now()
 		d, ok, err := g.Channel.Get(g.w.Prefix+f.Queue, false)
@@ -86,8 +86,8 @@ func (g *Guest) getAll(f Flow) error {
 			return fmt.Errorf("get: %w", err)
 		}
 		if ok {
-			got := &Delivery{At: time.Now(), Asked: asked, Consumer: g.String(), Node: g.node, Redelivered: d.Redelivered}
-			g.w.Handed(d.MessageId, f.Queue, g.clientName(), got)
+			got := &Delivery{At: time.Now(), Requested: asked, Consumer: g.String(), Node: g.node, Redelivered: d.Redelivered}
+			g.w.RecordDelivery(d.MessageId, f.Queue, g.clientName(), got)
 			if err := g.w.timestampOnSuccess(&got.Acked, func() error { return d.Ack(false) }); err != nil {
 				return fmt.Errorf("ack: %w", err)
 			}

@@ -11,10 +11,10 @@ const declarePeriod = time.Second
 
 // declareLoop declares durable queues at a node, and checks that each is immediately visible at a random
 // node.
-func (w *World) declareLoop(node int) {
+func (w *Workload) declareLoop(node int) {
 	rnd := w.newRand("declare", node)
 	number := 0
-	w.runClient(w.publishing, "declare", node, func(g *Guest) error {
+	w.runClient(w.publishing, "declare", node, func(g *Session) error {
 		for w.publishing.Err() == nil {
 			number++
 			name := fmt.Sprintf("%sdeclared.%d.%d", w.Prefix, node, number)
@@ -34,34 +34,34 @@ func (w *World) declareLoop(node int) {
 }
 
 // checkVisible verifies that a newly declared queue exists at node.
-func (w *World) checkVisible(name string, declarer, node int, declared time.Time) {
-	g, err := w.Visit(node, "look")
-	defer g.Leave()
+func (w *Workload) checkVisible(name string, declarer, node int, declared time.Time) {
+	g, err := w.OpenSession(node, "look")
+	defer g.Close()
 	if err != nil {
 		return
 	}
 	_, err = g.Channel.QueueDeclarePassive(name, true, false, false, false, nil)
 	if replyCode(err) == amqp091.NotFound {
 		now := time.Now()
-		w.Breach("declared queues are visible", "%s was declared at node%d at %s, and is not found at node%d (%s): %v",
-			name, declarer, Clock(declared), node, w.rules.Tell(node, now.Add(-time.Second), now), err)
+		w.AddViolation("declared queues are visible", "%s was declared at node%d at %s, and is not found at node%d (%s): %v",
+			name, declarer, FormatTime(declared), node, w.rules.Describe(node, now.Add(-time.Second), now), err)
 	}
 }
 
 // CheckDeclared verifies that every successfully declared queue still exists.
-func (w *World) CheckDeclared() {
-	var g *Guest
+func (w *Workload) CheckDeclared() {
+	var g *Session
 	for _, name := range w.Declared {
 		if g == nil || !g.alive() { // a failed passive declare closes the channel
 			var err error
-			if g, err = w.Visit(1, "look"); err != nil {
+			if g, err = w.OpenSession(1, "look"); err != nil {
 				w.t.Errorf("check declared queues: %v", err)
 				return
 			}
-			defer g.Leave()
+			defer g.Close()
 		}
 		if _, err := g.Channel.QueueDeclarePassive(name, true, false, false, false, nil); err != nil {
-			w.Breach("declared queues are durable", "%s: %v", name, err)
+			w.AddViolation("declared queues are durable", "%s: %v", name, err)
 		}
 	}
 }

@@ -16,7 +16,7 @@ const (
 
 // Drain waits until consumers have received and settled every confirmed message. status returns the cluster
 // status of any node.
-func (w *World) Drain(status func() (api.Status, error)) {
+func (w *Workload) Drain(status func() (api.Status, error)) {
 	least, since := 0, time.Now()
 	for first := true; ; first = false {
 		count, left := w.remaining(status)
@@ -27,7 +27,7 @@ func (w *World) Drain(status func() (api.Status, error)) {
 			least, since = count, time.Now()
 		}
 		if time.Since(since) > drainStallTimeout {
-			w.Breach("confirmed is kept", "no progress for %v after publishing stopped: %s", drainStallTimeout, left)
+			w.AddViolation("confirmed is kept", "no progress for %v after publishing stopped: %s", drainStallTimeout, left)
 			return
 		}
 		Pause(w.t.Context(), drainPollInterval)
@@ -35,7 +35,7 @@ func (w *World) Drain(status func() (api.Status, error)) {
 }
 
 // remaining counts and describes the messages that are undelivered or unsettled.
-func (w *World) remaining(status func() (api.Status, error)) (count int, what string) {
+func (w *Workload) remaining(status func() (api.Status, error)) (count int, what string) {
 	var all []string
 	if missing, oldest := w.Outstanding(); missing > 0 {
 		count = missing

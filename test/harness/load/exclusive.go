@@ -14,8 +14,8 @@ const (
 )
 
 // runExclusiveClient declares an exclusive queue at a node, and publishes to and consumes from it.
-func (w *World) runExclusiveClient(node int) {
-	w.runClient(w.publishing, "exclusive", node, func(g *Guest) error {
+func (w *Workload) runExclusiveClient(node int) {
+	w.runClient(w.publishing, "exclusive", node, func(g *Session) error {
 		q, err := g.Channel.QueueDeclare("", false, false, true, false, nil)
 		if err != nil {
 			return fmt.Errorf("declare: %w", err)
@@ -34,12 +34,12 @@ func (w *World) runExclusiveClient(node int) {
 }
 
 // watchExclusiveReturns records a violation if the exclusive queue disappears while its client is connected.
-func (g *Guest) watchExclusiveReturns(returns <-chan amqp091.Return) {
+func (g *Session) watchExclusiveReturns(returns <-chan amqp091.Return) {
 	for r := range returns {
 		if g.serviceGuaranteed() {
-			g.w.Breach("exclusive queues keep working", "message %s was returned to %s: %d %s", r.MessageId, g, r.ReplyCode, r.ReplyText)
+			g.w.AddViolation("exclusive queues keep working", "message %s was returned to %s: %d %s", r.MessageId, g, r.ReplyCode, r.ReplyText)
 		}
-		go g.Leave() // reconnect with a new queue; closing blocks unless this loop keeps reading
+		go g.Close() // reconnect with a new queue; closing blocks unless this loop keeps reading
 	}
 }
 
@@ -54,7 +54,7 @@ type echoMessage struct {
 }
 
 // echo publishes to the queue and expects each message back exactly once.
-func (g *Guest) echo(queue string, deliveries <-chan amqp091.Delivery) error {
+func (g *Session) echo(queue string, deliveries <-chan amqp091.Delivery) error {
 	var messages []*echoMessage
 	tick := time.NewTicker(g.w.scaleInterval(exclusivePeriod))
 	defer tick.Stop()
@@ -67,7 +67,7 @@ func (g *Guest) echo(queue string, deliveries <-chan amqp091.Delivery) error {
 			}
 			number, err := strconv.Atoi(d.MessageId)
 			if err != nil || messages[number].received {
-				g.w.Breach("exclusive queues keep working", "%s got %s twice", g, d.MessageId)
+				g.w.AddViolation("exclusive queues keep working", "%s got %s twice", g, d.MessageId)
 				continue
 			}
 			messages[number].received = true
@@ -92,14 +92,14 @@ func (g *Guest) echo(queue string, deliveries <-chan amqp091.Delivery) error {
 
 // checkMissing reports whether a guaranteed message has not been delivered. If last is set, it records a
 // violation.
-func (g *Guest) checkMissing(messages []*echoMessage, last bool) bool {
+func (g *Session) checkMissing(messages []*echoMessage, last bool) bool {
 	for i, m := range messages {
 		// A node that was in a minority for long may have refused messages until it recovered.
 		if m.received || !g.serviceGuaranteed() || !g.w.rules.Serves(g.node, m.sent.Add(-recoveryTime), time.Now()) {
 			continue
 		}
 		if last {
-			g.w.Breach("exclusive queues keep working", "%s: message %d of %d never delivered; confirmed: %v", g, i, len(messages), m.confirm.Acked())
+			g.w.AddViolation("exclusive queues keep working", "%s: message %d of %d never delivered; confirmed: %v", g, i, len(messages), m.confirm.Acked())
 		}
 		return true
 	}

@@ -13,24 +13,24 @@ type Flow struct {
 	Args  amqp091.Table
 
 	// Publishers. With a period of 0 there are none.
-	Period   time.Duration // mean interval between one publisher's messages, with three nodes
-	Burst    int           // messages per interval; 0 means 1
-	Exchange string        // without the Workload's prefix; "" is the default exchange
-	Bytes    int           // mean body size
-	DelayMax time.Duration // maximum delivery delay
-	Copies   bool          // all publishers send the same messages, which are deduplicated
-	TTL      time.Duration // time until messages are dead-lettered
-	Ranks    int           // number of message priorities, starting at 0
-	Limited  bool          // the queue rejects publishes when full
-	Tx       bool          // publishers and consumers use transactions
+	Period     time.Duration // mean interval between one publisher's messages, with three nodes
+	Burst      int           // messages per interval; 0 means 1
+	Exchange   string        // without the Workload's prefix; "" is the default exchange
+	Bytes      int           // mean body size
+	DelayMax   time.Duration // maximum delivery delay
+	Copies     bool          // all publishers send the same messages, which are deduplicated
+	TTL        time.Duration // time until messages are dead-lettered
+	Priorities int           // number of message priorities, starting at 0
+	Limited    bool          // the queue rejects publishes when full
+	Tx         bool          // publishers and consumers use transactions
 
 	// Consumers.
 	Prefetch int
 	Hold     float64 // probability of delaying the settlement
 	Requeue  float64 // probability of requeuing
 	Get      bool    // poll with basic.get
-	Stock    bool    // consumers start after publishing has stopped
-	Rare     bool    // a consumer may receive nothing for seconds
+	Backlog  bool    // consumers start after publishing has stopped
+	Sparse   bool    // a consumer may receive nothing for seconds
 	Unsorted bool    // publish order is not preserved
 	Timed    bool    // depends on the wall clock
 }
@@ -45,19 +45,19 @@ const (
 )
 
 // Flows returns a flow for each kind of queue, with a load that leaves the cluster mostly idle.
-func (w *World) Flows() []Flow {
+func (w *Workload) Flows() []Flow {
 	return []Flow{
 		{Queue: "A", Period: 40 * time.Millisecond, Prefetch: 20, Hold: 0.1},
 		{Queue: "B", Args: amqp091.Table{"x-queue-type": "quorum"}, Period: 50 * time.Millisecond, Prefetch: 10, Hold: 0.2, Requeue: 0.15},
-		{Queue: "large", Period: 700 * time.Millisecond, Bytes: 400 << 10, Prefetch: 3, Hold: 0.2, Requeue: 0.05, Rare: true},
-		{Queue: "single", Args: amqp091.Table{"x-single-active-consumer": true}, Period: 70 * time.Millisecond, Prefetch: 10, Hold: 0.05, Rare: true},
+		{Queue: "large", Period: 700 * time.Millisecond, Bytes: 400 << 10, Prefetch: 3, Hold: 0.2, Requeue: 0.05, Sparse: true},
+		{Queue: "single", Args: amqp091.Table{"x-single-active-consumer": true}, Period: 70 * time.Millisecond, Prefetch: 10, Hold: 0.05, Sparse: true},
 		{Queue: "get", Period: 100 * time.Millisecond, Get: true},
-		{Queue: "urgent", Args: amqp091.Table{"x-max-priority": int32(3)}, Ranks: 4, Period: 1200 * time.Millisecond, Burst: 20, Get: true},
-		{Queue: "short", Args: amqp091.Table{"x-max-length": int32(8), "x-overflow": "reject-publish"}, Limited: true, Period: time.Second, Burst: 20, Prefetch: 2, Hold: 0.2, Rare: true},
-		{Queue: "tx", Tx: true, Period: 200 * time.Millisecond, Prefetch: 10, Rare: true},
+		{Queue: "urgent", Args: amqp091.Table{"x-max-priority": int32(3)}, Priorities: 4, Period: 1200 * time.Millisecond, Burst: 20, Get: true},
+		{Queue: "short", Args: amqp091.Table{"x-max-length": int32(8), "x-overflow": "reject-publish"}, Limited: true, Period: time.Second, Burst: 20, Prefetch: 2, Hold: 0.2, Sparse: true},
+		{Queue: "tx", Tx: true, Period: 200 * time.Millisecond, Prefetch: 10, Sparse: true},
 		{Queue: "ttl", Args: amqp091.Table{"x-message-ttl": int32(ttl.Milliseconds()), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": w.Prefix + deadLetterQueue}, TTL: ttl, Period: 60 * time.Millisecond, Timed: true},
 		{Queue: deadLetterQueue, Prefetch: 10, Hold: 0.1, Timed: true},
-		{Queue: "once", Period: 120 * time.Millisecond, Exchange: dedupExchange, Copies: true, Prefetch: 10, Hold: 0.1, Rare: true, Unsorted: true},
+		{Queue: "once", Period: 120 * time.Millisecond, Exchange: dedupExchange, Copies: true, Prefetch: 10, Hold: 0.1, Sparse: true, Unsorted: true},
 		{Queue: "late", Period: 120 * time.Millisecond, Exchange: delayExchange, DelayMax: 2 * time.Second, Prefetch: 10, Hold: 0.1, Unsorted: true, Timed: true},
 	}
 }
@@ -76,12 +76,12 @@ func (f Flow) isSingleActive() bool {
 }
 
 // Declare declares the queues and exchanges of flows.
-func (w *World) Declare(flows []Flow) error {
-	setup, err := w.Visit(1, "setup")
+func (w *Workload) Declare(flows []Flow) error {
+	setup, err := w.OpenSession(1, "setup")
 	if err != nil {
 		return err
 	}
-	defer setup.Leave()
+	defer setup.Close()
 	ch := setup.Channel
 	for name, args := range map[string]amqp091.Table{
 		dedupExchange: {"x-cache-size": int32(100_000)},

@@ -16,16 +16,16 @@ type Message struct {
 	Number    int // publisher's sequence number, across sessions
 	Node      int // node at which it was published
 
-	Sent      time.Time
-	Confirmed time.Time // zero if unconfirmed
-	Rejected  time.Time
-	Returned  bool
-	Delay     time.Duration // requested delivery delay
-	Copies    bool          // sent by several publishers and deduplicated
-	Priority  uint8
-	Limited   bool // its queue rejects publishes when full
-	Undone    bool // published in a transaction that was not committed
-	Handed    []*Delivery
+	Sent       time.Time
+	Confirmed  time.Time // zero if unconfirmed
+	Rejected   time.Time
+	Returned   bool
+	Delay      time.Duration // requested delivery delay
+	Copies     bool          // sent by several publishers and deduplicated
+	Priority   uint8
+	Limited    bool // its queue rejects publishes when full
+	RolledBack bool // published in a transaction that was not committed
+	Deliveries []*Delivery
 }
 
 // Delivery is one delivery of a message to a consumer.
@@ -34,7 +34,7 @@ type Delivery struct {
 	Consumer    string // includes the session number
 	Node        int
 	Redelivered bool
-	Asked       time.Time // time of the basic.get; zero for basic.deliver
+	Requested   time.Time // time of the basic.get; zero for basic.deliver
 	Acked       time.Time // when the ack was sent; zero if it was not
 	Committed   bool      // the ack's transaction was committed
 	Requeued    time.Time
@@ -43,10 +43,10 @@ type Delivery struct {
 // String returns the history of the message.
 func (m *Message) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s at node%d: sent %s", m.ID, m.Node, Clock(m.Sent))
+	fmt.Fprintf(&b, "%s at node%d: sent %s", m.ID, m.Node, FormatTime(m.Sent))
 	addTime := func(what string, at time.Time) {
 		if !at.IsZero() {
-			fmt.Fprintf(&b, " %s %s", what, Clock(at))
+			fmt.Fprintf(&b, " %s %s", what, FormatTime(at))
 		}
 	}
 	addTime("confirmed", m.Confirmed)
@@ -54,11 +54,11 @@ func (m *Message) String() string {
 	if m.Returned {
 		b.WriteString(" returned")
 	}
-	if m.Undone {
+	if m.RolledBack {
 		b.WriteString(" not committed")
 	}
-	for _, d := range m.Handed {
-		fmt.Fprintf(&b, " | %s to %s", Clock(d.At), d.Consumer)
+	for _, d := range m.Deliveries {
+		fmt.Fprintf(&b, " | %s to %s", FormatTime(d.At), d.Consumer)
 		if d.Redelivered {
 			b.WriteString(" redelivered")
 		}
@@ -69,17 +69,17 @@ func (m *Message) String() string {
 }
 
 // FormatTime formats t as in node logs.
-func Clock(t time.Time) string { return t.Format("15:04:05.000") }
+func FormatTime(t time.Time) string { return t.Format("15:04:05.000") }
 
 // Journal records what clients observed in one run.
 type Journal struct {
-	Mu       sync.Mutex // guards the fields below while clients run
-	Messages map[string]*Message
-	First    map[string][]*Message // first deliveries in order, by consumer
-	Last     map[string]time.Time  // time of the last response from the queue, by client name
-	Silences []Silence
-	Declared []string // queues
-	Breaches []Breach
+	Mu         sync.Mutex // guards the fields below while clients run
+	Messages   map[string]*Message
+	First      map[string][]*Message // first deliveries in order, by consumer
+	Last       map[string]time.Time  // time of the last response from the queue, by client name
+	Silences   []Silence
+	Declared   []string // queues
+	Violations []Violation
 
 	// Late reports whether a client may have read a delivery long after its node sent it, for example just
 	// before the node stopped. The order of such a delivery is not checked. It may be nil.
@@ -95,7 +95,7 @@ type Silence struct {
 }
 
 // Violation is a failure of one of Warren's guarantees.
-type Breach struct{ Promise, What string }
+type Violation struct{ Guarantee, What string }
 
 // NewJournal returns an empty Journal.
 func NewJournal() *Journal {
@@ -103,20 +103,20 @@ func NewJournal() *Journal {
 }
 
 // AddViolation records a violation with the current time.
-func (j *Journal) Breach(promise, format string, args ...any) {
+func (j *Journal) AddViolation(promise, format string, args ...any) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
-	j.Broke(promise, "%s", Clock(time.Now())+" "+fmt.Sprintf(format, args...))
+	j.AddViolationLocked(promise, "%s", FormatTime(time.Now())+" "+fmt.Sprintf(format, args...))
 }
 
 // AddViolationLocked records a violation. The caller must hold Mu.
-func (j *Journal) Broke(promise, format string, args ...any) {
-	j.Breaches = append(j.Breaches, Breach{promise, fmt.Sprintf(format, args...)})
+func (j *Journal) AddViolationLocked(promise, format string, args ...any) {
+	j.Violations = append(j.Violations, Violation{promise, fmt.Sprintf(format, args...)})
 }
 
 // RecordPublish records a message before it is sent. If another publisher has sent the same ID, it returns
 // the existing record.
-func (j *Journal) Sending(m *Message) *Message {
+func (j *Journal) RecordPublish(m *Message) *Message {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
 	if old := j.Messages[m.ID]; old != nil {
@@ -147,16 +147,16 @@ func (j *Journal) recordReturn(id string) {
 }
 
 // RecordDelivery records a delivery of message id. base is the consumer's name without the session number.
-func (j *Journal) Handed(id, queue, base string, d *Delivery) {
+func (j *Journal) RecordDelivery(id, queue, base string, d *Delivery) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
 	m := j.Messages[id]
 	if m == nil {
 		m = &Message{ID: id, Queue: queue}
 		j.Messages[id] = m
-		j.Broke("only published messages are delivered", "%s %s to %s", Clock(d.At), id, d.Consumer)
+		j.AddViolationLocked("only published messages are delivered", "%s %s to %s", FormatTime(d.At), id, d.Consumer)
 	}
-	m.Handed = append(m.Handed, d)
+	m.Deliveries = append(m.Deliveries, d)
 	if !d.Redelivered {
 		j.First[d.Consumer] = append(j.First[d.Consumer], m)
 	}
@@ -211,7 +211,7 @@ func (j *Journal) Outstanding() (missing int, oldest string) {
 	defer j.Mu.Unlock()
 	var first *Message
 	for _, m := range j.Messages {
-		if m.Confirmed.IsZero() || m.Returned || len(m.Handed) > 0 {
+		if m.Confirmed.IsZero() || m.Returned || len(m.Deliveries) > 0 {
 			continue
 		}
 		missing++

@@ -19,10 +19,10 @@ const (
 )
 
 // publish publishes to a flow from a node, with confirms, until publishing ends.
-func (w *World) publish(node int, f Flow) {
+func (w *Workload) publish(node int, f Flow) {
 	rnd := w.newRand("p"+f.Queue, node)
 	number := 0
-	w.runClient(w.publishing, "p"+f.Queue, node, func(g *Guest) error {
+	w.runClient(w.publishing, "p"+f.Queue, node, func(g *Session) error {
 		if f.Tx {
 			return g.transactAll(f, &number, rnd)
 		}
@@ -40,7 +40,7 @@ func (w *World) publish(node int, f Flow) {
 		if w.publishing.Err() != nil && g.alive() {
 			defer g.startConfirmTimer()()
 		} else {
-			g.Leave() // resolves all pending confirms
+			g.Close() // resolves all pending confirms
 		}
 		confirms.Wait()
 		return nil
@@ -48,23 +48,23 @@ func (w *World) publish(node int, f Flow) {
 }
 
 // pace sleeps for a random interval around the flow's period.
-func (g *Guest) pace(f Flow, rnd *rand.Rand) {
+func (g *Session) pace(f Flow, rnd *rand.Rand) {
 	period := g.w.scaleInterval(f.Period) * time.Duration(len(g.w.urls)) / 3 // the total load is independent of the number of nodes
 	Pause(g.w.publishing, period/2+time.Duration(rnd.Int64N(int64(period))))
 }
 
 // startConfirmTimer closes the session unless stop is called within confirmTimeout.
-func (g *Guest) startConfirmTimer() (stop func()) {
+func (g *Session) startConfirmTimer() (stop func()) {
 	late := time.AfterFunc(confirmTimeout, func() {
 		if g.serviceGuaranteed() { // a node with a full disk may stop accepting messages
-			g.w.Breach("every publish is acked or nacked", "%v has waited %v for confirms", g, confirmTimeout)
+			g.w.AddViolation("every publish is acked or nacked", "%v has waited %v for confirms", g, confirmTimeout)
 		}
-		g.Leave()
+		g.Close()
 	})
 	return func() { late.Stop() }
 }
 
-func (g *Guest) publishBurst(f Flow, number *int, rnd *rand.Rand, confirms *sync.WaitGroup) error {
+func (g *Session) publishBurst(f Flow, number *int, rnd *rand.Rand, confirms *sync.WaitGroup) error {
 	for range max(f.Burst, 1) {
 		*number++
 		if err := g.publishOne(f, *number, rnd, confirms); err != nil {
@@ -74,7 +74,7 @@ func (g *Guest) publishBurst(f Flow, number *int, rnd *rand.Rand, confirms *sync
 	return nil
 }
 
-func (g *Guest) publishOne(f Flow, number int, rnd *rand.Rand, confirms *sync.WaitGroup) error {
+func (g *Session) publishOne(f Flow, number int, rnd *rand.Rand, confirms *sync.WaitGroup) error {
 	m, p := g.newMessage(f, number, rnd)
 	confirm, err := g.send(f, p)
 	if err != nil {
@@ -90,7 +90,7 @@ func (g *Guest) publishOne(f Flow, number int, rnd *rand.Rand, confirms *sync.Wa
 }
 
 // newMessage creates and records a message of a flow.
-func (g *Guest) newMessage(f Flow, number int, rnd *rand.Rand) (*Message, amqp091.Publishing) {
+func (g *Session) newMessage(f Flow, number int, rnd *rand.Rand) (*Message, amqp091.Publishing) {
 	m := &Message{
 		ID: fmt.Sprintf("%s/%v/%d", f.Queue, g, number), Queue: f.destination(),
 		Publisher: g.clientName(), Session: g.session, Number: number, Node: g.node, Sent: time.Now(),
@@ -109,8 +109,8 @@ func (g *Guest) newMessage(f Flow, number int, rnd *rand.Rand) (*Message, amqp09
 		m.Delay = f.TTL / 2
 		p.Expiration = fmt.Sprint(m.Delay.Milliseconds())
 	}
-	if f.Ranks > 0 {
-		m.Priority = uint8(rnd.IntN(f.Ranks))
+	if f.Priorities > 0 {
+		m.Priority = uint8(rnd.IntN(f.Priorities))
 		p.Priority = m.Priority
 	}
 	if f.Copies {
@@ -118,11 +118,11 @@ func (g *Guest) newMessage(f Flow, number int, rnd *rand.Rand) (*Message, amqp09
 		p.Headers[dedupeHeader] = m.ID
 	}
 	p.MessageId = m.ID
-	return g.w.Sending(m), p
+	return g.w.RecordPublish(m), p
 }
 
 // send publishes p to the flow's exchange or queue.
-func (g *Guest) send(f Flow, p amqp091.Publishing) (*amqp091.DeferredConfirmation, error) {
+func (g *Session) send(f Flow, p amqp091.Publishing) (*amqp091.DeferredConfirmation, error) {
 	exchange, key := "", g.w.Prefix+f.Queue
 	if f.Exchange != "" {
 		exchange, key = g.w.Prefix+f.Exchange, f.Queue
@@ -132,9 +132,9 @@ func (g *Guest) send(f Flow, p amqp091.Publishing) (*amqp091.DeferredConfirmatio
 }
 
 // watchReturns records each returned message as a violation, since all messages are routable.
-func (g *Guest) watchReturns(returns <-chan amqp091.Return) {
+func (g *Session) watchReturns(returns <-chan amqp091.Return) {
 	for r := range returns {
 		g.w.recordReturn(r.MessageId)
-		g.w.Breach("declared queues are routable", "%s was returned to %v: %d %s", r.MessageId, g, r.ReplyCode, r.ReplyText)
+		g.w.AddViolation("declared queues are routable", "%s was returned to %v: %d %s", r.MessageId, g, r.ReplyCode, r.ReplyText)
 	}
 }

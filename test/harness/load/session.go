@@ -21,10 +21,10 @@ const (
 )
 
 // Session is one connection and channel of a client that reconnects whenever they close.
-type Guest struct {
+type Session struct {
 	Channel *amqp091.Channel
 
-	w        *World
+	w        *Workload
 	base     string // client name without the node and session number
 	session  int
 	node     int
@@ -34,26 +34,26 @@ type Guest struct {
 }
 
 // String returns the client name, node and session number.
-func (g *Guest) String() string { return fmt.Sprintf("%s@%d#%d", g.base, g.node, g.session) }
+func (g *Session) String() string { return fmt.Sprintf("%s@%d#%d", g.base, g.node, g.session) }
 
 // clientName returns the name that is shared by all sessions of the client.
-func (g *Guest) clientName() string { return fmt.Sprintf("%s@%d", g.base, g.node) }
+func (g *Session) clientName() string { return fmt.Sprintf("%s@%d", g.base, g.node) }
 
 // runClient calls use with a new session, and reconnects whenever it returns, until ctx is done.
-func (w *World) runClient(ctx context.Context, name string, node int, use func(*Guest) error) {
+func (w *Workload) runClient(ctx context.Context, name string, node int, use func(*Session) error) {
 	for count := 0; ctx.Err() == nil; count++ {
-		g := &Guest{w: w, base: name, session: count, node: node}
+		g := &Session{w: w, base: name, session: count, node: node}
 		if err := g.connect(); err == nil {
 			if err := use(g); err != nil && g.alive() {
-				w.t.Logf("%s %s: %v", Clock(time.Now()), g, err)
+				w.t.Logf("%s %s: %v", FormatTime(time.Now()), g, err)
 			}
 		}
-		g.Leave()
+		g.Close()
 		Pause(ctx, redialPause)
 	}
 }
 
-func (g *Guest) connect() error {
+func (g *Session) connect() error {
 	conn, err := amqp091.DialConfig(g.w.urls[g.node-1], amqp091.Config{
 		Heartbeat: g.w.Heartbeat, Dial: amqp091.DefaultDial(DialTimeout), Properties: amqp091.Table{"connection_name": g.String()},
 	})
@@ -83,18 +83,18 @@ func (g *Guest) connect() error {
 }
 
 // checkClose records a violation if no fault explains the unexpected close of a connection or channel.
-func (g *Guest) checkClose(what string, err *amqp091.Error) {
+func (g *Session) checkClose(what string, err *amqp091.Error) {
 	if g.closing.Load() {
 		return
 	}
 	from, now := g.recentWindow()
 	if !g.w.rules.MayClose(g.node, what, err, from, now) {
-		g.w.Breach("clients of a live node are not closed", "%s of %v (%s): %v", what, g, g.w.rules.Tell(g.node, from, now), err)
+		g.w.AddViolation("clients of a live node are not closed", "%s of %v (%s): %v", what, g, g.w.rules.Describe(g.node, from, now), err)
 	}
 }
 
 // recentWindow returns the interval in which a fault could still affect the session.
-func (g *Guest) recentWindow() (from, now time.Time) {
+func (g *Session) recentWindow() (from, now time.Time) {
 	now = time.Now()
 	if from = now.Add(-faultWindow); g.openedAt.After(from) {
 		from = g.openedAt
@@ -104,15 +104,15 @@ func (g *Guest) recentWindow() (from, now time.Time) {
 
 // serviceGuaranteed reports whether the node had to serve the session throughout recentWindow. A node that
 // was partitioned may lose its exclusive queues.
-func (g *Guest) serviceGuaranteed() bool {
+func (g *Session) serviceGuaranteed() bool {
 	from, now := g.recentWindow()
 	return g.w.rules.Serves(g.node, from, now)
 }
 
-func (g *Guest) alive() bool { return g.Channel != nil && !g.Channel.IsClosed() }
+func (g *Session) alive() bool { return g.Channel != nil && !g.Channel.IsClosed() }
 
 // Close closes the connection if it is still open.
-func (g *Guest) Leave() {
+func (g *Session) Close() {
 	g.closing.Store(true)
 	if g.conn != nil {
 		_ = g.conn.CloseDeadline(time.Now().Add(closeTimeout)) // it may already be closed
@@ -120,10 +120,10 @@ func (g *Guest) Leave() {
 }
 
 // watchCancels records a violation if the node cancels the consumer without cause.
-func (g *Guest) watchCancels(cancels <-chan string) {
+func (g *Session) watchCancels(cancels <-chan string) {
 	for tag := range cancels {
 		if !g.closing.Load() && g.serviceGuaranteed() {
-			g.w.Breach("consumers stay active", "consumer %s of %v was cancelled", tag, g)
+			g.w.AddViolation("consumers stay active", "consumer %s of %v was cancelled", tag, g)
 		}
 	}
 }

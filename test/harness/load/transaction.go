@@ -13,7 +13,7 @@ const (
 )
 
 // transactAll publishes in transactions until publishing ends.
-func (g *Guest) transactAll(f Flow, number *int, rnd *rand.Rand) error {
+func (g *Session) transactAll(f Flow, number *int, rnd *rand.Rand) error {
 	if err := g.Channel.Tx(); err != nil {
 		return err
 	}
@@ -28,14 +28,14 @@ func (g *Guest) transactAll(f Flow, number *int, rnd *rand.Rand) error {
 }
 
 // transact publishes a few messages in one transaction, and commits or rolls it back.
-func (g *Guest) transact(f Flow, number *int, rnd *rand.Rand) error {
+func (g *Session) transact(f Flow, number *int, rnd *rand.Rand) error {
 	var sent []*Message
 	rollback := rnd.Float64() < rollbackProbability
 	for range 1 + rnd.IntN(maxTxMessages) {
 		*number++
 		m, p := g.newMessage(f, *number, rnd)
 		g.w.Mu.Lock()
-		m.Undone = rollback
+		m.RolledBack = rollback
 		g.w.Mu.Unlock()
 		if _, err := g.send(f, p); err != nil {
 			return err
@@ -63,7 +63,7 @@ type pendingAck struct {
 
 // commitAll acknowledges deliveries in transactions. Each covers the deliveries that arrived during the
 // previous commit.
-func (g *Guest) commitAll(deliveries <-chan pendingAck) {
+func (g *Session) commitAll(deliveries <-chan pendingAck) {
 	for first := range deliveries {
 		all := []pendingAck{first}
 		for len(deliveries) > 0 {
@@ -84,7 +84,7 @@ func (g *Guest) commitAll(deliveries <-chan pendingAck) {
 	}
 }
 
-func (g *Guest) commit(all []pendingAck) error {
+func (g *Session) commit(all []pendingAck) error {
 	for _, t := range all {
 		if err := t.d.Ack(false); err != nil {
 			return err

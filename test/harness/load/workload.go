@@ -18,11 +18,11 @@ type Rules interface {
 	// Serves reports whether the node had to serve its clients throughout the interval.
 	Serves(node int, from, to time.Time) bool
 	// Describe returns the node's state during the interval, for failure messages.
-	Tell(node int, from, to time.Time) string
+	Describe(node int, from, to time.Time) string
 }
 
 // Workload holds all clients of one run and their Journal.
-type World struct {
+type Workload struct {
 	*Journal
 	Prefix    string        // prefix of queue and exchange names
 	Heartbeat time.Duration // heartbeat interval that clients request
@@ -40,12 +40,12 @@ type World struct {
 }
 
 // DefaultHeartbeat is the default of Workload.Heartbeat.
-const HeartbeatUsual = 10 * time.Second
+const DefaultHeartbeat = 10 * time.Second
 
 // NewWorkload returns a Workload for the nodes at urls, without starting clients. seed determines the
 // clients' random choices.
-func NewWorld(t testing.TB, urls []string, rules Rules, prefix string, seed uint64) *World {
-	w := &World{Journal: NewJournal(), t: t, urls: urls, rules: rules, Prefix: prefix, Heartbeat: HeartbeatUsual, Slowness: 1, seed: seed}
+func NewWorkload(t testing.TB, urls []string, rules Rules, prefix string, seed uint64) *Workload {
+	w := &Workload{Journal: NewJournal(), t: t, urls: urls, rules: rules, Prefix: prefix, Heartbeat: DefaultHeartbeat, Slowness: 1, seed: seed}
 	w.publishing, w.stopPublishing = context.WithCancel(t.Context())
 	w.consuming, w.stopConsuming = context.WithCancel(t.Context())
 	return w
@@ -53,13 +53,13 @@ func NewWorld(t testing.TB, urls []string, rules Rules, prefix string, seed uint
 
 // Begin starts clients at every node: those of each flow, one that declares queues and one with an exclusive
 // queue.
-func (w *World) Begin(flows []Flow) {
+func (w *Workload) Begin(flows []Flow) {
 	for i := 1; i <= len(w.urls); i++ {
 		for _, f := range flows {
 			if f.Period > 0 {
 				w.publishers.Go(func() { w.publish(i, f) })
 			}
-			if (f.Prefetch > 0 || f.Get) && !f.Stock {
+			if (f.Prefetch > 0 || f.Get) && !f.Backlog {
 				w.consumers.Go(func() { w.consume(i, f) })
 			}
 		}
@@ -67,21 +67,21 @@ func (w *World) Begin(flows []Flow) {
 		w.publishers.Go(func() { w.declareLoop(i) })
 	}
 	for _, f := range flows {
-		if f.Stock {
+		if f.Backlog {
 			w.backlogs = append(w.backlogs, f)
 		}
 	}
 }
 
 // StopPublishing stops the publishers, waits for outstanding confirms, and starts the backlog consumers.
-func (w *World) StopPublishing() {
+func (w *Workload) StopPublishing() {
 	w.stopPublishing()
 	w.publishers.Wait()
-	w.Sell()
+	w.ConsumeBacklogs()
 }
 
 // ConsumeBacklogs starts the consumers of flows with Backlog set.
-func (w *World) Sell() {
+func (w *Workload) ConsumeBacklogs() {
 	for _, f := range w.backlogs {
 		for i := 1; i <= len(w.urls); i++ {
 			w.consumers.Go(func() { w.consume(i, f) })
@@ -91,20 +91,20 @@ func (w *World) Sell() {
 }
 
 // StopConsuming stops the consumers and waits for them.
-func (w *World) StopConsuming() {
+func (w *Workload) StopConsuming() {
 	w.stopConsuming()
 	w.consumers.Wait()
 }
 
 // OpenSession opens an extra connection to a node. Its closing is never a violation.
-func (w *World) Visit(node int, name string) (*Guest, error) {
-	g := &Guest{w: w, base: name, node: node}
+func (w *Workload) OpenSession(node int, name string) (*Session, error) {
+	g := &Session{w: w, base: name, node: node}
 	g.closing.Store(true)
 	return g, g.connect()
 }
 
 // newRand returns a random source for one client, so that its choices are independent of other clients.
-func (w *World) newRand(name string, node int) *rand.Rand {
+func (w *Workload) newRand(name string, node int) *rand.Rand {
 	sum := uint64(node)
 	for _, c := range []byte(name) {
 		sum = sum*31 + uint64(c)
@@ -112,7 +112,7 @@ func (w *World) newRand(name string, node int) *rand.Rand {
 	return rand.New(rand.NewPCG(w.seed, sum))
 }
 
-func (w *World) scaleInterval(d time.Duration) time.Duration { return d * time.Duration(w.Slowness) }
+func (w *Workload) scaleInterval(d time.Duration) time.Duration { return d * time.Duration(w.Slowness) }
 
 // Pause sleeps for d or until ctx is done. Use it to pace load or faults, never to wait for a condition.
 func Pause(ctx context.Context, d time.Duration) {

@@ -14,7 +14,7 @@ import (
 // its connections stay silent until the next attempt, whose time must be read from the kernel.
 
 // applyLinks applies b.links to the network and records how long clients must wait for TCP to retransmit.
-func (b *Burrow) applyLinks() {
+func (b *Testbed) applyLinks() {
 	b.t.Helper()
 	cut := b.net.nodesCutFromClients()
 	b.net.set(b.links)

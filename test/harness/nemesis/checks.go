@@ -29,7 +29,7 @@ func (r *Run) check() {
 	}
 	r.checkSilence()
 	if r.Refused() == 0 {
-		r.Broke("a queue keeps its limit", "no message was refused although publishers exceed the limit")
+		r.AddViolationLocked("a queue keeps its limit", "no message was refused although publishers exceed the limit")
 	}
 	r.outages = r.findOutages()
 }
@@ -40,20 +40,20 @@ func (r *Run) checkConfirm(m *load.Message) {
 		return
 	}
 	replicas := r.replicasOf(m)
-	if !m.Confirmed.IsZero() && replicas != nil && record.During(m.Node, m.Sent, m.Confirmed)&past.Coming == 0 {
+	if !m.Confirmed.IsZero() && replicas != nil && record.During(m.Node, m.Sent, m.Confirmed)&past.Joining == 0 {
 		possible := false
 		record.Between(m.Sent, m.Confirmed.Add(healDelay), func(at past.Moment) { possible = possible || at.Replicated(m.Node, replicas) })
 		if !possible {
-			r.Broke("confirmed means on a majority", "replicas on %v: %v", replicas, m)
+			r.AddViolationLocked("confirmed means on a majority", "replicas on %v: %v", replicas, m)
 		}
 	}
 	if !m.Confirmed.IsZero() && record.During(m.Node, m.Sent.Add(-leaseMax), m.Confirmed.Add(healDelay)) == past.Minority && !r.votesMoved(m) {
-		r.Broke("a minority confirms nothing", "%v", m)
+		r.AddViolationLocked("a minority confirms nothing", "%v", m)
 	}
 	if !m.Rejected.IsZero() && !m.Limited {
 		late, _ := r.machine.lateness(span{m.Sent.Add(-settleTime), m.Rejected})
 		if m.Rejected.Sub(m.Sent) > outageSteps*late && record.Served(m.Node, replicas, m.Sent.Add(-settleTime-outageSteps*late), m.Sent.Add(rejectAfter)) {
-			r.Broke("a majority serves its clients", "rejected: %v", m)
+			r.AddViolationLocked("a majority serves its clients", "rejected: %v", m)
 		}
 	}
 }
@@ -102,7 +102,7 @@ func (r *Run) checkLimits() {
 		limit, _ := f.Args["x-max-length"].(int32)
 		for _, q := range st.Queues {
 			if f.Limited && q.Name == r.Prefix+f.Queue && int(q.Ready) > int(limit)+f.Prefetch*r.homes {
-				r.Breach("a queue keeps its limit", "%s has %d messages, and may have %d", f.Queue, q.Ready, limit)
+				r.AddViolation("a queue keeps its limit", "%s has %d messages, and may have %d", f.Queue, q.Ready, limit)
 			}
 		}
 	}
@@ -111,13 +111,13 @@ func (r *Run) checkLimits() {
 // checkSilence reports consumers of busy queues that stopped receiving messages.
 func (r *Run) checkSilence() {
 	for _, f := range r.flows {
-		if f.Rare || f.Stock || f.Prefetch == 0 && !f.Get {
+		if f.Sparse || f.Backlog || f.Prefetch == 0 && !f.Get {
 			continue
 		}
 		for i := 1; i <= r.homes; i++ {
 			name := fmt.Sprintf("c%s@%d", f.Queue, i)
 			if last := r.Last[name]; r.publishEnd.Sub(last) > maxSilence {
-				r.Broke("consumers stay active", "%s last received a response at %s, but publishing continued until %s", name, load.Clock(last), load.Clock(r.publishEnd))
+				r.AddViolationLocked("consumers stay active", "%s last received a response at %s, but publishing continued until %s", name, load.FormatTime(last), load.FormatTime(r.publishEnd))
 			}
 		}
 	}

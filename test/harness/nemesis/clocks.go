@@ -12,7 +12,7 @@ import (
 
 // setClockOffset offsets a node's wall clock from this machine's. The offset persists across restarts and
 // does not affect timers.
-func (b *Burrow) setClockOffset(node int, ahead time.Duration) {
+func (b *Testbed) setClockOffset(node int, ahead time.Duration) {
 	b.t.Helper()
 	b.clockOffsets[node] = ahead
 	pid := b.Cluster.Node(node).PID()

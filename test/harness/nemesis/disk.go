@@ -79,7 +79,7 @@ func (d *Disk) Free() {
 
 // FillUntilReported keeps the disk full until the node logs that it is. The node's Raft log has space for
 // some more messages at first.
-func (d *Disk) FullAt(n *harness.Node) {
+func (d *Disk) FillUntilReported(n *harness.Node) {
 	d.t.Helper()
 	ticker := time.NewTicker(fillInterval)
 	defer ticker.Stop()

@@ -16,7 +16,7 @@ const (
 
 // bulkFlows returns a flow that fills the log's files within seconds.
 func bulkFlows() []load.Flow {
-	return []load.Flow{{Queue: "bulk", Period: 25 * time.Millisecond, Bytes: 256 << 10, Prefetch: 100, Rare: true}}
+	return []load.Flow{{Queue: "bulk", Period: 25 * time.Millisecond, Bytes: 256 << 10, Prefetch: 100, Sparse: true}}
 }
 
 // fillDisk fills a node's disk until the node reports it.
@@ -24,7 +24,7 @@ func (r *Run) fillDisk(node int) {
 	r.t.Helper()
 	r.nodes[node] = past.Full
 	r.record("the disk of %d gets full", node)
-	r.disks[node-1].FullAt(r.Cluster.Node(node))
+	r.disks[node-1].FillUntilReported(r.Cluster.Node(node))
 	r.record("%d reports that its disk is full", node)
 }
 
@@ -49,7 +49,7 @@ func fullLogs(r *Run, _ *rand.Rand) {
 	r.Pause(allFullDuration)
 	for i, d := range r.disks {
 		d.Free()
-		r.nodes[i+1] = past.Well
+		r.nodes[i+1] = past.Healthy
 	}
 	r.record("all disks have free space again")
 	r.awaitService("all disks have free space again")
@@ -62,7 +62,7 @@ func damage(r *Run, rnd *rand.Rand) {
 	r.rebuilt = true
 	Damage(r.t, r.Cluster.Node(x), r.Prefix+"A")
 	maybeNetworkFault(r, rnd)
-	r.nodes[x] = past.Coming
+	r.nodes[x] = past.Joining
 	r.record("%d starts on damaged metadata", x)
 	r.Cluster.Node(x).Start()
 	r.awaitJoined(x)

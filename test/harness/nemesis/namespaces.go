@@ -27,7 +27,7 @@ func inNamespaces() bool { return os.Getenv(dirEnv) != "" }
 // Main is called from TestMain of packages whose testbeds need virtual networks. It runs the tests in private
 // namespaces.
 func Main(m harness.Runner) int {
-	if Missing() != "" {
+	if MissingRequirement() != "" {
 		return harness.Main(m)
 	}
 	if !inNamespaces() {
@@ -41,7 +41,7 @@ func Main(m harness.Runner) int {
 }
 
 // MissingRequirement returns the reason why this machine cannot create virtual networks, or "" if it can.
-func Missing() string {
+func MissingRequirement() string {
 	if runtime.GOOS != "linux" {
 		return "network namespaces require Linux"
 	}

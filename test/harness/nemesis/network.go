@@ -87,7 +87,7 @@ func newNetwork(t testing.TB, nodes int) *network {
 		t.Skip("starts real processes")
 	}
 	if !inNamespaces() {
-		t.Skip(Missing())
+		t.Skip(MissingRequirement())
 	}
 	n := &network{t: t, nodes: nodes, links: map[Link]Verdict{}, loaded: map[int]string{}}
 	n.allocateSubnet()

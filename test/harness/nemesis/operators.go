@@ -91,7 +91,7 @@ func (r *Run) startEmpty(node int) {
 	if err := os.Rename(n.Dir(), fmt.Sprintf("%s.until.%d", n.Dir(), time.Now().UnixMilli())); err != nil {
 		r.t.Fatal(err)
 	}
-	r.nodes[node] = past.Coming
+	r.nodes[node] = past.Joining
 	r.record("a new %d starts", node)
 	n.Start()
 }
@@ -112,7 +112,7 @@ func maybeCutLinkOf(node int) func(*Run, *rand.Rand) {
 func (r *Run) awaitJoined(node int) {
 	r.t.Helper()
 	r.awaitRedundancy()
-	r.nodes[node] = past.Well
+	r.nodes[node] = past.Healthy
 	r.record("the new %d has joined", node)
 }
 
@@ -122,11 +122,11 @@ func (r *Run) pickOther(rnd *rand.Rand, except int) int { return (except+rnd.Int
 // maintenance drains a node and revives it.
 func maintenance(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
-	r.nodes[x] = past.Resting
+	r.nodes[x] = past.Draining
 	r.runCtl(maybeNetworkFault, rnd, x, "drain")
 	maybeNetworkFault(r, rnd)
 	r.runCtl(maybeNetworkFault, rnd, x, "revive")
-	r.nodes[x] = past.Well
+	r.nodes[x] = past.Healthy
 	r.record("%d is back", x)
 }
 
@@ -144,10 +144,10 @@ func rollingRestart(r *Run, rnd *rand.Rand) {
 func shrinkAndJoin(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
 	n := r.Cluster.Node(x)
-	n.MayEnd()
-	r.nodes[x] = past.Resting
+	n.AllowExit()
+	r.nodes[x] = past.Draining
 	r.runCtl(maybeNetworkFault, rnd, y, "shrink", n.Name())
-	if code := n.AwaitEnd(); code == 0 {
+	if code := n.AwaitExit(); code == 0 {
 		r.t.Errorf("%s was removed, but exited with code 0", n.Name())
 	}
 	r.nodes[x] = past.Dead

@@ -18,7 +18,7 @@ type outage struct {
 func (o outage) length() time.Duration { return o.to.Sub(o.from) }
 
 func (o outage) String() string {
-	return fmt.Sprintf("%s from %s to %s: %s", seconds(o.length()), load.Clock(o.from), load.Clock(o.to), o.what)
+	return fmt.Sprintf("%s from %s to %s: %s", seconds(o.length()), load.FormatTime(o.from), load.FormatTime(o.to), o.what)
 }
 
 // findOutages returns, longest first, the intervals in which a confirm was pending or a consumer received
@@ -36,7 +36,7 @@ func (r *Run) findOutages() (all []outage) {
 	}
 	busy := map[string]bool{}
 	for _, f := range r.flows {
-		busy[f.Queue] = !f.Rare && f.Period > 0 && f.Exchange == ""
+		busy[f.Queue] = !f.Sparse && f.Period > 0 && f.Exchange == ""
 	}
 	for _, s := range r.Silences {
 		if busy[s.Queue] {
@@ -60,8 +60,8 @@ const (
 func (r *Run) checkOutages() {
 	for _, o := range r.outages {
 		late, why := r.machine.lateness(o.span)
-		if o.to.Sub(r.history.Change(o.from, o.to)) > outageMax+outageSteps*late && r.history.Whole(r.fault.from, o.to) {
-			r.Breach("a majority serves its clients within 2 s", "%v (%s)", o, why)
+		if o.to.Sub(r.history.LastChange(o.from, o.to)) > outageMax+outageSteps*late && r.history.AllQuorate(r.fault.from, o.to) {
+			r.AddViolation("a majority serves its clients within 2 s", "%v (%s)", o, why)
 			return
 		}
 	}

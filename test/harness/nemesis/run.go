@@ -38,8 +38,8 @@ type Schedule struct {
 
 // Run is the state and timeline of a running schedule.
 type Run struct {
-	*load.World
-	*Burrow
+	*load.Workload
+	*Testbed
 	kind       Kind
 	rounds     int
 	homes      int // nodes that have clients
@@ -55,7 +55,7 @@ type Run struct {
 }
 
 // Execute runs the schedule and checks the clients' observations against Warren's guarantees.
-func (s Schedule) Live(t *testing.T) Outcome {
+func (s Schedule) Execute(t *testing.T) Outcome {
 	t.Helper()
 	began := time.Now()
 	r := s.start(t)
@@ -86,7 +86,7 @@ func (s Schedule) Live(t *testing.T) Outcome {
 }
 
 // backlogFlow accumulates messages until the end of the run.
-var backlogFlow = load.Flow{Queue: "stock", Period: 60 * time.Millisecond, Prefetch: 100, Stock: true}
+var backlogFlow = load.Flow{Queue: "stock", Period: 60 * time.Millisecond, Prefetch: 100, Backlog: true}
 
 // start starts a cluster and all clients.
 func (s Schedule) start(t *testing.T) *Run {
@@ -101,11 +101,11 @@ func (s Schedule) start(t *testing.T) *Run {
 		g.exe = releasedBinary(t)
 	}
 	b := startTestbed(t, s.Nodes, g)
-	w := load.NewWorld(t, b.Cluster.URLs()[:s.Nodes], rules{b.history, b.machine}, fmt.Sprintf("run%d.", s.Seed), s.Seed)
+	w := load.NewWorkload(t, b.Cluster.URLs()[:s.Nodes], rules{b.history, b.machine}, fmt.Sprintf("run%d.", s.Seed), s.Seed)
 	w.Heartbeat = cmp.Or(k.heartbeat, w.Heartbeat)
 	w.Late = b.history.Late
 	w.Slowness = clientSlowdown
-	r := &Run{World: w, Burrow: b, kind: k, rounds: max(s.Rounds, 1), homes: s.Nodes, replicas: map[string][]int{}}
+	r := &Run{Workload: w, Testbed: b, kind: k, rounds: max(s.Rounds, 1), homes: s.Nodes, replicas: map[string][]int{}}
 	r.flows = append(w.Flows(), backlogFlow)
 	r.flows = append(r.flows, k.flows...)
 	if k.clocks {
@@ -159,14 +159,14 @@ func (r *Run) awaitHealthy() {
 	why, logged := r.healthProblem(), ""
 	for why != "" && r.withinHealTimeout(r.fault.to) {
 		if why != logged {
-			r.t.Logf("%s not healthy yet: %s", load.Clock(time.Now()), why)
+			r.t.Logf("%s not healthy yet: %s", load.FormatTime(time.Now()), why)
 			logged = why
 		}
 		r.Pause(healthPollInterval)
 		why = r.healthProblem()
 	}
 	if r.healed = time.Now(); !r.withinHealTimeout(r.fault.to) {
-		r.Breach("the cluster recovers within 30 s", "%v after the last fault: %s", time.Since(r.fault.to), cmp.Or(why, "recovered too late"))
+		r.AddViolation("the cluster recovers within 30 s", "%v after the last fault: %s", time.Since(r.fault.to), cmp.Or(why, "recovered too late"))
 	}
 }
 
@@ -190,7 +190,7 @@ func (r *Run) awaitService(when string) {
 		n = r.ConfirmedSince("", began)
 		return n >= servedCount
 	}, func() string { return fmt.Sprint(n) })
-	r.t.Logf("%s %s, %d messages were confirmed after %s", load.Clock(time.Now()), when, n, seconds(time.Since(began)))
+	r.t.Logf("%s %s, %d messages were confirmed after %s", load.FormatTime(time.Now()), when, n, seconds(time.Since(began)))
 }
 
 // compareReplicas checks the nodes' metrics for replica mismatches, corruption and rebuilds.
@@ -202,7 +202,7 @@ func (r *Run) compareReplicas() {
 	for i := 1; i <= r.n; i++ {
 		for _, name := range bad {
 			if v, err := r.Cluster.Metric(i, name); err != nil || v != 0 {
-				r.Breach("replicas agree", "node%d: %s is %v %v", i, name, v, err)
+				r.AddViolation("replicas agree", "node%d: %s is %v %v", i, name, v, err)
 			}
 		}
 	}
@@ -215,7 +215,7 @@ func (r *Run) restartAll() {
 	r.Start(r.All()...)
 	harness.Await(r.t, "the cluster is healthy after a restart of all nodes", func() bool { return r.healthProblem() == "" }, r.healthProblem)
 	if !r.withinHealTimeout(r.restart) {
-		r.Breach("the cluster recovers within 30 s", "%v after all nodes were killed and started", time.Since(r.restart))
+		r.AddViolation("the cluster recovers within 30 s", "%v after all nodes were killed and started", time.Since(r.restart))
 	}
 	r.Pause(warmUp)
 }

@@ -126,7 +126,7 @@ func (n *network) betweenNodes(octets []byte) bool {
 }
 
 // delayLinks delays all traffic between nodes until restore is called.
-func (b *Burrow) delayLinks(d delay) (restore func()) {
+func (b *Testbed) delayLinks(d delay) (restore func()) {
 	b.t.Helper()
 	b.delayed = true
 	b.record("each node is %v to %v away from the bridge", d.least, d.least+d.jitter)

@@ -11,12 +11,12 @@ import (
 )
 
 // healthProblem describes why the cluster is unhealthy, or returns "".
-func (b *Burrow) healthProblem() string {
+func (b *Testbed) healthProblem() string {
 	var nodes []harness.Site
 	for i := 1; i <= b.n; i++ {
 		nodes = append(nodes, b.Cluster.Node(i).Site())
 	}
-	return harness.Ailing(nodes)
+	return harness.HealthProblem(nodes)
 }
 
 // nodeNumbers maps node IDs to node numbers.
@@ -30,7 +30,7 @@ func nodeNumbers(st api.Status) map[string]int {
 
 // groupLeaders returns the leader of the metadata group and of each queue group, as reported by node 1. An
 // unknown leader is 0.
-func (b *Burrow) groupLeaders() (leaders []int) {
+func (b *Testbed) groupLeaders() (leaders []int) {
 	b.t.Helper()
 	st, err := b.Cluster.Status(1)
 	if err != nil {
@@ -44,7 +44,7 @@ func (b *Burrow) groupLeaders() (leaders []int) {
 }
 
 // Replicas returns the nodes that hold a replica of a queue.
-func (b *Burrow) Replicas(queue string) (nodes []int) {
+func (b *Testbed) Replicas(queue string) (nodes []int) {
 	b.t.Helper()
 	harness.Await(b.t, "replicas of "+queue, func() bool {
 		st, err := b.Cluster.Status(1)
@@ -68,7 +68,7 @@ func (b *Burrow) Replicas(queue string) (nodes []int) {
 }
 
 // Leaders returns the metadata leader, a different node that leads queues, and a third node.
-func (b *Burrow) Leaders() (metadata, queues, third int) {
+func (b *Testbed) Leaders() (metadata, queues, third int) {
 	b.t.Helper()
 	harness.Await(b.t, "one node leads the metadata and another one queues", func() bool {
 		st, err := b.Cluster.Status(1)
@@ -89,12 +89,12 @@ func (b *Burrow) Leaders() (metadata, queues, third int) {
 	}, nil)
 	for third = 1; third == metadata || third == queues; third++ {
 	}
-	b.t.Logf("%s: node%d leads the metadata, node%d some queues, node%d is the third", load.Clock(time.Now()), metadata, queues, third)
+	b.t.Logf("%s: node%d leads the metadata, node%d some queues, node%d is the third", load.FormatTime(time.Now()), metadata, queues, third)
 	return metadata, queues, third
 }
 
 // HealAndWait restores the network and waits until the cluster is healthy.
-func (b *Burrow) Whole() {
+func (b *Testbed) HealAndWait() {
 	b.t.Helper()
 	b.heal()
 	harness.Await(b.t, "the cluster is healthy", func() bool { return b.healthProblem() == "" }, b.healthProblem)

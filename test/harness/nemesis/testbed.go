@@ -17,7 +17,7 @@ import (
 )
 
 // Testbed is a cluster together with the faults that a test injects into it.
-type Burrow struct {
+type Testbed struct {
 	Cluster *harness.Cluster
 
 	t       *testing.T
@@ -45,14 +45,14 @@ type testbedConfig struct {
 
 // NewTestbed starts a cluster of n nodes on a virtual network. If the test fails, the nodes' data is kept and
 // its path is logged.
-func Dig(t *testing.T, n int, flags ...string) *Burrow {
+func NewTestbed(t *testing.T, n int, flags ...string) *Testbed {
 	t.Helper()
 	return startTestbed(t, n, testbedConfig{flags: flags})
 }
 
-func startTestbed(t *testing.T, n int, cfg testbedConfig) *Burrow {
+func startTestbed(t *testing.T, n int, cfg testbedConfig) *Testbed {
 	t.Helper()
-	b := &Burrow{t: t, n: n, history: &past.Record{}, nodes: make([]past.Condition, n+1), links: map[Link]Verdict{}, clockOffsets: map[int]time.Duration{}}
+	b := &Testbed{t: t, n: n, history: &past.Record{}, nodes: make([]past.Condition, n+1), links: map[Link]Verdict{}, clockOffsets: map[int]time.Duration{}}
 	b.createCluster(cfg)
 	for i := 1; i <= n; i++ {
 		node := b.Cluster.Node(i)
@@ -67,7 +67,7 @@ func startTestbed(t *testing.T, n int, cfg testbedConfig) *Burrow {
 			redirectLog(t, node)
 		}
 		node.Start()
-		b.nodes[i] = past.Well
+		b.nodes[i] = past.Healthy
 	}
 	b.Cluster.WaitReady()
 	harness.Await(t, "the cluster is healthy", func() bool { return b.healthProblem() == "" }, b.healthProblem)
@@ -86,7 +86,7 @@ func startTestbed(t *testing.T, n int, cfg testbedConfig) *Burrow {
 }
 
 // createCluster creates the network, directory and cluster without starting nodes.
-func (b *Burrow) createCluster(cfg testbedConfig) {
+func (b *Testbed) createCluster(cfg testbedConfig) {
 	b.t.Helper()
 	b.t.Cleanup(b.cleanup)
 	if cfg.loopback {
@@ -110,7 +110,7 @@ func (b *Burrow) createCluster(cfg testbedConfig) {
 
 // cleanup removes the data of a passed test. For a failed test it logs the data directory and the fault
 // history.
-func (b *Burrow) cleanup() {
+func (b *Testbed) cleanup() {
 	if !b.t.Failed() {
 		if b.net != nil {
 			os.RemoveAll(b.dir)
@@ -129,14 +129,14 @@ func (b *Burrow) cleanup() {
 }
 
 // addNode starts an additional node. The network has only one spare host.
-func (b *Burrow) addNode() {
+func (b *Testbed) addNode() {
 	b.t.Helper()
 	b.n++
 	b.nodes = append(b.nodes, past.Dead)
 	b.Start(b.n)
 }
 
-func (b *Burrow) record(format string, args ...any) {
+func (b *Testbed) record(format string, args ...any) {
 	links := map[Link]past.Fault{}
 	if b.delayed { // frames are lost if this process cannot forward them in time
 		for _, l := range b.linksOf(fault.SlowLinks, 0, 0) {
@@ -154,10 +154,10 @@ func (b *Burrow) record(format string, args ...any) {
 }
 
 // Pause sleeps for d or until the test ends.
-func (b *Burrow) Pause(d time.Duration) { load.Pause(b.t.Context(), d) }
+func (b *Testbed) Pause(d time.Duration) { load.Pause(b.t.Context(), d) }
 
 // Set applies a verdict to the given links and leaves the others unchanged.
-func (b *Burrow) Set(what string, v Verdict, links ...Link) {
+func (b *Testbed) Set(what string, v Verdict, links ...Link) {
 	b.t.Helper()
 	if b.net == nil {
 		b.t.Fatalf("%s: nodes on loopback have no network of their own", what)
@@ -170,7 +170,7 @@ func (b *Burrow) Set(what string, v Verdict, links ...Link) {
 }
 
 // heal restores all links.
-func (b *Burrow) heal() {
+func (b *Testbed) heal() {
 	b.t.Helper()
 	clear(b.links)
 	b.record("network restored") // record first, so that no confirm precedes the record
@@ -180,18 +180,18 @@ func (b *Burrow) heal() {
 }
 
 // setOnly is like Set but restores all other links.
-func (b *Burrow) setOnly(what string, v Verdict, links ...Link) {
+func (b *Testbed) setOnly(what string, v Verdict, links ...Link) {
 	b.t.Helper()
 	clear(b.links)
 	b.Set(what, v, links...)
 }
 
 // Kill sends SIGKILL to the nodes concurrently.
-func (b *Burrow) Kill(nodes ...int) {
+func (b *Testbed) Kill(nodes ...int) {
 	b.t.Helper()
 	var dying sync.WaitGroup
 	for _, i := range nodes {
-		b.nodes[i] = past.Resting // they may confirm messages until the signal arrives
+		b.nodes[i] = past.Draining // they may confirm messages until the signal arrives
 	}
 	b.record("kill %v", nodes)
 	for _, i := range nodes {
@@ -205,9 +205,9 @@ func (b *Burrow) Kill(nodes ...int) {
 }
 
 // Stop shuts a node down gracefully. The node responds until it exits.
-func (b *Burrow) Stop(node int) {
+func (b *Testbed) Stop(node int) {
 	b.t.Helper()
-	b.nodes[node] = past.Resting
+	b.nodes[node] = past.Draining
 	b.record("stop %d", node)
 	b.Cluster.Node(node).Stop()
 	b.nodes[node] = past.Dead
@@ -215,11 +215,11 @@ func (b *Burrow) Stop(node int) {
 }
 
 // Start restarts stopped nodes.
-func (b *Burrow) Start(nodes ...int) {
+func (b *Testbed) Start(nodes ...int) {
 	b.t.Helper()
 	for _, i := range nodes {
 		b.Cluster.Node(i).Start()
-		b.nodes[i] = past.Well
+		b.nodes[i] = past.Healthy
 	}
 	b.record("start %v", nodes)
 	for _, i := range nodes {
@@ -230,7 +230,7 @@ func (b *Burrow) Start(nodes ...int) {
 }
 
 // Freeze suspends a node's process. Its sockets stay open.
-func (b *Burrow) Freeze(node int) {
+func (b *Testbed) Freeze(node int) {
 	b.t.Helper()
 	b.nodes[node] = past.Frozen
 	b.record("freeze %d", node)
@@ -238,9 +238,9 @@ func (b *Burrow) Freeze(node int) {
 }
 
 // Thaw resumes a frozen node.
-func (b *Burrow) Thaw(node int) {
+func (b *Testbed) Thaw(node int) {
 	b.t.Helper()
-	b.nodes[node] = past.Well
+	b.nodes[node] = past.Healthy
 	b.record("resume %d", node)
 	b.Cluster.Node(node).Resume()
 }
@@ -259,18 +259,18 @@ func Between(side, other []int) (links []Link) {
 }
 
 // Around returns all links between a node and the others.
-func (b *Burrow) Around(node int) []Link { return b.linksOf(fault.Isolate, node, 0) }
+func (b *Testbed) Around(node int) []Link { return b.linksOf(fault.Isolate, node, 0) }
 
 // OutOf returns the links from a node to the others.
-func (b *Burrow) OutOf(node int) []Link { return b.linksOf(fault.Mute, node, 0) }
+func (b *Testbed) OutOf(node int) []Link { return b.linksOf(fault.Mute, node, 0) }
 
 // linksOf returns the links between the nodes that a fault affects.
-func (b *Burrow) linksOf(kind fault.Kind, node, peer int) []Link {
+func (b *Testbed) linksOf(kind fault.Kind, node, peer int) []Link {
 	return kind.Links(node, peer, b.All())
 }
 
 // All returns the numbers of all nodes.
-func (b *Burrow) All() (nodes []int) {
+func (b *Testbed) All() (nodes []int) {
 	for i := 1; i <= b.n; i++ {
 		nodes = append(nodes, i)
 	}

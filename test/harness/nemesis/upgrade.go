@@ -16,7 +16,7 @@ func releasedBinary(t *testing.T) string {
 	if _, err := os.Stat(exe); err == nil {
 		return exe
 	}
-	built := harness.Revision(t, harness.From(t))
+	built := harness.Revision(t, harness.BaseRevision(t))
 	if err := os.Rename(built, exe); err != nil {
 		t.Fatal(err)
 	}

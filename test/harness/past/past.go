@@ -20,19 +20,19 @@ type Condition uint16
 
 // The conditions.
 const (
-	Well     Condition = 1 << iota
+	Healthy  Condition = 1 << iota
 	Lossy              // some packets from other nodes are lost
 	Partial            // reaches a majority, but not some other node that also does
 	Minority           // it reaches less than half of the others
 	Frozen
 	Dead
-	Resting // running, but told to serve no clients
-	Coming  // new, and possibly not a member yet
-	Full    // its disk is full
+	Draining // running, but told to serve no clients
+	Joining  // new, and possibly not a member yet
+	Full     // its disk is full
 )
 
 // served is the set of conditions in which a node's clients are guaranteed service.
-const served = Well | Lossy | Partial
+const served = Healthy | Lossy | Partial
 
 // String returns the condition names joined by "+".
 func (c Condition) String() string {
@@ -69,7 +69,7 @@ type Moment struct {
 	result []Condition // state of each node, from 1, including the effects of link faults
 }
 
-func (m Moment) runs(a int) bool { return m.nodes[a]&(Well|Resting|Full) != 0 }
+func (m Moment) runs(a int) bool { return m.nodes[a]&(Healthy|Draining|Full) != 0 }
 
 // reaches reports whether two running nodes can exchange packets in both directions.
 func (m Moment) reaches(a, b int) bool {
@@ -103,13 +103,13 @@ func (m Moment) OutvotesLiving(a int) bool {
 
 // effectiveCondition derives a node's condition from its injected state and its links.
 func (m Moment) effectiveCondition(a int) Condition {
-	if m.nodes[a] != Well {
+	if m.nodes[a] != Healthy {
 		return m.nodes[a]
 	}
 	if !m.majority(a) {
 		return Minority
 	}
-	c := Well
+	c := Healthy
 	for b := 1; b < len(m.nodes); b++ {
 		switch {
 		case b == a:
@@ -201,7 +201,7 @@ func (p *Record) Between(from, to time.Time, f func(Moment)) {
 }
 
 // LastChange returns the time of the last event in the interval, or from if there was none.
-func (p *Record) Change(from, to time.Time) time.Time {
+func (p *Record) LastChange(from, to time.Time) time.Time {
 	at := from
 	p.Between(from, to, func(m Moment) {
 		if m.at.After(at) {
@@ -229,11 +229,11 @@ func (p *Record) Served(node int, replicas []int, from, to time.Time) bool {
 
 // AllQuorate reports whether, throughout the interval, every node ran and reached a majority, and no uncut
 // link lost packets.
-func (p *Record) Whole(from, to time.Time) bool {
+func (p *Record) AllQuorate(from, to time.Time) bool {
 	ok := true
 	p.Between(from, to, func(m Moment) {
 		for _, c := range m.result[1:] {
-			ok = ok && c&^(Well|Partial|Resting) == 0
+			ok = ok && c&^(Healthy|Partial|Draining) == 0
 		}
 	})
 	return ok
@@ -245,7 +245,7 @@ func (p *Record) String() string {
 	defer p.mu.Unlock()
 	var b strings.Builder
 	for _, m := range p.moments {
-		fmt.Fprintf(&b, "%s %s; nodes are %v\n", load.Clock(m.at), m.event, m.result[1:])
+		fmt.Fprintf(&b, "%s %s; nodes are %v\n", load.FormatTime(m.at), m.event, m.result[1:])
 	}
 	return b.String()
 }
@@ -268,13 +268,13 @@ const readLate = 2 * time.Second
 // Late reports whether a delivery may have been buffered, in the client or in a frozen node, while the
 // cluster considered the node gone and reassigned the message.
 func (p *Record) Late(d *load.Delivery) bool {
-	return p.During(d.Node, d.At.Add(-readLate), d.At)&(Resting|Dead|Frozen) != 0
+	return p.During(d.Node, d.At.Add(-readLate), d.At)&(Draining|Dead|Frozen) != 0
 }
 
 // MayClose implements load.Rules.
 func (p *Record) MayClose(node int, what string, err *amqp091.Error, from, to time.Time) bool {
 	c := p.During(node, from, to)
-	return c&(Dead|Frozen|Resting|Coming) != 0 || p.cutOff(node, from, to) || c&Minority != 0 && what == "channel" && err.Code == amqp091.InternalError
+	return c&(Dead|Frozen|Draining|Joining) != 0 || p.cutOff(node, from, to) || c&Minority != 0 && what == "channel" && err.Code == amqp091.InternalError
 }
 
 // Serves implements load.Rules.
@@ -283,4 +283,6 @@ func (p *Record) Serves(node int, from, to time.Time) bool {
 }
 
 // Describe implements load.Rules.
-func (p *Record) Tell(node int, from, to time.Time) string { return p.During(node, from, to).String() }
+func (p *Record) Describe(node int, from, to time.Time) string {
+	return p.During(node, from, to).String()
+}

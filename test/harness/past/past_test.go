@@ -9,7 +9,7 @@ import (
 func TestServesDuringTCPBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p Record
-		healthy, noFaults := []Condition{0, Well, Well}, map[Link]Fault{}
+		healthy, noFaults := []Condition{0, Healthy, Healthy}, map[Link]Fault{}
 		began := time.Now()
 		p.Note("all is well", healthy, noFaults)
 		<-time.After(10 * time.Second)

@@ -46,7 +46,7 @@ func (l *lab) wantCluster(names ...string) {
 		sites, want = append(sites, l.site(name)), append(want, "warren@"+name)
 	}
 	l.eventually(func() error {
-		if fault := harness.Ailing(sites); fault != "" {
+		if fault := harness.HealthProblem(sites); fault != "" {
 			return errors.New(fault)
 		}
 		for _, name := range names {

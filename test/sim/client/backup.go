@@ -49,7 +49,7 @@ func (d *Driver) makeBackup(node int, r *history.Request) error {
 		case record.Definitions != nil:
 			b.definitions = string(record.Definitions)
 		case record.Queue != nil:
-			b.queues = append(b.queues, savedQueue{*record.Queue, backup.NewPiece(&in.Head, record.Queue)})
+			b.queues = append(b.queues, savedQueue{*record.Queue, backup.NewPiece(&in.Header, record.Queue)})
 		case record.Message != nil && b.queues[len(b.queues)-1].VHost == d.name:
 			q := b.queues[len(b.queues)-1]
 			q.piece.Add(record.Message)
@@ -58,7 +58,7 @@ func (d *Driver) makeBackup(node int, r *history.Request) error {
 				return err
 			}
 			saved := history.Saved{Message: identify(d.history.Messages, &p, record.Message.Content.Body()), Deaths: deaths(&p), Queue: q.Name}
-			if q.Keeps != backup.KeepsOwn {
+			if q.Kind != backup.KindQueue {
 				saved.Queue, saved.Exchange = "", q.Name
 			}
 			r.Saved = append(r.Saved, saved)
@@ -85,7 +85,7 @@ func (d *Driver) restore(node int, r *history.Request) error {
 		return err
 	}
 	for _, q := range b.queues {
-		if q.piece.Messages == 0 || r.Queue != "" && (q.Name != r.Queue || q.Keeps != backup.KeepsOwn) {
+		if q.piece.Messages == 0 || r.Queue != "" && (q.Name != r.Queue || q.Kind != backup.KindQueue) {
 			continue
 		}
 		response, err := d.http(node, http.MethodPost, api.RestorePath, q.piece.Bytes(), adminUser, adminPassword)

@@ -168,7 +168,7 @@ func (c *Cluster) runRecover(survivors []*machine) (err error) {
 			defer c.mu.Unlock()
 			m.disk = newDisk(files, c.rnd.Uint64())
 		}()
-		r, failed := recovery.Look(c.ctx, dir, fatal, log)
+		r, failed := recovery.Inspect(c.ctx, dir, fatal, log)
 		if failed != nil {
 			return fmt.Errorf("%s: %w", m.name, failed)
 		}
@@ -177,7 +177,7 @@ func (c *Cluster) runRecover(survivors []*machine) (err error) {
 	for i, m := range survivors {
 		plan, err := recovery.Decide(slices.Concat(reports[i:], reports[:i]))
 		if err == nil {
-			err = recovery.CarryOut(c.ctx, dirs[i], reports[i], plan, fatal, log)
+			err = recovery.ApplyPlan(c.ctx, dirs[i], reports[i], plan, fatal, log)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", m.name, err)

@@ -53,7 +53,7 @@ func (p *program) takeBackup(node int) error {
 			q = record.Queue
 		case record.Part != nil && q.VHost == p.vhost:
 			if n := len(b.pieces); n == 0 || b.pieces[n-1].Records == partsPerPiece {
-				b.pieces = append(b.pieces, backup.NewPiece(&in.Head, q))
+				b.pieces = append(b.pieces, backup.NewPiece(&in.Header, q))
 			}
 			b.pieces[len(b.pieces)-1].AddPart(*record.Part)
 		}

@@ -28,14 +28,14 @@ func evalCommands() []command.Command {
 				"rabbit_nodes:list_running(), and supports comparisons and pattern matches on their results. " +
 				"For any other expression, the exit code is 69.",
 			Examples: []string{"eval 'rabbit:is_running().'"},
-			Takes:    argCount(1, 1),
+			NumArgs:  argCount(1, 1),
 			Local:    func(ctx context.Context, l *command.Line) error { return eval(ctx, l, l.Args[0]) },
 		},
 		{
 			Name: "eval_file", Group: command.GroupCompat, Args: "<path>",
 			Help:     "Same as eval, with the expression read from a file",
 			Examples: []string{"eval_file probe.erl"},
-			Takes:    argCount(1, 1),
+			NumArgs:  argCount(1, 1),
 			Local: func(ctx context.Context, l *command.Line) error {
 				b, err := textfile.Read(l.Args[0], expressionBytesMax)
 				if err != nil {
@@ -48,19 +48,19 @@ func evalCommands() []command.Command {
 }
 
 func eval(ctx context.Context, l *command.Line, expression string) error {
-	s, err := l.Look(ctx)
+	s, err := l.FetchNodeStatus(ctx)
 	if err != nil {
 		return err
 	}
 	value, err := evaluate(expression, knownCalls(s))
 	if err == nil {
-		l.Print.Show(output.Answer{Text: value + "\n", JSON: api.Row{"result": "ok", "value": value}})
+		l.Print.Show(output.Result{Text: value + "\n", JSON: api.Row{"result": "ok", "value": value}})
 	}
 	return err
 }
 
 // knownCalls returns the values of the known calls, as Erlang prints them.
-func knownCalls(s *command.Seen) map[string]string {
+func knownCalls(s *command.NodeStatus) map[string]string {
 	atom := func(name string) string { return (&erlang.Term{Kind: erlang.Atom, Text: name}).String() }
 	text := func(text string) string { return (&erlang.Term{Kind: erlang.String, Text: text}).String() }
 	list := func(parts []string) string { return "[" + strings.Join(parts, ",") + "]" }

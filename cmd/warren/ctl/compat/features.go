@@ -19,7 +19,7 @@ func featureCommands() []command.Command {
 			Details: "All flags of RabbitMQ 4.3 are reported as enabled. " +
 				"Warren's own features need no flags: they are enabled automatically once every node has been upgraded.",
 			Examples: []string{"list_feature_flags name stability"},
-			Takes:    argCount(0, -1),
+			NumArgs:  argCount(0, -1),
 			Columns:  []command.Term{{Name: "name", Help: "Flag name"}, {Name: "state", Help: "Always enabled"}},
 			Optional: []command.Term{{Name: "stability", Help: "Always required"}, {Name: "provided_by", Help: "Always warren"}},
 			Empty:    []string{"desc", "doc_url"},
@@ -31,7 +31,7 @@ func featureCommands() []command.Command {
 			Help:     "Do nothing: all feature flags are reported as enabled",
 			Details:  "The command fails if RabbitMQ 4.3 has no flag of that name.",
 			Examples: []string{"enable_feature_flag all"},
-			Takes:    argCount(1, 1),
+			NumArgs:  argCount(1, 1),
 			Options: []command.Option{
 				{Name: "opt-in", Default: false, Help: "Accepted for compatibility"},
 				{Name: "experimental", Default: false, Help: "Accepted for compatibility"},
@@ -42,7 +42,7 @@ func featureCommands() []command.Command {
 			Name: "list_deprecated_features", Group: command.GroupCompat, Args: "[<column> ...]",
 			Help:     "List the features that RabbitMQ has deprecated",
 			Examples: []string{"list_deprecated_features --used name"},
-			Takes:    argCount(0, -1),
+			NumArgs:  argCount(0, -1),
 			Options:  []command.Option{{Name: "used", Default: false, Help: "List only features that policies or queues use"}},
 			Columns: []command.Term{
 				{Name: "name", Help: "Feature name"},
@@ -64,7 +64,7 @@ func featureCommands() []command.Command {
 }
 
 func listFlags(ctx context.Context, l *command.Line) error {
-	if _, err := l.Look(ctx); err != nil {
+	if _, err := l.FetchNodeStatus(ctx); err != nil {
 		return err
 	}
 	var rows []api.Row
@@ -76,14 +76,14 @@ func listFlags(ctx context.Context, l *command.Line) error {
 }
 
 func enableFlag(ctx context.Context, l *command.Line) error {
-	s, err := l.Look(ctx)
+	s, err := l.FetchNodeStatus(ctx)
 	if err != nil {
 		return err
 	}
 	if name := l.Args[0]; name != "all" && !slices.Contains(api.FeatureFlags(), name) {
 		return client.Fail(api.ExitUsage, "This feature flag is not supported by node %s", s.Node)
 	}
-	l.Print.Say("Nothing to do: all feature flags are enabled. Warren enables its own new features after every node has been upgraded.")
+	l.Print.Summaryf("Nothing to do: all feature flags are enabled. Warren enables its own new features after every node has been upgraded.")
 	return nil
 }
 
@@ -132,6 +132,6 @@ func checkDeprecated(ctx context.Context, l *command.Line) error {
 	if len(used) > 0 {
 		return client.Fail(api.ExitUnavailable, "The cluster uses features that RabbitMQ has deprecated: %s", strings.Join(used, ", "))
 	}
-	l.Print.Say("Cluster reported no deprecated features in use")
+	l.Print.Summaryf("Cluster reported no deprecated features in use")
 	return nil
 }

@@ -108,7 +108,7 @@ func checkMirroring(ctx context.Context, l *command.Line) error {
 	if len(all) > 0 {
 		return client.Fail(api.ExitUnavailable, "Policies with mirroring keys: %d. The keys have no effect; remove_classic_queue_mirroring_from_policies removes them", len(all))
 	}
-	l.Print.Say("Cluster reported no policies that enable classic queue mirroring")
+	l.Print.Summaryf("Cluster reported no policies that enable classic queue mirroring")
 	return nil
 }
 
@@ -127,10 +127,10 @@ func removeMirroring(ctx context.Context, l *command.Line) error {
 			req.Verb, req.Args = "set_"+string(m.kind)+"policy", append(req.Args, m.text("pattern"), string(definition))
 			req.Options = map[string]string{"apply-to": m.text("apply-to"), "priority": m.text("priority")}
 		}
-		if _, err := l.Ask(ctx, &req); err != nil {
+		if _, err := l.Call(ctx, &req); err != nil {
 			return err
 		}
 	}
-	l.Print.Say("Policies changed: %d", len(all))
+	l.Print.Summaryf("Policies changed: %d", len(all))
 	return nil
 }

@@ -30,7 +30,7 @@ func noopCommands() []command.Command {
 				"If the nodes are in different clusters, the exit code is 69. Instead " +
 				"of running stop_app, reset, join_cluster and start_app, start the new node with --join HOST:25672 or WARREN_JOIN.",
 			Examples: []string{"join_cluster rabbit@a"},
-			Takes:    argCount(1, 1),
+			NumArgs:  argCount(1, 1),
 			Options:  []command.Option{{Name: "disc", Default: false, Help: "Accepted for compatibility"}},
 			Local:    joinCluster,
 		},
@@ -39,7 +39,7 @@ func noopCommands() []command.Command {
 			Help:     "Do nothing: replicas are placed automatically",
 			Details:  "The command fails if <node> is not a member of the cluster.",
 			Examples: []string{"grow rabbit@d all"},
-			Takes:    argCount(2, 2),
+			NumArgs:  argCount(2, 2),
 			Options:  command.PatternOptions(),
 			Local:    grow,
 		},
@@ -70,7 +70,7 @@ func noopCommand(name, why string, precondition func(context.Context, *command.L
 				return err
 			}
 		}
-		l.Print.Say("Nothing to do: %s", why)
+		l.Print.Summaryf("Nothing to do: %s", why)
 		return nil
 	}}
 }
@@ -87,7 +87,7 @@ func vhostExists(ctx context.Context, l *command.Line) error {
 
 // joinCluster never leaves a cluster: that would discard the node's messages, users and votes.
 func joinCluster(ctx context.Context, l *command.Line) error {
-	s, err := l.Look(ctx)
+	s, err := l.FetchNodeStatus(ctx)
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func joinCluster(ctx context.Context, l *command.Line) error {
 	case m.ID == s.NodeID:
 		return client.Fail(api.ExitSoftware, "Error: cannot cluster node with itself: %s", s.Node)
 	}
-	l.Print.Say("The node is already a member of this cluster")
+	l.Print.Summaryf("The node is already a member of this cluster")
 	return nil
 }
 
@@ -109,7 +109,7 @@ func grow(ctx context.Context, l *command.Line) error {
 	if strategy := l.Args[1]; strategy != "all" && strategy != "even" {
 		return client.Fail(api.ExitUsage, "strategy '%s' is not recognised. Use all or even", strategy)
 	}
-	s, err := l.Look(ctx)
+	s, err := l.FetchNodeStatus(ctx)
 	if err != nil {
 		return err
 	}
@@ -117,6 +117,6 @@ func grow(ctx context.Context, l *command.Line) error {
 	if m == nil {
 		return client.Fail(api.ExitUnavailable, "Node %s is not a member of the cluster: cluster_status lists the members", l.Args[0])
 	}
-	l.Print.Say("Nothing to do: the cluster moves replicas to %s automatically.", m.Name)
+	l.Print.Summaryf("Nothing to do: the cluster moves replicas to %s automatically.", m.Name)
 	return nil
 }

@@ -99,20 +99,20 @@ const running = "Warren on node %s is fully booted and running"
 
 // whenReady is a check that passes if the node is ready. The format gets the node's name.
 func whenReady(format string) func(context.Context, *command.Line) error {
-	return withStatus(func(l *command.Line, s *command.Seen) error {
+	return withStatus(func(l *command.Line, s *command.NodeStatus) error {
 		if s.NotReady != "" {
 			return client.Fail(api.ExitUnavailable, "%s does not serve clients: %s", s.Node, s.NotReady)
 		}
-		l.Print.Say(format, s.Node)
+		l.Print.Summaryf(format, s.Node)
 		return nil
 	})
 }
 
 func showBool(l *command.Line, is bool, text string) {
-	l.Print.Show(output.Answer{Text: text + "\n", JSON: api.Row{"result": is, "message": text}})
+	l.Print.Show(output.Result{Text: text + "\n", JSON: api.Row{"result": is, "message": text}})
 }
 
-func isRunning(l *command.Line, s *command.Seen) error {
+func isRunning(l *command.Line, s *command.NodeStatus) error {
 	text := fmt.Sprintf(running, s.Node)
 	if s.NotReady != "" {
 		text = fmt.Sprintf("Warren on node %s is not running or has not fully booted yet: %s", s.Node, s.NotReady)
@@ -121,7 +121,7 @@ func isRunning(l *command.Line, s *command.Seen) error {
 	return nil
 }
 
-func isBooting(l *command.Line, s *command.Seen) error {
+func isBooting(l *command.Line, s *command.NodeStatus) error {
 	text := fmt.Sprintf("Warren on node %s is fully booted (check with is_running), stopped or has not started booting yet", s.Node)
 	booting := s.NotReady != "" && s.NotReady != api.AppStopped
 	if booting {
@@ -131,7 +131,7 @@ func isBooting(l *command.Line, s *command.Seen) error {
 	return nil
 }
 
-func showAlarms(l *command.Line, s *command.Seen) error {
+func showAlarms(l *command.Line, s *command.NodeStatus) error {
 	local, global := []string{}, []string{}
 	for _, m := range s.Members {
 		text := "Memory alarm on node " + m.Name
@@ -147,13 +147,13 @@ func showAlarms(l *command.Line, s *command.Seen) error {
 		}
 	}
 	if len(local)+len(global) == 0 {
-		l.Print.Show(output.Answer{
+		l.Print.Show(output.Result{
 			Text: fmt.Sprintf("Node %s reported no alarms, local or clusterwide\n", s.Node),
 			JSON: api.Row{"result": "ok", "node": s.Node, "alarms": local},
 		})
 		return nil
 	}
-	l.Print.Show(output.Answer{
+	l.Print.Show(output.Result{
 		Text: strings.Join(append(local, global...), "\n") + "\n",
 		JSON: api.Row{"result": "ok", "local": local, "global": global, "message": fmt.Sprintf("Node %s reported alarms", s.Node)},
 	})
@@ -161,7 +161,7 @@ func showAlarms(l *command.Line, s *command.Seen) error {
 }
 
 func checkAlarms(local bool) func(context.Context, *command.Line) error {
-	return withStatus(func(l *command.Line, s *command.Seen) error {
+	return withStatus(func(l *command.Line, s *command.NodeStatus) error {
 		var alarms []string
 		for _, m := range s.Members {
 			if m.Alarm != "" && (!local || m.ID == s.NodeID) {
@@ -171,7 +171,7 @@ func checkAlarms(local bool) func(context.Context, *command.Line) error {
 		if len(alarms) > 0 {
 			return client.Fail(api.ExitUnavailable, "%s", strings.Join(alarms, "\n"))
 		}
-		l.Print.Say("Node %s reported no alarms", s.Node)
+		l.Print.Summaryf("Node %s reported no alarms", s.Node)
 		return nil
 	})
 }
@@ -186,13 +186,13 @@ func checkMetadata(withData bool) func(context.Context, *command.Line) error {
 		if withData && len(vhosts) == 0 {
 			return client.Fail(api.ExitUnavailable, "The metadata contains no vhost")
 		}
-		l.Print.Say("Metadata store has completed its initialization")
+		l.Print.Summaryf("Metadata store has completed its initialization")
 		return nil
 	}
 }
 
 func checkSize(ctx context.Context, l *command.Line) error {
-	s, err := l.Look(ctx)
+	s, err := l.FetchNodeStatus(ctx)
 	if err != nil {
 		return err
 	}
@@ -204,6 +204,6 @@ func checkSize(ctx context.Context, l *command.Line) error {
 	if up, target := len(s.Running()), max(expected, len(s.Members), 1); up < target {
 		return client.Fail(api.ExitUnavailable, "Target cluster size has not been reached on node %s: %d of %d nodes are up", s.Node, up, target)
 	}
-	l.Print.Say("Target cluster size has been reached on node %s", s.Node)
+	l.Print.Summaryf("Target cluster size has been reached on node %s", s.Node)
 	return nil
 }

@@ -14,15 +14,15 @@ import (
 func All() []command.Command {
 	all := slices.Concat(readinessChecks(), stateCommands(), clusterChecks(), listenerCommands(), replicaCommands(), reportCommands())
 	for i := range all {
-		all[i].OfNode = true
+		all[i].NodeScoped = true
 	}
 	return all
 }
 
 // withStatus returns a command function that fetches the node's status and passes it to do.
-func withStatus(do func(*command.Line, *command.Seen) error) func(context.Context, *command.Line) error {
+func withStatus(do func(*command.Line, *command.NodeStatus) error) func(context.Context, *command.Line) error {
 	return func(ctx context.Context, l *command.Line) error {
-		s, err := l.Look(ctx)
+		s, err := l.FetchNodeStatus(ctx)
 		if err != nil {
 			return err
 		}
@@ -30,4 +30,4 @@ func withStatus(do func(*command.Line, *command.Seen) error) func(context.Contex
 	}
 }
 
-func oneArgument() command.Count { return command.Count{Least: 1, Most: 1} }
+func oneArgument() command.Count { return command.Count{Min: 1, Max: 1} }

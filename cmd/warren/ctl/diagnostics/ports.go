@@ -34,7 +34,7 @@ func listenerCommands() []command.Command {
 			Name: "check_port_listener", Group: command.GroupChecks, Args: "<port>",
 			Help:     "Check that the node listens on a port",
 			Examples: []string{"check_port_listener 5672"},
-			Takes:    oneArgument(),
+			NumArgs:  oneArgument(),
 			Local:    withListeners(checkPort),
 		},
 		{
@@ -42,7 +42,7 @@ func listenerCommands() []command.Command {
 			Help:     "Check that the node has a listener for a protocol",
 			Details:  "<protocol> is a name such as amqp, amqps, http or prometheus.",
 			Examples: []string{"check_protocol_listener amqps"},
-			Takes:    oneArgument(),
+			NumArgs:  oneArgument(),
 			Local:    withListeners(checkProtocol),
 		},
 		{
@@ -64,7 +64,7 @@ func listenerCommands() []command.Command {
 			Details:  "The check covers the certificates of the node's listeners and their CAs.",
 			Examples: []string{"check_certificate_expiration --within 10 --unit days"},
 			Options: []command.Option{
-				{Name: "within", Whole: true, Value: "<n>", Help: "Fail if a certificate expires within this period, measured in --unit (default 4)"},
+				{Name: "within", Integer: true, Value: "<n>", Help: "Fail if a certificate expires within this period, measured in --unit (default 4)"},
 				{Name: "unit", Value: "days|weeks|months|years", Help: "Unit of --within (default weeks)"},
 			},
 			Local: withListeners(checkCertificates),
@@ -74,8 +74,8 @@ func listenerCommands() []command.Command {
 
 // withListeners is like withStatus, but fails if the status omits the listeners, which must not be mistaken
 // for having none.
-func withListeners(do func(*command.Line, *command.Seen) error) func(context.Context, *command.Line) error {
-	return withStatus(func(l *command.Line, s *command.Seen) error {
+func withListeners(do func(*command.Line, *command.NodeStatus) error) func(context.Context, *command.Line) error {
+	return withStatus(func(l *command.Line, s *command.NodeStatus) error {
 		if s.Listeners == nil {
 			return client.Fail(api.ExitUnavailable, "%s lists its listeners only after a login: give --data-dir, or --user and --password of an administrator", s.Node)
 		}
@@ -83,8 +83,8 @@ func withListeners(do func(*command.Line, *command.Seen) error) func(context.Con
 	})
 }
 
-func showListeners(l *command.Line, s *command.Seen) error {
-	a := output.Answer{Columns: []string{"interface", "port", "protocol", "purpose"}}
+func showListeners(l *command.Line, s *command.NodeStatus) error {
+	a := output.Result{Columns: []string{"interface", "port", "protocol", "purpose"}}
 	for _, x := range s.Listeners {
 		a.Text += fmt.Sprintf("Interface: %s, port: %d, protocol: %s, purpose: %s\n", x.Interface, x.Port, x.Protocol, x.Purpose)
 		a.Rows = append(a.Rows, api.Row{"node": s.Node, "interface": x.Interface, "port": x.Port, "protocol": x.Protocol, "purpose": x.Purpose})
@@ -97,7 +97,7 @@ func showListeners(l *command.Line, s *command.Seen) error {
 // dialTimeout is how long a port may take to accept a connection.
 const dialTimeout = 5 * time.Second
 
-func checkPorts(l *command.Line, s *command.Seen) error {
+func checkPorts(l *command.Line, s *command.NodeStatus) error {
 	for _, x := range s.Listeners {
 		host := strings.Trim(x.Interface, "[]")
 		if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
@@ -109,19 +109,19 @@ func checkPorts(l *command.Line, s *command.Seen) error {
 		}
 		conn.Close()
 	}
-	l.Print.Say("Successfully connected to ports of node %s", s.Node)
+	l.Print.Summaryf("Successfully connected to ports of node %s", s.Node)
 	return nil
 }
 
-func checkPort(l *command.Line, s *command.Seen) error {
+func checkPort(l *command.Line, s *command.NodeStatus) error {
 	if !slices.ContainsFunc(s.Listeners, func(x command.Listener) bool { return strconv.Itoa(x.Port) == l.Args[0] }) {
 		return client.Fail(api.ExitUnavailable, "No listener for port %s is active on node %s", l.Args[0], s.Node)
 	}
-	l.Print.Say("A listener for port %s is running on node %s", l.Args[0], s.Node)
+	l.Print.Summaryf("A listener for port %s is running on node %s", l.Args[0], s.Node)
 	return nil
 }
 
-func checkProtocol(l *command.Line, s *command.Seen) error {
+func checkProtocol(l *command.Line, s *command.NodeStatus) error {
 	wanted := api.Protocol(l.Args[0])
 	var found []string
 	for _, x := range s.Listeners {
@@ -132,12 +132,12 @@ func checkProtocol(l *command.Line, s *command.Seen) error {
 		return client.Fail(api.ExitUnavailable, "No listener for protocol %s is active on node %s. Found listeners for the following protocols: %s",
 			wanted, s.Node, strings.Join(slices.Compact(found), ", "))
 	}
-	l.Print.Say("A listener for protocol %s is running on node %s.", wanted, s.Node)
+	l.Print.Summaryf("A listener for protocol %s is running on node %s.", wanted, s.Node)
 	return nil
 }
 
 // certificates returns a row for each listener certificate for which wanted returns true.
-func certificates(s *command.Seen, wanted func(api.Certificate) bool) (rows []api.Row, err error) {
+func certificates(s *command.NodeStatus, wanted func(api.Certificate) bool) (rows []api.Row, err error) {
 	for _, x := range s.Listeners {
 		if tls := x.Protocol == "amqp/ssl" || strings.HasPrefix(x.Protocol, "https"); tls && len(x.Certificates) == 0 {
 			return nil, client.Fail(api.ExitUnavailable, "%s does not report the certificates of port %d: upgrade it, or use /api/health/checks/certificate-expiration", s.Node, x.Port)
@@ -153,7 +153,7 @@ func certificates(s *command.Seen, wanted func(api.Certificate) bool) (rows []ap
 	return rows, nil
 }
 
-func showCertificates(l *command.Line, s *command.Seen) error {
+func showCertificates(l *command.Line, s *command.NodeStatus) error {
 	rows, err := certificates(s, func(api.Certificate) bool { return true })
 	if err == nil {
 		l.ShowRows(rows)
@@ -161,7 +161,7 @@ func showCertificates(l *command.Line, s *command.Seen) error {
 	return err
 }
 
-func checkCertificates(l *command.Line, s *command.Seen) error {
+func checkCertificates(l *command.Line, s *command.NodeStatus) error {
 	unit := cmp.Or(l.Options["unit"], "weeks")
 	hours, ok := api.HoursOf(unit)
 	if !ok {
@@ -184,9 +184,9 @@ func checkCertificates(l *command.Line, s *command.Seen) error {
 	case len(lines) > 0:
 		return client.Fail(api.ExitUnavailable, "%s", strings.Join(lines, "\n"))
 	case !slices.ContainsFunc(s.Listeners, func(x command.Listener) bool { return len(x.Certificates) > 0 }):
-		l.Print.Say("No certificates are expiring within %d %s. Node %s has no TLS listener.", within, unit, s.Node)
+		l.Print.Summaryf("No certificates are expiring within %d %s. Node %s has no TLS listener.", within, unit, s.Node)
 	default:
-		l.Print.Say("No certificates are expiring within %d %s.", within, unit)
+		l.Print.Summaryf("No certificates are expiring within %d %s.", within, unit)
 	}
 	return nil
 }

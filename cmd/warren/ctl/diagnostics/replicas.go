@@ -30,7 +30,7 @@ func replicaCommands() []command.Command {
 			Help:     "Show the replicas of a queue's Raft group",
 			Details:  "The log indexes and the Raft term are shown only for the node that ctl connects to.",
 			Examples: []string{"quorum_status orders"},
-			Takes:    oneArgument(),
+			NumArgs:  oneArgument(),
 			Columns:  columns,
 			Local:    quorumStatus,
 		},
@@ -39,14 +39,14 @@ func replicaCommands() []command.Command {
 			Help:    "Show the replicas of the metadata Raft group",
 			Details: "The log indexes and the Raft term are shown only for the node that ctl connects to.",
 			Columns: columns,
-			Local:   withStatus(func(l *command.Line, s *command.Seen) error { return showGroup(l, s, "0") }),
+			Local:   withStatus(func(l *command.Line, s *command.NodeStatus) error { return showGroup(l, s, "0") }),
 		},
 		{
 			Name: "check_for_quorum_queues_without_an_elected_leader", Group: command.GroupChecks, Args: "<pattern>",
 			Help:     "Check that all matching replicated queues have a leader",
 			Details:  "<pattern> is a regular expression, in Go's syntax, for queue names.",
 			Examples: []string{"check_for_quorum_queues_without_an_elected_leader --across-all-vhosts '.*'"},
-			Takes:    oneArgument(),
+			NumArgs:  oneArgument(),
 			Options:  []command.Option{{Name: "across-all-vhosts", Default: false, Help: "Check the queues of all vhosts"}},
 			Local:    checkLeaders,
 		},
@@ -66,14 +66,14 @@ func quorumStatus(ctx context.Context, l *command.Line) error {
 	if group == "" {
 		return client.Fail(api.ExitUnavailable, "Queue '%s' is in the memory of one node, and has no replicas", l.Args[0])
 	}
-	s, err := l.Look(ctx)
+	s, err := l.FetchNodeStatus(ctx)
 	if err != nil {
 		return err
 	}
 	return showGroup(l, s, group)
 }
 
-func findGroup(s *command.Seen, id string) *api.Group {
+func findGroup(s *command.NodeStatus, id string) *api.Group {
 	if at := slices.IndexFunc(s.Groups, func(g api.Group) bool { return strconv.FormatUint(g.ID, 10) == id }); at >= 0 {
 		return &s.Groups[at]
 	}
@@ -81,7 +81,7 @@ func findGroup(s *command.Seen, id string) *api.Group {
 }
 
 // showGroup lists the replicas of a group. The node reports indexes only for its own replica.
-func showGroup(l *command.Line, s *command.Seen, id string) error {
+func showGroup(l *command.Line, s *command.NodeStatus, id string) error {
 	g := findGroup(s, id)
 	if g == nil {
 		return client.Fail(api.ExitUnavailable, "%s has no information about Raft group %s yet: try again", s.Node, id)
@@ -120,7 +120,7 @@ func checkLeaders(ctx context.Context, l *command.Line) error {
 			return err
 		}
 	}
-	s, err := l.Look(ctx)
+	s, err := l.FetchNodeStatus(ctx)
 	if err != nil {
 		return err
 	}
@@ -140,11 +140,11 @@ func checkLeaders(ctx context.Context, l *command.Line) error {
 	if len(leaderless) > 0 {
 		return client.Fail(api.ExitUnavailable, "These queues have no elected leader:\n%s", strings.Join(leaderless, "\n"))
 	}
-	l.Print.Say("Node %s reported all quorum queues as having an elected leader", s.Node)
+	l.Print.Summaryf("Node %s reported all quorum queues as having an elected leader", s.Node)
 	return nil
 }
 
 // hasLiveLeader reports whether the group's last known leader is up.
-func hasLiveLeader(s *command.Seen, g *api.Group) bool {
+func hasLiveLeader(s *command.NodeStatus, g *api.Group) bool {
 	return slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.ID == g.Leader && m.Alive })
 }

@@ -38,8 +38,8 @@ func reportCommands() []command.Command {
 	}
 }
 
-func serverVersion(l *command.Line, _ *command.Seen) error {
-	l.Print.Show(output.Answer{Text: api.RabbitMQVersion + "\n", JSON: api.Row{"result": "ok", "value": api.RabbitMQVersion}})
+func serverVersion(l *command.Line, _ *command.NodeStatus) error {
+	l.Print.Show(output.Result{Text: api.RabbitMQVersion + "\n", JSON: api.Row{"result": "ok", "value": api.RabbitMQVersion}})
 	return nil
 }
 
@@ -68,7 +68,7 @@ func memoryBreakdown(ctx context.Context, l *command.Line) error {
 		r["percentage"], byOwner[owner] = percent, api.Row{"bytes": r["bytes"], "percentage": percent}
 		text += fmt.Sprintf("%s: %s %s (%v%%)\n", owner, strconv.FormatFloat(math.Round(bytesOf(r)/size*1e4)/1e4, 'f', -1, 64), unit, percent)
 	}
-	l.Print.Show(output.Answer{Text: text, JSON: byOwner, Columns: []string{"owner", "bytes", "percentage"}, Rows: rows})
+	l.Print.Show(output.Result{Text: text, JSON: byOwner, Columns: []string{"owner", "bytes", "percentage"}, Rows: rows})
 	return nil
 }
 
