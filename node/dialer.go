@@ -32,7 +32,7 @@ func (n *Node) newDialer() *dial.Dialer {
 func linkTLS(o uri.TLS) (*tls.Config, error) {
 	c := certificate.Client{
 		Pair:   certificate.Pair{CertFile: o.CertFile, KeyFile: o.KeyFile, Password: o.KeyPassword},
-		CAFile: o.CAFile, SkipVerify: o.SkipVerify, ServerName: o.ServerName, Depth: chainDepthDefault,
+		CAFile: o.CAFile, Anybody: o.SkipVerify, ServerName: o.ServerName, Depth: chainDepthDefault,
 	}
 	if o.Depth != nil {
 		c.Depth = *o.Depth

@@ -74,7 +74,7 @@ func TestBackWaitsForDeadLetterRoute(t *testing.T) {
 
 var deadShovel = linktest.Object{"src-uri": "amqp://", "src-exchange": "dead", "src-exchange-key": "retry", "dest-uri": "amqp://", "dest-queue": "kept"}
 
-// keepsDeadLetters sends a request, which may be refused, and expects 3 dead letters in either queue kept.
+// checkDeadLettersKept sends a request, which may be refused, and expects 3 dead letters in either queue kept.
 func (p pair) checkDeadLettersKept(action string, body any) {
 	p.t.Helper()
 	status, text := p.new.Request(http.MethodPost, api.MigrationPath+"/"+action, body)

@@ -17,8 +17,8 @@ type Client struct {
 	// CAFile holds the servers' authorities and the issuers of Pair. If it is empty, the system roots are
 	// used.
 	CAFile string
-	// SkipVerify disables the verification of the server's certificate.
-	SkipVerify bool
+	// Anybody disables the verification of the server's certificate.
+	Anybody bool
 	// ServerName is the name expected in the server's certificate. The default is the host that is dialed.
 	ServerName string
 	// Depth is the maximum number of intermediate certificates in a server's chain.
@@ -30,7 +30,7 @@ type Client struct {
 // Config reads the files and returns the TLS configuration. The client certificate is reread for each
 // connection.
 func (c *Client) Config() (*tls.Config, error) {
-	out := &tls.Config{MinVersion: tls.VersionTLS12, CipherSuites: c.Ciphers, ServerName: c.ServerName, InsecureSkipVerify: c.SkipVerify}
+	out := &tls.Config{MinVersion: tls.VersionTLS12, CipherSuites: c.Ciphers, ServerName: c.ServerName, InsecureSkipVerify: c.Anybody}
 	if len(c.Versions) > 0 {
 		out.MinVersion, out.MaxVersion = slices.Min(c.Versions), slices.Max(c.Versions)
 	}
@@ -44,7 +44,7 @@ func (c *Client) Config() (*tls.Config, error) {
 			out.RootCAs.AddCert(a)
 		}
 	}
-	if !c.SkipVerify {
+	if !c.Anybody {
 		out.VerifyConnection = func(s tls.ConnectionState) error { return checkDepth(s.VerifiedChains, c.Depth) }
 	}
 	if c.Pair == (Pair{}) {

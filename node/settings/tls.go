@@ -166,7 +166,7 @@ func (r *Reader) tlsClientRows(prefix string, c *certificate.Client) []Row {
 			Text: "The password of that key, if it is encrypted."},
 		{Key: "sni", Value: textOr("none", &c.ServerName).ifSet(), Unset: "the server's host name", Example: "auth.example.com",
 			Text: "The name that the server's certificate must have."},
-		{Key: "verify", Value: choice(&c.SkipVerify, "verify_peer verify_none", false, true), Default: "verify_peer", Example: "verify_none",
+		{Key: "verify", Value: choice(&c.Anybody, "verify_peer verify_none", false, true), Default: "verify_peer", Example: "verify_none",
 			Text: "`verify_none` accepts any server certificate, so an attacker on the network can read passwords."},
 		{Key: "depth", Value: integer(&c.Depth, 8).unprinted(), Default: "10", Example: "2",
 			Text: "The maximum number of intermediate certificates between the server's certificate and its CA."},
@@ -219,3 +219,8 @@ func parseLoginFrom(v string) (certificate.Part, error) {
 	}
 	return "", fmt.Errorf("%q must be distinguished_name, common_name or subject_alternative_name", v)
 }
+
+// On is the former name of Enabled.
+//
+// Deprecated: Use Enabled.
+func (s *Secure) On() bool { return s.Enabled() }
