@@ -1,0 +1,2 @@
+// Package goapi checks that programs which import Warren's stable packages still compile.
+package goapi
