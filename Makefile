@@ -18,7 +18,7 @@ help: ## list the targets
 
 build: ## build bin/warren
 	@mkdir -p bin
-	go build -trimpath -o bin/warren ./cmd/warren
+	go build -o bin/warren ./cmd/warren
 
 test: ## run the quick tests; ./test.sh --list shows the sections
 	./test.sh
@@ -36,7 +36,7 @@ docs: ## regenerate the reference pages from the tables in the code
 	UPDATE_DOCS=1 go test -count=1 -run '^TestReferenceIsCurrent$$' $$(dirname $$(grep -rl --include='*_test.go' '^func TestReferenceIsCurrent' ./cmd ./management ./mq ./node) | sort -u)
 
 screenshot: build ## regenerate docs/images/map.png with Chromium; SCREENSHOT_DIR=/path also writes every view in four styles
-	WARREN_BINARY=$(CURDIR)/bin/warren SCREENSHOT=$(CURDIR)/docs/images/map.png go test -count=1 -v -timeout 20m -run TestScreenshot ./test/page
+	WARREN_BINARY=$(CURDIR)/bin/warren SCREENSHOT=$(CURDIR)/docs/images/map.png go test -count=1 -v -timeout 20m -tags browser -run TestScreenshot ./test/page
 
 bench: build ## run a load test on a temporary three-node cluster; options in BENCH='--queues 10 --publishers 4'
 	bin/warren bench --local 3 $(BENCH)

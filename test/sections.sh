@@ -53,7 +53,7 @@ CLIENTS=test/compat/clients
 
 # The unit sections omit the following tests, so that any skip that they report is a real gap.
 # Packages whose tests start real nodes, except for the tests in SHORT_TESTS and the unit tests of envelope:
-PROCESS_PACKAGES='(bench|compat|faults|install)/(amplification|chaos|conform|contract|envelope|failover|growth|image|links|migration|partition|rabbitmq|scale|torture|up|upgrade)|harness/nemesis|page'
+PROCESS_PACKAGES='(bench|compat|faults|install)/(amplification|chaos|conform|contract|envelope|failover|growth|image|links|migration|partition|rabbitmq|scale|torture|up|upgrade)|harness/nemesis'
 SHORT_TESTS='^(TestAWallClockCanBeSet|TestTheManifestIsMadeOfTheChartAsItIs)$'
 # Entry points of child processes, and a test that needs a RabbitMQ server:
 INDIRECT_TESTS='^(TestWorker|TestFatalChild|TestTortureChild|TestTheModelAgainstRabbitMQ)$'
@@ -68,8 +68,6 @@ SLOW_TESTS+='|TestANodeThatWasDownPullsBodiesAndLeadsWithThem|TestEachFaultHasIt
 
 export WARREN_BINARY="$PWD/bin/warren"
 export PIP_NO_CACHE_DIR=1 # pip must not write outside the checkout
-# With the same flags everywhere, vet, tests and builds of other revisions share compiled packages.
-GOFLAGS="$(go env GOFLAGS 2>/dev/null) -trimpath" && export GOFLAGS
 
 # Helpers
 
@@ -102,6 +100,12 @@ with_module_cache() {
 }
 
 build_warren() { go build -o "$WARREN_BINARY" ./cmd/warren; }
+
+install_staticcheck() { GOBIN=$TOOLS with_module_cache go install "$STATICCHECK"; }
+
+staticcheck() {
+	once install_staticcheck && STATICCHECK_CACHE=${STATICCHECK_CACHE:-$(go env GOCACHE)/staticcheck} "$TOOLS/staticcheck" "$@"
+}
 
 build_report() { go build -o "$TOOLS/report" ./test/harness/report; }
 
@@ -184,7 +188,7 @@ unit_test() {
 # detector's build, which the unit section then reuses. Two packages have other files in a normal build.
 lint() {
 	[ "${RACE:-}" = 1 ] && command -v "$(go env CC)" >/dev/null || { "$@" ./...; return; }
-	GOFLAGS="$GOFLAGS -race" "$@" ./... && "$@" ./internal/buffer ./internal/socket
+	GOFLAGS="$(go env GOFLAGS) -race" "$@" ./... && "$@" ./internal/buffer ./internal/socket
 }
 
 # before_section NAME runs in the main shell. The cross-compilation for the systems section
@@ -225,10 +229,7 @@ section_build() { once build_warren && "$WARREN_BINARY" version; }
 
 section_vet() { lint go vet; }
 
-section_staticcheck() {
-	GOBIN=$TOOLS with_module_cache go install "$STATICCHECK" &&
-		STATICCHECK_CACHE=${STATICCHECK_CACHE:-$(go env GOCACHE)/staticcheck} lint "$TOOLS/staticcheck"
-}
+section_staticcheck() { lint staticcheck; }
 
 section_ruff() {
 	once install_linters || return
@@ -298,8 +299,10 @@ section_image() {
 	IMAGE=build process_test -parallel 4 -timeout 10m ./test/install/image
 }
 
+# The build tag keeps the browser libraries out of the quick sections, so this section also lints its tests.
 section_page() {
 	local failed=0
+	go vet -tags browser ./test/page && staticcheck -tags browser ./test/page || failed=1
 	npm_install test/page
 	case $? in
 	0)
@@ -312,7 +315,7 @@ section_page() {
 	installs chromium chromium || return $((failed ? 1 : SKIP))
 	PATH=$PATH:/usr/sbin
 	installs nginx nginx-light >/dev/null # the one test that needs nginx reports its own skip
-	process_test -parallel 3 -timeout 20m ./test/page || failed=1
+	process_test -tags browser -parallel 3 -timeout 20m ./test/page || failed=1
 	return $failed
 }
 

@@ -1,3 +1,5 @@
+//go:build browser
+
 // Package page tests the web UI in a real browser.
 package page
 
