@@ -5,13 +5,14 @@ import (
 	"time"
 
 	"warren/amqp/wire"
+	"warren/frontend"
 	"warren/mq"
 )
 
 // deliveryState tracks a channel's consumers and deliveries. It is guarded by writeQueue.mu.
 type deliveryState struct {
 	lastTag   uint64
-	unacked   unackedSet
+	unacked   frontend.UnackedSet[struct{}]
 	consumers map[string]*consumer // started consumers, by tag
 	// limit is the channel-wide prefetch count (basic.qos global), or 0. See enforceLimit.
 	limit     int
@@ -58,7 +59,7 @@ func (o *writeQueue) deliver(c *consumer, d *mq.Delivery) {
 
 // mustPark reports whether the channel-wide limit delays a delivery to c. No-ack consumers are not limited.
 func (l *deliveryState) mustPark(c *consumer) bool {
-	return !c.noAck && (len(l.parked) > 0 || l.limit > 0 && l.unacked.counted >= l.limit)
+	return !c.noAck && (len(l.parked) > 0 || l.limit > 0 && l.unacked.Counted() >= l.limit)
 }
 
 // park holds a delivery until the limit allows it.
@@ -76,7 +77,7 @@ func (o *writeQueue) queueDelivery(c *consumer, d *mq.Delivery) {
 	l := &c.ch.deliveries
 	l.lastTag++
 	if !c.noAck {
-		l.unacked.push(l.lastTag, d.Held(), true)
+		l.unacked.Add(l.lastTag, d.Held(), true, struct{}{})
 	}
 	c.lastTag = l.lastTag
 	o.add(item{
@@ -93,7 +94,7 @@ func (o *writeQueue) queueGetOk(ch *channel, d *mq.Delivery, noAck bool) {
 	l.lastTag++
 	ch.CountGet(noAck, d.Redelivered)
 	if !noAck {
-		l.unacked.push(l.lastTag, d.Held(), false)
+		l.unacked.Add(l.lastTag, d.Held(), false, struct{}{})
 	}
 	o.add(item{
 		kind: itemGetOk, redelivered: d.Redelivered, noAck: noAck, channel: ch.number,
@@ -104,7 +105,7 @@ func (o *writeQueue) queueGetOk(ch *channel, d *mq.Delivery, noAck bool) {
 // releaseParked sends the parked deliveries that the channel-wide limit allows. The caller holds mu.
 func (o *writeQueue) releaseParked(l *deliveryState) {
 	n := 0
-	for n < len(l.parked) && !l.closed && (l.limit == 0 || l.unacked.counted < l.limit) {
+	for n < len(l.parked) && !l.closed && (l.limit == 0 || l.unacked.Counted() < l.limit) {
 		o.queueDelivery(l.parked[n].consumer, &l.parked[n].delivery)
 		o.releaseMemory(&l.parked[n].delivery)
 		n++
@@ -154,14 +155,14 @@ func (o *writeQueue) setLimit(ch *channel, limit int) (resized []*consumer, chan
 func (o *writeQueue) markSettled(ch *channel, tag uint64, multiple bool, dst []mq.Held) ([]mq.Held, bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return ch.deliveries.unacked.mark(tag, multiple, dst)
+	return ch.deliveries.unacked.Mark(tag, multiple, dst)
 }
 
 // removeSettled removes the n most recently marked deliveries, and releases parked ones in their place.
 func (o *writeQueue) removeSettled(ch *channel, n int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	ch.deliveries.unacked.removeMarked(n)
+	ch.deliveries.unacked.RemoveMarked(n)
 	o.releaseParked(&ch.deliveries)
 }
 
@@ -169,7 +170,7 @@ func (o *writeQueue) removeSettled(ch *channel, n int) {
 func (o *writeQueue) unmarkSettled(ch *channel) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	ch.deliveries.unacked.unmark()
+	ch.deliveries.unacked.Unmark()
 }
 
 // recall removes deliveries that the broker recalled from a consumer, whether or not they were sent.
@@ -187,7 +188,7 @@ func (o *writeQueue) recall(c *consumer, seqs []mq.Seq) {
 	l := &c.ch.deliveries
 	c.early = slices.DeleteFunc(c.early, func(d mq.Delivery) bool { return drop(&d) })
 	l.parked = slices.DeleteFunc(l.parked, func(p parkedDelivery) bool { return p.consumer == c && drop(&p.delivery) })
-	c.recalled = append(c.recalled, l.unacked.recall(c.id, seqs)...)
+	l.unacked.Recall(c.id, seqs, func(tag uint64, _ struct{}) { c.recalled = append(c.recalled, tag) })
 	slices.Sort(c.recalled)
 	c.anyRecalled.Store(len(c.recalled) > 0)
 	o.releaseParked(l)
@@ -232,7 +233,7 @@ func (o *writeQueue) drainDeliveries(ch *channel) (held, unsent []mq.Held) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	l := &ch.deliveries
-	held = l.unacked.drain()
+	l.unacked.Drain(func(h mq.Held, _ struct{}) { held = append(held, h) })
 	for _, p := range l.parked {
 		unsent = append(unsent, p.delivery.Held())
 		o.releaseMemory(&p.delivery)

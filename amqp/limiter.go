@@ -93,7 +93,7 @@ func (o *writeQueue) nextLimiterStep(l *deliveryState, now time.Time) (s limiter
 		}
 		s.overdue = true
 	}
-	free := l.limit - l.unacked.counted
+	free := l.limit - l.unacked.Counted()
 	if !s.overdue && (free <= 0 || !l.throttled) {
 		return s
 	}
@@ -103,7 +103,7 @@ func (o *writeQueue) nextLimiterStep(l *deliveryState, now time.Time) (s limiter
 			continue
 		}
 		before := k.credit.window
-		switch window := uint32(min(l.limit, l.unacked.countFor(k.id)+free)); {
+		switch window := uint32(min(l.limit, l.unacked.CountFor(k.id)+free)); {
 		case s.overdue:
 			k.credit.window = mq.NoCredit
 		case before == mq.NoCredit || before < window:

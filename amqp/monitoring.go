@@ -37,7 +37,7 @@ func (o *writeQueue) describe(ch *channel, x *frontend.ChannelState) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	l := &ch.deliveries
-	x.GlobalLimit, x.Unacked = l.limit, len(l.unacked.entries)-l.unacked.head-l.unacked.removed
+	x.GlobalLimit, x.Unacked = l.limit, l.unacked.Len()
 }
 
 // pendingCount returns the number of publishes that have no outcome yet.

@@ -1,4 +1,4 @@
-package amqp
+package frontend
 
 import (
 	"slices"
@@ -7,22 +7,22 @@ import (
 	"warren/mq"
 )
 
-// unackedKept is the largest capacity that an empty unackedSet retains.
+// unackedKept is the largest capacity that an empty UnackedSet retains.
 const unackedKept = 1024
 
-// unackedSet holds a channel's unacknowledged deliveries by delivery tag. Tags only increase and most
-// settlements cover the oldest, so it is a slice in tag order that shrinks from the front. It is guarded by
-// writeQueue.mu.
-type unackedSet struct {
-	entries []unackedEntry // [head:] in use
+// UnackedSet holds unacknowledged deliveries by delivery tag, each with a value V of the protocol. Tags only
+// increase and most settlements cover the oldest, so it is a slice in tag order that shrinks from the front.
+// The zero value is empty. The lock of the connection's WriteQueue guards it.
+type UnackedSet[V any] struct {
+	entries []unackedEntry[V] // [head:] in use
 	head    int
 	removed int // entries in [head:] that were settled out of order
-	// counted is the number of remaining entries that were delivered to consumers. The channel-wide prefetch
+	// counted is the number of remaining entries that were delivered to consumers. A shared prefetch
 	// limit applies to these.
 	counted int
-	// byConsumer is counted per consumer. It is nil until countFor is called.
+	// byConsumer is counted per consumer. It is nil until CountFor is called.
 	byConsumer map[mq.ConsumerID]int
-	marked     []uint64 // tags marked by mark, until removeMarked or unmark
+	marked     []uint64 // tags marked by Mark, until RemoveMarked or Unmark
 	// markedBelow is a tag below which no entry is live. A transaction leaves its settlements marked, and the
 	// next settlement with multiple must not scan them again.
 	markedBelow uint64
@@ -31,7 +31,8 @@ type unackedSet struct {
 	recalled uint64
 }
 
-type unackedEntry struct {
+type unackedEntry[V any] struct {
+	value   V // first, because an empty last field is padded
 	tag     uint64
 	held    mq.Held
 	counted bool
@@ -46,18 +47,19 @@ const (
 	stateRemoved
 )
 
-func (u *unackedSet) push(tag uint64, h mq.Held, counted bool) {
+// Add appends a delivery. Its tag must be higher than all earlier ones. See Counted for counted.
+func (u *UnackedSet[V]) Add(tag uint64, h mq.Held, counted bool, value V) {
 	if u.head > 64 && u.head > len(u.entries)/2 {
 		u.entries = append(u.entries[:0], u.entries[u.head:]...)
 		u.head = 0
 	}
-	u.entries = append(u.entries, unackedEntry{tag: tag, held: h, counted: counted})
+	u.entries = append(u.entries, unackedEntry[V]{value: value, tag: tag, held: h, counted: counted})
 	if counted {
 		u.count(h.Consumer, 1)
 	}
 }
 
-func (u *unackedSet) count(c mq.ConsumerID, n int) {
+func (u *UnackedSet[V]) count(c mq.ConsumerID, n int) {
 	u.counted += n
 	if u.byConsumer == nil {
 		return
@@ -69,7 +71,7 @@ func (u *unackedSet) count(c mq.ConsumerID, n int) {
 
 // find returns the index of tag. Tags are consecutive except around no-ack deliveries, so it tries the direct
 // offset before a binary search.
-func (u *unackedSet) find(tag uint64) (int, bool) {
+func (u *UnackedSet[V]) find(tag uint64) (int, bool) {
 	if u.head == len(u.entries) || tag < u.entries[u.head].tag {
 		return 0, false
 	}
@@ -80,16 +82,37 @@ func (u *unackedSet) find(tag uint64) (int, bool) {
 	return at, at < len(u.entries) && u.entries[at].tag == tag
 }
 
-// mark marks the entries that a settlement covers (all of them for tag 0 with multiple) and appends them to
+// Get returns the value of a delivery that is neither settled nor marked.
+func (u *UnackedSet[V]) Get(tag uint64) (value V, ok bool) {
+	if at, ok := u.find(tag); ok && u.entries[at].state == stateLive {
+		return u.entries[at].value, true
+	}
+	return value, false
+}
+
+// Take removes a delivery and appends it to dst. It ignores a tag that Get does not find.
+func (u *UnackedSet[V]) Take(tag uint64, dst []mq.Held) []mq.Held {
+	if at, ok := u.find(tag); ok && u.entries[at].state == stateLive {
+		dst = append(dst, u.entries[at].held)
+		u.removeAt(at)
+		u.compact()
+	}
+	return dst
+}
+
+// MayBeRecalled reports whether a tag that is not outstanding may have been removed by Recall.
+func (u *UnackedSet[V]) MayBeRecalled(tag uint64) bool { return tag > 0 && tag <= u.recalled }
+
+// Mark marks the entries that a settlement covers (all of them for tag 0 with multiple) and appends them to
 // dst. It returns false if tag is not outstanding.
-func (u *unackedSet) mark(tag uint64, multiple bool, dst []mq.Held) ([]mq.Held, bool) {
+func (u *UnackedSet[V]) Mark(tag uint64, multiple bool, dst []mq.Held) ([]mq.Held, bool) {
 	first, last := u.head, len(u.entries)-1
 	if tag != 0 || !multiple {
 		at, ok := u.find(tag)
 		switch {
 		case ok && u.entries[at].state == stateLive:
 			last = at
-		case tag == 0 || tag > u.recalled || ok && u.entries[at].state == stateMarked:
+		case !u.MayBeRecalled(tag) || ok && u.entries[at].state == stateMarked:
 			return dst, false
 		default: // tag may have been recalled; multiple still covers the earlier entries
 			last = at - 1
@@ -114,8 +137,8 @@ func (u *unackedSet) mark(tag uint64, multiple bool, dst []mq.Held) ([]mq.Held, 
 	return dst, true
 }
 
-// removeMarked removes the n most recently marked entries, after the broker has accepted them.
-func (u *unackedSet) removeMarked(n int) {
+// RemoveMarked removes the n most recently marked entries, after the broker has accepted them.
+func (u *UnackedSet[V]) RemoveMarked(n int) {
 	from := max(len(u.marked)-n, 0)
 	for _, tag := range u.marked[from:] {
 		at, ok := u.find(tag)
@@ -128,9 +151,10 @@ func (u *unackedSet) removeMarked(n int) {
 	u.compact()
 }
 
-func (u *unackedSet) removeAt(at int) {
+func (u *UnackedSet[V]) removeAt(at int) {
 	e := &u.entries[at]
-	e.state = stateRemoved
+	var zero V
+	e.state, e.value = stateRemoved, zero
 	u.removed++
 	if e.counted {
 		u.count(e.held.Consumer, -1)
@@ -142,7 +166,7 @@ func (u *unackedSet) removeAt(at int) {
 }
 
 // compact frees the memory of removed entries.
-func (u *unackedSet) compact() {
+func (u *UnackedSet[V]) compact() {
 	if u.head == len(u.entries) {
 		u.entries, u.head = u.entries[:0], 0
 		if cap(u.entries) > unackedKept {
@@ -151,30 +175,30 @@ func (u *unackedSet) compact() {
 		return
 	}
 	if u.removed > 64 && u.removed > (len(u.entries)-u.head)/2 {
-		live := slices.DeleteFunc(u.entries[u.head:], func(e unackedEntry) bool { return e.state == stateRemoved })
+		live := slices.DeleteFunc(u.entries[u.head:], func(e unackedEntry[V]) bool { return e.state == stateRemoved })
 		u.entries, u.removed = u.entries[:u.head+len(live)], 0
 	}
 }
 
-// recall removes the live entries of consumer c whose seq is in the sorted seqs, and returns their tags.
-func (u *unackedSet) recall(c mq.ConsumerID, seqs []mq.Seq) (tags []uint64) {
-	for at := u.head; at < len(u.entries) && len(tags) < len(seqs); at++ {
+// Recall removes the live entries of consumer c whose seq is in the sorted seqs, and calls removed for each.
+func (u *UnackedSet[V]) Recall(c mq.ConsumerID, seqs []mq.Seq, removed func(tag uint64, value V)) {
+	for at, left := u.head, len(seqs); at < len(u.entries) && left > 0; at++ {
 		e := &u.entries[at]
 		if e.state != stateLive || e.held.Consumer != c {
 			continue
 		}
 		if _, found := slices.BinarySearch(seqs, e.held.Seq); found {
 			u.recalled = max(u.recalled, e.tag)
-			tags = append(tags, e.tag)
+			removed(e.tag, e.value)
 			u.removeAt(at)
+			left--
 		}
 	}
 	u.compact()
-	return tags
 }
 
-// unmark makes the marked entries outstanding again, for tx.rollback.
-func (u *unackedSet) unmark() {
+// Unmark makes the marked entries outstanding again, when a transaction is rolled back.
+func (u *UnackedSet[V]) Unmark() {
 	for _, tag := range u.marked {
 		if at, ok := u.find(tag); ok {
 			u.entries[at].state = stateLive
@@ -183,8 +207,8 @@ func (u *unackedSet) unmark() {
 	u.marked, u.markedBelow = u.marked[:0], 0
 }
 
-// countFor returns the number of counted entries of consumer c.
-func (u *unackedSet) countFor(c mq.ConsumerID) int {
+// CountFor returns the number of counted entries of consumer c.
+func (u *UnackedSet[V]) CountFor(c mq.ConsumerID) int {
 	if u.byConsumer == nil {
 		u.byConsumer = map[mq.ConsumerID]int{}
 		for _, e := range u.entries[u.head:] {
@@ -196,16 +220,18 @@ func (u *unackedSet) countFor(c mq.ConsumerID) int {
 	return u.byConsumer[c]
 }
 
-// drain empties u and returns all its entries, marked or not, oldest first.
-func (u *unackedSet) drain() []mq.Held {
-	var held []mq.Held
+// Drain empties u and calls removed for all its entries, marked or not, oldest first.
+func (u *UnackedSet[V]) Drain(removed func(mq.Held, V)) {
 	for _, e := range u.entries[u.head:] {
 		if e.state != stateRemoved {
-			held = append(held, e.held)
+			removed(e.held, e.value)
 		}
 	}
-	*u = unackedSet{}
-	return held
+	*u = UnackedSet[V]{}
 }
 
-func (u *unackedSet) empty() bool { return u.head == len(u.entries) }
+// Len returns the number of entries, marked or not.
+func (u *UnackedSet[V]) Len() int { return len(u.entries) - u.head - u.removed }
+
+// Counted returns the number of entries, marked or not, that were added with counted set.
+func (u *UnackedSet[V]) Counted() int { return u.counted }

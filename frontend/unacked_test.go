@@ -1,4 +1,4 @@
-package amqp
+package frontend
 
 import (
 	"math/rand/v2"
@@ -9,24 +9,24 @@ import (
 	"warren/mq"
 )
 
-// Compares unackedSet with a map under random pushes, settlements, recalls and rollbacks. Gaps in the tags
+// Compares UnackedSet with a map under random pushes, settlements, recalls and rollbacks. Gaps in the tags
 // simulate no-ack deliveries.
 func TestUnackedSetMatchesModel(t *testing.T) {
 	for seed := range uint64(50) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
-		var u unackedSet
+		var u UnackedSet[uint64]
 		live, marked := map[uint64]mq.Held{}, map[uint64]mq.Held{}
 		tag, recalled := uint64(0), uint64(0)
 		for range 2000 {
-			switch rnd.IntN(6) {
+			switch rnd.IntN(7) {
 			case 0, 1:
 				tag += uint64(1 + rnd.IntN(2)*rnd.IntN(3))
 				h := mq.Held{Consumer: mq.ConsumerID(tag % 3), Seq: mq.Seq(tag)}
 				live[tag] = h
-				u.push(tag, h, tag%2 == 0)
+				u.Add(tag, h, tag%2 == 0, tag)
 			case 2:
 				at, multiple := rnd.Uint64N(tag+2), rnd.IntN(20) == 0
-				got, ok := u.mark(at, multiple, nil)
+				got, ok := u.Mark(at, multiple, nil)
 				_, want := live[at]
 				if _, found := marked[at]; at == 0 && multiple || at > 0 && at <= recalled && !found {
 					want = true
@@ -50,13 +50,21 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 					}
 				}
 			case 3:
-				u.removeMarked(len(marked))
+				u.RemoveMarked(len(marked))
 				clear(marked)
 			case 5:
 				recalled = max(recalled, recallSome(rnd, &u, live, tag))
+			case 6:
+				at := rnd.Uint64N(tag + 2)
+				h, want := live[at]
+				value, ok := u.Get(at)
+				if taken := u.Take(at, nil); ok != want || ok != (len(taken) == 1) || ok && (value != at || taken[0] != h) {
+					t.Fatalf("seed %d: Get(%d) = %d, %v and Take = %v, want found = %v", seed, at, value, ok, taken, want)
+				}
+				delete(live, at)
 			case 4:
 				if rnd.IntN(4) == 0 {
-					u.unmark()
+					u.Unmark()
 					for k, h := range marked {
 						live[k] = h
 					}
@@ -70,11 +78,12 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 			for k := range marked {
 				counted += int(1 - k%2)
 			}
-			if u.counted != counted || u.countFor(0)+u.countFor(1)+u.countFor(2) != counted || u.empty() != (len(live)+len(marked) == 0) {
-				t.Fatalf("seed %d: counted %d want %d, empty %v", seed, u.counted, counted, u.empty())
+			if u.counted != counted || u.CountFor(0)+u.CountFor(1)+u.CountFor(2) != counted || u.Len() != len(live)+len(marked) {
+				t.Fatalf("seed %d: Counted = %d, want %d; Len = %d, want %d", seed, u.counted, counted, u.Len(), len(live)+len(marked))
 			}
 		}
-		rest := u.drain()
+		var rest []mq.Held
+		u.Drain(func(h mq.Held, _ uint64) { rest = append(rest, h) })
 		if len(rest) != len(live)+len(marked) || !slices.IsSortedFunc(rest, func(a, b mq.Held) int { return int(a.Seq) - int(b.Seq) }) {
 			t.Fatalf("seed %d: drained %d of %d", seed, len(rest), len(live)+len(marked))
 		}
@@ -82,14 +91,14 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 }
 
 // recallSome occasionally recalls some live entries, and returns the highest recalled tag.
-func recallSome(rnd *rand.Rand, u *unackedSet, live map[uint64]mq.Held, last uint64) (highest uint64) {
+func recallSome(rnd *rand.Rand, u *UnackedSet[uint64], live map[uint64]mq.Held, last uint64) (highest uint64) {
 	if rnd.IntN(10) > 0 {
 		return 0
 	}
 	consumerID := mq.ConsumerID(rnd.IntN(3))
 	seqs := []mq.Seq{mq.Seq(rnd.Uint64N(last + 2)), mq.Seq(last), mq.Seq(last + 1)}
 	slices.Sort(seqs)
-	u.recall(consumerID, seqs)
+	u.Recall(consumerID, seqs, func(uint64, uint64) {})
 	for k, h := range live {
 		if h.Consumer == consumerID && slices.Contains(seqs, h.Seq) {
 			highest = max(highest, k)
@@ -101,16 +110,16 @@ func recallSome(rnd *rand.Rand, u *unackedSet, live map[uint64]mq.Held, last uin
 
 // One delivery that is never settled does not keep the others in memory.
 func TestUnackedSetCompactsBehindOldTag(t *testing.T) {
-	var u unackedSet
+	var u UnackedSet[uint64]
 	for tag := uint64(1); tag <= 200_000; tag++ {
-		u.push(tag, mq.Held{}, true)
+		u.Add(tag, mq.Held{}, true, tag)
 		if tag == 1 {
 			continue
 		}
-		if _, ok := u.mark(tag, false, nil); !ok {
+		if _, ok := u.Mark(tag, false, nil); !ok {
 			t.Fatalf("tag %d not found", tag)
 		}
-		u.removeMarked(1)
+		u.RemoveMarked(1)
 	}
 	if cap(u.entries) > 4096 || u.counted != 1 {
 		t.Errorf("capacity = %d, counted = %d, want at most 4096 and 1", cap(u.entries), u.counted)
@@ -118,21 +127,22 @@ func TestUnackedSetCompactsBehindOldTag(t *testing.T) {
 }
 
 func TestSettlementCostIsLinear(t *testing.T) {
-	ack := func(u *unackedSet, tag uint64) {
-		u.mark(tag, false, nil)
-		u.removeMarked(1)
+	ack := func(u *UnackedSet[uint64], tag uint64) {
+		u.Mark(tag, false, nil)
+		u.RemoveMarked(1)
 	}
-	for name, settle := range map[string]func(u *unackedSet, i, n uint64){
-		"in reverse":                func(u *unackedSet, i, n uint64) { ack(u, n+1-i) },
-		"multiple in a transaction": func(u *unackedSet, i, _ uint64) { u.mark(i, true, nil) },
-		"under a channel's limit":   func(u *unackedSet, i, _ uint64) { ack(u, i); u.countFor(1) },
-		"recalled":                  func(u *unackedSet, i, _ uint64) { u.recall(1, []mq.Seq{mq.Seq(i)}) },
+	for name, settle := range map[string]func(u *UnackedSet[uint64], i, n uint64){
+		"in reverse":                func(u *UnackedSet[uint64], i, n uint64) { ack(u, n+1-i) },
+		"multiple in a transaction": func(u *UnackedSet[uint64], i, _ uint64) { u.Mark(i, true, nil) },
+		"under a channel's limit":   func(u *UnackedSet[uint64], i, _ uint64) { ack(u, i); u.CountFor(1) },
+		"taken in reverse":          func(u *UnackedSet[uint64], i, n uint64) { u.Take(n+1-i, nil) },
+		"recalled":                  func(u *UnackedSet[uint64], i, _ uint64) { u.Recall(1, []mq.Seq{mq.Seq(i)}, func(uint64, uint64) {}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			costtest.Linear(t, 32_000, func(n int) func() {
-				var u unackedSet
+				var u UnackedSet[uint64]
 				for tag := range uint64(n) {
-					u.push(tag+1, mq.Held{Consumer: 1, Seq: mq.Seq(tag + 1)}, true)
+					u.Add(tag+1, mq.Held{Consumer: 1, Seq: mq.Seq(tag + 1)}, true, tag)
 				}
 				return func() {
 					for i := range uint64(n) {
