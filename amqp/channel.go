@@ -25,7 +25,7 @@ const (
 )
 
 // channel is an open channel. Its fields belong to the goroutine that owns its slot, except deliveries, which
-// writeQueue.mu guards.
+// the writeQueue's lock guards.
 type channel struct {
 	*frontend.Channel
 	number       uint16

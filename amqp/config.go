@@ -35,16 +35,13 @@ type Config struct {
 // Protocol is AMQP 0-9-1 as a frontend.Protocol. It holds the pools that its connections share.
 type Protocol struct {
 	config   func() Config
-	buffers  sync.Pool   // *[]byte for writing, so that idle connections hold none
-	items    sync.Pool   // *[]item for write queues, for the same reason
+	items    sync.Pool   // *[]item for write queues
 	contents buffer.Pool // buffers for published content, reused once the broker has copied it
 }
 
 // New returns the protocol. It calls config for each new connection.
 func New(config func() Config) *Protocol {
-	p := &Protocol{config: config}
-	p.buffers.New = func() any { return new(make([]byte, 0, writeBytes+4096)) }
-	return p
+	return &Protocol{config: config}
 }
 
 // Name implements frontend.Protocol.

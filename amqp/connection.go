@@ -22,6 +22,8 @@ const orphanedPublishTimeout = 30 * time.Second
 // pauseTimeout is how long a closing connection waits for deliveries to its consumers to stop.
 const pauseTimeout = 4 * time.Second
 
+var heartbeatFrame = wire.AppendHeartbeat(nil)
+
 // conn is a client connection. Unless noted otherwise, its fields belong to the reader goroutine, which runs
 // serve.
 type conn struct {
@@ -67,7 +69,8 @@ type capabilities struct {
 }
 
 func newConn(p *Protocol, base *frontend.Conn) *conn {
-	c := &conn{Conn: base, protocol: p, config: p.config().withDefaults(), out: newWriteQueue(&p.items, base.OutputMemory()), slots: map[uint16]*slot{}, slotsMax: slotsKept}
+	c := &conn{Conn: base, protocol: p, config: p.config().withDefaults(), slots: map[uint16]*slot{}, slotsMax: slotsKept}
+	c.out = &writeQueue{frontend.NewWriteQueue[item](base, &p.items), base.OutputMemory()}
 	c.onPublishWait = func(reason string) {
 		c.flushPending()
 		c.Blocked(reason)
@@ -84,16 +87,17 @@ func (c *conn) serve() {
 	c.Start(c, frontend.Details{
 		Protocol: "AMQP 0-9-1", ClientProperties: c.properties, FrameMax: c.frameMax, ChannelMax: c.channelMax, Heartbeat: c.heartbeat,
 	})
-	w := newWriter(c)
+	w := newEncoder(c)
 	// The connection times out after two intervals without traffic (§4.2.7).
-	w.tick = c.StartHeartbeats(frontend.Heartbeats{Interval: c.heartbeat / 2, Timeout: 2 * c.heartbeat, Stalled: c.out.readerBlocked.Load})
+	tick := c.StartHeartbeats(frontend.Heartbeats{Interval: c.heartbeat / 2, Timeout: 2 * c.heartbeat, Stalled: c.out.IsStalled})
 	var writing sync.WaitGroup
 	writing.Go(func() {
 		defer c.Recover("writer")
-		if w.run() {
+		if c.out.Run(w.encode, frontend.Keepalive{Frame: heartbeatFrame, Tick: tick}) == nil {
 			return
 		}
-		select { // the reader notices the failure, unless it is waiting for the broker
+		c.CloseSocket() // the reader logs the failure
+		select {        // the reader notices the failure, unless it is waiting for the broker
 		case <-c.Context().Done():
 		case <-time.After(orphanedPublishTimeout):
 			c.Cancel()
@@ -103,7 +107,7 @@ func (c *conn) serve() {
 	c.drainChannels()
 	c.releaseSession()
 	c.queueFinalMethod()
-	c.out.finish()
+	c.out.Finish()
 	defer context.AfterFunc(c.Shutdown(), c.setCloseDeadline)()
 	writing.Wait()
 	if !c.disconnected {
@@ -124,9 +128,9 @@ func (c *conn) readLoop() {
 			c.handleReadError(err)
 			return
 		}
-		if c.out.isFull() {
+		if c.out.IsFull() {
 			c.flushPending()
-			c.out.waitNotFull()
+			c.out.WaitNotFull(context.Background())
 		}
 		if f.Channel == 0 {
 			c.handleControlFrame(f)
@@ -232,7 +236,7 @@ func (c *conn) closeWithError(e *mq.Error, class, method uint16) {
 		return
 	}
 	c.ReportError(e, wire.MethodName(class, method), "class", class, "method", method)
-	c.out.beginClosing()
+	c.out.BeginClosing()
 	c.Dismiss()
 }
 

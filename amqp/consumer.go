@@ -8,11 +8,12 @@ import (
 	"sync/atomic"
 
 	"warren/amqp/wire"
+	"warren/frontend"
 	"warren/mq"
 )
 
 // consumer is the state of one basic.consume, and implements mq.Sink. Unless noted otherwise, its fields are
-// immutable or guarded by writeQueue.mu.
+// immutable or guarded by the writeQueue's lock.
 type consumer struct {
 	out    *writeQueue
 	ch     *channel
@@ -38,9 +39,7 @@ type consumer struct {
 	recalled    []uint64    // sorted tags that the broker recalled, kept until the writer has passed them
 	anyRecalled atomic.Bool // recalled is not empty; the writer reads it without the lock
 
-	// Deliveries that are written but not yet reported to the broker. Owned by the writer.
-	pendingID                     mq.ConsumerID
-	pendingMessages, pendingBytes int
+	linkCredit frontend.Credit // owned by the writer
 }
 
 // Deliver implements mq.Sink.
@@ -51,8 +50,8 @@ func (c *consumer) Recalled(seqs []mq.Seq) { c.out.recall(c, seqs) }
 
 // Cancelled implements mq.Sink.
 func (c *consumer) Cancelled(error) {
-	c.out.mu.Lock()
-	defer c.out.mu.Unlock()
+	c.out.Lock()
+	defer c.out.Unlock()
 	switch {
 	case c.ended || c.cancelledEarly:
 	case c.started:

@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-// deliveryState tracks a channel's consumers and deliveries. It is guarded by writeQueue.mu.
+// deliveryState tracks a channel's consumers and deliveries. It is guarded by the writeQueue's lock.
 type deliveryState struct {
 	lastTag   uint64
 	unacked   frontend.UnackedSet[struct{}]
@@ -39,8 +39,8 @@ type parkedDelivery struct {
 
 // deliver queues a delivery for the writer, or holds it until it can be sent.
 func (o *writeQueue) deliver(c *consumer, d *mq.Delivery) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	l := &c.ch.deliveries
 	switch {
 	case l.closed || c.ended:
@@ -72,7 +72,7 @@ func (o *writeQueue) park(c *consumer, d *mq.Delivery) {
 	}
 }
 
-// queueDelivery assigns a tag to a delivery and queues it. The caller holds mu.
+// queueDelivery assigns a tag to a delivery and queues it. The caller holds the lock.
 func (o *writeQueue) queueDelivery(c *consumer, d *mq.Delivery) {
 	l := &c.ch.deliveries
 	l.lastTag++
@@ -80,7 +80,7 @@ func (o *writeQueue) queueDelivery(c *consumer, d *mq.Delivery) {
 		l.unacked.Add(l.lastTag, d.Held(), true, struct{}{})
 	}
 	c.lastTag = l.lastTag
-	o.add(item{
+	o.add(&item{
 		kind: itemDeliver, redelivered: d.Redelivered, channel: c.ch.number,
 		tag: l.lastTag, link: d.Consumer, queue: d.Queue, seq: d.Seq, content: d.Content, memory: d.Memory, consumer: c,
 	})
@@ -88,21 +88,21 @@ func (o *writeQueue) queueDelivery(c *consumer, d *mq.Delivery) {
 
 // queueGetOk queues the response to basic.get.
 func (o *writeQueue) queueGetOk(ch *channel, d *mq.Delivery, noAck bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	l := &ch.deliveries
 	l.lastTag++
 	ch.CountGet(noAck, d.Redelivered)
 	if !noAck {
 		l.unacked.Add(l.lastTag, d.Held(), false, struct{}{})
 	}
-	o.add(item{
+	o.add(&item{
 		kind: itemGetOk, redelivered: d.Redelivered, noAck: noAck, channel: ch.number,
 		tag: l.lastTag, content: d.Content, remaining: d.Remaining, queue: d.Queue, seq: d.Seq, origin: ch.link.origin,
 	})
 }
 
-// releaseParked sends the parked deliveries that the channel-wide limit allows. The caller holds mu.
+// releaseParked sends the parked deliveries that the channel-wide limit allows. The caller holds the lock.
 func (o *writeQueue) releaseParked(l *deliveryState) {
 	n := 0
 	for n < len(l.parked) && !l.closed && (l.limit == 0 || l.unacked.Counted() < l.limit) {
@@ -125,8 +125,8 @@ func (o *writeQueue) releaseParked(l *deliveryState) {
 // setLimit sets the channel-wide prefetch limit and updates the consumers' credit. It returns the consumers
 // whose credit changed. If changed is not nil, the caller must start enforceLimit with it.
 func (o *writeQueue) setLimit(ch *channel, limit int) (resized []*consumer, changed chan struct{}) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	l := &ch.deliveries
 	l.limit, l.throttled = limit, false
 	o.releaseParked(l)
@@ -153,31 +153,31 @@ func (o *writeQueue) setLimit(ch *channel, limit int) (resized []*consumer, chan
 // markSettled marks the deliveries that a settlement covers and appends them to dst. It returns false if the
 // tag is unknown.
 func (o *writeQueue) markSettled(ch *channel, tag uint64, multiple bool, dst []mq.Held) ([]mq.Held, bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	return ch.deliveries.unacked.Mark(tag, multiple, dst)
 }
 
 // removeSettled removes the n most recently marked deliveries, and releases parked ones in their place.
 func (o *writeQueue) removeSettled(ch *channel, n int) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	ch.deliveries.unacked.RemoveMarked(n)
 	o.releaseParked(&ch.deliveries)
 }
 
 // unmarkSettled undoes markSettled, for tx.rollback.
 func (o *writeQueue) unmarkSettled(ch *channel) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	ch.deliveries.unacked.Unmark()
 }
 
 // recall removes deliveries that the broker recalled from a consumer, whether or not they were sent.
 func (o *writeQueue) recall(c *consumer, seqs []mq.Seq) {
 	seqs = slices.Sorted(slices.Values(seqs))
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	drop := func(d *mq.Delivery) bool {
 		_, found := slices.BinarySearch(seqs, d.Seq)
 		if found {
@@ -200,8 +200,8 @@ func (o *writeQueue) isRecalled(c *consumer, tag uint64) bool {
 	if !c.anyRecalled.Load() {
 		return false
 	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	written, found := slices.BinarySearch(c.recalled, tag)
 	if c.recalled = c.recalled[written:]; len(c.recalled) == 0 {
 		c.recalled = nil
@@ -213,16 +213,16 @@ func (o *writeQueue) isRecalled(c *consumer, tag uint64) bool {
 // releaseMemory releases the memory of a delivery that is no longer early or parked.
 func (o *writeQueue) releaseMemory(d *mq.Delivery) { o.memory.Release(memoryBytes(d.Content)) }
 
-// drop returns the link credit of an early or parked delivery that will not be sent. The caller holds mu.
+// drop returns the link credit of an early or parked delivery that will not be sent. The caller holds the lock.
 func (o *writeQueue) drop(c *consumer, d *mq.Delivery) {
-	o.add(item{kind: itemDropped, link: d.Consumer, content: d.Content, consumer: c})
+	o.add(&item{kind: itemDropped, link: d.Consumer, content: d.Content, consumer: c})
 	o.releaseMemory(d)
 }
 
 // takeOrphans removes and returns the channel's orphans.
 func (o *writeQueue) takeOrphans(ch *channel) []mq.Held {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	orphans := ch.deliveries.orphans
 	ch.deliveries.orphans = nil
 	return orphans
@@ -230,8 +230,8 @@ func (o *writeQueue) takeOrphans(ch *channel) []mq.Held {
 
 // drainDeliveries removes and returns the channel's unacknowledged and unsent deliveries, each oldest first.
 func (o *writeQueue) drainDeliveries(ch *channel) (held, unsent []mq.Held) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	l := &ch.deliveries
 	l.unacked.Drain(func(h mq.Held, _ struct{}) { held = append(held, h) })
 	for _, p := range l.parked {
@@ -246,8 +246,8 @@ func (o *writeQueue) drainDeliveries(ch *channel) (held, unsent []mq.Held) {
 // startConsumer registers a consumer under its tag. It queues ok, unless that is nil, and then the early
 // deliveries.
 func (o *writeQueue) startConsumer(c *consumer, id mq.ConsumerID, ok wire.Method) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	if c.ch.deliveries.closed {
 		o.clearEarlyLocked(c)
 		return
@@ -259,7 +259,7 @@ func (o *writeQueue) startConsumer(c *consumer, id mq.ConsumerID, ok wire.Method
 	l.consumers[c.tag] = c
 	c.id, c.started = id, true
 	if ok != nil {
-		o.add(item{channel: c.ch.number, method: ok, consumer: c})
+		o.add(&item{channel: c.ch.number, method: ok, consumer: c})
 	}
 	for i := range c.early {
 		if d := &c.early[i]; l.mustPark(c) {
@@ -277,13 +277,13 @@ func (o *writeQueue) startConsumer(c *consumer, id mq.ConsumerID, ok wire.Method
 // markCancelling records that the client is cancelling c, so that a cancellation by the broker is not
 // forwarded.
 func (o *writeQueue) markCancelling(c *consumer) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	c.cancelling = true
 }
 
 // handleBrokerCancel removes a consumer that the broker cancelled. It sends basic.cancel if the client
-// supports that and is not cancelling the consumer itself. The caller holds mu.
+// supports that and is not cancelling the consumer itself. The caller holds the lock.
 func (o *writeQueue) handleBrokerCancel(c *consumer) {
 	o.removeConsumer(c)
 	l := &c.ch.deliveries
@@ -295,29 +295,29 @@ func (o *writeQueue) handleBrokerCancel(c *consumer) {
 		l.deferredCancels = append(l.deferredCancels, cancel)
 		return
 	}
-	o.add(cancel)
+	o.add(&cancel)
 }
 
 // deferCancels delays basic.cancel for a channel's consumers until flushCancels.
 func (o *writeQueue) deferCancels(ch *channel) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	ch.deliveries.deferringCancels = true
 }
 
 func (o *writeQueue) flushCancels(ch *channel) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	l := &ch.deliveries
 	if !l.closed {
 		for _, cancel := range l.deferredCancels {
-			o.add(cancel)
+			o.add(&cancel)
 		}
 	}
 	l.deferringCancels, l.deferredCancels = false, nil
 }
 
-// removeConsumer ends a consumer and turns its unsent deliveries into orphans. The caller holds mu.
+// removeConsumer ends a consumer and turns its unsent deliveries into orphans. The caller holds the lock.
 func (o *writeQueue) removeConsumer(c *consumer) {
 	l := &c.ch.deliveries
 	if l.consumers[c.tag] == c {
@@ -338,8 +338,8 @@ func (o *writeQueue) removeConsumer(c *consumer) {
 
 // clearEarly discards the early deliveries of a consumer that failed to start.
 func (o *writeQueue) clearEarly(c *consumer) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	o.clearEarlyLocked(c)
 }
 
@@ -352,8 +352,8 @@ func (o *writeQueue) clearEarlyLocked(c *consumer) {
 
 // orphanParked turns a consumer's parked deliveries into orphans.
 func (o *writeQueue) orphanParked(c *consumer) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	o.orphanParkedLocked(c)
 }
 
@@ -370,29 +370,29 @@ func (o *writeQueue) orphanParkedLocked(c *consumer) {
 
 // hasEnded reports whether the client or the broker has ended c.
 func (o *writeQueue) hasEnded(c *consumer) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	return c.ended
 }
 
-// endConsumer is removeConsumer for callers that do not hold mu.
+// endConsumer is removeConsumer for callers that do not hold the lock.
 func (o *writeQueue) endConsumer(c *consumer) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	o.removeConsumer(c)
 }
 
 // consumer returns the consumer with the given tag, or nil.
 func (o *writeQueue) consumer(ch *channel, tag string) *consumer {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	return ch.deliveries.consumers[tag]
 }
 
 // allConsumers returns the channel's consumers in unspecified order.
 func (o *writeQueue) allConsumers(ch *channel) []*consumer {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	all := make([]*consumer, 0, len(ch.deliveries.consumers))
 	for _, c := range ch.deliveries.consumers {
 		all = append(all, c)

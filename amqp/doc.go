@@ -11,10 +11,10 @@
 // frames wait in a bounded backlog, while the reader continues to serve other channels.
 //
 // Locks:
-//   - writeQueue.mu guards the queued output, and the consumers and deliveries of all channels.
+//   - The writeQueue's lock guards the queued output, and the consumers and deliveries of all channels.
 //   - confirms.mu guards one channel's publish outcomes.
 //   - slot.mu guards one slot's backlog and memory reservations.
-//   - consumer.resizing serializes credit updates to the broker, and is taken before writeQueue.mu.
+//   - consumer.resizing serializes credit updates to the broker, and is taken before the writeQueue's lock.
 //
 // The three mutexes are never held together.
 //

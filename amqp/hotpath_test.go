@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"testing"
+	"testing/synctest"
 
 	"warren/amqp/wire"
 	"warren/frontend"
@@ -80,8 +81,7 @@ type harness struct {
 	conn    *conn
 	slot    *slot
 	session *nullSession
-	writer  *writer
-	batch   []item
+	encode  func([]item) error
 }
 
 func newHarness(t testing.TB) *harness {
@@ -98,7 +98,7 @@ func newHarness(t testing.TB) *harness {
 		t.Fatal(err)
 	}
 	c.frameMax, c.channelMax = 131072, 2047
-	b.conn, b.writer = c, newWriter(c)
+	b.conn, b.encode = c, newEncoder(c).encode
 	c.dispatchFrame(methodFrame(&wire.ChannelOpen{}))
 	b.slot = c.slots[1]
 	b.write()
@@ -106,18 +106,7 @@ func newHarness(t testing.TB) *harness {
 }
 
 // write encodes and flushes everything in the write queue, as the writer does.
-func (b *harness) write() {
-	for {
-		var finished bool
-		if b.batch, _, finished = b.writer.out.takeBatch(b.batch, false); finished || len(b.batch) == 0 {
-			b.writer.writeOutOfOrderConfirms()
-			b.writer.flush()
-			b.writer.returnCredit(true)
-			return
-		}
-		b.writer.encode(b.batch)
-	}
-}
+func (b *harness) write() { _ = b.conn.out.WriteQueued(b.encode) } // a nullSocket never fails
 
 func methodFrame(m wire.Method) wire.Frame { return frameOf(wire.AppendMethod(nil, 1, m)) }
 
@@ -216,19 +205,23 @@ func TestDeliverAndAckAllocs(t *testing.T) {
 }
 
 func TestBuffersIncludesUnwrittenDeliveries(t *testing.T) {
-	b := newHarness(t)
-	out := b.conn.out
-	allocated := func() int { n, _ := b.conn.Buffers(); return n }
-	before := allocated()
-	content := append(mq.NewContent("x", "key", []byte{0, 0}, 1024), make([]byte, 1024)...)
-	b.consumer().Deliver(mq.Delivery{Consumer: 1, Queue: 1, Content: content})
-	waiting := allocated() - before
-	batch, _, _ := out.takeBatch(nil, false)
-	taken := allocated() - before
-	out.takeBatch(batch, true)
-	if waiting != len(content) || taken != len(content) || allocated() != 0 {
-		t.Errorf("%d-byte message: allocated = %d while queued, %d in the writer's batch, %d afterwards", len(content), waiting, taken, allocated())
-	}
+	synctest.Test(t, func(t *testing.T) {
+		b := newHarness(t)
+		allocated := func() int { n, _ := b.conn.Buffers(); return n }
+		before := allocated()
+		content := append(mq.NewContent("x", "key", []byte{0, 0}, 1024), make([]byte, 1024)...)
+		b.consumer().Deliver(mq.Delivery{Consumer: 1, Queue: 1, Content: content})
+		waiting, taken := allocated()-before, 0
+		defer b.conn.out.Finish()
+		go b.conn.out.Run(func(batch []item) error {
+			taken = allocated() - before
+			return b.encode(batch)
+		}, frontend.Keepalive{})
+		synctest.Wait()
+		if waiting != len(content) || taken != len(content) || allocated() != 0 {
+			t.Errorf("%d-byte message: allocated = %d while queued, %d in the writer's batch, %d afterwards", len(content), waiting, taken, allocated())
+		}
+	})
 }
 
 func BenchmarkPublish(b *testing.B) {

@@ -79,8 +79,8 @@ type limiterStep struct {
 
 // nextLimiterStep computes the next action of enforceLimit and updates the consumers' credit.
 func (o *writeQueue) nextLimiterStep(l *deliveryState, now time.Time) (s limiterStep) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	if l.closed || l.limit == 0 {
 		l.changed = nil
 		return limiterStep{end: true}
@@ -125,8 +125,8 @@ func sortByLastDelivery(consumers []*consumer) {
 
 // unpark removes and returns all parked deliveries of a channel.
 func (o *writeQueue) unpark(l *deliveryState) []mq.Held {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	held := make([]mq.Held, len(l.parked))
 	for i, p := range l.parked {
 		held[i] = p.delivery.Held()
@@ -137,12 +137,12 @@ func (o *writeQueue) unpark(l *deliveryState) []mq.Held {
 }
 
 func (o *writeQueue) creditOf(k *consumer) credit {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	return k.credit
 }
 
-// wakeLimiter makes enforceLimit re-evaluate the state. The caller holds writeQueue.mu.
+// wakeLimiter makes enforceLimit re-evaluate the state. The caller holds the writeQueue's lock.
 func (l *deliveryState) wakeLimiter() {
 	if l.changed == nil {
 		return

@@ -89,22 +89,22 @@ func (c *conn) verdictAtClose(code mq.Code) mq.Verdict {
 }
 
 // deliverToLink is encodeDeliver for a link's connection.
-func (w *writer) deliverToLink(it item) bool {
+func (w *encoder) deliverToLink(it item) error {
 	w.prepareForLink(&it, it.consumer.origin)
 	return w.encodeDeliver(&it)
 }
 
 // encodeGetOkForLink is encodeGetOk for a link's connection.
-func (w *writer) encodeGetOkForLink(it item) bool {
+func (w *encoder) encodeGetOkForLink(it item) error {
 	w.prepareForLink(&it, it.origin)
 	return w.encodeGetOk(&it)
 }
 
 // prepareForLink writes the message's identity, if the link requested it. It removes the delivery counts, so
 // that a link forwards the same content in each attempt.
-func (w *writer) prepareForLink(it *item, o *origin) {
+func (w *encoder) prepareForLink(it *item, o *origin) {
 	if o != nil && it.seq != 0 { // a direct reply has no queue
-		w.buf = wire.AppendIdentity(w.buf, it.channel, o.identity(it.queue, it.seq, it.content))
+		w.Buf = wire.AppendIdentity(w.Buf, it.channel, o.identity(it.queue, it.seq, it.content))
 	}
 	if it.redelivered {
 		it.content = format.WithoutCounts(it.content)

@@ -7,11 +7,10 @@ import (
 
 // Buffers implements frontend.Client.
 func (c *conn) Buffers() (allocated, pending int) {
-	c.out.mu.Lock()
-	defer c.out.mu.Unlock()
-	if allocated = int(c.readBuffer.Load()); !c.out.idle { // a busy writer has a buffer
-		pending = c.out.queuedBytes + c.out.batchBytes
-		allocated += pending + writeBytes
+	allocated = int(c.readBuffer.Load())
+	pending, busy := c.out.PendingBytes()
+	if busy { // a busy writer has a buffer
+		allocated += pending + frontend.WriteBytes
 	}
 	return allocated, pending
 }
@@ -34,8 +33,8 @@ func (o *writeQueue) describe(ch *channel, x *frontend.ChannelState) {
 	if k := ch.sharedConfirms.Load(); k != nil {
 		x.Confirm, x.Unconfirmed = true, k.pendingCount()
 	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	l := &ch.deliveries
 	x.GlobalLimit, x.Unacked = l.limit, l.unacked.Len()
 }

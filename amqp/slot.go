@@ -220,7 +220,7 @@ func (s *slot) drainBacklog() {
 			}
 			continue
 		}
-		s.conn.out.waitNotFull()
+		s.conn.out.WaitNotFull(context.Background())
 		s.handleFrame(f)
 	}
 }

@@ -48,7 +48,7 @@ func (s *slot) txSelect() error {
 
 // addPublish defers a publish until the commit.
 func (t *tx) addPublish(ctx context.Context, p *mq.Publish, beforeWait func()) error {
-	bytes := len(p.Content) + itemBytes
+	bytes := len(p.Content) + frontend.ItemBytes
 	if t.bytes+bytes > frontend.TxBytesMax {
 		return mq.Errorf(mq.PreconditionFailed, "transaction is larger than %d bytes", frontend.TxBytesMax)
 	}

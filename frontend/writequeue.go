@@ -1,0 +1,259 @@
+package frontend
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"warren/internal/budget"
+)
+
+const (
+	// UncreditedBytesMax limits the output that link credit does not bound, such as responses. Above it the
+	// reader blocks.
+	UncreditedBytesMax = 1 << 20
+	// ItemBytes is the size accounted for a queued item in addition to its content.
+	ItemBytes = 128
+
+	// The largest item slices that a connection retains while it is busy, and while it is idle.
+	busyItems, idleItems = 1024, 32
+)
+
+// WriteQueue holds a connection's output, in order, until Run passes it to the protocol's encoder. T is the
+// protocol's item, such as a frame or a delivery. Any goroutine may add items.
+//
+// The protocol also uses the queue's lock for the state that decides the order of its output, so that a
+// delivery gets its tag and its position atomically. Methods named Locked require that lock.
+//
+// A queue ends in three steps. BeginClosing releases the reader, SealLocked rejects further items, and Finish
+// makes Run return once everything is written.
+type WriteQueue[T any] struct {
+	queueState
+	writer    *Writer
+	slicePool *sync.Pool
+	items     []T
+	spare     []T // the writer's last batch, emptied
+}
+
+// queueState is the part of a WriteQueue that does not depend on its item type, and so is compiled once.
+type queueState struct {
+	memory     *budget.Meter
+	wake       chan struct{} // cap 1: wakes the writer
+	uncredited atomic.Int64  // see AddUncredited
+
+	sync.Mutex // guards all below, and the items
+	// Changed is broadcast when output has left the queue, and when the queue starts to close. A protocol may
+	// also use it for its own state.
+	Changed sync.Cond
+
+	queuedBytes, batchBytes int   // message bytes in the items, and in the writer's batch
+	queuedMemory            int64 // what the items count for in memory
+	blocked                 int   // goroutines in WaitNotFull
+	idle                    bool  // the writer sleeps until wake
+	spooled                 bool  // earlier output was on disk when the writer last took a batch
+	closing                 bool
+	sealed                  bool
+	finished                bool
+}
+
+// NewWriteQueue returns an empty queue for c. slicePool holds *[]T, so that idle connections keep no large
+// slices. All connections of a protocol share it.
+func NewWriteQueue[T any](c *Conn, slicePool *sync.Pool) *WriteQueue[T] {
+	q := &WriteQueue[T]{slicePool: slicePool}
+	q.memory, q.wake, q.Changed.L = c.OutputMemory(), make(chan struct{}, 1), &q.Mutex
+	q.writer = &Writer{conn: c, queue: &q.queueState}
+	return q
+}
+
+// AddLocked appends an item and counts it as CountLocked does. It returns false if the queue is sealed.
+func (q *WriteQueue[T]) AddLocked(it *T, messageBytes int, memory int64) bool {
+	if q.sealed {
+		return false
+	}
+	if q.items == nil {
+		if pooled, ok := q.slicePool.Get().(*[]T); ok {
+			q.items = *pooled
+		}
+	}
+	q.items = append(q.items, *it)
+	q.CountLocked(messageBytes, memory)
+	if q.idle {
+		q.wakeWriterLocked()
+	}
+	return true
+}
+
+// LastLocked returns the last item, so that the caller can extend it and call CountLocked. It returns nil if the
+// queue is empty or sealed.
+func (q *WriteQueue[T]) LastLocked() *T {
+	if q.sealed || len(q.items) == 0 {
+		return nil
+	}
+	return &q.items[len(q.items)-1]
+}
+
+// CountLocked adds queued messageBytes to PendingBytes, and memory to the node's budget. The encoder releases
+// the memory with Writer.ReleaseMemory.
+func (q *queueState) CountLocked(messageBytes int, memory int64) {
+	q.queuedBytes += messageBytes
+	q.queuedMemory += memory
+	q.memory.Add(memory)
+}
+
+func (q *queueState) wakeWriterLocked() {
+	q.idle = false
+	select {
+	case q.wake <- struct{}{}:
+	default: // the previous signal is still pending
+	}
+}
+
+// QueuedBytesLocked returns the message bytes that the writer has not taken yet.
+func (q *queueState) QueuedBytesLocked() int { return q.queuedBytes }
+
+// PendingBytes returns the message bytes in the queue and in the writer's batch, and whether the writer is busy.
+func (q *queueState) PendingBytes() (bytes int, busy bool) {
+	q.Lock()
+	defer q.Unlock()
+	return q.queuedBytes + q.batchBytes, !q.idle
+}
+
+// AddUncredited counts output against UncreditedBytesMax, until the encoder passes it to
+// Writer.CountUncredited. The output need not be queued yet.
+func (q *queueState) AddUncredited(bytes int) { q.uncredited.Add(int64(bytes)) }
+
+func (q *queueState) releaseUncredited(bytes int64) {
+	if left := q.uncredited.Add(-bytes); left <= UncreditedBytesMax && left+bytes > UncreditedBytesMax {
+		q.broadcast()
+	}
+}
+
+func (q *queueState) broadcast() {
+	q.Lock()
+	defer q.Unlock()
+	q.Changed.Broadcast()
+}
+
+// IsFull reports whether the uncredited output exceeds UncreditedBytesMax.
+func (q *queueState) IsFull() bool { return q.uncredited.Load() > UncreditedBytesMax }
+
+// WaitNotFull blocks while IsFull, until the queue is closing or sealed, or ctx ends.
+func (q *queueState) WaitNotFull(ctx context.Context) {
+	if !q.IsFull() {
+		return
+	}
+	q.Lock()
+	defer q.Unlock()
+	q.blocked++
+	_ = q.waitLocked(ctx, func() bool { return !q.IsFull() || q.closing || q.sealed }) // the caller checks ctx
+	q.blocked--
+}
+
+// WaitQueuedBelow blocks until fewer message bytes than limit are queued and no output is spooled, or ctx ends.
+// It bounds the deliveries of a protocol that has no link credit.
+func (q *queueState) WaitQueuedBelow(ctx context.Context, limit int) error {
+	q.Lock()
+	defer q.Unlock()
+	return q.waitLocked(ctx, func() bool { return !q.spooled && q.queuedBytes < limit })
+}
+
+func (q *queueState) waitLocked(ctx context.Context, done func() bool) error {
+	if done() {
+		return nil
+	}
+	defer context.AfterFunc(ctx, q.broadcast)()
+	for !done() {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		q.Changed.Wait()
+	}
+	return nil
+}
+
+// IsStalled reports whether WaitNotFull is waiting for the writer. It is the value for Heartbeats.Stalled.
+func (q *queueState) IsStalled() bool {
+	q.Lock()
+	defer q.Unlock()
+	return q.blocked > 0 && !q.idle
+}
+
+// BeginClosing ends all calls of WaitNotFull. The protocol decides which items it still adds.
+func (q *queueState) BeginClosing() {
+	q.Lock()
+	defer q.Unlock()
+	q.closing = true
+	q.Changed.Broadcast()
+}
+
+// IsClosingLocked reports whether BeginClosing was called.
+func (q *queueState) IsClosingLocked() bool { return q.closing }
+
+// SealLocked makes the queue reject further items. It follows the connection's last frame.
+func (q *queueState) SealLocked() {
+	q.sealed = true
+	q.Changed.Broadcast()
+}
+
+// Finish makes Run return once it has written everything.
+func (q *queueState) Finish() {
+	q.Lock()
+	defer q.Unlock()
+	q.finished = true
+	q.wakeWriterLocked()
+}
+
+// take returns the queued items, and keeps the previous batch, last, for reuse. If there are none, idle reports
+// that the writer must wait on wake, and finished that it must exit after its remaining work.
+func (q *WriteQueue[T]) take(last []T, maySleep bool) (batch []T, idle, finished bool) {
+	clear(last) // let the items' references be collected
+	q.Lock()
+	defer q.Unlock()
+	if cap(last) > 0 && cap(last) <= busyItems {
+		q.spare = last[:0]
+	}
+	q.batchBytes, q.queuedBytes = q.queuedBytes, 0
+	q.writer.batchMemory, q.queuedMemory = q.queuedMemory, 0
+	q.spooled = q.writer.conn.Spooled()
+	q.Changed.Broadcast()
+	q.idle = len(q.items) == 0 && maySleep && !q.spooled && !q.finished
+	if len(q.items) == 0 {
+		if q.idle {
+			q.releaseSlicesLocked()
+		}
+		return nil, q.idle, q.finished
+	}
+	batch, q.items, q.spare = q.items, q.spare, nil
+	return batch, false, false
+}
+
+// releaseSlices frees the memory of an empty queue whose writer is about to wait for a stalled client.
+func (q *WriteQueue[T]) releaseSlices() {
+	q.Lock()
+	defer q.Unlock()
+	if len(q.items) == 0 {
+		q.releaseSlicesLocked()
+	}
+}
+
+func (q *WriteQueue[T]) releaseSlicesLocked() {
+	q.items, q.spare = q.recycle(q.items), q.recycle(q.spare)
+}
+
+// recycle returns an empty slice to the pool, unless it is small enough to keep.
+func (q *WriteQueue[T]) recycle(items []T) (kept []T) {
+	if cap(items) <= idleItems {
+		return items
+	}
+	q.slicePool.Put(new(items))
+	return nil
+}
+
+// discard seals the queue and drops its items and the writer's batch. It releases all waiting goroutines.
+func (q *WriteQueue[T]) discard() {
+	q.Lock()
+	defer q.Unlock()
+	q.memory.Release(q.queuedMemory + q.writer.batchMemory)
+	q.items, q.queuedMemory, q.queuedBytes, q.batchBytes, q.spooled = nil, 0, 0, 0, false
+	q.SealLocked()
+}

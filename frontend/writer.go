@@ -1,0 +1,222 @@
+package frontend
+
+import (
+	"sync"
+
+	"warren/mq"
+)
+
+const (
+	// WriteBytes is the amount of encoded output at which an encoder writes to the socket.
+	WriteBytes = 64 << 10
+	// creditMessages and creditBytes are the amounts written for a consumer at which Flush returns its link
+	// credit. All credit is returned when the queue is empty.
+	creditMessages, creditBytes = 64, 256 << 10
+)
+
+// writeBuffers holds *[]byte for Writer.Buf, so that idle connections keep none.
+var writeBuffers = sync.Pool{New: func() any { return new(make([]byte, 0, WriteBytes+4096)) }}
+
+// Writer is the output of a protocol's encoder. It writes to the socket, and returns link credit once the
+// socket has taken the bytes. It belongs to the goroutine that calls WriteQueue.Run.
+type Writer struct {
+	// Buf holds the output that Flush writes. The encoder calls AcquireBuffer and then appends to it.
+	Buf []byte
+	// Deferred, if the encoder sets it, is called once when the queue is next empty. It may append to Buf.
+	Deferred func()
+
+	conn           *Conn
+	queue          *queueState
+	pooled         *[]byte // the pool entry that backs Buf
+	wroteSinceTick bool
+	batchMemory    int64     // of the batch's items that ReleaseMemory has not released
+	uncredited     int64     // see CountUncredited
+	credits        []*Credit // those that are not zero
+}
+
+// Credit is the link credit of one consumer's deliveries that are encoded but not yet reported to the broker.
+// The protocol keeps it with the consumer, and only the Writer accesses it.
+type Credit struct {
+	consumer        mq.ConsumerID
+	messages, bytes int
+}
+
+// Keepalive configures the heartbeats that an idle writer sends.
+type Keepalive struct {
+	Frame  []byte
+	Tick   <-chan struct{} // from Conn.StartHeartbeats
+	Always bool            // send Frame even if other output was written since the last tick
+}
+
+// Writer returns the Writer for the queue's encoder.
+func (q *WriteQueue[T]) Writer() *Writer { return q.writer }
+
+// Run passes batches of items to encode until the queue is finished or a write fails. When it returns, the queue
+// is sealed and empty. encode must release the memory of all items, unless it fails.
+func (q *WriteQueue[T]) Run(encode func(batch []T) error, k Keepalive) (err error) {
+	w := q.writer
+	defer w.releaseBuffer()
+	defer q.discard()
+	var batch []T
+	for err == nil {
+		var idle, finished bool
+		switch batch, idle, finished = q.take(batch, !w.hasWork()); {
+		case len(batch) > 0:
+			err = encode(batch)
+		case idle:
+			err = w.sleep(k)
+		default:
+			err = w.completeWork()
+			if err == nil && w.conn.Spooled() {
+				w.releaseBuffer()
+				q.releaseSlices()
+				err = w.conn.FlushSpool()
+			} else if finished {
+				return err
+			}
+		}
+	}
+	return err
+}
+
+// WriteQueued is like Run, but returns when the queue is empty and leaves it open. It lets tests and benchmarks
+// run an encoder on their own goroutine.
+func (q *WriteQueue[T]) WriteQueued(encode func(batch []T) error) error {
+	var batch []T
+	for {
+		if batch, _, _ = q.take(batch, false); len(batch) == 0 {
+			return q.writer.completeWork()
+		}
+		if err := encode(batch); err != nil {
+			return err
+		}
+	}
+}
+
+// hasWork reports whether completeWork has anything to do.
+func (w *Writer) hasWork() bool {
+	return len(w.Buf) > 0 || w.Deferred != nil || len(w.credits) > 0 || w.uncredited > 0
+}
+
+// completeWork does the work that waits for an empty queue.
+func (w *Writer) completeWork() error {
+	if deferred := w.Deferred; deferred != nil {
+		w.Deferred = nil
+		deferred()
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	w.ReturnCredit()
+	return nil
+}
+
+// sleep blocks until the queue changes or a heartbeat is due.
+func (w *Writer) sleep(k Keepalive) (err error) {
+	w.releaseBuffer()
+	select {
+	case <-w.queue.wake:
+	case <-k.Tick:
+		if k.Always || !w.wroteSinceTick {
+			_, err = w.conn.Write(k.Frame)
+		}
+		w.wroteSinceTick = false
+	}
+	return err
+}
+
+// Send writes b, which counts in the node's budget until the socket or the spool has taken it. It is for an
+// encoder that does not use Buf.
+func (w *Writer) Send(b []byte) error {
+	w.wroteSinceTick = true
+	w.queue.memory.Add(int64(cap(b)))
+	defer w.queue.memory.Release(int64(cap(b)))
+	_, err := w.conn.Write(b)
+	return err
+}
+
+// Flush writes and empties Buf, and then returns the credit that has reached creditMessages or creditBytes.
+// While the socket blocks, no credit is returned, so deliveries stop.
+func (w *Writer) Flush() error {
+	if len(w.Buf) == 0 {
+		return nil
+	}
+	err := w.Send(w.Buf)
+	w.Buf = w.Buf[:0]
+	if err == nil {
+		w.returnCredit(creditMessages)
+	}
+	return err
+}
+
+// ReleaseMemory releases the memory of encoded items. The encoder must also drop their content before it writes,
+// because the write may block.
+func (w *Writer) ReleaseMemory(bytes int64) {
+	w.batchMemory -= bytes
+	w.queue.memory.Release(bytes)
+}
+
+// CountDelivery adds a delivery that is encoded or skipped to the credit of its consumer.
+func (w *Writer) CountDelivery(c *Credit, consumer mq.ConsumerID, contentBytes int) {
+	if c.messages == 0 {
+		w.credits = append(w.credits, c)
+	}
+	c.consumer = consumer
+	c.messages++
+	c.bytes += contentBytes
+}
+
+// CountUncredited records that output which was passed to WriteQueue.AddUncredited is encoded.
+func (w *Writer) CountUncredited(bytes int) { w.uncredited += int64(bytes) }
+
+// ReleaseUncredited lets the reader replace the output of CountUncredited, unless output is spooled.
+func (w *Writer) ReleaseUncredited() {
+	if w.uncredited > 0 && !w.conn.Spooled() {
+		w.queue.releaseUncredited(w.uncredited)
+		w.uncredited = 0
+	}
+}
+
+// ReturnCredit calls ReleaseUncredited and returns all link credit, unless output is spooled. All encoded
+// deliveries must have been written.
+func (w *Writer) ReturnCredit() {
+	w.ReleaseUncredited()
+	w.returnCredit(0)
+}
+
+// returnCredit returns the credit that has reached messagesMin or creditBytes, unless output is spooled.
+func (w *Writer) returnCredit(messagesMin int) {
+	if w.conn.Spooled() {
+		return
+	}
+	kept := w.credits[:0]
+	for _, c := range w.credits {
+		if c.messages < messagesMin && c.bytes < creditBytes {
+			kept = append(kept, c)
+			continue
+		}
+		w.conn.session.Drained(c.consumer, c.messages, c.bytes)
+		*c = Credit{}
+	}
+	clear(w.credits[len(kept):])
+	w.credits = kept
+}
+
+// AcquireBuffer takes Buf from a pool, unless the Writer has one. Run returns it before it waits.
+func (w *Writer) AcquireBuffer() {
+	if w.pooled == nil {
+		w.pooled = writeBuffers.Get().(*[]byte)
+		w.Buf = (*w.pooled)[:0]
+	}
+}
+
+func (w *Writer) releaseBuffer() {
+	if w.pooled == nil {
+		return
+	}
+	if cap(w.Buf) <= 4*WriteBytes {
+		*w.pooled = w.Buf[:0]
+		writeBuffers.Put(w.pooled)
+	}
+	w.pooled, w.Buf = nil, nil
+}
