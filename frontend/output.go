@@ -31,27 +31,18 @@ func (c *Conn) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// WriteOutput is Write for the goroutine that writes a connection's queue. It counts the buffer in
-// OutputMemory, and may spool the bytes; see Spooled.
-func (c *Conn) WriteOutput(b []byte) error {
-	c.OutputMemory().Add(int64(cap(b)))
-	defer c.OutputMemory().Release(int64(cap(b)))
-	_, err := c.Write(b)
-	return err
-}
-
-// OutputMemory counts the messages that wait for the writer in the node's budget. The protocol adds and
-// releases them. The rest is released when Protocol.Serve returns, and nothing may be added afterwards.
+// OutputMemory counts the messages that wait for the writer in the node's budget. A protocol adds those
+// that it holds outside its WriteQueue. The rest is released when Protocol.Serve returns, and nothing may be added afterwards.
 func (c *Conn) OutputMemory() *budget.Meter { return &c.out.spooled.Memory }
 
-// Spooled reports whether written bytes are on disk, because the client does not read and memory is short.
+// isSpooled reports whether written bytes are on disk, because the client does not read and memory is short.
 // The writer then continues to write what is queued, but returns no credit for it. When its queue is empty,
-// it releases its buffers and calls FlushSpool.
-func (c *Conn) Spooled() bool { return c.out.spooled.Spooled() }
+// it releases its buffers and calls flushSpool.
+func (c *Conn) isSpooled() bool { return c.out.spooled.Spooled() }
 
-// FlushSpool waits until the socket has taken the spooled bytes, or further output should be spooled.
+// flushSpool waits until the socket has taken the spooled bytes, or further output should be spooled.
 // Only the goroutine that writes calls it.
-func (c *Conn) FlushSpool() error {
+func (c *Conn) flushSpool() error {
 	if c.out.dismissed.Load() {
 		defer c.countBlocked(c.renewWriteDeadline())
 	}

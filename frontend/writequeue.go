@@ -214,7 +214,7 @@ func (q *WriteQueue[T]) take(last []T, maySleep bool) (batch []T, idle, finished
 	}
 	q.batchBytes, q.queuedBytes = q.queuedBytes, 0
 	q.writer.batchMemory, q.queuedMemory = q.queuedMemory, 0
-	q.spooled = q.writer.conn.Spooled()
+	q.spooled = q.writer.conn.isSpooled()
 	q.Changed.Broadcast()
 	q.idle = len(q.items) == 0 && maySleep && !q.spooled && !q.finished
 	if len(q.items) == 0 {

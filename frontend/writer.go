@@ -67,10 +67,10 @@ func (q *WriteQueue[T]) Run(encode func(batch []T) error, k Keepalive) (err erro
 			err = w.sleep(k)
 		default:
 			err = w.completeWork()
-			if err == nil && w.conn.Spooled() {
+			if err == nil && w.conn.isSpooled() {
 				w.releaseBuffer()
 				q.releaseSlices()
-				err = w.conn.FlushSpool()
+				err = w.conn.flushSpool()
 			} else if finished {
 				return err
 			}
@@ -171,7 +171,7 @@ func (w *Writer) CountUncredited(bytes int) { w.uncredited += int64(bytes) }
 
 // ReleaseUncredited lets the reader replace the output of CountUncredited, unless output is spooled.
 func (w *Writer) ReleaseUncredited() {
-	if w.uncredited > 0 && !w.conn.Spooled() {
+	if w.uncredited > 0 && !w.conn.isSpooled() {
 		w.queue.releaseUncredited(w.uncredited)
 		w.uncredited = 0
 	}
@@ -186,7 +186,7 @@ func (w *Writer) ReturnCredit() {
 
 // returnCredit returns the credit that has reached messagesMin or creditBytes, unless output is spooled.
 func (w *Writer) returnCredit(messagesMin int) {
-	if w.conn.Spooled() {
+	if w.conn.isSpooled() {
 		return
 	}
 	kept := w.credits[:0]

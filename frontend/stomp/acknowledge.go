@@ -81,7 +81,7 @@ func (c *connection) settle(verdict mq.Verdict, tag uint64, confirm bool) error 
 	if len(s.Held) == 0 {
 		return nil
 	}
-	if cap(s.Held) <= itemsKept {
+	if cap(s.Held) <= scratchKept {
 		c.held = s.Held
 	}
 	if confirm {

@@ -74,8 +74,7 @@ func (c *connection) connect(f *wire.Frame, respond bool) error {
 	if err := c.login(f); err != nil {
 		return err
 	}
-	c.out = newOutbox(version, c.conn.OutputMemory(), c.close)
-	c.out.conn = c.conn
+	c.out = &outbox{WriteQueue: frontend.NewWriteQueue[item](c.conn, c.items), version: version, conn: c.conn, fail: c.close}
 	if err := c.open(strings.Clone(f.Get("host", c.config.DefaultVHost))); err != nil {
 		return err
 	}
@@ -98,7 +97,7 @@ func (c *connection) connect(f *wire.Frame, respond bool) error {
 		Protocol: "STOMP " + version.String(), ChannelMax: 1, Heartbeat: beats.receive,
 		ClientProperties: mq.Table{{Key: "product", Value: "STOMP client"}},
 	})
-	c.tick = c.conn.StartHeartbeats(frontend.Heartbeats{Interval: beats.send / 2, Timeout: beats.timeout, Stalled: c.out.isStalled})
+	c.tick = c.conn.StartHeartbeats(frontend.Heartbeats{Interval: beats.send / 2, Timeout: beats.timeout, Stalled: c.out.IsStalled})
 	return nil
 }
 

@@ -24,10 +24,13 @@ const (
 	lingerMax = 30 * time.Second
 )
 
+var heartbeatFrame = []byte(wire.Heartbeat)
+
 // Protocol serves STOMP connections. It implements frontend.Protocol.
 type Protocol struct {
 	config  Config
 	buffers buffer.Pool // for output, and for messages that the broker copies
+	items   sync.Pool   // *[]item for write queues
 }
 
 // New returns the protocol with its settings.
@@ -38,7 +41,7 @@ func (*Protocol) Name() string { return "stomp" }
 
 // Serve implements frontend.Protocol.
 func (p *Protocol) Serve(conn *frontend.Conn) {
-	c := &connection{conn: conn, config: &p.config, buffers: &p.buffers}
+	c := &connection{conn: conn, config: &p.config, buffers: &p.buffers, items: &p.items}
 	c.frames = wire.NewReader(c, min(loginFrameBytesMax, p.config.FrameBytesMax))
 	c.onAlarm = c.prepareToBlock
 	first, ok := c.handshake()
@@ -65,6 +68,7 @@ type connection struct {
 	conn      *frontend.Conn
 	config    *Config
 	buffers   *buffer.Pool
+	items     *sync.Pool
 	session   frontend.Session
 	channel   *frontend.Channel
 	sessionID string
@@ -126,9 +130,9 @@ func (c *connection) read(f *wire.Frame) {
 			c.frames.Discard(c.conn.InputContended())
 			c.conn.ReleaseInput(&c.reserved)
 		}
-		if c.out.isFull() {
+		if c.out.IsFull() {
 			c.session.Flush()
-			c.out.awaitSpace()
+			c.out.WaitNotFull(context.Background())
 		}
 	}
 }
@@ -226,12 +230,12 @@ func (c *connection) close(reason *fault) {
 		return
 	}
 	c.conn.Dismiss()
-	c.out.beginClosing()
+	c.out.BeginClosing()
 }
 
 // Buffers implements frontend.Client.
 func (c *connection) Buffers() (allocated, pending int) {
-	pending = c.out.pendingBytes()
+	pending, _ = c.out.PendingBytes()
 	return int(c.bufferBytes.Load()+c.transactions.bytes.Load()) + pending, pending
 }
 
@@ -248,7 +252,7 @@ func (c *connection) finish() {
 	defer c.conn.Recover("finish")
 	defer context.AfterFunc(c.conn.Shutdown(), c.conn.Dismiss)()
 	c.conn.Interrupt()
-	c.out.beginClosing()
+	c.out.BeginClosing()
 	c.session.Flush()
 	c.returnMessages()
 	confirmed := c.awaitResponses()
@@ -290,17 +294,17 @@ func (c *connection) limitWrites(d time.Duration) { c.conn.SetWriteDeadline(time
 func (c *connection) write() (ok bool) {
 	defer func() {
 		if !ok {
-			c.out.discard()
+			c.out.BeginClosing()
 			c.conn.CloseSocket()
 			time.AfterFunc(lingerMax, c.conn.Cancel) // the reader may be waiting for the broker
 		}
 	}()
 	defer c.conn.Recover("writer")
-	w := writer{
-		conn: c.conn, config: c.config, out: c.out, session: c.session, sessionID: c.sessionID,
-		buffers: c.buffers, tick: c.tick, framePerWrite: c.conn.HasTransport(),
+	w := encoder{
+		Writer: c.out.Writer(), config: c.config, out: c.out, sessionID: c.sessionID,
+		buffers: c.buffers, framePerWrite: c.conn.HasTransport(),
 	}
-	return w.run() == nil
+	return c.out.Run(w.encode, frontend.Keepalive{Frame: heartbeatFrame, Tick: c.tick}) == nil
 }
 
 // linger waits for the client to close its socket. Closing a socket with unread input resets the

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"warren/frontend"
 	"warren/frontend/stomp/wire"
 	"warren/mq"
 )
@@ -51,7 +52,7 @@ type outcomes struct {
 	unsolicited bool
 }
 
-func (r *response) bytes() int { return itemBytes + len(r.frame) + len(r.receipt.id) }
+func (r *response) bytes() int { return frontend.ItemBytes + len(r.frame) + len(r.receipt.id) }
 
 // operation is the kind of a request that the broker confirms. It is the lowest bits of a confirm's tag.
 // The other bits number the response that waits for it.
@@ -64,7 +65,7 @@ const (
 	operationBits = 2
 )
 
-// responses holds the responses of a connection in the order of their frames. outbox.mu guards it.
+// responses holds the responses of a connection in the order of their frames. The outbox's lock guards it.
 type responses struct {
 	waiting     []response
 	first       uint64   // the number of waiting[0]
@@ -78,8 +79,8 @@ type responses struct {
 
 // expect registers an operation, and returns the tag for its confirm.
 func (o *outbox) expect(op operation) uint64 {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Lock()
+	defer o.Unlock()
 	r := &o.responses
 	r.next.pending++
 	if op == publishWithoutReceipt {
@@ -99,7 +100,7 @@ func (o *outbox) Confirm(tag uint64, outcome mq.Outcome) {
 		o.channel.CountConfirms(!outcome.Nacked(), 1)
 	}
 	lost := op == publishWithoutReceipt && o.conn.ReportUnconfirmed(outcome) != nil
-	o.mu.Lock()
+	o.Lock()
 	r := &o.responses
 	group := &r.next
 	if at := tag>>operationBits - r.first; at < uint64(len(r.waiting)) {
@@ -127,10 +128,10 @@ func (o *outbox) Confirm(tag uint64, outcome mq.Outcome) {
 
 // respond queues a response behind all operations so far.
 func (o *outbox) respond(r response) {
-	o.mu.Lock()
+	o.Lock()
 	r.outcomes, o.responses.next = o.responses.next, outcomes{}
 	o.responses.waiting = append(o.responses.waiting, r)
-	o.controlBytes.Add(int64(r.bytes()))
+	o.AddUncredited(r.bytes())
 	o.releaseAndUnlock()
 }
 
@@ -141,7 +142,7 @@ func (o *outbox) sendReceipt(r receipt) {
 	}
 }
 
-// releaseAndUnlock passes the responses that are due to the writer, and unlocks mu. It closes the
+// releaseAndUnlock passes the responses that are due to the writer, and releases the lock. It closes the
 // connection at the first failure.
 func (o *outbox) releaseAndUnlock() {
 	r := &o.responses
@@ -158,9 +159,9 @@ func (o *outbox) releaseAndUnlock() {
 		failure = notAccepted(r.next.failure)
 	}
 	if r.failed = r.failed || failure != nil; failure == nil && len(r.waiting) == 0 {
-		o.changed.Broadcast()
+		o.Changed.Broadcast()
 	}
-	o.mu.Unlock()
+	o.Unlock()
 	if failure != nil {
 		o.fail(failure)
 	}
@@ -202,7 +203,7 @@ func (o *outbox) releaseLocked(due *response) *fault {
 	if due.frame == nil && !due.silent {
 		due.frame = due.receipt.encode(o.version)
 	}
-	o.addLocked(item{frame: due.frame, controlBytes: counted})
+	o.addLocked(item{frame: due.frame, uncredited: counted})
 	if due.starts != nil {
 		o.startLocked(due.starts)
 	}
@@ -224,11 +225,11 @@ func notAccepted(outcome mq.Outcome) *fault {
 // awaitResponses waits until no response is left, and reports whether all of them succeeded.
 // Otherwise the connection is closing, and no further response is sent.
 func (o *outbox) awaitResponses(ctx context.Context) bool {
-	defer context.AfterFunc(ctx, o.beginClosing)() // which ends the wait below
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	defer context.AfterFunc(ctx, o.BeginClosing)() // which ends the wait below
+	o.Lock()
+	defer o.Unlock()
 	for len(o.responses.waiting) > 0 && !o.responses.failed && ctx.Err() == nil {
-		o.changed.Wait()
+		o.Changed.Wait()
 	}
 	ok := len(o.responses.waiting) == 0 && !o.responses.failed
 	o.responses.failed = !ok

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"warren/frontend"
 	"warren/frontend/stomp/wire"
 	"warren/mq"
 )
@@ -42,12 +43,17 @@ type subscription struct {
 	destination destination
 	queue       string
 
-	// outbox.mu guards these.
-	id             mq.ConsumerID // does not change after register
-	started        bool          // the receipt of its SUBSCRIBE is queued
-	ended          bool
-	early          []item // arrived before the start
+	// The outbox's lock guards these.
+	id          mq.ConsumerID // does not change after register
+	started     bool          // the receipt of its SUBSCRIBE is queued
+	ended       bool
+	early       []item        // arrived before the start
+	deliveredTo mq.ConsumerID // id, which a delivery can report before register
+	// With ack:client, its unacknowledged deliveries form a list, so that a cumulative acknowledgement does not
+	// scan those of other subscriptions. The list may include recalled ones.
 	oldest, newest *unacked
+
+	linkCredit frontend.Credit // owned by the writer
 }
 
 // consumerTagOf identifies the subscription of a SUBSCRIBE or an UNSUBSCRIBE.

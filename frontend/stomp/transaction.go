@@ -77,7 +77,7 @@ func (c *connection) beginTransaction(name string) error {
 // growTransaction counts one more item. Its errors close the connection.
 func (c *connection) growTransaction(tx *transaction, bytes int) error {
 	t := &c.transactions
-	if bytes += itemBytes; t.bytes.Load()+int64(bytes) > frontend.TxBytesMax {
+	if bytes += frontend.ItemBytes; t.bytes.Load()+int64(bytes) > frontend.TxBytesMax {
 		return mq.Errorf(mq.PreconditionFailed, "open transactions are larger than %d bytes", frontend.TxBytesMax)
 	}
 	tx.bytes += bytes
@@ -112,11 +112,11 @@ func (c *connection) stagePublish(tx *transaction, p *mq.Publish, f *wire.Frame,
 	if most := c.conn.Config.TxMessageMax; most > 0 && tx.publishes.Len() >= most {
 		return mq.Errorf(mq.PreconditionFailed, "transaction has reached the maximum of %d uncommitted publishes", most)
 	}
-	staged, bytes := stagedSends{count: 1, receipt: r}, itemBytes+len(p.Content)+len(r.id)
+	staged, bytes := stagedSends{count: 1, receipt: r}, frontend.ItemBytes+len(p.Content)+len(r.id)
 	if d.kind == kindQueue {
 		staged.destination, staged.declaration = destination{kind: d.kind, key: strings.Clone(d.key)}, declaringHeaders(f)
 		for _, h := range staged.declaration.Headers {
-			bytes += itemBytes + len(h.Name) + len(h.Value)
+			bytes += frontend.ItemBytes + len(h.Name) + len(h.Value)
 		}
 	}
 	if last := len(tx.sends) - 1; last >= 0 && tx.sends[last].canInclude(&staged) {

@@ -7,121 +7,71 @@ import (
 	"warren/frontend"
 	"warren/frontend/stomp/wire"
 	"warren/internal/buffer"
-	"warren/mq"
 	"warren/mq/format"
 )
 
-// writeBytes is how much output is gathered for one write to the socket.
-const writeBytes = 64 << 10
-
-// writer encodes the items of an outbox and writes them to the socket, on its own goroutine.
+// encoder converts the items of an outbox to frames. It runs on the connection's writer goroutine.
 // Each write consists of whole frames.
-type writer struct {
-	conn      *frontend.Conn
+type encoder struct {
+	*frontend.Writer
 	config    *Config
 	out       *outbox
-	session   frontend.Session
 	sessionID string
 	buffers   *buffer.Pool
-	tick      <-chan struct{} // a heartbeat is due unless something was written since the last tick
 	// framePerWrite is set for WebSocket, whose clients expect one frame in each message.
 	framePerWrite bool
 
-	buf          []byte
-	headers      []wire.Header // scratch
-	wrote        bool
-	credits      map[mq.ConsumerID]credit // of the messages since the last report
-	owed         int                      // bytes of these messages
-	controlBytes int                      // of the responses since the last report
+	buf     []byte        // in place of Writer.Buf, because a frame of any size must fit
+	headers []wire.Header // scratch
 }
 
-// credit counts messages of one consumer that have left the outbox.
-type credit struct{ messages, bytes int }
-
-// run writes until the outbox is finished or the socket fails.
-func (w *writer) run() error {
-	var items []item
-	for {
-		var more bool
-		var err error
-		switch items, more = w.out.take(items, w.conn.Spooled()); {
-		case len(items) > 0:
-			err = w.writeItems(items)
-		case w.conn.Spooled():
-			err = w.conn.FlushSpool()
-			w.returnCredit()
-		case more:
-			err = w.wait()
-		default:
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-	}
-}
-
-// wait blocks until there is an item or a heartbeat is due.
-func (w *writer) wait() (err error) {
-	select {
-	case <-w.out.wake:
-	case <-w.tick:
-		if !w.wrote {
-			_, err = w.conn.Write([]byte(wire.Heartbeat))
-		}
-		w.wrote = false
-	}
-	return err
-}
-
-func (w *writer) writeItems(items []item) error {
-	w.buf = w.buffers.Get(2 * writeBytes)
+// encode writes a batch. It returns credit after every frontend.WriteBytes of messages, and at the end.
+func (w *encoder) encode(items []item) error {
+	w.ReturnCredit() // for output that has left the spool since the last batch
+	w.buf = w.buffers.Get(2 * frontend.WriteBytes)
 	defer func() { w.buffers.Put(w.buf); w.buf = nil }() // an idle connection has no buffer
+	messageBytes := 0
 	for i := range items {
 		it := &items[i]
-		bytes := it.memoryBytes()
+		memory := it.memoryBytes()
 		if it.subscription == nil {
 			w.buf = append(w.buf, it.frame...)
 		} else {
 			w.appendDelivery(it)
 		}
-		w.controlBytes += it.controlBytes
+		messageBytes += len(it.delivery.Content)
+		w.CountUncredited(it.uncredited)
 		*it = item{}
-		w.out.memory.Release(bytes)
+		w.ReleaseMemory(memory)
 		last := i == len(items)-1
-		if len(w.buf) > 0 && (last || w.framePerWrite || len(w.buf) >= writeBytes) {
-			// While the socket blocks, no credit is returned, so deliveries stop.
-			if err := w.conn.WriteOutput(w.buf); err != nil {
+		if len(w.buf) > 0 && (last || w.framePerWrite || len(w.buf) >= frontend.WriteBytes) {
+			if err := w.Send(w.buf); err != nil {
 				return err
 			}
-			w.buf, w.wrote = w.buf[:0], true
+			w.buf = w.buf[:0]
 		}
-		if len(w.buf) == 0 && (last || w.owed >= writeBytes) {
-			w.returnCredit()
+		if len(w.buf) == 0 && (last || messageBytes >= frontend.WriteBytes) {
+			w.ReturnCredit()
+			messageBytes = 0
 		}
 	}
 	return nil
 }
 
 // appendDelivery encodes a MESSAGE, unless its delivery has gone back to the queue.
-func (w *writer) appendDelivery(it *item) {
+func (w *encoder) appendDelivery(it *item) {
 	d := &it.delivery
 	if it.unacked == nil || !it.unacked.claimed.Swap(true) {
 		w.appendMessage(it)
 		w.out.channel.CountDelivery(it.unacked == nil, d.Redelivered)
 	}
-	if w.credits == nil {
-		w.credits = map[mq.ConsumerID]credit{}
-	}
-	c := w.credits[d.Consumer]
-	w.credits[d.Consumer] = credit{c.messages + 1, c.bytes + len(d.Content)}
-	w.owed += len(d.Content)
+	w.CountDelivery(&it.subscription.linkCredit, d.Consumer, len(d.Content))
 	if d.Memory != nil {
 		d.Memory.Release()
 	}
 }
 
-func (w *writer) appendMessage(it *item) {
+func (w *encoder) appendMessage(it *item) {
 	s, content := it.subscription, it.delivery.Content
 	id := formatMessageID(s.consumerTag, w.sessionID, it.tag)
 	h := w.headers[:0]
@@ -141,21 +91,7 @@ func (w *writer) appendMessage(it *item) {
 	}
 	w.buf = w.buffers.Grow(w.buf, len(content)+1024)
 	w.buf = wire.Append(w.buf, w.out.version, &wire.Frame{Command: "MESSAGE", Headers: h, Body: content.Body()})
-	if clear(h); cap(h) <= itemsKept {
+	if clear(h); cap(h) <= scratchKept {
 		w.headers = h
 	}
-}
-
-// returnCredit lets the broker send more messages in place of those that the socket has taken, and the
-// reader cause more responses. It does nothing while output is spooled.
-func (w *writer) returnCredit() {
-	if w.conn.Spooled() {
-		return
-	}
-	w.out.release(w.controlBytes)
-	for consumer, c := range w.credits {
-		w.session.Drained(consumer, c.messages, c.bytes)
-	}
-	clear(w.credits)
-	w.owed, w.controlBytes = 0, 0
 }

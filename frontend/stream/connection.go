@@ -58,7 +58,8 @@ func (c *connection) serve(heartbeat <-chan struct{}) {
 		ok := false
 		defer func() { written <- ok }()
 		defer c.conn.Recover("writer")
-		if ok = c.out.writeTo(c.conn, heartbeat) == nil; !ok {
+		ok = c.out.Run(c.out.write, frontend.Keepalive{Frame: heartbeatFrame, Tick: heartbeat, Always: true}) == nil
+		if !ok {
 			// The reader still handles the frames that have arrived, unless it waits for the broker too long.
 			time.AfterFunc(c.conn.Config.SlowTimeout, c.conn.Dismiss)
 		}
@@ -91,7 +92,7 @@ func (c *connection) read() {
 		if !c.frames.Buffered() { // the next read invalidates the entries of the batch
 			c.appendBatch()
 			c.releaseFrame()
-			c.out.awaitClient(c.conn.Context(), c.session.Flush)
+			c.waitNotFull()
 		}
 		before := c.reserved
 		f, err := c.frames.Next()
@@ -105,6 +106,14 @@ func (c *connection) read() {
 			c.handleReadError(err)
 			return
 		}
+	}
+}
+
+// waitNotFull blocks while the client does not read its responses.
+func (c *connection) waitNotFull() {
+	if c.out.IsFull() {
+		c.session.Flush()
+		c.out.WaitNotFull(c.conn.Context())
 	}
 }
 
@@ -155,7 +164,7 @@ func (c *connection) handle(f wire.Frame) error {
 		return c.updated(m)
 	case wire.Request:
 		c.unanswered = false
-		defer c.out.awaitClient(c.conn.Context(), c.session.Flush) // a response can be far larger than its request
+		defer c.waitNotFull() // a response can be far larger than its request
 		return c.request(m)
 	default:
 		return unexpected(cmd)
@@ -192,7 +201,9 @@ func (c *connection) Close(reason *mq.Error) {
 
 // Buffers implements frontend.Client.
 func (c *connection) Buffers() (allocated, pending int) {
-	pending = c.out.pendingBytes()
+	c.out.Lock()
+	defer c.out.Unlock()
+	pending = c.out.QueuedBytesLocked()
 	return int(c.bufferBytes.Load()) + pending, pending
 }
 

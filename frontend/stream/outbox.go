@@ -2,43 +2,34 @@ package stream
 
 import (
 	"context"
-	"sync"
-	"sync/atomic"
 
 	"warren/frontend"
 	"warren/frontend/stream/wire"
-	"warren/internal/budget"
 	"warren/internal/buffer"
 )
 
 const (
-	// deliveryBytesMax is the output above which subscriptions wait. So a confirm is behind at most
+	// deliveryBytesMax is the queued output above which subscriptions wait. So a confirm is behind at most
 	// two buffers of this size and one chunk each.
 	deliveryBytesMax = 256 << 10
-	// responseBytesMax is the output other than deliveries above which the reader waits.
-	responseBytesMax = 1 << 20
 	// frameBytesUsual is enough for most frames without a chunk.
 	frameBytesUsual = 1 << 10
 )
 
-// outbox has the frames that wait for the socket, in order. It is safe for concurrent use.
-type outbox struct {
-	buffers *buffer.Pool
-	memory  *budget.Meter // counts buf
-	turn    chan struct{} // held by the subscription that delivers next; the others queue for it
-	// These have a capacity of 1, and one receiver at a time.
-	filled, deliveryRoom, responseRoom chan struct{}
-	stalled                            atomic.Bool // the reader waits for responseRoom
+var heartbeatFrame = wire.Append(nil, &wire.Heartbeat{})
 
-	mu            sync.Mutex
-	buf           []byte // nil while there is no output
-	responseBytes int    // of buf, and of the spooled output
-	spooled       bool   // earlier output is on disk, so deliveries wait
-	closed        bool   // further frames are discarded
+// outbox holds the frames that wait for the socket. Senders encode them at once, into the queue's only item,
+// so that a chunk's memory is free when deliver returns. It is safe for concurrent use.
+type outbox struct {
+	*frontend.WriteQueue[output]
+	buffers *buffer.Pool
+	turn    chan struct{} // held by the subscription that delivers next; the others queue for it
 }
 
-func newOutbox(buffers *buffer.Pool, memory *budget.Meter) *outbox {
-	return &outbox{buffers: buffers, memory: memory, turn: newSignal(), filled: newSignal(), deliveryRoom: newSignal(), responseRoom: newSignal()}
+// output is a sequence of encoded frames.
+type output struct {
+	frames     []byte
+	uncredited int // bytes of the frames other than Deliver
 }
 
 func newSignal() chan struct{} { return make(chan struct{}, 1) }
@@ -58,19 +49,43 @@ func (o *outbox) send(cmd wire.Command) {
 }
 
 func (o *outbox) sendEncoded(frame []byte) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if !o.closed {
-		o.setBufLocked(append(o.buffers.Grow(o.buf, len(frame)), frame...))
-		o.responseBytes += len(frame)
-		signal(o.filled)
+	o.Lock()
+	defer o.Unlock()
+	if out := o.outputLocked(); out != nil {
+		o.extendLocked(out, append(o.buffers.Grow(out.frames, len(frame)), frame...))
+		out.uncredited += len(frame)
+		o.AddUncredited(len(frame))
 	}
 }
 
-// setBufLocked replaces buf by one that is at least as large.
-func (o *outbox) setBufLocked(b []byte) {
-	o.memory.Add(int64(cap(b) - cap(o.buf)))
-	o.buf = b
+// deliver queues a chunk unless ctx has ended. So no chunk follows a frame that is sent after the end.
+func (o *outbox) deliver(ctx context.Context, d *wire.Deliver) error {
+	o.Lock()
+	defer o.Unlock()
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	out := o.outputLocked()
+	if out == nil {
+		return context.Canceled
+	}
+	const headBytesMax = 17
+	o.extendLocked(out, wire.Append(o.buffers.Grow(out.frames, headBytesMax+len(d.Chunk)), d))
+	return nil
+}
+
+// outputLocked returns the item to append frames to, or nil if the queue is sealed.
+func (o *outbox) outputLocked() *output {
+	if o.LastLocked() == nil {
+		o.AddLocked(&output{}, 0, 0)
+	}
+	return o.LastLocked()
+}
+
+// extendLocked replaces out.frames by a slice that is at least as large, and counts the difference.
+func (o *outbox) extendLocked(out *output, frames []byte) {
+	o.CountLocked(len(frames)-len(out.frames), int64(cap(frames)-cap(out.frames)))
+	out.frames = frames
 }
 
 // awaitTurn waits until a chunk may be delivered. Unless it fails, the caller must call endTurn.
@@ -80,116 +95,33 @@ func (o *outbox) awaitTurn(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	for o.isFull() {
-		select {
-		case <-o.deliveryRoom:
-		case <-ctx.Done():
-			o.endTurn()
-			return ctx.Err()
-		}
+	err := o.WaitQueuedBelow(ctx, deliveryBytesMax)
+	if err != nil {
+		o.endTurn()
 	}
-	return nil
-}
-
-func (o *outbox) isFull() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.spooled || len(o.buf) >= deliveryBytesMax
+	return err
 }
 
 func (o *outbox) endTurn() { <-o.turn }
 
-// deliver queues a chunk unless ctx has ended. So no chunk follows a frame that is sent after the end.
-func (o *outbox) deliver(ctx context.Context, d *wire.Deliver) error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	if o.closed {
-		return context.Canceled
-	}
-	const headBytesMax = 17
-	o.setBufLocked(wire.Append(o.buffers.Grow(o.buf, headBytesMax+len(d.Chunk)), d))
-	signal(o.filled)
-	return nil
-}
-
-// awaitClient waits while a client does not read its responses. It calls beforeWait first.
-func (o *outbox) awaitClient(ctx context.Context, beforeWait func()) {
-	for ctx.Err() == nil && o.hasManyResponses() {
-		beforeWait()
-		o.stalled.Store(true)
-		select {
-		case <-o.responseRoom:
-		case <-ctx.Done():
-		}
-		o.stalled.Store(false)
-	}
-}
-
-func (o *outbox) hasManyResponses() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.responseBytes > responseBytesMax
-}
-
-func (o *outbox) pendingBytes() int {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return len(o.buf)
-}
-
-// finish queues the last frame, if there is one, and ends writeTo after it.
+// finish queues the last frame, if there is one, and ends the writer after it.
 func (o *outbox) finish(last wire.Command) {
 	if last != nil {
 		o.send(last)
 	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.closed = true
-	signal(o.filled)
+	o.Lock()
+	o.SealLocked()
+	o.Unlock()
+	o.Finish()
 }
 
-// take removes all output. Subscriptions and the reader continue unless earlier output is spooled.
-func (o *outbox) take(spooled bool) (b []byte, closed bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	b, o.buf, o.spooled = o.buf, nil, spooled
-	o.memory.Release(int64(cap(b))) // WriteOutput counts it
-	if !spooled {
-		o.responseBytes = 0
-		signal(o.deliveryRoom)
-		signal(o.responseRoom)
-	}
-	return b, o.closed
-}
-
-// writeTo writes until the outbox is finished or the socket fails. It sends a heartbeat at each tick.
-func (o *outbox) writeTo(conn *frontend.Conn, tick <-chan struct{}) error {
-	defer o.take(false)
-	defer o.finish(nil)
-	for {
-		spooled := conn.Spooled()
-		b, closed := o.take(spooled)
-		var err error
-		switch {
-		case len(b) > 0:
-			err = conn.WriteOutput(b)
-			o.buffers.Put(b)
-		case spooled:
-			err = conn.FlushSpool()
-		case closed:
-			return nil
-		default:
-			select {
-			case <-o.filled:
-			case <-tick:
-				o.send(&wire.Heartbeat{})
-			}
-		}
-		if err != nil {
-			return err
-		}
-	}
+// write writes a batch, which is always one item.
+func (o *outbox) write(batch []output) error {
+	w, out := o.Writer(), batch[0]
+	batch[0] = output{}
+	w.ReleaseMemory(int64(cap(out.frames))) // Send counts it
+	w.CountUncredited(out.uncredited)
+	w.ReleaseUncredited()
+	defer o.buffers.Put(out.frames)
+	return w.Send(out.frames)
 }

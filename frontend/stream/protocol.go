@@ -7,6 +7,7 @@ package stream
 import (
 	"cmp"
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -63,6 +64,7 @@ type Protocol struct {
 	config      Config
 	clusterName func() string
 	buffers     buffer.Pool
+	outputs     sync.Pool    // *[]output for write queues
 	open        atomic.Int64 // connections that are open or opening
 }
 
@@ -76,7 +78,8 @@ func (*Protocol) Name() string { return "stream" }
 
 // Serve implements frontend.Protocol.
 func (p *Protocol) Serve(conn *frontend.Conn) {
-	c := &connection{conn: conn, config: &p.config, peers: p.Peers, out: newOutbox(&p.buffers, conn.OutputMemory())}
+	c := &connection{conn: conn, config: &p.config, peers: p.Peers}
+	c.out = &outbox{WriteQueue: frontend.NewWriteQueue[output](conn, &p.outputs), buffers: &p.buffers, turn: newSignal()}
 	c.publishers, c.subscriptions = map[uint8]*publisher{}, map[uint8]*subscription{}
 	c.frames = wire.NewReader(c, p.config.InitialFrameBytesMax)
 	c.frames.Buffers = &p.buffers
@@ -96,5 +99,5 @@ func (p *Protocol) Serve(conn *frontend.Conn) {
 	conn.Start(c, frontend.Details{
 		Protocol: p.Name(), ClientProperties: h.properties.Table(), FrameMax: h.tune.FrameBytesMax, ChannelMax: 1, Heartbeat: heartbeat,
 	})
-	c.serve(conn.StartHeartbeats(frontend.Heartbeats{Interval: heartbeat / 2, Timeout: 2 * heartbeat, Stalled: c.out.stalled.Load}))
+	c.serve(conn.StartHeartbeats(frontend.Heartbeats{Interval: heartbeat / 2, Timeout: 2 * heartbeat, Stalled: c.out.IsStalled}))
 }

@@ -240,7 +240,7 @@ func (s *subscription) send(ctx context.Context, cursor mq.StreamCursor, next ch
 		return cmp.Or(ctx.Err(), errStalled)
 	}
 	defer c.out.endTurn()
-	if c.out.memory.Account.WithSpace(ctx, int64(len(next)), func() {
+	if c.conn.OutputMemory().Account.WithSpace(ctx, int64(len(next)), func() {
 		if h.Kind == chunk.Content {
 			d.Chunk = convert.AppendDeliver(c.out.buffers.Get(2*len(next)), next)
 			defer c.out.buffers.Put(d.Chunk)
